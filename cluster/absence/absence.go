@@ -81,12 +81,12 @@ func (t *Tracker) Check(now time.Time, members []PeerReachability, grace GraceTi
 			since = now
 		}
 		silent[p.ID] = since
-		missed := now.Sub(since)
-		since = now.Add(-missed) // the wall clock may have been corrected meanwhile
+		silentFor := now.Sub(since)
+		since = now.Add(-silentFor) // the wall clock may have been corrected meanwhile
 
 		switch {
 		case p.Known.Since == 0:
-			if missed >= min(logAfter, grace.Vanished) {
+			if silentFor >= min(logAfter, grace.Vanished) {
 				facts = append(facts, AbsenceFact(p.ID, since, false))
 			}
 		case p.State != cluster.Alive && p.State != cluster.Maintenance: // its replicas already do not count
@@ -94,7 +94,7 @@ func (t *Tracker) Check(now time.Time, members []PeerReachability, grace GraceTi
 			// A start in the future came from a wrong clock, and would put off the repair until then.
 		case clock.IsFarAhead(time.Unix(0, p.Known.Since), now):
 			facts = append(facts, AbsenceFact(p.ID, since, p.Known.Planned))
-		case missed >= min(leaderWaitMin, grace.Vanished) && !now.Before(grace.RepairTime(p.Known)):
+		case silentFor >= min(leaderWaitMin, grace.Vanished) && !now.Before(grace.RepairTime(p.Known)):
 			facts = append(facts, state.SetMember{ID: p.ID, Mask: state.SetState, State: cluster.Dead})
 		}
 	}

@@ -10,13 +10,13 @@ import (
 
 // auditedClusterChange is a request that changes the cluster.
 type auditedClusterChange struct {
-	command  string // as dfsctl names it, for the audit
-	target   string // a member, a path, the id of a token
-	ownerMay bool   // everyone may do it who owns the machine, or the directory
-	isFinal  bool   // this machine can record nothing afterwards
+	command      string // as dfsctl names it, for the audit
+	target       string // a member, a path, the id of a token
+	ownerAllowed bool   // everyone may do it who owns the machine, or the directory
+	isFinal      bool   // this machine can record nothing afterwards
 
-	routine     bool   // it is not recorded for ordinary users, who must not fill the audit
-	alternative string // another way for the people on a peer with the role user
+	skipUserAudit bool   // it is not recorded for ordinary users, who must not fill the audit
+	userAdvice    string // another way for the people on a peer with the role user
 }
 
 // flagIf returns the text that a flag adds to a command, if it is set.
@@ -45,20 +45,20 @@ func (c *controlServer) checkRole(ctx context.Context, action auditedClusterChan
 		return nil
 	}
 
-	user, known := ctx.Value(callerUIDContextKey{}).(int)
+	uid, hasUID := ctx.Value(callerUIDContextKey{}).(int)
 	switch {
-	case action.ownerMay && req.Path == "":
+	case action.ownerAllowed && req.Path == "":
 		return nil
-	case action.ownerMay && role == "user" && known && user > 0: // 0 is nobody on the drive
-		if stat, err := c.node.Stat(ctx, req.path()); err != nil || int(stat.UID) == user {
+	case action.ownerAllowed && role == "user" && hasUID && uid > 0: // 0 is nobody on the drive
+		if stat, err := c.node.Stat(ctx, req.path()); err != nil || int(stat.UID) == uid {
 			return err
 		}
 	}
 
 	err := fault.New(action.command, fault.Permission, "this peer has the role %s, and only an admin may do that", role)
-	next := "the same command on " + strings.Join(admins[:min(len(admins), 3)], ", or on ")
-	if role == "user" && action.alternative != "" {
-		next = action.alternative + ", without sudo; for others " + next
+	advice := "the same command on " + strings.Join(admins[:min(len(admins), 3)], ", or on ")
+	if role == "user" && action.userAdvice != "" {
+		advice = action.userAdvice + ", without sudo; for others " + advice
 	}
-	return fault.Advise(err, "%s", next)
+	return fault.Advise(err, "%s", advice)
 }

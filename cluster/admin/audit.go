@@ -50,18 +50,18 @@ func (c *controlServer) recordAction(r *http.Request, action auditedClusterChang
 	c.node.Record(Act{Who: requester(r), What: action.command, On: action.target, Result: ResultOf(err)})
 }
 
-// throughHeader is the header in which a client names the program that asks.
-const throughHeader = "Dfs-Through"
+// programHeader is the header in which a client names the program that asks.
+const programHeader = "Dfs-Through"
 
 func requester(r *http.Request) string {
-	who := localrpc.Account(r.Context())
+	account := localrpc.Account(r.Context())
 	if id, ok := r.Context().Value(callerUIDContextKey{}).(int); ok && id >= 0 {
-		who = UserName(id)
+		account = UserName(id)
 	}
-	if by := r.Header.Get(throughHeader); by != "" {
-		who += ", " + by
+	if program := r.Header.Get(programHeader); program != "" {
+		account += ", " + program
 	}
-	return Printable(who)
+	return Printable(account)
 }
 
 // UserName returns the name and the id of a user of this machine.
@@ -96,7 +96,7 @@ func (c *Client) Through(program string) *Client {
 	if program == "" {
 		return c
 	}
-	return &Client{c.dataDir, c.rpc.WithHeader(throughHeader, program)}
+	return &Client{c.dataDir, c.rpc.WithHeader(programHeader, program)}
 }
 
 var auditVerb = registerVerb(verbSpec[Audit]{name: "audit", answer: withoutArgs(ManagedPeer.Audit)})
@@ -106,9 +106,9 @@ func (c *Client) Audit(ctx context.Context) (Audit, error) {
 }
 
 var enteredVerb = registerVerb(verbSpec[noReply]{
-	name: "entered", whenRemoved: always,
+	name: "entered", allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
-		return auditedClusterChange{command: "dashboard login", target: q.Text, ownerMay: true}, true
+		return auditedClusterChange{command: "dashboard login", target: q.Text, ownerAllowed: true}, true
 	},
 	answer: func(r verbCall) (noReply, error) {
 		if !r.Yes {

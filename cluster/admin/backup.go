@@ -162,10 +162,10 @@ func backupMetrics(backups []BackupStatus) (metrics []Metric) {
 
 // The type of the answer depends on the question.
 var backupVerb = registerVerb(verbSpec[any]{
-	name: "backup", passive: always,
+	name: "backup", isPassive: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) { return q.Backup.action() },
 	// No run succeeds on a removed peer, so its owner must be able to end the schedule.
-	whenRemoved: func(q verbArgs) bool { return q.Backup.Set == nil },
+	allowedIfRemoved: func(q verbArgs) bool { return q.Backup.Set == nil },
 	answer: func(r verbCall) (any, error) {
 		switch req := r.Backup; {
 		case req == nil:

@@ -8,16 +8,16 @@ import (
 // Impersonator lends a function the rights of a user.
 type Impersonator interface{ Do(func() error) error }
 
-// NewClientAs is NewClient for a server that acts for a user. It connects within as.Do, so the kernel names that user
-// to the daemon. Its connections end with lifetime.
-func NewClientAs(lifetime context.Context, dataDir string, as Impersonator) *Client {
+// NewClientAs is NewClient for a server that acts for a user. It connects within impersonator.Do, so the kernel names
+// that user to the daemon. Its connections end with lifetime.
+func NewClientAs(lifetimeCtx context.Context, dataDir string, impersonator Impersonator) *Client {
 	return newClient(dataDir, func(ctx context.Context) (c net.Conn, err error) {
-		err = as.Do(func() (err error) {
+		err = impersonator.Do(func() (err error) {
 			c, err = dial(ctx, dataDir)
 			return err
 		})
 		if err == nil {
-			context.AfterFunc(lifetime, func() { c.Close() })
+			context.AfterFunc(lifetimeCtx, func() { c.Close() })
 		}
 		return c, err
 	})

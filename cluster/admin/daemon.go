@@ -41,7 +41,7 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 }
 
 var unmountVerb = registerVerb(verbSpec[noReply]{
-	name: "unmount", passive: always,
+	name: "unmount", isPassive: always,
 	answer: func(r verbCall) (noReply, error) { return nil, r.node.Unmount(r.ctx) },
 })
 
@@ -50,7 +50,7 @@ func (c *Client) Unmount(ctx context.Context) error {
 }
 
 var stopVerb = registerVerb(verbSpec[noReply]{
-	name: "stop", passive: always,
+	name: "stop", isPassive: always,
 	answer: func(r verbCall) (noReply, error) {
 		r.stop()
 		return nil, nil

@@ -103,9 +103,9 @@ func withDiskRequest(
 }
 
 var addDiskVerb = registerVerb(verbSpec[Disk]{
-	name: "disk-add", whenRemoved: always,
+	name: "disk-add", allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
-		return auditedClusterChange{command: "disk add", target: q.Disk.Path, ownerMay: true}, true
+		return auditedClusterChange{command: "disk add", target: q.Disk.Path, ownerAllowed: true}, true
 	},
 	answer: withDiskRequest(ManagedPeer.AddDisk),
 })
@@ -115,11 +115,11 @@ func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
 }
 
 var removeDiskVerb = registerVerb(verbSpec[Disk]{
-	name: "disk-remove", whenRemoved: always,
+	name: "disk-remove", allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"),
-			target:   q.Disk.Path,
-			ownerMay: true}, true
+			target:       q.Disk.Path,
+			ownerAllowed: true}, true
 	},
 	answer: withDiskRequest(ManagedPeer.RemoveDisk),
 })

@@ -19,20 +19,21 @@ type FsckPart struct {
 
 // Add adds the next part to f, which then lists at most limit files.
 func (f *Fsck) Add(part FsckPart, limit int) {
-	list := f.Damaged
-	found := part.Damaged
-	if list == nil {
-		list = []DamagedFile{}
+	damaged := f.Damaged
+	newDamaged := part.Damaged
+	if damaged == nil {
+		damaged = []DamagedFile{}
 	}
-	if part.Continues && len(list) > 0 && len(found) > 0 {
-		if last := &list[len(list)-1]; !f.More {
-			last.Ranges = append(last.Ranges, found[0].Ranges...)
+	if part.Continues && len(damaged) > 0 && len(newDamaged) > 0 {
+		if last := &damaged[len(damaged)-1]; !f.More {
+			last.Ranges = append(last.Ranges, newDamaged[0].Ranges...)
 		}
-		found = found[1:]
+		newDamaged = newDamaged[1:]
 	}
 
-	room := min(len(found), limit-len(list))
-	part.Damaged, part.More = append(list, found[:room]...), f.More || part.More || room < len(found)
+	fitCount := min(len(newDamaged), limit-len(damaged))
+	part.Damaged, part.More = append(damaged, newDamaged[:fitCount]...),
+		f.More || part.More || fitCount < len(newDamaged)
 	*f = part.Fsck
 }
 
@@ -52,12 +53,12 @@ func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) 
 	}
 
 	defer c.node.Attend(r.Context())()
-	lines := json.NewEncoder(w)
+	encoder := json.NewEncoder(w)
 	started := false
 	err = c.node.FsckParts(r.Context(), req.path(), req.Quick, func(p FsckPart) error {
 		fillServerFields(&p.Fsck)
 		started = true
-		if err := lines.Encode(fsckReplyLine{Part: &p}); err != nil {
+		if err := encoder.Encode(fsckReplyLine{Part: &p}); err != nil {
 			return err
 		}
 		return http.NewResponseController(w).Flush()
@@ -65,9 +66,9 @@ func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) 
 
 	switch { // an error of Encode means that the client has gone
 	case err == nil:
-		lines.Encode(fsckReplyLine{})
+		encoder.Encode(fsckReplyLine{})
 	case started:
-		lines.Encode(fsckReplyLine{Kind: fault.KindOf(err), Error: err.Error()})
+		encoder.Encode(fsckReplyLine{Kind: fault.KindOf(err), Error: err.Error()})
 	default:
 		localrpc.WriteError(w, err)
 	}
@@ -97,9 +98,9 @@ func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send fu
 		return send(FsckPart{Fsck: result})
 	}
 
-	for lines := json.NewDecoder(resp.Body); ; {
+	for decoder := json.NewDecoder(resp.Body); ; {
 		var line fsckReplyLine
-		switch err := lines.Decode(&line); {
+		switch err := decoder.Decode(&line); {
 		case err != nil:
 			return c.rpc.ExchangeError(ctx, "fsck", err)
 		case line.Error != "":

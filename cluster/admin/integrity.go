@@ -106,7 +106,7 @@ type Event struct {
 }
 
 var scrubVerb = registerVerb(verbSpec[Scrub]{
-	name: "scrub", whenRemoved: always,
+	name: "scrub", allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
 	},
@@ -127,7 +127,7 @@ func (c *Client) Fsck(ctx context.Context, path string, quick bool) (Fsck, error
 }
 
 var eventsVerb = registerVerb(verbSpec[Events]{
-	name: "events", passive: always,
+	name: "events", isPassive: always,
 	answer: func(r verbCall) (Events, error) { return r.node.Events(r.ctx, r.After) },
 })
 

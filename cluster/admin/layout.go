@@ -30,7 +30,7 @@ type LayoutPlan struct {
 }
 
 func convertAction(q verbArgs) (auditedClusterChange, bool) {
-	return auditedClusterChange{command: "layout convert", target: q.path(), ownerMay: true}, true
+	return auditedClusterChange{command: "layout convert", target: q.path(), ownerAllowed: true}, true
 }
 
 var convertVerb = registerVerb(verbSpec[Conversion]{name: "convert", action: convertAction,
@@ -75,8 +75,9 @@ func (c *Client) Layout(ctx context.Context, path string) (Layout, error) {
 var setLayoutVerb = registerVerb(verbSpec[Layout]{
 	name: "setlayout", access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
-		return auditedClusterChange{command: "layout set " + q.Text, target: q.path(), ownerMay: true, routine: true,
-			alternative: ownLayoutAdvice}, true
+		return auditedClusterChange{command: "layout set " + q.Text, target: q.path(), ownerAllowed: true,
+			skipUserAudit: true,
+			userAdvice:    ownLayoutAdvice}, true
 	},
 	answer: func(r verbCall) (Layout, error) { return r.node.SetLayout(r.ctx, r.path(), r.Text) },
 })

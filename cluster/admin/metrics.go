@@ -22,7 +22,7 @@ func (c metricsCollector) Collect(out chan<- prometheus.Metric) {
 		metrics = append(metrics, statusMetrics(status)...)
 	}
 	metrics = append(metrics, Metric{Name: "dfs_uptime_seconds", Help: "Time since this daemon started.",
-		Value: time.Since(c.server.started).Seconds()})
+		Value: time.Since(c.server.startTime).Seconds()})
 
 	for _, m := range metrics {
 		names := make([]string, len(m.Labels))

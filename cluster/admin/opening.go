@@ -13,7 +13,7 @@ import (
 // SetOpening says why the peer is not open yet. Until Run, Client.Serving returns that reason, and other questions
 // wait.
 func (s *Server) SetOpening(reason string) {
-	s.opening.Store(&reason)
+	s.openingReason.Store(&reason)
 	s.serveOnce.Do(s.serve)
 }
 
@@ -25,20 +25,20 @@ func (s *Server) delayUntilOpen(newHandler func() http.Handler) http.Handler {
 	handler := sync.OnceValue(newHandler)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
-		case <-s.open:
+		case <-s.nodeReady:
 			handler().ServeHTTP(w, r)
 			return
 		default:
 		}
 		if onControlSocket(r) && r.URL.Path == routePrefix+servingVerb.name {
-			localrpc.WriteReply(w, SelfStatus{Reason: *s.opening.Load()}, nil)
+			localrpc.WriteReply(w, SelfStatus{Reason: *s.openingReason.Load()}, nil)
 			return
 		}
 		// The context shows that a client has left only once the body is read. The handler refuses a broken body.
 		body, _ := io.ReadAll(io.LimitReader(r.Body, requestBytesMax+1))
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		select {
-		case <-s.open:
+		case <-s.nodeReady:
 			handler().ServeHTTP(w, r)
 		case <-r.Context().Done():
 			panic(http.ErrAbortHandler) // closes the connection, as the end of the daemon would

@@ -65,7 +65,7 @@ func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {
 }
 
 var removePeerVerb = registerVerb(verbSpec[Removal]{
-	name: "remove", whenRemoved: always,
+	name: "remove", allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Remove == nil || q.Remove.DryRun {
 			return auditedClusterChange{}, false
@@ -86,9 +86,9 @@ func (c *Client) RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error)
 }
 
 var leaveVerb = registerVerb(verbSpec[noReply]{
-	name: "leave", whenRemoved: always,
+	name: "leave", allowedIfRemoved: always,
 	action: func(verbArgs) (auditedClusterChange, bool) {
-		return auditedClusterChange{command: "leave", ownerMay: true, isFinal: true}, true
+		return auditedClusterChange{command: "leave", ownerAllowed: true, isFinal: true}, true
 	},
 	answer: func(r verbCall) (noReply, error) { return nil, r.node.Leave(r.ctx) },
 })

@@ -35,8 +35,8 @@ func PublicSocket(data string) string {
 	return filepath.Join(filepath.Dir(MachineSocket), hex.EncodeToString(sum[:8])+".sock")
 }
 
-// staleAfter is the age from which a public socket that nobody serves is removed. Killed daemons leave them.
-const staleAfter = time.Minute
+// staleSocketAge is the age from which a public socket that nobody serves is removed. Killed daemons leave them.
+const staleSocketAge = time.Minute
 
 // removeStaleSockets removes sockets in dir that nobody serves.
 func removeStaleSockets(dir string) {
@@ -46,7 +46,7 @@ func removeStaleSockets(dir string) {
 	}
 	for _, path := range paths {
 		info, err := os.Lstat(path)
-		if err != nil || info.Mode()&os.ModeSocket == 0 || time.Since(info.ModTime()) < staleAfter {
+		if err != nil || info.Mode()&os.ModeSocket == 0 || time.Since(info.ModTime()) < staleSocketAge {
 			continue
 		}
 		c, err := net.DialTimeout("unix", path, time.Second)

@@ -96,10 +96,10 @@ func (r Rejoin) HasUnsent() bool { return r.UnsentChanges+r.UnsentFiles > 0 || r
 func (r Rejoin) OpenWarning() string { return UnsentFiles{Open: r.Open}.Describe(0) }
 
 var recoverVerb = registerVerb(verbSpec[Recovery]{
-	name: "recover", whenRemoved: always,
+	name: "recover", allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		// all admins may be lost
-		return auditedClusterChange{command: "cluster recover", ownerMay: true, isFinal: true}, q.Yes
+		return auditedClusterChange{command: "cluster recover", ownerAllowed: true, isFinal: true}, q.Yes
 	},
 	answer: func(r verbCall) (Recovery, error) { return r.node.Recover(r.ctx, r.Yes) },
 })
@@ -109,9 +109,9 @@ func (c *Client) Recover(ctx context.Context, yes bool) (Recovery, error) {
 }
 
 var rejoinVerb = registerVerb(verbSpec[Rejoin]{
-	name: "rejoin", whenRemoved: always,
+	name: "rejoin", allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
-		return auditedClusterChange{command: "cluster rejoin", target: q.Text, ownerMay: true, isFinal: true}, q.Yes
+		return auditedClusterChange{command: "cluster rejoin", target: q.Text, ownerAllowed: true, isFinal: true}, q.Yes
 	},
 	answer: func(r verbCall) (Rejoin, error) { return r.node.Rejoin(r.ctx, r.Text, r.Yes) },
 })

@@ -27,18 +27,18 @@ type Options struct {
 
 // Server serves the control socket and the HTTP address of one peer.
 type Server struct {
-	opts    Options
-	socket  net.Listener
-	public  net.Listener // nil when off
-	web     net.Listener // nil when off
-	started time.Time
-	node    ManagedPeer // set by Run
+	opts           Options
+	socket         net.Listener
+	publicListener net.Listener // nil when off
+	webListener    net.Listener // nil when off
+	startTime      time.Time
+	node           ManagedPeer // set by Run
 
-	opening   atomic.Pointer[string] // see SetOpening
-	open      chan struct{}          // closed when node is set
-	serveOnce sync.Once              // calls serve
-	cancel    func()                 // set by serve
-	served    chan error
+	openingReason atomic.Pointer[string] // see SetOpening
+	nodeReady     chan struct{}          // closed when node is set
+	serveOnce     sync.Once              // calls serve
+	cancel        func()                 // set by serve
+	serveErr      chan error
 }
 
 // NewServer opens the listeners before there is a peer to serve. An address in use is therefore reported before a
@@ -50,7 +50,7 @@ func NewServer(opts Options) (*Server, error) {
 		opts.Stop = func() {}
 	}
 
-	s := &Server{opts: opts, started: time.Now(), open: make(chan struct{}), served: make(chan error, 1)}
+	s := &Server{opts: opts, startTime: time.Now(), nodeReady: make(chan struct{}), serveErr: make(chan error, 1)}
 	var err error
 	s.socket, err = ListenSocket(opts.Data)
 	if err != nil {
@@ -58,7 +58,7 @@ func NewServer(opts Options) (*Server, error) {
 	}
 
 	if opts.HTTP != "" && opts.HTTP != "off" {
-		s.web, err = net.Listen("tcp", opts.HTTP)
+		s.webListener, err = net.Listen("tcp", opts.HTTP)
 		if err != nil {
 			s.socket.Close()
 			return nil, peer.ListenError("--http", opts.HTTP, err)
@@ -66,7 +66,7 @@ func NewServer(opts Options) (*Server, error) {
 	}
 
 	if opts.Public != "" {
-		s.public, err = ListenPublic(opts.Public)
+		s.publicListener, err = ListenPublic(opts.Public)
 		if err != nil { // the peer works without it
 			opts.Log.Warn("other users cannot ask this peer for its status", "err", err)
 		}
@@ -76,10 +76,10 @@ func NewServer(opts Options) (*Server, error) {
 
 // HTTP returns the HOST:PORT of the status page, or "".
 func (s *Server) HTTP() string {
-	if s.web == nil {
+	if s.webListener == nil {
 		return ""
 	}
-	return s.web.Addr().String()
+	return s.webListener.Addr().String()
 }
 
 // Close closes the listeners of a server that will not run. Waiting questions fail.
@@ -90,56 +90,56 @@ func (s *Server) Close() {
 		s.cancel()
 	}
 	s.socket.Close()
-	if s.public != nil {
-		s.public.Close()
+	if s.publicListener != nil {
+		s.publicListener.Close()
 	}
-	if s.web != nil {
-		s.web.Close()
+	if s.webListener != nil {
+		s.webListener.Close()
 	}
 }
 
 // Run serves node until ctx ends. Requests in progress then have one second to finish.
 func (s *Server) Run(ctx context.Context, node ManagedPeer) error {
 	s.node = node
-	close(s.open)
+	close(s.nodeReady)
 	s.serveOnce.Do(s.serve)
 	defer s.cancel()
 	defer context.AfterFunc(ctx, s.cancel)()
-	return fault.Wrap("admin", <-s.served)
+	return fault.Wrap("admin", <-s.serveErr)
 }
 
 // serve begins to answer on all listeners, until cancel is called.
 func (s *Server) serve() {
-	ctx, end := context.WithCancel(context.Background())
-	s.cancel = end
-	base := func(net.Listener) context.Context { return ctx }
+	ctx, cancel := context.WithCancel(context.Background())
+	s.cancel = cancel
+	baseContext := func(net.Listener) context.Context { return ctx }
 	newControl := func() *controlServer { return &controlServer{node: s.node, status: s.status, stop: s.opts.Stop} }
 	private := func() http.Handler { return newControl().privateHandler() }
 	public := func() http.Handler { return newControl().publicHandler() }
-	errs := slog.NewLogLogger(s.opts.Log.Handler(), slog.LevelDebug)
+	errorLog := slog.NewLogLogger(s.opts.Log.Handler(), slog.LevelDebug)
 
 	servers := []*http.Server{{
-		Handler: s.delayUntilOpen(private), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
+		Handler: s.delayUntilOpen(private), BaseContext: baseContext, ConnContext: withUser, ErrorLog: errorLog,
 	}}
 	listeners := []net.Listener{s.socket}
-	if s.public != nil {
+	if s.publicListener != nil {
 		servers = append(servers, &http.Server{
-			Handler: s.delayUntilOpen(public), BaseContext: base, ConnContext: withUser, ErrorLog: errs,
+			Handler: s.delayUntilOpen(public), BaseContext: baseContext, ConnContext: withUser, ErrorLog: errorLog,
 		})
-		listeners = append(listeners, s.public)
+		listeners = append(listeners, s.publicListener)
 	}
-	if s.web != nil {
+	if s.webListener != nil {
 		servers = append(servers, &http.Server{
-			Handler: s.delayUntilOpen(s.webHandler), BaseContext: base, ReadTimeout: localrpc.RequestTimeout,
-			WriteTimeout: 30 * time.Second, ErrorLog: errs,
+			Handler: s.delayUntilOpen(s.webHandler), BaseContext: baseContext, ReadTimeout: localrpc.RequestTimeout,
+			WriteTimeout: 30 * time.Second, ErrorLog: errorLog,
 		})
-		listeners = append(listeners, s.web)
+		listeners = append(listeners, s.webListener)
 	}
 
 	for _, srv := range servers {
 		localrpc.LimitServer(srv)
 	}
-	go func() { s.served <- localrpc.Serve(ctx, servers, listeners) }()
+	go func() { s.serveErr <- localrpc.Serve(ctx, servers, listeners) }()
 }
 
 // status returns the node's status with the fields that only the server knows.

@@ -86,7 +86,7 @@ func (c *Client) Sizes(ctx context.Context, path string, top int) (Sizes, error)
 
 var watchVerb = registerVerb(verbSpec[FileEvents]{
 	name: "watch", access: checkedByNode, needsUpdate: true,
-	passive: func(q verbArgs) bool { return q.Watch != nil && q.Watch.Passive },
+	isPassive: func(q verbArgs) bool { return q.Watch != nil && q.Watch.Passive },
 	answer: func(r verbCall) (FileEvents, error) {
 		if r.Watch == nil {
 			return FileEvents{}, fault.New("watch", fault.Invalid, "which path?")

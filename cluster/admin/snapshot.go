@@ -136,7 +136,7 @@ func (r snapshotRequest) name(i int) string {
 func snapshotAction(q verbArgs, command string, args ...string) auditedClusterChange {
 	what := strings.Join(append([]string{"snapshot", command}, args...), " ")
 	what += flagIf(q.Snapshot.Replace, "--replace") + flagIf(q.Snapshot.DryRun, "--dry-run")
-	return auditedClusterChange{command: strings.TrimSpace(what), target: q.path(), routine: true}
+	return auditedClusterChange{command: strings.TrimSpace(what), target: q.path(), skipUserAudit: true}
 }
 
 var createSnapshotVerb = registerVerb(verbSpec[SnapshotTaken]{

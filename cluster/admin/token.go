@@ -28,8 +28,8 @@ type Token struct {
 func (t Token) String() string { return "token " + t.ID }
 
 var createTokenVerb = registerVerb(verbSpec[Token]{
-	name:    "token",
-	created: func(t Token) string { return t.ID },
+	name:        "token",
+	auditTarget: func(t Token) string { return t.ID },
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Token != nil && q.Token.Role != "" {
 			return auditedClusterChange{command: "token create --role " + q.Token.Role}, true

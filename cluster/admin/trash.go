@@ -179,7 +179,7 @@ var restoreTrashVerb = registerVerb(verbSpec[Restored]{
 		if q.Trash == nil {
 			return auditedClusterChange{}, false
 		}
-		return auditedClusterChange{command: "trash restore", target: string(q.Trash.Path), ownerMay: true}, true
+		return auditedClusterChange{command: "trash restore", target: string(q.Trash.Path), ownerAllowed: true}, true
 	},
 	answer: withTrashRequest(ManagedPeer.RestoreTrash),
 })
@@ -194,7 +194,8 @@ var emptyTrashVerb = registerVerb(verbSpec[Emptied]{
 		if q.Trash == nil {
 			return auditedClusterChange{}, false
 		}
-		return auditedClusterChange{command: "trash empty", target: string(q.Trash.Path), ownerMay: true}, q.Trash.Yes
+		return auditedClusterChange{command: "trash empty", target: string(q.Trash.Path), ownerAllowed: true},
+			q.Trash.Yes
 	},
 	answer: withTrashRequest(ManagedPeer.EmptyTrash),
 })

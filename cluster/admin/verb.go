@@ -15,19 +15,19 @@ type verbSpec[D any] struct {
 	access      accessLevel
 	needsUpdate bool // if the daemon or its cluster is too old for the verb, the client advises an update
 
-	// passive selects the questions that do not wake a resting peer. They are asked all the time, or must also work
+	// isPassive selects the questions that do not wake a resting peer. They are asked all the time, or must also work
 	// without the cluster. Before the others, the peer brings its state up to date.
-	passive func(verbArgs) bool
+	isPassive func(verbArgs) bool
 	// action returns the administrative act of a question, or false if the question only looks. An act needs the right
 	// role, and goes into the audit. A verb that changes nothing, or only this machine, needs none.
 	action func(verbArgs) (auditedClusterChange, bool)
-	// whenRemoved selects the acts that a peer still allows after its removal from the drive. They concern only that
-	// machine, or can end the removal.
-	whenRemoved func(verbArgs) bool
-	// created returns auditedClusterChange.target if only the answer has it.
-	created func(D) string
-	// notable selects the results for which a routine act is recorded for all users. It also gets those of failures.
-	notable func(D) bool
+	// allowedIfRemoved selects the acts that a peer still allows after its removal from the drive. They concern only
+	// that machine, or can end the removal.
+	allowedIfRemoved func(verbArgs) bool
+	// auditTarget returns auditedClusterChange.target if only the answer has it.
+	auditTarget func(D) string
+	// isNotable selects the results for which a routine act is recorded for all users. It also gets those of failures.
+	isNotable func(D) bool
 	// answer checks a question, and passes it to the node.
 	answer func(verbCall) (D, error)
 
@@ -102,7 +102,7 @@ func (s *verbSpec[D]) serveRequest(c *controlServer, w http.ResponseWriter, r *h
 		localrpc.WriteError(w, err)
 		return
 	}
-	if s.passive == nil || !s.passive(req) {
+	if s.isPassive == nil || !s.isPassive(req) {
 		defer c.node.Attend(r.Context())()
 	}
 	doc, err := s.execute(c, r, req)
@@ -129,19 +129,19 @@ func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, req verbArgs) (
 	}
 
 	err = c.checkRole(ctx, action, req)
-	if err == nil && (s.whenRemoved == nil || !s.whenRemoved(req)) {
+	if err == nil && (s.allowedIfRemoved == nil || !s.allowedIfRemoved(req)) {
 		err = c.node.RemovedErr()
 	}
 	if err == nil {
 		doc, err = s.answer(verbCall{req, c, ctx})
 	}
-	if s.created != nil {
-		action.target = s.created(doc)
+	if s.auditTarget != nil {
+		action.target = s.auditTarget(doc)
 	}
 
 	recorded := action.isFinal && err == nil
-	notable := s.notable != nil && s.notable(doc)
-	exempt := action.routine && CallerOf(ctx).IsOrdinary() && !notable
+	notable := s.isNotable != nil && s.isNotable(doc)
+	exempt := action.skipUserAudit && CallerOf(ctx).IsOrdinary() && !notable
 	if !recorded && !exempt {
 		c.recordAction(r, action, err)
 	}

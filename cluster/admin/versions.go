@@ -176,11 +176,12 @@ func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, 
 var restoreVersionsVerb = registerVerb(verbSpec[VersionsRestored]{
 	name: "version-restore", access: checkedByNode, needsUpdate: true,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
-		return auditedClusterChange{command: "restore", target: string(q.Version.Path), ownerMay: true, routine: true},
+		return auditedClusterChange{command: "restore", target: string(q.Version.Path), ownerAllowed: true,
+				skipUserAudit: true},
 			!q.Version.DryRun
 	},
-	notable: func(doc VersionsRestored) bool { return doc.Replaced > 0 },
-	answer:  withVersionRequest(ManagedPeer.RestoreVersions),
+	isNotable: func(doc VersionsRestored) bool { return doc.Replaced > 0 },
+	answer:    withVersionRequest(ManagedPeer.RestoreVersions),
 })
 
 func (c *Client) RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error) {
@@ -194,17 +195,17 @@ type FileVersionSource interface {
 
 // OpenVersion returns a reader of a version. It is not safe for concurrent use, and need not be closed.
 func OpenVersion(ctx context.Context, from FileVersionSource, ask VersionAsk) (*io.SectionReader, FileVersion, error) {
-	r := &fileVersionReader{ctx: ctx, from: from, req: ask}
+	r := &fileVersionReader{ctx: ctx, source: from, req: ask}
 	part, err := from.ReadVersion(ctx, r.req)
 	return io.NewSectionReader(r, 0, part.Size), part.FileVersion, err
 }
 
 // fileVersionReader keeps the last part that it has read.
 type fileVersionReader struct {
-	ctx  context.Context
-	from FileVersionSource
-	req  VersionAsk
-	part []byte // at req.Offset
+	ctx    context.Context
+	source FileVersionSource
+	req    VersionAsk
+	part   []byte // at req.Offset
 }
 
 func (r *fileVersionReader) ReadAt(p []byte, off int64) (n int, err error) {
@@ -214,7 +215,7 @@ func (r *fileVersionReader) ReadAt(p []byte, off int64) (n int, err error) {
 			r.req.Offset = pos
 			r.req.Length = VersionPartMax
 			r.part = nil
-			part, err := r.from.ReadVersion(r.ctx, r.req)
+			part, err := r.source.ReadVersion(r.ctx, r.req)
 			if err != nil {
 				return n, err
 			}

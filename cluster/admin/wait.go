@@ -47,11 +47,11 @@ func (c *controlServer) wait(ctx context.Context, req verbArgs) error {
 
 	tick := time.NewTicker(waitPollInterval)
 	defer tick.Stop()
-	for why, next := "", ""; ; {
+	for lastReason, lastAdvice := "", ""; ; {
 		ok, reason, advice, err := c.checkCondition(ctx, req)
-		if why == "" || ctx.Err() == nil { // an interrupted try does not know the reason
-			why = reason
-			next = advice
+		if lastReason == "" || ctx.Err() == nil { // an interrupted try does not know the reason
+			lastReason = reason
+			lastAdvice = advice
 		}
 
 		if ok {
@@ -61,9 +61,9 @@ func (c *controlServer) wait(ctx context.Context, req verbArgs) error {
 			return err
 		}
 		if !clock.Await(ctx, tick.C) {
-			err := error(fault.New("wait "+req.Text, fault.Timeout, "%s", why))
-			if next != "" {
-				err = fault.Advise(err, "%s", next)
+			err := error(fault.New("wait "+req.Text, fault.Timeout, "%s", lastReason))
+			if lastAdvice != "" {
+				err = fault.Advise(err, "%s", lastAdvice)
 			}
 			return err
 		}

@@ -36,13 +36,13 @@ var writersVerb = registerVerb(verbSpec[[]Writing]{
 // Writers divides the paths among as many questions as they need.
 func (c *Client) Writers(ctx context.Context, paths []string) (results []Writing, err error) {
 	for {
-		asked := fittingPaths(paths)
-		answers, err := writersVerb.call(ctx, c, verbArgs{Paths: asked})
+		batch := fittingPaths(paths)
+		answers, err := writersVerb.call(ctx, c, verbArgs{Paths: batch})
 		if err != nil {
 			return nil, err
 		}
 		results = append(results, answers...)
-		paths = paths[len(asked):]
+		paths = paths[len(batch):]
 		if len(paths) == 0 {
 			return results, nil
 		}

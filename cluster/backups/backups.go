@@ -33,8 +33,8 @@ const (
 	progressTTL    = 10 * time.Second // a run without a report for this time has died
 	checkInterval  = 5 * time.Second
 	proposeTimeout = 30 * time.Second
-	// quietBelow is the shortest schedule whose good runs are all events. Shorter ones would flood the list.
-	quietBelow = time.Hour
+	// doneEventIntervalMin is the shortest schedule whose good runs are all events. Shorter ones would flood the list.
+	doneEventIntervalMin = time.Hour
 )
 
 // PlanAndRunRegistry keeps the records of backups for admin.ManagedPeer. Set its fields before use.
@@ -240,13 +240,13 @@ func (reg *PlanAndRunRegistry) ReportBackup(ctx context.Context, report admin.Ba
 		return nil
 	}
 
-	before := reg.describe(b, now).BackupStatus
+	oldStatus := reg.describe(b, now).BackupStatus
 	if report.Cause != "" {
 		cause := admin.Printable(report.Cause)
 		err := reg.propose(ctx, state.BackupFailed, state.Backup{ID: b.ID, Failed: now.UnixNano(), Cause: cause})
 		if cause != b.Cause { // the retries of a schedule would repeat the event
 			reg.Event("backup failed", fmt.Sprintf("backup %s failed: %s; %s", report.ID, cause,
-				DescribeLastGood(before)))
+				DescribeLastGood(oldStatus)))
 		}
 		return err
 	}
@@ -256,11 +256,11 @@ func (reg *PlanAndRunRegistry) ReportBackup(ctx context.Context, report admin.Ba
 	}
 	err = reg.propose(ctx, state.BackupGood, state.Backup{ID: b.ID, Good: report.Taken.UnixNano(),
 		Took: int64(max(0, now.Sub(report.Taken))), Files: report.Files, Bytes: report.Bytes})
-	if missed := reg.Expected(report.Missed); err == nil && len(missed) > 0 {
+	if missedPeers := reg.Expected(report.Missed); err == nil && len(missedPeers) > 0 {
 		reg.Event("snapshot incomplete", fmt.Sprintf("backup %s may lack the newest changes of %s", report.ID,
-			admin.Printable(strings.Join(missed, ", "))))
+			admin.Printable(strings.Join(missedPeers, ", "))))
 	}
-	if err == nil && (b.Every == 0 || b.Every >= int64(quietBelow) || before.State != admin.BackupGood) {
+	if err == nil && (b.Every == 0 || b.Every >= int64(doneEventIntervalMin) || oldStatus.State != admin.BackupGood) {
 		reg.Event("backup done", fmt.Sprintf("backup %s is complete, with %s", report.ID,
 			cluster.FormatBytes(report.Bytes)))
 	}

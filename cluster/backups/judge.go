@@ -26,10 +26,10 @@ func plausibleTime(ns int64, now time.Time) time.Time {
 
 // nextRun returns when a schedule wants its next run, which is now if it has missed one.
 func nextRun(b state.Backup, timeOfDay string, now time.Time) time.Time {
-	every := time.Duration(b.Every)
-	next := nextDueAfter(plausibleTime(b.Good, now).In(now.Location()), every, timeOfDay).UTC()
+	interval := time.Duration(b.Every)
+	next := nextDueAfter(plausibleTime(b.Good, now).In(now.Location()), interval, timeOfDay).UTC()
 	if b.Failures > 0 {
-		next = plausibleTime(b.Failed, now).Add(min(retryMin<<min(b.Failures-1, 16), retryMax, every))
+		next = plausibleTime(b.Failed, now).Add(min(retryMin<<min(b.Failures-1, 16), retryMax, interval))
 	}
 	if (b.Good == 0 && b.Failures == 0) || next.Before(now) {
 		return now.UTC()
@@ -40,9 +40,9 @@ func nextRun(b state.Backup, timeOfDay string, now time.Time) time.Time {
 // isOverdue reports whether a schedule should have completed a newer run. It needs no news from the peer that makes the
 // backup. The grace allows for a run that begins late, and takes twice as long as the last one.
 func isOverdue(b state.Backup, now time.Time) bool {
-	every := time.Duration(b.Every)
+	interval := time.Duration(b.Every)
 	age := min(now.Sub(plausibleTime(b.Good, now)), now.Sub(plausibleTime(b.Since, now)))
-	return every > 0 && age-every > every/4+2*time.Duration(b.Took)+retryMin
+	return interval > 0 && age-interval > interval/4+2*time.Duration(b.Took)+retryMin
 }
 
 // statusOf returns the status of a backup that the named peer makes.

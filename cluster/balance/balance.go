@@ -21,34 +21,34 @@ const (
 
 // Plan knows how much each peer must give or take. It takes its own decisions into account.
 type Plan struct {
-	view  cluster.View
-	judge *placement.RedundancyChecker
-	loads []peerLoad // of the peers in view
+	view    cluster.View
+	checker *placement.RedundancyChecker
+	loads   []peerLoad // of the peers in view
 }
 
 // peerLoad is how much a peer holds, and how much it should hold.
 type peerLoad struct {
-	takesPart       bool // it takes part in balancing
-	stored, goal    int64
-	capacity, limit int64   // it takes no more than limit
-	unseen          int64   // bytes on the peer whose extents the plan has not seen yet
-	credit          float64 // bytes that the peer should have given by now and has not
-	threshold       float64 // it gives an extent if credit is at least this share of the extent's size
+	takesPart              bool // it takes part in balancing
+	storedBytes, goalBytes int64
+	capacity, limitBytes   int64   // it takes no more than limit
+	unscannedBytes         int64   // bytes on the peer whose extents the plan has not seen yet
+	owedBytes              float64 // bytes that the peer should have given by now and has not
+	giveThreshold          float64 // it gives an extent if credit is at least this share of the extent's size
 }
 
 // NewPlan creates a plan for the peers in v. A peer holds at most one replica or shard of each extent. perPeerMax is
 // the maximum of bytes that this allows; 0 is no limit.
 func NewPlan(v cluster.View, perPeerMax int64) *Plan {
-	p := &Plan{view: placement.WithFreeReserve(v), judge: placement.RedundancyCheckerFor(v),
+	p := &Plan{view: placement.WithFreeReserve(v), checker: placement.RedundancyCheckerFor(v),
 		loads: make([]peerLoad, len(v.Peers))}
 	for i := range p.view.Peers {
 		peer := &p.view.Peers[i]
 		l := peerLoad{takesPart: takesPart(peer) && !v.Far(peer.ID), capacity: peer.Capacity,
-			stored: peer.Stored + peer.InFlight}
-		l.unseen = l.stored
-		l.limit = max(l.stored, peer.Capacity-peer.Reserve)
+			storedBytes: peer.Stored + peer.InFlight}
+		l.unscannedBytes = l.storedBytes
+		l.limitBytes = max(l.storedBytes, peer.Capacity-peer.Reserve)
 		// If many peers must each give less than one extent, the right number of them gives one.
-		_, l.threshold = math.Modf(float64(i+1) * math.Phi)
+		_, l.giveThreshold = math.Modf(float64(i+1) * math.Phi)
 		p.loads[i] = l
 	}
 	p.setGoals(perPeerMax)
@@ -67,12 +67,12 @@ func (p *Plan) setGoals(perPeerMax int64) {
 	total := int64(0)
 	for i := range p.loads {
 		l := &p.loads[i]
-		l.goal = l.limit
+		l.goalBytes = l.limitBytes
 		if perPeerMax > 0 {
-			l.goal = max(l.stored, min(l.goal, perPeerMax))
+			l.goalBytes = max(l.storedBytes, min(l.goalBytes, perPeerMax))
 		}
 		if l.takesPart {
-			total += l.stored
+			total += l.storedBytes
 		}
 	}
 
@@ -80,7 +80,7 @@ func (p *Plan) setGoals(perPeerMax int64) {
 	bytesAtFill := func(fill float64) (sum int64) {
 		for _, l := range p.loads {
 			if l.takesPart {
-				sum += min(l.goal, int64(fill*float64(l.capacity)))
+				sum += min(l.goalBytes, int64(fill*float64(l.capacity)))
 			}
 		}
 		return sum
@@ -101,12 +101,14 @@ func (p *Plan) setGoals(perPeerMax int64) {
 
 	for i := range p.loads {
 		l := &p.loads[i]
-		l.goal = min(l.goal, int64(high*float64(l.capacity)))
+		l.goalBytes = min(l.goalBytes, int64(high*float64(l.capacity)))
 	}
 }
 
 // excess returns how far a peer that holds stored bytes is above its goal, as a share of its capacity.
-func (l *peerLoad) excess(stored int64) float64 { return float64(stored-l.goal) / float64(l.capacity) }
+func (l *peerLoad) excess(stored int64) float64 {
+	return float64(stored-l.goalBytes) / float64(l.capacity)
+}
 
 // Spread returns the difference in fill between the peers that are farthest above and farthest below their goals. If
 // all can reach their goals, it is the difference between the fullest and the emptiest peer.
@@ -115,8 +117,8 @@ func (p *Plan) Spread() float64 {
 	high := 0.0
 	for i := range p.loads {
 		if l := &p.loads[i]; l.takesPart {
-			low = min(low, l.excess(l.stored))
-			high = max(high, l.excess(l.stored))
+			low = min(low, l.excess(l.storedBytes))
+			high = max(high, l.excess(l.storedBytes))
 		}
 	}
 	return high - low
@@ -126,7 +128,7 @@ func (p *Plan) Spread() float64 {
 func (p *Plan) BytesLeft() (bytes int64) {
 	for i := range p.loads {
 		if l := &p.loads[i]; l.takesPart {
-			bytes += max(0, l.goal-l.stored)
+			bytes += max(0, l.goalBytes-l.storedBytes)
 		}
 	}
 	return bytes
@@ -135,7 +137,7 @@ func (p *Plan) BytesLeft() (bytes int64) {
 // Stored returns how much a peer will hold after all moves that were decided.
 func (p *Plan) Stored(id cluster.PeerID) int64 {
 	if i := p.view.Position(id); i >= 0 {
-		return p.loads[i].stored
+		return p.loads[i].storedBytes
 	}
 	return 0
 }

@@ -23,79 +23,81 @@ type MoveCandidate struct {
 // A move never makes the replicas or shards more crowded (placement.FailureDomainOverlap). The target is never fuller
 // than the source afterwards, so the moves always end.
 func (p *Plan) Move(e MoveCandidate) (from, to cluster.PeerID, ok bool) {
-	giver := -1
+	sourceIndex := -1
 	for _, id := range e.Holders {
 		i := p.view.Position(id)
 		if i < 0 || !p.loads[i].takesPart {
 			continue
 		}
 		l := &p.loads[i]
-		if surplus := l.stored - l.goal; surplus > 0 {
+		if surplus := l.storedBytes - l.goalBytes; surplus > 0 {
 			// The peer gives the same share of each extent that is still to come, which spreads the moves.
-			l.credit += float64(e.Bytes) * min(1, float64(surplus)/float64(max(1, l.unseen)))
-			if l.credit >= l.threshold*float64(e.Bytes) && (giver < 0 || l.credit > p.loads[giver].credit) {
-				giver = i
+			l.owedBytes += float64(e.Bytes) * min(1, float64(surplus)/float64(max(1, l.unscannedBytes)))
+			if l.owedBytes >= l.giveThreshold*float64(e.Bytes) &&
+				(sourceIndex < 0 || l.owedBytes > p.loads[sourceIndex].owedBytes) {
+				sourceIndex = i
 			}
 		}
-		l.unseen -= e.Bytes
+		l.unscannedBytes -= e.Bytes
 	}
-	if giver < 0 {
+	if sourceIndex < 0 {
 		return from, to, false
 	}
 
-	taker := p.pickReceiver(e, giver)
-	if taker < 0 {
+	targetIndex := p.pickReceiver(e, sourceIndex)
+	if targetIndex < 0 {
 		return from, to, false
 	}
 
-	p.loads[giver].credit -= float64(e.Bytes)
-	p.loads[giver].stored -= e.Bytes
-	p.loads[taker].stored += e.Bytes
-	return p.view.Peers[giver].ID, p.view.Peers[taker].ID, true
+	p.loads[sourceIndex].owedBytes -= float64(e.Bytes)
+	p.loads[sourceIndex].storedBytes -= e.Bytes
+	p.loads[targetIndex].storedBytes += e.Bytes
+	return p.view.Peers[sourceIndex].ID, p.view.Peers[targetIndex].ID, true
 }
 
 // Undo cancels a move that was not carried out.
 func (p *Plan) Undo(e MoveCandidate, from, to cluster.PeerID) {
 	if i := p.view.Position(from); i >= 0 {
-		p.loads[i].stored += e.Bytes
+		p.loads[i].storedBytes += e.Bytes
 	}
 	if i := p.view.Position(to); i >= 0 {
-		p.loads[i].stored -= e.Bytes
+		p.loads[i].storedBytes -= e.Bytes
 	}
 }
 
 // pickReceiver returns the peer that is farthest below its goal among those that may get e from giver, or -1 if there
 // is none.
-func (p *Plan) pickReceiver(e MoveCandidate, giver int) int {
-	source := &p.view.Peers[giver]
-	remaining := slices.DeleteFunc(slices.Concat(e.Holders, e.Others),
+func (p *Plan) pickReceiver(e MoveCandidate, sourceIndex int) int {
+	source := &p.view.Peers[sourceIndex]
+	otherHolders := slices.DeleteFunc(slices.Concat(e.Holders, e.Others),
 		func(id cluster.PeerID) bool { return id == source.ID })
-	crowding := p.judge.CrowdingFunc(e.Goal, remaining)
-	from := &p.loads[giver]
-	before := crowding(&source.Member)
-	after := from.excess(from.stored - e.Bytes)
+	overlapOf := p.checker.CrowdingFunc(e.Goal, otherHolders)
+	sourceLoad := &p.loads[sourceIndex]
+	sourceOverlap := overlapOf(&source.Member)
+	sourceExcessAfter := sourceLoad.excess(sourceLoad.storedBytes - e.Bytes)
 
 	best := -1
 	bestExcess := 0.0
-	bestCrowd := placement.FailureDomainOverlap(0)
+	bestOverlap := placement.FailureDomainOverlap(0)
 	for i := range p.loads {
 		l := &p.loads[i]
 		peer := &p.view.Peers[i]
-		if !l.takesPart || l.stored >= l.goal || l.stored+e.Bytes > l.limit || l.excess(l.stored+e.Bytes) > after {
+		if !l.takesPart || l.storedBytes >= l.goalBytes || l.storedBytes+e.Bytes > l.limitBytes ||
+			l.excess(l.storedBytes+e.Bytes) > sourceExcessAfter {
 			continue
 		}
 		if slices.Contains(e.Holders, peer.ID) || slices.Contains(e.Others, peer.ID) {
 			continue
 		}
-		candidateCrowd := crowding(&peer.Member)
-		if candidateCrowd.IsWorseThan(before) {
+		overlap := overlapOf(&peer.Member)
+		if overlap.IsWorseThan(sourceOverlap) {
 			continue
 		}
-		if excess := l.excess(l.stored); best < 0 || candidateCrowd < bestCrowd ||
-			(candidateCrowd == bestCrowd && excess < bestExcess) {
+		if excess := l.excess(l.storedBytes); best < 0 || overlap < bestOverlap ||
+			(overlap == bestOverlap && excess < bestExcess) {
 			best = i
 			bestExcess = excess
-			bestCrowd = candidateCrowd
+			bestOverlap = overlap
 		}
 	}
 	return best

@@ -36,11 +36,11 @@ type extraDiskCopyTracker struct {
 	mu     clock.Mutex // held for a round over the disks; taken before Saver.mu
 	byDisk map[CopyTargetDisk]*extraDiskCopyStatus
 	// the directories that are being written, perhaps by a call that CopyTargetDisk.Use has abandoned
-	busy        sync.Map
-	problem     atomic.Pointer[error]
-	source      atomic.Pointer[Reader] // the checkpoint, while it is being copied
-	rollbackDir atomic.Pointer[string] // see RollbackDir
-	firstTaken  int64                  // the earliest Header.Taken of this run's copies; 0: there is none yet
+	busyDirs      sync.Map
+	problem       atomic.Pointer[error]
+	source        atomic.Pointer[Reader] // the checkpoint, while it is being copied
+	rollbackDir   atomic.Pointer[string] // see RollbackDir
+	firstCopyTime int64                  // the earliest Header.Taken of this run's copies; 0: there is none yet
 }
 
 // copyUrgency says which copies a round writes.
@@ -54,25 +54,25 @@ const (
 
 // extraDiskCopyStatus describes the copy on one disk.
 type extraDiskCopyStatus struct {
-	searched    bool          // the disk was searched for the copy of an earlier run
-	index       uint64        // 0: there is none
-	lastAttempt time.Time     // when it was taken, or when the last attempt failed
-	used        bool          // the disk was opened or changed since then
-	mark        uint64        // at the last check
-	markChanged time.Time     // when the mark last changed, or the disk was opened
-	burst       time.Time     // the beginning of the latest burst at the last attempt
-	err         error         // of the last attempt
-	retry       time.Duration // the pause after err
-	rollbackDir string        // see RollbackDir
+	searched         bool          // the disk was searched for the copy of an earlier run
+	index            uint64        // 0: there is none
+	lastAttempt      time.Time     // when it was taken, or when the last attempt failed
+	usedSinceAttempt bool          // the disk was opened or changed since then
+	changeMark       uint64        // at the last check
+	markChangedAt    time.Time     // when the mark last changed, or the disk was opened
+	burstStart       time.Time     // the beginning of the latest burst at the last attempt
+	err              error         // of the last attempt
+	retryDelay       time.Duration // the pause after err
+	rollbackDir      string        // see RollbackDir
 }
 
-// isDue reports whether the disk needs a copy of the state at an index. daily says that it may be woken for that.
-func (c *extraDiskCopyStatus) isDue(now time.Time, index uint64, daily bool) bool {
-	since := now.Sub(c.lastAttempt).Abs() // the clock may have been set back
-	if c.err != nil && c.retry < copyRetryMax && since >= c.retry {
+// isDue reports whether the disk needs a copy of the state at an index. mayWake says that it may be woken for that.
+func (c *extraDiskCopyStatus) isDue(now time.Time, index uint64, mayWake bool) bool {
+	age := now.Sub(c.lastAttempt).Abs() // the clock may have been set back
+	if c.err != nil && c.retryDelay < copyRetryMax && age >= c.retryDelay {
 		return true
 	}
-	return (c.index != index || c.err != nil) && (daily || (c.used && since >= copyIntervalInUse))
+	return (c.index != index || c.err != nil) && (mayWake || (c.usedSinceAttempt && age >= copyIntervalInUse))
 }
 
 // CopyProblem returns why a further disk lacks a recent copy of the checkpoint, or nil.
@@ -110,49 +110,49 @@ func (sv *Saver) renewCopies(ctx context.Context, now time.Time, mode copyUrgenc
 	})
 	// All disks of a round share one new checkpoint, which is written only if one of them needs it.
 	renew := sync.OnceValue(func() error { return sv.renew(ctx, false) })
-	burst, open := sv.opts.Burst()
+	burstStart, burstOpen := sv.opts.Burst()
 	for _, d := range disks {
 		diskState := sv.copies.byDisk[d]
 		if diskState == nil {
-			diskState = &extraDiskCopyStatus{used: true, markChanged: now, burst: burst}
+			diskState = &extraDiskCopyStatus{usedSinceAttempt: true, markChangedAt: now, burstStart: burstStart}
 			sv.copies.byDisk[d] = diskState
 		}
-		if mark := d.ChangeMark(); mark != diskState.mark {
-			diskState.used = true
-			diskState.mark = mark
-			diskState.markChanged = now
-		} else if diskState.index == sv.Applied() && now.Sub(diskState.markChanged) >= copyIntervalInUse {
-			diskState.used = false // the copy knows all its blocks, and it may be asleep by now
+		if mark := d.ChangeMark(); mark != diskState.changeMark {
+			diskState.usedSinceAttempt = true
+			diskState.changeMark = mark
+			diskState.markChangedAt = now
+		} else if diskState.index == sv.Applied() && now.Sub(diskState.markChangedAt) >= copyIntervalInUse {
+			diskState.usedSinceAttempt = false // the copy knows all its blocks, and it may be asleep by now
 		}
 	}
 	// A stop has little time, so the disks that may have to wake up come last.
 	slices.SortStableFunc(disks, func(a, b CopyTargetDisk) int {
-		return sv.copies.byDisk[b].markChanged.Compare(sv.copies.byDisk[a].markChanged)
+		return sv.copies.byDisk[b].markChangedAt.Compare(sv.copies.byDisk[a].markChangedAt)
 	})
 
 	var problem error
 	var rollbackDir string
 	for _, target := range disks {
-		c := sv.copies.byDisk[target]
-		daily := mode == copyAtStop || (open && !c.burst.Equal(burst))
-		isDue := func() bool { return mode == copyAlways || c.isDue(now, sv.Applied(), daily) }
+		diskState := sv.copies.byDisk[target]
+		mayWake := mode == copyAtStop || (burstOpen && !diskState.burstStart.Equal(burstStart))
+		isDue := func() bool { return mode == copyAlways || diskState.isDue(now, sv.Applied(), mayWake) }
 		if isDue() {
-			c.burst = burst
+			diskState.burstStart = burstStart
 		}
-		if err := sv.renewCopy(ctx, target, c, now, isDue, renew); ctx.Err() != nil {
+		if err := sv.renewCopy(ctx, target, diskState, now, isDue, renew); ctx.Err() != nil {
 			return
 		} else if err != nil {
-			c.err = fmt.Errorf("%s has no recent copy of the metadata: %s", target.Dir(), fault.Text(err))
-			if c.retry == 0 {
+			diskState.err = fmt.Errorf("%s has no recent copy of the metadata: %s", target.Dir(), fault.Text(err))
+			if diskState.retryDelay == 0 {
 				sv.opts.Log.Warn("cannot copy the checkpoint to a disk", "dir", target.Dir(), "err", err)
-				sv.opts.OnProblem(c.err)
+				sv.opts.OnProblem(diskState.err)
 			}
-			c.lastAttempt = now
-			c.used = false
-			c.retry = min(max(2*c.retry, copyRetryMin), copyRetryMax)
+			diskState.lastAttempt = now
+			diskState.usedSinceAttempt = false
+			diskState.retryDelay = min(max(2*diskState.retryDelay, copyRetryMin), copyRetryMax)
 		}
-		problem = cmp.Or(problem, c.err)
-		rollbackDir = cmp.Or(rollbackDir, c.rollbackDir)
+		problem = cmp.Or(problem, diskState.err)
+		rollbackDir = cmp.Or(rollbackDir, diskState.rollbackDir)
 	}
 
 	sv.copies.rollbackDir.Store(&rollbackDir)
@@ -189,8 +189,9 @@ func (sv *Saver) renewCopy(
 
 	index, err := sv.writeCopy(ctx, d, now)
 	if err == nil {
-		*diskState = extraDiskCopyStatus{searched: true, index: index, lastAttempt: now, mark: diskState.mark,
-			burst:       diskState.burst,
+		*diskState = extraDiskCopyStatus{searched: true, index: index, lastAttempt: now,
+			changeMark:  diskState.changeMark,
+			burstStart:  diskState.burstStart,
 			rollbackDir: diskState.rollbackDir}
 	}
 	return err
@@ -201,7 +202,7 @@ func (sv *Saver) renewCopy(
 func (sv *Saver) findCopy(ctx context.Context, d CopyTargetDisk) (Header, error) {
 	var head Header
 	hasLostEntries := sv.lostEntriesPredicate()
-	alone := sv.opts.Alone()
+	onlyMember := sv.opts.Alone()
 
 	err := d.Use(ctx, func() error {
 		r, err := Open(Path(d.Dir()), sv.opts.Cipher)
@@ -212,7 +213,7 @@ func (sv *Saver) findCopy(ctx context.Context, d CopyTargetDisk) (Header, error)
 		}
 		r.Close()
 		switch {
-		case hasLostEntries(r.Header) && alone:
+		case hasLostEntries(r.Header) && onlyMember:
 			to, err := disk.QuarantineForGood(d.Dir(), fileName)
 			sv.opts.Log.Warn("the checkpoint on a disk is newer than the state, and is put aside", "to", to, "err", err)
 			return err
@@ -241,20 +242,20 @@ func (sv *Saver) writeCopy(ctx context.Context, d CopyTargetDisk, now time.Time)
 	defer r.Close() // that also ends an abandoned copy
 
 	head := Header{Owner: r.Owner, Index: r.Index, Encrypted: true, Taken: now.UnixNano()}
-	sv.copies.firstTaken = min(cmp.Or(sv.copies.firstTaken, head.Taken), head.Taken)
-	checkRoom := func(more int64) error {
-		left, err := d.FreeBytes()
-		if err == nil && left < more {
+	sv.copies.firstCopyTime = min(cmp.Or(sv.copies.firstCopyTime, head.Taken), head.Taken)
+	checkRoom := func(extraBytes int64) error {
+		freeBytes, err := d.FreeBytes()
+		if err == nil && freeBytes < extraBytes {
 			return fault.New("checkpoint", fault.NoSpace, "the disk is full")
 		}
 		return errors.Join(err, ctx.Err())
 	}
 
 	return head.Index, d.Use(ctx, func() error {
-		if _, busy := sv.copies.busy.LoadOrStore(d.Dir(), true); busy {
+		if _, busy := sv.copies.busyDirs.LoadOrStore(d.Dir(), true); busy {
 			return fault.New("checkpoint", fault.Busy, "an earlier write to the disk has not returned")
 		}
-		defer sv.copies.busy.Delete(d.Dir())
+		defer sv.copies.busyDirs.Delete(d.Dir())
 		if err := writeTempIn(d.Dir(), head, sv.opts.Cipher, r.Next, checkRoom); err != nil {
 			return err
 		}

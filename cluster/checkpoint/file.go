@@ -76,10 +76,10 @@ func frameChecksum(frame uint64, payload []byte) uint32 {
 // Reader reads a checkpoint. It changes nothing.
 type Reader struct {
 	Header
-	file   *os.File
-	cipher *crypt.LocalCipher
-	frames uint64 // read so far
-	ended  bool
+	file       *os.File
+	cipher     *crypt.LocalCipher
+	frameCount uint64 // read so far
+	atEnd      bool
 }
 
 // Open opens the checkpoint at path. It returns fault.NotExist if there is none, and fault.Corrupt if its head is
@@ -122,17 +122,17 @@ func (r *Reader) readHead() error {
 // Next returns the next chunk for state.Machine.Restore, or nil at the end. It returns fault.Corrupt if the file is
 // damaged or cut short, and fault.Refused if it is encrypted with another key.
 func (r *Reader) Next() ([]byte, error) {
-	if r.ended {
+	if r.atEnd {
 		return nil, nil
 	}
 
-	associated := r.associatedData(r.frames)
+	associated := r.associatedData(r.frameCount)
 	b, err := r.readFrame()
 	if err != nil {
 		return nil, err
 	}
-	r.ended = len(b) == 0
-	if r.ended {
+	r.atEnd = len(b) == 0
+	if r.atEnd {
 		return nil, nil
 	}
 
@@ -160,10 +160,10 @@ func (r *Reader) readFrame() ([]byte, error) {
 		return nil, err
 	}
 
-	if binary.LittleEndian.Uint32(header[4:]) != frameChecksum(r.frames, b) {
+	if binary.LittleEndian.Uint32(header[4:]) != frameChecksum(r.frameCount, b) {
 		return nil, r.corruptError("does not match its sum")
 	}
-	r.frames++
+	r.frameCount++
 	return b, nil
 }
 
@@ -176,7 +176,7 @@ func (r *Reader) readFull(b []byte) error {
 }
 
 func (r *Reader) corruptError(problem string) error {
-	return fault.New("checkpoint", fault.Corrupt, "%s: frame %d %s", r.file.Name(), r.frames, problem)
+	return fault.New("checkpoint", fault.Corrupt, "%s: frame %d %s", r.file.Name(), r.frameCount, problem)
 }
 
 // Close closes the file.
@@ -233,10 +233,10 @@ func removeTemp(dir string) { disk.Remove(filepath.Join(dir, tempName)) }
 
 // frameWriter writes the frames of one file.
 type frameWriter struct {
-	file      disk.File
-	checkRoom func(int64) error
-	offset    int64
-	frames    uint64
+	file       disk.File
+	checkRoom  func(int64) error
+	offset     int64
+	frameCount uint64
 }
 
 func (w *frameWriter) writeAll(h Header, cipher *crypt.LocalCipher, next func() ([]byte, error)) error {
@@ -253,7 +253,7 @@ func (w *frameWriter) writeAll(h Header, cipher *crypt.LocalCipher, next func() 
 			return err
 		}
 		if len(b) > 0 && h.Encrypted {
-			b = cipher.Seal(nil, b, h.associatedData(w.frames))
+			b = cipher.Seal(nil, b, h.associatedData(w.frameCount))
 		}
 	}
 
@@ -271,7 +271,7 @@ func (w *frameWriter) writeFrame(payload []byte) error {
 	}
 
 	header := binary.LittleEndian.AppendUint32(nil, uint32(len(payload)))
-	header = binary.LittleEndian.AppendUint32(header, frameChecksum(w.frames, payload))
+	header = binary.LittleEndian.AppendUint32(header, frameChecksum(w.frameCount, payload))
 	if err := w.file.WriteAll(w.offset, header, payload); err != nil {
 		return err
 	}
@@ -281,7 +281,7 @@ func (w *frameWriter) writeFrame(payload []byte) error {
 	}
 
 	w.offset += size
-	w.frames++
+	w.frameCount++
 	return nil
 }
 

@@ -12,8 +12,8 @@ import (
 // RollbackDir returns a directory on a further disk with metadata that the state has lost, or "". It does so until a
 // person removes that directory.
 func (sv *Saver) RollbackDir() string {
-	if kept := sv.copies.rollbackDir.Load(); kept != nil {
-		return *kept
+	if dir := sv.copies.rollbackDir.Load(); dir != nil {
+		return *dir
 	}
 	return ""
 }
@@ -23,7 +23,7 @@ func (sv *Saver) RollbackDir() string {
 // extraDiskCopyTracker.mu is held.
 func (sv *Saver) lostEntriesPredicate() func(Header) bool {
 	applied := sv.Applied()
-	firstTaken := sv.copies.firstTaken
+	firstTaken := sv.copies.firstCopyTime
 	return func(h Header) bool {
 		ofEarlierRun := firstTaken == 0 || h.Taken < firstTaken
 		return h.Index > applied ||
@@ -33,18 +33,18 @@ func (sv *Saver) lostEntriesPredicate() func(Header) bool {
 
 // findRollbackDir updates c.rollbackDir, and reports a new finding.
 func (sv *Saver) findRollbackDir(ctx context.Context, d CopyTargetDisk, c *extraDiskCopyStatus) error {
-	var kept string
+	var keptDir string
 	if err := d.Use(ctx, func() error {
 		if dirs := disk.QuarantineDirs(d.Dir()); len(dirs) > 0 {
-			kept = dirs[len(dirs)-1]
+			keptDir = dirs[len(dirs)-1]
 		}
 		return nil
 	}); err != nil {
 		return err
 	}
-	if kept != "" && c.rollbackDir == "" {
-		sv.opts.OnRollback(kept)
+	if keptDir != "" && c.rollbackDir == "" {
+		sv.opts.OnRollback(keptDir)
 	}
-	c.rollbackDir = kept
+	c.rollbackDir = keptDir
 	return nil
 }

@@ -67,18 +67,19 @@ type Options struct {
 // Saver is a state machine with its checkpoint. Give it to raft.Open in place of the machine, call Open, and then Run.
 type Saver struct {
 	*state.Machine
-	opts      Options
-	requested chan struct{} // one slot
+	opts               Options
+	checkpointRequests chan struct{} // one slot
 
-	index   atomic.Uint64 // of the checkpoint; 0: there is none that can be used
-	waived  atomic.Uint64 // the log may be cut up to here without a checkpoint, because the disk has no room for one
-	plain   atomic.Bool   // the file is not known to be encrypted
-	damaged atomic.Bool   // Parts have files to remove
-	problem atomic.Pointer[error]
-	copies  extraDiskCopyTracker
+	index atomic.Uint64 // of the checkpoint; 0: there is none that can be used
+	// the log may be cut up to here without a checkpoint, because the disk has no room for one
+	waivedIndex     atomic.Uint64
+	mayBePlaintext  atomic.Bool // the file is not known to be encrypted
+	hasDamagedParts atomic.Bool // Parts have files to remove
+	problem         atomic.Pointer[error]
+	copies          extraDiskCopyTracker
 
-	logEndAtOpen uint64 // the end of the log at Open
-	followed     uint64 // used only by Run: the index at the last poll
+	logEndAtOpen    uint64 // the end of the log at Open
+	lastPolledIndex uint64 // used only by Run: the index at the last poll
 
 	mu clock.Mutex // held while files are read or written, and while the state is replaced
 }
@@ -91,40 +92,40 @@ var (
 // NewSaver returns the saver of m's checkpoint. It does not look at the disk.
 func NewSaver(m *state.Machine, opts Options) *Saver {
 	opts.Parts = append(slices.Clone(opts.Parts), opts.Dir)
-	return &Saver{Machine: m, opts: opts, requested: make(chan struct{}, 1),
+	return &Saver{Machine: m, opts: opts, checkpointRequests: make(chan struct{}, 1),
 		copies: extraDiskCopyTracker{byDisk: map[CopyTargetDisk]*extraDiskCopyStatus{}}}
 }
 
 // Open finds the checkpoint of an earlier run. One beyond the log's last entry is from before a backup of log and state
 // was put back, and must never be joined with that log. It moves aside.
-func (sv *Saver) Open(last uint64) error {
-	sv.logEndAtOpen = last
-	defer func() { sv.damaged.Store(slices.ContainsFunc(sv.opts.Parts, disk.HasDamaged)) }()
+func (sv *Saver) Open(lastLogIndex uint64) error {
+	sv.logEndAtOpen = lastLogIndex
+	defer func() { sv.hasDamagedParts.Store(slices.ContainsFunc(sv.opts.Parts, disk.HasDamaged)) }()
 
 	r, err := Open(Path(sv.opts.Dir), sv.opts.Cipher)
 	if err != nil { // Run reports that, and writes a new one
-		sv.plain.Store(!errors.Is(err, fault.NotExist))
+		sv.mayBePlaintext.Store(!errors.Is(err, fault.NotExist))
 		return nil
 	}
 	r.Close()
 
-	if r.Owner == sv.opts.Owner && r.Index > last {
+	if r.Owner == sv.opts.Owner && r.Index > lastLogIndex {
 		move := disk.Quarantine
-		alone := sv.opts.Alone()
-		if alone { // nothing else has the later changes
+		onlyMember := sv.opts.Alone()
+		if onlyMember { // nothing else has the later changes
 			move = disk.QuarantineForGood
 		}
 		to, err := move(sv.opts.Dir, fileName)
 		if err == nil {
 			sv.opts.Log.Warn("the checkpoint is newer than the log, and was put aside", "index", r.Index, "to", to)
 		}
-		if err == nil && alone {
+		if err == nil && onlyMember {
 			sv.opts.OnRollback(to)
 		}
 		return err
 	}
 
-	sv.plain.Store(!r.Encrypted)
+	sv.mayBePlaintext.Store(!r.Encrypted)
 	if r.Owner == sv.opts.Owner {
 		sv.index.Store(r.Index)
 	}
@@ -132,10 +133,10 @@ func (sv *Saver) Open(last uint64) error {
 }
 
 // Checkpointed implements raft.Checkpointer.
-func (sv *Saver) Checkpointed() uint64 { return max(sv.index.Load(), sv.waived.Load()) }
+func (sv *Saver) Checkpointed() uint64 { return max(sv.index.Load(), sv.waivedIndex.Load()) }
 
 // RequestCheckpoint implements raft.Checkpointer.
-func (sv *Saver) RequestCheckpoint() { clock.Wake(sv.requested) }
+func (sv *Saver) RequestCheckpoint() { clock.Wake(sv.checkpointRequests) }
 
 // Index returns the index of the checkpoint, or 0 if there is none that can be used.
 func (sv *Saver) Index() uint64 { return sv.index.Load() }
@@ -149,7 +150,7 @@ func (sv *Saver) Problem() error {
 }
 
 // Encrypted reports whether neither the checkpoint nor a damaged part that waits for its removal can be plain.
-func (sv *Saver) Encrypted() bool { return !sv.plain.Load() && !sv.damaged.Load() }
+func (sv *Saver) Encrypted() bool { return !sv.mayBePlaintext.Load() && !sv.hasDamagedParts.Load() }
 
 // Run verifies the checkpoint, and then writes new ones as they are needed, until ctx ends. A failure is no reason to
 // stop the peer: see Problem.
@@ -161,20 +162,20 @@ func (sv *Saver) Run(ctx context.Context) error {
 
 	tick := clock.NewAlignedTicker(ctx, pollInterval)
 	defer tick.Stop()
-	for polls, pause, requested := 0, 0, false; ; {
+	for polls, pausePolls, requested := 0, 0, false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-sv.requested:
+		case <-sv.checkpointRequests:
 			requested = true
 		case <-tick.C:
 			polls++
-			pause--
+			pausePolls--
 			sv.followLog(ctx, polls%flushPolls == 0)
 		}
-		if pause <= 0 && (requested || sv.needsCheckpoint()) {
+		if pausePolls <= 0 && (requested || sv.needsCheckpoint()) {
 			if sv.renew(ctx, requested) != nil {
-				pause = retryPolls
+				pausePolls = retryPolls
 			}
 			requested = false
 		}
@@ -185,10 +186,10 @@ func (sv *Saver) Run(ctx context.Context) error {
 // has its only copy in the log.
 func (sv *Saver) followLog(ctx context.Context, flush bool) {
 	applied := sv.Applied()
-	if applied == sv.followed && (!flush || sv.Durable() >= applied) {
+	if applied == sv.lastPolledIndex && (!flush || sv.Durable() >= applied) {
 		return
 	}
-	sv.followed = applied
+	sv.lastPolledIndex = applied
 	if !sv.opts.Alone() {
 		return
 	}
@@ -229,16 +230,16 @@ func (sv *Saver) verifyFile(ctx context.Context) {
 // needsCheckpoint reports whether a new checkpoint is needed although the log has not asked for one.
 func (sv *Saver) needsCheckpoint() bool {
 	return sv.opts.Serves() &&
-		(sv.index.Load() == 0 || sv.needsEncryption() || sv.damaged.Load() || sv.Problem() != nil)
+		(sv.index.Load() == 0 || sv.needsEncryption() || sv.hasDamagedParts.Load() || sv.Problem() != nil)
 }
 
-func (sv *Saver) needsEncryption() bool { return sv.plain.Load() && sv.opts.Cipher.Enabled() }
+func (sv *Saver) needsEncryption() bool { return sv.mayBePlaintext.Load() && sv.opts.Cipher.Enabled() }
 
 // renew writes a checkpoint of the newest state, and then removes the damaged parts that it replaces.
 func (sv *Saver) renew(ctx context.Context, requested bool) error {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
-	replaces := sv.damaged.Load() && sv.opts.Serves()
+	replacesDamaged := sv.hasDamagedParts.Load() && sv.opts.Serves()
 	applied := sv.Applied()
 	if applied == 0 || (applied == sv.index.Load() && !sv.needsCheckpoint()) {
 		return nil
@@ -247,7 +248,7 @@ func (sv *Saver) renew(ctx context.Context, requested bool) error {
 	var err error
 
 	// The damaged parts may go only once the state that replaces them is on the disk.
-	if replaces {
+	if replacesDamaged {
 		err = sv.Flush(ctx)
 	}
 	if err == nil {
@@ -259,11 +260,11 @@ func (sv *Saver) renew(ctx context.Context, requested bool) error {
 
 	// Deleting files needs room in the log, so a full disk must not keep the log from being cut.
 	if requested && errors.Is(err, fault.NoSpace) && sv.opts.Verify() == nil {
-		sv.waived.Store(applied)
+		sv.waivedIndex.Store(applied)
 	}
 
 	sv.reportProblem(err)
-	if err == nil && replaces {
+	if err == nil && replacesDamaged {
 		sv.dropDamagedParts()
 	}
 	return err
@@ -316,7 +317,7 @@ func (sv *Saver) commitCheckpoint(h Header) error {
 		return err
 	}
 	sv.index.Store(h.Index)
-	sv.plain.Store(!h.Encrypted)
+	sv.mayBePlaintext.Store(!h.Encrypted)
 	return nil
 }
 
@@ -344,7 +345,7 @@ func (sv *Saver) reportProblem(err error) {
 }
 
 func (sv *Saver) dropDamagedParts() {
-	sv.damaged.Store(false)
+	sv.hasDamagedParts.Store(false)
 	for _, dir := range sv.opts.Parts {
 		if !disk.HasDamaged(dir) {
 			continue

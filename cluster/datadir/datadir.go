@@ -30,25 +30,25 @@ import (
 
 // Dir is a peer's data directory.
 type Dir struct {
-	Path     string
-	Lock     keylock.Key // of the identity
-	existing bool        // a peer has lived here before
-	log      *slog.Logger
-	id       *identity.Identity // nil until this peer knows who it is
-	Cipher   *crypt.LocalCipher // encrypts what only this peer reads
+	Path    string
+	Lock    keylock.Key // of the identity
+	hadPeer bool        // a peer has lived here before
+	log     *slog.Logger
+	id      *identity.Identity // nil until this peer knows who it is
+	Cipher  *crypt.LocalCipher // encrypts what only this peer reads
 
 	Stalls *DiskStallMonitor // nil until the state is open
 
 	StateTried atomic.Bool // the state is encrypted by now, unless that has failed
 
-	partInfos map[string]fs.FileInfo // used only by GuardParts: the parts at the first check
-	peers     []byte                 // used only by SavePeers: the list of members that was last written
+	partInfos      map[string]fs.FileInfo // used only by GuardParts: the parts at the first check
+	savedPeersJSON []byte                 // used only by SavePeers: the list of members that was last written
 }
 
-// New returns the directory at path, without looking at it. existing says that a peer has lived there, so that
+// New returns the directory at path, without looking at it. hadPeer says that a peer has lived there, so that
 // no new one may be created.
-func New(path string, lock keylock.Key, existing bool, log *slog.Logger) *Dir {
-	return &Dir{Path: path, Lock: lock, existing: existing, log: log, partInfos: map[string]fs.FileInfo{}}
+func New(path string, lock keylock.Key, hadPeer bool, log *slog.Logger) *Dir {
+	return &Dir{Path: path, Lock: lock, hadPeer: hadPeer, log: log, partInfos: map[string]fs.FileInfo{}}
 }
 
 // Identity returns the directory of this peer's identity.

@@ -15,15 +15,15 @@ const (
 	// OldDrives has a whole data directory for each drive that this machine has put aside.
 	OldDrives = "old-drives"
 
-	unfinishedAside = OldDrives + "/unfinished" // no peer starts while it exists
+	asideStagingDir = OldDrives + "/unfinished" // no peer starts while it exists
 )
 
 // PutAside moves the contents of a stopped peer's data directory to OldDrives/name, and returns that path. The entries
 // in stay are not moved. After an interruption, another call completes the move. If an entry cannot be moved, this call
 // moves the others back.
-func PutAside(data, name string, stay []string) (string, error) {
+func PutAside(data, name string, keepNames []string) (string, error) {
 	const op = "put aside"
-	staging := filepath.Join(data, unfinishedAside)
+	staging := filepath.Join(data, asideStagingDir)
 	target := filepath.Join(data, OldDrives, name)
 	entries, err := os.ReadDir(data)
 	if err == nil {
@@ -35,7 +35,7 @@ func PutAside(data, name string, stay []string) (string, error) {
 
 	var parts []string
 	for _, e := range entries {
-		if e.Name() != OldDrives && !slices.Contains(stay, e.Name()) {
+		if e.Name() != OldDrives && !slices.Contains(keepNames, e.Name()) {
 			parts = append(parts, e.Name())
 		}
 	}
@@ -74,7 +74,7 @@ func moveParts(parts []string, from, to string) (int, error) {
 
 // RefuseIfHalfAside returns an error if PutAside was interrupted in data.
 func RefuseIfHalfAside(data string) error {
-	if !pathExists(filepath.Join(data, unfinishedAside)) {
+	if !pathExists(filepath.Join(data, asideStagingDir)) {
 		return nil
 	}
 	return fault.Advise(fault.New("start", fault.Refused, "the old drive in %s is only partly put aside", data),

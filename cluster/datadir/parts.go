@@ -63,8 +63,8 @@ func HasPeerData(data string) bool {
 	return err == nil
 }
 
-// readParts returns the contents of partsFile. marked is false if no peer has lived here yet.
-func (d *Dir) readParts() (p dirOwnershipRecord, marked bool, err error) {
+// readParts returns the contents of partsFile. found is false if no peer has lived here yet.
+func (d *Dir) readParts() (p dirOwnershipRecord, found bool, err error) {
 	text, err := os.ReadFile(d.PartPath(partsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, false, nil
@@ -110,11 +110,11 @@ func (d *Dir) missingPartAdvice(owner cluster.PeerID) string {
 // CheckParts refuses a directory in which a part is missing or belongs to another peer.
 func (d *Dir) CheckParts() error {
 	self := d.id.ID()
-	record, marked, err := d.readParts()
+	record, hasRecord, err := d.readParts()
 	if err != nil {
 		return err
 	}
-	if marked && !record.damaged && record.Peer != self {
+	if hasRecord && !record.damaged && record.Peer != self {
 		return newMismatchError(fmt.Sprintf("put the identity of %s back into %s", record.Peer.Short(),
 			d.PartPath("identity")),
 			"%s is the directory of peer %s, but the identity in it is that of %s", d.Path, record.Peer.Short(),
@@ -125,7 +125,7 @@ func (d *Dir) CheckParts() error {
 	switch {
 	case err != nil:
 		return err
-	case owner.IsZero() && marked:
+	case owner.IsZero() && hasRecord:
 		return newMismatchError(d.missingPartAdvice(self),
 			"the log of peer %s is missing from %s: it may have voted, and without its log it would not know how",
 			self.Short(), d.PartPath("log"))
@@ -137,14 +137,14 @@ func (d *Dir) CheckParts() error {
 			"%s is a log of another cluster: %s, and this peer is of %s", d.PartPath("log"), name, d.id.Cluster)
 	}
 
-	return d.checkBlocks(record, marked)
+	return d.checkBlocks(record, hasRecord)
 }
 
-func (d *Dir) checkBlocks(record dirOwnershipRecord, marked bool) error {
+func (d *Dir) checkBlocks(record dirOwnershipRecord, hasRecord bool) error {
 	self := d.id.ID()
 	store, err := segment.IdentityOf(d.PartPath("blocks"))
 	if errors.Is(err, fault.NotExist) {
-		if marked {
+		if hasRecord {
 			return newMismatchError(d.missingPartAdvice(self), "the blocks of peer %s (store %.8s) are missing from %s",
 				self.Short(),
 				record.Store, d.PartPath("blocks"))
@@ -164,7 +164,7 @@ func (d *Dir) checkBlocks(record dirOwnershipRecord, marked bool) error {
 		return newMismatchError(advice, "%s are the blocks of peer %.7s, and this is peer %s", d.PartPath("blocks"),
 			store.Owner,
 			self.Short())
-	case marked && !record.damaged && storeText(store) != record.Store:
+	case hasRecord && !record.damaged && storeText(store) != record.Store:
 		return newMismatchError(d.missingPartAdvice(self),
 			"%s is store %.8s, but peer %s keeps its blocks in store %.8s",
 			d.PartPath("blocks"), storeText(store), self.Short(), record.Store)
@@ -203,16 +203,16 @@ func (d *Dir) CheckState(m *state.Machine) error {
 // RemoveUnfinishedPeer deletes the remains of a peer that was killed while it created a cluster. No other machine knows
 // of that cluster. It refuses to delete anything if a peer has lived here.
 func (d *Dir) RemoveUnfinishedPeer() error {
-	if d.existing {
+	if d.hadPeer {
 		return newMismatchError("put the directory back; or dfsd join TOKEN --data "+d.Path+" with a new token",
 			"the peer that lived in %s is gone from there", d.Path)
 	}
 
-	record, marked, err := d.readParts()
+	record, hasRecord, err := d.readParts()
 	if err != nil {
 		return err
 	}
-	if marked {
+	if hasRecord {
 		missing := cmp.Or(d.Identity().MissingFile(), "its identity")
 		return newMismatchError(d.missingPartAdvice(record.Peer),
 			"%s is the directory of peer %s, but %s is missing from %s",
@@ -224,14 +224,14 @@ func (d *Dir) RemoveUnfinishedPeer() error {
 		return err
 	}
 
-	used, err := segment.HasSegments(d.PartPath("blocks"))
+	hasBlocks, err := segment.HasSegments(d.PartPath("blocks"))
 	key, keyErr := d.Identity().Key()
 	if err = errors.Join(err, keyErr); err != nil {
 		return err
 	}
 
 	// Stored blocks, or the log of another key, show that these are not the remains of a creation.
-	if used || owner != cluster.IDOf(key.Public().(ed25519.PublicKey)) {
+	if hasBlocks || owner != cluster.IDOf(key.Public().(ed25519.PublicKey)) {
 		return newMismatchError("put it back; or mv "+d.Path+" "+d.Path+".old",
 			"%s holds the log of peer %s, but no identity", d.Path,
 			owner.Short())

@@ -67,12 +67,12 @@ func (d *Dir) SavePeers(members *roster.Roster) error {
 	}
 
 	text, err := json.Marshal(content)
-	if err != nil || len(content.Members) == 0 || bytes.Equal(text, d.peers) {
+	if err != nil || len(content.Members) == 0 || bytes.Equal(text, d.savedPeersJSON) {
 		return fault.WrapKind("members", fault.Other, err)
 	}
 	if err := disk.Replace(d.Path, PeersFile, append(text, '\n')); err != nil {
 		return err
 	}
-	d.peers = text
+	d.savedPeersJSON = text
 	return nil
 }

@@ -80,24 +80,24 @@ func (d *Dir) DefaultCapacity() (int64, error) {
 		return 0, fault.Wrap("capacity", err)
 	}
 
-	var held int64
+	var storedBytes int64
 	err = filepath.WalkDir(d.PartPath("blocks"), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return nil // files that were deleted meanwhile take no space
 		}
 		if info, err := d.Info(); err == nil {
-			held += info.Size()
+			storedBytes += info.Size()
 		}
 		return nil
 	})
 
 	_, statErr := os.Stat(d.PartPath("blocks"))
-	if have := free + held; have < 2*DiskReserve && errors.Is(statErr, fs.ErrNotExist) {
+	if usableBytes := free + storedBytes; usableBytes < 2*DiskReserve && errors.Is(statErr, fs.ErrNotExist) {
 		return 0, fault.New("capacity", fault.NoSpace,
 			"%d MiB are free at %s; a new peer needs %d MiB, for its log, its state and data: choose another --data",
-			have>>20, d.Path, 2*DiskReserve>>20)
+			usableBytes>>20, d.Path, 2*DiskReserve>>20)
 	}
-	return disks.DefaultCapacity(free, held), err
+	return disks.DefaultCapacity(free, storedBytes), err
 }
 
 // CheckRoom returns fault.NoSpace if the disk of a data directory is too full for its peer to start.

@@ -13,15 +13,15 @@ const eventsMax = 1024
 
 // RecentRing is the list of recent events on this peer.
 type RecentRing struct {
-	mu     sync.Mutex
-	next   uint64 // number of the next event
-	ring   []admin.Event
-	outbox *outbox
+	mu      sync.Mutex
+	lastSeq uint64 // number of the next event
+	ring    []admin.Event
+	outbox  *outbox
 }
 
 // NewRecentRing returns an empty list. Its events wait for a ClusterBroadcaster, which may be created much later.
 func NewRecentRing() *RecentRing {
-	return &RecentRing{outbox: &outbox{queue: make(chan admin.Event, queueMax), periods: map[string]rateLimitWindow{}}}
+	return &RecentRing{outbox: &outbox{queue: make(chan admin.Event, queueMax), windows: map[string]rateLimitWindow{}}}
 }
 
 // Add appends an event. pairs are names and values that describe its subject.
@@ -55,8 +55,8 @@ func (e *RecentRing) addShared(ev admin.Event) {
 func (e *RecentRing) addToRing(ev admin.Event) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.next++
-	ev.Seq = e.next
+	e.lastSeq++
+	ev.Seq = e.lastSeq
 	ev.Severity = admin.SeverityOf(ev.Kind, ev.Text)
 	e.ring = append(e.ring, ev)
 	if len(e.ring) > eventsMax {
@@ -68,7 +68,7 @@ func (e *RecentRing) addToRing(ev admin.Event) {
 func (e *RecentRing) Since(after uint64) admin.Events {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	out := admin.Events{Next: e.next, Events: []admin.Event{}}
+	out := admin.Events{Next: e.lastSeq, Events: []admin.Event{}}
 	for _, ev := range e.ring {
 		if ev.Seq > after {
 			out.Events = append(out.Events, ev)

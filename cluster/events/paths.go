@@ -26,10 +26,10 @@ type PrivateDetailStore struct {
 
 // privateEventDetails is the record of one event.
 type privateEventDetails struct {
-	Time  time.Time
-	Kind  string
-	With  map[string]string
-	taken bool
+	Time     time.Time
+	Kind     string
+	With     map[string]string
+	consumed bool
 }
 
 func (p *PrivateDetailStore) load() error {
@@ -61,8 +61,8 @@ func (p *PrivateDetailStore) save(e admin.Event) error {
 // so each record is used once.
 func (p *PrivateDetailStore) take(e admin.Event) map[string]string {
 	for i, old := range p.records {
-		if !old.taken && old.Kind == e.Kind && old.Time.Equal(e.Time) {
-			p.records[i].taken = true
+		if !old.consumed && old.Kind == e.Kind && old.Time.Equal(e.Time) {
+			p.records[i].consumed = true
 			return old.With
 		}
 	}

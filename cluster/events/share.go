@@ -41,13 +41,13 @@ type outbox struct {
 	queue chan admin.Event
 
 	mu      sync.Mutex
-	periods map[string]rateLimitWindow // by kind
+	windows map[string]rateLimitWindow // by kind
 }
 
 // rateLimitWindow counts the shared events of one kind.
 type rateLimitWindow struct {
-	began  time.Time
-	shared int
+	start time.Time
+	count int
 }
 
 // enqueue queues an event, unless too many of its kind were shared lately. It never blocks.
@@ -58,15 +58,15 @@ func (b *outbox) enqueue(e admin.Event) {
 	}
 
 	b.mu.Lock()
-	p := b.periods[e.Kind]
-	if e.Time.Sub(p.began).Abs() >= countPeriod {
-		p = rateLimitWindow{began: e.Time}
+	p := b.windows[e.Kind]
+	if e.Time.Sub(p.start).Abs() >= countPeriod {
+		p = rateLimitWindow{start: e.Time}
 	}
-	p.shared++
-	b.periods[e.Kind] = p
+	p.count++
+	b.windows[e.Kind] = p
 	b.mu.Unlock()
 
-	if p.shared > limit {
+	if p.count > limit {
 		return
 	}
 	select {
@@ -85,26 +85,26 @@ func (b *ClusterBroadcaster) Run(ctx context.Context) error {
 	}
 
 	lastSeq := uint64(0)
-	began := time.Now()
-	var waiting []admin.Event
+	startTime := time.Now()
+	var pendingEvents []admin.Event
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case e := <-b.Events.outbox.queue:
-			if len(waiting) < queueMax {
-				waiting = append(waiting, e)
+			if len(pendingEvents) < queueMax {
+				pendingEvents = append(pendingEvents, e)
 			}
 			if err := b.Paths.save(e); err != nil {
 				b.Log.Warn("cannot keep the names of files in an event", "err", err)
 			}
 		case <-tick.C:
-			lastSeq = b.readShared(lastSeq, began)
+			lastSeq = b.readShared(lastSeq, startTime)
 		}
 
 		// An event that cannot be logged stays first in the queue, so the order is kept.
-		for len(waiting) > 0 && b.Levels.Level() >= level.Absences && b.proposeEvent(ctx, waiting[0]) {
-			waiting = waiting[1:]
+		for len(pendingEvents) > 0 && b.Levels.Level() >= level.Absences && b.proposeEvent(ctx, pendingEvents[0]) {
+			pendingEvents = pendingEvents[1:]
 		}
 	}
 }
@@ -120,18 +120,18 @@ func (b *ClusterBroadcaster) proposeEvent(ctx context.Context, e admin.Event) bo
 
 // readShared adds the logged events whose numbers are above after, and returns the number of the last one. It also
 // prints the events of other peers that are newer than began.
-func (b *ClusterBroadcaster) readShared(after uint64, began time.Time) uint64 {
+func (b *ClusterBroadcaster) readShared(afterSeq uint64, startTime time.Time) uint64 {
 	var notices []state.ClusterEventNotice
 	err := b.State.ReadFacts(func(v state.View) (err error) {
-		notices, err = v.Notices(after)
+		notices, err = v.Notices(afterSeq)
 		return err
 	})
 	if err != nil {
-		return after // the state is being fetched
+		return afterSeq // the state is being fetched
 	}
 
 	for _, e := range notices {
-		after = e.Seq
+		afterSeq = e.Seq
 		if e.Kind == state.Audit {
 			continue
 		}
@@ -140,7 +140,7 @@ func (b *ClusterBroadcaster) readShared(after uint64, began time.Time) uint64 {
 		if m, ok := b.Roster.Member(e.Peer); ok {
 			peerName = m.Name
 		}
-		if e.Peer != b.Self && e.Time >= began.UnixNano() {
+		if e.Peer != b.Self && e.Time >= startTime.UnixNano() {
 			b.Log.Info("event", "peer", peerName, "kind", e.Kind, "text", e.Text)
 		}
 
@@ -151,5 +151,5 @@ func (b *ClusterBroadcaster) readShared(after uint64, began time.Time) uint64 {
 		}
 		b.Events.addShared(event)
 	}
-	return after
+	return afterSeq
 }

@@ -80,15 +80,15 @@ type Gossip struct {
 	skipLeave      atomic.Bool
 
 	// guards the fields below; never call memberlist under it, because memberlist calls back under its own lock
-	mu           sync.Mutex
-	list         *memberlist.Memberlist
-	report       PeerSelfReport
-	reported     time.Time // when report was set
-	reportUnsent bool      // report has not been sent yet
-	peers        map[cluster.PeerID]*peerStatus
-	standby      bool
-	leaving      bool             // it is leaving the group for a standby, which may be over already
-	losses       []cluster.PeerID // deaths that the peers on standby have yet to learn of
+	mu                sync.Mutex
+	list              *memberlist.Memberlist
+	report            PeerSelfReport
+	reportSetAt       time.Time // when report was set
+	reportUnsent      bool      // report has not been sent yet
+	peers             map[cluster.PeerID]*peerStatus
+	standby           bool
+	leavingGroup      bool             // it is leaving the group for a standby, which may be over already
+	unannouncedDeaths []cluster.PeerID // deaths that the peers on standby have yet to learn of
 }
 
 // New returns a Gossip that owns opts.Packets. The caller must call Run or Close on it.
@@ -119,8 +119,8 @@ func New(opts Options) (*Gossip, error) {
 		standbyChanged: make(chan struct{}, 1), checkInDue: make(chan struct{}, 1),
 	}
 	g.transport = newTransport(opts.Self, opts.Packets, g.addrs, g.dial)
-	g.transport.link = opts.Link
-	g.transport.slow = opts.Slow
+	g.transport.sendOverLink = opts.Link
+	g.transport.isSlow = opts.Slow
 	return g, nil
 }
 
@@ -135,7 +135,7 @@ func (g *Gossip) dial(ctx context.Context, to cluster.PeerID) (net.Conn, error) 
 }
 
 // Addr returns the address on which packets are received.
-func (g *Gossip) Addr() string { return g.transport.packets.LocalAddr().String() }
+func (g *Gossip) Addr() string { return g.transport.packetConn.LocalAddr().String() }
 
 // Close stops listening. Run also does so when it ends.
 func (g *Gossip) Close() { g.transport.Shutdown() }
@@ -230,10 +230,10 @@ func (g *Gossip) SetReport(r PeerSelfReport) {
 	if g.standby && !r.equalExceptLoad(g.report) {
 		g.checkInWithAllLocked()
 	}
-	if r != g.report && !(r.differsLittle(g.report) && time.Since(g.reported) < driftRounds*g.opts.Refresh) {
+	if r != g.report && !(r.differsLittle(g.report) && time.Since(g.reportSetAt) < driftRounds*g.opts.Refresh) {
 		g.report = r
 		g.reportUnsent = true
-		g.reported = time.Now()
+		g.reportSetAt = time.Now()
 	}
 }
 
@@ -278,14 +278,14 @@ func (g *Gossip) announceLoop(ctx context.Context, list *memberlist.Memberlist) 
 // rejoinLoop tries to reach members that do not answer: first all of them, some at once, then a random one at each
 // interval.
 func (g *Gossip) rejoinLoop(ctx context.Context) {
-	lost := g.lostMembers()
-	rand.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
+	lostIDs := g.lostMembers()
+	rand.Shuffle(len(lostIDs), func(i, j int) { lostIDs[i], lostIDs[j] = lostIDs[j], lostIDs[i] })
 	var wg sync.WaitGroup
-	for i := range min(len(lost), joinsAtOnce) {
+	for i := range min(len(lostIDs), joinsAtOnce) {
 		wg.Go(func() {
-			for k := i; k < len(lost) && ctx.Err() == nil; k += joinsAtOnce {
-				if !g.isAlive(lost[k]) {
-					g.Join(lost[k])
+			for k := i; k < len(lostIDs) && ctx.Err() == nil; k += joinsAtOnce {
+				if !g.isAlive(lostIDs[k]) {
+					g.Join(lostIDs[k])
 				}
 			}
 		})

@@ -50,18 +50,18 @@ func (g *Gossip) stayInGroup(ctx context.Context, wg *sync.WaitGroup) error {
 	g.list = list
 	g.mu.Unlock()
 
-	inGroup, leave := context.WithCancel(ctx)
-	defer leave()
-	wg.Go(func() { g.announceLoop(inGroup, list) })
-	wg.Go(func() { g.rejoinLoop(inGroup) })
+	groupCtx, cancelGroup := context.WithCancel(ctx)
+	defer cancelGroup()
+	wg.Go(func() { g.announceLoop(groupCtx, list) })
+	wg.Go(func() { g.rejoinLoop(groupCtx) })
 	standby := g.awaitStandby(ctx, true)
-	leave()
+	cancelGroup()
 
 	if standby { // otherwise the others would take this peer for dead
 		g.mu.Lock()
-		g.leaving = true
+		g.leavingGroup = true
 		g.mu.Unlock()
-		g.checkInWith(ctx, func(status *peerStatus) bool { return status.up || status.slow })
+		g.checkInWith(ctx, func(status *peerStatus) bool { return status.aliveInGroup || status.slow })
 	}
 
 	if !g.skipLeave.Load() {
@@ -80,9 +80,9 @@ func (g *Gossip) switchToCheckIns() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.list = nil
-	g.leaving = false
+	g.leavingGroup = false
 	for _, status := range g.peers {
-		status.checkInDue = status.checkInDue || (status.up && !status.direct)
-		status.up, status.direct = false, status.direct || status.up
+		status.checkInDue = status.checkInDue || (status.aliveInGroup && !status.aliveByCheckIn)
+		status.aliveInGroup, status.aliveByCheckIn = false, status.aliveByCheckIn || status.aliveInGroup
 	}
 }

@@ -30,10 +30,10 @@ type memberlistLogAdapter struct {
 	log *slog.Logger
 	now func() time.Time
 
-	mu         sync.Mutex
-	since      time.Time
-	lines      int // written since then
-	suppressed int // suppressed since then
+	mu              sync.Mutex
+	windowStart     time.Time
+	linesWritten    int // written since then
+	linesSuppressed int // suppressed since then
 }
 
 func (a *memberlistLogAdapter) Write(line []byte) (int, error) {
@@ -58,18 +58,18 @@ func (a *memberlistLogAdapter) allowLine() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	now := a.now()
-	if now.Sub(a.since) >= logInterval {
-		if a.suppressed > 0 {
-			a.log.Info("gossip: more log lines were suppressed", "lines", a.suppressed)
+	if now.Sub(a.windowStart) >= logInterval {
+		if a.linesSuppressed > 0 {
+			a.log.Info("gossip: more log lines were suppressed", "lines", a.linesSuppressed)
 		}
-		a.since = now
-		a.lines = 0
-		a.suppressed = 0
+		a.windowStart = now
+		a.linesWritten = 0
+		a.linesSuppressed = 0
 	}
-	if a.lines >= logLines {
-		a.suppressed++
+	if a.linesWritten >= logLines {
+		a.linesSuppressed++
 		return false
 	}
-	a.lines++
+	a.linesWritten++
 	return true
 }

@@ -13,19 +13,19 @@ const silentRounds = 3
 
 // peerStatus holds the hints about one peer.
 type peerStatus struct {
-	up       bool // memberlist regards it as alive
-	suspect  bool
-	slow     bool // see Options.Slow
-	since    time.Time
-	answered time.Time // when it last answered this peer, or came up
-	rtt      time.Duration
-	report   PeerSelfReport
-	reports  uint64
+	aliveInGroup bool // memberlist regards it as alive
+	suspect      bool
+	slow         bool // see Options.Slow
+	stateSince   time.Time
+	lastAnswer   time.Time // when it last answered this peer, or came up
+	rtt          time.Duration
+	report       PeerSelfReport
+	reportCount  uint64
 
-	standby    bool // it said so at its last check-in
-	direct     bool // check-ins watch it instead of the group, and the last one has succeeded
-	checkInDue bool // a check-in is due at once
-	checkingIn bool // a check-in is in progress
+	standby        bool // it said so at its last check-in
+	aliveByCheckIn bool // check-ins watch it instead of the group, and the last one has succeeded
+	checkInDue     bool // a check-in is due at once
+	checkingIn     bool // a check-in is in progress
 }
 
 // Hints returns a hint for every member, this one included.
@@ -37,8 +37,9 @@ func (g *Gossip) Hints() map[cluster.PeerID]PeerLivenessHint {
 	for _, id := range members {
 		hint := PeerLivenessHint{Seen: cluster.Dead}
 		if status := g.peers[id]; status != nil {
-			hint = PeerLivenessHint{Seen: status.state(), Since: status.since, RTT: status.rtt, Report: status.report,
-				Reports: status.reports}
+			hint = PeerLivenessHint{Seen: status.state(), Since: status.stateSince, RTT: status.rtt,
+				Report:  status.report,
+				Reports: status.reportCount}
 		}
 		if id == g.opts.Self {
 			hint.Seen = cluster.Alive
@@ -51,9 +52,9 @@ func (g *Gossip) Hints() map[cluster.PeerID]PeerLivenessHint {
 
 func (s *peerStatus) state() cluster.State {
 	switch {
-	case s.slow, s.direct:
+	case s.slow, s.aliveByCheckIn:
 		return cluster.Alive
-	case !s.up:
+	case !s.aliveInGroup:
 		return cluster.Dead
 	case s.suspect:
 		return cluster.Suspect
@@ -68,7 +69,7 @@ func (s *peerStatus) update(now time.Time, change func()) bool {
 	if s.state() == before {
 		return false
 	}
-	s.since = now
+	s.stateSince = now
 	return true
 }
 
@@ -76,28 +77,28 @@ func (g *Gossip) isAlive(id cluster.PeerID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	status := g.peers[id]
-	return status != nil && (status.up || status.standby)
+	return status != nil && (status.aliveInGroup || status.standby)
 }
 
 // recordStatus records whether a peer is up, and its report.
 func (g *Gossip) recordStatus(id cluster.PeerID, up bool, meta []byte) {
 	report, err := decodeReport(meta)
 	g.editStatus(id, func(status *peerStatus) {
-		if status.up != up {
-			status.up = up
-			status.answered = time.Now()
+		if status.aliveInGroup != up {
+			status.aliveInGroup = up
+			status.lastAnswer = time.Now()
 			status.suspect = false
 			switch {
 			case up && status.standby: // it has restarted, or the news is old
 				status.checkInDue = true
 			case up:
-				status.direct = status.direct && g.standby
+				status.aliveByCheckIn = status.aliveByCheckIn && g.standby
 			case !status.standby && id != g.opts.Self:
-				status.direct = false
-				g.losses = append(g.losses, id)
+				status.aliveByCheckIn = false
+				g.unannouncedDeaths = append(g.unannouncedDeaths, id)
 			}
 		}
-		if err == nil && (up || !status.direct) {
+		if err == nil && (up || !status.aliveByCheckIn) {
 			status.setReport(report)
 		}
 	})
@@ -114,7 +115,7 @@ func (g *Gossip) editStatus(id cluster.PeerID, change func(*peerStatus)) {
 	}
 	status.update(time.Now(), func() { change(status) })
 	g.signalChange()
-	if status.checkInDue || len(g.losses) > 0 {
+	if status.checkInDue || len(g.unannouncedDeaths) > 0 {
 		clock.Wake(g.checkInDue)
 	}
 }
@@ -122,7 +123,7 @@ func (g *Gossip) editStatus(id cluster.PeerID, change func(*peerStatus)) {
 func (s *peerStatus) setReport(r PeerSelfReport) {
 	if r != s.report {
 		s.report = r
-		s.reports++
+		s.reportCount++
 	}
 }
 
@@ -135,8 +136,8 @@ func (g *Gossip) recordAnswer(id cluster.PeerID, rtt time.Duration) {
 		return
 	}
 
-	status.answered = time.Now()
-	changed := status.update(status.answered, func() { status.suspect = false })
+	status.lastAnswer = time.Now()
+	changed := status.update(status.lastAnswer, func() { status.suspect = false })
 	if rtt > 0 {
 		status.rtt = rtt
 	}
@@ -148,21 +149,21 @@ func (g *Gossip) recordAnswer(id cluster.PeerID, rtt time.Duration) {
 
 // markSuspects marks peers that have not answered this peer's probes for some rounds, and forgets former members.
 func (g *Gossip) markSuspects() {
-	members := map[cluster.PeerID]bool{}
-	slow := map[cluster.PeerID]bool{}
+	isMember := map[cluster.PeerID]bool{}
+	isSlow := map[cluster.PeerID]bool{}
 	for _, id := range g.opts.Members() {
-		members[id] = true
-		slow[id] = g.opts.Slow(id)
+		isMember[id] = true
+		isSlow[id] = g.opts.Slow(id)
 	}
 
 	now := time.Now()
 	g.mu.Lock()
 	upCount := 0
 	for id, status := range g.peers {
-		if !members[id] && !status.up {
+		if !isMember[id] && !status.aliveInGroup {
 			delete(g.peers, id)
 		}
-		if status.up {
+		if status.aliveInGroup {
 			upCount++
 		}
 	}
@@ -170,10 +171,10 @@ func (g *Gossip) markSuspects() {
 	timeout := silentRounds * g.opts.Probe * time.Duration(max(upCount, 2)) // each probe goes to one peer
 	changed := false
 	for id, status := range g.peers {
-		late := id != g.opts.Self && status.up && now.Sub(status.answered) > timeout
+		timedOut := id != g.opts.Self && status.aliveInGroup && now.Sub(status.lastAnswer) > timeout
 		changed = status.update(now, func() {
-			status.slow = slow[id]
-			status.suspect = status.suspect || late
+			status.slow = isSlow[id]
+			status.suspect = status.suspect || timedOut
 		}) || changed
 	}
 

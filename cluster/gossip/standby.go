@@ -19,7 +19,7 @@ const (
 	checkInGrace    = 3 * time.Second // after this further time, the other side calls
 	checkInTries    = 2               // the first may only find that an old connection is dead
 
-	starterTimeout = time.Second // the time for which Refresh waits for a peer that has just started
+	startingPeerTimeout = time.Second // the time for which Refresh waits for a peer that has just started
 )
 
 // Kinds of the messages for Serve. They need level.Programs.
@@ -65,24 +65,25 @@ func (g *Gossip) awaitStandby(ctx context.Context, on bool) bool {
 // Refresh renews the hints that are old because of a standby or a start, and reports whether there were any.
 func (g *Gossip) Refresh(ctx context.Context) bool {
 	anyStandby := g.checkInWith(ctx, func(status *peerStatus) bool {
-		return status.direct && (status.standby || !status.slow) && time.Since(status.answered) > g.opts.Refresh
+		return status.aliveByCheckIn && (status.standby || !status.slow) &&
+			time.Since(status.lastAnswer) > g.opts.Refresh
 	})
-	ctx, cancel := context.WithTimeout(ctx, starterTimeout)
+	ctx, cancel := context.WithTimeout(ctx, startingPeerTimeout)
 	defer cancel()
 	anyStarting := g.checkInWith(ctx, func(status *peerStatus) bool {
-		return status.up && !status.suspect && !status.slow && status.report.Unchecked()
+		return status.aliveInGroup && !status.suspect && !status.slow && status.report.Unchecked()
 	})
 	return anyStandby || anyStarting
 }
 
 // checkInWith checks in with the chosen peers, waits for the results, and reports whether there were any.
-func (g *Gossip) checkInWith(ctx context.Context, chosen func(*peerStatus) bool) (started bool) {
+func (g *Gossip) checkInWith(ctx context.Context, filter func(*peerStatus) bool) (started bool) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for id, status := range g.peers {
-		if id != g.opts.Self && chosen(status) {
+		if id != g.opts.Self && filter(status) {
 			started = true
 			calls.Go(func() { g.checkIn(ctx, id) })
 		}
@@ -92,34 +93,34 @@ func (g *Gossip) checkInWith(ctx context.Context, chosen func(*peerStatus) bool)
 
 func (g *Gossip) checkInWithAllLocked() {
 	for _, status := range g.peers {
-		status.checkInDue = status.checkInDue || status.direct
+		status.checkInDue = status.checkInDue || status.aliveByCheckIn
 	}
 	clock.Wake(g.checkInDue)
 }
 
 // startCheckIns starts the check-ins that are due, and passes losses on to the peers on standby.
 func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
-	var watched, onStandby []cluster.PeerID
+	var watchedPeers, standbyPeers []cluster.PeerID
 	g.mu.Lock()
-	losses := g.losses
-	g.losses = nil
+	deadPeers := g.unannouncedDeaths
+	g.unannouncedDeaths = nil
 	for id, status := range g.peers {
-		if id != g.opts.Self && (status.direct || status.checkInDue) {
-			watched = append(watched, id)
+		if id != g.opts.Self && (status.aliveByCheckIn || status.checkInDue) {
+			watchedPeers = append(watchedPeers, id)
 		}
 		if status.standby {
-			onStandby = append(onStandby, id)
+			standbyPeers = append(standbyPeers, id)
 		}
 	}
 	g.mu.Unlock()
 
-	for _, lost := range losses {
-		for _, id := range onStandby {
+	for _, lost := range deadPeers {
+		for _, id := range standbyPeers {
 			g.opts.Links.Send(id, &deathNotice{lost})
 		}
 	}
 
-	for _, id := range watched {
+	for _, id := range watchedPeers {
 		silent := g.opts.Links.IsSilent(id)
 		g.mu.Lock()
 		if status := g.peers[id]; status != nil && !status.checkingIn &&
@@ -139,7 +140,7 @@ func (g *Gossip) startCheckIns(ctx context.Context, calls *sync.WaitGroup) {
 
 // checkInIsDue reports whether the last check-in with a peer is too old. The caller holds mu.
 func (g *Gossip) checkInIsDue(status *peerStatus) bool {
-	age := time.Since(status.answered)
+	age := time.Since(status.lastAnswer)
 	switch {
 	case g.standby:
 		return age >= checkInInterval
@@ -150,7 +151,7 @@ func (g *Gossip) checkInIsDue(status *peerStatus) bool {
 }
 
 func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
-	began := time.Now()
+	start := time.Now()
 	timeout := streamTimeout
 	if g.opts.Slow(id) {
 		timeout *= latency.ScaleMax
@@ -168,8 +169,8 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 
 	g.editStatus(id, func(status *peerStatus) {
 		// A failure proves nothing if this peer stops, or if the other has answered in the meantime.
-		if ctx.Err() == nil && !status.answered.After(began) {
-			status.direct = false
+		if ctx.Err() == nil && !status.lastAnswer.After(start) {
+			status.aliveByCheckIn = false
 			status.standby = false
 		}
 	})
@@ -178,14 +179,14 @@ func (g *Gossip) checkIn(ctx context.Context, id cluster.PeerID) {
 func (g *Gossip) ownCheckIn() *standbyHeartbeat {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return &standbyHeartbeat{g.standby || g.leaving, g.report}
+	return &standbyHeartbeat{g.standby || g.leavingGroup, g.report}
 }
 
 func (g *Gossip) recordCheckIn(id cluster.PeerID, m *standbyHeartbeat) {
 	g.editStatus(id, func(status *peerStatus) {
 		status.standby = m.standby
-		status.direct = m.standby || g.standby || !status.up
-		status.answered = time.Now()
+		status.aliveByCheckIn = m.standby || g.standby || !status.aliveInGroup
+		status.lastAnswer = time.Now()
 		status.suspect = false
 		status.setReport(m.report)
 	})
@@ -200,7 +201,7 @@ func (g *Gossip) Serve(
 		err := body.DecodeInto(&m)
 		if err == nil && g.OnStandby(g.opts.Self) && g.isMember(m.peer) {
 			g.editStatus(m.peer, func(status *peerStatus) {
-				status.direct = false
+				status.aliveByCheckIn = false
 				status.standby = false
 				status.checkInDue = true
 			})

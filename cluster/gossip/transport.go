@@ -30,26 +30,26 @@ const (
 
 // transport carries memberlist's packets and streams. memberlist gets made-up addresses; a peer's name identifies it.
 type transport struct {
-	self    cluster.PeerID
-	packets net.PacketConn
-	addrs   func(cluster.PeerID) []string
-	dial    func(context.Context, cluster.PeerID) (net.Conn, error)
-	link    func(cluster.PeerID, []byte) bool // see Options.Link
-	slow    func(cluster.PeerID) bool         // see Options.Slow; may be nil
-	inbox   chan *memberlist.Packet
-	streams chan net.Conn
-	done    chan struct{} // closed by Shutdown
-	once    sync.Once
-	reading sync.WaitGroup
+	self         cluster.PeerID
+	packetConn   net.PacketConn
+	addrs        func(cluster.PeerID) []string
+	dial         func(context.Context, cluster.PeerID) (net.Conn, error)
+	sendOverLink func(cluster.PeerID, []byte) bool // see Options.Link
+	isSlow       func(cluster.PeerID) bool         // see Options.Slow; may be nil
+	inbox        chan *memberlist.Packet
+	streams      chan net.Conn
+	done         chan struct{} // closed by Shutdown
+	closeOnce    sync.Once
+	readers      sync.WaitGroup
 
-	mu    sync.Mutex // guards the fields below
-	ctx   context.Context
-	names map[string]resolvedAddr // resolved addresses with a host name
+	mu            sync.Mutex // guards the fields below
+	ctx           context.Context
+	resolvedAddrs map[string]resolvedAddr // resolved addresses with a host name
 }
 
 type resolvedAddr struct {
-	addr  netip.AddrPort
-	until time.Time
+	addr   netip.AddrPort
+	expiry time.Time
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
@@ -57,9 +57,9 @@ var _ memberlist.NodeAwareTransport = (*transport)(nil)
 func newTransport(self cluster.PeerID, packets net.PacketConn, addrs func(cluster.PeerID) []string,
 	dial func(context.Context, cluster.PeerID) (net.Conn, error)) *transport {
 	return &transport{
-		self: self, packets: packets, addrs: addrs, dial: dial, ctx: context.Background(),
-		names: map[string]resolvedAddr{},
-		inbox: make(chan *memberlist.Packet, packetQueue), streams: make(chan net.Conn, streamQueue),
+		self: self, packetConn: packets, addrs: addrs, dial: dial, ctx: context.Background(),
+		resolvedAddrs: map[string]resolvedAddr{},
+		inbox:         make(chan *memberlist.Packet, packetQueue), streams: make(chan net.Conn, streamQueue),
 		done: make(chan struct{}),
 	}
 }
@@ -69,13 +69,13 @@ func (t *transport) start(ctx context.Context) {
 	t.mu.Lock()
 	t.ctx = ctx
 	t.mu.Unlock()
-	t.reading.Go(t.receive)
+	t.readers.Go(t.receive)
 }
 
 func (t *transport) receive() {
 	b := make([]byte, packetMax)
 	for {
-		n, from, err := t.packets.ReadFrom(b)
+		n, from, err := t.packetConn.ReadFrom(b)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -132,11 +132,11 @@ func (t *transport) drain() {
 
 // Shutdown closes the socket and every stream that memberlist has not taken.
 func (t *transport) Shutdown() error {
-	t.once.Do(func() {
+	t.closeOnce.Do(func() {
 		close(t.done)
-		t.packets.Close()
+		t.packetConn.Close()
 	})
-	t.reading.Wait()
+	t.readers.Wait()
 	t.drain()
 	return nil
 }
@@ -157,12 +157,12 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 		return time.Time{}, err
 	}
 
-	linked := !t.closed() && t.link(id, b)
+	sentOverLink := !t.closed() && t.sendOverLink(id, b)
 	err = fault.New("gossip send", fault.Unreachable, "%s: no address is known", id.Short())
 	for _, text := range t.addrs(id) {
 		addr, sendErr := t.resolve(text)
 		if sendErr == nil {
-			_, sendErr = t.packets.WriteTo(b, net.UDPAddrFromAddrPort(addr))
+			_, sendErr = t.packetConn.WriteTo(b, net.UDPAddrFromAddrPort(addr))
 		}
 
 		// The send has succeeded if any one address took the packet.
@@ -173,7 +173,7 @@ func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, 
 		}
 	}
 
-	if linked {
+	if sentOverLink {
 		err = nil
 	}
 	return time.Now(), err
@@ -189,7 +189,7 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 	t.mu.Lock()
 	ctx := t.ctx
 	t.mu.Unlock()
-	slow := t.slow != nil && t.slow(id)
+	slow := t.isSlow != nil && t.isSlow(id)
 	if slow {
 		timeout *= latency.ScaleMax
 	}
@@ -206,12 +206,12 @@ func (t *transport) DialAddressTimeout(to memberlist.Address, timeout time.Durat
 // extendedDeadlineConn is a stream to a slow peer. It keeps memberlist from setting an early deadline.
 type extendedDeadlineConn struct {
 	net.Conn
-	earliest time.Time
+	minDeadline time.Time
 }
 
 func (c extendedDeadlineConn) SetDeadline(t time.Time) error {
-	if !t.IsZero() && t.Before(c.earliest) {
-		t = c.earliest
+	if !t.IsZero() && t.Before(c.minDeadline) {
+		t = c.minDeadline
 	}
 	return c.Conn.SetDeadline(t)
 }
@@ -233,10 +233,10 @@ func (t *transport) resolve(text string) (netip.AddrPort, error) {
 
 	now := time.Now()
 	t.mu.Lock()
-	known, ok := t.names[text]
+	cached, ok := t.resolvedAddrs[text]
 	t.mu.Unlock()
-	if ok && now.Before(known.until) {
-		return known.addr, nil
+	if ok && now.Before(cached.expiry) {
+		return cached.addr, nil
 	}
 
 	udp, err := net.ResolveUDPAddr("udp", text)
@@ -247,11 +247,11 @@ func (t *transport) resolve(text string) (netip.AddrPort, error) {
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.names) > 1000 {
-		clear(t.names)
+	if len(t.resolvedAddrs) > 1000 {
+		clear(t.resolvedAddrs)
 	}
-	t.names[text] = resolvedAddr{netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port()), now.Add(nameTTL)}
-	return t.names[text].addr, nil
+	t.resolvedAddrs[text] = resolvedAddr{netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port()), now.Add(nameTTL)}
+	return t.resolvedAddrs[text].addr, nil
 }
 
 // addrs returns the addresses to which packets for a peer are sent: the one where it answers, else all that it reports

@@ -68,12 +68,12 @@ func NewAdmissionServer(opts AdmissionOptions) *AdmissionServer {
 // Serve does one exchange on a connection whose handshake has ended. It does not close the connection.
 func (a *AdmissionServer) Serve(ctx context.Context, conn *tls.Conn) {
 	from := hostOf(conn.RemoteAddr())
-	quiet := a.limiter.waitTime(from, a.opts.Now()) > 0 // the log has enough warnings about this address
+	rateLimited := a.limiter.waitTime(from, a.opts.Now()) > 0 // the log has enough warnings about this address
 	req, reply, err := a.exchange(ctx, conn, from)
 
 	log := a.opts.Log.With("from", from, "token", req.TokenID.String(), "name", req.Name)
 	switch {
-	case err != nil && quiet:
+	case err != nil && rateLimited:
 		log.Debug("join refused", "err", err)
 	case err != nil:
 		log.Warn("join refused", "err", err)
@@ -81,7 +81,7 @@ func (a *AdmissionServer) Serve(ctx context.Context, conn *tls.Conn) {
 		log.Info("joined", "peer", req.ID().Short())
 	}
 
-	if a.opts.Told != nil && !quiet && !errors.Is(err, fault.CutOff) { // else another member may decide
+	if a.opts.Told != nil && !rateLimited && !errors.Is(err, fault.CutOff) { // else another member may decide
 		a.opts.Told(from, req, err)
 	}
 
@@ -97,23 +97,23 @@ func (a *AdmissionServer) Serve(ctx context.Context, conn *tls.Conn) {
 	io.CopyN(io.Discard, conn, lingerBytes)
 }
 
-// opLater marks a refusal after which a joiner that supports epochs asks again by ProtocolLater.
-const opLater = "join a recovered cluster"
+// opUseLaterProtocol marks a refusal after which a joiner that supports epochs asks again by ProtocolLater.
+const opUseLaterProtocol = "join a recovered cluster"
 
 const (
 	lingerTime  = time.Second
 	lingerBytes = 8 << 10
 )
 
-// opOlder marks the refusal of a joiner whose version is too old for the cluster.
-const opOlder = "join a newer cluster"
+// opJoinerTooOld marks the refusal of a joiner whose version is too old for the cluster.
+const opJoinerTooOld = "join a newer cluster"
 
 // checkLevel refuses a joiner that does not support the cluster's format level.
 func (a *AdmissionServer) checkLevel(req JoinRequest) error {
 	if a.opts.Level == nil || req.Level >= a.opts.Level() {
 		return nil
 	}
-	return fault.New(opOlder, fault.Refused,
+	return fault.New(opJoinerTooOld, fault.Refused,
 		"the dfs on the machine that joins is older than the cluster's: update it there, then join again")
 }
 
@@ -159,7 +159,7 @@ func (a *AdmissionServer) exchange(
 	}
 
 	if !a.opts.Epoch.IsZero() && conn.ConnectionState().NegotiatedProtocol != ProtocolLater {
-		return req, reply, fault.New(opLater, fault.Refused,
+		return req, reply, fault.New(opUseLaterProtocol, fault.Refused,
 			"this cluster was recovered from a lost majority, and the dfs on the machine that joins is too old "+
 				"to know of that: update it there, then join again")
 	}
@@ -260,7 +260,7 @@ type joinRefusedError struct {
 	reason fault.Kind
 	text   string
 
-	ofFlag bool // see RefuseNoStore, RefuseCopyLater and RefuseVote
+	causedByFlag bool // see RefuseNoStore, RefuseCopyLater and RefuseVote
 }
 
 func (r *joinRefusedError) Error() string { return "join: " + r.text }

@@ -170,12 +170,12 @@ func verifyLeaf(
 // clockSkewMax. A start that is the authority's may be missed by half of a certificate's life, because the founder's
 // clock may have been ahead, and no renewal changes that start.
 func clampToValidity(now time.Time, leaf, ca *x509.Certificate) time.Time {
-	early := clockSkewMax
+	earlyTolerance := clockSkewMax
 	if leaf.NotBefore.Equal(ca.NotBefore) {
-		early = leafLifetime / 2
+		earlyTolerance = leafLifetime / 2
 	}
 	switch {
-	case now.Before(leaf.NotBefore) && now.After(leaf.NotBefore.Add(-early)):
+	case now.Before(leaf.NotBefore) && now.After(leaf.NotBefore.Add(-earlyTolerance)):
 		return leaf.NotBefore
 	case now.After(leaf.NotAfter) && now.Before(leaf.NotAfter.Add(clockSkewMax)):
 		return leaf.NotAfter

@@ -42,7 +42,7 @@ type Identity struct {
 	// saved before anything is encrypted, because versions that cannot decrypt refuse such an identity.
 	Encrypts    atomic.Bool
 	markedNewer atomic.Bool // see Dir.MarkNewer
-	saving      sync.Mutex  // held while clusterFile is written
+	saveMu      sync.Mutex  // held while clusterFile is written
 
 	key  ed25519.PrivateKey
 	ca   *x509.Certificate

@@ -82,18 +82,18 @@ func join(
 		return nil, JoinReply{}, fault.New("join", fault.Invalid, "the token holds no address")
 	}
 
-	remaining := slices.Clone(token.Addrs)
-	var tried []string
+	untriedAddrs := slices.Clone(token.Addrs)
+	var failures []string
 	var foreignErr error
-	recordFailure := func(at string, err error) {
+	recordFailure := func(address string, err error) {
 		if errors.Is(err, fault.Conflict) {
 			foreignErr = err
 		}
-		tried = append(tried, fmt.Sprintf("%s (%v)", at, err))
+		failures = append(failures, fmt.Sprintf("%s (%v)", address, err))
 	}
 
-	for len(remaining) > 0 && ctx.Err() == nil {
-		ident, reply, memberAddr, errs := joinFirstReachable(ctx, remaining, Protocol, token, key, req, opts)
+	for len(untriedAddrs) > 0 && ctx.Err() == nil {
+		ident, reply, memberAddr, errs := joinFirstReachable(ctx, untriedAddrs, Protocol, token, key, req, opts)
 		if len(errs) > 0 && errors.Is(errs[0], errUseLaterProtocol) {
 			ident, reply, _, errs = joinFirstReachable(ctx, []string{memberAddr}, ProtocolLater, token, key, req, opts)
 		}
@@ -102,14 +102,14 @@ func join(
 			return ident, reply, nil
 		case memberAddr == "": // no server of the cluster was found at any of them
 			for n, err := range errs {
-				recordFailure(remaining[n], err)
+				recordFailure(untriedAddrs[n], err)
 			}
-			remaining = nil
+			untriedAddrs = nil
 		case errors.Is(errs[0], fault.Refused) && !errors.Is(errs[0], fault.Conflict):
 			return nil, JoinReply{}, errs[0]
 		default:
 			recordFailure(memberAddr, errs[0])
-			remaining = slices.DeleteFunc(remaining, func(a string) bool { return a == memberAddr })
+			untriedAddrs = slices.DeleteFunc(untriedAddrs, func(a string) bool { return a == memberAddr })
 		}
 	}
 
@@ -118,7 +118,7 @@ func join(
 	}
 	return nil, JoinReply{}, fault.New("join", fault.Unreachable,
 		"no member could be asked: %s; check that dfsd runs there, and open %s for this machine",
-		strings.Join(tried, ", "), portsOf(token.Addrs))
+		strings.Join(failures, ", "), portsOf(token.Addrs))
 }
 
 // portsOf names the ports of some addresses.
@@ -260,13 +260,13 @@ func readReply(c *tls.Conn) (reply JoinReply, err error) {
 		}
 
 		var e *fault.Error
-		if errors.As(failure.Err, &e) && e.Op == opLater {
+		if errors.As(failure.Err, &e) && e.Op == opUseLaterProtocol {
 			return reply, errUseLaterProtocol
 		}
 		if e != nil && (e.Op == opNoStore || e.Op == opCopyLater || e.Op == opVote) {
-			return reply, &joinRefusedError{reason: fault.Unsupported, text: e.Detail, ofFlag: true}
+			return reply, &joinRefusedError{reason: fault.Unsupported, text: e.Detail, causedByFlag: true}
 		}
-		if e != nil && e.Op == opOlder {
+		if e != nil && e.Op == opJoinerTooOld {
 			return reply, &joinRefusedError{reason: fault.Unsupported, text: e.Detail}
 		}
 		if r, ok := asRefusal(failure.Err); ok {

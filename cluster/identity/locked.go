@@ -86,9 +86,9 @@ func (d Dir) SaveSlots(s keylock.Slots) error {
 // Relock encrypts the files with d.Lock if on is true, and otherwise decrypts them and deletes the slots. It may be
 // repeated after an interruption. No other process may write an identity there.
 func (d Dir) Relock(on bool) error {
-	next := Dir{Path: d.Path}
+	target := Dir{Path: d.Path}
 	if on {
-		next.Lock = d.Lock
+		target.Lock = d.Lock
 	}
 
 	if err := d.removeTempFiles(); err != nil {
@@ -106,7 +106,7 @@ func (d Dir) Relock(on bool) error {
 			raw, err = d.readSecret(name)
 		}
 		if err == nil {
-			err = next.replaceSecret(name, raw)
+			err = target.replaceSecret(name, raw)
 		}
 		if err != nil {
 			return err

@@ -67,17 +67,17 @@ func (r *JoinRequest) fields(f *wire.FieldCodec) {
 		f.Fail(fault.New("join request", fault.Invalid, "capacity %d", r.Capacity))
 	}
 
-	votes := r.Vote != cluster.VoteAuto
-	if f.More(r.NoStore || r.CopyLater != 0 || votes) {
+	hasVoteFlag := r.Vote != cluster.VoteAuto
+	if f.More(r.NoStore || r.CopyLater != 0 || hasVoteFlag) {
 		wire.Bools(f, &r.NoStore)
 	}
-	if f.More(r.CopyLater != 0 || votes) {
+	if f.More(r.CopyLater != 0 || hasVoteFlag) {
 		wire.Ints(f, &r.CopyLater)
 		if r.CopyLater < 0 {
 			f.Fail(fault.New("join request", fault.Invalid, "rate %d", r.CopyLater))
 		}
 	}
-	if f.More(votes) {
+	if f.More(hasVoteFlag) {
 		wire.Byte(f, &r.Vote)
 		if r.Vote > cluster.VoteNo {
 			f.Fail(fault.New("join request", fault.Invalid, "vote %d", r.Vote))

@@ -10,10 +10,10 @@ import (
 // opNoStore marks the refusal of a joiner that wants to store nothing, by a cluster that cannot record that.
 const opNoStore = "join without storing"
 
-// RefuseNoStore returns an Admitter's answer to JoinRequest.NoStore while some members are too old for it. behind says
-// which.
-func RefuseNoStore(behind string) error {
-	return fault.New(opNoStore, fault.Refused, "%s: %s", NoStoreNeedsUpdate, behind)
+// RefuseNoStore returns an Admitter's answer to JoinRequest.NoStore while some members are too old for it. oldMembers
+// says which.
+func RefuseNoStore(oldMembers string) error {
+	return fault.New(opNoStore, fault.Refused, "%s: %s", NoStoreNeedsUpdate, oldMembers)
 }
 
 // NoStoreNeedsUpdate begins each refusal of --no-store.
@@ -26,7 +26,7 @@ func isFlagRefusal(err error) bool {
 	if !errors.As(err, &r) {
 		return false
 	}
-	return r.ofFlag || (r.reason == fault.Invalid && strings.Contains(r.text, "trailing bytes"))
+	return r.causedByFlag || (r.reason == fault.Invalid && strings.Contains(r.text, "trailing bytes"))
 }
 
 // noStoreRefusal returns the error for the user, for an error that satisfies isFlagRefusal.

@@ -99,8 +99,8 @@ func (d Dir) Save(i *Identity) error {
 }
 
 func (d Dir) saveCluster(i *Identity) error {
-	i.saving.Lock()
-	defer i.saving.Unlock()
+	i.saveMu.Lock()
+	defer i.saveMu.Unlock()
 	schema := 1
 	if i.Encrypts.Load() {
 		schema++

@@ -12,9 +12,10 @@ const opVote = "join with a vote setting"
 // VoteNeedsUpdate begins each refusal of --vote.
 const VoteNeedsUpdate = "--vote works only after all peers are updated"
 
-// RefuseVote returns an Admitter's answer to JoinRequest.Vote while some members are too old for it. behind says which.
-func RefuseVote(behind string) error {
-	return fault.New(opVote, fault.Refused, "%s: %s", VoteNeedsUpdate, behind)
+// RefuseVote returns an Admitter's answer to JoinRequest.Vote while some members are too old for it. oldMembers says
+// which.
+func RefuseVote(oldMembers string) error {
+	return fault.New(opVote, fault.Refused, "%s: %s", VoteNeedsUpdate, oldMembers)
 }
 
 // voteRefusal returns the error for the user, for an error that satisfies isFlagRefusal.

@@ -61,15 +61,15 @@ const (
 	Retry                       // Job.Pause, doubled for each Retry in a row before
 )
 
-// pauseAfter returns the pause after a step. last is the pause before it if that followed a Retry, or else 0.
-func (j *Job) pauseAfter(r StepResult, took, last time.Duration) (d time.Duration) {
+// pauseAfter returns the pause after a step. lastPause is the pause before it if that followed a Retry, or else 0.
+func (j *Job) pauseAfter(r StepResult, elapsed, lastPause time.Duration) (d time.Duration) {
 	switch r {
 	case More:
 		d = j.Pause
 	case Fruitless:
-		d = max(j.Pause, throttleFactor*took)
+		d = max(j.Pause, throttleFactor*elapsed)
 	case Retry:
-		d = max(j.Pause, 2*last)
+		d = max(j.Pause, 2*lastPause)
 	}
 	if j.PauseMax > 0 {
 		d = min(d, j.PauseMax)
@@ -84,10 +84,10 @@ type Runner struct {
 	Serving func() bool   // this peer has started, and is not stopping
 	Log     *slog.Logger
 
-	work sync.Map // an *atomic.Int64 for the name of each job
+	workCounts sync.Map // an *atomic.Int64 for the name of each job
 
 	mu      sync.Mutex
-	term    context.Context // ends with this peer's leadership; nil if it does not lead
+	termCtx context.Context // ends with this peer's leadership; nil if it does not lead
 	endTerm context.CancelFunc
 }
 
@@ -95,12 +95,12 @@ type Runner struct {
 func (r *Runner) SetLeading(leading bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.term != nil {
+	if r.termCtx != nil {
 		r.endTerm()
 	}
-	r.term = nil
+	r.termCtx = nil
 	if leading {
-		r.term, r.endTerm = context.WithCancel(context.Background())
+		r.termCtx, r.endTerm = context.WithCancel(context.Background())
 	}
 }
 
@@ -143,35 +143,35 @@ func (r *Runner) runJob(ctx context.Context, j *Job) {
 
 	for wait(ctx) {
 		r.mu.Lock()
-		term := r.term
+		termCtx := r.termCtx
 		r.mu.Unlock()
-		if term != nil {
-			r.runTerm(ctx, term, j, wait)
+		if termCtx != nil {
+			r.runTerm(ctx, termCtx, j, wait)
 		}
 	}
 }
 
 // runTerm runs the steps of a job until the term or the runner ends.
-func (r *Runner) runTerm(runner, term context.Context, j *Job, wait func(context.Context) bool) {
-	ctx, cancel := context.WithCancel(r.withWorkCounter(term, j))
+func (r *Runner) runTerm(runnerCtx, termCtx context.Context, j *Job, wait func(context.Context) bool) {
+	ctx, cancel := context.WithCancel(r.withWorkCounter(termCtx, j))
 	defer cancel()
-	defer context.AfterFunc(runner, cancel)()
+	defer context.AfterFunc(runnerCtx, cancel)()
 	if j.Begin != nil {
 		j.Begin()
 	}
 
 	var doneIndex uint64 // index at the beginning of the last step that left nothing
 	var backOff time.Duration
-	for ok := ctx.Err() == nil; ok && runner.Err() == nil; ok = wait(ctx) {
+	for ok := ctx.Err() == nil; ok && runnerCtx.Err() == nil; ok = wait(ctx) {
 		index := r.Index()
 		if index == 0 || (j.OnChange && index == doneIndex) || r.Levels.Level() < j.Level ||
 			(!j.Early && !r.Serving()) {
 			continue
 		}
 
-		began := time.Now()
+		start := time.Now()
 		result := r.runStep(ctx, j)
-		pause := j.pauseAfter(result, time.Since(began), backOff)
+		pause := j.pauseAfter(result, time.Since(start), backOff)
 		backOff = 0
 		switch result {
 		case Done:

@@ -18,10 +18,10 @@ const (
 // work. The zero value knows nothing, so the first walk covers everything. So does a walk after too many changes. It is
 // safe for concurrent use.
 type DirtySet[P comparable] struct {
-	mu           sync.Mutex
-	set          map[P]struct{} // nil: everything
-	lastFullWalk time.Time      // beginning of the last walk over everything
-	changed      bool           // places have changed since then
+	mu               sync.Mutex
+	set              map[P]struct{} // nil: everything
+	lastFullWalk     time.Time      // beginning of the last walk over everything
+	changedSinceWalk bool           // places have changed since then
 }
 
 // Add makes the next walk cover p.
@@ -44,16 +44,16 @@ func (s *DirtySet[P]) MarkAll() {
 
 // Take begins a walk. It returns the places that the walk must cover, in order, unless it must cover everything. Only a
 // view that is opened after the call is sure to show their changes.
-func (s *DirtySet[P]) Take(compare func(a, b P) int) (list []P, everything bool) {
+func (s *DirtySet[P]) Take(compare func(a, b P) int) (list []P, fullWalk bool) {
 	s.mu.Lock()
-	taken := s.set
+	dirty := s.set
 	s.set = map[P]struct{}{}
-	s.changed = s.changed || len(taken) > 0
-	if everything = taken == nil || (s.changed && time.Since(s.lastFullWalk) >= FullWalkAfter); everything {
+	s.changedSinceWalk = s.changedSinceWalk || len(dirty) > 0
+	if fullWalk = dirty == nil || (s.changedSinceWalk && time.Since(s.lastFullWalk) >= FullWalkAfter); fullWalk {
 		s.lastFullWalk = time.Now()
-		s.changed = false
-		taken = nil
+		s.changedSinceWalk = false
+		dirty = nil
 	}
 	s.mu.Unlock()
-	return slices.SortedFunc(maps.Keys(taken), compare), everything
+	return slices.SortedFunc(maps.Keys(dirty), compare), fullWalk
 }

@@ -15,25 +15,26 @@ type ProgressMeter struct {
 }
 
 type progressSample struct {
-	at   time.Time
-	left int64
+	at        time.Time
+	remaining int64
 }
 
 // Observe takes a measurement.
-func (m *ProgressMeter) Observe(now time.Time, left int64) {
+func (m *ProgressMeter) Observe(now time.Time, remaining int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if left == 0 {
+	if remaining == 0 {
 		m.total = 0
 		m.samples = nil
 		return
 	}
-	if n := len(m.samples); n > 0 && left > m.samples[n-1].left { // more work has come: measure the speed again
-		m.total = m.total + left - m.samples[n-1].left
+	// more work has come: measure the speed again
+	if n := len(m.samples); n > 0 && remaining > m.samples[n-1].remaining {
+		m.total = m.total + remaining - m.samples[n-1].remaining
 		m.samples = nil
 	}
-	m.total = max(m.total, left)
-	m.samples = append(m.samples, progressSample{now, left})
+	m.total = max(m.total, remaining)
+	m.samples = append(m.samples, progressSample{now, remaining})
 	if len(m.samples) > meterWindow {
 		m.samples = m.samples[1:]
 	}
@@ -47,11 +48,11 @@ func (m *ProgressMeter) Estimate() (done int64, secondsLeft *float64) {
 		return 0, nil
 	}
 	first, last := m.samples[0], m.samples[len(m.samples)-1]
-	if progress := first.left - last.left; progress > 0 {
-		left := last.at.Sub(first.at).Seconds() / float64(progress) * float64(last.left)
+	if progress := first.remaining - last.remaining; progress > 0 {
+		left := last.at.Sub(first.at).Seconds() / float64(progress) * float64(last.remaining)
 		secondsLeft = &left
 	}
-	return m.total - last.left, secondsLeft
+	return m.total - last.remaining, secondsLeft
 }
 
 // Reporter returns a function that a step calls after each piece of work. It calls record if the interval has passed

@@ -18,14 +18,14 @@ func Count(ctx context.Context, outcome error) error {
 
 // withWorkCounter returns the context for the steps of a job.
 func (r *Runner) withWorkCounter(ctx context.Context, j *Job) context.Context {
-	count, _ := r.work.LoadOrStore(j.Name, new(atomic.Int64))
+	count, _ := r.workCounts.LoadOrStore(j.Name, new(atomic.Int64))
 	return context.WithValue(ctx, workCounterContextKey{}, count)
 }
 
 // WorkCounts returns the pieces of work of all jobs, by their names. It tells tests whether they have reached a job.
 func (r *Runner) WorkCounts() map[string]int64 {
 	work := map[string]int64{}
-	for name, count := range r.work.Range {
+	for name, count := range r.workCounts.Range {
 		work[name.(string)] = count.(*atomic.Int64).Load()
 	}
 	return work

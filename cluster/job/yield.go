@@ -22,7 +22,7 @@ type ForegroundLoadYielder struct {
 
 	mu        sync.Mutex
 	lastCheck time.Time
-	count     uint64 // of requests at that time
+	lastCount uint64 // of requests at that time
 	busy      bool
 }
 
@@ -47,9 +47,9 @@ func (y *ForegroundLoadYielder) IsBusy() bool {
 	y.mu.Lock()
 	defer y.mu.Unlock()
 	if since := time.Since(y.lastCheck); since >= busyWindow {
-		y.busy = count > y.count && float64(count-y.count) >= busyRate*since.Seconds()
+		y.busy = count > y.lastCount && float64(count-y.lastCount) >= busyRate*since.Seconds()
 		y.lastCheck = time.Now()
-		y.count = count
+		y.lastCount = count
 	}
 	return y.busy
 }

@@ -69,10 +69,10 @@ func (w *simulation) vary() {
 		}
 	case n < 50 && tab.limit == 0:
 		tab.LimitApplied(w.now, w.limit)
-	case n < 50 && tab.proposed == w.limit:
+	case n < 50 && tab.proposedLimit == w.limit:
 		tab.LimitApplied(w.now, w.limit)
-	case n < 50 && tab.proposed != 0:
-		w.limit = tab.proposed // committed, and not applied yet
+	case n < 50 && tab.proposedLimit != 0:
+		w.limit = tab.proposedLimit // committed, and not applied yet
 	}
 	if limit, wanted := tab.NextLimit(w.now); wanted {
 		tab.LimitProposed(limit)

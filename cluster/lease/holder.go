@@ -22,36 +22,37 @@ func (s State) String() string { return [...]string{"joining", "held", "lost", "
 // Holder is one peer's side of a lease. A peer without a mount also has a Holder, which only sends reports. Not safe
 // for concurrent use.
 type Holder struct {
-	mounted bool
-	state   State
-	lease   uint64
-	seq     uint64
+	mounted     bool
+	state       State
+	leaseNumber uint64
+	seq         uint64
 	// when each renewal in flight was sent; those older than LengthMax are dropped
-	sent         map[uint64]time.Duration
-	until        time.Duration
-	acked        LogIndexSet   // changes that the kernel has acknowledged
-	lostEnd      time.Duration // end of the lost lease: until then the kernel may answer from its caches
-	ackedAtLoss  LogIndexSet   // value of acked when the lease was lost; reports repeat it until the caches are dropped
-	note         []byte        // for the next report
-	lastNote     []byte
-	released     LogIndexSet
-	prepared     uint64 // highest index that AnnouncePrepared has announced to the current leader
-	everPrepared uint64 // highest index that AnnouncePrepared has announced to any leader
+	renewalSentAt   map[uint64]time.Duration
+	expiry          time.Duration
+	acked           LogIndexSet   // changes that the kernel has acknowledged
+	lostLeaseExpiry time.Duration // end of the lost lease: until then the kernel may answer from its caches
+	// value of acked when the lease was lost; reports repeat it until the caches are dropped
+	ackedAtLoss      LogIndexSet
+	note             []byte // for the next report
+	lastNote         []byte
+	released         LogIndexSet
+	preparedIndex    uint64 // highest index that AnnouncePrepared has announced to the current leader
+	maxPreparedIndex uint64 // highest index that AnnouncePrepared has announced to any leader
 
 	lastRenewal, lastReport time.Duration
-	dirty                   bool // send a report before the next renewal
+	hasUnreportedAcks       bool // send a report before the next renewal
 	mustReport              bool // likewise, even without a mount: the note has changed, for example
 	renewEarly              bool // the next report renews, although RenewInterval has not quite passed
-	abstains                bool // see Abstain
-	waking                  bool // this lease follows an idle period
-	batches                 bool // see WantBatches
-	standby, eager          bool // see SetStandby
+	skipRenewals            bool // see Abstain
+	wakingFromIdle          bool // this lease follows an idle period
+	wantsBatches            bool // see WantBatches
+	standby, wantsEagerLog  bool // see SetStandby
 }
 
 // NewHolder returns a Joining holder. Leases are numbered upwards. The first number is given, and must be above every
 // number that this peer used before; a wall clock reading in nanoseconds will do.
-func NewHolder(mounted bool, first uint64) *Holder {
-	h := &Holder{mounted: mounted, lease: first, sent: map[uint64]time.Duration{}}
+func NewHolder(mounted bool, firstLease uint64) *Holder {
+	h := &Holder{mounted: mounted, leaseNumber: firstLease, renewalSentAt: map[uint64]time.Duration{}}
 	h.lastRenewal = -Length
 	return h
 }
@@ -60,16 +61,16 @@ func NewHolder(mounted bool, first uint64) *Holder {
 // report (see RenewalAndAckReport.Note). If both the changes and the note are the same as before, no extra report
 // becomes due: the note travels with the next renewal.
 func (h *Holder) SetAcked(acked LogIndexSet, note []byte) {
-	repeated := note != nil && bytes.Equal(note, h.lastNote) &&
+	unchanged := note != nil && bytes.Equal(note, h.lastNote) &&
 		acked.Prefix == h.acked.Prefix && slices.Equal(acked.Above, h.acked.Above)
 	h.acked = acked
-	if !repeated && (len(acked.Above) > 0 || acked.Prefix > h.prepared) {
-		h.dirty = true // not needed if AnnouncePrepared has already announced these changes
+	if !unchanged && (len(acked.Above) > 0 || acked.Prefix > h.preparedIndex) {
+		h.hasUnreportedAcks = true // not needed if AnnouncePrepared has already announced these changes
 	}
 	if note != nil {
 		h.note = note
 		h.lastNote = note
-		h.mustReport = h.mustReport || !repeated
+		h.mustReport = h.mustReport || !unchanged
 	}
 }
 
@@ -82,15 +83,15 @@ func (h *Holder) Tick(now time.Duration) {
 
 // Abstain(true) makes the holder ask for no lease and no renewal, because it cannot apply changes for now and every
 // change would wait for it. A present lease runs out. Abstain(false) ends that.
-func (h *Holder) Abstain(on bool) { h.abstains = on }
+func (h *Holder) Abstain(on bool) { h.skipRenewals = on }
 
 // LeaderChanged makes the next Report due at once: a new leader waits for a report from every member. Grants that
 // are still on their way no longer count, because the new leader relies on that report.
 func (h *Holder) LeaderChanged() {
 	h.lastRenewal = -StandbyReportInterval
-	h.dirty = true
-	h.prepared = 0
-	clear(h.sent)
+	h.hasUnreportedAcks = true
+	h.preparedIndex = 0
+	clear(h.renewalSentAt)
 }
 
 // AnnouncePrepared returns the message that announces the acknowledgement of an uncommitted entry and of all entries
@@ -100,15 +101,15 @@ func (h *Holder) AnnouncePrepared(now time.Duration, index, term uint64) (EarlyI
 	if h.state != Held {
 		return EarlyInvalidationAck{}, false
 	}
-	h.prepared = max(h.prepared, index)
-	h.everPrepared = max(h.everPrepared, index)
-	return EarlyInvalidationAck{Lease: h.lease, Index: index, Term: term}, true
+	h.preparedIndex = max(h.preparedIndex, index)
+	h.maxPreparedIndex = max(h.maxPreparedIndex, index)
+	return EarlyInvalidationAck{Lease: h.leaseNumber, Index: index, Term: term}, true
 }
 
 // HasAcknowledged reports whether the holder has the lease with this number, and has acknowledged all entries up to
 // index.
 func (h *Holder) HasAcknowledged(now time.Duration, lease, index uint64) bool {
-	return h.State(now) == Held && h.lease == lease && h.acked.Prefix >= index
+	return h.State(now) == Held && h.leaseNumber == lease && h.acked.Prefix >= index
 }
 
 // NextReport returns the report that is due now, if any. The caller must send it to the leader. It must not call
@@ -117,22 +118,23 @@ func (h *Holder) NextReport(now time.Duration) (RenewalAndAckReport, bool) {
 	h.checkExpiry(now)
 
 	// The first grant is refused to a mount that has not caught up. A request waits for it, so ask after each step.
-	renew := h.renewEarly || now-h.lastRenewal >= h.reportInterval() || (h.IsWaking() && h.dirty)
+	renew := h.renewEarly || now-h.lastRenewal >= h.reportInterval() || (h.IsWaking() && h.hasUnreportedAcks)
 
 	// The report or the leader's release may have been lost.
 	resend := h.acked.Prefix > h.released.Prefix && now-h.lastReport >= ResendInterval
 	// A peer without a mount, or an idle one, delays no release. So it need not report its progress early.
 	needsLease := h.mounted && h.state != Idle
-	hasNews := h.mustReport || (needsLease && (resend || h.dirty))
+	hasNews := h.mustReport || (needsLease && (resend || h.hasUnreportedAcks))
 	if !renew && !hasNews {
 		return RenewalAndAckReport{}, false
 	}
 
 	h.lastReport = now
-	h.dirty = false
+	h.hasUnreportedAcks = false
 	h.mustReport = false
 	h.renewEarly = false
-	report := RenewalAndAckReport{Seen: h.acked, Note: h.note, Batches: h.batches, Standby: h.standby, Eager: h.eager}
+	report := RenewalAndAckReport{Seen: h.acked, Note: h.note, Batches: h.wantsBatches, Standby: h.standby,
+		Eager: h.wantsEagerLog}
 	h.note = nil
 
 	if !needsLease {
@@ -142,24 +144,24 @@ func (h *Holder) NextReport(now time.Duration) (RenewalAndAckReport, bool) {
 		return report, true
 	}
 
-	report.Lease = h.lease
+	report.Lease = h.leaseNumber
 	report.Holding = h.state == Held
 
 	// The kernel may answer from the old caches until the lost lease ends, so the leader must not see later changes as
 	// acknowledged.
 	if h.state == Lost {
-		report.Holding = now < h.lostEnd
+		report.Holding = now < h.lostLeaseExpiry
 		report.Seen = h.ackedAtLoss
 	}
 
-	if renew && h.abstains {
+	if renew && h.skipRenewals {
 		h.lastRenewal = now
 	} else if renew && h.state != Lost {
 		h.seq++
 		h.lastRenewal = now
 		report.Seq = h.seq
-		h.sent[h.seq] = now
-		maps.DeleteFunc(h.sent, func(_ uint64, at time.Duration) bool { return now-at > LengthMax })
+		h.renewalSentAt[h.seq] = now
+		maps.DeleteFunc(h.renewalSentAt, func(_ uint64, at time.Duration) bool { return now-at > LengthMax })
 	}
 	return report, true
 }
@@ -167,7 +169,7 @@ func (h *Holder) NextReport(now time.Duration) (RenewalAndAckReport, bool) {
 // HandleGrant handles the leader's answer to a renewal.
 func (h *Holder) HandleGrant(now time.Duration, g Grant) {
 	h.HandleRelease(AllAckedChangesNotice{g.Released})
-	if g.Lease != h.lease || h.state == Lost || h.state == Idle {
+	if g.Lease != h.leaseNumber || h.state == Lost || h.state == Idle {
 		return
 	}
 	if g.Refused {
@@ -175,19 +177,19 @@ func (h *Holder) HandleGrant(now time.Duration, g Grant) {
 		return
 	}
 
-	sentAt, ok := h.sent[g.Seq]
+	sentAt, ok := h.renewalSentAt[g.Seq]
 	if !ok {
 		return
 	}
-	delete(h.sent, g.Seq)
+	delete(h.renewalSentAt, g.Seq)
 
 	// The lease counts from the sending of the renewal, so it ends here before it ends at the leader.
-	if until := sentAt + Length + g.Extra; until > max(h.until, now) {
-		h.until = until
+	if until := sentAt + Length + g.Extra; until > max(h.expiry, now) {
+		h.expiry = until
 	}
 
 	h.checkExpiry(now)
-	if h.state == Joining && h.until > now {
+	if h.state == Joining && h.expiry > now {
 		h.state = Held
 	}
 }
@@ -213,7 +215,7 @@ func (h *Holder) SnapshotInstalled(index uint64) {
 // this mount still shows the old state. Therefore the holder loses its lease if it has announced a higher index than
 // SetAcked has recorded.
 func (h *Holder) EntriesUndone() {
-	if h.state == Held && h.everPrepared > h.acked.Prefix {
+	if h.state == Held && h.maxPreparedIndex > h.acked.Prefix {
 		h.loseLease()
 	}
 }
@@ -225,39 +227,39 @@ func (h *Holder) State(now time.Duration) State {
 }
 
 // Until returns the end of the lease. It is valid only while the state is Held.
-func (h *Holder) Until() time.Duration { return h.until }
+func (h *Holder) Until() time.Duration { return h.expiry }
 
 // Rejoin starts a new lease after Lost or Idle. Drop every cache first.
 func (h *Holder) Rejoin() {
 	if h.state != Lost && h.state != Idle {
 		return
 	}
-	h.lease++
-	h.waking = h.state == Idle
+	h.leaseNumber++
+	h.wakingFromIdle = h.state == Idle
 	h.state = Joining
-	h.until = 0
+	h.expiry = 0
 	h.LeaderChanged()
 }
 
 // Resign gives up the lease for a clean stop: this peer must not answer any more.
 func (h *Holder) Resign() {
 	h.mounted = false
-	h.waking = false
+	h.wakingFromIdle = false
 	h.state = Joining
-	h.until = 0
+	h.expiry = 0
 	h.LeaderChanged()
 }
 
 func (h *Holder) checkExpiry(now time.Duration) {
-	if h.state == Held && now >= h.until {
+	if h.state == Held && now >= h.expiry {
 		h.loseLease()
 	}
 }
 
 func (h *Holder) loseLease() {
-	h.lostEnd = h.until
+	h.lostLeaseExpiry = h.expiry
 	h.ackedAtLoss = h.acked
 	h.state = Lost
-	h.until = 0
-	clear(h.sent)
+	h.expiry = 0
+	clear(h.renewalSentAt)
 }

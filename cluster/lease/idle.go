@@ -15,9 +15,9 @@ func (h *Holder) EnterIdle() {
 		return
 	}
 	h.state = Idle
-	h.until = 0
+	h.expiry = 0
 	h.mustReport = true
-	clear(h.sent)
+	clear(h.renewalSentAt)
 }
 
 // AbortIdle ends an idle period like the loss of a lease. Call it when this peer could not get a lease at once.
@@ -28,30 +28,32 @@ func (h *Holder) AbortIdle() {
 }
 
 // IsWaking reports whether an idle period has ended, and the first grant has not arrived yet.
-func (h *Holder) IsWaking() bool { return h.waking && h.state == Joining }
+func (h *Holder) IsWaking() bool { return h.wakingFromIdle && h.state == Joining }
 
 // WantBatches sets RenewalAndAckReport.Batches. A change is reported at once.
 func (h *Holder) WantBatches(on bool) {
-	h.mustReport = h.mustReport || on != h.batches
-	h.batches = on
+	h.mustReport = h.mustReport || on != h.wantsBatches
+	h.wantsBatches = on
 }
 
 // SetStandby sets RenewalAndAckReport.Standby and RenewalAndAckReport.Eager. A change is reported at once.
 func (h *Holder) SetStandby(on, eager bool) {
-	h.mustReport = h.mustReport || on != h.standby || eager != h.eager
+	h.mustReport = h.mustReport || on != h.standby || eager != h.wantsEagerLog
 	h.standby = on
-	h.eager = eager
+	h.wantsEagerLog = eager
 }
 
 // IsUnused reports whether no mount has a lease or asks for one.
-func (t *HolderTable) IsUnused() bool { return t.ready && len(t.holders) == 0 && len(t.renewals) == 0 }
+func (t *HolderTable) IsUnused() bool {
+	return t.holdOffOver && len(t.holders) == 0 && len(t.renewals) == 0
+}
 
 // reportInterval returns the time between two regular reports.
 func (h *Holder) reportInterval() time.Duration {
 	if h.standby {
 		return StandbyReportInterval
 	}
-	if h.state == Idle || h.batches {
+	if h.state == Idle || h.wantsBatches {
 		return IdleReportInterval
 	}
 	return RenewInterval

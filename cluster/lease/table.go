@@ -24,25 +24,25 @@ import (
 // Not safe for concurrent use.
 type HolderTable struct {
 	leaseDurationLimits
-	holdOff     time.Duration           // end of the hold-off
-	unreported  map[cluster.PeerID]bool // members for whose reports the hold-off waits
-	ready       bool                    // the hold-off is over
-	termIndex   uint64                  // a committed index of this term; 0: none yet
-	commit      uint64
-	shortcut    uint64 // highest index that a distant proposer may itself treat as released; see AllowShortcut
-	holders     map[cluster.PeerID]*holderEntry
-	rounds      map[uint64]leaderConfirmationRound // quorum rounds in progress, by number
-	lastRound   uint64
-	confirmedAt time.Duration                     // the latest time at which this peer certainly still led
-	renewals    map[cluster.PeerID]renewalRequest // renewals that the next round will answer
-	// stuck lists the mounts that got no renewal because they stopped acknowledging changes, with the index that each
-	// had reached.
-	stuck         map[cluster.PeerID]uint64
-	shown         map[cluster.PeerID]uint64 // for each former holder, the highest index that it may have shown
+	holdOffEnd     time.Duration           // end of the hold-off
+	awaitedMembers map[cluster.PeerID]bool // members for whose reports the hold-off waits
+	holdOffOver    bool                    // the hold-off is over
+	termIndex      uint64                  // a committed index of this term; 0: none yet
+	commitIndex    uint64
+	shortcutIndex  uint64 // highest index that a distant proposer may itself treat as released; see AllowShortcut
+	holders        map[cluster.PeerID]*holderEntry
+	rounds         map[uint64]leaderConfirmationRound // quorum rounds in progress, by number
+	lastRound      uint64
+	confirmedAt    time.Duration                     // the latest time at which this peer certainly still led
+	renewals       map[cluster.PeerID]renewalRequest // renewals that the next round will answer
+	// stuckAtIndex lists the mounts that got no renewal because they stopped acknowledging changes, with the index that
+	// each had reached.
+	stuckAtIndex  map[cluster.PeerID]uint64
+	maxShownIndex map[cluster.PeerID]uint64 // for each former holder, the highest index that it may have shown
 	released      LogIndexSet
 	pendingGrants []OutgoingGrant
 	releasedGrew  bool // more indexes were released since the last call of HolderTable.Released
-	lapsed        bool // since the last call of HolderTable.TakeLapsed, a lease or the hold-off has ended
+	leaseLapsed   bool // since the last call of HolderTable.TakeLapsed, a lease or the hold-off has ended
 }
 
 // joinLagMax is how many entries a mount may lag behind the log when it becomes a holder. A mount that lags further
@@ -51,23 +51,23 @@ const joinLagMax = 1024
 
 // holderEntry is one mount for which releases wait.
 type holderEntry struct {
-	lease   uint64
-	granted bool // the lease was granted, by this leader or an earlier one
-	end     time.Duration
-	acked   LogIndexSet
+	leaseNumber uint64
+	granted     bool // the lease was granted, by this leader or an earlier one
+	expiry      time.Duration
+	acked       LogIndexSet
 	// Normally only the leader releases entries. With a shortcut, a proposer releases its entry itself (AllowShortcut).
 	// That proposer does not know of mounts that join later. So a new mount must acknowledge the entry of the latest
 	// shortcut before it gets a lease.
 	requiredIndex uint64        // the index of that entry
-	missing       uint64        // the first committed index it has not acknowledged; 0: none
-	missingSince  time.Duration // when the field "missing" last changed
+	firstUnacked  uint64        // the first committed index it has not acknowledged; 0: none
+	unackedSince  time.Duration // when the field "missing" last changed
 }
 
 // leaderConfirmationRound is one request to a quorum to confirm the leader. Its renewals are granted when the quorum
 // has answered.
 type leaderConfirmationRound struct {
-	began    time.Duration
-	renewals map[cluster.PeerID]renewalRequest
+	startedAt time.Duration
+	renewals  map[cluster.PeerID]renewalRequest
 }
 
 type renewalRequest struct {
@@ -83,25 +83,25 @@ type OutgoingGrant struct {
 }
 
 // NewHolderTable returns the table of a leader that was elected now. The list of members must have all peers that may
-// hold a lease of an earlier term. removedLately says that a member was removed so recently that it may still hold a
+// hold a lease of an earlier term. recentRemoval says that a member was removed so recently that it may still hold a
 // lease. A removed member never reports, so the table then waits for the whole hold-off.
-func NewHolderTable(now time.Duration, members []cluster.PeerID, removedLately bool) *HolderTable {
+func NewHolderTable(now time.Duration, members []cluster.PeerID, recentRemoval bool) *HolderTable {
 	t := &HolderTable{
-		leaseDurationLimits: leaseDurationLimits{elected: now, needs: map[cluster.PeerID]time.Duration{}},
-		holdOff:             now + LeaderWait(LengthMax),
-		unreported:          map[cluster.PeerID]bool{},
+		leaseDurationLimits: leaseDurationLimits{electedAt: now, neededLengths: map[cluster.PeerID]time.Duration{}},
+		holdOffEnd:          now + LeaderWait(LengthMax),
+		awaitedMembers:      map[cluster.PeerID]bool{},
 		holders:             map[cluster.PeerID]*holderEntry{},
 		rounds:              map[uint64]leaderConfirmationRound{},
 		renewals:            map[cluster.PeerID]renewalRequest{},
-		stuck:               map[cluster.PeerID]uint64{},
-		shown:               map[cluster.PeerID]uint64{},
+		stuckAtIndex:        map[cluster.PeerID]uint64{},
+		maxShownIndex:       map[cluster.PeerID]uint64{},
 		confirmedAt:         now,
 	}
 	for _, id := range members {
-		t.unreported[id] = true
+		t.awaitedMembers[id] = true
 	}
-	if removedLately {
-		t.unreported[cluster.PeerID{}] = true // the zero id never reports
+	if recentRemoval {
+		t.awaitedMembers[cluster.PeerID{}] = true // the zero id never reports
 	}
 	return t
 }
@@ -109,7 +109,7 @@ func NewHolderTable(now time.Duration, members []cluster.PeerID, removedLately b
 // Committed records that the log is committed up to index. termIndex is the index of a committed entry of this leader's
 // term, or 0 if there is none yet.
 func (t *HolderTable) Committed(now time.Duration, index, termIndex uint64) {
-	t.commit = max(t.commit, index)
+	t.commitIndex = max(t.commitIndex, index)
 	t.termIndex = termIndex
 	t.advance(now)
 }
@@ -120,38 +120,39 @@ func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, repor
 	defer t.advance(now)
 	holder := t.holders[from]
 	if report.Lease == 0 { // the peer has no mount: it has given up any lease
-		delete(t.unreported, from)
+		delete(t.awaitedMembers, from)
 		t.dropHolder(from)
 		return
 	}
 
-	if holder != nil && report.Lease > holder.lease { // the peer lost its lease, dropped its caches and starts again
+	// The peer lost its lease, dropped its caches and starts again.
+	if holder != nil && report.Lease > holder.leaseNumber {
 		holder = nil
 	}
 	if holder == nil {
 		if report.Seq == 0 && !report.Holding {
 			return
 		}
-		stuckAt, stuck := t.stuck[from]
-		stuck = stuck && report.Seen.Prefix <= stuckAt && stuckAt < t.commit
-		if !report.Holding && (stuck || report.Seen.Prefix+joinLagMax < t.commit) {
+		stuckAt, stuck := t.stuckAtIndex[from]
+		stuck = stuck && report.Seen.Prefix <= stuckAt && stuckAt < t.commitIndex
+		if !report.Holding && (stuck || report.Seen.Prefix+joinLagMax < t.commitIndex) {
 			return // every change would wait until the mount has caught up; it asks again later
 		}
-		if report.Holding && t.ready {
+		if report.Holding && t.holdOffOver {
 			// The peer believes in a lease that this table has already ended. Refuse it, once a quorum confirms this
 			// leader.
 			t.renewals[from] = renewalRequest{lease: report.Lease, seq: report.Seq, refuse: true}
 			return
 		}
 
-		holder = &holderEntry{lease: report.Lease, granted: report.Holding, end: now + Length + ClockSlack,
-			requiredIndex: t.shortcut}
+		holder = &holderEntry{leaseNumber: report.Lease, granted: report.Holding, expiry: now + Length + ClockSlack,
+			requiredIndex: t.shortcutIndex}
 		t.holders[from] = holder
-		delete(t.unreported, from)
-		delete(t.stuck, from)
+		delete(t.awaitedMembers, from)
+		delete(t.stuckAtIndex, from)
 	}
 
-	if report.Lease < holder.lease {
+	if report.Lease < holder.leaseNumber {
 		return
 	}
 	holder.acked = holder.acked.union(report.Seen)
@@ -160,18 +161,18 @@ func (t *HolderTable) HandleReport(now time.Duration, from cluster.PeerID, repor
 	}
 
 	length := t.nextLength(from)
-	if holder.acked.Prefix < holder.missing && now-holder.missingSince > AckBudget+length-Length {
-		t.stuck[from] = holder.acked.Prefix
+	if holder.acked.Prefix < holder.firstUnacked && now-holder.unackedSince > AckBudget+length-Length {
+		t.stuckAtIndex[from] = holder.acked.Prefix
 		return // The mount is stuck. Without a renewal, it delays changes only until its lease ends.
 	}
-	holder.end = max(holder.end, now+LeaderWait(length))
+	holder.expiry = max(holder.expiry, now+LeaderWait(length))
 	t.renewals[from] = renewalRequest{lease: report.Lease, seq: report.Seq, length: length}
 }
 
 // HandlePrepareAck records that a mount has acknowledged all entries up to ack.Index, which may not be committed yet.
 // The caller must have checked that the entry at ack.Index is of this leader's term, and so is in the leader's log.
 func (t *HolderTable) HandlePrepareAck(now time.Duration, from cluster.PeerID, ack EarlyInvalidationAck) {
-	if h := t.holders[from]; h != nil && h.lease == ack.Lease && h.granted {
+	if h := t.holders[from]; h != nil && h.leaseNumber == ack.Lease && h.granted {
 		h.acked = h.acked.union(NewLogIndexSet(ack.Index, nil))
 		t.advance(now)
 	}
@@ -199,10 +200,10 @@ func (t *HolderTable) AllowShortcut(index uint64) (holders []AwaitedHolder, ok b
 	if !known {
 		return nil, false
 	}
-	t.shortcut = max(t.shortcut, index)
+	t.shortcutIndex = max(t.shortcutIndex, index)
 	for _, id := range ids {
 		if t.LacksAck(id, index) {
-			holders = append(holders, AwaitedHolder{id, t.holders[id].lease})
+			holders = append(holders, AwaitedHolder{id, t.holders[id].leaseNumber})
 		}
 	}
 	return holders, true
@@ -223,7 +224,7 @@ func (t *HolderTable) NextRound(now time.Duration) (number uint64, wanted bool) 
 	t.rounds[t.lastRound] = leaderConfirmationRound{now, t.renewals}
 	t.renewals = map[cluster.PeerID]renewalRequest{}
 	for n, r := range t.rounds {
-		if n+64 < t.lastRound && now-r.began > t.limit {
+		if n+64 < t.lastRound && now-r.startedAt > t.limit {
 			delete(t.rounds, n)
 		}
 	}
@@ -251,7 +252,7 @@ func (t *HolderTable) HasRenewals() bool { return len(t.renewals) > 0 }
 // HasAllRenewals reports whether the renewals of all holders wait for the next round.
 func (t *HolderTable) HasAllRenewals() bool {
 	for id := range t.holders {
-		if _, asks := t.renewals[id]; !asks {
+		if _, queued := t.renewals[id]; !queued {
 			return false
 		}
 	}
@@ -261,11 +262,11 @@ func (t *HolderTable) HasAllRenewals() bool {
 // IsSteady reports whether the hold-off is over, and every lease has at least half of its length left.
 func (t *HolderTable) IsSteady(now time.Duration) bool {
 	for _, h := range t.holders {
-		if h.end-now < Length/2 {
+		if h.expiry-now < Length/2 {
 			return false
 		}
 	}
-	return t.ready
+	return t.holdOffOver
 }
 
 // needsConfirmation reports whether a quorum round is needed because a lease or the hold-off has ended. This peer may
@@ -274,14 +275,14 @@ func (t *HolderTable) IsSteady(now time.Duration) bool {
 // holds for the hold-off. No new round is needed if such a round was already confirmed, or began less than 100 ms
 // (ResendInterval) ago.
 func (t *HolderTable) needsConfirmation(now time.Duration) bool {
-	askedAt := t.confirmedAt
+	lastConfirmStart := t.confirmedAt
 	for _, r := range t.rounds {
-		if now-r.began < ResendInterval {
-			askedAt = max(askedAt, r.began)
+		if now-r.startedAt < ResendInterval {
+			lastConfirmStart = max(lastConfirmStart, r.startedAt)
 		}
 	}
-	needsProof := func(end time.Duration) bool { return now > end && askedAt <= end }
-	if !t.ready && needsProof(t.holdOff) {
+	needsProof := func(end time.Duration) bool { return now > end && lastConfirmStart <= end }
+	if !t.holdOffOver && needsProof(t.holdOffEnd) {
 		return true
 	}
 	for _, h := range t.holders {
@@ -300,7 +301,7 @@ func (t *HolderTable) RoundConfirmed(now time.Duration, number, index uint64) {
 		return
 	}
 
-	t.confirmedAt = max(t.confirmedAt, round.began)
+	t.confirmedAt = max(t.confirmedAt, round.startedAt)
 
 	// The confirmation may prove that leases are over, so the grants below carry the newest releases.
 	t.advance(now)
@@ -313,7 +314,7 @@ func (t *HolderTable) RoundConfirmed(now time.Duration, number, index uint64) {
 		}
 
 		holder := t.holders[from]
-		if holder == nil || holder.lease != renewal.lease {
+		if holder == nil || holder.leaseNumber != renewal.lease {
 			continue
 		}
 		if !holder.granted && holder.acked.Prefix < max(index, holder.requiredIndex) {
@@ -348,21 +349,21 @@ func (t *HolderTable) Released() (released LogIndexSet, grown bool) {
 // TakeLapsed reports whether the leader should look for peers without a lease. It returns true once after a lease has
 // expired, and once when a new leader first knows all holders.
 func (t *HolderTable) TakeLapsed() bool {
-	lapsed := t.lapsed
-	t.lapsed = false
+	lapsed := t.leaseLapsed
+	t.leaseLapsed = false
 	return lapsed
 }
 
 // Holders returns the peers for which releases wait, sorted. The second result says that the list is complete. It is
 // false during the hold-off, when other peers may still have leases from an earlier leader.
 func (t *HolderTable) Holders() (ids []cluster.PeerID, known bool) {
-	return slices.SortedFunc(maps.Keys(t.holders), cluster.PeerID.Compare), t.ready
+	return slices.SortedFunc(maps.Keys(t.holders), cluster.PeerID.Compare), t.holdOffOver
 }
 
 // dropHolder ends the lease of a peer, if it has one.
 func (t *HolderTable) dropHolder(id cluster.PeerID) {
 	if h := t.holders[id]; h != nil {
-		t.shown[id] = max(t.shown[id], t.shortcut, h.acked.highest(), t.released.highest())
+		t.maxShownIndex[id] = max(t.maxShownIndex[id], t.shortcutIndex, h.acked.highest(), t.released.highest())
 		delete(t.holders, id)
 	}
 }
@@ -370,10 +371,10 @@ func (t *HolderTable) dropHolder(id cluster.PeerID) {
 // FirstUnseen returns the index from which a peer without a lease cannot have shown any change of another mount. A
 // change is shown only after its release, which waits for every holder. It returns 0 if the peer may have a lease.
 func (t *HolderTable) FirstUnseen(id cluster.PeerID) uint64 {
-	if !t.ready || t.holders[id] != nil {
+	if !t.holdOffOver || t.holders[id] != nil {
 		return 0
 	}
-	return max(t.shown[id], t.termIndex) + 1
+	return max(t.maxShownIndex[id], t.termIndex) + 1
 }
 
 // highest returns the highest index in the set.
@@ -389,7 +390,7 @@ func (s LogIndexSet) highest() uint64 {
 func (t *HolderTable) LaggingHolders() []cluster.PeerID {
 	var ids []cluster.PeerID
 	for id, h := range t.holders {
-		if h.acked.Prefix < t.commit {
+		if h.acked.Prefix < t.commitIndex {
 			ids = append(ids, id)
 		}
 	}
@@ -402,38 +403,38 @@ func (t *HolderTable) advance(now time.Duration) {
 	for id, h := range t.holders {
 		if t.confirmedAt > t.leaseEnd(h) {
 			t.dropHolder(id)
-			t.lapsed = true
+			t.leaseLapsed = true
 			continue
 		}
-		missing := h.acked.Prefix + 1
-		if missing > t.commit {
-			missing = 0
+		firstUnacked := h.acked.Prefix + 1
+		if firstUnacked > t.commitIndex {
+			firstUnacked = 0
 		}
-		if missing != h.missing {
-			h.missing = missing
-			h.missingSince = now
+		if firstUnacked != h.firstUnacked {
+			h.firstUnacked = firstUnacked
+			h.unackedSince = now
 		}
 	}
 
-	if !t.ready {
+	if !t.holdOffOver {
 		// No lease of an earlier leader is unknown once all members have reported, or such leases have ended.
-		t.ready = t.termIndex > 0 && (len(t.unreported) == 0 || t.confirmedAt > t.holdOff)
-		if !t.ready {
+		t.holdOffOver = t.termIndex > 0 && (len(t.awaitedMembers) == 0 || t.confirmedAt > t.holdOffEnd)
+		if !t.holdOffOver {
 			return
 		}
-		t.lapsed = true
+		t.leaseLapsed = true
 	}
 
 	sets := make([]LogIndexSet, 0, len(t.holders))
 	for _, h := range t.holders {
 		sets = append(sets, h.acked)
 	}
-	next := NewLogIndexSet(max(minPrefix(sets, t.commit), t.released.Prefix), t.commonAbove(sets))
+	newReleased := NewLogIndexSet(max(minPrefix(sets, t.commitIndex), t.released.Prefix), t.commonAbove(sets))
 
 	// A released change stays released, even if a new holder has not acknowledged it yet.
-	next = next.union(t.released)
-	if next.Prefix > t.released.Prefix || len(next.Above) != len(t.released.Above) {
-		t.released = next
+	newReleased = newReleased.union(t.released)
+	if newReleased.Prefix > t.released.Prefix || len(newReleased.Above) != len(t.released.Above) {
+		t.released = newReleased
 		t.releasedGrew = true
 	}
 }
@@ -445,6 +446,6 @@ func (t *HolderTable) commonAbove(sets []LogIndexSet) []uint64 {
 	}
 	slowest := slices.MinFunc(sets, func(a, b LogIndexSet) int { return cmp.Compare(a.Prefix, b.Prefix) })
 	return slices.DeleteFunc(slices.Clone(slowest.Above), func(i uint64) bool {
-		return i > t.commit || slices.ContainsFunc(sets, func(s LogIndexSet) bool { return !s.Has(i) })
+		return i > t.commitIndex || slices.ContainsFunc(sets, func(s LogIndexSet) bool { return !s.Has(i) })
 	})
 }

@@ -38,13 +38,13 @@ func BusyTime() (sum time.Duration) {
 		return 0
 	}
 
-	ours := usableCPUs()
+	usable := usableCPUs()
 	for line := range bytes.Lines(stat) {
 		fields := strings.Fields(string(line))
 		if len(fields) < 9 || !strings.HasPrefix(fields[0], "cpu") {
 			continue
 		}
-		if n, err := strconv.Atoi(fields[0][3:]); err != nil || !ours[n] {
+		if n, err := strconv.Atoi(fields[0][3:]); err != nil || !usable[n] {
 			continue
 		}
 
@@ -69,7 +69,7 @@ func MemoryFree() uint64 {
 		return 0
 	}
 	kib, _ := strconv.ParseUint(f[0], 10, 64)
-	return kib << 10 / coarseMemory * coarseMemory
+	return kib << 10 / memoryUnit * memoryUnit
 }
 
 // Load returns the machine's load average of the last minute.

@@ -9,7 +9,7 @@ import (
 )
 
 func TestFiguresComeFromTheSystem(t *testing.T) {
-	if free := MemoryFree(); free == 0 || free > 1<<50 || free%coarseMemory != 0 {
+	if free := MemoryFree(); free == 0 || free > 1<<50 || free%memoryUnit != 0 {
 		t.Errorf("%d bytes are free", free)
 	}
 	before := BusyTime()

@@ -47,5 +47,5 @@ func MemoryFree() uint64 {
 	if ok, _, _ := memoryStatus.Call(uintptr(unsafe.Pointer(&status))); ok == 0 {
 		return 0
 	}
-	return status.available / coarseMemory * coarseMemory
+	return status.available / memoryUnit * memoryUnit
 }

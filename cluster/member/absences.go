@@ -66,7 +66,7 @@ func (a *AbsenceTracker) Wake() {
 // Run checks for absent members until ctx ends.
 func (a *AbsenceTracker) Run(ctx context.Context) error {
 	var tracker absence.Tracker
-	var changes joinLeaveDetector
+	var detector joinLeaveDetector
 	tick := clock.NewAlignedTicker(ctx, stage.CheckInterval)
 	defer tick.Stop()
 
@@ -76,7 +76,7 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 		}
 		if time.Since(lastCheck) > stage.StoppedAfter || !a.Leading.Load() {
 			tracker.Reset() // this process was stopped and heard nobody, so the next term counts anew
-			changes = joinLeaveDetector{}
+			detector = joinLeaveDetector{}
 		}
 
 		if a.Levels.Level() < level.Absences {
@@ -90,13 +90,13 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 		var facts []state.ClusterFactOp
 
 		// The log says that this peer is away, but it serves and is not about to be suspended.
-		if own := absences[a.Self]; own.Since != 0 && a.Started.Load() &&
+		if ownAbsence := absences[a.Self]; ownAbsence.Since != 0 && a.Started.Load() &&
 			clock.Boot() > time.Duration(a.asleepUntil.Load()) {
 			facts = append(facts, absence.AbsenceFact(a.Self, time.Time{}, false))
 		}
 		if a.Leading.Load() {
 			facts = append(facts, tracker.Check(time.Now(), a.otherMembers(absences), a.Grace)...)
-			for _, n := range changes.detectChanges(a.Roster.View().Peers, absences) {
+			for _, n := range detector.detectChanges(a.Roster.View().Peers, absences) {
 				a.Events.Add(n.kind, n.text)
 			}
 		}
@@ -130,28 +130,28 @@ func (a *AbsenceTracker) propose(ctx context.Context, facts []state.ClusterFactO
 }
 
 // Recorded returns the absences that the log records.
-func (a *AbsenceTracker) Recorded() (known map[cluster.PeerID]state.MemberDowntime, err error) {
+func (a *AbsenceTracker) Recorded() (absences map[cluster.PeerID]state.MemberDowntime, err error) {
 	err = a.State.ReadFacts(func(v state.View) (err error) {
-		known, err = v.Absences()
+		absences, err = v.Absences()
 		return err
 	})
-	return known, err
+	return absences, err
 }
 
 // otherMembers returns the other members in the form that package absence needs.
 func (a *AbsenceTracker) otherMembers(
-	known map[cluster.PeerID]state.MemberDowntime,
-) (watched []absence.PeerReachability) {
+	absences map[cluster.PeerID]state.MemberDowntime,
+) (members []absence.PeerReachability) {
 	match := a.Group.Status().Match
 	for _, p := range a.Roster.View().Peers {
 		if p.ID != a.Self {
 			// A peer that answers Raft is present, even if gossip does not hear it.
 			present := p.Seen != cluster.Dead || match[p.ID].Recent
-			watched = append(watched, absence.PeerReachability{ID: p.ID, State: p.State, There: present,
-				Known: known[p.ID]})
+			members = append(members, absence.PeerReachability{ID: p.ID, State: p.State, There: present,
+				Known: absences[p.ID]})
 		}
 	}
-	return watched
+	return members
 }
 
 // Leave tells the others that a person stops this peer, and hands over the only vote. Meanwhile the peer flushes dirty
@@ -193,7 +193,7 @@ func (a *AbsenceTracker) setMaintenance(ctx context.Context, p cluster.Peer, dur
 
 // Describe adds to each peer what is known of its absence.
 func (a *AbsenceTracker) Describe(peers []admin.PeerStatus) {
-	known, err := a.Recorded()
+	absences, err := a.Recorded()
 	if err != nil {
 		return
 	}
@@ -203,25 +203,25 @@ func (a *AbsenceTracker) Describe(peers []admin.PeerStatus) {
 			continue
 		}
 
-		recorded := known[id]
+		downtime := absences[id]
 		if m, _ := a.Roster.Member(id); m.Awaited() && id != a.Self &&
-			(recorded.Since != 0 || m.State == cluster.Dead) {
+			(downtime.Since != 0 || m.State == cluster.Dead) {
 			peers[i].RepairProblem = a.RepairProblem(id)
 			peers[i].RepairDone = peers[i].RepairDone && peers[i].RepairProblem == ""
 		}
 
-		if recorded.Since != 0 && !peers[i].NoStore && id != a.Self { // no repair waits for a peer that stores nothing
-			since := time.Unix(0, recorded.Since).UTC()
-			due := a.Grace.RepairTime(recorded).UTC()
-			if m, _ := a.Roster.Member(id); m.State == cluster.Dead && due.After(time.Now()) {
-				due = time.Now().UTC() // maintenance was announced too late, or the leader's grace time is shorter
+		if downtime.Since != 0 && !peers[i].NoStore && id != a.Self { // no repair waits for a peer that stores nothing
+			since := time.Unix(0, downtime.Since).UTC()
+			repairAt := a.Grace.RepairTime(downtime).UTC()
+			if m, _ := a.Roster.Member(id); m.State == cluster.Dead && repairAt.After(time.Now()) {
+				repairAt = time.Now().UTC() // maintenance was announced too late, or the leader's grace time is shorter
 			}
 			peers[i].AwaySince = &since
-			peers[i].RepairAt = &due
+			peers[i].RepairAt = &repairAt
 		}
 
-		if recorded.Until > time.Now().UnixNano() {
-			until := time.Unix(0, recorded.Until).UTC()
+		if downtime.Until > time.Now().UnixNano() {
+			until := time.Unix(0, downtime.Until).UTC()
 			peers[i].MaintenanceUntil = &until
 		}
 	}

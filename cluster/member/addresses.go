@@ -18,20 +18,20 @@ func (mb *Membership) FindMembers(ctx context.Context, addrs []string) (found []
 	ids := make([]cluster.PeerID, len(addrs))
 	errs := make([]error, len(addrs))
 	var calls sync.WaitGroup
-	for i, at := range addrs {
-		calls.Go(func() { ids[i], errs[i] = mb.Net.WhoIsAt(ctx, at) })
+	for i, address := range addrs {
+		calls.Go(func() { ids[i], errs[i] = mb.Net.WhoIsAt(ctx, address) })
 	}
 	calls.Wait()
 
 	sightings := map[cluster.PeerID][]string{}
 	var failures []string
-	for i, at := range addrs {
+	for i, address := range addrs {
 		if errs[i] != nil {
-			failures = append(failures, fmt.Sprintf("%s (%s)", admin.Printable(at), detailOf(errs[i])))
+			failures = append(failures, fmt.Sprintf("%s (%s)", admin.Printable(address), detailOf(errs[i])))
 			continue
 		}
-		sightings[ids[i]] = append(sightings[ids[i]], at)
-		found = append(found, admin.Found{Name: mb.Roster.NameOf(ids[i]), Addr: at})
+		sightings[ids[i]] = append(sightings[ids[i]], address)
+		found = append(found, admin.Found{Name: mb.Roster.NameOf(ids[i]), Addr: address})
 	}
 
 	if len(found) == 0 {
@@ -70,8 +70,8 @@ func (mb *Membership) AddressAdvice() string {
 	expected := slices.DeleteFunc(mb.Roster.View().Peers, func(p cluster.Peer) bool {
 		return p.ID == mb.ID.ID() || p.Optional()
 	})
-	answers := func(p cluster.Peer) bool { return !mb.Net.IsSilent(p.ID) }
-	if len(expected) == 0 || slices.ContainsFunc(expected, answers) || mb.ExplainRefusal() != "" ||
+	isResponsive := func(p cluster.Peer) bool { return !mb.Net.IsSilent(p.ID) }
+	if len(expected) == 0 || slices.ContainsFunc(expected, isResponsive) || mb.ExplainRefusal() != "" ||
 		mb.HeldBack() != "" {
 		return ""
 	}

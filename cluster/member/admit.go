@@ -47,7 +47,7 @@ var _ identity.Admitter = (*Admitter)(nil)
 const tokenTimeout = 3 * time.Second
 
 // TokenKey implements identity.Admitter.
-func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, left int, err error) {
+func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, remainingUses int, err error) {
 	if role := a.Roster.Role(); role != cluster.Admin {
 		return nil, expiry, 0, fault.New("join", fault.CutOff, "%s has the role %s and admits nobody",
 			a.Roster.NameOf(a.ID.ID()), role)
@@ -59,7 +59,7 @@ func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, 
 			return err
 		}
 		key = t.Key[:]
-		left = usesLeft(t)
+		remainingUses = usesLeft(t)
 		if t.Expiry != 0 {
 			expiry = time.Unix(0, t.Expiry)
 		}
@@ -77,7 +77,7 @@ func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, 
 	if errors.Is(err, statelog.ErrFetching) {
 		err = fault.WrapKind("join", fault.CutOff, err)
 	}
-	return key, expiry, left, err
+	return key, expiry, remainingUses, err
 }
 
 // Admit implements identity.Admitter.

@@ -22,7 +22,7 @@ type BeaconService struct {
 	id       *identity.Identity
 	log      *slog.Logger
 	name     string
-	off      bool
+	disabled bool
 	discover *discover.Service
 	problem  atomic.Pointer[string] // why there are no beacons
 }
@@ -34,14 +34,14 @@ const beaconRetryDelay = 30 * time.Second
 func NewBeaconService(
 	id *identity.Identity, name string, book roster.AddressBook, trackers []string, off bool,
 ) *BeaconService {
-	own := book.Own
-	service := &BeaconService{id: id, log: own.Log, name: name, off: off || isLoopback(own.Listen)}
+	ownAddrs := book.Own
+	service := &BeaconService{id: id, log: ownAddrs.Log, name: name, disabled: off || isLoopback(ownAddrs.Listen)}
 	service.discover = discover.New(discover.Options{
 		Key:      identity.BeaconKey(id.Secret),
 		Trackers: trackers,
 		Log:      service.log,
-		Networks: func() []discover.LocalSubnet { return reachableSubnets(own.Listen, discover.Interfaces()) },
-		Beacon:   func() discover.Beacon { return service.ownBeacon(own.Given, own.Addrs()) },
+		Networks: func() []discover.LocalSubnet { return reachableSubnets(ownAddrs.Listen, discover.Interfaces()) },
+		Beacon:   func() discover.Beacon { return service.ownBeacon(ownAddrs.Given, ownAddrs.Addrs()) },
 		OnPeer:   func(h discover.NearbyPeer) { book.Roster.RecordSighting(h.Peer, h.At) },
 	})
 	return service
@@ -70,13 +70,13 @@ func isLoopback(listen string) bool {
 }
 
 // reachableSubnets returns the networks in which others reach a listener: all, or that of its address.
-func reachableSubnets(listen string, all []discover.LocalSubnet) []discover.LocalSubnet {
+func reachableSubnets(listen string, subnets []discover.LocalSubnet) []discover.LocalSubnet {
 	host, _, _ := net.SplitHostPort(listen)
 	ip, err := netip.ParseAddr(host)
 	if err != nil || ip.IsUnspecified() {
-		return all
+		return subnets
 	}
-	for _, n := range all {
+	for _, n := range subnets {
 		if n.Addr == ip {
 			return []discover.LocalSubnet{n}
 		}
@@ -86,7 +86,7 @@ func reachableSubnets(listen string, all []discover.LocalSubnet) []discover.Loca
 
 // Run sends and receives beacons until ctx ends. This peer also works without them.
 func (s *BeaconService) Run(ctx context.Context) error {
-	for !s.off {
+	for !s.disabled {
 		err := s.discover.Run(ctx)
 		if err == nil {
 			return nil
@@ -105,7 +105,7 @@ func (s *BeaconService) Run(ctx context.Context) error {
 // Nearby implements admin.ManagedPeer.
 func (s *BeaconService) Nearby(context.Context) (admin.Nearby, error) {
 	c := s.discover.Counts()
-	doc := admin.Nearby{Off: s.off, Sent: c.Sent, Received: c.Heard + c.Own + c.Dropped}
+	doc := admin.Nearby{Off: s.disabled, Sent: c.Sent, Received: c.Heard + c.Own + c.Dropped}
 	if p := s.problem.Load(); p != nil && c.Sent == 0 {
 		doc.Problem = *p
 	}

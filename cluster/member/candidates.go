@@ -25,19 +25,19 @@ type LeaderEligibility struct {
 func (e *LeaderEligibility) MayLead(id cluster.PeerID) bool {
 	v := e.Roster.View()
 	p := v.Find(id)
-	known, err := e.Absences.Recorded()
+	absences, err := e.Absences.Recorded()
 	if p == nil || err != nil || !voters.StoresAtOnce(&p.Member) || roster.LacksDirectLink(e.Net, id) ||
-		!isFitToLead(p, e.Roster.AllHints()[id], known[id], time.Now()) {
+		!isFitToLead(p, e.Roster.AllHints()[id], absences[id], time.Now()) {
 		return false
 	}
 
-	var others []time.Duration
+	var otherLatencies []time.Duration
 	for _, o := range v.Peers {
 		if o.Voter && o.Seen == cluster.Alive && o.ID != id && o.ID != v.Self {
-			others = append(others, e.Pool.Stats(o.ID).Put)
+			otherLatencies = append(otherLatencies, e.Pool.Stats(o.ID).Put)
 		}
 	}
-	return !isMuchSlower(e.Pool.Stats(id).Put, others)
+	return !isMuchSlower(e.Pool.Stats(id).Put, otherLatencies)
 }
 
 // isFitToLead reports whether a peer is well and will stay, also by its absence in the log.
@@ -47,13 +47,13 @@ func isFitToLead(p *cluster.Peer, h roster.GossipedPeerStatus, a state.MemberDow
 
 // isHealthyAndStaying reports whether a peer has no problem, reaches all others, and is not expected to go.
 func isHealthyAndStaying(p *cluster.Peer, h roster.GossipedPeerStatus) bool {
-	well := p.Seen == cluster.Alive && p.Trouble == "" && !h.NoLeader && h.Misses == 0
-	return well && p.State == cluster.Alive && !p.InMaintenance
+	healthy := p.Seen == cluster.Alive && p.Trouble == "" && !h.NoLeader && h.Misses == 0
+	return healthy && p.State == cluster.Alive && !p.InMaintenance
 }
 
 // isMuchSlower reports whether a peer takes clearly longer for a write than the fastest of the others. As the leader, a
 // peer with a slow disk or at another place would delay everybody. Zero means not measured.
-func isMuchSlower(own time.Duration, others []time.Duration) bool {
-	others = slices.DeleteFunc(slices.Clone(others), func(d time.Duration) bool { return d == 0 })
-	return len(others) > 0 && own > 3*slices.Min(others)+5*time.Millisecond
+func isMuchSlower(latency time.Duration, otherLatencies []time.Duration) bool {
+	otherLatencies = slices.DeleteFunc(slices.Clone(otherLatencies), func(d time.Duration) bool { return d == 0 })
+	return len(otherLatencies) > 0 && latency > 3*slices.Min(otherLatencies)+5*time.Millisecond
 }

@@ -10,7 +10,7 @@ import (
 
 // joinLeaveDetector notices which members come and go. The leader tells everybody; the zero value is for a new leader.
 type joinLeaveDetector struct {
-	seen map[cluster.PeerID]lastSeenLiveness // nil before the first check
+	lastSeen map[cluster.PeerID]lastSeenLiveness // nil before the first check
 }
 
 type lastSeenLiveness struct {
@@ -25,20 +25,20 @@ type membershipNotice struct{ kind, text string }
 // detectChanges returns what has happened since the last call, by the names of the members. The first call returns
 // nothing: somebody else was the leader before.
 func (d *joinLeaveDetector) detectChanges(
-	members []cluster.Peer, away map[cluster.PeerID]state.MemberDowntime,
+	members []cluster.Peer, absences map[cluster.PeerID]state.MemberDowntime,
 ) (events []membershipNotice) {
 	current := map[cluster.PeerID]lastSeenLiveness{}
 	for _, p := range members {
-		before, known := d.seen[p.ID]
-		after := lastSeenLiveness{name: p.Name, away: away[p.ID].Since != 0}
+		before, known := d.lastSeen[p.ID]
+		after := lastSeenLiveness{name: p.Name, away: absences[p.ID].Since != 0}
 		after.dead = after.away && !p.NoStore && (before.dead || p.State == cluster.Dead)
 		current[p.ID] = after
 
 		switch {
-		case d.seen == nil || (known && before.away == after.away):
+		case d.lastSeen == nil || (known && before.away == after.away):
 		case !known:
 			events = append(events, membershipNotice{"peer joined", p.Name + " is a member now"})
-		case after.away && away[p.ID].Planned:
+		case after.away && absences[p.ID].Planned:
 			events = append(events, membershipNotice{"peer stopped", p.Name + " was stopped or suspended"})
 		case after.away:
 			events = append(events, membershipNotice{"peer silent", p.Name + " does not answer"})
@@ -50,13 +50,13 @@ func (d *joinLeaveDetector) detectChanges(
 		}
 	}
 
-	for id, before := range d.seen {
+	for id, before := range d.lastSeen {
 		if _, exists := current[id]; !exists {
 			events = append(events, membershipNotice{"peer removed", before.name + " is no member any more"})
 		}
 	}
 
-	d.seen = current
+	d.lastSeen = current
 	slices.SortFunc(events, func(a, b membershipNotice) int { return strings.Compare(a.text, b.text) })
 	return events
 }

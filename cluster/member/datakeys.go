@@ -27,21 +27,21 @@ func NewRing(id *identity.Identity, s *statelog.Client) *crypt.KeyRing {
 // NewDataKey returns the fact that adds the next data key, and wraps all data keys under a new wrapping key. The first
 // data key begins the encryption. While some member runs an older dfs, the fact only adds the data key.
 func NewDataKey(id *identity.Identity, v state.View) (state.ClusterFactOp, error) {
-	current, err := v.Level()
+	formatLevel, err := v.Level()
 	if err != nil {
 		return nil, err
 	}
-	if current >= level.Wrapping {
+	if formatLevel >= level.Wrapping {
 		return newRewrapFact(id, v, true)
 	}
 	keys, err := v.DataKeys()
-	next := uint32(len(keys)) + 1
-	wrapped := identity.WrapDataKey(id.Secret, id.Cluster, next, crypt.NewKey())
-	return state.AddDataKey{DataKey: state.DataKey{Generation: next, Wrapped: wrapped}}, err
+	nextGeneration := uint32(len(keys)) + 1
+	wrapped := identity.WrapDataKey(id.Secret, id.Cluster, nextGeneration, crypt.NewKey())
+	return state.AddDataKey{DataKey: state.DataKey{Generation: nextGeneration, Wrapped: wrapped}}, err
 }
 
 // newRewrapFact returns the fact that replaces the wrapping key. With add, the fact also adds a data key.
-func newRewrapFact(id *identity.Identity, v state.View, add bool) (fact state.RewrapKeys, err error) {
+func newRewrapFact(id *identity.Identity, v state.View, addDataKey bool) (fact state.RewrapKeys, err error) {
 	keys, err := keyring.DataKeys(id, v)
 	if err != nil {
 		return fact, err
@@ -66,12 +66,12 @@ func newRewrapFact(id *identity.Identity, v state.View, add bool) (fact state.Re
 		fact.Holders = append(fact.Holders, state.MemberWrappingKey{Peer: m.ID, Wrapped: wrapped})
 	}
 
-	next := uint32(len(keys)) + 1
-	for g := uint32(1); g < next; g++ {
+	nextGeneration := uint32(len(keys)) + 1
+	for g := uint32(1); g < nextGeneration; g++ {
 		fact.Keys = append(fact.Keys, identity.WrapDataKey(wrappingKey, id.Cluster, g, keys[g]))
 	}
-	if add {
-		fact.Added = identity.WrapDataKey(wrappingKey, id.Cluster, next, crypt.NewKey())
+	if addDataKey {
+		fact.Added = identity.WrapDataKey(wrappingKey, id.Cluster, nextGeneration, crypt.NewKey())
 	}
 
 	return fact, checkRewrap(id, fact, keys)
@@ -79,12 +79,12 @@ func newRewrapFact(id *identity.Identity, v state.View, add bool) (fact state.Re
 
 // checkRewrap reads the data keys back from fact, because fact replaces their only stored form on all peers.
 func checkRewrap(id *identity.Identity, fact state.RewrapKeys, keys map[uint32]crypt.Key) error {
-	own := slices.IndexFunc(fact.Holders, func(h state.MemberWrappingKey) bool { return h.Peer == id.ID() })
-	if own < 0 {
+	ownIndex := slices.IndexFunc(fact.Holders, func(h state.MemberWrappingKey) bool { return h.Peer == id.ID() })
+	if ownIndex < 0 {
 		return fault.New("rewrap", fault.Refused, "this peer is no member")
 	}
 
-	wrappingKey, err := id.Unwrap(fact.Generation, fact.Holders[own].Wrapped)
+	wrappingKey, err := id.Unwrap(fact.Generation, fact.Holders[ownIndex].Wrapped)
 	if err != nil {
 		return err
 	}

@@ -28,17 +28,17 @@ type LeaderDuties struct {
 	VoterGrace time.Duration // a voter that has been away for this time is replaced
 
 	// Used only by RunRound and Follow.
-	voting        voters.Planner
+	voterPlanner  voters.Planner
 	noLeaderSince map[cluster.PeerID]time.Time // members that only others hear, and since when
 	handedOverAt  time.Time                    // when this peer last handed over leadership
 
 	mu             sync.Mutex
 	leading        bool
-	ledSince       time.Time
-	acked          map[cluster.PeerID]uint64 // index up to which each mount has acknowledged changes in this term
+	leadingSince   time.Time
+	ackedIndexes   map[cluster.PeerID]uint64 // index up to which each mount has acknowledged changes in this term
 	hasUnsent      map[cluster.PeerID]bool   // whether a leaving member still has changes to send
 	leavingMembers map[cluster.PeerID]leavingMember
-	readmits       map[cluster.PeerID]*lostLogRejoinState
+	readmissions   map[cluster.PeerID]*lostLogRejoinState
 }
 
 // NewTerm forgets all reports and requests. It is called when this peer becomes the leader or stops leading.
@@ -46,18 +46,18 @@ func (l *LeaderDuties) NewTerm(leading bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leading = leading
-	l.ledSince = time.Now()
-	l.acked = map[cluster.PeerID]uint64{}
+	l.leadingSince = time.Now()
+	l.ackedIndexes = map[cluster.PeerID]uint64{}
 	l.hasUnsent = map[cluster.PeerID]bool{}
 	l.leavingMembers = nil
-	l.readmits = map[cluster.PeerID]*lostLogRejoinState{}
+	l.readmissions = map[cluster.PeerID]*lostLogRejoinState{}
 }
 
 // RecordReport records up to which index a member has acknowledged changes, and whether it has changes to send.
 func (l *LeaderDuties) RecordReport(from cluster.PeerID, acked uint64, unsent bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.acked[from] = acked
+	l.ackedIndexes[from] = acked
 	l.hasUnsent[from] = unsent
 }
 
@@ -65,7 +65,7 @@ func (l *LeaderDuties) RecordReport(from cluster.PeerID, acked uint64, unsent bo
 func (l *LeaderDuties) ResetAbsences() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ledSince = time.Now()
+	l.leadingSince = time.Now()
 }
 
 // Follow takes the place of RunRound while another peer leads. The next term then starts counting again.

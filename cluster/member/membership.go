@@ -61,13 +61,13 @@ type Membership struct {
 	Declared atomic.Bool // the state says that this peer is to leave
 	// until then, by clock.Boot, the mount refuses changes because this peer becomes a reader
 	writesHeldUntil atomic.Int64
-	gone            chan struct{} // closed when the state no longer names this peer
-	admitted        bool          // used only by the applying goroutine: the state has named this peer before
+	removedCh       chan struct{} // closed when the state no longer names this peer
+	wasListed       bool          // used only by the applying goroutine: the state has named this peer before
 }
 
 // NewMembership returns a peer's membership. It learns of changes through ReadMembers.
 func NewMembership(deps Dependencies) *Membership {
-	return &Membership{Dependencies: deps, gone: make(chan struct{})}
+	return &Membership{Dependencies: deps, removedCh: make(chan struct{})}
 }
 
 // ReadMembers updates the roster from the state.

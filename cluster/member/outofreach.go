@@ -41,10 +41,10 @@ func (mb *Membership) ExplainNoQuorum(v cluster.View) string {
 
 // withSilentAsSuspect returns v with the silent peers as suspects. Links notice a failure some seconds before gossip
 // does.
-func withSilentAsSuspect(v cluster.View, silent func(cluster.PeerID) bool) cluster.View {
+func withSilentAsSuspect(v cluster.View, isSilent func(cluster.PeerID) bool) cluster.View {
 	v.Peers = slices.Clone(v.Peers)
 	for i, p := range v.Peers {
-		if p.Seen == cluster.Alive && silent(p.ID) {
+		if p.Seen == cluster.Alive && isSilent(p.ID) {
 			v.Peers[i].Seen = cluster.Suspect
 		}
 	}
@@ -80,59 +80,61 @@ func closedPortText(addr string) string {
 // of the voters, or most of the other members while no voter is known.
 func othersHaveQuorum(v cluster.View) bool {
 	votersKnown := slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.Voter })
-	total := 0
-	present := 0
+	voterCount := 0
+	presentCount := 0
 	otherPresent := false
 	for _, p := range v.Peers {
 		self := p.ID == v.Self
 		if (votersKnown && !p.Voter) || (!votersKnown && self) {
 			continue
 		}
-		total++
+		voterCount++
 		if self || p.Seen == cluster.Alive {
-			present++
+			presentCount++
 			otherPresent = otherPresent || !self
 		}
 	}
 
-	return otherPresent && present > total/2
+	return otherPresent && presentCount > voterCount/2
 }
 
 // ExplainNoQuorum explains to people why a peer with this view has no majority of voters.
 func ExplainNoQuorum(v cluster.View) string {
-	var missing []string
+	var absentVoters []string
 	voterCount := 0
-	eligible := 0
+	eligibleCount := 0
 	for _, p := range v.Peers {
 		if voters.StoresAtOnce(&p.Member) && p.MayVote() && p.Vote != cluster.VoteNo {
-			eligible++
+			eligibleCount++
 		}
 		if p.Voter {
 			voterCount++
 		}
 		if p.Voter && p.ID != v.Self && p.Seen != cluster.Alive {
-			missing = append(missing, p.Name)
+			absentVoters = append(absentVoters, p.Name)
 		}
 	}
 
-	slices.Sort(missing)
-	need := voterCount/2 + 1
+	slices.Sort(absentVoters)
+	quorum := voterCount/2 + 1
 	switch {
 	case voterCount == 0:
 		return "no voter is known yet"
-	case voterCount-len(missing) >= need:
+	case voterCount-len(absentVoters) >= quorum:
 		return noLeaderText
 	case voterCount == 1:
-		text := missing[0] + " has the only vote and does not answer: until it is back this peer can change nothing"
+		text := absentVoters[0] +
+			" has the only vote and does not answer: until it is back this peer can change nothing"
 		switch {
 		case voters.HasSpare(v.Peers):
 			text += "; the machine that went off last must come on first"
-		case eligible == 2 && len(v.Peers) == 2:
+		case eligibleCount == 2 && len(v.Peers) == 2:
 			text += "; a third peer would remove this limit"
 		}
 		return text
 	}
-	return fmt.Sprintf("%s not answer, and %d of the %d voters are needed", namesWithVerb(missing), need, voterCount)
+	return fmt.Sprintf("%s not answer, and %d of the %d voters are needed", namesWithVerb(absentVoters), quorum,
+		voterCount)
 }
 
 // namesWithVerb returns the beginning of a sentence: some peers do not ...

@@ -21,9 +21,9 @@ const handOverCooldown = 10 * time.Second
 
 // countUnreachable counts for countMisses, with a view and a test for silence. A firewall may let gossip pass but no
 // links.
-func countUnreachable(v cluster.View, silent func(cluster.PeerID) bool) (count uint64) {
+func countUnreachable(v cluster.View, isSilent func(cluster.PeerID) bool) (count uint64) {
 	for _, p := range v.Peers {
-		if p.ID != v.Self && (p.Seen == cluster.Suspect || (p.Seen == cluster.Alive && silent(p.ID))) {
+		if p.ID != v.Self && (p.Seen == cluster.Suspect || (p.Seen == cluster.Alive && isSilent(p.ID))) {
 			count++
 		}
 	}
@@ -54,15 +54,15 @@ func (l *LeaderDuties) handOver(ctx context.Context) error {
 // pickNextLeader decides whether to hand over, and to whom. It remembers for how long each member has been without this
 // leader.
 func (l *LeaderDuties) pickNextLeader(
-	status raft.Status, hints map[cluster.PeerID]roster.GossipedPeerStatus, silent func(cluster.PeerID) bool,
+	status raft.Status, hints map[cluster.PeerID]roster.GossipedPeerStatus, isSilent func(cluster.PeerID) bool,
 	now time.Time,
 ) (to cluster.PeerID, ok bool) {
-	since := map[cluster.PeerID]time.Time{}
+	noLeaderSince := map[cluster.PeerID]time.Time{}
 	overdue := false
 	ownMisses := uint64(0)
 
 	for id, h := range hints {
-		if id == status.Self || h.Seen == cluster.Dead || !silent(id) {
+		if id == status.Self || h.Seen == cluster.Dead || !isSilent(id) {
 			continue
 		}
 		ownMisses++
@@ -74,11 +74,11 @@ func (l *LeaderDuties) pickNextLeader(
 		if !known {
 			firstMissed = now
 		}
-		since[id] = firstMissed
+		noLeaderSince[id] = firstMissed
 		overdue = overdue || now.Sub(firstMissed) >= handOverAfter
 	}
 
-	l.noLeaderSince = since
+	l.noLeaderSince = noLeaderSince
 	if !overdue || now.Sub(l.handedOverAt) < handOverCooldown {
 		return to, false
 	}
@@ -87,7 +87,7 @@ func (l *LeaderDuties) pickNextLeader(
 	for _, id := range slices.SortedFunc(slices.Values(status.Voters), cluster.PeerID.Compare) {
 		h := hints[id]
 		replica := status.Match[id]
-		if id != status.Self && h.Seen == cluster.Alive && !h.NoLeader && !silent(id) && replica.Recent &&
+		if id != status.Self && h.Seen == cluster.Alive && !h.NoLeader && !isSilent(id) && replica.Recent &&
 			replica.Match+voters.LagMax >= status.Commit && h.Misses < fewestMisses {
 			to = id
 			fewestMisses = h.Misses

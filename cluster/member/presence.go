@@ -46,10 +46,10 @@ type StatusGossiper struct {
 	Awaits  func() bool                      // whether a missing disk may soon be back, with its room
 	Round   func(context.Context) error      // called before each regular report; an error ends the daemon
 
-	updating clock.Mutex // keeps an older measurement or hint from replacing a newer one
+	updateMu clock.Mutex // keeps an older measurement or hint from replacing a newer one
 
-	lastTrouble string // used only by Run: the last reported problem
-	full        bool   // used only by Run: the last report said that no more data fits
+	lastTrouble  string // used only by Run: the last reported problem
+	reportedFull bool   // used only by Run: the last report said that no more data fits
 }
 
 // Run reports this peer's condition regularly to the others. It must never wait for the block store,
@@ -78,52 +78,52 @@ func (g *StatusGossiper) Run(ctx context.Context) error {
 
 // publish reports this peer's condition to the others, and logs its changes.
 func (g *StatusGossiper) publish() {
-	awaits := g.Awaits() // before the measurement, which may lack a disk that is just coming back
-	own := g.Report()
-	if self, _ := g.Roster.Member(g.ID); own.Trouble == "" && !self.NoStore && !awaits {
-		g.reportFull(own.Capacity-own.Reserve-own.Stored+g.Trash(), own.Capacity)
+	awaitsDisk := g.Awaits() // before the measurement, which may lack a disk that is just coming back
+	selfStatus := g.Report()
+	if self, _ := g.Roster.Member(g.ID); selfStatus.Trouble == "" && !self.NoStore && !awaitsDisk {
+		g.reportFull(selfStatus.Capacity-selfStatus.Reserve-selfStatus.Stored+g.Trash(), selfStatus.Capacity)
 	}
-	g.reportTrouble(own.Trouble) // last, because the log may be a file on a disk that does not answer
+	g.reportTrouble(selfStatus.Trouble) // last, because the log may be a file on a disk that does not answer
 }
 
 // Report measures this peer's condition now, and gives it to the gossip and the roster.
 func (g *StatusGossiper) Report() roster.GossipedPeerStatus {
-	g.updating.Lock()
-	defer g.updating.Unlock()
-	own := g.measureSelf()
+	g.updateMu.Lock()
+	defer g.updateMu.Unlock()
+	selfStatus := g.measureSelf()
 	report := gossip.PeerSelfReport{
-		Free:     own.Free,
-		Trouble:  own.Trouble,
-		Stalled:  own.Stalled,
-		Bad:      own.Bad,
-		Damaged:  own.Damaged,
+		Free:     selfStatus.Free,
+		Trouble:  selfStatus.Trouble,
+		Stalled:  selfStatus.Stalled,
+		Bad:      selfStatus.Bad,
+		Damaged:  selfStatus.Damaged,
 		Version:  g.Version,
-		Stored:   own.Stored,
-		Capacity: own.Capacity,
-		Reserve:  own.Reserve,
-		Load:     own.Load / float64(runtime.NumCPU()),
+		Stored:   selfStatus.Stored,
+		Capacity: selfStatus.Capacity,
+		Reserve:  selfStatus.Reserve,
+		Load:     selfStatus.Load / float64(runtime.NumCPU()),
 		NoLeader: g.lacksLeader(),
 		Misses:   g.countMisses(),
-		Work:     own.Work,
+		Work:     selfStatus.Work,
 		Level:    level.Newest,
-		Secrecy:  own.Secrecy,
+		Secrecy:  selfStatus.Secrecy,
 
-		Surveying:  own.Surveying,
-		Unverified: own.Unverified,
-		ScrubLeft:  own.ScrubLeft,
-		Allowance:  own.Allowance,
-		Unreadable: uint64(own.Unreadable),
+		Surveying:  selfStatus.Surveying,
+		Unverified: selfStatus.Unverified,
+		ScrubLeft:  selfStatus.ScrubLeft,
+		Allowance:  selfStatus.Allowance,
+		Unreadable: uint64(selfStatus.Unreadable),
 
-		DiskTrouble: own.DiskTrouble,
-		Waits:       own.Waits,
-		Volumes:     own.Volumes,
+		DiskTrouble: selfStatus.DiskTrouble,
+		Waits:       selfStatus.Waits,
+		Volumes:     selfStatus.Volumes,
 		Laggard:     g.slowMountID(),
 	}
 
 	report.SetAddrs(g.Location.Addrs())
 	g.Gossip.SetReport(report)
-	g.updateRoster(own)
-	return own
+	g.updateRoster(selfStatus)
+	return selfStatus
 }
 
 // measureSelf measures this peer's condition.
@@ -184,11 +184,11 @@ func (g *StatusGossiper) reportTrouble(current string) {
 
 // reportFull reports when this peer's room for data runs out, and when it has room again.
 func (g *StatusGossiper) reportFull(room, capacity int64) {
-	wasFull := g.full
-	g.full = isFull(wasFull, room, capacity)
+	wasFull := g.reportedFull
+	g.reportedFull = isFull(wasFull, room, capacity)
 	switch {
-	case g.full == wasFull:
-	case g.full:
+	case g.reportedFull == wasFull:
+	case g.reportedFull:
 		g.Log.Warn("this peer is full and takes no more data")
 		g.Events.Add("disk", "it is full and takes no more data")
 	default:
@@ -213,8 +213,8 @@ func (g *StatusGossiper) describeTrouble(free int64) string {
 
 // UpdateHints updates the roster from the newest reports.
 func (g *StatusGossiper) UpdateHints() {
-	g.updating.Lock()
-	defer g.updating.Unlock()
+	g.updateMu.Lock()
+	defer g.updateMu.Unlock()
 	g.updateRoster(g.measureSelf())
 }
 
@@ -226,7 +226,7 @@ func (g *StatusGossiper) Refresh(ctx context.Context) {
 }
 
 // updateRoster updates the roster from the newest reports, and from this peer's own condition.
-func (g *StatusGossiper) updateRoster(own roster.GossipedPeerStatus) {
+func (g *StatusGossiper) updateRoster(selfStatus roster.GossipedPeerStatus) {
 	hints := map[cluster.PeerID]roster.GossipedPeerStatus{}
 	for id, h := range g.Gossip.Hints() {
 		if h.Report.Addr != "" && id != g.ID {
@@ -236,7 +236,7 @@ func (g *StatusGossiper) updateRoster(own roster.GossipedPeerStatus) {
 			g.Pool.RecordReport(id, h.Report.Stored)
 		}
 		if id == g.ID {
-			own.Work = h.Report.Work // as the other peers know it
+			selfStatus.Work = h.Report.Work // as the other peers know it
 		}
 
 		// Older versions report a share of a capacity that their disk may not have.
@@ -255,7 +255,7 @@ func (g *StatusGossiper) updateRoster(own roster.GossipedPeerStatus) {
 			Volumes: h.Report.Volumes, Laggard: h.Report.Laggard}
 	}
 
-	hints[g.ID] = own
+	hints[g.ID] = selfStatus
 	g.Roster.SetHints(hints)
 
 	voters := g.State.Group.Status().Voters
@@ -263,25 +263,25 @@ func (g *StatusGossiper) updateRoster(own roster.GossipedPeerStatus) {
 	g.State.Cramped.Store(votersNearlyFull(voters, func(id cluster.PeerID) int64 { return hints[id].Free }))
 }
 
-// fullBelow is the room below which a peer counts as full: the largest extent does not fit any more.
-const fullBelow = blockstore.MaxBlocks * blockstore.Size
+// freeRoomMin is the room below which a peer counts as full: the largest extent does not fit any more.
+const freeRoomMin = blockstore.MaxBlocks * blockstore.Size
 
 // isFull reports whether a peer with the given capacity and room counts as full. One that was full needs a
 // twentieth of its capacity, so that a peer at the limit causes one event and not many.
 func isFull(wasFull bool, room, capacity int64) bool {
 	if wasFull {
-		return room < fullBelow+capacity/20
+		return room < freeRoomMin+capacity/20
 	}
-	return room < fullBelow
+	return room < freeRoomMin
 }
 
 // votersNearlyFull reports whether the voters with enough room on their disks are no majority.
 func votersNearlyFull(voters []cluster.PeerID, free func(cluster.PeerID) int64) bool {
-	ample := 0
+	votersWithRoom := 0
 	for _, id := range voters {
 		if f := free(id); f == 0 || f >= datadir.GrowReserve {
-			ample++
+			votersWithRoom++
 		}
 	}
-	return len(voters) > 0 && ample < len(voters)/2+1
+	return len(voters) > 0 && votersWithRoom < len(voters)/2+1
 }

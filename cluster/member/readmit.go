@@ -66,10 +66,10 @@ func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ 
 	for {
 		l.mu.Lock()
 		leading := l.leading
-		record := l.readmits[from]
+		record := l.readmissions[from]
 		if leading && (record == nil || record.nonce != req.Nonce) {
 			record = &lostLogRejoinState{nonce: req.Nonce}
-			l.readmits[from] = record
+			l.readmissions[from] = record
 			l.Log.Warn("readmitting a peer that has lost its log", "peer", from.Short())
 		}
 
@@ -97,7 +97,7 @@ func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ 
 func (l *LeaderDuties) pendingReadmissions(status raft.Status) (pending []cluster.PeerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for id, r := range l.readmits {
+	for id, r := range l.readmissions {
 		switch {
 		case r.done:
 		case slices.Contains(status.Voters, id) || slices.Contains(status.Learners, id):

@@ -35,18 +35,18 @@ type IdentityAndRosterUpdater struct {
 
 // Run keeps the records up to date until ctx ends.
 func (r *IdentityAndRosterUpdater) Run(ctx context.Context) error {
-	var next time.Time // time of the next attempt, after a failure
+	var retryAt time.Time // time of the next attempt, after a failure
 	for range clock.Ticks(ctx, stage.CheckInterval) {
 		if err := r.Data.SavePeers(r.Roster); err != nil {
 			r.Log.Warn("cannot save the list of members", "err", err)
 		}
-		if time.Now().After(next) {
+		if time.Now().After(retryAt) {
 			if err := r.RenewCertificate(); err != nil {
-				next = time.Now().Add(renewRetryDelay)
+				retryAt = time.Now().Add(renewRetryDelay)
 				r.Log.Warn("cannot renew this peer's certificate", "err", err)
 			}
 			if err := r.EncryptLocalData(); err != nil {
-				next = time.Now().Add(renewRetryDelay)
+				retryAt = time.Now().Add(renewRetryDelay)
 				r.Log.Warn("this peer's own data is not encrypted yet", "err", err)
 			}
 		}
@@ -89,8 +89,8 @@ func (r *IdentityAndRosterUpdater) EncryptLocalData() error {
 		return nil
 	}
 
-	number, _, err := r.Keys.Current()
-	if errors.Is(err, statelog.ErrFetching) || (err == nil && number == 0) {
+	generation, _, err := r.Keys.Current()
+	if errors.Is(err, statelog.ErrFetching) || (err == nil && generation == 0) {
 		return nil
 	}
 

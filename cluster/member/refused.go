@@ -21,17 +21,17 @@ func (mb *Membership) watchMembership(members []cluster.Member) {
 	self := mb.ID.ID()
 	switch i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == self }); {
 	case i >= 0:
-		mb.admitted = true
+		mb.wasListed = true
 		mb.Declared.Store(members[i].State == cluster.Lost)
 		if members[i].Role == cluster.Reader {
 			mb.writesHeldUntil.Store(0) // from now on the role says it
 		}
-	case mb.admitted:
-		mb.admitted = false
+	case mb.wasListed:
+		mb.wasListed = false
 		select {
-		case <-mb.gone:
+		case <-mb.removedCh:
 		default:
-			close(mb.gone)
+			close(mb.removedCh)
 		}
 	}
 }
@@ -41,7 +41,7 @@ func (mb *Membership) EndMembership(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case <-mb.gone:
+	case <-mb.removedCh:
 	}
 	if mb.leaving.Load() {
 		mb.markLeft()
@@ -112,14 +112,14 @@ func (mb *Membership) ExplainRefusal() string {
 }
 
 // RefusedText says that the peers in by refuse this one as a member of the cluster named from.
-func RefusedText(by []string, from string, now time.Time) string {
+func RefusedText(refusers []string, clusterName string, now time.Time) string {
 	verb := "take"
-	if len(by) == 1 {
+	if len(refusers) == 1 {
 		verb = "takes"
 	}
 	return fmt.Sprintf(
 		"%s no longer %s this peer for a member of %s: a clock is wrong (here it is %s), or it was removed",
-		strings.Join(by, " and "), verb, from, formatTime(now))
+		strings.Join(refusers, " and "), verb, clusterName, formatTime(now))
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }

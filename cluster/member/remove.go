@@ -50,29 +50,29 @@ func (mb *Membership) RemovePeer(ctx context.Context, req admin.RemoveAsk) (remo
 		return removal, err
 	}
 
-	live := target.Seen != cluster.Dead
-	lacking := ""
-	if !live && !req.ForceLost && !req.DryRun && !req.Cancel {
-		if lacking, err = mb.awaitSurveys(ctx, target.ID); err != nil {
+	isAlive := target.Seen != cluster.Dead
+	lastCopyRisk := ""
+	if !isAlive && !req.ForceLost && !req.DryRun && !req.Cancel {
+		if lastCopyRisk, err = mb.awaitSurveys(ctx, target.ID); err != nil {
 			return removal, err
 		}
 		if target, err = mb.Roster.Find(op, removal.ID); err != nil { // it may be back
 			return removal, err
 		}
-		live = target.Seen != cluster.Dead
+		isAlive = target.Seen != cluster.Dead
 	}
 
 	survivors := absentHolders(mb.Roster.View(), append(alsoLost, target.ID)) // first, because one may rejoin meanwhile
-	withAll, withPresent, err := mb.Holdings.EffectOfRemoval(target.ID)
+	riskWithAll, riskWithPresent, err := mb.Holdings.EffectOfRemoval(target.ID)
 	if err != nil {
 		return removal, err
 	}
 
-	removal.HeldExtents = withAll.Held.Extents
-	removal.HeldBytes = int64(withAll.Held.Blocks) * blockstore.Size
-	removal.LostExtents = withPresent.Only.Extents
-	removal.LostBytes = int64(withPresent.Only.Blocks) * blockstore.Size
-	if (!live || target.State == cluster.Dead) && withPresent.Only.Extents > 0 {
+	removal.HeldExtents = riskWithAll.Held.Extents
+	removal.HeldBytes = int64(riskWithAll.Held.Blocks) * blockstore.Size
+	removal.LostExtents = riskWithPresent.Only.Extents
+	removal.LostBytes = int64(riskWithPresent.Only.Blocks) * blockstore.Size
+	if (!isAlive || target.State == cluster.Dead) && riskWithPresent.Only.Extents > 0 {
 		removal.Survivors = survivors
 		removal.Files, err = mb.Holdings.FilesLostWith(target.ID, LossPathsMax)
 		if err != nil {
@@ -89,34 +89,34 @@ func (mb *Membership) RemovePeer(ctx context.Context, req admin.RemoveAsk) (remo
 			mb.Data.Path)
 	case req.DryRun:
 		return removal, nil
-	case live && !req.Yes:
+	case isAlive && !req.Yes:
 		return removal, fault.Advise(fault.New(op, fault.Refused,
 			"%s is %s: it would lose its mount and its place in the cluster", target.Name,
 			admin.StateText(removal.State)),
 			"dfsd leave, on %s; or dfsctl peer remove %s --yes", target.Name, target.Name)
-	case live:
+	case isAlive:
 		err = mb.drainAndRemove(ctx, target.ID, 0)
-	case len(survivors) > 0 && !req.ForceLost && (withPresent.Only.Extents > 0 || lacking != ""):
+	case len(survivors) > 0 && !req.ForceLost && (riskWithPresent.Only.Extents > 0 || lastCopyRisk != ""):
 		names := strings.Join(survivors, " and ")
 		return removal, fault.Advise(fault.New(op, fault.Refused, "some files of %s may have their other copies on %s",
 			target.Name, names), "start %s, and see dfsctl status there; if that is impossible: dfsctl peer remove %s "+
 			"--also-lost %s", names, target.Name, strings.Join(slices.Concat(req.AlsoLost, survivors), ","))
-	case withPresent.Only.Extents > 0 && !req.ForceLost:
-		return removal, mb.refuseLoss(target, withAll, withPresent, removal)
-	case lacking != "":
+	case riskWithPresent.Only.Extents > 0 && !req.ForceLost:
+		return removal, mb.refuseLoss(target, riskWithAll, riskWithPresent, removal)
+	case lastCopyRisk != "":
 		return removal,
 			fault.Advise(fault.New(op, fault.Refused, "%s may have the last copies of some data (%s)", target.Name,
-				lacking), "bring %s or a missing disk back; or risk that data: dfsctl peer remove %s --force-lost",
+				lastCopyRisk), "bring %s or a missing disk back; or risk that data: dfsctl peer remove %s --force-lost",
 				target.Name, target.Name)
 	default:
-		if req.ForceLost && withAll.Held.Extents > 0 { // the other copies are unchecked, whatever the maps say
+		if req.ForceLost && riskWithAll.Held.Extents > 0 { // the other copies are unchecked, whatever the maps say
 			if err := mb.State.CountLoss(ctx); err != nil {
 				return removal, err
 			}
 		}
 
 		mb.Log.Warn("a member is removed", "peer", target.ID.Short(), "name", target.Name, "lost extents",
-			withPresent.Only.Extents)
+			riskWithPresent.Only.Extents)
 		_, err = mb.State.Propose(ctx, state.RemoveMember{ID: target.ID})
 		if errors.Is(err, fault.NotExist) { // another request removed it first
 			err = nil
@@ -181,13 +181,13 @@ func awaitsSurvey(
 // checkNoDiskMissing returns an error if a living member must stay because of describeMissingDisk.
 func (mb *Membership) checkNoDiskMissing(id cluster.PeerID) error {
 	effect, _, _ := mb.Holdings.EffectOfRemoval(id) // the leader checks again
-	lacking := describeMissingDisk(mb.Roster.View(), mb.Roster.AllHints(), id, effect)
-	if lacking == "" {
+	missingDisk := describeMissingDisk(mb.Roster.View(), mb.Roster.AllHints(), id, effect)
+	if missingDisk == "" {
 		return nil
 	}
 	m, _ := mb.Roster.Member(id)
 	return fault.Advise(fault.New("leave", fault.Refused, "%s may have the last copies of some data (%s)", m.Name,
-		lacking), "bring that disk back, or give it up with dfsctl disk remove; then try again")
+		missingDisk), "bring that disk back, or give it up with dfsctl disk remove; then try again")
 }
 
 // refuseLoss lists the data that would be lost with p.
@@ -280,17 +280,17 @@ const leaveIdleTimeout = time.Minute
 
 // stuckProgressDetector detects work that makes no progress. Its zero value is ready to use.
 type stuckProgressDetector struct {
-	left  uint64 // at the last check; it may grow, as by a snapshot
-	since time.Time
+	remaining    uint64 // at the last check; it may grow, as by a snapshot
+	lastProgress time.Time
 }
 
 // isStalled reports whether the remaining amount has not decreased for timeout. 0 means no limit.
-func (s *stuckProgressDetector) isStalled(now time.Time, left uint64, timeout time.Duration) bool {
-	if s.since.IsZero() || left < s.left {
-		s.since = now
+func (s *stuckProgressDetector) isStalled(now time.Time, remaining uint64, timeout time.Duration) bool {
+	if s.lastProgress.IsZero() || remaining < s.remaining {
+		s.lastProgress = now
 	}
-	s.left = left
-	return timeout > 0 && now.Sub(s.since) >= timeout
+	s.remaining = remaining
+	return timeout > 0 && now.Sub(s.lastProgress) >= timeout
 }
 
 // isLeaveStalled reports whether nothing was done with the data of a leaving member for timeout.
@@ -305,11 +305,11 @@ func (mb *Membership) isLeaveStalled(
 		all, _, err := mb.Holdings.EffectOfRemoval(id)
 		return err == nil && detector.isStalled(time.Now(), all.Less.Extents, timeout)
 	}
-	if !timedOut() || (detector.left > 0 && mb.isLeaderCopying(ctx)) {
+	if !timedOut() || (detector.remaining > 0 && mb.isLeaderCopying(ctx)) {
 		return false
 	}
 	// A long batch may just have ended, and this peer may not have its result yet.
-	return detector.left == 0 || mb.State.Applied.CatchUp(ctx) != nil || timedOut()
+	return detector.remaining == 0 || mb.State.Applied.CatchUp(ctx) != nil || timedOut()
 }
 
 // drainAndRemove declares a member Lost and returns when the leader has removed it. If ctx ends before that, or nothing
@@ -329,7 +329,7 @@ func (mb *Membership) drainAndRemove(ctx context.Context, id cluster.PeerID, idl
 
 	tick := time.NewTicker(stage.CheckInterval)
 	defer tick.Stop()
-	var stall stuckProgressDetector
+	var detector stuckProgressDetector
 	for {
 		m, ok, err := mb.LookupMember(id)
 		switch {
@@ -346,7 +346,7 @@ func (mb *Membership) drainAndRemove(ctx context.Context, id cluster.PeerID, idl
 
 		select {
 		case <-tick.C:
-			if !mb.isLeaveStalled(ctx, id, &stall, idleTimeout) {
+			if !mb.isLeaveStalled(ctx, id, &detector, idleTimeout) {
 				continue
 			}
 		case <-ctx.Done():
@@ -357,7 +357,7 @@ func (mb *Membership) drainAndRemove(ctx context.Context, id cluster.PeerID, idl
 		defer cancel()
 		effect, _, err := mb.Holdings.EffectOfRemoval(id)
 		verifyCtx, cancelVerify := context.WithTimeout(undoCtx, time.Second) // a silent member must not use up the time
-		verified := mb.verification(verifyCtx, id)
+		verification := mb.verification(verifyCtx, id)
 		cancelVerify()
 		if undoErr := mb.ProposeState(undoCtx, id, cluster.Alive); undoErr != nil {
 			return errors.Join(err, undoErr)
@@ -375,8 +375,8 @@ func (mb *Membership) drainAndRemove(ctx context.Context, id cluster.PeerID, idl
 				effect.Less.Extents),
 				"add a peer or space, or delete the damaged files that dfsctl fsck lists; then try again")
 		}
-		if verified != nil && !verified.Done {
-			return fault.Advise(fault.New("leave", fault.Refused, "stopped while %s", verified.Text()),
+		if verification != nil && !verification.Done {
+			return fault.Advise(fault.New("leave", fault.Refused, "stopped while %s", verification.Text()),
 				"dfsctl wait healthy; then try again")
 		}
 		return fault.Advise(fault.New("leave", fault.Refused,
@@ -418,29 +418,29 @@ func (mb *Membership) LookupMember(id cluster.PeerID) (m cluster.Member, ok bool
 	return m, err == nil, err
 }
 
-// leaveAfter is the minimal time for which a leaving member stays. Mounts log within a second which blocks they have
+// leaveDelayMin is the minimal time for which a leaving member stays. Mounts log within a second which blocks they have
 // placed on it. Until then nobody knows that these blocks are needed.
-const leaveAfter = 2 * time.Second
+const leaveDelayMin = 2 * time.Second
 
 // leavingMember is the leader's record of a leaving member.
 type leavingMember struct {
-	since time.Time // when the leader learned of it
-	index uint64    // index of a state that says so
+	noticedAt  time.Time // when the leader learned of it
+	stateIndex uint64    // index of a state that says so
 }
 
 // hasFinished reports whether a live member has finished. By its own report it knows that it must leave, so that it
 // refuses new changes, and has no pending ones. Its report also covers Membership.AwaitsVerification.
 func (f leavingMember) hasFinished(now time.Time, acked uint64, hasUnsent bool) bool {
-	return now.Sub(f.since) >= leaveAfter && acked >= f.index && !hasUnsent
+	return now.Sub(f.noticedAt) >= leaveDelayMin && acked >= f.stateIndex && !hasUnsent
 }
 
 // finishedLeavers returns the Lost members that have finished. Dead members need not.
 func (l *LeaderDuties) finishedLeavers(now time.Time) (finished []cluster.Peer) {
 	members := l.Roster.View()
-	lost := slices.DeleteFunc(members.Peers, func(p cluster.Peer) bool { return p.State != cluster.Lost })
-	dead := make([]bool, len(lost))
-	for i, p := range lost {
-		dead[i] = p.Seen == cluster.Dead && !roster.IsResponsive(l.Net, p.ID)
+	lostPeers := slices.DeleteFunc(members.Peers, func(p cluster.Peer) bool { return p.State != cluster.Lost })
+	isDead := make([]bool, len(lostPeers))
+	for i, p := range lostPeers {
+		isDead[i] = p.Seen == cluster.Dead && !roster.IsResponsive(l.Net, p.ID)
 	}
 
 	// Read after the members, so that this state includes everything that the members' reports refer to.
@@ -448,20 +448,20 @@ func (l *LeaderDuties) finishedLeavers(now time.Time) (finished []cluster.Peer) 
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	leaving := map[cluster.PeerID]leavingMember{}
-	for i, p := range lost {
+	leavers := map[cluster.PeerID]leavingMember{}
+	for i, p := range lostPeers {
 		leaver, known := l.leavingMembers[p.ID]
 		if !known {
-			leaver = leavingMember{since: now, index: applied}
+			leaver = leavingMember{noticedAt: now, stateIndex: applied}
 		}
-		leaving[p.ID] = leaver
+		leavers[p.ID] = leaver
 
-		acked := l.acked[p.ID]
+		acked := l.ackedIndexes[p.ID]
 		hasUnsent := l.hasUnsent[p.ID]
 
 		// A dead member cannot report, so only the time counts for it.
-		if dead[i] {
-			acked = leaver.index
+		if isDead[i] {
+			acked = leaver.stateIndex
 			hasUnsent = false
 		}
 		if leaver.hasFinished(now, acked, hasUnsent) {
@@ -469,7 +469,7 @@ func (l *LeaderDuties) finishedLeavers(now time.Time) (finished []cluster.Peer) 
 		}
 	}
 
-	l.leavingMembers = leaving
+	l.leavingMembers = leavers
 	return finished
 }
 
@@ -515,15 +515,15 @@ func (l *LeaderDuties) RemoveLeavers(ctx context.Context) error {
 func (l *LeaderDuties) leavingDuration(id cluster.PeerID, now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return now.Sub(l.leavingMembers[id].since)
+	return now.Sub(l.leavingMembers[id].noticedAt)
 }
 
-// waitForSilent is how long a leaving member waits for absent members that could take copies.
-const waitForSilent = 10 * time.Second
+// absentPeerWait is how long a leaving member waits for absent members that could take copies.
+const absentPeerWait = 10 * time.Second
 
 // mayLeave reports whether a member may go. All its data must have enough copies elsewhere. If absent members do not
 // come back soon, as many copies as the present members can hold are enough. The absent ones get theirs later.
 func mayLeave(withAll, withPresent RemovalDataRisk, waited time.Duration) bool {
 	return withAll.Less.Extents == 0 ||
-		(waited >= waitForSilent && withPresent.Less.Extents == 0 && withPresent.Only.Extents == 0)
+		(waited >= absentPeerWait && withPresent.Less.Extents == 0 && withPresent.Only.Extents == 0)
 }

@@ -12,15 +12,15 @@ import (
 // The leader does not remove a live member that has not heard of its removal yet, or that still has changes to send.
 func TestFarewell(t *testing.T) {
 	now := time.Now()
-	f := leavingMember{since: now, index: 7}
+	f := leavingMember{noticedAt: now, stateIndex: 7}
 	for _, c := range []struct {
 		after time.Duration
 		acked uint64
 		owes  bool
 		want  bool
 	}{
-		{leaveAfter, 7, false, true},
-		{leaveAfter - 1, 7, false, false},
+		{leaveDelayMin, 7, false, true},
+		{leaveDelayMin - 1, 7, false, false},
 		{time.Hour, 6, false, false},
 		{time.Hour, 7, true, false},
 	} {
@@ -40,7 +40,7 @@ func TestConditionsForLeaving(t *testing.T) {
 	}{
 		{none, some, 0, true},
 		{some, none, 0, false},
-		{some, none, waitForSilent, true},
+		{some, none, absentPeerWait, true},
 		{some, some, time.Hour, false},
 		{some, lost, time.Hour, false},
 	} {

@@ -63,13 +63,16 @@ func (a *Admitter) SetRole(ctx context.Context, req admin.PeerRole) (admin.PeerR
 // checkAdminRemains returns fault.Refused if no admin is left when a member loses that role. The log refuses that only
 // while there are other members, but nobody could give a lone one its role back.
 func checkAdminRemains(members []cluster.Member, id cluster.PeerID) error {
-	loses := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == id && m.Role == cluster.Admin })
-	if loses < 0 || slices.ContainsFunc(members, func(m cluster.Member) bool {
+	adminIndex := slices.IndexFunc(members, func(m cluster.Member) bool {
+		return m.ID == id && m.Role == cluster.Admin
+	})
+	if adminIndex < 0 || slices.ContainsFunc(members, func(m cluster.Member) bool {
 		return m.ID != id && m.Role == cluster.Admin && m.State != cluster.Lost && m.State != cluster.Dead
 	}) {
 		return nil
 	}
-	return fault.New("role", fault.Refused, "%s is the last admin: make another member one first", members[loses].Name)
+	return fault.New("role", fault.Refused, "%s is the last admin: make another member one first",
+		members[adminIndex].Name)
 }
 
 // isDefiniteRefusal reports whether the log refused a change. After other errors it may still carry it out.
@@ -83,11 +86,11 @@ func (a *Admitter) checkRolesSupported(op string) error {
 	if a.State.Machine.Level() >= level.Roles {
 		return nil
 	}
-	behind := a.Levels.HeldBack()
-	if strings.TrimSpace(behind) == "" {
-		behind = "that changes in a moment"
+	reason := a.Levels.HeldBack()
+	if strings.TrimSpace(reason) == "" {
+		reason = "that changes in a moment"
 	}
 	return fault.Advise(fault.New(op, fault.Unsupported,
-		"not every peer of the cluster knows roles yet: %s", behind),
+		"not every peer of the cluster knows roles yet: %s", reason),
 		"install the newest dfs on every machine, then try again")
 }

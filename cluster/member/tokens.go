@@ -61,22 +61,22 @@ func (a *Admitter) CreateToken(ctx context.Context, req admin.TokenAsk) (admin.T
 // reachableAddrs returns addresses for a joining machine: two of this peer, then one of each other member, then the
 // rest of this peer's. A token has room for three. Peers that others cannot dial come last.
 func (a *Admitter) reachableAddrs() []string {
-	own := a.Addresses.Own.Addrs()
-	var others, undialable []string
+	ownAddrs := a.Addresses.Own.Addrs()
+	var otherAddrs, undialableAddrs []string
 	for _, p := range a.Roster.View().Peers {
 		if p.ID == a.ID.ID() || p.Seen != cluster.Alive || p.Role != cluster.Admin { // only admins admit
 			continue
 		}
 		if kind, _ := a.Net.ConnKindTo(p.ID); kind > peer.Direct {
-			undialable = append(undialable, a.Addresses.Best(p.ID))
+			undialableAddrs = append(undialableAddrs, a.Addresses.Best(p.ID))
 		} else {
-			others = append(others, a.Addresses.Best(p.ID))
+			otherAddrs = append(otherAddrs, a.Addresses.Best(p.ID))
 		}
 	}
 	if a.Net.IsUndialable() {
-		return addr.Merge(others, own, undialable)
+		return addr.Merge(otherAddrs, ownAddrs, undialableAddrs)
 	}
-	return addr.Merge(own[:min(2, len(own))], others, own, undialable)
+	return addr.Merge(ownAddrs[:min(2, len(ownAddrs))], otherAddrs, ownAddrs, undialableAddrs)
 }
 
 // Tokens implements admin.ManagedPeer.
@@ -105,20 +105,20 @@ func (a *Admitter) RevokeToken(ctx context.Context, id string) error {
 		return err
 	}
 
-	found := ""
+	matchedID := ""
 	for _, t := range tokens {
 		if strings.HasPrefix(t.ID, id) {
-			if found != "" {
+			if matchedID != "" {
 				return fault.New("token revoke", fault.Invalid, "%q begins several ids; say more of it", id)
 			}
-			found = t.ID
+			matchedID = t.ID
 		}
 	}
-	if found == "" || id == "" {
+	if matchedID == "" || id == "" {
 		return fault.New("token revoke", fault.NotExist, "no token %q; dfsctl token list shows them", id)
 	}
 
-	t, err := identity.ParseTokenID(found)
+	t, err := identity.ParseTokenID(matchedID)
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func (mb *Membership) AwaitsVerification() bool {
 
 // IsFullyCopied reports whether a member's data has as many other copies as all members, or the present ones, can hold.
 func IsFullyCopied(withAll, withPresent RemovalDataRisk) bool {
-	return mayLeave(withAll, withPresent, waitForSilent)
+	return mayLeave(withAll, withPresent, absentPeerWait)
 }
 
 // verification returns how far the data of a leaving member is verified, or nil if that is unknown or has not begun.
@@ -117,7 +117,7 @@ func (mb *Membership) freshHints(
 
 // awaitSurveys waits until the other members know which copies they lack. It reads no blocks, because a dead member
 // may be stolen. It returns why that member may have the last copies of something although the maps deny it, or "".
-func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doubt string, err error) {
+func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (lastCopyRisk string, err error) {
 	effect, _, err := mb.Holdings.EffectOfRemoval(id)
 	if err != nil || effect.Held.Extents == 0 {
 		return "", err
@@ -125,8 +125,9 @@ func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (doub
 	for {
 		v := mb.Roster.View()
 		hints, unverified := mb.freshHints(ctx)
-		if doubt = describeMissingDisk(v, hints, id, effect); doubt != "" || !awaitsSurvey(v, hints, id, effect) {
-			return cmp.Or(doubt, unverified, describeUnhealed(v, hints)), mb.State.Applied.CatchUp(ctx)
+		if lastCopyRisk = describeMissingDisk(v, hints, id, effect); lastCopyRisk != "" ||
+			!awaitsSurvey(v, hints, id, effect) {
+			return cmp.Or(lastCopyRisk, unverified, describeUnhealed(v, hints)), mb.State.Applied.CatchUp(ctx)
 		}
 		if !clock.Sleep(ctx, stage.CheckInterval) {
 			return "",

@@ -21,15 +21,16 @@ func (l *LeaderDuties) setVoters(ctx context.Context) error {
 		return err
 	}
 
-	if out := l.pendingReadmissions(status); len(out) > 0 {
+	if readmitting := l.pendingReadmissions(status); len(readmitting) > 0 {
 		// The change may pass through a state with two voters. They tolerate no fewer failures than three voters of
 		// which one is silent.
-		return l.State.Group.SetMembers(ctx, withoutPeers(status.Voters, out), withoutPeers(status.Learners, out))
+		return l.State.Group.SetMembers(ctx, withoutPeers(status.Voters, readmitting),
+			withoutPeers(status.Learners, readmitting))
 	}
 
 	l.mu.Lock()
 	situation.Now = time.Now()
-	situation.Began = l.ledSince
+	situation.Began = l.leadingSince
 	situation.Grace = l.VoterGrace
 	l.mu.Unlock()
 	hints := l.Roster.AllHints()
@@ -37,7 +38,7 @@ func (l *LeaderDuties) setVoters(ctx context.Context) error {
 		return p.ID != status.Self && isHealthyAndStaying(p, hints[p.ID]) && !roster.LacksDirectLink(l.Net, p.ID)
 	}
 
-	nextVoters, nextLearners := l.voting.Plan(situation)
+	nextVoters, nextLearners := l.voterPlanner.Plan(situation)
 	if len(nextVoters) == 0 { // nobody can take over yet, and a new member never could without the log
 		nextVoters, nextLearners = status.Voters, withoutPeers(nextLearners, status.Voters)
 	}

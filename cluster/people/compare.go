@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// firstFree is the first number for a person whose own is taken. It is far from those that new accounts get.
-const firstFree = 20000
+// firstSpareID is the first number for a person whose own is taken. It is far from those that new accounts get.
+const firstSpareID = 20000
 
 // MachineLogins is a peer with its logins.
 type MachineLogins struct {
@@ -39,18 +39,18 @@ type Fix struct {
 // Compare returns the conflicts between machines, the worst first, and the settings that end all of them. Accounts are
 // the same if they have the same name. The people of reg keep their numbers, and then those of earlier machines.
 func (u UnixIDRegistry) Compare(machines []MachineLogins) (conflicts []Conflict, fixes []Fix) {
-	var split []Conflict
+	var splitConflicts []Conflict
 	for _, k := range []Kind{User, Group} {
 		t := newUIDAssignmentTable(k, machines, u)
-		conflicts = append(conflicts, t.shared...)
-		split = append(split, t.split...)
+		conflicts = append(conflicts, t.sharedConflicts...)
+		splitConflicts = append(splitConflicts, t.splitConflicts...)
 		for i, m := range machines {
 			if f, needed := t.settingFor(m, t.accounts[i]); needed {
 				fixes = append(fixes, f)
 			}
 		}
 	}
-	return append(conflicts, split...), fixes
+	return append(conflicts, splitConflicts...), fixes
 }
 
 // account is a login with a name.
@@ -69,18 +69,18 @@ func (a account) displayName() string {
 }
 
 func accountsOf(k Kind, m MachineLogins) (accounts []account) {
-	taken := map[string]bool{}
+	nameTaken := map[string]bool{}
 	for _, l := range m.Of(k) {
-		taken[cmp.Or(l.Alias, l.Name)] = taken[cmp.Or(l.Alias, l.Name)] || l.Alias == ""
+		nameTaken[cmp.Or(l.Alias, l.Name)] = nameTaken[cmp.Or(l.Alias, l.Name)] || l.Alias == ""
 	}
 	for _, l := range m.Of(k) {
 		if l.Name == "" {
 			continue
 		}
-		if taken[l.Alias] { // two accounts of one machine are never one person
+		if nameTaken[l.Alias] { // two accounts of one machine are never one person
 			l.Alias = ""
 		}
-		taken[l.Alias] = true
+		nameTaken[l.Alias] = true
 		accounts = append(accounts, account{l, cmp.Or(l.Alias, l.Name), m.Name})
 	}
 	return accounts
@@ -88,22 +88,22 @@ func accountsOf(k Kind, m MachineLogins) (accounts []account) {
 
 // uidAssignmentTable gives each person one number, and each number one person.
 type uidAssignmentTable struct {
-	kind          Kind
-	accounts      [][]account // by machine
-	number        map[string]uint32
-	person        map[uint32]string
-	invented      map[string]bool // no machine has this person's number yet
-	shared, split []Conflict
+	kind                            Kind
+	accounts                        [][]account // by machine
+	numberByPerson                  map[string]uint32
+	personByNumber                  map[uint32]string
+	hasNewNumber                    map[string]bool // no machine has this person's number yet
+	sharedConflicts, splitConflicts []Conflict
 }
 
 func newUIDAssignmentTable(k Kind, machines []MachineLogins, reg UnixIDRegistry) *uidAssignmentTable {
-	t := &uidAssignmentTable{kind: k, number: map[string]uint32{}, person: map[uint32]string{},
-		invented: map[string]bool{}}
-	used := map[uint32]bool{}
+	t := &uidAssignmentTable{kind: k, numberByPerson: map[string]uint32{}, personByNumber: map[uint32]string{},
+		hasNewNumber: map[string]bool{}}
+	usedNumbers := map[uint32]bool{}
 	for _, m := range machines {
 		t.accounts = append(t.accounts, accountsOf(k, m))
 		for _, l := range m.Of(k) {
-			used[l.Here], used[l.Drive] = true, true
+			usedNumbers[l.Here], usedNumbers[l.Drive] = true, true
 		}
 	}
 
@@ -113,18 +113,18 @@ func newUIDAssignmentTable(k Kind, machines []MachineLogins, reg UnixIDRegistry)
 
 	// A person keeps the number of the earliest account, unless another person has it already.
 	for _, a := range accounts {
-		if t.number[a.person] == 0 && t.person[a.Drive] == "" {
-			t.number[a.person], t.person[a.Drive] = a.Drive, a.person
+		if t.numberByPerson[a.person] == 0 && t.personByNumber[a.Drive] == "" {
+			t.numberByPerson[a.person], t.personByNumber[a.Drive] = a.Drive, a.person
 		}
 	}
 
-	free := uint32(firstFree)
+	nextFree := uint32(firstSpareID)
 	for _, a := range accounts {
-		for ; t.number[a.person] == 0; free++ {
-			if !used[free] && t.person[free] == "" && isMappable(free) {
-				t.number[a.person] = free
-				t.person[free] = a.person
-				t.invented[a.person] = true
+		for ; t.numberByPerson[a.person] == 0; nextFree++ {
+			if !usedNumbers[nextFree] && t.personByNumber[nextFree] == "" && isMappable(nextFree) {
+				t.numberByPerson[a.person] = nextFree
+				t.personByNumber[nextFree] = a.person
+				t.hasNewNumber[a.person] = true
 			}
 		}
 	}
@@ -138,15 +138,16 @@ func (t *uidAssignmentTable) findConflicts(accounts []account) {
 		if first, ok := byNumber[a.Drive]; !ok {
 			byNumber[a.Drive] = a
 		} else if first.person != a.person {
-			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Text: fmt.Sprintf(
+			t.sharedConflicts = append(t.sharedConflicts, Conflict{Shared: true, Peer: a.machine, Text: fmt.Sprintf(
 				"%s %d is %s on %s and %s on %s", t.kind, a.Drive, first.displayName(), first.machine, a.displayName(),
 				a.machine)})
 		}
 		if first, ok := byPerson[a.person]; !ok {
 			byPerson[a.person] = a
 		} else if first.Drive != a.Drive {
-			t.split = append(t.split, Conflict{Peer: a.machine, Text: fmt.Sprintf("%s %s is %d on %s and %d on %s",
-				t.kind, a.person, first.Drive, first.machine, a.Drive, a.machine)})
+			t.splitConflicts = append(t.splitConflicts,
+				Conflict{Peer: a.machine, Text: fmt.Sprintf("%s %s is %d on %s and %d on %s",
+					t.kind, a.person, first.Drive, first.machine, a.Drive, a.machine)})
 		}
 	}
 }
@@ -155,27 +156,27 @@ func (t *uidAssignmentTable) findConflicts(accounts []account) {
 func (t *uidAssignmentTable) addRegistered(reg UnixIDRegistry, accounts []account) {
 	for _, r := range reg {
 		if r.Kind == t.kind && r.Name != "" {
-			t.person[r.Number] = r.Name
-			t.number[r.Name] = cmp.Or(t.number[r.Name], r.Number)
+			t.personByNumber[r.Number] = r.Name
+			t.numberByPerson[r.Name] = cmp.Or(t.numberByPerson[r.Name], r.Number)
 		}
 	}
 
-	present := map[uint32]bool{}
+	numberHasAccount := map[uint32]bool{}
 	for _, a := range slices.Backward(accounts) { // of a person's numbers, that on the earliest machine counts
-		if t.person[a.Drive] == a.person {
-			t.number[a.person] = a.Drive
-			present[a.Drive] = true
+		if t.personByNumber[a.Drive] == a.person {
+			t.numberByPerson[a.person] = a.Drive
+			numberHasAccount[a.Drive] = true
 		}
 	}
 
 	for _, a := range accounts {
-		if formerName := t.person[a.Drive]; formerName != "" && !present[a.Drive] {
-			t.shared = append(t.shared, Conflict{Shared: true, Peer: a.machine, Former: formerName,
+		if formerName := t.personByNumber[a.Drive]; formerName != "" && !numberHasAccount[a.Drive] {
+			t.sharedConflicts = append(t.sharedConflicts, Conflict{Shared: true, Peer: a.machine, Former: formerName,
 				Text: fmt.Sprintf("%s %d was %s and is %s on %s", t.kind, a.Drive, formerName, a.displayName(),
 					a.machine)})
 		}
-		if formerNumber := t.number[a.person]; formerNumber != 0 && !present[formerNumber] {
-			t.split = append(t.split, Conflict{Peer: a.machine, Former: a.person,
+		if formerNumber := t.numberByPerson[a.person]; formerNumber != 0 && !numberHasAccount[formerNumber] {
+			t.splitConflicts = append(t.splitConflicts, Conflict{Peer: a.machine, Former: a.person,
 				Text: fmt.Sprintf("%s %s was %d and is %d on %s", t.kind, a.person, formerNumber, a.Drive, a.machine)})
 		}
 	}
@@ -186,24 +187,26 @@ func (t *uidAssignmentTable) addRegistered(reg UnixIDRegistry, accounts []accoun
 func (t *uidAssignmentTable) settingFor(m MachineLogins, accounts []account) (_ Fix, needed bool) {
 	var ifDistinct, ifSame, guesses []string
 	for _, a := range accounts {
-		p := Pair{a.Here, t.number[a.person], a.Alias}
+		p := Pair{a.Here, t.numberByPerson[a.person], a.Alias}
 		needed = needed || p.Drive != a.Drive
 		if p.Drive == p.Here && p.Alias == "" {
 			continue
 		}
 		ifDistinct = append(ifDistinct, p.text(a.Name))
-		other := t.person[a.Drive]
-		if t.invented[a.person] && !slices.ContainsFunc(accounts, func(b account) bool { return b.person == other }) {
+		numberOwner := t.personByNumber[a.Drive]
+		if t.hasNewNumber[a.person] && !slices.ContainsFunc(accounts, func(b account) bool {
+			return b.person == numberOwner
+		}) {
 			p.Drive = a.Drive
-			p.Alias = other
-			guesses = append(guesses, a.Name+" is "+other)
+			p.Alias = numberOwner
+			guesses = append(guesses, a.Name+" is "+numberOwner)
 		}
 		ifSame = append(ifSame, p.text(a.Name))
 	}
 
 	for _, l := range m.Of(t.kind) {
-		taken := func(a account) bool { return t.number[a.person] == l.Drive }
-		if l.Name == "" && !slices.ContainsFunc(accounts, taken) {
+		hasNumber := func(a account) bool { return t.numberByPerson[a.person] == l.Drive }
+		if l.Name == "" && !slices.ContainsFunc(accounts, hasNumber) {
 			ifDistinct = append(ifDistinct, l.text(decimal(l.Here)))
 			ifSame = append(ifSame, l.text(decimal(l.Here)))
 		}

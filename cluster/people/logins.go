@@ -12,7 +12,7 @@ import (
 
 const (
 	// Distributions and systemd-homed give these numbers to people.
-	firstPerson, lastPerson = 1000, 60513
+	firstPersonID, lastPersonID = 1000, 60513
 
 	loginsMax = 1000 // of one kind and machine
 	nameMax   = 64
@@ -45,13 +45,13 @@ func (l Logins) Equal(o Logins) bool {
 
 // Checked returns the logins of another peer without those that must not be printed as part of a command.
 func (l Logins) Checked() Logins {
-	checked := func(list []Login) []Login {
+	keepValid := func(list []Login) []Login {
 		return slices.DeleteFunc(slices.Clone(list[:min(len(list), loginsMax)]), func(l Login) bool {
 			return (l.Name != "" && !isPlainName(l.Name)) || (l.Alias != "" && !isPlainName(l.Alias)) ||
 				!isMappable(l.Here) || !isMappable(l.Drive)
 		})
 	}
-	return Logins{checked(l.Users), checked(l.Groups)}
+	return Logins{keepValid(l.Users), keepValid(l.Groups)}
 }
 
 // isPlainName reports whether a shell and Parse take a name as it is.
@@ -69,14 +69,14 @@ func (ids IDs) Local(everybody bool) Logins {
 	}
 	users, _ := os.ReadFile("/etc/passwd") // without these files there are no names to compare
 	groups, _ := os.ReadFile("/etc/group")
-	further, _ := os.Getgroups()
-	isPerson := func(n int) bool { return firstPerson <= n && n <= lastPerson }
+	extraGroups, _ := os.Getgroups()
+	isPerson := func(n int) bool { return firstPersonID <= n && n <= lastPersonID }
 	return Logins{
 		Users: ids.Users.logins(string(users), func(n int) bool {
 			return n == os.Getuid() || (everybody && isPerson(n))
 		}),
 		Groups: ids.Groups.logins(string(groups), func(n int) bool {
-			return n == os.Getgid() || (isPerson(n) && (everybody || slices.Contains(further, n)))
+			return n == os.Getgid() || (isPerson(n) && (everybody || slices.Contains(extraGroups, n)))
 		}),
 	}.Checked()
 }
@@ -99,9 +99,9 @@ func (m *Map) logins(file string, wanted func(int) bool) (list []Login) {
 		if err != nil || !wanted(int(n)) || fields[0] == Placeholder(uint32(n)) {
 			continue
 		}
-		here := uint32(n)
-		if i := slices.IndexFunc(list, func(l Login) bool { return l.Here == here }); i < 0 {
-			list = append(list, Login{fields[0], Pair{Here: here, Drive: m.Drive(here)}})
+		localID := uint32(n)
+		if i := slices.IndexFunc(list, func(l Login) bool { return l.Here == localID }); i < 0 {
+			list = append(list, Login{fields[0], Pair{Here: localID, Drive: m.Drive(localID)}})
 		} else if list[i].Name == "" {
 			list[i].Name = fields[0]
 		}

@@ -45,8 +45,8 @@ func (p Pair) text(here string) string {
 // Map translates the numbers of users, or of groups. It is a permutation, so two accounts never share a number. It does
 // not change. A nil Map translates nothing.
 type Map struct {
-	pairs       []Pair
-	drive, here map[uint32]uint32
+	pairs                      []Pair
+	driveByLocal, localByDrive map[uint32]uint32
 }
 
 // IDs are the maps of a machine. The zero value translates nothing.
@@ -80,7 +80,7 @@ func Parse(k Kind, text string) (*Map, error) {
 		return nil, nil
 	}
 
-	m := &Map{drive: map[uint32]uint32{}, here: map[uint32]uint32{}}
+	m := &Map{driveByLocal: map[uint32]uint32{}, localByDrive: map[uint32]uint32{}}
 	for _, item := range list {
 		p, err := parsePair(k, item)
 		switch {
@@ -88,24 +88,24 @@ func Parse(k Kind, text string) (*Map, error) {
 			return nil, err
 		case slices.Contains(m.pairs, p):
 			continue
-		case m.drive[p.Here] != 0:
-			return nil, k.invalidError("%q: this %s has the number %d already", item, k, m.drive[p.Here])
-		case m.here[p.Drive] != 0:
+		case m.driveByLocal[p.Here] != 0:
+			return nil, k.invalidError("%q: this %s has the number %d already", item, k, m.driveByLocal[p.Here])
+		case m.localByDrive[p.Drive] != 0:
 			return nil, k.invalidError("%q: two %ss cannot have the number %d", item, k, p.Drive)
 		}
 		m.pairs = append(m.pairs, p)
-		m.drive[p.Here] = p.Drive
-		m.here[p.Drive] = p.Here
+		m.driveByLocal[p.Here] = p.Drive
+		m.localByDrive[p.Drive] = p.Here
 	}
 
 	// An account that has lost its number to a pair gets the number that has become free.
 	for _, p := range m.pairs {
-		if m.drive[p.Drive] == 0 {
-			free := p.Here
-			for m.here[free] != 0 {
-				free = m.here[free]
+		if m.driveByLocal[p.Drive] == 0 {
+			freeNumber := p.Here
+			for m.localByDrive[freeNumber] != 0 {
+				freeNumber = m.localByDrive[freeNumber]
 			}
-			m.drive[p.Drive], m.here[free] = free, p.Drive
+			m.driveByLocal[p.Drive], m.localByDrive[freeNumber] = freeNumber, p.Drive
 		}
 	}
 
@@ -172,7 +172,7 @@ func decimal(n uint32) string { return strconv.FormatUint(uint64(n), 10) }
 // Drive returns the drive's number for one of this machine.
 func (m *Map) Drive(here uint32) uint32 {
 	if m != nil {
-		if n, ok := m.drive[here]; ok {
+		if n, ok := m.driveByLocal[here]; ok {
 			return n
 		}
 	}
@@ -182,7 +182,7 @@ func (m *Map) Drive(here uint32) uint32 {
 // Here is the inverse of Drive.
 func (m *Map) Here(drive uint32) uint32 {
 	if m != nil {
-		if n, ok := m.here[drive]; ok {
+		if n, ok := m.localByDrive[drive]; ok {
 			return n
 		}
 	}

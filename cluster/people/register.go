@@ -123,4 +123,4 @@ func (u UnixIDRegistry) Forget(name string, machines []MachineLogins) (UnixIDReg
 func Placeholder(here uint32) string { return "dfs-" + decimal(here) }
 
 // IsOrdinary reports whether a machine is likely to give a number to a new account.
-func IsOrdinary(here uint32) bool { return firstPerson <= here && here < firstFree }
+func IsOrdinary(here uint32) bool { return firstPersonID <= here && here < firstSpareID }

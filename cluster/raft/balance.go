@@ -40,15 +40,18 @@ type catchUpChooser struct {
 	log          *wal.Log
 	stateSize    int64             // size of the state in bytes
 	snapshotCost int64             // fixed cost of a snapshot
-	match        map[uint64]uint64 // newest entry acknowledged by each follower
-	owed         map[uint64]uint64 // followers waiting for a snapshot, with the first entry they will need after it
-	sent         map[uint64]uint64 // followers installing a snapshot, with the index of the first one they were sent
+	matchIndex   map[uint64]uint64 // newest entry acknowledged by each follower
+	// followers waiting for a snapshot, with the first entry they will need after it
+	awaitingSnapshot map[uint64]uint64
+	// followers installing a snapshot, with the index of the first one they were sent
+	sentSnapshotIndex map[uint64]uint64
 }
 
 func newCatchUpChooser(log *wal.Log, snapshotCost int64) catchUpChooser {
 	snapshotCost = cmp.Or(snapshotCost, stateWeight)
-	return catchUpChooser{log: log, snapshotCost: snapshotCost, match: map[uint64]uint64{}, owed: map[uint64]uint64{},
-		sent: map[uint64]uint64{}}
+	return catchUpChooser{log: log, snapshotCost: snapshotCost, matchIndex: map[uint64]uint64{},
+		awaitingSnapshot:  map[uint64]uint64{},
+		sentSnapshotIndex: map[uint64]uint64{}}
 }
 
 // breakEvenIndex returns the index after which the log is cheaper for a follower than a snapshot.
@@ -58,9 +61,9 @@ func (c *catchUpChooser) breakEvenIndex() uint64 {
 
 // reset clears the state of an earlier term.
 func (c *catchUpChooser) reset() {
-	clear(c.match)
-	clear(c.owed)
-	clear(c.sent)
+	clear(c.matchIndex)
+	clear(c.awaitingSnapshot)
+	clear(c.sentSnapshotIndex)
 }
 
 // firstVisible returns the first log entry that the follower which sent m may see, or 0 for no restriction. The
@@ -69,17 +72,17 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 	id := m.GetFrom()
 	refused := m.GetReject()
 	if m.GetType() == pb.MsgAppResp && !refused {
-		c.match[id] = max(c.match[id], m.GetIndex())
+		c.matchIndex[id] = max(c.matchIndex[id], m.GetIndex())
 
 		// The follower has reached the snapshot's index, so the log need not be kept for it any more.
-		if m.GetIndex() >= c.sent[id] {
-			delete(c.sent, id)
+		if m.GetIndex() >= c.sentSnapshotIndex[id] {
+			delete(c.sentSnapshotIndex, id)
 		}
 		return 0
 	}
 
-	first := min(c.breakEvenIndex(), applied) + 1
-	if !refused && c.match[id]+1 >= first {
+	firstIndex := min(c.breakEvenIndex(), applied) + 1
+	if !refused && c.matchIndex[id]+1 >= firstIndex {
 		return 0
 	}
 
@@ -92,11 +95,11 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 
 	// The follower installs a snapshot or accepts entries, so there is nothing to choose.
 	if follower.State == tracker.StateSnapshot || (follower.State == tracker.StateReplicate && !refused) {
-		delete(c.owed, id)
+		delete(c.awaitingSnapshot, id)
 		return 0
 	}
 
-	if owed := c.owed[id]; owed != 0 {
+	if owed := c.awaitingSnapshot[id]; owed != 0 {
 		return owed
 	}
 
@@ -106,12 +109,12 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 	if refused {
 		next = max(min(next, m.GetRejectHint()+1), follower.Match+1)
 	}
-	if next >= first {
+	if next >= firstIndex {
 		return 0
 	}
 
-	c.owed[id] = first
-	return first
+	c.awaitingSnapshot[id] = firstIndex
+	return firstIndex
 }
 
 // shouldWithhold records outgoing messages. It reports whether m carries log entries for a follower that will get a
@@ -120,35 +123,35 @@ func (c *catchUpChooser) shouldWithhold(m *pb.Message) bool {
 	id := m.GetTo()
 	switch m.GetType() {
 	case pb.MsgApp:
-		return m.GetIndex()+1 < c.owed[id]
+		return m.GetIndex()+1 < c.awaitingSnapshot[id]
 	case pb.MsgSnap:
-		delete(c.owed, id)
-		if c.sent[id] == 0 {
-			c.sent[id] = m.GetSnapshot().GetMetadata().GetIndex()
+		delete(c.awaitingSnapshot, id)
+		if c.sentSnapshotIndex[id] == 0 {
+			c.sentSnapshotIndex[id] = m.GetSnapshot().GetMetadata().GetIndex()
 		}
 	}
 	return false
 }
 
 // forgetSilent removes silent followers. They are assessed again when they return.
-func (c *catchUpChooser) forgetSilent(answers func(id uint64) bool) {
-	silent := func(id, _ uint64) bool { return !answers(id) }
-	maps.DeleteFunc(c.owed, silent)
-	maps.DeleteFunc(c.sent, silent)
+func (c *catchUpChooser) forgetSilent(isResponsive func(id uint64) bool) {
+	silent := func(id, _ uint64) bool { return !isResponsive(id) }
+	maps.DeleteFunc(c.awaitingSnapshot, silent)
+	maps.DeleteFunc(c.sentSnapshotIndex, silent)
 }
 
 // SetStateSize tells the core the approximate size of a snapshot in bytes.
-func (c *Core) SetStateSize(bytes int64) { c.catchUps.stateSize = bytes }
+func (c *Core) SetStateSize(bytes int64) { c.catchUpChooser.stateSize = bytes }
 
 // cutLimit returns the index up to which the log may be cut without harm to followers that are catching up. A follower
 // catches up while it installs a snapshot or receives entries. If the log were cut after this index, the follower would
 // need another snapshot, and might never finish while others write.
 func (c *Core) cutLimit() uint64 {
-	limit := c.applied
+	limit := c.appliedIndex
 	if !c.leading {
 		return limit
 	}
-	for _, snapIndex := range c.catchUps.sent {
+	for _, snapIndex := range c.catchUpChooser.sentSnapshotIndex {
 		limit = min(limit, snapIndex)
 	}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {

@@ -28,24 +28,24 @@ const (
 
 // leaselessPeerTable is the leader's record of the peers without a lease, for one term.
 type leaselessPeerTable struct {
-	byID        map[uint64]*leaselessPeerState
-	urgent      uint64        // the newest entry that no peer may learn late
-	wakingUntil time.Duration // until this time a mount may be waiting for its first grant after an idle period
+	byID            map[uint64]*leaselessPeerState
+	lastUrgentIndex uint64        // the newest entry that no peer may learn late
+	wakingUntil     time.Duration // until this time a mount may be waiting for its first grant after an idle period
 }
 
 // leaselessPeerState is a peer whose last report asked for no lease.
 type leaselessPeerState struct {
 	lastReport    time.Duration
-	batches       bool          // see lease.RenewalAndAckReport.Batches
-	promptUntil   time.Duration // until this time it waits for something, and its messages are not held
+	wantsBatches  bool          // see lease.RenewalAndAckReport.Batches
+	noDelayUntil  time.Duration // until this time it waits for something, and its messages are not held
 	lastHeartbeat time.Duration // its last heartbeat
 	sentUpTo      uint64        // it was sent the entries up to this index, and their commit
 	readIndex     uint64        // the index of its newest read
 
 	standby, eager bool          // see lease.RenewalAndAckReport
 	ackedUpTo      uint64        // it has reported on the entries up to this index
-	askedUpTo      uint64        // see RequestReports
-	askedAt        time.Duration // since then ackedUpTo is below askedUpTo
+	requestedUpTo  uint64        // see RequestReports
+	requestedAt    time.Duration // since then ackedUpTo is below requestedUpTo
 }
 
 // recordIdleReport records at the leader whether a peer is idle.
@@ -54,7 +54,7 @@ func (c *Core) recordIdleReport(from cluster.PeerID, r lease.RenewalAndAckReport
 	idle := c.idlePeers.byID[id]
 
 	// The peer no longer wants batches or has left its standby, so it gets all that was held for it.
-	if idle != nil && ((idle.batches && !r.Batches) || (idle.standby && !r.Standby)) {
+	if idle != nil && ((idle.wantsBatches && !r.Batches) || (idle.standby && !r.Standby)) {
 		c.lastAnswer[id] = c.now // its last heartbeat may be old
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 	}
@@ -72,7 +72,7 @@ func (c *Core) recordIdleReport(from cluster.PeerID, r lease.RenewalAndAckReport
 	}
 
 	idle.lastReport = c.now
-	idle.batches = r.Batches
+	idle.wantsBatches = r.Batches
 	idle.standby = r.Standby
 	idle.eager = r.Eager
 	idle.ackedUpTo = r.Seen.Prefix
@@ -80,8 +80,8 @@ func (c *Core) recordIdleReport(from cluster.PeerID, r lease.RenewalAndAckReport
 
 // servePromptly makes the leader serve an idle peer like any other for a while, because that peer waits for something.
 func (c *Core) servePromptly(id cluster.PeerID) {
-	if idle := c.idlePeers.byID[id.Raft()]; idle != nil && idle.batches {
-		idle.promptUntil = c.now + lease.IdleReportInterval
+	if idle := c.idlePeers.byID[id.Raft()]; idle != nil && idle.wantsBatches {
+		idle.noDelayUntil = c.now + lease.IdleReportInterval
 		c.out.Send = append(c.out.Send, c.takeDelayed(id, nil)...)
 	}
 }
@@ -90,7 +90,7 @@ func (c *Core) servePromptly(id cluster.PeerID) {
 // leader must know at each moment which peers answer.
 func (c *Core) dormantLearner(id uint64) *leaselessPeerState {
 	idle := c.idlePeers.byID[id]
-	if idle == nil || !idle.batches || c.change != nil || !c.isLearner(id) ||
+	if idle == nil || !idle.wantsBatches || c.pendingChange != nil || !c.isLearner(id) ||
 		c.now-idle.lastReport >= idleSilenceMax+extraSilence(idle.standby) {
 		return nil
 	}
@@ -100,7 +100,7 @@ func (c *Core) dormantLearner(id uint64) *leaselessPeerState {
 // mayDelay reports whether a peer's delayed messages may wait for its next heartbeat.
 func (c *Core) mayDelay(id uint64) bool {
 	s := c.idlePeers.byID[id]
-	return s != nil && s.batches && c.now >= s.promptUntil
+	return s != nil && s.wantsBatches && c.now >= s.noDelayUntil
 }
 
 // getsBatches reports whether a peer's entries are delayed, too.
@@ -123,7 +123,7 @@ func (c *Core) recordUrgent(entries []*pb.Entry) {
 
 		// An entry without proposals is the log's own, such as a change of members, and is always urgent.
 		if len(ps) == 0 || slices.ContainsFunc(ps, urgent) {
-			c.idlePeers.urgent = e.GetIndex()
+			c.idlePeers.lastUrgentIndex = e.GetIndex()
 		}
 	}
 }
@@ -131,27 +131,27 @@ func (c *Core) recordUrgent(entries []*pb.Entry) {
 // sendToIdlePeer sends, holds or drops m if its receiver asks for batches. It returns false if m takes the usual way.
 func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
 	idle := c.idlePeers.byID[m.GetTo()]
-	if idle == nil || !idle.batches {
+	if idle == nil || !idle.wantsBatches {
 		return false
 	}
 
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
 		dormant := c.dormantLearner(m.GetTo()) != nil
-		if dormant && c.now >= idle.promptUntil && c.now-idle.lastHeartbeat < c.heartbeatInterval(idle)-Tick {
+		if dormant && c.now >= idle.noDelayUntil && c.now-idle.lastHeartbeat < c.heartbeatInterval(idle)-Tick {
 			return true
 		}
 		if dormant && idle.standby { // the answer to its next report may be a whole period later
-			c.delayedFor(to).release = &lease.AllAckedChangesNotice{Released: c.holder.Released()}
+			c.delayedFor(to).release = &lease.AllAckedChangesNotice{Released: c.leaseHolder.Released()}
 		}
 		idle.lastHeartbeat = c.now
 	case pb.MsgReadIndexResp:
 		idle.readIndex = m.GetIndex()
 	case pb.MsgApp:
 		// The peer still lacks an urgent entry or one that its read needs, so this message must not wait.
-		owed := idle.sentUpTo < max(c.idlePeers.urgent, idle.readIndex)
+		mustSendNow := idle.sentUpTo < max(c.idlePeers.lastUrgentIndex, idle.readIndex)
 		idle.sentUpTo = min(m.GetCommit(), m.GetIndex()+uint64(len(m.GetEntries())))
-		if owed {
+		if mustSendNow {
 			c.sendNow(to, m)
 			return true
 		}
@@ -167,17 +167,18 @@ func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
 func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
 	delayed := c.delayedFor(to)
 	// The library repeats entries.
-	if delayed.app != nil && delayed.app.GetIndex()+uint64(len(delayed.app.GetEntries())) != m.GetIndex() {
+	if delayed.appendMsg != nil &&
+		delayed.appendMsg.GetIndex()+uint64(len(delayed.appendMsg.GetEntries())) != m.GetIndex() {
 		c.sendNow(to, m)
 		return
 	}
 
-	if delayed.app == nil {
-		delayed.app = m
+	if delayed.appendMsg == nil {
+		delayed.appendMsg = m
 		m.Entries = slices.Clip(m.Entries) // the library may own the array
 	} else {
-		delayed.app.Entries = append(delayed.app.Entries, m.GetEntries()...)
-		delayed.app.Commit = m.Commit
+		delayed.appendMsg.Entries = append(delayed.appendMsg.Entries, m.GetEntries()...)
+		delayed.appendMsg.Commit = m.Commit
 	}
 	for _, e := range m.GetEntries() {
 		delayed.bytes += len(e.GetData())
@@ -187,7 +188,7 @@ func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
 	if c.idlePeers.byID[m.GetTo()].standby {
 		limit = standbyEntries
 	}
-	if len(delayed.app.GetEntries()) >= limit || delayed.bytes >= batchBytes {
+	if len(delayed.appendMsg.GetEntries()) >= limit || delayed.bytes >= batchBytes {
 		c.out.Send = append(c.out.Send, c.takeDelayed(to, nil)...)
 	}
 }

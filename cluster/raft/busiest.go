@@ -22,9 +22,9 @@ const (
 
 // busiestWriterTracker decides when the leadership moves, and to whom. The zero value is ready for use.
 type busiestWriterTracker struct {
-	term   uint64
-	since  time.Duration             // begin of the term, as far as pickLeader knows
-	counts map[cluster.PeerID]uint64 // proposals at the last check
+	term           uint64
+	termStart      time.Duration             // begin of the term, as far as pickLeader knows
+	proposalCounts map[cluster.PeerID]uint64 // proposals at the last check
 }
 
 // pickLeader compares the proposals since the last check. It returns the peer that should lead instead of this one. The
@@ -37,20 +37,20 @@ func (b *busiestWriterTracker) pickLeader(
 		return to, false
 	}
 
-	before := b.counts
+	oldCounts := b.proposalCounts
 	if status.Term != b.term {
 		b.term = status.Term
-		b.since = now
-		before = nil
+		b.termStart = now
+		oldCounts = nil
 	}
-	b.counts = status.Proposed
-	if before == nil || now-b.since < busyTenureMin || status.Joint {
+	b.proposalCounts = status.Proposed
+	if oldCounts == nil || now-b.termStart < busyTenureMin || status.Joint {
 		return to, false
 	}
 
 	var total, highest uint64
 	for id, n := range status.Proposed {
-		n -= before[id]
+		n -= oldCounts[id]
 		total += n
 		if n > highest {
 			to = id
@@ -82,7 +82,7 @@ func (g *Group) FollowBusiest(ctx context.Context, mayLead func(cluster.PeerID) 
 		g.options.Log.Info("handing leadership over to the peer that writes most", "to", to.Short())
 		if err := g.Transfer(ctx, to); err != nil && ctx.Err() == nil && fault.KindOf(err) != fault.NotLeader {
 			g.options.Log.Info("leadership was not handed over", "err", err)
-			tracker.since = g.options.Now() // a peer that did not take over is not asked again at once
+			tracker.termStart = g.options.Now() // a peer that did not take over is not asked again at once
 		}
 	}
 	return nil

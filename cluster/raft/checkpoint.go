@@ -25,16 +25,16 @@ func isCheckpointDue(logWeight, stateSize int64, keep uint64) bool {
 	return logWeight > limit
 }
 
-// holdForCheckpoint limits a compaction to the machine's checkpoint, and asks for a new one if that is due. plain says
-// that the log has entries which must go because they are not encrypted.
-func (g *Group) holdForCheckpoint(job *compactionJob, plain bool) {
+// holdForCheckpoint limits a compaction to the machine's checkpoint, and asks for a new one if that is due.
+// hasPlaintext says that the log has entries which must go because they are not encrypted.
+func (g *Group) holdForCheckpoint(job *compactionJob, hasPlaintext bool) {
 	m, ok := g.options.Machine.(Checkpointer)
 	if !ok {
 		return
 	}
 	checkpointed := m.Checkpointed()
 	applied := g.options.Machine.Applied()
-	size := g.size.Load()
+	size := g.stateSize.Load()
 
 	// With a size of 0 the checkpoint is due at the least weight, so the log stays short.
 	if g.options.DiskNearlyFull != nil && g.options.DiskNearlyFull() {
@@ -43,9 +43,9 @@ func (g *Group) holdForCheckpoint(job *compactionJob, plain bool) {
 
 	weightSince := g.log.Weight(checkpointed, checkpointEntryWeight) - g.log.Weight(max(checkpointed, applied),
 		checkpointEntryWeight)
-	if plain || checkpointed+1 < g.log.First() || isCheckpointDue(weightSince, size, g.options.Keep) {
+	if hasPlaintext || checkpointed+1 < g.log.First() || isCheckpointDue(weightSince, size, g.options.Keep) {
 		m.RequestCheckpoint()
 	}
-	job.to = min(job.to, checkpointed)
-	job.toMax = min(job.toMax, checkpointed)
+	job.cutIndex = min(job.cutIndex, checkpointed)
+	job.cutIndexMax = min(job.cutIndexMax, checkpointed)
 }

@@ -126,9 +126,9 @@ var sentToPeers = map[pb.MessageType]bool{
 // groupConfig is the set of voters and learners as of one index. The consensus library knows peers only by number;
 // groupConfig also keeps their full identities.
 type groupConfig struct {
-	state *pb.ConfState
-	peers []cluster.PeerID // sorted
-	limit time.Duration    // no lease is longer than this, or than lease.Length
+	state      *pb.ConfState
+	peers      []cluster.PeerID // sorted
+	leaseLimit time.Duration    // no lease is longer than this, or than lease.Length
 }
 
 func (c groupConfig) appendTo(b []byte) []byte {
@@ -137,8 +137,8 @@ func (c groupConfig) appendTo(b []byte) []byte {
 		panic(err)
 	}
 	b = appendPeers(wire.AppendBytes(b, state), c.peers)
-	if c.limit > lease.Length {
-		b = wire.AppendUint(b, uint64(c.limit))
+	if c.leaseLimit > lease.Length {
+		b = wire.AppendUint(b, uint64(c.leaseLimit))
 	}
 	return b
 }
@@ -154,7 +154,7 @@ func readConfig(b []byte) (groupConfig, error) {
 	}
 	c.peers = readPeers(r)
 	if r.Len() > 0 {
-		c.limit = readLimit(r)
+		c.leaseLimit = readLimit(r)
 	}
 	return c, r.Done()
 }

@@ -54,83 +54,83 @@ type Core struct {
 	storage *etcdStorageAdapter
 	now     time.Duration
 
-	conf      groupConfig
-	applied   uint64
-	confIndex uint64 // the newest applied entry that changed conf, or the index at which conf was loaded
-	peerIDs   map[uint64]cluster.PeerID
+	conf         groupConfig
+	appliedIndex uint64
+	confIndex    uint64 // the newest applied entry that changed conf, or the index at which conf was loaded
+	peerIDs      map[uint64]cluster.PeerID
 
-	unsavedConfChanges unsavedConfChanges
-	handedConf         uint64 // the newest change of conf that was handed out for applying
+	unsavedConfChanges  unsavedConfChanges
+	dispatchedConfIndex uint64 // the newest change of conf that was handed out for applying
 
-	leader    cluster.PeerID // zero: no known leader
-	term      uint64
-	leading   bool
-	termIndex uint64 // while leading: a committed index of this term, or 0
-	commit    uint64
+	leader      cluster.PeerID // zero: no known leader
+	term        uint64
+	leading     bool
+	termIndex   uint64 // while leading: a committed index of this term, or 0
+	commitIndex uint64
 
-	holder          *lease.Holder
-	table           *lease.HolderTable // the leases of all peers; nil unless this peer leads
+	leaseHolder     *lease.Holder
+	leaseTable      *lease.HolderTable // the leases of all peers; nil unless this peer leads
 	leaseRoundBegan time.Duration      // start of the last lease round
 	// when the next lease round begins; 0: no renewal waits for one
 	nextLeaseRound time.Duration
 	lastRemoval    time.Duration // time of the last removal of a peer: it may still hold a lease
 	kernelAcked    lease.LogIndexSet
-	note           []byte
+	noteForLeader  []byte
 	emptyEntries   []uint64 // applied entries without proposals, above kernelAcked.Prefix; see updateHolder
 
 	inFlight []*pendingProposal // this peer's proposals, by Seq
-	seq      uint64
+	lastSeq  uint64
 	queue    []Proposal // at the leader
 	// at the leader: proposals in queue, or in the log and not yet applied
-	accepted         map[proposalKey]struct{}
-	proposalsRefused bool // the consensus library refused proposals: try again at the next tick
+	acceptedProposals map[proposalKey]struct{}
+	proposalsRefused  bool // the consensus library refused proposals: try again at the next tick
 
 	sessionOwner map[uint64]cluster.PeerID // at the leader: the peer that forwards a session's proposals
 	// at the leader, for each peer: the entries that contain its proposals, until the peer is told of their release
-	awaitedBy map[cluster.PeerID][]uint64
-	acksEarly map[cluster.PeerID]bool // at the leader: peers whose kernel acknowledges changes before the commit
-	hurried   map[cluster.PeerID]bool // at the leader: peers that asked to hear of the next release immediately
+	awaitedBy       map[cluster.PeerID][]uint64
+	acksEarly       map[cluster.PeerID]bool // at the leader: peers whose kernel acknowledges changes before the commit
+	wantsReleaseNow map[cluster.PeerID]bool // at the leader: peers that asked to hear of the next release immediately
 	// at the leader: number of proposals that each peer has made in this term
-	proposed      map[cluster.PeerID]uint64
-	soloEntry     uint64 // at the leader: the newest entry that was written when all earlier ones were committed
-	delayed       []*peerCoalescingBuffer
-	ackedToLeader uint64 // the newest index acknowledged to this term's leader
+	proposalCounts  map[cluster.PeerID]uint64
+	soloEntry       uint64 // at the leader: the newest entry that was written when all earlier ones were committed
+	delayedMessages []*peerCoalescingBuffer
+	ackedToLeader   uint64 // the newest index acknowledged to this term's leader
 
-	handedToApply  uint64                  // the newest entry that Next has returned for applying
-	tail           *pb.Entry               // the newest entry written since the last Next; nil if it has no proposals
-	prepared       *EarlyCacheInvalidation // the entry last handed out for preparing, until it is applied or dropped
-	preparedLogged bool                    // the prepared entry is synced, or written if this peer syncs it late
-	prepareSeq     uint64
-	shortcut       fastCommitPathState
-	matches        relayedAckTracker
+	dispatchedIndex  uint64                  // the newest entry that Next has returned for applying
+	lastWrittenEntry *pb.Entry               // the newest entry written since the last Next; nil if it has no proposals
+	prepared         *EarlyCacheInvalidation // the entry last handed out for preparing, until it is applied or dropped
+	preparedLogged   bool                    // the prepared entry is synced, or written if this peer syncs it late
+	prepareSeq       uint64
+	shortcut         fastCommitPathState
+	relayedAcks      relayedAckTracker
 
-	reads    []uint64 // tokens that wait for a round
-	rounds   []*readIndexQuorumRound
-	roundSeq uint64
-	tokens   uint64
+	pendingReads []uint64 // tokens that wait for a round
+	readRounds   []*readIndexQuorumRound
+	roundSeq     uint64
+	lastToken    uint64
 
-	change          *memberChange
-	bid             sentVoteRequest // this peer's last request for pre-votes
-	wonTie          sentVoteRequest // the last one that has won a tie
-	takeOver        sentVoteRequest // see retryTakeOver
-	catchUps        catchUpChooser
-	lastPull        map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
-	lastAnswer      map[uint64]time.Duration // at the leader: the last answer of each follower
-	roundHeartbeat  map[uint64]time.Duration // at the leader: the last heartbeat of a round to each follower
-	snapFrom        cluster.PeerID
-	snapSize        int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
-	lag             lagTracker
-	laggards        slowAckMountTracker
-	lateSync        deferredFsyncState
-	delays          latencyAdaptiveTiming
-	idle            idleState
-	idlePeers       leaselessPeerTable
-	pendingWrites   []*LogWrite                 // handed out and not yet persisted, oldest first
-	hard            wal.HardState               // the hard state in the newest write, or in the next one
-	hardUnsaved     bool                        // hard has a commit index that is in no write yet
-	awaitingRelease []proposalAwaitingLeaseAcks // applied here, not known to be released
-	ticks           int
-	heartbeatTick   int // tick at which the leader's last heartbeat arrived
+	pendingChange     *memberChange
+	lastPreVote       sentVoteRequest // this peer's last request for pre-votes
+	tieWinningPreVote sentVoteRequest // the last one that has won a tie
+	takeOverRequest   sentVoteRequest // see retryTakeOver
+	catchUpChooser    catchUpChooser
+	lastPull          map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
+	lastAnswer        map[uint64]time.Duration // at the leader: the last answer of each follower
+	roundHeartbeat    map[uint64]time.Duration // at the leader: the last heartbeat of a round to each follower
+	snapFrom          cluster.PeerID
+	snapSize          int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
+	lag               lagTracker
+	laggards          slowAckMountTracker
+	lateSync          deferredFsyncState
+	delays            latencyAdaptiveTiming
+	idle              idleState
+	idlePeers         leaselessPeerTable
+	pendingWrites     []*LogWrite                 // handed out and not yet persisted, oldest first
+	hardState         wal.HardState               // the hard state in the newest write, or in the next one
+	hardUnsaved       bool                        // hard has a commit index that is in no write yet
+	awaitingRelease   []proposalAwaitingLeaseAcks // applied here, not known to be released
+	ticks             int
+	heartbeatTick     int // tick at which the leader's last heartbeat arrived
 
 	out PendingIOActions
 }
@@ -168,9 +168,9 @@ type proposalKey struct{ session, seq uint64 }
 
 // pendingProposal is a proposal of this peer that is not yet applied here.
 type pendingProposal struct {
-	proposal Proposal
-	resendAt time.Duration // when it is sent again
-	retry    time.Duration
+	proposal   Proposal
+	resendAt   time.Duration // when it is sent again
+	retryDelay time.Duration
 }
 
 // proposalAwaitingLeaseAcks is a proposal that was applied here.
@@ -178,11 +178,11 @@ type proposalAwaitingLeaseAcks struct{ seq, index uint64 }
 
 // readIndexQuorumRound is one ReadIndex request. A quorum confirms the leader, and the answer has the commit index.
 type readIndexQuorumRound struct {
-	ctx    string
-	began  time.Duration
-	tokens []uint64
-	lease  uint64 // number of the lease table's round; 0: none
-	term   uint64
+	ctx        string
+	startedAt  time.Duration
+	tokens     []uint64
+	leaseRound uint64 // number of the lease table's round; 0: none
+	term       uint64
 }
 
 // NewCore returns the replica described by log and opts. It returns fault.Conflict when the machine's state does not
@@ -210,27 +210,27 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 
 	c := &Core{
 		opts: opts, id: opts.Self.Raft(), log: log, storage: storage, now: now,
-		conf: conf, applied: start, confIndex: start, peerIDs: map[uint64]cluster.PeerID{},
-		holder:             lease.NewHolder(opts.Mounted, opts.Lease),
+		conf: conf, appliedIndex: start, confIndex: start, peerIDs: map[uint64]cluster.PeerID{},
+		leaseHolder:        lease.NewHolder(opts.Mounted, opts.Lease),
 		lastRemoval:        now - lease.LeaderWait(lease.LengthMax),
-		catchUps:           newCatchUpChooser(log, opts.SnapshotWeight),
-		accepted:           map[proposalKey]struct{}{},
+		catchUpChooser:     newCatchUpChooser(log, opts.SnapshotWeight),
+		acceptedProposals:  map[proposalKey]struct{}{},
 		lastPull:           map[uint64]time.Duration{},
 		roundHeartbeat:     map[uint64]time.Duration{},
 		lastAnswer:         map[uint64]time.Duration{},
-		hard:               hard,
+		hardState:          hard,
 		unsavedConfChanges: findUnsavedChanges(log),
-		handedToApply:      start,
+		dispatchedIndex:    start,
 		sessionOwner:       map[uint64]cluster.PeerID{},
 		awaitedBy:          map[cluster.PeerID][]uint64{},
 		acksEarly:          map[cluster.PeerID]bool{},
-		hurried:            map[cluster.PeerID]bool{},
+		wantsReleaseNow:    map[cluster.PeerID]bool{},
 
-		proposed:  map[cluster.PeerID]uint64{},
-		matches:   newRelayedAckTracker(),
-		lateSync:  deferredFsyncState{lastConfChange: log.Last()},
-		idle:      idleState{began: now, lastDoze: -1},
-		idlePeers: leaselessPeerTable{byID: map[uint64]*leaselessPeerState{}},
+		proposalCounts: map[cluster.PeerID]uint64{},
+		relayedAcks:    newRelayedAckTracker(),
+		lateSync:       deferredFsyncState{lastConfChange: log.Last()},
+		idle:           idleState{startedAt: now, lastSlowTick: -1},
+		idlePeers:      leaselessPeerTable{byID: map[uint64]*leaselessPeerState{}},
 	}
 
 	c.registerPeers(conf.peers...)
@@ -316,7 +316,7 @@ func (c *Core) Tick(now time.Duration) {
 	c.ticks++
 	c.measureDelay()
 	c.tickLibrary()
-	c.holder.Tick(now)
+	c.leaseHolder.Tick(now)
 
 	c.forgetSilentLeader()
 	c.sendDueProposals()
@@ -324,8 +324,8 @@ func (c *Core) Tick(now time.Duration) {
 	c.watchSnapshots()
 	c.watchDisk()
 
-	if c.table != nil {
-		c.table.Tick(now)
+	if c.leaseTable != nil {
+		c.leaseTable.Tick(now)
 	}
 	c.adaptLeases()
 	c.advanceChange()
@@ -336,11 +336,11 @@ func (c *Core) Tick(now time.Duration) {
 // the wake-ups of an idle peer. It is allowed while no proposal or write is in progress, heartbeats arrive on time, and
 // no lease is near its end.
 func (c *Core) MaySkipTick() bool {
-	if len(c.inFlight) > 0 || len(c.queue) > 0 || len(c.pendingWrites) > 0 || c.change != nil {
+	if len(c.inFlight) > 0 || len(c.queue) > 0 || len(c.pendingWrites) > 0 || c.pendingChange != nil {
 		return false
 	}
 	if c.leading {
-		return c.table.IsSteady(c.now)
+		return c.leaseTable.IsSteady(c.now)
 	}
 	return !c.leader.IsZero() && c.ticks-c.heartbeatTick <= 2*heartbeatTicks
 }
@@ -397,14 +397,14 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 		var m ackToProposerRequest
 		err := body.DecodeInto(&m)
 		if err == nil && from == c.leader {
-			c.shortcut.copyTo = m
+			c.shortcut.ackForwardRequest = m
 		}
 		return err
 	case kindConditions:
 		var m fastCommitRequiredAcks
 		err := body.DecodeInto(&m)
 		if err == nil && from == c.leader && m.term == c.term {
-			c.shortcut.conditions = &m
+			c.shortcut.requiredAcks = &m
 		}
 		return err
 	case kindMatch:
@@ -448,24 +448,24 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 		}
 		// A change of members is still being applied. The library would install the snapshot's members at once, and
 		// then apply that older change to them. So ignore the snapshot; the leader offers it again.
-		if c.handedConf > c.applied {
+		if c.dispatchedConfIndex > c.appliedIndex {
 			return nil
 		}
 
 		c.snapFrom = from
 		c.snapSize = snapshotSize(m)
-		c.lag.observe(c.applied, m.GetSnapshot().GetMetadata().GetIndex())
+		c.lag.observe(c.appliedIndex, m.GetSnapshot().GetMetadata().GetIndex())
 	case pb.MsgTimeoutNow:
-		c.takeOver = sentVoteRequest{m, c.now}
+		c.takeOverRequest = sentVoteRequest{m, c.now}
 	case pb.MsgApp:
-		c.lag.observe(c.applied, m.GetCommit())
+		c.lag.observe(c.appliedIndex, m.GetCommit())
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
 		c.lastAnswer[m.GetFrom()] = c.now
 		if m.GetReject() {
 			c.servePromptly(from)
 		}
 		if c.leading {
-			c.storage.firstVisible = c.catchUps.firstVisible(c.node, m, c.applied)
+			c.storage.firstVisible = c.catchUpChooser.firstVisible(c.node, m, c.appliedIndex)
 			c.forwardMatch(m)
 		}
 	}
@@ -505,15 +505,16 @@ func (c *Core) Persisted(now time.Duration, w *LogWrite) {
 	c.pendingWrites = slices.Delete(c.pendingWrites, 0, 1)
 	if install := w.Install; install != nil {
 		c.conf = install.conf
-		c.applied = install.Index
+		c.appliedIndex = install.Index
 		c.confIndex = install.Index
 		c.registerPeers(install.conf.peers...)
-		if install.conf.limit > lease.Length { // the snapshot may hide a removal, and a long lease outlasts an election
+		// The snapshot may hide a removal, and a long lease outlasts an election.
+		if install.conf.leaseLimit > lease.Length {
 			c.lastRemoval = now
 		}
 		c.kernelAcked = lease.NewLogIndexSet(max(install.Index, c.kernelAcked.Prefix), nil)
 		c.emptyEntries = nil
-		c.holder.SnapshotInstalled(c.kernelAcked.Prefix)
+		c.leaseHolder.SnapshotInstalled(c.kernelAcked.Prefix)
 	}
 
 	c.recordSaved(&w.Batch)
@@ -534,20 +535,20 @@ func (c *Core) deliverResponses(ms []*pb.Message) {
 func (c *Core) send(m *pb.Message) {
 	c.unsavedConfChanges.capCommitIndex(m)
 	to, ok := c.peerIDs[m.GetTo()]
-	if !ok || c.catchUps.shouldWithhold(m) || c.isRedundantHeartbeat(m) || c.isRepeatedHeartbeat(m) {
+	if !ok || c.catchUpChooser.shouldWithhold(m) || c.isRedundantHeartbeat(m) || c.isRepeatedHeartbeat(m) {
 		return
 	}
 
 	// A distant proposer may know of a commit before the library does, and a read must include it.
 	if m.GetType() == pb.MsgReadIndexResp {
-		m.Index = new(max(m.GetIndex(), c.shortcut.promised))
+		m.Index = new(max(m.GetIndex(), c.shortcut.promisedIndex))
 	}
 	if m.GetType() == pb.MsgPreVote {
-		c.bid = sentVoteRequest{m, c.now}
+		c.lastPreVote = sentVoteRequest{m, c.now}
 	}
 	if m.GetType() == pb.MsgSnap {
 		c.lastPull[m.GetTo()] = c.now
-		setSnapshotSize(m, c.catchUps.stateSize)
+		setSnapshotSize(m, c.catchUpChooser.stateSize)
 	}
 
 	if !c.holdUntilSynced(m) && !c.sendToIdlePeer(to, m) && !c.delayIfNotUrgent(to, m) {
@@ -574,7 +575,7 @@ func (c *Core) Applied(now time.Duration, batch *ApplyBatch) {
 }
 
 func (c *Core) applyOne(e *Entry) {
-	c.applied = e.Index
+	c.appliedIndex = e.Index
 	if e.change != nil {
 		c.reconfigure(e)
 	}
@@ -586,7 +587,7 @@ func (c *Core) applyOne(e *Entry) {
 	}
 
 	for i, p := range e.Proposals {
-		delete(c.accepted, proposalKey{p.Session, p.Seq})
+		delete(c.acceptedProposals, proposalKey{p.Session, p.Seq})
 		if p.Session != c.opts.Session || i >= len(e.Results) {
 			continue
 		}
@@ -614,7 +615,7 @@ func (c *Core) findInFlight(seq uint64) (int, bool) {
 func (c *Core) SnapshotOpened(now time.Duration, index uint64) {
 	c.now = now
 	term, err := c.log.Term(index)
-	if err != nil || index != c.applied {
+	if err != nil || index != c.appliedIndex {
 		return // too late; the consensus library will ask again
 	}
 	c.storage.snap = &pb.Snapshot{
@@ -634,5 +635,5 @@ func (c *Core) SnapshotPulled(now time.Duration, by cluster.PeerID) {
 
 // Conf returns the configuration as of the newest applied entry. Compaction of the log needs it.
 func (c *Core) Conf() wal.EncodedMembership {
-	return wal.EncodedMembership{Index: c.applied, Data: c.conf.appendTo(nil)}
+	return wal.EncodedMembership{Index: c.appliedIndex, Data: c.conf.appendTo(nil)}
 }

@@ -60,14 +60,14 @@ func (c *Core) handleReady(rd etcd.Ready) {
 	}
 
 	// A change of members is committed, and the leader tells nobody before that is on its disk.
-	if c.unsavedConfChanges.anyUpTo(c.hard.Commit) {
+	if c.unsavedConfChanges.anyUpTo(c.hardState.Commit) {
 		c.saveCommit()
 	}
 }
 
 // queueWrite turns the library's request to store entries and hard state into a Write effect.
 func (c *Core) queueWrite(m *pb.Message) {
-	w := &LogWrite{responses: m.GetResponses(), tick: c.ticks}
+	w := &LogWrite{responses: m.GetResponses(), issuedTick: c.ticks}
 	w.Batch.Entries = toWAL(m.GetEntries())
 	c.unsavedConfChanges.append(m.GetEntries())
 	c.entriesAppended(m.GetEntries())
@@ -75,8 +75,8 @@ func (c *Core) queueWrite(m *pb.Message) {
 	voteChanged := false
 	if m.Term != nil || m.Vote != nil || m.Commit != nil {
 		h := wal.HardState{Term: m.GetTerm(), Vote: m.GetVote(), Commit: m.GetCommit()}
-		voteChanged = h.Term != c.hard.Term || h.Vote != c.hard.Vote
-		c.hard = h
+		voteChanged = h.Term != c.hardState.Term || h.Vote != c.hardState.Vote
+		c.hardState = h
 		c.hardUnsaved = true
 		if !voteChanged && len(w.Batch.Entries) == 0 && etcd.IsEmptySnap(m.GetSnapshot()) {
 			c.respondAfterWrites(w.responses)
@@ -88,7 +88,7 @@ func (c *Core) queueWrite(m *pb.Message) {
 	}
 
 	if c.hardUnsaved {
-		w.Batch.Hard = new(c.hard)
+		w.Batch.Hard = new(c.hardState)
 		c.hardUnsaved = false
 	}
 
@@ -105,11 +105,11 @@ func (c *Core) queueWrite(m *pb.Message) {
 		w.Batch.Base = &base
 		w.Batch.Conf = &wal.EncodedMembership{Index: base.Index, Data: conf.appendTo(nil)}
 
-		c.handedToApply = max(c.handedToApply, base.Index)
-		c.tail = nil
+		c.dispatchedIndex = max(c.dispatchedIndex, base.Index)
+		c.lastWrittenEntry = nil
 		c.dropPrepared()
 		// The snapshot contains the dropped entry, which may be released before the snapshot is installed.
-		c.holder.EntriesUndone()
+		c.leaseHolder.EntriesUndone()
 		w.Install = &SnapshotInstall{Index: base.Index, Term: base.Term, From: c.snapFrom, Bytes: c.snapSize,
 			conf: conf}
 	}
@@ -136,14 +136,14 @@ func (c *Core) queueApply(m *pb.Message) {
 			panic(etcdRaftPanic{err.Error()})
 		}
 		batch.Entries = append(batch.Entries, entry)
-		c.handedToApply = entry.Index
+		c.dispatchedIndex = entry.Index
 		if entry.change != nil {
-			c.handedConf = entry.Index
+			c.dispatchedConfIndex = entry.Index
 		}
 	}
 
 	// The prepared entry is committed now, so it is applied like any other.
-	if c.prepared != nil && c.prepared.Index <= c.handedToApply {
+	if c.prepared != nil && c.prepared.Index <= c.dispatchedIndex {
 		c.prepared = nil
 	}
 	c.out.Apply = append(c.out.Apply, batch)
@@ -157,7 +157,7 @@ func decodeEntry(index uint64, kind pb.EntryType, data []byte) (e Entry, err err
 	}
 	if isLimitEntry(data) {
 		r := wire.NewReader(data[1:])
-		e.limit = readLimit(r)
+		e.leaseLimit = readLimit(r)
 		return e, r.Done()
 	}
 	e.Proposals, err = readProposals(data)
@@ -170,8 +170,8 @@ func (c *Core) observeLeader() {
 	leading := status.RaftState == etcd.StateLeader
 	term := status.GetTerm()
 	leader := c.peerIDs[status.Lead]
-	c.commit = status.GetCommit()
-	c.lag.observe(c.applied, c.commit)
+	c.commitIndex = status.GetCommit()
+	c.lag.observe(c.appliedIndex, c.commitIndex)
 
 	if leading != c.leading || leader != c.leader || term != c.term {
 		c.leaderChanged(term, leader, leading)
@@ -183,11 +183,11 @@ func (c *Core) observeLeader() {
 
 	// The commit index is certain to be complete only once an entry of this term is committed.
 	if c.termIndex == 0 {
-		if t, err := c.log.Term(c.commit); err == nil && t == c.term {
-			c.termIndex = c.commit
+		if t, err := c.log.Term(c.commitIndex); err == nil && t == c.term {
+			c.termIndex = c.commitIndex
 		}
 	}
-	c.table.Committed(c.now, c.commit, c.termIndex)
+	c.leaseTable.Committed(c.now, c.commitIndex, c.termIndex)
 	c.watchLaggards()
 }
 
@@ -201,36 +201,36 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	// The leader's records are valid for one term only.
 	if newlyLeading || !leading {
 		c.termIndex = 0
-		c.table = nil
+		c.leaseTable = nil
 		c.nextLeaseRound = 0
-		c.shortcut.offered = nil
+		c.shortcut.offer = nil
 		c.queue = nil
-		clear(c.accepted)
+		clear(c.acceptedProposals)
 		clear(c.lastPull)
 		clear(c.lastAnswer)
 		clear(c.roundHeartbeat)
-		c.catchUps.reset()
+		c.catchUpChooser.reset()
 		clear(c.sessionOwner)
 		clear(c.awaitedBy)
 		clear(c.acksEarly)
-		clear(c.hurried)
-		clear(c.proposed)
+		clear(c.wantsReleaseNow)
+		clear(c.proposalCounts)
 		c.idlePeers = leaselessPeerTable{byID: map[uint64]*leaselessPeerState{}}
 	}
 
 	if changed {
-		c.delayed = nil
+		c.delayedMessages = nil
 		c.ackedToLeader = 0
 		c.preparedLogged = false
 		c.heartbeatTick = c.ticks
-		c.matches = newRelayedAckTracker()
+		c.relayedAcks = newRelayedAckTracker()
 	}
 
 	if newlyLeading {
-		removedLately := c.now-c.lastRemoval < lease.LeaderWait(lease.LengthMax)
+		recentRemoval := c.now-c.lastRemoval < lease.LeaderWait(lease.LengthMax)
 		c.delays.limitKnown = false
 		c.laggards = slowAckMountTracker{mounts: map[cluster.PeerID]ackLateness{}}
-		c.table = lease.NewHolderTable(c.now, c.conf.peers, removedLately)
+		c.leaseTable = lease.NewHolderTable(c.now, c.conf.peers, recentRemoval)
 	}
 
 	if !leading {
@@ -238,10 +238,10 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	}
 
 	if changed && !leader.IsZero() {
-		c.holder.LeaderChanged()
+		c.leaseHolder.LeaderChanged()
 		for _, p := range c.inFlight { // proposals sent to the previous leader may be lost
 			p.resendAt = c.now
-			p.retry = c.scaleTimeout(retryFirst)
+			p.retryDelay = c.scaleTimeout(retryFirst)
 		}
 		c.sendDueProposals()
 		c.retryRounds()

@@ -26,28 +26,29 @@ const (
 
 // peerCoalescingBuffer holds the delayed messages for one peer. Of each kind only the newest matters.
 type peerCoalescingBuffer struct {
-	to      cluster.PeerID
-	due     time.Duration
-	app     *pb.Message // MsgApp without entries, or a batch for an idle learner
-	bytes   int         // of the entries in app
-	resp    *pb.Message // MsgAppResp that acknowledges nothing new
-	release *lease.AllAckedChangesNotice
+	to         cluster.PeerID
+	sendAt     time.Duration
+	appendMsg  *pb.Message // MsgApp without entries, or a batch for an idle learner
+	bytes      int         // of the entries in app
+	appendResp *pb.Message // MsgAppResp that acknowledges nothing new
+	release    *lease.AllAckedChangesNotice
 }
 
 // delayedFor returns the delayed messages for a peer. It creates the record if there is none.
 func (c *Core) delayedFor(to cluster.PeerID) *peerCoalescingBuffer {
-	n := slices.IndexFunc(c.delayed, func(w *peerCoalescingBuffer) bool { return w.to == to })
+	n := slices.IndexFunc(c.delayedMessages, func(w *peerCoalescingBuffer) bool { return w.to == to })
 	if n < 0 {
-		n = len(c.delayed)
-		c.delayed = append(c.delayed, &peerCoalescingBuffer{to: to, due: c.now + c.maxDelayFor(to.Raft())})
+		n = len(c.delayedMessages)
+		c.delayedMessages = append(c.delayedMessages,
+			&peerCoalescingBuffer{to: to, sendAt: c.now + c.maxDelayFor(to.Raft())})
 	}
 
-	delayed := c.delayed[n]
+	delayed := c.delayedMessages[n]
 	if !c.mayDelay(to.Raft()) {
-		delayed.due = min(delayed.due, c.now+MaxDelay)
+		delayed.sendAt = min(delayed.sendAt, c.now+MaxDelay)
 	}
 	if len(c.awaitedBy[to]) > 0 {
-		delayed.due = min(delayed.due, c.now+shortDelay)
+		delayed.sendAt = min(delayed.sendAt, c.now+shortDelay)
 	}
 	return delayed
 }
@@ -60,25 +61,25 @@ func (c *Core) Hurry(now time.Duration) {
 	}
 }
 
-// takeDelayed removes and returns the delayed messages for a peer. The parameter "first" is the message that the caller
-// is about to send, or nil. takeDelayed omits the delayed messages that this message makes redundant.
-func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (out []OutgoingMessage) {
-	n := slices.IndexFunc(c.delayed, func(w *peerCoalescingBuffer) bool { return w.to == to })
+// takeDelayed removes and returns the delayed messages for a peer. The parameter "outgoing" is the message that the
+// caller is about to send, or nil. takeDelayed omits the delayed messages that this message makes redundant.
+func (c *Core) takeDelayed(to cluster.PeerID, outgoing *pb.Message) (out []OutgoingMessage) {
+	n := slices.IndexFunc(c.delayedMessages, func(w *peerCoalescingBuffer) bool { return w.to == to })
 	if n < 0 {
 		return nil
 	}
-	delayed := c.delayed[n]
-	c.delayed = slices.Delete(c.delayed, n, n+1)
+	delayed := c.delayedMessages[n]
+	c.delayedMessages = slices.Delete(c.delayedMessages, n, n+1)
 
 	covers := func(old *pb.Message, t pb.MessageType) bool {
-		return first != nil && first.GetType() == t && first.GetTerm() == old.GetTerm() &&
-			first.GetCommit() >= old.GetCommit() && first.GetIndex() >= old.GetIndex() && !first.GetReject()
+		return outgoing != nil && outgoing.GetType() == t && outgoing.GetTerm() == old.GetTerm() &&
+			outgoing.GetCommit() >= old.GetCommit() && outgoing.GetIndex() >= old.GetIndex() && !outgoing.GetReject()
 	}
 
-	if m := delayed.app; m != nil && (len(m.GetEntries()) > 0 || !covers(m, pb.MsgApp)) {
+	if m := delayed.appendMsg; m != nil && (len(m.GetEntries()) > 0 || !covers(m, pb.MsgApp)) {
 		out = append(out, OutgoingMessage{to, &etcdMessageEnvelope{m}})
 	}
-	if m := delayed.resp; m != nil && !covers(m, pb.MsgAppResp) {
+	if m := delayed.appendResp; m != nil && !covers(m, pb.MsgAppResp) {
 		out = append(out, OutgoingMessage{to, &etcdMessageEnvelope{m}})
 	}
 	if delayed.release != nil {
@@ -90,11 +91,11 @@ func (c *Core) takeDelayed(to cluster.PeerID, first *pb.Message) (out []Outgoing
 // Flush sends the messages whose delay has ended. Call it at PendingIOActions.Wake.
 func (c *Core) Flush(now time.Duration) {
 	c.now = now
-	for _, delayed := range slices.Clone(c.delayed) {
-		if delayed.due > now {
+	for _, delayed := range slices.Clone(c.delayedMessages) {
+		if delayed.sendAt > now {
 			continue
 		}
-		if delayed.app != nil && c.leading && c.table.LacksAck(delayed.to, c.commit) {
+		if delayed.appendMsg != nil && c.leading && c.leaseTable.LacksAck(delayed.to, c.commitIndex) {
 			delete(c.acksEarly, delayed.to) // it did not acknowledge early, so stop delaying its commit index
 		}
 		c.out.Send = append(c.out.Send, c.takeDelayed(delayed.to, nil)...)
@@ -116,15 +117,15 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 		}
 
 		// The peer's kernel acknowledges only after it hears of the commit, so a delay would hold up the release.
-		if c.table.LacksAck(to, m.GetCommit()) && !(c.acksEarly[to] && c.soloEntry == m.GetCommit()) {
+		if c.leaseTable.LacksAck(to, m.GetCommit()) && !(c.acksEarly[to] && c.soloEntry == m.GetCommit()) {
 			return false
 		}
 
 		delayed := c.delayedFor(to)
-		if len(delayed.app.GetEntries()) > 0 { // the peer has just stopped getting batches
+		if len(delayed.appendMsg.GetEntries()) > 0 { // the peer has just stopped getting batches
 			return false
 		}
-		delayed.app = m
+		delayed.appendMsg = m
 	case pb.MsgAppResp:
 		// The leader waits for a refusal or a new acknowledgement, so these go out at once.
 		if m.GetReject() || m.GetIndex() > c.ackedToLeader {
@@ -133,7 +134,7 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 			}
 			return false
 		}
-		c.delayedFor(to).resp = m
+		c.delayedFor(to).appendResp = m
 	default:
 		return false
 	}
@@ -143,15 +144,15 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 // isChangingMembers reports whether the membership is about to change or has just changed. The other peers must learn
 // of the commit immediately. If this leader died before that, they might be unable to continue without it.
 func (c *Core) isChangingMembers() bool {
-	return c.change != nil || len(c.conf.state.GetVotersOutgoing()) > 0 || c.confIndex == c.commit
+	return c.pendingChange != nil || len(c.conf.state.GetVotersOutgoing()) > 0 || c.confIndex == c.commitIndex
 }
 
 // nextWake returns the time for the next Flush, or 0 for never.
 func (c *Core) nextWake() (at time.Duration) {
 	at = c.nextLeaseRound
-	for _, w := range c.delayed {
-		if at == 0 || w.due < at {
-			at = w.due
+	for _, w := range c.delayedMessages {
+		if at == 0 || w.sendAt < at {
+			at = w.sendAt
 		}
 	}
 	return at

@@ -36,11 +36,11 @@ type OutgoingMessage struct {
 
 // LogWrite is one write to the log.
 type LogWrite struct {
-	Batch     wal.Batch
-	Install   *SnapshotInstall // first install this snapshot into the machine
-	responses []*pb.Message
-	tick      int // tick at which it was handed out
-	committed int // tick at which the leader found it committed by the others; 0: it has not
+	Batch         wal.Batch
+	Install       *SnapshotInstall // first install this snapshot into the machine
+	responses     []*pb.Message
+	issuedTick    int // tick at which it was handed out
+	committedTick int // tick at which the leader found it committed by the others; 0: it has not
 }
 
 // SnapshotInstall is a snapshot to fetch from From, or from any peer that has one of at least Index.
@@ -69,12 +69,12 @@ type EarlyCacheInvalidation struct {
 // Entry is one committed entry. The caller that applies it fills in Results, one for each proposal, unless the
 // machine already contains the entry.
 type Entry struct {
-	Index     uint64
-	Proposals []Proposal
-	Results   [][]byte
-	change    *pb.ConfChangeV2
-	peers     []cluster.PeerID
-	limit     time.Duration // of leases, if the entry sets it
+	Index      uint64
+	Proposals  []Proposal
+	Results    [][]byte
+	change     *pb.ConfChangeV2
+	peers      []cluster.PeerID
+	leaseLimit time.Duration // of leases, if the entry sets it
 }
 
 // ProposalOutcome is the result of a proposal. Ended means that the proposal was never applied, because its session had

@@ -45,7 +45,7 @@ func (g *Group) ForEachUnapplied(fn func(index uint64, ps []Proposal)) error {
 		return nil
 	}
 	return forEachEntry(g.log, g.options.Machine.Applied(), func(e *Entry) error {
-		if len(e.Proposals) > 0 && e.Index <= g.core.commit {
+		if len(e.Proposals) > 0 && e.Index <= g.core.commitIndex {
 			fn(e.Index, e.Proposals)
 		}
 		return nil

@@ -102,31 +102,31 @@ const (
 
 // Group is one peer's running replica of the log. It is safe for concurrent use.
 type Group struct {
-	options Options
-	log     *wal.Log
-	slots   chan struct{} // one for each proposal that is not yet applied here
+	options       Options
+	log           *wal.Log
+	proposalSlots chan struct{} // one for each proposal that is not yet applied here
 
-	inbox         *eventQueue
-	writer        *jobQueue[writeJob]
-	syncDue       chan struct{} // one slot: see PendingIOActions.Sync
-	applier       *jobQueue[applyJob]
-	repeats       duplicateAppendFilter
-	served        servedSnapshots
-	durable       atomic.Uint64 // the machine's checkpoint
-	size          atomic.Int64  // size of the machine's state in bytes
-	flusher       *stateFlusher // nil if the machine cannot flush
-	pullProgress  snapshotDownloadProgress
-	appliedAtOpen uint64      // newest entry in the machine when the group was opened
-	looping       atomic.Bool // the core runs
+	inbox           *eventQueue
+	writeQueue      *jobQueue[writeJob]
+	syncDue         chan struct{} // one slot: see PendingIOActions.Sync
+	applyQueue      *jobQueue[applyJob]
+	duplicateFilter duplicateAppendFilter
+	servedSnapshots servedSnapshots
+	durableIndex    atomic.Uint64 // the machine's checkpoint
+	stateSize       atomic.Int64  // size of the machine's state in bytes
+	flusher         *stateFlusher // nil if the machine cannot flush
+	pullProgress    snapshotDownloadProgress
+	appliedAtOpen   uint64      // newest entry in the machine when the group was opened
+	coreRunning     atomic.Bool // the core runs
 	// newest index passed to OnApplied; this field and the next two belong to the goroutine that applies
-	lastReported   uint64
-	coreStartIndex uint64 // index at which the core started
-	prepared       bool   // the machine has prepared an entry
+	lastReported     uint64
+	coreStartIndex   uint64 // index at which the core started
+	hasPreparedEntry bool   // the machine has prepared an entry
 	// newest snapshot installed while the core ran; belongs to the goroutine that applies
-	restored     *snapshotOpenReply
-	flushTimer   *time.Timer   // for Core.Flush
-	flushTimerAt time.Duration // when the alarm goes off; 0: never. Only used in a turn
-	closed       chan struct{} // closed when Run has ended
+	restoredSnapshot *snapshotOpenReply
+	flushTimer       *time.Timer   // for Core.Flush
+	flushTimerAt     time.Duration // when the alarm goes off; 0: never. Only used in a turn
+	closed           chan struct{} // closed when Run has ended
 
 	loopEnd   chan error  // one slot: ends the loop
 	encrypted atomic.Bool // see Encrypted
@@ -136,21 +136,21 @@ type Group struct {
 
 	// The following fields are only used in a turn. A turn passes the events in the inbox to the core. Only one turn
 	// runs at a time, on the goroutine that has posted an event.
-	core            *Core
-	now             time.Duration // start of the turn
-	leaving         bool
-	failed          bool
-	openingSnapshot bool // a snapshot for the core is being opened
-	waiters         map[uint64]*proposalWaiter
-	reads           map[uint64]chan uint64
-	changes         map[uint64]chan error
-	conditions      []*conditionWaiter
-	released        lease.LogIndexSet
-	leaseState      lease.State
-	leaseUntil      time.Duration
-	term            uint64
-	leading         bool
-	standby         bool
+	core             *Core
+	now              time.Duration // start of the turn
+	leaving          bool
+	failed           bool
+	openingSnapshot  bool // a snapshot for the core is being opened
+	waiters          map[uint64]*proposalWaiter
+	readWaiters      map[uint64]chan uint64
+	changeWaiters    map[uint64]chan error
+	conditionWaiters []*conditionWaiter
+	released         lease.LogIndexSet
+	leaseState       lease.State
+	leaseUntil       time.Duration
+	term             uint64
+	leading          bool
+	standby          bool
 
 	mu     sync.Mutex
 	status Status
@@ -180,16 +180,16 @@ func Open(opts Options) (*Group, error) {
 
 	g := &Group{
 		options: opts, log: log, appliedAtOpen: opts.Machine.Applied(),
-		slots:           make(chan struct{}, WindowMax),
+		proposalSlots:   make(chan struct{}, WindowMax),
 		loopEnd:         make(chan error, 1),
 		intervalChanged: make(chan struct{}, 1),
 		syncDue:         make(chan struct{}, 1),
-		writer:          newJobQueue[writeJob](),
-		applier:         newJobQueue[applyJob](),
+		writeQueue:      newJobQueue[writeJob](),
+		applyQueue:      newJobQueue[applyJob](),
 		closed:          make(chan struct{}),
 		waiters:         map[uint64]*proposalWaiter{},
-		reads:           map[uint64]chan uint64{},
-		changes:         map[uint64]chan error{},
+		readWaiters:     map[uint64]chan uint64{},
+		changeWaiters:   map[uint64]chan error{},
 	}
 	g.tickInterval.Store(int64(Tick))
 	g.inbox = newEventQueue(g.runTurn)
@@ -297,10 +297,11 @@ func (g *Group) handleMessage(
 }
 
 type proposalWaiter struct {
-	applied   chan ProposalOutcome // receives one outcome
-	released  chan struct{}        // closed on release
-	done      bool                 // applied has received its outcome; this field and abandoned are only used in a turn
-	abandoned bool                 // the caller stopped waiting
+	applied  chan ProposalOutcome // receives one outcome
+	released chan struct{}        // closed on release
+	// applied has received its outcome; this field and abandoned are only used in a turn
+	hasOutcome bool
+	abandoned  bool // the caller stopped waiting
 }
 
 // Propose adds body to the log. It returns when body is committed, applied on this peer, and released: every mount that
@@ -310,7 +311,7 @@ type proposalWaiter struct {
 // errors the op may still be applied. After fault.TooBig the op is never applied. fault.Ended means that this peer's
 // session has ended, so the op cannot be applied any more.
 func (g *Group) Propose(ctx context.Context, body []byte) (index uint64, result []byte, err error) {
-	return g.propose(ctx, proposeArgs{body: body, release: true})
+	return g.propose(ctx, proposeArgs{body: body, awaitRelease: true})
 }
 
 // ProposeApplied is like Propose, but does not wait for the release. Other mounts might not show the change yet. If
@@ -343,30 +344,30 @@ type UnknownOutcomeError struct {
 func (u *UnknownOutcomeError) Error() string { return u.Err.Error() }
 func (u *UnknownOutcomeError) Unwrap() error { return u.Err }
 
-// RenewSession begins a new session after the current one has ended. The op "first" opens the new session. Proposals
+// RenewSession begins a new session after the current one has ended. The op "openOp" opens the new session. Proposals
 // that are not applied yet end with fault.Ended. RenewSession returns when that op is applied here. If ctx ends before
 // that, the error is an *UnknownOutcomeError, and the op is still sent.
-func (g *Group) RenewSession(ctx context.Context, session uint64, first []byte) (result []byte, err error) {
+func (g *Group) RenewSession(ctx context.Context, session uint64, openOp []byte) (result []byte, err error) {
 	// Wait until the applier has reported all applied entries to the core. Otherwise a proposal that was applied just
 	// before the session ended would be reported as ended.
-	reported := make(chan struct{})
-	g.applier.push(applyJob{then: func() { close(reported) }})
+	flushed := make(chan struct{})
+	g.applyQueue.push(applyJob{callback: func() { close(flushed) }})
 	select {
-	case <-reported:
+	case <-flushed:
 	case <-g.closed:
 		return nil, fault.New("renew", fault.Closed, "")
 	}
-	_, result, err = g.propose(ctx, proposeArgs{body: first, renew: session, keepSending: true})
+	_, result, err = g.propose(ctx, proposeArgs{body: openOp, newSession: session, keepSending: true})
 	return result, err
 }
 
 // proposeArgs holds the arguments of propose.
 type proposeArgs struct {
-	body        []byte
-	release     bool   // wait for the release
-	session     uint64 // the required session; 0: any
-	renew       uint64 // first begin this session; 0: do not
-	keepSending bool   // send it until it is applied, even if the caller stops waiting
+	body         []byte
+	awaitRelease bool   // wait for the release
+	session      uint64 // the required session; 0: any
+	newSession   uint64 // first begin this session; 0: do not
+	keepSending  bool   // send it until it is applied, even if the caller stops waiting
 }
 
 func (g *Group) propose(ctx context.Context, args proposeArgs) (uint64, []byte, error) {
@@ -383,7 +384,7 @@ func (g *Group) propose(ctx context.Context, args proposeArgs) (uint64, []byte, 
 
 	// The slot comes first, so Core.Propose never finds its window full.
 	select {
-	case g.slots <- struct{}{}:
+	case g.proposalSlots <- struct{}{}:
 	case <-ctx.Done():
 		return 0, nil, contextError(op, ctx)
 	case <-g.closed:
@@ -394,14 +395,14 @@ func (g *Group) propose(ctx context.Context, args proposeArgs) (uint64, []byte, 
 	var seq uint64
 	g.inbox.post(func() {
 		var err error
-		if args.renew != 0 {
-			g.core.RenewSession(g.now, args.renew)
+		if args.newSession != 0 {
+			g.core.RenewSession(g.now, args.newSession)
 		}
 
 		// The check runs in the turn, so the session cannot change between it and the proposal.
 		if args.session != 0 && args.session != g.core.opts.Session {
-			<-g.slots
-			waiter.done = true
+			<-g.proposalSlots
+			waiter.hasOutcome = true
 			waiter.applied <- ProposalOutcome{Ended: true}
 			return
 		}
@@ -439,7 +440,7 @@ func (g *Group) awaitOutcome(
 	if out.Ended {
 		return 0, nil, fault.New(op, fault.Ended, "")
 	}
-	if !args.release {
+	if !args.awaitRelease {
 		g.abandonWait(waiter, seq, false)
 		return out.Index, out.Result, nil
 	}
@@ -462,13 +463,13 @@ func (g *Group) abandonWait(waiter *proposalWaiter, seq *uint64, keepSending boo
 	g.inbox.post(func() {
 		waiter.abandoned = true
 		switch {
-		case waiter.done:
+		case waiter.hasOutcome:
 			delete(g.waiters, *seq)
 			g.core.Forget(*seq)
 		case keepSending:
 		case g.core.Withdraw(*seq):
 			delete(g.waiters, *seq)
-			<-g.slots
+			<-g.proposalSlots
 		}
 	})
 }

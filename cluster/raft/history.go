@@ -49,11 +49,11 @@ func (ml MergedLog) EndsAt(index uint64) bool {
 }
 
 // Replay applies to m the entries after its state, up to the first one that no log has. It calls applied after each.
-func (ml MergedLog) Replay(ctx context.Context, m Machine, applied func(index uint64)) error {
-	return ml.replay(ctx, m, math.MaxUint64, applied)
+func (ml MergedLog) Replay(ctx context.Context, m Machine, onApplied func(index uint64)) error {
+	return ml.replay(ctx, m, math.MaxUint64, onApplied)
 }
 
-func (ml MergedLog) replay(ctx context.Context, m Machine, last uint64, applied func(index uint64)) error {
+func (ml MergedLog) replay(ctx context.Context, m Machine, last uint64, onApplied func(index uint64)) error {
 	for index := m.Applied() + 1; ctx.Err() == nil; index++ {
 		e, ok := ml.provenEntry(index)
 		if !ok || index > last {
@@ -62,7 +62,7 @@ func (ml MergedLog) replay(ctx context.Context, m Machine, last uint64, applied 
 		if _, err := m.Apply(index, e.Proposals); err != nil {
 			return err
 		}
-		applied(index)
+		onApplied(index)
 	}
 	return fault.WrapKind("raft replay", fault.KindOfContext(ctx), ctx.Err())
 }

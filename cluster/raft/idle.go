@@ -16,8 +16,9 @@ import (
 const (
 	// idleSilenceMax is the longest time for which an idle peer and the leader rely on each other without a message.
 	idleSilenceMax = 4 * lease.IdleReportInterval
-	// dozeInterval is the time between the ticks of an idle voter, and between heartbeats while no mount has a lease.
-	dozeInterval = 5 * Tick
+	// slowTickInterval is the time between the ticks of an idle voter, and between heartbeats while no mount has a
+	// lease.
+	slowTickInterval = 5 * Tick
 )
 
 // IdlePolicy tells how peers may go idle. Its methods are called in turns, so they must not block.
@@ -29,23 +30,23 @@ type IdlePolicy interface {
 	// Unmounted returns how long after its start a peer without a mount goes idle.
 	Unmounted() time.Duration
 	// Standby reports whether this peer may go on standby, and whether it sets lease.RenewalAndAckReport.Eager then.
-	Standby() (may, eager bool)
+	Standby() (allowed, eager bool)
 	// StandbyAfter returns how long an idle peer must have been without proposals and commands before its standby.
 	StandbyAfter() time.Duration
 }
 
 // idleState is the part of a Core that lets this peer go idle.
 type idleState struct {
-	began       time.Duration // start of the Core
-	lastRelease time.Duration // when the leader last sent its released entries
-	watchers    int           // callers that need every entry at once
-	resigned    bool
-	batches     bool // this peer asks for the log in batches
-	standby     bool
-	lastNeeded  time.Duration // the last time at which a standby was ruled out
+	startedAt    time.Duration // start of the Core
+	lastRelease  time.Duration // when the leader last sent its released entries
+	watchers     int           // callers that need every entry at once
+	resigned     bool
+	wantsBatches bool // this peer asks for the log in batches
+	standby      bool
+	lastActiveAt time.Duration // the last time at which a standby was ruled out
 
 	lastHeartbeat time.Duration // when the leader's last heartbeat arrived
-	lastDoze      time.Duration // the last call of SlowTick
+	lastSlowTick  time.Duration // the last call of SlowTick
 	heartbeatSent []uint64      // followers that got a heartbeat of that call
 }
 
@@ -54,8 +55,8 @@ type idleState struct {
 func (c *Core) EnterIdle(now time.Duration) {
 	c.now = now
 	c.idle.lastRelease = now
-	c.holder.State(now)
-	c.holder.EnterIdle()
+	c.leaseHolder.State(now)
+	c.leaseHolder.EnterIdle()
 }
 
 // AddWatchers adds n to the number of callers that need every entry at once. It reports whether this peer may lack
@@ -63,23 +64,24 @@ func (c *Core) EnterIdle(now time.Duration) {
 func (c *Core) AddWatchers(now time.Duration, n int) (wasIdle bool) {
 	c.now = now
 	c.idle.watchers += n
-	return c.isIdle() || c.holder.IsWaking()
+	return c.isIdle() || c.leaseHolder.IsWaking()
 }
 
 // TickInterval returns the time between two ticks. If it is longer than Tick, the caller may call SlowTick at that pace
 // instead of Tick. The result can change with each Next.
 func (c *Core) TickInterval() time.Duration {
 	switch {
-	case !c.idle.batches || len(c.inFlight) > 0:
+	case !c.idle.wantsBatches || len(c.inFlight) > 0:
 		return Tick
 	case c.isLearner(c.id):
 		return lease.IdleReportInterval
 	case c.scaleTimeout(Tick) != Tick:
 		return Tick
-	case c.leading && c.table.IsUnused() && c.change == nil && !c.IsTransferring():
-		return dozeInterval
-	case !c.leading && c.now-c.idle.lastHeartbeat < 2*dozeInterval: // later it counts single ticks towards an election
-		return dozeInterval
+	case c.leading && c.leaseTable.IsUnused() && c.pendingChange == nil && !c.IsTransferring():
+		return slowTickInterval
+	case !c.leading && c.now-c.idle.lastHeartbeat < 2*slowTickInterval:
+		// later it counts single ticks towards an election
+		return slowTickInterval
 	}
 	return Tick
 }
@@ -89,19 +91,19 @@ func (c *Core) TickInterval() time.Duration {
 func (c *Core) SlowTick(now time.Duration) {
 	c.now = now
 	if !c.isLearner(c.id) {
-		for range min(now-max(c.idle.lastDoze, c.idle.lastHeartbeat)+Tick/2, dozeInterval)/Tick - 1 {
+		for range min(now-max(c.idle.lastSlowTick, c.idle.lastHeartbeat)+Tick/2, slowTickInterval)/Tick - 1 {
 			c.ticks++
 			c.tickLibrary()
 		}
 	}
-	c.idle.lastDoze = now
+	c.idle.lastSlowTick = now
 	c.idle.heartbeatSent = c.idle.heartbeatSent[:0]
 	c.Tick(now)
 }
 
 // isRepeatedHeartbeat reports whether the ticks of one SlowTick have made an earlier heartbeat like m.
 func (c *Core) isRepeatedHeartbeat(m *pb.Message) bool {
-	if c.now != c.idle.lastDoze || m.GetType() != pb.MsgHeartbeat || len(m.GetContext()) > 0 {
+	if c.now != c.idle.lastSlowTick || m.GetType() != pb.MsgHeartbeat || len(m.GetContext()) > 0 {
 		return false
 	}
 	if slices.Contains(c.idle.heartbeatSent, m.GetTo()) {
@@ -113,9 +115,9 @@ func (c *Core) isRepeatedHeartbeat(m *pb.Message) bool {
 
 func (c *Core) isIdle() bool {
 	if c.opts.Mounted {
-		return c.holder.State(c.now) == lease.Idle
+		return c.leaseHolder.State(c.now) == lease.Idle
 	}
-	return c.opts.Rests != nil && c.now-c.idle.began >= c.opts.Rests.Unmounted() && !c.idle.resigned
+	return c.opts.Rests != nil && c.now-c.idle.startedAt >= c.opts.Rests.Unmounted() && !c.idle.resigned
 }
 
 // updateIdle ends an idle period when this peer could not get a lease at once. The mount then asks for one, and so
@@ -123,11 +125,11 @@ func (c *Core) isIdle() bool {
 func (c *Core) updateIdle() {
 	idle := c.isIdle()
 	if idle && !c.canFollowLeader() {
-		c.holder.AbortIdle()
+		c.leaseHolder.AbortIdle()
 		idle = false
 	}
-	c.idle.batches = idle && c.idle.watchers == 0 && c.opts.Rests != nil && c.opts.Rests.Batches()
-	c.holder.WantBatches(c.idle.batches)
+	c.idle.wantsBatches = idle && c.idle.watchers == 0 && c.opts.Rests != nil && c.opts.Rests.Batches()
+	c.leaseHolder.WantBatches(c.idle.wantsBatches)
 	c.updateStandby()
 }
 
@@ -152,7 +154,7 @@ func (g *Group) EnterIdle() {
 // FollowPromptly makes this peer get every entry at once, until end is called. If the peer was idle, FollowPromptly
 // first calls catchUp. If that fails, the idle period ends.
 func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
-	if !g.looping.Load() {
+	if !g.coreRunning.Load() {
 		return func() {}
 	}
 	wasIdle := make(chan bool, 1)
@@ -161,8 +163,8 @@ func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 		// met after the hooks have run
 		waiter := &conditionWaiter{isMet: func() bool { return true }, done: make(chan struct{})}
 		g.inbox.post(func() {
-			g.core.holder.AbortIdle()
-			g.conditions = append(g.conditions, waiter)
+			g.core.leaseHolder.AbortIdle()
+			g.conditionWaiters = append(g.conditionWaiters, waiter)
 		})
 		select {
 		case <-waiter.done:
@@ -176,7 +178,8 @@ func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 func (c *Core) isPeerIdle(id cluster.PeerID) bool {
 	idle := c.idlePeers.byID[id.Raft()]
 	if idle == nil ||
-		(idle.ackedUpTo < idle.askedUpTo && c.now-max(idle.askedAt, idle.lastReport) >= c.idleSilenceLimit(false)) {
+		(idle.ackedUpTo < idle.requestedUpTo &&
+			c.now-max(idle.requestedAt, idle.lastReport) >= c.idleSilenceLimit(false)) {
 		return false
 	}
 	return c.now-idle.lastReport < c.idleSilenceLimit(idle.standby)

@@ -9,16 +9,16 @@ import "sync"
 type eventQueue struct {
 	run func([]func()) // runs all events, then their consequences
 
-	mu     sync.Mutex
-	idle   sync.Cond // of mu: signals that no goroutine works
-	events []func()
-	open   bool // events may run
-	busy   bool // a goroutine works
+	mu       sync.Mutex
+	idleCond sync.Cond // of mu: signals that no goroutine works
+	events   []func()
+	started  bool // events may run
+	draining bool // a goroutine works
 }
 
 func newEventQueue(run func([]func())) *eventQueue {
 	q := &eventQueue{run: run}
-	q.idle.L = &q.mu
+	q.idleCond.L = &q.mu
 	return q
 }
 
@@ -36,7 +36,7 @@ func (q *eventQueue) add(fn func(), bounded bool) {
 	}
 
 	// The working goroutine, or start, will run this event.
-	if !q.open || q.busy {
+	if !q.started || q.draining {
 		q.mu.Unlock()
 		return
 	}
@@ -47,7 +47,7 @@ func (q *eventQueue) add(fn func(), bounded bool) {
 func (q *eventQueue) start(first func()) {
 	q.mu.Lock()
 	q.events = append([]func(){first}, q.events...)
-	q.open = true
+	q.started = true
 	q.runQueued()
 }
 
@@ -55,21 +55,21 @@ func (q *eventQueue) start(first func()) {
 func (q *eventQueue) stop() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.open = false
-	for q.busy {
-		q.idle.Wait()
+	q.started = false
+	for q.draining {
+		q.idleCond.Wait()
 	}
 }
 
 // runQueued runs the queued events. The caller holds mu, and runQueued releases it.
 func (q *eventQueue) runQueued() {
-	q.busy = true
+	q.draining = true
 	defer func() {
-		q.busy = false
-		q.idle.Broadcast()
+		q.draining = false
+		q.idleCond.Broadcast()
 		q.mu.Unlock()
 	}()
-	for q.open && len(q.events) > 0 {
+	for q.started && len(q.events) > 0 {
 		fns := q.events
 		q.events = nil
 		q.mu.Unlock()

@@ -29,24 +29,24 @@ const (
 // deferredFsyncState is the part of a Core that syncs late.
 type deferredFsyncState struct {
 	lastConfChange uint64 // no entry of the log above this index changes the members
-	probed         bool   // this peer has refused entries, so the leader waits for an answer to the next ones
+	rejectedAppend bool   // this peer has refused entries, so the leader waits for an answer to the next ones
 
 	// Late writes are numbered from 1. These are the newest ones that have reached each step.
-	issuedSeq, written, begun, synced uint64
-	wanted                            uint64 // somebody waits for the sync of this one
+	issuedSeq, writtenSeq, syncStartedSeq, syncedSeq uint64
+	wantedSeq                                        uint64 // somebody waits for the sync of this one
 
-	running bool          // PendingIOActions.Sync is not answered yet
-	since   time.Duration // of the first write after begun
-	bytes   int           // of the entries after begun
+	syncRunning   bool          // PendingIOActions.Sync is not answered yet
+	firstWriteAt  time.Duration // of the first write after begun
+	unsyncedBytes int           // of the entries after begun
 
-	afterRunning, afterNext *pb.Message // the MsgAppResp that waits for each sync; may be nil
+	ackAfterThisSync, ackAfterNextSync *pb.Message // the MsgAppResp that waits for each sync; may be nil
 }
 
 // isBystander reports whether no configuration in this peer's log needs its disk.
 func (c *Core) isBystander() bool {
-	lastConfChange := c.applied >= c.lateSync.lastConfChange && len(c.unsavedConfChanges) == 0 &&
+	confIsStable := c.appliedIndex >= c.lateSync.lastConfChange && len(c.unsavedConfChanges) == 0 &&
 		len(c.conf.state.GetVotersOutgoing()) == 0
-	return lastConfChange && c.isLearner(c.id) && len(c.conf.state.GetVoters()) >= BystanderVoters &&
+	return confIsStable && c.isLearner(c.id) && len(c.conf.state.GetVoters()) >= BystanderVoters &&
 		c.opts.StoresNothing != nil && c.opts.StoresNothing()
 }
 
@@ -55,29 +55,30 @@ func (c *Core) maySyncLater() bool {
 	switch {
 	case len(c.inFlight) > 0: // a shortcut or an fsync may count on this log
 		return false
-	case c.shortcut.synced.Term != c.hard.Term, c.lateSync.probed: // the leader searches for the end of this log
+	case c.shortcut.syncedPos.Term != c.hardState.Term, c.lateSync.rejectedAppend:
+		// the leader searches for the end of this log
 		return false
 	}
-	return c.isBystander() && c.holder.State(c.now) == lease.Held
+	return c.isBystander() && c.leaseHolder.State(c.now) == lease.Held
 }
 
 // emitWrite adds a write to the effects. voteChanged says that it changes the term or the vote.
 func (c *Core) emitWrite(w *LogWrite, voteChanged bool) {
-	late := &c.lateSync
+	lateSync := &c.lateSync
 	if w.Install != nil {
-		late.lastConfChange = max(late.lastConfChange, w.Install.Index)
+		lateSync.lastConfChange = max(lateSync.lastConfChange, w.Install.Index)
 	}
 	if n := len(c.unsavedConfChanges); n > 0 {
-		late.lastConfChange = max(late.lastConfChange, c.unsavedConfChanges[n-1])
+		lateSync.lastConfChange = max(lateSync.lastConfChange, c.unsavedConfChanges[n-1])
 	}
 
 	// A vote or a term is a promise to other peers, so it is always synced at once.
 	if !voteChanged && !w.Batch.Lazy && c.maySyncLater() {
 		w.Batch.SyncLater = true
-		late.issuedSeq++
+		lateSync.issuedSeq++
 	}
 	if len(w.Batch.Entries) > 0 {
-		late.probed = false
+		lateSync.rejectedAppend = false
 	}
 
 	c.pendingWrites = append(c.pendingWrites, w)
@@ -86,59 +87,59 @@ func (c *Core) emitWrite(w *LogWrite, voteChanged bool) {
 
 // recordSaved is called when the log has saved b.
 func (c *Core) recordSaved(b *wal.Batch) {
-	late := &c.lateSync
+	lateSync := &c.lateSync
 	switch {
 	case b.SyncLater:
-		if late.written == late.begun {
-			late.since = c.now
-			late.bytes = 0
+		if lateSync.writtenSeq == lateSync.syncStartedSeq {
+			lateSync.firstWriteAt = c.now
+			lateSync.unsyncedBytes = 0
 		}
-		late.written++
+		lateSync.writtenSeq++
 		for _, e := range b.Entries {
-			late.bytes += len(e.Data)
+			lateSync.unsyncedBytes += len(e.Data)
 		}
 	case !b.Lazy: // its sync has covered all earlier writes
 		if n := len(b.Entries); n > 0 {
-			c.shortcut.synced = wal.LogPosition{Index: b.Entries[n-1].Index, Term: b.Entries[n-1].Term}
+			c.shortcut.syncedPos = wal.LogPosition{Index: b.Entries[n-1].Index, Term: b.Entries[n-1].Term}
 		}
-		late.begun = late.written
-		late.synced = late.written
-		c.sendHeldAck(&late.afterRunning)
-		c.sendHeldAck(&late.afterNext)
+		lateSync.syncStartedSeq = lateSync.writtenSeq
+		lateSync.syncedSeq = lateSync.writtenSeq
+		c.sendHeldAck(&lateSync.ackAfterThisSync)
+		c.sendHeldAck(&lateSync.ackAfterNextSync)
 	}
 }
 
 // holdUntilSynced reports whether m may acknowledge unsynced entries, and then keeps it for later.
 func (c *Core) holdUntilSynced(m *pb.Message) bool {
-	late := &c.lateSync
+	lateSync := &c.lateSync
 	if m.GetType() != pb.MsgAppResp {
 		return false
 	}
 	if m.GetReject() {
-		late.probed = true
-		late.wanted = late.issuedSeq
+		lateSync.rejectedAppend = true
+		lateSync.wantedSeq = lateSync.issuedSeq
 		return false
 	}
-	if late.synced == late.written {
+	if lateSync.syncedSeq == lateSync.writtenSeq {
 		return false
 	}
 
 	// The running sync covers the entries only if nothing was written since it began.
-	held := &late.afterNext
-	if late.begun == late.written {
-		held = &late.afterRunning
+	heldAck := &lateSync.ackAfterNextSync
+	if lateSync.syncStartedSeq == lateSync.writtenSeq {
+		heldAck = &lateSync.ackAfterThisSync
 	}
 
 	// An acknowledgement includes all earlier ones, so only the highest is kept.
-	if m.GetIndex() >= (*held).GetIndex() {
-		*held = m
+	if m.GetIndex() >= (*heldAck).GetIndex() {
+		*heldAck = m
 	}
 	return true
 }
 
-func (c *Core) sendHeldAck(held **pb.Message) {
-	m := *held
-	*held = nil
+func (c *Core) sendHeldAck(heldAck **pb.Message) {
+	m := *heldAck
+	*heldAck = nil
 	if m != nil && m.GetTerm() == c.term {
 		c.ackedToLeader = max(c.ackedToLeader, m.GetIndex())
 		c.sendNow(c.peerIDs[m.GetTo()], m)
@@ -147,16 +148,17 @@ func (c *Core) sendHeldAck(held **pb.Message) {
 
 // syncIfDue asks for a background sync.
 func (c *Core) syncIfDue() {
-	late := &c.lateSync
-	if late.running || late.begun == late.written {
+	lateSync := &c.lateSync
+	if lateSync.syncRunning || lateSync.syncStartedSeq == lateSync.writtenSeq {
 		return
 	}
-	if late.wanted > late.begun || late.written-late.begun >= lateWritesMax || late.bytes >= lateBytesMax ||
-		c.now-late.since >= lateDelayMax {
-		late.running = true
-		late.begun = late.written
-		late.afterRunning = late.afterNext
-		late.afterNext = nil
+	if lateSync.wantedSeq > lateSync.syncStartedSeq || lateSync.writtenSeq-lateSync.syncStartedSeq >= lateWritesMax ||
+		lateSync.unsyncedBytes >= lateBytesMax ||
+		c.now-lateSync.firstWriteAt >= lateDelayMax {
+		lateSync.syncRunning = true
+		lateSync.syncStartedSeq = lateSync.writtenSeq
+		lateSync.ackAfterThisSync = lateSync.ackAfterNextSync
+		lateSync.ackAfterNextSync = nil
 		c.out.Sync = true
 	}
 }
@@ -164,16 +166,16 @@ func (c *Core) syncIfDue() {
 // Synced answers PendingIOActions.Sync.
 func (c *Core) Synced(now time.Duration) {
 	c.now = now
-	c.lateSync.running = false
-	c.lateSync.synced = c.lateSync.begun
-	c.sendHeldAck(&c.lateSync.afterRunning)
+	c.lateSync.syncRunning = false
+	c.lateSync.syncedSeq = c.lateSync.syncStartedSeq
+	c.sendHeldAck(&c.lateSync.ackAfterThisSync)
 }
 
 // requestSyncNow lets the late writes so far be synced at once. It returns a function that reports whether they are.
-func (c *Core) requestSyncNow() (synced func() bool) {
+func (c *Core) requestSyncNow() (isSynced func() bool) {
 	newest := c.lateSync.issuedSeq
-	c.lateSync.wanted = newest
-	return func() bool { return c.lateSync.synced >= newest }
+	c.lateSync.wantedSeq = newest
+	return func() bool { return c.lateSync.syncedSeq >= newest }
 }
 
 // lateSyncLoop is the goroutine that carries out PendingIOActions.Sync.

@@ -22,22 +22,22 @@ func (c *Core) KernelAcked(now time.Duration, acked lease.LogIndexSet) {
 // PendingIOActions.Reports.
 func (c *Core) SendNote(now time.Duration, note []byte) {
 	c.now = now
-	c.note = note
+	c.noteForLeader = note
 	c.updateHolder()
 }
 
 // Rejoin asks for a new lease after an idle period, or after the old one was lost and every cache was dropped.
 func (c *Core) Rejoin(now time.Duration) {
 	c.now = now
-	c.holder.State(now)
-	c.holder.Rejoin()
+	c.leaseHolder.State(now)
+	c.leaseHolder.Rejoin()
 }
 
 // Resign gives up the lease for good.
 func (c *Core) Resign(now time.Duration) {
 	c.now = now
 	c.idle.resigned = true
-	c.holder.Resign()
+	c.leaseHolder.Resign()
 }
 
 // updateHolder passes the acknowledged entries to the lease holder. Entries without proposals change nothing, so they
@@ -56,8 +56,8 @@ func (c *Core) updateHolder() {
 	}
 
 	c.kernelAcked.Prefix = max(c.kernelAcked.Prefix, acked.Prefix)
-	c.holder.SetAcked(acked, c.note)
-	c.note = nil
+	c.leaseHolder.SetAcked(acked, c.noteForLeader)
+	c.noteForLeader = nil
 }
 
 // receiveLease handles a message about leases.
@@ -75,7 +75,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Undec
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
-		c.holder.HandleGrant(c.now, m)
+		c.leaseHolder.HandleGrant(c.now, m)
 
 	case lease.KindPrepared:
 		var m lease.EarlyInvalidationAck
@@ -92,7 +92,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Undec
 		c.servePromptly(from)
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 		if c.leading {
-			c.hurried[from] = true
+			c.wantsReleaseNow[from] = true
 		}
 
 	case lease.KindRelease:
@@ -100,7 +100,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Undec
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
-		c.holder.HandleRelease(m)
+		c.leaseHolder.HandleRelease(m)
 		c.idle.lastRelease = c.now
 	default:
 		return fault.New("raft message", fault.Invalid, "kind %s", kind)
@@ -114,7 +114,7 @@ func (c *Core) handleReport(from cluster.PeerID, report lease.RenewalAndAckRepor
 		return
 	}
 	c.recordIdleReport(from, report)
-	c.table.HandleReport(c.now, from, report)
+	c.leaseTable.HandleReport(c.now, from, report)
 	if len(report.Note) > 0 {
 		c.out.Reports = append(c.out.Reports, OpaqueNoteToLeader{from, report.Note})
 	}
@@ -128,7 +128,7 @@ func (c *Core) handleReport(from cluster.PeerID, report lease.RenewalAndAckRepor
 
 // collectReleased returns the released entries according to the lease table. It tells every peer if there are new ones.
 func (c *Core) collectReleased() lease.LogIndexSet {
-	released, grown := c.table.Released()
+	released, grown := c.leaseTable.Released()
 	if grown {
 		c.broadcastRelease(released)
 	}
@@ -139,15 +139,16 @@ func (c *Core) collectReleased() lease.LogIndexSet {
 // one of these entries, or that sent Hurry. For other peers it is delayed (see MaxDelay).
 func (c *Core) broadcastRelease(released lease.LogIndexSet) {
 	m := &lease.AllAckedChangesNotice{Released: released}
-	c.holder.HandleRelease(*m)
+	c.leaseHolder.HandleRelease(*m)
 	for _, id := range c.conf.peers {
 		if id == c.opts.Self {
 			continue
 		}
 		c.delayedFor(id).release = m
-		if left := slices.DeleteFunc(c.awaitedBy[id], released.Has); len(left) < len(c.awaitedBy[id]) || c.hurried[id] {
-			c.awaitedBy[id] = left
-			delete(c.hurried, id)
+		if unreleased := slices.DeleteFunc(c.awaitedBy[id], released.Has); len(unreleased) < len(c.awaitedBy[id]) ||
+			c.wantsReleaseNow[id] {
+			c.awaitedBy[id] = unreleased
+			delete(c.wantsReleaseNow, id)
 			c.out.Send = append(c.out.Send, c.takeDelayed(id, nil)...)
 		}
 	}
@@ -157,11 +158,11 @@ func (c *Core) broadcastRelease(released lease.LogIndexSet) {
 // releases.
 func (c *Core) exchangeLeases() {
 	// State lets a lease expire that has run out.
-	c.holder.State(c.now)
+	c.leaseHolder.State(c.now)
 	c.updateIdle()
 
 	if !c.leader.IsZero() {
-		if r, due := c.holder.NextReport(c.now); due {
+		if r, due := c.leaseHolder.NextReport(c.now); due {
 			if c.leading {
 				c.handleReport(c.opts.Self, r)
 			} else {
@@ -175,13 +176,13 @@ func (c *Core) exchangeLeases() {
 	}
 
 	c.startRenewalRound()
-	if c.table.TakeLapsed() {
+	if c.leaseTable.TakeLapsed() {
 		c.out.Lapsed = true
 	}
 
-	for _, outgoing := range c.table.TakeGrants() {
+	for _, outgoing := range c.leaseTable.TakeGrants() {
 		if outgoing.To == c.opts.Self {
-			c.holder.HandleGrant(c.now, outgoing.Grant)
+			c.leaseHolder.HandleGrant(c.now, outgoing.Grant)
 		} else {
 			c.out.Send = append(c.out.Send, OutgoingMessage{outgoing.To, &outgoing.Grant})
 		}
@@ -197,23 +198,23 @@ const renewalWait = 10 * time.Millisecond
 // waiting renewals after that confirmation. A round costs a heartbeat to every peer, so startRenewalRound waits briefly
 // until the renewals of all mounts can share one round.
 func (c *Core) startRenewalRound() {
-	gap := min(time.Duration(len(c.conf.peers))*time.Millisecond, Tick)
+	minGap := min(time.Duration(len(c.conf.peers))*time.Millisecond, Tick)
 	if c.termIndex == 0 {
 		return
 	}
 
-	waking := c.now < c.idlePeers.wakingUntil && c.table.IsRoundUrgent(c.now)
+	waking := c.now < c.idlePeers.wakingUntil && c.leaseTable.IsRoundUrgent(c.now)
 	if waking {
-		gap = min(gap, wakeGap)
+		minGap = min(minGap, wakeGap)
 	}
-	if c.now-c.leaseRoundBegan < gap {
+	if c.now-c.leaseRoundBegan < minGap {
 		if waking || c.nextLeaseRound != 0 {
-			c.nextLeaseRound = c.leaseRoundBegan + gap
+			c.nextLeaseRound = c.leaseRoundBegan + minGap
 		}
 		return
 	}
 
-	if c.table.HasRenewals() && !c.table.HasAllRenewals() && !c.table.IsRoundUrgent(c.now) {
+	if c.leaseTable.HasRenewals() && !c.leaseTable.HasAllRenewals() && !c.leaseTable.IsRoundUrgent(c.now) {
 		if c.nextLeaseRound == 0 {
 			c.nextLeaseRound = c.now + renewalWait
 		}
@@ -223,9 +224,9 @@ func (c *Core) startRenewalRound() {
 	}
 
 	c.nextLeaseRound = 0
-	if n, wanted := c.table.NextRound(c.now); wanted {
+	if n, wanted := c.leaseTable.NextRound(c.now); wanted {
 		c.leaseRoundBegan = c.now
-		c.beginRound(&readIndexQuorumRound{lease: n})
+		c.beginRound(&readIndexQuorumRound{leaseRound: n})
 	}
 }
 
@@ -234,7 +235,7 @@ func (c *Core) completeReleased() {
 	if len(c.awaitingRelease) == 0 {
 		return
 	}
-	released := c.holder.Released()
+	released := c.leaseHolder.Released()
 	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u proposalAwaitingLeaseAcks) bool {
 		if !released.Has(u.index) {
 			return false
@@ -253,48 +254,48 @@ func (c *Core) Forget(seq uint64) {
 
 // Lease returns the state of this peer's lease and its end.
 func (c *Core) Lease(now time.Duration) (lease.State, time.Duration) {
-	return c.holder.State(now), c.holder.Until()
+	return c.leaseHolder.State(now), c.leaseHolder.Until()
 }
 
 // Released returns the entries that are known to be released.
-func (c *Core) Released() lease.LogIndexSet { return c.holder.Released() }
+func (c *Core) Released() lease.LogIndexSet { return c.leaseHolder.Released() }
 
 // ReadIndex asks for a log index whose state contains everything that happened before the call. The answer is a
 // ReadIndexResult with the returned token. It may arrive only after a leader is elected.
 func (c *Core) ReadIndex(now time.Duration) (token uint64) {
 	c.now = now
-	c.tokens++
-	c.reads = append(c.reads, c.tokens)
-	return c.tokens
+	c.lastToken++
+	c.pendingReads = append(c.pendingReads, c.lastToken)
+	return c.lastToken
 }
 
 // CancelRead reports that the caller no longer waits for a ReadIndexResult.
 func (c *Core) CancelRead(token uint64) {
 	drop := func(t uint64) bool { return t == token }
-	c.reads = slices.DeleteFunc(c.reads, drop)
-	for _, r := range c.rounds {
+	c.pendingReads = slices.DeleteFunc(c.pendingReads, drop)
+	for _, r := range c.readRounds {
 		r.tokens = slices.DeleteFunc(r.tokens, drop)
 	}
 }
 
 // startRounds begins one round for all waiting readers.
 func (c *Core) startRounds() {
-	if len(c.reads) == 0 || c.leader.IsZero() || (c.leading && c.termIndex == 0) {
+	if len(c.pendingReads) == 0 || c.leader.IsZero() || (c.leading && c.termIndex == 0) {
 		return
 	}
 
-	reading := 0 // over slow links, many rounds for leases are in progress too
-	for _, r := range c.rounds {
+	readRoundCount := 0 // over slow links, many rounds for leases are in progress too
+	for _, r := range c.readRounds {
 		if r.tokens != nil {
-			reading++
+			readRoundCount++
 		}
 	}
-	if reading >= roundsMax {
+	if readRoundCount >= roundsMax {
 		return
 	}
 
-	c.beginRound(&readIndexQuorumRound{tokens: c.reads})
-	c.reads = nil
+	c.beginRound(&readIndexQuorumRound{tokens: c.pendingReads})
+	c.pendingReads = nil
 }
 
 func (c *Core) beginRound(r *readIndexQuorumRound) {
@@ -302,39 +303,39 @@ func (c *Core) beginRound(r *readIndexQuorumRound) {
 	ctx := binary.BigEndian.AppendUint64(nil, c.opts.Session)
 	ctx = binary.BigEndian.AppendUint64(ctx, c.roundSeq)
 	r.ctx = string(ctx)
-	r.began = c.now
+	r.startedAt = c.now
 	r.term = c.term
-	c.rounds = append(c.rounds, r)
+	c.readRounds = append(c.readRounds, r)
 	c.node.ReadIndex(ctx)
 }
 
 // roundConfirmed handles the answer to a round.
 func (c *Core) roundConfirmed(ctx string, index uint64) {
-	n := slices.IndexFunc(c.rounds, func(r *readIndexQuorumRound) bool { return r.ctx == ctx })
+	n := slices.IndexFunc(c.readRounds, func(r *readIndexQuorumRound) bool { return r.ctx == ctx })
 	if n < 0 {
 		return
 	}
 
-	r := c.rounds[n]
-	c.rounds = slices.Delete(c.rounds, n, n+1)
+	r := c.readRounds[n]
+	c.readRounds = slices.Delete(c.readRounds, n, n+1)
 
 	// A round of an earlier term belongs to a table that no longer exists.
-	if r.lease > 0 && c.leading && r.term == c.term {
-		c.table.RoundConfirmed(c.now, r.lease, index)
+	if r.leaseRound > 0 && c.leading && r.term == c.term {
+		c.leaseTable.RoundConfirmed(c.now, r.leaseRound, index)
 	}
 	for _, token := range r.tokens {
-		c.out.Reads = append(c.out.Reads, ReadIndexResult{token, max(index, c.shortcut.promised)})
+		c.out.Reads = append(c.out.Reads, ReadIndexResult{token, max(index, c.shortcut.promisedIndex)})
 	}
 }
 
 // retryRounds gives up rounds that got no answer in time, or that began in an earlier term. Their readers wait for the
 // next round. A round for leases is not repeated, because the next renewal begins another one.
 func (c *Core) retryRounds() {
-	c.rounds = slices.DeleteFunc(c.rounds, func(r *readIndexQuorumRound) bool {
-		if r.term == c.term && c.now-r.began < roundRetry+3*c.delays.delay { // a follower needs two round trips
+	c.readRounds = slices.DeleteFunc(c.readRounds, func(r *readIndexQuorumRound) bool {
+		if r.term == c.term && c.now-r.startedAt < roundRetry+3*c.delays.delay { // a follower needs two round trips
 			return false
 		}
-		c.reads = append(c.reads, r.tokens...)
+		c.pendingReads = append(c.pendingReads, r.tokens...)
 		return true
 	})
 }

@@ -23,11 +23,11 @@ func (g *Group) Run(ctx context.Context) error {
 	workCtx, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
 	defer close(g.closed)
-	defer g.served.clear()
+	defer g.servedSnapshots.clear()
 
 	err := g.loadState(ctx)
 	if err == nil {
-		g.coreStartIndex = g.core.applied
+		g.coreStartIndex = g.core.appliedIndex
 		var wg sync.WaitGroup
 		run := func(fn func(context.Context) error) {
 			wg.Go(func() {
@@ -81,7 +81,7 @@ func (g *Group) loadState(ctx context.Context) error {
 
 	machine := g.options.Machine
 	g.measureState()
-	g.core.SetStateSize(g.size.Load())
+	g.core.SetStateSize(g.stateSize.Load())
 	g.lastReported = machine.Applied()
 
 	// The core begins at the index of the log's configuration, so the machine must get there first.
@@ -109,8 +109,8 @@ func (g *Group) loop(ctx, workCtx context.Context) error {
 	tick := clock.NewAlignedTicker(ctx, Tick)
 	interval := Tick
 	defer tick.Stop()
-	ticks, last, steady := 0, time.Now(), false // used only in turns
-	stopping := ctx.Done()
+	ticks, lastTick, maySkipTick := 0, time.Now(), false // used only in turns
+	stopRequested := ctx.Done()
 	transferDeadline := (<-chan time.Time)(nil)
 
 	g.flushTimer = time.AfterFunc(time.Hour, func() {
@@ -122,7 +122,7 @@ func (g *Group) loop(ctx, workCtx context.Context) error {
 	defer g.inbox.stop()
 	defer g.flushTimer.Stop()
 	g.inbox.start(func() {})
-	g.looping.Store(true)
+	g.coreRunning.Store(true)
 
 	for {
 		select {
@@ -130,13 +130,13 @@ func (g *Group) loop(ctx, workCtx context.Context) error {
 			interval = time.Duration(g.tickInterval.Load())
 			tick.SetPeriod(interval)
 		case tickTime := <-tick.C:
-			pause := interval
+			tickInterval := interval
 			g.inbox.post(func() {
 				switch {
-				case pause != Tick:
+				case tickInterval != Tick:
 					g.core.SlowTick(g.now)
-					ticks += int(pause/Tick) - 1
-				case steady && tickTime.Sub(last) > Tick*3/2:
+					ticks += int(tickInterval/Tick) - 1
+				case maySkipTick && tickTime.Sub(lastTick) > Tick*3/2:
 					g.core.Tick(g.now)
 					ticks++
 					fallthrough
@@ -150,13 +150,13 @@ func (g *Group) loop(ctx, workCtx context.Context) error {
 					g.compact()
 				}
 
-				last = tickTime
-				steady = pause == Tick && g.core.MaySkipTick()
-				tick.SetIdle(steady)
+				lastTick = tickTime
+				maySkipTick = tickInterval == Tick && g.core.MaySkipTick()
+				tick.SetIdle(maySkipTick)
 			})
-			g.served.expire(g.options.Now())
-		case <-stopping:
-			stopping = nil
+			g.servedSnapshots.expire(g.options.Now())
+		case <-stopRequested:
+			stopRequested = nil
 			timer := time.NewTimer(stopTransferTimeout)
 			defer timer.Stop()
 			transferDeadline = timer.C
@@ -228,7 +228,7 @@ func (g *Group) runTurn(fns []func()) {
 // runEffects performs the core's effects.
 func (g *Group) runEffects(effects PendingIOActions) {
 	for _, w := range effects.Write {
-		g.writer.push(writeJob{write: w})
+		g.writeQueue.push(writeJob{write: w})
 	}
 	if effects.Sync {
 		clock.Wake(g.syncDue)
@@ -237,13 +237,13 @@ func (g *Group) runEffects(effects PendingIOActions) {
 	g.send(effects.Send)
 
 	if effects.Drop {
-		g.applier.push(applyJob{drop: true})
+		g.applyQueue.push(applyJob{dropPrepared: true})
 	}
 	for _, a := range effects.Apply {
-		g.applier.push(applyJob{apply: a})
+		g.applyQueue.push(applyJob{apply: a})
 	}
 	if effects.Prepare != nil {
-		g.applier.push(applyJob{prepare: effects.Prepare})
+		g.applyQueue.push(applyJob{prepare: effects.Prepare})
 	}
 
 	if effects.Wake != 0 && (g.flushTimerAt == 0 || effects.Wake < g.flushTimerAt) {
@@ -256,8 +256,8 @@ func (g *Group) runEffects(effects PendingIOActions) {
 
 	if effects.Snapshot && !g.openingSnapshot { // the core asks repeatedly
 		g.openingSnapshot = true
-		g.applier.push(applyJob{open: func(s Snapshot, index uint64) {
-			g.served.add(s, index, g.options.Now())
+		g.applyQueue.push(applyJob{onSnapshot: func(s Snapshot, index uint64) {
+			g.servedSnapshots.add(s, index, g.options.Now())
 			g.inbox.post(func() {
 				g.openingSnapshot = false
 				g.core.SnapshotOpened(g.now, index)
@@ -266,9 +266,9 @@ func (g *Group) runEffects(effects PendingIOActions) {
 	}
 
 	for _, out := range effects.Applied {
-		<-g.slots
+		<-g.proposalSlots
 		w := g.waiters[out.Seq]
-		w.done = true
+		w.hasOutcome = true
 		w.applied <- out
 
 		// Nobody will wait for the release of this proposal.
@@ -285,15 +285,15 @@ func (g *Group) runEffects(effects PendingIOActions) {
 	}
 
 	for _, r := range effects.Reads {
-		if ch := g.reads[r.Token]; ch != nil {
+		if ch := g.readWaiters[r.Token]; ch != nil {
 			ch <- r.Index
-			delete(g.reads, r.Token)
+			delete(g.readWaiters, r.Token)
 		}
 	}
 	for _, c := range effects.Changed {
-		if ch := g.changes[c.Token]; ch != nil {
+		if ch := g.changeWaiters[c.Token]; ch != nil {
 			ch <- c.Err
-			delete(g.changes, c.Token)
+			delete(g.changeWaiters, c.Token)
 		}
 	}
 
@@ -312,7 +312,7 @@ func (g *Group) runEffects(effects PendingIOActions) {
 	}
 
 	// Conditions are checked last, so their waiters see the results of the hooks.
-	g.conditions = slices.DeleteFunc(g.conditions, func(w *conditionWaiter) bool {
+	g.conditionWaiters = slices.DeleteFunc(g.conditionWaiters, func(w *conditionWaiter) bool {
 		if !w.abandoned && !w.isMet() {
 			return false
 		}
@@ -326,16 +326,16 @@ func (g *Group) send(outgoing []OutgoingMessage) {
 	for len(outgoing) > 0 {
 		to := outgoing[0].To
 		var ms []wire.Message
-		var others []OutgoingMessage
+		var remaining []OutgoingMessage
 		for _, msg := range outgoing {
 			if msg.To != to {
-				others = append(others, msg)
-			} else if !g.repeats.isTooSoon(msg, g.options.Now) {
+				remaining = append(remaining, msg)
+			} else if !g.duplicateFilter.isTooSoon(msg, g.options.Now) {
 				ms = append(ms, msg.Message)
 			}
 		}
 		g.options.Transport.Send(to, ms...)
-		outgoing = others
+		outgoing = remaining
 	}
 }
 

@@ -80,8 +80,8 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 
 	pullCtx, cancel := progress.WithIdleTimeout(ctx, 5*time.Minute)
 	defer cancel()
-	from := append([]cluster.PeerID{admission.Leader}, g.options.Members()...)
-	opened, err := g.pullFromAny(pullCtx, from, admission.Index)
+	sources := append([]cluster.PeerID{admission.Leader}, g.options.Members()...)
+	snapshot, err := g.pullFromAny(pullCtx, sources, admission.Index)
 
 	// pullFromAny retries all errors of peers, so one before the timeout comes from this machine.
 	if err != nil && pullCtx.Err() == nil {
@@ -91,7 +91,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 		return err
 	}
 
-	conf, err := readConfig(opened.conf)
+	conf, err := readConfig(snapshot.conf)
 	if err != nil {
 		return err
 	}
@@ -100,25 +100,25 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	if slices.Contains(conf.state.Voters, g.options.Self.Raft()) ||
 		slices.Contains(conf.state.VotersOutgoing, g.options.Self.Raft()) {
 		return fault.New("readmit", fault.Conflict, "the snapshot of entry %d counts this peer as a voter",
-			opened.index)
+			snapshot.index)
 	}
 
-	hard := wal.HardState{Term: admission.Term, Commit: opened.index}
-	if opened.term > admission.Term {
-		hard.Term = opened.term
+	hard := wal.HardState{Term: admission.Term, Commit: snapshot.index}
+	if snapshot.term > admission.Term {
+		hard.Term = snapshot.term
 	} else {
 		hard.Vote = admission.Leader.Raft() // any other candidate that this peer voted for in that term lost
 	}
 	err = g.log.Save(wal.Batch{
-		Base: &wal.LogPosition{Index: opened.index, Term: opened.term},
-		Conf: &wal.EncodedMembership{Index: opened.index, Data: opened.conf},
+		Base: &wal.LogPosition{Index: snapshot.index, Term: snapshot.term},
+		Conf: &wal.EncodedMembership{Index: snapshot.index, Data: snapshot.conf},
 		Hard: &hard,
 	})
 	if err != nil {
 		return localStorageError{fault.Wrap("readmit", err)}
 	}
 
-	g.options.Log.Info("admitted again", "index", opened.index, "term", hard.Term)
+	g.options.Log.Info("admitted again", "index", snapshot.index, "term", hard.Term)
 	g.options.Lost = false
 	return g.options.Readmitted()
 }
@@ -185,7 +185,7 @@ type SalvagedLog struct {
 
 // Salvage reads the remains of the log in dir, which must not be open.
 func Salvage(dir string) (salvaged SalvagedLog, err error) {
-	var added []cluster.PeerID
+	var addedVoters []cluster.PeerID
 	salvaged.SalvageResult, err = wal.Salvage(disk.Dir(dir), func(e wal.Entry) {
 		if pb.EntryType(e.Kind) != pb.EntryConfChangeV2 {
 			return
@@ -193,7 +193,7 @@ func Salvage(dir string) (salvaged SalvagedLog, err error) {
 		if cc, peers, err := decodeChange(e.Data); err == nil {
 			for _, c := range cc.GetChanges() {
 				if c.GetType() == pb.ConfChangeAddNode {
-					added = append(added, peersWithNumber(peers, c.GetNodeId())...)
+					addedVoters = append(addedVoters, peersWithNumber(peers, c.GetNodeId())...)
 				}
 			}
 		}
@@ -209,7 +209,7 @@ func Salvage(dir string) (salvaged SalvagedLog, err error) {
 	for _, n := range append(conf.state.GetVoters(), conf.state.GetVotersOutgoing()...) {
 		salvaged.Voters = append(salvaged.Voters, peersWithNumber(conf.peers, n)...)
 	}
-	salvaged.Voters = sortedIDs(append(salvaged.Voters, added...))
+	salvaged.Voters = sortedIDs(append(salvaged.Voters, addedVoters...))
 	return salvaged, nil
 }
 

@@ -17,8 +17,8 @@ import (
 
 // relayedAckTracker records the acknowledgements that are passed on, for one leader and term.
 type relayedAckTracker struct {
-	synced   map[uint64]uint64         // the newest entry that each follower has acknowledged
-	proposed map[cluster.PeerID]uint64 // at the leader: the newest entry with a proposal of each follower
+	syncedIndex       map[uint64]uint64         // the newest entry that each follower has acknowledged
+	lastProposedIndex map[cluster.PeerID]uint64 // at the leader: the newest entry with a proposal of each follower
 }
 
 func newRelayedAckTracker() relayedAckTracker {
@@ -31,13 +31,13 @@ func (c *Core) forwardMatch(m *pb.Message) {
 		len(c.conf.state.GetVoters()) != 1 || !c.hasShortcuts() {
 		return
 	}
-	before := c.matches.synced[m.GetFrom()]
-	if m.GetIndex() <= before || c.opts.Delays == nil || !c.opts.Delays.PassesMatches() {
+	oldMatch := c.relayedAcks.syncedIndex[m.GetFrom()]
+	if m.GetIndex() <= oldMatch || c.opts.Delays == nil || !c.opts.Delays.PassesMatches() {
 		return
 	}
-	c.matches.synced[m.GetFrom()] = m.GetIndex()
+	c.relayedAcks.syncedIndex[m.GetFrom()] = m.GetIndex()
 	for _, id := range c.conf.peers {
-		if id.Raft() != m.GetFrom() && c.matches.proposed[id] > before && c.opts.Far(id) {
+		if id.Raft() != m.GetFrom() && c.relayedAcks.lastProposedIndex[id] > oldMatch && c.opts.Far(id) {
 			c.out.Send = append(c.out.Send, OutgoingMessage{id, &relayedFollowerAck{c.term, m.GetFrom(), m.GetIndex()}})
 		}
 	}
@@ -47,7 +47,7 @@ func (c *Core) receiveMatch(from cluster.PeerID, body wire.UndecodedMessage) err
 	var m relayedFollowerAck
 	err := body.DecodeInto(&m)
 	if _, known := c.peerIDs[m.peer]; err == nil && known && from == c.leader && m.term == c.term {
-		c.matches.synced[m.peer] = max(c.matches.synced[m.peer], m.index)
+		c.relayedAcks.syncedIndex[m.peer] = max(c.relayedAcks.syncedIndex[m.peer], m.index)
 	}
 	return err
 }
@@ -56,7 +56,7 @@ func (c *Core) receiveMatch(from cluster.PeerID, body wire.UndecodedMessage) err
 // the acknowledgements that were passed on to it.
 func (c *Core) Match(peer cluster.PeerID) (index uint64) {
 	if !c.leading {
-		return c.matches.synced[peer.Raft()]
+		return c.relayedAcks.syncedIndex[peer.Raft()]
 	}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if id == peer.Raft() {
@@ -70,24 +70,24 @@ func (c *Core) Match(peer cluster.PeerID) (index uint64) {
 // a follower it may never get there. AwaitMatch returns fault.Closed unless the replica runs.
 func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint64) (uint64, error) {
 	const op = "wait for another log"
-	if !g.looping.Load() {
+	if !g.coreRunning.Load() {
 		return 0, fault.New(op, fault.Closed, "")
 	}
 
-	var reached uint64
+	var matchIndex uint64
 	waiter := &conditionWaiter{done: make(chan struct{}), isMet: func() bool {
-		reached = g.core.Match(peer)
-		return reached >= index || ctx.Err() != nil
+		matchIndex = g.core.Match(peer)
+		return matchIndex >= index || ctx.Err() != nil
 	}}
 	g.inbox.post(func() {
 		g.core.servePromptly(peer)
-		g.conditions = append(g.conditions, waiter)
+		g.conditionWaiters = append(g.conditionWaiters, waiter)
 	})
 	defer context.AfterFunc(ctx, func() { g.inbox.post(func() {}) })() // a turn calls isMet
 
 	select {
 	case <-waiter.done:
-		return reached, nil
+		return matchIndex, nil
 	case <-g.closed:
 		return 0, fault.New(op, fault.Closed, "")
 	}

@@ -22,7 +22,7 @@ const catchUpLagMax = 1000
 type memberChange struct {
 	voters, learners []cluster.PeerID // sorted, disjoint
 	token            uint64
-	underWay         bool          // a step was proposed
+	stepProposed     bool          // a step was proposed
 	proposedAt       time.Duration // when the step was proposed
 }
 
@@ -48,10 +48,10 @@ func (c *Core) SetMembers(now time.Duration, voters, learners []cluster.PeerID) 
 	}
 
 	c.endChange(fault.New(op, fault.Conflict, "replaced by another wish"))
-	c.tokens++
-	c.change = &memberChange{voters: voters, learners: learners, token: c.tokens}
+	c.lastToken++
+	c.pendingChange = &memberChange{voters: voters, learners: learners, token: c.lastToken}
 	c.advanceChange()
-	return c.tokens, nil
+	return c.lastToken, nil
 }
 
 // sortedIDs returns the ids in order, without duplicates.
@@ -63,20 +63,20 @@ func sortedIDs(ids []cluster.PeerID) []cluster.PeerID {
 
 // endChange answers the request for the change; nil means success.
 func (c *Core) endChange(err error) {
-	if c.change == nil {
+	if c.pendingChange == nil {
 		return
 	}
-	c.out.Changed = append(c.out.Changed, MemberChangeResult{c.change.token, err})
-	c.change = nil
+	c.out.Changed = append(c.out.Changed, MemberChangeResult{c.pendingChange.token, err})
+	c.pendingChange = nil
 }
 
 // advanceChange takes the next step towards the requested membership, if a step is possible.
 func (c *Core) advanceChange() {
 	// A joint configuration must end before the next step can be proposed.
-	if c.change == nil || !c.leading || len(c.conf.state.GetVotersOutgoing()) > 0 {
+	if c.pendingChange == nil || !c.leading || len(c.conf.state.GetVotersOutgoing()) > 0 {
 		return
 	}
-	if c.change.underWay && c.now-c.change.proposedAt < c.scaleTimeout(stepRetryDelay) {
+	if c.pendingChange.stepProposed && c.now-c.pendingChange.proposedAt < c.scaleTimeout(stepRetryDelay) {
 		return
 	}
 
@@ -84,24 +84,24 @@ func (c *Core) advanceChange() {
 	switch {
 	case !successor.IsZero():
 		c.node.TransferLeader(successor.Raft())
-	case len(steps) > 0 && (c.termIndex == 0 || c.applied < c.termIndex):
+	case len(steps) > 0 && (c.termIndex == 0 || c.appliedIndex < c.termIndex):
 		// The library would drop the step, because an entry of an earlier term might be a change too.
 	case len(steps) > 0:
-		peers := append(slices.Clone(c.conf.peers), c.change.voters...)
+		peers := append(slices.Clone(c.conf.peers), c.pendingChange.voters...)
 		cc := &pb.ConfChangeV2{
 			Transition: pb.ConfChangeTransitionJointImplicit.Enum(),
 			Changes:    steps,
-			Context:    appendPeers(nil, sortedIDs(append(peers, c.change.learners...))),
+			Context:    appendPeers(nil, sortedIDs(append(peers, c.pendingChange.learners...))),
 		}
 
 		// A single change is safe without joint consensus.
 		if len(steps) == 1 {
 			cc.Transition = pb.ConfChangeTransitionAuto.Enum()
 		}
-		c.change.underWay = true
-		c.change.proposedAt = c.now
+		c.pendingChange.stepProposed = true
+		c.pendingChange.proposedAt = c.now
 		_ = c.node.ProposeConfChange(cc)
-	case c.isChangeComplete() && !c.unsavedConfChanges.anyUpTo(c.commit): // the others have been told
+	case c.isChangeComplete() && !c.unsavedConfChanges.anyUpTo(c.commitIndex): // the others have been told
 		c.endChange(nil)
 	}
 }
@@ -124,55 +124,55 @@ func (c *Core) nextConfSteps() (steps []*pb.ConfChangeSingle, successor cluster.
 	replicas := c.progress()
 	caughtUp := func(id cluster.PeerID) bool {
 		pr := replicas[id.Raft()]
-		return pr.RecentActive && pr.Match > 0 && pr.Match+catchUpLagMax >= c.commit
+		return pr.RecentActive && pr.Match > 0 && pr.Match+catchUpLagMax >= c.commitIndex
 	}
 
 	// New voters begin as learners, and get their votes only when all of them have caught up.
-	ready := true
-	for _, id := range c.change.voters {
+	allCaughtUp := true
+	for _, id := range c.pendingChange.voters {
 		if has(state.Voters, id) {
 			continue
 		}
 		if !has(state.Learners, id) {
 			add(pb.ConfChangeAddLearnerNode, id)
 		}
-		ready = ready && caughtUp(id)
+		allCaughtUp = allCaughtUp && caughtUp(id)
 	}
-	if len(steps) > 0 || !ready {
+	if len(steps) > 0 || !allCaughtUp {
 		return steps, cluster.PeerID{}
 	}
 
 	// This leader keeps its own vote. A successor must remove it.
-	next := slices.Clone(c.change.voters)
-	keepSelf := !slices.Contains(next, c.opts.Self)
+	nextVoters := slices.Clone(c.pendingChange.voters)
+	keepSelf := !slices.Contains(nextVoters, c.opts.Self)
 	if keepSelf {
-		for _, id := range next { // one that already votes; if none does, all become voters first
+		for _, id := range nextVoters { // one that already votes; if none does, all become voters first
 			if has(state.Voters, id) && caughtUp(id) {
 				return nil, id
 			}
 		}
-		next = append(next, c.opts.Self)
+		nextVoters = append(nextVoters, c.opts.Self)
 	}
 
 	// A majority of the next voters must be able to take part.
-	if present := slices.DeleteFunc(slices.Clone(next),
-		func(id cluster.PeerID) bool { return !caughtUp(id) }); 2*len(present) <= len(next) {
+	if present := slices.DeleteFunc(slices.Clone(nextVoters),
+		func(id cluster.PeerID) bool { return !caughtUp(id) }); 2*len(present) <= len(nextVoters) {
 		return nil, cluster.PeerID{}
 	}
 
-	for _, id := range c.change.voters {
+	for _, id := range c.pendingChange.voters {
 		if !has(state.Voters, id) {
 			add(pb.ConfChangeAddNode, id)
 		}
 	}
-	for _, id := range c.change.learners {
+	for _, id := range c.pendingChange.learners {
 		if !has(state.Learners, id) && !has(state.LearnersNext, id) && !(keepSelf && id == c.opts.Self) {
 			add(pb.ConfChangeAddLearnerNode, id)
 		}
 	}
 	for _, id := range c.conf.peers {
-		gone := !slices.Contains(c.change.voters, id) && !slices.Contains(c.change.learners, id)
-		if gone && (has(state.Voters, id) || has(state.Learners, id)) && !(keepSelf && id == c.opts.Self) {
+		removed := !slices.Contains(c.pendingChange.voters, id) && !slices.Contains(c.pendingChange.learners, id)
+		if removed && (has(state.Voters, id) || has(state.Learners, id)) && !(keepSelf && id == c.opts.Self) {
 			add(pb.ConfChangeRemoveNode, id)
 		}
 	}
@@ -182,7 +182,7 @@ func (c *Core) nextConfSteps() (steps []*pb.ConfChangeSingle, successor cluster.
 // isChangeComplete reports whether the configuration is the requested one.
 func (c *Core) isChangeComplete() bool {
 	voters, learners := c.Members()
-	return slices.Equal(voters, c.change.voters) && slices.Equal(learners, c.change.learners)
+	return slices.Equal(voters, c.pendingChange.voters) && slices.Equal(learners, c.pendingChange.learners)
 }
 
 // progress returns the leader's record of each replica. RecentActive means that the replica answered within the last
@@ -215,8 +215,8 @@ func (c *Core) reconfigure(e *Entry) {
 	c.registerPeers(e.peers...)
 	c.confIndex = e.Index
 	c.conf.state = c.node.ApplyConfChange(e.change)
-	if c.change != nil {
-		c.change.underWay = false
+	if c.pendingChange != nil {
+		c.pendingChange.stepProposed = false
 	}
 	if removesPeer(e.change) {
 		c.lastRemoval = c.now
@@ -237,11 +237,11 @@ func (c *Core) reconfigure(e *Entry) {
 // retryTakeOver repeats the leader's recent request to take over. The library ignores the request until this peer has
 // applied the change that gives it a vote, and the log would stand still until the leader gives up.
 func (c *Core) retryTakeOver() {
-	if m := c.takeOver.msg; m != nil && m.GetTerm() == c.term &&
-		c.now-c.takeOver.sentAt < c.scaleTimeout(electionTicks*Tick) {
+	if m := c.takeOverRequest.msg; m != nil && m.GetTerm() == c.term &&
+		c.now-c.takeOverRequest.sentAt < c.scaleTimeout(electionTicks*Tick) {
 		_ = c.node.Step(m)
 	}
-	c.takeOver = sentVoteRequest{}
+	c.takeOverRequest = sentVoteRequest{}
 }
 
 // Transfer begins to hand leadership to a voter. A zero id selects the voter with the longest log, among those
@@ -254,14 +254,14 @@ func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 	}
 
 	if to.IsZero() {
-		var best uint64
+		var bestMatch uint64
 		progress := c.progress()
 		for _, id := range c.conf.peers {
 			pr, ok := progress[id.Raft()]
-			votes := slices.Contains(c.conf.state.Voters, id.Raft())
-			if ok && votes && id != c.opts.Self && pr.RecentActive && pr.Match >= best && !c.isStalled(id) {
+			isVoter := slices.Contains(c.conf.state.Voters, id.Raft())
+			if ok && isVoter && id != c.opts.Self && pr.RecentActive && pr.Match >= bestMatch && !c.isStalled(id) {
 				to = id
-				best = pr.Match
+				bestMatch = pr.Match
 			}
 		}
 	}
@@ -285,7 +285,7 @@ func (c *Core) watchSnapshots() {
 	if !c.leading {
 		return
 	}
-	c.catchUps.forgetSilent(c.isResponsive)
+	c.catchUpChooser.forgetSilent(c.isResponsive)
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if pr.State == tracker.StateSnapshot &&
 			c.now-c.lastPull[id] > latency.ScaleTimeout(snapshotIdleTimeout, c.delayOf(c.peerIDs[id])) {
@@ -347,9 +347,9 @@ type ReplicaProgress struct {
 func (c *Core) Status(now time.Duration) Status {
 	status := Status{
 		Self: c.opts.Self, Leader: c.leader, Leading: c.leading, Term: c.term,
-		Commit: c.commit, Applied: c.applied, First: c.log.First(), Last: c.log.Last(),
+		Commit: c.commitIndex, Applied: c.appliedIndex, First: c.log.First(), Last: c.log.Last(),
 		Joint:    len(c.conf.state.GetVotersOutgoing()) > 0,
-		Released: c.holder.Released(), Window: len(c.inFlight),
+		Released: c.leaseHolder.Released(), Window: len(c.inFlight),
 	}
 	status.Voters, status.Learners = c.Members()
 	status.Lease, status.LeaseUntil = c.Lease(now)
@@ -357,15 +357,16 @@ func (c *Core) Status(now time.Duration) Status {
 		return status
 	}
 
-	status.Changing = c.change != nil
-	status.Behind = c.table.LaggingHolders()
+	status.Changing = c.pendingChange != nil
+	status.Behind = c.leaseTable.LaggingHolders()
 	status.Laggard = c.worstLaggard()
-	status.Holders, status.HoldersKnown = c.table.Holders()
-	status.Proposed = maps.Clone(c.proposed)
+	status.Holders, status.HoldersKnown = c.leaseTable.Holders()
+	status.Proposed = maps.Clone(c.proposalCounts)
 	status.Match = map[cluster.PeerID]ReplicaProgress{}
 	for id, pr := range c.progress() {
 		peer := c.peerIDs[id]
-		status.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.table.FirstUnseen(peer), c.isPeerIdle(peer),
+		status.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.leaseTable.FirstUnseen(peer),
+			c.isPeerIdle(peer),
 			c.getsBatches(id)}
 	}
 	return status

@@ -26,10 +26,10 @@ func (c *Core) entriesAppended(entries []*pb.Entry) {
 	}
 
 	c.recordProposers(entries)
-	c.tail = nil
+	c.lastWrittenEntry = nil
 	if last := entries[len(entries)-1]; last.GetType() == pb.EntryNormal && len(last.GetData()) > 0 &&
 		!isLimitEntry(last.GetData()) {
-		c.tail = last
+		c.lastWrittenEntry = last
 	}
 }
 
@@ -42,8 +42,8 @@ func (c *Core) recordProposers(entries []*pb.Entry) {
 	}
 
 	c.recordUrgent(entries)
-	if entries[0].GetIndex() == c.commit+1 && len(entries) == 1 {
-		c.soloEntry = c.commit + 1
+	if entries[0].GetIndex() == c.commitIndex+1 && len(entries) == 1 {
+		c.soloEntry = c.commitIndex + 1
 	}
 	if len(c.sessionOwner) == 0 {
 		return
@@ -58,7 +58,7 @@ func (c *Core) recordProposers(entries []*pb.Entry) {
 			from, ok := c.sessionOwner[p.Session]
 			if n := len(c.awaitedBy[from]); ok && (n == 0 || c.awaitedBy[from][n-1] != e.GetIndex()) {
 				c.awaitedBy[from] = append(c.awaitedBy[from], e.GetIndex())
-				c.matches.proposed[from] = e.GetIndex()
+				c.relayedAcks.lastProposedIndex[from] = e.GetIndex()
 			}
 		}
 	}
@@ -82,12 +82,12 @@ func (c *Core) dropPrepared() {
 // if that entry is the next one to apply. The leader normally prepares nothing. It prepares an entry only if a distant
 // proposer counts the acknowledgements of that entry itself (shortcut.go).
 func (c *Core) prepareNext() {
-	e := c.tail
-	c.tail = nil
-	if e == nil || e.GetIndex() != c.handedToApply+1 || e.GetTerm() != c.term {
+	e := c.lastWrittenEntry
+	c.lastWrittenEntry = nil
+	if e == nil || e.GetIndex() != c.dispatchedIndex+1 || e.GetTerm() != c.term {
 		return
 	}
-	if o := c.shortcut.offered; c.leading && (o == nil || o.index != e.GetIndex()) {
+	if o := c.shortcut.offer; c.leading && (o == nil || o.index != e.GetIndex()) {
 		return
 	}
 
@@ -134,7 +134,7 @@ func (c *Core) sendPrepared() {
 	if !e.kernelAcked || (!c.preparedLogged && !c.leading) || c.leader.IsZero() {
 		return
 	}
-	ack, ok := c.holder.AnnouncePrepared(c.now, e.Index, e.Term)
+	ack, ok := c.leaseHolder.AnnouncePrepared(c.now, e.Index, e.Term)
 	switch {
 	case !ok:
 	case c.leading:
@@ -153,6 +153,6 @@ func (c *Core) peerAckedPrepared(from cluster.PeerID, ack lease.EarlyInvalidatio
 		c.recordPrepareAck(from, ack)
 	} else if ack.Term == c.term {
 		c.acksEarly[from] = true
-		c.table.HandlePrepareAck(c.now, from, ack)
+		c.leaseTable.HandlePrepareAck(c.now, from, ack)
 	}
 }

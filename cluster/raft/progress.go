@@ -25,18 +25,18 @@ func (c CatchUpProgress) Percent() (percent int, ok bool) {
 
 // lagTracker measures a replica's progress towards the newest entry that it knows to be committed.
 type lagTracker struct {
-	active   bool
-	from, to uint64
+	active                  bool
+	startIndex, targetIndex uint64
 }
 
 // observe records the applied and the committed index. A catch-up begins when more than catchUpLagMax entries are
 // missing, and ends when few are. It does not wait for zero, because a busy log always grows.
 func (l *lagTracker) observe(applied, committed uint64) {
-	l.to = max(l.to, committed)
-	missing := l.to - min(applied, l.to)
+	l.targetIndex = max(l.targetIndex, committed)
+	missing := l.targetIndex - min(applied, l.targetIndex)
 	if !l.active && missing > catchUpLagMax {
 		l.active = true
-		l.from = applied
+		l.startIndex = applied
 	}
 	l.active = l.active && missing > catchUpLagMax/10
 }
@@ -45,24 +45,26 @@ func (l *lagTracker) progress(applied uint64) CatchUpProgress {
 	if !l.active {
 		return CatchUpProgress{}
 	}
-	return CatchUpProgress{Active: true, Done: applied - min(l.from, applied), Total: l.to - l.from}
+	return CatchUpProgress{Active: true, Done: applied - min(l.startIndex, applied),
+		Total: l.targetIndex - l.startIndex}
 }
 
 // snapshotDownloadProgress counts the bytes of a snapshot that is being installed. It is safe for concurrent use.
 type snapshotDownloadProgress struct {
-	active      atomic.Bool
-	done, total atomic.Int64 // total is an estimate, 0: unknown
+	active                atomic.Bool
+	doneBytes, totalBytes atomic.Int64 // total is an estimate, 0: unknown
 }
 
 func (p *snapshotDownloadProgress) begin() {
-	p.done.Store(0)
+	p.doneBytes.Store(0)
 	p.active.Store(true)
 }
 
 func (p *snapshotDownloadProgress) end() { p.active.Store(false) }
 
 func (p *snapshotDownloadProgress) progress() CatchUpProgress {
-	return CatchUpProgress{Active: p.active.Load(), Done: uint64(p.done.Load()), Total: uint64(p.total.Load())}
+	return CatchUpProgress{Active: p.active.Load(), Done: uint64(p.doneBytes.Load()),
+		Total: uint64(p.totalBytes.Load())}
 }
 
 // A leader adds the approximate size of a snapshot to the message that offers it. The consensus library does not use

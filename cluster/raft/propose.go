@@ -20,13 +20,13 @@ func (c *Core) Propose(now time.Duration, wallTime int64, body []byte) (seq uint
 	if len(c.inFlight) >= WindowMax {
 		return 0, fault.New("propose", fault.Busy, "%d proposals under way", len(c.inFlight))
 	}
-	c.seq++
+	c.lastSeq++
 	p := &pendingProposal{
-		proposal: Proposal{Session: c.opts.Session, Seq: c.seq, Time: wallTime, Body: body},
-		resendAt: now, retry: c.scaleTimeout(retryFirst),
+		proposal: Proposal{Session: c.opts.Session, Seq: c.lastSeq, Time: wallTime, Body: body},
+		resendAt: now, retryDelay: c.scaleTimeout(retryFirst),
 	}
 	c.inFlight = append(c.inFlight, p)
-	return c.seq, nil
+	return c.lastSeq, nil
 }
 
 // RenewSession begins another session, because the previous one has ended. Proposals of the previous session that are
@@ -58,40 +58,40 @@ func (c *Core) sendDueProposals() {
 		return
 	}
 
-	var due []Proposal
-	size := 0
+	var batch []Proposal
+	batchSize := 0
 	flush := func() {
-		if len(due) == 0 {
+		if len(batch) == 0 {
 			return
 		}
 		if c.leading {
-			c.enqueue(c.opts.Self, due)
+			c.enqueue(c.opts.Self, batch)
 		} else {
-			c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &forwardedProposals{due}})
+			c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &forwardedProposals{batch}})
 		}
-		due = nil
-		size = 0
+		batch = nil
+		batchSize = 0
 	}
 
-	queued := 0 // bytes up to p, which may still be on their way
+	queuedBytes := 0 // bytes up to p, which may still be on their way
 	for _, p := range c.inFlight {
-		queued += len(p.proposal.Body)
+		queuedBytes += len(p.proposal.Body)
 		if p.resendAt > c.now {
 			continue
 		}
 
 		// Large bodies before this one need time on a thin link, and an early copy would only add to them.
-		p.resendAt = c.now + p.retry + min(time.Duration(queued/largeBytes)*time.Second, 2*retryMax)
-		p.retry = min(2*p.retry, c.scaleTimeout(retryMax))
+		p.resendAt = c.now + p.retryDelay + min(time.Duration(queuedBytes/largeBytes)*time.Second, 2*retryMax)
+		p.retryDelay = min(2*p.retryDelay, c.scaleTimeout(retryMax))
 
 		// Proposals before the oldest one in flight have their answers, so the machine may forget them.
 		p.proposal.Low = c.inFlight[0].proposal.Seq
 
-		if len(due) == batchMax || size+len(p.proposal.Body) > batchBytesMax {
+		if len(batch) == batchMax || batchSize+len(p.proposal.Body) > batchBytesMax {
 			flush()
 		}
-		due = append(due, p.proposal)
-		size += len(p.proposal.Body) + 64
+		batch = append(batch, p.proposal)
+		batchSize += len(p.proposal.Body) + 64
 	}
 	flush()
 }
@@ -137,11 +137,11 @@ func (c *Core) enqueue(from cluster.PeerID, ps []Proposal) {
 	}
 	for _, p := range ps {
 		key := proposalKey{p.Session, p.Seq}
-		if _, known := c.accepted[key]; known || len(c.queue) >= queueMax {
+		if _, known := c.acceptedProposals[key]; known || len(c.queue) >= queueMax {
 			continue
 		}
-		c.accepted[key] = struct{}{}
-		c.proposed[from]++
+		c.acceptedProposals[key] = struct{}{}
+		c.proposalCounts[from]++
 		c.queue = append(c.queue, p)
 	}
 }

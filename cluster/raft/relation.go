@@ -55,10 +55,10 @@ func CompareLogs(a, b *wal.ReadOnlyLog) HistoryRelation {
 }
 
 // ReplayCommitted is Replay without the entries that no log knows to be committed.
-func (ml MergedLog) ReplayCommitted(ctx context.Context, m Machine, applied func(index uint64)) error {
+func (ml MergedLog) ReplayCommitted(ctx context.Context, m Machine, onApplied func(index uint64)) error {
 	var commit uint64
 	for _, l := range ml.logs {
 		commit = max(commit, l.Commit)
 	}
-	return ml.replay(ctx, m, commit, applied)
+	return ml.replay(ctx, m, commit, onApplied)
 }

@@ -41,7 +41,7 @@ func (g *Group) Status() Status {
 	select {
 	case <-g.closed:
 	default:
-		if !g.looping.Load() {
+		if !g.coreRunning.Load() {
 			return g.statusBeforeCore()
 		}
 		_ = g.runInTurn(context.Background(), func() {
@@ -83,14 +83,14 @@ func (g *Group) ReadIndex(ctx context.Context) (uint64, error) {
 	var token uint64
 	g.inbox.post(func() {
 		token = g.core.ReadIndex(g.now)
-		g.reads[token] = ch
+		g.readWaiters[token] = ch
 	})
 	select {
 	case index := <-ch:
 		return index, nil
 	case <-ctx.Done():
 		g.inbox.post(func() {
-			delete(g.reads, token)
+			delete(g.readWaiters, token)
 			g.core.CancelRead(token)
 		})
 		return 0, contextError(op, ctx)
@@ -108,22 +108,22 @@ func (g *Group) ReadIndex(ctx context.Context) (uint64, error) {
 func (g *Group) SetMembers(ctx context.Context, voters, learners []cluster.PeerID) error {
 	ch := make(chan error, 1)
 	var token uint64
-	var refused error
+	var refusalErr error
 	err := g.runInTurn(ctx, func() {
-		token, refused = g.core.SetMembers(g.now, voters, learners)
-		if refused == nil {
-			g.changes[token] = ch
+		token, refusalErr = g.core.SetMembers(g.now, voters, learners)
+		if refusalErr == nil {
+			g.changeWaiters[token] = ch
 		}
 	})
-	if err != nil || refused != nil {
-		return errors.Join(err, refused)
+	if err != nil || refusalErr != nil {
+		return errors.Join(err, refusalErr)
 	}
 
 	select {
 	case err := <-ch:
 		return err
 	case <-ctx.Done():
-		g.inbox.post(func() { delete(g.changes, token) })
+		g.inbox.post(func() { delete(g.changeWaiters, token) })
 		return contextError("set members", ctx)
 	case <-g.closed:
 		return fault.New("set members", fault.Closed, "")
@@ -135,9 +135,9 @@ func (g *Group) SetMembers(ctx context.Context, voters, learners []cluster.PeerI
 // up after a few election timeouts. It returns fault.NotLeader, fault.NotExist, fault.Invalid or fault.Timeout.
 func (g *Group) Transfer(ctx context.Context, to cluster.PeerID) error {
 	waiter := &conditionWaiter{done: make(chan struct{})}
-	var refused error
+	var refusalErr error
 	err := g.runInTurn(ctx, func() {
-		if refused = g.core.Transfer(g.now, to); refused != nil {
+		if refusalErr = g.core.Transfer(g.now, to); refusalErr != nil {
 			return
 		}
 		tries := 1
@@ -145,21 +145,21 @@ func (g *Group) Transfer(ctx context.Context, to cluster.PeerID) error {
 			if g.core.leading && !g.core.IsTransferring() { // given up: the other peer was not ready
 				tries++
 				if tries > transferTries || g.core.Transfer(g.now, to) != nil {
-					refused = fault.New("transfer", fault.Timeout, "%s did not take over", to.Short())
+					refusalErr = fault.New("transfer", fault.Timeout, "%s did not take over", to.Short())
 					return true
 				}
 			}
 			return !g.core.leading && !g.core.leader.IsZero()
 		}
-		g.conditions = append(g.conditions, waiter)
+		g.conditionWaiters = append(g.conditionWaiters, waiter)
 	})
-	if err != nil || refused != nil {
-		return errors.Join(err, refused)
+	if err != nil || refusalErr != nil {
+		return errors.Join(err, refusalErr)
 	}
 
 	select {
 	case <-waiter.done:
-		return refused
+		return refusalErr
 	case <-ctx.Done():
 		g.inbox.post(func() { waiter.abandoned = true })
 		return contextError("transfer", ctx)

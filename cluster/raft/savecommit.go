@@ -18,10 +18,10 @@ import (
 func (g *Group) SaveCommit(ctx context.Context) error {
 	w := &conditionWaiter{done: make(chan struct{})}
 	g.inbox.post(func() {
-		last := g.core.saveCommit()
-		synced := g.core.requestSyncNow()
-		w.isMet = func() bool { return synced() && !slices.Contains(g.core.pendingWrites, last) }
-		g.conditions = append(g.conditions, w)
+		lastWrite := g.core.saveCommit()
+		isSynced := g.core.requestSyncNow()
+		w.isMet = func() bool { return isSynced() && !slices.Contains(g.core.pendingWrites, lastWrite) }
+		g.conditionWaiters = append(g.conditionWaiters, w)
 	})
 	select {
 	case <-w.done:
@@ -36,8 +36,8 @@ func (g *Group) SaveCommit(ctx context.Context) error {
 // saveCommit writes the commit index unless a write has it already. It returns the newest unfinished write, or nil.
 func (c *Core) saveCommit() *LogWrite {
 	if c.hardUnsaved {
-		w := &LogWrite{tick: c.ticks}
-		w.Batch.Hard = new(c.hard)
+		w := &LogWrite{issuedTick: c.ticks}
+		w.Batch.Hard = new(c.hardState)
 		c.hardUnsaved = false
 		c.emitWrite(w, false)
 	}

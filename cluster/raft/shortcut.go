@@ -40,24 +40,24 @@ const shortcutPeersMax = 16
 // fastCommitPathState is a Core's state for the newest shortcut. A peer can take part as the leader, as the proposer,
 // or as another follower.
 type fastCommitPathState struct {
-	synced wal.LogPosition // the newest entry that this process has synced
+	syncedPos wal.LogPosition // the newest entry that this process has synced
 
-	offered *fastCommitOffer // at the leader
+	offer *fastCommitOffer // at the leader
 	// at the leader: a proposer may already know that this index is committed; reads must include it
-	promised uint64
+	promisedIndex uint64
 
-	copyTo ackToProposerRequest // at another follower
+	ackForwardRequest ackToProposerRequest // at another follower
 
-	conditions  *fastCommitRequiredAcks               // at the proposer, until the entry is released
-	prepareAcks map[uint64]lease.EarlyInvalidationAck // at the proposer: the newest one of each follower
+	requiredAcks *fastCommitRequiredAcks               // at the proposer, until the entry is released
+	prepareAcks  map[uint64]lease.EarlyInvalidationAck // at the proposer: the newest one of each follower
 }
 
 // fastCommitOffer is a shortcut at the leader, until the leader has sent all its conditions.
 type fastCommitOffer struct {
-	index     uint64
-	to        cluster.PeerID
-	committed bool // the list of voters was sent
-	releases  bool // so was a list of holders
+	index       uint64
+	proposer    cluster.PeerID
+	votersSent  bool // the list of voters was sent
+	holdersSent bool // so was a list of holders
 }
 
 func (c *Core) hasShortcuts() bool { return c.opts.Far != nil && len(c.conf.peers) <= shortcutPeersMax }
@@ -75,7 +75,7 @@ func (c *Core) offerShortcut(index uint64) {
 	}
 
 	to := c.conf.peers[n]
-	c.shortcut.offered = &fastCommitOffer{index: index, to: to}
+	c.shortcut.offer = &fastCommitOffer{index: index, proposer: to}
 	for _, id := range c.conf.peers {
 		if id != to && id != c.opts.Self {
 			c.out.Send = append(c.out.Send, OutgoingMessage{id, &ackToProposerRequest{index, to.Raft()}})
@@ -88,53 +88,54 @@ func (c *Core) offerShortcut(index uint64) {
 // holders follow in a second message. A holder that applies the entry before its kernel has acknowledged it reports
 // only to the leader. So a last message says when the release waits for the proposer alone.
 func (c *Core) sendRequiredAcks() {
-	offer := c.shortcut.offered
+	offer := c.shortcut.offer
 	if offer == nil {
 		return
 	}
-	if !c.leading || c.holder.Released().Has(offer.index) || c.isChangingMembers() {
-		c.shortcut.offered = nil
+	if !c.leading || c.leaseHolder.Released().Has(offer.index) || c.isChangingMembers() {
+		c.shortcut.offer = nil
 		return
 	}
 
 	// c.conf has the voters as of the last applied entry. So wait until all entries before this one are applied.
-	if !c.hasSynced(c.term, offer.index) || c.applied+1 < offer.index {
+	if !c.hasSynced(c.term, offer.index) || c.appliedIndex+1 < offer.index {
 		return
 	}
 
-	cond := &fastCommitRequiredAcks{term: c.term, index: offer.index, voters: slices.Clone(c.conf.state.GetVoters())}
-	if !c.table.LacksAck(c.opts.Self, offer.index) {
+	required := &fastCommitRequiredAcks{term: c.term, index: offer.index,
+		voters: slices.Clone(c.conf.state.GetVoters())}
+	if !c.leaseTable.LacksAck(c.opts.Self, offer.index) {
 		var holders []lease.AwaitedHolder
-		holders, cond.releases = c.table.AllowShortcut(offer.index)
+		holders, required.hasHolders = c.leaseTable.AllowShortcut(offer.index)
 		for _, h := range holders {
-			cond.holders = append(cond.holders, leaseHolder{h.Peer.Raft(), h.Lease})
+			required.holders = append(required.holders, leaseHolder{h.Peer.Raft(), h.Lease})
 		}
 	}
 	// Once only the proposer is left to wait for, this message is the last. Otherwise only news is sent.
-	if cond.releases && !slices.ContainsFunc(cond.holders, func(h leaseHolder) bool {
-		return h.peer != offer.to.Raft()
+	if required.hasHolders && !slices.ContainsFunc(required.holders, func(h leaseHolder) bool {
+		return h.peer != offer.proposer.Raft()
 	}) {
-		c.shortcut.offered = nil
-	} else if offer.committed && (offer.releases || !cond.releases) {
+		c.shortcut.offer = nil
+	} else if offer.votersSent && (offer.holdersSent || !required.hasHolders) {
 		return
 	}
 
-	offer.committed = true
-	offer.releases = cond.releases
+	offer.votersSent = true
+	offer.holdersSent = required.hasHolders
 
 	// The proposer may now commit the entry before this leader does, so reads must include it.
-	c.shortcut.promised = offer.index
-	c.out.Send = append(c.out.Send, OutgoingMessage{offer.to, cond})
+	c.shortcut.promisedIndex = offer.index
+	c.out.Send = append(c.out.Send, OutgoingMessage{offer.proposer, required})
 }
 
 // hasSynced reports whether the log on disk has the entry that the leader of term made at index.
 func (c *Core) hasSynced(term, index uint64) bool {
-	return c.shortcut.synced.Term == term && c.shortcut.synced.Index >= index
+	return c.shortcut.syncedPos.Term == term && c.shortcut.syncedPos.Index >= index
 }
 
 // forwardPrepareAck sends a follower's acknowledgement to the proposer, if the leader has asked for that.
 func (c *Core) forwardPrepareAck(m lease.EarlyInvalidationAck) {
-	if to, ok := c.peerIDs[c.shortcut.copyTo.peer]; ok && c.shortcut.copyTo.index == m.Index {
+	if to, ok := c.peerIDs[c.shortcut.ackForwardRequest.peer]; ok && c.shortcut.ackForwardRequest.index == m.Index {
 		c.out.Send = append(c.out.Send, OutgoingMessage{to, &m})
 	}
 }
@@ -151,53 +152,53 @@ func (c *Core) recordPrepareAck(from cluster.PeerID, m lease.EarlyInvalidationAc
 // takeShortcut runs at the proposer. It treats the entry as committed once a majority of the voters has synced it. It
 // treats the entry as released once it is applied here and all listed holders have acknowledged it.
 func (c *Core) takeShortcut() {
-	cond := c.shortcut.conditions
-	if cond == nil {
+	required := c.shortcut.requiredAcks
+	if required == nil {
 		return
 	}
-	if cond.term != c.term || c.leader.IsZero() || c.leading || c.holder.Released().Has(cond.index) {
-		c.shortcut.conditions = nil
+	if required.term != c.term || c.leader.IsZero() || c.leading || c.leaseHolder.Released().Has(required.index) {
+		c.shortcut.requiredAcks = nil
 		return
 	}
-	if !c.hasSynced(cond.term, cond.index) {
+	if !c.hasSynced(required.term, required.index) {
 		return
 	}
 
-	if c.commit < cond.index && !cond.stepped && c.hasMajority(cond) {
-		cond.stepped = true
+	if c.commitIndex < required.index && !required.commitReported && c.hasMajority(required) {
+		required.commitReported = true
 		// Tell the library of the commit with the message that the leader will send anyway.
 		_ = c.node.Step(&pb.Message{
-			Type: pb.MsgApp.Enum(), From: new(c.leader.Raft()), To: new(c.id), Term: new(cond.term),
-			Index: new(cond.index), LogTerm: new(cond.term), Commit: new(cond.index),
+			Type: pb.MsgApp.Enum(), From: new(c.leader.Raft()), To: new(c.id), Term: new(required.term),
+			Index: new(required.index), LogTerm: new(required.term), Commit: new(required.index),
 		})
 	}
-	isAwaited := func(h leaseHolder) bool { return c.lacksAck(cond, h) }
-	if c.applied >= cond.index && cond.releases && !slices.ContainsFunc(cond.holders, isAwaited) {
-		c.holder.HandleRelease(lease.AllAckedChangesNotice{Released: lease.NewLogIndexSet(cond.index, nil)})
-		c.shortcut.conditions = nil
+	isAwaited := func(h leaseHolder) bool { return c.lacksAck(required, h) }
+	if c.appliedIndex >= required.index && required.hasHolders && !slices.ContainsFunc(required.holders, isAwaited) {
+		c.leaseHolder.HandleRelease(lease.AllAckedChangesNotice{Released: lease.NewLogIndexSet(required.index, nil)})
+		c.shortcut.requiredAcks = nil
 	}
 }
 
 // hasMajority reports whether a majority of the voters has synced the entry. The caller has checked that the leader and
 // this peer have synced it.
-func (c *Core) hasMajority(cond *fastCommitRequiredAcks) bool {
+func (c *Core) hasMajority(required *fastCommitRequiredAcks) bool {
 	n := 0
-	for _, v := range cond.voters {
+	for _, v := range required.voters {
 		if m := c.shortcut.prepareAcks[v]; v == c.id || v == c.leader.Raft() ||
-			(m.Term == cond.term && m.Index >= cond.index) {
+			(m.Term == required.term && m.Index >= required.index) {
 			n++
 		}
 	}
-	return n > len(cond.voters)/2
+	return n > len(required.voters)/2
 }
 
 // lacksAck reports whether the proposer still waits for a holder's acknowledgement of the entry.
-func (c *Core) lacksAck(cond *fastCommitRequiredAcks, h leaseHolder) bool {
+func (c *Core) lacksAck(required *fastCommitRequiredAcks, h leaseHolder) bool {
 	if h.peer == c.id {
-		return !c.holder.HasAcknowledged(c.now, h.lease, cond.index)
+		return !c.leaseHolder.HasAcknowledged(c.now, h.lease, required.index)
 	}
 	m := c.shortcut.prepareAcks[h.peer]
-	return m.Lease != h.lease || m.Term != cond.term || m.Index < cond.index
+	return m.Lease != h.lease || m.Term != required.term || m.Index < required.index
 }
 
 // ackToProposerRequest asks a follower to send its lease.EarlyInvalidationAck of an entry to another peer, too.
@@ -220,10 +221,10 @@ func (m *ackToProposerRequest) Decode(b []byte) error {
 type fastCommitRequiredAcks struct {
 	term, index uint64
 	voters      []uint64 // the entry is committed when a majority of these has synced it
-	releases    bool     // holders is valid: the committed entry is released when all of them have acknowledged it
+	hasHolders  bool     // holders is valid: the committed entry is released when all of them have acknowledged it
 	holders     []leaseHolder
 
-	stepped bool // local to the proposer: it has told its consensus library of the commit
+	commitReported bool // local to the proposer: it has told its consensus library of the commit
 }
 
 // leaseHolder is a peer with a lease of this number.
@@ -237,7 +238,7 @@ func (m *fastCommitRequiredAcks) Append(b []byte) []byte {
 	for _, v := range m.voters {
 		b = wire.AppendUint(b, v)
 	}
-	b = wire.AppendUint(wire.AppendBool(b, m.releases), uint64(len(m.holders)))
+	b = wire.AppendUint(wire.AppendBool(b, m.hasHolders), uint64(len(m.holders)))
 	for _, h := range m.holders {
 		b = wire.AppendUint(wire.AppendUint(b, h.peer), h.lease)
 	}
@@ -250,7 +251,7 @@ func (m *fastCommitRequiredAcks) Decode(b []byte) error {
 	for range r.Count(membersMax) {
 		m.voters = append(m.voters, r.Uint())
 	}
-	m.releases = r.Bool()
+	m.hasHolders = r.Bool()
 	for range r.Count(membersMax) {
 		m.holders = append(m.holders, leaseHolder{r.Uint(), r.Uint()})
 	}

@@ -94,21 +94,21 @@ func (c *Core) adaptLeases() {
 		return
 	}
 	for _, id := range c.conf.peers {
-		c.table.SetNeededLength(id, lease.LengthFor(max(c.delays.delay, c.delayOf(id))))
+		c.leaseTable.SetNeededLength(id, lease.LengthFor(max(c.delays.delay, c.delayOf(id))))
 	}
-	if limit, wanted := c.table.NextLimit(c.now); wanted && c.node.Propose(newLimitEntry(limit)) == nil {
-		c.table.LimitProposed(limit)
+	if limit, wanted := c.leaseTable.NextLimit(c.now); wanted && c.node.Propose(newLimitEntry(limit)) == nil {
+		c.leaseTable.LimitProposed(limit)
 	}
 }
 
 // applyLimit keeps the limit of leases up to date after an entry was applied. A leader knows the limit once it has
 // applied all entries of earlier terms.
 func (c *Core) applyLimit(e *Entry) {
-	if e.limit != 0 {
-		c.conf.limit = e.limit
+	if e.leaseLimit != 0 {
+		c.conf.leaseLimit = e.leaseLimit
 	}
-	if c.leading && c.termIndex > 0 && e.Index >= c.termIndex && (e.limit != 0 || !c.delays.limitKnown) {
+	if c.leading && c.termIndex > 0 && e.Index >= c.termIndex && (e.leaseLimit != 0 || !c.delays.limitKnown) {
 		c.delays.limitKnown = true
-		c.table.LimitApplied(c.now, max(c.conf.limit, lease.Length))
+		c.leaseTable.LimitApplied(c.now, max(c.conf.leaseLimit, lease.Length))
 	}
 }

@@ -30,9 +30,9 @@ const (
 
 // servedSnapshots holds the snapshots that other peers pull from this one.
 type servedSnapshots struct {
-	mu     sync.Mutex
-	lastID uint64
-	open   []*servedSnapshot
+	mu        sync.Mutex
+	lastID    uint64
+	snapshots []*servedSnapshot
 }
 
 // servedSnapshot is one snapshot being pulled.
@@ -46,21 +46,21 @@ type servedSnapshot struct {
 	snap       Snapshot
 	lastNumber uint64 // number of the chunk in last
 	lastChunk  []byte
-	ended      bool
+	closed     bool
 }
 
 // add adds a snapshot for the first peer that asks.
 func (s *servedSnapshots) add(snap Snapshot, index uint64, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.open) >= servedMax {
-		s.dropLocked(slices.MinFunc(s.open, func(a, b *servedSnapshot) int {
+	for len(s.snapshots) >= servedMax {
+		s.dropLocked(slices.MinFunc(s.snapshots, func(a, b *servedSnapshot) int {
 			return cmp.Or(cmp.Compare(a.pullerCount(), b.pullerCount()), cmp.Compare(a.lastUsed, b.lastUsed))
 		}))
 	}
 	s.lastID++
 	e := &servedSnapshot{id: s.lastID, index: index, snap: snap, lastUsed: now}
-	s.open = append(s.open, e)
+	s.snapshots = append(s.snapshots, e)
 	return e
 }
 
@@ -76,7 +76,7 @@ func (e *servedSnapshot) pullerCount() int {
 func (s *servedSnapshots) claim(by cluster.PeerID, minIndex uint64, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, e := range s.open {
+	for _, e := range s.snapshots {
 		if e.puller.IsZero() && e.index >= minIndex {
 			e.puller = by
 			e.lastUsed = now
@@ -89,7 +89,7 @@ func (s *servedSnapshots) claim(by cluster.PeerID, minIndex uint64, now time.Dur
 func (s *servedSnapshots) find(id uint64, by cluster.PeerID, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, e := range s.open {
+	for _, e := range s.snapshots {
 		if e.id == id && e.puller == by {
 			e.lastUsed = now
 			return e
@@ -101,7 +101,7 @@ func (s *servedSnapshots) find(id uint64, by cluster.PeerID, now time.Duration) 
 func (s *servedSnapshots) expire(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, e := range slices.Clone(s.open) {
+	for _, e := range slices.Clone(s.snapshots) {
 		if idle := now - e.lastUsed; idle > pulledTimeout || (idle > unpulledTimeout && e.puller.IsZero()) {
 			s.dropLocked(e)
 		}
@@ -111,7 +111,7 @@ func (s *servedSnapshots) expire(now time.Duration) {
 func (s *servedSnapshots) clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, e := range slices.Clone(s.open) {
+	for _, e := range slices.Clone(s.snapshots) {
 		s.dropLocked(e)
 	}
 }
@@ -123,7 +123,7 @@ func (s *servedSnapshots) drop(e *servedSnapshot) {
 }
 
 func (s *servedSnapshots) dropLocked(e *servedSnapshot) {
-	s.open = slices.DeleteFunc(s.open, func(x *servedSnapshot) bool { return x == e })
+	s.snapshots = slices.DeleteFunc(s.snapshots, func(x *servedSnapshot) bool { return x == e })
 	e.close()
 }
 
@@ -131,8 +131,8 @@ func (s *servedSnapshots) dropLocked(e *servedSnapshot) {
 func (e *servedSnapshot) close() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if !e.ended {
-		e.ended = true
+	if !e.closed {
+		e.closed = true
 		e.snap.Close()
 	}
 }
@@ -142,7 +142,7 @@ func (e *servedSnapshot) readChunk(n uint64) ([]byte, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
-	case e.ended:
+	case e.closed:
 		return nil, fault.New("snapshot", fault.Stale, "closed")
 	case n == e.lastNumber && n > 0:
 		return e.lastChunk, nil
@@ -237,11 +237,11 @@ func (g *Group) serveSnapshotOpen(
 		return nil, err
 	}
 
-	served := g.served.claim(from, req.minIndex, g.options.Now())
+	served := g.servedSnapshots.claim(from, req.minIndex, g.options.Now())
 	if served == nil {
 		opened := make(chan *servedSnapshot, 1)
-		g.applier.push(applyJob{open: func(s Snapshot, index uint64) {
-			opened <- g.served.add(s, index, g.options.Now())
+		g.applyQueue.push(applyJob{onSnapshot: func(s Snapshot, index uint64) {
+			opened <- g.servedSnapshots.add(s, index, g.options.Now())
 		}})
 		select {
 		case <-opened:
@@ -250,7 +250,7 @@ func (g *Group) serveSnapshotOpen(
 		}
 
 		// Another peer may claim the new snapshot first, or it may be too old.
-		if served = g.served.claim(from, req.minIndex, g.options.Now()); served == nil {
+		if served = g.servedSnapshots.claim(from, req.minIndex, g.options.Now()); served == nil {
 			return nil, fault.New("snapshot", fault.NotExist, "of entry %d or later", req.minIndex)
 		}
 	}
@@ -276,7 +276,7 @@ func (g *Group) serveSnapshotOpen(
 		err = turnErr
 	}
 	if err != nil {
-		g.served.drop(served)
+		g.servedSnapshots.drop(served)
 		return nil, err
 	}
 	return reply, nil
@@ -289,18 +289,18 @@ func (g *Group) serveChunk(_ context.Context, from cluster.PeerID, body wire.Und
 		return nil, err
 	}
 
-	served := g.served.find(req.id, from, g.options.Now())
+	served := g.servedSnapshots.find(req.id, from, g.options.Now())
 	if served == nil {
 		return nil, fault.New("snapshot", fault.Stale, "snapshot %d", req.id)
 	}
 
 	b, err := served.readChunk(req.number)
 	if err != nil {
-		g.served.drop(served)
+		g.servedSnapshots.drop(served)
 		return nil, err
 	}
 	if len(b) == 0 {
-		g.served.drop(served)
+		g.servedSnapshots.drop(served)
 	}
 	g.inbox.offer(func() { g.core.SnapshotPulled(g.now, from) })
 	return &snapshotChunk{req.number, b}, nil
@@ -310,18 +310,20 @@ func (g *Group) serveChunk(_ context.Context, from cluster.PeerID, body wire.Und
 // snapshot, and then all others. It tries until it succeeds, ctx ends, or the machine itself fails.
 func (g *Group) fetchSnapshot(ctx context.Context, install *SnapshotInstall) error {
 	from := append([]cluster.PeerID{install.From}, install.conf.peers...)
-	g.pullProgress.total.Store(install.Bytes)
+	g.pullProgress.totalBytes.Store(install.Bytes)
 	opened, err := g.pullFromAny(ctx, from, install.Index)
 	if err == nil {
-		g.restored = opened
+		g.restoredSnapshot = opened
 	}
 	return err
 }
 
-func (g *Group) pullFromAny(ctx context.Context, from []cluster.PeerID, minIndex uint64) (*snapshotOpenReply, error) {
+func (g *Group) pullFromAny(
+	ctx context.Context, sources []cluster.PeerID, minIndex uint64,
+) (*snapshotOpenReply, error) {
 	wait := 100 * time.Millisecond
 	for {
-		for _, id := range from {
+		for _, id := range sources {
 			if id == g.options.Self || id.IsZero() {
 				continue
 			}
@@ -362,18 +364,19 @@ func (g *Group) pullSnapshot(
 
 	var callErr error
 	var number uint64
-	var invested time.Duration // in the chunks so far
+	var pullTime time.Duration // in the chunks so far
 	err = g.options.Machine.Restore(opened.index, func() ([]byte, error) {
 		number++
 		var chunk snapshotChunk
 		// A new pull would begin with the first chunk, so waiting for the peer is worth the time that it would lose.
-		for end := g.options.Now() + min(invested, pulledTimeout); ; {
+		for deadline := g.options.Now() + min(pullTime, pulledTimeout); ; {
 			began := g.options.Now()
 			if callErr = g.callWithRetries(ctx, from, &snapshotChunkRequest{opened.id, number},
 				&chunk); callErr == nil {
-				invested += g.options.Now() - began
+				pullTime += g.options.Now() - began
 			}
-			if !isUnanswered(callErr) || g.options.Now()+chunkRetryDelay > end || !clock.Sleep(ctx, chunkRetryDelay) {
+			if !isUnanswered(callErr) || g.options.Now()+chunkRetryDelay > deadline ||
+				!clock.Sleep(ctx, chunkRetryDelay) {
 				break
 			}
 		}
@@ -385,7 +388,7 @@ func (g *Group) pullSnapshot(
 			return nil, callErr
 		}
 
-		g.pullProgress.done.Add(int64(len(chunk.data)))
+		g.pullProgress.doneBytes.Add(int64(len(chunk.data)))
 		progress.Report(ctx)
 		return chunk.data, nil
 	})
@@ -441,10 +444,10 @@ func (g *Group) fetchState(ctx context.Context) error {
 // and it may be newer than the log's record. Without this step the log would seem to have lost its end at the next
 // start.
 func (g *Group) alignLog() error {
-	if g.restored == nil || g.options.Machine.Applied() != g.restored.index {
+	if g.restoredSnapshot == nil || g.options.Machine.Applied() != g.restoredSnapshot.index {
 		return nil
 	}
-	return g.beginAfter(g.restored)
+	return g.beginAfter(g.restoredSnapshot)
 }
 
 // beginAfter makes the log begin after a snapshot that is in the machine, unless the log reaches that far. The

@@ -20,7 +20,7 @@ func TestPulledSnapshotStaysOpen(t *testing.T) {
 	for i := range 3 * servedMax {
 		s.add(noSnapshot{}, uint64(i), time.Duration(i+1))
 	}
-	if s.find(pulled.id, puller, time.Second) != pulled || len(s.open) != servedMax {
-		t.Errorf("it is closed, or too many are open: %d", len(s.open))
+	if s.find(pulled.id, puller, time.Second) != pulled || len(s.snapshots) != servedMax {
+		t.Errorf("it is closed, or too many are open: %d", len(s.snapshots))
 	}
 }

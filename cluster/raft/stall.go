@@ -15,9 +15,9 @@ type DiskStallReporter interface {
 
 // A leader whose write hangs hands over by its own observation too, because Stalls may know nothing.
 const (
-	promptTicks = 10  // the other disks are prompt if they commit an entry in this time
-	writeTicks  = 40  // then the leader hands over if its own write takes longer than this
-	laggedTicks = 200 // otherwise it does so only if its write lasts for this time after the commit
+	fastCommitTicks    = 10  // the other disks are prompt if they commit an entry in this time
+	slowWriteTicks     = 40  // then the leader hands over if its own write takes longer than this
+	postCommitTicksMax = 200 // otherwise it does so only if its write lasts for this time after the commit
 )
 
 func (c *Core) isStalled(id cluster.PeerID) bool {
@@ -27,7 +27,7 @@ func (c *Core) isStalled(id cluster.PeerID) bool {
 // watchDisk gives up the lease and the leadership while this peer's disk hangs. The heartbeats continue, so no other
 // peer would take over by itself. The lease goes first, or the next leader would wait for this peer's mount.
 func (c *Core) watchDisk() {
-	c.holder.Abstain(c.opts.Stalls != nil && c.opts.Stalls.LogStalled())
+	c.leaseHolder.Abstain(c.opts.Stalls != nil && c.opts.Stalls.LogStalled())
 	if !c.leading || (!c.isOwnWriteLagging() && !c.isStalled(c.opts.Self)) || c.IsTransferring() {
 		return
 	}
@@ -44,16 +44,17 @@ func (c *Core) isOwnWriteLagging() bool {
 		if len(w.Batch.Entries) == 0 {
 			continue
 		}
-		if w.committed == 0 {
-			if c.commit >= w.Batch.Entries[0].Index {
-				w.committed = c.ticks
+		if w.committedTick == 0 {
+			if c.commitIndex >= w.Batch.Entries[0].Index {
+				w.committedTick = c.ticks
 			}
 			return false
 		}
 		if c.opts.Stalls != nil && c.opts.Stalls.Shared() { // the others wrote just before a common disk stalled
 			return false
 		}
-		return (w.committed-w.tick <= promptTicks && c.ticks-w.tick >= writeTicks) || c.ticks-w.committed >= laggedTicks
+		return (w.committedTick-w.issuedTick <= fastCommitTicks && c.ticks-w.issuedTick >= slowWriteTicks) ||
+			c.ticks-w.committedTick >= postCommitTicksMax
 	}
 	return false
 }

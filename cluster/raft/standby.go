@@ -26,20 +26,20 @@ func extraSilence(standby bool) time.Duration {
 // updateStandby begins and ends this peer's standby.
 func (c *Core) updateStandby() {
 	idle := &c.idle
-	var may, eager bool
-	if idle.batches && c.isLearner(c.id) && len(c.inFlight) == 0 {
-		may, eager = c.opts.Rests.Standby()
+	var allowed, eager bool
+	if idle.wantsBatches && c.isLearner(c.id) && len(c.inFlight) == 0 {
+		allowed, eager = c.opts.Rests.Standby()
 	}
-	if !may {
-		idle.lastNeeded = c.now
+	if !allowed {
+		idle.lastActiveAt = c.now
 	}
 
-	on := may && c.now-idle.lastNeeded >= c.opts.Rests.StandbyAfter()
+	on := allowed && c.now-idle.lastActiveAt >= c.opts.Rests.StandbyAfter()
 	if idle.standby && !on {
 		idle.lastRelease = c.now // the shorter silence counts from now
 	}
 	idle.standby = on
-	c.holder.SetStandby(on, on && eager)
+	c.leaseHolder.SetStandby(on, on && eager)
 }
 
 // OnStandby reports whether this peer is on standby.
@@ -48,9 +48,9 @@ func (c *Core) OnStandby() bool { return c.idle.standby }
 // heartbeatInterval returns the time between two heartbeats for a dormant learner. Each takes the learner's batch
 // along, and reveals a lost one.
 func (c *Core) heartbeatInterval(idle *leaselessPeerState) time.Duration {
-	lacks := idle.ackedUpTo < max(c.idlePeers.urgent, idle.askedUpTo) ||
-		(idle.ackedUpTo < c.commit && (idle.eager || !c.logHasCopy()))
-	if idle.standby && !lacks {
+	lacksEntries := idle.ackedUpTo < max(c.idlePeers.lastUrgentIndex, idle.requestedUpTo) ||
+		(idle.ackedUpTo < c.commitIndex && (idle.eager || !c.logHasCopy()))
+	if idle.standby && !lacksEntries {
 		return lease.StandbyReportInterval
 	}
 	return lease.IdleReportInterval
@@ -77,10 +77,10 @@ func (c *Core) logHasCopy() bool {
 func (c *Core) RequestReports(now time.Duration, index uint64) {
 	c.now = now
 	for _, s := range c.idlePeers.byID {
-		if s.ackedUpTo >= s.askedUpTo {
-			s.askedAt = now
+		if s.ackedUpTo >= s.requestedUpTo {
+			s.requestedAt = now
 		}
-		s.askedUpTo = max(s.askedUpTo, index)
+		s.requestedUpTo = max(s.requestedUpTo, index)
 	}
 }
 

@@ -71,10 +71,10 @@ func (s *QuorumLossSurvivorLog) Check(m Machine) error {
 			applied, s.log.First())
 	}
 
-	recognizer, canRecognize := m.(UnknownOpDetector)
+	detector, hasDetector := m.(UnknownOpDetector)
 	return s.forEachEntry(applied, func(e *Entry) error {
 		for _, p := range e.Proposals {
-			if canRecognize && !recognizer.Knows(p.Body) {
+			if hasDetector && !detector.Knows(p.Body) {
 				return fault.Advise(fault.New(op, fault.Unsupported, "entry %d was written by a newer dfs", e.Index),
 					"update dfs on this machine")
 			}

@@ -25,18 +25,21 @@ type sentVoteRequest struct {
 
 // winTie reports whether this peer ignores m in favour of its own bid, and remembers that.
 func (c *Core) winTie(m *pb.Message) bool {
-	wonInVain := c.wonTie.msg.GetTerm() == m.GetTerm() && c.wonTie.sentAt != c.bid.sentAt
-	if wonInVain || !c.isTie(m) {
+	wonEarlierTie := c.tieWinningPreVote.msg.GetTerm() == m.GetTerm() &&
+		c.tieWinningPreVote.sentAt != c.lastPreVote.sentAt
+	if wonEarlierTie || !c.isTie(m) {
 		return false
 	}
-	c.wonTie = c.bid
+	c.tieWinningPreVote = c.lastPreVote
 	return true
 }
 
 // isTie reports whether m asks for a pre-vote at the same time as this peer, and has no better claim.
 func (c *Core) isTie(m *pb.Message) bool {
-	own := c.bid.msg
-	return m.GetType() == pb.MsgPreVote && own != nil && c.now-c.bid.sentAt < c.scaleTimeout(tieWindow) &&
+	ownPreVote := c.lastPreVote.msg
+	return m.GetType() == pb.MsgPreVote && ownPreVote != nil &&
+		c.now-c.lastPreVote.sentAt < c.scaleTimeout(tieWindow) &&
 		m.GetFrom() < c.id &&
-		m.GetTerm() == own.GetTerm() && m.GetLogTerm() == own.GetLogTerm() && m.GetIndex() == own.GetIndex()
+		m.GetTerm() == ownPreVote.GetTerm() && m.GetLogTerm() == ownPreVote.GetLogTerm() &&
+		m.GetIndex() == ownPreVote.GetIndex()
 }

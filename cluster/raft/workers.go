@@ -16,22 +16,23 @@ type writeJob struct {
 }
 
 type compactionJob struct {
-	to, toMax uint64 // the index up to which the log is cut: normally, and if the disk is nearly full
-	conf      wal.EncodedMembership
+	cutIndex, cutIndexMax uint64 // the index up to which the log is cut: normally, and if the disk is nearly full
+	conf                  wal.EncodedMembership
 }
 
 // compact marks the log as synced, and deletes entries that neither this machine nor a reasonably slow follower needs.
 func (g *Group) compact() {
-	g.applier.push(applyJob{measure: true}) // for the next compaction
-	g.core.SetStateSize(g.size.Load())
+	g.applyQueue.push(applyJob{measureState: true}) // for the next compaction
+	g.core.SetStateSize(g.stateSize.Load())
 
-	durable := g.durable.Load()
-	applied := g.core.applied
-	toMax := min(durable, applied)
-	g.writer.push(writeJob{compact: &compactionJob{min(toMax, g.compactLimit(applied)), toMax, g.core.Conf()}})
+	durable := g.durableIndex.Load()
+	applied := g.core.appliedIndex
+	cutIndexMax := min(durable, applied)
+	g.writeQueue.push(writeJob{compact: &compactionJob{min(cutIndexMax, g.compactLimit(applied)), cutIndexMax,
+		g.core.Conf()}})
 
 	unflushed := g.log.Weight(durable, entryWeight) - g.log.Weight(max(durable, applied), entryWeight)
-	if g.flusher != nil && isFlushDue(unflushed, g.size.Load(), g.options.Keep) {
+	if g.flusher != nil && isFlushDue(unflushed, g.stateSize.Load(), g.options.Keep) {
 		g.flusher.request()
 	}
 }
@@ -39,39 +40,40 @@ func (g *Group) compact() {
 // compactLimit returns the index up to which the log may be cut. Later entries are kept for followers that are catching
 // up or were away for a while.
 func (g *Group) compactLimit(applied uint64) uint64 {
-	behind := func(n uint64) uint64 { return applied - min(applied, n) }
-	needed := max(g.core.cutLimit(), behind(holdEntriesMax))
+	indexBack := func(n uint64) uint64 { return applied - min(applied, n) }
+	followerLimit := max(g.core.cutLimit(), indexBack(holdEntriesMax))
 	if g.options.Keep > 0 {
-		return min(behind(g.options.Keep), needed)
+		return min(indexBack(g.options.Keep), followerLimit)
 	}
-	return min(max(g.core.catchUps.breakEvenIndex(), behind(keepEntriesMax)), behind(keepEntriesMin), needed)
+	return min(max(g.core.catchUpChooser.breakEvenIndex(), indexBack(keepEntriesMax)), indexBack(keepEntriesMin),
+		followerLimit)
 }
 
 // writeLoop is the goroutine that persists. It syncs all waiting writes together.
 func (g *Group) writeLoop(ctx context.Context) error {
 	for {
-		jobs := g.writer.takeAll(ctx.Done())
+		jobs := g.writeQueue.takeAll(ctx.Done())
 		if jobs == nil {
 			return nil
 		}
 
 		var batches []wal.Batch
-		var done []*LogWrite
+		var batchedWrites []*LogWrite
 		flush := func() error {
-			if len(done) == 0 {
+			if len(batchedWrites) == 0 {
 				return nil
 			}
 			if err := g.log.Save(batches...); err != nil {
 				return err
 			}
-			writes := done
+			writes := batchedWrites
 			g.inbox.post(func() {
 				for _, w := range writes {
 					g.core.Persisted(g.now, w)
 				}
 			})
 			batches = nil
-			done = nil
+			batchedWrites = nil
 			return nil
 		}
 
@@ -97,7 +99,7 @@ func (g *Group) writeLoop(ctx context.Context) error {
 			}
 
 			batches = append(batches, job.write.Batch)
-			done = append(done, job.write)
+			batchedWrites = append(batchedWrites, job.write)
 		}
 
 		if err := flush(); err != nil {
@@ -112,30 +114,30 @@ func (g *Group) runCompaction(job *compactionJob) error {
 	}
 
 	encrypts := g.options.Cipher.Enabled()
-	plain, err := g.log.HasPlainData()
+	hasPlaintext, err := g.log.HasPlainData()
 	if err != nil {
 		return err
 	}
-	g.encrypted.Store(encrypts && !plain)
-	if plain && g.flusher != nil {
+	g.encrypted.Store(encrypts && !hasPlaintext)
+	if hasPlaintext && g.flusher != nil {
 		g.flusher.request() // unencrypted entries can be deleted only after the state is flushed
 	}
 
-	g.holdForCheckpoint(job, plain)
-	if job.toMax == 0 {
+	g.holdForCheckpoint(job, hasPlaintext)
+	if job.cutIndexMax == 0 {
 		return nil
 	}
 
-	if err := g.log.Compact(job.to, job.conf); err != nil {
+	if err := g.log.Compact(job.cutIndex, job.conf); err != nil {
 		return err
 	}
 
 	// Plain data must go, and a full disk has no room for entries that only followers need.
-	if plain || (g.options.DiskNearlyFull != nil && g.options.DiskNearlyFull()) {
-		return g.log.Compact(job.toMax, job.conf)
+	if hasPlaintext || (g.options.DiskNearlyFull != nil && g.options.DiskNearlyFull()) {
+		return g.log.Compact(job.cutIndexMax, job.conf)
 	}
 	if g.log.Size() > g.options.KeepBytes {
-		return g.log.Compact(min(job.toMax, g.log.OldestWithin(g.options.KeepBytes/2, 0)), job.conf)
+		return g.log.Compact(min(job.cutIndexMax, g.log.OldestWithin(g.options.KeepBytes/2, 0)), job.conf)
 	}
 	return nil
 }
@@ -146,7 +148,7 @@ func (g *Group) Encrypted() bool { return g.encrypted.Load() }
 // awaitInstall makes the applier fetch a snapshot, and waits for it.
 func (g *Group) awaitInstall(ctx context.Context, install *SnapshotInstall) error {
 	done := make(chan error, 1)
-	g.applier.push(applyJob{install: install, done: done})
+	g.applyQueue.push(applyJob{install: install, done: done})
 	select {
 	case err := <-done:
 		return err
@@ -157,23 +159,23 @@ func (g *Group) awaitInstall(ctx context.Context, install *SnapshotInstall) erro
 
 // applyJob is one job for the goroutine that owns the machine.
 type applyJob struct {
-	apply   *ApplyBatch
-	prepare *EarlyCacheInvalidation
-	drop    bool // discard the prepared entry
-	then    func()
-	measure bool // measure how far the machine is durable
-	open    func(s Snapshot, index uint64)
-	install *SnapshotInstall
-	done    chan error
+	apply        *ApplyBatch
+	prepare      *EarlyCacheInvalidation
+	dropPrepared bool // discard the prepared entry
+	callback     func()
+	measureState bool // measure how far the machine is durable
+	onSnapshot   func(s Snapshot, index uint64)
+	install      *SnapshotInstall
+	done         chan error
 }
 
 // applyLoop is the goroutine that owns the machine.
 func (g *Group) applyLoop(ctx context.Context) error {
-	handedUpTo := g.coreStartIndex // newest entry that was handed out
-	defer g.unprepare()            // a prepared entry holds the machine's store open
+	lastDispatched := g.coreStartIndex // newest entry that was handed out
+	defer g.unprepare()                // a prepared entry holds the machine's store open
 
 	for {
-		jobs := g.applier.takeAll(ctx.Done())
+		jobs := g.applyQueue.takeAll(ctx.Done())
 		if jobs == nil {
 			return nil
 		}
@@ -185,29 +187,29 @@ func (g *Group) applyLoop(ctx context.Context) error {
 					if err := g.applyEntry(&job.apply.Entries[i]); err != nil {
 						return err
 					}
-					handedUpTo = job.apply.Entries[i].Index
+					lastDispatched = job.apply.Entries[i].Index
 				}
 				g.inbox.post(func() { g.core.Applied(g.now, job.apply) })
-			case job.then != nil:
-				job.then()
-			case job.drop:
+			case job.callback != nil:
+				job.callback()
+			case job.dropPrepared:
 				g.unprepare()
-			case job.measure:
+			case job.measureState:
 				g.measureState() // not after each entry, because it looks at every table
 			case job.prepare != nil:
-				g.prepareEntry(job.prepare, handedUpTo)
-			case job.open != nil:
+				g.prepareEntry(job.prepare, lastDispatched)
+			case job.onSnapshot != nil:
 				s, err := g.options.Machine.Snapshot()
 				if err != nil {
 					return fault.Wrap("raft snapshot", err)
 				}
-				job.open(s, max(handedUpTo, s.Index()))
+				job.onSnapshot(s, max(lastDispatched, s.Index()))
 			case job.install != nil:
 				// A prepared entry belongs to the state that the snapshot replaces.
 				g.unprepare()
 				err := g.fetchSnapshot(ctx, job.install)
 				if err == nil {
-					handedUpTo = job.install.Index
+					lastDispatched = job.install.Index
 				}
 				job.done <- err
 				if err != nil {
@@ -223,23 +225,23 @@ func (g *Group) applyLoop(ctx context.Context) error {
 }
 
 // prepareEntry makes the machine prepare an entry, if it can.
-func (g *Group) prepareEntry(req *EarlyCacheInvalidation, handedUpTo uint64) {
+func (g *Group) prepareEntry(req *EarlyCacheInvalidation, lastDispatched uint64) {
 	m, ok := g.options.Machine.(SpeculativeApplier)
-	if !ok || g.options.OnPrepared == nil || req.Index != handedUpTo+1 {
+	if !ok || g.options.OnPrepared == nil || req.Index != lastDispatched+1 {
 		return
 	}
 	if err := m.Prepare(req.Index, req.Proposals); err != nil {
 		return // Apply will report the error
 	}
-	g.prepared = true
+	g.hasPreparedEntry = true
 	g.options.OnPrepared(req.ID)
 }
 
 func (g *Group) unprepare() {
-	if !g.prepared {
+	if !g.hasPreparedEntry {
 		return
 	}
-	g.prepared = false
+	g.hasPreparedEntry = false
 	g.options.Machine.(SpeculativeApplier).Unprepare()
 	g.options.OnUnprepared()
 }
@@ -257,7 +259,7 @@ func (g *Group) applyEntry(e *Entry) error {
 		e.Results = results
 	}
 
-	g.prepared = false
+	g.hasPreparedEntry = false
 	if e.Index > g.lastReported {
 		g.lastReported = e.Index
 		if g.options.OnApplied != nil {

@@ -10,17 +10,17 @@ import (
 
 // logHistoryHandshake describes a peer's history. Peers exchange it on each new connection.
 type logHistoryHandshake struct {
-	tip     state.ChecksummedLogRange // of the committed entries
-	end     raft.EntryID              // the last entry of the log
-	serves  bool                      // the peer has a leader
-	answer  bool                      // it answers another greeting
-	differs bool                      // that greeting provably belongs to another history
+	tip            state.ChecksummedLogRange // of the committed entries
+	lastEntry      raft.EntryID              // the last entry of the log
+	hasLeader      bool                      // the peer has a leader
+	isReply        bool                      // it answers another greeting
+	historyDiffers bool                      // that greeting provably belongs to another history
 }
 
 func (h *logHistoryHandshake) fields(f *wire.FieldCodec) {
 	h.tip.Fields(f)
-	wire.Uints(f, &h.end.Index, &h.end.Term, &h.end.Fingerprint)
-	wire.Bools(f, &h.serves, &h.answer, &h.differs)
+	wire.Uints(f, &h.lastEntry.Index, &h.lastEntry.Term, &h.lastEntry.Fingerprint)
+	wire.Bools(f, &h.hasLeader, &h.isReply, &h.historyDiffers)
 }
 
 // historyRelation is the relation of another peer's history to that of this peer.
@@ -38,8 +38,8 @@ type ownHistory struct {
 	entryIDAt func(index uint64) raft.EntryID
 	// The history ranges of committed entries that the state lacked at the start. After a power cut they may hold the
 	// whole difference, and other peers call before they are applied.
-	replay         []state.ChecksummedLogRange
-	replayComplete bool // replay has all history ranges, because the state had none
+	unappliedRanges []state.ChecksummedLogRange
+	hasAllRanges    bool // replay has all history ranges, because the state had none
 }
 
 // addUnapplied adds the entries that unapplied lists to replay.
@@ -48,13 +48,13 @@ func (h *ownHistory) addUnapplied(unapplied func(func(uint64, []raft.Proposal)) 
 	if err != nil {
 		return err
 	}
-	h.replayComplete = tip.First == 0
+	h.hasAllRanges = tip.First == 0
 	return unapplied(func(index uint64, ps []raft.Proposal) {
 		tip = tip.Next(index, ps)
-		if n := len(h.replay); n > 0 && h.replay[n-1].First == tip.First {
-			h.replay = h.replay[:n-1]
+		if n := len(h.unappliedRanges); n > 0 && h.unappliedRanges[n-1].First == tip.First {
+			h.unappliedRanges = h.unappliedRanges[:n-1]
 		}
-		h.replay = append(h.replay, tip)
+		h.unappliedRanges = append(h.unappliedRanges, tip)
 	})
 }
 
@@ -67,8 +67,8 @@ func (h *ownHistory) tip() (state.ChecksummedLogRange, error) {
 
 func (h *ownHistory) tipOf(v state.View) (state.ChecksummedLogRange, error) {
 	tip, err := v.Tip()
-	if n := len(h.replay); n > 0 && h.replay[n-1].Last > tip.Last {
-		tip = h.replay[n-1]
+	if n := len(h.unappliedRanges); n > 0 && h.unappliedRanges[n-1].Last > tip.Last {
+		tip = h.unappliedRanges[n-1]
 	}
 	return tip, err
 }
@@ -82,34 +82,34 @@ func (h *ownHistory) logHasEnd(c state.ChecksummedLogRange) bool {
 // compare returns the relation to the history of the peer that sent greeting. It calls a history different only with
 // proof.
 func (h *ownHistory) compare(greeting logHistoryHandshake) (historyRelation, error) {
-	if p := h.entryIDAt(greeting.end.Index); greeting.differs ||
-		(p.Index != 0 && p.Term == greeting.end.Term && p != greeting.end) {
+	if p := h.entryIDAt(greeting.lastEntry.Index); greeting.historyDiffers ||
+		(p.Index != 0 && p.Term == greeting.lastEntry.Term && p != greeting.lastEntry) {
 		return historyDiffers, nil // Raft replaces an uncommitted entry only if its term differs
 	}
 
 	reader, applied := h.machine.At(0)
 	defer reader.Close()
 	v := state.NewView(reader)
-	own, err := h.tipOf(v)
-	if err != nil || greeting.tip.Last > max(own.Last, applied) {
+	ownTip, err := h.tipOf(v)
+	if err != nil || greeting.tip.Last > max(ownTip.Last, applied) {
 		return historyAhead, err
 	}
 
-	has, err := v.Contains(greeting.tip)
+	contained, err := v.Contains(greeting.tip)
 	switch {
 	case err != nil:
 		return historyAhead, err
-	case has || slices.ContainsFunc(h.replay, func(c state.ChecksummedLogRange) bool {
+	case contained || slices.ContainsFunc(h.unappliedRanges, func(c state.ChecksummedLogRange) bool {
 		return c.Continues(greeting.tip)
 	}):
-	case applied == 0 && !h.replayComplete: // a snapshot is being installed, so history ranges are missing
+	case applied == 0 && !h.hasAllRanges: // a snapshot is being installed, so history ranges are missing
 		return historyAhead, nil
 	default:
 		return historyDiffers, nil
 	}
 
 	// Only the log knows the inside of a history range. It has no stale entry before one that is committed.
-	if h.logHasEnd(own) {
+	if h.logHasEnd(ownTip) {
 		if p := h.entryIDAt(greeting.tip.Last); p.Index != 0 && p.Fingerprint != greeting.tip.LastPrint {
 			return historyDiffers, nil
 		}

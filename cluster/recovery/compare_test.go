@@ -60,7 +60,7 @@ func historyOf(t *testing.T, text string, cut bool) (*ownHistory, logHistoryHand
 	if err != nil {
 		t.Fatal(err)
 	}
-	return h, logHistoryHandshake{tip: tip, end: log[index]}
+	return h, logHistoryHandshake{tip: tip, lastEntry: log[index]}
 }
 
 func TestCompareHistories(t *testing.T) {

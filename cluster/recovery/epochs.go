@@ -50,26 +50,26 @@ type EpochManager struct {
 	Histories *SplitBrainGuard
 	removal   removalState
 
-	recovered atomic.Pointer[recoveryRecord] // nil unless the epoch has begun on this peer
-	givingUp  clock.Mutex                    // orders its changes
-	roles     unappliedRoleChanges
-	outdated  chan struct{} // wakes Follow while a member belongs to a later epoch
-	announced atomic.Bool   // an event has said that this peer is held back
+	recoveryRecord   atomic.Pointer[recoveryRecord] // nil unless the epoch has begun on this peer
+	recoveryRecordMu clock.Mutex                    // orders its changes
+	unappliedRoles   unappliedRoleChanges
+	laterEpochSeen   chan struct{} // wakes Follow while a member belongs to a later epoch
+	holdAnnounced    atomic.Bool   // an event has said that this peer is held back
 
 	mu sync.Mutex
 	// Names of the peers that refused this one before it served; it serves nothing until it rejoins.
-	held []peer.OtherEpochPeer
+	refusedBy []peer.OtherEpochPeer
 
-	reported map[cluster.PeerID]string // last message about each member of another epoch
-	awaited  survivorsNotYetRejoined
+	reportedProblems map[cluster.PeerID]string // last message about each member of another epoch
+	awaitedSurvivors survivorsNotYetRejoined
 
-	away             majorityOutage
+	outage           majorityOutage
 	majorityLongAway bool // most voters have been away for long
 }
 
 // OpenEpochs reads this peer's history. Call it before the log and the transport run.
 func OpenEpochs(deps Dependencies) (_ *EpochManager, err error) {
-	e := &EpochManager{Dependencies: deps, outdated: make(chan struct{}, 1)}
+	e := &EpochManager{Dependencies: deps, laterEpochSeen: make(chan struct{}, 1)}
 	e.Histories, err = openSplitBrainGuard(e)
 	if err != nil {
 		return nil, err
@@ -84,13 +84,13 @@ func FinishRequest(
 	data *datadir.Dir, parts map[byte]state.SubStateMachine, eventList *events.RecentRing, log *slog.Logger,
 ) error {
 	open := func(id *identity.Identity) (kv.Store, error) { return data.OpenState(id) }
-	stopped := OfflineSurvivorPeer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
+	survivor := OfflineSurvivorPeer{Data: data.Path, Lock: data.Lock, Parts: parts, Log: log, State: open,
 		Begun: func() error { return errors.Join(data.FinishRecovery(), clearDivergence(data)) },
 		Dropped: func(why error) {
 			eventList.Add("recovery dropped", fault.Text(why)+"; if it is still needed, ask again: "+adviceRecover)
 		}}
 
-	if _, err := stopped.Finish(); err != nil {
+	if _, err := survivor.Finish(); err != nil {
 		return err
 	}
 
@@ -130,26 +130,26 @@ func (e *EpochManager) Recover(ctx context.Context, yes bool) (report admin.Reco
 	}
 	report.LateSync = e.syncsLate()
 
-	stay := []cluster.PeerID{self.id}
-	gone := []cluster.PeerID{}
+	survivorIDs := []cluster.PeerID{self.id}
+	lostIDs := []cluster.PeerID{}
 	var givenUp []cluster.PeerID
 	for _, other := range others {
-		if !other.answers && (other.voter || self.logless) { // only the log says who votes
+		if !other.responded && (other.voter || self.logLost) { // only the log says who votes
 			givenUp = append(givenUp, other.id)
 		}
-		if other.answers {
+		if other.responded {
 			report.Survivors = append(report.Survivors, admin.Survivor{Peer: other.name, Index: other.tail.Last})
-			stay = append(stay, other.id)
+			survivorIDs = append(survivorIDs, other.id)
 		} else {
 			report.Unreachable = append(report.Unreachable, other.name)
-			gone = append(gone, other.id)
+			lostIDs = append(lostIDs, other.id)
 		}
 	}
 
 	report.Rival = e.RecoveredWithout()
 	report.Different = e.Histories.sortedNames(e.Histories.differentPeers())
 	report.Restored = e.Histories.restoredPeer()
-	if err := e.addLoss(&report, gone, stay); err != nil {
+	if err := e.addLoss(&report, lostIDs, survivorIDs); err != nil {
 		return report, err
 	}
 
@@ -179,10 +179,10 @@ func (e *EpochManager) adminOfLaterEpoch(ctx context.Context) string {
 	if len(e.laterEpochMembers()) == 0 {
 		return ""
 	}
-	asked := time.Now()
-	e.callOtherEpochs(ctx, asked)
+	start := time.Now()
+	e.callOtherEpochs(ctx, start)
 	for _, a := range e.laterEpochMembers() {
-		if !a.Heard.Before(asked) && e.knowsAsAdmin(a.Peer) {
+		if !a.Heard.Before(start) && e.knowsAsAdmin(a.Peer) {
 			return e.nameOf(a.Peer)
 		}
 	}
@@ -190,43 +190,43 @@ func (e *EpochManager) adminOfLaterEpoch(ctx context.Context) string {
 }
 
 // addLoss adds to report the data that would have no copy if only the peers in stay survived.
-func (e *EpochManager) addLoss(report *admin.Recovery, gone, stay []cluster.PeerID) error {
-	only, files, err := e.Members.Holdings.LostWithout(gone, stay, member.LossPathsMax)
+func (e *EpochManager) addLoss(report *admin.Recovery, lostIDs, survivorIDs []cluster.PeerID) error {
+	lost, files, err := e.Members.Holdings.LostWithout(lostIDs, survivorIDs, member.LossPathsMax)
 	if errors.Is(err, statelog.ErrFetching) {
 		report.Unread = true
 		return nil
 	}
-	report.LostExtents = only.Extents
-	report.LostBytes = int64(only.Blocks) * blockstore.Size
+	report.LostExtents = lost.Extents
+	report.LostBytes = int64(lost.Blocks) * blockstore.Size
 	report.Files = files
 	if err == nil {
-		report.FarState, err = e.Members.Holdings.FarOffer(stay)
+		report.FarState, err = e.Members.Holdings.FarOffer(survivorIDs)
 	}
 	return err
 }
 
 // surveyedMember is a member in the search for the best survivor.
 type surveyedMember struct {
-	id      cluster.PeerID
-	name    string
-	voter   bool
-	answers bool
-	tooOld  bool // it answers, but its version does not support surveys
+	id        cluster.PeerID
+	name      string
+	voter     bool
+	responded bool
+	tooOld    bool // it answers, but its version does not support surveys
 	logSummary
 }
 
 // whyNotRecover returns why the cluster must not be recovered from self, and what to do instead; "" if it may be.
-func whyNotRecover(self surveyedMember, others []surveyedMember) (refused, next string) {
+func whyNotRecover(self surveyedMember, others []surveyedMember) (reason, advice string) {
 	if self.leader != "" {
-		next = "dfsctl status"
+		advice = "dfsctl status"
 		for _, o := range others {
-			if !o.answers {
-				next = fmt.Sprintf("bring %s back; or, if it is lost for good: dfsctl peer remove %s", o.name, o.name)
+			if !o.responded {
+				advice = fmt.Sprintf("bring %s back; or, if it is lost for good: dfsctl peer remove %s", o.name, o.name)
 			}
 		}
-		return "nothing is to be recovered: a majority of the voters is there, and " + self.leader + " leads", next
+		return "nothing is to be recovered: a majority of the voters is there, and " + self.leader + " leads", advice
 	}
-	if self.stateless {
+	if self.stateMissing {
 		return "no state here: the others have not sent it yet", "dfsctl cluster recover, on another peer that is left"
 	}
 
@@ -236,16 +236,16 @@ func whyNotRecover(self surveyedMember, others []surveyedMember) (refused, next 
 	best := newestSurvivor(self, others)
 	for _, candidate := range append([]surveyedMember{self}, others...) {
 		switch {
-		case candidate.answers && candidate.leader != "":
+		case candidate.responded && candidate.leader != "":
 			return fmt.Sprintf("%s answers and has a leader (%s): the cluster works, and this peer does not reach it",
 				candidate.name, candidate.leader), "dfsctl status, on " + candidate.name
-		case candidate.answers && candidate.tooOld:
+		case candidate.responded && candidate.tooOld:
 			return fmt.Sprintf("%s answers, and its dfs is too old to say whether it has a leader", candidate.name),
 				"update dfs there; or end it, then try again"
 		}
 		if candidate.voter {
 			voters++
-			if candidate.answers && !candidate.logless && !candidate.held {
+			if candidate.responded && !candidate.logLost && !candidate.heldBack {
 				present++
 				names = append(names, candidate.name)
 			}
@@ -266,7 +266,7 @@ func whyNotRecover(self surveyedMember, others []surveyedMember) (refused, next 
 func newestSurvivor(self surveyedMember, others []surveyedMember) surveyedMember {
 	best := self
 	for _, o := range others {
-		if o.answers && !o.stateless && o.newerThan(best.logSummary) {
+		if o.responded && !o.stateMissing && o.newerThan(best.logSummary) {
 			best = o
 		}
 	}
@@ -286,7 +286,7 @@ func (e *EpochManager) otherEpochMembers() []peer.OtherEpochPeer {
 // OtherEpochProblems describes the problem of each member of another epoch or history, and the next step. A peer that
 // is held back or read-only already has a message.
 func (e *EpochManager) OtherEpochProblems() map[cluster.PeerID]string {
-	own := e.ID.Epoch
+	ownEpoch := e.ID.Epoch
 	problems := map[cluster.PeerID]string{}
 	if e.HeldBack() != "" || e.RemovedErr() != nil {
 		return nil
@@ -301,7 +301,7 @@ func (e *EpochManager) OtherEpochProblems() map[cluster.PeerID]string {
 		case other.Older:
 			problems[other.Peer] = fmt.Sprintf("%s is refused: its dfs is too old for a recovered cluster; "+
 				"update it, then `%s` there", name, adviceRejoin)
-		case other.Epoch.Number < own.Number:
+		case other.Epoch.Number < ownEpoch.Number:
 			problems[other.Peer] = name + notRejoinedText
 		case hasRemoved(other):
 			problems[other.Peer] = fmt.Sprintf("there are two drives: %s has removed this peer; %s", name,
@@ -319,9 +319,9 @@ func (e *EpochManager) reportOtherEpochs() {
 	problems := e.OtherEpochProblems()
 
 	e.mu.Lock()
-	e.awaited = e.awaited.filterGracePeriod(problems, time.Now())
-	old := e.reported
-	e.reported = problems
+	e.awaitedSurvivors = e.awaitedSurvivors.filterGracePeriod(problems, time.Now())
+	old := e.reportedProblems
+	e.reportedProblems = problems
 	e.mu.Unlock()
 
 	for id, text := range problems {

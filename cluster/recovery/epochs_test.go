@@ -15,17 +15,17 @@ import (
 // A recovery is allowed only after the loss of a majority, and only from the survivor with the newest log.
 func TestConditionsForARecovery(t *testing.T) {
 	see := func(name string, last, term uint64, change ...func(*surveyedMember)) surveyedMember {
-		w := surveyedMember{id: cluster.PeerID{name[0]}, name: name, voter: true, answers: true,
+		w := surveyedMember{id: cluster.PeerID{name[0]}, name: name, voter: true, responded: true,
 			logSummary: logSummary{tail: raft.LastEntrySummary{Last: last, Term: term}}}
 		for _, f := range change {
 			f(&w)
 		}
 		return w
 	}
-	gone := func(w *surveyedMember) { w.answers = false }
+	gone := func(w *surveyedMember) { w.responded = false }
 	learner := func(w *surveyedMember) { w.voter = false }
-	held := func(w *surveyedMember) { w.held = true }
-	logless := func(w *surveyedMember) { w.logless = true }
+	held := func(w *surveyedMember) { w.heldBack = true }
+	logless := func(w *surveyedMember) { w.logLost = true }
 	led := func(w *surveyedMember) { w.leader = "x" }
 
 	for _, c := range []struct {
@@ -43,7 +43,7 @@ func TestConditionsForARecovery(t *testing.T) {
 		{"they vote just now", see("a", 9, 2), []surveyedMember{see("b", 9, 2), see("c", 0, 0, gone)},
 			"a majority of the voters answers (a, b)", "wait ready"},
 		{"two voters without logs cannot admit each other", see("a", 9, 2), []surveyedMember{see("b", 0, 0,
-			func(w *surveyedMember) { w.logless = true }), see("c", 0, 0, gone)}, "", ""},
+			func(w *surveyedMember) { w.logLost = true }), see("c", 0, 0, gone)}, "", ""},
 		{"those that came back too late do not vote", see("a", 9, 2, held),
 			[]surveyedMember{see("b", 9, 2, held), see("c", 0, 0, gone)}, "", ""},
 		{"a learner has a longer log", see("a", 9, 2),
@@ -58,10 +58,10 @@ func TestConditionsForARecovery(t *testing.T) {
 			[]surveyedMember{see("a", 9, 2), see("c", 0, 0, gone)}, "", ""},
 		{"an old version answers", see("a", 9, 2), []surveyedMember{see("b", 0, 0, gone), see("c", 0, 0,
 			func(w *surveyedMember) { w.tooOld = true })}, "too old", "update dfs there"},
-		{"there is no state here", see("a", 9, 2, func(w *surveyedMember) { w.stateless = true }),
+		{"there is no state here", see("a", 9, 2, func(w *surveyedMember) { w.stateMissing = true }),
 			[]surveyedMember{see("b", 0, 0, gone)}, "no state here", "another peer"},
 		{"the last one has lost its log, and has its state",
-			see("a", 9, 2, func(w *surveyedMember) { w.logless = true }),
+			see("a", 9, 2, func(w *surveyedMember) { w.logLost = true }),
 			[]surveyedMember{see("b", 0, 0, gone)}, "", ""},
 	} {
 		refused, next := whyNotRecover(c.self, c.others)

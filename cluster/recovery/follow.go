@@ -19,7 +19,7 @@ const (
 
 // Follow rejoins a recovered drive as soon as that needs no decision of a person.
 func (e *EpochManager) Follow(ctx context.Context) error {
-	for clock.Await(ctx, e.outdated) {
+	for clock.Await(ctx, e.laterEpochSeen) {
 		// The second check gives members that were not heard at the first one the time to answer.
 		if _, ok := e.epochToRejoin(ctx); ok && clock.Sleep(ctx, confirmAfter) {
 			if to, ok := e.epochToRejoin(ctx); ok {
@@ -68,7 +68,7 @@ func (e *EpochManager) describeMistake(others []surveyedMember) string {
 	}
 	_, invitation, _ := findInviter(e.laterEpochMembers())
 	for _, o := range others {
-		if o.answers && slices.Contains(invitation.givenUp, o.id) {
+		if o.responded && slices.Contains(invitation.givenUp, o.id) {
 			return o.name + " was given up as lost, but still runs"
 		}
 	}
@@ -111,8 +111,8 @@ func (e *EpochManager) rejoinObstacle(r admin.Rejoin, mistake string) string {
 // and indexes do not prove that, because a voter that was restored from a backup uses them again.
 func (e *EpochManager) isHistoryUnconfirmed() bool {
 	_, invitation, ok := findInviter(e.laterEpochMembers())
-	tip, err := e.Histories.own.tip()
-	return ok && (err != nil || tip.First == 0 || invitation.contains != tip)
+	tip, err := e.Histories.history.tip()
+	return ok && (err != nil || tip.First == 0 || invitation.confirmedTip != tip)
 }
 
 // hasUndoneRejoin reports whether this peer has returned from a later epoch, or cannot tell.

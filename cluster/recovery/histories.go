@@ -29,14 +29,14 @@ import (
 )
 
 const (
-	stopFile        = "diverged.json"
+	divergedFile    = "diverged.json"
 	compareInterval = 250 * time.Millisecond // while some peer is ahead or different
 	markTimeout     = 2 * time.Second
 )
 
 var errDifferent = fault.New("link", fault.Refused, "the two peers have different histories")
 
-// divergenceRecord is the content of stopFile. It keeps a peer stopped while the other side is off.
+// divergenceRecord is the content of divergedFile. It keeps a peer stopped while the other side is off.
 type divergenceRecord struct {
 	Schema int              `json:"schema"`
 	Peers  []cluster.PeerID `json:"peers"` // with a different history
@@ -49,15 +49,15 @@ type divergenceRecord struct {
 // peer also stops unless it can belong to a majority: it restarts, and does not open its log until a person has chosen
 // one side.
 type SplitBrainGuard struct {
-	epochs  *EpochManager
-	own     ownHistory
-	stopped bool             // since the start
-	voters  []cluster.PeerID // at the time of the stop
-	spare   bool             // likewise: the cluster had one
-	wake    chan struct{}
+	epochs       *EpochManager
+	history      ownHistory
+	stopped      bool             // since the start
+	votersAtStop []cluster.PeerID // at the time of the stop
+	hadSpare     bool             // likewise: the cluster had one
+	wake         chan struct{}
 
-	mu     sync.Mutex
-	others map[cluster.PeerID]peerDivergenceResult
+	mu          sync.Mutex
+	peerResults map[cluster.PeerID]peerDivergenceResult
 }
 
 // peerDivergenceResult is the last greeting of a peer, and the result.
@@ -72,20 +72,20 @@ var _ peer.CompatibilityChecker = (*SplitBrainGuard)(nil)
 // openSplitBrainGuard returns the history guard of epochs, which greets each new connection.
 func openSplitBrainGuard(epochs *EpochManager) (*SplitBrainGuard, error) {
 	h := &SplitBrainGuard{epochs: epochs,
-		own:  ownHistory{machine: epochs.State.Machine, entryIDAt: epochs.State.Group.EntryIDAt},
-		wake: make(chan struct{}, 1), others: map[cluster.PeerID]peerDivergenceResult{}}
+		history: ownHistory{machine: epochs.State.Machine, entryIDAt: epochs.State.Group.EntryIDAt},
+		wake:    make(chan struct{}, 1), peerResults: map[cluster.PeerID]peerDivergenceResult{}}
 
-	unapplied := func(expect func(uint64, []raft.Proposal)) error {
+	unapplied := func(visit func(uint64, []raft.Proposal)) error {
 		return epochs.State.Group.ForEachUnapplied(func(index uint64, ps []raft.Proposal) {
-			epochs.roles.add(index, ps)
-			expect(index, ps)
+			epochs.unappliedRoles.add(index, ps)
+			visit(index, ps)
 		})
 	}
-	if err := h.own.addUnapplied(unapplied); err != nil {
+	if err := h.history.addUnapplied(unapplied); err != nil {
 		return nil, epochs.Data.AdviseUnreadable("log", err)
 	}
 
-	text, err := os.ReadFile(epochs.Data.PartPath(stopFile))
+	text, err := os.ReadFile(epochs.Data.PartPath(divergedFile))
 	h.stopped = err == nil
 	if h.stopped {
 		var record divergenceRecord
@@ -93,11 +93,11 @@ func openSplitBrainGuard(epochs *EpochManager) (*SplitBrainGuard, error) {
 			record.Peers = epochs.Roster.IDs()
 		}
 		for _, id := range record.Peers {
-			h.others[id] = peerDivergenceResult{relation: historyDiffers}
+			h.peerResults[id] = peerDivergenceResult{relation: historyDiffers}
 		}
-		delete(h.others, epochs.ID.ID())
-		h.voters = record.Voters
-		h.spare = record.Spare
+		delete(h.peerResults, epochs.ID.ID())
+		h.votersAtStop = record.Voters
+		h.hadSpare = record.Spare
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fault.WrapKind("data directory", fault.Permission, err)
 	}
@@ -109,7 +109,7 @@ func openSplitBrainGuard(epochs *EpochManager) (*SplitBrainGuard, error) {
 
 // clearDivergence lets the next start open its log.
 func clearDivergence(data *datadir.Dir) error {
-	return fault.WrapKind("data directory", fault.Permission, disk.RemoveSynced(data.PartPath(stopFile)))
+	return fault.WrapKind("data directory", fault.Permission, disk.RemoveSynced(data.PartPath(divergedFile)))
 }
 
 // Greeting implements peer.CompatibilityChecker.
@@ -119,13 +119,13 @@ func (s *SplitBrainGuard) Greeting() []byte { return s.encodeGreeting(logHistory
 // refuses.
 func (s *SplitBrainGuard) encodeGreeting(g logHistoryHandshake) []byte {
 	var err error
-	g.tip, err = s.own.tip()
+	g.tip, err = s.history.tip()
 	if err != nil {
 		return nil
 	}
 	st := s.epochs.State.Group.Status()
-	g.end = s.own.entryIDAt(st.Last)
-	g.serves = !st.Leader.IsZero()
+	g.lastEntry = s.history.entryIDAt(st.Last)
+	g.hasLeader = !st.Leader.IsZero()
 	return wire.AppendFields(nil, g.fields)
 }
 
@@ -136,15 +136,15 @@ func (s *SplitBrainGuard) Greeted(from cluster.PeerID, b []byte) (answer []byte,
 		return nil, err
 	}
 
-	comparison.relation, err = s.own.compare(comparison.logHistoryHandshake)
+	comparison.relation, err = s.history.compare(comparison.logHistoryHandshake)
 	if err != nil {
 		return nil, err
 	}
 
 	s.mu.Lock()
 	// Often only one side has the proof. So only an answer, for which both have compared, ends a difference.
-	if comparison.answer || s.others[from].relation != historyDiffers {
-		s.others[from] = comparison
+	if comparison.isReply || s.peerResults[from].relation != historyDiffers {
+		s.peerResults[from] = comparison
 	}
 	s.mu.Unlock()
 
@@ -154,8 +154,8 @@ func (s *SplitBrainGuard) Greeted(from cluster.PeerID, b []byte) (answer []byte,
 	if comparison.relation == historyDiffers {
 		err = errDifferent
 	}
-	if !comparison.answer {
-		answer = s.encodeGreeting(logHistoryHandshake{answer: true, differs: err != nil})
+	if !comparison.isReply {
+		answer = s.encodeGreeting(logHistoryHandshake{isReply: true, historyDiffers: err != nil})
 	}
 	return answer, err
 }
@@ -163,15 +163,15 @@ func (s *SplitBrainGuard) Greeted(from cluster.PeerID, b []byte) (answer []byte,
 // Ahead implements raft.Options.Ahead.
 func (s *SplitBrainGuard) Ahead(id cluster.PeerID) bool {
 	s.mu.Lock()
-	c := s.others[id]
+	c := s.peerResults[id]
 	s.mu.Unlock()
-	return c.relation == historyDiffers || (c.relation == historyAhead && !s.own.logHasEnd(c.tip))
+	return c.relation == historyDiffers || (c.relation == historyAhead && !s.history.logHasEnd(c.tip))
 }
 
 // peersWith returns the members whose histories have one relation to this peer's.
 func (s *SplitBrainGuard) peersWith(relation historyRelation) map[cluster.PeerID]peerDivergenceResult {
 	s.mu.Lock()
-	matching := maps.Clone(s.others)
+	matching := maps.Clone(s.peerResults)
 	s.mu.Unlock()
 	maps.DeleteFunc(matching, func(id cluster.PeerID, c peerDivergenceResult) bool {
 		return c.relation != relation || (!s.stopped && !s.epochs.Roster.IsMember(id))
@@ -185,26 +185,28 @@ func (s *SplitBrainGuard) differentPeers() []cluster.PeerID {
 
 // Run compares again with the peers that are ahead or different, and stops or releases this peer.
 func (s *SplitBrainGuard) Run(ctx context.Context) error {
-	marked := false
-	var majority divergedMinorityAdmins
+	rangeBegun := false
+	var toleratedAdmins divergedMinorityAdmins
 	for {
-		longer := s.recheckPeersAhead()
-		others := s.differentPeers()
-		for _, id := range slices.Concat(longer, others) {
+		peersAhead := s.recheckPeersAhead()
+		divergedPeers := s.differentPeers()
+		for _, id := range slices.Concat(peersAhead, divergedPeers) {
 			s.epochs.Net.Greet(id)
 		}
 
 		status := s.epochs.State.Group.Status()
 		switch {
-		case s.stopped && len(s.filterAdmins(others)) == 0:
+		case s.stopped && len(s.filterAdmins(divergedPeers)) == 0:
 			s.epochs.Log.Info("the other peers have this peer's history again")
 			return s.epochs.restartAfter(func() error { return clearDivergence(s.epochs.Data) })
-		case !s.stopped && status.Applied >= status.Commit && majority.mustStop(status.Voters, s.filterAdmins(others)):
-			return s.epochs.restartAfter(func() error { return s.recordDivergence(others, status.Voters) })
+		case !s.stopped && status.Applied >= status.Commit &&
+			toleratedAdmins.mustStop(status.Voters, s.filterAdmins(divergedPeers)):
+			return s.epochs.restartAfter(func() error { return s.recordDivergence(divergedPeers, status.Voters) })
 		}
 
-		marked = status.Leading && slices.ContainsFunc(longer, s.Ahead) && (marked || s.beginHistoryRange(ctx))
-		if len(longer)+len(others) == 0 {
+		rangeBegun = status.Leading && slices.ContainsFunc(peersAhead, s.Ahead) &&
+			(rangeBegun || s.beginHistoryRange(ctx))
+		if len(peersAhead)+len(divergedPeers) == 0 {
 			clock.Await(ctx, s.wake)
 		} else {
 			clock.Sleep(ctx, compareInterval)
@@ -217,22 +219,22 @@ func (s *SplitBrainGuard) Run(ctx context.Context) error {
 
 // recheckPeersAhead judges the peers that were ahead, because this one may have caught up. It returns those that still
 // are.
-func (s *SplitBrainGuard) recheckPeersAhead() (longer []cluster.PeerID) {
+func (s *SplitBrainGuard) recheckPeersAhead() (stillAhead []cluster.PeerID) {
 	for id, old := range s.peersWith(historyAhead) {
 		c := old
-		c.relation, _ = s.own.compare(c.logHistoryHandshake)
+		c.relation, _ = s.history.compare(c.logHistoryHandshake)
 		if c.relation == historyAhead { // also after an error
-			longer = append(longer, id)
+			stillAhead = append(stillAhead, id)
 		}
 		s.mu.Lock()
 
 		// A new greeting may have replaced the old one while the mutex was free.
-		if s.others[id] == old {
-			s.others[id] = c
+		if s.peerResults[id] == old {
+			s.peerResults[id] = c
 		}
 		s.mu.Unlock()
 	}
-	return longer
+	return stillAhead
 }
 
 // beginHistoryRange begins a new history range, and changes nothing else. A leader that was set back while it ran only
@@ -262,8 +264,8 @@ func mustStop(voters, admins []cluster.PeerID) bool {
 		return false
 	}
 	differs := func(id cluster.PeerID) bool { return slices.Contains(admins, id) }
-	agree := slices.DeleteFunc(slices.Clone(voters), differs)
-	return len(voters) < 3 || 2*len(agree) <= len(voters)
+	agreeingVoters := slices.DeleteFunc(slices.Clone(voters), differs)
+	return len(voters) < 3 || 2*len(agreeingVoters) <= len(voters)
 }
 
 // divergedMinorityAdmins lists the admins with a different history that a majority has gone on without.
@@ -281,15 +283,15 @@ func (a *divergedMinorityAdmins) mustStop(voters, admins []cluster.PeerID) bool 
 	return false
 }
 
-func (s *SplitBrainGuard) recordDivergence(others, voting []cluster.PeerID) error {
+func (s *SplitBrainGuard) recordDivergence(divergedPeers, voterIDs []cluster.PeerID) error {
 	s.epochs.Log.Error("stopping: other peers have a different history", "peers",
-		strings.Join(s.sortedNames(others), ", "))
-	text, err := json.Marshal(divergenceRecord{Schema: 1, Peers: s.filterAdmins(others), Voters: voting,
+		strings.Join(s.sortedNames(divergedPeers), ", "))
+	text, err := json.Marshal(divergenceRecord{Schema: 1, Peers: s.filterAdmins(divergedPeers), Voters: voterIDs,
 		Spare: voters.HasSpare(s.epochs.Roster.View().Peers)})
 	if err != nil {
 		return err
 	}
-	return disk.Replace(s.epochs.Data.Path, stopFile, append(text, '\n'))
+	return disk.Replace(s.epochs.Data.Path, divergedFile, append(text, '\n'))
 }
 
 func (s *SplitBrainGuard) sortedNames(ids []cluster.PeerID) (names []string) {
@@ -306,10 +308,10 @@ func (s *SplitBrainGuard) Stopped() bool { return s.stopped }
 // restoredPeer returns the name of the peer that was set back, or "" if that is unknown. Only a majority can begin a
 // second history, so it is the only voter. But if the vote moves with each stop, both sides may have it.
 func (s *SplitBrainGuard) restoredPeer() string {
-	if len(s.voters) != 1 || s.spare {
+	if len(s.votersAtStop) != 1 || s.hadSpare {
 		return ""
 	}
-	return s.epochs.nameOf(s.voters[0])
+	return s.epochs.nameOf(s.votersAtStop[0])
 }
 
 // GossipKey returns the key of this daemon's gossip. A stopped peer gets a key of its own, so that the others do not
@@ -328,36 +330,37 @@ func (s *SplitBrainGuard) Confirmed() bool {
 	if s.epochs.State.Machine.Level() < level.Homes || len(s.epochs.State.Group.Status().Voters) >= 3 {
 		return true
 	}
-	agree := s.peersWith(historyContained)
+	agreeingPeers := s.peersWith(historyContained)
 	return !slices.ContainsFunc(s.epochs.Roster.View().Peers, func(p cluster.Peer) bool {
-		_, ok := agree[p.ID]
+		_, ok := agreeingPeers[p.ID]
 		return !ok && !p.NoStore && p.ID != s.epochs.ID.ID()
 	})
 }
 
 // servingRivals returns the names of the admins that have just reported a different history and a leader.
 func (s *SplitBrainGuard) servingRivals() []string {
-	others := s.peersWith(historyDiffers)
-	maps.DeleteFunc(others, func(_ cluster.PeerID, c peerDivergenceResult) bool {
-		return !c.serves || time.Since(c.receivedAt) > surveyTimeout
+	divergedPeers := s.peersWith(historyDiffers)
+	maps.DeleteFunc(divergedPeers, func(_ cluster.PeerID, c peerDivergenceResult) bool {
+		return !c.hasLeader || time.Since(c.receivedAt) > surveyTimeout
 	})
-	return s.sortedNames(s.filterAdmins(slices.Collect(maps.Keys(others))))
+	return s.sortedNames(s.filterAdmins(slices.Collect(maps.Keys(divergedPeers))))
 }
 
 // describeProblem explains why a different history keeps this peer from serving, and returns the command that helps.
 // Both are "" if there is no such problem.
-func (s *SplitBrainGuard) describeProblem() (why, next string) {
-	others := s.filterAdmins(s.differentPeers())
-	if len(others) == 0 {
+func (s *SplitBrainGuard) describeProblem() (why, advice string) {
+	divergedAdmins := s.filterAdmins(s.differentPeers())
+	if len(divergedAdmins) == 0 {
 		return "", ""
 	}
 	if st := s.epochs.State.Group.Status(); !s.stopped && !s.epochs.OwnLog.Lost.Load() &&
-		(!st.Leader.IsZero() || len(st.Voters) < 3 || mustStop(st.Voters, others)) { // it goes on, or is about to stop
+		// It goes on, or is about to stop.
+		(!st.Leader.IsZero() || len(st.Voters) < 3 || mustStop(st.Voters, divergedAdmins)) {
 		return "", ""
 	}
 
 	why = fmt.Sprintf("this peer and %s have different histories, as after the restore of %s from a backup",
-		strings.Join(s.sortedNames(others), ", "), cmp.Or(s.restoredPeer(), "a machine"))
+		strings.Join(s.sortedNames(divergedAdmins), ", "), cmp.Or(s.restoredPeer(), "a machine"))
 	if len(s.servingRivals()) > 0 {
 		return why + ": the others go on, and `" + adviceRejoin + "` puts this peer's history aside", adviceRejoin
 	}

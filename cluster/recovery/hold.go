@@ -45,12 +45,12 @@ func (e *EpochManager) previewRejoin(
 	ctx context.Context, prefix string,
 ) (preview admin.Rejoin, to cluster.Epoch, err error) {
 	preview = admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: e.ID.Epoch.String(), By: []string{}}
-	to, by, err := e.driveToRejoin(ctx, prefix)
+	to, memberNames, err := e.driveToRejoin(ctx, prefix)
 	if err != nil {
 		return preview, to, err
 	}
 
-	preview.By = by
+	preview.By = memberNames
 	preview.To = to.String()
 	preview.Recovered = to.Number > e.ID.Epoch.Number
 	if to.Number < e.ID.Epoch.Number {
@@ -105,32 +105,34 @@ func (e *EpochManager) linkedNames() (names []string) {
 
 // driveToRejoin returns the epoch of the others, which must begin with prefix, and their names. It is this peer's own
 // epoch if they have gone on with a different history.
-func (e *EpochManager) driveToRejoin(ctx context.Context, prefix string) (to cluster.Epoch, by []string, err error) {
-	asked := time.Now()
-	e.callOtherEpochs(ctx, asked)
+func (e *EpochManager) driveToRejoin(
+	ctx context.Context, prefix string,
+) (to cluster.Epoch, memberNames []string, err error) {
+	start := time.Now()
+	e.callOtherEpochs(ctx, start)
 	if why, _ := e.Histories.describeProblem(); why != "" && len(e.otherEpochMembers()) == 0 {
-		if by = e.Histories.servingRivals(); len(by) == 0 {
+		if memberNames = e.Histories.servingRivals(); len(memberNames) == 0 {
 			return to, nil, fault.Advise(fault.New("rejoin", fault.Refused, "no peer serves the other history now"),
 				"start the other peers, run %s on one of them, and try again", adviceRecover)
 		}
 		if strings.HasPrefix(e.ID.Epoch.String(), prefix) {
-			return e.ID.Epoch, by, nil
+			return e.ID.Epoch, memberNames, nil
 		}
 	}
 
-	others := otherEpochMembers{own: e.ID.Epoch, members: e.otherEpochMembers(), holders: e.refuserNames(),
-		asked:     asked,
-		name:      e.nameOf,
-		startOver: e.adviceRemoved()}
-	return others.chooseEpoch(prefix)
+	candidates := otherEpochMembers{ownEpoch: e.ID.Epoch, members: e.otherEpochMembers(),
+		refuserNames: e.refuserNames(), askedAt: start,
+		nameOf:        e.nameOf,
+		removedAdvice: e.adviceRemoved()}
+	return candidates.chooseEpoch(prefix)
 }
 
 // refuserNames returns the names of the members that keep this peer from serving.
 func (e *EpochManager) refuserNames() (names []string) {
 	e.mu.Lock()
-	held := slices.Clone(e.held)
+	refusers := slices.Clone(e.refusedBy)
 	e.mu.Unlock()
-	for _, a := range held {
+	for _, a := range refusers {
 		names = append(names, e.nameOf(a.Peer))
 	}
 	return names
@@ -138,16 +140,16 @@ func (e *EpochManager) refuserNames() (names []string) {
 
 // callOtherEpochs calls the members of other epochs or histories. It waits until all of them were heard since asked,
 // for a few seconds at most.
-func (e *EpochManager) callOtherEpochs(ctx context.Context, asked time.Time) {
+func (e *EpochManager) callOtherEpochs(ctx context.Context, askedAt time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	anySilent := func() bool {
 		answered := map[cluster.PeerID]bool{}
 		for id, c := range e.Histories.peersWith(historyDiffers) {
-			answered[id] = !c.receivedAt.Before(asked)
+			answered[id] = !c.receivedAt.Before(askedAt)
 		}
 		for _, a := range e.otherEpochMembers() {
-			answered[a.Peer] = !a.Heard.Before(asked) && a.Answered
+			answered[a.Peer] = !a.Heard.Before(askedAt) && a.Answered
 		}
 		return slices.Contains(slices.Collect(maps.Values(answered)), false)
 	}
@@ -188,32 +190,34 @@ func (e *EpochManager) laterEpochMembers() []peer.OtherEpochPeer {
 func (e *EpochManager) Hold(ctx context.Context) {
 	e.callAllOnce(ctx)
 	for first := true; ; first = false {
-		later := e.laterEpochMembers()
+		laterMembers := e.laterEpochMembers()
 
 		e.mu.Lock()
-		for _, a := range later {
-			if i := slices.IndexFunc(e.held, func(h peer.OtherEpochPeer) bool { return h.Peer == a.Peer }); i < 0 {
-				e.held = append(e.held, a)
+		for _, a := range laterMembers {
+			if i := slices.IndexFunc(e.refusedBy, func(h peer.OtherEpochPeer) bool { return h.Peer == a.Peer }); i < 0 {
+				e.refusedBy = append(e.refusedBy, a)
 			} else if a.Answered {
-				e.held[i] = a
+				e.refusedBy[i] = a
 			}
 		}
 		for _, l := range e.Net.Links() {
 			if l.Up { // that member has changed to this peer's epoch
-				e.held = slices.DeleteFunc(e.held, func(h peer.OtherEpochPeer) bool { return h.Peer == l.Peer })
+				e.refusedBy = slices.DeleteFunc(e.refusedBy, func(h peer.OtherEpochPeer) bool {
+					return h.Peer == l.Peer
+				})
 			}
 		}
-		held := len(e.held) > 0 || e.Histories.Stopped()
+		isHeldBack := len(e.refusedBy) > 0 || e.Histories.Stopped()
 		e.mu.Unlock()
 
 		e.watchRemoval()
-		if !held || ctx.Err() != nil {
+		if !isHeldBack || ctx.Err() != nil {
 			return
 		}
 
-		if _, _, invited := findInviter(later); invited {
-			clock.Wake(e.outdated)
-		} else if len(later) == 0 || !first { // a member that has only called may still invite this peer
+		if _, _, invited := findInviter(laterMembers); invited {
+			clock.Wake(e.laterEpochSeen)
+		} else if len(laterMembers) == 0 || !first { // a member that has only called may still invite this peer
 			e.announceHold()
 		}
 
@@ -226,7 +230,7 @@ func (e *EpochManager) Hold(ctx context.Context) {
 func (e *EpochManager) announceHold() {
 	why := e.HeldBack()
 	event := "recovered apart"
-	if why == "" || e.announced.Swap(true) {
+	if why == "" || e.holdAnnounced.Swap(true) {
 		return
 	}
 	if len(e.blockingMembers()) == 0 {
@@ -265,27 +269,27 @@ func (e *EpochManager) HeldBack() string {
 // recovery is not held, but waits for a leader in vain.
 func (e *EpochManager) blockingMembers() []peer.OtherEpochPeer {
 	e.mu.Lock()
-	held := slices.Clone(e.held)
+	refusers := slices.Clone(e.refusedBy)
 	e.mu.Unlock()
-	if len(held) == 0 && e.State.Group.Status().Leader.IsZero() {
+	if len(refusers) == 0 && e.State.Group.Status().Leader.IsZero() {
 		return e.laterEpochMembers()
 	}
-	return held
+	return refusers
 }
 
 // RecoveredWithout describes the recovery that has left this peer behind, or returns "".
 func (e *EpochManager) RecoveredWithout() string {
-	held := e.blockingMembers()
-	if len(held) == 0 {
+	blockers := e.blockingMembers()
+	if len(blockers) == 0 {
 		return ""
 	}
-	next := "`dfsd setup` or `" + adviceRejoin + "` makes it a member again"
-	if slices.ContainsFunc(held, hasRemoved) {
-		next = "it was removed, and may have files that the drive lacks"
+	advice := "`dfsd setup` or `" + adviceRejoin + "` makes it a member again"
+	if slices.ContainsFunc(blockers, hasRemoved) {
+		advice = "it was removed, and may have files that the drive lacks"
 	} else if e.hasUndoneRejoin() {
-		next = fmt.Sprintf("to keep the old drive, run `%s --epoch %s` there; otherwise %s",
-			adviceRejoin, e.ID.Epoch, next)
+		advice = fmt.Sprintf("to keep the old drive, run `%s --epoch %s` there; otherwise %s",
+			adviceRejoin, e.ID.Epoch, advice)
 	}
 	return fmt.Sprintf("the cluster was recovered without this peer, and goes on with %s: %s",
-		e.nameOf(held[0].Peer), next)
+		e.nameOf(blockers[0].Peer), advice)
 }

@@ -30,12 +30,12 @@ type recoveryRecord struct {
 // rejoinInvitation is the recovering peer's answer to the greeting of a member from an earlier epoch. No other peer
 // sends one, so the connection proves who has recovered the drive.
 type rejoinInvitation struct {
-	contains state.ChecksummedLogRange // the caller's tip, if the recovered drive has that history; otherwise zero
-	givenUp  []cluster.PeerID
+	confirmedTip state.ChecksummedLogRange // the caller's tip, if the recovered drive has that history; otherwise zero
+	givenUp      []cluster.PeerID
 }
 
 func (i *rejoinInvitation) fields(f *wire.FieldCodec) {
-	i.contains.Fields(f)
+	i.confirmedTip.Fields(f)
 	wire.List(f, &i.givenUp, maxGivenUp, func(id *cluster.PeerID) { wire.Fixed(f, id[:]) })
 }
 
@@ -45,33 +45,33 @@ func (e *EpochManager) loadRecoveryRecord() {
 	if err := readJSONFile(e.Data.Path, recoveredFile, &record); err != nil {
 		e.Log.Warn("no survivor will rejoin by itself", "err", err)
 	} else if !record.Epoch.IsZero() && record.Epoch.Same(e.ID.Epoch) {
-		e.recovered.Store(&record)
+		e.recoveryRecord.Store(&record)
 		e.Net.OnOtherEpoch(e.encodeInvitation)
 	}
 }
 
 // encodeInvitation returns the encoded invitation for the sender of a greeting, or nil.
-func (e *EpochManager) encodeInvitation(greeted []byte) []byte {
+func (e *EpochManager) encodeInvitation(greeting []byte) []byte {
 	var g logHistoryHandshake
-	if wire.ReadKnownFields(greeted, g.fields) != nil {
+	if wire.ReadKnownFields(greeting, g.fields) != nil {
 		return nil
 	}
-	relation, err := e.Histories.own.compare(g)
+	relation, err := e.Histories.history.compare(g)
 	if err != nil {
 		return nil
 	}
-	invitation := rejoinInvitation{givenUp: e.recovered.Load().GivenUp}
+	invitation := rejoinInvitation{givenUp: e.recoveryRecord.Load().GivenUp}
 	if relation == historyContained {
-		invitation.contains = g.tip
+		invitation.confirmedTip = g.tip
 	}
 	return wire.AppendFields(nil, invitation.fields)
 }
 
 // GiveUp keeps further members from rejoining by themselves.
 func (e *EpochManager) GiveUp(ids []cluster.PeerID) error {
-	e.givingUp.Lock()
-	defer e.givingUp.Unlock()
-	old := e.recovered.Load()
+	e.recoveryRecordMu.Lock()
+	defer e.recoveryRecordMu.Unlock()
+	old := e.recoveryRecord.Load()
 	if old == nil {
 		return nil
 	}
@@ -79,7 +79,7 @@ func (e *EpochManager) GiveUp(ids []cluster.PeerID) error {
 	record.GivenUp = slices.Concat(old.GivenUp, ids)
 	slices.SortFunc(record.GivenUp, cluster.PeerID.Compare)
 	record.GivenUp = slices.Compact(record.GivenUp)
-	e.recovered.Store(&record)
+	e.recoveryRecord.Store(&record)
 	return writeJSONFile(e.Data.Path, recoveredFile, record)
 }
 

@@ -23,38 +23,38 @@ type majorityOutage struct {
 }
 
 // observe records the present state. It returns true once, when people should be told.
-func (o *majorityOutage) observe(v cluster.View, now time.Time, after time.Duration) (report bool) {
+func (o *majorityOutage) observe(v cluster.View, now time.Time, delay time.Duration) (report bool) {
 	if self := v.Find(v.Self); self != nil && self.Optional() { // more likely, this machine is the one that is away
 		*o = majorityOutage{}
 		return false
 	}
 
-	voters := 0
-	dead := 0
+	voterCount := 0
+	deadCount := 0
 	for _, p := range v.Peers {
 		if p.Voter {
-			voters++
+			voterCount++
 			if p.ID != v.Self && p.Seen == cluster.Dead {
-				dead++
+				deadCount++
 			}
 		}
 	}
 
 	switch {
-	case voters == 0 || voters-dead > voters/2:
+	case voterCount == 0 || voterCount-deadCount > voterCount/2:
 		*o = majorityOutage{}
 	case o.since.IsZero():
 		o.since = now
 	}
 
-	report = o.hasLasted(now, after) && !o.reported
+	report = o.hasLasted(now, delay) && !o.reported
 	o.reported = o.reported || report
 	return report
 }
 
 // hasLasted reports whether the outage has lasted for adviseRecoveryAfter.
-func (o *majorityOutage) hasLasted(now time.Time, after time.Duration) bool {
-	return !o.since.IsZero() && now.Sub(o.since) >= after
+func (o *majorityOutage) hasLasted(now time.Time, delay time.Duration) bool {
+	return !o.since.IsZero() && now.Sub(o.since) >= delay
 }
 
 // Watch checks whether a majority can come back by itself, and looks for members of other epochs.
@@ -62,18 +62,18 @@ func (e *EpochManager) Watch() {
 	e.watchRemoval()
 	e.reportOtherEpochs()
 	if len(e.laterEpochMembers()) > 0 {
-		clock.Wake(e.outdated)
+		clock.Wake(e.laterEpochSeen)
 	}
 
-	after := cmp.Or(min(e.VoterGrace, adviseRecoveryAfter), adviseRecoveryAfter)
+	adviceDelay := cmp.Or(min(e.VoterGrace, adviseRecoveryAfter), adviseRecoveryAfter)
 	v := e.Roster.View()
 	// With a spare, the voter is more likely switched off than lost, and has changes that a recovery would drop.
-	want, _ := voters.Target(v.Peers)
-	takeTurns := want == 1 && voters.HasSpare(v.Peers)
+	voterTarget, _ := voters.Target(v.Peers)
+	voteAlternates := voterTarget == 1 && voters.HasSpare(v.Peers)
 
 	e.mu.Lock()
-	report := e.away.observe(v, time.Now(), after)
-	e.majorityLongAway = e.away.hasLasted(time.Now(), after) && !takeTurns
+	report := e.outage.observe(v, time.Now(), adviceDelay)
+	e.majorityLongAway = e.outage.hasLasted(time.Now(), adviceDelay) && !voteAlternates
 	e.mu.Unlock()
 
 	if report && len(e.blockingMembers()) == 0 {
@@ -102,17 +102,17 @@ func (e *EpochManager) Advice() string {
 	if e.RemovedErr() != nil {
 		return e.adviceRemoved()
 	}
-	_, next := e.Histories.describeProblem()
-	by := e.blockingMembers()
+	_, historyAdvice := e.Histories.describeProblem()
+	blockers := e.blockingMembers()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
-	case slices.ContainsFunc(by, hasRemoved):
+	case slices.ContainsFunc(blockers, hasRemoved):
 		return e.adviceRemoved()
-	case len(by) > 0:
+	case len(blockers) > 0:
 		return adviceRejoin
-	case next != "":
-		return next
+	case historyAdvice != "":
+		return historyAdvice
 	case e.majorityLongAway:
 		return adviceRecover
 	}

@@ -12,51 +12,51 @@ import (
 
 // otherEpochMembers describes the members of other epochs. A rejoining peer gets its state from them.
 type otherEpochMembers struct {
-	own       cluster.Epoch
-	members   []peer.OtherEpochPeer
-	holders   []string  // names of the members that keep this peer from serving
-	asked     time.Time // when the members were called; those not heard since do not answer
-	name      func(cluster.PeerID) string
-	startOver string // the command for a removed peer
+	ownEpoch      cluster.Epoch
+	members       []peer.OtherEpochPeer
+	refuserNames  []string  // names of the members that keep this peer from serving
+	askedAt       time.Time // when the members were called; those not heard since do not answer
+	nameOf        func(cluster.PeerID) string
+	removedAdvice string // the command for a removed peer
 }
 
 // chooseEpoch returns the epoch that begins with prefix, and the names of its members. Exactly one epoch must match,
 // and one of its members must answer.
-func (o *otherEpochMembers) chooseEpoch(prefix string) (to cluster.Epoch, by []string, err error) {
+func (o *otherEpochMembers) chooseEpoch(prefix string) (to cluster.Epoch, memberNames []string, err error) {
 	const op = "rejoin"
-	var found []string
-	answers := false
+	var matchingEpochs []string
+	anyAnswered := false
 	for _, other := range o.members {
 		if !other.Answered || !strings.HasPrefix(other.Epoch.String(), prefix) {
 			continue
 		}
 		if !other.Member {
 			return to, nil, fault.Advise(fault.New(op, fault.Refused, "%s has removed this peer from its cluster",
-				o.name(other.Peer)), "%s", o.startOver)
+				o.nameOf(other.Peer)), "%s", o.removedAdvice)
 		}
-		if !slices.Contains(found, other.Epoch.String()) {
-			found = append(found, other.Epoch.String())
+		if !slices.Contains(matchingEpochs, other.Epoch.String()) {
+			matchingEpochs = append(matchingEpochs, other.Epoch.String())
 		}
 		to = other.Epoch
-		answers = answers || !other.Heard.Before(o.asked)
-		by = append(by, o.name(other.Peer))
+		anyAnswered = anyAnswered || !other.Heard.Before(o.askedAt)
+		memberNames = append(memberNames, o.nameOf(other.Peer))
 	}
 
-	if len(found) == 0 {
-		by = o.holders
+	if len(matchingEpochs) == 0 {
+		memberNames = o.refuserNames
 	}
 	switch {
-	case len(by) == 0:
+	case len(memberNames) == 0:
 		return to, nil, fault.Advise(fault.New(op, fault.Refused,
 			"no member belongs to another epoch than this peer (%s)",
-			o.own), "dfsctl status")
-	case len(found) > 1:
+			o.ownEpoch), "dfsctl status")
+	case len(matchingEpochs) > 1:
 		return to, nil, fault.Advise(fault.New(op, fault.Refused, "the others belong to several epochs: %s",
-			strings.Join(found, " and ")), "dfsctl cluster rejoin --epoch %s", found[0])
-	case !answers:
+			strings.Join(matchingEpochs, " and ")), "dfsctl cluster rejoin --epoch %s", matchingEpochs[0])
+	case !anyAnswered:
 		return to, nil, fault.Advise(fault.New(op, fault.Refused,
-			"%s does not answer now, and this peer needs the state of that drive", strings.Join(by, " or ")),
-			"start the daemon on %s, then: %s", by[0], adviceRejoin)
+			"%s does not answer now, and this peer needs the state of that drive", strings.Join(memberNames, " or ")),
+			"start the daemon on %s, then: %s", memberNames[0], adviceRejoin)
 	}
-	return to, by, nil
+	return to, memberNames, nil
 }

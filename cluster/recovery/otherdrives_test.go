@@ -39,8 +39,8 @@ func TestRejoinNeedsADriveThatAnswers(t *testing.T) {
 		{"a person chose", []peer.OtherEpochPeer{heard("b", one, 1), heard("c", two, -1)}, nil, one.String(), "b", ""},
 		{"it was removed", []peer.OtherEpochPeer{removed}, nil, "", "", "has removed this peer"},
 	} {
-		o := otherEpochMembers{members: c.apart, holders: c.holders, asked: asked,
-			name: func(id cluster.PeerID) string { return string(id[:1]) }}
+		o := otherEpochMembers{members: c.apart, refuserNames: c.holders, askedAt: asked,
+			nameOf: func(id cluster.PeerID) string { return string(id[:1]) }}
 		to, by, err := o.chooseEpoch(c.prefix)
 		if c.refused != "" {
 			if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), c.refused) {

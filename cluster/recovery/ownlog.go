@@ -81,22 +81,22 @@ func (l *LogRepairer) putAsideIfLost() error {
 // until a leader has readmitted it.
 func (l *LogRepairer) HandleCorruption(machine *state.Machine, cause error) error {
 	dir := l.Data.PartPath("log")
-	remains, err := raft.Salvage(dir)
+	salvaged, err := raft.Salvage(dir)
 	if err == nil {
 		_, err = raft.ReplayRemains(dir, l.Data.Cipher, machine, false)
 	}
 
-	var alone bool
-	var others int
+	var isOnlyVoter bool
+	var otherMembers int
 	if err == nil {
-		alone, others, err = l.checkOnlyVoter(machine, remains)
+		isOnlyVoter, otherMembers, err = l.checkOnlyVoter(machine, salvaged)
 	}
 
-	var need uint64
+	var requiredIndex uint64
 
 	// The only voter has no other source, so its uncommitted entries count too.
-	if err == nil && alone {
-		need, err = raft.ReplayRemains(dir, l.Data.Cipher, machine, true)
+	if err == nil && isOnlyVoter {
+		requiredIndex, err = raft.ReplayRemains(dir, l.Data.Cipher, machine, true)
 	}
 	if err == nil {
 		err = machine.Flush(context.Background())
@@ -105,21 +105,21 @@ func (l *LogRepairer) HandleCorruption(machine *state.Machine, cause error) erro
 		return l.Data.AdviseUnreadable("log", fault.Wrap("mend the log", err))
 	}
 
-	if !alone {
+	if !isOnlyVoter {
 		return l.discardLog(cause)
 	}
 
-	if remains.Hole && others > 0 {
-		need = max(need, remains.Last+1) // another peer may have the entry
+	if salvaged.Hole && otherMembers > 0 {
+		requiredIndex = max(requiredIndex, salvaged.Last+1) // another peer may have the entry
 	}
 	applied := machine.Applied()
-	if applied < need || applied == 0 {
+	if applied < requiredIndex || applied == 0 {
 		return l.Data.BeyondRepairError(
 			"the log has rotted (%v), the state is only that of entry %d of %d, and no other "+
-				"voter has the entries between", cause, applied, need)
+				"voter has the entries between", cause, applied, requiredIndex)
 	}
 
-	aside, err := raft.RestartLog(dir, l.ID.ID(), applied, remains)
+	aside, err := raft.RestartLog(dir, l.ID.ID(), applied, salvaged)
 	if err != nil {
 		return l.Data.AdviseUnreadable("log", err)
 	}
@@ -131,7 +131,7 @@ func (l *LogRepairer) HandleCorruption(machine *state.Machine, cause error) erro
 }
 
 // checkOnlyVoter reports whether this peer is certainly the only voter, and returns the number of other members.
-func (l *LogRepairer) checkOnlyVoter(m *state.Machine, remains raft.SalvagedLog) (alone bool, others int, err error) {
+func (l *LogRepairer) checkOnlyVoter(m *state.Machine, salvaged raft.SalvagedLog) (alone bool, others int, err error) {
 	r, index := m.At(0)
 	defer r.Close()
 	if index == 0 {
@@ -142,12 +142,12 @@ func (l *LogRepairer) checkOnlyVoter(m *state.Machine, remains raft.SalvagedLog)
 	if slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Vote == cluster.VoteSpare && m.MayVote() }) {
 		return others == 0, others, err // the lost entries may have handed the vote over
 	}
-	nearVotes := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Near() && m.MayVote() })
+	hasNearVoter := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Near() && m.MayVote() })
 	members = slices.DeleteFunc(members, func(m cluster.Member) bool { // these do not raise the number of voters
 		return !m.MayVote() || m.Vote == cluster.VoteNo ||
-			(m.Vote == cluster.VoteAuto && (m.NoStore || (nearVotes && m.CopyLater > 0)))
+			(m.Vote == cluster.VoteAuto && (m.NoStore || (hasNearVoter && m.CopyLater > 0)))
 	})
-	return others == 0 || (len(members) <= 2 && slices.Equal(remains.Voters, []cluster.PeerID{l.ID.ID()})), others, err
+	return others == 0 || (len(members) <= 2 && slices.Equal(salvaged.Voters, []cluster.PeerID{l.ID.ID()})), others, err
 }
 
 func (l *LogRepairer) discardLog(cause error) error {

@@ -303,8 +303,8 @@ func (p *OfflineSurvivorPeer) advanceState(
 // startEpoch applies the first entries of the new epoch, from index from on, unless that has been done. They declare
 // the other members dead and end the sessions of all daemons. The entries go only into the state, and the log begins
 // after them.
-func startEpoch(m *state.Machine, self cluster.PeerID, from uint64, step func() error) error {
-	if err := promoteToAdmin(m, self, from); err != nil {
+func startEpoch(m *state.Machine, self cluster.PeerID, firstIndex uint64, afterFact func() error) error {
+	if err := promoteToAdmin(m, self, firstIndex); err != nil {
 		return err
 	}
 
@@ -313,11 +313,11 @@ func startEpoch(m *state.Machine, self cluster.PeerID, from uint64, step func() 
 		return err
 	}
 
-	own := state.OpenSession{Peer: self, Incarnation: uint64(time.Now().UnixNano())}
+	ownSession := state.OpenSession{Peer: self, Incarnation: uint64(time.Now().UnixNano())}
 	var facts []state.ClusterFactOp
 	for _, s := range sessions {
 		if s.Peer == self {
-			own.Incarnation = max(own.Incarnation, s.Incarnation+1)
+			ownSession.Incarnation = max(ownSession.Incarnation, s.Incarnation+1)
 		} else {
 			facts = append(facts, state.EndSession{Session: s.ID})
 		}
@@ -329,10 +329,10 @@ func startEpoch(m *state.Machine, self cluster.PeerID, from uint64, step func() 
 		}
 	}
 
-	if len(facts) == 0 && m.Applied() >= from {
+	if len(facts) == 0 && m.Applied() >= firstIndex {
 		return nil
 	}
-	return applyFacts(m, from, append([]state.ClusterFactOp{own}, facts...), step)
+	return applyFacts(m, firstIndex, append([]state.ClusterFactOp{ownSession}, facts...), afterFact)
 }
 
 // membersAndSessions returns the members and sessions in the state.
@@ -351,7 +351,7 @@ func membersAndSessions(m *state.Machine) ([]cluster.Member, []state.Session, er
 // admins. The state accepts a change of roles only from an admin. So promoteToAdmin applies the change in a session of
 // one of the lost admins. startEpoch ends that session afterwards. The other survivors decide themselves whether they
 // follow the new epoch.
-func promoteToAdmin(m *state.Machine, self cluster.PeerID, from uint64) error {
+func promoteToAdmin(m *state.Machine, self cluster.PeerID, firstIndex uint64) error {
 	members, sessions, err := membersAndSessions(m)
 	if err != nil {
 		return err
@@ -368,27 +368,27 @@ func promoteToAdmin(m *state.Machine, self cluster.PeerID, from uint64) error {
 			session.Incarnation = max(session.Incarnation, s.Incarnation+1)
 		}
 	}
-	return applyFacts(m, from, []state.ClusterFactOp{session, state.SetRole{ID: self, Role: cluster.Admin}},
+	return applyFacts(m, firstIndex, []state.ClusterFactOp{session, state.SetRole{ID: self, Role: cluster.Admin}},
 		func() error {
 			return nil
 		})
 }
 
 // applyFacts applies facts from index from on, in a session that the first of them opens.
-func applyFacts(m *state.Machine, from uint64, facts []state.ClusterFactOp, step func() error) error {
+func applyFacts(m *state.Machine, firstIndex uint64, facts []state.ClusterFactOp, afterFact func() error) error {
 	session := rand.Uint64() | 1
 	now := time.Now().UnixNano()
 	for i, f := range facts {
 		seq := uint64(i) + 1
 		proposal := raft.Proposal{Session: session, Seq: seq, Low: seq, Time: now, Body: state.Encode(f)}
-		results, err := m.Apply(max(from, m.Applied()+1), []raft.Proposal{proposal})
+		results, err := m.Apply(max(firstIndex, m.Applied()+1), []raft.Proposal{proposal})
 		if err != nil {
 			return err
 		}
 		if _, err := state.DecodeResult(results[0]); err != nil {
 			return fault.Wrap("recover", err)
 		}
-		if err := step(); err != nil {
+		if err := afterFact(); err != nil {
 			return err
 		}
 	}

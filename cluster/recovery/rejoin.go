@@ -57,8 +57,8 @@ func RequestRejoin(data string, from, to cluster.Epoch) (aside string, err error
 	return requestRejoin(data, from, to, false)
 }
 
-func requestRejoin(data string, from, to cluster.Epoch, byItself bool) (aside string, err error) {
-	req := rejoinRequest{Schema: 1, To: to, Same: from.Same(to), ByItself: byItself,
+func requestRejoin(data string, from, to cluster.Epoch, automatic bool) (aside string, err error) {
+	req := rejoinRequest{Schema: 1, To: to, Same: from.Same(to), ByItself: automatic,
 		Aside: "epoch-" + from.String() + "-" + time.Now().UTC().Format("20060102T150405")}
 	return filepath.Join(data, asideDir, req.Aside), writeJSONFile(data, rejoinRequestFile, req)
 }
@@ -102,24 +102,25 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 		return false, err
 	}
 
-	var last rejoinRecord
-	_ = readJSONFile(r.Data, rejoinedFile, &last) // a damaged one is replaced
-	record := rejoinRecord{Schema: 1, To: req.To, Highest: max(last.Highest, id.Epoch.Number, req.To.Number),
+	var lastRecord rejoinRecord
+	_ = readJSONFile(r.Data, rejoinedFile, &lastRecord) // a damaged one is replaced
+	record := rejoinRecord{Schema: 1, To: req.To, Highest: max(lastRecord.Highest, id.Epoch.Number, req.To.Number),
 		ByItself: req.ByItself}
 	if err := writeJSONFile(r.Data, rejoinedFile, record); err != nil {
 		return false, err
 	}
 
-	aside := filepath.Join(r.Data, asideDir, req.Aside)
+	asidePath := filepath.Join(r.Data, asideDir, req.Aside)
 
 	// If the identity has the new epoch already, an interrupted start has moved everything.
 	if req.Same || !id.Epoch.Same(req.To) {
-		if err := r.putAside(aside, id); err != nil {
+		if err := r.putAside(asidePath, id); err != nil {
 			return false, err
 		}
 	}
 
-	why := fault.New("log", fault.Other, "the cluster has gone on without this peer; its old history is in %s", aside)
+	why := fault.New("log", fault.Other, "the cluster has gone on without this peer; its old history is in %s",
+		asidePath)
 	if err := r.Lost(why); err != nil {
 		return false, err
 	}
@@ -127,7 +128,7 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 		return false, err
 	}
 
-	r.Log.Warn("this peer rejoins the recovered cluster", "epoch", req.To, "aside", aside)
+	r.Log.Warn("this peer rejoins the recovered cluster", "epoch", req.To, "aside", asidePath)
 	if err := disk.RemoveSynced(filepath.Join(r.Data, rejoinRequestFile)); err != nil {
 		return false, fault.WrapKind("rejoin", fault.Permission, err)
 	}
@@ -135,14 +136,14 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 }
 
 // putAside moves the remaining parts, and creates an empty log with the same owner.
-func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
-	if err := disk.MkdirAll(aside); err != nil {
+func (r *Rejoiner) putAside(asidePath string, id *identity.Identity) error {
+	if err := disk.MkdirAll(asidePath); err != nil {
 		return fault.WrapKind("rejoin", fault.Permission, err)
 	}
 
 	for _, part := range asideParts {
 		from := filepath.Join(r.Data, part)
-		to := filepath.Join(aside, part)
+		to := filepath.Join(asidePath, part)
 		if _, err := os.Lstat(to); err == nil {
 			continue // an earlier start moved it
 		}
@@ -151,10 +152,10 @@ func (r *Rejoiner) putAside(aside string, id *identity.Identity) error {
 		}
 	}
 
-	if err := identity.SaveEpoch(aside, id.Epoch); err != nil { // with the epoch, everything could be moved back
+	if err := identity.SaveEpoch(asidePath, id.Epoch); err != nil { // with the epoch, everything could be moved back
 		return err
 	}
-	for _, dir := range []string{aside, r.Data} {
+	for _, dir := range []string{asidePath, r.Data} {
 		if err := disk.Dir(dir).Sync(); err != nil {
 			return disk.WrapError("rejoin", err)
 		}

@@ -21,21 +21,21 @@ var errRemoved = fault.New("change", fault.ReadOnly,
 
 // removalState is this peer's knowledge that a recovered drive has removed it.
 type removalState struct {
-	enforced atomic.Pointer[datadir.PeerEvictionNotice] // known, while it makes this peer read-only
+	enforcedNotice atomic.Pointer[datadir.PeerEvictionNotice] // known, while it makes this peer read-only
 
-	mu            clock.Mutex
-	known         *datadir.PeerEvictionNotice
-	lastWithVoter time.Time // when this peer last served with another voter
+	mu               clock.Mutex
+	notice           *datadir.PeerEvictionNotice
+	lastVoterContact time.Time // when this peer last served with another voter
 }
 
 func (r *removalState) load(data string) {
-	r.known = datadir.RemovalOf(data)
-	r.enforced.Store(r.known)
+	r.notice = datadir.RemovalOf(data)
+	r.enforcedNotice.Store(r.notice)
 }
 
 // RemovedErr returns fault.ReadOnly if programs must not change anything, because this peer was removed.
 func (e *EpochManager) RemovedErr() error {
-	if e.removal.enforced.Load() == nil {
+	if e.removal.enforcedNotice.Load() == nil {
 		return nil
 	}
 	return errRemoved
@@ -44,7 +44,7 @@ func (e *EpochManager) RemovedErr() error {
 // RemovalText tells people why RemovedErr refuses changes, or returns "".
 func (e *EpochManager) RemovalText() string {
 	e.watchRemoval() // Watch runs only once this peer has served
-	if r := e.removal.enforced.Load(); r != nil {
+	if r := e.removal.enforcedNotice.Load(); r != nil {
 		return e.describeRemoval(r)
 	}
 	return ""
@@ -66,33 +66,34 @@ func (e *EpochManager) watchRemoval() {
 	removal.mu.Lock()
 	defer removal.mu.Unlock()
 
-	before := removal.known
-	if removal.known == nil {
-		removal.known = e.reportedRemoval()
-	} else if e.isRemovalOverruled(removal.known) {
-		removal.known = nil
+	oldNotice := removal.notice
+	if removal.notice == nil {
+		removal.notice = e.reportedRemoval()
+	} else if e.isRemovalOverruled(removal.notice) {
+		removal.notice = nil
 	}
 
-	if removal.known != before {
-		if err := e.Data.SetRemoval(removal.known); err != nil {
+	if removal.notice != oldNotice {
+		if err := e.Data.SetRemoval(removal.notice); err != nil {
 			e.Log.Error("cannot record whether this peer was removed", "err", err)
 		}
 	}
 
-	if removal.known == nil {
-		removal.enforced.Store(nil)
+	if removal.notice == nil {
+		removal.enforcedNotice.Store(nil)
 		return
 	}
 
 	status := e.State.Group.Status()
 	if !status.Leader.IsZero() && (status.Leader != e.ID.ID() || len(status.Voters) > 1) {
-		removal.lastWithVoter = time.Now()
+		removal.lastVoterContact = time.Now()
 	}
 
-	if time.Since(removal.lastWithVoter) < electionGrace {
-		removal.enforced.Store(nil)
-	} else if removal.enforced.Swap(removal.known) == nil && e.HeldBack() == "" { // the hold has an event of its own
-		text := e.describeRemoval(removal.known) + "; " + e.adviceRemoved()
+	if time.Since(removal.lastVoterContact) < electionGrace {
+		removal.enforcedNotice.Store(nil)
+	} else if removal.enforcedNotice.Swap(removal.notice) == nil && e.HeldBack() == "" {
+		// the hold has an event of its own
+		text := e.describeRemoval(removal.notice) + "; " + e.adviceRemoved()
 		e.Log.Error("this peer is read-only", "why", text)
 		e.Events.Add("recovered apart", text)
 	}
@@ -101,15 +102,15 @@ func (e *EpochManager) watchRemoval() {
 // reportedRemoval returns the removal that an admin has just reported, or nil. Other peers do not count, because any
 // peer can recover a drive of its own. Nor does the drive that this peer has left behind by a recovery.
 func (e *EpochManager) reportedRemoval() *datadir.PeerEvictionNotice {
-	own := e.ID.Epoch
+	ownEpoch := e.ID.Epoch
 	for _, a := range e.otherEpochMembers() {
-		if !hasRemoved(a) || a.Epoch.Number < own.Number || !e.knowsAsAdmin(a.Peer) {
+		if !hasRemoved(a) || a.Epoch.Number < ownEpoch.Number || !e.knowsAsAdmin(a.Peer) {
 			continue
 		}
-		r := &datadir.PeerEvictionNotice{By: a.Peer, Epoch: own, Shared: a.Epoch.Index,
-			Index: max(e.State.Machine.Applied(), e.roles.last)}
-		if a.Epoch.Number != own.Number+1 { // that index is not from this peer's epoch
-			r.Shared = min(own.Index, a.Epoch.Index)
+		r := &datadir.PeerEvictionNotice{By: a.Peer, Epoch: ownEpoch, Shared: a.Epoch.Index,
+			Index: max(e.State.Machine.Applied(), e.unappliedRoles.lastIndex)}
+		if a.Epoch.Number != ownEpoch.Number+1 { // that index is not from this peer's epoch
+			r.Shared = min(ownEpoch.Index, a.Epoch.Index)
 		}
 		return r
 	}

@@ -20,16 +20,16 @@ const (
 // logSummary is a member's description of its log. It is used when a person looks for the best survivor of a lost
 // majority.
 type logSummary struct {
-	tail      raft.LastEntrySummary
-	leader    string // name of the leader that it knows, or ""
-	logless   bool   // its log was deleted
-	stateless bool   // it has no state
-	held      bool   // it opens no log, because of a recovery without it or a different history
+	tail         raft.LastEntrySummary
+	leader       string // name of the leader that it knows, or ""
+	logLost      bool   // its log was deleted
+	stateMissing bool   // it has no state
+	heldBack     bool   // it opens no log, because of a recovery without it or a different history
 }
 
 // newerThan reports whether w has changes that other lacks. A peer without a log knows only the index of its state.
 func (w logSummary) newerThan(other logSummary) bool {
-	if w.logless || other.logless || w.tail.Term == other.tail.Term {
+	if w.logLost || other.logLost || w.tail.Term == other.tail.Term {
 		return w.tail.Last > other.tail.Last
 	}
 	return w.tail.Term > other.tail.Term
@@ -43,17 +43,17 @@ func (*logSummaryRequest) Decode(b []byte) error  { return nil } // a later vers
 func (*logSummary) Kind() wire.Kind               { return KindLogSummary }
 func (w *logSummary) Append(b []byte) []byte {
 	b = wire.AppendInt(wire.AppendUint(wire.AppendUint(b, w.tail.Last), w.tail.Term), w.tail.Written.UnixNano())
-	b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, w.leader), w.logless), w.stateless)
-	return wire.AppendBool(b, w.held)
+	b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, w.leader), w.logLost), w.stateMissing)
+	return wire.AppendBool(b, w.heldBack)
 }
 
 func (w *logSummary) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	w.tail = raft.LastEntrySummary{Last: r.Uint(), Term: r.Uint(), Written: time.Unix(0, r.Int())}
 	w.leader = r.String(300)
-	w.logless = r.Bool()
-	w.stateless = r.Bool()
-	w.held = r.Bool()
+	w.logLost = r.Bool()
+	w.stateMissing = r.Bool()
+	w.heldBack = r.Bool()
 	return r.Err()
 }
 
@@ -66,13 +66,13 @@ func (e *EpochManager) ownLogSummary() logSummary {
 		e.Log.Warn("cannot tell whether this peer has a state", "err", err)
 	}
 
-	summary := logSummary{tail: e.State.Group.Tail(), logless: e.OwnLog.Lost.Load(),
-		held: len(e.refuserNames()) > 0 || e.Histories.Stopped()}
-	if summary.logless { // its state has all that it knows
+	summary := logSummary{tail: e.State.Group.Tail(), logLost: e.OwnLog.Lost.Load(),
+		heldBack: len(e.refuserNames()) > 0 || e.Histories.Stopped()}
+	if summary.logLost { // its state has all that it knows
 		summary.tail = raft.LastEntrySummary{Last: e.State.Machine.Applied()}
 	}
 	// An empty state is no loss while the log begins with its first entry.
-	summary.stateless = (err == nil && !hasDrive) || (e.State.Machine.Applied() == 0 && st.First > 1)
+	summary.stateMissing = (err == nil && !hasDrive) || (e.State.Machine.Applied() == 0 && st.First > 1)
 	if !st.Leader.IsZero() {
 		summary.leader = e.nameOf(st.Leader)
 	}
@@ -95,7 +95,7 @@ func (e *EpochManager) survey(ctx context.Context, v cluster.View) (self surveye
 	var calls sync.WaitGroup
 	others = make([]surveyedMember, 0, len(v.Peers))
 	// A peer that starts without a leader may not know yet that it was admitted.
-	self = surveyedMember{id: e.ID.ID(), name: e.Name, answers: true, logSummary: e.ownLogSummary()}
+	self = surveyedMember{id: e.ID.ID(), name: e.Name, responded: true, logSummary: e.ownLogSummary()}
 	for _, p := range v.Peers {
 		if p.ID == self.id {
 			self.name = p.Name
@@ -109,9 +109,9 @@ func (e *EpochManager) survey(ctx context.Context, v cluster.View) (self surveye
 		calls.Go(func() {
 			o := &others[i]
 			err := e.Net.Call(ctx, o.id, &logSummaryRequest{}, &o.logSummary)
-			o.answers = err == nil
+			o.responded = err == nil
 			if errors.Is(err, fault.Unsupported) {
-				o.answers = true
+				o.responded = true
 				o.tooOld = true
 			}
 		})

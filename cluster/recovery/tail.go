@@ -12,8 +12,9 @@ import (
 // that log is lost or not in use. Release 0.1.0 answers with fault.Unsupported.
 func (e *EpochManager) TailOf(ctx context.Context, id cluster.PeerID) (raft.LastEntrySummary, error) {
 	var summary logSummary
-	if err := e.Net.Call(ctx, id, &logSummaryRequest{}, &summary); err != nil || summary.logless || summary.stateless ||
-		summary.held {
+	if err := e.Net.Call(ctx, id, &logSummaryRequest{}, &summary); err != nil || summary.logLost ||
+		summary.stateMissing ||
+		summary.heldBack {
 		return raft.LastEntrySummary{}, err
 	}
 	return summary.tail, nil
@@ -22,6 +23,6 @@ func (e *EpochManager) TailOf(ctx context.Context, id cluster.PeerID) (raft.Last
 // syncsLate reports whether a power cut may have taken applied entries from this peer's log.
 func (e *EpochManager) syncsLate() bool {
 	self, _ := e.Roster.Member(e.ID.ID())
-	voting := e.State.Group.Status().Voters
-	return self.NoStore && len(voting) >= raft.BystanderVoters && !slices.Contains(voting, self.ID)
+	voterIDs := e.State.Group.Status().Voters
+	return self.NoStore && len(voterIDs) >= raft.BystanderVoters && !slices.Contains(voterIDs, self.ID)
 }

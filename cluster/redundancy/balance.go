@@ -10,11 +10,11 @@ import (
 const walksMax = 8 // limit for one run
 
 func (w *simulation) newBalancePlan() *balance.Plan {
-	distinct := int64(0)
+	perPeerMax := int64(0)
 	for _, e := range w.extents {
-		distinct += e.bytesPerHolder()
+		perPeerMax += e.bytesPerHolder()
 	}
-	return balance.NewPlan(w.members, distinct)
+	return balance.NewPlan(w.members, perPeerMax)
 }
 
 // checkFills starts balancing if the peers have been unequally full for long enough. It schedules the next check only
@@ -23,7 +23,7 @@ func (w *simulation) checkFills() {
 	p := w.newBalancePlan()
 	if w.balanceTrigger.Observe(w.time(), p.Spread(), w.residualSpread, balance.StartAfter) {
 		w.balanceTrigger.Reset()
-		w.walks = 0
+		w.walkCount = 0
 		w.startBalanceWalk(p)
 		return
 	}
@@ -38,9 +38,9 @@ func (w *simulation) checkFills() {
 
 // startBalanceWalk shows all extents to a plan, and carries out the moves.
 func (w *simulation) startBalanceWalk(p *balance.Plan) {
-	w.plan = p
-	w.moved = 0
-	w.walks++
+	w.balancePlan = p
+	w.movesDone = 0
+	w.walkCount++
 
 	for _, e := range w.extents {
 		if e.lost {
@@ -52,9 +52,9 @@ func (w *simulation) startBalanceWalk(p *balance.Plan) {
 		}
 		others := slices.Clone(e.location.Peers)
 		for i := range e.location.Peers {
-			item := balance.MoveCandidate{Bytes: e.bytesPerHolder(), Holders: e.location.Peers[i : i+1 : i+1],
+			candidate := balance.MoveCandidate{Bytes: e.bytesPerHolder(), Holders: e.location.Peers[i : i+1 : i+1],
 				Others: others}
-			if to, ok := w.planMove(e, item); ok {
+			if to, ok := w.planMove(e, candidate); ok {
 				others = append(others, to)
 			}
 		}
@@ -71,10 +71,10 @@ func (w *simulation) fillGranularity() float64 {
 	return 2 * float64(w.extents[len(w.extents)-1].bytesPerHolder()) / float64(w.Capacity)
 }
 
-func (w *simulation) planMove(e *simulatedExtent, item balance.MoveCandidate) (to cluster.PeerID, ok bool) {
-	from, to, ok := w.plan.Move(item)
+func (w *simulation) planMove(e *simulatedExtent, candidate balance.MoveCandidate) (to cluster.PeerID, ok bool) {
+	from, to, ok := w.balancePlan.Move(candidate)
 	if ok {
-		w.moves = append(w.moves, moveJob{e, from, to, item})
+		w.moves = append(w.moves, moveJob{e, from, to, candidate})
 	}
 	return to, ok
 }
@@ -83,21 +83,21 @@ func (w *simulation) planMove(e *simulatedExtent, item balance.MoveCandidate) (t
 // moved.
 func (w *simulation) finishBalanceWalk() {
 	p := w.newBalancePlan()
-	if p.Spread() > max(balance.StopSpread, w.fillGranularity()) && w.moved > 0 && w.walks < walksMax {
+	if p.Spread() > max(balance.StopSpread, w.fillGranularity()) && w.movesDone > 0 && w.walkCount < walksMax {
 		w.startBalanceWalk(p)
 		return
 	}
-	w.plan = nil
+	w.balancePlan = nil
 	w.residualSpread = p.Spread()
 	w.outcome.Rests++
 }
 
 // prepareMove returns how to move a replica or shard, and how many bytes that copies. It returns nil if the part can no
 // longer move.
-func (w *simulation) prepareMove(m moveJob) (bytes int64, do func()) {
+func (w *simulation) prepareMove(m moveJob) (bytes int64, apply func()) {
 	canMove := func() bool {
 		to := w.peer(m.to)
-		return !m.extent.lost && m.extent.bytesPerHolder() == m.item.Bytes &&
+		return !m.extent.lost && m.extent.bytesPerHolder() == m.candidate.Bytes &&
 			slices.Contains(m.extent.location.Peers, m.from) &&
 			!slices.Contains(m.extent.location.Peers, m.to) && to != nil && to.State == cluster.Alive &&
 			to.Seen == cluster.Alive
@@ -105,14 +105,14 @@ func (w *simulation) prepareMove(m moveJob) (bytes int64, do func()) {
 	if !canMove() {
 		return 0, nil
 	}
-	return m.item.Bytes, func() {
+	return m.candidate.Bytes, func() {
 		if !canMove() {
 			return
 		}
 		m.extent.location.Peers[slices.Index(m.extent.location.Peers, m.from)] = m.to
-		w.addStored(m.from, -m.item.Bytes)
-		w.addStored(m.to, m.item.Bytes)
-		w.outcome.Traffic.Balanced += m.item.Bytes
-		w.moved++
+		w.addStored(m.from, -m.candidate.Bytes)
+		w.addStored(m.to, m.candidate.Bytes)
+		w.outcome.Traffic.Balanced += m.candidate.Bytes
+		w.movesDone++
 	}
 }

@@ -11,12 +11,12 @@ import (
 
 // scheduleConvert schedules a walk that makes stripes, unless one is scheduled already or no layout asks for stripes.
 func (w *simulation) scheduleConvert(d time.Duration) {
-	if w.converting || !w.Layout.IsStriped() {
+	if w.convertScheduled || !w.Layout.IsStriped() {
 		return
 	}
-	w.converting = true
+	w.convertScheduled = true
 	w.schedule(w.now+d, func() {
-		w.converting = false
+		w.convertScheduled = false
 		w.convertToStripes()
 	})
 }
@@ -30,13 +30,13 @@ func (w *simulation) convertToStripes() {
 
 	var collector striping.Collector[*simulatedExtent]
 	var stripes []striping.PendingStripe[*simulatedExtent]
-	before := w.time().Add(-striping.QuietTime)
-	young := false
+	quietCutoff := w.time().Add(-striping.QuietTime)
+	needsRetry := false
 	for _, e := range w.extents {
 		switch {
 		case e.lost || w.survivingDisks(e) == 0 || striping.Fits(w.Layout, e.location, false):
-		case !striping.IsOldEnough(e.written, before):
-			young = true
+		case !striping.IsOldEnough(e.writtenAt, quietCutoff):
+			needsRetry = true
 		default:
 			if full, isFull := collector.Put(w.Layout, blocksOf(e.bytes), e); isFull {
 				stripes = append(stripes, full)
@@ -56,10 +56,10 @@ func (w *simulation) convertToStripes() {
 			w.scheduleConvert(retryDelay)
 			return
 		}
-		young = true
+		needsRetry = true
 	}
 
-	if young {
+	if needsRetry {
 		w.scheduleConvert(striping.WalkInterval)
 	}
 }
@@ -72,7 +72,7 @@ func (w *simulation) makeStripe(stripe striping.PendingStripe[*simulatedExtent])
 		bytes += e.bytes
 	}
 
-	picked, err := striping.PickPeers(w.policy(stripe.Layout, nil), w.members, stripe.Layout,
+	shardPeers, err := striping.PickPeers(w.policy(stripe.Layout, nil), w.members, stripe.Layout,
 		blocksOf(bytes/int64(stripe.Layout.Data)))
 	if err != nil {
 		return err
@@ -83,8 +83,8 @@ func (w *simulation) makeStripe(stripe striping.PendingStripe[*simulatedExtent])
 			w.addStored(id, -e.bytesPerHolder())
 		}
 		e.location = placement.ExtentLocation{Data: stripe.Layout.Data, Parity: stripe.Layout.Parity,
-			Peers: slices.Clone(picked)}
-		for _, id := range picked {
+			Peers: slices.Clone(shardPeers)}
+		for _, id := range shardPeers {
 			w.addStored(id, e.bytesPerHolder())
 			w.outcome.Traffic.Converted += e.bytesPerHolder()
 		}

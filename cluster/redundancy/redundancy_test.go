@@ -41,7 +41,7 @@ func play(t *testing.T, c SimulationConfig) SimulationResult {
 
 	var full []cluster.PeerID // it was fuller than that before
 	events := 0
-	w.check = func() {
+	w.afterEvent = func() {
 		events++
 		if events%8 != 0 {
 			return
@@ -63,7 +63,7 @@ func play(t *testing.T, c SimulationConfig) SimulationResult {
 				t.Fatalf("%v: p%d has %d bytes, the extents say %d", w.now, peerNumberOf(p.ID), p.Stored, held[p.ID])
 			}
 			if p.Stored > p.Capacity/10*9 {
-				if now = append(now, p.ID); w.now > w.began && !slices.Contains(full, p.ID) {
+				if now = append(now, p.ID); w.now > w.fillEnd && !slices.Contains(full, p.ID) {
 					t.Fatalf("%v: p%d is %d %% full", w.now, peerNumberOf(p.ID), 100*p.Stored/p.Capacity)
 				}
 			}

@@ -12,20 +12,20 @@ import (
 
 // repairJob is an extent that lacks replicas or shards.
 type repairJob struct {
-	extent *simulatedExtent
-	spare  int // how many more parts it can lose
+	extent     *simulatedExtent
+	spareParts int // how many more parts it can lose
 }
 
 // moveJob is a replica or shard that goes from one peer to another.
 type moveJob struct {
-	extent   *simulatedExtent
-	from, to cluster.PeerID
-	item     balance.MoveCandidate
+	extent    *simulatedExtent
+	from, to  cluster.PeerID
+	candidate balance.MoveCandidate
 }
 
 // membersChanged is called when members have joined, left or changed.
 func (w *simulation) membersChanged() {
-	w.stale = true
+	w.repairsOutdated = true
 	w.startNextCopy()
 }
 
@@ -58,17 +58,17 @@ func (w *simulation) needsRepair(e *simulatedExtent, members int) bool {
 // listRepairs finds the extents that lack replicas or shards, the most endangered first.
 func (w *simulation) listRepairs() {
 	w.repairs = nil
-	w.stale = false
-	w.stuck = 0
+	w.repairsOutdated = false
+	w.stuckExtents = 0
 
 	members := w.countingMembers()
-	if few := int(w.Layout.Data)+int(w.Layout.Parity) > members; few != w.tooFewMembers {
-		w.tooFewMembers = few
-		if few && w.Layout.IsStriped() {
+	if tooFew := int(w.Layout.Data)+int(w.Layout.Parity) > members; tooFew != w.tooFewMembers {
+		w.tooFewMembers = tooFew
+		if tooFew && w.Layout.IsStriped() {
 			w.logf("%d peers are too few for %d+%d shards: data becomes %d copies again, as far as there is room",
 				members,
 				w.Layout.Data, w.Layout.Parity, min(placement.TargetCopies(w.Layout, members), members))
-		} else if !few && w.Layout.IsStriped() {
+		} else if !tooFew && w.Layout.IsStriped() {
 			w.scheduleConvert(striping.WalkInterval)
 		}
 	}
@@ -79,25 +79,25 @@ func (w *simulation) listRepairs() {
 			w.repairs = append(w.repairs, repairJob{e, have - int(max(1, e.location.Data))})
 		}
 	}
-	slices.SortStableFunc(w.repairs, func(a, b repairJob) int { return a.spare - b.spare })
+	slices.SortStableFunc(w.repairs, func(a, b repairJob) int { return a.spareParts - b.spareParts })
 }
 
 // startNextCopy starts the next copy if none is running. Repair comes before balancing.
 func (w *simulation) startNextCopy() {
-	for !w.busy {
-		if w.stale {
+	for !w.copyRunning {
+		if w.repairsOutdated {
 			w.listRepairs()
 		}
 
 		var bytes int64
-		var do func()
+		var apply func()
 		switch {
 		case len(w.repairs) > 0:
 			e := w.repairs[0].extent
 			w.repairs = w.repairs[1:]
-			bytes, do = w.prepareRepair(e)
-			if do == nil && w.needsRepair(e, w.countingMembers()) {
-				w.stuck++
+			bytes, apply = w.prepareRepair(e)
+			if apply == nil && w.needsRepair(e, w.countingMembers()) {
+				w.stuckExtents++
 			}
 		case len(w.deathTimes) > 0 && w.allRepaired():
 			for _, at := range w.deathTimes {
@@ -109,25 +109,25 @@ func (w *simulation) startNextCopy() {
 		case len(w.moves) > 0:
 			m := w.moves[0]
 			w.moves = w.moves[1:]
-			bytes, do = w.prepareMove(m)
-		case w.plan != nil:
+			bytes, apply = w.prepareMove(m)
+		case w.balancePlan != nil:
 			w.finishBalanceWalk()
 			continue
 		default:
-			if w.stuck > 0 || w.loggedStuck > 0 {
+			if w.stuckExtents > 0 || w.loggedStuckExtents > 0 {
 				w.scheduleRetry()
 			}
 			w.checkFills()
 			return
 		}
 
-		if do == nil {
+		if apply == nil {
 			continue
 		}
-		w.busy = true
+		w.copyRunning = true
 		w.schedule(w.now+time.Duration(float64(bytes)/float64(w.Rate)*float64(time.Second)), func() {
-			w.busy = false
-			do()
+			w.copyRunning = false
+			apply()
 			w.startNextCopy()
 		})
 	}
@@ -135,34 +135,34 @@ func (w *simulation) startNextCopy() {
 
 // allRepaired reports whether the leader knows of all deaths and has nothing left to copy for them.
 func (w *simulation) allRepaired() bool {
-	for id := range w.gone {
+	for id := range w.diskLost {
 		if p := w.peer(id); p != nil && p.State == cluster.Alive {
 			return false
 		}
 	}
-	return w.stuck == 0
+	return w.stuckExtents == 0
 }
 
 // scheduleRetry schedules another attempt for extents that found no space.
 func (w *simulation) scheduleRetry() {
-	if w.stuck == 0 {
+	if w.stuckExtents == 0 {
 		w.logf("all extents have found room for their copies")
-		w.loggedStuck = 0
+		w.loggedStuckExtents = 0
 		return
 	}
-	if w.stuck != w.loggedStuck {
-		w.logf("%d of %d extents find no room for all their copies", w.stuck, len(w.extents))
-		w.loggedStuck = w.stuck
+	if w.stuckExtents != w.loggedStuckExtents {
+		w.logf("%d of %d extents find no room for all their copies", w.stuckExtents, len(w.extents))
+		w.loggedStuckExtents = w.stuckExtents
 	}
-	if !w.retrying {
-		w.retrying = true
-		w.schedule(w.now+retryDelay, func() { w.retrying = false; w.membersChanged() })
+	if !w.retryScheduled {
+		w.retryScheduled = true
+		w.schedule(w.now+retryDelay, func() { w.retryScheduled = false; w.membersChanged() })
 	}
 }
 
 // prepareRepair returns how to complete an extent, and how many bytes that copies. It returns nil if nothing can be
 // done.
-func (w *simulation) prepareRepair(e *simulatedExtent) (bytes int64, do func()) {
+func (w *simulation) prepareRepair(e *simulatedExtent) (bytes int64, apply func()) {
 	if !w.needsRepair(e, w.countingMembers()) {
 		return 0, nil
 	}
@@ -172,29 +172,29 @@ func (w *simulation) prepareRepair(e *simulatedExtent) (bytes int64, do func()) 
 		return w.prepareUnstripe(e)
 	}
 
-	var stay []cluster.PeerID
+	var currentHolders []cluster.PeerID
 	for _, id := range e.location.Peers {
 		if w.peer(id) != nil {
-			stay = append(stay, id)
+			currentHolders = append(currentHolders, id)
 		}
 	}
 
-	picked, _, err := w.policy(w.Layout, stay).Pick(placement.WithFreeReserve(w.members), want-have,
+	newHolders, _, err := w.policy(w.Layout, currentHolders).Pick(placement.WithFreeReserve(w.members), want-have,
 		blocksOf(e.bytesPerHolder()),
 		e.location.Peers)
 	if err != nil {
 		return 0, nil
 	}
 
-	bytes = int64(len(picked)) * e.bytes // a shard is rebuilt from as many others as the data has
+	bytes = int64(len(newHolders)) * e.bytes // a shard is rebuilt from as many others as the data has
 	striped := e.location.IsStriped()
 	return bytes, func() {
 		if e.lost || e.location.IsStriped() != striped { // it has become a stripe meanwhile
 			return
 		}
-		for _, id := range picked {
+		for _, id := range newHolders {
 			if !w.peerCounts(id) || slices.Contains(e.location.Peers, id) {
-				w.stale = true
+				w.repairsOutdated = true
 				continue
 			}
 			w.addStored(id, e.bytesPerHolder())
@@ -209,7 +209,7 @@ func (w *simulation) prepareRepair(e *simulatedExtent) (bytes int64, do func()) 
 func (w *simulation) replaceHolder(e *simulatedExtent, id cluster.PeerID) {
 	i := slices.IndexFunc(e.location.Peers, func(old cluster.PeerID) bool {
 		p := w.peer(old)
-		return p == nil || (!p.Counts() && (e.location.IsStriped() || w.gone[old] || p.State == cluster.Draining))
+		return p == nil || (!p.Counts() && (e.location.IsStriped() || w.diskLost[old] || p.State == cluster.Draining))
 	})
 	if i < 0 {
 		e.location.Peers = append(e.location.Peers, id)
@@ -220,10 +220,11 @@ func (w *simulation) replaceHolder(e *simulatedExtent, id cluster.PeerID) {
 }
 
 // prepareUnstripe turns an extent into replicas if its stripe has more shards than there are members.
-func (w *simulation) prepareUnstripe(e *simulatedExtent) (bytes int64, do func()) {
+func (w *simulation) prepareUnstripe(e *simulatedExtent) (bytes int64, apply func()) {
 	want := min(placement.TargetCopies(w.Layout, w.countingMembers()), w.countingMembers())
-	picked, _, err := w.policy(w.Layout, nil).Pick(placement.WithFreeReserve(w.members), want, blocksOf(e.bytes), nil)
-	if err != nil || len(picked) < want {
+	newHolders, _, err := w.policy(w.Layout, nil).Pick(placement.WithFreeReserve(w.members), want, blocksOf(e.bytes),
+		nil)
+	if err != nil || len(newHolders) < want {
 		return 0, nil
 	}
 	return e.bytes, func() {
@@ -233,9 +234,9 @@ func (w *simulation) prepareUnstripe(e *simulatedExtent) (bytes int64, do func()
 		for _, id := range e.location.Peers {
 			w.addStored(id, -e.bytesPerHolder())
 		}
-		e.location = placement.ExtentLocation{Data: 1, Peers: picked}
-		e.written = w.time()
-		for _, id := range picked {
+		e.location = placement.ExtentLocation{Data: 1, Peers: newHolders}
+		e.writtenAt = w.time()
+		for _, id := range newHolders {
 			w.addStored(id, e.bytes)
 			w.outcome.Traffic.Repaired += e.bytes
 		}
@@ -250,16 +251,16 @@ func (w *simulation) deleteSurplus() {
 		if e.lost || e.location.IsStriped() || have <= want {
 			continue
 		}
-		keep, err := placement.ChooseKeepers(w.policy(w.Layout, nil), w.members, e.location.Peers, want)
+		keepers, err := placement.ChooseKeepers(w.policy(w.Layout, nil), w.members, e.location.Peers, want)
 		if err != nil {
 			continue
 		}
 		for _, id := range e.location.Peers {
-			if !slices.Contains(keep, id) {
+			if !slices.Contains(keepers, id) {
 				w.addStored(id, -e.bytes)
 			}
 		}
-		e.location.Peers = keep
+		e.location.Peers = keepers
 	}
 	w.membersChanged()
 }

@@ -42,26 +42,26 @@ func Risk(c SimulationConfig, runs int) (LossOdds, error) {
 
 // riskModel has the figures that determine the probability. Times are in years.
 type riskModel struct {
-	peers   float64
-	n, k    int     // each extent has n replicas or shards, and k of them are enough
-	rate    float64 // failures of one peer in a year
-	grace   float64
-	restore float64 // time to make one replica or shard of all data
-	years   float64
-	extents float64
+	peerCount    float64
+	n, k         int     // each extent has n replicas or shards, and k of them are enough
+	failureRate  float64 // failures of one peer in a year
+	graceYears   float64
+	restoreYears float64 // time to make one replica or shard of all data
+	years        float64
+	extentCount  float64
 }
 
 func newRiskModel(c SimulationConfig) *riskModel {
 	n, bytesPerByte := storageShape(c.Layout, c.Peers)
 	data := c.Fill * float64(c.Capacity) * float64(c.Peers) / (float64(n) * bytesPerByte)
-	r := &riskModel{peers: float64(c.Peers), n: n, k: 1, rate: c.Failures, years: c.Years,
-		grace: float64(c.Grace.Vanished) / float64(Year), restore: data / float64(c.Rate) / Year.Seconds(),
-		extents: math.Ceil(data / (blockstore.MaxBlocks * blockstore.Size))}
+	r := &riskModel{peerCount: float64(c.Peers), n: n, k: 1, failureRate: c.Failures, years: c.Years,
+		graceYears: float64(c.Grace.Vanished) / float64(Year), restoreYears: data / float64(c.Rate) / Year.Seconds(),
+		extentCount: math.Ceil(data / (blockstore.MaxBlocks * blockstore.Size))}
 	if bytesPerByte < 1 {
 		// The more stripes there are, the more probable it is that one of them is on exactly the peers that fail
 		// together.
 		r.k = int(c.Layout.Data)
-		r.extents = math.Ceil(data / (float64(striping.BlocksMax(c.Layout)) * blockstore.Size))
+		r.extentCount = math.Ceil(data / (float64(striping.BlocksMax(c.Layout)) * blockstore.Size))
 	}
 	return r
 }
@@ -69,13 +69,13 @@ func newRiskModel(c SimulationConfig) *riskModel {
 // formula is the usual formula for rare failures: one peer fails, then another one before the first is repaired, and so
 // on. It is valid if repairs are short compared with the time between failures.
 func (r *riskModel) formula() float64 {
-	share := float64(r.n) / r.peers // share of the extents that lack something after that number of failures
-	perYear := r.peers * r.rate
+	share := float64(r.n) / r.peerCount // share of the extents that lack something after that number of failures
+	perYear := r.peerCount * r.failureRate
 	for j := 1; j <= r.n-r.k; j++ {
-		perYear *= (r.peers - float64(j)) * r.rate * (r.grace + share*r.restore)
-		share *= float64(r.n-j) / max(1, r.peers-float64(j))
+		perYear *= (r.peerCount - float64(j)) * r.failureRate * (r.graceYears + share*r.restoreYears)
+		share *= float64(r.n-j) / max(1, r.peerCount-float64(j))
 	}
-	return -math.Expm1(-r.years * perYear * -math.Expm1(-r.extents*share))
+	return -math.Expm1(-r.years * perYear * -math.Expm1(-r.extentCount*share))
 }
 
 // simulatedCluster is one simulated cluster. The extents that lack replicas or shards are grouped by the dead peers
@@ -83,9 +83,9 @@ func (r *riskModel) formula() float64 {
 // spread at random.
 type simulatedCluster struct {
 	*riskModel
-	shares map[uint64]float64 // with a bit for each dead peer
-	dead   []deadPeer
-	hazard float64 // the expected number of losses so far
+	shares         map[uint64]float64 // with a bit for each dead peer
+	deadPeers      []deadPeer
+	expectedLosses float64 // the expected number of losses so far
 }
 
 type deadPeer struct {
@@ -93,19 +93,19 @@ type deadPeer struct {
 	repairFrom float64 // time at which the peers begin to replace its copies
 }
 
-// negligible is the number of extents below which a group is forgotten.
-const negligible = 1e-9
+// negligibleExtents is the number of extents below which a group is forgotten.
+const negligibleExtents = 1e-9
 
 // simulate returns the expected number of losses.
 func (c *simulatedCluster) simulate(rng *rand.Rand) float64 {
-	if c.rate == 0 {
+	if c.failureRate == 0 {
 		return 0
 	}
 	for now := 0.0; ; {
-		next := now + rng.ExpFloat64()/(c.rate*c.peers)
+		next := now + rng.ExpFloat64()/(c.failureRate*c.peerCount)
 		c.passTime(now, min(next, c.years))
 		if now = next; now >= c.years {
-			return c.hazard
+			return c.expectedLosses
 		}
 		c.killPeer(now)
 	}
@@ -113,86 +113,87 @@ func (c *simulatedCluster) simulate(rng *rand.Rand) float64 {
 
 // killPeer distributes the extents of a dead peer over the groups.
 func (c *simulatedCluster) killPeer(now float64) {
-	used := uint64(0)
-	for _, d := range c.dead {
-		used |= d.bit
+	usedBits := uint64(0)
+	for _, d := range c.deadPeers {
+		usedBits |= d.bit
 	}
-	bit := ^used & -^used // the lowest free one
-	live := c.peers - float64(len(c.dead))
-	if bit == 0 || live < 1 {
+	bit := ^usedBits & -^usedBits // the lowest free one
+	livePeers := c.peerCount - float64(len(c.deadPeers))
+	if bit == 0 || livePeers < 1 {
 		return
 	}
 
-	healthy := 1.0
-	next := map[uint64]float64{}
+	healthyShare := 1.0
+	newShares := map[uint64]float64{}
 	for _, mask := range slices.Sorted(maps.Keys(c.shares)) {
 		mass := c.shares[mask]
-		healthy -= mass
-		left := c.n - bits.OnesCount64(mask)
-		hit := mass * min(1, float64(left)/live)
-		next[mask] += mass - hit
-		if left > c.k { // otherwise the data is lost, which hazard has counted
-			next[mask|bit] += hit
+		healthyShare -= mass
+		partsLeft := c.n - bits.OnesCount64(mask)
+		affectedShare := mass * min(1, float64(partsLeft)/livePeers)
+		newShares[mask] += mass - affectedShare
+		if partsLeft > c.k { // otherwise the data is lost, which hazard has counted
+			newShares[mask|bit] += affectedShare
 		}
 	}
 
-	next[bit] += max(0, healthy) * min(1, float64(c.n)/live)
-	maps.DeleteFunc(next, func(_ uint64, mass float64) bool { return mass*c.extents < negligible })
-	c.shares = next
-	c.dead = append(c.dead, deadPeer{bit, now + c.grace})
+	newShares[bit] += max(0, healthyShare) * min(1, float64(c.n)/livePeers)
+	maps.DeleteFunc(newShares, func(_ uint64, mass float64) bool { return mass*c.extentCount < negligibleExtents })
+	c.shares = newShares
+	c.deadPeers = append(c.deadPeers, deadPeer{bit, now + c.graceYears})
 }
 
 // passTime simulates a time without failures: missing parts are replaced, the most endangered extents first.
 func (c *simulatedCluster) passTime(now, until float64) {
 	for now < until {
-		known := uint64(0)
-		step := until
-		for _, d := range c.dead {
+		repairableMask := uint64(0)
+		stepEnd := until
+		for _, d := range c.deadPeers {
 			if d.repairFrom <= now {
-				known |= d.bit
+				repairableMask |= d.bit
 			} else {
-				step = min(step, d.repairFrom)
+				stepEnd = min(stepEnd, d.repairFrom)
 			}
 		}
 
-		mask, lacks := c.nextToRepair(known)
-		if lacks == 0 { // nothing to do
-			c.addExpectedLosses(step-now, c.criticalShare(), c.criticalShare())
-			now = step
+		mask, missingParts := c.nextToRepair(repairableMask)
+		if missingParts == 0 { // nothing to do
+			c.addExpectedLosses(stepEnd-now, c.criticalShare(), c.criticalShare())
+			now = stepEnd
 			continue
 		}
 
-		work := c.shares[mask] * float64(lacks) * c.restore
-		done := min(1, (step-now)/max(work, math.SmallestNonzeroFloat64))
-		before := c.criticalShare()
-		part := c.shares[mask] * done
+		work := c.shares[mask] * float64(missingParts) * c.restoreYears
+		doneFraction := min(1, (stepEnd-now)/max(work, math.SmallestNonzeroFloat64))
+		criticalBefore := c.criticalShare()
+		part := c.shares[mask] * doneFraction
 		c.shares[mask] -= part
-		if done == 1 {
+		if doneFraction == 1 {
 			delete(c.shares, mask)
 		}
-		if rest := mask &^ known; rest != 0 {
+		if rest := mask &^ repairableMask; rest != 0 {
 			c.shares[rest] += part
 		}
 
-		took := min(step-now, work)
-		c.addExpectedLosses(took, before, c.criticalShare())
-		now += took
-		if done < 1 {
-			now = step
+		elapsed := min(stepEnd-now, work)
+		c.addExpectedLosses(elapsed, criticalBefore, c.criticalShare())
+		now += elapsed
+		if doneFraction < 1 {
+			now = stepEnd
 		}
 		c.forgetRepaired()
 	}
 }
 
 // nextToRepair returns the group that is repaired next, and how many replicas or shards each of its extents lacks.
-func (c *simulatedCluster) nextToRepair(known uint64) (next uint64, lacks int) {
+func (c *simulatedCluster) nextToRepair(repairableMask uint64) (next uint64, missingParts int) {
 	for mask := range c.shares {
-		if n := bits.OnesCount64(mask & known); n > lacks || (n == lacks && n > 0 && mask < next) {
+		if n := bits.OnesCount64(mask & repairableMask); n > missingParts ||
+			(n == missingParts && n > 0 && mask < next) {
 			next = mask
-			lacks = n
+			missingParts = n
 		}
 	}
-	return next, lacks
+	return next, missingParts
 }
 
 // criticalShare returns the share of extents that cannot lose anything more.
@@ -209,20 +210,20 @@ func (c *simulatedCluster) criticalShare() (sum float64) {
 }
 
 // addExpectedLosses adds the expected losses for a time in which the critical share changes linearly.
-func (c *simulatedCluster) addExpectedLosses(took, before, after float64) {
-	live := c.peers - float64(len(c.dead))
+func (c *simulatedCluster) addExpectedLosses(elapsed, before, after float64) {
+	live := c.peerCount - float64(len(c.deadPeers))
 	if (before == 0 && after == 0) || live < 1 {
 		return
 	}
 	hazardAt := func(share float64) float64 {
-		return c.rate * live * -math.Expm1(-c.extents*share*min(1, float64(c.k)/live))
+		return c.failureRate * live * -math.Expm1(-c.extentCount*share*min(1, float64(c.k)/live))
 	}
-	c.hazard += took * (hazardAt(before) + 4*hazardAt((before+after)/2) + hazardAt(after)) / 6
+	c.expectedLosses += elapsed * (hazardAt(before) + 4*hazardAt((before+after)/2) + hazardAt(after)) / 6
 }
 
 // forgetRepaired removes dead peers whose data is complete again.
 func (c *simulatedCluster) forgetRepaired() {
-	c.dead = slices.DeleteFunc(c.dead, func(d deadPeer) bool {
+	c.deadPeers = slices.DeleteFunc(c.deadPeers, func(d deadPeer) bool {
 		for mask := range c.shares {
 			if mask&d.bit != 0 {
 				return false

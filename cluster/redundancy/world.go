@@ -32,10 +32,10 @@ const (
 
 // simulatedExtent is data that is stored on the same peers.
 type simulatedExtent struct {
-	bytes    int64
-	location placement.ExtentLocation
-	written  time.Time // also when it became replicas again
-	lost     bool
+	bytes     int64
+	location  placement.ExtentLocation
+	writtenAt time.Time // also when it became replicas again
+	lost      bool
 }
 
 // bytesPerHolder returns how many bytes each holder stores.
@@ -46,41 +46,41 @@ func blocksOf(bytes int64) uint32 { return uint32(min(math.MaxUint32, max(1, byt
 // simulation is the state of a cluster at one moment.
 type simulation struct {
 	SimulationConfig
-	rng   *rand.Rand
-	now   time.Duration
-	began time.Duration // when all data was written
-	queue agenda.Queue[func()]
+	rng     *rand.Rand
+	now     time.Duration
+	fillEnd time.Duration // when all data was written
+	queue   agenda.Queue[func()]
 
 	members        cluster.View
 	lastNumber     int   // number of the newest peer
 	memberIndex    []int // index in members, by number; -1: not a member
 	absences       map[cluster.PeerID]state.MemberDowntime
-	gone           map[cluster.PeerID]bool // peers whose disks are lost; the others notice that later
+	diskLost       map[cluster.PeerID]bool // peers whose disks are lost; the others notice that later
 	absenceTracker absence.Tracker
 	extents        []*simulatedExtent
 
-	repairs       []repairJob
-	stale         bool // members or their states have changed since the last list of repairs
-	busy          bool // a copy is running
-	stuck         int  // extents that need a part for which no peer has space
-	tooFewMembers bool // a stripe has more shards than there are members
-	loggedStuck   int  // how many there are according to the log
-	retrying      bool // another attempt is scheduled
+	repairs            []repairJob
+	repairsOutdated    bool // members or their states have changed since the last list of repairs
+	copyRunning        bool // a copy is running
+	stuckExtents       int  // extents that need a part for which no peer has space
+	tooFewMembers      bool // a stripe has more shards than there are members
+	loggedStuckExtents int  // how many there are according to the log
+	retryScheduled     bool // another attempt is scheduled
 
-	converting bool // the next walk for stripes is scheduled
+	convertScheduled bool // the next walk for stripes is scheduled
 
 	balanceTrigger balance.Trigger
 	checkScheduled bool // the next check of how full the peers are is scheduled
-	plan           *balance.Plan
+	balancePlan    *balance.Plan
 	moves          []moveJob
-	walks          int
-	moved          int     // in this walk
+	walkCount      int
+	movesDone      int     // in this walk
 	residualSpread float64 // the difference that balancing could not remove
 
 	deathTimes []time.Duration // failures that are not repaired yet
 	outcome    SimulationResult
 
-	check func() // called after each event; may be nil (for tests)
+	afterEvent func() // called after each event; may be nil (for tests)
 }
 
 func newSimulation(c SimulationConfig) (*simulation, error) {
@@ -88,7 +88,7 @@ func newSimulation(c SimulationConfig) (*simulation, error) {
 		return nil, err
 	}
 	sim := &simulation{SimulationConfig: c, rng: newRand(c.Seed), absences: map[cluster.PeerID]state.MemberDowntime{},
-		gone: map[cluster.PeerID]bool{}}
+		diskLost: map[cluster.PeerID]bool{}}
 	for range c.Peers {
 		sim.join(0)
 	}
@@ -109,20 +109,20 @@ func (w *simulation) run() error {
 		}
 	}
 
-	w.began = fillSteps * fillInterval
-	w.schedule(w.began, w.startStatistics)
-	end := w.began + time.Duration(w.Years*float64(Year))
+	w.fillEnd = fillSteps * fillInterval
+	w.schedule(w.fillEnd, w.startStatistics)
+	end := w.fillEnd + time.Duration(w.Years*float64(Year))
 	for _, s := range w.Steps {
-		end = max(end, w.began+s.At+30*24*time.Hour)
-		w.schedule(w.began+s.At, func() { w.applyEvent(s) })
+		end = max(end, w.fillEnd+s.At+30*24*time.Hour)
+		w.schedule(w.fillEnd+s.At, func() { w.applyEvent(s) })
 	}
 
 	for w.queue.Due(end) {
 		e := w.queue.Pop()
 		w.now = e.At
 		e.What()
-		if w.check != nil {
-			w.check()
+		if w.afterEvent != nil {
+			w.afterEvent()
 		}
 	}
 
@@ -228,19 +228,20 @@ func (w *simulation) disconnectPeer(p *cluster.Peer, planned bool) {
 
 // checkAbsences lets the leader check which peers are away, and schedules the next check that can matter.
 func (w *simulation) checkAbsences() {
-	var away []absence.PeerReachability
+	var absentPeers []absence.PeerReachability
 	for i := range w.members.Peers {
 		if p := &w.members.Peers[i]; p.Seen == cluster.Dead {
-			away = append(away, absence.PeerReachability{ID: p.ID, State: p.State, Known: w.absences[p.ID]})
+			absentPeers = append(absentPeers,
+				absence.PeerReachability{ID: p.ID, State: p.State, Known: w.absences[p.ID]})
 		}
 	}
 
-	for _, f := range w.absenceTracker.Check(w.time(), away, w.Grace) {
+	for _, f := range w.absenceTracker.Check(w.time(), absentPeers, w.Grace) {
 		w.applyFact(f)
 	}
 
-	next := time.Duration(0)
-	for _, a := range away {
+	nextCheck := time.Duration(0)
+	for _, a := range absentPeers {
 		p := w.peer(a.ID)
 		if p.State != cluster.Alive {
 			continue
@@ -249,13 +250,13 @@ func (w *simulation) checkAbsences() {
 		if k := w.absences[a.ID]; k.Since != 0 {
 			due = max(w.Grace.RepairTime(k).Sub(epoch), w.now+time.Minute)
 		}
-		if next == 0 || due < next {
-			next = due
+		if nextCheck == 0 || due < nextCheck {
+			nextCheck = due
 		}
 	}
 
-	if next > 0 {
-		w.schedule(next, w.checkAbsences)
+	if nextCheck > 0 {
+		w.schedule(nextCheck, w.checkAbsences)
 	}
 }
 
@@ -286,28 +287,28 @@ func (w *simulation) returnPeer(p *cluster.Peer) {
 // killPeer loses a peer and its disk.
 func (w *simulation) killPeer(p *cluster.Peer) {
 	id := p.ID
-	if w.gone[id] {
+	if w.diskLost[id] {
 		return
 	}
 
-	w.gone[id] = true
+	w.diskLost[id] = true
 	w.outcome.Deaths++
 	w.deathTimes = append(w.deathTimes, w.now)
 	w.logf("p%d dies", peerNumberOf(id))
 
-	lost := int64(0)
+	lostBytes := int64(0)
 	for _, e := range w.extents {
 		if e.lost || !slices.Contains(e.location.Peers, id) {
 			continue
 		}
 		e.lost = w.survivingDisks(e) < int(max(1, e.location.Data))
 		if e.lost {
-			lost += e.bytes
+			lostBytes += e.bytes
 		}
 	}
-	if lost > 0 {
-		w.outcome.Lost += lost
-		w.logf("%s are lost", formatSize(lost))
+	if lostBytes > 0 {
+		w.outcome.Lost += lostBytes
+		w.logf("%s are lost", formatSize(lostBytes))
 	}
 
 	w.disconnectPeer(p, false)
@@ -324,7 +325,7 @@ func (w *simulation) killPeer(p *cluster.Peer) {
 // survivingDisks returns the number of disks that have a part of e, on peers that are present or may return.
 func (w *simulation) survivingDisks(e *simulatedExtent) (n int) {
 	for _, id := range e.location.Peers {
-		if !w.gone[id] {
+		if !w.diskLost[id] {
 			n++
 		}
 	}
@@ -350,7 +351,7 @@ func (w *simulation) writeData(bytes, extentSize int64) {
 			break
 		}
 		e := &simulatedExtent{bytes: extentSize, location: placement.ExtentLocation{Data: 1, Peers: picked},
-			written: w.time()}
+			writtenAt: w.time()}
 		for _, id := range picked {
 			w.addStored(id, extentSize)
 			w.outcome.Traffic.Written += extentSize
@@ -409,7 +410,7 @@ func (w *simulation) result() SimulationResult {
 }
 
 func (w *simulation) logf(format string, args ...any) {
-	w.outcome.Log = append(w.outcome.Log, SimulatedEventLine{w.now - w.began, fmt.Sprintf(format, args...)})
+	w.outcome.Log = append(w.outcome.Log, SimulatedEventLine{w.now - w.fillEnd, fmt.Sprintf(format, args...)})
 	if len(w.outcome.Log) > logMax {
 		w.outcome.Log = w.outcome.Log[1:]
 	}

@@ -24,14 +24,14 @@ type FormatLevelNegotiator struct {
 	Roster *Roster
 	Now    level.FormatLevelSource
 
-	Since  time.Time // used only by the leader: since then all support the next level; zero: they do not
-	warned time.Time // used only by the leader: when the level was last logged again
+	Since          time.Time // used only by the leader: since then all support the next level; zero: they do not
+	lastReloggedAt time.Time // used only by the leader: when the level was last logged again
 }
 
 var _ state.SupportedFormatSource = (*Roster)(nil)
 
 // Understood implements state.SupportedFormatSource.
-func (r *Roster) Understood() (lowest uint32, behind string) {
+func (r *Roster) Understood() (lowest uint32, oldMembers string) {
 	return lowestSupported(r.View().Peers)
 }
 
@@ -58,8 +58,8 @@ type proposeFunc func(context.Context, state.ClusterFactOp) ([]byte, error)
 func (l *FormatLevelNegotiator) Raise(ctx context.Context, now time.Time, propose proposeFunc) error {
 	next, _ := l.Roster.Understood()
 	current := l.Now.Level()
-	if l.hasDowngraded(current) && now.Sub(l.warned) >= levelRepeatInterval {
-		l.warned = now
+	if l.hasDowngraded(current) && now.Sub(l.lastReloggedAt) >= levelRepeatInterval {
+		l.lastReloggedAt = now
 		_, err := propose(ctx, state.RaiseFormatLevel{Level: current})
 		return err
 	}
@@ -91,20 +91,20 @@ func (l *FormatLevelNegotiator) hasDowngraded(current uint32) bool {
 
 // lowestSupported returns the highest level that all members support, and names the members that support less than this
 // program. A member that was never heard counts as the first version.
-func lowestSupported(members []cluster.Peer) (lowest uint32, behind string) {
+func lowestSupported(members []cluster.Peer) (lowest uint32, oldMembers string) {
 	lowest = level.Newest
-	var who []string
+	var reasons []string
 	for _, p := range members {
 		lowest = min(lowest, max(p.Level, level.First))
 		switch {
 		case p.Level == 0:
-			who = append(who, p.Name+" has not been heard yet")
+			reasons = append(reasons, p.Name+" has not been heard yet")
 		case p.Level < level.Newest:
-			who = append(who, p.Name+" runs an older dfs")
+			reasons = append(reasons, p.Name+" runs an older dfs")
 		}
 	}
-	slices.Sort(who)
-	return lowest, strings.Join(who, ", ")
+	slices.Sort(reasons)
+	return lowest, strings.Join(reasons, ", ")
 }
 
 // LevelOf returns the level that a member has reported.

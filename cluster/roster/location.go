@@ -16,22 +16,24 @@ import (
 
 // OwnAddresses knows the addresses at which others reach this peer. It is safe for concurrent use.
 type OwnAddresses struct {
-	Given  string // of --advertise: HOST or HOST:PORT; it alone counts. "" none
-	Listen string // HOST:PORT
-	Log    *slog.Logger
-	own    atomic.Pointer[[]netip.Addr]
+	Given      string // of --advertise: HOST or HOST:PORT; it alone counts. "" none
+	Listen     string // HOST:PORT
+	Log        *slog.Logger
+	machineIPs atomic.Pointer[[]netip.Addr]
 }
 
-// NewOwnAddresses returns the addresses of a peer that listens at listen. given is the value of --advertise, or "".
-func NewOwnAddresses(given, listen string, log *slog.Logger) *OwnAddresses {
-	addrs := &OwnAddresses{Given: given, Listen: listen, Log: log}
+// NewOwnAddresses returns the addresses of a peer that listens at listen. advertise is the value of --advertise, or "".
+func NewOwnAddresses(advertise, listen string, log *slog.Logger) *OwnAddresses {
+	addrs := &OwnAddresses{Given: advertise, Listen: listen, Log: log}
 	own := addr.LocalAddrs()
-	addrs.own.Store(&own)
+	addrs.machineIPs.Store(&own)
 	return addrs
 }
 
 // Addrs returns this peer's addresses, HOST:PORT, the most promising first; one at least.
-func (a *OwnAddresses) Addrs() []string { return advertisedAddrs(a.Given, a.Listen, *a.own.Load()) }
+func (a *OwnAddresses) Addrs() []string {
+	return advertisedAddrs(a.Given, a.Listen, *a.machineIPs.Load())
+}
 
 // First returns the most promising address.
 func (a *OwnAddresses) First() string { return a.Addrs()[0] }
@@ -53,7 +55,7 @@ func (a *OwnAddresses) Towards(local net.Addr) string {
 func (a *OwnAddresses) Run(ctx context.Context, follow func(context.Context, func([]netip.Addr))) error {
 	previous := a.Addrs()
 	follow(ctx, func(own []netip.Addr) {
-		a.own.Store(&own)
+		a.machineIPs.Store(&own)
 		if current := a.Addrs(); !slices.Equal(current, previous) {
 			a.Log.Info("this machine's addresses have changed", "now", strings.Join(current, " "),
 				"before", strings.Join(previous, " "))
@@ -63,16 +65,17 @@ func (a *OwnAddresses) Run(ctx context.Context, follow func(context.Context, fun
 	return nil
 }
 
-// advertisedAddrs returns the addresses of a peer that listens at listen on a machine with the addresses in "own".
-func advertisedAddrs(given, listen string, own []netip.Addr) []string {
-	if given == "" {
-		return addr.ForListener(listen, own)
+// advertisedAddrs returns the addresses of a peer that listens at listen on a machine with the addresses in
+// "machineIPs".
+func advertisedAddrs(advertise, listen string, machineIPs []netip.Addr) []string {
+	if advertise == "" {
+		return addr.ForListener(listen, machineIPs)
 	}
-	if _, _, err := net.SplitHostPort(given); err == nil {
-		return []string{given}
+	if _, _, err := net.SplitHostPort(advertise); err == nil {
+		return []string{advertise}
 	}
 	_, port, _ := net.SplitHostPort(listen)
-	return []string{net.JoinHostPort(strings.Trim(given, "[]"), port)}
+	return []string{net.JoinHostPort(strings.Trim(advertise, "[]"), port)}
 }
 
 // AddressBook knows where each member is reached, this peer included.

@@ -26,7 +26,7 @@ func TestAdvertisedAddresses(t *testing.T) {
 		}
 	}
 	l := NewOwnAddresses("", "[::]:9001", slog.New(slog.DiscardHandler))
-	l.own.Store(&own)
+	l.machineIPs.Store(&own)
 	for from, want := range map[string]string{"172.17.0.1": "172.17.0.1:9001", "127.0.0.1": "192.168.1.5:9001"} {
 		if got := l.Towards(&net.TCPAddr{IP: net.ParseIP(from), Port: 40000}); got != want {
 			t.Errorf("a member reached from %s is told %s, want %s", from, got, want)

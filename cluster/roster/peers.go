@@ -9,19 +9,19 @@ import (
 
 // Others returns the other members whose replicas count, and those that can be read now. A member that is being emptied
 // can be read. Members that store nothing are in neither list.
-func Others(v *cluster.View, id cluster.PeerID) (stay, available []cluster.PeerID) {
+func Others(v *cluster.View, id cluster.PeerID) (counting, available []cluster.PeerID) {
 	for _, p := range v.Peers {
 		if p.ID == id || p.NoStore {
 			continue
 		}
 		if p.Counts() {
-			stay = append(stay, p.ID)
+			counting = append(counting, p.ID)
 		}
 		if p.Available() {
 			available = append(available, p.ID)
 		}
 	}
-	return stay, available
+	return counting, available
 }
 
 // Storing returns the members that do not run with --no-store.

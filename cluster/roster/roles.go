@@ -55,18 +55,18 @@ func Guarded(check func(cluster.PeerID) error, h peer.Handler) peer.Handler {
 
 // Admins returns the names of the members with the role admin, the present ones first.
 func (r RoleChecker) Admins() (names []string) {
-	var away []string
+	var absentNames []string
 	for _, p := range r.Roster.View().Peers {
 		switch {
 		case p.Role != cluster.Admin:
 		case p.Seen == cluster.Alive:
 			names = append(names, p.Name)
 		default:
-			away = append(away, p.Name)
+			absentNames = append(absentNames, p.Name)
 		}
 	}
 	slices.Sort(names)
-	return append(names, away...)
+	return append(names, absentNames...)
 }
 
 // Advise adds to a refusal because of this peer's role where the same request works.

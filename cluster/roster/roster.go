@@ -57,20 +57,20 @@ type Roster struct {
 	Self    cluster.PeerID
 	ownRole atomic.Uint32 // this peer's role
 
-	mu      sync.Mutex
-	index   uint64 // index of the newest facts
-	members map[cluster.PeerID]cluster.Member
-	absent  map[cluster.PeerID]state.MemberDowntime // a fact, too
-	voters  map[cluster.PeerID]bool
-	addrs   map[cluster.PeerID][]string // addresses from members' reports, newer than the facts
+	mu            sync.Mutex
+	index         uint64 // index of the newest facts
+	members       map[cluster.PeerID]cluster.Member
+	absences      map[cluster.PeerID]state.MemberDowntime // a fact, too
+	voters        map[cluster.PeerID]bool
+	reportedAddrs map[cluster.PeerID][]string // addresses from members' reports, newer than the facts
 	// see RecordSighting; they may be newer than a member's last report
 	sightings map[cluster.PeerID][]string
 
-	hints   map[cluster.PeerID]GossipedPeerStatus
-	leaving map[cluster.PeerID]int // removed members, with the ticks until their links are cut
+	hints            map[cluster.PeerID]GossipedPeerStatus
+	removedTicksLeft map[cluster.PeerID]int // removed members, with the ticks until their links are cut
 	// Members that only others know, see Introduce, with the ticks until they are forgotten.
-	newcomers  map[cluster.PeerID]int
-	remembered []cluster.Member // see Remember
+	newcomerTicksLeft map[cluster.PeerID]int
+	peersFileMembers  []cluster.Member // see Remember
 }
 
 const (
@@ -82,15 +82,15 @@ const (
 // New returns the roster of the peer self, with the members that are known before the state is read.
 func New(self cluster.PeerID, known []cluster.Member) *Roster {
 	r := &Roster{
-		Self:   self,
-		voters: map[cluster.PeerID]bool{},
-		addrs:  map[cluster.PeerID][]string{},
-		hints:  map[cluster.PeerID]GossipedPeerStatus{},
+		Self:          self,
+		voters:        map[cluster.PeerID]bool{},
+		reportedAddrs: map[cluster.PeerID][]string{},
+		hints:         map[cluster.PeerID]GossipedPeerStatus{},
 
 		sightings: map[cluster.PeerID][]string{},
 
-		leaving:   map[cluster.PeerID]int{},
-		newcomers: map[cluster.PeerID]int{},
+		removedTicksLeft:  map[cluster.PeerID]int{},
+		newcomerTicksLeft: map[cluster.PeerID]int{},
 	}
 	r.SetMembers(0, known)
 	return r
@@ -103,15 +103,15 @@ func (r *Roster) SetMembers(index uint64, members []cluster.Member) {
 
 	// All members count as leaving at first. The next loop takes out those that stay.
 	for id := range r.members {
-		r.leaving[id] = leavingTicks
+		r.removedTicksLeft[id] = leavingTicks
 	}
 
 	r.index = index
 	r.members = make(map[cluster.PeerID]cluster.Member, len(members))
 	for _, m := range members {
 		r.members[m.ID] = m
-		delete(r.leaving, m.ID)
-		delete(r.newcomers, m.ID)
+		delete(r.removedTicksLeft, m.ID)
+		delete(r.newcomerTicksLeft, m.ID)
 	}
 	if m, ok := r.members[r.Self]; ok { // a removed peer gains no rights
 		r.ownRole.Store(uint32(m.Role))
@@ -122,7 +122,7 @@ func (r *Roster) SetMembers(index uint64, members []cluster.Member) {
 func (r *Roster) SetAbsences(absences map[cluster.PeerID]state.MemberDowntime) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.absent = absences
+	r.absences = absences
 }
 
 // Introduce adds members that another member has seen join since the newest facts. This peer opens links to them,
@@ -133,8 +133,8 @@ func (r *Roster) Introduce(newcomers []Newcomer) {
 	defer r.mu.Unlock()
 	for _, p := range newcomers {
 		if _, ok := r.members[p.ID]; !ok && p.ID != r.Self {
-			r.newcomers[p.ID] = newcomerTicks
-			r.addrs[p.ID] = addr.Merge([]string{p.Addr}, r.addrs[p.ID])
+			r.newcomerTicksLeft[p.ID] = newcomerTicks
+			r.reportedAddrs[p.ID] = addr.Merge([]string{p.Addr}, r.reportedAddrs[p.ID])
 		}
 	}
 }
@@ -150,7 +150,7 @@ func (r *Roster) Remember(peers []cluster.Member) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.remembered = peers
+	r.peersFileMembers = peers
 }
 
 // CaughtUp says that the facts are newer than the peers file. A peer that only the file names was removed, and the next
@@ -158,9 +158,9 @@ func (r *Roster) Remember(peers []cluster.Member) {
 func (r *Roster) CaughtUp() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, m := range r.remembered {
-		if r.newcomers[m.ID] > 0 {
-			r.newcomers[m.ID] = 1
+	for _, m := range r.peersFileMembers {
+		if r.newcomerTicksLeft[m.ID] > 0 {
+			r.newcomerTicksLeft[m.ID] = 1
 		}
 	}
 }
@@ -178,21 +178,21 @@ func (r *Roster) JoinedSince(index uint64) (joined []Newcomer) {
 }
 
 // Tick counts time, and reports whether links must be cut.
-func (r *Roster) Tick() (cut bool) {
+func (r *Roster) Tick() (mustCutLinks bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, countdowns := range []map[cluster.PeerID]int{r.leaving, r.newcomers} {
+	for _, countdowns := range []map[cluster.PeerID]int{r.removedTicksLeft, r.newcomerTicksLeft} {
 		for id, left := range countdowns {
 			left--
 			if left <= 0 {
 				delete(countdowns, id)
-				cut = true
+				mustCutLinks = true
 			} else {
 				countdowns[id] = left
 			}
 		}
 	}
-	return cut
+	return mustCutLinks
 }
 
 // AnyLacksAES reports whether the processor of some member, present or not, has no instructions for AES.
@@ -222,9 +222,9 @@ func (r *Roster) SetReportedAddrs(id cluster.PeerID, addrs ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if m := r.members[id]; slices.Equal(m.Addrs(), addrs) {
-		delete(r.addrs, id)
+		delete(r.reportedAddrs, id)
 	} else {
-		r.addrs[id] = addrs
+		r.reportedAddrs[id] = addrs
 	}
 }
 
@@ -261,7 +261,7 @@ func (r *Roster) AddrsOf(id cluster.PeerID) []string {
 
 func (r *Roster) addrsLocked(id cluster.PeerID) []string { // with mu held
 	m := r.members[id]
-	return addr.Merge(r.sightings[id], r.addrs[id], m.Addrs())
+	return addr.Merge(r.sightings[id], r.reportedAddrs[id], m.Addrs())
 }
 
 // IsMember reports whether a peer is a member as far as this one knows, or was one a moment ago. A peer that has just
@@ -270,7 +270,7 @@ func (r *Roster) IsMember(id cluster.PeerID) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, ok := r.members[id]
-	return ok || len(r.members) == 0 || r.leaving[id] > 0 || r.newcomers[id] > 0
+	return ok || len(r.members) == 0 || r.removedTicksLeft[id] > 0 || r.newcomerTicksLeft[id] > 0
 }
 
 // Member returns the facts about a member.
@@ -294,7 +294,7 @@ func (r *Roster) View() cluster.View {
 			DiskAway: h.DiskTrouble != "", Surveying: h.Surveying, StateFree: h.Free, Waits: h.Waits,
 			Volumes: h.Volumes}
 
-		if until := r.absent[id].Until; until != 0 {
+		if until := r.absences[id].Until; until != 0 {
 			p.InMaintenance = until > time.Now().UnixNano()
 		}
 		if h.Capacity > 0 {
@@ -346,7 +346,7 @@ func (r *Roster) IDs() []cluster.PeerID {
 func (r *Roster) PeersToDial() []cluster.PeerID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.AppendSeq(slices.Collect(maps.Keys(r.members)), maps.Keys(r.newcomers))
+	return slices.AppendSeq(slices.Collect(maps.Keys(r.members)), maps.Keys(r.newcomerTicksLeft))
 }
 
 // NameOf returns what people call a peer.
@@ -362,7 +362,7 @@ const sightingsMax = 4
 func (r *Roster) RecordSighting(id cluster.PeerID, addrs []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, ok := r.members[id]; ok || r.newcomers[id] > 0 {
+	if _, ok := r.members[id]; ok || r.newcomerTicksLeft[id] > 0 {
 		r.sightings[id] = addrs[:min(len(addrs), sightingsMax)]
 	}
 }

@@ -27,13 +27,13 @@ const (
 )
 
 const (
-	pollInterval = 250 * time.Millisecond // between two polls
-	promptWithin = pollInterval           // a prompt disk answers a probe within this time
+	pollInterval    = 250 * time.Millisecond // between two polls
+	promptProbeTime = pollInterval           // a prompt disk answers a probe within this time
 
-	stalledPolls = 4    // age of a probe from which the disk may count as stalled
-	latePolls    = 20   // age from which it counts as late, whatever the other disks do
-	calmPolls    = 8    // the disk is well again after this number of polls without a probe of the age stalledPolls
-	busyPolls    = 2400 // age from which the progress of other requests is no excuse
+	stalledPolls  = 4    // age of a probe from which the disk may count as stalled
+	latePolls     = 20   // age from which it counts as late, whatever the other disks do
+	recoveryPolls = 8    // the disk is well again after this number of polls without a probe of the age stalledPolls
+	busyPolls     = 2400 // age from which the progress of other requests is no excuse
 	// Successive rounds in which the other disks must be prompt. One round may fall into the moment at which a shared
 	// disk resumes.
 	promptRounds = 2
@@ -41,43 +41,43 @@ const (
 
 // stallJudge decides on the verdict. The zero value is ready to use.
 type stallJudge struct {
-	verdict DiskHealthVerdict
-	busy    bool // probes are late, but the disk makes progress; the verdict is Well
-	behind  bool // it is busy, and the other disks are prompt
-	age     int  // polls for which the oldest probe has been waiting
-	rounds  int  // successive rounds during that wait in which the other disks were prompt
-	shared  bool // the other disks were not prompt in the latest round of that wait
-	calm    int  // polls since a probe had the age stalledPolls
+	verdict          DiskHealthVerdict
+	busy             bool // probes are late, but the disk makes progress; the verdict is Well
+	slowerThanPeers  bool // it is busy, and the other disks are prompt
+	probeAge         int  // polls for which the oldest probe has been waiting
+	promptPeerRounds int  // successive rounds during that wait in which the other disks were prompt
+	peersAlsoSlow    bool // the other disks were not prompt in the latest round of that wait
+	pollsSinceStall  int  // polls since a probe had the age stalledPolls
 }
 
 // update takes the age of the oldest probe, the age by which it is judged, and the part of that since the disk's last
 // progress. It returns the verdict.
 func (j *stallJudge) update(polls, age, sinceProgress int) DiskHealthVerdict {
-	if polls <= j.age { // that probe has returned
-		j.rounds = 0
-		j.shared = false
+	if polls <= j.probeAge { // that probe has returned
+		j.promptPeerRounds = 0
+		j.peersAlsoSlow = false
 	}
 
-	j.age = polls
+	j.probeAge = polls
 	if age < stalledPolls {
-		j.calm++
-		if j.calm >= calmPolls && age == 0 {
+		j.pollsSinceStall++
+		if j.pollsSinceStall >= recoveryPolls && age == 0 {
 			j.verdict = Well
 			j.busy = false
-			j.behind = false
+			j.slowerThanPeers = false
 		}
 		return j.verdict
 	}
 
-	j.calm = 0
+	j.pollsSinceStall = 0
 	// Flash memory under load pauses for seconds.
 	j.busy = age < busyPolls && (sinceProgress < stalledPolls || (j.busy && sinceProgress < latePolls))
-	j.behind = j.busy && (j.behind || j.rounds >= promptRounds)
+	j.slowerThanPeers = j.busy && (j.slowerThanPeers || j.promptPeerRounds >= promptRounds)
 
 	switch {
 	case j.busy:
 		j.verdict = Well
-	case j.rounds >= promptRounds:
+	case j.promptPeerRounds >= promptRounds:
 		j.verdict = Stalled
 	case age >= latePolls:
 		j.verdict = max(j.verdict, Late)
@@ -88,16 +88,16 @@ func (j *stallJudge) update(polls, age, sinceProgress int) DiskHealthVerdict {
 // shouldAskPeers reports whether the other peers should probe their disks now. After the first seconds they are asked
 // less often.
 func (j *stallJudge) shouldAskPeers() bool {
-	return j.verdict != Stalled && j.age > 0 && (j.age < latePolls || j.age%stalledPolls == 0)
+	return j.verdict != Stalled && j.probeAge > 0 && (j.probeAge < latePolls || j.probeAge%stalledPolls == 0)
 }
 
 // recordRound takes the result of a round: the number of peers asked, and of their prompt disks. Half of them
 // are enough, because others may share this peer's disk.
 func (j *stallJudge) recordRound(asked, prompt int) {
 	if prompt > 0 && 2*prompt >= asked {
-		j.rounds++
+		j.promptPeerRounds++
 	} else {
-		j.rounds = 0
+		j.promptPeerRounds = 0
 	}
-	j.shared = asked > 0 && j.rounds == 0
+	j.peersAlsoSlow = asked > 0 && j.promptPeerRounds == 0
 }

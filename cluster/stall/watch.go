@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	probeAfter   = 100 * time.Millisecond // a write that has waited for this time causes a probe
-	askMax       = 4                      // peers asked in one round
-	roundTimeout = time.Second            // for a round; more than promptWithin, because peers may be far away
+	probeAfter    = 100 * time.Millisecond // a write that has waited for this time causes a probe
+	askedPeersMax = 4                      // peers asked in one round
+	roundTimeout  = time.Second            // for a round; more than promptProbeTime, because peers may be far away
 )
 
 // Disk is the disk of one part of the data directory.
@@ -45,20 +45,20 @@ type Options struct {
 
 // DiskMonitor watches this peer's disks. Its methods are safe for concurrent use.
 type DiskMonitor struct {
-	opts    Options
-	parts   [2]*diskProber // the log, the blocks
-	changed chan struct{}
+	opts           Options
+	probers        [2]*diskProber // the log, the blocks
+	verdictChanged chan struct{}
 
-	verdict atomic.Uint32
-	logLate atomic.Bool
-	shared  atomic.Bool
-	busy    atomic.Bool
+	verdict       atomic.Uint32
+	logStalled    atomic.Bool
+	peersAlsoSlow atomic.Bool
+	busy          atomic.Bool
 }
 
 // New returns a DiskMonitor. The caller must start Run, and pass requests of the kind Kind to Serve.
 func New(opts Options) *DiskMonitor {
-	return &DiskMonitor{opts: opts, parts: [2]*diskProber{newDiskProber(opts.Log), newDiskProber(opts.Blocks)},
-		changed: make(chan struct{}, 1)}
+	return &DiskMonitor{opts: opts, probers: [2]*diskProber{newDiskProber(opts.Log), newDiskProber(opts.Blocks)},
+		verdictChanged: make(chan struct{}, 1)}
 }
 
 // Verdict returns the present condition of the disks.
@@ -66,16 +66,16 @@ func (m *DiskMonitor) Verdict() DiskHealthVerdict { return DiskHealthVerdict(m.v
 
 // LogStalled reports whether the disk of the log does not answer at the moment, and is stalled or much busier than the
 // disks of other peers.
-func (m *DiskMonitor) LogStalled() bool { return m.logLate.Load() }
+func (m *DiskMonitor) LogStalled() bool { return m.logStalled.Load() }
 
 // Busy reports whether a disk answers late, but makes progress.
 func (m *DiskMonitor) Busy() bool { return m.busy.Load() }
 
 // Shared reports whether a disk of this peer does not answer, and those of the peers that it asked do not either.
-func (m *DiskMonitor) Shared() bool { return m.shared.Load() }
+func (m *DiskMonitor) Shared() bool { return m.peersAlsoSlow.Load() }
 
 // Changed returns a channel that receives after the verdict has changed. It is for one receiver.
-func (m *DiskMonitor) Changed() <-chan struct{} { return m.changed }
+func (m *DiskMonitor) Changed() <-chan struct{} { return m.verdictChanged }
 
 // peerDiskPollCounts is the result of asking other peers.
 type peerDiskPollCounts struct{ asked, prompt int }
@@ -84,44 +84,44 @@ type peerDiskPollCounts struct{ asked, prompt int }
 func (m *DiskMonitor) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for _, p := range m.parts {
+	for _, p := range m.probers {
 		wg.Go(func() { p.run(ctx) })
 	}
 
 	tick := clock.NewAlignedTicker(ctx, pollInterval)
 	defer tick.Stop()
 	var judge stallJudge
-	var answers chan peerDiskPollCounts // of the round in progress; nil: there is none
+	var roundResult chan peerDiskPollCounts // of the round in progress; nil: there is none
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case r := <-answers:
+		case r := <-roundResult:
 			judge.recordRound(r.asked, r.prompt)
-			answers = nil
+			roundResult = nil
 			continue
 		case <-tick.C:
 		}
 
-		doubt := judge.verdict != Well || judge.busy
-		logPolls := m.parts[0].poll(doubt)
-		blockPolls := m.parts[1].poll(doubt)
+		forceProbe := judge.verdict != Well || judge.busy
+		logPolls := m.probers[0].poll(forceProbe)
+		blockPolls := m.probers[1].poll(forceProbe)
 		polls := max(logPolls, blockPolls)
 		verdict := judge.update(polls, m.scaledAge(polls),
-			m.scaledAge(max(m.parts[0].sinceProgress, m.parts[1].sinceProgress)))
+			m.scaledAge(max(m.probers[0].pollsSinceProgress, m.probers[1].pollsSinceProgress)))
 
-		m.logLate.Store(logPolls > 0 && (verdict == Stalled || judge.behind))
+		m.logStalled.Store(logPolls > 0 && (verdict == Stalled || judge.slowerThanPeers))
 		m.busy.Store(judge.busy)
 		if m.verdict.Swap(uint32(verdict)) != uint32(verdict) {
-			clock.Wake(m.changed)
+			clock.Wake(m.verdictChanged)
 		}
-		m.shared.Store(judge.shared)
+		m.peersAlsoSlow.Store(judge.peersAlsoSlow)
 
-		if judge.age == 0 {
-			answers = nil // the round says nothing about the next wait
-		} else if answers == nil && judge.shouldAskPeers() {
+		if judge.probeAge == 0 {
+			roundResult = nil // the round says nothing about the next wait
+		} else if roundResult == nil && judge.shouldAskPeers() {
 			c := make(chan peerDiskPollCounts, 1)
-			answers = c
+			roundResult = c
 			wg.Go(func() { c <- m.askPeers(ctx) })
 		}
 	}
@@ -180,19 +180,19 @@ func (m *DiskMonitor) askPeers(ctx context.Context) (r peerDiskPollCounts) {
 
 // peersToAsk returns the peers to ask. Those on other machines come first, because they do not share this peer's disk.
 func peersToAsk(v cluster.View) []cluster.PeerID {
-	var far, near []cluster.PeerID
+	var otherHosts, sameHost []cluster.PeerID
 	self := v.Find(v.Self)
 	for _, p := range v.Peers {
 		switch {
 		case p.ID == v.Self || p.Seen != cluster.Alive:
 		case self != nil && p.Host == self.Host:
-			near = append(near, p.ID)
+			sameHost = append(sameHost, p.ID)
 		default:
-			far = append(far, p.ID)
+			otherHosts = append(otherHosts, p.ID)
 		}
 	}
-	all := slices.Concat(far, near)
-	return all[:min(len(all), askMax)]
+	all := slices.Concat(otherHosts, sameHost)
+	return all[:min(len(all), askedPeersMax)]
 }
 
 // Serve answers another peer's request to probe this peer's disks.
@@ -202,12 +202,12 @@ func (m *DiskMonitor) Serve(
 	if err := body.DecodeInto(&remoteDiskProbeMessage{}); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, promptWithin)
+	ctx, cancel := context.WithTimeout(ctx, promptProbeTime)
 	defer cancel()
-	blocks := make(chan bool, 1)
-	go func() { blocks <- m.parts[1].probeSucceeds(ctx) }()
-	log := m.parts[0].probeSucceeds(ctx)
-	return &remoteDiskProbeMessage{prompt: <-blocks && log}, nil
+	blocksPrompt := make(chan bool, 1)
+	go func() { blocksPrompt <- m.probers[1].probeSucceeds(ctx) }()
+	logPrompt := m.probers[0].probeSucceeds(ctx)
+	return &remoteDiskProbeMessage{prompt: <-blocksPrompt && logPrompt}, nil
 }
 
 // KindProbe is the kind of the request to probe, which needs level.Safety.
@@ -223,15 +223,15 @@ func (m *remoteDiskProbeMessage) fields(f *wire.FieldCodec) { wire.Bools(f, &m.p
 
 // diskProber probes one disk, with one goroutine, so that probes do not pile up while the disk hangs.
 type diskProber struct {
-	disk     Disk
-	jobs     chan probeJob // capacity 1
-	returned atomic.Int64  // number of finished jobs
+	disk         Disk
+	jobs         chan probeJob // capacity 1
+	finishedJobs atomic.Int64  // number of finished jobs
 
 	// Used only by Run.
-	lastReturned  int64 // returned at the last poll
-	age           int
-	sinceProgress int    // polls of age since the disk's last progress
-	progress      uint64 // at the last poll
+	lastFinishedJobs   int64 // returned at the last poll
+	waitingPolls       int
+	pollsSinceProgress int    // polls of age since the disk's last progress
+	lastProgress       uint64 // at the last poll
 }
 
 type probeJob struct {
@@ -240,7 +240,7 @@ type probeJob struct {
 }
 
 func newDiskProber(d Disk) *diskProber {
-	return &diskProber{disk: d, jobs: make(chan probeJob, 1), lastReturned: -1}
+	return &diskProber{disk: d, jobs: make(chan probeJob, 1), lastFinishedJobs: -1}
 }
 
 func (p *diskProber) run(ctx context.Context) {
@@ -255,7 +255,7 @@ func (p *diskProber) run(ctx context.Context) {
 			} else {
 				p.disk.AwaitThaw()
 			}
-			p.returned.Add(1) // an error is an answer, too; the stores deal with errors
+			p.finishedJobs.Add(1) // an error is an answer, too; the stores deal with errors
 			if j.result != nil {
 				j.result <- err
 			}
@@ -264,27 +264,27 @@ func (p *diskProber) run(ctx context.Context) {
 }
 
 // poll begins the next job, and returns for how many polls no job has returned. With doubt the job is always a probe.
-func (p *diskProber) poll(doubt bool) int {
-	p.age++
-	if n := p.returned.Load(); n != p.lastReturned {
-		p.lastReturned = n
-		p.age = 0
+func (p *diskProber) poll(forceProbe bool) int {
+	p.waitingPolls++
+	if n := p.finishedJobs.Load(); n != p.lastFinishedJobs {
+		p.lastFinishedJobs = n
+		p.waitingPolls = 0
 	}
 
-	p.sinceProgress = min(p.sinceProgress+1, p.age)
-	if p.age > 0 {
-		before := p.progress
-		p.progress = p.disk.Progress()
-		if p.age > 1 && p.progress != before {
-			p.sinceProgress = 0
+	p.pollsSinceProgress = min(p.pollsSinceProgress+1, p.waitingPolls)
+	if p.waitingPolls > 0 {
+		before := p.lastProgress
+		p.lastProgress = p.disk.Progress()
+		if p.waitingPolls > 1 && p.lastProgress != before {
+			p.pollsSinceProgress = 0
 		}
 	}
 
 	select {
-	case p.jobs <- probeJob{write: doubt || p.age > 0 || p.disk.WriteWait() >= probeAfter}:
+	case p.jobs <- probeJob{write: forceProbe || p.waitingPolls > 0 || p.disk.WriteWait() >= probeAfter}:
 	default:
 	}
-	return p.age
+	return p.waitingPolls
 }
 
 // probeSucceeds reports whether a probe succeeds before ctx ends.

@@ -90,7 +90,7 @@ func (a *clusterOpApplier) setMemberDowntime(fact SetMemberDowntime) error {
 		next.Until = fact.Until
 	}
 
-	a.changed.Absences = true
+	a.summary.Absences = true
 	if next.Since != 0 || next.Until != 0 {
 		return a.tx.Set(absenceKey(fact.Peer), wire.AppendFields(nil, next.fields))
 	}

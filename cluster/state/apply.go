@@ -139,8 +139,8 @@ type entryApplier struct {
 	keys         []string
 	showsEarlier bool
 	stamp        ProposerAndTime
-	bytes        int // written so far
-	writes       int
+	bytesWritten int // written so far
+	keysWritten  int
 }
 
 // applyProposal applies one proposal and returns its encoded result. For a repeat it returns the stored result. The
@@ -183,7 +183,8 @@ func (e *entryApplier) applyProposal(opNumber uint32, p raft.Proposal) ([]byte, 
 	}
 
 	// The first proposal of an entry is exempt, so that a large one can be applied at all.
-	if opErr == nil && (e.writes+len(tx.writes) > EntryWrites || e.bytes+tx.bytes > EntryBytes) && opNumber > 0 {
+	if opErr == nil && (e.keysWritten+len(tx.writes) > EntryWrites || e.bytesWritten+tx.bytes > EntryBytes) &&
+		opNumber > 0 {
 		opErr = fault.New("apply", fault.Busy, "entry %d is full", e.index)
 	}
 
@@ -205,8 +206,8 @@ func (e *entryApplier) applyProposal(opNumber uint32, p raft.Proposal) ([]byte, 
 		return nil, err
 	}
 
-	e.bytes += tx.bytes
-	e.writes += len(tx.writes)
+	e.bytesWritten += tx.bytes
+	e.keysWritten += len(tx.writes)
 	e.keys = append(e.keys, tx.sortedKeys()...)
 	for _, ch := range changes {
 		ch.Session = p.Session
@@ -231,11 +232,11 @@ func (e *entryApplier) dispatch(
 	if !ok {
 		return nil, nil, NewerVersionError("part %d of the state", tag)
 	}
-	payload, what, err := part.Apply(tx, propCtx, body[1:])
-	if err != nil || what == nil {
+	payload, change, err := part.Apply(tx, propCtx, body[1:])
+	if err != nil || change == nil {
 		return payload, nil, err
 	}
-	return payload, []SubMachineChange{{Tag: tag, What: what}}, nil
+	return payload, []SubMachineChange{{Tag: tag, What: change}}, nil
 }
 
 // notifyParts sends an event to all parts.
@@ -244,12 +245,12 @@ func (e *entryApplier) notifyParts(
 ) ([]SubMachineChange, error) {
 	var changes []SubMachineChange
 	for _, tag := range e.machine.tags {
-		what, err := e.machine.parts[tag].Event(tx, propCtx, ev)
+		change, err := e.machine.parts[tag].Event(tx, propCtx, ev)
 		if err != nil {
 			return nil, err
 		}
-		if what != nil {
-			changes = append(changes, SubMachineChange{Tag: tag, What: what})
+		if change != nil {
+			changes = append(changes, SubMachineChange{Tag: tag, What: change})
 		}
 	}
 	return changes, nil

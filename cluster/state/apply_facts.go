@@ -26,13 +26,13 @@ func (e *entryApplier) applyFact(
 		return nil, nil, err
 	}
 
-	if applier.changed.NonAdmin {
+	if applier.summary.NonAdmin {
 		e.machine.hasNonAdmins.Store(true) // before the next proposal of this entry
 	}
 
-	changes := []SubMachineChange{{Tag: TagFacts, What: &applier.changed}}
+	changes := []SubMachineChange{{Tag: TagFacts, What: &applier.summary}}
 	open, _ := fact.(OpenSession)
-	for _, s := range applier.changed.Ended {
+	for _, s := range applier.summary.Ended {
 		more, err := e.notifyParts(tx, propCtx, SessionEnded{Session: s, Inherited: open.Inherits})
 		if err != nil {
 			return nil, nil, err
@@ -40,7 +40,7 @@ func (e *entryApplier) applyFact(
 		changes = append(changes, more...)
 	}
 
-	if applier.changed.Members {
+	if applier.summary.Members {
 		v := View{r: tx}
 		members, err := v.Members()
 		if err != nil {
@@ -59,7 +59,7 @@ func (e *entryApplier) applyFact(
 type clusterOpApplier struct {
 	tx       Tx
 	proposal ProposalContext
-	changed  ClusterChangeSummary
+	summary  ClusterChangeSummary
 }
 
 func (a *clusterOpApplier) apply(f ClusterFactOp) ([]byte, error) {
@@ -117,7 +117,7 @@ func (a *clusterOpApplier) genesis(f Genesis) error {
 	if err := a.tx.Set(genesisKey, wire.AppendFields(nil, f.fields)); err != nil {
 		return err
 	}
-	a.changed.Genesis = true
+	a.summary.Genesis = true
 	_, err := a.addMember(f.First, cluster.Admin)
 	return err
 }
@@ -164,7 +164,7 @@ func (a *clusterOpApplier) useToken(id JoinTokenID) (cluster.Role, error) {
 		return 0, fault.New("admit", fault.Refused, "token %x is used up", id)
 	}
 	t.Uses--
-	a.changed.Tokens = true
+	a.summary.Tokens = true
 	return t.Role, a.tx.Set(tokenKey(id), wire.AppendFields(nil, t.fields))
 }
 
@@ -188,7 +188,7 @@ func (a *clusterOpApplier) addMember(m cluster.Member, role cluster.Role) ([]byt
 	b, err := a.saveMember(m, cluster.Member{State: m.State, Joined: m.Joined, Key: m.Key, Role: role})
 	if err == nil {
 		admitted, err := DecodeMember(b)
-		a.changed.Admitted = &admitted
+		a.summary.Admitted = &admitted
 		return b, err
 	}
 	return nil, err
@@ -205,8 +205,8 @@ func (a *clusterOpApplier) saveMember(m, old cluster.Member) ([]byte, error) {
 	m.State = old.State
 	m.Joined = old.Joined
 	m.Role = old.Role
-	a.changed.Members = true
-	a.changed.NonAdmin = a.changed.NonAdmin || m.Role != cluster.Admin
+	a.summary.Members = true
+	a.summary.NonAdmin = a.summary.NonAdmin || m.Role != cluster.Admin
 	b := AppendMember(nil, m)
 	return b, a.tx.Set(memberKey(m.ID), b)
 }
@@ -315,8 +315,8 @@ func (a *clusterOpApplier) removeMember(f RemoveMember) error {
 		return err
 	}
 
-	a.changed.Members = true
-	a.changed.Removed = &m
+	a.summary.Members = true
+	a.summary.Removed = &m
 	if err := a.tx.Delete(memberKey(f.ID)); err != nil {
 		return err
 	}
@@ -343,7 +343,7 @@ func (a *clusterOpApplier) createToken(f CreateJoinToken) error {
 		return err
 	}
 
-	live := 0
+	liveTokens := 0
 	for _, t := range tokens { // Dead tokens are kept for a while, so that a joiner learns why its token does not work.
 		if t.ID == f.Token.ID {
 			return fault.New("token create", fault.Exist, "%x", t.ID)
@@ -355,13 +355,13 @@ func (a *clusterOpApplier) createToken(f CreateJoinToken) error {
 			}
 			continue
 		}
-		live++
+		liveTokens++
 	}
 
-	if live >= tokensMax {
-		return fault.New("token create", fault.Quota, "%d tokens", live)
+	if liveTokens >= tokensMax {
+		return fault.New("token create", fault.Quota, "%d tokens", liveTokens)
 	}
-	a.changed.Tokens = true
+	a.summary.Tokens = true
 	return a.tx.Set(tokenKey(f.Token.ID), wire.AppendFields(nil, f.fields))
 }
 
@@ -371,7 +371,7 @@ func (a *clusterOpApplier) revokeToken(f RevokeJoinToken) error {
 	} else if !ok {
 		return fault.New("token revoke", fault.NotExist, "%x", f.ID)
 	}
-	a.changed.Tokens = true
+	a.summary.Tokens = true
 	return a.tx.Delete(tokenKey(f.ID))
 }
 
@@ -391,13 +391,13 @@ func (a *clusterOpApplier) openSession(f OpenSession) error {
 		return errSessionEnded(a.proposal.Session)
 	}
 
-	_, begun, err := a.tx.Get(genesisKey)
+	_, hasGenesis, err := a.tx.Get(genesisKey)
 	if err != nil {
 		return err
 	}
-	if _, member, err := a.member(f.Peer); err != nil {
+	if _, isMember, err := a.member(f.Peer); err != nil {
 		return err
-	} else if begun && !member {
+	} else if hasGenesis && !isMember {
 		return fault.New("open session", fault.Refused, "%s is no member", f.Peer)
 	}
 
@@ -407,7 +407,7 @@ func (a *clusterOpApplier) openSession(f OpenSession) error {
 		return fault.New("open session", fault.Stale, "%s has a newer session", f.Peer)
 	}
 
-	a.changed.Opened = a.proposal.Session
+	a.summary.Opened = a.proposal.Session
 	s := Session{ID: a.proposal.Session, Peer: f.Peer, Incarnation: f.Incarnation, Opened: a.proposal.Index,
 		Since: a.proposal.Time, Low: 1}
 	return a.tx.Set(sessionKey(s.ID), s.encode())
@@ -438,7 +438,7 @@ func (a *clusterOpApplier) endSession(f EndSession) error {
 	if err != nil || !known {
 		return err
 	}
-	a.changed.Ended = append(a.changed.Ended, s.ID)
+	a.summary.Ended = append(a.summary.Ended, s.ID)
 	return endSession(a.tx, a.proposal.Index, s, f.Silent)
 }
 

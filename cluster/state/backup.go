@@ -142,15 +142,15 @@ func (v View) Backup(id BackupID) (b Backup, known bool, err error) {
 
 // Backups returns the records of all backups, ordered by id.
 func (v View) Backups() (backups []Backup, err error) {
-	var failed error
+	var decodeErr error
 	err = v.r.Scan(backupPrefix, nil, func(_, raw []byte) bool {
 		var b Backup
-		failed = wrapCorrupt("backup", wire.ReadFields(raw, b.fields))
+		decodeErr = wrapCorrupt("backup", wire.ReadFields(raw, b.fields))
 		backups = append(backups, b)
-		return failed == nil
+		return decodeErr == nil
 	})
 	if err == nil {
-		err = failed
+		err = decodeErr
 	}
 	return backups, err
 }

@@ -47,7 +47,7 @@ func (a *clusterOpApplier) addDataKey(f AddDataKey) error {
 	if len(f.Wrapped) == 0 {
 		return invalidError("an empty data key")
 	}
-	a.changed.DataKeys = true
+	a.summary.DataKeys = true
 	if err := a.tx.Delete(dataKeyDueKey); err != nil {
 		return err
 	}

@@ -245,14 +245,14 @@ func (s *SetMember) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &s.Capacity)
 	wire.Byte(f, &s.State)
 
-	homes := s.CopyLater != 0 || s.BehindSince != 0 || s.Vote != cluster.VoteAuto || s.NoAES
-	if f.More(len(s.Others) > 0 || s.NoStore || homes) { // since level.Addresses
+	hasHomesFields := s.CopyLater != 0 || s.BehindSince != 0 || s.Vote != cluster.VoteAuto || s.NoAES
+	if f.More(len(s.Others) > 0 || s.NoStore || hasHomesFields) { // since level.Addresses
 		othersFields(f, &s.Others)
 	}
-	if f.More(s.NoStore || homes) { // since level.Safety
+	if f.More(s.NoStore || hasHomesFields) { // since level.Safety
 		wire.Bools(f, &s.NoStore)
 	}
-	if f.More(homes) { // since level.Homes
+	if f.More(hasHomesFields) { // since level.Homes
 		wire.Ints(f, &s.CopyLater, &s.BehindSince)
 	}
 	if f.More(s.Vote != cluster.VoteAuto || s.NoAES) { // likewise
@@ -312,17 +312,17 @@ func memberFields(f *wire.FieldCodec, m *cluster.Member) {
 	wire.Byte(f, &m.State)
 	wire.Uints(f, &m.Joined)
 
-	homes := m.CopyLater != 0 || m.BehindSince != 0 || m.Vote != cluster.VoteAuto || m.NoAES
-	if f.More(len(m.Others) > 0 || m.Role != cluster.Admin || m.NoStore || homes) { // since level.Addresses
+	hasHomesFields := m.CopyLater != 0 || m.BehindSince != 0 || m.Vote != cluster.VoteAuto || m.NoAES
+	if f.More(len(m.Others) > 0 || m.Role != cluster.Admin || m.NoStore || hasHomesFields) { // since level.Addresses
 		othersFields(f, &m.Others)
 	}
-	if f.More(m.Role != cluster.Admin || m.NoStore || homes) { // since level.Roles
+	if f.More(m.Role != cluster.Admin || m.NoStore || hasHomesFields) { // since level.Roles
 		wire.Byte(f, &m.Role)
 	}
-	if f.More(m.NoStore || homes) { // since level.Safety
+	if f.More(m.NoStore || hasHomesFields) { // since level.Safety
 		wire.Bools(f, &m.NoStore)
 	}
-	if f.More(homes) { // since level.Homes
+	if f.More(hasHomesFields) { // since level.Homes
 		wire.Ints(f, &m.CopyLater, &m.BehindSince)
 	}
 	if f.More(m.Vote != cluster.VoteAuto || m.NoAES) { // likewise

@@ -50,8 +50,8 @@ func (r ChecksummedLogRange) Next(index uint64, ps []raft.Proposal) ChecksummedL
 	}
 	sum := sha256.Sum256(b)
 	r.LastSum = binary.BigEndian.Uint64(sum[:])
-	opens := func(p raft.Proposal) bool { return isOpenSession(p.Body) || isRaiseFormatLevel(p.Body) }
-	if r.Ended-r.Began >= int64(rangeDuration) || slices.ContainsFunc(ps, opens) {
+	startsRange := func(p raft.Proposal) bool { return isOpenSession(p.Body) || isRaiseFormatLevel(p.Body) }
+	if r.Ended-r.Began >= int64(rangeDuration) || slices.ContainsFunc(ps, startsRange) {
 		r.First = r.Last
 		r.FirstSum = r.LastSum
 		r.Began = r.Ended

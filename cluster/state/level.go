@@ -32,7 +32,7 @@ func (a *clusterOpApplier) raiseFormatLevel(f RaiseFormatLevel) error {
 	if err != nil || f.Level <= current {
 		return err
 	}
-	a.changed.Level = f.Level
+	a.summary.Level = f.Level
 	return a.tx.Set(levelKey, wire.AppendFields(nil, f.fields))
 }
 
@@ -92,23 +92,23 @@ func (m *Machine) Admits(body []byte) error {
 		return nil // the cluster is at the highest level that this program supports
 	}
 
-	need := m.levelOf(body)
-	if need <= current {
+	requiredLevel := m.levelOf(body)
+	if requiredLevel <= current {
 		return nil
 	}
 
 	lowest := level.Newest
-	behind := ""
+	oldMembers := ""
 	if m.members != nil {
-		lowest, behind = m.members.Understood()
+		lowest, oldMembers = m.members.Understood()
 	}
-	if isRaiseFormatLevel(body) && need <= lowest {
+	if isRaiseFormatLevel(body) && requiredLevel <= lowest {
 		return nil
 	}
 
-	behind = cmp.Or(behind, "the next one begins in a moment")
+	oldMembers = cmp.Or(oldMembers, "the next one begins in a moment")
 	return fault.Advise(fault.New("propose", fault.Unsupported,
-		"this needs format level %d, and the cluster is at %d: %s", need, current, behind),
+		"this needs format level %d, and the cluster is at %d: %s", requiredLevel, current, oldMembers),
 		"install the newest dfs on every peer, or remove those that are gone for good (dfsctl peer remove)")
 }
 

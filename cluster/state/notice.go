@@ -60,7 +60,7 @@ func (k noticeListKeys) key(seq uint64) []byte {
 
 func (a *clusterOpApplier) addNotice(f AddNotice) error {
 	list := generalNotices
-	last := uint64(0)
+	lastSeq := uint64(0)
 	if f.Kind == Audit && a.proposal.Role == cluster.Admin {
 		list = auditNotices
 	}
@@ -71,13 +71,13 @@ func (a *clusterOpApplier) addNotice(f AddNotice) error {
 	}
 	if found {
 		d := wire.NewReader(b)
-		last = d.Uint()
+		lastSeq = d.Uint()
 		if err := wrapCorrupt("number of the last event", d.Done()); err != nil {
 			return err
 		}
 	}
 
-	f.Seq = last + 1
+	f.Seq = lastSeq + 1
 	if f.Seq > EventsMax {
 		if err := a.tx.Delete(list.key(f.Seq - EventsMax)); err != nil {
 			return err
@@ -96,25 +96,25 @@ func (v View) Notices(after uint64) ([]ClusterEventNotice, error) {
 
 // Audit returns the remaining notices about administrative acts, those of admins first, each the oldest first.
 func (v View) Audit() ([]ClusterEventNotice, error) {
-	ofAdmins, err := v.notices(auditNotices, 0)
+	adminActs, err := v.notices(auditNotices, 0)
 	if err != nil {
 		return nil, err
 	}
 	others, err := v.notices(generalNotices, 0)
 	others = slices.DeleteFunc(others, func(e ClusterEventNotice) bool { return e.Kind != Audit })
-	return append(ofAdmins, others...), err
+	return append(adminActs, others...), err
 }
 
 func (v View) notices(list noticeListKeys, after uint64) (notices []ClusterEventNotice, err error) {
-	var failed error
+	var decodeErr error
 	err = v.r.Scan(list.prefix, list.key(after+1), func(_, b []byte) bool {
 		var e ClusterEventNotice
-		failed = wrapCorrupt("event", wire.ReadFields(b, e.fields))
+		decodeErr = wrapCorrupt("event", wire.ReadFields(b, e.fields))
 		notices = append(notices, e)
-		return failed == nil
+		return decodeErr == nil
 	})
 	if err == nil {
-		err = failed
+		err = decodeErr
 	}
 	return notices, err
 }

@@ -12,7 +12,7 @@ import (
 // together. It remembers the first failure of the store below. The replica must stop then, whatever the part does with
 // the error.
 type proposalWriteOverlay struct {
-	below       Tx
+	base        Tx
 	writes      map[string][]byte // nil: deleted
 	keys        []string          // of writes
 	sortedCount int               // the number of keys at the start that are sorted
@@ -23,8 +23,8 @@ type proposalWriteOverlay struct {
 
 var _ Tx = (*proposalWriteOverlay)(nil)
 
-func newProposalWriteOverlay(below Tx) *proposalWriteOverlay {
-	return &proposalWriteOverlay{below: below, writes: map[string][]byte{}}
+func newProposalWriteOverlay(base Tx) *proposalWriteOverlay {
+	return &proposalWriteOverlay{base: base, writes: map[string][]byte{}}
 }
 
 func (o *proposalWriteOverlay) recordErr(err error) error {
@@ -38,7 +38,7 @@ func (o *proposalWriteOverlay) Get(key []byte) ([]byte, bool, error) {
 	if v, ok := o.writes[string(key)]; ok {
 		return bytes.Clone(v), v != nil, nil
 	}
-	v, ok, err := o.below.Get(key)
+	v, ok, err := o.base.Get(key)
 	return v, ok, o.recordErr(err)
 }
 
@@ -85,28 +85,28 @@ func (o *proposalWriteOverlay) sortedKeys() []string {
 // Scan merges the writes with the pairs below, in order.
 func (o *proposalWriteOverlay) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	if len(o.writes) == 0 {
-		return o.recordErr(o.below.Scan(prefix, from, fn))
+		return o.recordErr(o.base.Scan(prefix, from, fn))
 	}
 
 	begin := string(prefix)
 	i, _ := slices.BinarySearch(o.sortedKeys(), max(begin, string(from)))
-	own := o.keys[i:]
-	hasOwn := func() bool { return len(own) > 0 && strings.HasPrefix(own[0], begin) }
+	overlayKeys := o.keys[i:]
+	hasOverlayKey := func() bool { return len(overlayKeys) > 0 && strings.HasPrefix(overlayKeys[0], begin) }
 	wantsMore := true
 	emit := func() { // passes on the first key of own
-		if v := o.writes[own[0]]; v != nil {
-			wantsMore = fn([]byte(own[0]), v)
+		if v := o.writes[overlayKeys[0]]; v != nil {
+			wantsMore = fn([]byte(overlayKeys[0]), v)
 		}
-		own = own[1:]
+		overlayKeys = overlayKeys[1:]
 	}
 
-	err := o.below.Scan(prefix, from, func(key, value []byte) bool {
-		for wantsMore && hasOwn() && own[0] < string(key) {
+	err := o.base.Scan(prefix, from, func(key, value []byte) bool {
+		for wantsMore && hasOverlayKey() && overlayKeys[0] < string(key) {
 			emit()
 		}
 		switch {
 		case !wantsMore:
-		case hasOwn() && own[0] == string(key):
+		case hasOverlayKey() && overlayKeys[0] == string(key):
 			emit()
 		default:
 			wantsMore = fn(key, value)
@@ -114,7 +114,7 @@ func (o *proposalWriteOverlay) Scan(prefix, from []byte, fn func(key, value []by
 		return wantsMore
 	})
 
-	for err == nil && wantsMore && hasOwn() {
+	for err == nil && wantsMore && hasOverlayKey() {
 		emit()
 	}
 	return o.recordErr(err)
@@ -125,9 +125,9 @@ func (o *proposalWriteOverlay) flush() error {
 	for _, k := range o.sortedKeys() {
 		var err error
 		if v := o.writes[k]; v != nil {
-			err = o.below.Set([]byte(k), v)
+			err = o.base.Set([]byte(k), v)
 		} else {
-			err = o.below.Delete([]byte(k))
+			err = o.base.Delete([]byte(k))
 		}
 		if err != nil {
 			return o.recordErr(err)

@@ -42,16 +42,16 @@ func EncodeResult(payload []byte, err error) []byte {
 func freezeQuotes(text string) string {
 	var b strings.Builder
 	quoted := false
-	done := 0
+	copiedUpTo := 0
 	for i, r := range text {
 		quoted = quoted || r == '"' // up to the end, because a bare name may contain a single quotation mark
 		if quoted && !frozen.IsAssigned(r) {
-			b.WriteString(text[done:i])
+			b.WriteString(text[copiedUpTo:i])
 			b.WriteString(strings.Trim(strconv.QuoteRuneToASCII(r), "'"))
-			done = i + utf8.RuneLen(r)
+			copiedUpTo = i + utf8.RuneLen(r)
 		}
 	}
-	return b.String() + text[done:]
+	return b.String() + text[copiedUpTo:]
 }
 
 // DecodeResult returns the payload of a result, or its error with the original kind.

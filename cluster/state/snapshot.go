@@ -37,11 +37,11 @@ func (m *Machine) Snapshot() (raft.Snapshot, error) {
 }
 
 type snapshotReader struct {
-	index  uint64
-	reader kv.Reader
-	from   []byte // first key not yet sent
-	number uint64
-	done   bool
+	index       uint64
+	reader      kv.Reader
+	nextKey     []byte // first key not yet sent
+	chunkNumber uint64
+	done        bool
 }
 
 func (s *snapshotReader) Index() uint64 { return s.index }
@@ -55,9 +55,9 @@ func (s *snapshotReader) Next() ([]byte, error) {
 	var body []byte
 	pairs := uint64(0)
 	more := false
-	err := s.reader.Scan(nil, s.from, func(k, v []byte) bool {
+	err := s.reader.Scan(nil, s.nextKey, func(k, v []byte) bool {
 		if len(body)+len(k)+len(v) > chunkFill && pairs > 0 {
-			s.from = append([]byte(nil), k...)
+			s.nextKey = append([]byte(nil), k...)
 			more = true
 			return false
 		}
@@ -72,11 +72,11 @@ func (s *snapshotReader) Next() ([]byte, error) {
 	s.done = !more
 	b := make([]byte, 4, len(body)+40)
 	b = wire.AppendUint(b, s.index)
-	b = wire.AppendUint(b, s.number)
+	b = wire.AppendUint(b, s.chunkNumber)
 	b = wire.AppendBool(b, s.done)
 	b = append(wire.AppendUint(b, pairs), body...)
 	binary.LittleEndian.PutUint32(b, crc32.Checksum(b[4:], castagnoli))
-	s.number++
+	s.chunkNumber++
 	return b, nil
 }
 
@@ -159,8 +159,8 @@ type snapshotInstaller struct {
 	index      uint64
 	chunkIndex uint64 // index in the chunks; it is below index if the entries between the two have no proposals
 	version    uint64 // of tx
-	chunks     uint64 // chunks received
-	pairs      int    // in tx
+	chunkCount uint64 // chunks received
+	pairCount  int    // in tx
 	tx         kv.Txn
 }
 
@@ -183,22 +183,22 @@ func (in *snapshotInstaller) run(next func() ([]byte, error)) error {
 			return fault.Wrap("state restore", err)
 		}
 		if b == nil {
-			return fault.New("state restore", fault.Invalid, "the snapshot ended early, after %d chunks", in.chunks)
+			return fault.New("state restore", fault.Invalid, "the snapshot ended early, after %d chunks", in.chunkCount)
 		}
 		c, err := decodeChunk(b)
 		if err != nil {
 			return err
 		}
 
-		if in.chunks == 0 {
+		if in.chunkCount == 0 {
 			in.chunkIndex = c.index
 		}
-		if c.index != in.chunkIndex || c.index > in.index || c.number != in.chunks {
+		if c.index != in.chunkIndex || c.index > in.index || c.number != in.chunkCount {
 			return fault.New("state restore", fault.Invalid, "chunk %d of snapshot %d, want %d of %d", c.number,
-				c.index, in.chunks, in.index)
+				c.index, in.chunkCount, in.index)
 		}
 
-		in.chunks++
+		in.chunkCount++
 		if err := in.writeChunk(c); err != nil {
 			return fault.Wrap("state restore", err)
 		}
@@ -212,7 +212,7 @@ func (in *snapshotInstaller) run(next func() ([]byte, error)) error {
 // incomplete.
 func (in *snapshotInstaller) begin() error {
 	in.version++
-	in.pairs = 0
+	in.pairCount = 0
 	in.tx = in.store.Begin(in.version)
 	if in.version < in.index {
 		return in.tx.Set(incompleteKey, wire.AppendUint(nil, in.index))
@@ -222,7 +222,7 @@ func (in *snapshotInstaller) begin() error {
 
 func (in *snapshotInstaller) writeChunk(c snapshotChunk) error {
 	for i, k := range c.keys {
-		if in.pairs >= installPairs {
+		if in.pairCount >= installPairs {
 			if err := in.nextTx(); err != nil {
 				return err
 			}
@@ -230,7 +230,7 @@ func (in *snapshotInstaller) writeChunk(c snapshotChunk) error {
 		if err := in.tx.Set(k, c.values[i]); err != nil {
 			return err
 		}
-		in.pairs++
+		in.pairCount++
 	}
 	if c.last {
 		return nil

@@ -105,15 +105,15 @@ func (v View) Session(id uint64) (Session, error) {
 }
 
 func (v View) scanPrefix(prefix []byte, fn func(k, b []byte) error) error {
-	var failed error
+	var fnErr error
 	err := v.r.Scan(prefix, nil, func(k, b []byte) bool {
-		failed = fn(k, b)
-		return failed == nil
+		fnErr = fn(k, b)
+		return fnErr == nil
 	})
 	if err != nil {
 		return err
 	}
-	return failed
+	return fnErr
 }
 
 func readMemberAt(r kvReader, id cluster.PeerID) (cluster.Member, bool, error) {

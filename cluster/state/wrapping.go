@@ -125,7 +125,7 @@ func (a *clusterOpApplier) rewrap(f RewrapKeys) error {
 	if err := a.setKeyCopies(f.Holders); err != nil {
 		return err
 	}
-	a.changed.DataKeys = true
+	a.summary.DataKeys = true
 	return a.tx.Set(wrappingKey, binary.BigEndian.AppendUint32(nil, f.Generation))
 }
 

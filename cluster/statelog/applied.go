@@ -13,12 +13,13 @@ import (
 // AppliedIndex tells up to which index the log is applied here, including entries without proposals, which the machine
 // does not see. It is safe for concurrent use.
 type AppliedIndex struct {
-	mu    sync.Mutex
-	index uint64
-	next  clock.ChangeBroadcaster // signals that index has grown
+	mu       sync.Mutex
+	index    uint64
+	advanced clock.ChangeBroadcaster // signals that index has grown
 
 	Quorum func(context.Context) (uint64, error) // returns the newest committed index, confirmed by a quorum
-	advice func() string                         // returns the next step for the user without a quorum; "": unknown
+	// returns the next step for the user without a quorum; "": unknown
+	noQuorumAdvice func() string
 
 	Stretch func(time.Duration) time.Duration // lengthens time limits on slow machines and links
 }
@@ -26,9 +27,9 @@ type AppliedIndex struct {
 // NewAppliedIndex returns an AppliedIndex that begins at the given index.
 func NewAppliedIndex(
 	index uint64, quorum func(context.Context) (uint64, error), advice func() string,
-	stretch func(time.Duration) time.Duration,
+	scaleTimeout func(time.Duration) time.Duration,
 ) *AppliedIndex {
-	return &AppliedIndex{index: index, Quorum: quorum, advice: advice, Stretch: stretch}
+	return &AppliedIndex{index: index, Quorum: quorum, noQuorumAdvice: advice, Stretch: scaleTimeout}
 }
 
 // CatchUp returns when this replica includes everything that was committed before the call. It returns fault.CutOff
@@ -43,7 +44,7 @@ func (r *AppliedIndex) CatchUp(ctx context.Context) error {
 	if err != nil {
 		return fault.Advise(fault.New("members", fault.CutOff,
 			"a majority of the voters cannot be reached, and only they change the members"),
-			"%s", cmp.Or(r.advice(), "dfsctl status"))
+			"%s", cmp.Or(r.noQuorumAdvice(), "dfsctl status"))
 	}
 	return nil
 }
@@ -54,7 +55,7 @@ func (r *AppliedIndex) Advance(index uint64) {
 	defer r.mu.Unlock()
 	if index > r.index {
 		r.index = index
-		r.next.Send()
+		r.advanced.Send()
 	}
 }
 
@@ -70,7 +71,7 @@ func (r *AppliedIndex) Wait(ctx context.Context, index uint64) error {
 	for {
 		r.mu.Lock()
 		applied := r.index
-		next := r.next.C()
+		next := r.advanced.C()
 		r.mu.Unlock()
 		if applied >= index {
 			return nil

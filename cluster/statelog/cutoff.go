@@ -74,11 +74,11 @@ func (g *PartitionWriteGuard) Context(ctx context.Context) (context.Context, fun
 	if g.ctx.Err() != nil && !g.closed.Load() {
 		g.ctx, g.cancel = context.WithCancelCause(context.Background())
 	}
-	cut := g.ctx
+	cutOffCtx := g.ctx
 	g.mu.Unlock()
 
 	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(cut, func() { cancel(cutOffError{context.Cause(cut)}) })
+	stop := context.AfterFunc(cutOffCtx, func() { cancel(cutOffError{context.Cause(cutOffCtx)}) })
 	return ctx, func() {
 		stop()
 		cancel(nil)

@@ -49,13 +49,13 @@ func (g *ReleasedLogIndexTracker) WaitUpTo(ctx context.Context, index uint64) er
 	return g.wait(ctx, func(s lease.LogIndexSet) bool { return s.Prefix >= index })
 }
 
-func (g *ReleasedLogIndexTracker) wait(ctx context.Context, enough func(lease.LogIndexSet) bool) error {
+func (g *ReleasedLogIndexTracker) wait(ctx context.Context, isSatisfied func(lease.LogIndexSet) bool) error {
 	for {
 		g.mu.Lock()
-		has := enough(g.released)
+		satisfied := isSatisfied(g.released)
 		next := g.next.C()
 		g.mu.Unlock()
-		if has {
+		if satisfied {
 			return nil
 		}
 		if !clock.Await(ctx, next) {

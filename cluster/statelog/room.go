@@ -6,8 +6,8 @@ import (
 	"dfs/net/fault"
 )
 
-// refusalMemory is the time for which a refused op counts as waiting for room. The leader needs some rounds to make it.
-const refusalMemory = 10 * time.Second
+// refusalWindow is the time for which a refused op counts as waiting for room. The leader needs some rounds to make it.
+const refusalWindow = 10 * time.Second
 
 // CheckRoom must be asked before an op that takes space permanently. It refuses while the disks of log and state are
 // nearly full.
@@ -22,5 +22,5 @@ func (s *Client) CheckRoom(op string) error {
 // WaitsForRoom reports whether CheckRoom has just refused an op.
 func (s *Client) WaitsForRoom() bool {
 	at := s.lastRefusal.Load()
-	return at != nil && time.Since(*at) < refusalMemory
+	return at != nil && time.Since(*at) < refusalWindow
 }

@@ -119,19 +119,19 @@ func PickPeers(
 	shards := int(layout.Data) + int(layout.Parity)
 	picked, _, err := policy.Pick(v, shards, blocks, nil)
 
-	members := 0
-	silent := 0
+	memberCount := 0
+	absentCount := 0
 	for i := range v.Peers {
 		if peer := &v.Peers[i]; peer.Counts() {
-			members++
+			memberCount++
 			if !peer.Available() {
-				silent++
+				absentCount++
 			}
 		}
 	}
 
 	if err == nil && len(picked) >= shards {
-		if silent > 0 && !placement.RedundancyCheckerFor(v).Verdict(placement.RedundancyGoal{Data: layout.Data,
+		if absentCount > 0 && !placement.RedundancyCheckerFor(v).Verdict(placement.RedundancyGoal{Data: layout.Data,
 			Parity: layout.Parity}, picked).Safe() {
 			return nil, fault.New("convert", fault.Unreachable, "a stripe needs a machine or a zone that is away")
 		}
@@ -139,7 +139,7 @@ func PickPeers(
 	}
 
 	kind := fault.NoSpace
-	if silent > 0 && members >= shards { // one that is away for a moment is no reason to give up
+	if absentCount > 0 && memberCount >= shards { // one that is away for a moment is no reason to give up
 		kind = fault.Unreachable
 	}
 	return nil, fault.New("convert", kind,

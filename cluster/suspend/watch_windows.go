@@ -20,9 +20,9 @@ var (
 )
 
 const (
-	byCallback  = 2    // DEVICE_NOTIFY_CALLBACK
-	fallsAsleep = 0x4  // PBT_APMSUSPEND
-	hasWoken    = 0x12 // PBT_APMRESUMEAUTOMATIC, which comes after every suspension
+	byCallback   = 2    // DEVICE_NOTIFY_CALLBACK
+	eventSuspend = 0x4  // PBT_APMSUSPEND
+	eventResume  = 0x12 // PBT_APMRESUMEAUTOMATIC, which comes after every suspension
 
 	sleepTimeout = 2 * time.Second // Windows waits this time for a program
 )
@@ -52,11 +52,11 @@ func Watch(ctx context.Context, s SleepWakeListener) error {
 		defer mu.Unlock()
 		switch {
 		case ctx.Err() != nil:
-		case event == fallsAsleep:
+		case event == eventSuspend:
 			ctx, cancel := context.WithTimeout(ctx, sleepTimeout)
 			defer cancel()
 			s.Sleep(ctx)
-		case event == hasWoken:
+		case event == eventResume:
 			s.Wake()
 		}
 	}

@@ -28,12 +28,12 @@ func TestSleepIsNoticedOnWindows(t *testing.T) {
 		}
 	}
 	const userIsBack = 0x7 // PBT_APMRESUMESUSPEND
-	for _, event := range []uintptr{fallsAsleep, hasWoken, userIsBack} {
+	for _, event := range []uintptr{eventSuspend, eventResume, userIsBack} {
 		syscall.SyscallN(callback, number, event, 0)
 	}
 	cancel()
 	err := <-ended
-	syscall.SyscallN(callback, number, fallsAsleep, 0)
+	syscall.SyscallN(callback, number, eventSuspend, 0)
 	if err != nil || !slices.Equal(told, diary{"sleep", "wake"}) {
 		t.Errorf("told %v, then %v", told, err)
 	}

@@ -51,11 +51,11 @@ func soleVoterAdvice(peers []cluster.Peer) string {
 		return ""
 	}
 
-	var partner, third string
+	var spareCandidate, thirdVoter string
 	if !HasSpare(peers) {
 		for _, p := range withRanks(peers, rankWanted, rankServer) {
 			if !p.Voter {
-				partner = p.Name
+				spareCandidate = p.Name
 			}
 		}
 	}
@@ -66,23 +66,24 @@ func soleVoterAdvice(peers []cluster.Peer) string {
 			// With only one copy of the data, three votes would not help.
 			storing := len(withRanks(peers, rankWanted, rankServer)) +
 				len(withRanks([]cluster.Peer{p}, rankSpare, rankSpare))
-			if third == "" && storing >= 2 && p.Seen == cluster.Alive {
-				third = p.Name
+			if thirdVoter == "" && storing >= 2 && p.Seen == cluster.Alive {
+				thirdVoter = p.Name
 			}
 		}
 	}
 
 	const command = "dfsd config set vote "
-	toSpare := fmt.Sprintf("to keep the drive going while %s is stopped or asleep, run on %s: %sspare",
-		peers[holder].Name, partner, command)
-	toYes := fmt.Sprintf("if %s is always on, any one machine may fail once you run there: %syes", third, command)
+	spareAdvice := fmt.Sprintf("to keep the drive going while %s is stopped or asleep, run on %s: %sspare",
+		peers[holder].Name, spareCandidate, command)
+	yesAdvice := fmt.Sprintf("if %s is always on, any one machine may fail once you run there: %syes", thirdVoter,
+		command)
 	switch {
-	case third != "" && partner != "":
-		return toYes + "\notherwise, " + toSpare
-	case third != "":
-		return toYes
-	case partner != "":
-		return toSpare
+	case thirdVoter != "" && spareCandidate != "":
+		return yesAdvice + "\notherwise, " + spareAdvice
+	case thirdVoter != "":
+		return yesAdvice
+	case spareCandidate != "":
+		return spareAdvice
 	}
 	return ""
 }

@@ -36,26 +36,26 @@ func planVoters(
 	peers []cluster.Peer, status raft.Status, absent, steady []cluster.PeerID,
 ) (voters, learners []cluster.PeerID) {
 	chosen, want := voteCandidates(remainingPeers(peers, status))
-	var staying, able []cluster.PeerID // oldest first
+	var candidateIDs, eligible []cluster.PeerID // oldest first
 	for _, p := range chosen {
-		staying = append(staying, p.ID)
+		candidateIDs = append(candidateIDs, p.ID)
 		if slices.Contains(status.Voters, p.ID) {
 			voters = append(voters, p.ID)
 		}
 		if p.ID == status.Self || canBecomeVoter(p, status) {
-			able = append(able, p.ID)
+			eligible = append(eligible, p.ID)
 		}
 	}
 
-	for _, id := range neededStandIns(peers, status, voters, able) {
+	for _, id := range neededStandIns(peers, status, voters, eligible) {
 		if len(voters) < want {
 			voters = append(voters, id)
-			able = append(able, id)
+			eligible = append(eligible, id)
 		}
 	}
 
 	// There are too many voters. Those that could not take part now lose their votes first, but never the leader.
-	for _, candidates := range [][]cluster.PeerID{without(staying, able...), without(able, status.Self)} {
+	for _, candidates := range [][]cluster.PeerID{without(candidateIDs, eligible...), without(eligible, status.Self)} {
 		for ok := true; ok && len(voters) > want; {
 			voters, ok = dropBestVoter(peers, voters, candidates)
 		}
@@ -66,30 +66,30 @@ func planVoters(
 		if !slices.Contains(absent, id) || id == status.Self {
 			continue
 		}
-		if next, ok := addBestVoter(peers, without(voters, id), without(able, absent...)); ok {
+		if next, ok := addBestVoter(peers, without(voters, id), without(eligible, absent...)); ok {
 			voters = next
 		}
 	}
 
 	// Missing voters are added, as long as their number ends up odd.
-	full := voters
-	for ok := true; ok && len(full) < want; {
-		full, ok = addBestVoter(peers, full, able)
+	filledVoters := voters
+	for ok := true; ok && len(filledVoters) < want; {
+		filledVoters, ok = addBestVoter(peers, filledVoters, eligible)
 	}
-	if len(full)%2 == 1 {
-		voters = full
-	} else if len(full) > 0 && len(full)-1 > len(voters) {
-		voters = full[:len(full)-1]
+	if len(filledVoters)%2 == 1 {
+		voters = filledVoters
+	} else if len(filledVoters) > 0 && len(filledVoters)-1 > len(voters) {
+		voters = filledVoters[:len(filledVoters)-1]
 	}
 
-	switch away := len(without(voters, able...)); {
+	switch away := len(without(voters, eligible...)); {
 	case len(voters) == 2 || (len(voters) > 0 && 2*away >= len(voters)):
 		voters = slices.Clone(status.Voters)
 	case len(voters) > 1 && SameSet(voters, status.Voters): // the only vote has its own rules, see LeaderView.Heir
-		if next, ok := moveVoteToYes(peers, voters, able, status.Self); ok {
+		if next, ok := moveVoteToYes(peers, voters, eligible, status.Self); ok {
 			voters = next
 		} else if away == 0 {
-			voters = swapForSpread(peers, voters, without(able, without(able, steady...)...), status.Self)
+			voters = swapForSpread(peers, voters, without(eligible, without(eligible, steady...)...), status.Self)
 		}
 	}
 
@@ -103,15 +103,17 @@ func planVoters(
 
 // neededStandIns returns the running voters that no longer count, such as those with --vote no, if a member with
 // --vote yes would get one of their votes while another voter is away. As in moveVoteToYes, they keep their votes
-// meanwhile. counted are the voters that count.
-func neededStandIns(peers []cluster.Peer, status raft.Status, counted, able []cluster.PeerID) (ids []cluster.PeerID) {
-	newcomers := without(able, counted...)
+// meanwhile. countedVoters are the voters that count.
+func neededStandIns(
+	peers []cluster.Peer, status raft.Status, countedVoters, eligible []cluster.PeerID,
+) (ids []cluster.PeerID) {
+	newcomers := without(eligible, countedVoters...)
 	claimsVote := func(p cluster.Peer) bool { return p.Vote == cluster.VoteYes && slices.Contains(newcomers, p.ID) }
-	if len(without(counted, able...)) == 0 || !slices.ContainsFunc(peers, claimsVote) {
+	if len(without(countedVoters, eligible...)) == 0 || !slices.ContainsFunc(peers, claimsVote) {
 		return nil
 	}
 
-	standIns := without(status.Voters, counted...)
+	standIns := without(status.Voters, countedVoters...)
 	for _, p := range remainingPeers(peers, status) {
 		if slices.Contains(standIns, p.ID) && p.MayVote() && (p.ID == status.Self || canBecomeVoter(p, status)) {
 			ids = append(ids, p.ID)

@@ -84,25 +84,25 @@ func dropBestVoter(peers []cluster.Peer, voters, candidates []cluster.PeerID) ([
 // is not able gives its vote up first, and the leader last. While a voter is away, the able ones keep their votes: the
 // drive may then depend on each of them, and a member that has just returned may fail again.
 func moveVoteToYes(
-	peers []cluster.Peer, voters, able []cluster.PeerID, leader cluster.PeerID,
+	peers []cluster.Peer, voters, eligible []cluster.PeerID, leader cluster.PeerID,
 ) ([]cluster.PeerID, bool) {
-	var others []cluster.PeerID
+	var nonYesMembers []cluster.PeerID
 	for _, p := range byAge(peers) {
 		if p.Vote != cluster.VoteYes {
-			others = append(others, p.ID)
+			nonYesMembers = append(nonYesMembers, p.ID)
 		}
 	}
-	more, ok := addBestVoter(peers, voters, without(able, others...))
+	withNewVoter, ok := addBestVoter(peers, voters, without(eligible, nonYesMembers...))
 	if !ok {
 		return voters, false
 	}
 
-	givers := [][]cluster.PeerID{without(others, able...)}
-	if len(without(voters, able...)) == 0 {
-		givers = append(givers, without(others, leader), others)
+	givers := [][]cluster.PeerID{without(nonYesMembers, eligible...)}
+	if len(without(voters, eligible...)) == 0 {
+		givers = append(givers, without(nonYesMembers, leader), nonYesMembers)
 	}
 	for _, candidates := range givers {
-		if next, ok := dropBestVoter(peers, more, candidates); ok {
+		if next, ok := dropBestVoter(peers, withNewVoter, candidates); ok {
 			return next, true
 		}
 	}

@@ -21,9 +21,9 @@ const (
 
 // Planner is a leader's memory of who has been away, and who has been well. The zero value is ready to use.
 type Planner struct {
-	began      time.Time
-	away, well map[cluster.PeerID]time.Time // since when
-	unreliable map[cluster.PeerID]bool      // voters that were away for long
+	countingSince           time.Time
+	awaySince, healthySince map[cluster.PeerID]time.Time // since when
+	unreliable              map[cluster.PeerID]bool      // voters that were away for long
 }
 
 // LeaderView is what the leader knows at one moment.
@@ -43,16 +43,16 @@ type LeaderView struct {
 
 // Plan returns who should vote and who should learn. Without voters, no change is possible yet.
 func (planner *Planner) Plan(view LeaderView) (voters, learners []cluster.PeerID) {
-	if !view.Began.Equal(planner.began) {
-		planner.began = view.Began
-		planner.away = nil
-		planner.well = nil
+	if !view.Began.Equal(planner.countingSince) {
+		planner.countingSince = view.Began
+		planner.awaySince = nil
+		planner.healthySince = nil
 	}
 
-	away := map[cluster.PeerID]time.Time{}
-	well := map[cluster.PeerID]time.Time{}
+	awaySince := map[cluster.PeerID]time.Time{}
+	healthySince := map[cluster.PeerID]time.Time{}
 	unreliable := map[cluster.PeerID]bool{}
-	lasted := func(old, next map[cluster.PeerID]time.Time, id cluster.PeerID) time.Duration {
+	trackDuration := func(old, next map[cluster.PeerID]time.Time, id cluster.PeerID) time.Duration {
 		since, known := old[id]
 		if !known {
 			since = view.Now
@@ -71,18 +71,19 @@ func (planner *Planner) Plan(view LeaderView) (voters, learners []cluster.PeerID
 		}
 		switch {
 		case p.Stalled || (p.Seen == cluster.Dead && !view.Log.Match[p.ID].Recent):
-			if slices.Contains(view.Log.Voters, p.ID) && lasted(planner.away, away, p.ID) >= view.Grace {
+			if slices.Contains(view.Log.Voters, p.ID) &&
+				trackDuration(planner.awaySince, awaySince, p.ID) >= view.Grace {
 				absent = append(absent, p.ID)
 				unreliable[p.ID] = true
 			}
-		case view.Well(p) && lasted(planner.well, well, p.ID) >= required:
+		case view.Well(p) && trackDuration(planner.healthySince, healthySince, p.ID) >= required:
 			steady = append(steady, p.ID)
 			unreliable[p.ID] = false
 		}
 	}
 
-	planner.away = away
-	planner.well = well
+	planner.awaySince = awaySince
+	planner.healthySince = healthySince
 	planner.unreliable = unreliable
 
 	if view.followsRanks() {

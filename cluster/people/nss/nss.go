@@ -62,18 +62,18 @@ func GroupIDs(u *user.User) ([]string, error) {
 	return ids, err
 }
 
-func findUser(key string, unknown error) (*user.User, error) {
+func findUser(key string, notFoundErr error) (*user.User, error) {
 	if f := strings.Split(getent("passwd", key), ":"); len(f) == 7 && isNumber(f[2]) && isNumber(f[3]) {
 		return &user.User{Username: f[0], Uid: f[2], Gid: f[3], Name: f[4], HomeDir: f[5]}, nil
 	}
-	return nil, unknown
+	return nil, notFoundErr
 }
 
-func findGroup(key string, unknown error) (*user.Group, error) {
+func findGroup(key string, notFoundErr error) (*user.Group, error) {
 	if f := strings.Split(getent("group", key), ":"); len(f) == 4 && isNumber(f[2]) {
 		return &user.Group{Name: f[0], Gid: f[2]}, nil
 	}
-	return nil, unknown
+	return nil, notFoundErr
 }
 
 // isNumber reports whether getent would take a key for a number. It reads them with strtoul.

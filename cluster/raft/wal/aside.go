@@ -30,7 +30,7 @@ func RestartAfter(d disk.Dir, base LogPosition, hard HardState, conf EncodedMemb
 		return "", disk.WrapError("log renew", err)
 	}
 
-	l := &Log{disk: d, opts: Options{SegmentBytes: renewedBytes}, hard: hard, conf: conf}
+	l := &Log{disk: d, opts: Options{SegmentBytes: restartSegmentBytes}, hard: hard, conf: conf}
 	if n := len(names); n > 0 {
 		seq, err := parseSegmentName(names[n-1])
 		if err != nil {
@@ -39,9 +39,9 @@ func RestartAfter(d disk.Dir, base LogPosition, hard HardState, conf EncodedMemb
 		l.segs = []*segment{{seq: seq}}
 	}
 
-	old := len(l.segs)
+	oldCount := len(l.segs)
 	err = l.beginSegment(base, true, 0)
-	for _, s := range l.segs[old:] {
+	for _, s := range l.segs[oldCount:] {
 		s.file.Close()
 	}
 	if err != nil {
@@ -50,5 +50,6 @@ func RestartAfter(d disk.Dir, base LogPosition, hard HardState, conf EncodedMemb
 	return disk.Quarantine(string(d), names...)
 }
 
-// renewedBytes is the size of the segment that RestartAfter makes. Later segments have the size of the log's options.
-const renewedBytes = 256 << 10
+// restartSegmentBytes is the size of the segment that RestartAfter makes. Later segments have the size of the log's
+// options.
+const restartSegmentBytes = 256 << 10

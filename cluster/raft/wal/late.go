@@ -14,44 +14,44 @@ const AllSynced = math.MaxUint64
 // unsyncedRecords tracks the records that wait for a sync. They are all in the newest segment, because a segment is
 // synced before the next one begins.
 type unsyncedRecords struct {
-	// syncing is held during each sync of records, and is locked before mu. Of two concurrent syncs of a file, the
+	// syncMu is held during each sync of records, and is locked before mu. Of two concurrent syncs of a file, the
 	// system may tell only one of a failure. It also keeps a segment open during its sync.
-	syncing clock.Mutex
-	failed  error // guarded by syncing
+	syncMu  clock.Mutex
+	syncErr error // guarded by syncing
 
-	mu              sync.Mutex
-	written, synced writePosition // equal if nothing waits for a sync
+	mu                    sync.Mutex
+	writtenPos, syncedPos writePosition // equal if nothing waits for a sync
 }
 
 // writePosition is the position after a write.
 type writePosition struct {
-	seg  *segment
-	end  int64
-	last uint64 // the index of the newest entry
+	seg       *segment
+	end       int64
+	lastIndex uint64 // the index of the newest entry
 }
 
 // recordWrite records a write between two positions.
 func (u *unsyncedRecords) recordWrite(from, to writePosition) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.written == u.synced {
-		u.synced = from
+	if u.writtenPos == u.syncedPos {
+		u.syncedPos = from
 	}
-	u.written = to
+	u.writtenPos = to
 }
 
 func (u *unsyncedRecords) positions() (written, synced writePosition) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	return u.written, u.synced
+	return u.writtenPos, u.syncedPos
 }
 
 // Sync makes the batches with SyncLater durable that were saved before the call. Further ones may be saved meanwhile. A
 // failure is permanent.
 func (l *Log) Sync() error {
-	l.late.syncing.Lock()
-	defer l.late.syncing.Unlock()
-	return l.late.syncLocked()
+	l.unsynced.syncMu.Lock()
+	defer l.unsynced.syncMu.Unlock()
+	return l.unsynced.syncLocked()
 }
 
 // SyncUpTo is Sync, but does nothing unless an entry up to index needs it.
@@ -59,41 +59,41 @@ func (l *Log) SyncUpTo(index uint64) error {
 	if index < l.FirstUnsynced() {
 		return nil
 	}
-	l.late.syncing.Lock()
-	defer l.late.syncing.Unlock()
+	l.unsynced.syncMu.Lock()
+	defer l.unsynced.syncMu.Unlock()
 	if index < l.FirstUnsynced() {
 		return nil
 	}
-	return l.late.syncLocked()
+	return l.unsynced.syncLocked()
 }
 
 func (u *unsyncedRecords) syncLocked() error {
 	written, synced := u.positions()
-	if u.failed != nil || written == synced {
-		return u.failed
+	if u.syncErr != nil || written == synced {
+		return u.syncErr
 	}
 	if err := written.seg.file.Sync(); err != nil {
-		u.failed = disk.WrapError("log sync", err)
-		return u.failed
+		u.syncErr = disk.WrapError("log sync", err)
+		return u.syncErr
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.synced = written
+	u.syncedPos = written
 	return nil
 }
 
 // FirstUnsynced returns the index of the first entry that is written and not synced, or AllSynced.
 func (l *Log) FirstUnsynced() uint64 {
-	written, synced := l.late.positions()
-	if written.last == synced.last {
+	written, synced := l.unsynced.positions()
+	if written.lastIndex == synced.lastIndex {
 		return AllSynced
 	}
-	return synced.last + 1
+	return synced.lastIndex + 1
 }
 
 // updateSyncedOffset lets the next records state how far their segment is synced by now.
 func (l *Log) updateSyncedOffset() {
-	if _, synced := l.late.positions(); synced.seg != nil {
-		synced.seg.synced = max(synced.seg.synced, synced.end)
+	if _, synced := l.unsynced.positions(); synced.seg != nil {
+		synced.seg.syncedOffset = max(synced.seg.syncedOffset, synced.end)
 	}
 }

@@ -21,12 +21,12 @@ func (l *Log) MarkSynced() error {
 
 	l.updateSyncedOffset()
 	seg := l.segs[len(l.segs)-1]
-	if l.marked || len(l.buf) > 0 || seg.end != seg.synced {
+	if l.syncMarkerWritten || len(l.buf) > 0 || seg.end != seg.syncedOffset {
 		return nil
 	}
 
 	h := l.hard
-	rec := appendRecord(nil, recordPosition{seg.seq, seg.end}, seg.synced, kindHard,
+	rec := appendRecord(nil, recordPosition{seg.seq, seg.end}, seg.syncedOffset, kindHard,
 		func(p []byte) []byte { return appendHard(p, h) })
 	if seg.end+int64(len(rec)) > seg.size {
 		return nil // the next segment's head will state it
@@ -37,7 +37,7 @@ func (l *Log) MarkSynced() error {
 		return l.failure
 	}
 	seg.end += int64(len(rec))
-	l.marked = true
+	l.syncMarkerWritten = true
 	return nil
 }
 

@@ -83,21 +83,21 @@ func Owner(d disk.Disk) (id string, err error) {
 
 // readID returns the id in the files, or "" if there is none. It also returns the names of the files that must be
 // written.
-func readID(d disk.Disk) (id string, lost []string, err error) {
+func readID(d disk.Disk) (id string, missingFiles []string, err error) {
 	for _, name := range idNames {
 		stored, err := readIDFile(d, name)
 		switch {
 		case err != nil:
 			return "", nil, disk.WrapError("log id", err)
 		case stored == "":
-			lost = append(lost, name)
+			missingFiles = append(missingFiles, name)
 		case id == "":
 			id = stored
 		case id != stored:
 			return "", nil, fault.New("log id", fault.Conflict, "the log names two owners: %s and %s", id, stored)
 		}
 	}
-	return id, lost, nil
+	return id, missingFiles, nil
 }
 
 func readIDFile(d disk.Disk, name string) (id string, err error) {
@@ -121,7 +121,7 @@ func readIDFile(d disk.Disk, name string) (id string, err error) {
 
 // checkID compares the id files with id. It writes them if there is no log yet.
 func (l *Log) checkID(id string, hasSegments bool) error {
-	stored, lost, err := readID(l.disk)
+	stored, missingFiles, err := readID(l.disk)
 	switch {
 	case err != nil:
 		return err
@@ -131,7 +131,7 @@ func (l *Log) checkID(id string, hasSegments bool) error {
 		return fault.New("log id", fault.Conflict, "the log does not name its owner")
 	}
 	out := appendRecord(nil, recordPosition{}, 0, kindHead, func(b []byte) []byte { return append(b, id...) })
-	for _, name := range lost { // one after the other, so that one is intact at any moment
+	for _, name := range missingFiles { // one after the other, so that one is intact at any moment
 		f, err := l.disk.Open(name, true)
 		if err != nil {
 			return disk.WrapError("log id", err)
@@ -206,7 +206,7 @@ func (l *Log) loadSegment(name string, newest bool) error {
 	}
 
 	size := int64(len(b))
-	seg := &segment{seq: seq, file: f, size: size, end: end, synced: end}
+	seg := &segment{seq: seq, file: f, size: size, end: end, syncedOffset: end}
 	l.segs = append(l.segs, seg)
 	if err := l.replay(seg, records); err != nil {
 		return err
@@ -265,7 +265,7 @@ func provesDamage(b []byte, seq uint64, end int64) bool {
 		if binary.LittleEndian.Uint64(b[off:]) == 0 {
 			continue
 		}
-		if rec, ok := parseRecord(b[off:], recordPosition{seq, off}); ok && rec.synced > end {
+		if rec, ok := parseRecord(b[off:], recordPosition{seq, off}); ok && rec.syncedOffset > end {
 			return true
 		}
 	}
@@ -283,12 +283,12 @@ func (l *Log) replay(seg *segment, records []locatedRecord) error {
 	}
 
 	seg.base = head.base
-	first := len(l.segs) == 1
+	isFirst := len(l.segs) == 1
 	switch {
-	case !first && seg.seq != l.segs[len(l.segs)-2].seq+1:
+	case !isFirst && seg.seq != l.segs[len(l.segs)-2].seq+1:
 		return fault.New("log replay", fault.Corrupt, "segment %d is missing", seg.seq-1)
 	// the older segments are obsolete, and their removal was interrupted
-	case first || head.reset || head.base.Index < l.base.Index:
+	case isFirst || head.reset || head.base.Index < l.base.Index:
 		if err := l.removeSegments(l.segs[:len(l.segs)-1]); err != nil {
 			return err
 		}
@@ -337,7 +337,7 @@ func (l *Log) replayRecord(seg *segment, rec locatedRecord) error {
 		if e.Index != l.last()+1 {
 			return fault.New("entry", fault.Corrupt, "%d after %d", e.Index, l.last())
 		}
-		seg.plain = seg.plain || l.isUnencryptedSecret(rec.kind, e)
+		seg.hasPlaintext = seg.hasPlaintext || l.isUnencryptedSecret(rec.kind, e)
 		data := append([]byte{}, e.Data...) // a copy, so that the whole segment does not stay in memory
 		l.push(entrySlot{term: e.Term, seg: seg, off: rec.off, kind: e.Kind, size: uint32(len(data)), data: data})
 

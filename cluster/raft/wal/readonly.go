@@ -19,9 +19,9 @@ type ReadOnlyLog struct {
 	// Ragged means that the log ends in damage or in a torn record, so that its last entries may be lost.
 	Ragged bool
 
-	cipher *crypt.LocalCipher
-	files  []disk.File
-	known  []entryPosition // ascending by index
+	cipher    *crypt.LocalCipher
+	files     []disk.File
+	positions []entryPosition // ascending by index
 }
 
 // entryPosition is an entry of a ReadOnlyLog. Without a segment, only its term is known, from the head of a later
@@ -94,16 +94,16 @@ func (l *ReadOnlyLog) addRecord(seg *segment, rec record, off int64) {
 		l.Ragged = false
 		l.cutFrom(h.base.Index + 1)
 		if last := l.Last(); h.reset || last.Term > h.base.Term || (last.Index == h.base.Index && last != h.base) {
-			l.known = nil // they are obsolete, or a lost segment had replaced some of them
+			l.positions = nil // they are obsolete, or a lost segment had replaced some of them
 		}
 		if l.Last() != h.base {
-			l.known = append(l.known, entryPosition{LogPosition: h.base})
+			l.positions = append(l.positions, entryPosition{LogPosition: h.base})
 		}
 
 	case kindEntry, kindEncrypted:
 		if e, err := readEntry(rec.payload); err == nil {
 			l.cutFrom(e.Index)
-			l.known = append(l.known, entryPosition{LogPosition{e.Index, e.Term}, seg, off, len(e.Data)})
+			l.positions = append(l.positions, entryPosition{LogPosition{e.Index, e.Term}, seg, off, len(e.Data)})
 			l.Ragged = false
 		}
 
@@ -117,25 +117,25 @@ func (l *ReadOnlyLog) addRecord(seg *segment, rec record, off int64) {
 
 // search returns the number of known entries before index.
 func (l *ReadOnlyLog) search(index uint64) int {
-	return sort.Search(len(l.known), func(i int) bool { return l.known[i].Index >= index })
+	return sort.Search(len(l.positions), func(i int) bool { return l.positions[i].Index >= index })
 }
 
 func (l *ReadOnlyLog) cutFrom(index uint64) {
-	l.known = slices.Delete(l.known, l.search(index), len(l.known))
+	l.positions = slices.Delete(l.positions, l.search(index), len(l.positions))
 }
 
 // Last returns the newest known entry, or zero.
 func (l *ReadOnlyLog) Last() LogPosition {
-	if len(l.known) == 0 {
+	if len(l.positions) == 0 {
 		return LogPosition{}
 	}
-	return l.known[len(l.known)-1].LogPosition
+	return l.positions[len(l.positions)-1].LogPosition
 }
 
 // FirstFrom returns the first known entry at or after index, or zero.
 func (l *ReadOnlyLog) FirstFrom(index uint64) LogPosition {
-	if i := l.search(index); i < len(l.known) {
-		return l.known[i].LogPosition
+	if i := l.search(index); i < len(l.positions) {
+		return l.positions[i].LogPosition
 	}
 	return LogPosition{}
 }
@@ -143,10 +143,10 @@ func (l *ReadOnlyLog) FirstFrom(index uint64) LogPosition {
 // Entry returns an entry. The error is fault.NotExist, fault.Corrupt, or fault.Refused if the key is missing.
 func (l *ReadOnlyLog) Entry(index uint64) (Entry, error) {
 	i := l.search(index)
-	if i == len(l.known) || l.known[i].Index != index || l.known[i].seg == nil {
+	if i == len(l.positions) || l.positions[i].Index != index || l.positions[i].seg == nil {
 		return Entry{}, fault.New("log entry", fault.NotExist, "%d", index)
 	}
-	p := l.known[i]
+	p := l.positions[i]
 	return p.seg.readEntryAt(p.off, p.size, l.cipher)
 }
 

@@ -49,21 +49,21 @@ func (p recordPosition) checksum(rec []byte) uint32 {
 
 // record is one record as read from the disk.
 type record struct {
-	kind    recordKind
-	synced  int64
-	payload []byte
-	size    int64 // bytes in the file, including padding
+	kind         recordKind
+	syncedOffset int64
+	payload      []byte
+	size         int64 // bytes in the file, including padding
 }
 
 // appendRecord appends a record that will be written at p. The function payload appends its payload.
-func appendRecord(b []byte, p recordPosition, synced int64, k recordKind, payload func([]byte) []byte) []byte {
+func appendRecord(b []byte, p recordPosition, syncedOffset int64, k recordKind, payload func([]byte) []byte) []byte {
 	start := len(b)
 	b = append(b, make([]byte, headerBytes)...)
 	b = payload(b)
 
 	rec := b[start:]
 	binary.LittleEndian.PutUint32(rec, uint32(len(rec)-headerBytes))
-	binary.LittleEndian.PutUint64(rec[8:], uint64(synced))
+	binary.LittleEndian.PutUint64(rec[8:], uint64(syncedOffset))
 	rec[16] = byte(k)
 	binary.LittleEndian.PutUint32(rec[4:], p.checksum(rec))
 
@@ -90,10 +90,10 @@ func parseRecord(b []byte, p recordPosition) (record, bool) {
 
 	size := (headerBytes + n + align - 1) / align * align
 	r := record{
-		kind:    recordKind(rec[16]),
-		synced:  int64(binary.LittleEndian.Uint64(rec[8:])),
-		payload: rec[headerBytes:],
-		size:    min(size, int64(len(b))),
+		kind:         recordKind(rec[16]),
+		syncedOffset: int64(binary.LittleEndian.Uint64(rec[8:])),
+		payload:      rec[headerBytes:],
+		size:         min(size, int64(len(b))),
 	}
 	return r, true
 }

@@ -25,21 +25,21 @@ func (l *Log) Save(batches ...Batch) error {
 
 func (l *Log) save(batches []Batch) error {
 	l.updateSyncedOffset()
-	lazy := true
-	late := true
+	allLazy := true
+	allSyncLater := true
 	for _, b := range batches {
 		if err := l.addBatch(b); err != nil {
 			return err
 		}
-		lazy = lazy && b.Lazy && len(b.Entries) == 0
-		late = late && b.SyncLater
+		allLazy = allLazy && b.Lazy && len(b.Entries) == 0
+		allSyncLater = allSyncLater && b.SyncLater
 	}
 
 	// Lazy records stay in the buffer, and are written with the next batch that needs the disk.
-	if lazy {
+	if allLazy {
 		return nil
 	}
-	if late {
+	if allSyncLater {
 		if err := l.writeBuffer(); err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func (l *Log) addEntries(entries []Entry) error {
 			return fault.New("log save", fault.TooBig, "entry of %d bytes", len(e.Data))
 		}
 
-		next := l.last() + uint64(len(l.buffered)) + 1
+		next := l.last() + uint64(len(l.bufferedSlots)) + 1
 		if e.Index > next {
 			return fault.New("log save", fault.Invalid, "entry %d after %d", e.Index, next-1)
 		}
@@ -124,12 +124,12 @@ func (l *Log) addEntries(entries []Entry) error {
 			return err
 		}
 
-		seg.plain = seg.plain || l.isUnencryptedSecret(kind, e)
+		seg.hasPlaintext = seg.hasPlaintext || l.isUnencryptedSecret(kind, e)
 		data := e.Data
 		if data == nil {
 			data = []byte{} // nil means not cached
 		}
-		l.buffered = append(l.buffered, entrySlot{term: e.Term, seg: seg, off: off, kind: e.Kind,
+		l.bufferedSlots = append(l.bufferedSlots, entrySlot{term: e.Term, seg: seg, off: off, kind: e.Kind,
 			size: uint32(len(data)),
 			data: data})
 	}
@@ -147,7 +147,7 @@ func (l *Log) addRecord(k recordKind, size int, payload func([]byte) []byte) (*s
 		seg = l.segs[len(l.segs)-1]
 	}
 	off := seg.end + int64(len(l.buf))
-	l.buf = appendRecord(l.buf, recordPosition{seg.seq, off}, seg.synced, k, payload)
+	l.buf = appendRecord(l.buf, recordPosition{seg.seq, off}, seg.syncedOffset, k, payload)
 	return seg, off, nil
 }
 
@@ -171,10 +171,10 @@ func (l *Log) isUnencryptedSecret(k recordKind, e Entry) bool {
 // HasPlainData reports whether the log still has plain data from before it began to encrypt. No such data is in the
 // newest segment then, so Compact can delete all of it.
 func (l *Log) HasPlainData() (bool, error) {
-	if !l.opts.Cipher.Enabled() || !slices.ContainsFunc(l.segs, func(s *segment) bool { return s.plain }) {
+	if !l.opts.Cipher.Enabled() || !slices.ContainsFunc(l.segs, func(s *segment) bool { return s.hasPlaintext }) {
 		return false, nil
 	}
-	if l.failure == nil && l.segs[len(l.segs)-1].plain {
+	if l.failure == nil && l.segs[len(l.segs)-1].hasPlaintext {
 		l.failure = fault.Wrap("log cut", l.nextSegment(0))
 	}
 	return true, l.failure
@@ -196,16 +196,16 @@ func (l *Log) flush() error {
 // writeBuffer writes the buffer, and leaves all unsynced records to the next Sync.
 func (l *Log) writeBuffer() error {
 	seg := l.segs[len(l.segs)-1]
-	if len(l.buf) == 0 && seg.end == seg.synced {
+	if len(l.buf) == 0 && seg.end == seg.syncedOffset {
 		return nil
 	}
-	if err := seg.ahead.WriteAll(seg.file, seg.size, seg.end, l.buf); err != nil {
+	if err := seg.prealloc.WriteAll(seg.file, seg.size, seg.end, l.buf); err != nil {
 		return disk.WrapError("log write", err)
 	}
 	seg.end += int64(len(l.buf))
-	l.late.recordWrite(writePosition{seg, seg.synced, l.last()},
-		writePosition{seg, seg.end, l.last() + uint64(len(l.buffered))})
-	l.marked = false
+	l.unsynced.recordWrite(writePosition{seg, seg.syncedOffset, l.last()},
+		writePosition{seg, seg.end, l.last() + uint64(len(l.bufferedSlots))})
+	l.syncMarkerWritten = false
 	return nil
 }
 
@@ -217,11 +217,11 @@ func (l *Log) publishBuffered() {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range l.buffered {
+	for _, s := range l.bufferedSlots {
 		l.cachedBytes += int64(s.size)
 	}
-	l.push(l.buffered...)
-	l.buffered = l.buffered[:0]
+	l.push(l.bufferedSlots...)
+	l.bufferedSlots = l.bufferedSlots[:0]
 	l.evictLocked()
 }
 
@@ -250,13 +250,13 @@ func (l *Log) replaceFrom(index uint64) error {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	keep := int(index - 1 - l.base.Index)
-	for i := max(keep, l.firstCached); i < len(l.slots); i++ {
+	keepCount := int(index - 1 - l.base.Index)
+	for i := max(keepCount, l.firstCached); i < len(l.slots); i++ {
 		l.cachedBytes -= int64(len(l.slots[i].data))
 	}
-	clear(l.slots[keep:])
-	l.slots = l.slots[:keep]
-	l.firstCached = min(l.firstCached, keep)
+	clear(l.slots[keepCount:])
+	l.slots = l.slots[:keepCount]
+	l.firstCached = min(l.firstCached, keepCount)
 	return nil
 }
 
@@ -294,9 +294,10 @@ func (l *Log) beginSegment(base LogPosition, reset bool, need int64) error {
 	if err != nil {
 		return disk.WrapError("log create", err)
 	}
-	seg := &segment{seq: head.seq, base: base, file: file, size: size, end: int64(len(rec)), synced: int64(len(rec))}
+	seg := &segment{seq: head.seq, base: base, file: file, size: size, end: int64(len(rec)),
+		syncedOffset: int64(len(rec))}
 	l.segs = append(l.segs, seg)
-	l.marked = false
+	l.syncMarkerWritten = false
 
 	if err = file.Truncate(0); err == nil {
 		err = file.Allocate(size)
@@ -339,12 +340,12 @@ func (l *Log) Compact(index uint64, conf EncodedMembership) error {
 	base := l.segs[0].base
 
 	l.mu.Lock()
-	drop := int(base.Index - l.base.Index)
-	for i := l.firstCached; i < drop; i++ {
+	dropCount := int(base.Index - l.base.Index)
+	for i := l.firstCached; i < dropCount; i++ {
 		l.cachedBytes -= int64(len(l.slots[i].data))
 	}
-	l.slots = append([]entrySlot(nil), l.slots[drop:]...)
-	l.firstCached = max(l.firstCached-drop, 0)
+	l.slots = append([]entrySlot(nil), l.slots[dropCount:]...)
+	l.firstCached = max(l.firstCached-dropCount, 0)
 	l.base = base
 	l.mu.Unlock()
 

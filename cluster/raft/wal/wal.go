@@ -95,17 +95,17 @@ type Options struct {
 // Log is an open log. Only one goroutine may call Save, Compact and Close. The other methods are safe for concurrent
 // use.
 type Log struct {
-	disk disk.Disk
-	lock io.Closer
-	opts Options
-	late unsyncedRecords
+	disk     disk.Disk
+	lock     io.Closer
+	opts     Options
+	unsynced unsyncedRecords
 
 	// The next fields belong to the writing goroutine.
-	segs     []*segment  // the last one is being written
-	buf      []byte      // records not yet written
-	buffered []entrySlot // the entries in buf
-	failure  error
-	marked   bool // no save since the last MarkSynced
+	segs              []*segment  // the last one is being written
+	buf               []byte      // records not yet written
+	bufferedSlots     []entrySlot // the entries in buf
+	failure           error
+	syncMarkerWritten bool // no save since the last MarkSynced
 
 	mu          sync.RWMutex
 	base        LogPosition // the entry before the first
@@ -118,25 +118,25 @@ type Log struct {
 
 // segment is one file.
 type segment struct {
-	seq    uint64
-	base   LogPosition
-	file   disk.File
-	size   int64
-	end    int64 // offset of the next record
-	ahead  disk.PreallocWriter
-	synced int64
-	plain  bool // has data that would be encrypted now
+	seq          uint64
+	base         LogPosition
+	file         disk.File
+	size         int64
+	end          int64 // offset of the next record
+	prealloc     disk.PreallocWriter
+	syncedOffset int64
+	hasPlaintext bool // has data that would be encrypted now
 }
 
 // entrySlot is the position and the description of an entry.
 type entrySlot struct {
-	term uint64
-	seg  *segment
-	off  int64
-	kind uint8
-	size uint32 // bytes of data
-	sum  int64  // total size of this entry and of all entries pushed before it, see push
-	data []byte // nil if not cached
+	term           uint64
+	seg            *segment
+	off            int64
+	kind           uint8
+	size           uint32 // bytes of data
+	cumulativeSize int64  // total size of this entry and of all entries pushed before it, see push
+	data           []byte // nil if not cached
 }
 
 // First returns the index of the first entry in the log. In a log without entries it is Last+1.

@@ -7,11 +7,11 @@ import "sort"
 func (l *Log) push(slots ...entrySlot) {
 	var sum int64
 	if n := len(l.slots); n > 0 {
-		sum = l.slots[n-1].sum
+		sum = l.slots[n-1].cumulativeSize
 	}
 	for _, s := range slots {
 		sum += int64(s.size)
-		s.sum = sum
+		s.cumulativeSize = sum
 		l.slots = append(l.slots, s)
 	}
 }
@@ -29,7 +29,7 @@ func (l *Log) weight(index uint64, overhead int64) int64 {
 	if skip == n {
 		return 0
 	}
-	bytes := l.slots[n-1].sum - l.slots[skip].sum + int64(l.slots[skip].size)
+	bytes := l.slots[n-1].cumulativeSize - l.slots[skip].cumulativeSize + int64(l.slots[skip].size)
 	return bytes + int64(n-skip)*overhead
 }
 
