@@ -76,23 +76,23 @@ func (d *durabilityCheck) treeDurable(ctx context.Context, top meta.Inode) (ok b
 // durabilityCheck is one answer to Durable.
 type durabilityCheck struct {
 	Checker
-	view     *meta.MaintenanceQueryView
-	members  cluster.View
-	judge    *placement.RedundancyChecker
-	hints    map[cluster.PeerID]roster.GossipedPeerStatus
-	verified verifiedCache
-	pending  UnflushedChangeProbes
-	hurried  []cluster.PeerID
+	view         *meta.MaintenanceQueryView
+	members      cluster.View
+	redundancy   *placement.RedundancyChecker
+	hints        map[cluster.PeerID]roster.GossipedPeerStatus
+	verified     verifiedCache
+	pending      UnflushedChangeProbes
+	hurriedPeers []cluster.PeerID
 
-	unsynced       inoListCursor
-	missed         map[cluster.PeerID]*inoListCursor // files with commits that became stable while a member was away
+	unsyncedFiles  inoListCursor
+	missedFiles    map[cluster.PeerID]*inoListCursor // files with commits that became stable while a member was away
 	safePlacements map[safetyVerdictCacheKey]bool    // at most placementsMax
 
-	namesOnTwo bool                              // two storing members are known to have the log up to view
-	namesOnFar bool                              // so are the far members
-	inlined    map[placement.RedundancyGoal]bool // goals that the peers with that log are known to meet
-	hasLog     map[cluster.PeerID]bool           // the answers of single peers about that log
-	changed    uint64                            // index of the last change of the inodes seen that far peers get
+	logOnTwoPeers  bool                              // two storing members are known to have the log up to view
+	logOnFarPeers  bool                              // so are the far members
+	metInlineGoals map[placement.RedundancyGoal]bool // goals that the peers with that log are known to meet
+	hasLog         map[cluster.PeerID]bool           // the answers of single peers about that log
+	lastFarChange  uint64                            // index of the last change of the inodes seen that far peers get
 }
 
 // safetyVerdictCacheKey is all that the verdict on an extent depends on.
@@ -106,18 +106,19 @@ const placementsMax = 1 << 12
 
 func (c Checker) newDurabilityCheck(v *meta.MaintenanceQueryView) *durabilityCheck {
 	members := c.Roster.View()
-	missed := map[cluster.PeerID]*inoListCursor{}
+	missedFiles := map[cluster.PeerID]*inoListCursor{}
 	for _, p := range members.Peers {
-		missed[p.ID] = &inoListCursor{after: func(i meta.Ino, n int) ([]meta.Ino, error) {
+		missedFiles[p.ID] = &inoListCursor{listAfter: func(i meta.Ino, n int) ([]meta.Ino, error) {
 			return v.Missed(p.ID, i, n)
 		}}
 	}
 	return &durabilityCheck{Checker: c, view: v, members: members,
-		judge: placement.RedundancyCheckerFor(members).WithAbsent(),
-		hints: c.Roster.AllHints(), inlined: map[placement.RedundancyGoal]bool{}, hasLog: map[cluster.PeerID]bool{},
-		unsynced: inoListCursor{after: v.UnsyncedInos}, missed: missed,
+		redundancy: placement.RedundancyCheckerFor(members).WithAbsent(),
+		hints:      c.Roster.AllHints(), metInlineGoals: map[placement.RedundancyGoal]bool{},
+		hasLog:        map[cluster.PeerID]bool{},
+		unsyncedFiles: inoListCursor{listAfter: v.UnsyncedInos}, missedFiles: missedFiles,
 		safePlacements: map[safetyVerdictCacheKey]bool{},
-		verified:       verifiedCache{once: true}}
+		verified:       verifiedCache{examineOnce: true}}
 }
 
 // awaitLogCopies reports whether enough peers have the log up to d.view. It waits for those that are present. If that
@@ -129,32 +130,32 @@ func (d *durabilityCheck) awaitLogCopies(ctx context.Context, enough func([]clus
 
 // namesSafe reports whether the names and maps of files with a layout are on enough peers.
 func (d *durabilityCheck) namesSafe(ctx context.Context, layout placement.Layout) bool {
-	if g := layout.Goal(); !d.namesOnFar && len(d.judge.FarMembersFor(g)) > 0 {
-		d.namesOnFar = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool {
-			return d.judge.Verdict(g, logs).Late == 0
+	if g := layout.Goal(); !d.logOnFarPeers && len(d.redundancy.FarMembersFor(g)) > 0 {
+		d.logOnFarPeers = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool {
+			return d.redundancy.Verdict(g, logs).Late == 0
 		})
-		if !d.namesOnFar {
+		if !d.logOnFarPeers {
 			return false
 		}
 	}
-	if d.namesOnTwo || d.judge.IsMetadataSafe(layout, nil) {
+	if d.logOnTwoPeers || d.redundancy.IsMetadataSafe(layout, nil) {
 		return true
 	}
-	d.namesOnTwo = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool {
-		return d.judge.IsMetadataSafe(layout, logs)
+	d.logOnTwoPeers = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool {
+		return d.redundancy.IsMetadataSafe(layout, logs)
 	})
-	return d.namesOnTwo
+	return d.logOnTwoPeers
 }
 
 // inlineSafe reports whether bytes in the metadata are as safe as a layout asks. Each log is a copy of them.
 func (d *durabilityCheck) inlineSafe(ctx context.Context, layout placement.Layout) bool {
 	g := layout.Goal()
-	if !d.inlined[g] {
-		d.inlined[g] = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool {
-			return d.judge.Verdict(g, logs).Durable()
+	if !d.metInlineGoals[g] {
+		d.metInlineGoals[g] = d.awaitLogCopies(ctx, func(logs []cluster.PeerID) bool {
+			return d.redundancy.Verdict(g, logs).Durable()
 		})
 	}
-	return d.inlined[g]
+	return d.metInlineGoals[g]
 }
 
 // durableBelow reports whether a file, or everything below a directory, is durable.
@@ -170,8 +171,8 @@ func (d *durabilityCheck) durableBelow(ctx context.Context, top meta.Inode) (boo
 }
 
 func (d *durabilityCheck) recordChange(i *meta.Inode) {
-	if len(d.judge.FarMembersFor(i.Layout.Goal())) > 0 {
-		d.changed = max(d.changed, i.Changed)
+	if len(d.redundancy.FarMembersFor(i.Layout.Goal())) > 0 {
+		d.lastFarChange = max(d.lastFarChange, i.Changed)
 	}
 }
 
@@ -217,7 +218,7 @@ func (d *durabilityCheck) isFlushed(ctx context.Context, i *meta.Inode) (bool, e
 	if d.pending.Unflushed(i.Ino) || !d.namesSafe(ctx, i.Layout) {
 		return false, nil
 	}
-	if listed, err := d.unsynced.has(i.Ino); !listed {
+	if listed, err := d.unsyncedFiles.has(i.Ino); !listed {
 		return err == nil, err
 	}
 	peers, err := d.view.Unsynced(i.Ino)
@@ -243,17 +244,18 @@ func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e ex
 		return d.inlineSafe(ctx, i.Layout), nil
 	}
 
-	has := make([]bool, 0, 8)
+	hasCopy := make([]bool, 0, 8)
 	peers := make([]byte, 0, 256)
 	for k, id := range e.Location.Peers {
 		away := false
-		if list := d.missed[id]; list != nil && !e.Location.IsStriped() { // shards are on disk before a file names them
+		// shards are on disk before a file names them
+		if list := d.missedFiles[id]; list != nil && !e.Location.IsStriped() {
 			if away, err = list.has(i.Ino); err != nil {
 				return false, err
 			}
 		}
-		has = append(has, !away && countsInVerdict(d.judge, id) && d.confirmsCopy(ctx, e, k))
-		peers = wire.AppendBool(append(peers, id[:]...), has[k])
+		hasCopy = append(hasCopy, !away && countsInVerdict(d.redundancy, id) && d.confirmsCopy(ctx, e, k))
+		peers = wire.AppendBool(append(peers, id[:]...), hasCopy[k])
 	}
 
 	// Many extents share one placement, so a verdict of safe is remembered.
@@ -265,7 +267,7 @@ func (d *durabilityCheck) extentDurable(ctx context.Context, i *meta.Inode, e ex
 		if tooFewPeersAnswer(e, answers) {
 			return false, nil
 		}
-		switch why := whyUnsafe(d.judge, i.Layout, e, func(k int) bool { return has[k] }); {
+		switch why := whyUnsafe(d.redundancy, i.Layout, e, func(k int) bool { return hasCopy[k] }); {
 		case why == notFarYet && i.InTrash():
 			return d.view.StaysNear(i.Ino, e.End())
 		case why != "":
@@ -291,8 +293,8 @@ func (d *durabilityCheck) confirmsCopy(ctx context.Context, e extent.Extent, k i
 	span := e.Span
 	h := d.hints[id]
 	if d.Upkeep.Pool.AwaitsLoggedExtent(span.Extent, id) {
-		if h.Seen != cluster.Dead && !slices.Contains(d.hurried, id) {
-			d.hurried = append(d.hurried, id)
+		if h.Seen != cluster.Dead && !slices.Contains(d.hurriedPeers, id) {
+			d.hurriedPeers = append(d.hurriedPeers, id)
 			d.Upkeep.RequestPromptStore(ctx, id, span.Extent)
 		}
 		return false

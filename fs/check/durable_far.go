@@ -15,15 +15,15 @@ const notFarYet = "has not reached a peer with --copy-later yet"
 // inFarState reports whether all far peers have a whole state with the changes that d has seen. If none is on its way,
 // it asks for one.
 func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
-	if d.changed == 0 || d.Store.Machine.Level() < level.Programs {
+	if d.lastFarChange == 0 || d.Store.Machine.Level() < level.Programs {
 		return true, nil
 	}
 
 	states, err := d.view.FarStates()
 	covers := func(s *meta.FarSiteSnapshot) bool {
-		return s != nil && (d.changed < s.Index || (states.Current && s == states.Newest()))
+		return s != nil && (d.lastFarChange < s.Index || (states.Current && s == states.Newest()))
 	}
-	if err != nil || !slices.ContainsFunc(d.judge.FarMembers(), func(id cluster.PeerID) bool {
+	if err != nil || !slices.ContainsFunc(d.redundancy.FarMembers(), func(id cluster.PeerID) bool {
 		return !covers(states.NewestOn(id)) || !states.NewestOn(id).IsCompleteOn(id)
 	}) {
 		return err == nil, err
@@ -35,7 +35,7 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 		return len(newest.Holders) > 0 && states.NewestOn(id) == nil && d.Store.Safety().Late[id].Extents == 0
 	}
 	if !states.Wanted && !states.Current &&
-		(!covers(newest) || len(newest.Gapped) > 0 || slices.ContainsFunc(d.judge.FarMembers(), joinedLater)) {
+		(!covers(newest) || len(newest.Gapped) > 0 || slices.ContainsFunc(d.redundancy.FarMembers(), joinedLater)) {
 		_, _ = d.Store.Apply(ctx, meta.RequestFarSiteSnapshot{}) // the caller asks again
 	}
 	return false, nil
@@ -48,5 +48,5 @@ func (d *durabilityCheck) lacksFarShard(ctx context.Context, e extent.Extent) bo
 		return !slices.Contains(e.Location.Far, id) || !d.confirmsCopy(ctx, far, 0)
 	}
 	return e.Location.IsStriped() && d.Store.Machine.Level() >= level.Programs &&
-		slices.ContainsFunc(d.judge.FarMembers(), lacks)
+		slices.ContainsFunc(d.redundancy.FarMembers(), lacks)
 }

@@ -41,9 +41,9 @@ func (c Checker) DurableAt(
 		return false, err
 	}
 
-	var logged []uint64
+	var flushedSessions []uint64
 	if path == "/" { // a smaller tree must not wait for other open files
-		logged = flusher.FlushDelegated(ctx)
+		flushedSessions = flusher.FlushDelegated(ctx)
 	}
 
 	mount := flusher.Mounted
@@ -53,7 +53,7 @@ func (c Checker) DurableAt(
 
 	mounts := UnflushedChangeProbes{
 		Unflushed:   func(meta.Ino) bool { return false },
-		Current:     func(i meta.Inode) bool { return c.isOurs(i) || slices.Contains(logged, i.DelegatedTo) },
+		Current:     func(i meta.Inode) bool { return c.isOurs(i) || slices.Contains(flushedSessions, i.DelegatedTo) },
 		RecallBelow: func(ctx context.Context, top meta.Inode) error { return c.recallBelow(ctx, mount, top) },
 	}
 	if mount.FS != nil {
@@ -78,14 +78,14 @@ func (c Checker) DurableAt(
 // checkReports returns fault.Busy while a member has an unverified disk that its hints do not show yet. It asks the
 // members whose disks may just have come back. For one that does not answer, the hints hold.
 func (c Checker) checkReports(ctx context.Context, flusher *drive.ClusterFlusher) error {
-	var doubtful []cluster.PeerID
+	var peersToAsk []cluster.PeerID
 	hints := c.Roster.AllHints()
 	for _, p := range c.Roster.View().Peers {
 		if h := hints[p.ID]; p.Seen != cluster.Dead && !h.Unverified && (h.DiskTrouble != "" || h.Surveying) {
-			doubtful = append(doubtful, p.ID)
+			peersToAsk = append(peersToAsk, p.ID)
 		}
 	}
-	return cmp.Or(flusher.ForEachPeer(ctx, doubtful, func(ctx context.Context, id cluster.PeerID) error {
+	return cmp.Or(flusher.ForEachPeer(ctx, peersToAsk, func(ctx context.Context, id cluster.PeerID) error {
 		if condition, err := c.Upkeep.StoreCondition(ctx, id); err == nil && condition.Unverified {
 			return fault.New("durable", fault.Busy, "%s has yet to report a returned disk", c.Roster.NameOf(id))
 		}
@@ -101,7 +101,7 @@ func (c Checker) isOurs(i meta.Inode) bool { return i.DelegatedTo == c.Store.Ses
 func (c Checker) recallBelow(ctx context.Context, mount *drive.Mount, top meta.Inode) error {
 	var requests sync.WaitGroup
 	defer requests.Wait()
-	var silent sync.Map // sessions that are not asked again; the delegations of a dead mount end with its lease
+	var silentSessions sync.Map // sessions that are not asked again; the delegations of a dead mount end with its lease
 	slots := make(chan struct{}, drive.ConcurrentRecallsMax)
 
 	walk := descent.Walker{List: func(dir meta.Ino, after meta.DirCursor, limit int) ([]meta.Dentry, error) {
@@ -117,11 +117,11 @@ func (c Checker) recallBelow(ctx context.Context, mount *drive.Mount, top meta.I
 
 	_, err := walk.Run(meta.Dentry{Inode: top}, func(e meta.Dentry) (bool, error) {
 		i := e.Inode
-		if _, skip := silent.Load(i.DelegatedTo); i.DelegatedTo != 0 && !c.isOurs(i) && !skip {
+		if _, skip := silentSessions.Load(i.DelegatedTo); i.DelegatedTo != 0 && !c.isOurs(i) && !skip {
 			slots <- struct{}{}
 			requests.Go(func() {
 				if mount.Recalls.Recall(ctx, i.DelegatedTo, i.Ino) != nil {
-					silent.Store(i.DelegatedTo, true)
+					silentSessions.Store(i.DelegatedTo, true)
 				}
 				clock.Sleep(ctx, recallPause)
 				<-slots

@@ -22,13 +22,13 @@ func (d *durabilityCheck) wholeDriveDurable(ctx context.Context, root meta.Inode
 	}
 
 	var file *meta.Inode   // nil if its extents do not matter
-	var earlier bool       // only a snapshot or the trash has it
+	var historyOnly bool   // only a snapshot or the trash has it
 	historyDurable := true // all such files so far are durable
 	record := func(ok bool, err error) error {
 		if ok || err != nil {
 			return err
 		}
-		if !earlier {
+		if !historyOnly {
 			return errNotDurable
 		}
 		// The far peers must still be asked for a state.
@@ -39,14 +39,14 @@ func (d *durabilityCheck) wholeDriveDurable(ctx context.Context, root meta.Inode
 
 	err = d.view.EachMap(func(i *meta.Inode) error {
 		file = i
-		earlier = i.Ino.IsShadow() || (i.InTrash() && i.Type == meta.File && trash.Blocks > 0)
+		historyOnly = i.Ino.IsShadow() || (i.InTrash() && i.Type == meta.File && trash.Blocks > 0)
 		switch {
-		case earlier && !historyDurable, !earlier && i.Nlink == 0:
+		case historyOnly && !historyDurable, !historyOnly && i.Nlink == 0:
 			file = nil
 			return nil
 		case i.Ino.IsShadow():
 			return record(d.isFlushed(ctx, i))
-		case earlier:
+		case historyOnly:
 			return record(d.inodeDurable(ctx, i, i))
 		}
 		d.recordChange(i)
@@ -71,13 +71,13 @@ func (d *durabilityCheck) wholeDriveDurable(ctx context.Context, root meta.Inode
 // inoListCursor tells whether a sorted list in the state has an inode. Such lists are mostly empty, so it remembers the
 // gap that it has seen last.
 type inoListCursor struct {
-	after    func(after meta.Ino, limit int) ([]meta.Ino, error)
-	from, to meta.Ino // the first listed inode after from is to
+	listAfter func(after meta.Ino, limit int) ([]meta.Ino, error)
+	from, to  meta.Ino // the first listed inode after from is to
 }
 
 func (l *inoListCursor) has(ino meta.Ino) (bool, error) {
 	if ino <= l.from || ino > l.to {
-		next, err := l.after(ino-1, 1)
+		next, err := l.listAfter(ino-1, 1)
 		if err != nil {
 			return false, err
 		}

@@ -58,12 +58,12 @@ type DamagedRange struct {
 type fsckRun struct {
 	Checker
 	replicaReader
-	pieces []checkedFileExtent // the batch
-	index  uint64              // of the view from which its first piece was read
+	pieces        []checkedFileExtent // the batch
+	batchLogIndex uint64              // of the view from which its first piece was read
 
 	send        func(FsckReport)
 	tick        <-chan time.Time
-	total       atomic.Int64
+	totalBytes  atomic.Int64
 	report      FsckReport
 	reportSize  int
 	lastDamaged *checkedFile // the newest damaged one
@@ -103,7 +103,7 @@ func (c Checker) Fsck(ctx context.Context, path string, top meta.Inode, quick bo
 	}
 
 	run.skipDead()
-	counting.Go(func() { run.total.Store(int64(c.blocksBelow(ctx, top)) * blockstore.Size) })
+	counting.Go(func() { run.totalBytes.Store(int64(c.blocksBelow(ctx, top)) * blockstore.Size) })
 	err := c.eachFile(ctx, path, top, func(n pathNode, i meta.Inode, inTrash bool) error {
 		return run.addFile(ctx, &checkedFile{n, i.Ino, i.Layout, inTrash})
 	})
@@ -120,14 +120,14 @@ func (c Checker) Fsck(ctx context.Context, path string, top meta.Inode, quick bo
 func (f *fsckRun) skipDead() {
 	for _, p := range f.Roster.View().Peers {
 		if p.Seen == cluster.Dead {
-			f.away.Store(p.ID, true)
+			f.silentPeers.Store(p.ID, true)
 		}
 	}
 }
 
 func (f *fsckRun) sendReport() {
 	f.report.Checked = f.checkedBytes.Load()
-	f.report.Total = f.total.Load()
+	f.report.Total = f.totalBytes.Load()
 	f.send(f.report)
 	f.report.Damaged = nil
 	f.report.Continues = false
@@ -174,7 +174,7 @@ func (f *fsckRun) mapFrom(ino meta.Ino, off int64) (m extent.Map, next int64, mo
 	v := f.Store.FullView(0)
 	defer v.Close()
 	if len(f.pieces) == 0 {
-		f.index = v.Index()
+		f.batchLogIndex = v.Index()
 	}
 	room := batchMax.Max() - len(f.pieces)
 	if m, err = v.ExtentsFrom(ino, off, room); len(m) == 0 || err != nil {
@@ -210,7 +210,7 @@ func (f *fsckRun) checkBatch(ctx context.Context) error {
 	// The first answers have shown which shards lack blocks, so the other shards are asked in a second round.
 	f.awaitAnswers(ctx)
 	catchUp := sync.OnceFunc(func() {
-		if f.Store.Machine.Applied() != f.index { // the stores may have applied further changes
+		if f.Store.Machine.Applied() != f.batchLogIndex { // the stores may have applied further changes
 			f.CatchUp(ctx)
 		}
 	})
@@ -263,19 +263,19 @@ func (f *fsckRun) recordPieceDamage(
 		return ignoreNotExist(err)
 	}
 
-	var kept blockset.Set
-	var moved extent.Map
+	var keptBlocks blockset.Set
+	var movedParts extent.Map
 	for _, part := range current.Slice(piece.Off, piece.Span.Bytes()) {
 		switch {
 		case part.Block(part.Off) != piece.Block(part.Off):
 		case part.Location.Equal(piece.Location):
-			kept = kept.Union(blockset.Of(part.Span.First, part.Span.Count))
+			keptBlocks = keptBlocks.Union(blockset.Of(part.Span.First, part.Span.Count))
 		case len(lost) > 0 && moves > 0:
-			moved = append(moved, part)
+			movedParts = append(movedParts, part)
 		}
 	}
 
-	if lost = lost.Intersect(kept); len(lost) > 0 || kept.Len() == piece.Span.Count {
+	if lost = lost.Intersect(keptBlocks); len(lost) > 0 || keptBlocks.Len() == piece.Span.Count {
 		f.report.Bad += bad
 	}
 	for _, r := range lost {
@@ -283,8 +283,8 @@ func (f *fsckRun) recordPieceDamage(
 			Offset: piece.Off + int64(r.First-piece.Span.First)*blockstore.Size})
 	}
 
-	for i := 0; i < len(moved) && err == nil; i++ {
-		err = f.recordPieceDamage(ctx, checkedFileExtent{piece.checkedFile, moved[i]}, members, catchUp, moves-1)
+	for i := 0; i < len(movedParts) && err == nil; i++ {
+		err = f.recordPieceDamage(ctx, checkedFileExtent{piece.checkedFile, movedParts[i]}, members, catchUp, moves-1)
 	}
 	return err
 }

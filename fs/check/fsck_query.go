@@ -24,11 +24,11 @@ type peerReplicaExaminer interface {
 // replicaQuery asks for some blocks of a replica.
 type replicaQuery struct {
 	replicaKey
-	want  blockset.Set
-	bytes int64 // its share of the progress
+	wantedBlocks blockset.Set
+	bytes        int64 // its share of the progress
 
-	answered bool
-	good     blockset.Set
+	answered   bool
+	goodBlocks blockset.Set
 }
 
 // replicaReader reads replicas on all peers and disks at once. Each disk gets one question at a time, in the order of
@@ -36,19 +36,19 @@ type replicaQuery struct {
 type replicaReader struct {
 	stores       peerReplicaExaminer
 	quick        bool
-	away         sync.Map     // peers that did not answer; they are not asked again
+	silentPeers  sync.Map     // peers that did not answer; they are not asked again
 	checkedBytes atomic.Int64 // bytes of files that are checked
 
-	known   verifiedCache
-	batch   map[replicaKey]*replicaQuery
-	planned map[cluster.PeerID][]*replicaQuery // those of batch that are not asked yet
+	verified verifiedCache
+	batch    map[replicaKey]*replicaQuery
+	planned  map[cluster.PeerID][]*replicaQuery // those of batch that are not asked yet
 }
 
 // planQuery notes a question for runPlannedQueries.
 func (rr *replicaReader) planQuery(peer cluster.PeerID, span blockstore.Span, bytes int64) {
 	r := replicaKey{peer, span.Extent}
 	q := rr.batch[r]
-	if _, away := rr.away.Load(peer); away || rr.known.covers(peer, span) || (q != nil && q.answered) {
+	if _, away := rr.silentPeers.Load(peer); away || rr.verified.covers(peer, span) || (q != nil && q.answered) {
 		rr.checkedBytes.Add(bytes)
 		return
 	}
@@ -61,7 +61,7 @@ func (rr *replicaReader) planQuery(peer cluster.PeerID, span blockstore.Span, by
 		rr.batch[r] = q
 		rr.planned[peer] = append(rr.planned[peer], q)
 	}
-	q.want = q.want.Union(blockset.Of(span.First, span.Count))
+	q.wantedBlocks = q.wantedBlocks.Union(blockset.Of(span.First, span.Count))
 	q.bytes += bytes
 }
 
@@ -104,17 +104,17 @@ func (rr *replicaReader) splitIntoStreams(
 
 func (rr *replicaReader) runQuery(ctx context.Context, q *replicaQuery) {
 	defer rr.checkedBytes.Add(q.bytes)
-	if _, away := rr.away.Load(q.peer); away {
+	if _, away := rr.silentPeers.Load(q.peer); away {
 		return
 	}
-	has, err := rr.stores.ExamineAt(ctx, q.peer, upkeep.ExtentHealthRequest{Extent: q.extent, Quick: rr.quick})
+	reply, err := rr.stores.ExamineAt(ctx, q.peer, upkeep.ExtentHealthRequest{Extent: q.extent, Quick: rr.quick})
 	if err != nil {
-		rr.away.Store(q.peer, true)
+		rr.silentPeers.Store(q.peer, true)
 		return
 	}
 	q.answered = true
-	q.good = has.Live.Minus(has.Bad)
-	if len(q.want.Minus(q.good)) > 0 {
+	q.goodBlocks = reply.Live.Minus(reply.Bad)
+	if len(q.wantedBlocks.Minus(q.goodBlocks)) > 0 {
 		rr.stores.ReportBad(ctx, q.peer, q.extent)
 	}
 }
@@ -127,22 +127,22 @@ func (rr *replicaReader) missingBlocks(
 	r := replicaKey{peer, span.Extent}
 	want := blockset.Of(span.First, span.Count)
 	q := rr.batch[r]
-	if q == nil || len(want.Minus(q.good).Minus(q.want)) > 0 {
-		if _, away := rr.away.Load(peer); !away && rr.known.covers(peer, span) {
+	if q == nil || len(want.Minus(q.goodBlocks).Minus(q.wantedBlocks)) > 0 {
+		if _, away := rr.silentPeers.Load(peer); !away && rr.verified.covers(peer, span) {
 			return nil, true
 		}
-		q = &replicaQuery{replicaKey: r, want: want}
+		q = &replicaQuery{replicaKey: r, wantedBlocks: want}
 		rr.runQuery(ctx, q)
 	}
-	return want.Minus(q.good), q.answered
+	return want.Minus(q.goodBlocks), q.answered
 }
 
 // endBatch keeps only the answers about extents that have blocks of further files.
 func (rr *replicaReader) endBatch() {
 	for r, q := range rr.batch {
-		rr.known.forget(r)
-		if len(q.good.Minus(q.want)) > 0 {
-			rr.known.remember(r, q.good)
+		rr.verified.forget(r)
+		if len(q.goodBlocks.Minus(q.wantedBlocks)) > 0 {
+			rr.verified.remember(r, q.goodBlocks)
 		}
 	}
 	clear(rr.batch)

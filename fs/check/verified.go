@@ -29,9 +29,9 @@ type extentExaminer interface {
 // verifiedCache remembers the good blocks of replicas during one walk. A peer examines an extent as a whole, and
 // hundreds of small files or pieces of a file may share that extent.
 type verifiedCache struct {
-	young, old map[replicaKey]blockset.Set // old is dropped when young is full
-	bytes      int                         // of young
-	once       bool                        // see upkeep.ExtentHealthRequest
+	young, old  map[replicaKey]blockset.Set // old is dropped when young is full
+	bytes       int                         // of young
+	examineOnce bool                        // see upkeep.ExtentHealthRequest
 }
 
 // missingBlocks returns the blocks of s that are missing or rotten on a peer. Such a result always comes from a new
@@ -44,12 +44,12 @@ func (v *verifiedCache) missingBlocks(
 	}
 	r := replicaKey{peer, span.Extent}
 	v.forget(r)
-	has, err := examiner.ExamineAt(ctx, peer,
-		upkeep.ExtentHealthRequest{Extent: span.Extent, Quick: quick, Once: v.once})
+	reply, err := examiner.ExamineAt(ctx, peer,
+		upkeep.ExtentHealthRequest{Extent: span.Extent, Quick: quick, Once: v.examineOnce})
 	if err != nil {
 		return nil, err
 	}
-	good := has.Live.Minus(has.Bad)
+	good := reply.Live.Minus(reply.Bad)
 	wanted := blockset.Of(span.First, span.Count)
 	if len(good.Minus(wanted)) > 0 { // most extents are one piece of one file, and need no room here
 		v.remember(r, good)

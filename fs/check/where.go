@@ -30,7 +30,7 @@ func (c Checker) UnsafeReasons(
 ) (reasons []string) {
 	d := c.newDurabilityCheck(v)
 	for n, e := range m {
-		why := whyUnsafe(d.judge, layout, e, func(k int) bool {
+		why := whyUnsafe(d.redundancy, layout, e, func(k int) bool {
 			s := state(n, k)
 			if !d.isInTransit(ctx, e, k) {
 				return *s == OK || *s == Unreachable
@@ -68,14 +68,14 @@ func (d *durabilityCheck) isInTransit(ctx context.Context, e extent.Extent, k in
 }
 
 // StateOf describes some blocks of a replica, given its peer's answer or nil.
-func StateOf(has *upkeep.ExamineReply, span blockstore.Span) string {
+func StateOf(reply *upkeep.ExamineReply, span blockstore.Span) string {
 	want := blockset.Of(span.First, span.Count)
 	switch {
-	case has == nil:
+	case reply == nil:
 		return Unreachable
-	case len(want.Intersect(has.Bad)) > 0:
+	case len(want.Intersect(reply.Bad)) > 0:
 		return Rotten
-	case len(want.Minus(has.Live)) > 0:
+	case len(want.Minus(reply.Live)) > 0:
 		return Missing
 	}
 	return OK

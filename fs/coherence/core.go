@@ -65,18 +65,19 @@ type Core struct {
 
 	prepared *pendingChange // the prepared log entry, whose index is applied+1; nil if there is none
 
-	changes     map[uint64]*pendingChange // changes that are prepared, not acknowledged, or not known to be released
-	order       []uint64                  // their indexes, ascending
-	objects     map[CachedObject][]uint64 // per object, the indexes of the ops that changed it, ascending
-	showEarlier []uint64                  // unacknowledged ops that have showsEarlier set, by ascending index
-	notifies    map[uint64]*pendingNotify // notifies that are not done
-	dirs        map[meta.Ino]*dirLockAndCacheState
-	lastID      uint64
-	queued      []Notify
+	// changes that are prepared, not acknowledged, or not known to be released
+	changes          map[uint64]*pendingChange
+	order            []uint64                  // their indexes, ascending
+	objects          map[CachedObject][]uint64 // per object, the indexes of the ops that changed it, ascending
+	revealingChanges []uint64                  // unacknowledged ops that have showsEarlier set, by ascending index
+	notifies         map[uint64]*pendingNotify // notifies that are not done
+	dirs             map[meta.Ino]*dirLockAndCacheState
+	lastID           uint64
+	queued           []Notify
 
-	marks       *LongTTLDentryTable
-	requested   map[meta.Ino][]meta.NameChange // by directory, with the marked file of each name; see BeginNameChange
-	nameChanges atomic.Uint64
+	marks        *LongTTLDentryTable
+	nameRequests map[meta.Ino][]meta.NameChange // by directory, with the marked file of each name; see BeginNameChange
+	nameChanges  atomic.Uint64
 }
 
 // pendingChange is a log entry whose changes are not released yet, or not acknowledged yet.
@@ -84,8 +85,8 @@ type pendingChange struct {
 	index        uint64
 	objects      []CachedObject
 	openNotifies int        // number of notifies that must be done before the op is acknowledged
-	bytes        []meta.Ino // files whose pages the kernel must drop
-	shown        []meta.Ino // inodes whose change this mount shows without a release, as their holder
+	staleFiles   []meta.Ino // files whose pages the kernel must drop
+	shownInodes  []meta.Ino // inodes whose change this mount shows without a release, as their holder
 	showsEarlier bool       // the op's reply may reveal any earlier change, so it is acknowledged after all of them
 	acquires     bool       // it delegates existing inodes to a mount
 	acked        bool
@@ -95,24 +96,24 @@ type pendingChange struct {
 // pendingNotify is the state of a Notify that is not done yet.
 type pendingNotify struct {
 	Notify
-	change     *pendingChange
-	begun      bool
-	resend     bool          // a request has read old bytes since the notify was sent, so it must be sent again
-	seenByTick bool          // Core.Tick has seen it unfinished at least once
-	since      time.Duration // when Core.Tick first saw it unfinished
-	obsolete   bool          // the op no longer waits for it
-	returned   bool          // InvalNames only: the kernel has handled it, but the names must still time out
+	change      *pendingChange
+	begun       bool
+	resend      bool          // a request has read old bytes since the notify was sent, so it must be sent again
+	seenByTick  bool          // Core.Tick has seen it unfinished at least once
+	firstSeenAt time.Duration // when Core.Tick first saw it unfinished
+	obsolete    bool          // the op no longer waits for it
+	returned    bool          // InvalNames only: the kernel has handled it, but the names must still time out
 }
 
 // dirLockAndCacheState is a directory that the kernel has locked for a request in progress, or whose names the kernel
 // may have cached.
 type dirLockAndCacheState struct {
-	lockHolders int           // number of requests in the daemon for which the kernel locks it exclusively
-	validUntil  time.Duration // latest end of a validity given for one of its names
-	pending     int           // number of name notifies that are neither done nor obsolete
+	lockHolders     int           // number of requests in the daemon for which the kernel locks it exclusively
+	validUntil      time.Duration // latest end of a validity given for one of its names
+	pendingNotifies int           // number of name notifies that are neither done nor obsolete
 
-	conflict bool          // since the last Sweep, a name notify was blocked here (core_contended.go)
-	calmAt   time.Duration // the directory is contended until this time; 0 if it is not
+	conflict       bool          // since the last Sweep, a name notify was blocked here (core_contended.go)
+	contendedUntil time.Duration // the directory is contended until this time; 0 if it is not
 
 	dirBarrier
 }
@@ -121,7 +122,7 @@ type dirLockAndCacheState struct {
 // session identifies the mount's own changes.
 func NewCore(session, applied uint64) *Core {
 	core := &Core{session: session, cacheEmpty: true, marks: new(LongTTLDentryTable),
-		requested: map[meta.Ino][]meta.NameChange{}}
+		nameRequests: map[meta.Ino][]meta.NameChange{}}
 	core.Reset(applied)
 	return core
 }
@@ -134,7 +135,7 @@ func (m *Core) Reset(index uint64) {
 	m.acked = lease.NewLogIndexSet(index, nil)
 	m.changes = map[uint64]*pendingChange{}
 	m.order = nil
-	m.showEarlier = nil
+	m.revealingChanges = nil
 	m.prepared = nil
 	m.objects = map[CachedObject][]uint64{}
 	m.notifies = map[uint64]*pendingNotify{}
@@ -142,7 +143,7 @@ func (m *Core) Reset(index uint64) {
 		m.dirs = map[meta.Ino]*dirLockAndCacheState{}
 	}
 	for ino, d := range m.dirs {
-		d.pending = 0
+		d.pendingNotifies = 0
 		m.pruneDir(ino)
 	}
 	m.queued = nil
@@ -204,12 +205,12 @@ func (m *Core) Unprepare() {
 				delete(m.notifies, n.ID)
 			}
 			if n.Kind.needsDirLock() {
-				m.dirOf(n.Ino).pending--
+				m.dirOf(n.Ino).pendingNotifies--
 				m.pruneDir(n.Ino)
 			}
 		}
 	}
-	m.showEarlier = slices.DeleteFunc(m.showEarlier, func(i uint64) bool { return i == pending.index })
+	m.revealingChanges = slices.DeleteFunc(m.revealingChanges, func(i uint64) bool { return i == pending.index })
 	m.removeChange(pending)
 }
 
@@ -232,7 +233,7 @@ func (m *Core) beginChange(pending *pendingChange, changes []meta.Change) {
 	}
 
 	if pending.showsEarlier {
-		m.showEarlier = append(m.showEarlier, pending.index)
+		m.revealingChanges = append(m.revealingChanges, pending.index)
 	}
 	m.acknowledgeIfReady(pending)
 	m.skipUncached()
@@ -243,17 +244,17 @@ func (m *Core) addChange(pending *pendingChange, c meta.Change) {
 	pending.showsEarlier = pending.showsEarlier || c.ShowsEarlier
 	own := c.Session == m.session
 	if own && (c.Local || c.Batched) {
-		pending.shown = append(pending.shown, c.Attrs...)
+		pending.shownInodes = append(pending.shownInodes, c.Attrs...)
 	}
 
 	if len(c.Names) > 0 {
 		m.nameChanges.Add(1)
 	}
 
-	long := m.outdatesLongName(c)
+	affectsLongName := m.outdatesLongName(c)
 
 	// No other kernel has cached a delegated inode, unless it has a long name or was acquired just now.
-	if c.Local && !long && !m.isBeingAcquired(c.Attrs) {
+	if c.Local && !affectsLongName && !m.isBeingAcquired(c.Attrs) {
 		if own {
 			m.addLocal(pending, c)
 		}
@@ -263,14 +264,14 @@ func (m *Core) addChange(pending *pendingChange, c meta.Change) {
 		m.addAcquired(pending, c.Acquired, own)
 	}
 
-	content := map[meta.Ino]bool{}
+	pagesDropped := map[meta.Ino]bool{}
 	for _, d := range c.Data {
 		pending.objects = append(pending.objects, Bytes(d.Ino))
 
 		// This kernel has its own writes in its pages, unless they were merged with those of another mount.
 		if !own || d.Merged {
-			content[d.Ino] = true
-			pending.bytes = append(pending.bytes, d.Ino)
+			pagesDropped[d.Ino] = true
+			pending.staleFiles = append(pending.staleFiles, d.Ino)
 			m.queueNotify(pending, Notify{Kind: InvalBytes, Ino: d.Ino})
 		}
 	}
@@ -279,7 +280,7 @@ func (m *Core) addChange(pending *pendingChange, c meta.Change) {
 		pending.objects = append(pending.objects, Attr(ino))
 
 		// InvalBytes drops the attributes too.
-		if !content[ino] {
+		if !pagesDropped[ino] {
 			m.queueNotify(pending, Notify{Kind: InvalAttr, Ino: ino})
 		}
 	}
@@ -290,11 +291,11 @@ func (m *Core) addChange(pending *pendingChange, c meta.Change) {
 
 	for _, n := range c.Names {
 		pending.objects = append(pending.objects, Entry(n.Dir, n.Name), List(n.Dir))
-		if own && !long && m.dirOf(n.Dir).lockHolders > 0 {
+		if own && !affectsLongName && m.dirOf(n.Dir).lockHolders > 0 {
 			continue // this mount made the change, and the kernel learns of it from the reply
 		}
 		drop := Notify{Kind: InvalEntry, Ino: n.Dir, Name: n.Name, Own: own}
-		if long {
+		if affectsLongName {
 			drop.files = [2]meta.Ino{n.Child, m.markedBeforeRequest(n)}
 		}
 		m.queueNotify(pending, drop)
@@ -334,18 +335,18 @@ func (m *Core) addLocal(pending *pendingChange, c meta.Change) {
 // valid as long as it would have in the old one. So carryValidity copies what Core knows about cached
 // names from each of the two directories to the other.
 func (m *Core) carryValidity(names []meta.NameChange) {
-	var until, late time.Duration
+	var validUntil, lateUntil time.Duration
 	for _, n := range names {
 		if d := m.dirs[n.Dir]; d != nil {
-			until = max(until, d.validUntil)
-			late = max(late, d.lateUntil)
+			validUntil = max(validUntil, d.validUntil)
+			lateUntil = max(lateUntil, d.lateUntil)
 		}
 	}
 	for _, n := range names {
-		if until > 0 || late > 0 {
+		if validUntil > 0 || lateUntil > 0 {
 			d := m.dirOf(n.Dir)
-			d.validUntil = until
-			d.lateUntil = late
+			d.validUntil = validUntil
+			d.lateUntil = lateUntil
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (m *Core) addAcquired(pending *pendingChange, acquired []meta.AcquiredInode
 		if inode.Dir {
 			m.queueNotify(pending, Notify{Kind: InvalNames, Ino: inode.Ino})
 		} else {
-			pending.bytes = append(pending.bytes, inode.Ino)
+			pending.staleFiles = append(pending.staleFiles, inode.Ino)
 			// The holder's renames of the file will cause no notifies.
 			m.queueNotify(pending, Notify{Kind: Moved, Ino: inode.Ino})
 		}

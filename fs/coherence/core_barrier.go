@@ -24,21 +24,21 @@ const quietSweeps = 2
 
 // dirBarrier tracks the late names of one directory.
 type dirBarrier struct {
-	lookups   int           // in the daemon
-	sweeps    int           // quiet sweeps that are missing until the last listing counts as entered
-	sweptAt   time.Duration // the next quiet sweep counts DeliverySlack after this time
-	lateUntil time.Duration // end of the validity of names that may have waited for a look-up; 0: it has passed
-	closed    bool
+	activeLookups   int           // in the daemon
+	quietSweepsLeft int           // quiet sweeps that are missing until the last listing counts as entered
+	sweptAt         time.Duration // the next quiet sweep counts DeliverySlack after this time
+	lateUntil       time.Duration // end of the validity of names that may have waited for a look-up; 0: it has passed
+	closed          bool
 }
 
-func (b *dirBarrier) hasLateNames() bool { return b.sweeps > 0 || b.lateUntil != 0 }
+func (b *dirBarrier) hasLateNames() bool { return b.quietSweepsLeft > 0 || b.lateUntil != 0 }
 
 func (b *dirBarrier) sweep(now time.Duration) {
-	if b.sweeps > 0 && b.lookups > 0 {
-		b.sweeps = quietSweeps
+	if b.quietSweepsLeft > 0 && b.activeLookups > 0 {
+		b.quietSweepsLeft = quietSweeps
 		b.sweptAt = now
-	} else if b.sweeps > 0 && now >= b.sweptAt+DeliverySlack {
-		b.sweeps--
+	} else if b.quietSweepsLeft > 0 && now >= b.sweptAt+DeliverySlack {
+		b.quietSweepsLeft--
 		b.sweptAt = now
 	}
 	if now > b.lateUntil+DeliverySlack {
@@ -50,18 +50,18 @@ func (b *dirBarrier) sweep(now time.Duration) {
 // RecordListing records that a listing has allowed the kernel to cache names in dir.
 func (m *Core) RecordListing(dir meta.Ino, now time.Duration) {
 	d := m.dirOf(dir)
-	d.sweeps = quietSweeps
+	d.quietSweepsLeft = quietSweeps
 	d.sweptAt = now
 }
 
 // BeginLookup notes that the daemon has a look-up in dir. EndLookup must follow.
-func (m *Core) BeginLookup(dir meta.Ino) { m.dirOf(dir).lookups++ }
+func (m *Core) BeginLookup(dir meta.Ino) { m.dirOf(dir).activeLookups++ }
 
 // EndLookup notes that the look-up is answered. It reads the clock only if a listing may have waited.
 func (m *Core) EndLookup(dir meta.Ino, now func() time.Duration) {
 	d := m.dirOf(dir)
-	d.lookups--
-	if d.sweeps > 0 {
+	d.activeLookups--
+	if d.quietSweepsLeft > 0 {
 		d.lateUntil = now() + NameValidity
 	}
 	m.pruneDir(dir)

@@ -18,16 +18,16 @@ import (
 // validity.
 const contendedFor = 5 * time.Second
 
-func (d *dirLockAndCacheState) isContended() bool { return d.conflict || d.calmAt != 0 }
+func (d *dirLockAndCacheState) isContended() bool { return d.conflict || d.contendedUntil != 0 }
 
 // ageContention counts the time since the last conflict.
 func (d *dirLockAndCacheState) ageContention(now time.Duration) {
 	switch {
 	case d.conflict:
 		d.conflict = false
-		d.calmAt = now + contendedFor
-	case now > d.calmAt:
-		d.calmAt = 0
+		d.contendedUntil = now + contendedFor
+	case now > d.contendedUntil:
+		d.contendedUntil = 0
 	}
 }
 
@@ -36,7 +36,7 @@ func (d *dirLockAndCacheState) ageContention(now time.Duration) {
 func (m *Core) MayCacheNames(ino meta.Ino) bool {
 	// A pending notify may have to wait until the cached names time out. Another name would prolong that wait.
 	d := m.dirs[ino]
-	return d == nil || (d.pending == 0 && !d.isContended() && !d.closed)
+	return d == nil || (d.pendingNotifies == 0 && !d.isContended() && !d.closed)
 }
 
 // isUncached reports whether the kernel has no valid name in the directory, and gets none from a reply on its way.

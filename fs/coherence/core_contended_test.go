@@ -101,9 +101,9 @@ func TestDriverReportsAnUncachedConflictAtOnce(t *testing.T) {
 		synctest.Wait()
 		end := b.Hold(true, dirD)
 		synctest.Wait()
-		b.reporting.Lock()
-		reported := b.reported
-		b.reporting.Unlock()
+		b.reportMu.Lock()
+		reported := b.reportedAcks
+		b.reportMu.Unlock()
 		if !reported.Has(5) {
 			t.Errorf("reported %v", reported)
 		}

@@ -21,7 +21,7 @@ func (m *Core) NameChanges() uint64 { return m.nameChanges.Load() }
 // GrantLongName refuses if any name has changed since. So each change of a long name finds the mark when
 // Core records it.
 func (m *Core) GrantLongName(ino meta.Ino, name meta.NameInDir, changes uint64, now time.Duration) bool {
-	return changes == m.NameChanges() && m.requested[name.Dir] == nil && m.marks.set(ino, name, now)
+	return changes == m.NameChanges() && m.nameRequests[name.Dir] == nil && m.marks.set(ino, name, now)
 }
 
 // BeginNameChange notes that the kernel has asked to link, remove or rename a file. The names are in the order of
@@ -30,14 +30,14 @@ func (m *Core) BeginNameChange(names ...meta.NameInDir) {
 	request := make([]meta.NameChange, len(names))
 	for i, name := range names {
 		request[i] = meta.NameChange{Dir: name.Dir, Name: name.Name, Child: m.marks.fileAt(name)}
-		m.requested[name.Dir] = request
+		m.nameRequests[name.Dir] = request
 	}
 }
 
 // markedBeforeRequest returns the marked file that had a name when the running request about it began, or 0. The kernel
 // keeps that name until the reply, even if the log already has the request's change and later ones.
 func (m *Core) markedBeforeRequest(name meta.NameChange) meta.Ino {
-	for _, requested := range m.requested[name.Dir] {
+	for _, requested := range m.nameRequests[name.Dir] {
 		if sameName(requested, name) {
 			return requested.Child
 		}
@@ -52,7 +52,7 @@ func sameName(a, b meta.NameChange) bool { return a.Dir == b.Dir && a.Name == b.
 func (m *Core) EndNameChange(names ...meta.NameInDir) {
 	m.nameChanges.Add(1)
 	for _, name := range names {
-		delete(m.requested, name.Dir)
+		delete(m.nameRequests, name.Dir)
 	}
 }
 
@@ -63,7 +63,7 @@ func (m *Core) outdatesLongName(c meta.Change) bool {
 	if !slices.ContainsFunc(c.Names, long) {
 		return false
 	}
-	requested := slices.EqualFunc(c.Names, m.requested[c.Names[0].Dir], sameName)
+	requested := slices.EqualFunc(c.Names, m.nameRequests[c.Names[0].Dir], sameName)
 	return c.Session != m.session || !(c.Batched || requested)
 }
 

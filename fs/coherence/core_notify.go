@@ -20,7 +20,7 @@ func (m *Core) queueNotify(pending *pendingChange, n Notify) {
 	pending.openNotifies++
 	m.notifies[n.ID] = &pendingNotify{Notify: n, change: pending}
 	if n.Kind.needsDirLock() {
-		m.dirOf(n.Ino).pending++
+		m.dirOf(n.Ino).pendingNotifies++
 	}
 	m.queued = append(m.queued, n)
 }
@@ -72,7 +72,7 @@ func (m *Core) completeNotify(n *pendingNotify) {
 		delete(m.notifies, n.ID)
 	}
 	if n.Kind.needsDirLock() {
-		m.dirOf(n.Ino).pending--
+		m.dirOf(n.Ino).pendingNotifies--
 		m.pruneDir(n.Ino)
 	}
 
@@ -137,8 +137,9 @@ func (m *Core) Tick(now time.Duration) {
 		case !n.Kind.needsDirLock() || n.obsolete:
 		case !n.seenByTick:
 			n.seenByTick = true
-			n.since = now
-		case now > max(m.dirOf(n.Ino).validUntil, n.since)+DeliverySlack: // a reply may have been on its way at n.since
+			n.firstSeenAt = now
+		case now > max(m.dirOf(n.Ino).validUntil, n.firstSeenAt)+DeliverySlack:
+			// a reply may have been on its way at n.since
 			timedOut = append(timedOut, n)
 		}
 	}

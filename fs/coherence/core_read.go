@@ -11,16 +11,17 @@ import (
 // RetriableObjectRead is one request about an object. While Core.Answer tells the request to wait, the
 // request asks again with the same RetriableObjectRead.
 type RetriableObjectRead struct {
-	object    CachedObject
-	continues bool   // it continues a listing
-	fixed     bool   // the fields below have been set, and do not change any more
-	waitUpTo  uint64 // the answer waits only for the release of changes up to this log index
-	seen      uint64 // programs may have seen the state at this log index, so the answer must not be older
+	object           CachedObject
+	continuesListing bool   // it continues a listing
+	limitFixed       bool   // the fields below have been set, and do not change any more
+	waitUpTo         uint64 // the answer waits only for the release of changes up to this log index
+	seenIndex        uint64 // programs may have seen the state at this log index, so the answer must not be older
 }
 
 // NewRetriableObjectRead returns a query about obj.
 func NewRetriableObjectRead(obj CachedObject) *RetriableObjectRead {
-	return &RetriableObjectRead{object: obj.changeKey(), continues: obj.kind == kindListRest, seen: obj.seen}
+	return &RetriableObjectRead{object: obj.changeKey(), continuesListing: obj.kind == kindListRest,
+		seenIndex: obj.firstPartIndex}
 }
 
 // fixWaitLimit decides for which changes a query may have to wait, and stores the index of the last one in q.waitUpTo.
@@ -32,14 +33,14 @@ func NewRetriableObjectRead(obj CachedObject) *RetriableObjectRead {
 // this mount has acknowledged. For bytes that is necessary: old bytes would stay in the kernel's cache, because an
 // acknowledged change causes no further invalidation. For a name it costs little, because one name seldom changes.
 func (m *Core) fixWaitLimit(q *RetriableObjectRead) {
-	if q.fixed {
+	if q.limitFixed {
 		return
 	}
-	q.fixed = true
-	q.seen = max(q.seen, m.lastShown(q.object.ino))
+	q.limitFixed = true
+	q.seenIndex = max(q.seenIndex, m.lastShown(q.object.ino))
 	switch indexes := m.objects[q.object]; {
-	case q.continues:
-		q.waitUpTo = q.seen
+	case q.continuesListing:
+		q.waitUpTo = q.seenIndex
 	case q.object.kind == kindBytes || q.object.kind == kindEntry:
 		q.waitUpTo = math.MaxUint64
 	case len(indexes) > 0:
@@ -51,7 +52,7 @@ func (m *Core) fixWaitLimit(q *RetriableObjectRead) {
 // to it, or 0. Every change of an inode's names or bytes also changes its attributes.
 func (m *Core) lastShown(ino meta.Ino) uint64 {
 	for _, i := range slices.Backward(m.objects[Attr(ino)]) {
-		if o := m.changes[i]; !o.prepared && slices.Contains(o.shown, ino) {
+		if o := m.changes[i]; !o.prepared && slices.Contains(o.shownInodes, ino) {
 			return i
 		}
 	}
@@ -72,7 +73,7 @@ func (m *Core) Read(obj CachedObject) ReadDecision {
 func (m *Core) Answer(q *RetriableObjectRead) ReadDecision {
 	m.fixWaitLimit(q)
 	obj := q.object
-	if m.released.Prefix < m.barrier || m.applied < q.seen {
+	if m.released.Prefix < m.barrier || m.applied < q.seenIndex {
 		return ReadDecision{Wait: true}
 	}
 
@@ -80,7 +81,7 @@ func (m *Core) Answer(q *RetriableObjectRead) ReadDecision {
 		pending := m.changes[i]
 		// A read must not wait here, because the notify waits for its pages.
 		if !pending.acked && obj.kind == kindBytes {
-			at := max(i-1, q.seen)
+			at := max(i-1, q.seenIndex)
 			for _, later := range m.objects[obj][n:] {
 				if later > at {
 					m.dropPagesAgain(m.changes[later], obj.ino)
@@ -90,7 +91,7 @@ func (m *Core) Answer(q *RetriableObjectRead) ReadDecision {
 		}
 
 		// The change is not acknowledged, so no program may have seen it, and the state before it is the answer.
-		if !pending.acked && i > q.seen {
+		if !pending.acked && i > q.seenIndex {
 			return ReadDecision{At: i - 1}
 		}
 		if !pending.acked || pending.prepared || !m.released.Has(i) {
@@ -113,7 +114,7 @@ func (m *Core) dropPagesAgain(pending *pendingChange, ino meta.Ino) {
 			return
 		}
 	}
-	if slices.Contains(pending.bytes, ino) { // the op's notify for these pages has already ended, so send another
+	if slices.Contains(pending.staleFiles, ino) { // the op's notify for these pages has already ended, so send another
 		m.queueNotify(pending, Notify{Kind: InvalBytes, Ino: ino})
 	}
 }
@@ -142,7 +143,8 @@ func (m *Core) dirOf(ino meta.Ino) *dirLockAndCacheState {
 // its names is recorded as cached. Sweep clears the last two when their time has passed.
 func (m *Core) pruneDir(ino meta.Ino) {
 	d := m.dirs[ino]
-	if d != nil && d.lockHolders+d.lookups == 0 && d.pending == 0 && d.validUntil == 0 && !d.isContended() &&
+	if d != nil && d.lockHolders+d.activeLookups == 0 && d.pendingNotifies == 0 && d.validUntil == 0 &&
+		!d.isContended() &&
 		!d.hasLateNames() {
 		delete(m.dirs, ino)
 	}

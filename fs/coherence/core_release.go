@@ -33,11 +33,11 @@ func (m *Core) acknowledgeIfReady(pending *pendingChange) {
 	}
 
 	if pending.showsEarlier {
-		m.showEarlier = slices.DeleteFunc(m.showEarlier, func(i uint64) bool { return i == pending.index })
+		m.revealingChanges = slices.DeleteFunc(m.revealingChanges, func(i uint64) bool { return i == pending.index })
 	}
 	m.removeIfReleased(pending)
-	if len(m.showEarlier) > 0 {
-		next = append(next, m.showEarlier[0])
+	if len(m.revealingChanges) > 0 {
+		next = append(next, m.revealingChanges[0])
 	}
 
 	for _, i := range next {

@@ -332,7 +332,7 @@ func TestUnprepareRemovesTheEntry(t *testing.T) {
 			t.Fatalf("%v: %+v", obj, d)
 		}
 	}
-	if len(m.changes)+len(m.order)+len(m.showEarlier)+len(m.dirs) > 0 {
+	if len(m.changes)+len(m.order)+len(m.revealingChanges)+len(m.dirs) > 0 {
 		t.Fatalf("left: %+v", m)
 	}
 	m.Prepare(create(9, other, "c"))

@@ -83,7 +83,7 @@ const (
 )
 
 // Options.Views, Kernel.Has, Kernel.NoteRenamed and the LeaseExpiryWatchdog are called while Driver.mu is held, so they
-// must not call the driver. Options.Acked is called while Driver.reporting is held, so it must not wait for the driver.
+// must not call the driver. Options.Acked is called while Driver.reportMu is held, so it must not wait for the driver.
 
 // Driver runs one Core. It passes applied changes to the Core, and sends the
 // Core's notifies to the kernel. It makes requests wait until they may be answered. It is safe for
@@ -91,45 +91,45 @@ const (
 type Driver struct {
 	opts Options
 
-	reporting  sync.Mutex        // serialises calls of Acked; locked before mu
-	reported   lease.LogIndexSet // last value passed to Acked; guarded by reporting
-	reportedID uint64            // last value passed to AckedPrepared; guarded by reporting
+	reportMu     sync.Mutex        // serialises calls of Acked; locked before mu
+	reportedAcks lease.LogIndexSet // last value passed to Acked; guarded by reporting
+	reportedID   uint64            // last value passed to AckedPrepared; guarded by reporting
 
-	leasesLost atomic.Uint64 // number of leases lost; changed under mu
-	shortening atomic.Bool   // a round of shortenNames runs
+	leasesLost        atomic.Uint64 // number of leases lost; changed under mu
+	isShorteningNames atomic.Bool   // a round of shortenNames runs
 
-	mu             sync.Mutex
-	kernel         Kernel              // nil: there is no cache to invalidate
-	pruner         PruningKernel       // the kernel, if it can have long names
-	canExpire      bool                // the kernel can expire all names without a lock
-	guard          LeaseExpiryWatchdog // nil: the mount has no guard process
-	guarded        bool                // the guard was working when Run last checked
-	core           *Core
-	pushes         pushTable
-	oldPageSets    []*inodesWithStalePages
-	idling         idleState
-	early          bool                    // Options.Early is set, and Serve has not been called yet
-	newestLeaseEnd time.Duration           // end of the newest granted lease, even if it is still ignored; 0 none
-	leaseEnd       time.Duration           // end of the lease under which the mount answers; 0 none
-	leaseHeld      bool                    // the mount got a lease and has not noticed a loss; it may have run out
-	lostAt         time.Duration           // Options.CutOffAfter counts from here; usually the end of the last lease
-	lastTick       time.Duration           // last tick of Run; 0 never
-	changed        clock.ChangeBroadcaster // wakes waiting requests, which then check again
-	work           chan struct{}           // one slot: wakes Run for notifies or a reset
-	due            []Notify                // notifies that Run must send
-	preparedID     uint64                  // ID of the last prepared entry
-	mustDrop       bool                    // the caches must be dropped
-	dropAt         time.Duration           // earliest time to drop them
-	servedStale    bool                    // a read was answered without a lease since the caches were last dropped
-	noStaleUntil   time.Duration           // no answers without a lease before this time, because a lease is expected
-	skipWaitUntil  time.Duration           // see SkipLeaseWait
-	dropNow        bool                    // names and attributes must be dropped at once, before dropAt
-	validUntil     time.Duration           // latest end of any validity given to the kernel under a guard
+	mu               sync.Mutex
+	kernel           Kernel              // nil: there is no cache to invalidate
+	pruner           PruningKernel       // the kernel, if it can have long names
+	canExpire        bool                // the kernel can expire all names without a lock
+	guard            LeaseExpiryWatchdog // nil: the mount has no guard process
+	guardWorking     bool                // the guard was working when Run last checked
+	core             *Core
+	pushes           pushTable
+	oldPageSets      []*inodesWithStalePages
+	idle             idleState
+	awaitingServe    bool                    // Options.Early is set, and Serve has not been called yet
+	newestLeaseEnd   time.Duration           // end of the newest granted lease, even if it is still ignored; 0 none
+	leaseEnd         time.Duration           // end of the lease under which the mount answers; 0 none
+	leaseHeld        bool                    // the mount got a lease and has not noticed a loss; it may have run out
+	lostAt           time.Duration           // Options.CutOffAfter counts from here; usually the end of the last lease
+	lastTick         time.Duration           // last tick of Run; 0 never
+	stateChanged     clock.ChangeBroadcaster // wakes waiting requests, which then check again
+	runWakeup        chan struct{}           // one slot: wakes Run for notifies or a reset
+	dueNotifies      []Notify                // notifies that Run must send
+	preparedID       uint64                  // ID of the last prepared entry
+	mustDropCaches   bool                    // the caches must be dropped
+	dropAt           time.Duration           // earliest time to drop them
+	servedStale      bool                    // a read was answered without a lease since the caches were last dropped
+	noStaleUntil     time.Duration           // no answers without a lease before this time, because a lease is expected
+	skipWaitUntil    time.Duration           // see SkipLeaseWait
+	mustDropAttrsNow bool                    // names and attributes must be dropped at once, before dropAt
+	validUntil       time.Duration           // latest end of any validity given to the kernel under a guard
 	// end of the validity of names that were cached under a guard, and cannot be expired
-	namesUntil      time.Duration
-	mustShorten     bool          // the attributes that were cached under a guard must be dropped
-	revokedLeaseEnd time.Duration // end of the last lease that nearly ran out, so that all names were expired
-	renewedLate     bool          // the guard was due before a renewal came; Run logs that
+	namesValidUntil      time.Duration
+	mustDropGuardedAttrs bool          // the attributes that were cached under a guard must be dropped
+	revokedLeaseEnd      time.Duration // end of the last lease that nearly ran out, so that all names were expired
+	renewedLate          bool          // the guard was due before a renewal came; Run logs that
 	// when to drop the caches once more, because of replies that were in flight; 0 never
 	dropAgainAt time.Duration
 }
@@ -147,13 +147,13 @@ func NewDriver(applied uint64, opts Options) *Driver {
 	}
 
 	return &Driver{
-		opts:   opts,
-		early:  opts.Early,
-		core:   NewCore(opts.Session, applied),
-		pushes: pushTable{},
-		idling: idleState{since: opts.Now()},
-		lostAt: opts.Now(),
-		work:   make(chan struct{}, 1),
+		opts:          opts,
+		awaitingServe: opts.Early,
+		core:          NewCore(opts.Session, applied),
+		pushes:        pushTable{},
+		idle:          idleState{unusedSince: opts.Now()},
+		lostAt:        opts.Now(),
+		runWakeup:     make(chan struct{}, 1),
 	}
 }
 
@@ -172,7 +172,7 @@ func (d *Driver) Attach(kernel Kernel, canExpire bool, guard LeaseExpiryWatchdog
 	d.kernel = kernel
 	d.canExpire = canExpire
 	d.guard = guard
-	d.guarded = guard != nil && guard.Working()
+	d.guardWorking = guard != nil && guard.Working()
 	d.updateGuard()
 }
 
@@ -249,7 +249,7 @@ func (d *Driver) notifyNow() (moreLeft bool) {
 			d.core.NotifyBegun(n.ID)
 			attrs = append(attrs, n)
 		default:
-			d.due = append(d.due, n)
+			d.dueNotifies = append(d.dueNotifies, n)
 		}
 	}
 
@@ -261,16 +261,16 @@ func (d *Driver) notifyNow() (moreLeft bool) {
 		if done {
 			d.core.NotifyDone(n.ID)
 		} else {
-			d.due = append(d.due, n)
+			d.dueNotifies = append(d.dueNotifies, n)
 		}
 	}
-	return len(d.due) > 0 || d.mustDrop
+	return len(d.dueNotifies) > 0 || d.mustDropCaches
 }
 
 // reportAcks passes the acknowledged changes to the leader (Options.Acked), if there are new ones.
 func (d *Driver) reportAcks() {
-	d.reporting.Lock()
-	defer d.reporting.Unlock()
+	d.reportMu.Lock()
+	defer d.reportMu.Unlock()
 	d.mu.Lock()
 	acked := d.core.Acked()
 	ackedPrepared := d.core.AckedPrepared()
@@ -278,8 +278,8 @@ func (d *Driver) reportAcks() {
 	d.mu.Unlock()
 
 	// The set only grows, so its prefix and its length show whether it has changed.
-	if acked.Prefix != d.reported.Prefix || len(acked.Above) != len(d.reported.Above) {
-		d.reported = acked
+	if acked.Prefix != d.reportedAcks.Prefix || len(acked.Above) != len(d.reportedAcks.Above) {
+		d.reportedAcks = acked
 		d.opts.Acked(acked)
 	}
 	if ackedPrepared && id != d.reportedID && d.opts.AckedPrepared != nil {
@@ -310,10 +310,10 @@ func (d *Driver) Released(released lease.LogIndexSet) {
 
 // wakeRequests wakes waiting requests, which then check again.
 func (d *Driver) wakeRequests() {
-	d.changed.Send()
+	d.stateChanged.Send()
 }
 
-func (d *Driver) wakeRun() { clock.Wake(d.work) }
+func (d *Driver) wakeRun() { clock.Wake(d.runWakeup) }
 
 // Floor returns the lowest index whose state a request may still read.
 func (d *Driver) Floor() uint64 {

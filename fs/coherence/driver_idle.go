@@ -29,29 +29,29 @@ const (
 	phaseEmptying           // the kernel's cache is being emptied
 	phaseEmptied            // that is done; Run gives up the lease unless the mount was used meanwhile
 	phaseIdle
-	phaseCalled // a request waits; Run has not asked for a lease yet
-	phaseWaking // Run has asked for a lease
+	phaseWakeRequested // a request waits; Run has not asked for a lease yet
+	phaseWaking        // Run has asked for a lease
 )
 
 // idleState is the part of a Driver that lets an unused mount go idle. The driver's mu guards it.
 type idleState struct {
-	phase idlePhase
-	used  bool          // there was a request after the time "since"
-	since time.Duration // the mount has been unused since about then
+	phase       idlePhase
+	used        bool          // there was a request after the time "since"
+	unusedSince time.Duration // the mount has been unused since about then
 
 	// A program can work on the cached pages of a mapped file without any request, and must fetch them again after each
 	// attempt to go idle. So the wait of a mount with open files doubles whenever a request follows an attempt closely.
-	lastAttempt time.Duration // when the cache was last emptied while files were open; 0: a request has followed
-	doublings   int           // only Run uses it
+	lastAttempt   time.Duration // when the cache was last emptied while files were open; 0: a request has followed
+	waitDoublings int           // only Run uses it
 }
 
-const doublingsMax = 5 // see idleState.doublings
+const doublingsMax = 5 // see idleState.waitDoublings
 
 // markUsed notes a request. It ends an idle period. The caller holds mu.
 func (d *Driver) markUsed() {
-	d.idling.used = true
-	if d.idling.phase == phaseIdle {
-		d.endIdle(phaseCalled)
+	d.idle.used = true
+	if d.idle.phase == phaseIdle {
+		d.endIdle(phaseWakeRequested)
 		d.lostAt += d.opts.Stretch(lease.Length) // a mount in use would have had its lease for that time
 		d.wakeRun()
 	}
@@ -63,7 +63,7 @@ func (d *Driver) MarkUsed() (waking bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.markUsed()
-	return d.idling.phase > phaseIdle
+	return d.idle.phase > phaseIdle
 }
 
 // Wake must precede a change, a sync or a lock through an open file. After an idle period it waits for the lease.
@@ -77,18 +77,18 @@ func (d *Driver) Wake(ctx context.Context) {
 
 // endIdle starts the wait for a lease, if the mount is idle. The caller holds mu.
 func (d *Driver) endIdle(next idlePhase) {
-	if d.idling.phase == phaseIdle {
+	if d.idle.phase == phaseIdle {
 		d.lostAt = d.opts.Now()
 		d.lastTick = d.lostAt
 	}
-	d.idling.phase = next
+	d.idle.phase = next
 }
 
 // IsIdle reports whether the mount is idle.
 func (d *Driver) IsIdle() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.idling.phase == phaseIdle
+	return d.idle.phase == phaseIdle
 }
 
 // Serves reports whether the mount has a lease, or lacks one only because it was not used until now.
@@ -96,43 +96,43 @@ func (d *Driver) Serves() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.opts.Now()
-	return (d.leaseHeld && now < d.leaseEnd) || d.idling.phase == phaseIdle ||
-		(d.idling.phase > phaseIdle && now < d.lostAt)
+	return (d.leaseHeld && now < d.leaseEnd) || d.idle.phase == phaseIdle ||
+		(d.idle.phase > phaseIdle && now < d.lostAt)
 }
 
 // IsWaking reports whether a request has ended an idle period, and still waits for the lease.
 func (d *Driver) IsWaking() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.idling.phase > phaseIdle
+	return d.idle.phase > phaseIdle
 }
 
 // startIdlingIfUnused begins to empty the kernel's cache when the mount has been unused for long.
 func (d *Driver) startIdlingIfUnused(ctx context.Context, senders *sync.WaitGroup) {
-	if d.idling.doublings > 0 && !d.hasOpenFiles() {
-		d.idling.doublings = 0
+	if d.idle.waitDoublings > 0 && !d.hasOpenFiles() {
+		d.idle.waitDoublings = 0
 	}
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	idle := &d.idling
+	idle := &d.idle
 	now := d.opts.Now()
 	if idle.phase != phaseAwake || d.opts.Rest == nil {
 		return
 	}
 
-	if idle.used || d.early {
+	if idle.used || d.awaitingServe {
 		idle.used = false
-		idle.since = now
+		idle.unusedSince = now
 		if idle.lastAttempt != 0 && now-idle.lastAttempt < d.opts.RestAfter/5 {
-			idle.doublings = min(idle.doublings+1, doublingsMax)
+			idle.waitDoublings = min(idle.waitDoublings+1, doublingsMax)
 		} else if idle.lastAttempt != 0 {
-			idle.doublings = 0
+			idle.waitDoublings = 0
 		}
 		idle.lastAttempt = 0
 	}
 
-	if now-idle.since < d.opts.RestAfter<<idle.doublings || !d.mayGoIdle(now) {
+	if now-idle.unusedSince < d.opts.RestAfter<<idle.waitDoublings || !d.mayGoIdle(now) {
 		return
 	}
 
@@ -178,7 +178,7 @@ func (d *Driver) mayGoIdle(now time.Duration) bool {
 func (d *Driver) emptyKernelCache(ctx context.Context, k Kernel) (done bool) {
 	for _, ino := range k.KnownInodes() {
 		d.mu.Lock()
-		used := d.idling.used
+		used := d.idle.used
 		d.mu.Unlock()
 		if used || ctx.Err() != nil || d.forgetBytes(k, ino) != nil || !d.pruneMarkedFile(ino) {
 			return false
@@ -191,21 +191,21 @@ func (d *Driver) emptyKernelCache(ctx context.Context, k Kernel) (done bool) {
 // their order. It reports whether the mount is idle now.
 func (d *Driver) advanceIdlePhase() (idle bool) {
 	d.mu.Lock()
-	state := &d.idling
-	before := d.idling.phase
+	state := &d.idle
+	oldPhase := d.idle.phase
 	switch {
-	case before == phaseCalled:
+	case oldPhase == phaseWakeRequested:
 		state.phase = phaseWaking
-	case before == phaseEmptied && (state.used || !d.mayGoIdle(d.opts.Now())):
+	case oldPhase == phaseEmptied && (state.used || !d.mayGoIdle(d.opts.Now())):
 		state.phase = phaseAwake
-	case before == phaseEmptied:
+	case oldPhase == phaseEmptied:
 		state.phase = phaseIdle
 		d.leasesLost.Add(1)
 		d.leaseHeld = false
 		d.leaseEnd = 0
 		d.newestLeaseEnd = 0
 		d.validUntil = 0
-		d.due = nil
+		d.dueNotifies = nil
 		d.core.CachesDropped()
 		if d.guard != nil {
 			d.guard.Watch(0)
@@ -216,10 +216,10 @@ func (d *Driver) advanceIdlePhase() (idle bool) {
 
 	// These hooks call into the log, so they run without mu.
 	switch {
-	case before == phaseCalled:
+	case oldPhase == phaseWakeRequested:
 		d.opts.Rejoin()
 		d.checkGuard()
-	case before == phaseEmptied && idle:
+	case oldPhase == phaseEmptied && idle:
 		d.opts.Rest()
 		d.opts.Log.Debug("the mount is unused, and has given up its caches and its lease")
 	}

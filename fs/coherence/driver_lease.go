@@ -17,7 +17,7 @@ func (d *Driver) updateGuard() {
 	case d.guard == nil || !d.leaseHeld:
 	case d.canExpire:
 		d.guard.Watch(d.leaseEnd)
-		if d.guarded {
+		if d.guardWorking {
 			d.validUntil = d.leaseEnd + GuardedValidity
 		}
 	case d.opts.Now() < d.validUntil:
@@ -40,7 +40,7 @@ func (d *Driver) Serve() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.opts.Now()
-	d.early = false
+	d.awaitingServe = false
 	d.lostAt = now
 	if d.newestLeaseEnd > now {
 		d.setLeaseLocked(d.newestLeaseEnd)
@@ -50,34 +50,34 @@ func (d *Driver) Serve() {
 func (d *Driver) setLeaseLocked(until time.Duration) {
 	d.newestLeaseEnd = until
 	switch {
-	case until > 0 && d.early:
-	case until > 0 && (d.idling.phase == phaseIdle || d.idling.phase == phaseCalled):
+	case until > 0 && d.awaitingServe:
+	case until > 0 && (d.idle.phase == phaseIdle || d.idle.phase == phaseWakeRequested):
 		// a late grant of the lease before the idle period
-	case until > 0 && d.servedStale && !d.mustDrop:
+	case until > 0 && d.servedStale && !d.mustDropCaches:
 		// The kernel may have cached pages that were read without a lease. Drop them first, and ignore this grant. The
 		// next renewal sets the lease.
-		d.mustDrop = true
+		d.mustDropCaches = true
 		d.dropAt = d.opts.Now()
 		d.noStaleUntil = d.dropAt + d.opts.Stretch(lease.Length)
 		d.wakeRun()
-	case until > 0 && !d.mustDrop:
+	case until > 0 && !d.mustDropCaches:
 		before := d.leaseEnd
 		d.leaseEnd = until
 		d.leaseHeld = true
 		d.lostAt = until
-		if d.idling.phase == phaseWaking {
-			d.idling.phase = phaseAwake
+		if d.idle.phase == phaseWaking {
+			d.idle.phase = phaseAwake
 		}
 
 		d.updateGuard()
-		if d.guarded && before > 0 && until > before && d.opts.Now() >= before-GuardMargin {
+		if d.guardWorking && before > 0 && until > before && d.opts.Now() >= before-GuardMargin {
 			d.renewedLate = true
 			d.wakeRun()
 		}
 
 		d.core.LeaseGranted()
 		d.wakeRequests()
-	case until == 0 && (d.leaseHeld || !d.mustDrop):
+	case until == 0 && (d.leaseHeld || !d.mustDropCaches):
 		d.loseLease()
 		d.wakeRun()
 	}
@@ -86,17 +86,17 @@ func (d *Driver) setLeaseLocked(until time.Duration) {
 // loseLease stops all answers, and schedules the drop of the kernel's caches. The drop is delayed by DeliverySlack, so
 // that replies on their way arrive before it. On old kernels it is also delayed until the cached names have timed out.
 func (d *Driver) loseLease() {
-	if d.idling.phase >= phaseIdle {
+	if d.idle.phase >= phaseIdle {
 		d.endIdle(phaseAwake)
 	}
 
-	if d.leaseHeld || !d.mustDrop {
+	if d.leaseHeld || !d.mustDropCaches {
 		d.dropAt = d.opts.Now()
 		if d.leaseHeld {
 			d.leasesLost.Add(1)
 			d.lostAt = min(d.leaseEnd, d.dropAt)
 			d.dropAt += DeliverySlack
-			d.dropNow = true
+			d.mustDropAttrsNow = true
 			if !d.canExpire {
 				d.dropAt += NameValidity
 			}
@@ -105,7 +105,7 @@ func (d *Driver) loseLease() {
 
 	d.leaseHeld = false
 	d.leaseEnd = 0
-	d.mustDrop = true
+	d.mustDropCaches = true
 	d.pushes.markAllStale()
 }
 
@@ -115,8 +115,8 @@ func (d *Driver) loseLease() {
 func (d *Driver) dropAfterLeaseLoss() {
 	d.mu.Lock()
 	kernel := d.kernel
-	urgent := d.dropNow
-	d.dropNow = false
+	urgent := d.mustDropAttrsNow
+	d.mustDropAttrsNow = false
 	d.mu.Unlock()
 	if kernel != nil && urgent {
 		d.forgetAttrs(kernel, d.mayExpire())
@@ -169,16 +169,16 @@ func (d *Driver) revokeBeforeLeaseEnd(senders *sync.WaitGroup) {
 	d.mu.Lock()
 	kernel := d.kernel
 	now := d.opts.Now()
-	due := d.guarded && d.leaseHeld && now < d.validUntil && d.revokedLeaseEnd != d.leaseEnd &&
+	due := d.guardWorking && d.leaseHeld && now < d.validUntil && d.revokedLeaseEnd != d.leaseEnd &&
 		now >= d.leaseEnd-GuardMargin
 	if due {
 		d.revokedLeaseEnd = d.leaseEnd
 	}
-	late := d.renewedLate
+	renewedLate := d.renewedLate
 	d.renewedLate = false
 	d.mu.Unlock()
 
-	if late {
+	if renewedLate {
 		d.opts.Log.Info("the lease was renewed late, so the kernel may have dropped all names")
 	}
 	if !due {
@@ -212,13 +212,13 @@ func (d *Driver) checkGuard() {
 	d.mu.Lock()
 	kernel := d.kernel
 	guard := d.guard
-	if guard == nil || guard.Working() == d.guarded {
+	if guard == nil || guard.Working() == d.guardWorking {
 		d.mu.Unlock()
 		return
 	}
 
-	d.guarded = !d.guarded
-	guarded := d.guarded
+	d.guardWorking = !d.guardWorking
+	guarded := d.guardWorking
 	if guarded {
 		d.updateGuard()
 	} else {
@@ -285,7 +285,7 @@ func (d *Driver) LeaseTimeout() time.Duration {
 // leaseWaitLeft returns how much longer operations wait for a lease. Time during which the process was stopped, or its
 // machine suspended, does not count: the mount could not try to get a lease.
 func (d *Driver) leaseWaitLeft(now time.Duration) time.Duration {
-	if d.idling.phase == phaseIdle {
+	if d.idle.phase == phaseIdle {
 		return d.LeaseTimeout()
 	}
 	left := d.lostAt + d.LeaseTimeout() - now
@@ -321,7 +321,7 @@ func (d *Driver) checkLease() {
 func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	d.mu.Lock()
 	kernel := d.kernel
-	drop := d.mustDrop && (d.kernel == nil || d.opts.Now() >= d.dropAt)
+	drop := d.mustDropCaches && (d.kernel == nil || d.opts.Now() >= d.dropAt)
 	d.mu.Unlock()
 	if !drop {
 		return false
@@ -336,9 +336,9 @@ func (d *Driver) dropCaches(senders *sync.WaitGroup) bool {
 	}
 
 	d.mu.Lock()
-	d.mustDrop = false
+	d.mustDropCaches = false
 	d.servedStale = false
-	d.due = nil
+	d.dueNotifies = nil
 	// If long validities were ever given, drop again later. A frozen daemon may still send an old reply, and its
 	// validity begins only when it arrives.
 	if d.validUntil > 0 {

@@ -57,7 +57,7 @@ func (d *Driver) MayGrantLongName() bool {
 }
 
 func (d *Driver) mayGrantLongName(now time.Duration) bool {
-	return d.guarded && d.canExpire && d.leaseHeld && d.leaseEnd-now > GuardMargin
+	return d.guardWorking && d.canExpire && d.leaseHeld && d.leaseEnd-now > GuardMargin
 }
 
 // BeginNameChange implements LongTTLDentryGranter.
@@ -117,12 +117,12 @@ func (d *Driver) shortenNames(ctx context.Context, senders *sync.WaitGroup) {
 	marks := d.core.marks
 	endAll := !d.canExpire
 	d.mu.Unlock()
-	if !marks.Any() || d.shortening.Swap(true) {
+	if !marks.Any() || d.isShorteningNames.Swap(true) {
 		return
 	}
 
 	senders.Go(func() {
-		defer d.shortening.Store(false)
+		defer d.isShorteningNames.Store(false)
 		marks.sweep(d.opts.Now())
 		var inos []meta.Ino
 		if endAll {

@@ -33,10 +33,10 @@ func (d *Driver) SetCanExpire(ok bool) {
 
 	now := d.opts.Now()
 	d.canExpire = ok
-	d.mustShorten = !ok && d.validUntil > 0
-	d.namesUntil = 0
-	if d.mustShorten {
-		d.namesUntil = now + NameValidity + DeliverySlack
+	d.mustDropGuardedAttrs = !ok && d.validUntil > 0
+	d.namesValidUntil = 0
+	if d.mustDropGuardedAttrs {
+		d.namesValidUntil = now + NameValidity + DeliverySlack
 		d.wakeRun()
 	}
 	d.updateGuard()
@@ -60,9 +60,9 @@ func (d *Driver) mayExpire() bool {
 func (d *Driver) dropGuardedAttrs(senders *sync.WaitGroup) {
 	d.mu.Lock()
 	k := d.kernel
-	due := d.mustShorten
-	until := d.namesUntil
-	d.mustShorten = false
+	due := d.mustDropGuardedAttrs
+	until := d.namesValidUntil
+	d.mustDropGuardedAttrs = false
 	d.mu.Unlock()
 	if !due {
 		return
@@ -72,7 +72,7 @@ func (d *Driver) dropGuardedAttrs(senders *sync.WaitGroup) {
 		d.forgetAttrs(k, false)
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if d.namesUntil == until {
+		if d.namesValidUntil == until {
 			d.validUntil = 0
 			d.dropAgainAt = d.opts.Now() + deliveryTimeMax
 			d.guard.Watch(0)
@@ -86,7 +86,7 @@ func (d *Driver) mustAwaitNameExpiry() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.opts.Now()
-	if now >= d.namesUntil {
+	if now >= d.namesValidUntil {
 		return d.core.marks.Any()
 	}
 	d.lostAt = max(d.lostAt, now)

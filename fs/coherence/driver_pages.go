@@ -18,42 +18,42 @@ import (
 // inodesWithStalePages has the inodes whose pages must still be dropped after one lost lease. The value is true for
 // open files.
 type inodesWithStalePages struct {
-	left map[meta.Ino]bool
-	open int // true values in left
+	remaining map[meta.Ino]bool
+	openCount int // true values in left
 }
 
 // dropPages starts to drop the pages of inos. Open files do not wait for one another.
 func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
-	old := &inodesWithStalePages{left: make(map[meta.Ino]bool, len(inos))}
+	staleSet := &inodesWithStalePages{remaining: make(map[meta.Ino]bool, len(inos))}
 	var open, others []meta.Ino
 	if d.opts.Open != nil {
 		open = d.opts.Open()
 	}
 
 	for _, ino := range open {
-		old.left[ino] = true
+		staleSet.remaining[ino] = true
 	}
-	old.open = len(old.left)
+	staleSet.openCount = len(staleSet.remaining)
 	for _, ino := range inos {
-		if !old.left[ino] {
-			old.left[ino] = false
+		if !staleSet.remaining[ino] {
+			staleSet.remaining[ino] = false
 			others = append(others, ino)
 		}
 	}
 
 	d.mu.Lock()
-	d.oldPageSets = append(d.oldPageSets, old)
+	d.oldPageSets = append(d.oldPageSets, staleSet)
 	d.mu.Unlock()
 
 	drop := func(ino meta.Ino) {
 		_ = d.forgetBytes(k, ino) // fails if the kernel does not know the file; then it has no pages of it either
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if old.left[ino] {
-			old.open--
+		if staleSet.remaining[ino] {
+			staleSet.openCount--
 			d.wakeRequests()
 		}
-		delete(old.left, ino)
+		delete(staleSet.remaining, ino)
 	}
 
 	senders.Go(func() {
@@ -74,7 +74,7 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 		dropping.Wait()
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.oldPageSets = slices.DeleteFunc(d.oldPageSets, func(o *inodesWithStalePages) bool { return o == old })
+		d.oldPageSets = slices.DeleteFunc(d.oldPageSets, func(o *inodesWithStalePages) bool { return o == staleSet })
 	})
 }
 
@@ -83,7 +83,7 @@ func (d *Driver) dropPages(k Kernel, inos []meta.Ino, senders *sync.WaitGroup) {
 func (d *Driver) hasOldPages(obj CachedObject) bool {
 	return (obj.kind == kindAttr || obj.kind == kindBytes) &&
 		slices.ContainsFunc(d.oldPageSets, func(o *inodesWithStalePages) bool {
-			_, left := o.left[obj.ino]
+			_, left := o.remaining[obj.ino]
 			return left
 		})
 }
@@ -97,12 +97,12 @@ func (d *Driver) awaitStaleCacheDrop(ctx context.Context, obj CachedObject) erro
 	for {
 		d.mu.Lock()
 		if !d.core.IsBarrierClosed(obj) && !slices.ContainsFunc(d.oldPageSets, func(o *inodesWithStalePages) bool {
-			return o.left[obj.ino]
+			return o.remaining[obj.ino]
 		}) {
 			d.mu.Unlock()
 			return nil
 		}
-		changed := d.changed.C()
+		changed := d.stateChanged.C()
 		d.mu.Unlock()
 		if err := awaitChange(ctx, changed, pollInterval); err != nil {
 			return err
@@ -119,12 +119,12 @@ func (d *Driver) AwaitFresh(ctx context.Context) error {
 		}
 		d.mu.Lock()
 		if d.leaseHeld && !slices.ContainsFunc(d.oldPageSets, func(o *inodesWithStalePages) bool {
-			return o.open > 0
+			return o.openCount > 0
 		}) {
 			d.mu.Unlock()
 			return nil
 		}
-		changed := d.changed.C()
+		changed := d.stateChanged.C()
 		d.mu.Unlock()
 		if err := awaitChange(ctx, changed, pollInterval); err != nil {
 			return err

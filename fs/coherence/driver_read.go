@@ -122,7 +122,7 @@ func (d *Driver) awaitLease(
 		if d.opts.WhenCutOff != Wait {
 			left = waitLeft(now)
 		}
-		changed := d.changed.C()
+		changed := d.stateChanged.C()
 		d.mu.Unlock()
 
 		switch {
@@ -145,7 +145,7 @@ func (d *Driver) SkipLeaseWait(duration time.Duration) {
 	defer d.mu.Unlock()
 	if d.opts.WhenCutOff == Read {
 		d.skipWaitUntil = d.opts.Now() + duration
-		d.changed.Send()
+		d.stateChanged.Send()
 	}
 }
 
@@ -184,7 +184,7 @@ func (d *Driver) awaitView(ctx context.Context, q *RetriableObjectRead) (v meta.
 		left := time.Duration(1<<63 - 1)
 		if !leased && d.opts.WhenCutOff != Wait {
 			left = d.readWaitLeft(now)
-			if left <= 0 && d.opts.WhenCutOff == Read && !d.mustDrop && now >= d.noStaleUntil {
+			if left <= 0 && d.opts.WhenCutOff == Read && !d.mustDropCaches && now >= d.noStaleUntil {
 				at := d.core.Applied()
 				if at == 0 { // this peer has just joined; an empty drive would be a wrong answer
 					d.mu.Unlock()
@@ -197,7 +197,7 @@ func (d *Driver) awaitView(ctx context.Context, q *RetriableObjectRead) (v meta.
 			}
 		}
 
-		changed := d.changed.C()
+		changed := d.stateChanged.C()
 		d.mu.Unlock()
 		if leased && d.opts.Hurry != nil {
 			d.opts.Hurry()
@@ -253,7 +253,7 @@ func (d *Driver) grantValidity(obj CachedObject, now time.Duration) time.Duratio
 		return 0
 	}
 
-	valid := Validity(obj, now, d.leaseEnd, d.guarded && d.canExpire)
+	valid := Validity(obj, now, d.leaseEnd, d.guardWorking && d.canExpire)
 	if obj.kind == kindEntry || obj.kind == kindList {
 		if !d.core.MayCacheNames(obj.ino) {
 			return 0

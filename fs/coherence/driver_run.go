@@ -34,20 +34,20 @@ func (d *Driver) Run(ctx context.Context) error {
 	var senders sync.WaitGroup
 	defer senders.Wait()
 	slots := make(chan struct{}, notifyMax)
-	quickSlots := make(chan struct{}, notifyMax)
+	attrSlots := make(chan struct{}, notifyMax)
 	tick := &pausableTicker{AlignedTicker: clock.NewAlignedTicker(ctx, pollInterval)}
 	defer tick.setPaused(ctx, true)
 
 	// jobs holds at most the notifies of one lease, because it is emptied when the lease is lost.
 	var jobs []func()
-	var quick []Notify // these never wait for a lock, only for replies in flight
-	worked := false    // since the last tick
+	var attrNotifies []Notify // these never wait for a lock, only for replies in flight
+	worked := false           // since the last tick
 
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-d.work:
+		case <-d.runWakeup:
 			worked = true
 			tick.SetIdle(false)
 		case <-tick.C:
@@ -68,12 +68,12 @@ func (d *Driver) Run(ctx context.Context) error {
 		// The kernel has dropped everything, so the notifies of the lost lease are needless.
 		if d.dropCaches(&senders) {
 			jobs = nil
-			quick = nil
+			attrNotifies = nil
 		}
 
 		for _, n := range d.takeDueNotifies() {
 			if n.Kind == InvalAttr {
-				quick = append(quick, n)
+				attrNotifies = append(attrNotifies, n)
 			} else {
 				jobs = append(jobs, func() { d.sendNotify(n) })
 			}
@@ -85,13 +85,13 @@ func (d *Driver) Run(ctx context.Context) error {
 			d.startSender(jobs[0], slots, &senders)
 			jobs = jobs[1:]
 		}
-		if batch := quick; len(batch) > 0 && len(quickSlots) < cap(quickSlots) {
-			quick = nil
+		if batch := attrNotifies; len(batch) > 0 && len(attrSlots) < cap(attrSlots) {
+			attrNotifies = nil
 			d.startSender(func() {
 				for _, n := range batch {
 					d.sendNotify(n)
 				}
-			}, quickSlots, &senders)
+			}, attrSlots, &senders)
 		}
 
 		d.reportAcks()
@@ -102,7 +102,7 @@ func (d *Driver) Run(ctx context.Context) error {
 func (d *Driver) hasNoWork() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mustDrop || d.dropAgainAt > 0 || len(d.core.notifies) > 0 {
+	if d.mustDropCaches || d.dropAgainAt > 0 || len(d.core.notifies) > 0 {
 		return false
 	}
 	return (d.leaseHeld && d.leaseEnd-d.opts.Now() > GuardMargin+4*pollInterval) || (!d.leaseHeld && d.kernel == nil)
@@ -123,8 +123,8 @@ func (d *Driver) takeDueNotifies() []Notify {
 	d.notifyNow() // requests and ticks may have queued notifies as well
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	due := d.due
-	d.due = nil
+	due := d.dueNotifies
+	d.dueNotifies = nil
 	return due
 }
 

@@ -29,8 +29,8 @@ import (
 // of stat.
 const keepPagesFor = NameValidity / 2
 
-// keptMax limits the listings that are kept for their long names.
-const keptMax = 1 << 15
+// longLivedListingsMax limits the listings that are kept for their long names.
+const longLivedListingsMax = 1 << 15
 
 // DirVersion identifies the listing of a directory. Unlike meta.Inode.Changed, it stays the same when a listing updates
 // the access time.
@@ -45,10 +45,10 @@ type DirVersion struct {
 // concurrent use.
 type KernelListingValidator struct {
 	mu                sync.Mutex
-	open              map[meta.Ino]*ListingHandle
+	openHandles       map[meta.Ino]*ListingHandle
 	current, previous map[meta.Ino]cachedListingValidity // begun in the current and in the previous period
-	rotated           time.Duration
-	kept              map[meta.Ino]cachedListingValidity // see ListingHandle.Keep
+	rotatedAt         time.Duration
+	longLived         map[meta.Ino]cachedListingValidity // see ListingHandle.Keep
 }
 
 // cachedListingValidity describes the pages of a directory.
@@ -59,11 +59,11 @@ type cachedListingValidity struct {
 
 // ListingHandle is the handle that may use the pages of a directory.
 type ListingHandle struct {
-	cache    *KernelListingValidator
-	dir      meta.Ino
-	state    DirVersion // at Open
-	complete bool       // the kernel may answer from the pages
-	spoiled  bool       // a notify has come since Claim
+	cache       *KernelListingValidator
+	dir         meta.Ino
+	state       DirVersion // at Open
+	complete    bool       // the kernel may answer from the pages
+	invalidated bool       // a notify has come since Claim
 }
 
 // Claim returns the ListingHandle for a new handle of dir, or nil if another handle has it. Call it before the
@@ -71,14 +71,14 @@ type ListingHandle struct {
 func (l *KernelListingValidator) Claim(dir meta.Ino) *ListingHandle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open[dir] != nil {
+	if l.openHandles[dir] != nil {
 		return nil
 	}
-	if l.open == nil {
-		l.open = map[meta.Ino]*ListingHandle{}
+	if l.openHandles == nil {
+		l.openHandles = map[meta.Ino]*ListingHandle{}
 	}
-	l.open[dir] = &ListingHandle{cache: l, dir: dir}
-	return l.open[dir]
+	l.openHandles[dir] = &ListingHandle{cache: l, dir: dir}
+	return l.openHandles[dir]
 }
 
 // Inherit returns the ListingHandle for a handle that an earlier daemon has let use the pages. Call it before any
@@ -88,7 +88,7 @@ func (l *KernelListingValidator) Inherit(dir meta.Ino) *ListingHandle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h.complete = true
-	h.spoiled = true
+	h.invalidated = true
 	return h
 }
 
@@ -98,28 +98,28 @@ func (h *ListingHandle) Open(state DirVersion, now, until time.Duration) (use, k
 	cache := h.cache
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
-	if h.spoiled || until <= now {
+	if h.invalidated || until <= now {
 		return false, false
 	}
 
-	if cache.current == nil || now-cache.rotated > keepPagesFor {
+	if cache.current == nil || now-cache.rotatedAt > keepPagesFor {
 		cache.previous = cache.current
 		cache.current = map[meta.Ino]cachedListingValidity{}
-		cache.rotated = now
+		cache.rotatedAt = now
 	}
 
 	pages, found := cache.current[h.dir]
 	if !found {
 		pages = cache.previous[h.dir]
 	}
-	if kept, found := cache.kept[h.dir]; found {
+	if kept, found := cache.longLived[h.dir]; found {
 		pages = kept
 	}
 
 	h.state = state
 	h.complete = pages.state == state && now < pages.until
 	if !h.complete {
-		delete(cache.kept, h.dir)
+		delete(cache.longLived, h.dir)
 		cache.current[h.dir] = cachedListingValidity{state, min(until, now+keepPagesFor)}
 	}
 	return true, h.complete
@@ -129,8 +129,8 @@ func (h *ListingHandle) Open(state DirVersion, now, until time.Duration) (use, k
 func (h *ListingHandle) End() (drop bool) {
 	h.cache.mu.Lock()
 	defer h.cache.mu.Unlock()
-	h.complete = h.complete || !h.spoiled
-	return h.spoiled
+	h.complete = h.complete || !h.invalidated
+	return h.invalidated
 }
 
 // Keep lets opens keep the pages until the given time, before which no name of a file in them times out. It may follow
@@ -139,17 +139,17 @@ func (h *ListingHandle) Keep(until time.Duration) {
 	cache := h.cache
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
-	if cache.kept == nil || len(cache.kept) >= keptMax {
-		cache.kept = map[meta.Ino]cachedListingValidity{}
+	if cache.longLived == nil || len(cache.longLived) >= longLivedListingsMax {
+		cache.longLived = map[meta.Ino]cachedListingValidity{}
 	}
-	cache.kept[h.dir] = cachedListingValidity{h.state, until}
+	cache.longLived[h.dir] = cachedListingValidity{h.state, until}
 }
 
 // Close lets another handle use the pages.
 func (h *ListingHandle) Close() {
 	h.cache.mu.Lock()
 	defer h.cache.mu.Unlock()
-	delete(h.cache.open, h.dir)
+	delete(h.cache.openHandles, h.dir)
 }
 
 // Changed must precede each notify about the attributes of an inode. If the result is not nil, the notify must drop the
@@ -157,11 +157,11 @@ func (h *ListingHandle) Close() {
 func (l *KernelListingValidator) Changed(ino meta.Ino) *ListingHandle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	h := l.open[ino]
+	h := l.openHandles[ino]
 	if h == nil {
 		return nil
 	}
-	h.spoiled = true
+	h.invalidated = true
 	if !h.complete {
 		return nil
 	}

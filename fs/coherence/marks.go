@@ -34,16 +34,16 @@ type LongTTLDentryTable struct {
 	files   map[meta.Ino]*longTTLDentry
 	names   map[meta.Ino]map[string]meta.Ino // the marked files by directory and name
 	revoked map[meta.Ino]bool                // see Revoke
-	swept   time.Duration
+	sweptAt time.Duration
 }
 
 // longTTLDentry describes the long name of one file.
 type longTTLDentry struct {
-	name    meta.NameInDir
-	granted time.Duration
-	sweeps  int  // since then
-	ending  bool // the name is about to be expired; a new grant or a rename calls that off
-	erase   func()
+	name             meta.NameInDir
+	grantedAt        time.Duration
+	sweepsSinceGrant int  // since then
+	isExpiring       bool // the name is about to be expired; a new grant or a rename calls that off
+	erase            func()
 }
 
 // set marks a file, and reports whether there was room.
@@ -67,8 +67,8 @@ func (t *LongTTLDentryTable) set(ino meta.Ino, name meta.NameInDir, now time.Dur
 		t.files[ino] = &longTTLDentry{erase: erase}
 	}
 
-	t.files[ino].granted = now
-	t.files[ino].sweeps = 0
+	t.files[ino].grantedAt = now
+	t.files[ino].sweepsSinceGrant = 0
 	t.setName(ino, name)
 	return true
 }
@@ -77,7 +77,7 @@ func (t *LongTTLDentryTable) set(ino meta.Ino, name meta.NameInDir, now time.Dur
 func (t *LongTTLDentryTable) setName(ino meta.Ino, name meta.NameInDir) {
 	t.unsetName(ino)
 	t.files[ino].name = name
-	t.files[ino].ending = false
+	t.files[ino].isExpiring = false
 	if t.names[name.Dir] == nil {
 		t.names[name.Dir] = map[string]meta.Ino{}
 	}
@@ -159,8 +159,8 @@ func (t *LongTTLDentryTable) All() []meta.Ino {
 func (t *LongTTLDentryTable) Until(ino meta.Ino) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if mark := t.files[ino]; mark != nil && !mark.ending {
-		return mark.granted + LongValidity
+	if mark := t.files[ino]; mark != nil && !mark.isExpiring {
+		return mark.grantedAt + LongValidity
 	}
 	return 0
 }
@@ -182,7 +182,7 @@ func (t *LongTTLDentryTable) beginEnding(inos []meta.Ino) (names []meta.NameChan
 	defer t.mu.Unlock()
 	for _, ino := range slices.AppendSeq(slices.Clip(inos), maps.Keys(t.revoked)) {
 		if mark := t.files[ino]; mark != nil {
-			mark.ending = true
+			mark.isExpiring = true
 			names = append(names, meta.NameChange{Dir: mark.name.Dir, Name: mark.name.Name, Child: ino})
 		}
 	}
@@ -193,7 +193,7 @@ func (t *LongTTLDentryTable) beginEnding(inos []meta.Ino) (names []meta.NameChan
 func (t *LongTTLDentryTable) finishEnding(ino meta.Ino) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if mark := t.files[ino]; mark != nil && mark.ending {
+	if mark := t.files[ino]; mark != nil && mark.isExpiring {
 		t.remove(ino)
 	}
 }
@@ -203,13 +203,13 @@ func (t *LongTTLDentryTable) finishEnding(ino meta.Ino) {
 func (t *LongTTLDentryTable) sweep(now time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now-t.swept < marksSweepInterval {
+	if now-t.sweptAt < marksSweepInterval {
 		return
 	}
-	t.swept = now
+	t.sweptAt = now
 	for ino, mark := range t.files {
-		mark.sweeps++
-		if mark.sweeps > int(MarkLifetime/marksSweepInterval) {
+		mark.sweepsSinceGrant++
+		if mark.sweepsSinceGrant > int(MarkLifetime/marksSweepInterval) {
 			t.remove(ino)
 		}
 	}

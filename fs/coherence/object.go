@@ -9,10 +9,10 @@ import (
 // CachedObject is the smallest unit of coherence. Each object is linearizable by itself, and every answer of a mount is
 // about one object.
 type CachedObject struct {
-	kind objectKind
-	ino  meta.Ino
-	name string
-	seen uint64 // for ListRest: the index at which the first part of the listing was read
+	kind           objectKind
+	ino            meta.Ino
+	name           string
+	firstPartIndex uint64 // for ListRest: the index at which the first part of the listing was read
 }
 
 type objectKind uint8
@@ -41,7 +41,7 @@ func List(dir meta.Ino) CachedObject { return CachedObject{kind: kindList, ino: 
 // changes, so it does not wait for their release. But it is never read from a state before seen. Otherwise a renamed
 // file could be missing under both names.
 func ListRest(dir meta.Ino, seen uint64) CachedObject {
-	return CachedObject{kind: kindListRest, ino: dir, seen: seen}
+	return CachedObject{kind: kindListRest, ino: dir, firstPartIndex: seen}
 }
 
 // Bytes is the content of a file.
@@ -54,7 +54,7 @@ func (o CachedObject) Ino() meta.Ino { return o.ino }
 func (o CachedObject) changeKey() CachedObject {
 	if o.kind == kindListRest {
 		o.kind = kindList
-		o.seen = 0
+		o.firstPartIndex = 0
 	}
 	return o
 }

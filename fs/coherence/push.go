@@ -34,9 +34,9 @@ var _ PagePusher = (*Driver)(nil)
 
 // pagePush is a recorded push. The driver's mu guards it.
 type pagePush struct {
-	stale     bool          // its bytes may be old: they must not be given to the kernel
-	delivered chan struct{} // closed when the kernel has the bytes; nil until they are sent
-	late      bool          // the lease was lost while the bytes were in flight
+	stale         bool          // its bytes may be old: they must not be given to the kernel
+	delivered     chan struct{} // closed when the kernel has the bytes; nil until they are sent
+	outlivedLease bool          // the lease was lost while the bytes were in flight
 }
 
 // pushTable holds the recorded pushes by file.
@@ -78,7 +78,7 @@ func (t pushTable) markAllStale() {
 	for _, list := range t {
 		for _, p := range list {
 			p.stale = true
-			p.late = p.delivered != nil
+			p.outlivedLease = p.delivered != nil
 		}
 	}
 }
@@ -86,7 +86,9 @@ func (t pushTable) markAllStale() {
 // hasStalePages reports whether obj is the attributes of a file for which the kernel is still getting pages that were
 // read under a lost lease. The caller holds mu.
 func (d *Driver) hasStalePages(obj CachedObject) bool {
-	return obj.kind == kindAttr && slices.ContainsFunc(d.pushes[obj.ino], func(p *pagePush) bool { return p.late })
+	return obj.kind == kindAttr && slices.ContainsFunc(d.pushes[obj.ino], func(p *pagePush) bool {
+		return p.outlivedLease
+	})
 }
 
 // Push gives the kernel the bytes that read returns, which are whole pages of ino at off. If the file has changed since
@@ -114,7 +116,7 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.pushes.end(ino, push)
-		if push.late {
+		if push.outlivedLease {
 			d.wakeRequests()
 		}
 	}()
@@ -138,10 +140,10 @@ func (d *Driver) Push(ino meta.Ino, read func() (off int64, p []byte, err error)
 	defer close(push.delivered)
 	err = k.Store(ino, off, bytes)
 	d.mu.Lock()
-	late := push.late
+	outlivedLease := push.outlivedLease
 	d.mu.Unlock()
 
-	if late {
+	if outlivedLease {
 		// Fails if the kernel does not know the file any more; then it has no pages of it either.
 		_ = k.InvalInode(ino, 0, 0)
 	}

@@ -31,17 +31,17 @@ const (
 
 // dirAcquisitionPlanner decides which directories to acquire. Manager.mu guards it.
 type dirAcquisitionPlanner struct {
-	inFlight    bool // an AcquireDelegations is in flight, so the inodes of every op must be inspected
-	uninspected int  // ops in flight whose inodes were not inspected
-	want        meta.Ino
-	files       bool          // also acquire the files below want, because its names are being removed or renamed
-	nextAt      time.Duration // earliest time of the next op
-	lastSize    int           // inodes in the last op
-	lastAt      time.Duration // its time
-	changes     map[meta.Ino]recentDirChangeCount
-	backoff     map[meta.Ino]recallBackoff
-	dirOf       map[meta.Ino]meta.Ino // directories of the inodes in the op under way
-	failed      bool                  // an AcquireDelegations has failed, but may still have delegated its inodes
+	inFlight          bool // an AcquireDelegations is in flight, so the inodes of every op must be inspected
+	uninspectedOps    int  // ops in flight whose inodes were not inspected
+	wantedDir         meta.Ino
+	includeFiles      bool          // also acquire the files below want, because its names are being removed or renamed
+	nextAt            time.Duration // earliest time of the next op
+	lastSize          int           // inodes in the last op
+	lastAt            time.Duration // its time
+	changes           map[meta.Ino]recentDirChangeCount
+	backoff           map[meta.Ino]recallBackoff
+	dirOf             map[meta.Ino]meta.Ino // directories of the inodes in the op under way
+	lastAcquireFailed bool                  // an AcquireDelegations has failed, but may still have delegated its inodes
 }
 
 // recentDirChangeCount is the recent changes of one directory.
@@ -56,7 +56,7 @@ type recallBackoff struct{ until, pause time.Duration }
 // newDelegation returns the state of an inode that was just acquired. The kernel may have cached its attributes.
 func (p *dirAcquisitionPlanner) newDelegation(inode meta.AcquiredInode, now time.Duration) *delegation {
 	return &delegation{
-		oldDir: true, unreleased: true, confirmed: true, cached: true, lastUsed: now, dir: p.dirOf[inode.Ino],
+		inOldDir: true, unreleased: true, confirmed: true, attrsCached: true, lastUsed: now, dir: p.dirOf[inode.Ino],
 	}
 }
 
@@ -115,19 +115,19 @@ func (p *dirAcquisitionPlanner) nextSize(now time.Duration) int {
 
 // proposeUninspected proposes an op without inspecting its inodes, because this mount has no delegations. The caller
 // holds mu, which proposeUninspected unlocks.
-func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, below submitOpFunc) (meta.Result, error) {
+func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, submit submitOpFunc) (meta.Result, error) {
 	m.recordDirChanges(op)
-	m.acquiring.uninspected++
+	m.acquirePlanner.uninspectedOps++
 	m.mu.Unlock()
 	defer func() {
 		m.lock()
 		defer m.mu.Unlock()
-		m.acquiring.uninspected--
-		if m.acquiring.uninspected == 0 && m.acquiring.inFlight {
+		m.acquirePlanner.uninspectedOps--
+		if m.acquirePlanner.uninspectedOps == 0 && m.acquirePlanner.inFlight {
 			m.progress.Send()
 		}
 	}()
-	return below(ctx, op)
+	return submit(ctx, op)
 }
 
 // recordDirChanges notes the directories whose names op changes through the log. The caller holds mu.
@@ -137,9 +137,9 @@ func (m *Manager) recordDirChanges(op meta.Op) {
 	}
 	uses := meta.Touches(op)
 	for _, e := range append(uses.Old, uses.New) {
-		if e.Dir != 0 && m.acquiring.recordChange(e.Dir, m.now()) {
-			m.acquiring.want = e.Dir
-			m.acquiring.files = len(uses.Old) > 0
+		if e.Dir != 0 && m.acquirePlanner.recordChange(e.Dir, m.now()) {
+			m.acquirePlanner.wantedDir = e.Dir
+			m.acquirePlanner.includeFiles = len(uses.Old) > 0
 			clock.Wake(m.acquireWanted)
 		}
 	}
@@ -151,7 +151,7 @@ func (m *Manager) mustLog(op meta.Op, touched touchedInodes) bool {
 	if e := meta.TraitsOf(op).Effect; e == meta.Removal || e == meta.AccessTime {
 		return false
 	}
-	return slices.ContainsFunc(touched.inos, func(i meta.Ino) bool { return m.delegations[i].oldDir })
+	return slices.ContainsFunc(touched.inos, func(i meta.Ino) bool { return m.delegations[i].inOldDir })
 }
 
 // acquireLoop gets the wanted directories until ctx ends.
@@ -166,31 +166,31 @@ func (m *Manager) acquireLoop(ctx context.Context) {
 		m.endFailedAcquire(ctx)
 		m.lock()
 		now := m.now()
-		dir := m.acquiring.want
-		files := m.acquiring.files
-		m.acquiring.inFlight = true
+		wantedDir := m.acquirePlanner.wantedDir
+		includeFiles := m.acquirePlanner.includeFiles
+		m.acquirePlanner.inFlight = true
 		m.mu.Unlock()
 
-		candidates := m.findCandidates(dir, files, now)
+		candidates := m.findCandidates(wantedDir, includeFiles, now)
 		var err error
 		if len(candidates) > 0 {
 			err = m.acquireAll(ctx, candidates)
 		}
 
 		m.lock()
-		m.acquiring.inFlight = false
-		m.acquiring.dirOf = nil
+		m.acquirePlanner.inFlight = false
+		m.acquirePlanner.dirOf = nil
 		switch {
 		case err != nil:
-			m.acquiring.nextAt = m.now() + acquireRetry
-			m.acquiring.failed = true
+			m.acquirePlanner.nextAt = m.now() + acquireRetry
+			m.acquirePlanner.lastAcquireFailed = true
 		case len(candidates) == 0:
-			m.acquiring.nextAt = m.now() + acquireWindow
+			m.acquirePlanner.nextAt = m.now() + acquireWindow
 		}
 		m.mu.Unlock()
 
 		if err != nil && ctx.Err() == nil && !isAcquireRefused(err) {
-			m.opts.Log.Info("a directory was not delegated", "ino", dir, "err", err)
+			m.opts.Log.Info("a directory was not delegated", "ino", wantedDir, "err", err)
 		}
 	}
 }
@@ -206,14 +206,14 @@ func isAcquireRefused(err error) bool {
 func (m *Manager) endFailedAcquire(ctx context.Context) {
 	var inos []meta.Ino
 	m.lock()
-	if m.acquiring.failed {
+	if m.acquirePlanner.lastAcquireFailed {
 		for ino, held := range m.delegations {
 			if held.unreleased {
 				inos = append(inos, ino)
 			}
 		}
 	}
-	m.acquiring.failed = false
+	m.acquirePlanner.lastAcquireFailed = false
 	m.mu.Unlock()
 
 	for part := range slices.Chunk(inos, meta.ListMax) {
@@ -236,14 +236,14 @@ func (m *Manager) acquireAll(ctx context.Context, candidates []acquireCandidate)
 	}
 
 	m.lock()
-	m.acquiring.dirOf = dirOf
+	m.acquirePlanner.dirOf = dirOf
 	m.mu.Unlock()
 	_, err := m.metadata.Apply(ctx, op) // returns when no other kernel has any of them in its caches
 
 	// An uninspected op in flight may change these inodes, so no local op may begin before all of them have returned.
 	for err == nil {
 		m.lock()
-		uninspected := m.acquiring.uninspected
+		uninspected := m.acquirePlanner.uninspectedOps
 		progress := m.progress.C()
 		if uninspected == 0 {
 			for _, c := range candidates {
@@ -267,7 +267,7 @@ func (m *Manager) recentlyRecalled(v *meta.MaintenanceQueryView, dir meta.Ino, n
 			return false
 		}
 		m.lock()
-		free := m.acquiring.mayAcquire(dir, now)
+		free := m.acquirePlanner.mayAcquire(dir, now)
 		m.mu.Unlock()
 		if !free {
 			return true
@@ -287,7 +287,7 @@ type acquireCandidate struct{ ino, dir meta.Ino }
 // findCandidates returns the inodes to acquire after changes in dir. That is dir itself and, if files is true,
 // everything below it. If a program seems to be walking through a tree, findCandidates adds the parent and the siblings
 // of dir.
-func (m *Manager) findCandidates(dir meta.Ino, files bool, now time.Duration) (candidates []acquireCandidate) {
+func (m *Manager) findCandidates(dir meta.Ino, includeFiles bool, now time.Duration) (candidates []acquireCandidate) {
 	m.lock()
 	v := m.view()
 	m.mu.Unlock()
@@ -299,13 +299,13 @@ func (m *Manager) findCandidates(dir meta.Ino, files bool, now time.Duration) (c
 	}
 
 	m.lock()
-	if !files {
+	if !includeFiles {
 		defer m.mu.Unlock()
 		m.addCandidates(nil, &candidates, now, 1, top.Parent, top)
 		return candidates
 	}
 
-	limit := m.acquiring.nextSize(now)
+	limit := m.acquirePlanner.nextSize(now)
 	walksTree := limit > acquireFirst || m.delegations[top.Parent] != nil
 	dirs := m.addCandidates(nil, &candidates, now, limit, top.Parent, top)
 	m.mu.Unlock()
@@ -345,7 +345,7 @@ func (m *Manager) addCandidates(
 	for _, st := range inodes {
 		if st.Type == meta.Dir {
 			ours := st.DelegatedTo == 0 || m.delegations[st.Ino] != nil
-			if st.Layout.CommitClose || !ours || !m.acquiring.mayAcquire(st.Ino, now) {
+			if st.Layout.CommitClose || !ours || !m.acquirePlanner.mayAcquire(st.Ino, now) {
 				continue
 			}
 			dirs = append(dirs, st.Ino)

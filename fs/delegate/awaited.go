@@ -18,10 +18,10 @@ import (
 
 // undecidedOp is an awaited op in the queue.
 type undecidedOp struct {
-	number uint64
-	inos   []meta.Ino // that it changes
-	keys   []string   // that it writes
-	failed bool       // its caller has got an error
+	number       uint64
+	inos         []meta.Ino // that it changes
+	keys         []string   // that it writes
+	callerFailed bool       // its caller has got an error
 }
 
 // changesNameOrSize reports whether op is marked if its caller waits.
@@ -66,17 +66,17 @@ func (m *Manager) namesIfShortened(op meta.SetAttr) []meta.NameInDir {
 // journalOp gives queued its conditions, and writes it to the journal. index is that of its try. Without a lease the
 // log may refuse queued, so its caller must wait. The caller holds mu.
 func (m *Manager) journalOp(queued *queuedOp, index uint64) error {
-	queued.sent = m.withConditions(queued, index)
+	queued.opWithConditions = m.withConditions(queued, index)
 	if err := m.appendToJournal(queued); err != nil {
 		return err
 	}
-	if queued.waits || m.hasLease() { // only now, because the disk may have stalled
+	if queued.callerWaits || m.hasLease() { // only now, because the disk may have stalled
 		return nil
 	}
-	queued.waits = true
-	queued.sent = m.withConditions(queued, index)
+	queued.callerWaits = true
+	queued.opWithConditions = m.withConditions(queued, index)
 	if queued.isAwaited() {
-		queued.replaced = queued.ticket
+		queued.replacedTicket = queued.ticket
 		if err := m.appendToJournal(queued); err != nil { // the first record has used up the op's number
 			m.opts.Log.Warn("cannot mark a change in the journal; a crash may apply it although it fails", "err", err)
 		}
@@ -88,7 +88,7 @@ func (m *Manager) withConditions(queued *queuedOp, index uint64) meta.Op {
 	switch {
 	case !changesNameOrSize(queued.op) || m.Level() < level.NoSurprises:
 		return queued.op
-	case queued.waits:
+	case queued.callerWaits:
 		return meta.ConditionalOp{Op: queued.op, Holder: m.session}
 	case len(meta.Targets(queued.op)) > 0:
 		return meta.ConditionalOp{Op: queued.op, Index: index}
@@ -97,7 +97,7 @@ func (m *Manager) withConditions(queued *queuedOp, index uint64) meta.Op {
 }
 
 func (m *Manager) appendToJournal(queued *queuedOp) (err error) {
-	enc := meta.Encode(queued.sent)
+	enc := meta.Encode(queued.opWithConditions)
 	queued.bytes = len(enc)
 	if m.opts.Journal != nil {
 		queued.ticket, err = m.opts.Journal.Append(KindOp, wire.AppendUint(nil, queued.number), enc)
@@ -110,14 +110,14 @@ func (m *Manager) appendToJournal(queued *queuedOp) (err error) {
 func (m *Manager) inspectAfterVerdicts(ctx context.Context, op meta.Op) (touchedInodes, error) {
 	for {
 		touched, err := m.inspectOp(op)
-		_, fills := m.numberOf(op) // then it comes before the undecided op, which waits for it
-		i := slices.IndexFunc(m.undecided, func(u undecidedOp) bool {
+		_, fillsSlot := m.numberOf(op) // then it comes before the undecided op, which waits for it
+		i := slices.IndexFunc(m.undecidedOps, func(u undecidedOp) bool {
 			return slices.ContainsFunc(touched.inos, u.changesInode)
 		})
-		if err != nil || fills || i < 0 {
+		if err != nil || fillsSlot || i < 0 {
 			return touched, err
 		}
-		n := m.undecided[i].number
+		n := m.undecidedOps[i].number
 		m.mu.Unlock()
 		err = m.waitApplied(ctx, n)
 		m.lock()
@@ -135,8 +135,8 @@ func (m *Manager) finishAwaited(ctx context.Context, local *localOp, err error) 
 	if err == nil {
 		m.updateLastKnownAfter(local)
 	}
-	if i := slices.IndexFunc(m.undecided, func(u undecidedOp) bool { return u.number == local.number }); i >= 0 {
-		m.undecided[i].failed = true
+	if i := slices.IndexFunc(m.undecidedOps, func(u undecidedOp) bool { return u.number == local.number }); i >= 0 {
+		m.undecidedOps[i].callerFailed = true
 	}
 	stale := m.staleAttrs(&local.queuedOp)
 	m.mu.Unlock()
@@ -145,8 +145,8 @@ func (m *Manager) finishAwaited(ctx context.Context, local *localOp, err error) 
 
 // failedOpOn returns the number of the undecided op on ino whose call has failed, or 0. The caller holds mu.
 func (m *Manager) failedOpOn(ino meta.Ino) uint64 {
-	for _, u := range m.undecided {
-		if u.failed && u.changesInode(ino) {
+	for _, u := range m.undecidedOps {
+		if u.callerFailed && u.changesInode(ino) {
 			return u.number
 		}
 	}
@@ -169,14 +169,14 @@ func (m *Manager) awaitVerdict(ctx context.Context, n uint64) error {
 // dropAcceptedFromOverlay is called before the overlay is laid over r. The state has an undecided op a moment before
 // the sender hears of it, and the writes of earlier ops must not hide a part of it then. The caller holds mu.
 func (m *Manager) dropAcceptedFromOverlay(r kv.Reader) {
-	if len(m.undecided) == 0 || m.overlay.Len() == 0 {
+	if len(m.undecidedOps) == 0 || m.overlay.Len() == 0 {
 		return
 	}
 	logged, _, err := newIsLoggedFunc(r, m.opts.Session)
 	if err != nil {
 		return // the reader of r meets the same error
 	}
-	for _, u := range m.undecided {
+	for _, u := range m.undecidedOps {
 		if logged(u.number) {
 			m.overlay.Drop(u.keys)
 		}

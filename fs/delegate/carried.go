@@ -14,7 +14,7 @@ import (
 func (m *Manager) CarriedExtent(id blockstore.ID) *blockstore.Extent {
 	m.lock()
 	defer m.mu.Unlock()
-	for _, extent := range m.carried {
+	for _, extent := range m.carriedExtents {
 		if extent.ID == id {
 			return extent
 		}
@@ -28,14 +28,16 @@ func (m *Manager) exposeCommitBytes(commits []meta.Commit) (end func()) {
 	defer m.mu.Unlock()
 	for _, c := range commits {
 		if c.Logged != nil {
-			m.carried = append(m.carried, c.Logged)
+			m.carriedExtents = append(m.carriedExtents, c.Logged)
 		}
 	}
 	return func() {
 		m.lock()
 		defer m.mu.Unlock()
 		for _, c := range commits { // by address, because another copy may need the same extent
-			m.carried = slices.DeleteFunc(m.carried, func(x *blockstore.Extent) bool { return x == c.Logged })
+			m.carriedExtents = slices.DeleteFunc(m.carriedExtents, func(x *blockstore.Extent) bool {
+				return x == c.Logged
+			})
 		}
 	}
 }

@@ -37,8 +37,8 @@ func (m *Manager) isNamelessInLog(ino meta.Ino) bool {
 // rescuedFileLocations has the inodes that were created after all. Their later ops may come in further batches. Only
 // the sender of batches uses it.
 type rescuedFileLocations struct {
-	actual map[meta.Ino]meta.NameInDir // where they are
-	wanted map[meta.Ino]meta.NameInDir // where programs have put them
+	actualNames map[meta.Ino]meta.NameInDir // where they are
+	wantedNames map[meta.Ino]meta.NameInDir // where programs have put them
 }
 
 // lateBatchFileRescuer keeps the files of one late batch.
@@ -55,18 +55,18 @@ func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait b
 	if m.opts.Overtaken == nil || len(refused) == 0 {
 		return
 	}
-	if m.rescued.actual == nil {
-		m.rescued = rescuedFileLocations{map[meta.Ino]meta.NameInDir{}, map[meta.Ino]meta.NameInDir{}}
+	if m.rescuedFiles.actualNames == nil {
+		m.rescuedFiles = rescuedFileLocations{map[meta.Ino]meta.NameInDir{}, map[meta.Ino]meta.NameInDir{}}
 	}
 	apply := func(op meta.Op) (meta.Result, error) { return m.applyWithRetries(ctx, op) }
-	rescue := lateBatchFileRescuer{m.rescued, m, apply, map[meta.Ino][]meta.Commit{}}
-	wanted := map[meta.Ino]meta.NameInDir{} // the last name of each inode that the log has refused
+	rescue := lateBatchFileRescuer{m.rescuedFiles, m, apply, map[meta.Ino][]meta.Commit{}}
+	refusedNames := map[meta.Ino]meta.NameInDir{} // the last name of each inode that the log has refused
 	for _, refusal := range refused {
 		if err := rescue.rescueOp(refusal); err != nil {
 			m.opts.Log.Error("a conflict copy lacks a change", "op", meta.Describe(refusal.op), "err", err)
 		}
 		if ino, name := nameGivenBy(refusal.op); ino != 0 && !refusal.awaited {
-			wanted[ino] = name
+			refusedNames[ino] = name
 		}
 	}
 
@@ -74,8 +74,8 @@ func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait b
 		m.copyRefusedCommits(ctx, m.Label(ino), commits, wait)
 	}
 
-	for ino, name := range wanted {
-		if m.opts.Rescued != nil && rescue.actual[ino] != name && !m.isNamelessInLog(ino) &&
+	for ino, name := range refusedNames {
+		if m.opts.Rescued != nil && rescue.actualNames[ino] != name && !m.isNamelessInLog(ino) &&
 			!m.isWrittenElsewhere(ino) {
 			m.opts.Rescued(ino, false)
 		}
@@ -84,8 +84,8 @@ func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait b
 
 // rescueOp carries out a refused op in another place, or notes it for a copy.
 func (k *lateBatchFileRescuer) rescueOp(refusal refusedOp) (err error) {
-	commit, writes := refusal.op.(meta.Commit)
-	if refusal.awaited && !(writes && isGoneOrForbidden(refusal.err) && k.isRescued(commit.Ino)) {
+	commit, isCommit := refusal.op.(meta.Commit)
+	if refusal.awaited && !(isCommit && isGoneOrForbidden(refusal.err) && k.isRescued(commit.Ino)) {
 		return nil // the caller is told, unless the file of a commit seems gone
 	}
 
@@ -95,21 +95,21 @@ func (k *lateBatchFileRescuer) rescueOp(refusal refusedOp) (err error) {
 	case meta.Rename:
 		return k.rename(o)
 	case meta.Unlink:
-		if k.isRescued(o.Ino) && k.wanted[o.Ino] == (meta.NameInDir{Dir: o.Dir, Name: o.Name}) {
-			o.Dir = k.actual[o.Ino].Dir
-			o.Name = k.actual[o.Ino].Name
+		if k.isRescued(o.Ino) && k.wantedNames[o.Ino] == (meta.NameInDir{Dir: o.Dir, Name: o.Name}) {
+			o.Dir = k.actualNames[o.Ino].Dir
+			o.Name = k.actualNames[o.Ino].Name
 			_, err = k.apply(o)
 		}
 		return err
 	case meta.Link:
-		delete(k.wanted, o.Ino) // the new name may be taken too, so the copy must stay
+		delete(k.wantedNames, o.Ino) // the new name may be taken too, so the copy must stay
 	}
 
 	if isGoneOrForbidden(refusal.err) && slices.ContainsFunc(meta.Touches(refusal.op).Inos, k.isRescued) {
 		_, refusal.err = k.apply(refusal.op)
 		err = refusal.err
 	}
-	if writes && refusal.err != nil {
+	if isCommit && refusal.err != nil {
 		k.commits[commit.Ino] = append(k.commits[commit.Ino], commit)
 		return nil
 	}
@@ -117,7 +117,7 @@ func (k *lateBatchFileRescuer) rescueOp(refusal refusedOp) (err error) {
 }
 
 func (k *lateBatchFileRescuer) isRescued(ino meta.Ino) bool {
-	return k.actual[ino].Dir != 0 && !k.manager.isNamelessInLog(ino)
+	return k.actualNames[ino].Dir != 0 && !k.manager.isNamelessInLog(ino)
 }
 
 // isGoneOrForbidden reports whether an op has failed because others have removed its inode, or closed it to this peer.
@@ -129,7 +129,7 @@ func isGoneOrForbidden(err error) bool {
 // create creates an inode that the log has refused for the given reason.
 func (k *lateBatchFileRescuer) create(op meta.Create, reason error) (err error) {
 	place := meta.NameInDir{Dir: op.Dir, Name: op.Name}
-	k.wanted[op.Ino] = place
+	k.wantedNames[op.Ino] = place
 	op.Delegate = false
 	switch {
 	case errors.Is(reason, fault.Exist):
@@ -143,7 +143,7 @@ func (k *lateBatchFileRescuer) create(op meta.Create, reason error) (err error) 
 	}
 
 	if err == nil {
-		k.actual[op.Ino] = place
+		k.actualNames[op.Ino] = place
 	}
 	return err
 }
@@ -154,9 +154,9 @@ func (k *lateBatchFileRescuer) rename(op meta.Rename) error {
 		return nil
 	}
 
-	k.wanted[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
-	op.OldDir = k.actual[op.Ino].Dir
-	op.OldName = k.actual[op.Ino].Name
+	k.wantedNames[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
+	op.OldDir = k.actualNames[op.Ino].Dir
+	op.OldName = k.actualNames[op.Ino].Name
 	if k.manager.isNamelessInLog(op.NewDir) {
 		op.NewDir = op.OldDir
 	}
@@ -166,7 +166,7 @@ func (k *lateBatchFileRescuer) rename(op meta.Rename) error {
 
 	_, err := k.apply(op)
 	if err == nil {
-		k.actual[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
+		k.actualNames[op.Ino] = meta.NameInDir{Dir: op.NewDir, Name: op.NewName}
 	}
 	return err
 }

@@ -68,10 +68,10 @@ const (
 	batchKeys    = 4096                   // limit on the keys that the ops of a batch write, as estimated here
 	batchBytes   = 256 << 10              // maximum bytes of a batch's ops, or of their writes
 	batchDelay   = 100 * time.Millisecond // an op waits this long for more ops, unless a caller waits for it
-	syncingMax   = 500 * time.Millisecond // longest wait of a batch for an fsync that is still storing bytes
+	fsyncWaitMax = 500 * time.Millisecond // longest wait of a batch for an fsync that is still storing bytes
 	queueMax     = 16384                  // maximum ops that are not applied yet; further ones wait
 	bytesMax     = 16 << 20               // maximum bytes of those ops
-	oldestMax    = time.Second            // if the oldest op that is not applied is older, new ones wait
+	queueAgeMax  = time.Second            // if the oldest op that is not applied is older, new ones wait
 	delegatedMax = 1 << 17                // maximum delegated inodes, some 100 bytes each
 	reserveCount = 8192                   // inode numbers reserved at once
 	beginOp      = 1                      // op number in the empty batch of Manager.BeginJournal; real ops follow it
@@ -157,52 +157,52 @@ type Options struct {
 type Manager struct {
 	level atomic.Uint32 // the last result of Level
 
-	metadata  Metadata
-	coherence CoherenceDriver
-	opts      Options
-	began     time.Time
-	rescued   rescuedFileLocations
-	// unsettled says why the sender has left a rescue to the next daemon. It must not send that batch again.
-	unsettled error
+	metadata     Metadata
+	coherence    CoherenceDriver
+	opts         Options
+	startedAt    time.Time
+	rescuedFiles rescuedFileLocations
+	// unfinishedRescueErr says why the sender has left a rescue to the next daemon. It must not send that batch again.
+	unfinishedRescueErr error
 
 	mu          sync.Mutex
 	session     uint64 // the current session; the journal and the batches always use the first one, Options.Session
 	replaying   bool   // an earlier daemon's journal is being replayed; nothing counts as delegated
 	delegations map[meta.Ino]*delegation
 	lostFiles   map[meta.Ino]meta.LastKnownFileAttrs // of files whose delegations were taken away; see last_known.go
-	busy        map[meta.Ino]int                     // number of ops that go through the log, by inode
+	opsViaLog   map[meta.Ino]int                     // number of ops that go through the log, by inode
 	overlay     *meta.Overlay                        // writes of the ops that the log has not applied yet
 	// for each key of the overlay: number of the newest op that wrote it
-	lastWriteOf map[string]uint64
-	lastOpOn    map[meta.Ino]uint64 // for each inode with unapplied ops: number of the newest one
-	queue       []queuedOp          // ops that must be sent, in order
-	undecided   []undecidedOp       // awaited ops that are not applied yet, in order
-	bytes       int                 // size of the ops that are not applied yet
-	fileBytes   int64               // that these ops commit
-	lastOp      uint64              // number of the newest op
-	applied     uint64              // the log has applied all ops up to this number
+	lastWriteOf     map[string]uint64
+	lastOpOn        map[meta.Ino]uint64 // for each inode with unapplied ops: number of the newest one
+	queue           []queuedOp          // ops that must be sent, in order
+	undecidedOps    []undecidedOp       // awaited ops that are not applied yet, in order
+	queuedOpBytes   int                 // size of the ops that are not applied yet
+	queuedFileBytes int64               // that these ops commit
+	lastOp          uint64              // number of the newest op
+	lastAppliedOp   uint64              // the log has applied all ops up to this number
 	// the overlay is outdated until this op is applied; see noteQuotaChange
-	outdatedUntil uint64
-	oldest        time.Time               // time of the oldest op that is not applied yet
-	progress      clock.ChangeBroadcaster // sent when the field "applied" has grown
-	waiters       map[*opWaiter]bool      // callers that wait for ops
-	ends          endingDelegationTracker
-	slots         queuedCommitPlaceholders
-	tries         uint64 // number of ops that were tried here
-	acquiring     dirAcquisitionPlanner
-	nextIno       meta.Ino // reserved inode numbers are [nextIno, endIno)
-	endIno        meta.Ino
-	begun         []uint64      // sessions for which BeginJournal has succeeded
-	recalledAt    time.Duration // time of the last recall (see Manager.now); 0: never
+	outdatedUntil     uint64
+	oldestQueuedAt    time.Time               // time of the oldest op that is not applied yet
+	progress          clock.ChangeBroadcaster // sent when the field "applied" has grown
+	waiters           map[*opWaiter]bool      // callers that wait for ops
+	delegationEnds    endingDelegationTracker
+	slots             queuedCommitPlaceholders
+	tryCount          uint64 // number of ops that were tried here
+	acquirePlanner    dirAcquisitionPlanner
+	nextIno           meta.Ino // reserved inode numbers are [nextIno, endIno)
+	endIno            meta.Ino
+	journaledSessions []uint64      // sessions for which BeginJournal has succeeded
+	recalledAt        time.Duration // time of the last recall (see Manager.now); 0: never
 
-	carried []*blockstore.Extent // see carried.go; guarded by mu
+	carriedExtents []*blockstore.Extent // see carried.go; guarded by mu
 
-	incomingMu sync.Mutex
-	incoming   []meta.Change // applied changes, until Manager.lock processes them; guarded by incomingMu
+	incomingMu      sync.Mutex
+	incomingChanges []meta.Change // applied changes, until Manager.lock processes them; guarded by incomingMu
 
-	work          chan struct{} // capacity 1: there are ops to send
-	urgent        chan struct{} // capacity 1: a caller waits for queued ops
-	syncing       atomic.Int32  // fsyncs in progress
+	opsQueued     chan struct{} // capacity 1: there are ops to send
+	sendNow       chan struct{} // capacity 1: a caller waits for queued ops
+	activeFsyncs  atomic.Int32  // fsyncs in progress
 	writeThrough  atomic.Int32  // callers of WriteThrough
 	owedCopyCount atomic.Int32  // conflict copies that wait in the journal
 	nearLimit     chan struct{} // capacity 1: there are nearly too many delegations
@@ -211,16 +211,16 @@ type Manager struct {
 
 // delegation is the state of one delegated inode.
 type delegation struct {
-	typ    meta.InodeType // 0 if it is not known yet
-	newDir bool           // created in a new directory of this mount: closing it need not commit
-	// oldDir is set for an inode that existed before it was delegated (by an AcquireDelegations op). It is also set for
-	// a file that was created in such a directory, or moved into one. Most ops on these inodes are answered only when
-	// they are in the log; removals and changes of the atime are answered at once.
-	oldDir       bool
+	typ      meta.InodeType // 0 if it is not known yet
+	inNewDir bool           // created in a new directory of this mount: closing it need not commit
+	// inOldDir is set for an inode that existed before it was delegated (by an AcquireDelegations op). It is also set
+	// for a file that was created in such a directory, or moved into one. Most ops on these inodes are answered only
+	// when they are in the log; removals and changes of the atime are answered at once.
+	inOldDir     bool
 	unreleased   bool   // its AcquireDelegations op is not known to be released, so other kernels may still cache it
 	confirmed    bool   // the state contains the delegation
 	ending       bool   // the end of the delegation was requested
-	cached       bool   // the kernel may have cached its attributes since the newest op
+	attrsCached  bool   // the kernel may have cached its attributes since the newest op
 	harmlessUpTo uint64 // the queued ops on it up to this number only create it or set its atime
 	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
 	dir       meta.Ino
@@ -230,24 +230,24 @@ type delegation struct {
 
 // queuedOp is a local op that the log has not applied yet.
 type queuedOp struct {
-	number   uint64
-	op       meta.Op
-	sent     meta.Op // op with its conditions, as the journal and the log get it
-	waits    bool    // its caller was not answered early
-	bytes    int
-	queuedAt time.Time
-	keys     []string
-	inos     []meta.Ino
-	ticket   journal.Ticket
-	slot     meta.Ino       // if not 0, op is a placeholder for the next commit of this file
-	replaced journal.Ticket // an earlier record with the same number: a placeholder, or op without its mark
+	number           uint64
+	op               meta.Op
+	opWithConditions meta.Op // op with its conditions, as the journal and the log get it
+	callerWaits      bool    // its caller was not answered early
+	bytes            int
+	queuedAt         time.Time
+	keys             []string
+	inos             []meta.Ino
+	ticket           journal.Ticket
+	placeholderFor   meta.Ino       // if not 0, op is a placeholder for the next commit of this file
+	replacedTicket   journal.Ticket // an earlier record with the same number: a placeholder, or op without its mark
 }
 
 // isAwaited reports whether q is marked as awaited; see awaited.go.
-func (q *queuedOp) isAwaited() bool { return meta.AsConditional(q.sent).IsAwaited() }
+func (q *queuedOp) isAwaited() bool { return meta.AsConditional(q.opWithConditions).IsAwaited() }
 
 // New returns the Manager of a mount.
-func New(below Metadata, coh CoherenceDriver, opts Options) *Manager {
+func New(metadata Metadata, coh CoherenceDriver, opts Options) *Manager {
 	if opts.Log == nil {
 		opts.Log = slog.New(slog.DiscardHandler)
 	}
@@ -260,15 +260,16 @@ func New(below Metadata, coh CoherenceDriver, opts Options) *Manager {
 
 	opts.DelegatedMax = cmp.Or(opts.DelegatedMax, delegatedMax)
 	m := &Manager{
-		metadata: below, coherence: coh, opts: opts, began: opts.Now(),
-		work: make(chan struct{}, 1), urgent: make(chan struct{}, 1), nearLimit: make(chan struct{}, 1),
+		metadata: metadata, coherence: coh, opts: opts, startedAt: opts.Now(),
+		opsQueued: make(chan struct{}, 1), sendNow: make(chan struct{}, 1), nearLimit: make(chan struct{}, 1),
 		acquireWanted: make(chan struct{}, 1),
 		slots:         queuedCommitPlaceholders{byFile: map[meta.Ino]uint64{}, flushWanted: make(chan struct{}, 1)},
-		ends:          endingDelegationTracker{inFlight: map[meta.Ino]int{}, background: make(chan []meta.Ino, 1)},
-		session:       opts.Session, waiters: map[*opWaiter]bool{},
-		lastOp: beginOp, applied: beginOp,
+		delegationEnds: endingDelegationTracker{inFlight: map[meta.Ino]int{},
+			backgroundQueue: make(chan []meta.Ino, 1)},
+		session: opts.Session, waiters: map[*opWaiter]bool{},
+		lastOp: beginOp, lastAppliedOp: beginOp,
 	}
-	m.ends.anyTrashed = make(chan struct{}, 1)
+	m.delegationEnds.anyTrashed = make(chan struct{}, 1)
 	m.initTables()
 	return m
 }
@@ -276,7 +277,7 @@ func New(below Metadata, coh CoherenceDriver, opts Options) *Manager {
 func (m *Manager) initTables() {
 	m.lostFiles = map[meta.Ino]meta.LastKnownFileAttrs{}
 	m.delegations = map[meta.Ino]*delegation{}
-	m.busy = map[meta.Ino]int{}
+	m.opsViaLog = map[meta.Ino]int{}
 	m.overlay = new(meta.Overlay)
 	m.lastWriteOf = map[string]uint64{}
 	m.lastOpOn = map[meta.Ino]uint64{}
@@ -299,9 +300,9 @@ func (m *Manager) Applied(c meta.Change) {
 
 	m.incomingMu.Lock()
 	defer m.incomingMu.Unlock()
-	m.incoming = append(m.incoming, c)
+	m.incomingChanges = append(m.incomingChanges, c)
 	if len(c.Trashed) > 0 {
-		clock.Wake(m.ends.anyTrashed)
+		clock.Wake(m.delegationEnds.anyTrashed)
 	}
 }
 
@@ -309,8 +310,8 @@ func (m *Manager) Applied(c meta.Change) {
 func (m *Manager) lock() {
 	m.mu.Lock()
 	m.incomingMu.Lock()
-	incoming := m.incoming
-	m.incoming = nil
+	incoming := m.incomingChanges
+	m.incomingChanges = nil
 	m.incomingMu.Unlock()
 	for _, c := range incoming {
 		m.processChange(c)
@@ -326,14 +327,14 @@ func (m *Manager) processChange(c meta.Change) {
 			m.delegations[ino].confirmed = true
 		}
 		for _, t := range c.Acquired {
-			m.addDelegation(t.Ino, m.acquiring.newDelegation(t, m.now()))
+			m.addDelegation(t.Ino, m.acquirePlanner.newDelegation(t, m.now()))
 		}
 	}
 
 	m.noteQuotaChange(c.Retreed)
 	for _, ino := range c.Trashed {
 		if m.delegations[ino] != nil {
-			m.ends.trashed = append(m.ends.trashed, ino)
+			m.delegationEnds.trashedInodes = append(m.delegationEnds.trashedInodes, ino)
 		}
 	}
 
@@ -357,7 +358,7 @@ func (m *Manager) addDelegation(ino meta.Ino, held *delegation) {
 }
 
 // now returns the time since the mount began.
-func (m *Manager) now() time.Duration { return m.opts.Now().Sub(m.began) }
+func (m *Manager) now() time.Duration { return m.opts.Now().Sub(m.startedAt) }
 
 // Reset reports that a snapshot has replaced the state. It reads the delegations of this mount from the new state.
 func (m *Manager) Reset() error {
@@ -412,7 +413,7 @@ func (m *Manager) BeginJournal(ctx context.Context, session uint64) error {
 	}
 	m.lock()
 	defer m.mu.Unlock()
-	m.begun = append(m.begun, session)
+	m.journaledSessions = append(m.journaledSessions, session)
 	return nil
 }
 
@@ -420,15 +421,15 @@ func (m *Manager) BeginJournal(ctx context.Context, session uint64) error {
 func (m *Manager) HasJournal(session uint64) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return slices.Contains(m.begun, session)
+	return slices.Contains(m.journaledSessions, session)
 }
 
 // EndJournal undoes BeginJournal for all sessions of this daemon. It does nothing if a later daemon would still have
 // work to redo: an op is not applied yet, or a record of the journal is still needed.
 func (m *Manager) EndJournal(ctx context.Context) error {
 	m.lock()
-	begun := m.begun
-	unapplied := m.lastOp - m.applied
+	begun := m.journaledSessions
+	unapplied := m.lastOp - m.lastAppliedOp
 	m.mu.Unlock()
 	if unapplied > 0 || (m.opts.Journal != nil && m.opts.Journal.Live() > 0) {
 		return nil
@@ -470,7 +471,7 @@ func (m *Manager) isDelegatedLocked(ino meta.Ino) bool {
 func (m *Manager) InNewDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.isDelegatedLocked(ino) && m.delegations[ino].newDir && m.hasLease()
+	return m.isDelegatedLocked(ino) && m.delegations[ino].inNewDir && m.hasLease()
 }
 
 // InOldDir reports whether ino is delegated and belongs to a directory that existed before this mount took it. A close
@@ -478,7 +479,7 @@ func (m *Manager) InNewDir(ino meta.Ino) bool {
 func (m *Manager) InOldDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.isDelegatedLocked(ino) && m.delegations[ino].oldDir
+	return m.isDelegatedLocked(ino) && m.delegations[ino].inOldDir
 }
 
 // hasLease reports whether the mount may answer now.
@@ -508,5 +509,5 @@ type Status struct {
 func (m *Manager) Status() Status {
 	m.lock()
 	defer m.mu.Unlock()
-	return Status{Held: len(m.delegations), Queue: int(m.lastOp - m.applied), Bytes: m.fileBytes}
+	return Status{Held: len(m.delegations), Queue: int(m.lastOp - m.lastAppliedOp), Bytes: m.queuedFileBytes}
 }

@@ -47,7 +47,7 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 	err = m.endDelegations(ctx, append([]meta.Ino{ino}, m.claimForEnding(next[:first], false)...))
 	if len(next) > first {
 		select {
-		case m.ends.background <- next[first:]:
+		case m.delegationEnds.backgroundQueue <- next[first:]:
 		default: // endInBackground is busy; these inodes can still be recalled one by one
 		}
 	}
@@ -56,11 +56,11 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 
 // endingDelegationTracker tracks the ops in flight that end delegations. Manager.mu guards its maps and signals.
 type endingDelegationTracker struct {
-	inFlight   map[meta.Ino]int        // number of these ops, by inode
-	done       clock.ChangeBroadcaster // one of them has returned
-	background chan []meta.Ino         // capacity 1: the delegations that endInBackground will end
-	trashed    []meta.Ino              // for endTrashed; all were delegated when they were noted
-	anyTrashed chan struct{}           // capacity 1
+	inFlight        map[meta.Ino]int        // number of these ops, by inode
+	done            clock.ChangeBroadcaster // one of them has returned
+	backgroundQueue chan []meta.Ino         // capacity 1: the delegations that endInBackground will end
+	trashedInodes   []meta.Ino              // for endTrashed; all were delegated when they were noted
+	anyTrashed      chan struct{}           // capacity 1
 }
 
 // begin notes an op that ends delegations. end must follow.
@@ -84,8 +84,8 @@ func (e *endingDelegationTracker) end(inos []meta.Ino) {
 func (m *Manager) awaitEnd(ctx context.Context, ino meta.Ino) error {
 	for {
 		m.lock()
-		inFlight := m.ends.inFlight[ino] > 0
-		done := m.ends.done.C()
+		inFlight := m.delegationEnds.inFlight[ino] > 0
+		done := m.delegationEnds.done.C()
 		m.mu.Unlock()
 		if !inFlight {
 			return nil
@@ -100,7 +100,7 @@ func (m *Manager) awaitEnd(ctx context.Context, ino meta.Ino) error {
 func (m *Manager) endInBackground(ctx context.Context) {
 	for {
 		select {
-		case inos := <-m.ends.background:
+		case inos := <-m.delegationEnds.backgroundQueue:
 			for part := range slices.Chunk(inos, endLaterCount) {
 				if claimed := m.claimForEnding(part, false); len(claimed) > 0 {
 					_ = m.endDelegations(ctx, claimed) // after an error they end when they are recalled
@@ -116,7 +116,7 @@ func (m *Manager) endInBackground(ctx context.Context) {
 func (m *Manager) markRecalled(ino meta.Ino) (ours bool, err error) {
 	m.lock()
 	defer m.mu.Unlock()
-	m.acquiring.recordRecall(m.now(), ino, m.delegations[ino])
+	m.acquirePlanner.recordRecall(m.now(), ino, m.delegations[ino])
 	if h := m.delegations[ino]; h != nil {
 		h.ending = true
 		return true, nil
@@ -231,7 +231,7 @@ func (m *Manager) claimForEnding(inos []meta.Ino, skipQueued bool) (claimed []me
 	m.lock()
 	for _, ino := range inos {
 		h := m.delegations[ino]
-		free := h != nil && !h.ending && m.busy[ino] == 0 && !(skipQueued && m.lastOpOn[ino] != 0)
+		free := h != nil && !h.ending && m.opsViaLog[ino] == 0 && !(skipQueued && m.lastOpOn[ino] != 0)
 		if free && len(claimed) < meta.ListMax-1 {
 			h.ending = true
 			claimed = append(claimed, ino)
@@ -266,12 +266,12 @@ func (m *Manager) claimForEnding(inos []meta.Ino, skipQueued bool) (claimed []me
 func (m *Manager) endDelegations(ctx context.Context, inos []meta.Ino) error {
 	m.lock()
 	op := meta.EndDelegation{Session: m.session, Inos: inos}
-	m.ends.begin(inos)
+	m.delegationEnds.begin(inos)
 	m.mu.Unlock()
 
 	_, err := m.ApplyUnreleased(ctx, op)
 	m.lock()
-	m.ends.end(inos)
+	m.delegationEnds.end(inos)
 	m.mu.Unlock()
 
 	// The ends of all these inodes do not fit into one log entry, so each half goes alone.

@@ -15,5 +15,5 @@ func (m *Manager) EndAll(ctx context.Context, inos []meta.Ino) error {
 func (m *Manager) ForgetLooks() {
 	m.lock()
 	defer m.mu.Unlock()
-	m.acquiring.backoff = nil
+	m.acquirePlanner.backoff = nil
 }

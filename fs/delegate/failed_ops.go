@@ -35,9 +35,9 @@ func (m *Manager) clearFailedOps(ctx context.Context, session, upto uint64) erro
 
 // copyFailedOps rescues the bytes of a batch that an earlier daemon has not cleared. That daemon may have begun the
 // rescue, and no extent may be committed twice. So no op is carried out again, and all bytes are copied.
-func (a *redoBatch) copyFailedOps(ctx context.Context, left journal.Leftover) error {
+func (a *redoBatch) copyFailedOps(ctx context.Context, leftover journal.Leftover) error {
 	r, _ := a.manager.metadata.Newest()
-	failedOps, err := meta.FailedOpsOf(r, left.Session)
+	failedOps, err := meta.FailedOpsOf(r, leftover.Session)
 	r.Close()
 	if err != nil || len(failedOps) == 0 {
 		return err
@@ -50,15 +50,15 @@ func (a *redoBatch) copyFailedOps(ctx context.Context, left journal.Leftover) er
 
 	commits := map[meta.Ino][]meta.Commit{}
 	var refused []refusedOp
-	for _, rec := range left.Records {
+	for _, rec := range leftover.Records {
 		if rec.Kind != KindOp {
 			continue
 		}
 
 		n, op, err := readOp(rec)
-		failure, has := byNumber[n]
-		commit, writes := op.(meta.Commit)
-		if err != nil || !has || (!failure.Refused && !a.manager.RemovedByOthers(commit.Ino)) {
+		failure, failed := byNumber[n]
+		commit, isCommit := op.(meta.Commit)
+		if err != nil || !failed || (!failure.Refused && !a.manager.RemovedByOthers(commit.Ino)) {
 			continue
 		}
 		if meta.AsConditional(op).IsAwaited() {
@@ -67,7 +67,7 @@ func (a *redoBatch) copyFailedOps(ctx context.Context, left journal.Leftover) er
 
 		refused = append(refused, a.refusalOf(op, failure.Err()))
 		a.manager.reportRefused(meta.AsConditional(op).Op, failure.Err())
-		if writes && !a.wasAwaited(op) {
+		if isCommit && !a.wasAwaited(op) {
 			commits[commit.Ino] = append(commits[commit.Ino], commit)
 		}
 	}
@@ -79,5 +79,5 @@ func (a *redoBatch) copyFailedOps(ctx context.Context, left journal.Leftover) er
 	}
 
 	a.manager.reportUndone(refused)
-	return a.manager.clearFailedOps(ctx, left.Session, a.batch.Upto)
+	return a.manager.clearFailedOps(ctx, leftover.Session, a.batch.Upto)
 }

@@ -18,7 +18,7 @@ import (
 // updateLastKnown updates the last known state of the file that op has changed to st. The caller holds mu.
 func (m *Manager) updateLastKnown(op meta.Op, st *meta.Inode) {
 	held := m.delegations[st.Ino]
-	if held == nil || !held.newDir || st.Type != meta.File {
+	if held == nil || !held.inNewDir || st.Type != meta.File {
 		return
 	}
 	held.lastKnown.UID = st.UID
@@ -82,7 +82,7 @@ func (m *Manager) forgetLostFiles() {
 func (m *Manager) Label(ino meta.Ino) meta.LastKnownFileAttrs {
 	m.lock()
 	defer m.mu.Unlock()
-	if h := m.delegations[ino]; h != nil && h.newDir {
+	if h := m.delegations[ino]; h != nil && h.inNewDir {
 		return h.lastKnown
 	}
 	return m.lostFiles[ino]
@@ -104,10 +104,10 @@ func isNameless(v *meta.MaintenanceQueryView, ino meta.Ino) bool {
 
 // restoreLastKnown restores the last known states of the files that a journal writes to. It may no longer have the
 // creation of a file. Such a file gets a name by its number, and the owner in the Options.
-func (m *Manager) restoreLastKnown(left journal.Leftover, files FileReplayer, logged func(op uint64) bool) {
+func (m *Manager) restoreLastKnown(leftover journal.Leftover, files FileReplayer, isLogged func(op uint64) bool) {
 	m.lock()
 	defer m.mu.Unlock()
-	m.replayLastKnown(m.lostFiles, left, files, logged)
+	m.replayLastKnown(m.lostFiles, leftover, files, isLogged)
 }
 
 func (m *Manager) placeholderLastKnown(ino meta.Ino) meta.LastKnownFileAttrs {
@@ -117,11 +117,11 @@ func (m *Manager) placeholderLastKnown(ino meta.Ino) meta.LastKnownFileAttrs {
 // replayLastKnown applies the ops of a journal to the states in lastKnown, and deletes those of the files that they
 // remove.
 func (m *Manager) replayLastKnown(
-	lastKnown map[meta.Ino]meta.LastKnownFileAttrs, left journal.Leftover, files FileReplayer,
+	lastKnown map[meta.Ino]meta.LastKnownFileAttrs, leftover journal.Leftover, files FileReplayer,
 	logged func(op uint64) bool,
 ) {
-	links := map[meta.Ino]int{} // beyond the first name
-	change := func(ino meta.Ino, fn func(*meta.LastKnownFileAttrs)) {
+	extraLinks := map[meta.Ino]int{} // beyond the first name
+	updateFile := func(ino meta.Ino, fn func(*meta.LastKnownFileAttrs)) {
 		file, found := lastKnown[ino]
 		if !found {
 			file = m.placeholderLastKnown(ino)
@@ -130,12 +130,12 @@ func (m *Manager) replayLastKnown(
 		lastKnown[ino] = file
 	}
 
-	for _, rec := range left.Records {
+	for _, rec := range leftover.Records {
 		if rec.Kind == kindOutdated {
 			rec = readOutdated(rec)
 		}
 		if ino, kept := files.FileOf(rec); kept {
-			change(ino, func(*meta.LastKnownFileAttrs) {})
+			updateFile(ino, func(*meta.LastKnownFileAttrs) {})
 		}
 		if rec.Kind != KindOp {
 			continue
@@ -146,22 +146,22 @@ func (m *Manager) replayLastKnown(
 		case meta.Create:
 			lastKnown[o.Ino] = meta.LastKnownFileAttrs{UID: o.UID, GID: o.GID}
 		case meta.Commit:
-			change(o.Ino, func(l *meta.LastKnownFileAttrs) { l.Set(o.Attrs); l.Size = max(l.Size, o.End) })
+			updateFile(o.Ino, func(l *meta.LastKnownFileAttrs) { l.Set(o.Attrs); l.Size = max(l.Size, o.End) })
 		case meta.SetAttr:
-			change(o.Ino, func(l *meta.LastKnownFileAttrs) { l.Set(o) })
+			updateFile(o.Ino, func(l *meta.LastKnownFileAttrs) { l.Set(o) })
 		case meta.Link:
-			links[o.Ino]++
+			extraLinks[o.Ino]++
 		case meta.Unlink:
-			links[o.Ino]--
+			extraLinks[o.Ino]--
 		case meta.Rename:
 			if o.Flags&meta.RenameExchange == 0 {
-				links[o.Over]--
+				extraLinks[o.Over]--
 			}
 		}
 
 		if ino, e := nameGivenBy(op); ino != 0 {
-			change(ino, func(l *meta.LastKnownFileAttrs) { l.Name = e.Name })
+			updateFile(ino, func(l *meta.LastKnownFileAttrs) { l.Name = e.Name })
 		}
 	}
-	maps.DeleteFunc(lastKnown, func(ino meta.Ino, _ meta.LastKnownFileAttrs) bool { return links[ino] < 0 })
+	maps.DeleteFunc(lastKnown, func(ino meta.Ino, _ meta.LastKnownFileAttrs) bool { return extraLinks[ino] < 0 })
 }

@@ -43,9 +43,9 @@ func (m *Manager) Released(ctx context.Context, index uint64) error {
 
 type submitOpFunc func(ctx context.Context, op meta.Op) (meta.Result, error)
 
-func (m *Manager) applyOp(ctx context.Context, op meta.Op, below submitOpFunc) (meta.Result, error) {
+func (m *Manager) applyOp(ctx context.Context, op meta.Op, submit submitOpFunc) (meta.Result, error) {
 	var recalls recallAttempts
-	below = m.retryAfterRemovals(m.withRecalls(below))
+	submit = m.retryAfterRemovals(m.withRecalls(submit))
 
 	if l, ok := op.(meta.Lock); ok { // the file's creation may still be queued, and must reach the log first
 		m.lock()
@@ -54,7 +54,7 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below submitOpFunc) (
 		if err := m.waitApplied(ctx, after); err != nil {
 			return meta.Result{}, err
 		}
-		return below(ctx, op)
+		return submit(ctx, op)
 	}
 
 	for {
@@ -62,19 +62,19 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below submitOpFunc) (
 		admitted := m.metadata.Admit(op) == nil
 		locked := m.isBesideLock(op)
 		m.lock()
-		if len(m.delegations) == 0 && m.overlay.Len() == 0 && len(m.undecided) == 0 && !m.acquiring.inFlight {
-			return m.proposeUninspected(ctx, op, below) // unlocks
+		if len(m.delegations) == 0 && m.overlay.Len() == 0 && len(m.undecidedOps) == 0 && !m.acquirePlanner.inFlight {
+			return m.proposeUninspected(ctx, op, submit) // unlocks
 		}
 
 		touched, err := m.inspectAfterVerdicts(ctx, op)
-		if err != nil || !touched.local {
-			return m.proposeThroughLog(ctx, op, touched, err, below) // unlocks
+		if err != nil || !touched.allDelegated {
+			return m.proposeThroughLog(ctx, op, touched, err, submit) // unlocks
 		}
 
 		c, commit := op.(meta.Commit)
-		fsync := c.Synced && !c.Numbered() && m.syncing.Load() > 0 // overwrites are synced too, but need not wait
-		if commit && (fsync || len(c.Extents) >= directExtents) && m.applied == m.lastOp {
-			return m.commitDirectly(ctx, c, touched, below) // unlocks
+		fsync := c.Synced && !c.Numbered() && m.activeFsyncs.Load() > 0 // overwrites are synced too, but need not wait
+		if commit && (fsync || len(c.Extents) >= directExtents) && m.lastAppliedOp == m.lastOp {
+			return m.commitDirectly(ctx, c, touched, submit) // unlocks
 		}
 
 		// The wait releases mu, so the op's inodes are inspected again afterwards.
@@ -84,8 +84,8 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below submitOpFunc) (
 				return meta.Result{}, err
 			}
 			m.lock()
-			if touched, err = m.inspectAfterVerdicts(ctx, op); err != nil || !touched.local {
-				return m.proposeThroughLog(ctx, op, touched, err, below)
+			if touched, err = m.inspectAfterVerdicts(ctx, op); err != nil || !touched.allDelegated {
+				return m.proposeThroughLog(ctx, op, touched, err, submit)
 			}
 		}
 
@@ -97,9 +97,9 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, below submitOpFunc) (
 			if err := m.waitQueue(ctx); err != nil {
 				return meta.Result{}, err
 			}
-			return m.forceThroughLog(ctx, op, below)
+			return m.forceThroughLog(ctx, op, submit)
 		case err == errNotJournaled, err == errOvertaken:
-			return m.forceThroughLog(ctx, op, below)
+			return m.forceThroughLog(ctx, op, submit)
 		case errors.Is(err, fault.Delegated):
 			// The log has refused the op, because this mount lost its lease and one of the inodes is now delegated to
 			// another mount. Recall that delegation and start again.
@@ -118,15 +118,15 @@ func (m *Manager) applyLocally(
 	ctx context.Context, op meta.Op, touched touchedInodes, besideLock bool,
 ) (meta.Result, error) {
 	local := localOp{queuedOp: queuedOp{op: op}}
-	local.number, local.fills = m.numberOf(op)
-	local.waits = besideLock || m.mustLog(op, touched) || (m.writeThrough.Load() > 0 && !local.fills)
+	local.number, local.fillsSlot = m.numberOf(op)
+	local.callerWaits = besideLock || m.mustLog(op, touched) || (m.writeThrough.Load() > 0 && !local.fillsSlot)
 	if err := m.tryLocally(&local, touched); err != nil {
 		m.mu.Unlock()
 		return meta.Result{}, err
 	}
 
 	var waiter *opWaiter
-	if local.waits {
+	if local.callerWaits {
 		waiter = m.beginWaitLocked(local.number, local.number)
 	}
 
@@ -138,8 +138,8 @@ func (m *Manager) applyLocally(
 	}
 	m.mu.Unlock()
 
-	m.invalidateAttrs(ctx, op, stale, !local.waits)
-	if !local.waits {
+	m.invalidateAttrs(ctx, op, stale, !local.callerWaits)
+	if !local.callerWaits {
 		return local.result, nil
 	}
 
@@ -169,11 +169,11 @@ func isOvertaken(op meta.Op, err error) bool {
 }
 
 // forceThroughLog sends op through the log, even if all its inodes are delegated.
-func (m *Manager) forceThroughLog(ctx context.Context, op meta.Op, below submitOpFunc) (meta.Result, error) {
+func (m *Manager) forceThroughLog(ctx context.Context, op meta.Op, submit submitOpFunc) (meta.Result, error) {
 	m.lock()
 	t, err := m.inspectAfterVerdicts(ctx, op)
-	t.local = false
-	return m.proposeThroughLog(ctx, op, t, err, below)
+	t.allDelegated = false
+	return m.proposeThroughLog(ctx, op, t, err, submit)
 }
 
 // invalidateAttrs makes the kernel drop the attributes that a local op has changed. certain says that the op's request
@@ -213,11 +213,11 @@ func (m *Manager) awaitOutcome(ctx context.Context, op meta.Op, waiter *opWaiter
 
 // touchedInodes lists the inodes that an op touches.
 type touchedInodes struct {
-	local    bool       // all inodes are delegated to this mount
-	inos     []meta.Ino // all inodes, directories included
-	source   meta.Ino   // the inode whose name the op removes or renames; 0 none
-	replaced meta.Ino   // the inode that a rename replaces; 0 none
-	ending   []meta.Ino // inodes whose delegation the op ends
+	allDelegated     bool       // all inodes are delegated to this mount
+	inos             []meta.Ino // all inodes, directories included
+	source           meta.Ino   // the inode whose name the op removes or renames; 0 none
+	replaced         meta.Ino   // the inode that a rename replaces; 0 none
+	endedDelegations []meta.Ino // inodes whose delegation the op ends
 }
 
 // inspectOp returns the inodes that op touches. The caller holds mu. If a name does not exist, the op itself will
@@ -225,7 +225,7 @@ type touchedInodes struct {
 func (m *Manager) inspectOp(op meta.Op) (touched touchedInodes, err error) {
 	uses := meta.Touches(op)
 	touched.inos = uses.Inos
-	touched.ending = uses.Ending
+	touched.endedDelegations = uses.Ending
 	if uses.New.Dir != 0 {
 		touched.inos = append([]meta.Ino{uses.New.Dir}, touched.inos...)
 	}
@@ -245,7 +245,7 @@ func (m *Manager) inspectOp(op meta.Op) (touched touchedInodes, err error) {
 	touched.replaced = found[1]
 
 	switch {
-	case meta.TraitsOf(op).Route != meta.Batched || len(touched.ending) > 0:
+	case meta.TraitsOf(op).Route != meta.Batched || len(touched.endedDelegations) > 0:
 		return touched, nil
 	case uses.New.Dir != 0 && uses.New.Name == meta.Nameless && len(uses.Inos) == 0:
 		// Mounts tell the leader which nameless files they have open, and the leader must already know the file when
@@ -262,9 +262,9 @@ func (m *Manager) inspectOp(op meta.Op) (touched touchedInodes, err error) {
 		return touched, nil // only the log checks the role, and below that level it refuses the whiteouts of users
 	}
 
-	touched.local = true
+	touched.allDelegated = true
 	for _, ino := range touched.inos {
-		touched.local = touched.local && m.isDelegatedLocked(ino) && m.busy[ino] == 0
+		touched.allDelegated = touched.allDelegated && m.isDelegatedLocked(ino) && m.opsViaLog[ino] == 0
 	}
 	return touched, nil
 }
@@ -321,9 +321,9 @@ var (
 // localOp is an op during its call.
 type localOp struct {
 	queuedOp
-	fills    bool // it is the commit of a closed file, and replaces the placeholder (slot) that has kept its place
-	result   meta.Result
-	orphaned []meta.Ino // inodes that lose their last name
+	fillsSlot bool // it is the commit of a closed file, and replaces the placeholder (slot) that has kept its place
+	result    meta.Result
+	orphaned  []meta.Ino // inodes that lose their last name
 }
 
 // tryLocally tries local, completes its fields, and queues it. The caller holds mu.
@@ -331,7 +331,7 @@ func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
 	op := local.op
 	// A commit that fills a slot is accepted even if the queue is full, because the ops behind the slot are not sent
 	// until that commit arrives.
-	if m.isQueueFull() && !local.fills {
+	if m.isQueueFull() && !local.fillsSlot {
 		return errFull
 	}
 
@@ -368,8 +368,8 @@ func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
 
 	r, index := m.metadata.Newest()
 	defer r.Close()
-	m.tries++
-	res, change, err := m.overlay.Try(r, m.session, m.tries, op)
+	m.tryCount++
+	res, change, err := m.overlay.Try(r, m.session, m.tryCount, op)
 	if m.isNearQuota(change, err) {
 		return errNearQuota
 	}
@@ -383,7 +383,7 @@ func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
 	}
 
 	// A slot would put a later commit of the file before this op, which would change the result.
-	if !local.fills && !commutesWithCommit(op) {
+	if !local.fillsSlot && !commutesWithCommit(op) {
 		m.freeSlots(touched.inos...)
 	}
 
@@ -394,12 +394,12 @@ func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
 	if m.journalOp(&local.queuedOp, index) != nil {
 		return errNotJournaled
 	}
-	m.enqueue(local.queuedOp, change, local.fills)
+	m.enqueue(local.queuedOp, change, local.fillsSlot)
 	return nil
 }
 
 // enqueue queues the op of the last try, and adds its writes to the overlay unless it is awaited.
-func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fills bool) {
+func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fillsSlot bool) {
 	now := m.now()
 	m.lastOp = max(m.lastOp, queued.number)
 	queued.queuedAt = m.opts.Now()
@@ -409,7 +409,7 @@ func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fills bool) {
 	queued.keys = keys
 	queued.bytes = max(queued.bytes, wrote)
 	if queued.isAwaited() {
-		m.undecided = append(m.undecided, undecidedOp{number: queued.number, inos: queued.inos, keys: keys})
+		m.undecidedOps = append(m.undecidedOps, undecidedOp{number: queued.number, inos: queued.inos, keys: keys})
 	} else {
 		m.overlay.AcceptLastTry()
 		for _, key := range keys {
@@ -417,16 +417,16 @@ func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fills bool) {
 		}
 	}
 
-	m.bytes += queued.bytes
-	m.fileBytes += committedBytes(queued.op)
+	m.queuedOpBytes += queued.bytes
+	m.queuedFileBytes += committedBytes(queued.op)
 
 	switch o := queued.op.(type) {
 	case meta.Create:
 		m.nextIno = o.Ino + 1
 		if len(change.Delegated) > 0 {
-			old := o.Type != meta.Dir && m.delegations[o.Dir].oldDir
+			old := o.Type != meta.Dir && m.delegations[o.Dir].inOldDir
 			m.addDelegation(o.Ino, &delegation{
-				typ: o.Type, newDir: !old, oldDir: old, lastUsed: now, harmlessUpTo: queued.number, dir: o.Dir,
+				typ: o.Type, inNewDir: !old, inOldDir: old, lastUsed: now, harmlessUpTo: queued.number, dir: o.Dir,
 			})
 		}
 	case meta.SetAccessTimes:
@@ -438,9 +438,9 @@ func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fills bool) {
 	case meta.Rename:
 		if h := m.delegations[o.Ino]; h != nil {
 			h.dir = o.NewDir
-			if m.delegations[o.NewDir].oldDir && !m.isDir(o.Ino) {
-				h.newDir = false
-				h.oldDir = true
+			if m.delegations[o.NewDir].inOldDir && !m.isDir(o.Ino) {
+				h.inNewDir = false
+				h.inOldDir = true
 			}
 		}
 	}
@@ -457,7 +457,7 @@ func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fills bool) {
 	}
 	m.freeSlots(change.Gone...)
 
-	if c, ok := queued.op.(meta.Commit); ok && fills {
+	if c, ok := queued.op.(meta.Commit); ok && fillsSlot {
 		m.fillSlot(c.Ino, queued)
 	} else {
 		m.appendToQueue(queued)
@@ -470,8 +470,8 @@ func (m *Manager) staleAttrs(queued *queuedOp) (stale []meta.Ino) {
 		switch h := m.delegations[ino]; {
 		case h == nil && queued.isAwaited(): // the delegation has ended during the wait
 			stale = append(stale, ino)
-		case h != nil && h.cached && (h.typ == meta.Dir || !isKnownToKernel(queued.op)):
-			h.cached = h.typ == meta.Dir // the kernel may keep a part of them, see invalidateAttrs
+		case h != nil && h.attrsCached && (h.typ == meta.Dir || !isKnownToKernel(queued.op)):
+			h.attrsCached = h.typ == meta.Dir // the kernel may keep a part of them, see invalidateAttrs
 			stale = append(stale, ino)
 		}
 	}
@@ -480,11 +480,11 @@ func (m *Manager) staleAttrs(queued *queuedOp) (stale []meta.Ino) {
 
 // appendToQueue appends the newest op to the queue. The caller holds mu.
 func (m *Manager) appendToQueue(q queuedOp) {
-	if len(m.queue) == 0 && m.lastOp == m.applied+1 {
-		m.oldest = q.queuedAt
+	if len(m.queue) == 0 && m.lastOp == m.lastAppliedOp+1 {
+		m.oldestQueuedAt = q.queuedAt
 	}
 	m.queue = append(m.queue, q)
-	clock.Wake(m.work)
+	clock.Wake(m.opsQueued)
 }
 
 // isKnownToKernel reports whether the kernel knows that op changes a file's attributes, because it has asked for the
@@ -494,7 +494,7 @@ func isKnownToKernel(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.
 // proposeThroughLog proposes op, once the log has applied the queued ops on the same inodes. touched and err are the
 // results of Manager.inspectOp. The caller holds mu, which proposeThroughLog unlocks.
 func (m *Manager) proposeThroughLog(
-	ctx context.Context, op meta.Op, touched touchedInodes, err error, below submitOpFunc,
+	ctx context.Context, op meta.Op, touched touchedInodes, err error, submit submitOpFunc,
 ) (meta.Result, error) {
 	if err != nil {
 		m.mu.Unlock()
@@ -506,12 +506,12 @@ func (m *Manager) proposeThroughLog(
 	m.freeSlots(touched.inos...)
 
 	// While the inodes are busy, no local op can overtake this one.
-	after := uint64(0)
+	lastQueuedOp := uint64(0)
 	for _, ino := range touched.inos {
-		after = max(after, m.lastOpOn[ino])
-		m.busy[ino]++
+		lastQueuedOp = max(lastQueuedOp, m.lastOpOn[ino])
+		m.opsViaLog[ino]++
 	}
-	for _, ino := range touched.ending {
+	for _, ino := range touched.endedDelegations {
 		if h := m.delegations[ino]; h != nil {
 			h.ending = true
 		}
@@ -524,17 +524,17 @@ func (m *Manager) proposeThroughLog(
 		defer m.mu.Unlock()
 		m.updateLastKnown(op, &r.Inode)
 		for _, ino := range touched.inos {
-			m.busy[ino]--
-			if m.busy[ino] == 0 {
-				delete(m.busy, ino)
+			m.opsViaLog[ino]--
+			if m.opsViaLog[ino] == 0 {
+				delete(m.opsViaLog, ino)
 			}
 		}
 	}()
 
-	if err := m.waitApplied(ctx, after); err != nil {
+	if err := m.waitApplied(ctx, lastQueuedOp); err != nil {
 		return meta.Result{}, err
 	}
-	r, err = below(ctx, op)
+	r, err = submit(ctx, op)
 	return r, err
 }
 
@@ -547,9 +547,9 @@ const directExtents = 256
 // cached it. Result.Index is then 0, so that the caller does not wait for a release. The caller holds mu, which
 // commitDirectly unlocks.
 func (m *Manager) commitDirectly(
-	ctx context.Context, op meta.Commit, touched touchedInodes, below submitOpFunc,
+	ctx context.Context, op meta.Commit, touched touchedInodes, submit submitOpFunc,
 ) (meta.Result, error) {
-	r, err := m.proposeThroughLog(ctx, op, touched, nil, below)
+	r, err := m.proposeThroughLog(ctx, op, touched, nil, submit)
 	m.lock() // this also updates m.delegations, in case the delegation has ended meanwhile
 	defer m.mu.Unlock()
 	if err == nil && m.isDelegatedLocked(op.Ino) {
@@ -578,7 +578,7 @@ func (m *Manager) awaitLocalReady(ctx context.Context, op meta.Op) error {
 		m.mu.Unlock()
 		switch {
 		case full:
-			clock.Wake(m.urgent)
+			clock.Wake(m.sendNow)
 			if err := m.metadata.Wait(ctx, progress); err != nil {
 				return err
 			}
@@ -595,9 +595,10 @@ func (m *Manager) awaitLocalReady(ctx context.Context, op meta.Op) error {
 // isQueueFull reports whether new ops must wait, because the unapplied ops are too many or too large, or the oldest of
 // them is too old, or some are outdated. The caller holds mu.
 func (m *Manager) isQueueFull() bool {
-	n := m.lastOp - m.applied
-	return n >= queueMax || m.bytes >= bytesMax || (n > 0 && m.opts.Now().Sub(m.oldest) >= oldestMax) ||
-		m.applied < m.outdatedUntil
+	n := m.lastOp - m.lastAppliedOp
+	return n >= queueMax || m.queuedOpBytes >= bytesMax ||
+		(n > 0 && m.opts.Now().Sub(m.oldestQueuedAt) >= queueAgeMax) ||
+		m.lastAppliedOp < m.outdatedUntil
 }
 
 // reserveInodes reserves inode numbers. Two concurrent calls reserve two ranges, and the numbers of one range are

@@ -93,11 +93,11 @@ func (a *recallAttempts) recall(ctx context.Context, m *Manager, session uint64,
 
 // withRecalls wraps a function that proposes ops. If the log refuses an op because one of its inodes is delegated to
 // another mount, the wrapper recalls the inode and proposes the op again.
-func (m *Manager) withRecalls(below submitOpFunc) submitOpFunc {
+func (m *Manager) withRecalls(submit submitOpFunc) submitOpFunc {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		var recalls recallAttempts
 		for {
-			r, err := below(ctx, op)
+			r, err := submit(ctx, op)
 			if !errors.Is(err, fault.Delegated) || m.opts.Recall == nil {
 				return r, err
 			}

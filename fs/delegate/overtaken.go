@@ -39,7 +39,7 @@ func (m *Manager) journalCopy(kind byte, minLevel uint32, body []byte) (done fun
 	}
 
 	number := wire.AppendUint(nil, rand.Uint64())
-	owed, err := j.Append(kind, number, body)
+	pendingTicket, err := j.Append(kind, number, body)
 	if err != nil {
 		m.opts.Log.Warn("cannot journal a conflict copy; a crash would lose it", "err", err)
 		return func() {}
@@ -48,7 +48,7 @@ func (m *Manager) journalCopy(kind byte, minLevel uint32, body []byte) (done fun
 	m.owedCopyCount.Add(1)
 	return func() {
 		copied, _ := j.Append(kindCopied, number) // without it, a crash only leads to a second copy
-		j.Done(owed, copied)
+		j.Done(pendingTicket, copied)
 		m.owedCopyCount.Add(-1)
 	}
 }
@@ -125,10 +125,10 @@ func decodeRefusedCommits(rec journal.Record) (file meta.LastKnownFileAttrs, com
 }
 
 // pendingCopyRecords returns the records of copies that are still needed.
-func pendingCopyRecords(left journal.Leftover) (owed []journal.Record) {
+func pendingCopyRecords(leftover journal.Leftover) (owed []journal.Record) {
 	number := func(rec journal.Record) uint64 { return wire.NewReader(rec.Body).Uint() }
 	copied := map[uint64]bool{}
-	for _, rec := range left.Records {
+	for _, rec := range leftover.Records {
 		switch rec.Kind {
 		case kindOvertaken, kindOutdated:
 			owed = append(owed, rec)
@@ -140,8 +140,8 @@ func pendingCopyRecords(left journal.Leftover) (owed []journal.Record) {
 }
 
 // redoCopies makes the conflict copies that an earlier daemon has not finished.
-func (m *Manager) redoCopies(ctx context.Context, left journal.Leftover, files FileReplayer) {
-	for _, rec := range pendingCopyRecords(left) {
+func (m *Manager) redoCopies(ctx context.Context, leftover journal.Leftover, files FileReplayer) {
+	for _, rec := range pendingCopyRecords(leftover) {
 		if rec.Kind == kindOutdated {
 			// This mount may have set other rights since.
 			m.copyConflictingRecord(ctx, files, readOutdated(rec).Body, false)

@@ -17,7 +17,7 @@ var errNearQuota = errors.New("a quota is nearly used up")
 
 // isNearQuota reports whether the queued ops could change the outcome of a try. The caller holds mu.
 func (m *Manager) isNearQuota(change *meta.Change, err error) bool {
-	queued := int64(m.lastOp - m.applied)
+	queued := int64(m.lastOp - m.lastAppliedOp)
 	if err != nil {
 		return queued > 0 && errors.Is(err, fault.Quota)
 	}
@@ -31,13 +31,13 @@ func (m *Manager) waitQueue(ctx context.Context) error {
 }
 
 // retryAfterRemovals proposes an op again that a quota has refused, once the log has the queued removals.
-func (m *Manager) retryAfterRemovals(below submitOpFunc) submitOpFunc {
+func (m *Manager) retryAfterRemovals(submit submitOpFunc) submitOpFunc {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
-		r, err := below(ctx, op)
+		r, err := submit(ctx, op)
 		if !errors.Is(err, fault.Quota) || m.waitQueue(ctx) != nil {
 			return r, err
 		}
-		return below(ctx, op)
+		return submit(ctx, op)
 	}
 }
 

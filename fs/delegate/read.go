@@ -35,14 +35,14 @@ func (m *Manager) Read(
 	for {
 		m.lock()
 		delegated := m.isDelegatedLocked(obj.Ino())
-		after := m.lastOpOn[obj.Ino()]
-		failed := m.failedOpOn(obj.Ino())
+		lastQueuedOp := m.lastOpOn[obj.Ino()]
+		failedOp := m.failedOpOn(obj.Ino())
 		m.mu.Unlock()
 
 		if !delegated {
 			// If this mount is just giving up the inode's delegation, ops on the inode may still be queued. The read
 			// below does not use the overlay, so wait until the log has applied them.
-			if err := m.waitApplied(ctx, after); err != nil {
+			if err := m.waitApplied(ctx, lastQueuedOp); err != nil {
 				return 0, err
 			}
 			valid, err := m.coherence.Read(ctx, obj, func(v meta.View) error {
@@ -62,7 +62,7 @@ func (m *Manager) Read(
 			continue
 		}
 
-		if err := m.awaitVerdict(ctx, failed); err != nil {
+		if err := m.awaitVerdict(ctx, failedOp); err != nil {
 			return 0, err
 		}
 
@@ -150,6 +150,6 @@ func (m *Manager) mayCacheAttrs(ino meta.Ino) bool {
 	if last := m.lastOpOn[ino]; h.typ == 0 || (h.typ != meta.Dir && last != 0 && last != h.harmlessUpTo) {
 		return false
 	}
-	h.cached = true
+	h.attrsCached = true
 	return true
 }

@@ -85,50 +85,50 @@ func (m *Manager) setReplaying(on bool) {
 }
 
 func (m *Manager) redoJournal(
-	ctx context.Context, left journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
+	ctx context.Context, leftover journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
 ) error {
-	upto, sessions, err := m.journalProgress(left.Session)
+	upto, sessions, err := m.journalProgress(leftover.Session)
 	for errors.Is(err, fault.Busy) && ctx.Err() == nil { // the state is being fetched
 		pauseBeforeRetry(ctx)
-		upto, sessions, err = m.journalProgress(left.Session)
+		upto, sessions, err = m.journalProgress(leftover.Session)
 	}
 	if err != nil || upto == 0 { // 0: the session has ended cleanly
 		return err
 	}
 
-	if err := m.continueJournal(ctx, left.Session); err != nil {
+	if err := m.continueJournal(ctx, leftover.Session); err != nil {
 		return err
 	}
 
-	left.Records = mergeSlots(left.Records)
-	m.restoreLastKnown(left, files, func(n uint64) bool { return n <= upto })
-	newest := newestRecords(left, files)
-	changed, marked, err := m.inodesChangedByOthers(left, sessions, files)
+	leftover.Records = mergeSlots(leftover.Records)
+	m.restoreLastKnown(leftover, files, func(n uint64) bool { return n <= upto })
+	newestRecordPos := newestRecords(leftover, files)
+	changedByOthers, journalMarked, err := m.inodesChangedByOthers(leftover, sessions, files)
 	if err != nil {
 		return err
 	}
 
-	keep := meta.SetAttr{Mask: meta.KillPriv} // of the attributes of a commit, if its file was changed
-	if marked {
-		keep.Mask |= meta.SetRights // the log checks them, like ops that only set attributes
+	keptAttrs := meta.SetAttr{Mask: meta.KillPriv} // of the attributes of a commit, if its file was changed
+	if journalMarked {
+		keptAttrs.Mask |= meta.SetRights // the log checks them, like ops that only set attributes
 	}
 
-	m.redoCopies(ctx, left, files)
+	m.redoCopies(ctx, leftover, files)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 
-	batch := redoBatch{manager: m, sessions: sessions, batch: meta.Batch{For: left.Session, Upto: upto}}
-	if err := batch.copyFailedOps(ctx, left); err != nil {
+	batch := redoBatch{manager: m, sessions: sessions, batch: meta.Batch{For: leftover.Session, Upto: upto}}
+	if err := batch.copyFailedOps(ctx, leftover); err != nil {
 		return err
 	}
 
-	for pos, rec := range left.Records {
+	for pos, rec := range leftover.Records {
 		if rec.Kind == KindOp {
 			n, op, err := readOp(rec)
-			ino, only := attrsOf(op)
-			if c, ok := op.(meta.Commit); ok && changed[ino] {
-				c.Attrs.Mask &= keep.Mask
+			ino, attrsOnly := attrsOf(op)
+			if c, ok := op.(meta.Commit); ok && changedByOthers[ino] {
+				c.Attrs.Mask &= keptAttrs.Mask
 				op = c
 			}
 
@@ -142,7 +142,7 @@ func (m *Manager) redoJournal(
 				return batch.send(ctx)
 			case err != nil:
 				err = batch.skipOp(ctx, n, err)
-			case only && changed[ino] && !marked:
+			case attrsOnly && changedByOthers[ino] && !journalMarked:
 				err = batch.skipOp(ctx, n,
 					fault.New("redo", fault.Conflict, "%s was changed by another mount since", meta.Describe(op)))
 			default:
@@ -155,7 +155,7 @@ func (m *Manager) redoJournal(
 		}
 
 		ino, kept := files.FileOf(rec)
-		if !kept || pos < newest[ino] || skip(rec) {
+		if !kept || pos < newestRecordPos[ino] || skip(rec) {
 			continue
 		}
 
@@ -164,7 +164,7 @@ func (m *Manager) redoJournal(
 			return err
 		}
 
-		switch err := files.Redo(ctx, sessions, rec.Body, changed[ino]); fault.KindOf(err) {
+		switch err := files.Redo(ctx, sessions, rec.Body, changedByOthers[ino]); fault.KindOf(err) {
 		case fault.Stale:
 		case fault.Conflict:
 			m.copyConflictingRecord(ctx, files, rec.Body, true)
@@ -180,15 +180,16 @@ func (m *Manager) redoJournal(
 			if err != nil {
 				return err
 			}
-			batch.files++
+			batch.filesRedone++
 		}
 	}
 
 	if err := batch.send(ctx); err != nil {
 		return err
 	}
-	if batch.ops+batch.files > 0 {
-		m.opts.Log.Info("sent the changes that the last daemon had journaled", "ops", batch.ops, "files", batch.files)
+	if batch.opsSent+batch.filesRedone > 0 {
+		m.opts.Log.Info("sent the changes that the last daemon had journaled", "ops", batch.opsSent, "files",
+			batch.filesRedone)
 	}
 	return nil
 }
@@ -227,9 +228,9 @@ const otherChangeAfter = 100 * time.Millisecond
 // inodesChangedByOthers returns the inodes of a journal that another mount has changed since. For a journal from before
 // level.Homes it must also compare the clocks of the machines. Call it before anything is redone.
 func (m *Manager) inodesChangedByOthers(
-	left journal.Leftover, sessions []uint64, files FileReplayer,
+	leftover journal.Leftover, sessions []uint64, files FileReplayer,
 ) (changed map[meta.Ino]bool, marked bool, err error) {
-	ended := meta.Time(left.Ended.Add(otherChangeAfter).UnixNano())
+	ended := meta.Time(leftover.Ended.Add(otherChangeAfter).UnixNano())
 	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
@@ -239,12 +240,12 @@ func (m *Manager) inodesChangedByOthers(
 		return nil, false, err
 	}
 	marked = slices.ContainsFunc(journals, func(j meta.SessionJournalLocation) bool {
-		return j.Session == left.Session && j.Marked
+		return j.Session == leftover.Session && j.Marked
 	})
-	marks := m.Level() >= level.Homes
+	hasChangeMarks := m.Level() >= level.Homes
 	changed = map[meta.Ino]bool{}
 
-	for _, rec := range left.Records {
+	for _, rec := range leftover.Records {
 		ino, _ := files.FileOf(rec)
 		if rec.Kind == KindOp {
 			if _, op, err := readOp(rec); err == nil {
@@ -259,7 +260,7 @@ func (m *Manager) inodesChangedByOthers(
 		if err != nil && !errors.Is(err, fault.NotExist) {
 			return nil, false, err
 		}
-		changed[ino] = err == nil && ((marks && st.ChangedByOthers(sessions)) || (!marked && st.Ctime > ended))
+		changed[ino] = err == nil && ((hasChangeMarks && st.ChangedByOthers(sessions)) || (!marked && st.Ctime > ended))
 	}
 	return changed, marked, nil
 }
@@ -314,7 +315,7 @@ func (m *Manager) continueJournal(ctx context.Context, journal uint64) error {
 	m.lock()
 	defer m.mu.Unlock()
 	m.lastOp = n
-	m.applied = n
+	m.lastAppliedOp = n
 	return nil
 }
 
@@ -357,10 +358,10 @@ func readCompletedOp(rec journal.Record, logged func(op uint64) bool) (uint64, m
 // newestRecords returns an index for each file, before which its records of FileReplayer are obsolete: a later one has
 // all uncommitted bytes, or a commit in the journal completes them. Commits from before level.Homes name no record. Of
 // these, only the last of a series sets an mtime, or attributes other than KillPriv.
-func newestRecords(left journal.Leftover, files FileReplayer) map[meta.Ino]int {
+func newestRecords(leftover journal.Leftover, files FileReplayer) map[meta.Ino]int {
 	last := map[meta.Ino]int{}
 	completed := map[uint64]bool{}
-	for pos, rec := range left.Records {
+	for pos, rec := range leftover.Records {
 		if rec.Kind != KindOp {
 			continue
 		}
@@ -374,7 +375,7 @@ func newestRecords(left journal.Leftover, files FileReplayer) map[meta.Ino]int {
 		}
 	}
 
-	for pos, rec := range left.Records { // the slot of a commit may come before its record
+	for pos, rec := range leftover.Records { // the slot of a commit may come before its record
 		if ino, kept := files.FileOf(rec); kept {
 			if _, number, _ := writeback.ReadNumbers(rec.Body); completed[number] {
 				pos++
@@ -387,12 +388,12 @@ func newestRecords(left journal.Leftover, files FileReplayer) map[meta.Ino]int {
 
 // redoBatch is a batch of ops that is being filled and sent.
 type redoBatch struct {
-	manager  *Manager
-	sessions []uint64 // of the journal
-	batch    meta.Batch
-	bytes    int
-	ops      int
-	files    int
+	manager     *Manager
+	sessions    []uint64 // of the journal
+	batch       meta.Batch
+	bytes       int
+	opsSent     int
+	filesRedone int
 }
 
 func (a *redoBatch) add(ctx context.Context, n uint64, op meta.Op, bytes int) error {
@@ -458,7 +459,7 @@ func (a *redoBatch) sendAndRescue(ctx context.Context, b meta.Batch) error {
 		a.manager.reportRefused(conditional.Op, f.Err)
 	}
 
-	a.ops += len(b.Ops) - len(failures)
+	a.opsSent += len(b.Ops) - len(failures)
 	if len(refused) == 0 {
 		return nil
 	}

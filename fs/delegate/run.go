@@ -27,17 +27,17 @@ func (m *Manager) Run(ctx context.Context) error {
 	defer stop()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(finalSendTimeout, stop) })()
 
-	var others sync.WaitGroup
-	defer others.Wait()
-	others.Go(func() { m.acquireLoop(ctx) })
-	others.Go(func() { m.endInBackground(ctx) })
-	others.Go(func() { m.endTrashed(ctx) })
-	others.Go(func() { m.flushClosedLoop(ctx) })
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	workers.Go(func() { m.acquireLoop(ctx) })
+	workers.Go(func() { m.endInBackground(ctx) })
+	workers.Go(func() { m.endTrashed(ctx) })
+	workers.Go(func() { m.flushClosedLoop(ctx) })
 
-	rush := false        // somebody waits for ops behind an empty slot
-	var awaited uint64   // nobody waits for a later op
-	var resume time.Time // end of the pause after the last batch
-	warned := false      // the log has refused the last batch too
+	callerBlocked := false   // somebody waits for ops behind an empty slot
+	var lastAwaitedOp uint64 // nobody waits for a later op
+	var resumeAt time.Time   // end of the pause after the last batch
+	warned := false          // the log has refused the last batch too
 
 	for {
 		if len(m.nearLimit) > 0 { // first, because new files get no delegation while select happens to prefer work
@@ -46,30 +46,30 @@ func (m *Manager) Run(ctx context.Context) error {
 		}
 
 		select {
-		case <-m.work:
-			delay := max(batchDelay, time.Until(resume))
-			if rush {
+		case <-m.opsQueued:
+			delay := max(batchDelay, time.Until(resumeAt))
+			if callerBlocked {
 				delay = rushDelay
 			}
 			urgent, err := m.gatherOps(ctx, delay)
 			if err == nil {
 				if urgent {
-					_, awaited = m.opProgress()
+					_, lastAwaitedOp = m.opProgress()
 				}
 
 				stopped, pause, err := m.sendQueued(sendCtx, true)
-				resume = time.Now().Add(pause)
+				resumeAt = time.Now().Add(pause)
 				applied, _ := m.opProgress()
-				rush = stopped && applied < awaited
+				callerBlocked = stopped && applied < lastAwaitedOp
 				if stopped {
-					m.scheduleSlotRecheck(rush)
+					m.scheduleSlotRecheck(callerBlocked)
 				}
 
 				if err != nil && !warned {
 					m.opts.Log.Warn("local changes are not in the log yet; trying again", "err", err)
 				}
 				if warned = err != nil; warned {
-					time.AfterFunc(retryDelay, func() { clock.Wake(m.work) })
+					time.AfterFunc(retryDelay, func() { clock.Wake(m.opsQueued) })
 				}
 				continue
 			}
@@ -96,7 +96,7 @@ func (m *Manager) Run(ctx context.Context) error {
 func (m *Manager) opProgress() (applied, last uint64) {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.applied, m.lastOp
+	return m.lastAppliedOp, m.lastOp
 }
 
 // gatherOps waits for more ops to join the batch. It returns at once, with urgent set, if a caller waits for the queued
@@ -107,11 +107,11 @@ func (m *Manager) gatherOps(ctx context.Context, delay time.Duration) (urgent bo
 	for waited := delay; ; waited += batchDelay {
 		select {
 		case <-t.C:
-			if m.syncing.Load() > 0 && delay >= batchDelay && waited < syncingMax {
+			if m.activeFsyncs.Load() > 0 && delay >= batchDelay && waited < fsyncWaitMax {
 				t.Reset(batchDelay)
 				continue
 			}
-		case <-m.urgent:
+		case <-m.sendNow:
 			urgent = true
 		case <-ctx.Done():
 		}
@@ -122,15 +122,15 @@ func (m *Manager) gatherOps(ctx context.Context, delay time.Duration) (urgent bo
 // BeginFsync announces an fsync. Batches are held back until its commit is queued, because a batch in flight would
 // delay that commit by up to two round trips. The caller must call end when the fsync returns.
 func (m *Manager) BeginFsync() (end func()) {
-	m.syncing.Add(1)
-	return func() { m.syncing.Add(-1) }
+	m.activeFsyncs.Add(1)
+	return func() { m.activeFsyncs.Add(-1) }
 }
 
 // sendQueued sends the queued ops to the log, one batch at a time. It stops at an empty slot. After an error the rest
 // stays queued, and in the journal. If mayPause is set, it may leave the ops that come meanwhile, and return a pause.
 func (m *Manager) sendQueued(ctx context.Context, mayPause bool) (stopped bool, pause time.Duration, err error) {
-	if m.unsettled != nil {
-		return false, 0, m.unsettled
+	if m.unfinishedRescueErr != nil {
+		return false, 0, m.unfinishedRescueErr
 	}
 	for limit := meta.BatchMax; ; {
 		_, last := m.opProgress()
@@ -142,7 +142,7 @@ func (m *Manager) sendQueued(ctx context.Context, mayPause bool) (stopped bool, 
 		m.recallLostInodes(ctx, batch)
 		ops := make([]meta.Op, len(batch))
 		for i := range batch {
-			ops[i] = batch[i].sent
+			ops[i] = batch[i].opWithConditions
 		}
 
 		began := time.Now()
@@ -220,8 +220,8 @@ func (m *Manager) nextBatch(limit int) (batch []queuedOp, stopped bool) {
 		if stopped = m.waitsForCommit(q); stopped {
 			break
 		}
-		if m.slots.byFile[q.slot] == q.number {
-			delete(m.slots.byFile, q.slot)
+		if m.slots.byFile[q.placeholderFor] == q.number {
+			delete(m.slots.byFile, q.placeholderFor)
 		}
 		n++
 	}
@@ -236,15 +236,15 @@ func (m *Manager) nextBatch(limit int) (batch []queuedOp, stopped bool) {
 // error, and may try again. An error says that ctx or the log has ended.
 func (m *Manager) finishBatch(ctx context.Context, batch []queuedOp, failures []meta.BatchFailure) error {
 	refused := m.refusedOps(batch, failures)
-	late := m.refusedOps(batch, m.addRemovedFileFailures(failures, len(batch), func(i int) meta.Op {
+	opsToRescue := m.refusedOps(batch, m.addRemovedFileFailures(failures, len(batch), func(i int) meta.Op {
 		return batch[i].op
 	}))
-	m.rescueRefused(ctx, late, false) // a copy may wait for the queue, which only this goroutine sends
+	m.rescueRefused(ctx, opsToRescue, false) // a copy may wait for the queue, which only this goroutine sends
 	m.reportUndone(refused)
 
-	if len(late) > 0 {
+	if len(opsToRescue) > 0 {
 		if err := m.clearFailedOps(ctx, m.opts.Session, batch[len(batch)-1].number); err != nil {
-			m.unsettled = err
+			m.unfinishedRescueErr = err
 			return err
 		}
 	}
@@ -303,8 +303,8 @@ func (m *Manager) dropBatch(batch []queuedOp, refused []refusedOp) {
 	var logged []string // keys whose newest value is in the state
 
 	for _, q := range batch {
-		m.bytes -= q.bytes
-		m.fileBytes -= committedBytes(q.op)
+		m.queuedOpBytes -= q.bytes
+		m.queuedFileBytes -= committedBytes(q.op)
 		for _, k := range q.keys {
 			// A later op that is still queued may have written the key again, and its value must stay in the overlay.
 			if m.lastWriteOf[k] <= last {
@@ -327,7 +327,7 @@ func (m *Manager) dropBatch(batch []queuedOp, refused []refusedOp) {
 	}
 
 	m.overlay.Drop(logged)
-	m.undecided = slices.DeleteFunc(m.undecided, func(u undecidedOp) bool { return u.number <= last })
+	m.undecidedOps = slices.DeleteFunc(m.undecidedOps, func(u undecidedOp) bool { return u.number <= last })
 
 	for w := range m.waiters {
 		for _, r := range refused {
@@ -340,16 +340,16 @@ func (m *Manager) dropBatch(batch []queuedOp, refused []refusedOp) {
 	if m.opts.Journal != nil {
 		tickets := make([]journal.Ticket, 0, 2*len(batch))
 		for _, q := range batch {
-			tickets = append(tickets, q.ticket, q.replaced)
+			tickets = append(tickets, q.ticket, q.replacedTicket)
 		}
 		m.opts.Journal.Done(tickets...)
 	}
 
-	m.applied = last
+	m.lastAppliedOp = last
 	if len(m.queue) > 0 {
-		m.oldest = m.queue[0].queuedAt
+		m.oldestQueuedAt = m.queue[0].queuedAt
 	} else {
-		m.rescued = rescuedFileLocations{}
+		m.rescuedFiles = rescuedFileLocations{}
 	}
 	m.progress.Send()
 }
@@ -358,16 +358,16 @@ func (m *Manager) dropBatch(batch []queuedOp, refused []refusedOp) {
 func (m *Manager) waitApplied(ctx context.Context, n uint64) error {
 	for {
 		m.lock()
-		done := m.applied >= n
+		done := m.lastAppliedOp >= n
 		progress := m.progress.C()
 		hasEmptySlot := len(m.slots.byFile) > 0
 		m.mu.Unlock()
 		if done {
 			return nil
 		}
-		clock.Wake(m.urgent)
+		clock.Wake(m.sendNow)
 		if hasEmptySlot { // the sender may have stopped at an empty slot
-			clock.Wake(m.work)
+			clock.Wake(m.opsQueued)
 		}
 		if err := m.metadata.Wait(ctx, progress); err != nil {
 			return err

@@ -16,10 +16,10 @@ import (
 // this machine were lost in between, the log would have these names but not the file's bytes. So the close reserves a
 // slot in the queue for the commit. The sender pauses at the slot until the commit fills it, or slotTimeout has passed.
 
-// slotTimeout is how long an empty slot holds up later ops. It is shorter than oldestMax, so that a slot alone never
+// slotTimeout is how long an empty slot holds up later ops. It is shorter than queueAgeMax, so that a slot alone never
 // blocks new ops. It is longer than a full backlog of delayed flushes takes: slots that expire one by one would each
 // cost a batch.
-const slotTimeout = oldestMax * 7 / 8
+const slotTimeout = queueAgeMax * 7 / 8
 
 // queuedCommitPlaceholders are the empty slots in the queue. Manager.mu guards them.
 type queuedCommitPlaceholders struct {
@@ -39,12 +39,13 @@ func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 		return 0
 	}
 
-	q := queuedOp{number: m.lastOp + 1, op: placeholderOp(), sent: placeholderOp(), slot: ino, queuedAt: m.opts.Now()}
+	q := queuedOp{number: m.lastOp + 1, op: placeholderOp(), opWithConditions: placeholderOp(), placeholderFor: ino,
+		queuedAt: m.opts.Now()}
 	if m.appendToJournal(&q) != nil {
 		return 0
 	}
 
-	m.bytes += q.bytes
+	m.queuedOpBytes += q.bytes
 	m.lastOp = q.number
 	m.slots.byFile[ino] = q.number
 	m.appendToQueue(q)
@@ -66,7 +67,7 @@ func (m *Manager) freeSlots(inos ...meta.Ino) {
 	for _, ino := range inos {
 		if m.slots.byFile[ino] != 0 {
 			delete(m.slots.byFile, ino)
-			clock.Wake(m.work)
+			clock.Wake(m.opsQueued)
 		}
 	}
 }
@@ -91,26 +92,27 @@ func (m *Manager) fillSlot(ino meta.Ino, q queuedOp) {
 	slot := m.queue[i]
 	q.queuedAt = slot.queuedAt
 	q.bytes += slot.bytes
-	q.replaced = slot.ticket
+	q.replacedTicket = slot.ticket
 	m.queue[i] = q
 	delete(m.slots.byFile, ino)
-	clock.Wake(m.work)
+	clock.Wake(m.opsQueued)
 }
 
 // waitsForCommit reports whether the sender must wait for the commit in q. The caller holds mu.
 func (m *Manager) waitsForCommit(q queuedOp) bool {
-	return q.slot != 0 && m.slots.byFile[q.slot] == q.number && m.isDelegatedLocked(q.slot) &&
+	return q.placeholderFor != 0 && m.slots.byFile[q.placeholderFor] == q.number &&
+		m.isDelegatedLocked(q.placeholderFor) &&
 		m.opts.Now().Sub(q.queuedAt) < slotTimeout
 }
 
 // scheduleSlotRecheck is called when the sender has stopped at an empty slot. It makes the sender check the slot again
 // soon. If rush is true, a caller waits for ops behind the slot, and scheduleSlotRecheck also starts the delayed
 // flushes.
-func (m *Manager) scheduleSlotRecheck(rush bool) {
-	if rush {
+func (m *Manager) scheduleSlotRecheck(callerBlocked bool) {
+	if callerBlocked {
 		clock.Wake(m.slots.flushWanted)
 	}
-	time.AfterFunc(slotTimeout/8, func() { clock.Wake(m.work) })
+	time.AfterFunc(slotTimeout/8, func() { clock.Wake(m.opsQueued) })
 }
 
 // flushClosedLoop asks for the flush of closed files when somebody waits for it, until ctx ends.

@@ -23,11 +23,11 @@ const (
 func (m *Manager) awaitTrashed(ctx context.Context) []meta.Ino {
 	for waited, before := trashedPause, 0; clock.Sleep(ctx, trashedPause); waited += trashedPause {
 		m.lock()
-		inos := m.ends.trashed
+		inos := m.delegationEnds.trashedInodes
 		due := len(inos) == before || len(inos) >= trashedMax || waited >= trashedWaitMax
 		before = len(inos)
 		if due {
-			m.ends.trashed = nil
+			m.delegationEnds.trashedInodes = nil
 		}
 		m.mu.Unlock()
 		if due {
@@ -40,7 +40,7 @@ func (m *Manager) awaitTrashed(ctx context.Context) []meta.Ino {
 
 // endTrashed ends the delegations of inodes that have gone into the trash, until ctx ends.
 func (m *Manager) endTrashed(ctx context.Context) {
-	for clock.Await(ctx, m.ends.anyTrashed) {
+	for clock.Await(ctx, m.delegationEnds.anyTrashed) {
 		for part := range slices.Chunk(m.awaitTrashed(ctx), meta.ListMax-1) {
 			if claimed := m.claimForEnding(part, false); len(claimed) > 0 {
 				_ = m.endDelegations(ctx, claimed) // after an error they end when they are recalled

@@ -18,7 +18,7 @@ func (m *Manager) reportUndone(refused []refusedOp) {
 	defer v.Close()
 	var paths []string
 	for _, r := range refused {
-		if !r.awaited && !r.waits {
+		if !r.awaited && !r.callerWaits {
 			paths = append(paths, m.undonePaths(v, r.op)...)
 		}
 	}

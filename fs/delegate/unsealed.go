@@ -21,7 +21,7 @@ type UnsentFileFromEarlierBoot struct {
 }
 
 // UnsentFilesIn returns the changes in left that are not known to be committed or revoked.
-func (m *Manager) UnsentFilesIn(left journal.Leftover, files FileReplayer) ([]UnsentFileFromEarlierBoot, error) {
+func (m *Manager) UnsentFilesIn(leftover journal.Leftover, files FileReplayer) ([]UnsentFileFromEarlierBoot, error) {
 	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
@@ -29,14 +29,14 @@ func (m *Manager) UnsentFilesIn(left journal.Leftover, files FileReplayer) ([]Un
 		return nil, fault.New("rescue", fault.Busy, "there is no state")
 	}
 
-	logged, upto, err := newIsLoggedFunc(r, left.Session)
+	logged, upto, err := newIsLoggedFunc(r, leftover.Session)
 	if err != nil || upto == 0 { // 0: the session has ended cleanly, or its rescue is complete
 		return nil, err
 	}
 
-	stranded := append(uncommittedFiles(left, logged), unfinishedCopies(left)...)
+	unsentFiles := append(uncommittedFiles(leftover, logged), unfinishedCopies(leftover)...)
 	lastKnown := map[meta.Ino]meta.LastKnownFileAttrs{}
-	for _, s := range stranded {
+	for _, s := range unsentFiles {
 		if st, err := v.Stat(s.Ino); err == nil {
 			file := m.placeholderLastKnown(s.Ino)
 			file.UID = st.UID
@@ -50,28 +50,30 @@ func (m *Manager) UnsentFilesIn(left journal.Leftover, files FileReplayer) ([]Un
 	}
 
 	inState := maps.Clone(lastKnown)
-	m.replayLastKnown(lastKnown, left, files, logged)
-	for i, s := range stranded {
-		stranded[i].Label = cmp.Or(s.Label, lastKnown[s.Ino])
+	m.replayLastKnown(lastKnown, leftover, files, logged)
+	for i, s := range unsentFiles {
+		unsentFiles[i].Label = cmp.Or(s.Label, lastKnown[s.Ino])
 		if st, err := v.Stat(s.Ino); err == nil && st.Nlink > 0 { // its removal is lost, or it has a further name
-			stranded[i].Label = cmp.Or(stranded[i].Label, inState[s.Ino])
+			unsentFiles[i].Label = cmp.Or(unsentFiles[i].Label, inState[s.Ino])
 		}
 	}
 	// This mount removed them.
-	return slices.DeleteFunc(stranded, func(s UnsentFileFromEarlierBoot) bool { return s.Label.Name == "" }), nil
+	return slices.DeleteFunc(unsentFiles, func(s UnsentFileFromEarlierBoot) bool { return s.Label.Name == "" }), nil
 }
 
 // uncommittedFiles collects the changes of each file. A record is revoked as soon as its commit is queued. So a commit
 // that is not logged keeps the record, whose bytes its peers may have lost.
-func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (stranded []UnsentFileFromEarlierBoot) {
+func uncommittedFiles(
+	leftover journal.Leftover, logged func(op uint64) bool,
+) (unsentFiles []UnsentFileFromEarlierBoot) {
 	type file struct {
 		UnsentFileFromEarlierBoot
-		newest []writeback.JournaledWriteOrOp // the record that is not revoked, if any
-		number uint64
+		liveRecord []writeback.JournaledWriteOrOp // the record that is not revoked, if any
+		number     uint64
 	}
 
 	files := map[meta.Ino]*file{}
-	for at, rec := range left.Records {
+	for at, rec := range leftover.Records {
 		fileOf := func(ino meta.Ino) *file {
 			if files[ino] == nil {
 				files[ino] = &file{UnsentFileFromEarlierBoot: UnsentFileFromEarlierBoot{Key: at, Ino: ino}}
@@ -82,21 +84,21 @@ func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (stran
 		switch ino, number, _ := writeback.ReadNumbers(rec.Body); rec.Kind {
 		case writeback.KindChanges:
 			f := fileOf(ino)
-			f.newest = []writeback.JournaledWriteOrOp{{Record: rec.Body}}
+			f.liveRecord = []writeback.JournaledWriteOrOp{{Record: rec.Body}}
 			f.number = number
 		case writeback.KindRevoke:
 			if f := fileOf(ino); f.number <= number {
-				f.newest = nil
+				f.liveRecord = nil
 			}
 		case KindOp:
 			n, op := readCompletedOp(rec, logged)
 			switch o := op.(type) {
 			case meta.Commit:
 				if f := fileOf(o.Ino); !logged(n) {
-					f.Changes = append(append(f.Changes, f.newest...), writeback.JournaledWriteOrOp{Op: o})
-					f.newest = nil
+					f.Changes = append(append(f.Changes, f.liveRecord...), writeback.JournaledWriteOrOp{Op: o})
+					f.liveRecord = nil
 				} else if o.Record == f.number && !o.Partial {
-					f.newest = nil
+					f.liveRecord = nil
 				}
 			case meta.SetAttr:
 				if f := fileOf(o.Ino); o.Mask&meta.SetSize != 0 && len(f.Changes) > 0 {
@@ -108,18 +110,18 @@ func uncommittedFiles(left journal.Leftover, logged func(op uint64) bool) (stran
 
 	for _, ino := range slices.Sorted(maps.Keys(files)) {
 		f := files[ino]
-		f.Changes = append(f.Changes, f.newest...)
+		f.Changes = append(f.Changes, f.liveRecord...)
 		if len(f.Changes) > 0 {
-			stranded = append(stranded, f.UnsentFileFromEarlierBoot)
+			unsentFiles = append(unsentFiles, f.UnsentFileFromEarlierBoot)
 		}
 	}
-	return stranded
+	return unsentFiles
 }
 
 // unfinishedCopies returns the conflict copies that were not finished.
-func unfinishedCopies(left journal.Leftover) (stranded []UnsentFileFromEarlierBoot) {
-	for i, rec := range pendingCopyRecords(left) {
-		s := UnsentFileFromEarlierBoot{Key: len(left.Records) + i}
+func unfinishedCopies(leftover journal.Leftover) (unsentFiles []UnsentFileFromEarlierBoot) {
+	for i, rec := range pendingCopyRecords(leftover) {
+		s := UnsentFileFromEarlierBoot{Key: len(leftover.Records) + i}
 		if rec.Kind == kindOutdated {
 			body := readOutdated(rec).Body
 			s.Ino, _, _ = writeback.ReadNumbers(body)
@@ -131,7 +133,7 @@ func unfinishedCopies(left journal.Leftover) (stranded []UnsentFileFromEarlierBo
 				s.Changes = append(s.Changes, writeback.JournaledWriteOrOp{Op: c})
 			}
 		}
-		stranded = append(stranded, s)
+		unsentFiles = append(unsentFiles, s)
 	}
-	return stranded
+	return unsentFiles
 }

@@ -21,36 +21,36 @@ func (u UnsentCounts) Any() bool { return u.Ops+u.Files > 0 || u.Unknown }
 func CountUnsent(
 	r kv.Reader, leftovers []journal.Leftover, files FileReplayer, skip func(journal.Record) bool,
 ) (u UnsentCounts, err error) {
-	owed := map[meta.Ino]bool{}
-	for _, left := range leftovers {
-		upto, err := meta.LastAppliedOp(r, left.Session)
+	unsentFiles := map[meta.Ino]bool{}
+	for _, leftover := range leftovers {
+		upto, err := meta.LastAppliedOp(r, leftover.Session)
 		if err != nil {
 			return u, err
 		}
-		failedOps, err := meta.FailedOpsOf(r, left.Session)
+		failedOps, err := meta.FailedOpsOf(r, leftover.Session)
 		if err != nil {
 			return u, err
 		}
 
 		u.Ops += uint64(len(failedOps))
-		u.Unknown = u.Unknown || left.Gaps || (upto == 0 && len(left.Records) > 0)
-		u.Files += uint64(len(pendingCopyRecords(left)))
+		u.Unknown = u.Unknown || leftover.Gaps || (upto == 0 && len(leftover.Records) > 0)
+		u.Files += uint64(len(pendingCopyRecords(leftover)))
 
-		last := newestRecords(left, files)
-		for at, rec := range left.Records {
+		last := newestRecords(leftover, files)
+		for at, rec := range leftover.Records {
 			if rec.Kind == KindOp {
 				if n, op, err := readOp(rec); err != nil || n > upto {
 					u.Ops++
 					u.Bytes += committedBytes(op)
 				}
 			} else if ino, kept := files.FileOf(rec); kept && at >= last[ino] && !skip(rec) {
-				owed[ino] = true
+				unsentFiles[ino] = true
 				u.Bytes += int64(len(rec.Body))
 			}
 		}
 	}
 
-	u.Files += uint64(len(owed))
+	u.Files += uint64(len(unsentFiles))
 	return u, nil
 }
 

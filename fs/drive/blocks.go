@@ -46,8 +46,8 @@ func (d BlockPoolAdapter) AwaitReports(ctx context.Context, layout placement.Lay
 func (d BlockPoolAdapter) AwaitRoom(ctx context.Context, layout placement.Layout, bytes int64) error {
 	bytes = min(bytes, blockstore.MaxBlocks*blockstore.Size)
 	full, _ := d.IsFull(ctx, layout, bytes)
-	room := d.newRoomWaiter(ctx, layout, int(bytes))
-	for full && room.Await(ctx) {
+	roomWaiter := d.newRoomWaiter(ctx, layout, int(bytes))
+	for full && roomWaiter.Await(ctx) {
 		full, _ = d.IsFull(ctx, layout, bytes)
 	}
 
@@ -68,12 +68,13 @@ func (d BlockPoolAdapter) diskAway(l placement.ExtentLocation) bool {
 }
 
 func (d BlockPoolAdapter) newRoomWaiter(ctx context.Context, layout placement.Layout, bytes int) *trash.RoomWaiter {
-	loan := blockstore.OverdraftOf(ctx)
-	coming := func() bool {
-		return d.Store.deletionsWillMakeRoom(placement.WithOverdraft(d.View(), loan), layout, int64(bytes))
+	overdraftBytes := blockstore.OverdraftOf(ctx)
+	isSpaceBeingFreed := func() bool {
+		return d.Store.deletionsWillMakeRoom(placement.WithOverdraft(d.View(), overdraftBytes), layout, int64(bytes))
 	}
-	return &trash.RoomWaiter{View: d.Store.NewestFullView, Propose: d.Store.ApplyUnreleased, Refusal: &d.Store.refusal,
-		Layout: layout, Bytes: bytes, Loan: loan, Coming: coming}
+	return &trash.RoomWaiter{View: d.Store.NewestFullView, Propose: d.Store.ApplyUnreleased,
+		Refusal: &d.Store.failedEviction,
+		Layout:  layout, Bytes: bytes, Loan: overdraftBytes, Coming: isSpaceBeingFreed}
 }
 
 // Write implements vfs.BlockPool. If the drive is full, it waits while the trash gives way.

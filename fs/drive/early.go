@@ -19,10 +19,10 @@ import (
 // driver handles reads: no lease counts before Serve. StartupWriteGate refuses changes until the last daemon's journal
 // is replayed. The zero value refuses nothing. It is safe for concurrent use.
 type StartupWriteGate struct {
-	phase      atomic.Int32
-	unreplayed atomic.Bool     // see Replayed
-	server     OSMountFrontend // from the mount until Run; nil: there is no early mount
-	served     chan struct{}   // closed by Serve
+	phase         atomic.Int32
+	replayPending atomic.Bool     // see Replayed
+	server        OSMountFrontend // from the mount until Run; nil: there is no early mount
+	served        chan struct{}   // closed by Serve
 }
 
 // Phases of an early mount.
@@ -42,7 +42,7 @@ func MountEarly(
 	}
 
 	e.phase.Store(phaseWaiting)
-	e.unreplayed.Store(true)
+	e.replayPending.Store(true)
 	if c.Kernel == nil {
 		e.server, err = mountFront(ctx, c, members, log)
 	}
@@ -50,7 +50,7 @@ func MountEarly(
 }
 
 // Replayed reports whether the mount has no journal of the last daemon left to replay.
-func (g *StartupWriteGate) Replayed() bool { return !g.unreplayed.Load() }
+func (g *StartupWriteGate) Replayed() bool { return !g.replayPending.Load() }
 
 var errEarly = fault.New("change", fault.ReadOnly,
 	"this peer is starting, and the drive is read-only here until it has reached the others")
@@ -102,15 +102,15 @@ var _ disconnecter = (*fuse.Server)(nil)
 
 // BeginEarly answers requests as --when-cut-off says, until the drive can be served.
 func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*mountLifecycle, error) {
-	mounting := &mountLifecycle{GoroutineGroup: stage.NewGoroutineGroup(ctx, fail), keepMount: d.Config.KeepMount}
+	lifecycle := &mountLifecycle{GoroutineGroup: stage.NewGoroutineGroup(ctx, fail), keepMount: d.Config.KeepMount}
 	if d.FS == nil {
-		return mounting, nil
+		return lifecycle, nil
 	}
 
 	begin := func() (OSMountFrontend, error) {
 		d.beginMu.Lock()
 		defer d.beginMu.Unlock()
-		if mounting.ended || d.HandedOver.Load() {
+		if lifecycle.ended || d.HandedOver.Load() {
 			return nil, nil
 		}
 		return d.attachFront(ctx)
@@ -123,11 +123,11 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 	// An inherited mount begins only after awaitInherited, so that its programs wait for the replay.
 	if !inherited {
 		if server, err = begin(); err != nil {
-			return mounting, err
+			return lifecycle, err
 		}
 	}
 
-	mounting.Run("mount", func(ctx context.Context) (err error) {
+	lifecycle.Run("mount", func(ctx context.Context) (err error) {
 		if inherited {
 			if ready, err := d.awaitInherited(ctx); !ready {
 				return err
@@ -144,7 +144,7 @@ func (d *Mount) BeginEarly(ctx context.Context, fail context.CancelCauseFunc) (*
 		}
 		return err
 	})
-	return mounting, nil
+	return lifecycle, nil
 }
 
 // End unmounts the drive. If this peer fails and another daemon follows, the mount stays in place until that

@@ -10,14 +10,14 @@ import (
 // queueEvents keeps the changes of other mounts for inotify.
 func (d *Mount) queueEvents(cs []meta.Change) {
 	for i := range cs {
-		if d.echoes != nil && cs[i].Session != d.Store.Session.ID.Load() {
-			d.echoes.Add(&cs[i])
+		if d.inotifyQueue != nil && cs[i].Session != d.Store.Session.ID.Load() {
+			d.inotifyQueue.Add(&cs[i])
 		}
 	}
 }
 
 // Echoes reports whether this mount tells inotify of other mounts' changes.
-func (d *Mount) Echoes() bool { return d.echoes != nil }
+func (d *Mount) Echoes() bool { return d.inotifyQueue != nil }
 
 // RunEchoes does so until ctx ends. Call it after Serve: the kernel may know the names of earlier log entries from the
 // last daemon.
@@ -26,7 +26,8 @@ func (d *Mount) RunEchoes(ctx context.Context, w echo.CloseChecker) error {
 		return nil
 	}
 	front := d.Early.server.(echo.WatchedMount) // an inherited mount may not answer requests yet
-	r := echo.Replayer{Queue: d.echoes, Mount: front, State: d.Store, Writers: w, All: d.Config.Inotify == echo.All,
+	r := echo.Replayer{Queue: d.inotifyQueue, Mount: front, State: d.Store, Writers: w,
+		All:       d.Config.Inotify == echo.All,
 		Inherited: d.Early.ledger().Inherited(), Counts: &d.Echoed, Log: d.Log}
 	return r.Run(ctx)
 }

@@ -40,6 +40,6 @@ func mountFront(ctx context.Context, c Config, members *roster.Roster, log *slog
 func (d *Mount) connectFront(context.Context) (OSMountFrontend, error) {
 	s := d.Early.server.(*fuse.Server)
 	s.SetFS(d.FS)
-	s.UseEvents(d.echoes)
+	s.UseEvents(d.inotifyQueue)
 	return s, nil
 }

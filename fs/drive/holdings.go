@@ -29,7 +29,7 @@ func (d *MemberDataDependencies) EffectOfRemoval(
 	}
 	defer v.Close()
 
-	without := func(stay []cluster.PeerID) (member.RemovalDataRisk, error) {
+	riskWith := func(stay []cluster.PeerID) (member.RemovalDataRisk, error) {
 		e, err := v.EffectOfRemoving([]cluster.PeerID{id}, stay)
 		return member.RemovalDataRisk{Held: member.ExtentAndBlockCounts(e.Held),
 			Only: member.ExtentAndBlockCounts(e.Only),
@@ -38,8 +38,8 @@ func (d *MemberDataDependencies) EffectOfRemoval(
 
 	members := d.Roster.View()
 	stay, present := roster.Others(&members, id)
-	if amongAll, err = without(stay); err == nil {
-		amongPresent, err = without(present)
+	if amongAll, err = riskWith(stay); err == nil {
+		amongPresent, err = riskWith(present)
 	}
 	return amongAll, amongPresent, err
 }
@@ -133,20 +133,20 @@ func (d *MemberDataDependencies) RepairProblem(id cluster.PeerID) string {
 		return "no other peer replaces its far copies"
 	}
 
-	var stay, full []cluster.PeerID
+	var stayingPeers, fullPeers []cluster.PeerID
 	for _, p := range members.Peers {
 		if p.ID == id || !p.Counts() || p.Seen == cluster.Dead || members.Far(p.ID) {
 			continue
 		}
-		stay = append(stay, p.ID)
+		stayingPeers = append(stayingPeers, p.ID)
 		if IsFull(p) {
-			full = append(full, p.ID)
+			fullPeers = append(fullPeers, p.ID)
 		}
 	}
 
 	v := d.Store.FullView(0)
 	defer v.Close()
-	worst, err := v.ObstacleWithout(id, stay, full)
+	worst, err := v.ObstacleWithout(id, stayingPeers, fullPeers)
 	if err != nil {
 		return "cannot tell whether its copies can be replaced: " + err.Error()
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	giveUpTimeout = time.Minute     // time limit for ending all delegations before a rest
-	attendTimeout = 2 * time.Second // a resting peer that cannot catch up in this time counts as without a lease
+	giveUpTimeout  = time.Minute     // time limit for ending all delegations before a rest
+	catchUpTimeout = 2 * time.Second // a resting peer that cannot catch up in this time counts as without a lease
 )
 
 // IdlePolicy implements raft.IdlePolicy.
@@ -68,9 +68,9 @@ func (d *Mount) prepareIdle(ctx context.Context) bool {
 // Attend makes this peer's state as new as that of a mount in use, until end is called. It takes no lease.
 func (d *Mount) Attend(ctx context.Context) (end func()) {
 	return d.Store.Group.FollowPromptly(func() error {
-		short, cancel := context.WithTimeout(ctx, d.Store.Applied.Stretch(attendTimeout))
+		timeoutCtx, cancel := context.WithTimeout(ctx, d.Store.Applied.Stretch(catchUpTimeout))
 		defer cancel()
-		if err := d.Store.Applied.CatchUp(short); ctx.Err() == nil {
+		if err := d.Store.Applied.CatchUp(timeoutCtx); ctx.Err() == nil {
 			return err
 		}
 		return nil // the caller has gone, which says nothing about the cluster
@@ -90,8 +90,8 @@ func (d *Mount) watchWaking() {
 	if !d.Driver.IsWaking() {
 		return
 	}
-	if st := d.Store.Group.Status(); st.CatchUp.Active && st.Applied > d.caughtUp {
-		d.caughtUp = st.Applied
+	if st := d.Store.Group.Status(); st.CatchUp.Active && st.Applied > d.catchUpIndex {
+		d.catchUpIndex = st.Applied
 		d.Driver.CatchingUp()
 	}
 }

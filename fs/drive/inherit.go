@@ -74,7 +74,7 @@ func (d *Mount) noteTooLate(ino meta.Ino) {
 
 // checkInheritedJournal checks that the journal has all changes that the last daemon has confirmed to programs.
 func (d *Mount) checkInheritedJournal() error {
-	if len(d.Journal.Damaged()) > 0 || slices.ContainsFunc(d.unreplayed, func(l journal.Leftover) bool {
+	if len(d.Journal.Damaged()) > 0 || slices.ContainsFunc(d.unreplayedJournals, func(l journal.Leftover) bool {
 		return l.Gaps
 	}) {
 		vfs.NoteLoss(d.Early.ledger(), 0)

@@ -42,7 +42,7 @@ type LeaderDuties struct {
 	mu          sync.Mutex
 	peerReports map[cluster.PeerID]repair.PeerSyncWatermarks // reports of the peers in this term
 	reportedAt  map[uint64]time.Time                         // see lastReport
-	lapses      map[uint64]leaseLapse                        // of the sessions that have delegations and no lease
+	leaseLapses map[uint64]leaseLapse                        // of the sessions that have delegations and no lease
 }
 
 // NewTerm forgets all reports. It is called when this peer becomes the leader or stops leading.
@@ -51,7 +51,7 @@ func (l *LeaderDuties) NewTerm() {
 	defer l.mu.Unlock()
 	l.peerReports = map[cluster.PeerID]repair.PeerSyncWatermarks{}
 	l.reportedAt = map[uint64]time.Time{}
-	l.lapses = nil
+	l.leaseLapses = nil
 }
 
 // HandleReport processes a peer's report on the leader.
@@ -111,7 +111,7 @@ func (l *LeaderDuties) ResetSilence() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.reportedAt)
-	l.lapses = nil
+	l.leaseLapses = nil
 }
 
 // leaselessSessions returns the sessions whose leases have certainly ended, so that their mounts answer nothing any
@@ -163,15 +163,15 @@ func (l *LeaderDuties) expireSessions(ctx context.Context, sessions []state.Sess
 			timeout = min(timeout, l.Stretch(lockExpiry))
 		}
 
-		silent := time.Since(l.lastReport(s.ID))
-		ends := silent >= timeout
-		if !ends && silent >= l.Stretch(contendedExpiry) && slices.Contains(leaseless, s.ID) {
+		silence := time.Since(l.lastReport(s.ID))
+		expired := silence >= timeout
+		if !expired && silence >= l.Stretch(contendedExpiry) && slices.Contains(leaseless, s.ID) {
 			var err error
-			if ends, err = l.hasLiveWaiter(s.ID, leaseless); err != nil {
+			if expired, err = l.hasLiveWaiter(s.ID, leaseless); err != nil {
 				return err
 			}
 		}
-		if !ends {
+		if !expired {
 			continue
 		}
 

@@ -58,10 +58,10 @@ func (l *LeaderDuties) expiredDelegations() (expired []uint64, files []meta.EndD
 		return nil, nil, err
 	}
 	// A resting mount may wake at any time, and keeps the delegations that it gets then.
-	lost := slices.DeleteFunc(l.leaselessSessions(sessions), func(id uint64) bool {
+	leaselessHolders := slices.DeleteFunc(l.leaselessSessions(sessions), func(id uint64) bool {
 		return !slices.Contains(holders, id)
 	})
-	begun, expired := l.trackLeaseLapses(lost)
+	begun, expired := l.trackLeaseLapses(leaselessHolders)
 	for _, id := range begun {
 		inos, err := v.DelegatedUntilClose(id, meta.ListMax)
 		if err != nil {
@@ -84,15 +84,15 @@ func (l *LeaderDuties) expiredDelegations() (expired []uint64, files []meta.EndD
 // over.
 func (l *LeaderDuties) trackLeaseLapses(lost []uint64) (begun, expired []uint64) {
 	now := time.Now()
-	silent := l.Stretch(silentGrace)
-	alive := l.Stretch(aliveGrace)
+	silentLimit := l.Stretch(silentGrace)
+	aliveLimit := l.Stretch(aliveGrace)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	// The map is built anew, so a session that has its lease again gets a new grace next time.
 	lapses := map[uint64]leaseLapse{}
 	for _, id := range lost {
-		lapse, known := l.lapses[id]
+		lapse, known := l.leaseLapses[id]
 		if !known {
 			lapse.began = now
 			begun = append(begun, id)
@@ -101,10 +101,10 @@ func (l *LeaderDuties) trackLeaseLapses(lost []uint64) (begun, expired []uint64)
 			lapse.silentSince = now
 		}
 		lapses[id] = lapse
-		if now.Sub(lapse.silentSince) >= silent || now.Sub(lapse.began) >= alive {
+		if now.Sub(lapse.silentSince) >= silentLimit || now.Sub(lapse.began) >= aliveLimit {
 			expired = append(expired, id)
 		}
 	}
-	l.lapses = lapses
+	l.leaseLapses = lapses
 	return begun, expired
 }

@@ -41,13 +41,13 @@ type LogReplicaWaiter struct {
 	CutOff  func() error
 	Stretch func(time.Duration) time.Duration
 
-	mu      sync.Mutex
-	lagging map[cluster.PeerID]logLag
+	mu        sync.Mutex
+	lagByPeer map[cluster.PeerID]logLag
 }
 
 // logLag says how long a peer has been awaited while its log ended with the same entry.
 type logLag struct {
-	last      uint64
+	lastIndex uint64
 	waited    time.Duration
 	checkedAt time.Time
 }
@@ -71,15 +71,15 @@ func (l *LogReplicaWaiter) await(
 	ctx context.Context, index uint64, skip []cluster.PeerID, enough func([]cluster.PeerID) bool,
 ) (bool, error) {
 	status := l.Log.Status()
-	have := []cluster.PeerID{status.Self}
+	holders := []cluster.PeerID{status.Self}
 
 	// The entry is committed, so the only voter has it.
 	if len(status.Voters) == 1 && status.Voters[0] != status.Self {
-		have = append(have, status.Voters[0])
+		holders = append(holders, status.Voters[0])
 	}
 
 	// A commit proves that some majority has the entry. If each majority is enough, no peer has to be asked.
-	if enough(have) ||
+	if enough(holders) ||
 		(!status.Joint && len(status.Voters)%2 == 1 && everyMajoritySuffices(status.Self, status.Voters, enough)) {
 		return true, nil
 	}
@@ -91,7 +91,7 @@ func (l *LogReplicaWaiter) await(
 	}
 
 	peers := l.Members().Peers
-	asked := 0
+	requestCount := 0
 	answers := make(chan answer, len(peers))
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -100,8 +100,8 @@ func (l *LogReplicaWaiter) await(
 
 	// All other storing peers are asked at once, and the first answers that suffice end the wait.
 	for _, p := range peers {
-		if p.Awaited() && !slices.Contains(have, p.ID) && !slices.Contains(skip, p.ID) {
-			asked++
+		if p.Awaited() && !slices.Contains(holders, p.ID) && !slices.Contains(skip, p.ID) {
+			requestCount++
 			wg.Go(func() {
 				has, err := l.awaitPeer(ctx, p.ID, index, status)
 				answers <- answer{p.ID, has, err}
@@ -110,13 +110,13 @@ func (l *LogReplicaWaiter) await(
 	}
 
 	var err error
-	for range asked {
+	for range requestCount {
 		a := <-answers
 		err = cmp.Or(err, a.err)
 		if !a.has {
 			continue
 		}
-		if have = append(have, a.peer); enough(have) {
+		if holders = append(holders, a.peer); enough(holders) {
 			return true, nil
 		}
 	}
@@ -133,14 +133,14 @@ func (l *LogReplicaWaiter) awaitPeer(
 	for pause := time.Millisecond; !l.isAway(id); pause = min(2*pause, logPollMax) {
 		var last uint64
 		if status.Leading {
-			short, cancel := context.WithTimeout(ctx, pause)
-			last, err = l.Log.AwaitMatch(short, id, index)
+			waitCtx, cancel := context.WithTimeout(ctx, pause)
+			last, err = l.Log.AwaitMatch(waitCtx, id, index)
 			cancel()
 			has = last >= index
 		} else {
-			short, cancel := context.WithTimeout(ctx, timeout)
-			last, has, err = l.queryTail(short, id, index, term)
-			if short.Err() != nil {
+			queryCtx, cancel := context.WithTimeout(ctx, timeout)
+			last, has, err = l.queryTail(queryCtx, id, index, term)
+			if queryCtx.Err() != nil {
 				timeout = min(2*timeout, l.Stretch(logStuckAfter))
 			}
 			cancel()
@@ -197,7 +197,7 @@ func (l *LogReplicaWaiter) queryTail(
 // wouldSkip reports whether an fsync would do without the log of a peer now.
 func (l *LogReplicaWaiter) wouldSkip(id cluster.PeerID) bool {
 	l.mu.Lock()
-	waited := l.lagging[id].waited
+	waited := l.lagByPeer[id].waited
 	l.mu.Unlock()
 	return waited >= l.Stretch(logStuckAfter) || l.isAway(id)
 }
@@ -214,24 +214,24 @@ func (l *LogReplicaWaiter) noteLag(id cluster.PeerID, last uint64) bool {
 	limit := l.Stretch(logStuckAfter)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if lag, ok := l.lagging[id]; ok && (last == 0 || last == lag.last) {
+	if lag, ok := l.lagByPeer[id]; ok && (last == 0 || last == lag.lastIndex) {
 		if pause := time.Since(lag.checkedAt); pause < 2*limit { // after a longer one, nobody has waited meanwhile
 			lag.waited += pause
 		}
 		lag.checkedAt = time.Now()
-		l.lagging[id] = lag
+		l.lagByPeer[id] = lag
 		return lag.waited >= limit
 	}
 
-	if l.lagging == nil {
-		l.lagging = map[cluster.PeerID]logLag{}
+	if l.lagByPeer == nil {
+		l.lagByPeer = map[cluster.PeerID]logLag{}
 	}
-	l.lagging[id] = logLag{last: last, checkedAt: time.Now()}
+	l.lagByPeer[id] = logLag{lastIndex: last, checkedAt: time.Now()}
 	return false
 }
 
 func (l *LogReplicaWaiter) clearLag(id cluster.PeerID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.lagging, id)
+	delete(l.lagByPeer, id)
 }

@@ -47,13 +47,13 @@ func (wvlp WriteViaLogPolicy) Seal(
 		return nil, extent.Extent{}
 	}
 
-	meets, awaited := wvlp.logMeetsLayout(layout)
-	if n, err := wvlp.loggedBlocks(); err != nil || n >= meta.LoggedMax || !meets {
+	meetsLayout, needsSecondLog := wvlp.logMeetsLayout(layout)
+	if n, err := wvlp.loggedBlocks(); err != nil || n >= meta.LoggedMax || !meetsLayout {
 		return nil, extent.Extent{}
 	}
 
 	x, piece := wvlp.Pool.SealForLog(data, owner, layout)
-	if awaited && slices.ContainsFunc(piece.Location.Peers, wvlp.Logs.wouldSkip) {
+	if needsSecondLog && slices.ContainsFunc(piece.Location.Peers, wvlp.Logs.wouldSkip) {
 		return nil, extent.Extent{}
 	}
 	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
@@ -109,13 +109,13 @@ func everyMajoritySuffices(self cluster.PeerID, voters []cluster.PeerID, enough 
 			continue
 		}
 
-		have := []cluster.PeerID{self}
+		holders := []cluster.PeerID{self}
 		for i, p := range voters {
 			if set>>i&1 == 1 && p != self {
-				have = append(have, p)
+				holders = append(holders, p)
 			}
 		}
-		if !enough(have) {
+		if !enough(holders) {
 			return false
 		}
 	}

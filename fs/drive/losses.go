@@ -20,7 +20,7 @@ const markInterval = time.Second
 type atRiskFileMarkers struct {
 	mu                sync.Mutex
 	inheritedReported bool // the marks of the last daemon have been reported
-	final             bool // the stop has taken them over
+	frozenByStop      bool // the stop has taken them over
 	paths             map[uint64]string
 }
 
@@ -47,23 +47,23 @@ func (d *Mount) reportEarlierLosses() {
 	}
 
 	if !d.continuesEarlierUse() { // otherwise this daemon has inherited all bytes
-		lost, late := d.FS.LostFiles()
-		d.reportEarlierRefusals(late)
-		lost = slices.DeleteFunc(slices.Clone(lost), func(ino uint64) bool {
+		lostFiles, refusedFiles := d.FS.LostFiles()
+		d.reportEarlierRefusals(refusedFiles)
+		lostFiles = slices.DeleteFunc(slices.Clone(lostFiles), func(ino uint64) bool {
 			_, known := marked[ino]
 			return known || d.isTemporary(meta.Ino(ino))
 		})
-		lost = slices.AppendSeq(lost, maps.Keys(marked))
-		slices.Sort(lost)
-		for _, ino := range slices.Compact(lost) {
+		lostFiles = slices.AppendSeq(lostFiles, maps.Keys(marked))
+		slices.Sort(lostFiles)
+		for _, ino := range slices.Compact(lostFiles) {
 			d.reportLostWrites(d.pathOr(meta.Ino(ino), marked[ino]), "this peer stopped before it could store them")
 		}
 	}
 
-	d.risks.mu.Lock()
-	defer d.risks.mu.Unlock()
-	d.risks.inheritedReported = true
-	d.risks.paths = marked
+	d.atRiskMarkers.mu.Lock()
+	defer d.atRiskMarkers.mu.Unlock()
+	d.atRiskMarkers.inheritedReported = true
+	d.atRiskMarkers.paths = marked
 }
 
 // reportEarlierRefusals names the files whose changes the log has refused after a crash. The daemon that learned of it
@@ -105,13 +105,13 @@ func (d *Mount) markAtRisk(files []meta.Ino, stop bool) {
 		paths[uint64(ino)] = d.pathOf(ino)
 	}
 
-	r := &d.risks
+	r := &d.atRiskMarkers
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.inheritedReported || (r.final && !stop) {
+	if !r.inheritedReported || (r.frozenByStop && !stop) {
 		return
 	}
-	r.final = stop
+	r.frozenByStop = stop
 	if maps.Equal(paths, r.paths) {
 		return
 	}

@@ -37,30 +37,30 @@ type Mount struct {
 	// for a name in Config.MountAs
 	FindPerson func(ctx context.Context, name string) (*mount.WindowsUserIdentity, error)
 
-	FS          *vfs.FS           // nil without a mount
-	Delegations *delegate.Manager // likewise
-	Journal     *journal.Journal
-	unreplayed  []journal.Leftover // journals of this peer's earlier daemons, until they are replayed
-	Redone      atomic.Uint64      // the log index after that replay
+	FS                 *vfs.FS           // nil without a mount
+	Delegations        *delegate.Manager // likewise
+	Journal            *journal.Journal
+	unreplayedJournals []journal.Leftover // journals of this peer's earlier daemons, until they are replayed
+	Redone             atomic.Uint64      // the log index after that replay
 
 	countOnce  sync.Once
 	needsMount bool // there is no mount, and the journal may have unsent changes; set by countOnce
 
-	echoes *echo.Queue // nil unless Config.Inotify is on
-	Echoed echo.ReplayCounts
+	inotifyQueue *echo.Queue // nil unless Config.Inotify is on
+	Echoed       echo.ReplayCounts
 
 	Ending         atomic.Bool // the peer is stopping
 	Unmounted      atomic.Bool // the mount ended while this peer served
 	markedReadOnly atomic.Bool // the mount is marked read-only
 	cutOffReported bool        // used only by Watch: the loss of the cluster was reported
 
-	caughtUp     uint64 // likewise: see watchWaking
+	catchUpIndex uint64 // likewise: see watchWaking
 	watchedIndex uint64 // likewise: the applied index at its last call
 
-	stop  stopState
-	risks atRiskFileMarkers
+	stop          stopState
+	atRiskMarkers atRiskFileMarkers
 
-	returnsBy atomic.Int64 // see wasRecentlyOffline
+	reconnectDeadline atomic.Int64 // see wasRecentlyOffline
 
 	HandedOver      atomic.Bool // the next daemon continues the mount, so this one leaves it and the session alone
 	awaitsSuccessor atomic.Bool // the mount has ended, and the next daemon makes a new one

@@ -60,7 +60,7 @@ func OpenMount(deps MountDeps, files vfs.Options) (_ *Mount, err error) {
 		return d, nil
 	}
 
-	d.Journal, d.unreplayed, err = journal.Open(deps.Data.PartPath("journal"), deps.Store.Session.ID.Load(),
+	d.Journal, d.unreplayedJournals, err = journal.Open(deps.Data.PartPath("journal"), deps.Store.Session.ID.Load(),
 		journal.Options{Cipher: deps.Data.Cipher, Disabling: deps.Early.ledger().Invalidate})
 	if err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func OpenMount(deps MountDeps, files vfs.Options) (_ *Mount, err error) {
 	}
 
 	if c := deps.Config; len(c.Echo) > 0 && (c.Inotify == echo.Watched || c.Inotify == echo.All) {
-		d.echoes = echo.NewQueue()
+		d.inotifyQueue = echo.NewQueue()
 	}
 
 	d.Delegations = d.newDelegations()

@@ -78,10 +78,10 @@ func (d *Mount) wasRecentlyOffline() bool {
 	if !d.Driver.Serves() || d.Net.IsSilent(d.Store.Group.Status().Leader) {
 		d.noteOffline()
 	}
-	return clock.Boot() < time.Duration(d.returnsBy.Load())
+	return clock.Boot() < time.Duration(d.reconnectDeadline.Load())
 }
 
-func (d *Mount) noteOffline() { d.returnsBy.Store(int64(clock.Boot() + reconnectTimeout)) }
+func (d *Mount) noteOffline() { d.reconnectDeadline.Store(int64(clock.Boot() + reconnectTimeout)) }
 
 // worthAwaiting reports whether p is not known to be dead, or is the only voter, for which all calls wait anyway.
 func worthAwaiting(v cluster.View, p cluster.Peer) bool {

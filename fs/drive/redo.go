@@ -31,22 +31,22 @@ func (d *Mount) replayJournals(ctx context.Context) error {
 		d.Events.Add("journal damaged", loss)
 	}
 
-	if len(d.unreplayed) > 0 {
+	if len(d.unreplayedJournals) > 0 {
 		skip, err := d.revokedRecords(ctx)
 		if err != nil {
 			return err
 		}
-		if err := d.Delegations.Redo(context.WithValue(ctx, replayCtxKey{}, true), d.unreplayed, d.FS,
+		if err := d.Delegations.Redo(context.WithValue(ctx, replayCtxKey{}, true), d.unreplayedJournals, d.FS,
 			skip); err != nil {
 			return err
 		}
-		d.unreplayed = nil
+		d.unreplayedJournals = nil
 	}
 
 	if err := d.Journal.Forget(); err != nil { // keep the files but do not replay them, because the state forbids it
 		d.Log.Warn("cannot delete redone journal files", "dir", d.Data.PartPath("journal"), "err", err)
 	}
-	d.Early.unreplayed.Store(false)
+	d.Early.replayPending.Store(false)
 	return d.forgetJournals(ctx)
 }
 
@@ -57,7 +57,7 @@ func (d *Mount) revokedRecords(ctx context.Context) (func(journal.Record) bool, 
 		return nil, err
 	}
 	defer v.Close()
-	return vfs.RevokedRecords(d.unreplayed, v)
+	return vfs.RevokedRecords(d.unreplayedJournals, v)
 }
 
 // awaitFullView returns the newest state, as soon as there is one.

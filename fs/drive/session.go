@@ -28,7 +28,7 @@ func (d *Mount) RenewSessionIfEnded(ctx context.Context, renewed func(session ui
 	// Before the start, the last daemon's journal must be replayed first.
 	mayBeginJournal := d.Delegations != nil && d.Started.Load()
 	session := d.Store.Session
-	short, cancel := context.WithTimeout(ctx, statelog.OpenTimeout)
+	openCtx, cancel := context.WithTimeout(ctx, statelog.OpenTimeout)
 	defer cancel()
 
 	sessions, err := d.Store.Sessions()
@@ -40,9 +40,9 @@ func (d *Mount) RenewSessionIfEnded(ctx context.Context, renewed func(session ui
 	}
 	if slices.ContainsFunc(sessions, func(s state.Session) bool { return s.ID == session.ID.Load() }) {
 		session.Asked = time.Time{}
-		d.regainLocks(short)
+		d.regainLocks(openCtx)
 		if mayBeginJournal && !d.Delegations.HasJournal(session.ID.Load()) {
-			if err := d.beginJournal(short); err != nil {
+			if err := d.beginJournal(openCtx); err != nil {
 				d.Log.Warn("cannot register the journal yet", "err", err)
 			}
 		}
@@ -76,19 +76,19 @@ func (d *Mount) RenewSessionIfEnded(ctx context.Context, renewed func(session ui
 	}
 
 	open := state.OpenSession{Peer: d.ID.ID(), Incarnation: session.Number}
-	raw, err := d.Store.Group.RenewSession(short, id, state.Encode(open))
+	raw, err := d.Store.Group.RenewSession(openCtx, id, state.Encode(open))
 	if err == nil {
 		_, err = state.DecodeResult(raw)
 	}
 	if errors.Is(err, fault.Busy) { // its entry was full
-		_, err = d.Store.Propose(short, open)
+		_, err = d.Store.Propose(openCtx, open)
 	}
 
 	if err == nil {
-		d.regainLocks(short)
+		d.regainLocks(openCtx)
 	}
 	if err == nil && mayBeginJournal {
-		err = d.beginJournal(short)
+		err = d.beginJournal(openCtx)
 	}
 	if err != nil {
 		d.Log.Warn("cannot open the session yet", "err", err)

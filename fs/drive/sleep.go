@@ -26,9 +26,9 @@ const (
 	leasedWait   = time.Second
 	unleasedWait = 100 * time.Millisecond
 
-	hastenDuration = 500 * time.Millisecond // renewed at each poll
-	sleptMin       = 500 * time.Millisecond // if the two clocks differ by more, the machine was suspended
-	frozenMin      = 10 * time.Second       // a longer pause is a failed suspension: the kernel gives up after 20 s
+	skipLeaseWaitFor = 500 * time.Millisecond // renewed at each poll
+	suspendGapMin    = 500 * time.Millisecond // if the two clocks differ by more, the machine was suspended
+	freezeGapMin     = 10 * time.Second       // a longer pause is a failed suspension: the kernel gives up after 20 s
 )
 
 // blockedRequestAborter is an OSMountFrontend whose waiting requests keep the machine awake.
@@ -41,8 +41,8 @@ type blockedRequestAborter interface {
 type SuspendHandler struct {
 	Mounted *Mount
 
-	stop   context.CancelFunc // ends abortBlockedRequests; nil before the first Sleep
-	ending sync.WaitGroup
+	stopAborting context.CancelFunc // ends abortBlockedRequests; nil before the first Sleep
+	aborterDone  sync.WaitGroup
 }
 
 var _ suspend.SleepWakeListener = (*SuspendHandler)(nil)
@@ -53,39 +53,41 @@ func (s *SuspendHandler) Sleep(ctx context.Context) {
 	s.Wake()
 	d := s.Mounted
 	front := d.front()
-	limited, cancel := context.WithTimeout(ctx, sleepFlushTimeout)
+	flushCtx, cancel := context.WithTimeout(ctx, sleepFlushTimeout)
 	defer cancel()
 	if front == nil {
-		d.promiseNoWriters(limited)
+		d.promiseNoWriters(flushCtx)
 		return
 	}
 
 	d.Log.Info("this machine is about to be suspended")
 	flushed := make(chan struct{})
-	quiet := make(chan struct{})
+	readyToSleep := make(chan struct{})
 	if e, ok := front.(blockedRequestAborter); ok {
-		ctx, s.stop = context.WithTimeout(ctx, suspend.SleepTimeout)
-		s.ending.Go(func() { d.abortBlockedRequests(ctx, e, flushed, sync.OnceFunc(func() { close(quiet) })) })
+		ctx, s.stopAborting = context.WithTimeout(ctx, suspend.SleepTimeout)
+		s.aborterDone.Go(func() {
+			d.abortBlockedRequests(ctx, e, flushed, sync.OnceFunc(func() { close(readyToSleep) }))
+		})
 	} else {
-		close(quiet)
+		close(readyToSleep)
 	}
 
-	d.flushBeforeSleep(limited)
-	d.promiseNoWriters(limited)
+	d.flushBeforeSleep(flushCtx)
+	d.promiseNoWriters(flushCtx)
 	if err := d.Journal.Sync(); err != nil { // the battery may run out
 		d.Log.Warn("cannot sync the journal", "err", err)
 	}
 
 	close(flushed)
-	<-quiet
+	<-readyToSleep
 }
 
 // Wake implements suspend.SleepWakeListener.
 func (s *SuspendHandler) Wake() {
-	if s.stop != nil {
-		s.stop()
+	if s.stopAborting != nil {
+		s.stopAborting()
 	}
-	s.ending.Wait()
+	s.aborterDone.Wait()
 }
 
 func (d *Mount) flushBeforeSleep(ctx context.Context) {
@@ -140,28 +142,28 @@ func (d *Mount) abortBlockedRequests(
 	defer d.Driver.SkipLeaseWait(0)
 	began := time.Now()
 	beganBoot := clock.Boot()
-	for last, released := began, false; clock.Sleep(ctx, sleepPoll); {
+	for lastPoll, readyCalled := began, false; clock.Sleep(ctx, sleepPoll); {
 		now := time.Now()
 		elapsed := now.Sub(began)
 
 		// The boot clock goes on during a suspension, and the monotonic clock does not.
-		if clock.Boot()-beganBoot-time.Since(began) > sleptMin || now.Sub(last) > frozenMin {
+		if clock.Boot()-beganBoot-time.Since(began) > suspendGapMin || now.Sub(lastPoll) > freezeGapMin {
 			return
 		}
 
-		last = now
-		d.Driver.SkipLeaseWait(hastenDuration)
-		var before time.Time
+		lastPoll = now
+		d.Driver.SkipLeaseWait(skipLeaseWaitFor)
+		var abortCutoff time.Time
 		switch {
-		case WhenCutOff(d.Config.WhenCutOff) == coherence.Wait, !released && elapsed < sleepFlushTimeout:
+		case WhenCutOff(d.Config.WhenCutOff) == coherence.Wait, !readyCalled && elapsed < sleepFlushTimeout:
 		case d.Driver.Serves() || d.cutOffElapsed(): // no request waits for the lease
-			before = now.Add(-leasedWait)
+			abortCutoff = now.Add(-leasedWait)
 		default:
-			before = now.Add(-unleasedWait)
+			abortCutoff = now.Add(-unleasedWait)
 		}
 
-		waiting := front.EndWaits(before)
-		if released || (waiting > 0 && elapsed < sleepFlushTimeout+sleepReplyTimeout) {
+		waiting := front.EndWaits(abortCutoff)
+		if readyCalled || (waiting > 0 && elapsed < sleepFlushTimeout+sleepReplyTimeout) {
 			continue
 		}
 
@@ -170,7 +172,7 @@ func (d *Mount) abortBlockedRequests(
 			if waiting > 0 {
 				d.Log.Warn("programs wait for the drive, and may keep this machine awake", "requests", waiting)
 			}
-			released = true
+			readyCalled = true
 			ready()
 		default:
 		}

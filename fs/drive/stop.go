@@ -30,11 +30,11 @@ type UnsentAtStop struct {
 type stopState struct {
 	refusesChanges atomic.Bool
 
-	mu         sync.Mutex
-	inProgress bool // the stop has begun, and the state is still open
-	ended      bool
-	dropped    []uint64 // files that had lost bytes before the stop
-	last       UnsentAtStop
+	mu            sync.Mutex
+	inProgress    bool // the stop has begun, and the state is still open
+	ended         bool
+	droppedBefore []uint64 // files that had lost bytes before the stop
+	lastUnsent    UnsentAtStop
 }
 
 var errStopping = fault.New("change", fault.ReadOnly, "this peer is stopping")
@@ -54,21 +54,21 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 		return func() {}
 	}
 
-	running, stopped := context.WithCancel(context.Background())
+	runningCtx, cancel := context.WithCancel(context.Background())
 	var sealing sync.WaitGroup
 	sealing.Go(func() {
 		select {
 		case <-ctx.Done():
-		case <-running.Done():
+		case <-runningCtx.Done():
 		}
 
 		dropped, _ := d.Journal.Dropped(time.Time{})
 		d.stop.mu.Lock()
 		d.stop.inProgress = true
-		d.stop.dropped = dropped
+		d.stop.droppedBefore = dropped
 		d.stop.mu.Unlock()
 
-		if clock.Sleep(running, sealAfter) {
+		if clock.Sleep(runningCtx, sealAfter) {
 			d.stop.refusesChanges.Store(true)
 			if err := d.Journal.Seal(); err != nil {
 				d.Log.Error("cannot seal the journal", "err", err)
@@ -77,7 +77,7 @@ func (d *Mount) SealInTime(ctx context.Context) (end func()) {
 	})
 
 	return func() {
-		stopped()
+		cancel()
 		sealing.Wait()
 		d.UnsentAtStop()
 		d.stop.mu.Lock()
@@ -97,26 +97,27 @@ func (d *Mount) UnsentAtStop() UnsentAtStop {
 		bytes, atRisk := d.FS.Unsent()
 		queued := d.Delegations.Status()
 		bytes += queued.Bytes
-		s.last = UnsentAtStop{Bytes: bytes, Changes: max(d.Journal.Live(), queued.Queue)}
+		s.lastUnsent = UnsentAtStop{Bytes: bytes, Changes: max(d.Journal.Live(), queued.Queue)}
 		if !d.Early.Replayed() {
 			u := d.Unsent()
-			s.last.Bytes = max(bytes, u.Bytes)
-			s.last.Changes += int(u.Ops + u.Files)
+			s.lastUnsent.Bytes = max(bytes, u.Bytes)
+			s.lastUnsent.Changes += int(u.Ops + u.Files)
 		}
 
 		dropped, _ := d.Journal.Dropped(time.Time{})
 		for _, ino := range dropped {
-			if !slices.Contains(s.dropped, ino) && !slices.Contains(atRisk, meta.Ino(ino)) {
+			if !slices.Contains(s.droppedBefore, ino) && !slices.Contains(atRisk, meta.Ino(ino)) {
 				atRisk = append(atRisk, meta.Ino(ino))
 			}
 		}
 		atRisk = slices.DeleteFunc(atRisk, d.isTemporary)
-		s.last.Lost = len(atRisk) + len(d.FS.PendingCopies())
+		s.lastUnsent.Lost = len(atRisk) + len(d.FS.PendingCopies())
 		d.markAtRisk(atRisk, true)
 	}
 
-	s.last.Sealed = d.FS == nil || d.Journal.Sealed() || (s.ended && s.last.Changes == 0 && s.last.Bytes == 0)
-	return s.last
+	s.lastUnsent.Sealed = d.FS == nil || d.Journal.Sealed() ||
+		(s.ended && s.lastUnsent.Changes == 0 && s.lastUnsent.Bytes == 0)
+	return s.lastUnsent
 }
 
 // isTemporary reports whether a file would have ended with the mount anyway.

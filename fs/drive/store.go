@@ -29,9 +29,9 @@ type MetaStore struct {
 	Census  meta.RedundancySummaryCache
 	History meta.SnapshotChangeTracker
 
-	TrashSize trash.SizeEstimator
-	Forecast  trash.UsageForecast
-	refusal   trash.FailedEvictionCache
+	TrashSize      trash.SizeEstimator
+	Forecast       trash.UsageForecast
+	failedEviction trash.FailedEvictionCache
 }
 
 var (

@@ -125,7 +125,7 @@ func (f *LogSubscriber) OnReset(index uint64) {
 	}
 
 	f.Mounted.Driver.Reset(index)
-	f.Mounted.echoes.NoteLoss()
+	f.Mounted.inotifyQueue.NoteLoss()
 	if f.Mounted.FS != nil {
 		f.Mounted.FS.Reset()
 	}

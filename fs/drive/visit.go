@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	visitBytes = 32 << 20               // a visit's limit on unflushed bytes, and on those read ahead
-	visitPoll  = 250 * time.Millisecond // between its checks of the cluster
-	recallPoll = 20 * time.Millisecond  // before it repeats an op that met a delegation
+	tempFSBufferBytes = 32 << 20               // a visit's limit on unflushed bytes, and on those read ahead
+	tempFSPoll        = 250 * time.Millisecond // between its checks of the cluster
+	recallPoll        = 20 * time.Millisecond  // before it repeats an op that met a delegation
 )
 
 // WithTempFS lends fn a file system on a peer without a mount. It shows all changes that have returned before the call.
@@ -24,23 +24,23 @@ const (
 // its last name. The context of fn also ends when the peer is cut off. Nothing of this visit runs after it.
 func (d *Mount) WithTempFS(ctx context.Context, fn func(context.Context, *vfs.FS) error) error {
 	defer d.Attend(ctx)()
-	var running sync.WaitGroup
-	defer running.Wait()
-	ctx, end := context.WithCancelCause(ctx)
-	defer end(errVisitOver)
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(errVisitOver)
 
-	v := &unmountedFSMetaStore{MetaStore: d.Store, visitCtx: ctx, recalls: d.Recalls}
+	store := &unmountedFSMetaStore{MetaStore: d.Store, visitCtx: ctx, recalls: d.Recalls}
 	opts := d.fsOptions
 	opts.Session = d.Store.Session.ID.Load()
-	opts.Proposer = v
-	opts.DirtyBytes = visitBytes
-	opts.FileBytes = visitBytes
-	opts.AheadBytes = visitBytes
+	opts.Proposer = store
+	opts.DirtyBytes = tempFSBufferBytes
+	opts.FileBytes = tempFSBufferBytes
+	opts.AheadBytes = tempFSBufferBytes
 	opts.Carrier = WriteViaLogPolicy{Pool: d.Pool, Store: d.Store, Logs: d.Logs}
 	opts.CutOff = func() error { return context.Cause(ctx) }
-	files := vfs.New(v, &d.Blocks.BlockPoolAdapter, v, opts)
-	running.Go(func() { end(files.Run(ctx)) })
-	running.Go(func() { end(d.watchTempFS(ctx, opts.Session)) })
+	files := vfs.New(store, &d.Blocks.BlockPoolAdapter, store, opts)
+	workers.Go(func() { cancel(files.Run(ctx)) })
+	workers.Go(func() { cancel(d.watchTempFS(ctx, opts.Session)) })
 
 	err := d.Store.CatchUp(ctx)
 	if err == nil {
@@ -57,7 +57,7 @@ var errVisitOver = fault.New("visit", fault.Closed, "")
 // watchTempFS returns when ctx ends, or with the reason why a visit cannot go on.
 func (d *Mount) watchTempFS(ctx context.Context, session uint64) error {
 	leaderSeen := clock.Boot()
-	for clock.Sleep(ctx, visitPoll) {
+	for clock.Sleep(ctx, tempFSPoll) {
 		leader := d.Store.Group.Status().Leader
 		switch {
 		case d.Store.Session.ID.Load() != session:

@@ -63,13 +63,13 @@ func (b *CachingBlockAdapter) Sync(
 func (b *CachingBlockAdapter) cachePinned(
 	ctx context.Context, p []byte, owner blockstore.ExtentOwner, stored []extent.Extent,
 ) {
-	elsewhere := func(e extent.Extent) bool { return !slices.Contains(e.Holders(), b.Self) }
-	if b.Cache == nil || !slices.ContainsFunc(stored, elsewhere) {
+	isStoredElsewhere := func(e extent.Extent) bool { return !slices.Contains(e.Holders(), b.Self) }
+	if b.Cache == nil || !slices.ContainsFunc(stored, isStoredElsewhere) {
 		return
 	}
 	covered, fits := b.Pins.Covers(b.newestView, meta.Ino(owner.Ino))
 	for _, e := range stored {
-		if covered && elsewhere(e) {
+		if covered && isStoredElsewhere(e) {
 			b.Cache.AddWritten(ctx, e.Span, p[e.Off:][:e.Span.Bytes()], !fits)
 		}
 	}

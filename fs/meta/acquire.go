@@ -27,7 +27,7 @@ func (a *opApplier) acquire(op AcquireDelegations) error {
 	if a.proposal.Session == 0 {
 		return fault.New("acquire", fault.Invalid, "no session")
 	}
-	marks, err := a.tracksLastChangers()
+	hasReplayMarks, err := a.tracksLastChangers()
 	if err != nil {
 		return err
 	}
@@ -50,13 +50,13 @@ func (a *opApplier) acquire(op AcquireDelegations) error {
 
 		n.DelegatedTo = a.proposal.Session
 		n.dirty = true
-		if marks {
-			n.replay.holder = a.proposal.Session
+		if hasReplayMarks {
+			n.lastChangers.acquirer = a.proposal.Session
 		}
 
 		// The new holder adopts the rights as they are now, so its own late ops do not yield to them.
-		if n.replay.rights != 0 {
-			n.replay.rights = a.proposal.Session
+		if n.lastChangers.rightsSetter != 0 {
+			n.lastChangers.rightsSetter = a.proposal.Session
 		}
 
 		a.change.Acquired = append(a.change.Acquired, AcquiredInode{n.Ino, n.Type == Dir})

@@ -14,7 +14,7 @@ func (a *opApplier) setAttr(op SetAttr) error {
 	if err != nil {
 		return err
 	}
-	a.subject = n
+	a.resultInode = n
 	if op.Mask&SetSize != 0 {
 		if err := a.setSize(n, op); err != nil {
 			return err
@@ -190,7 +190,7 @@ func (a *opApplier) noteWrite(n *loadedInode, at Time, bypassedCache bool) {
 	n.DataGen = a.proposal.Index
 	n.Writer = a.proposal.Session
 	a.setDataTime(n, at)
-	n.replay.noteChangeBy(a.proposal.Session)
+	n.lastChangers.noteChangeBy(a.proposal.Session)
 	n.Aside.forgetFormerName()
 }
 
@@ -198,7 +198,7 @@ func (a *opApplier) noteWrite(n *loadedInode, at Time, bypassedCache bool) {
 // ctime: a delayed flush or a batch arrives later, perhaps after a rename. Flushes can overtake each other, so the
 // latest time stays.
 func (a *opApplier) setDataTime(n *loadedInode, at Time) {
-	formatLevel, _ := a.encoder.levelIn(a.tx) // an error of the store stops the replica anyway
+	formatLevel, _ := a.inodeFormat.levelIn(a.tx) // an error of the store stops the replica anyway
 	if formatLevel < level.WayBack || at == 0 {
 		n.DataTime = 0
 		return
@@ -220,12 +220,12 @@ func (a *opApplier) setWriteTimes(n *loadedInode, mtime, now Time) {
 // A time that is further in the future than clockSkewMax was set by a program, or by a wrong clock.
 const clockSkewMax = Time(clock.SkewMax)
 
-// nextCtime returns the ctime for a change made at the time "at". It is not before "least", unless that is ahead.
-func (a *opApplier) nextCtime(least, at Time) Time {
-	if a.isFromFastClock(least, at) {
+// nextCtime returns the ctime for a change made at the time "at". It is not before "earliest", unless that is ahead.
+func (a *opApplier) nextCtime(earliest, at Time) Time {
+	if a.isFromFastClock(earliest, at) {
 		return at
 	}
-	return max(least, at)
+	return max(earliest, at)
 }
 
 // isFromFastClock reports whether a stored time is from a wrong clock, judged by a change made at the time "at". The
@@ -238,12 +238,12 @@ func (a *opApplier) isFromFastClock(stored, at Time) bool {
 	return formatLevel >= level.Safety
 }
 
-// MonotonicTime returns the time for a change made at the time "at". The result is not before the time "least", which
-// follows the previous change, because the clock of another peer may have been ahead then. A "least" that is far in the
-// future is ignored.
-func MonotonicTime(least, at Time) Time {
-	if least-at > clockSkewMax {
+// MonotonicTime returns the time for a change made at the time "at". The result is not before the time "earliest",
+// which follows the previous change, because the clock of another peer may have been ahead then. A "earliest" that is
+// far in the future is ignored.
+func MonotonicTime(earliest, at Time) Time {
+	if earliest-at > clockSkewMax {
 		return at
 	}
-	return max(least, at)
+	return max(earliest, at)
 }

@@ -26,19 +26,19 @@ func backlinkKey(i Ino, l backlink) []byte {
 }
 
 // A file with one name stores only the first 16 bits of its cursor, because the others would be the largest field of
-// its inode. Such a backlink is rough: it leads to a short range of dentries, and has roughMark in place of the other
-// bits. No real cursor has that mark, because the bit is beyond their range.
+// its inode. Such a backlink is rough: it leads to a short range of dentries, and has truncatedCursorMark in place of
+// the other bits. No real cursor has that mark, because the bit is beyond their range.
 const (
-	roughShift           = 46
-	roughMark  DirCursor = 1 << 63
+	truncatedCursorShift           = 46
+	truncatedCursorMark  DirCursor = 1 << 63
 )
 
-func (l backlink) isTruncated() bool { return l.cursor&roughMark != 0 }
+func (l backlink) isTruncated() bool { return l.cursor&truncatedCursorMark != 0 }
 
 // truncated returns the rough form of l, or l if its cursor does not fit.
 func (l backlink) truncated() backlink {
-	if l.cursor>>roughShift <= math.MaxUint16 {
-		l.cursor = l.cursor>>roughShift<<roughShift | roughMark
+	if l.cursor>>truncatedCursorShift <= math.MaxUint16 {
+		l.cursor = l.cursor>>truncatedCursorShift<<truncatedCursorShift | truncatedCursorMark
 	}
 	return l
 }
@@ -50,7 +50,7 @@ func (l backlink) appendDir(b []byte) []byte {
 
 func (l backlink) appendCursor(b []byte) []byte {
 	if l.isTruncated() {
-		return binary.BigEndian.AppendUint16(b, uint16(l.cursor>>roughShift))
+		return binary.BigEndian.AppendUint16(b, uint16(l.cursor>>truncatedCursorShift))
 	}
 	return appendUint64(b, uint64(l.cursor))
 }
@@ -63,16 +63,16 @@ func (l *backlink) readDir(d *wire.Reader) {
 
 func (l *backlink) readCursor(d *wire.Reader) {
 	if l.isTruncated() {
-		l.cursor |= DirCursor(binary.BigEndian.Uint16(d.Fixed(2))) << roughShift
+		l.cursor |= DirCursor(binary.BigEndian.Uint16(d.Fixed(2))) << truncatedCursorShift
 	} else {
-		l.cursor = DirCursor(binary.BigEndian.Uint64(d.Fixed(8))) &^ roughMark
+		l.cursor = DirCursor(binary.BigEndian.Uint64(d.Fixed(8))) &^ truncatedCursorMark
 	}
 }
 
 // findDentry returns the dentry of ino to which l leads, or one without an inode. known has the backlinks of ino,
 // because further names may be in the range of a rough one.
 func (l backlink) findDentry(r stateReader, ino Ino, known []backlink) (found storedDentry, err error) {
-	key := dentKey(l.dir, l.cursor&^roughMark)
+	key := dentKey(l.dir, l.cursor&^truncatedCursorMark)
 	if !l.isTruncated() {
 		b, _, err := r.Get(key)
 		if err == nil {
@@ -135,7 +135,7 @@ func firstName(r stateReader, n *Inode) (NameInDir, error) {
 
 // addBacklink records a name of n that has no backlink yet. It is no change for programs.
 func (a *opApplier) addBacklink(n *loadedInode, l backlink) error {
-	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Safety {
+	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.Safety {
 		return err
 	}
 

@@ -33,7 +33,7 @@ func allBacklinked(r stateReader) (bool, error) {
 
 // skipBacklinkWalk notes that a new drive has no older names.
 func (a *opApplier) skipBacklinkWalk() error {
-	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Safety {
+	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.Safety {
 		return err
 	}
 	return a.tx.Set(backlinkWalkKey, nil)

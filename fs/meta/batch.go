@@ -24,8 +24,8 @@ const triedWritesMax = state.OpWrites * 3 / 4
 // the inodes that it touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen;
 // Result.Index is 0). After an error layer is unchanged.
 func TryOp(layer *WriteLayer, session, opNumber uint64, op Op) (Result, *Change, error) {
-	a := opApplier{encoder: &inodeFormatSelector{}}
-	w := opWriteBuffer{below: layer}
+	a := opApplier{inodeFormat: &inodeFormatSelector{}}
+	w := opWriteBuffer{base: layer}
 	r, ch, err := a.tryOp(&w, session, opNumber, op)
 	if err == nil {
 		err = w.flush()
@@ -39,7 +39,7 @@ func (a *opApplier) tryOp(w *opWriteBuffer, session, opNumber uint64, op Op) (Re
 
 	// The op has no log index yet, so it gets one that is later than every real index.
 	a.begin(w, state.ProposalContext{Index: 1<<62 + opNumber, Session: session})
-	a.history.eraLoaded = true // as if there were no snapshots: only the log saves history
+	a.history.infoLoaded = true // as if there were no snapshots: only the log saves history
 	a.isTry = true
 
 	r, ch, err := applyOne(a, op)
@@ -78,11 +78,11 @@ const uptoLen = 8 // followed by the peer, by In if that is another session, or 
 
 func readJournal(session uint64, b []byte) SessionJournalLocation {
 	j := SessionJournalLocation{Session: session, In: session}
-	if named := uptoLen + len(j.Peer); len(b) >= named {
-		j.Peer = cluster.PeerID(b[uptoLen:named])
-		if len(b) > named {
-			j.In = uint64At(b, named)
-			j.Marked = len(b) > named+8
+	if peerEnd := uptoLen + len(j.Peer); len(b) >= peerEnd {
+		j.Peer = cluster.PeerID(b[uptoLen:peerEnd])
+		if len(b) > peerEnd {
+			j.In = uint64At(b, peerEnd)
+			j.Marked = len(b) > peerEnd+8
 		}
 	}
 	return j
@@ -130,13 +130,13 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		return nil, nil, err
 	}
 
-	stored, earlier := splitFailedOps(stored)
-	failedOps, failed := b.repeatedFailures(earlier)
+	stored, earlierFailedOps := splitFailedOps(stored)
+	failedOps, failures := b.repeatedFailures(earlierFailedOps)
 	if b.Upto > 0 && uint64At(stored, 0) >= b.Upto { // it was already applied under another session
-		if len(earlier) > 0 && len(b.Ops) == 0 && uint64At(stored, 0) == b.Upto {
+		if len(earlierFailedOps) > 0 && len(b.Ops) == 0 && uint64At(stored, 0) == b.Upto {
 			err = tx.Set(key, slices.Clone(stored))
 		}
-		return encodeFailures(failed), nil, err
+		return encodeFailures(failures), nil, err
 	}
 
 	ownerBytes := stored[min(uptoLen, len(stored)):]
@@ -148,8 +148,8 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 	}
 
 	// This may be inside the batch: its first ops may have come in an earlier one with an unknown outcome.
-	done := uint64At(stored, 0)
-	first := b.Upto - uint64(len(b.Ops))
+	appliedUpto := uint64At(stored, 0)
+	opNumberBase := b.Upto - uint64(len(b.Ops))
 	combined := Change{
 		Index: c.Index, Session: c.Session, Local: true, Batched: true,
 		Attrs: make([]Ino, 0, 2*len(b.Ops)), Names: make([]NameChange, 0, len(b.Ops)),
@@ -160,28 +160,28 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		return nil, nil, err
 	}
 	a := newOpApplier(tx, c)
-	writes := &opWriteBuffer{below: tx}
-	snapshots, err := readSnapshotInfo(tx) // no op of a batch changes it
+	writes := &opWriteBuffer{base: tx}
+	era, err := readSnapshotInfo(tx) // no op of a batch changes it
 	if err != nil {
 		return nil, nil, err
 	}
 
-	marks, err := a.tracksLastChangers()
+	hasReplayMarks, err := a.tracksLastChangers()
 	if err != nil {
 		return nil, nil, err
 	}
 
-	checker := conflictChecker{journal: b.For, proposer: c.Session, hasMarks: marks,
+	checker := conflictChecker{journal: b.For, proposer: c.Session, hasMarks: hasReplayMarks,
 		compareCtimes: !readJournal(b.For, stored).Marked}
-	if marks && b.For == c.Session {
+	if hasReplayMarks && b.For == c.Session {
 		j := readJournal(b.For, append(appendUint64(nil, b.Upto), ownerBytes...))
 		ownerBytes = append(appendUint64(j.Peer[:], j.In), 1)
 	}
 
 	// Each op writes into a buffer first, so that a refused op leaves no writes behind.
 	for i, op := range b.Ops {
-		opNumber := first + uint64(i) + 1
-		if b.Upto > 0 && opNumber <= done {
+		opNumber := opNumberBase + uint64(i) + 1
+		if b.Upto > 0 && opNumber <= appliedUpto {
 			continue
 		}
 
@@ -198,12 +198,12 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		if err == nil {
 			a.begin(writes, opCtx)
 			a.inBatch = true
-			a.history.era = snapshots
-			a.history.eraLoaded = true
+			a.history.snapshotInfo = era
+			a.history.infoLoaded = true
 			r, ch, err = applyOne(a, op)
 		}
 		if err != nil { // also for an error of the store: then the replica stops, whatever the answer is
-			failed = append(failed, BatchFailure{i, err})
+			failures = append(failures, BatchFailure{i, err})
 			failedOps = append(failedOps, FailedOp{opNumber, true, fault.KindOf(err)})
 			combined.ShowsEarlier = true
 			continue
@@ -225,7 +225,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 	// The journal's record keeps a repeated batch from being applied twice.
 	record := append(appendUint64(nil, b.Upto), ownerBytes...)
 	if len(failedOps) > 0 && len(record) == failedOpsOffset {
-		if formatLevel, err := a.encoder.levelIn(tx); err != nil {
+		if formatLevel, err := a.inodeFormat.levelIn(tx); err != nil {
 			return nil, nil, err
 		} else if formatLevel >= level.Programs {
 			record = appendFailedOps(record, failedOps)
@@ -242,7 +242,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		return nil, nil, err
 	}
 
-	return encodeFailures(failed), combined.orNil(), nil
+	return encodeFailures(failures), combined.orNil(), nil
 }
 
 func encodeFailures(failed []BatchFailure) []byte {
@@ -278,26 +278,26 @@ func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 	if err != nil || !ok || n.DelegatedTo == c.journal || n.DelegatedTo == c.proposer {
 		return op, err
 	}
-	ours, err := c.ownSessions(r, &n)
+	ownSessions, err := c.ownSessions(r, &n)
 	if err != nil {
 		return op, err
 	}
 
-	changed := c.hasMarks && n.ChangedByOthers(ours)
-	written := n.writtenByOthers(ours)
-	if touched.AttrsOnly && changed && !c.compareCtimes && !n.RightsSetByOthers(ours...) {
-		if rights, has := onlyRights(op, written); has {
+	changedByOthers := c.hasMarks && n.ChangedByOthers(ownSessions)
+	writtenByOthers := n.writtenByOthers(ownSessions)
+	if touched.AttrsOnly && changedByOthers && !c.compareCtimes && !n.RightsSetByOthers(ownSessions...) {
+		if rights, has := onlyRights(op, writtenByOthers); has {
 			return rights, nil
 		}
 	}
 
 	switch {
-	case touched.AttrsOnly && (changed || n.RightsSetByOthers(ours...)),
+	case touched.AttrsOnly && (changedByOthers || n.RightsSetByOthers(ownSessions...)),
 		at != 0 && c.compareCtimes && c.journal == c.proposer && n.Ctime > at:
 		return op, fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)
-	case at == 0 && written:
+	case at == 0 && writtenByOthers:
 		return op, errWrittenSince(ino)
-	case n.RightsSetByOthers(ours...):
+	case n.RightsSetByOthers(ownSessions...):
 		return withoutAttrs(op), nil
 	}
 	return op, nil
@@ -305,9 +305,10 @@ func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 
 // ownSessions returns sessions of the batch's mount, among them all that have left their marks on n.
 func (c conflictChecker) ownSessions(r stateReader, n *Inode) ([]uint64, error) {
-	ours := []uint64{c.journal, c.proposer}
-	for _, s := range [...]uint64{n.Writer, n.replay.setter, n.replay.holder, n.replay.rights} {
-		if s == 0 || slices.Contains(ours, s) {
+	sessions := []uint64{c.journal, c.proposer}
+	for _, s := range [...]uint64{n.Writer, n.lastChangers.attrSetter, n.lastChangers.acquirer,
+		n.lastChangers.rightsSetter} {
+		if s == 0 || slices.Contains(sessions, s) {
 			continue
 		}
 		b, _, err := r.Get(journalKey(s))
@@ -315,10 +316,10 @@ func (c conflictChecker) ownSessions(r stateReader, n *Inode) ([]uint64, error) 
 			return nil, err
 		}
 		if readJournal(s, b).In == c.journal {
-			ours = append(ours, s)
+			sessions = append(sessions, s)
 		}
 	}
-	return ours, nil
+	return sessions, nil
 }
 
 func (n *Inode) writtenByOthers(ours []uint64) bool {

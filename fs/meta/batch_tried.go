@@ -117,7 +117,7 @@ func (c conflictChecker) admitOp(r stateReader, op Op) (Op, error) {
 		}
 
 		// Nobody has written to the inode since the try, or set its rights, so the sessions need not be read.
-		if !found || (n.DataGen <= cond.Index && n.replay.rights == 0) {
+		if !found || (n.DataGen <= cond.Index && n.lastChangers.rightsSetter == 0) {
 			continue
 		}
 

@@ -13,23 +13,23 @@ const listWritesMax = 16
 // opWriteBuffer collects the writes of one op, so that they can be dropped if the op fails. Most ops write a few keys
 // and scan nothing, so it keeps them in a list whose memory serves all ops. For the others it turns into a WriteLayer.
 type opWriteBuffer struct {
-	below state.Tx
-	list  []keyWrite  // each key once
-	bytes []byte      // the memory of list
-	layer *WriteLayer // if it is not nil, it has all writes
+	base       state.Tx
+	list       []keyWrite  // each key once
+	listMemory []byte      // the memory of list
+	layer      *WriteLayer // if it is not nil, it has all writes
 }
 
 var _ state.Tx = (*opWriteBuffer)(nil)
 
 type keyWrite struct {
 	key, value []byte
-	set        bool // else deleted
+	isSet      bool // else deleted
 }
 
 // reset drops all writes.
 func (w *opWriteBuffer) reset() {
 	w.list = w.list[:0]
-	w.bytes = w.bytes[:0]
+	w.listMemory = w.listMemory[:0]
 	w.layer = nil
 }
 
@@ -48,8 +48,8 @@ func (w *opWriteBuffer) Get(key []byte) ([]byte, bool, error) {
 	}
 	switch x := w.find(key); {
 	case x == nil:
-		return w.below.Get(key)
-	case x.set:
+		return w.base.Get(key)
+	case x.isSet:
 		return append([]byte{}, x.value...), true, nil
 	}
 	return nil, false, nil
@@ -64,9 +64,9 @@ func (w *opWriteBuffer) add(write keyWrite) error {
 	}
 
 	// The caller may reuse its key and value, so the list keeps copies.
-	start := len(w.bytes)
-	w.bytes = append(append(w.bytes, write.key...), write.value...)
-	write.key, write.value = w.bytes[start:start+len(write.key)], w.bytes[start+len(write.key):]
+	start := len(w.listMemory)
+	w.listMemory = append(append(w.listMemory, write.key...), write.value...)
+	write.key, write.value = w.listMemory[start:start+len(write.key)], w.listMemory[start+len(write.key):]
 	if old := w.find(write.key); old != nil {
 		*old = write
 	} else {
@@ -76,7 +76,7 @@ func (w *opWriteBuffer) add(write keyWrite) error {
 }
 
 func (x keyWrite) applyTo(tx state.Tx) error {
-	if x.set {
+	if x.isSet {
 		return tx.Set(x.key, x.value)
 	}
 	return tx.Delete(x.key)
@@ -84,7 +84,7 @@ func (x keyWrite) applyTo(tx state.Tx) error {
 
 func (w *opWriteBuffer) asLayer() *WriteLayer {
 	if w.layer == nil {
-		w.layer = &WriteLayer{below: w.below}
+		w.layer = &WriteLayer{below: w.base}
 		for _, x := range w.list {
 			_ = x.applyTo(w.layer) // a WriteLayer takes every write
 		}
@@ -113,7 +113,7 @@ func (w *opWriteBuffer) each(fn func(key, value []byte, set bool)) {
 	// A WriteLayer returns its keys in order, and the list must do the same.
 	slices.SortFunc(w.list, func(a, b keyWrite) int { return bytes.Compare(a.key, b.key) })
 	for _, x := range w.list {
-		fn(x.key, x.value, x.set)
+		fn(x.key, x.value, x.isSet)
 	}
 }
 
@@ -121,7 +121,7 @@ func (w *opWriteBuffer) each(fn func(key, value []byte, set bool)) {
 func (w *opWriteBuffer) flush() (err error) {
 	w.each(func(key, value []byte, set bool) {
 		if err == nil {
-			err = keyWrite{key, value, set}.applyTo(w.below)
+			err = keyWrite{key, value, set}.applyTo(w.base)
 		}
 	})
 	return err

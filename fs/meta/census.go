@@ -19,17 +19,17 @@ const changedBucketsMax = 1 << 12
 type RedundancySummaryCache struct {
 	queryMu sync.Mutex // held while a view is read; guards the next group; locked before mu
 
-	safety        SafetySummary
-	safetyIndex   uint64 // index of the state that safety describes; 0: none
-	exposure      DataAvailabilityRisk
-	exposureIndex uint64 // the same for exposure
-	sure, maybe   []cluster.PeerID
+	safety                      SafetySummary
+	safetyIndex                 uint64 // index of the state that safety describes; 0: none
+	exposure                    DataAvailabilityRisk
+	exposureIndex               uint64 // the same for exposure
+	surelyServing, maybeServing []cluster.PeerID
 
 	mu               sync.Mutex
 	lastIndex        uint64            // index of the last entry
 	lastBucketChange uint64            // index of the last entry that has changed a bucket
 	invalidUpTo      uint64            // the entries up to here may have changed anything
-	changed          map[string]uint64 // by the key of a bucket, the index of its last change
+	changedBuckets   map[string]uint64 // by the key of a bucket, the index of its last change
 }
 
 var _ state.Subscriber = (*RedundancySummaryCache)(nil)
@@ -40,18 +40,19 @@ func (c *RedundancySummaryCache) Applied(entry state.AppliedEntry) {
 	defer c.mu.Unlock()
 	for _, k := range entry.Keys {
 		if kind := kindOfKey(k); kind == 'h' || kind == 'j' {
-			if c.changed == nil {
-				c.changed = map[string]uint64{}
+			if c.changedBuckets == nil {
+				c.changedBuckets = map[string]uint64{}
 			}
-			c.changed[k] = entry.Index
+			c.changedBuckets[k] = entry.Index
 			c.lastBucketChange = entry.Index
 		}
 	}
 
 	// A change of the members can alter the verdict on every bucket.
-	if c.lastIndex == 0 || len(c.changed) > changedBucketsMax || slices.ContainsFunc(entry.Keys, state.IsMemberKey) {
+	if c.lastIndex == 0 || len(c.changedBuckets) > changedBucketsMax ||
+		slices.ContainsFunc(entry.Keys, state.IsMemberKey) {
 		c.invalidUpTo = entry.Index
-		c.changed = nil
+		c.changedBuckets = nil
 	}
 	c.lastIndex = entry.Index
 }
@@ -62,7 +63,7 @@ func (c *RedundancySummaryCache) Reset(index uint64) {
 	defer c.mu.Unlock()
 	c.lastIndex = index
 	c.invalidUpTo = index
-	c.changed = nil
+	c.changedBuckets = nil
 }
 
 // knowsChangesLocked reports whether c knows all changes from one state to another.
@@ -96,7 +97,7 @@ func (c *RedundancySummaryCache) Safety(v *MaintenanceQueryView) (s SafetySummar
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// The summary now includes these changes.
-	maps.DeleteFunc(c.changed, func(_ string, index uint64) bool { return index <= v.index })
+	maps.DeleteFunc(c.changedBuckets, func(_ string, index uint64) bool { return index <= v.index })
 	s.Spares = slices.Clone(s.Spares)
 	return s, nil
 }
@@ -109,7 +110,7 @@ func (c *RedundancySummaryCache) isSafetyUnchanged(v *MaintenanceQueryView) (boo
 
 	c.mu.Lock()
 	known := c.knowsChangesLocked(c.safetyIndex, v.index)
-	keys := slices.Collect(maps.Keys(c.changed))
+	keys := slices.Collect(maps.Keys(c.changedBuckets))
 	c.mu.Unlock()
 
 	if known && c.safety.stripesStayNear {
@@ -141,7 +142,7 @@ type DataAvailabilityRisk struct {
 
 // Exposure returns the Exposure in v.
 func (c *RedundancySummaryCache) Exposure(
-	v *MaintenanceQueryView, sure, maybe []cluster.PeerID,
+	v *MaintenanceQueryView, surelyServing, maybeServing []cluster.PeerID,
 ) (e DataAvailabilityRisk, err error) {
 	c.queryMu.Lock()
 	defer c.queryMu.Unlock()
@@ -150,26 +151,26 @@ func (c *RedundancySummaryCache) Exposure(
 	same := (v.index != 0 && v.index == c.exposureIndex) ||
 		(c.knowsChangesLocked(c.exposureIndex, v.index) && c.lastBucketChange <= c.exposureIndex)
 	c.mu.Unlock()
-	if same && slices.Equal(sure, c.sure) && slices.Equal(maybe, c.maybe) {
+	if same && slices.Equal(surelyServing, c.surelyServing) && slices.Equal(maybeServing, c.maybeServing) {
 		return c.exposure, nil
 	}
 
-	e.Stranded, err = v.Unreadable(sure)
+	e.Stranded, err = v.Unreadable(surelyServing)
 	if err != nil {
 		return e, err
 	}
-	e.Gone, err = v.Unreadable(maybe)
+	e.Gone, err = v.Unreadable(maybeServing)
 	if err != nil {
 		return e, err
 	}
-	e.Sole, err = v.SoleHolderAmounts(sure)
+	e.Sole, err = v.SoleHolderAmounts(surelyServing)
 	if err != nil {
 		return e, err
 	}
 
 	c.exposure = e
 	c.exposureIndex = v.index
-	c.sure = slices.Clone(sure)
-	c.maybe = slices.Clone(maybe)
+	c.surelyServing = slices.Clone(surelyServing)
+	c.maybeServing = slices.Clone(maybeServing)
 	return e, nil
 }

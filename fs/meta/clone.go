@@ -41,7 +41,7 @@ func (a *opApplier) clone(op CloneRange) error {
 		return err
 	}
 
-	a.subject = dst
+	a.resultInode = dst
 	if err := checkClone(src, dst, op); err != nil {
 		return err
 	}
@@ -208,14 +208,14 @@ func (a *opApplier) clearRange(n *loadedInode, from, to int64) ([]FreedSpan, err
 	if err != nil {
 		return nil, err
 	}
-	under, more, err := a.firstOverlapping(n, from, to, CloneMax)
+	overlapping, more, err := a.firstOverlapping(n, from, to, CloneMax)
 	if err == nil && more {
 		err = fault.New("clone", fault.TooBig, "inode %d has more than %d records there", n.Ino, CloneMax)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return a.removeRange(n, truncations, under, from, to)
+	return a.removeRange(n, truncations, overlapping, from, to)
 }
 
 // freeReplacedByClone frees the replaced pieces. If some data of src may not be on disk on all its peers, the clone is

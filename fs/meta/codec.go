@@ -32,17 +32,17 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.Flags != 0 {
 		b = append(b, fieldFlags, byte(n.Flags))
 	}
-	if n.folded {
+	if n.hasFoldedKeys {
 		b = append(b, fieldFolded)
 	}
 	if n.doomedBlocks > 0 {
-		b = wire.AppendUint(append(b, fieldDoomed), n.doomedBlocks)
+		b = wire.AppendUint(append(b, fieldDoomedBlocks), n.doomedBlocks)
 	}
 	if n.blocksTooHigh {
-		b = append(b, fieldRough)
+		b = append(b, fieldBlocksTooHigh)
 	}
 	if n.inline != "" {
-		b = wire.AppendUint(appendInline(append(b, fieldInline), n.salt, n.inline), n.inlineAge)
+		b = wire.AppendUint(appendInline(append(b, fieldInline), n.inlineSalt, n.inline), n.inlineAge)
 	}
 
 	if n.backlink != (backlink{}) {
@@ -54,8 +54,8 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.trash != (inodeTrashFields{}) {
 		b = n.trash.append(append(b, fieldTrash))
 	}
-	if n.replay != (inodeLastChangerSessions{}) {
-		b = n.replay.append(append(b, fieldReplay))
+	if n.lastChangers != (inodeLastChangerSessions{}) {
+		b = n.lastChangers.append(append(b, fieldReplay))
 	}
 	if n.lineage != (fileLineage{}) {
 		b = n.lineage.append(append(b, fieldLineage))
@@ -66,8 +66,8 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.Shared != 0 {
 		b = wire.AppendUint(append(b, fieldShared), uint64(n.Shared))
 	}
-	if n.saves != (editorSaveTracking{}) {
-		b = n.saves.append(append(b, fieldSaves))
+	if n.saveTracking != (editorSaveTracking{}) {
+		b = n.saveTracking.append(append(b, fieldSaves))
 	}
 	if n.Aside != (SaveByRenameHistory{}) {
 		b = n.Aside.append(append(b, fieldAside))
@@ -82,12 +82,12 @@ func appendInode(b []byte, n Inode) []byte {
 // Later fields follow an inode's first ones. Each is written after its number, in ascending order, and only if it is
 // not zero.
 const (
-	fieldXattrs = 1
-	fieldFlags  = 2
-	fieldFolded = 3
-	fieldDoomed = 4
-	fieldRough  = 5
-	fieldInline = 6
+	fieldXattrs        = 1
+	fieldFlags         = 2
+	fieldFolded        = 3
+	fieldDoomedBlocks  = 4
+	fieldBlocksTooHigh = 5
+	fieldInline        = 6
 
 	fieldBacklink = 7
 	fieldTree     = 8
@@ -116,13 +116,13 @@ func (n *Inode) readFields(d *wire.Reader) error {
 		case field == fieldFlags:
 			n.Flags = WindowsFlags(d.Byte())
 		case field == fieldFolded:
-			n.folded = true
-		case field == fieldDoomed:
+			n.hasFoldedKeys = true
+		case field == fieldDoomedBlocks:
 			n.doomedBlocks = d.Uint()
-		case field == fieldRough:
+		case field == fieldBlocksTooHigh:
 			n.blocksTooHigh = true
 		case field == fieldInline:
-			n.salt, n.inline = readInline(d)
+			n.inlineSalt, n.inline = readInline(d)
 			n.inlineAge = d.Uint()
 		case field == fieldBacklink:
 			n.backlink.readDir(d)
@@ -132,7 +132,7 @@ func (n *Inode) readFields(d *wire.Reader) error {
 		case field == fieldTrash:
 			n.trash = readTrashFields(d)
 		case field == fieldReplay:
-			n.replay = readLastChangers(d)
+			n.lastChangers = readLastChangers(d)
 		case field == fieldLineage:
 			n.lineage = readLineage(d)
 		case field == fieldLoss:
@@ -140,7 +140,7 @@ func (n *Inode) readFields(d *wire.Reader) error {
 		case field == fieldShared:
 			n.Shared = Ino(d.Uint())
 		case field == fieldSaves:
-			n.saves = readSaveTracking(d)
+			n.saveTracking = readSaveTracking(d)
 		case field == fieldAside:
 			n.Aside = readRenameHistory(d)
 		case field == fieldDataTime:
@@ -213,12 +213,12 @@ func appendExtents(b []byte, list []extent.Extent) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
 	var last extent.Extent
 	for i, e := range list {
-		same := i > 0 && e.Location.Equal(last.Location)
-		b = wire.AppendBool(b, same)
+		sameLocation := i > 0 && e.Location.Equal(last.Location)
+		b = wire.AppendBool(b, sameLocation)
 		b = wire.AppendInt(b, e.Off-last.End())
 		b = appendSpan(b, e.Span)
 		b = wire.AppendUint(b, uint64(e.Tail))
-		if !same {
+		if !sameLocation {
 			b = e.Location.Append(b)
 		}
 		last = e
@@ -230,11 +230,11 @@ func readExtents(d *wire.Reader) []extent.Extent {
 	var list []extent.Extent
 	var last extent.Extent
 	for range d.Count(CommitExtentsMax) {
-		same := d.Bool()
+		sameLocation := d.Bool()
 		e := extent.Extent{Off: last.End() + d.Int(), Span: readSpan(d),
 			Tail: uint16(min(d.Uint(), 1<<16-1)), Location: last.Location,
 		}
-		if !same {
+		if !sameLocation {
 			e.Location = placement.ReadLocation(d)
 		}
 		if d.Err() != nil {

@@ -61,7 +61,7 @@ const (
 	hasUID = 1 << iota
 	hasInline
 	hasMtime // not the time of the creation
-	hasWritten
+	hasWriter
 	hasSize   // not that of the inline bytes
 	hasBlocks // not those that the size needs
 	hasGID    // not the number of the owner
@@ -75,8 +75,8 @@ const (
 	hasFolded
 
 	hasTruncGen
-	hasOlder
-	hasCuts
+	hasInlineAge
+	hasPendingCuts
 	hasRdev
 	hasTarget
 	hasXattrs
@@ -128,7 +128,7 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 	}
 	format := n.storedFormat()
 	inline := markField(hasInline, n.inline != "")
-	written := markField(hasWritten, n.DataGen != 0 || n.Writer != 0)
+	written := markField(hasWriter, n.DataGen != 0 || n.Writer != 0)
 	if hasBacklink(format) {
 		b = n.backlink.appendDir(b)
 		putUint(hasUID, uint64(n.UID), 0)
@@ -141,7 +141,7 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 		b = appendUint64(b, uint64(n.Btime))
 		putUint(hasUID, uint64(n.UID), 0)
 		if inline {
-			b = appendInline(b, n.salt, n.inline)
+			b = appendInline(b, n.inlineSalt, n.inline)
 		}
 		putTime(hasMtime, n.Mtime, n.Btime)
 		if written {
@@ -162,10 +162,10 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 		b = n.Layout.Append(b)
 	}
 
-	markField(hasFolded, n.folded)
+	markField(hasFolded, n.hasFoldedKeys)
 	putUint(hasTruncGen, n.TruncGen, 0)
-	putUint(hasOlder, n.inlineAge, 0)
-	if markField(hasCuts, n.pendingCuts > 0 || n.doomedBlocks > 0 || n.blocksTooHigh) {
+	putUint(hasInlineAge, n.inlineAge, 0)
+	if markField(hasPendingCuts, n.pendingCuts > 0 || n.doomedBlocks > 0 || n.blocksTooHigh) {
 		b = wire.AppendBool(appendUints(b, uint64(n.pendingCuts), n.doomedBlocks), n.blocksTooHigh)
 	}
 	putUint(hasRdev, uint64(n.Rdev), 0)
@@ -183,8 +183,8 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 	if markField(hasTrash, n.trash != inodeTrashFields{}) {
 		b = n.trash.append(b)
 	}
-	if markField(hasReplay, n.replay != inodeLastChangerSessions{}) {
-		b = n.replay.append(b)
+	if markField(hasReplay, n.lastChangers != inodeLastChangerSessions{}) {
+		b = n.lastChangers.append(b)
 	}
 	if markField(hasLineage, n.lineage != fileLineage{}) {
 		b = n.lineage.append(b)
@@ -193,8 +193,8 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 		b = n.Loss.append(b)
 	}
 	putUint(hasShared, uint64(n.Shared), 0)
-	if markField(hasSaves, n.saves != editorSaveTracking{}) {
-		b = n.saves.append(b)
+	if markField(hasSaves, n.saveTracking != editorSaveTracking{}) {
+		b = n.saveTracking.append(b)
 	}
 	if markField(hasAside, n.Aside != SaveByRenameHistory{}) {
 		b = n.Aside.append(b)
@@ -203,7 +203,7 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 		b = wire.AppendInt(b, int64(n.DataTime-n.Ctime))
 	}
 	if inline && hasBacklink(format) {
-		b = append(binary.BigEndian.AppendUint32(b, n.salt), n.inline...)
+		b = append(binary.BigEndian.AppendUint32(b, n.inlineSalt), n.inline...)
 	}
 
 	to = append(slices.Grow(to, 24+len(b)), format)
@@ -219,7 +219,7 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 	if fieldSet > allFields {
 		return n, fault.New("decode inode", fault.Invalid, "fields %x", fieldSet)
 	}
-	fixed := func() uint64 { return binary.BigEndian.Uint64(d.Fixed(8)) }
+	readFixed64 := func() uint64 { return binary.BigEndian.Uint64(d.Fixed(8)) }
 	getUint := func(bit, usual uint64) uint64 {
 		if fieldSet&bit != 0 {
 			return d.Uint()
@@ -235,21 +235,21 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 	if hasBacklink(format) {
 		n.backlink.readDir(d)
 		n.UID = uint32(getUint(hasUID, 0))
-		if fieldSet&hasWritten != 0 {
+		if fieldSet&hasWriter != 0 {
 			n.DataGen = n.Changed - uint64(d.Int())
-			n.Writer = fixed()
+			n.Writer = readFixed64()
 		}
-		n.Btime = Time(fixed())
+		n.Btime = Time(readFixed64())
 		n.backlink.readCursor(d)
 		n.Mtime = getTime(hasMtime, n.Btime)
 	} else {
-		n.Btime = Time(fixed())
+		n.Btime = Time(readFixed64())
 		n.UID = uint32(getUint(hasUID, 0))
 		if fieldSet&hasInline != 0 {
-			n.salt, n.inline = readInline(d)
+			n.inlineSalt, n.inline = readInline(d)
 		}
 		n.Mtime = getTime(hasMtime, n.Btime)
-		if fieldSet&hasWritten != 0 {
+		if fieldSet&hasWriter != 0 {
 			n.DataGen = n.Changed - uint64(d.Int())
 			n.Writer = d.Uint()
 		}
@@ -270,10 +270,10 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 		}
 	}
 
-	n.folded = fieldSet&hasFolded != 0
+	n.hasFoldedKeys = fieldSet&hasFolded != 0
 	n.TruncGen = getUint(hasTruncGen, 0)
-	n.inlineAge = getUint(hasOlder, 0)
-	if fieldSet&hasCuts != 0 {
+	n.inlineAge = getUint(hasInlineAge, 0)
+	if fieldSet&hasPendingCuts != 0 {
 		n.pendingCuts = uint8(d.Uint())
 		n.doomedBlocks = d.Uint()
 		n.blocksTooHigh = d.Bool()
@@ -296,7 +296,7 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 		n.trash = readTrashFields(d)
 	}
 	if fieldSet&hasReplay != 0 {
-		n.replay = readLastChangers(d)
+		n.lastChangers = readLastChangers(d)
 	}
 	if fieldSet&hasLineage != 0 {
 		n.lineage = readLineage(d)
@@ -306,7 +306,7 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 	}
 	n.Shared = Ino(getUint(hasShared, 0))
 	if fieldSet&hasSaves != 0 {
-		n.saves = readSaveTracking(d)
+		n.saveTracking = readSaveTracking(d)
 	}
 	if fieldSet&hasAside != 0 {
 		n.Aside = readRenameHistory(d)
@@ -316,7 +316,7 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 		n.DataTime = n.Ctime + Time(d.Int())
 	}
 	if fieldSet&hasInline != 0 && hasBacklink(format) {
-		n.salt = binary.BigEndian.Uint32(d.Fixed(4))
+		n.inlineSalt = binary.BigEndian.Uint32(d.Fixed(4))
 		n.inline = string(d.Rest())
 		if d.Err() == nil && (n.inline == "" || len(n.inline) > extent.InlineMax) {
 			return n, fault.New("decode inode", fault.Invalid, "%d inline bytes", len(n.inline))

@@ -15,7 +15,7 @@ func (a *opApplier) commit(op Commit) error {
 		return err
 	}
 
-	a.subject = n
+	a.resultInode = n
 	if err := checkCommit(n, op); err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (a *opApplier) checkEdges(n *loadedInode, truncations pendingTruncations, o
 func (a *opApplier) insertExtents(
 	n *loadedInode, truncations pendingTruncations, extents []extent.Extent,
 ) (replaced []FreedSpan, err error) {
-	old, err := recordsUnder(a.tx, &n.Inode, extents)
+	oldRecords, err := recordsUnder(a.tx, &n.Inode, extents)
 	if err != nil {
 		return nil, err
 	}
@@ -165,28 +165,28 @@ func (a *opApplier) insertExtents(
 		to := extents[runLen-1].End()
 
 		// Both lists are sorted, so a record that ends before this run lies under no later run either.
-		for len(old) > 0 && old[0].End() <= from {
-			old = old[1:]
+		for len(oldRecords) > 0 && oldRecords[0].End() <= from {
+			oldRecords = oldRecords[1:]
 		}
 		overlapping := 0
-		for overlapping < len(old) && old[overlapping].Off < to {
+		for overlapping < len(oldRecords) && oldRecords[overlapping].Off < to {
 			overlapping++
 		}
 
-		gone, err := a.removeRange(n, truncations, old[:overlapping], from, to)
+		gone, err := a.removeRange(n, truncations, oldRecords[:overlapping], from, to)
 		if err != nil {
 			return nil, err
 		}
 		replaced = append(replaced, gone...)
-		if overlapping > 0 && !truncations.isDoomed(old[overlapping-1]) {
-			last := &old[overlapping-1]
+		if overlapping > 0 && !truncations.isDoomed(oldRecords[overlapping-1]) {
+			last := &oldRecords[overlapping-1]
 			if rest, ok := last.Clip(to, last.End()); ok { // it is still in the map, perhaps under the next run
 				last.Extent = rest
 				overlapping--
 			}
 		}
 
-		old = old[overlapping:]
+		oldRecords = oldRecords[overlapping:]
 		rec, err := a.newRecord(n)
 		if err != nil {
 			return nil, err
@@ -206,7 +206,7 @@ const scanSkipMax = 12
 
 // recordsUnder returns the records of n's map that overlap the sorted extents, doomed ones included. One scan serves
 // many extents. It ends where the next extent seems to be more than scanSkipMax records away.
-func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (under []storedFileExtent, err error) {
+func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (overlapping []storedFileExtent, err error) {
 	var seen, seenBytes int64 // records, and their bytes
 	skipTo := func(off int64) {
 		for len(extents) > 0 && extents[0].End() <= off {
@@ -214,18 +214,18 @@ func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (under []sto
 		}
 	}
 
-	under = make([]storedFileExtent, 0, len(extents))
+	overlapping = make([]storedFileExtent, 0, len(extents))
 	for rescan := len(extents) > 0; rescan && err == nil; {
 		rescan = false
-		passed := 0
+		skippedRecords := 0
 		err = scanRecords(r, n, extents[0].Off, func(rec storedFileExtent) bool {
 			seen++
 			seenBytes += rec.Span.Bytes()
-			passed++
+			skippedRecords++
 			skipTo(rec.Off)
 			if len(extents) > 0 && extents[0].Off < rec.End() {
-				under = append(under, rec)
-				passed = 0
+				overlapping = append(overlapping, rec)
+				skippedRecords = 0
 			}
 			skipTo(rec.End())
 			if len(extents) == 0 {
@@ -235,20 +235,20 @@ func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (under []sto
 			gap := extents[0].Off - rec.End()
 
 			// The mean size of the records so far estimates how many of them lie in the gap.
-			rescan = gap > 0 && (passed > 2*scanSkipMax || gap > scanSkipMax*(seenBytes/seen))
+			rescan = gap > 0 && (skippedRecords > 2*scanSkipMax || gap > scanSkipMax*(seenBytes/seen))
 			return !rescan
 		})
 	}
-	return under, err
+	return overlapping, err
 }
 
 // removeRange removes the byte range [from, to) from the given records of the file's map. It returns the removed
 // pieces, whose blocks the caller must free, except those that it has moved to a shadow. A record that a truncation has
 // already cut off (a doomed record) is not returned: removeRange removes it whole, and discards it.
 func (a *opApplier) removeRange(
-	n *loadedInode, truncations pendingTruncations, under []storedFileExtent, from, to int64,
+	n *loadedInode, truncations pendingTruncations, overlapping []storedFileExtent, from, to int64,
 ) (replaced []FreedSpan, err error) {
-	for _, rec := range under {
+	for _, rec := range overlapping {
 		if truncations.isDoomed(rec) {
 			if err := a.dropDoomed(n, rec); err != nil {
 				return nil, err
@@ -272,14 +272,14 @@ func (a *opApplier) removeRange(
 			}
 		}
 
-		gone, ok := rec.Clip(from, to)
+		removedPart, ok := rec.Clip(from, to)
 		if !ok {
 			continue
 		}
-		if moved, err := a.shadowIfSeen(n, rec.withExtent(gone)); err != nil {
+		if moved, err := a.shadowIfSeen(n, rec.withExtent(removedPart)); err != nil {
 			return nil, err
 		} else if !moved {
-			replaced = append(replaced, rec.withExtent(gone).toFreedSpan())
+			replaced = append(replaced, rec.withExtent(removedPart).toFreedSpan())
 		}
 	}
 	return replaced, nil
@@ -314,12 +314,12 @@ func (a *opApplier) freeReplacedWhenSynced(n *loadedInode, op Commit, replaced [
 
 	// The new bytes are not synced, so the replaced pieces wait for these peers.
 	var peers []cluster.PeerID
-	var last []cluster.PeerID
+	var lastPeers []cluster.PeerID
 	for _, e := range op.Extents {
 		// Neighbouring extents mostly have the same peers, so only changes are collected.
-		if !slices.Equal(last, e.Location.Peers) {
+		if !slices.Equal(lastPeers, e.Location.Peers) {
 			peers = append(peers, e.Location.Peers...)
-			last = e.Location.Peers
+			lastPeers = e.Location.Peers
 		}
 	}
 

@@ -20,16 +20,16 @@ type PowerCutTailCheck struct {
 	Lost    int64            // offset of the first piece that all its holders lack; SizeMax: none
 	Waiting []cluster.PeerID // peers that have not reported, or are the last holder of a lost piece
 
-	from, to int64
-	born     uint64        // the lowest of the pieces; older bytes of the range may be in shadows
-	newest   blockstore.ID // of the pieces; later writes to the range have higher IDs
-	fsynced  bool          // the file was whole at an fsync, so only its shadows are left to check
+	from, to     int64
+	minBornAfter uint64        // the lowest of the pieces; older bytes of the range may be in shadows
+	newestExtent blockstore.ID // of the pieces; later writes to the range have higher IDs
+	fsynced      bool          // the file was whole at an fsync, so only its shadows are left to check
 }
 
 // covers reports whether rec, from the map of the file or shadow "in", is one of the checked pieces.
 func (c PowerCutTailCheck) covers(in Ino, rec storedFileExtent) bool {
-	return (in.IsShadow() || !c.fsynced) && c.isInRange(rec) && rec.bornAfter >= c.born &&
-		bytes.Compare(rec.Span.Extent[:], c.newest[:]) <= 0
+	return (in.IsShadow() || !c.fsynced) && c.isInRange(rec) && rec.bornAfter >= c.minBornAfter &&
+		bytes.Compare(rec.Span.Extent[:], c.newestExtent[:]) <= 0
 }
 
 func (c PowerCutTailCheck) isInRange(rec storedFileExtent) bool {
@@ -42,24 +42,24 @@ func (c PowerCutTailCheck) CanCut(st Inode) bool {
 }
 
 func (c PowerCutTailCheck) append(b []byte) []byte {
-	b = appendUints(b, c.DataGen, c.Writer, c.born)
+	b = appendUints(b, c.DataGen, c.Writer, c.minBornAfter)
 	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, c.Lost), c.from), c.to)
-	return append(appendPeers(wire.AppendBool(b, c.fsynced), c.Waiting), c.newest[:]...)
+	return append(appendPeers(wire.AppendBool(b, c.fsynced), c.Waiting), c.newestExtent[:]...)
 }
 
 func readTailCheck(d *wire.Reader) PowerCutTailCheck {
-	c := PowerCutTailCheck{DataGen: d.Uint(), Writer: d.Uint(), born: d.Uint(), Lost: d.Int(), from: d.Int(),
+	c := PowerCutTailCheck{DataGen: d.Uint(), Writer: d.Uint(), minBornAfter: d.Uint(), Lost: d.Int(), from: d.Int(),
 		to:      d.Int(),
 		fsynced: d.Bool(), Waiting: readPeers(d, peersMax)}
-	wire.Fixed(d.Fields(), c.newest[:])
+	wire.Fixed(d.Fields(), c.newestExtent[:])
 	return c
 }
 
 // PowerCutTailChecks are the checks of one file, newest first. The power may fail again while a holder is off.
 type PowerCutTailChecks []PowerCutTailCheck
 
-// endChecksMax limits the checks of a file. It is part of the format.
-const endChecksMax = 16
+// tailChecksMax limits the checks of a file. It is part of the format.
+const tailChecksMax = 16
 
 func tailChecksKey(i Ino) []byte { return appendUint64(keyPrefix('U'), uint64(i)) }
 
@@ -75,7 +75,7 @@ func getTailChecks(r stateReader, ino Ino) (PowerCutTailChecks, error) {
 	}
 
 	d := wire.NewReader(b)
-	checks := make(PowerCutTailChecks, d.Count(endChecksMax))
+	checks := make(PowerCutTailChecks, d.Count(tailChecksMax))
 	for i := range checks {
 		c := readTailCheck(d)
 		// A removed peer will never report, so the check does not wait for it.
@@ -111,13 +111,13 @@ func (checks PowerCutTailChecks) byDataGen(dataGen uint64) *PowerCutTailCheck {
 // waits for no peer.
 func (checks PowerCutTailChecks) nextCheck(r stateReader, n *Inode) (PowerCutTailCheck, error) {
 	c := PowerCutTailCheck{DataGen: n.DataGen, Writer: n.Writer, Lost: SizeMax, from: n.Size, to: n.Size,
-		born: math.MaxUint64}
-	end, err := unsyncedEnd(r, n, DropMax)
-	if err != nil || len(checks) == endChecksMax {
+		minBornAfter: math.MaxUint64}
+	unsyncedCommits, err := unsyncedEnd(r, n, DropMax)
+	if err != nil || len(checks) == tailChecksMax {
 		return c, err
 	}
 
-	for _, commit := range end {
+	for _, commit := range unsyncedCommits {
 		if commit.from < n.Size && (len(checks) == 0 || commit.index() > checks[0].DataGen) {
 			c.from = min(c.from, commit.from)
 			c.Waiting = sortPeers(append(c.Waiting, commit.peers...))
@@ -127,9 +127,9 @@ func (checks PowerCutTailChecks) nextCheck(r stateReader, n *Inode) (PowerCutTai
 	w := newSnapshotAwareReader(r)
 	err = w.eachLiveRecord(n, c.from, c.to, func(rec extentRecordWithOwner) bool {
 		if id := rec.Span.Extent; c.isInRange(rec.storedFileExtent) {
-			c.born = min(c.born, rec.bornAfter)
-			if bytes.Compare(id[:], c.newest[:]) > 0 {
-				c.newest = id
+			c.minBornAfter = min(c.minBornAfter, rec.bornAfter)
+			if bytes.Compare(id[:], c.newestExtent[:]) > 0 {
+				c.newestExtent = id
 			}
 		}
 		return true
@@ -163,13 +163,13 @@ func (v *MaintenanceQueryView) FilesWithTailChecks(after Ino, limit int) ([]Ino,
 func (v *MaintenanceQueryView) CheckedPieces(
 	ino Ino, c PowerCutTailCheck,
 ) (list []InodeExtentPair, more bool, _ error) {
-	shadows, err := shadowsFrom(v.r, ino, c.born)
+	shadows, err := shadowsFrom(v.r, ino, c.minBornAfter)
 	if err != nil {
 		return nil, false, err
 	}
 
-	for _, in := range append([]Ino{ino}, shadows...) {
-		n, found, err := getInode(v.r, in)
+	for _, ownerIno := range append([]Ino{ino}, shadows...) {
+		n, found, err := getInode(v.r, ownerIno)
 		if err != nil {
 			return nil, false, err
 		} else if !found {
@@ -180,8 +180,8 @@ func (v *MaintenanceQueryView) CheckedPieces(
 		err = cmp.Or(err, scanRecords(v.r, &n, c.from, func(rec storedFileExtent) bool {
 			if truncations.isDoomed(rec) {
 				more = true
-			} else if c.covers(in, rec) {
-				list = append(list, InodeExtentPair{in, rec.Extent})
+			} else if c.covers(ownerIno, rec) {
+				list = append(list, InodeExtentPair{ownerIno, rec.Extent})
 			}
 			return rec.End() < c.to
 		}))

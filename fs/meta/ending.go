@@ -154,7 +154,7 @@ func (a *opApplier) deleteInode(n *loadedInode) error {
 		return err
 	}
 	c.inodes--
-	n.gone = true
+	n.deleted = true
 	a.change.Gone = append(a.change.Gone, n.Ino)
 	return nil
 }

@@ -157,7 +157,7 @@ func backlinksUpTo(r stateReader, dir, top Ino) (chain []backlink, err error) {
 
 // Excluded returns the live numbers of the directories that s leaves out, with all that was below them.
 func (s Snapshot) Excluded() (dirs []Ino) {
-	for o := range s.omitted.all {
+	for o := range s.excludedDirs.all {
 		dirs = append(dirs, o.dir)
 	}
 	return dirs
@@ -165,7 +165,7 @@ func (s Snapshot) Excluded() (dirs []Ino) {
 
 // Omits reports whether dir is one of s.Excluded.
 func (s Snapshot) Omits(dir Ino) bool {
-	for o := range s.omitted.all {
+	for o := range s.excludedDirs.all {
 		if o.dir == dir {
 			return true
 		}
@@ -175,7 +175,7 @@ func (s Snapshot) Omits(dir Ino) bool {
 
 // subtractExcluded corrects the attributes of a directory of s for the entries that s hides.
 func (s Snapshot) subtractExcluded(dir *Inode) {
-	for o := range s.omitted.all {
+	for o := range s.excludedDirs.all {
 		if o.entry.dir == LiveIno(dir.Ino) {
 			dir.Size--
 			dir.Nlink--
@@ -186,7 +186,7 @@ func (s Snapshot) subtractExcluded(dir *Inode) {
 // ExcludedPaths returns the paths that s.Excluded had when s was taken, relative to its top.
 func (v *MaintenanceQueryView) ExcludedPaths(s Snapshot) (paths []string, err error) {
 	atSnapshot := snapshotReader{v.r.logged, s.Number}
-	for o := range s.omitted.all {
+	for o := range s.excludedDirs.all {
 		links, err := backlinksUpTo(atSnapshot, o.entry.dir, s.Dir)
 		if err != nil {
 			return nil, err

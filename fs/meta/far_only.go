@@ -89,32 +89,32 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 
 // makeFarOnly makes rec far-only. A piece of a stripe then names the far copy of its shard as a replica.
 func (a *opApplier) makeFarOnly(n *loadedInode, rec storedFileExtent, j *placement.RedundancyChecker) error {
-	have, err := a.wholeCopies(rec)
-	far := rec.wantedFarPeers(j)
-	if err != nil || len(j.FarMembers()) == 0 || len(withoutPeers(far, have)) > 0 {
+	copyHolders, err := a.wholeCopies(rec)
+	farPeers := rec.wantedFarPeers(j)
+	if err != nil || len(j.FarMembers()) == 0 || len(withoutPeers(farPeers, copyHolders)) > 0 {
 		return err
 	}
 
-	next := rec
+	farOnlyRec := rec
 	if rec.striped() {
 		s, err := a.loadStripe(rec.Span.Extent)
 		if err != nil {
 			return err
 		}
-		next.Location = s.Location().OnPeer(far[0])
+		farOnlyRec.Location = s.Location().OnPeer(farPeers[0])
 	}
 
-	next.goal = farOnlyGoal
-	next.Location.Peers = far
-	gone := rec.toFreedSpan()
+	farOnlyRec.goal = farOnlyGoal
+	farOnlyRec.Location.Peers = farPeers
+	freed := rec.toFreedSpan()
 
 	// A shared record gives up its references on all peers below, so the far peers get new ones first.
 	if rec.shared {
-		err = a.addRefs(rec.Span, far)
+		err = a.addRefs(rec.Span, farPeers)
 	} else {
-		gone.Peers = withoutPeers(gone.Peers, far)
+		freed.Peers = withoutPeers(freed.Peers, farPeers)
 	}
-	return cmp.Or(err, a.dropRecord(n, rec), a.freeBlocks(gone), a.addRecord(n, next))
+	return cmp.Or(err, a.dropRecord(n, rec), a.freeBlocks(freed), a.addRecord(n, farOnlyRec))
 }
 
 // OnlyInFarStates returns a function that reports whether nothing but far states needs a piece: it has no near holder,
@@ -133,9 +133,9 @@ func (v *MaintenanceQueryView) OnlyInFarStates() (func(InodeExtentPair) bool, er
 	if err == nil && len(far) > 0 {
 		lacking, err = v.Unreadable(near)
 	}
-	whole := err == nil && len(far) > 0 && lacking.Blocks == 0
+	nearPeersHaveAll := err == nil && len(far) > 0 && lacking.Blocks == 0
 	return func(k InodeExtentPair) bool {
-		return whole && k.Ino != Striped && len(withoutPeers(k.Extent.Location.Peers, far)) == 0
+		return nearPeersHaveAll && k.Ino != Striped && len(withoutPeers(k.Extent.Location.Peers, far)) == 0
 	}, err
 }
 
@@ -153,7 +153,7 @@ func (v *MaintenanceQueryView) ShadowRecordCursors(after ExtentScanCursor) (list
 func (v *MaintenanceQueryView) PlanFarOnly(places []ExtentScanCursor) (op KeepFarOnly, err error) {
 	states, farErr := v.FarStates()
 	j, judgeErr := v.RedundancyChecker()
-	listed, err := v.membershipExcluding(nil)
+	listedSnapshots, err := v.membershipExcluding(nil)
 	if err = cmp.Or(err, farErr, judgeErr); err != nil {
 		return op, err
 	}
@@ -171,7 +171,7 @@ func (v *MaintenanceQueryView) PlanFarOnly(places []ExtentScanCursor) (op KeepFa
 		if found && at.Ino != shadow {
 			var file Ino
 			if file, seenBy, err = v.fileOfShadow(at.Ino); err == nil {
-				seenBy, err = listed.newestContaining(file, 0, seenBy)
+				seenBy, err = listedSnapshots.newestContaining(file, 0, seenBy)
 			}
 			shadow = at.Ino
 		}

@@ -82,8 +82,8 @@ func onFarStates[T Op](fn func(*opApplier, *FarSiteSnapshotStatus, T) error) fun
 		}
 
 		e, err := readSnapshotInfo(a.tx)
-		e.farCurrent = f.Current
-		return cmp.Or(err, a.tx.Set(eraKey, e.encode()), a.tx.Set(farKey, f.encode()))
+		e.farStateCurrent = f.Current
+		return cmp.Or(err, a.tx.Set(snapshotInfoKey, e.encode()), a.tx.Set(farKey, f.encode()))
 	})
 }
 
@@ -165,15 +165,15 @@ func (a *opApplier) publishFarState(s *FarSiteSnapshot, snapshots []Snapshot) er
 }
 
 // outdateFarState notes that a program has changed the drive since the newest far state.
-func (a *opApplier) outdateFarState(by OpVisibilityToPrograms) error {
-	if by == Bookkeeping || by == AccessTime {
+func (a *opApplier) outdateFarState(effect OpVisibilityToPrograms) error {
+	if effect == Bookkeeping || effect == AccessTime {
 		return nil
 	}
-	if e, err := a.history.loadSnapshotInfo(); err != nil || !e.farCurrent {
+	if e, err := a.history.loadSnapshotInfo(); err != nil || !e.farStateCurrent {
 		return err
 	}
-	a.history.era.farCurrent = false
-	return a.tx.Set(eraKey, a.history.era.encode())
+	a.history.snapshotInfo.farStateCurrent = false
+	return a.tx.Set(snapshotInfoKey, a.history.snapshotInfo.encode())
 }
 
 // markFarGaps marks the far states that may contain rec as gapped on the holders for which lacks is true. The leader
@@ -205,16 +205,16 @@ func (a *opApplier) markFarGaps(rec storedFileExtent, lacks func(cluster.PeerID)
 }
 
 // markGapsAfterReplace is markFarGaps for the peers that have rec, but not all of the extents that replace it.
-func (a *opApplier) markGapsAfterReplace(rec storedFileExtent, by ReplaceExtents) error {
-	had, err := a.wholeCopies(rec)
-	var lost []cluster.PeerID
-	for _, e := range by.New {
+func (a *opApplier) markGapsAfterReplace(rec storedFileExtent, replacement ReplaceExtents) error {
+	oldHolders, err := a.wholeCopies(rec)
+	var lostHolders []cluster.PeerID
+	for _, e := range replacement.New {
 		if e.Off < rec.End() && rec.Off < e.End() {
-			lost = append(lost, withoutPeers(had, e.Location.Peers)...)
+			lostHolders = append(lostHolders, withoutPeers(oldHolders, e.Location.Peers)...)
 		}
 	}
-	if err != nil || len(lost) == 0 {
+	if err != nil || len(lostHolders) == 0 {
 		return err
 	}
-	return a.markFarGaps(rec, func(id cluster.PeerID) bool { return slices.Contains(lost, id) })
+	return a.markFarGaps(rec, func(id cluster.PeerID) bool { return slices.Contains(lostHolders, id) })
 }

@@ -93,7 +93,7 @@ func readFarStates(r stateReader) (f FarSiteSnapshotStatus, err error) {
 	}
 
 	e, err := readSnapshotInfo(r)
-	f.Current = e.farCurrent
+	f.Current = e.farStateCurrent
 	return f, cmp.Or(err, wrapCorrupt("far states", d.Done()))
 }
 
@@ -156,7 +156,7 @@ func (v *MaintenanceQueryView) HasFarState(id cluster.PeerID, s *FarSiteSnapshot
 
 	// A peer cannot withdraw the only replica. So after a loss its far-only records prove nothing, and another state
 	// must follow, if there is room for one.
-	doubted := slices.Contains(s.Gapped, id) && len(f.List) < farStatesMax
+	mayHaveGaps := slices.Contains(s.Gapped, id) && len(f.List) < farStatesMax
 	from := extentPrefix(0)
 	lacks := false
 	if sum.Late[id].Extents == 0 { // the histogram leaves out only records of shadows
@@ -169,7 +169,7 @@ func (v *MaintenanceQueryView) HasFarState(id cluster.PeerID, s *FarSiteSnapshot
 		case err != nil || rec.bornAfter >= s.Number:
 		case !rec.isFarOnly():
 			lacks, err = v.awaitsFarCopy(id, rec)
-		case !rec.hasNoHolder() && (doubted || !slices.Contains(rec.Location.Peers, id)):
+		case !rec.hasNoHolder() && (mayHaveGaps || !slices.Contains(rec.Location.Peers, id)):
 			var seenUpto uint64
 			_, seenUpto, err = v.fileOfShadow(Ino(uint64At(k, 2)))
 			lacks = seenUpto >= s.Number
@@ -184,23 +184,25 @@ func (v *MaintenanceQueryView) HasFarState(id cluster.PeerID, s *FarSiteSnapshot
 func (v *MaintenanceQueryView) FarOffers(survivors []cluster.PeerID) ([]FarSiteSnapshot, error) {
 	f, err := v.FarStates()
 	survivors = sortPeers(slices.Clone(survivors))
-	held := slices.DeleteFunc(f.List, func(s FarSiteSnapshot) bool { return !anyMember(survivors, s.OfferingPeers()) })
-	if err != nil || len(held) == 0 {
+	offeredStates := slices.DeleteFunc(f.List, func(s FarSiteSnapshot) bool {
+		return !anyMember(survivors, s.OfferingPeers())
+	})
+	if err != nil || len(offeredStates) == 0 {
 		return nil, err
 	}
 
 	members, err := state.NewView(v.r).Members()
-	homeStays := slices.ContainsFunc(members, func(m cluster.Member) bool {
-		wasFar := slices.ContainsFunc(held, func(s FarSiteSnapshot) bool {
+	nearPeerSurvives := slices.ContainsFunc(members, func(m cluster.Member) bool {
+		wasFar := slices.ContainsFunc(offeredStates, func(s FarSiteSnapshot) bool {
 			return slices.Contains(s.OfferingPeers(), m.ID)
 		})
 		return m.CopyLater == 0 && !wasFar && !m.NoStore && isMember(survivors, m.ID)
 	})
 	lost, lostErr := v.LostForFar(survivors)
-	if err = cmp.Or(err, lostErr); err != nil || (homeStays && !lost) {
+	if err = cmp.Or(err, lostErr); err != nil || (nearPeerSurvives && !lost) {
 		return nil, err
 	}
-	return held, nil
+	return offeredStates, nil
 }
 
 // LostForFar reports whether the given peers, which are sorted, lack some data that far peers should get.

@@ -104,7 +104,7 @@ func (a *opApplier) wholeCopies(rec storedFileExtent) ([]cluster.PeerID, error) 
 // farPeersWithoutCopy returns the far members that get no copy of a new stripe. It must not take a piece that they
 // have.
 func (a *opApplier) farPeersWithoutCopy(s Stripe) ([]cluster.PeerID, error) {
-	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Programs {
+	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.Programs {
 		return nil, err
 	}
 	j, err := a.newRedundancyChecker()

@@ -129,12 +129,14 @@ func (v *MaintenanceQueryView) LostVersions() (list []TrashEntry, err error) {
 		return nil, err
 	}
 
-	removed := func(peers []cluster.PeerID) bool {
+	allPeersRemoved := func(peers []cluster.PeerID) bool {
 		return !slices.ContainsFunc(members, func(m cluster.Member) bool { return slices.Contains(peers, m.ID) })
 	}
 
 	anyLost := false
-	err = eachBucket(v.r, func(b extentCountByPeerSet) { anyLost = anyLost || (b.goal.Version && removed(b.peers)) })
+	err = eachBucket(v.r, func(b extentCountByPeerSet) {
+		anyLost = anyLost || (b.goal.Version && allPeersRemoved(b.peers))
+	})
 	if err != nil || !anyLost {
 		return nil, err
 	}
@@ -145,7 +147,7 @@ func (v *MaintenanceQueryView) LostVersions() (list []TrashEntry, err error) {
 			return false, err
 		}
 		return true, scanRecords(v.r, &n, 0, func(rec storedFileExtent) bool {
-			lost := rec.goal.Version && removed(rec.Location.Peers)
+			lost := rec.goal.Version && allPeersRemoved(rec.Location.Peers)
 			if lost {
 				list = append(list, TrashEntry{Key: version.Key})
 			}

@@ -8,7 +8,7 @@ import "dfs/net/frozen"
 
 // findMisfolded returns the misfolded entry with a name, if there is one. For most names it reads nothing.
 func findMisfolded(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, err error) {
-	if !dir.folded || !frozen.FoldsDiffer(name) {
+	if !dir.hasFoldedKeys || !frozen.FoldsDiffer(name) {
 		return storedDentry{}, false, nil
 	}
 	return probeDent(r, dir.Ino, cursorOf(hashFolded(oldReleaseFold(name), name)), name)

@@ -171,7 +171,7 @@ func TestOldInodesReadBack(t *testing.T) {
 			t.Errorf("%+v (%v), want %+v", got, err, n)
 		}
 		n.Flags = System
-		n.folded = true
+		n.hasFoldedKeys = true
 		if more := appendInode(nil, n); !bytes.Equal(more[:len(b)], b) || len(more) != len(b)+3 {
 			t.Errorf("%x became %x", b, more)
 		}

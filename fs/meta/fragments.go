@@ -24,14 +24,14 @@ type FragmentedWindow struct {
 // the place to continue; done says that there are no more. A window that is not complete is checked again in the next
 // call, so examine must be larger than blockstore.MaxBlocks.
 func (v *MaintenanceQueryView) FragmentedWindows(
-	after ExtentScanCursor, examine, limit int,
+	after ExtentScanCursor, examineLimit, limit int,
 ) (list []FragmentedWindow, next ExtentScanCursor, done bool, err error) {
 	next = after
 	done = true
 
 	// The place where the window began; the last extent seen.
 	windowStart := after
-	last := after
+	lastCursor := after
 	var window FragmentedWindow
 	var previous storedFileExtent
 	ages := recordAgeComparer{r: v.r}
@@ -42,39 +42,39 @@ func (v *MaintenanceQueryView) FragmentedWindows(
 	}
 
 	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		examine--
-		if examine < 0 {
+		examineLimit--
+		if examineLimit < 0 {
 			done = false
 			return false, nil
 		}
 
-		here := ExtentScanCursor{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
-		if off := (here.End - 1) / WindowBytes * WindowBytes; window.Pieces == 0 || window.Ino != here.Ino ||
+		cursor := ExtentScanCursor{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
+		if off := (cursor.End - 1) / WindowBytes * WindowBytes; window.Pieces == 0 || window.Ino != cursor.Ino ||
 			window.Off != off {
 			finishWindow()
-			window = FragmentedWindow{Ino: here.Ino, Off: off}
-			windowStart = last
+			window = FragmentedWindow{Ino: cursor.Ino, Off: off}
+			windowStart = lastCursor
 		}
 
-		rec, err := decodeRecord(here.End, b)
+		rec, err := decodeRecord(cursor.End, b)
 		if err != nil {
 			return false, err
 		}
-		last = here
+		lastCursor = cursor
 		if rec.striped() || rec.isFarOnly() { // these stay
 			return true, nil
 		}
 
-		seam := false
-		ages.inShadow = here.Ino.IsShadow()
+		splitBySnapshot := false
+		ages.inShadow = cursor.Ino.IsShadow()
 		if window.Pieces > 0 && rec.Continues(previous.Extent) {
-			if seam, err = ages.differInAge(previous, rec); err != nil {
+			if splitBySnapshot, err = ages.differInAge(previous, rec); err != nil {
 				return false, err
 			}
 		}
 
 		previous = rec
-		if !seam {
+		if !splitBySnapshot {
 			window.Pieces++
 		}
 		if t := extentCreationTime(rec.Span.Extent); t.After(window.Newest) {
@@ -88,7 +88,7 @@ func (v *MaintenanceQueryView) FragmentedWindows(
 
 	if done {
 		finishWindow()
-		return list, last, true, nil
+		return list, lastCursor, true, nil
 	}
 
 	// The last window is incomplete, so the next call reads it from its start.

@@ -21,12 +21,12 @@ type FreeingForecast struct {
 	// Spans has the freed blocks of each peer, if the caller has made the map. A list ends after FreedSpansMax+1.
 	Spans map[cluster.PeerID][]blockstore.Span
 
-	idle          map[peerExtent]bool // see MarkIdle
-	view          *MaintenanceQueryView
-	keptSnapshots *snapshotMembership
-	remainingRefs map[peerExtent]refCounts // references that remain
-	liveBlocks    map[blockstore.ID]uint32 // blocks of stripes that remain
-	missing       map[string]int           // places in Missing, by the keys of the histogram
+	freesNoSpace         map[peerExtent]bool // see MarkIdle
+	view                 *MaintenanceQueryView
+	keptSnapshots        *snapshotMembership
+	remainingRefs        map[peerExtent]refCounts // references that remain
+	liveBlocks           map[blockstore.ID]uint32 // blocks of stripes that remain
+	missingIndexByBucket map[string]int           // places in Missing, by the keys of the histogram
 }
 
 // FreedSpansMax is the most spans about which a peer can be asked.
@@ -40,7 +40,7 @@ func (f *FreeingForecast) noteSpan(p cluster.PeerID, span blockstore.Span) {
 
 // MarkIdle says whether the deletion of an extent's blocks brings no room on a peer. Helps takes that into account.
 func (f *FreeingForecast) MarkIdle(id blockstore.ID, p cluster.PeerID, idle bool) {
-	f.idle[peerExtent{id, p}] = idle
+	f.freesNoSpace[peerExtent{id, p}] = idle
 }
 
 // peerExtent is an extent on one peer.
@@ -54,14 +54,15 @@ func (v *MaintenanceQueryView) NewFreeingForecast(without []Snapshot) (*FreeingF
 	r, err := v.membershipExcluding(without)
 	return &FreeingForecast{view: v, keptSnapshots: r, Bytes: map[cluster.PeerID]int64{},
 		remainingRefs: map[peerExtent]refCounts{},
-		liveBlocks:    map[blockstore.ID]uint32{}, missing: map[string]int{}, idle: map[peerExtent]bool{}}, err
+		liveBlocks:    map[blockstore.ID]uint32{}, missingIndexByBucket: map[string]int{},
+		freesNoSpace: map[peerExtent]bool{}}, err
 }
 
 // membershipExcluding leaves out the far states too, because they keep no room on the near peers that is needed.
-func (v *MaintenanceQueryView) membershipExcluding(gone []Snapshot) (*snapshotMembership, error) {
+func (v *MaintenanceQueryView) membershipExcluding(excluded []Snapshot) (*snapshotMembership, error) {
 	all, err := v.Snapshots()
 	return newSnapshotMembership(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
-		return slices.ContainsFunc(gone, func(x Snapshot) bool { return x.Number == s.Number })
+		return slices.ContainsFunc(excluded, func(x Snapshot) bool { return x.Number == s.Number })
 	})), err
 }
 
@@ -75,7 +76,7 @@ func (f *FreeingForecast) CountMissing(j *placement.RedundancyChecker) error {
 		if set := string(appendPeers(nil, peers)); g.Parity == 0 {
 			byPeers[set] = append(byPeers[set], len(f.Missing))
 		}
-		f.missing[string(key)] = len(f.Missing)
+		f.missingIndexByBucket[string(key)] = len(f.Missing)
 		f.Missing = append(f.Missing, j.RepairNeedOf(g, peers, int64(blocks)*blockstore.Size))
 	}
 	err := eachBucket(f.view.r, func(b extentCountByPeerSet) {
@@ -93,9 +94,9 @@ func (f *FreeingForecast) CountMissing(j *placement.RedundancyChecker) error {
 	}
 	return eachMultiplyShared(f.view.r, func(peers []cluster.PeerID, bytes int64) { // the histogram counts each record
 		for _, i := range byPeers[string(appendPeers(nil, peers))] {
-			less := min(bytes, f.Missing[i].Bytes)
-			f.Missing[i].Bytes -= less
-			bytes -= less
+			reduction := min(bytes, f.Missing[i].Bytes)
+			f.Missing[i].Bytes -= reduction
+			bytes -= reduction
 		}
 	})
 }
@@ -204,16 +205,16 @@ func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(storedFileExtent)
 
 func (f *FreeingForecast) eachRecordBornSince(
 	n *Inode, snapshot uint64, fn func(storedFileExtent) error,
-) (failed error) {
+) (fnErr error) {
 	if err := scanRecords(f.view.r, n, 0, func(rec storedFileExtent) bool {
 		if rec.Inline == "" && !rec.isFarOnly() && rec.bornAfter >= snapshot {
-			failed = fn(rec)
+			fnErr = fn(rec)
 		}
-		return failed == nil
+		return fnErr == nil
 	}); err != nil {
 		return err
 	}
-	return failed
+	return fnErr
 }
 
 func (f *FreeingForecast) releaseRecord(rec storedFileExtent) error {
@@ -291,7 +292,7 @@ func (f *FreeingForecast) releaseShard(shard blockstore.ID, blocks uint32) error
 
 // reduceMissing notes that repair need not copy some bytes of a bucket.
 func (f *FreeingForecast) reduceMissing(bucket []byte, bytes int64) {
-	if i, ok := f.missing[string(bucket)]; ok {
+	if i, ok := f.missingIndexByBucket[string(bucket)]; ok {
 		f.Missing[i].Bytes = max(0, f.Missing[i].Bytes-bytes)
 	}
 }
@@ -299,9 +300,9 @@ func (f *FreeingForecast) reduceMissing(bucket []byte, bytes int64) {
 // Helps reports whether a file that was given to DeleteFile has a part in the bytes that are freed on one of the peers,
 // or, if missing is set, in the decrease of Missing.
 func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bool, err error) {
-	freed := func(bucket []byte, id blockstore.ID, p cluster.PeerID) {
-		_, lacks := f.missing[string(bucket)]
-		helps = helps || (missing && lacks) || (slices.Contains(peers, p) && !f.idle[peerExtent{id, p}])
+	noteFreed := func(bucket []byte, id blockstore.ID, p cluster.PeerID) {
+		_, lacks := f.missingIndexByBucket[string(bucket)]
+		helps = helps || (missing && lacks) || (slices.Contains(peers, p) && !f.freesNoSpace[peerExtent{id, p}])
 	}
 
 	err = f.eachUnneededRecord(&n, func(rec storedFileExtent) error {
@@ -311,14 +312,14 @@ func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (
 		if rec.striped() {
 			s, _, err := f.view.Stripe(rec.Span.Extent)
 			for i := 0; i < len(s.Peers) && f.liveBlocks[s.ID] == 0; i++ {
-				freed(stripeBucketKey(&s), placement.ShardOf(s.ID, i), s.Peers[i])
+				noteFreed(stripeBucketKey(&s), placement.ShardOf(s.ID, i), s.Peers[i])
 			}
 			return err
 		}
 
 		for _, p := range rec.Location.Peers {
 			if !rec.shared || !f.remainingRefs[peerExtent{rec.Span.Extent, p}].blocks().Covers(rec.blockRun()) {
-				freed(bucketKey(rec.goal, rec.Location.Peers), rec.Span.Extent, p)
+				noteFreed(bucketKey(rec.goal, rec.Location.Peers), rec.Span.Extent, p)
 			}
 		}
 		return nil

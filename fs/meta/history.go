@@ -80,8 +80,8 @@ func decodeVersion(r stateReader, k, b []byte) (keyVersion, error) {
 type historyTx struct {
 	state.Tx
 	index        uint64 // of the log entry
-	eraLoaded    bool   // era is loaded
-	era          latestSnapshotInfo
+	infoLoaded   bool   // era is loaded
+	snapshotInfo latestSnapshotInfo
 	bytesWritten int // approximate number of bytes that the op has written for snapshots
 }
 
@@ -89,11 +89,11 @@ var _ state.Tx = (*historyTx)(nil)
 
 // loadSnapshotInfo returns the era in which the op began.
 func (t *historyTx) loadSnapshotInfo() (_ latestSnapshotInfo, err error) {
-	if !t.eraLoaded {
-		t.era, err = readSnapshotInfo(t.Tx)
-		t.eraLoaded = err == nil
+	if !t.infoLoaded {
+		t.snapshotInfo, err = readSnapshotInfo(t.Tx)
+		t.infoLoaded = err == nil
 	}
-	return t.era, err
+	return t.snapshotInfo, err
 }
 
 func (t *historyTx) Set(key, value []byte) error {
@@ -117,7 +117,7 @@ func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 	}
 
 	e, err := t.loadSnapshotInfo()
-	if err != nil || e.newest == 0 {
+	if err != nil || e.newestNumber == 0 {
 		return err
 	}
 
@@ -130,13 +130,13 @@ func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 		if !exists {
 			return nil
 		}
-		if n, err := decodeInode(Ino(uint64At(key, 2)), value); err != nil || n.Changed > e.index {
+		if n, err := decodeInode(Ino(uint64At(key, 2)), value); err != nil || n.Changed > e.lastIndex {
 			return err
 		}
 	}
 
 	// Only the first change after a snapshot saves a version.
-	k := versionKey(key, e.last)
+	k := versionKey(key, e.lastNumber)
 	b, saved, err := t.Tx.Get(k)
 	switch {
 	case err != nil:
@@ -170,7 +170,7 @@ func (t *historyTx) putVersion(k, b []byte) error {
 
 // chargeInode counts the version of an inode, which is saved only when the op finishes.
 func (t *historyTx) chargeInode(n *loadedInode) {
-	if t.era.newest != 0 {
+	if t.snapshotInfo.newestNumber != 0 {
 		t.bytesWritten += n.storedBytes()
 	}
 }
@@ -181,7 +181,7 @@ func (t *historyTx) isOverBudget() bool { return t.bytesWritten >= 256<<10 }
 // dropLimit returns how many records a bounded op may drop. Moving a record to a shadow writes more than dropping it.
 func (t *historyTx) dropLimit() (int, error) {
 	e, err := t.loadSnapshotInfo()
-	if e.newest != 0 {
+	if e.newestNumber != 0 {
 		return DropMax / 4, err
 	}
 	return DropMax, err

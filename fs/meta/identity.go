@@ -25,11 +25,11 @@ type fileIdentity struct {
 	ino   Ino
 	moves uint32
 	// It has had several names, and may have ended at one of them. So a file inherits it only for a single name.
-	linked bool
+	wasHardLinked bool
 }
 
 func (id fileIdentity) append(b []byte) []byte {
-	return wire.AppendBool(appendUints(b, uint64(id.ino), uint64(id.moves)), id.linked)
+	return wire.AppendBool(appendUints(b, uint64(id.ino), uint64(id.moves)), id.wasHardLinked)
 }
 
 func readIdentity(d *wire.Reader) fileIdentity {
@@ -38,10 +38,10 @@ func readIdentity(d *wire.Reader) fileIdentity {
 
 // fileLineage is the part of an inode from which identities follow.
 type fileLineage struct {
-	moves     uint32       // of a file: its renames and restores
-	inherited fileIdentity // of a file that has replaced another one
-	vacancies string       // of a directory, the oldest first; encoded, so that inodes can be compared
-	unlinked  bool         // of a file that has lost one of several names
+	moves        uint32       // of a file: its renames and restores
+	inherited    fileIdentity // of a file that has replaced another one
+	vacatedNames string       // of a directory, the oldest first; encoded, so that inodes can be compared
+	lostHardLink bool         // of a file that has lost one of several names
 }
 
 // vacatedName is a name from which a file has just moved away.
@@ -49,12 +49,12 @@ type vacatedName struct {
 	key      uint64 // see vacancyKey
 	movedAt  Time
 	identity fileIdentity
-	moved    Ino
+	movedIno Ino
 }
 
 func (l *fileLineage) append(b []byte) []byte {
 	b = l.inherited.append(wire.AppendUint(b, uint64(l.moves)))
-	return wire.AppendBool(wire.AppendString(b, l.vacancies), l.unlinked)
+	return wire.AppendBool(wire.AppendString(b, l.vacatedNames), l.lostHardLink)
 }
 
 func readLineage(d *wire.Reader) fileLineage {
@@ -63,7 +63,7 @@ func readLineage(d *wire.Reader) fileLineage {
 
 // recentVacatedNames returns the vacancies that can still be filled.
 func (l *fileLineage) recentVacatedNames(now Time) (list []vacatedName) {
-	for d := wire.NewReader([]byte(l.vacancies)); d.Len() > 0 && d.Err() == nil; {
+	for d := wire.NewReader([]byte(l.vacatedNames)); d.Len() > 0 && d.Err() == nil; {
 		v := vacatedName{d.Uint(), Time(d.Int()), readIdentity(d), Ino(d.Uint())}
 		if time.Duration(now-v.movedAt).Abs() <= refillWindow {
 			list = append(list, v)
@@ -76,9 +76,9 @@ func (l *fileLineage) setVacatedNames(list []vacatedName) {
 	b := make([]byte, 0, 64*vacanciesMax)
 	for _, v := range list[max(0, len(list)-vacanciesMax):] {
 		b = wire.AppendInt(wire.AppendUint(b, v.key), int64(v.movedAt))
-		b = wire.AppendUint(v.identity.append(b), uint64(v.moved))
+		b = wire.AppendUint(v.identity.append(b), uint64(v.movedIno))
 	}
-	l.vacancies = string(b)
+	l.vacatedNames = string(b)
 }
 
 func (n *Inode) identity() fileIdentity {
@@ -86,13 +86,13 @@ func (n *Inode) identity() fileIdentity {
 	if id.ino == 0 {
 		id = fileIdentity{ino: n.Ino, moves: n.lineage.moves + n.trash.restores}
 	}
-	id.linked = id.linked || n.lineage.unlinked || n.Nlink > 1
+	id.wasHardLinked = id.wasHardLinked || n.lineage.lostHardLink || n.Nlink > 1
 	return id
 }
 
 // takeIdentity gives n the identity of a file that it replaces, unless that could revive it at another name of n.
 func (n *Inode) takeIdentity(id fileIdentity) {
-	if !id.linked || n.Nlink == 1 {
+	if !id.wasHardLinked || n.Nlink == 1 {
 		n.lineage.inherited = id
 	}
 }
@@ -111,7 +111,7 @@ func (n *Inode) HasReplaced() bool { return n.lineage.inherited.ino != 0 }
 
 // hasLineage reports whether ops maintain the identity of n.
 func (a *opApplier) hasLineage(n *loadedInode) (bool, error) {
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	return n.Type == File && formatLevel >= level.Programs, err
 }
 
@@ -127,31 +127,31 @@ func (a *opApplier) vacancyKey(entry storedDentry, uid uint32) uint64 {
 // that file has been removed since. An editor keeps it until the new one is written. After a removal, n gets only a
 // mark.
 func (a *opApplier) inheritVacatedName(dir, n *loadedInode, entry storedDentry, uid uint32, at Time) error {
-	if n.Type == File && dir.saves.justRemoved(entry, at) {
-		n.saves.replaces = true
+	if n.Type == File && dir.saveTracking.justRemoved(entry, at) {
+		n.saveTracking.replacedAnother = true
 	}
 
-	if dir.lineage.vacancies == "" {
+	if dir.lineage.vacatedNames == "" {
 		return nil
 	}
 
-	var filled vacatedName
+	var refilledName vacatedName
 	dir.lineage.setVacatedNames(slices.DeleteFunc(dir.lineage.recentVacatedNames(at), func(v vacatedName) bool {
 		fills := v.key == a.vacancyKey(entry, uid)
 		if fills {
-			filled = v
+			refilledName = v
 		}
 		return fills
 	}))
-	if filled.moved == 0 || n.Type != File {
+	if refilledName.movedIno == 0 || n.Type != File {
 		return nil
 	}
 
-	moved, exists, err := getInode(a.tx, filled.moved)
+	moved, exists, err := getInode(a.tx, refilledName.movedIno)
 	if !exists || moved.Nlink == 0 {
 		return err
 	}
-	n.takeIdentity(filled.identity)
+	n.takeIdentity(refilledName.identity)
 	return a.recordMovedAside(&moved, n, NameInDir{dir.Ino, entry.name}, at)
 }
 
@@ -159,7 +159,7 @@ func (a *opApplier) inheritVacatedName(dir, n *loadedInode, entry storedDentry, 
 // unless it has inherited that for a single name.
 func (a *opApplier) renewIdentity(n *loadedInode) error {
 	has, err := a.hasLineage(n)
-	if has && (n.Nlink == 1 || n.lineage.inherited.linked) {
+	if has && (n.Nlink == 1 || n.lineage.inherited.wasHardLinked) {
 		n.lineage = fileLineage{moves: n.lineage.moves + 1}
 	}
 	return err
@@ -178,7 +178,7 @@ func (a *opApplier) passIdentities(
 	}
 
 	oldIdentity := n.identity()
-	n.saves.successor = 0
+	n.saveTracking.successor = 0
 	from := NameInDir{oldDir.Ino, old.name}
 	to := NameInDir{newDir.Ino, newEntry.name}
 	n.Aside.followRename(from, to)

@@ -14,7 +14,7 @@ import (
 // inlineRecord returns the record that n has instead of one under 'x'. It is never doomed: every truncation drops it at
 // once if it must go, because it comes first.
 func (n *Inode) inlineRecord() storedFileExtent {
-	return storedFileExtent{Extent: extent.NewInline(n.salt, n.inline), truncGen: n.TruncGen - n.inlineAge}
+	return storedFileExtent{Extent: extent.NewInline(n.inlineSalt, n.inline), truncGen: n.TruncGen - n.inlineAge}
 }
 
 // isAllInline reports whether n has no record under 'x'.
@@ -24,7 +24,7 @@ func (n *Inode) isAllInline() bool {
 
 // setInline stores rec in n, without the bytes that a truncation has removed.
 func (n *Inode) setInline(rec storedFileExtent) {
-	n.salt = rec.Salt()
+	n.inlineSalt = rec.Salt()
 	n.inline = rec.Inline
 	n.inlineAge = n.TruncGen - rec.truncGen
 	if tail := int(rec.Tail); tail > 0 && tail < len(n.inline) {

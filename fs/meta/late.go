@@ -25,12 +25,12 @@ func (s storedFileExtent) wantedFarPeers(j *placement.RedundancyChecker) []clust
 }
 
 // awaitsFarCopy reports whether a far member has yet to get the bytes of rec.
-func (v *MaintenanceQueryView) awaitsFarCopy(far cluster.PeerID, rec storedFileExtent) (bool, error) {
-	have, err := v.wholeCopies(rec)
-	if err != nil || rec.isFarOnly() || rec.goal.Version || slices.Contains(have, far) {
+func (v *MaintenanceQueryView) awaitsFarCopy(farPeer cluster.PeerID, rec storedFileExtent) (bool, error) {
+	copyHolders, err := v.wholeCopies(rec)
+	if err != nil || rec.isFarOnly() || rec.goal.Version || slices.Contains(copyHolders, farPeer) {
 		return false, err
 	}
-	if j, err := v.RedundancyChecker(); err != nil || !slices.Contains(rec.wantedFarPeers(j), far) {
+	if j, err := v.RedundancyChecker(); err != nil || !slices.Contains(rec.wantedFarPeers(j), farPeer) {
 		return false, err
 	}
 	if rec.striped() {
@@ -68,7 +68,7 @@ func PlaceOfKey(k string) (ExtentScanCursor, bool) {
 // WaitingForFar checks up to examine extents after a place. It returns those that wait for a far member, and the place
 // to continue; done says that there are no more.
 func (v *MaintenanceQueryView) WaitingForFar(
-	far cluster.PeerID, after ExtentScanCursor, examine int,
+	far cluster.PeerID, after ExtentScanCursor, examineLimit int,
 ) (waiting []UnderReplicated, next ExtentScanCursor, done bool, err error) {
 	j, err := v.RedundancyChecker()
 	if err != nil {
@@ -76,10 +76,10 @@ func (v *MaintenanceQueryView) WaitingForFar(
 	}
 
 	var found []repairCandidate
-	var failed error
-	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
+	var firstErr error
+	_, next, done, err = v.eachRecord(after, examineLimit, func(ino Ino, rec storedFileExtent) {
 		waits, err := v.awaitsFarCopy(far, rec)
-		failed = cmp.Or(failed, err)
+		firstErr = cmp.Or(firstErr, err)
 		if waits {
 			verdict := j.Verdict(rec.goal, rec.Location.Peers)
 			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.bornAfter, verdict},
@@ -87,7 +87,7 @@ func (v *MaintenanceQueryView) WaitingForFar(
 		}
 	})
 
-	if err = cmp.Or(err, failed); err != nil {
+	if err = cmp.Or(err, firstErr); err != nil {
 		return nil, after, false, err
 	}
 	waiting, err = v.withoutDoomed(found)

@@ -32,9 +32,9 @@ func (w WriteSet) Each(fn func(key, value []byte, set bool)) {
 // WriteLayer is a state with Writes over it. It is a state.Tx that collects its writes, and a kv.Reader. It is not safe
 // for concurrent use.
 type WriteLayer struct {
-	below  stateReader
-	writes treap.Editor
-	open   *atomic.Int32 // counts the layer until it is closed; may be nil
+	below     stateReader
+	writes    treap.Editor
+	openCount *atomic.Int32 // counts the layer until it is closed; may be nil
 }
 
 var _ kv.Reader = (*WriteLayer)(nil)
@@ -117,9 +117,9 @@ func (l *WriteLayer) Scan(prefix, from []byte, fn func(key, value []byte) bool) 
 
 // Close closes the state below.
 func (l *WriteLayer) Close() {
-	if l.open != nil {
-		l.open.Add(-1)
-		l.open = nil
+	if l.openCount != nil {
+		l.openCount.Add(-1)
+		l.openCount = nil
 		l.writes = treap.Editor{}
 	}
 	if c, ok := l.below.(kv.Reader); ok {

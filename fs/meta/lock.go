@@ -78,7 +78,7 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 		if !ok {
 			return Result{}, fault.New("lock", fault.Locked, "inode %d", op.Ino)
 		}
-		table.locker = a.proposal.Session
+		table.lastLocker = a.proposal.Session
 		return Result{}, table.save(woken)
 	}
 
@@ -97,7 +97,7 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 	// A whole lock that the owner holds is released here, so others may be granted theirs even if this request waits.
 	ok, woken := table.LockOrQueue(w)
 	if ok {
-		table.locker = a.proposal.Session
+		table.lastLocker = a.proposal.Session
 	}
 	return Result{More: !ok}, table.save(woken)
 }
@@ -138,7 +138,7 @@ func (a *opApplier) endLocks(op ReleaseEndedSessionLocks) (Result, error) {
 		if bytes > opBytesMax/2 {
 			return Result{More: true}, nil
 		}
-		bytes += t.bytes + inodeBytesApprox
+		bytes += t.storedBytes + inodeBytesApprox
 		if err := t.save(t.DropSession(op.Session)); err != nil {
 			return Result{}, err
 		}
@@ -236,12 +236,12 @@ func decodeOwnerCount(b []byte) (ownerLockCount, error) {
 // lockTable is the locks of an inode while an op changes them.
 type lockTable struct {
 	lock.Table
-	applier   *opApplier
-	ino       Ino
-	before    map[lock.Owner]ownerLockCount
-	lenBefore int
-	bytes     int    // stored size
-	locker    uint64 // the session that has last got a lock in this op; 0: none
+	applier      *opApplier
+	ino          Ino
+	countsBefore map[lock.Owner]ownerLockCount
+	lenBefore    int
+	storedBytes  int    // stored size
+	lastLocker   uint64 // the session that has last got a lock in this op; 0: none
 }
 
 func (a *opApplier) loadLockTable(ino Ino) (*lockTable, error) {
@@ -249,14 +249,14 @@ func (a *opApplier) loadLockTable(ino Ino) (*lockTable, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &lockTable{applier: a, ino: ino, bytes: len(b)}
+	t := &lockTable{applier: a, ino: ino, storedBytes: len(b)}
 	if ok {
 		t.Table, err = lock.Decode(b)
 		if err != nil {
 			return nil, wrapCorrupt("locks", err)
 		}
 	}
-	t.before = countByOwner(&t.Table)
+	t.countsBefore = countByOwner(&t.Table)
 	t.lenBefore = t.Len()
 	return t, nil
 }
@@ -297,20 +297,20 @@ func (t *lockTable) save(woken []lock.Waiter) error {
 	a.change.Locked = append(a.change.Locked, t.ino)
 	for _, w := range woken {
 		a.change.Woken = append(a.change.Woken, GrantedLockWait{w.Owner.Session, w.ID})
-		t.locker = w.Owner.Session
+		t.lastLocker = w.Owner.Session
 	}
-	if err := a.noteLocker(t.ino, t.locker); err != nil {
+	if err := a.noteLocker(t.ino, t.lastLocker); err != nil {
 		return err
 	}
 
 	// Only the owners whose counts have changed need a write.
-	after := countByOwner(&t.Table)
-	owners := maps.Clone(t.before)
-	maps.Copy(owners, after)
+	countsAfter := countByOwner(&t.Table)
+	owners := maps.Clone(t.countsBefore)
+	maps.Copy(owners, countsAfter)
 	sessionDeltas := map[uint64]int64{}
 	for o := range owners {
-		before := t.before[o]
-		current := after[o]
+		before := t.countsBefore[o]
+		current := countsAfter[o]
 		if before == current {
 			continue
 		}

@@ -22,7 +22,7 @@ func (a *opApplier) inheritLocks(ended uint64) error {
 			return err
 		}
 
-		bytes += t.bytes
+		bytes += t.storedBytes
 		locks += t.Transfer(ended, a.proposal.Session)
 		if bytes > 2*opBytesMax || locks > InheritedLocksMax || i >= 2*InheritedLocksMax {
 			return nil

@@ -67,7 +67,7 @@ func (a *opApplier) regainLocks(op RegainLocks) error {
 			return err
 		}
 
-		bytes += t.bytes + inodeBytesApprox*len(file.Held)
+		bytes += t.storedBytes + inodeBytesApprox*len(file.Held)
 		if bytes > opBytesMax {
 			return fault.New("regain locks", fault.TooManyLocks, "more than one op can hold")
 		}
@@ -96,7 +96,7 @@ func (t *lockTable) grantAll(locks []lock.Lock) error {
 		woken = append(woken, more...)
 	}
 
-	t.locker = t.applier.proposal.Session
+	t.lastLocker = t.applier.proposal.Session
 	return t.save(woken)
 }
 
@@ -134,7 +134,7 @@ func (a *opApplier) noteLocker(ino Ino, session uint64) error {
 	if session == 0 || ino.InSnapshot() {
 		return nil
 	}
-	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Homes {
+	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.Homes {
 		return err
 	}
 	return a.tx.Set(lastLockKey(ino), appendUints(nil, a.proposal.Index, session))

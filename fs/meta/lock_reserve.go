@@ -56,6 +56,6 @@ func (a *opApplier) reserveLocks(op SwapLocksForReservation) error {
 		}
 	}
 
-	t.locker = a.proposal.Session
+	t.lastLocker = a.proposal.Session
 	return t.save(nil)
 }

@@ -107,10 +107,10 @@ func (a *opApplier) loadOrBeginTailCheck(ino Ino, dataGen uint64) (PowerCutTailC
 func (a *opApplier) loadCheckedPiece(
 	file Ino, c *PowerCutTailCheck, m InodeExtentPair, holder cluster.PeerID,
 ) (*loadedInode, storedFileExtent, error) {
-	changed := fault.New("report", fault.Conflict, "inode %d changed at %d", m.Ino, m.Extent.Off)
+	errChanged := fault.New("report", fault.Conflict, "inode %d changed at %d", m.Ino, m.Extent.Off)
 	n, err := a.loadInode(m.Ino)
 	if err != nil || n == nil || (n.Ino != file && !(n.Ino.IsShadow() && n.Parent == file)) {
-		return nil, storedFileExtent{}, cmp.Or[error](err, changed)
+		return nil, storedFileExtent{}, cmp.Or[error](err, errChanged)
 	}
 
 	truncations, err := loadTruncations(a.tx, &n.Inode)
@@ -120,7 +120,7 @@ func (a *opApplier) loadCheckedPiece(
 	rec, found, err := a.loadRecord(n.Ino, m.Extent.End())
 	if !found || rec.Span != m.Extent.Span || truncations.isDoomed(rec) || !c.covers(n.Ino, rec) ||
 		!slices.Contains(rec.Location.Peers, holder) {
-		return nil, storedFileExtent{}, cmp.Or[error](err, changed)
+		return nil, storedFileExtent{}, cmp.Or[error](err, errChanged)
 	}
 	return n, rec, nil
 }
@@ -231,7 +231,7 @@ func (a *opApplier) loadFileAndTailChecks(ino Ino) (*loadedInode, PowerCutTailCh
 	if err != nil {
 		return nil, nil, err
 	}
-	a.subject = n
+	a.resultInode = n
 	checks, err := getTailChecks(a.tx, ino)
 	return n, checks, err
 }
@@ -251,7 +251,7 @@ func (a *opApplier) markLoss(n *loadedInode, c *PowerCutTailCheck) error {
 	a.setWriteTimes(n, n.Mtime, Time(a.proposal.Time))
 	a.setDataTime(n, Time(a.proposal.Time))
 	n.Writer = CutWriter(c.Writer)
-	n.replay.holder = 0
+	n.lastChangers.acquirer = 0
 	n.Loss = FileStampAfterTailLoss{n.Writer, n.DataGen}
 	return a.setLossStatus(&n.Inode, lossOpen)
 }

@@ -72,7 +72,7 @@ func (a *opApplier) setLossStatus(n *Inode, value string) error {
 	if n.Loss == (FileStampAfterTailLoss{}) {
 		return nil
 	}
-	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.OnlyCopy {
+	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.OnlyCopy {
 		return err
 	}
 	if value == "" {

@@ -92,6 +92,6 @@ func (a *opApplier) createsLostFound(op Create) (bool, error) {
 	if op.Dir != Root || op.Type != Dir || op.Mode != 0o700 || op.GID == 0 || !IsLostFound(op.Name) {
 		return false, nil
 	}
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	return formatLevel >= level.Programs, err
 }

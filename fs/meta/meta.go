@@ -114,10 +114,10 @@ type Inode struct {
 
 	backlink backlink // leads to one of its names
 
-	trash   inodeTrashFields
-	replay  inodeLastChangerSessions
-	lineage fileLineage
-	saves   editorSaveTracking
+	trash        inodeTrashFields
+	lastChangers inodeLastChangerSessions
+	lineage      fileLineage
+	saveTracking editorSaveTracking
 
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
 	// reads skip them, and later TrimTruncated ops delete them. This field counts their blocks.
@@ -126,12 +126,12 @@ type Inode struct {
 	blocksTooHigh bool   // the field Blocks is too high, because it includes some doomed blocks
 	xattrBytes    uint32 // bytes of the values of its extended attributes
 	// of a directory: its keys support look-ups without regard to case (see FoldCase)
-	folded bool
+	hasFoldedKeys bool
 	// the file's first bytes, if they are stored in the inode; the rest of that block is zeros
-	inline    string
-	salt      uint32                  // part of the extent ID of the inline bytes (see extent.NewInline)
-	inlineAge uint64                  // number of truncations since the inline bytes were written
-	shownSlot inodeNumberSnapshotBits // in a snapshot: see ShownIno; it is not stored
+	inline     string
+	inlineSalt uint32                  // part of the extent ID of the inline bytes (see extent.NewInline)
+	inlineAge  uint64                  // number of truncations since the inline bytes were written
+	shownSlot  inodeNumberSnapshotBits // in a snapshot: see ShownIno; it is not stored
 }
 
 // WindowsFlags are attributes that Windows programs set and read. The drive does not obey them. The numbers are stored

@@ -12,19 +12,19 @@ import (
 // checked and synced.
 
 // syncedUpTo returns the index up to which p has synced its data. A peer that is no member has nothing to sync.
-func syncedUpTo(p cluster.PeerID, marks map[cluster.PeerID]uint64, members []cluster.PeerID) uint64 {
+func syncedUpTo(p cluster.PeerID, syncedByPeer map[cluster.PeerID]uint64, members []cluster.PeerID) uint64 {
 	if !isMember(members, p) {
 		return math.MaxUint64
 	}
-	return marks[p]
+	return syncedByPeer[p]
 }
 
 // recordMissedCommit records a commit's file for the peers that had not synced when it became stable.
 func (a *opApplier) recordMissedCommit(
-	commit unsyncedCommitPart, marks map[cluster.PeerID]uint64, members []cluster.PeerID,
+	commit unsyncedCommitPart, syncedByPeer map[cluster.PeerID]uint64, members []cluster.PeerID,
 ) error {
 	for _, p := range commit.peers {
-		if syncedUpTo(p, marks, members) >= commit.index {
+		if syncedUpTo(p, syncedByPeer, members) >= commit.index {
 			continue
 		}
 		if err := a.tx.Set(missedKey(p, commit.ino), appendUint64(nil, a.proposal.Index)); err != nil {
@@ -45,11 +45,11 @@ func (a *opApplier) isMissedByAny(ino Ino, ps []cluster.PeerID) (bool, error) {
 }
 
 // caughtUpKeys returns up to limit keys of recorded files that their peers have synced by now.
-func caughtUpKeys(r stateReader, marks map[cluster.PeerID]uint64, members []cluster.PeerID, limit int) (
+func caughtUpKeys(r stateReader, syncedByPeer map[cluster.PeerID]uint64, members []cluster.PeerID, limit int) (
 	keys [][]byte, err error,
 ) {
 	err = r.Scan(keyPrefix('u'), nil, func(k, v []byte) bool {
-		if uint64At(v, 0) <= syncedUpTo(cluster.PeerID(k[2:22]), marks, members) {
+		if uint64At(v, 0) <= syncedUpTo(cluster.PeerID(k[2:22]), syncedByPeer, members) {
 			keys = append(keys, slices.Clone(k))
 		}
 		return len(keys) < limit

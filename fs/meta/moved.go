@@ -49,8 +49,9 @@ func (a *opApplier) layoutsFollowMoves() (bool, error) {
 // adaptMovedLayout adapts the layout of n, which has got a name in the directory "to". from is the directory that it
 // has left, or nil. A directory whose layout was set separately keeps it.
 func (a *opApplier) adaptMovedLayout(n, from, to *loadedInode) error {
-	own := n.Layout.Redundancy()
-	if (n.Type != File && n.Type != Dir) || (own == to.Layout.Redundancy() && n.Layout.Zones == to.Layout.Zones) {
+	ownRedundancy := n.Layout.Redundancy()
+	if (n.Type != File && n.Type != Dir) ||
+		(ownRedundancy == to.Layout.Redundancy() && n.Layout.Zones == to.Layout.Zones) {
 		return nil
 	}
 	if ok, err := a.layoutsFollowMoves(); err != nil || !ok {
@@ -65,7 +66,7 @@ func (a *opApplier) adaptMovedLayout(n, from, to *loadedInode) error {
 		}
 
 		// The inode may still have an earlier layout of its directory, if the last change has not reached it yet.
-		inherits = own == from.Layout.Redundancy() || slices.Contains(f.oldRedundancies, own)
+		inherits = ownRedundancy == from.Layout.Redundancy() || slices.Contains(f.oldRedundancies, ownRedundancy)
 	}
 
 	if err := a.adoptLayout(n, n.layoutAfterMove(to.Layout, inherits), nil); err != nil {
@@ -154,12 +155,12 @@ func (a *opApplier) raiseRedundancyGoals(n *loadedInode, off int64, budget *int)
 	*budget -= len(list)
 	goal := n.Layout.Goal()
 	failures := n.Layout.ToleratedFailures()
-	weak := false
+	hasWeakStripe := false
 	for _, rec := range list {
 		switch {
 		case truncations.isDoomed(rec) || rec.Inline != "":
 		case rec.striped():
-			weak = weak || int(rec.Location.Parity) < failures
+			hasWeakStripe = hasWeakStripe || int(rec.Location.Parity) < failures
 		case rec.goal != goal && (placement.Layout{Copies: rec.goal.Copies}).ToleratedFailures() <= failures:
 			if err := a.setGoal(n, rec, goal); err != nil {
 				return false, err
@@ -168,7 +169,7 @@ func (a *opApplier) raiseRedundancyGoals(n *loadedInode, off int64, budget *int)
 	}
 
 	// A stripe cannot get more parity in place, so the file is listed for a conversion.
-	if weak {
+	if hasWeakStripe {
 		err = a.tx.Set(movedKey(MovedStripes, n.Ino), nil)
 	}
 	if more && err == nil {

@@ -19,7 +19,7 @@ func (a *opApplier) formatDrive(op FormatDrive) error {
 		return fault.New("format", fault.Exist, "the drive has a root")
 	}
 	n := &loadedInode{Inode: Inode{Ino: Root, Type: Dir, Mode: op.Mode & modeBits, UID: op.UID,
-		GID: op.GID, Nlink: 2, Parent: Root, folded: true,
+		GID: op.GID, Nlink: 2, Parent: Root, hasFoldedKeys: true,
 		Atime: op.Time, Mtime: op.Time, Ctime: op.Time, Btime: op.Time}}
 	if err := a.skipBacklinkWalk(); err != nil {
 		return err
@@ -35,7 +35,7 @@ func (a *opApplier) addInode(n *loadedInode) error {
 	}
 	c.inodes++
 	a.inodes = append(a.inodes, n)
-	a.subject = n
+	a.resultInode = n
 	a.touch(n)
 	return nil
 }
@@ -97,7 +97,7 @@ func (a *opApplier) create(op Create) error {
 	if n.Type == Dir {
 		n.Nlink = 2
 		n.Parent = dir.Ino
-		n.folded = true
+		n.hasFoldedKeys = true
 		dir.Nlink++
 	}
 
@@ -202,7 +202,7 @@ func (a *opApplier) link(op Link) error {
 	n.Nlink++
 	n.Ctime = op.Time
 	a.touch(n)
-	a.subject = n
+	a.resultInode = n
 
 	if err := a.adaptMovedLayout(n, nil, dir); err != nil {
 		return err
@@ -231,14 +231,14 @@ func (a *opApplier) unlink(op Unlink) error {
 		return fault.New("unlink", fault.Conflict, "%q has become the last name of its file", op.Name)
 	}
 
-	a.subject = n
+	a.resultInode = n
 	a.addEvent(EventRemove, n, NameInDir{dir.Ino, e.name}, NameInDir{})
 	if err := a.removeDirEntry(dir, e, op.Time); err != nil {
 		return err
 	}
 
 	// A new file that has no committed bytes and has replaced no other leaves nothing worth keeping in the trash.
-	if op.Unflushed && n.DataGen == 0 && n.Nlink == 1 && n.trash.entries == 0 && !n.saves.replaces {
+	if op.Unflushed && n.DataGen == 0 && n.Nlink == 1 && n.trash.entries == 0 && !n.saveTracking.replacedAnother {
 		return a.dropName(n, op.Time)
 	}
 
@@ -262,7 +262,7 @@ func (a *opApplier) rmdir(op Rmdir) error {
 		return err
 	}
 
-	a.subject = n
+	a.resultInode = n
 	a.addEvent(EventRemove, n, NameInDir{dir.Ino, e.name}, NameInDir{})
 	dir.Nlink--
 	if err := a.removeDirEntry(dir, e, op.Time); err != nil {
@@ -417,7 +417,7 @@ func (a *opApplier) dropName(n *loadedInode, at Time) error {
 	a.touch(n)
 	if n.Nlink > 0 {
 		has, err := a.hasLineage(n)
-		n.lineage.unlinked = has
+		n.lineage.lostHardLink = has
 		return err
 	}
 	return a.markOrphan(n)

@@ -229,14 +229,15 @@ func TestInodesReadBack(t *testing.T) {
 		Btime: -12, Rdev: 13,
 		TruncGen: 14, Changed: 15, DataGen: 16, Writer: 17, DelegatedTo: 18, Parent: 19, Target: "x",
 		Layout: placement.Layout{Copies: 2}, pendingCuts: 3,
-		Xattrs: 20, Special: HasCapability, xattrBytes: 21, Flags: Archive, folded: true, doomedBlocks: 22,
+		Xattrs: 20, Special: HasCapability, xattrBytes: 21, Flags: Archive, hasFoldedKeys: true, doomedBlocks: 22,
 		blocksTooHigh: true,
-		inline:        "y", salt: 23, inlineAge: 24, Tree: 28, trash: inodeTrashFields{31, 32, 33},
-		backlink: backlink{25, 1<<61 | 26},
-		replay:   inodeLastChangerSessions{34, 35, 36, true, 4},
-		lineage:  fileLineage{37, fileIdentity{38, 39, true}, "z", true},
-		Loss:     FileStampAfterTailLoss{40, 41}, Shared: 42, saves: editorSaveTracking{43, 44, 45, true, true, 46, 47},
-		Aside: SaveByRenameHistory{48, NameInDir{49, "f"}, 50, 52}, DataTime: 51}
+		inline:        "y", inlineSalt: 23, inlineAge: 24, Tree: 28, trash: inodeTrashFields{31, 32, 33},
+		backlink:     backlink{25, 1<<61 | 26},
+		lastChangers: inodeLastChangerSessions{34, 35, 36, true, 4},
+		lineage:      fileLineage{37, fileIdentity{38, 39, true}, "z", true},
+		Loss:         FileStampAfterTailLoss{40, 41}, Shared: 42,
+		saveTracking: editorSaveTracking{43, 44, 45, true, true, 46, 47},
+		Aside:        SaveByRenameHistory{48, NameInDir{49, "f"}, 50, 52}, DataTime: 51}
 	v := reflect.ValueOf(n)
 	for i := range v.NumField() {
 		if v.Field(i).IsZero() && v.Type().Field(i).Name != "shownSlot" { // only views set that one
@@ -267,8 +268,8 @@ func TestInodesReadBack(t *testing.T) {
 // FuzzInode reads any bytes as an inode in a short form. What it accepts is stored and read back.
 func FuzzInode(f *testing.F) {
 	f.Add(appendCompactInode(nil, &Inode{Type: File, Mode: 0o644, UID: 1000, GID: 1000, Nlink: 1, Size: 3, Blocks: 1,
-		Btime: 1 << 60, Mtime: 1<<60 + 5, inline: "abc", salt: 5, Changed: 7, DataGen: 7, Writer: 9}))
-	f.Add(appendCompactInode(nil, &Inode{Type: Dir, Mode: 0o755, Nlink: 2, folded: true, Parent: 1}))
+		Btime: 1 << 60, Mtime: 1<<60 + 5, inline: "abc", inlineSalt: 5, Changed: 7, DataGen: 7, Writer: 9}))
+	f.Add(appendCompactInode(nil, &Inode{Type: Dir, Mode: 0o755, Nlink: 2, hasFoldedKeys: true, Parent: 1}))
 	f.Add(appendCompactInode(nil,
 		&Inode{Type: File, Nlink: 1, Size: 3, Blocks: 1, inline: "abc", Changed: 7, DataGen: 7,
 			Writer: 9, backlink: backlink{1, 1 << 60}.truncated()}))

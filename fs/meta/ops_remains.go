@@ -10,9 +10,9 @@ import (
 // holder may be one that has, or had, other parts of their extent. It has mended what was readable into its store.
 type AddDamagedExtentReplica struct{ ReplaceExtents }
 
-func (AddDamagedExtentReplica) kind() *opDescriptor { return addRemainsHolderOp }
+func (AddDamagedExtentReplica) kind() *opDescriptor { return addDamagedReplicaOp }
 
-var addRemainsHolderOp = registerOp(opSpec[AddDamagedExtentReplica]{
+var addDamagedReplicaOp = registerOp(opSpec[AddDamagedExtentReplica]{
 	number: 97, name: "name the remains of extents", level: level.Homes, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *AddDamagedExtentReplica) { replaceFields(f, &o.ReplaceExtents) },
 	apply:  withoutResult((*opApplier).addDamagedReplica),
@@ -27,7 +27,7 @@ func (a *opApplier) addDamagedReplica(op AddDamagedExtentReplica) error {
 
 	file := op.Ino
 	if file.IsShadow() {
-		file = a.subject.Parent
+		file = a.resultInode.Parent
 	}
 	checks, err := getTailChecks(a.tx, file)
 	for _, c := range checks {

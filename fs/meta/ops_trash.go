@@ -295,7 +295,7 @@ func (a *opApplier) prefetchRestoreTargets(names []RestoreTarget) error {
 		if err == nil && found && dir.Size < int64(prefetchSkipMax*len(list)) {
 			keys := make([][]byte, len(list))
 			for i, name := range list {
-				keys[i] = dentKey(ino, firstCursor(dir.folded, name))
+				keys[i] = dentKey(ino, firstCursor(dir.hasFoldedKeys, name))
 			}
 			err = a.prefetch(dirPrefix(ino), keys)
 		}
@@ -355,7 +355,7 @@ func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Ti
 	}
 
 	var from *loadedInode // the directory as it was: no PropagateLayout has reached n since
-	if e.inherited {
+	if e.inheritedLayout {
 		from = &loadedInode{Inode: Inode{Ino: e.Dir, Layout: n.Layout}}
 	}
 	if err := a.adaptMovedLayout(n, from, dir); err != nil {
@@ -379,7 +379,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 	}
 
 	bytes := 0
-	lost := purgedTrashCountsByDir{}
+	purgedCounts := purgedTrashCountsByDir{}
 	for _, key := range op.Keys {
 		e, n, err := a.loadTrashEntry(key)
 		if err != nil {
@@ -393,7 +393,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 
 		bytes += n.storedBytes()
 		if bytes > opBytesMax {
-			return Result{More: true}, lost.write(a)
+			return Result{More: true}, purgedCounts.write(a)
 		}
 
 		stays, cost, err := a.isKeptAsFallback(e, op.Cause)
@@ -406,7 +406,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 			continue
 		}
 
-		noteBytes, err := lost.add(a, e, &n.Inode)
+		noteBytes, err := purgedCounts.add(a, e, &n.Inode)
 		bytes += noteBytes
 		if err != nil {
 			return Result{}, err
@@ -422,17 +422,18 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 
 		err = a.takeFromTrash(n, e)
 		if err == nil && n.IsOrphan() {
-			since := n.Changed // the removal of its last name was a change, and no later one has given it a name
+			// The removal of its last name was a change, and no later one has given it a name.
+			namelessSince := n.Changed
 			if e.isOverwritten() {
-				since = 1 // it never had a name, so its room need not wait for absent mounts
+				namelessSince = 1 // it never had a name, so its room need not wait for absent mounts
 			}
-			err = a.tx.Set(orphanKey(n.Ino), appendUint64(appendUint64(nil, a.proposal.Index), since))
+			err = a.tx.Set(orphanKey(n.Ino), appendUint64(appendUint64(nil, a.proposal.Index), namelessSince))
 		}
 		if err != nil {
 			return Result{}, err
 		}
 	}
-	return Result{}, lost.write(a)
+	return Result{}, purgedCounts.write(a)
 }
 
 // mayRestore permits what a rename from the old name to the new one would be permitted. Into a shared folder it

@@ -45,13 +45,13 @@ var trimOp = registerOp(opSpec[TrimTruncated]{
 
 func (o MarkCommitsDurable) kind() *opDescriptor {
 	if o.legacyLimit {
-		return legacyStableOp
+		return legacyMarkDurableOp
 	}
-	return stableOp
+	return markDurableOp
 }
 
 // MarkCommitsDurable had another number while only its reads were bounded.
-var legacyStableOp, stableOp = registerOp(markDurableSpec(11, true)), registerOp(markDurableSpec(25, false))
+var legacyMarkDurableOp, markDurableOp = registerOp(markDurableSpec(11, true)), registerOp(markDurableSpec(25, false))
 
 func markDurableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
 	return opSpec[MarkCommitsDurable]{
@@ -92,9 +92,9 @@ func replaceFields(f *wire.FieldCodec, o *ReplaceExtents) {
 	wire.Field(f, &o.New, appendExtents, readExtents)
 }
 
-func (ConfirmFreed) kind() *opDescriptor { return confirmOp }
+func (ConfirmFreed) kind() *opDescriptor { return confirmFreedOp }
 
-var confirmOp = registerOp(opSpec[ConfirmFreed]{
+var confirmFreedOp = registerOp(opSpec[ConfirmFreed]{
 	number: 13, name: "confirm deletions", level: level.First, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ConfirmFreed) {
 		wire.Fixed(f, o.Peer[:])
@@ -222,9 +222,9 @@ var relayoutOp = registerOp(opSpec[PropagateLayout]{
 	apply:  (*opApplier).propagateLayout,
 })
 
-func (UpdateReplicaGoals) kind() *opDescriptor { return recountOp }
+func (UpdateReplicaGoals) kind() *opDescriptor { return updateReplicaGoalsOp }
 
-var recountOp = registerOp(opSpec[UpdateReplicaGoals]{
+var updateReplicaGoalsOp = registerOp(opSpec[UpdateReplicaGoals]{
 	number: 29, name: "recount replicas", level: level.Relayouts, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *UpdateReplicaGoals) {
 		wire.List(f, &o.Spots, ListMax, func(s *FileOffset) {
@@ -243,9 +243,9 @@ var acquireOp = registerOp(opSpec[AcquireDelegations]{
 	apply:  withoutResult((*opApplier).acquire),
 })
 
-func (ReplaceSharedExtents) kind() *opDescriptor { return renewOp }
+func (ReplaceSharedExtents) kind() *opDescriptor { return replaceSharedOp }
 
-var renewOp = registerOp(opSpec[ReplaceSharedExtents]{
+var replaceSharedOp = registerOp(opSpec[ReplaceSharedExtents]{
 	number: 31, name: "encrypt shared extents", level: level.Encryption, OpTraits: upkeepTraits, sender: admins,
 	fields: func(f *wire.FieldCodec, o *ReplaceSharedExtents) {
 		wire.Bools(f, &o.Again)

@@ -10,8 +10,8 @@ import (
 // Overlay has the writes of ops that a mount has tried, until the state contains them. The zero value is empty. It is
 // not safe for concurrent use, but its views may be read and closed while it changes.
 type Overlay struct {
-	writes treap.Editor
-	views  atomic.Int32 // open ones
+	writes    treap.Editor
+	openViews atomic.Int32 // open ones
 
 	// All tries use the same memory.
 	base       WriteLayer
@@ -25,14 +25,14 @@ func (o *Overlay) Len() int { return o.writes.Peek().Len() }
 
 // View returns a view of r, the state after index, with the writes so far. Closing the view closes r.
 func (o *Overlay) View(r kv.Reader, index uint64) *MaintenanceQueryView {
-	o.views.Add(1)
-	return NewView(&WriteLayer{below: r, writes: o.writes.Peek().Edit(), open: &o.views}, index)
+	o.openViews.Add(1)
+	return NewView(&WriteLayer{below: r, writes: o.writes.Peek().Edit(), openCount: &o.openViews}, index)
 }
 
 // edit returns the writes for a change. Usually no view is open, and the change need not copy any node of the tree.
 func (o *Overlay) edit() *treap.Editor {
 	// Taking the tree freezes its nodes, so that open views do not see the change.
-	if o.views.Load() > 0 {
+	if o.openViews.Load() > 0 {
 		o.writes.Tree()
 	}
 	return &o.writes
@@ -42,8 +42,8 @@ func (o *Overlay) edit() *treap.Editor {
 // until the next try.
 func (o *Overlay) Try(r kv.Reader, session, opNumber uint64, op Op) (Result, *Change, error) {
 	o.base = WriteLayer{below: r, writes: o.writes.Peek().Edit()}
-	o.lastWrites.below = &o.base
-	o.encoder, o.applier.encoder = inodeFormatSelector{}, &o.encoder // the level may have risen
+	o.lastWrites.base = &o.base
+	o.encoder, o.applier.inodeFormat = inodeFormatSelector{}, &o.encoder // the level may have risen
 	res, ch, err := o.applier.tryOp(&o.lastWrites, session, opNumber, op)
 	o.base = WriteLayer{}
 	return res, ch, err

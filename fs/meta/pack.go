@@ -79,10 +79,10 @@ func (a *opApplier) packPiece(op PackSmallFiles, p PackedPiece) (packed bool, er
 		return false, err
 	}
 
-	have := rec.Location.Peers
+	holders := rec.Location.Peers
 
 	// Packing must not move a replica, and must not turn encrypted bytes into plain ones.
-	if rec.striped() || len(have) != len(op.Location.Peers) || len(withoutPeers(have, op.Location.Peers)) > 0 ||
+	if rec.striped() || len(holders) != len(op.Location.Peers) || len(withoutPeers(holders, op.Location.Peers)) > 0 ||
 		(rec.Location.IsSealed() && !op.Location.IsSealed()) {
 		return false, nil
 	}
@@ -128,8 +128,8 @@ func (u *relayoutExtentScanner) notePackCandidate(rec storedFileExtent) error {
 		return nil
 	}
 
-	piece, young, err := u.asRewritable(rec)
-	u.found.Unripe = u.found.Unripe || young
+	piece, tooYoung, err := u.asRewritable(rec)
+	u.found.Unripe = u.found.Unripe || tooYoung
 	if piece != nil {
 		u.found.Small = append(u.found.Small, PackCandidate{*piece, sparse})
 	}
@@ -138,7 +138,7 @@ func (u *relayoutExtentScanner) notePackCandidate(rec storedFileExtent) error {
 
 // liveBlocks returns the number of blocks of a shared extent that any record names.
 func (u *relayoutExtentScanner) liveBlocks(id blockstore.ID) (uint32, error) {
-	if n, known := u.live[id]; known {
+	if n, known := u.liveBlockCounts[id]; known {
 		return n, nil
 	}
 
@@ -147,10 +147,10 @@ func (u *relayoutExtentScanner) liveBlocks(id blockstore.ID) (uint32, error) {
 	for _, h := range list {
 		live = live.Union(h.Blocks)
 	}
-	if u.live == nil {
-		u.live = map[blockstore.ID]uint32{}
+	if u.liveBlockCounts == nil {
+		u.liveBlockCounts = map[blockstore.ID]uint32{}
 	}
-	u.live[id] = live.Len()
+	u.liveBlockCounts[id] = live.Len()
 	return live.Len(), err
 }
 

@@ -83,8 +83,8 @@ func applyOne(a *opApplier, op Op) (Result, *Change, error) {
 	}
 
 	r.Index = a.proposal.Index
-	if a.subject != nil {
-		r.Inode = a.subject.Inode
+	if a.resultInode != nil {
+		r.Inode = a.resultInode.Inode
 	}
 	a.change.Local = a.foreignInodes == 0
 	return r, &a.change, nil
@@ -127,13 +127,13 @@ type opApplier struct {
 	proposal        state.ProposalContext
 	change          Change
 	inodes          []*loadedInode
-	memory          *applierScratch
+	scratch         *applierScratch
 	inodesUsed      int          // of memory.inodes
-	subject         *loadedInode // the inode in the result
-	counts          counterDelta
+	resultInode     *loadedInode // the inode in the result
+	counterDelta    counterDelta
 	trash           loadedTrashState
-	freed           map[cluster.PeerID][]blockstore.Span
-	shares          map[blockstore.ID][]*peerRefCounts
+	freedSpans      map[cluster.PeerID][]blockstore.Span
+	sharedRefCounts map[blockstore.ID][]*peerRefCounts
 	stripes         map[blockstore.ID]*loadedStripe // by the ID of shard 0
 	pendingBytes    int                             // approximate number of bytes that freed and shares will write
 	members         []cluster.PeerID
@@ -141,10 +141,10 @@ type opApplier struct {
 	foreignInodes   int              // number of loaded inodes that are not delegated to the session
 	inBatch         bool             // the op belongs to a Batch: it was answered before
 	acceptedPeers   []cluster.PeerID // peers that checkHasMember has already accepted
-	encoder         *inodeFormatSelector
+	inodeFormat     *inodeFormatSelector
 	isUpkeep        bool // the op may change shadows
 	potentialWrites int  // further keys that the op would write if snapshots saw all pieces that it has removed
-	trees           []*loadedQuotaTree
+	quotaTrees      []*loadedQuotaTree
 	isTry           bool // by Try: only the private keys of its writes are used
 }
 
@@ -157,8 +157,8 @@ type applierScratch struct {
 // loadedInode is an inode that an op uses.
 type loadedInode struct {
 	Inode
-	dirty bool
-	gone  bool
+	dirty   bool
+	deleted bool
 
 	countedBefore     quotaUsage // before the op
 	nlinkBefore       uint32     // likewise
@@ -167,21 +167,21 @@ type loadedInode struct {
 }
 
 func newOpApplier(tx state.Tx, c state.ProposalContext) *opApplier {
-	a := &opApplier{encoder: &inodeFormatSelector{}}
+	a := &opApplier{inodeFormat: &inodeFormatSelector{}}
 	a.begin(tx, c)
 	return a
 }
 
 // begin prepares a for the next op of the same log entry. The result of the previous op must no longer be used.
 func (a *opApplier) begin(tx state.Tx, c state.ProposalContext) {
-	if a.memory == nil {
-		a.memory = new(applierScratch)
+	if a.scratch == nil {
+		a.scratch = new(applierScratch)
 	}
 
 	// The slices of the previous op keep their memory, because a batch has many small ops.
 	*a = opApplier{
-		history: historyTx{Tx: tx, index: c.Index}, proposal: c, encoder: a.encoder, inodes: a.inodes[:0],
-		memory: a.memory,
+		history: historyTx{Tx: tx, index: c.Index}, proposal: c, inodeFormat: a.inodeFormat, inodes: a.inodes[:0],
+		scratch: a.scratch,
 		change: Change{
 			Index: c.Index, Session: c.Session, Attrs: a.change.Attrs[:0], Names: a.change.Names[:0],
 			Events:    a.change.Events[:0],
@@ -201,7 +201,7 @@ func (a *opApplier) finish() error {
 	for _, n := range a.inodes {
 		var err error
 		switch {
-		case n.gone:
+		case n.deleted:
 			err = a.tx.Delete(inodeKey(n.Ino))
 		case n.dirty:
 			err = a.writeInode(&n.Inode)
@@ -222,19 +222,19 @@ func (a *opApplier) finish() error {
 	if err := a.writeStripes(); err != nil {
 		return err
 	}
-	if err := a.counts.write(a.tx); err != nil {
+	if err := a.counterDelta.write(a.tx); err != nil {
 		return err
 	}
 	return a.writeFreed()
 }
 
 func (a *opApplier) writeInode(n *Inode) error {
-	key := append(a.memory.pair[:0], inodeKey(n.Ino)...)
-	pair, err := a.encoder.append(key, a.tx, n)
+	key := append(a.scratch.pair[:0], inodeKey(n.Ino)...)
+	pair, err := a.inodeFormat.append(key, a.tx, n)
 	if err != nil {
 		return err
 	}
-	a.memory.pair = pair
+	a.scratch.pair = pair
 
 	// The key and the value share one buffer, which the next inode uses again.
 	return a.tx.Set(pair[:len(key):len(key)], pair[len(key):])
@@ -242,10 +242,10 @@ func (a *opApplier) writeInode(n *Inode) error {
 
 // allocInode returns a loadedInode that is valid until the next op begins.
 func (a *opApplier) allocInode(in Inode) *loadedInode {
-	if a.inodesUsed == len(a.memory.inodes) {
+	if a.inodesUsed == len(a.scratch.inodes) {
 		return &loadedInode{Inode: in}
 	}
-	n := &a.memory.inodes[a.inodesUsed]
+	n := &a.scratch.inodes[a.inodesUsed]
 	*n = loadedInode{Inode: in}
 	a.inodesUsed++
 	return n
@@ -262,7 +262,7 @@ func (a *opApplier) loadInode(ino Ino) (*loadedInode, error) {
 func (a *opApplier) loadAnyInode(ino Ino) (*loadedInode, error) {
 	for _, n := range a.inodes {
 		if n.Ino == ino {
-			if n.gone {
+			if n.deleted {
 				return nil, nil
 			}
 			return n, nil
@@ -323,16 +323,16 @@ func (a *opApplier) touch(n *loadedInode) {
 }
 
 func (a *opApplier) editCounters() (*driveCounters, error) {
-	if !a.counts.loaded {
+	if !a.counterDelta.loaded {
 		c, err := readCounters(a.tx)
 		if err != nil {
 			return nil, err
 		}
-		a.counts.totals = c
-		a.counts.loaded = true
+		a.counterDelta.totals = c
+		a.counterDelta.loaded = true
 	}
-	a.counts.changed = true
-	return &a.counts.totals, nil
+	a.counterDelta.changed = true
+	return &a.counterDelta.totals, nil
 }
 
 // allocIno uses up the number of an inode.

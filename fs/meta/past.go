@@ -17,8 +17,8 @@ type snapshotAwareReader struct {
 	stateReader
 	// logged is the state without a mount's own changes on top. Those have saved no history, and would show in
 	// snapshots.
-	logged stateReader
-	last   Snapshot // the snapshot read last, cached
+	logged         stateReader
+	cachedSnapshot Snapshot // the snapshot read last, cached
 }
 
 var _ kv.Reader = (*snapshotAwareReader)(nil)
@@ -39,8 +39,8 @@ func (sar *snapshotAwareReader) Close() {
 
 // snapshot returns the snapshot in a slot, and whether there is one.
 func (sar *snapshotAwareReader) snapshot(slot inodeNumberSnapshotBits) (_ Snapshot, found bool, err error) {
-	if sar.last.slot == slot {
-		return sar.last, true, nil
+	if sar.cachedSnapshot.slot == slot {
+		return sar.cachedSnapshot, true, nil
 	}
 	b, found, err := sar.logged.Get(snapshotKey(slot))
 	if err != nil || !found {
@@ -48,7 +48,7 @@ func (sar *snapshotAwareReader) snapshot(slot inodeNumberSnapshotBits) (_ Snapsh
 	}
 	s, err := decodeSnapshot(slot, b)
 	if err == nil {
-		sar.last = s
+		sar.cachedSnapshot = s
 	}
 	return s, err == nil, err
 }
@@ -130,7 +130,7 @@ func (sar *snapshotAwareReader) readInode(ino Ino) (Inode, bool, error) {
 	}
 
 	// The read above has left the inode's snapshot in the cache.
-	s := sar.last
+	s := sar.cachedSnapshot
 	if n.Type == Dir {
 		if s.Omits(LiveIno(ino)) {
 			return Inode{}, false, nil
@@ -142,7 +142,7 @@ func (sar *snapshotAwareReader) readInode(ino Ino) (Inode, bool, error) {
 	n.shownSlot = s.shownSlot
 	n.DelegatedTo = 0
 	n.blocksTooHigh = false
-	n.replay = inodeLastChangerSessions{}
+	n.lastChangers = inodeLastChangerSessions{}
 	switch {
 	case ino == s.Root():
 		n.Parent = snapshotDirSlot.inoOf(s.Dir)
@@ -181,12 +181,12 @@ func (sar *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func
 	}
 
 	more := true
-	each := func(rec extentRecordWithOwner) bool {
+	visit := func(rec extentRecordWithOwner) bool {
 		more = rec.Off < end && (truncations.isDoomed(rec.storedFileExtent) || fn(rec))
 		return more
 	}
 	// In a snapshot this finds only inline bytes.
-	err = scanRecords(sar, n, off, func(rec storedFileExtent) bool { return each(extentRecordWithOwner{n.Ino, rec}) })
+	err = scanRecords(sar, n, off, func(rec storedFileExtent) bool { return visit(extentRecordWithOwner{n.Ino, rec}) })
 	if err != nil || !more || !n.Ino.slot().isSnapshot() || n.isAllInline() {
 		return err
 	}
@@ -197,11 +197,11 @@ func (sar *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func
 	}
 
 	// The map of a file in a snapshot is spread over the live file and its shadows from that snapshot on.
-	maps, err := shadowsFrom(sar.logged, LiveIno(n.Ino), s.Number)
+	shadows, err := shadowsFrom(sar.logged, LiveIno(n.Ino), s.Number)
 	if err != nil {
 		return err
 	}
-	return mergeMaps(sar.logged, append(maps, LiveIno(n.Ino)), s.Number, off, min(end, extent.Ceil(n.Size)), each)
+	return mergeMaps(sar.logged, append(shadows, LiveIno(n.Ino)), s.Number, off, min(end, extent.Ceil(n.Size)), visit)
 }
 
 // mergeBatch is the number of records that mergeMaps reads from one map at once.
@@ -212,20 +212,20 @@ const mergeBatch = 128
 func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn func(extentRecordWithOwner) bool) error {
 	for off < end {
 		var list []extentRecordWithOwner
-		upto := SizeMax // every map has been read up to here
-		for _, in := range maps {
+		readUpTo := SizeMax // every map has been read up to here
+		for _, owner := range maps {
 			examined := 0
-			err := scan(r, extentPrefix(in), extentKey(in, off+1), func(k, b []byte) (more bool, err error) {
+			err := scan(r, extentPrefix(owner), extentKey(owner, off+1), func(k, b []byte) (more bool, err error) {
 				rec, err := decodeRecord(int64(uint64At(k, 10)), b)
-				if err != nil || rec.Off >= end || rec.End() > upto {
+				if err != nil || rec.Off >= end || rec.End() > readUpTo {
 					return false, err
 				}
 				if rec.bornAfter < snapshot {
-					list = append(list, extentRecordWithOwner{in, rec})
+					list = append(list, extentRecordWithOwner{owner, rec})
 				}
 				examined++
 				if examined == mergeBatch {
-					upto = rec.End()
+					readUpTo = rec.End()
 				}
 				return examined < mergeBatch, nil
 			})
@@ -236,11 +236,11 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 		// Records beyond upto wait for the next round, because another map may have earlier ones that are not read yet.
 		slices.SortFunc(list, func(x, y extentRecordWithOwner) int { return cmp.Compare(x.End(), y.End()) })
 		for _, o := range list {
-			if o.End() <= upto && !fn(o) {
+			if o.End() <= readUpTo && !fn(o) {
 				return nil
 			}
 		}
-		off = upto
+		off = readUpTo
 	}
 	return nil
 }

@@ -14,36 +14,36 @@ func (v *MaintenanceQueryView) snapshotPath(ino Ino) (string, error) {
 	}
 
 	membership := newSnapshotMembership(v.r, snapshots)
-	upto := uint64(0)
+	snapshotNumber := uint64(0)
 	if i := slices.IndexFunc(snapshots, func(s Snapshot) bool { return s.slot == ino.slot() }); i >= 0 {
 		ino = LiveIno(ino)
-		upto = snapshots[i].Number
+		snapshotNumber = snapshots[i].Number
 	} else if ino.IsShadow() {
-		ino, upto, err = v.fileOfShadow(ino)
+		ino, snapshotNumber, err = v.fileOfShadow(ino)
 	}
 	if err == nil {
-		upto, err = membership.newestContaining(ino, 0, upto)
+		snapshotNumber, err = membership.newestContaining(ino, 0, snapshotNumber)
 	}
-	if err != nil || upto == 0 {
+	if err != nil || snapshotNumber == 0 {
 		return "", err
 	}
-	s := snapshots[slices.IndexFunc(snapshots, func(s Snapshot) bool { return s.Number == upto })]
-	below, found, err := membership.pathIn(s, ino)
+	s := snapshots[slices.IndexFunc(snapshots, func(s Snapshot) bool { return s.Number == snapshotNumber })]
+	relativePath, found, err := membership.pathIn(s, ino)
 	if !found {
 		return "", err
 	}
-	return path.Join(s.Path, SnapshotsName, s.Name, below), nil
+	return path.Join(s.Path, SnapshotsName, s.Name, relativePath), nil
 }
 
 // PathIn returns the path that a live inode has below the top of s, if s contains it.
-func (v *MaintenanceQueryView) PathIn(s Snapshot, ino Ino) (below string, found bool, err error) {
+func (v *MaintenanceQueryView) PathIn(s Snapshot, ino Ino) (relativePath string, found bool, err error) {
 	if s.Omits(ino) {
 		return "", false, nil
 	}
 	return newSnapshotMembership(v.r, nil).pathIn(s, ino)
 }
 
-func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (below string, found bool, _ error) {
+func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (relativePath string, found bool, _ error) {
 	for depth := 0; ino != s.Dir; depth++ {
 		n, found, err := getInode(snapshotReader{sm.state, s.Number}, ino)
 		if err != nil || !found {
@@ -53,10 +53,10 @@ func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (below string, found b
 		if err != nil || name.Dir == 0 || depth == depthMax {
 			return "", false, err
 		}
-		below = path.Join(name.Name, below)
+		relativePath = path.Join(name.Name, relativePath)
 		ino = name.Dir
 	}
-	return below, true, nil
+	return relativePath, true, nil
 }
 
 // fileOfShadow returns the file of a shadow, and the number of its snapshot. Both are 0 if the shadow is gone.

@@ -85,7 +85,7 @@ func (a *opApplier) pruneHistory(op PruneHistory) (Result, error) {
 // validMerges leaves out the merges into a snapshot that was deleted since they were found. Records of different ages
 // may have been joined then, and would displace those in its shadow. The pass after the deletion judges them again.
 func (a *opApplier) validMerges(merges []SnapshotShadowMergePlan) ([]SnapshotShadowMergePlan, error) {
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.Homes || len(merges) == 0 {
 		return merges, err
 	}
@@ -135,7 +135,7 @@ func (a *opApplier) mergeShadow(m SnapshotShadowMergePlan, budget *int) (more bo
 		}
 	}
 
-	shadow.gone = !more
+	shadow.deleted = !more
 	if more {
 		return true, nil
 	}

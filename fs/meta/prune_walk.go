@@ -18,22 +18,22 @@ import (
 type HistoryPruner struct {
 	lastPass    prunePass // the last complete pass
 	currentPass prunePass // the one in progress
-	from        []byte    // where it goes on; nil before its first step
+	resumeKey   []byte    // where it goes on; nil before its first step
 
-	listed bool     // the pass needs only these keys:
-	todo   []string // the history that is newer than the previous pass
-	upto   uint64   // the list is complete up to this log index
+	onlyPendingKeys bool     // the pass needs only these keys:
+	pendingKeys     []string // the history that is newer than the previous pass
+	pendingUpTo     uint64   // the list is complete up to this log index
 }
 
 // Follow lets the next pass read only the history that has changed, if no snapshot has been deleted. Call it before
 // each pass or before none, and open the view for the first step afterwards.
 func (p *HistoryPruner) Follow(h *SnapshotChangeTracker) {
-	p.upto = h.index.Load()
-	todo, everything := h.keys.Take(func(a, b string) int { // shadows first
+	p.pendingUpTo = h.lastIndex.Load()
+	todo, everything := h.changedKeys.Take(func(a, b string) int { // shadows first
 		return cmp.Or(cmp.Compare(b[1], a[1]), cmp.Compare(a, b))
 	})
-	p.todo = todo
-	p.listed = !everything && p.lastPass.index > 0
+	p.pendingKeys = todo
+	p.onlyPendingKeys = !everything && p.lastPass.index > 0
 }
 
 // prunePass is the state in which a pass began.
@@ -52,36 +52,36 @@ func (p *HistoryPruner) Next(v *MaintenanceQueryView) (op PruneHistory, done boo
 		return op, false, err
 	}
 
-	if p.from == nil {
+	if p.resumeKey == nil {
 		// shadows come first, because they hold the space
 		p.currentPass = prunePass{index: v.index}
-		p.from = keyPrefix('Y')
+		p.resumeKey = keyPrefix('Y')
 		for _, s := range snapshots {
 			p.currentPass.snapshots = append(p.currentPass.snapshots, s.Number)
 		}
 	}
 
 	// History that a deleted snapshot has needed must be judged again.
-	gone := slices.DeleteFunc(slices.Clone(p.lastPass.snapshots), func(n uint64) bool {
+	deletedSnapshots := slices.DeleteFunc(slices.Clone(p.lastPass.snapshots), func(n uint64) bool {
 		_, stays := slices.BinarySearch(p.currentPass.snapshots, n)
 		return stays
 	})
-	stale := func(index, after, upto uint64) bool {
+	needsCheck := func(index, after, upto uint64) bool {
 		needed := func(n uint64) bool { return after < n && n <= upto }
-		return index > p.lastPass.index || slices.ContainsFunc(gone, needed)
+		return index > p.lastPass.index || slices.ContainsFunc(deletedSnapshots, needed)
 	}
 
 	switch r := newSnapshotMembership(v.r, snapshots); {
-	case p.listed && len(gone) == 0:
-		p.currentPass.index = max(p.lastPass.index, p.upto)
+	case p.onlyPendingKeys && len(deletedSnapshots) == 0:
+		p.currentPass.index = max(p.lastPass.index, p.pendingUpTo)
 		op, err = p.planPendingKeys(r)
-	case p.from[1] == 'Y':
-		op.Shadows, err = p.planShadowMerges(r, stale)
+	case p.resumeKey[1] == 'Y':
+		op.Shadows, err = p.planShadowMerges(r, needsCheck)
 	default:
-		op.Versions, err = p.findUnneededVersions(r, stale)
+		op.Versions, err = p.findUnneededVersions(r, needsCheck)
 	}
 
-	if done = err == nil && p.from == nil; done {
+	if done = err == nil && p.resumeKey == nil; done {
 		*p = HistoryPruner{lastPass: p.currentPass}
 	}
 	return op, done, err
@@ -90,10 +90,11 @@ func (p *HistoryPruner) Next(v *MaintenanceQueryView) (op PruneHistory, done boo
 // Outdated reports whether a snapshot has been deleted since the last pass began.
 func (p *HistoryPruner) Outdated(v *MaintenanceQueryView) (bool, error) {
 	snapshots, err := readSnapshots(v.r)
-	had := p.lastPass.snapshots
+	oldSnapshots := p.lastPass.snapshots
 
 	// Numbers only grow, so the old snapshots are all there exactly if the last of them is still in its place.
-	return len(had) > 0 && (len(snapshots) < len(had) || snapshots[len(had)-1].Number != had[len(had)-1]), err
+	return len(oldSnapshots) > 0 && (len(snapshots) < len(oldSnapshots) ||
+		snapshots[len(oldSnapshots)-1].Number != oldSnapshots[len(oldSnapshots)-1]), err
 }
 
 // pruneCandidateFilter reports whether a part of the history must be judged. It was saved at a log index, for the
@@ -102,15 +103,15 @@ type pruneCandidateFilter func(index, after, upto uint64) bool
 
 // planPendingKeys judges the next of the listed keys.
 func (p *HistoryPruner) planPendingKeys(membership *snapshotMembership) (op PruneHistory, err error) {
-	for n := 0; len(p.todo) > 0 && n < pruneStepMax && err == nil; n++ {
+	for n := 0; len(p.pendingKeys) > 0 && n < pruneStepMax && err == nil; n++ {
 		if len(op.Versions) == pruneVersionsMax || len(op.Shadows) == pruneShadowsMax {
 			break
 		}
-		err = membership.planKey([]byte(p.todo[0]), &op)
-		p.todo = p.todo[1:]
+		err = membership.planKey([]byte(p.pendingKeys[0]), &op)
+		p.pendingKeys = p.pendingKeys[1:]
 	}
-	if len(p.todo) == 0 {
-		p.from = nil
+	if len(p.pendingKeys) == 0 {
+		p.resumeKey = nil
 	}
 	return op, err
 }
@@ -140,8 +141,8 @@ func (sm *snapshotMembership) planKey(k []byte, op *PruneHistory) error {
 		return err
 	}
 
-	needed, err := sm.newestContaining(Ino(uint64At(k, 3)), after, n)
-	if needed == 0 {
+	neededBy, err := sm.newestContaining(Ino(uint64At(k, 3)), after, n)
+	if neededBy == 0 {
 		op.Versions = append(op.Versions, k[2:])
 	}
 	return err
@@ -149,19 +150,19 @@ func (sm *snapshotMembership) planKey(k []byte, op *PruneHistory) error {
 
 // planShadowMerges judges the next shadows.
 func (p *HistoryPruner) planShadowMerges(
-	membership *snapshotMembership, stale pruneCandidateFilter,
+	membership *snapshotMembership, needsCheck pruneCandidateFilter,
 ) (list []SnapshotShadowMergePlan, err error) {
 	// The first kind of versions.
 	next := append(keyPrefix('H'), 'a')
 	examined := 0
-	err = scan(membership.state, keyPrefix('Y'), p.from, func(k, b []byte) (more bool, err error) {
+	err = scan(membership.state, keyPrefix('Y'), p.resumeKey, func(k, b []byte) (more bool, err error) {
 		examined++
 		if examined > pruneStepMax || len(list) == pruneShadowsMax {
 			next = bytes.Clone(k)
 			return false, nil
 		}
 		s, err := decodeShadow(k, b)
-		if err != nil || !stale(s.index, 0, s.number) {
+		if err != nil || !needsCheck(s.index, 0, s.number) {
 			return true, err
 		}
 		m, needed, err := membership.planMerge(s)
@@ -170,19 +171,19 @@ func (p *HistoryPruner) planShadowMerges(
 		}
 		return true, err
 	})
-	p.from = next
+	p.resumeKey = next
 	return list, err
 }
 
 // findUnneededVersions judges the next versions. It stops only between two keys, because the snapshots that read a
 // version follow from the version before it.
 func (p *HistoryPruner) findUnneededVersions(
-	membership *snapshotMembership, stale pruneCandidateFilter,
+	membership *snapshotMembership, needsCheck pruneCandidateFilter,
 ) (list [][]byte, err error) {
 	var next, key []byte
 	examined := 0
 	prevVersion := uint64(0)
-	err = scan(membership.state, keyPrefix('H'), p.from, func(k, b []byte) (more bool, err error) {
+	err = scan(membership.state, keyPrefix('H'), p.resumeKey, func(k, b []byte) (more bool, err error) {
 		versionedKey, n := splitVersionKey(k)
 		examined++
 		if !bytes.Equal(versionedKey, key) {
@@ -198,17 +199,17 @@ func (p *HistoryPruner) findUnneededVersions(
 		after := prevVersion
 		prevVersion = n
 		v, err := decodeVersion(membership.state, k, b)
-		if err != nil || !stale(v.index, after, n) {
+		if err != nil || !needsCheck(v.index, after, n) {
 			return true, err
 		}
 
-		needed, err := membership.newestContaining(Ino(uint64At(k, 3)), after, n)
-		if needed == 0 {
+		neededBy, err := membership.newestContaining(Ino(uint64At(k, 3)), after, n)
+		if neededBy == 0 {
 			list = append(list, bytes.Clone(k[2:]))
 		}
 		return true, err
 	})
-	p.from = next
+	p.resumeKey = next
 	return list, err
 }
 
@@ -226,18 +227,18 @@ func (v *MaintenanceQueryView) BytesHeldBy(snapshots []Snapshot) (size int64, er
 			return false, err
 		}
 
-		into, err := membership.newestContaining(s.file, 0, s.number)
-		if err != nil || into == s.number {
+		neededBy, err := membership.newestContaining(s.file, 0, s.number)
+		if err != nil || neededBy == s.number {
 			return true, err
 		}
 
 		n, err := v.Stat(s.ino)
-		if err != nil || into == 0 {
+		if err != nil || neededBy == 0 {
 			size += int64(n.Blocks) * blockstore.Size
 			return true, err
 		}
 		return true, scanRecords(v.r, &n, 0, func(rec storedFileExtent) bool {
-			if rec.bornAfter >= into && !rec.isFarOnly() {
+			if rec.bornAfter >= neededBy && !rec.isFarOnly() {
 				size += rec.Span.Bytes()
 			}
 			return true
@@ -270,8 +271,8 @@ func (sm *snapshotMembership) shadowLayout(
 ) (placement.Layout, error) {
 	var oldRedundancy placement.Redundancy
 	for ino, depth := file, 0; ino != 0 && depth < depthMax; depth++ {
-		then, found, err := getInode(snapshotReader{sm.state, snapshot}, ino)
-		if err != nil || !found || (ino != file && then.Layout.Redundancy() != oldRedundancy) {
+		inSnapshot, found, err := getInode(snapshotReader{sm.state, snapshot}, ino)
+		if err != nil || !found || (ino != file && inSnapshot.Layout.Redundancy() != oldRedundancy) {
 			return current, err
 		}
 		n, _, err := getInode(sm.state, ino)
@@ -283,8 +284,8 @@ func (sm *snapshotMembership) shadowLayout(
 		case n.Nlink > 0:
 			return current.As(n.Layout.Redundancy()), nil
 		}
-		oldRedundancy = then.Layout.Redundancy()
-		ino = then.backlink.dir
+		oldRedundancy = inSnapshot.Layout.Redundancy()
+		ino = inSnapshot.backlink.dir
 	}
 	return current, nil
 }

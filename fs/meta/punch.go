@@ -26,7 +26,7 @@ func (a *opApplier) punchHole(op PunchHole) (Result, error) {
 		return Result{}, err
 	}
 
-	a.subject = n
+	a.resultInode = n
 	if err := checkRange("punch", n, op.Off, op.N); err != nil {
 		return Result{}, err
 	}
@@ -43,19 +43,19 @@ func (a *opApplier) punchHole(op PunchHole) (Result, error) {
 		return Result{}, err
 	}
 
-	under, more, err := a.firstOverlapping(n, op.Off, op.Off+op.N, limit)
+	overlapping, more, err := a.firstOverlapping(n, op.Off, op.Off+op.N, limit)
 	if err != nil {
 		return Result{}, err
 	}
-	gone, err := a.removeRange(n, truncations, under, op.Off, op.Off+op.N)
+	removedSpans, err := a.removeRange(n, truncations, overlapping, op.Off, op.Off+op.N)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := a.freeAllBlocks(gone); err != nil {
+	if err := a.freeAllBlocks(removedSpans); err != nil {
 		return Result{}, err
 	}
 	// Reads skip doomed records, so removing only those changes no bytes.
-	if slices.ContainsFunc(under, func(rec storedFileExtent) bool { return !truncations.isDoomed(rec) }) {
+	if slices.ContainsFunc(overlapping, func(rec storedFileExtent) bool { return !truncations.isDoomed(rec) }) {
 		a.noteWrite(n, op.Time, false)
 	}
 	a.noteReplacedRanges(n, ByteRange{op.Off, op.Off + op.N})

@@ -33,7 +33,7 @@ type quotaUsage struct {
 }
 
 func (l *loadedInode) usage() quotaUsage {
-	if l.gone || l.Nlink == 0 || l.Tree == 0 {
+	if l.deleted || l.Nlink == 0 || l.Tree == 0 {
 		return quotaUsage{}
 	}
 	return quotaUsage{l.Tree, int64(l.Blocks), 1}
@@ -52,7 +52,7 @@ func (t *quotaTree) quota(dir Ino) Quota {
 	return Quota{Dir: dir, Bytes: t.blocks * 512, Files: t.files - 1, MaxBytes: t.maxBytes, MaxFiles: t.maxFiles}
 }
 
-var noTree = quotaTree{maxBytes: NoLimit, maxFiles: NoLimit}
+var unlimitedTree = quotaTree{maxBytes: NoLimit, maxFiles: NoLimit}
 
 func treeKey(dir Ino) []byte { return appendUint64(keyPrefix('Q'), uint64(dir)) }
 
@@ -73,7 +73,7 @@ func decodeTree(b []byte) (quotaTree, error) {
 func readTree(r stateReader, dir Ino) (quotaTree, error) {
 	b, ok, err := r.Get(treeKey(dir))
 	if err != nil || !ok {
-		return noTree, err
+		return unlimitedTree, err
 	}
 	return decodeTree(b)
 }
@@ -83,17 +83,17 @@ var errTreeLoop = fault.New("quota", fault.Corrupt, "a tree lies inside itself")
 // loadedQuotaTree is a tree that an op uses.
 type loadedQuotaTree struct {
 	quotaTree
-	dir    Ino
-	before quotaTree
+	dir      Ino
+	beforeOp quotaTree
 }
 
 func (a *opApplier) loadTree(dir Ino) (*loadedQuotaTree, error) {
-	if i := slices.IndexFunc(a.trees, func(t *loadedQuotaTree) bool { return t.dir == dir }); i >= 0 {
-		return a.trees[i], nil
+	if i := slices.IndexFunc(a.quotaTrees, func(t *loadedQuotaTree) bool { return t.dir == dir }); i >= 0 {
+		return a.quotaTrees[i], nil
 	}
 	stored, err := readTree(a.tx, dir)
-	t := &loadedQuotaTree{quotaTree: stored, dir: dir, before: stored}
-	a.trees = append(a.trees, t)
+	t := &loadedQuotaTree{quotaTree: stored, dir: dir, beforeOp: stored}
+	a.quotaTrees = append(a.quotaTrees, t)
 	return t, err
 }
 
@@ -155,7 +155,7 @@ func (a *opApplier) updateQuotaUsage() error {
 		if err := a.moveUsage(n.countedBefore, n.usage()); err != nil {
 			return err
 		}
-		if n.gone && n.Tree == n.Ino { // until then the directory may come back from the trash, with its quota
+		if n.deleted && n.Tree == n.Ino { // until then the directory may come back from the trash, with its quota
 			t, err := a.loadTree(n.Ino)
 			if err != nil {
 				return err
@@ -165,10 +165,10 @@ func (a *opApplier) updateQuotaUsage() error {
 		}
 	}
 
-	for _, t := range a.trees {
+	for _, t := range a.quotaTrees {
 		var err error
 		switch {
-		case t.quotaTree == t.before || a.isTry:
+		case t.quotaTree == t.beforeOp || a.isTry:
 		case t.files == 0 && t.blocks == 0 && !t.hasLimit():
 			err = a.tx.Delete(treeKey(t.dir))
 		default:
@@ -190,11 +190,11 @@ func (a *opApplier) checkQuotas(op Op) error {
 	}
 
 	_, isCreate := op.(Create)
-	for _, t := range a.trees {
+	for _, t := range a.quotaTrees {
 		q := t.quota(t.dir)
-		moreBytes := t.blocks > t.before.blocks
-		moreFiles := t.files > t.before.files
-		fits := int64(0)
+		moreBytes := t.blocks > t.beforeOp.blocks
+		moreFiles := t.files > t.beforeOp.files
+		opsThatFit := int64(0)
 		switch {
 		case moreBytes && q.MaxBytes != NoLimit && q.Bytes > q.MaxBytes:
 			return fault.New("change", fault.Quota, "directory %d may hold %d bytes", q.Dir, q.MaxBytes)
@@ -205,12 +205,12 @@ func (a *opApplier) checkQuotas(op Op) error {
 		case !t.hasLimit() || (!moreBytes && !moreFiles) || (isCreate && q.MaxFiles == NoLimit):
 			continue
 		case isCreate:
-			fits = q.MaxFiles - q.Files + 1
+			opsThatFit = q.MaxFiles - q.Files + 1
 		}
 
-		if !a.change.Limited || fits < a.change.Fits {
+		if !a.change.Limited || opsThatFit < a.change.Fits {
 			a.change.Limited = true
-			a.change.Fits = fits
+			a.change.Fits = opsThatFit
 		}
 	}
 	return nil

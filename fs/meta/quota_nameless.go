@@ -23,9 +23,9 @@ type OpenUnlinkedFile struct {
 // NamelessMax is the longest list in a ChargeUnlinkedFilesToQuota. It is part of the format.
 const NamelessMax = 256
 
-func (ChargeUnlinkedFilesToQuota) kind() *opDescriptor { return countNamelessOp }
+func (ChargeUnlinkedFilesToQuota) kind() *opDescriptor { return chargeUnlinkedOp }
 
-var countNamelessOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
+var chargeUnlinkedOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
 	number: 91, name: "count files without a name", level: level.Homes, OpTraits: upkeepTraits,
 	sender: users, userMay: (*opApplier).mayChargeUnlinkedFiles,
 	fields: func(f *wire.FieldCodec, o *ChargeUnlinkedFilesToQuota) {
@@ -40,8 +40,8 @@ var countNamelessOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
 
 // unlinkedFileQuotaUsage is the stored record of an OpenUnlinkedFile.
 type unlinkedFileQuotaUsage struct {
-	session, exempt uint64
-	counted         quotaUsage
+	session, exemptBlocks uint64
+	chargedUsage          quotaUsage
 }
 
 func unlinkedUsageKey(ino Ino) []byte { return appendUint64(keyPrefix('G'), uint64(ino)) }
@@ -64,7 +64,8 @@ func (a *opApplier) chargeUnlinkedFiles(op ChargeUnlinkedFilesToQuota) error {
 		}
 		_, found, err := readUnlinkedUsage(a.tx, file.Ino)
 		if err == nil && !found && n.Type == File && n.Nlink == 0 && n.Tree != 0 {
-			err = a.saveUnlinkedUsage(&n, unlinkedFileQuotaUsage{session: a.proposal.Session, exempt: file.Exempt})
+			err = a.saveUnlinkedUsage(&n, unlinkedFileQuotaUsage{session: a.proposal.Session,
+				exemptBlocks: file.Exempt})
 		}
 		if err != nil {
 			return err
@@ -108,23 +109,23 @@ func (a *opApplier) updateUnlinkedCharge(n *loadedInode) error {
 	switch {
 	case err != nil || !found:
 		return err
-	case n.gone || n.Nlink > 0:
+	case n.deleted || n.Nlink > 0:
 		return a.dropUnlinkedUsage(n.Ino, usage)
 	}
 	return a.saveUnlinkedUsage(&n.Inode, usage)
 }
 
 func (a *opApplier) saveUnlinkedUsage(n *Inode, usage unlinkedFileQuotaUsage) error {
-	current := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, usage.exempt))}
-	if err := a.moveUsage(usage.counted, current); err != nil || current == usage.counted {
+	current := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, usage.exemptBlocks))}
+	if err := a.moveUsage(usage.chargedUsage, current); err != nil || current == usage.chargedUsage {
 		return err
 	}
-	return a.tx.Set(unlinkedUsageKey(n.Ino), appendUints(nil, usage.session, usage.exempt, uint64(current.tree),
+	return a.tx.Set(unlinkedUsageKey(n.Ino), appendUints(nil, usage.session, usage.exemptBlocks, uint64(current.tree),
 		uint64(current.blocks)))
 }
 
 func (a *opApplier) dropUnlinkedUsage(ino Ino, usage unlinkedFileQuotaUsage) error {
-	if err := a.moveUsage(usage.counted, quotaUsage{}); err != nil {
+	if err := a.moveUsage(usage.chargedUsage, quotaUsage{}); err != nil {
 		return err
 	}
 	return a.tx.Delete(unlinkedUsageKey(ino))

@@ -69,7 +69,7 @@ func (a *opApplier) setQuota(op SetQuota) error {
 		return err
 	}
 
-	a.subject = dir
+	a.resultInode = dir
 	if op.MaxBytes != SameLimit {
 		t.maxBytes = op.MaxBytes
 	}
@@ -78,18 +78,18 @@ func (a *opApplier) setQuota(op SetQuota) error {
 	}
 
 	// If only the numbers of the limits change, all inodes stay in their trees.
-	if t.hasLimit() == t.before.hasLimit() {
+	if t.hasLimit() == t.beforeOp.hasLimit() {
 		return nil
 	}
 
-	next := dir.Ino
+	newTree := dir.Ino
 	if !t.hasLimit() {
-		next, err = a.parentQuotaTree(dir)
+		newTree, err = a.parentQuotaTree(dir)
 	} else {
 		err = a.nestInParentTree(dir)
 	}
 	if err == nil {
-		err = a.setQuotaTree(dir, next)
+		err = a.setQuotaTree(dir, newTree)
 	}
 	if err != nil {
 		return err
@@ -139,11 +139,11 @@ func (a *opApplier) joinQuotaTree(n, dir *loadedInode) error {
 }
 
 // setQuotaTree gives n a tree number.
-func (a *opApplier) setQuotaTree(n *loadedInode, next Ino) error {
-	if n.Tree == next {
+func (a *opApplier) setQuotaTree(n *loadedInode, newTree Ino) error {
+	if n.Tree == newTree {
 		return nil
 	}
-	n.Tree = next
+	n.Tree = newTree
 	n.dirty = true
 	if n.DelegatedTo != 0 && n.nlinkBefore > 0 {
 		a.change.Retreed = append(a.change.Retreed, n.Ino)
@@ -181,17 +181,17 @@ func (a *opApplier) chooseTreeForHardLinks(n *loadedInode, namedIn Ino) error {
 		return nil
 	}
 
-	next := Ino(0)
+	newTree := Ino(0)
 	for _, ino := range slices.Compact(dirs) {
 		dir, err := a.peekInode(ino)
 		if err != nil || dir.Tree == n.Tree {
 			return err
 		}
-		if next == 0 {
-			next = dir.Tree
+		if newTree == 0 {
+			newTree = dir.Tree
 		}
 	}
-	return a.setQuotaTree(n, next)
+	return a.setQuotaTree(n, newTree)
 }
 
 // nestQuotaTree puts the tree of the directory top inside another one. While walks are unfinished, the numbers may say

@@ -37,15 +37,15 @@ func (sm *snapshotMembership) newestContaining(ino Ino, after, upto uint64) (uin
 
 	var n Inode
 	var found bool
-	since := uint64(math.MaxUint64) // n holds for the snapshots after this number
+	validAfter := uint64(math.MaxUint64) // n holds for the snapshots after this number
 	for _, s := range slices.Backward(sm.snapshots) {
 		if s.Number <= after || s.Number > upto {
 			continue
 		}
 		var err error
-		if s.Number <= since {
+		if s.Number <= validAfter {
 			if n, found, err = getInode(snapshotReader{sm.state, s.Number}, ino); err == nil {
-				since, err = sm.lastVersionBefore(inodeKey(ino), s.Number)
+				validAfter, err = sm.lastVersionBefore(inodeKey(ino), s.Number)
 			}
 		}
 
@@ -82,7 +82,7 @@ func (sm *snapshotMembership) contains(s Snapshot, n *Inode) (bool, error) {
 	}
 	name, complete, err := sm.nameIn(s, n)
 	switch {
-	case err != nil || name.Dir != 0 || complete || s.backlinked:
+	case err != nil || name.Dir != 0 || complete || s.allBacklinked:
 		return name.Dir != 0, err
 	case n.Type == Dir:
 		return sm.containsDir(s, n.Parent)
@@ -95,12 +95,12 @@ func (sm *snapshotMembership) nameIn(s Snapshot, n *Inode) (name NameInDir, comp
 	atSnapshot := snapshotReader{sm.state, s.Number}
 	links, complete, err := backlinks(atSnapshot, n)
 	for _, l := range links {
-		var in bool
+		var contained bool
 		var e storedDentry
 		if err == nil {
-			in, err = sm.containsDir(s, l.dir)
+			contained, err = sm.containsDir(s, l.dir)
 		}
-		if err == nil && in {
+		if err == nil && contained {
 			e, err = l.findDentry(atSnapshot, n.Ino, links)
 		}
 		if err == nil && e.ino == n.Ino {

@@ -16,15 +16,15 @@ type stateReader interface {
 
 // scan is r.Scan with an fn that may fail. Its error ends the scan and is returned.
 func scan(r stateReader, prefix, from []byte, fn func(key, value []byte) (more bool, err error)) error {
-	var failed error
+	var fnErr error
 	err := r.Scan(prefix, from, func(k, v []byte) (more bool) {
-		more, failed = fn(k, v)
-		return more && failed == nil
+		more, fnErr = fn(k, v)
+		return more && fnErr == nil
 	})
 	if err != nil {
 		return err
 	}
-	return failed
+	return fnErr
 }
 
 func getInode(r stateReader, ino Ino) (Inode, bool, error) {
@@ -81,12 +81,12 @@ func findDent(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, 
 	if e, ok, err = findMisfolded(r, dir, name); ok || err != nil {
 		return e, ok, err
 	}
-	return probeDent(r, dir.Ino, firstCursor(dir.folded, name), name)
+	return probeDent(r, dir.Ino, firstCursor(dir.hasFoldedKeys, name), name)
 }
 
 // probeDent is findDent among the entries with one hash, which begin at first.
 func probeDent(r stateReader, dir Ino, first DirCursor, name string) (e storedDentry, ok bool, err error) {
-	free := DirCursor(0)
+	freeCursor := DirCursor(0)
 	for cursor := first; ; cursor++ {
 		b, found, err := r.Get(dentKey(dir, cursor))
 		if err != nil {
@@ -94,10 +94,10 @@ func probeDent(r stateReader, dir Ino, first DirCursor, name string) (e storedDe
 		}
 
 		if !found {
-			if free == 0 {
-				free = cursor
+			if freeCursor == 0 {
+				freeCursor = cursor
 			}
-			return storedDentry{cursor: free, name: name}, false, nil
+			return storedDentry{cursor: freeCursor, name: name}, false, nil
 		}
 
 		if e, err = decodeDent(cursor, b); err != nil {
@@ -105,16 +105,16 @@ func probeDent(r stateReader, dir Ino, first DirCursor, name string) (e storedDe
 		}
 
 		// A new name takes the first place of a removed one, but the search must go on: the name may come later.
-		if e.ino == 0 && free == 0 {
-			free = cursor
+		if e.ino == 0 && freeCursor == 0 {
+			freeCursor = cursor
 		}
 		if e.ino != 0 && e.name == name {
 			return e, true, nil
 		}
 
 		if cursor&0xff == 0xff { // 256 names with one 54-bit hash are no accident
-			if free != 0 {
-				return storedDentry{cursor: free, name: name}, false, nil
+			if freeCursor != 0 {
+				return storedDentry{cursor: freeCursor, name: name}, false, nil
 			}
 			return storedDentry{}, false, fault.New("name", fault.NoSpace, "%q: its hash is taken", name)
 		}
@@ -139,7 +139,7 @@ func findFolded(r stateReader, dir *Inode, name string) (e storedDentry, ok bool
 // findCaseVariant returns the first entry whose name has the given fold, among those whose keys were made from keyFold.
 func findCaseVariant(r stateReader, dir *Inode, keyFold, fold string) (e storedDentry, ok bool, err error) {
 	from, to := caseVariantRange(keyFold)
-	if !dir.folded { // older than folds: the names may be anywhere
+	if !dir.hasFoldedKeys { // older than folds: the names may be anywhere
 		from = 0
 		to = DirCursor(1) << 62
 	}

@@ -25,9 +25,9 @@ type storedFileExtent struct {
 
 // One stored number has the copies of a record's goal, and above them these fields.
 const (
-	sharedBit  = 1 << 8
-	zonesShift = 9
-	bornShift  = 17
+	sharedBit      = 1 << 8
+	zonesShift     = 9
+	bornAfterShift = 17
 )
 
 // versionBit is stored above the Tail, since level.Everyday (far_version.go).
@@ -54,11 +54,11 @@ func (a *opApplier) newRecord(n *loadedInode) (storedFileExtent, error) {
 		return storedFileExtent{}, err
 	}
 	e, err := a.history.loadSnapshotInfo()
-	return storedFileExtent{truncGen: n.TruncGen, goal: goal, bornAfter: e.newest}, err
+	return storedFileExtent{truncGen: n.TruncGen, goal: goal, bornAfter: e.newestNumber}, err
 }
 
 func (s storedFileExtent) encode() []byte {
-	copies := uint64(s.goal.Copies) | uint64(s.goal.Zones)<<zonesShift | s.bornAfter<<bornShift
+	copies := uint64(s.goal.Copies) | uint64(s.goal.Zones)<<zonesShift | s.bornAfter<<bornAfterShift
 	if s.shared {
 		copies |= sharedBit
 	}
@@ -76,7 +76,7 @@ func decodeRecord(end int64, b []byte) (storedFileExtent, error) {
 	copies := d.Uint()
 	rec.goal = placement.RedundancyGoal{Copies: uint8(copies), Zones: uint8(copies >> zonesShift)}
 	rec.shared = copies&sharedBit != 0
-	rec.bornAfter = copies >> bornShift
+	rec.bornAfter = copies >> bornAfterShift
 	tail := d.Uint()
 	rec.Tail = uint16(tail)
 	rec.goal.Version = tail&versionBit != 0
@@ -118,7 +118,7 @@ func (a *opApplier) addRecord(n *loadedInode, rec storedFileExtent) error {
 func (a *opApplier) dropRecord(n *loadedInode, rec storedFileExtent) error {
 	if rec.Inline != "" {
 		n.inline = ""
-		n.salt = 0
+		n.inlineSalt = 0
 		n.inlineAge = 0
 		return a.countRecord(n, rec, ^uint64(0), nil)
 	}
@@ -147,7 +147,7 @@ func (a *opApplier) countRecord(n *loadedInode, rec storedFileExtent, count uint
 	n.Blocks += blocks
 	c.blocks += blocks
 	c.extents += count
-	a.counts.add(rec, count)
+	a.counterDelta.add(rec, count)
 	return nil
 }
 
@@ -185,21 +185,21 @@ func (a *opApplier) freeSpan(s blockstore.Span, peers []cluster.PeerID) {
 	if len(peers) == 0 {
 		return
 	}
-	if a.freed == nil {
-		a.freed = map[cluster.PeerID][]blockstore.Span{}
+	if a.freedSpans == nil {
+		a.freedSpans = map[cluster.PeerID][]blockstore.Span{}
 	}
 
 	a.change.Freed = append(a.change.Freed, FreedSpan{Span: s, Peers: peers})
 	a.pendingBytes += len(peers) * spanBytes
 	for _, p := range peers {
-		list := a.freed[p]
+		list := a.freedSpans[p]
 
 		// Adjacent spans of one extent are joined, which keeps the stored list short.
 		if i := len(list) - 1; i >= 0 && list[i].Extent == s.Extent && list[i].First+list[i].Count == s.First {
 			list[i].Count += s.Count
 			continue
 		}
-		a.freed[p] = append(list, s)
+		a.freedSpans[p] = append(list, s)
 	}
 }
 
@@ -208,7 +208,7 @@ const spansMax = 1024
 
 // writeFreed records the blocks that each member's store must delete, until the member confirms that.
 func (a *opApplier) writeFreed() error {
-	if len(a.freed) == 0 {
+	if len(a.freedSpans) == 0 {
 		return nil
 	}
 	members, err := a.peersThatFree()
@@ -216,7 +216,7 @@ func (a *opApplier) writeFreed() error {
 		return err
 	}
 
-	for p, list := range a.freed {
+	for p, list := range a.freedSpans {
 		if !isMember(members, p) {
 			continue
 		}

@@ -93,7 +93,7 @@ func (a *opApplier) propagateLayout(op PropagateLayout) (Result, error) {
 		return a.endRelayout(op.Dir)
 	}
 
-	_, moved, err := a.tx.Get(movedKey(MovedDirs, op.Dir))
+	_, dirWasMoved, err := a.tx.Get(movedKey(MovedDirs, op.Dir))
 	if err != nil {
 		return Result{}, err
 	}
@@ -119,7 +119,7 @@ func (a *opApplier) propagateLayout(op PropagateLayout) (Result, error) {
 			n, err = a.loadInode(ino)
 		}
 		if n != nil {
-			err = a.followDirLayout(n, dir, progress.oldRedundancies, moved, &budget)
+			err = a.followDirLayout(n, dir, progress.oldRedundancies, dirWasMoved, &budget)
 		}
 	}
 
@@ -137,7 +137,7 @@ func (a *opApplier) propagateLayout(op PropagateLayout) (Result, error) {
 func (a *opApplier) followDirLayout(
 	n, dir *loadedInode, oldRedundancies []placement.Redundancy, moved bool, budget *int,
 ) error {
-	next := dir.Layout.Redundancy()
+	dirRedundancy := dir.Layout.Redundancy()
 	inherits := slices.Contains(oldRedundancies, n.Layout.Redundancy())
 	if moved {
 		if err := a.adoptLayout(n, n.layoutAfterMove(dir.Layout, inherits), budget); err != nil {
@@ -148,14 +148,14 @@ func (a *opApplier) followDirLayout(
 	}
 
 	current := n.Layout.Redundancy()
-	if current == next || !inherits {
+	if current == dirRedundancy || !inherits {
 		return nil
 	}
 	if spared, err := a.keepsOwnLayout(n, dir); err != nil || spared {
 		return err
 	}
 
-	n.Layout = n.Layout.As(next)
+	n.Layout = n.Layout.As(dirRedundancy)
 	n.dirty = true
 	if n.Type == Dir {
 		return a.scheduleRelayout(n.Ino, current)
@@ -166,7 +166,7 @@ func (a *opApplier) followDirLayout(
 // protectChosenLayout protects the layout that a directory was just given from weaker ones that are still spreading
 // above it.
 func (a *opApplier) protectChosenLayout(n *loadedInode) error {
-	if formatLevel, err := a.encoder.levelIn(a.tx); err != nil || formatLevel < level.Homes {
+	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.Homes {
 		return err
 	}
 
@@ -187,23 +187,23 @@ func (a *opApplier) protectChosenLayout(n *loadedInode) error {
 // propagateToParent passes pending layouts down the path to a directory's parent. It returns that parent, or nil. The
 // directories stay out of a.inodes, because their delegations do not hinder a PropagateLayout either.
 func (a *opApplier) propagateToParent(n *loadedInode) (*loadedInode, error) {
-	var above []*loadedInode
-	for at := n; at.Ino != Root && at.Nlink > 0 && len(above) < depthMax; {
-		up, ok, err := getInode(a.tx, at.Parent)
+	var ancestors []*loadedInode
+	for current := n; current.Ino != Root && current.Nlink > 0 && len(ancestors) < depthMax; {
+		up, ok, err := getInode(a.tx, current.Parent)
 		if err != nil || !ok {
 			return nil, err
 		}
-		at = &loadedInode{Inode: up}
-		above = append(above, at)
+		current = &loadedInode{Inode: up}
+		ancestors = append(ancestors, current)
 	}
-	if len(above) == 0 {
+	if len(ancestors) == 0 {
 		return nil, nil
 	}
 
 	// The layouts pass from the root downwards, as they would in the walk.
-	for i := len(above) - 1; i > 0; i-- {
-		dir := above[i]
-		entry := above[i-1]
+	for i := len(ancestors) - 1; i > 0; i-- {
+		dir := ancestors[i]
+		entry := ancestors[i-1]
 		progress, pending, err := readRelayoutProgress(a.tx, dir.Ino)
 		if err != nil {
 			return nil, err
@@ -222,7 +222,7 @@ func (a *opApplier) propagateToParent(n *loadedInode) (*loadedInode, error) {
 			return nil, err
 		}
 	}
-	return above[0], nil
+	return ancestors[0], nil
 }
 
 func (a *opApplier) updateReplicaGoals(op UpdateReplicaGoals) error {

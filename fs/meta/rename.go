@@ -49,7 +49,7 @@ func (a *opApplier) rename(op Rename) error {
 	}
 
 	// The kernel's own check for loops does not see the renames of other mounts.
-	a.subject = n
+	a.resultInode = n
 	if err := a.checkNoLoop(n, newDir); err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ type ReplaceSharedExtents struct {
 }
 
 // addSharedExtent adds an extent to n's map, and counts it. If again is set, another record must name all of it.
-func (a *opApplier) addSharedExtent(n *loadedInode, rec storedFileExtent, again bool) error {
+func (a *opApplier) addSharedExtent(n *loadedInode, rec storedFileExtent, alreadyShared bool) error {
 	if err := a.checkHasMember(rec.Location.Peers); err != nil {
 		return err
 	}
@@ -24,7 +24,7 @@ func (a *opApplier) addSharedExtent(n *loadedInode, rec storedFileExtent, again 
 			return err
 		}
 		run := blockset.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
-		if again && !s.counts.blocks().Covers(run) {
+		if alreadyShared && !s.counts.blocks().Covers(run) {
 			return fault.New("renew", fault.Conflict, "%v was freed on %s", rec.Span.Extent, p.Short())
 		}
 	}

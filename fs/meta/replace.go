@@ -13,17 +13,17 @@ import (
 	"dfs/net/fault"
 )
 
-// replaceExtents replaces records by others with the same bytes. add adds new extents to the file's map. remains is set
-// for AddDamagedExtentReplica.
+// replaceExtents replaces records by others with the same bytes. add adds new extents to the file's map. isDamaged is
+// set for AddDamagedExtentReplica.
 func (a *opApplier) replaceExtents(
-	op ReplaceExtents, add func(*loadedInode, storedFileExtent) error, remains bool,
+	op ReplaceExtents, add func(*loadedInode, storedFileExtent) error, isDamaged bool,
 ) error {
 	n, err := a.requireInode(op.Ino)
 	if err != nil {
 		return err
 	}
 
-	a.subject = n
+	a.resultInode = n
 	if len(op.Old) == 0 || extent.Map(op.Old).Check() != nil {
 		return fault.New("replace", fault.Invalid, "old records")
 	}
@@ -68,16 +68,16 @@ func (a *opApplier) replaceExtents(
 			return err
 		}
 
-		gone := rec.toFreedSpan()
+		freed := rec.toFreedSpan()
 		if k := indexOfPiece(op.New, rec.Extent); k >= 0 && !rec.striped() {
-			gone.Peers = withoutPeers(gone.Peers, op.New[k].Location.Peers)
+			freed.Peers = withoutPeers(freed.Peers, op.New[k].Location.Peers)
 		}
-		if err := a.freeBlocks(gone); err != nil {
+		if err := a.freeBlocks(freed); err != nil {
 			return err
 		}
 	}
 
-	seams := recordAgeComparer{r: a.tx, inShadow: n.Ino.IsShadow()}
+	ages := recordAgeComparer{r: a.tx, inShadow: n.Ino.IsShadow()}
 	for _, e := range op.New {
 		// Find the first old record that ends after the start of e.
 		i, _ := slices.BinarySearchFunc(old, e.Off+1, func(rec storedFileExtent, off int64) int {
@@ -87,12 +87,12 @@ func (a *opApplier) replaceExtents(
 			return 1
 		})
 
-		replacements, err := seams.replacementRecords(n, e, old[i:])
+		replacements, err := ages.replacementRecords(n, e, old[i:])
 		for _, next := range replacements {
 			switch {
 			case err != nil:
 			case old[i].Off == e.Off && old[i].Span == e.Span:
-				err = a.addKeptRecord(n, next, old[i], remains)
+				err = a.addKeptRecord(n, next, old[i], isDamaged)
 			default:
 				err = add(n, next)
 			}
@@ -107,7 +107,7 @@ func (a *opApplier) replaceExtents(
 // addKeptRecord adds next to n's map. It has the same span as old, and may name other peers. If the extent is shared,
 // the new replicas are counted. A peer that has, or had, only a part of the extent for other files is refused, because
 // freed blocks are about to be deleted there.
-func (a *opApplier) addKeptRecord(n *loadedInode, next, old storedFileExtent, remains bool) error {
+func (a *opApplier) addKeptRecord(n *loadedInode, next, old storedFileExtent, isDamaged bool) error {
 	if len(withoutPeers(next.Location.Peers, old.Location.Peers)) > 0 {
 		if err := a.checkHasMember(next.Location.Peers); err != nil {
 			return err
@@ -116,7 +116,7 @@ func (a *opApplier) addKeptRecord(n *loadedInode, next, old storedFileExtent, re
 
 	a.change.Added = append(a.change.Added, InodeExtentPair{n.Ino, next.Extent})
 	next.shared = old.shared
-	if !old.shared && remains {
+	if !old.shared && isDamaged {
 		return a.addRecord(n, next)
 	} else if !old.shared {
 		return cmp.Or(a.checkNoOtherPart(next, old), a.addRecord(n, next))
@@ -128,7 +128,7 @@ func (a *opApplier) addKeptRecord(n *loadedInode, next, old storedFileExtent, re
 			return err
 		}
 		run := blockset.Run{First: next.Span.First, End: next.Span.First + next.Span.Count}
-		if !remains && s.stored && !s.counts.blocks().Covers(run) {
+		if !isDamaged && s.stored && !s.counts.blocks().Covers(run) {
 			return fault.New("replace", fault.Conflict, "%s has, or had, a part of %v", p.Short(), s.id)
 		}
 		if err := a.addRefs(next.Span, []cluster.PeerID{p}); err != nil {
@@ -142,7 +142,7 @@ func (a *opApplier) addKeptRecord(n *loadedInode, next, old storedFileExtent, re
 // extent for other files. Its store cannot have taken this part, too.
 func (a *opApplier) checkNoOtherPart(next, old storedFileExtent) error {
 	for _, p := range withoutPeers(next.Location.Peers, old.Location.Peers) {
-		formatLevel, err := a.encoder.levelIn(a.tx)
+		formatLevel, err := a.inodeFormat.levelIn(a.tx)
 		if err != nil || formatLevel < level.Safety {
 			return err
 		}
@@ -210,14 +210,14 @@ func checkNoPartialReuse(list []extent.Extent, old []storedFileExtent) error {
 	}
 
 	for _, e := range list {
-		same := spans[e.Span.Extent]
-		if len(same) > 0 && same[0].Location.IsStriped() {
+		oldPieces := spans[e.Span.Extent]
+		if len(oldPieces) > 0 && oldPieces[0].Location.IsStriped() {
 			return fault.New("replace", fault.Invalid, "%v is a shard", e.Span.Extent)
 		}
-		if indexOfPiece(same, e) >= 0 {
+		if indexOfPiece(oldPieces, e) >= 0 {
 			continue
 		}
-		for _, o := range same {
+		for _, o := range oldPieces {
 			if e.Span.First < o.Span.First+o.Span.Count && o.Span.First < e.Span.First+e.Span.Count {
 				return fault.New("replace", fault.Invalid, "extent %v is kept in part", e.Span.Extent)
 			}

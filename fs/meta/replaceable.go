@@ -20,7 +20,7 @@ const (
 // ObstacleWithout returns the worst obstacle to replacing the copies of an absent member. The members in stay remain,
 // and those of them in full take no data. It reads the histogram, not the extents.
 func (v *MaintenanceQueryView) ObstacleWithout(
-	id cluster.PeerID, stay, full []cluster.PeerID,
+	id cluster.PeerID, staying, full []cluster.PeerID,
 ) (worst RepairObstacle, err error) {
 	j, err := v.RedundancyChecker()
 	if err != nil {
@@ -33,46 +33,46 @@ func (v *MaintenanceQueryView) ObstacleWithout(
 		return worst, err
 	}
 
-	if len(stay) < j.TargetCopies(root.Layout) { // names and tiny files are in no bucket
+	if len(staying) < j.TargetCopies(root.Layout) { // names and tiny files are in no bucket
 		worst = FewMembers
 	}
 
-	judge := func(holders []cluster.PeerID, need, want int) {
+	checkBucket := func(holders []cluster.PeerID, need, want int) {
 		if !slices.Contains(holders, id) {
 			return
 		}
 		have := 0
-		takers := 0
-		for _, p := range stay {
+		possibleTargets := 0
+		for _, p := range staying {
 			if slices.Contains(holders, p) {
 				have++
 			} else if !slices.Contains(full, p) {
-				takers++
+				possibleTargets++
 			}
 		}
 
 		switch {
 		case have < need:
 			worst = NoSource
-		case len(stay) < want:
+		case len(staying) < want:
 			worst = max(worst, FewMembers)
-		case have+takers < want:
+		case have+possibleTargets < want:
 			worst = max(worst, NoRoom)
 		}
 	}
 
 	if err := eachBucket(v.r, func(b extentCountByPeerSet) {
-		judge(b.peers, 1, j.TargetCopies(placement.Layout{Copies: b.goal.Copies}))
+		checkBucket(b.peers, 1, j.TargetCopies(placement.Layout{Copies: b.goal.Copies}))
 	}); err != nil {
 		return worst, err
 	}
 
 	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
 		want := int(b.data) + int(b.parity)
-		if want > len(stay) { // the stripe becomes replicas
+		if want > len(staying) { // the stripe becomes replicas
 			want = int(b.parity) + 1
 		}
-		judge(b.peers, int(b.data), want)
+		checkBucket(b.peers, int(b.data), want)
 	})
 	return worst, err
 }

@@ -12,15 +12,17 @@ import (
 // inodeLastChangerSessions let a mount that sends changes late, or replays its journal, find out what has happened to
 // an inode meanwhile. They exist since level.Homes. Most inodes have none.
 type inodeLastChangerSessions struct {
-	setter  uint64 // session that last set attributes, unless the inode was still delegated to its creator
-	holder  uint64 // session that last acquired the inode, unless another one has changed it since
-	record  uint64 // see Inode.Record
-	partial bool
-	rights  uint64 // like setter, for the mode, the owner and ACLs; a session that acquires the inode adopts them
+	attrSetter      uint64 // session that last set attributes, unless the inode was still delegated to its creator
+	acquirer        uint64 // session that last acquired the inode, unless another one has changed it since
+	journalRecord   uint64 // see Inode.Record
+	recordIsPartial bool
+	// like setter, for the mode, the owner and ACLs; a session that acquires the inode adopts them
+	rightsSetter uint64
 }
 
 func (s inodeLastChangerSessions) append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendBool(appendUints(b, s.setter, s.holder, s.record), s.partial), s.rights)
+	return wire.AppendUint(wire.AppendBool(appendUints(b, s.attrSetter, s.acquirer, s.journalRecord),
+		s.recordIsPartial), s.rightsSetter)
 }
 
 func readLastChangers(d *wire.Reader) inodeLastChangerSessions {
@@ -29,24 +31,29 @@ func readLastChangers(d *wire.Reader) inodeLastChangerSessions {
 
 // Record returns the fields Record and Partial of the file's last commit that named a record. Commits of batches that
 // are not partial do not count, because the journal itself has them.
-func (n *Inode) Record() (number uint64, partial bool) { return n.replay.record, n.replay.partial }
+func (n *Inode) Record() (number uint64, partial bool) {
+	return n.lastChangers.journalRecord, n.lastChangers.recordIsPartial
+}
 
 // ChangedByOthers reports whether another mount has written to n or set attributes of it, since n was last delegated to
 // the mount with these sessions.
 func (n *Inode) ChangedByOthers(sessions []uint64) bool {
 	other := func(s uint64) bool { return s != 0 && !slices.Contains(sessions, s) }
-	return (other(n.replay.setter) || other(n.Writer)) && (n.replay.holder == 0 || other(n.replay.holder))
+	return (other(n.lastChangers.attrSetter) || other(n.Writer)) &&
+		(n.lastChangers.acquirer == 0 || other(n.lastChangers.acquirer))
 }
 
 // AcquiredBy reports whether one of these sessions has acquired n, and no other has changed it since.
-func (n *Inode) AcquiredBy(sessions []uint64) bool { return slices.Contains(sessions, n.replay.holder) }
+func (n *Inode) AcquiredBy(sessions []uint64) bool {
+	return slices.Contains(sessions, n.lastChangers.acquirer)
+}
 
 // SetRights has the attributes that decide who may use a file.
 const SetRights = SetMode | SetUID | SetGID
 
 // RightsSetByOthers is ChangedByOthers for the mode, the owner and ACLs.
 func (n *Inode) RightsSetByOthers(sessions ...uint64) bool {
-	return n.replay.rights != 0 && !slices.Contains(sessions, n.replay.rights)
+	return n.lastChangers.rightsSetter != 0 && !slices.Contains(sessions, n.lastChangers.rightsSetter)
 }
 
 // Numbered reports whether c says what it means for the journal record of its file.
@@ -112,14 +119,14 @@ func commitOptionalFields(f *wire.FieldCodec, o *Commit) {
 
 // tracksLastChangers reports whether inodes get inodeLastChangerSessions.
 func (a *opApplier) tracksLastChangers() (bool, error) {
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	return formatLevel >= level.Homes, err
 }
 
 // noteChangeBy notes that a session has changed the inode.
 func (s *inodeLastChangerSessions) noteChangeBy(session uint64) {
-	if s.holder != session {
-		s.holder = 0
+	if s.acquirer != session {
+		s.acquirer = 0
 	}
 }
 
@@ -127,15 +134,15 @@ func (s *inodeLastChangerSessions) noteChangeBy(session uint64) {
 func (a *opApplier) recordAttrSetter(n *loadedInode, rights bool) error {
 	// While its creator has the delegation, no other mount knows the inode, so it needs no marks.
 	marks, err := a.tracksLastChangers()
-	if creator := n.DelegatedTo == a.proposal.Session && n.replay.holder == 0; marks && !creator {
+	if creator := n.DelegatedTo == a.proposal.Session && n.lastChangers.acquirer == 0; marks && !creator {
 		if rights {
-			n.replay.rights = a.proposal.Session
+			n.lastChangers.rightsSetter = a.proposal.Session
 		}
 		// Late rights are older than the changes of the present setter, which must hold against further late ops.
-		if !a.inBatch || !rights || n.replay.setter == 0 || n.replay.holder == a.proposal.Session {
-			n.replay.setter = a.proposal.Session
+		if !a.inBatch || !rights || n.lastChangers.attrSetter == 0 || n.lastChangers.acquirer == a.proposal.Session {
+			n.lastChangers.attrSetter = a.proposal.Session
 		}
-		n.replay.noteChangeBy(a.proposal.Session)
+		n.lastChangers.noteChangeBy(a.proposal.Session)
 	}
 	return err
 }
@@ -143,9 +150,9 @@ func (a *opApplier) recordAttrSetter(n *loadedInode, rights bool) error {
 // noteJournalRecord notes the journal record that a commit names.
 func (a *opApplier) noteJournalRecord(n *loadedInode, op Commit) {
 	batched := a.inBatch || a.isTry
-	if op.Record != 0 && ((op.Partial && n.replay.record != op.Record) || (!op.Partial && !batched)) {
-		n.replay.record = op.Record
-		n.replay.partial = op.Partial
+	if op.Record != 0 && ((op.Partial && n.lastChangers.journalRecord != op.Record) || (!op.Partial && !batched)) {
+		n.lastChangers.journalRecord = op.Record
+		n.lastChangers.recordIsPartial = op.Partial
 		n.dirty = true
 	}
 }
@@ -166,13 +173,13 @@ func (a *opApplier) commitAttrs(n *loadedInode, op Commit) error {
 		op.Attrs.Mode = ClearSetID(op.Attrs.Mode)
 	}
 
-	rightsByOther, err := a.isOtherPeerSession(n.replay.rights)
+	rightsByOther, err := a.isOtherPeerSession(n.lastChangers.rightsSetter)
 	if err != nil {
 		return err
 	}
-	if setter := n.replay.setter; rightsByOther {
+	if setter := n.lastChangers.attrSetter; rightsByOther {
 		op.Attrs.Mask &^= SetRights
-		defer func() { n.replay.setter = setter }() // it must also hold against further ops
+		defer func() { n.lastChangers.attrSetter = setter }() // it must also hold against further ops
 	}
 
 	return a.applyAttrs(n, op.Attrs)

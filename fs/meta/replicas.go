@@ -31,8 +31,8 @@ func (v *MaintenanceQueryView) Replicas(
 		return nil, after, false, err
 	}
 
-	living, err := v.withoutDoomed(found)
-	for _, s := range living {
+	liveExtents, err := v.withoutDoomed(found)
+	for _, s := range liveExtents {
 		list = append(list, InodeExtentPair{s.Ino, s.Extent})
 	}
 	if err != nil || !done {

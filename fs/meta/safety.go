@@ -10,14 +10,14 @@ import (
 
 // RedundancyChecker returns the judge of the members in this state.
 func (v *MaintenanceQueryView) RedundancyChecker() (*placement.RedundancyChecker, error) {
-	if v.judge == nil {
+	if v.checker == nil {
 		members, err := state.NewView(v.r).Members()
 		if err != nil {
 			return nil, err
 		}
-		v.judge = placement.NewRedundancyChecker(members)
+		v.checker = placement.NewRedundancyChecker(members)
 	}
-	return v.judge, nil
+	return v.checker, nil
 }
 
 // SafetySummary is the sum of the verdicts on all data. Of a stripe it counts the shards that are missing or crowded.
@@ -56,17 +56,17 @@ func (v *MaintenanceQueryView) Safety() (s SafetySummary, err error) {
 		return s, err
 	}
 
-	far := j.FarMembers()
-	if copied, err := v.StripesGoFar(); err != nil {
+	farMembers := j.FarMembers()
+	if stripesGoFar, err := v.StripesGoFar(); err != nil {
 		return s, err
-	} else if !copied {
-		far, s.stripesStayNear = nil, len(far) > 0
+	} else if !stripesGoFar {
+		farMembers, s.stripesStayNear = nil, len(farMembers) > 0
 	}
 
 	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
 		goal := placement.RedundancyGoal{Data: b.data, Parity: b.parity}
 		verdict := j.Verdict(goal, b.peers)
-		s.addFarBacklog(j, far, b.far, b.shardsSize(int(b.data)))
+		s.addFarBacklog(j, farMembers, b.far, b.shardsSize(int(b.data)))
 		s.add(verdict, b.peers, b.shardsSize(verdict.Want-verdict.Have+verdict.Crowded))
 	})
 

@@ -14,21 +14,21 @@ import (
 
 // editorSaveTracking are those fields of a file. Unlike its identity, they outlast renames.
 type editorSaveTracking struct {
-	documentID     Ino  // see Inode.Document; Nothing once a successor has taken it
-	successor      Ino  // has taken the name from which the file was last moved
-	emptiedAt      Time // when a save last truncated the file
-	replaces       bool // it has taken the name of another file
-	previousLasted bool // the contents before the present ones had lasted for BriefLife
+	documentID        Ino  // see Inode.Document; Nothing once a successor has taken it
+	successor         Ino  // has taken the name from which the file was last moved
+	emptiedAt         Time // when a save last truncated the file
+	replacedAnother   bool // it has taken the name of another file
+	previousLongLived bool // the contents before the present ones had lasted for BriefLife
 
 	// A directory has only these. They describe its last removal of a file that had lasted for BriefLife.
-	removedHash uint64 // the hash of the name
-	removedAt   Time
+	removedNameHash uint64 // the hash of the name
+	removedAt       Time
 }
 
 func (t editorSaveTracking) append(b []byte) []byte {
 	b = wire.AppendInt(appendUints(b, uint64(t.documentID), uint64(t.successor)), int64(t.emptiedAt))
-	b = wire.AppendBool(wire.AppendBool(b, t.replaces), t.previousLasted)
-	return wire.AppendInt(wire.AppendUint(b, t.removedHash), int64(t.removedAt))
+	b = wire.AppendBool(wire.AppendBool(b, t.replacedAnother), t.previousLongLived)
+	return wire.AppendInt(wire.AppendUint(b, t.removedNameHash), int64(t.removedAt))
 }
 
 func readSaveTracking(d *wire.Reader) editorSaveTracking {
@@ -36,13 +36,13 @@ func readSaveTracking(d *wire.Reader) editorSaveTracking {
 }
 
 // Document returns a number that a file keeps through saves and renames.
-func (n *Inode) Document() Ino { return cmp.Or(n.saves.documentID, n.Ino) }
+func (n *Inode) Document() Ino { return cmp.Or(n.saveTracking.documentID, n.Ino) }
 
 // ContentsBegan returns the time of the last known save that has emptied the file, or else its birth.
-func (n *Inode) ContentsBegan() Time { return cmp.Or(n.saves.emptiedAt, n.Btime) }
+func (n *Inode) ContentsBegan() Time { return cmp.Or(n.saveTracking.emptiedAt, n.Btime) }
 
 // EverReplaced is HasReplaced for any name that the file has had.
-func (n *Inode) EverReplaced() bool { return n.saves.replaces || n.HasReplaced() }
+func (n *Inode) EverReplaced() bool { return n.saveTracking.replacedAnother || n.HasReplaced() }
 
 // FirstBirth returns the birth of n, or 0 if it continues a file of unknown age.
 func (n *Inode) FirstBirth() Time {
@@ -70,32 +70,32 @@ func isBrief(from, to Time) bool { return -clockSkewMax < to-from && to-from < B
 
 // tracksSaves reports whether ops maintain the editorSaveTracking of n.
 func (a *opApplier) tracksSaves(n *Inode) (bool, error) {
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	return n.Type == File && formatLevel >= level.NoSurprises, err
 }
 
 // markSuccessorOf notes that n has taken the name of old.
 func (n *Inode) markSuccessorOf(old *Inode, at Time) {
-	n.saves.replaces = true
-	n.saves.previousLasted = !isBrief(old.Btime, at)
+	n.saveTracking.replacedAnother = true
+	n.saveTracking.previousLongLived = !isBrief(old.Btime, at)
 }
 
 // passDocument returns the link to next for the entry of n, which is about to lose a name. A file with further names
 // remains a document of its own.
 func (n *Inode) passDocument(next *Inode) TrashSuccessorLink {
 	if n.Nlink == 1 {
-		next.saves.documentID = n.Document()
-		n.saves.documentID = Nothing
+		next.saveTracking.documentID = n.Document()
+		n.saveTracking.documentID = Nothing
 	}
 	return TrashSuccessorLink{Successor: next.Ino, Document: next.Document()}
 }
 
 // renewDocument makes a restored file a document of its own, if a successor has taken its number.
 func (a *opApplier) renewDocument(n *loadedInode) (err error) {
-	n.saves.successor = 0
+	n.saveTracking.successor = 0
 	n.Aside = SaveByRenameHistory{}
-	if n.saves.documentID == Nothing {
-		n.saves.documentID, err = a.allocIno()
+	if n.saveTracking.documentID == Nothing {
+		n.saveTracking.documentID, err = a.allocIno()
 	}
 	return err
 }
@@ -110,28 +110,28 @@ func (a *opApplier) recordMovedAside(moved *Inode, n *loadedInode, name NameInDi
 	if err := a.noteSuccessor(moved, &n.Inode, name, at); err != nil {
 		return err
 	}
-	return a.updateHiddenFields(moved.Ino, func(m *Inode) { m.saves.successor = n.Ino })
+	return a.updateHiddenFields(moved.Ino, func(m *Inode) { m.saveTracking.successor = n.Ino })
 }
 
 // noteRemoval remembers the name of an old file, because install, tar and git begin a save by removing it.
 func (a *opApplier) noteRemoval(dir, n *loadedInode, e storedDentry, op Unlink) error {
 	marks, err := a.tracksSaves(&n.Inode)
 	if marks && !isBrief(n.Btime, op.Time) && !op.Origin.Temporary() {
-		dir.saves.removedHash = e.nameHash()
-		dir.saves.removedAt = op.Time
+		dir.saveTracking.removedNameHash = e.nameHash()
+		dir.saveTracking.removedAt = op.Time
 	}
 	return err
 }
 
 // justRemoved reports whether a directory has lost an old file of this name within BriefLife.
 func (t editorSaveTracking) justRemoved(e storedDentry, at Time) bool {
-	return t.removedAt != 0 && t.removedHash == e.nameHash() && isBrief(t.removedAt, at)
+	return t.removedAt != 0 && t.removedNameHash == e.nameHash() && isBrief(t.removedAt, at)
 }
 
 // recordExchangeAsSave notes that two files have exchanged their names. Programs usually name the new contents first.
 // name is the one that the second file has lost.
 func (a *opApplier) recordExchangeAsSave(first, second *loadedInode, name NameInDir, at Time) (err error) {
-	second.saves.replaces, err = a.tracksSaves(&second.Inode)
+	second.saveTracking.replacedAnother, err = a.tracksSaves(&second.Inode)
 	if err != nil {
 		return err
 	}
@@ -141,11 +141,11 @@ func (a *opApplier) recordExchangeAsSave(first, second *loadedInode, name NameIn
 // endMoveAsideSave returns the link for the entry of n, if its removal from dir ends the save that has moved it aside.
 func (a *opApplier) endMoveAsideSave(n, dir *loadedInode, at Time) (TrashSuccessorLink, error) {
 	movedAt := cmp.Or(n.Aside.Succeeded, n.Ctime) // a write or a chmod also moves the ctime
-	if n.saves.successor == 0 || !isBrief(movedAt, at) {
+	if n.saveTracking.successor == 0 || !isBrief(movedAt, at) {
 		return TrashSuccessorLink{}, nil
 	}
 
-	next, err := a.peekInode(n.saves.successor)
+	next, err := a.peekInode(n.saveTracking.successor)
 	if err != nil {
 		return TrashSuccessorLink{}, err
 	}
@@ -156,13 +156,13 @@ func (a *opApplier) endMoveAsideSave(n, dir *loadedInode, at Time) (TrashSuccess
 
 	save := n.passDocument(&next)
 	save.SavedAs = name.Name
-	return save, a.updateHiddenFields(next.Ino, func(m *Inode) { m.saves = next.saves })
+	return save, a.updateHiddenFields(next.Ino, func(m *Inode) { m.saveTracking = next.saveTracking })
 }
 
 // crossesMinute reports whether contents have lasted over the turn of a minute. Of rapid saves, these get the full
 // time.
 func (a *opApplier) crossesMinute(from, to Time) (bool, error) {
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	return formatLevel >= level.Everyday && from/BriefLife < to/BriefLife, err
 }
 
@@ -174,13 +174,14 @@ func (a *opApplier) isShortLived(n, dir *loadedInode, e *TrashEntry) (bool, erro
 		return young, err
 	}
 
-	sampled, err := a.crossesMinute(n.Btime, e.Time)
+	isMinuteSample, err := a.crossesMinute(n.Btime, e.Time)
 	if e.Successor != 0 {
-		return !n.saves.previousLasted && !sampled && !e.byRestore, err
+		return !n.saveTracking.previousLongLived && !isMinuteSample && !e.byRestore, err
 	}
 	// A file under the name of a removed old one is probably a save of it.
-	sampled = sampled && dir.saves.removedHash == storedDentry{cursor: firstCursor(dir.folded, e.Name)}.nameHash()
-	return !n.saves.replaces && !sampled, err
+	isMinuteSample = isMinuteSample &&
+		dir.saveTracking.removedNameHash == storedDentry{cursor: firstCursor(dir.hasFoldedKeys, e.Name)}.nameHash()
+	return !n.saveTracking.replacedAnother && !isMinuteSample, err
 }
 
 // updateHiddenFields changes marks that programs cannot see, in an inode that the op need not have loaded. That inode

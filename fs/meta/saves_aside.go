@@ -38,7 +38,7 @@ func readRenameHistory(d *wire.Reader) SaveByRenameHistory {
 
 // noteSuccessor records that next has just taken a name from which n was moved.
 func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time) error {
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.WayBack {
 		return err
 	}

@@ -91,15 +91,16 @@ func (a *opApplier) loadShadow(file Ino, snapshot uint64) (*loadedInode, error) 
 
 // newShadow creates such a shadow.
 func (a *opApplier) newShadow(file Ino, snapshot uint64, layout placement.Layout) (*loadedInode, error) {
-	low, err := a.allocIno()
+	inoNumber, err := a.allocIno()
 	if err != nil {
 		return nil, err
 	}
-	s := &loadedInode{Inode: Inode{Ino: shadowSlot.inoOf(low), Type: File, Nlink: 1, Parent: file, Layout: layout},
+	s := &loadedInode{Inode: Inode{Ino: shadowSlot.inoOf(inoNumber), Type: File, Nlink: 1, Parent: file,
+		Layout: layout},
 		dirty: true}
 	a.inodes = append(a.inodes, s)
 	a.history.bytesWritten += 2 * keyBytes
-	return s, a.tx.Set(shadowKey(file, snapshot), appendUints(nil, uint64(low), a.proposal.Index))
+	return s, a.tx.Set(shadowKey(file, snapshot), appendUints(nil, uint64(inoNumber), a.proposal.Index))
 }
 
 // moveToShadow adds rec, which was just dropped from a map, to a file's shadow for a snapshot. The record counts as
@@ -125,7 +126,7 @@ func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Lay
 // isSeenBySnapshot reports whether a snapshot sees rec. Inline bytes are in the history of their inode instead.
 func (a *opApplier) isSeenBySnapshot(rec storedFileExtent) (bool, error) {
 	e, err := a.history.loadSnapshotInfo()
-	return rec.Inline == "" && rec.bornAfter < e.newest, err
+	return rec.Inline == "" && rec.bornAfter < e.newestNumber, err
 }
 
 // shadowIfSeen moves a piece that a program has removed from n's map to a shadow, if a snapshot sees it. Otherwise the
@@ -135,7 +136,7 @@ func (a *opApplier) shadowIfSeen(n *loadedInode, rec storedFileExtent) (moved bo
 	if moved, err = a.isSeenBySnapshot(rec); err != nil || !moved {
 		return false, err
 	}
-	return true, a.moveToShadow(n.Ino, a.history.era.newest, n.Layout, rec)
+	return true, a.moveToShadow(n.Ino, a.history.snapshotInfo.newestNumber, n.Layout, rec)
 }
 
 // shadowOrFree is shadowIfSeen, and frees the blocks of a piece that no snapshot sees.
@@ -166,7 +167,7 @@ func (a *opApplier) addShortened(n *loadedInode, rec storedFileExtent, tail uint
 		if err := cmp.Or(a.shadowOrFree(n, rec), a.addRefs(rec.Span, rec.holders())); err != nil {
 			return err
 		}
-		rec.bornAfter = a.history.era.newest
+		rec.bornAfter = a.history.snapshotInfo.newestNumber
 		rec.shared = true
 	}
 

@@ -61,18 +61,18 @@ func (c refCounts) addRef(first, end uint32) (next refCounts, refsPeak uint32) {
 
 // dropRef returns c with one reference less to [first, end), and the blocks without any reference left. It does not
 // return blocks that were never counted, because they may be in use.
-func (c refCounts) dropRef(first, end uint32) (next refCounts, gone blockset.Set) {
+func (c refCounts) dropRef(first, end uint32) (next refCounts, unreferenced blockset.Set) {
 	for _, run := range c {
 		next = next.push(refCountRun{run.first, min(run.end, first), run.refs})
 		if from, to := max(run.first, first), min(run.end, end); from < to {
 			next = next.push(refCountRun{from, to, run.refs - 1})
 			if run.refs == 1 {
-				gone = gone.Add(blockset.Run{First: from, End: to})
+				unreferenced = unreferenced.Add(blockset.Run{First: from, End: to})
 			}
 		}
 		next = next.push(refCountRun{max(run.first, end), run.end, run.refs})
 	}
-	return next, gone
+	return next, unreferenced
 }
 
 // blocks returns the blocks with references.
@@ -130,7 +130,7 @@ type peerRefCounts struct {
 }
 
 func (a *opApplier) loadRefCounts(id blockstore.ID, peer cluster.PeerID) (*peerRefCounts, error) {
-	for _, s := range a.shares[id] {
+	for _, s := range a.sharedRefCounts[id] {
 		if s.peer == peer {
 			return s, nil
 		}
@@ -149,10 +149,10 @@ func (a *opApplier) loadRefCounts(id blockstore.ID, peer cluster.PeerID) (*peerR
 		}
 	}
 
-	if a.shares == nil {
-		a.shares = map[blockstore.ID][]*peerRefCounts{}
+	if a.sharedRefCounts == nil {
+		a.sharedRefCounts = map[blockstore.ID][]*peerRefCounts{}
 	}
-	a.shares[id] = append(a.shares[id], s)
+	a.sharedRefCounts[id] = append(a.sharedRefCounts[id], s)
 	a.pendingBytes += keyBytes + len(b)
 	return s, nil
 }
@@ -164,7 +164,7 @@ func (a *opApplier) isShared(id blockstore.ID) (bool, error) {
 	if err != nil || bytes.Compare(id[:], c.newestShared[:]) > 0 {
 		return false, err
 	}
-	if len(a.shares[id]) > 0 {
+	if len(a.sharedRefCounts[id]) > 0 {
 		return true, nil
 	}
 
@@ -206,10 +206,10 @@ func (a *opApplier) addRefs(s blockstore.Span, peers []cluster.PeerID) error {
 
 // releaseRefs undoes addRefs. It frees the blocks on each peer that no record places there any more.
 func (a *opApplier) releaseRefs(s blockstore.Span, peers []cluster.PeerID) error {
-	var last blockset.Set
+	var freeBlocks blockset.Set
 	var freeOn []cluster.PeerID // the peers on which last is free
-	free := func() error {
-		for _, r := range last {
+	flushFreed := func() error {
+		for _, r := range freeBlocks {
 			gone := blockstore.Span{Extent: s.Extent, First: r.First, Count: r.End - r.First}
 			if !slices.Equal(freeOn, noPeer) {
 				a.freeSpan(gone, freeOn)
@@ -225,21 +225,21 @@ func (a *opApplier) releaseRefs(s blockstore.Span, peers []cluster.PeerID) error
 		if err != nil {
 			return err
 		}
-		var gone blockset.Set
-		refs.counts, gone = refs.counts.dropRef(s.First, s.First+s.Count)
+		var unreferenced blockset.Set
+		refs.counts, unreferenced = refs.counts.dropRef(s.First, s.First+s.Count)
 		refs.changed = true
 
 		// Peers on which the same blocks become free are freed together.
-		if !equalRuns(gone, last) {
-			if err := free(); err != nil {
+		if !equalRuns(unreferenced, freeBlocks) {
+			if err := flushFreed(); err != nil {
 				return err
 			}
-			last = gone
+			freeBlocks = unreferenced
 			freeOn = nil
 		}
 		freeOn = append(freeOn, p)
 	}
-	return free()
+	return flushFreed()
 }
 
 func equalRuns(x, y blockset.Set) bool { return len(x.Minus(y)) == 0 && len(y.Minus(x)) == 0 }
@@ -300,7 +300,7 @@ func (a *opApplier) addNewExtent(n *loadedInode, rec storedFileExtent) error {
 
 // writeShares writes the changed counts, and deletes those of extents without any reference on any peer.
 func (a *opApplier) writeShares() error {
-	for id, list := range a.shares {
+	for id, list := range a.sharedRefCounts {
 		unshared, err := a.isUnshared(id, list)
 		if err != nil {
 			return err

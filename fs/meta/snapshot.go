@@ -36,8 +36,8 @@ type Snapshot struct {
 	slot      inodeNumberSnapshotBits // in the numbers of its inodes
 	shownSlot inodeNumberSnapshotBits // in the numbers that programs see; it stays when the snapshot is replaced
 
-	backlinked bool            // all its names have backlinks
-	omitted    excludedDirList // see ExcludeFromSnapshots
+	allBacklinked bool            // all its names have backlinks
+	excludedDirs  excludedDirList // see ExcludeFromSnapshots
 }
 
 // Root returns the top directory of s. Every View reads it, and all below it, like live inodes.
@@ -100,34 +100,35 @@ var dropSnapshotOp = registerOp(opSpec[DropSnapshot]{
 
 // latestSnapshotInfo is the stored state that all ops need to know about snapshots.
 type latestSnapshotInfo struct {
-	last   uint64                  // number of the last snapshot that was taken; it may be gone
-	index  uint64                  // log index at which that happened
-	slot   inodeNumberSnapshotBits // and its slot
-	newest uint64                  // number of the newest snapshot that exists; 0: there is none
+	lastNumber   uint64                  // number of the last snapshot that was taken; it may be gone
+	lastIndex    uint64                  // log index at which that happened
+	lastSlot     inodeNumberSnapshotBits // and its slot
+	newestNumber uint64                  // number of the newest snapshot that exists; 0: there is none
 
-	farCurrent bool // see FarSiteSnapshotStatus.Current
+	farStateCurrent bool // see FarSiteSnapshotStatus.Current
 }
 
-var eraKey = []byte{tag, 'S'}
+var snapshotInfoKey = []byte{tag, 'S'}
 
 func snapshotKey(s inodeNumberSnapshotBits) []byte {
 	return append(keyPrefix('S'), byte(s>>8), byte(s))
 }
 
 func readSnapshotInfo(r stateReader) (latestSnapshotInfo, error) {
-	b, ok, err := r.Get(eraKey)
+	b, ok, err := r.Get(snapshotInfoKey)
 	if err != nil || !ok {
 		return latestSnapshotInfo{}, err
 	}
 	d := wire.NewReader(b)
-	e := latestSnapshotInfo{last: d.Uint(), index: d.Uint(), slot: inodeNumberSnapshotBits(d.Uint()), newest: d.Uint()}
-	e.farCurrent = d.Len() > 0 && d.Bool()
+	e := latestSnapshotInfo{lastNumber: d.Uint(), lastIndex: d.Uint(), lastSlot: inodeNumberSnapshotBits(d.Uint()),
+		newestNumber: d.Uint()}
+	e.farStateCurrent = d.Len() > 0 && d.Bool()
 	return e, wrapCorrupt("snapshots", d.Done())
 }
 
 func (l latestSnapshotInfo) encode() []byte {
-	b := appendUints(nil, l.last, l.index, uint64(l.slot), l.newest)
-	if l.farCurrent {
+	b := appendUints(nil, l.lastNumber, l.lastIndex, uint64(l.lastSlot), l.newestNumber)
+	if l.farStateCurrent {
 		b = wire.AppendBool(b, true)
 	}
 	return b
@@ -135,13 +136,13 @@ func (l latestSnapshotInfo) encode() []byte {
 
 func (s Snapshot) encode() []byte {
 	b := wire.AppendInt(appendUints(nil, s.Number, uint64(s.Dir), uint64(s.shownSlot)), int64(s.Time))
-	b = wire.AppendBool(wire.AppendBool(b, s.Scheduled), s.backlinked)
+	b = wire.AppendBool(wire.AppendBool(b, s.Scheduled), s.allBacklinked)
 	b = wire.AppendString(wire.AppendString(b, s.Name), s.Path)
-	if s.Owner != 0 || s.omitted != "" {
+	if s.Owner != 0 || s.excludedDirs != "" {
 		b = wire.AppendUint(b, uint64(s.Owner))
 	}
-	if s.omitted != "" {
-		b = wire.AppendString(b, string(s.omitted))
+	if s.excludedDirs != "" {
+		b = wire.AppendString(b, string(s.excludedDirs))
 	}
 	return b
 }
@@ -150,12 +151,12 @@ func decodeSnapshot(slot inodeNumberSnapshotBits, b []byte) (Snapshot, error) {
 	d := wire.NewReader(b)
 	s := Snapshot{slot: slot, Number: d.Uint(), Dir: Ino(d.Uint()), shownSlot: inodeNumberSnapshotBits(d.Uint()),
 		Time:      Time(d.Int()),
-		Scheduled: d.Bool(), backlinked: d.Bool(), Name: d.String(NameMax), Path: d.String(pathMax)}
+		Scheduled: d.Bool(), allBacklinked: d.Bool(), Name: d.String(NameMax), Path: d.String(pathMax)}
 	if d.Len() > 0 {
 		s.Owner = d.Uint32()
 	}
 	if d.Len() > 0 {
-		s.omitted = excludedDirList(d.String(ExclusionsMax * excludedDirBytes))
+		s.excludedDirs = excludedDirList(d.String(ExclusionsMax * excludedDirBytes))
 	}
 	return s, wrapCorrupt("snapshot", d.Done())
 }
@@ -199,7 +200,7 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 		Scheduled: op.Scheduled,
 		Owner:     op.Owner}, snapshots)
 	if err == nil && op.Scheduled {
-		s.omitted, err = excludedDirsBelow(a.tx, op.Dir)
+		s.excludedDirs, err = excludedDirsBelow(a.tx, op.Dir)
 	}
 	if err != nil {
 		return err
@@ -226,19 +227,19 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 
 // beginSnapshotHistory gives a new snapshot its number and its slot. Later ops save history for it.
 func (a *opApplier) beginSnapshotHistory(s Snapshot, snapshots []Snapshot) (Snapshot, error) {
-	era, err := readSnapshotInfo(a.tx)
+	info, err := readSnapshotInfo(a.tx)
 	if err != nil {
 		return s, err
 	}
-	s.Number = era.last + 1
-	s.slot = era.slot.nextFree(snapshots)
+	s.Number = info.lastNumber + 1
+	s.slot = info.lastSlot.nextFree(snapshots)
 	s.shownSlot = s.slot
-	s.backlinked, err = allBacklinked(a.tx)
-	era.last = s.Number
-	era.index = a.proposal.Index
-	era.slot = s.slot
-	era.newest = s.Number
-	return s, cmp.Or(err, a.tx.Set(eraKey, era.encode()))
+	s.allBacklinked, err = allBacklinked(a.tx)
+	info.lastNumber = s.Number
+	info.lastIndex = a.proposal.Index
+	info.lastSlot = s.slot
+	info.newestNumber = s.Number
+	return s, cmp.Or(err, a.tx.Set(snapshotInfoKey, info.encode()))
 }
 
 // addToSnapshotDir stores the record and the name of s.
@@ -250,7 +251,7 @@ func (a *opApplier) addToSnapshotDir(snapshotDir *loadedInode, s Snapshot, now T
 
 	name.ino = s.Root()
 	name.typ = Dir
-	a.subject = snapshotDir
+	a.resultInode = snapshotDir
 	a.countInSnapshotDir(snapshotDir, name, 1, now)
 	return cmp.Or(a.tx.Set(dentKey(snapshotDir.Ino, name.cursor), name.encode()),
 		a.tx.Set(snapshotKey(s.slot), s.encode()))
@@ -292,7 +293,7 @@ func (a *opApplier) loadSnapshotDir(dir Inode, now Time) (*loadedInode, error) {
 	}
 	if !found {
 		in = Inode{Ino: snapshotDirSlot.inoOf(dir.Ino), Type: Dir, Mode: 0o555, UID: dir.UID, GID: dir.GID, Nlink: 2,
-			Parent: dir.Ino, folded: true, Atime: now, Mtime: now, Ctime: now, Btime: now}
+			Parent: dir.Ino, hasFoldedKeys: true, Atime: now, Mtime: now, Ctime: now, Btime: now}
 		a.change.Names = append(a.change.Names, NameChange{Dir: dir.Ino, Name: SnapshotsName, Child: in.Ino})
 	}
 
@@ -343,8 +344,8 @@ func (a *opApplier) dropSnapshot(op DropSnapshot) error {
 	}
 
 	// The directory of snapshots exists only while it lists one.
-	snapshotDir.gone = snapshotDir.Size == 0
-	if snapshotDir.gone {
+	snapshotDir.deleted = snapshotDir.Size == 0
+	if snapshotDir.deleted {
 		a.change.Names = append(a.change.Names, NameChange{Dir: op.Dir, Name: SnapshotsName, Child: snapshotDir.Ino})
 	}
 	return a.endSnapshotHistory(snapshots[i], snapshots)
@@ -352,17 +353,17 @@ func (a *opApplier) dropSnapshot(op DropSnapshot) error {
 
 // endSnapshotHistory stops the saving of history for a dropped snapshot.
 func (a *opApplier) endSnapshotHistory(dropped Snapshot, snapshots []Snapshot) error {
-	era, err := readSnapshotInfo(a.tx)
+	info, err := readSnapshotInfo(a.tx)
 	if err != nil {
 		return err
 	}
 
 	// The list is in ascending order, so the last remaining snapshot is the newest.
-	era.newest = 0
+	info.newestNumber = 0
 	for _, s := range snapshots {
 		if s.Number != dropped.Number {
-			era.newest = s.Number
+			info.newestNumber = s.Number
 		}
 	}
-	return a.tx.Set(eraKey, era.encode())
+	return a.tx.Set(snapshotInfoKey, info.encode())
 }

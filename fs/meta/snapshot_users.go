@@ -25,14 +25,14 @@ func (op TakeSnapshot) checkOwner(dir Inode, snapshots []Snapshot) error {
 		return nil
 	}
 
-	own := 0
-	users := 0
+	ownerCount := 0
+	allUsersCount := 0
 	for _, s := range snapshots {
 		if s.Owner != 0 {
-			users++
+			allUsersCount++
 		}
 		if s.Owner == op.Owner {
-			own++
+			ownerCount++
 		}
 	}
 
@@ -42,10 +42,10 @@ func (op TakeSnapshot) checkOwner(dir Inode, snapshots []Snapshot) error {
 	case i >= 0 && op.Replace && snapshots[i].Owner != op.Owner:
 		return fault.New("snapshot", fault.Permission, "you have not taken %q", op.Name)
 	case i >= 0: // the number does not grow
-	case own >= UserSnapshotsMax:
-		return fault.New("snapshot", fault.TooBig, "you have %d snapshots, the most for one user", own)
-	case users >= allUsersMax:
-		return fault.New("snapshot", fault.TooBig, "all users together have %d snapshots", users)
+	case ownerCount >= UserSnapshotsMax:
+		return fault.New("snapshot", fault.TooBig, "you have %d snapshots, the most for one user", ownerCount)
+	case allUsersCount >= allUsersMax:
+		return fault.New("snapshot", fault.TooBig, "all users together have %d snapshots", allUsersCount)
 	}
 	return nil
 }

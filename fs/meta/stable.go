@@ -128,7 +128,7 @@ func (a *opApplier) markCommitsDurable(op MarkCommitsDurable) (Result, error) {
 		return Result{}, err
 	}
 
-	marks := op.syncedIndexByPeer()
+	syncedByPeer := op.syncedIndexByPeer()
 	var synced []unsyncedCommitPart
 	examined := 0
 	freed := 0
@@ -140,7 +140,7 @@ func (a *opApplier) markCommitsDurable(op MarkCommitsDurable) (Result, error) {
 			return false, nil
 		}
 		w, err := decodeUnsynced(k, v)
-		if err == nil && isSynced(w, marks, op.Absent, members) {
+		if err == nil && isSynced(w, syncedByPeer, op.Absent, members) {
 			synced = append(synced, w)
 			freed += 1 + len(w.peers) + len(w.replaced)
 		}
@@ -151,26 +151,26 @@ func (a *opApplier) markCommitsDurable(op MarkCommitsDurable) (Result, error) {
 	}
 
 	// An op of an older version must do exactly what it did then, or replicas of the state would differ.
-	room := stableBytesMax
+	byteBudget := stableBytesMax
 	if op.legacyLimit {
-		room = math.MaxInt
+		byteBudget = math.MaxInt
 	}
 	for _, commit := range synced {
-		if a.pendingBytes >= room {
+		if a.pendingBytes >= byteBudget {
 			more = true
 			break
 		}
-		if err := a.recordMissedCommit(commit, marks, members); err != nil {
+		if err := a.recordMissedCommit(commit, syncedByPeer, members); err != nil {
 			return Result{}, err
 		}
-		whole, err := a.freeReplacedPieces(commit, room)
+		whole, err := a.freeReplacedPieces(commit, byteBudget)
 		if err != nil {
 			return Result{}, err
 		}
 		more = more || !whole
 	}
 
-	keys, err := caughtUpKeys(a.tx, marks, members, DropMax)
+	keys, err := caughtUpKeys(a.tx, syncedByPeer, members, DropMax)
 
 	// If no commit was synced, a repetition would read the same records again and change nothing.
 	return Result{More: (more && len(synced) > 0) || len(keys) == DropMax}, a.deleteAll(keys, err)
@@ -184,7 +184,7 @@ func (v *MaintenanceQueryView) WouldSettle(op MarkCommitsDurable) (settles bool,
 		return false, err
 	}
 
-	marks := op.syncedIndexByPeer()
+	syncedByPeer := op.syncedIndexByPeer()
 	examined := 0
 	err = scan(v.r, keyPrefix('v'), nil, func(k, b []byte) (more bool, err error) {
 		examined++
@@ -192,14 +192,14 @@ func (v *MaintenanceQueryView) WouldSettle(op MarkCommitsDurable) (settles bool,
 			return false, nil
 		}
 		w, err := decodeUnsynced(k, b)
-		settles = err == nil && isSynced(w, marks, op.Absent, members)
+		settles = err == nil && isSynced(w, syncedByPeer, op.Absent, members)
 		return !settles, err
 	})
 	if err != nil || settles {
 		return settles, err
 	}
 
-	keys, err := caughtUpKeys(v.r, marks, members, 1)
+	keys, err := caughtUpKeys(v.r, syncedByPeer, members, 1)
 	return len(keys) > 0, err
 }
 
@@ -214,28 +214,30 @@ func (o MarkCommitsDurable) syncedIndexByPeer() map[cluster.PeerID]uint64 {
 
 // isSynced reports whether the data of a commit survives a power cut. Every peer with a replica must have synced it, or
 // not be waited for, and at least one must have synced. If no peer is a member any more, there is nothing to wait for.
-func isSynced(commit unsyncedCommitPart, marks map[cluster.PeerID]uint64, absent, members []cluster.PeerID) bool {
+func isSynced(
+	commit unsyncedCommitPart, syncedByPeer map[cluster.PeerID]uint64, absent, members []cluster.PeerID,
+) bool {
 	synced := false
-	alive := false
+	anyMemberLeft := false
 	for _, p := range commit.peers {
 		if !isMember(members, p) {
 			continue
 		}
-		alive = true
-		if marks[p] >= commit.index {
+		anyMemberLeft = true
+		if syncedByPeer[p] >= commit.index {
 			synced = true
 		} else if !slices.Contains(absent, p) {
 			return false
 		}
 	}
-	return synced || !alive
+	return synced || !anyMemberLeft
 }
 
 // freeReplacedPieces frees the pieces that a commit has replaced, because it is synced now, and deletes its record. If
 // there is not enough room for all of them, whole is false, and the rest waits for the next op.
-func (a *opApplier) freeReplacedPieces(commit unsyncedCommitPart, room int) (whole bool, err error) {
+func (a *opApplier) freeReplacedPieces(commit unsyncedCommitPart, byteBudget int) (complete bool, err error) {
 	a.pendingBytes += (2 + len(commit.peers)) * keyBytes
-	for len(commit.replaced) > 0 && a.pendingBytes < room {
+	for len(commit.replaced) > 0 && a.pendingBytes < byteBudget {
 		if err := a.freeBlocks(commit.replaced[0]); err != nil {
 			return false, err
 		}
@@ -243,7 +245,7 @@ func (a *opApplier) freeReplacedPieces(commit unsyncedCommitPart, room int) (who
 	}
 
 	key := unsyncedKey(commit.index, commit.op, commit.part)
-	if whole = len(commit.replaced) == 0; whole {
+	if complete = len(commit.replaced) == 0; complete {
 		err = a.tx.Delete(key)
 	} else {
 		err = a.tx.Set(key, commit.encode())
@@ -251,7 +253,7 @@ func (a *opApplier) freeReplacedPieces(commit unsyncedCommitPart, room int) (who
 	if err != nil {
 		return false, err
 	}
-	return whole, a.tx.Delete(unsyncedByInoKey(commit.ino, commit.index, commit.op))
+	return complete, a.tx.Delete(unsyncedByInoKey(commit.ino, commit.index, commit.op))
 }
 
 // confirmFreed deletes the records of blocks that a peer has deleted.

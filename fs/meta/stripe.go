@@ -228,13 +228,13 @@ func (a *opApplier) writeStripes() error {
 
 		// The stripe leaves the bucket of its old peers before it enters that of the new ones.
 		if s.stored != nil {
-			a.counts.addStripe(s.stored, ^uint64(0))
+			a.counterDelta.addStripe(s.stored, ^uint64(0))
 		}
 		var err error
 		if s.Live == 0 {
 			err = a.tx.Delete(stripeKey(s.ID))
 		} else {
-			a.counts.addStripe(&s.Stripe, 1)
+			a.counterDelta.addStripe(&s.Stripe, 1)
 			err = a.tx.Set(stripeKey(s.ID), s.Stripe.append(nil))
 		}
 		if err != nil {
@@ -268,19 +268,19 @@ func (a *opApplier) makeStripe(op MakeStripe) error {
 	}
 
 	a.cacheStripe(s)
-	leftOut, err := a.farPeersWithoutCopy(op.Stripe)
+	uncoveredFarPeers, err := a.farPeersWithoutCopy(op.Stripe)
 	if err != nil {
 		return err
 	}
 	for _, p := range op.Pieces {
-		if err := a.movePieceToStripe(s, p, leftOut); err != nil {
+		if err := a.movePieceToStripe(s, p, uncoveredFarPeers); err != nil {
 			return err
 		}
 	}
 
 	// Changed pieces were skipped, so only the reference counts tell how much is live.
 	for i := range int(s.Data) {
-		for _, h := range a.shares[placement.ShardOf(s.ID, i)] {
+		for _, h := range a.sharedRefCounts[placement.ShardOf(s.ID, i)] {
 			s.Live += h.counts.blocks().Len()
 		}
 	}
@@ -318,8 +318,8 @@ func checkPackedPieces(pieces []PackedPiece, room uint64) error {
 		m := extent.Map{{Off: p.Off, Span: p.Span, Tail: p.Tail}}
 
 		// Records that share their blocks may also share their place.
-		again := i > 0 && pieces[i-1].At == p.At && pieces[i-1].Span == p.Span
-		if m.Check() != nil || (uint64(p.At) < end && !again) {
+		sharesPlace := i > 0 && pieces[i-1].At == p.At && pieces[i-1].Span == p.Span
+		if m.Check() != nil || (uint64(p.At) < end && !sharesPlace) {
 			return fault.New("pack", fault.Invalid, "piece %d of %v", i, p.Span.Extent)
 		}
 		end = uint64(p.At) + uint64(p.Span.Count)
@@ -355,15 +355,16 @@ func (a *opApplier) loadUnchangedPiece(p PackedPiece) (*loadedInode, storedFileE
 	return n, rec, nil
 }
 
-// movePieceToStripe makes a file name s for one of its pieces, if it has not changed and no peer in leftOut has it.
-func (a *opApplier) movePieceToStripe(s *loadedStripe, p PackedPiece, leftOut []cluster.PeerID) error {
+// movePieceToStripe makes a file name s for one of its pieces, if it has not changed and no peer in uncoveredFarPeers
+// has it.
+func (a *opApplier) movePieceToStripe(s *loadedStripe, p PackedPiece, uncoveredFarPeers []cluster.PeerID) error {
 	n, rec, err := a.loadUnchangedPiece(p)
 	if err != nil || n == nil {
 		return err
 	}
 
 	// A far peer that has the piece, and gets no copy of the stripe, would lose its bytes.
-	if have, err := a.wholeCopies(rec); err != nil || len(withoutPeers(have, leftOut)) < len(have) {
+	if have, err := a.wholeCopies(rec); err != nil || len(withoutPeers(have, uncoveredFarPeers)) < len(have) {
 		return err
 	}
 
@@ -425,9 +426,9 @@ func (a *opApplier) moveShard(op MoveShard) error {
 	}
 
 	s.Peers[i] = op.To
-	whole := s.Shard(i)
-	a.freeSpan(whole.Span, []cluster.PeerID{op.From})
-	a.change.Added = append(a.change.Added, InodeExtentPair{Striped, whole})
+	shard := s.Shard(i)
+	a.freeSpan(shard.Span, []cluster.PeerID{op.From})
+	a.change.Added = append(a.change.Added, InodeExtentPair{Striped, shard})
 	return nil
 }
 

@@ -48,11 +48,11 @@ func (a *opApplier) linkAndReplace(op LinkAndReplace) error {
 		return fault.New("supplant", fault.Invalid, "both names are %q", op.Name)
 	}
 
-	names := len(a.change.Names)
+	namesBefore := len(a.change.Names)
 	if err := a.link(Link{Ino: op.Ino, Dir: op.Dir, Name: op.Via, Time: op.Time}); err != nil {
 		return err
 	}
-	a.change.Names = a.change.Names[:names] // the rename lists that name again, and mounts expect exactly its two
+	a.change.Names = a.change.Names[:namesBefore] // the rename lists that name again, and mounts expect exactly its two
 	return a.rename(Rename{OldDir: op.Dir, OldName: op.Via, NewDir: op.Dir, NewName: op.Name, Over: op.Over,
 		Time: op.Time})
 }

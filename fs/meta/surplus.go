@@ -125,8 +125,8 @@ func (v *MaintenanceQueryView) SharedIn(
 		return nil, after, false, err
 	}
 
-	living, err := v.withoutDoomed(found)
-	for _, s := range living {
+	liveExtents, err := v.withoutDoomed(found)
+	for _, s := range liveExtents {
 		list = append(list, InodeExtentPair{s.Ino, s.Extent})
 	}
 	return list, next, done, err

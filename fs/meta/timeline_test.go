@@ -230,7 +230,7 @@ func (w *timeline) followHistory() {
 func (w *timeline) pruneStep() (done bool) {
 	for w.do(w.stale).More {
 	}
-	if w.pruner.from == nil {
+	if w.pruner.resumeKey == nil {
 		w.pruner.Follow(w.history)
 	}
 	v := w.view()
@@ -407,7 +407,7 @@ func (w *timeline) comparePath(v *MaintenanceQueryView, c copied, i Ino) {
 		}
 	}
 	find(c.Dir, "/top/.snapshots/"+c.Name)
-	if got := must(v.Path(c.slot.inoOf(i))); !slices.Contains(want, got) && (got != "" || c.backlinked) {
+	if got := must(v.Path(c.slot.inoOf(i))); !slices.Contains(want, got) && (got != "" || c.allBacklinked) {
 		w.t.Fatalf("snapshot %d: inode %d has the path %q, want one of %q", c.Number, i, got, want)
 	}
 }
@@ -416,7 +416,7 @@ func (w *timeline) comparePath(v *MaintenanceQueryView, c copied, i Ino) {
 // foretells what deleting a snapshot frees.
 func (w *timeline) checkNothingIsKept() {
 	for _, c := range slices.Clone(w.copies) {
-		if !c.backlinked { // it keeps the files whose names are unknown
+		if !c.allBacklinked { // it keeps the files whose names are unknown
 			w.do(DropSnapshot{Dir: c.Dir, Name: c.Name})
 			w.copies = slices.DeleteFunc(w.copies, func(x copied) bool { return x.Number == c.Number })
 		}

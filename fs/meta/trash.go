@@ -100,9 +100,9 @@ type TrashEntry struct {
 
 	DirUID, DirGID, DirMode uint32 // of the directory, at that time
 
-	inherited bool // the inode had the redundancy of its directory
-	indexed   bool // see IsVersion
-	byRestore bool // a restore has replaced the file; not stored
+	inheritedLayout bool // the inode had the redundancy of its directory
+	inVersionIndex  bool // see IsVersion
+	byRestore       bool // a restore has replaced the file; not stored
 }
 
 // Expires returns the time from which the entry may be dropped.
@@ -119,7 +119,7 @@ func (e *TrashEntry) encode() []byte {
 	b := appendUints(append(make([]byte, 0, 48+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
 		uint64(e.DirUID), uint64(e.DirGID), uint64(e.DirMode))
 	b = wire.AppendInt(wire.AppendInt(b, int64(e.Time)), int64(e.Uptime))
-	b = wire.AppendBool(b, e.inherited)
+	b = wire.AppendBool(b, e.inheritedLayout)
 	if e.Origin.isRecorded() {
 		b[0] |= hasOrigin
 		b = append(wire.AppendUint(b, uint64(e.Origin.Removal)), byte(e.Origin.Kind))
@@ -128,7 +128,7 @@ func (e *TrashEntry) encode() []byte {
 		b[0] |= hasSave
 		b = wire.AppendString(appendUints(b, uint64(e.Successor), uint64(e.Document)), e.SavedAs)
 	}
-	if e.indexed {
+	if e.inVersionIndex {
 		b[0] |= isIndexed
 	}
 	return append(b, e.Name...)
@@ -138,7 +138,7 @@ func decodeTrashEntry(key TrashKey, b []byte) (TrashEntry, error) {
 	d := wire.NewReader(b)
 	e := TrashEntry{Key: key, Type: InodeType(d.Byte()), Ino: Ino(d.Uint()), NameInDir: NameInDir{Dir: Ino(d.Uint())},
 		DirUID: d.Uint32(), DirGID: d.Uint32(), DirMode: d.Uint32(), Time: Time(d.Int()),
-		Uptime: time.Duration(d.Int()), inherited: d.Bool()}
+		Uptime: time.Duration(d.Int()), inheritedLayout: d.Bool()}
 	if e.Type&hasOrigin != 0 {
 		e.Type = e.Type &^ hasOrigin
 		e.Origin = RemovalOrigin{d.Uint32(), RemovalCause(d.Byte())}
@@ -147,7 +147,7 @@ func decodeTrashEntry(key TrashKey, b []byte) (TrashEntry, error) {
 		e.Type = e.Type &^ hasSave
 		e.TrashSuccessorLink = TrashSuccessorLink{Ino(d.Uint()), Ino(d.Uint()), d.String(NameMax)}
 	}
-	e.Type, e.indexed = e.Type&^isIndexed, e.Type&isIndexed != 0
+	e.Type, e.inVersionIndex = e.Type&^isIndexed, e.Type&isIndexed != 0
 	e.Name = string(d.Rest())
 	return e, wrapCorrupt("trash entry", d.Err())
 }
@@ -314,13 +314,13 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, rete
 	if err != nil {
 		return err
 	}
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil {
 		return err
 	}
 
 	// The entry counts as a version only if a save has replaced the file, and nothing else keeps its inode.
-	e.indexed = formatLevel >= level.Everyday && e.Successor != 0 && !e.byRestore && n.Nlink <= 1 &&
+	e.inVersionIndex = formatLevel >= level.Everyday && e.Successor != 0 && !e.byRestore && n.Nlink <= 1 &&
 		n.trash.entries == 0
 	n.trash.entries++
 	t.Entries++
@@ -332,7 +332,7 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, rete
 	e.DirUID = dir.UID
 	e.DirGID = dir.GID
 	e.DirMode = dir.Mode
-	e.inherited = n.Layout.Redundancy() == dir.Layout.Redundancy()
+	e.inheritedLayout = n.Layout.Redundancy() == dir.Layout.Redundancy()
 	return a.storeTrashEntry(dir, e, n.Blocks)
 }
 

@@ -73,7 +73,7 @@ func (s *VersionBeforeUnfinishedSave) fields(w *wire.FieldCodec) {
 	trashKeyFields(w, &s.Earlier)
 	wire.Ints(w, &s.EarlierBytes)
 	if w.More(len(s.Held) > 0) { // since level.WayBack
-		wire.List(w, &s.Held, heldMax, func(k *TrashKey) { trashKeyFields(w, k) })
+		wire.List(w, &s.Held, heldVersionsMax, func(k *TrashKey) { trashKeyFields(w, k) })
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 // an index, because each answer of df needs them, and every file that has become shorter has a
 // VersionBeforeUnfinishedSave too.
 
-// heldMax is the most texts that one file holds. It is part of the format.
-const heldMax = 4
+// heldVersionsMax is the most texts that one file holds. It is part of the format.
+const heldVersionsMax = 4
 
 func heldKey(file Ino) []byte { return appendUint64(keyPrefix('P'), uint64(file)) }
 
@@ -24,7 +24,7 @@ func (a *opApplier) holdVersions(f *VersionBeforeUnfinishedSave) error {
 	}
 	for _, key := range keys {
 		if !slices.Contains(f.Held, key) {
-			f.Held = append(f.Held[:min(len(f.Held), heldMax-1)], key)
+			f.Held = append(f.Held[:min(len(f.Held), heldVersionsMax-1)], key)
 		}
 	}
 
@@ -47,7 +47,7 @@ func (a *opApplier) releaseHeldVersions(f *VersionBeforeUnfinishedSave) error {
 // one.
 func (a *opApplier) replaceOrDropFallback(f *VersionBeforeUnfinishedSave) error {
 	for _, key := range f.Held {
-		text, found, err := getHeldVersion(a.tx, key)
+		version, found, err := getHeldVersion(a.tx, key)
 		if err != nil {
 			return err
 		}
@@ -55,7 +55,7 @@ func (a *opApplier) replaceOrDropFallback(f *VersionBeforeUnfinishedSave) error 
 			lost := f.Key
 			f.Held = slices.DeleteFunc(f.Held, func(k TrashKey) bool { return k == lost })
 			f.Key = key
-			f.Bytes = text.size
+			f.Bytes = version.size
 			return a.putFallback(f)
 		}
 	}
@@ -93,8 +93,8 @@ func getHeldVersion(r stateReader, key TrashKey) (UnevictableTrashVersion, bool,
 	if err != nil || !found {
 		return UnevictableTrashVersion{}, false, err
 	}
-	text, _, err := getInode(r, e.Ino)
-	return UnevictableTrashVersion{e, text.Blocks, text.Size}, err == nil, err
+	inode, _, err := getInode(r, e.Ino)
+	return UnevictableTrashVersion{e, inode.Blocks, inode.Size}, err == nil, err
 }
 
 // HeldVersion returns the text that a VersionBeforeUnfinishedSave names, and whether the trash still has it.
@@ -105,7 +105,7 @@ func (v *MaintenanceQueryView) HeldVersion(key TrashKey) (UnevictableTrashVersio
 // FailedSaves returns the present files whose old texts the trash holds, in the order of their inodes. Texts count for
 // no quota, and could fill everybody's drive. So once the texts below a quota exceed it, further files there hold none.
 func (v *MaintenanceQueryView) FailedSaves() (list []IncompletelySavedFile, err error) {
-	held := map[Ino]int64{} // bytes, by the directory of a quota
+	heldBytesByQuota := map[Ino]int64{} // bytes, by the directory of a quota
 	err = scan(v.r, keyPrefix('P'), nil, func(k, _ []byte) (bool, error) {
 		s, err := v.failedSave(Ino(uint64At(k, 2)))
 		if err != nil || len(s.Texts) == 0 {
@@ -113,13 +113,13 @@ func (v *MaintenanceQueryView) FailedSaves() (list []IncompletelySavedFile, err 
 		}
 
 		quotas, err := v.QuotasOf(s.File)
-		usedUp := func(q Quota) bool { return q.MaxBytes != NoLimit && held[q.Dir] > q.MaxBytes }
+		usedUp := func(q Quota) bool { return q.MaxBytes != NoLimit && heldBytesByQuota[q.Dir] > q.MaxBytes }
 		if err != nil || slices.ContainsFunc(quotas, usedUp) {
 			return true, err
 		}
 		for _, q := range quotas {
 			for _, text := range s.Texts {
-				held[q.Dir] += int64(text.Blocks) * blockstore.Size
+				heldBytesByQuota[q.Dir] += int64(text.Blocks) * blockstore.Size
 			}
 		}
 
@@ -141,12 +141,12 @@ func (v *MaintenanceQueryView) failedSave(ino Ino) (IncompletelySavedFile, error
 
 	s := IncompletelySavedFile{File: file}
 	for _, key := range f.Held {
-		text, found, err := getHeldVersion(v.r, key)
+		version, found, err := getHeldVersion(v.r, key)
 		if err != nil {
 			return IncompletelySavedFile{}, err
 		}
 		if found {
-			s.Texts = append(s.Texts, text)
+			s.Texts = append(s.Texts, version)
 		}
 	}
 	return s, nil

@@ -14,7 +14,7 @@ import (
 
 // IsVersion reports whether a save has replaced the contents of e, and the rules for versions apply. A file that a
 // restore has replaced counts as removed, and so does one with further names.
-func (e *TrashEntry) IsVersion() bool { return e.indexed || e.isOverwritten() }
+func (e *TrashEntry) IsVersion() bool { return e.inVersionIndex || e.isOverwritten() }
 
 // ThinsVersions reports whether the format level has the ops ProlongTrash and KeepVersionsNear.
 func (v *MaintenanceQueryView) ThinsVersions() (bool, error) {
@@ -34,15 +34,15 @@ func versionIndexKey(k TrashKey) []byte { return append(keyPrefix('V'), k.encode
 
 func (a *opApplier) indexVersion(e TrashEntry, blocks uint64) error {
 	b := appendUint64(nil, uint64(e.Ino))
-	if e.indexed {
+	if e.inVersionIndex {
 		b = appendUint64(appendUint64(b, uint64(e.Document)), blocks)
 	}
 
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil {
 		return err
 	}
-	if e.indexed && formatLevel >= level.WayBack {
+	if e.inVersionIndex && formatLevel >= level.WayBack {
 		n, err := a.peekInode(e.Ino)
 		if err != nil {
 			return err

@@ -52,7 +52,7 @@ func (o *RemovalOrigin) fields(f *wire.FieldCodec) {
 
 // trashRenameTarget is dropNameToTrash for the target of the rename of next.
 func (a *opApplier) trashRenameTarget(n, next, dir *loadedInode, name string, op Rename) error {
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil {
 		return err
 	}
@@ -85,9 +85,9 @@ type PurgedTrashEntryCount struct {
 
 // A directory remembers the losses of its newest removals. The limits are part of the format.
 const (
-	lossesMax = 32
-	lossBytes = 32 // approximate size of one
-	bornBytes = 9  // and of its field Born
+	purgeCountsMax  = 32
+	purgeCountBytes = 32 // approximate size of one
+	bornBytes       = 9  // and of its field Born
 )
 
 func droppedNamesKey(dir Ino) []byte { return appendUint64(keyPrefix('Z'), uint64(dir)) }
@@ -95,7 +95,7 @@ func droppedNamesKey(dir Ino) []byte { return appendUint64(keyPrefix('Z'), uint6
 type purgedTrashCountList []PurgedTrashEntryCount // the oldest first
 
 func (l *purgedTrashCountList) fields(f *wire.FieldCodec) {
-	wire.List(f, (*[]PurgedTrashEntryCount)(l), lossesMax, func(x *PurgedTrashEntryCount) {
+	wire.List(f, (*[]PurgedTrashEntryCount)(l), purgeCountsMax, func(x *PurgedTrashEntryCount) {
 		wire.Uint32s(f, &x.Removal)
 		wire.Uints(f, &x.Names)
 		trashKeyFields(f, &x.Last)
@@ -108,20 +108,20 @@ func (l *purgedTrashCountList) fields(f *wire.FieldCodec) {
 	}
 }
 
-func (l purgedTrashCountList) mergeCount(loss PurgedTrashEntryCount) purgedTrashCountList {
-	if i := slices.IndexFunc(l, func(y PurgedTrashEntryCount) bool { return y.Removal == loss.Removal }); i >= 0 {
-		loss.Names += l[i].Names
-		loss.Born = min(loss.Born, l[i].Born)
-		if l[i].Last.Compare(loss.Last) > 0 {
-			loss.Last = l[i].Last
-			loss.Time = l[i].Time
+func (l purgedTrashCountList) mergeCount(count PurgedTrashEntryCount) purgedTrashCountList {
+	if i := slices.IndexFunc(l, func(y PurgedTrashEntryCount) bool { return y.Removal == count.Removal }); i >= 0 {
+		count.Names += l[i].Names
+		count.Born = min(count.Born, l[i].Born)
+		if l[i].Last.Compare(count.Last) > 0 {
+			count.Last = l[i].Last
+			count.Time = l[i].Time
 		}
 		l = slices.Delete(l, i, i+1)
-	} else if len(l) == lossesMax {
+	} else if len(l) == purgeCountsMax {
 		l = l[1:]
 	}
-	i, _ := slices.BinarySearchFunc(l, loss, func(a, b PurgedTrashEntryCount) int { return a.Last.Compare(b.Last) })
-	return slices.Insert(l, i, loss)
+	i, _ := slices.BinarySearchFunc(l, count, func(a, b PurgedTrashEntryCount) int { return a.Last.Compare(b.Last) })
+	return slices.Insert(l, i, count)
 }
 
 // EachDroppedNames calls fn for the losses of all directories.
@@ -154,28 +154,28 @@ func (d purgedTrashCountsByDir) load(r stateReader, dir Ino) (purgedTrashCountLi
 // add counts a dropped entry, and returns about how many more bytes the op will write. A directory passes its own
 // losses on. That is also the end of their key, because a directory that had entries in the trash goes there itself.
 func (d purgedTrashCountsByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int, err error) {
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil {
 		return 0, err
 	}
 
-	own := PurgedTrashEntryCount{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}
-	size := lossBytes
+	entryCount := PurgedTrashEntryCount{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}
+	size := purgeCountBytes
 	if formatLevel >= level.Everyday {
-		own.Born = n.FirstBirth()
-		size = lossBytes + bornBytes
+		entryCount.Born = n.FirstBirth()
+		size = purgeCountBytes + bornBytes
 	}
 
-	var losses purgedTrashCountList
+	var counts purgedTrashCountList
 	if e.Type == Dir {
-		if losses, err = d.load(a.tx, e.Ino); len(losses) > 0 {
+		if counts, err = d.load(a.tx, e.Ino); len(counts) > 0 {
 			d[e.Ino] = nil
 		}
 	}
 	if e.Origin.Kind == Deliberate {
-		losses = append(losses, own)
+		counts = append(counts, entryCount)
 	}
-	if err != nil || len(losses) == 0 {
+	if err != nil || len(counts) == 0 {
 		return 0, err
 	}
 
@@ -189,7 +189,7 @@ func (d purgedTrashCountsByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes
 	}
 
 	list, err := d.load(a.tx, e.Dir)
-	for _, l := range losses {
+	for _, l := range counts {
 		list = list.mergeCount(l)
 	}
 	d[e.Dir] = list

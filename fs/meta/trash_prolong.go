@@ -80,7 +80,7 @@ func (a *opApplier) prolongEntry(e *TrashEntry) (bool, error) {
 
 // findProlonged returns the entry that had a key before it was prolonged. An op may have been planned before that.
 func (a *opApplier) findProlonged(key TrashKey) (e TrashEntry, found bool, err error) {
-	formatLevel, err := a.encoder.levelIn(a.tx)
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.Everyday || key.Keep != BriefRetention {
 		return e, false, err
 	}

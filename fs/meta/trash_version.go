@@ -36,16 +36,16 @@ func (a *opApplier) keepBeforeTruncate(n *loadedInode, op SetAttr) (err error) {
 // keepOverwritten keeps the contents of n, which is about to be emptied. It returns their entry, if they get one.
 func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 	if n.Size == 0 {
-		n.saves.emptiedAt = at
+		n.saveTracking.emptiedAt = at
 		return TrashKey{}, nil
 	}
 
-	began := n.ContentsBegan()
-	young := isBrief(began, at)
-	sampled, err := a.crossesMinute(began, at)
-	shortLived := young && !n.saves.previousLasted && !sampled
-	n.saves.emptiedAt = at
-	n.saves.previousLasted = !young
+	contentsBegan := n.ContentsBegan()
+	young := isBrief(contentsBegan, at)
+	isMinuteSample, err := a.crossesMinute(contentsBegan, at)
+	shortLived := young && !n.saveTracking.previousLongLived && !isMinuteSample
+	n.saveTracking.emptiedAt = at
+	n.saveTracking.previousLongLived = !young
 	if err != nil || a.isTry {
 		return TrashKey{}, err
 	}
@@ -69,7 +69,7 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 		return TrashKey{}, err
 	}
 
-	version.saves.emptiedAt = began
+	version.saveTracking.emptiedAt = contentsBegan
 	e := TrashEntry{NameInDir: name, Time: at, Origin: RemovalOrigin{Kind: Overwritten},
 		TrashSuccessorLink: TrashSuccessorLink{Successor: n.Ino, Document: n.Document()}}
 	return TrashKey{retention, a.proposal.Index, a.proposal.Op}, a.addTrashEntry(version, &dir, e, retention)
@@ -88,7 +88,7 @@ func (a *opApplier) cloneWhole(n *loadedInode) (*loadedInode, error) {
 		return nil, err
 	}
 
-	a.counts.totals.inodes++
+	a.counterDelta.totals.inodes++
 	version := a.allocInode(Inode{Ino: ino, Type: File, Mode: ClearSetID(n.Mode), UID: n.UID, GID: n.GID, Size: n.Size,
 		Atime: n.Atime, Mtime: n.Mtime, Ctime: n.Ctime, Btime: n.Btime, Changed: a.proposal.Index, DataGen: n.DataGen,
 		DataTime: n.DataTime, Writer: n.Writer, Layout: n.Layout, Flags: n.Flags, Shared: n.Shared})

@@ -82,7 +82,7 @@ func loadTruncations(r stateReader, n *Inode) (truncations pendingTruncations, e
 // truncateRecords drops the records of n from size on, at most limit of them. The others are doomed, and left to
 // TrimTruncated.
 func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (dropped int, err error) {
-	old, err := loadTruncations(a.tx, &n.Inode)
+	earlierCuts, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return 0, err
 	}
@@ -95,22 +95,22 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 	}
 	n.dirty = true
 
-	var drop []storedFileExtent
+	var toDrop []storedFileExtent
 	more := false
 	err = scanRecords(a.tx, &n.Inode, size, func(rec storedFileExtent) bool {
-		if more = len(drop) >= limit; more {
+		if more = len(toDrop) >= limit; more {
 			return false
 		}
-		drop = append(drop, rec)
+		toDrop = append(toDrop, rec)
 		return true
 	})
 	if err != nil {
 		return 0, err
 	}
 
-	for _, rec := range drop {
+	for _, rec := range toDrop {
 		remove := a.dropRecord
-		if old.isDoomed(rec) {
+		if earlierCuts.isDoomed(rec) {
 			remove = a.dropDoomed
 		}
 		if err := remove(n, rec); err != nil {
@@ -118,8 +118,8 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 		}
 
 		// A record that crosses the new end keeps its front.
-		gone := rec
-		if left, ok := rec.Clip(rec.Off, size); ok && rec.Off < size && !old.isDoomed(rec) {
+		removedPart := rec
+		if left, ok := rec.Clip(rec.Off, size); ok && rec.Off < size && !earlierCuts.isDoomed(rec) {
 			if rest := uint16(size % blockstore.Size); rest != 0 && (left.Tail == 0 || left.Tail > rest) {
 				err = a.addShortened(n, rec.withExtent(left), rest)
 			} else {
@@ -132,10 +132,10 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 			if !ok {
 				continue
 			}
-			gone = rec.withExtent(rest)
+			removedPart = rec.withExtent(rest)
 		}
 
-		if err := a.shadowOrFree(n, gone); err != nil {
+		if err := a.shadowOrFree(n, removedPart); err != nil {
 			return 0, err
 		}
 	}
@@ -143,11 +143,11 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 	// The remaining records beyond the end are hidden now, and dropped by later ops.
 	cut := pendingTruncation{gen: n.TruncGen, from: extent.Ceil(size)}
 	if more {
-		if err := a.markDoomed(n, old, cut); err != nil {
+		if err := a.markDoomed(n, earlierCuts, cut); err != nil {
 			return 0, err
 		}
 	}
-	return len(drop), a.putTruncations(n, old, cut, more)
+	return len(toDrop), a.putTruncations(n, earlierCuts, cut, more)
 }
 
 // doomScanMax is the most records that a truncation counts without dropping them. It is part of the format.
@@ -158,7 +158,7 @@ const doomScanMax = 8 * DropMax
 // until TrimTruncated is done.
 func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendingTruncation) error {
 	total := n.Blocks + n.doomedBlocks
-	sum := func(from, to int64, ok func(storedFileExtent) bool) (blocks uint64, whole bool, err error) {
+	countBlocks := func(from, to int64, ok func(storedFileExtent) bool) (blocks uint64, complete bool, err error) {
 		if from >= to { // a scan would step over all the records that were just dropped
 			return 0, true, nil
 		}
@@ -175,22 +175,24 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendi
 		})
 		return blocks, budget >= 0, err
 	}
-	stay, whole, err := sum(0, cut.from, func(rec storedFileExtent) bool { return !old.isDoomed(rec) })
+	keptBlocks, complete, err := countBlocks(0, cut.from, func(rec storedFileExtent) bool { return !old.isDoomed(rec) })
 	if err != nil {
 		return err
 	}
-	if whole {
-		n.Blocks = stay
-		n.doomedBlocks = total - stay
+	if complete {
+		n.Blocks = keptBlocks
+		n.doomedBlocks = total - keptBlocks
 		n.blocksTooHigh = false
 		return nil
 	}
-	gone, whole, err := sum(cut.from, SizeMax, func(rec storedFileExtent) bool { return !old.isDoomed(rec) })
-	if err == nil && whole {
-		n.Blocks -= gone
-		n.doomedBlocks += gone
+	doomedBlocks, complete, err := countBlocks(cut.from, SizeMax, func(rec storedFileExtent) bool {
+		return !old.isDoomed(rec)
+	})
+	if err == nil && complete {
+		n.Blocks -= doomedBlocks
+		n.doomedBlocks += doomedBlocks
 	}
-	n.blocksTooHigh = n.blocksTooHigh || !whole
+	n.blocksTooHigh = n.blocksTooHigh || !complete
 	return err
 }
 
@@ -229,7 +231,7 @@ func (a *opApplier) trimTruncated(op TrimTruncated) (Result, error) {
 	if err != nil || n == nil || n.pendingCuts == 0 {
 		return Result{}, err
 	}
-	a.subject = n
+	a.resultInode = n
 	if err := a.dropDoomedBatch(n); err != nil {
 		return Result{}, err
 	}
@@ -267,17 +269,17 @@ func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 		return err
 	}
 
-	var drop []storedFileExtent
+	var toDrop []storedFileExtent
 	examined := 0
 	more := false
 	err = scanRecords(a.tx, &n.Inode, off, func(rec storedFileExtent) bool {
-		if more = len(drop) >= limit || examined >= trimScanMax; more {
+		if more = len(toDrop) >= limit || examined >= trimScanMax; more {
 			return false
 		}
 		examined++
 		off = rec.End()
 		if truncations.isDoomed(rec) {
-			drop = append(drop, rec)
+			toDrop = append(toDrop, rec)
 		}
 		return true
 	})
@@ -285,7 +287,7 @@ func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 		return err
 	}
 
-	for _, rec := range drop {
+	for _, rec := range toDrop {
 		if err := a.dropDoomed(n, rec); err != nil {
 			return err
 		}

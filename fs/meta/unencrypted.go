@@ -11,7 +11,7 @@ func (v *MaintenanceQueryView) Unencrypted(
 ) (list []ExtentNeedingRelayout, next ExtentScanCursor, done bool, err error) {
 	next = after
 	done = true
-	finder := relayoutExtentScanner{view: v}
+	scanner := relayoutExtentScanner{view: v}
 	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
 		examine--
 		if examine < 0 {
@@ -25,10 +25,10 @@ func (v *MaintenanceQueryView) Unencrypted(
 			return err == nil, err
 		}
 
-		if err := finder.loadFile(next.Ino); err != nil {
+		if err := scanner.loadFile(next.Ino); err != nil {
 			return false, err
 		}
-		u, ok, err := finder.asUnencrypted(rec)
+		u, ok, err := scanner.asUnencrypted(rec)
 		if ok {
 			list = append(list, u)
 		}
@@ -46,9 +46,9 @@ func (u *relayoutExtentScanner) asUnencrypted(rec storedFileExtent) (ExtentNeedi
 	if err := u.view.fillStripePeers(m); err != nil || m[0].Location.IsSealed() {
 		return ExtentNeedingRelayout{}, false, err
 	}
-	names, err := u.view.refCount(rec)
+	refs, err := u.view.refCount(rec)
 	found := ExtentNeedingRelayout{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout,
 		DelegatedTo: u.file.DelegatedTo,
-		Names:       names}
+		Names:       refs}
 	return found, err == nil, err
 }

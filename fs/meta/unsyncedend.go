@@ -94,8 +94,8 @@ func (a *opApplier) extendUnsyncedEnd(n *loadedInode, op Commit) error {
 	if op.Grows || onlyReplaces || n.Size == 0 || len(op.Extents) == 0 {
 		return nil
 	}
-	end, err := unsyncedEnd(a.tx, &n.Inode, extendMax)
-	for _, g := range end {
+	tailCommits, err := unsyncedEnd(a.tx, &n.Inode, extendMax)
+	for _, g := range tailCommits {
 		if size := max(n.Size, op.End); err == nil && g.to < size {
 			g.to = size
 			err = a.tx.Set(g.key, g.encode())

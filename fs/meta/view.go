@@ -17,7 +17,7 @@ type MaintenanceQueryView struct {
 	lastInode Inode // the inode read last, cached because a read of its map often follows; empty if Ino is 0
 
 	lastStripe Stripe                       // the stripe read last, cached; empty if its field Data is 0
-	judge      *placement.RedundancyChecker // cached; nil before its first use
+	checker    *placement.RedundancyChecker // cached; nil before its first use
 	state      snapshotAwareReader          // r points here, which saves an allocation
 }
 

@@ -41,9 +41,9 @@ func (v *MaintenanceQueryView) ToConvert(
 	after ExtentScanCursor, examine int, before time.Time,
 ) (found RelayoutScanResult, next ExtentScanCursor, done bool,
 	err error) {
-	finder := relayoutExtentScanner{view: v, before: before}
-	next, done, err = finder.scan(keyPrefix('x'), after, &examine)
-	return finder.found, next, done, err
+	scanner := relayoutExtentScanner{view: v, writtenBefore: before}
+	next, done, err = scanner.scan(keyPrefix('x'), after, &examine)
+	return scanner.found, next, done, err
 }
 
 // ToConvertIn is ToConvert for the given inodes, which are in order, and need not exist.
@@ -51,21 +51,21 @@ func (v *MaintenanceQueryView) ToConvertIn(
 	inos []Ino, after ExtentScanCursor, examine int, before time.Time,
 ) (found RelayoutScanResult, next ExtentScanCursor,
 	done bool, err error) {
-	finder := relayoutExtentScanner{view: v, before: before}
+	scanner := relayoutExtentScanner{view: v, writtenBefore: before}
 	first, _ := slices.BinarySearch(inos, after.Ino)
 	for _, ino := range inos[first:] {
 		if ino != after.Ino {
 			after = ExtentScanCursor{Ino: ino}
 			examine--
 			if examine <= 0 {
-				return finder.found, after, false, nil
+				return scanner.found, after, false, nil
 			}
 		}
-		if after, done, err = finder.scan(extentPrefix(ino), after, &examine); err != nil || !done {
-			return finder.found, after, false, err
+		if after, done, err = scanner.scan(extentPrefix(ino), after, &examine); err != nil || !done {
+			return scanner.found, after, false, err
 		}
 	}
-	return finder.found, after, true, nil
+	return scanner.found, after, true, nil
 }
 
 // scan looks at the extents after a place whose keys have a prefix, and subtracts their number from examine.
@@ -96,32 +96,32 @@ func (u *relayoutExtentScanner) scan(
 
 // ToConvertOf is ToConvert for all of one file.
 func (v *MaintenanceQueryView) ToConvertOf(ino Ino, before time.Time) (RelayoutScanResult, error) {
-	finder := relayoutExtentScanner{view: v, before: before}
-	if err := finder.loadFile(ino); err != nil {
-		return finder.found, err
+	scanner := relayoutExtentScanner{view: v, writtenBefore: before}
+	if err := scanner.loadFile(ino); err != nil {
+		return scanner.found, err
 	}
 	err := scan(v.r, extentPrefix(ino), nil, func(k, b []byte) (more bool, err error) {
 		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 		if err == nil {
-			err = finder.examineRecord(rec)
+			err = scanner.examineRecord(rec)
 		}
 		return err == nil, err
 	})
-	return finder.found, err
+	return scanner.found, err
 }
 
 // relayoutExtentScanner collects pieces file by file.
 type relayoutExtentScanner struct {
-	view   *MaintenanceQueryView
-	before time.Time
+	view          *MaintenanceQueryView
+	writtenBefore time.Time
 
-	file          Inode
-	truncations   pendingTruncations
-	goal          placement.RedundancyGoal // of its new records
-	unsyncedKnown bool                     // unsynced is known
-	unsynced      bool                     // the file has unsynced commits
-	found         RelayoutScanResult
-	live          map[blockstore.ID]uint32 // see liveBlocks
+	file            Inode
+	truncations     pendingTruncations
+	goal            placement.RedundancyGoal // of its new records
+	unsyncedKnown   bool                     // unsynced is known
+	unsynced        bool                     // the file has unsynced commits
+	found           RelayoutScanResult
+	liveBlockCounts map[blockstore.ID]uint32 // see liveBlocks
 }
 
 func (u *relayoutExtentScanner) loadFile(ino Ino) (err error) {
@@ -153,24 +153,24 @@ func (u *relayoutExtentScanner) examineRecord(rec storedFileExtent) error {
 
 	want := u.file.Layout
 	// A piece that becomes a stripe keeps the replicas that it has.
-	miscounted := !want.IsStriped() && rec.goal != u.goal
+	hasWrongGoal := !want.IsStriped() && rec.goal != u.goal
 	fits, err := u.fitsLayout(rec)
 	if err != nil {
 		return err
 	}
-	if miscounted {
+	if hasWrongGoal {
 		u.noteWrongGoal(rec)
 	}
 
 	switch {
-	case fits && miscounted:
+	case fits && hasWrongGoal:
 		return nil
 	case fits:
 		return u.notePackCandidate(rec)
 	}
 
-	piece, young, err := u.asRewritable(rec)
-	u.found.Young = u.found.Young || young
+	piece, tooYoung, err := u.asRewritable(rec)
+	u.found.Young = u.found.Young || tooYoung
 	if piece != nil {
 		u.found.Pieces = append(u.found.Pieces, *piece)
 	}
@@ -190,11 +190,11 @@ func (u *relayoutExtentScanner) asRewritable(
 		u.unsyncedKnown = true
 	}
 
-	if u.unsynced || !striping.IsOldEnough(extentCreationTime(rec.Span.Extent), u.before) {
+	if u.unsynced || !striping.IsOldEnough(extentCreationTime(rec.Span.Extent), u.writtenBefore) {
 		return nil, true, nil
 	}
-	names, err := u.view.refCount(rec)
-	if err != nil || names == 0 {
+	refs, err := u.view.refCount(rec)
+	if err != nil || refs == 0 {
 		return nil, false, err
 	}
 
@@ -203,7 +203,7 @@ func (u *relayoutExtentScanner) asRewritable(
 		return nil, false, err
 	}
 	return &ExtentNeedingRelayout{Ino: u.file.Ino, Extent: m[0], Layout: u.file.Layout, DelegatedTo: u.file.DelegatedTo,
-			Names: names},
+			Names: refs},
 		false, nil
 }
 

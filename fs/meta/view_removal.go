@@ -33,32 +33,34 @@ type PeerRemovalDataImpact struct {
 
 // EffectOfRemoving returns the effect on the data of the peers in gone if only those in stay were left. It
 // reads the histogram, not the extents.
-func (v *MaintenanceQueryView) EffectOfRemoving(gone, stay []cluster.PeerID) (effect PeerRemovalDataImpact, err error) {
-	stay = sortPeers(slices.Clone(stay))
+func (v *MaintenanceQueryView) EffectOfRemoving(
+	removed, staying []cluster.PeerID,
+) (effect PeerRemovalDataImpact, err error) {
+	staying = sortPeers(slices.Clone(staying))
 	j, err := v.RedundancyChecker()
 	if err != nil {
 		return effect, err
 	}
-	near := slices.DeleteFunc(slices.Clone(stay), func(id cluster.PeerID) bool {
+	near := slices.DeleteFunc(slices.Clone(staying), func(id cluster.PeerID) bool {
 		return slices.Contains(j.FarMembers(), id)
 	})
 	err = eachBucket(v.r, func(b extentCountByPeerSet) {
-		if !slices.ContainsFunc(b.peers, func(id cluster.PeerID) bool { return slices.Contains(gone, id) }) {
+		if !slices.ContainsFunc(b.peers, func(id cluster.PeerID) bool { return slices.Contains(removed, id) }) {
 			return
 		}
 		effect.Held.addBucket(b)
 		effect.TooFew = effect.TooFew ||
 			(b.goal != farOnlyGoal && j.HasTooFewMembers(placement.Layout{Copies: b.goal.Copies}))
 
-		have, want := b.replicaCounts(stay)
-		offered := len(stay)
+		have, want := b.replicaCounts(staying)
+		availablePeers := len(staying)
 		if b.goal.Version {
-			offered = len(near)
+			availablePeers = len(near)
 		} else if have == 0 {
 			effect.Only.addBucket(b)
 		}
 		haveNear, _ := b.replicaCounts(near) // a far replica does not stand in for one that a near peer could have
-		if have < min(want, max(1, offered)) || haveNear < min(want, len(near)) {
+		if have < min(want, max(1, availablePeers)) || haveNear < min(want, len(near)) {
 			effect.Less.addBucket(b)
 		}
 	})
@@ -69,13 +71,13 @@ func (v *MaintenanceQueryView) EffectOfRemoving(gone, stay []cluster.PeerID) (ef
 	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
 		leaving := 0
 		for _, id := range b.peers {
-			if slices.Contains(gone, id) {
+			if slices.Contains(removed, id) {
 				leaving++
 			}
 		}
 
 		// If the remaining shards are too few, a leaving far copy takes all data shards with it.
-		if leaving == 0 && !b.isReadableFrom(stay) && len(withoutPeers(b.far, gone)) < len(b.far) {
+		if leaving == 0 && !b.isReadableFrom(staying) && len(withoutPeers(b.far, removed)) < len(b.far) {
 			leaving = int(b.data)
 		}
 		if leaving == 0 {
@@ -84,8 +86,8 @@ func (v *MaintenanceQueryView) EffectOfRemoving(gone, stay []cluster.PeerID) (ef
 
 		effect.Held.addAmount(b.shardsSize(leaving))
 		effect.TooFew = effect.TooFew || j.HasTooFewMembers(placement.Layout{Data: b.data, Parity: b.parity})
-		have, want := b.shardCounts(stay)
-		if !b.isReadableFrom(stay) {
+		have, want := b.shardCounts(staying)
+		if !b.isReadableFrom(staying) {
 			// Nothing of it can be read, or only the shards on the remaining peers.
 			effect.Only.addAmount(b.shardsSize(int(b.data)))
 		}
@@ -101,7 +103,7 @@ func (v *MaintenanceQueryView) EffectOfRemoving(gone, stay []cluster.PeerID) (ef
 func (v *MaintenanceQueryView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {
 	present = sortPeers(slices.Clone(present))
 	sole := map[cluster.PeerID]DataAmount{}
-	need := func(peers []cluster.PeerID, a DataAmount) {
+	addSoleHolders := func(peers []cluster.PeerID, a DataAmount) {
 		for _, id := range peers {
 			if isMember(present, id) {
 				sum := sole[id]
@@ -113,7 +115,7 @@ func (v *MaintenanceQueryView) SoleHolderAmounts(present []cluster.PeerID) (map[
 
 	err := eachBucket(v.r, func(b extentCountByPeerSet) {
 		if have, _ := b.replicaCounts(present); have == 1 {
-			need(b.peers, DataAmount{b.extents, b.blocks})
+			addSoleHolders(b.peers, DataAmount{b.extents, b.blocks})
 		}
 	})
 	if err != nil {
@@ -123,10 +125,10 @@ func (v *MaintenanceQueryView) SoleHolderAmounts(present []cluster.PeerID) (map[
 	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
 		far, _ := stripeCountByPeerSet{peers: b.far}.shardCounts(present)
 		if have, _ := b.shardCounts(present); have < int(b.data) && far == 1 {
-			need(b.far, b.shardsSize(int(b.data)))
+			addSoleHolders(b.far, b.shardsSize(int(b.data)))
 		} else if have == int(b.data) && far == 0 {
 			gone := len(b.peers) - have // these are rebuilt now, and could not be any more
-			need(b.peers, b.shardsSize(min(gone+1, int(b.data))))
+			addSoleHolders(b.peers, b.shardsSize(min(gone+1, int(b.data))))
 		}
 	})
 	return sole, err

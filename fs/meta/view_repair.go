@@ -31,17 +31,17 @@ type UnderReplicated struct {
 // replicas again. Safety says whether a walk is worth the cost.
 func (v *MaintenanceQueryView) Repairs(
 	after ExtentScanCursor, examine int,
-) (below []UnderReplicated, next ExtentScanCursor, done bool, err error) {
+) (unsafeExtents []UnderReplicated, next ExtentScanCursor, done bool, err error) {
 	j, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, after, false, err
 	}
 
 	var list []repairCandidate
-	var failed error
+	var firstErr error
 	needsFarCopy := func(rec storedFileExtent) bool {
 		s, _, err := v.Stripe(rec.Span.Extent)
-		failed = cmp.Or(failed, err)
+		firstErr = cmp.Or(firstErr, err)
 		return s.needsFarCopy(j)
 	}
 
@@ -61,14 +61,16 @@ func (v *MaintenanceQueryView) Repairs(
 		}
 	})
 
-	if err = cmp.Or(err, failed); err != nil {
+	if err = cmp.Or(err, firstErr); err != nil {
 		return nil, after, false, err
 	}
-	if below, err = v.withoutDoomed(list); err != nil || !done {
-		return below, next, done, err
+	if unsafeExtents, err = v.withoutDoomed(list); err != nil || !done {
+		return unsafeExtents, next, done, err
 	}
-	next, done, err = v.eachStripe(next, examine, func(s Stripe) { below = append(below, s.shardsToRepair(j)...) })
-	return below, next, done, err
+	next, done, err = v.eachStripe(next, examine, func(s Stripe) {
+		unsafeExtents = append(unsafeExtents, s.shardsToRepair(j)...)
+	})
+	return unsafeExtents, next, done, err
 }
 
 // shardsToRepair returns the missing shards of s, or else a crowded one. It returns none if s must become replicas.

@@ -8,27 +8,27 @@ func (v *MaintenanceQueryView) LeastRetentionBelow(dir Inode) (TrashRetention, e
 		return 0, err
 	}
 
-	var shorter []Ino
+	var shorterRuleDirs []Ino
 	retentions := map[Ino]TrashRetention{}
 	err = scan(v.r, keyPrefix('R'), keyPrefix('R'), func(k, b []byte) (bool, error) {
 		if ino, keep := Ino(uint64At(k, 2)), dirTrashRetentionSetting(uint64At(b, 0)).retention(); keep < least {
-			shorter = append(shorter, ino)
+			shorterRuleDirs = append(shorterRuleDirs, ino)
 			retentions[ino] = keep
 		}
 		return true, nil
 	})
 
-	for _, ruled := range shorter {
-		at := ruled
-		for depth := 0; err == nil && at != dir.Ino && at > Root && depth < depthMax; depth++ {
+	for _, ruleDir := range shorterRuleDirs {
+		ancestor := ruleDir
+		for depth := 0; err == nil && ancestor != dir.Ino && ancestor > Root && depth < depthMax; depth++ {
 			var n Inode
-			if n, _, err = getInode(v.r, at); n.Nlink == 0 { // a removed directory may still have its rule
+			if n, _, err = getInode(v.r, ancestor); n.Nlink == 0 { // a removed directory may still have its rule
 				break
 			}
-			at = n.Parent
+			ancestor = n.Parent
 		}
-		if at == dir.Ino {
-			least = min(least, retentions[ruled])
+		if ancestor == dir.Ino {
+			least = min(least, retentions[ruleDir])
 		}
 	}
 	return least, err

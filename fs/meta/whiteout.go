@@ -25,13 +25,13 @@ func levelOfRename(op Rename) uint32 {
 
 // leaveWhiteout creates a whiteout under the name that a rename has just freed.
 func (a *opApplier) leaveWhiteout(op Rename) error {
-	moved := a.subject
+	moved := a.resultInode
 	names := len(a.change.Names)
 	if err := a.create(op.whiteout()); err != nil {
 		return err
 	}
 	// The name is listed already, and a rename lists exactly two.
-	a.subject, a.change.Names = moved, a.change.Names[:names]
+	a.resultInode, a.change.Names = moved, a.change.Names[:names]
 	return nil
 }
 

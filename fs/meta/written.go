@@ -36,7 +36,7 @@ func OrphanOfKey(k string) (ino Ino, ok bool) {
 }
 
 // IsSnapshotKey reports whether a key is the record of a snapshot.
-func IsSnapshotKey(k string) bool { return kindOfKey(k) == 'S' && len(k) > len(eraKey) }
+func IsSnapshotKey(k string) bool { return kindOfKey(k) == 'S' && len(k) > len(snapshotInfoKey) }
 
 // IsShareKey reports whether a key counts the names of the blocks of a pack, a stripe or a clone.
 func IsShareKey(k string) bool { return kindOfKey(k) == 's' }
@@ -45,20 +45,20 @@ func IsShareKey(k string) bool { return kindOfKey(k) == 's' }
 type SnapshotChangeTracker struct {
 	Shadows job.DirtySet[Ino] // whose inodes were written
 
-	changes atomic.Uint64
-	layouts atomic.Uint64
-	keys    job.DirtySet[string] // of versions, and of the index of shadows
-	index   atomic.Uint64        // of the last entry whose keys were added
+	changeCount       atomic.Uint64
+	layoutChangeCount atomic.Uint64
+	changedKeys       job.DirtySet[string] // of versions, and of the index of shadows
+	lastIndex         atomic.Uint64        // of the last entry whose keys were added
 }
 
 var _ state.Subscriber = (*SnapshotChangeTracker)(nil)
 
 // Count returns a number that grows with each change, and is never 0. A view that is opened after the call has the
 // counted changes.
-func (t *SnapshotChangeTracker) Count() uint64 { return 1 + t.changes.Load() }
+func (t *SnapshotChangeTracker) Count() uint64 { return 1 + t.changeCount.Load() }
 
 // Layouts returns a number that grows when a file or directory gets another layout, which shadows must follow.
-func (t *SnapshotChangeTracker) Layouts() uint64 { return t.layouts.Load() }
+func (t *SnapshotChangeTracker) Layouts() uint64 { return t.layoutChangeCount.Load() }
 
 // Applied implements state.Subscriber.
 func (t *SnapshotChangeTracker) Applied(entry state.AppliedEntry) {
@@ -69,9 +69,9 @@ func (t *SnapshotChangeTracker) Applied(entry state.AppliedEntry) {
 			changed = true
 		case 'H', 'Y':
 			changed = true
-			t.keys.Add(k)
+			t.changedKeys.Add(k)
 		case 'p': // a PropagateLayout lists no Change
-			t.layouts.Add(1)
+			t.layoutChangeCount.Add(1)
 		case 'i':
 			if ino, _ := InodeOfKey(k); ino.IsShadow() {
 				changed = true
@@ -82,20 +82,20 @@ func (t *SnapshotChangeTracker) Applied(entry state.AppliedEntry) {
 
 	for _, c := range entry.Changes {
 		if what, ok := c.What.(*Change); ok && what.NewLayout {
-			t.layouts.Add(1)
+			t.layoutChangeCount.Add(1)
 		}
 	}
 
-	t.index.Store(entry.Index)
+	t.lastIndex.Store(entry.Index)
 	if changed {
-		t.changes.Add(1)
+		t.changeCount.Add(1)
 	}
 }
 
 // Reset implements state.Subscriber.
 func (t *SnapshotChangeTracker) Reset(uint64) {
-	t.keys.MarkAll()
+	t.changedKeys.MarkAll()
 	t.Shadows.MarkAll()
-	t.layouts.Add(1)
-	t.changes.Add(1)
+	t.layoutChangeCount.Add(1)
+	t.changeCount.Add(1)
 }

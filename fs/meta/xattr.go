@@ -86,7 +86,7 @@ func (a *opApplier) setXattr(op SetXattr) error {
 		return err
 	}
 
-	a.subject = n
+	a.resultInode = n
 	if err := checkXattr(n.Type, op.Name); err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (a *opApplier) removeXattr(op RemoveXattr) error {
 		return err
 	}
 
-	a.subject = n
+	a.resultInode = n
 	if err := checkXattr(n.Type, op.Name); err != nil {
 		return err
 	}

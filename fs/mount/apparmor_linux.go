@@ -14,7 +14,7 @@ const helperProfile = "/etc/apparmor.d/fusermount3"
 
 // BlockedByAppArmor reports whether AppArmor keeps this user from mounting at point, and what an administrator types to
 // allow it. Root mounts without the helper and is never barred.
-func BlockedByAppArmor(point string) (advice string, barred bool) {
+func BlockedByAppArmor(point string) (advice string, blocked bool) {
 	enabled, err := os.ReadFile("/sys/module/apparmor/parameters/enabled")
 	if os.Geteuid() == 0 || err != nil || strings.TrimSpace(string(enabled)) != "Y" {
 		return "", false
@@ -25,9 +25,9 @@ func BlockedByAppArmor(point string) (advice string, barred bool) {
 		return "", false
 	}
 
-	own, _ := os.ReadFile("/etc/apparmor.d/local/fusermount3") // may be missing
+	localRules, _ := os.ReadFile("/etc/apparmor.d/local/fusermount3") // may be missing
 	home, _ := os.UserHomeDir()
-	if profileAllows(string(profile)+"\n"+string(own), point, home, os.Getuid()) {
+	if profileAllows(string(profile)+"\n"+string(localRules), point, home, os.Getuid()) {
 		return "", false
 	}
 	return appArmorAdvice(point), true
@@ -43,21 +43,21 @@ func appArmorAdvice(point string) string {
 
 // profileAllows reports whether some mount rule of a profile names point. Profiles without such rules allow everything.
 func profileAllows(profile, point, home string, uid int) bool {
-	known := strings.NewReplacer("@{HOME}", home, "@{run}", "/run", "@{uid}", strconv.Itoa(uid))
-	found := false
+	variables := strings.NewReplacer("@{HOME}", home, "@{run}", "/run", "@{uid}", strconv.Itoa(uid))
+	hasMountRule := false
 	for line := range strings.Lines(profile) {
 		_, rest, ok := strings.Cut(line, "->")
-		to := strings.Fields(rest)
-		if !ok || len(to) == 0 || !strings.HasPrefix(strings.TrimSpace(line), "mount ") {
+		targets := strings.Fields(rest)
+		if !ok || len(targets) == 0 || !strings.HasPrefix(strings.TrimSpace(line), "mount ") {
 			continue
 		}
-		found = true
-		re, err := regexp.Compile(globToRegexp(known.Replace(strings.TrimSuffix(to[0], ","))))
+		hasMountRule = true
+		re, err := regexp.Compile(globToRegexp(variables.Replace(strings.TrimSuffix(targets[0], ","))))
 		if err == nil && re.MatchString(filepath.Clean(point)+"/") {
 			return true
 		}
 	}
-	return !found
+	return !hasMountRule
 }
 
 // globToRegexp turns a path of AppArmor's language into a regular expression: ** is anything, * anything but a slash,

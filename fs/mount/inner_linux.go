@@ -18,7 +18,7 @@ type NestedMountFinder struct {
 	point, device string
 
 	mu         sync.Mutex
-	found      NestedMounts
+	lastResult NestedMounts
 	searchedAt time.Time     // end of the last search
 	searchTime time.Duration // about the shortest of the recent searches; longer ones have waited for a processor
 }
@@ -53,11 +53,11 @@ func (f *NestedMountFinder) cachedSearch(costFactor, ageMin, ageMax time.Duratio
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if began := time.Now(); began.Sub(f.searchedAt) >= min(max(costFactor*f.searchTime, ageMin), ageMax) {
-		f.found = f.search()
+		f.lastResult = f.search()
 		f.searchedAt = time.Now()
 		f.searchTime = min(f.searchedAt.Sub(began), f.searchTime+f.searchTime/4+100*time.Microsecond)
 	}
-	return f.found
+	return f.lastResult
 }
 
 func (f *NestedMountFinder) search() NestedMounts {

@@ -14,10 +14,10 @@ import (
 type RequestMeter struct {
 	Names [64]string // of the kinds of requests, by number; kinds without a name are not counted
 
-	kinds   [64]latency.Histogram
-	read    atomic.Uint64
-	written atomic.Uint64
-	failed  [len(FailureErrnos)]atomic.Uint64
+	latencyByKind [64]latency.Histogram
+	bytesRead     atomic.Uint64
+	bytesWritten  atomic.Uint64
+	failureCounts [len(FailureErrnos)]atomic.Uint64
 }
 
 // FailureErrnos are the errors that tell of trouble with the drive. Others, such as "no such file", are answers.
@@ -25,21 +25,21 @@ var FailureErrnos = [...]syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EROF
 
 // RecordLatency counts one request of the kind with this number.
 func (m *RequestMeter) RecordLatency(number uint32, d time.Duration) {
-	if int(number) < len(m.kinds) {
-		m.kinds[number].Observe(d)
+	if int(number) < len(m.latencyByKind) {
+		m.latencyByKind[number].Observe(d)
 	}
 }
 
 // AddRead counts bytes that programs read.
-func (m *RequestMeter) AddRead(n int) { m.read.Add(uint64(n)) }
+func (m *RequestMeter) AddRead(n int) { m.bytesRead.Add(uint64(n)) }
 
 // AddWritten counts bytes that programs wrote.
-func (m *RequestMeter) AddWritten(n int) { m.written.Add(uint64(n)) }
+func (m *RequestMeter) AddWritten(n int) { m.bytesWritten.Add(uint64(n)) }
 
 // RecordFailure counts a request that ended with this error, if it is one of FailureErrnos.
 func (m *RequestMeter) RecordFailure(errno syscall.Errno) {
 	if i := slices.Index(FailureErrnos[:], errno); i >= 0 {
-		m.failed[i].Add(1)
+		m.failureCounts[i].Add(1)
 	}
 }
 
@@ -58,25 +58,25 @@ type RequestKindStats struct {
 
 // Stats returns the counts until now. Kinds that never came are left out, and those of one name are added up.
 func (m *RequestMeter) Stats() Stats {
-	stats := Stats{Read: m.read.Load(), Wrote: m.written.Load()}
-	for i := range m.failed {
-		stats.Failed[i] = m.failed[i].Load()
+	stats := Stats{Read: m.bytesRead.Load(), Wrote: m.bytesWritten.Load()}
+	for i := range m.failureCounts {
+		stats.Failed[i] = m.failureCounts[i].Load()
 	}
 
-	for i := range m.kinds {
-		kind := RequestKindStats{m.Names[i], m.kinds[i].Stats()}
+	for i := range m.latencyByKind {
+		kind := RequestKindStats{m.Names[i], m.latencyByKind[i].Stats()}
 		if kind.Name == "" || kind.Count() == 0 {
 			continue
 		}
-		same := slices.IndexFunc(stats.Kinds, func(k RequestKindStats) bool { return k.Name == kind.Name })
-		if same < 0 {
+		index := slices.IndexFunc(stats.Kinds, func(k RequestKindStats) bool { return k.Name == kind.Name })
+		if index < 0 {
 			stats.Kinds = append(stats.Kinds, kind)
 			continue
 		}
 
-		stats.Kinds[same].Spent += kind.Spent
+		stats.Kinds[index].Spent += kind.Spent
 		for slot, n := range kind.Slots {
-			stats.Kinds[same].Slots[slot] += n
+			stats.Kinds[index].Slots[slot] += n
 		}
 	}
 	slices.SortFunc(stats.Kinds, func(a, b RequestKindStats) int { return strings.Compare(a.Name, b.Name) })

@@ -20,13 +20,13 @@ const (
 // notifyHeaderLen is the size of a notify's header: length, code, and no request number.
 const notifyHeaderLen = 16
 
-var native = binary.NativeEndian
+var byteOrder = binary.NativeEndian
 
 // notify fills in the header at the start of msg, and sends msg and data. ENOENT means that the kernel does not know
 // the inode or name.
 func (d Device) notify(code uint32, msg, data []byte) (err error) {
-	native.PutUint32(msg[0:], uint32(len(msg)+len(data)))
-	native.PutUint32(msg[4:], code)
+	byteOrder.PutUint32(msg[0:], uint32(len(msg)+len(data)))
+	byteOrder.PutUint32(msg[4:], code)
 	for err = unix.EINTR; err == unix.EINTR; {
 		if len(data) == 0 {
 			_, err = unix.Write(int(d), msg)
@@ -41,9 +41,9 @@ func (d Device) notify(code uint32, msg, data []byte) (err error) {
 // drops no pages, and does not wait.
 func (d Device) InvalInode(ino uint64, off, n int64) error {
 	var msg [notifyHeaderLen + 24]byte
-	native.PutUint64(msg[16:], ino)
-	native.PutUint64(msg[24:], uint64(off))
-	native.PutUint64(msg[32:], uint64(n))
+	byteOrder.PutUint64(msg[16:], ino)
+	byteOrder.PutUint64(msg[24:], uint64(off))
+	byteOrder.PutUint64(msg[32:], uint64(n))
 	return d.notify(notifyInvalInode, msg[:], nil)
 }
 
@@ -51,10 +51,10 @@ func (d Device) InvalInode(ino uint64, off, n int64) error {
 // mounts there stay if the answer is the same inode. Before Linux 6.2 it ignores expireOnly.
 func (d Device) InvalEntry(dir uint64, name string, expireOnly bool) error {
 	msg := make([]byte, notifyHeaderLen+16+len(name)+1)
-	native.PutUint64(msg[16:], dir)
-	native.PutUint32(msg[24:], uint32(copy(msg[32:], name)))
+	byteOrder.PutUint64(msg[16:], dir)
+	byteOrder.PutUint32(msg[24:], uint32(copy(msg[32:], name)))
 	if expireOnly {
-		native.PutUint32(msg[28:], 1)
+		byteOrder.PutUint32(msg[28:], 1)
 	}
 	return d.notify(notifyInvalEntry, msg, nil)
 }
@@ -63,8 +63,8 @@ func (d Device) InvalEntry(dir uint64, name string, expireOnly bool) error {
 // forgets the inode with its pages.
 func (d Device) Prune(ino uint64) error {
 	var msg [notifyHeaderLen + 24]byte
-	native.PutUint32(msg[16:], 1) // the number of inodes
-	native.PutUint64(msg[32:], ino)
+	byteOrder.PutUint32(msg[16:], 1) // the number of inodes
+	byteOrder.PutUint64(msg[32:], ino)
 	return d.notify(notifyPrune, msg[:], nil)
 }
 
@@ -77,9 +77,9 @@ func (d Device) CanPrune() bool {
 // Store puts bytes into the cached pages of a file.
 func (d Device) Store(ino uint64, off int64, p []byte) error {
 	var msg [notifyHeaderLen + 24]byte
-	native.PutUint64(msg[16:], ino)
-	native.PutUint64(msg[24:], uint64(off))
-	native.PutUint32(msg[32:], uint32(len(p)))
+	byteOrder.PutUint64(msg[16:], ino)
+	byteOrder.PutUint64(msg[24:], uint64(off))
+	byteOrder.PutUint32(msg[32:], uint32(len(p)))
 	return d.notify(notifyStore, msg[:], p)
 }
 

@@ -84,11 +84,11 @@ func Replace(point string, covered *CoveredDir, opts AttachOptions) (fd int, bel
 }
 
 func replaceAsRoot(point string, opts AttachOptions) (fd int, err error) {
-	dead, err := unix.Open(point, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	deadFD, err := unix.Open(point, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, fault.WrapKind("mount "+point, kindOf(err), err)
 	}
-	defer unix.Close(dead)
+	defer unix.Close(deadFD)
 
 	fd, err = attachBeneath(point, opts)
 	if err != nil {
@@ -96,7 +96,7 @@ func replaceAsRoot(point string, opts AttachOptions) (fd int, err error) {
 	}
 
 	// Use the descriptor. If somebody else has unmounted the dead mount meanwhile, the path leads to the new one.
-	err = unix.Unmount("/proc/self/fd/"+strconv.Itoa(dead), unix.MNT_DETACH)
+	err = unix.Unmount("/proc/self/fd/"+strconv.Itoa(deadFD), unix.MNT_DETACH)
 	if err != nil && err != unix.EINVAL {
 		unix.Close(fd)
 		return -1, fault.WrapKind("unmount "+point, kindOf(err), err)

@@ -77,16 +77,16 @@ func (c *CoveredDir) removePermissions() (mode fs.FileMode, ok bool) {
 // directory, and renames that to point. The kernel lets a process rename a directory only if no mount of its own
 // namespace is on it. So a child does that, whose namespace is older than the mount.
 func attachBeside(point string, mode fs.FileMode, opts AttachOptions) (fd int, below *CoveredDir, err error) {
-	beside, err := os.MkdirTemp(filepath.Dir(point), ".dfs-mount-")
+	siblingDir, err := os.MkdirTemp(filepath.Dir(point), ".dfs-mount-")
 	if err != nil {
 		return -1, nil, err
 	}
-	defer os.Remove(beside)
-	if err := os.Chmod(beside, mode); err != nil {
+	defer os.Remove(siblingDir)
+	if err := os.Chmod(siblingDir, mode); err != nil {
 		return -1, nil, err
 	}
 
-	mover := exec.Command("sh", "-c", `read -r _ && exec mv -fT "$0" "$1"`, beside, point)
+	mover := exec.Command("sh", "-c", `read -r _ && exec mv -fT "$0" "$1"`, siblingDir, point)
 	mover.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWUSER, Unshareflags: unix.CLONE_NEWNS}
 	signal, err := mover.StdinPipe()
 	if err == nil {
@@ -96,14 +96,14 @@ func attachBeside(point string, mode fs.FileMode, opts AttachOptions) (fd int, b
 		return -1, nil, err
 	}
 
-	if fd, below, err = Cover(beside, opts); err == nil {
+	if fd, below, err = Cover(siblingDir, opts); err == nil {
 		_, _ = io.WriteString(signal, "\n") // if this fails, so does the child
 	}
 	signal.Close()
 	if moveErr := mover.Wait(); err == nil && moveErr != nil {
 		unix.Close(fd)
 		below.Close()
-		return -1, nil, errors.Join(moveErr, detachViaHelper(beside, true))
+		return -1, nil, errors.Join(moveErr, detachViaHelper(siblingDir, true))
 	}
 
 	if below != nil {

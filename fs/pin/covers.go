@@ -16,8 +16,8 @@ func (set *Set) publishIndex() {
 	}
 	index := &pinIndex{roots: map[meta.Ino]bool{}, parentDirs: map[meta.Ino]bool{}}
 	for _, t := range set.trees {
-		index.roots[t.root] = index.roots[t.root] || t.fits
-		index.parentDirs[t.parentDir] = index.parentDirs[t.parentDir] || t.fits
+		index.roots[t.root] = index.roots[t.root] || t.fitsInCache
+		index.parentDirs[t.parentDir] = index.parentDirs[t.parentDir] || t.fitsInCache
 	}
 	set.pinIndex.Store(index)
 }
@@ -48,9 +48,9 @@ func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, f
 	dirs, complete := directoriesOf(v, ino)
 	checkPin(index.roots, ino)
 
-	left := ancestorsMax
+	ancestorsLeft := ancestorsMax
 	for _, dir := range dirs {
-		for checkPin(index.parentDirs, dir); dir != 0 && !fits && left > 0; left-- {
+		for checkPin(index.parentDirs, dir); dir != 0 && !fits && ancestorsLeft > 0; ancestorsLeft-- {
 			checkPin(index.roots, dir)
 			st, err := v.Stat(dir)
 			if err != nil || dir == meta.Root {
@@ -61,7 +61,7 @@ func (set *Set) Covers(view func() (meta.View, error), ino meta.Ino) (covered, f
 	}
 
 	// If the search was cut short, the file counts as covered.
-	return covered || !complete || left == 0, fits
+	return covered || !complete || ancestorsLeft == 0, fits
 }
 
 // directoriesOf returns the directories that name a file, or the one in which it was created without a name.

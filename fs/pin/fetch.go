@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	fetchers   = 6   // extents that are fetched at once; each takes up to 12 MiB of memory
-	batchFiles = 256 // of one tree; then the other trees have their turn
+	fetchConcurrency = 6   // extents that are fetched at once; each takes up to 12 MiB of memory
+	batchFiles       = 256 // of one tree; then the other trees have their turn
 
 	retryFirst   = time.Second
 	retryMax     = 8 * time.Second
@@ -36,14 +36,14 @@ type fetchAttempt struct {
 func (set *Set) runFetcher(ctx context.Context) {
 	var retryTimer <-chan time.Time // nil if no try has failed since the last repetition
 	pause := retryFirst
-	failed := 0
+	failedFiles := 0
 	warned := false
 
 	for ctx.Err() == nil {
 		attempts := set.nextAttempts(ctx)
 		set.runAttempts(ctx, attempts)
 		n, err := set.recordResults(ctx, attempts)
-		failed += n
+		failedFiles += n
 		if err != nil && !warned && ctx.Err() == nil {
 			set.opts.Log.Warn("pinned files cannot be fetched yet; see dfsctl pin list", "err", err)
 			warned = true
@@ -52,22 +52,22 @@ func (set *Set) runFetcher(ctx context.Context) {
 		if len(attempts) == 0 {
 			_ = set.opts.Cache.Sync(ctx) // after a failure the cache doubts its pieces
 		} else {
-			clock.Wake(set.wanted)
+			clock.Wake(set.fetcherWake)
 		}
 
 		switch {
 		case retryTimer != nil:
-		case failed > 0:
-			retryTimer = time.After(pause + time.Duration(failed)*retryPerFile)
+		case failedFiles > 0:
+			retryTimer = time.After(pause + time.Duration(failedFiles)*retryPerFile)
 			pause = min(2*pause, retryMax)
-			failed = 0
+			failedFiles = 0
 		case len(attempts) == 0:
 			pause = retryFirst
 			warned = false
 		}
 
 		select {
-		case <-set.wanted:
+		case <-set.fetcherWake:
 		case <-retryTimer:
 			retryTimer = nil
 			_ = set.withTrees(ctx, func() error { set.requeueFiles(false); return nil })
@@ -87,7 +87,7 @@ func (set *Set) requeueFiles(all bool) {
 			}
 			continue
 		}
-		for ino := range t.lacking {
+		for ino := range t.incompleteFiles {
 			t.queueFetch(ino)
 		}
 	}
@@ -96,8 +96,8 @@ func (set *Set) requeueFiles(all bool) {
 // forgetFailures makes the files that lack blocks count as untried.
 func (set *Set) forgetFailures() {
 	for _, t := range set.trees {
-		for ino := range t.lacking {
-			t.lacking[ino] = nil
+		for ino := range t.incompleteFiles {
+			t.incompleteFiles[ino] = nil
 		}
 	}
 	set.requeueFiles(false)
@@ -108,12 +108,12 @@ func (set *Set) forgetFailures() {
 func (set *Set) nextAttempts(ctx context.Context) (attempts []*fetchAttempt) {
 	_ = set.withTrees(ctx, func() error {
 		for _, t := range set.trees {
-			for i := 0; set.scanned && i < batchFiles && len(t.wanted) > 0; i++ {
-				if n := t.nodes[t.wanted[0]]; n != nil {
-					n.wanted = false
-					attempts = append(attempts, &fetchAttempt{tree: t, ino: t.wanted[0]})
+			for i := 0; set.firstScanDone && i < batchFiles && len(t.fetchQueue) > 0; i++ {
+				if n := t.nodes[t.fetchQueue[0]]; n != nil {
+					n.isQueued = false
+					attempts = append(attempts, &fetchAttempt{tree: t, ino: t.fetchQueue[0]})
 				}
-				t.wanted = t.wanted[1:]
+				t.fetchQueue = t.fetchQueue[1:]
 			}
 		}
 		return nil
@@ -124,7 +124,7 @@ func (set *Set) nextAttempts(ctx context.Context) (attempts []*fetchAttempt) {
 // runAttempts carries the attempts out. It reads the maps again, because replicas move without a change of the spans.
 func (set *Set) runAttempts(ctx context.Context, attempts []*fetchAttempt) {
 	var group errgroup.Group
-	group.SetLimit(fetchers)
+	group.SetLimit(fetchConcurrency)
 	var mu sync.Mutex // guards the errors of the tries
 
 	for _, attempt := range attempts {
@@ -174,10 +174,10 @@ func (set *Set) recordResults(ctx context.Context, attempts []*fetchAttempt) (fa
 			switch n := attempt.tree.nodes[attempt.ino]; {
 			case n == nil:
 			case attempt.tree.isCached(n):
-				delete(attempt.tree.lacking, attempt.ino)
-			case !n.wanted: // otherwise its map has changed, and the error may concern the old one
-				attempt.tree.lacking[attempt.ino] = attempt.err
-				set.noRoom = set.noRoom || errors.Is(attempt.err, fault.NoSpace)
+				delete(attempt.tree.incompleteFiles, attempt.ino)
+			case !n.isQueued: // otherwise its map has changed, and the error may concern the old one
+				attempt.tree.incompleteFiles[attempt.ino] = attempt.err
+				set.lackedRoom = set.lackedRoom || errors.Is(attempt.err, fault.NoSpace)
 				failed++
 				firstErr = cmp.Or(firstErr, attempt.err)
 			}

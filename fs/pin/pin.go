@@ -6,8 +6,8 @@
 // A Status is always counted from the cache itself. Pins that do not fit give way to the others (room.go), and the
 // mount asks which of its own writes belong into the cache (covers.go).
 //
-// Set.turn guards the trees. It is a channel with one slot, because it is held while the local state is read. It is
-// never held while other peers are asked.
+// Set.treesLock guards the trees. It is a channel with one slot, because it is held while the local state is read. It
+// is never held while other peers are asked.
 package pin
 
 import (
@@ -64,27 +64,27 @@ const pinsMax = 256
 
 // Set has the pins of one peer. It is safe for concurrent use.
 type Set struct {
-	opts    Options
-	changed chan struct{} // wakes follow
-	wanted  chan struct{} // wakes runFetcher
+	opts         Options
+	followerWake chan struct{} // wakes follow
+	fetcherWake  chan struct{} // wakes runFetcher
 
-	pins, pending atomic.Int64
-	pinIndex      atomic.Pointer[pinIndex] // nil without pins
+	pinCount, pendingCount atomic.Int64
+	pinIndex               atomic.Pointer[pinIndex] // nil without pins
 
-	turn    chan struct{}
-	trees   []*pinnedTree
-	loadErr error // why the list of pins could not be read
-	scanned bool  // every tree has been walked once, so the cache may evict
-	inodes  int   // in all trees
-	dirty   bool  // a tree has changed since SaveState
-	noRoom  bool  // a try has failed for lack of room
-	freed   bool  // a hold has ended since the last step
+	treesLock     chan struct{}
+	trees         []*pinnedTree
+	loadErr       error // why the list of pins could not be read
+	firstScanDone bool  // every tree has been walked once, so the cache may evict
+	inodeCount    int   // in all trees
+	needsSave     bool  // a tree has changed since SaveState
+	lackedRoom    bool  // a try has failed for lack of room
+	holdReleased  bool  // a hold has ended since the last step
 }
 
 // Open reads the list of pins. If that fails, List says so.
 func Open(opts Options) *Set {
-	set := &Set{opts: opts, changed: make(chan struct{}, 1), wanted: make(chan struct{}, 1),
-		turn: make(chan struct{}, 1)}
+	set := &Set{opts: opts, followerWake: make(chan struct{}, 1), fetcherWake: make(chan struct{}, 1),
+		treesLock: make(chan struct{}, 1)}
 	var pins []Pin
 	if pins, set.loadErr = loadPins(opts.File, opts.Cipher); set.loadErr != nil {
 		opts.Log.Error("cannot read the list of pins: no files are kept for reading without the cluster", "err",
@@ -109,22 +109,22 @@ func (set *Set) Run(ctx context.Context) error {
 // withTrees runs fn while no other goroutine uses the trees.
 func (set *Set) withTrees(ctx context.Context, fn func() error) error {
 	select {
-	case set.turn <- struct{}{}:
-		defer func() { <-set.turn }()
+	case set.treesLock <- struct{}{}:
+		defer func() { <-set.treesLock }()
 	case <-ctx.Done():
 		return fault.WrapKind("pin", fault.KindOfContext(ctx), ctx.Err())
 	}
 	err := fn()
 	pending := 0
 	for _, t := range set.trees {
-		pending += len(t.stale) + len(t.lacking)
+		pending += len(t.staleInodes) + len(t.incompleteFiles)
 	}
-	set.pending.Store(int64(pending))
+	set.pendingCount.Store(int64(pending))
 	return err
 }
 
 // Counts returns the number of pins, and of their inodes that must still be read or fetched. It does not wait.
-func (set *Set) Counts() (pins, pending int64) { return set.pins.Load(), set.pending.Load() }
+func (set *Set) Counts() (pins, pending int64) { return set.pinCount.Load(), set.pendingCount.Load() }
 
 // Add adds a pin, or replaces that of the same path and user. The caller has checked that the user may read the path.
 func (set *Set) Add(ctx context.Context, p Pin) error {
@@ -155,11 +155,11 @@ func (set *Set) Add(ctx context.Context, p Pin) error {
 // Remove removes the pins for which match is true, and returns their number. Their data stays until room is needed.
 func (set *Set) Remove(ctx context.Context, match func(Pin) bool) (removed int, err error) {
 	err = set.withTrees(ctx, func() error {
-		rest := set.pinsExcept(match)
-		if removed = len(set.trees) - len(rest); removed == 0 {
+		remainingPins := set.pinsExcept(match)
+		if removed = len(set.trees) - len(remainingPins); removed == 0 {
 			return set.loadErr
 		}
-		if err := set.savePins(rest); err != nil {
+		if err := set.savePins(remainingPins); err != nil {
 			return err
 		}
 
@@ -200,13 +200,13 @@ func (set *Set) notePinsChanged() {
 	slices.SortFunc(set.trees, func(a, b *pinnedTree) int {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.UID, b.UID))
 	})
-	set.pins.Store(int64(len(set.trees)))
+	set.pinCount.Store(int64(len(set.trees)))
 	if len(set.trees) > 0 {
-		set.opts.Touched.Follow(set.changed)
+		set.opts.Touched.Follow(set.followerWake)
 	} else {
 		set.opts.Touched.Follow(nil)
 	}
-	clock.Wake(set.changed)
+	clock.Wake(set.followerWake)
 }
 
 const (
@@ -218,12 +218,12 @@ const (
 
 // followChanges keeps the trees equal to the state.
 func (set *Set) followChanges(ctx context.Context) {
-	for clock.Await(ctx, set.changed) {
+	for clock.Await(ctx, set.followerWake) {
 		began := time.Now()
 		var more, save bool
 		err := set.withTrees(ctx, func() (err error) {
 			if more, err = set.updateTrees(); err == nil && !more {
-				save, set.dirty = set.dirty, false
+				save, set.needsSave = set.needsSave, false
 			}
 			return err
 		})
@@ -240,7 +240,7 @@ func (set *Set) followChanges(ctx context.Context) {
 		}
 
 		if more {
-			clock.Wake(set.changed)
+			clock.Wake(set.followerWake)
 		}
 		clock.Sleep(ctx, pause)
 	}
@@ -265,25 +265,25 @@ func (set *Set) updateTrees() (more bool, err error) {
 			if err := t.update(v, stepInodes); err != nil {
 				return true, err
 			}
-			more = more || len(t.stale) > 0
+			more = more || len(t.staleInodes) > 0
 		}
 	}
 
-	if set.scanned || !more {
+	if set.firstScanDone || !more {
 		set.allocateCacheRoom()
 	}
 	set.publishIndex()
 
 	// Files that found no room get another attempt once a hold has ended.
-	if set.noRoom && set.freed {
-		set.noRoom = false
+	if set.lackedRoom && set.holdReleased {
+		set.lackedRoom = false
 		set.forgetFailures()
 	}
-	set.freed = false
+	set.holdReleased = false
 
 	// Eviction may begin only now that all pinned extents are held.
-	if !more && !set.scanned {
-		set.scanned = true
+	if !more && !set.firstScanDone {
+		set.firstScanDone = true
 		set.opts.Cache.BeginEvicting()
 		set.requeueFiles(true) // a smaller cache has lost held extents
 	}

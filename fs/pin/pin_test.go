@@ -252,8 +252,8 @@ func TestPinFollowsRandomChanges(t *testing.T) {
 	r.do(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "gone"})
 	r.expect("a renamed root", Missing)
 	r.stop() // a fetch holds its extent until it ends, even if no file has that extent any more
-	if held := r.opts.Cache.Usage().Held; held != 0 || r.inodes != 0 {
-		t.Errorf("%d bytes and %d inodes are left", held, r.inodes)
+	if held := r.opts.Cache.Usage().Held; held != 0 || r.inodeCount != 0 {
+		t.Errorf("%d bytes and %d inodes are left", held, r.inodeCount)
 	}
 
 	r.start()
@@ -332,7 +332,7 @@ func TestPinReadsAllAgainAfterMissedChanges(t *testing.T) {
 	r.expect("at first", Complete)
 	r.touched.Follow(nil)
 	r.file(r.mkdir(top, "new"), "a")
-	r.touched.Follow(r.changed)
+	r.touched.Follow(r.followerWake)
 	r.touched.Reset(0)
 	r.expect("after a snapshot of the state", Complete)
 }

@@ -20,41 +20,41 @@ func (set *Set) allocateCacheRoom() {
 	demand := map[*pinnedTree]int64{}
 	for _, t := range set.trees {
 		switch {
-		case t.fits:
+		case t.fitsInCache:
 			fittedBefore = append(fittedBefore, t)
-			demand[t] = t.need - t.lastNeed
-		case !set.scanned:
+			demand[t] = t.neededBytes - t.lastNeededBytes
+		case !set.firstScanDone:
 			others = append(others, t)
 			demand[t] = t.absentBytes()
-		case len(t.stale) == 0: // otherwise its size is not known yet
+		case len(t.staleInodes) == 0: // otherwise its size is not known yet
 			others = append(others, t)
-			demand[t] = t.need
+			demand[t] = t.neededBytes
 		}
 	}
 	byDemand := func(a, b *pinnedTree) int {
-		return cmp.Or(cmp.Compare(demand[a], demand[b]), cmp.Compare(a.need, b.need))
+		return cmp.Or(cmp.Compare(demand[a], demand[b]), cmp.Compare(a.neededBytes, b.neededBytes))
 	}
 	slices.SortStableFunc(fittedBefore, byDemand)
 	slices.SortStableFunc(others, byDemand)
 
 	roomLeft := set.opts.Cache.Capacity()
 	for _, t := range append(fittedBefore, others...) {
-		t.lastNeed = t.need
+		t.lastNeededBytes = t.neededBytes
 		if slices.ContainsFunc(fitting, t.isWithin) {
 			t.setFits(true)
 			continue
 		}
 
 		// Pins inside this one have been counted already.
-		need := t.need
+		need := t.neededBytes
 		for _, inner := range fitting {
 			if inner.isWithin(t) {
-				need -= inner.need
+				need -= inner.neededBytes
 			}
 		}
 
 		t.setFits(need <= roomLeft)
-		if t.fits {
+		if t.fitsInCache {
 			roomLeft -= need
 			fitting = append(slices.DeleteFunc(fitting, func(inner *pinnedTree) bool { return inner.isWithin(t) }), t)
 		}
@@ -63,7 +63,7 @@ func (set *Set) allocateCacheRoom() {
 
 // isWithin reports whether t is a part of outer, and so needs no room of its own.
 func (t *pinnedTree) isWithin(outer *pinnedTree) bool {
-	return t.need <= outer.need && outer.nodes[t.root] != nil
+	return t.neededBytes <= outer.neededBytes && outer.nodes[t.root] != nil
 }
 
 // absentBytes returns the bytes of t that are not in the cache.
@@ -79,7 +79,7 @@ func (t *pinnedTree) absentBytes() (bytes int64) {
 
 // setFits exchanges the holds of t if they are of the other kind.
 func (t *pinnedTree) setFits(fits bool) {
-	if fits == t.fits {
+	if fits == t.fitsInCache {
 		return
 	}
 
@@ -88,5 +88,5 @@ func (t *pinnedTree) setFits(fits bool) {
 		t.holdSpans(n.spans, fits)
 		t.releaseSpans(n.spans)
 	}
-	t.fits = fits
+	t.fitsInCache = fits
 }

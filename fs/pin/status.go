@@ -65,7 +65,7 @@ func (set *Set) List(ctx context.Context, match func(Pin) bool) (list []Status, 
 // status counts the blocks of t in the cache. problem is the error of the last step.
 func (t *pinnedTree) status(problem error) Status {
 	s := Status{Pin: t.Pin, Problem: problem}
-	var untried, absent, unsound bool
+	var hasUntried, hasAbsentBlocks, hasLackingFiles bool
 
 	for ino, n := range t.nodes {
 		if n.denied {
@@ -74,43 +74,43 @@ func (t *pinnedTree) status(problem error) Status {
 		if n.truncated {
 			s.Problem = errTooManyFiles
 		}
-		if !n.file {
+		if !n.isFile {
 			continue
 		}
 
-		var lacking int64
+		var lackingBytes int64
 		for _, span := range n.spans {
 			present, sound := t.set.opts.Cache.Has(span)
-			lacking += int64(span.Count-sound) * blockstore.Size
-			absent = absent || present < span.Count
+			lackingBytes += int64(span.Count-sound) * blockstore.Size
+			hasAbsentBlocks = hasAbsentBlocks || present < span.Count
 		}
 		s.Files++
 		s.Bytes += n.size
-		s.BytesHere += max(0, n.size-lacking)
-		if lacking == 0 {
+		s.BytesHere += max(0, n.size-lackingBytes)
+		if lackingBytes == 0 {
 			s.FilesHere++
 			continue
 		}
 
-		err := t.lacking[ino]
-		unsound = true
-		untried = untried || err == nil
+		err := t.incompleteFiles[ino]
+		hasLackingFiles = true
+		hasUntried = hasUntried || err == nil
 		if s.Problem == nil || errors.Is(err, fault.NoSpace) {
 			s.Problem = err
 		}
 	}
 
 	switch {
-	case problem != nil || len(t.stale) > 0:
+	case problem != nil || len(t.staleInodes) > 0:
 		s.State = Scanning
 	case t.root == 0:
 		s.State = Missing
 		s.Problem = t.rootErr
-	case untried && absent:
+	case hasUntried && hasAbsentBlocks:
 		s.State = Fetching
-	case untried:
+	case hasUntried:
 		s.State = Checking
-	case unsound || s.Problem != nil:
+	case hasLackingFiles || s.Problem != nil:
 		s.State = Incomplete
 	case s.Denied > 0:
 		s.State = Partial

@@ -27,31 +27,31 @@ type pinnedTree struct {
 	nodes     map[meta.Ino]*treeNode
 	parentDir meta.Ino // the directory of the path, unless the root is a directory
 
-	fits     bool  // otherwise its holds are loose
-	need     int64 // room for all spans
-	lastNeed int64 // need at the last allocateCacheRoom
+	fitsInCache     bool  // otherwise its holds are loose
+	neededBytes     int64 // room for all spans
+	lastNeededBytes int64 // need at the last allocateCacheRoom
 
-	stale   []meta.Ino         // inodes to read again
-	lacking map[meta.Ino]error // files that may lack blocks, with the error of the last try
-	wanted  []meta.Ino         // those of them that wait for a try
+	staleInodes     []meta.Ino         // inodes to read again
+	incompleteFiles map[meta.Ino]error // files that may lack blocks, with the error of the last try
+	fetchQueue      []meta.Ino         // those of them that wait for a try
 }
 
 // treeNode is an inode as it was read last.
 type treeNode struct {
-	names     int               // that the tree has for it
+	nameCount int               // that the tree has for it
 	children  []meta.Ino        // sorted, once for each name
 	spans     []blockstore.Span // each has a hold in the cache
 	size      int64
-	file      bool
+	isFile    bool
 	denied    bool // the user may not read it
 	truncated bool // its entries are left out because of inodesMax
-	stale     bool // it is in pinnedTree.stale
-	wanted    bool // it is in pinnedTree.wanted
+	isStale   bool // it is in pinnedTree.staleInodes
+	isQueued  bool // it is in pinnedTree.fetchQueue
 }
 
 func (set *Set) newPinnedTree(p Pin) *pinnedTree {
 	return &pinnedTree{Pin: p, set: set, rights: set.opts.RightsOf(p), nodes: map[meta.Ino]*treeNode{},
-		lacking: map[meta.Ino]error{}}
+		incompleteFiles: map[meta.Ino]error{}}
 }
 
 // markStale notes that some inodes must be read again, or all.
@@ -67,9 +67,9 @@ func (t *pinnedTree) markStale(inos map[meta.Ino]struct{}, all bool) {
 }
 
 func (t *pinnedTree) markOneStale(ino meta.Ino) {
-	if n := t.nodes[ino]; n != nil && !n.stale {
-		n.stale = true
-		t.stale = append(t.stale, ino)
+	if n := t.nodes[ino]; n != nil && !n.isStale {
+		n.isStale = true
+		t.staleInodes = append(t.staleInodes, ino)
 	}
 }
 
@@ -88,19 +88,19 @@ func (t *pinnedTree) update(v *meta.MaintenanceQueryView, limit int) error {
 		unnamed = append(unnamed, t.root)
 		t.root = root
 		t.addName(root)
-		t.set.dirty = true
+		t.set.needsSave = true
 	}
 
-	for ; limit > 0 && len(t.stale) > 0; limit-- {
-		ino := t.stale[0]
-		if n := t.nodes[ino]; n != nil && n.stale {
+	for ; limit > 0 && len(t.staleInodes) > 0; limit-- {
+		ino := t.staleInodes[0]
+		if n := t.nodes[ino]; n != nil && n.isStale {
 			fresh, err := t.readNode(v, ino, len(n.children))
 			if err != nil {
 				return err
 			}
 			unnamed = t.replaceNode(ino, n, fresh, unnamed)
 		}
-		t.stale = t.stale[1:]
+		t.staleInodes = t.staleInodes[1:]
 	}
 	return nil
 }
@@ -159,7 +159,7 @@ func (t *pinnedTree) readNode(v *meta.MaintenanceQueryView, ino meta.Ino, childC
 	}
 
 	if st.Type == meta.File {
-		n.file = true
+		n.isFile = true
 		n.size = st.Size
 		for from := int64(0); from >= 0 && err == nil; {
 			var m extent.Map
@@ -171,7 +171,7 @@ func (t *pinnedTree) readNode(v *meta.MaintenanceQueryView, ino meta.Ino, childC
 		return n, err
 	}
 
-	n.truncated = st.Size-int64(childCount) > int64(inodesMax-t.set.inodes)
+	n.truncated = st.Size-int64(childCount) > int64(inodesMax-t.set.inodeCount)
 	if n.truncated {
 		return n, nil
 	}
@@ -215,18 +215,18 @@ func (t *pinnedTree) replaceNode(ino meta.Ino, n *treeNode, fresh treeNode, unna
 	}
 
 	old := n.spans
-	fresh.names = n.names
-	fresh.wanted = n.wanted
+	fresh.nameCount = n.nameCount
+	fresh.isQueued = n.isQueued
 	*n = fresh
 
 	// The new spans are held before the old ones are released, so that extents in both stay in the cache.
 	if !slices.Equal(old, n.spans) {
-		t.holdSpans(n.spans, t.fits)
+		t.holdSpans(n.spans, t.fitsInCache)
 		t.releaseSpans(old)
-		delete(t.lacking, ino)
+		delete(t.incompleteFiles, ino)
 		t.queueFetch(ino)
 	}
-	t.set.dirty = true
+	t.set.needsSave = true
 	return append(unnamed, oldChildren...)
 }
 
@@ -237,10 +237,10 @@ func (t *pinnedTree) addName(ino meta.Ino) {
 	}
 	if t.nodes[ino] == nil {
 		t.nodes[ino] = &treeNode{}
-		t.set.inodes++
+		t.set.inodeCount++
 		t.markOneStale(ino)
 	}
-	t.nodes[ino].names++
+	t.nodes[ino].nameCount++
 }
 
 // dropNames takes one name from each of the inodes, and drops those that have none left.
@@ -250,12 +250,12 @@ func (t *pinnedTree) dropNames(inos []meta.Ino) {
 		if n == nil {
 			continue
 		}
-		n.names--
-		if n.names == 0 {
+		n.nameCount--
+		if n.nameCount == 0 {
 			t.releaseSpans(n.spans)
 			delete(t.nodes, inos[0])
-			delete(t.lacking, inos[0])
-			t.set.inodes--
+			delete(t.incompleteFiles, inos[0])
+			t.set.inodeCount--
 			inos = append(inos, n.children...)
 		}
 	}
@@ -266,14 +266,14 @@ func (t *pinnedTree) clear() {
 	for _, n := range t.nodes {
 		t.releaseSpans(n.spans)
 	}
-	t.set.inodes -= len(t.nodes)
+	t.set.inodeCount -= len(t.nodes)
 	t.nodes = nil
-	t.lacking = nil
+	t.incompleteFiles = nil
 }
 
 func (t *pinnedTree) holdSpans(spans []blockstore.Span, fits bool) {
 	for _, s := range spans {
-		t.need += cache.DiskBytes(s)
+		t.neededBytes += cache.DiskBytes(s)
 		if fits {
 			t.set.opts.Cache.Hold(s.Extent)
 		} else {
@@ -284,13 +284,13 @@ func (t *pinnedTree) holdSpans(spans []blockstore.Span, fits bool) {
 
 func (t *pinnedTree) releaseSpans(spans []blockstore.Span) {
 	for _, s := range spans {
-		t.need -= cache.DiskBytes(s)
-		if t.fits {
+		t.neededBytes -= cache.DiskBytes(s)
+		if t.fitsInCache {
 			t.set.opts.Cache.Release(s.Extent)
 		} else {
 			t.set.opts.Cache.ReleaseLoose(s.Extent)
 		}
-		t.set.freed = true
+		t.set.holdReleased = true
 	}
 }
 
@@ -298,17 +298,17 @@ func (t *pinnedTree) releaseSpans(spans []blockstore.Span) {
 func (t *pinnedTree) queueFetch(ino meta.Ino) {
 	n := t.nodes[ino]
 	if t.isCached(n) {
-		delete(t.lacking, ino)
+		delete(t.incompleteFiles, ino)
 		return
 	}
-	if _, ok := t.lacking[ino]; !ok {
-		t.lacking[ino] = nil
+	if _, ok := t.incompleteFiles[ino]; !ok {
+		t.incompleteFiles[ino] = nil
 	}
-	if !n.wanted {
-		n.wanted = true
-		t.wanted = append(t.wanted, ino)
+	if !n.isQueued {
+		n.isQueued = true
+		t.fetchQueue = append(t.fetchQueue, ino)
 	}
-	clock.Wake(t.set.wanted)
+	clock.Wake(t.set.fetcherWake)
 }
 
 func (t *pinnedTree) isCached(n *treeNode) bool {

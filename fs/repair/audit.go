@@ -66,8 +66,8 @@ func (a *PreRemovalReplicaAudit) Run(ctx context.Context) error {
 		return err
 	}
 
-	passed := map[string]bool{} // in the present part of the walk
-	err = a.walk(ctx, func(list []*DropRequest) error { return a.checkRequests(ctx, list, passed) })
+	passedKeys := map[string]bool{} // in the present part of the walk
+	err = a.walk(ctx, func(list []*DropRequest) error { return a.checkRequests(ctx, list, passedKeys) })
 	a.updateProgress(func(p *AuditProgress) { p.Done = err == nil })
 	return err
 }
@@ -112,17 +112,17 @@ func (a *PreRemovalReplicaAudit) findRequests(
 // checkRequests checks the requests that have not passed yet, and returns a refusal. If there is none, it clears
 // passed.
 func (a *PreRemovalReplicaAudit) checkRequests(
-	ctx context.Context, list []*DropRequest, passed map[string]bool,
+	ctx context.Context, list []*DropRequest, passedKeys map[string]bool,
 ) (refusal error) {
 	key := func(r *DropRequest) string { return fmt.Sprint(r.Extent.Span, r.Stay) }
-	list = slices.DeleteFunc(list, func(r *DropRequest) bool { return passed[key(r)] })
+	list = slices.DeleteFunc(list, func(r *DropRequest) bool { return passedKeys[key(r)] })
 	for len(list) > 0 && ctx.Err() == nil {
 		n := dropBatchSize(list)
 		a.Gate.Check(ctx, list[:n]...)
 		for _, r := range list[:n] {
 			refusal = cmp.Or(refusal, r.Err)
 			if r.Err == nil {
-				passed[key(r)] = true
+				passedKeys[key(r)] = true
 				a.updateProgress(func(p *AuditProgress) {
 					p.Bytes += r.Extent.Span.Bytes()
 					p.Waits = nil
@@ -132,7 +132,7 @@ func (a *PreRemovalReplicaAudit) checkRequests(
 		list = list[n:]
 	}
 	if refusal == nil {
-		clear(passed)
+		clear(passedKeys)
 	}
 	return cmp.Or(ctx.Err(), refusal)
 }

@@ -28,21 +28,21 @@ func proposeInBatches(pieces []meta.InodeExtentPair, propose func([]meta.InodeEx
 			end++
 		}
 
-		part := pieces[first:end]
+		batch := pieces[first:end]
 		results := errs[first:end]
-		for range part {
+		for range batch {
 			slots <- struct{}{}
 		}
 
 		ops.Go(func() {
-			err := propose(part)
+			err := propose(batch)
 
 			// One changed piece makes the log refuse the whole batch, so the others get an op each.
-			singly := len(part) > 1 && (errors.Is(err, fault.Conflict) || errors.Is(err, fault.TooBig))
-			for i := range part {
+			retrySingly := len(batch) > 1 && (errors.Is(err, fault.Conflict) || errors.Is(err, fault.TooBig))
+			for i := range batch {
 				results[i] = err
-				if singly {
-					results[i] = propose(part[i : i+1])
+				if retrySingly {
+					results[i] = propose(batch[i : i+1])
 				}
 				<-slots
 			}

@@ -51,17 +51,18 @@ type MissingReplicaDetector struct {
 	Returning func() bool
 
 	// Only CheckPending uses these fields.
-	walking bool                  // all extents that this peer should hold are being checked
-	urgent  bool                  // that walk stands for skipped entries
-	walkPos meta.ExtentScanCursor // position of that walk
+	isWalking         bool                  // all extents that this peer should hold are being checked
+	walkBlocksCommits bool                  // that walk stands for skipped entries
+	walkPos           meta.ExtentScanCursor // position of that walk
 
-	mu         sync.Mutex
-	unchecked  []meta.InodeExtentPair // extents that are not checked yet
-	recheck    []meta.InodeExtentPair // extents that the next CheckPending checks again
-	overflowed bool                   // unchecked overflowed, or entries were skipped: all extents must be checked
+	mu               sync.Mutex
+	uncheckedExtents []meta.InodeExtentPair // extents that are not checked yet
+	recheckExtents   []meta.InodeExtentPair // extents that the next CheckPending checks again
+	// unchecked overflowed, or entries were skipped: all extents must be checked
+	overflowed bool
 	// A survey was requested, and has not begun; it has not ended.
-	surveyWanted, surveying bool
-	spared                  bool // because of Wait, the maps name this peer for extents that it lacks
+	surveyWanted, surveyUnfinished bool
+	keptMissingCopies              bool // because of Wait, the maps name this peer for extents that it lacks
 }
 
 // Applied takes the changes of an entry after its state can be read. It returns quickly.
@@ -72,9 +73,9 @@ func (d *MissingReplicaDetector) Applied(ch *meta.Change) {
 		if !slices.Contains(k.Extent.Holders(), d.Self) {
 			continue
 		}
-		d.unchecked = append(d.unchecked, k)
-		if uncheckedMax.Full(len(d.unchecked) - 1) {
-			d.unchecked = nil
+		d.uncheckedExtents = append(d.uncheckedExtents, k)
+		if uncheckedMax.Full(len(d.uncheckedExtents) - 1) {
+			d.uncheckedExtents = nil
 			d.overflowed = true
 		}
 	}
@@ -85,14 +86,14 @@ func (d *MissingReplicaDetector) Applied(ch *meta.Change) {
 func (d *MissingReplicaDetector) queueRecheck(list ...meta.InodeExtentPair) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.recheck = append(d.recheck, list...)
+	d.recheckExtents = append(d.recheckExtents, list...)
 }
 
 // Reset reports that entries were skipped, so that their extents are unknown.
 func (d *MissingReplicaDetector) Reset() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.unchecked = nil
+	d.uncheckedExtents = nil
 	d.overflowed = true
 }
 
@@ -101,21 +102,21 @@ func (d *MissingReplicaDetector) RequestSurvey() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.surveyWanted = true
-	d.surveying = true
+	d.surveyUnfinished = true
 }
 
 // IsSurveying reports whether the store may lack extents that nobody has been told of yet.
 func (d *MissingReplicaDetector) IsSurveying() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.surveying || d.spared || (d.Returning != nil && d.Returning())
+	return d.surveyUnfinished || d.keptMissingCopies || (d.Returning != nil && d.Returning())
 }
 
 // IsWalking reports whether a survey may still find extents that no other peer has.
 func (d *MissingReplicaDetector) IsWalking() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.surveying
+	return d.surveyUnfinished
 }
 
 func (d *MissingReplicaDetector) waitsForDisk() bool { return d.Wait != nil && d.Wait() }
@@ -125,22 +126,22 @@ func (d *MissingReplicaDetector) waitsForDisk() bool { return d.Wait != nil && d
 // applied before the call have been checked. Two calls must not overlap.
 func (d *MissingReplicaDetector) CheckPending(ctx context.Context) (lost int, done bool, err error) {
 	list := d.takePending()
-	if len(list) == 0 && !d.walking {
+	if len(list) == 0 && !d.isWalking {
 		d.endSurvey()
 		return 0, true, nil
 	}
 
-	missing, listed, err := d.findMissing(ctx, list)
+	missing, listHasMissing, err := d.findMissing(ctx, list)
 	if err != nil {
 		d.queueRecheck(list...)
 		return 0, false, err
 	}
 
-	if lost, err = d.withdrawMissing(ctx, missing); err == nil && lost == 0 && !d.walking {
+	if lost, err = d.withdrawMissing(ctx, missing); err == nil && lost == 0 && !d.isWalking {
 		d.endSurvey()
 	}
-	if d.walking { // a survey may withdraw copies for half an hour, and new commits do not wait for that
-		return lost, err == nil && !d.urgent && (lost == 0 || !listed), err
+	if d.isWalking { // a survey may withdraw copies for half an hour, and new commits do not wait for that
+		return lost, err == nil && !d.walkBlocksCommits && (lost == 0 || !listHasMissing), err
 	}
 	return lost, err == nil && lost == 0, err
 }
@@ -152,39 +153,39 @@ func (d *MissingReplicaDetector) takePending() (list []meta.InodeExtentPair) {
 	defer d.mu.Unlock()
 
 	// The wait for the disk is over, so a new survey must deal with the extents that were spared.
-	if d.spared && !waits {
-		d.spared = false
+	if d.keptMissingCopies && !waits {
+		d.keptMissingCopies = false
 		d.surveyWanted = true
-		d.surveying = true
+		d.surveyUnfinished = true
 	}
 
 	if d.overflowed {
-		d.recheck = nil // the walk finds them
+		d.recheckExtents = nil // the walk finds them
 	}
 	if d.overflowed || d.surveyWanted {
-		d.urgent = d.overflowed || (d.walking && d.urgent)
+		d.walkBlocksCommits = d.overflowed || (d.isWalking && d.walkBlocksCommits)
 		d.overflowed = false
 		d.surveyWanted = false
-		d.walking = true
+		d.isWalking = true
 		d.walkPos = meta.ExtentScanCursor{}
 	}
 
-	list = append(d.recheck, d.unchecked...)
-	d.unchecked = nil
-	d.recheck = nil
+	list = append(d.recheckExtents, d.uncheckedExtents...)
+	d.uncheckedExtents = nil
+	d.recheckExtents = nil
 	return list
 }
 
 func (d *MissingReplicaDetector) endSurvey() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.surveying = d.surveying && (d.surveyWanted || d.overflowed)
+	d.surveyUnfinished = d.surveyUnfinished && (d.surveyWanted || d.overflowed)
 }
 
 // findMissing returns the pieces that the maps place on this peer and that its store lacks. It checks the given
-// extents, and the next ones of the walk. listed says that some of the given ones are missing.
+// extents, and the next ones of the walk. listHasMissing says that some of the given ones are missing.
 func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.InodeExtentPair) (
-	missing []meta.InodeExtentPair, listed bool, err error,
+	missing []meta.InodeExtentPair, listHasMissing bool, err error,
 ) {
 	v, err := d.View() // at least as new as the entries of the list
 	if err != nil {
@@ -192,14 +193,14 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 	}
 	defer v.Close()
 
-	var more []meta.InodeExtentPair
+	var walkExtents []meta.InodeExtentPair
 	next := d.walkPos
-	last := true
-	if d.walking {
-		if more, next, last, err = v.Replicas(d.Self, d.walkPos, surveyStep.Max()); err != nil {
+	walkDone := true
+	if d.isWalking {
+		if walkExtents, next, walkDone, err = v.Replicas(d.Self, d.walkPos, surveyStep.Max()); err != nil {
 			return nil, false, err
 		}
-		surveyStep.Full(len(more))
+		surveyStep.Full(len(walkExtents))
 	}
 
 	type piece struct {
@@ -208,7 +209,7 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 		id  blockstore.ID
 	}
 	seen := map[piece]bool{} // the list and the walk may overlap
-	for i, entry := range slices.Concat(list, more) {
+	for i, entry := range slices.Concat(list, walkExtents) {
 		id := entry.Extent.Span.Extent
 		live, err := d.Live(ctx, id)
 		if err != nil {
@@ -237,14 +238,14 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 			if !seen[key] && slices.Contains(p.Extent.Holders(), d.Self) && len(blocksOf(p.Extent).Minus(live)) > 0 {
 				missing = append(missing, p)
 				seen[key] = true
-				listed = listed || i < len(list)
+				listHasMissing = listHasMissing || i < len(list)
 			}
 		}
 	}
 
 	d.walkPos = next
-	d.walking = !last
-	return missing, listed, nil
+	d.isWalking = !walkDone
+	return missing, listHasMissing, nil
 }
 
 // withdrawMissing removes this peer from the locations of missing pieces that another peer has, and returns their
@@ -252,23 +253,23 @@ func (d *MissingReplicaDetector) findMissing(ctx context.Context, list []meta.In
 func (d *MissingReplicaDetector) withdrawMissing(
 	ctx context.Context, missing []meta.InodeExtentPair,
 ) (lost int, err error) {
-	sole := make([]bool, len(missing))
-	waits := len(missing) > 0 && d.waitsForDisk()
-	if waits {
+	isSoleCopy := make([]bool, len(missing))
+	waitsForDisk := len(missing) > 0 && d.waitsForDisk()
+	if waitsForDisk {
 		d.mu.Lock()
-		d.spared = true
+		d.keptMissingCopies = true
 		d.mu.Unlock()
 	}
 	ForEachSized(len(missing), func(int) int64 { return 0 }, func(i int) {
 		p := missing[i]
-		sole[i] = len(p.Extent.Holders()) == 1 || (d.Elsewhere != nil && !d.Elsewhere(ctx, p.Extent))
+		isSoleCopy[i] = len(p.Extent.Holders()) == 1 || (d.Elsewhere != nil && !d.Elsewhere(ctx, p.Extent))
 	})
 
 	var withdrawn []meta.InodeExtentPair
 	for i, p := range missing {
-		if sole[i] {
+		if isSoleCopy[i] {
 			d.Damaged(p)
-		} else if !waits {
+		} else if !waitsForDisk {
 			withdrawn = append(withdrawn, p)
 		}
 	}

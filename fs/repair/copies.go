@@ -24,8 +24,8 @@ const (
 	copyBytesMax = 16 << 20  // maximum bytes of those copies
 
 	// Receivers read their copies by themselves, so a larger cluster repairs more at once.
-	peersPerWidth = 4 // each group of peersPerWidth peers allows another copyBytesMax
-	widthMax      = 8 // the highest multiple of copyBytesMax
+	peersPerCopyBudget = 4 // each group of peersPerCopyBudget peers allows another copyBytesMax
+	copyBudgetsMax     = 8 // the highest multiple of copyBytesMax
 )
 
 // RestoreCopies makes the missing copies of extents if a peer is available, and relieves crowded ones (spread.go). It
@@ -42,14 +42,14 @@ func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, left int, err 
 		round := repairRound{Repairer: rp, startMargins: margins}
 
 		// The most endangered extents get walks of their own. The last walk takes all that are left.
-		for i := 0; i < len(margins)-1 && !round.worsened && err == nil; i++ {
+		for i := 0; i < len(margins)-1 && !round.dangerIncreased && err == nil; i++ {
 			_, err = round.walk(ctx, margins[i])
 		}
-		if !round.worsened && err == nil {
+		if !round.dangerIncreased && err == nil {
 			left, err = round.walk(ctx, math.MaxInt)
 		}
 
-		if round.postponed && !round.worsened && err == nil {
+		if round.hasPostponedFar && !round.dangerIncreased && err == nil {
 			round.sendFar = true
 			round.startMargins, err = rp.lossMargins()
 			if err == nil {
@@ -57,8 +57,8 @@ func (rp *Repairer) RestoreCopies(ctx context.Context) (restored, left int, err 
 			}
 		}
 
-		restored += round.restored
-		again = round.worsened
+		restored += round.restoredCount
+		again = round.dangerIncreased
 	}
 	return restored, left, err
 }
@@ -78,43 +78,43 @@ func (rp *Repairer) lossMargins() ([]int, error) {
 // repairRound is one round of RestoreCopies.
 type repairRound struct {
 	*Repairer
-	startMargins []int // lossMargins at its beginning
-	restored     int
-	worsened     bool // some extents are in more danger than any was at its beginning
+	startMargins    []int // lossMargins at its beginning
+	restoredCount   int
+	dangerIncreased bool // some extents are in more danger than any was at its beginning
 
-	postponed bool // a plan has failed with errNeedsFarCopy
-	sendFar   bool // this walk carries such plans out
+	hasPostponedFar bool // a plan has failed with errNeedsFarCopy
+	sendFar         bool // this walk carries such plans out
 }
 
-// walk repairs the extents that can lose at most spare replicas or shards. It ends early if it sets r.worsened.
-func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error) {
+// walk repairs the extents that can lose at most spare replicas or shards. It ends early if it sets r.dangerIncreased.
+func (r *repairRound) walk(ctx context.Context, lossMargin int) (left int, err error) {
 	var pos meta.ExtentScanCursor
 	for done := false; !done; {
-		var below []CopyPlan
-		if below, pos, done, err = r.nextPlans(pos, spare); err != nil {
+		var plans []CopyPlan
+		if plans, pos, done, err = r.nextPlans(pos, lossMargin); err != nil {
 			return left, err
 		}
 
-		for len(below) > 0 && ctx.Err() == nil {
-			n := BatchSize(below)
+		for len(plans) > 0 && ctx.Err() == nil {
+			n := BatchSize(plans)
 			if r.sendFar {
 				n = min(n, parallelMax) // so that it soon notices a greater danger
 			}
 			for i := range n {
-				below[i].urgent = !r.sendFar
+				plans[i].skipFarCopies = !r.sendFar
 			}
 
-			restored := r.RestoreBatch(ctx, below[:n])
+			restored := r.RestoreBatch(ctx, plans[:n])
 			for i := range n {
-				r.postponed = r.postponed || below[i].Err == errNeedsFarCopy
+				r.hasPostponedFar = r.hasPostponedFar || plans[i].Err == errNeedsFarCopy
 			}
-			r.restored += restored
+			r.restoredCount += restored
 			left = left + n - restored
-			below = below[n:]
+			plans = plans[n:]
 
 			margins, err := r.lossMargins()
-			r.worsened = len(margins) > 0 && len(r.startMargins) > 0 && margins[0] < r.startMargins[0]
-			if r.worsened || err != nil {
+			r.dangerIncreased = len(margins) > 0 && len(r.startMargins) > 0 && margins[0] < r.startMargins[0]
+			if r.dangerIncreased || err != nil {
 				return left, err
 			}
 		}
@@ -126,7 +126,9 @@ func (r *repairRound) walk(ctx context.Context, spare int) (left int, err error)
 }
 
 // nextPlans returns the next extents with missing copies that survive the loss of at most spare replicas.
-func (rp *Repairer) nextPlans(pos meta.ExtentScanCursor, spare int) ([]CopyPlan, meta.ExtentScanCursor, bool, error) {
+func (rp *Repairer) nextPlans(
+	pos meta.ExtentScanCursor, lossMargin int,
+) ([]CopyPlan, meta.ExtentScanCursor, bool, error) {
 	v, err := rp.opts.View()
 	if err != nil {
 		return nil, pos, false, err
@@ -134,7 +136,7 @@ func (rp *Repairer) nextPlans(pos meta.ExtentScanCursor, spare int) ([]CopyPlan,
 	defer v.Close()
 	below, next, done, err := v.Repairs(pos, WalkStep)
 	below = slices.DeleteFunc(below, func(s meta.UnderReplicated) bool {
-		return !s.Repairable || s.SparePieces() > spare
+		return !s.Repairable || s.SparePieces() > lossMargin
 	})
 	if err != nil || len(below) == 0 {
 		return nil, next, done, err
@@ -144,11 +146,11 @@ func (rp *Repairer) nextPlans(pos meta.ExtentScanCursor, spare int) ([]CopyPlan,
 }
 
 // plansFor returns the plans for extents of v, which are in the order of the maps.
-func (rp *Repairer) plansFor(v *meta.MaintenanceQueryView, below []meta.UnderReplicated) (_ []CopyPlan, err error) {
-	plans := make([]CopyPlan, len(below))
+func (rp *Repairer) plansFor(v *meta.MaintenanceQueryView, records []meta.UnderReplicated) (_ []CopyPlan, err error) {
+	plans := make([]CopyPlan, len(records))
 	byID := map[blockstore.ID][]*CopyPlan{}
 	var counts PieceCountsByExtent
-	for i, s := range below {
+	for i, s := range records {
 		plans[i].UnderReplicated = s
 		if s.Ino != meta.Striped { // the map always has the whole shard
 			plans[i].Pieces, err = counts.Count(v, s)
@@ -159,7 +161,7 @@ func (rp *Repairer) plansFor(v *meta.MaintenanceQueryView, below []meta.UnderRep
 		byID[s.Extent.Span.Extent] = append(byID[s.Extent.Span.Extent], &plans[i])
 	}
 
-	var away []cluster.PeerID
+	var deadPeers []cluster.PeerID
 	members := rp.opts.Members()
 	for i := range plans {
 		plans[i].hasDeadHolder = anyDead(&members, plans[i].Extent.Location.Peers)
@@ -168,35 +170,35 @@ func (rp *Repairer) plansFor(v *meta.MaintenanceQueryView, below []meta.UnderRep
 		// An absent peer has the most to delete, and cannot receive a copy. It is left out even if it comes back before
 		// the copies are made.
 		if m.Seen == cluster.Dead {
-			away = append(away, m.ID)
+			deadPeers = append(deadPeers, m.ID)
 		} else if err := FindDropping(v, m.ID, byID); err != nil {
 			return nil, err
 		}
 	}
 
 	for i := range plans {
-		plans[i].Dropping = append(plans[i].Dropping, away...)
+		plans[i].Dropping = append(plans[i].Dropping, deadPeers...)
 	}
 	return plans, nil
 }
 
 // RestoreBatch copies a batch of extents, syncs the peers that received copies, and commits the successful ones.
 func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (restored int) {
-	since := rp.opts.Pool.RestartMark()
-	width := int64(min(max(len(rp.opts.Members().Peers)/peersPerWidth, 1), widthMax))
-	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / width }
-	var taken shardTargets
+	restartMark := rp.opts.Pool.RestartMark()
+	copyBudgets := int64(min(max(len(rp.opts.Members().Peers)/peersPerCopyBudget, 1), copyBudgetsMax))
+	size := func(i int) int64 { return plans[i].Extent.Span.Bytes() / copyBudgets }
+	var targets shardTargets
 
 	ForEachSized(len(plans), size, func(i int) {
 		p := &plans[i]
-		p.Err = rp.copyReplicas(ctx, p, &taken)
+		p.Err = rp.copyReplicas(ctx, p, &targets)
 		if rp.mayBeDamage(p.Extent, p.Err) && !p.Extent.Location.IsStriped() {
 			p.Err = rp.restoreDamagedPiece(ctx, p)
 		}
 	})
 
 	// The new copies must be on disk before a map names them.
-	synced := rp.Sync(ctx, plans, since)
+	synced := rp.Sync(ctx, plans, restartMark)
 	rp.checkReplacements(ctx, plans)
 	ForEachSized(len(plans), func(int) int64 { return 0 }, func(i int) {
 		if p := &plans[i]; p.Err == nil {
@@ -229,9 +231,9 @@ func (rp *Repairer) checkReplacements(ctx context.Context, plans []CopyPlan) {
 
 // copyReplicas makes the missing replicas of plan on peers that the file's layout selects. One new replica counts as a
 // success.
-func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, taken *shardTargets) error {
+func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, targets *shardTargets) error {
 	if plan.Ino == meta.Striped {
-		return rp.copyShard(ctx, plan, taken)
+		return rp.copyShard(ctx, plan, targets)
 	}
 
 	v, err := rp.opts.View()
@@ -244,10 +246,10 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, taken *sha
 		return err
 	}
 
-	note := blockstore.ExtentOwner{Ino: uint64(plan.Ino), Off: plan.Extent.Off, Time: int64(file.Mtime)}
+	owner := blockstore.ExtentOwner{Ino: uint64(plan.Ino), Off: plan.Extent.Off, Time: int64(file.Mtime)}
 	e := plan.Extent
 	if e.Location.IsStriped() { // there are too few peers for its stripe
-		return rp.rewritePiece(ctx, plan, note, file)
+		return rp.rewritePiece(ctx, plan, owner, file)
 	}
 
 	if rp.opts.Gate.isBeingReclaimed(ctx, plan) {
@@ -262,35 +264,35 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, taken *sha
 	if err != nil {
 		return err
 	}
-	if !plan.latePeer.IsZero() {
-		return rp.copyLate(ctx, plan, note, file, shared)
+	if !plan.farTarget.IsZero() {
+		return rp.copyLate(ctx, plan, owner, file, shared)
 	}
 
 	plan.Goal.Zones = file.Layout.Goal().Zones // the record may not have followed the layout yet
 	if err := rp.findRelief(plan); err != nil {
 		return err
 	}
-	have := e.Location.Peers
+	holders := e.Location.Peers
 	policy := rp.opts.Pick(file.Layout, e.Location.Peers)
 	plan.New = rp.sharingPeers(policy, plan, shared)
 	missing := plan.missingReplicas() - len(plan.New)
-	whole := plan.CoversExtent(shared)
+	coversExtent := plan.CoversExtent(shared)
 
 	// A store accepts only whole extents, so a piece of one is written as a new extent.
-	if !whole && len(plan.New) == 0 {
-		return rp.rewritePiece(ctx, plan, note, file)
+	if !coversExtent && len(plan.New) == 0 {
+		return rp.rewritePiece(ctx, plan, owner, file)
 	}
 
 	var picked []cluster.PeerID
-	if whole && missing > 0 {
+	if coversExtent && missing > 0 {
 		// Leave out peers that have, or had, a part of the extent for other files, because a store accepts an extent
 		// only once.
 		picked, _, err = policy.Pick(rp.targetMembers(plan), missing, e.Span.Count,
-			slices.Concat(have, PeersOf(shared), plan.Dropping, plan.useless))
+			slices.Concat(holders, PeersOf(shared), plan.Dropping, plan.useless))
 		switch {
 		case err == nil || len(plan.New) > 0:
 		case len(shared) > 0:
-			return rp.rewritePiece(ctx, plan, note, file)
+			return rp.rewritePiece(ctx, plan, owner, file)
 		default:
 			return err
 		}
@@ -300,14 +302,14 @@ func (rp *Repairer) copyReplicas(ctx context.Context, plan *CopyPlan, taken *sha
 		if err = rp.rate.Wait(ctx, e.Span.Bytes()); err != nil {
 			return err
 		}
-		if err = rp.opts.Pool.Copy(ctx, e.Span, note, e.Location, to); err == nil {
+		if err = rp.opts.Pool.Copy(ctx, e.Span, owner, e.Location, to); err == nil {
 			plan.New = append(plan.New, to)
 		}
 	}
 
 	if len(plan.New) == 0 { // err has the reason
 		if errors.Is(err, fault.Exist) { // an earlier try has left more of the extent there than the map shows
-			return rp.rewritePiece(ctx, plan, note, file)
+			return rp.rewritePiece(ctx, plan, owner, file)
 		}
 		return err
 	}
@@ -352,7 +354,7 @@ func (rp *Repairer) sharingPeers(policy placement.Policy, p *CopyPlan, shared []
 
 // rewritePiece writes a piece of an extent as new extents.
 func (rp *Repairer) rewritePiece(
-	ctx context.Context, plan *CopyPlan, note blockstore.ExtentOwner, file meta.Inode,
+	ctx context.Context, plan *CopyPlan, owner blockstore.ExtentOwner, file meta.Inode,
 ) error {
 	e := plan.Extent
 	if placement.RedundancyCheckerFor(rp.opts.Members()).NeedsDrained(file.Layout, e.Location) {
@@ -373,11 +375,11 @@ func (rp *Repairer) rewritePiece(
 		if len(picked) <= plan.Have {
 			return fault.New("raise", fault.NoSpace, "only %d peers can take a replica", len(picked))
 		}
-		plan.far = placement.RedundancyCheckerFor(rp.opts.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
+		plan.farHolders = placement.RedundancyCheckerFor(rp.opts.Members()).FarAmong(file.Layout.Goal(), e.Location.Far)
 		if plan.Repairable {
 			err = rp.skipFarPeers(plan, rp.targetMembers(plan))
 		} else { // only its layout has changed
-			err = rp.checkFarRoom(plan.far, e.Span.Count)
+			err = rp.checkFarRoom(plan.farHolders, e.Span.Count)
 		}
 		if err != nil {
 			return err
@@ -403,72 +405,73 @@ func (rp *Repairer) rewritePiece(
 		return err
 	}
 
-	note.Session = rp.Session()
+	owner.Session = rp.Session()
 	for _, run := range blocksOf(e).Minus(lost) {
 		part := partOf(e, run)
-		note.Off = part.Off
-		if err := rp.writePart(ctx, plan, data[part.Off-e.Off:part.End()-e.Off], part.Tail, note, file); err != nil {
+		owner.Off = part.Off
+		if err := rp.writePart(ctx, plan, data[part.Off-e.Off:part.End()-e.Off], part.Tail, owner, file); err != nil {
 			rp.Discard(plan)
 			return err
 		}
 	}
 	for _, run := range lost {
-		plan.lost = append(plan.lost, lostExtentPlaceholder(partOf(e, run), picked))
+		plan.lostExtents = append(plan.lostExtents, lostExtentPlaceholder(partOf(e, run), picked))
 	}
 	return nil
 }
 
-// checkRewrite returns an error unless new extents could be safer than the replicated piece of p. It sets p.far.
+// checkRewrite returns an error unless new extents could be safer than the replicated piece of p. It sets p.farHolders.
 func (rp *Repairer) checkRewrite(p *CopyPlan, layout placement.Layout) error {
 	members := rp.targetMembers(p)
-	have := p.Extent.Location.Peers
+	holders := p.Extent.Location.Peers
 	blocks := p.Extent.Span.Count
-	p.far = placement.RedundancyCheckerFor(members).FarAmong(p.Goal, have)
-	if !p.latePeer.IsZero() {
-		p.far = append(p.far, p.latePeer)
+	p.farHolders = placement.RedundancyCheckerFor(members).FarAmong(p.Goal, holders)
+	if !p.farTarget.IsZero() {
+		p.farHolders = append(p.farHolders, p.farTarget)
 		picked, _, _ := rp.opts.Pick(layout, nil).Pick(members, p.Want, blocks, nil)
-		if !rp.isSafer(p, append(picked, p.far...)) {
+		if !rp.isSafer(p, append(picked, p.farHolders...)) {
 			return fault.New("raise", fault.Unreachable, "fewer peers are available than it has now")
 		}
-		return rp.checkFarRoom(p.far, blocks)
+		return rp.checkFarRoom(p.farHolders, blocks)
 	}
-	if _, _, err := rp.opts.Pick(layout, have).Pick(members, 1, blocks, slices.Concat(have, p.useless)); err != nil {
+	if _, _, err := rp.opts.Pick(layout, holders).Pick(members, 1, blocks,
+		slices.Concat(holders, p.useless)); err != nil {
 		return err // there are only the peers that have it
 	}
 	return rp.skipFarPeers(p, members)
 }
 
-// skipFarPeers takes the peers out of p.far for which no repair waits. It returns an error if p must wait for the
-// others.
+// skipFarPeers takes the peers out of p.farHolders for which no repair waits. It returns an error if p must wait for
+// the others.
 func (rp *Repairer) skipFarPeers(p *CopyPlan, members cluster.View) error {
-	p.far = slices.DeleteFunc(p.far, func(id cluster.PeerID) bool {
+	p.farHolders = slices.DeleteFunc(p.farHolders, func(id cluster.PeerID) bool {
 		far := members.Find(id) // a full one would keep the near peers from their replicas for ever
 		return !far.Counts() || (far.Available() && placement.LacksRoom(far, p.Extent.Span.Bytes()))
 	})
-	if p.urgent && len(p.far) > 0 {
+	if p.skipFarCopies && len(p.farHolders) > 0 {
 		return errNeedsFarCopy
 	}
-	return rp.checkFarRoom(p.far, p.Extent.Span.Count)
+	return rp.checkFarRoom(p.farHolders, p.Extent.Span.Count)
 }
 
-// writePart writes the bytes at note.Off as new extents, and adds these to p.
+// writePart writes the bytes at owner.Off as new extents, and adds these to p.
 func (rp *Repairer) writePart(
-	ctx context.Context, p *CopyPlan, data []byte, tail uint16, note blockstore.ExtentOwner, file meta.Inode,
+	ctx context.Context, p *CopyPlan, data []byte, tail uint16, owner blockstore.ExtentOwner, file meta.Inode,
 ) error {
 	write := rp.opts.Pool.Write
 	if p.hasDeadHolder {
 		write = rp.opts.Pool.WriteKeepingFree
 	}
 
-	pieces, err := write(ctx, data, note, file.Layout)
+	pieces, err := write(ctx, data, owner, file.Layout)
 	if err == nil {
-		err = rp.CopyFar(ctx, pieces, note, p.far)
+		err = rp.CopyFar(ctx, pieces, owner, p.farHolders)
 	}
 	if err != nil {
 		return err
 	}
 
-	p.AddWritten(note.Session, pieces, note.Off, tail)
+	p.AddWritten(owner.Session, pieces, owner.Off, tail)
 	for _, piece := range pieces {
 		if !rp.isSafer(p, piece.Location.Peers) {
 			return fault.New("raise", fault.Unreachable, "a piece found no further peer")

@@ -18,8 +18,8 @@ const (
 
 // noRoomBackoff is the result of a walk that made no copy, because all peers that could take one were full.
 type noRoomBackoff struct {
-	room  int64 // see roomForCopies
-	until time.Time
+	roomBytes int64 // see roomForCopies
+	retryAt   time.Time
 }
 
 // restoreUnlessFull is restoreCopies, but repeats a useless walk only seldom, or when there is more room. A walk over 8
@@ -27,7 +27,7 @@ type noRoomBackoff struct {
 func (j *Jobs) restoreUnlessFull(ctx context.Context) (restored, left int, err error) {
 	began := time.Now()
 	room, roomErr := j.repairer.roomForCopies()
-	if roomErr == nil && room <= j.noRoom.room && began.Before(j.noRoom.until) {
+	if roomErr == nil && room <= j.noRoom.roomBytes && began.Before(j.noRoom.retryAt) {
 		return 0, 0, nil
 	}
 	restored, left, err = j.restoreCopies(ctx)

@@ -16,18 +16,18 @@ func (j *Jobs) copiesJob() job.Job {
 }
 
 // IsCopying reports whether this peer is making missing copies.
-func (j *Jobs) IsCopying() bool { return j.copying.Load() }
+func (j *Jobs) IsCopying() bool { return j.isCopying.Load() }
 
 // RepairDue reports whether copies are missing that can be made. Other work waits for them.
-func (j *Jobs) RepairDue() bool { return j.hooks.Safety().Repairable.Extents > 0 && !j.stuck.Load() }
+func (j *Jobs) RepairDue() bool { return j.hooks.Safety().Repairable.Extents > 0 && !j.isStuck.Load() }
 
 func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 	if j.hooks.Safety().Repairable.Extents == 0 {
 		return job.Done, nil
 	}
 
-	j.copying.Store(true)
-	defer j.copying.Store(false)
+	j.isCopying.Store(true)
+	defer j.isCopying.Store(false)
 	began := time.Now()
 	restored, left, err := j.restoreUnlessFull(ctx)
 	if restored == 0 && ctx.Err() != nil { // an interrupted walk does not show that the repair is stuck
@@ -39,7 +39,7 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 			"took", time.Since(began).Round(time.Millisecond), "err", err)
 	}
 
-	j.stuck.Store(restored == 0)
+	j.isStuck.Store(restored == 0)
 	j.mu.Lock()
 	stuck := j.episode.recordWalk(restored)
 	j.mu.Unlock()
@@ -57,8 +57,8 @@ func (j *Jobs) makeCopies(ctx context.Context) (job.StepResult, error) {
 // copies on that store were not counted, even if the restart came long before them. Such a failure does not mean that
 // the repair is stuck.
 func (j *Jobs) restoreCopies(ctx context.Context) (restored, left int, err error) {
-	since := j.repairer.opts.Pool.RestartMark()
-	restarted := func(p cluster.Peer) bool { return j.repairer.opts.Pool.RestartedSince(p.ID, since) }
+	restartMark := j.repairer.opts.Pool.RestartMark()
+	restarted := func(p cluster.Peer) bool { return j.repairer.opts.Pool.RestartedSince(p.ID, restartMark) }
 	restored, left, err = j.repairer.RestoreCopies(ctx)
 	if left == 0 || err != nil || !slices.ContainsFunc(j.repairer.opts.Members().Peers, restarted) {
 		return restored, left, err
@@ -96,23 +96,23 @@ func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 // that a short absence has left missing are not worth an event. Every peer keeps track, because any may lead at the
 // end.
 type repairEpisode struct {
-	counted   map[cluster.PeerID]bool // members at the last poll, and whether their replicas counted
-	running   bool
-	copied    int // extents that this peer has restored since no copy was missing
-	idleWalks int // walks in a row that restored nothing
+	countedMembers map[cluster.PeerID]bool // members at the last poll, and whether their replicas counted
+	isActive       bool
+	copiedExtents  int // extents that this peer has restored since no copy was missing
+	idleWalks      int // walks in a row that restored nothing
 }
 
-// stuckAfter is the number of useless walks after which a repair counts as stuck, and not only as disturbed.
-const stuckAfter = 3
+// idleWalksMax is the number of useless walks after which a repair counts as stuck, and not only as disturbed.
+const idleWalksMax = 3
 
 // recordWalk takes the result of a walk. It returns true once when a repair gets stuck.
 func (r *repairEpisode) recordWalk(restored int) (stuck bool) {
-	r.copied += restored
+	r.copiedExtents += restored
 	r.idleWalks++
-	if restored > 0 || !r.running {
+	if restored > 0 || !r.isActive {
 		r.idleWalks = 0
 	}
-	return r.idleWalks == stuckAfter
+	return r.idleWalks == idleWalksMax
 }
 
 // pollEnd takes the members, and a function that reports whether all copies exist. At the end of a repair it returns
@@ -121,24 +121,24 @@ func (r *repairEpisode) pollEnd(members []cluster.Peer, complete func() bool) (c
 	current := make(map[cluster.PeerID]bool, len(members))
 	for i := range members {
 		p := &members[i]
-		_, known := r.counted[p.ID]
+		_, known := r.countedMembers[p.ID]
 		current[p.ID] = p.Counts()
-		r.running = r.running || (!known && !p.Counts())
+		r.isActive = r.isActive || (!known && !p.Counts())
 	}
-	for id, counted := range r.counted {
-		r.running = r.running || (counted && !current[id])
+	for id, counted := range r.countedMembers {
+		r.isActive = r.isActive || (counted && !current[id])
 	}
-	r.counted = current
+	r.countedMembers = current
 
-	if (!r.running && r.copied == 0) || !complete() {
+	if (!r.isActive && r.copiedExtents == 0) || !complete() {
 		return 0
 	}
-	if r.running {
-		copied = r.copied
+	if r.isActive {
+		copied = r.copiedExtents
 	}
 
-	r.running = false
-	r.copied = 0
+	r.isActive = false
+	r.copiedExtents = 0
 	r.idleWalks = 0
 	return copied
 }

@@ -33,7 +33,7 @@ func TestWhichRepairsEndWithAnEvent(t *testing.T) {
 		{"it is removed", members(alive, alive), 0, false, 0},
 		{"its data is copied", members(alive, alive), 7, true, 7},
 	} {
-		r.copied += step.copied
+		r.copiedExtents += step.copied
 		if got := r.pollEnd(step.members, func() bool { return step.complete }); got != step.want {
 			t.Errorf("%s: %d, want %d", step.what, got, step.want)
 		}
@@ -41,7 +41,7 @@ func TestWhichRepairsEndWithAnEvent(t *testing.T) {
 }
 
 func TestAStuckRepairIsReportedOnce(t *testing.T) {
-	r := repairEpisode{running: true}
+	r := repairEpisode{isActive: true}
 	for i, raised := range []int{0, 0, 5, 0, 0, 0, 0, 0} {
 		if got := r.recordWalk(raised); got != (i == 5) {
 			t.Errorf("walk %d: %v", i, got)
@@ -56,7 +56,7 @@ func TestARepairThatLeavesCopiesMissingIsNotDone(t *testing.T) {
 		Safety: func() meta.SafetySummary { return meta.SafetySummary{Below: meta.DataAmount{Extents: 1, Blocks: 1}} },
 		Event:  func(kind, _ string, _ ...any) { kinds = append(kinds, kind) },
 	})
-	j.episode = repairEpisode{running: true, copied: 3}
+	j.episode = repairEpisode{isActive: true, copiedExtents: 3}
 	if _, err := j.reportEnd(t.Context()); err != nil || len(kinds) != 1 || kinds[0] != "repair stuck" {
 		t.Errorf("%q, %v", kinds, err)
 	}

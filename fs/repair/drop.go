@@ -15,56 +15,56 @@ type FreedBlockDeleter struct {
 	View  func() (*meta.MaintenanceQueryView, error)
 	Store blockstore.Store
 
-	deleted  uint64 // everything freed up to this index is deleted
-	synced   uint64 // up to this index the deletions are synced, too, so that a power cut does not undo them
-	unsynced bool   // blocks were deleted since the last sync
+	deletedIndex uint64 // everything freed up to this index is deleted
+	syncedIndex  uint64 // up to this index the deletions are synced, too, so that a power cut does not undo them
+	needsSync    bool   // blocks were deleted since the last sync
 }
 
-const dropSpans = 4096 // spans read at once
+const freedSpansPerRead = 4096 // spans read at once
 
 // DeleteFreed deletes the blocks freed up to the index released, which no reader on any mount needs any more. It
 // returns the index up to which the deletions are done and synced. Two passes must not overlap.
-func (d *FreedBlockDeleter) DeleteFreed(ctx context.Context, released uint64) (uint64, error) {
+func (d *FreedBlockDeleter) DeleteFreed(ctx context.Context, releasedIndex uint64) (uint64, error) {
 	v, err := d.View()
 	if err != nil {
-		return d.synced, err
+		return d.syncedIndex, err
 	}
 	defer v.Close()
 
-	until := min(released, v.Index())
+	targetIndex := min(releasedIndex, v.Index())
 	for {
-		list, err := v.FreedFor(d.Self, d.deleted, dropSpans)
+		list, err := v.FreedFor(d.Self, d.deletedIndex, freedSpansPerRead)
 		if err != nil {
-			return d.synced, err
+			return d.syncedIndex, err
 		}
 
-		last := until
+		lastIndex := targetIndex
 		var spans []blockstore.Span
 		for _, f := range list {
-			if f.Index > until {
+			if f.Index > targetIndex {
 				break
 			}
 			spans = append(spans, f.Spans...)
-			last = f.Index
+			lastIndex = f.Index
 		}
 
 		// Nothing is left to delete. The deletions are synced before the caller reports them.
 		if len(spans) == 0 {
-			if d.unsynced {
+			if d.needsSync {
 				if err := d.Store.Sync(ctx); err != nil {
-					return d.synced, err
+					return d.syncedIndex, err
 				}
 			}
-			d.unsynced = false
-			d.synced = max(d.synced, d.deleted, until)
-			d.deleted = d.synced
-			return d.synced, nil
+			d.needsSync = false
+			d.syncedIndex = max(d.syncedIndex, d.deletedIndex, targetIndex)
+			d.deletedIndex = d.syncedIndex
+			return d.syncedIndex, nil
 		}
 
 		if err := d.Store.Delete(ctx, spans...); err != nil {
-			return d.synced, err
+			return d.syncedIndex, err
 		}
-		d.deleted = last
-		d.unsynced = true
+		d.deletedIndex = lastIndex
+		d.needsSync = true
 	}
 }

@@ -84,7 +84,7 @@ func (r *DropRequest) hasEnoughRemaining() bool {
 // them has all blocks, apart from those that are bad everywhere. Bad copies are reported to their peers, which heal
 // them from the copies that are to go, or report the damage.
 func (d *ReplicaDropSafetyCheck) Check(ctx context.Context, list ...*DropRequest) {
-	since := d.Pool.RestartMark()
+	restartMark := d.Pool.RestartMark()
 	round := dropCheckRound{ReplicaDropSafetyCheck: d}
 	size := func(i int) int64 { // a peer reads the whole extent
 		return int64(max(list[i].Extent.Span.Count, list[i].Extent.Location.Blocks)) * blockstore.Size
@@ -101,7 +101,7 @@ func (d *ReplicaDropSafetyCheck) Check(ctx context.Context, list ...*DropRequest
 
 	for i, err := range d.Pool.SyncEach(ctx, peers) {
 		// A peer that has restarted since the verification may have lost unsynced copies.
-		if err == nil && !d.Pool.RestartedSince(peers[i], since) {
+		if err == nil && !d.Pool.RestartedSince(peers[i], restartMark) {
 			continue
 		}
 		err = fault.New("verify", fault.Unreachable, "%s could not sync its copies", d.peerName(peers[i]))
@@ -124,8 +124,8 @@ func (d *ReplicaDropSafetyCheck) peerName(id cluster.PeerID) string {
 // dropCheckRound is one call of Check.
 type dropCheckRound struct {
 	*ReplicaDropSafetyCheck
-	answers sync.Map // by peer and extent: many pieces may be in one extent, which is read once
-	silent  sync.Map // the errors of peers that are not asked again
+	answers    sync.Map // by peer and extent: many pieces may be in one extent, which is read once
+	peerErrors sync.Map // the errors of peers that are not asked again
 }
 
 // intactBlocks is PeerStores.IntactBlocks, which it calls once for each peer and extent.
@@ -147,7 +147,7 @@ func (c *dropCheckRound) intactBlocks(ctx context.Context, p cluster.PeerID, id 
 
 // badBlocks returns the blocks of e that a peer cannot read, and reports them to it.
 func (c *dropCheckRound) badBlocks(ctx context.Context, p cluster.PeerID, e extent.Extent) (blockset.Set, error) {
-	if err, silent := c.silent.Load(p); silent {
+	if err, silent := c.peerErrors.Load(p); silent {
 		return nil, err.(error)
 	}
 
@@ -155,7 +155,7 @@ func (c *dropCheckRound) badBlocks(ctx context.Context, p cluster.PeerID, e exte
 	good, err := c.intactBlocks(ctx, p, id)
 	if err != nil {
 		err = fault.New("verify", fault.Unreachable, "%s cannot verify its copies: %v", c.peerName(p), fault.Text(err))
-		c.silent.Store(p, err)
+		c.peerErrors.Store(p, err)
 		return nil, err
 	}
 	bad := blocksOf(e).Minus(good)
@@ -171,24 +171,24 @@ func (c *dropCheckRound) checkRequest(ctx context.Context, r *DropRequest) error
 	}
 
 	var bad blockset.Set // in some remaining copy
-	var unhealed error
+	var badCopyErr error
 	for _, p := range r.Stay {
-		lacks, err := c.badBlocks(ctx, p, r.extentHeldBy(p))
+		peerBadBlocks, err := c.badBlocks(ctx, p, r.extentHeldBy(p))
 		if err != nil {
 			return err
 		}
-		if len(lacks) > 0 {
-			bad = bad.Union(lacks)
-			unhealed = fault.New("verify", fault.Busy, "%s has a bad copy", c.peerName(p))
+		if len(peerBadBlocks) > 0 {
+			bad = bad.Union(peerBadBlocks)
+			badCopyErr = fault.New("verify", fault.Busy, "%s has a bad copy", c.peerName(p))
 		}
 	}
 
-	if unhealed == nil {
+	if badCopyErr == nil {
 		c.confirmLoss(r.Extent.Span, nil, false)
 		return nil
 	}
 	if len(r.Going) == 0 { // new extents replace others that could be read
-		return unhealed
+		return badCopyErr
 	}
 
 	// Blocks that no copy has are lost anyway, so they must not keep the other copies for ever.
@@ -196,7 +196,7 @@ func (c *dropCheckRound) checkRequest(ctx context.Context, r *DropRequest) error
 	if c.confirmLoss(r.Extent.Span, bad, lost) {
 		return nil
 	}
-	return cmp.Or(err, unhealed)
+	return cmp.Or(err, badCopyErr)
 }
 
 // isBadEverywhere reports whether the copies of r, even together, yield none of the given blocks.
@@ -216,9 +216,9 @@ func (c *dropCheckRound) isBadEverywhere(ctx context.Context, r *DropRequest, ba
 	}
 	// A shard may be rebuilt, and a sealed run may be put together from copies that have different bad blocks.
 	for _, run := range blocksToMend(bad, e) {
-		var got fetchedBlocks
-		_, err := fetchRun(ctx, c.Pool.ReadStored, e.Span.Extent, e.Location, e.Location, run, &got)
-		if err != nil || len(got.set) > 0 {
+		var fetched fetchedBlocks
+		_, err := fetchRun(ctx, c.Pool.ReadStored, e.Span.Extent, e.Location, e.Location, run, &fetched)
+		if err != nil || len(fetched.blocks) > 0 {
 			return false, err
 		}
 	}

@@ -62,26 +62,26 @@ func changesFile(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Cont
 // the syncs of the log.
 func (c *LostFileTailChecker) filterFiles(
 	list func(*meta.MaintenanceQueryView, meta.Ino, int) ([]meta.Ino, error), fn func(meta.Ino) (bool, error),
-) (chosen []meta.Ino, failed error) {
+) (matching []meta.Ino, firstErr error) {
 	for after := meta.Ino(0); ; {
 		v, err := c.View()
 		if err != nil {
-			return chosen, err
+			return matching, err
 		}
-		inos, err := list(v, after, verifyInos)
+		inos, err := list(v, after, filesPerView)
 		v.Close()
 		if err != nil || len(inos) == 0 {
-			return chosen, cmp.Or(err, failed)
+			return matching, cmp.Or(err, firstErr)
 		}
 
-		yes := make([]bool, len(inos))
+		matches := make([]bool, len(inos))
 		errs := make([]error, len(inos))
-		ForEachSized(len(inos), func(int) int64 { return 0 }, func(i int) { yes[i], errs[i] = fn(inos[i]) })
+		ForEachSized(len(inos), func(int) int64 { return 0 }, func(i int) { matches[i], errs[i] = fn(inos[i]) })
 		for i, ino := range inos {
 			after = ino
-			failed = cmp.Or(failed, errs[i])
-			if yes[i] {
-				chosen = append(chosen, ino)
+			firstErr = cmp.Or(firstErr, errs[i])
+			if matches[i] {
+				matching = append(matching, ino)
 			}
 		}
 	}
@@ -138,7 +138,7 @@ func (c *LostFileTailChecker) firstReports(ctx context.Context, f fileUnderTailC
 	}
 	found, err := c.checkPieces(ctx, f, check)
 	// With others, this peer's sync will make the commits stable, although an absent peer may have lost its pieces.
-	if err != nil || (len(found.missing) == 0 && !(found.writerEnded && found.others)) {
+	if err != nil || (len(found.missing) == 0 && !(found.writerEnded && found.othersHoldPieces)) {
 		return nil, err
 	}
 	if ops := c.reportOps(f, check, found); len(ops) > 0 {
@@ -176,11 +176,11 @@ func (c *LostFileTailChecker) emptyReport(
 
 // missingTailPieces are the result of looking for the pieces of a check in this peer's store.
 type missingTailPieces struct {
-	missing     []meta.InodeExtentPair
-	certain     bool // the missing pieces will not come back with a disk
-	others      bool // there are pieces that only other peers hold
-	more        bool // see meta.MaintenanceQueryView.CheckedPieces
-	writerEnded bool
+	missing          []meta.InodeExtentPair
+	lossIsCertain    bool // the missing pieces will not come back with a disk
+	othersHoldPieces bool // there are pieces that only other peers hold
+	hasMorePieces    bool // see meta.MaintenanceQueryView.CheckedPieces
+	writerEnded      bool
 }
 
 func (c *LostFileTailChecker) checkPieces(
@@ -194,7 +194,7 @@ func (c *LostFileTailChecker) checkPieces(
 	}
 
 	for _, m := range pieces {
-		found.others = found.others || !slices.Contains(m.Extent.Holders(), c.Self)
+		found.othersHoldPieces = found.othersHoldPieces || !slices.Contains(m.Extent.Holders(), c.Self)
 		if lost, err := hasLost(ctx, f.view, c.Store, c.Self, m.Extent); err != nil {
 			return found, err
 		} else if lost {
@@ -202,8 +202,8 @@ func (c *LostFileTailChecker) checkPieces(
 		}
 	}
 
-	found.more = more
-	found.certain = len(found.missing) == 0 || (wasWhole && c.Whole())
+	found.hasMorePieces = more
+	found.lossIsCertain = len(found.missing) == 0 || (wasWhole && c.Whole())
 	found.writerEnded, err = f.view.WriterEnded(check)
 	return found, err
 }
@@ -212,7 +212,7 @@ func (c *LostFileTailChecker) checkPieces(
 func (c *LostFileTailChecker) reportOps(
 	f fileUnderTailCheck, check meta.PowerCutTailCheck, found missingTailPieces,
 ) (ops []meta.Op) {
-	if !found.certain {
+	if !found.lossIsCertain {
 		return nil
 	}
 
@@ -228,7 +228,7 @@ func (c *LostFileTailChecker) reportOps(
 	}
 
 	op := c.emptyReport(f, check)
-	op.Final = len(found.missing) == 0 && !found.more
+	op.Final = len(found.missing) == 0 && !found.hasMorePieces
 	if op.Final {
 		return []meta.Op{op}
 	}
@@ -237,7 +237,7 @@ func (c *LostFileTailChecker) reportOps(
 		for part := range slices.Chunk(unreported[op.In], meta.ReportMax) {
 			// After several ops the peer looks again, because it may have become the last holder in an earlier one.
 			op.Missing = part
-			op.Final = len(part) == len(found.missing) && !found.more
+			op.Final = len(part) == len(found.missing) && !found.hasMorePieces
 			ops = append(ops, op)
 		}
 	}

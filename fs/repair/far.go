@@ -28,8 +28,8 @@ var errNeedsFarCopy = fault.New("raise", fault.Busy, "it must be sent to a far p
 type farCopyThrottle struct {
 	rate job.RateLimiter
 	// The bytes on their way are limited too, so that no queue grows if the link is slower than the rate.
-	window  int64
-	sending *semaphore.Weighted
+	inFlightBytesMax int64
+	inFlightBytes    *semaphore.Weighted
 }
 
 // farCopyThrottlesByPeer has the link of each far peer. The zero value is ready, and safe for concurrent use.
@@ -46,8 +46,8 @@ func (f *farCopyThrottlesByPeer) throttleFor(p *cluster.Peer) *farCopyThrottle {
 	}
 	if l := f.byPeer[p.ID]; l == nil || l.rate.Limit != p.CopyLater {
 		window := p.CopyLater / 4
-		f.byPeer[p.ID] = &farCopyThrottle{rate: job.RateLimiter{Limit: p.CopyLater}, window: window,
-			sending: semaphore.NewWeighted(window)}
+		f.byPeer[p.ID] = &farCopyThrottle{rate: job.RateLimiter{Limit: p.CopyLater}, inFlightBytesMax: window,
+			inFlightBytes: semaphore.NewWeighted(window)}
 	}
 	return f.byPeer[p.ID]
 }
@@ -60,13 +60,13 @@ func (rp *Repairer) sendToFar(ctx context.Context, request pool.CopyRequest, to 
 		return awayOrFullError(to)
 	}
 
-	link := rp.farLinks.throttleFor(p)
-	weight := min(request.Span.Bytes(), link.window)
-	if err := link.sending.Acquire(ctx, weight); err != nil {
+	throttle := rp.farThrottles.throttleFor(p)
+	weight := min(request.Span.Bytes(), throttle.inFlightBytesMax)
+	if err := throttle.inFlightBytes.Acquire(ctx, weight); err != nil {
 		return err
 	}
-	defer link.sending.Release(weight)
-	if err := link.rate.Wait(ctx, request.Span.Bytes()); err != nil {
+	defer throttle.inFlightBytes.Release(weight)
+	if err := throttle.rate.Wait(ctx, request.Span.Bytes()); err != nil {
 		return err
 	}
 	return rp.opts.Pool.Copy(ctx, request.Span, request.Note, request.From, to)
@@ -99,16 +99,16 @@ func (rp *Repairer) FarHolders(layout placement.Layout, old extent.Map) ([]clust
 // CopyFar copies new extents to far peers, syncs them there, and adds these peers to their locations. If it fails, it
 // deletes the extents on all peers.
 func (rp *Repairer) CopyFar(
-	ctx context.Context, pieces []pool.WrittenExtent, note blockstore.ExtentOwner, far []cluster.PeerID,
+	ctx context.Context, pieces []pool.WrittenExtent, owner blockstore.ExtentOwner, far []cluster.PeerID,
 ) error {
 	if len(far) == 0 {
 		return nil
 	}
-	since := rp.opts.Pool.RestartMark()
+	restartMark := rp.opts.Pool.RestartMark()
 	errs := make([]error, len(pieces))
 	ForEachSized(len(pieces), func(i int) int64 { return pieces[i].Span.Bytes() }, func(i int) {
 		piece := &pieces[i]
-		request := pool.CopyRequest{Span: piece.Span, Note: note, From: piece.Location}
+		request := pool.CopyRequest{Span: piece.Span, Note: owner, From: piece.Location}
 		request.Note.Off += piece.Off
 		for _, id := range Without(far, piece.Location.Peers) {
 			errs[i] = errors.Join(errs[i], rp.sendToFar(ctx, request, id))
@@ -116,7 +116,7 @@ func (rp *Repairer) CopyFar(
 		}
 	})
 
-	err := errors.Join(append(errs, rp.syncFar(ctx, far, since))...)
+	err := errors.Join(append(errs, rp.syncFar(ctx, far, restartMark))...)
 	if err != nil {
 		for _, x := range pieces {
 			rp.opts.Pool.DeleteLater(x.Span, x.Location.Peers...)
@@ -125,26 +125,26 @@ func (rp *Repairer) CopyFar(
 	return err
 }
 
-// copyLate is copyReplicas for the replica of the far peer p.latePeer.
+// copyLate is copyReplicas for the replica of the far peer p.farTarget.
 func (rp *Repairer) copyLate(
-	ctx context.Context, p *CopyPlan, note blockstore.ExtentOwner, file meta.Inode, shared []meta.PeerBlocks,
+	ctx context.Context, p *CopyPlan, owner blockstore.ExtentOwner, file meta.Inode, shared []meta.PeerBlocks,
 ) error {
 	e := p.Extent
-	switch i := slices.Index(PeersOf(shared), p.latePeer); {
+	switch i := slices.Index(PeersOf(shared), p.farTarget); {
 	case i >= 0 && len(blocksOf(e).Minus(shared[i].Blocks)) == 0: // it has them for another file
 	case i >= 0 || !p.CoversExtent(shared):
-		return rp.rewritePiece(ctx, p, note, file)
-	case slices.Contains(p.Dropping, p.latePeer):
-		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.latePeer.Short())
+		return rp.rewritePiece(ctx, p, owner, file)
+	case slices.Contains(p.Dropping, p.farTarget):
+		return fault.New("far copy", fault.Busy, "%s must first delete an earlier copy", p.farTarget.Short())
 	default:
-		err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: note, From: e.Location}, p.latePeer)
+		err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: owner, From: e.Location}, p.farTarget)
 		if errors.Is(err, fault.Exist) { // see copyReplicas
-			return rp.rewritePiece(ctx, p, note, file)
+			return rp.rewritePiece(ctx, p, owner, file)
 		} else if err != nil {
 			return err
 		}
 	}
-	p.New = []cluster.PeerID{p.latePeer}
+	p.New = []cluster.PeerID{p.farTarget}
 	rp.addNewHolders(p)
 	return nil
 }
@@ -171,22 +171,22 @@ func (rp *Repairer) StripeHolders(
 
 // SendStripe copies the data shards of a stripe to far peers, and syncs them there.
 func (rp *Repairer) SendStripe(
-	ctx context.Context, s *meta.Stripe, note blockstore.ExtentOwner, far ...cluster.PeerID,
+	ctx context.Context, s *meta.Stripe, owner blockstore.ExtentOwner, far ...cluster.PeerID,
 ) error {
-	since := rp.opts.Pool.RestartMark()
+	restartMark := rp.opts.Pool.RestartMark()
 	for _, id := range far {
 		for i := range int(s.Data) {
 			e := s.Shard(i)
-			if err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: note, From: e.Location}, id); err != nil {
+			if err := rp.sendToFar(ctx, pool.CopyRequest{Span: e.Span, Note: owner, From: e.Location}, id); err != nil {
 				return err
 			}
 		}
 	}
-	return rp.syncFar(ctx, far, since)
+	return rp.syncFar(ctx, far, restartMark)
 }
 
-func (rp *Repairer) syncFar(ctx context.Context, far []cluster.PeerID, since uint64) error {
-	for id, synced := range rp.Sync(ctx, []CopyPlan{{New: far}}, since) {
+func (rp *Repairer) syncFar(ctx context.Context, far []cluster.PeerID, restartMark uint64) error {
+	for id, synced := range rp.Sync(ctx, []CopyPlan{{New: far}}, restartMark) {
 		if !synced {
 			return fault.New("far copy", fault.Unreachable, "%s could not sync it", id.Short())
 		}
@@ -215,8 +215,8 @@ func (rp *Repairer) copyStripe(ctx context.Context, id blockstore.ID, to cluster
 	if len(p.Dropping) > 0 || slices.Contains(s.Peers, to) {
 		return fault.New("far copy", fault.Busy, "%s must first give up its shard", to.Short())
 	}
-	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()} // see copyShard
-	if err = rp.SendStripe(ctx, &s, note, to); err == nil {
+	owner := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()} // see copyShard
+	if err = rp.SendStripe(ctx, &s, owner, to); err == nil {
 		_, err = rp.opts.Propose(ctx, meta.AddFarShards{Stripe: id, Peer: to})
 	}
 	return err

@@ -15,33 +15,33 @@ import (
 func (j *Jobs) farOnlyJob() job.Job {
 	return job.Job{Name: "old bytes of far states", Failure: "old bytes of far states stay on the near peers",
 		Level: level.Programs, Every: time.Second, Pause: time.Second, PauseMax: time.Minute,
-		Begin: j.Late.shadows.MarkAll, Step: func(ctx context.Context) (job.StepResult, error) {
-			err := j.repairer.keepFarOnly(ctx, &j.Late.shadows)
+		Begin: j.Late.changedShadows.MarkAll, Step: func(ctx context.Context) (job.StepResult, error) {
+			err := j.repairer.keepFarOnly(ctx, &j.Late.changedShadows)
 			if err != nil {
-				j.Late.shadows.MarkAll()
+				j.Late.changedShadows.MarkAll()
 			}
 			return stepResult(err)
 		}}
 }
 
 func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.ExtentScanCursor]) error {
-	places, everything := changed.Take(compareCursors)
-	for chunk := range slices.Chunk(places, meta.FarOnlyMax) {
+	positions, scanAll := changed.Take(compareCursors)
+	for chunk := range slices.Chunk(positions, meta.FarOnlyMax) {
 		if err := rp.proposeFarOnly(ctx, func(*meta.MaintenanceQueryView) ([]meta.ExtentScanCursor, error) {
 			return chunk, nil
 		}); err != nil {
 			return err
 		}
 	}
-	for pos := (meta.ExtentScanCursor{}); everything; {
-		everything = false
+	for pos := (meta.ExtentScanCursor{}); scanAll; {
+		scanAll = false
 		if err := rp.proposeFarOnly(ctx, func(v *meta.MaintenanceQueryView) ([]meta.ExtentScanCursor, error) {
-			some, err := v.ShadowRecordCursors(pos)
-			if len(some) > 0 {
-				pos = some[len(some)-1]
-				everything = true
+			positions, err := v.ShadowRecordCursors(pos)
+			if len(positions) > 0 {
+				pos = positions[len(positions)-1]
+				scanAll = true
 			}
-			return some, err
+			return positions, err
 		}); err != nil {
 			return err
 		}
@@ -59,14 +59,14 @@ func (rp *Repairer) proposeFarOnly(
 		return err
 	}
 
-	var places []meta.ExtentScanCursor
+	var positions []meta.ExtentScanCursor
 	var op meta.KeepFarOnly
 	f, err := v.FarStates()
 	if err == nil && f.Last != 0 {
-		places, err = find(v)
+		positions, err = find(v)
 	}
-	if err == nil && len(places) > 0 {
-		op, err = v.PlanFarOnly(places)
+	if err == nil && len(positions) > 0 {
+		op, err = v.PlanFarOnly(positions)
 	}
 	v.Close()
 	if err != nil {

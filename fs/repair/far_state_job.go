@@ -53,14 +53,14 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 	if states.Current || (!states.Wanted && time.Since(time.Unix(0, int64(states.Last))).Abs() < farStateInterval) {
 		return nil
 	}
-	far := AvailablePeers(members, placement.RedundancyCheckerFor(members).FarMembers())
+	farPeers := AvailablePeers(members, placement.RedundancyCheckerFor(members).FarMembers())
 	switch s := states.Unfinished(); {
-	case len(far) == 0 || (s == nil && len(states.List) > 1):
+	case len(farPeers) == 0 || (s == nil && len(states.List) > 1):
 		return nil
 	case s != nil:
 		// A state that cannot arrive makes way, because the files that hinder it may have been deleted since.
-		progresses := func(id cluster.PeerID) bool { return j.Late.forPeer(id).stalled.Load() != s.Number }
-		if lacking := slices.DeleteFunc(far, s.IsCompleteOn); len(lacking) == 0 ||
+		progresses := func(id cluster.PeerID) bool { return j.Late.forPeer(id).stalledSnapshot.Load() != s.Number }
+		if lacking := slices.DeleteFunc(farPeers, s.IsCompleteOn); len(lacking) == 0 ||
 			slices.ContainsFunc(lacking, progresses) {
 			return nil
 		}
@@ -172,7 +172,7 @@ func (j *Jobs) recordFarStateArrival(ctx context.Context, id cluster.PeerID) err
 			return err
 		}
 		if step == meta.FarArrived { // the log notes a lost copy only from FarStored on
-			if still, _, err := j.repairer.storedFarState(id); still != number {
+			if stillStored, _, err := j.repairer.storedFarState(id); stillStored != number {
 				return err
 			}
 		}

@@ -43,9 +43,9 @@ type HealStats struct {
 
 // noteRot records whether only a read can clear a suspect. Known rot stays so while its disk is away.
 func (s *suspectExtent) noteRot(health blockstore.ExtentHealth) {
-	s.rotten = len(health.Bad) > 0 || s.found == Rotten
-	if s.rotten && s.found == Missing {
-		s.found = Rotten
+	s.mayBeRotten = len(health.Bad) > 0 || s.reportedState == Rotten
+	if s.mayBeRotten && s.reportedState == Missing {
+		s.reportedState = Rotten
 	}
 }
 
@@ -56,7 +56,7 @@ func (lrr *LocalReplicaRepairer) reportBadReplica(
 	lrr.mu.Lock()
 	s.noteRot(health)
 	lrr.mu.Unlock()
-	if s.found != "" {
+	if s.reportedState != "" {
 		return
 	}
 
@@ -65,11 +65,11 @@ func (lrr *LocalReplicaRepairer) reportBadReplica(
 		state = Rotten
 	}
 	lrr.mu.Lock()
-	s.found = state
+	s.reportedState = state
 	if state == Rotten {
-		lrr.counts.Rotten++
+		lrr.stats.Rotten++
 	} else {
-		lrr.counts.Missing++
+		lrr.stats.Missing++
 	}
 	lrr.mu.Unlock()
 	lrr.emitFinding(s, state, pieces, bad)
@@ -77,14 +77,17 @@ func (lrr *LocalReplicaRepairer) reportBadReplica(
 
 // noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those that are gone, and
 // counts its share of them. The others are on peers that do not answer.
-func (lrr *LocalReplicaRepairer) noteUnreadable(s *suspectExtent, e extent.Extent, bad, gone, away blockset.Set) {
+func (lrr *LocalReplicaRepairer) noteUnreadable(
+	s *suspectExtent, e extent.Extent, bad, lostBlocks, unreachableBlocks blockset.Set,
+) {
 	if lrr.countedByOthers(e) {
-		gone = nil
+		lostBlocks = nil
 	}
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
-	s.lacked = bad
-	s.unreadable = int64(gone.Len())*blockstore.Size/int64(len(e.Holders())) + int64(away.Len())*blockstore.Size
+	s.lastBadBlocks = bad
+	s.unreadableBytes = int64(lostBlocks.Len())*blockstore.Size/int64(len(e.Holders())) +
+		int64(unreachableBlocks.Len())*blockstore.Size
 }
 
 // countedByOthers reports whether e is parity, and the peers of all data shards are there to count their own losses.
@@ -98,41 +101,43 @@ func (lrr *LocalReplicaRepairer) countedByOthers(e extent.Extent) bool {
 }
 
 // reportDamage notes that blocks are lost everywhere, and reports that once.
-func (lrr *LocalReplicaRepairer) reportDamage(s *suspectExtent, pieces []meta.InodeExtentPair, gone blockset.Set) {
+func (lrr *LocalReplicaRepairer) reportDamage(
+	s *suspectExtent, pieces []meta.InodeExtentPair, lostBlocks blockset.Set,
+) {
 	var list []BadReplicaEvent
 	for _, k := range pieces {
-		for _, r := range gone.Intersect(blocksOf(k.Extent)) {
+		for _, r := range lostBlocks.Intersect(blocksOf(k.Extent)) {
 			list = append(list, BadReplicaEvent{State: Damaged, Ino: k.Ino, Extent: s.id, Blocks: r.End - r.First,
 				Off: k.Extent.Off + int64(r.First-k.Extent.Span.First)*blockstore.Size})
 		}
 	}
 
 	lrr.mu.Lock()
-	first := len(s.damaged) == 0
-	s.damaged = list
-	s.goneAt = lrr.now()
-	if !slices.Equal(s.gone, gone) {
-		s.gone = gone
-		s.goneSince = s.goneAt
+	isFirstReport := len(s.damageEvents) == 0
+	s.damageEvents = list
+	s.lossLastSeen = lrr.now()
+	if !slices.Equal(s.lostBlocks, lostBlocks) {
+		s.lostBlocks = lostBlocks
+		s.lossFirstSeen = s.lossLastSeen
 	}
 	lrr.mu.Unlock()
-	if first {
-		lrr.emitFinding(s, Damaged, pieces, gone)
+	if isFirstReport {
+		lrr.emitFinding(s, Damaged, pieces, lostBlocks)
 	}
 }
 
 func (lrr *LocalReplicaRepairer) emitFinding(
 	s *suspectExtent, state BadReplicaState, pieces []meta.InodeExtentPair, bad blockset.Set,
 ) {
-	if s.old || (s.recounted && s.found != Rotten) { // there may be millions
+	if s.countedBefore || (s.inRecount && s.reportedState != Rotten) { // there may be millions
 		return
 	}
 
 	f := BadReplicaEvent{State: state, Ino: s.ino, Extent: s.id, Blocks: bad.Len()}
 	for _, k := range pieces {
-		if here := bad.Intersect(blocksOf(k.Extent)); len(here) > 0 {
+		if badInPiece := bad.Intersect(blocksOf(k.Extent)); len(badInPiece) > 0 {
 			f.Ino = k.Ino
-			f.Off = k.Extent.Off + int64(here[0].First-k.Extent.Span.First)*blockstore.Size
+			f.Off = k.Extent.Off + int64(badInPiece[0].First-k.Extent.Span.First)*blockstore.Size
 			break
 		}
 	}

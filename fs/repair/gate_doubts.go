@@ -14,46 +14,47 @@ const lossStaleAfter = 24 * time.Hour
 
 // suspectedLoss is the finding that some blocks of a span are bad everywhere.
 type suspectedLoss struct {
-	blocks uint32
-	since  time.Time
+	blocks    uint32
+	firstSeen time.Time
 }
 
 // suspectedLosses remembers findings until they are repeated. A walk over a large loss repeats them only in its next
 // pass, so the first ones stay until then. Other work repeats its findings soon, and needs only the latest ones.
 type suspectedLosses struct {
-	first, latest map[blockstore.Span]suspectedLoss
-	admitted      time.Time // of the newest loss in first
+	earliestFindings, latestFindings map[blockstore.Span]suspectedLoss
+	lastAdmittedAt                   time.Time // of the newest loss in first
 }
 
 func (l *suspectedLosses) forget(s blockstore.Span) {
-	delete(l.first, s)
-	delete(l.latest, s)
+	delete(l.earliestFindings, s)
+	delete(l.latestFindings, s)
 }
 
 // confirm records a finding, and reports whether the same one was made at least minAge ago.
 func (l *suspectedLosses) confirm(s blockstore.Span, blocks uint32, minAge time.Duration) bool {
-	found, known := l.first[s]
+	finding, known := l.earliestFindings[s]
 	if !known {
-		found = l.latest[s]
+		finding = l.latestFindings[s]
 	}
-	if found.blocks != blocks {
-		found = suspectedLoss{blocks, time.Now()}
+	if finding.blocks != blocks {
+		finding = suspectedLoss{blocks, time.Now()}
 	}
 
 	l.forget(s)
-	if l.first == nil || (time.Since(l.admitted) > lossStaleAfter && suspectedLossesMax.Full(len(l.first))) {
-		l.first = map[blockstore.Span]suspectedLoss{}
+	if l.earliestFindings == nil ||
+		(time.Since(l.lastAdmittedAt) > lossStaleAfter && suspectedLossesMax.Full(len(l.earliestFindings))) {
+		l.earliestFindings = map[blockstore.Span]suspectedLoss{}
 	}
-	confirmed := time.Since(found.since) >= minAge
-	if !confirmed && !suspectedLossesMax.Full(len(l.first)) {
-		l.first[s] = found
-		l.admitted = time.Now()
+	confirmed := time.Since(finding.firstSeen) >= minAge
+	if !confirmed && !suspectedLossesMax.Full(len(l.earliestFindings)) {
+		l.earliestFindings[s] = finding
+		l.lastAdmittedAt = time.Now()
 		return false
 	}
 
-	if l.latest == nil || suspectedLossesMax.Full(len(l.latest)) {
-		l.latest = map[blockstore.Span]suspectedLoss{}
+	if l.latestFindings == nil || suspectedLossesMax.Full(len(l.latestFindings)) {
+		l.latestFindings = map[blockstore.Span]suspectedLoss{}
 	}
-	l.latest[s] = found
+	l.latestFindings[s] = finding
 	return confirmed
 }

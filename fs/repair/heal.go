@@ -76,12 +76,12 @@ type LocalReplicaRepairer struct {
 	// good replica left. Of the overflow, it hears only of newly found rot. It may be nil.
 	Told func(BadReplicaEvent)
 
-	reading  sync.Mutex // held while a view is read; never together with mu
+	viewMu   sync.Mutex // held while a view is read; never together with mu
 	mu       sync.Mutex
 	suspects map[blockstore.ID]*suspectExtent
 	overflow healQueueOverflow
-	counts   HealStats
-	kick     chan struct{}
+	stats    HealStats
+	wake     chan struct{}
 	lastWalk time.Time // time of the last walk over all extents
 
 	fullUntil time.Time // see fullDuration
@@ -89,37 +89,37 @@ type LocalReplicaRepairer struct {
 
 // suspectExtent is an extent that may be bad in this store.
 type suspectExtent struct {
-	id                blockstore.ID
-	ino               meta.Ino               // 0 if it is unknown
-	searched          bool                   // a walk over all maps has found ino
-	filePieces        []meta.InodeExtentPair // its pieces in the file located, on any peers
-	located           meta.Ino
-	recounted         bool         // it belongs to a recount, and not to the table
-	old               bool         // it was counted as bad before that recount
-	lacked            blockset.Set // its bad blocks at the last try; nil after a new report
-	rotten            bool         // the store may have bad blocks of it
-	due               time.Time
-	tries             int
-	missing           bool            // the store is known to lack it, even before the first check
-	found             BadReplicaState // "" before the first finding
-	damaged           []BadReplicaEvent
-	gone              blockset.Set // the blocks of damaged
-	goneAt, goneSince time.Time    // the last and the first try that found exactly these
+	id                          blockstore.ID
+	ino                         meta.Ino               // 0 if it is unknown
+	foundByWalk                 bool                   // a walk over all maps has found ino
+	filePieces                  []meta.InodeExtentPair // its pieces in the file located, on any peers
+	locatedIn                   meta.Ino
+	inRecount                   bool         // it belongs to a recount, and not to the table
+	countedBefore               bool         // it was counted as bad before that recount
+	lastBadBlocks               blockset.Set // its bad blocks at the last try; nil after a new report
+	mayBeRotten                 bool         // the store may have bad blocks of it
+	nextTryAt                   time.Time
+	tries                       int
+	knownMissing                bool            // the store is known to lack it, even before the first check
+	reportedState               BadReplicaState // "" before the first finding
+	damageEvents                []BadReplicaEvent
+	lostBlocks                  blockset.Set // the blocks of damaged
+	lossLastSeen, lossFirstSeen time.Time    // the last and the first try that found exactly these
 	// Its bytes that no peer could supply at the last try. Peers that all lack the same bytes share them.
-	unreadable int64
-	share      int64 // the estimate of unreadable for a missing replica, until its first try
+	unreadableBytes     int64
+	estimatedUnreadable int64 // the estimate of unreadable for a missing replica, until its first try
 }
 
 // healOutcome is the result of one check of a suspect.
 type healOutcome int
 
 const (
-	dismissed healOutcome = iota // the replica is good, or nobody needs it
-	mended
-	retired
-	retryLater  // it must be tried again later
-	damaged     // it needs another replica that is not there now
-	fileUnknown // the file is not known yet
+	outcomeDismissed healOutcome = iota // the replica is good, or nobody needs it
+	outcomeMended
+	outcomeRetired
+	outcomeRetryLater  // it must be tried again later
+	outcomeDamaged     // it needs another replica that is not there now
+	outcomeFileUnknown // the file is not known yet
 )
 
 // Suspect requests a check of an extent. ino is its file, or 0 if that is unknown. It never blocks.
@@ -131,12 +131,12 @@ func (lrr *LocalReplicaRepairer) Suspect(id blockstore.ID, ino meta.Ino) {
 // it at once.
 func (lrr *LocalReplicaRepairer) SuspectMissing(k meta.InodeExtentPair) {
 	s := newSuspect(k)
-	s.missing = true
+	s.knownMissing = true
 	if k.Ino != meta.Striped {
 		holders := k.Extent.Holders()
-		counting := slices.DeleteFunc(LivingPeers(lrr.Members()),
+		livingHolders := slices.DeleteFunc(LivingPeers(lrr.Members()),
 			func(id cluster.PeerID) bool { return !slices.Contains(holders, id) })
-		s.share = k.Extent.Span.Bytes() / int64(max(1, len(counting)))
+		s.estimatedUnreadable = k.Extent.Span.Bytes() / int64(max(1, len(livingHolders)))
 	}
 	lrr.addSuspect(s)
 }
@@ -146,15 +146,15 @@ func (lrr *LocalReplicaRepairer) SuspectMissing(k meta.InodeExtentPair) {
 func (lrr *LocalReplicaRepairer) IsSuspect(id blockstore.ID) bool {
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
-	return lrr.suspects[id] != nil || lrr.overflow.marked.needsRead(id)
+	return lrr.suspects[id] != nil || lrr.overflow.marks.needsRead(id)
 }
 
 // RottenBlocks returns the blocks of a rotten extent that were bad at the last try, unless it was reported again since.
 func (lrr *LocalReplicaRepairer) RottenBlocks(id blockstore.ID) blockset.Set {
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
-	if s := lrr.suspects[id]; s != nil && s.rotten {
-		return s.lacked
+	if s := lrr.suspects[id]; s != nil && s.mayBeRotten {
+		return s.lastBadBlocks
 	}
 	return nil
 }
@@ -163,8 +163,8 @@ func (lrr *LocalReplicaRepairer) RottenBlocks(id blockstore.ID) blockset.Set {
 func (lrr *LocalReplicaRepairer) LostBlocks(id blockstore.ID, minGap time.Duration) blockset.Set {
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
-	if s := lrr.suspects[id]; s != nil && s.goneAt.Sub(s.goneSince) >= minGap {
-		return s.gone
+	if s := lrr.suspects[id]; s != nil && s.lossLastSeen.Sub(s.lossFirstSeen) >= minGap {
+		return s.lostBlocks
 	}
 	return nil
 }
@@ -174,8 +174,8 @@ func (lrr *LocalReplicaRepairer) addSuspect(s *suspectExtent) {
 	defer lrr.mu.Unlock()
 	lrr.initLocked()
 	if known := lrr.suspects[s.id]; known != nil {
-		if !s.missing {
-			known.lacked = nil
+		if !s.knownMissing {
+			known.lastBadBlocks = nil
 		}
 		return
 	}
@@ -183,14 +183,14 @@ func (lrr *LocalReplicaRepairer) addSuspect(s *suspectExtent) {
 	n := len(lrr.suspects)
 
 	// Missing extents may come in millions, so they leave room in the table for other reports.
-	if suspectsMax.Full(n) || (s.missing && (unhealedMax.Full(n) || lrr.overflow.marked.isCounted(s.id))) {
+	if suspectsMax.Full(n) || (s.knownMissing && (unhealedMax.Full(n) || lrr.overflow.marks.isCounted(s.id))) {
 		lrr.moveToOverflowLocked(s)
 		return
 	}
 
-	s.due = lrr.now()
+	s.nextTryAt = lrr.now()
 	lrr.suspects[s.id] = s
-	clock.Wake(lrr.kick)
+	clock.Wake(lrr.wake)
 }
 
 // Retry makes all suspects due, because a peer that may have their blocks is back.
@@ -199,16 +199,16 @@ func (lrr *LocalReplicaRepairer) Retry() {
 	defer lrr.mu.Unlock()
 	lrr.initLocked()
 	for _, s := range lrr.suspects {
-		s.due = lrr.now()
+		s.nextTryAt = lrr.now()
 	}
-	lrr.overflow.changed = lrr.overflow.marked != nil
+	lrr.overflow.needsRecount = lrr.overflow.marks != nil
 	lrr.fullUntil = time.Time{}
-	clock.Wake(lrr.kick)
+	clock.Wake(lrr.wake)
 }
 
 func (lrr *LocalReplicaRepairer) initLocked() {
-	if lrr.kick == nil {
-		lrr.kick = make(chan struct{}, 1)
+	if lrr.wake == nil {
+		lrr.wake = make(chan struct{}, 1)
 		lrr.suspects = map[blockstore.ID]*suspectExtent{}
 	}
 }
@@ -224,16 +224,16 @@ func (lrr *LocalReplicaRepairer) now() time.Time {
 func (lrr *LocalReplicaRepairer) Stats() HealStats {
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
-	c := lrr.counts
+	c := lrr.stats
 	sum := lrr.overflow.count
 	for _, s := range lrr.suspects {
-		if !lrr.overflow.marked.has(s.id, s.suspicionReason()) {
+		if !lrr.overflow.marks.has(s.id, s.suspicionReason()) {
 			sum.add(s)
 		}
 	}
 	c.Waiting = sum.waiting
 	c.Damaged = sum.damaged
-	c.UnreadableBytes = sum.unreadable
+	c.UnreadableBytes = sum.unreadableBytes
 	return c
 }
 
@@ -243,11 +243,11 @@ func (lrr *LocalReplicaRepairer) Pending() (n int) {
 	defer lrr.mu.Unlock()
 	overflow := &lrr.overflow
 	n = overflow.count.waiting - overflow.count.damaged
-	if (overflow.marked != nil && overflow.changed) || (overflow.walk != nil && overflow.walk.changed) {
+	if (overflow.marks != nil && overflow.needsRecount) || (overflow.recount != nil && overflow.recount.followsChange) {
 		n = max(n, 1) // unchecked reports are not counted
 	}
 	for _, s := range lrr.suspects {
-		if len(s.damaged) == 0 {
+		if len(s.damageEvents) == 0 {
 			n++
 		}
 	}
@@ -270,7 +270,7 @@ func (lrr *LocalReplicaRepairer) Run(ctx context.Context) error {
 		if len(list) > 0 {
 			if err := lrr.healSuspects(ctx, list, lrr.recordOutcome); err != nil {
 				for _, s := range list {
-					lrr.recordOutcome(s, retryLater, err)
+					lrr.recordOutcome(s, outcomeRetryLater, err)
 				}
 			}
 		}
@@ -280,7 +280,7 @@ func (lrr *LocalReplicaRepairer) Run(ctx context.Context) error {
 		} else if len(list) == 0 {
 			select {
 			case <-ctx.Done():
-			case <-lrr.kick:
+			case <-lrr.wake:
 			case <-after(min(wait, recountWait)):
 			}
 		}
@@ -297,9 +297,9 @@ func (lrr *LocalReplicaRepairer) dueSuspects() (list []*suspectExtent, wait time
 	wait = time.Minute
 	var urgent []*suspectExtent
 	for _, s := range lrr.suspects {
-		if left := s.due.Sub(now); left > 0 {
+		if left := s.nextTryAt.Sub(now); left > 0 {
 			wait = min(wait, left)
-		} else if (s.rotten || (s.tries == 0 && !s.missing)) && len(urgent) < healBatch/2 {
+		} else if (s.mayBeRotten || (s.tries == 0 && !s.knownMissing)) && len(urgent) < healBatch/2 {
 			urgent = append(urgent, s)
 		} else if len(list) < healBatch {
 			list = append(list, s)
@@ -310,7 +310,7 @@ func (lrr *LocalReplicaRepairer) dueSuspects() (list []*suspectExtent, wait time
 
 // healSuspects checks and heals a batch of suspects, and settles them unless it fails. Only Run works on suspects.
 func (lrr *LocalReplicaRepairer) healSuspects(
-	ctx context.Context, list []*suspectExtent, settle func(*suspectExtent, healOutcome, error),
+	ctx context.Context, list []*suspectExtent, record func(*suspectExtent, healOutcome, error),
 ) error {
 	healths := make([]blockstore.ExtentHealth, len(list))
 	errs := make([]error, len(list))
@@ -334,13 +334,13 @@ func (lrr *LocalReplicaRepairer) healSuspects(
 	}
 
 	ForEach(len(list), func(i int) {
-		outcome := retryLater
+		outcome := outcomeRetryLater
 		err := errs[i]
 		if err == nil {
 			outcome, err = lrr.healSuspect(ctx, v, list[i], healths[i])
 		}
 		if ctx.Err() == nil {
-			settle(list[i], outcome, err)
+			record(list[i], outcome, err)
 		}
 	})
 	return nil
@@ -349,10 +349,10 @@ func (lrr *LocalReplicaRepairer) healSuspects(
 // examine reads a suspect, unless it was only missing and has come back with its disk.
 func (lrr *LocalReplicaRepairer) examine(ctx context.Context, s *suspectExtent) (blockstore.ExtentHealth, error) {
 	lrr.mu.Lock()
-	lacked := s.lacked
+	lastBadBlocks := s.lastBadBlocks
 	lrr.mu.Unlock()
-	if len(lacked) > 0 && !s.rotten {
-		if live, err := lrr.Store.Live(ctx, s.id); err == nil && len(lacked.Minus(live)) == 0 {
+	if len(lastBadBlocks) > 0 && !s.mayBeRotten {
+		if live, err := lrr.Store.Live(ctx, s.id); err == nil && len(lastBadBlocks.Minus(live)) == 0 {
 			s.ino = noFile
 			return blockstore.ExtentHealth{Live: live}, nil
 		}
@@ -366,15 +366,15 @@ func (lrr *LocalReplicaRepairer) recordHealth(s *suspectExtent, health blockstor
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
 	s.noteRot(health)
-	if s.recounted || s.found != "" {
+	if s.inRecount || s.reportedState != "" {
 		return
 	}
-	if marked := lrr.overflow.marked; len(health.Live) == 0 && !s.rotten && marked.has(s.id, markMissing) {
-		s.missing = true
+	if marked := lrr.overflow.marks; len(health.Live) == 0 && !s.mayBeRotten && marked.has(s.id, markMissing) {
+		s.knownMissing = true
 		s.ino = noFile
 		lrr.moveToOverflowLocked(s)
-	} else if s.rotten && marked.has(s.id, markRotten) {
-		s.found = Rotten // it is not reported again
+	} else if s.mayBeRotten && marked.has(s.id, markRotten) {
+		s.reportedState = Rotten // it is not reported again
 	}
 }
 
@@ -383,25 +383,25 @@ func (lrr *LocalReplicaRepairer) recordHealth(s *suspectExtent, health blockstor
 func (lrr *LocalReplicaRepairer) findFiles(
 	v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth,
 ) {
-	unplaced := map[blockstore.ID]*suspectExtent{}
+	withoutFile := map[blockstore.ID]*suspectExtent{}
 	for i, s := range list {
 		if s.ino == 0 && healths[i].Noted {
 			s.ino = meta.Ino(healths[i].Note.Ino)
 		}
 		if s.ino == 0 {
-			unplaced[s.id] = s
+			withoutFile[s.id] = s
 		}
 	}
 
 	now := lrr.now()
-	if len(unplaced) == 0 || now.Sub(lrr.lastWalk) < walkInterval {
+	if len(withoutFile) == 0 || now.Sub(lrr.lastWalk) < walkInterval {
 		return
 	}
 
 	lrr.mu.Lock()
 	for id, s := range lrr.suspects { // one walk for all, including earlier suspects without a note
 		if s.ino == 0 && s.tries > 0 {
-			unplaced[id] = s
+			withoutFile[id] = s
 		}
 	}
 	lrr.mu.Unlock()
@@ -414,20 +414,20 @@ func (lrr *LocalReplicaRepairer) findFiles(
 			return
 		}
 		for _, k := range found {
-			s := unplaced[k.Extent.Span.Extent]
+			s := withoutFile[k.Extent.Span.Extent]
 			if s == nil {
 				continue
 			}
 			// At most one file has unshared pieces. It is the best choice, because the counts tell of all others.
 			if counted, err := isShared(v, k); s.ino == 0 || (err == nil && !counted) {
 				s.ino = k.Ino
-				s.searched = true
+				s.foundByWalk = true
 			}
 		}
 	}
 
 	lrr.lastWalk = lrr.now()
-	for _, s := range unplaced {
+	for _, s := range withoutFile {
 		if s.ino == 0 {
 			s.ino = noFile
 		}
@@ -442,23 +442,23 @@ func (lrr *LocalReplicaRepairer) recordOutcome(s *suspectExtent, outcome healOut
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
 	if lrr.countOutcomeLocked(outcome) {
-		lrr.overflow.changed = lrr.overflow.changed || (s.ino != noFile && lrr.overflow.marked.isCounted(s.id))
+		lrr.overflow.needsRecount = lrr.overflow.needsRecount || (s.ino != noFile && lrr.overflow.marks.isCounted(s.id))
 		delete(lrr.suspects, s.id)
 		return
 	}
 
 	wait := backOff(s.tries)
-	if outcome == fileUnknown {
+	if outcome == outcomeFileUnknown {
 		wait = walkInterval
 	}
 	s.tries++
-	s.due = lrr.now().Add(wait)
+	s.nextTryAt = lrr.now().Add(wait)
 	if err != nil && lrr.Log != nil {
 		lrr.Log.Debug("a replica is not healed yet", "extent", s.id, "tries", s.tries, "err", err)
 	}
 
 	// A suspect that stays bad makes room for new reports. The recounts keep trying to heal it.
-	if (!s.rotten || s.tries > rottenTries) && unhealedMax.Full(len(lrr.suspects)-1) {
+	if (!s.mayBeRotten || s.tries > rottenTries) && unhealedMax.Full(len(lrr.suspects)-1) {
 		delete(lrr.suspects, s.id)
 		lrr.moveToOverflowLocked(s)
 	}
@@ -467,12 +467,12 @@ func (lrr *LocalReplicaRepairer) recordOutcome(s *suspectExtent, outcome healOut
 // countOutcomeLocked counts an outcome, and reports whether its suspect needs no further try.
 func (lrr *LocalReplicaRepairer) countOutcomeLocked(o healOutcome) bool {
 	switch o {
-	case mended:
-		lrr.counts.Healed++
-	case retired:
-		lrr.counts.Retired++
+	case outcomeMended:
+		lrr.stats.Healed++
+	case outcomeRetired:
+		lrr.stats.Retired++
 	}
-	return o == mended || o == retired || o == dismissed
+	return o == outcomeMended || o == outcomeRetired || o == outcomeDismissed
 }
 
 func backOff(tries int) time.Duration { return min(healRetryFirst<<min(tries, 12), healRetryMax) }

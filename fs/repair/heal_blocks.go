@@ -21,24 +21,24 @@ func (lrr *LocalReplicaRepairer) healSuspect(
 ) (healOutcome, error) {
 	switch s.ino {
 	case 0:
-		return fileUnknown, nil
+		return outcomeFileUnknown, nil
 	case noFile:
-		return dismissed, nil
+		return outcomeDismissed, nil
 	}
 
 	if waits, err := lrr.awaitsLogged(v, s); err != nil {
-		return retryLater, err
+		return outcomeRetryLater, err
 	} else if waits && len(health.Bad) == 0 {
-		return dismissed, nil // the RaftLogExtentFlusher will put it
+		return outcomeDismissed, nil // the RaftLogExtentFlusher will put it
 	}
 
-	pieces, own, err := lrr.expectedPieces(v, s, health)
+	pieces, ownCount, err := lrr.expectedPieces(v, s, health)
 	if err != nil {
-		return retryLater, err
+		return outcomeRetryLater, err
 	}
-	if len(pieces) > 0 && own == 0 && !health.Noted {
+	if len(pieces) > 0 && ownCount == 0 && !health.Noted {
 		s.ino = 0 // only the map of another file tells whether the extent is encrypted
-		return fileUnknown, nil
+		return outcomeFileUnknown, nil
 	}
 
 	if len(lackingBlocks(pieces, health)) == 0 {
@@ -46,15 +46,15 @@ func (lrr *LocalReplicaRepairer) healSuspect(
 	}
 
 	if partial, err := lrr.mayBePartial(v, s, health, pieces[0]); err != nil {
-		return retryLater, err
+		return outcomeRetryLater, err
 	} else if partial {
 		s.ino = 0
-		return fileUnknown, nil
+		return outcomeFileUnknown, nil
 	}
 
 	// Examine the replica again, because a copy may have arrived between the first check and the view.
 	if health, err = lrr.Store.Examine(ctx, s.id); err != nil {
-		return retryLater, err
+		return outcomeRetryLater, err
 	}
 	bad := lackingBlocks(pieces, health)
 	if len(bad) == 0 {
@@ -67,45 +67,45 @@ func (lrr *LocalReplicaRepairer) healSuspect(
 		return lrr.retireReplica(ctx, v, s, pieces) // it reads only if another peer has room
 	}
 
-	got, gone, err := lrr.fetchBlocks(ctx, pieces, bad)
-	lrr.noteUnreadable(s, pieces[0].Extent, bad, gone, bad.Minus(got.set).Minus(gone))
-	if err != nil && len(got.set) == 0 {
-		return retryLater, err
+	fetched, lostBlocks, err := lrr.fetchBlocks(ctx, pieces, bad)
+	lrr.noteUnreadable(s, pieces[0].Extent, bad, lostBlocks, bad.Minus(fetched.blocks).Minus(lostBlocks))
+	if err != nil && len(fetched.blocks) == 0 {
+		return outcomeRetryLater, err
 	}
 
-	if len(got.set) > 0 {
-		mendErr := lrr.Store.Mend(ctx, got.repairPatch(s, pieces, health))
+	if len(fetched.blocks) > 0 {
+		mendErr := lrr.Store.Mend(ctx, fetched.repairPatch(s, pieces, health))
 
 		// This store takes no more bytes. Its replica is given up only if the others have every block.
 		switch fault.KindOf(mendErr) {
 		case fault.NoSpace, fault.ReadOnly:
-			if mendErr != nil && len(gone) == 0 && err == nil {
+			if mendErr != nil && len(lostBlocks) == 0 && err == nil {
 				lrr.noteStoreFull()
 				return lrr.retireReplica(ctx, v, s, pieces)
 			}
 		}
 		if mendErr != nil {
-			return retryLater, mendErr
+			return outcomeRetryLater, mendErr
 		}
-		if err := lrr.deleteFreedBlocks(ctx, s, got.set); err != nil {
-			return retryLater, err
+		if err := lrr.deleteFreedBlocks(ctx, s, fetched.blocks); err != nil {
+			return outcomeRetryLater, err
 		}
 	}
 
 	switch {
 	case err != nil:
-		return retryLater, err
-	case len(gone) > 0:
-		lrr.reportDamage(s, pieces, gone)
-		return damaged, lrr.renewFarState(ctx, v, s, pieces)
+		return outcomeRetryLater, err
+	case len(lostBlocks) > 0:
+		lrr.reportDamage(s, pieces, lostBlocks)
+		return outcomeDamaged, lrr.renewFarState(ctx, v, s, pieces)
 	}
 	lrr.emitFinding(s, Healed, pieces, bad)
-	return mended, nil
+	return outcomeMended, nil
 }
 
 func (lrr *LocalReplicaRepairer) awaitsLogged(v *meta.MaintenanceQueryView, s *suspectExtent) (bool, error) {
-	lrr.reading.Lock()
-	defer lrr.reading.Unlock()
+	lrr.viewMu.Lock()
+	defer lrr.viewMu.Unlock()
 	return v.AwaitsPeer(s.id, lrr.Self)
 }
 
@@ -114,11 +114,11 @@ func (lrr *LocalReplicaRepairer) awaitsLogged(v *meta.MaintenanceQueryView, s *s
 func (lrr *LocalReplicaRepairer) mayBePartial(
 	v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth, piece meta.InodeExtentPair,
 ) (bool, error) {
-	if l := piece.Extent.Location; health.Noted || s.searched || l.IsSealed() || l.IsStriped() {
+	if l := piece.Extent.Location; health.Noted || s.foundByWalk || l.IsSealed() || l.IsStriped() {
 		return false, nil
 	}
-	lrr.reading.Lock()
-	defer lrr.reading.Unlock()
+	lrr.viewMu.Lock()
+	defer lrr.viewMu.Unlock()
 	return isShared(v, piece)
 }
 
@@ -135,17 +135,17 @@ func isShared(v *meta.MaintenanceQueryView, k meta.InodeExtentPair) (bool, error
 func (lrr *LocalReplicaRepairer) dismiss(s *suspectExtent) healOutcome {
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
-	s.damaged = nil
-	return dismissed
+	s.damageEvents = nil
+	return outcomeDismissed
 }
 
 // expectedPieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that
 // share it. The second result is the number of parts for the suspect's file.
 func (lrr *LocalReplicaRepairer) expectedPieces(
 	v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth,
-) (all []meta.InodeExtentPair, own int, err error) {
-	lrr.reading.Lock() // several suspects are healed at once with one view
-	defer lrr.reading.Unlock()
+) (all []meta.InodeExtentPair, ownCount int, err error) {
+	lrr.viewMu.Lock() // several suspects are healed at once with one view
+	defer lrr.viewMu.Unlock()
 	list, err := lrr.ownPieces(v, s)
 	if err != nil {
 		return nil, 0, err
@@ -270,8 +270,8 @@ func blocksToMend(bad blockset.Set, e extent.Extent) blockset.Set {
 
 // fetchedBlocks is blocks that were read from other replicas.
 type fetchedBlocks struct {
-	set  blockset.Set
-	runs map[uint32][]byte // bytes by first block; the runs are disjoint
+	blocks blockset.Set
+	runs   map[uint32][]byte // bytes by first block; the runs are disjoint
 }
 
 func (g *fetchedBlocks) add(r blockset.Run, b []byte) {
@@ -279,14 +279,14 @@ func (g *fetchedBlocks) add(r blockset.Run, b []byte) {
 		g.runs = map[uint32][]byte{}
 	}
 	g.runs[r.First] = b
-	g.set = g.set.Add(r)
+	g.blocks = g.blocks.Add(r)
 }
 
 func (g *fetchedBlocks) repairPatch(
 	s *suspectExtent, pieces []meta.InodeExtentPair, health blockstore.ExtentHealth,
 ) blockstore.RepairPatch {
 	l := pieces[0].Extent.Location
-	p := blockstore.RepairPatch{ID: s.id, Blocks: health.Blocks, Set: g.set, Key: l.Key}
+	p := blockstore.RepairPatch{ID: s.id, Blocks: health.Blocks, Set: g.blocks, Key: l.Key}
 	p.Note = blockstore.ExtentOwner{
 		Ino: uint64(s.ino), Off: pieces[0].Extent.Off - int64(pieces[0].Extent.Span.First)*blockstore.Size,
 	}
@@ -308,22 +308,22 @@ func (g *fetchedBlocks) repairPatch(
 // says why further blocks could not be read now.
 func (lrr *LocalReplicaRepairer) fetchBlocks(
 	ctx context.Context, pieces []meta.InodeExtentPair, bad blockset.Set,
-) (fetched fetchedBlocks, gone blockset.Set, err error) {
+) (fetched fetchedBlocks, lostBlocks blockset.Set, err error) {
 	for _, k := range pieces {
 		l := lrr.withoutSelf(k.Extent.Location)
-		for _, r := range blocksToMend(bad, k.Extent).Minus(fetched.set).Minus(gone) {
+		for _, r := range blocksToMend(bad, k.Extent).Minus(fetched.blocks).Minus(lostBlocks) {
 			if len(l.Peers) == 0 {
-				gone = gone.Add(r)
+				lostBlocks = lostBlocks.Add(r)
 				continue
 			}
 			lost, fetchErr := lrr.fetchAroundGaps(ctx, k.Extent, l, r, &fetched)
-			gone = gone.Union(lost)
+			lostBlocks = lostBlocks.Union(lost)
 			if fetchErr != nil {
 				err = fetchErr
 			}
 		}
 	}
-	return fetched, gone, err
+	return fetched, lostBlocks, err
 }
 
 // withoutSelf returns l without this peer: the other replicas, or the shards from which this peer's shard can be
@@ -355,7 +355,7 @@ func withoutPeers(l placement.ExtentLocation, exclude func(cluster.PeerID) bool)
 func fetchRun(
 	ctx context.Context, read func(context.Context, blockstore.Span, placement.ExtentLocation, []byte) error,
 	id blockstore.ID, source, allReplicas placement.ExtentLocation, r blockset.Run, fetched *fetchedBlocks,
-) (gone blockset.Set, err error) {
+) (lostBlocks blockset.Set, err error) {
 	s := blockstore.Span{Extent: id, First: r.First, Count: r.End - r.First}
 	b := make([]byte, blockstore.BytesOf(s.Count, source.IsSealed()))
 	err = read(ctx, s, source, b)
@@ -425,43 +425,43 @@ func (lrr *LocalReplicaRepairer) retireReplica(
 	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (healOutcome, error) {
 	if pieces[0].Extent.Location.HasFarCopy(s.id, lrr.Self) {
-		return retryLater, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
+		return outcomeRetryLater, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
 	}
 
 	if pieces[0].Extent.Location.IsStriped() {
 		if err := lrr.MoveShard(ctx, pieces[0].Extent); err != nil {
-			return retryLater, err // readers rebuild the shard meanwhile
+			return outcomeRetryLater, err // readers rebuild the shard meanwhile
 		}
 		lrr.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
-		return retired, nil
+		return outcomeRetired, nil
 	}
 
 	allPieces, err := lrr.allPieces(v, s.id, pieces)
 	if err != nil {
-		return retryLater, err
+		return outcomeRetryLater, err
 	}
 
 	for _, k := range allPieces {
 		l := lrr.withoutSelf(k.Extent.Location)
 		span := l.StoredSpan(k.Extent.Span)
 		if err := lrr.Read(ctx, span, l, make([]byte, blockstore.BytesOf(span.Count, l.IsSealed()))); err != nil {
-			return retryLater, err
+			return outcomeRetryLater, err
 		}
 		if err := withdrawHolder(ctx, lrr.Propose, lrr.Self, k); err != nil {
-			return retryLater, err
+			return outcomeRetryLater, err
 		}
 	}
 
 	lrr.emitFinding(s, Retired, pieces, lackingBlocks(pieces, blockstore.ExtentHealth{}))
-	return retired, nil
+	return outcomeRetired, nil
 }
 
 // allPieces returns the parts of an extent that this peer should hold for all files. pieces has those for one file.
 func (lrr *LocalReplicaRepairer) allPieces(
 	v *meta.MaintenanceQueryView, id blockstore.ID, pieces []meta.InodeExtentPair,
 ) ([]meta.InodeExtentPair, error) {
-	lrr.reading.Lock()
-	defer lrr.reading.Unlock()
+	lrr.viewMu.Lock()
+	defer lrr.viewMu.Unlock()
 	if shared, err := v.Shared(id); err != nil || len(shared) == 0 {
 		return pieces, err
 	}

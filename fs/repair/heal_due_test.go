@@ -9,7 +9,7 @@ import (
 func TestNewReportPassesALargeLoss(t *testing.T) {
 	var h LocalReplicaRepairer
 	for i := range 4000 {
-		h.addSuspect(&suspectExtent{id: blockstore.ID{1, byte(i), byte(i >> 8)}, missing: true})
+		h.addSuspect(&suspectExtent{id: blockstore.ID{1, byte(i), byte(i >> 8)}, knownMissing: true})
 	}
 	photo := blockstore.ID{2}
 	h.Suspect(photo, 0)

@@ -8,8 +8,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// renewAfter is the time for which old bytes of a far state must have been lost, before the state is replaced.
-const renewAfter = 5 * time.Second
+// renewalDelay is the time for which old bytes of a far state must have been lost, before the state is replaced.
+const renewalDelay = 5 * time.Second
 
 // renewFarState asks for the next far state if a suspect has lost blocks that only the present one needs. Nothing else
 // ends that damage: no peer has the blocks, and no file is left that people could delete.
@@ -26,19 +26,20 @@ func (lrr *LocalReplicaRepairer) renewFarState(
 func (lrr *LocalReplicaRepairer) hasLostFarStateBlocks(
 	v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (bool, error) {
-	lost := lrr.LostBlocks(s.id, renewAfter)
+	lost := lrr.LostBlocks(s.id, renewalDelay)
 	// The last recount had it too.
-	if s.old && lrr.now().Sub(lrr.overflow.ended) >= renewAfter && lrr.overflow.tries > 0 {
-		lost = s.gone
+	if s.countedBefore && lrr.now().Sub(lrr.overflow.lastRecountEnd) >= renewalDelay &&
+		lrr.overflow.recountsSinceChange > 0 {
+		lost = s.lostBlocks
 	}
 
-	lrr.reading.Lock()
-	defer lrr.reading.Unlock()
+	lrr.viewMu.Lock()
+	defer lrr.viewMu.Unlock()
 	if f, err := v.FarStates(); err != nil || len(f.List) != 1 || f.Wanted || f.Current {
 		return false, err // there is none, or the next one is on its way or would be the same
 	}
-	old, err := v.OnlyInFarStates()
+	onlyInFarStates, err := v.OnlyInFarStates()
 	return slices.ContainsFunc(pieces, func(k meta.InodeExtentPair) bool {
-		return old(k) && len(lost.Intersect(blocksOf(k.Extent))) > 0
+		return onlyInFarStates(k) && len(lost.Intersect(blocksOf(k.Extent))) > 0
 	}), err
 }

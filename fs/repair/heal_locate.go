@@ -14,7 +14,7 @@ import (
 func newSuspect(k meta.InodeExtentPair) *suspectExtent {
 	s := &suspectExtent{id: k.Extent.Span.Extent, ino: k.Ino}
 	if isWhole(k) {
-		s.located = k.Ino
+		s.locatedIn = k.Ino
 		s.filePieces = []meta.InodeExtentPair{k}
 	}
 	return s
@@ -32,8 +32,8 @@ func isWhole(k meta.InodeExtentPair) bool {
 func (lrr *LocalReplicaRepairer) locatePieces(
 	v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth,
 ) error {
-	wanted := map[meta.Ino]map[blockstore.ID][]meta.InodeExtentPair{}
-	live := map[*suspectExtent]meta.Ino{}
+	piecesByFile := map[meta.Ino]map[blockstore.ID][]meta.InodeExtentPair{}
+	liveFileOf := map[*suspectExtent]meta.Ino{}
 	for i, s := range list {
 		if found, err := s.locateQuickly(v, healths[i]); err != nil {
 			return err
@@ -41,35 +41,35 @@ func (lrr *LocalReplicaRepairer) locatePieces(
 			continue
 		}
 
-		live[s] = s.ino
+		liveFileOf[s] = s.ino
 		if s.ino.IsShadow() {
 			if shadow, err := v.Stat(s.ino); err == nil {
-				live[s] = shadow.Parent
+				liveFileOf[s] = shadow.Parent
 			} else if !errors.Is(err, fault.NotExist) {
 				return err
 			}
 		}
 
-		for _, ino := range []meta.Ino{s.ino, live[s]} {
-			if wanted[ino] == nil {
-				wanted[ino] = map[blockstore.ID][]meta.InodeExtentPair{}
+		for _, ino := range []meta.Ino{s.ino, liveFileOf[s]} {
+			if piecesByFile[ino] == nil {
+				piecesByFile[ino] = map[blockstore.ID][]meta.InodeExtentPair{}
 			}
-			wanted[ino][s.id] = nil
+			piecesByFile[ino][s.id] = nil
 		}
 	}
 
-	for ino, pieces := range wanted {
+	for ino, pieces := range piecesByFile {
 		if err := collectPieces(v, ino, pieces); err != nil {
 			return err
 		}
 	}
 
-	for s, ino := range live {
-		if slices.ContainsFunc(wanted[ino][s.id], lrr.isHolderOf) {
+	for s, ino := range liveFileOf {
+		if slices.ContainsFunc(piecesByFile[ino][s.id], lrr.isHolderOf) {
 			s.ino = ino
 		}
-		s.located = s.ino
-		s.filePieces = wanted[s.ino][s.id]
+		s.locatedIn = s.ino
+		s.filePieces = piecesByFile[s.ino][s.id]
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (s *suspectExtent) locateQuickly(
 	}
 
 	var list []meta.InodeExtentPair
-	if s.located == s.ino && len(s.filePieces) > 0 {
+	if s.locatedIn == s.ino && len(s.filePieces) > 0 {
 		list, err = refreshPieces(v, s.filePieces)
 		found = coveredBlocks(list) == coveredBlocks(s.filePieces)
 	}
@@ -100,7 +100,7 @@ func (s *suspectExtent) locateQuickly(
 	}
 
 	if found && err == nil {
-		s.located = s.ino
+		s.locatedIn = s.ino
 		s.filePieces = list
 	}
 	return found, err

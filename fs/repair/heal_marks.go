@@ -25,31 +25,31 @@ var markSeed = maphash.MakeSeed()
 // suspectBloomFilter is a Bloom filter of marked extents. The zero value is empty, and takes no memory.
 type suspectBloomFilter []uint64
 
-func markBits(id blockstore.ID, why extentSuspicionReason) (bits [markHashes]uint32) {
+func markBits(id blockstore.ID, reason extentSuspicionReason) (bits [markHashes]uint32) {
 	sum := maphash.Comparable(markSeed, struct {
 		blockstore.ID
 		extentSuspicionReason
-	}{id, why})
+	}{id, reason})
 	for i := range bits {
 		bits[i] = (uint32(sum) + uint32(i)*uint32(sum>>32|1)) % (markWords * 64)
 	}
 	return bits
 }
 
-func (f *suspectBloomFilter) add(id blockstore.ID, why extentSuspicionReason) {
+func (f *suspectBloomFilter) add(id blockstore.ID, reason extentSuspicionReason) {
 	if *f == nil {
 		*f = make(suspectBloomFilter, markWords)
 	}
-	for _, b := range markBits(id, why) {
+	for _, b := range markBits(id, reason) {
 		(*f)[b/64] |= 1 << (b % 64)
 	}
 }
 
-func (f suspectBloomFilter) has(id blockstore.ID, why extentSuspicionReason) bool {
+func (f suspectBloomFilter) has(id blockstore.ID, reason extentSuspicionReason) bool {
 	if f == nil {
 		return false
 	}
-	for _, b := range markBits(id, why) {
+	for _, b := range markBits(id, reason) {
 		if f[b/64]&(1<<(b%64)) == 0 {
 			return false
 		}

@@ -22,57 +22,58 @@ const (
 // counted, in memory of a fixed size. A recount walks over the maps, tries to heal each marked extent, and replaces
 // marks and counts.
 type healQueueOverflow struct {
-	marked  suspectBloomFilter
-	count   badReplicaCounts
-	changed bool // a recount may find something that the last one has not found
-	tries   int  // recounts since the last change
-	ended   time.Time
-	took    time.Duration
-	walk    *overflowHealPass // nil between two recounts; only Run changes it
+	marks               suspectBloomFilter
+	count               badReplicaCounts
+	needsRecount        bool // a recount may find something that the last one has not found
+	recountsSinceChange int  // recounts since the last change
+	lastRecountEnd      time.Time
+	lastRecountTime     time.Duration
+	recount             *overflowHealPass // nil between two recounts; only Run changes it
 }
 
 // overflowHealPass is a walk over the marked extents.
 type overflowHealPass struct {
-	bad     suspectBloomFilter // extents that it could not heal
-	count   badReplicaCounts   // of those
-	late    suspectBloomFilter // extents that were marked since it began
-	changed bool
+	unhealedMarks suspectBloomFilter // extents that it could not heal
+	count         badReplicaCounts   // of those
+	newMarks      suspectBloomFilter // extents that were marked since it began
+	followsChange bool
 
 	// Only Run uses these fields.
-	began, resume time.Time
-	pos           meta.ExtentScanCursor
-	done          bool             // pos is the end
-	queue         []*suspectExtent // the unchecked ones before pos
-	survey        bool             // it has left extents to the survey
+	began, resumeAt time.Time
+	pos             meta.ExtentScanCursor
+	done            bool             // pos is the end
+	queue           []*suspectExtent // the unchecked ones before pos
+	needsSurvey     bool             // it has left extents to the survey
 }
 
 // badReplicaCounts is a sum of bad replicas, see HealStats.
 type badReplicaCounts struct {
 	waiting, damaged int
-	unreadable       int64
+	unreadableBytes  int64
 }
 
 func (c *badReplicaCounts) add(s *suspectExtent) {
 	if s.isBad() {
 		c.waiting++
 	}
-	if len(s.damaged) > 0 {
+	if len(s.damageEvents) > 0 {
 		c.damaged++
 	}
-	c.unreadable += s.unreadable
+	c.unreadableBytes += s.unreadableBytes
 }
 
 func (c badReplicaCounts) atLeast(u badReplicaCounts) badReplicaCounts {
-	return badReplicaCounts{max(c.waiting, u.waiting), max(c.damaged, u.damaged), max(c.unreadable, u.unreadable)}
+	return badReplicaCounts{max(c.waiting, u.waiting), max(c.damaged, u.damaged),
+		max(c.unreadableBytes, u.unreadableBytes)}
 }
 
-func (s *suspectExtent) isBad() bool { return s.found != "" || s.missing }
+func (s *suspectExtent) isBad() bool { return s.reportedState != "" || s.knownMissing }
 
 func (s *suspectExtent) suspicionReason() extentSuspicionReason {
 	switch {
 	case !s.isBad():
 		return markReported
-	case s.rotten:
+	case s.mayBeRotten:
 		return markRotten
 	}
 	return markMissing
@@ -81,25 +82,25 @@ func (s *suspectExtent) suspicionReason() extentSuspicionReason {
 // moveToOverflowLocked leaves a suspect to the recounts.
 func (lrr *LocalReplicaRepairer) moveToOverflowLocked(s *suspectExtent) {
 	overflow := &lrr.overflow
-	if overflow.walk != nil {
-		overflow.walk.late.add(s.id, s.suspicionReason())
+	if overflow.recount != nil {
+		overflow.recount.newMarks.add(s.id, s.suspicionReason())
 	}
-	if overflow.marked.has(s.id, s.suspicionReason()) {
+	if overflow.marks.has(s.id, s.suspicionReason()) {
 		return
 	}
 
-	if !overflow.marked.isCounted(s.id) {
-		if s.missing && s.found == "" { // its first try may be an hour away
-			lrr.counts.Missing++
-			s.unreadable = s.share
+	if !overflow.marks.isCounted(s.id) {
+		if s.knownMissing && s.reportedState == "" { // its first try may be an hour away
+			lrr.stats.Missing++
+			s.unreadableBytes = s.estimatedUnreadable
 		}
 		overflow.count.add(s)
 	}
 
-	overflow.marked.add(s.id, s.suspicionReason())
-	if !overflow.changed {
-		overflow.changed = true
-		clock.Wake(lrr.kick)
+	overflow.marks.add(s.id, s.suspicionReason())
+	if !overflow.needsRecount {
+		overflow.needsRecount = true
+		clock.Wake(lrr.wake)
 	}
 }
 
@@ -109,27 +110,28 @@ func (lrr *LocalReplicaRepairer) recountDue() (*overflowHealPass, time.Duration)
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
 	overflow := &lrr.overflow
-	if overflow.marked == nil {
+	if overflow.marks == nil {
 		return nil, healRetryMax
 	}
 
-	if overflow.walk == nil {
-		pause := max(backOff(overflow.tries), min(recountPauseRatio*overflow.took, recountPauseMax))
-		if overflow.changed {
-			overflow.tries = 0
-			pause = min(healRetryFirst+overflow.took, walkInterval)
+	if overflow.recount == nil {
+		pause := max(backOff(overflow.recountsSinceChange),
+			min(recountPauseRatio*overflow.lastRecountTime, recountPauseMax))
+		if overflow.needsRecount {
+			overflow.recountsSinceChange = 0
+			pause = min(healRetryFirst+overflow.lastRecountTime, walkInterval)
 		}
-		if left := overflow.ended.Add(pause).Sub(now); left > 0 {
+		if left := overflow.lastRecountEnd.Add(pause).Sub(now); left > 0 {
 			return nil, left
 		}
-		overflow.walk = &overflowHealPass{began: now, changed: overflow.changed}
-		overflow.changed = false
+		overflow.recount = &overflowHealPass{began: now, followsChange: overflow.needsRecount}
+		overflow.needsRecount = false
 	}
 
-	if left := overflow.walk.resume.Sub(now); left > 0 {
+	if left := overflow.recount.resumeAt.Sub(now); left > 0 {
 		return nil, left
 	}
-	return overflow.walk, 0
+	return overflow.recount, 0
 }
 
 // advanceRecount does a small part of a recount, so that the table's suspects need not wait for its end.
@@ -150,7 +152,7 @@ func (lrr *LocalReplicaRepairer) advanceRecount(ctx context.Context, w *overflow
 	}
 
 	if err != nil {
-		w.resume = lrr.now().Add(healRetryFirst)
+		w.resumeAt = lrr.now().Add(healRetryFirst)
 		if lrr.Log != nil {
 			lrr.Log.Debug("the recount of bad replicas is interrupted", "err", err)
 		}
@@ -198,8 +200,8 @@ func (lrr *LocalReplicaRepairer) filterMarked(
 	ctx context.Context, v *meta.MaintenanceQueryView, w *overflowHealPass, pieces []meta.InodeExtentPair,
 ) []*suspectExtent {
 	list := make([]*suspectExtent, len(pieces))
-	elsewhere := make([]bool, len(pieces))
-	var marked []int
+	heldElsewhere := make([]bool, len(pieces))
+	var markedIndexes []int
 	for i, k := range pieces {
 		s, seen := lrr.markedSuspect(w, k)
 		if seen && isWhole(k) { // the filter errs, unless a second record names the extent
@@ -208,25 +210,25 @@ func (lrr *LocalReplicaRepairer) filterMarked(
 		}
 		if s != nil && !seen {
 			list[i] = s
-			marked = append(marked, i)
+			markedIndexes = append(markedIndexes, i)
 		}
 	}
-	ForEachSized(len(marked), func(int) int64 { return 0 }, func(n int) {
-		i := marked[n]
+	ForEachSized(len(markedIndexes), func(int) int64 { return 0 }, func(n int) {
+		i := markedIndexes[n]
 		s := list[i]
 		e := pieces[i].Extent
 		live, err := lrr.Store.Live(ctx, s.id)
-		if err != nil || s.found == Rotten || (s.rotten && len(live) > 0) {
+		if err != nil || s.reportedState == Rotten || (s.mayBeRotten && len(live) > 0) {
 			return
 		}
 		lacking := len(blocksOf(e).Minus(live)) > 0
-		elsewhere[i] = lacking && len(e.Holders()) > 1 && lrr.Elsewhere != nil && lrr.Elsewhere(ctx, e)
-		if !lacking || elsewhere[i] {
+		heldElsewhere[i] = lacking && len(e.Holders()) > 1 && lrr.Elsewhere != nil && lrr.Elsewhere(ctx, e)
+		if !lacking || heldElsewhere[i] {
 			list[i] = nil
 		}
 	})
 
-	w.survey = w.survey || slices.Contains(elsewhere, true)
+	w.needsSurvey = w.needsSurvey || slices.Contains(heldElsewhere, true)
 	return list
 }
 
@@ -237,7 +239,7 @@ func (lrr *LocalReplicaRepairer) markedSuspect(
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
 	id := k.Extent.Span.Extent
-	marked := lrr.overflow.marked
+	marked := lrr.overflow.marks
 	counted := marked.isCounted(id)
 	needsRead := marked.needsRead(id)
 	if !counted && !needsRead {
@@ -245,18 +247,18 @@ func (lrr *LocalReplicaRepairer) markedSuspect(
 	}
 
 	s = newSuspect(k)
-	s.recounted = true
-	s.searched = true
-	s.rotten = needsRead
+	s.inRecount = true
+	s.foundByWalk = true
+	s.mayBeRotten = needsRead
 	if counted {
 		// It is not reported again.
-		s.found = Missing
-		s.old = true
+		s.reportedState = Missing
+		s.countedBefore = true
 	}
 	if marked.has(id, markRotten) {
-		s.found = Rotten
+		s.reportedState = Rotten
 	}
-	return s, w.bad.isCounted(id)
+	return s, w.unhealedMarks.isCounted(id)
 }
 
 // recordRecountOutcome is recordOutcome for a suspect of a recount.
@@ -264,14 +266,14 @@ func (lrr *LocalReplicaRepairer) recordRecountOutcome(w *overflowHealPass, s *su
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
 	if !lrr.countOutcomeLocked(o) {
-		w.bad.add(s.id, s.suspicionReason())
+		w.unhealedMarks.add(s.id, s.suspicionReason())
 		w.count.add(s)
 		lrr.overflow.count = lrr.overflow.count.atLeast(w.count)
 	}
 }
 
 func (lrr *LocalReplicaRepairer) endRecount(w *overflowHealPass) {
-	if w.survey {
+	if w.needsSurvey {
 		lrr.Survey() // before the counts fall
 	}
 
@@ -279,15 +281,15 @@ func (lrr *LocalReplicaRepairer) endRecount(w *overflowHealPass) {
 	lrr.mu.Lock()
 	defer lrr.mu.Unlock()
 	overflow := &lrr.overflow
-	if w.bad.merge(w.late) {
-		overflow.changed = true // the walk has missed some, so the old counts stay
+	if w.unhealedMarks.merge(w.newMarks) {
+		overflow.needsRecount = true // the walk has missed some, so the old counts stay
 	} else {
 		overflow.count = w.count
 	}
 
-	overflow.marked = w.bad
-	overflow.walk = nil
-	overflow.ended = now
-	overflow.took = now.Sub(w.began)
-	overflow.tries++
+	overflow.marks = w.unhealedMarks
+	overflow.recount = nil
+	overflow.lastRecountEnd = now
+	overflow.lastRecountTime = now.Sub(w.began)
+	overflow.recountsSinceChange++
 }

@@ -42,11 +42,11 @@ type Jobs struct {
 	Trash    trash.LateWriteCandidates // must be subscribed to the state
 	Late     FarBacklogs               // likewise
 
-	repairer *Repairer
-	hooks    ClusterHooks
-	copying  atomic.Bool
-	stuck    atomic.Bool
-	noRoom   noRoomBackoff // used only by copiesJob
+	repairer  *Repairer
+	hooks     ClusterHooks
+	isCopying atomic.Bool
+	isStuck   atomic.Bool
+	noRoom    noRoomBackoff // used only by copiesJob
 
 	mu      sync.Mutex
 	episode repairEpisode

@@ -23,11 +23,11 @@ import (
 )
 
 const (
-	lateAfter   = 10 * time.Second // younger extents are not sent, because many are overwritten soon
-	lateBatch   = 5                // seconds of a peer's rate that are committed together
-	latePause   = time.Second      // between two passes for one peer
-	behindAfter = time.Minute      // a shorter wait is not worth an entry in the log
-	stallAfter  = time.Minute      // a far state of which nothing is copied for this time no longer comes first
+	farCopyAgeMin   = 10 * time.Second // younger extents are not sent, because many are overwritten soon
+	farBatchSeconds = 5                // seconds of a peer's rate that are committed together
+	farPassPause    = time.Second      // between two passes for one peer
+	reportedLagMin  = time.Minute      // a shorter wait is not worth an entry in the log
+	stallTimeout    = time.Minute      // a far state of which nothing is copied for this time no longer comes first
 )
 
 // FarBacklogs is the leader's memory of the data that waits for each far peer. The zero value is ready, and safe for
@@ -36,25 +36,25 @@ type FarBacklogs struct {
 	mu     sync.Mutex
 	byPeer map[cluster.PeerID]*farBacklog
 
-	shadows job.DirtySet[meta.ExtentScanCursor] // records that farOnlyJob has yet to judge
+	changedShadows job.DirtySet[meta.ExtentScanCursor] // records that farOnlyJob has yet to judge
 }
 
 var _ state.Subscriber = (*FarBacklogs)(nil)
 
 type farBacklog struct {
-	records job.DirtySet[meta.ExtentScanCursor] // that may lack the peer
-	cleared atomic.Int64                        // when the last pass began that could copy all it found
+	changedRecords job.DirtySet[meta.ExtentScanCursor] // that may lack the peer
+	caughtUpAt     atomic.Int64                        // when the last pass began that could copy all it found
 	// members at the last pass; their number decides about data with zones=1
-	awaited int
-	pass    *farPeerCatchUpPass // in progress, or nil
-	ended   time.Time           // of the last step
-	near    trash.FarCopyVersionExcluder
+	nearMemberCount int
+	pass            *farPeerCatchUpPass // in progress, or nil
+	lastStepEnd     time.Time           // of the last step
+	versionExcluder trash.FarCopyVersionExcluder
 
 	// The bytes of a far state come first, so that it arrives however much is written meanwhile.
-	state   uint64        // number of the state that the peer has yet to get, or 0
-	moved   time.Time     // when some of its bytes were last copied
-	checked time.Time     // when its arrival was last checked
-	stalled atomic.Uint64 // its number, if the peer is present but gets no further
+	awaitedSnapshot  uint64        // number of the state that the peer has yet to get, or 0
+	lastProgress     time.Time     // when some of its bytes were last copied
+	lastArrivalCheck time.Time     // when its arrival was last checked
+	stalledSnapshot  atomic.Uint64 // its number, if the peer is present but gets no further
 }
 
 // Applied implements state.Subscriber.
@@ -65,22 +65,22 @@ func (f *FarBacklogs) Applied(e state.AppliedEntry) {
 		pos, ok := meta.PlaceOfKey(k)
 		if !ok {
 			if meta.IsSnapshotKey(k) || state.IsMemberKey(k) {
-				f.shadows.MarkAll()
+				f.changedShadows.MarkAll()
 			}
 
 			if state.IsLevelKey(k) { // far peers may be owed the existing stripes now
 				for _, b := range f.byPeer {
-					b.records.MarkAll()
+					b.changedRecords.MarkAll()
 				}
 			}
 			continue
 		}
 
 		if pos.Ino.IsShadow() {
-			f.shadows.Add(pos)
+			f.changedShadows.Add(pos)
 		}
 		for _, b := range f.byPeer {
-			b.records.Add(pos)
+			b.changedRecords.Add(pos)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func (f *FarBacklogs) Applied(e state.AppliedEntry) {
 // Reset implements state.Subscriber.
 func (f *FarBacklogs) Reset(uint64) {
 	f.keepOnly(nil)
-	f.shadows.MarkAll()
+	f.changedShadows.MarkAll()
 }
 
 // keepOnly forgets all peers but the given ones.
@@ -152,10 +152,10 @@ func (j *Jobs) dropLostVersions(ctx context.Context) error {
 func (j *Jobs) sendFarBatches(ctx context.Context) (more bool, err error) {
 	members := j.hooks.Roster()
 	far := placement.RedundancyCheckerFor(members).FarMembers()
-	awaited := 0
+	nearMemberCount := 0
 	for _, p := range members.Peers {
 		if p.Awaited() && p.CopyLater == 0 {
-			awaited++
+			nearMemberCount++
 		}
 	}
 
@@ -164,18 +164,18 @@ func (j *Jobs) sendFarBatches(ctx context.Context) (more bool, err error) {
 		backlog := j.Late.forPeer(id)
 
 		// The number of members decides which data needs a far copy, so all records are checked again.
-		if backlog.awaited != awaited {
-			backlog.awaited = awaited
-			backlog.records.MarkAll()
-			backlog.near = trash.FarCopyVersionExcluder{}
+		if backlog.nearMemberCount != nearMemberCount {
+			backlog.nearMemberCount = nearMemberCount
+			backlog.changedRecords.MarkAll()
+			backlog.versionExcluder = trash.FarCopyVersionExcluder{}
 		}
 
-		err = cmp.Or(err, backlog.near.Mark(ctx, j.repairer.opts.View, j.repairer.opts.Propose))
-		if backlog.pass != nil || time.Since(backlog.ended) >= latePause {
-			continues, failed := j.stepPeer(ctx, backlog, members.Find(id))
+		err = cmp.Or(err, backlog.versionExcluder.Mark(ctx, j.repairer.opts.View, j.repairer.opts.Propose))
+		if backlog.pass != nil || time.Since(backlog.lastStepEnd) >= farPassPause {
+			continues, stepErr := j.stepPeer(ctx, backlog, members.Find(id))
 			more = more || continues
-			err = cmp.Or(err, failed)
-			backlog.ended = time.Now()
+			err = cmp.Or(err, stepErr)
+			backlog.lastStepEnd = time.Now()
 		}
 	}
 	return more, err
@@ -183,9 +183,9 @@ func (j *Jobs) sendFarBatches(ctx context.Context) (more bool, err error) {
 
 // stepPeer takes one step for a far peer, and reports whether its pass goes on.
 func (j *Jobs) stepPeer(ctx context.Context, backlog *farBacklog, to *cluster.Peer) (more bool, err error) {
-	awaited, err := j.repairer.awaitedFarState(to.ID)
-	if awaited != backlog.state || !to.Available() {
-		backlog.state = awaited
+	awaitedSnapshot, err := j.repairer.awaitedFarState(to.ID)
+	if awaitedSnapshot != backlog.awaitedSnapshot || !to.Available() {
+		backlog.awaitedSnapshot = awaitedSnapshot
 		backlog.noteProgress()
 	}
 	if err != nil || !to.Available() {
@@ -199,23 +199,23 @@ func (j *Jobs) stepPeer(ctx context.Context, backlog *farBacklog, to *cluster.Pe
 		}
 	}
 
-	if backlog.state == 0 {
+	if backlog.awaitedSnapshot == 0 {
 		return false, err
 	}
-	if time.Since(backlog.moved) >= stallAfter {
-		backlog.stalled.Store(backlog.state)
+	if time.Since(backlog.lastProgress) >= stallTimeout {
+		backlog.stalledSnapshot.Store(backlog.awaitedSnapshot)
 	}
 	// A check may walk over all maps. So the checks become rarer while nothing moves.
-	if time.Since(backlog.checked) >= min(time.Since(backlog.moved)/4, stallAfter) {
+	if time.Since(backlog.lastArrivalCheck) >= min(time.Since(backlog.lastProgress)/4, stallTimeout) {
 		err = cmp.Or(j.recordFarStateArrival(ctx, to.ID), err)
-		backlog.checked = time.Now()
+		backlog.lastArrivalCheck = time.Now()
 	}
 	return false, err
 }
 
 func (b *farBacklog) noteProgress() {
-	b.moved = time.Now()
-	b.stalled.Store(0)
+	b.lastProgress = time.Now()
+	b.stalledSnapshot.Store(0)
 }
 
 func compareCursors(x, y meta.ExtentScanCursor) int {
@@ -225,17 +225,18 @@ func compareCursors(x, y meta.ExtentScanCursor) int {
 // advance takes one step of the pass, which it begins if there is none.
 func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) error {
 	if b.pass == nil {
-		b.pass = &farPeerCatchUpPass{Repairer: j.repairer, farBacklog: b, shadows: &j.Late.shadows, began: time.Now()}
-		b.pass.places, b.pass.everything = b.records.Take(compareCursors)
+		b.pass = &farPeerCatchUpPass{Repairer: j.repairer, farBacklog: b, changedShadowSet: &j.Late.changedShadows,
+			began: time.Now()}
+		b.pass.cursorsToCheck, b.pass.scanAll = b.changedRecords.Take(compareCursors)
 	}
 
 	pass := b.pass
-	pass.to = to
+	pass.farPeer = to
 
 	// The pass has taken the changed records, so after an error the next one must check all.
 	if err := cmp.Or(pass.step(ctx), ctx.Err()); err != nil {
 		b.pass = nil
-		b.records.MarkAll()
+		b.changedRecords.MarkAll()
 		return err
 	}
 
@@ -243,34 +244,36 @@ func (b *farBacklog) advance(ctx context.Context, j *Jobs, to *cluster.Peer) err
 		return nil
 	}
 	b.pass = nil
-	if pass.failed == nil && !pass.deferred {
-		b.cleared.Store(pass.began.UnixNano())
+	if pass.firstErr == nil && !pass.hasDeferred {
+		b.caughtUpAt.Store(pass.began.UnixNano())
 	}
-	return pass.failed
+	return pass.firstErr
 }
 
 // farPeerCatchUpPass copies the data that waits for one far peer.
 type farPeerCatchUpPass struct {
 	*Repairer
-	*farBacklog // its records are those for the next pass
-	shadows     *job.DirtySet[meta.ExtentScanCursor]
-	to          *cluster.Peer
-	began       time.Time
-	failed      error // of the first extent that could not be copied
-	deferred    bool  // some extents were left for after the far state
+	*farBacklog      // its records are those for the next pass
+	changedShadowSet *job.DirtySet[meta.ExtentScanCursor]
+	farPeer          *cluster.Peer
+	began            time.Time
+	firstErr         error // of the first extent that could not be copied
+	hasDeferred      bool  // some extents were left for after the far state
 
-	everything bool // all records after pos are still to be checked
-	pos        meta.ExtentScanCursor
-	places     []meta.ExtentScanCursor // further records to check
-	found      []meta.UnderReplicated  // records that wait for their batch
+	scanAll        bool // all records after pos are still to be checked
+	pos            meta.ExtentScanCursor
+	cursorsToCheck []meta.ExtentScanCursor // further records to check
+	waitingRecords []meta.UnderReplicated  // records that wait for their batch
 }
 
-func (f *farPeerCatchUpPass) isDone() bool { return !f.everything && len(f.places)+len(f.found) == 0 }
+func (f *farPeerCatchUpPass) isDone() bool {
+	return !f.scanAll && len(f.cursorsToCheck)+len(f.waitingRecords) == 0
+}
 
 // step copies one batch. It leaves young extents for a later pass, and those that are newer than the far state.
 func (f *farPeerCatchUpPass) step(ctx context.Context) error {
 	var batch []meta.ExtentScanCursor
-	for len(f.found) == 0 {
+	for len(f.waitingRecords) == 0 {
 		if f.isDone() {
 			return nil
 		}
@@ -279,17 +282,18 @@ func (f *farPeerCatchUpPass) step(ctx context.Context) error {
 		}
 	}
 
-	for bytes := int64(0); len(f.found) > 0 && len(batch) < BatchExtents && bytes/lateBatch < f.to.CopyLater; {
-		if s := f.found[0]; s.Born >= f.state && f.state != f.stalled.Load() {
-			f.deferred = true
-			f.records.Add(cursorOf(s))
-		} else if time.Since(pool.WriteTimeOf(s.Extent.Span.Extent)).Abs() < lateAfter {
-			f.records.Add(cursorOf(s))
+	for bytes := int64(0); len(f.waitingRecords) > 0 && len(batch) < BatchExtents &&
+		bytes/farBatchSeconds < f.farPeer.CopyLater; {
+		if s := f.waitingRecords[0]; s.Born >= f.awaitedSnapshot && f.awaitedSnapshot != f.stalledSnapshot.Load() {
+			f.hasDeferred = true
+			f.changedRecords.Add(cursorOf(s))
+		} else if time.Since(pool.WriteTimeOf(s.Extent.Span.Extent)).Abs() < farCopyAgeMin {
+			f.changedRecords.Add(cursorOf(s))
 		} else {
 			batch = append(batch, cursorOf(s))
 			bytes += s.Extent.Span.Bytes()
 		}
-		f.found = f.found[1:]
+		f.waitingRecords = f.waitingRecords[1:]
 	}
 	return f.copyBatch(ctx, batch)
 }
@@ -301,19 +305,19 @@ func (f *farPeerCatchUpPass) findWaiting() error {
 		return err
 	}
 	defer v.Close()
-	if !f.everything {
-		n := min(len(f.places), BatchExtents)
-		f.found, err = f.waitingAt(v, f.places[:n])
-		f.places = f.places[n:]
+	if !f.scanAll {
+		n := min(len(f.cursorsToCheck), BatchExtents)
+		f.waitingRecords, err = f.waitingAt(v, f.cursorsToCheck[:n])
+		f.cursorsToCheck = f.cursorsToCheck[n:]
 		return err
 	}
 
 	sum, err := v.Safety()
-	done := sum.Late[f.to.ID].Extents == 0
+	done := sum.Late[f.farPeer.ID].Extents == 0
 	if err == nil && !done {
-		f.found, f.pos, done, err = v.WaitingForFar(f.to.ID, f.pos, WalkStep)
+		f.waitingRecords, f.pos, done, err = v.WaitingForFar(f.farPeer.ID, f.pos, WalkStep)
 	}
-	f.everything = !done
+	f.scanAll = !done
 	return err
 }
 
@@ -323,18 +327,18 @@ func cursorOf(s meta.UnderReplicated) meta.ExtentScanCursor {
 
 // waitingAt returns the records at the given places that wait.
 func (f *farPeerCatchUpPass) waitingAt(
-	v *meta.MaintenanceQueryView, places []meta.ExtentScanCursor,
-) (late []meta.UnderReplicated, err error) {
-	for _, at := range places {
-		found, next, _, err := v.WaitingForFar(f.to.ID, meta.ExtentScanCursor{Ino: at.Ino, End: at.End - 1}, 1)
+	v *meta.MaintenanceQueryView, cursors []meta.ExtentScanCursor,
+) (waiting []meta.UnderReplicated, err error) {
+	for _, at := range cursors {
+		found, next, _, err := v.WaitingForFar(f.farPeer.ID, meta.ExtentScanCursor{Ino: at.Ino, End: at.End - 1}, 1)
 		if err != nil {
 			return nil, err
 		}
 		if next == at {
-			late = append(late, found...)
+			waiting = append(waiting, found...)
 		}
 	}
-	return late, nil
+	return waiting, nil
 }
 
 // copyBatch reads the records again, because the batches before may have taken hours.
@@ -345,9 +349,9 @@ func (f *farPeerCatchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentS
 	}
 
 	var plans []CopyPlan
-	late, err := f.waitingAt(v, batch)
-	if len(late) > 0 {
-		plans, err = f.plansFor(v, late)
+	waiting, err := f.waitingAt(v, batch)
+	if len(waiting) > 0 {
+		plans, err = f.plansFor(v, waiting)
 	}
 	v.Close()
 	if err != nil {
@@ -355,7 +359,7 @@ func (f *farPeerCatchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentS
 	}
 
 	for i := range plans {
-		plans[i].latePeer = f.to.ID
+		plans[i].farTarget = f.farPeer.ID
 	}
 	striped := func(p CopyPlan) bool { return p.Extent.Location.IsStriped() }
 	inStripes := slices.DeleteFunc(slices.Clone(plans), func(p CopyPlan) bool { return !striped(p) })
@@ -364,14 +368,14 @@ func (f *farPeerCatchUpPass) copyBatch(ctx context.Context, batch []meta.ExtentS
 	f.copyStripes(ctx, inStripes)
 
 	for _, p := range append(plans, inStripes...) {
-		if p.Born < f.state && (p.Err == nil || errors.Is(p.Err, fault.Conflict)) {
+		if p.Born < f.awaitedSnapshot && (p.Err == nil || errors.Is(p.Err, fault.Conflict)) {
 			f.noteProgress()
 		}
 		if p.Err != nil {
-			f.records.Add(cursorOf(p.UnderReplicated))
+			f.changedRecords.Add(cursorOf(p.UnderReplicated))
 		}
-		if f.failed == nil && !errors.Is(p.Err, fault.Conflict) && !errors.Is(p.Err, fault.Stale) {
-			f.failed = p.Err
+		if f.firstErr == nil && !errors.Is(p.Err, fault.Conflict) && !errors.Is(p.Err, fault.Stale) {
+			f.firstErr = p.Err
 		}
 	}
 	return nil
@@ -383,30 +387,30 @@ func (f *farPeerCatchUpPass) copyStripes(ctx context.Context, plans []CopyPlan) 
 	for i := range plans {
 		id := placement.ShardOf(plans[i].Extent.Span.Extent, 0)
 		if _, tried := errs[id]; !tried {
-			errs[id] = f.copyStripe(ctx, id, f.to.ID)
+			errs[id] = f.copyStripe(ctx, id, f.farPeer.ID)
 		}
 		plans[i].Err = errs[id]
 		if errs[id] == nil {
-			f.shadows.MarkAll() // the op writes no record
+			f.changedShadowSet.MarkAll() // the op writes no record
 		}
 	}
 }
 
 // farLagJob records since when data has waited for each far peer, so that all peers and later leaders know it.
 func (j *Jobs) farLagJob() job.Job {
-	noticed := map[cluster.PeerID]int64{} // since when some data has always been waiting
+	waitingSince := map[cluster.PeerID]int64{} // since when some data has always been waiting
 	step := func(ctx context.Context) (_ job.StepResult, err error) {
 		now := time.Now().UnixNano()
 		for _, p := range j.hooks.Roster().Peers {
 			var since int64
 			if p.CopyLater == 0 || j.hooks.Safety().Late[p.ID].Extents == 0 {
-				delete(noticed, p.ID)
+				delete(waitingSince, p.ID)
 			} else {
-				noticed[p.ID] = cmp.Or(noticed[p.ID], p.BehindSince, now)
-				since = max(noticed[p.ID], j.Late.forPeer(p.ID).cleared.Load())
+				waitingSince[p.ID] = cmp.Or(waitingSince[p.ID], p.BehindSince, now)
+				since = max(waitingSince[p.ID], j.Late.forPeer(p.ID).caughtUpAt.Load())
 			}
 
-			if now-since < int64(behindAfter) {
+			if now-since < int64(reportedLagMin) {
 				since = 0
 			}
 			if since != p.BehindSince && err == nil {
@@ -417,5 +421,5 @@ func (j *Jobs) farLagJob() job.Job {
 		return job.Done, err
 	}
 	return job.Job{Name: "age of late copies", Failure: "cannot record how far a peer is behind", Level: level.Homes,
-		Every: 2 * time.Second, Begin: func() { clear(noticed) }, Step: step}
+		Every: 2 * time.Second, Begin: func() { clear(waitingSince) }, Step: step}
 }

@@ -27,12 +27,12 @@ type RaftLogExtentFlusher struct {
 	}
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 
-	done    uint64 // no extent of an entry up to this index waits for this peer
-	refused atomic.Bool
+	storedIndex  uint64 // no extent of an entry up to this index waits for this peer
+	storeRefused atomic.Bool
 }
 
 // Refused reports whether the store has refused an extent in the last pass.
-func (f *RaftLogExtentFlusher) Refused() bool { return f.refused.Load() }
+func (f *RaftLogExtentFlusher) Refused() bool { return f.storeRefused.Load() }
 
 // StorePending stores the logged extents that wait for this peer. It returns the index up to which freed blocks may be
 // deleted: a block that is deleted before its extent is put would stay in the store. A store that refuses extents may
@@ -40,12 +40,12 @@ func (f *RaftLogExtentFlusher) Refused() bool { return f.refused.Load() }
 func (f *RaftLogExtentFlusher) StorePending(ctx context.Context) (deletable uint64, err error) {
 	v, err := f.View()
 	if err != nil {
-		return f.done, err
+		return f.storedIndex, err
 	}
 
 	index := v.Index()
 	var ids []blockstore.ID
-	if index != f.done {
+	if index != f.storedIndex {
 		ids, err = f.putAwaited(ctx, v)
 	}
 	v.Close()
@@ -57,12 +57,12 @@ func (f *RaftLogExtentFlusher) StorePending(ctx context.Context) (deletable uint
 		err = errors.Join(err, syncErr)
 	}
 
-	f.refused.Store(err != nil && ctx.Err() == nil)
+	f.storeRefused.Store(err != nil && ctx.Err() == nil)
 	if confirmErr := confirmStored(ctx, f.Propose, f.Self, ids); confirmErr != nil {
-		return f.done, confirmErr
+		return f.storedIndex, confirmErr
 	}
 	if err == nil {
-		f.done = index
+		f.storedIndex = index
 	}
 	return index, err
 }
@@ -123,8 +123,8 @@ func confirmStored(
 	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), p cluster.PeerID,
 	ids []blockstore.ID,
 ) error {
-	for some := range slices.Chunk(ids, meta.ConfirmStoredMax) {
-		if _, err := propose(ctx, meta.ConfirmLoggedExtents{Peer: p, Extents: some}); err != nil {
+	for batch := range slices.Chunk(ids, meta.ConfirmStoredMax) {
+		if _, err := propose(ctx, meta.ConfirmLoggedExtents{Peer: p, Extents: batch}); err != nil {
 			return err
 		}
 	}
@@ -170,7 +170,7 @@ func (rp *Repairer) excusedExtents() (map[cluster.PeerID][]blockstore.ID, error)
 	for i, w := range list {
 		candidates[i] = pool.OrphanReplica{Span: w.Span, Note: w.Note}
 	}
-	named, err := AreReferenced(v, candidates)
+	isReferenced, err := AreReferenced(v, candidates)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func (rp *Repairer) excusedExtents() (map[cluster.PeerID][]blockstore.ID, error)
 	excused := map[cluster.PeerID][]blockstore.ID{}
 	for i, w := range list {
 		for _, p := range Without(w.Waiting, members) {
-			if w.Stored || !named[i] {
+			if w.Stored || !isReferenced[i] {
 				excused[p] = append(excused[p], w.Span.Extent)
 			}
 		}

@@ -36,10 +36,10 @@ func (rp *Repairer) ReapOrphans(
 		return !hasMount(reports, a.Session)
 	})
 	sessions = slices.DeleteFunc(slices.Clone(sessions), func(s uint64) bool { return !hasMount(reports, s) })
-	seen := indexSeenByAll(reports, sessions, absent)
-	rp.creations.prune(seen, len(absent) > 0)
-	silent, ready := silentSessions(reports, sessions, absent, rp.orphansAt)
-	rp.noteSilentMounts(silent, reports)
+	seenIndex := indexSeenByAll(reports, sessions, absent)
+	rp.creations.prune(seenIndex, len(absent) > 0)
+	silentMounts, allReported := silentSessions(reports, sessions, absent, rp.orphansIndex)
+	rp.noteSilentMounts(silentMounts, reports)
 
 	v, err := rp.opts.View()
 	if err != nil {
@@ -48,50 +48,50 @@ func (rp *Repairer) ReapOrphans(
 	defer func() { v.Close() }()
 
 	mayBeOpen := func(ino meta.Ino) bool {
-		return slices.ContainsFunc(silent, func(a AbsentSession) bool {
+		return slices.ContainsFunc(silentMounts, func(a AbsentSession) bool {
 			since, _ := v.NamelessSince(ino) // 0 after an error
 			report, _ := reportOf(reports, a.Session)
 			return !rp.creations.isUnknownTo(a, ino) && (since == 0 || report.Acked <= since)
 		})
 	}
 
-	if ready {
-		held := openOrphans(reports, sessions)
-		free := slices.DeleteFunc(rp.orphans, func(ino meta.Ino) bool {
-			rp.unjudged.Add(ino) // it may be open, or its ReapOrphans may fail
-			return held[ino] || mayBeOpen(ino)
+	if allReported {
+		isOpen := openOrphans(reports, sessions)
+		deletable := slices.DeleteFunc(rp.orphans, func(ino meta.Ino) bool {
+			rp.uncheckedOrphans.Add(ino) // it may be open, or its ReapOrphans may fail
+			return isOpen[ino] || mayBeOpen(ino)
 		})
 		rp.orphans = nil
-		for some := range slices.Chunk(free, opInodesMax) {
-			if err := rp.proposeUntilDone(ctx, meta.ReapOrphans{Inos: some}); err != nil {
+		for batch := range slices.Chunk(deletable, opInodesMax) {
+			if err := rp.proposeUntilDone(ctx, meta.ReapOrphans{Inos: batch}); err != nil {
 				return err
 			}
 		}
 	}
 
 	var listed []meta.Ino
-	everything := true
+	scanAll := true
 	if len(rp.orphans) == 0 && rp.lastOrphan == 0 {
-		listed, everything = rp.unjudged.Take(cmp.Compare[meta.Ino])
-		rp.creations.prune(seen, len(absent) > 0) // of the files that were created during this pass
+		listed, scanAll = rp.uncheckedOrphans.Take(cmp.Compare[meta.Ino])
+		rp.creations.prune(seenIndex, len(absent) > 0) // of the files that were created during this pass
 	}
 
 	// The next orphans are noted in a view from after the deletions above.
 	newer, err := rp.opts.View()
 	if err != nil {
-		rp.unjudged.MarkAll()
+		rp.uncheckedOrphans.MarkAll()
 		return err
 	}
 	v.Close()
 	v = newer
 
 	if len(rp.orphans) == 0 {
-		rp.orphans, err = rp.nextOrphans(v, listed, everything, mayBeOpen)
+		rp.orphans, err = rp.nextOrphans(v, listed, scanAll, mayBeOpen)
 		if err != nil {
-			rp.unjudged.MarkAll()
+			rp.uncheckedOrphans.MarkAll()
 			return err
 		}
-		rp.orphansAt = v.Index()
+		rp.orphansIndex = v.Index()
 	}
 
 	pending, err := v.TrimPending(0, opInodesMax)
@@ -106,7 +106,7 @@ func (rp *Repairer) ReapOrphans(
 // leaseExpiredMount is an absent mount for which orphans may wait.
 type leaseExpiredMount struct {
 	AbsentSession
-	acked uint64
+	ackedIndex uint64
 }
 
 // noteSilentMounts notes the mounts for which orphans wait. These orphans may be many, and are not read again until the
@@ -117,10 +117,10 @@ func (rp *Repairer) noteSilentMounts(absent []AbsentSession, reports []PeerSyncW
 		report, _ := reportOf(reports, a.Session)
 		silent = append(silent, leaseExpiredMount{a, report.Acked})
 	}
-	if len(silent) == 0 || !slices.Equal(silent, rp.silent) {
-		rp.unjudged.MarkAll()
+	if len(silent) == 0 || !slices.Equal(silent, rp.silentMounts) {
+		rp.uncheckedOrphans.MarkAll()
 	}
-	rp.silent = silent
+	rp.silentMounts = silent
 }
 
 // nextOrphans returns the next orphans to check, without those to skip. They are among the listed inodes, unless it
@@ -144,7 +144,7 @@ func (rp *Repairer) nextOrphans(
 		}
 		st, err := v.Stat(ino)
 		if err == nil && st.IsNewTmpfile() {
-			rp.unjudged.Add(ino)
+			rp.uncheckedOrphans.Add(ino)
 			return true
 		}
 		return false
@@ -219,15 +219,15 @@ func openOrphans(reports []PeerSyncWatermarks, sessions []uint64) map[meta.Ino]b
 
 // indexSeenByAll returns an index up to which every session may have seen all changes.
 func indexSeenByAll(reports []PeerSyncWatermarks, sessions []uint64, absent []AbsentSession) uint64 {
-	least := uint64(math.MaxUint64)
+	minIndex := uint64(math.MaxUint64)
 	for _, s := range sessions {
 		report, _ := reportOf(reports, s)
 		if i := slices.IndexFunc(absent, func(a AbsentSession) bool { return a.Session == s }); i >= 0 {
 			report.Acked = absent[i].Unseen - 1
 		}
-		least = min(least, report.Acked)
+		minIndex = min(minIndex, report.Acked)
 	}
-	return least
+	return minIndex
 }
 
 // creationLog remembers when inodes were created, as long as some mount may not have seen them. The state does not

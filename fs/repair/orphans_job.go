@@ -28,20 +28,20 @@ func (j *Jobs) reapOrphansStep(ctx context.Context) (job.StepResult, error) {
 		return job.More, err
 	}
 
-	unseen := j.hooks.Unseen()
+	firstUnseenIndex := j.hooks.Unseen()
 	var ids []uint64
 	var absent []AbsentSession
 	for _, s := range sessions {
 		ids = append(ids, s.ID)
-		if unseen[s.Peer] > 0 {
-			absent = append(absent, AbsentSession{Session: s.ID, Unseen: unseen[s.Peer]})
+		if firstUnseenIndex[s.Peer] > 0 {
+			absent = append(absent, AbsentSession{Session: s.ID, Unseen: firstUnseenIndex[s.Peer]})
 		}
 	}
 
 	err = j.repairer.ReapOrphans(ctx, reports, ids, absent...)
-	held := openOrphans(reports, ids)
-	if slices.ContainsFunc(j.repairer.orphans, func(ino meta.Ino) bool { return !held[ino] }) {
-		j.hooks.AskForReports(j.repairer.orphansAt) // their room must not wait for peers on standby
+	isOpen := openOrphans(reports, ids)
+	if slices.ContainsFunc(j.repairer.orphans, func(ino meta.Ino) bool { return !isOpen[ino] }) {
+		j.hooks.AskForReports(j.repairer.orphansIndex) // their room must not wait for peers on standby
 	} else {
 		j.repairer.skipOpenOrphans()
 	}
@@ -51,7 +51,7 @@ func (j *Jobs) reapOrphansStep(ctx context.Context) (job.StepResult, error) {
 // skipOpenOrphans gives up the noted orphans, which are all open. New ones would have to wait behind them for reports.
 func (rp *Repairer) skipOpenOrphans() {
 	for _, ino := range rp.orphans {
-		rp.unjudged.Add(ino)
+		rp.uncheckedOrphans.Add(ino)
 	}
 	rp.orphans = nil
 }
@@ -68,16 +68,16 @@ var _ state.Subscriber = UnlinkedInodeWatcher{}
 // Applied implements state.Subscriber.
 func (w UnlinkedInodeWatcher) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
-		if what, ok := c.What.(*meta.Change); ok && w.Leading() {
-			w.Repairer.Applied(what)
+		if change, ok := c.What.(*meta.Change); ok && w.Leading() {
+			w.Repairer.Applied(change)
 		}
 	}
 	for _, k := range e.Keys {
 		if ino, is := meta.OrphanOfKey(k); is {
-			w.Repairer.unjudged.Add(ino)
+			w.Repairer.uncheckedOrphans.Add(ino)
 		}
 	}
 }
 
 // Reset implements state.Subscriber.
-func (w UnlinkedInodeWatcher) Reset(uint64) { w.Repairer.unjudged.MarkAll() }
+func (w UnlinkedInodeWatcher) Reset(uint64) { w.Repairer.uncheckedOrphans.MarkAll() }

@@ -25,25 +25,25 @@ type OutdatedCopyPruner struct {
 	Latest func(context.Context) (*meta.MaintenanceQueryView, error)
 }
 
-// outdatedStep is the number of spans that are decided with one walk over the maps. Each takes 800 bytes meanwhile.
-var outdatedStep = caps.New("outdated copies in memory", 1<<14, 3)
+// outdatedBatchMax is the number of spans that are decided with one walk over the maps. Each takes 800 bytes meanwhile.
+var outdatedBatchMax = caps.New("outdated copies in memory", 1<<14, 3)
 
 // Prune calls drop with those of the spans that can go, and reports whether the maps place all others on this peer.
 // Blocks that no map names go at once, and the others through the Gate. Data that still lacks copies stays, apart from
 // the needed bytes, which repair requires for its work. Prune overwrites spans.
 func (o *OutdatedCopyPruner) Prune(
-	ctx context.Context, spans []blockstore.Span, needed int64, drop func([]blockstore.Span) error,
+	ctx context.Context, spans []blockstore.Span, neededBytes int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
 	if spans, err = o.withoutOwnSpans(ctx, spans); err != nil {
 		return false, err
 	}
 
-	outdatedStep.Full(len(spans))
+	outdatedBatchMax.Full(len(spans))
 	done = true
-	for part := range slices.Chunk(spans, outdatedStep.Max()) {
-		batchDone, err := o.pruneBatch(ctx, part, needed, func(list []blockstore.Span) error {
+	for part := range slices.Chunk(spans, outdatedBatchMax.Max()) {
+		batchDone, err := o.pruneBatch(ctx, part, neededBytes, func(list []blockstore.Span) error {
 			for _, s := range list {
-				needed -= s.Bytes()
+				neededBytes -= s.Bytes()
 			}
 			return drop(list)
 		})
@@ -88,30 +88,30 @@ func (o *OutdatedCopyPruner) withoutOwnSpans(ctx context.Context, spans []blocks
 	return slices.DeleteFunc(spans, func(s blockstore.Span) bool { return s.Count == 0 }), nil
 }
 
-// pruneBatch is Prune for at most outdatedStep spans.
+// pruneBatch is Prune for at most outdatedBatchMax spans.
 func (o *OutdatedCopyPruner) pruneBatch(
-	ctx context.Context, spans []blockstore.Span, needed int64, drop func([]blockstore.Span) error,
+	ctx context.Context, spans []blockstore.Span, neededBytes int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
 	v, err := o.Latest(ctx)
 	if err != nil {
 		return false, err
 	}
 
-	unnamed, named, err := FindUnreferenced(ctx, v, spans)
+	unreferenced, referenced, err := FindUnreferenced(ctx, v, spans)
 	var plans []*CopyPlan
 	if err == nil {
-		plans, err = o.plansWithVerdicts(v, named)
+		plans, err = o.plansWithVerdicts(v, referenced)
 	}
 	v.Close()
 	if err != nil {
 		return false, err
 	}
 
-	if err := drop(unnamed); err != nil {
+	if err := drop(unreferenced); err != nil {
 		return false, err
 	}
-	for _, s := range unnamed {
-		needed -= s.Bytes()
+	for _, s := range unreferenced {
+		neededBytes -= s.Bytes()
 	}
 
 	done = true
@@ -122,7 +122,9 @@ func (o *OutdatedCopyPruner) pruneBatch(
 			for n < len(plans) && plans[n].Extent.Span.Extent == plans[0].Extent.Span.Extent {
 				n++
 			}
-			if size >= needed && slices.ContainsFunc(plans[:n], func(p *CopyPlan) bool { return p.Have < p.Want }) {
+			if size >= neededBytes && slices.ContainsFunc(plans[:n], func(p *CopyPlan) bool {
+				return p.Have < p.Want
+			}) {
 				done = false
 			} else {
 				for _, p := range plans[:n] {
@@ -133,12 +135,12 @@ func (o *OutdatedCopyPruner) pruneBatch(
 			plans = plans[n:]
 		}
 
-		free, batchDone := o.findDeletable(ctx, batch)
-		if err := drop(free); err != nil {
+		deletable, batchDone := o.findDeletable(ctx, batch)
+		if err := drop(deletable); err != nil {
 			return false, err
 		}
-		for _, s := range free {
-			needed -= s.Bytes()
+		for _, s := range deletable {
+			neededBytes -= s.Bytes()
 		}
 		done = done && batchDone
 	}
@@ -149,7 +151,7 @@ func (o *OutdatedCopyPruner) pruneBatch(
 func (o *OutdatedCopyPruner) plansWithVerdicts(
 	v *meta.MaintenanceQueryView, named []meta.InodeExtentPair,
 ) (plans []*CopyPlan, err error) {
-	judge := placement.RedundancyCheckerFor(o.Gate.Members())
+	checker := placement.RedundancyCheckerFor(o.Gate.Members())
 	byID := map[blockstore.ID][]*CopyPlan{}
 	for _, k := range named {
 		p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: k.Ino, Extent: k.Extent}}
@@ -158,7 +160,7 @@ func (o *OutdatedCopyPruner) plansWithVerdicts(
 			if err != nil {
 				return nil, err
 			}
-			p.RedundancyVerdict = judge.Verdict(file.Layout.Goal(), k.Extent.Location.Peers)
+			p.RedundancyVerdict = checker.Verdict(file.Layout.Goal(), k.Extent.Location.Peers)
 		}
 		byID[k.Extent.Span.Extent] = append(byID[k.Extent.Span.Extent], p)
 	}
@@ -172,40 +174,40 @@ func (o *OutdatedCopyPruner) plansWithVerdicts(
 // another holder has a bad copy, this peer becomes a holder again, so that the other one can heal it.
 func (o *OutdatedCopyPruner) findDeletable(
 	ctx context.Context, plans []*CopyPlan,
-) (free []blockstore.Span, allPlaced bool) {
+) (deletable []blockstore.Span, allPlaced bool) {
 	members := o.Gate.Members()
-	kept := blocksByExtent{}
-	var asked []*CopyPlan
-	var list []*DropRequest
+	keptBlocks := blocksByExtent{}
+	var candidates []*CopyPlan
+	var requests []*DropRequest
 	for _, p := range plans {
 		holders := p.Extent.Holders()
 		if slices.Contains(holders, o.Self) || p.Extent.Location.HasFarCopy(p.Extent.Span.Extent, o.Self) {
-			kept.add(p.Extent.Span)
+			keptBlocks.add(p.Extent.Span)
 		} else {
-			asked = append(asked, p)
-			list = append(list,
+			candidates = append(candidates, p)
+			requests = append(requests,
 				&DropRequest{Extent: p.Extent, Going: []cluster.PeerID{o.Self}, Stay: AvailablePeers(members, holders)})
 		}
 	}
 
-	o.Gate.Check(ctx, list...)
-	passed := blocksByExtent{}
+	o.Gate.Check(ctx, requests...)
+	deletableBlocks := blocksByExtent{}
 	allPlaced = true
-	for i, p := range asked {
-		if list[i].Err == nil {
-			passed.add(p.Extent.Span)
+	for i, p := range candidates {
+		if requests[i].Err == nil {
+			deletableBlocks.add(p.Extent.Span)
 			continue
 		}
-		kept.add(p.Extent.Span)
+		keptBlocks.add(p.Extent.Span)
 		allPlaced = false
-		if errors.Is(list[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.Dropping) == 0 {
+		if errors.Is(requests[i].Err, fault.Busy) && p.Ino != meta.Striped && len(p.Dropping) == 0 {
 			c, err := o.Store.Examine(ctx, p.Extent.Span.Extent)
 			if err == nil && len(blocksOf(p.Extent).Minus(c.Live.Minus(c.Bad))) == 0 {
 				_ = o.reclaim(ctx, []*CopyPlan{p}) // the copy stays in any case
 			}
 		}
 	}
-	return passed.without(kept), allPlaced
+	return deletableBlocks.without(keptBlocks), allPlaced
 }
 
 // blocksByExtent is a set of blocks of many extents.
@@ -229,15 +231,15 @@ func (b blocksByExtent) without(other blocksByExtent) (spans []blockstore.Span) 
 // while a truncation hides records that a snapshot may still get.
 func FindUnreferenced(
 	ctx context.Context, v *meta.MaintenanceQueryView, spans []blockstore.Span,
-) (unnamed []blockstore.Span, named []meta.InodeExtentPair, err error) {
+) (unreferenced []blockstore.Span, referenced []meta.InodeExtentPair, err error) {
 	if pending, err := v.TrimPending(0, 1); err != nil || len(pending) > 0 {
 		return nil, nil, cmp.Or[error](err, fault.New("find unnamed blocks", fault.Busy, "a file is being truncated"))
 	}
 
-	asked := blocksByExtent{}
-	found := blocksByExtent{}
+	candidateBlocks := blocksByExtent{}
+	referencedBlocks := blocksByExtent{}
 	for _, s := range spans {
-		asked.add(s)
+		candidateBlocks.add(s)
 	}
 
 	var pos meta.ExtentScanCursor
@@ -248,11 +250,12 @@ func FindUnreferenced(
 			return nil, nil, err
 		}
 		for _, k := range list {
-			if s := k.Extent.Span; asked[s.Extent].Overlaps(blockset.Run{First: s.First, End: s.First + s.Count}) {
-				named = append(named, k)
-				found.add(s)
+			if s := k.Extent.Span; candidateBlocks[s.Extent].Overlaps(blockset.Run{First: s.First,
+				End: s.First + s.Count}) {
+				referenced = append(referenced, k)
+				referencedBlocks.add(s)
 			}
 		}
 	}
-	return asked.without(found), named, nil
+	return candidateBlocks.without(referencedBlocks), referenced, nil
 }

@@ -27,16 +27,16 @@ type CopyPlan struct {
 	Next     []extent.Extent  // the extents that replace it in the map
 	New      []cluster.PeerID // peers that got a replica and must sync it
 	// Session in which Next was written as new extents; 0 if Next is the old extent with more replicas.
-	Session       uint64
-	Err           error
-	hasDeadHolder bool // it lacks a replica that a dead member has
-	remains       bool // the new replica has only the readable blocks
+	Session            uint64
+	Err                error
+	hasDeadHolder      bool // it lacks a replica that a dead member has
+	copiedReadableOnly bool // the new replica has only the readable blocks
 
-	latePeer cluster.PeerID   // if set, the plan only gives this far peer its replica
-	urgent   bool             // it fails with errNeedsFarCopy rather than wait for the link to a far peer
-	far      []cluster.PeerID // far peers that get the new extents too, if it is written anew
+	farTarget     cluster.PeerID   // if set, the plan only gives this far peer its replica
+	skipFarCopies bool             // it fails with errNeedsFarCopy rather than wait for the link to a far peer
+	farHolders    []cluster.PeerID // far peers that get the new extents too, if it is written anew
 
-	lost []extent.Extent // fill the gaps in Next, for the blocks that a stripe has lost
+	lostExtents []extent.Extent // fill the gaps in Next, for the blocks that a stripe has lost
 }
 
 // BatchSize returns the number of plans in the next batch.
@@ -52,7 +52,7 @@ func BatchSize(plans []CopyPlan) (n int) {
 // FindDropping notes in the plans which of their extents a peer must still delete parts of.
 func FindDropping(v *meta.MaintenanceQueryView, id cluster.PeerID, plans map[blockstore.ID][]*CopyPlan) error {
 	for after := uint64(0); ; {
-		freed, err := v.FreedFor(id, after, dropSpans)
+		freed, err := v.FreedFor(id, after, freedSpansPerRead)
 		if err != nil || len(freed) == 0 {
 			return err
 		}
@@ -147,7 +147,7 @@ func (rp *Repairer) Discard(p *CopyPlan) {
 
 // Sync syncs every peer that received a copy since the given moment, once. It returns the peers that have their copies
 // on disk.
-func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, since uint64) map[cluster.PeerID]bool {
+func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, restartMark uint64) map[cluster.PeerID]bool {
 	var peers []cluster.PeerID
 	for _, p := range plans {
 		for _, id := range p.New {
@@ -159,7 +159,7 @@ func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, since uint64) ma
 
 	synced := map[cluster.PeerID]bool{}
 	for i, err := range rp.opts.Pool.SyncEach(ctx, peers) {
-		synced[peers[i]] = err == nil && !rp.opts.Pool.RestartedSince(peers[i], since)
+		synced[peers[i]] = err == nil && !rp.opts.Pool.RestartedSince(peers[i], restartMark)
 	}
 	return synced
 }
@@ -210,9 +210,9 @@ func (rp *Repairer) Commit(ctx context.Context, p *CopyPlan, synced map[cluster.
 		return rp.commitShard(ctx, p)
 	}
 
-	op := meta.ReplaceExtents{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: slices.Concat(p.Next, p.lost)}
+	op := meta.ReplaceExtents{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: slices.Concat(p.Next, p.lostExtents)}
 	slices.SortFunc(op.New, func(a, b extent.Extent) int { return cmp.Compare(a.Off, b.Off) })
-	if p.remains {
+	if p.copiedReadableOnly {
 		return rp.Replace(ctx, p, meta.AddDamagedExtentReplica{ReplaceExtents: op})
 	}
 	return rp.Replace(ctx, p, op)
@@ -248,15 +248,15 @@ func ForEachSized(n int, size func(i int) int64, fn func(i int)) {
 	}
 
 	for i := range n {
-		own := size(i)
-		for running == copiesMax || (running > 0 && bytes+own > copyBytesMax) {
+		itemBytes := size(i)
+		for running == copiesMax || (running > 0 && bytes+itemBytes > copyBytesMax) {
 			wait()
 		}
 		running++
-		bytes += own
+		bytes += itemBytes
 		go func() {
 			fn(i)
-			done <- own
+			done <- itemBytes
 		}()
 	}
 

@@ -19,13 +19,13 @@ const (
 
 // snapshotHistoryPruner is the leader's work on the history of snapshots.
 type snapshotHistoryPruner struct {
-	repairer *Repairer
-	judged   uint64 // count of the history's changes before the last pass
-	index    uint64 // of the state when the pruner was new
-	layouts  uint64 // count of changed layouts at that time
-	pruner   meta.HistoryPruner
-	since    time.Time // when the pruner was new
-	next     time.Time // end of the pause
+	repairer          *Repairer
+	prunedChangeCount uint64 // count of the history's changes before the last pass
+	indexAtReset      uint64 // of the state when the pruner was new
+	layoutsAtReset    uint64 // count of changed layouts at that time
+	pruner            meta.HistoryPruner
+	resetAt           time.Time // when the pruner was new
+	nextPassAt        time.Time // end of the pause
 }
 
 // pruneJob drops the history that no snapshot needs, and so frees the space of deleted snapshots.
@@ -36,8 +36,8 @@ func (j *Jobs) pruneJob() job.Job {
 }
 
 func (p *snapshotHistoryPruner) reset() {
-	*p = snapshotHistoryPruner{repairer: p.repairer, since: time.Now(), index: p.newestIndex(),
-		layouts: p.repairer.opts.History.Layouts()}
+	*p = snapshotHistoryPruner{repairer: p.repairer, resetAt: time.Now(), indexAtReset: p.newestIndex(),
+		layoutsAtReset: p.repairer.opts.History.Layouts()}
 }
 
 // newestIndex returns the index of the newest state, or 0.
@@ -53,16 +53,16 @@ func (p *snapshotHistoryPruner) newestIndex() uint64 {
 func (p *snapshotHistoryPruner) step(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
 	history := p.repairer.opts.History
-	if age := began.Sub(p.since); (age > rejudgeInterval && history.Layouts() != p.layouts) ||
-		(age > job.FullWalkAfter && p.newestIndex() != p.index) {
+	if age := began.Sub(p.resetAt); (age > rejudgeInterval && history.Layouts() != p.layoutsAtReset) ||
+		(age > job.FullWalkAfter && p.newestIndex() != p.indexAtReset) {
 		p.reset()
 	}
 
 	changes := history.Count()
-	if changes == p.judged {
+	if changes == p.prunedChangeCount {
 		return job.Done, nil
 	}
-	if began.Before(p.next) && !p.isOutdated() {
+	if began.Before(p.nextPassAt) && !p.isOutdated() {
 		return job.More, nil
 	}
 
@@ -71,8 +71,8 @@ func (p *snapshotHistoryPruner) step(ctx context.Context) (job.StepResult, error
 		p.reset()
 		return job.Retry, err
 	}
-	p.judged = changes
-	p.next = time.Now().Add(pruneSleepRatio * time.Since(began))
+	p.prunedChangeCount = changes
+	p.nextPassAt = time.Now().Add(pruneSleepRatio * time.Since(began))
 	return job.Done, nil
 }
 
@@ -82,8 +82,8 @@ func (p *snapshotHistoryPruner) isOutdated() bool {
 		return true // the pass reports the error
 	}
 	defer v.Close()
-	is, err := p.pruner.Outdated(v)
-	return is || err != nil
+	outdated, err := p.pruner.Outdated(v)
+	return outdated || err != nil
 }
 
 // Prune takes p through one pass. After an error p is of no further use.

@@ -45,7 +45,7 @@ func LivingPeers(members cluster.View) (ids []cluster.PeerID) {
 
 // Pass adds this peer to the locations of the pieces that its store has, and that need it. It returns their number, and
 // the number of pieces that need another pass.
-func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (reclaimed, later int, err error) {
+func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (reclaimed, postponed int, err error) {
 	var pos meta.ExtentScanCursor
 	for done := false; !done && err == nil; {
 		var plans []*CopyPlan
@@ -53,7 +53,7 @@ func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (reclaimed, later i
 			break
 		}
 
-		later += len(plans)
+		postponed += len(plans)
 		// This peer must first delete its freed parts of these extents, which would take the reclaimed blocks too.
 		plans = slices.DeleteFunc(plans, func(p *CopyPlan) bool { return len(p.Dropping) > 0 })
 		if err = r.reclaim(ctx, plans); err != nil {
@@ -64,15 +64,15 @@ func (r *ReturnedReplicaRegistrar) Pass(ctx context.Context) (reclaimed, later i
 			switch {
 			case p.Err == nil:
 				reclaimed++
-				later--
+				postponed--
 			case errors.Is(p.Err, fault.Permission), errors.Is(p.Err, fault.ReadOnly): // left to the leader
-				later--
+				postponed--
 			case !errors.Is(p.Err, fault.Conflict) && !errors.Is(p.Err, fault.Stale):
 				err = p.Err
 			}
 		}
 	}
-	return reclaimed, later, err
+	return reclaimed, postponed, err
 }
 
 // nextReclaimable returns the next pieces that the store's index has, and that need this peer as a further holder.
@@ -85,13 +85,13 @@ func (r *ReturnedReplicaRegistrar) nextReclaimable(
 	}
 	defer v.Close()
 	list, next, done, err := v.Replicas(cluster.PeerID{}, pos, WalkStep)
-	old, oldErr := v.OnlyInFarStates()
-	if err = cmp.Or(err, oldErr, ctx.Err()); err != nil {
+	onlyInFarStates, farStatesErr := v.OnlyInFarStates()
+	if err = cmp.Or(err, farStatesErr, ctx.Err()); err != nil {
 		return nil, pos, false, err
 	}
 
 	members := r.Members()
-	judge := placement.RedundancyCheckerFor(members)
+	checker := placement.RedundancyCheckerFor(members)
 	living := LivingPeers(members)
 	isLiving := func(id cluster.PeerID) bool { return slices.Contains(living, id) }
 	byID := map[blockstore.ID][]*CopyPlan{}
@@ -99,7 +99,7 @@ func (r *ReturnedReplicaRegistrar) nextReclaimable(
 	for _, k := range list {
 		id := k.Extent.Span.Extent
 		holders := k.Extent.Holders()
-		if k.Ino == meta.Striped || slices.Contains(holders, r.Self) || (old(k) && !members.Far(r.Self)) {
+		if k.Ino == meta.Striped || slices.Contains(holders, r.Self) || (onlyInFarStates(k) && !members.Far(r.Self)) {
 			continue
 		}
 		if live, err := r.Store.Live(ctx, id); err != nil {
@@ -113,7 +113,7 @@ func (r *ReturnedReplicaRegistrar) nextReclaimable(
 				return nil, pos, false, err
 			}
 		}
-		if !slices.ContainsFunc(holders, isLiving) || r.improvesPlacement(judge, file.Layout.Goal(), holders) {
+		if !slices.ContainsFunc(holders, isLiving) || r.improvesPlacement(checker, file.Layout.Goal(), holders) {
 			p := &CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: k.Ino, Extent: k.Extent}}
 			plans = append(plans, p)
 			byID[id] = append(byID[id], p)
@@ -128,10 +128,10 @@ func (r *ReturnedReplicaRegistrar) nextReclaimable(
 
 // improvesPlacement reports whether a copy on this peer brings data closer to its goal.
 func (r *ReturnedReplicaRegistrar) improvesPlacement(
-	j *placement.RedundancyChecker, g placement.RedundancyGoal, holders []cluster.PeerID,
+	checker *placement.RedundancyChecker, g placement.RedundancyGoal, holders []cluster.PeerID,
 ) bool {
-	without := j.Verdict(g, holders)
-	with := j.Verdict(g, append(slices.Clip(holders), r.Self))
+	without := checker.Verdict(g, holders)
+	with := checker.Verdict(g, append(slices.Clip(holders), r.Self))
 	return without.Have < min(without.Want, with.Have) || with.Crowded < without.Crowded || with.Late < without.Late
 }
 

@@ -42,8 +42,8 @@ func withoutRemoved(e extent.Extent, members cluster.View) (extent.Extent, []clu
 // copyReadableBlocks makes a peer store the readable blocks of p. It refuses if the others may only be out of reach.
 func (rp *Repairer) copyReadableBlocks(ctx context.Context, p *CopyPlan, to cluster.PeerID) error {
 	e, peers := withoutRemoved(p.Extent, rp.opts.Members())
-	held := slices.ContainsFunc(e.Holders(), func(id cluster.PeerID) bool { return !id.IsZero() })
-	if !held && len(peers) < max(1, int(e.Location.Data)) {
+	hasHolder := slices.ContainsFunc(e.Holders(), func(id cluster.PeerID) bool { return !id.IsZero() })
+	if !hasHolder && len(peers) < max(1, int(e.Location.Data)) {
 		return fault.New("raise", fault.Damaged, "no member holds %v", e.Span.Extent)
 	}
 	if err := rp.opts.Gate.checkAllDisks(ctx, peers); err != nil {
@@ -64,11 +64,11 @@ func (rp *Repairer) restoreDamagedPiece(ctx context.Context, p *CopyPlan) error 
 		return err
 	}
 
-	have := p.Extent.Location.Peers
-	picked, _, err := rp.opts.Pick(file.Layout, have).Pick(rp.targetMembers(p), 1, p.Extent.Span.Count,
-		slices.Concat(have, p.Dropping, p.useless))
-	if !p.latePeer.IsZero() {
-		picked = []cluster.PeerID{p.latePeer}
+	holders := p.Extent.Location.Peers
+	picked, _, err := rp.opts.Pick(file.Layout, holders).Pick(rp.targetMembers(p), 1, p.Extent.Span.Count,
+		slices.Concat(holders, p.Dropping, p.useless))
+	if !p.farTarget.IsZero() {
+		picked = []cluster.PeerID{p.farTarget}
 		err = nil
 	}
 
@@ -77,7 +77,7 @@ func (rp *Repairer) restoreDamagedPiece(ctx context.Context, p *CopyPlan) error 
 	}
 	if err == nil {
 		p.New = picked
-		p.remains = true
+		p.copiedReadableOnly = true
 		rp.addNewHolders(p)
 	}
 	return err
@@ -95,9 +95,9 @@ func (lrr *LocalReplicaRepairer) Adopt(ctx context.Context, k meta.InodeExtentPa
 		health.Blocks = blockstore.MaxBlocks // the map does not have its length, and later pieces must fit
 	}
 
-	got, _, err := lrr.fetchBlocks(ctx, pieces, lackingBlocks(pieces, health))
-	if err == nil && len(got.set) > 0 {
-		err = lrr.Store.Mend(ctx, got.repairPatch(s, pieces, health))
+	fetched, _, err := lrr.fetchBlocks(ctx, pieces, lackingBlocks(pieces, health))
+	if err == nil && len(fetched.blocks) > 0 {
+		err = lrr.Store.Mend(ctx, fetched.repairPatch(s, pieces, health))
 	}
 	if err != nil {
 		return err
@@ -135,19 +135,19 @@ func (lrr *LocalReplicaRepairer) splitAtGaps(
 func (lrr *LocalReplicaRepairer) fetchAroundGaps(
 	ctx context.Context, e extent.Extent, l placement.ExtentLocation, r blockset.Run, g *fetchedBlocks,
 ) (blockset.Set, error) {
-	gone, err := fetchRun(ctx, lrr.Read, e.Span.Extent, l, e.Location, r, g)
-	for _, run := range slices.Clone(gone) {
+	lostBlocks, err := fetchRun(ctx, lrr.Read, e.Span.Extent, l, e.Location, r, g)
+	for _, run := range slices.Clone(lostBlocks) {
 		parts := lrr.splitAtGaps(ctx, e, l, run)
 		if len(parts) == 1 {
 			continue
 		}
 		for _, part := range parts {
-			still, failed := fetchRun(ctx, lrr.Read, e.Span.Extent, l, e.Location, part, g)
-			gone = gone.Minus(blockset.Set{part}).Union(still)
-			err = cmp.Or(err, failed)
+			stillLost, fetchErr := fetchRun(ctx, lrr.Read, e.Span.Extent, l, e.Location, part, g)
+			lostBlocks = lostBlocks.Minus(blockset.Set{part}).Union(stillLost)
+			err = cmp.Or(err, fetchErr)
 		}
 	}
-	return gone, err
+	return lostBlocks, err
 }
 
 // readSurvivingBlocks fills data with the readable blocks of a piece of a stripe, and returns the others. It fails
@@ -166,7 +166,7 @@ func (d *ReplicaDropSafetyCheck) readSurvivingBlocks(
 		err = d.checkAllDisks(ctx, peers)
 	}
 
-	if seems := err == nil && len(lost) > 0; !d.confirmLoss(e.Span, lost, seems) && seems {
+	if seemsLost := err == nil && len(lost) > 0; !d.confirmLoss(e.Span, lost, seemsLost) && seemsLost {
 		err = fault.New("raise", fault.Busy, "%d blocks of %v seem lost, and will be read again", lost.Len(),
 			e.Span.Extent)
 	}

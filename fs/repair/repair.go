@@ -78,17 +78,17 @@ type Options struct {
 
 // Repairer runs the leader's passes. Two passes of one kind must not run at the same time.
 type Repairer struct {
-	opts     Options
-	session  atomic.Uint64
-	rate     job.RateLimiter // of RestoreCopies
-	farLinks farCopyThrottlesByPeer
+	opts         Options
+	session      atomic.Uint64
+	rate         job.RateLimiter // of RestoreCopies
+	farThrottles farCopyThrottlesByPeer
 
-	orphans    []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
-	orphansAt  uint64     // index of the state in which they were seen
-	lastOrphan meta.Ino
-	silent     []leaseExpiredMount    // in the last pass
-	unjudged   job.DirtySet[meta.Ino] // orphans that are not known to wait for these mounts
-	creations  creationLog
+	orphans          []meta.Ino // for ReapOrphans: orphans that were seen, and may still be open
+	orphansIndex     uint64     // index of the state in which they were seen
+	lastOrphan       meta.Ino
+	silentMounts     []leaseExpiredMount    // in the last pass
+	uncheckedOrphans job.DirtySet[meta.Ino] // orphans that are not known to wait for these mounts
+	creations        creationLog
 }
 
 // New returns a Repairer.

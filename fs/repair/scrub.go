@@ -58,15 +58,16 @@ type Scrubber struct {
 	Now   func() time.Time                     // nil: time.Now
 	After func(time.Duration) <-chan time.Time // nil: time.After
 
-	mu        sync.Mutex
-	state     ScrubState
-	kick      chan struct{}
-	requested chan struct{} // closed and replaced by a request
-	rate      job.RateLimiter
-	checked   time.Time // see NoteOtherCheck
+	mu             sync.Mutex
+	state          ScrubState
+	wake           chan struct{}
+	requestSignal  chan struct{} // closed and replaced by a request
+	rate           job.RateLimiter
+	lastOtherCheck time.Time // see NoteOtherCheck
 
 	// used only by Run
-	shared map[blockstore.ID]blockstore.ExtentHealth // shared extents that this pass has read since the last request
+	// shared extents that this pass has read since the last request
+	sharedHealth map[blockstore.ID]blockstore.ExtentHealth
 }
 
 // ScrubState is the position of a scrub. It survives restarts.
@@ -84,7 +85,7 @@ type ScrubState struct {
 	Passes  uint64                `json:"passes"`         // number of complete passes ever
 	Ever    uint64                `json:"ever"`           // bad replicas found ever
 
-	owed int64 // bytes that bursts have not read because the disks were in use
+	deferredBytes int64 // bytes that bursts have not read because the disks were in use
 }
 
 // State returns the current position.
@@ -113,20 +114,20 @@ func (s *Scrubber) updateState(fn func(*ScrubState)) {
 	s.mu.Lock()
 	s.initLocked()
 	fn(&s.state)
-	clock.Wake(s.kick)
-	close(s.requested)
-	s.requested = make(chan struct{})
+	clock.Wake(s.wake)
+	close(s.requestSignal)
+	s.requestSignal = make(chan struct{})
 	s.rate = job.RateLimiter{}
 	s.mu.Unlock()
 	s.save()
 }
 
 func (s *Scrubber) initLocked() {
-	if s.kick != nil {
+	if s.wake != nil {
 		return
 	}
-	s.kick = make(chan struct{}, 1)
-	s.requested = make(chan struct{})
+	s.wake = make(chan struct{}, 1)
+	s.requestSignal = make(chan struct{})
 	if s.Now == nil {
 		s.Now = time.Now
 	}
@@ -205,8 +206,8 @@ func (s *Scrubber) beginIfDue() bool {
 func (s *Scrubber) wait(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
-	case <-s.kick:
-		clear(s.shared)
+	case <-s.wake:
+		clear(s.sharedHealth)
 	case <-s.After(d):
 	}
 }
@@ -219,7 +220,7 @@ func (s *Scrubber) continuePass(ctx context.Context) error {
 		}
 	}
 
-	saved := s.Now()
+	lastSave := s.Now()
 	for {
 		done, err := s.step(ctx)
 		if err != nil {
@@ -238,21 +239,21 @@ func (s *Scrubber) continuePass(ctx context.Context) error {
 			s.save()
 			return ctx.Err()
 		}
-		if s.Now().Sub(saved) >= scrubSaveInterval {
+		if s.Now().Sub(lastSave) >= scrubSaveInterval {
 			s.save()
-			saved = s.Now()
+			lastSave = s.Now()
 		}
 	}
 }
 
 func (s *Scrubber) finishPass(st ScrubState) {
-	s.shared = nil
+	s.sharedHealth = nil
 	s.mu.Lock()
 	s.state.Running = false
 	s.state.Fast = false
 	s.state.At = meta.ExtentScanCursor{}
 	s.state.Ended = s.Now()
-	s.state.owed = 0
+	s.state.deferredBytes = 0
 	s.state.Passes++
 	s.mu.Unlock()
 	s.save()
@@ -285,8 +286,8 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 	}
 
 	select {
-	case <-s.kick:
-		clear(s.shared)
+	case <-s.wake:
+		clear(s.sharedHealth)
 	default:
 	}
 
@@ -300,18 +301,18 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		id := entry.Extent.Span.Extent
 		bad := false
 		if r := reads[id]; r != nil {
-			<-r.ended
-			if !r.done {
+			<-r.finished
+			if !r.succeeded {
 				return false, r.err
 			}
-			bad = len(lackingBlocks([]meta.InodeExtentPair{entry}, r.found)) > 0
+			bad = len(lackingBlocks([]meta.InodeExtentPair{entry}, r.health)) > 0
 			if shared[id] {
-				s.cacheHealth(id, r.found)
+				s.cacheHealth(id, r.health)
 			}
 		}
 
 		if bad {
-			bad = !s.wasFreed(entry, reads[id].found)
+			bad = !s.wasFreed(entry, reads[id].health)
 			s.Suspect(id, entry.Ino) // even if it has left its file: a snapshot may have it now
 		}
 
@@ -367,8 +368,8 @@ func sharedExtents(v *meta.MaintenanceQueryView, list []meta.InodeExtentPair) ma
 
 // cacheHealth keeps the condition of a shared extent for the other files that name it.
 func (s *Scrubber) cacheHealth(id blockstore.ID, c blockstore.ExtentHealth) {
-	if s.shared == nil || len(s.shared) == scrubSharedMax {
-		s.shared = map[blockstore.ID]blockstore.ExtentHealth{}
+	if s.sharedHealth == nil || len(s.sharedHealth) == scrubSharedMax {
+		s.sharedHealth = map[blockstore.ID]blockstore.ExtentHealth{}
 	}
-	s.shared[id] = c
+	s.sharedHealth[id] = c
 }

@@ -20,21 +20,21 @@ const (
 
 // mustWait reports whether the pass has to wait for a person or for the next burst.
 func (s *Scrubber) mustWait(st ScrubState) bool {
-	return st.Paused || (!st.Fast && st.owed <= 0 && !s.Burst.IsOpen())
+	return st.Paused || (!st.Fast && st.deferredBytes <= 0 && !s.Burst.IsOpen())
 }
 
 // rateOf returns the highest rate of a pass in bytes a second.
 func (s *Scrubber) rateOf(st ScrubState) int64 {
-	fast := scrubRateFast * int64(max(1, s.Disks.UsableCount()))
+	fastRate := scrubRateFast * int64(max(1, s.Disks.UsableCount()))
 	if st.Fast {
-		return fast
+		return fastRate
 	}
-	spread := func(bytes int64, bursts int) int64 {
+	rateOverBursts := func(bytes int64, bursts int) int64 {
 		return int64(float64(bytes) / float64(max(1, bursts)) / s.Burst.Hours.Length.Seconds())
 	}
 	days := int(s.Now().Sub(st.Began) / clock.Day)
-	catchUp := min(spread(st.Total-st.Looked, scrubBursts-days), fast)
-	return max(scrubRateMin, spread(st.Total, scrubBursts), catchUp)
+	catchUp := min(rateOverBursts(st.Total-st.Looked, scrubBursts-days), fastRate)
+	return max(scrubRateMin, rateOverBursts(st.Total, scrubBursts), catchUp)
 }
 
 // Forecast returns the rate of a running pass in bytes a second, and the time until its end. resumes is zero unless the
@@ -55,7 +55,7 @@ func (s *Scrubber) Forecast(st ScrubState) (rate int64, left time.Duration, resu
 func (s *Scrubber) NoteOtherCheck() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.checked = time.Now()
+	s.lastOtherCheck = time.Now()
 }
 
 // throttleAfterRead keeps a pass to its rate after it has read n bytes from a disk, and leaves most of the time of a
@@ -65,7 +65,7 @@ func (s *Scrubber) throttleAfterRead(ctx context.Context, disk int, n int64, too
 	inBurst := s.Burst.IsOpen()
 	s.mu.Lock()
 	st := &s.state
-	requested := s.requested
+	requested := s.requestSignal
 	if !st.Fast {
 		n = max(n, scrubSeekBytes)
 	}
@@ -76,18 +76,19 @@ func (s *Scrubber) throttleAfterRead(ctx context.Context, disk int, n int64, too
 		wait = 0
 	}
 
-	if inUse || time.Since(s.checked) < time.Second {
+	if inUse || time.Since(s.lastOtherCheck) < time.Second {
 		pause := st.pauseAfter(s.Now(), n, took)
 		if inBurst && pause >= wait {
-			st.owed += max(0, int64((took+pause).Seconds()*float64(s.rate.Limit))-n)
+			st.deferredBytes += max(0, int64((took+pause).Seconds()*float64(s.rate.Limit))-n)
 		}
 		wait = max(wait, pause)
 	}
 
 	if !inBurst {
-		st.owed -= n
+		st.deferredBytes -= n
 	}
-	st.owed = max(0, min(st.owed, st.bytesBehind(s.Now()))) // other disks may have read more meanwhile
+	// Other disks may have read more meanwhile.
+	st.deferredBytes = max(0, min(st.deferredBytes, st.bytesBehind(s.Now())))
 	s.mu.Unlock()
 
 	if wait > 0 {

@@ -17,11 +17,11 @@ type ScrubDisks interface {
 
 // scrubRead is the read of one extent.
 type scrubRead struct {
-	id    blockstore.ID
-	ended chan struct{} // closed when the fields below are final
-	done  bool          // false if the pass has to wait, or after an error
-	found blockstore.ExtentHealth
-	err   error
+	id        blockstore.ID
+	finished  chan struct{} // closed when the fields below are final
+	succeeded bool          // false if the pass has to wait, or after an error
+	health    blockstore.ExtentHealth
+	err       error
 }
 
 // beginReads reads the extents of list on all disks at once, and on each disk in order. A fragmented map names an
@@ -33,12 +33,12 @@ func (s *Scrubber) beginReads(
 	byDisk := map[int][]*scrubRead{}
 	for _, k := range list {
 		id := k.Extent.Span.Extent
-		if c, known := s.shared[id]; reads[id] != nil ||
+		if c, known := s.sharedHealth[id]; reads[id] != nil ||
 			(known && len(lackingBlocks([]meta.InodeExtentPair{k}, c)) == 0) {
 			continue
 		}
 		disk := s.Disks.DiskOf(ctx, id)
-		reads[id] = &scrubRead{id: id, ended: make(chan struct{})}
+		reads[id] = &scrubRead{id: id, finished: make(chan struct{})}
 		byDisk[disk] = append(byDisk[disk], reads[id])
 	}
 
@@ -54,12 +54,12 @@ func (s *Scrubber) readDisk(ctx context.Context, disk int, list []*scrubRead) {
 		began := s.Now()
 		r.err = ctx.Err()
 		if r.err == nil && !s.mustWait(s.State()) {
-			r.found, r.err = s.Store.Examine(ctx, r.id)
-			r.done = r.err == nil
+			r.health, r.err = s.Store.Examine(ctx, r.id)
+			r.succeeded = r.err == nil
 		}
-		close(r.ended)
-		if r.done {
-			s.throttleAfterRead(ctx, disk, int64(r.found.Live.Len())*blockstore.Size, s.Now().Sub(began))
+		close(r.finished)
+		if r.succeeded {
+			s.throttleAfterRead(ctx, disk, int64(r.health.Live.Len())*blockstore.Size, s.Now().Sub(began))
 		}
 	}
 }

@@ -58,7 +58,7 @@ func (rp *Repairer) MoveShard(ctx context.Context, shard extent.Extent) error {
 }
 
 // copyShard rebuilds a shard on a peer without another shard of the stripe.
-func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, taken *shardTargets) error {
+func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, targets *shardTargets) error {
 	e := p.Extent
 	if err := rp.findRelief(p); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, taken *shardTarg
 	members := rp.targetMembers(p)
 	shape := placement.Layout{Data: e.Location.Data, Parity: e.Location.Parity}
 	otherPeers := Without(e.Location.Peers, e.Holders())
-	to, err := taken.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
+	to, err := targets.pick(placement.ShardOf(e.Span.Extent, 0), func(avoid []cluster.PeerID) (cluster.PeerID, error) {
 		policy := rp.opts.Pick(shape, slices.Concat(otherPeers, avoid))
 		avoid = slices.Concat(avoid, e.Location.Peers, e.Location.Far, p.Dropping, p.useless)
 		picked, _, err := policy.Pick(members, 1, e.Span.Count, avoid)
@@ -85,8 +85,8 @@ func (rp *Repairer) copyShard(ctx context.Context, p *CopyPlan, taken *shardTarg
 	}
 
 	// Without a session, so that the sweep deletes an uncommitted copy as soon as its stripe is gone.
-	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
-	if err = rp.opts.Pool.Copy(ctx, e.Span, note, e.Location, to); rp.mayBeDamage(e, err) {
+	owner := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Time: time.Now().UnixNano()}
+	if err = rp.opts.Pool.Copy(ctx, e.Span, owner, e.Location, to); rp.mayBeDamage(e, err) {
 		err = rp.copyReadableBlocks(ctx, p, to)
 	}
 	if err != nil {

@@ -40,10 +40,10 @@ func (rp *Repairer) findRelief(p *CopyPlan) error {
 
 // isSafer reports whether replicas on the given peers are safer than those that p has.
 func (rp *Repairer) isSafer(p *CopyPlan, peers []cluster.PeerID) bool {
-	if !p.latePeer.IsZero() {
+	if !p.farTarget.IsZero() {
 		return !placement.RedundancyCheckerFor(rp.opts.Members()).ReducesSafety(p.Goal, p.Extent.Location.Peers, peers)
 	}
-	peers = Without(peers, p.far)
+	peers = Without(peers, p.farHolders)
 	if p.Crowded == 0 {
 		return len(peers) > p.Have
 	}

@@ -60,10 +60,10 @@ const sweepStep = 1024 // extents per view
 
 var sweepBatch = caps.New("extents in a walk of the sweep", 1<<20, 16) // each takes 17 bytes of memory
 
-// storedExtent is an extent of the store. mapped says that a walk has seen it in a map.
+// storedExtent is an extent of the store. isMapped says that a walk has seen it in a map.
 type storedExtent struct {
-	id     blockstore.ID
-	mapped bool
+	id       blockstore.ID
+	isMapped bool
 }
 
 // Pass checks every extent of the store once, and returns the number of deleted orphans.
@@ -121,7 +121,7 @@ func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) er
 		v.Close()
 		for _, k := range list {
 			if i, found := slices.BinarySearchFunc(batch, k.Extent.Span.Extent, compare); found {
-				batch[i].mapped = true
+				batch[i].isMapped = true
 			}
 		}
 		pos = next
@@ -138,7 +138,7 @@ func (s *OrphanSweeper) markMapped(ctx context.Context, batch []storedExtent) er
 func (s *OrphanSweeper) sweepPart(ctx context.Context, part []storedExtent) (swept int, err error) {
 	began := time.Now()
 	list, err := s.readOwners(ctx, part)
-	worked := time.Since(began)
+	workTime := time.Since(began)
 	if len(list) > 0 {
 		swept, err = s.deleteOrphans(ctx, list)
 	}
@@ -146,13 +146,13 @@ func (s *OrphanSweeper) sweepPart(ctx context.Context, part []storedExtent) (swe
 		return swept, err
 	}
 	s.State.After = part[len(part)-1].id
-	return swept, s.Rest(ctx, worked)
+	return swept, s.Rest(ctx, workTime)
 }
 
 // readOwners returns the extents that were not seen in a map, with their notes.
 func (s *OrphanSweeper) readOwners(ctx context.Context, part []storedExtent) (list []pool.OrphanReplica, err error) {
 	for _, stored := range part {
-		if stored.mapped {
+		if stored.isMapped {
 			continue
 		}
 		x := pool.OrphanReplica{Span: blockstore.Span{Extent: stored.id}}
@@ -192,7 +192,7 @@ func (s *OrphanSweeper) deleteOrphans(ctx context.Context, list []pool.OrphanRep
 func (s *OrphanSweeper) orphansOf(v *meta.MaintenanceQueryView, sessions []uint64, list []pool.OrphanReplica) (
 	orphans []blockstore.Span, err error,
 ) {
-	var ended []pool.OrphanReplica
+	var ofEndedSessions []pool.OrphanReplica
 	for _, x := range list {
 		if x.Note.Ino == 0 || slices.Contains(sessions, x.Note.Session) {
 			continue
@@ -201,27 +201,27 @@ func (s *OrphanSweeper) orphansOf(v *meta.MaintenanceQueryView, sessions []uint6
 		// The session may be about to begin, so it counts as ended only in the next pass.
 		s.State.Missing[x.Note.Session] = true
 		if s.State.Over[x.Note.Session] {
-			ended = append(ended, x)
+			ofEndedSessions = append(ofEndedSessions, x)
 		}
 	}
 
-	named, err := AreReferenced(v, ended)
+	isReferenced, err := AreReferenced(v, ofEndedSessions)
 	if err != nil {
 		return nil, err
 	}
 
-	copies := map[blockstore.ID]bool{} // true if a map names it
-	for i, x := range ended {
-		if !named[i] && x.Note.Session == 0 {
-			copies[x.Span.Extent] = false
+	copyIsReferenced := map[blockstore.ID]bool{} // true if a map names it
+	for i, x := range ofEndedSessions {
+		if !isReferenced[i] && x.Note.Session == 0 {
+			copyIsReferenced[x.Span.Extent] = false
 		}
 	}
-	if err := findInAllMaps(v, copies); err != nil {
+	if err := findInAllMaps(v, copyIsReferenced); err != nil {
 		return nil, err
 	}
 
-	for i, x := range ended {
-		if !named[i] && !copies[x.Span.Extent] {
+	for i, x := range ofEndedSessions {
+		if !isReferenced[i] && !copyIsReferenced[x.Span.Extent] {
 			orphans = append(orphans, x.Span)
 		}
 	}
@@ -248,7 +248,7 @@ func findInAllMaps(v *meta.MaintenanceQueryView, found map[blockstore.ID]bool) e
 // AreReferenced reports for each extent whether v names it, in the file that it was written for or in another. It also
 // counts an extent that unsynced commits have replaced, because MarkCommitsDurable will free it.
 func AreReferenced(v *meta.MaintenanceQueryView, list []pool.OrphanReplica) ([]bool, error) {
-	named := make([]bool, len(list))
+	isReferenced := make([]bool, len(list))
 	replaced := map[uint64]map[blockstore.ID]bool{} // by file, extents that unsynced commits have replaced
 	// By file, extents that were not found near their offset; true if found elsewhere.
 	displaced := map[uint64]map[blockstore.ID]bool{}
@@ -263,15 +263,15 @@ func AreReferenced(v *meta.MaintenanceQueryView, list []pool.OrphanReplica) ([]b
 		}
 
 		if replaced[ino][x.Span.Extent] {
-			named[i] = true
+			isReferenced[i] = true
 			continue
 		}
 
-		named[i], err = isNamedAtOffset(v, x)
+		isReferenced[i], err = isNamedAtOffset(v, x)
 		if err != nil {
 			return nil, err
 		}
-		if !named[i] {
+		if !isReferenced[i] {
 			if displaced[x.Note.Ino] == nil {
 				displaced[x.Note.Ino] = map[blockstore.ID]bool{}
 			}
@@ -279,16 +279,16 @@ func AreReferenced(v *meta.MaintenanceQueryView, list []pool.OrphanReplica) ([]b
 		}
 	}
 
-	for ino, shown := range displaced {
-		if err := findInMap(v, meta.Ino(ino), shown); err != nil {
+	for ino, found := range displaced {
+		if err := findInMap(v, meta.Ino(ino), found); err != nil {
 			return nil, err
 		}
 	}
 
 	for i, x := range list {
-		named[i] = named[i] || displaced[x.Note.Ino][x.Span.Extent]
+		isReferenced[i] = isReferenced[i] || displaced[x.Note.Ino][x.Span.Extent]
 	}
-	return named, nil
+	return isReferenced, nil
 }
 
 // isNamedAtOffset reports whether x is shared, or named at the offset that it was written for, as it almost always is.

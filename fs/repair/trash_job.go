@@ -21,7 +21,7 @@ func (j *Jobs) trashJob() job.Job {
 			defer cancel()
 			return j.repairer.opts.Propose(ctx, op)
 		},
-		Stuck: func() bool { return j.stuck.Load() && j.hooks.Safety().Repairable.Extents > 0 },
+		Stuck: func() bool { return j.isStuck.Load() && j.hooks.Safety().Repairable.Extents > 0 },
 		Event: j.hooks.Event, Now: time.Now, Changes: &j.Trash, Size: j.hooks.TrashSize, Gain: j.hooks.Gain}
 
 	return job.Job{Name: "trash", Level: level.Safety, Begin: purger.Begin, Failure: "the trash is not cleared",

@@ -35,7 +35,7 @@ type IndexedStore interface {
 	Live(ctx context.Context, id blockstore.ID) (blockset.Set, error)
 }
 
-const verifyInos = 256 // files per view
+const filesPerView = 256 // files per view
 
 // Run removes this peer from the locations of extents that it has lost, so that they count as having too few copies.
 // damaged is the number of lost extents without another replica; reads of their files will fail. With Elsewhere,
@@ -48,7 +48,7 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 		}
 
 		var soleCopies []meta.InodeExtentPair
-		changed := false
+		mapChanged := false
 		for _, m := range missing {
 			if len(m.Extent.Holders()) == 1 || (s.Elsewhere != nil && !s.Elsewhere(ctx, m.Extent)) {
 				soleCopies = append(soleCopies, m)
@@ -58,13 +58,13 @@ func (s *StartupVerifier) Run(ctx context.Context) (lost, damaged int, err error
 			case err == nil:
 				lost++
 			case errors.Is(err, fault.Conflict):
-				changed = true
+				mapChanged = true
 			default:
 				return lost, damaged, err
 			}
 		}
 
-		if changed {
+		if mapChanged {
 			continue // check the same files again
 		}
 		damaged += len(soleCopies)
@@ -92,11 +92,11 @@ func (s *StartupVerifier) findMissing(
 	}
 	defer v.Close()
 
-	inos, err := v.UnsyncedInos(after, verifyInos)
+	inos, err := v.UnsyncedInos(after, filesPerView)
 	if err != nil {
 		return nil, after, err
 	}
-	missed, err := v.Missed(s.Self, after, verifyInos)
+	missed, err := v.Missed(s.Self, after, filesPerView)
 	if err != nil || len(inos)+len(missed) == 0 {
 		return nil, after, err
 	}
@@ -105,7 +105,7 @@ func (s *StartupVerifier) findMissing(
 	inos = append(inos, missed...)
 	slices.Sort(inos)
 	inos = slices.Compact(inos)
-	inos = inos[:min(len(inos), verifyInos)]
+	inos = inos[:min(len(inos), filesPerView)]
 	last = inos[len(inos)-1]
 
 	for _, ino := range inos { // unsynced pieces may have moved to shadows

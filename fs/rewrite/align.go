@@ -58,9 +58,9 @@ func (rw *Rewriter) alignBatch(
 				return err
 			}
 			n := repair.BatchSize(plans)
-			ok := rw.switchHolders(ctx, plans[:n], "files name different replicas of an extent")
-			aligned += ok
-			left = left + n - ok
+			switched := rw.switchHolders(ctx, plans[:n], "files name different replicas of an extent")
+			aligned += switched
+			left = left + n - switched
 			plans = plans[n:]
 			err = ctx.Err()
 		}
@@ -103,9 +103,9 @@ func (rw *Rewriter) forEachShared(
 
 // targetReplicas is the replicas that all files of an extent are to name.
 type targetReplicas struct {
-	blocks uint32 // that they have at least
-	peers  []cluster.PeerID
-	fill   float64 // sum of the peers' fills
+	blocks  uint32 // that they have at least
+	peers   []cluster.PeerID
+	fillSum float64 // sum of the peers' fills
 }
 
 // isBetter reports whether r suits more files than other. If both suit as many, the emptier peers are better, because a
@@ -117,7 +117,7 @@ func (r targetReplicas) isBetter(other targetReplicas) bool {
 	case len(r.peers) != len(other.peers):
 		return len(r.peers) > len(other.peers)
 	}
-	return r.fill < other.fill
+	return r.fillSum < other.fillSum
 }
 
 // findTargets adds the best replicas of those extents in list that have more replicas than a file of theirs names.
@@ -134,7 +134,7 @@ func findTargets(
 			if reliable = p != nil && p.Counts() && p.Available(); !reliable {
 				break
 			}
-			candidate.fill += float64(p.Stored) / float64(max(1, p.Capacity))
+			candidate.fillSum += float64(p.Stored) / float64(max(1, p.Capacity))
 		}
 
 		old, known := targets[e.Span.Extent]
@@ -168,13 +168,13 @@ func (rw *Rewriter) planAlignments(
 	v *meta.MaintenanceQueryView, members cluster.View, list []meta.InodeExtentPair,
 	targets map[blockstore.ID]targetReplicas,
 ) (plans []repair.CopyPlan, err error) {
-	judge := placement.RedundancyCheckerFor(members)
+	checker := placement.RedundancyCheckerFor(members)
 	for _, record := range list {
 		e := record.Extent
 		target, found := targets[e.Span.Extent]
-		have := e.Location.Peers
-		next := target.peers
-		if !found || len(have) > len(next) || len(repair.Without(have, next)) == 0 {
+		holders := e.Location.Peers
+		newHolders := target.peers
+		if !found || len(holders) > len(newHolders) || len(repair.Without(holders, newHolders)) == 0 {
 			continue
 		}
 
@@ -182,14 +182,14 @@ func (rw *Rewriter) planAlignments(
 		if err != nil {
 			return nil, err
 		}
-		if len(have) < len(next) { // its layout asks for fewer
-			if next, err = placement.ChooseKeepers(rw.repairOpts.Pick(file.Layout, nil), members, next,
-				len(have)); err != nil {
+		if len(holders) < len(newHolders) { // its layout asks for fewer
+			if newHolders, err = placement.ChooseKeepers(rw.repairOpts.Pick(file.Layout, nil), members, newHolders,
+				len(holders)); err != nil {
 				continue
 			}
 		}
 
-		if judge.ReducesSafety(file.Layout.Goal(), have, next) {
+		if checker.ReducesSafety(file.Layout.Goal(), holders, newHolders) {
 			continue
 		}
 
@@ -198,12 +198,12 @@ func (rw *Rewriter) planAlignments(
 			return nil, err
 		}
 		p := repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: record.Ino, Extent: e},
-			New: repair.Without(next, have)}
+			New: repair.Without(newHolders, holders)}
 		if len(repair.Without(p.New, holdersOf(shared, e.Span))) > 0 {
 			continue // they have only a part of what this file needs
 		}
 
-		e.Location.Peers = slices.Clone(next)
+		e.Location.Peers = slices.Clone(newHolders)
 		p.Next = []extent.Extent{e}
 		plans = append(plans, p)
 	}

@@ -17,8 +17,8 @@ func TestSharedExtentsAreAlignedOnceForEachCause(t *testing.T) {
 	var during func()
 	a := leftoverReplicaCleaner{
 		log: slog.New(slog.DiscardHandler), retryPause: time.Hour,
-		balancing: func() (state.BalanceStatus, error) { return run, nil },
-		healthy:   func() bool { return well },
+		balanceStatus:    func() (state.BalanceStatus, error) { return run, nil },
+		isClusterHealthy: func() bool { return well },
 		align: func(_ context.Context, may func() error) (int, int, error) {
 			walks++
 			if during != nil {

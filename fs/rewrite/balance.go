@@ -38,35 +38,37 @@ type BalanceOptions struct {
 // MovedSharedExtents remembers the extents that several files name, and that have moved in this run. The other names
 // follow without a copy, and only then the old peer deletes its own. The zero value remembers nothing.
 type MovedSharedExtents struct {
-	moved   map[blockstore.ID]*replicaMove // a nil one is about to move
-	more    bool                           // some were moved in the last walk, which may have passed other names before
-	emptied bool                           // the last walk has emptied a full table, so further extents can move
+	movesByExtent map[blockstore.ID]*replicaMove // a nil one is about to move
+	// some were moved in the last walk, which may have passed other names before
+	hasPendingNames bool
+	// the last walk has emptied a full table, so further extents can move
+	wasCleared bool
 }
 
 // Unfinished reports whether some names have yet to follow.
-func (s *MovedSharedExtents) Unfinished() bool { return s.more }
+func (s *MovedSharedExtents) Unfinished() bool { return s.hasPendingNames }
 
 // beginMove notes that an extent is about to move. It returns false if it must stay: another name is about to move it
 // elsewhere, or too many have moved.
 func (s *MovedSharedExtents) beginMove(id blockstore.ID) bool {
-	if s.moved == nil {
-		s.moved = map[blockstore.ID]*replicaMove{}
+	if s.movesByExtent == nil {
+		s.movesByExtent = map[blockstore.ID]*replicaMove{}
 	}
-	if m, known := s.moved[id]; (known && m == nil) || (!known && sharedMax.Full(len(s.moved))) {
+	if m, known := s.movesByExtent[id]; (known && m == nil) || (!known && sharedMax.Full(len(s.movesByExtent))) {
 		return false
 	}
-	s.moved[id] = nil
+	s.movesByExtent[id] = nil
 	return true
 }
 
 // endMove notes whether m has moved its extent.
 func (s *MovedSharedExtents) endMove(m *replicaMove) {
 	if m.Err != nil {
-		delete(s.moved, m.Extent.Span.Extent)
+		delete(s.movesByExtent, m.Extent.Span.Extent)
 		return
 	}
-	s.moved[m.Extent.Span.Extent] = m
-	s.more = true
+	s.movesByExtent[m.Extent.Span.Extent] = m
+	s.hasPendingNames = true
 }
 
 // sharedMax is how many shared extents move before their other names must follow.
@@ -74,7 +76,7 @@ var sharedMax = caps.New("shared extents that move", 1<<18, 3)
 
 // priorMove returns the move that another name of an extent has made, if record can do the same.
 func (s *MovedSharedExtents) priorMove(record meta.InodeExtentPair) (from, to cluster.PeerID, ok bool) {
-	m := s.moved[record.Extent.Span.Extent]
+	m := s.movesByExtent[record.Extent.Span.Extent]
 	if m == nil || record.Ino == meta.Striped {
 		return from, to, false
 	}
@@ -91,12 +93,12 @@ func (s *MovedSharedExtents) priorMove(record meta.InodeExtentPair) (from, to cl
 // replicaMove is an extent of which one replica or shard goes from one peer to another.
 type replicaMove struct {
 	repair.CopyPlan
-	from, to cluster.PeerID
-	item     balance.MoveCandidate
-	shared   bool       // other records name it, too
-	follows  bool       // another record has moved already, so that there is a replica
-	packed   bool       // it is a piece of a pack, and moves by unpack
-	file     meta.Inode // of a packed piece
+	from, to         cluster.PeerID
+	candidate        balance.MoveCandidate
+	isShared         bool       // other records name it, too
+	followsPriorMove bool       // another record has moved already, so that there is a replica
+	isPacked         bool       // it is a piece of a pack, and moves by unpack
+	file             meta.Inode // of a packed piece
 }
 
 // newHolders returns the peers of the replicas after the move.
@@ -111,8 +113,8 @@ func (m *replicaMove) newHolders() []cluster.PeerID {
 // So the number of copies never drops during a move.
 func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 	var pos meta.ExtentScanCursor
-	opts.Shared.more = false
-	opts.Shared.emptied = false
+	opts.Shared.hasPendingNames = false
+	opts.Shared.wasCleared = false
 	for done := false; !done; {
 		began := time.Now()
 		moves, next, last, err := rw.chooseMoves(opts, pos)
@@ -124,7 +126,7 @@ func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 
 		if opts.Look {
 			for _, m := range moves {
-				opts.Moved(m.from, m.to, m.item.Bytes)
+				opts.Moved(m.from, m.to, m.candidate.Bytes)
 			}
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -146,7 +148,7 @@ func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 				limit = min(limit, rw.repairOpts.Rate)
 			}
 			for bytes := int64(0); n < len(moves) && bytes < limit; n++ {
-				bytes += moves[n].item.Bytes
+				bytes += moves[n].candidate.Bytes
 			}
 
 			rw.moveBatch(ctx, opts, moves[:n])
@@ -154,8 +156,8 @@ func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 		}
 	}
 
-	if s := opts.Shared; !s.more && sharedMax.Full(len(s.moved)) { // all names have followed
-		*s = MovedSharedExtents{emptied: true}
+	if s := opts.Shared; !s.hasPendingNames && sharedMax.Full(len(s.movesByExtent)) { // all names have followed
+		*s = MovedSharedExtents{wasCleared: true}
 	}
 	return ctx.Err()
 }
@@ -176,13 +178,13 @@ func (rw *Rewriter) chooseMoves(
 	}
 
 	var counts repair.PieceCountsByExtent
-	var stripe blockstore.ID   // that was seen last, and
-	var taken []cluster.PeerID // peers that get a shard of it
+	var lastStripe blockstore.ID      // that was seen last, and
+	var shardTargets []cluster.PeerID // peers that get a shard of it
 	for _, record := range list {
 		m := &replicaMove{CopyPlan: repair.CopyPlan{UnderReplicated: meta.UnderReplicated{Ino: record.Ino,
 			Extent: record.Extent}}}
-		m.from, m.to, m.follows = opts.Shared.priorMove(record)
-		if m.follows {
+		m.from, m.to, m.followsPriorMove = opts.Shared.priorMove(record)
+		if m.followsPriorMove {
 			moves = append(moves, m)
 			continue
 		}
@@ -190,21 +192,21 @@ func (rw *Rewriter) chooseMoves(
 		if plan == nil {
 			continue
 		}
-		m.item, err = newMoveCandidate(v, record)
+		m.candidate, err = newMoveCandidate(v, record)
 		if err != nil {
 			return nil, pos, false, err
 		}
 
 		if id := placement.ShardOf(record.Extent.Span.Extent, 0); record.Ino == meta.Striped {
-			if id != stripe {
-				stripe = id
-				taken = nil
+			if id != lastStripe {
+				lastStripe = id
+				shardTargets = nil
 			}
-			m.item.Others = slices.Concat(m.item.Others, taken)
+			m.candidate.Others = slices.Concat(m.candidate.Others, shardTargets)
 		}
 
 		var ok bool
-		m.from, m.to, ok = plan.Move(m.item)
+		m.from, m.to, ok = plan.Move(m.candidate)
 		if !ok {
 			continue
 		}
@@ -213,11 +215,11 @@ func (rw *Rewriter) chooseMoves(
 			return nil, pos, false, err
 		}
 		if !ok {
-			plan.Undo(m.item, m.from, m.to)
+			plan.Undo(m.candidate, m.from, m.to)
 			continue
 		}
 		moves = append(moves, m)
-		taken = append(taken, m.to)
+		shardTargets = append(shardTargets, m.to)
 	}
 
 	if err := rw.noteDropping(v, moves); err != nil {
@@ -226,10 +228,10 @@ func (rw *Rewriter) chooseMoves(
 
 	// A peer that must still delete parts of an extent would delete its new copy too.
 	moves = slices.DeleteFunc(moves, func(m *replicaMove) bool {
-		cancelled := !m.follows && !m.packed && slices.Contains(m.Dropping, m.to)
+		cancelled := !m.followsPriorMove && !m.isPacked && slices.Contains(m.Dropping, m.to)
 		if cancelled {
-			plan.Undo(m.item, m.from, m.to)
-			delete(opts.Shared.moved, m.Extent.Span.Extent)
+			plan.Undo(m.candidate, m.from, m.to)
+			delete(opts.Shared.movesByExtent, m.Extent.Span.Extent)
 		}
 		return cancelled
 	})
@@ -239,17 +241,19 @@ func (rw *Rewriter) chooseMoves(
 // newMoveCandidate returns an extent as a plan wants it.
 func newMoveCandidate(v *meta.MaintenanceQueryView, record meta.InodeExtentPair) (balance.MoveCandidate, error) {
 	e := record.Extent
-	item := balance.MoveCandidate{Bytes: e.Span.Bytes(), Holders: e.Holders()}
+	candidate := balance.MoveCandidate{Bytes: e.Span.Bytes(), Holders: e.Holders()}
 	if record.Ino == meta.Striped {
-		item.Others, item.Goal = slices.Concat(e.Location.Peers, e.Location.Far), placement.Layout{}.GoalOf(e.Location)
-		return item, nil
+		candidate.Others, candidate.Goal = slices.Concat(e.Location.Peers, e.Location.Far),
+			placement.Layout{}.GoalOf(e.Location)
+		return candidate, nil
 	}
 	file, err := v.Stat(record.Ino)
-	item.Goal = file.Layout.Goal()
-	if err == nil && file.Layout.PolicyName() == placement.LocalFirst && len(item.Holders) > 0 {
-		item.Others, item.Holders = item.Holders[:1], item.Holders[1:] // the first one is on the writer's machine
+	candidate.Goal = file.Layout.Goal()
+	if err == nil && file.Layout.PolicyName() == placement.LocalFirst && len(candidate.Holders) > 0 {
+		// The first one is on the writer's machine.
+		candidate.Others, candidate.Holders = candidate.Holders[:1], candidate.Holders[1:]
 	}
-	return item, err
+	return candidate, err
 }
 
 // canMove reports whether a record of the map can be moved. A store accepts only whole extents, and each extent only
@@ -269,18 +273,18 @@ func (rw *Rewriter) canMove(
 
 	shared, err := v.Shared(m.Extent.Span.Extent)
 	if err == nil && len(shared) > 0 && !m.CopyPlan.CoversExtent(shared) {
-		m.packed, err = v.AloneInPack(m.Extent)
-		if m.packed && err == nil {
+		m.isPacked, err = v.AloneInPack(m.Extent)
+		if m.isPacked && err == nil {
 			m.file, err = v.Stat(m.Ino)
 		}
-		return m.packed, err
+		return m.isPacked, err
 	}
 
-	m.shared = len(shared) > 0
+	m.isShared = len(shared) > 0
 	if err != nil || !m.CopyPlan.CoversExtent(shared) || slices.Contains(repair.PeersOf(shared), m.to) {
 		return false, err
 	}
-	return !m.shared || opts.Shared.beginMove(m.Extent.Span.Extent), nil
+	return !m.isShared || opts.Shared.beginMove(m.Extent.Span.Extent), nil
 }
 
 // noteDropping notes which of the peers that are to get an extent must still delete parts of it.
@@ -303,9 +307,9 @@ func (rw *Rewriter) noteDropping(v *meta.MaintenanceQueryView, moves []*replicaM
 
 // moveBatch carries out moves. An extent whose move fails stays where it is.
 func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []*replicaMove) {
-	size := func(i int) int64 { return moves[i].item.Bytes }
+	size := func(i int) int64 { return moves[i].candidate.Bytes }
 	repair.ForEachSized(len(moves), size, func(i int) {
-		if !moves[i].follows {
+		if !moves[i].followsPriorMove {
 			moves[i].Err = rw.copyToNewPeer(ctx, moves[i])
 		}
 	})
@@ -314,7 +318,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []
 	members := rw.repairOpts.Members()
 	rw.repairer.CheckDrops(ctx, len(moves), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 		m := moves[i]
-		if m.packed {
+		if m.isPacked {
 			return &m.CopyPlan, nil
 		}
 		going := []cluster.PeerID{m.from}
@@ -329,17 +333,17 @@ func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []
 	})
 
 	for _, m := range moves {
-		if m.shared {
+		if m.isShared {
 			opts.Shared.endMove(m)
 		}
-		if m.Err == nil && !m.follows {
-			opts.Moved(m.from, m.to, m.item.Bytes)
+		if m.Err == nil && !m.followsPriorMove {
+			opts.Moved(m.from, m.to, m.candidate.Bytes)
 		}
-		if m.Err == nil || m.follows {
+		if m.Err == nil || m.followsPriorMove {
 			continue
 		}
 
-		opts.Plan.Undo(m.item, m.from, m.to)
+		opts.Plan.Undo(m.candidate, m.from, m.to)
 		if !errors.Is(m.Err, fault.Conflict) && ctx.Err() == nil {
 			rw.repairOpts.Log.Debug("an extent was not moved", "extent", m.Extent.Span.Extent, "from", m.from.Short(),
 				"to",
@@ -350,14 +354,14 @@ func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []
 
 // copyToNewPeer copies the extent of m to its new peer.
 func (rw *Rewriter) copyToNewPeer(ctx context.Context, m *replicaMove) error {
-	if err := rw.moveRate.Wait(ctx, m.item.Bytes); err != nil {
+	if err := rw.moveRate.Wait(ctx, m.candidate.Bytes); err != nil {
 		return err
 	}
 	members := rw.repairOpts.Members()
 	if p := members.Find(m.to); p == nil || p.State != cluster.Alive || !p.Available() || p.InMaintenance {
 		return fault.New("balance", fault.Unreachable, "%s takes nothing any more", m.to.Short())
 	}
-	if m.packed {
+	if m.isPacked {
 		return rw.unpack(ctx, m)
 	}
 	note := blockstore.ExtentOwner{Ino: uint64(m.Ino), Off: m.Extent.Off, Time: time.Now().UnixNano()}
@@ -367,7 +371,7 @@ func (rw *Rewriter) copyToNewPeer(ctx context.Context, m *replicaMove) error {
 // commitMove names the new peer instead of the old one.
 func (rw *Rewriter) commitMove(ctx context.Context, m *replicaMove) error {
 	e := m.Extent
-	if m.packed {
+	if m.isPacked {
 		return rw.repairer.Replace(ctx, &m.CopyPlan,
 			meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: m.Next})
 	}

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	balancePoll = time.Second // maximal time between two checks of how full the peers are
+	balancePollInterval = time.Second // maximal time between two checks of how full the peers are
 	// time after a walk in which all peers delete the moved data and report that
-	balanceSettle         = 10 * time.Second
+	balanceSettleTime     = 10 * time.Second
 	balanceReportInterval = 5 * time.Second // time between two records of the progress in the log
 	// balanceWalksMax limits the walks of a run. Usually the second one finds nothing. More are needed if programs
 	// write faster than data can move.
@@ -30,25 +30,26 @@ const (
 // balancer is the memory of balanceJob.
 type balancer struct {
 	*Jobs
-	startAfter time.Duration
-	trigger    balance.Trigger
-	walks      int       // of this run, under this leader
-	moved      bool      // the last walk has moved data
-	walkEnded  time.Time // end of the last walk
-	shared     MovedSharedExtents
-	before     cluster.View             // the peers before the last walk
-	gained     map[cluster.PeerID]int64 // bytes in that walk; negative if a peer has given data away
+	startAfter      time.Duration
+	trigger         balance.Trigger
+	walkCount       int       // of this run, under this leader
+	lastWalkMoved   bool      // the last walk has moved data
+	walkEnded       time.Time // end of the last walk
+	sharedMoves     MovedSharedExtents
+	peersBeforeWalk cluster.View             // the peers before the last walk
+	gainedBytes     map[cluster.PeerID]int64 // bytes in that walk; negative if a peer has given data away
 }
 
 // balanceJob moves data from full peers to emptier ones. Package balance makes the decisions.
 func (j *Jobs) balanceJob() job.Job {
 	b := &balancer{Jobs: j, startAfter: cmp.Or(j.opts.BalanceAfter, balance.StartAfter)}
 	return job.Job{
-		Name: "balancing", Every: min(balancePoll, b.startAfter/4), Level: level.Balance, Failure: "data is not moved",
-		Step: b.step,
+		Name: "balancing", Every: min(balancePollInterval, b.startAfter/4), Level: level.Balance,
+		Failure: "data is not moved",
+		Step:    b.step,
 		Begin: func() {
 			b.trigger.Reset()
-			b.walks = 0
+			b.walkCount = 0
 		},
 	}
 }
@@ -123,8 +124,8 @@ func (j *Jobs) Peers() cluster.View {
 // isDue reports whether balancing must begin automatically. It does not begin while members join or leave, because
 // their data may move anyway.
 func (b *balancer) isDue(status state.BalanceStatus) bool {
-	rest := float64(status.Rest) / 1000
-	if !b.trigger.Observe(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), rest, b.startAfter) {
+	lastSpread := float64(status.Rest) / 1000
+	if !b.trigger.Observe(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), lastSpread, b.startAfter) {
 		return false
 	}
 
@@ -155,7 +156,7 @@ func (b *balancer) beginRun(ctx context.Context) error {
 	}
 
 	b.trigger.Reset()
-	b.walks = 0
+	b.walkCount = 0
 	run := state.BalanceStatus{Began: time.Now().UnixNano(), Left: plan.BytesLeft()}
 	if plan.Spread() > balance.StopSpread {
 		b.opts.Event("rebalance began", fmt.Sprintf("the fills of the peers differ by %.0f %%: %s move",
@@ -166,8 +167,8 @@ func (b *balancer) beginRun(ctx context.Context) error {
 
 // continueRun does the next walk of a run, or ends the run.
 func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) error {
-	// The next plan needs the peers' reports of the last walk, but waits at most balanceSettle for them.
-	if since := time.Since(b.walkEnded); b.walks > 0 && since < balanceSettle &&
+	// The next plan needs the peers' reports of the last walk, but waits at most balanceSettleTime for them.
+	if since := time.Since(b.walkEnded); b.walkCount > 0 && since < balanceSettleTime &&
 		(since < b.startAfter || !b.amountsAreCurrent()) {
 		return nil
 	}
@@ -177,50 +178,50 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 		return err
 	}
 	spread := plan.Spread()
-	if b.walks == 0 {
-		b.shared = MovedSharedExtents{}
+	if b.walkCount == 0 {
+		b.sharedMoves = MovedSharedExtents{}
 	}
 
-	walk := BalanceOptions{Plan: plan, Shared: &b.shared, Go: b.awaitRepair}
+	walk := BalanceOptions{Plan: plan, Shared: &b.sharedMoves, Go: b.awaitRepair}
 	switch {
 	case run.Held:
 		return b.endRun(ctx, run, spread, "somebody has stopped it")
-	case b.walks > 0 && b.shared.Unfinished(): // the plan is correct only after these moves
+	case b.walkCount > 0 && b.sharedMoves.Unfinished(): // the plan is correct only after these moves
 		walk.Plan = nil
 	case spread <= balance.StopSpread:
 		return b.endRun(ctx, run, spread, "")
-	case b.walks > 0 && !b.moved:
+	case b.walkCount > 0 && !b.lastWalkMoved:
 		return b.endRun(ctx, run, spread,
 			"nothing more can move: copies stay on different machines and in different zones, "+
 				"and a tenth of each peer stays free")
-	case b.walks >= balanceWalksMax:
+	case b.walkCount >= balanceWalksMax:
 		return b.endRun(ctx, run, spread, "programs write faster than data can move")
 	}
 
-	b.moved = false
-	b.before = b.Peers()
-	b.gained = map[cluster.PeerID]int64{}
-	left := plan.BytesLeft() + run.Moved
+	b.lastWalkMoved = false
+	b.peersBeforeWalk = b.Peers()
+	b.gainedBytes = map[cluster.PeerID]int64{}
+	totalBytes := plan.BytesLeft() + run.Moved
 	record := func() error {
-		run.Left = max(0, left-run.Moved)
+		run.Left = max(0, totalBytes-run.Moved)
 		return b.recordRun(ctx, run)
 	}
 	report := job.Reporter(balanceReportInterval, record)
 
 	walk.Moved = func(from, to cluster.PeerID, bytes int64) {
-		b.moved = true
-		b.gained[from] -= bytes
-		b.gained[to] += bytes
+		b.lastWalkMoved = true
+		b.gainedBytes[from] -= bytes
+		b.gainedBytes[to] += bytes
 		run.Moved += bytes
 		report()
 	}
 
 	err = b.rewriter.Balance(ctx, walk)
-	b.walks++
+	b.walkCount++
 	b.walkEnded = time.Now()
-	if b.shared.emptied { // the table has limited these walks, so they do not count
-		b.walks = 1
-		b.moved = true
+	if b.sharedMoves.wasCleared { // the table has limited these walks, so they do not count
+		b.walkCount = 1
+		b.lastWalkMoved = true
 	}
 	if err != nil && fault.KindOf(err) != fault.Canceled {
 		return err
@@ -232,13 +233,14 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 // too much.
 func (b *balancer) amountsAreCurrent() bool {
 	now := b.Peers()
-	for id, gained := range b.gained {
-		before := b.before.Find(id)
+	for id, gained := range b.gainedBytes {
+		before := b.peersBeforeWalk.Find(id)
 		after := now.Find(id)
 		if before == nil || after == nil {
 			continue
 		}
-		if seen := after.Stored - before.Stored; (gained > 0 && seen < gained) || (gained < 0 && seen > gained) {
+		if reportedGain := after.Stored - before.Stored; (gained > 0 && reportedGain < gained) ||
+			(gained < 0 && reportedGain > gained) {
 			return false
 		}
 	}
@@ -257,7 +259,7 @@ func (b *balancer) awaitRepair(ctx context.Context) error {
 		case !b.opts.Repair.RepairDue():
 			return ctx.Err()
 		}
-		if !clock.Sleep(ctx, balancePoll) {
+		if !clock.Sleep(ctx, balancePollInterval) {
 			return ctx.Err()
 		}
 	}
@@ -286,18 +288,18 @@ func (b *balancer) endRun(ctx context.Context, run state.BalanceStatus, spread f
 	return nil
 }
 
-// steadyRun is the minimal duration of a run from which the rate can be computed, because each run ends with a check of
-// the result.
-const steadyRun = 2 * balanceSettle
+// steadyRunMin is the minimal duration of a run from which the rate can be computed, because each run ends with a check
+// of the result.
+const steadyRunMin = 2 * balanceSettleTime
 
 // SecondsToMove returns how long it takes to move the given bytes. It uses the rate of this run or the last one, or
 // else the highest allowed rate. It returns nil if the time is unknown.
 func (j *Jobs) SecondsToMove(bytes int64) *float64 {
 	rate := float64(j.rewriter.repairOpts.Rate)
-	if known, err := j.Balancing(); err == nil && known.Moved > 0 {
-		ended := cmp.Or(known.Ended, time.Now().UnixNano())
-		if took := time.Duration(ended - known.Began); took >= steadyRun || (known.IsRunning() && took > 0) {
-			rate = float64(known.Moved) / took.Seconds()
+	if status, err := j.Balancing(); err == nil && status.Moved > 0 {
+		ended := cmp.Or(status.Ended, time.Now().UnixNano())
+		if took := time.Duration(ended - status.Began); took >= steadyRunMin || (status.IsRunning() && took > 0) {
+			rate = float64(status.Moved) / took.Seconds()
 		}
 	}
 	if rate <= 0 {

@@ -17,10 +17,10 @@ const extentsPerShare = 256
 // drive. These are the places that have changed since the last walk began, and those where that walk has left work. The
 // zero value knows nothing, so the next walks cover everything. It is safe for concurrent use.
 type DirtyFileTracker struct {
-	windows job.DirtySet[fileWindow] // that may be fragmented
-	files   job.DirtySet[meta.Ino]   // that may not be stored as their layouts ask
-	shares  atomic.Uint64            // changes of shared blocks since Convert has covered everything
-	aside   map[meta.Ino]bool        // removed files with fragmented windows; only Defragment uses it
+	dirtyWindows      job.DirtySet[fileWindow] // that may be fragmented
+	dirtyFiles        job.DirtySet[meta.Ino]   // that may not be stored as their layouts ask
+	shareChanges      atomic.Uint64            // changes of shared blocks since Convert has covered everything
+	removedFragmented map[meta.Ino]bool        // removed files with fragmented windows; only Defragment uses it
 }
 
 var _ state.Subscriber = (*DirtyFileTracker)(nil)
@@ -39,21 +39,22 @@ func (w fileWindow) compare(o fileWindow) int {
 func (t *DirtyFileTracker) Applied(e state.AppliedEntry) {
 	for _, k := range e.Keys {
 		if ino, is := meta.InodeOfKey(k); is {
-			t.files.Add(ino)
+			t.dirtyFiles.Add(ino)
 		} else if meta.IsShareKey(k) {
-			t.shares.Add(1)
+			t.shareChanges.Add(1)
 		}
 	}
 	for _, change := range e.Changes {
-		switch what := change.What.(type) {
+		switch summary := change.What.(type) {
 		case *state.ClusterChangeSummary:
-			if what.Level > 0 || what.DataKeys {
-				t.files.MarkAll()
+			if summary.Level > 0 || summary.DataKeys {
+				t.dirtyFiles.MarkAll()
 			}
 		case *meta.Change:
-			for _, added := range what.Added {
+			for _, added := range summary.Added {
 				if added.Ino != meta.Striped {
-					t.windows.Add(fileWindow{added.Ino, (added.Extent.End() - 1) / meta.WindowBytes * meta.WindowBytes})
+					t.dirtyWindows.Add(fileWindow{added.Ino,
+						(added.Extent.End() - 1) / meta.WindowBytes * meta.WindowBytes})
 				}
 			}
 		}
@@ -62,17 +63,17 @@ func (t *DirtyFileTracker) Applied(e state.AppliedEntry) {
 
 // Reset implements state.Subscriber.
 func (t *DirtyFileTracker) Reset(uint64) {
-	t.windows.MarkAll()
-	t.files.MarkAll()
+	t.dirtyWindows.MarkAll()
+	t.dirtyFiles.MarkAll()
 }
 
 // takeFiles begins a walk of Convert over a drive whose number of extents is given. Its results are those of Take.
 func (t *DirtyFileTracker) takeFiles(extents uint64) (files []meta.Ino, everything bool) {
-	if n := t.shares.Load(); n > 0 && n*extentsPerShare >= extents {
-		t.files.MarkAll()
+	if n := t.shareChanges.Load(); n > 0 && n*extentsPerShare >= extents {
+		t.dirtyFiles.MarkAll()
 	}
-	if files, everything = t.files.Take(cmp.Compare[meta.Ino]); everything {
-		t.shares.Store(0)
+	if files, everything = t.dirtyFiles.Take(cmp.Compare[meta.Ino]); everything {
+		t.shareChanges.Store(0)
 	}
 	return files, everything
 }

@@ -20,7 +20,7 @@ func TestOneChangeIsFollowedByOneWholeWalk(t *testing.T) {
 			}
 		}
 		walk("at first", true)
-		c.files.Add(7)
+		c.dirtyFiles.Add(7)
 		walk("after the change", false)
 		time.Sleep(job.FullWalkAfter)
 		walk("a day later", true)

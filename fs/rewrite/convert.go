@@ -74,7 +74,7 @@ func (c ConvertResult) Partial() bool { return c.Next != blockstore.Span{} }
 
 // Convert walks over all extents once and converts those that are not stored as their files' layouts ask.
 func (rw *Rewriter) Convert(ctx context.Context, opts ConvertOptions) (result ConvertResult, err error) {
-	c := conversionRun{Rewriter: rw, opts: opts, shared: map[blockstore.Span][]meta.ExtentNeedingRelayout{}}
+	c := conversionRun{Rewriter: rw, opts: opts, sharersBySpan: map[blockstore.Span][]meta.ExtentNeedingRelayout{}}
 	c.rate.Limit = opts.Rate
 	if opts.Files != nil {
 		err = c.convertFiles(ctx)
@@ -91,14 +91,14 @@ func (rw *Rewriter) Convert(ctx context.Context, opts ConvertOptions) (result Co
 // conversionRun is one run of Convert.
 type conversionRun struct {
 	*Rewriter
-	opts          ConvertOptions
-	collector     striping.Collector[meta.ExtentNeedingRelayout]
-	shared        map[blockstore.Span][]meta.ExtentNeedingRelayout // pieces with shared blocks, until all were seen
-	packs         map[string]*pendingPack                          // by their peers
-	rate          job.RateLimiter
-	flights       []*stripeInFlight // oldest first
-	bytesInFlight int64             // their bytes
-	result        ConvertResult
+	opts            ConvertOptions
+	collector       striping.Collector[meta.ExtentNeedingRelayout]
+	sharersBySpan   map[blockstore.Span][]meta.ExtentNeedingRelayout // pieces with shared blocks, until all were seen
+	packs           map[string]*pendingPack                          // by their peers
+	rate            job.RateLimiter
+	stripesInFlight []*stripeInFlight // oldest first
+	bytesInFlight   int64             // their bytes
+	result          ConvertResult
 }
 
 func (c *conversionRun) convertAll(ctx context.Context) error {
@@ -113,28 +113,28 @@ func (c *conversionRun) convertAll(ctx context.Context) error {
 		return err
 	}
 
-	todo, everything := changes.takeFiles(usage.Extents)
+	changedFiles, scanAll := changes.takeFiles(usage.Extents)
 	err = walkExtents(ctx, c.Rewriter,
 		func(
 			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
 		) (meta.RelayoutScanResult, meta.ExtentScanCursor, bool, error) {
-			if everything {
+			if scanAll {
 				return v.ToConvert(at, convertViewExtents, c.opts.Before)
 			}
-			return v.ToConvertIn(todo, at, convertViewExtents, c.opts.Before)
+			return v.ToConvertIn(changedFiles, at, convertViewExtents, c.opts.Before)
 		}, func(found meta.RelayoutScanResult) error {
 			for _, ino := range found.Files {
-				changes.files.Add(ino) // until a walk finds nothing left in it
+				changes.dirtyFiles.Add(ino) // until a walk finds nothing left in it
 			}
 			return c.convertFound(ctx, found)
 		})
 
 	// The walk has taken the changed files, so after an error they are noted again.
-	if err != nil && everything {
-		changes.files.MarkAll()
+	if err != nil && scanAll {
+		changes.dirtyFiles.MarkAll()
 	} else if err != nil {
-		for _, ino := range todo {
-			changes.files.Add(ino)
+		for _, ino := range changedFiles {
+			changes.dirtyFiles.Add(ino)
 		}
 	}
 	return err
@@ -203,11 +203,11 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutSca
 		}
 	}
 
-	var replicate []meta.ExtentNeedingRelayout
+	var toReplicate []meta.ExtentNeedingRelayout
 	for _, piece := range found.Pieces {
 		if !piece.Layout.IsStriped() {
 			if piece.Names == 1 {
-				replicate = append(replicate, piece)
+				toReplicate = append(toReplicate, piece)
 			}
 			continue
 		}
@@ -222,7 +222,7 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutSca
 		}
 	}
 
-	if err := c.replicate(ctx, replicate); err != nil || !c.opts.Pack {
+	if err := c.replicate(ctx, toReplicate); err != nil || !c.opts.Pack {
 		return err
 	}
 	return c.collectSmallPieces(ctx, found)
@@ -232,11 +232,11 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutSca
 // can name the same blocks of a stripe. If they have different layouts, they are not converted.
 func (c *conversionRun) collectSharers(piece meta.ExtentNeedingRelayout) []meta.ExtentNeedingRelayout {
 	// The table is full. The last quarter of its spans is left to the next walk.
-	if c.shared[piece.Extent.Span] == nil && c.isSpanInThisWalk(piece.Extent.Span) &&
-		sharedPiecesMax.Full(len(c.shared)) {
-		later := slices.SortedFunc(maps.Keys(c.shared), compareSpans)[len(c.shared)*3/4:]
+	if c.sharersBySpan[piece.Extent.Span] == nil && c.isSpanInThisWalk(piece.Extent.Span) &&
+		sharedPiecesMax.Full(len(c.sharersBySpan)) {
+		later := slices.SortedFunc(maps.Keys(c.sharersBySpan), compareSpans)[len(c.sharersBySpan)*3/4:]
 		for _, s := range later {
-			delete(c.shared, s)
+			delete(c.sharersBySpan, s)
 		}
 		c.result.Next = later[0]
 	}
@@ -244,13 +244,13 @@ func (c *conversionRun) collectSharers(piece meta.ExtentNeedingRelayout) []meta.
 	if !c.isSpanInThisWalk(piece.Extent.Span) {
 		return nil
 	}
-	list := append(c.shared[piece.Extent.Span], piece)
+	list := append(c.sharersBySpan[piece.Extent.Span], piece)
 	if len(list) < int(piece.Names) {
-		c.shared[piece.Extent.Span] = list
+		c.sharersBySpan[piece.Extent.Span] = list
 		return nil
 	}
 
-	delete(c.shared, piece.Extent.Span)
+	delete(c.sharersBySpan, piece.Extent.Span)
 	shape := striping.Shape(piece.Layout)
 	if len(list) > striping.MaxPieces ||
 		slices.ContainsFunc(list, func(o meta.ExtentNeedingRelayout) bool {
@@ -284,12 +284,12 @@ func (c *conversionRun) addToStripe(ctx context.Context, list []meta.ExtentNeedi
 func (c *conversionRun) replicate(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	plans := make([]repair.CopyPlan, len(list))
 	view := c.Rewriter.repairOpts.Members()
-	members := countNearMembers(&view)
+	nearMemberCount := countNearMembers(&view)
 	for i, u := range list {
-		want := placement.TargetCopies(u.Layout, members)
+		want := placement.TargetCopies(u.Layout, nearMemberCount)
 		plans[i].UnderReplicated = meta.UnderReplicated{Ino: u.Ino, Extent: u.Extent}
 		plans[i].Want = want
-		plans[i].Have = min(want, members) - 1
+		plans[i].Have = min(want, nearMemberCount) - 1
 	}
 
 	for len(plans) > 0 && ctx.Err() == nil {
@@ -323,9 +323,9 @@ func (c *conversionRun) flushRemainder(ctx context.Context) error {
 	return nil
 }
 
-// makeStripe makes one stripe and returns the number of bytes in it. relieved is the result of findRoom.
+// makeStripe makes one stripe and returns the number of bytes in it. relievedPeers is the result of findRoom.
 func (rw *Rewriter) makeStripe(
-	ctx context.Context, pending striping.PendingStripe[meta.ExtentNeedingRelayout], relieved []cluster.PeerID,
+	ctx context.Context, pending striping.PendingStripe[meta.ExtentNeedingRelayout], relievedPeers []cluster.PeerID,
 ) (int64, error) {
 	layout := pending.Layout
 	pieces := pending.Pieces
@@ -350,15 +350,15 @@ func (rw *Rewriter) makeStripe(
 	}
 
 	session := rw.repairer.Session()
-	note := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
-	s, err := rw.repairOpts.Pool.WriteStripe(ctx, data, note, layout, relieved...)
+	owner := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
+	s, err := rw.repairOpts.Pool.WriteStripe(ctx, data, owner, layout, relievedPeers...)
 	if err != nil {
 		return 0, err
 	}
 
 	op.Stripe = meta.Stripe{ID: s.ID, Data: layout.Data, Parity: layout.Parity, Blocks: s.Blocks, Peers: s.Peers,
 		Key: s.Key}
-	err = rw.repairer.SendStripe(ctx, &op.Stripe, note, far...)
+	err = rw.repairer.SendStripe(ctx, &op.Stripe, owner, far...)
 	op.Stripe.Far = far
 	if err != nil {
 		rw.deleteShardsLater(&op.Stripe)
@@ -397,22 +397,22 @@ func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.ExtentNeedingRe
 func (rw *Rewriter) readPieces(
 	ctx context.Context, pieces []meta.ExtentNeedingRelayout, data []byte,
 ) (list []meta.PackedPiece) {
-	var distinct []int // the first piece of each place
-	var places []uint32
+	var firstPieces []int // the first piece of each place
+	var blockOffsets []uint32
 	offset := uint32(0)
 	for i, u := range pieces {
 		if i == 0 || u.Extent.Span != pieces[i-1].Extent.Span {
-			distinct = append(distinct, i)
-			places = append(places, offset)
+			firstPieces = append(firstPieces, i)
+			blockOffsets = append(blockOffsets, offset)
 			offset += u.Extent.Span.Count
 		}
 	}
 
-	errs := make([]error, len(distinct))
-	size := func(i int) int64 { return pieces[distinct[i]].Extent.Span.Bytes() }
-	repair.ForEachSized(len(distinct), size, func(i int) {
-		u := pieces[distinct[i]]
-		from := int64(places[i]) * blockstore.Size
+	errs := make([]error, len(firstPieces))
+	size := func(i int) int64 { return pieces[firstPieces[i]].Extent.Span.Bytes() }
+	repair.ForEachSized(len(firstPieces), size, func(i int) {
+		u := pieces[firstPieces[i]]
+		from := int64(blockOffsets[i]) * blockstore.Size
 		dst := data[from : from+size(i)]
 		errs[i] = rw.repairOpts.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst)
 		if errs[i] != nil {
@@ -422,14 +422,15 @@ func (rw *Rewriter) readPieces(
 		}
 	})
 
-	place := -1
+	slot := -1
 	for i, u := range pieces {
-		if place+1 < len(distinct) && distinct[place+1] == i {
-			place++
+		if slot+1 < len(firstPieces) && firstPieces[slot+1] == i {
+			slot++
 		}
-		if errs[place] == nil {
+		if errs[slot] == nil {
 			e := u.Extent
-			list = append(list, meta.PackedPiece{Ino: u.Ino, Off: e.Off, Span: e.Span, Tail: e.Tail, At: places[place]})
+			list = append(list, meta.PackedPiece{Ino: u.Ino, Off: e.Off, Span: e.Span, Tail: e.Tail,
+				At: blockOffsets[slot]})
 		}
 	}
 	return list

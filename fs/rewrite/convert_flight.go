@@ -14,15 +14,15 @@ import (
 
 // Several stripes are made at once, so that one is sent while others are read, synced or committed.
 const (
-	flightStripes = 3
-	flightBytes   = 48 << 20 // of their shards; programs need the rest of the pool's memory
+	inFlightStripesMax = 3
+	inFlightBytesMax   = 48 << 20 // of their shards; programs need the rest of the pool's memory
 )
 
 // stripeInFlight is a stripe that is being made. done receives its error, after packed was set.
 type stripeInFlight struct {
-	pieces        int
-	bytes, packed int64
-	done          chan error
+	pieceCount            int
+	shardBytes, dataBytes int64
+	done                  chan error
 }
 
 // beginStripe begins to make a stripe. It returns an error only if the conversion cannot continue.
@@ -31,14 +31,14 @@ func (c *conversionRun) beginStripe(
 ) error {
 	layout := pending.Layout
 	shardBlocks := striping.ShardBlocks(pending.Blocks, layout)
-	flight := &stripeInFlight{pieces: len(pending.Pieces), done: make(chan error, 1),
-		bytes: (int64(layout.Data) + int64(layout.Parity)) * int64(shardBlocks) * blockstore.Size}
+	stripe := &stripeInFlight{pieceCount: len(pending.Pieces), done: make(chan error, 1),
+		shardBytes: (int64(layout.Data) + int64(layout.Parity)) * int64(shardBlocks) * blockstore.Size}
 
 	// On a full drive, stripes could take the last room from each other, so that none succeeds.
 	_, pickErr := striping.PickPeers(c.Rewriter.repairOpts.Pick(layout, nil), c.Rewriter.repairOpts.Members(), layout,
-		flightStripes*shardBlocks)
-	serial := pickErr != nil || (c.opts.Files == nil && c.courtesy.IsBusy())
-	othersBytesMax := flightBytes - flight.bytes
+		inFlightStripesMax*shardBlocks)
+	serial := pickErr != nil || (c.opts.Files == nil && c.loadYielder.IsBusy())
+	othersBytesMax := inFlightBytesMax - stripe.shardBytes
 	if serial {
 		othersBytesMax = 0
 	}
@@ -47,21 +47,21 @@ func (c *conversionRun) beginStripe(
 		return err
 	}
 
-	relieved, err := c.findRoom(pending)
+	relievedPeers, err := c.findRoom(pending)
 	if err != nil {
-		return c.recordStripe(flight, err)
+		return c.recordStripe(stripe, err)
 	}
 	if err := c.rate.Wait(ctx, int64(pending.Blocks)*blockstore.Size); err != nil {
 		return err
 	}
 
 	began := time.Now()
-	c.flights = append(c.flights, flight)
-	c.bytesInFlight += flight.bytes
+	c.stripesInFlight = append(c.stripesInFlight, stripe)
+	c.bytesInFlight += stripe.shardBytes
 	go func() {
 		var err error
-		flight.packed, err = c.makeStripe(ctx, pending, relieved)
-		flight.done <- err
+		stripe.dataBytes, err = c.makeStripe(ctx, pending, relievedPeers)
+		stripe.done <- err
 	}()
 
 	if !serial {
@@ -75,10 +75,10 @@ func (c *conversionRun) beginStripe(
 
 // awaitStripes waits until another stripe may begin, and those in flight have at most maxBytes.
 func (c *conversionRun) awaitStripes(ctx context.Context, maxBytes int64) (err error) {
-	for len(c.flights) == flightStripes || c.bytesInFlight > max(0, maxBytes) {
-		f := c.flights[0]
-		c.flights = c.flights[1:]
-		c.bytesInFlight -= f.bytes
+	for len(c.stripesInFlight) == inFlightStripesMax || c.bytesInFlight > max(0, maxBytes) {
+		f := c.stripesInFlight[0]
+		c.stripesInFlight = c.stripesInFlight[1:]
+		c.bytesInFlight -= f.shardBytes
 		err = cmp.Or(err, c.recordStripe(f, <-f.done))
 	}
 	return cmp.Or(ctx.Err(), err)
@@ -87,11 +87,11 @@ func (c *conversionRun) awaitStripes(ctx context.Context, maxBytes int64) (err e
 // recordStripe adds the outcome of a stripe to the result. It returns err if the next stripe would fail, too.
 func (c *conversionRun) recordStripe(f *stripeInFlight, err error) error {
 	if err == nil {
-		c.result.Bytes += f.packed
+		c.result.Bytes += f.dataBytes
 		c.result.Stripes++
 		return nil
 	}
-	c.result.Left += f.pieces
+	c.result.Left += f.pieceCount
 	if err != errNoRoom && (errors.Is(err, fault.NoSpace) || errors.Is(err, fault.Unsupported)) {
 		return err
 	}
@@ -107,5 +107,5 @@ func (c *conversionRun) pauseForPrograms(ctx context.Context, began time.Time) e
 	if c.opts.Files != nil {
 		return ctx.Err()
 	}
-	return c.courtesy.Yield(ctx, began)
+	return c.loadYielder.Yield(ctx, began)
 }

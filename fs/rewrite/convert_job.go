@@ -24,8 +24,8 @@ const (
 	packTries         = 5           // the same if only the packing of small files is left
 	// Data that is written after a request is left to the walk, or a busy directory would keep the request busy for
 	// ever. The clock of a writer may be ahead by clockSkewMax.
-	clockSkewMax = time.Minute
-	requestQueue = 64 // maximal number of requests that wait or are remembered
+	clockSkewMax      = time.Minute
+	queuedRequestsMax = 64 // maximal number of requests that wait or are remembered
 )
 
 // convertJob stores files that were left alone as their layouts ask, and packs small ones.
@@ -52,12 +52,12 @@ func (j *Jobs) convertAll(
 
 	var result ConvertResult
 	var err error
-	for room, again := (roomBackoff{}), true; again; {
+	for backoff, again := (roomBackoff{}), true; again; {
 		earlier := result
 		result, err = j.rewriter.Convert(ctx,
 			ConvertOptions{Before: began.Add(-quietPeriod), Rate: convertRate, Pack: j.canPack(), Changes: &j.Changes,
 				From: *from})
-		again = room.awaitRetry(ctx, result, errors.Join(err, result.Err))
+		again = backoff.awaitRetry(ctx, result, errors.Join(err, result.Err))
 		result.Bytes += earlier.Bytes
 		result.Stripes += earlier.Stripes
 		result.Packed += earlier.Packed
@@ -110,16 +110,16 @@ func (j *Jobs) RequestConversion(path string, files []meta.Ino) (ConvertStatus, 
 	begun := ConvertStatus{Path: path, Running: true, Files: len(files)}
 	r := &convertRequest{begun, files}
 	select {
-	case j.requested <- r:
+	case j.pendingRequests <- r:
 	default:
-		return ConvertStatus{}, fault.New("convert", fault.Busy, "%d conversions wait", requestQueue)
+		return ConvertStatus{}, fault.New("convert", fault.Busy, "%d conversions wait", queuedRequestsMax)
 	}
 
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.requests = append(j.requests, r)
-	if len(j.requests) > requestQueue {
-		j.requests = j.requests[1:]
+	j.recentRequests = append(j.recentRequests, r)
+	if len(j.recentRequests) > queuedRequestsMax {
+		j.recentRequests = j.recentRequests[1:]
 	}
 	return begun, nil
 }
@@ -128,9 +128,9 @@ func (j *Jobs) RequestConversion(path string, files []meta.Ino) (ConvertStatus, 
 func (j *Jobs) ConversionStatus(path string) (ConvertStatus, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for i := len(j.requests) - 1; i >= 0; i-- {
-		if j.requests[i].Path == path {
-			return j.requests[i].ConvertStatus, nil
+	for i := len(j.recentRequests) - 1; i >= 0; i-- {
+		if j.recentRequests[i].Path == path {
+			return j.recentRequests[i].ConvertStatus, nil
 		}
 	}
 	return ConvertStatus{}, fault.New("convert", fault.NotExist, "%s was not converted since this peer started", path)
@@ -142,7 +142,7 @@ func (j *Jobs) requestsJob() job.Job {
 		Step: func(ctx context.Context) (job.StepResult, error) {
 			select {
 			case <-ctx.Done():
-			case r := <-j.requested:
+			case r := <-j.pendingRequests:
 				j.convertNow(ctx, r)
 			}
 			return job.Done, nil
@@ -152,8 +152,8 @@ func (j *Jobs) requestsJob() job.Job {
 // convertNow converts files until none are left, or no progress is possible.
 func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
 	before := time.Now().Add(clockSkewMax)
-	lacking := 0
-	var room roomBackoff
+	previousLacking := 0
+	var backoff roomBackoff
 	var from blockstore.Span
 	for idleTries := 0; ; idleTries++ {
 		result, err := j.rewriter.Convert(ctx,
@@ -166,13 +166,13 @@ func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
 			more = true
 			idleTries = 0
 		}
-		if result.Bytes > 0 || result.Recount > 0 || result.Lacking < lacking {
+		if result.Bytes > 0 || result.Recount > 0 || result.Lacking < previousLacking {
 			idleTries = 0
 		}
 
-		lacking = result.Lacking
-		full := !room.awaitRetry(ctx, result, err) && errors.Is(err, fault.NoSpace)
-		hopeless := full || errors.Is(err, fault.Unsupported) || idleTries >= convertTries
+		previousLacking = result.Lacking
+		outOfRoom := !backoff.awaitRetry(ctx, result, err) && errors.Is(err, fault.NoSpace)
+		giveUp := outOfRoom || errors.Is(err, fault.Unsupported) || idleTries >= convertTries
 
 		j.mu.Lock()
 		r.Bytes += result.Bytes
@@ -185,12 +185,12 @@ func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
 			r.Note = fault.Text(err)
 		case result.Lacking > 0:
 			r.Note = "more copies are still being made"
-		case more && hopeless:
+		case more && giveUp:
 			r.Note = "some files are being written; they follow once they are left alone"
 		case result.Unripe && idleTries >= packTries:
 			r.Note = "some small files are not packed yet; the leader packs them later"
 		}
-		r.Running = (more || (result.Unripe && idleTries < packTries)) && !hopeless && ctx.Err() == nil
+		r.Running = (more || (result.Unripe && idleTries < packTries)) && !giveUp && ctx.Err() == nil
 		running := r.Running
 		j.mu.Unlock()
 

@@ -11,7 +11,7 @@ import (
 // The leader's walk and a requested conversion may put the same piece into two stripes. Its place in the later stripe
 // would take room for as long as that stripe lives.
 
-var errOvertaken = fault.New("convert", fault.Conflict, "another conversion has taken some of the pieces")
+var errAlreadyStriped = fault.New("convert", fault.Conflict, "another conversion has taken some of the pieces")
 
 // checkNotYetStriped fails if one of the pieces has gone into another stripe since it was found.
 func (rw *Rewriter) checkNotYetStriped(pieces []meta.ExtentNeedingRelayout) error {
@@ -26,7 +26,7 @@ func (rw *Rewriter) checkNotYetStriped(pieces []meta.ExtentNeedingRelayout) erro
 			return err
 		}
 		if len(current) > 0 && current[0].Location.IsStriped() && current[0].Span.Extent != u.Extent.Span.Extent {
-			return errOvertaken
+			return errAlreadyStriped
 		}
 	}
 	return nil
@@ -37,8 +37,8 @@ func (rw *Rewriter) commitStripe(
 	ctx context.Context, session uint64, op meta.MakeStripe, pieces []meta.ExtentNeedingRelayout,
 ) error {
 	// The check and the op share a lock, so that two conversions of this peer cannot both pass.
-	rw.committing.Lock()
-	defer rw.committing.Unlock()
+	rw.stripeCommitMu.Lock()
+	defer rw.stripeCommitMu.Unlock()
 	if err := rw.checkNotYetStriped(pieces); err != nil {
 		rw.deleteShardsLater(&op.Stripe)
 		return err

@@ -26,24 +26,24 @@ func FreesRoom(n blockstore.ExtentOwner) bool {
 // full, because they then lose replicas of at least that size.
 func (rw *Rewriter) findRoom(
 	pending striping.PendingStripe[meta.ExtentNeedingRelayout],
-) (relieved []cluster.PeerID, err error) {
+) (relievedPeers []cluster.PeerID, err error) {
 	layout := pending.Layout
 	members := rw.repairOpts.Members()
 	shardBlocks := striping.ShardBlocks(pending.Blocks, layout)
-	freed := map[cluster.PeerID]uint32{}
+	freedBlocks := map[cluster.PeerID]uint32{}
 	for i, u := range pending.Pieces {
 		if e := u.Extent; !e.Location.IsStriped() && (i == 0 || e.Span != pending.Pieces[i-1].Extent.Span) {
 			for _, id := range e.Location.Peers {
-				freed[id] += e.Span.Count
+				freedBlocks[id] += e.Span.Count
 			}
 		}
 	}
 
-	var all []cluster.PeerID
+	var allPeers []cluster.PeerID
 	for _, p := range members.Peers {
-		all = append(all, p.ID)
-		if freed[p.ID] >= shardBlocks {
-			relieved = append(relieved, p.ID)
+		allPeers = append(allPeers, p.ID)
+		if freedBlocks[p.ID] >= shardBlocks {
+			relievedPeers = append(relievedPeers, p.ID)
 		}
 	}
 
@@ -54,10 +54,10 @@ func (rw *Rewriter) findRoom(
 	}
 
 	// If there are too few peers even with room on all, that is the error. Otherwise another stripe may fit.
-	if err = fits(relieved); errors.Is(err, fault.NoSpace) {
-		err = cmp.Or[error](fits(all), errNoRoom)
+	if err = fits(relievedPeers); errors.Is(err, fault.NoSpace) {
+		err = cmp.Or[error](fits(allPeers), errNoRoom)
 	}
-	return relieved, err
+	return relievedPeers, err
 }
 
 // roomTries is how often a conversion that has freed replicas tries again in vain. Later it waits for the next walk.
@@ -65,17 +65,17 @@ const roomTries = 7
 
 // roomBackoff lets a conversion wait for the room that it has freed. The peers must first delete the replicas, compact
 // their stores, and report that.
-type roomBackoff struct{ left int }
+type roomBackoff struct{ triesLeft int }
 
 // awaitRetry takes the result of an attempt. If another one may find more room, it pauses and returns true.
-func (r *roomBackoff) awaitRetry(ctx context.Context, done ConvertResult, err error) bool {
-	if done.Stripes > 0 {
-		r.left = roomTries
+func (r *roomBackoff) awaitRetry(ctx context.Context, result ConvertResult, err error) bool {
+	if result.Stripes > 0 {
+		r.triesLeft = roomTries
 	}
-	if r.left == 0 || !errors.Is(err, fault.NoSpace) {
+	if r.triesLeft == 0 || !errors.Is(err, fault.NoSpace) {
 		return false
 	}
-	pause := convertRetryPause << (roomTries - r.left)
-	r.left--
+	pause := convertRetryPause << (roomTries - r.triesLeft)
+	r.triesLeft--
 	return clock.Sleep(ctx, pause)
 }

@@ -28,7 +28,7 @@ import (
 const (
 	fragmentsMin      = 64      // a window with at least fragmentsMin pieces is rewritten when it is quiet
 	fragmentsMax      = 1024    // a window with more pieces is rewritten at once, even if it is being written to
-	defragGain        = 4       // the number of pieces must fall by this factor
+	defragGainMin     = 4       // the number of pieces must fall by this factor
 	opPiecesMax       = 1024    // maximum pieces in one op
 	defragViewExtents = 4 << 12 // extents per view
 	retryParts        = 4       // number of parts that are tried separately after a conflict
@@ -42,19 +42,19 @@ const FragmentsMax = fragmentsMax
 // has seen windows that are still too young. It rewrites at most rate bytes a second, including failed attempts.
 func (rw *Rewriter) Defragment(
 	ctx context.Context, changes *DirtyFileTracker, quietPeriod time.Duration, rate int64,
-) (bytes int64, young bool, err error) {
+) (bytes int64, sawYoung bool, err error) {
 	rw.noteRestored(changes)
-	todo, everything := changes.windows.Take(fileWindow.compare)
+	dirtyWindows, scanAll := changes.dirtyWindows.Take(fileWindow.compare)
 	find :=
 		func(
 			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
 		) ([]meta.FragmentedWindow, meta.ExtentScanCursor, bool, error) {
-			if !everything {
-				passed, _ := slices.BinarySearchFunc(todo, fileWindow{at.Ino, at.End}, fileWindow.compare)
-				if todo = todo[passed:]; len(todo) == 0 {
+			if !scanAll {
+				passed, _ := slices.BinarySearchFunc(dirtyWindows, fileWindow{at.Ino, at.End}, fileWindow.compare)
+				if dirtyWindows = dirtyWindows[passed:]; len(dirtyWindows) == 0 {
 					return nil, at, true, nil
 				}
-				at = meta.ExtentScanCursor{Ino: todo[0].ino, End: todo[0].off}
+				at = meta.ExtentScanCursor{Ino: dirtyWindows[0].ino, End: dirtyWindows[0].off}
 			}
 			return v.FragmentedWindows(at, defragViewExtents, fragmentsMin)
 		}
@@ -65,20 +65,20 @@ func (rw *Rewriter) Defragment(
 				continue
 			}
 			if window.Pieces <= fragmentsMax && time.Since(window.Newest) < quietPeriod {
-				changes.windows.Add(fileWindow{window.Ino, window.Off})
-				young = true
+				changes.dirtyWindows.Add(fileWindow{window.Ino, window.Off})
+				sawYoung = true
 				continue
 			}
 
-			n, tried, err := rw.defragWindow(ctx, window.Ino, window.Off)
-			if err != nil || tried > 0 || rw.mayBenefitFromDefrag(window.Ino, window.Off) {
-				changes.windows.Add(fileWindow{window.Ino, window.Off})
+			n, triedBytes, err := rw.defragWindow(ctx, window.Ino, window.Off)
+			if err != nil || triedBytes > 0 || rw.mayBenefitFromDefrag(window.Ino, window.Off) {
+				changes.dirtyWindows.Add(fileWindow{window.Ino, window.Off})
 			}
 			if err != nil && ctx.Err() == nil {
 				rw.repairOpts.Log.Debug("window not defragmented", "ino", window.Ino, "off", window.Off, "err", err)
 			}
 			bytes += n
-			if !clock.Sleep(ctx, time.Duration(float64(tried)/float64(rate)*float64(time.Second))) {
+			if !clock.Sleep(ctx, time.Duration(float64(triedBytes)/float64(rate)*float64(time.Second))) {
 				return ctx.Err()
 			}
 		}
@@ -86,9 +86,9 @@ func (rw *Rewriter) Defragment(
 	})
 
 	if err != nil {
-		changes.windows.MarkAll()
+		changes.dirtyWindows.MarkAll()
 	}
-	return bytes, young, err
+	return bytes, sawYoung, err
 }
 
 // deferIfRemoved reports whether a file is removed, and then remembers it for noteRestored.
@@ -96,22 +96,22 @@ func (rw *Rewriter) deferIfRemoved(changes *DirtyFileTracker, ino meta.Ino) bool
 	if file, err := rw.stat(ino); err != nil || !isRemoved(&file) {
 		return false
 	}
-	if changes.aside == nil {
-		changes.aside = map[meta.Ino]bool{}
+	if changes.removedFragmented == nil {
+		changes.removedFragmented = map[meta.Ino]bool{}
 	}
-	changes.aside[ino] = true
+	changes.removedFragmented[ino] = true
 	return true
 }
 
 // noteRestored makes the next walk cover everything if a file that was set aside has a name again.
 func (rw *Rewriter) noteRestored(changes *DirtyFileTracker) {
-	for ino := range changes.aside {
+	for ino := range changes.removedFragmented {
 		switch file, err := rw.stat(ino); {
 		case err == nil && file.Nlink > 0:
-			changes.windows.MarkAll()
-			delete(changes.aside, ino)
+			changes.dirtyWindows.MarkAll()
+			delete(changes.removedFragmented, ino)
 		case errors.Is(err, fault.NotExist) || errors.Is(err, fault.Stale):
-			delete(changes.aside, ino)
+			delete(changes.removedFragmented, ino)
 		}
 	}
 }
@@ -135,7 +135,7 @@ func (rw *Rewriter) DefragmentWindow(ctx context.Context, ino meta.Ino, off int6
 
 // defragWindow is DefragmentWindow. It also returns the number of bytes that it tried to rewrite. It yields to programs
 // only at the end, because they may overwrite the pieces that it has listed.
-func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (bytes, tried int64, err error) {
+func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (bytes, triedBytes int64, err error) {
 	select {
 	case rw.defragSlot <- struct{}{}:
 		defer func() { <-rw.defragSlot }()
@@ -144,20 +144,20 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 	}
 
 	began := time.Now()
-	window, todo, err := rw.findStretches(ino, off)
-	if err == nil && len(todo) > 0 && window.file.DelegatedTo != 0 {
+	window, stretches, err := rw.findStretches(ino, off)
+	if err == nil && len(stretches) > 0 && window.file.DelegatedTo != 0 {
 		if err = rw.repairer.Recall(ctx, window.file); err == nil {
-			window, todo, err = rw.findStretches(ino, off) // including the flushed bytes
+			window, stretches, err = rw.findStretches(ino, off) // including the flushed bytes
 		}
 	}
 	if err != nil {
 		return 0, 0, err
 	}
 
-	for len(todo) > 0 && ctx.Err() == nil {
-		s := todo[0]
-		todo = todo[1:]
-		tried += s.old.Bytes()
+	for len(stretches) > 0 && ctx.Err() == nil {
+		s := stretches[0]
+		stretches = stretches[1:]
+		triedBytes += s.old.Bytes()
 		stretchErr := rw.rewriteStretch(ctx, window.file, s)
 		switch {
 		case stretchErr == nil:
@@ -166,7 +166,7 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 			// Another writer is active here, but perhaps not in the whole stretch.
 			for part := range slices.Chunk(s.old, (len(s.old)+retryParts-1)/retryParts) {
 				for _, run := range window.rewritableStretches(part) {
-					todo = append(todo, defragStretch{run, s.cost})
+					stretches = append(stretches, defragStretch{run, s.cost})
 				}
 			}
 		default:
@@ -174,12 +174,12 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 		}
 	}
 
-	return bytes, tried, errors.Join(err, rw.courtesy.Yield(ctx, began))
+	return bytes, triedBytes, errors.Join(err, rw.loadYielder.Yield(ctx, began))
 }
 
 // findStretches returns the window at off, and its stretches that are worth rewriting. It leaves out stretches for
 // which there are too few peers, or too little room.
-func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo []defragStretch, err error) {
+func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, stretches []defragStretch, err error) {
 	v, err := rw.repairOpts.View()
 	if err != nil {
 		return w, nil, err
@@ -209,10 +209,10 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, todo
 		far, farErr := rw.repairer.FarHolders(layout, run)
 		peers := append(picked, far...)
 		if err == nil && farErr == nil && mayReplace(members, layout, run, peers) && s.fits(members, peers) {
-			todo = append(todo, s)
+			stretches = append(stretches, s)
 		}
 	}
-	return w, todo, nil
+	return w, stretches, nil
 }
 
 // mayBenefitFromDefrag reports whether a window would be rewritten if no removal, far state, absent peer or lack of
@@ -230,36 +230,36 @@ func (rw *Rewriter) mayBenefitFromDefrag(ino meta.Ino, off int64) bool {
 // rewriteStretch rewrites one stretch.
 func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defragStretch) error {
 	old := s.old
-	before := rw.repairOpts.Members()
+	membersBefore := rw.repairOpts.Members()
 	data := make([]byte, old.Bytes())
 	if err := rw.readAdjacent(ctx, old, data); err != nil {
 		return err
 	}
 
-	note := blockstore.ExtentOwner{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
+	owner := blockstore.ExtentOwner{Ino: uint64(file.Ino), Off: old[0].Off, Session: rw.repairer.Session(),
 		Time: int64(file.Mtime)}
-	since := rw.repairOpts.Pool.RestartMark()
-	pieces, err := rw.writeReplacement(ctx, old, data, note, file.Layout)
+	restartMark := rw.repairOpts.Pool.RestartMark()
+	pieces, err := rw.writeReplacement(ctx, old, data, owner, file.Layout)
 	if err != nil {
 		return err
 	}
 
 	var plan repair.CopyPlan
-	plan.AddWritten(note.Session, pieces, old[0].Off, old[len(old)-1].Tail)
+	plan.AddWritten(owner.Session, pieces, old[0].Off, old[len(old)-1].Tail)
 	members := rw.repairOpts.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, old, x.Location.Peers) {
 			rw.repairer.Discard(&plan)
 			return fault.New("defragment", fault.Unreachable, "fewer peers are available than it has now")
 		}
-		if !s.fits(before, x.Location.Peers) { // the pool may pick other peers than findStretches has
+		if !s.fits(membersBefore, x.Location.Peers) { // the pool may pick other peers than findStretches has
 			rw.repairer.Discard(&plan)
 			return fault.New("defragment", fault.NoSpace, "a peer has too little room to spare")
 		}
 	}
 
 	// The new extents must be on disk before the op frees the old ones.
-	for id, synced := range rw.repairer.Sync(ctx, []repair.CopyPlan{plan}, since) {
+	for id, synced := range rw.repairer.Sync(ctx, []repair.CopyPlan{plan}, restartMark) {
 		if !synced {
 			rw.repairer.Discard(&plan)
 			return fault.New("defragment", fault.Unreachable, "%s could not sync it", id.Short())
@@ -270,17 +270,17 @@ func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defra
 
 // writeReplacement writes the extents that are to replace old, also to the far peers that have any of it.
 func (rw *Rewriter) writeReplacement(
-	ctx context.Context, old extent.Map, data []byte, note blockstore.ExtentOwner, layout placement.Layout,
+	ctx context.Context, old extent.Map, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]pool.WrittenExtent, error) {
 	far, err := rw.repairer.FarHolders(layout, old)
 	if err != nil {
 		return nil, err
 	}
-	pieces, err := rw.repairOpts.Pool.Write(ctx, data, note, layout)
+	pieces, err := rw.repairOpts.Pool.Write(ctx, data, owner, layout)
 	if err != nil {
 		return nil, err
 	}
-	return pieces, rw.repairer.CopyFar(ctx, pieces, note, far)
+	return pieces, rw.repairer.CopyFar(ctx, pieces, owner, far)
 }
 
 // countNearMembers returns the number of near members whose replicas count.
@@ -321,11 +321,11 @@ func (rw *Rewriter) readAdjacent(ctx context.Context, m extent.Map, data []byte)
 
 // mayReplace reports whether new replicas on the given peers are as safe as each piece of old, as far as layout asks.
 func mayReplace(members cluster.View, layout placement.Layout, old extent.Map, peers []cluster.PeerID) bool {
-	judge := placement.RedundancyCheckerFor(members)
-	want := placement.TargetCopies(layout, judge.MemberCount())
+	checker := placement.RedundancyCheckerFor(members)
+	want := placement.TargetCopies(layout, checker.MemberCount())
 	return !slices.ContainsFunc(old, func(e extent.Extent) bool {
 		oldPeers := e.Location.Peers
-		return len(peers) < min(len(oldPeers), want) || judge.NeedsDrained(layout, e.Location) ||
-			(!e.Location.IsStriped() && judge.ReducesSafety(layout.Goal(), oldPeers, peers))
+		return len(peers) < min(len(oldPeers), want) || checker.NeedsDrained(layout, e.Location) ||
+			(!e.Location.IsStriped() && checker.ReducesSafety(layout.Goal(), oldPeers, peers))
 	})
 }

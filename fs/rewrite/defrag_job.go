@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	defragAfter     = time.Minute // default of Options.DefragAfter
-	defragRate      = 32 << 20    // bytes a second
-	fragmentedQueue = 64          // windows that wait for fragmentedJob; the leader's walk finds any others
+	defragAfter        = time.Minute // default of Options.DefragAfter
+	defragRate         = 32 << 20    // bytes a second
+	fragmentedQueueMax = 64          // windows that wait for fragmentedJob; the leader's walk finds any others
 )
 
 // defragJob rewrites fragmented windows now and then. Only its first walk covers the whole drive.
@@ -20,12 +20,12 @@ func (j *Jobs) defragJob() job.Job {
 	quietPeriod := cmp.Or(j.opts.DefragAfter, defragAfter)
 	step := func(ctx context.Context) (job.StepResult, error) {
 		began := time.Now()
-		bytes, young, err := j.rewriter.Defragment(ctx, &j.Changes, quietPeriod, defragRate)
-		j.defragmented.Add(bytes)
+		bytes, sawYoung, err := j.rewriter.Defragment(ctx, &j.Changes, quietPeriod, defragRate)
+		j.defragByteCount.Add(bytes)
 		if bytes > 0 {
 			j.log.Info("defragmented", "bytes", bytes, "took", time.Since(began).Round(time.Millisecond))
 		}
-		if err != nil || young {
+		if err != nil || sawYoung {
 			return job.More, err
 		}
 		return job.Done, nil
@@ -35,12 +35,12 @@ func (j *Jobs) defragJob() job.Job {
 }
 
 // DefragmentedBytes returns the number of bytes that this peer has defragmented.
-func (j *Jobs) DefragmentedBytes() int64 { return j.defragmented.Load() }
+func (j *Jobs) DefragmentedBytes() int64 { return j.defragByteCount.Load() }
 
 // QueueFragmented queues a window that this peer's mount has written in many pieces. It never blocks.
 func (j *Jobs) QueueFragmented(ino meta.Ino, off int64) {
 	select {
-	case j.fragmented <- fileWindow{ino, off}:
+	case j.fragmentedWindows <- fileWindow{ino, off}:
 	default:
 	}
 }
@@ -51,9 +51,9 @@ func (j *Jobs) fragmentedJob() job.Job {
 		Step: func(ctx context.Context) (job.StepResult, error) {
 			select {
 			case <-ctx.Done():
-			case w := <-j.fragmented:
+			case w := <-j.fragmentedWindows:
 				bytes, err := j.rewriter.DefragmentWindow(ctx, w.ino, w.off)
-				j.defragmented.Add(bytes)
+				j.defragByteCount.Add(bytes)
 				if err != nil && ctx.Err() == nil {
 					j.log.Debug("a window with many pieces was not defragmented", "ino", w.ino, "off", w.off, "err",
 						err)

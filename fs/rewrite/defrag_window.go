@@ -13,8 +13,8 @@ import (
 
 // Limits on the space that defragmentation takes on a drive with snapshots. DESIGN.md has the reasons.
 const (
-	spareShare = 10 // each receiver keeps this part of its capacity free
-	keptShare  = 64 // a rewrite is costly if more than this part of the old bytes stays on the disks
+	freeSpaceDivisor = 10 // each receiver keeps this part of its capacity free
+	keptBytesDivisor = 64 // a rewrite is costly if more than this part of the old bytes stays on the disks
 )
 
 // defragWindow is a window of a file in one view.
@@ -45,12 +45,12 @@ func readWindow(v *meta.MaintenanceQueryView, ino meta.Ino, off int64) (w defrag
 func isRemoved(file *meta.Inode) bool { return file.Nlink == 0 && file.DataGen < file.Changed }
 
 func (w *defragWindow) hasSeamAt(off int64) bool {
-	_, is := slices.BinarySearch(w.seams, off)
-	return is
+	_, found := slices.BinarySearch(w.seams, off)
+	return found
 }
 
 // rewritableStretches returns the runs of adjacent records in m that are worth rewriting. A run has no gap or tail
-// inside and at most opPiecesMax records, and its number of pieces must fall by the factor defragGain. Records that
+// inside and at most opPiecesMax records, and its number of pieces must fall by the factor defragGainMin. Records that
 // only a seam divides are one piece, because a rewrite would leave them as they are.
 func (w *defragWindow) rewritableStretches(m extent.Map) (list []extent.Map) {
 	unit := int64(w.file.Layout.Unit()) * blockstore.Size
@@ -62,7 +62,7 @@ func (w *defragWindow) rewritableStretches(m extent.Map) (list []extent.Map) {
 				pieces++
 			}
 		}
-		if after := (m[:n].Bytes() + unit - 1) / unit; pieces >= defragGain*after {
+		if piecesAfter := (m[:n].Bytes() + unit - 1) / unit; pieces >= defragGainMin*piecesAfter {
 			list = append(list, m[:n])
 		}
 		m = m[n:]
@@ -85,9 +85,9 @@ func (w *defragWindow) stretchesBetween(cuts []int64) (list []extent.Map) {
 type freeSpaceRequirement int
 
 const (
-	unlimited freeSpaceRequirement = iota // the drive has no snapshots
-	cheap                                 // compaction gives the space back
-	costly                                // the old blocks stay
+	costIgnored     freeSpaceRequirement = iota // the drive has no snapshots
+	costReclaimable                             // compaction gives the space back
+	costPermanent                               // the old blocks stay
 )
 
 // costOf returns the cost of a stretch. Its old blocks stay if clones name them, or if they are in one encrypted run
@@ -95,11 +95,11 @@ const (
 func (w *defragWindow) costOf(v *meta.MaintenanceQueryView, m extent.Map) (freeSpaceRequirement, error) {
 	if len(w.seams) == 0 {
 		if all, err := v.Snapshots(); err != nil || len(all) == 0 {
-			return unlimited, err
+			return costIgnored, err
 		}
 	}
 
-	kept, err := v.ClonedBytes(m)
+	keptBytes, err := v.ClonedBytes(m)
 	for _, e := range m.Joined() {
 		var blocks uint32
 		if e.Location.IsSealed() && w.hasSeamAt(e.Off) {
@@ -108,13 +108,13 @@ func (w *defragWindow) costOf(v *meta.MaintenanceQueryView, m extent.Map) (freeS
 		if end := e.Span.First + e.Span.Count; end < e.Location.Blocks && w.hasSeamAt(e.End()) {
 			blocks += end % blockstore.RunBlocks
 		}
-		kept += int64(min(blocks, e.Span.Count)) * blockstore.Size
+		keptBytes += int64(min(blocks, e.Span.Count)) * blockstore.Size
 	}
 
-	if kept > m.Bytes()/keptShare {
-		return costly, err
+	if keptBytes > m.Bytes()/keptBytesDivisor {
+		return costPermanent, err
 	}
-	return cheap, err
+	return costReclaimable, err
 }
 
 // defragStretch is a run of records that is to be rewritten.
@@ -125,13 +125,13 @@ type defragStretch struct {
 
 // fits reports whether all the given peers have enough free space for s.
 func (s defragStretch) fits(members cluster.View, peers []cluster.PeerID) bool {
-	return s.cost == unlimited || !slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
+	return s.cost == costIgnored || !slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
 		p := members.Find(id)
 		bytes := s.old.Bytes()
 		if p == nil {
 			return true
 		}
-		left := placement.Room(p) - bytes
-		return left < p.Capacity/spareShare || (s.cost == costly && left < p.Stored+bytes)
+		roomLeft := placement.Room(p) - bytes
+		return roomLeft < p.Capacity/freeSpaceDivisor || (s.cost == costPermanent && roomLeft < p.Stored+bytes)
 	})
 }

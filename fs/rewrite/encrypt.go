@@ -57,18 +57,18 @@ func (rw *Rewriter) forEachPlainBatch(ctx context.Context, fn func([]meta.Extent
 
 // Encrypt walks over all extents once and encrypts those that are plain. Two calls must not run at the same time.
 func (rw *Rewriter) Encrypt(ctx context.Context, opts EncryptOptions) (result EncryptResult, err error) {
-	e := encryptionRun{Rewriter: rw, opts: opts, shared: map[blockstore.Span][]extent.Extent{}}
-	e.stripes = conversionRun{Rewriter: rw, opts: ConvertOptions{Files: []meta.Ino{}}}
-	e.stripes.rate.Limit = rw.repairOpts.Rate
+	e := encryptionRun{Rewriter: rw, opts: opts, newExtentsBySpan: map[blockstore.Span][]extent.Extent{}}
+	e.stripeRun = conversionRun{Rewriter: rw, opts: ConvertOptions{Files: []meta.Ino{}}}
+	e.stripeRun.rate.Limit = rw.repairOpts.Rate
 	if err = rw.forEachPlainBatch(ctx, func(list []meta.ExtentNeedingRelayout) error {
 		return e.encryptPieces(ctx, list)
 	}); err == nil {
 		err = e.packStripes(ctx, nil)
 	}
 
-	e.result.Left += e.stripes.result.Left
+	e.result.Left += e.stripeRun.result.Left
 	if e.result.Err == nil {
-		e.result.Err = e.stripes.result.Err
+		e.result.Err = e.stripeRun.result.Err
 	}
 	return e.result, err
 }
@@ -76,32 +76,32 @@ func (rw *Rewriter) Encrypt(ctx context.Context, opts EncryptOptions) (result En
 // encryptionRun is one run of Encrypt.
 type encryptionRun struct {
 	*Rewriter
-	opts    EncryptOptions
-	stripes conversionRun
-	shared  map[blockstore.Span][]extent.Extent // new extents for shared ones, at offset 0 of a file
-	result  EncryptResult
+	opts             EncryptOptions
+	stripeRun        conversionRun
+	newExtentsBySpan map[blockstore.Span][]extent.Extent // new extents for shared ones, at offset 0 of a file
+	result           EncryptResult
 }
 
 func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	e.result.Found += len(list)
-	var packed, single []meta.ExtentNeedingRelayout
+	var forStripes, forReplicas []meta.ExtentNeedingRelayout
 	for _, u := range list {
 		if u.Layout.IsStriped() && u.Names == 1 {
-			packed = append(packed, u)
+			forStripes = append(forStripes, u)
 		} else {
-			single = append(single, u)
+			forReplicas = append(forReplicas, u)
 		}
 	}
 
-	for len(single) > 0 {
+	for len(forReplicas) > 0 {
 		n := 0
 		bytes := int64(0)
-		for n < min(repair.BatchExtents, len(single)) && bytes < repair.BatchBytes {
-			bytes += single[n].Extent.Span.Bytes()
+		for n < min(repair.BatchExtents, len(forReplicas)) && bytes < repair.BatchBytes {
+			bytes += forReplicas[n].Extent.Span.Bytes()
 			n++
 		}
 
-		for pending := single[:n]; len(pending) > 0; {
+		for pending := forReplicas[:n]; len(pending) > 0; {
 			if err := e.opts.May(); err != nil {
 				return err
 			}
@@ -110,10 +110,10 @@ func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.ExtentNee
 				return ctx.Err()
 			}
 		}
-		single = single[n:]
+		forReplicas = forReplicas[n:]
 	}
 
-	return e.packStripes(ctx, packed)
+	return e.packStripes(ctx, forStripes)
 }
 
 // packStripes makes stripes of pieces; nil: of those that wait for others.
@@ -121,52 +121,52 @@ func (e *encryptionRun) packStripes(ctx context.Context, list []meta.ExtentNeedi
 	if err := e.opts.May(); err != nil {
 		return err
 	}
-	before := e.stripes.result.Bytes
+	before := e.stripeRun.result.Bytes
 	var err error
 	if list == nil {
-		err = e.stripes.flushRemainder(ctx)
+		err = e.stripeRun.flushRemainder(ctx)
 	} else {
-		err = e.stripes.convertFound(ctx, meta.RelayoutScanResult{Pieces: list})
+		err = e.stripeRun.convertFound(ctx, meta.RelayoutScanResult{Pieces: list})
 	}
-	err = cmp.Or(err, e.stripes.awaitStripes(ctx, 0))
-	e.opts.Done(e.stripes.result.Bytes - before)
+	err = cmp.Or(err, e.stripeRun.awaitStripes(ctx, 0))
+	e.opts.Done(e.stripeRun.result.Bytes - before)
 	return err
 }
 
 // extentEncryptionPlan is the replacement of one plain piece.
 type extentEncryptionPlan struct {
 	repair.CopyPlan
-	shared bool // other records name the same blocks
-	reused bool // next is already named by another record
+	isShared      bool // other records name the same blocks
+	reusesExtents bool // next is already named by another record
 }
 
 // encryptBatch replaces plain pieces by encrypted ones. Pieces that share their blocks come one after the other, so it
 // may return some for the next call.
 func (e *encryptionRun) encryptBatch(
 	ctx context.Context, list []meta.ExtentNeedingRelayout,
-) (later []meta.ExtentNeedingRelayout) {
+) (postponed []meta.ExtentNeedingRelayout) {
 	var batch []*extentEncryptionPlan
-	begun := map[blockstore.Span]bool{}
+	spansInBatch := map[blockstore.Span]bool{}
 	for _, u := range list {
-		piece := &extentEncryptionPlan{shared: u.Names != 1}
+		piece := &extentEncryptionPlan{isShared: u.Names != 1}
 		span := u.Extent.Span
 		piece.Ino = u.Ino
 		piece.Extent = u.Extent
-		if next, known := e.shared[span]; known {
-			piece.reused = true
+		if next, known := e.newExtentsBySpan[span]; known {
+			piece.reusesExtents = true
 			piece.Next = shiftExtentsTo(next, u.Extent)
-		} else if piece.shared && begun[span] {
-			later = append(later, u)
+		} else if piece.isShared && spansInBatch[span] {
+			postponed = append(postponed, u)
 			continue
-		} else if piece.shared && sharedPiecesMax.Full(len(e.shared)) {
+		} else if piece.isShared && sharedPiecesMax.Full(len(e.newExtentsBySpan)) {
 			e.result.Left++ // the next walk sees it again
 			continue
 		}
-		begun[span] = true
+		spansInBatch[span] = true
 		batch = append(batch, piece)
 	}
 
-	since := e.Rewriter.repairOpts.Pool.RestartMark()
+	restartMark := e.Rewriter.repairOpts.Pool.RestartMark()
 	size := func(i int) int64 { return batch[i].Extent.Span.Bytes() }
 	repair.ForEachSized(len(batch), size, func(i int) { batch[i].Err = e.writeEncrypted(ctx, batch[i]) })
 	var plans []repair.CopyPlan
@@ -174,7 +174,7 @@ func (e *encryptionRun) encryptBatch(
 		plans = append(plans, r.CopyPlan)
 	}
 
-	synced := e.repairer.Sync(ctx, plans, since)
+	synced := e.repairer.Sync(ctx, plans, restartMark)
 	repair.ForEachSized(len(batch), func(int) int64 { return 0 }, func(i int) {
 		if r := batch[i]; r.Err == nil {
 			r.Err = e.commit(ctx, r, synced)
@@ -186,15 +186,15 @@ func (e *encryptionRun) encryptBatch(
 		span := r.Extent.Span
 		if r.Err == nil {
 			bytes += span.Bytes()
-			if r.shared {
-				e.shared[span] = r.Next
+			if r.isShared {
+				e.newExtentsBySpan[span] = r.Next
 			}
 			continue
 		}
 
 		e.result.Left++
-		if r.reused {
-			delete(e.shared, span) // the new extents may be gone
+		if r.reusesExtents {
+			delete(e.newExtentsBySpan, span) // the new extents may be gone
 		}
 		if !errors.Is(r.Err, fault.Conflict) && !errors.Is(r.Err, fault.NotExist) && ctx.Err() == nil {
 			e.result.Err = r.Err
@@ -202,7 +202,7 @@ func (e *encryptionRun) encryptBatch(
 	}
 
 	e.opts.Done(bytes)
-	return later
+	return postponed
 }
 
 // shiftExtentsTo returns the extents in list for a record with the same blocks in another place.
@@ -227,7 +227,7 @@ func (e *encryptionRun) writeEncrypted(ctx context.Context, r *extentEncryptionP
 	if err == nil {
 		err = e.repairer.Recall(ctx, file)
 	}
-	if err != nil || r.reused {
+	if err != nil || r.reusesExtents {
 		return err
 	}
 
@@ -240,14 +240,14 @@ func (e *encryptionRun) writeEncrypted(ctx context.Context, r *extentEncryptionP
 		return err
 	}
 
-	note := blockstore.ExtentOwner{Ino: uint64(r.Ino), Off: old.Off, Session: e.repairer.Session(),
+	owner := blockstore.ExtentOwner{Ino: uint64(r.Ino), Off: old.Off, Session: e.repairer.Session(),
 		Time: int64(file.Mtime)}
-	pieces, err := e.writeReplacement(ctx, extent.Map{old}, data, note, file.Layout)
+	pieces, err := e.writeReplacement(ctx, extent.Map{old}, data, owner, file.Layout)
 	if err != nil {
 		return err
 	}
 
-	r.AddWritten(note.Session, pieces, old.Off, old.Tail)
+	r.AddWritten(owner.Session, pieces, old.Off, old.Tail)
 	members := e.Rewriter.repairOpts.Members()
 	for _, x := range pieces {
 		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.IsSealed() {
@@ -267,8 +267,9 @@ func (e *encryptionRun) commit(ctx context.Context, r *extentEncryptionPlan, syn
 		}
 	}
 	op := meta.ReplaceExtents{Ino: r.Ino, Old: []extent.Extent{r.Extent}, New: r.Next}
-	if r.shared {
-		return e.repairer.Replace(ctx, &r.CopyPlan, meta.ReplaceSharedExtents{ReplaceExtents: op, Again: r.reused})
+	if r.isShared {
+		return e.repairer.Replace(ctx, &r.CopyPlan,
+			meta.ReplaceSharedExtents{ReplaceExtents: op, Again: r.reusesExtents})
 	}
 	return e.repairer.Replace(ctx, &r.CopyPlan, op)
 }

@@ -36,19 +36,20 @@ type Jobs struct {
 	opts     Options
 	log      *slog.Logger
 
-	fragmented   chan fileWindow
-	defragmented atomic.Int64 // bytes
+	fragmentedWindows chan fileWindow
+	defragByteCount   atomic.Int64 // bytes
 
-	requested chan *convertRequest
-	mu        sync.Mutex
-	requests  []*convertRequest // the last ones, oldest first
+	pendingRequests chan *convertRequest
+	mu              sync.Mutex
+	recentRequests  []*convertRequest // the last ones, oldest first
 }
 
 // NewJobs returns the jobs of rw.
 func NewJobs(rw *Rewriter, opts Options) *Jobs {
-	rw.courtesy.Requests = opts.Requests
-	return &Jobs{rewriter: rw, opts: opts, log: rw.repairOpts.Log, fragmented: make(chan fileWindow, fragmentedQueue),
-		requested: make(chan *convertRequest, requestQueue)}
+	rw.loadYielder.Requests = opts.Requests
+	return &Jobs{rewriter: rw, opts: opts, log: rw.repairOpts.Log,
+		fragmentedWindows: make(chan fileWindow, fragmentedQueueMax),
+		pendingRequests:   make(chan *convertRequest, queuedRequestsMax)}
 }
 
 // Jobs lists the jobs for the runner.
@@ -67,12 +68,12 @@ func (j *Jobs) Jobs() []job.Job {
 }
 
 // readFact reads one of the newest facts.
-func readFact[T any](j *Jobs, read func(state.View) (T, error)) (known T, err error) {
+func readFact[T any](j *Jobs, read func(state.View) (T, error)) (fact T, err error) {
 	err = j.opts.Facts(func(v state.View) (err error) {
-		known, err = read(v)
+		fact, err = read(v)
 		return err
 	})
-	return known, err
+	return fact, err
 }
 
 const recordTimeout = 5 * time.Second

@@ -40,22 +40,22 @@ func (rw *Rewriter) FollowMoves(ctx context.Context) error {
 // ConvertMoved converts the moved files whose stripes have less parity than their new layouts ask for, at a rate in
 // bytes a second. Files stay listed while another try may succeed. If the members are too few or too full, the files
 // are left to the usual conversion.
-func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (failed error) {
+func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (lastErr error) {
 	for after := meta.Ino(0); ; {
 		list, err := rw.listMoved(meta.MovedStripes, after)
 		if err != nil || len(list) == 0 {
-			return errors.Join(failed, err)
+			return errors.Join(lastErr, err)
 		}
 		after = list[len(list)-1]
-		done, err := rw.Convert(ctx, ConvertOptions{Before: time.Now().Add(clock.SkewMax), Rate: rate, Files: list})
-		if errors.Is(err, fault.NoSpace) || (err == nil && done.Left == 0 && !done.Young) {
+		result, err := rw.Convert(ctx, ConvertOptions{Before: time.Now().Add(clock.SkewMax), Rate: rate, Files: list})
+		if errors.Is(err, fault.NoSpace) || (err == nil && result.Left == 0 && !result.Young) {
 			err = rw.relayoutAll(ctx, list)
 		}
 		if err != nil {
 			return err
 		}
-		if done.Err != nil {
-			failed = done.Err
+		if result.Err != nil {
+			lastErr = result.Err
 		}
 	}
 }

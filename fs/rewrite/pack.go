@@ -27,11 +27,11 @@ const (
 
 // pendingPack is the data of one pack.
 type pendingPack struct {
-	peers  []cluster.PeerID
-	pieces []meta.ExtentNeedingRelayout
-	places int // pieces with different blocks
-	blocks uint32
-	sparse bool // some pieces come from a sparse pack
+	peers          []cluster.PeerID
+	pieces         []meta.ExtentNeedingRelayout
+	distinctPieces int // pieces with different blocks
+	blocks         uint32
+	fromSparsePack bool // some pieces come from a sparse pack
 }
 
 // peersKey returns the same text for the same peers in any order.
@@ -47,10 +47,10 @@ func peersKey(peers []cluster.PeerID) string {
 // collectSmallPieces collects the small pieces that were found in a view, and makes the packs that are full.
 func (c *conversionRun) collectSmallPieces(ctx context.Context, found meta.RelayoutScanResult) error {
 	c.result.Unripe = c.result.Unripe || found.Unripe
-	judge := placement.RedundancyCheckerFor(c.Rewriter.repairOpts.Members())
+	checker := placement.RedundancyCheckerFor(c.Rewriter.repairOpts.Members())
 	for _, s := range found.Small {
 		peers := s.Extent.Location.Peers
-		if len(peers) != judge.TargetCopies(s.Layout)+len(judge.FarMembersFor(s.Layout.Goal())) {
+		if len(peers) != checker.TargetCopies(s.Layout)+len(checker.FarMembersFor(s.Layout.Goal())) {
 			continue // repair is about to add or drop a replica
 		}
 
@@ -59,8 +59,8 @@ func (c *conversionRun) collectSmallPieces(ctx context.Context, found meta.Relay
 		if s.Names > 1 {
 			list = c.collectSharers(s.ExtentNeedingRelayout)
 		}
-		elsewhere := func(u meta.ExtentNeedingRelayout) bool { return peersKey(u.Extent.Location.Peers) != key }
-		if list == nil || slices.ContainsFunc(list, elsewhere) {
+		isOnOtherPeers := func(u meta.ExtentNeedingRelayout) bool { return peersKey(u.Extent.Location.Peers) != key }
+		if list == nil || slices.ContainsFunc(list, isOnOtherPeers) {
 			continue
 		}
 
@@ -70,8 +70,8 @@ func (c *conversionRun) collectSmallPieces(ctx context.Context, found meta.Relay
 		}
 		pack.peers = peers
 		pack.pieces = append(pack.pieces, list...)
-		pack.sparse = pack.sparse || s.Sparse
-		pack.places++
+		pack.fromSparsePack = pack.fromSparsePack || s.Sparse
+		pack.distinctPieces++
 		pack.blocks += s.Extent.Span.Count
 	}
 	return nil
@@ -84,7 +84,7 @@ func (c *conversionRun) pendingPackFor(ctx context.Context, key string, pieces i
 	case pack == nil && len(c.packs) == pendingPacksMax:
 		err = c.packRemainder(ctx)
 	case pack == nil:
-	case pack.places == meta.PackPlaces || len(pack.pieces)+pieces > meta.PackMax:
+	case pack.distinctPieces == meta.PackPlaces || len(pack.pieces)+pieces > meta.PackMax:
 		err = c.packSmall(ctx, pack)
 	default:
 		return pack, nil
@@ -111,7 +111,8 @@ func (c *conversionRun) packRemainder(ctx context.Context) error {
 // packSmall makes a pack if it is worth it. After a failure the files stay as they are, which is as their layouts ask.
 // So it returns an error only if ctx has ended.
 func (c *conversionRun) packSmall(ctx context.Context, pack *pendingPack) error {
-	if !pack.sparse && (pack.places < 2 || (pack.places < packPiecesMin && c.opts.Files == nil)) {
+	if !pack.fromSparsePack &&
+		(pack.distinctPieces < 2 || (pack.distinctPieces < packPiecesMin && c.opts.Files == nil)) {
 		return nil
 	}
 	if err := c.rate.Wait(ctx, int64(pack.blocks)*blockstore.Size); err != nil {
@@ -143,14 +144,14 @@ func (rw *Rewriter) writePack(ctx context.Context, pack *pendingPack) (int, erro
 		return 0, fault.New("pack", fault.Unreachable, "none of %d pieces can be read", len(pack.pieces))
 	}
 
-	note := blockstore.ExtentOwner{Ino: uint64(meta.InPack), Session: rw.repairer.Session(),
+	owner := blockstore.ExtentOwner{Ino: uint64(meta.InPack), Session: rw.repairer.Session(),
 		Time: time.Now().UnixNano()}
-	written, err := rw.writeAndVerify(ctx, data, note, pack.peers)
+	written, err := rw.writeAndVerify(ctx, data, owner, pack.peers)
 	if err != nil {
 		return 0, err
 	}
 
-	r, err := rw.repairOpts.ProposeUnder(ctx, note.Session,
+	r, err := rw.repairOpts.ProposeUnder(ctx, owner.Session,
 		meta.PackSmallFiles{Span: written.Span, Location: written.Location, Pieces: pieces})
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
 		// After other errors the outcome is unknown, and the sweep decides.
@@ -202,11 +203,11 @@ func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
 
 // writeAndVerify writes an extent to peers, and reads it back from each near one.
 func (rw *Rewriter) writeAndVerify(
-	ctx context.Context, data []byte, note blockstore.ExtentOwner, peers []cluster.PeerID,
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, peers []cluster.PeerID,
 ) (pool.WrittenExtent, error) {
 	far := placement.RedundancyCheckerFor(rw.repairOpts.Members()).FarAmong(placement.RedundancyGoal{}, peers)
 	peers = repair.Without(peers, far)
-	x, err := rw.repairOpts.Pool.WriteTo(ctx, data, note, peers)
+	x, err := rw.repairOpts.Pool.WriteTo(ctx, data, owner, peers)
 	if err != nil {
 		return x, err
 	}
@@ -219,7 +220,7 @@ func (rw *Rewriter) writeAndVerify(
 	}
 
 	pieces := []pool.WrittenExtent{x}
-	err = rw.repairer.CopyFar(ctx, pieces, note, far)
+	err = rw.repairer.CopyFar(ctx, pieces, owner, far)
 	return pieces[0], err
 }
 
@@ -235,13 +236,13 @@ func (rw *Rewriter) unpack(ctx context.Context, m *replicaMove) error {
 		return err
 	}
 
-	note := blockstore.ExtentOwner{Ino: uint64(m.Ino), Off: e.Off, Session: rw.repairer.Session(),
+	owner := blockstore.ExtentOwner{Ino: uint64(m.Ino), Off: e.Off, Session: rw.repairer.Session(),
 		Time: time.Now().UnixNano()}
-	x, err := rw.writeAndVerify(ctx, data, note, m.newHolders())
+	x, err := rw.writeAndVerify(ctx, data, owner, m.newHolders())
 	if err != nil {
 		return err
 	}
-	m.Session = note.Session
+	m.Session = owner.Session
 	m.Next = []extent.Extent{{Off: e.Off, Span: x.Span, Location: x.Location, Tail: e.Tail}}
 	return nil
 }

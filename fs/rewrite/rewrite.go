@@ -28,13 +28,13 @@ import (
 
 // Rewriter does the walks. Two walks of one kind must not run at the same time, except for conversions.
 type Rewriter struct {
-	repairer    *repair.Repairer
-	repairOpts  repair.Options
-	moveRate    job.RateLimiter           // of Balance, AlignReplicas and DropSurplus
-	encryptRate job.RateLimiter           // of Encrypt
-	courtesy    job.ForegroundLoadYielder // of Defragment and Convert
-	defragSlot  chan struct{}             // full while a window is defragmented, and during the pause after it
-	committing  clock.Mutex               // see commitStripe
+	repairer       *repair.Repairer
+	repairOpts     repair.Options
+	moveRate       job.RateLimiter           // of Balance, AlignReplicas and DropSurplus
+	encryptRate    job.RateLimiter           // of Encrypt
+	loadYielder    job.ForegroundLoadYielder // of Defragment and Convert
+	defragSlot     chan struct{}             // full while a window is defragmented, and during the pause after it
+	stripeCommitMu clock.Mutex               // see commitStripe
 }
 
 // New returns a Rewriter with the options and the session of rp.

@@ -27,7 +27,7 @@ func (rw *Rewriter) DropSurplus(ctx context.Context) (thinned int, err error) {
 // EmptyDrained is DropSurplus for a cluster in which not all is well. It thins only extents with a replica on a drained
 // member, and only if members without a problem keep as many replicas as the layout wants once the dead ones are back.
 func (rw *Rewriter) EmptyDrained(ctx context.Context) (thinned int, err error) {
-	reliable := func() cluster.View {
+	reliableMembers := func() cluster.View {
 		v := rw.repairOpts.Members()
 		v.Peers = slices.Clone(v.Peers)
 		for i := range v.Peers {
@@ -37,13 +37,14 @@ func (rw *Rewriter) EmptyDrained(ctx context.Context) (thinned int, err error) {
 		}
 		return v
 	}
-	return rw.dropSurplusWhere(ctx, reliable, func(v *cluster.View, s meta.UnderReplicated, file meta.Inode) bool {
-		drained := false
-		for _, p := range v.Peers {
-			drained = drained || (p.Drains() && slices.Contains(s.Extent.Location.Peers, p.ID))
-		}
-		return drained && s.Want >= placement.RedundancyCheckerFor(*v).WithAbsent().TargetCopies(file.Layout)
-	})
+	return rw.dropSurplusWhere(ctx, reliableMembers,
+		func(v *cluster.View, s meta.UnderReplicated, file meta.Inode) bool {
+			onDrainedPeer := false
+			for _, p := range v.Peers {
+				onDrainedPeer = onDrainedPeer || (p.Drains() && slices.Contains(s.Extent.Location.Peers, p.ID))
+			}
+			return onDrainedPeer && s.Want >= placement.RedundancyCheckerFor(*v).WithAbsent().TargetCopies(file.Layout)
+		})
 }
 
 // dropSurplusWhere thins the extents for which the given function returns true.
@@ -104,15 +105,16 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 		batch := plans[:repair.BatchSize(plans)]
 		plans = plans[len(batch):]
 
-		judge := placement.RedundancyCheckerFor(rw.repairOpts.Members())
+		checker := placement.RedundancyCheckerFor(rw.repairOpts.Members())
 		rw.repairer.CheckDrops(ctx, len(batch), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 			p := &batch[i]
 			if p.Err == nil {
 				p.Err = rw.moveRate.Wait(ctx, p.Extent.Span.Bytes())
 			}
 			stay := p.Next[0].Location.Peers
-			if !judge.NeedsFar(p.Goal) { // the near replicas suffice, so only a far one that is newly named is verified
-				stay = repair.Without(stay, repair.Without(judge.FarMembers(), p.New))
+			// The near replicas suffice, so only a far one that is newly named is verified.
+			if !checker.NeedsFar(p.Goal) {
+				stay = repair.Without(stay, repair.Without(checker.FarMembers(), p.New))
 			}
 			return p, []*repair.DropRequest{repair.NewDropRequest(p.Extent, stay...)}
 		})
@@ -141,12 +143,12 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 func keptHolders(
 	members cluster.View, g placement.RedundancyGoal, holders, chosen []cluster.PeerID,
 ) ([]cluster.PeerID, error) {
-	judge := placement.RedundancyCheckerFor(members)
-	far := judge.FarAmong(g, holders)
-	if all := slices.Concat(chosen, far); !judge.ReducesSafety(g, holders, all) {
+	checker := placement.RedundancyCheckerFor(members)
+	far := checker.FarAmong(g, holders)
+	if all := slices.Concat(chosen, far); !checker.ReducesSafety(g, holders, all) {
 		return all, nil
 	}
-	best := judge.MostSpread(g, holders, len(chosen))
+	best := checker.MostSpread(g, holders, len(chosen))
 	if slices.ContainsFunc(best, func(id cluster.PeerID) bool { return !members.Find(id).Available() }) {
 		return nil, fault.New("thin", fault.Unreachable, "the replica in another machine or zone is not there")
 	}

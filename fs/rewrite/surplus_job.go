@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	surplusAfter    = time.Hour        // default of Options.SurplusAfter: a member that has returned may leave again
-	surplusInterval = 2 * time.Second  // a drained peer is emptied while its data is copied
-	eagerFor        = 20 * time.Second // for at least this time, fruitless walks follow each other without a rest
+	surplusAfter       = time.Hour        // default of Options.SurplusAfter: a member that has returned may leave again
+	surplusInterval    = 2 * time.Second  // a drained peer is emptied while its data is copied
+	quickRetryDuration = 20 * time.Second // for at least this time, fruitless walks follow each other without a rest
 )
 
 // surplusRemover is the memory of surplusJob.
@@ -36,8 +36,8 @@ func (j *Jobs) surplusJob() job.Job {
 	s.interval = min(max(s.startAfter/4, job.ShortInterval), surplusInterval)
 	s.aligner = leftoverReplicaCleaner{
 		log: j.log, align: j.rewriter.AlignReplicas, retryPause: s.startAfter,
-		balancing: func() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) },
-		healthy: func() bool { // a drained peer must not wait for a long walk
+		balanceStatus: func() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) },
+		isClusterHealthy: func() bool { // a drained peer must not wait for a long walk
 			view := j.opts.Roster()
 			return s.isHealthy(view) && len(s.drainingPeers(view)) == 0
 		},
@@ -63,8 +63,8 @@ func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 	if s.healthySince.IsZero() {
 		s.healthySince = time.Now()
 	}
-	calm := time.Since(s.healthySince) >= s.startAfter
-	if !calm && len(drained) == 0 {
+	healthyLongEnough := time.Since(s.healthySince) >= s.startAfter
+	if !healthyLongEnough && len(drained) == 0 {
 		return job.More
 	}
 
@@ -77,7 +77,7 @@ func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 			s.log.Info("deleted surplus copies", "extents", n, "err", err)
 		}
 		return s.recordWalk(n)
-	case calm:
+	case healthyLongEnough:
 		s.aligner.alignIfDue(ctx, time.Now())
 	}
 	return job.More
@@ -132,9 +132,9 @@ func (s *surplusRemover) emptyDrained(ctx context.Context, drained []cluster.Pee
 	if err != nil {
 		return job.More
 	}
-	held, err := v.EffectOfRemoving(drained, nil)
+	effect, err := v.EffectOfRemoving(drained, nil)
 	v.Close()
-	if err != nil || held.Held.Extents == 0 {
+	if err != nil || effect.Held.Extents == 0 {
 		return job.More
 	}
 
@@ -152,7 +152,7 @@ func (s *surplusRemover) recordWalk(thinned int) job.StepResult {
 	if thinned > 0 {
 		s.idleWalks = 0
 	}
-	if s.idleWalks > int(eagerFor/s.interval) {
+	if s.idleWalks > int(quickRetryDuration/s.interval) {
 		return job.Fruitless
 	}
 	return job.More

@@ -23,10 +23,10 @@ import (
 
 // extentReader reads extents from the segments of all sources.
 type extentReader struct {
-	index  kv.Store
-	pool   *pool.Pool
-	stored int64 // bytes of all segments
-	buffer []byte
+	index       kv.Store
+	pool        *pool.Pool
+	storedBytes int64 // bytes of all segments
+	buffer      []byte
 }
 
 // self is the peer that the pool believes to be. Every peer has the same store.
@@ -40,7 +40,7 @@ func (r *salvageRun) openBlocks(
 		return nil, err
 	}
 
-	remains := segment.NewSalvageStore(index)
+	store := segment.NewSalvageStore(index)
 	progress := Progress{Step: Blocks}
 	stores := r.storeDirs()
 	for _, dir := range stores {
@@ -54,11 +54,11 @@ func (r *salvageRun) openBlocks(
 
 	r.opts.Progress(progress)
 	for _, dir := range stores {
-		remains.OnExtent = nil
-		if metadata.unsure && !metadata.isForeignStore(dir) {
-			remains.OnExtent = drive.noteStoredExtent
+		store.OnExtent = nil
+		if metadata.mayBeOutdated && !metadata.isForeignStore(dir) {
+			store.OnExtent = drive.noteStoredExtent
 		}
-		err := remains.Add(ctx, disk.ReadOnlyDir(dir), func(name string, skipped error) {
+		err := store.Add(ctx, disk.ReadOnlyDir(dir), func(name string, skipped error) {
 			if skipped != nil && !errors.Is(skipped, fs.ErrNotExist) {
 				r.report.addNote("%s cannot be read whole: %v", filepath.Join(dir, name), skipped)
 			}
@@ -71,12 +71,12 @@ func (r *salvageRun) openBlocks(
 	}
 
 	keys := r.dataKeys(metadata)
-	return &extentReader{index: index, stored: remains.Bytes(),
+	return &extentReader{index: index, storedBytes: store.Bytes(),
 		buffer: make([]byte, blockstore.MaxBlocks*blockstore.Size),
 		pool: pool.New(pool.Options{
 			Self:       self,
 			View:       func() cluster.View { return cluster.View{} },
-			Store:      func(cluster.PeerID) blockstore.Store { return remains },
+			Store:      func(cluster.PeerID) blockstore.Store { return store },
 			Keys:       crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil }),
 			Logged:     drive.view,
 			GetTimeout: 24 * time.Hour, // a failing disk is slow, and there is no other
@@ -125,12 +125,13 @@ func locationForPool(e extent.Extent) placement.ExtentLocation {
 
 // read passes all of e, in order, to one of two functions: good for bytes, and lost for ranges that cannot be read.
 func (r *extentReader) read(
-	ctx context.Context, e extent.Extent, good func(off int64, p []byte) error, lost func(off, n int64, cause string),
+	ctx context.Context, e extent.Extent, onData func(off int64, p []byte) error,
+	onLost func(off, n int64, cause string),
 ) error {
 	p := r.buffer[:e.Span.Bytes()]
 	if e.Inline != "" {
 		e.CopyInline(0, p)
-		return good(e.Off, p)
+		return onData(e.Off, p)
 	}
 
 	err := r.pool.Read(ctx, e.Span, locationForPool(e), p)
@@ -142,23 +143,23 @@ func (r *extentReader) read(
 	last := (e.Span.First + e.Span.Count - 1) / unit
 	switch kind := fault.KindOf(err); {
 	case err == nil:
-		return good(e.Off, p)
+		return onData(e.Off, p)
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case kind == fault.Refused:
-		lost(e.Off, e.Span.Bytes(), "it is encrypted, and no identity of a member was given")
+		onLost(e.Off, e.Span.Bytes(), "it is encrypted, and no identity of a member was given")
 	case kind != fault.Damaged:
-		lost(e.Off, e.Span.Bytes(), oneLine("%v", []any{err}))
+		onLost(e.Off, e.Span.Bytes(), oneLine("%v", []any{err}))
 	case first == last || !errors.Is(err, fault.Corrupt):
-		lost(e.Off, e.Span.Bytes(), "no good copy was found")
+		onLost(e.Off, e.Span.Bytes(), "no good copy was found")
 	default: // some blocks exist: halve the span until the bad ones are isolated
 		middle := e.Off + int64((first+last+1)/2*unit-e.Span.First)*blockstore.Size
 		left, _ := e.Clip(e.Off, middle)
 		right, _ := e.Clip(middle, e.End())
-		if err := r.read(ctx, left, good, lost); err != nil {
+		if err := r.read(ctx, left, onData, onLost); err != nil {
 			return err
 		}
-		return r.read(ctx, right, good, lost)
+		return r.read(ctx, right, onData, onLost)
 	}
 	return nil
 }

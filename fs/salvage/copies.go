@@ -24,7 +24,7 @@ func (r *salvageRun) findCheckpoints() {
 			r.report.addNote("the checkpoint in %s is not used: %s", dir, fault.Text(err))
 		}
 		for _, aside := range disk.QuarantineDirs(dir) {
-			r.report.addNote(otherMetadata, aside)
+			r.report.addNote(otherMetadataNote, aside)
 		}
 	}
 

@@ -16,33 +16,34 @@ import (
 // treeCopier copies the tree of a drive into the target.
 type treeCopier struct {
 	*salvageRun
-	drive       *recoveredMetadata
-	blocks      *extentReader
-	links       map[meta.Ino]*stagedFile // files that have further names to come
-	done, total int64
+	drive                   *recoveredMetadata
+	blocks                  *extentReader
+	hardLinked              map[meta.Ino]*stagedFile // files that have further names to come
+	copiedBytes, totalBytes int64
 }
 
 // stagedFile is a finished file in the scratch directory.
 type stagedFile struct {
-	path  string   // "": nothing of it can be had
-	names uint32   // number of names that it has not got yet
-	loss  LostFile // without a Cause if it is whole
+	path      string   // "": nothing of it can be had
+	namesLeft uint32   // number of names that it has not got yet
+	loss      LostFile // without a Cause if it is whole
 }
 
 // copyDirectory copies the entries of dir. from is its path in the drive, and to its path in the target.
 func (c *treeCopier) copyDirectory(ctx context.Context, dir meta.Ino, from, to string) error {
-	taken := func(name string) bool {
+	isNameTaken := func(name string) bool {
 		_, _, err := c.drive.view.LookupFold(dir, name)
 		ino, _ := c.drive.view.Child(dir, name) // also finds a name whose inode is lost
 		return err == nil || ino != 0
 	}
 	whole, err := c.drive.forEachEntry(ctx, dir, func(e meta.Dentry) error {
 		return c.copyEntry(ctx, e.Inode, from+"/"+e.Name,
-			targetEntry{dir: to, name: e.Name, ino: e.Inode.Ino, taken: taken})
+			targetEntry{dir: to, name: e.Name, ino: e.Inode.Ino, isNameTaken: isNameTaken})
 	})
 	if !whole {
 		c.report.Missing = append(c.report.Missing,
-			LostFile{Path: c.displayPath(from), Cause: "names in this directory may be lost, because " + inGap})
+			LostFile{Path: c.displayPath(from),
+				Cause: "names in this directory may be lost, because " + damagedMetadataCause})
 	}
 	return err
 }
@@ -78,7 +79,7 @@ func (c *treeCopier) copySubdirectory(ctx context.Context, attrs fileAttributes,
 
 	c.noteName(from, entry, to)
 	c.report.Directories++
-	if cause := c.drive.doubtful[attrs.Ino]; cause != "" {
+	if cause := c.drive.doubtReasons[attrs.Ino]; cause != "" {
 		c.report.Missing = append(c.report.Missing,
 			LostFile{Path: c.displayPath(from),
 				Cause: "the owner and rights of this directory may be wrong, because " + cause})
@@ -113,7 +114,7 @@ func (c *treeCopier) recordFailure(l LostFile, err error) error {
 
 // copyFile copies one name of anything but a directory.
 func (c *treeCopier) copyFile(ctx context.Context, attrs fileAttributes, from string, entry targetEntry) (err error) {
-	staged := c.links[attrs.Ino]
+	staged := c.hardLinked[attrs.Ino]
 	if staged == nil {
 		if staged, err = c.stageFile(ctx, attrs); err != nil {
 			return errors.Join(c.recordFailure(LostFile{Path: c.displayPath(from), Size: attrs.Size}, err), ctx.Err())
@@ -124,14 +125,14 @@ func (c *treeCopier) copyFile(ctx context.Context, attrs fileAttributes, from st
 	to := ""
 	loss.Path = c.displayPath(from)
 	loss.Size = attrs.Size
-	delete(c.links, attrs.Ino)
+	delete(c.hardLinked, attrs.Ino)
 	entry.partial = loss.Cause != ""
 
 	if staged.path != "" {
 		to, err = c.target.createEntry(entry, func(to string) error {
-			if staged.names > 1 && c.target.link(staged.path, to) == nil {
-				staged.names--
-				c.links[attrs.Ino] = staged
+			if staged.namesLeft > 1 && c.target.link(staged.path, to) == nil {
+				staged.namesLeft--
+				c.hardLinked[attrs.Ino] = staged
 				return nil
 			}
 			return c.target.move(staged.path, to) // without hard links, the next name gets a copy
@@ -153,8 +154,8 @@ func (c *treeCopier) copyFile(ctx context.Context, attrs fileAttributes, from st
 
 // stageFile makes a file in the scratch directory.
 func (c *treeCopier) stageFile(ctx context.Context, attrs fileAttributes) (staged *stagedFile, err error) {
-	staged = &stagedFile{path: c.target.scratchPath(), names: attrs.Nlink}
-	before := c.report.Bytes
+	staged = &stagedFile{path: c.target.scratchPath(), namesLeft: attrs.Nlink}
+	bytesBefore := c.report.Bytes
 	switch attrs.Type {
 	case meta.File:
 		err = c.writeFile(ctx, attrs.Inode, staged)
@@ -165,11 +166,11 @@ func (c *treeCopier) stageFile(ctx context.Context, attrs fileAttributes) (stage
 	}
 
 	if staged.loss.Cause == "" {
-		staged.loss.Cause = c.drive.doubtful[attrs.Ino]
+		staged.loss.Cause = c.drive.doubtReasons[attrs.Ino]
 	}
 
 	// A file of which every byte is lost gets no partial copy.
-	if err == nil && (len(staged.loss.Ranges) == 0 || c.report.Bytes > before) {
+	if err == nil && (len(staged.loss.Ranges) == 0 || c.report.Bytes > bytesBefore) {
 		return staged, c.target.setAttributes(attrTarget{path: staged.path}, attrs)
 	}
 
@@ -177,7 +178,7 @@ func (c *treeCopier) stageFile(ctx context.Context, attrs fileAttributes) (stage
 		err = removeErr
 	}
 	staged.path = ""
-	c.report.Bytes = before
+	c.report.Bytes = bytesBefore
 	return staged, err
 }
 
@@ -200,14 +201,14 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, staged *stage
 	end := st.Size // of the valid bytes in the present extent
 	advance := func(off, n int64) int64 {
 		n = max(0, min(n, end-off))
-		c.done = min(c.done+n, c.total)
-		c.opts.Progress(Progress{Files, c.done, c.total})
+		c.copiedBytes = min(c.copiedBytes+n, c.totalBytes)
+		c.opts.Progress(Progress{Files, c.copiedBytes, c.totalBytes})
 		return n
 	}
 
-	good := func(off int64, p []byte) error {
+	writeData := func(off int64, p []byte) error {
 		// The scratch databases may compact at any moment, so the files must not take their room.
-		if err := c.target.checkSpace(int64(len(p))+scratchSpare/2,
+		if err := c.target.checkSpace(int64(len(p))+scratchReserveBytes/2,
 			"the next blocks and the scratch data"); err != nil {
 			return err
 		}
@@ -216,7 +217,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, staged *stage
 		return err
 	}
 
-	lost := func(off, n int64, cause string) {
+	recordLoss := func(off, n int64, cause string) {
 		if n = advance(off, n); n > 0 {
 			staged.loss.addRange(off, n, cause)
 		}
@@ -225,7 +226,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, staged *stage
 	for off, more := int64(0), true; more; {
 		var list extent.Map
 		if c.drive.gaps.hitsGapDuring(func() { list, err = c.drive.view.ExtentsFrom(st.Ino, off, pageSize) }) {
-			c.drive.doubtful[st.Ino] = inGap
+			c.drive.doubtReasons[st.Ino] = damagedMetadataCause
 		}
 		if err != nil {
 			staged.loss.addRange(off, st.Size-off, oneLine("its map cannot be read: %v", []any{err}))
@@ -238,7 +239,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, staged *stage
 			off = e.End()
 			end = min(e.ValidEnd(), st.Size)
 			if err == nil {
-				err = c.blocks.read(ctx, e, good, lost)
+				err = c.blocks.read(ctx, e, writeData, recordLoss)
 			}
 		}
 		more = len(list) == pageSize
@@ -249,10 +250,10 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, staged *stage
 
 	// Bytes that only a journal has are newer than the map, so they are written last.
 	end = st.Size
-	for _, rec := range c.drive.unflushed[st.Ino] {
+	for _, rec := range c.drive.journaledWrites[st.Ino] {
 		rec.Each(func(off int64, p []byte) {
 			if err == nil {
-				err = good(off, p)
+				err = writeData(off, p)
 			}
 		})
 	}

@@ -26,7 +26,7 @@ func (r *salvageRun) addDisk(path string) error {
 	if errors.Is(err, fault.Busy) {
 		return fault.Advise(fault.New(op, fault.Busy, "a peer still uses the disk %s", path), "dfsd stop")
 	}
-	r.disks = append(r.disks, path)
+	r.namedDisks = append(r.namedDisks, path)
 	return l.Release()
 }
 
@@ -42,14 +42,14 @@ func (r *salvageRun) storeDirs() (dirs []string) {
 // user has named. It notes the listed disks that it does not find.
 func (r *salvageRun) findFurtherStores() (dirs []string) {
 	var seen []fs.FileInfo
-	found := map[string]bool{}
+	foundDiskIDs := map[string]bool{}
 	add := func(path string) {
 		dir := filepath.Join(path, disks.Folder)
 		info, err := os.Stat(dir)
 		if err == nil && !slices.ContainsFunc(seen, func(o fs.FileInfo) bool { return os.SameFile(o, info) }) {
 			seen = append(seen, info)
 			dirs = append(dirs, dir)
-			found[disks.IDAt(path)] = true
+			foundDiskIDs[disks.IDAt(path)] = true
 		}
 	}
 
@@ -62,7 +62,7 @@ func (r *salvageRun) findFurtherStores() (dirs []string) {
 		listed = append(listed, own...)
 	}
 
-	for _, path := range r.disks {
+	for _, path := range r.namedDisks {
 		add(path)
 	}
 	for _, d := range listed {
@@ -70,7 +70,7 @@ func (r *salvageRun) findFurtherStores() (dirs []string) {
 	}
 
 	for _, d := range listed {
-		if !found[d.ID] {
+		if !foundDiskIDs[d.ID] {
 			r.report.addNote("the disk that was at %s is not there; if it is elsewhere, name it as an argument", d.Path)
 		}
 	}

@@ -16,20 +16,21 @@ import (
 
 // recoveredMetadata is the metadata of the files to copy.
 type recoveredMetadata struct {
-	view      *meta.MaintenanceQueryView
-	unflushed map[meta.Ino][]writeback.JournaledWrites // bytes that only a journal has, the oldest first
-	doubtful  map[meta.Ino]string                      // files that may not be whole, with the reason
+	view            *meta.MaintenanceQueryView
+	journaledWrites map[meta.Ino][]writeback.JournaledWrites // bytes that only a journal has, the oldest first
+	doubtReasons    map[meta.Ino]string                      // files that may not be whole, with the reason
 	// sessions whose journal is absent, damaged or cannot be decrypted
-	unread map[uint64]bool
+	unreadSessions map[uint64]bool
 
-	unsure bool                             // the cluster may have had later changes
-	later  map[meta.Ino]extentWithWriteTime // if so: the newest extent of each file that was written after its ctime
+	mayBeOutdated bool // the cluster may have had later changes
+	// if so: the newest extent of each file that was written after its ctime
+	laterExtents map[meta.Ino]extentWithWriteTime
 
 	checkpointTime int64             // Report.Checkpoint, or 0
-	unnamed        map[meta.Ino]bool // unknown files with extents from after that time
+	unknownFiles   map[meta.Ino]bool // unknown files with extents from after that time
 
-	gaps *kvStoreWithLostKeys // nil: the state is whole
-	seen map[meta.Ino]bool    // with gaps: the inodes that the present walk has reached
+	gaps          *kvStoreWithLostKeys // nil: the state is whole
+	visitedInodes map[meta.Ino]bool    // with gaps: the inodes that the present walk has reached
 }
 
 // pageSize is the number of names or extents that are read at once.
@@ -56,7 +57,7 @@ func (m *recoveredMetadata) findDirectory(path string) (meta.Inode, error) {
 func (m *recoveredMetadata) stat(ino meta.Ino, typ meta.InodeType) (st meta.Inode) {
 	var err error
 	if m.gaps.hitsGapDuring(func() { st, err = m.view.Stat(ino) }) {
-		m.doubtful[ino] = inGap
+		m.doubtReasons[ino] = damagedMetadataCause
 	}
 	switch {
 	case err == nil:
@@ -70,7 +71,7 @@ func (m *recoveredMetadata) stat(ino meta.Ino, typ meta.InodeType) (st meta.Inod
 // beginWalk must precede each walk of the tree. Old entries in a gap may form a cycle of directories.
 func (m *recoveredMetadata) beginWalk(top meta.Ino) {
 	if m.gaps != nil {
-		m.seen = map[meta.Ino]bool{top: true}
+		m.visitedInodes = map[meta.Ino]bool{top: true}
 	}
 }
 
@@ -91,11 +92,11 @@ func (m *recoveredMetadata) forEachEntry(
 			}
 
 			// Old entries in a gap may form a cycle, so each directory is entered only once.
-			if e.Inode.Type == meta.Dir && m.seen[e.Inode.Ino] {
+			if e.Inode.Type == meta.Dir && m.visitedInodes[e.Inode.Ino] {
 				continue
 			}
-			if m.seen != nil {
-				m.seen[e.Inode.Ino] = true
+			if m.visitedInodes != nil {
+				m.visitedInodes[e.Inode.Ino] = true
 			}
 			e.Inode = m.stat(e.Inode.Ino, e.Inode.Type)
 			err = fn(e)
@@ -141,10 +142,10 @@ type extentWithWriteTime struct {
 // noteStoredExtent collects the extents that may belong to changes which the metadata lacks.
 func (m *recoveredMetadata) noteStoredExtent(id blockstore.ID, n blockstore.ExtentOwner) {
 	ino := meta.Ino(n.Ino)
-	if st, err := m.view.Stat(ino); err == nil && n.Time > max(int64(st.Ctime), m.later[ino].time) {
-		m.later[ino] = extentWithWriteTime{id, n.Time}
+	if st, err := m.view.Stat(ino); err == nil && n.Time > max(int64(st.Ctime), m.laterExtents[ino].time) {
+		m.laterExtents[ino] = extentWithWriteTime{id, n.Time}
 	} else if errors.Is(err, fault.NotExist) && ino != 0 && m.checkpointTime != 0 && n.Time > m.checkpointTime {
-		m.unnamed[ino] = true
+		m.unknownFiles[ino] = true
 	}
 }
 
@@ -152,19 +153,19 @@ func (m *recoveredMetadata) noteStoredExtent(id blockstore.ID, n blockstore.Exte
 // has replaced it.
 func (m *recoveredMetadata) noteMapped(ino meta.Ino, e extent.Extent) {
 	const clock = 6 // bytes at the start of an ID
-	if w, ok := m.later[ino]; ok && e.Inline == "" && bytes.Compare(w.id[:clock], e.Span.Extent[:clock]) <= 0 {
-		delete(m.later, ino)
+	if w, ok := m.laterExtents[ino]; ok && e.Inline == "" && bytes.Compare(w.id[:clock], e.Span.Extent[:clock]) <= 0 {
+		delete(m.laterExtents, ino)
 	}
 }
 
 // doubtReason returns the reason why a file whose extents can all be read may still lack bytes, or "". Call it after
 // noteMapped.
 func (m *recoveredMetadata) doubtReason(st meta.Inode) string {
-	if m.unflushed[st.Ino] == nil {
-		if _, changed := m.later[st.Ino]; changed {
+	if m.journaledWrites[st.Ino] == nil {
+		if _, changed := m.laterExtents[st.Ino]; changed {
 			return "by the clocks it was written after the metadata ends, so it may be an old or unfinished version"
 		}
-		if st.DelegatedTo != 0 && st.Writer == 0 && (m.unsure || m.unread[st.DelegatedTo]) {
+		if st.DelegatedTo != 0 && st.Writer == 0 && (m.mayBeOutdated || m.unreadSessions[st.DelegatedTo]) {
 			return "it has no bytes yet; if it had any, they are in a log or journal that is missing or damaged"
 		}
 	}

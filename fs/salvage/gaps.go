@@ -16,8 +16,8 @@ import (
 // noticed, because its result may be incomplete or old.
 
 const (
-	namelessName = "dfs-salvage.nameless" // has the files whose names are lost
-	inGap        = "a part of its metadata is damaged"
+	namelessDirName      = "dfs-salvage.nameless" // has the files whose names are lost
+	damagedMetadataCause = "a part of its metadata is damaged"
 )
 
 var errGap = errors.New("the log cannot be applied beyond the damage")
@@ -26,8 +26,8 @@ var errGap = errors.New("the log cannot be applied beyond the damage")
 // such a read, because a log entry that is applied to a wrong state could put bytes into the wrong file.
 type kvStoreWithLostKeys struct {
 	kv.Store
-	gaps    []badger.LostKeyRange
-	touched int
+	gaps         []badger.LostKeyRange
+	gapReadCount int
 }
 
 func (k *kvStoreWithLostKeys) At(version uint64) kv.Reader {
@@ -45,15 +45,15 @@ func (k *kvStoreWithLostKeys) hitsGapDuring(fn func()) bool {
 		fn()
 		return false
 	}
-	before := k.touched
+	before := k.gapReadCount
 	fn()
-	return k.touched > before
+	return k.gapReadCount > before
 }
 
 type lostKeyDetectingReader struct {
 	kv.Reader
-	store *kvStoreWithLostKeys
-	fail  error
+	store  *kvStoreWithLostKeys
+	gapErr error
 }
 
 func (r lostKeyDetectingReader) check(from, to []byte, err error) error {
@@ -62,8 +62,8 @@ func (r lostKeyDetectingReader) check(from, to []byte, err error) error {
 	}) {
 		return err
 	}
-	r.store.touched++
-	return r.fail
+	r.store.gapReadCount++
+	return r.gapErr
 }
 
 func (r lostKeyDetectingReader) Get(key []byte) ([]byte, bool, error) {
@@ -100,24 +100,25 @@ func (t lostKeyRefusingTxn) Scan(prefix, from []byte, fn func(key, value []byte)
 // copyNameless copies the directories and files that the walk has not reached, under their inode numbers.
 func (c *treeCopier) copyNameless(ctx context.Context) error {
 	d := c.drive
-	into := ""
+	namelessDir := ""
 	rescue := func(st meta.Inode) (err error) {
-		if into == "" {
-			if into, err = c.target.createEntry(targetEntry{dir: ".", name: namelessName}, c.target.mkdir); err != nil {
+		if namelessDir == "" {
+			if namelessDir, err = c.target.createEntry(targetEntry{dir: ".", name: namelessDirName},
+				c.target.mkdir); err != nil {
 				return err
 			}
-			c.report.addDoubt("files whose names are lost are in %s", into)
+			c.report.addDoubt("files whose names are lost are in %s", namelessDir)
 		}
-		d.seen[st.Ino] = true
+		d.visitedInodes[st.Ino] = true
 		name := strconv.FormatUint(uint64(st.Ino), 10)
-		return c.copyEntry(ctx, st, "/"+into+"/"+name, targetEntry{dir: into, name: name, ino: st.Ino})
+		return c.copyEntry(ctx, st, "/"+namelessDir+"/"+name, targetEntry{dir: namelessDir, name: name, ino: st.Ino})
 	}
 
 	for _, dirs := range []bool{true, false} { // directories still have the names of their files
 		for after := meta.Ino(0); ; {
 			inos, err := d.view.Inodes(after, pageSize)
 			for _, after = range inos {
-				for err == nil && !d.seen[after] {
+				for err == nil && !d.visitedInodes[after] {
 					st := d.stat(after, 0)
 					if st.Type == 0 || st.Nlink == 0 || (st.Type == meta.Dir) != dirs {
 						break
@@ -138,9 +139,9 @@ func (c *treeCopier) copyNameless(ctx context.Context) error {
 
 // topUnvisitedAncestor returns the highest directory above st that the walk has not reached, or else st.
 func (m *recoveredMetadata) topUnvisitedAncestor(st meta.Inode) meta.Inode {
-	above := map[meta.Ino]bool{}
-	for st.Type == meta.Dir && st.Parent != 0 && !m.seen[st.Parent] && !above[st.Parent] {
-		above[st.Parent] = true
+	ancestors := map[meta.Ino]bool{}
+	for st.Type == meta.Dir && st.Parent != 0 && !m.visitedInodes[st.Parent] && !ancestors[st.Parent] {
+		ancestors[st.Parent] = true
 		st = m.stat(st.Parent, meta.Dir)
 	}
 	return st

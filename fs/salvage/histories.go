@@ -15,10 +15,10 @@ import (
 // peerHistoryCandidate is a source while it is compared with the others.
 type peerHistoryCandidate struct {
 	*sourceDir
-	log     *wal.ReadOnlyLog
-	loaded  bool
-	state   *tempMetadataStore // its committed entries, without those of other sources; nil: it has no whole state
-	differs []*peerHistoryCandidate
+	log          *wal.ReadOnlyLog
+	stateLoaded  bool
+	state        *tempMetadataStore // its committed entries, without those of other sources; nil: it has no whole state
+	divergesFrom []*peerHistoryCandidate
 }
 
 // groupByHistory divides the sources of one epoch into groups that may fill each other's gaps. A source from before the
@@ -28,7 +28,7 @@ func (r *salvageRun) groupByHistory(ctx context.Context, sources []*sourceDir) (
 		return [][]*sourceDir{sources}, nil
 	}
 
-	var sides []*peerHistoryCandidate
+	var candidates []*peerHistoryCandidate
 	for _, s := range sources {
 		b := &peerHistoryCandidate{sourceDir: s}
 		b.log, _ = wal.OpenReadOnly(disk.ReadOnlyDir(s.join("log")), s.cipher()) // openLogs tells of damage
@@ -37,27 +37,27 @@ func (r *salvageRun) groupByHistory(ctx context.Context, sources []*sourceDir) (
 			b.state.close()
 		}()
 
-		for _, a := range sides {
+		for _, a := range candidates {
 			if differs, err := r.historiesDiffer(ctx, a, b); err != nil {
 				return nil, err
 			} else if differs {
-				a.differs = append(a.differs, b)
-				b.differs = append(b.differs, a)
+				a.divergesFrom = append(a.divergesFrom, b)
+				b.divergesFrom = append(b.divergesFrom, a)
 			}
 		}
-		sides = append(sides, b)
+		candidates = append(candidates, b)
 	}
 
-	for _, first := range sides {
+	for _, first := range candidates {
 		if slices.Contains(slices.Concat(groups...), first.sourceDir) {
 			continue
 		}
 		group := []*sourceDir{first.sourceDir}
-		excluded := slices.Clone(first.differs)
-		for _, s := range sides {
+		excluded := slices.Clone(first.divergesFrom)
+		for _, s := range candidates {
 			if s != first && !slices.Contains(excluded, s) {
 				group = append(group, s.sourceDir)
-				excluded = append(excluded, s.differs...)
+				excluded = append(excluded, s.divergesFrom...)
 			}
 		}
 		groups = append(groups, group)
@@ -99,13 +99,13 @@ func (r *salvageRun) historiesDiffer(ctx context.Context, a, b *peerHistoryCandi
 
 // loadCandidateState sets s.state, once. metadataOf tells of damage.
 func (r *salvageRun) loadCandidateState(ctx context.Context, s *peerHistoryCandidate) error {
-	if s.loaded {
+	if s.stateLoaded {
 		return nil
 	}
-	s.loaded = true
-	own := raft.NewMergedLog([]*wal.ReadOnlyLog{s.log})
+	s.stateLoaded = true
+	ownLog := raft.NewMergedLog([]*wal.ReadOnlyLog{s.log})
 	for _, b := range r.replayBases([]*sourceDir{s.sourceDir}) {
-		m, err := r.loadAndReplay(ctx, b, own.Last(), own.ReplayCommitted)
+		m, err := r.loadAndReplay(ctx, b, ownLog.Last(), ownLog.ReplayCommitted)
 		if m != nil && m.gaps == nil && err == nil {
 			s.state = m
 			return nil
@@ -135,21 +135,21 @@ func (r *salvageRun) firstHistoryState(ctx context.Context, sources []*sourceDir
 		}
 
 		m.sources = group
-		m.foreign = without(sources, group)
-		for _, s := range m.foreign {
+		m.foreignSources = without(sources, group)
+		for _, s := range m.foreignSources {
 			r.report.OtherHistories = append(r.report.OtherHistories, s.path)
 			r.report.addDoubt("%s has another history of the drive, as after a restore from a backup. Its files are "+
 				"not copied; for them, run again with --metadata-from %[1]s", s.path)
 		}
 
-		if m.unsure && r.opts.MetadataFrom != "" { // the other directories were not compared yet
+		if m.mayBeOutdated && r.opts.MetadataFrom != "" { // the other directories were not compared yet
 			others := slices.DeleteFunc(slices.Clone(r.peers), isOfPeer(group[0].peer))
 			all, err := r.groupByHistory(ctx, slices.Concat(group, others))
 			if err != nil {
 				m.close()
 				return nil, err
 			}
-			m.foreign = without(others, all[0])
+			m.foreignSources = without(others, all[0])
 		}
 		return m, nil
 	}
@@ -164,6 +164,6 @@ func without(all, some []*sourceDir) []*sourceDir {
 // records mean other files.
 func (t *tempMetadataStore) isForeignStore(dir string) bool {
 	id, _ := segment.ReadIdentity(disk.ReadOnlyDir(dir)) // without it, the store has no owner
-	return slices.ContainsFunc(t.foreign, func(s *sourceDir) bool { return s.peer.String() == id.Owner }) &&
+	return slices.ContainsFunc(t.foreignSources, func(s *sourceDir) bool { return s.peer.String() == id.Owner }) &&
 		!slices.ContainsFunc(t.sources, func(s *sourceDir) bool { return dir == s.path || dir == s.join("blocks") })
 }

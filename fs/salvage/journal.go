@@ -23,12 +23,13 @@ import (
 func (r *salvageRun) applyJournals(ctx context.Context, metadata *tempMetadataStore) (*recoveredMetadata, error) {
 	reader, index := metadata.machine.At(0)
 	layer := meta.NewWriteLayer(reader, meta.WriteSet{})
-	drive := &recoveredMetadata{unflushed: map[meta.Ino][]writeback.JournaledWrites{}, doubtful: map[meta.Ino]string{},
-		unread: map[uint64]bool{}, gaps: metadata.gaps, unsure: metadata.unsure,
-		later: map[meta.Ino]extentWithWriteTime{}}
+	drive := &recoveredMetadata{journaledWrites: map[meta.Ino][]writeback.JournaledWrites{},
+		doubtReasons:   map[meta.Ino]string{},
+		unreadSessions: map[uint64]bool{}, gaps: metadata.gaps, mayBeOutdated: metadata.mayBeOutdated,
+		laterExtents: map[meta.Ino]extentWithWriteTime{}}
 	if !r.report.Checkpoint.IsZero() {
 		drive.checkpointTime = r.report.Checkpoint.UnixNano()
-		drive.unnamed = map[meta.Ino]bool{}
+		drive.unknownFiles = map[meta.Ino]bool{}
 	}
 
 	journals, err := meta.NewView(layer, index).Journals() // the replay deletes these records
@@ -37,7 +38,7 @@ func (r *salvageRun) applyJournals(ctx context.Context, metadata *tempMetadataSt
 		return nil, err
 	}
 
-	read := map[cluster.PeerID]bool{}
+	journalWasRead := map[cluster.PeerID]bool{}
 	for _, s := range metadata.sources {
 		if s.checkpoint != nil {
 			continue
@@ -47,8 +48,8 @@ func (r *salvageRun) applyJournals(ctx context.Context, metadata *tempMetadataSt
 			r.report.addNote("%s is not used: %v", s.join("journal"), err)
 		}
 
-		waits := journal.AwaitsRescue(s.join("journal"))
-		read[s.peer] = read[s.peer] || (err == nil && !damaged && !waits)
+		awaitsRescue := journal.AwaitsRescue(s.join("journal"))
+		journalWasRead[s.peer] = journalWasRead[s.peer] || (err == nil && !damaged && !awaitsRescue)
 		replay := &journalReplay{drive: drive, layer: layer, index: &index}
 		if err := replay.run(ctx, leftovers); err != nil {
 			layer.Close()
@@ -59,20 +60,20 @@ func (r *salvageRun) applyJournals(ctx context.Context, metadata *tempMetadataSt
 			r.report.addDoubt("%s is damaged: the last changes through that peer's mount may be missing",
 				s.join("journal"))
 		}
-		if waits {
+		if awaitsRescue {
 			r.report.addDoubt(
 				"%s has files that were closed just before a power cut; here they may be empty or missing",
 				s.join("journal"))
 		}
-		if replay.refused > 0 {
-			r.report.addDoubt("%d changes in %s do not fit the metadata, and are left out", replay.refused,
+		if replay.refusedCount > 0 {
+			r.report.addDoubt("%d changes in %s do not fit the metadata, and are left out", replay.refusedCount,
 				s.join("journal"))
 		}
 	}
 
 	drive.view = meta.NewView(layer, index)
 	for _, j := range journals {
-		drive.unread[j.Session] = !read[j.Peer]
+		drive.unreadSessions[j.Session] = !journalWasRead[j.Peer]
 	}
 	return drive, nil
 }
@@ -81,11 +82,11 @@ func (r *salvageRun) applyJournals(ctx context.Context, metadata *tempMetadataSt
 type journalReplay struct {
 	delegate.Metadata // nil: Manager.Redo needs only the methods below
 
-	drive    *recoveredMetadata
-	layer    *meta.WriteLayer
-	index    *uint64 // of the last op in layer
-	leftover journal.Leftover
-	refused  int
+	drive        *recoveredMetadata
+	layer        *meta.WriteLayer
+	index        *uint64 // of the last op in layer
+	leftover     journal.Leftover
+	refusedCount int
 }
 
 var _ delegate.FileReplayer = (*journalReplay)(nil)
@@ -118,7 +119,7 @@ func (r *journalReplay) ApplyBatch(_ context.Context, b meta.Batch) ([]meta.Batc
 	result, _, err := meta.FSStateMachine{}.Apply(r.layer, state.ProposalContext{Index: *r.index, Session: b.For},
 		meta.Encode(b)[1:])
 	failures, err := meta.DecodeBatchFailures(state.EncodeResult(result, err))
-	r.refused += len(failures)
+	r.refusedCount += len(failures)
 	return failures, err
 }
 
@@ -148,7 +149,7 @@ func (r *journalReplay) FileOf(rec journal.Record) (meta.Ino, bool) {
 func (r *journalReplay) Redo(_ context.Context, sessions []uint64, body []byte, changed bool) error {
 	rec, err := writeback.ReadChanges(body)
 	if err != nil {
-		r.refused++
+		r.refusedCount++
 		return fault.WrapKind("journal", fault.Corrupt, err)
 	}
 
@@ -164,7 +165,7 @@ func (r *journalReplay) Redo(_ context.Context, sessions []uint64, body []byte, 
 
 	// A journal with gaps may have lost the record that revokes this one. Then the state has newer bytes.
 	if r.leftover.Gaps && st.Writer != 0 && st.Ctime > rec.Commit(st).Time {
-		r.drive.doubtful[st.Ino] = "a journal has other bytes for it, and it is unknown which are newer"
+		r.drive.doubtReasons[st.Ino] = "a journal has other bytes for it, and it is unknown which are newer"
 		return nil
 	}
 	if changed {
@@ -173,9 +174,9 @@ func (r *journalReplay) Redo(_ context.Context, sessions []uint64, body []byte, 
 
 	*r.index++
 	if _, _, err := meta.TryOp(r.layer, r.leftover.Session, *r.index, rec.Commit(st)); err != nil {
-		r.drive.doubtful[st.Ino] = "its last bytes are in a journal, and do not fit the metadata"
+		r.drive.doubtReasons[st.Ino] = "its last bytes are in a journal, and do not fit the metadata"
 		return nil
 	}
-	r.drive.unflushed[st.Ino] = append(r.drive.unflushed[st.Ino], rec)
+	r.drive.journaledWrites[st.Ino] = append(r.drive.journaledWrites[st.Ino], rec)
 	return nil
 }

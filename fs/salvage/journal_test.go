@@ -93,7 +93,7 @@ func (c *crashed) expect(want map[string]string) Report {
 		&tempMetadataStore{machine: c.log.Machine(), sources: []*sourceDir{{path: c.data, peer: c.log.Peers()[0]}}})
 	must(c.T, err)
 	for _, ino := range c.inGap {
-		d.doubtful[ino] = inGap
+		d.doubtReasons[ino] = damagedMetadataCause
 	}
 	cp := &treeCopier{salvageRun: r, drive: d, blocks: &extentReader{buffer: make([]byte, 512)}}
 	must(c.T, cp.copyDirectory(c.Context(), meta.Root, "", "."))

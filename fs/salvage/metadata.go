@@ -25,15 +25,15 @@ import (
 
 // tempMetadataStore is a state in the scratch directory.
 type tempMetadataStore struct {
-	machine *state.Machine
-	store   kv.Store
-	gaps    *kvStoreWithLostKeys // nil: it is whole
-	from    string               // its base
-	dir     string
-	final   bool         // its peer has closed it cleanly, and the logs add nothing
-	unsure  bool         // a log is missing or damaged, or goes further
-	sources []*sourceDir // those of its epoch and history
-	foreign []*sourceDir // those that are known to have another history
+	machine        *state.Machine
+	store          kv.Store
+	gaps           *kvStoreWithLostKeys // nil: it is whole
+	baseName       string               // its base
+	dir            string
+	closedCleanly  bool         // its peer has closed it cleanly, and the logs add nothing
+	mayBeOutdated  bool         // a log is missing or damaged, or goes further
+	sources        []*sourceDir // those of its epoch and history
+	foreignSources []*sourceDir // those that are known to have another history
 }
 
 func (t *tempMetadataStore) close() {
@@ -86,14 +86,14 @@ func (r *salvageRun) newestMetadata(ctx context.Context) (*tempMetadataStore, er
 	}
 
 	why := strings.Join(append([]string{"no usable metadata was found"}, r.report.Notes...), "\n  ")
-	if slices.ContainsFunc(r.peers, func(s *sourceDir) bool { return s.locked }) {
+	if slices.ContainsFunc(r.peers, func(s *sourceDir) bool { return s.identityLocked }) {
 		return nil, fault.Advise(fault.New(op, fault.Refused, "%s", why), "add --unlock, or --unlock-file FILE")
 	}
 	return nil, fault.Advise(fault.New(op, fault.Damaged, "%s", why),
 		"add the data directory of another peer, or put the damaged part back from a copy")
 }
 
-const otherMetadata = "%s is from another epoch, or was put aside. Files that only it has are not copied; " +
+const otherMetadataNote = "%s is from another epoch, or was put aside. Files that only it has are not copied; " +
 	"for them, run again with --metadata-from %[1]s"
 
 // noteUnusedMetadata tells of metadata that was not used, and may have other files.
@@ -103,13 +103,13 @@ func (r *salvageRun) noteUnusedMetadata(m *tempMetadataStore, older []*sourceDir
 	}
 	for _, s := range older {
 		if !slices.Contains(m.sources, s) && hasAny(s.path, "log", "state", "checkpoint") {
-			r.report.addNote(otherMetadata, s.path)
+			r.report.addNote(otherMetadataNote, s.path)
 		}
 	}
 
 	for _, s := range r.peers {
 		for _, dir := range append(recovery.AsideDirs(s.path), disk.QuarantineDirs(s.join("checkpoint"))...) {
-			r.report.addNote(otherMetadata, dir)
+			r.report.addNote(otherMetadataNote, dir)
 		}
 	}
 
@@ -135,23 +135,23 @@ func isOfPeer(id cluster.PeerID) func(*sourceDir) bool {
 // metadataOf returns the newest state that can be made from the sources of one history, or nil.
 func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best *tempMetadataStore, err error) {
 	var logs []*wal.ReadOnlyLog
-	sound := true     // every peer's log is whole at its end, so no state can be newer than the logs
-	var copied uint64 // the newest entry in the checkpoint of a further disk
+	logsAreWhole := true       // every peer's log is whole at its end, so no state can be newer than the logs
+	var checkpointIndex uint64 // the newest entry in the checkpoint of a further disk
 	for _, s := range sources {
 		if s.checkpoint != nil {
-			copied = max(copied, s.checkpoint.Index)
+			checkpointIndex = max(checkpointIndex, s.checkpoint.Index)
 			continue
 		}
-		own := r.openLogs(s)
-		logs = append(logs, own...)
-		sound = sound && !own[0].Ragged
+		peerLogs := r.openLogs(s)
+		logs = append(logs, peerLogs...)
+		logsAreWhole = logsAreWhole && !peerLogs[0].Ragged
 	}
 
 	for _, l := range logs {
 		defer l.Close()
 	}
 	history := raft.NewMergedLog(logs)
-	sound = sound && copied <= history.Last()
+	logsAreWhole = logsAreWhole && checkpointIndex <= history.Last()
 
 	for _, b := range r.replayBases(sources) {
 		candidate, err := r.loadAndReplay(ctx, b, history.Last(), history.Replay)
@@ -171,7 +171,7 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 		candidate.close()
 
 		// A whole state that has reached the end of sound logs cannot be beaten.
-		if best != nil && best.gaps == nil && sound && best.machine.Applied() == history.Last() {
+		if best != nil && best.gaps == nil && logsAreWhole && best.machine.Applied() == history.Last() {
 			break
 		}
 	}
@@ -179,14 +179,14 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 	if best == nil {
 		return nil, nil
 	}
-	best.unsure = !sound || !history.EndsAt(best.machine.Applied())
+	best.mayBeOutdated = !logsAreWhole || !history.EndsAt(best.machine.Applied())
 	if best.gaps != nil {
 		r.report.addDoubt("no whole metadata was found, so the readable parts of %s are used; with several peers, "+
-			"--metadata-from another one may give the missing files", best.from)
+			"--metadata-from another one may give the missing files", best.baseName)
 	}
 
 	onDisk := slices.IndexFunc(sources, func(s *sourceDir) bool {
-		return s.checkpoint != nil && checkpoint.Path(s.path) == best.from &&
+		return s.checkpoint != nil && checkpoint.Path(s.path) == best.baseName &&
 			s.checkpoint.Index == best.machine.Applied()
 	})
 	switch {
@@ -195,7 +195,7 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 	case best.machine.Applied() < history.Last():
 		r.report.addDoubt("the metadata is that of log entry %d, and the cluster had reached %d: later changes are "+
 			"missing, so files may be absent or old", best.machine.Applied(), history.Last())
-	case !best.final && !history.EndsAt(best.machine.Applied()):
+	case !best.closedCleanly && !history.EndsAt(best.machine.Applied()):
 		r.report.addDoubt("the end of the log is missing, damaged or torn: the last changes may be missing")
 	}
 	return best, nil
@@ -254,7 +254,7 @@ func (r *salvageRun) loadAndReplay(
 	ctx context.Context, b replayBase, last uint64, replay func(context.Context, raft.Machine, func(uint64)) error,
 ) (*tempMetadataStore, error) {
 	r.opts.Progress(Progress{Step: Metadata})
-	m := &tempMetadataStore{from: b.name, dir: r.target.scratchPath()}
+	m := &tempMetadataStore{baseName: b.name, dir: r.target.scratchPath()}
 	if err := b.load(m); err != nil {
 		m.close()
 		return nil, err
@@ -265,12 +265,12 @@ func (r *salvageRun) loadAndReplay(
 		m.machine.SetFloor(index)
 		r.opts.Progress(Progress{Metadata, int64(index - from), int64(max(last, index) - from)})
 	})
-	m.final = m.final && m.machine.Applied() == from
+	m.closedCleanly = m.closedCleanly && m.machine.Applied() == from
 
 	view := meta.NewView(m.machine.At(0))
-	_, noRoot := view.Stat(meta.Root)
+	_, rootErr := view.Stat(meta.Root)
 	view.Close()
-	if noRoot != nil && (m.gaps == nil || from == 0) {
+	if rootErr != nil && (m.gaps == nil || from == 0) {
 		m.close()
 		return nil, err
 	}
@@ -290,9 +290,9 @@ func (r *salvageRun) copyState(m *tempMetadataStore, s *sourceDir, dir string) e
 	if err != nil {
 		return err
 	}
-	m.final = closed && dir == s.join("state")
+	m.closedCleanly = closed && dir == s.join("state")
 	if err := r.openState(m, s.stateKey()); err != nil {
-		s.damaged[dir] = errors.Is(err, fault.Corrupt)
+		s.damagedStates[dir] = errors.Is(err, fault.Corrupt)
 		return err
 	}
 	return r.checkCluster(m)
@@ -300,7 +300,7 @@ func (r *salvageRun) copyState(m *tempMetadataStore, s *sourceDir, dir string) e
 
 // patchState is copyState for a state that has turned out to be damaged.
 func (r *salvageRun) patchState(m *tempMetadataStore, s *sourceDir, dir string) error {
-	if !s.damaged[dir] {
+	if !s.damagedStates[dir] {
 		return fault.NotExist
 	}
 	closed, err := badger.Copy(dir, m.dir)
@@ -314,7 +314,7 @@ func (r *salvageRun) patchState(m *tempMetadataStore, s *sourceDir, dir string) 
 		return fault.NotExist // copyState has told the damage
 	}
 
-	m.final = closed && dir == s.join("state")
+	m.closedCleanly = closed && dir == s.join("state")
 	if len(gaps) > 0 {
 		m.gaps = &kvStoreWithLostKeys{gaps: gaps}
 	}

@@ -72,7 +72,7 @@ type salvageRun struct {
 	opts        Options
 	report      Report
 	peers       []*sourceDir
-	disks       []string           // directories of further disks that the user has named
+	namedDisks  []string           // directories of further disks that the user has named
 	furtherDirs []string           // the folders with the segments of all further disks
 	checkpoints []*sourceDir       // checkpoints in those folders
 	cluster     identity.ClusterID // zero: unknown
@@ -145,9 +145,9 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 	}
 	r.reportFarStates(drive)
 
-	copier := &treeCopier{salvageRun: r, drive: drive, links: map[meta.Ino]*stagedFile{}}
+	copier := &treeCopier{salvageRun: r, drive: drive, hardLinked: map[meta.Ino]*stagedFile{}}
 	drive.beginWalk(top.Ino)
-	copier.total, err = drive.treeBytes(ctx, top.Ino, map[meta.Ino]bool{})
+	copier.totalBytes, err = drive.treeBytes(ctx, top.Ino, map[meta.Ino]bool{})
 	if err != nil {
 		return root, err
 	}
@@ -160,17 +160,17 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 		return root, err
 	}
 	defer copier.blocks.close()
-	if len(drive.unnamed) > 0 {
+	if len(drive.unknownFiles) > 0 {
 		r.report.addDoubt("the disks have bytes of files that were created after the checkpoint (at least %d); they "+
-			"cannot be copied without their names and maps", len(drive.unnamed))
+			"cannot be copied without their names and maps", len(drive.unknownFiles))
 	}
 
 	// The drive's size alone would be too much if most of its blocks are lost.
-	if err := r.target.checkSpace(min(copier.total, copier.blocks.stored), "the files"); err != nil {
+	if err := r.target.checkSpace(min(copier.totalBytes, copier.blocks.storedBytes), "the files"); err != nil {
 		return root, err
 	}
 
-	r.target.begun = true
+	r.target.copyStarted = true
 	drive.beginWalk(top.Ino)
 	if err = copier.copyDirectory(ctx, top.Ino, "", "."); err == nil && drive.gaps != nil && top.Ino == meta.Root {
 		err = copier.copyNameless(ctx)
@@ -182,7 +182,7 @@ func (r *salvageRun) copyAll(ctx context.Context) (root fileAttributes, err erro
 		return root, err
 	}
 
-	r.opts.Progress(Progress{Files, copier.total, copier.total})
+	r.opts.Progress(Progress{Files, copier.totalBytes, copier.totalBytes})
 	return drive.attributes(top)
 }
 
@@ -201,18 +201,18 @@ func (r *salvageRun) finish(root fileAttributes) (err error) {
 
 // addAdvice gives the next step for an error that has ended the run.
 func (r *salvageRun) addAdvice(ctx context.Context, err error) error {
-	again := "run it again"
-	if r.target.begun {
-		again = "remove " + r.target.path + ", which has only some of the files, and " + again
+	retryAdvice := "run it again"
+	if r.target.copyStarted {
+		retryAdvice = "remove " + r.target.path + ", which has only some of the files, and " + retryAdvice
 	}
 	switch {
 	case ctx.Err() != nil:
-		return fault.Advise(fault.New(op, fault.Canceled, "it was interrupted"), "%s", again)
+		return fault.Advise(fault.New(op, fault.Canceled, "it was interrupted"), "%s", retryAdvice)
 	case isFull(err):
 		return fault.Advise(fault.WrapKind(op, fault.NoSpace, err),
-			"%s with --to on a larger disk, or for one directory at a time with --only", again)
+			"%s with --to on a larger disk, or for one directory at a time with --only", retryAdvice)
 	case fault.NextStep(err) == "":
-		return fault.Advise(err, "check the disk of %s; then %s", r.target.path, again)
+		return fault.Advise(err, "check the disk of %s; then %s", r.target.path, retryAdvice)
 	}
 	return err
 }

@@ -8,8 +8,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// snapshotsNamed is the number of snapshots that a report names.
-const snapshotsNamed = 3
+// namedSnapshotsMax is the number of snapshots that a report names.
+const namedSnapshotsMax = 3
 
 func snapshotPath(s meta.Snapshot) string { return path.Join("/", s.Path, meta.SnapshotsName, s.Name) }
 
@@ -33,7 +33,7 @@ func (m *recoveredMetadata) resolvePathStart(drivePath string) (meta.Ino, string
 func (r *salvageRun) noteSnapshots(d *recoveredMetadata) {
 	all, _ := d.view.Snapshots()
 	var paths []string
-	for _, s := range slices.Backward(all[max(0, len(all)-snapshotsNamed):]) {
+	for _, s := range slices.Backward(all[max(0, len(all)-namedSnapshotsMax):]) {
 		paths = append(paths, printable(snapshotPath(s)))
 	}
 	if len(all) > 0 {

@@ -24,14 +24,14 @@ import (
 
 // sourceDir is a data directory, or what is left of it.
 type sourceDir struct {
-	path    string
-	info    fs.FileInfo
-	locks   []*dirlock.Lock
-	cluster identity.ClusterID // zero: unknown
-	peer    cluster.PeerID     // zero: unknown
-	keys    *identity.Identity // nil: lost or locked
-	locked  bool
-	damaged map[string]bool // states that have failed their checks
+	path           string
+	info           fs.FileInfo
+	locks          []*dirlock.Lock
+	cluster        identity.ClusterID // zero: unknown
+	peer           cluster.PeerID     // zero: unknown
+	keys           *identity.Identity // nil: lost or locked
+	identityLocked bool
+	damagedStates  map[string]bool // states that have failed their checks
 
 	keysOnly   bool               // path is a copy of identity/ itself
 	checkpoint *checkpoint.Header // not nil: path is a folder on a further disk, and has only this checkpoint
@@ -41,8 +41,8 @@ type sourceDir struct {
 }
 
 var (
-	parts     = []string{"blocks", "state", "log", "checkpoint", "identity"}
-	lockFiles = []string{"up.lock", "serve.lock", "log/LOCK", "blocks/LOCK", "state/LOCK"}
+	dataDirEntries = []string{"blocks", "state", "log", "checkpoint", "identity"}
+	lockFiles      = []string{"up.lock", "serve.lock", "log/LOCK", "blocks/LOCK", "state/LOCK"}
 )
 
 func (s *sourceDir) join(name ...string) string { return filepath.Join(s.path, filepath.Join(name...)) }
@@ -73,7 +73,7 @@ func (s *sourceDir) release() {
 func (r *salvageRun) findSources() error {
 	var clusters []string
 	var id identity.ClusterID
-	mixed := false
+	mixedClusters := false
 	for _, path := range r.opts.Data {
 		if filepath.Base(path) == disks.Folder && !hasAny(path, "blocks", disks.Folder) {
 			path = filepath.Dir(filepath.Clean(path))
@@ -82,7 +82,7 @@ func (r *salvageRun) findSources() error {
 			if err := r.addDisk(path); err != nil {
 				return err
 			}
-			if !hasAny(path, parts...) {
+			if !hasAny(path, dataDirEntries...) {
 				continue
 			}
 		}
@@ -100,17 +100,17 @@ func (r *salvageRun) findSources() error {
 			return err
 		}
 		if !s.cluster.IsZero() {
-			mixed = mixed || (!id.IsZero() && id != s.cluster)
+			mixedClusters = mixedClusters || (!id.IsZero() && id != s.cluster)
 			id = s.cluster
 			clusters = append(clusters, fmt.Sprintf("%s is of %s (%.8s)", path, id.Name(), id))
 		}
 	}
 
-	if len(r.peers) == 0 && len(r.disks) > 0 {
+	if len(r.peers) == 0 && len(r.namedDisks) > 0 {
 		return fault.Advise(fault.New(op, fault.NotExist, "%s is a further disk, which cannot be read without a key",
-			r.disks[0]), "%s", disks.SalvageAdvice(r.disks, r.localMember(), r.opts.To))
+			r.namedDisks[0]), "%s", disks.SalvageAdvice(r.namedDisks, r.localMember(), r.opts.To))
 	}
-	if mixed {
+	if mixedClusters {
 		return fault.Advise(fault.New(op, fault.Conflict, "the directories belong to different clusters: %s",
 			strings.Join(clusters, ", ")), "salvage each cluster into a directory of its own")
 	}
@@ -124,7 +124,7 @@ func (r *salvageRun) findSources() error {
 
 // localMember returns Options.LocalPeer if it belongs to the cluster of the first disk, or else "".
 func (r *salvageRun) localMember() string {
-	store, err := segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(r.disks[0], disks.Folder)))
+	store, err := segment.ReadIdentity(disk.ReadOnlyDir(filepath.Join(r.namedDisks[0], disks.Folder)))
 	local := sourceDir{path: r.opts.LocalPeer}
 	if err != nil || local.identity().Cluster() != store.Cluster {
 		return ""
@@ -133,7 +133,7 @@ func (r *salvageRun) localMember() string {
 }
 
 func newSourceDir(path string) (*sourceDir, error) {
-	s := &sourceDir{path: path, damaged: map[string]bool{}}
+	s := &sourceDir{path: path, damagedStates: map[string]bool{}}
 	entries, err := disk.ReadOnlyDir(path).Entries()
 	if err == nil {
 		s.info, err = os.Stat(path)
@@ -142,11 +142,11 @@ func newSourceDir(path string) (*sourceDir, error) {
 		return nil, fault.Advise(fault.WrapKind(op, fault.Permission, err),
 			"run it as the owner of %s, or as root", path)
 	}
-	isPart := func(e fs.DirEntry) bool { return slices.Contains(parts, e.Name()) }
+	isPart := func(e fs.DirEntry) bool { return slices.Contains(dataDirEntries, e.Name()) }
 	if err == nil && !slices.ContainsFunc(entries, isPart) {
 		s.keysOnly = hasAny(path, "key.pem")
 		if !s.keysOnly {
-			err = fmt.Errorf("%s has none of %s", path, strings.Join(parts, ", "))
+			err = fmt.Errorf("%s has none of %s", path, strings.Join(dataDirEntries, ", "))
 		}
 	}
 	if err != nil {
@@ -196,8 +196,8 @@ func (r *salvageRun) loadKeys() error {
 			if r.opts.Unlock != nil {
 				k, err = r.opts.Unlock(s.path, slots)
 			}
-			s.locked = errors.Is(err, fault.Locked)
-			if !s.locked {
+			s.identityLocked = errors.Is(err, fault.Locked)
+			if !s.identityLocked {
 				fatal = err
 			}
 			return k, err
@@ -213,10 +213,10 @@ func (r *salvageRun) loadKeys() error {
 	for _, s := range r.peers {
 		if i := slices.IndexFunc(identities, func(id *identity.Identity) bool { return id.ID() == s.peer }); i >= 0 {
 			s.keys = identities[i]
-			s.locked = false
+			s.identityLocked = false
 		}
 		switch {
-		case s.locked:
+		case s.identityLocked:
 			r.report.addNote("the identity in %s is locked, so its encrypted metadata is not used", s.path)
 		case s.keys == nil:
 			r.report.addNote("%s has no usable identity, so its encrypted metadata is not used: %v", s.path,
@@ -238,17 +238,17 @@ func (r *salvageRun) sourcesByEpoch() ([][]*sourceDir, error) {
 
 	r.findCheckpoints()
 	sources := slices.Concat(r.peers, r.checkpoints)
-	var known []cluster.Epoch
+	var epochs []cluster.Epoch
 	for _, s := range sources {
-		if s.knowsEpoch && !slices.ContainsFunc(known, s.epoch.Same) {
-			known = append(known, s.epoch)
+		if s.knowsEpoch && !slices.ContainsFunc(epochs, s.epoch.Same) {
+			epochs = append(epochs, s.epoch)
 		}
 	}
-	if len(known) == 0 {
+	if len(epochs) == 0 {
 		return [][]*sourceDir{sources}, nil
 	}
 
-	slices.SortFunc(known, func(a, b cluster.Epoch) int {
+	slices.SortFunc(epochs, func(a, b cluster.Epoch) int {
 		if a.Number != b.Number {
 			return int(b.Number) - int(a.Number)
 		}
@@ -256,7 +256,7 @@ func (r *salvageRun) sourcesByEpoch() ([][]*sourceDir, error) {
 	})
 
 	var groups [][]*sourceDir
-	for _, e := range known {
+	for _, e := range epochs {
 		groups = append(groups, slices.DeleteFunc(slices.Clone(sources), func(s *sourceDir) bool {
 			return s.knowsEpoch && !s.epoch.Same(e)
 		}))
@@ -284,7 +284,7 @@ func (r *salvageRun) chosenSource() (*sourceDir, error) {
 	for _, owner := range r.peers {
 		if isInside(s.path, owner.info) {
 			s.keys = owner.keys
-			s.locked = owner.locked
+			s.identityLocked = owner.identityLocked
 			s.peer = owner.peer
 			return s, nil
 		}

@@ -26,20 +26,20 @@ const (
 	listName    = "dfs-salvage-missing.txt"
 	lostFound   = "lost+found" // a new file system has it
 
-	// scratchSpare is the room that a database in the scratch directory must find. It writes into mapped files, and on
-	// a full disk that kills the process.
-	scratchSpare = 8 << 20
+	// scratchReserveBytes is the room that a database in the scratch directory must find. It writes into mapped files,
+	// and on a full disk that kills the process.
+	scratchReserveBytes = 8 << 20
 )
 
 // targetDir is the directory that gets the files. Paths in it are resolved by an os.Root, so they have no limit of
 // length, and no symbolic link leads out of it.
 type targetDir struct {
-	path    string
-	root    *os.Root
-	created bool
-	begun   bool // it may have files of the drive
-	count   int  // of names in the scratch directory
-	unset   map[string]int
+	path         string
+	root         *os.Root
+	wasCreated   bool
+	copyStarted  bool // it may have files of the drive
+	scratchCount int  // of names in the scratch directory
+	attrFailures map[string]int
 
 	syncEach bool // syncAll does not reach it, so each file and directory is synced
 }
@@ -58,10 +58,10 @@ func newTargetDir(path string, sources []string) (*targetDir, error) {
 		return nil, unusableTargetError(err)
 	}
 
-	t := &targetDir{path: path, unset: map[string]int{}}
+	t := &targetDir{path: path, attrFailures: map[string]int{}}
 	entries, err := os.ReadDir(path)
-	t.created = errors.Is(err, fs.ErrNotExist)
-	if t.created {
+	t.wasCreated = errors.Is(err, fs.ErrNotExist)
+	if t.wasCreated {
 		err = os.MkdirAll(path, 0o700)
 	}
 	if err != nil {
@@ -94,12 +94,12 @@ func unusableTargetError(err error) error {
 
 // scratchPath returns an unused path in the scratch directory.
 func (t *targetDir) scratchPath() string {
-	t.count++
+	t.scratchCount++
 	return t.lastScratchPath()
 }
 
 func (t *targetDir) lastScratchPath() string {
-	return filepath.Join(t.path, scratchName, strconv.Itoa(t.count))
+	return filepath.Join(t.path, scratchName, strconv.Itoa(t.scratchCount))
 }
 
 // checkSpace returns fault.NoSpace if the target is known to lack room for the given bytes.
@@ -112,7 +112,7 @@ func (t *targetDir) checkSpace(bytes int64, what string) error {
 }
 
 func (t *targetDir) storeOptions() badger.Options {
-	return badger.Options{Spare: scratchSpare / 2, Free: func() (int64, error) {
+	return badger.Options{Spare: scratchReserveBytes / 2, Free: func() (int64, error) {
 		if left, err := freeBytes(t.path); err == nil {
 			return left, nil
 		}
@@ -121,7 +121,7 @@ func (t *targetDir) storeOptions() badger.Options {
 }
 
 func (t *targetDir) openStore(dir string, opts badger.Options) (*badger.Store, error) {
-	if err := t.checkSpace(scratchSpare, "the scratch data"); err != nil {
+	if err := t.checkSpace(scratchReserveBytes, "the scratch data"); err != nil {
 		return nil, err
 	}
 	return badger.Open(dir, opts)
@@ -129,11 +129,11 @@ func (t *targetDir) openStore(dir string, opts badger.Options) (*badger.Store, e
 
 // targetEntry is the place of a name in the target.
 type targetEntry struct {
-	dir     string
-	name    string
-	ino     meta.Ino
-	partial bool                   // the file is not whole, so it must not get the name itself
-	taken   func(name string) bool // reports whether the drive has a name in this directory; may be nil
+	dir         string
+	name        string
+	ino         meta.Ino
+	partial     bool                   // the file is not whole, so it must not get the name itself
+	isNameTaken func(name string) bool // reports whether the drive has a name in this directory; may be nil
 }
 
 // candidateNames returns the names to try, the best first. The last one is possible on any file system.
@@ -147,20 +147,20 @@ func (e targetEntry) candidateNames() []string {
 		plain = append(plain, c)
 	}
 
-	other := fmt.Sprintf("%d_%.*s", e.ino, plainMax, plain)
-	names := []string{other, other + "_2", other + "_3"}
-	if e.taken == nil {
-		e.taken = func(string) bool { return false }
+	fallbackName := fmt.Sprintf("%d_%.*s", e.ino, plainMax, plain)
+	names := []string{fallbackName, fallbackName + "_2", fallbackName + "_3"}
+	if e.isNameTaken == nil {
+		e.isNameTaken = func(string) bool { return false }
 	}
 	if !e.partial {
-		return append([]string{e.name}, slices.DeleteFunc(names, e.taken)...)
+		return append([]string{e.name}, slices.DeleteFunc(names, e.isNameTaken)...)
 	}
 
 	names = append([]string{e.name}, names...)
 	for i := range names {
 		names[i] += partial
 	}
-	return slices.DeleteFunc(names, e.taken)
+	return slices.DeleteFunc(names, e.isNameTaken)
 }
 
 // createEntry calls create with the first possible path for entry, and returns that path. It replaces nothing, not even
@@ -238,7 +238,7 @@ func (t *targetDir) setAttributes(target attrTarget, attrs fileAttributes) (fata
 		if isFatal(err) && !isFull(err) { // a file system is "full" for an attribute that exceeds its limit
 			fatal = err
 		} else if err != nil {
-			t.unset[fmt.Sprintf("%s (%v)", what, err)]++
+			t.attrFailures[fmt.Sprintf("%s (%v)", what, err)]++
 		}
 		return err == nil
 	}
@@ -258,8 +258,8 @@ func (t *targetDir) setAttributes(target attrTarget, attrs fileAttributes) (fata
 }
 
 func (t *targetDir) attrFailureNotes() (notes []string) {
-	for _, what := range slices.Sorted(maps.Keys(t.unset)) {
-		notes = append(notes, fmt.Sprintf("%d %s could not be set", t.unset[what], what))
+	for _, what := range slices.Sorted(maps.Keys(t.attrFailures)) {
+		notes = append(notes, fmt.Sprintf("%d %s could not be set", t.attrFailures[what], what))
 	}
 	return notes
 }
@@ -301,7 +301,7 @@ func (t *targetDir) finish(root fileAttributes) error {
 	if err := t.root.Remove(scratchName); err != nil {
 		return err
 	}
-	if t.created { // an existing directory keeps its owner and mode, which may protect the files
+	if t.wasCreated { // an existing directory keeps its owner and mode, which may protect the files
 		err = t.setAttributes(attrTarget{dir: dir, path: t.path}, root)
 	}
 	return errors.Join(err, t.syncDir(dir), syncAll(dir))
@@ -309,11 +309,11 @@ func (t *targetDir) finish(root fileAttributes) error {
 
 // close removes a target that has got no files, as far as this run has made it.
 func (t *targetDir) close() error {
-	if t.begun {
+	if t.copyStarted {
 		return t.root.Close()
 	}
 	err := errors.Join(t.root.Remove(scratchName), t.root.Close())
-	if err == nil && t.created {
+	if err == nil && t.wasCreated {
 		err = os.Remove(t.path)
 	}
 	return err

@@ -34,8 +34,8 @@ func (c *treeCopier) forEachTrashFile(
 			}
 			return fn(entry, strings.TrimPrefix(entry.Path[len(top):], "/"), st)
 		})
-	}) && c.opts.Trash && c.target.begun {
-		c.report.addDoubt("files of the trash may be missing, because %s", inGap)
+	}) && c.opts.Trash && c.target.copyStarted {
+		c.report.addDoubt("files of the trash may be missing, because %s", damagedMetadataCause)
 	}
 	return err
 }
@@ -51,7 +51,7 @@ func (c *treeCopier) measureTrash(ctx context.Context) error {
 	})
 	switch {
 	case c.opts.Trash:
-		c.total += bytes
+		c.totalBytes += bytes
 		return err
 	case files > 0:
 		c.report.addNote("the trash has removed files (%d), which only --trash copies", files)
@@ -63,14 +63,14 @@ func (c *treeCopier) measureTrash(ctx context.Context) error {
 // have several. The directories are private, because those in the trash may have had other rights each time.
 func (c *treeCopier) copyTrash(ctx context.Context) error {
 	created := map[string]string{} // directories in the target, by their paths in the trash
-	var directory func(rel string, ino meta.Ino) (string, error)
-	directory = func(rel string, ino meta.Ino) (to string, err error) {
+	var ensureDir func(rel string, ino meta.Ino) (string, error)
+	ensureDir = func(rel string, ino meta.Ino) (to string, err error) {
 		if to = created[rel]; to != "" {
 			return to, nil
 		}
 		dirEntry := targetEntry{dir: ".", name: trashName, ino: ino}
 		if rel != "." {
-			dirEntry.dir, err = directory(path.Dir(rel), ino)
+			dirEntry.dir, err = ensureDir(path.Dir(rel), ino)
 			if err != nil {
 				return "", err
 			}
@@ -81,7 +81,7 @@ func (c *treeCopier) copyTrash(ctx context.Context) error {
 	}
 
 	return c.forEachTrashFile(ctx, func(entry trash.PathEntry, rel string, st meta.Inode) error {
-		dir, err := directory(path.Dir(rel), entry.Dir)
+		dir, err := ensureDir(path.Dir(rel), entry.Dir)
 		if err != nil {
 			return c.recordFailure(LostFile{Path: printable(entry.Path) + " (in the trash)"}, err)
 		}

@@ -57,9 +57,9 @@ func UnsentOfRunning(
 }
 
 func (r *salvageRun) findUnsent(ctx context.Context, m *tempMetadataStore, data string) (u UnsentFiles, err error) {
-	sent := m.machine.Applied()
+	sentIndex := m.machine.Applied()
 	if removal := datadir.RemovalOf(data); removal != nil {
-		sent = min(sent, removal.Shared)
+		sentIndex = min(sentIndex, removal.Shared)
 	}
 
 	d, err := r.applyJournals(ctx, m)
@@ -68,21 +68,23 @@ func (r *salvageRun) findUnsent(ctx context.Context, m *tempMetadataStore, data 
 	}
 	defer d.view.Close()
 	u.Unsure = len(r.report.Doubts) > 0 || m.sources[0].keys == nil
-	if d.view.Index() > sent {
+	if d.view.Index() > sentIndex {
 		d.beginWalk(meta.Root)
-		err = u.collect(ctx, d, meta.Root, "", sent)
+		err = u.collect(ctx, d, meta.Root, "", sentIndex)
 	}
 	return u, err
 }
 
 // collect adds the files below a directory that were written after the index sent.
-func (u *UnsentFiles) collect(ctx context.Context, d *recoveredMetadata, dir meta.Ino, path string, sent uint64) error {
+func (u *UnsentFiles) collect(
+	ctx context.Context, d *recoveredMetadata, dir meta.Ino, path string, sentIndex uint64,
+) error {
 	whole, err := d.forEachEntry(ctx, dir, func(e meta.Dentry) error {
 		st := e.Inode
 		if st.Type == meta.Dir {
-			return u.collect(ctx, d, st.Ino, path+"/"+e.Name, sent)
+			return u.collect(ctx, d, st.Ino, path+"/"+e.Name, sentIndex)
 		}
-		if st.DataGen > sent || (st.DataGen == 0 && st.Changed > sent) || d.doubtful[st.Ino] != "" {
+		if st.DataGen > sentIndex || (st.DataGen == 0 && st.Changed > sentIndex) || d.doubtReasons[st.Ino] != "" {
 			u.Files++
 			if u.Files <= unsentMax {
 				u.Paths = append(u.Paths, path+"/"+e.Name)

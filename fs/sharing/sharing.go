@@ -18,7 +18,7 @@ type FolderPermsConversion struct {
 	Newest func() (*meta.MaintenanceQueryView, error)
 	Apply  func(context.Context, meta.Op) error // it must end the delegations of the op's inodes
 
-	listed map[meta.Ino]bool // the private inodes that the survey has found
+	knownPrivate map[meta.Ino]bool // the private inodes that the survey has found
 }
 
 // PermsChangePreview is the result of a survey.
@@ -80,7 +80,7 @@ func (c *FolderPermsConversion) eachUnconverted(
 func (c *FolderPermsConversion) Survey(
 	ctx context.Context, v *meta.MaintenanceQueryView, maxPaths int,
 ) (result PermsChangePreview, err error) {
-	c.listed = map[meta.Ino]bool{}
+	c.knownPrivate = map[meta.Ino]bool{}
 	err = c.eachUnconverted(ctx, v, func(d *descent.Walker, e meta.Dentry) error {
 		addTo := func(sample *PathSample) {
 			sample.Count++
@@ -99,7 +99,7 @@ func (c *FolderPermsConversion) Survey(
 		result.Changed++
 		private, err := c.isPrivate(v, e.Inode)
 		if private {
-			c.listed[e.Inode.Ino] = true
+			c.knownPrivate[e.Inode.Ino] = true
 			addTo(&result.Private)
 		}
 		return err
@@ -133,7 +133,7 @@ func (c *FolderPermsConversion) convertPass(ctx context.Context) (found bool, er
 	defer v.Close()
 
 	var entries []meta.NameChange
-	var unlisted error
+	var newPrivateErr error
 	send := func() error {
 		op := meta.ApplyFolderSharingToFiles{Entries: entries, Time: meta.Time(time.Now().UnixNano())}
 		entries = nil
@@ -147,8 +147,9 @@ func (c *FolderPermsConversion) convertPass(ctx context.Context) (found bool, er
 			return fault.New("shared", fault.Conflict, "another command has changed the folder meanwhile")
 		case err != nil || !e.Inode.CanShareLike(&c.Top):
 			return err
-		case private && !c.listed[e.Inode.Ino]:
-			unlisted = fault.New("shared", fault.Conflict, "%q has appeared meanwhile, and is private", d.Path(e.Name))
+		case private && !c.knownPrivate[e.Inode.Ino]:
+			newPrivateErr = fault.New("shared", fault.Conflict, "%q has appeared meanwhile, and is private",
+				d.Path(e.Name))
 			return nil
 		}
 		entries = append(entries, meta.NameChange{Dir: d.Dir(), Name: e.Name, Child: e.Inode.Ino})
@@ -161,7 +162,7 @@ func (c *FolderPermsConversion) convertPass(ctx context.Context) (found bool, er
 	if err == nil && len(entries) > 0 {
 		err = send()
 	}
-	return found, cmp.Or(err, unlisted)
+	return found, cmp.Or(err, newPrivateErr)
 }
 
 // setStage takes the folder to a stage.

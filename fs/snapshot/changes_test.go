@@ -73,8 +73,8 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 			reads = 0
 			_, err := c.count(t.Context())
 			r.must(err)
-			if *c.held.Load() != shadows*4<<20 {
-				t.Errorf("%d bytes in %d shadows", *c.held.Load(), shadows)
+			if *c.heldBytes.Load() != shadows*4<<20 {
+				t.Errorf("%d bytes in %d shadows", *c.heldBytes.Load(), shadows)
 			}
 		}
 		for range files - 1 {

@@ -26,13 +26,13 @@ func periodOf(p meta.SchedulePeriod, at meta.Time) int64 {
 	return int64(t.Year())*12 + int64(t.Month())
 }
 
-// behindMax is how far a clock may be behind the last snapshot without causing another one. The clock of a new leader
+// clockLagMax is how far a clock may be behind the last snapshot without causing another one. The clock of a new leader
 // may still be in the period before.
-const behindMax = 10 * time.Minute
+const clockLagMax = 10 * time.Minute
 
 // isDue reports whether a snapshot should be taken now, if the last one has the given time.
 func isDue(keep meta.SnapshotRetention, last, now meta.Time) bool {
-	if now <= last && time.Duration(last-now) < behindMax {
+	if now <= last && time.Duration(last-now) < clockLagMax {
 		return false
 	}
 	for p, n := range keep {
@@ -56,13 +56,13 @@ func nextPeriod(keep meta.SnapshotRetention, now meta.Time) meta.Time {
 // expiredSnapshots returns the snapshots that are not kept. Kept are the newest one, and the first one of each of the
 // last periods. A clock that has jumped may visit a period several times. Then two rules apply, and either keeps a
 // snapshot: one counts each visit as a period, the other only different periods.
-func expiredSnapshots(keep meta.SnapshotRetention, taken []meta.Snapshot) (drop []meta.Snapshot) {
-	kept := make([]bool, len(taken))
+func expiredSnapshots(keep meta.SnapshotRetention, snapshots []meta.Snapshot) (drop []meta.Snapshot) {
+	kept := make([]bool, len(snapshots))
 	for p, n := range keep {
-		periodAt := func(i int) int64 { return periodOf(meta.SchedulePeriod(p), taken[i].Time) }
+		periodAt := func(i int) int64 { return periodOf(meta.SchedulePeriod(p), snapshots[i].Time) }
 		visits := 0
-		firsts := map[int64]int{}
-		for i := range slices.Backward(taken) {
+		firstOfPeriod := map[int64]int{}
+		for i := range slices.Backward(snapshots) {
 			if i > 0 && periodAt(i-1) == periodAt(i) {
 				continue
 			}
@@ -70,17 +70,17 @@ func expiredSnapshots(keep meta.SnapshotRetention, taken []meta.Snapshot) (drop 
 			if visits <= int(n) {
 				kept[i] = true
 			}
-			if _, counted := firsts[periodAt(i)]; counted || len(firsts) < int(n) {
-				firsts[periodAt(i)] = i
+			if _, counted := firstOfPeriod[periodAt(i)]; counted || len(firstOfPeriod) < int(n) {
+				firstOfPeriod[periodAt(i)] = i
 			}
 		}
-		for _, i := range firsts {
+		for _, i := range firstOfPeriod {
 			kept[i] = true
 		}
 	}
 
-	for i, s := range taken {
-		if !kept[i] && i < len(taken)-1 {
+	for i, s := range snapshots {
+		if !kept[i] && i < len(snapshots)-1 {
 			drop = append(drop, s)
 		}
 	}

@@ -29,11 +29,11 @@ type Scheduler struct {
 	Event   func(kind, text string, pairs ...any)
 	Now     func() time.Time
 
-	failed map[meta.Ino]lastFailure
+	lastFailures map[meta.Ino]lastFailure
 }
 
 // lastFailure says when the snapshot of a schedule has last failed, and when an event has said so.
-type lastFailure struct{ at, reported time.Time }
+type lastFailure struct{ failedAt, reportedAt time.Time }
 
 // Job returns the work of s for the runner.
 func (s *Scheduler) Job() job.Job {
@@ -41,7 +41,7 @@ func (s *Scheduler) Job() job.Job {
 		Pause: time.Second, PauseMax: time.Minute, Failure: "the schedules of snapshots are not kept"}
 }
 
-func (s *Scheduler) begin() { s.failed = map[meta.Ino]lastFailure{} }
+func (s *Scheduler) begin() { s.lastFailures = map[meta.Ino]lastFailure{} }
 
 func (s *Scheduler) step(ctx context.Context) (job.StepResult, error) {
 	var schedules []scheduleState
@@ -50,7 +50,7 @@ func (s *Scheduler) step(ctx context.Context) (job.StepResult, error) {
 		return err
 	})
 	for _, p := range schedules {
-		if !p.gone {
+		if !p.dirRemoved {
 			err = errors.Join(err, s.applySchedule(ctx, p))
 		}
 	}
@@ -63,11 +63,11 @@ func (s *Scheduler) step(ctx context.Context) (job.StepResult, error) {
 // scheduleState is a schedule with its snapshots.
 type scheduleState struct {
 	meta.SnapshotSchedule
-	gone  bool // its directory
-	taken []meta.Snapshot
+	dirRemoved bool // its directory
+	snapshots  []meta.Snapshot
 }
 
-func loadSchedules(v *meta.MaintenanceQueryView) (plans []scheduleState, err error) {
+func loadSchedules(v *meta.MaintenanceQueryView) (states []scheduleState, err error) {
 	schedules, err := v.Schedules()
 	if err != nil || len(schedules) == 0 {
 		return nil, err
@@ -78,22 +78,22 @@ func loadSchedules(v *meta.MaintenanceQueryView) (plans []scheduleState, err err
 		return nil, err
 	}
 
-	taken := map[meta.Ino][]meta.Snapshot{}
+	snapshotsByDir := map[meta.Ino][]meta.Snapshot{}
 	for _, s := range all {
 		if s.Scheduled {
-			taken[s.Dir] = append(taken[s.Dir], s)
+			snapshotsByDir[s.Dir] = append(snapshotsByDir[s.Dir], s)
 		}
 	}
 
 	for _, s := range schedules {
-		p := scheduleState{SnapshotSchedule: s, taken: taken[s.Dir]}
-		p.gone, err = IsRemoved(v, s.Dir)
+		p := scheduleState{SnapshotSchedule: s, snapshots: snapshotsByDir[s.Dir]}
+		p.dirRemoved, err = IsRemoved(v, s.Dir)
 		if err != nil {
 			return nil, err
 		}
-		plans = append(plans, p)
+		states = append(states, p)
 	}
-	return plans, nil
+	return states, nil
 }
 
 // IsRemoved reports whether a directory has been removed.
@@ -110,7 +110,7 @@ func (s *scheduleState) isDue(now time.Time) bool {
 	if s.Time > at && s.Time == nextPeriod(s.Keep, at) { // see Remove; any other future time comes from a wrong clock
 		return false
 	}
-	return len(s.taken) == 0 || isDue(s.Keep, s.taken[len(s.taken)-1].Time, at)
+	return len(s.snapshots) == 0 || isDue(s.Keep, s.snapshots[len(s.snapshots)-1].Time, at)
 }
 
 // Remove is Drop for a person. If s is the snapshot of the present period, its schedule rests until the next one,
@@ -137,20 +137,20 @@ func (t *Taker) Remove(ctx context.Context, s meta.Snapshot, now time.Time) erro
 
 // isOverdue reports whether s should have taken a snapshot a while ago.
 func (s *scheduleState) isOverdue(now time.Time) bool {
-	then := now.Add(-overdueAfter)
-	return !s.gone && s.Time < meta.Time(then.UnixNano()) && s.isDue(now) && s.isDue(then)
+	cutoff := now.Add(-overdueAfter)
+	return !s.dirRemoved && s.Time < meta.Time(cutoff.UnixNano()) && s.isDue(now) && s.isDue(cutoff)
 }
 
 // applySchedule drops the snapshots that a schedule no longer keeps, and takes the one that is due. The next step drops
 // the one that it replaces.
 func (s *Scheduler) applySchedule(ctx context.Context, schedule scheduleState) error {
-	if err := s.drop(ctx, expiredSnapshots(schedule.Keep, schedule.taken)); err != nil {
+	if err := s.drop(ctx, expiredSnapshots(schedule.Keep, schedule.snapshots)); err != nil {
 		return err
 	}
 
 	now := s.Now()
-	failure := s.failed[schedule.Dir]
-	if !schedule.isDue(now) || now.Sub(failure.at).Abs() < failurePause {
+	failure := s.lastFailures[schedule.Dir]
+	if !schedule.isDue(now) || now.Sub(failure.failedAt).Abs() < failurePause {
 		return nil
 	}
 
@@ -158,15 +158,15 @@ func (s *Scheduler) applySchedule(ctx context.Context, schedule scheduleState) e
 	defer cancel()
 	path := schedule.Path
 	taken, err := s.Taker.take(takeCtx, s.Now, func(v *meta.MaintenanceQueryView) (meta.TakeSnapshot, error) {
-		present, err := v.Path(schedule.Dir)
-		if present != "" {
-			path = present
+		currentPath, err := v.Path(schedule.Dir)
+		if currentPath != "" {
+			path = currentPath
 		}
 		return meta.TakeSnapshot{Dir: schedule.Dir, Path: path, Scheduled: true}, err
 	})
 
 	if job.Count(ctx, err) == nil || ctx.Err() != nil {
-		delete(s.failed, schedule.Dir)
+		delete(s.lastFailures, schedule.Dir)
 		if missed := ExpectedPeers(s.Members(), taken.Missed); err == nil && len(missed) > 0 {
 			s.Event("snapshot incomplete", fmt.Sprintf("the scheduled snapshot %s may lack the newest changes of %s",
 				ID(taken.Snapshot), strings.Join(missed, ", ")))
@@ -174,12 +174,12 @@ func (s *Scheduler) applySchedule(ctx context.Context, schedule scheduleState) e
 		return nil
 	}
 
-	failure.at = now
-	if now.Sub(failure.reported).Abs() >= failureEventInterval {
-		failure.reported = now
+	failure.failedAt = now
+	if now.Sub(failure.reportedAt).Abs() >= failureEventInterval {
+		failure.reportedAt = now
 		s.Event("snapshot failed", fmt.Sprintf("a scheduled snapshot was not taken: %v", fault.KindOf(err)))
 	}
-	s.failed[schedule.Dir] = failure
+	s.lastFailures[schedule.Dir] = failure
 	return fault.Wrap(fmt.Sprintf("snapshot of %q", path), err)
 }
 

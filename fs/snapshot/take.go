@@ -19,9 +19,9 @@ import (
 const NameFormat = "2006-01-02T15-04-05Z"
 
 const (
-	stableTimeout = 3 * time.Second // how long Take waits for the log to settle commits that a peer has not synced
-	stablePoll    = 20 * time.Millisecond
-	nameTries     = 3 // seconds that are tried for a default name
+	stableTimeout      = 3 * time.Second // how long Take waits for the log to settle commits that a peer has not synced
+	stablePollInterval = 20 * time.Millisecond
+	nameTries          = 3 // seconds that are tried for a default name
 )
 
 // MountFlusher reaches all peers. drive.ClusterFlusher implements it.
@@ -146,13 +146,13 @@ func (t *Taker) syncPeers(ctx context.Context) bool {
 // awaitDurable reports whether the bytes of all commits up to an index are on disk. The peers would sync them within a
 // second by themselves, but a request is faster.
 func (t *Taker) awaitDurable(ctx context.Context, index uint64) bool {
-	isStable := func() (yes bool) {
+	isStable := func() (stable bool) {
 		err := t.withView(func(v *meta.MaintenanceQueryView) error {
 			lowest, found, err := v.UnsyncedCommits()
-			yes = !found || lowest > index
+			stable = !found || lowest > index
 			return err
 		})
-		return yes && err == nil
+		return stable && err == nil
 	}
 
 	if isStable() || t.syncPeers(ctx) {
@@ -162,7 +162,7 @@ func (t *Taker) awaitDurable(ctx context.Context, index uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, t.Stretch(stableTimeout))
 	defer cancel()
 	for !isStable() {
-		if !clock.Sleep(ctx, stablePoll) {
+		if !clock.Sleep(ctx, stablePollInterval) {
 			return false
 		}
 	}

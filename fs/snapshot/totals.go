@@ -35,12 +35,12 @@ type SizeCounter struct {
 	View    func() (*meta.MaintenanceQueryView, error)
 	Changes *meta.SnapshotChangeTracker // subscribed to the state
 
-	held atomic.Pointer[int64]
+	heldBytes atomic.Pointer[int64]
 
 	// used only by the job
-	counted uint64             // count of the changes before the last step
-	groups  map[meta.Ino]int64 // bytes of the shadows by their numbers divided by groupSize
-	sum     int64
+	countedChanges uint64             // count of the changes before the last step
+	bytesByGroup   map[meta.Ino]int64 // bytes of the shadows by their numbers divided by groupSize
+	totalBytes     int64
 }
 
 // Job returns the work of c for the runner.
@@ -52,11 +52,11 @@ func (c *SizeCounter) Job() job.Job {
 func (c *SizeCounter) count(ctx context.Context) (job.StepResult, error) {
 	began := time.Now()
 	changes := c.Changes.Count()
-	if changes == c.counted {
+	if changes == c.countedChanges {
 		return job.Done, nil
 	}
 	defer func() { clock.Sleep(ctx, countPauseRatio*time.Since(began)) }()
-	changed, everything := c.Changes.Shadows.Take(cmp.Compare[meta.Ino])
+	changed, recountAll := c.Changes.Shadows.Take(cmp.Compare[meta.Ino])
 	v, err := c.View()
 	if err != nil {
 		c.Changes.Shadows.MarkAll()
@@ -66,38 +66,38 @@ func (c *SizeCounter) count(ctx context.Context) (job.StepResult, error) {
 
 	all, err := v.Snapshots()
 	if err == nil {
-		err = c.recount(v, changed, everything)
+		err = c.recount(v, changed, recountAll)
 	}
 	if err == nil {
-		c.counted = changes
+		c.countedChanges = changes
 	} else {
 		c.Changes.Shadows.MarkAll()
 	}
 
 	if err != nil || len(all) == 0 {
-		c.held.Store(nil)
+		c.heldBytes.Store(nil)
 		return job.Done, err
 	}
-	c.held.Store(new(c.sum))
+	c.heldBytes.Store(new(c.totalBytes))
 	return job.Done, job.Count(ctx, nil)
 }
 
 // recount counts the groups of the changed shadows, which are in order, or else all.
-func (c *SizeCounter) recount(v *meta.MaintenanceQueryView, changed []meta.Ino, everything bool) error {
+func (c *SizeCounter) recount(v *meta.MaintenanceQueryView, changed []meta.Ino, recountAll bool) error {
 	add := func(n meta.Inode) {
 		bytes := int64(n.Blocks) * blockstore.Size
-		c.groups[n.Ino/groupSize] += bytes
-		c.sum += bytes
+		c.bytesByGroup[n.Ino/groupSize] += bytes
+		c.totalBytes += bytes
 	}
-	if everything {
-		c.groups = map[meta.Ino]int64{}
-		c.sum = 0
+	if recountAll {
+		c.bytesByGroup = map[meta.Ino]int64{}
+		c.totalBytes = 0
 		return v.EachShadow(0, math.MaxUint64, add)
 	}
 	for _, ino := range slices.CompactFunc(changed, func(a, b meta.Ino) bool { return a/groupSize == b/groupSize }) {
 		group := ino / groupSize
-		c.sum -= c.groups[group]
-		delete(c.groups, group)
+		c.totalBytes -= c.bytesByGroup[group]
+		delete(c.bytesByGroup, group)
 		if err := v.EachShadow(group*groupSize, (group+1)*groupSize, add); err != nil {
 			return err
 		}
@@ -118,7 +118,7 @@ func (c *SizeCounter) Totals(now time.Time) (t CountAndSizeSummary, err error) {
 		return t, err
 	}
 	t.Count = len(all)
-	t.Held = c.held.Load()
+	t.Held = c.heldBytes.Load()
 	if t.Count == 0 {
 		t.Held = new(int64)
 	}
@@ -126,7 +126,7 @@ func (c *SizeCounter) Totals(now time.Time) (t CountAndSizeSummary, err error) {
 	schedules, err := loadSchedules(v)
 	for _, p := range schedules {
 		t.Schedules++
-		if p.gone {
+		if p.dirRemoved {
 			t.Resting++
 		} else if p.isOverdue(now) {
 			t.Overdue++

@@ -30,10 +30,10 @@ var (
 
 // baselineLogFile describes the file from which a base can be loaded.
 type baselineLogFile struct {
-	ino     uint64
-	size    int64
-	changes int
-	torn    bool // its end is unknown, so nothing can be appended
+	ino         uint64
+	size        int64
+	changeCount int
+	hasTornEnd  bool // its end is unknown, so nothing can be appended
 }
 
 type baselineLogRecord struct {
@@ -51,7 +51,7 @@ func (r *baselineLogRecord) fields(f *wire.FieldCodec) {
 		wire.String(f, &c.from, textMax)
 		wire.Byte(f, &c.phase)
 		wire.Byte(f, &c.target)
-		if c.phase > abandoned || c.target > drive {
+		if c.phase > statusAbandoned || c.target > drive {
 			f.Fail(errDamaged)
 		}
 		wire.Fixed(f, c.hash[:])
@@ -107,7 +107,7 @@ func beginsWithRecord(b []byte) bool {
 func (l *lastSyncedTree) applyRecord(r baselineLogRecord) {
 	l.serial = r.serial
 	l.era = r.era
-	l.file.changes += len(r.changes) + 1
+	l.file.changeCount += len(r.changes) + 1
 	for _, c := range r.changes {
 		l.apply(c)
 	}
@@ -117,20 +117,20 @@ func (l *lastSyncedTree) applyRecord(r baselineLogRecord) {
 func readBase(file io.Reader) (*lastSyncedTree, error) {
 	b := newLastSyncedTree([2]FileInfo{}, "")
 	in := bufio.NewReader(file)
-	var next bytes.Buffer
+	var recordBuf bytes.Buffer
 	for {
-		_, err := io.CopyN(&next, in, headBytes)
+		_, err := io.CopyN(&recordBuf, in, headBytes)
 		if err == nil {
-			_, err = io.CopyN(&next, in, bodyLength(next.Bytes()))
+			_, err = io.CopyN(&recordBuf, in, bodyLength(recordBuf.Bytes()))
 		}
 		if err != nil && err != io.EOF {
 			return nil, err
 		}
-		if !beginsWithRecord(next.Bytes()) {
+		if !beginsWithRecord(recordBuf.Bytes()) {
 			break
 		}
 
-		body := next.Bytes()[headBytes:]
+		body := recordBuf.Bytes()[headBytes:]
 		r := baselineLogRecord{format: body[0]}
 		if r.format != plainFormat && r.format != versionsFormat {
 			return nil, errNewerBase
@@ -138,15 +138,15 @@ func readBase(file io.Reader) (*lastSyncedTree, error) {
 			return nil, errDamaged
 		}
 		b.applyRecord(r)
-		b.file.size += int64(next.Len())
-		next.Reset()
+		b.file.size += int64(recordBuf.Len())
+		recordBuf.Reset()
 	}
 
-	if _, err := next.ReadFrom(in); err != nil {
+	if _, err := recordBuf.ReadFrom(in); err != nil {
 		return nil, err
 	}
-	b.file.torn = next.Len() > 0
-	for rest := next.Bytes(); len(rest) > 0; rest = rest[1:] {
+	b.file.hasTornEnd = recordBuf.Len() > 0
+	for rest := recordBuf.Bytes(); len(rest) > 0; rest = rest[1:] {
 		if beginsWithRecord(rest) { // so the bad record was not the last one
 			return nil, errDamaged
 		}
@@ -161,8 +161,8 @@ func readBase(file io.Reader) (*lastSyncedTree, error) {
 // appendChanges makes changes durable, and then applies them.
 func (l *lastSyncedTree) appendChanges(t Tree, serial uint64, changes []baselinePathUpdate) error {
 	// A torn file cannot be appended to, and one that is mostly history is compacted.
-	if l.file.torn || l.file.changes > 3*l.nodes+4*batchFiles {
-		if err := l.rewrite(t); err != nil && l.file.torn { // a full disk may still have room for one record
+	if l.file.hasTornEnd || l.file.changeCount > 3*l.nodeCount+4*batchFiles {
+		if err := l.rewrite(t); err != nil && l.file.hasTornEnd { // a full disk may still have room for one record
 			return err
 		}
 	}
@@ -171,7 +171,7 @@ func (l *lastSyncedTree) appendChanges(t Tree, serial uint64, changes []baseline
 	data := r.encode()
 
 	// After a failed write the end of the file is unknown, so it counts as torn until the sync has succeeded.
-	l.file.torn = true
+	l.file.hasTornEnd = true
 	if err := t.WriteAt(basePath, data, l.file.size); err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (l *lastSyncedTree) appendChanges(t Tree, serial uint64, changes []baseline
 		return err
 	}
 
-	l.file.torn = false
+	l.file.hasTornEnd = false
 	l.file.size += int64(len(data))
 	l.applyRecord(r)
 	return nil
@@ -197,14 +197,14 @@ func (l *lastSyncedTree) rewrite(t Tree) error {
 		return err
 	}
 
-	l.file.torn = true
+	l.file.hasTornEnd = true
 	if err := t.Rename(draft, basePath, Replace); err != nil {
 		return err
 	}
 	if err := syncPaths(t, StateDir); err != nil {
 		return err
 	}
-	l.file = baselineLogFile{ino: info.Ino, size: info.Size, changes: l.nodes}
+	l.file = baselineLogFile{ino: info.Ino, size: info.Size, changeCount: l.nodeCount}
 	return nil
 }
 

@@ -21,7 +21,7 @@ func TestOnlyTheLastRecordMayBeTorn(t *testing.T) {
 		}
 		for _, torn := range []string{whole[:i], string(flipped)} {
 			b, err := readBase(strings.NewReader(torn))
-			w.require(err == nil && b.files == 1, "byte %d: %v", i, err)
+			w.require(err == nil && b.fileCount == 1, "byte %d: %v", i, err)
 		}
 	}
 }
@@ -38,7 +38,7 @@ func TestDamagedBaseUnitesBothSides(t *testing.T) {
 func TestCompactionSurvivesFaults(t *testing.T) {
 	atCalls(t, 1, longStride, faults, func(w *world) {
 		w.begin("d/f", "1", "g", "2")
-		w.a.pair.base.file.changes = 1 << 20
+		w.a.pair.base.file.changeCount = 1 << 20
 		w.a.write("g", "3")
 	}, func(w *world) {
 		w.a.cutPower(nil)
@@ -62,8 +62,8 @@ func FuzzReadBase(f *testing.F) {
 		}
 		nodes := -1
 		b.top.walk(".", func(string, *lastSyncedTreeNode) { nodes++ })
-		if nodes != b.nodes || absentNode.children != nil {
-			t.Errorf("%d nodes are counted as %d", nodes, b.nodes)
+		if nodes != b.nodeCount || absentNode.children != nil {
+			t.Errorf("%d nodes are counted as %d", nodes, b.nodeCount)
 		}
 	})
 }

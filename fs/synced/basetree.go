@@ -58,9 +58,9 @@ type baselinePathUpdate struct {
 type syncIntentStatus uint8
 
 const (
-	agreed    syncIntentStatus = iota
-	intended                   // a step is about to make the change
-	abandoned                  // there is no sign that it did
+	statusAgreed    syncIntentStatus = iota
+	statusIntended                   // a step is about to make the change
+	statusAbandoned                  // there is no sign that it did
 )
 
 // lastSyncedTree is the last state on which both sides agreed.
@@ -70,18 +70,18 @@ type lastSyncedTree struct {
 	serial  uint64
 	intents map[string]baselinePathUpdate // whose outcome is unknown
 
-	files     int
-	nodes     int
-	conflicts map[string]bool // paths that are named like conflict copies
-	closed    map[string]bool // see isPrivateOnlyLocally
-	versioned bool            // see addMissingVersions
+	fileCount          int
+	nodeCount          int
+	conflicts          map[string]bool // paths that are named like conflict copies
+	privateOnlyLocally map[string]bool // see isPrivateOnlyLocally
+	hasVersions        bool            // see addMissingVersions
 
 	file baselineLogFile
 }
 
 func newLastSyncedTree(roots [2]FileInfo, era string) *lastSyncedTree {
 	return &lastSyncedTree{top: &lastSyncedTreeNode{lastSyncedFileState: lastSyncedFileState{info: roots}}, era: era,
-		intents: map[string]baselinePathUpdate{}, conflicts: map[string]bool{}, closed: map[string]bool{}}
+		intents: map[string]baselinePathUpdate{}, conflicts: map[string]bool{}, privateOnlyLocally: map[string]bool{}}
 }
 
 func (l *lastSyncedTree) find(path string) *lastSyncedTreeNode {
@@ -95,13 +95,13 @@ func (l *lastSyncedTree) find(path string) *lastSyncedTreeNode {
 }
 
 func (l *lastSyncedTree) apply(c baselinePathUpdate) {
-	if c.phase == intended {
+	if c.phase == statusIntended {
 		l.intents[c.path] = c
 		return
 	}
 
 	delete(l.intents, c.path)
-	if c.phase == abandoned {
+	if c.phase == statusAbandoned {
 		return
 	}
 
@@ -139,10 +139,10 @@ func (l *lastSyncedTree) detach(p string) *lastSyncedTreeNode {
 // countSubtree adds a subtree to the totals, or subtracts it.
 func (l *lastSyncedTree) countSubtree(top string, n *lastSyncedTreeNode, sign int) {
 	n.walk(top, func(p string, n *lastSyncedTreeNode) {
-		l.nodes += sign
+		l.nodeCount += sign
 		l.notePrivate(p, sign > 0 && isPrivateOnlyLocally(n.info))
 		if n.kind() != Dir {
-			l.files += sign
+			l.fileCount += sign
 		}
 		if sign < 0 {
 			delete(l.conflicts, p)
@@ -152,9 +152,9 @@ func (l *lastSyncedTree) countSubtree(top string, n *lastSyncedTreeNode, sign in
 	})
 }
 
-func (l *lastSyncedTree) notePrivate(path string, closed bool) {
-	delete(l.closed, path)
-	if closed {
-		l.closed[path] = true
+func (l *lastSyncedTree) notePrivate(path string, private bool) {
+	delete(l.privateOnlyLocally, path)
+	if private {
+		l.privateOnlyLocally[path] = true
 	}
 }

@@ -21,18 +21,18 @@ func (r *syncRound) execute(plan *syncPlan) error {
 			total.add(s.copySize())
 		}
 	}
-	r.addToCount(&r.counts.Total, total)
+	r.addToCount(&r.report.Total, total)
 
 	// Documents do not wait for the videos of the same round.
-	slices.SortStableFunc(plan[copying], func(a, b planStep) int {
-		return cmp.Compare(a.copySize().Bytes/(16*largeBytes), b.copySize().Bytes/(16*largeBytes))
+	slices.SortStableFunc(plan[stageCopy], func(a, b planStep) int {
+		return cmp.Compare(a.copySize().Bytes/(16*largeFileBytes), b.copySize().Bytes/(16*largeFileBytes))
 	})
 
 	for stage, steps := range plan {
 		for len(steps) > 0 {
 			b := r.newBatch(planStage(stage), steps)
-			clear(steps[:len(b.jobs)])
-			steps = steps[len(b.jobs):]
+			clear(steps[:len(b.steps)])
+			steps = steps[len(b.steps):]
 			if err := b.finish(b.run()); err != nil {
 				r.batchBytes = max(r.batchBytes/4, batchBytesMin)
 				return err
@@ -47,7 +47,7 @@ func (r *syncRound) execute(plan *syncPlan) error {
 type stepBatch struct {
 	*syncRound
 	stage planStage
-	jobs  []*runningSyncStep
+	steps []*runningSyncStep
 	bytes int64
 }
 
@@ -55,10 +55,10 @@ type stepBatch struct {
 func (r *syncRound) newBatch(stage planStage, steps []planStep) *stepBatch {
 	b := &stepBatch{syncRound: r, stage: stage}
 	for _, s := range steps[:min(len(steps), batchFiles)] {
-		if len(b.jobs) > 0 && b.bytes+s.copySize().Bytes > r.batchBytes {
+		if len(b.steps) > 0 && b.bytes+s.copySize().Bytes > r.batchBytes {
 			break
 		}
-		b.jobs = append(b.jobs, newRunningSyncStep(r, s))
+		b.steps = append(b.steps, newRunningSyncStep(r, s))
 		b.bytes += s.copySize().Bytes
 	}
 	if !stage.isOrdered() {
@@ -70,15 +70,15 @@ func (r *syncRound) newBatch(stage planStage, steps []planStep) *stepBatch {
 // interleave lets the workers be in different directories, because the kernel changes one name of a directory at a
 // time. Git directories come first, so that their references change close together.
 func (b *stepBatch) interleave() {
-	turns := map[*runningSyncStep]int{}
-	inDir := map[*diffItem]int{}
-	for _, j := range b.jobs {
+	rankInDir := map[*runningSyncStep]int{}
+	countByDir := map[*diffItem]int{}
+	for _, j := range b.steps {
 		if !j.item.inGit {
-			inDir[j.item.parent]++
-			turns[j] = inDir[j.item.parent]
+			countByDir[j.item.parent]++
+			rankInDir[j] = countByDir[j.item.parent]
 		}
 	}
-	slices.SortStableFunc(b.jobs, func(x, y *runningSyncStep) int { return turns[x] - turns[y] })
+	slices.SortStableFunc(b.steps, func(x, y *runningSyncStep) int { return rankInDir[x] - rankInDir[y] })
 }
 
 // run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to
@@ -87,7 +87,7 @@ func (b *stepBatch) run() error {
 	b.fetchCopyVersions(local)
 	b.forEachStep((*runningSyncStep).writeDraft)
 	b.forEachStep((*runningSyncStep).checkDocument)
-	if b.stage != makingDirs {
+	if b.stage != stageMakeDirs {
 		b.awaitQuiet()
 	}
 
@@ -107,7 +107,7 @@ func (b *stepBatch) run() error {
 
 // liveSteps yields the jobs that have not failed.
 func (b *stepBatch) liveSteps(yield func(*runningSyncStep) bool) {
-	for _, j := range b.jobs {
+	for _, j := range b.steps {
 		if j.err == nil && !yield(j) {
 			return
 		}
@@ -122,8 +122,8 @@ func (b *stepBatch) forEachStep(work func(*runningSyncStep) error) {
 		workers = 1
 	}
 
-	InParallel(workers, len(b.jobs), func(i int) {
-		j := b.jobs[i]
+	InParallel(workers, len(b.steps), func(i int) {
+		j := b.steps[i]
 		j.err = cmp.Or(j.err, context.Cause(b.ctx), j.checkDependencies())
 		if j.err == nil {
 			j.err = b.stopIfOffline(work(j))
@@ -135,7 +135,7 @@ func (b *stepBatch) forEachStep(work func(*runningSyncStep) error) {
 }
 
 func (b *stepBatch) noteFailures() {
-	for _, j := range b.jobs {
+	for _, j := range b.steps {
 		j.noteFailure()
 	}
 }
@@ -173,7 +173,7 @@ func (b *stepBatch) saveChanges(changeOf func(*runningSyncStep) (c *baselinePath
 func (b *stepBatch) checkRepositories() {
 	results := map[*gitRepo]error{}
 	for j := range b.liveSteps {
-		if j.repo == nil || b.stage < copying {
+		if j.repo == nil || b.stage < stageCopy {
 			continue
 		}
 		if _, known := results[j.repo]; !known {
@@ -203,9 +203,9 @@ func (b *stepBatch) examineDisplaced() {
 func (b *stepBatch) finish(err error) error {
 	b.noteFailures()
 	var leftovers []*tempFile
-	for _, j := range b.jobs {
-		if j.draft != "" {
-			leftovers = append(leftovers, &tempFile{side: j.target, path: j.draft})
+	for _, j := range b.steps {
+		if j.draftPath != "" {
+			leftovers = append(leftovers, &tempFile{side: j.target, path: j.draftPath})
 		}
 		if j.staged != nil {
 			leftovers = append(leftovers, j.staged)
@@ -215,14 +215,14 @@ func (b *stepBatch) finish(err error) error {
 		switch {
 		case j.err == nil:
 			j.hintRemainingWork()
-		case j.op == move && delayMaxOfFile(j.err) == failureDelayMax:
-			b.unmovable[j.change.from] = true
+		case j.op == opMove && delayMaxOfFile(j.err) == failureDelayMax:
+			b.failedRenames[j.change.from] = true
 			j.hintRemainingWork()
-		case j.op == move:
-			b.stuck[j.path] = j.err
-			b.stuck[j.change.from] = j.err
+		case j.op == opMove:
+			b.stuckPaths[j.path] = j.err
+			b.stuckPaths[j.change.from] = j.err
 		case !j.item.parent.anyAbove((*diffItem).isHeld): // or else the directory is listed, and tried again as a whole
-			b.stuck[j.path] = j.err
+			b.stuckPaths[j.path] = j.err
 		}
 	}
 

@@ -27,12 +27,12 @@ func (s *diffScanner) ignores(path string) bool {
 		if !rule.match(path) {
 			continue
 		}
-		why := errCarried
+		reason := errCarried
 		if rule.Unsure {
-			why = errMaybeCarried
+			reason = errMaybeCarried
 		}
 		if s.round.mayExist(path) {
-			s.round.stuck[path] = fmt.Errorf("%w (--ignore %s)", why, rule.Given)
+			s.round.stuckPaths[path] = fmt.Errorf("%w (--ignore %s)", reason, rule.Given)
 		}
 		return true
 	}
@@ -68,12 +68,12 @@ func (r *syncRound) rulesIn(dir string) (rules ignoreRules) {
 
 // carryRules gives a directory the rules of its earlier path.
 func (r *syncRound) carryRules(from, to string, sure bool) {
-	has := r.rulesIn(to)
+	existingRules := r.rulesIn(to)
 	for _, rule := range r.rulesIn(from) {
-		if slices.ContainsFunc(has, rule.same) {
+		if slices.ContainsFunc(existingRules, rule.same) {
 			continue
 		}
-		has = append(has, rule)
+		existingRules = append(existingRules, rule)
 		if len(rule.Dir) == 0 {
 			rule.Unsure = rule.Unsure || (!sure && strings.ContainsAny(rule.Parts[0], "*?["))
 		}
@@ -101,22 +101,22 @@ func (s *diffScanner) noteMovedDir(it *diffItem, dir string) {
 		return
 	}
 	for _, side := range sides {
-		now := it.current[side]
+		current := it.current[side]
 		base := it.base.info[side]
-		if (now.Kind != Dir && base.Kind != Dir) || !s.round.roots[side].same(s.base.top.info[side]) {
+		if (current.Kind != Dir && base.Kind != Dir) || !s.round.roots[side].same(s.base.top.info[side]) {
 			continue
 		}
-		if s.origins[side] == nil {
-			s.origins[side] = s.findOrigins(side)
+		if s.dirPathsByInode[side] == nil {
+			s.dirPathsByInode[side] = s.findOrigins(side)
 		}
 
 		path := join(dir, it.name)
-		for _, from := range s.origins[side][now.Ino] {
-			if now.Kind == Dir && !now.same(base) && from != path {
+		for _, from := range s.dirPathsByInode[side][current.Ino] {
+			if current.Kind == Dir && !current.same(base) && from != path {
 				s.round.carryRules(from, path, s.round.hasNameOf(side, path, s.base.find(from)))
 			}
 		}
-		for _, info := range []FileInfo{base, now} {
+		for _, info := range []FileInfo{base, current} {
 			if info.Kind == Dir && len(s.round.rulesIn(path)) > 0 && !slices.ContainsFunc(s.round.notes.Seen,
 				func(o ignoreRuleDirLocation) bool {
 					return o.Ino == info.Ino && o.Side == side && string(o.Path) == path

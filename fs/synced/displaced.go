@@ -14,12 +14,12 @@ import (
 
 // tempFile is a draft or a staged file of this pair. One that a crash has left is treated like any other.
 type tempFile struct {
-	side  pairSide
-	path  string
-	inGit bool
-	known FileInfo // a state in which it is known to have nothing new
-	tag   string   // of its hash in that state, if it was read
-	err   error    // nil if it has nothing new; see mustBePreserved; after other errors that is unknown
+	side          pairSide
+	path          string
+	inGit         bool
+	lastKnownInfo FileInfo // a state in which it is known to have nothing new
+	hashTag       string   // of its hash in that state, if it was read
+	err           error    // nil if it has nothing new; see mustBePreserved; after other errors that is unknown
 }
 
 func (f *tempFile) mustBePreserved() bool {
@@ -65,7 +65,7 @@ func absentAsWait(err error) error {
 
 func (r *syncRound) checkUnchanged(temp *tempFile) error {
 	now, err := r.trees[temp.side].Stat(temp.path)
-	if err != nil || now.sameButRenamed(temp.known) {
+	if err != nil || now.sameButRenamed(temp.lastKnownInfo) {
 		return err
 	}
 	if !now.hasBytes() {
@@ -80,8 +80,8 @@ func (r *syncRound) checkUnchanged(temp *tempFile) error {
 	if !slices.Contains(tags, hash.tag()) {
 		return errChanged
 	}
-	temp.known = now
-	temp.tag = hash.tag()
+	temp.lastKnownInfo = now
+	temp.hashTag = hash.tag()
 	return nil
 }
 
@@ -100,7 +100,7 @@ func (r *syncRound) clearTempFiles(list []*tempFile) {
 		})
 		for _, temp := range list {
 			if temp.err != nil {
-				r.stuck[temp.path] = onSide(temp.side, temp.err)
+				r.stuckPaths[temp.path] = onSide(temp.side, temp.err)
 			}
 		}
 	}
@@ -117,7 +117,7 @@ func (r *syncRound) disposeTempFile(temp *tempFile) error {
 	case temp.err != nil:
 		return temp.err
 	case temp.side == local && tags != nil:
-		return r.keepOldVersion(temp, original, cmp.Or(temp.tag, tags[0]))
+		return r.keepOldVersion(temp, original, cmp.Or(temp.hashTag, tags[0]))
 	}
 	return r.trees[temp.side].Unlink(temp.path) // the drive has its trash
 }

@@ -21,14 +21,14 @@ const unpackedMax = 2 << 30
 func (r *syncRound) releaseOpenDocuments(top *diffItem) {
 	var q pathCheckBatch
 	for it := range top.subtree() {
-		sideErr, ok := errors.AsType[*sideError](it.held)
+		sideErr, ok := errors.AsType[*sideError](it.holdReason)
 		if !ok || !errors.Is(sideErr, ErrWriter) || it.inGit || !documentName.MatchString(it.name) {
 			continue
 		}
-		it.held = nil
-		it.open[sideErr.side] = true
+		it.holdReason = nil
+		it.openAsDocument[sideErr.side] = true
 		if other := sideErr.side.other(); it.current[other].Kind == File {
-			q.add(other, it.path(), &it.held)
+			q.add(other, it.path(), &it.holdReason)
 		}
 	}
 	q.run(r, Tree.Writers)
@@ -38,26 +38,28 @@ func (r *syncRound) releaseOpenDocuments(top *diffItem) {
 func (r *syncRound) holdDocuments(top *diffItem) {
 	for it := range top.subtree() {
 		for _, s := range sides {
-			if it.open[s] && it.held == nil && !it.sidesEqual() &&
+			if it.openAsDocument[s] && it.holdReason == nil && !it.sidesEqual() &&
 				(it.changed(s.other()) || !r.isArchive(s, it.path(), it.current[s].Size)) {
-				it.held = onSide(s, ErrWriter)
+				it.holdReason = onSide(s, ErrWriter)
 			}
 		}
 	}
 }
 
 // inUse reports whether a program works with the item itself.
-func (it *diffItem) inUse() bool { return isInUse(it.held) || it.open[local] || it.open[drive] }
+func (it *diffItem) inUse() bool {
+	return isInUse(it.holdReason) || it.openAsDocument[local] || it.openAsDocument[drive]
+}
 
 // toleratesWriter reports whether a side is an open document that the job does not change.
 func (r *runningSyncStep) toleratesWriter(s pairSide) bool {
-	return r.item.open[s] && (s != r.target || r.op == agree)
+	return r.item.openAsDocument[s] && (s != r.target || r.op == opAgree)
 }
 
 // checkDocument fails unless the draft of an open document is complete.
 func (r *runningSyncStep) checkDocument() error {
-	if s := r.source(); r.draft != "" && r.item.open[s] &&
-		!r.round.isArchive(r.target, r.draft, r.item.current[s].Size) {
+	if s := r.source(); r.draftPath != "" && r.item.openAsDocument[s] &&
+		!r.round.isArchive(r.target, r.draftPath, r.item.current[s].Size) {
 		return onSide(s, ErrWriter)
 	}
 	return nil
@@ -78,18 +80,18 @@ func isCompleteZip(ctx context.Context, file io.ReaderAt, size int64) bool {
 	if err != nil {
 		return false
 	}
-	left := int64(unpackedMax)
+	bytesLeft := int64(unpackedMax)
 	for _, f := range archive.File {
 		part, err := f.Open()
 		if err != nil || ctx.Err() != nil {
 			return false
 		}
-		n, err := io.CopyN(io.Discard, part, left)
+		n, err := io.CopyN(io.Discard, part, bytesLeft)
 		part.Close()
 		if err != io.EOF { // which follows only the right checksum
 			return false
 		}
-		left -= n
+		bytesLeft -= n
 	}
 	return len(archive.File) > 0
 }

@@ -27,10 +27,10 @@ func (r *syncRound) checkEra(t Tree) error {
 	baseEra, _, _ := strings.Cut(r.base.era, lossesMark)
 	switch {
 	case driveEra != baseEra:
-		return &PauseError{WentBack, "the drive was recovered or replaced, and may lack the latest changes", cureKeep}
+		return &PauseError{WentBack, "the drive was recovered or replaced, and may lack the latest changes", keepAdvice}
 	case t.Era() != r.base.era:
 		return &PauseError{WentBack, "the drive has given up lost data, and this folder may have the last copies",
-			cureKeep}
+			keepAdvice}
 	}
 	return nil
 }

@@ -29,15 +29,16 @@ func (l dirListing) isGitDir(s pairSide) bool {
 	return isGitDir(func(name string) FileKind { return l[s][name].Kind })
 }
 
-// gitParts are the directories of a bare repository: those of git, git-annex, git-lfs and git-svn.
-var gitParts = strings.Fields(`annex branches common hooks info lfs logs modules objects rebase-apply rebase-merge refs
+// gitSubdirs are the directories of a bare repository: those of git, git-annex, git-lfs and git-svn.
+var gitSubdirs = strings.Fields(
+	`annex branches common hooks info lfs logs modules objects rebase-apply rebase-merge refs
 	reftable remotes rr-cache sequencer svn worktrees`)
 
 // isWorkTree reports whether a directory inside a git directory has ordinary files. The name counts too, because
 // ignored files outlast the removal of their work tree.
 func (it *diffItem) isWorkTree(l dirListing) bool {
 	return l[local][gitDir].Kind == File || l[drive][gitDir].Kind == File ||
-		(it.parent.git && it.parent.name != gitDir && !slices.Contains(gitParts, it.name))
+		(it.parent.isGitDir && it.parent.name != gitDir && !slices.Contains(gitSubdirs, it.name))
 }
 
 // inInnerWorkTree reports whether a path for which inGitDir holds is known to be in such a work tree.
@@ -53,7 +54,7 @@ func (r *syncRound) inInnerWorkTree(s pairSide, name string) bool {
 // anyGitPart is anyBelow for a git directory, without the work trees inside it.
 func (it *diffItem) anyGitPart(test func(*diffItem) bool) bool {
 	return test(it) ||
-		(it.held == nil && slices.ContainsFunc(it.children, func(k *diffItem) bool {
+		(it.holdReason == nil && slices.ContainsFunc(it.children, func(k *diffItem) bool {
 			return k.inGit && k.anyGitPart(test)
 		}))
 }
@@ -83,10 +84,10 @@ func (r *gitRepo) hasPacks(s pairSide) bool {
 
 // gitDirOf returns the git directory of a work tree or a bare repository, if it has differences.
 func gitDirOf(it *diffItem) *diffItem {
-	if it.git && it.name != gitDir {
+	if it.isGitDir && it.name != gitDir {
 		return it
 	}
-	if git := it.child(gitDir); git != nil && git.git {
+	if git := it.child(gitDir); git != nil && git.isGitDir {
 		return git
 	}
 	return nil
@@ -95,12 +96,12 @@ func gitDirOf(it *diffItem) *diffItem {
 // holdRepositories holds each work tree whose git directory is in use, or is not known completely.
 func holdRepositories(top *diffItem) {
 	for it := range top.subtree() {
-		if git := gitDirOf(it); git != nil && it.held == nil {
+		if git := gitDirOf(it); git != nil && it.holdReason == nil {
 			git.anyGitPart(func(part *diffItem) bool {
 				if part.isBlocked() {
-					it.held = part.held
+					it.holdReason = part.holdReason
 				}
-				return it.held != nil
+				return it.holdReason != nil
 			})
 		}
 	}
@@ -110,15 +111,17 @@ func holdRepositories(top *diffItem) {
 func (p *planner) decideRepoConflicts(top *diffItem) error {
 	for it := range top.subtree() {
 		git := gitDirOf(it)
-		if git == nil || it.held != nil || !git.hasOwnChanges(local) || !git.hasOwnChanges(drive) {
+		if git == nil || it.holdReason != nil || !git.hasOwnChanges(local) || !git.hasOwnChanges(drive) {
 			continue
 		}
-		lacks := func(it *diffItem) bool { return it.current[local].Kind == Absent || it.current[drive].Kind == Absent }
+		absentOnOneSide := func(it *diffItem) bool {
+			return it.current[local].Kind == Absent || it.current[drive].Kind == Absent
+		}
 		switch {
-		case lacks(it): // the changed repository stays, and all of it
-			p.decided[it] = planStep{op: forget}
-		case lacks(git):
-			p.decided[git] = planStep{op: forget}
+		case absentOnOneSide(it): // the changed repository stays, and all of it
+			p.decidedSteps[it] = planStep{op: opForget}
+		case absentOnOneSide(git):
+			p.decidedSteps[git] = planStep{op: opForget}
 		case git.hasOnlyFetched(local), git.hasOnlyFetched(drive):
 		case it == top:
 			return &PauseError{RepositoryConflict,
@@ -126,7 +129,7 @@ func (p *planner) decideRepoConflicts(top *diffItem) error {
 				"move the local .git out of the folder; the drive's takes its place, and git fetch gets your " +
 					"commits from the moved one"}
 		default:
-			p.decided[it] = planStep{op: setAside}
+			p.decidedSteps[it] = planStep{op: opSetAside}
 		}
 	}
 	return nil
@@ -138,7 +141,7 @@ func (it *diffItem) hasOwnChanges(s pairSide) bool {
 }
 
 func (it *diffItem) isOwnChange(s pairSide) bool {
-	return it.held == nil && it.hasBytes() && it.changed(s) && !it.sidesEqual()
+	return it.holdReason == nil && it.hasBytes() && it.changed(s) && !it.sidesEqual()
 }
 
 // gitStage returns the stage for a copy or a removal in a git directory. No reference may ever lack its objects, and
@@ -147,18 +150,18 @@ func gitStage(op stepOp, path string) planStage {
 	object := gitObject.MatchString(path)
 	index := object && strings.HasSuffix(path, ".idx")
 	switch {
-	case op == remove && index:
-		return removingPackIndexes
-	case op == remove && object:
-		return removingObjects
-	case op == remove:
-		return removing
+	case op == opRemove && index:
+		return stageRemovePackIndexes
+	case op == opRemove && object:
+		return stageRemoveObjects
+	case op == opRemove:
+		return stageRemove
 	case index:
-		return copyingPackIndexes
+		return stageCopyPackIndexes
 	case object:
-		return copyingObjects
+		return stageCopyObjects
 	}
-	return copying
+	return stageCopy
 }
 
 // checkRepository fails if git has worked on either side since the scan.
@@ -194,7 +197,7 @@ func checkNoNewFiles(later, earlier *diffItem) error {
 		earlier = &diffItem{}
 	}
 	if later.isBlocked() {
-		return later.held
+		return later.holdReason
 	}
 	if later.hasBytes() &&
 		!(later.current[local].same(earlier.current[local]) && later.current[drive].same(earlier.current[drive])) {

@@ -43,13 +43,15 @@ func (r *syncRound) protectUnignoredFiles(top *diffItem) []baselinePathUpdate {
 
 // forgetDroppedRules forgets the dropped rules once a scan has seen all of their files.
 func (r *syncRound) forgetDroppedRules() {
-	unseen := false
+	hasUnscanned := false
 	for path, problem := range r.problems {
 		if n := r.base.find(path); len(r.notes.Dropped) > 0 && n != absentNode && mayHideChanges(problem.err) {
-			n.walk(path, func(path string, _ *lastSyncedTreeNode) { unseen = unseen || r.notes.Dropped.covers(path) })
+			n.walk(path, func(path string, _ *lastSyncedTreeNode) {
+				hasUnscanned = hasUnscanned || r.notes.Dropped.covers(path)
+			})
 		}
 	}
-	if !unseen {
+	if !hasUnscanned {
 		r.notes.Dropped = nil
 	}
 }

@@ -8,20 +8,21 @@ import (
 
 // diffItem is a path at which the two sides and the base are not all the same, or a directory above such a path.
 type diffItem struct {
-	name     string
-	parent   *diffItem
-	children []*diffItem // by name
-	base     *lastSyncedTreeNode
-	current  [2]FileInfo
-	hashes   *[2]fileHash // of the sides that were read
-	version  uint64       // of the drive's bytes, if they needed a hash
-	held     error        // the reason to leave it alone, with all below it
-	git      bool         // it is a git directory
-	inGit    bool         // it is below one
-	withheld uint16       // the rights that its old name lacks on the other side, in case its rename becomes a copy
+	name       string
+	parent     *diffItem
+	children   []*diffItem // by name
+	base       *lastSyncedTreeNode
+	current    [2]FileInfo
+	hashes     *[2]fileHash // of the sides that were read
+	version    uint64       // of the drive's bytes, if they needed a hash
+	holdReason error        // the reason to leave it alone, with all below it
+	isGitDir   bool         // it is a git directory
+	inGit      bool         // it is below one
+	// the rights that its old name lacks on the other side, in case its rename becomes a copy
+	withheldPerms uint16
 
-	open      [2]bool   // it is a document that a program has open there
-	successor *diffItem // its new name, if it may have been renamed
+	openAsDocument [2]bool   // it is a document that a program has open there
+	successor      *diffItem // its new name, if it may have been renamed
 }
 
 func (it *diffItem) path() string {
@@ -49,7 +50,7 @@ func (it *diffItem) subtree() iter.Seq[*diffItem] {
 
 // anyBelow reports whether an item of subtree passes the test.
 func (it *diffItem) anyBelow(test func(*diffItem) bool) bool {
-	return test(it) || (it.held == nil && slices.ContainsFunc(it.children, func(k *diffItem) bool {
+	return test(it) || (it.holdReason == nil && slices.ContainsFunc(it.children, func(k *diffItem) bool {
 		return k.anyBelow(test)
 	}))
 }
@@ -59,10 +60,10 @@ func (it *diffItem) anyAbove(test func(*diffItem) bool) bool {
 	return it != nil && (test(it) || it.parent.anyAbove(test))
 }
 
-func (it *diffItem) isHeld() bool { return it.held != nil }
+func (it *diffItem) isHeld() bool { return it.holdReason != nil }
 
 // isBlocked reports whether the item is held although it should travel.
-func (it *diffItem) isBlocked() bool { return it.held != nil && !isSkipped(it.held) }
+func (it *diffItem) isBlocked() bool { return it.holdReason != nil && !isSkipped(it.holdReason) }
 
 func (it *diffItem) untouchedOn(s pairSide) bool { return it.current[s].same(it.base.info[s]) }
 func (it *diffItem) hasBytes() bool {
@@ -86,10 +87,10 @@ func (it *diffItem) hash(s pairSide) fileHash {
 // needsHash reports whether only the bytes can tell if a side is equal to the base or to the other side.
 func (it *diffItem) needsHash(s pairSide) bool {
 	now := it.current[s]
-	alike := func(o FileInfo) bool {
+	mayEqual := func(o FileInfo) bool {
 		return o.Kind == now.Kind && (o.Size == now.Size || (it.inGit && it.name == gitIndex))
 	}
-	return now.hasBytes() && !it.untouchedOn(s) && (alike(it.base.info[s]) || alike(it.current[s.other()]))
+	return now.hasBytes() && !it.untouchedOn(s) && (mayEqual(it.base.info[s]) || mayEqual(it.current[s.other()]))
 }
 
 // changed reports whether a side has another kind or other bytes than the base.

@@ -10,44 +10,44 @@ import (
 
 // Many small files at once hide the round trips. Many large ones would only make a hard disk seek.
 const (
-	largeBytes  = 1 << 20
-	largeAtOnce = 4
+	largeFileBytes = 1 << 20
+	largeCopiesMax = 4
 )
 
 // runningSyncStep is a step that is being run. Its methods follow in the order in which stepBatch.run calls them.
 type runningSyncStep struct {
 	planStep
-	round    *syncRound
-	path     string
-	change   baselinePathUpdate // of the base, if the job succeeds
-	draft    string             // while that name may exist
-	staged   *tempFile
-	database bool
-	err      error
+	round      *syncRound
+	path       string
+	change     baselinePathUpdate // of the base, if the job succeeds
+	draftPath  string             // while that name may exist
+	staged     *tempFile
+	isDatabase bool
+	err        error
 }
 
 func newRunningSyncStep(r *syncRound, s planStep) *runningSyncStep {
 	j := &runningSyncStep{planStep: s, round: r, path: s.item.path()}
 	c := baselinePathUpdate{path: j.path, target: s.target}
 	switch s.op {
-	case agree:
+	case opAgree:
 		c.lastSyncedFileState = s.item.syncedState(s.source())
-	case copyFile:
+	case opCopyFile:
 		c.lastSyncedFileState = lastSyncedFileState{info: s.item.current, hash: s.item.hash(s.source())}
-	case makeDir:
+	case opMakeDir:
 		c.info[s.source()] = s.item.current[s.source()]
 		c.info[s.target] = FileInfo{Kind: Dir}
-	case setAttrs:
+	case opSetAttrs:
 		c.lastSyncedFileState = s.item.syncedState(s.source())
 		c.info[s.target] = s.item.wantedAttrs(s.target)
 		c.info[s.target].Ctime = 0 // a write at the same moment would leave no other trace
-	case move:
+	case opMove:
 		c.from = s.from.path()
 		c.lastSyncedFileState = s.from.base.lastSyncedFileState
 	}
 
 	j.change = c
-	if s.op == remove {
+	if s.op == opRemove {
 		j.err = s.item.checkSuccessor()
 	}
 	return j
@@ -67,8 +67,8 @@ func (r *runningSyncStep) noteFailure() {
 	if r.err == nil {
 		return
 	}
-	r.item.held = r.err
-	if r.item.inGit && r.op != removeDir {
+	r.item.holdReason = r.err
+	if r.item.inGit && r.op != opRemoveDir {
 		r.repo.failed = true
 	}
 }
@@ -76,23 +76,23 @@ func (r *runningSyncStep) noteFailure() {
 // writeDraft writes the draft of a copy.
 func (r *runningSyncStep) writeDraft() error {
 	source := r.item.current[r.source()]
-	if r.op == setAside || r.conflict {
+	if r.op == opSetAside || r.conflict {
 		if err := r.restrictConflictCopy(); err != nil {
 			return err
 		}
 	}
 
-	if r.op == forget || r.op == setAside {
+	if r.op == opForget || r.op == opSetAside {
 		return r.checkUnchanged() // their intents take effect at once
 	}
-	if r.op != copyFile {
+	if r.op != opCopyFile {
 		return nil
 	}
 
-	// Only largeAtOnce large files are copied at a time.
-	if source.Size >= largeBytes {
-		r.round.large <- struct{}{}
-		defer func() { <-r.round.large }()
+	// Only largeCopiesMax large files are copied at a time.
+	if source.Size >= largeFileBytes {
+		r.round.largeCopySlots <- struct{}{}
+		defer func() { <-r.round.largeCopySlots }()
 	}
 
 	if err := r.round.expectUnchanged(r.source(), r.path, source); err != nil {
@@ -106,11 +106,11 @@ func (r *runningSyncStep) writeDraft() error {
 	var writeErr error
 	readErr := r.round.trees[r.source()].Read(r.path, func(in io.Reader) error {
 		h := newHashingReader(r.round.ctx, r.path, io.LimitReader(in, source.Size+1))
-		h.progress = func(n int) { r.round.addToCount(&r.round.counts.Done, FileCount{Bytes: int64(n)}) }
-		r.draft = r.round.draftPath(r.path)
-		writeErr = r.tree().Create(r.draft, as, replaces, h)
+		h.progress = func(n int) { r.round.addToCount(&r.round.report.Done, FileCount{Bytes: int64(n)}) }
+		r.draftPath = r.round.draftPath(r.path)
+		writeErr = r.tree().Create(r.draftPath, as, replaces, h)
 		r.change.hash = h.digest()
-		r.database = strings.HasPrefix(string(h.head), sqliteMagic)
+		r.isDatabase = strings.HasPrefix(string(h.head), sqliteMagic)
 		return h.err
 	})
 	if err := cmp.Or(onSide(r.source(), readErr), onSide(r.target, writeErr)); err != nil {
@@ -118,31 +118,31 @@ func (r *runningSyncStep) writeDraft() error {
 	}
 
 	// The copy reads one byte beyond the expected size, so a source that has grown shows in the draft's size too.
-	draft, err := r.tree().Stat(r.draft)
+	draft, err := r.tree().Stat(r.draftPath)
 	if err == nil && draft.Size != source.Size {
 		return onSide(r.source(), errChanged)
 	}
 	draft.Ctime = 0
 	r.change.info[r.target] = draft
-	r.round.addToCount(&r.round.counts.Done, FileCount{Files: 1})
+	r.round.addToCount(&r.round.report.Done, FileCount{Files: 1})
 	return onSide(r.target, err)
 }
 
 // syncBefore covers the draft, and the source. If a power cut undid a change that has travelled, the old state would
 // travel after it.
 func (r *runningSyncStep) syncBefore(q *pathCheckBatch) {
-	modeOfDir := r.op == agree && r.item.current[local].Kind == Dir
+	modeOfDir := r.op == opAgree && r.item.current[local].Kind == Dir
 	r.syncOn(r.source(), q, r.item.current[r.source()].Kind == File || modeOfDir)
-	if r.op == copyFile && r.item.current[r.source()].Kind == File {
-		q.add(r.target, r.draft, &r.err)
-	} else if r.op == agree {
+	if r.op == opCopyFile && r.item.current[r.source()].Kind == File {
+		q.add(r.target, r.draftPath, &r.err)
+	} else if r.op == opAgree {
 		r.syncOn(r.target, q, r.item.current[r.target].Kind == File || modeOfDir)
 	}
 }
 
 func (r *runningSyncStep) syncOn(s pairSide, q *pathCheckBatch, withFile bool) {
 	q.add(s, r.item.dirOn(s), &r.err)
-	if r.op == move {
+	if r.op == opMove {
 		q.add(s, r.from.dirOn(s), &r.err)
 	}
 	if withFile {
@@ -152,13 +152,13 @@ func (r *runningSyncStep) syncOn(s pairSide, q *pathCheckBatch, withFile bool) {
 
 func (r *runningSyncStep) intent() (c *baselinePathUpdate, newSerial bool) {
 	switch r.op {
-	case agree:
+	case opAgree:
 		return nil, false
-	case forget, setAside: // with a base, a name that was set aside would look like a removal
+	case opForget, opSetAside: // with a base, a name that was set aside would look like a removal
 		return &r.change, false
 	}
 	c = new(r.change)
-	c.phase = intended
+	c.phase = statusIntended
 	return c, r.source() == drive
 }
 
@@ -167,7 +167,7 @@ func (r *runningSyncStep) findWriters(q *pathCheckBatch) {
 		if r.item.current[s].Kind == File && !r.toleratesWriter(s) {
 			q.add(s, r.path, &r.err)
 		}
-		if r.op == move && r.from.current[s].Kind == File {
+		if r.op == opMove && r.from.current[s].Kind == File {
 			q.add(s, r.change.from, &r.err)
 		}
 	}
@@ -181,12 +181,12 @@ func (r *runningSyncStep) checkUnchanged() error {
 				continue
 			}
 			path := it.path()
-			if r.database || (it.current[r.target].Kind == File && !it.inGit) {
+			if r.isDatabase || (it.current[r.target].Kind == File && !it.inGit) {
 				if err := r.round.checkJournals(s, path); err != nil {
 					return err
 				}
 			}
-			if r.op == copyFile && it.current[s].Kind == Absent {
+			if r.op == opCopyFile && it.current[s].Kind == Absent {
 				continue // the rename checks that
 			}
 			if err := r.round.expectUnchanged(s, path, it.current[s]); err != nil {
@@ -206,29 +206,29 @@ func (r *runningSyncStep) apply() (err error) {
 	t := r.tree()
 	want := &r.change.info[r.target]
 	switch r.op {
-	case agree, forget:
+	case opAgree, opForget:
 		return nil
-	case setAside:
+	case opSetAside:
 		return r.round.makeConflictCopyAfter(r.target, r.path, r.path, r.carryToConflictCopy)
-	case makeDir:
+	case opMakeDir:
 		as, _, argsErr := r.createArgs()
 		if argsErr != nil {
 			return argsErr
 		}
 		err = t.Create(r.path, as, "", nil)
-	case move:
+	case opMove:
 		err = t.Rename(r.change.from, r.path, NoReplace)
-	case copyFile:
+	case opCopyFile:
 		err = r.publish()
-	case setAttrs:
+	case opSetAttrs:
 		err = t.SetAttrs(r.path, want.Perm, want.Mtime)
-	case remove:
+	case opRemove:
 		err = t.Rename(r.path, r.newStagedPath(), NoReplace)
-	case removeDir:
+	case opRemoveDir:
 		err = r.removeDir()
 	}
 
-	if err == nil && r.item.inGit && r.stage() == copying {
+	if err == nil && r.item.inGit && r.stage() == stageCopy {
 		err = r.round.checkUnlocked(r.target, r.path)
 	}
 	if err == nil {
@@ -246,11 +246,11 @@ func (r *runningSyncStep) noteTarget(want *FileInfo) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case r.op == makeDir && now.Kind != Dir:
+	case r.op == opMakeDir && now.Kind != Dir:
 		return errChanged
-	case r.op == setAttrs: // the next pass hashes it again
-	case r.op == move && now.Kind == Dir && now.Perm != want.Perm: // the next pass passes the chmod on
-	case r.op == makeDir, now.sameButRenamed(*want):
+	case r.op == opSetAttrs: // the next pass hashes it again
+	case r.op == opMove && now.Kind == Dir && now.Perm != want.Perm: // the next pass passes the chmod on
+	case r.op == opMakeDir, now.sameButRenamed(*want):
 		*want = now
 	case r.item.inGit: // see checkUnlocked
 		return errChanged
@@ -266,7 +266,7 @@ func (r *runningSyncStep) newStagedPath() string {
 	var old fileHash
 	if !r.conflict { // or else the displaced file counts as unknown, and so gets a name
 		old = r.item.hash(r.target)
-		r.staged.known = r.item.current[r.target]
+		r.staged.lastKnownInfo = r.item.current[r.target]
 	}
 	r.staged.path = r.round.stagedPath(r.path, old, r.change.hash)
 	return r.staged.path
@@ -275,7 +275,7 @@ func (r *runningSyncStep) newStagedPath() string {
 // publish gives the draft its name.
 func (r *runningSyncStep) publish() error {
 	// The drive shortens a closed file if all its holders lose power before the sync.
-	if draft, err := r.tree().Stat(r.draft); err != nil || draft.Size != r.change.info[r.target].Size {
+	if draft, err := r.tree().Stat(r.draftPath); err != nil || draft.Size != r.change.info[r.target].Size {
 		return cmp.Or(err, errChanged)
 	}
 
@@ -283,11 +283,11 @@ func (r *runningSyncStep) publish() error {
 	if r.item.current[r.target].Kind != Absent {
 		name = r.newStagedPath()
 	}
-	if err := r.tree().Rename(r.draft, name, NoReplace); err != nil {
+	if err := r.tree().Rename(r.draftPath, name, NoReplace); err != nil {
 		return err
 	}
 
-	r.draft = ""
+	r.draftPath = ""
 	if r.staged == nil {
 		return nil
 	}
@@ -296,7 +296,7 @@ func (r *runningSyncStep) publish() error {
 		return err
 	}
 
-	if r.database && r.item.current[r.target].Kind == File { // the answer to the batch may be seconds old
+	if r.isDatabase && r.item.current[r.target].Kind == File { // the answer to the batch may be seconds old
 		if err := cmp.Or(r.tree().Writers([]string{r.path})[0], r.checkUnchanged()); err != nil {
 			return err
 		}
@@ -316,24 +316,24 @@ func (r *runningSyncStep) removeDir() error {
 }
 
 func (r *runningSyncStep) syncAfter(q *pathCheckBatch) {
-	if r.op != agree && r.op != forget {
-		r.syncOn(r.target, q, r.op == setAttrs)
+	if r.op != opAgree && r.op != opForget {
+		r.syncOn(r.target, q, r.op == opSetAttrs)
 	}
 }
 
 func (r *runningSyncStep) result() (c *baselinePathUpdate, newSerial bool) {
-	if r.op == forget || r.op == setAside {
+	if r.op == opForget || r.op == opSetAside {
 		return nil, false
 	}
-	return &r.change, r.target == drive || r.op == agree
+	return &r.change, r.target == drive || r.op == opAgree
 }
 
 // hintRemainingWork hints the work that the step has left to the next pass.
 func (r *runningSyncStep) hintRemainingWork() {
-	if r.op == move {
+	if r.op == opMove {
 		r.round.revisit(r.change.from)
 	}
-	if r.op == move || r.change.info != r.item.current {
+	if r.op == opMove || r.change.info != r.item.current {
 		r.round.revisit(r.path)
 	}
 }

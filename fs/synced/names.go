@@ -48,7 +48,7 @@ func (p *FolderPair) markerName() string { return StateDir + "-" + cmp.Or(p.note
 
 // draftPath returns a new name beside a file.
 func (p *FolderPair) draftPath(original string) string {
-	return join(path.Dir(original), fmt.Sprintf("%s%08x", p.markerName(), p.nonce.Add(1)))
+	return join(path.Dir(original), fmt.Sprintf("%s%08x", p.markerName(), p.tempNameCounter.Add(1)))
 }
 
 // stagedPath returns a new name beside a file, which tells the two contents that need no conflict copy.

@@ -27,7 +27,7 @@ type persistedPairState struct {
 
 	Precedence *rolledBackDriveFiles `json:"precedence,omitempty"` // until both sides are united again
 
-	stored string // the text of the file, or "" if that is unknown
+	storedText string // the text of the file, or "" if that is unknown
 }
 
 func (s *persistedPairState) text() string {
@@ -49,7 +49,7 @@ func (p *FolderPair) loadNotes(t Tree) error {
 	if n.Pair != p.opts.ID {
 		n = persistedPairState{Pair: p.opts.ID}
 	}
-	n.stored = n.text()
+	n.storedText = n.text()
 	p.notes = n
 	p.dropUnlistedCarried()
 	return nil
@@ -59,12 +59,12 @@ func (p *FolderPair) loadNotes(t Tree) error {
 func (p *FolderPair) saveNotes(t Tree) error {
 	const draft = notesPath + ".new"
 	text := p.notes.text()
-	if text == p.notes.stored {
+	if text == p.notes.storedText {
 		return nil
 	}
 
 	// After an error the text of the file is unknown, so the next call must write it again.
-	p.notes.stored = ""
+	p.notes.storedText = ""
 	err := cmp.Or(ignoreAbsent(t.Unlink(draft)),
 		t.Create(draft, FileInfo{Kind: File, Perm: 0o600, Mtime: p.opts.Now().UnixNano()}, "", strings.NewReader(text)),
 		syncPaths(t, draft))
@@ -72,7 +72,7 @@ func (p *FolderPair) saveNotes(t Tree) error {
 		err = cmp.Or(t.Rename(draft, notesPath, Replace), syncPaths(t, StateDir))
 	}
 	if err == nil {
-		p.notes.stored = text
+		p.notes.storedText = text
 	}
 	return onSide(local, err)
 }
@@ -83,7 +83,7 @@ func (r *syncRound) pruneNotes() error {
 	if !r.hasNewHints() {
 		r.endPause()
 		r.pruneCarriedRules()
-		if r.counts.StuckCount == 0 {
+		if r.report.StuckCount == 0 {
 			r.notes.Precedence = nil
 			r.notes.Uniting = false
 		}

@@ -14,7 +14,7 @@ import (
 // touched, the tag of its hash whether its bytes have changed, and the inode whether it is still the same file. The
 // names of dfs 0.5.0 have only the stamp.
 
-const keepOldFor = 7 * 24 * time.Hour
+const oldVersionRetention = 7 * 24 * time.Hour
 
 var oldName = regexp.MustCompile(`(?s)^[0-9a-f]{8}-([0-9a-f]{8})(?:-([0-9a-f]{1,16})-([0-9a-f]{12}))?\.(.+)$`)
 
@@ -27,8 +27,9 @@ func (r *syncRound) keepOldVersion(temp *tempFile, original, tag string) error {
 	if err := r.makeOldDir(dir); err != nil {
 		return err
 	}
-	prefix := fmt.Sprintf("%s/%08x-%s-%x-%s.", dir, r.nonce.Add(1), stampOf(temp.known), temp.known.Ino, tag)
-	r.oldBytes.Add(temp.known.Size)
+	prefix := fmt.Sprintf("%s/%08x-%s-%x-%s.", dir, r.tempNameCounter.Add(1), stampOf(temp.lastKnownInfo),
+		temp.lastKnownInfo.Ino, tag)
+	r.oldVersionBytes.Add(temp.lastKnownInfo.Size)
 	return r.trees[local].Rename(temp.path, appendShortened(prefix, path.Base(original)), NoReplace)
 }
 
@@ -51,26 +52,26 @@ type oldVersion struct {
 type oldVersionSweep struct {
 	*syncRound
 	OldVersionsReport
-	kept []oldVersion // the unchanged ones that have not expired
+	keptVersions []oldVersion // the unchanged ones that have not expired
 }
 
 // sweepOldVersions deletes the old versions that have expired or exceed the bound, and rescues late writes.
 func (r *syncRound) sweepOldVersions() {
 	s := oldVersionSweep{syncRound: r}
-	r.oldBytes.Store(0)
+	r.oldVersionBytes.Store(0)
 	days, err := r.trees[local].List(oldDir)
 	for _, name := range sortedKeys(days) {
 		if day, parseErr := time.Parse(time.DateOnly, name); parseErr == nil {
-			err = cmp.Or(err, s.sweepDir(name, ".", r.opts.Now().Sub(day.AddDate(0, 0, 1)) >= keepOldFor))
+			err = cmp.Or(err, s.sweepDir(name, ".", r.opts.Now().Sub(day.AddDate(0, 0, 1)) >= oldVersionRetention))
 		}
 	}
 	if err = ignoreAbsent(cmp.Or(err, s.trimToLimit())); err != nil {
-		r.stuck[oldDir] = onSide(local, err)
+		r.stuckPaths[oldDir] = onSide(local, err)
 	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.counts.Old = s.OldVersionsReport
+	r.report.Old = s.OldVersionsReport
 }
 
 // sweepDir sweeps a day's versions of originalDir.
@@ -121,14 +122,14 @@ func (s *oldVersionSweep) sweepFile(v oldVersion, expired bool) (err error) {
 	case expired:
 		_, err = s.drop(v)
 	default:
-		s.kept = append(s.kept, v)
-		s.oldBytes.Add(v.info.Size)
+		s.keptVersions = append(s.keptVersions, v)
+		s.oldVersionBytes.Add(v.info.Size)
 	}
 	return err
 }
 
 // drop deletes a version, unless it is open or has just changed.
-func (s *oldVersionSweep) drop(v oldVersion) (gone bool, err error) {
+func (s *oldVersionSweep) drop(v oldVersion) (deleted bool, err error) {
 	t := s.trees[local]
 	if v.info.Kind == File {
 		err = t.Writers([]string{v.file})[0]

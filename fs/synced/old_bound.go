@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	oldShare = 10 // the old versions may take a tenth of the space that would be free without them
+	oldVersionsDivisor = 10 // the old versions may take a tenth of the space that would be free without them
 
 	// trimmedName is an empty file in the directory of a day on which versions were dropped early.
 	trimmedName = StateDir + "-trimmed"
@@ -16,12 +16,12 @@ const (
 
 // oldVersionsLimit returns the bytes that the old versions may take, and whether they take more.
 func (r *syncRound) oldVersionsLimit() (limit int64, exceeded bool) {
-	used := r.oldBytes.Load()
+	used := r.oldVersionBytes.Load()
 	if used == 0 {
 		return 0, false
 	}
 	free, err := r.trees[local].Free()
-	limit = (free + used) / oldShare
+	limit = (free + used) / oldVersionsDivisor
 	return limit, err == nil && used > limit
 }
 
@@ -40,14 +40,14 @@ func (s *oldVersionSweep) trimToLimit() (err error) {
 	}
 
 	dropped := false
-	for _, v := range byExpendability(s.kept) {
-		if s.oldBytes.Load() <= limit/4*3 {
+	for _, v := range byExpendability(s.keptVersions) {
+		if s.oldVersionBytes.Load() <= limit/4*3 {
 			break
 		}
-		gone, dropErr := s.drop(v)
-		dropped = dropped || gone
+		deleted, dropErr := s.drop(v)
+		dropped = dropped || deleted
 		err = cmp.Or(err, dropErr)
-		s.oldBytes.Add(-v.info.Size) // one that must stay costs no other version its place
+		s.oldVersionBytes.Add(-v.info.Size) // one that must stay costs no other version its place
 	}
 	if !dropped {
 		return err
@@ -68,21 +68,21 @@ func byExpendability(versions []oldVersion) []oldVersion {
 		return cmp.Or(cmp.Compare(a.day, b.day), cmp.Compare(a.info.Ctime, b.info.Ctime))
 	})
 
-	last := map[string]int{}
+	lastIndex := map[string]int{}
 	seen := map[string]bool{}
 	for i, v := range versions {
-		last[v.original] = i
+		lastIndex[v.original] = i
 	}
 
-	var between, ends []oldVersion
+	var middleVersions, firstAndLast []oldVersion
 	for i, v := range versions {
-		if seen[v.original] && i < last[v.original] {
-			between = append(between, v)
+		if seen[v.original] && i < lastIndex[v.original] {
+			middleVersions = append(middleVersions, v)
 		} else {
-			ends = append(ends, v)
+			firstAndLast = append(firstAndLast, v)
 		}
 		seen[v.original] = true
 	}
-	slices.SortStableFunc(ends, func(a, b oldVersion) int { return cmp.Compare(b.info.Size, a.info.Size) })
-	return append(between, ends...)
+	slices.SortStableFunc(firstAndLast, func(a, b oldVersion) int { return cmp.Compare(b.info.Size, a.info.Size) })
+	return append(middleVersions, firstAndLast...)
 }

@@ -11,53 +11,54 @@ const outlineItemsMin = 20_000
 // reduceToOutline drops the files of a scanned directory that cannot stop its rename, except for one by which to know
 // it.
 func (s *diffScanner) reduceToOutline(dir *diffItem) {
-	present := local
+	presentSide := local
 	if dir.current[local].Kind == Absent {
-		present = drive
+		presentSide = drive
 	}
 
-	s.items += len(dir.children)
-	if !s.mayAbridge || s.items < s.round.outlineFrom || dir.current[present.other()].Kind != Absent || dir.git ||
+	s.itemCount += len(dir.children)
+	if !s.mayUseOutline || s.itemCount < s.round.outlineThreshold || dir.current[presentSide.other()].Kind != Absent ||
+		dir.isGitDir ||
 		dir.inGit {
 		return
 	}
 
-	matters := func(it *diffItem) bool {
-		return it.held != nil || !it.hasBytes() || (dir.base != absentNode && !it.untouchedOn(present))
+	mayBlockRename := func(it *diffItem) bool {
+		return it.holdReason != nil || !it.hasBytes() || (dir.base != absentNode && !it.untouchedOn(presentSide))
 	}
-	s.round.holdOpenFiles(&diffItem{children: slices.DeleteFunc(slices.Clone(dir.children), matters)})
+	s.round.holdOpenFiles(&diffItem{children: slices.DeleteFunc(slices.Clone(dir.children), mayBlockRename)})
 
 	var kept []*diffItem
 	sampled := false
 	for _, it := range dir.children {
-		if matters(it) || !sampled {
+		if mayBlockRename(it) || !sampled {
 			kept = append(kept, it)
-			sampled = sampled || !matters(it)
+			sampled = sampled || !mayBlockRename(it)
 		}
 	}
-	dir.children, s.abridged = kept, s.abridged || len(kept) < len(dir.children)
+	dir.children, s.usedOutline = kept, s.usedOutline || len(kept) < len(dir.children)
 }
 
 // renamesOfDirs returns the part of a plan for which an outline is enough: these renames, and their new parents.
 func (p *syncPlan) renamesOfDirs() *syncPlan {
 	var part syncPlan
 	parents := map[*diffItem]bool{}
-	for _, s := range p[moving] {
-		if s.op == move && !s.item.hasBytes() {
-			part[moving] = append(part[moving], s)
+	for _, s := range p[stageMove] {
+		if s.op == opMove && !s.item.hasBytes() {
+			part[stageMove] = append(part[stageMove], s)
 			for dir := s.item.parent; dir != nil; dir = dir.parent {
 				parents[dir] = true
 			}
 		}
 	}
-	part[makingDirs] = slices.DeleteFunc(p[makingDirs], func(s planStep) bool { return !parents[s.item] })
+	part[stageMakeDirs] = slices.DeleteFunc(p[stageMakeDirs], func(s planStep) bool { return !parents[s.item] })
 	return &part
 }
 
 // passOverOutline renames directories, and leaves all hints to the next pass, which scans in full.
 func (r *syncRound) passOverOutline(p *syncPlan, h *subtreesToRescan) error {
-	r.outlined = true
-	r.again.Store(true)
+	r.usedOutline = true
+	r.needsAnotherPass.Store(true)
 	r.mu.Lock()
 	r.hints.merge(h)
 	r.mu.Unlock()

@@ -4,34 +4,34 @@ package synced
 type stepOp uint8
 
 const (
-	agree    stepOp = iota // both sides are equal, and the base follows
-	forget                 // the base drops the subtree, so that the next pass unites it
-	makeDir                // on the target, like the following ones
-	move                   // renames planStep.from
-	copyFile               // creates or replaces a file or a symbolic link
-	setAttrs
-	remove
-	removeDir
-	setAside // the target, mostly the local side, becomes a conflict copy
+	opAgree    stepOp = iota // both sides are equal, and the base follows
+	opForget                 // the base drops the subtree, so that the next pass unites it
+	opMakeDir                // on the target, like the following ones
+	opMove                   // renames planStep.from
+	opCopyFile               // creates or replaces a file or a symbolic link
+	opSetAttrs
+	opRemove
+	opRemoveDir
+	opSetAside // the target, mostly the local side, becomes a conflict copy
 )
 
 // planStage orders steps. The steps of one stage are durable before the next stage begins.
 type planStage uint8
 
 const (
-	makingDirs planStage = iota // parents first
-	moving
-	copyingObjects
-	copyingPackIndexes
-	copying
-	removing
-	removingPackIndexes
-	removingObjects
-	removingDirs // parents last
+	stageMakeDirs planStage = iota // parents first
+	stageMove
+	stageCopyObjects
+	stageCopyPackIndexes
+	stageCopy
+	stageRemove
+	stageRemovePackIndexes
+	stageRemoveObjects
+	stageRemoveDirs // parents last
 	stageCount
 )
 
-func (s planStage) isOrdered() bool { return s == makingDirs || s == removingDirs }
+func (s planStage) isOrdered() bool { return s == stageMakeDirs || s == stageRemoveDirs }
 
 type planStep struct {
 	op       stepOp
@@ -46,23 +46,23 @@ func (s planStep) source() pairSide { return s.target.other() }
 
 func (s planStep) stage() planStage {
 	switch {
-	case s.op == makeDir, s.op == agree && !s.item.hasBytes():
-		return makingDirs
-	case s.op == move, s.op == setAside, s.op == forget:
-		return moving
-	case s.op == removeDir:
-		return removingDirs
+	case s.op == opMakeDir, s.op == opAgree && !s.item.hasBytes():
+		return stageMakeDirs
+	case s.op == opMove, s.op == opSetAside, s.op == opForget:
+		return stageMove
+	case s.op == opRemoveDir:
+		return stageRemoveDirs
 	case s.item.inGit:
 		return gitStage(s.op, s.item.path())
-	case s.op == remove:
-		return removing
+	case s.op == opRemove:
+		return stageRemove
 	}
-	return copying
+	return stageCopy
 }
 
 // copySize returns what the step has to copy.
 func (s planStep) copySize() FileCount {
-	if s.op != copyFile {
+	if s.op != opCopyFile {
 		return FileCount{}
 	}
 	return FileCount{1, s.item.current[s.source()].Size}
@@ -73,13 +73,13 @@ type syncPlan [stageCount][]planStep
 
 type planner struct {
 	syncPlan
-	decided map[*diffItem]planStep // items that get one step as a whole
-	leaving map[*diffItem]bool     // the old names of moves
+	decidedSteps map[*diffItem]planStep // items that get one step as a whole
+	moveSources  map[*diffItem]bool     // the old names of moves
 }
 
 // makePlan decides without looking at a folder or a clock. Items that must wait for others become held.
 func makePlan(top *diffItem, unmovable map[string]bool) (*syncPlan, error) {
-	p := planner{decided: map[*diffItem]planStep{}, leaving: map[*diffItem]bool{}}
+	p := planner{decidedSteps: map[*diffItem]planStep{}, moveSources: map[*diffItem]bool{}}
 	holdRepositories(top)
 	if err := p.decideRepoConflicts(top); err != nil {
 		return nil, err
@@ -91,8 +91,8 @@ func makePlan(top *diffItem, unmovable map[string]bool) (*syncPlan, error) {
 }
 
 func (p *planner) add(s planStep) {
-	if s.op == setAside && s.item.anyBelow((*diffItem).inUse) {
-		s.item.held = errInUseBelow
+	if s.op == opSetAside && s.item.anyBelow((*diffItem).inUse) {
+		s.item.holdReason = errInUseBelow
 		return
 	}
 	stage := s.stage()
@@ -100,44 +100,44 @@ func (p *planner) add(s planStep) {
 }
 
 func (p *planner) planItem(it *diffItem, repo *gitRepo) {
-	if it.held != nil || p.leaving[it] {
+	if it.holdReason != nil || p.moveSources[it] {
 		return
 	}
-	if s, is := p.decided[it]; is {
+	if s, is := p.decidedSteps[it]; is {
 		s.item = it
 		p.add(s)
 		return
 	}
 
-	if git := gitDirOf(it); git != nil && !p.leaving[git] && !p.isDecided(git) {
+	if git := gitDirOf(it); git != nil && !p.moveSources[git] && !p.isDecided(git) {
 		repo = &gitRepo{dir: git}
 	}
 	s := planStep{item: it, repo: repo}
 	s.op, s.target = p.chooseOp(it)
-	if s.op == setAside && it.current[local].hasBytes() && it.current[drive].hasBytes() {
+	if s.op == opSetAside && it.current[local].hasBytes() && it.current[drive].hasBytes() {
 		// so the name is never missing
-		s.op = copyFile
+		s.op = opCopyFile
 		s.conflict = !it.recordsRemote()
 	}
 
-	if s.op != removeDir && !it.isUntouched() {
+	if s.op != opRemoveDir && !it.isUntouched() {
 		p.add(s)
 	}
 
-	if s.op == agree || s.op == setAttrs || s.op == makeDir || s.op == removeDir {
+	if s.op == opAgree || s.op == opSetAttrs || s.op == opMakeDir || s.op == opRemoveDir {
 		for _, child := range it.children {
 			p.planItem(child, repo)
 		}
 	}
 
 	// A directory is removed after its entries, and only if none of them is held.
-	if s.op == removeDir && !it.anyBelow((*diffItem).isHeld) {
+	if s.op == opRemoveDir && !it.anyBelow((*diffItem).isHeld) {
 		p.add(s)
 	}
 }
 
 func (p *planner) isDecided(it *diffItem) bool {
-	_, is := p.decided[it]
+	_, is := p.decidedSteps[it]
 	return is
 }
 
@@ -153,17 +153,17 @@ func (p *planner) chooseOp(it *diffItem) (stepOp, pairSide) {
 	case !changedThere, changedHere && it.current[drive].Kind == Absent:
 		target = drive
 	case changedHere && it.current[local].Kind != Absent:
-		return setAside, local
+		return opSetAside, local
 	}
-	switch has, gets := it.current[target], it.current[target.other()]; {
-	case has.Kind == Dir:
-		return removeDir, target
-	case gets.hasBytes():
-		return copyFile, target
-	case has.Kind == Absent:
-		return makeDir, target
+	switch targetInfo, sourceInfo := it.current[target], it.current[target.other()]; {
+	case targetInfo.Kind == Dir:
+		return opRemoveDir, target
+	case sourceInfo.hasBytes():
+		return opCopyFile, target
+	case targetInfo.Kind == Absent:
+		return opMakeDir, target
 	}
-	return remove, target
+	return opRemove, target
 }
 
 // hasChanges reports whether a side has changed the item, or has anything below it that must stay.
@@ -191,9 +191,9 @@ func chooseAttrs(it *diffItem) (stepOp, pairSide) {
 	}
 	now := it.current[target]
 	if now.Kind != File || now.Foreign || weight(target.other()) == 0 || it.wantedAttrs(target) == now {
-		return agree, target
+		return opAgree, target
 	}
-	return setAttrs, target
+	return opSetAttrs, target
 }
 
 // wantedAttrs returns the target's file with the attributes of the other side.

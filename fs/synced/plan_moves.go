@@ -12,32 +12,32 @@ type sideIno struct {
 
 // findMoves decides on the renames of one side at whose two names the other side has done nothing.
 func (p *planner) findMoves(top *diffItem, unmovable map[string]bool) {
-	gone := map[sideIno]*diffItem{}
-	p.visitOneSided(top, func(it *diffItem, lacking pairSide) {
+	vanishedByInode := map[sideIno]*diffItem{}
+	p.visitOneSided(top, func(it *diffItem, lackingSide pairSide) {
 		if it.base != absentNode {
-			gone[sideIno{lacking, it.base.info[lacking].Ino}] = it
+			vanishedByInode[sideIno{lackingSide, it.base.info[lackingSide].Ino}] = it
 		}
 	})
 
 	var dirs, files []planStep
 	p.visitOneSided(top, func(it *diffItem, target pairSide) {
 		source := target.other()
-		from := gone[sideIno{source, it.current[source].Ino}]
+		from := vanishedByInode[sideIno{source, it.current[source].Ino}]
 		if from == nil || it.base != absentNode {
 			return
 		}
 		if !isSameEntry(it, from.base, source) { // it may have been renamed and edited
-			was := from.current
-			was[source] = from.base.info[source]
-			it.withheld = permsDeniedOnlyOn(target, was)
+			previous := from.current
+			previous[source] = from.base.info[source]
+			it.withheldPerms = permsDeniedOnlyOn(target, previous)
 			return
 		}
 
-		it.withheld = 0o077 &^ from.current[target].Perm
+		it.withheldPerms = 0o077 &^ from.current[target].Perm
 		if unmovable[from.path()] {
 			return
 		}
-		if s := (planStep{op: move, target: target, item: it, from: from}); it.hasBytes() {
+		if s := (planStep{op: opMove, target: target, item: it, from: from}); it.hasBytes() {
 			files = append(files, s)
 		} else {
 			dirs = append(dirs, s)
@@ -48,7 +48,7 @@ func (p *planner) findMoves(top *diffItem, unmovable map[string]bool) {
 	for _, s := range append(dirs, files...) {
 		p.considerMove(s)
 	}
-	findSuccessors(top, gone)
+	findSuccessors(top, vanishedByInode)
 }
 
 // visitOneSided visits the items that only one side has. A git directory moves only as a whole.
@@ -61,7 +61,7 @@ func (p *planner) visitOneSided(it *diffItem, visit func(it *diffItem, lacking p
 			visit(it, s)
 		}
 	}
-	if it.held == nil && !it.git && !it.hasBytes() {
+	if it.holdReason == nil && !it.isGitDir && !it.hasBytes() {
 		for _, child := range it.children {
 			p.visitOneSided(child, visit)
 		}
@@ -79,36 +79,37 @@ func isSameEntry(it *diffItem, n *lastSyncedTreeNode, s pairSide) bool {
 
 // considerMove accepts a move, leaves it to a later pass, or drops it. The moves of one pass do not overlap.
 func (p *planner) considerMove(s planStep) {
-	moves := func(it *diffItem) bool { return p.leaving[it] || p.decided[it].op == move }
-	taken := func(it *diffItem) bool { return moves(it) || it.held == errWaitsForOther }
+	isMoving := func(it *diffItem) bool { return p.moveSources[it] || p.decidedSteps[it].op == opMove }
+	isMovingOrWaiting := func(it *diffItem) bool { return isMoving(it) || it.holdReason == errWaitsForOther }
 	maybeWriter := cmp.Or(s.from.maybeWriterError(), s.item.maybeWriterError())
 	switch {
-	case p.leaving[s.from]: // a further hard link
-	case s.from.anyBelow(func(it *diffItem) bool { return p.decided[it].op == move }): // each would wait for the other
-	case maybeWriter != nil, isInUse(s.from.held), isInUse(s.item.held),
-		s.from.anyAbove(taken), s.item.anyAbove(taken), s.from.anyBelow(moves):
+	case p.moveSources[s.from]: // a further hard link
+	case s.from.anyBelow(func(it *diffItem) bool { return p.decidedSteps[it].op == opMove }):
+		// each would wait for the other
+	case maybeWriter != nil, isInUse(s.from.holdReason), isInUse(s.item.holdReason),
+		s.from.anyAbove(isMovingOrWaiting), s.item.anyAbove(isMovingOrWaiting), s.from.anyBelow(isMoving):
 		for _, end := range []*diffItem{s.from, s.item} {
-			if end.held == nil && !end.anyAbove(taken) {
-				end.held = cmp.Or(maybeWriter, errWaitsForOther)
+			if end.holdReason == nil && !end.anyAbove(isMovingOrWaiting) {
+				end.holdReason = cmp.Or(maybeWriter, errWaitsForOther)
 			}
 		}
 	case s.item.anyBelow((*diffItem).isBlocked), s.from.anyBelow(func(it *diffItem) bool {
-		return it.held != nil || it.changed(s.target)
+		return it.holdReason != nil || it.changed(s.target)
 	}):
 	default:
-		p.decided[s.item] = s
-		p.leaving[s.from] = true
+		p.decidedSteps[s.item] = s
+		p.moveSources[s.from] = true
 	}
 }
 
 // holdStrandedMoves holds the old name of each move that has got no step, because a directory above its new name must
 // wait. Otherwise only the next whole scan would look at the old name again.
 func (p *planner) holdStrandedMoves() {
-	for _, s := range p.syncPlan[moving] {
-		delete(p.leaving, s.from)
+	for _, s := range p.syncPlan[stageMove] {
+		delete(p.moveSources, s.from)
 	}
-	for from := range p.leaving {
-		from.held = errWaitsForOther
+	for from := range p.moveSources {
+		from.holdReason = errWaitsForOther
 	}
 }
 
@@ -116,8 +117,8 @@ func (p *planner) holdStrandedMoves() {
 // for that.
 func (it *diffItem) maybeWriterError() error {
 	for it := range it.subtree() {
-		if isMaybeWriter(it.held) {
-			return it.held
+		if isMaybeWriter(it.holdReason) {
+			return it.holdReason
 		}
 	}
 	return nil

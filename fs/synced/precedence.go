@@ -19,10 +19,10 @@ type rolledBackDriveFiles struct {
 
 // driveRollback has the facts that tell the drive's old files from its new ones.
 type driveRollback struct {
-	complete   bool  // the drive has all that the base knows
-	synced     int64 // the drive's latest ctime in the base
-	began, end int64 // of a restore, or 0. Unlike a recovery, it gives old files new ctimes
-	keptMtimes bool  // in that restore
+	hasAllOfBase             bool  // the drive has all that the base knows
+	lastSyncedCtime          int64 // the drive's latest ctime in the base
+	restoreStart, restoreEnd int64 // of a restore, or 0. Unlike a recovery, it gives old files new ctimes
+	keptMtimes               bool  // in that restore
 }
 
 // findPrecedence gets a scan of everything, and the serial number of the marker. The local folder must be the one that
@@ -33,9 +33,9 @@ func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*rolledBackDri
 		return nil, err
 	}
 
-	rollback := driveRollback{complete: serial >= r.base.serial}
+	rollback := driveRollback{hasAllOfBase: serial >= r.base.serial}
 	r.base.top.walk(".", func(_ string, n *lastSyncedTreeNode) {
-		rollback.synced = max(rollback.synced, n.info[drive].Ctime)
+		rollback.lastSyncedCtime = max(rollback.lastSyncedCtime, n.info[drive].Ctime)
 	})
 	var files []*diffItem
 	for it := range top.subtree() {
@@ -43,11 +43,11 @@ func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*rolledBackDri
 			files = append(files, it)
 		}
 	}
-	if marker.Ctime > rollback.synced {
+	if marker.Ctime > rollback.lastSyncedCtime {
 		rollback.noteRestore(marker, files)
 	}
 
-	p := &rolledBackDriveFiles{Until: rollback.synced}
+	p := &rolledBackDriveFiles{Until: rollback.lastSyncedCtime}
 	for _, it := range files {
 		p.Until = max(p.Until, it.current[drive].Ctime)
 		if rollback.isNew(it.current[drive], it.base.info[drive]) {
@@ -60,31 +60,31 @@ func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*rolledBackDri
 
 // noteRestore takes the row of ctimes that follows the marker's for the time of the restore.
 func (b *driveRollback) noteRestore(marker FileInfo, files []*diffItem) {
-	b.began = marker.Ctime
-	b.end = marker.Ctime
-	b.keptMtimes = marker.Mtime <= b.synced
+	b.restoreStart = marker.Ctime
+	b.restoreEnd = marker.Ctime
+	b.keptMtimes = marker.Mtime <= b.lastSyncedCtime
 	slices.SortFunc(files, func(x, y *diffItem) int {
 		return cmp.Compare(x.current[drive].Ctime, y.current[drive].Ctime)
 	})
 	for _, it := range files {
-		if ctime := it.current[drive].Ctime; ctime <= b.end+restoreGap {
-			b.end = max(b.end, ctime)
+		if ctime := it.current[drive].Ctime; ctime <= b.restoreEnd+restoreGap {
+			b.restoreEnd = max(b.restoreEnd, ctime)
 		}
 	}
 }
 
 // isNew reports whether a file of the drive was written after the state that the base has of its path.
-func (b *driveRollback) isNew(now, was FileInfo) bool {
+func (b *driveRollback) isNew(current, base FileInfo) bool {
 	switch {
-	case now.Size == was.Size && now.Mtime == was.Mtime:
+	case current.Size == base.Size && current.Mtime == base.Mtime:
 		return false
-	case b.complete:
+	case b.hasAllOfBase:
 		return true
-	case b.began == 0:
-		return now.Ctime > cmp.Or(was.Ctime, b.synced)
+	case b.restoreStart == 0:
+		return current.Ctime > cmp.Or(base.Ctime, b.lastSyncedCtime)
 	}
-	stampedSince := b.began < now.Mtime && now.Mtime <= now.Ctime
-	return now.Ctime > b.end || (b.keptMtimes && stampedSince)
+	stampedSince := b.restoreStart < current.Mtime && current.Mtime <= current.Ctime
+	return current.Ctime > b.restoreEnd || (b.keptMtimes && stampedSince)
 }
 
 // keepsName reports whether the drive's side of an item keeps its name.
@@ -96,21 +96,21 @@ func (f *rolledBackDriveFiles) keepsName(it *diffItem) bool {
 
 // apply turns the conflicts of a plan around, so that the drive's versions become the conflict copies.
 func (f *rolledBackDriveFiles) apply(plan *syncPlan) {
-	for i, s := range plan[copying] {
+	for i, s := range plan[stageCopy] {
 		if s.conflict && s.item.base == absentNode && !f.keepsName(s.item) {
-			plan[copying][i].target = drive
-			s.item.withheld |= 0o077 &^ s.item.current[drive].Perm
+			plan[stageCopy][i].target = drive
+			s.item.withheldPerms |= 0o077 &^ s.item.current[drive].Perm
 		}
 	}
-	stays := func(it *diffItem) bool {
+	mustKeepName := func(it *diffItem) bool {
 		return f.keepsName(it) || it.isBlocked() || permsDeniedOnlyOn(drive, it.current) != 0
 	}
-	exposed := func(it *diffItem) bool { return permsDeniedOnlyOn(local, it.current) != 0 }
-	for i, s := range plan[moving] {
-		if s.op == setAside && s.item.base == absentNode && !s.item.anyBelow(stays) {
-			plan[moving][i].target = drive
-			if s.item.anyBelow(exposed) {
-				s.item.withheld = 0o077 // from the whole conflict copy
+	isPrivateLocally := func(it *diffItem) bool { return permsDeniedOnlyOn(local, it.current) != 0 }
+	for i, s := range plan[stageMove] {
+		if s.op == opSetAside && s.item.base == absentNode && !s.item.anyBelow(mustKeepName) {
+			plan[stageMove][i].target = drive
+			if s.item.anyBelow(isPrivateLocally) {
+				s.item.withheldPerms = 0o077 // from the whole conflict copy
 			}
 		}
 	}

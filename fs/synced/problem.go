@@ -134,17 +134,19 @@ func delayMaxOfRound(err error) time.Duration {
 
 // syncProblem is the reason why a path or a round is stuck.
 type syncProblem struct {
-	err             error
-	since, retry    time.Time
-	delay, delayMax time.Duration
+	err                 error
+	stuckSince, retryAt time.Time
+	delay, delayMax     time.Duration
 }
 
-func (p syncProblem) isDue(now time.Time) bool { return p.delay != untilHinted && !now.Before(p.retry) }
+func (p syncProblem) isDue(now time.Time) bool {
+	return p.delay != untilHinted && !now.Before(p.retryAt)
+}
 
 // afterFailure returns the problem after a further failure. Tries that hints have caused do not lengthen the delay.
 func (p syncProblem) afterFailure(err error, now time.Time, delayMax time.Duration) syncProblem {
 	if p.err == nil {
-		p.since = now
+		p.stuckSince = now
 	}
 	if p.delayMax != delayMax { // it has another cause now
 		p.delayMax = delayMax
@@ -155,11 +157,11 @@ func (p syncProblem) afterFailure(err error, now time.Time, delayMax time.Durati
 	}
 	p.err = err
 	p.delay = min(max(p.delay, firstRetry), delayMax)
-	p.retry = now.Add(p.delay)
+	p.retryAt = now.Add(p.delay)
 	return p
 }
 
 func (p syncProblem) describe(path string) StuckPath {
-	return StuckPath{Path: path, Reason: p.err.Error(), Since: p.since, Skipped: isSkipped(p.err),
+	return StuckPath{Path: path, Reason: p.err.Error(), Since: p.stuckSince, Skipped: isSkipped(p.err),
 		Cure: cmp.Or(adviceFor(p.err), "it is tried again; if it stays, check the disk and dfsctl status")}
 }

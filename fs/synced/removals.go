@@ -18,22 +18,22 @@ var errWithheld = newReason("it was removed or emptied on one side", "decide wit
 
 // massDeletionDetector counts removals that follow each other closely. New files make up for removed ones.
 type massDeletionDetector struct {
-	files       int // when it began
-	gone        map[string]bool
-	lost, added int
-	last        time.Time
-	growing     bool // so the last pass has put its removals off
+	filesAtStart          int // when it began
+	removedPaths          map[string]bool
+	lostCount, addedCount int
+	lastRemovalAt         time.Time
+	isGrowing             bool // so the last pass has put its removals off
 }
 
 // losesFile reports whether a step removes or empties a file.
 func (s planStep) losesFile() bool {
-	return s.op == remove ||
-		(s.op == copyFile && !s.conflict && s.item.current[s.source()].Size == 0 && s.item.current[s.target].Size > 0)
+	return s.op == opRemove ||
+		(s.op == opCopyFile && !s.conflict && s.item.current[s.source()].Size == 0 && s.item.current[s.target].Size > 0)
 }
 
 // guardRemovals takes the removals out of a plan while more keep coming, and during a pause.
 func (r *syncRound) guardRemovals(plan *syncPlan) {
-	streak := &r.streak
+	streak := &r.deletionDetector
 	now := r.opts.Now()
 	if r.mayRemove {
 		*streak = massDeletionDetector{}
@@ -41,38 +41,38 @@ func (r *syncRound) guardRemovals(plan *syncPlan) {
 		return
 	}
 
-	if !streak.growing && now.Sub(streak.last) > streakGap {
-		*streak = massDeletionDetector{files: r.base.files, gone: map[string]bool{}}
+	if !streak.isGrowing && now.Sub(streak.lastRemovalAt) > streakGap {
+		*streak = massDeletionDetector{filesAtStart: r.base.fileCount, removedPaths: map[string]bool{}}
 	}
 
-	lost := 0
-	before := len(streak.gone) - streak.added
+	lostInPass := 0
+	netRemovedBefore := len(streak.removedPaths) - streak.addedCount
 	for _, steps := range plan {
 		for _, s := range steps {
-			if s.op == copyFile && s.item.base == absentNode {
-				streak.added++
+			if s.op == opCopyFile && s.item.base == absentNode {
+				streak.addedCount++
 			} else if s.losesFile() {
-				if !(s.op == remove && s.item.inGit && s.repo.hasPacks(s.source())) {
-					lost++
-					if !streak.gone[s.item.path()] {
-						streak.lost++
+				if !(s.op == opRemove && s.item.inGit && s.repo.hasPacks(s.source())) {
+					lostInPass++
+					if !streak.removedPaths[s.item.path()] {
+						streak.lostCount++
 					}
 				}
-				streak.gone[s.item.path()] = true
-				streak.last = now
+				streak.removedPaths[s.item.path()] = true
+				streak.lastRemovalAt = now
 			}
 		}
 	}
 	isMajority := func(lost, files int) bool { return files >= guardedFilesMin && 2*lost > files }
-	r.notes.Paused = r.notes.Paused || isMajority(lost, r.base.files) ||
-		(lost > 0 && isMajority(streak.lost-streak.added, streak.files))
+	r.notes.Paused = r.notes.Paused || isMajority(lostInPass, r.base.fileCount) ||
+		(lostInPass > 0 && isMajority(streak.lostCount-streak.addedCount, streak.filesAtStart))
 
 		// While removals keep coming, they are put off, because together they may still turn out to be a majority.
-	more := len(streak.gone) - streak.added - before
-	streak.growing = !r.notes.Paused && streak.files >= guardedFilesMin && more > 0 &&
-		(streak.growing || more >= guardedFilesMin || r.hasNewHints())
+	newRemovals := len(streak.removedPaths) - streak.addedCount - netRemovedBefore
+	streak.isGrowing = !r.notes.Paused && streak.filesAtStart >= guardedFilesMin && newRemovals > 0 &&
+		(streak.isGrowing || newRemovals >= guardedFilesMin || r.hasNewHints())
 
-	if streak.growing || r.notes.Paused {
+	if streak.isGrowing || r.notes.Paused {
 		r.withholdRemovals(plan)
 	}
 }
@@ -80,26 +80,27 @@ func (r *syncRound) guardRemovals(plan *syncPlan) {
 // withholdRemovals drops the steps that take files, and the removals of directories. A git directory waits as a whole
 // or not at all, because a reference that stayed would hide its packed successor.
 func (r *syncRound) withholdRemovals(plan *syncPlan) {
-	waits := map[*gitRepo]bool{}
+	repoMustWait := map[*gitRepo]bool{}
 	anyWithheld := false
 	for _, steps := range plan {
 		for _, s := range steps {
-			if _, known := waits[s.repo]; s.losesFile() && s.item.inGit && !known {
-				waits[s.repo] = r.streak.growing || s.repo.hasLostEssentialFiles()
+			if _, known := repoMustWait[s.repo]; s.losesFile() && s.item.inGit && !known {
+				repoMustWait[s.repo] = r.deletionDetector.isGrowing || s.repo.hasLostEssentialFiles()
 			}
-			anyWithheld = anyWithheld || (s.losesFile() && (!s.item.inGit || waits[s.repo]))
+			anyWithheld = anyWithheld || (s.losesFile() && (!s.item.inGit || repoMustWait[s.repo]))
 		}
 	}
 
 	for stage := range plan {
 		plan[stage] = slices.DeleteFunc(plan[stage], func(s planStep) bool {
 			switch {
-			case s.item.inGit && !waits[s.repo], !s.item.inGit && !s.losesFile() && !(s.op == removeDir && anyWithheld):
+			case s.item.inGit && !repoMustWait[s.repo],
+				!s.item.inGit && !s.losesFile() && !(s.op == opRemoveDir && anyWithheld):
 				return false
-			case r.streak.growing:
+			case r.deletionDetector.isGrowing:
 				r.revisit(s.item.path())
 			case s.losesFile():
-				r.stuck[s.item.path()] = errWithheld
+				r.stuckPaths[s.item.path()] = errWithheld
 			}
 			return true
 		})
@@ -131,7 +132,7 @@ func (p *FolderPair) pauseForRemovals() error {
 	}
 	return &PauseError{TooManyRemovals,
 		fmt.Sprintf("%d of %d files were removed or emptied on one side; other changes still travel", withheld,
-			p.counts.Files),
+			p.report.Files),
 		"dfsctl sync resume DIR --delete does the same on the other side; --keep brings them back"}
 }
 
@@ -142,13 +143,13 @@ func (r *syncRound) endPause() {
 	}
 	for path, problem := range r.problems {
 		if errors.Is(problem.err, errWithheld) ||
-			(!r.kept && !isSkipped(problem.err) && r.base.find(path) != absentNode) {
-			r.kept = false
+			(!r.userChoseKeep && !isSkipped(problem.err) && r.base.find(path) != absentNode) {
+			r.userChoseKeep = false
 			return
 		}
 	}
 	r.notes.Paused = false
-	r.kept = false
-	r.streak = massDeletionDetector{}
+	r.userChoseKeep = false
+	r.deletionDetector = massDeletionDetector{}
 	r.revisit(".") // for the directories that have waited
 }

@@ -115,21 +115,21 @@ func (p *FolderPair) addToCount(sum *FileCount, more FileCount) {
 func (p *FolderPair) Report() PairReport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r := p.counts
+	r := p.report
 	r.Stuck = slices.Clone(r.Stuck)
 	r.Conflicts = slices.Clone(r.Conflicts)
 	r.PrivateFiles = slices.Clone(r.PrivateFiles)
 
-	switch pause, paused := errors.AsType[*PauseError](cmp.Or(p.failure.err, p.pause)); {
+	switch pause, paused := errors.AsType[*PauseError](cmp.Or(p.roundFailure.err, p.removalsPause)); {
 	case paused:
 		r.State = Paused
 		r.Cause = pause.Cause
 		r.Reason = pause.Reason
 		r.Cure = pause.Cure
-	case p.failure.err != nil:
+	case p.roundFailure.err != nil:
 		r.State = Offline
-		r.Reason = p.failure.err.Error()
-		r.Cure = adviceFor(p.failure.err)
+		r.Reason = p.roundFailure.err.Error()
+		r.Cure = adviceFor(p.roundFailure.err)
 	case p.running || !p.hints.isEmpty():
 		r.State = Copying
 	case r.StuckCount > 0:
@@ -152,11 +152,11 @@ func (p *FolderPair) updateStuckList() {
 	}
 
 	slices.SortFunc(unsent, func(a, b string) int {
-		return cmp.Or(p.problems[a].since.Compare(p.problems[b].since), cmp.Compare(a, b))
+		return cmp.Or(p.problems[a].stuckSince.Compare(p.problems[b].stuckSince), cmp.Compare(a, b))
 	})
-	p.counts.Stuck = nil
-	p.counts.StuckCount = len(unsent)
+	p.report.Stuck = nil
+	p.report.StuckCount = len(unsent)
 	for _, path := range append(unsent, others...)[:min(len(p.problems), listedMax)] {
-		p.counts.Stuck = append(p.counts.Stuck, p.problems[path].describe(path))
+		p.report.Stuck = append(p.report.Stuck, p.problems[path].describe(path))
 	}
 }

@@ -23,8 +23,8 @@ func (p *FolderPair) AllowRemovals() error {
 func (p *FolderPair) Keep(ctx context.Context) error {
 	err := p.withTrees(ctx, (*syncRound).keepBothSides)
 	if err == nil {
-		p.kept = p.notes.Paused
-		p.streak = massDeletionDetector{}
+		p.userChoseKeep = p.notes.Paused
+		p.deletionDetector = massDeletionDetector{}
 		p.afterDecision()
 	}
 	return err
@@ -35,7 +35,7 @@ func (p *FolderPair) afterDecision() {
 	p.clearRoundFailure()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.pause = nil
+	p.removalsPause = nil
 }
 
 func (r *syncRound) keepBothSides() error {
@@ -55,7 +55,7 @@ func (r *syncRound) keepBothSides() error {
 		return err
 	}
 	top := r.newDiffScanner(r.base).scan(nil)
-	if err := errors.Join(top.held, context.Cause(r.ctx), r.saveNotes(r.trees[local])); err != nil {
+	if err := errors.Join(top.holdReason, context.Cause(r.ctx), r.saveNotes(r.trees[local])); err != nil {
 		return err
 	}
 	return r.saveInBatches(protectRemovedFiles(top, func(string) bool { return true }, true))
@@ -78,23 +78,23 @@ func mayHideChanges(err error) bool {
 // protectRemovedFiles returns the changes of the base after which the chosen files that one side has removed look new
 // on the other. With refill, a file that one side has emptied looks as if the other had filled it.
 func protectRemovedFiles(it *diffItem, chosen func(path string) bool, refill bool) (changes []baselinePathUpdate) {
-	if it.base == absentNode || mayHideChanges(it.held) {
+	if it.base == absentNode || mayHideChanges(it.holdReason) {
 		return nil
 	}
 	for _, s := range sides {
-		now := it.current[s]
+		current := it.current[s]
 		other := it.current[s.other()]
 		switch {
 		case !chosen(it.path()):
-		case refill && now.Kind == Absent && it.needsModesOn(s):
+		case refill && current.Kind == Absent && it.needsModesOn(s):
 			if other.Kind == File { // it looks edited, which wins over the removal
 				edited := lastSyncedFileState{info: it.base.info}
 				edited.info[s.other()].Ctime = 0
 				return []baselinePathUpdate{{path: it.path(), lastSyncedFileState: edited}}
 			}
-		case now.Kind == Absent, (now.Kind == Dir) != (it.base.kind() == Dir):
+		case current.Kind == Absent, (current.Kind == Dir) != (it.base.kind() == Dir):
 			return []baselinePathUpdate{{path: it.path()}}
-		case refill && now.Kind == File && now.Size == 0 && it.base.info[s].Size > 0 && other.Size > 0:
+		case refill && current.Kind == File && current.Size == 0 && it.base.info[s].Size > 0 && other.Size > 0:
 			empty := lastSyncedFileState{info: it.base.info, hash: sha256.Sum256(nil)}
 			empty.info[local].Size = 0
 			empty.info[drive].Size = 0
@@ -102,7 +102,7 @@ func protectRemovedFiles(it *diffItem, chosen func(path string) bool, refill boo
 		}
 	}
 
-	if it.git && !(&gitRepo{dir: it}).hasLostEssentialFiles() {
+	if it.isGitDir && !(&gitRepo{dir: it}).hasLostEssentialFiles() {
 		return nil
 	}
 	for _, child := range it.children {
@@ -115,10 +115,10 @@ func protectRemovedFiles(it *diffItem, chosen func(path string) bool, refill boo
 // it was. A directory returns with its entries.
 func (it *diffItem) needsModesOn(s pairSide) bool {
 	kind := it.current[s.other()].Kind
-	if kind != it.base.kind() || mayHideChanges(it.held) || it.git || it.inGit || kind == Symlink {
+	if kind != it.base.kind() || mayHideChanges(it.holdReason) || it.isGitDir || it.inGit || kind == Symlink {
 		return false
 	}
-	returns := func(kid *diffItem) bool { return kid.held == nil && kid.current[s.other()].Kind != Absent }
+	returns := func(kid *diffItem) bool { return kid.holdReason == nil && kid.current[s.other()].Kind != Absent }
 	return (permsDeniedOnlyOn(s, it.base.info) != 0 && (kind == File || slices.ContainsFunc(it.children, returns))) ||
 		slices.ContainsFunc(it.children, func(kid *diffItem) bool { return kid.needsModesOn(s) })
 }
@@ -131,8 +131,8 @@ func (r *syncRound) resetPair() error {
 		return err
 	}
 
-	original := r.base != nil && r.roots[local].same(r.base.top.info[local]) && serial <= r.base.serial+1
-	copied := err == nil && !original
+	isOriginal := r.base != nil && r.roots[local].same(r.base.top.info[local]) && serial <= r.base.serial+1
+	isCopy := err == nil && !isOriginal
 	if err := ensureExists(r.trees[local], StateDir, FileInfo{Kind: Dir, Perm: 0o700}); err != nil {
 		return err
 	}
@@ -147,14 +147,14 @@ func (r *syncRound) resetPair() error {
 	s := r.newDiffScanner(r.base)
 	top := s.scan(nil) // it also notes the directories that have carried patterns away
 	r.notes.Precedence = nil
-	if original {
+	if isOriginal {
 		r.notes.Precedence, err = r.findPrecedence(top, serial)
 		if err != nil {
 			return err
 		}
 	}
 
-	if copied {
+	if isCopy {
 		r.clearTempFiles(s.leftovers)
 		r.notes.ID = NewID()
 	}

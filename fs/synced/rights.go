@@ -46,7 +46,7 @@ func (it *diffItem) permAfterExecChange(target pairSide) uint16 {
 func (r *syncRound) propagateModes(top *diffItem) {
 	var items []*diffItem
 	for it := range top.subtree() {
-		if it.held == nil && it.current[local].Kind == it.current[drive].Kind &&
+		if it.holdReason == nil && it.current[local].Kind == it.current[drive].Kind &&
 			(it.modeChanged(local) || it.modeChanged(drive)) {
 			items = append(items, it)
 		}
@@ -54,8 +54,8 @@ func (r *syncRound) propagateModes(top *diffItem) {
 
 	InParallel(r.opts.Workers, len(items), func(i int) {
 		for _, target := range sides {
-			if it := items[i]; it.held == nil && !it.current[target].Foreign {
-				it.held = r.stopIfOffline(r.propagateMode(it, target))
+			if it := items[i]; it.holdReason == nil && !it.current[target].Foreign {
+				it.holdReason = r.stopIfOffline(r.propagateMode(it, target))
 			}
 		}
 	})
@@ -114,11 +114,11 @@ func (r *syncRound) setMode(it *diffItem, target pairSide, want FileInfo) error 
 }
 
 func (r *syncRound) inSharedFolder(name string) (bool, error) {
-	r.shared.Do(func() { r.shared.dirs, r.shared.err = r.trees[drive].SharedFolders() })
-	for name != "." && !slices.Contains(r.shared.dirs, name) {
+	r.sharedFolders.Do(func() { r.sharedFolders.dirs, r.sharedFolders.err = r.trees[drive].SharedFolders() })
+	for name != "." && !slices.Contains(r.sharedFolders.dirs, name) {
 		name = path.Dir(name)
 	}
-	return slices.Contains(r.shared.dirs, name), onSide(drive, r.shared.err)
+	return slices.Contains(r.sharedFolders.dirs, name), onSide(drive, r.sharedFolders.err)
 }
 
 // blockedBits returns the bits of the users whom a directory between the top folder and the item keeps out on a side.
@@ -147,7 +147,7 @@ func (r *runningSyncStep) createArgs() (as FileInfo, replaces string, err error)
 		as.Perm &= it.current[r.target].Perm | 0o700
 	}
 
-	as.Perm &^= it.blockedBits(r.source())&^it.blockedBits(r.target) | it.withheld | permsDeniedOnlyOn(r.target,
+	as.Perm &^= it.blockedBits(r.source())&^it.blockedBits(r.target) | it.withheldPerms | permsDeniedOnlyOn(r.target,
 		it.base.info)
 	if as.Kind == Symlink || as.private() {
 		return as, "", nil
@@ -200,7 +200,7 @@ func (r *runningSyncStep) restrictOldVersion() error {
 		return onSide(local, err)
 	}
 	want.Perm &^= permsDeniedOnlyOn(local, it.current) | (it.blockedBits(local) &^ it.blockedBits(drive)) |
-		it.withheld |
+		it.withheldPerms |
 		denied
 	if want == it.current[drive] {
 		return nil
@@ -224,7 +224,7 @@ func isPrivateOnlyLocally(info [2]FileInfo) bool {
 
 // listPrivatePaths returns the paths for PairReport.ClosedHere and PairReport.PrivateFiles.
 func (l *lastSyncedTree) listPrivatePaths() (dirs, files []string) {
-	for _, name := range sortedKeys(l.closed) {
+	for _, name := range sortedKeys(l.privateOnlyLocally) {
 		if l.find(name).kind() == Dir {
 			dirs = append(dirs, name)
 		} else if len(files) < listedMax && !l.isBelowPrivateDir(name) {

@@ -13,19 +13,19 @@ import (
 
 // This file ensures that a round works on the same two folders as the last one, and that neither went back in time.
 
-const cureKeep = "dfsctl sync resume DIR --keep unites both sides, and removes nothing"
+const keepAdvice = "dfsctl sync resume DIR --keep unites both sides, and removes nothing"
 
 // withTrees opens both sides for the time of work.
 func (p *FolderPair) withTrees(ctx context.Context, work func(*syncRound) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	r := &syncRound{FolderPair: p, ctx: ctx, stop: stop, stuck: map[string]error{},
-		large: make(chan struct{}, largeAtOnce)}
+	r := &syncRound{FolderPair: p, ctx: ctx, stop: stop, stuckPaths: map[string]error{},
+		largeCopySlots: make(chan struct{}, largeCopiesMax)}
 	for s, open := range [...]TreeOpener{p.opts.Local, p.opts.Drive} {
 		t, err := open(ctx)
 		if isAbsent(err) {
 			return &PauseError{RootMissing, fmt.Sprintf("the folder %v is missing", pairSide(s)),
-				"bring it back, or create an empty one; then " + cureKeep}
+				"bring it back, or create an empty one; then " + keepAdvice}
 		}
 		if err != nil {
 			return err
@@ -43,7 +43,7 @@ func (p *FolderPair) withTrees(ctx context.Context, work func(*syncRound) error)
 func rootReplacedError(s pairSide) error {
 	return &PauseError{RootReplaced, fmt.Sprintf("the folder %v was replaced or emptied, or its disk is not mounted",
 		s),
-		"bring it back; or else " + cureKeep}
+		"bring it back; or else " + keepAdvice}
 }
 
 // loadBase reads the base, unless it is in memory and its file is unchanged.
@@ -55,7 +55,8 @@ func (r *syncRound) loadBase() error {
 		return cmp.Or(r.loadNotes(t), rootReplacedError(local))
 	}
 
-	if b := r.base; err != nil || (b != nil && b.file.ino == info.Ino && (b.file.torn || b.file.size == info.Size)) {
+	if b := r.base; err != nil ||
+		(b != nil && b.file.ino == info.Ino && (b.file.hasTornEnd || b.file.size == info.Size)) {
 		return err
 	}
 
@@ -109,9 +110,9 @@ func (r *syncRound) checkSerial() error {
 	case err != nil || serial == r.base.serial:
 		return err
 	case serial < r.base.serial:
-		return &PauseError{WentBack, "the folder on the drive went back to an earlier state", cureKeep}
+		return &PauseError{WentBack, "the folder on the drive went back to an earlier state", keepAdvice}
 	case serial > r.base.serial+1:
-		return &PauseError{WentBack, "the folder on this machine went back to an earlier state", cureKeep}
+		return &PauseError{WentBack, "the folder on this machine went back to an earlier state", keepAdvice}
 	}
 
 	// A save was interrupted. Its number must not be used for a later state of the drive.

@@ -13,16 +13,16 @@ import (
 // syncRound is a pair whose sides are open.
 type syncRound struct {
 	*FolderPair
-	ctx   context.Context
-	stop  context.CancelCauseFunc
-	trees [2]Tree
-	roots [2]FileInfo
-	large chan struct{} // has a value for each large file that is being copied
+	ctx            context.Context
+	stop           context.CancelCauseFunc
+	trees          [2]Tree
+	roots          [2]FileInfo
+	largeCopySlots chan struct{} // has a value for each large file that is being copied
 
-	stuck map[string]error // the problems of this pass, by path
-	again atomic.Bool      // this pass leaves work to another one
+	stuckPaths       map[string]error // the problems of this pass, by path
+	needsAnotherPass atomic.Bool      // this pass leaves work to another one
 
-	shared struct { // see inSharedFolder
+	sharedFolders struct { // see inSharedFolder
 		sync.Once
 		dirs []string
 		err  error
@@ -32,7 +32,7 @@ type syncRound struct {
 
 	quietAt time.Time // see awaitQuiet
 
-	outlineOnly, outlined bool // this pass works on an outline; some pass has done so
+	outlineOnly, usedOutline bool // this pass works on an outline; some pass has done so
 }
 
 func (r *syncRound) run() error {
@@ -49,21 +49,21 @@ func (r *syncRound) run() error {
 		return err
 	}
 
-	defer clear(r.unmovable)
+	defer clear(r.failedRenames)
 	for range passesMax {
 		unsettled, err := r.settleIntents()
 		if err != nil {
 			return err
 		}
 
-		r.again.Store(false)
+		r.needsAnotherPass.Store(false)
 		hints := r.takeHints()
 		err = r.runPass(hints, unsettled)
 		r.endPass(hints, err)
 		if err != nil {
 			return err
 		}
-		if !r.again.Load() {
+		if !r.needsAnotherPass.Load() {
 			return r.pruneNotes()
 		}
 	}
@@ -84,7 +84,7 @@ func (r *syncRound) revisit(path string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.hints.add(path)
-	r.again.Store(true)
+	r.needsAnotherPass.Store(true)
 }
 
 // runPass scans the hinted paths, plans, and runs the steps.
@@ -94,8 +94,8 @@ func (r *syncRound) runPass(hints *subtreesToRescan, unsettled map[string]error)
 	}
 
 	scanner := r.newDiffScanner(r.base)
-	scanner.unsettled = unsettled
-	scanner.mayAbridge = !r.outlined && r.base.files >= r.outlineFrom && len(r.notes.Dropped) == 0
+	scanner.unsettledPaths = unsettled
+	scanner.mayUseOutline = !r.usedOutline && r.base.fileCount >= r.outlineThreshold && len(r.notes.Dropped) == 0
 	top := scanner.scan(hints)
 	if err := r.saveNotes(r.trees[local]); err != nil {
 		return err
@@ -110,14 +110,14 @@ func (r *syncRound) runPass(hints *subtreesToRescan, unsettled map[string]error)
 		return r.saveInBatches(spared)
 	}
 
-	scanned := r.opts.Now()
-	r.outlineOnly = scanner.abridged
+	scannedAt := r.opts.Now()
+	r.outlineOnly = scanner.usedOutline
 	r.clearTempFiles(scanner.leftovers)
 	r.holdOpenFiles(top)
 	r.releaseOpenDocuments(top)
 	holdRepositories(top)
-	if top.anyBelow(func(it *diffItem) bool { return it.held == nil && !it.isUntouched() }) {
-		r.quietAt = scanned.Add(quietTime)
+	if top.anyBelow(func(it *diffItem) bool { return it.holdReason == nil && !it.isUntouched() }) {
+		r.quietAt = scannedAt.Add(quietTime)
 		if r.mayDraftEarly(top) {
 			r.opts.Sleep(r.ctx, stampTime)
 		} else {
@@ -127,7 +127,7 @@ func (r *syncRound) runPass(hints *subtreesToRescan, unsettled map[string]error)
 
 	r.propagateModes(top)
 	plan, err := r.hashAndPlan(top)
-	if err == nil && scanner.abridged {
+	if err == nil && scanner.usedOutline {
 		return r.passOverOutline(plan, hints)
 	}
 	if err == nil {
@@ -157,7 +157,7 @@ func (r *syncRound) awaitQuiet() {
 // mayDraftEarly reports whether this is a first copy that only adds names. Its drafts are written during the quiet
 // time, unless a file system counts whole seconds, and so could hide a further write.
 func (r *syncRound) mayDraftEarly(top *diffItem) bool {
-	return r.base.files == 0 && !top.anyBelow(func(it *diffItem) bool {
+	return r.base.fileCount == 0 && !top.anyBelow(func(it *diffItem) bool {
 		return it != top &&
 			(it.base != absentNode || (it.current[local].Kind != Absent && it.current[drive].Kind != Absent) ||
 				(it.current[local].Ctime+it.current[drive].Ctime)%int64(time.Second) == 0)
@@ -168,21 +168,21 @@ func (r *syncRound) mayDraftEarly(top *diffItem) bool {
 func (r *syncRound) endPass(hints *subtreesToRescan, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	defer clear(r.stuck)
+	defer clear(r.stuckPaths)
 	if err != nil {
 		r.hints.merge(hints)
-		for path := range r.stuck {
+		for path := range r.stuckPaths {
 			r.hints.add(path)
 		}
 		return
 	}
 
 	for path := range r.problems {
-		if r.stuck[path] == nil && hints.covers(path) && !r.outlineOnly {
+		if r.stuckPaths[path] == nil && hints.covers(path) && !r.outlineOnly {
 			delete(r.problems, path)
 		}
 	}
-	for path, err := range r.stuck {
+	for path, err := range r.stuckPaths {
 		r.problems[path] = r.problems[path].afterFailure(err, r.opts.Now(), delayMaxOfFile(err))
 	}
 	r.updateStuckList()
@@ -192,14 +192,14 @@ func (r *syncRound) holdOpenFiles(top *diffItem) {
 	for _, s := range sides {
 		var files []*diffItem
 		for it := range top.subtree() {
-			if it.held == nil && it.current[s].Kind == File {
+			if it.holdReason == nil && it.current[s].Kind == File {
 				files = append(files, it)
 			}
 		}
 		var q pathCheckBatch
 		for batch := range slices.Chunk(files, batchFiles) {
 			for _, it := range batch {
-				q.add(s, it.path(), &it.held)
+				q.add(s, it.path(), &it.holdReason)
 			}
 			q.run(r, Tree.Writers)
 		}
@@ -210,22 +210,22 @@ func (r *syncRound) holdOpenFiles(top *diffItem) {
 func (r *syncRound) hashAndPlan(top *diffItem) (*syncPlan, error) {
 	var files []*diffItem
 	for it := range top.subtree() {
-		if it.held == nil && (it.needsHash(local) || it.needsHash(drive)) {
+		if it.holdReason == nil && (it.needsHash(local) || it.needsHash(drive)) {
 			files = append(files, it)
 		}
 	}
 
 	r.findVersions(files)
-	InParallel(r.opts.Workers, len(files), func(i int) { files[i].held = r.stopIfOffline(r.hashItem(files[i])) })
+	InParallel(r.opts.Workers, len(files), func(i int) { files[i].holdReason = r.stopIfOffline(r.hashItem(files[i])) })
 	r.holdDocuments(top)
 	if err := context.Cause(r.ctx); err != nil {
 		return nil, err
 	}
 
-	plan, err := makePlan(top, r.unmovable)
+	plan, err := makePlan(top, r.failedRenames)
 	for it := range top.subtree() {
-		if it.held != nil {
-			r.stuck[it.path()] = it.held
+		if it.holdReason != nil {
+			r.stuckPaths[it.path()] = it.holdReason
 		}
 	}
 	return plan, err
@@ -251,7 +251,7 @@ func (r *syncRound) hashItem(it *diffItem) error {
 
 // releaseItems lets the memory of each item go with its step. Git directories stay for checkRepository.
 func releaseItems(it *diffItem) {
-	if !it.git {
+	if !it.isGitDir {
 		for _, child := range it.children {
 			releaseItems(child)
 		}
@@ -266,17 +266,17 @@ func (r *syncRound) preview(b *lastSyncedTree) (result SyncPreview, err error) {
 		return result, err
 	}
 
-	result.Ignored = r.countMatches(scanner.ignored)
+	result.Ignored = r.countMatches(scanner.ignoredPaths)
 	for _, s := range slices.Concat(plan[:]...) {
-		if (s.op == copyFile || s.op == setAside) && r.notes.Dropped.covers(s.item.path()) {
+		if (s.op == opCopyFile || s.op == opSetAside) && r.notes.Dropped.covers(s.item.path()) {
 			result.Unignored = append(result.Unignored, s.item.path())
 		}
 		switch {
-		case s.op == setAside, s.conflict:
+		case s.op == opSetAside, s.conflict:
 			result.Conflicts = append(result.Conflicts, s.item.path())
-		case s.op == copyFile && s.target == drive:
+		case s.op == opCopyFile && s.target == drive:
 			result.Upload.add(s.copySize())
-		case s.op == copyFile:
+		case s.op == opCopyFile:
 			result.Download.add(s.copySize())
 		case s.item.hasBytes():
 			result.Equal++
@@ -285,8 +285,9 @@ func (r *syncRound) preview(b *lastSyncedTree) (result SyncPreview, err error) {
 		}
 	}
 
-	for _, path := range sortedKeys(r.stuck) {
-		result.Stuck = append(result.Stuck, syncProblem{err: r.stuck[path], since: r.opts.Now()}.describe(path))
+	for _, path := range sortedKeys(r.stuckPaths) {
+		result.Stuck = append(result.Stuck,
+			syncProblem{err: r.stuckPaths[path], stuckSince: r.opts.Now()}.describe(path))
 	}
 	return result, nil
 }
@@ -313,8 +314,8 @@ func (r *syncRound) expectUnchanged(s pairSide, path string, was FileInfo) error
 // for its own failure.
 func (r *syncRound) stopIfOffline(err error) error {
 	if err != nil && r.ctx.Err() == nil && adviceFor(err) == "" {
-		if t, offline := r.opts.Drive(r.ctx); offline != nil {
-			r.stop(offline)
+		if t, offlineErr := r.opts.Drive(r.ctx); offlineErr != nil {
+			r.stop(offlineErr)
 		} else {
 			t.Close()
 		}

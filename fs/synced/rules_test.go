@@ -315,7 +315,7 @@ func TestOldVersionsStayForSevenDays(t *testing.T) {
 		w.a.find(oldDir).walk(".", func(_ string, n *inode) { got += n.data })
 		w.require(string(slices.Sorted(slices.Values([]byte(got)))) == want, "it keeps %q, not %q", got, want)
 	}
-	keeps(keepOldFor-time.Hour, "123")
+	keeps(oldVersionRetention-time.Hour, "123")
 	w.a.writeTo(late, "", "6")
 	keeps(26*time.Hour, "")
 	w.expect(long, "4", "late", "5", "late.conflict-1", "6")
@@ -449,11 +449,11 @@ func TestRenameOfALargeFolderNeedsFewItems(t *testing.T) {
 	w.b.move("d", "e")
 	w.must(w.b.pair.withTrees(t.Context(), func(r *syncRound) error {
 		s := r.newDiffScanner(r.base)
-		s.mayAbridge = true
+		s.mayUseOutline = true
 		top := s.scan(nil)
 		p, err := makePlan(top, nil)
 		items := len(slices.Collect(top.subtree()))
-		w.require(items == 5 && len(p.renamesOfDirs()[moving]) == 1, "%d items, and the plan %v", items, p)
+		w.require(items == 5 && len(p.renamesOfDirs()[stageMove]) == 1, "%d items, and the plan %v", items, p)
 		return err
 	}))
 }

@@ -10,15 +10,15 @@ import (
 
 // diffScanner compares both sides with a base. It keeps only the differences in memory, and changes nothing.
 type diffScanner struct {
-	round     *syncRound
-	base      *lastSyncedTree
-	unsettled map[string]error // paths with an intent whose outcome could not be found out
-	leftovers []*tempFile
-	ignored   []string
-	origins   [2]map[uint64][]string // see findOrigins
+	round           *syncRound
+	base            *lastSyncedTree
+	unsettledPaths  map[string]error // paths with an intent whose outcome could not be found out
+	leftovers       []*tempFile
+	ignoredPaths    []string
+	dirPathsByInode [2]map[uint64][]string // see findOrigins
 
-	items                int // see outline.go
-	mayAbridge, abridged bool
+	itemCount                  int // see outline.go
+	mayUseOutline, usedOutline bool
 }
 
 func (r *syncRound) newDiffScanner(b *lastSyncedTree) *diffScanner {
@@ -28,7 +28,7 @@ func (r *syncRound) newDiffScanner(b *lastSyncedTree) *diffScanner {
 // scan returns the item of the top folder. It widens the hints to all that it has looked at.
 func (s *diffScanner) scan(hints *subtreesToRescan) *diffItem {
 	top := &diffItem{name: ".", base: s.base.top, current: s.round.roots}
-	top.held = s.scanDir(top, ".", hints)
+	top.holdReason = s.scanDir(top, ".", hints)
 	return top
 }
 
@@ -47,25 +47,27 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, hints *subtreesToResca
 	}
 
 	dir.inGit = dir.inGit && !dir.isWorkTree(list)
-	dir.git = dir.git || (!dir.inGit && (list.isGitDir(local) || list.isGitDir(drive)))
-	held := map[string]error{}
-	names = slices.DeleteFunc(names, func(name string) bool { return !s.isSyncedName(dir, path, name, list, held) })
-	names = slices.AppendSeq(names, maps.Keys(held))
+	dir.isGitDir = dir.isGitDir || (!dir.inGit && (list.isGitDir(local) || list.isGitDir(drive)))
+	holdReasons := map[string]error{}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !s.isSyncedName(dir, path, name, list, holdReasons)
+	})
+	names = slices.AppendSeq(names, maps.Keys(holdReasons))
 	slices.Sort(names)
 
 	for _, name := range slices.Compact(names) {
-		it := &diffItem{name: name, parent: dir, base: dir.base.child(name), held: held[name],
-			inGit:   dir.git || dir.inGit,
+		it := &diffItem{name: name, parent: dir, base: dir.base.child(name), holdReason: holdReasons[name],
+			inGit:   dir.isGitDir || dir.inGit,
 			current: [2]FileInfo{list[local][name], list[drive][name]}}
 		s.noteMovedDir(it, path)
-		if it.held == nil && (it.current[local].Kind == Dir || it.current[drive].Kind == Dir) {
-			it.held = s.scanDir(it, join(path, name), hints.child(name))
+		if it.holdReason == nil && (it.current[local].Kind == Dir || it.current[drive].Kind == Dir) {
+			it.holdReason = s.scanDir(it, join(path, name), hints.child(name))
 		} else {
 			hints.child(name).markAll()
 		}
 
 		// Only differences stay in memory, with the directories above them.
-		if it.held != nil || len(it.children) > 0 || !it.isUntouched() {
+		if it.holdReason != nil || len(it.children) > 0 || !it.isUntouched() {
 			dir.children = append(dir.children, it)
 		}
 	}
@@ -75,11 +77,12 @@ func (s *diffScanner) scanDir(dir *diffItem, path string, hints *subtreesToResca
 
 // widenHints adds the paths without which the hinted ones cannot be judged.
 func (s *diffScanner) widenHints(dir *diffItem, path string, hints *subtreesToRescan) {
-	dir.git = !dir.inGit && (dir.name == gitDir || dir.base.isGitDir())
+	dir.isGitDir = !dir.inGit && (dir.name == gitDir || dir.base.isGitDir())
 	if hints.coversAll() {
 		return
 	}
-	if _, stuck := s.round.problems[path]; stuck || dir.git || !dir.isUntouched() || hints.children[gitHead] != nil {
+	if _, stuck := s.round.problems[path]; stuck || dir.isGitDir || !dir.isUntouched() ||
+		hints.children[gitHead] != nil {
 		hints.markAll()
 		return
 	}
@@ -125,9 +128,11 @@ func (s *diffScanner) list(
 
 // isSyncedName completes the listing for a name, and reports whether the name is one that is synced. It enters the
 // names that must be left alone for now in held.
-func (s *diffScanner) isSyncedName(dir *diffItem, dirPath, name string, list dirListing, held map[string]error) bool {
+func (s *diffScanner) isSyncedName(
+	dir *diffItem, dirPath, name string, list dirListing, holdReasons map[string]error,
+) bool {
 	path := join(dirPath, name)
-	inGit := dir.git || dir.inGit
+	inGit := dir.isGitDir || dir.inGit
 	if strings.HasPrefix(name, StateDir) {
 		for _, side := range sides {
 			if list[side][name].Kind != Absent && s.round.ownsTempFile(name) {
@@ -140,16 +145,16 @@ func (s *diffScanner) isSyncedName(dir *diffItem, dirPath, name string, list dir
 	database, suffix := cutSidecar(name)
 	ignored := !inGit && s.ignores(path)
 	if ignored {
-		s.ignored = append(s.ignored, path)
+		s.ignoredPaths = append(s.ignoredPaths, path)
 	}
 	if ignored && suffix == "" { // an ignored journal still holds its database
 		return false
 	}
 
-	if err := s.unsettled[path]; err != nil {
-		held[name] = err
+	if err := s.unsettledPaths[path]; err != nil {
+		holdReasons[name] = err
 	}
-	travels := !ignored
+	isSynced := !ignored
 	for _, side := range sides {
 		info := list[side][name]
 		err := error(nil)
@@ -162,22 +167,22 @@ func (s *diffScanner) isSyncedName(dir *diffItem, dirPath, name string, list dir
 			if err == nil {
 				state, err = s.round.classifySidecar(side, path, info)
 			}
-			travels = travels && state == noSidecar
+			isSynced = isSynced && state == noSidecar
 			if (err != nil || state == hotSidecar) && !s.ignores(join(dirPath, database)) {
-				held[database] = cmp.Or(err, onSide(side, errJournal))
+				holdReasons[database] = cmp.Or(err, onSide(side, errJournal))
 			}
 		}
 
 		switch {
 		case err != nil:
-			held[name] = s.round.stopIfOffline(err)
+			holdReasons[name] = s.round.stopIfOffline(err)
 		case info.Kind == Special:
-			held[name] = onSide(side, errSpecial)
+			holdReasons[name] = onSide(side, errSpecial)
 		case info.Kind == Mount:
-			held[name] = onSide(side, errMount)
+			holdReasons[name] = onSide(side, errMount)
 		case info.Kind == File && inGit && strings.HasSuffix(name, ".lock"):
-			held[name] = onSide(side, gitLockedError(path))
+			holdReasons[name] = onSide(side, gitLockedError(path))
 		}
 	}
-	return travels
+	return isSynced
 }

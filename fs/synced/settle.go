@@ -13,9 +13,9 @@ func (r *syncRound) settleIntents() (unsettled map[string]error, err error) {
 	for i, name := range paths {
 		c := r.base.intents[name]
 		happened, err := r.hasHappened(&c)
-		c.phase = abandoned
+		c.phase = statusAbandoned
 		if happened && err == nil {
-			c.phase = agreed
+			c.phase = statusAgreed
 			err = r.syncChange(c, &q, &errs[i])
 		}
 		changes[i] = c
@@ -33,11 +33,11 @@ func (r *syncRound) settleIntents() (unsettled map[string]error, err error) {
 		}
 		if errs[i] == nil {
 			settled = append(settled, c)
-			anyAgreed = anyAgreed || c.phase == agreed
+			anyAgreed = anyAgreed || c.phase == statusAgreed
 		}
 		for _, name := range c.paths() {
 			unsettled[name] = errs[i]
-			if errs[i] != nil || c.phase == agreed {
+			if errs[i] != nil || c.phase == statusAgreed {
 				r.revisit(name)
 			}
 		}

@@ -19,7 +19,7 @@ func findSuccessors(it *diffItem, gone map[sideIno]*diffItem) {
 			from.linkSuccessor(it)
 		}
 	}
-	if !it.git {
+	if !it.isGitDir {
 		for _, kid := range it.children {
 			findSuccessors(kid, gone)
 		}
@@ -32,8 +32,8 @@ func (it *diffItem) linkSuccessor(successor *diffItem) {
 		return
 	}
 	it.successor = successor
-	if err := it.checkSuccessor(); err != nil && (it.held == nil || it.held == errWaitsForOther) {
-		it.held = err
+	if err := it.checkSuccessor(); err != nil && (it.holdReason == nil || it.holdReason == errWaitsForOther) {
+		it.holdReason = err
 	}
 	for _, kid := range it.children {
 		if next := successor.child(kid.name); next != nil {
@@ -46,7 +46,7 @@ func (it *diffItem) linkSuccessor(successor *diffItem) {
 // full disk may need the removal first.
 func (it *diffItem) checkSuccessor() error {
 	if it.successor.anyAbove(func(it *diffItem) bool {
-		return isInUse(it.held) || isRace(it.held) || isMaybeWriter(it.held)
+		return isInUse(it.holdReason) || isRace(it.holdReason) || isMaybeWriter(it.holdReason)
 	}) {
 		return removalAwaitsCopyError(it.successor.path())
 	}

@@ -47,27 +47,27 @@ type Options struct {
 // FolderPair is a synced folder. Hint, Ignores, Due and Report may be called at any time, the other methods one at a
 // time. Only one process may use a pair.
 type FolderPair struct {
-	opts        Options
-	ignore      ignoreRules
-	nonce       atomic.Uint32
-	oldBytes    atomic.Int64    // of the old versions that may be dropped
-	base        *lastSyncedTree // nil until it is loaded
-	unmovable   map[string]bool // paths whose rename has failed, and which are copied instead
-	mayRemove   bool            // see AllowRemovals
-	kept        bool            // Keep has answered the pause in the notes
-	streak      massDeletionDetector
-	notes       persistedPairState // loaded with the base
-	batchBytes  int64
-	outlineFrom int
+	opts             Options
+	ignore           ignoreRules
+	tempNameCounter  atomic.Uint32
+	oldVersionBytes  atomic.Int64    // of the old versions that may be dropped
+	base             *lastSyncedTree // nil until it is loaded
+	failedRenames    map[string]bool // paths whose rename has failed, and which are copied instead
+	mayRemove        bool            // see AllowRemovals
+	userChoseKeep    bool            // Keep has answered the pause in the notes
+	deletionDetector massDeletionDetector
+	notes            persistedPairState // loaded with the base
+	batchBytes       int64
+	outlineThreshold int
 
-	mu       sync.Mutex
-	hints    *subtreesToRescan
-	problems map[string]syncProblem // by path; only a round changes it
-	running  bool
-	failure  syncProblem // of the last round as a whole
-	pause    error       // for removals, during which rounds go on
-	nextScan time.Time
-	counts   PairReport // without the state and its reason
+	mu            sync.Mutex
+	hints         *subtreesToRescan
+	problems      map[string]syncProblem // by path; only a round changes it
+	running       bool
+	roundFailure  syncProblem // of the last round as a whole
+	removalsPause error       // for removals, during which rounds go on
+	nextScan      time.Time
+	report        PairReport // without the state and its reason
 }
 
 // New returns a pair whose first round scans everything. It touches no folder.
@@ -88,12 +88,12 @@ func New(opts Options) (*FolderPair, error) {
 	}
 
 	opts.Workers = cmp.Or(opts.Workers, 16)
-	p := &FolderPair{opts: opts, ignore: ignore, batchBytes: batchBytesMax, outlineFrom: outlineItemsMin,
-		hints:     &subtreesToRescan{all: true},
-		unmovable: map[string]bool{}, problems: map[string]syncProblem{}}
+	p := &FolderPair{opts: opts, ignore: ignore, batchBytes: batchBytesMax, outlineThreshold: outlineItemsMin,
+		hints:         &subtreesToRescan{all: true},
+		failedRenames: map[string]bool{}, problems: map[string]syncProblem{}}
 	p.notes.Pair = opts.ID
-	p.notes.stored = p.notes.text()
-	p.nonce.Store(uint32(opts.Now().UnixMicro()))
+	p.notes.storedText = p.notes.text()
+	p.tempNameCounter.Store(uint32(opts.Now().UnixMicro()))
 	return p, nil
 }
 
@@ -130,8 +130,8 @@ func (p *FolderPair) Due() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.failure.err != nil:
-		return p.failure.retry
+	case p.roundFailure.err != nil:
+		return p.roundFailure.retryAt
 	case !p.hints.isEmpty():
 		return p.opts.Now()
 	}
@@ -139,7 +139,7 @@ func (p *FolderPair) Due() time.Time {
 	due := p.nextScan
 	for _, problem := range p.problems {
 		if problem.isDue(due) {
-			due = problem.retry
+			due = problem.retryAt
 		}
 	}
 	return due
@@ -171,10 +171,10 @@ func (p *FolderPair) beginRound() bool {
 		}
 	}
 
-	p.running = !p.hints.isEmpty() || p.failure.err != nil
+	p.running = !p.hints.isEmpty() || p.roundFailure.err != nil
 	if p.running {
-		p.counts.Done = FileCount{}
-		p.counts.Total = FileCount{}
+		p.report.Done = FileCount{}
+		p.report.Total = FileCount{}
 	}
 	return p.running
 }
@@ -189,26 +189,26 @@ func (p *FolderPair) endRound(err error) {
 	defer p.mu.Unlock()
 	p.running = false
 	if err != nil {
-		p.failure = p.failure.afterFailure(err, p.opts.Now(), delayMaxOfRound(err))
+		p.roundFailure = p.roundFailure.afterFailure(err, p.opts.Now(), delayMaxOfRound(err))
 	}
 	if p.base != nil {
-		p.counts.Files = p.base.files
-		p.counts.Conflicts = sortedKeys(p.base.conflicts)
-		p.counts.ClosedHere, p.counts.PrivateFiles = p.base.listPrivatePaths()
+		p.report.Files = p.base.fileCount
+		p.report.Conflicts = sortedKeys(p.base.conflicts)
+		p.report.ClosedHere, p.report.PrivateFiles = p.base.listPrivatePaths()
 	}
-	p.pause = p.pauseForRemovals()
+	p.removalsPause = p.pauseForRemovals()
 }
 
 // clearRoundFailure ends the state of being offline or paused. That time does not count for the age of stuck files.
 func (p *FolderPair) clearRoundFailure() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.failure.err == nil {
+	if p.roundFailure.err == nil {
 		return
 	}
-	p.failure = syncProblem{}
+	p.roundFailure = syncProblem{}
 	for name, problem := range p.problems {
-		problem.since = p.opts.Now()
+		problem.stuckSince = p.opts.Now()
 		p.problems[name] = problem
 	}
 	p.updateStuckList()
@@ -243,12 +243,12 @@ func (p *FolderPair) Detach(ctx context.Context) error {
 		p.base = newLastSyncedTree(r.roots, "")
 		defer func() { p.base = nil }()
 		s := r.newDiffScanner(p.base)
-		if top := s.scan(nil); top.held != nil {
-			return top.held
+		if top := s.scan(nil); top.holdReason != nil {
+			return top.holdReason
 		}
 
 		r.clearTempFiles(s.leftovers)
-		for _, err := range r.stuck {
+		for _, err := range r.stuckPaths {
 			return err
 		}
 		if _, err := r.trees[local].Stat(oldDir); isAbsent(err) {

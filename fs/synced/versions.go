@@ -7,23 +7,23 @@ import "slices"
 // checked, so it may be too old for its hash, but never too new.
 
 // fetchVersions stores the drive's version of each path in its place.
-func (r *syncRound) fetchVersions(places map[string]*uint64) {
-	for paths := range slices.Chunk(sortedKeys(places), batchFiles) {
+func (r *syncRound) fetchVersions(destinations map[string]*uint64) {
+	for paths := range slices.Chunk(sortedKeys(destinations), batchFiles) {
 		for i, version := range r.trees[drive].Versions(paths) {
-			*places[paths[i]] = version
+			*destinations[paths[i]] = version
 		}
 	}
 }
 
 // findVersions gives a version to each item whose file on the drive is to be hashed.
 func (r *syncRound) findVersions(items []*diffItem) {
-	places := map[string]*uint64{}
+	destinations := map[string]*uint64{}
 	for _, it := range items {
 		if it.current[drive].Kind == File && it.needsHash(drive) {
-			places[it.path()] = &it.version
+			destinations[it.path()] = &it.version
 		}
 	}
-	r.fetchVersions(places)
+	r.fetchVersions(destinations)
 }
 
 // hasBaseVersion reports whether the drive's file still has the bytes of the base.
@@ -44,32 +44,32 @@ func (it *diffItem) syncedState(source pairSide) lastSyncedFileState {
 
 // fetchCopyVersions gives versions to the copies with a target: those of their sources, or of their synced drafts.
 func (b *stepBatch) fetchCopyVersions(target pairSide) {
-	places := map[string]*uint64{}
+	destinations := map[string]*uint64{}
 	for j := range b.liveSteps {
-		if j.op == copyFile && j.target == target && j.item.current[j.source()].Kind == File {
-			places[[...]string{local: j.path, drive: j.draft}[target]] = &j.change.version
+		if j.op == opCopyFile && j.target == target && j.item.current[j.source()].Kind == File {
+			destinations[[...]string{local: j.path, drive: j.draftPath}[target]] = &j.change.version
 		}
 	}
-	b.fetchVersions(places)
+	b.fetchVersions(destinations)
 }
 
 // addMissingVersions completes a base that an older dfs has written, once after it was loaded.
 func (r *syncRound) addMissingVersions() error {
-	if r.base.versioned {
+	if r.base.hasVersions {
 		return nil
 	}
 
-	r.base.versioned = true
-	var lacking []string
+	r.base.hasVersions = true
+	var unversioned []string
 	r.base.top.walk(".", func(path string, n *lastSyncedTreeNode) {
 		_, intended := r.base.intents[path]
 		if n.kind() == File && n.info[drive].Size > 0 && n.version == 0 && !intended {
-			lacking = append(lacking, path)
+			unversioned = append(unversioned, path)
 		}
 	})
 
-	slices.Sort(lacking)
-	for paths := range slices.Chunk(lacking, batchFiles) {
+	slices.Sort(unversioned)
+	for paths := range slices.Chunk(unversioned, batchFiles) {
 		var changes []baselinePathUpdate
 		for i, version := range r.trees[drive].Versions(paths) {
 			c := baselinePathUpdate{path: paths[i], lastSyncedFileState: r.base.find(paths[i]).lastSyncedFileState}

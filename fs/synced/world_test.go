@@ -123,7 +123,7 @@ func (l *laptop) start() {
 		w.t.Fatal(err)
 	}
 	if l == w.b { // so every history covers both kinds of scan
-		l.pair.outlineFrom = 0
+		l.pair.outlineThreshold = 0
 	}
 }
 

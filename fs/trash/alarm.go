@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	lowShare           = 10 // a peer is nearly full with less than this part of its room
+	lowSpaceDivisor    = 10 // a peer is nearly full with less than this part of its room
 	remindAfter        = 24 * time.Hour
-	overAfter          = 10 * time.Minute // a shortage that comes back sooner is still the same one
+	shortageEndsAfter  = 10 * time.Minute // a shortage that comes back sooner is still the same one
 	failedSaveInterval = time.Minute      // between two events about failed saves
 )
 
@@ -26,9 +26,10 @@ const (
 type lowSpaceWarning struct{ kind, text string }
 
 var (
-	nearlyFull = lowSpaceWarning{"drive nearly full", "the drive is nearly full, and writes fail once it is full"}
-	forCopies  = lowSpaceWarning{"no room", "a repair or a drain has no room for its copies"}
-	forNames   = lowSpaceWarning{"no room", "the disks of the metadata have no room for new names"}
+	warnNearlyFull = lowSpaceWarning{"drive nearly full",
+		"the drive is nearly full, and writes fail once it is full"}
+	warnNoRoomForCopies = lowSpaceWarning{"no room", "a repair or a drain has no room for its copies"}
+	warnNoRoomForNames  = lowSpaceWarning{"no room", "the disks of the metadata have no room for new names"}
 )
 
 // SpaceAlarm tells people when they must make room, and how. All exported fields are required.
@@ -39,17 +40,17 @@ type SpaceAlarm struct {
 	Size    *SizeEstimator
 	Event   func(kind, text string, pairs ...any)
 
-	last           []lowSpaceWarning // of the step before
-	seen, reported map[lowSpaceWarning]time.Time
+	previousWarnings       []lowSpaceWarning // of the step before
+	lastSeenAt, reportedAt map[lowSpaceWarning]time.Time
 
-	failed   map[meta.Ino]bool // the files whose failed saves were reported
-	failedAt time.Time         // of the last such event
+	reportedFailedSaves map[meta.Ino]bool // the files whose failed saves were reported
+	failedSaveEventAt   time.Time         // of the last such event
 }
 
 // Job returns the work of a for the runner.
 func (a *SpaceAlarm) Job() job.Job {
-	a.seen = map[lowSpaceWarning]time.Time{}
-	a.reported = map[lowSpaceWarning]time.Time{}
+	a.lastSeenAt = map[lowSpaceWarning]time.Time{}
+	a.reportedAt = map[lowSpaceWarning]time.Time{}
 	return job.Job{Name: "alerts about room", Level: level.Safety, Every: time.Second, PauseMax: time.Minute,
 		Step: a.step, Failure: "the room of the drive is not known"}
 }
@@ -64,31 +65,31 @@ func (a *SpaceAlarm) step(ctx context.Context) (job.StepResult, error) {
 
 	members := a.Members()
 	now := time.Now()
-	found := a.Size.shortages(v, members, a.Cramped())
+	warnings := a.Size.shortages(v, members, a.Cramped())
 	lacks, err := a.Size.lacksRoomForCopies(v, members)
 	if lacks {
-		found = append(found, forCopies)
+		warnings = append(warnings, warnNoRoomForCopies)
 	}
 
-	maps.DeleteFunc(a.reported, func(s lowSpaceWarning, at time.Time) bool {
-		return now.Sub(at) >= remindAfter || now.Sub(a.seen[s]) >= overAfter
+	maps.DeleteFunc(a.reportedAt, func(s lowSpaceWarning, at time.Time) bool {
+		return now.Sub(at) >= remindAfter || now.Sub(a.lastSeenAt[s]) >= shortageEndsAfter
 	})
-	for _, s := range found {
-		a.seen[s] = now
-		if a.reported[s].IsZero() && slices.Contains(a.last, s) {
-			a.reported[s] = now
+	for _, s := range warnings {
+		a.lastSeenAt[s] = now
+		if a.reportedAt[s].IsZero() && slices.Contains(a.previousWarnings, s) {
+			a.reportedAt[s] = now
 			a.Event(s.kind, s.advice(v))
 			err = job.Count(ctx, err)
 		}
 	}
 
-	a.last = found
+	a.previousWarnings = warnings
 	return job.Fruitless, cmp.Or(err, a.reportFailedSaves(v, now)) // during a repair, a step reads all shared blocks
 }
 
 // reportFailedSaves counts the files with held texts, if there is a new one. Like advice, it names no path.
 func (a *SpaceAlarm) reportFailedSaves(v *meta.MaintenanceQueryView, now time.Time) error {
-	if now.Sub(a.failedAt) < failedSaveInterval {
+	if now.Sub(a.failedSaveEventAt) < failedSaveInterval {
 		return nil
 	}
 	saves, err := v.FailedSaves()
@@ -100,14 +101,14 @@ func (a *SpaceAlarm) reportFailedSaves(v *meta.MaintenanceQueryView, now time.Ti
 	failed := map[meta.Ino]bool{}
 	for _, s := range saves {
 		failed[s.File.Ino] = true
-		hasNew = hasNew || !a.failed[s.File.Ino]
+		hasNew = hasNew || !a.reportedFailedSaves[s.File.Ino]
 	}
-	a.failed = failed
+	a.reportedFailedSaves = failed
 	if !hasNew {
 		return nil
 	}
 
-	a.failedAt = now
+	a.failedSaveEventAt = now
 	files := "1 file"
 	if len(saves) > 1 {
 		files = fmt.Sprint(len(saves), " files")
@@ -118,18 +119,18 @@ func (a *SpaceAlarm) reportFailedSaves(v *meta.MaintenanceQueryView, now time.Ti
 }
 
 // IsFull reports whether new names or an extent with the root's layout have no room, even if the trash gives way.
-func (s *SizeEstimator) IsFull(v *meta.MaintenanceQueryView, members cluster.View, cramped bool) bool {
+func (s *SizeEstimator) IsFull(v *meta.MaintenanceQueryView, members cluster.View, metadataFull bool) bool {
 	root, err := v.Stat(meta.Root)
 	oneExtent := func(*cluster.Peer) int64 { return extentBytes }
-	return cramped || (err == nil && isFull(s.AsFree(members, v), root.Layout, oneExtent))
+	return metadataFull || (err == nil && isFull(s.AsFree(members, v), root.Layout, oneExtent))
 }
 
 // ShortageNote describes the shortage that concerns writes now, and how to end it, or returns "".
-func (s *SizeEstimator) ShortageNote(v *meta.MaintenanceQueryView, members cluster.View, cramped bool) string {
-	if !cramped && s.IsFull(v, members, false) {
+func (s *SizeEstimator) ShortageNote(v *meta.MaintenanceQueryView, members cluster.View, metadataFull bool) string {
+	if !metadataFull && s.IsFull(v, members, false) {
 		return lowSpaceWarning{text: "writes fail until there is room"}.advice(v)
 	}
-	if found := s.shortages(v, members, cramped); len(found) > 0 {
+	if found := s.shortages(v, members, metadataFull); len(found) > 0 {
 		return found[0].advice(v)
 	}
 	return ""
@@ -137,17 +138,17 @@ func (s *SizeEstimator) ShortageNote(v *meta.MaintenanceQueryView, members clust
 
 // shortages returns those that concern writes, the worst first. The trash counts as free.
 func (s *SizeEstimator) shortages(
-	v *meta.MaintenanceQueryView, members cluster.View, cramped bool,
+	v *meta.MaintenanceQueryView, members cluster.View, metadataFull bool,
 ) (found []lowSpaceWarning) {
-	if cramped {
-		found = append(found, forNames)
+	if metadataFull {
+		found = append(found, warnNoRoomForNames)
 	}
-	low := func(p *cluster.Peer) int64 { return max((p.Capacity-p.Reserve)/lowShare, extentBytes) }
+	low := func(p *cluster.Peer) int64 { return max((p.Capacity-p.Reserve)/lowSpaceDivisor, extentBytes) }
 	members = s.AsFree(members, v)
 	schedules, _ := v.Schedules() // their directories may need more copies than the root
 	for _, schedule := range append(schedules, meta.SnapshotSchedule{Dir: meta.Root}) {
 		if dir, err := v.Stat(schedule.Dir); err == nil && isFull(members, dir.Layout, low) {
-			return append(found, nearlyFull)
+			return append(found, warnNearlyFull)
 		}
 	}
 	return found
@@ -180,7 +181,7 @@ func (s lowSpaceWarning) advice(v *meta.MaintenanceQueryView) string {
 		text += "; dfsctl snapshot exclude DIR leaves a busy folder out of later snapshots"
 	}
 	text += "; or "
-	if s == forNames {
+	if s == warnNoRoomForNames {
 		return text + "free these disks of other data"
 	}
 	return text + "dfsctl disk add"

@@ -13,17 +13,17 @@ import (
 // Other programs on the peers' disks cannot ask for room. So versions take at most half of the room that files and
 // snapshots leave, even if nothing waits.
 
-// ceilingAfter is the time for which the versions must be too large. Reports and counts lag behind deletions.
-const ceilingAfter = 2 * reportedAfter
+// ceilingGracePeriod is the time for which the versions must be too large. Reports and counts lag behind deletions.
+const ceilingGracePeriod = 2 * peerReportDelay
 
 // versionSpaceLimitState is the leader's memory of that limit.
 type versionSpaceLimitState struct {
-	next     time.Duration // of the next check, by the clock Running
-	exceeded int64         // the limit at the last check, if versions were due
+	nextCheckAt   time.Duration // of the next check, by the clock Running
+	exceededLimit int64         // the limit at the last check, if versions were due
 
-	// Nothing was due in a trash of quietBlocks blocks under quietLimit.
-	quietBlocks uint64
-	quietLimit  int64
+	// Nothing was due in a trash of lastCleanBlocks blocks under lastCleanLimit.
+	lastCleanBlocks uint64
+	lastCleanLimit  int64
 }
 
 // driveSpace returns the space of the drive under the root's layout, once some bytes are freed. The trash counts as
@@ -49,21 +49,21 @@ func limitOfVersions(s placement.DriveSpace) int64 { return max(s.Free/2, shareO
 // any.
 func (pg *Purger) enforceCeiling(ctx context.Context, trash meta.TrashState, now time.Time) (dropped bool, err error) {
 	ceiling := &pg.ceiling
-	if trash.Blocks == 0 || pg.running < ceiling.next {
+	if trash.Blocks == 0 || pg.stepStart < ceiling.nextCheckAt {
 		return false, nil
 	}
 
 	began := pg.Running()
-	earlier := ceiling.exceeded
+	previousLimit := ceiling.exceededLimit
 	due, limit, err := pg.versionsOverCeiling(ctx, trash, now)
-	ceiling.next = began + max(ceilingAfter, pauseRatio*(pg.Running()-began))
-	ceiling.exceeded = 0
+	ceiling.nextCheckAt = began + max(ceilingGracePeriod, pauseRatio*(pg.Running()-began))
+	ceiling.exceededLimit = 0
 	switch {
 	case err != nil || len(due) == 0:
 		return false, err
-	case earlier == 0:
-		ceiling.next = pg.Running() + ceilingAfter
-		ceiling.exceeded = limit
+	case previousLimit == 0:
+		ceiling.nextCheckAt = pg.Running() + ceilingGracePeriod
+		ceiling.exceededLimit = limit
 		return false, nil
 	}
 
@@ -89,35 +89,35 @@ func (pg *Purger) versionsOverCeiling(
 
 	space, err := pg.Size.driveSpace(v, members, nil)
 	limit = limitOfVersions(space)
-	unchanged := trash.Blocks == ceiling.quietBlocks &&
-		max(ceiling.quietLimit-limit, limit-ceiling.quietLimit) <= limit/driftShare
+	unchanged := trash.Blocks == ceiling.lastCleanBlocks &&
+		max(ceiling.lastCleanLimit-limit, limit-ceiling.lastCleanLimit) <= limit/driftShare
 	if err != nil || limit == 0 || trash.Bytes() <= limit || unchanged {
 		return nil, 0, err
 	}
 
-	chooser := &evictionChooser{view: v, members: members, order: &evictionOrder{view: v}, open: pg.filesInUse()}
-	coming, err := chooser.countPendingFreed(nil)
+	chooser := &evictionChooser{view: v, members: members, order: &evictionOrder{view: v}, openFiles: pg.filesInUse()}
+	pendingFreedBytes, err := chooser.countPendingFreed(nil)
 	if err == nil {
 		err = chooser.order.findFallbacks(now, trash.WantedAt)
 	}
 
 	size := pg.Size
 	// versions go after this check, so its limit must not come from an old count
-	if err == nil && ceiling.exceeded > 0 {
+	if err == nil && ceiling.exceededLimit > 0 {
 		size, err = size.recounted(ctx, v)
 	}
 	if err == nil {
-		space, err = size.driveSpace(v, members, coming)
+		space, err = size.driveSpace(v, members, pendingFreedBytes)
 	}
 	if err != nil {
 		return nil, 0, err
 	}
 
-	limit = max(limitOfVersions(space), ceiling.exceeded)
+	limit = max(limitOfVersions(space), ceiling.exceededLimit)
 	due, err = chooser.versionsOverLimit(ctx, limit, shareOfVersions(space))
 	if err == nil && len(due) == 0 {
-		ceiling.quietBlocks = trash.Blocks
-		ceiling.quietLimit = limit
+		ceiling.lastCleanBlocks = trash.Blocks
+		ceiling.lastCleanLimit = limit
 	}
 	return due, limit, err
 }
@@ -128,14 +128,14 @@ func (c *evictionChooser) versionsOverLimit(ctx context.Context, limit, share in
 	// The limit excludes the room that deleted snapshots and files still keep, so the weights must exclude it too.
 	versions, err := c.order.rankedByBytes(ctx, limit, c.view.NewFreeingForecast)
 	surplus := weightOf(versions) - limit
-	older := slices.DeleteFunc(versions, func(v rankedVersion) bool { return v.rank != ordinary })
-	c.order.excess = excessVersions(older, max(weightOf(older)-surplus, share))
-	if err != nil || len(c.order.excess) == 0 {
+	older := slices.DeleteFunc(versions, func(v rankedVersion) bool { return v.rank != rankOrdinary })
+	c.order.excessEntries = excessVersions(older, max(weightOf(older)-surplus, share))
+	if err != nil || len(c.order.excessEntries) == 0 {
 		return nil, err
 	}
 	// never reached, so it uses each version, and needs room on each peer
 	never := func(predictedFreedSpace) bool { return false }
-	t, err := c.runTrial(ctx, never, nil, onlyExcess)
+	t, err := c.runTrial(ctx, never, nil, depthExcessOnly)
 	if err != nil {
 		return nil, err
 	}

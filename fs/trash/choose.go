@@ -15,13 +15,13 @@ import (
 	"dfs/net/cluster"
 )
 
-var freedStep = caps.New("unconfirmed deletions in memory", 4096, 1)
+var freedPageCap = caps.New("unconfirmed deletions in memory", 4096, 1)
 
 // The depths of trials that may use only the versions beyond their share, all spare entries, or held texts too.
 const (
-	onlyExcess = 0
-	wholeTrash = withHeld - 1
-	withHeld   = math.MaxInt
+	depthExcessOnly = 0
+	depthWholeTrash = depthWithHeld - 1
+	depthWithHeld   = math.MaxInt
 )
 
 // gainQueryShare limits the questions about the Gain: a trial asks again when it has grown by this part.
@@ -33,43 +33,43 @@ type evictionTrialLimits struct{ snapshots, depth int }
 
 // evictionChooser finds the entries and snapshots that must go for a need, in one view of the state.
 type evictionChooser struct {
-	view    *meta.MaintenanceQueryView
-	members cluster.View
-	order   *evictionOrder
-	open    map[meta.Ino]bool       // files whose deletion would wait for a program
-	surplus []meta.Snapshot         // see evictionOrder.surplusSnapshots
-	barren  []cluster.PeerID        // deletions bring no room on them
-	gain    FreedSpaceEstimator     // may be nil
-	silent  map[cluster.PeerID]bool // gain has failed for them
+	view              *meta.MaintenanceQueryView
+	members           cluster.View
+	order             *evictionOrder
+	openFiles         map[meta.Ino]bool       // files whose deletion would wait for a program
+	surplusSnapshots  []meta.Snapshot         // see evictionOrder.surplusSnapshots
+	noYieldPeers      []cluster.PeerID        // deletions bring no room on them
+	estimateGain      FreedSpaceEstimator     // may be nil
+	unresponsivePeers map[cluster.PeerID]bool // gain has failed for them
 
-	// unmapped is room that no map shows: deletions that peers have not confirmed, or may not have reported.
-	unmapped    map[cluster.PeerID]int64
-	baseline    predictedFreedSpace                         // if nothing more goes
-	bestOutcome map[evictionTrialLimits]predictedFreedSpace // if all of a scope is used
+	// unmappedFreedBytes is room that no map shows: deletions that peers have not confirmed, or may not have reported.
+	unmappedFreedBytes map[cluster.PeerID]int64
+	baseline           predictedFreedSpace                         // if nothing more goes
+	bestOutcome        map[evictionTrialLimits]predictedFreedSpace // if all of a scope is used
 }
 
 // evictionChoice is what goes early.
 type evictionChoice struct {
-	entries   []meta.TrashEntry
-	snapshots []meta.Snapshot
-	farState  uint64                   // if set, only the far state with this number goes
-	freed     map[cluster.PeerID]int64 // with the bytes that are freed anyway
-	denial    meta.DenyTrashEviction   // if nothing goes: the writes that wait in vain
+	entries           []meta.TrashEntry
+	snapshots         []meta.Snapshot
+	farSnapshotNumber uint64                   // if set, only the far state with this number goes
+	freed             map[cluster.PeerID]int64 // with the bytes that are freed anyway
+	denial            meta.DenyTrashEviction   // if nothing goes: the writes that wait in vain
 }
 
 // countFreed counts all deletions that a peer has not confirmed. With fewer, entries would go for room that is coming.
 func (c *evictionChooser) countFreed(p cluster.PeerID) error {
 	for after := uint64(0); ; {
-		freed, err := c.view.FreedFor(p, after, freedStep.Max())
+		freed, err := c.view.FreedFor(p, after, freedPageCap.Max())
 		spans := 0
 		for _, f := range freed {
 			after = f.Index
 			spans += len(f.Spans)
 			for _, s := range f.Spans {
-				c.unmapped[p] += s.Bytes()
+				c.unmappedFreedBytes[p] += s.Bytes()
 			}
 		}
-		if err != nil || !freedStep.Full(spans) {
+		if err != nil || !freedPageCap.Full(spans) {
 			return err
 		}
 	}
@@ -77,11 +77,11 @@ func (c *evictionChooser) countFreed(p cluster.PeerID) error {
 
 // countPendingFreed counts the room that is being freed, and returns it. At least the room in earlier is assumed.
 func (c *evictionChooser) countPendingFreed(
-	earlier map[cluster.PeerID]int64,
-) (coming map[cluster.PeerID]int64, err error) {
-	c.unmapped = map[cluster.PeerID]int64{}
+	previousBytes map[cluster.PeerID]int64,
+) (pendingBytes map[cluster.PeerID]int64, err error) {
+	c.unmappedFreedBytes = map[cluster.PeerID]int64{}
 	c.bestOutcome = map[evictionTrialLimits]predictedFreedSpace{}
-	c.silent = map[cluster.PeerID]bool{}
+	c.unresponsivePeers = map[cluster.PeerID]bool{}
 	for _, p := range c.members.Peers {
 		if !placement.IsRoomKnown(&p) {
 			continue
@@ -96,20 +96,20 @@ func (c *evictionChooser) countPendingFreed(
 		return nil, err
 	}
 
-	coming = maps.Clone(f.Bytes)
-	for id, bytes := range earlier {
-		c.unmapped[id] += max(0, bytes-coming[id])
-		f.Bytes[id] = max(bytes, coming[id])
+	pendingBytes = maps.Clone(f.Bytes)
+	for id, bytes := range previousBytes {
+		c.unmappedFreedBytes[id] += max(0, bytes-pendingBytes[id])
+		f.Bytes[id] = max(bytes, pendingBytes[id])
 	}
 	c.baseline = predictedFreedSpace{f.Bytes, f.Missing}
-	return coming, nil
+	return pendingBytes, nil
 }
 
 // predictWithout predicts the deletion of snapshots, and of all that is being freed anyway.
 func (c *evictionChooser) predictWithout(snapshots []meta.Snapshot) (*meta.FreeingForecast, error) {
 	f, err := c.view.NewFreeingForecast(snapshots)
 	if err == nil {
-		maps.Copy(f.Bytes, c.unmapped)
+		maps.Copy(f.Bytes, c.unmappedFreedBytes)
 		f.Spans = map[cluster.PeerID][]blockstore.Span{}
 		err = f.CountMissing(placement.RedundancyCheckerFor(c.members))
 	}
@@ -117,7 +117,7 @@ func (c *evictionChooser) predictWithout(snapshots []meta.Snapshot) (*meta.Freei
 		err = f.DeleteShadows()
 	}
 	if err == nil {
-		err = eachUnreaped(c.view, c.open, f.DeleteFile)
+		err = eachUnreaped(c.view, c.openFiles, f.DeleteFile)
 	}
 	return f, err
 }
@@ -129,24 +129,24 @@ func (c *evictionChooser) choose(ctx context.Context, need roomNeed) (_ eviction
 		return evictionChoice{}, true, nil
 	}
 
-	goals := append(need.ample, need.goal)
-	trial, err := c.firstReachable(ctx, goals, nil, onlyExcess) // a larger batch is not worth a removed file
-	if trial != nil && need.metadata {
+	goals := append(need.preferredGoals, need.goal)
+	trial, err := c.firstReachable(ctx, goals, nil, depthExcessOnly) // a larger batch is not worth a removed file
+	if trial != nil && need.forMetadata {
 		generous := func(o predictedFreedSpace) bool { return metadataShortfall(c.members, o.freed) <= -excessSlack }
-		trial, err = c.runTrial(ctx, generous, nil, onlyExcess)
+		trial, err = c.runTrial(ctx, generous, nil, depthExcessOnly)
 	}
 
 	if err == nil && trial == nil {
-		trial, err = c.firstReachable(ctx, goals, c.surplus, wholeTrash)
+		trial, err = c.firstReachable(ctx, goals, c.surplusSnapshots, depthWholeTrash)
 	}
 
 	var snapshots []meta.Snapshot
 	if err == nil && trial == nil {
 		if snapshots, err = expendableSnapshots(c.view); err == nil && len(snapshots) > 0 {
-			trial, err = c.firstReachable(ctx, []enoughSpacePredicate{need.goal}, snapshots, wholeTrash)
+			trial, err = c.firstReachable(ctx, []enoughSpacePredicate{need.goal}, snapshots, depthWholeTrash)
 		}
 	}
-	if err == nil && trial == nil && need.copies && len(c.order.held) > 0 {
+	if err == nil && trial == nil && need.forCopies && len(c.order.heldVersions) > 0 {
 		trial, err = c.chooseWithHeld(ctx, need, snapshots)
 	}
 
@@ -198,7 +198,7 @@ func (c *evictionChooser) firstReachable(
 ) (*evictionTrial, error) {
 	scope := evictionTrialLimits{len(snapshots), depth}
 	for _, g := range goals {
-		g = g.ignoringPeers(c.barren)
+		g = g.ignoringPeers(c.noYieldPeers)
 		if o, known := c.bestOutcome[scope]; known && !g(o) {
 			continue
 		}
@@ -219,14 +219,14 @@ func (c *evictionChooser) runTrial(
 ) (*evictionTrial, error) {
 	forecast, err := c.predictWithout(snapshots)
 	trial := &evictionTrial{FreeingForecast: forecast, goal: goal, snapshots: snapshots}
-	asked := int64(0) // forecast.Size when the peers last said that it is too little
+	sizeAtLastQuery := int64(0) // forecast.Size when the peers last said that it is too little
 
 	check := func() bool {
 		trial.outcome = predictedFreedSpace{forecast.Bytes, forecast.Missing}
 		if goal(trial.outcome) {
 			trial.outcome = c.afterCompaction(ctx, forecast)
 			trial.reached = goal(trial.outcome)
-			asked = forecast.Size
+			sizeAtLastQuery = forecast.Size
 		}
 		return trial.reached
 	}
@@ -235,33 +235,33 @@ func (c *evictionChooser) runTrial(
 		return trial, err
 	}
 
-	partial := map[meta.Ino][]entryRef{} // a file goes with the last of its entries
-	unchecked := 0
+	entriesByFile := map[meta.Ino][]entryRef{} // a file goes with the last of its entries
+	uncheckedBlocks := 0
 	trial.depth, err = c.order.forEach(ctx, depth, func(e entryRef) (bool, error) {
 		st, kept, err := statKept(c.view, e.ino)
-		if err != nil || !kept || c.open[e.ino] {
+		if err != nil || !kept || c.openFiles[e.ino] {
 			return true, err
 		}
 
-		partial[e.ino] = append(partial[e.ino], e)
-		if len(partial[e.ino]) < int(st.TrashEntries()) {
+		entriesByFile[e.ino] = append(entriesByFile[e.ino], e)
+		if len(entriesByFile[e.ino]) < int(st.TrashEntries()) {
 			return true, nil
 		}
 
-		trial.entries = append(trial.entries, partial[e.ino]...)
-		delete(partial, e.ino)
+		trial.entries = append(trial.entries, entriesByFile[e.ino]...)
+		delete(entriesByFile, e.ino)
 		if err := forecast.DeleteFile(st); err != nil {
 			return false, err
 		}
 
-		unchecked += int(min(st.Blocks, 1<<20))
-		if unchecked < len(forecast.Missing) { // a check takes that long
+		uncheckedBlocks += int(min(st.Blocks, 1<<20))
+		if uncheckedBlocks < len(forecast.Missing) { // a check takes that long
 			return true, nil
 		}
-		if forecast.Size < asked+asked/gainQueryShare {
+		if forecast.Size < sizeAtLastQuery+sizeAtLastQuery/gainQueryShare {
 			return true, nil
 		}
-		unchecked = 0
+		uncheckedBlocks = 0
 		return !check(), nil
 	})
 
@@ -274,15 +274,17 @@ func (c *evictionChooser) runTrial(
 // spareSnapshots returns a trial with only those snapshots of t that its goal needs. It prefers to keep scheduled ones.
 // A surplus one is kept only at the cost of the entries that go first anyway.
 func (c *evictionChooser) spareSnapshots(ctx context.Context, t *evictionTrial) (*evictionTrial, error) {
-	surplus := func(s meta.Snapshot) bool { return slices.Contains(c.surplus, s) }
-	t, err := c.spareAmong(ctx, t, wholeTrash, func(s meta.Snapshot) bool { return s.Scheduled })
+	surplus := func(s meta.Snapshot) bool { return slices.Contains(c.surplusSnapshots, s) }
+	t, err := c.spareAmong(ctx, t, depthWholeTrash, func(s meta.Snapshot) bool { return s.Scheduled })
 	if err == nil {
-		t, err = c.spareAmong(ctx, t, wholeTrash, func(s meta.Snapshot) bool { return !s.Scheduled && !surplus(s) })
+		t, err = c.spareAmong(ctx, t, depthWholeTrash, func(s meta.Snapshot) bool {
+			return !s.Scheduled && !surplus(s)
+		})
 	}
 	if err != nil {
 		return t, err
 	}
-	return c.spareAmong(ctx, t, max(t.depth, len(c.order.first)), surplus)
+	return c.spareAmong(ctx, t, max(t.depth, len(c.order.priorityEntries)), surplus)
 }
 
 // spareAmong takes snapshots of one kind out of a trial, if the first depth entries make up for them. It prefers to
@@ -295,7 +297,7 @@ func (c *evictionChooser) spareAmong(
 		return slices.DeleteFunc(slices.Clone(t.snapshots), func(s meta.Snapshot) bool { return among(s) != kind })
 	}
 
-	enough := func(list []meta.Snapshot) bool {
+	trySnapshots := func(list []meta.Snapshot) bool {
 		list = append(ofKind(false), list...)
 		slices.SortFunc(list, func(a, b meta.Snapshot) int { return cmp.Compare(a.Number, b.Number) })
 		fewer, tryErr := c.runTrial(ctx, t.goal, list, depth)
@@ -307,18 +309,18 @@ func (c *evictionChooser) spareAmong(
 
 	list := ofKind(true)
 	// The searches are run for their effect: each success of enough replaces t by a trial with fewer snapshots.
-	sort.Search(len(list), func(n int) bool { return enough(list[:n]) })
+	sort.Search(len(list), func(n int) bool { return trySnapshots(list[:n]) })
 
 	tried := map[meta.Ino]bool{}
 	for _, s := range ofKind(true) {
 		if !tried[s.Dir] {
 			tried[s.Dir] = true
-			enough(slices.DeleteFunc(ofKind(true), func(o meta.Snapshot) bool { return o.Dir == s.Dir }))
+			trySnapshots(slices.DeleteFunc(ofKind(true), func(o meta.Snapshot) bool { return o.Dir == s.Dir }))
 		}
 	}
 
 	list = ofKind(true)
-	sort.Search(len(list), func(n int) bool { return enough(list[len(list)-n:]) })
+	sort.Search(len(list), func(n int) bool { return trySnapshots(list[len(list)-n:]) })
 	return t, err
 }
 
@@ -330,14 +332,14 @@ func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntr
 		outcome.missing = t.Missing
 	}
 
-	var needy []cluster.PeerID
+	var peersNeedingRoom []cluster.PeerID
 
 	// A peer needs room if the goal is missed without the bytes that are freed on it.
 	for _, p := range c.members.Peers {
 		outcome.freed[p.ID] = c.baseline.freed[p.ID]
 		if !t.goal(outcome) {
 			outcome.freed[p.ID] = t.Bytes[p.ID]
-			needy = append(needy, p.ID)
+			peersNeedingRoom = append(peersNeedingRoom, p.ID)
 		}
 	}
 
@@ -346,7 +348,7 @@ func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntr
 		if i == 0 || e.ino != t.entries[i-1].ino {
 			st, err := c.view.Stat(e.ino)
 			if err == nil {
-				helps, err = t.Helps(st, needy, forMissing)
+				helps, err = t.Helps(st, peersNeedingRoom, forMissing)
 			}
 			if err != nil {
 				return nil, err

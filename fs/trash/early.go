@@ -19,8 +19,8 @@ const (
 	entriesSlack = 256
 	entryBytes   = 512 // of metadata, roughly
 
-	reportedAfter = 2 * time.Second // the peers have reported freed room, or a lost disk, after this time
-	pauseRatio    = 50              // the pause after a fruitless check, as a multiple of its duration
+	peerReportDelay = 2 * time.Second // the peers have reported freed room, or a lost disk, after this time
+	pauseRatio      = 50              // the pause after a fruitless check, as a multiple of its duration
 )
 
 // evictEarly drops entries and expendable snapshots before their time if that is needed, and reports whether it has.
@@ -28,13 +28,13 @@ func (pg *Purger) evictEarly(ctx context.Context, trash meta.TrashState, now tim
 	entriesMax := cmp.Or(pg.entriesMax, EntriesMax)
 	members := pg.Members()
 	needs := pg.pendingNeeds(members)
-	barren := pg.checkYields(members)
+	noYieldPeers := pg.checkYields(members)
 	if len(needs) == 0 && trash.Entries <= entriesMax {
-		pg.coming = nil
+		pg.pendingFreedBytes = nil
 		return false, nil
 	}
 
-	if pg.running < pg.nextCheck || (pg.running < pg.pausedUntil && len(pg.wanted) == 0) {
+	if pg.stepStart < pg.nextCheck || (pg.stepStart < pg.pausedUntil && len(pg.evictionRequests) == 0) {
 		return false, nil
 	}
 
@@ -52,27 +52,29 @@ func (pg *Purger) evictEarly(ctx context.Context, trash meta.TrashState, now tim
 	if err == nil && trash.Entries > entriesMax {
 		cause = meta.OverLimit
 		excess := min(trash.Entries-entriesMax+entriesMax/entriesSlack, 8*uint64(stepMax.Max()))
-		choice.entries, err = order.takeFirst(ctx, int(trash.Entries-entriesMax), int(excess), pg.late.protectedFiles())
+		choice.entries, err = order.takeFirst(ctx, int(trash.Entries-entriesMax), int(excess),
+			pg.lateWrites.protectedFiles())
 	} else if err == nil {
-		chooser := &evictionChooser{view: order.view, members: members, order: order, open: pg.filesInUse(),
-			barren: barren,
-			gain:   pg.Gain}
+		chooser := &evictionChooser{view: order.view, members: members, order: order, openFiles: pg.filesInUse(),
+			noYieldPeers: noYieldPeers,
+			estimateGain: pg.Gain}
 		choice, fruitless, err = pg.chooseEviction(ctx, chooser, needs, trash)
 	}
 
-	var held int64
+	var snapshotBytes int64
 	if err == nil {
-		held, err = order.view.BytesHeldBy(choice.snapshots)
+		snapshotBytes, err = order.view.BytesHeldBy(choice.snapshots)
 	}
 	order.view.Close()
 
-	took := pg.Running() - pg.running
-	pg.nextCheck = pg.running + took + reportedAfter
+	elapsed := pg.Running() - pg.stepStart
+	pg.nextCheck = pg.stepStart + elapsed + peerReportDelay
 	if fruitless || err != nil {
-		pg.pausedUntil = pg.running + pauseRatio*took
+		pg.pausedUntil = pg.stepStart + pauseRatio*elapsed
 	}
-	if pg.pausedUntil > pg.nextCheck && len(pg.wanted) == 0 && len(choice.entries)+len(choice.snapshots) == 0 {
-		pg.coming = nil // it will be outdated
+	if pg.pausedUntil > pg.nextCheck && len(pg.evictionRequests) == 0 &&
+		len(choice.entries)+len(choice.snapshots) == 0 {
+		pg.pendingFreedBytes = nil // it will be outdated
 	}
 
 	if err != nil {
@@ -82,15 +84,15 @@ func (pg *Purger) evictEarly(ctx context.Context, trash meta.TrashState, now tim
 		_, err := pg.Propose(ctx, choice.denial)
 		return false, err
 	}
-	if choice.farState != 0 {
-		return true, pg.dropFarSnapshot(ctx, choice.farState)
+	if choice.farSnapshotNumber != 0 {
+		return true, pg.dropFarSnapshot(ctx, choice.farSnapshotNumber)
 	}
 
 	if len(choice.entries) > 0 && cause == meta.GaveWay {
 		pg.reportShortage(trash, now, "space is short, so entries of the trash go early")
 	}
 	if err = pg.drop(ctx, choice.entries, cause, now); err == nil {
-		err = pg.dropSnapshots(ctx, choice.snapshots, held)
+		err = pg.dropSnapshots(ctx, choice.snapshots, snapshotBytes)
 	}
 	return len(choice.entries)+len(choice.snapshots) > 0, err
 }
@@ -108,25 +110,25 @@ func (pg *Purger) reportShortage(t meta.TrashState, now time.Time, text string) 
 func (pg *Purger) chooseEviction(
 	ctx context.Context, chooser *evictionChooser, needs []roomNeed, trash meta.TrashState,
 ) (_ evictionChoice, fruitless bool, err error) {
-	earlier := pg.coming
-	farState, err := costlyFarSnapshot(chooser.view)
+	previousFreedBytes := pg.pendingFreedBytes
+	farSnapshotNumber, err := costlyFarSnapshot(chooser.view)
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
 
 	snapshots, err := expendableSnapshots(chooser.view)
-	nothingToDrop := trash.Entries == 0 && len(snapshots) == 0 && farState == 0
-	if err != nil || (nothingToDrop && len(pg.wanted) == 0) { // a write still needs its denial
-		pg.coming = nil
+	nothingToDrop := trash.Entries == 0 && len(snapshots) == 0 && farSnapshotNumber == 0
+	if err != nil || (nothingToDrop && len(pg.evictionRequests) == 0) { // a write still needs its denial
+		pg.pendingFreedBytes = nil
 		return evictionChoice{}, false, err
 	}
 
-	pg.coming, err = chooser.countPendingFreed(earlier)
-	if err != nil || earlier == nil {
+	pg.pendingFreedBytes, err = chooser.countPendingFreed(previousFreedBytes)
+	if err != nil || previousFreedBytes == nil {
 		return evictionChoice{}, false, err
 	}
 
-	chooser.surplus, err = chooser.order.surplusSnapshots(ctx)
+	chooser.surplusSnapshots, err = chooser.order.surplusSnapshots(ctx)
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
@@ -139,7 +141,7 @@ func (pg *Purger) chooseEviction(
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
-	chooser.order.excess = excessVersions(versions, shareOfVersions(space))
+	chooser.order.excessEntries = excessVersions(versions, shareOfVersions(space))
 
 	denial := meta.DenyTrashEviction{Seen: chooser.view.Index()}
 	for _, need := range needs {
@@ -147,11 +149,11 @@ func (pg *Purger) chooseEviction(
 		if !ok && need.write != nil && len(denial.Wants) < meta.DeniedMax {
 			denial.Wants = append(denial.Wants, *need.write)
 		}
-		if ok && farState != 0 {
-			return evictionChoice{farState: farState}, false, err
+		if ok && farSnapshotNumber != 0 {
+			return evictionChoice{farSnapshotNumber: farSnapshotNumber}, false, err
 		}
 
-		if err == nil && need.metadata && len(chooser.barren) == 0 {
+		if err == nil && need.forMetadata && len(chooser.noYieldPeers) == 0 {
 			chosen, err = pg.chooseForMetadata(ctx, chooser, chosen, ok, trash)
 		}
 		if err != nil {
@@ -164,27 +166,27 @@ func (pg *Purger) chooseEviction(
 
 		for _, p := range chooser.members.Peers {
 			if bytes := chosen.freed[p.ID] - chooser.baseline.freed[p.ID]; bytes > 0 {
-				pg.coming[p.ID] += bytes
+				pg.pendingFreedBytes[p.ID] += bytes
 				pg.expectYield(&p, bytes)
 			}
 		}
-		if len(pg.wanted) > 0 {
-			pg.streak = min(pg.streak+1, streakMax)
-			pg.batchAt = pg.running
+		if len(pg.evictionRequests) > 0 {
+			pg.batchStreak = min(pg.batchStreak+1, streakMax)
+			pg.lastBatchAt = pg.stepStart
 		}
 
-		if need.metadata {
+		if need.forMetadata {
 			all, err := chooser.view.Snapshots()
 			if err != nil {
 				return evictionChoice{}, false, err
 			}
-			pg.metadataPause = reclaimGracePeriod{pg.running + crampedPause, len(all) - len(chosen.snapshots),
+			pg.metadataPause = reclaimGracePeriod{pg.stepStart + metadataFullPause, len(all) - len(chosen.snapshots),
 				trash.Blocks}
 		}
 		return chosen, false, nil
 	}
 
-	if can, err := chooser.view.DeniesRoom(); err != nil || !can || chooser.order.passing {
+	if can, err := chooser.view.DeniesRoom(); err != nil || !can || chooser.order.hasTransientFallback {
 		return evictionChoice{}, true, err
 	}
 	return evictionChoice{denial: denial}, true, nil
@@ -193,26 +195,26 @@ func (pg *Purger) chooseEviction(
 // chooseForMetadata returns entries whose own metadata is enough for new names, or else byBlocks. If that choice is
 // enough too, only excess versions take its place.
 func (pg *Purger) chooseForMetadata(
-	ctx context.Context, c *evictionChooser, byBlocks evictionChoice, enough bool, t meta.TrashState,
+	ctx context.Context, c *evictionChooser, byBlocks evictionChoice, blocksSuffice bool, t meta.TrashState,
 ) (evictionChoice, error) {
-	lack := metadataShortfall(c.members, c.baseline.freed)
-	n := int(lack/entryBytes + 1)
-	if (enough && lack <= 0) || n > int(t.Entries) {
+	shortfall := metadataShortfall(c.members, c.baseline.freed)
+	n := int(shortfall/entryBytes + 1)
+	if (blocksSuffice && shortfall <= 0) || n > int(t.Entries) {
 		return byBlocks, nil
 	}
 
 	needed := n
-	if enough {
+	if blocksSuffice {
 		needed = 0
 	}
-	entries, err := c.order.takeFirst(ctx, needed, n, pg.late.protectedFiles())
-	if enough && len(entries) < n {
+	entries, err := c.order.takeFirst(ctx, needed, n, pg.lateWrites.protectedFiles())
+	if blocksSuffice && len(entries) < n {
 		return byBlocks, err
 	}
 	return evictionChoice{entries: entries}, err
 }
 
-func (pg *Purger) dropSnapshots(ctx context.Context, list []meta.Snapshot, held int64) error {
+func (pg *Purger) dropSnapshots(ctx context.Context, list []meta.Snapshot, heldBytes int64) error {
 	if len(list) > 0 {
 		newest := time.Unix(0, int64(list[len(list)-1].Time)).UTC()
 		kind := "scheduled snapshots"
@@ -222,7 +224,7 @@ func (pg *Purger) dropSnapshots(ctx context.Context, list []meta.Snapshot, held 
 			kind += " and those of users"
 		}
 		pg.Event("snapshots dropped", fmt.Sprintf("the drive is nearly full, so %s go early: "+
-			"%d up to %s, which hold %s", kind, len(list), newest.Format(time.RFC3339), cluster.FormatBytes(held)))
+			"%d up to %s, which hold %s", kind, len(list), newest.Format(time.RFC3339), cluster.FormatBytes(heldBytes)))
 	}
 	for _, s := range list {
 		_, err := pg.Propose(ctx, meta.DropSnapshot{Dir: s.Dir, Name: s.Name, Number: s.Number})

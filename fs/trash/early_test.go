@@ -58,7 +58,7 @@ func TestTrashGivesWay(t *testing.T) {
 	r.leaves("/2 /3 /4 /5") // the first is not freed yet
 	r.reap()
 	r.lack(4)
-	r.after(reportedAfter, "/2 /3 /4 /5") // nor is its room reported
+	r.after(peerReportDelay, "/2 /3 /4 /5") // nor is its room reported
 	r.leaves("/3 /4 /5")
 	if s, _ := r.view().Trash(); s.GaveWayAt == 0 || r.events != 1 {
 		t.Errorf("%+v, with %d events", s, r.events)
@@ -92,7 +92,7 @@ func TestBatchesGrowWhileWritesUseThem(t *testing.T) {
 	round("/2 /3 /4 /5 /6 /7 /8 /9")
 	round("/4 /5 /6 /7 /8 /9")
 	round("/8 /9")
-	r.running += streakFor
+	r.running += streakWindow
 	round("/9")
 }
 
@@ -114,7 +114,7 @@ func TestNothingMoreGoesIfDeletionsBringNoRoom(t *testing.T) {
 			r.reap()
 			r.leaveRoom(40, 40)
 			c.then(r.peer(0))
-			r.running += yieldWithin
+			r.running += yieldWindow
 			r.waits(2, 4)
 			r.leaves(c.want)
 			if r.events != c.events {
@@ -154,7 +154,7 @@ func TestAbsentCapacityIsNotFullness(t *testing.T) {
 			away(r.peer(0))
 			r.waits(2, 1)
 			r.leaves(five)
-			r.running += wantedFor
+			r.running += evictionRequestTTL
 			r.leaveRoom(0, 0, 0)
 			r.leaves(five)
 			r.waits(2, 1) // for a peer that is really full
@@ -169,7 +169,7 @@ func TestNothingGoesUnlessItIsEnough(t *testing.T) {
 	r.leaveRoom(100, 100, 0)
 	r.waits(3, 1)
 	r.leaves("/a /b") // the full peer has no part of them
-	r.running += wantedFor
+	r.running += evictionRequestTTL
 	r.leaveRoom(0, 0, 0)
 	r.waits(2, 3)
 	r.leaves("/a /b")
@@ -288,7 +288,7 @@ func TestTrashGivesWayToMetadata(t *testing.T) {
 			r := withFive(t)
 			r.cramped = true
 			r.peer(0).Voter = true
-			r.peer(0).StateFree = datadir.GrowReserve + crampedSlack - c.lack
+			r.peer(0).StateFree = datadir.GrowReserve + metadataSlackBytes - c.lack
 			r.leaveRoom(c.room)
 			r.leaves(five)
 			r.peer(2).Waits = cluster.MetadataWaits
@@ -308,7 +308,7 @@ func TestOnlyTheFirstWriteWaitsInVain(t *testing.T) {
 			w := RoomWaiter{View: r.pg.View, Propose: r.Apply, Refusal: refusal, Bytes: bytes}
 			for w.Await(t.Context()) {
 			}
-			return time.Since(began) >= awaitIdle
+			return time.Since(began) >= awaitIdleTimeout
 		}
 		if first, like, smaller := waits(4*mib), waits(5*mib), waits(600); !first || like || !smaller {
 			t.Error(first, like, smaller)
@@ -376,7 +376,7 @@ func TestNewNamesDoNotWaitForAnEarlierShortage(t *testing.T) {
 			r.do(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
 			r.cramped = true
 			r.peer(0).Voter = true
-			r.peer(0).StateFree = datadir.GrowReserve + crampedSlack - 5*mib
+			r.peer(0).StateFree = datadir.GrowReserve + metadataSlackBytes - 5*mib
 			r.peer(2).Waits = cluster.MetadataWaits
 			r.leaveRoom(0)
 			r.leaves("/2 /3 /4 /5")

@@ -27,12 +27,12 @@ func (v *UserView) PlanEmpty(ctx context.Context, path string) (plan EmptyPlan, 
 		return plan, err
 	}
 
-	seen := 0
-	needed := map[meta.Ino]bool{}
+	visibleCount := 0
+	neededDirs := map[meta.Ino]bool{}
 	err = v.forEachAll(ctx, path, files, func(entry PathEntry, visible bool) (err error) {
 		owned := false
 		if visible {
-			seen++
+			visibleCount++
 			owned, err = v.owns(entry)
 		}
 		_, isHeld := held[entry.Key]
@@ -46,14 +46,14 @@ func (v *UserView) PlanEmpty(ctx context.Context, path string) (plan EmptyPlan, 
 		}
 
 		// An entry that stays needs all removed directories above it.
-		for dir := entry.Dir; dir != 0 && !needed[dir]; dir = v.removed[dir].Dir {
-			needed[dir] = true
+		for dir := entry.Dir; dir != 0 && !neededDirs[dir]; dir = v.removedDirs[dir].Dir {
+			neededDirs[dir] = true
 		}
 		return err
 	})
 
-	plan.Drop = slices.DeleteFunc(plan.Drop, func(e meta.TrashEntry) bool { return needed[e.Ino] })
-	plan.Left = seen - len(plan.Drop) - len(plan.Held)
+	plan.Drop = slices.DeleteFunc(plan.Drop, func(e meta.TrashEntry) bool { return neededDirs[e.Ino] })
+	plan.Left = visibleCount - len(plan.Drop) - len(plan.Held)
 	return plan, err
 }
 
@@ -78,9 +78,9 @@ func (p ProposeFunc) Drop(
 
 // dropWithTemplate is Drop with an op that lacks only the keys.
 func (p ProposeFunc) dropWithTemplate(ctx context.Context, template meta.DropTrash, entries []meta.TrashEntry) error {
-	for some := range slices.Chunk(entries, meta.ListMax/2) {
+	for batch := range slices.Chunk(entries, meta.ListMax/2) {
 		op := template
-		for _, e := range some {
+		for _, e := range batch {
 			op.Keys = append(op.Keys, e.Key)
 		}
 		if err := p.Repeat(ctx, op); err != nil {

@@ -62,7 +62,7 @@ func TestTheFallbackOfAnIncompleteSaveCountsAsARemovedFile(t *testing.T) {
 			r.fill("/doc", 8)
 			r.beginSave("/doc")
 			r.endSave("/doc", c.size, c.state)
-			r.after(killedFor, "/doc /photo")
+			r.after(killedSaveGrace, "/doc /photo")
 			r.lack(4)
 			r.leaves(c.left)
 		})

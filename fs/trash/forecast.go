@@ -20,13 +20,13 @@ import (
 type UsageForecast struct {
 	Open func() []meta.Ino // returns the files that this machine has open; may be nil
 
-	last atomic.Pointer[peerHoldings]
+	cachedHoldings atomic.Pointer[peerHoldings]
 
-	mu      sync.Mutex
-	deleted []inodeDeletionTime // the oldest first
-	freed   [2]bytesByPeer      // in the period that began at freedAt, and in the one before
-	freedAt time.Time
-	offsets map[cluster.PeerID]diskUsageCorrection
+	mu              sync.Mutex
+	recentDeletions []inodeDeletionTime // the oldest first
+	freedByPeriod   [2]bytesByPeer      // in the period that began at periodStart, and in the one before
+	periodStart     time.Time
+	corrections     map[cluster.PeerID]diskUsageCorrection
 }
 
 var _ state.Subscriber = (*UsageForecast)(nil)
@@ -44,26 +44,26 @@ type peerHoldings struct {
 	index uint64
 	at    time.Time
 
-	mapped   map[cluster.PeerID]uint64 // blocks; shared ones count for each file
-	deleted  bytesByPeer               // the part of mapped that only deleted files have
-	dropping bytesByPeer               // freed, but the peer has not confirmed that
+	mappedBlocks     map[cluster.PeerID]uint64 // blocks; shared ones count for each file
+	deletedBytes     bytesByPeer               // the part of mapped that only deleted files have
+	unconfirmedBytes bytesByPeer               // freed, but the peer has not confirmed that
 }
 
 // diskUsageCorrection is what a peer stores beyond its mapped bytes. Orphaned extents raise it, and shared blocks lower
 // it.
 type diskUsageCorrection struct {
-	bytes  int64
-	agreed time.Time // when it last fitted the peer's report
+	bytes     int64
+	matchedAt time.Time // when it last fitted the peer's report
 }
 
 const (
-	promptFiles = 1024            // the most files that are read while a program waits
-	freedPeriod = 5 * time.Second // a report shows freed bytes within this time
+	forecastFilesMax = 1024            // the most files that are read while a program waits
+	freedPeriod      = 5 * time.Second // a report shows freed bytes within this time
 
 	// An orphan that stays longer is probably open on another machine. One that waits for an absent mount may take
 	// the second time.
-	reapedWithin     = time.Minute
-	reapedWithinAway = 11 * time.Minute
+	reapDelayMax       = time.Minute
+	absentReapDelayMax = 11 * time.Minute
 )
 
 // Applied implements state.Subscriber.
@@ -73,17 +73,17 @@ func (f *UsageForecast) Applied(e state.AppliedEntry) {
 	now := time.Now()
 	for _, k := range e.Keys {
 		if ino, is := meta.OrphanOfKey(k); is {
-			f.deleted = append(f.deleted, inodeDeletionTime{ino, now})
+			f.recentDeletions = append(f.recentDeletions, inodeDeletionTime{ino, now})
 		}
 	}
-	f.deleted = f.deleted[max(0, len(f.deleted)-promptFiles):]
+	f.recentDeletions = f.recentDeletions[max(0, len(f.recentDeletions)-forecastFilesMax):]
 
 	f.rotatePeriod(now)
 	for _, c := range e.Changes {
 		if change, is := c.What.(*meta.Change); is {
 			for _, freed := range change.Freed {
 				for _, id := range freed.Peers {
-					f.freed[0][id] += freed.Span.Bytes()
+					f.freedByPeriod[0][id] += freed.Span.Bytes()
 				}
 			}
 		}
@@ -95,13 +95,13 @@ func (*UsageForecast) Reset(uint64) {}
 
 // rotatePeriod forgets freed bytes that the reports show by now. The caller holds mu.
 func (f *UsageForecast) rotatePeriod(now time.Time) {
-	switch age := now.Sub(f.freedAt); {
+	switch age := now.Sub(f.periodStart); {
 	case age >= 2*freedPeriod:
-		f.freed = [2]bytesByPeer{{}, nil}
-		f.freedAt = now
+		f.freedByPeriod = [2]bytesByPeer{{}, nil}
+		f.periodStart = now
 	case age >= freedPeriod:
-		f.freed = [2]bytesByPeer{{}, f.freed[0]}
-		f.freedAt = now
+		f.freedByPeriod = [2]bytesByPeer{{}, f.freedByPeriod[0]}
+		f.periodStart = now
 	}
 }
 
@@ -122,10 +122,10 @@ func (f *UsageForecast) Members(members cluster.View, v *meta.MaintenanceQueryVi
 		if p.DiskAway {
 			continue
 		}
-		freed := max(holdings.dropping[p.ID], f.freed[0][p.ID]+f.freed[1][p.ID])
-		p.Stored = max(0, f.estimateStored(p, inBytes(holdings.mapped[p.ID]), freed)-holdings.deleted[p.ID])
+		freed := max(holdings.unconfirmedBytes[p.ID], f.freedByPeriod[0][p.ID]+f.freedByPeriod[1][p.ID])
+		p.Stored = max(0, f.estimateStored(p, inBytes(holdings.mappedBlocks[p.ID]), freed)-holdings.deletedBytes[p.ID])
 		p.InFlight = 0
-		freeing = freeing || freed > 0 || holdings.deleted[p.ID] > 0
+		freeing = freeing || freed > 0 || holdings.deletedBytes[p.ID] > 0
 	}
 	return members, freeing
 }
@@ -133,46 +133,46 @@ func (f *UsageForecast) Members(members cluster.View, v *meta.MaintenanceQueryVi
 // estimateStored estimates the bytes on p. Its report may or may not show the freed bytes and those in flight, so it
 // gives only bounds. Between them, the estimate follows the maps. The caller holds mu.
 func (f *UsageForecast) estimateStored(p *cluster.Peer, mapped, freed int64) int64 {
-	offset := f.offsets[p.ID]
-	stored := min(max(mapped+offset.bytes, p.Stored-freed), p.Stored+p.InFlight)
-	if stored == mapped+offset.bytes || time.Since(offset.agreed) > reportedAfter {
-		if f.offsets == nil {
-			f.offsets = map[cluster.PeerID]diskUsageCorrection{}
+	correction := f.corrections[p.ID]
+	stored := min(max(mapped+correction.bytes, p.Stored-freed), p.Stored+p.InFlight)
+	if stored == mapped+correction.bytes || time.Since(correction.matchedAt) > peerReportDelay {
+		if f.corrections == nil {
+			f.corrections = map[cluster.PeerID]diskUsageCorrection{}
 		}
-		f.offsets[p.ID] = diskUsageCorrection{stored - mapped, time.Now()}
+		f.corrections[p.ID] = diskUsageCorrection{stored - mapped, time.Now()}
 	}
 	return stored
 }
 
 func (f *UsageForecast) holdings(members cluster.View, v *meta.MaintenanceQueryView) (_ *peerHoldings, err error) {
-	if h := f.last.Load(); h != nil && h.index == v.Index() && time.Since(h.at) < time.Second {
+	if h := f.cachedHoldings.Load(); h != nil && h.index == v.Index() && time.Since(h.at) < time.Second {
 		return h, nil
 	}
 
-	h := &peerHoldings{index: v.Index(), at: time.Now(), dropping: bytesByPeer{}}
-	h.mapped, err = v.BlocksByPeer()
+	h := &peerHoldings{index: v.Index(), at: time.Now(), unconfirmedBytes: bytesByPeer{}}
+	h.mappedBlocks, err = v.BlocksByPeer()
 	if err != nil {
 		return nil, err
 	}
 
-	within := reapedWithin
+	maxAge := reapDelayMax
 	for _, p := range members.Peers {
 		if p.Seen != cluster.Alive {
-			within = reapedWithinAway
+			maxAge = absentReapDelayMax
 			continue
 		}
 
-		h.dropping[p.ID], err = unconfirmedBytes(v, p.ID)
+		h.unconfirmedBytes[p.ID], err = unconfirmedBytes(v, p.ID)
 		if err != nil {
 			return nil, err
 		}
 	}
 
-	h.deleted, err = freedBy(v, f.closedAndDeleted(within))
+	h.deletedBytes, err = freedBy(v, f.closedAndDeleted(maxAge))
 	if err != nil {
 		return nil, err
 	}
-	f.last.Store(h)
+	f.cachedHoldings.Store(h)
 	return h, nil
 }
 
@@ -180,7 +180,7 @@ func (f *UsageForecast) holdings(members cluster.View, v *meta.MaintenanceQueryV
 func (f *UsageForecast) closedAndDeleted(within time.Duration) []meta.Ino {
 	files := map[meta.Ino]bool{}
 	f.mu.Lock()
-	for _, d := range f.deleted {
+	for _, d := range f.recentDeletions {
 		if time.Since(d.at) < within {
 			files[d.ino] = true
 		}
@@ -201,7 +201,7 @@ func freedBy(v *meta.MaintenanceQueryView, files []meta.Ino) (bytesByPeer, error
 	if len(files) == 0 {
 		return nil, nil
 	}
-	freeing, err := v.NewFreeingForecast(nil)
+	forecast, err := v.NewFreeingForecast(nil)
 	if err != nil {
 		return nil, err
 	}
@@ -210,20 +210,20 @@ func freedBy(v *meta.MaintenanceQueryView, files []meta.Ino) (bytesByPeer, error
 		st, err := v.Stat(ino)
 		switch {
 		case errors.Is(err, fault.NotExist):
-			err = freeing.DeleteShadowsOf(ino)
+			err = forecast.DeleteShadowsOf(ino)
 		case err == nil && st.IsOrphan() && !st.IsNewTmpfile():
-			err = errors.Join(freeing.DeleteFile(st), freeing.DeleteShadowsOf(ino))
+			err = errors.Join(forecast.DeleteFile(st), forecast.DeleteShadowsOf(ino))
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return freeing.Bytes, nil
+	return forecast.Bytes, nil
 }
 
 // unconfirmedBytes returns freed bytes whose deletion a peer has not confirmed. It reads only the first of them.
 func unconfirmedBytes(v *meta.MaintenanceQueryView, id cluster.PeerID) (bytes int64, err error) {
-	list, err := v.FreedFor(id, 0, promptFiles)
+	list, err := v.FreedFor(id, 0, forecastFilesMax)
 	for _, freed := range list {
 		for _, s := range freed.Spans {
 			bytes += s.Bytes()

@@ -82,7 +82,7 @@ func TestForecastOfOpenFiles(t *testing.T) {
 		r.forecast.Open = func() []meta.Ino { return []meta.Ino{film} }
 		r.remove("/film", "/photos/a")
 		r.expects("the removal of an open and a closed file", 10)
-		time.Sleep(reapedWithin)
+		time.Sleep(reapDelayMax)
 		r.expects("a wait for another machine", 30)
 	})
 }

@@ -25,18 +25,18 @@ func (c *evictionChooser) afterCompaction(ctx context.Context, f *meta.FreeingFo
 	o := predictedFreedSpace{maps.Clone(f.Bytes), f.Missing}
 	for _, p := range c.members.Peers {
 		spans := f.Spans[p.ID]
-		full := placement.IsRoomKnown(&p) && placement.Room(&p) < max(p.Capacity/lowShare, extentBytes)
-		if c.gain == nil || c.silent[p.ID] || !full || len(spans) == 0 {
+		full := placement.IsRoomKnown(&p) && placement.Room(&p) < max(p.Capacity/lowSpaceDivisor, extentBytes)
+		if c.estimateGain == nil || c.unresponsivePeers[p.ID] || !full || len(spans) == 0 {
 			continue
 		}
 
 		var useful []bool
 		bytes := f.Bytes[p.ID]
 		if len(spans) <= meta.FreedSpansMax {
-			gain, answer, err := c.gain(ctx, p.ID, spans)
-			c.silent[p.ID] = err != nil
+			gain, answer, err := c.estimateGain(ctx, p.ID, spans)
+			c.unresponsivePeers[p.ID] = err != nil
 			if err == nil {
-				bytes = min(bytes, c.unmapped[p.ID]+gain)
+				bytes = min(bytes, c.unmappedFreedBytes[p.ID]+gain)
 				useful = answer
 			}
 		}

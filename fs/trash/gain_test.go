@@ -62,12 +62,12 @@ func TestAHopelessWriteFailsSoon(t *testing.T) {
 			}
 			return time.Since(began)
 		}
-		if first, like := waits(), waits(); first > awaitIdle/3 || like > 0 {
+		if first, like := waits(), waits(); first > awaitIdleTimeout/3 || like > 0 {
 			t.Errorf("the writes have waited for %v and %v", first, like)
 		}
 
-		time.Sleep(deniedFor)
-		if later := waits(); later < deniedAfter {
+		time.Sleep(denialTTL)
+		if later := waits(); later < denialSettleDelay {
 			t.Errorf("an old denial has ended a wait after %v", later)
 		}
 	})
@@ -87,7 +87,7 @@ func TestAWriteFailsSoonAfterTheLastEntryHasGone(t *testing.T) {
 			r.now = time.Now()
 			r.after(awaitPoll, "")
 		}
-		if took := time.Since(began); took > awaitIdle/3 {
+		if took := time.Since(began); took > awaitIdleTimeout/3 {
 			t.Errorf("it has waited for %v", took)
 		}
 	})

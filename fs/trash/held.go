@@ -45,7 +45,7 @@ func SpareTrash(v *meta.MaintenanceQueryView) (meta.TrashState, error) {
 func HeldTextPath(
 	ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject, text meta.UnevictableTrashVersion,
 ) (path string, ok bool) {
-	view := &UserView{view: v, who: who, dirs: map[meta.Ino]*ancestorPathAndAccess{}}
+	view := &UserView{view: v, user: who, dirs: map[meta.Ino]*ancestorPathAndAccess{}}
 	entry, err := view.newEntry(text.TrashEntry)
 	if err != nil {
 		return "", false
@@ -59,24 +59,24 @@ func HeldTextPath(
 // chooseWithHeld is the last choice for a repair. It makes room only for the missing copies of present files, and takes
 // held texts after all other entries.
 func (c *evictionChooser) chooseWithHeld(
-	ctx context.Context, n roomNeed, snapshots []meta.Snapshot,
+	ctx context.Context, need roomNeed, snapshots []meta.Snapshot,
 ) (*evictionTrial, error) {
 	all, err := c.view.Snapshots()
 	if err != nil {
 		return nil, err
 	}
-	present, err := c.predictWithout(all)
+	liveForecast, err := c.predictWithout(all)
 	if err != nil {
 		return nil, err
 	}
-	if err := forEachTrashedFile(ctx, c.view, 0, nil, present.DeleteFile); err != nil {
+	if err := forEachTrashedFile(ctx, c.view, 0, nil, liveForecast.DeleteFile); err != nil {
 		return nil, err
 	}
 
 	forPresent := enoughSpacePredicate(func(o predictedFreedSpace) bool {
-		return n.goal(predictedFreedSpace{o.freed, present.Missing})
+		return need.goal(predictedFreedSpace{o.freed, liveForecast.Missing})
 	})
-	t, err := c.runTrial(ctx, forPresent.ignoringPeers(c.barren), snapshots, withHeld)
+	t, err := c.runTrial(ctx, forPresent.ignoringPeers(c.noYieldPeers), snapshots, depthWithHeld)
 	if err != nil || !t.reached {
 		return nil, err
 	}
@@ -85,8 +85,8 @@ func (c *evictionChooser) chooseWithHeld(
 
 // eachHeld calls fn for the held texts whose files are not being saved, the oldest first, until it returns false.
 func (o *evictionOrder) eachHeld(fn func(entryRef) (more bool, err error)) error {
-	for _, key := range slices.SortedFunc(maps.Keys(o.held), meta.TrashKey.Compare) {
-		if more, err := fn(entryRef{key, o.held[key].Ino}); err != nil || !more {
+	for _, key := range slices.SortedFunc(maps.Keys(o.heldVersions), meta.TrashKey.Compare) {
+		if more, err := fn(entryRef{key, o.heldVersions[key].Ino}); err != nil || !more {
 			return err
 		}
 	}

@@ -92,7 +92,7 @@ func TestTheEndsOfAHold(t *testing.T) {
 			r.now = r.now.Add(time.Minute)
 			r.lack(8)
 			for range 3 {
-				r.running += reportedAfter
+				r.running += peerReportDelay
 				_, err := r.pg.Step(t.Context())
 				r.must(err)
 			}

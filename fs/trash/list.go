@@ -43,14 +43,14 @@ func (e PathEntry) Replaced() bool { return e.Type == meta.File && e.Origin.Repl
 const tempFileAgeMax = meta.Time(time.Minute)
 
 // isDisposable reports whether an entry is a temporary file that is surely nobody's work.
-func (v *UserView) isDisposable(it PathEntry) (bool, error) {
-	if !it.Origin.Temporary() {
+func (v *UserView) isDisposable(entry PathEntry) (bool, error) {
+	if !entry.Origin.Temporary() {
 		return false, nil
 	}
-	if st, err := v.view.Stat(it.Ino); err != nil || (st.Size > 0 && it.Time-st.Btime >= tempFileAgeMax) {
+	if st, err := v.view.Stat(entry.Ino); err != nil || (st.Size > 0 && entry.Time-st.Btime >= tempFileAgeMax) {
 		return false, err
 	}
-	doubtful, err := v.mayBeUserWork(it)
+	doubtful, err := v.mayBeUserWork(entry)
 	return !doubtful, err
 }
 
@@ -58,28 +58,28 @@ func (v *UserView) isDisposable(it PathEntry) (bool, error) {
 // that have versions.
 func (v *UserView) List(ctx context.Context, q ListQuery) (listing Listing, err error) {
 	versions := map[meta.NameInDir]ListRow{}
-	err = v.Each(ctx, q.Path, func(it PathEntry) error {
-		if q.Shallow && path.Dir(it.Path) != q.Path {
+	err = v.Each(ctx, q.Path, func(entry PathEntry) error {
+		if q.Shallow && path.Dir(entry.Path) != q.Path {
 			return nil
 		}
-		if !q.Brief || it.Path == q.Path {
-			listing.add(ListRow{PathEntry: it}, q)
+		if !q.Brief || entry.Path == q.Path {
+			listing.add(ListRow{PathEntry: entry}, q)
 			return nil
 		}
 
-		disposable, err := v.isDisposable(it)
+		disposable, err := v.isDisposable(entry)
 		switch {
 		case disposable:
 			listing.Temporary++
-		case it.Replaced():
-			row, seen := versions[it.NameInDir]
+		case entry.Replaced():
+			row, seen := versions[entry.NameInDir]
 			if seen {
 				row.Older++
 			}
-			row.PathEntry = it
-			versions[it.NameInDir] = row
+			row.PathEntry = entry
+			versions[entry.NameInDir] = row
 		default:
-			listing.add(ListRow{PathEntry: it}, q)
+			listing.add(ListRow{PathEntry: entry}, q)
 		}
 		return err
 	})

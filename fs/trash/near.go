@@ -10,8 +10,8 @@ import (
 // FarCopyVersionExcluder finds the bytes that only versions hold, so that these are not sent to far peers. It reads
 // each entry of the trash once. The zero value is ready.
 type FarCopyVersionExcluder struct {
-	next    uint64            // the first log index that was not read
-	waiting []meta.TrashEntry // versions that count as removed files for now
+	nextIndex        uint64            // the first log index that was not read
+	deferredVersions []meta.TrashEntry // versions that count as removed files for now
 }
 
 // Mark marks the records of the versions that are new since the last call.
@@ -22,7 +22,7 @@ func (fcve *FarCopyVersionExcluder) Mark(
 	if err != nil {
 		return err
 	}
-	records, after, err := fcve.findNewRecords(ctx, v)
+	records, updated, err := fcve.findNewRecords(ctx, v)
 	v.Close()
 	if err != nil {
 		return err
@@ -32,14 +32,14 @@ func (fcve *FarCopyVersionExcluder) Mark(
 			return err
 		}
 	}
-	*fcve = after
+	*fcve = updated
 	return nil
 }
 
 func (fcve *FarCopyVersionExcluder) findNewRecords(
 	ctx context.Context, v *meta.MaintenanceQueryView,
-) (records []meta.TrashedVersionExtentRef, after FarCopyVersionExcluder, err error) {
-	if can, err := v.ThinsVersions(); err != nil || !can || v.Index() < fcve.next {
+) (records []meta.TrashedVersionExtentRef, updated FarCopyVersionExcluder, err error) {
+	if can, err := v.ThinsVersions(); err != nil || !can || v.Index() < fcve.nextIndex {
 		return nil, *fcve, err
 	}
 
@@ -48,8 +48,8 @@ func (fcve *FarCopyVersionExcluder) findNewRecords(
 		return nil, *fcve, err
 	}
 
-	after.next = v.Index() + 1
-	judge := func(e meta.TrashEntry) (bool, error) {
+	updated.nextIndex = v.Index() + 1
+	collectRecords := func(e meta.TrashEntry) (bool, error) {
 		if !e.IsVersion() {
 			return true, nil
 		}
@@ -58,7 +58,7 @@ func (fcve *FarCopyVersionExcluder) findNewRecords(
 			return false, err
 		}
 		if f != nil && hasOnlyText(f, e.Key) {
-			after.waiting = append(after.waiting, e)
+			updated.deferredVersions = append(updated.deferredVersions, e)
 			return true, nil
 		}
 		found, err := recordsOf(e)
@@ -66,13 +66,13 @@ func (fcve *FarCopyVersionExcluder) findNewRecords(
 		return true, err
 	}
 
-	for _, e := range fcve.waiting {
-		if _, err := judge(e); err != nil {
+	for _, e := range fcve.deferredVersions {
+		if _, err := collectRecords(e); err != nil {
 			return nil, *fcve, err
 		}
 	}
-	err = forEachOldestFirst(ctx, v, fcve.next, judge)
-	return records, after, err
+	err = forEachOldestFirst(ctx, v, fcve.nextIndex, collectRecords)
+	return records, updated, err
 }
 
 // hasOnlyText reports whether a version may be the only whole text of f's file. Its Keep may have changed.

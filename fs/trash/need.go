@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	wantedFor = 10 * time.Second // a RequestTrashEviction counts for this time
-	// crampedSlack is freed beyond the room that new names need. A disk gets that room only by a compaction, so
-	// nothing more goes for it during crampedPause, unless checkMetadataPause ends that.
-	crampedSlack = 8 << 20
-	crampedPause = 5 * time.Minute
+	evictionRequestTTL = 10 * time.Second // a RequestTrashEviction counts for this time
+	// metadataSlackBytes is freed beyond the room that new names need. A disk gets that room only by a compaction, so
+	// nothing more goes for it during metadataFullPause, unless checkMetadataPause ends that.
+	metadataSlackBytes = 8 << 20
+	metadataFullPause  = 5 * time.Minute
 	// excessSlack takes its place for excess versions. So full a disk may get little of a small deletion.
 	excessSlack = 256 << 20
 )
@@ -27,11 +27,11 @@ const (
 const extentBytes = blockstore.MaxBlocks * blockstore.Size
 
 // A store gets room only from segments of which a tenth is dead, and that takes seconds. So a peer frees a batch for a
-// waiting write. The batch doubles if writes wait again within streakFor. Shares are parts of the peer's capacity.
+// waiting write. The batch doubles if writes wait again within streakWindow. Shares are parts of the peer's capacity.
 const (
 	firstBatchShare, firstBatchMax = 160, 128 << 20
 	batchShare, batchMax           = 10, 8 << 30
-	streakFor                      = 10 * time.Minute
+	streakWindow                   = 10 * time.Minute
 	streakMax                      = 8
 )
 
@@ -63,32 +63,32 @@ type enoughSpacePredicate func(predictedFreedSpace) bool
 type roomNeed struct {
 	goal enoughSpacePredicate
 	// the first of these that can be reached is pursued instead, but none is worth a snapshot
-	ample    []enoughSpacePredicate
-	metadata bool
-	copies   bool                   // of a repair or a drain
-	write    *meta.WriteSpaceDemand // of a write
+	preferredGoals []enoughSpacePredicate
+	forMetadata    bool
+	forCopies      bool                   // of a repair or a drain
+	write          *meta.WriteSpaceDemand // of a write
 }
 
 // pendingNeeds returns all that waits for room, the most urgent first. A full peer alone is no need.
 func (pg *Purger) pendingNeeds(members cluster.View) (list []roomNeed) {
 	refused := func(p cluster.Peer) bool { return p.Available() && p.Waits&cluster.MetadataWaits != 0 }
 	if pg.needsMetadataRoom() && slices.ContainsFunc(members.Peers, refused) {
-		list = append(list, roomNeed{metadata: true, goal: func(o predictedFreedSpace) bool {
+		list = append(list, roomNeed{forMetadata: true, goal: func(o predictedFreedSpace) bool {
 			return metadataShortfall(members, o.freed) <= 0
 		}})
 	}
 
-	if pg.running-pg.batchAt > streakFor {
-		pg.streak = 0
+	if pg.stepStart-pg.lastBatchAt > streakWindow {
+		pg.batchStreak = 0
 	}
 
 	smallFirst := func(a, b meta.WriteSpaceDemand) int {
 		return cmp.Or(cmp.Compare(b.Loan, a.Loan), cmp.Compare(a.Layout.Unit(), b.Layout.Unit()))
 	}
-	for _, w := range slices.SortedFunc(maps.Keys(pg.wanted), smallFirst) {
+	for _, w := range slices.SortedFunc(maps.Keys(pg.evictionRequests), smallFirst) {
 		if n := needOfWrite(placement.WithOverdraft(members, w.Loan), w.Layout,
-			pg.streak); n.goal(predictedFreedSpace{}) {
-			delete(pg.wanted, w) // if another write takes the room, it asks again
+			pg.batchStreak); n.goal(predictedFreedSpace{}) {
+			delete(pg.evictionRequests, w) // if another write takes the room, it asks again
 		} else {
 			n.write = &w
 			list = append(list, n)
@@ -122,19 +122,19 @@ func isFull(members cluster.View, w placement.Layout, room func(*cluster.Peer) i
 }
 
 // notFullGoal is the goal that the drive is not full. Room that repair would take at once does not count.
-func notFullGoal(members cluster.View, w placement.Layout, room func(*cluster.Peer) int64) enoughSpacePredicate {
+func notFullGoal(members cluster.View, layout placement.Layout, room func(*cluster.Peer) int64) enoughSpacePredicate {
 	return func(o predictedFreedSpace) bool {
 		after, _ := o.afterRepair(members)
-		return !isFull(after, w, room)
+		return !isFull(after, layout, room)
 	}
 }
 
-// needOfWrite is that of a waiting write with the size of w's unit. It asks the peers that lack this room for a batch,
-// and then for ever less.
-func needOfWrite(members cluster.View, w placement.Layout, streak int) roomNeed {
-	bytes := int64(w.Unit()) * blockstore.Size
+// needOfWrite is that of a waiting write with the size of layout's unit. It asks the peers that lack this room for a
+// batch, and then for ever less.
+func needOfWrite(members cluster.View, layout placement.Layout, streak int) roomNeed {
+	bytes := int64(layout.Unit()) * blockstore.Size
 	upTo := func(limit int64) enoughSpacePredicate {
-		return notFullGoal(members, w, func(p *cluster.Peer) int64 {
+		return notFullGoal(members, layout, func(p *cluster.Peer) int64 {
 			if placement.Room(members.Find(p.ID)) >= bytes {
 				return bytes
 			}
@@ -144,14 +144,14 @@ func needOfWrite(members cluster.View, w placement.Layout, streak int) roomNeed 
 
 	n := roomNeed{goal: upTo(bytes)}
 	for limit := int64(batchMax); limit > bytes; limit /= 2 {
-		n.ample = append(n.ample, upTo(limit))
+		n.preferredGoals = append(n.preferredGoals, upTo(limit))
 	}
 	return n
 }
 
 // needOfRepair is that of a repair or a drain. All missing copies must fit. Moves that only spread copies can wait.
 func needOfRepair(members cluster.View) roomNeed {
-	return roomNeed{copies: true, goal: func(o predictedFreedSpace) bool {
+	return roomNeed{forCopies: true, goal: func(o predictedFreedSpace) bool {
 		_, left := o.afterRepair(members)
 		return !slices.ContainsFunc(left, func(m placement.RepairSpaceDemand) bool { return !m.Crowded })
 	}}
@@ -162,20 +162,20 @@ func needOfDiskRemoval(p cluster.Peer) roomNeed {
 	room := func(bytes int64) enoughSpacePredicate {
 		return func(o predictedFreedSpace) bool { return placement.Room(&p)+o.freed[p.ID] >= bytes }
 	}
-	return roomNeed{goal: room(0), ample: []enoughSpacePredicate{room(extentBytes)}}
+	return roomNeed{goal: room(0), preferredGoals: []enoughSpacePredicate{room(extentBytes)}}
 }
 
 // reclaimGracePeriod is the pause after a deletion for new names, in which its room may still be coming.
 type reclaimGracePeriod struct {
-	until     time.Duration // by the clock Running
-	snapshots int           // the most that the drive has had since
-	blocks    uint64        // the fewest that the trash has had since
+	until          time.Duration // by the clock Running
+	maxSnapshots   int           // the most that the drive has had since
+	minTrashBlocks uint64        // the fewest that the trash has had since
 }
 
 // checkMetadataPause ends that pause if the room has come, or if somebody has made more by removing snapshots or files.
 func (pg *Purger) checkMetadataPause(v *meta.MaintenanceQueryView, t meta.TrashState) error {
 	pause := &pg.metadataPause
-	if pg.running >= pause.until {
+	if pg.stepStart >= pause.until {
 		return nil
 	}
 	snapshots, err := v.Snapshots()
@@ -183,9 +183,10 @@ func (pg *Purger) checkMetadataPause(v *meta.MaintenanceQueryView, t meta.TrashS
 		return err
 	}
 
-	pause.snapshots = max(pause.snapshots, len(snapshots))
-	pause.blocks = min(pause.blocks, t.Blocks)
-	if !pg.Cramped() || len(snapshots) < pause.snapshots || inBytes(t.Blocks-pause.blocks) >= crampedSlack {
+	pause.maxSnapshots = max(pause.maxSnapshots, len(snapshots))
+	pause.minTrashBlocks = min(pause.minTrashBlocks, t.Blocks)
+	if !pg.Cramped() || len(snapshots) < pause.maxSnapshots ||
+		inBytes(t.Blocks-pause.minTrashBlocks) >= metadataSlackBytes {
 		pause.until = 0
 		pg.pausedUntil = 0
 	}
@@ -193,41 +194,41 @@ func (pg *Purger) checkMetadataPause(v *meta.MaintenanceQueryView, t meta.TrashS
 }
 
 func (pg *Purger) needsMetadataRoom() bool {
-	return pg.Cramped() && pg.running >= pg.metadataPause.until
+	return pg.Cramped() && pg.stepStart >= pg.metadataPause.until
 }
 
 // metadataShortfall returns how many bytes a majority of the voters lacks on the disks of their metadata, after they
 // have freed some blocks.
 func metadataShortfall(members cluster.View, freed map[cluster.PeerID]int64) int64 {
-	var lacks []int64
+	var shortfalls []int64
 	for _, p := range members.Peers {
-		lack := datadir.GrowReserve + crampedSlack - p.StateFree
+		shortfall := datadir.GrowReserve + metadataSlackBytes - p.StateFree
 		if p.StateFree == 0 {
-			lack = 0
+			shortfall = 0
 		} else if placement.IsRoomKnown(&p) && placement.Room(&p) <= 0 { // otherwise it has its blocks on further disks
-			lack -= freed[p.ID]
+			shortfall -= freed[p.ID]
 		}
 		if p.Voter {
-			lacks = append(lacks, lack)
+			shortfalls = append(shortfalls, shortfall)
 		}
 	}
 
-	slices.Sort(lacks)
-	return append(lacks, 0)[len(lacks)/2]
+	slices.Sort(shortfalls)
+	return append(shortfalls, 0)[len(shortfalls)/2]
 }
 
 // trackEvictionRequests follows the RequestTrashEviction ops.
 func (pg *Purger) trackEvictionRequests(t meta.TrashState, now time.Time) {
 	// A new leader cannot tell a recent op from an old one, except by the proposer's clock.
-	recent := pg.wanted != nil || now.Sub(time.Unix(0, int64(t.WantedAt))).Abs() < clock.SkewMax
-	if pg.wanted == nil {
-		pg.wanted = map[meta.WriteSpaceDemand]time.Duration{}
+	recent := pg.evictionRequests != nil || now.Sub(time.Unix(0, int64(t.WantedAt))).Abs() < clock.SkewMax
+	if pg.evictionRequests == nil {
+		pg.evictionRequests = map[meta.WriteSpaceDemand]time.Duration{}
 	}
-	if t.WantedAt != pg.wantedAt && recent {
-		pg.wanted[meta.WriteSpaceDemand{Layout: t.Wanted, Loan: t.WantedLoan}] = pg.running
+	if t.WantedAt != pg.lastRequestAt && recent {
+		pg.evictionRequests[meta.WriteSpaceDemand{Layout: t.Wanted, Loan: t.WantedLoan}] = pg.stepStart
 	}
-	pg.wantedAt = t.WantedAt
-	maps.DeleteFunc(pg.wanted, func(_ meta.WriteSpaceDemand, at time.Duration) bool {
-		return pg.running-at >= wantedFor
+	pg.lastRequestAt = t.WantedAt
+	maps.DeleteFunc(pg.evictionRequests, func(_ meta.WriteSpaceDemand, at time.Duration) bool {
+		return pg.stepStart-at >= evictionRequestTTL
 	})
 }

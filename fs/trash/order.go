@@ -23,26 +23,26 @@ type entryRef struct {
 // other versions of its file. A fallback counts as a removed file. It is left out while its save runs, or if it is
 // held.
 type evictionOrder struct {
-	view   *meta.MaintenanceQueryView
-	excess []entryRef // the versions beyond their share of the bytes
-	first  []entryRef
-	early  map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
+	view            *meta.MaintenanceQueryView
+	excessEntries   []entryRef // the versions beyond their share of the bytes
+	priorityEntries []entryRef
+	priorityKeys    map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
 
-	longest  map[meta.TrashKey]entryRef // by the key of its file's newest version, if that is another one
-	deferred map[meta.TrashKey]bool     // the keys of those entries
+	longestLived map[meta.TrashKey]entryRef // by the key of its file's newest version, if that is another one
+	deferredKeys map[meta.TrashKey]bool     // the keys of those entries
 
-	fallbacks map[meta.TrashKey]bool // true: it must stay
-	held      map[meta.TrashKey]meta.UnevictableTrashVersion
-	passing   bool // some fallback stays only until a write asks again
+	fallbacks            map[meta.TrashKey]bool // true: it must stay
+	heldVersions         map[meta.TrashKey]meta.UnevictableTrashVersion
+	hasTransientFallback bool // some fallback stays only until a write asks again
 }
 
-// killedFor is the time for which a fallback stays after its save has ended in doubt, unless a later write asks for
-// room. It would otherwise give way to the write of the very program that was killed.
-const killedFor = wantedFor + wantInterval
+// killedSaveGrace is the time for which a fallback stays after its save has ended in doubt, unless a later write asks
+// for room. It would otherwise give way to the write of the very program that was killed.
+const killedSaveGrace = evictionRequestTTL + evictionRequestInterval
 
-// findFallbacks fills o.fallbacks and o.held. wantedAt is the time at which a write last asked for room.
+// findFallbacks fills o.fallbacks and o.heldVersions. wantedAt is the time at which a write last asked for room.
 func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
-	o.held, err = heldTexts(o.view)
+	o.heldVersions, err = heldTexts(o.view)
 	if err != nil {
 		return err
 	}
@@ -50,10 +50,10 @@ func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err er
 	o.fallbacks = map[meta.TrashKey]bool{}
 	var statErr error
 	err = o.view.EachFallback(func(f *meta.VersionBeforeUnfinishedSave) {
-		recent := now.Sub(time.Unix(0, int64(f.Time))).Abs() < killedFor
-		passing := f.State == meta.SaveDoubtful && wantedAt < f.Time && recent
-		o.passing = o.passing || passing
-		stays := f.State == meta.SaveRuns || passing
+		recent := now.Sub(time.Unix(0, int64(f.Time))).Abs() < killedSaveGrace
+		isTransient := f.State == meta.SaveDoubtful && wantedAt < f.Time && recent
+		o.hasTransientFallback = o.hasTransientFallback || isTransient
+		stays := f.State == meta.SaveRuns || isTransient
 		if f.State == meta.SaveFailed && len(f.Held) == 0 {
 			held, err := o.holdUnmarked(f)
 			statErr = cmp.Or(statErr, err)
@@ -64,17 +64,18 @@ func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err er
 			o.fallbacks[f.Earlier] = stays
 		}
 		for _, key := range f.Held {
-			_, held := o.held[key]
+			_, held := o.heldVersions[key]
 			o.fallbacks[key] = stays || held
 			if f.State == meta.SaveRuns {
-				delete(o.held, key)
+				delete(o.heldVersions, key)
 			}
 		}
 	})
 	return cmp.Or(err, statErr)
 }
 
-// holdUnmarked adds to o.held the text of a save that has failed below level.WayBack, and reports whether it did.
+// holdUnmarked adds to o.heldVersions the text of a save that has failed below level.WayBack, and reports whether it
+// did.
 func (o *evictionOrder) holdUnmarked(f *meta.VersionBeforeUnfinishedSave) (bool, error) {
 	file, err := ignoreMissing(o.view.Stat(f.File))
 	if err != nil || file.Nlink == 0 {
@@ -83,19 +84,19 @@ func (o *evictionOrder) holdUnmarked(f *meta.VersionBeforeUnfinishedSave) (bool,
 
 	text, found, err := o.view.HeldVersion(f.Key)
 	if found {
-		o.held[f.Key] = text
+		o.heldVersions[f.Key] = text
 	}
 	return found, err
 }
 
 // findPriorityEntries completes o.first, unless that was done.
 func (o *evictionOrder) findPriorityEntries(ctx context.Context) error {
-	if o.early != nil {
+	if o.priorityKeys != nil {
 		return nil
 	}
-	o.early = map[meta.TrashKey]bool{}
-	for _, e := range o.first {
-		o.early[e.key] = true
+	o.priorityKeys = map[meta.TrashKey]bool{}
+	for _, e := range o.priorityEntries {
+		o.priorityKeys[e.key] = true
 	}
 	if err := o.findLongest(ctx); err != nil {
 		return err
@@ -108,12 +109,12 @@ func (o *evictionOrder) findPriorityEntries(ctx context.Context) error {
 func (o *evictionOrder) forEach(
 	ctx context.Context, depth int, fn func(entryRef) (more bool, err error),
 ) (further int, err error) {
-	for _, e := range o.excess {
+	for _, e := range o.excessEntries {
 		if more, err := fn(e); err != nil || !more || ctx.Err() != nil {
 			return 0, cmp.Or(err, ctx.Err())
 		}
 	}
-	if depth == onlyExcess {
+	if depth == depthExcessOnly {
 		return 0, nil
 	}
 
@@ -124,8 +125,8 @@ func (o *evictionOrder) forEach(
 		continuing = more && further < depth
 		return continuing, err
 	}
-	err = o.forEachAfter(ctx, o.excess, count)
-	if err == nil && continuing && depth == withHeld {
+	err = o.forEachAfter(ctx, o.excessEntries, count)
+	if err == nil && continuing && depth == depthWithHeld {
 		err = o.eachHeld(count)
 	}
 	return further, err
@@ -139,13 +140,13 @@ func (o *evictionOrder) forEachAfter(
 		return err
 	}
 
-	passed := make(map[meta.TrashKey]bool, len(excess))
+	excessKeys := make(map[meta.TrashKey]bool, len(excess))
 	for _, e := range excess {
-		passed[e.key] = true
+		excessKeys[e.key] = true
 	}
 
-	for _, e := range o.first {
-		if passed[e.key] {
+	for _, e := range o.priorityEntries {
+		if excessKeys[e.key] {
 			continue
 		}
 		if more, err := fn(e); err != nil || !more {
@@ -154,17 +155,17 @@ func (o *evictionOrder) forEachAfter(
 	}
 
 	offer := func(e entryRef) (bool, error) {
-		if o.fallbacks[e.key] || o.early[e.key] || passed[e.key] {
+		if o.fallbacks[e.key] || o.priorityKeys[e.key] || excessKeys[e.key] {
 			return true, nil
 		}
 		return fn(e)
 	}
 	return forEachOldestFirst(ctx, o.view, 0, func(e meta.TrashEntry) (bool, error) {
-		if o.deferred[e.Key] {
+		if o.deferredKeys[e.Key] {
 			return true, nil
 		}
 		more, err := offer(entryRef{e.Key, e.Ino})
-		if longest, follows := o.longest[e.Key]; follows && more && err == nil {
+		if longest, follows := o.longestLived[e.Key]; follows && more && err == nil {
 			return offer(longest)
 		}
 		return more, err
@@ -215,17 +216,17 @@ func (o *evictionOrder) addBeyondQuotas(ctx context.Context) error {
 		bytes int64 // this entry's part
 	}
 	var files []file
-	above := map[meta.Ino][]meta.Quota{}
+	quotasByTree := map[meta.Ino][]meta.Quota{}
 	err = forEachOldestFirst(ctx, o.view, 0, func(e meta.TrashEntry) (bool, error) {
-		if e.Type == meta.Dir || o.early[e.Key] { // a directory must outlive its entries
+		if e.Type == meta.Dir || o.priorityKeys[e.Key] { // a directory must outlive its entries
 			return true, nil
 		}
 		st, err := o.view.Stat(e.Ino)
 		if err != nil || st.Tree == 0 || !st.InTrash() {
 			return true, err
 		}
-		if _, known := above[st.Tree]; !known {
-			above[st.Tree], err = o.view.QuotasOf(st)
+		if _, known := quotasByTree[st.Tree]; !known {
+			quotasByTree[st.Tree], err = o.view.QuotasOf(st)
 		}
 		files = append(files, file{entryRef{e.Key, e.Ino}, st.Tree, bytesOf(st) / int64(st.TrashEntries())})
 		return true, err
@@ -235,21 +236,21 @@ func (o *evictionOrder) addBeyondQuotas(ctx context.Context) error {
 	bytes := map[meta.Ino]int64{}
 	count := map[meta.Ino]int64{}
 	for _, f := range slices.Backward(files) {
-		if slices.ContainsFunc(above[f.tree], func(q meta.Quota) bool {
+		if slices.ContainsFunc(quotasByTree[f.tree], func(q meta.Quota) bool {
 			return !fitsQuota(q, bytes[q.Dir]+f.bytes, count[q.Dir]+1)
 		}) {
-			o.early[f.key] = true
+			o.priorityKeys[f.key] = true
 			continue
 		}
-		for _, q := range above[f.tree] {
+		for _, q := range quotasByTree[f.tree] {
 			bytes[q.Dir] += f.bytes
 			count[q.Dir]++
 		}
 	}
 
 	for _, f := range files {
-		if o.early[f.key] {
-			o.first = append(o.first, f.entryRef)
+		if o.priorityKeys[f.key] {
+			o.priorityEntries = append(o.priorityEntries, f.entryRef)
 		}
 	}
 	return err

@@ -12,17 +12,17 @@ import (
 
 // A version is an entry whose contents a save has replaced. This file leads from versions to their files, and back.
 
-func isOverwritten(it PathEntry) bool { return it.Origin.Kind == meta.Overwritten }
+func isOverwritten(entry PathEntry) bool { return entry.Origin.Kind == meta.Overwritten }
 
 // BackupSuffix ends the name to which vim and Emacs move a file before they write the new one.
 const BackupSuffix = "~"
 
 // IsBackup reports whether an entry was moved to such a name. It is then a version, even without the marks of a save.
-func (v *UserView) IsBackup(it PathEntry) (bool, error) {
-	if !strings.HasSuffix(it.Name, BackupSuffix) || strings.Trim(it.Name, "."+BackupSuffix) == "" {
+func (v *UserView) IsBackup(entry PathEntry) (bool, error) {
+	if !strings.HasSuffix(entry.Name, BackupSuffix) || strings.Trim(entry.Name, "."+BackupSuffix) == "" {
 		return false, nil
 	}
-	file, err := v.view.Stat(it.Ino)
+	file, err := v.view.Stat(entry.Ino)
 	return file.WasMoved(), err
 }
 
@@ -35,16 +35,16 @@ func ignoreMissing(st meta.Inode, err error) (meta.Inode, error) {
 }
 
 // FileOf returns the file of which an entry is a version, or the zero inode. That file may be in the trash itself.
-func (v *UserView) FileOf(ctx context.Context, it PathEntry) (meta.Inode, error) {
-	if it.Successor == 0 {
+func (v *UserView) FileOf(ctx context.Context, entry PathEntry) (meta.Inode, error) {
+	if entry.Successor == 0 {
 		return meta.Inode{}, nil
 	}
-	st, err := ignoreMissing(v.view.Stat(it.Successor))
-	if err != nil || st.Document() == it.Document {
+	st, err := ignoreMissing(v.view.Stat(entry.Successor))
+	if err != nil || st.Document() == entry.Document {
 		return st, err
 	}
 
-	if v.latest == nil {
+	if v.latestSuccessor == nil {
 		latest := map[meta.Ino]meta.Ino{}
 		err := forEachOldestFirst(ctx, v.view, 0, func(e meta.TrashEntry) (bool, error) {
 			latest[e.Document] = e.Successor
@@ -53,30 +53,30 @@ func (v *UserView) FileOf(ctx context.Context, it PathEntry) (meta.Inode, error)
 		if err != nil {
 			return meta.Inode{}, err
 		}
-		v.latest = latest
+		v.latestSuccessor = latest
 	}
-	return ignoreMissing(v.view.Stat(v.latest[it.Document]))
+	return ignoreMissing(v.view.Stat(v.latestSuccessor[entry.Document]))
 }
 
 // MayRead reports whether the user may have the contents of an entry. The user must see it, own it or be able to take
 // it, and have the right to read both it and its file, if that still exists. If the file has no name, the one that has
 // the entry's name now counts too.
-func (v *UserView) MayRead(ctx context.Context, it PathEntry) (bool, error) {
-	if v.who.UID == 0 {
+func (v *UserView) MayRead(ctx context.Context, entry PathEntry) (bool, error) {
+	if v.user.UID == 0 {
 		return true, nil
 	}
-	if ok, err := v.maySee(it); err != nil || !ok {
+	if ok, err := v.maySee(entry); err != nil || !ok {
 		return false, err
 	}
-	if ok, err := v.ownsOrMayTake(it); err != nil || !ok {
+	if ok, err := v.ownsOrMayTake(entry); err != nil || !ok {
 		return false, err
 	}
 
-	version, err := v.view.Stat(it.Ino)
+	version, err := v.view.Stat(entry.Ino)
 	if err != nil {
 		return false, err
 	}
-	file, err := v.FileOf(ctx, it)
+	file, err := v.FileOf(ctx, entry)
 	if err != nil {
 		return false, err
 	}
@@ -88,7 +88,7 @@ func (v *UserView) MayRead(ctx context.Context, it PathEntry) (bool, error) {
 		return v.mayReadAll(version, file)
 	}
 
-	namesake, err := ignoreMissing(v.view.Lookup(it.Dir, it.Name))
+	namesake, err := ignoreMissing(v.view.Lookup(entry.Dir, entry.Name))
 	if err != nil {
 		return false, err
 	}
@@ -96,11 +96,11 @@ func (v *UserView) MayRead(ctx context.Context, it PathEntry) (bool, error) {
 }
 
 // ownsOrMayTake keeps mere readers out: an entry may be from a time when they could not reach its directory.
-func (v *UserView) ownsOrMayTake(it PathEntry) (bool, error) {
-	if ok, err := v.mayRename(it); err != nil || ok {
+func (v *UserView) ownsOrMayTake(entry PathEntry) (bool, error) {
+	if ok, err := v.mayRename(entry); err != nil || ok {
 		return ok, err
 	}
-	return v.owns(it)
+	return v.owns(entry)
 }
 
 // mayReadAll reports whether the user may read those of the inodes that are files.
@@ -121,7 +121,7 @@ func (v *UserView) canReach(file meta.Inode) (bool, error) {
 	names, _, err := v.view.Names(file.Ino)
 	for _, name := range names {
 		d, err := v.lookupDir(name.Dir)
-		if err != nil || (d.reached && v.allowed(d.access, acl.MaySearch)) {
+		if err != nil || (d.reachable && v.allowed(d.access, acl.MaySearch)) {
 			return err == nil, err
 		}
 	}

@@ -18,23 +18,23 @@ const savePause = time.Duration(meta.BriefLife)
 
 // retentionExtendCursor is the leader's place in these entries.
 type retentionExtendCursor struct {
-	judged  uint64        // log index
-	noted   uint64        // the log index at notedAt
-	notedAt time.Duration // by the clock Running
-	trees   uint64        // the log index up to which removed directories were judged (trees.go)
+	judgedIndex      uint64        // log index
+	checkpointIndex  uint64        // the log index at checkpointAt
+	checkpointAt     time.Duration // by the clock Running
+	treesJudgedIndex uint64        // the log index up to which removed directories were judged (trees.go)
 }
 
 // prolongEntries judges the entries that are old enough. That includes all in due, which are about to expire.
 func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) error {
-	next := pg.prolonged
-	ripe := pg.running-next.notedAt >= savePause
+	next := pg.prolongCursor
+	checkpointDue := pg.stepStart-next.checkpointAt >= savePause
 	for _, e := range due {
 		if e.Key.Keep == meta.BriefRetention {
-			next.judged = max(next.judged, e.Key.Index)
+			next.judgedIndex = max(next.judgedIndex, e.Key.Index)
 		}
 	}
 
-	if !ripe && next == pg.prolonged {
+	if !checkpointDue && next == pg.prolongCursor {
 		return nil
 	}
 
@@ -42,13 +42,14 @@ func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) err
 	if err != nil {
 		return err
 	}
-	if ripe {
-		next = retentionExtendCursor{judged: max(next.judged, next.noted), noted: v.Index(), notedAt: pg.running}
+	if checkpointDue {
+		next = retentionExtendCursor{judgedIndex: max(next.judgedIndex, next.checkpointIndex),
+			checkpointIndex: v.Index(), checkpointAt: pg.stepStart}
 	}
 
-	last, err := lastBeforePauses(ctx, v, pg.prolonged.judged, next.judged)
-	young, treesErr := youngInOldTrees(ctx, v, pg.prolonged.trees)
-	next.trees = v.Index()
+	last, err := lastBeforePauses(ctx, v, pg.prolongCursor.judgedIndex, next.judgedIndex)
+	young, treesErr := youngInOldTrees(ctx, v, pg.prolongCursor.treesJudgedIndex)
+	next.treesJudgedIndex = v.Index()
 	v.Close()
 	if err = cmp.Or(err, treesErr); err != nil {
 		return err
@@ -58,14 +59,14 @@ func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) err
 		var op meta.ProlongTrash
 		for _, e := range some {
 			op.Keys = append(op.Keys, e.Key)
-			pg.Changes.files.Add(e.Ino) // the written files remember their keys
+			pg.Changes.changedFiles.Add(e.Ino) // the written files remember their keys
 		}
 		if _, err := pg.Propose(ctx, op); err != nil {
 			return err
 		}
 	}
 
-	pg.prolonged = next
+	pg.prolongCursor = next
 	return nil
 }
 
@@ -83,21 +84,21 @@ func lastBeforePauses(
 		return nil, err
 	}
 
-	open := map[meta.Ino]meta.TrashEntry{} // by document
+	pendingVersions := map[meta.Ino]meta.TrashEntry{} // by document
 	err = forEachOldestFirst(ctx, v, first[0].Key.Index, func(e meta.TrashEntry) (bool, error) {
-		if before, follows := open[e.Document]; follows && e.IsVersion() {
-			delete(open, e.Document)
+		if before, follows := pendingVersions[e.Document]; follows && e.IsVersion() {
+			delete(pendingVersions, e.Document)
 			if time.Duration(e.Time-before.Time).Abs() >= savePause {
 				last = append(last, before)
 			}
 		}
 		if e.Key.Index <= upto && e.Key.Keep == meta.BriefRetention && e.IsVersion() {
-			open[e.Document] = e
+			pendingVersions[e.Document] = e
 		}
-		return e.Key.Index <= upto || len(open) > 0, nil
+		return e.Key.Index <= upto || len(pendingVersions) > 0, nil
 	})
 
-	last = slices.AppendSeq(last, maps.Values(open))
+	last = slices.AppendSeq(last, maps.Values(pendingVersions))
 	slices.SortFunc(last, func(a, b meta.TrashEntry) int { return a.Key.Compare(b.Key) })
 	return last, err
 }

@@ -42,29 +42,30 @@ type Purger struct {
 
 // purgerState is what a Purger knows in one term.
 type purgerState struct {
-	running time.Duration // at the last step
-	uptime  time.Duration // meta.TrashState.Uptime, with the part that is not logged yet
+	stepStart time.Duration // at the last step
+	uptime    time.Duration // meta.TrashState.Uptime, with the part that is not logged yet
 
-	expired       time.Time
-	written       writtenAfterUnlinkFiles
-	late          lateWriteFinder
-	knowsSeen     bool                     // the format level has meta.DropTrash.Seen
-	coming        map[cluster.PeerID]int64 // room that was being freed at the last check; nil: there was no shortage
-	wantedAt      meta.Time                // of the last RequestTrashEviction
-	streak        int                      // batches that were freed in a row
-	yields        map[cluster.PeerID]*deletionYield
-	lows          recentMinPeerCapacities
-	prolonged     retentionExtendCursor
-	ceiling       versionSpaceLimitState
-	metadataPause reclaimGracePeriod
+	lastExpiryAt     time.Time
+	writtenFiles     writtenAfterUnlinkFiles
+	lateWrites       lateWriteFinder
+	supportsDropSeen bool // the format level has meta.DropTrash.Seen
+	// room that was being freed at the last check; nil: there was no shortage
+	pendingFreedBytes map[cluster.PeerID]int64
+	lastRequestAt     meta.Time // of the last RequestTrashEviction
+	batchStreak       int       // batches that were freed in a row
+	yields            map[cluster.PeerID]*deletionYield
+	minCapacities     recentMinPeerCapacities
+	prolongCursor     retentionExtendCursor
+	ceiling           versionSpaceLimitState
+	metadataPause     reclaimGracePeriod
 
 	// by the clock Running
-	wanted                          map[meta.WriteSpaceDemand]time.Duration // when writes have asked for room
-	nextCheck, pausedUntil, batchAt time.Duration
+	evictionRequests                    map[meta.WriteSpaceDemand]time.Duration // when writes have asked for room
+	nextCheck, pausedUntil, lastBatchAt time.Duration
 }
 
 // Begin forgets earlier terms.
-func (pg *Purger) Begin() { pg.purgerState = purgerState{running: pg.Running()} }
+func (pg *Purger) Begin() { pg.purgerState = purgerState{stepStart: pg.Running()} }
 
 // Step drops the entries that are due, and reports whether it has dropped any.
 func (pg *Purger) Step(ctx context.Context) (dropped bool, err error) {
@@ -81,8 +82,8 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	}
 
 	trash, err := v.Trash()
-	if err == nil && !pg.knowsSeen {
-		pg.knowsSeen, err = v.AllowsDropSeen()
+	if err == nil && !pg.supportsDropSeen {
+		pg.supportsDropSeen, err = v.AllowsDropSeen()
 	}
 	if err == nil {
 		err = pg.checkMetadataPause(v, trash)
@@ -95,9 +96,9 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	pg.countUptime(trash)
 	pg.trackEvictionRequests(trash, now)
 	var due []meta.TrashEntry
-	if trash.Entries > 0 && now.Sub(pg.expired).Abs() >= expireInterval {
+	if trash.Entries > 0 && now.Sub(pg.lastExpiryAt).Abs() >= expireInterval {
 		if due, err = expiredEntries(v, now, pg.uptime); err == nil && !stepMax.Full(len(due)) {
-			pg.expired = now
+			pg.lastExpiryAt = now
 		}
 		due = pg.withoutRescuable(v, due)
 	}
@@ -126,17 +127,17 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 // drop drops entries, except for displaced files that were written since the last rescue.
 func (pg *Purger) drop(ctx context.Context, entries []meta.TrashEntry, cause meta.TrashDropCause, now time.Time) error {
 	op := meta.DropTrash{Cause: cause, Time: meta.Time(now.UnixNano())}
-	if pg.knowsSeen && slices.ContainsFunc(entries, isDisplaced) {
-		op.Seen = pg.late.seen
+	if pg.supportsDropSeen && slices.ContainsFunc(entries, isDisplaced) {
+		op.Seen = pg.lateWrites.seenIndex
 	}
 	return pg.Propose.dropWithTemplate(ctx, op, entries)
 }
 
 // countUptime adds the time since the last step. An empty trash needs no uptime, and so causes no log entries.
 func (pg *Purger) countUptime(t meta.TrashState) {
-	running := pg.Running()
-	pg.uptime = max(pg.uptime, t.Uptime) + running - pg.running
-	pg.running = running
+	now := pg.Running()
+	pg.uptime = max(pg.uptime, t.Uptime) + now - pg.stepStart
+	pg.stepStart = now
 	if t.Entries == 0 {
 		pg.uptime = t.Uptime
 	}

@@ -72,7 +72,7 @@ func (r *kept) leaveRoom(rooms ...int64) {
 
 // lack lets a write wait, for which the two peers with the files lack so many MiB. It is no part of a streak.
 func (r *kept) lack(mibs int64) {
-	r.pg.streak = 0
+	r.pg.batchStreak = 0
 	r.now = r.now.Add(1)
 	r.leaveRoom(4-mibs, 4-mibs, 0)
 	r.waits(2, 4)
@@ -85,8 +85,8 @@ func (r *kept) peer(i int) *cluster.Peer { return r.members.Find(r.Peers()[i]) }
 func (r *kept) leaves(want string) {
 	r.t.Helper()
 	for range 4 {
-		r.now = r.now.Add(reportedAfter)
-		r.running += reportedAfter
+		r.now = r.now.Add(peerReportDelay)
+		r.running += peerReportDelay
 		_, err := r.pg.Step(r.t.Context())
 		r.must(err)
 	}
@@ -168,7 +168,7 @@ func TestFullTrashIsNotReadAgain(t *testing.T) {
 		add(1)
 		r.lack(1 + i)
 		r.reads = 0
-		r.running += reportedAfter
+		r.running += peerReportDelay
 		dropped, err := r.pg.Step(t.Context())
 		if err != nil || !dropped || r.reads > 2*pageSize {
 			t.Errorf("step %d has read %d keys, dropped: %v, %v", i, r.reads, dropped, err)
@@ -231,7 +231,7 @@ func TestSearchesFindAllIntruders(t *testing.T) {
 			o, err := pg.openOrder(t.Context(), 100)
 			r.must(err)
 			o.view.Close()
-			return o.first
+			return o.priorityEntries
 		}
 		got, want := search(r.pg), search(&Purger{View: r.pg.View, Changes: &LateWriteCandidates{}})
 		if !reflect.DeepEqual(got, want) {

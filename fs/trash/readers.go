@@ -8,11 +8,11 @@ import (
 
 // planNarrowing plans to close an entry that moves to another path, as far as that path is more open than its own. The
 // error is fault.Permission if no mode keeps it closed. A symbolic link opens nothing.
-func (p *restorePlanner) planNarrowing(it PathEntry, into meta.Ino) error {
-	if it.Type == meta.Symlink {
+func (p *restorePlanner) planNarrowing(entry PathEntry, targetDir meta.Ino) error {
+	if entry.Type == meta.Symlink {
 		return nil
 	}
-	st, err := p.view.Stat(it.Ino)
+	st, err := p.view.Stat(entry.Ino)
 	if err != nil {
 		return err
 	}
@@ -20,26 +20,27 @@ func (p *restorePlanner) planNarrowing(it PathEntry, into meta.Ino) error {
 	if err != nil {
 		return err
 	}
-	dir, err := p.view.Stat(into)
+	dir, err := p.view.Stat(targetDir)
 	if err != nil {
 		return err
 	}
 
-	before := acl.FileAndAncestorPerms{File: file, Way: append(p.ancestorPerms(it.parentDir), it.DirAccess())}
-	after := acl.FileAndAncestorPerms{IsDir: it.Type == meta.Dir, Way: p.ancestorPerms(p.dirs[into])}
+	before := acl.FileAndAncestorPerms{File: file, Way: append(p.ancestorPerms(entry.parentDir), entry.DirAccess())}
+	after := acl.FileAndAncestorPerms{IsDir: entry.Type == meta.Dir, Way: p.ancestorPerms(p.dirs[targetDir])}
 	withdrawals := acl.Withdrawals[:]
-	if st.Nlink > 0 || (p.who.UID != 0 && p.who.UID != st.UID) { // the mode is also that of its other names
+	if st.Nlink > 0 || (p.user.UID != 0 && p.user.UID != st.UID) { // the mode is also that of its other names
 		withdrawals = withdrawals[:1]
 	}
 	for _, bits := range withdrawals {
-		closed := file
-		closed.Mode &^= bits
-		after.File = dir.AccessInside(st.AccessInside(closed, st.Type), st.Type) // it is still shared when it is closed
-		if after.WiderThan(before, p.who.UID) {
+		narrowed := file
+		narrowed.Mode &^= bits
+		// It is still shared when it is closed.
+		after.File = dir.AccessInside(st.AccessInside(narrowed, st.Type), st.Type)
+		if after.WiderThan(before, p.user.UID) {
 			continue
 		}
 		if bits != 0 {
-			p.Narrowing = &meta.SetAttr{Ino: st.Ino, Mask: meta.SetMode, Mode: closed.Mode}
+			p.Narrowing = &meta.SetAttr{Ino: st.Ino, Mask: meta.SetMode, Mode: narrowed.Mode}
 		}
 		return nil
 	}
@@ -47,12 +48,12 @@ func (p *restorePlanner) planNarrowing(it PathEntry, into meta.Ino) error {
 }
 
 // checkNotShared refuses a private entry of a tree that moves into a shared folder, because the group would get it.
-func (p *restorePlanner) checkNotShared(it PathEntry) error {
-	folder := p.shared[it.Dir]
-	if folder == 0 || it.Type == meta.Symlink {
+func (p *restorePlanner) checkNotShared(entry PathEntry) error {
+	folder := p.sharedFolderOf[entry.Dir]
+	if folder == 0 || entry.Type == meta.Symlink {
 		return nil
 	}
-	st, err := p.view.Stat(it.Ino)
+	st, err := p.view.Stat(entry.Ino)
 	if err != nil || st.Shared == folder {
 		return err
 	}
@@ -66,8 +67,8 @@ func (p *restorePlanner) checkNotShared(it PathEntry) error {
 	}
 
 	now := acl.FileAndAncestorPerms{File: top.AccessInside(file, st.Type), IsDir: st.Type == meta.Dir}
-	if now.WiderThan(acl.FileAndAncestorPerms{File: file}, p.who.UID) {
-		return moreReadersError(it.Path)
+	if now.WiderThan(acl.FileAndAncestorPerms{File: file}, p.user.UID) {
+		return moreReadersError(entry.Path)
 	}
 	return nil
 }
@@ -80,12 +81,12 @@ func moreReadersError(at string) error {
 // ancestorPerms returns the rights to a directory and to those above it, also as they were when one of them was
 // removed.
 func (v *UserView) ancestorPerms(d *ancestorPathAndAccess) []acl.FilePerms {
-	var way []acl.FilePerms
-	for ; d != nil && len(way) < pathMax; d = d.parent { // damage may have made a circle
-		way = append(way, d.access)
+	var perms []acl.FilePerms
+	for ; d != nil && len(perms) < pathMax; d = d.parent { // damage may have made a circle
+		perms = append(perms, d.access)
 		if d.removal != nil {
-			way = append(way, accessAtRemoval(*d.removal, d.parent))
+			perms = append(perms, accessAtRemoval(*d.removal, d.parent))
 		}
 	}
-	return way
+	return perms
 }

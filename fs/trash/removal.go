@@ -14,8 +14,8 @@ import (
 	"dfs/net/fault"
 )
 
-// sequelWithin is the longest time between the removal of a tree's files and that of its empty directories.
-const sequelWithin = meta.Time(time.Minute)
+// dirRemovalLagMax is the longest time between the removal of a tree's files and that of its empty directories.
+const dirRemovalLagMax = meta.Time(time.Minute)
 
 // treeUndeleteCandidates is the past of one tree: the entries that could come back into it, and its losses. Both have
 // the oldest first. Entries without an origin form the removal 0.
@@ -24,8 +24,8 @@ type treeUndeleteCandidates struct {
 	entries []PathEntry
 	losses  []meta.PurgedTrashEntryCount
 
-	chosen map[uint32]bool // the removals to undo
-	first  meta.TrashEntry // their oldest entry
+	chosenRemovals map[uint32]bool // the removals to undo
+	oldestChosen   meta.TrashEntry // their oldest entry
 }
 
 // undeleteCandidates returns the history of the removed directory top, or if top is empty that of the live one at
@@ -33,41 +33,41 @@ type treeUndeleteCandidates struct {
 func (v *UserView) undeleteCandidates(
 	top PathEntry, req RestoreRequest, items []PathEntry,
 ) (h *treeUndeleteCandidates, err error) {
-	h = &treeUndeleteCandidates{UserView: v, chosen: map[uint32]bool{}}
+	h = &treeUndeleteCandidates{UserView: v, chosenRemovals: map[uint32]bool{}}
 
-	known := map[meta.Ino]bool{}
+	insideByDir := map[meta.Ino]bool{}
 	var inside func(meta.Ino) bool
 	inside = func(dir meta.Ino) bool {
-		is, ok := known[dir]
+		isInside, ok := insideByDir[dir]
 		if ok {
-			return is
+			return isInside
 		}
-		known[dir] = false
-		if e, removed := v.removed[dir]; removed {
-			is = dir == top.Ino || (!cluster.IsStaged(e.Name) && inside(e.Dir))
+		insideByDir[dir] = false
+		if e, removed := v.removedDirs[dir]; removed {
+			isInside = dir == top.Ino || (!cluster.IsStaged(e.Name) && inside(e.Dir))
 		} else if top.Ino == 0 {
 			d, failed := v.lookupDir(dir)
-			is = d.live && strings.HasPrefix(d.path+"/", strings.TrimSuffix(req.Path, "/")+"/")
+			isInside = d.inTree && strings.HasPrefix(d.path+"/", strings.TrimSuffix(req.Path, "/")+"/")
 			err = cmp.Or(err, failed)
 		}
-		known[dir] = is
-		return is
+		insideByDir[dir] = isInside
+		return isInside
 	}
 	h.entries = slices.DeleteFunc(items, func(it PathEntry) bool { return !inside(it.Dir) })
 	if top.Ino != 0 && top.Type != meta.Dir {
 		return h, err
 	}
 
-	left := map[uint32]bool{top.Origin.Removal: true}
+	remainingRemovals := map[uint32]bool{top.Origin.Removal: true}
 	for _, it := range h.entries {
-		left[it.Origin.Removal] = true
+		remainingRemovals[it.Origin.Removal] = true
 	}
 
 	byDir := map[meta.Ino][]meta.PurgedTrashEntryCount{}
 	err = cmp.Or(err, v.view.EachDroppedNames(func(dir meta.Ino, l meta.PurgedTrashEntryCount) {
-		_, removed := v.removed[dir]
+		_, removed := v.removedDirs[dir]
 		later := len(h.entries) > 0 && l.Last.Compare(h.entries[0].Key) > 0
-		if l.Time >= req.Since && (removed || later || left[l.Removal] || req.Since != 0) {
+		if l.Time >= req.Since && (removed || later || remainingRemovals[l.Removal] || req.Since != 0) {
 			byDir[dir] = append(byDir[dir], l)
 		}
 	}))
@@ -76,7 +76,7 @@ func (v *UserView) undeleteCandidates(
 		if inside(dir) {
 			d, failed := v.lookupDir(dir)
 			err = cmp.Or(err, failed)
-			if d.reached && v.allowed(d.access, acl.MayRead) {
+			if d.reachable && v.allowed(d.access, acl.MayRead) {
 				h.losses = append(h.losses, list...)
 			}
 		}
@@ -91,20 +91,20 @@ func isDeliberate(it PathEntry) bool {
 
 // mayBeUserWork reports whether a program has removed a file of its own that may still be somebody's work: unlike most
 // locks, it has bytes and no other name.
-func (v *UserView) mayBeUserWork(it PathEntry) (bool, error) {
-	if it.Origin.Kind != meta.OwnFile {
+func (v *UserView) mayBeUserWork(entry PathEntry) (bool, error) {
+	if entry.Origin.Kind != meta.OwnFile {
 		return false, nil
 	}
-	st, err := v.view.Stat(it.Ino)
+	st, err := v.view.Stat(entry.Ino)
 	return st.Size > 0 && st.Nlink == 0, err
 }
 
 // isNameTaken reports whether the name of an entry is in use.
-func (v *UserView) isNameTaken(it PathEntry) (bool, error) {
-	if !it.parentDir.live {
+func (v *UserView) isNameTaken(entry PathEntry) (bool, error) {
+	if !entry.parentDir.inTree {
 		return false, nil
 	}
-	_, err := v.view.Lookup(it.Dir, it.Name)
+	_, err := v.view.Lookup(entry.Dir, entry.Name)
 	if errors.Is(err, fault.NotExist) {
 		return false, nil
 	}
@@ -113,25 +113,25 @@ func (v *UserView) isNameTaken(it PathEntry) (bool, error) {
 
 // chooseFrom adds the removal of an entry, and all that were under way during it or came after it.
 func (c *treeUndeleteCandidates) chooseFrom(e meta.TrashEntry) {
-	c.chosen[e.Origin.Removal] = true
-	c.first = e
-	began := map[uint32]*meta.TrashEntry{}
+	c.chosenRemovals[e.Origin.Removal] = true
+	c.oldestChosen = e
+	firstEntryOf := map[uint32]*meta.TrashEntry{}
 	for i, it := range slices.Backward(c.entries) {
 		if isDeliberate(it) || (it.Origin == e.Origin && it.Origin.Kind == meta.OwnFile) {
-			began[it.Origin.Removal] = &c.entries[i].TrashEntry
+			firstEntryOf[it.Origin.Removal] = &c.entries[i].TrashEntry
 		}
 	}
 
 	include := func(removal uint32) {
-		c.chosen[removal] = true
-		if first := began[removal]; first != nil && first.Key.Compare(c.first.Key) < 0 {
-			c.first = *first
+		c.chosenRemovals[removal] = true
+		if first := firstEntryOf[removal]; first != nil && first.Key.Compare(c.oldestChosen.Key) < 0 {
+			c.oldestChosen = *first
 		}
 	}
 
 	include(e.Origin.Removal)
 	for _, it := range slices.Backward(c.entries) {
-		if isDeliberate(it) && it.Key.Compare(c.first.Key) >= 0 {
+		if isDeliberate(it) && it.Key.Compare(c.oldestChosen.Key) >= 0 {
 			include(it.Origin.Removal)
 		}
 	}
@@ -139,9 +139,9 @@ func (c *treeUndeleteCandidates) chooseFrom(e meta.TrashEntry) {
 
 // newestMatching returns the newest entry that meets a condition and whose name is free, or an empty one. It prefers
 // deliberate removals to doubtful ones.
-func (c *treeUndeleteCandidates) newestMatching(meets func(PathEntry) bool) (found meta.TrashEntry, err error) {
+func (c *treeUndeleteCandidates) newestMatching(matches func(PathEntry) bool) (found meta.TrashEntry, err error) {
 	for _, it := range slices.Backward(c.entries) {
-		if !meets(it) {
+		if !matches(it) {
 			continue
 		}
 		ok := isDeliberate(it)
@@ -166,19 +166,19 @@ func (c *treeUndeleteCandidates) newestMatching(meets func(PathEntry) bool) (fou
 func (c *treeUndeleteCandidates) chooseLast(top PathEntry) (err error) {
 	last := top.TrashEntry
 	if last.Ino == 0 {
-		last, err = c.newestMatching(func(it PathEntry) bool { return it.parentDir.live })
+		last, err = c.newestMatching(func(it PathEntry) bool { return it.parentDir.inTree })
 	}
 	if err != nil || last.Ino == 0 {
 		return err
 	}
 
 	c.chooseFrom(last)
-	emptied := map[meta.Ino]bool{top.Ino: true}
+	emptiedDirs := map[meta.Ino]bool{top.Ino: true}
 	for _, it := range c.entries {
-		if isDeliberate(it) && c.chosen[it.Origin.Removal] && it.Type != meta.Dir {
+		if isDeliberate(it) && c.chosenRemovals[it.Origin.Removal] && it.Type != meta.Dir {
 			return nil
 		}
-		emptied[it.Ino] = it.Type == meta.Dir
+		emptiedDirs[it.Ino] = it.Type == meta.Dir
 	}
 
 	if c.missingNames(false) > 0 || last.Type != meta.Dir {
@@ -186,9 +186,9 @@ func (c *treeUndeleteCandidates) chooseLast(top PathEntry) (err error) {
 	}
 
 	// The removal took only directories, so another command has emptied them.
-	since := c.first.Time - sequelWithin
+	since := c.oldestChosen.Time - dirRemovalLagMax
 	last, err = c.newestMatching(func(it PathEntry) bool {
-		return it.Type != meta.Dir && it.Time >= since && emptied[it.Dir]
+		return it.Type != meta.Dir && it.Time >= since && emptiedDirs[it.Dir]
 	})
 	if n := len(c.losses) - 1; n >= 0 && c.losses[n].Time >= since && c.losses[n].Last.Compare(last.Key) > 0 {
 		c.chooseFrom(meta.TrashEntry{Key: c.losses[n].Last, Origin: meta.RemovalOrigin{Removal: c.losses[n].Removal}})
@@ -209,13 +209,13 @@ func (v *UserView) RemovalBegan(ctx context.Context, top PathEntry) (meta.Time, 
 		return 0, err
 	}
 
-	h, err := v.undeleteCandidates(top, RestoreRequest{Path: top.Path}, items)
+	candidates, err := v.undeleteCandidates(top, RestoreRequest{Path: top.Path}, items)
 	if err == nil {
-		err = h.chooseLast(top)
+		err = candidates.chooseLast(top)
 	}
-	began := cmp.Or(h.first.Time, top.Time)
-	for _, l := range h.losses {
-		if h.chosen[l.Removal] {
+	began := cmp.Or(candidates.oldestChosen.Time, top.Time)
+	for _, l := range candidates.losses {
+		if candidates.chosenRemovals[l.Removal] {
 			began = min(began, l.Time)
 		}
 	}
@@ -225,7 +225,7 @@ func (v *UserView) RemovalBegan(ctx context.Context, top PathEntry) (meta.Time, 
 // missingNames returns the number of names that the trash has dropped since the chosen removals began, or at all.
 func (c *treeUndeleteCandidates) missingNames(all bool) (names int) {
 	for _, l := range c.losses {
-		if all || c.chosen[l.Removal] || (len(c.chosen) > 0 && l.Last.Compare(c.first.Key) > 0) {
+		if all || c.chosenRemovals[l.Removal] || (len(c.chosenRemovals) > 0 && l.Last.Compare(c.oldestChosen.Key) > 0) {
 			names += int(l.Names)
 		}
 	}
@@ -233,51 +233,52 @@ func (c *treeUndeleteCandidates) missingNames(all bool) (names int) {
 }
 
 // isWanted reports whether a restore tries to bring an entry back.
-func (c *treeUndeleteCandidates) isWanted(it PathEntry, req RestoreRequest) (bool, error) {
+func (c *treeUndeleteCandidates) isWanted(entry PathEntry, req RestoreRequest) (bool, error) {
 	switch {
 	case req.All:
 		return true, nil
-	case len(c.chosen) == 0 && it.parentDir.live && !it.Origin.Temporary(): // the answer says that the names are taken
-		return c.isNameTaken(it)
-	case req.Since == 0 && (!c.chosen[it.Origin.Removal] || it.Key.Compare(c.first.Key) < 0):
+	case len(c.chosenRemovals) == 0 && entry.parentDir.inTree && !entry.Origin.Temporary():
+		// the answer says that the names are taken
+		return c.isNameTaken(entry)
+	case req.Since == 0 && (!c.chosenRemovals[entry.Origin.Removal] || entry.Key.Compare(c.oldestChosen.Key) < 0):
 		return false, nil
-	case isDeliberate(it):
+	case isDeliberate(entry):
 		return true, nil
 	}
-	return c.mayBeUserWork(it)
+	return c.mayBeUserWork(entry)
 }
 
 // chooseEntries fills p.below with the entries that shall come back, and counts the others.
 func (p *restorePlanner) chooseEntries(top PathEntry, req RestoreRequest, items []PathEntry) error {
-	h, err := p.undeleteCandidates(top, req, items)
+	candidates, err := p.undeleteCandidates(top, req, items)
 	if err == nil {
-		err = h.chooseLast(top)
+		err = candidates.chooseLast(top)
 	}
 	if err != nil {
 		return err
 	}
 
-	others := map[meta.NameInDir]PathEntry{}
-	for _, it := range h.entries {
-		switch wanted, err := h.isWanted(it, req); {
+	unchosen := map[meta.NameInDir]PathEntry{}
+	for _, it := range candidates.entries {
+		switch wanted, err := candidates.isWanted(it, req); {
 		case err != nil:
 			return err
 		case !wanted:
-			others[it.NameInDir] = it
-		case p.below[it.Dir] == nil:
-			p.below[it.Dir] = map[string]PathEntry{it.Name: it}
+			unchosen[it.NameInDir] = it
+		case p.chosenByDir[it.Dir] == nil:
+			p.chosenByDir[it.Dir] = map[string]PathEntry{it.Name: it}
 		default:
-			p.below[it.Dir][it.Name] = it
+			p.chosenByDir[it.Dir][it.Name] = it
 		}
 	}
 
-	for _, it := range others {
+	for _, it := range unchosen {
 		if taken, err := p.isNameTaken(it); err != nil {
 			return err
-		} else if !taken && p.below[it.Dir][it.Name].Ino == 0 {
+		} else if !taken && p.chosenByDir[it.Dir][it.Name].Ino == 0 {
 			p.Earlier++
 		}
 	}
-	p.Missing = h.missingNames(req.Since != 0)
+	p.Missing = candidates.missingNames(req.Since != 0)
 	return nil
 }

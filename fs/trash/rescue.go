@@ -17,18 +17,18 @@ import (
 // file that was displaced meanwhile, the file leaves the trash as a conflict copy.
 
 const (
-	ordinaryMax = 1 << 16
-	quotaRetry  = time.Minute
+	notDisplacedMax    = 1 << 16
+	quotaRetryInterval = time.Minute
 )
 
 // lateWriteFinder finds the files in the trash that were written after their displacement.
 type lateWriteFinder struct {
-	files    map[meta.Ino]meta.TrashEntry // that wait for a name; nil: unknown
-	ordinary map[meta.Ino]bool            // written files that were not displaced, and need no further search
-	index    uint64                       // of the state in which they were searched
-	seen     uint64                       // the last rescue knew the writes up to this log index
+	awaitingRescue map[meta.Ino]meta.TrashEntry // that wait for a name; nil: unknown
+	notDisplaced   map[meta.Ino]bool            // written files that were not displaced, and need no further search
+	searchedIndex  uint64                       // of the state in which they were searched
+	seenIndex      uint64                       // the last rescue knew the writes up to this log index
 
-	refused map[meta.Ino]time.Duration // when a full quota last refused a file, by Purger.Running
+	quotaRefusedAt map[meta.Ino]time.Duration // when a full quota last refused a file, by Purger.Running
 }
 
 func isDisplaced(e meta.TrashEntry) bool { return e.Type == meta.File && undisplaced(e).Name != e.Name }
@@ -40,43 +40,44 @@ func (d *displacedNameIndexes) writtenSince(v *meta.MaintenanceQueryView, e meta
 }
 
 func (l *lateWriteFinder) readAll(
-	ctx context.Context, v *meta.MaintenanceQueryView, staged *displacedNameIndexes,
+	ctx context.Context, v *meta.MaintenanceQueryView, displaced *displacedNameIndexes,
 ) error {
-	l.files = map[meta.Ino]meta.TrashEntry{}
-	l.ordinary = map[meta.Ino]bool{}
-	l.refused = map[meta.Ino]time.Duration{}
+	l.awaitingRescue = map[meta.Ino]meta.TrashEntry{}
+	l.notDisplaced = map[meta.Ino]bool{}
+	l.quotaRefusedAt = map[meta.Ino]time.Duration{}
 	return forEachOldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
-		delete(l.files, e.Ino) // the last name of a file decides
+		delete(l.awaitingRescue, e.Ino) // the last name of a file decides
 		if !isDisplaced(e) {
 			return true, nil
 		}
-		_, written, err := staged.writtenSince(v, e)
+		_, written, err := displaced.writtenSince(v, e)
 		if written {
-			l.files[e.Ino] = e
+			l.awaitingRescue[e.Ino] = e
 		}
 		return true, err
 	})
 }
 
 func (l *lateWriteFinder) readWritten(
-	ctx context.Context, v *meta.MaintenanceQueryView, staged *displacedNameIndexes, written []meta.Ino,
+	ctx context.Context, v *meta.MaintenanceQueryView, displaced *displacedNameIndexes, written []meta.Ino,
 ) error {
-	sought := map[meta.Ino]meta.Inode{}
+	candidates := map[meta.Ino]meta.Inode{}
 	for _, ino := range written {
 		if st, kept, err := statKept(v, ino); err != nil {
 			return err
-		} else if kept && !l.ordinary[ino] {
-			sought[ino] = st
+		} else if kept && !l.notDisplaced[ino] {
+			candidates[ino] = st
 		}
 	}
 
-	found := writtenAfterUnlinkFiles{files: map[meta.Ino]writtenAfterUnlinkFile{}, index: l.index, staged: staged}
-	err := found.searchEntries(ctx, v, sought)
+	found := writtenAfterUnlinkFiles{files: map[meta.Ino]writtenAfterUnlinkFile{}, searchedIndex: l.searchedIndex,
+		displacedNames: displaced}
+	err := found.searchEntries(ctx, v, candidates)
 	for ino, file := range found.files {
 		if e := file.entries[len(file.entries)-1]; isDisplaced(e) {
-			l.files[ino] = e
-		} else if len(l.ordinary) < ordinaryMax {
-			l.ordinary[ino] = true
+			l.awaitingRescue[ino] = e
+		} else if len(l.notDisplaced) < notDisplacedMax {
+			l.notDisplaced[ino] = true
 		}
 	}
 	return err
@@ -84,46 +85,47 @@ func (l *lateWriteFinder) readWritten(
 
 // rescueLateWrites gives names to the displaced files that were written. After an error the next call tries again.
 func (pg *Purger) rescueLateWrites(ctx context.Context) error {
-	finder := &pg.late
-	finder.seen = pg.Changes.applied.Load()
-	written, everything := pg.Changes.written.Take(cmp.Compare[meta.Ino])
-	if everything = everything || finder.files == nil; !everything && len(written)+len(finder.files) == 0 {
+	finder := &pg.lateWrites
+	finder.seenIndex = pg.Changes.appliedIndex.Load()
+	written, rescanAll := pg.Changes.writtenFiles.Take(cmp.Compare[meta.Ino])
+	if rescanAll = rescanAll || finder.awaitingRescue == nil; !rescanAll &&
+		len(written)+len(finder.awaitingRescue) == 0 {
 		return nil
 	}
 
 	v, err := pg.View()
 	if err != nil {
-		finder.files = nil
+		finder.awaitingRescue = nil
 		return err
 	}
 	defer v.Close()
 
-	if everything {
-		err = finder.readAll(ctx, v, &pg.Changes.staged)
+	if rescanAll {
+		err = finder.readAll(ctx, v, &pg.Changes.displacedNames)
 	} else {
-		err = finder.readWritten(ctx, v, &pg.Changes.staged, written)
+		err = finder.readWritten(ctx, v, &pg.Changes.displacedNames, written)
 	}
-	finder.index = v.Index()
+	finder.searchedIndex = v.Index()
 	if err != nil {
-		finder.files = nil
+		finder.awaitingRescue = nil
 	}
 
-	maps.DeleteFunc(finder.files, func(_ meta.Ino, e meta.TrashEntry) bool {
-		at, refused := finder.refused[e.Ino]
-		if refused && pg.Running()-at < quotaRetry {
+	maps.DeleteFunc(finder.awaitingRescue, func(_ meta.Ino, e meta.TrashEntry) bool {
+		at, refused := finder.quotaRefusedAt[e.Ino]
+		if refused && pg.Running()-at < quotaRetryInterval {
 			return false
 		}
 
 		failure := pg.rescueFile(ctx, v, e)
 		if errors.Is(failure, fault.Quota) {
-			finder.refused[e.Ino] = pg.Running()
+			finder.quotaRefusedAt[e.Ino] = pg.Running()
 			if !refused {
 				pg.Event("trash", "a conflict copy of a synced folder waits in the trash, because its quota is full")
 			}
 			return false
 		}
 
-		delete(finder.refused, e.Ino)
+		delete(finder.quotaRefusedAt, e.Ino)
 		err = cmp.Or(err, failure)
 		return failure == nil
 	})
@@ -132,7 +134,7 @@ func (pg *Purger) rescueLateWrites(ctx context.Context) error {
 
 // rescueFile uses the owner's lost+found directory if the old one is gone, or has other rights now.
 func (pg *Purger) rescueFile(ctx context.Context, v *meta.MaintenanceQueryView, e meta.TrashEntry) error {
-	st, written, err := pg.Changes.staged.writtenSince(v, e)
+	st, written, err := pg.Changes.displacedNames.writtenSince(v, e)
 	if !written {
 		return err
 	}
@@ -142,8 +144,8 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.MaintenanceQueryView, 
 		return err
 	}
 
-	r := restoreOnCreateStore{pg, e}
-	apply := func(op meta.Op) (meta.Result, error) { return r.Apply(ctx, op) }
+	store := restoreOnCreateStore{pg, e}
+	apply := func(op meta.Op) (meta.Result, error) { return store.Apply(ctx, op) }
 	file := meta.Create{Dir: e.Dir, Name: withUserVisibleName(e).Name, Type: meta.File, UID: st.UID, GID: st.GID,
 		Time: meta.Time(pg.Now().UnixNano())}
 	if dir.Nlink > 0 && dir.UID == e.DirUID && dir.GID == e.DirGID && dir.Mode == e.DirMode && dir.Shared == st.Shared {
@@ -151,7 +153,7 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.MaintenanceQueryView, 
 	} else {
 		var top meta.Ino
 		if top, err = lostFoundParent(v, st); err == nil {
-			_, _, err = meta.CreateInLostFoundOf(top, file, r, apply)
+			_, _, err = meta.CreateInLostFoundOf(top, file, store, apply)
 		}
 	}
 
@@ -209,18 +211,18 @@ func (r restoreOnCreateStore) Apply(ctx context.Context, op meta.Op) (none meta.
 		}
 	}
 
-	done, err := r.purger.Propose(ctx, meta.RestoreFromTrash{Time: file.Time,
+	result, err := r.purger.Propose(ctx, meta.RestoreFromTrash{Time: file.Time,
 		Names: []meta.RestoreTarget{{Key: r.entry.Key, To: meta.NameInDir{Dir: file.Dir, Name: file.Name}}}})
-	if names, _ := done.RestoreCounts(); err == nil && names == 0 {
-		r.purger.Changes.written.MarkAll() // the file may have another entry now
+	if names, _ := result.RestoreCounts(); err == nil && names == 0 {
+		r.purger.Changes.writtenFiles.MarkAll() // the file may have another entry now
 		err = fault.New("rescue", fault.Busy, "inode %d or its new name has just changed", r.entry.Ino)
 	}
-	return done, err
+	return result, err
 }
 
 // filesInUse returns the files without a name that are open, or wait for their rescue.
 func (pg *Purger) filesInUse() map[meta.Ino]bool {
-	files := pg.late.protectedFiles()
+	files := pg.lateWrites.protectedFiles()
 	maps.Copy(files, pg.Open())
 	return files
 }
@@ -228,8 +230,8 @@ func (pg *Purger) filesInUse() map[meta.Ino]bool {
 // protectedFiles returns the files that must not give way. Those beyond a quota do, or one user could fill the drive.
 func (l *lateWriteFinder) protectedFiles() map[meta.Ino]bool {
 	files := map[meta.Ino]bool{}
-	for ino := range l.files {
-		if _, refused := l.refused[ino]; !refused {
+	for ino := range l.awaitingRescue {
+		if _, refused := l.quotaRefusedAt[ino]; !refused {
 			files[ino] = true
 		}
 	}
@@ -243,10 +245,10 @@ func (pg *Purger) withoutRescuable(v *meta.MaintenanceQueryView, due []meta.Tras
 		if !isDisplaced(e) {
 			return false
 		}
-		st, written, err := pg.Changes.staged.writtenSince(v, e)
-		written = written && (st.TrashEntries() == 1 || pg.late.files[e.Ino].Key.Compare(e.Key) == 0)
-		if written && pg.late.files != nil {
-			pg.late.files[e.Ino] = e
+		st, written, err := pg.Changes.displacedNames.writtenSince(v, e)
+		written = written && (st.TrashEntries() == 1 || pg.lateWrites.awaitingRescue[e.Ino].Key.Compare(e.Key) == 0)
+		if written && pg.lateWrites.awaitingRescue != nil {
+			pg.lateWrites.awaitingRescue[e.Ino] = e
 		}
 		return written || err != nil || open()[e.Ino]
 	})

@@ -49,8 +49,9 @@ type SkippedEntry struct {
 type restorePlanner struct {
 	*UserView
 	RestorePlan
-	below  map[meta.Ino]map[string]PathEntry // the chosen entry of each name in each directory
-	shared map[meta.Ino]meta.Ino             // the shared folder that each planned directory will be part of, or 0
+	chosenByDir map[meta.Ino]map[string]PathEntry // the chosen entry of each name in each directory
+	// the shared folder that each planned directory will be part of, or 0
+	sharedFolderOf map[meta.Ino]meta.Ino
 
 	unreadable map[meta.TrashKey]bool // versions below the path
 }
@@ -60,10 +61,11 @@ type restorePlanner struct {
 //
 // Errors: fault.NotExist (also for an entry that the user may not see), Exist, Permission, NotDir, Invalid.
 func (v *UserView) PlanRestore(ctx context.Context, req RestoreRequest) (RestorePlan, error) {
-	p := restorePlanner{UserView: v, below: map[meta.Ino]map[string]PathEntry{}, shared: map[meta.Ino]meta.Ino{}}
+	p := restorePlanner{UserView: v, chosenByDir: map[meta.Ino]map[string]PathEntry{},
+		sharedFolderOf: map[meta.Ino]meta.Ino{}}
 	var top PathEntry
 	var items []PathEntry
-	fromLive := false // something was removed from a directory that is still in the tree
+	removedFromLiveDir := false // something was removed from a directory that is still in the tree
 
 	err := v.Each(ctx, req.Path, func(it PathEntry) error {
 		switch {
@@ -71,7 +73,7 @@ func (v *UserView) PlanRestore(ctx context.Context, req RestoreRequest) (Restore
 		case it.Path != req.Path && (IsInternalName(it.asRemoved().Name) || isOverwritten(it)):
 		case it.Path != req.Path:
 			items = append(items, it.asRemoved())
-			fromLive = fromLive || it.parentDir.live
+			removedFromLiveDir = removedFromLiveDir || it.parentDir.inTree
 		case req.ID == "" && isOverwritten(it) && top.Ino != 0 && !top.Origin.Replaced(): // a removed file comes first
 		case req.ID == "" || req.ID == ID(it.Key):
 			top = it
@@ -100,9 +102,9 @@ func (v *UserView) PlanRestore(ctx context.Context, req RestoreRequest) (Restore
 		}
 		err = fault.Advise(fault.New("restore", fault.NotExist, "the trash has no entry with the ID %q for %q%s",
 			req.ID, req.Path, recent), "dfsctl trash list --all shows the IDs")
-	case fromLive && req.To == "":
+	case removedFromLiveDir && req.To == "":
 		err = p.planBelow(req.Path)
-	case fromLive:
+	case removedFromLiveDir:
 		err = fault.Advise(fault.New("restore", fault.Invalid, "the directory %q was not removed", req.Path),
 			"the same command without --to, or with the path of something that was removed from it")
 	default:
@@ -128,30 +130,30 @@ func (p *restorePlanner) findUnreadable(ctx context.Context, items []PathEntry) 
 
 // checkReadable returns fault.Permission for a version that the user may not read. Owners always get their replaced
 // files back, because somebody else may have renamed a private file over them.
-func (v *UserView) checkReadable(ctx context.Context, it PathEntry) error {
-	if it.Successor == 0 {
+func (v *UserView) checkReadable(ctx context.Context, entry PathEntry) error {
+	if entry.Successor == 0 {
 		return nil
 	}
-	if st, err := v.view.Stat(it.Ino); err != nil || (st.UID == v.who.UID && !isOverwritten(it)) {
+	if st, err := v.view.Stat(entry.Ino); err != nil || (st.UID == v.user.UID && !isOverwritten(entry)) {
 		return err
 	}
-	if ok, err := v.MayRead(ctx, it); err != nil || ok {
+	if ok, err := v.MayRead(ctx, entry); err != nil || ok {
 		return err
 	}
-	return fault.Advise(fault.New("restore", fault.Permission, "you may not read this version of %q", it.Path),
+	return fault.Advise(fault.New("restore", fault.Permission, "you may not read this version of %q", entry.Path),
 		"ask its owner, or an admin")
 }
 
 // planBelow plans the entries of all directories that are in the tree.
-func (p *restorePlanner) planBelow(at string) error {
-	p.Path = at
-	if len(p.below) == 0 {
+func (p *restorePlanner) planBelow(dirPath string) error {
+	p.Path = dirPath
+	if len(p.chosenByDir) == 0 {
 		return fault.Advise(fault.New("restore", fault.NotExist,
-			"the trash has only temporary and replaced files from %q", at),
+			"the trash has only temporary and replaced files from %q", dirPath),
 			"dfsctl trash list --all shows them; --all restores them")
 	}
-	for _, dir := range slices.Sorted(maps.Keys(p.below)) {
-		if !p.dirs[dir].live {
+	for _, dir := range slices.Sorted(maps.Keys(p.chosenByDir)) {
+		if !p.dirs[dir].inTree {
 			continue
 		}
 		if err := p.planEntriesOf(dir); err != nil {
@@ -162,25 +164,25 @@ func (p *restorePlanner) planBelow(at string) error {
 }
 
 // planEntry plans an entry and its tree.
-func (p *restorePlanner) planEntry(it PathEntry, to string) (err error) {
-	p.Path = it.Path
-	place := meta.NameInDir{Name: it.Name}
+func (p *restorePlanner) planEntry(entry PathEntry, to string) (err error) {
+	p.Path = entry.Path
+	target := meta.NameInDir{Name: entry.Name}
 	if to == "" {
-		place.Dir, err = p.planPathTo(it.Dir)
+		target.Dir, err = p.planPathTo(entry.Dir)
 	} else {
-		place, err = p.resolveTarget(it, to)
+		target, err = p.resolveTarget(entry, to)
 	}
 
 	if err == nil {
-		err = p.addStep(it, place, p.Path)
+		err = p.addStep(entry, target, p.Path)
 	}
 	if err == nil && to != "" {
-		err = p.planNarrowing(it, place.Dir)
+		err = p.planNarrowing(entry, target.Dir)
 	}
 	if err != nil {
 		return err
 	}
-	if err := p.planEntriesOf(it.Ino); err != nil || to == "" {
+	if err := p.planEntriesOf(entry.Ino); err != nil || to == "" {
 		return err
 	}
 
@@ -195,9 +197,9 @@ func (p *restorePlanner) planEntry(it PathEntry, to string) (err error) {
 // planPathTo returns the directory that will have the path of dir. It plans the removed directories on the way, without
 // their other entries, unless new directories have their names and may stand in for them.
 func (p *restorePlanner) planPathTo(dir meta.Ino) (meta.Ino, error) {
-	e, removed := p.removed[dir]
+	e, removed := p.removedDirs[dir]
 	if !removed {
-		if !p.dirs[dir].live {
+		if !p.dirs[dir].inTree {
 			return 0, fault.Advise(fault.New("restore", fault.NotExist, "its directory is gone"), "--to PATH")
 		}
 		return dir, nil
@@ -239,103 +241,105 @@ func (p *restorePlanner) canSubstituteDir(created, removed meta.Ino) (bool, erro
 }
 
 // resolveTarget returns the new name for an entry that shall have the path "to", or go into that directory.
-func (p *restorePlanner) resolveTarget(it PathEntry, to string) (meta.NameInDir, error) {
-	place := meta.NameInDir{Dir: meta.Root, Name: it.Name}
+func (p *restorePlanner) resolveTarget(entry PathEntry, to string) (meta.NameInDir, error) {
+	target := meta.NameInDir{Dir: meta.Root, Name: entry.Name}
 	names := strings.FieldsFunc(to, func(r rune) bool { return r == '/' })
-	p.Path = path.Join(to, it.Name)
+	p.Path = path.Join(to, entry.Name)
 
 	for i, name := range names {
-		if d, err := p.lookupDir(place.Dir); err != nil {
-			return place, err
+		if d, err := p.lookupDir(target.Dir); err != nil {
+			return target, err
 		} else if !p.allowed(d.access, acl.MaySearch) {
-			return place, fault.Advise(fault.New("restore", fault.Permission, "%q", to), "--to with your own path")
+			return target, fault.Advise(fault.New("restore", fault.Permission, "%q", to), "--to with your own path")
 		}
-		st, err := p.view.Lookup(place.Dir, name)
+		st, err := p.view.Lookup(target.Dir, name)
 		switch {
 		case err == nil && st.Type == meta.Dir:
-			place.Dir = st.Ino
+			target.Dir = st.Ino
 		case err != nil && fault.KindOf(err) != fault.NotExist:
-			return place, fault.Wrap("restore", err)
+			return target, fault.Wrap("restore", err)
 		case i == len(names)-1:
-			place.Name = name
+			target.Name = name
 			p.Path = to
 		default:
-			return place, fault.Advise(fault.New("restore", fault.NotExist, "there is no directory %q", path.Dir(to)),
+			return target, fault.Advise(fault.New("restore", fault.NotExist, "there is no directory %q", path.Dir(to)),
 				"create it first")
 		}
 	}
-	return place, nil
+	return target, nil
 }
 
-// addStep plans one entry. at is the path of its new name.
-func (p *restorePlanner) addStep(it PathEntry, to meta.NameInDir, at string) error {
+// addStep plans one entry. newPath is the path of its new name.
+func (p *restorePlanner) addStep(entry PathEntry, to meta.NameInDir, newPath string) error {
 	targetDir, err := p.lookupDir(to.Dir)
 	if err != nil {
 		return err
 	}
 
-	ok, err := p.mayRename(it)
-	if ok && it.Type == meta.Dir && to.Dir != it.Dir { // as in a rename, because its ".." changes
+	ok, err := p.mayRename(entry)
+	if ok && entry.Type == meta.Dir && to.Dir != entry.Dir { // as in a rename, because its ".." changes
 		var own *ancestorPathAndAccess
-		own, err = p.lookupDir(it.Ino)
+		own, err = p.lookupDir(entry.Ino)
 		ok = p.allowed(own.access, acl.MayWrite)
 	}
 	if err != nil {
 		return err
 	}
 
-	if !ok || p.unreadable[it.Key] || !targetDir.reached || !p.allowed(targetDir.access, acl.MayWrite|acl.MaySearch) {
-		return fault.Advise(fault.New("restore", fault.Permission, "you may not put %q there", at),
+	if !ok || p.unreadable[entry.Key] || !targetDir.reachable ||
+		!p.allowed(targetDir.access, acl.MayWrite|acl.MaySearch) {
+		return fault.Advise(fault.New("restore", fault.Permission, "you may not put %q there", newPath),
 			"ask its owner, or an admin")
 	}
 
-	if targetDir.live {
+	if targetDir.inTree {
 		if _, err := p.view.Lookup(to.Dir, to.Name); err == nil {
-			return fault.Advise(fault.New("restore", fault.Exist, "never overwrites, and %q is taken", at),
+			return fault.Advise(fault.New("restore", fault.Exist, "never overwrites, and %q is taken", newPath),
 				"the same command with --to and a new path")
 		} else if fault.KindOf(err) != fault.NotExist {
 			return err
 		}
 	}
 
-	if err := p.checkSharedFolderEntry(it, to.Dir, at); err != nil {
+	if err := p.checkSharedFolderEntry(entry, to.Dir, newPath); err != nil {
 		return err
 	}
-	p.Steps = append(p.Steps, RestoreStep{it, to})
+	p.Steps = append(p.Steps, RestoreStep{entry, to})
 	return nil
 }
 
 // checkSharedFolderEntry lets an entry into a shared folder only if the user could also copy it there.
-func (p *restorePlanner) checkSharedFolderEntry(it PathEntry, dir meta.Ino, at string) error {
-	folder, planned := p.shared[dir]
+func (p *restorePlanner) checkSharedFolderEntry(entry PathEntry, dir meta.Ino, newPath string) error {
+	folder, planned := p.sharedFolderOf[dir]
 	if !planned {
-		folder = p.dirs[dir].shared
+		folder = p.dirs[dir].sharedFolder
 	}
-	if folder == 0 && it.parentDir.shared == 0 && it.Type != meta.Dir {
+	if folder == 0 && entry.parentDir.sharedFolder == 0 && entry.Type != meta.Dir {
 		return nil
 	}
 
-	st, err := p.view.Stat(it.Ino)
+	st, err := p.view.Stat(entry.Ino)
 	if err != nil {
 		return err
 	}
 	if st.StaysInside(folder) {
-		return fault.Advise(fault.New("restore", fault.Permission, "%q has another name in a shared folder", at),
+		return fault.Advise(fault.New("restore", fault.Permission, "%q has another name in a shared folder", newPath),
 			"restore it within that folder, and copy it from there")
 	}
 
 	want := uint32(acl.MayRead)
 	if st.Type == meta.Dir {
 		want = want | acl.MaySearch
-		p.shared[st.Ino] = folder
+		p.sharedFolderOf[st.Ino] = folder
 		if folder == 0 && st.Shared == st.Ino {
-			p.shared[st.Ino] = st.Ino
+			p.sharedFolderOf[st.Ino] = st.Ino
 		}
 	}
 
 	f, err := p.view.Access(st)
 	if err == nil && folder != 0 && !p.allowed(f, want) {
-		err = fault.Advise(fault.New("restore", fault.Permission, "you may not read %q, so you cannot share it", at),
+		err = fault.Advise(fault.New("restore", fault.Permission, "you may not read %q, so you cannot share it",
+			newPath),
 			"ask its owner, or an admin")
 	}
 	return err
@@ -343,8 +347,8 @@ func (p *restorePlanner) checkSharedFolderEntry(it PathEntry, dir meta.Ino, at s
 
 // planEntriesOf plans the chosen entries of a directory, under the old names.
 func (p *restorePlanner) planEntriesOf(dir meta.Ino) error {
-	for _, name := range slices.Sorted(maps.Keys(p.below[dir])) {
-		it := p.below[dir][name]
+	for _, name := range slices.Sorted(maps.Keys(p.chosenByDir[dir])) {
+		it := p.chosenByDir[dir][name]
 		err := p.addStep(it, it.NameInDir, it.Path)
 		switch kind := fault.KindOf(err); {
 		case err == nil && it.Type == meta.Dir:

@@ -11,19 +11,19 @@ import (
 func FreedBy(
 	ctx context.Context, v *meta.MaintenanceQueryView, snapshots []meta.Snapshot,
 ) (bytes, inTrash int64, err error) {
-	anyway, trashAnyway, err := freeWithout(ctx, v, nil)
+	baseBytes, baseInTrash, err := freeWithout(ctx, v, nil)
 	if err != nil {
 		return 0, 0, err
 	}
 	bytes, inTrash, err = freeWithout(ctx, v, snapshots)
-	return bytes - anyway, max(0, inTrash-trashAnyway), err
+	return bytes - baseBytes, max(0, inTrash-baseInTrash), err
 }
 
 // freeWithout returns the bytes that neither a file nor one of the other snapshots needs, and their part in the trash.
 func freeWithout(
-	ctx context.Context, v *meta.MaintenanceQueryView, gone []meta.Snapshot,
+	ctx context.Context, v *meta.MaintenanceQueryView, removedSnapshots []meta.Snapshot,
 ) (bytes, inTrash int64, err error) {
-	f, err := v.NewFreeingForecast(gone)
+	f, err := v.NewFreeingForecast(removedSnapshots)
 	if err == nil {
 		err = f.DeleteShadows()
 	}

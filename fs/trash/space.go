@@ -20,8 +20,8 @@ import (
 // blocks with other files or with snapshots. So each peer counts the blocks in the background, and estimates the
 // changes since. The zero value is ready, and it is safe for concurrent use.
 type SizeEstimator struct {
-	last   atomic.Pointer[trashSizeScan]
-	prompt atomic.Pointer[extendedSizeScan]
+	lastScan     atomic.Pointer[trashSizeScan]
+	onDemandScan atomic.Pointer[extendedSizeScan]
 }
 
 // extendedSizeScan is a count with the entries that the job has not read yet.
@@ -29,24 +29,24 @@ type extendedSizeScan struct{ base, extended *trashSizeScan }
 
 // trashSizeScan is the result of reading the whole trash once, and its new entries since.
 type trashSizeScan struct {
-	totals     sizeScanFingerprint
-	freed      map[cluster.PeerID]int64 // if the whole trash gives way
-	duplicated int64                    // bytes that several of its files have, without the first one
+	totals          sizeScanFingerprint
+	freeableByPeer  map[cluster.PeerID]int64 // if the whole trash gives way
+	duplicatedBytes int64                    // bytes that several of its files have, without the first one
 
-	index      uint64    // of the state that was read last
-	fullReadAt time.Time // when the whole trash was read
-	shares     bool      // some of its files have shared blocks
-	drift      int64     // bytes that may be counted wrongly since
+	index           uint64    // of the state that was read last
+	fullReadAt      time.Time // when the whole trash was read
+	hasSharedBlocks bool      // some of its files have shared blocks
+	driftBytes      int64     // bytes that may be counted wrongly since
 
-	began time.Time // of the last reading
-	took  time.Duration
+	startedAt time.Time // of the last reading
+	duration  time.Duration
 }
 
 // sizeScanFingerprint change when a count is outdated. Data that has moved is noticed only after recountAfter.
 type sizeScanFingerprint struct {
-	entries, trash, all uint64
-	snapshots           [2]uint64 // their count, and the number of the newest
-	below               meta.DataAmount
+	entries, trashBlocks, totalBlocks uint64
+	snapshots                         [2]uint64 // their count, and the number of the newest
+	underReplicated                   meta.DataAmount
 }
 
 const (
@@ -59,7 +59,7 @@ func (s *SizeEstimator) Job(view func() (*meta.MaintenanceQueryView, error), saf
 	var index uint64
 	return job.Job{Name: "size of the trash", Level: level.Safety, Every: time.Second, EveryPeer: true,
 		Failure: "the size of the trash is not known", Step: func(ctx context.Context) (job.StepResult, error) {
-			if last := s.last.Load(); last != nil && time.Since(last.began) < 2*pauseRatio*last.took {
+			if last := s.lastScan.Load(); last != nil && time.Since(last.startedAt) < 2*pauseRatio*last.duration {
 				return job.Done, nil
 			}
 			v, err := view()
@@ -75,10 +75,12 @@ func (s *SizeEstimator) Job(view func() (*meta.MaintenanceQueryView, error), saf
 		}}
 }
 
-func (s *SizeEstimator) recount(ctx context.Context, v *meta.MaintenanceQueryView, below meta.DataAmount) error {
+func (s *SizeEstimator) recount(
+	ctx context.Context, v *meta.MaintenanceQueryView, underReplicated meta.DataAmount,
+) error {
 	t, err := SpareTrash(v)
 	if err != nil || t.Blocks == 0 {
-		s.last.Store(nil)
+		s.lastScan.Store(nil)
 		return err
 	}
 
@@ -88,25 +90,26 @@ func (s *SizeEstimator) recount(ctx context.Context, v *meta.MaintenanceQueryVie
 		return err
 	}
 
-	totals := sizeScanFingerprint{entries: t.Entries, trash: t.Blocks, all: u.Blocks, below: below}
-	last := s.last.Load()
+	totals := sizeScanFingerprint{entries: t.Entries, trashBlocks: t.Blocks, totalBlocks: u.Blocks,
+		underReplicated: underReplicated}
+	last := s.lastScan.Load()
 	if n := len(snapshots); n > 0 {
 		totals.snapshots = [2]uint64{uint64(n), snapshots[n-1].Number}
 	}
 
-	var c *trashSizeScan
+	var scan *trashSizeScan
 	if last != nil && last.totals.snapshots == totals.snapshots && time.Since(last.fullReadAt) < recountAfter {
 		if last.totals == totals {
 			return nil
 		}
-		c, err = last.withNewEntries(ctx, v, totals)
+		scan, err = last.withNewEntries(ctx, v, totals)
 	}
-	if err == nil && (c == nil || c.drift > t.Bytes()/driftShare) {
-		c, _, err = countFrom(ctx, v, totals, 0)
+	if err == nil && (scan == nil || scan.driftBytes > t.Bytes()/driftShare) {
+		scan, _, err = countFrom(ctx, v, totals, 0)
 	}
 
 	if job.Count(ctx, err) == nil {
-		s.last.Store(c)
+		s.lastScan.Store(scan)
 	}
 	return err
 }
@@ -114,21 +117,22 @@ func (s *SizeEstimator) recount(ctx context.Context, v *meta.MaintenanceQueryVie
 // recounted returns a SizeEstimator with the count that the job would make of v.
 func (s *SizeEstimator) recounted(ctx context.Context, v *meta.MaintenanceQueryView) (*SizeEstimator, error) {
 	fresh := &SizeEstimator{}
-	last := s.last.Load()
-	fresh.last.Store(last)
-	return fresh, fresh.recount(ctx, v, cmp.Or(last, &trashSizeScan{}).totals.below)
+	last := s.lastScan.Load()
+	fresh.lastScan.Store(last)
+	return fresh, fresh.recount(ctx, v, cmp.Or(last, &trashSizeScan{}).totals.underReplicated)
 }
 
 // countFrom counts the files that were removed at a log index or later. It also returns their size.
 func countFrom(
 	ctx context.Context, v *meta.MaintenanceQueryView, sums sizeScanFingerprint, from uint64,
-) (c *trashSizeScan, bytes int64, err error) {
+) (scan *trashSizeScan, bytes int64, err error) {
 	f, err := v.NewFreeingForecast(nil)
 	if err != nil {
 		return nil, 0, err
 	}
 
-	c = &trashSizeScan{totals: sums, freed: f.Bytes, index: v.Index(), fullReadAt: time.Now(), began: time.Now()}
+	scan = &trashSizeScan{totals: sums, freeableByPeer: f.Bytes, index: v.Index(), fullReadAt: time.Now(),
+		startedAt: time.Now()}
 	held, err := heldTexts(v)
 	if err != nil {
 		return nil, 0, err
@@ -137,16 +141,16 @@ func countFrom(
 	shared := meta.SharedBlocks{}
 	err = forEachTrashedFile(ctx, v, from, held, func(st meta.Inode) error {
 		duplicated, err := shared.Add(v, st)
-		c.duplicated += duplicated
+		scan.duplicatedBytes += duplicated
 		bytes += bytesOf(st)
 		if from > 0 && (len(shared) > 0 || st.Layout.IsStriped()) { // it may share blocks or stripes with earlier files
-			c.drift += bytesOf(st)
+			scan.driftBytes += bytesOf(st)
 		}
 		return errors.Join(err, f.DeleteFile(st))
 	})
-	c.shares = len(shared) > 0
-	c.took = time.Since(c.began)
-	return c, bytes, err
+	scan.hasSharedBlocks = len(shared) > 0
+	scan.duration = time.Since(scan.startedAt)
+	return scan, bytes, err
 }
 
 // forEachTrashedFile calls fn once for each file with blocks that has entered the trash at a log index or later, except
@@ -181,27 +185,27 @@ func (s *trashSizeScan) withNewEntries(
 		return nil, err
 	}
 
-	oldBytes := inBytes(s.totals.trash)
-	left := inBytes(sums.trash) - added
-	part := min(1, float64(left)/float64(oldBytes))
+	oldBytes := inBytes(s.totals.trashBlocks)
+	remainingBytes := inBytes(sums.trashBlocks) - added
+	fraction := min(1, float64(remainingBytes)/float64(oldBytes))
 	var room int64
-	for id, bytes := range s.freed {
-		next.freed[id] += int64(part * float64(bytes))
+	for id, bytes := range s.freeableByPeer {
+		next.freeableByPeer[id] += int64(fraction * float64(bytes))
 		room += bytes
 	}
 
-	unknown := max(oldBytes-left, left-oldBytes)
+	unknown := max(oldBytes-remainingBytes, remainingBytes-oldBytes)
 	if 0 < room && room < oldBytes { // snapshots or clones keep the rest, so a few files may have had all that room
 		unknown = min(unknown, room) * (oldBytes / room)
 	}
 
-	next.duplicated += int64(part * float64(s.duplicated))
+	next.duplicatedBytes += int64(fraction * float64(s.duplicatedBytes))
 	next.fullReadAt = s.fullReadAt
-	next.shares = next.shares || s.shares
-	repaired := max(0, s.totals.below.Bytes()-sums.below.Bytes())
-	next.drift += s.drift + unknown + repaired
-	if s.shares { // other files may have given up their part
-		next.drift += max(0, inBytes(s.totals.all)-inBytes(sums.all))
+	next.hasSharedBlocks = next.hasSharedBlocks || s.hasSharedBlocks
+	repaired := max(0, s.totals.underReplicated.Bytes()-sums.underReplicated.Bytes())
+	next.driftBytes += s.driftBytes + unknown + repaired
+	if s.hasSharedBlocks { // other files may have given up their part
+		next.driftBytes += max(0, inBytes(s.totals.totalBlocks)-inBytes(sums.totalBlocks))
 	}
 	return next, nil
 }
@@ -210,10 +214,10 @@ func inBytes(blocks uint64) int64 { return int64(blocks) * blockstore.Size }
 
 // lastScanAndFraction returns the last count, and the part of it that is left in t.
 func (s *SizeEstimator) lastScanAndFraction(t meta.TrashState) (c *trashSizeScan, part float64) {
-	if c = s.last.Load(); c == nil {
+	if c = s.lastScan.Load(); c == nil {
 		return &trashSizeScan{}, 0
 	}
-	return c, min(1, float64(t.Blocks)/float64(c.totals.trash))
+	return c, min(1, float64(t.Blocks)/float64(c.totals.trashBlocks))
 }
 
 // UpToDate returns a SizeEstimator that has also counted the newest entries of v, unless they are many.
@@ -223,49 +227,49 @@ func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.MaintenanceQueryVi
 		return s
 	}
 
-	base := s.last.Load()
-	c := cmp.Or(base, &trashSizeScan{})
-	if p := s.prompt.Load(); p != nil && p.base == base {
-		c = p.extended
+	base := s.lastScan.Load()
+	scan := cmp.Or(base, &trashSizeScan{})
+	if p := s.onDemandScan.Load(); p != nil && p.base == base {
+		scan = p.extended
 	}
-	if t.Entries > c.totals.entries+promptFiles {
+	if t.Entries > scan.totals.entries+forecastFilesMax {
 		return s
 	}
 
-	totals := c.totals
+	totals := scan.totals
 	totals.entries = t.Entries
-	totals.trash = t.Blocks
-	if c.totals.trash == 0 {
-		c, _, err = countFrom(ctx, v, totals, 0)
-	} else if totals != c.totals && v.Index() > c.index {
-		c, err = c.withNewEntries(ctx, v, totals)
+	totals.trashBlocks = t.Blocks
+	if scan.totals.trashBlocks == 0 {
+		scan, _, err = countFrom(ctx, v, totals, 0)
+	} else if totals != scan.totals && v.Index() > scan.index {
+		scan, err = scan.withNewEntries(ctx, v, totals)
 	}
 	if err != nil {
 		return s
 	}
 
 	if base != nil { // otherwise nothing would tell when it is outdated
-		s.prompt.Store(&extendedSizeScan{base, c})
+		s.onDemandScan.Store(&extendedSizeScan{base, scan})
 	}
 
 	fresh := &SizeEstimator{}
-	fresh.last.Store(c)
+	fresh.lastScan.Store(scan)
 	return fresh
 }
 
 // Bytes returns the size of the files in the trash. Blocks that they share count once.
 func (s *SizeEstimator) Bytes(t meta.TrashState) int64 {
 	c, part := s.lastScanAndFraction(t)
-	return max(0, t.Bytes()-int64(part*float64(c.duplicated)))
+	return max(0, t.Bytes()-int64(part*float64(c.duplicatedBytes)))
 }
 
 // RoomOn returns the room that the whole trash could give on a peer at the last count, after all missing copies.
 func (s *SizeEstimator) RoomOn(id cluster.PeerID) int64 {
-	c := s.last.Load()
+	c := s.lastScan.Load()
 	if c == nil {
 		return 0
 	}
-	return max(0, c.freed[id]-c.totals.below.Bytes())
+	return max(0, c.freeableByPeer[id]-c.totals.underReplicated.Bytes())
 }
 
 // AsFree returns the members as if the spare trash had given way. Files that are not counted yet are assumed to be
@@ -277,11 +281,11 @@ func (s *SizeEstimator) AsFree(members cluster.View, v *meta.MaintenanceQueryVie
 		return members
 	}
 	c, part := s.lastScanAndFraction(t)
-	uncounted := float64(t.Blocks-min(t.Blocks, c.totals.trash)) / float64(usage.Blocks)
+	uncounted := float64(t.Blocks-min(t.Blocks, c.totals.trashBlocks)) / float64(usage.Blocks)
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {
 		if p := &members.Peers[i]; !p.DiskAway {
-			p.Stored -= min(p.Stored, int64(part*float64(c.freed[p.ID])+uncounted*float64(p.Stored)))
+			p.Stored -= min(p.Stored, int64(part*float64(c.freeableByPeer[p.ID])+uncounted*float64(p.Stored)))
 		}
 	}
 	return members

@@ -20,8 +20,9 @@ func TestSizeReadsOnlyNewEntries(t *testing.T) {
 		var whole SizeEstimator
 		r.must(size.recount(t.Context(), v, meta.DataAmount{}))
 		r.must(whole.recount(t.Context(), r.view(), meta.DataAmount{}))
-		if got, want := size.last.Load(), whole.last.Load(); !maps.Equal(got.freed, want.freed) ||
-			got.duplicated != want.duplicated {
+		if got, want := size.lastScan.Load(),
+			whole.lastScan.Load(); !maps.Equal(got.freeableByPeer, want.freeableByPeer) ||
+			got.duplicatedBytes != want.duplicatedBytes {
 			t.Fatalf("after %s: %+v, want %+v", after, got, want)
 		}
 		return reads

@@ -19,7 +19,7 @@ func (o *evictionOrder) surplusSnapshots(ctx context.Context) ([]meta.Snapshot, 
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(s meta.Snapshot) bool { return s.Owner == 0 })
-	within := map[meta.Quota][]meta.Snapshot{}
+	byQuota := map[meta.Quota][]meta.Snapshot{}
 	for _, s := range all {
 		quotas, err := quotasOf(o.view, s)
 		if err != nil {
@@ -27,22 +27,22 @@ func (o *evictionOrder) surplusSnapshots(ctx context.Context) ([]meta.Snapshot, 
 		}
 		for _, q := range quotas {
 			if q.MaxBytes != meta.NoLimit {
-				within[q] = append(within[q], s)
+				byQuota[q] = append(byQuota[q], s)
 			}
 		}
 	}
 
-	over := map[uint64]bool{}
-	for q, list := range within {
+	isSurplus := map[uint64]bool{}
+	for q, list := range byQuota {
 		n, err := o.countExcess(ctx, list, max(0, q.MaxBytes-q.Bytes))
 		if err != nil {
 			return nil, err
 		}
 		for _, s := range list[:n] {
-			over[s.Number] = true
+			isSurplus[s.Number] = true
 		}
 	}
-	return slices.DeleteFunc(all, func(s meta.Snapshot) bool { return !over[s.Number] }), nil
+	return slices.DeleteFunc(all, func(s meta.Snapshot) bool { return !isSurplus[s.Number] }), nil
 }
 
 // quotasOf returns the quotas that limit the directory of a snapshot, or did so before its removal.
@@ -59,14 +59,14 @@ func quotasOf(v *meta.MaintenanceQueryView, s meta.Snapshot) ([]meta.Quota, erro
 
 // countExcess returns how many snapshots at the start of a list must go, so that the bytes of the others fit into room.
 func (o *evictionOrder) countExcess(ctx context.Context, list []meta.Snapshot, room int64) (int, error) {
-	whole, err := o.freedBy(ctx, list)
-	if err != nil || whole <= room {
+	totalBytes, err := o.freedBy(ctx, list)
+	if err != nil || totalBytes <= room {
 		return 0, err
 	}
 	n := sort.Search(len(list), func(n int) bool {
 		part, partErr := o.freedBy(ctx, list[:n])
 		err = cmp.Or(err, partErr)
-		return whole-part <= room
+		return totalBytes-part <= room
 	})
 	return n, err
 }
@@ -77,7 +77,7 @@ func (o *evictionOrder) freedBy(ctx context.Context, snapshots []meta.Snapshot) 
 		return 0, err
 	}
 	files := map[meta.Ino]bool{}
-	for _, e := range o.first {
+	for _, e := range o.priorityEntries {
 		files[e.ino] = true
 	}
 	return o.view.HeldWith(snapshots, files)

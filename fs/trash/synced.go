@@ -48,7 +48,7 @@ func IsInternalName(name string) bool {
 	return cluster.IsStaged(name) || strings.HasPrefix(name, syncPrefix)
 }
 
-const stagedMax = 1 << 13 // several batches of a synced folder
+const displacedNamesMax = 1 << 13 // several batches of a synced folder
 
 // displacedNameIndexes has the log indexes at which the latest names for displaced files have appeared. A synced folder
 // never writes under such a name, and it cannot see a write that comes between its last look and the removal.
@@ -65,7 +65,7 @@ func (d *displacedNameIndexes) recordNames(names []meta.NameChange, index uint64
 		if !strings.HasPrefix(n.Name, syncPrefix) || !displacedName.MatchString(n.Name) {
 			continue
 		}
-		if d.newer == nil || len(d.newer) >= stagedMax {
+		if d.newer == nil || len(d.newer) >= displacedNamesMax {
 			d.newer, d.older = map[meta.NameInDir]uint64{}, d.newer
 		}
 		e := meta.NameInDir{Dir: n.Dir, Name: n.Name}

@@ -16,20 +16,20 @@ const (
 // rankedVersion is a version that may be thinned.
 type rankedVersion struct {
 	entryRef
-	document  meta.Ino
-	lasted    meta.Time
-	weight    int64 // its bytes, or 1 if the number of entries matters
-	rank      versionRank
-	remaining int64 // the weight of its document's versions just before it goes
+	document        meta.Ino
+	lifetime        meta.Time
+	weight          int64 // its bytes, or 1 if the number of entries matters
+	rank            versionRank
+	remainingWeight int64 // the weight of its document's versions just before it goes
 }
 
 // versionRank says when a version goes, among those of its document.
 type versionRank int
 
 const (
-	ordinary versionRank = iota
-	newest
-	longest // its contents have lasted longest; it may be the newest too
+	rankOrdinary versionRank = iota
+	rankNewest
+	rankLongestLived // its contents have lasted longest; it may be the newest too
 )
 
 // newestAndLongestVersions are the two versions of a document that people most likely want back. They may be the same.
@@ -44,7 +44,7 @@ func findFavourites(list []rankedVersion) map[meta.Ino]newestAndLongestVersions 
 		if !known || v.key.Compare(f.newest.key) > 0 {
 			f.newest = v
 		}
-		if !known || cmp.Or(cmp.Compare(v.lasted, f.longest.lasted), v.key.Compare(f.longest.key)) > 0 {
+		if !known || cmp.Or(cmp.Compare(v.lifetime, f.longest.lifetime), v.key.Compare(f.longest.key)) > 0 {
 			f.longest = v
 		}
 		favourites[v.document] = f
@@ -52,15 +52,15 @@ func findFavourites(list []rankedVersion) map[meta.Ino]newestAndLongestVersions 
 	return favourites
 }
 
-// findLongest fills o.longest and o.deferred.
+// findLongest fills o.longest and o.deferredKeys.
 func (o *evictionOrder) findLongest(ctx context.Context) error {
 	list, err := o.readVersions(ctx)
-	o.longest = map[meta.TrashKey]entryRef{}
-	o.deferred = map[meta.TrashKey]bool{}
+	o.longestLived = map[meta.TrashKey]entryRef{}
+	o.deferredKeys = map[meta.TrashKey]bool{}
 	for _, f := range findFavourites(list) {
 		if f.longest != f.newest {
-			o.longest[f.newest.key] = f.longest.entryRef
-			o.deferred[f.longest.key] = true
+			o.longestLived[f.newest.key] = f.longest.entryRef
+			o.deferredKeys[f.longest.key] = true
 		}
 	}
 	return err
@@ -71,7 +71,7 @@ func (o *evictionOrder) readVersions(ctx context.Context) (list []rankedVersion,
 	err = o.view.EachVersion(func(v meta.TrashVersion) (bool, error) {
 		if _, fallback := o.fallbacks[v.Key]; !fallback {
 			list = append(list,
-				rankedVersion{entryRef: entryRef{v.Key, v.Ino}, document: v.Document, lasted: v.Lasted,
+				rankedVersion{entryRef: entryRef{v.Key, v.Ino}, document: v.Document, lifetime: v.Lasted,
 					weight: v.Bytes})
 		}
 		return true, ctx.Err()
@@ -91,7 +91,7 @@ func weightOf(list []rankedVersion) (sum int64) {
 type startFreeingForecastFunc func(without []meta.Snapshot) (*meta.FreeingForecast, error)
 
 // measureFreeableBytes takes the bytes that files and snapshots need anyway out of the weights.
-func (o *evictionOrder) measureFreeableBytes(list []rankedVersion, base startFreeingForecastFunc) error {
+func (o *evictionOrder) measureFreeableBytes(list []rankedVersion, startForecast startFreeingForecastFunc) error {
 	largest := make([]*rankedVersion, len(list))
 	for i := range list {
 		largest[i] = &list[i]
@@ -100,7 +100,7 @@ func (o *evictionOrder) measureFreeableBytes(list []rankedVersion, base startFre
 		return cmp.Or(cmp.Compare(b.weight, a.weight), a.key.Compare(b.key))
 	})
 
-	f, err := base(nil)
+	f, err := startForecast(nil)
 	if err != nil {
 		return err
 	}
@@ -123,25 +123,25 @@ func (o *evictionOrder) measureFreeableBytes(list []rankedVersion, base startFre
 // the index, and its favourites last.
 func rankVersions(list []rankedVersion) {
 	for _, f := range findFavourites(list) {
-		f.newest.rank = newest
-		f.longest.rank = longest
+		f.newest.rank = rankNewest
+		f.longest.rank = rankLongestLived
 	}
 
 	remaining := map[meta.Ino]int64{}
 	for _, v := range list {
 		remaining[v.document] += v.weight
 	}
-	for _, turn := range []versionRank{ordinary, newest, longest} {
+	for _, rank := range []versionRank{rankOrdinary, rankNewest, rankLongestLived} {
 		for i := range list {
-			if v := &list[i]; v.rank == turn {
-				v.remaining = remaining[v.document]
+			if v := &list[i]; v.rank == rank {
+				v.remainingWeight = remaining[v.document]
 				remaining[v.document] -= v.weight
 			}
 		}
 	}
 
 	slices.SortFunc(list, func(a, b rankedVersion) int {
-		return cmp.Or(cmp.Compare(b.remaining, a.remaining), cmp.Compare(a.rank, b.rank),
+		return cmp.Or(cmp.Compare(b.remainingWeight, a.remainingWeight), cmp.Compare(a.rank, b.rank),
 			cmp.Compare(a.key.Keep, b.key.Keep),
 			a.key.Compare(b.key))
 	})
@@ -158,13 +158,13 @@ func excessVersions(ranked []rankedVersion, limit int64) (due []entryRef) {
 
 // rankedByBytes returns all versions. It may return none if they take at most limit bytes.
 func (o *evictionOrder) rankedByBytes(
-	ctx context.Context, limit int64, base startFreeingForecastFunc,
+	ctx context.Context, limit int64, startForecast startFreeingForecastFunc,
 ) ([]rankedVersion, error) {
 	list, err := o.readVersions(ctx)
 	if err != nil || weightOf(list) <= limit {
 		return nil, err
 	}
-	if err := o.measureFreeableBytes(list, base); err != nil {
+	if err := o.measureFreeableBytes(list, startForecast); err != nil {
 		return nil, err
 	}
 	rankVersions(list)

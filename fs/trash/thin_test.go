@@ -264,8 +264,8 @@ func (r *kept) garble(files int, rename bool) (originals []meta.TrashKey) {
 func (r *kept) keeps(entries int, keys []meta.TrashKey) {
 	r.t.Helper()
 	for range 4 {
-		r.now = r.now.Add(reportedAfter)
-		r.running += reportedAfter
+		r.now = r.now.Add(peerReportDelay)
+		r.running += peerReportDelay
 		_, err := r.pg.Step(r.t.Context())
 		r.must(err)
 	}

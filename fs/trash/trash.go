@@ -29,20 +29,20 @@ const pageSize = 256
 // UserView is the trash in one view of the state, for one user. Its memory grows with the directories of the entries.
 // It is not safe for concurrent use.
 type UserView struct {
-	view    *meta.MaintenanceQueryView
-	who     acl.Subject
-	removed map[meta.Ino]meta.TrashEntry // the directories in the trash
-	dirs    map[meta.Ino]*ancestorPathAndAccess
-	latest  map[meta.Ino]meta.Ino // the newest successor of each document; nil until FileOf needs it
+	view            *meta.MaintenanceQueryView
+	user            acl.Subject
+	removedDirs     map[meta.Ino]meta.TrashEntry // the directories in the trash
+	dirs            map[meta.Ino]*ancestorPathAndAccess
+	latestSuccessor map[meta.Ino]meta.Ino // the newest successor of each document; nil until FileOf needs it
 }
 
 // ancestorPathAndAccess describes a directory that has entries in the trash, or is above one that has.
 type ancestorPathAndAccess struct {
-	path    string // without a slash at its end, so "" for the root
-	live    bool
-	access  acl.FilePerms
-	shared  meta.Ino // its shared folder
-	reached bool     // the user may search all directories above it
+	path         string // without a slash at its end, so "" for the root
+	inTree       bool
+	access       acl.FilePerms
+	sharedFolder meta.Ino // its shared folder
+	reachable    bool     // the user may search all directories above it
 
 	parent  *ancestorPathAndAccess
 	removal *meta.TrashEntry // its entry, if it is in the trash
@@ -53,14 +53,14 @@ type PathEntry struct {
 	meta.TrashEntry
 	Path string
 
-	parentDir *ancestorPathAndAccess
-	removed   *PathEntry // if an editor had moved the file aside: the entry under the name that it had then
+	parentDir     *ancestorPathAndAccess
+	underLastName *PathEntry // if an editor had moved the file aside: the entry under the name that it had then
 }
 
 // asRemoved returns the entry under its last name. Only a guess tells an editor's save from the removal of a copy.
 func (e PathEntry) asRemoved() PathEntry {
-	if e.removed != nil {
-		return *e.removed
+	if e.underLastName != nil {
+		return *e.underLastName
 	}
 	return e
 }
@@ -89,11 +89,11 @@ func ParseID(id string) (meta.TrashKey, error) {
 
 // Open reads the trash of v. The user with the UID 0 has all rights.
 func Open(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject) (*UserView, error) {
-	view := &UserView{view: v, who: who, removed: map[meta.Ino]meta.TrashEntry{},
+	view := &UserView{view: v, user: who, removedDirs: map[meta.Ino]meta.TrashEntry{},
 		dirs: map[meta.Ino]*ancestorPathAndAccess{}}
 	return view, forEachOldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir {
-			view.removed[e.Ino] = e
+			view.removedDirs[e.Ino] = e
 		}
 		return true, nil
 	})
@@ -161,20 +161,20 @@ func (v *UserView) forEachAll(
 ) error {
 	path = strings.TrimSuffix(path, "/")
 	return forEachOldestFirst(ctx, v.view, 0, func(e meta.TrashEntry) (bool, error) {
-		it, err := v.newEntry(e)
-		if !it.isWithin(path) {
-			it = it.asRemoved()
+		entry, err := v.newEntry(e)
+		if !entry.isWithin(path) {
+			entry = entry.asRemoved()
 		}
-		wanted := it.isWithin(path) || slices.ContainsFunc(files, e.VersionOf)
-		if err == nil && !wanted && len(files) > 0 && it.Path == path+BackupSuffix {
-			wanted, err = v.IsBackup(it)
+		wanted := entry.isWithin(path) || slices.ContainsFunc(files, e.VersionOf)
+		if err == nil && !wanted && len(files) > 0 && entry.Path == path+BackupSuffix {
+			wanted, err = v.IsBackup(entry)
 		}
 		if err != nil || !wanted {
 			return true, err
 		}
-		visible, err := v.maySee(it)
+		visible, err := v.maySee(entry)
 		if err == nil {
-			err = fn(it, visible)
+			err = fn(entry, visible)
 		}
 		return true, err
 	})
@@ -182,12 +182,12 @@ func (v *UserView) forEachAll(
 
 func (v *UserView) newEntry(e meta.TrashEntry) (PathEntry, error) {
 	known := withUserVisibleName(e)
-	in, err := v.lookupDir(e.Dir)
-	it := PathEntry{TrashEntry: known, Path: in.path + "/" + known.Name, parentDir: in}
+	parent, err := v.lookupDir(e.Dir)
+	entry := PathEntry{TrashEntry: known, Path: parent.path + "/" + known.Name, parentDir: parent}
 	if e.SavedAs != "" && !isDisplaced(e) {
-		it.removed = &PathEntry{TrashEntry: e, Path: in.path + "/" + e.Name, parentDir: in}
+		entry.underLastName = &PathEntry{TrashEntry: e, Path: parent.path + "/" + e.Name, parentDir: parent}
 	}
-	return it, err
+	return entry, err
 }
 
 // pathMax limits the paths of directories. Users can build trees of any depth, and each level has its whole path.
@@ -202,32 +202,32 @@ func (v *UserView) lookupDir(ino meta.Ino) (_ *ancestorPathAndAccess, err error)
 		removed bool
 	}
 
-	var way []step // upwards, until a directory that is known or has no name
+	var unresolved []step // upwards, until a directory that is known or has no name
 	for at := ino; v.dirs[at] == nil && err == nil; {
 		s := step{ancestorPathAndAccess: &ancestorPathAndAccess{path: fmt.Sprintf("/(lost directory %d)", at),
-			reached: v.who.UID == 0}}
+			reachable: v.user.UID == 0}}
 		v.dirs[at] = s.ancestorPathAndAccess
-		s.TrashEntry, s.removed = v.removed[at]
+		s.TrashEntry, s.removed = v.removedDirs[at]
 		s.NameInDir, err = v.readDirInfo(at, s.ancestorPathAndAccess)
 		if err == nil && s.Name != "" {
-			way = append(way, s)
+			unresolved = append(unresolved, s)
 			at = s.Dir
 		}
 	}
 
-	for _, s := range slices.Backward(way) {
-		up := v.dirs[s.Dir]
-		s.parent = up
+	for _, s := range slices.Backward(unresolved) {
+		parent := v.dirs[s.Dir]
+		s.parent = parent
 		if s.removed {
 			s.removal = new(s.TrashEntry)
 		}
-		if len(up.path)+len(s.Name) >= pathMax {
+		if len(parent.path)+len(s.Name) >= pathMax {
 			continue
 		}
-		s.path = up.path + "/" + s.Name
-		s.reached = up.reached && v.allowed(up.access, acl.MaySearch)
+		s.path = parent.path + "/" + s.Name
+		s.reachable = parent.reachable && v.allowed(parent.access, acl.MaySearch)
 		if s.removed {
-			s.reached = s.reached && v.allowed(accessAtRemoval(s.TrashEntry, up), acl.MaySearch)
+			s.reachable = s.reachable && v.allowed(accessAtRemoval(s.TrashEntry, parent), acl.MaySearch)
 		}
 	}
 	return v.dirs[ino], err
@@ -242,21 +242,21 @@ func (v *UserView) readDirInfo(ino meta.Ino, d *ancestorPathAndAccess) (name met
 	}
 	if err == nil {
 		d.access, err = v.view.Access(st)
-		d.shared = st.Shared
+		d.sharedFolder = st.Shared
 	}
 
-	d.live = st.Nlink > 0
+	d.inTree = st.Nlink > 0
 	switch {
 	case err != nil:
 		return name, err
 	case ino == meta.Root:
 		d.path = ""
-		d.reached = true
+		d.reachable = true
 		return name, nil
-	case d.live:
+	case d.inTree:
 		return v.nameOf(st)
 	}
-	return v.removed[ino].NameInDir, nil
+	return v.removedDirs[ino].NameInDir, nil
 }
 
 // PathOf returns the path of a directory, for Each.
@@ -287,48 +287,48 @@ func (v *UserView) nameOf(dir meta.Inode) (meta.NameInDir, error) {
 
 // allowed reports whether the user has all rights of want. An owner can always get them.
 func (v *UserView) allowed(f acl.FilePerms, want uint32) bool {
-	return v.who.UID == 0 || v.who.UID == f.UID || f.May(v.who, want)
+	return v.user.UID == 0 || v.user.UID == f.UID || f.May(v.user, want)
 }
 
 // accessAtRemoval returns the owner and the mode that an entry's directory had at the removal, with its present ACL.
-func accessAtRemoval(e meta.TrashEntry, in *ancestorPathAndAccess) acl.FilePerms {
+func accessAtRemoval(e meta.TrashEntry, dir *ancestorPathAndAccess) acl.FilePerms {
 	f := acl.FilePerms{UID: e.DirUID, GID: e.DirGID, Mode: e.DirMode}
-	if in.access.List != nil {
-		f.List = slices.Clone(in.access.List).Chmod(e.DirMode)
+	if dir.access.List != nil {
+		f.List = slices.Clone(dir.access.List).Chmod(e.DirMode)
 	}
 	return f
 }
 
 // allowedSinceRemoval reports whether the user had rights to an entry's directory at the removal, and still has them.
-func (v *UserView) allowedSinceRemoval(it PathEntry, want uint32) bool {
-	return v.who.UID == 0 ||
-		(it.parentDir.reached && v.allowed(it.parentDir.access, want) &&
-			v.allowed(accessAtRemoval(it.TrashEntry, it.parentDir), want))
+func (v *UserView) allowedSinceRemoval(entry PathEntry, want uint32) bool {
+	return v.user.UID == 0 ||
+		(entry.parentDir.reachable && v.allowed(entry.parentDir.access, want) &&
+			v.allowed(accessAtRemoval(entry.TrashEntry, entry.parentDir), want))
 }
 
 // owns reports whether the entry's file or its directory belongs to the user.
-func (v *UserView) owns(it PathEntry) (bool, error) {
-	if v.who.UID == 0 || (v.who.UID == it.DirUID && v.who.UID == it.parentDir.access.UID) {
+func (v *UserView) owns(entry PathEntry) (bool, error) {
+	if v.user.UID == 0 || (v.user.UID == entry.DirUID && v.user.UID == entry.parentDir.access.UID) {
 		return true, nil
 	}
-	st, err := v.view.Stat(it.Ino)
-	return err == nil && st.UID == v.who.UID, err
+	st, err := v.view.Stat(entry.Ino)
+	return err == nil && st.UID == v.user.UID, err
 }
 
 // maySee reports whether the user could list the name, or could reach it and owns the file.
-func (v *UserView) maySee(it PathEntry) (bool, error) {
-	listed := v.allowedSinceRemoval(it, acl.MayRead|acl.MaySearch)
-	if listed || !v.allowedSinceRemoval(it, acl.MaySearch) {
+func (v *UserView) maySee(entry PathEntry) (bool, error) {
+	listed := v.allowedSinceRemoval(entry, acl.MayRead|acl.MaySearch)
+	if listed || !v.allowedSinceRemoval(entry, acl.MaySearch) {
 		return listed, nil
 	}
-	return v.owns(it)
+	return v.owns(entry)
 }
 
 // mayRename reports whether the user could have renamed the file.
-func (v *UserView) mayRename(it PathEntry) (bool, error) {
-	ok := v.allowedSinceRemoval(it, acl.MayWrite|acl.MaySearch)
-	if !ok || (it.DirMode|it.parentDir.access.Mode)&acl.Sticky == 0 {
+func (v *UserView) mayRename(entry PathEntry) (bool, error) {
+	ok := v.allowedSinceRemoval(entry, acl.MayWrite|acl.MaySearch)
+	if !ok || (entry.DirMode|entry.parentDir.access.Mode)&acl.Sticky == 0 {
 		return ok, nil
 	}
-	return v.owns(it)
+	return v.owns(entry)
 }

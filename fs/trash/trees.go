@@ -24,26 +24,26 @@ func youngInOldTrees(ctx context.Context, v *meta.MaintenanceQueryView, after ui
 		return nil, err
 	}
 
-	old, err := oldDirectories(ctx, v, max(after+1, first[0].Key.Index))
-	if err != nil || len(old) == 0 {
+	oldDirs, err := oldDirectories(ctx, v, max(after+1, first[0].Key.Index))
+	if err != nil || len(oldDirs) == 0 {
 		return nil, err
 	}
 
-	var young []meta.TrashEntry
+	var youngEntries []meta.TrashEntry
 	dirs := map[meta.Ino]meta.TrashEntry{}
 	err = forEachOldestFirst(ctx, v, first[0].Key.Index, func(e meta.TrashEntry) (bool, error) {
 		if e.Type == meta.Dir {
 			dirs[e.Ino] = e
 		}
-		if e.Key.Keep == meta.BriefRetention && partOfRemoval(e) && old[e.Origin.Removal] != nil {
-			young = append(young, e)
+		if e.Key.Keep == meta.BriefRetention && partOfRemoval(e) && oldDirs[e.Origin.Removal] != nil {
+			youngEntries = append(youngEntries, e)
 		}
 		return true, nil
 	})
 
 	found := map[meta.TrashKey]meta.TrashEntry{}
-	for _, e := range young {
-		for _, step := range pathUpTo(e, dirs, old[e.Origin.Removal]) {
+	for _, e := range youngEntries {
+		for _, step := range pathUpTo(e, dirs, oldDirs[e.Origin.Removal]) {
 			found[step.Key] = step
 		}
 	}
@@ -59,8 +59,8 @@ func partOfRemoval(e meta.TrashEntry) bool {
 func oldDirectories(
 	ctx context.Context, v *meta.MaintenanceQueryView, from uint64,
 ) (map[uint32]map[meta.Ino]bool, error) {
-	old := map[uint32]map[meta.Ino]bool{}
-	return old, forEachOldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
+	oldDirs := map[uint32]map[meta.Ino]bool{}
+	return oldDirs, forEachOldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
 		if e.Type != meta.Dir || e.Key.Keep <= meta.BriefRetention || !partOfRemoval(e) {
 			return true, nil
 		}
@@ -68,21 +68,21 @@ func oldDirectories(
 		if err != nil || time.Duration(e.Time-st.Btime).Abs() < time.Duration(meta.BriefLife) {
 			return true, err
 		}
-		if old[e.Origin.Removal] == nil {
-			old[e.Origin.Removal] = map[meta.Ino]bool{}
+		if oldDirs[e.Origin.Removal] == nil {
+			oldDirs[e.Origin.Removal] = map[meta.Ino]bool{}
 		}
-		old[e.Origin.Removal][e.Ino] = true
+		oldDirs[e.Origin.Removal][e.Ino] = true
 		return true, nil
 	})
 }
 
 // pathUpTo returns e and the removed directories above it, up to the nearest of tops. It returns nil if there is none.
 func pathUpTo(e meta.TrashEntry, dirs map[meta.Ino]meta.TrashEntry, tops map[meta.Ino]bool) []meta.TrashEntry {
-	way := []meta.TrashEntry{e}
+	chain := []meta.TrashEntry{e}
 	for dir, removed := dirs[e.Dir]; removed; dir, removed = dirs[dir.Dir] {
-		way = append(way, dir)
+		chain = append(chain, dir)
 		if tops[dir.Ino] {
-			return way
+			return chain
 		}
 	}
 	return nil

@@ -14,17 +14,18 @@ import (
 )
 
 const (
-	awaitPoll    = 250 * time.Millisecond
-	awaitIdle    = 15 * time.Second // a write fails if nothing has given way for this time
-	awaitFreed   = 35 * time.Second // or for this time, once something has: a hard disk compacts slowly
-	awaitMax     = 45 * time.Second // and in any case then, which is before the time limit of a flush
-	wantInterval = 2 * time.Second  // pause between two RequestTrashEviction ops
-	refusedFor   = time.Minute      // after a wait in vain, like writes fail at once for this time
+	awaitPoll               = 250 * time.Millisecond
+	awaitIdleTimeout        = 15 * time.Second // a write fails if nothing has given way for this time
+	awaitCompactionTimeout  = 35 * time.Second // or for this time, once something has: a hard disk compacts slowly
+	awaitMax                = 45 * time.Second // and in any case then, which is before the time limit of a flush
+	evictionRequestInterval = 2 * time.Second  // pause between two RequestTrashEviction ops
+	refusalTTL              = time.Minute      // after a wait in vain, like writes fail at once for this time
 
-	// The leader's denial counts if it has seen the state from deniedAfter after the last change of the supply. By
-	// then, mounts have reported the saves that were just closed.
-	deniedAfter = time.Second
-	deniedFor   = 5 * time.Second // takes the place of refusedFor, because the supply does not show the end of a save
+	// The leader's denial counts if it has seen the state from denialSettleDelay after the last change of the supply.
+	// By then, mounts have reported the saves that were just closed.
+	denialSettleDelay = time.Second
+	// takes the place of refusalTTL, because the supply does not show the end of a save
+	denialTTL = 5 * time.Second
 )
 
 // RoomWaiter lets a write that has found the drive full wait for the space of the trash, of expendable snapshots, and
@@ -40,23 +41,23 @@ type RoomWaiter struct {
 
 	OnlyAsks bool // Await asks for the room, but returns false at once
 
-	first               time.Time // of the first Await
-	hopeless            bool      // nothing gives way
-	began, moved, asked time.Time
-	idleTimeout         time.Duration // after moved; 0: awaitIdle
-	last                evictableSupply
+	firstAwaitAt                             time.Time // of the first Await
+	nothingEvictable                         bool      // nothing gives way
+	waitStart, lastProgressAt, lastRequestAt time.Time
+	idleTimeout                              time.Duration // after moved; 0: awaitIdleTimeout
+	lastSupply                               evictableSupply
 
-	changed time.Time // when last has changed
-	settled uint64    // the log index at deniedAfter since then; 0: not yet
-	until   time.Time // the end of its Refusal
+	supplyChangedAt time.Time // when last has changed
+	settledIndex    uint64    // the log index at denialSettleDelay since then; 0: not yet
+	refusedUntil    time.Time // the end of its Refusal
 }
 
 // evictableSupply is what could give way.
 type evictableSupply struct {
-	blocks    uint64
-	snapshots int
-	droppedAt meta.Time
-	listed    int // all snapshots: without one of them, the trash may free more
+	blocks       uint64
+	snapshots    int
+	droppedAt    meta.Time
+	allSnapshots int // all snapshots: without one of them, the trash may free more
 }
 
 // FailedEvictionCache remembers the last RoomWaiter for which nothing gave way. The zero value is ready.
@@ -64,9 +65,9 @@ type FailedEvictionCache struct{ last atomic.Pointer[RoomWaiter] }
 
 func (c *FailedEvictionCache) covers(w *RoomWaiter, s evictableSupply, now time.Time) bool {
 	refused := c.last.Load()
-	return refused != nil && refused.last == s && refused.Layout == w.Layout && refused.Bytes <= w.Bytes &&
+	return refused != nil && refused.lastSupply == s && refused.Layout == w.Layout && refused.Bytes <= w.Bytes &&
 		refused.Loan >= w.Loan &&
-		now.Before(refused.until)
+		now.Before(refused.refusedUntil)
 }
 
 func (w *RoomWaiter) readSupply() (t meta.TrashState, s evictableSupply, err error) {
@@ -92,14 +93,14 @@ func (w *RoomWaiter) readSupply() (t meta.TrashState, s evictableSupply, err err
 // Await waits a moment, and reports whether the write should be tried again. That is so while something may give way,
 // or has just done so. After false, w must not be used again.
 func (w *RoomWaiter) Await(ctx context.Context) bool {
-	if w.first.IsZero() {
-		w.first = time.Now()
+	if w.firstAwaitAt.IsZero() {
+		w.firstAwaitAt = time.Now()
 	}
-	if !w.hopeless && w.awaitSupply(ctx) {
+	if !w.nothingEvictable && w.awaitSupply(ctx) {
 		return true
 	}
-	w.hopeless = true
-	if w.OnlyAsks || w.Coming == nil || time.Since(w.first) > awaitMax {
+	w.nothingEvictable = true
+	if w.OnlyAsks || w.Coming == nil || time.Since(w.firstAwaitAt) > awaitMax {
 		return false
 	}
 	return w.Coming() && clock.Sleep(ctx, awaitPoll)
@@ -114,42 +115,42 @@ func (w *RoomWaiter) awaitSupply(ctx context.Context) bool {
 	switch age := time.Duration(at - supply.droppedAt); {
 	case err != nil || w.Refusal.covers(w, supply, now):
 		return false
-	case !w.began.IsZero():
-		if supply.droppedAt != w.last.droppedAt || supply.snapshots < w.last.snapshots {
-			w.moved = now
-			w.idleTimeout = awaitFreed
+	case !w.waitStart.IsZero():
+		if supply.droppedAt != w.lastSupply.droppedAt || supply.snapshots < w.lastSupply.snapshots {
+			w.lastProgressAt = now
+			w.idleTimeout = awaitCompactionTimeout
 		}
 	case hasSupply:
-		w.began = now
-		w.moved = now
-	case age.Abs() < awaitIdle:
-		w.began = now
-		w.moved = now.Add(-max(age, 0))
+		w.waitStart = now
+		w.lastProgressAt = now
+	case age.Abs() < awaitIdleTimeout:
+		w.waitStart = now
+		w.lastProgressAt = now.Add(-max(age, 0))
 	default:
 		return false
 	}
 
-	if supply != w.last || w.changed.IsZero() {
-		w.last = supply
-		w.changed = now
-		w.settled = 0
+	if supply != w.lastSupply || w.supplyChangedAt.IsZero() {
+		w.lastSupply = supply
+		w.supplyChangedAt = now
+		w.settledIndex = 0
 	}
 
-	if now.Sub(w.moved) > max(awaitIdle, w.idleTimeout) {
-		return w.giveUp(w.asked.Add(refusedFor))
+	if now.Sub(w.lastProgressAt) > max(awaitIdleTimeout, w.idleTimeout) {
+		return w.giveUp(w.lastRequestAt.Add(refusalTTL))
 	}
-	if now.Sub(w.changed) >= deniedAfter && w.isDenied() {
-		return w.giveUp(now.Add(deniedFor))
+	if now.Sub(w.supplyChangedAt) >= denialSettleDelay && w.isDenied() {
+		return w.giveUp(now.Add(denialTTL))
 	}
-	if now.Sub(w.began) > awaitMax {
+	if now.Sub(w.waitStart) > awaitMax {
 		return false
 	}
 
-	if now.Sub(w.asked) >= wantInterval { // also if nothing is left, for the denial
-		w.asked = now
+	if now.Sub(w.lastRequestAt) >= evictionRequestInterval { // also if nothing is left, for the denial
+		w.lastRequestAt = now
 		want := w.demand().Layout
-		asked := trash.Wanted == want && trash.WantedLoan == w.Loan // perhaps by another write
-		if !asked || time.Duration(at-trash.WantedAt).Abs() >= wantInterval {
+		alreadyRequested := trash.Wanted == want && trash.WantedLoan == w.Loan // perhaps by another write
+		if !alreadyRequested || time.Duration(at-trash.WantedAt).Abs() >= evictionRequestInterval {
 			if _, err := w.Propose(ctx, meta.RequestTrashEviction{Layout: want, Time: at, Loan: w.Loan}); err != nil {
 				return false
 			}
@@ -172,14 +173,14 @@ func (w *RoomWaiter) isDenied() bool {
 		return false
 	}
 	defer v.Close()
-	w.settled = cmp.Or(w.settled, v.Index())
+	w.settledIndex = cmp.Or(w.settledIndex, v.Index())
 	denial, err := v.LastDenial()
-	return err == nil && denial.Seen >= w.settled && slices.Contains(denial.Wants, w.demand())
+	return err == nil && denial.Seen >= w.settledIndex && slices.Contains(denial.Wants, w.demand())
 }
 
 // giveUp lets like writes fail at once until some time, and returns false.
 func (w *RoomWaiter) giveUp(until time.Time) bool {
-	w.until = until
+	w.refusedUntil = until
 	w.Refusal.last.Store(w)
 	return false
 }

@@ -15,28 +15,28 @@ import (
 // LateWriteCandidates remembers the files that may belong to the writtenAfterUnlinkFiles since the last search: those
 // that were written, and those that only the trash keeps since then. It is safe for concurrent use.
 type LateWriteCandidates struct {
-	files   job.DirtySet[meta.Ino]
-	written job.DirtySet[meta.Ino] // since the last search for lateWriteFinder
-	staged  displacedNameIndexes
-	applied atomic.Uint64 // the log index up to which these are complete
+	changedFiles   job.DirtySet[meta.Ino]
+	writtenFiles   job.DirtySet[meta.Ino] // since the last search for lateWriteFinder
+	displacedNames displacedNameIndexes
+	appliedIndex   atomic.Uint64 // the log index up to which these are complete
 }
 
 var _ state.Subscriber = (*LateWriteCandidates)(nil)
 
 // Applied implements state.Subscriber.
 func (c *LateWriteCandidates) Applied(e state.AppliedEntry) {
-	defer c.applied.Store(e.Index)
+	defer c.appliedIndex.Store(e.Index)
 	for _, change := range e.Changes {
 		if what, ok := change.What.(*meta.Change); ok {
 			for _, d := range what.Data {
-				c.files.Add(d.Ino)
-				c.written.Add(d.Ino)
+				c.changedFiles.Add(d.Ino)
+				c.writtenFiles.Add(d.Ino)
 			}
-			anyStaged := c.staged.recordNames(what.Names, e.Index)
+			anyStaged := c.displacedNames.recordNames(what.Names, e.Index)
 			for _, ino := range what.Trashed {
-				c.files.Add(ino)
+				c.changedFiles.Add(ino)
 				if anyStaged {
-					c.written.Add(ino)
+					c.writtenFiles.Add(ino)
 				}
 			}
 		}
@@ -45,18 +45,18 @@ func (c *LateWriteCandidates) Applied(e state.AppliedEntry) {
 
 // Reset implements state.Subscriber.
 func (c *LateWriteCandidates) Reset(index uint64) {
-	defer c.applied.Store(index)
-	c.files.MarkAll()
-	c.written.MarkAll()
+	defer c.appliedIndex.Store(index)
+	c.changedFiles.MarkAll()
+	c.writtenFiles.MarkAll()
 }
 
 // writtenAfterUnlinkFiles are the files of the trash that were written after their last name was removed. They are
 // temporary files, and must not push others out of the trash.
 type writtenAfterUnlinkFiles struct {
-	files map[meta.Ino]writtenAfterUnlinkFile // nil: unknown
-	index uint64                              // of the state in which they were searched
+	files         map[meta.Ino]writtenAfterUnlinkFile // nil: unknown
+	searchedIndex uint64                              // of the state in which they were searched
 
-	staged *displacedNameIndexes // if not nil, writes under these names count too
+	displacedNames *displacedNameIndexes // if not nil, writes under these names count too
 }
 
 type writtenAfterUnlinkFile struct {
@@ -66,33 +66,33 @@ type writtenAfterUnlinkFile struct {
 
 // openOrder returns the order of a trash with about the given number of entries. The caller must close its view.
 func (pg *Purger) openOrder(ctx context.Context, entries uint64) (*evictionOrder, error) {
-	written := &pg.written
-	changed, everything := pg.Changes.files.Take(cmp.Compare[meta.Ino])
+	written := &pg.writtenFiles
+	changed, rescanAll := pg.Changes.changedFiles.Take(cmp.Compare[meta.Ino])
 	v, err := pg.View() // the view of the step may be older than these changes
 	if err != nil {
 		written.files = nil
 		return nil, err
 	}
 
-	if everything || written.files == nil || uint64(len(changed)) > entries {
+	if rescanAll || written.files == nil || uint64(len(changed)) > entries {
 		written.files = map[meta.Ino]writtenAfterUnlinkFile{}
 		err = written.readAll(ctx, v)
 	} else {
 		err = written.readChanged(ctx, v, changed)
 	}
 
-	written.index = v.Index()
+	written.searchedIndex = v.Index()
 	if err != nil {
 		written.files = nil
 		v.Close()
 		return nil, err
 	}
-	return &evictionOrder{view: v, first: written.largestFirst()}, nil
+	return &evictionOrder{view: v, priorityEntries: written.largestFirst()}, nil
 }
 
 // recordIfWritten notes whether a file was written after its removal. entries are its newest ones, the oldest first.
 func (f *writtenAfterUnlinkFiles) recordIfWritten(st meta.Inode, entries []meta.TrashEntry) bool {
-	if st.DataGen <= f.staged.displacedAtIndex(entries[len(entries)-1]) {
+	if st.DataGen <= f.displacedNames.displacedAtIndex(entries[len(entries)-1]) {
 		delete(f.files, st.Ino)
 		return false
 	}
@@ -121,7 +121,7 @@ func (f *writtenAfterUnlinkFiles) readChanged(
 		delete(f.files, ino)
 	}
 
-	sought := map[meta.Ino]meta.Inode{}
+	candidates := map[meta.Ino]meta.Inode{}
 	for _, ino := range slices.AppendSeq(changed, maps.Keys(f.files)) {
 		st, kept, err := statKept(v, ino)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
@@ -130,25 +130,25 @@ func (f *writtenAfterUnlinkFiles) readChanged(
 		if !kept || len(f.files[ino].entries) != int(st.TrashEntries()) {
 			delete(f.files, ino)
 			if kept {
-				sought[ino] = st
+				candidates[ino] = st
 			}
 		}
 	}
-	return f.searchEntries(ctx, v, sought)
+	return f.searchEntries(ctx, v, candidates)
 }
 
 // searchEntries judges files. The trash has no index by inode, so it reads the entries since the last search, and then
 // ever longer stretches of the log before them. It ends when it has the newest entry of each file, and all of each
 // written file.
 func (f *writtenAfterUnlinkFiles) searchEntries(
-	ctx context.Context, v *meta.MaintenanceQueryView, sought map[meta.Ino]meta.Inode,
+	ctx context.Context, v *meta.MaintenanceQueryView, candidates map[meta.Ino]meta.Inode,
 ) error {
 	end := v.Index() + 1
-	for n := end - min(f.index, v.Index()); len(sought) > 0 && end > 0; n *= 2 {
+	for n := end - min(f.searchedIndex, v.Index()); len(candidates) > 0 && end > 0; n *= 2 {
 		from := end - min(n, end)
 		found := map[meta.Ino][]meta.TrashEntry{}
 		err := forEachOldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
-			if _, is := sought[e.Ino]; is && e.Key.Index < end {
+			if _, is := candidates[e.Ino]; is && e.Key.Index < end {
 				found[e.Ino] = append(found[e.Ino], e)
 			}
 			return e.Key.Index < end, nil
@@ -158,9 +158,9 @@ func (f *writtenAfterUnlinkFiles) searchEntries(
 		}
 
 		for ino, entries := range found {
-			st, entries := sought[ino], append(entries, f.files[ino].entries...)
+			st, entries := candidates[ino], append(entries, f.files[ino].entries...)
 			if !f.recordIfWritten(st, entries) || len(entries) == int(st.TrashEntries()) {
-				delete(sought, ino)
+				delete(candidates, ino)
 			}
 		}
 		end = from

@@ -40,8 +40,9 @@ func (sm *StoreMaintainer) trackWindowProgress(ctx context.Context) error {
 			unsaved -= saved.Ran
 		}
 
-		over := st.Ran == sm.Burst.Hours.Length
-		if unsaved >= saveBurstInterval || (over && unsaved > 0) || (!running && unsaved >= job.BurstPollInterval) {
+		windowEnded := st.Ran == sm.Burst.Hours.Length
+		if unsaved >= saveBurstInterval || (windowEnded && unsaved > 0) ||
+			(!running && unsaved >= job.BurstPollInterval) {
 			sm.saveProgress(burstFile, st)
 			saved = st
 		}

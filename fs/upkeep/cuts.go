@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	filesShortened = "files shortened" // the kind of the event
-	cutsPage       = 4096              // inodes that one view reads
+	filesShortened    = "files shortened" // the kind of the event
+	truncatedPageSize = 4096              // inodes that one view reads
 )
 
 // legacyTruncatedFiles has the files that have lost their ends before level.OnlyCopy.
 type legacyTruncatedFiles struct {
-	lastEvent uint64 // the last event that a search has followed
-	entered   bool   // the state lists them
+	lastEvent       uint64 // the last event that a search has followed
+	recordedInState bool   // the state lists them
 
 	mu   sync.Mutex
 	inos []meta.Ino
@@ -32,41 +32,41 @@ func (f *legacyTruncatedFiles) get() []meta.Ino {
 
 // CutFiles returns the files with a lost end that nobody has dealt with.
 func (sm *StoreMaintainer) CutFiles(v *meta.MaintenanceQueryView) ([]meta.Inode, error) {
-	return v.FilesWithLostTail(sm.olderCuts.get())
+	return v.FilesWithLostTail(sm.legacyTruncated.get())
 }
 
 // recordLegacyTruncations finds these files, and enters them in the state once it can. A search reads all inodes, so it
 // follows only the event, which released versions share too, and which each start receives again.
 func (sm *StoreMaintainer) recordLegacyTruncations(ctx context.Context) error {
-	c := &sm.olderCuts
-	recent := sm.Events.Since(c.lastEvent)
-	due := false
+	files := &sm.legacyTruncated
+	recent := sm.Events.Since(files.lastEvent)
+	needsSearch := false
 	for _, e := range recent.Events {
-		due = due || e.Kind == filesShortened
+		needsSearch = needsSearch || e.Kind == filesShortened
 	}
 
-	if due {
+	if needsSearch {
 		inos, err := sm.findLegacyTruncations(ctx)
 		if err != nil {
 			return err
 		}
-		c.mu.Lock()
-		c.inos = inos
-		c.entered = false
-		c.mu.Unlock()
+		files.mu.Lock()
+		files.inos = inos
+		files.recordedInState = false
+		files.mu.Unlock()
 	}
 
-	c.lastEvent = recent.Next
-	if c.entered || sm.Store.Machine.Level() < level.OnlyCopy {
+	files.lastEvent = recent.Next
+	if files.recordedInState || sm.Store.Machine.Level() < level.OnlyCopy {
 		return nil
 	}
 
-	for part := range slices.Chunk(c.get(), meta.ReportMax) {
+	for part := range slices.Chunk(files.get(), meta.ReportMax) {
 		if _, err := sm.Store.Apply(ctx, meta.RecordLostFileTails{Inos: part}); err != nil {
 			return err
 		}
 	}
-	c.entered = true
+	files.recordedInState = true
 	return nil
 }
 
@@ -76,7 +76,7 @@ func (sm *StoreMaintainer) findLegacyTruncations(ctx context.Context) (all []met
 		if err != nil {
 			return nil, err
 		}
-		found, next, err := v.UnlistedLostTails(after, cutsPage)
+		found, next, err := v.UnlistedLostTails(after, truncatedPageSize)
 		v.Close()
 		if all, after, err = append(all, found...), next, cmp.Or(err, ctx.Err()); err != nil || next == 0 {
 			return all, err

@@ -23,13 +23,13 @@ import (
 func (sm *StoreMaintainer) disksChanged(losses uint64) {
 	sm.Pool.RecordStart(sm.ID.ID(), losses)
 	sm.Claims.RequestSurvey()
-	sm.changed.Store(true)
-	sm.changes.Add(1)
+	sm.diskChangePending.Store(true)
+	sm.diskChanges.Add(1)
 }
 
-// workingRoom is the share of its capacity, one part in workingRoom, that a peer makes free for repair by deleting
-// outdated copies. It is more than placement.WithFreeReserve leaves unused.
-const workingRoom = 8
+// repairRoomDivisor is the share of its capacity, one part in repairRoomDivisor, that a peer makes free for repair by
+// deleting outdated copies. It is more than placement.WithFreeReserve leaves unused.
+const repairRoomDivisor = 8
 
 // pruneOutdated is the store's Outdated.
 func (sm *StoreMaintainer) pruneOutdated(
@@ -41,12 +41,12 @@ func (sm *StoreMaintainer) pruneOutdated(
 	stored, capacity, reserve := sm.Blocks.Measure()
 	pruner := repair.OutdatedCopyPruner{ReturnedReplicaRegistrar: sm.newReplicaRegistrar(), Gate: sm.Gate,
 		Latest: sm.settledView}
-	return pruner.Prune(ctx, spans, capacity/workingRoom-(capacity-reserve-stored), drop)
+	return pruner.Prune(ctx, spans, capacity/repairRoomDivisor-(capacity-reserve-stored), drop)
 }
 
 // settledView returns a view that is at least as new as the call, once nobody reads an older one.
 func (sm *StoreMaintainer) settledView(ctx context.Context) (*meta.MaintenanceQueryView, error) {
-	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(namedTimeout))
+	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(referenceCheckTimeout))
 	defer cancel()
 	_, v, err := sm.latestView(ctx)
 	if err == nil {
@@ -109,7 +109,7 @@ func (sm *StoreMaintainer) runReplicaRegistrar(ctx context.Context) error {
 		}
 
 		members := sm.Roster.View()
-		current := situation{changes: sm.changes.Load()}
+		current := situation{changes: sm.diskChanges.Load()}
 		v, err := sm.Store.NewestFullView()
 		if err != nil {
 			continue // the state is being fetched
@@ -123,44 +123,44 @@ func (sm *StoreMaintainer) runReplicaRegistrar(ctx context.Context) error {
 			continue
 		}
 
-		var reclaimed, later int
+		var reclaimed, deferred int
 		if current.unreadable.Blocks > 0 {
-			reclaimed, later, err = sm.reclaimWithoutVerify(ctx)
+			reclaimed, deferred, err = sm.reclaimWithoutVerify(ctx)
 		}
 		if reclaimed > 0 || (err != nil && ctx.Err() == nil) {
 			sm.Log.Warn("a returned disk may have the last copies of some data", "used again", reclaimed, "err", err)
 		}
 
-		if err == nil && later == 0 {
+		if err == nil && deferred == 0 {
 			last = current
 		}
 	}
 	return nil
 }
 
-// takeBackTimeout is how long returned disks wait for pieces that cannot be entered in the maps. Repair copies these.
-const takeBackTimeout = time.Minute
+// diskReturnTimeout is how long returned disks wait for pieces that cannot be entered in the maps. Repair copies these.
+const diskReturnTimeout = time.Minute
 
 // reclaimReturnedDisks enters the copies on returning disks in the maps. Claims may give up further ones until its
 // survey has ended, so only a later pass that finds nothing ends the return.
 func (sm *StoreMaintainer) reclaimReturnedDisks(ctx context.Context) {
 	total := 0
-	for moved := time.Now(); ; {
-		end := sm.Blocks.BeginReclaim()
-		if end == nil {
+	for lastProgressAt := time.Now(); ; {
+		endReclaim := sm.Blocks.BeginReclaim()
+		if endReclaim == nil {
 			return
 		}
 		began := time.Now()
 		surveyed := !sm.Claims.IsWalking()
-		n, later, err := sm.reclaimWithoutVerify(ctx)
+		n, deferred, err := sm.reclaimWithoutVerify(ctx)
 		total += n
 		if n > 0 || (err != nil && sm.Blocks.Failed() == nil) {
-			moved = time.Now()
+			lastProgressAt = time.Now()
 		}
 
-		if (err == nil && surveyed && n+later == 0) || began.Sub(moved) > takeBackTimeout {
-			sm.Log.Info("the copies on a returned disk count again", "extents", total, "left", later, "err", err)
-			end()
+		if (err == nil && surveyed && n+deferred == 0) || began.Sub(lastProgressAt) > diskReturnTimeout {
+			sm.Log.Info("the copies on a returned disk count again", "extents", total, "left", deferred, "err", err)
+			endReclaim()
 			return
 		}
 		if !clock.Sleep(ctx, time.Second) {
@@ -194,16 +194,16 @@ func (sm *StoreMaintainer) AddDisks(ctx context.Context, settings []disks.DiskSp
 // the only copy of something.
 func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, force bool) error {
 	if !force && !d.First && (d.State == disks.Missing || d.State == disks.Failed) {
-		a := &repair.PreRemovalReplicaAudit{Gate: sm.Gate, View: sm.Store.NewestFullView, Tries: auditTries}
-		a.Find =
+		audit := &repair.PreRemovalReplicaAudit{Gate: sm.Gate, View: sm.Store.NewestFullView, Tries: auditTries}
+		audit.Find =
 			func(
 				v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
 			) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
 				return sm.findOnLostDisk(ctx, v, at)
 			}
-		sm.audits.Store(d.ID, a)
-		defer sm.audits.CompareAndDelete(d.ID, a)
-		if err := a.Run(ctx); ctx.Err() != nil {
+		sm.audits.Store(d.ID, audit)
+		defer sm.audits.CompareAndDelete(d.ID, audit)
+		if err := audit.Run(ctx); ctx.Err() != nil {
 			return fault.New("disk remove", fault.KindOfContext(ctx),
 				"the other copies are not verified yet; the disk stays")
 		} else if err != nil {
@@ -230,27 +230,27 @@ const auditTries = 4
 func (sm *StoreMaintainer) findOnLostDisk(
 	ctx context.Context, v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
 ) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
-	held, next, done, err := v.Replicas(sm.ID.ID(), at, repair.WalkStep)
+	replicas, next, done, err := v.Replicas(sm.ID.ID(), at, repair.WalkStep)
 	old, oldErr := v.OnlyInFarStates()
-	held = slices.DeleteFunc(held, old)
+	replicas = slices.DeleteFunc(replicas, old)
 
-	below, _, _, belowErr := v.Repairs(at, repair.WalkStep)
-	for _, s := range below {
+	underReplicated, _, _, belowErr := v.Repairs(at, repair.WalkStep)
+	for _, s := range underReplicated {
 		if l := s.Extent.Location; s.Have < s.Want && !l.IsStriped() && !slices.Contains(l.Peers, sm.ID.ID()) {
-			held = append(held, meta.InodeExtentPair{Ino: s.Ino, Extent: s.Extent})
+			replicas = append(replicas, meta.InodeExtentPair{Ino: s.Ino, Extent: s.Extent})
 		}
 	}
 
-	held = slices.DeleteFunc(held, func(k meta.InodeExtentPair) bool {
+	replicas = slices.DeleteFunc(replicas, func(k meta.InodeExtentPair) bool {
 		s := k.Extent.Span
-		has, err := sm.ExamineAt(ctx, sm.ID.ID(), ExtentHealthRequest{Extent: s.Extent, Quick: true})
-		return err == nil && has.Live.Covers(blockset.Run{First: s.First, End: s.First + s.Count})
+		reply, err := sm.ExamineAt(ctx, sm.ID.ID(), ExtentHealthRequest{Extent: s.Extent, Quick: true})
+		return err == nil && reply.Live.Covers(blockset.Run{First: s.First, End: s.First + s.Count})
 	})
-	return sm.dropRequests(sm.ID.ID(), held), next, done, cmp.Or(err, oldErr, belowErr)
+	return sm.dropRequests(sm.ID.ID(), replicas), next, done, cmp.Or(err, oldErr, belowErr)
 }
 
-// troubleMax is the length of a report's text that gossip carries.
-const troubleMax = 100
+// troubleTextMax is the length of a report's text that gossip carries.
+const troubleTextMax = 100
 
 // DiskTrouble names the disks that are out of use or hang, or returns "". A peer with a single disk reports that as the
 // stop of its block store.
@@ -258,22 +258,22 @@ func (sm *StoreMaintainer) DiskTrouble() string {
 	if sm.Blocks.AllDisksInUse() && !sm.Blocks.AnyDiskHangs() {
 		return ""
 	}
-	out := slices.DeleteFunc(sm.Blocks.Disks(), func(d disks.DiskInfo) bool {
+	badDisks := slices.DeleteFunc(sm.Blocks.Disks(), func(d disks.DiskInfo) bool {
 		return d.State != disks.Missing && d.State != disks.Failed && !d.Hangs
 	})
-	if len(out) == 0 {
+	if len(badDisks) == 0 {
 		return ""
 	}
 
 	more := ""
-	if len(out) > 1 {
-		more = fmt.Sprintf(" (and %d more)", len(out)-1)
+	if len(badDisks) > 1 {
+		more = fmt.Sprintf(" (and %d more)", len(badDisks)-1)
 	}
-	path := []rune(out[0].Path)
-	text := out[0].ProblemText(string(path)) + more
-	for len(text) > troubleMax && len(path) > 0 {
+	path := []rune(badDisks[0].Path)
+	text := badDisks[0].ProblemText(string(path)) + more
+	for len(text) > troubleTextMax && len(path) > 0 {
 		path = path[1:]
-		text = out[0].ProblemText("..."+string(path)) + more
+		text = badDisks[0].ProblemText("..."+string(path)) + more
 	}
 	return text
 }

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	endsTimeout    = 10 * time.Second // the longest time for which lost ends delay a start
-	endsPauseRatio = 100              // a pass is followed by a pause of this multiple of its duration
-	endsNamedMax   = 3                // files that an event names
+	tailCheckTimeout    = 10 * time.Second // the longest time for which lost ends delay a start
+	tailCheckPauseRatio = 100              // a pass is followed by a pause of this multiple of its duration
+	eventFileNamesMax   = 3                // files that an event names
 )
 
 func (sm *StoreMaintainer) newTailChecker() *repair.LostFileTailChecker {
@@ -27,17 +27,17 @@ func (sm *StoreMaintainer) newTailChecker() *repair.LostFileTailChecker {
 // TruncateLostTails shortens the files whose ends a power cut has taken. It is called before this peer serves, so that
 // these files can be read as soon as all their holders serve. Unfinished work continues in the background.
 func (sm *StoreMaintainer) TruncateLostTails(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, tailCheckTimeout)
 	defer cancel()
-	sm.endsBegun.Store(sm.newTailChecker().BeginChecks(ctx) == nil)
+	sm.tailCheckBegun.Store(sm.newTailChecker().BeginChecks(ctx) == nil)
 	sm.continueTailCheck(ctx)
 }
 
 // beginTailCheck finishes the first part of TruncateLostTails.
 func (sm *StoreMaintainer) beginTailCheck(ctx context.Context) (err error) {
-	if !sm.endsBegun.Load() {
+	if !sm.tailCheckBegun.Load() {
 		err = sm.newTailChecker().BeginChecks(ctx)
-		sm.endsBegun.Store(err == nil)
+		sm.tailCheckBegun.Store(err == nil)
 	}
 	return err
 }
@@ -52,7 +52,7 @@ func (sm *StoreMaintainer) runTailChecks(ctx context.Context) error {
 				sm.Log.Debug("the list of shortened files is unfinished", "err", err)
 			}
 		}
-		pause = min(max(time.Second, endsPauseRatio*time.Since(began)), endsTimeout)
+		pause = min(max(time.Second, tailCheckPauseRatio*time.Since(began)), tailCheckTimeout)
 	}
 	return nil
 }
@@ -77,8 +77,8 @@ func (sm *StoreMaintainer) reportShortened(files []meta.Ino) {
 		names[i] = cmp.Or(path, fmt.Sprint("inode ", ino))
 		sm.Log.Warn("a power cut has taken the unsynced end of a file", "file", names[i])
 	}
-	if more := len(names) - endsNamedMax; more > 0 {
-		names = append(names[:endsNamedMax], fmt.Sprintf("and %d more in this peer's log", more))
+	if more := len(names) - eventFileNamesMax; more > 0 {
+		names = append(names[:eventFileNamesMax], fmt.Sprintf("and %d more in this peer's log", more))
 	}
 	// The text reaches other peers and their hooks, so the names are a detail.
 	sm.Events.Add(filesShortened, "a power cut has taken the unsynced ends of files; dfsctl events on this machine "+

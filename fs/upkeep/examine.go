@@ -75,12 +75,12 @@ func (sm *StoreMaintainer) ServeExamine(
 
 func (sm *StoreMaintainer) examineLocal(ctx context.Context, request ExtentHealthRequest) (*ExamineReply, error) {
 	if sm.Started.Load() && sm.Pool.AwaitsLoggedExtent(request.Extent, sm.ID.ID()) {
-		sm.storing.inARow.Store(0) // see RequestPromptStore
+		sm.logCopyProgress.confirmStreak.Store(0) // see RequestPromptStore
 	}
 
-	changes := sm.changes.Load()
-	believed := request.Quick || (request.Once && sm.verified.has(request.Extent, changes))
-	if believed && !sm.Healer.IsSuspect(request.Extent) {
+	diskChanges := sm.diskChanges.Load()
+	skipRead := request.Quick || (request.Once && sm.verified.has(request.Extent, diskChanges))
+	if skipRead && !sm.Healer.IsSuspect(request.Extent) {
 		live, err := sm.Blocks.Live(ctx, request.Extent)
 		return &ExamineReply{Live: live}, err
 	}
@@ -95,7 +95,7 @@ func (sm *StoreMaintainer) examineLocal(ctx context.Context, request ExtentHealt
 	if health.Bad.Len() > 0 {
 		sm.Healer.Suspect(request.Extent, 0) // that read may have used checksums in memory and missed the damage
 	} else if request.Once && err == nil && len(health.Live) > 0 {
-		sm.verified.add(request.Extent, changes)
+		sm.verified.add(request.Extent, diskChanges)
 	}
 	return &ExamineReply{health.Live, health.Bad}, err
 }
@@ -105,9 +105,9 @@ func (sm *StoreMaintainer) examineLocal(ctx context.Context, request ExtentHealt
 func (sm *StoreMaintainer) ExamineAt(
 	ctx context.Context, p cluster.PeerID, request ExtentHealthRequest,
 ) (*ExamineReply, error) {
-	waits := sm.Pool.AwaitsLoggedExtent(request.Extent, p)
+	awaitsLoggedExtent := sm.Pool.AwaitsLoggedExtent(request.Extent, p)
 	reply, err := sm.sendExamine(ctx, p, request)
-	if _, member := sm.Roster.Member(p); err == nil && waits && member && len(reply.Live) == 0 {
+	if _, member := sm.Roster.Member(p); err == nil && awaitsLoggedExtent && member && len(reply.Live) == 0 {
 		reply.Live = blockset.Of(0, meta.LoggedExtentBlocksMax)
 	}
 	return reply, err
@@ -144,13 +144,13 @@ func (sm *StoreMaintainer) ReportBad(ctx context.Context, p cluster.PeerID, id b
 func (sm *StoreMaintainer) callWhileAlive(ctx context.Context, p cluster.PeerID, req, reply wire.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
-	watch := time.AfterFunc(examinePoll, func() {
+	watchdog := time.AfterFunc(examinePoll, func() {
 		for ctx.Err() == nil && !sm.Net.IsSilent(p) && !sm.Roster.Stalled(p) &&
 			sm.Roster.AllHints()[p].DiskTrouble == "" {
 			clock.Sleep(ctx, examinePoll)
 		}
 		cancel()
 	})
-	defer watch.Stop()
+	defer watchdog.Stop()
 	return sm.Net.Call(ctx, p, req, reply)
 }

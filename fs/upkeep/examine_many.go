@@ -21,9 +21,9 @@ const KindExamineMany = wire.KindAdmin + 67
 
 // Limits of one call of ExamineManyAt.
 const (
-	manyExtentsMax    = 16 << 10
-	manyRunsMax       = 64 << 10        // of blocks; a run takes up to four bytes of the answer
-	manyTimeLimit     = examinePoll / 5 // no further read begins after it
+	batchExtentsMax   = 16 << 10
+	batchRunsMax      = 64 << 10        // of blocks; a run takes up to four bytes of the answer
+	batchTimeLimit    = examinePoll / 5 // no further read begins after it
 	singleRequestsMax = 16              // concurrent requests to an older peer
 )
 
@@ -37,7 +37,7 @@ func (*examineManyRequest) Kind() wire.Kind          { return KindExamineMany }
 func (m *examineManyRequest) Append(b []byte) []byte { return appendIDs(b, m.extents) }
 
 func (m *examineManyRequest) Decode(b []byte) (err error) {
-	m.extents, err = decodeIDs(b, manyExtentsMax)
+	m.extents, err = decodeIDs(b, batchExtentsMax)
 	return err
 }
 
@@ -45,10 +45,10 @@ func (*examineManyReply) Kind() wire.Kind { return KindExamineMany }
 
 func (m *examineManyReply) Append(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(len(m.answers)))
-	for _, has := range m.answers {
-		b = wire.AppendBool(b, has != nil)
-		if has != nil {
-			b = has.Append(b)
+	for _, reply := range m.answers {
+		b = wire.AppendBool(b, reply != nil)
+		if reply != nil {
+			b = reply.Append(b)
 		}
 	}
 	return b
@@ -56,7 +56,7 @@ func (m *examineManyReply) Append(b []byte) []byte {
 
 func (m *examineManyReply) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	m.answers = make([]*ExamineReply, r.Count(manyExtentsMax))
+	m.answers = make([]*ExamineReply, r.Count(batchExtentsMax))
 	for i := range m.answers {
 		if !r.Bool() {
 			continue
@@ -87,14 +87,14 @@ func examineUntilLimit(
 	began := time.Now()
 	runs := 0
 	for _, id := range ids {
-		has, err := examine(ctx, ExtentHealthRequest{Extent: id})
+		reply, err := examine(ctx, ExtentHealthRequest{Extent: id})
 		if err == nil {
-			runs += len(has.Live) + len(has.Bad)
+			runs += len(reply.Live) + len(reply.Bad)
 		} else {
-			has = nil
+			reply = nil
 		}
-		answers = append(answers, has)
-		if runs >= manyRunsMax || time.Since(began) >= manyTimeLimit || ctx.Err() != nil {
+		answers = append(answers, reply)
+		if runs >= batchRunsMax || time.Since(began) >= batchTimeLimit || ctx.Err() != nil {
 			break
 		}
 	}
@@ -110,16 +110,16 @@ func (sm *StoreMaintainer) ExamineManyAt(
 		return sm.examineSingly(ctx, p, ids[:min(len(ids), singleRequestsMax)])
 	}
 
-	ids = ids[:min(len(ids), manyExtentsMax)]
-	waits := make([]bool, len(ids))
+	ids = ids[:min(len(ids), batchExtentsMax)]
+	awaitsLoggedExtent := make([]bool, len(ids))
 	for i, id := range ids {
-		waits[i] = sm.Pool.AwaitsLoggedExtent(id, p)
+		awaitsLoggedExtent[i] = sm.Pool.AwaitsLoggedExtent(id, p)
 	}
 
 	answers, err := sm.sendExamineMany(ctx, p, ids)
-	for i, has := range answers {
-		if waits[i] && has != nil && len(has.Live) == 0 {
-			has.Live = blockset.Of(0, meta.LoggedExtentBlocksMax)
+	for i, reply := range answers {
+		if awaitsLoggedExtent[i] && reply != nil && len(reply.Live) == 0 {
+			reply.Live = blockset.Of(0, meta.LoggedExtentBlocksMax)
 		}
 	}
 	return answers, err
@@ -149,20 +149,20 @@ func (sm *StoreMaintainer) examineSingly(
 	var group errgroup.Group
 	for i, id := range ids {
 		group.Go(func() error {
-			has, err := sm.ExamineAt(ctx, p, ExtentHealthRequest{Extent: id})
+			reply, err := sm.ExamineAt(ctx, p, ExtentHealthRequest{Extent: id})
 			if err == nil {
-				answers[i] = has
+				answers[i] = reply
 			}
 			return err
 		})
 	}
 
 	err := group.Wait()
-	failed := slices.Index(answers, nil)
+	firstFailed := slices.Index(answers, nil)
 	switch {
-	case failed > 0: // the next call repeats that request
-		return answers[:failed], nil
-	case slices.ContainsFunc(answers, func(has *ExamineReply) bool { return has != nil }):
+	case firstFailed > 0: // the next call repeats that request
+		return answers[:firstFailed], nil
+	case slices.ContainsFunc(answers, func(reply *ExamineReply) bool { return reply != nil }):
 		return answers, nil
 	}
 	return nil, err

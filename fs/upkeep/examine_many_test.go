@@ -38,7 +38,7 @@ func TestManyAnswersComeInTimeAndFitAFrame(t *testing.T) {
 		for b := uint32(0); b < blockstore.MaxBlocks; b += 2 {
 			comb = append(comb, blockset.Run{First: b, End: b + 1})
 		}
-		ask := &examineManyRequest{make([]blockstore.ID, manyExtentsMax)}
+		ask := &examineManyRequest{make([]blockstore.ID, batchExtentsMax)}
 		for delay, live := range map[time.Duration]blockset.Set{0: comb, time.Second: nil} {
 			began := time.Now()
 			answers := examineUntilLimit(t.Context(), ask.extents,

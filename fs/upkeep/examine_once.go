@@ -10,28 +10,28 @@ import (
 const verifiedMax = 1 << 20
 
 // verifiedExtents are those that were read without a fault for ExtentHealthRequest.Once, since a disk last came or
-// went. The methods take the value that StoreMaintainer.changes had before the read.
+// went. The methods take the value that StoreMaintainer.diskChanges had before the read.
 type verifiedExtents struct {
-	mu      sync.Mutex
-	changes uint64
-	ids     map[blockstore.ID]struct{}
+	mu          sync.Mutex
+	diskChanges uint64
+	ids         map[blockstore.ID]struct{}
 }
 
-func (e *verifiedExtents) has(id blockstore.ID, changes uint64) bool {
+func (e *verifiedExtents) has(id blockstore.ID, diskChanges uint64) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	_, has := e.ids[id]
-	return has && e.changes == changes
+	_, found := e.ids[id]
+	return found && e.diskChanges == diskChanges
 }
 
-func (e *verifiedExtents) add(id blockstore.ID, changes uint64) {
+func (e *verifiedExtents) add(id blockstore.ID, diskChanges uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.ids == nil || changes > e.changes {
+	if e.ids == nil || diskChanges > e.diskChanges {
 		e.ids = map[blockstore.ID]struct{}{}
-		e.changes = changes
+		e.diskChanges = diskChanges
 	}
-	if changes == e.changes && len(e.ids) < verifiedMax {
+	if diskChanges == e.diskChanges && len(e.ids) < verifiedMax {
 		e.ids[id] = struct{}{}
 	}
 }

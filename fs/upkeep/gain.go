@@ -15,15 +15,15 @@ import (
 // KindGain asks a peer how much room a deletion would bring. It needs level.WayBack.
 const KindGain = wire.KindAdmin + 68
 
-// gainTimeout limits that question, because a write waits for it.
-const gainTimeout = 2 * time.Second
+// freeableSpaceTimeout limits that question, because a write waits for it.
+const freeableSpaceTimeout = 2 * time.Second
 
 // freeableSpaceRequest is the request, and freeableSpaceReply has the results of FreeableSpaceOn.
 type (
 	freeableSpaceRequest struct{ spans []blockstore.Span }
 	freeableSpaceReply   struct {
-		bytes  int64
-		useful []bool
+		bytes     int64
+		spanHelps []bool
 	}
 )
 
@@ -42,7 +42,7 @@ func (m *freeableSpaceRequest) Decode(b []byte) error  { return wire.ReadFields(
 
 func (m *freeableSpaceReply) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &m.bytes)
-	wire.List(f, &m.useful, meta.FreedSpansMax, func(is *bool) { wire.Bools(f, is) })
+	wire.List(f, &m.spanHelps, meta.FreedSpansMax, func(is *bool) { wire.Bools(f, is) })
 }
 
 func (*freeableSpaceReply) Kind() wire.Kind          { return KindGain }
@@ -68,15 +68,15 @@ func (sm *StoreMaintainer) FreeableSpaceOn(
 	if sm.Store.Machine.Level() < level.WayBack {
 		return 0, nil, fault.New("gain", fault.Unsupported, "some peer runs an older version")
 	}
-	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(gainTimeout))
+	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(freeableSpaceTimeout))
 	defer cancel()
 
 	var reply freeableSpaceReply
 	if err := sm.Net.Call(ctx, p, &freeableSpaceRequest{spans}, &reply); err != nil {
 		return 0, nil, err
 	}
-	if len(reply.useful) != len(spans) {
-		return 0, nil, fault.New("gain", fault.Invalid, "%d answers for %d spans", len(reply.useful), len(spans))
+	if len(reply.spanHelps) != len(spans) {
+		return 0, nil, fault.New("gain", fault.Invalid, "%d answers for %d spans", len(reply.spanHelps), len(spans))
 	}
-	return reply.bytes, reply.useful, nil
+	return reply.bytes, reply.spanHelps, nil
 }

@@ -79,7 +79,7 @@ func (sm *StoreMaintainer) readFromMembers(
 ) error {
 	l.Peers = slices.Clone(l.Peers)
 	for i, id := range l.Peers {
-		if _, is := sm.Roster.Member(id); !is {
+		if _, isMember := sm.Roster.Member(id); !isMember {
 			l.Peers[i] = cluster.PeerID{}
 		}
 	}
@@ -93,19 +93,19 @@ func (sm *StoreMaintainer) readFromMembers(
 }
 
 // reportBadReplica records an event about one of this peer's replicas.
-func (sm *StoreMaintainer) reportBadReplica(f repair.BadReplicaEvent) {
-	if sm.held.tryDelay(f) {
+func (sm *StoreMaintainer) reportBadReplica(event repair.BadReplicaEvent) {
+	if sm.delayedEvents.tryDelay(event) {
 		return
 	}
-	text := fmt.Sprintf("%d blocks of inode %d at %d", f.Blocks, f.Ino, f.Off)
-	switch f.Ino {
+	text := fmt.Sprintf("%d blocks of inode %d at %d", event.Blocks, event.Ino, event.Off)
+	switch event.Ino {
 	case meta.Striped:
-		text = fmt.Sprintf("%d blocks of shard %v at %d", f.Blocks, f.Extent, f.Off)
+		text = fmt.Sprintf("%d blocks of shard %v at %d", event.Blocks, event.Extent, event.Off)
 	case meta.InPack:
-		text = fmt.Sprintf("%d blocks of the small files in extent %v at %d", f.Blocks, f.Extent, f.Off)
+		text = fmt.Sprintf("%d blocks of the small files in extent %v at %d", event.Blocks, event.Extent, event.Off)
 	}
-	sm.Events.Add("replica "+string(f.State), text,
-		"ino", f.Ino, "extent", f.Extent, "offset", f.Off, "blocks", f.Blocks)
+	sm.Events.Add("replica "+string(event.State), text,
+		"ino", event.Ino, "extent", event.Extent, "offset", event.Off, "blocks", event.Blocks)
 }
 
 // Reports beyond reportsMax are left to the next read or scrub.
@@ -123,28 +123,28 @@ type replicaKey struct {
 type badReplicaReports struct {
 	queue chan replicaKey
 
-	mu       sync.Mutex
-	reported map[replicaKey]time.Time
+	mu         sync.Mutex
+	reportedAt map[replicaKey]time.Time
 }
 
 func newBadReplicaReports() *badReplicaReports {
-	return &badReplicaReports{queue: make(chan replicaKey, reportsMax.Max()), reported: map[replicaKey]time.Time{}}
+	return &badReplicaReports{queue: make(chan replicaKey, reportsMax.Max()), reportedAt: map[replicaKey]time.Time{}}
 }
 
 // shouldReport reports whether r was not reported lately.
 func (t *badReplicaReports) shouldReport(r replicaKey, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now.Sub(t.reported[r]) < reportInterval {
+	if now.Sub(t.reportedAt[r]) < reportInterval {
 		return false
 	}
-	if reportsMax.Full(len(t.reported)) {
-		maps.DeleteFunc(t.reported, func(_ replicaKey, at time.Time) bool { return now.Sub(at) >= reportInterval })
-		if reportsMax.Full(len(t.reported)) {
+	if reportsMax.Full(len(t.reportedAt)) {
+		maps.DeleteFunc(t.reportedAt, func(_ replicaKey, at time.Time) bool { return now.Sub(at) >= reportInterval })
+		if reportsMax.Full(len(t.reportedAt)) {
 			return false
 		}
 	}
-	t.reported[r] = now
+	t.reportedAt[r] = now
 	return true
 }
 

@@ -25,8 +25,8 @@ const (
 )
 
 const (
-	standingMax      = 64 << 10        // maximal size of an answer
-	confirmLossAfter = 5 * time.Second // see repair.ReplicaDropSafetyCheck.Confirm
+	conditionBytesMax = 64 << 10        // maximal size of an answer
+	confirmLossAfter  = 5 * time.Second // see repair.ReplicaDropSafetyCheck.Confirm
 )
 
 var (
@@ -38,20 +38,20 @@ var (
 
 // IntactBlocks implements repair.PeerStores.
 func (sm *StoreMaintainer) IntactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
-	has, err := sm.ExamineAt(ctx, p, ExtentHealthRequest{Extent: id})
+	reply, err := sm.ExamineAt(ctx, p, ExtentHealthRequest{Extent: id})
 	if err != nil {
 		return nil, err
 	}
-	return has.Live.Minus(has.Bad), nil
+	return reply.Live.Minus(reply.Bad), nil
 }
 
 // indexedBlocks is repair.ReplicaDropSafetyCheck.Indexed.
 func (sm *StoreMaintainer) indexedBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) blockset.Set {
-	has, err := sm.sendExamine(ctx, p, ExtentHealthRequest{Extent: id, Quick: true})
+	reply, err := sm.sendExamine(ctx, p, ExtentHealthRequest{Extent: id, Quick: true})
 	if err != nil {
 		return nil
 	}
-	return has.Live.Minus(has.Bad)
+	return reply.Live.Minus(reply.Bad)
 }
 
 // CheckAllDisks implements repair.PeerStores.
@@ -70,10 +70,12 @@ func (sm *StoreMaintainer) CheckAllDisks(ctx context.Context, p cluster.PeerID) 
 // storeConditionMessage is the question, which is empty, and the answer: a member.StoreCondition in JSON.
 type storeConditionMessage struct{ Doc []byte }
 
-func (*storeConditionMessage) Kind() wire.Kind             { return KindStanding }
-func (m *storeConditionMessage) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
-func (m *storeConditionMessage) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
-func (m *storeConditionMessage) fields(f *wire.FieldCodec) { wire.CopiedBytes(f, &m.Doc, standingMax) }
+func (*storeConditionMessage) Kind() wire.Kind          { return KindStanding }
+func (m *storeConditionMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *storeConditionMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
+func (m *storeConditionMessage) fields(f *wire.FieldCodec) {
+	wire.CopiedBytes(f, &m.Doc, conditionBytesMax)
+}
 
 // StoreCondition implements member.CopyVerifier.
 func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID) (s member.StoreCondition, err error) {

@@ -12,18 +12,18 @@ import (
 // delayedReplicaLossEvents delays the events about absent replicas after a start without some disk, which may only be
 // mounted late. The status does not wait.
 type delayedReplicaLossEvents struct {
-	mu      sync.Mutex
-	holding bool
-	list    []repair.BadReplicaEvent // at most two for each suspect in the healer's table
+	mu       sync.Mutex
+	delaying bool
+	events   []repair.BadReplicaEvent // at most two for each suspect in the healer's table
 }
 
 // tryDelay reports whether the event about f is delayed.
 func (d *delayedReplicaLossEvents) tryDelay(f repair.BadReplicaEvent) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	held := d.holding && (f.State == repair.Missing || f.State == repair.Damaged)
+	held := d.delaying && (f.State == repair.Missing || f.State == repair.Damaged)
 	if held {
-		d.list = append(d.list, f)
+		d.events = append(d.events, f)
 	}
 	return held
 }
@@ -33,11 +33,11 @@ func (sm *StoreMaintainer) releaseDelayedEvents(ctx context.Context) error {
 	if !clock.Sleep(ctx, disks.MountTimeout) {
 		return nil
 	}
-	sm.held.mu.Lock()
-	list := sm.held.list
-	sm.held.holding = false
-	sm.held.list = nil
-	sm.held.mu.Unlock()
+	sm.delayedEvents.mu.Lock()
+	list := sm.delayedEvents.events
+	sm.delayedEvents.delaying = false
+	sm.delayedEvents.events = nil
+	sm.delayedEvents.mu.Unlock()
 	for _, f := range list {
 		if sm.Healer.IsSuspect(f.Extent) {
 			sm.reportBadReplica(f)

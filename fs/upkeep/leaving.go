@@ -19,33 +19,33 @@ import (
 // auditLeavingMembers has the data of leaving members verified on the remaining ones, once it is copied. Each member
 // does that for itself, so that the work survives a change of the leader. The leader does it for those that cannot.
 func (sm *StoreMaintainer) auditLeavingMembers(ctx context.Context) error {
-	stops := map[cluster.PeerID]func(){}
+	stopAuditByPeer := map[cluster.PeerID]func(){}
 	defer func() {
-		for _, stop := range stops {
+		for _, stop := range stopAuditByPeer {
 			stop()
 		}
 	}()
 
-	concerns := func(p *cluster.Peer) bool {
+	shouldAudit := func(p *cluster.Peer) bool {
 		return p != nil && p.State == cluster.Lost &&
 			(p.ID == sm.ID.ID() || (sm.Leading() && !member.VerifiesItself(p)))
 	}
 
-	holdings := drive.MemberDataDependencies{Store: sm.Store, Roster: sm.Roster}
+	dependencies := drive.MemberDataDependencies{Store: sm.Store, Roster: sm.Roster}
 	for range clock.Ticks(ctx, stage.CheckInterval) {
 		members := sm.Roster.View()
-		for id, stop := range stops {
-			if !concerns(members.Find(id)) {
+		for id, stop := range stopAuditByPeer {
+			if !shouldAudit(members.Find(id)) {
 				stop()
-				delete(stops, id)
+				delete(stopAuditByPeer, id)
 			}
 		}
 
 		for i := range members.Peers {
-			if p := &members.Peers[i]; concerns(p) && stops[p.ID] == nil {
-				if all, present, err := holdings.EffectOfRemoval(p.ID); err == nil &&
+			if p := &members.Peers[i]; shouldAudit(p) && stopAuditByPeer[p.ID] == nil {
+				if all, present, err := dependencies.EffectOfRemoval(p.ID); err == nil &&
 					member.IsFullyCopied(all, present) {
-					stops[p.ID] = sm.startMemberAudit(ctx, p.ID)
+					stopAuditByPeer[p.ID] = sm.startMemberAudit(ctx, p.ID)
 				}
 			}
 		}
@@ -55,19 +55,19 @@ func (sm *StoreMaintainer) auditLeavingMembers(ctx context.Context) error {
 
 // startMemberAudit begins the audit of a member. The result ends it, and forgets it.
 func (sm *StoreMaintainer) startMemberAudit(ctx context.Context, id cluster.PeerID) (stop func()) {
-	a := &repair.PreRemovalReplicaAudit{Gate: sm.Gate, View: sm.Store.NewestFullView}
-	a.Find =
+	audit := &repair.PreRemovalReplicaAudit{Gate: sm.Gate, View: sm.Store.NewestFullView}
+	audit.Find =
 		func(
 			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
 		) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
 			held, next, done, err := v.Replicas(id, at, repair.WalkStep)
 			return sm.dropRequests(id, held), next, done, err
 		}
-	sm.audits.Store(id.String(), a)
+	sm.audits.Store(id.String(), audit)
 
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() { _ = a.Run(ctx) }) // it fails only when ctx ends
+	running.Go(func() { _ = audit.Run(ctx) }) // it fails only when ctx ends
 	return func() {
 		sm.audits.Delete(id.String())
 		cancel()
@@ -76,12 +76,14 @@ func (sm *StoreMaintainer) startMemberAudit(ctx context.Context, id cluster.Peer
 }
 
 // dropRequests returns the requests to drop a peer's copies, for which the other holders that are present must answer.
-func (sm *StoreMaintainer) dropRequests(id cluster.PeerID, held []meta.InodeExtentPair) (list []*repair.DropRequest) {
+func (sm *StoreMaintainer) dropRequests(
+	id cluster.PeerID, replicas []meta.InodeExtentPair,
+) (list []*repair.DropRequest) {
 	members := sm.Roster.View()
-	going := []cluster.PeerID{id}
-	for _, k := range held {
-		stay := repair.AvailablePeers(members, repair.Without(k.Extent.Location.Peers, going))
-		list = append(list, &repair.DropRequest{Extent: k.Extent, Going: going, Stay: stay})
+	leavingPeers := []cluster.PeerID{id}
+	for _, k := range replicas {
+		remainingPeers := repair.AvailablePeers(members, repair.Without(k.Extent.Location.Peers, leavingPeers))
+		list = append(list, &repair.DropRequest{Extent: k.Extent, Going: leavingPeers, Stay: remainingPeers})
 	}
 	return list
 }

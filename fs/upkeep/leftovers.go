@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	leftoversMax      = 1 << 22 // spans in memory; further ones are left to the sweep
-	leftoversStep     = 1 << 18 // spans that one walk over all maps looks for
-	leftoversInterval = 5 * time.Second
+	missedSpansMax     = 1 << 22 // spans in memory; further ones are left to the sweep
+	missedSpansPerWalk = 1 << 18 // spans that one walk over all maps looks for
+	missedPollInterval = 5 * time.Second
 )
 
 // MissedDeletions remembers committed blocks whose deletion this peer may have missed. A data directory that was
@@ -39,7 +39,7 @@ var _ state.Subscriber = (*MissedDeletions)(nil)
 func (d *MissedDeletions) add(spans ...blockstore.Span) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.spans = append(d.spans, spans[:min(len(spans), leftoversMax-len(d.spans))]...)
+	d.spans = append(d.spans, spans[:min(len(spans), missedSpansMax-len(d.spans))]...)
 }
 
 // Applied implements state.Subscriber. It notes the blocks that were freed before this peer has caught up.
@@ -72,7 +72,7 @@ func (d *MissedDeletions) BeforeSnapshot() {
 		return
 	}
 	defer v.Close()
-	freed, err := v.FreedFor(d.maintainer.ID.ID(), 0, leftoversMax)
+	freed, err := v.FreedFor(d.maintainer.ID.ID(), 0, missedSpansMax)
 	for _, f := range freed {
 		d.add(f.Spans...)
 	}
@@ -95,7 +95,7 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 
 	// The ordinary deletes come first. They usually leave nothing.
 	for at := d.maintainer.Store.Applied.Index(); d.maintainer.Dropped.Load() < at; {
-		if !clock.Sleep(ctx, leftoversInterval) {
+		if !clock.Sleep(ctx, missedPollInterval) {
 			return nil
 		}
 	}
@@ -109,9 +109,9 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 		return nil
 	}
 
-	for part := range slices.Chunk(spans, leftoversStep) {
+	for part := range slices.Chunk(spans, missedSpansPerWalk) {
 		err := d.deleteUnreferenced(ctx, part)
-		for errors.Is(err, fault.Busy) && clock.Sleep(ctx, leftoversInterval) {
+		for errors.Is(err, fault.Busy) && clock.Sleep(ctx, missedPollInterval) {
 			err = d.deleteUnreferenced(ctx, part)
 		}
 		if err != nil {
@@ -138,14 +138,14 @@ func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blocks
 		return err
 	}
 	index := v.Index()
-	unnamed, _, err := repair.FindUnreferenced(ctx, v, spans)
+	unreferenced, _, err := repair.FindUnreferenced(ctx, v, spans)
 	v.Close()
-	if err != nil || len(unnamed) == 0 {
+	if err != nil || len(unreferenced) == 0 {
 		return err
 	}
 
 	for !sm.isSyncedUpTo(index) { // replaced blocks stay until the new ones are on disk
-		if !clock.Sleep(ctx, leftoversInterval) {
+		if !clock.Sleep(ctx, missedPollInterval) {
 			return ctx.Err()
 		}
 	}
@@ -154,8 +154,8 @@ func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blocks
 		return err
 	}
 
-	sm.Log.Info("deleting blocks that were freed while this peer was behind", "pieces", len(unnamed))
-	for part := range slices.Chunk(unnamed, repair.WalkStep) {
+	sm.Log.Info("deleting blocks that were freed while this peer was behind", "pieces", len(unreferenced))
+	for part := range slices.Chunk(unreferenced, repair.WalkStep) {
 		if err := sm.Blocks.Delete(ctx, part...); err != nil {
 			return err
 		}

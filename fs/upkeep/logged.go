@@ -31,9 +31,9 @@ const (
 
 // logToStoreCopyProgress is the progress of storeLoggedExtents.
 type logToStoreCopyProgress struct {
-	deletable uint64
-	confirmed time.Time
-	inARow    atomic.Int64 // confirmations since the last lull or RequestPromptStore
+	deletableIndex uint64
+	lastConfirmAt  time.Time
+	confirmStreak  atomic.Int64 // confirmations since the last lull or RequestPromptStore
 }
 
 // storeLoggedExtents stores the logged extents that wait for this peer. It returns the index up to which freed blocks
@@ -48,15 +48,15 @@ func (sm *StoreMaintainer) storeLoggedExtents(ctx context.Context) (deletable ui
 		return v.Index()
 	}
 
-	if since := time.Since(sm.storing.confirmed); since < confirmInterval ||
+	if since := time.Since(sm.logCopyProgress.lastConfirmAt); since < confirmInterval ||
 		(since < trickleInterval && sm.isTrickling()) {
-		return sm.storing.deletable
+		return sm.logCopyProgress.deletableIndex
 	}
 
-	known := sm.storer.Refused()
-	deletable, err := sm.storer.StorePending(ctx)
-	sm.storing.deletable = deletable
-	if sm.storer.Refused() && !known && !errors.Is(err, statelog.ErrFetching) {
+	wasRefused := sm.loggedFlusher.Refused()
+	deletable, err := sm.loggedFlusher.StorePending(ctx)
+	sm.logCopyProgress.deletableIndex = deletable
+	if sm.loggedFlusher.Refused() && !wasRefused && !errors.Is(err, statelog.ErrFetching) {
 		sm.Log.Warn("cannot store small synced writes; the metadata keeps their bytes", "err", err)
 	}
 	return deletable
@@ -65,13 +65,13 @@ func (sm *StoreMaintainer) storeLoggedExtents(ctx context.Context) (deletable ui
 // isTrickling reports whether small writes keep coming, and little waits for the next pass.
 func (sm *StoreMaintainer) isTrickling() bool {
 	// older peers never RequestPromptStore
-	if sm.storing.inARow.Load() < trickleAfter || sm.Store.Machine.Level() < level.OnlyCopy {
+	if sm.logCopyProgress.confirmStreak.Load() < trickleAfter || sm.Store.Machine.Level() < level.OnlyCopy {
 		return false
 	}
 	v := sm.Store.FullView(0)
 	defer v.Close()
 	blocks, err := v.LoggedBlocks()
-	freed, freedErr := v.FreedFor(sm.ID.ID(), sm.storing.deletable, trickleBlocks)
+	freed, freedErr := v.FreedFor(sm.ID.ID(), sm.logCopyProgress.deletableIndex, trickleBlocks)
 	for _, f := range freed {
 		for _, s := range f.Spans {
 			blocks += uint64(s.Count)
@@ -91,10 +91,10 @@ func (sm *StoreMaintainer) RequestPromptStore(ctx context.Context, p cluster.Pee
 func (sm *StoreMaintainer) confirmLogged(ctx context.Context, op meta.Op) (meta.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(confirmTimeout))
 	defer cancel()
-	if time.Since(sm.storing.confirmed) > 2*trickleInterval {
-		sm.storing.inARow.Store(0)
+	if time.Since(sm.logCopyProgress.lastConfirmAt) > 2*trickleInterval {
+		sm.logCopyProgress.confirmStreak.Store(0)
 	}
-	sm.storing.inARow.Add(1)
-	sm.storing.confirmed = time.Now()
+	sm.logCopyProgress.confirmStreak.Add(1)
+	sm.logCopyProgress.lastConfirmAt = time.Now()
 	return sm.Store.ApplyUnreleased(ctx, op)
 }

@@ -33,24 +33,24 @@ type plaintextPurgedMarker struct {
 // encrypted its files. It also finds out whether the other parts of the data directory have anything plain left.
 type plaintextPurger struct {
 	*StoreMaintainer
-	mounted *drive.Mount
+	mount *drive.Mount
 
 	// used only by run
-	done  int64         // the last run after which the blocks were purged
-	pause time.Duration // between two attempts to purge them
-	next  time.Duration // by clock.Boot: time of the next attempt
+	lastPurgedRun int64         // the last run after which the blocks were purged
+	retryPause    time.Duration // between two attempts to purge them
+	nextAttemptAt time.Duration // by clock.Boot: time of the next attempt
 }
 
 func (p *plaintextPurger) run(ctx context.Context) (err error) {
-	p.done, err = p.load()
+	p.lastPurgedRun, err = p.load()
 	if err != nil {
 		return err
 	}
-	for local := false; ; {
-		local = local || p.localDataEncrypted()     // it stays so
-		if run, err := p.encryption(); err == nil { // else the state is being fetched
-			purged := run.Began == 0 || run.Began == p.done
-			p.Encrypted.Store(local && purged)
+	for localEncrypted := false; ; {
+		localEncrypted = localEncrypted || p.localDataEncrypted() // it stays so
+		if run, err := p.encryption(); err == nil {               // else the state is being fetched
+			purged := run.Began == 0 || run.Began == p.lastPurgedRun
+			p.Encrypted.Store(localEncrypted && purged)
 			if !purged && !run.IsRunning() {
 				if err := p.purge(ctx, run.Began); err != nil {
 					return err
@@ -64,22 +64,22 @@ func (p *plaintextPurger) run(ctx context.Context) (err error) {
 }
 
 // purge makes an attempt to purge the blocks after a run, if one is due.
-func (p *plaintextPurger) purge(ctx context.Context, began int64) error {
-	if clock.Boot() < p.next {
+func (p *plaintextPurger) purge(ctx context.Context, runStart int64) error {
+	if clock.Boot() < p.nextAttemptAt {
 		return nil
 	}
 	if left, err := p.Blocks.Purge(ctx); err != nil || left > 0 {
 		if err != nil && ctx.Err() == nil {
 			p.Log.Warn("cannot remove the plain bytes of deleted data", "err", err)
 		}
-		p.pause = min(max(2*p.pause, purgePauseFirst), purgePauseMax)
-		p.next = clock.Boot() + p.pause
+		p.retryPause = min(max(2*p.retryPause, purgePauseFirst), purgePauseMax)
+		p.nextAttemptAt = clock.Boot() + p.retryPause
 		return nil
 	}
-	p.done = began
-	p.pause = 0
+	p.lastPurgedRun = runStart
+	p.retryPause = 0
 	p.Log.Info("this peer's disk has no plain contents of files any more")
-	return p.save(began)
+	return p.save(runStart)
 }
 
 // localDataEncrypted reports whether nothing is plain in the state, its checkpoint, the log, the journal and the data
@@ -88,12 +88,12 @@ func (p *plaintextPurger) localDataEncrypted() bool {
 	if !p.Data.Cipher.Enabled() {
 		return false
 	}
-	if j := p.mounted.Journal; j != nil {
+	if j := p.mount.Journal; j != nil {
 		left, err := j.Purge()
 		if err != nil {
 			p.Log.Warn("cannot remove plain records from the journal", "err", err)
 		}
-		if left || !p.mounted.Early.Replayed() { // the last daemon's files stay until then
+		if left || !p.mount.Early.Replayed() { // the last daemon's files stay until then
 			return false
 		}
 	}

@@ -29,9 +29,9 @@ func (sm *StoreMaintainer) blockSweepIfRestored(latest sessionsAndViewFunc) sess
 func (sm *StoreMaintainer) checkNoQuarantine(ctx context.Context) error {
 	for _, d := range sm.Blocks.ExtraDisks() {
 		if err := d.Use(ctx, func() error {
-			if aside := disk.QuarantineDirs(d.Dir()); len(aside) > 0 {
+			if quarantined := disk.QuarantineDirs(d.Dir()); len(quarantined) > 0 {
 				return fault.New("sweep", fault.Busy, "%s may name orphaned extents; remove it once nobody needs it",
-					aside[0])
+					quarantined[0])
 			}
 			return nil
 		}); err != nil {

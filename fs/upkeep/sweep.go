@@ -20,10 +20,10 @@ import (
 )
 
 const (
-	sweepFirstDelay   = time.Minute // time after the start, when earlier sessions have ended
-	sweepInterval     = time.Hour
-	sweepIdleInterval = 24 * time.Hour  // while no session ends
-	namedTimeout      = 5 * time.Second // time limit for finding out which extents are named
+	sweepFirstDelay       = time.Minute // time after the start, when earlier sessions have ended
+	sweepInterval         = time.Hour
+	sweepIdleInterval     = 24 * time.Hour  // while no session ends
+	referenceCheckTimeout = 5 * time.Second // time limit for finding out which extents are named
 	// After each step the sweep rests for this multiple of the time that it has worked.
 	sweepPauseRatio = 4
 	sweepPauseMin   = 50 * time.Millisecond // minimal rest after each step of 1024 extents
@@ -37,37 +37,37 @@ const (
 // burst.
 func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 	interval := cmp.Or(sm.SweepEvery, sweepInterval)
-	next := time.NewTimer(min(sweepFirstDelay, interval))
-	defer next.Stop()
+	timer := time.NewTimer(min(sweepFirstDelay, interval))
+	defer timer.Stop()
 	var schedule sweepSchedule
 	notBefore := sm.resumeSweep(interval)
 
-	for clock.Await(ctx, next.C) {
+	for clock.Await(ctx, timer.C) {
 		// The sweep deletes by the maps, so it must not trust a state that has rotted.
 		if err := sm.VerifyMaps(ctx); err != nil {
-			next.Reset(interval) // after damage the daemon ends
+			timer.Reset(interval) // after damage the daemon ends
 			continue
 		}
 
 		if wait := time.Until(notBefore); wait > 0 {
-			next.Reset(wait)
+			timer.Reset(wait)
 			continue
 		}
 
 		if !sm.maySweep() {
-			schedule.idle++
+			schedule.checksSincePass++
 			if !sm.awaitSweep(ctx, interval) {
-				next.Reset(0)
+				timer.Reset(0)
 				continue
 			}
 		}
 
-		aside := slices.Concat(recovery.AsideDirs(sm.Data.Path), disk.QuarantineDirs(sm.Data.PartPath("log")),
+		quarantinedDirs := slices.Concat(recovery.AsideDirs(sm.Data.Path), disk.QuarantineDirs(sm.Data.PartPath("log")),
 			disk.QuarantineDirs(sm.Data.PartPath(datadir.CheckpointDir)))
-		if len(aside) > 0 {
+		if len(quarantinedDirs) > 0 {
 			sm.Log.Warn("no orphaned extents are deleted while an old log is kept aside, because it may name them",
-				"remove it once nobody needs it", aside[0])
-			next.Reset(interval)
+				"remove it once nobody needs it", quarantinedDirs[0])
+			timer.Reset(interval)
 			continue
 		}
 
@@ -75,29 +75,29 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 			index := v.Index()
 			v.Close()
 			if !schedule.checkDue(sessions, index) {
-				next.Reset(interval)
+				timer.Reset(interval)
 				continue
 			}
 		}
 
-		whole := sm.sweeper.State.After == blockstore.ID{}
-		known := sm.sweeper.State.Over
+		isFullPass := sm.sweeper.State.After == blockstore.ID{}
+		knownEndedSessions := sm.sweeper.State.Over
 		swept, err := sm.sweeper.Pass(ctx)
 		sm.saveSweep()
-		if err == nil && whole {
+		if err == nil && isFullPass {
 			schedule.notePass()
 		}
 
 		for session := range sm.sweeper.State.Over {
-			if !known[session] { // the next pass can delete its extents
-				schedule.owed = max(schedule.owed, 1)
+			if !knownEndedSessions[session] { // the next pass can delete its extents
+				schedule.passesDue = max(schedule.passesDue, 1)
 			}
 		}
 
 		if swept > 0 || (err != nil && ctx.Err() == nil) {
 			sm.Log.Info("swept extents that were never committed", "extents", swept, "err", err)
 		}
-		next.Reset(interval)
+		timer.Reset(interval)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (sm *StoreMaintainer) maySweep() bool {
 		return true
 	}
 	stored, capacity, reserve := sm.Blocks.Measure()
-	return capacity-reserve-stored < min(capacity/workingRoom, ampleRoom)
+	return capacity-reserve-stored < min(capacity/repairRoomDivisor, ampleRoom)
 }
 
 // awaitSweep waits until maySweep is true. It returns false after a time limit.
@@ -124,30 +124,30 @@ func (sm *StoreMaintainer) awaitSweep(ctx context.Context, limit time.Duration) 
 // sweepSchedule decides when a pass is worth its walk over all the extents. Nearly all orphans are those of ended
 // sessions, so two passes follow each change of the sessions. A daily pass finds the others, such as orphaned copies.
 type sweepSchedule struct {
-	sessions []uint64 // at the last check
-	owed     int      // passes
-	idle     int      // checks since the last pass
-	index    uint64   // of the state when passes were last owed
+	sessions        []uint64 // at the last check
+	passesDue       int      // passes
+	checksSincePass int      // checks since the last pass
+	lastDueIndex    uint64   // of the state when passes were last owed
 }
 
 // checkDue takes the living sessions and the index of the state, once every sweepInterval. It reports whether a pass is
 // due.
 func (s *sweepSchedule) checkDue(sessions []uint64, index uint64) bool {
-	s.idle++
-	if s.index == 0 || !slices.Equal(sessions, s.sessions) {
-		s.owed = 2
-		s.index = index
-	} else if s.owed == 0 && s.idle >= int(sweepIdleInterval/sweepInterval) && index != s.index {
-		s.owed = 1
-		s.index = index
+	s.checksSincePass++
+	if s.lastDueIndex == 0 || !slices.Equal(sessions, s.sessions) {
+		s.passesDue = 2
+		s.lastDueIndex = index
+	} else if s.passesDue == 0 && s.checksSincePass >= int(sweepIdleInterval/sweepInterval) && index != s.lastDueIndex {
+		s.passesDue = 1
+		s.lastDueIndex = index
 	}
 	s.sessions = sessions
-	return s.owed > 0
+	return s.passesDue > 0
 }
 
 func (s *sweepSchedule) notePass() {
-	s.owed = max(0, s.owed-1)
-	s.idle = 0
+	s.passesDue = max(0, s.passesDue-1)
+	s.checksSincePass = 0
 }
 
 // latestView returns the sessions whose writes may still be committed, and then a view. Both are at least as new as the
@@ -188,7 +188,7 @@ func (sm *StoreMaintainer) latestView(
 
 // Named implements pool.Options.Named.
 func (sm *StoreMaintainer) Named(ctx context.Context, orphans []pool.OrphanReplica) ([]bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, namedTimeout)
+	ctx, cancel := context.WithTimeout(ctx, referenceCheckTimeout)
 	defer cancel()
 	_, v, err := sm.latestView(ctx)
 	if err != nil {
@@ -200,7 +200,7 @@ func (sm *StoreMaintainer) Named(ctx context.Context, orphans []pool.OrphanRepli
 
 // pauseSweep implements repair.OrphanSweeper.Rest.
 func (sm *StoreMaintainer) pauseSweep(ctx context.Context, worked time.Duration) error {
-	if time.Since(sm.sweepSaved) >= saveSweepInterval {
+	if time.Since(sm.sweepSavedAt) >= saveSweepInterval {
 		sm.saveSweep()
 	}
 	clock.Sleep(ctx, min(max(sweepPauseRatio*worked, sweepPauseMin), sweepPauseMax))

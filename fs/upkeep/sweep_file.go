@@ -14,7 +14,7 @@ const saveSweepInterval = time.Minute
 
 // saveSweep writes sweepFile. Without it, the next daemon only needs longer.
 func (sm *StoreMaintainer) saveSweep() {
-	sm.sweepSaved = time.Now()
+	sm.sweepSavedAt = time.Now()
 	sm.saveProgress(sweepFile, sm.sweeper.State)
 }
 

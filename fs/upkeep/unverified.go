@@ -21,13 +21,13 @@ const unverifiedFile = "unverified"
 
 // pendingScrubMarker is the content of unverifiedFile.
 type pendingScrubMarker struct {
-	passes  uint64 // all copies are read when the scrub's Passes has reached it
-	settled uint64 // the scrub's Ever when no finding waited for the healer
+	targetPasses    uint64 // all copies are read when the scrub's Passes has reached it
+	settledFindings uint64 // the scrub's Ever when no finding waited for the healer
 }
 
 // Unverified reports whether a disk may have changed, and no scrub has read it since.
 func (sm *StoreMaintainer) Unverified() bool {
-	return sm.Blocks.MayHaveChanged() || sm.scrubOwed.Load() // in the order in which OrderScrub passes it on
+	return sm.Blocks.MayHaveChanged() || sm.scrubRequired.Load() // in the order in which OrderScrub passes it on
 }
 
 // ScrubLeft estimates how long Unverified will hold.
@@ -37,7 +37,7 @@ func (sm *StoreMaintainer) ScrubLeft() cluster.ScrubMinutesLeft {
 	}
 
 	st := sm.Scrubber.State()
-	passes := sm.scrubPace.passes.Load()
+	passes := sm.scrubEstimator.targetPasses.Load()
 	if sm.Blocks.MayHaveChanged() {
 		passes = afterWholePass(st)
 	}
@@ -54,7 +54,7 @@ func (sm *StoreMaintainer) ScrubLeft() cluster.ScrubMinutesLeft {
 		left -= min(stored, st.Looked)
 	}
 
-	rate := sm.scrubPace.rate.Load()
+	rate := sm.scrubEstimator.rate.Load()
 	if rate == 0 {
 		rate, _, _ = sm.Scrubber.Forecast(repair.ScrubState{Fast: true})
 	}
@@ -63,27 +63,27 @@ func (sm *StoreMaintainer) ScrubLeft() cluster.ScrubMinutesLeft {
 
 // scrubTimeLeftEstimator has the numbers for ScrubLeft, which must not wait for a disk.
 type scrubTimeLeftEstimator struct {
-	passes atomic.Uint64 // of unverifiedFile
-	rate   atomic.Int64  // bytes a second of the fast pass; 0: not measured yet
+	targetPasses atomic.Uint64 // of unverifiedFile
+	rate         atomic.Int64  // bytes a second of the fast pass; 0: not measured yet
 
 	// used only by measure
-	since time.Time
-	first repair.ScrubState
+	baselineAt time.Time
+	baseline   repair.ScrubState
 }
 
 func (e *scrubTimeLeftEstimator) measure(st repair.ScrubState) {
-	if !st.Fast || st.Paused || !e.first.Fast || st.Passes != e.first.Passes {
-		e.since = time.Now()
-		e.first = st
-	} else if spent := time.Since(e.since); spent >= time.Second {
-		e.rate.Store(int64(float64(st.Looked-e.first.Looked) / spent.Seconds()))
+	if !st.Fast || st.Paused || !e.baseline.Fast || st.Passes != e.baseline.Passes {
+		e.baselineAt = time.Now()
+		e.baseline = st
+	} else if spent := time.Since(e.baselineAt); spent >= time.Second {
+		e.rate.Store(int64(float64(st.Looked-e.baseline.Looked) / spent.Seconds()))
 	}
 }
 
 // loadUnverified returns zeros for the numbers that it cannot read, and whether the file may exist.
 func (sm *StoreMaintainer) loadUnverified() (record pendingScrubMarker, exists bool) {
 	b, err := os.ReadFile(sm.Data.PartPath(unverifiedFile))
-	_, _ = fmt.Sscan(string(b), &record.passes, &record.settled)
+	_, _ = fmt.Sscan(string(b), &record.targetPasses, &record.settledFindings)
 	return record, !errors.Is(err, fs.ErrNotExist)
 }
 
@@ -91,14 +91,14 @@ func (sm *StoreMaintainer) saveUnverified(record pendingScrubMarker) error {
 	if old, _ := sm.loadUnverified(); old == record {
 		return nil
 	}
-	return disk.Replace(sm.Data.Path, unverifiedFile, fmt.Appendln(nil, record.passes, record.settled))
+	return disk.Replace(sm.Data.Path, unverifiedFile, fmt.Appendln(nil, record.targetPasses, record.settledFindings))
 }
 
 // requireFullScrub records that only a scrub which begins from now on reads all copies.
 func (sm *StoreMaintainer) requireFullScrub() error {
-	sm.scrubOwed.Store(true)
+	sm.scrubRequired.Store(true)
 	st := sm.Scrubber.State()
-	sm.scrubPace.passes.Store(afterWholePass(st))
+	sm.scrubEstimator.targetPasses.Store(afterWholePass(st))
 	return sm.saveUnverified(pendingScrubMarker{afterWholePass(st), st.Ever})
 }
 
@@ -118,35 +118,35 @@ func (sm *StoreMaintainer) scrubReturnedDisks() error {
 	}
 
 	record, _ := sm.loadUnverified()
-	exists := sm.scrubOwed.Load()
-	st := sm.Scrubber.State()                                          // these three in this order
-	settled := sm.Healer.Pending() == 0 && !sm.Blocks.IsAwaitingDisk() // an awaited disk returns without a new order
-	changes := sm.changes.Load() + 1
-	damaged := record.passes == 0 || record.passes > st.Passes+2 // this or scrubFile
-	if exists && (damaged || (changes != sm.steadyAt && st.Ever != record.settled)) {
+	exists := sm.scrubRequired.Load()
+	st := sm.Scrubber.State()                                             // these three in this order
+	healerIdle := sm.Healer.Pending() == 0 && !sm.Blocks.IsAwaitingDisk() // an awaited disk returns without a new order
+	changes := sm.diskChanges.Load() + 1
+	markerInvalid := record.targetPasses == 0 || record.targetPasses > st.Passes+2 // this or scrubFile
+	if exists && (markerInvalid || (changes != sm.checkedDiskChanges && st.Ever != record.settledFindings)) {
 		return sm.requireFullScrub()
 	}
 
-	sm.steadyAt = changes
+	sm.checkedDiskChanges = changes
 	if !exists {
 		return nil
 	}
 
-	sm.scrubPace.passes.Store(record.passes)
-	sm.scrubPace.measure(st)
-	if st.Passes < record.passes && !st.Paused && !(st.Running && st.Fast) {
+	sm.scrubEstimator.targetPasses.Store(record.targetPasses)
+	sm.scrubEstimator.measure(st)
+	if st.Passes < record.targetPasses && !st.Paused && !(st.Running && st.Fast) {
 		sm.StartScrub()
 	}
 
 	switch {
-	case !settled:
+	case !healerIdle:
 		return nil
-	case st.Passes < record.passes:
-		return sm.saveUnverified(pendingScrubMarker{record.passes, st.Ever})
+	case st.Passes < record.targetPasses:
+		return sm.saveUnverified(pendingScrubMarker{record.targetPasses, st.Ever})
 	}
 
 	err := disk.Remove(sm.Data.PartPath(unverifiedFile))
-	sm.scrubOwed.Store(err != nil)
+	sm.scrubRequired.Store(err != nil)
 	return err
 }
 
@@ -163,11 +163,11 @@ func (s skipVerifyReclaimStore) CancelDeletes(ctx context.Context, ids ...blocks
 }
 
 // reclaimWithoutVerify runs one pass of the ReturnedReplicaRegistrar. It must not overlap with scrubReturnedDisks.
-func (sm *StoreMaintainer) reclaimWithoutVerify(ctx context.Context) (reclaimed, later int, err error) {
+func (sm *StoreMaintainer) reclaimWithoutVerify(ctx context.Context) (reclaimed, deferred int, err error) {
 	r := sm.newReplicaRegistrar()
 	r.Store = skipVerifyReclaimStore{sm.Blocks, sm}
-	if reclaimed, later, err = r.Pass(ctx); reclaimed > 0 {
+	if reclaimed, deferred, err = r.Pass(ctx); reclaimed > 0 {
 		err = errors.Join(err, sm.requireFullScrub()) // a scrub may have begun before the last op
 	}
-	return reclaimed, later, err
+	return reclaimed, deferred, err
 }

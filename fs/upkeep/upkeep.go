@@ -71,38 +71,38 @@ type Dependencies struct {
 type StoreMaintainer struct {
 	Dependencies
 
-	Blocks     *disks.Store
-	Burst      *job.DailyMaintenanceWindow
-	Claims     *repair.MissingReplicaDetector
-	Gate       *repair.ReplicaDropSafetyCheck
-	Healer     *repair.LocalReplicaRepairer
-	Scrubber   *repair.Scrubber
-	Leftovers  MissedDeletions
-	storer     repair.RaftLogExtentFlusher
-	dropper    repair.FreedBlockDeleter
-	sweeper    repair.OrphanSweeper
-	sweepSaved time.Time
-	checking   atomic.Bool // checkNewExtents runs
-	badReports *badReplicaReports
+	Blocks        *disks.Store
+	Burst         *job.DailyMaintenanceWindow
+	Claims        *repair.MissingReplicaDetector
+	Gate          *repair.ReplicaDropSafetyCheck
+	Healer        *repair.LocalReplicaRepairer
+	Scrubber      *repair.Scrubber
+	Leftovers     MissedDeletions
+	loggedFlusher repair.RaftLogExtentFlusher
+	freedDeleter  repair.FreedBlockDeleter
+	sweeper       repair.OrphanSweeper
+	sweepSavedAt  time.Time
+	checkRunning  atomic.Bool // checkNewExtents runs
+	badReports    *badReplicaReports
 
-	Synced          atomic.Uint64 // all data stored for commits up to this index is on disk
-	Dropped         atomic.Uint64 // all blocks freed up to this index are deleted
-	OnlyHere        atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
-	Encrypted       atomic.Bool   // the disk has no plain data of users
-	olderCuts       legacyTruncatedFiles
-	endsBegun       atomic.Bool            // repair.LostFileTailChecker.BeginChecks has succeeded
-	storing         logToStoreCopyProgress // used only by run, except for inARow
-	scrubbedStopped bool                   // used only by run: a stopped block store is being read completely
+	Synced              atomic.Uint64 // all data stored for commits up to this index is on disk
+	Dropped             atomic.Uint64 // all blocks freed up to this index are deleted
+	OnlyHere            atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
+	Encrypted           atomic.Bool   // the disk has no plain data of users
+	legacyTruncated     legacyTruncatedFiles
+	tailCheckBegun      atomic.Bool            // repair.LostFileTailChecker.BeginChecks has succeeded
+	logCopyProgress     logToStoreCopyProgress // used only by run, except for confirmStreak
+	stoppedScrubStarted bool                   // used only by run: a stopped block store is being read completely
 
-	scrubOwed atomic.Bool // unverifiedFile exists, or could not be written
-	scrubPace scrubTimeLeftEstimator
-	verified  verifiedExtents
+	scrubRequired  atomic.Bool // unverifiedFile exists, or could not be written
+	scrubEstimator scrubTimeLeftEstimator
+	verified       verifiedExtents
 
-	changed    atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
-	changes    atomic.Uint64 // counts the calls of disksChanged
-	steadyAt   uint64        // changes + 1 at the last scrubReturnedDisks, which alone uses it
-	held       delayedReplicaLossEvents
-	disksAdded sync.Once
+	diskChangePending  atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
+	diskChanges        atomic.Uint64 // counts the calls of disksChanged
+	checkedDiskChanges uint64        // changes + 1 at the last scrubReturnedDisks, which alone uses it
+	delayedEvents      delayedReplicaLossEvents
+	disksAdded         sync.Once
 	// the *repair.PreRemovalReplicaAudit of each member or disk that is about to go, by its ID as text
 	audits sync.Map
 }
@@ -112,9 +112,9 @@ type StoreMaintainer struct {
 func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error) {
 	sm := &StoreMaintainer{Dependencies: deps, badReports: newBadReplicaReports()}
 	sm.Leftovers.maintainer = sm
-	owed, unverified := sm.loadUnverified()
-	sm.scrubPace.passes.Store(owed.passes)
-	sm.scrubOwed.Store(unverified)
+	marker, unverified := sm.loadUnverified()
+	sm.scrubEstimator.targetPasses.Store(marker.targetPasses)
+	sm.scrubRequired.Store(unverified)
 
 	sm.Burst = sm.newMaintenanceWindow()
 	sm.Claims = sm.newMissingDetector() // first, because the store reports its disks while it opens
@@ -132,7 +132,7 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 		return nil, err
 	}
 
-	sm.held.holding = !sm.Blocks.AllDisksInUse()
+	sm.delayedEvents.delaying = !sm.Blocks.AllDisksInUse()
 	sm.Pool.RecordStart(sm.ID.ID(), sm.Blocks.Losses())
 	sm.Gate = &repair.ReplicaDropSafetyCheck{Holders: sm, Pool: sm.Pool, Members: sm.Roster.View,
 		Indexed: sm.indexedBlocks,
@@ -140,11 +140,11 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 	sm.Healer = sm.newHealer()
 	sm.Scrubber = sm.newScrubber() // uses the healer
 
-	sm.storer.Self = sm.ID.ID()
-	sm.storer.View = sm.Store.NewestFullView
-	sm.storer.Store = sm.Blocks
-	sm.storer.Propose = sm.confirmLogged
-	sm.dropper = repair.FreedBlockDeleter{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks}
+	sm.loggedFlusher.Self = sm.ID.ID()
+	sm.loggedFlusher.View = sm.Store.NewestFullView
+	sm.loggedFlusher.Store = sm.Blocks
+	sm.loggedFlusher.Propose = sm.confirmLogged
+	sm.freedDeleter = repair.FreedBlockDeleter{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: sm.Blocks}
 	sm.sweeper = repair.OrphanSweeper{Store: sm.Blocks, Latest: sm.blockSweepIfRestored(sm.latestView),
 		Released: sm.Store.AwaitReleasedUpTo, Rest: sm.pauseSweep}
 	return sm, nil
@@ -158,7 +158,7 @@ func (sm *StoreMaintainer) newMissingDetector() *repair.MissingReplicaDetector {
 		Propose: sm.Store.Apply,
 		Damaged: sm.reportDamaged,
 		Wait:    func() bool { return sm.Blocks.IsAwaitingDisk() },
-		Refused: sm.storer.Refused,
+		Refused: sm.loggedFlusher.Refused,
 
 		Returning: func() bool { return sm.Blocks.BeginReclaim() != nil },
 		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
@@ -176,7 +176,7 @@ func (sm *StoreMaintainer) Start(s *stage.GoroutineGroup, mounted *drive.Mount) 
 	s.Run("data of leaving members", sm.auditLeavingMembers)
 	s.Run("leftovers", sm.Leftovers.run)
 	s.Run("last copies", sm.runReplicaRegistrar)
-	s.Run("plain remains", (&plaintextPurger{StoreMaintainer: sm, mounted: mounted}).run)
+	s.Run("plain remains", (&plaintextPurger{StoreMaintainer: sm, mount: mounted}).run)
 	s.Run("late disks", sm.releaseDelayedEvents)
 	s.Run("checkpoints", sm.Checkpoints.Run)
 	s.Run("healer", sm.Healer.Run)
@@ -188,13 +188,13 @@ func (sm *StoreMaintainer) Start(s *stage.GoroutineGroup, mounted *drive.Mount) 
 func (sm *StoreMaintainer) run(ctx context.Context) error {
 	verified := false      // the store was checked for extents that were unsynced when this peer last stopped
 	var nextSync time.Time // time of the next attempt
-	present := 0           // number of peers that answered at the last tick
+	answeringBefore := 0   // number of peers that answered at the last tick
 
 	if sm.Blocks.UnreadPages() > 0 { // the lost records may name any extent
 		sm.Claims.Reset()
 	}
 	for range clock.Ticks(ctx, stage.CheckInterval) {
-		if sm.changed.Swap(false) {
+		if sm.diskChangePending.Swap(false) {
 			verified = false
 			sm.Healer.Retry()
 		}
@@ -206,10 +206,10 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 		_, answering := roster.Others(new(sm.Roster.View()), sm.ID.ID())
 
 		// A peer that has come back may have the blocks that the healer lacks.
-		if len(answering) > present {
+		if len(answering) > answeringBefore {
 			sm.Healer.Retry()
 		}
-		present = len(answering)
+		answeringBefore = len(answering)
 
 		deletable := sm.storeLoggedExtents(ctx)
 
@@ -224,7 +224,8 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 
 		if sm.Blocks.Failed() != nil {
 			sm.scrubStoppedStore()
-		} else if done, err := sm.dropper.DeleteFreed(ctx, min(deletable, sm.Store.Releases.Prefix())); err == nil {
+		} else if done, err := sm.freedDeleter.DeleteFreed(ctx,
+			min(deletable, sm.Store.Releases.Prefix())); err == nil {
 			sm.Dropped.Store(done)
 		} else if !errors.Is(err, statelog.ErrFetching) {
 			sm.Log.Warn("cannot delete freed blocks", "err", err)
@@ -280,10 +281,10 @@ func (sm *StoreMaintainer) SurveyBriefly(ctx context.Context) {
 // checkNewExtents checks that the store has the extents that new commits name, and continues the survey. It reports
 // whether all new ones were checked.
 func (sm *StoreMaintainer) checkNewExtents(ctx context.Context) (done bool) {
-	if sm.checking.Swap(true) { // SurveyBriefly runs beside the regular calls
+	if sm.checkRunning.Swap(true) { // SurveyBriefly runs beside the regular calls
 		return false
 	}
-	defer sm.checking.Store(false)
+	defer sm.checkRunning.Store(false)
 
 	lost := 0
 	err := error(nil)
@@ -319,7 +320,7 @@ func (sm *StoreMaintainer) syncLocalExtents(ctx context.Context, index uint64) b
 	if err := sm.Blocks.SyncDeferred(ctx); err != nil && (sm.Blocks.Failed() == nil || !sm.dropUnsyncedReplicas(ctx)) {
 		return false // or until this peer ends, which does not change the disk
 	}
-	if !sm.changed.Load() { // a lost disk may have had unsynced extents
+	if !sm.diskChangePending.Load() { // a lost disk may have had unsynced extents
 		sm.Synced.Store(index)
 	}
 	return true
@@ -344,12 +345,12 @@ func (sm *StoreMaintainer) dropUnsyncedReplicas(ctx context.Context) bool {
 	v := repair.StartupVerifier{Self: sm.ID.ID(), View: sm.Store.NewestFullView, Store: syncedOnlyStore{sm.Blocks},
 		Propose:   sm.Store.Apply,
 		Elsewhere: newElsewhereCheck(sm.Roster.View(), sm.ExamineAt)}
-	others, alone, err := v.Run(ctx)
-	if others > 0 || (alone > 0 && !sm.OnlyHere.Swap(true)) {
-		sm.Log.Error("the block store has stopped; other peers have its unsynced extents", "extents", others,
-			"only here", alone)
+	heldElsewhere, onlyHere, err := v.Run(ctx)
+	if heldElsewhere > 0 || (onlyHere > 0 && !sm.OnlyHere.Swap(true)) {
+		sm.Log.Error("the block store has stopped; other peers have its unsynced extents", "extents", heldElsewhere,
+			"only here", onlyHere)
 	}
-	return err == nil && alone == 0
+	return err == nil && onlyHere == 0
 }
 
 // newElsewhereCheck returns a function that reports whether another live peer confirms that it has the whole extent.
@@ -368,10 +369,10 @@ func newElsewhereCheck(view cluster.View,
 			if !reachable[id] {
 				return false
 			}
-			has, err := ask(ctx, id, ExtentHealthRequest{Extent: e.Span.Extent, Quick: true})
+			reply, err := ask(ctx, id, ExtentHealthRequest{Extent: e.Span.Extent, Quick: true})
 			reachable[id] = err == nil
 			return err == nil &&
-				has.Live.Minus(has.Bad).Covers(blockset.Run{First: e.Span.First, End: e.Span.First + e.Span.Count})
+				reply.Live.Minus(reply.Bad).Covers(blockset.Run{First: e.Span.First, End: e.Span.First + e.Span.Count})
 		})
 	}
 }
@@ -379,9 +380,9 @@ func newElsewhereCheck(view cluster.View,
 // scrubStoppedStore scrubs a stopped block store once. Extents that its disk no longer returns are copied again from
 // others.
 func (sm *StoreMaintainer) scrubStoppedStore() {
-	if sm.scrubbedStopped {
+	if sm.stoppedScrubStarted {
 		return
 	}
-	sm.scrubbedStopped = true
+	sm.stoppedScrubStarted = true
 	sm.StartScrub()
 }

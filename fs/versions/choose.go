@@ -12,27 +12,27 @@ import (
 // chooseVersion returns the inode that a path had at a time. It is absent if the path had none. If the path had
 // contents that nothing has kept, the error is NoVersion.
 func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, _ error) {
-	var before, last Version // the newest snapshot and the newest entry up to that time
+	var lastSnapshot, lastTrashed Version // the newest snapshot and the newest entry up to that time
 	for _, v := range p.snapshots {
 		if v.Snapshot.Time <= at {
-			before = v
+			lastSnapshot = v
 		}
 	}
 
-	next := p.now // the first inode that had the path after that time
+	nextAtPath := p.current // the first inode that had the path after that time
 	for _, v := range slices.Backward(p.trashed) {
 		if v.Replaced <= at {
-			last = v
+			lastTrashed = v
 			break
 		}
-		if v.arrived == 0 || v.arrived <= at {
-			next = v
+		if v.arrivedAt == 0 || v.arrivedAt <= at {
+			nextAtPath = v
 		}
 	}
 
 	// A file whose ctime is not after the time has not changed since, so it is the exact version.
-	if next == p.now && next.Ino != 0 && next.Ctime <= at {
-		return next, nil
+	if nextAtPath == p.current && nextAtPath.Ino != 0 && nextAtPath.Ctime <= at {
+		return nextAtPath, nil
 	}
 
 	// The same holds for a file in a later snapshot.
@@ -41,17 +41,18 @@ func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, 
 			return v, nil
 		}
 	}
-	if next.Entry != nil && next.ContentsBegan() <= at && next.Aside.Arrived <= at && !next.writtenAfter(at) {
-		return next, nil
+	if nextAtPath.Entry != nil && nextAtPath.ContentsBegan() <= at && nextAtPath.Aside.Arrived <= at &&
+		!nextAtPath.writtenAfter(at) {
+		return nextAtPath, nil
 	}
-	if before.Ino != 0 && (last.Ino == 0 || last.Replaced < before.Snapshot.Time) {
-		return h.fromEarlierSnapshot(before, next, at)
+	if lastSnapshot.Ino != 0 && (lastTrashed.Ino == 0 || lastTrashed.Replaced < lastSnapshot.Snapshot.Time) {
+		return h.fromEarlierSnapshot(lastSnapshot, nextAtPath, at)
 	}
 
-	replaced := last.Ino != 0 && last.Entry.Origin.Replaced()
-	inherited, err := h.hadPredecessor(next)
-	if next.Ino != 0 && (next.Btime <= at || inherited || replaced) {
-		return next, NoVersion
+	replaced := lastTrashed.Ino != 0 && lastTrashed.Entry.Origin.Replaced()
+	hasPredecessor, err := h.hadPredecessor(nextAtPath)
+	if nextAtPath.Ino != 0 && (nextAtPath.Btime <= at || hasPredecessor || replaced) {
+		return nextAtPath, NoVersion
 	}
 	return none, err
 }
@@ -76,7 +77,7 @@ func (h *FileHistory) hadPredecessor(v Version) (bool, error) {
 // mayBeNewerThan reports whether the present file was born after a time, and nothing shows that its path was in use
 // then. v, from an earlier snapshot, may have been removed long before.
 func (p pathHistory) mayBeNewerThan(at meta.Time, v Version) bool {
-	if v.Snapshot == nil || v.Snapshot.Time >= at || p.now.Btime <= at || p.now.HasReplaced() {
+	if v.Snapshot == nil || v.Snapshot.Time >= at || p.current.Btime <= at || p.current.HasReplaced() {
 		return false
 	}
 	return !slices.ContainsFunc(p.trashed, func(kept Version) bool { return kept.Btime <= at && at < kept.Replaced })
@@ -84,8 +85,8 @@ func (p pathHistory) mayBeNewerThan(at meta.Time, v Version) bool {
 
 // movedHereAfter reports whether the present file existed at a time, while another file had its path.
 func (p pathHistory) movedHereAfter(at meta.Time) bool {
-	return p.now.Btime <= at && slices.ContainsFunc(p.trashed, func(v Version) bool {
-		return v.Replaced > at && v.Btime <= at && v.Btime != p.now.Btime
+	return p.current.Btime <= at && slices.ContainsFunc(p.trashed, func(v Version) bool {
+		return v.Replaced > at && v.Btime <= at && v.Btime != p.current.Btime
 	})
 }
 
@@ -103,8 +104,8 @@ func (v Version) writtenAfter(at meta.Time) bool {
 // fromEarlierSnapshot returns a version from before the given time, unless it is known to have ended by then.
 func (h *FileHistory) fromEarlierSnapshot(v, next Version, at meta.Time) (none Version, _ error) {
 	if next.Ino == 0 {
-		moved, err := h.View.Stat(meta.LiveIno(v.Ino))
-		if errors.Is(err, fault.NotExist) || (err == nil && moved.Ctime > at) {
+		live, err := h.View.Stat(meta.LiveIno(v.Ino))
+		if errors.Is(err, fault.NotExist) || (err == nil && live.Ctime > at) {
 			return v, nil
 		}
 		return none, err
@@ -132,17 +133,17 @@ func movedBetween(file meta.Inode, from, to meta.Time) bool {
 
 // nearestSnapshots returns of each series of snapshots the last one up to a time, and the first one after it.
 func nearestSnapshots(all []SnapshotAtPath, at meta.Time, seriesOf func(SnapshotAtPath) string) []SnapshotAtPath {
-	before := map[string]uint64{}
-	after := map[string]uint64{}
+	lastBefore := map[string]uint64{}
+	firstAfter := map[string]uint64{}
 	for _, s := range all {
 		if series := seriesOf(s); s.Time <= at {
-			before[series] = s.Number
-		} else if after[series] == 0 {
-			after[series] = s.Number
+			lastBefore[series] = s.Number
+		} else if firstAfter[series] == 0 {
+			firstAfter[series] = s.Number
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(s SnapshotAtPath) bool {
-		return s.Number != before[seriesOf(s)] && s.Number != after[seriesOf(s)]
+		return s.Number != lastBefore[seriesOf(s)] && s.Number != firstAfter[seriesOf(s)]
 	})
 }
 

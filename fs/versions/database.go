@@ -20,8 +20,8 @@ const (
 )
 
 var (
-	databaseEndings = []string{".db", ".sqlite", ".sqlite3", ".mdb", ".duckdb"}
-	journalSuffixes = []string{"-wal", "-journal", "-shm", ".wal"}
+	databaseExtensions = []string{".db", ".sqlite", ".sqlite3", ".mdb", ".duckdb"}
+	journalSuffixes    = []string{"-wal", "-journal", "-shm", ".wal"}
 )
 
 // unitMarkers has the names by which the directory of a database or of a repository is known.
@@ -88,7 +88,7 @@ func (h *FileHistory) anyBeginsWith(ctx context.Context, magic string, files ...
 
 // isDatabase judges a name by its ending, and by the bytes of some files that had it.
 func (h *FileHistory) isDatabase(ctx context.Context, name string, files ...Version) (bool, error) {
-	if slices.Contains(databaseEndings, strings.ToLower(path.Ext(name))) {
+	if slices.Contains(databaseExtensions, strings.ToLower(path.Ext(name))) {
 		return true, nil
 	}
 	files = slices.DeleteFunc(files, func(v Version) bool { return v.Size%512 != 0 })
@@ -100,32 +100,32 @@ func (h *FileHistory) isDatabase(ctx context.Context, name string, files ...Vers
 func (h *FileHistory) findCompanion(ctx context.Context, dir, p pathHistory, v Version) (string, error) {
 	name := path.Base(p.path)
 	for _, suffix := range journalSuffixes {
-		other, isJournal := strings.CutSuffix(name, suffix)
+		companionName, isJournal := strings.CutSuffix(name, suffix)
 		if !isJournal {
-			other += suffix
+			companionName += suffix
 		}
-		if strings.Trim(other, ".") == "" || len(other) > meta.NameMax {
+		if strings.Trim(companionName, ".") == "" || len(companionName) > meta.NameMax {
 			continue
 		}
 
-		beside, err := h.child(dir, other)
+		sibling, err := h.child(dir, companionName)
 		if err != nil {
 			return "", err
 		}
-		partners := slices.DeleteFunc(beside.all(), func(o Version) bool {
+		partners := slices.DeleteFunc(sibling.all(), func(o Version) bool {
 			return o.Type != meta.File || o.Entry != nil || (o.Snapshot != nil && o.Snapshot != v.Snapshot)
 		})
 		if len(partners) == 0 {
 			continue
 		}
 
-		files := append(partners, p.now, v)
+		files := append(partners, p.current, v)
 		found, err := h.anyBeginsWith(ctx, journalMagic, files...)
 		if err == nil && !found {
 			found, err = h.isDatabase(ctx, strings.TrimSuffix(name, suffix), files...)
 		}
 		if err != nil || found || suffix == "-wal" { // an encrypted database has no magic
-			return other, err
+			return companionName, err
 		}
 	}
 	return "", nil
@@ -137,7 +137,7 @@ func (h *FileHistory) checkNoDatabase(ctx context.Context, dir, p pathHistory, v
 	for _, suffix := range journalSuffixes {
 		name = strings.TrimSuffix(name, suffix)
 	}
-	isDB, err := h.isDatabase(ctx, name, p.now, v)
+	isDB, err := h.isDatabase(ctx, name, p.current, v)
 	if err != nil {
 		return err
 	}
@@ -174,17 +174,17 @@ func (pl *restorePlanner) copyJournal(ctx context.Context, p pathHistory, v Vers
 	if err != nil || !strings.HasPrefix(name, path.Base(p.path)) {
 		return err
 	}
-	beside, err := pl.child(dir, name)
+	sibling, err := pl.child(dir, name)
 	if err != nil {
 		return err
 	}
-	for _, journal := range beside.all() {
+	for _, journal := range sibling.all() {
 		switch {
 		case journal.Entry != nil || journal.Snapshot != v.Snapshot || journal.Size == 0:
 		case v.Snapshot == nil || (pl.ID == "" && journal.Ctime > pl.At):
-			return pl.skip(beside.path, NoVersion)
+			return pl.skip(sibling.path, NoVersion)
 		default:
-			return pl.skip(beside.path, pl.addStep(ctx, beside, journal))
+			return pl.skip(sibling.path, pl.addStep(ctx, sibling, journal))
 		}
 	}
 	return nil

@@ -35,13 +35,13 @@ func (pl *restorePlanner) mayBeOlder(p pathHistory, v Version) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if p.now.Ino != 0 && p.now.Btime <= pl.At { // this file may have had the path, and the other one a new name
+	if p.current.Ino != 0 && p.current.Btime <= pl.At { // this file may have had the path, and the other one a new name
 		live = meta.Inode{}
 	}
-	lasted := func(later Version) bool {
+	provesItLasted := func(later Version) bool {
 		return later.Type == v.Type && later.lastSeen() > pl.At && saveIDOf(later) == saveIDOf(v)
 	}
-	return !slices.ContainsFunc(append(p.all(), Version{Inode: live}), lasted), nil
+	return !slices.ContainsFunc(append(p.all(), Version{Inode: live}), provesItLasted), nil
 }
 
 // writtenByRestorePoint reports whether something shows that the last write to an entry was not after the time of the
@@ -52,8 +52,8 @@ func (pl *restorePlanner) writtenByRestorePoint(p pathHistory, v Version) bool {
 	}
 
 	// The last write was below level.WayBack, so there are only indirect signs.
-	hadIt := func(then Version) bool { return then.Ctime <= pl.At && saveIDOf(then) == saveIDOf(v) }
-	if v.DataGen == 0 || v.DataGen < pl.reached.index || slices.ContainsFunc(p.all(), hadIt) {
+	hadSameSave := func(earlier Version) bool { return earlier.Ctime <= pl.At && saveIDOf(earlier) == saveIDOf(v) }
+	if v.DataGen == 0 || v.DataGen < pl.indexAtRestoreTime.index || slices.ContainsFunc(p.all(), hadSameSave) {
 		return true
 	}
 	if v.Entry.Origin.Kind == meta.Overwritten { // it has kept its ctime, and that is later
@@ -61,24 +61,24 @@ func (pl *restorePlanner) writtenByRestorePoint(p pathHistory, v Version) bool {
 	}
 
 	// The removal has overwritten the ctime. Only the mtime is left, unless a program is known to have set it.
-	keptMtime := func(then Version) bool {
-		return then.Btime == v.Btime && then.Mtime == v.Mtime && then.DataGen < v.DataGen
+	keptMtime := func(earlier Version) bool {
+		return earlier.Btime == v.Btime && earlier.Mtime == v.Mtime && earlier.DataGen < v.DataGen
 	}
 	return v.writtenBetween(v.ContentsBegan()-mtimeSlack, pl.At) && !slices.ContainsFunc(p.snapshots, keptMtime)
 }
 
 // logIndexAtTime is an index that the log had reached at a time. Entries of the trash tell it, because they have both.
 type logIndexAtTime struct {
-	at     meta.Time
-	index  uint64
-	passed bool // further entries with earlier times have arrived late, or come from a slow clock
+	at             meta.Time
+	index          uint64
+	pastTargetTime bool // further entries with earlier times have arrived late, or come from a slow clock
 }
 
 // advance takes the entries in the order of the log. One of the very next instant counts, too, because that is how a
 // restore asks for the state before a change.
-func (l *logIndexAtTime) advance(it trash.PathEntry) {
-	l.passed = l.passed || it.Time-1 > l.at
-	if !l.passed {
-		l.index = it.Key.Index
+func (l *logIndexAtTime) advance(entry trash.PathEntry) {
+	l.pastTargetTime = l.pastTargetTime || entry.Time-1 > l.at
+	if !l.pastTargetTime {
+		l.index = entry.Key.Index
 	}
 }

@@ -16,38 +16,39 @@ import (
 // pathTenure is the time for which the inode of an entry had a path.
 type pathTenure struct {
 	trash.PathEntry
-	path     string
-	arrived  meta.Time // it did not have the path earlier; 0 if that is unknown
-	replaced meta.Time
+	path       string
+	arrivedAt  meta.Time // it did not have the path earlier; 0 if that is unknown
+	replacedAt meta.Time
 }
 
 // tenuresOf returns the tenures of an entry that concern p.
-func (h *FileHistory) tenuresOf(p *pathHistory, it trash.PathEntry) ([]pathTenure, error) {
-	aside, err := h.saveHistoryOf(p, it)
+func (h *FileHistory) tenuresOf(p *pathHistory, entry trash.PathEntry) ([]pathTenure, error) {
+	saveHistory, err := h.saveHistoryOf(p, entry)
 	if err != nil {
 		return nil, err
 	}
 
-	last := pathTenure{PathEntry: it, replaced: replacedAt(it, aside)}
-	last.path, err = h.pathFor(p, it, aside)
+	last := pathTenure{PathEntry: entry, replacedAt: replacedAt(entry, saveHistory)}
+	last.path, err = h.pathFor(p, entry, saveHistory)
 	if err != nil {
 		return nil, err
 	}
 
 	var list []pathTenure
-	former := pathTenure{PathEntry: it, path: path.Join(path.Dir(it.Path), aside.Former.Name), replaced: aside.Until}
+	former := pathTenure{PathEntry: entry, path: path.Join(path.Dir(entry.Path), saveHistory.Former.Name),
+		replacedAt: saveHistory.Until}
 	former.Origin.Kind = meta.Superseded
 
 	// A draft such as x.new also gets a successor, if the next save follows soon. Only the names tell it from a
 	// document with a backup.
-	wasDraft := strings.Contains(aside.Former.Name, it.Name)
-	isBackup := strings.Contains(it.Name, aside.Former.Name)
-	wasAside := aside.Former.Dir == it.Dir && aside.Until <= it.Time && !wasDraft
+	wasDraft := strings.Contains(saveHistory.Former.Name, entry.Name)
+	isBackup := strings.Contains(entry.Name, saveHistory.Former.Name)
+	wasAside := saveHistory.Former.Dir == entry.Dir && saveHistory.Until <= entry.Time && !wasDraft
 	if wasAside && isWithin(p.path, former.path) {
 		list = append(list, former)
 	}
-	if wasAside && isBackup && last.path == it.Path {
-		last.arrived = aside.Until
+	if wasAside && isBackup && last.path == entry.Path {
+		last.arrivedAt = saveHistory.Until
 	}
 
 	if last.path != "" && (len(list) == 0 || last.path != former.path) {
@@ -57,46 +58,48 @@ func (h *FileHistory) tenuresOf(p *pathHistory, it trash.PathEntry) ([]pathTenur
 }
 
 // replacedAt returns when an entry lost its Path. Blender removes a backup only at its next save.
-func replacedAt(it trash.PathEntry, aside meta.SaveByRenameHistory) meta.Time {
-	if it.SavedAs == "" || aside.Succeeded == 0 {
-		return it.Time
+func replacedAt(entry trash.PathEntry, saveHistory meta.SaveByRenameHistory) meta.Time {
+	if entry.SavedAs == "" || saveHistory.Succeeded == 0 {
+		return entry.Time
 	}
-	return min(it.Time, aside.Succeeded)
+	return min(entry.Time, saveHistory.Succeeded)
 }
 
 // saveHistoryOf returns the marks of an entry's file. It reads no inode for an entry that cannot concern p.
-func (h *FileHistory) saveHistoryOf(p *pathHistory, it trash.PathEntry) (meta.SaveByRenameHistory, error) {
-	if it.Type != meta.File || it.Origin.Kind == meta.Overwritten {
+func (h *FileHistory) saveHistoryOf(p *pathHistory, entry trash.PathEntry) (meta.SaveByRenameHistory, error) {
+	if entry.Type != meta.File || entry.Origin.Kind == meta.Overwritten {
 		return meta.SaveByRenameHistory{}, nil
 	}
-	if !isWithin(p.path, it.Path) && path.Dir(it.Path) != path.Dir(p.path) && !h.isSameDocument(p, it) {
+	if !isWithin(p.path, entry.Path) && path.Dir(entry.Path) != path.Dir(p.path) && !h.isSameDocument(p, entry) {
 		return meta.SaveByRenameHistory{}, nil
 	}
 
-	file, err := h.View.Stat(it.Ino)
+	file, err := h.View.Stat(entry.Ino)
 	return file.Aside, err
 }
 
 // isSameDocument reports whether the present file of p is the document of an entry.
-func (h *FileHistory) isSameDocument(p *pathHistory, it trash.PathEntry) bool {
-	return p.now.Type == meta.File && it.Document == p.now.Document() && isWithin(h.Within, it.Path)
+func (h *FileHistory) isSameDocument(p *pathHistory, entry trash.PathEntry) bool {
+	return p.current.Type == meta.File && entry.Document == p.current.Document() && isWithin(h.Within, entry.Path)
 }
 
 // pathFor returns the last path of which an entry is a version, or "" if that does not concern p.
-func (h *FileHistory) pathFor(p *pathHistory, it trash.PathEntry, aside meta.SaveByRenameHistory) (string, error) {
-	if h.isSameDocument(p, it) {
+func (h *FileHistory) pathFor(
+	p *pathHistory, entry trash.PathEntry, saveHistory meta.SaveByRenameHistory,
+) (string, error) {
+	if h.isSameDocument(p, entry) {
 		return p.path, nil
 	}
 
-	document := strings.TrimSuffix(it.Path, trash.BackupSuffix)
-	if !aside.HasSuccessor() && isWithin(p.path, document) {
-		if isBackup, err := h.trashView.IsBackup(it); err != nil || isBackup {
+	document := strings.TrimSuffix(entry.Path, trash.BackupSuffix)
+	if !saveHistory.HasSuccessor() && isWithin(p.path, document) {
+		if isBackup, err := h.trashView.IsBackup(entry); err != nil || isBackup {
 			return document, err
 		}
 	}
 
-	if isWithin(p.path, it.Path) || (it.Type == meta.Dir && isWithin(it.Path, p.path)) {
-		return it.Path, nil
+	if isWithin(p.path, entry.Path) || (entry.Type == meta.Dir && isWithin(entry.Path, p.path)) {
+		return entry.Path, nil
 	}
 	return "", nil
 }
@@ -105,16 +108,16 @@ func (h *FileHistory) pathFor(p *pathHistory, it trash.PathEntry, aside meta.Sav
 // since, it keeps only the last.
 func insertTenure(list []pathTenure, t pathTenure, since meta.Time) []pathTenure {
 	i := len(list)
-	if t.replaced != t.Time { // otherwise the order of the log holds, because clocks may differ
-		for i > 0 && list[i-1].replaced > t.replaced {
+	if t.replacedAt != t.Time { // otherwise the order of the log holds, because clocks may differ
+		for i > 0 && list[i-1].replacedAt > t.replacedAt {
 			i--
 		}
 	}
 
 	switch {
-	case t.replaced > since:
+	case t.replacedAt > since:
 		return slices.Insert(list, i, t)
-	case i < len(list) && list[i].replaced <= since:
+	case i < len(list) && list[i].replacedAt <= since:
 		return list
 	}
 	return slices.Replace(list, 0, i, t)
@@ -131,9 +134,9 @@ func (h *FileHistory) dateBackups(dir pathHistory, p *pathHistory) error {
 		return nil
 	}
 
-	last, err := h.lookup(dir.now, name)
+	backup, err := h.lookup(dir.current, name)
 	var births []meta.Time
-	for _, v := range append(p.all(), last) {
+	for _, v := range append(p.all(), backup) {
 		births = append(births, v.Btime)
 	}
 

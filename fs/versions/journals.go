@@ -23,17 +23,19 @@ func (h *FileHistory) journalsRemovedWith(ctx context.Context, v Version) (list 
 		return nil, err
 	}
 
-	err = h.trashView.Each(ctx, path.Dir(v.Entry.Path), func(it trash.PathEntry) error {
-		suffix, related := strings.CutPrefix(it.Path, v.Entry.Path)
-		if !related || !slices.Contains(journalSuffixes, suffix) || it.Dir != v.dir || it.Origin != v.Entry.Origin {
+	err = h.trashView.Each(ctx, path.Dir(v.Entry.Path), func(entry trash.PathEntry) error {
+		suffix, related := strings.CutPrefix(entry.Path, v.Entry.Path)
+		if !related || !slices.Contains(journalSuffixes, suffix) || entry.Dir != v.dir ||
+			entry.Origin != v.Entry.Origin {
 			return nil
 		}
-		file, err := h.View.Stat(it.Ino)
-		if err != nil || file.Type != meta.File || v.lastWritten() > it.Time { // it would be stale
+		file, err := h.View.Stat(entry.Ino)
+		if err != nil || file.Type != meta.File || v.lastWritten() > entry.Time { // it would be stale
 			return err
 		}
-		p, err := h.historyOf(it.Path)
-		list = append(list, repoOrDatabaseMember{p, Version{Inode: file, Entry: &it, Replaced: it.Time, dir: it.Dir}})
+		p, err := h.historyOf(entry.Path)
+		list = append(list, repoOrDatabaseMember{p,
+			Version{Inode: file, Entry: &entry, Replaced: entry.Time, dir: entry.Dir}})
 		return err
 	})
 	return list, err
@@ -45,13 +47,13 @@ func (h *FileHistory) journalsInSnapshot(p pathHistory, v Version) (list []repoO
 		if len(path.Base(p.path)+suffix) > meta.NameMax {
 			continue
 		}
-		beside, err := h.historyOf(p.path + suffix)
+		sibling, err := h.historyOf(p.path + suffix)
 		if err != nil {
 			return nil, err
 		}
-		for _, then := range beside.snapshots {
-			if then.Type == meta.File && then.Snapshot == v.Snapshot && then.dir == v.dir {
-				list = append(list, repoOrDatabaseMember{beside, then})
+		for _, version := range sibling.snapshots {
+			if version.Type == meta.File && version.Snapshot == v.Snapshot && version.dir == v.dir {
+				list = append(list, repoOrDatabaseMember{sibling, version})
 			}
 		}
 	}
@@ -63,7 +65,7 @@ func (pl *restorePlanner) missingJournals(
 	ctx context.Context, p pathHistory, v Version,
 ) (list []repoOrDatabaseMember, err error) {
 	switch {
-	case p.now.Ino != 0 || v.Type != meta.File:
+	case p.current.Ino != 0 || v.Type != meta.File:
 	case pl.Newest:
 		list, err = pl.journalsInSnapshot(p, v)
 	default:
@@ -73,7 +75,7 @@ func (pl *restorePlanner) missingJournals(
 	if err != nil || len(list) == 0 || slices.ContainsFunc(list, isLog) {
 		return list, err
 	}
-	if is, err := pl.isDatabase(ctx, path.Base(p.path), v); !is {
+	if isDB, err := pl.isDatabase(ctx, path.Base(p.path), v); !isDB {
 		return nil, err
 	}
 	return list, nil
@@ -89,13 +91,13 @@ func (pl *restorePlanner) planWithJournals(
 	}
 
 	err := pl.planState(ctx, repoOrDatabaseState{members: append([]repoOrDatabaseMember{database}, journals...)})
-	taken := func(s *RestoreStep) bool { return s.Over.Ino != 0 }
-	if err != nil || slices.ContainsFunc(pl.plan.Steps, taken) {
+	replacesFile := func(s *RestoreStep) bool { return s.Over.Ino != 0 }
+	if err != nil || slices.ContainsFunc(pl.plan.Steps, replacesFile) {
 		pl.plan = RestorePlan{}
 		return pl.skip(database.path, cmp.Or[error](err, Database))
 	}
-	later := func(m repoOrDatabaseMember) bool { return m.lastWritten() > pl.At }
-	if pl.ID == "" && !pl.Newest && slices.ContainsFunc(journals, later) {
+	writtenLater := func(m repoOrDatabaseMember) bool { return m.lastWritten() > pl.At }
+	if pl.ID == "" && !pl.Newest && slices.ContainsFunc(journals, writtenLater) {
 		return pl.skip(database.path, otherTimeError("before its removal"))
 	}
 	return nil

@@ -21,13 +21,13 @@ const pageSize = 1024
 
 // List returns the present file, which may be absent, and the earlier contents that the user may read. Each is listed
 // once, and the newest is first. Errors: fault.NotExist, IsDir, Permission.
-func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier []Version, err error) {
-	p, err := h.loadTrash(ctx, at, math.MinInt64)
+func (h *FileHistory) List(ctx context.Context, filePath string) (current Version, earlier []Version, err error) {
+	p, err := h.loadTrash(ctx, filePath, math.MinInt64)
 	if err != nil {
-		return now, nil, err
+		return current, nil, err
 	}
 	if err := p.requireFile(); err != nil {
-		return now, nil, err
+		return current, nil, err
 	}
 
 	versions := p.all()
@@ -40,9 +40,9 @@ func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier
 	for _, v := range versions {
 		readable, err := h.mayRead(ctx, p, v)
 		if err != nil {
-			return now, nil, err
+			return current, nil, err
 		}
-		if v.Type != meta.File || (!readable && v != p.now) {
+		if v.Type != meta.File || (!readable && v != p.current) {
 			continue
 		}
 
@@ -50,7 +50,7 @@ func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier
 		if !known || v.Snapshot == nil {
 			sum, err := h.hashExtentMap(v)
 			if err != nil {
-				return now, nil, err
+				return current, nil, err
 			}
 			if i, known = byBlocks[sum]; !known {
 				i = len(list)
@@ -69,12 +69,12 @@ func (h *FileHistory) List(ctx context.Context, at string) (now Version, earlier
 		list[i].Snapshot = snapshot
 	}
 
-	if p.now.Type == meta.File {
-		now = p.now
+	if p.current.Type == meta.File {
+		current = p.current
 		list = list[1:]
 	}
 	slices.SortStableFunc(list, newestFirst)
-	return now, list, nil
+	return current, list, nil
 }
 
 // expiresLater reports whether v is an entry of the trash that should stand for another version with the same contents.
@@ -95,7 +95,7 @@ func (v Version) lastSeen() meta.Time {
 
 // isFolder reports whether a command means the path as a directory.
 func (p pathHistory) isFolder() bool {
-	return p.now.Type == meta.Dir || (p.now.Ino == 0 && p.hadType(meta.Dir) && !p.hadType(meta.File))
+	return p.current.Type == meta.Dir || (p.current.Ino == 0 && p.hadType(meta.Dir) && !p.hadType(meta.File))
 }
 
 func (p pathHistory) requireFile() error {
@@ -105,7 +105,7 @@ func (p pathHistory) requireFile() error {
 			"dfsctl restore DIR")
 	case p.hadType(meta.File):
 		return nil
-	case p.now.Ino != 0:
+	case p.current.Ino != 0:
 		return fault.Advise(fault.New("versions", fault.Invalid, "%q is no regular file", p.path),
 			"for a symbolic link, give the path of its target")
 	}
@@ -114,25 +114,25 @@ func (p pathHistory) requireFile() error {
 }
 
 // Find returns the version of a path that has an ID. Errors: fault.NotExist, Permission, Invalid.
-func (h *FileHistory) Find(ctx context.Context, at, id string) (Version, error) {
-	_, v, err := h.find(ctx, at, id)
+func (h *FileHistory) Find(ctx context.Context, filePath, id string) (Version, error) {
+	_, v, err := h.find(ctx, filePath, id)
 	if err == nil && v.Type != meta.File {
-		return Version{}, fault.New("versions", fault.NotExist, "%q was no regular file", at)
+		return Version{}, fault.New("versions", fault.NotExist, "%q was no regular file", filePath)
 	}
 	return v, err
 }
 
-func (h *FileHistory) find(ctx context.Context, at, id string) (p pathHistory, v Version, err error) {
-	const next = "dfsctl versions FILE shows the IDs"
+func (h *FileHistory) find(ctx context.Context, filePath, id string) (p pathHistory, v Version, err error) {
+	const advice = "dfsctl versions FILE shows the IDs"
 	id = strings.ToLower(strings.TrimSpace(id))
 	if !strings.HasPrefix(id, "@") {
 		var it trash.PathEntry
 		h.trashView, it, err = trash.Find(ctx, h.View, h.Who, id)
 		if err != nil {
-			return p, v, fault.Advise(err, next)
+			return p, v, fault.Advise(err, advice)
 		}
 		if it.Ino != 0 {
-			if p, err = h.historyOf(at); err != nil {
+			if p, err = h.historyOf(filePath); err != nil {
 				return p, v, err
 			}
 			if err := h.addEntry(&p, it, math.MinInt64); err != nil {
@@ -141,12 +141,13 @@ func (h *FileHistory) find(ctx context.Context, at, id string) (p pathHistory, v
 		}
 	}
 
-	if p, err = h.historyOf(at); err != nil {
+	if p, err = h.historyOf(filePath); err != nil {
 		return p, v, err
 	}
 	inSnapshot := func(v Version) bool { return v.Ino != 0 && v.ID() == id }
-	if h.trashView == nil && p.now.Ino == 0 && !slices.ContainsFunc(p.snapshots, inSnapshot) {
-		if p, err = h.loadTrash(ctx, at, math.MaxInt64); err != nil { // the way may lead through removed directories
+	if h.trashView == nil && p.current.Ino == 0 && !slices.ContainsFunc(p.snapshots, inSnapshot) {
+		// The way may lead through removed directories.
+		if p, err = h.loadTrash(ctx, filePath, math.MaxInt64); err != nil {
 			return p, v, err
 		}
 	}
@@ -161,19 +162,19 @@ func (h *FileHistory) find(ctx context.Context, at, id string) (p pathHistory, v
 		}
 		readable, err := h.mayRead(ctx, p, v)
 		if err == nil && !readable {
-			err = deniedError(at)
+			err = deniedError(filePath)
 		}
 		return p, v, err
 	}
-	return p, v, fault.Advise(fault.New("versions", fault.NotExist, "%q has no version %q", at, id), next)
+	return p, v, fault.Advise(fault.New("versions", fault.NotExist, "%q has no version %q", filePath, id), advice)
 }
 
 // saveID identifies the last write to a file, also in the file's copies in snapshots and in the trash. It tells only
 // which contents a snapshot has: one log entry may have several saves, and a snapshot sees the last of them.
 type saveID struct {
-	born    meta.Time
-	written uint64
-	size    int64
+	birthTime meta.Time
+	dataGen   uint64
+	size      int64
 }
 
 func saveIDOf(v Version) saveID { return saveID{v.Btime, v.DataGen, v.Size} }

@@ -23,7 +23,7 @@ func (pl *restorePlanner) planFromNewest(ctx context.Context) error {
 	}
 	v := p.newestInSnapshot()
 	switch {
-	case p.now.Ino != 0:
+	case p.current.Ino != 0:
 		return fault.Advise(fault.New("restore", fault.Exist, "%q", p.path), "the same command again")
 	case v.Ino == 0:
 		return fault.Advise(fault.New("restore", fault.NotExist, "no snapshot has %q", p.path), "dfsctl snapshot list")
@@ -53,16 +53,16 @@ func (pl *restorePlanner) versionToRestore(ctx context.Context, p pathHistory) (
 // directoriesAt returns the versions of the directory that p had at the time of the plan. The one with the latest
 // rights is first.
 func (pl *restorePlanner) directoriesAt(p pathHistory) (list []Version) {
-	removed := meta.Time(math.MinInt64)
+	lastRemovedAt := meta.Time(math.MinInt64)
 	for _, v := range p.trashed {
 		if v.Replaced <= pl.At {
-			removed = v.Replaced
+			lastRemovedAt = v.Replaced
 		} else if v.Type == meta.Dir && v.Btime <= pl.At {
 			list = append(list, v)
 		}
 	}
 	for _, v := range slices.Backward(p.snapshots) {
-		if v.Type == meta.Dir && (pl.Newest || (v.Btime <= pl.At && v.Snapshot.Time > removed)) {
+		if v.Type == meta.Dir && (pl.Newest || (v.Btime <= pl.At && v.Snapshot.Time > lastRemovedAt)) {
 			list = append(list, v)
 		}
 		if v.Snapshot.Time <= pl.At {
@@ -84,22 +84,22 @@ func (pl *restorePlanner) planMissingFolder(
 		return pl.skip(dir.path, pl.planUnit(ctx, unit, dir))
 	}
 
-	var refused error
+	var refusalErr error
 	for _, v := range versions {
-		if refused = pl.addStep(ctx, dir, v); refused == nil {
+		if refusalErr = pl.addStep(ctx, dir, v); refusalErr == nil {
 			break
 		}
 	}
 
-	before := pl.plan.size()
-	done := map[string]bool{}
+	sizeBefore := pl.plan.size()
+	plannedNames := map[string]bool{}
 	for _, name := range names {
-		if done[name] {
+		if plannedNames[name] {
 			continue
 		}
 		files, err := pl.databaseAt(ctx, dir, name, names)
 		for _, p := range files {
-			done[path.Base(p.path)] = true
+			plannedNames[path.Base(p.path)] = true
 		}
 
 		if len(files) > 0 {
@@ -112,10 +112,10 @@ func (pl *restorePlanner) planMissingFolder(
 		}
 	}
 
-	if pl.plan.size() > before { // the files tell of the refusal
-		refused = nil
+	if pl.plan.size() > sizeBefore { // the files tell of the refusal
+		refusalErr = nil
 	}
-	return cmp.Or(pl.skip(dir.path, refused), pl.noteOmitted(dir))
+	return cmp.Or(pl.skip(dir.path, refusalErr), pl.noteOmitted(dir))
 }
 
 // planDirectory plans a missing directory, which may stay empty.
@@ -123,11 +123,11 @@ func (pl *restorePlanner) planDirectory(p pathHistory, s *RestoreStep) error {
 	if err := pl.requireRights(s.From.Inode, acl.MayRead|acl.MaySearch, p.path); err != nil {
 		return err
 	}
-	way, err := pl.ancestorsOf(s.From.Ino, s.From.Snapshot)
+	ancestors, err := pl.ancestorsOf(s.From.Ino, s.From.Snapshot)
 	if err != nil {
 		return err
 	}
-	s.dir, err = pl.targetDirAt(s.Path, way)
+	s.dir, err = pl.targetDirAt(s.Path, ancestors)
 	if err != nil {
 		return err
 	}
@@ -159,13 +159,13 @@ func (h *FileHistory) omittedFrom(dir Version) (names []string, _ error) {
 	if ok, err := h.hasRights(dir.Inode, acl.MayRead); !ok {
 		return nil, err
 	}
-	own, _, err := h.View.PathIn(dir.Snapshot.Snapshot, meta.LiveIno(dir.Ino))
+	dirPath, _, err := h.View.PathIn(dir.Snapshot.Snapshot, meta.LiveIno(dir.Ino))
 	if err != nil {
 		return nil, err
 	}
 	omitted, err := h.View.ExcludedPaths(dir.Snapshot.Snapshot)
 	for _, at := range omitted {
-		if path.Dir(at) == path.Clean(own) {
+		if path.Dir(at) == path.Clean(dirPath) {
 			names = append(names, path.Base(at))
 		}
 	}
@@ -174,7 +174,7 @@ func (h *FileHistory) omittedFrom(dir Version) (names []string, _ error) {
 
 // countDroppedNames returns how many of the names that a directory may have had at a time have left the trash.
 func (pl *restorePlanner) countDroppedNames(dir meta.Ino, at meta.Time) (names int) {
-	for _, dropped := range pl.losses[dir] {
+	for _, dropped := range pl.purgedByDir[dir] {
 		if dropped.Born <= at && at < dropped.Time {
 			names += int(dropped.Names)
 		}
@@ -186,23 +186,23 @@ func (pl *restorePlanner) countDroppedNames(dir meta.Ino, at meta.Time) (names i
 // have existed at a time.
 func (p pathHistory) onlyInSnapshots(at meta.Time) bool {
 	v := p.newestInSnapshot()
-	return v.Ino != 0 && v.FirstBirth() <= at && meta.LiveIno(v.Ino) != p.now.Ino && !p.now.EverReplaced() &&
+	return v.Ino != 0 && v.FirstBirth() <= at && meta.LiveIno(v.Ino) != p.current.Ino && !p.current.EverReplaced() &&
 		!slices.ContainsFunc(p.trashed, func(kept Version) bool { return !kept.Entry.Origin.Replaced() })
 }
 
 // noteDropped names a directory if the trash has dropped more of its names than snapshots have made up for. The trash
-// knows only their number. before is the value of pl.madeUp before the directory was planned.
-func (pl *restorePlanner) noteDropped(dir pathHistory, before int) error {
+// knows only their number. countBefore is the value of pl.snapshotOnlyNames before the directory was planned.
+func (pl *restorePlanner) noteDropped(dir pathHistory, countBefore int) error {
 	dropped := 0
-	for _, v := range append([]Version{dir.now}, dir.trashed...) {
+	for _, v := range append([]Version{dir.current}, dir.trashed...) {
 		dropped += pl.countDroppedNames(v.Ino, pl.At)
 	}
-	lacking := dropped - (pl.madeUp - before)
+	missingCount := dropped - (pl.snapshotOnlyNames - countBefore)
 	if dir.lastDirectory() != 0 { // otherwise its losses have passed to its parent
-		pl.madeUp = before
+		pl.snapshotOnlyNames = countBefore
 	}
-	if lacking <= 0 || pl.Newest {
+	if missingCount <= 0 || pl.Newest {
 		return nil
 	}
-	return pl.skip(dir.path, fmt.Errorf("%w (%d)", Dropped, lacking))
+	return pl.skip(dir.path, fmt.Errorf("%w (%d)", Dropped, missingCount))
 }

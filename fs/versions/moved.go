@@ -18,8 +18,8 @@ import (
 
 // lastDirectory returns the directory at p, or else the last one that was removed there, or 0.
 func (p pathHistory) lastDirectory() meta.Ino {
-	if p.now.Type == meta.Dir {
-		return p.now.Ino
+	if p.current.Type == meta.Dir {
+		return p.current.Ino
 	}
 	for _, v := range slices.Backward(p.trashed) {
 		if v.Type == meta.Dir {
@@ -72,13 +72,13 @@ func (h *FileHistory) followMovedDir(p *pathHistory) error {
 
 // dirInSnapshot returns a directory as s has it. It is absent unless the user may reach it by its path in s.
 func (h *FileHistory) dirInSnapshot(s *SnapshotAtPath, dir meta.Ino) (v Version, _ error) {
-	below, found, err := h.View.PathIn(s.Snapshot, dir)
-	if err != nil || !found || !isWithin(h.Within, path.Join(s.Top, below)) {
+	relativePath, found, err := h.View.PathIn(s.Snapshot, dir)
+	if err != nil || !found || !isWithin(h.Within, path.Join(s.Top, relativePath)) {
 		return v, err
 	}
 	v.Snapshot = s
 	v.Inode, err = h.View.Stat(s.Root())
-	for name := range strings.FieldsFuncSeq(below, isSlash) {
+	for name := range strings.FieldsFuncSeq(relativePath, isSlash) {
 		if err == nil {
 			v, err = h.lookup(v, name)
 		}
@@ -87,14 +87,15 @@ func (h *FileHistory) dirInSnapshot(s *SnapshotAtPath, dir meta.Ino) (v Version,
 }
 
 // lookupInSnapshot is lookup in one of dir.snapshots, and then in the followed directory that this one hides.
-func (h *FileHistory) lookupInSnapshot(dir pathHistory, then Version, name string) (Version, error) {
-	v, err := h.lookup(then, name)
+func (h *FileHistory) lookupInSnapshot(dir pathHistory, snapshotDir Version, name string) (Version, error) {
+	v, err := h.lookup(snapshotDir, name)
 	if err != nil || v.Ino != 0 {
 		return v, err
 	}
-	for _, second := range dir.alternates {
-		if second.Snapshot.Number == then.Snapshot.Number && meta.LiveIno(second.Ino) == dir.lastDirectory() {
-			return h.lookup(second, name)
+	for _, alternate := range dir.alternates {
+		if alternate.Snapshot.Number == snapshotDir.Snapshot.Number &&
+			meta.LiveIno(alternate.Ino) == dir.lastDirectory() {
+			return h.lookup(alternate, name)
 		}
 	}
 	return v, nil
@@ -166,8 +167,8 @@ func (h *FileHistory) locateMoved(ctx context.Context, n meta.Inode) (*MovedErro
 	if err != nil || !isWithin(h.Within, at) {
 		return m, err
 	}
-	way, err := h.ancestorsOf(n.FirstDir(), nil)
-	for _, dir := range way {
+	ancestors, err := h.ancestorsOf(n.FirstDir(), nil)
+	for _, dir := range ancestors {
 		if ok, err := h.hasRights(dir, acl.MayRead|acl.MaySearch); !ok {
 			return m, err
 		}
@@ -176,9 +177,9 @@ func (h *FileHistory) locateMoved(ctx context.Context, n meta.Inode) (*MovedErro
 	return m, err
 }
 
-// noteMove names a directory that may have left p after the time of the restore. away says that p has no other one,
-// and that the moved one needs no restore here.
-func (pl *restorePlanner) noteMove(ctx context.Context, p pathHistory) (away bool, _ error) {
+// noteMove names a directory that may have left p after the time of the restore. movedAway says that p has no other
+// one, and that the moved one needs no restore here.
+func (pl *restorePlanner) noteMove(ctx context.Context, p pathHistory) (movedAway bool, _ error) {
 	if pl.Newest && pl.To != "" {
 		return false, nil
 	}
@@ -187,19 +188,19 @@ func (pl *restorePlanner) noteMove(ctx context.Context, p pathHistory) (away boo
 		return false, err
 	}
 
-	vacant := p.lastDirectory() == 0
-	late := n.Ctime > pl.At
-	away = vacant && (n.Nlink > 0 || !late)
-	withParent := pl.moved[n.Parent]
-	pl.moved[n.Ino] = true
-	asked := vacant && isWithin(p.path, pl.Path)
-	if withParent || (!late && !asked) {
-		return away, nil
+	pathVacant := p.lastDirectory() == 0
+	changedAfterRestorePoint := n.Ctime > pl.At
+	movedAway = pathVacant && (n.Nlink > 0 || !changedAfterRestorePoint)
+	parentAlsoMoved := pl.movedDirs[n.Parent]
+	pl.movedDirs[n.Ino] = true
+	isRequestedPath := pathVacant && isWithin(p.path, pl.Path)
+	if parentAlsoMoved || (!changedAfterRestorePoint && !isRequestedPath) {
+		return movedAway, nil
 	}
 
 	m, err := pl.locateMoved(ctx, n)
 	if err != nil {
-		return away, err
+		return movedAway, err
 	}
-	return away, pl.skip(p.path, m)
+	return movedAway, pl.skip(p.path, m)
 }

@@ -44,7 +44,7 @@ type RestorePlan struct {
 
 	Unchanged, Newer int // files that stay
 
-	units [][]*RestoreStep // each is restored wholly or not at all
+	atomicGroups [][]*RestoreStep // each is restored wholly or not at all
 }
 
 func (p *RestorePlan) size() int { return len(p.Steps) + len(p.Skips) }
@@ -53,7 +53,7 @@ func (p *RestorePlan) size() int { return len(p.Steps) + len(p.Skips) }
 func (p *RestorePlan) Shortfalls() []SkippedPath {
 	list := slices.Clone(p.Skips)
 	for _, s := range p.Steps {
-		if s.doubtful {
+		if s.mayDiffer {
 			list = append(list, skipFor(s.Path, otherTimeError(s.From.describeTime())))
 		}
 	}
@@ -71,9 +71,9 @@ type RestoreStep struct {
 	dir        *targetDir // for a directory, itself
 	attributes inodeAttributes
 	movedHere  bool     // Over is no later save, but another file of that time
-	doubtful   bool     // see mayDiffer
-	hidden     string   // its name until its unit is whole
-	created    meta.Ino // 0 until it is done
+	mayDiffer  bool     // see mayDiffer
+	tempName   string   // its name until its unit is whole
+	createdIno meta.Ino // 0 until it is done
 }
 
 // entry returns the name under which a step that replaces nothing creates its inode.
@@ -82,7 +82,7 @@ func (s *RestoreStep) entry() meta.NameInDir {
 	if s.From.Type == meta.Dir {
 		in = in.parent
 	}
-	return meta.NameInDir{Dir: in.ino, Name: cmp.Or(s.hidden, path.Base(s.Path))}
+	return meta.NameInDir{Dir: in.ino, Name: cmp.Or(s.tempName, path.Base(s.Path))}
 }
 
 // targetDir is one that gets restored files.
@@ -109,18 +109,18 @@ func (p *RestorePlan) Digest() string {
 type restorePlanner struct {
 	*FileHistory
 	RestoreRequest
-	plan     RestorePlan
-	dirs     map[string]*targetDir
-	excluded []meta.Ino
-	moved    map[meta.Ino]bool // directories that were found at other paths
-	losses   map[meta.Ino][]meta.PurgedTrashEntryCount
-	madeUp   int // names that only snapshots have; see noteDropped
+	plan              RestorePlan
+	dirs              map[string]*targetDir
+	excludedDirs      []meta.Ino
+	movedDirs         map[meta.Ino]bool // directories that were found at other paths
+	purgedByDir       map[meta.Ino][]meta.PurgedTrashEntryCount
+	snapshotOnlyNames int // names that only snapshots have; see noteDropped
 }
 
 // PlanRestore plans a restore. Errors: fault.NotExist, IsDir, Exist (To), Permission, Refused (a database), TooBig.
 func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*RestorePlan, error) {
 	pl := &restorePlanner{FileHistory: h, RestoreRequest: req, dirs: map[string]*targetDir{},
-		moved: map[meta.Ino]bool{}}
+		movedDirs: map[meta.Ino]bool{}}
 	if req.Newest {
 		return &pl.plan, pl.planFromNewest(ctx)
 	}
@@ -219,18 +219,18 @@ func (pl *restorePlanner) resolveTarget(p pathHistory) (pathHistory, error) {
 		return p, nil
 	}
 	to, err := pl.historyOf(pl.To)
-	if err == nil && to.now.Type == meta.Dir && !pl.plan.Folder {
+	if err == nil && to.current.Type == meta.Dir && !pl.plan.Folder {
 		pl.To = path.Join(pl.To, path.Base(p.path))
 		to, err = pl.historyOf(pl.To)
 	}
 	if err != nil {
 		return to, err
 	}
-	if to.now.Ino != 0 {
+	if to.current.Ino != 0 {
 		return to, fault.Advise(fault.New("restore", fault.Exist, "%q", pl.To), "give --to a new path")
 	}
 	dir, err := pl.historyOf(path.Dir(pl.To))
-	if err == nil && dir.now.Type != meta.Dir {
+	if err == nil && dir.current.Type != meta.Dir {
 		err = fault.Advise(fault.New("restore", fault.NotExist, "there is no directory %q", dir.path),
 			"create it first")
 	}
@@ -242,7 +242,7 @@ func (pl *restorePlanner) staysUnchanged(ctx context.Context, p pathHistory, v V
 	if pl.To != "" {
 		return false, nil
 	}
-	same, err := pl.sameContents(p.now, v)
+	same, err := pl.sameContents(p.current, v)
 	if same && v.Entry != nil { // the answer would confirm a guess of the contents
 		same, err = pl.mayRead(ctx, p, v)
 	}
@@ -250,8 +250,8 @@ func (pl *restorePlanner) staysUnchanged(ctx context.Context, p pathHistory, v V
 		return false, err
 	}
 
-	doubtful, err := pl.mayDiffer(p, v)
-	if doubtful {
+	mayDiffer, err := pl.mayDiffer(p, v)
+	if mayDiffer {
 		return true, pl.skip(p.path, otherTimeError(v.describeTime()))
 	}
 	pl.plan.Unchanged++
@@ -261,7 +261,7 @@ func (pl *restorePlanner) staysUnchanged(ctx context.Context, p pathHistory, v V
 // planTopFolder plans a folder that the user has named.
 func (pl *restorePlanner) planTopFolder(ctx context.Context, p pathHistory) (err error) {
 	pl.plan.Folder = true
-	pl.excluded, err = pl.excludedAt(pl.At)
+	pl.excludedDirs, err = pl.excludedAt(pl.At)
 	if err != nil {
 		return err
 	}
@@ -273,15 +273,15 @@ func (pl *restorePlanner) planTopFolder(ctx context.Context, p pathHistory) (err
 		return pl.skip(p.path, err)
 	}
 
-	pl.losses = map[meta.Ino][]meta.PurgedTrashEntryCount{}
+	pl.purgedByDir = map[meta.Ino][]meta.PurgedTrashEntryCount{}
 	err = pl.View.EachDroppedNames(func(dir meta.Ino, l meta.PurgedTrashEntryCount) {
-		pl.losses[dir] = append(pl.losses[dir], l)
+		pl.purgedByDir[dir] = append(pl.purgedByDir[dir], l)
 	})
 	if err != nil {
 		return err
 	}
 
-	if err := pl.planFolder(ctx, p); err != nil || p.now.Ino != 0 || pl.plan.size() > 0 {
+	if err := pl.planFolder(ctx, p); err != nil || p.current.Ino != 0 || pl.plan.size() > 0 {
 		return err
 	}
 	return pl.explainAbsence(ctx, p)
@@ -301,8 +301,8 @@ func (pl *restorePlanner) planFolder(ctx context.Context, dir pathHistory) error
 		return err
 	}
 
-	madeUp := pl.madeUp
-	if dir.now.Ino == 0 {
+	countBefore := pl.snapshotOnlyNames
+	if dir.current.Ino == 0 {
 		err = pl.planMissingFolder(ctx, dir, names, unit)
 	} else {
 		err = pl.planPresentFolder(ctx, dir, names, unit)
@@ -310,22 +310,22 @@ func (pl *restorePlanner) planFolder(ctx context.Context, dir pathHistory) error
 	if err != nil || unit != "" {
 		return err
 	}
-	return pl.noteDropped(dir, madeUp)
+	return pl.noteDropped(dir, countBefore)
 }
 
 // planPresentFolder names a database or a repository only if that has changed.
 func (pl *restorePlanner) planPresentFolder(
 	ctx context.Context, dir pathHistory, names []string, unit SkipCause,
 ) error {
-	before := pl.plan
+	savedPlan := pl.plan
 	for _, name := range names {
 		if err := pl.skip(path.Join(dir.path, name), pl.planName(ctx, dir, name)); err != nil {
 			return err
 		}
 
 		// Any change inside a unit undoes its steps, and the unit is named as a whole.
-		if unit != "" && pl.plan.size() > before.size() {
-			pl.plan = before
+		if unit != "" && pl.plan.size() > savedPlan.size() {
+			pl.plan = savedPlan
 			return pl.skip(dir.path, unit)
 		}
 	}
@@ -334,7 +334,7 @@ func (pl *restorePlanner) planPresentFolder(
 
 // namesIn returns the sorted names that a directory has or had.
 func (pl *restorePlanner) namesIn(dir pathHistory) ([]string, error) {
-	names := slices.Collect(maps.Keys(pl.entries[dir.path]))
+	names := slices.Collect(maps.Keys(pl.tenuresByPath[dir.path]))
 	for _, v := range append(dir.all(), dir.alternates...) {
 		if v.Type != meta.Dir || v.Entry != nil {
 			continue
@@ -394,13 +394,13 @@ func (pl *restorePlanner) planName(ctx context.Context, dir pathHistory, name st
 	if err != nil {
 		return err
 	}
-	isExcluded := func(v Version) bool { return slices.Contains(pl.excluded, meta.LiveIno(v.Ino)) }
+	isExcluded := func(v Version) bool { return slices.Contains(pl.excludedDirs, meta.LiveIno(v.Ino)) }
 	if !pl.Newest && slices.ContainsFunc(p.all(), isExcluded) {
 		pl.plan.LeftOut = append(pl.plan.LeftOut, p.path)
 		return nil
 	}
 	if p.onlyInSnapshots(pl.At) {
-		pl.madeUp++
+		pl.snapshotOnlyNames++
 	}
 
 	if p.hadType(meta.Dir) {
@@ -413,7 +413,7 @@ func (pl *restorePlanner) planName(ctx context.Context, dir pathHistory, name st
 
 // planFile plans a file of a folder.
 func (pl *restorePlanner) planFile(ctx context.Context, dir, p pathHistory) error {
-	if pl.OnlyMissing && p.now.Ino != 0 {
+	if pl.OnlyMissing && p.current.Ino != 0 {
 		return pl.checkNotTaken(ctx, p)
 	}
 
@@ -421,14 +421,14 @@ func (pl *restorePlanner) planFile(ctx context.Context, dir, p pathHistory) erro
 	switch {
 	case v.Type == meta.Dir:
 		return nil
-	case errors.Is(err, NoVersion) && p.now.Ino == 0 && v.Entry.Origin.Temporary():
+	case errors.Is(err, NoVersion) && p.current.Ino == 0 && v.Entry.Origin.Temporary():
 		return nil
 	case errors.Is(err, NoVersion) && errors.Is(pl.checkNoDatabase(ctx, dir, p, v), Database):
 		return Database
 	case err != nil:
 		return err
 	case v.Ino == 0:
-		if p.now.Ino != 0 && p.now.Type != meta.Dir {
+		if p.current.Ino != 0 && p.current.Type != meta.Dir {
 			pl.plan.Newer++
 		}
 		return nil
@@ -437,7 +437,7 @@ func (pl *restorePlanner) planFile(ctx context.Context, dir, p pathHistory) erro
 	if stays, err := pl.staysUnchanged(ctx, p, v); stays || err != nil {
 		return err
 	}
-	if p.now.Ino == 0 && v.Entry != nil && v.Entry.Origin.Temporary() {
+	if p.current.Ino == 0 && v.Entry != nil && v.Entry.Origin.Temporary() {
 		if v.Entry.Origin.Kind == meta.SideFile || v.Size == 0 {
 			return nil
 		}
@@ -460,7 +460,7 @@ func (pl *restorePlanner) checkNotTaken(ctx context.Context, p pathHistory) erro
 		if !removed || v.Entry.Time <= pl.At {
 			continue
 		}
-		if v.Type == meta.Dir && p.now.Type == meta.Dir { // the new one gets its files
+		if v.Type == meta.Dir && p.current.Type == meta.Dir { // the new one gets its files
 			return nil
 		}
 		if stays, err := pl.staysUnchanged(ctx, p, v); stays || err != nil {
@@ -473,7 +473,7 @@ func (pl *restorePlanner) checkNotTaken(ctx context.Context, p pathHistory) erro
 
 // addStep plans to restore a version of p, or returns the cause against it.
 func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version) error {
-	step := &RestoreStep{Path: p.path, From: v, Over: p.now.Inode}
+	step := &RestoreStep{Path: p.path, From: v, Over: p.current.Inode}
 	isCopy := pl.To != ""
 	if isCopy {
 		step.Path = pl.copyPathFor(p.path)
@@ -495,11 +495,11 @@ func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version)
 		return HardLinks
 	}
 
-	way, err := pl.ancestorsOf(v.dir, v.Snapshot)
+	ancestors, err := pl.ancestorsOf(v.dir, v.Snapshot)
 	if err != nil {
 		return err
 	}
-	step.dir, err = pl.targetDirAt(path.Dir(step.Path), way)
+	step.dir, err = pl.targetDirAt(path.Dir(step.Path), ancestors)
 	if err != nil {
 		return err
 	}
@@ -510,7 +510,7 @@ func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version)
 
 	if step.Over.Ino != 0 {
 		step.movedHere = pl.ID == "" && p.movedHereAfter(pl.At)
-		step.attributes, err = pl.replacementAttrs(p.now, v, step.dir.existing)
+		step.attributes, err = pl.replacementAttrs(p.current, v, step.dir.existing)
 	} else {
 		step.attributes, err = pl.newInodeAttrs(v.Inode, step.dir.existing, isCopy)
 	}
@@ -524,7 +524,7 @@ func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version)
 	if err := pl.narrowRights(ctx, p, step); err != nil {
 		return err
 	}
-	step.doubtful, err = pl.mayDiffer(p, v)
+	step.mayDiffer, err = pl.mayDiffer(p, v)
 	if err != nil {
 		return err
 	}
@@ -542,21 +542,21 @@ func (pl *restorePlanner) copyPathFor(at string) string {
 
 // targetDirAt returns the directory at a path if the user may create names in it. If it is missing, it is modelled on
 // the first of the given ones, and its parent on the second.
-func (pl *restorePlanner) targetDirAt(at string, models []meta.Inode) (*targetDir, error) {
-	if d := pl.dirs[at]; d != nil {
+func (pl *restorePlanner) targetDirAt(dirPath string, models []meta.Inode) (*targetDir, error) {
+	if d := pl.dirs[dirPath]; d != nil {
 		return d, nil
 	}
 
-	p, err := pl.historyOf(at)
-	d := &targetDir{existing: p.now.Inode, ino: p.now.Ino, name: path.Base(at)}
+	p, err := pl.historyOf(dirPath)
+	d := &targetDir{existing: p.current.Inode, ino: p.current.Ino, name: path.Base(dirPath)}
 	switch {
 	case err != nil:
-	case p.now.Type == meta.Dir:
-		err = pl.requireRights(d.existing, acl.MayWrite|acl.MaySearch, at)
-	case p.now.Ino != 0 || len(models) == 0:
+	case p.current.Type == meta.Dir:
+		err = pl.requireRights(d.existing, acl.MayWrite|acl.MaySearch, dirPath)
+	case p.current.Ino != 0 || len(models) == 0:
 		err = OtherType
 	default:
-		d.parent, err = pl.targetDirAt(path.Dir(at), models[1:])
+		d.parent, err = pl.targetDirAt(path.Dir(dirPath), models[1:])
 		if err == nil {
 			d.existing = d.parent.existing
 			d.attributes, err = pl.newInodeAttrs(models[0], d.existing, pl.To != "")
@@ -566,6 +566,6 @@ func (pl *restorePlanner) targetDirAt(at string, models []meta.Inode) (*targetDi
 	if err != nil {
 		return nil, err
 	}
-	pl.dirs[at] = d
+	pl.dirs[dirPath] = d
 	return d, nil
 }

@@ -18,17 +18,17 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 		dirs = append(dirs, s.dir.existing.AccessInside(d.attributes.FilePerms, meta.Dir))
 	}
 
-	guards, err := h.protectingFiles(ctx, p, s.From)
+	protectors, err := h.protectingFiles(ctx, p, s.From)
 	if err != nil {
 		return err
 	}
-	var before []acl.FileAndAncestorPerms
-	for _, guard := range guards {
-		was, err := h.effectivePerms(guard)
+	var oldPerms []acl.FileAndAncestorPerms
+	for _, guard := range protectors {
+		perms, err := h.effectivePerms(guard)
 		if err != nil {
 			return err
 		}
-		before = append(before, was)
+		oldPerms = append(oldPerms, perms)
 	}
 
 	withdrawals := acl.Withdrawals[:1]
@@ -38,9 +38,9 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 	for _, bits := range withdrawals {
 		file := s.attributes.FilePerms
 		file.Mode &^= bits
-		now := acl.FileAndAncestorPerms{File: s.dir.existing.AccessInside(file, s.From.Type), Way: dirs}
-		if !slices.ContainsFunc(before, func(was acl.FileAndAncestorPerms) bool {
-			return now.WiderThan(was, h.Who.UID)
+		newPerms := acl.FileAndAncestorPerms{File: s.dir.existing.AccessInside(file, s.From.Type), Way: dirs}
+		if !slices.ContainsFunc(oldPerms, func(was acl.FileAndAncestorPerms) bool {
+			return newPerms.WiderThan(was, h.Who.UID)
 		}) {
 			s.Narrowed = bits != 0
 			s.attributes.Mode = file.Mode
@@ -53,25 +53,25 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 // protectingFiles returns the files whose rights protect a version: itself, the last file at its path, and the file
 // that it has become. Somebody may have made that one private since.
 func (h *FileHistory) protectingFiles(ctx context.Context, p pathHistory, v Version) ([]Version, error) {
-	guards := []Version{v, p.now}
-	if p.now.Ino == 0 && len(p.trashed) > 0 {
-		guards = append(guards, p.trashed[len(p.trashed)-1])
+	protectors := []Version{v, p.current}
+	if p.current.Ino == 0 && len(p.trashed) > 0 {
+		protectors = append(protectors, p.trashed[len(p.trashed)-1])
 	}
 	if v.Entry != nil {
 		file, err := h.trashView.FileOf(ctx, *v.Entry)
 		if err != nil {
 			return nil, err
 		}
-		if file.Ino != p.now.Ino && (file.Nlink > 0 || p.now.Ino == 0) {
-			guards = append(guards, Version{Inode: file, dir: file.FirstDir()})
+		if file.Ino != p.current.Ino && (file.Nlink > 0 || p.current.Ino == 0) {
+			protectors = append(protectors, Version{Inode: file, dir: file.FirstDir()})
 		}
 	}
-	return slices.DeleteFunc(guards, func(g Version) bool { return g.Type != v.Type }), nil
+	return slices.DeleteFunc(protectors, func(g Version) bool { return g.Type != v.Type }), nil
 }
 
-func (h *FileHistory) ancestorPerms(dir meta.Ino, in *SnapshotAtPath) (list []acl.FilePerms, _ error) {
-	way, err := h.ancestorsOf(dir, in)
-	for _, n := range way {
+func (h *FileHistory) ancestorPerms(dir meta.Ino, snapshot *SnapshotAtPath) (list []acl.FilePerms, _ error) {
+	ancestors, err := h.ancestorsOf(dir, snapshot)
+	for _, n := range ancestors {
 		f, err := h.View.Access(n)
 		if err != nil {
 			return nil, err

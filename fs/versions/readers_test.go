@@ -32,10 +32,10 @@ func (s *school) chown(at string, uid uint32) {
 func (s *school) pupilReads(at string) bool {
 	h := s.as(pupil)
 	p, err := h.historyOf(at)
-	if err != nil || p.now.Ino == 0 {
+	if err != nil || p.current.Ino == 0 {
 		return false
 	}
-	reads, err := h.hasRights(p.now.Inode, acl.MayRead)
+	reads, err := h.hasRights(p.current.Inode, acl.MayRead)
 	s.must(err)
 	return reads
 }

@@ -60,22 +60,22 @@ func (r *Restorer) Review(ctx context.Context, p *RestorePlan) error {
 	}
 	defer v.Close()
 
-	var replaced int64
+	var replacedBytes int64
 	for _, s := range p.Steps {
-		replaced += int64(s.Over.Blocks) * blockstore.Size
+		replacedBytes += int64(s.Over.Blocks) * blockstore.Size
 	}
-	trashes := map[*targetDir]trashAvailability{}
+	trashByDir := map[*targetDir]trashAvailability{}
 	for _, s := range p.Steps {
 		if s.Over.Ino == 0 {
 			continue
 		}
-		if _, known := trashes[s.dir]; !known {
-			trashes[s.dir], err = r.trashStateOf(v, s.dir.existing, replaced)
+		if _, known := trashByDir[s.dir]; !known {
+			trashByDir[s.dir], err = r.trashStateOf(v, s.dir.existing, replacedBytes)
 			if err != nil {
 				return err
 			}
 		}
-		if !trashes[s.dir].canKeep(s.Over) || s.movedHere {
+		if !trashByDir[s.dir].canKeep(s.Over) || s.movedHere {
 			s.Aside = backupName(v, s)
 		}
 	}
@@ -84,19 +84,19 @@ func (r *Restorer) Review(ctx context.Context, p *RestorePlan) error {
 
 // trashAvailability describes the trash of a directory.
 type trashAvailability struct {
-	on      bool
+	enabled bool
 	hasRoom bool // the next writes will leave it the files that the plan replaces
 }
 
 // canKeep reports whether a replaced file may go to the trash. A refused save leaves an empty one, which needs no room.
 func (t trashAvailability) canKeep(file meta.Inode) bool {
-	return t.on && (t.hasRoom || file.Size == 0)
+	return t.enabled && (t.hasRoom || file.Size == 0)
 }
 
 func (r *Restorer) trashStateOf(v *meta.MaintenanceQueryView, dir meta.Inode, bytes int64) (trashAvailability, error) {
-	keep, _, err := v.TrashRule(dir)
+	retention, _, err := v.TrashRule(dir)
 	space := r.Space(dir.Layout)
-	return trashAvailability{on: keep > 0, hasRoom: space.Writable >= bytes+space.Total/50}, err
+	return trashAvailability{enabled: retention > 0, hasRoom: space.Writable >= bytes+space.Total/50}, err
 }
 
 // backupName returns the first free name like "letter.before-restore-2".
@@ -144,13 +144,13 @@ func (r *Restorer) findWriters(ctx context.Context, steps []*RestoreStep, failur
 			files = append(files, s.Over.Ino)
 		}
 	}
-	open, unsure, err := r.Writers(ctx, files)
+	openFiles, silentPeerByFile, err := r.Writers(ctx, files)
 	for i, s := range steps {
 		switch {
-		case open[s.Over.Ino]:
+		case openFiles[s.Over.Ino]:
 			failures[i] = Open
-		case unsure[s.Over.Ino] != "":
-			failures[i] = fmt.Errorf("%w: %s", MaybeOpen, unsure[s.Over.Ino])
+		case silentPeerByFile[s.Over.Ino] != "":
+			failures[i] = fmt.Errorf("%w: %s", MaybeOpen, silentPeerByFile[s.Over.Ino])
 		}
 	}
 	return err
@@ -161,13 +161,13 @@ func (r *Restorer) findWriters(ctx context.Context, steps []*RestoreStep, failur
 func (r *Restorer) Run(ctx context.Context, p *RestorePlan) error {
 	p.hideUnits()
 	defer r.finishUnits(ctx, p)
-	linked := map[meta.Ino]*RestoreStep{}
+	restoredByIno := map[meta.Ino]*RestoreStep{}
 	return p.forEachBatch(restoreBatchSize, func(steps []*RestoreStep, failures []error) error {
 		if err := r.findWriters(ctx, steps, failures); err != nil {
 			return err
 		}
 
-		var running sync.WaitGroup
+		var wg sync.WaitGroup
 		for i, s := range steps {
 			if failures[i] == nil {
 				failures[i] = r.ensureDir(ctx, s.dir)
@@ -175,13 +175,13 @@ func (r *Restorer) Run(ctx context.Context, p *RestorePlan) error {
 			switch {
 			case failures[i] != nil:
 			case s.Over.Ino == 0 && s.From.hasOtherNames():
-				failures[i] = r.restoreLinked(ctx, s, linked)
+				failures[i] = r.restoreLinked(ctx, s, restoredByIno)
 			default:
-				running.Go(func() { failures[i] = r.restore(ctx, s) })
+				wg.Go(func() { failures[i] = r.restore(ctx, s) })
 			}
 		}
 
-		running.Wait()
+		wg.Wait()
 		r.retrySingly(ctx, steps, failures)
 		return nil
 	})
@@ -271,7 +271,7 @@ func (r *Restorer) setAttributes(ctx context.Context, inode meta.Inode, attrs in
 func (r *Restorer) restoreLinked(ctx context.Context, s *RestoreStep, done map[meta.Ino]*RestoreStep) error {
 	first := done[s.From.Ino]
 	if first != nil && first.dir.existing.Ino == s.dir.existing.Ino && first.attributes.Mode == s.attributes.Mode {
-		return r.linkDraft(ctx, s, first.created)
+		return r.linkDraft(ctx, s, first.createdIno)
 	}
 	err := r.restore(ctx, s)
 	if err == nil {
@@ -284,7 +284,7 @@ func (r *Restorer) restoreLinked(ctx context.Context, s *RestoreStep, done map[m
 func (r *Restorer) restore(ctx context.Context, s *RestoreStep) error {
 	switch s.From.Type {
 	case meta.Dir:
-		s.created = s.dir.ino
+		s.createdIno = s.dir.ino
 		return nil
 	case meta.Symlink:
 		e := s.entry()
@@ -292,7 +292,7 @@ func (r *Restorer) restore(ctx context.Context, s *RestoreStep) error {
 		link, err := r.apply(ctx, meta.Create{Dir: e.Dir, Name: e.Name, Type: meta.Symlink, Target: s.From.Target,
 			Mode: s.From.Mode, UID: a.UID, GID: a.GID, Time: r.Now()}, e.Dir)
 		if err == nil {
-			s.created = link.Inode.Ino
+			s.createdIno = link.Inode.Ino
 		}
 		return err
 	}
@@ -330,7 +330,7 @@ func (r *Restorer) linkDraft(ctx context.Context, s *RestoreStep, draft meta.Ino
 		err = r.replace(ctx, s, draft)
 	}
 	if err == nil {
-		s.created = draft
+		s.createdIno = draft
 	}
 	return err
 }
@@ -374,9 +374,9 @@ func (r *Restorer) displace(ctx context.Context, s *RestoreStep, opAt func(meta.
 		return err
 	}
 
-	old := r.Now() - meta.Time(2*time.Minute)
-	if s.Aside == "" && s.Over.Btime > old { // the trash keeps young files briefly
-		if err := r.setBirth(ctx, s.Over.Ino, old); err != nil {
+	backdatedBirth := r.Now() - meta.Time(2*time.Minute)
+	if s.Aside == "" && s.Over.Btime > backdatedBirth { // the trash keeps young files briefly
+		if err := r.setBirth(ctx, s.Over.Ino, backdatedBirth); err != nil {
 			return err
 		}
 		defer r.setBirth(ctx, s.Over.Ino, s.Over.Btime)
@@ -404,8 +404,8 @@ func (r *Restorer) checkUnchanged(s *RestoreStep) error {
 	if err != nil {
 		return err
 	}
-	keep, _, err := v.TrashRule(dir)
-	if current.DataGen != s.Over.DataGen || current.Ctime != s.Over.Ctime || (keep == 0 && s.Aside == "") {
+	retention, _, err := v.TrashRule(dir)
+	if current.DataGen != s.Over.DataGen || current.Ctime != s.Over.Ctime || (retention == 0 && s.Aside == "") {
 		return Changed
 	}
 	return err

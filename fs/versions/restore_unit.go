@@ -18,14 +18,14 @@ var errPartOfUnit = errors.New("a part of it could not be restored")
 
 // hideUnits gives such names to the topmost steps of each unit.
 func (p *RestorePlan) hideUnits() {
-	for _, unit := range p.units {
+	for _, unit := range p.atomicGroups {
 		for _, s := range unit {
 			if path.Dir(s.Path) != path.Dir(unit[0].Path) {
 				continue
 			}
-			s.hidden = cluster.RestorePrefix + rand.Text()
+			s.tempName = cluster.RestorePrefix + rand.Text()
 			if s.From.Type == meta.Dir {
-				s.dir.name = s.hidden
+				s.dir.name = s.tempName
 			}
 		}
 	}
@@ -35,10 +35,10 @@ func (p *RestorePlan) hideUnits() {
 // is taken. After any other error the unit stays, because its rename may still take effect.
 func (r *Restorer) finishUnits(ctx context.Context, p *RestorePlan) {
 	ctx = context.WithoutCancel(ctx)
-	undone := func(s *RestoreStep) bool { return s.created == 0 }
-	for _, unit := range p.units {
+	notCreated := func(s *RestoreStep) bool { return s.createdIno == 0 }
+	for _, unit := range p.atomicGroups {
 		err := errPartOfUnit
-		if slices.ContainsFunc(unit, undone) {
+		if slices.ContainsFunc(unit, notCreated) {
 			r.discardUnit(ctx, unit)
 		} else if err = r.revealUnit(ctx, unit); err == nil {
 			continue
@@ -47,30 +47,30 @@ func (r *Restorer) finishUnits(ctx context.Context, p *RestorePlan) {
 		}
 		p.Skips = append(p.Skips, skipFor(unit[0].Path, err))
 		for _, s := range unit {
-			s.created = 0
+			s.createdIno = 0
 		}
 	}
-	p.Steps = slices.DeleteFunc(p.Steps, undone)
+	p.Steps = slices.DeleteFunc(p.Steps, notCreated)
 }
 
 // revealUnit names a database after its journals.
 func (r *Restorer) revealUnit(ctx context.Context, unit []*RestoreStep) error {
 	ctx, cancel := context.WithTimeout(ctx, namingTimeout)
 	defer cancel()
-	tops := slices.DeleteFunc(slices.Clone(unit), func(s *RestoreStep) bool { return s.hidden == "" })
-	for _, s := range tops { // a database that was created since the plan would replay the old journal
+	topSteps := slices.DeleteFunc(slices.Clone(unit), func(s *RestoreStep) bool { return s.tempName == "" })
+	for _, s := range topSteps { // a database that was created since the plan would replay the old journal
 		if err := r.checkNameFree(ctx, s); err != nil {
 			return err
 		}
 	}
-	for _, s := range slices.Backward(tops) {
+	for _, s := range slices.Backward(topSteps) {
 		e := s.entry()
 		_, err := r.apply(ctx, meta.Rename{OldDir: e.Dir, OldName: e.Name, NewDir: e.Dir, NewName: path.Base(s.Path),
-			Ino: s.created, Flags: meta.RenameNoReplace, Time: r.Now()}, e.Dir)
+			Ino: s.createdIno, Flags: meta.RenameNoReplace, Time: r.Now()}, e.Dir)
 		if err != nil {
 			return err
 		}
-		s.hidden = ""
+		s.tempName = ""
 	}
 	return nil
 }
@@ -102,13 +102,13 @@ func (r *Restorer) discardUnit(ctx context.Context, unit []*RestoreStep) {
 	ctx, cancel := context.WithTimeout(ctx, namingTimeout)
 	defer cancel()
 	for _, s := range slices.Backward(unit) {
-		if s.created == 0 {
+		if s.createdIno == 0 {
 			continue
 		}
 		e := s.entry()
-		var op meta.Op = meta.Unlink{Dir: e.Dir, Name: e.Name, Ino: s.created, Time: r.Now()}
+		var op meta.Op = meta.Unlink{Dir: e.Dir, Name: e.Name, Ino: s.createdIno, Time: r.Now()}
 		if s.From.Type == meta.Dir {
-			op = meta.Rmdir{Dir: e.Dir, Name: e.Name, Ino: s.created, Time: r.Now()}
+			op = meta.Rmdir{Dir: e.Dir, Name: e.Name, Ino: s.createdIno, Time: r.Now()}
 		}
 		if _, err := r.apply(ctx, op, e.Dir); err != nil && ctx.Err() != nil {
 			return

@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-const setIDs = 0o6000
+const setIDBits = 0o6000
 
 // hasRights reports whether the user has all rights of want.
 func (h *FileHistory) hasRights(n meta.Inode, want uint32) (bool, error) {
@@ -45,10 +45,10 @@ func (h *FileHistory) mayRead(ctx context.Context, p pathHistory, v Version) (bo
 		return h.hasRights(v.Inode, acl.MayRead)
 	}
 	ok, err := h.trashView.MayRead(ctx, *v.Entry)
-	if !ok || p.now.Ino == 0 {
+	if !ok || p.current.Ino == 0 {
 		return ok, err
 	}
-	return h.hasRights(p.now.Inode, acl.MayRead) // the trash does not know the documents of all backups
+	return h.hasRights(p.current.Inode, acl.MayRead) // the trash does not know the documents of all backups
 }
 
 // chooseReadable is chooseVersion. For an entry of the trash that is closed to the user, it returns the same contents
@@ -61,12 +61,12 @@ func (h *FileHistory) chooseReadable(ctx context.Context, p pathHistory, at meta
 	if ok, err := h.mayRead(ctx, p, v); err != nil || ok {
 		return v, err
 	}
-	for _, twin := range p.snapshots {
-		if twin.Type != meta.File || saveIDOf(twin) != saveIDOf(v) {
+	for _, snapshotCopy := range p.snapshots {
+		if snapshotCopy.Type != meta.File || saveIDOf(snapshotCopy) != saveIDOf(v) {
 			continue
 		}
-		if ok, err := h.mayRead(ctx, p, twin); err != nil || ok {
-			return twin, err
+		if ok, err := h.mayRead(ctx, p, snapshotCopy); err != nil || ok {
+			return snapshotCopy, err
 		}
 	}
 	return v, nil
@@ -112,8 +112,8 @@ func (h *FileHistory) replacementAttrs(present, v Version, dir meta.Inode) (a in
 		}
 	}
 	a, err = h.attributesOf(present.Inode, true)
-	if h.Who.UID != 0 || v.UID != present.UID || v.GID != present.GID || v.Mode&setIDs != present.Mode&setIDs {
-		a.Mode &^= setIDs // as after a write
+	if h.Who.UID != 0 || v.UID != present.UID || v.GID != present.GID || v.Mode&setIDBits != present.Mode&setIDBits {
+		a.Mode &^= setIDBits // as after a write
 	}
 	return a, err
 }
@@ -126,7 +126,7 @@ func (h *FileHistory) newInodeAttrs(model, dir meta.Inode, isCopy bool) (inodeAt
 		a.layout = dir.Layout
 	}
 	if model.Type != meta.Dir {
-		a.Mode &^= setIDs
+		a.Mode &^= setIDBits
 	}
 
 	switch {
@@ -148,7 +148,7 @@ func (h *FileHistory) newInodeAttrs(model, dir meta.Inode, isCopy bool) (inodeAt
 }
 
 // ancestorsOf returns a directory and those above it, also across the top of a snapshot.
-func (h *FileHistory) ancestorsOf(dir meta.Ino, in *SnapshotAtPath) (way []meta.Inode, _ error) {
+func (h *FileHistory) ancestorsOf(dir meta.Ino, snapshot *SnapshotAtPath) (ancestors []meta.Inode, _ error) {
 	for dir != 0 {
 		n, err := h.View.Stat(dir)
 		if errors.Is(err, fault.NotExist) { // the directory of the snapshot is gone
@@ -157,15 +157,15 @@ func (h *FileHistory) ancestorsOf(dir meta.Ino, in *SnapshotAtPath) (way []meta.
 		if err != nil {
 			return nil, err
 		}
-		way = append(way, n)
+		ancestors = append(ancestors, n)
 		switch {
 		case meta.LiveIno(dir) == meta.Root:
-			return way, nil
-		case in != nil && dir == in.Root():
-			above, err := h.ancestorsOf(in.Dir, nil)
-			return append(way, above[min(1, len(above)):]...), err
+			return ancestors, nil
+		case snapshot != nil && dir == snapshot.Root():
+			above, err := h.ancestorsOf(snapshot.Dir, nil)
+			return append(ancestors, above[min(1, len(above)):]...), err
 		}
 		dir = n.Parent
 	}
-	return way, nil
+	return ancestors, nil
 }

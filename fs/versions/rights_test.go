@@ -75,7 +75,7 @@ func (s *school) as(uid uint32) *FileHistory {
 func (s *school) stat(at string) meta.Inode {
 	p, err := s.as(0).historyOf(at)
 	s.must(err)
-	return p.now.Inode
+	return p.current.Inode
 }
 
 func (s *school) create(at string, typ meta.InodeType, mode uint32) {

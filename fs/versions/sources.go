@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	singleChanges = 10                         // the newest ones, which a list shows one by one
-	changePause   = meta.Time(2 * time.Second) // ends a SaveOrRemovalBurst
+	listedChangesMax = 10                         // the newest ones, which a list shows one by one
+	changePause      = meta.Time(2 * time.Second) // ends a SaveOrRemovalBurst
 )
 
 // RestoreSources says from where a path can be restored.
@@ -39,20 +39,20 @@ type SaveOrRemovalBurst struct {
 	Example string // its last path
 	Joined  int    // the number of further, earlier changes for which it stands
 
-	ended meta.Time
+	endedAt meta.Time
 }
 
 // Sources looks for a path in the tree, the trash and the snapshots. Errors: fault.Permission.
 func (h *FileHistory) Sources(ctx context.Context, at string) (s RestoreSources, _ error) {
 	p, err := h.historyOf(at)
-	if err == nil && p.now.Ino == 0 {
+	if err == nil && p.current.Ino == 0 {
 		p, err = h.loadTrash(ctx, at, math.MinInt64)
 	}
 	if err != nil {
 		return s, err
 	}
 
-	s.Present = p.now.Inode
+	s.Present = p.current.Inode
 	s.InSnapshot = p.newestInSnapshot()
 	if v := s.InSnapshot; v.Type == meta.Dir {
 		below, found, err := h.View.PathIn(v.Snapshot.Snapshot, meta.LiveIno(v.Ino))
@@ -83,9 +83,9 @@ func (h *FileHistory) Sources(ctx context.Context, at string) (s RestoreSources,
 	}
 	s.Journal = len(journals) > 0
 
-	if p.now.Type == meta.Dir {
+	if p.current.Type == meta.Dir {
 		s.Changes, err = h.changesBelow(ctx, at)
-	} else if p.now.Ino == 0 {
+	} else if p.current.Ino == 0 {
 		s.Move, err = h.moveFrom(ctx, at, s.Last())
 	}
 	return s, err
@@ -135,37 +135,37 @@ func (h *FileHistory) moveFrom(ctx context.Context, at string, last Version) (_ 
 
 // changesBelow returns the changes that the trash shows below a directory, the newest first. Older ones are joined.
 func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]SaveOrRemovalBurst, error) {
-	bin, err := trash.Open(ctx, h.View, h.Who)
+	trashView, err := trash.Open(ctx, h.View, h.Who)
 	if err != nil {
 		return nil, err
 	}
 
 	var series []SaveOrRemovalBurst
-	latest := map[bool]int{} // the index of the last removal, and of the last save
-	err = bin.Each(ctx, dir, func(it trash.PathEntry) error {
-		if it.Origin.Temporary() || trash.IsInternalName(it.Name) {
+	lastIndexByKind := map[bool]int{} // the index of the last removal, and of the last save
+	err = trashView.Each(ctx, dir, func(entry trash.PathEntry) error {
+		if entry.Origin.Temporary() || trash.IsInternalName(entry.Name) {
 			return nil
 		}
-		if it.SavedAs != "" {
-			file, err := h.View.Stat(it.Ino)
+		if entry.SavedAs != "" {
+			file, err := h.View.Stat(entry.Ino)
 			if err != nil {
 				return err
 			}
-			it.Time = replacedAt(it, file.Aside)
+			entry.Time = replacedAt(entry, file.Aside)
 		}
-		began := h.changeBegan(it)
-		removal := !it.Origin.Replaced()
-		i, known := latest[removal]
-		if !known || began-series[i].ended > changePause {
+		began := h.changeBegan(entry)
+		removal := !entry.Origin.Replaced()
+		i, known := lastIndexByKind[removal]
+		if !known || began-series[i].endedAt > changePause {
 			i = len(series)
-			latest[removal] = i
+			lastIndexByKind[removal] = i
 			series = append(series, SaveOrRemovalBurst{Began: began, Removal: removal})
 		}
 
 		c := &series[i]
 		c.Began = min(c.Began, began)
-		c.ended = it.Time
-		c.Example = it.Path
+		c.endedAt = entry.Time
+		c.Example = entry.Path
 		c.Count++
 		return nil
 	})
@@ -174,20 +174,20 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]SaveOrRem
 	}
 
 	slices.Reverse(series)
-	if len(series) <= singleChanges {
+	if len(series) <= listedChangesMax {
 		return series, nil
 	}
-	older := series[singleChanges:]
+	older := series[listedChangesMax:]
 	runs := slices.Concat(joinRuns(older, false), joinRuns(older, true))
 	slices.SortStableFunc(runs, func(a, b SaveOrRemovalBurst) int { return cmp.Compare(b.Began, a.Began) })
-	return slices.Concat(series[:singleChanges], runs), nil
+	return slices.Concat(series[:listedChangesMax], runs), nil
 }
 
 // joinRuns shortens the saves or the removals in a list that has the newest first. No fixed pause tells where a run
 // began, because a job may overwrite a file every few seconds or once an hour. So a row begins after each pause that is
 // over twice as long as all later ones. A year has at most 25 such rows.
 func joinRuns(changes []SaveOrRemovalBurst, removal bool) (runs []SaveOrRemovalBurst) {
-	var longest meta.Time
+	var longestPause meta.Time
 	for _, c := range changes {
 		if c.Removal != removal {
 			continue
@@ -198,29 +198,29 @@ func joinRuns(changes []SaveOrRemovalBurst, removal bool) (runs []SaveOrRemovalB
 		}
 
 		run := &runs[len(runs)-1]
-		pause := run.Began - c.ended
-		if pause > 2*longest {
+		pause := run.Began - c.endedAt
+		if pause > 2*longestPause {
 			runs = append(runs, c)
 		} else {
 			run.Began = min(run.Began, c.Began)
 			run.Count += c.Count
 			run.Joined++
 		}
-		longest = max(longest, pause)
+		longestPause = max(longestPause, pause)
 	}
 	return runs
 }
 
 // changeBegan returns the time of an entry, or the birth of the file that a save has written in order to replace it.
-func (h *FileHistory) changeBegan(it trash.PathEntry) meta.Time {
-	if it.Origin.Kind != meta.Superseded || it.Successor == 0 {
-		return it.Time
+func (h *FileHistory) changeBegan(entry trash.PathEntry) meta.Time {
+	if entry.Origin.Kind != meta.Superseded || entry.Successor == 0 {
+		return entry.Time
 	}
-	old, oldErr := h.View.Stat(it.Ino)
-	next, nextErr := h.View.Stat(it.Successor) // it may have left the trash
-	oneSave := it.Time-next.Btime <= changePause || strings.HasSuffix(it.LastName(), trash.BackupSuffix)
+	old, oldErr := h.View.Stat(entry.Ino)
+	next, nextErr := h.View.Stat(entry.Successor) // it may have left the trash
+	oneSave := entry.Time-next.Btime <= changePause || strings.HasSuffix(entry.LastName(), trash.BackupSuffix)
 	if oldErr != nil || nextErr != nil || !oneSave || next.Btime <= (Version{Inode: old}).lastWritten() {
-		return it.Time
+		return entry.Time
 	}
-	return min(it.Time, next.Btime)
+	return min(entry.Time, next.Btime)
 }

@@ -20,9 +20,9 @@ import (
 
 // repoOrDatabaseState is a unit at one moment.
 type repoOrDatabaseState struct {
-	members []repoOrDatabaseMember // a directory comes before its entries
-	exact   bool                   // nothing shows that the unit was different at the time of the restore
-	when    string                 // for people
+	members         []repoOrDatabaseMember // a directory comes before its entries
+	exact           bool                   // nothing shows that the unit was different at the time of the restore
+	timeDescription string                 // for people
 }
 
 type repoOrDatabaseMember struct {
@@ -38,30 +38,30 @@ func (pl *restorePlanner) planUnit(ctx context.Context, cause SkipCause, tops ..
 		return err
 	}
 
-	var refused error
+	var refusalErr error
 	for _, state := range states {
-		before := pl.plan
+		savedPlan := pl.plan
 		err := pl.planState(ctx, state)
-		for _, s := range pl.plan.Steps[len(before.Steps):] { // the unit is named in place of its files
-			state.exact = state.exact && !s.doubtful
-			s.doubtful = false
+		for _, s := range pl.plan.Steps[len(savedPlan.Steps):] { // the unit is named in place of its files
+			state.exact = state.exact && !s.mayDiffer
+			s.mayDiffer = false
 		}
 		switch {
 		case err == nil && !state.exact:
-			return otherTimeError(state.when)
+			return otherTimeError(state.timeDescription)
 		case err == nil || endsPlan(err):
 			return err
 		}
-		pl.plan = before
-		refused = cmp.Or(refused, err)
+		pl.plan = savedPlan
+		refusalErr = cmp.Or(refusalErr, err)
 	}
-	return cmp.Or(refused, fmt.Errorf("%w, and no whole state of it is kept that you may read", cause))
+	return cmp.Or(refusalErr, fmt.Errorf("%w, and no whole state of it is kept that you may read", cause))
 }
 
 func (pl *restorePlanner) planState(ctx context.Context, state repoOrDatabaseState) error {
 	top := state.members[0]
 	first := len(pl.plan.Steps)
-	madeUp := 0
+	snapshotOnly := 0
 	for _, m := range state.members {
 		if m.Type != meta.File && m.Type != meta.Dir && m.Type != meta.Symlink { // a server's socket has no data
 			continue
@@ -71,18 +71,18 @@ func (pl *restorePlanner) planState(ctx context.Context, state repoOrDatabaseSta
 		}
 		counted := m.Type == meta.Dir && m.path == top.path
 		if !counted && m.onlyInSnapshots(pl.At) && top.lastDirectory() == 0 {
-			madeUp++
+			snapshotOnly++
 		}
 	}
 
-	pl.madeUp += madeUp
-	pl.plan.units = append(pl.plan.units, slices.Clone(pl.plan.Steps[first:]))
+	pl.snapshotOnlyNames += snapshotOnly
+	pl.plan.atomicGroups = append(pl.plan.atomicGroups, slices.Clone(pl.plan.Steps[first:]))
 	return nil
 }
 
 // statesOf returns the whole states of a unit, the best first.
 func (pl *restorePlanner) statesOf(tops []pathHistory) (states []repoOrDatabaseState, _ error) {
-	removed := trashedRepoOrDatabase{restorePlanner: pl, quiet: pl.At}
+	removed := trashedRepoOrDatabase{restorePlanner: pl, stableSince: pl.At}
 	if !pl.Newest {
 		if err := removed.read(tops); err != nil {
 			return nil, err
@@ -95,7 +95,7 @@ func (pl *restorePlanner) statesOf(tops []pathHistory) (states []repoOrDatabaseS
 			continue
 		}
 		s := top.Snapshot
-		state := repoOrDatabaseState{when: s.describeTime()}
+		state := repoOrDatabaseState{timeDescription: s.describeTime()}
 		err := pl.addFromSnapshot(&state, top, tops)
 		if errors.Is(err, fault.Permission) || errors.Is(err, NoVersion) {
 			continue
@@ -172,11 +172,11 @@ func (pl *restorePlanner) addTree(state *repoOrDatabaseState, top repoOrDatabase
 // state that they surely show is the one after the last write.
 type trashedRepoOrDatabase struct {
 	*restorePlanner
-	last    []repoOrDatabaseMember // the last entry of each name
-	dirs    []meta.Ino             // from which they were removed
-	quiet   meta.Time              // that of the restore, or of a later write
-	changes []meta.Time            // of saves and births
-	unknown bool                   // the user does not see all entries, or the trash is off for some
+	lastEntries []repoOrDatabaseMember // the last entry of each name
+	dirs        []meta.Ino             // from which they were removed
+	stableSince meta.Time              // that of the restore, or of a later write
+	changeTimes []meta.Time            // of saves and births
+	incomplete  bool                   // the user does not see all entries, or the trash is off for some
 }
 
 func (d *trashedRepoOrDatabase) read(tops []pathHistory) error {
@@ -190,7 +190,7 @@ func (d *trashedRepoOrDatabase) read(tops []pathHistory) error {
 	}
 	d.dirs = append(d.dirs, first.dir)
 	for _, p := range tops {
-		if err := d.addName(p, first.dir); err != nil || len(d.last) == 0 {
+		if err := d.addName(p, first.dir); err != nil || len(d.lastEntries) == 0 {
 			return err
 		}
 	}
@@ -213,9 +213,9 @@ func (d *trashedRepoOrDatabase) addName(p pathHistory, dir meta.Ino) error {
 }
 
 func (d *trashedRepoOrDatabase) add(m repoOrDatabaseMember) error {
-	d.last = append(d.last, m)
+	d.lastEntries = append(d.lastEntries, m)
 	d.noteChanges(m.Btime, m.lastWritten())
-	if err := checkSize(len(d.last), m.pathHistory); err != nil || m.Type != meta.Dir {
+	if err := checkSize(len(d.lastEntries), m.pathHistory); err != nil || m.Type != meta.Dir {
 		return err
 	}
 
@@ -223,14 +223,14 @@ func (d *trashedRepoOrDatabase) add(m repoOrDatabaseMember) error {
 	if err != nil {
 		return err
 	}
-	keep, _, err := d.View.TrashRule(m.Inode)
+	retention, _, err := d.View.TrashRule(m.Inode)
 	if err != nil {
 		return err
 	}
 
 	d.dirs = append(d.dirs, m.Ino)
-	d.unknown = d.unknown || !listable || keep == 0
-	for _, name := range slices.Sorted(maps.Keys(d.entries[m.path])) {
+	d.incomplete = d.incomplete || !listable || retention == 0
+	for _, name := range slices.Sorted(maps.Keys(d.tenuresByPath[m.path])) {
 		p, err := d.child(m.pathHistory, name)
 		if err != nil {
 			return err
@@ -243,8 +243,8 @@ func (d *trashedRepoOrDatabase) add(m repoOrDatabaseMember) error {
 }
 
 func (d *trashedRepoOrDatabase) noteChanges(times ...meta.Time) {
-	d.changes = append(d.changes, times...)
-	d.quiet = max(d.quiet, slices.Max(times))
+	d.changeTimes = append(d.changeTimes, times...)
+	d.stableSince = max(d.stableSince, slices.Max(times))
 }
 
 // lastWritten returns the last time at which an entry is known to have got contents.
@@ -260,21 +260,21 @@ func (v Version) lastWritten() meta.Time {
 
 // changedBetween reports whether the entries tell of a change in (from, to].
 func (d *trashedRepoOrDatabase) changedBetween(from, to meta.Time) bool {
-	return slices.ContainsFunc(d.changes, func(t meta.Time) bool { return from < t && t <= to })
+	return slices.ContainsFunc(d.changeTimes, func(t meta.Time) bool { return from < t && t <= to })
 }
 
 // state returns the unit after its last write. It has no members if the trash lacks some, or if the removal had begun
 // by then.
 func (d *trashedRepoOrDatabase) state() (none repoOrDatabaseState) {
-	lacks := func(dir meta.Ino) bool { return d.countDroppedNames(dir, d.quiet) > 0 }
-	if len(d.last) == 0 || d.unknown || slices.ContainsFunc(d.dirs, lacks) {
+	lostNames := func(dir meta.Ino) bool { return d.countDroppedNames(dir, d.stableSince) > 0 }
+	if len(d.lastEntries) == 0 || d.incomplete || slices.ContainsFunc(d.dirs, lostNames) {
 		return none
 	}
-	state := repoOrDatabaseState{exact: d.quiet == d.At, when: "before its removal"}
-	for _, m := range d.last {
-		if m.Replaced > d.quiet {
+	state := repoOrDatabaseState{exact: d.stableSince == d.At, timeDescription: "before its removal"}
+	for _, m := range d.lastEntries {
+		if m.Replaced > d.stableSince {
 			state.members = append(state.members, m)
-		} else if m.Entry.Origin.Removal == d.last[0].Entry.Origin.Removal {
+		} else if m.Entry.Origin.Removal == d.lastEntries[0].Entry.Origin.Removal {
 			return none
 		}
 	}
@@ -299,7 +299,7 @@ func (pl *restorePlanner) databaseAt(
 	}
 
 	_, hasLog := slices.BinarySearch(names, name+"-wal")
-	if is, err := pl.isDatabase(ctx, name, v); err != nil || (!is && !hasLog) {
+	if isDB, err := pl.isDatabase(ctx, name, v); err != nil || (!isDB && !hasLog) {
 		return nil, err
 	}
 

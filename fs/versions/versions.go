@@ -34,8 +34,9 @@ type FileHistory struct {
 	Read func(ctx context.Context, file meta.Inode, off, size int64) ([]byte, error)
 
 	trashView *trash.UserView
-	entries   map[string]map[string][]pathTenure // by the path of their directory and by name, the oldest first
-	reached   logIndexAtTime                     // at the time that loadTrash was given
+	// by the path of their directory and by name, the oldest first
+	tenuresByPath      map[string]map[string][]pathTenure
+	indexAtRestoreTime logIndexAtTime // at the time that loadTrash was given
 }
 
 // SnapshotAtPath is a snapshot under one of the paths of its directory.
@@ -51,8 +52,8 @@ type Version struct {
 	Snapshot *SnapshotAtPath
 	Replaced meta.Time // of an entry: when it lost the path
 
-	dir     meta.Ino  // in which it lay
-	arrived meta.Time // see pathTenure
+	dir       meta.Ino  // in which it lay
+	arrivedAt meta.Time // see pathTenure
 }
 
 // ID returns the ID of its entry or its snapshot, or "" for the present file.
@@ -89,7 +90,7 @@ func (v Version) Saved() meta.Time {
 // pathHistory is all that is known of one path. An inode with the number 0 is absent.
 type pathHistory struct {
 	path       string
-	now        Version
+	current    Version
 	trashed    []Version // by the trash, the oldest first
 	snapshots  []Version // one for each snapshot that covers the path, the oldest first
 	alternates []Version // the other one, where a snapshot has two; see followMovedDir
@@ -97,7 +98,7 @@ type pathHistory struct {
 
 // all returns the inodes of p, the present one first.
 func (p pathHistory) all() []Version {
-	all := slices.Concat([]Version{p.now}, p.trashed, p.snapshots)
+	all := slices.Concat([]Version{p.current}, p.trashed, p.snapshots)
 	return slices.DeleteFunc(all, func(v Version) bool { return v.Ino == 0 })
 }
 
@@ -108,25 +109,25 @@ func (p pathHistory) hadType(t meta.InodeType) bool {
 
 // loadTrash reads the entries of the trash at a path, below it and on the way to it, and returns its history. Of the
 // entries up to the given time, it keeps only the last of each name.
-func (h *FileHistory) loadTrash(ctx context.Context, at string, since meta.Time) (_ pathHistory, err error) {
+func (h *FileHistory) loadTrash(ctx context.Context, filePath string, since meta.Time) (_ pathHistory, err error) {
 	h.trashView, err = trash.Open(ctx, h.View, h.Who)
 	if err != nil {
 		return pathHistory{}, err
 	}
-	p, err := h.historyOf(at)
+	p, err := h.historyOf(filePath)
 	if err != nil {
 		return p, err
 	}
 
-	h.reached = logIndexAtTime{at: since}
+	h.indexAtRestoreTime = logIndexAtTime{at: since}
 	err = h.trashView.Each(ctx, h.Within, func(it trash.PathEntry) error {
-		h.reached.advance(it)
+		h.indexAtRestoreTime.advance(it)
 		return h.addEntry(&p, it, since)
 	})
 	if err != nil {
 		return pathHistory{}, err
 	}
-	return h.historyOf(at)
+	return h.historyOf(filePath)
 }
 
 // isWithin reports whether a path is dir, or lies below it.
@@ -136,18 +137,18 @@ func isWithin(dir, at string) bool {
 }
 
 // addEntry keeps an entry if it concerns p.
-func (h *FileHistory) addEntry(p *pathHistory, it trash.PathEntry, since meta.Time) error {
-	tenures, err := h.tenuresOf(p, it)
+func (h *FileHistory) addEntry(p *pathHistory, entry trash.PathEntry, since meta.Time) error {
+	tenures, err := h.tenuresOf(p, entry)
 	for _, t := range tenures {
 		dir := path.Dir(t.path)
 		name := path.Base(t.path)
-		if h.entries == nil {
-			h.entries = map[string]map[string][]pathTenure{}
+		if h.tenuresByPath == nil {
+			h.tenuresByPath = map[string]map[string][]pathTenure{}
 		}
-		if h.entries[dir] == nil {
-			h.entries[dir] = map[string][]pathTenure{}
+		if h.tenuresByPath[dir] == nil {
+			h.tenuresByPath[dir] = map[string][]pathTenure{}
 		}
-		h.entries[dir][name] = insertTenure(h.entries[dir][name], t, since)
+		h.tenuresByPath[dir][name] = insertTenure(h.tenuresByPath[dir][name], t, since)
 	}
 	return err
 }
@@ -155,9 +156,9 @@ func (h *FileHistory) addEntry(p *pathHistory, it trash.PathEntry, since meta.Ti
 func isSlash(r rune) bool { return r == '/' }
 
 // historyOf walks from the root to a path.
-func (h *FileHistory) historyOf(at string) (p pathHistory, err error) {
+func (h *FileHistory) historyOf(filePath string) (p pathHistory, err error) {
 	p.path = "/"
-	p.now.Inode, err = h.View.Stat(meta.Root)
+	p.current.Inode, err = h.View.Stat(meta.Root)
 	if err != nil {
 		return p, err
 	}
@@ -165,17 +166,17 @@ func (h *FileHistory) historyOf(at string) (p pathHistory, err error) {
 		return p, err
 	}
 
-	for name := range strings.FieldsFuncSeq(at, isSlash) {
-		if p.now.Type == meta.Dir {
-			if err := h.requireRights(p.now.Inode, acl.MaySearch, p.path); err != nil {
+	for name := range strings.FieldsFuncSeq(filePath, isSlash) {
+		if p.current.Type == meta.Dir {
+			if err := h.requireRights(p.current.Inode, acl.MaySearch, p.path); err != nil {
 				return p, err
 			}
 		}
 		if p, err = h.child(p, name); err != nil {
 			return p, err
 		}
-		if p.now.Ino.InSnapshot() {
-			return p, fault.Advise(fault.New("versions", fault.ReadOnly, "%q lies in a snapshot", at),
+		if p.current.Ino.InSnapshot() {
+			return p, fault.Advise(fault.New("versions", fault.ReadOnly, "%q lies in a snapshot", filePath),
 				"the same command with the path of the present file")
 		}
 	}
@@ -185,31 +186,32 @@ func (h *FileHistory) historyOf(at string) (p pathHistory, err error) {
 // child returns the history of a name in a directory.
 func (h *FileHistory) child(dir pathHistory, name string) (p pathHistory, err error) {
 	p.path = path.Join(dir.path, name)
-	p.now, err = h.lookup(dir.now, name)
+	p.current, err = h.lookup(dir.current, name)
 	if err != nil {
 		return p, err
 	}
 
-	for _, then := range dir.snapshots {
-		if p.now.Type == meta.Dir && then.Snapshot.Omits(p.now.Ino) { // it says nothing about the files there
+	for _, snapshotDir := range dir.snapshots {
+		// It says nothing about the files there.
+		if p.current.Type == meta.Dir && snapshotDir.Snapshot.Omits(p.current.Ino) {
 			continue
 		}
-		v, err := h.lookupInSnapshot(dir, then, name)
+		v, err := h.lookupInSnapshot(dir, snapshotDir, name)
 		if err != nil {
 			return p, err
 		}
 		p.snapshots = append(p.snapshots, v)
 	}
 
-	for _, t := range h.entries[dir.path][name] {
+	for _, t := range h.tenuresByPath[dir.path][name] {
 		file, err := h.View.Stat(t.Ino)
 		if err != nil {
 			return p, err
 		}
 
-		v := Version{Inode: file, Entry: &t.PathEntry, Replaced: t.replaced, dir: t.Dir}
+		v := Version{Inode: file, Entry: &t.PathEntry, Replaced: t.replacedAt, dir: t.Dir}
 		if !v.hasOtherNames() { // the marks may be about another name
-			v.arrived = t.arrived
+			v.arrivedAt = t.arrivedAt
 		}
 		p.trashed = append(p.trashed, v)
 	}

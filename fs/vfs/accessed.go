@@ -26,9 +26,9 @@ type pendingAtimes struct {
 	nonEmpty atomic.Bool // times is not empty
 	mu       sync.Mutex
 	// times has at most pendingAtimesMax entries. Beyond that, reads are not recorded until there is room.
-	times   map[meta.Ino]meta.Time
-	sending map[meta.Ino]bool
-	sent    chan struct{} // closed when all of sending is in the state; nil: nothing is sent
+	times    map[meta.Ino]meta.Time
+	inFlight map[meta.Ino]bool
+	sendDone chan struct{} // closed when all of sending is in the state; nil: nothing is sent
 }
 
 // applyTo sets the atime in st if the inode was read later.
@@ -52,8 +52,8 @@ func (a *pendingAtimes) forget(ctx context.Context, ino meta.Ino) error {
 
 	a.mu.Lock()
 	delete(a.times, ino)
-	sent := a.sent
-	if !a.sending[ino] {
+	sent := a.sendDone
+	if !a.inFlight[ino] {
 		sent = nil
 	}
 	a.mu.Unlock()
@@ -107,10 +107,10 @@ func (a *pendingAtimes) noteFileRead(n *node, st meta.Inode, viewIndex uint64) {
 // write.
 func (a *pendingAtimes) noteBufferRead(n *node) {
 	n.mu.Lock()
-	written := n.file.LastWriteTime()
-	noted := written != 0 && n.lastRead > written
+	lastWrite := n.file.LastWriteTime()
+	alreadyRecorded := lastWrite != 0 && n.lastRead > lastWrite
 	n.mu.Unlock()
-	if noted {
+	if alreadyRecorded {
 		return
 	}
 
@@ -132,7 +132,7 @@ func (a *pendingAtimes) send() {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(a.fs.chores, a.fs.opts.Stretch(a.fs.opts.FlushTimeout))
+	ctx, cancel := context.WithTimeout(a.fs.backgroundCtx, a.fs.opts.Stretch(a.fs.opts.FlushTimeout))
 	defer cancel()
 	for _, op := range ops {
 		if len(op.Inos) > 0 {
@@ -147,16 +147,16 @@ func (a *pendingAtimes) send() {
 		for i, ino := range op.Inos {
 			// A reader with an older view would miss a time that leaves the table, so the count makes it read again.
 			if a.times[ino] == op.Times[i] {
-				a.fs.merged.increment(ino)
+				a.fs.mergeCounts.increment(ino)
 				delete(a.times, ino)
 			}
 		}
 	}
 
 	a.nonEmpty.Store(len(a.times) > 0)
-	close(a.sent)
-	a.sending = nil
-	a.sent = nil
+	close(a.sendDone)
+	a.inFlight = nil
+	a.sendDone = nil
 }
 
 // takeOps returns these ops, or nil if there are no times or others are being sent.
@@ -165,9 +165,9 @@ func (a *pendingAtimes) takeOps() []meta.SetAccessTimes {
 		return nil
 	}
 
-	taken := a.takeTimes()
+	batch := a.takeTimes()
 	ops := make([]meta.SetAccessTimes, 2)
-	for ino, t := range taken {
+	for ino, t := range batch {
 		if a.fs.hasUnflushed(ino) { // its commit may set an atime from before the read
 			continue
 		}
@@ -179,7 +179,7 @@ func (a *pendingAtimes) takeOps() []meta.SetAccessTimes {
 		op.Times = append(op.Times, t)
 	}
 
-	if taken == nil {
+	if batch == nil {
 		return nil
 	}
 	return ops
@@ -198,19 +198,19 @@ func (f *FS) hasUnflushed(ino meta.Ino) bool {
 func (a *pendingAtimes) takeTimes() map[meta.Ino]meta.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.sent != nil || len(a.times) == 0 {
+	if a.sendDone != nil || len(a.times) == 0 {
 		return nil
 	}
 
-	taken := map[meta.Ino]meta.Time{}
-	a.sending = map[meta.Ino]bool{}
-	a.sent = make(chan struct{})
+	batch := map[meta.Ino]meta.Time{}
+	a.inFlight = map[meta.Ino]bool{}
+	a.sendDone = make(chan struct{})
 	for ino, t := range a.times {
-		if len(taken) == meta.ListMax {
+		if len(batch) == meta.ListMax {
 			break
 		}
-		taken[ino] = t
-		a.sending[ino] = true
+		batch[ino] = t
+		a.inFlight[ino] = true
 	}
-	return taken
+	return batch
 }

@@ -17,40 +17,42 @@ import (
 )
 
 const (
-	stepBlocks    = 2048      // an extent is read ahead in steps of 1 MiB
-	provenBytes   = 256 << 10 // a reader that has read provenBytes in sequence will go on
-	steadyBytes   = 1 << 20   // see isSteady; a kernel that may send large requests has done so by then
-	headerBytes   = 1 << 20   // media servers and file managers read headerBytes of a large file, and then stop or seek
-	headerAhead   = 2 << 20   // nothing after this part of a file is read ahead for such a program
-	seekProven    = 128 << 10 // a reader that reads seekProven after a seek...
-	seekAhead     = 640 << 10 // ...gets this part of its sequence in one short step
-	aheadMax      = 12 << 20  // limit on the distance to a sequential reader
-	lendMin       = 32 << 10  // smaller parts are copied, so a reply has far fewer than writev(2) takes
-	localAheadMax = 2 << 20   // the same for this peer's disk; bytes that wait longer leave the processor's caches
-	aheadJobsMax  = 16        // steps that are read at once; further ones are left out
-	slackBytes    = 4 << 20   // reads this far apart still count as sequential: the kernel's arrive in any order
-	backBytes     = 12 << 20  // two parts of a program that walks backwards span at most this
-	aheadTimeout  = 30 * time.Second
+	stepBlocks         = 2048      // an extent is read ahead in steps of 1 MiB
+	sequentialMinBytes = 256 << 10 // a reader that has read sequentialMinBytes in sequence will go on
+	steadyBytes        = 1 << 20   // see isSteady; a kernel that may send large requests has done so by then
+	// media servers and file managers read headerBytes of a large file, and then stop or seek
+	headerBytes         = 1 << 20
+	headerReadAheadMax  = 2 << 20   // nothing after this part of a file is read ahead for such a program
+	seekSequentialBytes = 128 << 10 // a reader that reads seekSequentialBytes after a seek...
+	seekReadAheadBytes  = 640 << 10 // ...gets this part of its sequence in one short step
+	readAheadMax        = 12 << 20  // limit on the distance to a sequential reader
+	lendMin             = 32 << 10  // smaller parts are copied, so a reply has far fewer than writev(2) takes
+	// the same for this peer's disk; bytes that wait longer leave the processor's caches
+	localReadAheadMax = 2 << 20
+	readAheadJobsMax  = 16       // steps that are read at once; further ones are left out
+	reorderSlackBytes = 4 << 20  // reads this far apart still count as sequential: the kernel's arrive in any order
+	backwardSpanMax   = 12 << 20 // two parts of a program that walks backwards span at most this
+	readAheadTimeout  = 30 * time.Second
 )
 
 // readSequence detects sequential reads through one handle.
 type readSequence struct {
-	mu             sync.Mutex
-	start          int64 // offset at which the sequence began
-	largest        int64 // size of its largest read
-	next           int64 // largest end of a read so far
-	length         int64 // bytes read in sequence
-	requested      int64 // bytes before this offset were read ahead already
-	requestedLocal int64 // the same for the extents that are read ahead only by localAheadMax
-	until          int64 // steps that begin before this offset may be read ahead
-	resumeAfter    int64 // nothing is read ahead until the reader has passed this offset
-	pace           readPace
+	mu                sync.Mutex
+	start             int64 // offset at which the sequence began
+	largestRead       int64 // size of its largest read
+	nextOffset        int64 // largest end of a read so far
+	sequentialBytes   int64 // bytes read in sequence
+	requestedEnd      int64 // bytes before this offset were read ahead already
+	requestedLocalEnd int64 // the same for the extents that are read ahead only by localReadAheadMax
+	readAheadEnd      int64 // steps that begin before this offset may be read ahead
+	resumeAfter       int64 // nothing is read ahead until the reader has passed this offset
+	pace              readPace
 }
 
 // noteRead records a read and returns how many bytes after it should be read ahead: none until 256 KiB were read in
 // sequence, then twice what was read, within its pace. The kernel asks for up to two reads more than its program, so
-// only reads beyond that show that the program wants more than a header. After a seek, only seekAhead is read until
-// then, because the program or its next seek would wait for more.
+// only reads beyond that show that the program wants more than a header. After a seek, only seekReadAheadBytes is read
+// until then, because the program or its next seek would wait for more.
 func (s *readSequence) noteRead(off int64, n int) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -61,56 +63,58 @@ func (s *readSequence) noteRead(off int64, n int) int64 {
 		return 0
 	}
 
-	s.largest = max(s.largest, int64(n))
-	s.pace.add(time.Now(), max(0, end-s.next))
-	s.next = max(s.next, end)
-	s.length += min(int64(n), max(0, s.next-s.start-s.length)) // a read that arrives late counts, too
-	if s.next <= s.resumeAfter {
+	s.largestRead = max(s.largestRead, int64(n))
+	s.pace.add(time.Now(), max(0, end-s.nextOffset))
+	s.nextOffset = max(s.nextOffset, end)
+	// A read that arrives late counts, too.
+	s.sequentialBytes += min(int64(n), max(0, s.nextOffset-s.start-s.sequentialBytes))
+	if s.nextOffset <= s.resumeAfter {
 		return 0
 	}
 
 	// After a seek, a reader that has read enough gets one short step.
-	if passed := s.next - s.start; s.start > 0 && passed < seekAhead && s.length >= max(seekProven, passed/2) {
-		s.until = s.start + seekAhead
-		return s.until - end
+	if passed := s.nextOffset - s.start; s.start > 0 && passed < seekReadAheadBytes &&
+		s.sequentialBytes >= max(seekSequentialBytes, passed/2) {
+		s.readAheadEnd = s.start + seekReadAheadBytes
+		return s.readAheadEnd - end
 	}
 
-	if s.length < provenBytes {
+	if s.sequentialBytes < sequentialMinBytes {
 		return 0
 	}
 
-	s.until = s.next + min(2*s.length, s.pace.readAheadBytes())
+	s.readAheadEnd = s.nextOffset + min(2*s.sequentialBytes, s.pace.readAheadBytes())
 
 	// The program may still want only the file's header.
-	if s.next-s.start <= headerBytes+2*s.largest {
-		s.until = min(s.until, headerAhead)
+	if s.nextOffset-s.start <= headerBytes+2*s.largestRead {
+		s.readAheadEnd = min(s.readAheadEnd, headerReadAheadMax)
 	}
-	return max(0, s.until-end)
+	return max(0, s.readAheadEnd-end)
 }
 
 // continuesLocked reports whether a read belongs to the sequence. A sequence skips at most half of its bytes.
 func (s *readSequence) continuesLocked(off, end int64) bool {
-	if off > s.next {
-		return off <= s.next+slackBytes && s.length+end-off >= (end-s.start)/2
+	if off > s.nextOffset {
+		return off <= s.nextOffset+reorderSlackBytes && s.sequentialBytes+end-off >= (end-s.start)/2
 	}
-	return off == s.next || (s.length > 0 && off >= max(s.start, s.next-slackBytes))
+	return off == s.nextOffset || (s.sequentialBytes > 0 && off >= max(s.start, s.nextOffset-reorderSlackBytes))
 }
 
 // restartLocked begins a new sequence with a read. A program that walks backwards reads each of its parts forwards,
 // but already has the bytes after them.
 func (s *readSequence) restartLocked(off, end int64) {
 	s.resumeAfter = 0
-	if off < s.start && s.length >= seekProven && s.next-off <= backBytes {
-		s.resumeAfter = s.next
+	if off < s.start && s.sequentialBytes >= seekSequentialBytes && s.nextOffset-off <= backwardSpanMax {
+		s.resumeAfter = s.nextOffset
 	}
 
 	s.start = off
-	s.next = end
-	s.length = 0
-	s.requested = 0
-	s.requestedLocal = 0
-	s.until = 0
-	s.largest = 0
+	s.nextOffset = end
+	s.sequentialBytes = 0
+	s.requestedEnd = 0
+	s.requestedLocalEnd = 0
+	s.readAheadEnd = 0
+	s.largestRead = 0
 	s.pace = readPace{}
 }
 
@@ -118,38 +122,38 @@ func (s *readSequence) restartLocked(off, end int64) {
 func (s *readSequence) isSequential() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.length >= provenBytes
+	return s.sequentialBytes >= sequentialMinBytes
 }
 
 // isSteady reports whether the handle reads most bytes of a long range, and whether it is narrow (narrow.go).
 func (s *readSequence) isSteady() (steady, narrow bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	steady = s.length >= steadyBytes && s.length >= (s.next-s.start)/2
-	return steady, steady && s.largest <= narrowBytes
+	steady = s.sequentialBytes >= steadyBytes && s.sequentialBytes >= (s.nextOffset-s.start)/2
+	return steady, steady && s.largestRead <= narrowBytes
 }
 
 // requestAhead reads ahead the part of e that is due, unless this handle has requested it before. It returns false if
-// the extents after e must not be requested, because a part is left. local limits the distance to localAheadMax.
+// the extents after e must not be requested, because a part is left. local limits the distance to localReadAheadMax.
 func (s *readSequence) requestAhead(
 	cache *readAheadCache, ino meta.Ino, e extent.Extent, local bool, afterFetch afterFetchFunc,
 ) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if from := max(e.Off, s.next, s.requestedLocal); local {
-		if until := min(s.until, s.next+localAheadMax); from < min(e.End(), until) {
-			s.requestedLocal = cache.fetchRange(ino, e, from, until, afterFetch)
+	if from := max(e.Off, s.nextOffset, s.requestedLocalEnd); local {
+		if until := min(s.readAheadEnd, s.nextOffset+localReadAheadMax); from < min(e.End(), until) {
+			s.requestedLocalEnd = cache.fetchRange(ino, e, from, until, afterFetch)
 		}
 		return true
 	}
 
-	if s.until == s.start+seekAhead && e.Off < s.until { // the short step
-		e.Span.Count = min(e.Span.Count, uint32((s.until-e.Off)/blockstore.Size))
+	if s.readAheadEnd == s.start+seekReadAheadBytes && e.Off < s.readAheadEnd { // the short step
+		e.Span.Count = min(e.Span.Count, uint32((s.readAheadEnd-e.Off)/blockstore.Size))
 	}
 
-	if from := max(e.Off, s.next, s.requested); from < e.End() {
-		s.requested = max(s.requested, cache.fetchRange(ino, e, from, s.until, afterFetch))
-		return s.requested >= e.End()
+	if from := max(e.Off, s.nextOffset, s.requestedEnd); from < e.End() {
+		s.requestedEnd = max(s.requestedEnd, cache.fetchRange(ino, e, from, s.readAheadEnd, afterFetch))
+		return s.requestedEnd >= e.End()
 	}
 	return true
 }
@@ -165,9 +169,9 @@ type readAheadCache struct {
 
 	mu            sync.Mutex
 	steps         map[readAheadStepKey]*list.Element // of *readAheadStepBuffer
-	order         *list.List                         // most recently used first
+	lru           *list.List                         // most recently used first
 	bytes         int64
-	jobs          int
+	activeFetches int
 	bytesInFlight int64 // bytes that the jobs read
 	readCounts    randomReadHotspotFinder[readAheadStepKey]
 }
@@ -182,12 +186,12 @@ type readAheadStepKey struct {
 // readAheadStepBuffer is the part of a step that one extent of a file's map covers.
 type readAheadStepBuffer struct {
 	readAheadStepKey
-	span  blockstore.Span
-	left  int64         // bytes not read yet; guarded by readAheadCache.mu
-	users int           // the cache, the job that fills data, and readers; guarded by readAheadCache.mu
-	done  chan struct{} // closed when data or err is set
-	data  []byte
-	err   error
+	span        blockstore.Span
+	unreadBytes int64         // bytes not read yet; guarded by readAheadCache.mu
+	refs        int           // the cache, the job that fills data, and readers; guarded by readAheadCache.mu
+	done        chan struct{} // closed when data or err is set
+	data        []byte
+	err         error
 }
 
 // afterFetchFunc is called when a step of e has been read. It may use x.data until it returns.
@@ -195,7 +199,7 @@ type afterFetchFunc func(e extent.Extent, x *readAheadStepBuffer)
 
 func newReadAheadCache(blocks BlockPool, limit int64, tasks *taskGroup) *readAheadCache {
 	return &readAheadCache{blocks: blocks, limit: limit, tasks: tasks, steps: map[readAheadStepKey]*list.Element{},
-		order: list.New()}
+		lru: list.New()}
 }
 
 // fetchRange starts to read the steps of e that begin between two file offsets. It returns how far it got, which is
@@ -225,15 +229,15 @@ func (a *readAheadCache) fetchStep(
 	if a.steps[key] != nil {
 		return true
 	}
-	if a.jobs >= aheadJobsMax {
+	if a.activeFetches >= readAheadJobsMax {
 		return false
 	}
 
 	// The step starts with two users: the cache, and the goroutine that fetches it.
-	step := &readAheadStepBuffer{readAheadStepKey: key, span: span, left: span.Bytes(), users: 2,
+	step := &readAheadStepBuffer{readAheadStepKey: key, span: span, unreadBytes: span.Bytes(), refs: 2,
 		done: make(chan struct{})}
 	started := a.tasks.start(func() {
-		ctx, cancel := progress.WithIdleTimeout(context.Background(), aheadTimeout)
+		ctx, cancel := progress.WithIdleTimeout(context.Background(), readAheadTimeout)
 		defer cancel()
 		data := bufpool.Get(int(span.Bytes()))
 		step.err = a.blocks.Read(ctx, span, e.Location, data)
@@ -245,7 +249,7 @@ func (a *readAheadCache) fetchStep(
 
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		a.jobs--
+		a.activeFetches--
 		a.bytesInFlight -= span.Bytes()
 		if step.err != nil {
 			a.dropLocked(step)
@@ -256,9 +260,9 @@ func (a *readAheadCache) fetchStep(
 		return false
 	}
 
-	a.steps[key] = a.order.PushFront(step)
+	a.steps[key] = a.lru.PushFront(step)
 	a.bytes += span.Bytes()
-	a.jobs++
+	a.activeFetches++
 	a.bytesInFlight += span.Bytes()
 	a.nonEmpty.Store(true)
 	a.shrinkLocked(a.limit)
@@ -269,7 +273,7 @@ func (a *readAheadCache) fetchStep(
 func (a *readAheadCache) isBusy(maxBytes int64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.jobs >= aheadJobsMax || a.bytesInFlight >= maxBytes
+	return a.activeFetches >= readAheadJobsMax || a.bytesInFlight >= maxBytes
 }
 
 // hasAny reports whether the first step of a piece of m is cached or being read.
@@ -293,7 +297,7 @@ func (a *readAheadCache) dropAll() {
 
 func (a *readAheadCache) shrinkLocked(limit int64) {
 	for a.bytes > limit {
-		a.dropLocked(a.order.Back().Value.(*readAheadStepBuffer))
+		a.dropLocked(a.lru.Back().Value.(*readAheadStepBuffer))
 	}
 }
 
@@ -303,7 +307,7 @@ func (a *readAheadCache) dropLocked(step *readAheadStepBuffer) {
 	if el == nil || el.Value != step {
 		return
 	}
-	a.order.Remove(el)
+	a.lru.Remove(el)
 	delete(a.steps, step.readAheadStepKey)
 	a.nonEmpty.Store(len(a.steps) > 0)
 	a.bytes -= step.span.Bytes()
@@ -312,8 +316,8 @@ func (a *readAheadCache) dropLocked(step *readAheadStepBuffer) {
 
 // unrefLocked ends one use of x. The last one gives its memory back.
 func (x *readAheadStepBuffer) unrefLocked() {
-	x.users--
-	if x.users == 0 {
+	x.refs--
+	if x.refs == 0 {
 		bufpool.Put(x.data)
 		x.data = nil
 	}
@@ -342,8 +346,8 @@ func (a *readAheadCache) read(
 		if at < from || at >= from+step.span.Bytes() {
 			break
 		}
-		a.order.MoveToFront(el)
-		step.users++
+		a.lru.MoveToFront(el)
+		step.refs++
 		steps = append(steps, step)
 		at = from + step.span.Bytes()
 	}
@@ -393,10 +397,10 @@ func (a *readAheadCache) unrefSteps(steps []*readAheadStepBuffer) {
 func (a *readAheadCache) noteConsumed(step *readAheadStepBuffer, n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	step.left -= int64(n)
+	step.unreadBytes -= int64(n)
 
 	// A step that was read in full is unlikely to be needed again.
-	if step.left <= 0 {
+	if step.unreadBytes <= 0 {
 		a.dropLocked(step)
 	}
 }
@@ -406,7 +410,7 @@ func (a *readAheadCache) forget(ino meta.Ino) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var next *list.Element
-	for el := a.order.Front(); el != nil; el = next {
+	for el := a.lru.Front(); el != nil; el = next {
 		next = el.Next()
 		if x := el.Value.(*readAheadStepBuffer); x.ino == ino {
 			a.dropLocked(x)

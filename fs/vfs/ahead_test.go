@@ -47,8 +47,8 @@ func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
 	l := &lab{}
 	l.f = &FS{blocks: &l.peers}
 	l.f.opts.Self[0] = 9
-	l.f.ahead = newReadAheadCache(&l.peers, aheadBytes, &l.f.tasks)
-	l.f.siblings.cache = newReadAheadCache(&l.peers, siblingsBytes, &l.f.tasks)
+	l.f.readAhead = newReadAheadCache(&l.peers, aheadBytes, &l.f.tasks)
+	l.f.siblings.cache = newReadAheadCache(&l.peers, siblingCacheBytes, &l.f.tasks)
 	l.f.files = newOpenFileTable(l.f)
 	l.f.pusher.fs = l.f
 	l.h = &openHandle{node: l.f.files.pin(7)}
@@ -67,7 +67,7 @@ func (l *lab) size() int64 { return int64(len(l.m)) * labExtent }
 // read reads like readMapped does with a map.
 func (l *lab) read(t *testing.T, off int64, n int) {
 	t.Helper()
-	far := l.h.seq.noteRead(off, n)
+	far := l.h.readSequence.noteRead(off, n)
 	end := min(off+int64(n)+far, l.size())
 	var m extent.Map
 	for _, e := range l.m {
@@ -111,8 +111,8 @@ func TestReadAheadTravelsOnce(t *testing.T) {
 			if sent := l.total(); sent != l.size() {
 				t.Errorf("%d bytes travelled for %d", sent, l.size())
 			}
-			if l.f.ahead.bytes != 0 || len(l.f.ahead.steps) != 0 || l.f.ahead.order.Len() != 0 {
-				t.Errorf("%d bytes are kept", l.f.ahead.bytes)
+			if l.f.readAhead.bytes != 0 || len(l.f.readAhead.steps) != 0 || l.f.readAhead.lru.Len() != 0 {
+				t.Errorf("%d bytes are kept", l.f.readAhead.bytes)
 			}
 		})
 	}
@@ -149,7 +149,7 @@ func TestOnlyForwardReadingIsReadAhead(t *testing.T) {
 				asked += unit
 			}
 		}
-		if sent := l.total(); sent > asked+seekAhead {
+		if sent := l.total(); sent > asked+seekReadAheadBytes {
 			t.Errorf("%s: %d bytes travelled for %d", name, sent, asked)
 		}
 	}
@@ -163,7 +163,7 @@ func TestALookAtTheEndKeepsTheReadAhead(t *testing.T) {
 	for at := int64(0); at < played; at += unit {
 		l.read(t, at, unit)
 	}
-	if sent := l.total(); sent < played+aheadMin {
+	if sent := l.total(); sent < played+readAheadMin {
 		t.Errorf("only %d bytes were read", sent)
 	}
 }
@@ -173,17 +173,17 @@ func TestReadAheadIsBounded(t *testing.T) {
 	l := newLab(t, 8, 3<<20)
 	for at := int64(0); at < 6<<20; at += 64 << 10 {
 		l.read(t, at, 64<<10)
-		if l.f.ahead.bytes > 3<<20 {
-			t.Fatalf("%d bytes are kept", l.f.ahead.bytes)
+		if l.f.readAhead.bytes > 3<<20 {
+			t.Fatalf("%d bytes are kept", l.f.readAhead.bytes)
 		}
 	}
 	l.total()
-	if l.f.ahead.bytes == 0 {
+	if l.f.readAhead.bytes == 0 {
 		t.Error("nothing was read ahead")
 	}
 	l.f.files.unpin(l.h.node)
-	if l.f.ahead.bytes != 0 || len(l.f.ahead.steps) != 0 {
-		t.Errorf("%d bytes of a closed file are kept", l.f.ahead.bytes)
+	if l.f.readAhead.bytes != 0 || len(l.f.readAhead.steps) != 0 {
+		t.Errorf("%d bytes of a closed file are kept", l.f.readAhead.bytes)
 	}
 }
 
@@ -214,7 +214,7 @@ func testHeaderOfAFilm(t *testing.T) {
 				t.Errorf("%s, peer %d: %d bytes were read for a header", name, holder[0], sent)
 			}
 			readAll()
-			far := int64(localAheadMax)
+			far := int64(localReadAheadMax)
 			if holder != l.f.opts.Self {
 				far = 3 * at / 2
 			}

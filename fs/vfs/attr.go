@@ -28,14 +28,14 @@ func (f *FS) Getattr(ctx context.Context, ino meta.Ino) (Attr, error) {
 func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView func(meta.View)) (Attr, error) {
 	obj := coherence.Attr(ino)
 	var recall delegationRecaller
-	waits := 0
+	releaseWaits := 0
 	if refs != nil && !f.coherence.IsClean(obj) {
-		waits++
+		releaseWaits++
 	}
 
 	for {
 		// Step 2 below: the wait for the release happens while the inode is not in refs.
-		if waits == 1 {
+		if releaseWaits == 1 {
 			if _, err := f.coherence.Read(ctx, obj, func(meta.View) error { return nil }); err != nil {
 				return Attr{}, err
 			}
@@ -50,7 +50,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 		//  3. After two tries, change the order, so that the loop ends: wait and read first, and add the inode to refs
 		//     afterwards. The kernel must not cache that reply.
 		readCtx := ctx
-		addAfterRead := waits > 1
+		addAfterRead := releaseWaits > 1
 		if refs != nil && !addAfterRead {
 			readCtx = noWait
 			addRef(refs, ino)
@@ -58,8 +58,8 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 
 		var st meta.Inode
 		var viewIndex uint64
-		mergeCount := f.merged.count(ino)
-		until, err := f.readWithDeadline(readCtx, obj, func(v meta.View) (err error) {
+		mergeCount := f.mergeCounts.count(ino)
+		cacheUntil, err := f.readWithDeadline(readCtx, obj, func(v meta.View) (err error) {
 			viewIndex = v.Index()
 			if st, err = v.Stat(ino); err == nil {
 				if onView != nil {
@@ -73,10 +73,10 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 		switch {
 		case addAfterRead:
 			addRef(refs, ino)
-			until = 0
+			cacheUntil = 0
 		case refs != nil && errors.Is(err, fault.Timeout):
 			dropRef(refs, ino)
-			waits++
+			releaseWaits++
 			continue
 		}
 
@@ -84,10 +84,10 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 		// caching.
 		if err == nil && (!f.delegatedElsewhere(st) || errors.Is(f.opts.CutOff(), fault.ReadOnly)) {
 			if f.delegatedElsewhere(st) {
-				until = 0
+				cacheUntil = 0
 			}
-			a, err := f.overlayAttrs(ctx, Attr{st, until}, viewIndex)
-			if err == nil && mergeCount == f.merged.count(ino) {
+			a, err := f.overlayAttrs(ctx, Attr{st, cacheUntil}, viewIndex)
+			if err == nil && mergeCount == f.mergeCounts.count(ino) {
 				return a, nil
 			}
 
@@ -133,10 +133,10 @@ func (f *FS) lastKnownAttrs(ino meta.Ino) (Attr, bool) {
 	defer f.files.unpin(n)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.created == nil {
+	if n.createdInode == nil {
 		return Attr{}, false
 	}
-	a := Attr{Inode: *n.created}
+	a := Attr{Inode: *n.createdInode}
 	a.Inode.Nlink = 0
 	return a, true
 }
@@ -157,7 +157,7 @@ func (f *FS) Fsetattr(ctx context.Context, id Handle, s meta.SetAttr) (Attr, err
 		return Attr{}, err
 	case h.node == nil:
 		return f.setattr(ctx, h.dir, nil, s)
-	case h.loss.Failed():
+	case h.lossErrors.Failed():
 		return Attr{}, locking.RevokedError(h.node.ino)
 	}
 	f.coherence.Wake(ctx)
@@ -197,11 +197,11 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.Se
 
 	if s.Mask&meta.SetSize != 0 {
 		// A push that has read the file before the change would give the kernel its old size or pages.
-		end, err := n.blockPushes(ctx)
+		unblock, err := n.blockPushes(ctx)
 		if err != nil {
 			return Attr{}, err
 		}
-		defer end()
+		defer unblock()
 		if err := f.resize(ctx, n, h, &s); err != nil {
 			return Attr{}, err
 		}
@@ -224,7 +224,7 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.Se
 	}
 
 	// No close will flush these changes, so they are queued or flushed now.
-	if f.pendingWithoutWriter(n) && !f.delayed.add(n) {
+	if f.pendingWithoutWriter(n) && !f.delayedFlushes.add(n) {
 		if err := f.flushNode(ctx, n, flushOptions{skipRelease: true}); err != nil {
 			return Attr{}, err
 		}
@@ -267,8 +267,8 @@ func (f *FS) resize(ctx context.Context, n *node, h *openHandle, s *meta.SetAttr
 	if err != nil || index == 0 {
 		return err
 	}
-	// Wait only now that node.turn is unlocked. A writer that is short of memory must flush, and a flush needs that
-	// lock.
+	// Wait only now that node.flushLock is unlocked. A writer that is short of memory must flush, and a flush needs
+	// that lock.
 	return f.proposer.Released(ctx, index)
 }
 
@@ -280,8 +280,8 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *openHandle, s *me
 	defer n.unlockFlush()
 
 	if s.Size == 0 {
-		n.emptying.Add(1)
-		defer n.emptying.Add(-1)
+		n.truncatesInFlight.Add(1)
+		defer n.truncatesInFlight.Add(-1)
 		mask, err := f.beginSave(ctx, n, h)
 		if err != nil {
 			return 0, err
@@ -337,8 +337,8 @@ func (f *FS) truncateUnflushed(
 }
 
 // truncate changes the size, and all other attributes in s, through the log. cutTail is the number of buffered,
-// appended bytes that the truncation removes. The caller holds the lock node.turn, so this mount cannot start a flush
-// of the file meanwhile.
+// appended bytes that the truncation removes. The caller holds the lock node.flushLock, so this mount cannot start a
+// flush of the file meanwhile.
 func (f *FS) truncate(
 	ctx context.Context, n *node, h *openHandle, s *meta.SetAttr, cutTail int,
 ) (index uint64, err error) {
@@ -380,7 +380,7 @@ func asStale(err error) error {
 func (f *FS) localAttrs(ctx context.Context, n *node) (st meta.Inode, err error) {
 	for {
 		var viewIndex uint64
-		mergeCount := f.merged.count(n.ino)
+		mergeCount := f.mergeCounts.count(n.ino)
 		err = f.awaitNewest(ctx, func(v meta.View) (err error) {
 			viewIndex = v.Index()
 			st, err = v.Stat(n.ino)
@@ -395,7 +395,7 @@ func (f *FS) localAttrs(ctx context.Context, n *node) (st meta.Inode, err error)
 		n.mu.Unlock()
 
 		// If the count has changed, a commit has left the overlay meanwhile, and the view may lack it.
-		if mergeCount == f.merged.count(n.ino) {
+		if mergeCount == f.mergeCounts.count(n.ino) {
 			return st, nil
 		}
 	}

@@ -9,54 +9,55 @@ import (
 )
 
 const (
-	backlogTarget = 750 * time.Millisecond // for flushing the backlog; its commits need the rest of a second
-	backlogLate   = time.Second            // a flush that takes longer shows that the limit is too high
-	backlogFloor  = 256 << 10              // the limit while the rate is unknown, and the lowest one
-	backlogMax    = 48 << 20               // more would fill the buffers, and writes would flush one file at a time
-	backlogGrowth = 16                     // the limit is at most this multiple of the bytes that were measured
-	backlogMemory = 10 * time.Second       // an older rate may be that of another network
+	backlogTarget      = 750 * time.Millisecond // for flushing the backlog; its commits need the rest of a second
+	slowFlushThreshold = time.Second            // a flush that takes longer shows that the limit is too high
+	backlogFloor       = 256 << 10              // the limit while the rate is unknown, and the lowest one
+	// more would fill the buffers, and writes would flush one file at a time
+	backlogMax     = 48 << 20
+	backlogGrowth  = 16               // the limit is at most this multiple of the bytes that were measured
+	backlogRateTTL = 10 * time.Second // an older rate may be that of another network
 )
 
 // delayedFlushThrottle counts the bytes of delayed flushes, and learns how many of them the peers take in about a
 // second. Its lock is the innermost one.
 type delayedFlushThrottle struct {
-	mu       sync.Mutex
-	entries  []*delayedFlushCharge         // in the order of their closes
-	newest   map[*node]*delayedFlushCharge // of each file, until it ends
-	bytes    int64                         // of all entries
-	stored   int64                         // bytes that delayed flushes have stored so far
-	limit    int64
-	measured time.Time
-	shrunk   clock.ChangeBroadcaster
+	mu            sync.Mutex
+	entries       []*delayedFlushCharge         // in the order of their closes
+	newestByNode  map[*node]*delayedFlushCharge // of each file, until it ends
+	bytes         int64                         // of all entries
+	storedBytes   int64                         // bytes that delayed flushes have stored so far
+	limit         int64
+	measuredAt    time.Time
+	backlogShrank clock.ChangeBroadcaster
 }
 
 // delayedFlushCharge is one delayed flush, from the close until the end of the flush.
 type delayedFlushCharge struct {
-	bytes  int64
-	closed time.Time
-	stored int64 // delayedFlushThrottle.stored at the close
-	ended  bool
+	bytes         int64
+	closedAt      time.Time
+	storedAtClose int64 // delayedFlushThrottle.storedBytes at the close
+	ended         bool
 
 	// These are closed and stored of the oldest entry at the close, which may be this one.
-	oldestClosed time.Time
-	oldestStored int64
+	oldestClosedAt      time.Time
+	oldestStoredAtClose int64
 }
 
 func (t *delayedFlushThrottle) add(n *node, bytes int64, now time.Time) *delayedFlushCharge {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.newest == nil {
-		t.newest = map[*node]*delayedFlushCharge{}
+	if t.newestByNode == nil {
+		t.newestByNode = map[*node]*delayedFlushCharge{}
 	}
-	if now.Sub(t.measured) > backlogMemory {
+	if now.Sub(t.measuredAt) > backlogRateTTL {
 		t.limit = backlogFloor
 	}
 
-	entry := &delayedFlushCharge{bytes: bytes, closed: now, stored: t.stored}
+	entry := &delayedFlushCharge{bytes: bytes, closedAt: now, storedAtClose: t.storedBytes}
 	t.entries = append(t.entries, entry)
-	t.newest[n] = entry
-	entry.oldestClosed = t.entries[0].closed
-	entry.oldestStored = t.entries[0].stored
+	t.newestByNode[n] = entry
+	entry.oldestClosedAt = t.entries[0].closedAt
+	entry.oldestStoredAtClose = t.entries[0].storedAtClose
 	t.bytes += bytes
 	return entry
 }
@@ -65,7 +66,7 @@ func (t *delayedFlushThrottle) add(n *node, bytes int64, now time.Time) *delayed
 func (t *delayedFlushThrottle) resize(n *node, bytes int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if d := t.newest[n]; d != nil {
+	if d := t.newestByNode[n]; d != nil {
 		t.bytes += bytes - d.bytes
 		d.bytes = bytes
 	}
@@ -79,26 +80,26 @@ func (t *delayedFlushThrottle) noteFlushed(files []closedFileAwaitingFlush, now 
 	for _, c := range files {
 		c.backlogEntry.ended = true
 		t.bytes -= c.backlogEntry.bytes
-		t.stored += c.backlogEntry.bytes
-		if t.newest[c.node] == c.backlogEntry {
-			delete(t.newest, c.node)
+		t.storedBytes += c.backlogEntry.bytes
+		if t.newestByNode[c.node] == c.backlogEntry {
+			delete(t.newestByNode, c.node)
 		}
 	}
 	t.entries = slices.DeleteFunc(t.entries, func(d *delayedFlushCharge) bool { return d.ended })
 
 	first := files[0].backlogEntry
-	took := now.Sub(first.closed)
-	newLimit := bytesInTargetTime(t.stored-first.stored, took)
+	elapsed := now.Sub(first.closedAt)
+	newLimit := bytesInTargetTime(t.storedBytes-first.storedAtClose, elapsed)
 	if newLimit >= t.limit { // a quick flush may have seen the end of older ones, whose bytes took much longer
 		newLimit = max(t.limit, min(newLimit,
-			bytesInTargetTime(t.stored-first.oldestStored, now.Sub(first.oldestClosed))))
+			bytesInTargetTime(t.storedBytes-first.oldestStoredAtClose, now.Sub(first.oldestClosedAt))))
 	}
-	if newLimit >= t.limit || took > backlogLate {
+	if newLimit >= t.limit || elapsed > slowFlushThreshold {
 		t.limit = min(max(newLimit, backlogFloor), backlogMax)
 	}
 
-	t.measured = now
-	t.shrunk.Send()
+	t.measuredAt = now
+	t.backlogShrank.Send()
 }
 
 // bytesInTargetTime returns the bytes that the peers take in backlogTarget, at the given rate.
@@ -132,8 +133,8 @@ func (t *delayedFlushThrottle) shouldOvertake(bytes int64) bool {
 func (t *delayedFlushThrottle) closeBlocker(n *node, now time.Time) <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.newest[n] == nil || (t.bytes <= t.limit && now.Sub(t.entries[0].closed) <= backlogLate) {
+	if t.newestByNode[n] == nil || (t.bytes <= t.limit && now.Sub(t.entries[0].closedAt) <= slowFlushThreshold) {
 		return nil
 	}
-	return t.shrunk.C()
+	return t.backlogShrank.C()
 }

@@ -7,8 +7,8 @@ import (
 
 // WriteThrough makes every close flush its file at once, until the caller calls end.
 func (f *FS) WriteThrough() (end func()) {
-	f.delayed.disabled.Add(1)
-	return func() { f.delayed.disabled.Add(-1) }
+	f.delayedFlushes.writeThroughCallers.Add(1)
+	return func() { f.delayedFlushes.writeThroughCallers.Add(-1) }
 }
 
 // LogClosed returns when the log has all changes that were answered before the call, apart from the bytes of files that
@@ -18,11 +18,11 @@ func (f *FS) LogClosed(ctx context.Context) error {
 		return nil // every close has committed its file
 	}
 
-	var owing []*node
+	var pendingNodes []*node
 	for _, n := range f.files.pinAll() {
 		// It takes the node's lock, so a close that has missed WriteThrough has its slot by now.
 		if n.hasAckedUnflushed() {
-			owing = append(owing, n)
+			pendingNodes = append(pendingNodes, n)
 		} else {
 			f.files.unpin(n)
 		}
@@ -30,7 +30,7 @@ func (f *FS) LogClosed(ctx context.Context) error {
 
 	f.FlushClosed()
 	err := f.delegations.WaitLogged(ctx) // this waits for most delayed flushes, which store many files together
-	for _, n := range owing {
+	for _, n := range pendingNodes {
 		if ctx.Err() == nil && n.hasAckedUnflushed() {
 			err = cmp.Or(err, f.flushNode(ctx, n, flushOptions{skipRelease: true}))
 		}

@@ -28,12 +28,12 @@ type LastKnownNameLookup interface {
 // conflictCopy has bytes of one file that wait for their copy.
 type conflictCopy struct {
 	rescueCopy
-	original  meta.LastKnownFileAttrs
-	attrs     meta.SetAttr
-	more      bool   // further bytes will follow, so the copy is not announced yet
-	replayed  bool   // an earlier daemon may have put the bytes into the file itself
-	rightsSet bool   // on the original; a further try must not undo a later chmod
-	done      func() // called when the copy has the bytes
+	original    meta.LastKnownFileAttrs
+	attrs       meta.SetAttr
+	moreFollows bool   // further bytes will follow, so the copy is not announced yet
+	fromReplay  bool   // an earlier daemon may have put the bytes into the file itself
+	rightsSet   bool   // on the original; a further try must not undo a later chmod
+	onCopied    func() // called when the copy has the bytes
 }
 
 // Pauses between the tries of a conflict copy.
@@ -43,7 +43,7 @@ const (
 )
 
 func (f *FS) newConflictCopy(r writeback.JournaledWrites) *conflictCopy {
-	c := &conflictCopy{original: f.lastKnownFile(r.Ino), attrs: r.Attrs(), done: func() {}}
+	c := &conflictCopy{original: f.lastKnownFile(r.Ino), attrs: r.Attrs(), onCopied: func() {}}
 	c.ino = r.Ino
 	c.add(r)
 	return c
@@ -72,7 +72,7 @@ func (f *FS) rescueIfRemoved(ctx context.Context, run *flushRun, answer writebac
 		return answer
 	}
 
-	if gone && run.node.private { // the rescue must not count these bytes as stored
+	if gone && run.node.rescueOnly { // the rescue must not count these bytes as stored
 		return writeback.ActionStopped{Err: fault.New("vfs rescue", fault.Busy, "the copy %d is gone", run.node.ino)}
 	}
 
@@ -86,8 +86,8 @@ func (f *FS) rescueIfRemoved(ctx context.Context, run *flushRun, answer writebac
 	case err == nil:
 	case !gone:
 		// The commit has succeeded, so the flush will drop its bytes. The copy keeps them until a retry succeeds.
-		run.rescued = true
-		run.copied = true
+		run.closedBytesRescued = true
+		run.unclosedBytesCopied = true
 		f.copyFromMemory(c)
 	case isProposed:
 		return rescueFailedAnswer(err)
@@ -117,7 +117,7 @@ func (f *FS) wasRemovedUnnoticed(n *node) bool {
 // copyIfRemoved copies the closed bytes of a flush once, if others have removed its file. With an error it returns the
 // unfinished copy.
 func (f *FS) copyIfRemoved(ctx context.Context, run *flushRun) (*conflictCopy, error) {
-	if run.rescued || !(f.removedByOthers(run.node.ino) || f.wasRemovedUnnoticed(run.node)) {
+	if run.closedBytesRescued || !(f.removedByOthers(run.node.ino) || f.wasRemovedUnnoticed(run.node)) {
 		return nil, nil
 	}
 
@@ -140,7 +140,7 @@ func (f *FS) copyIfRemoved(ctx context.Context, run *flushRun) (*conflictCopy, e
 		}
 	}
 
-	run.rescued = true
+	run.closedBytesRescued = true
 	return nil, nil
 }
 
@@ -148,7 +148,7 @@ func (f *FS) copyIfRemoved(ctx context.Context, run *flushRun) (*conflictCopy, e
 func (f *FS) Overtaken(
 	ctx context.Context, file meta.LastKnownFileAttrs, commits []meta.Commit, wait bool, done func(),
 ) {
-	c := &conflictCopy{original: file, replayed: wait, done: done}
+	c := &conflictCopy{original: file, fromReplay: wait, onCopied: done}
 	c.ino = commits[0].Ino
 
 	var end int64
@@ -158,7 +158,7 @@ func (f *FS) Overtaken(
 		c.mtime = op.Time
 		for _, e := range op.Extents {
 			padded := max(0, e.End()-max(op.End, e.Off)) // after op.End come older bytes of the file, and then padding
-			c.pieces = append(c.pieces, rescuedPiece{off: e.Off, end: e.End(), extent: e, padded: padded})
+			c.pieces = append(c.pieces, rescuedPiece{off: e.Off, end: e.End(), extent: e, paddingBytes: padded})
 		}
 	}
 
@@ -187,7 +187,7 @@ func (f *FS) CopyRecord(ctx context.Context, body []byte, rights bool, done func
 	}
 
 	c := f.newConflictCopy(r)
-	c.done = done
+	c.onCopied = done
 	f.divertLateChanges(c, r.Commit(meta.Inode{}).End)
 	f.copyNowOrLater(ctx, c)
 	return nil
@@ -196,7 +196,7 @@ func (f *FS) CopyRecord(ctx context.Context, body []byte, rights bool, done func
 // copyNowOrLater makes a conflict copy. After an error it continues in the background.
 func (f *FS) copyNowOrLater(ctx context.Context, c *conflictCopy) {
 	if f.makeConflictCopy(ctx, c) == nil {
-		c.done()
+		c.onCopied()
 	} else if ctx.Err() == nil {
 		f.copyLater(c)
 	}
@@ -209,9 +209,9 @@ func (f *FS) retryConflictCopy(c *conflictCopy, pause time.Duration) {
 	started := f.tasks.start(func() {
 		next := conflictPauseMin
 		if f.opts.CutOff() == nil {
-			err := f.makeConflictCopy(f.chores, c)
+			err := f.makeConflictCopy(f.backgroundCtx, c)
 			if err == nil {
-				c.done()
+				c.onCopied()
 				return
 			}
 			f.opts.Log.Warn("cannot make a conflict copy yet", "ino", c.ino, "cause", fault.KindOf(err))
@@ -227,7 +227,7 @@ func (f *FS) retryConflictCopy(c *conflictCopy, pause time.Duration) {
 // copyFromMemory is copyLater for bytes that neither a journal nor a buffer has any more.
 func (f *FS) copyFromMemory(c *conflictCopy) {
 	f.pendingCopies.Store(c, nil)
-	c.done = func() { f.pendingCopies.Delete(c) }
+	c.onCopied = func() { f.pendingCopies.Delete(c) }
 	f.copyLater(c)
 }
 
@@ -248,15 +248,15 @@ func (f *FS) makeConflictCopy(ctx context.Context, c *conflictCopy) (err error) 
 	defer cancel()
 
 	// An earlier try or flush may have made the copy. It gets the bytes, unless it has been removed since.
-	if c.copy != 0 && !f.lostLastName(c.copy) {
-		err = f.storeRescuedBytes(ctx, c.copy, &c.rescuedBytes)
+	if c.copyIno != 0 && !f.lostLastName(c.copyIno) {
+		err = f.storeRescuedBytes(ctx, c.copyIno, &c.rescuedBytes)
 	} else {
-		c.copy = 0
+		c.copyIno = 0
 		err = f.beginCopy(ctx, c)
 	}
 
-	if err == nil && c.copy != 0 && f.opts.Rescued != nil && !c.more {
-		f.opts.Rescued(c.copy, c.anyLost() || c.completeUpTo() < max(c.end(), c.original.Size))
+	if err == nil && c.copyIno != 0 && f.opts.Rescued != nil && !c.moreFollows {
+		f.opts.Rescued(c.copyIno, c.anyLost() || c.completeUpTo() < max(c.end(), c.original.Size))
 	}
 	return err
 }
@@ -319,7 +319,7 @@ func (f *FS) beginCopyBeside(ctx context.Context, c *conflictCopy, st, dir meta.
 	}
 
 	// If the earlier daemon has committed exactly these bytes, there is no conflict, and no copy is needed.
-	if c.replayed && !c.grows {
+	if c.fromReplay && !c.willGrow {
 		if has, err := f.containsBytes(ctx, c.ino, &c.rescuedBytes); err != nil ||
 			(has && !c.anyLost() && st.Size == c.end()) {
 			return err

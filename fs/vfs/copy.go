@@ -52,7 +52,7 @@ func (f *FS) CopyRange(
 		return 0, nil
 	}
 
-	c := rangeCopy{fs: f, from: from, to: to, src: src.node, dst: dst.node, killPriv: killPriv,
+	c := rangeCopy{fs: f, srcHandle: from, dstHandle: to, src: src.node, dst: dst.node, killPriv: killPriv,
 		lockFiles: []*locking.OpenFile{&src.locks, &dst.locks}}
 	n, err := c.copy(ctx, fromOff, toOff, size)
 	f.noteWrite(ctx, dst, err)
@@ -83,7 +83,7 @@ func (f *FS) copyHandles(from, to Handle) (src, dst *openHandle, err error) {
 		return nil, nil, fault.New("vfs copy", fault.Invalid, "handles %d and %d do not read and write", from, to)
 	}
 	for _, h := range []*openHandle{src, dst} {
-		if h.loss.Failed() {
+		if h.lossErrors.Failed() {
 			return nil, nil, locking.RevokedError(h.node.ino)
 		}
 	}
@@ -92,11 +92,11 @@ func (f *FS) copyHandles(from, to Handle) (src, dst *openHandle, err error) {
 
 // rangeCopy is one CopyRange.
 type rangeCopy struct {
-	fs        *FS
-	from, to  Handle
-	lockFiles []*locking.OpenFile // of from and to
-	src, dst  *node
-	killPriv  bool
+	fs                   *FS
+	srcHandle, dstHandle Handle
+	lockFiles            []*locking.OpenFile // of from and to
+	src, dst             *node
+	killPriv             bool
 }
 
 // copy copies as much as possible of a range inside src.
@@ -120,22 +120,22 @@ func (c *rangeCopy) copy(ctx context.Context, fromOff, toOff, size int64) (int64
 	}
 
 	// Only whole blocks can be shared, so the bytes before the first block boundary go through memory.
-	done, err := c.copyThroughMemory(ctx, fromOff, toOff, head)
-	if done < head || err != nil {
-		return done, err
+	copied, err := c.copyThroughMemory(ctx, fromOff, toOff, head)
+	if copied < head || err != nil {
+		return copied, err
 	}
 
 	n, err := c.cloneBlocks(ctx, fromOff+head, toOff+head, size-head)
-	done += n
+	copied += n
 	switch {
 	case errors.Is(err, fault.Unsupported) && n == 0:
-		n, err = c.copyThroughMemory(ctx, fromOff+done, toOff+done, min(size-done, memoryCopyMax))
-		return done + n, err
-	case err == nil && size-done < blockstore.Size: // dst has more bytes after the range
-		n, err = c.copyThroughMemory(ctx, fromOff+done, toOff+done, size-done)
-		done += n
+		n, err = c.copyThroughMemory(ctx, fromOff+copied, toOff+copied, min(size-copied, memoryCopyMax))
+		return copied + n, err
+	case err == nil && size-copied < blockstore.Size: // dst has more bytes after the range
+		n, err = c.copyThroughMemory(ctx, fromOff+copied, toOff+copied, size-copied)
+		copied += n
 	}
-	return done, err
+	return copied, err
 }
 
 // haveSameLayout reports whether both files have the same layout.
@@ -153,24 +153,24 @@ func (c *rangeCopy) haveSameLayout(ctx context.Context) (same bool, err error) {
 }
 
 // copyThroughMemory copies bytes through memory.
-func (c *rangeCopy) copyThroughMemory(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
+func (c *rangeCopy) copyThroughMemory(ctx context.Context, fromOff, toOff, size int64) (copied int64, err error) {
 	buf := make([]byte, min(size, 1<<20))
-	for done < size {
-		n, err := c.fs.Read(ctx, c.from, fromOff+done, buf[:min(size-done, int64(len(buf)))])
+	for copied < size {
+		n, err := c.fs.Read(ctx, c.srcHandle, fromOff+copied, buf[:min(size-copied, int64(len(buf)))])
 		if err == nil && n > 0 {
-			n, err = c.fs.Write(ctx, c.to, toOff+done, buf[:n], c.killPriv)
+			n, err = c.fs.Write(ctx, c.dstHandle, toOff+copied, buf[:n], c.killPriv)
 		}
 		if err != nil || n == 0 {
-			return done, err
+			return copied, err
 		}
-		done += int64(n)
+		copied += int64(n)
 	}
-	return done, nil
+	return copied, nil
 }
 
 // cloneBlocks makes dst share src's blocks from fromOff on, which is at the start of a block. It returns how many bytes
 // are shared now. Without an error, these are at least all whole blocks.
-func (c *rangeCopy) cloneBlocks(ctx context.Context, fromOff, toOff, size int64) (done int64, err error) {
+func (c *rangeCopy) cloneBlocks(ctx context.Context, fromOff, toOff, size int64) (cloned int64, err error) {
 	if err := c.fs.killPriv(ctx, c.dst, c.killPriv); err != nil {
 		return 0, err
 	}
@@ -178,17 +178,17 @@ func (c *rangeCopy) cloneBlocks(ctx context.Context, fromOff, toOff, size int64)
 		return 0, err
 	}
 
-	for try := 0; done < size; {
-		op, err := c.nextCloneOp(ctx, fromOff+done, toOff+done, size-done)
+	for try := 0; cloned < size; {
+		op, err := c.nextCloneOp(ctx, fromOff+cloned, toOff+cloned, size-cloned)
 		if err != nil || op.N == 0 {
-			return done, err
+			return cloned, err
 		}
 
 		res, err := c.fs.locks.ApplyLocked(ctx, op, c.lockFiles...)
 		switch {
 		case err == nil:
 			c.fs.files.withNode(c.dst.ino, func(n *node) { n.file.Cloned(res.Inode.Size) })
-			done += op.N
+			cloned += op.N
 			try = 0
 			continue
 		case errors.Is(err, fault.Conflict) || errors.Is(err, fault.TooBig): // another writer was faster: try again
@@ -199,9 +199,9 @@ func (c *rangeCopy) cloneBlocks(ctx context.Context, fromOff, toOff, size int64)
 		case errors.Is(err, fault.TooManyLinks):
 			err = fault.WrapKind("vfs copy", fault.Unsupported, err)
 		}
-		return done, asStale(err)
+		return cloned, asStale(err)
 	}
-	return done, nil
+	return cloned, nil
 }
 
 // flushBoth commits and syncs the changes of both files. A power cut can then take neither the cloned bytes, nor the

@@ -9,7 +9,7 @@ func (f *FS) timeAfterCtime(n *node, now meta.Time) meta.Time {
 	for {
 		var st meta.Inode
 		var index uint64
-		mergeCount := f.merged.count(n.ino)
+		mergeCount := f.mergeCounts.count(n.ino)
 		if f.withNewest(func(v meta.View) (err error) {
 			index = v.Index()
 			st, err = v.Stat(n.ino)
@@ -23,7 +23,7 @@ func (f *FS) timeAfterCtime(n *node, now meta.Time) meta.Time {
 		ctime := meta.MonotonicTime(max(st.Ctime, n.lastCtime)+1, now)
 		n.lastCtime = ctime
 		n.mu.Unlock()
-		if mergeCount == f.merged.count(n.ino) {
+		if mergeCount == f.mergeCounts.count(n.ino) {
 			return ctime
 		}
 	}

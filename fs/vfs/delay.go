@@ -12,7 +12,8 @@ const (
 	delayWorkersMax = 8                      // goroutines that carry out delayed flushes
 	batchFilesMax   = 64                     // files that a worker flushes together
 	batchBytesMax   = 32 << 20               // maximum bytes that a worker flushes together; a larger file goes alone
-	delayShare      = 4                      // flushes start at once if the buffers exceed 1/delayShare of their limit
+	// flushes start at once if the buffers exceed 1/delayShare of their limit
+	eagerFlushDivisor = 4
 )
 
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.
@@ -24,10 +25,10 @@ type delayedFlushes struct {
 	queue       []closedFileAwaitingFlush
 	workers     int
 	flushBefore time.Time // files that were closed before this time are flushed now
-	// stuck is set if a file that was restored from the journal after a crash could not be flushed. The replay of the
-	// journal (FS.Redo) then no longer waits for flushes.
-	stuck    atomic.Bool
-	disabled atomic.Int32 // callers of FS.WriteThrough
+	// replayFlushFailed is set if a file that was restored from the journal after a crash could not be flushed. The
+	// replay of the journal (FS.Redo) then no longer waits for flushes.
+	replayFlushFailed   atomic.Bool
+	writeThroughCallers atomic.Int32 // callers of FS.WriteThrough
 }
 
 func (d *delayedFlushes) hasQueued() bool {
@@ -59,7 +60,8 @@ func (d *delayedFlushes) add(n *node) bool {
 
 	event := d.fs.lockNode(n)
 	overtakes := n.file.AtRisk() && d.backlog.shouldOvertake(n.file.Cost()) // its close would have to wait anyway
-	delayed := d.disabled.Load() == 0 && !overtakes && n.file.DelayFlush(event) && d.fs.writeJournalRecords(n)
+	delayed := d.writeThroughCallers.Load() == 0 && !overtakes && n.file.DelayFlush(event) &&
+		d.fs.writeJournalRecords(n)
 	enqueue := delayed && n.file.QueueDelayed()
 	closed := closedFileAwaitingFlush{node: n, closedAt: d.fs.opts.Now()}
 	if enqueue {
@@ -111,7 +113,7 @@ func (d *delayedFlushes) awaitBacklog(ctx context.Context, n *node) error {
 
 // isUnderPressure reports whether memory or the room in the backlog is getting short.
 func (d *delayedFlushes) isUnderPressure() bool {
-	return d.fs.bufferedBytes() > d.fs.opts.DirtyBytes/delayShare || d.backlog.isHalfFull()
+	return d.fs.bufferedBytes() > d.fs.opts.DirtyBytes/eagerFlushDivisor || d.backlog.isHalfFull()
 }
 
 // flushDue starts workers for the delayed flushes that are due.
@@ -144,10 +146,10 @@ func (d *delayedFlushes) isDue(c closedFileAwaitingFlush, delay time.Duration) b
 // FlushClosed starts all delayed flushes now. It is called when an operation cannot proceed before these flushes have
 // ended.
 func (f *FS) FlushClosed() {
-	f.delayed.mu.Lock()
-	f.delayed.flushBefore = f.opts.Now()
-	f.delayed.mu.Unlock()
-	f.tasks.start(f.delayed.flushDue) // does nothing once FS.Run has ended; all files are flushed by then
+	f.delayedFlushes.mu.Lock()
+	f.delayedFlushes.flushBefore = f.opts.Now()
+	f.delayedFlushes.mu.Unlock()
+	f.tasks.start(f.delayedFlushes.flushDue) // does nothing once FS.Run has ended; all files are flushed by then
 }
 
 // runWorker carries out delayed flushes, many at a time, until none is due.
@@ -189,8 +191,8 @@ func (d *delayedFlushes) takeBatch() (files []closedFileAwaitingFlush) {
 
 		n.mu.Lock()
 		cost := n.file.Cost()
-		alone := d.backlog.isOversized(cost) // files that are flushed together wait for the slowest
-		take := len(files) == 0 || (!alone && bytes+cost <= batchBytesMax)
+		oversized := d.backlog.isOversized(cost) // files that are flushed together wait for the slowest
+		take := len(files) == 0 || (!oversized && bytes+cost <= batchBytesMax)
 		if take {
 			n.file.DequeueDelayed()
 		}
@@ -203,7 +205,7 @@ func (d *delayedFlushes) takeBatch() (files []closedFileAwaitingFlush) {
 		files = append(files, c)
 		d.queue = d.queue[1:]
 		// Also take files that have waited for half of the delay, to make the batch larger.
-		more = !alone && len(d.queue) > 0 && d.isDue(d.queue[0], flushDelay/2)
+		more = !oversized && len(d.queue) > 0 && d.isDue(d.queue[0], flushDelay/2)
 	}
 
 	if len(files) == 0 {

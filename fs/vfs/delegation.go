@@ -26,10 +26,10 @@ const (
 // delegationEndQueue queues the delegations that this mount will give up. It also records recalls that arrive during a
 // create, because another mount may recall a new file before this mount has learned the file's inode number.
 type delegationEndQueue struct {
-	mu       sync.Mutex
-	queued   []*node
-	creating int
-	recalled map[meta.Ino]bool // inodes that were recalled while a create was in progress
+	mu              sync.Mutex
+	queued          []*node
+	createsInFlight int
+	recalled        map[meta.Ino]bool // inodes that were recalled while a create was in progress
 }
 
 // hasQueued reports whether delegations wait to be given up.
@@ -42,7 +42,7 @@ func (q *delegationEndQueue) hasQueued() bool {
 func (q *delegationEndQueue) beginCreate() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.creating++
+	q.createsInFlight++
 }
 
 // endCreate records the end of a create. It reports whether another mount has already recalled the new inode. After a
@@ -51,8 +51,8 @@ func (q *delegationEndQueue) endCreate(ino meta.Ino) (recalled bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	recalled = q.recalled[ino]
-	q.creating--
-	if q.creating == 0 {
+	q.createsInFlight--
+	if q.createsInFlight == 0 {
 		clear(q.recalled)
 	}
 	return recalled
@@ -62,7 +62,7 @@ func (q *delegationEndQueue) endCreate(ino meta.Ino) (recalled bool) {
 func (q *delegationEndQueue) noteRecall(ino meta.Ino) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.creating > 0 && len(q.recalled) < delegationEndsMax {
+	if q.createsInFlight > 0 && len(q.recalled) < delegationEndsMax {
 		q.recalled[ino] = true
 	}
 }
@@ -79,9 +79,9 @@ func (f *FS) delegatedElsewhere(st meta.Inode) bool {
 // delegationRecaller recalls the delegation of one file until the other mount has given it up. The leader ends the
 // delegations of a mount without a lease, so a dead holder does not block for long.
 type delegationRecaller struct {
-	limit time.Duration // replaces Options.RecallWait unless it is 0
-	tries int
-	since time.Duration
+	timeout        time.Duration // replaces Options.RecallWait unless it is 0
+	tries          int
+	lastProgressAt time.Duration
 
 	denials coherence.FutileRecallDetector
 }
@@ -94,21 +94,21 @@ func (r *delegationRecaller) recall(ctx context.Context, f *FS, st meta.Inode) e
 	now := f.opts.Boot()
 	r.tries++
 	if r.tries == 1 {
-		r.since = now
-	} else if waited := now - r.since; waited >= f.opts.Stretch(cmp.Or(r.limit, f.opts.RecallWait)) {
+		r.lastProgressAt = now
+	} else if waited := now - r.lastProgressAt; waited >= f.opts.Stretch(cmp.Or(r.timeout, f.opts.RecallWait)) {
 		return fault.New("vfs recall", fault.CutOff, "another mount has not given up inode %d after %v", st.Ino,
 			waited.Round(time.Second))
 	}
 
 	var progressed atomic.Bool
-	idleTimeout := max(recallTryTimeout, (now-r.since)/8) // in the end long enough for the holder's reports
+	idleTimeout := max(recallTryTimeout, (now-r.lastProgressAt)/8) // in the end long enough for the holder's reports
 	tryCtx, cancel := progress.WithIdleTimeout(progress.Observe(ctx, func() { progressed.Store(true) }), idleTimeout)
 	defer cancel()
 	err := f.opts.Recall(tryCtx, st.DelegatedTo, st.Ino)
 
 	// The time limit counts from the holder's last progress, so that a long flush does not fail the recall.
 	if progressed.Load() {
-		r.since = f.opts.Boot()
+		r.lastProgressAt = f.opts.Boot()
 	}
 
 	if err == nil && r.tries == 1 {
@@ -269,7 +269,7 @@ func (f *FS) sendDelegationEnds() {
 	}
 
 	if len(inos) > 0 {
-		ctx, cancel := context.WithTimeout(f.chores, f.opts.Stretch(f.opts.FlushTimeout))
+		ctx, cancel := context.WithTimeout(f.backgroundCtx, f.opts.Stretch(f.opts.FlushTimeout))
 		defer cancel()
 		if err := f.endDelegations(ctx, inos); err != nil {
 			f.opts.Log.Warn("cannot give up delegations; other mounts will recall them", "files", len(inos), "err", err)

@@ -33,17 +33,17 @@ func (f *FS) refreshName(v meta.View, n *node) {
 // findMissingName covers inherited handles, and files that got their first name after the open.
 func (f *FS) findMissingName(v meta.View, n *node) {
 	n.mu.Lock()
-	written := n.writers > 0
+	openForWrite := n.writers > 0
 	n.mu.Unlock()
-	if written && n.lastName.Load() == nil {
+	if openForWrite && n.lastName.Load() == nil {
 		f.refreshName(v, n)
 	}
 }
 
 // awaitsDeletion reports whether a file that was open during an absence is neither in the tree nor in the trash.
 func (f *FS) awaitsDeletion(n *node, st meta.Inode) bool {
-	known := n.lastName.Load()
-	return st.Ino == n.ino && st.IsOrphan() && known != nil && known.session != f.session.Load()
+	lastName := n.lastName.Load()
+	return st.Ino == n.ino && st.IsOrphan() && lastName != nil && lastName.session != f.session.Load()
 }
 
 // isLateForNameless reports whether a flush has late bytes of a file that others have removed or replaced. The log
@@ -90,7 +90,7 @@ func (f *FS) copyUnclosed(ctx context.Context, run *flushRun, deleted bool) (*co
 		r = run.node.file.Changes(run.flush, 0)
 	}
 	run.node.mu.Unlock()
-	if !r.HasBytes() || run.copied {
+	if !r.HasBytes() || run.unclosedBytesCopied {
 		return nil, nil
 	}
 
@@ -103,6 +103,6 @@ func (f *FS) copyUnclosed(ctx context.Context, run *flushRun, deleted bool) (*co
 		c.original = known.LastKnownFileAttrs
 	}
 	err := f.makeConflictCopy(ctx, c)
-	run.copied = err == nil
+	run.unclosedBytesCopied = err == nil
 	return c, err
 }

@@ -49,7 +49,7 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 	}
 
 	d.Handle = f.files.newHandle(&openHandle{dir: ino})
-	f.origins.NoteDirOpen(threadOf(ctx), uint64(d.Handle), ino, st.Size == 0)
+	f.removalTracker.NoteDirOpen(threadOf(ctx), uint64(d.Handle), ino, st.Size == 0)
 	if claim != nil && !ino.InSnapshot() { // snapshots come and go without a notify for each of their directories
 		d.UseCache, d.KeepCache = claim.Open(coherence.DirVersion{
 			Mtime: st.Mtime, Ctime: st.Ctime, Entries: st.Size, Parent: st.Parent, Lease: lease,
@@ -116,13 +116,13 @@ func (f *FS) Readdir(
 // acknowledged while the kernel did not know the inode, and applied only afterwards. Finally, the lease must still be
 // the one under which the names were read.
 func (f *FS) addAttributes(dir *meta.Inode, entries []ListedEntry, until time.Duration, lease uint64, refs KernelRefs) {
-	clean := func(l *ListedEntry) bool { return f.coherence.IsClean(coherence.Attr(l.Inode.Ino)) }
+	isClean := func(l *ListedEntry) bool { return f.coherence.IsClean(coherence.Attr(l.Inode.Ino)) }
 	cleanBefore := make([]bool, len(entries))
 	mergeCount := make([]uint64, len(entries))
 	for i := range entries {
 		addRef(refs, entries[i].Inode.Ino)
-		cleanBefore[i] = clean(&entries[i])
-		mergeCount[i] = f.merged.count(entries[i].Inode.Ino)
+		cleanBefore[i] = isClean(&entries[i])
+		mergeCount[i] = f.mergeCounts.count(entries[i].Inode.Ino)
 	}
 
 	names := coherence.List(dir.Ino)
@@ -142,15 +142,15 @@ func (f *FS) addAttributes(dir *meta.Inode, entries []ListedEntry, until time.Du
 
 	for i := range entries {
 		l := &entries[i]
-		l.Full = l.Full && cleanBefore[i] && clean(l) && mergeCount[i] == f.merged.count(l.Inode.Ino)
+		l.Full = l.Full && cleanBefore[i] && isClean(l) && mergeCount[i] == f.mergeCounts.count(l.Inode.Ino)
 	}
 
 	// Ask for the validity again, as late as possible. The daemon may have been frozen meanwhile, and an expiry of all
 	// names does not cover a listing that is on its way.
 	ok = ok && err == nil && f.coherence.IsClean(names)
 	if ok && until > 0 {
-		again, _ := f.readWithDeadline(noWait, names, func(meta.View) error { return nil })
-		until = min(until, again)
+		freshUntil, _ := f.readWithDeadline(noWait, names, func(meta.View) error { return nil })
+		until = min(until, freshUntil)
 	}
 	ok = ok && f.coherence.LeaseNumber() == lease
 
@@ -232,7 +232,7 @@ func (f *FS) ShownIno(ctx context.Context, ino meta.Ino) uint64 {
 // Fsyncdir returns when all earlier changes are in the synced log. If changes of the directory were refused since the
 // last Fsyncdir, it returns an error once.
 func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
-	defer f.origins.NoteDirSync(uint64(id))
+	defer f.removalTracker.NoteDirSync(uint64(id))
 	var err error
 	if f.delegations != nil { // otherwise every operation has waited for the log
 		err = f.delegations.WaitLogged(ctx)

@@ -72,11 +72,11 @@ func (f *FS) cloneWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error
 }
 
 func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error {
-	whole := rescuedBytes{ino: src.Ino, size: src.Size, mtime: src.Mtime}
+	contents := rescuedBytes{ino: src.Ino, size: src.Size, mtime: src.Mtime}
 	err := f.awaitNewest(ctx, func(v meta.View) error {
 		pieces, err := v.Extents(src.Ino, 0, src.Size)
 		for _, e := range pieces {
-			whole.pieces = append(whole.pieces, rescuedPiece{off: e.Off, end: min(e.End(), src.Size), extent: e})
+			contents.pieces = append(contents.pieces, rescuedPiece{off: e.Off, end: min(e.End(), src.Size), extent: e})
 		}
 		return err
 	})
@@ -84,10 +84,10 @@ func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error 
 		return err
 	}
 
-	if err := f.storeRescuedBytes(ctx, dst, &whole); err != nil {
+	if err := f.storeRescuedBytes(ctx, dst, &contents); err != nil {
 		return err
 	}
-	if whole.anyLost() {
+	if contents.anyLost() {
 		return fault.New("vfs draft", fault.Damaged, "no peer has some bytes of inode %d", src.Ino)
 	}
 	return nil

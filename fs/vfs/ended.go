@@ -22,18 +22,20 @@ func HasLostWrites(l *ledger.Ledger) bool {
 
 // LostFiles returns the files that have lost bytes with an ended mount. The result late has those of NoteRefusal. Both
 // are from before the replay of the journal, whose conflict copies lose nothing.
-func (f *FS) LostFiles() (lost, late []uint64) { return f.inherited.lost, f.inherited.late }
+func (f *FS) LostFiles() (lostInos, refusedInos []uint64) {
+	return f.inherited.lostInos, f.inherited.refusedInos
+}
 
-func lostFiles(l *ledger.Ledger) (lost, late []uint64) {
+func lostFiles(l *ledger.Ledger) (lostInos, refusedInos []uint64) {
 	for _, e := range l.All(ledger.File) {
 		switch {
 		case e.Has(flagTooLate):
-			late = append(late, e.Ino)
+			refusedInos = append(refusedInos, e.Ino)
 		case e.Has(loss.Unreported):
-			lost = append(lost, e.Ino)
+			lostInos = append(lostInos, e.Ino)
 		}
 	}
-	return lost, late
+	return lostInos, refusedInos
 }
 
 // NoteRefusal is NoteLoss for a change that came after that of another mount. Its bytes, if any, are in a copy.
@@ -58,21 +60,22 @@ func NoteLoss(l *ledger.Ledger, ino meta.Ino) {
 }
 
 // CarryOverLedger enters into the ledger of a new mount the records that outlive an ended one.
-func CarryOverLedger(ended, next *ledger.Ledger) {
-	carryOverLosses(ended, next)
-	locking.AdoptOrphans(ended, next)
+func CarryOverLedger(oldLedger, newLedger *ledger.Ledger) {
+	carryOverLosses(oldLedger, newLedger)
+	locking.AdoptOrphans(oldLedger, newLedger)
 }
 
 // carryOverLosses enters one record for each file whose next fsync must fail.
-func carryOverLosses(ended, next *ledger.Ledger) {
+func carryOverLosses(oldLedger, newLedger *ledger.Ledger) {
 	files := map[uint64]ledger.RecordFlags{}
-	for _, e := range ended.All(ledger.File) {
+	for _, e := range oldLedger.All(ledger.File) {
 		if e.Has(flagAtRisk | loss.Unreported) {
 			files[e.Ino] |= e.Flags
 		}
 	}
 	for ino, flags := range files {
-		onlyLate := flags&(flagTooLate|flagAtRisk) == flagTooLate
-		next.Add(ledger.RecordContent{Kind: ledger.File, Ino: ino, Flags: loss.Unreported | flagTooLate.If(onlyLate)})
+		onlyRefused := flags&(flagTooLate|flagAtRisk) == flagTooLate
+		newLedger.Add(ledger.RecordContent{Kind: ledger.File, Ino: ino,
+			Flags: loss.Unreported | flagTooLate.If(onlyRefused)})
 	}
 }

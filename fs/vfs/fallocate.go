@@ -44,7 +44,7 @@ func (f *FS) Fallocate(
 		return fault.New("vfs fallocate", fault.Invalid, "%d bytes at %d", size, off)
 	case off > meta.SizeMax-size:
 		return fault.New("vfs fallocate", fault.TooBig, "%d bytes at %d", size, off)
-	case h.loss.Failed():
+	case h.lossErrors.Failed():
 		return locking.RevokedError(n.ino)
 	}
 
@@ -57,7 +57,7 @@ func (f *FS) Fallocate(
 	}
 
 	if mode != Punch {
-		if _, err := f.charges.checkQuotas(ctx, n, off, size, false); err != nil {
+		if _, err := f.quotaAccount.checkQuotas(ctx, n, off, size, false); err != nil {
 			f.noteWrite(ctx, h, err)
 			return err
 		}
@@ -96,9 +96,9 @@ func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error 
 }
 
 // holeBytes returns the bytes of [off, end) that the map of ino lacks. It stops looking once they are at most enough.
-func (f *FS) holeBytes(ctx context.Context, ino meta.Ino, off, end, enough int64) (int64, error) {
+func (f *FS) holeBytes(ctx context.Context, ino meta.Ino, off, end, stopAt int64) (int64, error) {
 	need := end - off
-	for pos := off; need > enough && pos < end; {
+	for pos := off; need > stopAt && pos < end; {
 		err := f.awaitNewest(ctx, func(v meta.View) error {
 			m, next, err := mapFrom(v, ino, pos, end)
 			need -= m.Slice(pos, next-pos).Bytes()

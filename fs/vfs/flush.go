@@ -89,7 +89,7 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 
 // expediteFlushLocked returns the newest flush of n, or nil, and keeps it from waiting for later ones.
 func (n *node) expediteFlushLocked() *writeback.Flush {
-	n.progress.Send()
+	n.flushProgress.Send()
 	return n.file.ExpediteLastFlush()
 }
 
@@ -129,9 +129,9 @@ func (f *FS) forgetReleased(n *node) {
 		}
 
 		n.mu.Lock()
-		// A reader with an older view would miss the bytes once the overlay is dropped. Readers check f.merged after
-		// their read, and read again if it has changed.
-		f.merged.increment(n.ino)
+		// A reader with an older view would miss the bytes once the overlay is dropped. Readers check f.mergeCounts
+		// after their read, and read again if it has changed.
+		f.mergeCounts.increment(n.ino)
 		n.file.Released(oldest)
 		n.mu.Unlock()
 	}
@@ -141,9 +141,9 @@ func (f *FS) forgetReleased(n *node) {
 // the close, so that photos and songs share their syncs like small files.
 func (f *FS) flushFullWindows(n *node) {
 	n.mu.Lock()
-	waits := n.file.Cost() >= writeback.WindowBytes && n.file.MayDelay()
+	mayWaitForClose := n.file.Cost() >= writeback.WindowBytes && n.file.MayDelay()
 	n.mu.Unlock()
-	if waits && f.inNewDir(n) {
+	if mayWaitForClose && f.inNewDir(n) {
 		return
 	}
 

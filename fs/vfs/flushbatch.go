@@ -38,10 +38,10 @@ func (f *FS) flushBatch(ctx context.Context, files []closedFileAwaitingFlush) {
 
 		// Each flush stops before its first request to a peer, so that the files can share their requests.
 		run := f.startFlush(n, fl)
-		if _, readsState := run.next.(writeback.ReadFileState); readsState {
+		if _, readsState := run.nextAction.(writeback.ReadFileState); readsState {
 			f.stepFlush(&run, f.doAction(ctx, &run))
 		}
-		if a, isPlace := run.next.(writeback.PlacePayloads); isPlace {
+		if a, isPlace := run.nextAction.(writeback.PlacePayloads); isPlace {
 			if p, ok := f.placeInline(n.ino, a); ok {
 				f.stepFlush(&run, p)
 			}
@@ -57,7 +57,7 @@ func (f *FS) flushBatch(ctx context.Context, files []closedFileAwaitingFlush) {
 			_ = f.finishFlush(ctx, run) // if it fails, the file's next close or fsync reports the error
 			return nil
 		}
-		if _, isPropose := run.next.(writeback.ProposeCommit); isPropose && f.inNewDir(run.node) {
+		if _, isPropose := run.nextAction.(writeback.ProposeCommit); isPropose && f.inNewDir(run.node) {
 			_ = finish() // the op only enters the local queue, which is too fast to be worth a goroutine
 		} else {
 			slowFlushes = append(slowFlushes, finish)
@@ -80,7 +80,7 @@ func (f *FS) placeBatch(ctx context.Context, runs []*flushRun) {
 	var writes []func() error
 	openRequests := map[placement.Layout]*request{}
 	for _, run := range runs {
-		p, ok := run.next.(writeback.PlacePayloads)
+		p, ok := run.nextAction.(writeback.PlacePayloads)
 		if !ok {
 			continue
 		}
@@ -110,11 +110,11 @@ func (f *FS) placeInOneRequest(ctx context.Context, runs []*flushRun, layout pla
 		return
 	}
 
-	since := f.blocks.RestartMark()
+	restartMark := f.blocks.RestartMark()
 	data := make([][]byte, len(runs))
 	owners := make([]blockstore.ExtentOwner, len(runs))
 	for i, run := range runs {
-		p := run.next.(writeback.PlacePayloads)
+		p := run.nextAction.(writeback.PlacePayloads)
 		data[i] = p.Payloads[0].Bytes()
 		owners[i] = f.extentOwner(run.node.ino, p.Payloads[0], p.Session)
 	}
@@ -127,25 +127,25 @@ func (f *FS) placeInOneRequest(ctx context.Context, runs []*flushRun, layout pla
 	for i, run := range runs {
 		f.stepFlush(run, writeback.PayloadPlacementResult{Payloads: [][]extent.Extent{placed[i]},
 			Notes: owners[i : i+1],
-			Since: since})
+			Since: restartMark})
 	}
 }
 
 // syncBatch answers the Sync actions of all flushes with one sync. If that fails, each flush later syncs alone.
 func (f *FS) syncBatch(ctx context.Context, runs []*flushRun) {
 	var waiting []*flushRun
-	var sum writeback.SyncExtents
+	var combined writeback.SyncExtents
 	for _, run := range runs {
-		if a, ok := run.next.(writeback.SyncExtents); ok {
+		if a, ok := run.nextAction.(writeback.SyncExtents); ok {
 			waiting = append(waiting, run)
-			sum = sum.With(a)
+			combined = combined.With(a)
 		}
 	}
 	if len(waiting) == 0 {
 		return
 	}
 
-	if synced, ok := f.doAction(ctx, &flushRun{next: sum}).(writeback.SyncResult); ok {
+	if synced, ok := f.doAction(ctx, &flushRun{nextAction: combined}).(writeback.SyncResult); ok {
 		for _, run := range waiting {
 			f.stepFlush(run, synced)
 		}

@@ -11,12 +11,12 @@ import (
 func (n *node) countFragmentsLocked(list []extent.Extent, limit int) (windows []int64) {
 	for _, e := range list {
 		off := e.Off / writeback.WindowBytes * writeback.WindowBytes
-		if n.fragments == nil || len(n.fragments) > countedWindowsMax {
-			n.fragments = map[int64]int{}
+		if n.extentsPerWindow == nil || len(n.extentsPerWindow) > countedWindowsMax {
+			n.extentsPerWindow = map[int64]int{}
 		}
-		n.fragments[off]++
-		if n.fragments[off] > limit {
-			delete(n.fragments, off)
+		n.extentsPerWindow[off]++
+		if n.extentsPerWindow[off] > limit {
+			delete(n.extentsPerWindow, off)
 			windows = append(windows, off)
 		}
 	}

@@ -26,7 +26,7 @@ func TestFragmentedWindowsAreReported(t *testing.T) {
 	for i := range int64(3 * countedWindowsMax) {
 		one(i * writeback.WindowBytes)
 	}
-	if len(n.fragments) > countedWindowsMax+1 {
-		t.Errorf("%d windows are counted", len(n.fragments))
+	if len(n.extentsPerWindow) > countedWindowsMax+1 {
+		t.Errorf("%d windows are counted", len(n.extentsPerWindow))
 	}
 }

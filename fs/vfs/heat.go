@@ -10,17 +10,17 @@ import (
 )
 
 const (
-	hotReads       = 16       // small reads of a step from other peers before all of it is fetched
-	hotSteps       = 1024     // steps whose reads are counted; the least recently read one makes room
-	smallReadBytes = 64 << 10 // smaller steps are not fetched, and larger reads not counted
+	hotReadThreshold = 16       // small reads of a step from other peers before all of it is fetched
+	trackedStepsMax  = 1024     // steps whose reads are counted; the least recently read one makes room
+	smallReadBytes   = 64 << 10 // smaller steps are not fetched, and larger reads not counted
 )
 
 // randomReadHotspotFinder counts the small reads of each step (a part of an extent that is fetched as a whole). It
 // finds the steps to which scattered reads return again and again, and reports them as hot. The count of such a step
 // then restarts at 0.
 type randomReadHotspotFinder[S comparable] struct {
-	reads map[S]*list.Element
-	order *list.List // of *hotspotReadCount, most recently read first
+	byStep map[S]*list.Element
+	lru    *list.List // of *hotspotReadCount, most recently read first
 }
 
 type hotspotReadCount[S comparable] struct {
@@ -30,29 +30,29 @@ type hotspotReadCount[S comparable] struct {
 
 // countRead counts a read of s, and reports whether that makes it hot.
 func (h *randomReadHotspotFinder[S]) countRead(s S, threshold int) bool {
-	if h.reads == nil {
-		h.reads = map[S]*list.Element{}
-		h.order = list.New()
+	if h.byStep == nil {
+		h.byStep = map[S]*list.Element{}
+		h.lru = list.New()
 	}
 
-	el := h.reads[s]
+	el := h.byStep[s]
 	if el == nil {
-		el = h.order.PushFront(&hotspotReadCount[S]{step: s})
-		h.reads[s] = el
-		if h.order.Len() > hotSteps {
-			delete(h.reads, h.order.Remove(h.order.Back()).(*hotspotReadCount[S]).step)
+		el = h.lru.PushFront(&hotspotReadCount[S]{step: s})
+		h.byStep[s] = el
+		if h.lru.Len() > trackedStepsMax {
+			delete(h.byStep, h.lru.Remove(h.lru.Back()).(*hotspotReadCount[S]).step)
 		}
 	}
 
-	h.order.MoveToFront(el)
+	h.lru.MoveToFront(el)
 	count := el.Value.(*hotspotReadCount[S])
 	count.reads++
 	if count.reads < threshold {
 		return false
 	}
 
-	h.order.Remove(el)
-	delete(h.reads, s)
+	h.lru.Remove(el)
+	delete(h.byStep, s)
 	return true
 }
 
@@ -75,10 +75,10 @@ func (f *FS) noteCacheMiss(ino meta.Ino, e extent.Extent, off int64, n int) {
 	}
 
 	key := readAheadStepKey{ino, e.Span.Extent, stepIndex}
-	f.ahead.mu.Lock()
-	hot := f.ahead.readCounts.countRead(key, hotReads)
-	f.ahead.mu.Unlock()
+	f.readAhead.mu.Lock()
+	hot := f.readAhead.readCounts.countRead(key, hotReadThreshold)
+	f.readAhead.mu.Unlock()
 	if hot {
-		f.ahead.fetchStep(e, key, blockstore.Span{Extent: e.Span.Extent, First: first, Count: end - first}, nil)
+		f.readAhead.fetchStep(e, key, blockstore.Span{Extent: e.Span.Extent, First: first, Count: end - first}, nil)
 	}
 }

@@ -39,7 +39,7 @@ type inheritedState struct {
 	allPagesDropped  chan struct{}               // closed by AllPagesDropped; likewise
 	spools           map[meta.Ino]*ledger.Record // the records of the files that were spooled; never changed
 
-	lost, late []uint64 // see FS.LostFiles
+	lostInos, refusedInos []uint64 // see FS.LostFiles
 }
 
 func (h *openHandle) ledgerEntry(id Handle) ledger.RecordContent {
@@ -70,17 +70,17 @@ func (f *FS) updateLedgerRecord(n *node) {
 		return
 	}
 	flags := (flagAtRisk | flagSpooled.If(f.checkSpool(n))).If(n.file.AtRisk())
-	if n.record == nil && flags != 0 {
-		n.record = f.opts.Ledger.Add(ledger.RecordContent{Kind: ledger.File, Ino: uint64(n.ino)})
+	if n.ledgerRecord == nil && flags != 0 {
+		n.ledgerRecord = f.opts.Ledger.Add(ledger.RecordContent{Kind: ledger.File, Ino: uint64(n.ino)})
 	}
-	n.record.SetFlags(flags, true)
-	n.record.SetFlags(^flags, false) // last, so that the record never promises too much
+	n.ledgerRecord.SetFlags(flags, true)
+	n.ledgerRecord.SetFlags(^flags, false) // last, so that the record never promises too much
 }
 
 // restoreFromLedger restores the state that the ledger describes. A crash in between loses nothing.
 func (f *FS) restoreFromLedger() {
 	l := f.opts.Ledger
-	f.inherited.lost, f.inherited.late = lostFiles(l)
+	f.inherited.lostInos, f.inherited.refusedInos = lostFiles(l)
 	if l.Inherited() {
 		// The kernel still uses the handles of the last daemon, so new ones must get other numbers.
 		f.files.lastHandle = Handle(l.FirstNumber())
@@ -99,10 +99,10 @@ func (f *FS) restoreFromLedger() {
 
 	for r, e := range l.All(ledger.Orphan) {
 		h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), OpenMode{PID: uint32(e.Count)})
-		h.record = r
-		h.node.opens.Add(1)
+		h.ledgerRecord = r
+		h.node.openCount.Add(1)
 		f.files.handles[Handle(e.ID)] = h
-		f.losses.Open(&h.loss, r, ledger.RecordContent{Ino: e.Ino})
+		f.losses.Open(&h.lossErrors, r, ledger.RecordContent{Ino: e.Ino})
 	}
 
 	for r, e := range l.All(ledger.Append) {
@@ -115,16 +115,16 @@ func (f *FS) restoreFromLedger() {
 
 func (f *FS) inheritHandle(r *ledger.Record, e ledger.RecordContent) {
 	if e.Has(flagDir) {
-		f.files.handles[Handle(e.ID)] = &openHandle{record: r, dir: meta.Ino(e.Ino)}
+		f.files.handles[Handle(e.ID)] = &openHandle{ledgerRecord: r, dir: meta.Ino(e.Ino)}
 		return
 	}
 	h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), OpenMode{Read: e.Has(flagRead), Write: e.Has(flagWrite),
 		Append: e.Has(flagAppend), Sync: e.Has(flagSync), NoAtime: e.Has(flagNoAtime), Uncached: e.Has(flagUncached),
 		PID: e.PID})
 	f.files.handles[Handle(e.ID)] = h
-	h.record = r
+	h.ledgerRecord = r
 	h.node.addHandle(h.mode)
-	f.losses.Open(&h.loss, r, e)
+	f.losses.Open(&h.lossErrors, r, e)
 	h.locks.Overwrites.Store(h.mode.Write)
 }
 
@@ -136,7 +136,7 @@ func (f *FS) inheritFile(r *ledger.Record, e ledger.RecordContent) {
 	case n == nil:
 		f.opts.Ledger.Remove(r)
 	default:
-		n.record = r
+		n.ledgerRecord = r
 		f.updateLedgerRecord(n)
 	}
 }
@@ -147,7 +147,7 @@ func (f *FS) Resume(ctx context.Context) error {
 	if f.inherited.openPagesDropped != nil {
 		_ = f.inheritLoggedSaves() // Run looks again
 	}
-	f.saves.inherits.Store(f.delegations != nil)
+	f.saves.mayHaveInherited.Store(f.delegations != nil)
 	f.replaySpools(ctx)
 	return f.locks.Resume(ctx)
 }

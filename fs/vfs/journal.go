@@ -32,13 +32,13 @@ func (f *FS) writeJournalRecords(n *node) (ok bool) {
 			f.opts.Log.Error("cannot write to the journal; from now on, closing a file waits for the log", "err", err)
 			f.opts.Journal.Disable()
 			n.file.JournalFailed()
-			n.tickets = nil
+			n.journalRefs = nil
 		case r.Kind == writeback.KindChanges:
-			n.tickets = append(n.tickets, journalRecordRef{r.Number, ticket})
+			n.journalRefs = append(n.journalRefs, journalRecordRef{r.Number, ticket})
 		case r.Kind == writeback.KindRevoke:
-			for len(n.tickets) > 0 && n.tickets[0].number <= r.Number {
-				f.opts.Journal.Done(n.tickets[0].Ticket)
-				n.tickets = n.tickets[1:]
+			for len(n.journalRefs) > 0 && n.journalRefs[0].number <= r.Number {
+				f.opts.Journal.Done(n.journalRefs[0].Ticket)
+				n.journalRefs = n.journalRefs[1:]
 			}
 			f.opts.Journal.Done(ticket)
 		default:
@@ -53,8 +53,8 @@ func (f *FS) writeJournalRecords(n *node) (ok bool) {
 // is obsolete, and so must not be replayed. v is the newest state.
 func RevokedRecords(leftovers []journal.Leftover, v meta.View) (func(journal.Record) bool, error) {
 	revokedUpTo := map[meta.Ino]uint64{}
-	for _, left := range leftovers {
-		for _, r := range left.Records {
+	for _, leftover := range leftovers {
+		for _, r := range leftover.Records {
 			ino, number, err := writeback.ReadNumbers(r.Body)
 			if err != nil {
 				continue
@@ -146,7 +146,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	n := f.files.pin(r.Ino)
 	defer f.files.unpin(n)
 	journaled, err := f.replayIntoBuffer(ctx, n, r)
-	if err != nil || (journaled && f.delayed.stuck.Load()) {
+	if err != nil || (journaled && f.delayedFlushes.replayFlushFailed.Load()) {
 		return err
 	}
 
@@ -155,7 +155,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	}
 
 	// From now on the replay does not wait for flushes, which would probably fail in the same way.
-	f.delayed.stuck.Store(true)
+	f.delayedFlushes.replayFlushFailed.Store(true)
 	if !journaled && f.opts.Journal != nil { // the old record is the only copy on a disk
 		f.opts.Journal.KeepForRescue()
 	}
@@ -170,9 +170,9 @@ func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.Journale
 		return false, err
 	}
 	defer n.unlockFlush()
-	at := f.lockNode(n)
+	event := f.lockNode(n)
 	defer f.unlockNode(n)
-	return n.file.Replay(at, r) && f.writeJournalRecords(n), nil
+	return n.file.Replay(event, r) && f.writeJournalRecords(n), nil
 }
 
 // Unsent returns the number of uncommitted bytes in the journal, and the files with changes that it lacks.

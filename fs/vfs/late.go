@@ -28,7 +28,7 @@ func (f *FS) Applied(changes ...meta.Change) {
 
 // Reset reports that a snapshot has replaced the state.
 func (f *FS) Reset() {
-	f.observed.to.Store(0)
+	f.writesSeen.to.Store(0)
 	f.locks.Reset()
 }
 
@@ -53,10 +53,10 @@ func (f *FS) noteForeignWrites(changes []meta.Change) {
 	}
 
 	// The first entry after a start or a snapshot begins a new range.
-	if f.observed.to.Load() == 0 {
-		f.observed.from.Store(index - 1)
+	if f.writesSeen.to.Load() == 0 {
+		f.writesSeen.from.Store(index - 1)
 	}
-	f.observed.to.Store(index)
+	f.writesSeen.to.Store(index)
 }
 
 // isForeignSession reports whether a session is not one of this daemon.
@@ -67,7 +67,7 @@ func (f *FS) isForeignSession(session uint64) bool {
 
 // appliedIndex returns a log index from before the call.
 func (f *FS) appliedIndex() uint64 {
-	index := f.observed.to.Load()
+	index := f.writesSeen.to.Load()
 	if index == 0 {
 		_ = f.withNewest(func(v meta.View) error { // without a state, all writes count as later ones
 			index = v.Index()
@@ -82,8 +82,8 @@ func (f *FS) appliedIndex() uint64 {
 func (f *FS) writersOf(st meta.Inode) (writeback.ForeignWriteKnowledge, error) {
 	w := writeback.ForeignWriteKnowledge{Foreign: st.Writer != 0 && f.isForeignSession(st.Writer),
 		HeardFrom: math.MaxUint64}
-	if to := f.observed.to.Load(); to != 0 {
-		w.HeardFrom = f.observed.from.Load()
+	if to := f.writesSeen.to.Load(); to != 0 {
+		w.HeardFrom = f.writesSeen.from.Load()
 		if w.Foreign && st.DataGen > to {
 			return w, fault.New("vfs", fault.Busy, "a write of inode %d is being applied", st.Ino)
 		}
@@ -117,17 +117,17 @@ func (f *FS) divertLateChanges(c *conflictCopy, end int64) {
 
 	// The file's late changes wait until the copy has been made, because they go into the same copy.
 	copied := make(chan struct{})
-	done := c.done
+	onCopied := c.onCopied
 	target := &writeback.ConflictCopy{After: copied}
-	c.done = func() {
-		target.Ino = c.copy
+	c.onCopied = func() {
+		target.Ino = c.copyIno
 		close(copied)
-		done()
+		onCopied()
 	}
 
 	f.lockNode(n)
 	defer f.unlockNode(n)
-	c.grows = n.file.DivertAfterRefusal(target, end)
+	c.willGrow = n.file.DivertAfterRefusal(target, end)
 }
 
 // divertToCopy carries out the action DivertToConflictCopy.
@@ -142,14 +142,14 @@ func (f *FS) divertToCopy(ctx context.Context, n *node, action writeback.DivertT
 	if known := n.lastName.Load(); known != nil && c.original.Name == "" {
 		c.original = known.LastKnownFileAttrs
 	}
-	c.copy = action.To.Ino
-	c.more = action.More
-	c.grows = action.More
+	c.copyIno = action.To.Ino
+	c.moreFollows = action.More
+	c.willGrow = action.More
 
 	err := f.makeConflictCopy(ctx, c)
 
 	// The copy may exist even after an error, and a retry must add to it.
-	action.To.Ino = c.copy
+	action.To.Ino = c.copyIno
 	if err != nil {
 		return writeback.ActionStopped{Err: err}
 	}

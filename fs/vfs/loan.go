@@ -24,7 +24,7 @@ type lentPart struct {
 // add keeps data, which belongs to step, until Return. The caller is a user of step.
 func (l *ReadLoan) add(cache *readAheadCache, step *readAheadStepBuffer, off int64, data []byte) {
 	cache.mu.Lock()
-	step.users++
+	step.refs++
 	cache.mu.Unlock()
 
 	l.mu.Lock()

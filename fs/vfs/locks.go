@@ -19,7 +19,7 @@ func (f *FS) newLockManager() *locking.Manager {
 		Ledger:    f.opts.Ledger, Log: f.opts.Log,
 		Apply: f.store.Apply, Barrier: f.opts.Barrier, CutOff: f.opts.CutOff, AwaitOldPages: f.awaitOldPages,
 		Thread: threadOf, Process: f.callerOf,
-		Go: f.tasks.run, Chores: f.chores,
+		Go: f.tasks.run, Chores: f.backgroundCtx,
 		Now: f.opts.Now, Boot: f.opts.Boot, Stretch: f.opts.Stretch, FlushTimeout: f.opts.FlushTimeout,
 	}, lockFlushDiscardAdapter{f}, f.opts.Locks)
 }
@@ -75,7 +75,8 @@ func (v lockStateView) DirtyFiles() (files []locking.DirtyFile) {
 	for _, n := range v.fs.files.pinAll() {
 		n.mu.Lock()
 		if !n.file.Idle() {
-			files = append(files, locking.DirtyFile{Ino: n.ino, Bytes: n.file.Cost(), Stamp: n.stamp.Clone()})
+			files = append(files, locking.DirtyFile{Ino: n.ino, Bytes: n.file.Cost(),
+				Stamp: n.writeAttribution.Clone()})
 		}
 		n.mu.Unlock()
 		v.fs.files.unpin(n)
@@ -105,7 +106,7 @@ func (v lockStateView) InNewDir(ino meta.Ino) bool {
 }
 
 func (v lockStateView) NewRecall(ino meta.Ino, limit time.Duration) func(context.Context, uint64) error {
-	r := delegationRecaller{limit: limit}
+	r := delegationRecaller{timeout: limit}
 	return func(ctx context.Context, session uint64) error {
 		return r.recall(ctx, v.fs, meta.Inode{Ino: ino, DelegatedTo: session})
 	}

@@ -68,7 +68,7 @@ func (d lockFlushDiscardAdapter) DropUnclosed(ino meta.Ino) {
 		n.file.LoseLocks(locking.RevokedError(ino))
 	}
 	f.losses.Record(ino, loss.FailNextSync, nil)
-	n.progress.Send()
+	n.flushProgress.Send()
 	f.unlockNode(n)
 
 	f.breakHandles(ino)

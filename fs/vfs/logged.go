@@ -33,7 +33,7 @@ func (f *FS) placeInLog(n *node, action writeback.PlacePayloads) (result writeba
 		return result, false
 	}
 
-	n.logged.Store(&action.Layout)
+	n.loggedLayout.Store(&action.Layout)
 	return writeback.PayloadPlacementResult{
 		Payloads: [][]extent.Extent{{piece}}, Notes: []blockstore.ExtentOwner{owner}, Since: f.blocks.RestartMark(),
 		Logged: sealed,
@@ -42,7 +42,7 @@ func (f *FS) placeInLog(n *node, action writeback.PlacePayloads) (result writeba
 
 // secureLogged waits for the copies of the bytes that have travelled in the log.
 func (f *FS) secureLogged(ctx context.Context, n *node) error {
-	if w := n.logged.Load(); w != nil {
+	if w := n.loggedLayout.Load(); w != nil {
 		return f.opts.Carrier.Secure(ctx, n.ino, *w)
 	}
 	return nil

@@ -14,10 +14,10 @@ import (
 
 // mmapDirtyHoles is the part of a node that knows which holes may be dirty in the kernel.
 type mmapDirtyHoles struct {
-	handles int         // that can read and write
-	filled  pageset.Set // empty without handles
-	adopted bool        // adoptPages has dealt with the pages from before the first handle
-	counted bool        // a reply has counted more blocks because of filled
+	mappableHandles int         // that can read and write
+	filledPages     pageset.Set // empty without handles
+	pagesAdopted    bool        // adoptPages has dealt with the pages from before the first handle
+	blocksInflated  bool        // a reply has counted more blocks because of filled
 }
 
 func (m OpenMode) allowsWritableMap() bool { return m.Read && m.Write }
@@ -25,15 +25,15 @@ func (m OpenMode) allowsWritableMap() bool { return m.Read && m.Write }
 // PagesFilled must be called before the kernel gets the bytes [off, end) of a file for its cache.
 func (f *FS) PagesFilled(ino meta.Ino, off, end int64) {
 	f.files.withNode(ino, func(n *node) {
-		if n.mapped.handles > 0 {
-			n.mapped.filled = n.mapped.filled.Add(off, end)
+		if n.mmapHoles.mappableHandles > 0 {
+			n.mmapHoles.filledPages = n.mmapHoles.filledPages.Add(off, end)
 		}
 	})
 }
 
 // PagesDiscarded reports that the kernel is about to discard the pages within [off, end), also dirty ones.
 func (f *FS) PagesDiscarded(ino meta.Ino, off, end int64) {
-	f.files.withNode(ino, func(n *node) { n.mapped.filled = n.mapped.filled.Remove(off, end) })
+	f.files.withNode(ino, func(n *node) { n.mmapHoles.filledPages = n.mmapHoles.filledPages.Remove(off, end) })
 }
 
 // adoptPages reports whether the kernel may keep its pages of st for a new mappable handle. Nobody knows which of them
@@ -41,15 +41,15 @@ func (f *FS) PagesDiscarded(ino meta.Ino, off, end int64) {
 func (n *node) adoptPages(st meta.Inode) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.mapped.adopted {
+	if n.mmapHoles.pagesAdopted {
 		return true
 	}
 
-	n.mapped.adopted = true
+	n.mmapHoles.pagesAdopted = true
 	if hasHoles(st) {
 		return false
 	}
-	n.mapped.filled = n.mapped.filled.Add(max(0, st.Size-1), st.Size)
+	n.mmapHoles.filledPages = n.mmapHoles.filledPages.Add(max(0, st.Size-1), st.Size)
 	return true
 }
 
@@ -57,16 +57,16 @@ func hasHoles(st meta.Inode) bool { return int64(st.Blocks) < extent.Ceil(st.Siz
 
 // maybeDirtyPages returns the pages of n that must not count as holes. The caller holds n.mu.
 func (f *FS) maybeDirtyPages(n *node) pageset.Set {
-	if n.mapped.handles > 0 && isPending(f.inherited.openPagesDropped) { // the last daemon has filled pages
+	if n.mmapHoles.mappableHandles > 0 && isPending(f.inherited.openPagesDropped) { // the last daemon has filled pages
 		return pageset.Set{}.Add(0, meta.SizeMax)
 	}
-	return n.mapped.filled
+	return n.mmapHoles.filledPages
 }
 
 // countDirtyPages raises the blocks of a file to the size of the pages that may be dirty. An exact sum would need a
 // walk through the file's map in each stat. The caller holds n.mu.
 func (f *FS) countDirtyPages(n *node, a *Attr) {
-	if n.mapped.handles == 0 || !hasHoles(a.Inode) {
+	if n.mmapHoles.mappableHandles == 0 || !hasHoles(a.Inode) {
 		return
 	}
 
@@ -76,7 +76,7 @@ func (f *FS) countDirtyPages(n *node, a *Attr) {
 	}
 	if blocks := uint64(extent.Ceil(bytes) / blockstore.Size); blocks > a.Inode.Blocks {
 		a.Inode.Blocks = blocks
-		n.mapped.counted = true
+		n.mmapHoles.blocksInflated = true
 	}
 	if a.Inode.Blocks == 0 { // tar reads nothing of such a file, so the first filled page must show at once
 		a.Until = 0
@@ -86,10 +86,10 @@ func (f *FS) countDirtyPages(n *node, a *Attr) {
 // releaseMappable ends a mappable handle of n. The kernel sends all dirty pages before it releases the last one.
 func (f *FS) releaseMappable(n *node) {
 	n.mu.Lock()
-	n.mapped.handles--
-	outdated := n.mapped.handles == 0 && n.mapped.counted
-	if n.mapped.handles == 0 {
-		n.mapped = mmapDirtyHoles{}
+	n.mmapHoles.mappableHandles--
+	outdated := n.mmapHoles.mappableHandles == 0 && n.mmapHoles.blocksInflated
+	if n.mmapHoles.mappableHandles == 0 {
+		n.mmapHoles = mmapDirtyHoles{}
 	}
 	n.mu.Unlock()
 	if outdated {

@@ -22,16 +22,16 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs KernelR
 	for try := 0; ; try++ {
 		var st meta.Inode
 		lease := f.coherence.LeaseNumber()
-		until, err := f.readWithDeadline(ctx, coherence.Entry(dir, name), func(v meta.View) (err error) {
+		cacheUntil, err := f.readWithDeadline(ctx, coherence.Entry(dir, name), func(v meta.View) (err error) {
 			st, err = v.Lookup(dir, name)
 			return err
 		})
 
 		if meta.IsRemovedSnapshotsName(dir, name) {
-			until = 0
+			cacheUntil = 0
 		}
 		if errors.Is(err, fault.NotExist) {
-			return Entry{EntryUntil: until}, nil
+			return Entry{EntryUntil: cacheUntil}, nil
 		}
 		if err != nil {
 			return Entry{}, err
@@ -41,10 +41,10 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs KernelR
 		// the same afterwards, the kernel must not cache the name.
 		a, err := f.stat(ctx, st.Ino, refs, nil)
 		if f.coherence.LeaseNumber() != lease {
-			until = 0
+			cacheUntil = 0
 		}
 		if err == nil {
-			return Entry{Inode: a.Inode, EntryUntil: until, AttrUntil: a.Until}, nil
+			return Entry{Inode: a.Inode, EntryUntil: cacheUntil, AttrUntil: a.Until}, nil
 		}
 		// fault.Stale means that the inode was removed after the first read: look the name up again.
 		if !errors.Is(err, fault.Stale) || try == triesMax {
@@ -127,7 +127,7 @@ func (f *FS) Create(
 		})
 		if err == nil {
 			opened := f.openNew(res.Inode, name, mode, refs)
-			f.origins.NoteWriteOpen(threadOf(ctx), uint64(opened.Handle), res.Inode.Ino, dir, true)
+			f.removalTracker.NoteWriteOpen(threadOf(ctx), uint64(opened.Handle), res.Inode.Ino, dir, true)
 			return f.entryForNewInode(dir, name, res.Inode), opened, nil
 		}
 
@@ -173,7 +173,7 @@ func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) Op
 	if name != meta.Nameless {
 		f.rememberName(n, st, name)
 	}
-	f.charges.inheritQuotas(n, st)
+	f.quotaAccount.inheritQuotas(n, st)
 
 	recalled := f.delegationEnds.endCreate(st.Ino)
 	n.mu.Lock()
@@ -182,7 +182,7 @@ func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) Op
 	if st.DelegatedTo != 0 && st.DelegatedTo == f.session.Load() && !recalled {
 		n.file.Delegate(0)
 	}
-	n.created = &st
+	n.createdInode = &st
 	n.mu.Unlock()
 	return f.createHandle(n, m)
 }
@@ -294,7 +294,7 @@ func (f *FS) Readlink(ctx context.Context, ino meta.Ino) (string, error) {
 // Link gives ino another name. It may fail with fault.Exist, IsDir or TooManyLinks.
 func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs KernelRefs) (Entry, error) {
 	defer f.coherence.Hold(true, dir)()
-	if err := f.charges.flushBeforeCrossing(ctx, ino, dir); err != nil {
+	if err := f.quotaAccount.flushBeforeCrossing(ctx, ino, dir); err != nil {
 		return Entry{}, err
 	}
 
@@ -306,7 +306,7 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 		return Entry{}, err
 	}
 
-	f.charges.forgetNameless(ino)
+	f.quotaAccount.forgetNameless(ino)
 	lease := f.coherence.LeaseNumber()
 	e := f.entryForNewName(dir, name, res.Inode)
 	a, err := f.overlayAttrs(ctx, Attr{Inode: e.Inode}, res.Index) // may wait
@@ -320,14 +320,14 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 
 // Unlink removes the name of a file. It may fail with fault.NotExist or IsDir.
 func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) {
-	defer f.charges.unlogged.Add(1)
+	defer f.quotaAccount.unloggedChanges.Add(1)
 	defer f.coherence.Hold(true, dir)()
 	removal, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, Ino: func() meta.Ino {
 		return f.inoOf(dir, name)
 	}})
 	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: removal}
-	f.removals.Add(1)
-	defer f.removals.Add(-1)
+	f.removalsInFlight.Add(1)
+	defer f.removalsInFlight.Add(-1)
 	res, err := f.locks.ApplyUnlink(ctx, op)
 	if err == nil && res.Inode.Nlink == 0 {
 		f.noteRemovedHere(res.Inode.Ino)
@@ -354,7 +354,7 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	_, err := f.locks.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: removal})
 	done(err)
 	if errors.Is(err, fault.NotEmpty) {
-		f.origins.NoteNotEmpty(threadOf(ctx), st.Ino)
+		f.removalTracker.NoteNotEmpty(threadOf(ctx), st.Ino)
 	}
 	return err
 }
@@ -384,9 +384,9 @@ func (f *FS) RenameAs(
 func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	// This look-up may see an unreleased state. That is harmless, because it only decides which directories are
 	// reported to fs/coherence as locked by the kernel (Hold), and whether to sync. The op checks the names again.
-	held := []meta.Ino{op.OldDir}
+	lockedDirs := []meta.Ino{op.OldDir}
 	if op.NewDir != op.OldDir {
-		held = append(held, op.NewDir)
+		lockedDirs = append(lockedDirs, op.NewDir)
 	}
 
 	var source, target meta.Inode
@@ -397,14 +397,14 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 		return err
 	})
 
-	held = appendIfDir(appendIfDir(held, source), target)
-	defer f.coherence.Hold(true, held...)()
+	lockedDirs = appendIfDir(appendIfDir(lockedDirs, source), target)
+	defer f.coherence.Hold(true, lockedDirs...)()
 	if err := f.Writable(); err != nil {
 		return err
 	}
 
 	if op.OldDir != op.NewDir {
-		if err := f.charges.flushBeforeCrossing(ctx, source.Ino, op.NewDir); err != nil {
+		if err := f.quotaAccount.flushBeforeCrossing(ctx, source.Ino, op.NewDir); err != nil {
 			return err
 		}
 	}
@@ -422,8 +422,8 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	}
 
 	op.Time = f.now()
-	f.removals.Add(1)
-	defer f.removals.Add(-1)
+	f.removalsInFlight.Add(1)
+	defer f.removalsInFlight.Add(-1)
 	_, err := f.locks.Apply(ctx, op)
 
 	// The rename has removed the last name of the target, unless both names are of one file or were exchanged.
@@ -436,9 +436,9 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 // appendIfDir appends st's inode number to the list if st is a directory. The list has the directories that the kernel
 // has locked for a request. Besides the parent directories, the kernel locks a directory that is being moved or
 // removed.
-func appendIfDir(held []meta.Ino, st meta.Inode) []meta.Ino {
-	if st.Type != meta.Dir || slices.Contains(held, st.Ino) {
-		return held
+func appendIfDir(lockedDirs []meta.Ino, st meta.Inode) []meta.Ino {
+	if st.Type != meta.Dir || slices.Contains(lockedDirs, st.Ino) {
+		return lockedDirs
 	}
-	return append(held, st.Ino)
+	return append(lockedDirs, st.Ino)
 }

@@ -22,15 +22,15 @@ import (
 const narrowBytes = 256 << 10
 
 // With large requests, the kernel reads two windows after each seek, and the program waits for them. So readers of a
-// file of distantBytes or more are made narrow if its peers are distantTrip away.
+// file of distantFileMinBytes or more are made narrow if its peers are distantRTT away.
 const (
-	distantBytes = 16 << 20
-	distantTrip  = 10 * time.Millisecond
+	distantFileMinBytes = 16 << 20
+	distantRTT          = 10 * time.Millisecond
 )
 
 // isDistant reports whether st is such a file. It judges by the middle, because a cache often has only the header.
 func (f *FS) isDistant(st *meta.Inode) bool {
-	if st.Size < distantBytes {
+	if st.Size < distantFileMinBytes {
 		return false
 	}
 
@@ -43,21 +43,21 @@ func (f *FS) isDistant(st *meta.Inode) bool {
 		return false
 	}
 
-	var trips []time.Duration
+	var rtts []time.Duration
 	for _, p := range m[0].Holders() {
 		if trip := f.opts.Distance(p); trip > 0 {
-			trips = append(trips, trip)
+			rtts = append(rtts, trip)
 		}
 	}
-	return len(trips) > 0 && slices.Min(trips) >= distantTrip
+	return len(rtts) > 0 && slices.Min(rtts) >= distantRTT
 }
 
 // notePushed counts bytes that the reader gets without a request.
 func (s *readSequence) notePushed(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.length >= steadyBytes { // otherwise another sequence has begun since
-		s.length += n
+	if s.sequentialBytes >= steadyBytes { // otherwise another sequence has begun since
+		s.sequentialBytes += n
 	}
 }
 
@@ -78,11 +78,11 @@ func (k *kernelCachePreloader) pushStep(h *openHandle, e extent.Extent, step *re
 			return 0, nil, err
 		}
 		pushedBytes = to - from
-		h.seq.notePushed(pushedBytes)
+		h.readSequence.notePushed(pushedBytes)
 		return from, step.data[from-off : to-off], nil
 	})
 
-	k.fs.ahead.noteConsumed(step, int(pushedBytes))
+	k.fs.readAhead.noteConsumed(step, int(pushedBytes))
 }
 
 // stillMapsTo reports whether a read of [from, to) would now return the bytes of e.
@@ -92,7 +92,7 @@ func (k *kernelCachePreloader) stillMapsTo(
 	var m extent.Map
 	var st meta.Inode
 	var viewIndex uint64
-	mergeCount := k.fs.merged.count(n.ino)
+	mergeCount := k.fs.mergeCounts.count(n.ino)
 	_, err := k.fs.coherence.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 		viewIndex = v.Index()
 		if st, err = v.Stat(n.ino); err == nil {
@@ -111,5 +111,5 @@ func (k *kernelCachePreloader) stillMapsTo(
 
 	// The file has no unflushed bytes during a push, but the view may still lack a commit.
 	overlay, err := k.fs.overlayOf(ctx, n, viewIndex, st, from, to-from)
-	return len(overlay.Committed) == 0 && mergeCount == k.fs.merged.count(n.ino), err
+	return len(overlay.Committed) == 0 && mergeCount == k.fs.mergeCounts.count(n.ino), err
 }

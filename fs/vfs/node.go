@@ -22,38 +22,39 @@ import (
 // node is this mount's state of one inode that is open, has uncommitted changes, is delegated to this mount, or is in
 // use by a request. Other inodes have no node; all their state is in the metadata.
 type node struct {
-	ino  meta.Ino
-	turn chan struct{} // a lock that orders the file's flushes and truncations; see lockFlush
-	refs int           // number of handles, requests and flushes that use the node; guarded by openFileTable.mu
+	ino       meta.Ino
+	flushLock chan struct{} // a lock that orders the file's flushes and truncations; see lockFlush
+	refs      int           // number of handles, requests and flushes that use the node; guarded by openFileTable.mu
 
-	private bool // it belongs to a rescue, and neither openFileTable, the ledger nor the counters of FS know it
+	rescueOnly bool // it belongs to a rescue, and neither openFileTable, the ledger nor the counters of FS know it
 
-	quotas   atomic.Pointer[knownQuotas]
-	logged   atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
-	lastName atomic.Pointer[lastKnownName]
-	fsyncs   fsyncGroup
-	opens    atomic.Int32 // number of handles
+	quotas       atomic.Pointer[knownQuotas]
+	loggedLayout atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
+	lastName     atomic.Pointer[lastKnownName]
+	fsyncs       fsyncGroup
+	openCount    atomic.Int32 // number of handles
 
-	emptying atomic.Int32 // calls that begin a save, which may have no handle yet
+	truncatesInFlight atomic.Int32 // calls that begin a save, which may have no handle yet
 
-	retried  time.Time   // when FS.Run last repeated a failed flush; only its goroutine uses this
-	nameless atomic.Bool // it was seen without a name while the log had all locks of this mount
+	lastRetryAt time.Time   // when FS.Run last repeated a failed flush; only its goroutine uses this
+	nameless    atomic.Bool // it was seen without a name while the log had all locks of this mount
 
-	mu        sync.Mutex
-	file      writeback.File // uncommitted writes; lock with FS.lockNode to change them
-	stamp     locking.DirtyWriteAttribution
-	counted   bufferUsage
-	progress  clock.ChangeBroadcaster      // signalled when a flush ends, begins to wait, or gets the answer to its op
-	tickets   []journalRecordRef           // the file's journal records that are still needed, in order
-	lastRead  meta.Time                    // when uncommitted bytes were last read
-	writers   int                          // handles open for writing
-	refills   *refill.ReadWriteRaceTracker // nil without writers
-	mapped    mmapDirtyHoles
-	fragments map[int64]int
-	pushed    fileCachePreloadState
-	created   *meta.Inode    // the new inode, if this mount created the file; nil after the last close
-	record    *ledger.Record // nil until the file is written
-	spool     writeSpool
+	mu               sync.Mutex
+	file             writeback.File // uncommitted writes; lock with FS.lockNode to change them
+	writeAttribution locking.DirtyWriteAttribution
+	countedUsage     bufferUsage
+	// signalled when a flush ends, begins to wait, or gets the answer to its op
+	flushProgress    clock.ChangeBroadcaster
+	journalRefs      []journalRecordRef           // the file's journal records that are still needed, in order
+	lastRead         meta.Time                    // when uncommitted bytes were last read
+	writers          int                          // handles open for writing
+	readWriteRaces   *refill.ReadWriteRaceTracker // nil without writers
+	mmapHoles        mmapDirtyHoles
+	extentsPerWindow map[int64]int
+	pushState        fileCachePreloadState
+	createdInode     *meta.Inode    // the new inode, if this mount created the file; nil after the last close
+	ledgerRecord     *ledger.Record // nil until the file is written
+	spool            writeSpool
 
 	// The last result of timeAfterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its
 	// ctime.
@@ -61,19 +62,19 @@ type node struct {
 }
 
 func newNode(ino meta.Ino) *node {
-	n := &node{ino: ino, turn: make(chan struct{}, 1), file: writeback.File{Ino: ino}}
-	n.fsyncs.turn = make(chan struct{}, 1)
+	n := &node{ino: ino, flushLock: make(chan struct{}, 1), file: writeback.File{Ino: ino}}
+	n.fsyncs.lock = make(chan struct{}, 1)
 	return n
 }
 
 // addHandle counts a new handle. The caller holds n.mu.
 func (n *node) addHandle(m OpenMode) {
-	n.opens.Add(1)
+	n.openCount.Add(1)
 	if m.Write {
 		n.countWriters(1)
 	}
 	if m.allowsWritableMap() {
-		n.mapped.handles++
+		n.mmapHoles.mappableHandles++
 	}
 }
 
@@ -81,22 +82,22 @@ func (n *node) addHandle(m OpenMode) {
 func (n *node) countWriters(delta int) {
 	n.writers += delta
 	if n.writers == 0 {
-		n.refills = nil
-	} else if n.refills == nil {
-		n.refills = new(refill.ReadWriteRaceTracker)
+		n.readWriteRaces = nil
+	} else if n.readWriteRaces == nil {
+		n.readWriteRaces = new(refill.ReadWriteRaceTracker)
 	}
 }
 
 // bufferUsage has the parts of one file in the counters of FS with these names.
-type bufferUsage struct{ dirty, stuck, roomless int64 }
+type bufferUsage struct{ dirtyBytes, stuckBytes, bytesAwaitingSpace int64 }
 
 func usageOf(file *writeback.File) bufferUsage {
-	u := bufferUsage{dirty: file.Cost()}
+	u := bufferUsage{dirtyBytes: file.Cost()}
 	if file.Stuck() {
-		u.stuck = u.dirty
+		u.stuckBytes = u.dirtyBytes
 	}
 	if file.WaitsForRoom() {
-		u.roomless = u.dirty
+		u.bytesAwaitingSpace = u.dirtyBytes
 	}
 	return u
 }
@@ -112,7 +113,8 @@ type journalRecordRef struct {
 func (f *FS) lockNode(n *node) writeback.TimeAndLogPosition {
 	applied := f.appliedIndex()
 	n.mu.Lock()
-	event := writeback.TimeAndLogPosition{Now: f.opts.Now(), Session: f.session.Load(), Record: f.records.Add(1),
+	event := writeback.TimeAndLogPosition{Now: f.opts.Now(), Session: f.session.Load(),
+		Record:  f.lastRecordNumber.Add(1),
 		Applied: applied}
 	if n.file.Recorded() {
 		event.Numbered = f.store.Level() >= level.Homes
@@ -122,7 +124,7 @@ func (f *FS) lockNode(n *node) writeback.TimeAndLogPosition {
 
 // unlockNode passes on the error and journal records of n.file, updates the count of dirty bytes, and unlocks n.
 func (f *FS) unlockNode(n *node) {
-	if n.private {
+	if n.rescueOnly {
 		n.mu.Unlock()
 		return
 	}
@@ -135,13 +137,13 @@ func (f *FS) unlockNode(n *node) {
 	f.updateLedgerRecord(n)
 
 	usage := usageOf(&n.file)
-	f.dirty.Add(usage.dirty - n.counted.dirty)
-	f.locks.BufferResized(n.ino, n.counted.dirty, usage.dirty)
-	if usage.stuck > 0 || n.counted.stuck > 0 {
-		f.stuck.Add(usage.stuck - n.counted.stuck)
-		f.roomless.Add(usage.roomless - n.counted.roomless)
+	f.dirtyBytes.Add(usage.dirtyBytes - n.countedUsage.dirtyBytes)
+	f.locks.BufferResized(n.ino, n.countedUsage.dirtyBytes, usage.dirtyBytes)
+	if usage.stuckBytes > 0 || n.countedUsage.stuckBytes > 0 {
+		f.stuckBytes.Add(usage.stuckBytes - n.countedUsage.stuckBytes)
+		f.bytesAwaitingSpace.Add(usage.bytesAwaitingSpace - n.countedUsage.bytesAwaitingSpace)
 	}
-	n.counted = usage
+	n.countedUsage = usage
 	n.mu.Unlock()
 }
 
@@ -156,7 +158,7 @@ func (n *node) waitUntil(ctx context.Context, cond func() bool) error {
 		}
 
 		// The channel is taken under the lock, so that no signal after the check is missed.
-		progressed := n.progress.C()
+		progressed := n.flushProgress.C()
 		n.mu.Unlock()
 		if err := await(ctx, progressed); err != nil {
 			return err
@@ -191,7 +193,7 @@ func (n *node) wasEdited() bool {
 // lockFlush locks n.turn. The caller needs that lock to begin a flush or to truncate the file. unlockFlush must follow.
 func (n *node) lockFlush(ctx context.Context) error {
 	select {
-	case n.turn <- struct{}{}:
+	case n.flushLock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return fault.WrapKind("wait for a flush", fault.Timeout, ctx.Err())
@@ -201,14 +203,14 @@ func (n *node) lockFlush(ctx context.Context) error {
 // tryLockFlush locks n.turn if that needs no waiting, and reports whether it did.
 func (n *node) tryLockFlush() bool {
 	select {
-	case n.turn <- struct{}{}:
+	case n.flushLock <- struct{}{}:
 		return true
 	default:
 		return false
 	}
 }
 
-func (n *node) unlockFlush() { <-n.turn }
+func (n *node) unlockFlush() { <-n.flushLock }
 
 // lockFlushAndDrain locks n.turn, and waits until no flush is in progress. No new flush begins until unlockFlush.
 func (n *node) lockFlushAndDrain(ctx context.Context) error {

@@ -10,15 +10,15 @@ import (
 // noWritersPromise is this mount's promise in the log that it has no file open for writing. The others then need not
 // ask it while it sleeps. The next open for writing first takes the promise back.
 type noWritersPromise struct {
-	turn    chan struct{} // a lock that orders the proposals
-	given   atomic.Bool   // the log may have the promise
-	opening atomic.Int64  // opens for writing that may have no handle yet
+	proposeLock   chan struct{} // a lock that orders the proposals
+	promised      atomic.Bool   // the log may have the promise
+	opensInFlight atomic.Int64  // opens for writing that may have no handle yet
 }
 
 func (p *noWritersPromise) withLock(ctx context.Context, fn func() error) error {
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.proposeLock <- struct{}{}:
+		defer func() { <-p.proposeLock }()
 		return fn()
 	case <-ctx.Done():
 		return fault.WrapKind("wait for the log", fault.KindOfContext(ctx), ctx.Err())
@@ -29,9 +29,9 @@ func (p *noWritersPromise) withLock(ctx context.Context, fn func() error) error 
 func (f *FS) PromiseNoWriters(ctx context.Context, hasUnlogged func() bool) error {
 	p := &f.noWriters
 	return p.withLock(ctx, func() error {
-		wasGiven := p.given.Swap(true) // first, so that each open either sees it or is seen here
-		if p.opening.Load() > 0 || f.hasWriter() || hasUnlogged() {
-			p.given.Store(wasGiven)
+		wasPromised := p.promised.Swap(true) // first, so that each open either sees it or is seen here
+		if p.opensInFlight.Load() > 0 || f.hasWriter() || hasUnlogged() {
+			p.promised.Store(wasPromised)
 			return nil
 		}
 		return f.opts.SetNoWriters(ctx, true)
@@ -50,17 +50,17 @@ func (f *FS) beginOpen(ctx context.Context, m OpenMode) error {
 	}
 
 	p := &f.noWriters
-	p.opening.Add(1)
-	if !p.given.Load() {
+	p.opensInFlight.Add(1)
+	if !p.promised.Load() {
 		return nil
 	}
 
 	f.coherence.Wake(ctx)
 	err := p.withLock(ctx, func() (err error) {
 		// Another open may have taken the promise back while this one waited for the turn.
-		if p.given.Load() {
+		if p.promised.Load() {
 			err = f.opts.SetNoWriters(ctx, false)
-			p.given.Store(err != nil)
+			p.promised.Store(err != nil)
 		}
 		return err
 	})
@@ -72,6 +72,6 @@ func (f *FS) beginOpen(ctx context.Context, m OpenMode) error {
 
 func (f *FS) endOpen(m OpenMode) {
 	if m.Write {
-		f.noWriters.opening.Add(-1)
+		f.noWriters.opensInFlight.Add(-1)
 	}
 }

@@ -65,7 +65,7 @@ func groupNearBlocks(blocks []writeback.PartialBlock) (groups [][]writeback.Part
 // offsets of blocks that were freed or moved meanwhile.
 func (f *FS) readBlockGroup(
 	ctx context.Context, ino meta.Ino, group []writeback.PartialBlock,
-) (missed []int64, err error) {
+) (movedOffsets []int64, err error) {
 	if len(group) > 1 {
 		span := group[0].Span
 		span.Count = group[len(group)-1].Span.First + 1 - span.First
@@ -81,12 +81,12 @@ func (f *FS) readBlockGroup(
 	for _, b := range group {
 		err := f.readOldBlock(ctx, ino, b)
 		if errors.Is(err, fault.Conflict) {
-			missed = append(missed, b.Off)
+			movedOffsets = append(movedOffsets, b.Off)
 		} else if err != nil {
 			return nil, err
 		}
 	}
-	return missed, nil
+	return movedOffsets, nil
 }
 
 // readOldBlock reads the old bytes of one block. fault.Conflict: the block was freed or moved meanwhile. fault.Damaged:
@@ -124,7 +124,7 @@ func (f *FS) readOldBlock(ctx context.Context, ino meta.Ino, b writeback.Partial
 
 // awaitLease waits for the lease. After a peer was cut off, its newest state may be old until it has a lease again.
 func (f *FS) awaitLease(ctx context.Context) error {
-	const nobody = meta.Ino(0) // no change of it is ever pending
-	_, err := f.coherence.Read(ctx, coherence.Attr(nobody), func(meta.View) error { return nil })
+	const unusedIno = meta.Ino(0) // no change of it is ever pending
+	_, err := f.coherence.Read(ctx, coherence.Attr(unusedIno), func(meta.View) error { return nil })
 	return err
 }

@@ -48,23 +48,23 @@ type OpenResult struct {
 }
 
 type openHandle struct {
-	node        *node // nil for a directory
-	dir         meta.Ino
-	listedIndex atomic.Uint64 // log index of the view from which the directory was last listed
-	mode        OpenMode
-	seq         readSequence
-	loss        loss.HandleErrors
-	save        atomic.Pointer[truncateAndRewriteSave] // that it has begun; see joinSave
+	node         *node // nil for a directory
+	dir          meta.Ino
+	listedIndex  atomic.Uint64 // log index of the view from which the directory was last listed
+	mode         OpenMode
+	readSequence readSequence
+	lossErrors   loss.HandleErrors
+	save         atomic.Pointer[truncateAndRewriteSave] // that it has begun; see joinSave
 
 	countedAsSibling atomic.Bool // FS.siblings has counted its read
 	locks            locking.OpenFile
 
-	record *ledger.Record
+	ledgerRecord *ledger.Record
 }
 
 func newFileHandle(n *node, m OpenMode) *openHandle {
 	h := &openHandle{node: n, mode: m}
-	h.locks = locking.OpenFile{Ino: n.ino, Opener: m.PID, Writable: m.Write, Health: &h.loss}
+	h.locks = locking.OpenFile{Ino: n.ino, Opener: m.PID, Writable: m.Write, Health: &h.lossErrors}
 	return h
 }
 
@@ -118,8 +118,8 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult,
 	}
 
 	if mode.Trunc && !f.locks.SkipsTruncation(ctx, attr.Inode) {
-		n.emptying.Add(1)
-		defer n.emptying.Add(-1)
+		n.truncatesInFlight.Add(1)
+		defer n.truncatesInFlight.Add(-1)
 		s := meta.SetAttr{Mask: meta.SetSize, Time: f.now()}
 		if mode.KillPriv {
 			s.Mask |= meta.KillPriv
@@ -132,26 +132,26 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult,
 
 	// A push could replace pages that the new writer changes, so none may run until its handle is counted.
 	if mode.Write {
-		end, err := n.blockPushes(ctx)
+		unblock, err := n.blockPushes(ctx)
 		if err != nil {
 			f.files.unpin(n)
 			return OpenResult{}, err
 		}
-		defer end()
+		defer unblock()
 	}
 
 	// Reads bypass the kernel's cache if another mount will probably change the file soon, or has recently changed a
 	// file that was ever truncated. The kernel may have an old size of such a file, because it ignores the attributes
 	// in a reply if an invalidation arrives first. If that size is too large, cached reads would end in zeros. If it is
 	// too small, they would miss appended bytes.
-	bypass := !mode.Write && (mode.Changing || (mode.RecentlyChanged && attr.Inode.TruncGen > 0))
-	mode.Uncached = mode.Uncached || bypass
+	bypassCache := !mode.Write && (mode.Changing || (mode.RecentlyChanged && attr.Inode.TruncGen > 0))
+	mode.Uncached = mode.Uncached || bypassCache
 
 	result := f.createHandle(n, mode)
 	if mode.Write {
-		f.origins.NoteWriteOpen(threadOf(ctx), uint64(result.Handle), ino, attr.Inode.FirstDir(), false)
+		f.removalTracker.NoteWriteOpen(threadOf(ctx), uint64(result.Handle), ino, attr.Inode.FirstDir(), false)
 	}
-	result.Direct = result.Direct || bypass
+	result.Direct = result.Direct || bypassCache
 	result.Distant = mode.Read && f.isDistant(&attr.Inode)
 
 	// The kernel may keep its cached pages of the file if it may cache the attributes. These pages are current, because
@@ -194,7 +194,7 @@ func (f *FS) checkChangeable(ino meta.Ino) error {
 // handle ends.
 func (f *FS) createHandle(n *node, mode OpenMode) OpenResult {
 	if mode.Write && mode.PID != 0 { // the thread may end long before the handle
-		mode.PID = cmp.Or(f.origins.ProcessOf(mode.PID), mode.PID)
+		mode.PID = cmp.Or(f.removalTracker.ProcessOf(mode.PID), mode.PID)
 	}
 	h := newFileHandle(n, mode)
 	n.mu.Lock()
@@ -219,20 +219,20 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	}
 
 	n := h.node
-	report := func(err error) error { return f.losses.Report(loss.Close, n.ino, &h.loss, err) }
-	if h.loss.Broken() {
+	report := func(err error) error { return f.losses.Report(loss.Close, n.ino, &h.lossErrors, err) }
+	if h.lossErrors.Broken() {
 		return loss.LostBytesError(n.ino)
 	}
 
 	if h.mode.Write {
-		defer f.origins.NoteClose(threadOf(ctx), uint64(id))
+		defer f.removalTracker.NoteClose(threadOf(ctx), uint64(id))
 	}
 
 	if h.mode.Write && f.changedBesideLock(n) {
 		return report(f.flushToLog(ctx, h))
 	}
-	if h.mode.Write && f.delayed.add(n) {
-		return report(f.delayed.awaitBacklog(ctx, n))
+	if h.mode.Write && f.delayedFlushes.add(n) {
+		return report(f.delayedFlushes.awaitBacklog(ctx, n))
 	}
 
 	// A reader's close has nothing to add if the file is clean, and must not fail for another program's stuck bytes.
@@ -310,13 +310,13 @@ func (f *FS) Fsync(ctx context.Context, id Handle) error {
 		err = f.locks.CheckAck(ctx, &h.locks)
 	}
 
-	return f.losses.Report(loss.Sync, h.node.ino, &h.loss, err)
+	return f.losses.Report(loss.Sync, h.node.ino, &h.lossErrors, err)
 }
 
 // Release ends a handle, as FUSE's RELEASE does. (It has nothing to do with the release of a change.) A program may
 // have written through a memory map after its last close. Release flushes such bytes in the background.
 func (f *FS) Release(id Handle) {
-	f.origins.NoteRelease(uint64(id))
+	f.removalTracker.NoteRelease(uint64(id))
 	f.files.mu.Lock()
 	h := f.files.handles[id]
 	delete(f.files.handles, id)
@@ -326,15 +326,15 @@ func (f *FS) Release(id Handle) {
 	}
 
 	f.locks.Unfence(id)
-	f.losses.Release(&h.loss)
-	f.opts.Ledger.Remove(h.record)
+	f.losses.Release(&h.lossErrors)
+	f.opts.Ledger.Remove(h.ledgerRecord)
 	n := h.node
 	if n == nil {
 		return
 	}
 
 	defer f.files.unpin(n)
-	n.opens.Add(-1)
+	n.openCount.Add(-1)
 	if h.countedAsSibling.Load() {
 		f.siblings.cache.forget(n.ino)
 	}
@@ -348,7 +348,7 @@ func (f *FS) Release(id Handle) {
 		n.countWriters(-1)
 		n.mu.Unlock()
 		h.joinSave(nil)
-		if f.delayed.add(n) {
+		if f.delayedFlushes.add(n) {
 			return
 		}
 	}

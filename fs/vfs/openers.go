@@ -39,7 +39,7 @@ func (f *FS) IsOpen(ino meta.Ino) bool {
 	f.files.mu.Lock()
 	defer f.files.mu.Unlock()
 	n := f.files.nodes[ino]
-	return n != nil && n.opens.Load() > 0
+	return n != nil && n.openCount.Load() > 0
 }
 
 // BeingWritten returns those of inos that are open for writing, and the closed ones that have uncommitted changes.

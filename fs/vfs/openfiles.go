@@ -68,14 +68,14 @@ func (t *openFileTable) unpin(n *node) {
 		return
 	}
 
-	t.fs.ahead.forget(n.ino)
+	t.fs.readAhead.forget(n.ino)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.created = nil
+	n.createdInode = nil
 	if n.file.Idle() && (!n.file.Delegated() || (t.fs.delegations != nil && t.fs.delegations.InNewDir(n.ino))) {
 		delete(t.nodes, n.ino)
-		t.fs.opts.Ledger.Remove(n.record)
-		n.record = nil
+		t.fs.opts.Ledger.Remove(n.ledgerRecord)
+		n.ledgerRecord = nil
 	}
 }
 
@@ -112,9 +112,9 @@ func (t *openFileTable) newHandle(h *openHandle) Handle {
 	t.lastHandle++
 	e := h.ledgerEntry(t.lastHandle)
 	t.handles[t.lastHandle] = h
-	h.record = t.fs.opts.Ledger.Add(e)
+	h.ledgerRecord = t.fs.opts.Ledger.Add(e)
 	if h.node != nil {
-		t.fs.losses.Open(&h.loss, h.record, e)
+		t.fs.losses.Open(&h.lossErrors, h.ledgerRecord, e)
 	}
 	return t.lastHandle
 }
@@ -147,7 +147,7 @@ func (t *openFileTable) failHandles(ids []Handle) {
 	defer t.mu.Unlock()
 	for _, id := range ids {
 		if h := t.handles[id]; h != nil {
-			h.loss.Fail()
+			h.lossErrors.Fail()
 		}
 	}
 }
@@ -164,6 +164,6 @@ func (t *openFileTable) writers() map[Handle]*openHandle {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	writers := maps.Clone(t.handles)
-	maps.DeleteFunc(writers, func(_ Handle, h *openHandle) bool { return !h.mode.Write || h.loss.Failed() })
+	maps.DeleteFunc(writers, func(_ Handle, h *openHandle) bool { return !h.mode.Write || h.lossErrors.Failed() })
 	return writers
 }

@@ -24,7 +24,7 @@ func (f *FS) beginRemoval(ctx context.Context, name origin.RemovedName) (o meta.
 		return o, func(error) {}
 	}
 	name.Way = func() []meta.Ino { return f.ancestorsOf(name.Dir) }
-	return f.origins.NoteRemoval(threadOf(ctx), name)
+	return f.removalTracker.NoteRemoval(threadOf(ctx), name)
 }
 
 // inoOf returns the inode of a name in the newest state, or 0.
@@ -61,5 +61,5 @@ func (f *FS) callerOf(ctx context.Context, fallback uint32) uint32 {
 	if thread == 0 || thread == fallback {
 		return fallback
 	}
-	return cmp.Or(f.origins.ProcessOf(thread), thread)
+	return cmp.Or(f.removalTracker.ProcessOf(thread), thread)
 }

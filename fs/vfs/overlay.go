@@ -11,7 +11,7 @@ import (
 // A reader first opens a view, and then adds the overlay: this mount's changes that the view lacks. Between these two
 // steps a commit may move bytes from the overlay into the state. The reader would then miss these bytes: its view is
 // too old to have them, and the overlay no longer has them. Comparing log indexes cannot reveal this race, because a
-// commit in a delegated directory takes effect before it has a log index. So the counters in FS.merged count these
+// commit in a delegated directory takes effect before it has a log index. So the counters in FS.mergeCounts count these
 // moves. A reader notes the count before it opens its view, and starts again if the count has changed afterwards.
 
 // overlayMergeGenerations counts how often an overlay was merged into the state. Many files share a counter.

@@ -22,9 +22,9 @@ import (
 // and stops those that are still reading.
 
 const (
-	pushBytes = 1 << 20
-	pushReads = 4 // small reads of a stretch after which it is pushed
-	pushesMax = 4 // pushes at once
+	pushBytes         = 1 << 20
+	pushReadThreshold = 4 // small reads of a stretch after which it is pushed
+	pushesMax         = 4 // pushes at once
 )
 
 // fileStretch identifies the bytes from index*pushBytes to (index+1)*pushBytes of a file.
@@ -37,23 +37,23 @@ type fileStretch struct {
 type kernelCachePreloader struct {
 	fs *FS
 
-	mu         sync.Mutex
-	readCounts randomReadHotspotFinder[fileStretch]
-	active     int
-	free       [][]byte
+	mu           sync.Mutex
+	readCounts   randomReadHotspotFinder[fileStretch]
+	activePushes int
+	freeBuffers  [][]byte
 }
 
 // takeBuffer returns a buffer for a push, or nil if there are too many pushes.
 func (k *kernelCachePreloader) takeBuffer() []byte {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.active == pushesMax {
+	if k.activePushes == pushesMax {
 		return nil
 	}
-	k.active++
-	if n := len(k.free); n > 0 {
-		b := k.free[n-1]
-		k.free = k.free[:n-1]
+	k.activePushes++
+	if n := len(k.freeBuffers); n > 0 {
+		b := k.freeBuffers[n-1]
+		k.freeBuffers = k.freeBuffers[:n-1]
 		return b
 	}
 	return make([]byte, pushBytes)
@@ -63,22 +63,23 @@ func (k *kernelCachePreloader) takeBuffer() []byte {
 func (k *kernelCachePreloader) putBuffer(b []byte) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.free = append(k.free, b)
-	k.active--
-	if k.active == 0 {
-		k.free = nil
+	k.freeBuffers = append(k.freeBuffers, b)
+	k.activePushes--
+	if k.activePushes == 0 {
+		k.freeBuffers = nil
 	}
 }
 
-// noteRandomRead counts a small read that is not sequential. After pushReads such reads, their stretch is pushed.
+// noteRandomRead counts a small read that is not sequential. After pushReadThreshold such reads, their stretch is
+// pushed.
 func (k *kernelCachePreloader) noteRandomRead(h *openHandle, off int64, size int) {
-	if k.fs.opts.Pusher == nil || h.mode.Uncached || !k.fs.isSmallRead(size) || h.seq.isSequential() {
+	if k.fs.opts.Pusher == nil || h.mode.Uncached || !k.fs.isSmallRead(size) || h.readSequence.isSequential() {
 		return
 	}
 
 	s := fileStretch{h.node.ino, off / pushBytes}
 	k.mu.Lock()
-	hot := k.readCounts.countRead(s, pushReads)
+	hot := k.readCounts.countRead(s, pushReadThreshold)
 	k.mu.Unlock()
 	if hot {
 		k.fs.tasks.start(func() { k.push(s) })
@@ -97,7 +98,7 @@ func (k *kernelCachePreloader) push(s fileStretch) {
 		h := newFileHandle(n, OpenMode{Read: true, NoAtime: true})
 
 		// No offset is near this one, so the read does not count as sequential and starts no read-ahead.
-		h.seq.next = math.MinInt64 / 2
+		h.readSequence.nextOffset = math.MinInt64 / 2
 		got, err := k.fs.readMapped(ctx, h, s.index*pushBytes, buf, nil)
 		return s.index * pushBytes, buf[:got-got%k.fs.opts.PageBytes], err
 	})
@@ -116,7 +117,7 @@ func (k *kernelCachePreloader) pushWith(
 	}
 	defer n.endPush()
 
-	ctx, cancel := progress.WithIdleTimeout(pushCtx, aheadTimeout)
+	ctx, cancel := progress.WithIdleTimeout(pushCtx, readAheadTimeout)
 	defer cancel()
 	err := k.fs.opts.Pusher.Push(ino, func() (int64, []byte, error) {
 		off, p, err := read(ctx, n)
@@ -146,7 +147,7 @@ func (f *FS) PushSize(ctx context.Context, ino meta.Ino) (open bool) {
 }
 
 func (f *FS) pushSize(ctx context.Context, n *node) error {
-	ctx, cancel := context.WithTimeout(ctx, aheadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, readAheadTimeout)
 	defer cancel()
 	// This waits for the release of the last change. Until then the push would be discarded.
 	if _, err := f.Getattr(ctx, n.ino); err != nil {
@@ -168,11 +169,11 @@ func (f *FS) pushSize(ctx context.Context, n *node) error {
 
 // fileCachePreloadState has the pushes of one file. Guarded by node.mu.
 type fileCachePreloadState struct {
-	active  int
-	done    chan struct{}      // closed when no push is in progress
-	ctx     context.Context    // ends when somebody waits for done
-	stop    context.CancelFunc // ends ctx
-	blocked int                // requests that are about to change the file
+	activePushes int
+	done         chan struct{}      // closed when no push is in progress
+	ctx          context.Context    // ends when somebody waits for done
+	stop         context.CancelFunc // ends ctx
+	blockers     int                // requests that are about to change the file
 }
 
 // beginPush registers a push of n. It returns false if pushes are blocked, and for pages also if programs here may
@@ -180,13 +181,13 @@ type fileCachePreloadState struct {
 func (n *node) beginPush(pages bool) (pushCtx context.Context, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p := &n.pushed
-	if p.blocked > 0 || (pages && (n.writers > 0 || n.file.Unflushed())) {
+	p := &n.pushState
+	if p.blockers > 0 || (pages && (n.writers > 0 || n.file.Unflushed())) {
 		return nil, false
 	}
 
-	p.active++
-	if p.active == 1 {
+	p.activePushes++
+	if p.activePushes == 1 {
 		p.done = make(chan struct{})
 		p.ctx, p.stop = context.WithCancel(context.Background())
 	}
@@ -196,9 +197,9 @@ func (n *node) beginPush(pages bool) (pushCtx context.Context, ok bool) {
 func (n *node) endPush() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p := &n.pushed
-	p.active--
-	if p.active == 0 {
+	p := &n.pushState
+	p.activePushes--
+	if p.activePushes == 0 {
 		p.stop()
 		close(p.done)
 	}
@@ -206,29 +207,29 @@ func (n *node) endPush() {
 
 // blockPushes stops the pushes of n and waits for them. No new push begins until the caller calls end. After an error
 // (fault.Timeout), the caller must not call end.
-func (n *node) blockPushes(ctx context.Context) (end func(), err error) {
-	end = func() {
+func (n *node) blockPushes(ctx context.Context) (unblock func(), err error) {
+	unblock = func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.pushed.blocked--
+		n.pushState.blockers--
 	}
 
 	n.mu.Lock()
-	n.pushed.blocked++
-	active := n.pushed.active
-	done := n.pushed.done
-	stop := n.pushed.stop
+	n.pushState.blockers++
+	active := n.pushState.activePushes
+	done := n.pushState.done
+	stop := n.pushState.stop
 	n.mu.Unlock()
 	if active == 0 {
-		return end, nil
+		return unblock, nil
 	}
 
 	stop()
 	select {
 	case <-done:
-		return end, nil
+		return unblock, nil
 	case <-ctx.Done():
-		end()
+		unblock()
 		return nil, fault.WrapKind("wait for pages on their way to the kernel", fault.Timeout, ctx.Err())
 	}
 }

@@ -31,41 +31,41 @@ const (
 type quotaAccount struct {
 	fs *FS
 
-	turn     chan struct{} // a lock for settling
-	settled  atomic.Uint64 // how often charges were lowered; changed under mu
-	unlogged atomic.Uint64 // changes of files without a name that the log index may not show
-	newest   atomic.Pointer[knownQuotas]
+	settleLock      chan struct{} // a lock for settling
+	settleCount     atomic.Uint64 // how often charges were lowered; changed under mu
+	unloggedChanges atomic.Uint64 // changes of files without a name that the log index may not show
+	lastQuotas      atomic.Pointer[knownQuotas]
 
-	mu       sync.Mutex
-	files    map[meta.Ino]*fileCharge
-	dirs     map[meta.Ino]int64 // sums, by the directory with the quota
-	total    int64
-	newBytes int64 // since the last settling began
+	mu           sync.Mutex
+	chargeByFile map[meta.Ino]*fileCharge
+	chargeByDir  map[meta.Ino]int64 // sums, by the directory with the quota
+	totalCharged int64
+	newBytes     int64 // since the last settling began
 
-	nameless map[meta.Ino]*unlinkedFileQuotaState
+	unlinkedFiles map[meta.Ino]*unlinkedFileQuotaState
 }
 
 // fileCharge is the account of one file.
 type fileCharge struct {
-	quotas  []meta.Quota
-	bytes   int64
-	writing int64 // the part of bytes that is not in the file's buffer yet
+	quotas        []meta.Quota
+	bytes         int64
+	inFlightBytes int64 // the part of bytes that is not in the file's buffer yet
 }
 
 func newQuotaAccount(f *FS) quotaAccount {
-	return quotaAccount{fs: f, turn: make(chan struct{}, 1), files: map[meta.Ino]*fileCharge{},
-		dirs:     map[meta.Ino]int64{},
-		nameless: map[meta.Ino]*unlinkedFileQuotaState{}}
+	return quotaAccount{fs: f, settleLock: make(chan struct{}, 1), chargeByFile: map[meta.Ino]*fileCharge{},
+		chargeByDir:   map[meta.Ino]int64{},
+		unlinkedFiles: map[meta.Ino]*unlinkedFileQuotaState{}}
 }
 
 // adjust adds bytes to a charge. The caller holds mu.
 func (a *quotaAccount) adjust(file *fileCharge, bytes int64) {
 	file.bytes += bytes
-	a.total += bytes
+	a.totalCharged += bytes
 	for _, q := range file.quotas {
-		a.dirs[q.Dir] += bytes
-		if a.dirs[q.Dir] == 0 {
-			delete(a.dirs, q.Dir)
+		a.chargeByDir[q.Dir] += bytes
+		if a.chargeByDir[q.Dir] == 0 {
+			delete(a.chargeByDir, q.Dir)
 		}
 	}
 }
@@ -73,7 +73,7 @@ func (a *quotaAccount) adjust(file *fileCharge, bytes int64) {
 // exceededQuota returns the outermost quota that has no room for more bytes, or nil. The caller holds mu.
 func (a *quotaAccount) exceededQuota(quotas []meta.Quota, bytes int64) *meta.Quota {
 	for i, q := range slices.Backward(quotas) {
-		if q.Bytes+a.dirs[q.Dir]+bytes > q.MaxBytes {
+		if q.Bytes+a.chargeByDir[q.Dir]+bytes > q.MaxBytes {
 			return &quotas[i]
 		}
 	}
@@ -82,17 +82,17 @@ func (a *quotaAccount) exceededQuota(quotas []meta.Quota, bytes int64) *meta.Quo
 
 // addCharge charges a file for a write. The caller holds mu, and must call endWrite afterwards.
 func (a *quotaAccount) addCharge(ino meta.Ino, quotas []meta.Quota, bytes int64) {
-	file := a.files[ino]
+	file := a.chargeByFile[ino]
 	if file == nil {
 		file = &fileCharge{}
-		a.files[ino] = file
+		a.chargeByFile[ino] = file
 	}
 
 	before := file.bytes
 	a.adjust(file, -before) // the file may have been moved
 	file.quotas = quotas
 	a.adjust(file, before+bytes)
-	file.writing += bytes
+	file.inFlightBytes += bytes
 	a.newBytes += bytes
 }
 
@@ -102,8 +102,8 @@ func (a *quotaAccount) endWrite(ino meta.Ino, bytes int64) {
 		return
 	}
 	a.mu.Lock()
-	a.files[ino].writing -= bytes
-	due := a.newBytes >= settleAfterBytes && len(a.turn) == 0
+	a.chargeByFile[ino].inFlightBytes -= bytes
+	due := a.newBytes >= settleAfterBytes && len(a.settleLock) == 0
 	if due {
 		a.newBytes = 0
 	}
@@ -138,9 +138,9 @@ func (a *quotaAccount) checkQuotas(
 		need = extent.Ceil(size)
 	}
 
-	exact := off == AtEnd // need cannot be lowered
-	for fullTries, crowdedTries := 0, 0; ; {
-		settledBefore := a.settled.Load()
+	needIsExact := off == AtEnd // need cannot be lowered
+	for fullTries, chargeLimitTries := 0, 0; ; {
+		settledBefore := a.settleCount.Load()
 		quotas, err := a.byteQuotas(ctx, n)
 		if err != nil || len(quotas) == 0 {
 			return 0, err
@@ -148,10 +148,10 @@ func (a *quotaAccount) checkQuotas(
 
 		// A write is refused only after settling, because the charges overestimate the usage.
 		a.mu.Lock()
-		stale := settledBefore != a.settled.Load() // the usage may lack bytes that are no longer charged
+		stale := settledBefore != a.settleCount.Load() // the usage may lack bytes that are no longer charged
 		exceeded := a.exceededQuota(quotas, need)
-		refuse := exceeded != nil && (fullTries >= settleTries || (fullTries > 0 && a.dirs[exceeded.Dir] == 0))
-		ok := !stale && exceeded == nil && (!write || a.total+need <= chargedMax)
+		refuse := exceeded != nil && (fullTries >= settleTries || (fullTries > 0 && a.chargeByDir[exceeded.Dir] == 0))
+		ok := !stale && exceeded == nil && (!write || a.totalCharged+need <= chargedMax)
 		if ok && write {
 			a.addCharge(n.ino, quotas, need)
 			charged = need
@@ -163,16 +163,16 @@ func (a *quotaAccount) checkQuotas(
 			return charged, nil
 		case stale:
 		case exceeded == nil:
-			if err := a.settleAtChargedMax(ctx, crowdedTries); err != nil {
+			if err := a.settleAtChargedMax(ctx, chargeLimitTries); err != nil {
 				return 0, err
 			}
-			crowdedTries++
-		case !exact:
+			chargeLimitTries++
+		case !needIsExact:
 			// So far the whole range was counted, but only its holes need room.
 			if need, err = a.fs.holeBytes(ctx, n.ino, from, end, 0); err != nil || need == 0 {
 				return 0, err // an overwrite needs no room
 			}
-			exact = true
+			needIsExact = true
 		case refuse:
 			return 0, fault.New("vfs write", fault.Quota, "directory %d may hold %d bytes", exceeded.Dir,
 				exceeded.MaxBytes)
@@ -184,7 +184,7 @@ func (a *quotaAccount) checkQuotas(
 				return 0, err
 			}
 			fullTries++
-			exact = off == AtEnd
+			needIsExact = off == AtEnd
 		}
 	}
 }
@@ -206,13 +206,13 @@ func (a *quotaAccount) settleAtChargedMax(ctx context.Context, try int) error {
 
 // byteQuotas returns the quotas that limit the bytes of n.
 func (a *quotaAccount) byteQuotas(ctx context.Context, n *node) (quotas []meta.Quota, err error) {
-	unlogged := a.unlogged.Load()
+	unlogged := a.unloggedChanges.Load()
 	index := a.fs.opts.Applied()
 	known := n.quotas.Load()
 
 	// The cached quotas hold until the log advances, or a file without a name changes the usage.
-	if known != nil && known.index == index && (known.unlogged == unlogged || len(known.list) == 0) {
-		return known.list, nil
+	if known != nil && known.index == index && (known.unloggedChanges == unlogged || len(known.quotas) == 0) {
+		return known.quotas, nil
 	}
 
 	var st meta.Inode
@@ -236,21 +236,21 @@ func (a *quotaAccount) byteQuotas(ctx context.Context, n *node) (quotas []meta.Q
 	known = &knownQuotas{index, unlogged, st.Tree, quotas}
 	n.quotas.Store(known)
 	if st.Nlink > 0 {
-		a.newest.Store(known)
+		a.lastQuotas.Store(known)
 	}
 	return quotas, nil
 }
 
 // knownQuotas is the result of byteQuotas at a log index.
 type knownQuotas struct {
-	index, unlogged uint64
-	tree            meta.Ino
-	list            []meta.Quota
+	index, unloggedChanges uint64
+	tree                   meta.Ino
+	quotas                 []meta.Quota
 }
 
 // inheritQuotas saves a new file the reading of its quotas, if the last file has had the same.
 func (a *quotaAccount) inheritQuotas(n *node, st meta.Inode) {
-	if known := a.newest.Load(); known != nil && known.tree == st.Tree && st.Nlink > 0 {
+	if known := a.lastQuotas.Load(); known != nil && known.tree == st.Tree && st.Nlink > 0 {
 		n.quotas.Store(known)
 	}
 }
@@ -259,8 +259,8 @@ func (a *quotaAccount) inheritQuotas(n *node, st meta.Inode) {
 // flushes the files that the function flush selects; that function may be nil.
 func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool) (flushErr error) {
 	select {
-	case a.turn <- struct{}{}:
-		defer func() { <-a.turn }()
+	case a.settleLock <- struct{}{}:
+		defer func() { <-a.settleLock }()
 	case <-ctx.Done():
 		return fault.WrapKind("wait for a flush", fault.KindOfContext(ctx), ctx.Err())
 	}
@@ -272,9 +272,9 @@ func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool)
 	}
 
 	a.mu.Lock()
-	refunds := make([]refund, 0, len(a.files))
-	for ino, file := range a.files {
-		refunds = append(refunds, refund{ino, file.bytes - file.writing, flush != nil && flush(file)})
+	refunds := make([]refund, 0, len(a.chargeByFile))
+	for ino, file := range a.chargeByFile {
+		refunds = append(refunds, refund{ino, file.bytes - file.inFlightBytes, flush != nil && flush(file)})
 	}
 	a.newBytes = 0
 	a.mu.Unlock()
@@ -297,26 +297,26 @@ func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool)
 	}
 
 	// The charges may fall only when the state counts the bytes, so the queued ops must reach the log first.
-	pending := a.namelessUpdate(true)
+	update := a.namelessUpdate(true)
 	if a.fs.delegations != nil {
 		if err := a.fs.delegations.WaitLogged(ctx); err != nil {
 			return err
 		}
 	}
-	if err := a.countNameless(ctx, pending); err != nil {
+	if err := a.countNameless(ctx, update); err != nil {
 		return err
 	}
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, r := range refunds {
-		file := a.files[r.ino]
+		file := a.chargeByFile[r.ino]
 		a.adjust(file, -r.bytes)
 		if file.bytes == 0 {
-			delete(a.files, r.ino)
+			delete(a.chargeByFile, r.ino)
 		}
 	}
-	a.settled.Add(1)
+	a.settleCount.Add(1)
 	return flushErr
 }
 
@@ -326,7 +326,7 @@ func (a *quotaAccount) pendingGrowth(n *node) (bytes int64) {
 		return 0
 	}
 
-	merges := a.fs.merged.count(n.ino)
+	merges := a.fs.mergeCounts.count(n.ino)
 	err := a.fs.withNewest(func(v meta.View) error {
 		st, err := v.Stat(n.ino)
 		if err != nil {
@@ -342,7 +342,7 @@ func (a *quotaAccount) pendingGrowth(n *node) (bytes int64) {
 	})
 
 	// In doubt the file keeps its whole charge.
-	if err != nil || merges != a.fs.merged.count(n.ino) {
+	if err != nil || merges != a.fs.mergeCounts.count(n.ino) {
 		return math.MaxInt64
 	}
 	return bytes

@@ -15,36 +15,37 @@ import (
 // charged like all others. Before the charges are lowered, the log is asked to count the file. So a short-lived one
 // costs no op.
 type unlinkedFileQuotaState struct {
-	exempt    uint64 // see meta.OpenUnlinkedFile
-	requested bool   // the log may count it
-	counted   bool   // it does, as long as the following session lasts
-	session   uint64
-	refused   bool // the log cannot count it, usually because of older peers; its bytes then limit only its own writes
+	exemptBlocks   uint64 // see meta.OpenUnlinkedFile
+	countRequested bool   // the log may count it
+	countedByLog   bool   // it does, as long as the following session lasts
+	session        uint64
+	// the log cannot count it, usually because of older peers; its bytes then limit only its own writes
+	countRefused bool
 }
 
 // noteNameless remembers a file without a name before its first write. It adds the bytes that the log has refused to
 // count to the quotas.
 func (a *quotaAccount) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
 	file := &unlinkedFileQuotaState{}
-	for again := st.Parent == 0; again && err == nil; { // it had a name
-		merges := a.fs.merged.count(st.Ino)
+	for retry := st.Parent == 0; retry && err == nil; { // it had a name
+		merges := a.fs.mergeCounts.count(st.Ino)
 		err = a.fs.withNewest(func(v meta.View) error {
 			current, err := v.Stat(st.Ino)
 			if err == nil {
-				file.exempt, err = a.fs.countBlocks(v, current)
+				file.exemptBlocks, err = a.fs.countBlocks(v, current)
 			}
 			return err
 		})
-		again = merges != a.fs.merged.count(st.Ino)
+		retry = merges != a.fs.mergeCounts.count(st.Ino)
 	}
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if known := a.nameless[st.Ino]; known == nil && err == nil {
-		a.nameless[st.Ino] = file
-	} else if known != nil && known.refused {
+	if known := a.unlinkedFiles[st.Ino]; known == nil && err == nil {
+		a.unlinkedFiles[st.Ino] = file
+	} else if known != nil && known.countRefused {
 		for i := range quotas {
-			quotas[i].Bytes += int64(st.Blocks-min(st.Blocks, known.exempt)) * blockstore.Size
+			quotas[i].Bytes += int64(st.Blocks-min(st.Blocks, known.exemptBlocks)) * blockstore.Size
 		}
 	}
 	return err
@@ -54,14 +55,14 @@ func (a *quotaAccount) noteNameless(st meta.Inode, quotas []meta.Quota) (err err
 func (a *quotaAccount) forgetNameless(ino meta.Ino) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.nameless, ino)
+	delete(a.unlinkedFiles, ino)
 }
 
 // namelessUpdate returns what the log must learn. With recount, that includes the counted files that were written
 // since: the mount that had asked first may have closed them.
 func (a *quotaAccount) namelessUpdate(recount bool) (op meta.ChargeUnlinkedFilesToQuota) {
 	a.mu.Lock()
-	files := slices.Collect(maps.Keys(a.nameless))
+	files := slices.Collect(maps.Keys(a.unlinkedFiles))
 	a.mu.Unlock()
 	if len(files) == 0 {
 		return op
@@ -74,15 +75,15 @@ func (a *quotaAccount) namelessUpdate(recount bool) (op meta.ChargeUnlinkedFiles
 	defer a.mu.Unlock()
 	for _, ino := range files {
 		_, isOpen := slices.BinarySearch(open, ino)
-		switch file := a.nameless[ino]; {
+		switch file := a.unlinkedFiles[ino]; {
 		case file == nil:
-		case !isOpen && file.requested:
+		case !isOpen && file.countRequested:
 			op.Closed = append(op.Closed, ino)
 		case !isOpen:
-			delete(a.nameless, ino)
-		case !file.counted || file.session != a.fs.session.Load() || (recount && a.files[ino] != nil):
-			op.Open = append(op.Open, meta.OpenUnlinkedFile{Ino: ino, Exempt: file.exempt})
-			file.requested = true
+			delete(a.unlinkedFiles, ino)
+		case !file.countedByLog || file.session != a.fs.session.Load() || (recount && a.chargeByFile[ino] != nil):
+			op.Open = append(op.Open, meta.OpenUnlinkedFile{Ino: ino, Exempt: file.exemptBlocks})
+			file.countRequested = true
 		}
 	}
 	return op
@@ -105,24 +106,24 @@ func (a *quotaAccount) countNameless(ctx context.Context, update meta.ChargeUnli
 
 		a.mu.Lock()
 		for _, opened := range op.Open {
-			if file := a.nameless[opened.Ino]; file != nil {
-				file.counted = true
+			if file := a.unlinkedFiles[opened.Ino]; file != nil {
+				file.countedByLog = true
 				file.session = session
-				file.refused = refused
+				file.countRefused = refused
 			}
 		}
 		for _, ino := range op.Closed {
-			delete(a.nameless, ino)
+			delete(a.unlinkedFiles, ino)
 		}
 		a.mu.Unlock()
-		a.unlogged.Add(1)
+		a.unloggedChanges.Add(1)
 	}
 	return nil
 }
 
 // checkNameless lets other mounts see such files, and their end.
 func (a *quotaAccount) checkNameless() {
-	if update := a.namelessUpdate(false); len(update.Open)+len(update.Closed) > 0 && len(a.turn) == 0 {
+	if update := a.namelessUpdate(false); len(update.Open)+len(update.Closed) > 0 && len(a.settleLock) == 0 {
 		a.settleLater()
 	}
 }

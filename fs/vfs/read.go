@@ -38,7 +38,7 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 	if n == nil || !h.mode.Read {
 		return 0, fault.New("vfs read", fault.Invalid, "handle %d is not open for reading", id)
 	}
-	if h.loss.Failed() {
+	if h.lossErrors.Failed() {
 		return 0, locking.RevokedError(n.ino)
 	}
 	if off < 0 || len(p) == 0 || off > meta.SizeMax {
@@ -77,15 +77,15 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 // that this mount does not show yet may have added a replica, or a bad one may have been healed meanwhile.
 func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte, loan *ReadLoan) (int, error) {
 	n := h.node
-	aheadBytes := h.seq.noteRead(off, len(p))
+	aheadBytes := h.readSequence.noteRead(off, len(p))
 	var lastMap extent.Map
-	var unreachable error // why lastMap could not be read, if this mount has caught up since
+	var unreachableErr error // why lastMap could not be read, if this mount has caught up since
 
 	for try := 0; ; {
 		var m extent.Map
 		var st meta.Inode
 		var viewIndex uint64
-		mergeCount := f.merged.count(n.ino)
+		mergeCount := f.mergeCounts.count(n.ino)
 		_, err := f.coherence.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 			viewIndex = v.Index()
 			m = nil
@@ -109,50 +109,50 @@ func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte,
 		}
 
 		// A commit may have moved bytes from the overlay into a state that is newer than the view.
-		if mergeCount != f.merged.count(n.ino) {
+		if mergeCount != f.mergeCounts.count(n.ino) {
 			continue // read a newer view
 		}
 
 		// The overlay has changes that were overtaken or lost. They must not be mixed with the file's newer bytes.
-		if overlay.End > 0 && (f.observeInode(n, st) || h.loss.Broken()) {
+		if overlay.End > 0 && (f.observeInode(n, st) || h.lossErrors.Broken()) {
 			return 0, loss.LostBytesError(n.ino)
 		}
 
 		// With an unchanged map, another try would ask the same silent peers.
-		mayBeHealed := errors.Is(unreachable, fault.Corrupt) || errors.Is(unreachable, fault.NotExist)
-		if unreachable != nil && !mayBeHealed && len(m) > 0 && slices.EqualFunc(m, lastMap, extent.Extent.Same) {
-			f.logReadError(ctx, n, unreachable)
-			return 0, fault.Wrap("vfs read", unreachable)
+		mayBeHealed := errors.Is(unreachableErr, fault.Corrupt) || errors.Is(unreachableErr, fault.NotExist)
+		if unreachableErr != nil && !mayBeHealed && len(m) > 0 && slices.EqualFunc(m, lastMap, extent.Extent.Same) {
+			f.logReadError(ctx, n, unreachableErr)
+			return 0, fault.Wrap("vfs read", unreachableErr)
 		}
 
-		got := int(max(0, min(max(st.Size, overlay.End)-off, int64(len(p)))))
+		length := int(max(0, min(max(st.Size, overlay.End)-off, int64(len(p)))))
 
 		// An earlier try may have left parts in the loan.
 		loan.Return()
-		if !overlay.Empty() || st.Size < off+int64(got) {
+		if !overlay.Empty() || st.Size < off+int64(length) {
 			loan = nil // some of the map's bytes are replaced below
 		}
 
 		// The kernel drops a file's pages after each write, so editors often read their own bytes again.
-		needed := overlay.Trim(meta.ByteRange{Off: off, End: off + int64(got)})
+		needed := overlay.Trim(meta.ByteRange{Off: off, End: off + int64(length)})
 		if err = f.fillWithPriority(ctx, h, &st, m, needed.Off, p[needed.Off-off:needed.End-off], loan); err == nil {
-			if st.Size < off+int64(got) {
-				clear(p[max(0, st.Size-off):got]) // the last block may still have truncated bytes
+			if st.Size < off+int64(length) {
+				clear(p[max(0, st.Size-off):length]) // the last block may still have truncated bytes
 			}
-			err = f.applyOverlay(ctx, n.ino, overlay, off, p[:got])
+			err = f.applyOverlay(ctx, n.ino, overlay, off, p[:length])
 		}
 
 		if err == nil {
 			if !h.mode.NoAtime {
 				f.atimes.noteFileRead(n, st, viewIndex)
 			}
-			return got, nil
+			return length, nil
 		}
 
 		// A change that this mount has not applied yet may name another replica.
-		if errors.Is(err, fault.Unreachable) && unreachable == nil && f.opts.CatchUp(ctx) == nil {
+		if errors.Is(err, fault.Unreachable) && unreachableErr == nil && f.opts.CatchUp(ctx) == nil {
 			lastMap = m
-			unreachable = err
+			unreachableErr = err
 			continue
 		}
 
@@ -201,8 +201,8 @@ func (f *FS) fillWithPriority(
 	if st.Size <= siblingSizeMax {
 		f.siblings.noteRead(h, st, m)
 	} else if len(m) > 0 && f.isRemote(m[0]) {
-		f.siblings.waiting.Add(1)
-		defer f.siblings.waiting.Add(-1)
+		f.siblings.largeReadsInFlight.Add(1)
+		defer f.siblings.largeReadsInFlight.Add(-1)
 	}
 	return f.fillFromMap(ctx, h, m, off, p, loan)
 }
@@ -215,7 +215,7 @@ func (f *FS) fillFromMap(ctx context.Context, h *openHandle, m extent.Map, off i
 	filledTo := off
 	aheadFull := false
 
-	steady, narrow := h.seq.isSteady()
+	steady, narrow := h.readSequence.isSteady()
 	var afterFetch afterFetchFunc
 	if narrow && f.opts.Pusher != nil && !h.mode.Uncached {
 		afterFetch = func(e extent.Extent, x *readAheadStepBuffer) { f.pusher.pushStep(h, e, x) }
@@ -224,7 +224,7 @@ func (f *FS) fillFromMap(ctx context.Context, h *openHandle, m extent.Map, off i
 	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
 	readAhead := func(e extent.Extent) {
 		if local := slices.Contains(e.Holders(), f.opts.Self); e.Inline == "" && (steady || !local) {
-			aheadFull = !h.seq.requestAhead(f.ahead, h.node.ino, e, local && !narrow, afterFetch)
+			aheadFull = !h.readSequence.requestAhead(f.readAhead, h.node.ino, e, local && !narrow, afterFetch)
 		}
 	}
 
@@ -302,7 +302,7 @@ func (f *FS) readOrLendExtent(
 		return nil
 	}
 
-	got, err := f.ahead.read(ctx, ino, e, off, p, loan)
+	got, err := f.readAhead.read(ctx, ino, e, off, p, loan)
 	if got == 0 && err == nil {
 		got, err = f.siblings.cache.read(ctx, ino, e, off, p, nil)
 	}

@@ -16,9 +16,9 @@ import (
 // rescueCopy is the making of one copy.
 type rescueCopy struct {
 	rescuedBytes
-	copy meta.Ino // 0 until it has a name
-	// grows says that later bytes will be added to the copy. An existing file must then not be taken for it.
-	grows      bool
+	copyIno meta.Ino // 0 until it has a name
+	// willGrow says that later bytes will be added to the copy. An existing file must then not be taken for it.
+	willGrow   bool
 	namedIndex uint64 // log index at which the copy got its name; 0: it had one
 }
 
@@ -59,21 +59,21 @@ func (f *FS) rescueAs(ctx context.Context, r *rescueCopy, file meta.Create) erro
 		return f.draftAndName(ctx, r, file)
 	case err != nil:
 		return err
-	case r.grows || st.Type != meta.File || st.UID != file.UID:
+	case r.willGrow || st.Type != meta.File || st.UID != file.UID:
 		return fault.Exist
 	case st.Ino == r.ino || st.DelegatedTo != 0: // the view may show queued commits, even the refused ones of r
 		return fault.Exist
 	}
 
 	// The file may be the copy of an earlier try, which is recognised by its bytes.
-	has, err := f.containsBytes(ctx, st.Ino, &r.rescuedBytes)
+	contains, err := f.containsBytes(ctx, st.Ino, &r.rescuedBytes)
 	if err != nil {
 		return err
 	}
-	if !has || st.Size != r.end() {
+	if !contains || st.Size != r.end() {
 		return fault.Exist
 	}
-	r.copy = st.Ino
+	r.copyIno = st.Ino
 	return nil
 }
 
@@ -95,7 +95,7 @@ func (f *FS) draftAndName(ctx context.Context, r *rescueCopy, file meta.Create) 
 	link.Time = f.now()
 	linked, err := f.proposer.ApplyUnder(ctx, session, link)
 	if err == nil {
-		r.copy = link.Ino
+		r.copyIno = link.Ino
 		r.namedIndex = linked.Index
 	}
 	return err
@@ -105,7 +105,7 @@ func (f *FS) draftAndName(ctx context.Context, r *rescueCopy, file meta.Create) 
 // leaves nothing to retry.
 func (f *FS) storeRescuedBytes(ctx context.Context, ino meta.Ino, rescued *rescuedBytes) error {
 	n := newNode(ino)
-	n.private = true
+	n.rescueOnly = true
 	for i := range rescued.pieces {
 		p := &rescued.pieces[i]
 		data, err := f.readPiece(ctx, rescued.ino, p)

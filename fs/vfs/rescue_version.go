@@ -20,11 +20,11 @@ type rescuedBytes struct {
 }
 
 type rescuedPiece struct {
-	off, end int64
-	data     []byte // nil: the bytes are in the extent
-	extent   extent.Extent
-	padded   int64 // this number of bytes before the end may be padding, until the piece has been read
-	lost     bool  // its last read found that no peer has the extent
+	off, end     int64
+	data         []byte // nil: the bytes are in the extent
+	extent       extent.Extent
+	paddingBytes int64 // this number of bytes before the end may be padding, until the piece has been read
+	lost         bool  // its last read found that no peer has the extent
 }
 
 // add adds the bytes of a record or a flush.
@@ -39,7 +39,7 @@ func (b *rescuedBytes) add(r writeback.JournaledWrites) {
 func (b *rescuedBytes) end() int64 {
 	end := b.size
 	for _, p := range b.pieces {
-		end = max(end, p.end-p.padded)
+		end = max(end, p.end-p.paddingBytes)
 	}
 	return end
 }
@@ -82,10 +82,10 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *rescuedPiece) ([]by
 	}
 
 	// Zeros at the end of the part that may be padding count as padding.
-	certain := int64(len(data)) - p.padded
-	data = data[:certain+int64(len(bytes.TrimRight(data[certain:], "\x00")))]
+	dataLen := int64(len(data)) - p.paddingBytes
+	data = data[:dataLen+int64(len(bytes.TrimRight(data[dataLen:], "\x00")))]
 	p.end = p.off + int64(len(data))
-	p.padded = 0
+	p.paddingBytes = 0
 	return data, nil
 }
 

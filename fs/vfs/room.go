@@ -39,29 +39,31 @@ func roundToDiskBlocks(size int64) int64 {
 // roomClaims counts the room of writes to a nearly full drive that are in no buffer yet. A write adds its own claim
 // before it reads the others, so that no two writes count on the same room.
 type roomClaims struct {
-	granted, waiting atomic.Int64
-	turns            atomic.Uint64 // counts the writes that got room after a wait
+	grantedBytes, waitingBytes atomic.Int64
+	grantsAfterWait            atomic.Uint64 // counts the writes that got room after a wait
 }
 
 // acceptedBytes returns the room that this mount's accepted writes still need. Stuck bytes do not count, or one large
 // file would keep all small ones out.
-func (f *FS) acceptedBytes() int64 { return f.claims.granted.Load() + f.dirty.Load() - f.stuck.Load() }
+func (f *FS) acceptedBytes() int64 {
+	return f.roomClaims.grantedBytes.Load() + f.dirtyBytes.Load() - f.stuckBytes.Load()
+}
 
 // claimRoom returns fault.NoSpace if the drive has no room for a write through h. off may be AtEnd. The caller must
-// take the result off roomClaims.granted once the bytes are in the buffer.
+// take the result off roomClaims.grantedBytes once the bytes are in the buffer.
 func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (claimed int64, err error) {
 	n := h.node
 
 	// The check is skipped unless some peer is nearly full, or the drive has refused this file before.
 	refused := n.waitsForRoom()
-	if !refused && !f.shortage.anyPeer.Load() {
+	if !refused && !f.nearlyFull.anyPeer.Load() {
 		return 0, nil
 	}
 
 	layout := f.layoutOf(n.ino)
 	need := roomForWrite(size)
 	hasRoom := func(ctx context.Context) bool { return !f.opts.Room.IsScarce(ctx, layout, f.claimedBytes()) }
-	if !refused && f.claims.grantIf(need, func() bool { return hasRoom(ctx) }) {
+	if !refused && f.roomClaims.grantIf(need, func() bool { return hasRoom(ctx) }) {
 		return need, nil
 	}
 
@@ -87,42 +89,42 @@ func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (cla
 		loanCtx = blockstore.WithOverdraft(ctx, save.overdraftBytes(end))
 	}
 	fits := func() bool { return hasRoom(loanCtx) || f.trashMakesRoom(loanCtx, layout, f.claimedBytes()) }
-	if refused || !f.claims.grantIf(need, fits) {
+	if refused || !f.roomClaims.grantIf(need, fits) {
 		if err := f.awaitRoom(loanCtx, n, layout, need); err != nil {
 			return 0, err
 		}
 	}
 
 	if save != nil {
-		save.admitted.Store(max(end, save.admitted.Load()))
+		save.admittedEnd.Store(max(end, save.admittedEnd.Load()))
 	}
 	return need, nil
 }
 
 // claimedBytes is acceptedBytes with the room of the writes that wait.
-func (f *FS) claimedBytes() int64 { return f.claims.waiting.Load() + f.acceptedBytes() }
+func (f *FS) claimedBytes() int64 { return f.roomClaims.waitingBytes.Load() + f.acceptedBytes() }
 
 // grantIf claims room, and gives it up again unless fits returns true.
 func (c *roomClaims) grantIf(need int64, fits func() bool) bool {
-	c.granted.Add(need)
+	c.grantedBytes.Add(need)
 	if fits() {
 		return true
 	}
-	c.granted.Add(-need)
+	c.grantedBytes.Add(-need)
 	return false
 }
 
 // awaitRoom stores the accepted bytes of all files, and then claims the room for a write to n if some is left. It
 // begins again only if another write has got room meanwhile.
 func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, need int64) error {
-	claims := &f.claims
-	claims.waiting.Add(need)
-	defer claims.waiting.Add(-need)
+	claims := &f.roomClaims
+	claims.waitingBytes.Add(need)
+	defer claims.waitingBytes.Add(-need)
 	flushCtx := blockstore.WithOverdraft(ctx, 0) // each flush finds its own loan
 
 	for {
-		turn := claims.turns.Load()
-		unbuffered := claims.granted.Load()
+		grantsBefore := claims.grantsAfterWait.Load()
+		unbuffered := claims.grantedBytes.Load()
 
 		// Once the accepted bytes are stored, the peers' reports show the true room.
 		if n.hasUnflushed() {
@@ -140,9 +142,9 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, ne
 		fits := func() bool {
 			// While room is scarce, only one of the waiting writes may pass in each turn.
 			if f.opts.Room.IsScarce(ctx, layout, f.acceptedBytes()) {
-				return unbuffered == 0 && claims.turns.CompareAndSwap(turn, turn+1)
+				return unbuffered == 0 && claims.grantsAfterWait.CompareAndSwap(grantsBefore, grantsBefore+1)
 			}
-			claims.turns.Add(1)
+			claims.grantsAfterWait.Add(1)
 			return true
 		}
 
@@ -156,12 +158,12 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, ne
 }
 
 // flushOthers flushes the chosen files, except those whose last flush failed.
-func (f *FS) flushOthers(ctx context.Context, chosen func(*node) bool) {
+func (f *FS) flushOthers(ctx context.Context, shouldFlush func(*node) bool) {
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
 		due := n.file.Cost() > 0 && !n.file.Failing()
 		n.mu.Unlock()
-		if due && chosen(n) {
+		if due && shouldFlush(n) {
 			_ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) // the file's own programs get the error
 		}
 		f.files.unpin(n)

@@ -10,30 +10,31 @@ import (
 )
 
 const (
-	rowGapMax   = 16 // files that are read one after the other are in a row if they are no further apart in some order
-	rowReachMax = 32 // this number of files after the last one may be fetched
+	// files that are read one after the other are in a row if they are no further apart in some order
+	sequenceGapMax   = 16
+	prefetchFilesMax = 32 // this number of files after the last one may be fetched
 )
 
 // dirReadPredictor follows the reads of one directory's files, and predicts the next ones. Files are numbered by their
 // inodes.
 type dirReadPredictor struct {
-	dir   meta.Ino
-	busy  bool     // a read works with the fields below; guarded by siblingPrefetcher.mu
-	last  meta.Ino // the file that was read last
-	reads int
+	dir      meta.Ino
+	inUse    bool     // a read works with the fields below; guarded by siblingPrefetcher.mu
+	lastRead meta.Ino // the file that was read last
+	reads    int
 
-	inos   []meta.Ino // ascending; nil until listDir has run
-	marks  []siblingPrefetchStatus
-	orders [4]fileOrder
-	order  int // which of them the reader seems to follow
+	inos         []meta.Ino // ascending; nil until listDir has run
+	statuses     []siblingPrefetchStatus
+	orders       [4]fileOrder
+	currentOrder int // which of them the reader seems to follow
 }
 
 type siblingPrefetchStatus uint8
 
 const (
-	untouched  siblingPrefetchStatus = iota
-	considered                       // it was fetched ahead, or need not be
-	consumed                         // a program has read it
+	siblingUntouched  siblingPrefetchStatus = iota
+	siblingConsidered                       // it was fetched ahead, or need not be
+	siblingRead                             // a program has read it
 )
 
 // fileOrder has the numbers of a row's files in one order, and the position of each file in that list.
@@ -41,9 +42,9 @@ type fileOrder struct{ files, positions []int32 }
 
 // fileSortKeys has the keys by which programs sort a file.
 type fileSortKeys struct {
-	ino           meta.Ino
-	cursor        meta.DirCursor
-	name, letters string
+	ino                meta.Ino
+	cursor             meta.DirCursor
+	name, collatedName string
 }
 
 // collationRune approximates the locales, which sort without regard to case and punctuation.
@@ -73,7 +74,7 @@ func (r *dirReadPredictor) listDir(v meta.View) error {
 	}
 	slices.SortFunc(files, func(a, b fileSortKeys) int { return cmp.Compare(a.ino, b.ino) })
 	r.inos = make([]meta.Ino, len(files))
-	r.marks = make([]siblingPrefetchStatus, len(files))
+	r.statuses = make([]siblingPrefetchStatus, len(files))
 	for i := range files {
 		r.inos[i] = files[i].ino
 	}
@@ -82,7 +83,7 @@ func (r *dirReadPredictor) listDir(v meta.View) error {
 		orderBy(len(files), func(i int32) meta.DirCursor { return files[i].cursor }), // tar, find, grep -r
 		orderBy(len(files), func(i int32) meta.Ino { return files[i].ino }),          // cp -r
 		orderBy(len(files), func(i int32) string { return files[i].name }),           // rsync, git
-		orderBy(len(files), func(i int32) string { return files[i].letters }),        // cat *
+		orderBy(len(files), func(i int32) string { return files[i].collatedName }),   // cat *
 	}
 	return nil
 }
@@ -109,35 +110,35 @@ func (r *dirReadPredictor) predictNext(previous, ino meta.Ino) []int32 {
 		return nil
 	}
 
-	if r.marks[to] == consumed { // the directory is read once more
-		clear(r.marks)
+	if r.statuses[to] == siblingRead { // the directory is read once more
+		clear(r.statuses)
 	}
-	r.marks[to] = consumed
+	r.statuses[to] = siblingRead
 	if from, listed := slices.BinarySearch(r.inos, previous); listed {
-		r.marks[from] = consumed
+		r.statuses[from] = siblingRead
 		if !r.chooseOrder(from, to) {
 			return nil
 		}
 	}
 
-	o := r.orders[r.order]
+	o := r.orders[r.currentOrder]
 	rest := o.files[o.positions[to]+1:]
-	return rest[:min(len(rest), rowReachMax)]
+	return rest[:min(len(rest), prefetchFilesMax)]
 }
 
 // chooseOrder finds the order in which one file follows another most closely, and reports whether they are in a row.
 func (r *dirReadPredictor) chooseOrder(from, to int) bool {
 	// huge if backwards
 	gap := func(k int) uint32 { return uint32(r.orders[k].positions[to] - r.orders[k].positions[from]) }
-	best := r.order
+	best := r.currentOrder
 	for k := range r.orders {
 		if gap(k) < gap(best) {
 			best = k
 		}
 	}
-	if gap(best) > rowGapMax {
+	if gap(best) > sequenceGapMax {
 		return false
 	}
-	r.order = best
+	r.currentOrder = best
 	return true
 }

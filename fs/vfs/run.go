@@ -12,8 +12,8 @@ import (
 // the next daemon sends them.
 const logWaitMax = 5 * time.Second
 
-// choresWaitMax is how long the end of Run waits for ops whose loss breaks no promise.
-const choresWaitMax = 2 * time.Second
+// backgroundWaitMax is how long the end of Run waits for ops whose loss breaks no promise.
+const backgroundWaitMax = 2 * time.Second
 
 // Run does the background work. It flushes files that are no longer being written or whose changes have waited too
 // long, retries failed flushes, and gives up delegations in batches. When ctx ends, it flushes everything once more. It
@@ -30,29 +30,29 @@ func (f *FS) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-endsTicker.C:
-			ending := f.delegationEnds.hasQueued()
-			if ending { // an idle mount starts no goroutines
+			hasEnds := f.delegationEnds.hasQueued()
+			if hasEnds { // an idle mount starts no goroutines
 				f.tasks.run(f.sendDelegationEnds)
 			}
-			endsTicker.SetIdle(!ending && !f.delayed.hasQueued())
-			f.delayed.flushDue()
+			endsTicker.SetIdle(!hasEnds && !f.delayedFlushes.hasQueued())
+			f.delayedFlushes.flushDue()
 		case <-idleTicker.C:
 			f.flushIdle(f.opts.Now())
 			f.checkSpace()
-			f.charges.checkNameless()
+			f.quotaAccount.checkNameless()
 			f.locks.Tick()
-			if f.saves.isDue(f.opts.Now(), f.shortage.anyPeer.Load()) {
+			if f.saves.isDue(f.opts.Now(), f.nearlyFull.anyPeer.Load()) {
 				f.tasks.run(f.endSaves)
 			}
 			if f.atimes.nonEmpty.Load() {
 				f.tasks.run(f.atimes.send)
 			}
 		case <-ctx.Done():
-			choresTimer := time.AfterFunc(f.opts.Stretch(choresWaitMax), f.endChores)
+			cancelTimer := time.AfterFunc(f.opts.Stretch(backgroundWaitMax), f.cancelBackground)
 			f.FlushAll(context.WithoutCancel(ctx))
 			f.tasks.end()
 			f.endSaves()
-			choresTimer.Stop()
+			cancelTimer.Stop()
 			f.recordLossesAtStop()
 			return nil
 		}

@@ -21,14 +21,14 @@ const (
 
 // flushRun is a flush that is being carried out.
 type flushRun struct {
-	node  *node
-	flush *writeback.Flush
-	next  writeback.FlushAction // the action to carry out next
+	node       *node
+	flush      *writeback.Flush
+	nextAction writeback.FlushAction // the action to carry out next
 	// progress is set when the next action is writeback.AwaitFlush or AwaitFlushWithTimeout. It is closed when another
 	// flush of the file has made progress.
-	progress <-chan struct{}
-	rescued  bool // see FS.copyIfRemoved
-	copied   bool // see FS.copyUnclosed
+	progress            <-chan struct{}
+	closedBytesRescued  bool // see FS.copyIfRemoved
+	unclosedBytesCopied bool // see FS.copyUnclosed
 }
 
 // runFlush carries out a flush, and returns when its commit is applied here. It never waits for the release.
@@ -50,7 +50,7 @@ func (f *FS) startFlush(n *node, flush *writeback.Flush) flushRun {
 // finishFlush carries out the remaining actions of a flush, and returns the flush's error.
 func (f *FS) finishFlush(ctx context.Context, run *flushRun) error {
 	for {
-		if e, ended := run.next.(writeback.EndFlush); ended {
+		if e, ended := run.nextAction.(writeback.EndFlush); ended {
 			return f.afterFlush(run.node, e)
 		}
 		f.stepFlush(run, f.doAction(ctx, run))
@@ -61,7 +61,7 @@ func (f *FS) finishFlush(ctx context.Context, run *flushRun) error {
 // their own: PlacePayloads, which sends bytes to peers, and AwaitFlush and AwaitFlushWithTimeout, which wait for other
 // flushes of the file.
 func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult {
-	switch a := run.next.(type) {
+	switch a := run.nextAction.(type) {
 	case writeback.AwaitFlush:
 		if err := await(ctx, run.progress); err != nil {
 			return writeback.ActionStopped{Err: err}
@@ -80,7 +80,7 @@ func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult
 
 	ctx, cancel := progress.WithIdleTimeout(ctx, f.opts.Stretch(f.opts.FlushTimeout))
 	defer cancel()
-	switch a := run.next.(type) {
+	switch a := run.nextAction.(type) {
 	case writeback.QueryCommitOutcome:
 		happened, index, err := a.Commit.Outcome(ctx)
 		return f.rescueIfRemoved(ctx, run, writeback.CommitOutcomeResult{Happened: happened, Index: index, Err: err})
@@ -128,9 +128,9 @@ func (f *FS) checkMayCommit(ctx context.Context, run *flushRun) error {
 // stepFlush passes the result of the last action to package writeback, and stores the flush's next action in run.next.
 func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 	n := run.node
-	var fragmented []int64
+	var fragmentedWindows []int64
 	defer func() {
-		for _, off := range fragmented {
+		for _, off := range fragmentedWindows {
 			f.opts.Fragmented(n.ino, off)
 		}
 	}()
@@ -143,39 +143,40 @@ func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 	if isProposeResult && proposed.Err == nil {
 		if proposed.Visible {
 			// Step will drop the committed bytes from memory, and a reader with an older view would then miss them.
-			// Readers check f.merged after their read, and read again if it has changed.
-			f.merged.increment(n.ino)
+			// Readers check f.mergeCounts after their read, and read again if it has changed.
+			f.mergeCounts.increment(n.ino)
 		}
-		if p, is := run.next.(writeback.ProposeCommit); is {
-			fragmented = n.countFragmentsLocked(p.Op.Extents, f.opts.FragmentsMax)
+		if p, is := run.nextAction.(writeback.ProposeCommit); is {
+			fragmentedWindows = n.countFragmentsLocked(p.Op.Extents, f.opts.FragmentsMax)
 		}
 	}
 
-	_, waited := run.next.(writeback.AwaitFlush)
-	run.next = n.file.Step(event, run.flush, answer)
-	_, ended := run.next.(writeback.EndFlush)
+	_, waited := run.nextAction.(writeback.AwaitFlush)
+	run.nextAction = n.file.Step(event, run.flush, answer)
+	_, ended := run.nextAction.(writeback.EndFlush)
 
 	// The spool must lose the writes that are committed now, and learn the offsets that appends have got.
-	if p, _ := run.next.(writeback.ProposeCommit); isProposeResult || ended || (p.Op.Append && n.file.Appending()) {
+	if p, _ := run.nextAction.(writeback.ProposeCommit); isProposeResult || ended ||
+		(p.Op.Append && n.file.Appending()) {
 		f.renewSpool(n)
 	}
 
-	switch a := run.next.(type) {
+	switch a := run.nextAction.(type) {
 	case writeback.AwaitFlush:
 		if !waited { // the flush before this one may be gathering
-			n.progress.Send()
+			n.flushProgress.Send()
 		}
-		run.progress = n.progress.C()
+		run.progress = n.flushProgress.C()
 	case writeback.AwaitFlushWithTimeout:
-		run.progress = n.progress.C()
+		run.progress = n.flushProgress.C()
 	case writeback.EndFlush:
 		if a.Dropped {
 			f.losses.Record(n.ino, loss.FailNextSync, nil)
 		}
-		n.progress.Send()
+		n.flushProgress.Send()
 	default:
 		if isProposeResult { // an op was answered; readers may be waiting to learn whether their view contains it
-			n.progress.Send()
+			n.flushProgress.Send()
 		}
 	}
 }

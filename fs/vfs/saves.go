@@ -21,15 +21,15 @@ import (
 // released, and its bytes are committed. Meanwhile the trash keeps the old contents through any shortage
 // (meta.VersionBeforeUnfinishedSave).
 type truncateAndRewriteSave struct {
-	logged bool // the log may have a fallback for it
+	hasLogFallback bool // the log may have a fallback for it
 
-	oldSize  atomic.Int64
-	handles  atomic.Int32
-	admitted atomic.Int64 // the end of the writes that were accepted with a loan
-	doubtful atomic.Bool  // bytes may be missing
-	failed   atomic.Bool  // its last write was refused
-	refused  atomic.Bool  // some write was
-	reported atomic.Bool  // the log knows of a refusal, or of stuck bytes
+	oldSize         atomic.Int64
+	handles         atomic.Int32
+	admittedEnd     atomic.Int64 // the end of the writes that were accepted with a loan
+	mayLackBytes    atomic.Bool  // bytes may be missing
+	lastWriteFailed atomic.Bool  // its last write was refused
+	anyWriteRefused atomic.Bool  // some write was
+	refusalReported atomic.Bool  // the log knows of a refusal, or of stuck bytes
 }
 
 // noteWrite notes the result of a write through h in its save, if it has one. The log learns of a refusal before the
@@ -39,13 +39,13 @@ func (f *FS) noteWrite(ctx context.Context, h *openHandle, err error) {
 	if s == nil {
 		return
 	}
-	s.failed.Store(err != nil)
+	s.lastWriteFailed.Store(err != nil)
 	if err == nil {
 		return
 	}
 
-	s.doubtful.Store(true)
-	if errors.Is(err, fault.Canceled) || s.refused.Swap(true) || f.opts.CutOff() != nil {
+	s.mayLackBytes.Store(true)
+	if errors.Is(err, fault.Canceled) || s.anyWriteRefused.Swap(true) || f.opts.CutOff() != nil {
 		return // a program repeats an interrupted write
 	}
 
@@ -56,7 +56,7 @@ func (f *FS) noteWrite(ctx context.Context, h *openHandle, err error) {
 
 // reportRefusal makes the trash hold the old text of a save (meta.IncompletelySavedFile).
 func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *truncateAndRewriteSave) error {
-	if !s.logged || s.reported.Load() || f.store.Level() < level.WayBack {
+	if !s.hasLogFallback || s.refusalReported.Load() || f.store.Level() < level.WayBack {
 		return nil
 	}
 
@@ -64,17 +64,18 @@ func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *truncateAndRewr
 		return err
 	}
 
-	seen := f.opts.Applied() // first, as in endSaves
+	appliedIndex := f.opts.Applied() // first, as in endSaves
 	if f.saves.get(ino) != s {
 		return nil
 	}
 
-	op := meta.ReportFileSaveOutcomes{Saves: []meta.FileSaveOutcome{{File: ino, State: meta.SaveRefused}}, Seen: seen,
+	op := meta.ReportFileSaveOutcomes{Saves: []meta.FileSaveOutcome{{File: ino, State: meta.SaveRefused}},
+		Seen: appliedIndex,
 		Time: f.now()}
 	if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {
 		return err
 	}
-	s.reported.Store(true)
+	s.refusalReported.Store(true)
 	return nil
 }
 
@@ -94,14 +95,14 @@ func (s *truncateAndRewriteSave) overdraftBytes(end int64) int64 {
 
 // mayBorrow reports whether a flush may store bytes up to end in the allowance. s may be nil.
 func (s *truncateAndRewriteSave) mayBorrow(end int64) bool {
-	return s != nil && (s.oldSizeCovers(end) || end <= roundToDiskBlocks(s.admitted.Load()))
+	return s != nil && (s.oldSizeCovers(end) || end <= roundToDiskBlocks(s.admittedEnd.Load()))
 }
 
 func (s *truncateAndRewriteSave) outcome() meta.FileSaveProgress {
 	switch {
-	case s.failed.Load():
+	case s.lastWriteFailed.Load():
 		return meta.SaveFailed
-	case s.doubtful.Load():
+	case s.mayLackBytes.Load():
 		return meta.SaveDoubtful
 	}
 	return meta.SaveClosed
@@ -113,8 +114,8 @@ func (h *openHandle) joinSave(s *truncateAndRewriteSave) {
 		s.handles.Add(1)
 	}
 	if old := h.save.Swap(s); old != nil {
-		if h.loss.Failed() {
-			old.doubtful.Store(true)
+		if h.lossErrors.Failed() {
+			old.mayLackBytes.Store(true)
 		}
 		old.handles.Add(-1)
 	}
@@ -122,12 +123,12 @@ func (h *openHandle) joinSave(s *truncateAndRewriteSave) {
 
 // inProgressRewriteTable has the newest save of each file, until the log knows its end.
 type inProgressRewriteTable struct {
-	inherits atomic.Bool // the log may have saves of the last daemon
-	ending   atomic.Bool // endSaves is running
+	mayHaveInherited atomic.Bool // the log may have saves of the last daemon
+	endRunning       atomic.Bool // endSaves is running
 
-	mu    sync.Mutex
-	files map[meta.Ino]*truncateAndRewriteSave
-	last  time.Time // when isDue was last true
+	mu        sync.Mutex
+	files     map[meta.Ino]*truncateAndRewriteSave
+	lastDueAt time.Time // when isDue was last true
 }
 
 func (t *inProgressRewriteTable) get(ino meta.Ino) *truncateAndRewriteSave {
@@ -149,11 +150,11 @@ const endSavesInterval = 5 * time.Second
 func (t *inProgressRewriteTable) isDue(now time.Time, nearlyFull bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	pending := len(t.files) > 0 || t.inherits.Load()
-	if !pending || (!nearlyFull && now.Sub(t.last).Abs() < endSavesInterval) {
+	pending := len(t.files) > 0 || t.mayHaveInherited.Load()
+	if !pending || (!nearlyFull && now.Sub(t.lastDueAt).Abs() < endSavesInterval) {
 		return false
 	}
-	t.last = now
+	t.lastDueAt = now
 	return true
 }
 
@@ -179,11 +180,11 @@ func (t *inProgressRewriteTable) replace(ino meta.Ino, old, s *truncateAndRewrit
 }
 
 // beginSave prepares a truncation of n to size 0, and returns further bits for its mask. h may be nil. The caller holds
-// node.turn, and has raised node.emptying.
+// node.flushLock, and has raised node.truncatesInFlight.
 func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32, err error) {
-	borrows := f.store.Level() >= level.Everyday && f.delegations != nil // a visit would end before its report
+	mayBorrow := f.store.Level() >= level.Everyday && f.delegations != nil // a visit would end before its report
 	if h != nil && h.locks.Wrote.Load() {
-		if !borrows {
+		if !mayBorrow {
 			return 0, nil
 		}
 		return 0, f.beginRepeatedSave(ctx, n, h)
@@ -194,12 +195,12 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		f.flushLastSave(ctx, n)
 	}
 
-	if !borrows {
+	if !mayBorrow {
 		return mask, nil
 	}
 
 	previous := f.saves.get(n.ino)
-	if mask != 0 && (previous == nil || !previous.failed.Load()) {
+	if mask != 0 && (previous == nil || !previous.lastWriteFailed.Load()) {
 		if err := f.flushStuckBytes(ctx, n); err != nil {
 			return 0, err
 		}
@@ -209,9 +210,9 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 	oldSize := min(st.Size, int64(st.Blocks)*blockstore.Size)
 	switch {
 	// The current contents are no good text to go back to, so the new save continues the previous one.
-	case previous != nil && (st.Size == 0 || previous.failed.Load() || n.isStuck()):
+	case previous != nil && (st.Size == 0 || previous.lastWriteFailed.Load() || n.isStuck()):
 		oldSize = previous.oldSize.Load()
-		if previous.logged {
+		if previous.hasLogFallback {
 			mask |= meta.Saving | meta.SavingAgain
 		}
 	case fallback != nil && fallback.ServesNextSave(&st):
@@ -236,7 +237,8 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		n.mu.Unlock()
 	}
 
-	save := &truncateAndRewriteSave{logged: mask&meta.Saving != 0 || (previous != nil && previous.logged)}
+	save := &truncateAndRewriteSave{hasLogFallback: mask&meta.Saving != 0 ||
+		(previous != nil && previous.hasLogFallback)}
 	save.oldSize.Store(oldSize)
 	f.saves.set(n.ino, save)
 	if h != nil {
@@ -263,9 +265,10 @@ func (f *FS) beginRepeatedSave(ctx context.Context, n *node, h *openHandle) erro
 		save = &truncateAndRewriteSave{}
 	case save.handles.Load() == 0: // endSaves may be about to forget it
 		save = save.successor()
-	case save == h.save.Load() && save.refused.Load(): // the next write decides: the program may only be cleaning up
-		save.failed.Store(true)
-		save.doubtful.Store(false)
+	case save == h.save.Load() && save.anyWriteRefused.Load():
+		// the next write decides: the program may only be cleaning up
+		save.lastWriteFailed.Store(true)
+		save.mayLackBytes.Store(false)
 	}
 
 	if st.Size <= meta.FallbackMax {
@@ -279,16 +282,16 @@ func (f *FS) beginRepeatedSave(ctx context.Context, n *node, h *openHandle) erro
 
 // successor returns a save that takes the place of s.
 func (s *truncateAndRewriteSave) successor() *truncateAndRewriteSave {
-	next := &truncateAndRewriteSave{logged: s.logged}
+	next := &truncateAndRewriteSave{hasLogFallback: s.hasLogFallback}
 	next.oldSize.Store(s.oldSize.Load())
-	next.doubtful.Store(s.doubtful.Load())
-	next.failed.Store(s.failed.Load())
-	next.refused.Store(s.refused.Load())
+	next.mayLackBytes.Store(s.mayLackBytes.Load())
+	next.lastWriteFailed.Store(s.lastWriteFailed.Load())
+	next.anyWriteRefused.Store(s.anyWriteRefused.Load())
 	return next
 }
 
 // flushStuckBytes flushes into the allowance the bytes of n that wait for room although their close has succeeded.
-// After an error the file must not be emptied, because no version has its text. The caller holds node.turn.
+// After an error the file must not be emptied, because no version has its text. The caller holds node.flushLock.
 func (f *FS) flushStuckBytes(ctx context.Context, n *node) error {
 	if !n.waitsForRoom() {
 		return nil
@@ -330,29 +333,29 @@ func (f *FS) saveProgress(ino meta.Ino, s *truncateAndRewriteSave) (finished, st
 	finished = true
 	f.files.withNode(ino, func(n *node) {
 		stuck = n.file.WaitsForRoom()
-		ofOthers := n.writers > 0 && !n.file.Failing() && !n.file.Recorded()
-		finished = n.emptying.Load() == 0 && s.handles.Load() == 0 && (!n.file.Unflushed() || ofOthers)
+		othersWriting := n.writers > 0 && !n.file.Failing() && !n.file.Recorded()
+		finished = n.truncatesInFlight.Load() == 0 && s.handles.Load() == 0 && (!n.file.Unflushed() || othersWriting)
 	})
 	return finished, stuck
 }
 
 // endSaves tells the log of the saves that are over. No close waits for that, and Run repeats it after an error.
 func (f *FS) endSaves() {
-	if f.opts.CutOff() != nil || !f.saves.ending.CompareAndSwap(false, true) {
+	if f.opts.CutOff() != nil || !f.saves.endRunning.CompareAndSwap(false, true) {
 		return
 	}
-	defer f.saves.ending.Store(false)
+	defer f.saves.endRunning.Store(false)
 
-	if f.saves.inherits.Load() && f.inheritSaves() == nil {
-		f.saves.inherits.Store(false)
+	if f.saves.mayHaveInherited.Load() && f.inheritSaves() == nil {
+		f.saves.mayHaveInherited.Store(false)
 	}
 
-	var ended []meta.FileSaveOutcome
+	var outcomes []meta.FileSaveOutcome
 	saves := f.saves.snapshot()
 	for ino, s := range saves {
 		finished, stuck := f.saveProgress(ino, s)
-		if stuck || s.refused.Load() || (finished && s.failed.Load()) {
-			if err := f.reportRefusal(f.chores, ino, s); err != nil {
+		if stuck || s.anyWriteRefused.Load() || (finished && s.lastWriteFailed.Load()) {
+			if err := f.reportRefusal(f.backgroundCtx, ino, s); err != nil {
 				f.opts.Log.Debug("cannot report a refused write", "err", err)
 				return
 			}
@@ -360,24 +363,26 @@ func (f *FS) endSaves() {
 
 		switch {
 		case !finished:
-		case s.logged:
-			ended = append(ended, meta.FileSaveOutcome{File: ino, State: s.outcome()})
+		case s.hasLogFallback:
+			outcomes = append(outcomes, meta.FileSaveOutcome{File: ino, State: s.outcome()})
 		default:
 			f.saves.replace(ino, s, nil)
 		}
 	}
 
 	// The log must have the bytes of these saves before it learns of their end.
-	if len(ended) == 0 || f.delegations.WaitLogged(f.chores) != nil {
+	if len(outcomes) == 0 || f.delegations.WaitLogged(f.backgroundCtx) != nil {
 		return
 	}
 
-	seen := f.opts.Applied() // first, so that a save which the next line misses has a later index
+	appliedIndex := f.opts.Applied() // first, so that a save which the next line misses has a later index
 	// A file whose next save has begun meanwhile must keep its fallback.
-	ended = slices.DeleteFunc(ended, func(e meta.FileSaveOutcome) bool { return f.saves.get(e.File) != saves[e.File] })
-	for part := range slices.Chunk(ended, meta.EndSavesMax) {
-		op := meta.ReportFileSaveOutcomes{Saves: part, Seen: seen, Time: f.now()}
-		if _, err := f.proposer.ApplyUnreleased(f.chores, op); err != nil {
+	outcomes = slices.DeleteFunc(outcomes, func(e meta.FileSaveOutcome) bool {
+		return f.saves.get(e.File) != saves[e.File]
+	})
+	for part := range slices.Chunk(outcomes, meta.EndSavesMax) {
+		op := meta.ReportFileSaveOutcomes{Saves: part, Seen: appliedIndex, Time: f.now()}
+		if _, err := f.proposer.ApplyUnreleased(f.backgroundCtx, op); err != nil {
 			f.opts.Log.Debug("cannot report the end of saves", "err", err)
 			return
 		}
@@ -389,7 +394,7 @@ func (f *FS) endSaves() {
 
 // inheritSaves continues the saves of the last daemon. They last as long as any handle that can write their files.
 func (f *FS) inheritSaves() error {
-	if err := f.delegations.WaitLogged(f.chores); err != nil { // the journal may have had truncations
+	if err := f.delegations.WaitLogged(f.backgroundCtx); err != nil { // the journal may have had truncations
 		return err
 	}
 	return f.inheritLoggedSaves()
@@ -403,11 +408,11 @@ func (f *FS) inheritSave(old *meta.VersionBeforeUnfinishedSave) {
 	if old.State != meta.SaveRuns || old.Peer != f.opts.Self {
 		return
 	}
-	s := &truncateAndRewriteSave{logged: true}
+	s := &truncateAndRewriteSave{hasLogFallback: true}
 	s.oldSize.Store(old.OldSize())
 
 	// The last daemon may have refused writes of this save.
-	s.doubtful.Store(true)
+	s.mayLackBytes.Store(true)
 	if !f.saves.replace(old.File, nil, s) {
 		return
 	}

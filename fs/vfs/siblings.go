@@ -20,14 +20,14 @@ import (
 // programs use a third of it. Other reads in a row earn a little, which pays for a new attempt now and then.
 
 const (
-	siblingSizeMax = 256 << 10        // size of the largest file that is fetched ahead
-	siblingsBytes  = 4 << 20          // limit on the fetched bytes that wait for their reads
-	siblingsBusy   = 512 << 10        // no fetch begins while siblingsBusy bytes are in flight
-	siblingsIdle   = 10 * time.Second // after this time without reads, everything is forgotten
+	siblingSizeMax     = 256 << 10        // size of the largest file that is fetched ahead
+	siblingCacheBytes  = 4 << 20          // limit on the fetched bytes that wait for their reads
+	siblingInFlightMax = 512 << 10        // no fetch begins while siblingInFlightMax bytes are in flight
+	siblingIdleTimeout = 10 * time.Second // after this time without reads, everything is forgotten
 
-	fetchCost   = 16 << 10  // credit for a file, besides its bytes
-	creditFirst = 128 << 10 // with more credit, the first read in a directory counts as a row
-	creditMax   = 1 << 20
+	fetchCost     = 16 << 10  // credit for a file, besides its bytes
+	initialCredit = 128 << 10 // with more credit, the first read in a directory counts as a row
+	creditMax     = 1 << 20
 
 	predictorsMax = 8       // directories that are followed
 	entriesMax    = 100_000 // larger directories are not listed
@@ -37,15 +37,15 @@ const (
 
 // siblingPrefetcher fetches small files ahead.
 type siblingPrefetcher struct {
-	fs      *FS
-	cache   *readAheadCache
-	waiting atomic.Int32 // reads of larger files from other peers; no fetch begins meanwhile
+	fs                 *FS
+	cache              *readAheadCache
+	largeReadsInFlight atomic.Int32 // reads of larger files from other peers; no fetch begins meanwhile
 
-	mu         sync.Mutex
-	predictors []*dirReadPredictor // the most recently used one is last
-	order      int                 // with which a new predictor begins
-	credit     int64
-	idle       *time.Timer // nil before the first read, and after reset
+	mu           sync.Mutex
+	predictors   []*dirReadPredictor // the most recently used one is last
+	initialOrder int                 // with which a new predictor begins
+	credit       int64
+	idleTimer    *time.Timer // nil before the first read, and after reset
 }
 
 // isRemote reports whether a read of e needs another peer.
@@ -73,7 +73,7 @@ func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched b
 		dir = names[0].Dir
 	}
 
-	predictor, proven := s.takePredictor(dir)
+	predictor, prefetchPaidOff := s.takePredictor(dir)
 	if fetched {
 		s.addCredit(3 * (fetchCost + st.Size))
 	}
@@ -82,15 +82,15 @@ func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched b
 	}
 	defer s.returnPredictor(predictor)
 
-	previous := predictor.last
+	previous := predictor.lastRead
 	if previous == st.Ino {
 		return nil
 	}
-	predictor.last = st.Ino
+	predictor.lastRead = st.Ino
 	predictor.reads++
 
 	// One read is no row yet, unless recent fetches have paid off.
-	if previous == 0 && !proven {
+	if previous == 0 && !prefetchPaidOff {
 		return nil
 	}
 
@@ -110,11 +110,11 @@ func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched b
 	}
 
 	for _, file := range next {
-		if predictor.marks[file] == untouched {
+		if predictor.statuses[file] == siblingUntouched {
 			if !s.prefetchFile(v, predictor.inos[file]) {
 				break
 			}
-			predictor.marks[file] = considered
+			predictor.statuses[file] = siblingConsidered
 		}
 	}
 	return nil
@@ -122,7 +122,7 @@ func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched b
 
 // prefetchFile starts to read a file, if that is small and on other peers. It returns false if the file must wait.
 func (s *siblingPrefetcher) prefetchFile(v meta.View, ino meta.Ino) bool {
-	if s.addCredit(0) <= 0 || s.waiting.Load() > 0 || s.cache.isBusy(siblingsBusy) {
+	if s.addCredit(0) <= 0 || s.largeReadsInFlight.Load() > 0 || s.cache.isBusy(siblingInFlightMax) {
 		return false
 	}
 
@@ -149,41 +149,41 @@ func (s *siblingPrefetcher) addCredit(n int64) int64 {
 	return s.credit
 }
 
-// takePredictor returns the predictor of a directory, or nil if another read has it. proven says that recent fetches
-// were used.
-func (s *siblingPrefetcher) takePredictor(dir meta.Ino) (r *dirReadPredictor, proven bool) {
+// takePredictor returns the predictor of a directory, or nil if another read has it. prefetchPaidOff says that recent
+// fetches were used.
+func (s *siblingPrefetcher) takePredictor(dir meta.Ino) (r *dirReadPredictor, prefetchPaidOff bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.idle == nil {
-		s.credit = creditFirst
-		s.idle = time.AfterFunc(siblingsIdle, s.reset)
+	if s.idleTimer == nil {
+		s.credit = initialCredit
+		s.idleTimer = time.AfterFunc(siblingIdleTimeout, s.reset)
 	}
-	s.idle.Reset(siblingsIdle)
+	s.idleTimer.Reset(siblingIdleTimeout)
 	if i := slices.IndexFunc(s.predictors, func(r *dirReadPredictor) bool { return r.dir == dir }); i < 0 {
-		r = &dirReadPredictor{dir: dir, order: s.order}
+		r = &dirReadPredictor{dir: dir, currentOrder: s.initialOrder}
 		s.predictors = slices.Delete(s.predictors, 0, max(0, len(s.predictors)+1-predictorsMax))
-	} else if r = s.predictors[i]; r.busy {
+	} else if r = s.predictors[i]; r.inUse {
 		return nil, false
 	} else {
 		s.predictors = slices.Delete(s.predictors, i, i+1)
 	}
-	r.busy = true
+	r.inUse = true
 	s.predictors = append(s.predictors, r)
-	return r, s.credit > creditFirst
+	return r, s.credit > initialCredit
 }
 
 func (s *siblingPrefetcher) returnPredictor(r *dirReadPredictor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r.busy = false
-	s.order = r.order
+	r.inUse = false
+	s.initialOrder = r.currentOrder
 }
 
 // reset frees all memory.
 func (s *siblingPrefetcher) reset() {
 	s.mu.Lock()
 	s.predictors = nil
-	s.idle = nil
+	s.idleTimer = nil
 	s.mu.Unlock()
 	s.cache.dropAll()
 }

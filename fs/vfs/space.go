@@ -69,8 +69,8 @@ const queueTimeout = 5 * time.Second
 // last commits matter too.
 func (f *FS) awaitQueuedOps(ctx context.Context) {
 	total := f.unlinks.total.Load()
-	matters := total != f.unlinks.awaited.Load() || f.shortage.anyPeer.Load()
-	if !matters || f.delegations == nil || f.opts.CutOff() != nil {
+	mustWait := total != f.unlinks.awaited.Load() || f.nearlyFull.anyPeer.Load()
+	if !mustWait || f.delegations == nil || f.opts.CutOff() != nil {
 		return
 	}
 
@@ -98,10 +98,10 @@ type nearlyFullLayoutCache struct {
 
 // checkSpace checks whether some peer is nearly full.
 func (f *FS) checkSpace() {
-	f.shortage.layouts.Clear()
+	f.nearlyFull.layouts.Clear()
 
 	// A layout with a copy on every peer is short of space as soon as one peer is.
-	f.shortage.anyPeer.Store(f.isShortOfSpace(placement.Layout{Copies: math.MaxUint8}))
+	f.nearlyFull.anyPeer.Store(f.isShortOfSpace(placement.Layout{Copies: math.MaxUint8}))
 }
 
 func (f *FS) isShortOfSpace(layout placement.Layout) bool {
@@ -111,17 +111,17 @@ func (f *FS) isShortOfSpace(layout placement.Layout) bool {
 // isNearlyFull reports whether the drive is nearly full under the layout of ino. A close then flushes at once, so that
 // it can report ENOSPC.
 func (f *FS) isNearlyFull(ino meta.Ino) bool {
-	if !f.shortage.anyPeer.Load() {
+	if !f.nearlyFull.anyPeer.Load() {
 		return false
 	}
 
 	layout := f.layoutOf(ino)
-	short, known := f.shortage.layouts.Load(layout)
+	isShort, known := f.nearlyFull.layouts.Load(layout)
 	if !known {
-		short = f.isShortOfSpace(layout)
-		f.shortage.layouts.Store(layout, short)
+		isShort = f.isShortOfSpace(layout)
+		f.nearlyFull.layouts.Store(layout, isShort)
 	}
-	return short.(bool)
+	return isShort.(bool)
 }
 
 // storePayload stores one payload of a. If the drive is too full for the layout, and a close has already reported

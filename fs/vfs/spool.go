@@ -28,15 +28,15 @@ const (
 type writeSpool struct {
 	ledger.FileByteBuffer
 	incomplete bool   // there are changes, and no copy
-	edits      uint64 // the file's count that the copy includes
-	since      uint64 // the log index
+	editCount  uint64 // the file's count that the copy includes
+	startIndex uint64 // the log index
 }
 
 // spoolWrite copies a write that has just gone into the buffer of n. applied is a log index from before the write.
 func (f *FS) spoolWrite(n *node, applied uint64, off int64, p []byte) {
 	s := &n.spool
 	if s.Len() == 0 && !s.incomplete {
-		s.since = applied
+		s.startIndex = applied
 	}
 
 	switch {
@@ -47,7 +47,7 @@ func (f *FS) spoolWrite(n *node, applied uint64, off int64, p []byte) {
 		f.renewSpool(n)
 	default:
 		f.addToSpool(n, off, p)
-		s.edits++
+		s.editCount++
 	}
 }
 
@@ -57,7 +57,7 @@ func (f *FS) addToSpool(n *node, off int64, p []byte) {
 	native := binary.NativeEndian
 	head := make([]byte, 0, 2*pairBytes)
 	if s.Len() == 0 {
-		head = native.AppendUint64(native.AppendUint64(head, f.session.Load()), s.since)
+		head = native.AppendUint64(native.AppendUint64(head, f.session.Load()), s.startIndex)
 	}
 	head = native.AppendUint64(native.AppendUint64(head, uint64(off)), uint64(len(p)))
 	if s.incomplete || !l.Append(&s.FileByteBuffer, uint64(n.ino), head) ||
@@ -67,7 +67,7 @@ func (f *FS) addToSpool(n *node, off int64, p []byte) {
 }
 
 func (f *FS) clearSpool(n *node) {
-	n.record.SetFlags(flagSpooled, false) // first, so that nobody repeats a part
+	n.ledgerRecord.SetFlags(flagSpooled, false) // first, so that nobody repeats a part
 	f.opts.Ledger.Clear(&n.spool.FileByteBuffer)
 	n.spool.incomplete = true
 }
@@ -84,7 +84,7 @@ func (f *FS) fillSpool(n *node, limit int64) {
 	f.clearSpool(n)
 	if !n.file.Unflushed() || (f.spooling.Load() && n.file.Cost() <= limit && n.file.Repeatable()) {
 		n.spool.incomplete = false
-		n.spool.edits = n.file.Edits()
+		n.spool.editCount = n.file.Edits()
 		n.file.ForEachWrite(func(off int64, p []byte) { f.addToSpool(n, off, p) })
 	}
 }
@@ -92,7 +92,7 @@ func (f *FS) fillSpool(n *node, limit int64) {
 // checkSpool brings the copy up to date after any event, and reports whether it has all changes.
 func (f *FS) checkSpool(n *node) bool {
 	s := &n.spool
-	if s.incomplete || s.edits != n.file.Edits() || !n.file.Unflushed() || !n.file.Repeatable() {
+	if s.incomplete || s.editCount != n.file.Edits() || !n.file.Unflushed() || !n.file.Repeatable() {
 		f.fillSpool(n, spoolWriteMax)
 	}
 	return !s.incomplete
@@ -136,7 +136,7 @@ func (f *FS) replaySpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 		spool = spool[pairBytes:]
 		return a, b
 	}
-	session, since := readPair()
+	session, startIndex := readPair()
 
 	n := f.files.pin(ino)
 	defer f.files.unpin(n)
@@ -151,7 +151,7 @@ func (f *FS) replaySpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 	})
 
 	// The writes are overtaken if another mount has written the file since the spool began.
-	overtaken := st.DataGen > since && st.Writer != 0 && st.Writer != session && f.isForeignSession(st.Writer)
+	overtaken := st.DataGen > startIndex && st.Writer != 0 && st.Writer != session && f.isForeignSession(st.Writer)
 	f.observeInode(n, st)
 	for h := newFileHandle(n, OpenMode{}); err == nil && len(spool) >= pairBytes; {
 		off, size := readPair()
@@ -160,14 +160,14 @@ func (f *FS) replaySpool(ctx context.Context, ino meta.Ino, spool []byte) error 
 		}
 		p := spool[:size]
 		spool = spool[size:]
-		err = f.modifyFile(ctx, h, func(at writeback.TimeAndLogPosition) bool {
-			at.Applied = index
-			return n.file.Repeat(at, int64(off), p, overtaken)
+		err = f.modifyFile(ctx, h, func(event writeback.TimeAndLogPosition) bool {
+			event.Applied = index
+			return n.file.Repeat(event, int64(off), p, overtaken)
 		})
 	}
 
 	f.lockNode(n)
-	n.spool.since = index
+	n.spool.startIndex = index
 	f.fillSpool(n, spoolBytesMax)
 	f.unlockNode(n)
 	if err == nil {

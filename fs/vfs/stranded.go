@@ -78,6 +78,6 @@ func (f *FS) Rescue(
 	if err := f.rescueInLostFound(ctx, &s.rescueCopy, s.original); err != nil {
 		return 0, false, err
 	}
-	err = cmp.Or(f.proposer.Released(ctx, s.namedIndex), f.secureNames(ctx, s.copy))
-	return s.copy, s.completeUpTo() < max(s.size, s.original.Size), err
+	err = cmp.Or(f.proposer.Released(ctx, s.namedIndex), f.secureNames(ctx, s.copyIno))
+	return s.copyIno, s.completeUpTo() < max(s.size, s.original.Size), err
 }

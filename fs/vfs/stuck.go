@@ -13,7 +13,8 @@ import (
 
 const (
 	probeInterval = time.Minute // pause between the retries of a flush while no room is in sight
-	stuckShare    = 3           // bytes without room may take this multiple of Options.DirtyBytes besides the buffers
+	// bytes without room may take this multiple of Options.DirtyBytes besides the buffers
+	stuckBytesFactor = 3
 )
 
 // StuckFile is a file with stuck bytes.
@@ -24,7 +25,7 @@ type StuckFile struct {
 }
 
 // AnyStuck reports whether some file has stuck bytes.
-func (f *FS) AnyStuck() bool { return f.stuck.Load() > 0 }
+func (f *FS) AnyStuck() bool { return f.stuckBytes.Load() > 0 }
 
 // StuckFiles returns the files with stuck bytes, in the order of their inodes.
 func (f *FS) StuckFiles() (files []StuckFile) {
@@ -57,21 +58,21 @@ func (n *node) waitsForRoom() bool {
 
 // bufferedBytes returns the bytes that count against Options.DirtyBytes.
 func (f *FS) bufferedBytes() int64 {
-	return f.dirty.Load() - min(f.roomless.Load(), stuckShare*f.opts.DirtyBytes)
+	return f.dirtyBytes.Load() - min(f.bytesAwaitingSpace.Load(), stuckBytesFactor*f.opts.DirtyBytes)
 }
 
 // canBufferMoreStuck reports whether n waits for room, and the memory for such bytes can take more.
 func (f *FS) canBufferMoreStuck(n *node) bool {
-	return n.waitsForRoom() && f.roomless.Load() < stuckShare*f.opts.DirtyBytes
+	return n.waitsForRoom() && f.bytesAwaitingSpace.Load() < stuckBytesFactor*f.opts.DirtyBytes
 }
 
 // worthRetrying reports whether Run should repeat the failed flush of n now. A flush that fits only in part would take
 // the last room from other files again and again.
 func (f *FS) worthRetrying(n *node, now time.Time) bool {
-	if f.stillLacksRoom(n) && now.Sub(n.retried).Abs() < probeInterval {
+	if f.stillLacksRoom(n) && now.Sub(n.lastRetryAt).Abs() < probeInterval {
 		return false
 	}
-	n.retried = now
+	n.lastRetryAt = now
 	return true
 }
 
@@ -113,19 +114,20 @@ func (f *FS) discardIfRemoved(n *node) bool {
 	n.mu.Lock()
 	failing := n.file.Failing()
 	stuck := n.file.Stuck()
-	confirmed := n.file.Recorded()
+	journaled := n.file.Recorded()
 	n.mu.Unlock()
 
-	mayBeOwn := f.removals.Load() > 0             // must be read before n.lastName
-	unseen := failing && n.lastName.Load() != nil // another mount has removed the file, or a call that is still running
-	if (unseen && (mayBeOwn || confirmed || !stuck)) || (st.InTrash() && !stuck) {
+	localRemovalRunning := f.removalsInFlight.Load() > 0 // must be read before n.lastName
+	// Another mount has removed the file, or a call that is still running.
+	removedUnnoticed := failing && n.lastName.Load() != nil
+	if (removedUnnoticed && (localRemovalRunning || journaled || !stuck)) || (st.InTrash() && !stuck) {
 		return false
 	}
 
 	if !f.dropIfClosed(n) {
 		return false
 	}
-	if unseen {
+	if removedUnnoticed {
 		f.reportDropped(n.ino, "another machine removed the file before they could be stored")
 	}
 	return true
@@ -146,6 +148,6 @@ func (f *FS) dropIfClosed(n *node) bool {
 	if n.refs > 1 || !n.file.Discard() {
 		return false
 	}
-	f.delayed.backlog.resize(n, 0) // these bytes say nothing about the link
+	f.delayedFlushes.backlog.resize(n, 0) // these bytes say nothing about the link
 	return true
 }

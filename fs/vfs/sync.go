@@ -21,35 +21,35 @@ import (
 // fsyncGroup lets concurrent fsyncs of one file share their work. One runs at a time, and covers all that were called
 // before it began.
 type fsyncGroup struct {
-	turn  chan struct{} // a lock
-	begun atomic.Uint64 // number of the newest run
-	done  uint64        // number of the newest run that has succeeded; guarded by turn
+	lock          chan struct{} // a lock
+	lastStarted   atomic.Uint64 // number of the newest run
+	lastSucceeded uint64        // number of the newest run that has succeeded; guarded by turn
 }
 
 // syncNode flushes n, and syncs all its bytes.
 func (f *FS) syncNode(ctx context.Context, n *node) error {
 	group := &n.fsyncs
-	begunBefore := group.begun.Load()
+	startedBefore := group.lastStarted.Load()
 
 	select {
-	case group.turn <- struct{}{}:
+	case group.lock <- struct{}{}:
 	case <-ctx.Done():
 		return fault.WrapKind("wait for an fsync", fault.KindOfContext(ctx), ctx.Err())
 	}
-	defer func() { <-group.turn }()
+	defer func() { <-group.lock }()
 
 	// A run that began after this call has already covered its bytes.
-	if group.done > begunBefore {
+	if group.lastSucceeded > startedBefore {
 		return nil
 	}
 
-	run := group.begun.Add(1)
+	run := group.lastStarted.Add(1)
 	err := f.flushNode(ctx, n, flushOptions{sync: true})
 	if err == nil {
 		err = f.syncCommitted(ctx, n.ino)
 	}
 	if err == nil {
-		group.done = run
+		group.lastSucceeded = run
 	}
 	return err
 }
@@ -109,11 +109,11 @@ func (f *FS) syncExtents(
 // never shortened for them.
 func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	var st meta.Inode
-	var end meta.FileTailDurability
+	var tailState meta.FileTailDurability
 	var peers []cluster.PeerID
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(ino); err == nil && st.Size > 0 {
-			if end, err = v.EndState(st); err == nil {
+			if tailState, err = v.EndState(st); err == nil {
 				peers, err = v.Unsynced(meta.LiveIno(ino))
 			}
 		}
@@ -130,12 +130,12 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	}
 
 	marksEnds := f.store.Level() >= level.Programs
-	if err == nil && (end != meta.EndFirm || (len(peers) > 0 && (!marksEnds || ino.InSnapshot()))) {
+	if err == nil && (tailState != meta.EndFirm || (len(peers) > 0 && (!marksEnds || ino.InSnapshot()))) {
 		err = f.verifyExtentsExist(ctx, st, failed)
 	}
 
 	// One op may do only a part of the work, so it is repeated while the result asks for more.
-	for r := (meta.Result{More: end != meta.EndFirm}); r.More && err == nil; {
+	for r := (meta.Result{More: tailState != meta.EndFirm}); r.More && err == nil; {
 		r, err = f.proposer.ApplyUnreleased(ctx, meta.RecordFsync{Ino: ino, Size: st.Size})
 	}
 

@@ -6,7 +6,7 @@ import (
 )
 
 // DirtyBytes returns the number of uncommitted bytes of all files.
-func (f *FS) DirtyBytes() int64 { return f.dirty.Load() }
+func (f *FS) DirtyBytes() int64 { return f.dirtyBytes.Load() }
 
 // Unflushed reports whether ino has uncommitted changes of this mount.
 func (f *FS) Unflushed(ino meta.Ino) bool {

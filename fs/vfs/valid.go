@@ -49,13 +49,13 @@ var noWait = func() context.Context {
 func (f *FS) readWithDeadline(
 	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
 ) (until time.Duration, err error) {
-	var begun time.Duration // taken before Read computes valid, so the deadline errs on the early side
+	var startedAt time.Duration // taken before Read computes valid, so the deadline errs on the early side
 	valid, err := f.coherence.Read(ctx, obj, func(v meta.View) error {
-		begun = f.opts.Boot()
+		startedAt = f.opts.Boot()
 		return fn(v)
 	})
 	if valid <= 0 {
 		return 0, err
 	}
-	return begun + valid, err
+	return startedAt + valid, err
 }

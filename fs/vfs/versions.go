@@ -16,7 +16,7 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 	if f.store.Level() < level.NoSurprises {
 		return false
 	}
-	if f.inNewDir(n) && !f.bursts.admit(n.ino, f.opts.Now()) && !f.isNearlyFull(n.ino) {
+	if f.inNewDir(n) && !f.saveBursts.admit(n.ino, f.opts.Now()) && !f.isNearlyFull(n.ino) {
 		return false
 	}
 
@@ -42,22 +42,22 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 		return true
 	}
 	// Only saves that may fail are worth the last room for metadata. Nothing would stop a loop of tiny ones.
-	busy := time.Duration(f.now()-st.ContentsBegan()).Abs() < time.Minute
-	return scarce() && !(busy && f.fitsInline(st.Size, st.Layout))
+	recentlyRewritten := time.Duration(f.now()-st.ContentsBegan()).Abs() < time.Minute
+	return scarce() && !(recentlyRewritten && f.fitsInline(st.Size, st.Layout))
 }
 
 // In a new directory a save needs no round trip, so a loop can make thousands in a second. A version of each would
 // double the work of the log.
 const (
-	burstMax    = 12          // saves at the start of a burst that leave a version each
-	burstSample = time.Second // between the later versions
+	burstMax             = 12          // saves at the start of a burst that leave a version each
+	burstVersionInterval = time.Second // between the later versions
 )
 
 // saveBurst counts the saves of a file that have followed each other within flushDelay.
 type saveBurst struct {
-	ino               meta.Ino
-	count             int
-	last, lastVersion time.Time
+	ino                       meta.Ino
+	count                     int
+	lastSaveAt, lastVersionAt time.Time
 }
 
 // saveBursts has the latest bursts. They outlast the nodes, which may be forgotten between two saves. Files that share
@@ -72,21 +72,21 @@ func (s *saveBursts) admit(ino meta.Ino, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b := &s.slots[ino%meta.Ino(len(s.slots))]
-	if b.ino != ino || now.Sub(b.last).Abs() > flushDelay {
+	if b.ino != ino || now.Sub(b.lastSaveAt).Abs() > flushDelay {
 		*b = saveBurst{ino: ino}
 	}
 
 	b.count++
-	b.last = now
-	if b.count > burstMax && now.Sub(b.lastVersion) < burstSample {
+	b.lastSaveAt = now
+	if b.count > burstMax && now.Sub(b.lastVersionAt) < burstVersionInterval {
 		return false
 	}
-	b.lastVersion = now
+	b.lastVersionAt = now
 	return true
 }
 
 // flushLastSave carries out the delayed flush of n now, because the log can keep only contents that it has. The caller
-// holds node.turn.
+// holds node.flushLock.
 func (f *FS) flushLastSave(ctx context.Context, n *node) {
 	var fl *writeback.Flush
 	f.lockNode(n)

@@ -43,8 +43,8 @@
 // slot, so that a wait for it can be canceled. None named mu may be held during a call of meta.Store, BlockPool or
 // Coherence.
 //
-//	quotaAccount.turn, fsyncGroup.turn, noWritersPromise.turn
-//	  node.turn             orders the flushes and truncations of one file
+//	quotaAccount.settleLock, fsyncGroup.lock, noWritersPromise.proposeLock
+//	  node.flushLock             orders the flushes and truncations of one file
 //	    delayedFlushes.mu, readSequence.mu
 //	      openFileTable.mu  tables of nodes and handles
 //	        node.mu         one file's state
@@ -221,35 +221,36 @@ type FS struct {
 	coherence   Coherence
 	opts        Options
 
-	session          atomic.Uint64
-	sessions         sync.Map     // has the present session and all earlier ones as keys
-	dirty            atomic.Int64 // memory that the buffers of all files use, in bytes
-	stuck            atomic.Int64 // the part of it that the drive refuses (stuck.go)
-	roomless         atomic.Int64 // the part of that which waits for room
-	pendingCopies    sync.Map     // has the conflict copies of copyFromMemory as keys
-	spooling         atomic.Bool  // set by Resume: small writes are copied into the ledger
-	lastReadErrorLog atomic.Int64 // when a failed read was last logged
-	tasks            taskGroup
-	chores           context.Context // of access times, ends of delegations and conflict copies; see choresWaitMax
-	endChores        context.CancelFunc
-	ahead            *readAheadCache
+	session            atomic.Uint64
+	sessions           sync.Map     // has the present session and all earlier ones as keys
+	dirtyBytes         atomic.Int64 // memory that the buffers of all files use, in bytes
+	stuckBytes         atomic.Int64 // the part of it that the drive refuses (stuck.go)
+	bytesAwaitingSpace atomic.Int64 // the part of that which waits for room
+	pendingCopies      sync.Map     // has the conflict copies of copyFromMemory as keys
+	spooling           atomic.Bool  // set by Resume: small writes are copied into the ledger
+	lastReadErrorLog   atomic.Int64 // when a failed read was last logged
+	tasks              taskGroup
+	// of access times, ends of delegations and conflict copies; see backgroundWaitMax
+	backgroundCtx    context.Context
+	cancelBackground context.CancelFunc
+	readAhead        *readAheadCache
 	siblings         siblingPrefetcher
 	pusher           kernelCachePreloader
 	delegationEnds   delegationEndQueue
-	delayed          delayedFlushes
-	bursts           saveBursts
+	delayedFlushes   delayedFlushes
+	saveBursts       saveBursts
 	saves            inProgressRewriteTable
-	shortage         nearlyFullLayoutCache
-	claims           roomClaims
+	nearlyFull       nearlyFullLayoutCache
+	roomClaims       roomClaims
 	unlinks          pendingUnlinkCounts
-	removals         atomic.Int32 // running calls that may still reach noteRemovedHere
-	charges          quotaAccount
-	records          atomic.Uint64 // number of the newest journal record
-	merged           overlayMergeGenerations
-	observed         writesSeenLogRange
+	removalsInFlight atomic.Int32 // running calls that may still reach noteRemovedHere
+	quotaAccount     quotaAccount
+	lastRecordNumber atomic.Uint64 // number of the newest journal record
+	mergeCounts      overlayMergeGenerations
+	writesSeen       writesSeenLogRange
 	locks            *locking.Manager
 	atimes           pendingAtimes
-	origins          *origin.RemovalTracker
+	removalTracker   *origin.RemovalTracker
 	inherited        inheritedState
 	files            openFileTable
 }
@@ -264,27 +265,27 @@ func New(store MetaStore, blocks BlockPool, coh Coherence, opts Options) *FS {
 	opts.setDefaults()
 	f := &FS{
 		store: store, proposer: opts.Proposer, delegations: opts.Delegations, blocks: blocks, coherence: coh,
-		opts:    opts,
-		origins: origin.New(time.Now, origin.Describe),
+		opts:           opts,
+		removalTracker: origin.New(time.Now, origin.Describe),
 	}
 
-	f.chores, f.endChores = context.WithCancel(context.Background())
+	f.backgroundCtx, f.cancelBackground = context.WithCancel(context.Background())
 	f.atimes.fs = f
-	f.delayed.fs = f
+	f.delayedFlushes.fs = f
 	f.pusher.fs = f
 	f.files = newOpenFileTable(f)
-	f.charges = newQuotaAccount(f)
+	f.quotaAccount = newQuotaAccount(f)
 
 	f.sessions.Store(opts.Session, nil)
 	f.session.Store(opts.Session)
-	f.records.Store(uint64(opts.Now().UnixNano())) // above the record numbers of earlier daemons
+	f.lastRecordNumber.Store(uint64(opts.Now().UnixNano())) // above the record numbers of earlier daemons
 
-	f.ahead = newReadAheadCache(blocks, opts.AheadBytes, &f.tasks)
+	f.readAhead = newReadAheadCache(blocks, opts.AheadBytes, &f.tasks)
 	f.siblings.fs = f
-	f.siblings.cache = newReadAheadCache(blocks, siblingsBytes, &f.tasks)
+	f.siblings.cache = newReadAheadCache(blocks, siblingCacheBytes, &f.tasks)
 	f.saves.files = map[meta.Ino]*truncateAndRewriteSave{}
 	f.delegationEnds.recalled = map[meta.Ino]bool{}
-	f.noWriters.turn = make(chan struct{}, 1)
+	f.noWriters.proposeLock = make(chan struct{}, 1)
 
 	f.losses = openLosses(&f.opts)
 	f.restoreFromLedger()

@@ -58,7 +58,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 
 	// The kernel drops the unwritten pages, so the loss must be reported here.
 	h, _ := f.files.handle(id)
-	if h != nil && h.node != nil && (!h.loss.Broken() || slices.Contains(f.files.openForWriting(), h.node.ino)) {
+	if h != nil && h.node != nil && (!h.lossErrors.Broken() || slices.Contains(f.files.openForWriting(), h.node.ino)) {
 		f.reportDropped(h.node.ino, fmt.Sprintf("mapped pages cannot be written (%v)", fault.KindOf(err)))
 		f.failLostWrites(h.node.ino)
 	}
@@ -68,7 +68,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 // Refills returns the record to which Linux's reads and writes of a file must be reported. It is nil if no program here
 // can write to the file.
 func (f *FS) Refills(ino meta.Ino) (record *refill.ReadWriteRaceTracker) {
-	f.files.withNode(ino, func(n *node) { record = n.refills })
+	f.files.withNode(ino, func(n *node) { record = n.readWriteRaces })
 	return record
 }
 
@@ -91,7 +91,7 @@ func (f *FS) checkAndWrite(
 	if n == nil || !h.mode.Write {
 		return 0, fault.New("vfs write", fault.Invalid, "handle %d is not open for writing", id)
 	}
-	if h.loss.Failed() {
+	if h.lossErrors.Failed() {
 		return 0, locking.RevokedError(n.ino)
 	}
 
@@ -125,7 +125,7 @@ func (f *FS) checkAndWrite(
 			return 0, err
 		}
 		if claimed > 0 {
-			defer f.claims.granted.Add(-claimed)
+			defer f.roomClaims.grantedBytes.Add(-claimed)
 		}
 	}
 
@@ -165,18 +165,18 @@ func (f *FS) checkAndWrite(
 // writePart makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
 func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, mapped bool) error {
 	n := h.node
-	joinsStuck := func() bool { return mapped && f.canBufferMoreStuck(n) } // the kernel would drop refused pages
-	if !joinsStuck() {
-		if err := f.makeBufferRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil && !joinsStuck() {
+	mayAddToStuck := func() bool { return mapped && f.canBufferMoreStuck(n) } // the kernel would drop refused pages
+	if !mayAddToStuck() {
+		if err := f.makeBufferRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil && !mayAddToStuck() {
 			return err
 		}
 	}
 
-	charged, err := f.charges.chargeWrite(ctx, n, off, int64(len(p)))
+	charged, err := f.quotaAccount.chargeWrite(ctx, n, off, int64(len(p)))
 	if err != nil {
 		return err
 	}
-	defer f.charges.endWrite(n.ino, charged)
+	defer f.quotaAccount.endWrite(n.ino, charged)
 
 	if err := f.locks.CheckChange(ctx, n.ino); err != nil { // a lock may have ended during these waits
 		return err
@@ -214,12 +214,12 @@ func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.Ti
 	author := f.callerOf(ctx, h.mode.PID)
 	for n := h.node; ; {
 		event := f.lockNode(n)
-		if h.loss.Failed() { // the call may have waited for the very flush that failed the handle
+		if h.lossErrors.Failed() { // the call may have waited for the very flush that failed the handle
 			f.unlockNode(n)
 			return locking.RevokedError(n.ino)
 		}
 
-		f.locks.Stamp(&n.stamp, author, n.file.Idle())
+		f.locks.Stamp(&n.writeAttribution, author, n.file.Idle())
 		done := fn(event)
 		f.unlockNode(n)
 		if done {

@@ -208,9 +208,9 @@ func (f *FS) commitPendingAttrs(ctx context.Context, n *node) error {
 		return asStale(err)
 	}
 
-	at := f.lockNode(n)
+	event := f.lockNode(n)
 	defer f.unlockNode(n)
-	n.file.AttrsCommitted(at, s)
+	n.file.AttrsCommitted(event, s)
 	return nil
 }
 

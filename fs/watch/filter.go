@@ -42,8 +42,8 @@ const (
 func (f Filter) Page(
 	ctx context.Context, v *meta.MaintenanceQueryView, events []LoggedEvent,
 ) (page []Event, next uint64, err error) {
-	builder := pageBuilder{Filter: f, past: newPastTree(v, events)}
-	builder.top = strings.FieldsFunc(f.Path, func(r rune) bool { return r == '/' })
+	builder := pageBuilder{Filter: f, pastTree: newPastTree(v, events)}
+	builder.watchedNames = strings.FieldsFunc(f.Path, func(r rune) bool { return r == '/' })
 
 	for i, e := range events {
 		if builder.bytes >= pageBytes && e.Index != events[i-1].Index {
@@ -64,7 +64,7 @@ func (f Filter) Page(
 			return nil, 0, err
 		}
 
-		builder.past.advance(i)
+		builder.pastTree.advance(i)
 	}
 	return builder.page, v.Index() + 1, nil
 }
@@ -72,23 +72,23 @@ func (f Filter) Page(
 // pageBuilder is a Page under way.
 type pageBuilder struct {
 	Filter
-	top   []string // the names in Path
-	past  *pastTree
-	page  []Event
-	bytes int
+	watchedNames []string // the names in Path
+	pastTree     *pastTree
+	page         []Event
+	bytes        int
 }
 
 // visiblePath returns the path of e and the number of its names, or "" if the user does not see it.
 func (p *pageBuilder) visiblePath(e meta.NameInDir) (path string, depth int, err error) {
-	elems, err := p.past.pathTo(e)
+	elems, err := p.pastTree.pathTo(e)
 	var b strings.Builder
 	for i, elem := range elems {
 		// Down to Path the user needs only to search a directory. From there on, the user must be able to list it.
 		want := uint32(acl.MayRead | acl.MaySearch)
-		if i < len(p.top) {
+		if i < len(p.watchedNames) {
 			want = acl.MaySearch
 		}
-		if (i < len(p.top) && elem.name != p.top[i]) || !p.May(*elem.dir, want) {
+		if (i < len(p.watchedNames) && elem.name != p.watchedNames[i]) || !p.May(*elem.dir, want) {
 			return "", 0, nil
 		}
 		b.WriteByte('/')
@@ -107,11 +107,11 @@ func (p *pageBuilder) add(e LoggedEvent, kind meta.FileChangeKind, path, from st
 }
 
 func (p *pageBuilder) addChange(e LoggedEvent) error {
-	if e.Ino == meta.Root && len(p.top) == 0 {
+	if e.Ino == meta.Root && len(p.watchedNames) == 0 {
 		p.add(e, e.Kind, "/", "")
 	}
 
-	inode, err := p.past.inode(e.Ino)
+	inode, err := p.pastTree.inode(e.Ino)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (p *pageBuilder) addChange(e LoggedEvent) error {
 		if err != nil {
 			return err
 		}
-		if path != "" && depth >= len(p.top) {
+		if path != "" && depth >= len(p.watchedNames) {
 			paths = append(paths, path)
 		}
 	}

@@ -12,10 +12,10 @@ import (
 // pastTree is the tree as it was before one of the events that have led to a state. It reads only the inodes that it is
 // asked for.
 type pastTree struct {
-	view     *meta.MaintenanceQueryView
-	events   []LoggedEvent
-	upcoming map[meta.Ino][]int // positions of the events of an inode that have not been passed
-	inodes   map[meta.Ino]*pastInode
+	view           *meta.MaintenanceQueryView
+	events         []LoggedEvent
+	upcomingEvents map[meta.Ino][]int // positions of the events of an inode that have not been passed
+	inodes         map[meta.Ino]*pastInode
 }
 
 // pastInode is an inode in the past.
@@ -26,10 +26,10 @@ type pastInode struct {
 
 // newPastTree returns the tree before events. v is the state after the last one.
 func newPastTree(v *meta.MaintenanceQueryView, events []LoggedEvent) *pastTree {
-	p := &pastTree{view: v, events: events, upcoming: map[meta.Ino][]int{}, inodes: map[meta.Ino]*pastInode{}}
+	p := &pastTree{view: v, events: events, upcomingEvents: map[meta.Ino][]int{}, inodes: map[meta.Ino]*pastInode{}}
 	for i, e := range events {
 		if e.Kind != meta.EventChange || e.Was != nil {
-			p.upcoming[e.Ino] = append(p.upcoming[e.Ino], i)
+			p.upcomingEvents[e.Ino] = append(p.upcomingEvents[e.Ino], i)
 		}
 	}
 	return p
@@ -38,8 +38,8 @@ func newPastTree(v *meta.MaintenanceQueryView, events []LoggedEvent) *pastTree {
 // advance moves to the point after the next event, which has the position i.
 func (p *pastTree) advance(i int) {
 	e := p.events[i]
-	if list := p.upcoming[e.Ino]; len(list) > 0 && list[0] == i {
-		p.upcoming[e.Ino] = list[1:]
+	if list := p.upcomingEvents[e.Ino]; len(list) > 0 && list[0] == i {
+		p.upcomingEvents[e.Ino] = list[1:]
 	}
 	if n := p.inodes[e.Ino]; n != nil {
 		n.rename(e.From, e.To)
@@ -77,7 +77,7 @@ func (p *pastTree) inode(ino meta.Ino) (*pastInode, error) {
 	}
 
 	// Undo the later events, newest first.
-	for _, i := range slices.Backward(p.upcoming[ino]) {
+	for _, i := range slices.Backward(p.upcomingEvents[ino]) {
 		e := p.events[i]
 		past.rename(e.To, e.From)
 		if e.Was != nil {

@@ -31,8 +31,8 @@ func clipRanges(ranges []Range, from, to int64) (out []Range) {
 // buffer. Bytes inside the ranges are returned as one slice, without offsets.
 func (b *writeBuffer) splitByRanges(ranges []Range) (outside writeBuffer, inside []byte) {
 	for _, r := range b.allRuns() {
-		handled := r.off // the bytes of r before this offset have been handled
-		for len(ranges) > 0 && ranges[0].End <= handled {
+		handledUpTo := r.off // the bytes of r before this offset have been handled
+		for len(ranges) > 0 && ranges[0].End <= handledUpTo {
 			ranges = ranges[1:]
 		}
 
@@ -40,15 +40,15 @@ func (b *writeBuffer) splitByRanges(ranges []Range) (outside writeBuffer, inside
 			if appended.Off >= r.end() {
 				break
 			}
-			part, _ := r.clip(max(appended.Off, handled), appended.End)
-			if before, ok := r.clip(handled, part.off); ok {
+			part, _ := r.clip(max(appended.Off, handledUpTo), appended.End)
+			if before, ok := r.clip(handledUpTo, part.off); ok {
 				outside.write(before.off, before.data)
 			}
 			inside = append(inside, part.data...)
-			handled = part.end()
+			handledUpTo = part.end()
 		}
 
-		if rest, ok := r.clip(handled, r.end()); ok {
+		if rest, ok := r.clip(handledUpTo, r.end()); ok {
 			outside.write(rest.off, rest.data)
 		}
 	}
@@ -58,57 +58,58 @@ func (b *writeBuffer) splitByRanges(ranges []Range) (outside writeBuffer, inside
 // endsWithAppend reports whether the appended bytes of c are one range at the end of c. Only then can their offsets be
 // taken away, so that the commit puts them at the end of the file.
 func (c *changeSet) endsWithAppend() bool {
-	return len(c.appends) == 1 && c.extend == 0 && c.appends[0].End >= c.bytes.end()
+	return len(c.appends) == 1 && c.extendTo == 0 && c.appends[0].End >= c.bytes.end()
 }
 
 // splitOffAppends takes the offsets away from the appended bytes of c, by moving these bytes to c.tail. It removes all
 // other bytes from c, and returns them as a change that must be committed before c.
-func (c *changeSet) splitOffAppends() (first changeSet) {
-	first = changeSet{mtime: c.mtime, closeAcked: c.closeAcked, staleWriteState: c.staleWriteState}
+func (c *changeSet) splitOffAppends() (earlierChange changeSet) {
+	earlierChange = changeSet{mtime: c.mtime, closeAcked: c.closeAcked, staleWriteState: c.staleWriteState}
 	var tail []byte
-	first.bytes, tail = c.bytes.splitByRanges(c.appends)
+	earlierChange.bytes, tail = c.bytes.splitByRanges(c.appends)
 	c.tail = append(c.tail, tail...)
 	c.bytes = writeBuffer{}
 	c.appends = nil
 
-	if first.bytes.empty() {
+	if earlierChange.bytes.empty() {
 		return changeSet{}
 	}
-	first.takeLeadingAttrs(c)
-	return first
+	earlierChange.takeLeadingAttrs(c)
+	return earlierChange
 }
 
-func (fl *Flush) cost() int64 { return fl.changeSet.cost() + int64(len(fl.moved)) }
+func (fl *Flush) cost() int64 { return fl.changeSet.cost() + int64(len(fl.movedAppends)) }
 
 // mustMoveAppends reports whether appended bytes need other offsets, because another mount has changed the end of the
 // file.
 func (fl *Flush) mustMoveAppends(size int64) bool {
-	return len(fl.appends) > 0 && fl.try.first && size != fl.expectedSize
+	return len(fl.appends) > 0 && fl.attempt.wasOldest && size != fl.expectedSize
 }
 
-// moveAppends takes the offsets away from the flush's uncommitted appended bytes, and keeps these bytes in fl.moved.
-// The flush commits its other bytes first, and then appends fl.moved at the end that the file has by then.
+// moveAppends takes the offsets away from the flush's uncommitted appended bytes, and keeps these bytes in
+// fl.movedAppends. The flush commits its other bytes first, and then appends fl.movedAppends at the end that the file
+// has by then.
 func (fl *Flush) moveAppends() {
 	fl.bytes = fl.bytes.copyAfter(fl.committedTo)
-	fl.bytes, fl.moved = fl.bytes.splitByRanges(fl.appends)
-	fl.try = commitTry{retries: fl.try.retries}
+	fl.bytes, fl.movedAppends = fl.bytes.splitByRanges(fl.appends)
+	fl.attempt = commitTry{retries: fl.attempt.retries}
 	fl.appends = nil
 	fl.committedTo = 0
-	fl.end = max(fl.extend, fl.bytes.end())
+	fl.end = max(fl.extendTo, fl.bytes.end())
 	fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutIntoPieces(fl.bytes.allRuns()))...)
 	if fl.end == 0 {
 		fl.continueWithMoved()
 	}
 }
 
-// continueWithMoved makes the flush append the bytes in fl.moved. It is called when the flush's other bytes are
+// continueWithMoved makes the flush append the bytes in fl.movedAppends. It is called when the flush's other bytes are
 // committed.
 func (fl *Flush) continueWithMoved() {
-	fl.tail = fl.moved
-	fl.moved = nil
+	fl.tail = fl.movedAppends
+	fl.movedAppends = nil
 	fl.bytes = writeBuffer{}
-	fl.extend = 0
+	fl.extendTo = 0
 	fl.end = 0
 	fl.committedTo = 0
-	fl.try = commitTry{retries: fl.try.retries}
+	fl.attempt = commitTry{retries: fl.attempt.retries}
 }

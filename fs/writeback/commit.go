@@ -13,7 +13,7 @@ import (
 // propose returns the op that commits the stored extents. If one op cannot hold all new extents, or would replace too
 // many old ones, propose returns the first of several ops.
 func (f *File) propose(ev TimeAndLogPosition, fl *Flush) FlushAction {
-	try := &fl.try
+	try := &fl.attempt
 	if try.extentLimit == 0 {
 		try.extentLimit = extentsMax
 		try.chunks = pendingChunks(fl.parts, try.extentLimit)
@@ -21,22 +21,23 @@ func (f *File) propose(ev TimeAndLogPosition, fl *Flush) FlushAction {
 
 	proposal := &pendingCommit{baseIndex: try.base.index}
 	extents := 0
-	for proposal.chunks < len(try.chunks) {
-		next := len(try.chunks[proposal.chunks].extents)
+	for proposal.chunkCount < len(try.chunks) {
+		next := len(try.chunks[proposal.chunkCount].extents)
 
 		// An op takes at least one chunk. An appended tail is never divided, because its bytes must stay together.
-		if proposal.chunks > 0 && len(fl.tail) == 0 && extents+next > try.extentLimit {
+		if proposal.chunkCount > 0 && len(fl.tail) == 0 && extents+next > try.extentLimit {
 			break
 		}
 		extents += next
-		proposal.chunks++
+		proposal.chunkCount++
 	}
 
-	allChunks := proposal.chunks == len(try.chunks)
-	proposal.last = allChunks && len(fl.moved) == 0
-	proposal.op, proposal.committedTo = f.buildCommit(ev, fl, try.chunks[:proposal.chunks], allChunks, proposal.last)
-	if k := len(proposal.op.Extents); proposal.last && fl.record > 0 && k > 0 && !ev.Numbered {
-		f.journal = append(f.journal, intentRecord(f.Ino, fl.record, proposal.op.Extents[k-1]))
+	allChunks := proposal.chunkCount == len(try.chunks)
+	proposal.isLastOp = allChunks && len(fl.movedAppends) == 0
+	proposal.op, proposal.committedTo = f.buildCommit(ev, fl, try.chunks[:proposal.chunkCount], allChunks,
+		proposal.isLastOp)
+	if k := len(proposal.op.Extents); proposal.isLastOp && fl.record > 0 && k > 0 && !ev.Numbered {
+		f.pendingRecords = append(f.pendingRecords, intentRecord(f.Ino, fl.record, proposal.op.Extents[k-1]))
 	}
 
 	try.proposal = proposal
@@ -47,13 +48,13 @@ func (f *File) propose(ev TimeAndLogPosition, fl *Flush) FlushAction {
 }
 
 // buildCommit builds the Commit op for the given chunks. It also returns the offset up to which the flush is committed
-// after that op. The parameter "all" says that these are all remaining chunks. The parameter "last" says that this is
-// the flush's last op. The two differ if appended bytes need a new offset (fl.moved), because these bytes get an op of
-// their own.
+// after that op. The parameter "allChunks" says that these are all remaining chunks. The parameter "isLastOp" says that
+// this is the flush's last op. The two differ if appended bytes need a new offset (fl.movedAppends), because these
+// bytes get an op of their own.
 func (f *File) buildCommit(
-	ev TimeAndLogPosition, fl *Flush, chunks []commitChunk, all, last bool,
-) (op *meta.Commit, from int64) {
-	try := &fl.try
+	ev TimeAndLogPosition, fl *Flush, chunks []commitChunk, allChunks, isLastOp bool,
+) (op *meta.Commit, committedTo int64) {
+	try := &fl.attempt
 	ino := f.Ino
 	op = &meta.Commit{Ino: ino, TruncGen: try.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
 	if op.Time == 0 { // The program has set the mtime after its last write. Use the time of that call.
@@ -65,9 +66,9 @@ func (f *File) buildCommit(
 
 	for _, c := range chunks {
 		op.Extents = append(op.Extents, c.extents...)
-		op.Edges = append(op.Edges, c.edges...)
+		op.Edges = append(op.Edges, c.expectedBlocks...)
 	}
-	if logged := fl.logged; logged != nil &&
+	if logged := fl.loggedExtent; logged != nil &&
 		slices.ContainsFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == logged.ID }) {
 		op.Logged = logged
 	}
@@ -77,10 +78,10 @@ func (f *File) buildCommit(
 		op.Synced = false
 	}
 
-	from = infinity
-	if !all {
-		from = op.Extents[len(op.Extents)-1].End()
-		op.End = min(fl.end, from)
+	committedTo = infinity
+	if !allChunks {
+		committedTo = op.Extents[len(op.Extents)-1].End()
+		op.End = min(fl.end, committedTo)
 	}
 
 	switch {
@@ -97,13 +98,13 @@ func (f *File) buildCommit(
 	}
 
 	f.setConflictCheck(fl, op)
-	fl.listWritten(op, from)
-	if last {
+	fl.listWritten(op, committedTo)
+	if isLastOp {
 		op.Mtime = fl.mtime
 		op.Attrs = fl.attrs
 		op.EndDelegation = fl.endDelegation
 	} else {
-		op.Attrs = fl.leading
+		op.Attrs = fl.attrsAtLastWrite
 		if f.Recorded() && !ev.Numbered { // the replay would take a commit with other attributes for the last one
 			op.Attrs.Mask &= meta.KillPriv
 		}
@@ -111,7 +112,7 @@ func (f *File) buildCommit(
 
 	if ev.Numbered && f.Recorded() {
 		op.Record = fl.record
-		if !last || fl.record == 0 {
+		if !isLastOp || fl.record == 0 {
 			op.Record = fl.followsRecord
 			op.Partial = true
 		}
@@ -121,12 +122,12 @@ func (f *File) buildCommit(
 		op.Attrs.Ino = ino
 		op.Attrs.Time = max(op.Attrs.Time, fl.mtime)
 	}
-	return op, from
+	return op, committedTo
 }
 
 // handleProposed handles the answer to the action ProposeCommit, and returns the next action.
 func (f *File) handleProposed(ev TimeAndLogPosition, fl *Flush, answer ProposeResult) FlushAction {
-	try := &fl.try
+	try := &fl.attempt
 	proposal := try.proposal
 	err := answer.Err
 	try.proposal = nil
@@ -136,22 +137,22 @@ func (f *File) handleProposed(ev TimeAndLogPosition, fl *Flush, answer ProposeRe
 	switch {
 	case err == nil:
 		f.recordCommit(fl, proposal, answer)
-		if proposal.last {
+		if proposal.isLastOp {
 			return f.endFlush(fl, nil, false)
 		}
 
 		fl.markCommitted(proposal.op.Extents)
-		for _, c := range try.chunks[:proposal.chunks] {
-			c.part.committed = c.part.committed || c.last
+		for _, c := range try.chunks[:proposal.chunkCount] {
+			c.part.committed = c.part.committed || c.isLastOfPart
 		}
-		try.chunks = try.chunks[proposal.chunks:]
+		try.chunks = try.chunks[proposal.chunkCount:]
 		if len(try.chunks) == 0 {
 			fl.continueWithMoved()
 		}
 		return f.nextAction(ev, fl)
 	case errors.As(err, &unknown):
-		fl.unknown = &unknownCommit{proposal.op, proposal.baseIndex, try.base.session, proposal.committedTo,
-			proposal.last, len(fl.tail) > 0,
+		fl.unansweredCommit = &unknownCommit{proposal.op, proposal.baseIndex, try.base.session, proposal.committedTo,
+			proposal.isLastOp, len(fl.tail) > 0,
 			*unknown}
 		if proposal.op.Appends() {
 			// If the op was applied, the file is longer than this mount knows. So the end of the file is uncertain.
@@ -177,19 +178,21 @@ func (f *File) handleProposed(ev TimeAndLogPosition, fl *Flush, answer ProposeRe
 	return f.retryOrEnd(ev, fl, err, answer.Gone)
 }
 
-// markCommitted removes committed extents from fl.stored, so that they are not discarded when the flush ends.
+// markCommitted removes committed extents from fl.storedExtents, so that they are not discarded when the flush ends.
 func (fl *Flush) markCommitted(extents []extent.Extent) {
 	committed := map[blockstore.ID]bool{}
 	for _, e := range extents {
 		committed[e.Span.Extent] = true
 	}
-	fl.stored = slices.DeleteFunc(fl.stored, func(s StoredExtent) bool { return committed[s.Span.Extent] })
+	fl.storedExtents = slices.DeleteFunc(fl.storedExtents, func(s StoredExtent) bool {
+		return committed[s.Span.Extent]
+	})
 }
 
 // unusedExtents returns the extents that the flush has stored but no file uses. err is the result of the flush. Extents
 // of an op with an unknown outcome count as used, because the op may still be applied.
 func (fl *Flush) unusedExtents(err error) (unused []StoredExtent) {
-	if len(fl.stored) == 0 {
+	if len(fl.storedExtents) == 0 {
 		return nil
 	}
 	used := map[blockstore.ID]bool{}
@@ -203,11 +206,11 @@ func (fl *Flush) unusedExtents(err error) (unused []StoredExtent) {
 		for _, part := range fl.parts {
 			use(part.extents)
 		}
-	} else if op := fl.try.maybeApplied; op != nil && !errors.Is(err, fault.Stale) {
+	} else if op := fl.attempt.maybeApplied; op != nil && !errors.Is(err, fault.Stale) {
 		use(op.Extents)
 	}
 
-	for _, s := range fl.stored {
+	for _, s := range fl.storedExtents {
 		if !used[s.Span.Extent] {
 			unused = append(unused, s)
 		}

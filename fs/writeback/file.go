@@ -28,27 +28,27 @@ type File struct {
 	// retries has older changes that must be committed separately, in order, before those in the field "buffered". Most
 	// of them come from failed flushes.
 	retries     []changeSet
-	edits       uint64           // see Edits
+	editCount   uint64           // see Edits
 	lastChange  time.Time        // time of the last change
 	firstChange time.Time        // time of the oldest buffered change, or earlier; zero: none
 	flushes     []*Flush         // in the order of their commits; a failed flush stays here until the others have ended
 	overlays    []*commitOverlay // this mount's commits that a view may still lack, in order
 
-	delegated     bool  // this mount alone may change the file
-	resizing      bool  // an op that sets the size is in progress
-	endQueued     bool  // the delegation will be given up soon; a change of the file cancels that
-	committedSize int64 // committed size of the file; valid while the file is delegated
-	maxLogSize    int64 // the committed size if all proposed ops were applied, even the unanswered ones
-	delayed       bool  // the file was closed, and its flush follows in the background
-	closed        bool  // nothing has changed since such a close
-	rewritten     bool  // the buffer has taken bytes or a size since the last such close
+	delegated           bool  // this mount alone may change the file
+	resizing            bool  // an op that sets the size is in progress
+	endQueued           bool  // the delegation will be given up soon; a change of the file cancels that
+	committedSize       int64 // committed size of the file; valid while the file is delegated
+	maxLogSize          int64 // the committed size if all proposed ops were applied, even the unanswered ones
+	flushDelayed        bool  // the file was closed, and its flush follows in the background
+	unchangedSinceClose bool  // nothing has changed since such a close
+	writtenSinceClose   bool  // the buffer has taken bytes or a size since the last such close
 
 	otherWriteIndex uint64 // log index of another mount's last write while this File existed; 0: none
 	truncGen        uint64 // the highest known Inode.TruncGen
 
-	records  []uint64        // numbers of the file's journal records that are not revoked, in order
-	recorded bool            // nothing has changed since the newest record was written
-	journal  []JournalRecord // records that fs/vfs has yet to write to the journal
+	liveRecords    []uint64        // numbers of the file's journal records that are not revoked, in order
+	recordUpToDate bool            // nothing has changed since the newest record was written
+	pendingRecords []JournalRecord // records that fs/vfs has yet to write to the journal
 
 	lastErr    error // the newest error
 	untakenErr error // see TakeError
@@ -58,17 +58,17 @@ type File struct {
 // changeSet holds the writes between two flushes. Its bytes are of two kinds: those with known offsets, and the tail,
 // which is appended bytes that have no offset yet. If it has both kinds, the tail is older, and is committed first.
 type changeSet struct {
-	tail          []byte         // appended bytes; the commit determines their offset
-	bytes         writeBuffer    // written bytes with known offsets
-	appends       []Range        // which of them were appended during a delegation; sorted and disjoint
-	unknown       *unknownCommit // an earlier commit that may have applied this change, or a part of it
-	extend        int64          // size to which truncate or fallocate has extended the file; 0: none
-	mtime         meta.Time      // time of the last write; 0: none
-	attrs         meta.SetAttr   // attributes that programs on this mount have set
-	leading       meta.SetAttr   // the value of "attrs" at the last write; see takeLeadingAttrs
-	followsRecord uint64         // the newest journal record at the last write; "leading" supersedes its attributes
-	coversRecord  uint64         // the journal records up to this number have nothing of later changes
-	closeAcked    bool           // a close has reported success for some of it
+	tail             []byte         // appended bytes; the commit determines their offset
+	bytes            writeBuffer    // written bytes with known offsets
+	appends          []Range        // which of them were appended during a delegation; sorted and disjoint
+	unansweredCommit *unknownCommit // an earlier commit that may have applied this change, or a part of it
+	extendTo         int64          // size to which truncate or fallocate has extended the file; 0: none
+	mtime            meta.Time      // time of the last write; 0: none
+	attrs            meta.SetAttr   // attributes that programs on this mount have set
+	attrsAtLastWrite meta.SetAttr   // the value of "attrs" at the last write; see takeLeadingAttrs
+	followsRecord    uint64         // the newest journal record at the last write; "leading" supersedes its attributes
+	coversRecord     uint64         // the journal records up to this number have nothing of later changes
+	closeAcked       bool           // a close has reported success for some of it
 	staleWriteState
 }
 
@@ -81,8 +81,8 @@ type unknownCommit struct {
 	notInIndex  uint64 // views up to this index do not contain the op
 	session     uint64 // in which it was proposed
 	committedTo int64  // the op commits the flush's bytes before this offset
-	last        bool   // it was the flush's last op, which sets the mtime and all attributes
-	tail        bool   // the op commits only appended bytes that had no offset before
+	isLastOp    bool   // it was the flush's last op, which sets the mtime and all attributes
+	tailOnly    bool   // the op commits only appended bytes that had no offset before
 	meta.UnknownOutcome
 }
 
@@ -97,19 +97,21 @@ func (u *unknownCommit) appendedBytes(st meta.Inode) int64 {
 }
 
 func (c *changeSet) empty() bool {
-	return c.bytes.empty() && len(c.tail) == 0 && c.attrs.Mask == 0 && c.extend == 0 && c.mtime == 0
+	return c.bytes.empty() && len(c.tail) == 0 && c.attrs.Mask == 0 && c.extendTo == 0 && c.mtime == 0
 }
 
 // isUnmergeable reports whether c must not be merged with other changes, because the log may already have an op that
 // commits c. An unanswered op that only appends a tail is no obstacle: if it was applied, its bytes are simply cut from
 // the start of the merged tail.
-func (c *changeSet) isUnmergeable() bool { return c.unknown != nil && !c.unknown.tail }
+func (c *changeSet) isUnmergeable() bool {
+	return c.unansweredCommit != nil && !c.unansweredCommit.tailOnly
+}
 
 func (c *changeSet) cost() int64 { return c.bytes.cost + int64(len(c.tail)) }
 
 // end returns the size that the file has at least after c, or 0 if c does not affect the size. Appended bytes that have
 // no offset yet are not counted.
-func (c *changeSet) end() int64 { return max(c.bytes.end(), c.extend) }
+func (c *changeSet) end() int64 { return max(c.bytes.end(), c.extendTo) }
 
 // Pending reports whether there are changes that are not in a flush yet.
 func (f *File) Pending() bool { return !f.buffered.empty() || len(f.retries) > 0 }
@@ -193,7 +195,7 @@ func (f *File) Append(ev TimeAndLogPosition, p []byte) bool {
 	case offset != AtEnd:
 		c.markAppended(offset, offset+int64(len(p)))
 		c.bytes.write(offset, p)
-	case c.bytes.empty() && len(f.flushes) == 0 && c.extend == 0 && len(c.tail)+len(p) <= max(tailMax, len(p)):
+	case c.bytes.empty() && len(f.flushes) == 0 && c.extendTo == 0 && len(c.tail)+len(p) <= max(tailMax, len(p)):
 		c.tail = append(c.tail, p...)
 	default:
 		return false
@@ -211,7 +213,7 @@ func (f *File) Grow(ev TimeAndLogPosition, end int64, keepSize bool) bool {
 	}
 	f.recordBaseState(ev)
 	if !keepSize && (!f.delegated || end > max(f.committedSize, f.uncommittedEnd())) {
-		f.buffered.extend = max(f.buffered.extend, end)
+		f.buffered.extendTo = max(f.buffered.extendTo, end)
 	}
 	f.touch(ev)
 	return true
@@ -241,21 +243,21 @@ func (f *File) touch(ev TimeAndLogPosition) {
 	// Each write advances the mtime, even if the clock has not moved.
 	f.buffered.mtime = max(ev.time(), f.buffered.mtime+1)
 	f.buffered.attrs.Mask &^= meta.SetMtime // this write is newer than an mtime that was set before
-	f.buffered.leading = f.buffered.attrs
+	f.buffered.attrsAtLastWrite = f.buffered.attrs
 	f.buffered.followsRecord = f.lastRecord()
-	f.rewritten = true
+	f.writtenSinceClose = true
 	f.noteChange(ev)
 }
 
 func (f *File) noteChange(ev TimeAndLogPosition) {
-	f.edits++
+	f.editCount++
 	f.lastChange = ev.Now
 	if f.firstChange.IsZero() {
 		f.firstChange = ev.Now
 	}
 	f.endQueued = false
-	f.closed = false
-	f.recorded = false
+	f.unchangedSinceClose = false
+	f.recordUpToDate = false
 }
 
 // MustFlushBefore reports whether the caller must flush the file before it proposes the op s. It must if a later commit
@@ -286,10 +288,10 @@ func combineAttrs(a, b meta.SetAttr) meta.SetAttr {
 func (f *File) AttrsCommitted(ev TimeAndLogPosition, s meta.SetAttr) {
 	if f.Attrs() == s {
 		f.buffered.attrs = meta.SetAttr{}
-		f.buffered.leading = meta.SetAttr{}
+		f.buffered.attrsAtLastWrite = meta.SetAttr{}
 		for i := range f.retries {
 			f.retries[i].attrs = meta.SetAttr{}
-			f.retries[i].leading = meta.SetAttr{}
+			f.retries[i].attrsAtLastWrite = meta.SetAttr{}
 		}
 	}
 	f.renewRecord(ev)
@@ -329,8 +331,8 @@ func (f *File) cutsTail(size int64) bool { return size == 0 && !f.hasUnknownComm
 
 // hasUnknownCommit reports whether the log may already have some of the pending changes.
 func (f *File) hasUnknownCommit() bool {
-	return f.buffered.unknown != nil || slices.ContainsFunc(f.retries, func(c changeSet) bool {
-		return c.unknown != nil
+	return f.buffered.unansweredCommit != nil || slices.ContainsFunc(f.retries, func(c changeSet) bool {
+		return c.unansweredCommit != nil
 	})
 }
 
@@ -354,7 +356,7 @@ func (f *File) Truncate(ev TimeAndLogPosition, size int64) bool {
 	f.truncateBuffer(size)
 	f.recordBaseState(ev)
 	if size > max(f.committedSize, f.uncommittedEnd()) {
-		f.buffered.extend = size
+		f.buffered.extendTo = size
 	}
 
 	f.touch(ev)
@@ -374,7 +376,7 @@ func (f *File) Truncated(ev TimeAndLogPosition, op meta.SetAttr, cutTail int) {
 	f.buffered.tail = f.buffered.tail[cutTail:]
 
 	f.buffered.attrs = afterTruncation(f.Attrs(), op)
-	f.buffered.leading = afterTruncation(f.buffered.leading, op)
+	f.buffered.attrsAtLastWrite = afterTruncation(f.buffered.attrsAtLastWrite, op)
 	f.retries = nil // these changes were truncated away, or flushed by BeforeTruncate
 	f.truncateBuffer(size)
 
@@ -415,7 +417,7 @@ func (f *File) TruncateFailed() {
 // truncateBuffer drops the bytes beyond size.
 func (f *File) truncateBuffer(size int64) {
 	f.buffered.bytes.truncate(size)
-	f.buffered.extend = min(f.buffered.extend, size)
+	f.buffered.extendTo = min(f.buffered.extendTo, size)
 	f.buffered.appends = clipRanges(f.buffered.appends, 0, size)
 }
 
@@ -434,7 +436,7 @@ func (f *File) LastWriteTime() meta.Time { return f.buffered.mtime }
 // Appending reports whether there are appended bytes that will get their offset only at their commit.
 func (f *File) Appending() bool {
 	return len(f.buffered.tail) > 0 ||
-		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return len(fl.tail)+len(fl.moved) > 0 })
+		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return len(fl.tail)+len(fl.movedAppends) > 0 })
 }
 
 // dropPending drops all changes that are not in a flush yet.

@@ -28,29 +28,29 @@ const infinity = math.MaxInt64
 // Flush holds the changes that one flush commits. Reads on this mount still see them.
 type Flush struct {
 	changeSet
-	end           int64  // the file has at least this size afterwards; 0: no effect on the size
-	syncRequested bool   // see FlushOptions.Sync
-	sharesSync    bool   // see FlushOptions.Together
-	endDelegation bool   // give up the delegation with the commit
-	record        uint64 // the commit makes the journal records up to this number obsolete; 0: none
-	shared        bool   // a reader may still use the memory of the bytes, so it must not be reused
-	lostErr       error  // if not nil, the reason why the bytes must be dropped; see LoseLocks
-	expectedSize  int64  // size that the flush's next op expects the file to have
-	moved         []byte // appended bytes that need a new offset, because another mount changed the size
+	end              int64  // the file has at least this size afterwards; 0: no effect on the size
+	syncRequested    bool   // see FlushOptions.Sync
+	sharesSync       bool   // see FlushOptions.Together
+	endDelegation    bool   // give up the delegation with the commit
+	record           uint64 // the commit makes the journal records up to this number obsolete; 0: none
+	sharedWithReader bool   // a reader may still use the memory of the bytes, so it must not be reused
+	lostErr          error  // if not nil, the reason why the bytes must be dropped; see LoseLocks
+	expectedSize     int64  // size that the flush's next op expects the file to have
+	movedAppends     []byte // appended bytes that need a new offset, because another mount changed the size
 
-	// after is an earlier flush that must end before this flush reads old blocks, or nil; see changesBaseOf.
-	after  *Flush
-	parts  []*blockRangeUpload
-	stored []StoredExtent // all extents that were stored for it
-	synced bool           // all peers of its extents have synced them
+	// prerequisite is an earlier flush that must end before this flush reads old blocks, or nil; see changesBaseOf.
+	prerequisite  *Flush
+	parts         []*blockRangeUpload
+	storedExtents []StoredExtent // all extents that were stored for it
+	synced        bool           // all peers of its extents have synced them
 
-	logged *blockstore.Extent // every op that names this extent carries it; may be nil
+	loggedExtent *blockstore.Extent // every op that names this extent carries it; may be nil
 
-	isWindow    bool      // it was started for a full window
-	gathers     bool      // it may wait for the next flush, and join it; see gather.go
-	gatherUntil time.Time // zero before the first such wait
+	isWindow         bool      // it was started for a full window
+	mayMergeWithNext bool      // it may wait for the next flush, and join it; see gather.go
+	mergeDeadline    time.Time // zero before the first such wait
 
-	try commitTry
+	attempt commitTry
 
 	allCommitted bool  // nothing is left to do: an earlier op, whose answer was lost, has committed everything
 	committedTo  int64 // bytes before this offset are committed
@@ -61,14 +61,14 @@ type Flush struct {
 // commitTry has the state of one try to commit a flush. A try fails if another mount changes the file meanwhile.
 type commitTry struct {
 	retries      int            // number of earlier tries
-	first        bool           // no earlier flush was in progress when this try read the file's state
+	wasOldest    bool           // no earlier flush was in progress when this try read the file's state
 	contended    bool           // other mounts write to the file, so this try reads FileStateResult.Under
 	hasBase      bool           // this try has read the file's state, and the field "base" is set
 	base         commitBase     // the state on which the commit builds
 	toFetch      []PartialBlock // existing blocks that must still be read
 	withSync     bool           // see PlacePayloads.Hard
 	syncDone     bool           // at least one holder of each extent has synced it
-	ready        bool           // the bytes are placed, so the flush can join others
+	bytesPlaced  bool           // the bytes are placed, so the flush can join others
 	maybeApplied *meta.Commit   // a failed op that may still be applied
 
 	chunks      []commitChunk // extents that are still to be committed; nil before the first proposal
@@ -90,8 +90,8 @@ type commitBase struct {
 type pendingCommit struct {
 	op          *meta.Commit
 	baseIndex   uint64
-	chunks      int
-	last        bool
+	chunkCount  int
+	isLastOp    bool
 	committedTo int64 // where the bytes begin that are left for later ops
 }
 
@@ -168,14 +168,15 @@ func (f *File) TakeFlush(opts FlushOptions) *Flush {
 	fl := &Flush{syncRequested: opts.Sync, sharesSync: opts.Together}
 
 	// The tail is older than the other bytes, and needs a commit of its own. The rest stays for the next flush.
-	if len(oldest.tail) > 0 && (!oldest.bytes.empty() || oldest.extend > 0) {
+	if len(oldest.tail) > 0 && (!oldest.bytes.empty() || oldest.extendTo > 0) {
 		fl.changeSet = changeSet{
-			tail: oldest.tail, unknown: oldest.unknown, mtime: oldest.mtime, staleWriteState: oldest.staleWriteState,
-			closeAcked: oldest.closeAcked,
+			tail: oldest.tail, unansweredCommit: oldest.unansweredCommit, mtime: oldest.mtime,
+			staleWriteState: oldest.staleWriteState,
+			closeAcked:      oldest.closeAcked,
 		}
 		fl.takeLeadingAttrs(oldest)
 		oldest.tail = nil
-		oldest.unknown = nil
+		oldest.unansweredCommit = nil
 		return f.startFlush(fl)
 	}
 
@@ -208,11 +209,11 @@ func (f *File) TakeFullWindow(maxBytes int64) *Flush {
 	if w, full := f.buffered.bytes.nextWindow(); full && f.storingFlushes() < flushesMax {
 		// The journal has bytes of this file, possibly of several windows in one record. A record can only be revoked
 		// as a whole, so flush the whole buffer instead of one window.
-		if len(f.records) > 0 {
+		if len(f.liveRecords) > 0 {
 			return f.TakeFlush(FlushOptions{})
 		}
 		fl := f.takeWindow(w)
-		fl.gathers = f.Cost()-f.buffered.cost()+WindowBytes < maxBytes // the next window must have room
+		fl.mayMergeWithNext = f.Cost()-f.buffered.cost()+WindowBytes < maxBytes // the next window must have room
 		return fl
 	}
 
@@ -246,17 +247,17 @@ func (f *File) takeWindow(w int64) *Flush {
 // File.buildCommit has one exception. If attributes were also set after that write, "rest" keeps all, and sets them
 // again.
 func (c *changeSet) takeLeadingAttrs(rest *changeSet) {
-	c.attrs = rest.leading
-	c.leading = rest.leading
+	c.attrs = rest.attrsAtLastWrite
+	c.attrsAtLastWrite = rest.attrsAtLastWrite
 	c.followsRecord = rest.followsRecord
-	if rest.attrs == rest.leading {
+	if rest.attrs == rest.attrsAtLastWrite {
 		rest.attrs = meta.SetAttr{}
 	}
-	rest.leading = meta.SetAttr{}
+	rest.attrsAtLastWrite = meta.SetAttr{}
 }
 
 func (f *File) startFlush(fl *Flush) *Flush {
-	fl.end = max(fl.extend, fl.bytes.end())
+	fl.end = max(fl.extendTo, fl.bytes.end())
 
 	// The earlier flushes are committed first, so the file will have grown by their bytes.
 	fl.expectedSize = f.committedSize
@@ -268,9 +269,9 @@ func (f *File) startFlush(fl *Flush) *Flush {
 	fl.parts = newParts(cutIntoPieces(runs))
 
 	// A flush that copies old bytes from a block must wait for the last earlier flush that may change that block.
-	for i := len(f.flushes) - 1; i >= 0 && fl.after == nil; i-- {
+	for i := len(f.flushes) - 1; i >= 0 && fl.prerequisite == nil; i-- {
 		if f.flushes[i].changesBaseOf(fl.parts) {
-			fl.after = f.flushes[i]
+			fl.prerequisite = f.flushes[i]
 		}
 	}
 
@@ -300,7 +301,7 @@ func (f *File) previousFlush(fl *Flush) *Flush {
 func (f *File) FlushDue(now time.Time, idle time.Duration) (due, failing bool) {
 	isIdle := len(f.flushes) == 0 && now.Sub(f.lastChange) >= idle
 	busy := f.storingFlushes() < flushesMax && !f.firstChange.IsZero() && now.Sub(f.firstChange) >= busyMax
-	due = f.Pending() && !f.delayed && (isIdle || busy)
+	due = f.Pending() && !f.flushDelayed && (isIdle || busy)
 	failing = due && f.failures > 0
 	if failing {
 		f.lastChange = now.Add(idle * time.Duration(min(f.failures, 8)-1))
@@ -319,7 +320,7 @@ func (f *File) endFlush(fl *Flush, err error, gone bool) EndFlush {
 
 	fl.ended = true
 	fl.err = err
-	fl.after = nil
+	fl.prerequisite = nil
 	end.Err = err
 	switch {
 	case err == nil:
@@ -329,7 +330,7 @@ func (f *File) endFlush(fl *Flush, err error, gone bool) EndFlush {
 			f.delegated = false
 			f.endQueued = false
 		}
-		if !fl.shared {
+		if !fl.sharedWithReader {
 			recycleWindows(fl.bytes.allRuns())
 		}
 		fl.bytes = writeBuffer{}
@@ -364,7 +365,7 @@ func (f *File) requeueFailed() {
 	failed := f.flushes
 	f.buffered = changeSet{}
 	f.flushes = nil
-	waiting := f.retries
+	olderRetries := f.retries
 	f.retries = nil
 
 	for _, fl := range failed {
@@ -372,15 +373,15 @@ func (f *File) requeueFailed() {
 			covers := fl.coversRecord
 			fl.coversRecord = 0 // only the last part completes a record
 			f.mergeChanges(fl.changeSet, fl.committedTo)
-			if len(fl.moved) > 0 {
-				f.mergeChanges(changeSet{tail: fl.moved, mtime: fl.mtime, closeAcked: fl.closeAcked,
+			if len(fl.movedAppends) > 0 {
+				f.mergeChanges(changeSet{tail: fl.movedAppends, mtime: fl.mtime, closeAcked: fl.closeAcked,
 					staleWriteState: fl.staleWriteState}, 0)
 			}
 			f.buffered.coversRecord = max(f.buffered.coversRecord, covers)
 		}
 	}
 
-	for _, c := range append(waiting, newer) {
+	for _, c := range append(olderRetries, newer) {
 		f.mergeChanges(c, 0)
 	}
 	f.setAsideDiverted()
@@ -403,7 +404,7 @@ func (f *File) mergeChanges(c changeSet, from int64) {
 
 	older := &f.buffered
 	keepApart := !older.empty() && (older.conflictCopy != c.conflictCopy || older.isUnmergeable() || c.isUnmergeable())
-	if keepApart || (len(c.tail) > 0 && (!older.bytes.empty() || older.extend > 0)) {
+	if keepApart || (len(c.tail) > 0 && (!older.bytes.empty() || older.extendTo > 0)) {
 		f.retries = append(f.retries, *older)
 		*older = changeSet{}
 	}
@@ -419,10 +420,10 @@ func (f *File) mergeChanges(c changeSet, from int64) {
 	}
 	older.appends = mergeRanges(append(older.appends, c.appends...))
 	older.tail = append(older.tail, c.tail...)
-	if older.unknown == nil { // keep the oldest unanswered commit
-		older.unknown = c.unknown
+	if older.unansweredCommit == nil { // keep the oldest unanswered commit
+		older.unansweredCommit = c.unansweredCommit
 	}
-	older.extend = max(older.extend, c.extend)
+	older.extendTo = max(older.extendTo, c.extendTo)
 	older.coversRecord = max(older.coversRecord, c.coversRecord)
 	older.closeAcked = older.closeAcked || c.closeAcked
 	older.mergeAttrs(&c)
@@ -431,9 +432,9 @@ func (f *File) mergeChanges(c changeSet, from int64) {
 // mergeAttrs merges the attributes and the mtime of a newer change into c.
 func (c *changeSet) mergeAttrs(newer *changeSet) {
 	if newer.mtime != 0 || newer.cost() > 0 {
-		c.leading = combineAttrs(c.attrs, newer.leading)
+		c.attrsAtLastWrite = combineAttrs(c.attrs, newer.attrsAtLastWrite)
 		c.followsRecord = cmp.Or(newer.followsRecord, c.followsRecord)
-		c.leading.Mask &^= meta.SetMtime
+		c.attrsAtLastWrite.Mask &^= meta.SetMtime
 	}
 
 	switch {
@@ -454,11 +455,11 @@ func (f *File) handleOutcome(fl *Flush, answer CommitOutcomeResult) error {
 		return answer.Err
 	}
 
-	unknown := fl.unknown
-	fl.unknown = nil
+	unknown := fl.unansweredCommit
+	fl.unansweredCommit = nil
 	switch {
 	case !answer.Happened:
-	case unknown.tail:
+	case unknown.tailOnly:
 		fl.tail = fl.tail[unknown.op.End-unknown.op.AppendAt:]
 		f.addOverlay(unknown.op, answer.Index, nil)
 		f.growCommittedSize(unknown.op)
@@ -476,7 +477,7 @@ func (f *File) recordApplied(fl *Flush, u *unknownCommit, index uint64) {
 	fl.expectedSize = max(fl.expectedSize, u.op.End)
 	f.maxLogSize = max(f.maxLogSize, f.committedSize)
 
-	fl.allCommitted = u.last
+	fl.allCommitted = u.isLastOp
 	if fl.allCommitted {
 		fl.endDelegation = fl.endDelegation || u.op.EndDelegation
 		return

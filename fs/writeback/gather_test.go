@@ -78,7 +78,7 @@ func TestCloseTakesGatheredWindowsAlong(t *testing.T) {
 func TestGatheringEnds(t *testing.T) {
 	for name, event := range map[string]func(*lab){
 		"a caller waits": func(l *lab) { l.f.ExpediteLastFlush() },
-		"time passes":    func(l *lab) { l.at.Now = l.at.Now.Add(gatherMax) },
+		"time passes":    func(l *lab) { l.at.Now = l.at.Now.Add(mergeWaitMax) },
 		"an overwrite":   func(l *lab) { l.reach(l.window(0), AwaitFlush{}) },
 		"a new session":  func(l *lab) { l.at.Session++; l.reach(l.window(2), AwaitFlush{}) },
 		"a failed flush": func(l *lab) { l.f.Step(l.now(), l.window(2), ActionStopped{Err: fault.NoSpace}) },

@@ -45,8 +45,8 @@ type JournalRecord struct {
 // TakeJournal returns the records to be written, in order. If the caller fails to write a KindChanges record, it must
 // call RecordFailed. If it fails to write another kind of record, it must call JournalFailed.
 func (f *File) TakeJournal() []JournalRecord {
-	records := f.journal
-	f.journal = nil
+	records := f.pendingRecords
+	f.pendingRecords = nil
 	return records
 }
 
@@ -61,26 +61,27 @@ func (f *File) DelayFlush(ev TimeAndLogPosition) (ok bool) {
 
 // MayDelay reports whether the file is new, and still so small that its close could leave all bytes to a delayed flush.
 func (f *File) MayDelay() bool {
-	return f.delegated && f.maxLogSize == 0 && len(f.flushes)+len(f.records) == 0 && f.buffered.cost() <= recordBytesMax
+	return f.delegated && f.maxLogSize == 0 && len(f.flushes)+len(f.liveRecords) == 0 &&
+		f.buffered.cost() <= recordBytesMax
 }
 
 // QueueDelayed records that the file waits for its delayed flush. It returns false if it waits already, or has no
 // pending changes.
 func (f *File) QueueDelayed() bool {
-	added := f.Pending() && !f.delayed
-	f.delayed = f.delayed || added
-	f.closed = true
+	added := f.Pending() && !f.flushDelayed
+	f.flushDelayed = f.flushDelayed || added
+	f.unchangedSinceClose = true
 	f.buffered.closeAcked = f.Pending()
-	f.rewritten = false
+	f.writtenSinceClose = false
 	return added
 }
 
 // DequeueDelayed records that the delayed flush begins.
-func (f *File) DequeueDelayed() { f.delayed = false }
+func (f *File) DequeueDelayed() { f.flushDelayed = false }
 
 // prepareRecord prepares a journal record of all pending changes. It returns false if they do not fit into one record.
 func (f *File) prepareRecord(ev TimeAndLogPosition) bool {
-	if f.recorded && len(f.records) > 0 {
+	if f.recordUpToDate && len(f.liveRecords) > 0 {
 		return true // the newest record already has all changes
 	}
 	if !f.Recordable() {
@@ -90,7 +91,7 @@ func (f *File) prepareRecord(ev TimeAndLogPosition) bool {
 	runs := f.buffered.bytes.allRuns()
 	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), ev.Record)
 	head = wire.AppendUint(head, ev.Session)
-	head = wire.AppendInt(wire.AppendInt(head, f.buffered.extend), int64(f.buffered.mtime))
+	head = wire.AppendInt(wire.AppendInt(head, f.buffered.extendTo), int64(f.buffered.mtime))
 	head = wire.AppendBytes(head, meta.Encode(f.buffered.attrs))
 	head = wire.AppendUint(head, uint64(len(runs)))
 	parts := make([][]byte, 1, 1+len(runs))
@@ -100,9 +101,9 @@ func (f *File) prepareRecord(ev TimeAndLogPosition) bool {
 	}
 	parts[0] = head
 
-	f.journal = append(f.journal, JournalRecord{Kind: KindChanges, Parts: parts, Number: ev.Record})
-	f.records = append(f.records, ev.Record)
-	f.recorded = true
+	f.pendingRecords = append(f.pendingRecords, JournalRecord{Kind: KindChanges, Parts: parts, Number: ev.Record})
+	f.liveRecords = append(f.liveRecords, ev.Record)
+	f.recordUpToDate = true
 	f.buffered.coversRecord = ev.Record
 	return true
 }
@@ -123,7 +124,7 @@ func (f *File) renewRecord(ev TimeAndLogPosition) {
 
 	// The new record is written before the old one is revoked, so a crash in between loses nothing.
 	if f.Pending() {
-		f.recorded = false
+		f.recordUpToDate = false
 		if !f.prepareRecord(ev) {
 			return
 		}
@@ -134,17 +135,17 @@ func (f *File) renewRecord(ev TimeAndLogPosition) {
 // revokeRecords prepares a KindRevoke record, which cancels the file's journal records up to the given number.
 func (f *File) revokeRecords(number uint64) {
 	count := 0
-	for count < len(f.records) && f.records[count] <= number {
+	for count < len(f.liveRecords) && f.liveRecords[count] <= number {
 		count++
 	}
 	if count == 0 {
 		return
 	}
 
-	last := f.records[count-1]
+	last := f.liveRecords[count-1]
 	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), last)
-	f.journal = append(f.journal, JournalRecord{Kind: KindRevoke, Parts: [][]byte{head}, Number: last})
-	f.records = f.records[count:]
+	f.pendingRecords = append(f.pendingRecords, JournalRecord{Kind: KindRevoke, Parts: [][]byte{head}, Number: last})
+	f.liveRecords = f.liveRecords[count:]
 }
 
 // intentRecord returns the KindIntent record for a commit that ends with the given extent. The commit covers the
@@ -159,7 +160,7 @@ func (f *File) lastRecord() uint64 { return f.recordUpTo(infinity) }
 
 // recordUpTo returns the newest valid record whose number is at most limit, or 0.
 func (f *File) recordUpTo(limit uint64) uint64 {
-	for _, number := range slices.Backward(f.records) {
+	for _, number := range slices.Backward(f.liveRecords) {
 		if number <= limit {
 			return number
 		}
@@ -168,24 +169,24 @@ func (f *File) recordUpTo(limit uint64) uint64 {
 }
 
 // Recorded reports whether the journal has a valid record of the file.
-func (f *File) Recorded() bool { return len(f.records) > 0 }
+func (f *File) Recorded() bool { return len(f.liveRecords) > 0 }
 
 // AtRisk reports whether a crash of the daemon would lose changes.
-func (f *File) AtRisk() bool { return f.Unflushed() && !(f.recorded && f.Recorded()) }
+func (f *File) AtRisk() bool { return f.Unflushed() && !(f.recordUpToDate && f.Recorded()) }
 
 // Unclosed reports whether the file has uncommitted changes that no close has confirmed. Attributes that were set after
 // such a close do not count. Unclosed changes need not be at risk: a truncation writes them to the journal.
-func (f *File) Unclosed() bool { return f.Unflushed() && (f.rewritten || !f.Recorded()) }
+func (f *File) Unclosed() bool { return f.Unflushed() && (f.writtenSinceClose || !f.Recorded()) }
 
 // RecordFailed says that a KindChanges record was not written.
 func (f *File) RecordFailed(number uint64) {
-	f.records = slices.DeleteFunc(f.records, func(n uint64) bool { return n == number })
-	f.recorded = false
+	f.liveRecords = slices.DeleteFunc(f.liveRecords, func(n uint64) bool { return n == number })
+	f.recordUpToDate = false
 }
 
 // JournalFailed records that the journal is no longer used after a failed write. The file's records in it no longer
 // count.
-func (f *File) JournalFailed() { f.records = nil }
+func (f *File) JournalFailed() { f.liveRecords = nil }
 
 // JournaledWrites has the contents of a KindChanges record, for the daemon that follows a crash.
 type JournaledWrites struct {
@@ -201,7 +202,7 @@ func ReadChanges(body []byte) (r JournaledWrites, err error) {
 	r.Ino = meta.Ino(reader.Uint())
 	r.number = reader.Uint()
 	r.Writer = reader.Uint()
-	r.change.extend = reader.Int()
+	r.change.extendTo = reader.Int()
 	r.change.mtime = meta.Time(reader.Int())
 
 	op, err := meta.Decode(reader.Bytes(1 << 16))
@@ -257,16 +258,16 @@ func (f *File) Replay(ev TimeAndLogPosition, r JournaledWrites) bool {
 
 // Adopt is Replay without a new record.
 func (f *File) Adopt(ev TimeAndLogPosition, r JournaledWrites) {
-	rewritten := f.rewritten
+	rewritten := f.writtenSinceClose
 	f.touch(ev)
-	f.rewritten = rewritten // the record stands for a close
+	f.writtenSinceClose = rewritten // the record stands for a close
 
 	r.change.closeAcked = true
-	r.change.staleWriteState = staleWriteState{index: ev.Applied, truncGen: f.truncGen}
-	r.change.leading = r.change.attrs // the record does not say whether they were set before the bytes
+	r.change.staleWriteState = staleWriteState{baseIndex: ev.Applied, truncGen: f.truncGen}
+	r.change.attrsAtLastWrite = r.change.attrs // the record does not say whether they were set before the bytes
 	f.mergeChanges(r.change, 0)
 	f.buffered.mtime = r.change.mtime
-	f.recorded = false
+	f.recordUpToDate = false
 }
 
 // ReadNumbers returns the inode number and the record number at the start of a record. A KindChanges record has its own

@@ -21,7 +21,7 @@ const yieldTries = 4
 
 // staleWriteState relates a change to the writes of other mounts.
 type staleWriteState struct {
-	index        uint64 // a log index from before the change
+	baseIndex    uint64 // a log index from before the change
 	truncGen     uint64 // Inode.TruncGen at that time, or less
 	late         bool
 	overtaken    bool
@@ -30,7 +30,7 @@ type staleWriteState struct {
 
 // mergedWith returns the age of two merged changes.
 func (s staleWriteState) mergedWith(b staleWriteState) staleWriteState {
-	return staleWriteState{min(s.index, b.index), min(s.truncGen, b.truncGen), s.late || b.late,
+	return staleWriteState{min(s.baseIndex, b.baseIndex), min(s.truncGen, b.truncGen), s.late || b.late,
 		s.overtaken || b.overtaken,
 		s.conflictCopy}
 }
@@ -42,7 +42,7 @@ type ConflictCopy struct {
 	size  int64           // appended bytes without an offset go here
 }
 
-func (c *changeSet) hasData() bool { return !c.bytes.empty() || len(c.tail) > 0 || c.extend > 0 }
+func (c *changeSet) hasData() bool { return !c.bytes.empty() || len(c.tail) > 0 || c.extendTo > 0 }
 
 func (c *changeSet) isLate() bool { return c.late || c.closeAcked }
 
@@ -50,7 +50,8 @@ func (c *changeSet) isLate() bool { return c.late || c.closeAcked }
 func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
 	return func(yield func(*changeSet, bool) bool) {
 		for _, fl := range f.flushes {
-			if fl.lostErr == nil && fl.conflictCopy == nil && !yield(&fl.changeSet, fl.hasData() || len(fl.moved) > 0) {
+			if fl.lostErr == nil && fl.conflictCopy == nil &&
+				!yield(&fl.changeSet, fl.hasData() || len(fl.movedAppends) > 0) {
 				return
 			}
 		}
@@ -68,7 +69,7 @@ func (f *File) recordBaseState(ev TimeAndLogPosition) {
 		f.failures = 0 // the bytes that failed were truncated or dropped
 	}
 	if !f.buffered.hasData() {
-		f.buffered.staleWriteState = staleWriteState{index: ev.Applied, truncGen: f.truncGen}
+		f.buffered.staleWriteState = staleWriteState{baseIndex: ev.Applied, truncGen: f.truncGen}
 	}
 }
 
@@ -127,7 +128,7 @@ type ForeignWriteKnowledge struct {
 func (f *File) Observe(st meta.Inode, w ForeignWriteKnowledge) {
 	f.truncGen = max(f.truncGen, st.TruncGen)
 	for c := range f.uncommitted() {
-		if c.index < min(w.HeardFrom, st.DataGen) && (w.Foreign || f.otherWriteIndex != 0) {
+		if c.baseIndex < min(w.HeardFrom, st.DataGen) && (w.Foreign || f.otherWriteIndex != 0) {
 			c.overtaken = c.overtaken || st.TruncGen > c.truncGen || c.overlaps(Range{End: infinity})
 		}
 	}
@@ -200,7 +201,7 @@ func (f *File) divertAction(fl *Flush) DivertToConflictCopy {
 
 // handleDiverted handles the answer to DivertToConflictCopy.
 func (fl *Flush) handleDiverted() {
-	fl.conflictCopy.size += int64(len(fl.tail) + len(fl.moved))
+	fl.conflictCopy.size += int64(len(fl.tail) + len(fl.movedAppends))
 	unplaceAll(fl.parts) // an earlier try may have stored the bytes for this file
 	fl.allCommitted = true
 	fl.endDelegation = false
@@ -208,19 +209,19 @@ func (fl *Flush) handleDiverted() {
 
 // ReplacedBlocks returns the value of FileStateResult.Under for the file st in the view v. The caller need not hold its
 // lock on the File.
-func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (under extent.Map, err error) {
-	if !s.flush.try.contended {
+func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (replaced extent.Map, err error) {
+	if !s.flush.attempt.contended {
 		return nil, nil
 	}
 
 	read := func(off, size int64) {
 		m, readErr := v.Extents(st.Ino, off, size)
-		under = append(under, m.Slice(off, size)...)
+		replaced = append(replaced, m.Slice(off, size)...)
 		err = cmp.Or(err, readErr)
 	}
 	if len(s.flush.tail) > 0 {
 		read(extent.Floor(st.Size), extent.Ceil(st.Size)-extent.Floor(st.Size))
-		return under, err
+		return replaced, err
 	}
 
 	for _, part := range s.flush.parts {
@@ -228,14 +229,14 @@ func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (under extent.
 			read(part.off, part.size)
 		}
 	}
-	return under, err
+	return replaced, err
 }
 
 // setConflictCheck makes the log refuse op after a write that the flush has not seen. Every commit may become late on
 // its way. But a faster writer of the same blocks could starve one that is not late yet. So in the end such a commit
 // passes over the writes that race with it. An older log can only count them in entries, which double with each try.
 func (f *File) setConflictCheck(fl *Flush, op *meta.Commit) {
-	try := &fl.try
+	try := &fl.attempt
 	if len(op.Extents) == 0 {
 		return
 	}
@@ -246,7 +247,7 @@ func (f *File) setConflictCheck(fl *Flush, op *meta.Commit) {
 
 	op.YieldsFrom = try.base.inode.DataGen + 1
 	if try.base.inode.DataGen > try.base.index { // a queued op has no index yet
-		op.YieldsFrom = fl.index + 1
+		op.YieldsFrom = fl.baseIndex + 1
 	}
 
 	switch {
@@ -263,19 +264,20 @@ func (f *File) setConflictCheck(fl *Flush, op *meta.Commit) {
 
 // setLegacyConflictCheck is setConflictCheck for a log that can only compare the size and single blocks.
 func (f *File) setLegacyConflictCheck(fl *Flush, op *meta.Commit) {
-	switch st := fl.try.base.inode; {
-	case !fl.isLate() || !fl.try.first || op.Appends() || fl.committedTo > 0 || fl.end <= st.Size:
+	switch st := fl.attempt.base.inode; {
+	case !fl.isLate() || !fl.attempt.wasOldest || op.Appends() || fl.committedTo > 0 || fl.end <= st.Size:
 	case st.DelegatedTo == 0:
 		op.Append = st.Size == 0
 		op.AppendAt = st.Size
-	case f.closed && st.Size == 0 && op.Extents[0].Off == 0 && !slices.Contains(op.Edges, meta.ReadModifyWriteBlock{}):
+	case f.unchangedSinceClose && st.Size == 0 && op.Extents[0].Off == 0 &&
+		!slices.Contains(op.Edges, meta.ReadModifyWriteBlock{}):
 		op.Edges = append(op.Edges, meta.ReadModifyWriteBlock{}) // the first block must still be a hole
 	}
 }
 
 // listWritten lists the written bytes in op, if its extents do not show them. op commits those before the offset end.
 func (fl *Flush) listWritten(op *meta.Commit, end int64) {
-	if fl.try.base.level < level.OnlyCopy || len(op.Edges) == 0 {
+	if fl.attempt.base.level < level.OnlyCopy || len(op.Edges) == 0 {
 		return
 	}
 	if written := mergeRanges(fl.writtenRanges(end)); len(written) <= meta.WrittenMax &&

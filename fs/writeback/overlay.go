@@ -14,13 +14,13 @@ import (
 
 // commitOverlay has the changes of one committed op. It never changes.
 type commitOverlay struct {
-	index    uint64
-	written  []Range
-	extents  extent.Map
-	end      int64 // the file has at least this size after the op; 0: no effect on the size
-	appendAt int64 // for an append, the size of the file before it; otherwise 0
-	mtime    meta.Time
-	attrs    meta.SetAttr
+	index         uint64
+	writtenRanges []Range
+	extents       extent.Map
+	end           int64 // the file has at least this size after the op; 0: no effect on the size
+	appendAt      int64 // for an append, the size of the file before it; otherwise 0
+	mtime         meta.Time
+	attrs         meta.SetAttr
 }
 
 // appliesToSize reports whether the overlay applies to a view in which the file has size bytes. Suppose that another
@@ -72,7 +72,7 @@ func (f *File) addOverlay(op *meta.Commit, index uint64, written []Range) {
 	if op.Appends() && len(written) == 0 {
 		written = []Range{{Off: op.AppendAt, End: op.End}}
 	}
-	o := &commitOverlay{index: index, written: written, extents: op.Extents, end: op.End, mtime: op.Mtime,
+	o := &commitOverlay{index: index, writtenRanges: written, extents: op.Extents, end: op.End, mtime: op.Mtime,
 		attrs: op.Attrs}
 	if op.Append {
 		o.appendAt = op.AppendAt
@@ -102,7 +102,7 @@ func (f *File) Released(index uint64) {
 // the op builds, that change may be the op. lastChange is the log index of the file's last change in the view.
 func (f *File) isAmbiguous(lastChange uint64) bool {
 	for _, fl := range f.flushes {
-		if p := fl.try.proposal; p != nil && lastChange > p.baseIndex {
+		if p := fl.attempt.proposal; p != nil && lastChange > p.baseIndex {
 			return true
 		}
 	}
@@ -177,7 +177,7 @@ func (f *File) Overlay(viewIndex uint64, st meta.Inode, off, size int64) (overla
 		fl.bytes.forEachIn(max(off, fl.committedTo), off+size, func(r byteRun) {
 			// A flush's bytes never change, so the reader needs no copy.
 			overlay.uncommitted = append(overlay.uncommitted, r)
-			fl.shared = true
+			fl.sharedWithReader = true
 		})
 	}
 
@@ -201,7 +201,7 @@ func (f *File) Overlay(viewIndex uint64, st meta.Inode, off, size int64) (overla
 // uncommitted changes. st is the file in the reader's view; appended bytes that st already contains are left out.
 func (f *File) placeTails(st meta.Inode, size int64, fn func(tail byteRun)) int64 {
 	add := func(c *changeSet) {
-		if tail := c.tail[min(c.unknown.appendedBytes(st), int64(len(c.tail))):]; len(tail) > 0 {
+		if tail := c.tail[min(c.unansweredCommit.appendedBytes(st), int64(len(c.tail))):]; len(tail) > 0 {
 			fn(byteRun{size, tail})
 			size += int64(len(tail))
 		}
@@ -210,7 +210,7 @@ func (f *File) placeTails(st meta.Inode, size int64, fn func(tail byteRun)) int6
 	for _, fl := range f.flushes {
 		size = max(size, fl.end)
 		add(&fl.changeSet)
-		add(&changeSet{tail: fl.moved})
+		add(&changeSet{tail: fl.movedAppends})
 	}
 	for _, c := range f.pendingChanges() {
 		add(c)
@@ -229,7 +229,7 @@ func (f *File) pendingChanges() []*changeSet {
 }
 
 func (o *commitOverlay) piecesIn(off, end int64) (pieces []ExtentPiece) {
-	for _, w := range o.written {
+	for _, w := range o.writtenRanges {
 		if w.End <= off || w.Off >= end {
 			continue
 		}
@@ -292,13 +292,13 @@ func (f *File) Unambiguous(lastChange uint64) bool { return !f.isAmbiguous(lastC
 
 // applyAttrs changes st in the same way as fs/meta will when it applies the commit. It sets attrs, and the
 // time of the last write if that is not 0.
-func applyAttrs(st *meta.Inode, attrs meta.SetAttr, written meta.Time) {
+func applyAttrs(st *meta.Inode, attrs meta.SetAttr, writeTime meta.Time) {
 	if attrs.Mask != 0 {
 		attrs.ApplyTo(st)
 	}
-	if written != 0 {
-		st.Mtime = meta.MonotonicTime(st.Mtime, written)
-		st.Ctime = meta.MonotonicTime(st.Ctime, written)
+	if writeTime != 0 {
+		st.Mtime = meta.MonotonicTime(st.Mtime, writeTime)
+		st.Ctime = meta.MonotonicTime(st.Ctime, writeTime)
 	}
 }
 

@@ -18,18 +18,18 @@ const sharedExtentBelow = 64 << 10
 // partial. Its other bytes are copied from the file's existing block.
 type blockRangeUpload struct {
 	blockRange
-	partialBlocks []int64                     // offsets of the partial blocks
-	edges         []meta.ReadModifyWriteBlock // their existing blocks; the commit fails if the file has others by then
-	oldBytes      map[int64][]byte            // the existing bytes of the partial blocks, by offset
+	partialBlocks  []int64                     // offsets of the partial blocks
+	expectedBlocks []meta.ReadModifyWriteBlock // their existing blocks; the commit fails if the file has others by then
+	oldBytes       map[int64][]byte            // the existing bytes of the partial blocks, by offset
 	// for each partial block: the existing block at the last call of blockRangeUpload.preparePartials
 	oldBlocks []partlyOverwrittenBlock
 	// for each partial block: the existing block now; set only within Flush.handleFileState
-	current     []extent.Extent
-	extents     []extent.Extent     // nil until placed
-	samePayload []*blockRangeUpload // parts that were placed in the same payload, including this one
-	session     uint64              // the session in which the part was placed
-	placedSince uint64              // timestamp (vfs.PeerExtentSyncer.RestartMark) from before the part was placed
-	committed   bool
+	currentBlocks []extent.Extent
+	extents       []extent.Extent     // nil until placed
+	samePayload   []*blockRangeUpload // parts that were placed in the same payload, including this one
+	session       uint64              // the session in which the part was placed
+	restartMark   uint64              // timestamp (vfs.PeerExtentSyncer.RestartMark) from before the part was placed
+	committed     bool
 }
 
 func newParts(pieces []blockRange) []*blockRangeUpload {
@@ -53,21 +53,21 @@ type Payload struct {
 // groupPayloads groups the parts that are not stored at peers yet into payloads.
 func groupPayloads(parts []*blockRangeUpload) []Payload {
 	var payloads []Payload
-	open := -1 // index of the payload that collects small parts; -1: none yet
+	sharedIndex := -1 // index of the payload that collects small parts; -1: none yet
 	for _, part := range parts {
 		if part.extents != nil {
 			continue
 		}
 
 		small := part.size < sharedExtentBelow
-		if small && open >= 0 && payloads[open].size+part.size <= WindowBytes {
-			payloads[open].parts = append(payloads[open].parts, part)
-			payloads[open].size += part.size
+		if small && sharedIndex >= 0 && payloads[sharedIndex].size+part.size <= WindowBytes {
+			payloads[sharedIndex].parts = append(payloads[sharedIndex].parts, part)
+			payloads[sharedIndex].size += part.size
 			continue
 		}
 		payloads = append(payloads, Payload{parts: []*blockRangeUpload{part}, size: part.size})
 		if small {
-			open = len(payloads) - 1
+			sharedIndex = len(payloads) - 1
 		}
 	}
 	return payloads
@@ -105,7 +105,7 @@ func (l Payload) assignExtents(extents []extent.Extent, session, since uint64) {
 	for _, part := range l.parts {
 		part.samePayload = l.parts
 		part.session = session
-		part.placedSince = since
+		part.restartMark = since
 		part.extents = make([]extent.Extent, 0, 1)
 
 		end := from + part.size
@@ -130,7 +130,7 @@ func isPending(part *blockRangeUpload) bool   { return !part.committed }
 type partlyOverwrittenBlock struct {
 	span     blockstore.Span
 	validEnd int64 // file offset at which the block's valid bytes end; the rest counts as zeros
-	read     bool  // the block needs no further read: its bytes are in blockRangeUpload.oldBytes, or are not needed
+	fetched  bool  // the block needs no further read: its bytes are in blockRangeUpload.oldBytes, or are not needed
 }
 
 // oldBlockAt describes e, the existing block at off, in a file of size bytes. Bytes beyond the end of the file count as
@@ -142,7 +142,7 @@ func oldBlockAt(e extent.Extent, off, size int64) partlyOverwrittenBlock {
 // baseChanged reports whether the existing content of a partial block has changed since the last call of
 // blockRangeUpload.preparePartials.
 func (x *blockRangeUpload) baseChanged(size int64) bool {
-	for i, e := range x.current {
+	for i, e := range x.currentBlocks {
 		if i >= len(x.oldBlocks) || !x.oldBlocks[i].equal(oldBlockAt(e, x.partialBlocks[i], size)) {
 			return true
 		}
@@ -159,14 +159,14 @@ func (u partlyOverwrittenBlock) equal(v partlyOverwrittenBlock) bool {
 func (x *blockRangeUpload) preparePartials(size int64) (toFetch []PartialBlock) {
 	prevBlocks := x.oldBlocks
 	prevBytes := x.oldBytes
-	x.oldBlocks = make([]partlyOverwrittenBlock, len(x.current))
-	x.edges = nil
+	x.oldBlocks = make([]partlyOverwrittenBlock, len(x.currentBlocks))
+	x.expectedBlocks = nil
 	x.oldBytes = map[int64][]byte{}
 
-	for i, e := range x.current {
+	for i, e := range x.currentBlocks {
 		off := x.partialBlocks[i]
 		state := oldBlockAt(e, x.partialBlocks[i], size)
-		x.edges = append(x.edges, meta.ReadModifyWriteBlock{Off: off, Span: e.Span})
+		x.expectedBlocks = append(x.expectedBlocks, meta.ReadModifyWriteBlock{Off: off, Span: e.Span})
 		x.oldBlocks[i] = state
 
 		// The old bytes are not needed for a hole, nor if the flush overwrites all valid bytes of the block.
@@ -175,7 +175,7 @@ func (x *blockRangeUpload) preparePartials(size int64) (toFetch []PartialBlock) 
 		}
 
 		// An earlier try has read this block, and it has not changed since.
-		if i < len(prevBlocks) && prevBlocks[i].read && prevBlocks[i].equal(state) && prevBytes[off] != nil {
+		if i < len(prevBlocks) && prevBlocks[i].fetched && prevBlocks[i].equal(state) && prevBytes[off] != nil {
 			x.oldBytes[off] = prevBytes[off]
 			continue
 		}
@@ -248,10 +248,10 @@ func appendLocation(list []placement.ExtentLocation, l placement.ExtentLocation)
 // commitChunk has extents of one part that are committed by the same op. A part with too many extents for one op is
 // divided into several chunks.
 type commitChunk struct {
-	part    *blockRangeUpload
-	extents []extent.Extent
-	edges   []meta.ReadModifyWriteBlock
-	last    bool // this is the last chunk of its part
+	part           *blockRangeUpload
+	extents        []extent.Extent
+	expectedBlocks []meta.ReadModifyWriteBlock
+	isLastOfPart   bool // this is the last chunk of its part
 }
 
 // pendingChunks returns the parts that are not committed, as chunks. Each chunk has at most maxExtents extents.
@@ -259,7 +259,8 @@ func pendingChunks(parts []*blockRangeUpload, maxExtents int) []commitChunk {
 	chunks := make([]commitChunk, 0, len(parts))
 	for _, part := range parts {
 		if !part.committed {
-			chunks = append(chunks, commitChunk{part: part, extents: part.extents, edges: part.edges, last: true})
+			chunks = append(chunks, commitChunk{part: part, extents: part.extents, expectedBlocks: part.expectedBlocks,
+				isLastOfPart: true})
 		}
 	}
 	return splitChunks(chunks, maxExtents)
@@ -275,9 +276,9 @@ func splitChunks(chunks []commitChunk, maxExtents int) []commitChunk {
 		for len(c.extents) > maxExtents {
 			cut := c.extents[maxExtents].Off
 			out = append(out, commitChunk{part: c.part, extents: c.extents[:maxExtents],
-				edges: edgesWithin(c.edges, 0, cut)})
+				expectedBlocks: edgesWithin(c.expectedBlocks, 0, cut)})
 			c.extents = c.extents[maxExtents:]
-			c.edges = edgesWithin(c.edges, cut, infinity)
+			c.expectedBlocks = edgesWithin(c.expectedBlocks, cut, infinity)
 		}
 		out = append(out, c)
 	}

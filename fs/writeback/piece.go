@@ -49,19 +49,19 @@ func (br blockRange) partialOffsets() []int64 {
 		}
 	}
 
-	checked := br.off // the bytes before this offset have been checked
+	checkedUpTo := br.off // the bytes before this offset have been checked
 	for _, r := range br.runs {
-		if r.off > checked {
+		if r.off > checkedUpTo {
 			// The gap before r touches at most two blocks, because runs with a whole block between them are in
 			// different pieces.
-			for b := extent.Floor(checked); b < r.off; b += blockstore.Size {
+			for b := extent.Floor(checkedUpTo); b < r.off; b += blockstore.Size {
 				add(b)
 			}
 		}
-		checked = r.end()
+		checkedUpTo = r.end()
 	}
-	if end := br.off + br.size; checked < end {
-		add(extent.Floor(checked))
+	if end := br.off + br.size; checkedUpTo < end {
+		add(extent.Floor(checkedUpTo))
 	}
 	return offsets
 }
@@ -79,18 +79,18 @@ func (br blockRange) covers(from, to int64) bool {
 // fill returns the contents of br's blocks. Bytes that the runs do not cover come from the given map, which has the
 // file's existing blocks by offset. A block that is not in the map counts as zeros. The result may be the memory of
 // br's only run.
-func (br blockRange) fill(old map[int64][]byte) []byte {
+func (br blockRange) fill(oldBlocks map[int64][]byte) []byte {
 	if len(br.runs) == 1 && int64(len(br.runs[0].data)) == br.size {
 		return br.runs[0].data
 	}
 	data := make([]byte, br.size)
-	br.fillInto(data, old)
+	br.fillInto(data, oldBlocks)
 	return data
 }
 
 // fillInto is like blockRange.fill, but writes the result into data, which must be br.size zero bytes.
-func (br blockRange) fillInto(data []byte, old map[int64][]byte) {
-	for off, b := range old {
+func (br blockRange) fillInto(data []byte, oldBlocks map[int64][]byte) {
+	for off, b := range oldBlocks {
 		if off >= br.off && off < br.off+br.size {
 			copy(data[off-br.off:], b)
 		}

@@ -9,7 +9,7 @@ import "slices"
 const AtEnd = int64(-1)
 
 // Edits counts the writes, and the changes of the size and the attributes, that have gone into the buffer.
-func (f *File) Edits() uint64 { return f.edits }
+func (f *File) Edits() uint64 { return f.editCount }
 
 // AppendOffset returns the offset that Append would give its bytes now, or AtEnd.
 func (f *File) AppendOffset() int64 {
@@ -22,11 +22,12 @@ func (f *File) AppendOffset() int64 {
 // Repeatable reports whether ForEachWrite describes all uncommitted changes, except for the mtime.
 func (f *File) Repeatable() bool {
 	isPlain := func(c *changeSet) bool {
-		return c.attrs.Mask == 0 && c.unknown == nil && c.conflictCopy == nil && (f.delegated || len(c.appends) == 0)
+		return c.attrs.Mask == 0 && c.unansweredCommit == nil && c.conflictCopy == nil &&
+			(f.delegated || len(c.appends) == 0)
 	}
 	return !f.resizing && !f.Recorded() && !f.hasConflict() && len(f.retries) == 0 && isPlain(&f.buffered) &&
 		!slices.ContainsFunc(f.flushes, func(fl *Flush) bool {
-			return !isPlain(&fl.changeSet) || fl.lostErr != nil || fl.committedTo > 0 || len(fl.moved) > 0
+			return !isPlain(&fl.changeSet) || fl.lostErr != nil || fl.committedTo > 0 || len(fl.movedAppends) > 0
 		})
 }
 
@@ -40,13 +41,13 @@ func (f *File) ForEachWrite(write func(off int64, p []byte)) {
 		for _, r := range c.bytes.allRuns() {
 			write(r.off, r.data)
 		}
-		if c.extend > 0 {
-			write(c.extend, nil)
+		if c.extendTo > 0 {
+			write(c.extendTo, nil)
 		}
 	}
 
 	for _, fl := range f.flushes {
-		if p := fl.try.proposal; p != nil {
+		if p := fl.attempt.proposal; p != nil {
 			visit(&fl.changeSet, p.op.AppendAt)
 		} else {
 			visit(&fl.changeSet, AtEnd)

@@ -12,7 +12,7 @@ func (w JournaledWrites) Each(fn func(off int64, data []byte)) {
 // Commit returns the op that gives the file st the size, the times and the attributes in the record, but no bytes.
 func (w JournaledWrites) Commit(st meta.Inode) meta.Commit {
 	c := w.ForInode(st).change
-	op := meta.Commit{Ino: w.Ino, TruncGen: st.TruncGen, End: c.extend, Mtime: c.mtime, Attrs: c.attrs,
+	op := meta.Commit{Ino: w.Ino, TruncGen: st.TruncGen, End: c.extendTo, Mtime: c.mtime, Attrs: c.attrs,
 		Time: max(c.mtime, c.attrs.Time)}
 	op.Attrs.Ino = w.Ino
 	op.Attrs.Time = op.Time
@@ -54,15 +54,15 @@ func (fl *Flush) Late() bool { return fl.isLate() }
 
 // Changes returns a copy of the flush's changes. Appended bytes without an offset follow the given size.
 func (f *File) Changes(fl *Flush, size int64) JournaledWrites {
-	r := JournaledWrites{Ino: f.Ino, change: changeSet{extend: fl.extend, mtime: fl.mtime, attrs: fl.attrs}}
+	r := JournaledWrites{Ino: f.Ino, change: changeSet{extendTo: fl.extendTo, mtime: fl.mtime, attrs: fl.attrs}}
 	if len(fl.tail) > 0 {
 		r.change.bytes.write(size, fl.tail)
 	}
 	for _, run := range fl.bytes.allRuns() {
 		r.change.bytes.write(run.off, run.data)
 	}
-	if len(fl.moved) > 0 {
-		r.change.bytes.write(max(size, r.change.end()), fl.moved)
+	if len(fl.movedAppends) > 0 {
+		r.change.bytes.write(max(size, r.change.end()), fl.movedAppends)
 	}
 	return r
 }

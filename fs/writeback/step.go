@@ -194,7 +194,7 @@ func (f *File) Step(ev TimeAndLogPosition, fl *Flush, answer ActionResult) Flush
 	case ActionStopped:
 		return f.retryOrEnd(ev, fl, a.Err, a.Gone)
 	case FlushWaitTimedOut:
-		fl.gathers = false
+		fl.mayMergeWithNext = false
 	case CommitOutcomeResult:
 		err = f.handleOutcome(fl, a)
 	case FileStateResult:
@@ -224,7 +224,7 @@ func (f *File) Step(ev TimeAndLogPosition, fl *Flush, answer ActionResult) Flush
 // state, read the old bytes of partly overwritten blocks, store the bytes at peers, sync them, wait until earlier
 // flushes are committed, and propose the Commit op. DESIGN.md has the details.
 func (f *File) nextAction(ev TimeAndLogPosition, fl *Flush) FlushAction {
-	try := &fl.try
+	try := &fl.attempt
 	previous := f.previousFlush(fl)
 
 	if fl.lostErr != nil {
@@ -240,7 +240,7 @@ func (f *File) nextAction(ev TimeAndLogPosition, fl *Flush) FlushAction {
 	}
 
 	// An unanswered commit is resolved first: if it was applied, its bytes are already in the file.
-	if fl.unknown == nil && (fl.conflictCopy != nil || f.hasConflict()) {
+	if fl.unansweredCommit == nil && (fl.conflictCopy != nil || f.hasConflict()) {
 		switch {
 		case previous != nil:
 			return AwaitFlush{}
@@ -253,12 +253,12 @@ func (f *File) nextAction(ev TimeAndLogPosition, fl *Flush) FlushAction {
 	// A tail, a retry, or a copy of old bytes needs the state after the earlier flushes, so it waits for them.
 	if !try.hasBase {
 		switch {
-		case previous != nil && (len(fl.tail) > 0 || try.retries > 0 || slices.Contains(f.flushes, fl.after)):
+		case previous != nil && (len(fl.tail) > 0 || try.retries > 0 || slices.Contains(f.flushes, fl.prerequisite)):
 			return AwaitFlush{}
-		case fl.unknown != nil:
-			return QueryCommitOutcome{fl.unknown.UnknownOutcome}
+		case fl.unansweredCommit != nil:
+			return QueryCommitOutcome{fl.unansweredCommit.UnknownOutcome}
 		}
-		try.first = previous == nil
+		try.wasOldest = previous == nil
 		try.contended = f.otherWriteIndex != 0
 		return ReadFileState{fl}
 	}
@@ -268,7 +268,7 @@ func (f *File) nextAction(ev TimeAndLogPosition, fl *Flush) FlushAction {
 	}
 
 	// flushes that share a commit also share its sync
-	sharesCommit := fl.gathers || (previous != nil && previous.gathers)
+	sharesCommit := fl.mayMergeWithNext || (previous != nil && previous.mayMergeWithNext)
 	if toPlace := groupPayloads(fl.parts); len(toPlace) > 0 {
 		size := max(try.base.inode.Size+int64(len(fl.tail)), fl.end)
 		try.withSync = len(toPlace) == 1 && !sharesCommit && !fl.sharesSync
@@ -280,14 +280,14 @@ func (f *File) nextAction(ev TimeAndLogPosition, fl *Flush) FlushAction {
 	}
 
 	if sharesCommit {
-		try.ready = true
+		try.bytesPlaced = true
 		if previous != nil {
 			return AwaitFlush{}
 		}
 		if a := f.awaitOrMergeNext(ev, fl); a != nil {
 			return a
 		}
-		fl.gathers = false
+		fl.mayMergeWithNext = false
 	}
 
 	// The commit may name only extents that at least one peer has synced.
@@ -348,10 +348,10 @@ func (s ReadFileState) PartialBlocks(size int64) (blocks []int64) {
 // bytes their offset, and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit
 // this state, it marks them to be stored again.
 func (fl *Flush) handleFileState(ev TimeAndLogPosition, result FileStateResult) {
-	try := &fl.try
+	try := &fl.attempt
 	size := result.Inode.Size
 	if fl.mustMoveAppends(size) {
-		fl.moveAppends() // fl.try.hasBase stays false, so the next action is another ReadFileState
+		fl.moveAppends() // fl.attempt.hasBase stays false, so the next action is another ReadFileState
 		return
 	}
 
@@ -366,21 +366,22 @@ func (fl *Flush) handleFileState(ev TimeAndLogPosition, result FileStateResult) 
 		if part.committed {
 			continue
 		}
-		part.current, result.Blocks = result.Blocks[:len(part.partialBlocks)], result.Blocks[len(part.partialBlocks):]
+		part.currentBlocks, result.Blocks = result.Blocks[:len(part.partialBlocks)],
+			result.Blocks[len(part.partialBlocks):]
 	}
 	unplacePayloads(fl.parts, func(part *blockRangeUpload) bool { return !part.committed && part.baseChanged(size) })
 	for _, part := range fl.parts {
 		if !part.committed && part.extents == nil {
 			try.toFetch = append(try.toFetch, part.preparePartials(size)...)
 		}
-		part.current = nil
+		part.currentBlocks = nil
 	}
 }
 
 // handleFetched handles the answer to the action FetchBlocks: it records which old blocks were read. If some were
 // missed, it returns fault.Conflict, so that the flush starts a new try and finds their new location.
 func (fl *Flush) handleFetched(result FetchResult) error {
-	fl.try.toFetch = nil
+	fl.attempt.toFetch = nil
 	missed := map[int64]bool{}
 	for _, off := range result.Missed {
 		missed[off] = true
@@ -388,7 +389,7 @@ func (fl *Flush) handleFetched(result FetchResult) error {
 
 	for _, part := range fl.parts {
 		for i := range part.oldBlocks {
-			part.oldBlocks[i].read = part.oldBlocks[i].read || !missed[part.partialBlocks[i]]
+			part.oldBlocks[i].fetched = part.oldBlocks[i].fetched || !missed[part.partialBlocks[i]]
 		}
 	}
 
@@ -401,14 +402,14 @@ func (fl *Flush) handleFetched(result FetchResult) error {
 // handlePlaced handles the answer to the action PlacePayloads: it records the extents in which the flush's bytes were
 // stored.
 func (fl *Flush) handlePlaced(result PayloadPlacementResult) error {
-	try := &fl.try
+	try := &fl.attempt
 	placedEarlier := false
 	for _, part := range fl.parts {
 		placedEarlier = placedEarlier || part.extents != nil
 	}
 
 	if result.Logged != nil {
-		fl.logged = result.Logged
+		fl.loggedExtent = result.Logged
 	}
 
 	toPlace := groupPayloads(fl.parts)
@@ -422,7 +423,7 @@ func (fl *Flush) handlePlaced(result PayloadPlacementResult) error {
 			}
 			note := result.Notes[i]
 			note.Off += e.Off
-			fl.stored = append(fl.stored, StoredExtent{e, note})
+			fl.storedExtents = append(fl.storedExtents, StoredExtent{e, note})
 		}
 		toPlace[i].assignExtents(extents, try.base.session, result.Since)
 	}
@@ -437,7 +438,7 @@ func (fl *Flush) handlePlaced(result PayloadPlacementResult) error {
 // the sync. If no other peer has synced that extent, handleSynced returns fault.Conflict, and the next try stores all
 // uncommitted bytes again.
 func (fl *Flush) handleSynced(outcome SyncOutcome) error {
-	fl.try.syncDone = true
+	fl.attempt.syncDone = true
 	fl.synced = outcome.AllSynced()
 	for _, part := range fl.parts {
 		for _, e := range part.extents {
@@ -453,10 +454,10 @@ func (fl *Flush) handleSynced(outcome SyncOutcome) error {
 // retryOrEnd handles an error of a flush. After fault.Conflict it starts another try, up to triesMax times. Any other
 // error ends the flush.
 func (f *File) retryOrEnd(ev TimeAndLogPosition, fl *Flush, err error, gone bool) FlushAction {
-	if !errors.Is(err, fault.Conflict) || fl.try.retries >= triesMax {
+	if !errors.Is(err, fault.Conflict) || fl.attempt.retries >= triesMax {
 		return f.endFlush(fl, err, gone)
 	}
-	fl.try = commitTry{retries: fl.try.retries + 1}
+	fl.attempt = commitTry{retries: fl.attempt.retries + 1}
 	return f.nextAction(ev, fl)
 }
 
@@ -473,7 +474,7 @@ func (fl *Flush) locations() (list []placement.ExtentLocation) {
 func (fl *Flush) earliestPlaced() (since uint64) {
 	for _, part := range fl.parts {
 		if len(part.extents) > 0 {
-			since = earlierMark(since, part.placedSince)
+			since = earlierMark(since, part.restartMark)
 		}
 	}
 	return since

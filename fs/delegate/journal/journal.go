@@ -91,28 +91,28 @@ type Journal struct {
 	opts Options
 	boot disk.MountID
 
-	mu          sync.Mutex
-	session     uint64
-	files       []*journalFile // the last one is written to
-	nextFileNum int
-	size        int64
-	buf         []byte
-	plainBuf    []byte
-	oldPaths    []string          // files of earlier sessions
-	validPaths  []string          // the valid ones among them
-	damaged     []string          // names of those that have more than could be read
-	sessions    map[string]uint64 // of the old files
-	unsealed    map[string]uint64 // the old files that Forget keeps for a rescue, with their sessions
-	disabled    bool
-	sealed      bool
-	sealErr     error
+	mu             sync.Mutex
+	session        uint64
+	files          []*journalFile // the last one is written to
+	nextFileNum    int
+	size           int64
+	buf            []byte
+	plainBuf       []byte
+	oldPaths       []string          // files of earlier sessions
+	validPaths     []string          // the valid ones among them
+	damagedFiles   []string          // names of those that have more than could be read
+	sessionByPath  map[string]uint64 // of the old files
+	unsealedByPath map[string]uint64 // the old files that Forget keeps for a rescue, with their sessions
+	disabled       bool
+	sealed         bool
+	sealErr        error
 }
 
 type journalFile struct {
-	handle disk.File
-	path   string
-	size   int64
-	live   int // number of live records
+	handle      disk.File
+	path        string
+	size        int64
+	liveRecords int // number of live records
 
 	hasPlaintext bool // some of its records are not encrypted
 }
@@ -134,8 +134,8 @@ func Open(dir string, session uint64, opts Options) (*Journal, []Leftover, error
 		opts.Boot = disk.MountIDOf
 	}
 
-	j := &Journal{dir: dir, opts: opts, boot: opts.Boot(dir), session: session, unsealed: map[string]uint64{},
-		sessions: map[string]uint64{}}
+	j := &Journal{dir: dir, opts: opts, boot: opts.Boot(dir), session: session, unsealedByPath: map[string]uint64{},
+		sessionByPath: map[string]uint64{}}
 	numbers, err := j.fileNumbers()
 	if err != nil {
 		return nil, nil, err
@@ -156,10 +156,10 @@ func Open(dir string, session uint64, opts Options) (*Journal, []Leftover, error
 
 		// A kill leaves at most a part of a header or of one record. Anything longer that cannot be read is damage.
 		if (!hasHeader && len(bytes.TrimRight(b, "\x00")) > fileHeaderLen) || (valid && endsInDamage(b, records)) {
-			j.damaged = append(j.damaged, filepath.Base(path))
+			j.damagedFiles = append(j.damagedFiles, filepath.Base(path))
 		} else {
 			j.oldPaths = append(j.oldPaths, path)
-			j.sessions[path] = fileSession
+			j.sessionByPath[path] = fileSession
 		}
 		if !hasHeader {
 			continue
@@ -167,7 +167,7 @@ func Open(dir string, session uint64, opts Options) (*Journal, []Leftover, error
 
 		// The file waits for a rescue, unless the loop below finds that its session has no gaps.
 		if slices.Contains(j.oldPaths, path) {
-			j.unsealed[path] = fileSession
+			j.unsealedByPath[path] = fileSession
 		}
 
 		gaps := false
@@ -193,7 +193,7 @@ func Open(dir string, session uint64, opts Options) (*Journal, []Leftover, error
 		if l.Gaps {
 			leftovers[i].Records = nil // the power may have failed when only the newest files were sealed
 		} else {
-			maps.DeleteFunc(j.unsealed, func(_ string, s uint64) bool { return s == l.Session })
+			maps.DeleteFunc(j.unsealedByPath, func(_ string, s uint64) bool { return s == l.Session })
 		}
 	}
 	return j, leftovers, nil
@@ -293,7 +293,7 @@ func bootSum(name disk.MountID) uint64 {
 func (j *Journal) Damaged() []string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return slices.Clone(j.damaged)
+	return slices.Clone(j.damagedFiles)
 }
 
 // Forget deletes the journals of earlier sessions. Damaged files move into a directory of disk.QuarantineForGood
@@ -301,10 +301,10 @@ func (j *Journal) Damaged() []string {
 func (j *Journal) Forget() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	_, err := disk.QuarantineForGood(j.dir, j.damaged...)
+	_, err := disk.QuarantineForGood(j.dir, j.damagedFiles...)
 	errs := []error{err}
 	for _, p := range j.oldPaths {
-		if _, keep := j.unsealed[p]; keep {
+		if _, keep := j.unsealedByPath[p]; keep {
 			continue
 		}
 		if err := disk.Remove(p); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -313,7 +313,7 @@ func (j *Journal) Forget() error {
 	}
 	j.oldPaths = nil
 	j.validPaths = nil
-	j.damaged = nil
+	j.damagedFiles = nil
 	return errors.Join(append(errs, j.moveUnsealed())...)
 }
 
@@ -347,7 +347,7 @@ func (j *Journal) Append(kind byte, parts ...[]byte) (Ticket, error) {
 
 	f.size += int64(len(b))
 	j.size += int64(len(b))
-	f.live++
+	f.liveRecords++
 	f.hasPlaintext = f.hasPlaintext || b[8]&encryptedBit == 0
 	return Ticket{f}, nil
 }
@@ -393,7 +393,7 @@ func (j *Journal) currentFile() (*journalFile, error) {
 		f := j.files[k-1]
 
 		// A single file is never deleted, so it is truncated to get its space back.
-		if k == 1 && f.live == 0 && !j.sealed && f.size > min(trimSize, j.opts.Max/2) {
+		if k == 1 && f.liveRecords == 0 && !j.sealed && f.size > min(trimSize, j.opts.Max/2) {
 			if err := j.clearFile(f); err != nil {
 				return nil, err
 			}
@@ -448,7 +448,7 @@ func (j *Journal) Purge() (left bool, err error) {
 
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.files) == 1 && j.files[0].hasPlaintext && j.files[0].live == 0 && !j.sealed {
+	if len(j.files) == 1 && j.files[0].hasPlaintext && j.files[0].liveRecords == 0 && !j.sealed {
 		err = j.clearFile(j.files[0])
 	}
 	return slices.ContainsFunc(j.files, func(f *journalFile) bool { return f.hasPlaintext }), err
@@ -460,7 +460,7 @@ func (j *Journal) Done(ts ...Ticket) {
 	defer j.mu.Unlock()
 	for _, t := range ts {
 		if t.file != nil {
-			t.file.live--
+			t.file.liveRecords--
 		}
 	}
 	j.deleteDoneFiles()
@@ -469,7 +469,7 @@ func (j *Journal) Done(ts ...Ticket) {
 // deleteDoneFiles deletes files without live records. It deletes only the oldest files, because a newer file may have a
 // record that revokes a record in an older one. The caller holds mu.
 func (j *Journal) deleteDoneFiles() {
-	for len(j.files) > 1 && j.files[0].live == 0 && !j.sealed {
+	for len(j.files) > 1 && j.files[0].liveRecords == 0 && !j.sealed {
 		f := j.files[0]
 		j.files = j.files[1:]
 		j.size -= f.size
@@ -502,7 +502,7 @@ func (j *Journal) Live() (n int) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, f := range j.files {
-		n += f.live
+		n += f.liveRecords
 	}
 	return n
 }
@@ -523,7 +523,7 @@ func (j *Journal) Close() error {
 	for _, f := range j.files {
 		errs = append(errs, f.handle.Close())
 	}
-	for ; len(j.files) > 0 && j.files[0].live == 0; j.files = j.files[1:] {
+	for ; len(j.files) > 0 && j.files[0].liveRecords == 0; j.files = j.files[1:] {
 		errs = append(errs, disk.Remove(j.files[0].path), j.syncIfSealed(disk.Dir(j.dir)))
 	}
 	errs = append(errs, j.seal())

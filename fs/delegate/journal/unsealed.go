@@ -27,19 +27,19 @@ func (j *Journal) KeepForRescue() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, path := range j.validPaths {
-		if session, old := j.sessions[path]; old {
-			j.unsealed[path] = session
+		if session, old := j.sessionByPath[path]; old {
+			j.unsealedByPath[path] = session
 		}
 	}
 }
 
 // moveUnsealed gives the files these names. The caller holds mu.
 func (j *Journal) moveUnsealed() error {
-	for path, session := range j.unsealed {
+	for path, session := range j.unsealedByPath {
 		if err := disk.Rename(path, j.unsealedPath(session, filepath.Base(path))); err != nil {
 			return err
 		}
-		delete(j.unsealed, path)
+		delete(j.unsealedByPath, path)
 	}
 	return nil
 }
@@ -47,7 +47,7 @@ func (j *Journal) moveUnsealed() error {
 // Unsealed returns the sessions whose records wait for a rescue.
 func (j *Journal) Unsealed() (sessions []uint64, err error) {
 	j.mu.Lock()
-	sessions = slices.Compact(slices.Sorted(maps.Values(j.unsealed)))
+	sessions = slices.Compact(slices.Sorted(maps.Values(j.unsealedByPath)))
 	j.mu.Unlock()
 
 	entries, err := os.ReadDir(j.dir)

@@ -53,19 +53,19 @@ type HelperRunner struct {
 
 	active atomic.Pointer[ActiveStep]
 
-	stepMu   sync.Mutex     // held for a whole step
-	process  *helperProcess // nil: there is none
-	started  time.Time
-	startErr error // of that start
+	stepMu    sync.Mutex     // held for a whole step
+	process   *helperProcess // nil: there is none
+	lastStart time.Time
+	startErr  error // of that start
 }
 
 // helperProcess is the daemon's view of dfs-echo.
 type helperProcess struct {
-	cmd     *exec.Cmd
-	conn    *os.File
-	orders  *gob.Encoder
-	answers *gob.Decoder
-	thread  uint32
+	cmd      *exec.Cmd
+	conn     *os.File
+	requests *gob.Encoder
+	answers  *gob.Decoder
+	thread   uint32
 }
 
 // ActiveStepOf returns the step that a thread has been given, or nil.
@@ -122,7 +122,7 @@ func (r *HelperRunner) ensureStarted(ctx context.Context) error {
 		return ctx.Err()
 	}
 
-	wait := startIntervalMin - time.Since(r.started)
+	wait := startIntervalMin - time.Since(r.lastStart)
 	if wait > 0 && r.startErr != nil {
 		return r.startErr
 	}
@@ -130,7 +130,7 @@ func (r *HelperRunner) ensureStarted(ctx context.Context) error {
 		return ctx.Err()
 	}
 
-	r.started = time.Now()
+	r.lastStart = time.Now()
 	r.startErr = r.launch(ctx)
 	if r.startErr != nil {
 		r.stop()
@@ -145,32 +145,33 @@ func (r *HelperRunner) launch(ctx context.Context) error {
 	}
 
 	_ = unix.SetNonblock(pair[0], true) // for deadlines; it cannot fail on a new socket
-	ours, theirs := os.NewFile(uintptr(pair[0]), "line"), os.NewFile(uintptr(pair[1]), "line")
+	daemonEnd, helperEnd := os.NewFile(uintptr(pair[0]), "line"), os.NewFile(uintptr(pair[1]), "line")
 	cmd := exec.Command(r.Program[0], r.Program[1:]...)
 	cmd.Args[0] = processName
 	cmd.Dir = "/"
-	cmd.Stdin = theirs
-	cmd.Stdout = theirs
+	cmd.Stdin = helperEnd
+	cmd.Stdout = helperEnd
 	cmd.Env = []string{"GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1"} // each signal would cause an INTERRUPT
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 
 	err = cmd.Start()
-	theirs.Close()
+	helperEnd.Close()
 	if err != nil {
-		return errors.Join(err, ours.Close())
+		return errors.Join(err, daemonEnd.Close())
 	}
 
-	p := &helperProcess{cmd: cmd, conn: ours, orders: gob.NewEncoder(ours), answers: gob.NewDecoder(ours)}
+	p := &helperProcess{cmd: cmd, conn: daemonEnd, requests: gob.NewEncoder(daemonEnd),
+		answers: gob.NewDecoder(daemonEnd)}
 	r.process = p
-	var recorded echoThreadID
+	var threadID echoThreadID
 	p.thread, err = p.exchange(ctx, nil)
 	if err == nil {
-		recorded, err = r.Threads.add(p.thread)
+		threadID, err = r.Threads.add(p.thread)
 	}
 
 	go func() { // ends with the process
 		_ = cmd.Wait()
-		r.Threads.remove(recorded)
+		r.Threads.remove(threadID)
 	}()
 	return err
 }
@@ -188,7 +189,7 @@ func (p *helperProcess) exchange(ctx context.Context, request *stepRequest) (ans
 	err = p.conn.SetDeadline(time.Now().Add(stepTimeout))
 	defer context.AfterFunc(ctx, func() { p.conn.Close() })()
 	if err == nil && request != nil {
-		err = p.orders.Encode(request)
+		err = p.requests.Encode(request)
 	}
 	if err == nil {
 		err = p.answers.Decode(&answer)

@@ -14,14 +14,14 @@ import (
 // inodeChange is the event of an inode, with the inode's state before its writer was asked.
 type inodeChange struct {
 	eventSnapshot
-	dataGen  uint64
-	closable bool
-	names    []meta.NameInDir // through which watchers see it
+	dataGen        uint64
+	canReplayClose bool
+	names          []meta.NameInDir // through which watchers see it
 }
 
 // replayChanges repeats changes of bytes and attributes.
 func (r *Replayer) replayChanges(ctx context.Context, events []eventSnapshot) {
-	written := map[FileWriterSessions][]inodeChange{}
+	changesByWriter := map[FileWriterSessions][]inodeChange{}
 	for _, event := range events {
 		// The watcher must hear of the file's name before it hears of its bytes.
 		if r.Queue.awaitsName(event.ino) {
@@ -40,15 +40,15 @@ func (r *Replayer) replayChanges(ctx context.Context, events []eventSnapshot) {
 		case !r.isReady(ctx, event, status):
 		case event.writer == FileWriterSessions{} || n.Type != meta.File:
 			r.finishOrRetry(event, r.replayAttrib(ctx, change))
-		case n.Size == 0 && time.Since(event.at) < lateAfter: // no gap yet, because its bytes may follow
+		case n.Size == 0 && time.Since(event.at) < gapTimeout: // no gap yet, because its bytes may follow
 			_ = r.replayAttrib(ctx, change) // the next try repeats it
 			r.postpone(event)
 		default:
-			written[event.writer] = append(written[event.writer], change)
+			changesByWriter[event.writer] = append(changesByWriter[event.writer], change)
 		}
 	}
 
-	for w, files := range written {
+	for w, files := range changesByWriter {
 		r.replayCloses(ctx, w, files)
 	}
 }
@@ -96,15 +96,15 @@ func (r *Replayer) replayCloses(ctx context.Context, writer FileWriterSessions, 
 		inos[i] = c.ino
 	}
 
-	closed, redone, closedErr := r.Writers.ClosedFiles(ctx, writer, inos)
+	closed, redoneIndex, closedErr := r.Writers.ClosedFiles(ctx, writer, inos)
 	for _, change := range files {
 		switch {
-		case errors.Is(closedErr, fault.Ended), change.wrote && change.dataGen <= redone:
+		case errors.Is(closedErr, fault.Ended), change.wroteBytes && change.dataGen <= redoneIndex:
 			r.finishOrRetry(change.eventSnapshot, cmp.Or[error](r.replayAttrib(ctx, change), InUse))
 		case closedErr == nil && slices.Contains(closed, change.ino) &&
 			r.Queue.stateOf(change.queuedEvent) == change.latestInodeChange:
 			err := error(InUse)
-			if change.closable {
+			if change.canReplayClose {
 				err = r.repeatForAllNames(ctx, Close, change)
 			}
 			if needsTouch(err) {

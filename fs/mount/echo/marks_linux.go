@@ -19,7 +19,7 @@ func FindWatches(device string) (map[meta.Ino]bool, time.Duration) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	began := threadTime()
-	marks := map[meta.Ino]bool{}
+	inodes := map[meta.Ino]bool{}
 	var major, minor uint64
 	if _, err := fmt.Sscanf(device, "%d:%d", &major, &minor); err != nil {
 		return nil, 0
@@ -30,11 +30,11 @@ func FindWatches(device string) (map[meta.Ino]bool, time.Duration) {
 		if pid := p.Name(); '0' <= pid[0] && pid[0] <= '9' {
 			for _, fd := range inotifyFDs(pid) {
 				info, _ := os.ReadFile("/proc/" + pid + "/fdinfo/" + fd) // it may have been closed
-				addWatchedInodes(marks, string(info), major<<20|minor)
+				addWatchedInodes(inodes, string(info), major<<20|minor)
 			}
 		}
 	}
-	return marks, threadTime() - began
+	return inodes, threadTime() - began
 }
 
 // inotifyFDs returns the inotify descriptors of a process.
@@ -57,16 +57,16 @@ func inotifyFDs(pid string) (instances []string) {
 const inotifyLinkTarget = "anon_inode:inotify"
 
 // addWatchedInodes reads a proc_pid_fdinfo(5), whose lines begin like "inotify wd:2 ino:7ef82a sdev:800001 mask:".
-func addWatchedInodes(marks map[meta.Ino]bool, info string, device uint64) {
-	ours := fmt.Sprintf(" sdev:%x ", device)
+func addWatchedInodes(inodes map[meta.Ino]bool, info string, device uint64) {
+	deviceField := fmt.Sprintf(" sdev:%x ", device)
 	for line := range strings.Lines(info) {
-		start, _, found := strings.Cut(line, ours)
+		start, _, found := strings.Cut(line, deviceField)
 		_, number, _ := strings.Cut(start, " ino:")
 		if !found {
 			continue
 		}
 		if ino, err := strconv.ParseUint(number, 16, 64); err == nil {
-			marks[meta.Ino(ino)] = true
+			inodes[meta.Ino(ino)] = true
 		}
 	}
 }

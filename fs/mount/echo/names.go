@@ -9,7 +9,7 @@ import (
 
 // These limit how long an event waits for the programs in its directory.
 const (
-	lateAfter   = 5 * time.Second  // until it counts as a gap
+	gapTimeout  = 5 * time.Second  // until it counts as a gap
 	busyTimeout = 10 * time.Minute // until it is dropped
 )
 
@@ -18,7 +18,7 @@ func (r *Replayer) replayNames(ctx context.Context, events []eventSnapshot) {
 	for _, event := range events {
 		from, to := r.parentWatchStatus(event.from.Dir, event), r.parentWatchStatus(event.to.Dir, event)
 		if event.typ == meta.Dir && to == unknown {
-			r.undecided[event.ino] = true
+			r.postponedDirs[event.ino] = true
 		}
 
 		if !r.isReady(ctx, event, max(from, to)) {
@@ -31,7 +31,7 @@ func (r *Replayer) replayNames(ctx context.Context, events []eventSnapshot) {
 			continue
 		}
 		if event.typ == meta.Dir && to == watched {
-			r.watches.announced[event.ino] = time.Now()
+			r.watches.newDirTimes[event.ino] = time.Now()
 		}
 		r.finishOrRetry(event, err)
 	}
@@ -42,7 +42,7 @@ func (r *Replayer) postponeBusy(ctx context.Context, event eventSnapshot) {
 	if event.busySince.IsZero() {
 		event.busySince = time.Now()
 	}
-	if time.Since(event.busySince) >= lateAfter && !event.countedAsGap {
+	if time.Since(event.busySince) >= gapTimeout && !event.countedAsGap {
 		event.countedAsGap = true
 		_ = r.replaceWithAttrib(ctx, event) // the gap is counted
 	}
@@ -71,7 +71,7 @@ func (r *Replayer) replaceWithAttrib(ctx context.Context, event eventSnapshot) (
 // parentWatchStatus lets an event wait for the earlier event of its directory, after which that may be watched.
 func (r *Replayer) parentWatchStatus(dir meta.Ino, event eventSnapshot) eventWatchVerdict {
 	v := r.watches.statusOf(dir, event.at)
-	if v == unwatched && r.undecided[dir] {
+	if v == unwatched && r.postponedDirs[dir] {
 		return unknown
 	}
 	return v

@@ -30,10 +30,10 @@ func Main() error {
 		return err
 	}
 
-	orders, answers := gob.NewDecoder(os.Stdin), gob.NewEncoder(os.Stdout)
+	requests, answers := gob.NewDecoder(os.Stdin), gob.NewEncoder(os.Stdout)
 	for err := answers.Encode(uint32(unix.Gettid())); err == nil; {
 		var request stepRequest
-		if err = orders.Decode(&request); err == nil {
+		if err = requests.Decode(&request); err == nil {
 			errno, _ := errors.AsType[unix.Errno](request.run())
 			err = answers.Encode(uint32(errno))
 		}

@@ -26,7 +26,7 @@ type queuedEvent struct {
 	done   bool
 
 	// Only the Replayer uses these.
-	tries           int       // that have failed
+	failedTries     int       // that have failed
 	lastTry         time.Time // when it was last left for another try
 	notifiedChanges int       // latestInodeChange.changes at its last ATTRIB
 	busySince       time.Time // when it was first refused as Busy
@@ -37,18 +37,18 @@ func (e *queuedEvent) isNameEvent() bool { return e.from.Dir != 0 || e.to.Dir !=
 
 // latestInodeChange is the part of an event that further changes of the inode replace.
 type latestInodeChange struct {
-	index   uint64 // in the log
-	at      time.Time
-	changes int
-	writer  FileWriterSessions // zero: no CLOSE_WRITE is due
-	wrote   bool               // the writer has changed bytes, and not just given the file a name
+	index      uint64 // in the log
+	at         time.Time
+	changes    int
+	writer     FileWriterSessions // zero: no CLOSE_WRITE is due
+	wroteBytes bool               // the writer has changed bytes, and not just given the file a name
 }
 
 // pendingName is the state of a name that has events.
 type pendingName struct {
-	events int
-	seen   bool
-	visits DirLookupTimesByThread
+	eventCount  int
+	wasLookedUp bool
+	dirLookups  DirLookupTimesByThread
 }
 
 // Queue has the events that wait for their replay, in the order of the log. It never blocks, and is safe for concurrent
@@ -57,14 +57,14 @@ type Queue struct {
 	wake chan struct{}
 
 	mu              sync.Mutex
-	open            bool
+	isAccepting     bool
 	events          []*queuedEvent
 	byInode         map[meta.Ino]*queuedEvent
 	nameEventCounts map[meta.Ino]int // the events of each inode's names
 	names           map[meta.NameInDir]pendingName
-	added           int                    // events since the start
-	arrived         [floodEvents]time.Time // of the latest events, as a ring
-	lost            bool                   // events are missing since the last call of pendingEvents
+	addedCount      int                    // events since the start
+	arrivalTimes    [floodEvents]time.Time // of the latest events, as a ring
+	hasLostEvents   bool                   // events are missing since the last call of pendingEvents
 }
 
 // NewQueue returns an empty Queue.
@@ -81,7 +81,7 @@ func (q *Queue) Add(c *meta.Change) {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !q.open {
+	if !q.isAccepting {
 		return
 	}
 
@@ -106,8 +106,9 @@ func (q *Queue) Add(c *meta.Change) {
 }
 
 func (c *latestInodeChange) noteWrite(session uint64) {
-	c.writer = FileWriterSessions{Session: session, Others: c.wrote && c.writer != FileWriterSessions{Session: session}}
-	c.wrote = true
+	c.writer = FileWriterSessions{Session: session,
+		Others: c.wroteBytes && c.writer != FileWriterSessions{Session: session}}
+	c.wroteBytes = true
 }
 
 // inodeChangeLocked returns the event state of an inode, for the caller to add to.
@@ -127,10 +128,10 @@ func (q *Queue) appendLocked(e *queuedEvent) {
 	clock.Wake(q.wake)
 
 	// The ring keeps the times of the last floodEvents arrivals, so its oldest one tells whether there is a flood.
-	q.arrived[q.added%floodEvents] = time.Now()
-	q.added++
+	q.arrivalTimes[q.addedCount%floodEvents] = time.Now()
+	q.addedCount++
 	if len(q.events) >= queueMax {
-		q.lost = true
+		q.hasLostEvents = true
 		return
 	}
 
@@ -150,8 +151,8 @@ func (q *Queue) countNameEventLocked(e *queuedEvent, delta int) {
 
 	for _, entry := range []meta.NameInDir{e.from, e.to} {
 		n := q.names[entry]
-		n.events += delta
-		if n.events == 0 || entry.Dir == 0 {
+		n.eventCount += delta
+		if n.eventCount == 0 || entry.Dir == 0 {
 			delete(q.names, entry)
 		} else {
 			q.names[entry] = n
@@ -161,14 +162,14 @@ func (q *Queue) countNameEventLocked(e *queuedEvent, delta int) {
 
 // noteCreated makes a CLOSE_WRITE due for a file that has got CREATE. Importers wait for it, also if the file was
 // written elsewhere or without a name.
-func (q *Queue) noteCreated(ino meta.Ino, by latestInodeChange) {
+func (q *Queue) noteCreated(ino meta.Ino, creation latestInodeChange) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.byInode[ino] == nil {
-		q.inodeChangeLocked(ino, meta.File, by.index, by.at)
+		q.inodeChangeLocked(ino, meta.File, creation.index, creation.at)
 	}
-	if e := q.byInode[ino]; e != nil && !e.latest.wrote {
-		e.latest.writer = by.writer
+	if e := q.byInode[ino]; e != nil && !e.latest.wroteBytes {
+		e.latest.writer = creation.writer
 	}
 }
 
@@ -179,19 +180,19 @@ func (q *Queue) NoteLoss() {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.lost = q.lost || q.open
+	q.hasLostEvents = q.hasLostEvents || q.isAccepting
 	clock.Wake(q.wake)
 }
 
 // IsNamePending reports whether a name waits for an event, and whether the kernel has looked it up meanwhile.
-func (q *Queue) IsNamePending(entry meta.NameInDir) (waits, seen bool) {
+func (q *Queue) IsNamePending(entry meta.NameInDir) (pending, lookedUp bool) {
 	if q == nil {
 		return false, false
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n, waits := q.names[entry]
-	return waits, n.seen
+	n, pending := q.names[entry]
+	return pending, n.wasLookedUp
 }
 
 // NoteLookup notes the reply to a look-up. If the name waits for an event, the kernel must not cache it.
@@ -203,7 +204,7 @@ func (q *Queue) NoteLookup(entry meta.NameInDir) (waits bool) {
 	defer q.mu.Unlock()
 	n, waits := q.names[entry]
 	if waits {
-		q.names[entry] = pendingName{n.events, true, n.visits}
+		q.names[entry] = pendingName{n.eventCount, true, n.dirLookups}
 	}
 	return waits
 }
@@ -211,8 +212,8 @@ func (q *Queue) NoteLookup(entry meta.NameInDir) (waits bool) {
 func (q *Queue) startAccepting(lost bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.open = true
-	q.lost = lost
+	q.isAccepting = true
+	q.hasLostEvents = lost
 }
 
 // pendingEvents returns the events, and whether some were lost since its last call.
@@ -220,7 +221,7 @@ func (q *Queue) pendingEvents() (events []*queuedEvent, lost bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.events = slices.DeleteFunc(q.events, func(e *queuedEvent) bool { return e.done })
-	lost, q.lost = q.lost, false
+	lost, q.hasLostEvents = q.hasLostEvents, false
 	return slices.Clone(q.events), lost
 }
 
@@ -241,7 +242,7 @@ func (q *Queue) awaitsName(ino meta.Ino) bool {
 func (q *Queue) floodEnd() time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.arrived[q.added%floodEvents].Add(floodWindow)
+	return q.arrivalTimes[q.addedCount%floodEvents].Add(floodWindow)
 }
 
 // finish removes an event, unless its state differs from the handled one.

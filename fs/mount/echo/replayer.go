@@ -69,12 +69,12 @@ type Replayer struct {
 	Counts    *ReplayCounts
 	Log       *slog.Logger
 
-	watches  watchTracker
-	nextPass time.Time // of the pass that the remaining events need; zero: none
-	gapSince time.Time // of a loss that the watchers have not heard of; zero: none
-	warned   bool
+	watches   watchTracker
+	nextPass  time.Time // of the pass that the remaining events need; zero: none
+	gapSince  time.Time // of a loss that the watchers have not heard of; zero: none
+	hasWarned bool
 
-	undecided map[meta.Ino]bool // directories whose new names this pass has left for a later one
+	postponedDirs map[meta.Ino]bool // directories whose new names this pass has left for a later one
 }
 
 // eventSnapshot is an event with its state at one moment.
@@ -85,7 +85,7 @@ type eventSnapshot struct {
 
 // Run repeats events until ctx ends.
 func (r *Replayer) Run(ctx context.Context) error {
-	r.watches = watchTracker{mount: r.Mount, all: r.All, announced: map[meta.Ino]time.Time{}}
+	r.watches = watchTracker{mount: r.Mount, watchesAll: r.All, newDirTimes: map[meta.Ino]time.Time{}}
 	r.Queue.startAccepting(r.Inherited)
 	for r.runPass(ctx); clock.Sleep(ctx, passIntervalMin); r.runPass(ctx) {
 		var due <-chan time.Time
@@ -106,20 +106,20 @@ func (r *Replayer) Run(ctx context.Context) error {
 func (r *Replayer) runPass(ctx context.Context) {
 	events, lost := r.Queue.pendingEvents()
 	r.nextPass = time.Time{}
-	r.undecided = map[meta.Ino]bool{}
+	r.postponedDirs = map[meta.Ino]bool{}
 	if lost {
 		r.gapSince = time.Now()
 	}
-	if len(r.watches.announced) > 0 {
+	if len(r.watches.newDirTimes) > 0 {
 		r.watches.refreshWatches()
 	}
 
 	for chunk := range slices.Chunk(events, chunkSize) {
 		began := time.Now()
-		repeated := r.Counts.Repeated.Load()
+		stepsBefore := r.Counts.Repeated.Load()
 		r.replayNames(ctx, r.dueEvents(chunk, true))
 		r.replayChanges(ctx, r.dueEvents(chunk, false))
-		if r.Counts.Repeated.Load() > repeated {
+		if r.Counts.Repeated.Load() > stepsBefore {
 			r.pauseDuringFlood(ctx, began)
 		}
 		if ctx.Err() != nil {
@@ -194,21 +194,21 @@ func (r *Replayer) isReady(ctx context.Context, event eventSnapshot, status even
 // finishOrRetry ends an event after its steps, or leaves it for another try. A true event that is refused is a gap.
 func (r *Replayer) finishOrRetry(event eventSnapshot, err error) {
 	if isTransient(err) {
-		event.tries++
-		if event.tries < triesMax {
+		event.failedTries++
+		if event.failedTries < triesMax {
 			r.postpone(event)
 			return
 		}
 		r.gapSince = time.Now()
-		if !r.warned {
+		if !r.hasWarned {
 			r.Log.Warn("cannot tell inotify of a change; status counts further gaps", "inode", event.ino, "err", err)
 		}
-		r.warned = true
+		r.hasWarned = true
 	} else if needsTouch(err) {
 		r.Counts.addGap()
 	}
 
-	event.tries = 0
+	event.failedTries = 0
 	r.Queue.finish(event.queuedEvent, event.latestInodeChange)
 }
 
@@ -226,7 +226,7 @@ func (r *Replayer) runStep(
 ) error {
 	s := Step{Call: call, Ino: e.ino, Dir: e.typ == meta.Dir, From: StepLocation{NameInDir: from},
 		To:      StepLocation{NameInDir: to},
-		DataGen: dataGen, Insist: e.tries == triesMax-1}
+		DataGen: dataGen, Insist: e.failedTries == triesMax-1}
 	err := r.resolvePaths(&s.From, &s.To)
 	if err == nil {
 		err = r.Mount.Repeat(ctx, s)
@@ -269,7 +269,7 @@ func (r *Replayer) reportGap(ctx context.Context) {
 		return
 	}
 
-	inos := slices.Collect(maps.Keys(r.watches.marks))
+	inos := slices.Collect(maps.Keys(r.watches.watchedInodes))
 	if r.All {
 		inos = r.Mount.KnownInodes()
 	}

@@ -140,9 +140,9 @@ func TestOnlyWatchedEventsAreRepeatedAndThenNoTimerRuns(t *testing.T) {
 		r.expect("close g", r.append("g"))
 		r.expect("touch g", r.Chmod("g", 0o755))
 		r.expect("remove g", r.Remove("g"))
-		r.replayer.undecided = nil // each pass sets it
+		r.replayer.postponedDirs = nil // each pass sets it
 		r.wait(24 * time.Hour)
-		if r.replayer.undecided != nil || len(r.replayer.Queue.events) > 1 {
+		if r.replayer.postponedDirs != nil || len(r.replayer.Queue.events) > 1 {
 			t.Error("an idle replayer has woken up, or has kept events")
 		}
 	})
@@ -303,7 +303,7 @@ func TestEventsWaitForABusyDirectory(t *testing.T) {
 		busy := map[CallKind]error{Create: Busy, Move: Busy}
 		r.refusals = busy
 		err := r.Mkdir("a")
-		r.wait(lateAfter / 2)
+		r.wait(gapTimeout / 2)
 		r.refusals = nil
 		r.expect("create a", err)
 		r.hasGaps(0)

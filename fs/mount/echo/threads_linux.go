@@ -14,25 +14,25 @@ import (
 	"dfs/net/procstat"
 )
 
-// endPoll is the time between two checks of an inherited thread.
-const endPoll = 50 * time.Millisecond
+// exitPollInterval is the time between two checks of an inherited thread.
+const exitPollInterval = 50 * time.Millisecond
 
 // HelperThreads has the threads whose requests are repeated calls, also those that earlier daemons have started. It is
 // safe for concurrent use.
 type HelperThreads struct {
 	Disconnected func() bool // reports whether the mount's connection has ended
 
-	ledger    *ledger.Ledger
-	inherited []echoThreadID
+	ledger           *ledger.Ledger
+	inheritedThreads []echoThreadID
 
 	mu      sync.Mutex // for changes
-	current atomic.Pointer[[]echoThreadID]
+	threads atomic.Pointer[[]echoThreadID]
 }
 
 type echoThreadID struct {
-	id     uint32
-	start  uint64 // tells it from a later thread with the same id
-	record *ledger.Record
+	id         uint32
+	startTicks uint64 // tells it from a later thread with the same id
+	record     *ledger.Record
 }
 
 // AttachLedger takes the threads from a ledger, and records further ones there. Call it before the first request is
@@ -40,17 +40,17 @@ type echoThreadID struct {
 func (h *HelperThreads) AttachLedger(l *ledger.Ledger) {
 	h.ledger = l
 	for record, e := range l.All(ledger.Echo) {
-		h.inherited = append(h.inherited, echoThreadID{e.PID, e.Count, record})
+		h.inheritedThreads = append(h.inheritedThreads, echoThreadID{e.PID, e.Count, record})
 	}
-	h.current.Store(&h.inherited)
-	l.RequireEchoes(len(h.inherited) > 0)
+	h.threads.Store(&h.inheritedThreads)
+	l.RequireEchoes(len(h.inheritedThreads) > 0)
 }
 
 // Run forgets the inherited threads when they end, and then returns.
 func (h *HelperThreads) Run(ctx context.Context) {
-	for _, t := range h.inherited {
+	for _, t := range h.inheritedThreads {
 		for !t.hasEnded() {
-			if !clock.Sleep(ctx, endPoll) {
+			if !clock.Sleep(ctx, exitPollInterval) {
 				return
 			}
 		}
@@ -64,7 +64,7 @@ func (h *HelperThreads) Has(id uint32) bool {
 }
 
 func (h *HelperThreads) list() []echoThreadID {
-	if all := h.current.Load(); all != nil {
+	if all := h.threads.Load(); all != nil {
 		return *all
 	}
 	return nil
@@ -81,8 +81,8 @@ func (h *HelperThreads) add(id uint32) (echoThreadID, error) {
 	h.ledger.RequireEchoes(true)
 	t := echoThreadID{id, stat.StartTicks,
 		h.ledger.Add(ledger.RecordContent{Kind: ledger.Echo, PID: id, Count: stat.StartTicks})}
-	all := append(slices.Clone(h.list()), t)
-	h.current.Store(&all)
+	threads := append(slices.Clone(h.list()), t)
+	h.threads.Store(&threads)
 	return t, nil
 }
 
@@ -94,15 +94,15 @@ func (h *HelperThreads) remove(t echoThreadID) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	all := slices.DeleteFunc(slices.Clone(h.list()), func(other echoThreadID) bool { return other == t })
-	h.current.Store(&all)
+	threads := slices.DeleteFunc(slices.Clone(h.list()), func(other echoThreadID) bool { return other == t })
+	h.threads.Store(&threads)
 	h.ledger.Remove(t.record)
-	h.ledger.RequireEchoes(len(all) > 0)
+	h.ledger.RequireEchoes(len(threads) > 0)
 }
 
 // hasEnded reports whether the thread has certainly ended.
 func (t echoThreadID) hasEnded() bool {
 	stat, err := procstat.Read(int(t.id))
-	endedOrReused := err == nil && (stat.State == procstat.Zombie || stat.StartTicks != t.start)
+	endedOrReused := err == nil && (stat.State == procstat.Zombie || stat.StartTicks != t.startTicks)
 	return endedOrReused || unix.Kill(int(t.id), 0) == unix.ESRCH
 }

@@ -16,15 +16,15 @@ type DirLookupTimesByThread struct {
 }
 
 // NoteDirLookup notes such a look-up, before its reply.
-func (q *Queue) NoteDirLookup(entry meta.NameInDir, thread uint32, stranger bool) {
+func (q *Queue) NoteDirLookup(entry meta.NameInDir, thread uint32, hiddenThread bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n, waits := q.names[entry]
 	if !waits {
 		return
 	}
-	n.visits = DirLookupTimesByThread{n.visits.recentLookups(), n.visits.Stranger || stranger}
-	n.visits.Recent[thread] = time.Now()
+	n.dirLookups = DirLookupTimesByThread{n.dirLookups.recentLookups(), n.dirLookups.Stranger || hiddenThread}
+	n.dirLookups.Recent[thread] = time.Now()
 	q.names[entry] = n
 }
 
@@ -32,7 +32,7 @@ func (q *Queue) NoteDirLookup(entry meta.NameInDir, thread uint32, stranger bool
 func (q *Queue) DirLookups(entry meta.NameInDir) DirLookupTimesByThread {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	v := q.names[entry].visits
+	v := q.names[entry].dirLookups
 	return DirLookupTimesByThread{v.recentLookups(), v.Stranger}
 }
 

@@ -25,26 +25,26 @@ const (
 
 // watchTracker knows which inodes are watched.
 type watchTracker struct {
-	mount WatchedMount
-	all   bool // every inode that the kernel knows counts as watched
+	mount      WatchedMount
+	watchesAll bool // every inode that the kernel knows counts as watched
 
-	marks           map[meta.Ino]bool
+	watchedInodes   map[meta.Ino]bool
 	searchedAt      time.Time              // when the search for marks began
 	budgetUsedUntil time.Time              // when the searches so far fit into their share
-	announced       map[meta.Ino]time.Time // directories that have just got their event
+	newDirTimes     map[meta.Ino]time.Time // directories that have just got their event
 }
 
 // statusOf decides on an event of the inode, or of an entry in it, that was queued at the given time.
-func (w *watchTracker) statusOf(ino meta.Ino, queued time.Time) eventWatchVerdict {
+func (w *watchTracker) statusOf(ino meta.Ino, queuedAt time.Time) eventWatchVerdict {
 	known := ino != 0 && w.mount.Has(ino) // a watch keeps its inode in the kernel
-	if known && w.searchedAt.Before(queued) {
+	if known && w.searchedAt.Before(queuedAt) {
 		w.refreshWatches()
 	}
-	if known && (w.all || w.marks[ino]) {
+	if known && (w.watchesAll || w.watchedInodes[ino]) {
 		return watched
 	}
-	_, announced := w.announced[ino]
-	if announced || (known && w.searchedAt.Before(queued)) {
+	_, announced := w.newDirTimes[ino]
+	if announced || (known && w.searchedAt.Before(queuedAt)) {
 		return unknown
 	}
 	return unwatched
@@ -58,9 +58,9 @@ func (w *watchTracker) refreshWatches() {
 	}
 
 	var took time.Duration
-	if !w.all {
-		w.marks, took = w.mount.Watches()
+	if !w.watchesAll {
+		w.watchedInodes, took = w.mount.Watches()
 	}
 	w.searchedAt, w.budgetUsedUntil = now, now.Add(max(w.budgetUsedUntil.Sub(now), 0)+searchTimeDivisor*took)
-	maps.DeleteFunc(w.announced, func(_ meta.Ino, at time.Time) bool { return now.Sub(at) >= watchDelayMax })
+	maps.DeleteFunc(w.newDirTimes, func(_ meta.Ino, at time.Time) bool { return now.Sub(at) >= watchDelayMax })
 }

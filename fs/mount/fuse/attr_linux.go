@@ -83,7 +83,7 @@ func (r *rawFS) remainingTTL(until time.Duration) time.Duration {
 
 // fillEntry fills the reply to a lookup. A name that does not exist has inode 0; the kernel then caches that the name
 // is absent.
-func (r *rawFS) fillEntry(stamp requestThreadAndTime, out *fuse.EntryOut, e *vfs.Entry) {
+func (r *rawFS) fillEntry(request requestThreadAndTime, out *fuse.EntryOut, e *vfs.Entry) {
 	out.NodeId = uint64(e.Inode.Ino)
 	// The kernel refuses new names in a directory that it has removed, for as long as a program is in it. With another
 	// generation it takes the restored directory for a new one.
@@ -96,7 +96,7 @@ func (r *rawFS) fillEntry(stamp requestThreadAndTime, out *fuse.EntryOut, e *vfs
 	out.SetEntryTimeout(r.remainingTTL(e.EntryUntil))
 	if e.Inode.Ino != 0 {
 		r.fillAttr(&out.Attr, &e.Inode)
-		out.SetAttrTimeout(r.attrValidity(stamp, &e.Inode, e.AttrUntil))
+		out.SetAttrTimeout(r.attrValidity(request, &e.Inode, e.AttrUntil))
 	}
 }
 
@@ -105,9 +105,9 @@ func (r *rawFS) fillEntry(stamp requestThreadAndTime, out *fuse.EntryOut, e *vfs
 // until the next lease. Only then does the kernel enter the name, and the rest of a listing, with their full validity.
 func (r *rawFS) mayWaitForPages(ino meta.Ino) bool { return r.refs.count(ino) > 1 && r.fs.IsOpen(ino) }
 
-func (r *rawFS) fillAttrOut(stamp requestThreadAndTime, out *fuse.AttrOut, a *vfs.Attr) {
+func (r *rawFS) fillAttrOut(request requestThreadAndTime, out *fuse.AttrOut, a *vfs.Attr) {
 	r.fillAttr(&out.Attr, &a.Inode)
-	out.SetTimeout(r.attrValidity(stamp, &a.Inode, a.Until))
+	out.SetTimeout(r.attrValidity(request, &a.Inode, a.Until))
 }
 
 // toSetAttr converts a SETATTR request to an op of the metadata.
@@ -161,7 +161,7 @@ func (r *rawFS) fillStatx(out *fuse.StatxOut, st *meta.Inode) {
 	var a fuse.Attr
 	r.fillAttr(&a, st)
 
-	stamp := func(t meta.Time) (x fuse.SxTime) {
+	toSxTime := func(t meta.Time) (x fuse.SxTime) {
 		sec, nsec := splitTime(t)
 		x.Sec = sec
 		x.Nsec = nsec
@@ -177,10 +177,10 @@ func (r *rawFS) fillStatx(out *fuse.StatxOut, st *meta.Inode) {
 	out.Ino = a.Ino
 	out.Size = a.Size
 	out.Blocks = a.Blocks
-	out.Statx.Atime = stamp(st.Atime)
-	out.Statx.Btime = stamp(st.Btime)
-	out.Statx.Ctime = stamp(st.Ctime)
-	out.Statx.Mtime = stamp(st.Mtime)
+	out.Statx.Atime = toSxTime(st.Atime)
+	out.Statx.Btime = toSxTime(st.Btime)
+	out.Statx.Ctime = toSxTime(st.Ctime)
+	out.Statx.Mtime = toSxTime(st.Mtime)
 	out.RdevMajor = unix.Major(uint64(a.Rdev))
 	out.RdevMinor = unix.Minor(uint64(a.Rdev))
 }

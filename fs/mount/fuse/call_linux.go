@@ -38,8 +38,8 @@ type requestCtx struct {
 	opcode uint32
 	node   meta.Ino // the inode or directory that the request names
 
-	mapped bool        // a WRITE of mapped pages; set before Done
-	judged atomic.Bool // EndWaits has decided on it
+	isMappedWrite  bool        // a WRITE of mapped pages; set before Done
+	seenByEndWaits atomic.Bool // EndWaits has decided on it
 
 	mu   sync.Mutex
 	ctx  context.Context // nil until a caller waits for Done
@@ -76,9 +76,9 @@ func (c *requestCtx) release() {
 		return
 	}
 	stop()
-	c.raw.calls.mu.Lock()
-	delete(c.raw.calls.waiting, c)
-	c.raw.calls.mu.Unlock()
+	c.raw.waitingRequests.mu.Lock()
+	delete(c.raw.waitingRequests.waiting, c)
+	c.raw.waitingRequests.mu.Unlock()
 }
 
 // Done implements context.Context.
@@ -87,12 +87,12 @@ func (c *requestCtx) Done() <-chan struct{} {
 	defer c.mu.Unlock()
 	if c.ctx == nil {
 		c.ctx, c.stop = context.WithCancel(background)
-		c.raw.calls.mu.Lock()
-		if c.raw.calls.waiting == nil {
-			c.raw.calls.waiting = map[*requestCtx]struct{}{}
+		c.raw.waitingRequests.mu.Lock()
+		if c.raw.waitingRequests.waiting == nil {
+			c.raw.waitingRequests.waiting = map[*requestCtx]struct{}{}
 		}
-		c.raw.calls.waiting[c] = struct{}{}
-		c.raw.calls.mu.Unlock()
+		c.raw.waitingRequests.waiting[c] = struct{}{}
+		c.raw.waitingRequests.mu.Unlock()
 	}
 	return c.ctx.Done()
 }
@@ -118,16 +118,17 @@ func (c *requestCtx) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // run ends the requests of dying threads until ctx ends.
 func (r *waitingRequests) run(ctx context.Context) {
-	var before map[*requestCtx]bool // the requests of the previous check; /proc is read only for those that still wait
+	// The requests of the previous check; /proc is read only for those that still wait.
+	var previousRequests map[*requestCtx]bool
 	for range clock.Ticks(ctx, dyingPollInterval) {
 		current := map[*requestCtx]bool{}
 		for _, c := range r.all() {
 			current[c] = true
-			if before[c] && isDying(c.thread) {
+			if previousRequests[c] && isDying(c.thread) {
 				c.stop()
 			}
 		}
-		before = current
+		previousRequests = current
 	}
 }
 
@@ -149,8 +150,8 @@ func isDying(pid uint32) bool {
 		return false
 	}
 
-	killed, ending := parseDyingStatus(string(status))
-	if killed || !ending {
+	killed, exiting := parseDyingStatus(string(status))
+	if killed || !exiting {
 		return killed
 	}
 
@@ -161,12 +162,12 @@ func isDying(pid uint32) bool {
 	return err == nil && stat.ExitCode&signalBits != 0
 }
 
-// parseDyingStatus reads a proc_pid_status(5). killed means that a SIGKILL is pending. ending means that the thread has
-// no memory left and is no kernel thread, so it is closing its files.
-func parseDyingStatus(text string) (killed, ending bool) {
-	var pending uint64
-	memory := false
-	kernel := false
+// parseDyingStatus reads a proc_pid_status(5). killed means that a SIGKILL is pending. exiting means that the thread
+// has no memory left and is no kernel thread, so it is closing its files.
+func parseDyingStatus(text string) (killed, exiting bool) {
+	var pendingSignals uint64
+	hasMemory := false
+	isKernelThread := false
 
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
@@ -174,14 +175,14 @@ func parseDyingStatus(text string) (killed, ending bool) {
 		switch name {
 		case "SigPnd", "ShdPnd":
 			n, _ := strconv.ParseUint(value, 16, 64)
-			pending |= n
+			pendingSignals |= n
 		case "VmSize":
-			memory = true
+			hasMemory = true
 		case "PPid":
-			kernel = kernel || value == "2" || value == "0"
+			isKernelThread = isKernelThread || value == "2" || value == "0"
 		case "Kthread":
-			kernel = kernel || value == "1"
+			isKernelThread = isKernelThread || value == "1"
 		}
 	}
-	return pending&(1<<(uint(unix.SIGKILL)-1)) != 0, !memory && !kernel && text != ""
+	return pendingSignals&(1<<(uint(unix.SIGKILL)-1)) != 0, !hasMemory && !isKernelThread && text != ""
 }

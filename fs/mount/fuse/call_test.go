@@ -50,12 +50,12 @@ func TestDyingIsReadFromStatus(t *testing.T) {
 func TestCallEnds(t *testing.T) {
 	r := newRawFS(nil)
 	c := r.newRequestCtx(&fuse.InHeader{Caller: fuse.Caller{Pid: 1}})
-	if c.Err() != nil || len(r.calls.all()) != 0 {
+	if c.Err() != nil || len(r.waitingRequests.all()) != 0 {
 		t.Error("a call is recorded although no caller waits")
 	}
 	derived, cancel := context.WithTimeout(c, time.Hour)
 	defer cancel()
-	if len(r.calls.all()) != 1 {
+	if len(r.waitingRequests.all()) != 1 {
 		t.Error("a call with a waiting caller is not recorded")
 	}
 	c.stop()
@@ -64,7 +64,7 @@ func TestCallEnds(t *testing.T) {
 		t.Error(c.Err())
 	}
 	c.end()
-	if len(r.calls.all()) != 0 {
+	if len(r.waitingRequests.all()) != 0 {
 		t.Error("an answered call is still recorded")
 	}
 }

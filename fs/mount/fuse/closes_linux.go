@@ -11,23 +11,24 @@ import (
 )
 
 const (
-	closesPoll  = 200 * time.Microsecond
-	closesPause = 10 * time.Millisecond // replaces the look into the inboxes if there is no ledger
-	queuedMax   = 1024                  // after this number of requests, a queue that is never empty counts as read
+	closesPollInterval = 200 * time.Microsecond
+	closesPause        = 10 * time.Millisecond // replaces the look into the inboxes if there is no ledger
+	// after this number of requests, a queue that is never empty counts as read
+	queuedMax = 1024
 )
 
 // drainCloses waits until the RELEASE requests for ino that the kernel has queued so far are carried out. A worker may
 // lose its processor right after it has read one, but the kernel has then put the request into an inbox.
 func (l *requestLoop) drainCloses(ctx context.Context, ino meta.Ino) {
 	waitWhile := func(busy func() bool) {
-		for l.halted.Load() == nil && busy() && clock.Sleep(ctx, closesPoll) {
+		for l.pauseGate.Load() == nil && busy() && clock.Sleep(ctx, closesPollInterval) {
 		}
 	}
 
-	before := l.workers.requestCount()
+	requestsBefore := l.workers.requestCount()
 	waitWhile(func() (queued bool) {
 		_ = l.withDevice(func(int) error { queued = l.hasPending(); return nil }) // fails if the loop has ended
-		return queued && l.workers.requestCount()-before < queuedMax
+		return queued && l.workers.requestCount()-requestsBefore < queuedMax
 	})
 
 	if l.ledger == nil {
@@ -54,5 +55,5 @@ func (l *requestLoop) pendingReleases(ino meta.Ino) (uniques []uint64) {
 func (w *workerScheduler) requestCount() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.requests
+	return w.receivedCount
 }

@@ -24,7 +24,7 @@ const (
 const listReplyMax = 128 << 10
 
 func (r *rawFS) ReleaseDir(in *fuse.ReleaseIn) {
-	r.dirUsers.open.Delete(in.Fh)
+	r.dirUsers.openHandles.Delete(in.Fh)
 	r.release(in.Fh)
 }
 
@@ -46,15 +46,15 @@ func (r *rawFS) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryLi
 func (r *rawFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
-	dot := func(e fuse.DirEntry) bool { return out.AddDirLookupEntry(e) != nil }
-	return r.listCached(ctx, in, entryBytes, true, dot, func(e fuse.DirEntry, l *vfs.ListedEntry) bool {
+	addDot := func(e fuse.DirEntry) bool { return out.AddDirLookupEntry(e) != nil }
+	return r.listCached(ctx, in, entryBytes, true, addDot, func(e fuse.DirEntry, l *vfs.ListedEntry) bool {
 		entryOut := out.AddDirLookupEntry(e)
 		if entryOut == nil {
 			return false
 		}
 		// A listing must not count as a look-up of a name that waits for an event. It would also shorten a long name.
-		waits, _ := r.events.IsNamePending(meta.NameInDir{Dir: ctx.node, Name: l.Name})
-		if l.Full && (waits || r.mayWaitForPages(l.Inode.Ino) || r.longNameTTL(l.Inode.Ino) > 0) {
+		pending, _ := r.events.IsNamePending(meta.NameInDir{Dir: ctx.node, Name: l.Name})
+		if l.Full && (pending || r.mayWaitForPages(l.Inode.Ino) || r.longNameTTL(l.Inode.Ino) > 0) {
 			r.refs.Drop(l.Inode.Ino)
 		} else if l.Full { // otherwise the entry has inode 0, and the kernel looks the name up later
 			r.fillEntry(ctx.requestThreadAndTime, entryOut, &l.Entry)
@@ -65,15 +65,15 @@ func (r *rawFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEnt
 
 // listCached is fillListing for a handle that may use the kernel's cache.
 func (r *rawFS) listCached(
-	ctx *requestCtx, in *fuse.ReadIn, entrySize int, plus bool, dot func(fuse.DirEntry) bool,
+	ctx *requestCtx, in *fuse.ReadIn, entrySize int, plus bool, addDot func(fuse.DirEntry) bool,
 	add func(fuse.DirEntry, *vfs.ListedEntry) bool,
 ) fuse.Status {
 	listing := r.listingOf(in)
 	if listing == nil {
-		return r.fillListing(ctx, in, entrySize, plus, dot, add)
+		return r.fillListing(ctx, in, entrySize, plus, addDot, add)
 	}
 
-	sent := func(e fuse.DirEntry, fits bool) bool {
+	noteIfSent := func(e fuse.DirEntry, fits bool) bool {
 		if fits {
 			listing.noteSent(e)
 			if e.Mode != typeBits[meta.Dir] {
@@ -84,11 +84,11 @@ func (r *rawFS) listCached(
 	}
 
 	status := r.fillListing(ctx, in, entrySize, plus,
-		func(e fuse.DirEntry) bool { return sent(e, dot(e)) },
-		func(e fuse.DirEntry, x *vfs.ListedEntry) bool { return sent(e, add(e, x)) })
+		func(e fuse.DirEntry) bool { return noteIfSent(e, addDot(e)) },
+		func(e fuse.DirEntry, x *vfs.ListedEntry) bool { return noteIfSent(e, add(e, x)) })
 
 	// A reply without entries is the end of the listing.
-	if status.Ok() && listing.next == in.Offset {
+	if status.Ok() && listing.nextOffset == in.Offset {
 		return r.status(r.endListing(listing, meta.Ino(in.NodeId)))
 	}
 	return status
@@ -123,9 +123,9 @@ func (r *rawFS) fillListing(
 		cursor = 0
 	}
 
-	room := min(int(in.Size), listReplyMax)
-	for room > 0 {
-		want := room/entrySize + 1
+	bytesLeft := min(int(in.Size), listReplyMax)
+	for bytesLeft > 0 {
+		want := bytesLeft/entrySize + 1
 		entries, err := r.fs.Readdir(ctx, vfs.Handle(in.Fh), meta.DirCursor(cursor), want, plus, &r.refs)
 		if err != nil {
 			return r.status(err)
@@ -141,7 +141,7 @@ func (r *rawFS) fillListing(
 				return fuse.OK
 			}
 			cursor = uint64(l.Cursor)
-			room -= entrySize
+			bytesLeft -= entrySize
 		}
 		if len(entries) < want {
 			return fuse.OK

@@ -202,8 +202,8 @@ func (l echoLife) endWithin(r *echoRig, step echo.Step) {
 // awaitHalt waits until no worker reads, and only so many have a request.
 func (r *echoRig) awaitHalt(busy int32) {
 	until(r.t, "the workers to halt", func() bool {
-		h := r.loop.halted.Load()
-		return h != nil && int(h.parked.Load()+busy) == r.loop.workers.count()
+		h := r.loop.pauseGate.Load()
+		return h != nil && int(h.parkedWorkers.Load()+busy) == r.loop.workers.count()
 	})
 }
 

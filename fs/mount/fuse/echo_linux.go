@@ -66,7 +66,7 @@ func (s *Server) intercept(req *requestBuffer) (reply []byte) {
 
 // failReplays fails the requests of dfs-echo that wait for the drive.
 func (s *Server) failReplays() {
-	for _, c := range s.raw.calls.all() {
+	for _, c := range s.raw.waitingRequests.all() {
 		if s.echoRunner.Threads.Has(c.thread) && c.opcode != opWrite { // those are the pages of other programs
 			c.stop()
 		}
@@ -138,7 +138,7 @@ func entryOf(req *requestBuffer) meta.NameInDir {
 
 // answerPathLookup answers a look-up on the way to a place, truthfully.
 func (r stepResponder) answerPathLookup(h *fuse.InHeader, e meta.NameInDir) ([]byte, error) {
-	if waits, seen := r.s.raw.events.IsNamePending(e); waits && !seen && !r.Insist && e != r.To.NameInDir {
+	if pending, lookedUp := r.s.raw.events.IsNamePending(e); pending && !lookedUp && !r.Insist && e != r.To.NameInDir {
 		return nil, echo.Early // the name would count as seen, which may cost its own event
 	}
 
@@ -226,7 +226,7 @@ func (r stepResponder) answerEventLookup(e meta.NameInDir) ([]byte, error) {
 // finishCall notes the last request of a call. Further look-ups may hold the directory's lock, so they must not wait.
 func (r stepResponder) finishCall(body []byte) ([]byte, error) {
 	r.Made = true
-	r.s.raw.dirUsers.barred.CompareAndSwap(r.ActiveStep, nil)
+	r.s.raw.dirUsers.blockingStep.CompareAndSwap(r.ActiveStep, nil)
 	return body, nil
 }
 
@@ -259,7 +259,7 @@ func (r stepResponder) readMagicBytes() error {
 // newGhostEntry returns the entry of a new ghost. It belongs to this user, so that the kernel lets it be moved and
 // removed.
 func (r stepResponder) newGhostEntry() []byte {
-	out := fuse.EntryOut{NodeId: fakeBit | r.s.raw.moves.lastFakeIno.Add(1)}
+	out := fuse.EntryOut{NodeId: fakeBit | r.s.raw.renames.lastFakeIno.Add(1)}
 	out.Ino = out.NodeId
 	out.Nlink = 1
 	out.Mode = unix.S_IFREG | 0o600

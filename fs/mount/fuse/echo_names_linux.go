@@ -23,14 +23,14 @@ import (
 
 const (
 	// a thread that gets a processor enters a directory within this time after its look-up
-	enterDelayMax = 50 * time.Millisecond
-	barredTimeout = time.Second // the longest wait of a look-up for a step
+	enterDelayMax   = 50 * time.Millisecond
+	stepWaitTimeout = time.Second // the longest wait of a look-up for a step
 )
 
 // dirUseTracker tracks the use of directories, while events are on.
 type dirUseTracker struct {
-	open   sync.Map                        // the inode of each handle
-	barred atomic.Pointer[echo.ActiveStep] // look-ups of its new name wait for its end
+	openHandles  sync.Map                        // the inode of each handle
+	blockingStep atomic.Pointer[echo.ActiveStep] // look-ups of its new name wait for its end
 }
 
 // lookupName is vfs.FS.Lookup, and notes the use of a name that waits for an event.
@@ -48,7 +48,7 @@ func (r *rawFS) lookupName(ctx *requestCtx, name meta.NameInDir) (vfs.Entry, err
 
 		_, cwdErr := os.Readlink(fmt.Sprintf("/proc/%d/cwd", ctx.thread))
 		r.events.NoteDirLookup(name, ctx.thread, cwdErr != nil)
-		step := r.dirUsers.barred.Load()
+		step := r.dirUsers.blockingStep.Load()
 		if step == nil || step.To.NameInDir != name {
 			return e, nil
 		}
@@ -57,14 +57,14 @@ func (r *rawFS) lookupName(ctx *requestCtx, name meta.NameInDir) (vfs.Entry, err
 		r.refs.Drop(e.Inode.Ino)
 		select {
 		case <-step.Ended:
-		case <-time.After(barredTimeout):
+		case <-time.After(stepWaitTimeout):
 		}
-		r.dirUsers.barred.CompareAndSwap(step, nil)
+		r.dirUsers.blockingStep.CompareAndSwap(step, nil)
 	}
 }
 
 func (u *dirUseTracker) hasOpen(ino meta.Ino) bool {
-	for _, dir := range u.open.Range {
+	for _, dir := range u.openHandles.Range {
 		if dir == ino {
 			return true
 		}
@@ -74,18 +74,18 @@ func (u *dirUseTracker) hasOpen(ino meta.Ino) bool {
 
 // checkUnused fails if a program may depend on the kernel's entry for the new name.
 func (r stepResponder) checkUnused(n *meta.Inode) error {
-	waits, seen := r.s.raw.events.IsNamePending(r.To.NameInDir)
+	pending, lookedUp := r.s.raw.events.IsNamePending(r.To.NameInDir)
 	switch {
-	case r.Absent, waits && !seen, !r.s.Has(n.Ino):
+	case r.Absent, pending && !lookedUp, !r.s.Has(n.Ino):
 		return nil
-	case n.Type == meta.Dir && !waits, r.mayBeProgram(n) && r.s.raw.fs.InUse(n.Ino):
+	case n.Type == meta.Dir && !pending, r.mayBeProgram(n) && r.s.raw.fs.InUse(n.Ino):
 		return echo.InUse
 	case n.Type == meta.Dir:
 		if err := r.checkDirUnused(); err != nil {
 			return err
 		}
 	}
-	if inner := r.s.raw.nested.SearchNow(); inner.Any || inner.Bound[r.To.Name] || r.s.IsOverlayUpper() {
+	if nested := r.s.raw.nestedMounts.SearchNow(); nested.Any || nested.Bound[r.To.Name] || r.s.IsOverlayUpper() {
 		return echo.InUse
 	}
 	return nil
@@ -93,22 +93,22 @@ func (r stepResponder) checkUnused(n *meta.Inode) error {
 
 // checkDirUnused keeps further programs out of the directory, and fails if one is in it, or may be about to enter it.
 func (r stepResponder) checkDirUnused() error {
-	r.s.raw.dirUsers.barred.Store(r.ActiveStep)
-	visits := r.s.raw.events.DirLookups(r.To.NameInDir)
-	if visits.Stranger {
+	r.s.raw.dirUsers.blockingStep.Store(r.ActiveStep)
+	lookups := r.s.raw.events.DirLookups(r.To.NameInDir)
+	if lookups.Stranger {
 		return echo.InUse
 	}
 	if r.isDirInUse() { // without the wait below, which would slow that program at each try
 		return echo.Busy
 	}
 
-	for thread, at := range visits.Recent {
+	for thread, at := range lookups.Recent {
 		if !clock.Sleep(r.ctx, time.Until(at.Add(enterDelayMax))) || isRunnable(thread) ||
 			r.hasCwdOf(fmt.Sprint(thread)) {
 			return echo.Busy
 		}
 	}
-	if anyProcess(r.hasDescriptorOf) || r.isDirInUse() || r.s.raw.dirUsers.barred.Load() != r.ActiveStep {
+	if anyProcess(r.hasDescriptorOf) || r.isDirInUse() || r.s.raw.dirUsers.blockingStep.Load() != r.ActiveStep {
 		return echo.Busy
 	}
 

@@ -160,7 +160,7 @@ func TestEchoThatWaitsBlocksNoReload(t *testing.T) {
 	r.must(r.repeat(echo.Touch, "", "."))
 	cut.Store(true)
 	go r.Repeat(ctx, r.step(echo.Create, "", "d/dir"))
-	until(t, "the step to wait", func() bool { return len(r.raw.calls.all()) > 0 })
+	until(t, "the step to wait", func() bool { return len(r.raw.waitingRequests.all()) > 0 })
 	quiet := os.ErrProcessDone // ends the hand-over when no request is left
 	r.refused(r.HandOver(ctx, func(context.Context) error { return quiet }), quiet)
 }

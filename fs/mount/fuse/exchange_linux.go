@@ -65,13 +65,13 @@ var (
 // requestBuffer gives its large buffer back after it has read a small request.
 type requestBuffer struct {
 	request           []byte
-	large             *[largeBytes]byte // the memory of request; nil if smallIn suffices
+	largeBuf          *[largeBytes]byte // the memory of request; nil if smallIn suffices
 	smallIn, smallOut [smallBytes]byte
 
 	ledger    *ledger.Ledger // has the request until it is carried out; nil unless the kernel would not repeat it
 	inboxLoan uint64
 
-	appending *ledger.Record // see noteAppend
+	appendRecord *ledger.Record // see noteAppend
 }
 
 func newRequestBuffer() *requestBuffer { return requestBuffers.Get().(*requestBuffer) }
@@ -97,7 +97,7 @@ func (r *requestBuffer) read(device int, l *ledger.Ledger) error {
 
 	if err == nil && n > smallBytes {
 		r.request = b[:n]
-		r.large = b
+		r.largeBuf = b
 		return nil
 	}
 	if err == nil {
@@ -181,9 +181,9 @@ func (r *requestBuffer) answer(device int, protocol *fuse.ProtocolServer) (err e
 		n = int(h.Length)
 	}
 
-	var lent *borrowedReadBytes
+	var borrowed *borrowedReadBytes
 	if requestAs[fuse.InHeader](r).Opcode == opRead {
-		lent = takeBorrowedBytes(out)
+		borrowed = takeBorrowedBytes(out)
 	}
 
 	if isSetLock(r.request) { // until its reply, an unlock can still fail in a crash
@@ -192,13 +192,13 @@ func (r *requestBuffer) answer(device int, protocol *fuse.ProtocolServer) (err e
 		r.dropRequest()
 	}
 
-	if lent != nil {
-		defer lent.Return()
+	if borrowed != nil {
+		defer borrowed.Return()
 		if n > outHeaderBytes {
-			return lent.write(device, out[:n])
+			return borrowed.write(device, out[:n])
 		}
 	}
-	if n == 0 || (r.appending != nil && sendCounted(device, out[:n], r.appending)) {
+	if n == 0 || (r.appendRecord != nil && sendCounted(device, out[:n], r.appendRecord)) {
 		return nil
 	}
 	return writeReply(device, out[:n])
@@ -218,11 +218,11 @@ func (r *requestBuffer) refuse(device int) error {
 }
 
 func (r *requestBuffer) dropRequest() {
-	if r.large != nil {
-		largeBuffers.Put(r.large)
+	if r.largeBuf != nil {
+		largeBuffers.Put(r.largeBuf)
 	}
 	r.ledger.ReturnInbox(r.inboxLoan)
 	r.request = nil
-	r.large = nil
+	r.largeBuf = nil
 	r.ledger = nil
 }

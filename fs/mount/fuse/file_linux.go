@@ -55,10 +55,10 @@ func (r *rawFS) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 	mode := modeOf(in.Flags)
 	mode.KillPriv = in.Mode&fuse.OPEN_KILL_SUIDGID != 0
 	mode.PID = in.Pid
-	if r.mapsDirect {
-		ago := r.refs.sinceRemoteChange(meta.Ino(in.NodeId))
-		mode.RecentlyChanged = ago < busyDuration
-		mode.Changing = ago < changingDuration
+	if r.canMapDirect {
+		sinceChange := r.refs.sinceRemoteChange(meta.Ino(in.NodeId))
+		mode.RecentlyChanged = sinceChange < busyDuration
+		mode.Changing = sinceChange < changingDuration
 	}
 
 	opened, err := r.fs.Open(ctx, meta.Ino(in.NodeId), mode)
@@ -77,7 +77,7 @@ func (r *rawFS) fillOpen(out *fuse.OpenOut, opened vfs.OpenResult, mode vfs.Open
 	r.readahead.setWindowForOpen(opened.Distant)
 	if opened.Direct || (mode.Write && flags&syscall.O_APPEND != 0) {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO | fuse.FOPEN_PARALLEL_DIRECT_WRITES
-		r.direct.Store(out.Fh, r.ledger.Add(ledger.RecordContent{Kind: ledger.Direct, ID: out.Fh}))
+		r.directHandles.Store(out.Fh, r.ledger.Add(ledger.RecordContent{Kind: ledger.Direct, ID: out.Fh}))
 	}
 	if opened.KeepCache {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
@@ -91,15 +91,16 @@ func (r *rawFS) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadR
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
-	loan := &borrowedReadBytes{off: int64(in.Offset)}
+	borrowed := &borrowedReadBytes{off: int64(in.Offset)}
 	if in.ReadFlags&fuse.READ_LOCKOWNER == 0 { // it fills cached pages
-		r.fs.PagesFilled(ctx.node, loan.off, loan.off+min(int64(in.Size), math.MaxInt64-loan.off))
-		defer r.fs.Refills(ctx.node).BeginRead(in.Pid, loan.off, int(in.Size))()
+		r.fs.PagesFilled(ctx.node, borrowed.off, borrowed.off+min(int64(in.Size), math.MaxInt64-borrowed.off))
+		defer r.fs.Refills(ctx.node).BeginRead(in.Pid, borrowed.off, int(in.Size))()
 	}
 
-	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), loan.off, buf[:min(len(buf), int(in.Size))], &loan.ReadLoan)
-	if !loan.Empty() {
-		readLoans.Store(&buf[0], loan)
+	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), borrowed.off, buf[:min(len(buf), int(in.Size))],
+		&borrowed.ReadLoan)
+	if !borrowed.Empty() {
+		borrowedByBuffer.Store(&buf[0], borrowed)
 	}
 	if err != nil {
 		return nil, r.status(err)
@@ -118,7 +119,7 @@ func (r *rawFS) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadR
 // program reads them. An error avoids the zeros. The program does not see the error, because the kernel treats the READ
 // as a failed read-ahead, and asks again, page by page.
 func (r *rawFS) mustFailPastEnd(in *fuse.ReadIn) bool {
-	_, direct := r.direct.Load(in.Fh)
+	_, direct := r.directHandles.Load(in.Fh)
 	return !direct && r.refs.mustFailEmptyRead(meta.Ino(in.NodeId), int64(in.Offset))
 }
 
@@ -134,7 +135,7 @@ func (r *rawFS) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written ui
 	switch {
 	case in.WriteFlags&fuse.WRITE_CACHE != 0:
 		write = r.fs.WriteMapped
-		ctx.mapped = true
+		ctx.isMappedWrite = true
 		appends = false // mapped bytes keep their offset
 		defer r.fs.Refills(ctx.node).BeginMappedWrite(off, p)()
 	case !direct || appends || in.Flags&syscall.O_DIRECT == 0: // otherwise the kernel itself drops the pages
@@ -187,7 +188,7 @@ func (r *rawFS) Release(_ <-chan struct{}, in *fuse.ReleaseIn) { r.release(in.Fh
 
 // release ends the handle of a file or directory. It may be repeated.
 func (r *rawFS) release(handle uint64) {
-	if record, direct := r.direct.LoadAndDelete(handle); direct {
+	if record, direct := r.directHandles.LoadAndDelete(handle); direct {
 		r.ledger.Remove(record.(*ledger.Record))
 	}
 	r.closeListing(handle)

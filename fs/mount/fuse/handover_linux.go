@@ -21,26 +21,26 @@ import (
 const (
 	quietFirstTimeout = 200 * time.Millisecond // the wait for quiet in the first try; it doubles
 	quietPause        = 50 * time.Millisecond  // between two tries
-	quietPoll         = 2 * time.Millisecond
+	quietPollInterval = 2 * time.Millisecond
 )
 
 // HandOver stops reading requests and sending notifies, for good. Run then ends without an unmount. While no request
 // runs, it calls settle, which must flush. After an error the mount is served as before.
-func (s *Server) HandOver(ctx context.Context, settle func(context.Context) error) error {
+func (s *Server) HandOver(ctx context.Context, flushAll func(context.Context) error) error {
 	for timeout := quietFirstTimeout; ; timeout *= 2 {
-		halt, err := s.loop.halt()
+		gate, err := s.loop.halt()
 		if err != nil {
 			return fault.WrapKind("stop reading requests", fault.Other, err)
 		}
 
-		if err = s.quiesce(ctx, halt, timeout, settle); err == nil {
+		if err = s.quiesce(ctx, gate, timeout, flushAll); err == nil {
 			s.handedOver.Store(true)
 			// Only waits for locks are open. Before Linux 6.9 they fail when this process ends.
 			_ = s.loop.withDevice(func(device int) error { return mount.Device(device).Resend() })
 			return nil
 		}
 
-		s.loop.resume(halt)
+		s.loop.resume(gate)
 		if fault.KindOf(err) != fault.Busy || !clock.Sleep(ctx, quietPause) {
 			return err
 		}
@@ -48,11 +48,11 @@ func (s *Server) HandOver(ctx context.Context, settle func(context.Context) erro
 }
 
 func (s *Server) quiesce(
-	ctx context.Context, halt *workerPauseGate, timeout time.Duration, settle func(context.Context) error,
+	ctx context.Context, gate *workerPauseGate, timeout time.Duration, flushAll func(context.Context) error,
 ) error {
 	waitUntil := func(done func() bool) bool {
 		for end := time.Now().Add(timeout); !done(); {
-			if time.Now().After(end) || !clock.Sleep(ctx, quietPoll) {
+			if time.Now().After(end) || !clock.Sleep(ctx, quietPollInterval) {
 				return false
 			}
 		}
@@ -65,12 +65,12 @@ func (s *Server) quiesce(
 
 		// Each worker must be parked or wait for a lock. The second count detects a worker that started or ended
 		// meanwhile.
-		return int(halt.parked.Load())+s.raw.fs.Locks().Waiters() == workers && s.loop.workers.count() == workers
+		return int(gate.parkedWorkers.Load())+s.raw.fs.Locks().Waiters() == workers && s.loop.workers.count() == workers
 	}) {
 		return fault.New("mount", fault.Busy, "calls of programs are still waiting for the drive")
 	}
 
-	if err := settle(ctx); err != nil {
+	if err := flushAll(ctx); err != nil {
 		return err
 	}
 
@@ -86,14 +86,14 @@ func (s *Server) quiesce(
 
 // workerPauseGate keeps the workers of a loop from reading.
 type workerPauseGate struct {
-	parked  atomic.Int32 // workers that wait for resumed
-	resumed chan struct{}
+	parkedWorkers atomic.Int32 // workers that wait for resumed
+	resumed       chan struct{}
 }
 
 // halt makes all workers stop before their next request.
 func (l *requestLoop) halt() (*workerPauseGate, error) {
 	h := &workerPauseGate{resumed: make(chan struct{})}
-	l.halted.Store(h)
+	l.pauseGate.Store(h)
 	err := l.withDevice(func(device int) error { return unix.SetNonblock(device, true) })
 	if err == nil {
 		err = interruptThreads()
@@ -107,14 +107,14 @@ func (l *requestLoop) halt() (*workerPauseGate, error) {
 // resume undoes halt.
 func (l *requestLoop) resume(h *workerPauseGate) {
 	_ = l.withDevice(func(device int) error { return unix.SetNonblock(device, false) }) // fails if the loop has ended
-	l.halted.Store(nil)
+	l.pauseGate.Store(nil)
 	close(h.resumed)
 }
 
 // waitWhileHalted waits while the loop is halted.
 func (l *requestLoop) waitWhileHalted() {
-	for h := l.halted.Load(); h != nil; h = l.halted.Load() {
-		h.parked.Add(1)
+	for h := l.pauseGate.Load(); h != nil; h = l.pauseGate.Load() {
+		h.parkedWorkers.Add(1)
 		<-h.resumed
 	}
 }

@@ -22,14 +22,14 @@ import (
 // DESIGN.md of fs/mount has the reasons.
 
 const (
-	dropWorkers = 8                      // drop the pages of open files
-	dropWait    = 100 * time.Millisecond // before requests are read: a drop may need the answer to one
-	endWait     = 3 * time.Second        // until a connection that was given up has ended
+	dropWorkers     = 8                      // drop the pages of open files
+	pageDropTimeout = 100 * time.Millisecond // before requests are read: a drop may need the answer to one
+	connEndTimeout  = 3 * time.Second        // until a connection that was given up has ended
 )
 
-// giveToHolder gives a new mount to the holder, with a new ledger. ended is that of the last mount, or nil.
-func (s *Server) giveToHolder(terms ledger.MountTerms, ended *ledger.Ledger) error {
-	if !s.cloned {
+// giveToHolder gives a new mount to the holder, with a new ledger. previousLedger is that of the last mount, or nil.
+func (s *Server) giveToHolder(terms ledger.MountTerms, previousLedger *ledger.Ledger) error {
+	if !s.readsClone {
 		return errors.New("this user cannot clone the device /dev/fuse")
 	}
 
@@ -46,9 +46,9 @@ func (s *Server) giveToHolder(terms ledger.MountTerms, ended *ledger.Ledger) err
 	l := ledger.New(memory, terms)
 	l.BeginReading()
 	unserved := l.Add(ledger.RecordContent{Kind: ledger.Unserved})
-	if ended != nil {
+	if previousLedger != nil {
 		unserved.SetCount(1)
-		vfs.CarryOverLedger(ended, l)
+		vfs.CarryOverLedger(previousLedger, l)
 	}
 
 	if !s.opts.Holder.Hold(holder.HeldMount{Device: s.deviceFD, Ledger: fd, Below: s.coveredDir.Descriptor()}) {
@@ -63,7 +63,7 @@ func (s *Server) useLedger(l *ledger.Ledger) {
 	s.raw.refs.ledger = l
 	s.loop.ledger = l
 	s.echoRunner.Threads.AttachLedger(l)
-	s.raw.moves.lastFakeIno.Store(l.FirstNumber())
+	s.raw.renames.lastFakeIno.Store(l.FirstNumber())
 }
 
 // KeepWaiting makes requests wait for Run, whatever Options.Patience says.
@@ -74,11 +74,11 @@ func (s *Server) Ledger() *ledger.Ledger { return s.raw.ledger }
 
 // previousMount is the mount of the last daemon. The zero value is none.
 type previousMount struct {
-	device int            // 0: its connection has ended
-	waited time.Duration  // by its requests
-	ledger *ledger.Ledger // nil if it is unreadable
-	memory []byte         // of the ledger
-	below  *mount.CoveredDir
+	device         int            // 0: its connection has ended
+	requestsWaited time.Duration  // by its requests
+	ledger         *ledger.Ledger // nil if it is unreadable
+	memory         []byte         // of the ledger
+	coveredDir     *mount.CoveredDir
 }
 
 func findPreviousMount(point string, opts Options) (previous previousMount) {
@@ -88,7 +88,8 @@ func findPreviousMount(point string, opts Options) (previous previousMount) {
 	}
 
 	defer unix.Close(held.Ledger)
-	previous = previousMount{device: held.Device, waited: waited, below: mount.NewCoveredDir(held.Below, point)}
+	previous = previousMount{device: held.Device, requestsWaited: waited,
+		coveredDir: mount.NewCoveredDir(held.Below, point)}
 	var err error
 	previous.memory, err = ledger.Map(held.Ledger)
 	if err != nil {
@@ -104,7 +105,7 @@ func findPreviousMount(point string, opts Options) (previous previousMount) {
 
 // close releases a previous mount that was not taken over.
 func (p previousMount) close() {
-	p.below.Close()
+	p.coveredDir.Close()
 	_ = unix.Munmap(p.memory) // fails if there is none
 }
 
@@ -117,7 +118,7 @@ func (p previousMount) takeOver(point string, fs *vfs.FS, opts Options) *Server 
 	s := newServer(point, p.device, fs, opts)
 	err := s.inherit(p.ledger)
 	if err == nil {
-		s.coveredDir = p.below
+		s.coveredDir = p.coveredDir
 		opts.Log.Info("took over the mount of the last daemon", "point", point, "inodes", s.InodeCount())
 		return s
 	}
@@ -130,7 +131,7 @@ func (p previousMount) takeOver(point string, fs *vfs.FS, opts Options) *Server 
 	s.closeUnused()
 	opts.Holder.Drop()
 
-	for end := time.Now().Add(endWait); s.device != "" && time.Now().Before(end); time.Sleep(quietPoll) {
+	for end := time.Now().Add(connEndTimeout); s.device != "" && time.Now().Before(end); time.Sleep(quietPollInterval) {
 		if dead, _ := mount.IsDead(point, Subtype); dead { // the last guard had the device, too
 			break
 		}
@@ -155,7 +156,7 @@ func (s *Server) inherit(l *ledger.Ledger) error {
 	terms := l.Terms()
 
 	// The kernel sends INIT only once, so this daemon answers the stored request and compares the result.
-	if reply, err := s.initialize(terms.Init); err != nil || !s.cloned ||
+	if reply, err := s.initialize(terms.Init); err != nil || !s.readsClone ||
 		s.termsSum(terms.Init[:], reply) != terms.Sum {
 		return errors.Join(err, errors.New("the mount or its options have changed"))
 	}
@@ -176,7 +177,7 @@ func (s *Server) inherit(l *ledger.Ledger) error {
 // expireInheritedNames expires the names that the last daemon has let the kernel cache, if that is possible and
 // harmless.
 func (s *Server) expireInheritedNames() {
-	s.namesExpired = s.canExpire && !s.HasNestedMounts() && s.ExpireNames() == nil
+	s.namesExpired = s.canExpireNames && !s.HasNestedMounts() && s.ExpireNames() == nil
 }
 
 // dropAttributes makes the kernel ask before it uses any inode, and so before it uses any name.
@@ -198,33 +199,33 @@ func (s *Server) dropInode(ino meta.Ino, off int64) {
 // daemons, so it must drop all its pages. That goes on in the background.
 func (s *Server) resumeInheritedMount(ctx context.Context, background *sync.WaitGroup) {
 	r := s.raw
-	open := r.inheritHandles()
+	openInodes := r.inheritHandles()
 	if r.barriers != nil {
 		defer r.barriers.InheritListings(vfs.OpenDirs(r.ledger))
 	}
 
-	dropped := make(chan struct{})
-	remembered := s.KnownInodes()
+	openPagesDropped := make(chan struct{})
+	knownInodes := s.KnownInodes()
 	background.Go(func() {
-		s.dropPages(ctx, open, dropWorkers)
-		close(dropped)
+		s.dropPages(ctx, openInodes, dropWorkers)
+		close(openPagesDropped)
 		r.finishCloses(ctx)
 		r.fs.OpenPagesDropped()
-		s.dropPages(ctx, remembered, 1)
+		s.dropPages(ctx, knownInodes, 1)
 		r.fs.AllPagesDropped()
 	})
 
 	background.Go(func() {
 		if clock.Sleep(ctx, coherence.GuardedValidity) { // by then the kernel has seen the last daemon's replies
-			for _, ino := range open {
+			for _, ino := range openInodes {
 				r.releaseIfForgotten(ino)
 			}
 		}
 	})
 
 	select {
-	case <-dropped:
-	case <-time.After(dropWait):
+	case <-openPagesDropped:
+	case <-time.After(pageDropTimeout):
 	}
 
 	if !s.namesExpired {
@@ -247,22 +248,22 @@ func (s *Server) dropPages(ctx context.Context, inos []meta.Ino, workers int) {
 
 // inheritHandles restores this package's part of the handles, and returns their inodes.
 func (r *rawFS) inheritHandles() (open []meta.Ino) {
-	r.inherited = map[meta.Ino][]uint64{}
+	r.inheritedHandles = map[meta.Ino][]uint64{}
 	for _, e := range r.ledger.All(ledger.Handle) {
 		ino := meta.Ino(e.Ino)
-		if r.inherited[ino] == nil {
+		if r.inheritedHandles[ino] == nil {
 			open = append(open, ino)
 		}
-		r.inherited[ino] = append(r.inherited[ino], e.ID)
+		r.inheritedHandles[ino] = append(r.inheritedHandles[ino], e.ID)
 	}
 
 	for record, e := range r.ledger.All(ledger.Direct) {
-		r.direct.Store(e.ID, record)
+		r.directHandles.Store(e.ID, record)
 	}
 	for record, e := range r.ledger.All(ledger.Listing) {
-		r.cachedDirs.Store(e.ID,
-			&cachedListing{ListingHandle: r.listings.Inherit(meta.Ino(e.Ino)), listed: r.listed.Add(e.Ino),
-				bytes: -1, record: record})
+		r.listingsByHandle.Store(e.ID,
+			&cachedListing{ListingHandle: r.listings.Inherit(meta.Ino(e.Ino)), guardSlot: r.kernelCachedDirs.Add(e.Ino),
+				cacheBytes: -1, record: record})
 	}
 	return open
 }
@@ -270,7 +271,7 @@ func (r *rawFS) inheritHandles() (open []meta.Ino) {
 // releaseIfForgotten ends the inherited handles of an inode that the kernel does not know. It has never heard of a
 // handle whose daemon died before the reply.
 func (r *rawFS) releaseIfForgotten(ino meta.Ino) {
-	if handles := r.inherited[ino]; handles != nil && r.notifier.invalInode(ino, -1, 0) == unix.ENOENT {
+	if handles := r.inheritedHandles[ino]; handles != nil && r.notifier.invalInode(ino, -1, 0) == unix.ENOENT {
 		for _, h := range handles {
 			r.release(h)
 		}

@@ -12,15 +12,17 @@ var _ coherence.SubmountAwareKernel = (*Server)(nil)
 
 // HasNestedMounts implements coherence.SubmountAwareKernel.
 func (s *Server) HasNestedMounts() bool {
-	return s.IsOverlayUpper() || s.raw.nested.SearchThrottled().Any
+	return s.IsOverlayUpper() || s.raw.nestedMounts.SearchThrottled().Any
 }
 
 // HadNestedMounts is HasNestedMounts for regular checks. It may be some seconds behind.
-func (s *Server) HadNestedMounts() bool { return s.IsOverlayUpper() || s.raw.nested.SearchLazily().Any }
+func (s *Server) HadNestedMounts() bool {
+	return s.IsOverlayUpper() || s.raw.nestedMounts.SearchLazily().Any
+}
 
 // InvalOwnEntry implements coherence.SubmountAwareKernel.
 func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
-	return s.invalEntry(dir, name, s.raw.nested.SearchThrottled().Names[name])
+	return s.invalEntry(dir, name, s.raw.nestedMounts.SearchThrottled().Names[name])
 }
 
 // lookupStatus returns the status of a LOOKUP that has failed. After any error but EINTR and ENOMEM, the kernel takes a
@@ -29,7 +31,7 @@ func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
 func (r *rawFS) lookupStatus(name string, err error) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.CutOff, fault.Timeout, fault.Unreachable, fault.NotLeader:
-		if r.nested.SearchThrottled().Names[name] {
+		if r.nestedMounts.SearchThrottled().Names[name] {
 			return fuse.EINTR
 		}
 	}

@@ -497,7 +497,7 @@ func TestRenameAfterRenamesByOthers(t *testing.T) {
 // reply with attributes that the next notify overtakes, and would use its old size.
 func TestReadAfterAppendsByOthers(t *testing.T) {
 	s, other := cached(t, Options{})
-	if !s.raw.mapsDirect {
+	if !s.raw.canMapDirect {
 		t.Skip("needs Linux 6.6, to map files that are read with direct I/O")
 	}
 	ino := writeFile(t, other, "log", "x")

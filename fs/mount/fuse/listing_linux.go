@@ -23,13 +23,13 @@ import (
 // no further entries if the cached listing ends exactly at the end of a page.
 type cachedListing struct {
 	*coherence.ListingHandle
-	listed *atomic.Uint64 // its element of rawFS.listed
-	next   uint64         // offset after the last entry that was sent
-	bytes  int            // size of the cache up to there; negative if the handle has sought
-	record *ledger.Record
+	guardSlot  *atomic.Uint64 // its element of rawFS.kernelCachedDirs
+	nextOffset uint64         // offset after the last entry that was sent
+	cacheBytes int            // size of the cache up to there; negative if the handle has sought
+	record     *ledger.Record
 
-	hasFiles  bool
-	longUntil time.Duration // all files that were sent have long names until then
+	hasFiles       bool
+	longNamesUntil time.Duration // all files that were sent have long names until then
 }
 
 // dropsAtOpen reports whether a kernel with this minor protocol version drops a cached listing when an open tells it
@@ -50,13 +50,13 @@ func (r *rawFS) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) f
 	opened, err := r.fs.OpendirCached(ctx, meta.Ino(in.NodeId), claim)
 	out.Fh = uint64(opened.Handle)
 	if r.events != nil && err == nil {
-		r.dirUsers.open.Store(out.Fh, ctx.node)
+		r.dirUsers.openHandles.Store(out.Fh, ctx.node)
 	}
 
 	if opened.UseCache {
 		out.OpenFlags |= fuse.FOPEN_CACHE_DIR
 		listing.record = r.ledger.Add(ledger.RecordContent{Kind: ledger.Listing, ID: out.Fh, Ino: in.NodeId})
-		r.cachedDirs.Store(out.Fh, listing)
+		r.listingsByHandle.Store(out.Fh, listing)
 	} else if listing != nil {
 		listing.close()
 	}
@@ -79,8 +79,8 @@ func (r *rawFS) claimListing(dir meta.Ino) *cachedListing {
 		return nil
 	}
 
-	l := &cachedListing{ListingHandle: claim, listed: r.listed.Add(uint64(dir))}
-	if l.listed == nil || r.isEnding.Load() {
+	l := &cachedListing{ListingHandle: claim, guardSlot: r.kernelCachedDirs.Add(uint64(dir))}
+	if l.guardSlot == nil || r.isEnding.Load() {
 		l.close()
 		return nil
 	}
@@ -88,15 +88,15 @@ func (r *rawFS) claimListing(dir meta.Ino) *cachedListing {
 }
 
 func (l *cachedListing) close() {
-	if l.listed != nil {
-		l.listed.Store(0)
+	if l.guardSlot != nil {
+		l.guardSlot.Store(0)
 	}
 	l.Close()
 }
 
 // closeListing lets another handle of the directory use the cache.
 func (r *rawFS) closeListing(handle uint64) {
-	if l, ok := r.cachedDirs.LoadAndDelete(handle); ok {
+	if l, ok := r.listingsByHandle.LoadAndDelete(handle); ok {
 		r.ledger.Remove(l.(*cachedListing).record)
 		l.(*cachedListing).close()
 	}
@@ -104,42 +104,42 @@ func (r *rawFS) closeListing(handle uint64) {
 
 // listingOf returns the listing that a request continues, or nil if its handle does not use the cache.
 func (r *rawFS) listingOf(in *fuse.ReadIn) *cachedListing {
-	v, _ := r.cachedDirs.Load(in.Fh)
+	v, _ := r.listingsByHandle.Load(in.Fh)
 	l, _ := v.(*cachedListing)
 	switch {
 	case l == nil:
 	case in.Offset == 0:
-		l.next = 0
-		l.bytes = 0
+		l.nextOffset = 0
+		l.cacheBytes = 0
 		l.hasFiles = false
-	case in.Offset != l.next:
-		l.next = in.Offset
-		l.bytes = -1
+	case in.Offset != l.nextOffset:
+		l.nextOffset = in.Offset
+		l.cacheBytes = -1
 	}
 	return l
 }
 
 // noteSent notes an entry of a reply. The kernel divides no entry between two pages.
 func (l *cachedListing) noteSent(e fuse.DirEntry) {
-	l.next = e.Off
-	if l.bytes < 0 {
+	l.nextOffset = e.Off
+	if l.cacheBytes < 0 {
 		return
 	}
 	page := os.Getpagesize()
 
 	// The kernel pads each entry to a multiple of 8 bytes.
 	size := (direntBytes + len(e.Name) + 7) &^ 7
-	if left := page - l.bytes%page; size > left {
-		l.bytes += left
+	if left := page - l.cacheBytes%page; size > left {
+		l.cacheBytes += left
 	}
-	l.bytes += size
+	l.cacheBytes += size
 }
 
 // noteSentFile notes an entry that is no directory, with the end of its long name, or 0.
 func (l *cachedListing) noteSentFile(longUntil time.Duration) {
-	if !l.hasFiles || longUntil < l.longUntil {
+	if !l.hasFiles || longUntil < l.longNamesUntil {
 		l.hasFiles = true
-		l.longUntil = longUntil
+		l.longNamesUntil = longUntil
 	}
 }
 
@@ -147,11 +147,11 @@ func (l *cachedListing) noteSentFile(longUntil time.Duration) {
 // pages, so the notify cannot block.
 func (r *rawFS) endListing(l *cachedListing, dir meta.Ino) error {
 	// A cache of unknown size may also end at the end of a page, which triggers the kernel's fault.
-	if l.End() || l.bytes < 0 || l.bytes%os.Getpagesize() == 0 {
-		return r.forgetPages(dir)
+	if l.End() || l.cacheBytes < 0 || l.cacheBytes%os.Getpagesize() == 0 {
+		return r.invalidatePages(dir)
 	}
-	if l.hasFiles && r.remainingTTL(l.longUntil) > 0 {
-		l.Keep(l.longUntil)
+	if l.hasFiles && r.remainingTTL(l.longNamesUntil) > 0 {
+		l.Keep(l.longNamesUntil)
 	}
 	return nil
 }
@@ -163,7 +163,8 @@ func (s *Server) expireListings() error {
 	if s.deviceFD < 0 {
 		return nil
 	}
-	if err := mount.Device(s.deviceFD).ExpireListings(s.raw.listed); err != nil && !errors.Is(err, mount.ErrEnded) {
+	if err := mount.Device(s.deviceFD).ExpireListings(s.raw.kernelCachedDirs); err != nil &&
+		!errors.Is(err, mount.ErrEnded) {
 		return fault.WrapKind("expire listings", fault.Other, err)
 	}
 	return nil
@@ -175,15 +176,15 @@ func (s *Server) dropListing(l *coherence.ListingHandle, dir meta.Ino) error {
 	done := make(chan error, 1)
 	go func() { done <- s.invalInode(dir, 0, 0) }()
 
-	limit := time.NewTimer(installTimeout)
-	defer limit.Stop()
+	timeout := time.NewTimer(installTimeout)
+	defer timeout.Stop()
 	select {
 	case err := <-done:
 		if err == nil {
 			l.Dropped()
 		}
 		return err
-	case <-limit.C:
+	case <-timeout.C:
 		return fault.New("invalidate listing", fault.Timeout, "a program is still reading directory %d", dir)
 	}
 }

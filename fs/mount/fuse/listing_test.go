@@ -220,8 +220,8 @@ func TestDirectoryWithoutRoomInTheGuardIsNotCached(t *testing.T) {
 	l := newListed(t)
 	l.change("a", "")
 	l.close(l.open())
-	for i := range l.s.raw.listed {
-		if !l.s.raw.listed[i].CompareAndSwap(0, 1<<39) {
+	for i := range l.s.raw.kernelCachedDirs {
+		if !l.s.raw.kernelCachedDirs[i].CompareAndSwap(0, 1<<39) {
 			t.Fatal("a closed directory is still in the set")
 		}
 	}

@@ -14,9 +14,9 @@ import (
 // in the read-ahead cache. So rawFS.Read leaves them out of the buffer, and the exchange sends them from where they
 // are.
 
-// readLoans has a *borrowedReadBytes for each READ that is between rawFS.Read and its reply. The key is the address of
-// its buffer.
-var readLoans sync.Map
+// borrowedByBuffer has a *borrowedReadBytes for each READ that is between rawFS.Read and its reply. The key is the
+// address of its buffer.
+var borrowedByBuffer sync.Map
 
 // borrowedReadBytes has the bytes that are missing in the buffer of a READ.
 type borrowedReadBytes struct {
@@ -28,7 +28,7 @@ const outHeaderBytes = int(unsafe.Sizeof(fuse.OutHeader{}))
 
 // takeBorrowedBytes returns the loan of the READ that was answered into out, or nil. The caller must return it.
 func takeBorrowedBytes(out []byte) *borrowedReadBytes {
-	if l, ok := readLoans.LoadAndDelete(&out[outHeaderBytes]); ok {
+	if l, ok := borrowedByBuffer.LoadAndDelete(&out[outHeaderBytes]); ok {
 		return l.(*borrowedReadBytes)
 	}
 	return nil

@@ -28,9 +28,9 @@ func (s *Server) UseLongNames(names coherence.LongTTLDentryGranter) *coherence.L
 	r := s.raw
 	if s.Guard() != nil && r.events == nil && mount.Device(s.deviceFD).CanPrune() {
 		r.longNames = names
-		r.refs.marks.Record = s.recordLongName
+		r.refs.longNames.Record = s.recordLongName
 	}
-	return &r.refs.marks
+	return &r.refs.longNames
 }
 
 // recordLongName notes a mark for the guard and for the next daemon.
@@ -76,7 +76,7 @@ func (r *rawFS) longNameExpiry(ino meta.Ino) time.Duration {
 	if r.longNames == nil {
 		return 0
 	}
-	return r.refs.marks.Until(ino)
+	return r.refs.longNames.Until(ino)
 }
 
 // longNameTTL returns how long a file's long name is still valid.
@@ -84,8 +84,8 @@ func (r *rawFS) longNameTTL(ino meta.Ino) time.Duration { return r.remainingTTL(
 
 // extendAttrTTL lets attributes that may be cached for the time left last as long as their file's long name.
 func (r *rawFS) extendAttrTTL(st *meta.Inode, left time.Duration) time.Duration {
-	if long := r.longNameTTL(st.Ino); long > left && r.isOldAndUnused(st) && r.longNames.MayGrantLongName() {
-		return long
+	if longTTL := r.longNameTTL(st.Ino); longTTL > left && r.isOldAndUnused(st) && r.longNames.MayGrantLongName() {
+		return longTTL
 	}
 	return left
 }
@@ -106,7 +106,7 @@ func (r *rawFS) hideLongNames(dir *meta.Inode) {
 	if r.longNames == nil || !isPrivate(dir) || r.isSquashed == nil || !r.isSquashed() {
 		return
 	}
-	for _, ino := range r.refs.marks.Revoke(dir.Ino) {
+	for _, ino := range r.refs.longNames.Revoke(dir.Ino) {
 		r.notifier.prune(ino)
 	}
 }
@@ -122,10 +122,10 @@ func (s *Server) Prune(ino meta.Ino) { s.notifier.prune(ino) }
 // ShortenName implements coherence.PruningKernel. It fails while a read or write of the file is stuck. The reply with
 // the long name may then wait for a page (mayWaitForPages), and would make the name long again.
 func (s *Server) ShortenName(name meta.NameChange) (done bool) {
-	stuck := func(c *requestCtx) bool {
+	isStuck := func(c *requestCtx) bool {
 		return c.node == name.Child && (c.opcode == opRead || c.opcode == opWrite) && time.Since(c.began) > settleTime/2
 	}
-	if slices.ContainsFunc(s.raw.calls.all(), stuck) {
+	if slices.ContainsFunc(s.raw.waitingRequests.all(), isStuck) {
 		return false
 	}
 	return s.invalEntry(name.Dir, name.Name, true) == nil && s.InvalInode(name.Child, -1, 0) == nil
@@ -134,7 +134,7 @@ func (s *Server) ShortenName(name meta.NameChange) (done bool) {
 // endLongNames leaves no long name to the next daemon, which may be of a version without them. No request may run, and
 // the kernel must have dropped all attributes.
 func (s *Server) endLongNames() error {
-	marks := &s.raw.refs.marks
+	marks := &s.raw.refs.longNames
 	if !marks.Any() {
 		return nil
 	}
@@ -159,7 +159,7 @@ func (s *Server) awaitLongNames(ctx context.Context) {
 	end := time.Now().Add(coherence.MarkLifetime)
 	for record, e := range l.All(ledger.Mark) {
 		for !s.namesExpired && !s.pruneAndCheckGone(meta.Ino(e.Ino)) && time.Now().Before(end) {
-			if !clock.Sleep(ctx, dropWait) {
+			if !clock.Sleep(ctx, pageDropTimeout) {
 				return
 			}
 			s.expireInheritedNames()

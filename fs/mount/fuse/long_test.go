@@ -141,7 +141,7 @@ func (m *longMount) age(ino meta.Ino) meta.Ino {
 
 func (m *longMount) path(name string) string { return filepath.Join(m.s.Point(), name) }
 func (m *longMount) stat(name string) error  { return unix.Lstat(m.path(name), new(unix.Stat_t)) }
-func (m *longMount) marked() bool            { return m.s.raw.refs.marks.Has(m.a) }
+func (m *longMount) marked() bool            { return m.s.raw.refs.longNames.Has(m.a) }
 
 func (m *longMount) open(name string, flags int) (fd int) {
 	fd, err := unix.Open(m.path(name), flags|unix.O_CLOEXEC, 0)
@@ -204,7 +204,7 @@ func TestOnlyQuietFilesGetLongNames(t *testing.T) {
 	}
 	for _, name := range []string{"young", "linked", "symlink", "open", "absent"} {
 		_ = m.stat(name)
-		if marked := m.s.raw.refs.marks.All(); len(marked) != 1 || m.isLong(name) {
+		if marked := m.s.raw.refs.longNames.All(); len(marked) != 1 || m.isLong(name) {
 			t.Fatalf("%q is a long name; the marked files are %v", name, marked)
 		}
 	}
@@ -285,7 +285,7 @@ func TestStuckReadKeepsTheMark(t *testing.T) {
 	defer unix.Close(fd)
 	finish := m.stalling(func() { _, _ = unix.Read(fd, make([]byte, 1)) })
 	defer finish()
-	until(t, "the read", func() bool { return len(m.s.raw.calls.all()) > 0 })
+	until(t, "the read", func() bool { return len(m.s.raw.waitingRequests.all()) > 0 })
 	time.Sleep(settleTime)
 	if m.s.ShortenName(meta.NameChange{Dir: meta.Root, Name: "a", Child: m.a}) {
 		t.Error("the name counts as ended")

@@ -16,21 +16,21 @@ import (
 
 // requestLoop reads the requests of a mount and writes the replies. go-fuse decodes and encodes them.
 type requestLoop struct {
-	device   int
-	protocol *fuse.ProtocolServer
-	workers  *workerScheduler
-	log      *slog.Logger
-	onEnded  func()        // called, perhaps several times, when the connection has ended
-	done     chan struct{} // closed when the last worker has ended
-	refusals sync.Map      // the opcodes of the requests whose refused reply was logged
-	isCutOff atomic.Bool   // by cutOff
-	halted   atomic.Pointer[workerPauseGate]
-	ledger   *ledger.Ledger
+	device         int
+	protocol       *fuse.ProtocolServer
+	workers        *workerScheduler
+	log            *slog.Logger
+	onEnded        func()        // called, perhaps several times, when the connection has ended
+	done           chan struct{} // closed when the last worker has ended
+	loggedRefusals sync.Map      // the opcodes of the requests whose refused reply was logged
+	isCutOff       atomic.Bool   // by cutOff
+	pauseGate      atomic.Pointer[workerPauseGate]
+	ledger         *ledger.Ledger
 
 	intercept func(*requestBuffer) (reply []byte) // answers in place of protocol, or returns nil
 
-	mu     sync.Mutex
-	closed bool // the device
+	mu           sync.Mutex
+	deviceClosed bool // the device
 }
 
 // newRequestLoop takes over the descriptor of a device.
@@ -49,14 +49,14 @@ func (l *requestLoop) run() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	unix.Close(l.device)
-	l.closed = true
+	l.deviceClosed = true
 }
 
 // withDevice calls fn with the device, for callers other than the workers.
 func (l *requestLoop) withDevice(fn func(device int) error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed {
+	if l.deviceClosed {
 		return mount.ErrEnded
 	}
 	return fn(l.device)
@@ -116,9 +116,9 @@ func (l *requestLoop) answer(req *requestBuffer) error {
 		}
 	}
 
-	req.appending = noteAppend(l.ledger, req)
+	req.appendRecord = noteAppend(l.ledger, req)
 	err := req.answer(l.device, l.protocol)
-	l.ledger.Remove(req.appending) // not deferred, because a panic must leave the record
+	l.ledger.Remove(req.appendRecord) // not deferred, because a panic must leave the record
 	return err
 }
 
@@ -137,18 +137,18 @@ func (l *requestLoop) logRefusedReply(opcode uint32, err error) {
 	if err == unix.ENOENT || mount.Device(l.device).HasEnded() {
 		return
 	}
-	if _, logged := l.refusals.LoadOrStore(opcode, nil); !logged {
+	if _, logged := l.loggedRefusals.LoadOrStore(opcode, nil); !logged {
 		l.log.Error("the kernel refused a reply, so a program gets an error; please report this",
 			"opcode", opcode, "err", err)
 	}
 }
 
 // startAsNeeded starts another worker, the timer of the next check, or neither.
-func (l *requestLoop) startAsNeeded(another, check bool) {
-	if another {
+func (l *requestLoop) startAsNeeded(startWorker, startTimer bool) {
+	if startWorker {
 		go l.runWorker()
 	}
-	if check {
+	if startTimer {
 		time.AfterFunc(stallCheckInterval, func() { l.startAsNeeded(l.workers.checkStall()) })
 	}
 }

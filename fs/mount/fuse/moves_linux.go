@@ -26,8 +26,8 @@ import (
 // be on the path to the renamed file, and a fake inode has no content.
 
 const (
-	movesMax   = 4096             // maximum inodes remembered; with more, all count as renamed
-	moveMemory = 10 * time.Second // longer than the time between the two look-ups of a rename
+	recentRenamesMax = 4096             // maximum inodes remembered; with more, all count as renamed
+	renameRetention  = 10 * time.Second // longer than the time between the two look-ups of a rename
 	// lookupTimeMax is longer than a look-up takes, even with a recall.
 	lookupTimeMax = 2 * time.Minute
 	fakeBit       = 1 << 63 // distinguishes fake inode numbers from real ones
@@ -38,35 +38,35 @@ type recentRenames struct {
 	nonEmpty    atomic.Bool   // false if the maps are empty: look-ups are frequent, and renames by others are rare
 	lastFakeIno atomic.Uint64 // number of the last fake inode
 
-	mu       sync.Mutex
-	until    time.Time              // end of the last entry
-	allUntil time.Time              // until then every inode counts as renamed
-	byInode  map[meta.Ino]time.Time // until when each of these counts as renamed
+	mu              sync.Mutex
+	lastExpiry      time.Time              // end of the last entry
+	allRenamedUntil time.Time              // until then every inode counts as renamed
+	expiryByInode   map[meta.Ino]time.Time // until when each of these counts as renamed
 }
 
 // NoteRenamed implements coherence.Kernel.
 func (s *Server) NoteRenamed(ino meta.Ino) {
-	m := &s.raw.moves
+	m := &s.raw.renames
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	now := time.Now()
-	m.until = now.Add(moveMemory)
+	m.lastExpiry = now.Add(renameRetention)
 	m.nonEmpty.Store(true)
-	if len(m.byInode) >= movesMax {
-		maps.DeleteFunc(m.byInode, func(_ meta.Ino, until time.Time) bool {
+	if len(m.expiryByInode) >= recentRenamesMax {
+		maps.DeleteFunc(m.expiryByInode, func(_ meta.Ino, until time.Time) bool {
 			return now.After(until.Add(lookupTimeMax))
 		})
 	}
 
 	switch {
-	case ino == 0 || len(m.byInode) >= movesMax:
-		m.allUntil = m.until
-		m.byInode = nil
-	case m.byInode == nil:
-		m.byInode = map[meta.Ino]time.Time{ino: m.until}
+	case ino == 0 || len(m.expiryByInode) >= recentRenamesMax:
+		m.allRenamedUntil = m.lastExpiry
+		m.expiryByInode = nil
+	case m.expiryByInode == nil:
+		m.expiryByInode = map[meta.Ino]time.Time{ino: m.lastExpiry}
 	default:
-		m.byInode[ino] = m.until
+		m.expiryByInode[ino] = m.lastExpiry
 	}
 }
 
@@ -77,12 +77,12 @@ func (r *recentRenames) wasJustRenamed(ino meta.Ino, requestedAt time.Time) bool
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Now().After(r.until.Add(lookupTimeMax)) {
-		r.byInode = nil
+	if time.Now().After(r.lastExpiry.Add(lookupTimeMax)) {
+		r.expiryByInode = nil
 		r.nonEmpty.Store(false)
 		return false
 	}
-	return requestedAt.Before(r.allUntil) || requestedAt.Before(r.byInode[ino])
+	return requestedAt.Before(r.allRenamedUntil) || requestedAt.Before(r.expiryByInode[ino])
 }
 
 // fakeInodeIfRacing puts a fake inode number into the answer to a rename's look-up if necessary, and reports whether it
@@ -93,11 +93,11 @@ func (r *rawFS) fakeInodeIfRacing(e *vfs.Entry, thread uint32, requestedAt time.
 	if e.Inode.Type == meta.Dir || e.Inode.Type == meta.Symlink || r.refs.count(ino) < 2 {
 		return false
 	}
-	if !r.moves.wasJustRenamed(ino, requestedAt) || !isInRename(thread) {
+	if !r.renames.wasJustRenamed(ino, requestedAt) || !isInRename(thread) {
 		return false
 	}
 
-	e.Inode.Ino = meta.Ino(fakeBit | r.moves.lastFakeIno.Add(1))
+	e.Inode.Ino = meta.Ino(fakeBit | r.renames.lastFakeIno.Add(1))
 	e.EntryUntil = 0
 	r.refs.Add(e.Inode.Ino)
 	r.refs.Drop(ino)

@@ -17,9 +17,9 @@ import (
 type kernelNotifier struct {
 	device syscall.RawConn // keeps the descriptor open during a notify
 
-	mu      sync.Mutex
-	sending int
-	stopped bool
+	mu       sync.Mutex
+	inFlight int
+	stopped  bool
 }
 
 // send runs a notify. It does nothing after the device was closed, or after stop.
@@ -36,19 +36,19 @@ func (n *kernelNotifier) addInFlight(delta int) (allowed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if !n.stopped {
-		n.sending += delta
+		n.inFlight += delta
 	}
 	return !n.stopped
 }
 
 // stop ends all notifies for good, unless one is in the kernel now. It reports whether it did, and then calls
 // first before any notify is left out.
-func (n *kernelNotifier) stop(first func()) bool {
+func (n *kernelNotifier) stop(onStop func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.stopped = n.sending == 0
+	n.stopped = n.inFlight == 0
 	if n.stopped {
-		first()
+		onStop()
 	}
 	return n.stopped
 }
@@ -59,9 +59,9 @@ func (n *kernelNotifier) invalInode(ino meta.Ino, off, bytes int64) error {
 
 // InvalAttrNow implements coherence.Kernel.
 func (s *Server) InvalAttrNow(ino meta.Ino) bool {
-	listed := s.raw.listings.Changed(ino) != nil // dropping the listing may wait, so only InvalInode does that
+	hasListing := s.raw.listings.Changed(ino) != nil // dropping the listing may wait, so only InvalInode does that
 	if s.raw.refs.skipNotify(ino) {
-		return !listed
+		return !hasListing
 	}
 
 	counted := s.raw.refs.kernelShouldKnow(ino)
@@ -71,7 +71,7 @@ func (s *Server) InvalAttrNow(ino meta.Ino) bool {
 	case unix.ENOENT:
 		return !counted
 	default:
-		return s.wrapNotifyErr("invalidate inode", err) == nil && !listed
+		return s.wrapNotifyErr("invalidate inode", err) == nil && !hasListing
 	}
 }
 
@@ -134,7 +134,7 @@ func (s *Server) invalInode(ino meta.Ino, off, n int64) error {
 // Store implements coherence.StoringKernel.
 func (s *Server) Store(ino meta.Ino, off int64, p []byte) error {
 	if len(p) == 0 {
-		defer s.raw.refs.oldSizes.remove(ino)
+		defer s.raw.refs.staleSizes.remove(ino)
 		err := s.notifier.send(func(d mount.Device) error { return d.Extend(uint64(ino), off) })
 		return s.wrapNotifyErr("store a size", err)
 	}
@@ -174,7 +174,7 @@ func (s *Server) hasEnded() bool {
 
 // ExpireNames implements coherence.Kernel. A connection that has ended is no error.
 func (s *Server) ExpireNames() error {
-	if !s.canExpire {
+	if !s.canExpireNames {
 		return fault.New("expire names", fault.Unsupported, "needs Linux 6.16")
 	}
 	s.mu.Lock()

@@ -43,12 +43,12 @@ func (s *staleSizeSet) all() []meta.Ino {
 	return slices.Collect(maps.Keys(s.inos))
 }
 
-// pushSizes leaves an open file in oldSizes until Server.Store has sent its size. So concurrent locks wait too, and the
-// next lock repeats a push that a change has overtaken.
+// pushSizes leaves an open file in staleSizes until Server.Store has sent its size. So concurrent locks wait too, and
+// the next lock repeats a push that a change has overtaken.
 func (r *rawFS) pushSizes(ctx context.Context) {
-	for _, ino := range r.refs.oldSizes.all() {
+	for _, ino := range r.refs.staleSizes.all() {
 		if open := r.fs.PushSize(ctx, ino); !open {
-			r.refs.oldSizes.remove(ino)
+			r.refs.staleSizes.remove(ino)
 		}
 	}
 }

@@ -26,8 +26,8 @@ type overlayWorkDirs struct {
 }
 
 // add records dir. It prunes whenever the set has doubled, because nobody calls IsOverlayUpper on old kernels.
-func (o *overlayWorkDirs) add(dir meta.Ino, known *kernelRefs) {
-	known.update(dir, func(c *inodeRef) { c.record.SetFlags(overlayDirFlag, true) })
+func (o *overlayWorkDirs) add(dir meta.Ino, refs *kernelRefs) {
+	refs.update(dir, func(c *inodeRef) { c.record.SetFlags(overlayDirFlag, true) })
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.dirs == nil {
@@ -35,7 +35,7 @@ func (o *overlayWorkDirs) add(dir meta.Ino, known *kernelRefs) {
 	}
 	o.dirs[dir] = true
 	if len(o.dirs) > 2*o.sizeAfterPrune {
-		o.prune(known)
+		o.prune(refs)
 	}
 }
 
@@ -43,17 +43,17 @@ func (o *overlayWorkDirs) add(dir meta.Ino, known *kernelRefs) {
 const overlayDirFlag ledger.RecordFlags = 1
 
 // inherit adds the directories of the last daemon.
-func (o *overlayWorkDirs) inherit(known *kernelRefs) {
-	for _, e := range known.ledger.All(ledger.Inode) {
+func (o *overlayWorkDirs) inherit(refs *kernelRefs) {
+	for _, e := range refs.ledger.All(ledger.Inode) {
 		if e.Has(overlayDirFlag) {
-			o.add(meta.Ino(e.Ino), known)
+			o.add(meta.Ino(e.Ino), refs)
 		}
 	}
 }
 
 // prune drops the directories that the kernel has forgotten. The caller holds mu.
-func (o *overlayWorkDirs) prune(known *kernelRefs) {
-	maps.DeleteFunc(o.dirs, func(dir meta.Ino, _ bool) bool { return !known.has(dir) })
+func (o *overlayWorkDirs) prune(refs *kernelRefs) {
+	maps.DeleteFunc(o.dirs, func(dir meta.Ino, _ bool) bool { return !refs.has(dir) })
 	o.sizeAfterPrune = len(o.dirs)
 }
 

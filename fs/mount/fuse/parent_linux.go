@@ -41,9 +41,9 @@ func (t *dirReplyTracker) noteReply(request requestThreadAndTime, now time.Time)
 
 // noteChange notes that a thread has changed a name, and reports whether a notify must follow.
 func (t *dirReplyTracker) noteChange(thread uint32, now time.Time) (notify bool) {
-	arrived := t.replies == 0 || (thread != 0 && thread == t.thread) || now.Sub(t.lastReply) >= settleTime ||
+	repliesArrived := t.replies == 0 || (thread != 0 && thread == t.thread) || now.Sub(t.lastReply) >= settleTime ||
 		(t.replies == 1 && t.notified)
-	*t = dirReplyTracker{changedAt: now, notified: !arrived}
+	*t = dirReplyTracker{changedAt: now, notified: !repliesArrived}
 	return t.notified
 }
 
@@ -52,13 +52,13 @@ func (r *kernelRefs) withDirTracker(dir meta.Ino, f func(p *dirReplyTracker)) {
 	s := &r.shards[dir%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c, found := s.counts[dir]
+	c, found := s.byInode[dir]
 	if !found {
 		return
 	}
 	if c.dirReplies == nil {
 		c.dirReplies = &dirReplyTracker{}
-		s.counts[dir] = c
+		s.byInode[dir] = c
 	}
 	f(c.dirReplies)
 }

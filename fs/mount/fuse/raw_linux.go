@@ -27,20 +27,20 @@ type rawFS struct {
 	fs                 *vfs.FS
 	ids                people.IDs
 	refs               kernelRefs
-	moves              recentRenames
+	renames            recentRenames
 	overlays           overlayWorkDirs
-	nested             *mount.NestedMountFinder
+	nestedMounts       *mount.NestedMountFinder
 	events             *echo.Queue // nil: inotify hears nothing of other mounts
 	dirUsers           dirUseTracker
-	calls              waitingRequests
+	waitingRequests    waitingRequests
 	meter              *mount.RequestMeter
 	barriers           coherence.DirBarrierController // nil: the mount has no driver
 	listings           coherence.KernelListingValidator
-	listed             *mount.KernelCachedDirSet // the directories of cachedDirs; the guard reads it
-	cachedDirs         sync.Map                  // the *cachedListing of each handle that uses the kernel's cache
+	kernelCachedDirs   *mount.KernelCachedDirSet // the directories of listingsByHandle; the guard reads it
+	listingsByHandle   sync.Map                  // the *cachedListing of each handle that uses the kernel's cache
 	// the *ledger.Record of each handle whose pages the kernel does not cache
-	direct         sync.Map
-	mapsDirect     bool          // the kernel allows mmap through such handles
+	directHandles  sync.Map
+	canMapDirect   bool          // the kernel allows mmap through such handles
 	cachesListings bool          // see dropsAtOpen
 	setxattrExt    bool          // SETXATTR requests have the extended format, with more flags
 	isEnding       atomic.Bool   // the mount is ending, so no reply may be cached
@@ -50,13 +50,13 @@ type rawFS struct {
 	allFilesOld bool                           // Options.OldFiles
 	isSquashed  func() bool                    // Options.Squash
 
-	ledger    *ledger.Ledger
-	inherited map[meta.Ino][]uint64 // the handles of earlier daemons; it does not change
+	ledger           *ledger.Ledger
+	inheritedHandles map[meta.Ino][]uint64 // the handles of earlier daemons; it does not change
 
-	notifier      *kernelNotifier
-	forgetName    func(dir meta.Ino, name string) error
-	forgetPages   func(ino meta.Ino) error
-	invalidations sync.WaitGroup
+	notifier        *kernelNotifier
+	invalidateName  func(dir meta.Ino, name string) error
+	invalidatePages func(ino meta.Ino) error
+	invalidations   sync.WaitGroup
 
 	readahead kernelReadaheadTuner
 }
@@ -66,7 +66,7 @@ var _ fuse.RawFileSystem = (*rawFS)(nil)
 func newRawFS(fs *vfs.FS) *rawFS {
 	return &rawFS{
 		RawFileSystem: fuse.NewDefaultRawFileSystem(), fs: fs, meter: &mount.RequestMeter{Names: requestNames},
-		disconnected: make(chan struct{}), listed: new(mount.KernelCachedDirSet),
+		disconnected: make(chan struct{}), kernelCachedDirs: new(mount.KernelCachedDirSet),
 	}
 }
 
@@ -107,7 +107,7 @@ func (r *rawFS) nameChangeStatus(err error, names ...nameInNode) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.Canceled, fault.Timeout, fault.CutOff:
 		for _, n := range names {
-			r.invalidations.Go(func() { _ = r.forgetName(meta.Ino(n.dir), n.name) }) // fails if the mount has ended
+			r.invalidations.Go(func() { _ = r.invalidateName(meta.Ino(n.dir), n.name) }) // fails if the mount has ended
 		}
 	}
 	return r.status(err)
@@ -119,8 +119,8 @@ func (r *rawFS) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *fu
 	return r.lookup(h, name, out, nil)
 }
 
-// lookup is Lookup. user is nil unless this machine's root is squashed.
-func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *accessChecker) fuse.Status {
+// lookup is Lookup. checker is nil unless this machine's root is squashed.
+func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, checker *accessChecker) fuse.Status {
 	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 
@@ -137,9 +137,9 @@ func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, user *
 	}
 
 	faked := r.fakeInodeIfRacing(&e, h.Pid, ctx.began)
-	long := r.tryLongName(entry, &e, changes, user)
+	isLongName := r.tryLongName(entry, &e, changes, checker)
 	r.fillEntry(ctx.requestThreadAndTime, out, &e)
-	if long && out.EntryTimeout() > 0 {
+	if isLongName && out.EntryTimeout() > 0 {
 		out.SetEntryTimeout(r.longNameTTL(e.Inode.Ino))
 	}
 
@@ -312,7 +312,7 @@ func (r *rawFS) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName st
 	}
 
 	if err == nil {
-		r.refs.marks.Renamed(from, to, in.Flags&meta.RenameExchange != 0)
+		r.refs.longNames.Renamed(from, to, in.Flags&meta.RenameExchange != 0)
 	}
 	return r.nameChangeStatus(err, nameInNode{in.NodeId, oldName}, nameInNode{in.Newdir, newName})
 }

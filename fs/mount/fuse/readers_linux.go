@@ -20,9 +20,9 @@ import (
 // In serial mode nobody reads while the worker answers. So a timer starts another worker if an answer stalls.
 
 const (
-	serialAfter        = 8                      // a thread needs this many quick answers in a row for serial mode
-	trustedAfter       = 32                     // after this many, one slow answer does not end serial mode
-	quickAnswer        = 500 * time.Microsecond // an answer that takes longer is slow
+	serialStreakMin    = 8                      // a thread needs this many quick answers in a row for serial mode
+	trustedStreak      = 32                     // after this many, one slow answer does not end serial mode
+	quickAnswerMax     = 500 * time.Microsecond // an answer that takes longer is slow
 	stallCheckInterval = time.Millisecond       // period of the timer; it finds a stalled answer at its second check
 	pollDuration       = 100 * time.Microsecond // a program needs about half of this to wake up and ask again
 	pauseMax           = 64                     // maximum replies without a poll, after polls that found nothing
@@ -55,32 +55,33 @@ type workerScheduler struct {
 	readersMax int  // maximum workers that wait for requests in parallel mode
 	mayPoll    bool // false on one processor, where polling would keep the program from running
 
-	mu      sync.Mutex
-	workers int
-	reading int // workers that wait for a request, or are about to
-	serial  bool
+	mu          sync.Mutex
+	workerCount int
+	readerCount int // workers that wait for a request, or are about to
+	isSerial    bool
 
-	thread  uint32               // sender of the last request
-	streaks [64]fastReplyCounter // by thread number; threads that collide replace each other
+	lastThread uint32               // sender of the last request
+	streaks    [64]fastReplyCounter // by thread number; threads that collide replace each other
 
 	periodStart   time.Time     // start of the current loadPeriod
-	answering     time.Duration // time of all answers since then
+	busyTime      time.Duration // time of all answers since then
 	lastLockedDir uint64        // requestOrigin.lockedDir of the last request that had one
 	overloaded    bool          // in the last period
 
-	checking bool   // the timer will call checkStall
-	requests uint64 // number of requests so far
-	checked  uint64 // value of requests at the last check
+	stallTimerArmed     bool   // the timer will call checkStall
+	receivedCount       uint64 // number of requests so far
+	requestsAtLastCheck uint64 // value of requests at the last check
 
-	pause, nextPause int // replies until the next poll; the pause after the next poll that finds nothing
+	pollsToSkip, nextPollsToSkip int // replies until the next poll; the pause after the next poll that finds nothing
 }
 
 // fastReplyCounter counts the quick answers that a thread has got in a row.
-type fastReplyCounter struct{ thread, quick uint32 }
+type fastReplyCounter struct{ thread, quickReplies uint32 }
 
 // newWorkerScheduler returns the state of a mount whose first worker is about to read.
 func newWorkerScheduler(processors int) *workerScheduler {
-	return &workerScheduler{readersMax: min(max(processors, 2), 16), mayPoll: processors > 1, workers: 1, reading: 1}
+	return &workerScheduler{readersMax: min(max(processors, 2), 16), mayPoll: processors > 1, workerCount: 1,
+		readerCount: 1}
 }
 
 func (w *workerScheduler) streakOf(thread uint32) *fastReplyCounter {
@@ -97,39 +98,40 @@ func (w *workerScheduler) noteReceived(from requestOrigin) (startWorker, startTi
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	w.reading--
-	w.requests++
+	w.readerCount--
+	w.receivedCount++
 	switch {
 	case from.parallel:
-		w.serial = false
+		w.isSerial = false
 	case from.thread != 0: // requests of the kernel itself keep the mode
-		w.serial = w.streakOf(from.thread).quick >= serialAfter && (from.thread == w.thread || !w.overloaded)
-		w.thread = from.thread
+		w.isSerial = w.streakOf(from.thread).quickReplies >= serialStreakMin &&
+			(from.thread == w.lastThread || !w.overloaded)
+		w.lastThread = from.thread
 	}
 
 	switch {
-	case w.reading > 0:
+	case w.readerCount > 0:
 		return false, false
-	case !w.serial:
+	case !w.isSerial:
 		w.addWorker()
 		return true, false
 	}
 
-	startTimer = !w.checking
-	w.checking = true
+	startTimer = !w.stallTimerArmed
+	w.stallTimerArmed = true
 	return false, startTimer
 }
 
 func (w *workerScheduler) addWorker() {
-	w.workers++
-	w.reading++
+	w.workerCount++
+	w.readerCount++
 }
 
 // count returns the number of workers.
 func (w *workerScheduler) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.workers
+	return w.workerCount
 }
 
 // checkStall detects a serial worker that is stuck in an answer. Its results are those of noteReceived.
@@ -138,18 +140,18 @@ func (w *workerScheduler) checkStall() (startWorker, check bool) {
 	defer w.mu.Unlock()
 
 	// A new request has been read since the last check, so the worker is not stuck.
-	if w.checked != w.requests {
-		w.checked = w.requests
+	if w.requestsAtLastCheck != w.receivedCount {
+		w.requestsAtLastCheck = w.receivedCount
 		return false, true
 	}
 
-	w.checking = false
-	if w.reading > 0 || w.workers == 0 {
+	w.stallTimerArmed = false
+	if w.readerCount > 0 || w.workerCount == 0 {
 		return false, false
 	}
 	// Other threads may be about to wait for the same lock or leader. Their requests must not stall one after the
 	// other.
-	w.serial = false
+	w.isSerial = false
 	clear(w.streaks[:])
 	w.addWorker()
 	return true, false
@@ -161,17 +163,17 @@ func (w *workerScheduler) noteAnswered(from requestOrigin, began, now time.Time)
 	defer w.mu.Unlock()
 
 	w.recordAnswerTime(from, now.Sub(began), now)
-	if w.reading >= w.readersMax || (w.reading > 0 && w.serial) {
-		w.workers-- // not the last one, because another worker reads
+	if w.readerCount >= w.readersMax || (w.readerCount > 0 && w.isSerial) {
+		w.workerCount-- // not the last one, because another worker reads
 		return stepEnd
 	}
 
-	w.reading++
+	w.readerCount++
 	switch {
-	case !w.serial || !w.mayPoll:
+	case !w.isSerial || !w.mayPoll:
 		return stepRead
-	case w.pause > 0:
-		w.pause--
+	case w.pollsToSkip > 0:
+		w.pollsToSkip--
 		return stepRead
 	}
 	return stepPoll
@@ -182,24 +184,24 @@ func (w *workerScheduler) recordAnswerTime(from requestOrigin, took time.Duratio
 	if from.thread != 0 {
 		s := w.streakOf(from.thread)
 		switch {
-		case !from.parallel && took <= quickAnswer:
-			s.quick = min(s.quick+1, trustedAfter)
-		case !from.parallel && s.quick == trustedAfter: // the worker has probably just lost its processor
-			s.quick = serialAfter
+		case !from.parallel && took <= quickAnswerMax:
+			s.quickReplies = min(s.quickReplies+1, trustedStreak)
+		case !from.parallel && s.quickReplies == trustedStreak: // the worker has probably just lost its processor
+			s.quickReplies = serialStreakMin
 		default:
-			s.quick = 0
+			s.quickReplies = 0
 		}
 	}
 
 	// The kernel sends the changes of one directory one at a time, so further workers would not help with them.
 	if from.lockedDir == 0 || from.lockedDir != w.lastLockedDir {
-		w.answering += took
+		w.busyTime += took
 	}
 	w.lastLockedDir = cmp.Or(from.lockedDir, w.lastLockedDir)
 	if elapsed := now.Sub(w.periodStart); elapsed >= loadPeriod {
-		w.overloaded = w.answering.Seconds() > overloadRatio*elapsed.Seconds()
+		w.overloaded = w.busyTime.Seconds() > overloadRatio*elapsed.Seconds()
 		w.periodStart = now
-		w.answering = 0
+		w.busyTime = 0
 	}
 }
 
@@ -210,10 +212,10 @@ func (w *workerScheduler) notePoll(found bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if found {
-		w.nextPause = w.nextPause * 7 / 8
+		w.nextPollsToSkip = w.nextPollsToSkip * 7 / 8
 	} else {
-		w.pause = w.nextPause
-		w.nextPause = min(2*w.nextPause+1, pauseMax)
+		w.pollsToSkip = w.nextPollsToSkip
+		w.nextPollsToSkip = min(2*w.nextPollsToSkip+1, pauseMax)
 	}
 }
 
@@ -221,7 +223,7 @@ func (w *workerScheduler) notePoll(found bool) {
 func (w *workerScheduler) noteFailed() (last bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.reading--
-	w.workers--
-	return w.workers == 0
+	w.readerCount--
+	w.workerCount--
+	return w.workerCount == 0
 }

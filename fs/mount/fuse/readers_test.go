@@ -73,14 +73,14 @@ func TestWhichRequestsAreAnsweredAlone(t *testing.T) {
 		took          time.Duration
 		alone, goesOn bool // the request; the next request of thread 7, once spare workers have ended
 	}{
-		"the same thread": {requestOrigin{thread: 7}, quickAnswer, true, true},
+		"the same thread": {requestOrigin{thread: 7}, quickAnswerMax, true, true},
 		"the kernel":      {requestOrigin{}, 0, true, true},
 		"a new thread":    {requestOrigin{thread: 8}, time.Second, false, true},
 		"a bulk transfer": {requestOrigin{thread: 7, parallel: true}, 0, false, false},
-		"a slow answer":   {requestOrigin{thread: 7}, quickAnswer + 1, true, false},
+		"a slow answer":   {requestOrigin{thread: 7}, quickAnswerMax + 1, true, false},
 	} {
 		w := newCrew(4)
-		if next := w.quick(2 * serialAfter); next != stepPoll || w.idle != 1 {
+		if next := w.quick(2 * serialStreakMin); next != stepPoll || w.idle != 1 {
 			t.Fatalf("after quick requests: step %d, %d workers", next, w.idle)
 		}
 		alone, _ := w.play(c.from, c.took)
@@ -122,9 +122,9 @@ func TestChangesOfOneDirectoryNeedOneWorker(t *testing.T) {
 
 func TestOneSlowAnswerAmongManyKeepsTheMode(t *testing.T) {
 	w := newCrew(2)
-	w.quick(trustedAfter)
+	w.quick(trustedStreak)
 	for i, want := range []bool{true, true, false} {
-		if alone, _ := w.play(requestOrigin{thread: 7}, quickAnswer+1); alone != want {
+		if alone, _ := w.play(requestOrigin{thread: 7}, quickAnswerMax+1); alone != want {
 			t.Errorf("after %d slow answers: alone %v", i, alone)
 		}
 	}
@@ -148,7 +148,7 @@ func TestPollsThatFailEveryThirdTimeStayRare(t *testing.T) {
 func TestStallsDoNotAddUp(t *testing.T) {
 	const threads = 60
 	w := newCrew(2)
-	for i := range uint32(2 * serialAfter * threads) {
+	for i := range uint32(2 * serialStreakMin * threads) {
 		w.play(requestOrigin{thread: 1 + i%threads}, 0)
 	}
 	stalls := 0

@@ -15,12 +15,12 @@ const refShards = 16 // number of tables, so that look-ups do not share one lock
 
 // kernelRefs counts the kernel's references to inodes.
 type kernelRefs struct {
-	ledger   *ledger.Ledger
-	marks    coherence.LongTTLDentryTable
-	oldSizes staleSizeSet
-	shards   [refShards]struct {
-		mu     sync.Mutex
-		counts map[meta.Ino]inodeRef
+	ledger     *ledger.Ledger
+	longNames  coherence.LongTTLDentryTable
+	staleSizes staleSizeSet
+	shards     [refShards]struct {
+		mu      sync.Mutex
+		byInode map[meta.Ino]inodeRef
 	}
 }
 
@@ -31,14 +31,15 @@ type inodeRef struct {
 	dirReplies   *dirReplyTracker     // nil unless the inode is a directory
 	record       *ledger.Record
 
-	inherited bool   // count may be too high: an earlier daemon may have died before a reply, or during a FORGET
-	added     bool   // by this daemon
-	surplus   uint64 // count when the kernel turned out not to know the inode
+	// count may be too high: an earlier daemon may have died before a reply, or during a FORGET
+	isInherited       bool
+	addedByThisDaemon bool   // by this daemon
+	surplusRefs       uint64 // count when the kernel turned out not to know the inode
 }
 
 // remotelyWrittenFile is the state of an inode whose bytes another mount has changed.
 type remotelyWrittenFile struct {
-	at          time.Time // of the last notify about the bytes
+	notifiedAt  time.Time // of the last notify about the bytes
 	refusedFrom int64     // 1 + the lowest offset at which mustFailPastEnd has failed a READ since then; 0: none
 	kernelFileSizeTracker
 }
@@ -51,18 +52,18 @@ func (r *kernelRefs) Add(ino meta.Ino) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.counts == nil {
-		s.counts = map[meta.Ino]inodeRef{}
+	if s.byInode == nil {
+		s.byInode = map[meta.Ino]inodeRef{}
 	}
 
-	ref := s.counts[ino]
+	ref := s.byInode[ino]
 	ref.count++
-	ref.added = true
+	ref.addedByThisDaemon = true
 	if ref.record == nil {
 		ref.record = r.ledger.Add(ledger.RecordContent{Kind: ledger.Inode, Ino: uint64(ino), Count: ref.count})
 	}
 	ref.record.SetCount(ref.count)
-	s.counts[ino] = ref
+	s.byInode[ino] = ref
 }
 
 // Drop removes a reference that no reply carries.
@@ -73,31 +74,31 @@ func (r *kernelRefs) forget(ino meta.Ino, n uint64) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	ref := s.counts[ino]
+	ref := s.byInode[ino]
 	if ref.count <= n {
-		delete(s.counts, ino)
+		delete(s.byInode, ino)
 		r.ledger.Remove(ref.record)
-		r.marks.Forget(ino)
-		r.oldSizes.remove(ino)
+		r.longNames.Forget(ino)
+		r.staleSizes.remove(ino)
 		return
 	}
 
 	ref.count -= n
-	if ref.count < ref.surplus { // its FORGET was only late
-		ref.surplus = 0
+	if ref.count < ref.surplusRefs { // its FORGET was only late
+		ref.surplusRefs = 0
 	}
 	ref.record.SetCount(ref.count)
-	s.counts[ino] = ref
+	s.byInode[ino] = ref
 }
 
 // inherit restores the counts of the last daemon, before any other use.
 func (r *kernelRefs) inherit() {
 	for i := range r.shards {
-		r.shards[i].counts = map[meta.Ino]inodeRef{}
+		r.shards[i].byInode = map[meta.Ino]inodeRef{}
 	}
 	for record, e := range r.ledger.All(ledger.Inode) {
-		r.shards[e.Ino%refShards].counts[meta.Ino(e.Ino)] = inodeRef{count: e.Count, record: record, inherited: true}
-		r.oldSizes.add(meta.Ino(e.Ino))
+		r.shards[e.Ino%refShards].byInode[meta.Ino(e.Ino)] = inodeRef{count: e.Count, record: record, isInherited: true}
+		r.staleSizes.add(meta.Ino(e.Ino))
 	}
 }
 
@@ -106,9 +107,9 @@ func (r *kernelRefs) update(ino meta.Ino, fn func(*inodeRef)) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c, found := s.counts[ino]; found {
+	if c, found := s.byInode[ino]; found {
 		fn(&c)
-		s.counts[ino] = c
+		s.byInode[ino] = c
 	}
 }
 
@@ -117,16 +118,16 @@ func (r *kernelRefs) kernelShouldKnow(ino meta.Ino) bool {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.counts[ino]
-	return ino == meta.Root || c.count > c.surplus
+	c := s.byInode[ino]
+	return ino == meta.Root || c.count > c.surplusRefs
 }
 
 // writeOffIfInherited notes that the kernel has long not known a counted inode. It reports whether the count can be the
 // reason.
 func (r *kernelRefs) writeOffIfInherited(ino meta.Ino) (inherited bool) {
 	r.update(ino, func(c *inodeRef) {
-		if inherited = c.inherited; inherited {
-			c.surplus = c.count
+		if inherited = c.isInherited; inherited {
+			c.surplusRefs = c.count
 		}
 	})
 	return inherited
@@ -136,8 +137,8 @@ func (r *kernelRefs) writeOffIfInherited(ino meta.Ino) (inherited bool) {
 // way.
 func (r *kernelRefs) noteUnknown(ino meta.Ino) {
 	r.update(ino, func(c *inodeRef) {
-		if !c.added {
-			c.surplus = c.count
+		if !c.addedByThisDaemon {
+			c.surplusRefs = c.count
 		}
 	})
 }
@@ -147,19 +148,19 @@ func (r *kernelRefs) noteRemoteChange(ino meta.Ino) {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c, found := s.counts[ino]
+	c, found := s.byInode[ino]
 	if !found {
 		return
 	}
 
 	if c.remoteChange == nil {
 		c.remoteChange = &remotelyWrittenFile{}
-		s.counts[ino] = c
+		s.byInode[ino] = c
 	}
-	c.remoteChange.at = time.Now()
+	c.remoteChange.notifiedAt = time.Now()
 	c.remoteChange.refusedFrom = 0
 	c.remoteChange.notifyBegins()
-	r.oldSizes.add(ino)
+	r.staleSizes.add(ino)
 }
 
 const (
@@ -173,8 +174,8 @@ func (r *kernelRefs) sinceRemoteChange(ino meta.Ino) time.Duration {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := s.counts[ino].remoteChange; c != nil {
-		return time.Since(c.at)
+	if c := s.byInode[ino].remoteChange; c != nil {
+		return time.Since(c.notifiedAt)
 	}
 	return math.MaxInt64
 }
@@ -187,7 +188,7 @@ func (r *kernelRefs) count(ino meta.Ino) uint64 {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.counts[ino].count
+	return s.byInode[ino].count
 }
 
 // all returns every inode that the kernel knows, and the root.
@@ -196,7 +197,7 @@ func (r *kernelRefs) all() []meta.Ino {
 	for i := range r.shards {
 		s := &r.shards[i]
 		s.mu.Lock()
-		for ino := range s.counts {
+		for ino := range s.byInode {
 			out = append(out, ino)
 		}
 		s.mu.Unlock()
@@ -210,7 +211,7 @@ func (r *kernelRefs) len() int {
 	for i := range r.shards {
 		s := &r.shards[i]
 		s.mu.Lock()
-		n += len(s.counts)
+		n += len(s.byInode)
 		s.mu.Unlock()
 	}
 	return n
@@ -222,7 +223,7 @@ func (r *kernelRefs) mustFailEmptyRead(ino meta.Ino, off int64) bool {
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := s.counts[ino].remoteChange
+	c := s.byInode[ino].remoteChange
 	if c == nil || (c.refusedFrom > 0 && c.refusedFrom <= off+1) {
 		return false
 	}

@@ -15,8 +15,8 @@ import (
 // A daemon mounts the drive before it opens its data, which may take long after a power cut. Meanwhile requests wait in
 // the kernel. If the daemon takes too long, a refuser answers them with errors until the daemon is ready.
 
-// refuserPoll is the time between two checks of whether the refuser is still needed.
-const refuserPoll = 50 * time.Millisecond
+// refuserPollInterval is the time between two checks of whether the refuser is still needed.
+const refuserPollInterval = 50 * time.Millisecond
 
 // startupRefuser refuses the requests of a mount. Either the refuser or the loop reads the device, never both.
 type startupRefuser struct {
@@ -67,7 +67,7 @@ func refuseAll(ctx context.Context, device int, l *ledger.Ledger) error {
 				return err
 			}
 		case unix.EAGAIN:
-			timeout := unix.NsecToTimespec(int64(refuserPoll))
+			timeout := unix.NsecToTimespec(int64(refuserPollInterval))
 			if _, err := unix.Ppoll([]unix.PollFd{{Fd: int32(device), Events: unix.POLLIN}}, &timeout,
 				nil); err != nil &&
 				err != unix.EINTR {

@@ -34,10 +34,10 @@ const (
 
 // kernelFileSizeTracker tracks the kernel's size of one file.
 type kernelFileSizeTracker struct {
-	phase     kernelSizeFreshness
-	last      requestThreadAndTime // the request that the next one must follow
-	since     time.Time            // the begin of the phase
-	skippedAt time.Time            // when a notify was last skipped
+	phase       kernelSizeFreshness
+	lastRequest requestThreadAndTime // the request that the next one must follow
+	phaseStart  time.Time            // the begin of the phase
+	skippedAt   time.Time            // when a notify was last skipped
 }
 
 // requestThreadAndTime describes the request that a reply answers.
@@ -52,8 +52,8 @@ func (t *kernelFileSizeTracker) notifyBegins() { t.phase = sizeNotifying }
 func (t *kernelFileSizeTracker) notifyEnded(now time.Time) {
 	if t.phase != sizeSettled {
 		t.phase = sizeNotified
-		t.last = requestThreadAndTime{}
-		t.since = now
+		t.lastRequest = requestThreadAndTime{}
+		t.phaseStart = now
 	}
 }
 
@@ -69,17 +69,17 @@ func (t *kernelFileSizeTracker) mustSkipNotify(now time.Time) bool {
 // noteReply notes a reply with the current size, and reports whether the kernel may cache it.
 func (t *kernelFileSizeTracker) noteReply(request requestThreadAndTime, now time.Time) bool {
 	if t.phase >= sizeNotified {
-		follows := request.began.Sub(t.since) >= settleTime ||
-			(request.thread != 0 && request.thread == t.last.thread && request.began.After(t.last.began))
+		follows := request.began.Sub(t.phaseStart) >= settleTime ||
+			(request.thread != 0 && request.thread == t.lastRequest.thread && request.began.After(t.lastRequest.began))
 		switch {
 		case follows && t.phase == sizeNotified:
 			t.phase = sizeAnswered
-			t.last = request
-			t.since = now
+			t.lastRequest = request
+			t.phaseStart = now
 		case follows:
 			t.phase = sizeSettled
 		case t.phase == sizeNotified:
-			t.last = request
+			t.lastRequest = request
 		}
 	}
 	// A request that began before the last skipped notify may have read the state before that change.
@@ -91,7 +91,7 @@ func (r *kernelRefs) withSizeTracker(ino meta.Ino, f func(z *kernelFileSizeTrack
 	s := &r.shards[ino%refShards]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if c := s.counts[ino].remoteChange; c != nil {
+	if c := s.byInode[ino].remoteChange; c != nil {
 		f(&c.kernelFileSizeTracker)
 	}
 }

@@ -30,28 +30,28 @@ const extraCaps = fuse.CAP_ATOMIC_O_TRUNC | fuse.CAP_HANDLE_KILLPRIV_V2 | fuse.C
 
 // Server is one mount.
 type Server struct {
-	point         string
-	device        string // "major:minor"
-	opts          Options
-	raw           *rawFS
-	loop          *requestLoop
-	notifier      kernelNotifier
-	protocolMinor uint32 // of the kernel's protocol
-	cloned        bool   // the loop reads a clone of the device
-	canExpire     bool
-	guard         *guard.Guard      // nil if there is none
-	refuser       *startupRefuser   // until Run; nil if requests wait without a limit
-	coveredDir    *mount.CoveredDir // usually nil for root
-	echoRunner    echo.HelperRunner
+	point          string
+	device         string // "major:minor"
+	opts           Options
+	raw            *rawFS
+	loop           *requestLoop
+	notifier       kernelNotifier
+	protocolMinor  uint32 // of the kernel's protocol
+	readsClone     bool   // the loop reads a clone of the device
+	canExpireNames bool
+	guard          *guard.Guard      // nil if there is none
+	refuser        *startupRefuser   // until Run; nil if requests wait without a limit
+	coveredDir     *mount.CoveredDir // usually nil for root
+	echoRunner     echo.HelperRunner
 
 	disconnected atomic.Bool // by Disconnect: Run must not unmount
 	handedOver   atomic.Bool // by HandOver: Run must leave the connection alone
 	namesExpired bool        // those that the last daemon has let the kernel cache
 
-	mu       sync.Mutex
-	deviceFD int        // our own descriptor of the device; -1 after it was closed
-	file     *os.File   // owns deviceFD
-	kernel   kernelConn // uses deviceFD
+	mu         sync.Mutex
+	deviceFD   int        // our own descriptor of the device; -1 after it was closed
+	deviceFile *os.File   // owns deviceFD
+	kernel     kernelConn // uses deviceFD
 }
 
 var (
@@ -66,7 +66,7 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, opts Options) (_ *Serv
 	opts.setDefaults()
 	previous := findPreviousMount(point, opts)
 	s := previous.takeOver(point, fs, opts)
-	waited := previous.waited
+	waited := previous.requestsWaited
 	if s == nil {
 		defer previous.close()
 		waited = 0
@@ -99,9 +99,9 @@ func mountAnew(point string, previous previousMount, fs *vfs.FS, opts Options) (
 		}
 	}
 
-	root := os.Geteuid() == 0
-	fd, below, err := attach(point, dead, previous.below, mount.AttachOptions{
-		Source: opts.Source, Subtype: Subtype, AllowOther: opts.AllowOther || root, MaxRead: requestBytesMax,
+	isRoot := os.Geteuid() == 0
+	fd, below, err := attach(point, dead, previous.coveredDir, mount.AttachOptions{
+		Source: opts.Source, Subtype: Subtype, AllowOther: opts.AllowOther || isRoot, MaxRead: requestBytesMax,
 	}, opts.Log)
 	if err != nil {
 		return nil, err
@@ -127,9 +127,9 @@ func mountAnew(point string, previous previousMount, fs *vfs.FS, opts Options) (
 // newServer takes over the descriptor of a device that is mounted at point.
 func newServer(point string, device int, fs *vfs.FS, opts Options) *Server {
 	s := &Server{point: point, opts: opts, raw: newRawFS(fs), deviceFD: device,
-		file: os.NewFile(uintptr(device), "/dev/fuse")}
+		deviceFile: os.NewFile(uintptr(device), "/dev/fuse")}
 
-	s.notifier.device, _ = s.file.SyscallConn() // fails only for a nil file
+	s.notifier.device, _ = s.deviceFile.SyscallConn() // fails only for a nil file
 	s.raw.ids = opts.IDs
 	s.raw.allFilesOld = opts.OldFiles
 	s.raw.isSquashed = opts.Squash
@@ -137,8 +137,8 @@ func newServer(point string, device int, fs *vfs.FS, opts Options) *Server {
 	s.echoRunner.Program = opts.Echo
 	s.echoRunner.Threads.Disconnected = s.hasEnded
 	s.raw.notifier = &s.notifier
-	s.raw.forgetName = s.InvalEntry
-	s.raw.forgetPages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
+	s.raw.invalidateName = s.InvalEntry
+	s.raw.invalidatePages = func(ino meta.Ino) error { return s.invalInode(ino, 0, 0) }
 
 	s.kernel = mount.Device(device)
 	if opts.wrapConn != nil {
@@ -148,7 +148,7 @@ func newServer(point string, device int, fs *vfs.FS, opts Options) *Server {
 	if entry, err := mount.TopMountAt(point); err == nil && entry != nil {
 		s.device = entry.Device
 	}
-	s.raw.nested = mount.NewNestedMountFinder(point, s.device)
+	s.raw.nestedMounts = mount.NewNestedMountFinder(point, s.device)
 	return s
 }
 
@@ -157,17 +157,17 @@ func (s *Server) closeUnused() {
 	if s.loop != nil {
 		unix.Close(s.loop.device)
 	}
-	s.file.Close()
+	s.deviceFile.Close()
 	s.coveredDir.Close()
 }
 
 // openLoop prepares the loop, with a descriptor of its own.
 func (s *Server) openLoop() error {
 	device, err := mount.Device(s.deviceFD).Clone()
-	s.cloned = err == nil
+	s.readsClone = err == nil
 
 	// Without a clone the mount works, but cannot outlive this daemon.
-	if !s.cloned {
+	if !s.readsClone {
 		if device, err = unix.FcntlInt(uintptr(s.deviceFD), unix.F_DUPFD_CLOEXEC, 0); err != nil {
 			return err
 		}
@@ -217,9 +217,9 @@ func (s *Server) initialize(request [256]byte) (reply []byte, err error) {
 
 	s.protocolMinor = in.Minor
 	s.raw.setxattrExt = in.Flags64()&fuse.CAP_SETXATTR_EXT != 0
-	s.raw.mapsDirect = in.Flags64()&fuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
+	s.raw.canMapDirect = in.Flags64()&fuse.CAP_DIRECT_IO_ALLOW_MMAP != 0
 	s.raw.cachesListings = dropsAtOpen(s.protocolMinor)
-	s.canExpire = !s.opts.NoExpiry && s.protocolMinor >= expiryMinor
+	s.canExpireNames = !s.opts.NoExpiry && s.protocolMinor >= expiryMinor
 	return reply[:n], nil
 }
 
@@ -250,8 +250,9 @@ func (s *Server) startGuard(ctx context.Context) {
 		return
 	}
 
-	g, err := guard.New(guard.GuardedMount{Device: s.deviceFD, Point: s.point, Number: s.device, Names: s.canExpire,
-		Held: s.raw.ledger != nil}, s.opts.Log, s.opts.Guard...)
+	g, err := guard.New(guard.GuardedMount{Device: s.deviceFD, Point: s.point, Number: s.device,
+		Names: s.canExpireNames,
+		Held:  s.raw.ledger != nil}, s.opts.Log, s.opts.Guard...)
 	if err != nil {
 		s.opts.Log.Warn("the mount has no guard", "mount", s.point, "err", err)
 		return
@@ -260,7 +261,7 @@ func (s *Server) startGuard(ctx context.Context) {
 		s.opts.Log.Warn("the mount has no guard yet; trying again", "mount", s.point, "err", err)
 	}
 	s.guard = g
-	s.raw.listed = g.CachedDirs()
+	s.raw.kernelCachedDirs = g.CachedDirs()
 }
 
 // SetFS sets the file system that answers requests.
@@ -312,13 +313,13 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	s.raw.fs.Locks().SetCloseDrain(s.loop.drainCloses)
 
-	served := make(chan struct{})
+	loopDone := make(chan struct{})
 	go func() {
-		defer close(served)
+		defer close(loopDone)
 		s.loop.run()
 	}()
 	s.opts.Holder.ReportServing()
-	watchers.Go(func() { s.raw.calls.run(watchCtx) })
+	watchers.Go(func() { s.raw.waitingRequests.run(watchCtx) })
 	watchers.Go(func() { s.echoRunner.Threads.Run(watchCtx) })
 	defer s.echoRunner.Close()
 
@@ -331,14 +332,14 @@ func (s *Server) Run(ctx context.Context) error {
 
 	var err error
 	select {
-	case <-served:
+	case <-loopDone:
 	case <-ctx.Done():
 		switch {
 		case s.handedOver.Load():
 		case s.disconnected.Load(): // the next daemon needs the mount
-			err = s.awaitLoopDone(served)
+			err = s.awaitLoopDone(loopDone)
 		default:
-			err = s.unmountOrAbort(served)
+			err = s.unmountOrAbort(loopDone)
 		}
 	}
 
@@ -361,7 +362,7 @@ func (s *Server) Run(ctx context.Context) error {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.file.Close()
+	s.deviceFile.Close()
 	s.deviceFD = -1
 	s.coveredDir.Close()
 	return err
@@ -376,7 +377,7 @@ const (
 // Linux 7 on it refuses to expire the names.
 
 // unmountOrAbort unmounts. If programs stay inside for busyTimeout, it cuts the connection.
-func (s *Server) unmountOrAbort(served <-chan struct{}) error {
+func (s *Server) unmountOrAbort(loopDone <-chan struct{}) error {
 	s.raw.isEnding.Store(true)
 
 	retry := time.NewTicker(50 * time.Millisecond)
@@ -386,7 +387,7 @@ func (s *Server) unmountOrAbort(served <-chan struct{}) error {
 
 	for err := s.unmount(false); err != nil; err = s.unmount(false) {
 		select {
-		case <-served:
+		case <-loopDone:
 			return nil
 		case <-retry.C:
 			continue
@@ -404,7 +405,7 @@ func (s *Server) unmountOrAbort(served <-chan struct{}) error {
 		s.prepareEnd()
 		s.abort()
 	}
-	return s.awaitLoopDone(served)
+	return s.awaitLoopDone(loopDone)
 }
 
 // abort ends a connection that has outlived its mount, so that it accepts no writes after the last flush. Bind mounts
@@ -415,11 +416,11 @@ func (s *Server) abort() {
 }
 
 // awaitLoopDone returns when the last request has been answered. The connection must have been cut before.
-func (s *Server) awaitLoopDone(served <-chan struct{}) error {
+func (s *Server) awaitLoopDone(loopDone <-chan struct{}) error {
 	t := time.NewTimer(abortTimeout)
 	defer t.Stop()
 	select {
-	case <-served:
+	case <-loopDone:
 		return nil
 	case <-t.C:
 		s.expireKernelCaches() // the connection still exists, and ends with this process
@@ -448,12 +449,12 @@ func (s *Server) prepareEnd() {
 // expireKernelCaches expires the kernel's listings and the attributes of marked files at the end of a mount. It also
 // expires the names if the kernel supports that.
 func (s *Server) expireKernelCaches() {
-	for _, ino := range s.raw.refs.marks.All() {
+	for _, ino := range s.raw.refs.longNames.All() {
 		s.dropInode(ino, -1)
 	}
 
 	err := s.expireListings()
-	if s.canExpire {
+	if s.canExpireNames {
 		err = errors.Join(err, s.ExpireNames())
 	}
 	if err != nil {
@@ -475,11 +476,11 @@ func (s *Server) unmount(force bool) error {
 func (s *Server) Point() string { return s.point }
 
 // CanExpire reports whether ExpireNames works on this kernel.
-func (s *Server) CanExpire() bool { return s.canExpire }
+func (s *Server) CanExpire() bool { return s.canExpireNames }
 
 // Guard returns the mount's guard, or nil if there is none that can expire names.
 func (s *Server) Guard() coherence.LeaseExpiryWatchdog {
-	if s.guard == nil || !s.canExpire {
+	if s.guard == nil || !s.canExpireNames {
 		return nil
 	}
 	return s.guard

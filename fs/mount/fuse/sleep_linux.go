@@ -18,10 +18,10 @@ import (
 // It spares the pages of mapped files, although they may keep the machine awake. A failed READ for a page fault kills
 // the program with SIGBUS (filemap_fault), and a failed WRITE of such a page loses its bytes.
 func (s *Server) EndWaits(before time.Time) (waiting int) {
-	requests := s.raw.calls.all()
+	requests := s.raw.waitingRequests.all()
 	for _, c := range requests {
 		switch {
-		case !c.began.Before(before) || c.mapped || c.judged.Swap(true):
+		case !c.began.Before(before) || c.isMappedWrite || c.seenByEndWaits.Swap(true):
 		case c.opcode == opRead:
 			go func() { // a page fault may block the list of mappings until its request is answered
 				if !mayMap(c.thread, c.node) {

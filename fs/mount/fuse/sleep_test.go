@@ -71,10 +71,10 @@ os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)
 `+use, filepath.Join(s.Point(), name))
 		cmd.Stderr = os.Stderr
 
-		before := s.raw.calls.all()
+		before := s.raw.waitingRequests.all()
 		go func() { ended <- cmd.Run() }()
 		until(t, "the read", func() bool {
-			return slices.ContainsFunc(s.raw.calls.all(), func(c *requestCtx) bool {
+			return slices.ContainsFunc(s.raw.waitingRequests.all(), func(c *requestCtx) bool {
 				return c.opcode == opRead && !slices.Contains(before, c)
 			})
 		})

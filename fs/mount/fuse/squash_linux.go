@@ -364,7 +364,7 @@ func (c *accessChecker) checkSetAttr(in *fuse.SetAttrIn) fuse.Status {
 		return st
 	}
 
-	owner := inode.UID == c.subject.UID
+	isOwner := inode.UID == c.subject.UID
 
 	// An open handle has had its rights checked at the open.
 	if _, open := in.GetFh(); in.Valid&fuse.FATTR_SIZE != 0 && !open && !perms.May(c.subject, mayWrite) {
@@ -375,11 +375,11 @@ func (c *accessChecker) checkSetAttr(in *fuse.SetAttrIn) fuse.Status {
 	gid := c.ctx.raw.ids.Groups.Drive(in.Gid)
 	const now = fuse.FATTR_ATIME_NOW | fuse.FATTR_MTIME_NOW
 	switch {
-	case in.Valid&fuse.FATTR_UID != 0 && (!owner || uid != inode.UID),
-		in.Valid&fuse.FATTR_GID != 0 && (!owner || (gid != inode.GID && !c.subject.In(gid))),
-		in.Valid&fuse.FATTR_MODE != 0 && !owner:
+	case in.Valid&fuse.FATTR_UID != 0 && (!isOwner || uid != inode.UID),
+		in.Valid&fuse.FATTR_GID != 0 && (!isOwner || (gid != inode.GID && !c.subject.In(gid))),
+		in.Valid&fuse.FATTR_MODE != 0 && !isOwner:
 		return fuse.EPERM
-	case owner || in.Valid&(fuse.FATTR_ATIME|fuse.FATTR_MTIME) == 0 || in.Valid&fuse.FATTR_SIZE != 0:
+	case isOwner || in.Valid&(fuse.FATTR_ATIME|fuse.FATTR_MTIME) == 0 || in.Valid&fuse.FATTR_SIZE != 0:
 		return fuse.OK
 	case in.Valid&now == 0:
 		return fuse.EPERM

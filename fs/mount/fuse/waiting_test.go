@@ -100,7 +100,7 @@ func TestWaitingRequestInSerialMode(t *testing.T) {
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		for range 20 * serialAfter {
+		for range 20 * serialStreakMin {
 			_, _ = unix.Flistxattr(waiter, nil) // the kernel caches no answer to this
 		}
 		err := unix.Flock(waiter, unix.LOCK_EX)

@@ -16,7 +16,7 @@ type kernelReadaheadTuner struct {
 	mu         sync.Mutex
 	device     string // "": the setting cannot be changed
 	usualBytes int
-	distant    bool // the setting is distantReadahead
+	isDistant  bool // the setting is distantReadahead
 }
 
 // setUsualWindow sets the usual window. Only root may.
@@ -35,7 +35,7 @@ func (t *kernelReadaheadTuner) setUsualWindow(device string, usual int) error {
 func (t *kernelReadaheadTuner) setWindowForOpen(distant bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.device == "" || distant == t.distant {
+	if t.device == "" || distant == t.isDistant {
 		return
 	}
 
@@ -44,6 +44,6 @@ func (t *kernelReadaheadTuner) setWindowForOpen(distant bool) {
 		bytes = min(bytes, distantReadahead)
 	}
 	if mount.SetReadahead(t.device, bytes) == nil {
-		t.distant = distant
+		t.isDistant = distant
 	}
 }

@@ -41,16 +41,16 @@ type GuardedMount struct {
 
 // Guard keeps a guard process running for one mount.
 type Guard struct {
-	mount      GuardedMount
-	program    []string
-	log        *slog.Logger
-	shared     *os.File                  // the memory behind the page; each process gets it
-	lease      *atomic.Int64             // in the page: the end of the lease, by CLOCK_BOOTTIME
-	listed     *mount.KernelCachedDirSet // in the page
-	marked     *mount.LongNameFileSet    // in the page
-	pid        atomic.Uint32             // of the working process; 0 if there is none
-	lifeSocket atomic.Pointer[os.File]   // of the newest process, also while it starts
-	process    *guardProcess             // the newest one; nil if there is none
+	mount         GuardedMount
+	program       []string
+	log           *slog.Logger
+	pageFile      *os.File                  // the memory behind the page; each process gets it
+	leaseEnd      *atomic.Int64             // in the page: the end of the lease, by CLOCK_BOOTTIME
+	cachedDirs    *mount.KernelCachedDirSet // in the page
+	longNameFiles *mount.LongNameFileSet    // in the page
+	pid           atomic.Uint32             // of the working process; 0 if there is none
+	lifeSocket    atomic.Pointer[os.File]   // of the newest process, also while it starts
+	process       *guardProcess             // the newest one; nil if there is none
 }
 
 var _ coherence.LeaseExpiryWatchdog = (*Guard)(nil)
@@ -60,7 +60,7 @@ type guardProcess struct {
 	pid         uint32
 	lifeSocket  *os.File // the daemon's end of a socket; the process ends when it is closed
 	began       time.Time
-	gone        chan struct{} // closed when the process has ended
+	exited      chan struct{} // closed when the process has ended
 	lastMessage string        // its last message; read it only after gone is closed
 }
 
@@ -81,10 +81,10 @@ func New(m GuardedMount, log *slog.Logger, program ...string) (*Guard, error) {
 		return nil, fault.Wrap("prepare guard", errors.Join(err, shared.Close()))
 	}
 
-	copy(page[daemonOffset:listedOffset], description)
+	copy(page[daemonOffset:cachedDirsOffset], description)
 	return &Guard{
-		mount: m, program: program, log: log, shared: shared,
-		lease: leaseEndInPage(page), listed: cachedDirsInPage(page), marked: longNameFilesInPage(page),
+		mount: m, program: program, log: log, pageFile: shared,
+		leaseEnd: leaseEndInPage(page), cachedDirs: cachedDirsInPage(page), longNameFiles: longNameFilesInPage(page),
 	}, nil
 }
 
@@ -102,34 +102,34 @@ func leaseEndInPage(page []byte) *atomic.Int64 {
 }
 
 func cachedDirsInPage(page []byte) *mount.KernelCachedDirSet {
-	return (*mount.KernelCachedDirSet)(unsafe.Pointer(&page[listedOffset]))
+	return (*mount.KernelCachedDirSet)(unsafe.Pointer(&page[cachedDirsOffset]))
 }
 
 func longNameFilesInPage(page []byte) *mount.LongNameFileSet {
-	return (*mount.LongNameFileSet)(unsafe.Pointer(&page[markedOffset]))
+	return (*mount.LongNameFileSet)(unsafe.Pointer(&page[longNameFilesOffset]))
 }
 
 // LongNameFiles returns the set of files whose attributes the guard drops.
-func (g *Guard) LongNameFiles() *mount.LongNameFileSet { return g.marked }
+func (g *Guard) LongNameFiles() *mount.LongNameFileSet { return g.longNameFiles }
 
 // CachedDirs returns the set of open directories whose listings the guard expires.
-func (g *Guard) CachedDirs() *mount.KernelCachedDirSet { return g.listed }
+func (g *Guard) CachedDirs() *mount.KernelCachedDirSet { return g.cachedDirs }
 
 // Watch implements coherence.LeaseExpiryWatchdog.
 func (g *Guard) Watch(lease time.Duration) {
 	if lease != 0 {
 		lease -= clock.PausedTime()
 	}
-	before := time.Duration(g.lease.Swap(int64(lease)))
-	if now, err := boottime(); err != nil || before < now {
+	previousEnd := time.Duration(g.leaseEnd.Swap(int64(lease)))
+	if now, err := boottime(); err != nil || previousEnd < now {
 		wake(g.lifeSocket.Load()) // without a lease the process sleeps
 	}
 }
 
 // wake makes a process read the page. It does not block. It fails only if the process has ended, or has a wake-up
 // pending.
-func wake(life *os.File) {
-	if conn, err := life.SyscallConn(); err == nil {
+func wake(lifeSocket *os.File) {
+	if conn, err := lifeSocket.SyscallConn(); err == nil {
 		_ = conn.Control(func(fd uintptr) { _ = unix.Send(int(fd), []byte{0}, unix.MSG_DONTWAIT|unix.MSG_NOSIGNAL) })
 	}
 }
@@ -151,14 +151,14 @@ func (g *Guard) StartProcess(ctx context.Context) error {
 // Run starts another process whenever there is none, until ctx or the mount's connection ends. When it returns, the
 // process has been told to end.
 func (g *Guard) Run(ctx context.Context) {
-	defer g.shared.Close()
+	defer g.pageFile.Close()
 	pause := pauseMin
 	warned := false
 	for {
 		if p := g.process; p != nil {
 			select {
 			case <-ctx.Done():
-			case <-p.gone:
+			case <-p.exited:
 			}
 
 			g.pid.Store(0)
@@ -199,24 +199,24 @@ func (g *Guard) launch(ctx context.Context) (*guardProcess, error) {
 		return nil, err
 	}
 
-	ours, theirs := os.NewFile(uintptr(pair[0]), "life"), os.NewFile(uintptr(pair[1]), "life")
-	defer theirs.Close()
-	p := &guardProcess{lifeSocket: ours, began: time.Now(), gone: make(chan struct{})}
-	g.lifeSocket.Store(ours)
+	daemonEnd, guardEnd := os.NewFile(uintptr(pair[0]), "life"), os.NewFile(uintptr(pair[1]), "life")
+	defer guardEnd.Close()
+	p := &guardProcess{lifeSocket: daemonEnd, began: time.Now(), exited: make(chan struct{})}
+	g.lifeSocket.Store(daemonEnd)
 
-	if err := g.spawn(ctx, theirs); err != nil {
-		return nil, errors.Join(err, ours.Close())
+	if err := g.spawn(ctx, guardEnd); err != nil {
+		return nil, errors.Join(err, daemonEnd.Close())
 	}
-	theirs.Close() // with this end open, the end of the process would go unnoticed here
+	guardEnd.Close() // with this end open, the end of the process would go unnoticed here
 
-	p.pid, err = awaitReady(ctx, ours)
+	p.pid, err = awaitReady(ctx, daemonEnd)
 	if err != nil {
-		return nil, errors.Join(err, ours.Close())
+		return nil, errors.Join(err, daemonEnd.Close())
 	}
 
 	go func() { // ends with the process, or when its socket is closed
-		defer close(p.gone)
-		why, _ := io.ReadAll(io.LimitReader(ours, lastMessageMax))
+		defer close(p.exited)
+		why, _ := io.ReadAll(io.LimitReader(daemonEnd, lastMessageMax))
 		p.lastMessage = string(why)
 		if p.lastMessage == "" {
 			p.lastMessage = "killed, or crashed"
@@ -225,28 +225,28 @@ func (g *Guard) launch(ctx context.Context) (*guardProcess, error) {
 	return p, nil
 }
 
-func (g *Guard) spawn(ctx context.Context, life *os.File) error {
+func (g *Guard) spawn(ctx context.Context, lifeSocket *os.File) error {
 	dup, err := unix.FcntlInt(uintptr(g.mount.Device), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	device := os.NewFile(uintptr(dup), "device")
 	defer device.Close()
-	return newCommand(ctx, g.program, g.shared, life, device).Run()
+	return newCommand(ctx, g.program, g.pageFile, lifeSocket, device).Run()
 }
 
 // awaitReady waits until a new process reports that it works, and returns its ID.
-func awaitReady(ctx context.Context, life *os.File) (pid uint32, err error) {
-	if err := life.SetReadDeadline(time.Now().Add(startTimeout)); err != nil {
+func awaitReady(ctx context.Context, lifeSocket *os.File) (pid uint32, err error) {
+	if err := lifeSocket.SetReadDeadline(time.Now().Add(startTimeout)); err != nil {
 		return 0, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = life.SetReadDeadline(time.Unix(1, 0)) })
+	stop := context.AfterFunc(ctx, func() { _ = lifeSocket.SetReadDeadline(time.Unix(1, 0)) })
 	var first [4]byte
-	_, err = io.ReadFull(life, first[:])
+	_, err = io.ReadFull(lifeSocket, first[:])
 	if !stop() || err != nil {
 		return 0, errors.Join(err, ctx.Err())
 	}
-	return binary.NativeEndian.Uint32(first[:]), life.SetReadDeadline(time.Time{})
+	return binary.NativeEndian.Uint32(first[:]), lifeSocket.SetReadDeadline(time.Time{})
 }
 
 // newCommand returns a command that passes on the guard's descriptors. The guard needs only one thread.

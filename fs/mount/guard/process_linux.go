@@ -29,16 +29,17 @@ const (
 )
 
 const (
-	daemonOffset      = 8    // offset of the guardedDaemon in the page: JSON, followed by zeros
-	listedOffset      = 8192 // offset of the mount.KernelCachedDirSet; the mount's path has at most 4096 bytes
-	markedOffset      = listedOffset + 8*mount.ListedDirsMax
-	pageBytes         = markedOffset + 8*mount.MarkedFilesMax
-	detachedArg       = "--detached"           // argument of the second of the two processes that a start needs
-	processName       = "dfs-guard"            // shown by ps
-	checkInterval     = 500 * time.Millisecond // longest time between two checks of the daemon
-	searchLead        = 200 * time.Millisecond // before an expiry, the first search for mounts inside the drive begins
-	idleCheckInterval = 2 * time.Second        // checkInterval while the mount has no lease
-	stuckAfter        = 2 * time.Second        // a killed daemon that still exists then cannot end by itself
+	daemonOffset        = 8    // offset of the guardedDaemon in the page: JSON, followed by zeros
+	cachedDirsOffset    = 8192 // offset of the mount.KernelCachedDirSet; the mount's path has at most 4096 bytes
+	longNameFilesOffset = cachedDirsOffset + 8*mount.ListedDirsMax
+	pageBytes           = longNameFilesOffset + 8*mount.LongNameFilesMax
+	detachedArg         = "--detached"           // argument of the second of the two processes that a start needs
+	processName         = "dfs-guard"            // shown by ps
+	checkInterval       = 500 * time.Millisecond // longest time between two checks of the daemon
+	// before an expiry, the first search for mounts inside the drive begins
+	searchLead        = 200 * time.Millisecond
+	idleCheckInterval = 2 * time.Second // checkInterval while the mount has no lease
+	stuckTimeout      = 2 * time.Second // a killed daemon that still exists then cannot end by itself
 )
 
 // guardedDaemon is the description of the daemon and its mount, which the process reads from the page.
@@ -59,8 +60,8 @@ type fuseConn interface {
 type kernelFUSEConn struct {
 	mount.Device
 	GuardedMount
-	listed *mount.KernelCachedDirSet
-	marked *mount.LongNameFileSet
+	cachedDirs    *mount.KernelCachedDirSet
+	longNameFiles *mount.LongNameFileSet
 }
 
 // ExpireNames also expires the names in the cached listings of open directories.
@@ -68,11 +69,11 @@ func (f kernelFUSEConn) ExpireNames() error {
 	if err := f.Device.ExpireNames(); err != nil {
 		return err
 	}
-	return f.Device.ExpireListings(f.listed)
+	return f.Device.ExpireListings(f.cachedDirs)
 }
 
 // ExpireLongNames drops the attributes of the files with long names. That fails only if the connection has ended.
-func (f kernelFUSEConn) ExpireLongNames() { _ = f.Device.ExpireLongNameFiles(f.marked) }
+func (f kernelFUSEConn) ExpireLongNames() { _ = f.Device.ExpireLongNameFiles(f.longNameFiles) }
 
 func (f kernelFUSEConn) Abort() error { return mount.Abort(f.Point, f.Number) }
 
@@ -116,7 +117,7 @@ func runGuard() error {
 	}
 
 	var daemon guardedDaemon
-	if err := json.Unmarshal(bytes.TrimRight(page[daemonOffset:listedOffset], "\x00"), &daemon); err != nil {
+	if err := json.Unmarshal(bytes.TrimRight(page[daemonOffset:cachedDirsOffset], "\x00"), &daemon); err != nil {
 		return fmt.Errorf("read the shared page: %w", err)
 	}
 
@@ -134,13 +135,13 @@ func runGuard() error {
 // watchLease expires the mount's names whenever a lease is about to end, until the daemon or the connection has ended.
 // It also expires them before it ends a connection, and after the daemon has ended. The kernel would go on answering
 // names from its cache, and may refuse to expire them later.
-func watchLease(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseConn) error {
+func watchLease(leaseEnd *atomic.Int64, daemon guardedDaemon, lifeSocket int, conn fuseConn) error {
 	// The daemon may not have noticed a new mount inside the drive. The last moment is too short for a search on a busy
 	// machine, so a first one begins when a renewal is overdue.
 	// The leases for which the two searches ran, and for which one found a mount.
-	var earlySearchFor, lastSearchFor, nestedFor time.Duration
-	var killedAt time.Duration        // when the daemon was first seen dying
-	var marksExpiredFor time.Duration // the last lease after which ExpireLongNames ran
+	var earlySearchLease, lastSearchLease, nestedMountLease time.Duration
+	var killedAt time.Duration          // when the daemon was first seen dying
+	var filesExpiredLease time.Duration // the last lease after which ExpireLongNames ran
 	for idle := false; ; {
 		now, err := boottime()
 		if err != nil {
@@ -150,13 +151,13 @@ func watchLease(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseCo
 		expire := false
 		wait := checkInterval
 		if daemon.Names {
-			end := time.Duration(lease.Load())
+			end := time.Duration(leaseEnd.Load())
 			expire, wait = coherence.NextGuardStep(now, end)
-			if !expire && now < end && earlySearchFor != end {
+			if !expire && now < end && earlySearchLease != end {
 				if wait <= searchLead {
-					earlySearchFor = end
+					earlySearchLease = end
 					if conn.HasNestedMounts(wait) {
-						nestedFor = end
+						nestedMountLease = end
 					}
 					continue
 				}
@@ -171,13 +172,13 @@ func watchLease(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseCo
 				}
 			}
 
-			if expire && nestedFor != end && lastSearchFor != end {
-				lastSearchFor = end
+			if expire && nestedMountLease != end && lastSearchLease != end {
+				lastSearchLease = end
 				if conn.HasNestedMounts(coherence.GuardMargin / 3) {
-					nestedFor = end
+					nestedMountLease = end
 				}
 			}
-			expire = expire && nestedFor != end
+			expire = expire && nestedMountLease != end
 		}
 
 		// A killed daemon may be unable to end until its connection is aborted.
@@ -186,7 +187,7 @@ func watchLease(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseCo
 		}
 
 		// A held mount must survive for the next daemon, so a dying daemon first gets time to end by itself.
-		stuck := killedAt != 0 && (!daemon.Held || now-killedAt >= stuckAfter)
+		stuck := killedAt != 0 && (!daemon.Held || now-killedAt >= stuckTimeout)
 		if daemon.Names && (expire || stuck) {
 			if err := conn.ExpireNames(); errors.Is(err, mount.ErrEnded) {
 				return nil
@@ -195,22 +196,24 @@ func watchLease(lease *atomic.Int64, daemon guardedDaemon, life int, conn fuseCo
 			}
 		}
 
-		if end := time.Duration(lease.Load()); marksExpiredFor != end && (stuck || coherence.MustDropMarks(now, end)) {
-			marksExpiredFor = end
+		if end := time.Duration(leaseEnd.Load()); filesExpiredLease != end &&
+			(stuck || coherence.MustDropMarks(now, end)) {
+			filesExpiredLease = end
 			conn.ExpireLongNames()
 		}
 		if stuck {
 			_ = conn.Abort() // if this is not permitted, the users of the mount must end the connection
 		}
 
-		woken, ended, err := awaitSocket(life, wait)
+		woken, ended, err := awaitSocket(lifeSocket, wait)
 		if err != nil {
 			return err
 		}
 		idle = !woken
 		if ended {
 			// A held mount lives on, and so must the mounts inside it. Without a lease no name is cached for long.
-			if daemon.Names && (!daemon.Held || (lease.Load() != 0 && !conn.HasNestedMounts(coherence.GuardMargin))) {
+			if daemon.Names &&
+				(!daemon.Held || (leaseEnd.Load() != 0 && !conn.HasNestedMounts(coherence.GuardMargin))) {
 				_ = conn.ExpireNames() // nobody is left to get an error
 			}
 			conn.ExpireLongNames()
@@ -242,17 +245,17 @@ func awaitSocket(socket int, d time.Duration) (woken, ended bool, err error) {
 	ts := unix.NsecToTimespec(int64(d))
 	fds := []unix.PollFd{{Fd: int32(socket), Events: unix.POLLIN}}
 	_, err = unix.Ppoll(fds, &ts, nil)
-	switch got := fds[0].Revents; {
+	switch events := fds[0].Revents; {
 	case err == unix.EINTR:
 		return false, false, nil
 	case err != nil:
 		return false, false, fmt.Errorf("wait for the end of the daemon: %w", err)
-	case got == unix.POLLIN:
+	case events == unix.POLLIN:
 		_, _, _ = unix.Recvfrom(socket, make([]byte, 256), unix.MSG_DONTWAIT) // the next poll reports any trouble
 		return true, false, nil
-	case got == 0 || got&unix.POLLHUP != 0:
-		return false, got != 0, nil
+	case events == 0 || events&unix.POLLHUP != 0:
+		return false, events != 0, nil
 	default:
-		return false, false, fmt.Errorf("the socket to the daemon is broken: poll reports %#x", got)
+		return false, false, fmt.Errorf("the socket to the daemon is broken: poll reports %#x", events)
 	}
 }

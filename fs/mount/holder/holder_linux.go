@@ -25,9 +25,9 @@ type Holder struct {
 	mu            sync.Mutex
 	mount         *HeldMount   // nil: there is none
 	endedMount    *HeldMount   // the last one, while there is none
-	dropped       bool         // see Dropped
+	hasDropped    bool         // see Dropped
 	unservedSince time.Time    // since when nobody answers its requests; zero: a daemon does
-	taken         bool         // the present daemon has it, and limits the wait of programs itself
+	takenByDaemon bool         // the present daemon has it, and limits the wait of programs itself
 	daemon        *controlConn // nil unless the present daemon has said hello
 }
 
@@ -38,7 +38,7 @@ func New(timeout time.Duration, log *slog.Logger) *Holder {
 
 // Connect gives a daemon its control socket. The caller must call ended when cmd has ended or has failed to start.
 func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
-	conn, theirs, err := newSocketPair()
+	conn, daemonEnd, err := newSocketPair()
 	if err != nil {
 		h.log.Warn("the mount will end with its daemon", "err", err)
 		h.Drop()
@@ -47,14 +47,14 @@ func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
 
 	// The child's descriptors for ExtraFiles begin after the three standard ones.
 	cmd.Env = append(cmd.Environ(), fmt.Sprint(socketEnvVar, "=", 3+len(cmd.ExtraFiles)))
-	cmd.ExtraFiles = append(cmd.ExtraFiles, theirs)
-	var running sync.WaitGroup
-	running.Go(func() { conn.run(func(m message) { h.handleRequest(conn, m) }) })
+	cmd.ExtraFiles = append(cmd.ExtraFiles, daemonEnd)
+	var connLoop sync.WaitGroup
+	connLoop.Go(func() { conn.run(func(m message) { h.handleRequest(conn, m) }) })
 
 	return func() {
-		theirs.Close()
+		daemonEnd.Close()
 		conn.conn.Close()
-		running.Wait()
+		connLoop.Wait()
 
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -62,21 +62,21 @@ func (h *Holder) Connect(cmd *exec.Cmd) (ended func()) {
 			h.dropLocked()
 		}
 		h.daemon = nil
-		h.taken = false
+		h.takenByDaemon = false
 		h.awaitDaemonLocked()
 	}
 }
 
-func newSocketPair() (ours *controlConn, theirs *os.File, err error) {
+func newSocketPair() (holderEnd *controlConn, daemonEnd *os.File, err error) {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, err
 	}
-	if ours, err = newControlConn(pair[0]); err != nil {
+	if holderEnd, err = newControlConn(pair[0]); err != nil {
 		unix.Close(pair[1])
 		return nil, nil, err
 	}
-	return ours, os.NewFile(uintptr(pair[1]), "holder"), nil
+	return holderEnd, os.NewFile(uintptr(pair[1]), "holder"), nil
 }
 
 func (h *Holder) handleRequest(conn *controlConn, m message) {
@@ -90,7 +90,7 @@ func (h *Holder) handleRequest(conn *controlConn, m message) {
 	case requestTake:
 		reply.mount = h.mount
 		reply.Waited = time.Since(h.unservedSince)
-		h.taken = true
+		h.takenByDaemon = true
 	case requestEnded:
 		reply.mount = h.endedMount
 	case requestDrop:
@@ -122,7 +122,7 @@ func (h *Holder) awaitDaemonLocked() {
 		h.mu.Lock()
 
 		// If unservedSince has changed, a daemon has served meanwhile, and this timer is outdated.
-		timedOut := h.mount != nil && !h.taken && h.unservedSince.Equal(since)
+		timedOut := h.mount != nil && !h.takenByDaemon && h.unservedSince.Equal(since)
 		if timedOut {
 			h.dropLocked()
 		}
@@ -144,7 +144,7 @@ func (h *Holder) dropLocked() {
 	if m := h.mount; m != nil {
 		unix.Close(m.Device)
 		h.endedMount = &HeldMount{Ledger: m.Ledger, Below: m.Below}
-		h.dropped = true
+		h.hasDropped = true
 	}
 	h.mount = nil
 	h.unservedSince = time.Time{}
@@ -154,7 +154,7 @@ func (h *Holder) dropLocked() {
 func (h *Holder) Dropped() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.dropped
+	return h.hasDropped
 }
 
 // Format returns the format of the ledger that the next daemon must read.

@@ -15,7 +15,7 @@ func (l *Ledger) BorrowInbox() (_ *RequestInbox, loan uint64) {
 		lent := l.lentInboxes.Load()
 		i := bits.TrailingZeros64(^lent)
 		if i == inboxCount {
-			l.reader.AddCount(1)
+			l.readerRecord.AddCount(1)
 			break
 		}
 		if l.lentInboxes.CompareAndSwap(lent, lent|1<<i) {
@@ -30,7 +30,7 @@ func (l *Ledger) ReturnInbox(loan uint64) {
 	switch {
 	case l == nil:
 	case loan == 0:
-		l.reader.AddCount(-1)
+		l.readerRecord.AddCount(-1)
 	default:
 		clear(l.inboxes[bits.TrailingZeros64(loan)][:])
 		l.lentInboxes.And(^loan)
@@ -63,5 +63,5 @@ func (l *Ledger) BeginReading() {
 	for r := range l.All(Reader) {
 		l.Remove(r)
 	}
-	l.reader = l.Add(RecordContent{Kind: Reader, ID: l.FirstNumber()})
+	l.readerRecord = l.Add(RecordContent{Kind: Reader, ID: l.FirstNumber()})
 }

@@ -128,7 +128,7 @@ type MountTerms struct {
 
 type header struct {
 	format         atomic.Uint64
-	used           atomic.Uint64 // all later records are free
+	usedRecords    atomic.Uint64 // all later records are free
 	earlierDaemons atomic.Uint64 // that have used the ledger before this one
 	namesUntil     atomic.Int64
 	terms          MountTerms
@@ -138,14 +138,14 @@ type header struct {
 // Ledger is one daemon's access to a ledger. It is safe for concurrent use.
 type Ledger struct {
 	*header
-	records     []Record
-	chunks      []byte
-	lentInboxes atomic.Uint64 // the inboxes in use
-	reader      *Record       // of this daemon
+	records      []Record
+	chunks       []byte
+	lentInboxes  atomic.Uint64 // the inboxes in use
+	readerRecord *Record       // of this daemon
 
-	mu         sync.Mutex
-	free       []*Record // among the used ones
-	freeChunks []uint64
+	mu          sync.Mutex
+	freeRecords []*Record // among the used ones
+	freeChunks  []uint64
 }
 
 // SizeFor returns the size of a ledger with the given number of records. A large ledger uses a part of that for spools.
@@ -179,7 +179,7 @@ func Open(memory []byte) *Ledger {
 	}
 
 	l := ledgerIn(memory)
-	if !CanReadFormat(int(l.format.Load()&^voidBit)) || l.used.Load() > uint64(len(l.records)) {
+	if !CanReadFormat(int(l.format.Load()&^voidBit)) || l.usedRecords.Load() > uint64(len(l.records)) {
 		return nil
 	}
 
@@ -194,7 +194,7 @@ func Open(memory []byte) *Ledger {
 
 	// Free records have the kind 0.
 	for r := range l.All(0) {
-		l.free = append(l.free, r)
+		l.freeRecords = append(l.freeRecords, r)
 	}
 	return l
 }
@@ -248,11 +248,11 @@ func (l *Ledger) Add(e RecordContent) *Record {
 	defer l.mu.Unlock()
 
 	var r *Record
-	switch last := len(l.free) - 1; {
+	switch last := len(l.freeRecords) - 1; {
 	case last >= 0:
-		r, l.free = l.free[last], l.free[:last]
-	case l.used.Load() < uint64(len(l.records)):
-		r = &l.records[l.used.Add(1)-1]
+		r, l.freeRecords = l.freeRecords[last], l.freeRecords[:last]
+	case l.usedRecords.Load() < uint64(len(l.records)):
+		r = &l.records[l.usedRecords.Add(1)-1]
 	default:
 		l.Invalidate()
 		return nil
@@ -276,7 +276,7 @@ func (l *Ledger) Remove(r *Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r.head.Store(0)
-	l.free = append(l.free, r)
+	l.freeRecords = append(l.freeRecords, r)
 }
 
 // All returns the records of one kind. Meanwhile only the caller may remove records of that kind.
@@ -285,7 +285,7 @@ func (l *Ledger) All(k RecordKind) iter.Seq2[*Record, RecordContent] {
 		if l == nil {
 			return
 		}
-		for i := range l.used.Load() {
+		for i := range l.usedRecords.Load() {
 			r := &l.records[i]
 			head := r.head.Load()
 			if RecordKind(head>>16) != k {

@@ -14,11 +14,11 @@ const (
 // concurrent use.
 type FileByteBuffer struct {
 	parts []*Record // all but the last are full
-	bytes int
+	size  int
 }
 
 // Len returns the number of bytes.
-func (b *FileByteBuffer) Len() int { return b.bytes }
+func (b *FileByteBuffer) Len() int { return b.size }
 
 func splitChunks(memory []byte) (rest, chunks []byte) {
 	split := len(memory) - len(memory)/chunkDivisor/chunkBytes*chunkBytes
@@ -54,7 +54,7 @@ func (l *Ledger) chunkOf(r *Record) []byte { return l.chunks[r.end*chunkBytes:][
 // with the beginning of p.
 func (l *Ledger) Append(s *FileByteBuffer, ino uint64, p []byte) bool {
 	for len(p) > 0 {
-		off := s.bytes % chunkBytes
+		off := s.size % chunkBytes
 		if off == 0 && !l.addPart(s, ino) {
 			return false
 		}
@@ -64,7 +64,7 @@ func (l *Ledger) Append(s *FileByteBuffer, ino uint64, p []byte) bool {
 
 		// The count follows the copy, so a crash never leaves counted bytes that were not written.
 		r.SetCount(uint64(off + n))
-		s.bytes += n
+		s.size += n
 		p = p[n:]
 	}
 	return true
@@ -91,7 +91,7 @@ func (l *Ledger) Clear(s *FileByteBuffer) {
 	defer l.mu.Unlock()
 	for _, r := range slices.Backward(s.parts) {
 		r.head.Store(0)
-		l.free = append(l.free, r)
+		l.freeRecords = append(l.freeRecords, r)
 		l.freeChunks = append(l.freeChunks, r.end)
 	}
 	*s = FileByteBuffer{parts: s.parts[:0]}
@@ -99,16 +99,16 @@ func (l *Ledger) Clear(s *FileByteBuffer) {
 
 // TakeSpools removes the spools of earlier daemons, and returns their bytes by inode. Call it before Append.
 func (l *Ledger) TakeSpools() map[uint64][]byte {
-	var all FileByteBuffer
+	var allChunks FileByteBuffer
 	for r := range l.All(Chunk) {
-		all.parts = append(all.parts, r)
+		allChunks.parts = append(allChunks.parts, r)
 	}
-	slices.SortFunc(all.parts, func(a, b *Record) int { return cmp.Compare(a.id, b.id) })
+	slices.SortFunc(allChunks.parts, func(a, b *Record) int { return cmp.Compare(a.id, b.id) })
 	spools := map[uint64][]byte{}
-	for _, r := range all.parts {
+	for _, r := range allChunks.parts {
 		spools[r.ino] = append(spools[r.ino], l.chunkOf(r)[:r.count.Load()]...)
 	}
 
-	l.Clear(&all)
+	l.Clear(&allChunks)
 	return spools
 }

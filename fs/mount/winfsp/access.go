@@ -16,9 +16,9 @@ import (
 // programs.
 func (opts *Options) securityDescriptor() string {
 	const system, administrators, loggedIn = "SY", "BA", "AU"
-	owner := administrators
+	ownerSID := administrators
 	if len(opts.Users) > 0 {
-		owner = opts.Users[0]
+		ownerSID = opts.Users[0]
 	}
 
 	allowed := append([]string{system, administrators}, opts.Users...)
@@ -26,7 +26,7 @@ func (opts *Options) securityDescriptor() string {
 		allowed = append(allowed, loggedIn)
 	}
 
-	text := "O:" + owner + "G:" + administrators + "D:P"
+	text := "O:" + ownerSID + "G:" + administrators + "D:P"
 	for _, sid := range allowed {
 		text += "(A;;FA;;;" + sid + ")"
 	}
@@ -39,13 +39,13 @@ const (
 
 	ownerWrites = 0o200
 	othersWrite = 0o022
-	sticky      = 0o1000
+	stickyBit   = 0o1000
 )
 
 // nobody is the user and the group that root becomes.
 const nobody = 65534
 
-func (pf *pathFS) isSquashed() bool { return pf.windows && pf.squash != nil && pf.squash() }
+func (pf *pathFS) isSquashed() bool { return pf.usesWindowsRules && pf.squash != nil && pf.squash() }
 
 // checkAccess checks the rights of the person. Without one, it refuses the use of root's files, as far as their modes
 // say, if this peer's role lacks the rights of root.
@@ -91,7 +91,7 @@ func (pf *pathFS) checkDeletable(path string) error {
 		return fault.New("delete", fault.ReadOnly, "%s is in a snapshot", path)
 	case pf.person != nil:
 		return pf.checkNameChange(p)
-	case p.dir.UID == 0 && p.dir.Mode&sticky != 0 && p.node.UID == 0 && pf.isSquashed():
+	case p.dir.UID == 0 && p.dir.Mode&stickyBit != 0 && p.node.UID == 0 && pf.isSquashed():
 		return errOwnedByRoot
 	}
 	return pf.checkAccess(&p.dir, mayWrite)
@@ -99,7 +99,7 @@ func (pf *pathFS) checkDeletable(path string) error {
 
 // newFileOwner returns the owner of a new file. On Windows that is the person, or else the owner of its directory.
 func (pf *pathFS) newFileOwner(c vfs.Caller, p resolvedPath) vfs.Caller {
-	if !pf.windows {
+	if !pf.usesWindowsRules {
 		return c
 	}
 	if pf.person != nil {
@@ -121,16 +121,16 @@ func (pf *pathFS) newFileOwner(c vfs.Caller, p resolvedPath) vfs.Caller {
 // newFileMode returns the permissions of a new file. On Windows they are usual, because WinFsp derives mode from access
 // lists that other systems do not know. Without a person, users who could replace the file in its directory may write
 // it, too.
-func (pf *pathFS) newFileMode(p resolvedPath, mode, usual uint32) uint32 {
+func (pf *pathFS) newFileMode(p resolvedPath, mode, usualMode uint32) uint32 {
 	switch {
-	case !pf.windows:
+	case !pf.usesWindowsRules:
 		return mode & 0o7777
 	case pf.person != nil:
-		return usual | othersWrite // the umask or a default ACL narrows it
-	case p.dir.Mode&sticky != 0:
-		return usual
+		return usualMode | othersWrite // the umask or a default ACL narrows it
+	case p.dir.Mode&stickyBit != 0:
+		return usualMode
 	}
-	return usual | p.dir.Mode&othersWrite
+	return usualMode | p.dir.Mode&othersWrite
 }
 
 // isWriteProtected reports whether a file's mode lets nobody write it.
@@ -145,7 +145,7 @@ func (pf *pathFS) shownFlags(st *meta.Inode) meta.WindowsFlags {
 
 // flagsOnDrive returns the attributes of a file. On Windows a protected file is read-only.
 func (pf *pathFS) flagsOnDrive(st *meta.Inode) meta.WindowsFlags {
-	if pf.windows && isWriteProtected(st) {
+	if pf.usesWindowsRules && isWriteProtected(st) {
 		return st.Flags | meta.ReadOnly
 	}
 	return st.Flags
@@ -163,7 +163,7 @@ func (pf *pathFS) setFlags(path string, flags meta.WindowsFlags) error {
 	}
 
 	s := meta.SetAttr{Mask: meta.SetFlags, Flags: flags, Time: now()}
-	if st := &a.Inode; pf.windows && isWriteProtected(st) {
+	if st := &a.Inode; pf.usesWindowsRules && isWriteProtected(st) {
 		if flags&meta.ReadOnly == 0 {
 			s.Mask = s.Mask | meta.SetMode
 			s.Mode = st.Mode | ownerWrites

@@ -21,8 +21,8 @@ func (pf *pathFS) normalizePath(path string, open bool) (string, error) {
 	names := strings.FieldsFunc(path, func(r rune) bool { return r == '/' })
 	out := ""
 	for i, name := range names {
-		above := p
-		if p, err = pf.resolveChild(above, name); err != nil {
+		parent := p
+		if p, err = pf.resolveChild(parent, name); err != nil {
 			return "", err
 		}
 		if p.node.Ino == 0 {
@@ -33,7 +33,7 @@ func (pf *pathFS) normalizePath(path string, open bool) (string, error) {
 		if upperName := strings.Map(upper, name); upperName != name && p.node.Type == meta.Dir &&
 			(open || i < len(names)-1) {
 			// Windows builds further paths from this one, so it must not lead to another spelling's directory.
-			if twin, err := pf.resolveChild(above, upperName); err == nil && twin.node.Ino == p.node.Ino {
+			if twin, err := pf.resolveChild(parent, upperName); err == nil && twin.node.Ino == p.node.Ino {
 				name = upperName
 			}
 		}
@@ -48,7 +48,7 @@ const pathBytes = 1024
 // checkPathLength refuses a path for WinFsp that cgofuse would cut off. Without an answer of Getpath, WinFsp uses
 // capitals.
 func (pf *pathFS) checkPathLength(path string) error {
-	if pf.windows && len(path) >= pathBytes {
+	if pf.usesWindowsRules && len(path) >= pathBytes {
 		return fault.New("path", fault.NameTooLong, "%d bytes are too many for WinFsp", len(path))
 	}
 	return nil

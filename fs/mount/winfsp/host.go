@@ -47,7 +47,7 @@ func caller() vfs.Caller {
 }
 
 // killPriv reports whether the current request must remove the setuid and setgid bits of the file it changes.
-func (h *cgofuseHost) killPriv() bool { return h.windows || caller().UID != 0 }
+func (h *cgofuseHost) killPriv() bool { return h.usesWindowsRules || caller().UID != 0 }
 
 func (h *cgofuseHost) Init()    { h.onInit() }
 func (h *cgofuseHost) Destroy() { h.onDestroy() }
@@ -150,7 +150,7 @@ func (h *cgofuseHost) Chmod(path string, mode uint32) int { return h.Chmod3(path
 // Chmod3 does nothing on Windows. WinFsp calls it when a program sets an access list, as many do when they save, with a
 // mode that it derives from that list. An error would make such programs fail.
 func (h *cgofuseHost) Chmod3(path string, mode uint32, fh uint64) int {
-	if h.windows {
+	if h.usesWindowsRules {
 		return 0
 	}
 	return errc(h.setAttr(path, fh, meta.SetAttr{Mask: meta.SetMode, Mode: mode & 0o7777}))
@@ -162,7 +162,7 @@ func (h *cgofuseHost) Chown(path string, uid, gid uint32) int {
 
 // Chown3 does nothing on Windows, like Chmod3.
 func (h *cgofuseHost) Chown3(path string, uid, gid uint32, fh uint64) int {
-	if h.windows {
+	if h.usesWindowsRules {
 		return 0
 	}
 

@@ -18,9 +18,9 @@ const pathCacheMax = 4096
 
 // inodeToPathCache remembers the paths of inodes. It is safe for concurrent use.
 type inodeToPathCache struct {
-	mu       sync.Mutex
-	new, old map[meta.Ino]string             // when new is full, it replaces old
-	pins     map[meta.Ino]refCountedOpenPath // open files and directories, which a program may watch for days
+	mu                sync.Mutex
+	current, previous map[meta.Ino]string             // when new is full, it replaces old
+	openPaths         map[meta.Ino]refCountedOpenPath // open files and directories, which a program may watch for days
 }
 
 type refCountedOpenPath struct {
@@ -29,7 +29,7 @@ type refCountedOpenPath struct {
 }
 
 func newPathCache() *inodeToPathCache {
-	return &inodeToPathCache{new: map[meta.Ino]string{}, pins: map[meta.Ino]refCountedOpenPath{}}
+	return &inodeToPathCache{current: map[meta.Ino]string{}, openPaths: map[meta.Ino]refCountedOpenPath{}}
 }
 
 // pin remembers a path until unpin has been called as often.
@@ -37,36 +37,36 @@ func (c *inodeToPathCache) pin(ino meta.Ino, path string) {
 	c.add(ino, path)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pins[ino] = refCountedOpenPath{path, c.pins[ino].opens + 1}
+	c.openPaths[ino] = refCountedOpenPath{path, c.openPaths[ino].opens + 1}
 }
 
 func (c *inodeToPathCache) unpin(ino meta.Ino) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p := c.pins[ino]; p.opens > 1 {
-		c.pins[ino] = refCountedOpenPath{p.path, p.opens - 1}
+	if p := c.openPaths[ino]; p.opens > 1 {
+		c.openPaths[ino] = refCountedOpenPath{p.path, p.opens - 1}
 	} else {
-		delete(c.pins, ino)
+		delete(c.openPaths, ino)
 	}
 }
 
 func (c *inodeToPathCache) add(ino meta.Ino, path string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.new) >= pathCacheMax {
-		c.old, c.new = c.new, map[meta.Ino]string{}
+	if len(c.current) >= pathCacheMax {
+		c.previous, c.current = c.current, map[meta.Ino]string{}
 	}
-	c.new[ino] = path
+	c.current[ino] = path
 }
 
 func (c *inodeToPathCache) path(ino meta.Ino) (string, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	p, ok := c.new[ino]
+	p, ok := c.current[ino]
 	if !ok {
-		p, ok = c.old[ino]
+		p, ok = c.previous[ino]
 	}
-	if pinned, open := c.pins[ino]; !ok && open {
+	if pinned, open := c.openPaths[ino]; !ok && open {
 		return pinned.path, true
 	}
 	return p, ok
@@ -75,9 +75,9 @@ func (c *inodeToPathCache) path(ino meta.Ino) (string, bool) {
 func (c *inodeToPathCache) len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := len(c.new)
-	for ino := range c.old {
-		if _, again := c.new[ino]; !again {
+	n := len(c.current)
+	for ino := range c.previous {
+		if _, again := c.current[ino]; !again {
 			n++
 		}
 	}
@@ -106,13 +106,13 @@ const eventsMax = 1024
 
 // changeNotifier sends notifications about changes.
 type changeNotifier struct {
-	tree   *pathFS
+	fs     *pathFS
 	events chan changeEvent
 	notify func(path string, what eventKind)
 }
 
 func newChangeNotifier(t *pathFS, notify func(string, eventKind)) *changeNotifier {
-	return &changeNotifier{tree: t, events: make(chan changeEvent, eventsMax), notify: notify}
+	return &changeNotifier{fs: t, events: make(chan changeEvent, eventsMax), notify: notify}
 }
 
 // enqueueChange queues the events of a change.
@@ -127,7 +127,7 @@ func (cn *changeNotifier) enqueueChange(c *meta.Change) {
 
 // enqueue queues an event, or drops it if its path is unknown or the queue is full. It never blocks.
 func (cn *changeNotifier) enqueue(e changeEvent) {
-	if _, known := cn.tree.paths.path(e.ino); !known {
+	if _, known := cn.fs.paths.path(e.ino); !known {
 		return
 	}
 	select {
@@ -149,7 +149,7 @@ func (cn *changeNotifier) run(ctx context.Context) {
 }
 
 func (cn *changeNotifier) handle(ctx context.Context, e changeEvent) {
-	target, ok := cn.tree.paths.path(e.ino)
+	target, ok := cn.fs.paths.path(e.ino)
 	if !ok {
 		return
 	}
@@ -158,12 +158,12 @@ func (cn *changeNotifier) handle(ctx context.Context, e changeEvent) {
 		cn.notify(target, eventChanged)
 		return
 	}
-	if cn.tree.checkList(e.ino) != nil { // a watcher of a directory above would learn the name
+	if cn.fs.checkList(e.ino) != nil { // a watcher of a directory above would learn the name
 		return
 	}
 
-	target = path.Join(target, cn.tree.shownName(e.name))
-	entry, err := cn.tree.fs.Lookup(ctx, e.ino, e.name, nil)
+	target = path.Join(target, cn.fs.shownName(e.name))
+	entry, err := cn.fs.fs.Lookup(ctx, e.ino, e.name, nil)
 	switch {
 	case err != nil:
 	case entry.Inode.Ino == 0: // the type of the deleted file is unknown

@@ -31,29 +31,29 @@ type handleAccessDenials struct {
 }
 
 // addOpenFile records the handle of the file at p, which was asked for as path.
-func (pf *pathFS) addOpenFile(h vfs.Handle, path string, p resolvedPath, limits handleAccessDenials) uint64 {
-	f := &openFile{ino: p.node.Ino, path: path, shownPath: p.shownPath, handleAccessDenials: limits, dir: p.dir.Ino,
+func (pf *pathFS) addOpenFile(h vfs.Handle, path string, p resolvedPath, denials handleAccessDenials) uint64 {
+	f := &openFile{ino: p.node.Ino, path: path, shownPath: p.shownPath, handleAccessDenials: denials, dir: p.dir.Ino,
 		name: p.name}
 	pf.paths.pin(f.ino, f.shownPath)
-	if p.node.Type == meta.File && !limits.readOnly {
-		pf.written.put(f.ino, true)
+	if p.node.Type == meta.File && !denials.readOnly {
+		pf.writtenFiles.put(f.ino, true)
 	}
 
 	pf.mu.Lock()
 	defer pf.mu.Unlock()
-	pf.opens[uint64(h)] = f
-	pf.byPath[path] = append(pf.byPath[path], f)
+	pf.openByHandle[uint64(h)] = f
+	pf.openByPath[path] = append(pf.openByPath[path], f)
 	return uint64(h)
 }
 
 // release closes a handle of a file or directory.
 func (pf *pathFS) release(fh uint64) {
 	pf.mu.Lock()
-	if f := pf.opens[fh]; f != nil {
-		delete(pf.opens, fh)
-		pf.byPath[f.path] = slices.DeleteFunc(pf.byPath[f.path], func(g *openFile) bool { return g == f })
-		if len(pf.byPath[f.path]) == 0 {
-			delete(pf.byPath, f.path)
+	if f := pf.openByHandle[fh]; f != nil {
+		delete(pf.openByHandle, fh)
+		pf.openByPath[f.path] = slices.DeleteFunc(pf.openByPath[f.path], func(g *openFile) bool { return g == f })
+		if len(pf.openByPath[f.path]) == 0 {
+			delete(pf.openByPath, f.path)
 		}
 		pf.paths.unpin(f.ino)
 	}
@@ -65,14 +65,14 @@ func (pf *pathFS) release(fh uint64) {
 func (pf *pathFS) fileOfHandle(fh uint64) *openFile {
 	pf.mu.Lock()
 	defer pf.mu.Unlock()
-	return pf.opens[fh]
+	return pf.openByHandle[fh]
 }
 
 // noteRenamed records that the file ino, which was opened as path, is at p now.
 func (pf *pathFS) noteRenamed(path string, ino meta.Ino, p resolvedPath) {
 	pf.mu.Lock()
 	defer pf.mu.Unlock()
-	for _, f := range pf.byPath[path] {
+	for _, f := range pf.openByPath[path] {
 		if f.ino == ino {
 			f.dir = p.dir.Ino
 			f.name = p.name
@@ -83,14 +83,14 @@ func (pf *pathFS) noteRenamed(path string, ino meta.Ino, p resolvedPath) {
 // resolveOpenFile returns the file that a request without a handle is about. If path no longer leads to a file that was
 // opened under it, moved is true, and p has only the numbers and the last known name of the open file.
 func (pf *pathFS) resolveOpenFile(path string) (p resolvedPath, moved bool, err error) {
-	open := pf.filesOpenedAs(path)
+	openFiles := pf.filesOpenedAs(path)
 	isOpen := func(p resolvedPath) bool {
-		return slices.ContainsFunc(open, func(f openFile) bool { return f.ino == p.node.Ino })
+		return slices.ContainsFunc(openFiles, func(f openFile) bool { return f.ino == p.node.Ino })
 	}
 
-	present := pf.driverPath()
-	if present != "" && len(open) > 0 {
-		if p, err = pf.walkExisting(present); (err == nil && isOpen(p)) ||
+	currentPath := pf.driverPath()
+	if currentPath != "" && len(openFiles) > 0 {
+		if p, err = pf.walkExisting(currentPath); (err == nil && isOpen(p)) ||
 			(err != nil && !errors.Is(err, fault.NotExist)) {
 			return p, false, err
 		}
@@ -98,17 +98,17 @@ func (pf *pathFS) resolveOpenFile(path string) (p resolvedPath, moved bool, err 
 
 	p, err = pf.walkExisting(path)
 	switch {
-	case !pf.windows, len(open) == 0, err != nil && !errors.Is(err, fault.NotExist):
+	case !pf.usesWindowsRules, len(openFiles) == 0, err != nil && !errors.Is(err, fault.NotExist):
 		return p, false, err
 	case err == nil && p.node.Type != meta.File && p.node.Type != meta.Dir: // WinFsp does not open these
 		return p, false, nil
-	case present == "" && isOpen(p):
+	case currentPath == "" && isOpen(p):
 		return p, false, nil
 	}
 
-	f := open[0]
+	f := openFiles[0]
 	// If several files were opened under this path, nothing tells which one the request means.
-	if slices.ContainsFunc(open, func(g openFile) bool { return g.ino != f.ino }) {
+	if slices.ContainsFunc(openFiles, func(g openFile) bool { return g.ino != f.ino }) {
 		return resolvedPath{}, false, fault.New("walk", fault.Stale, "several files were opened as %s", path)
 	}
 	return resolvedPath{dir: meta.Inode{Ino: f.dir}, name: f.name, node: meta.Inode{Ino: f.ino}}, true, nil
@@ -118,7 +118,7 @@ func (pf *pathFS) resolveOpenFile(path string) (p resolvedPath, moved bool, err 
 func (pf *pathFS) filesOpenedAs(path string) (open []openFile) {
 	pf.mu.Lock()
 	defer pf.mu.Unlock()
-	for _, f := range pf.byPath[path] {
+	for _, f := range pf.openByPath[path] {
 		open = append(open, *f)
 	}
 	return open

@@ -40,8 +40,8 @@ func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 	f.want("two files were opened under the path", f.setFlags("/a", 0), fault.Stale)
 	f.release(fh)
 	f.release(second)
-	if len(f.byPath)+len(f.paths.pins) != 0 {
-		t.Errorf("left behind: %v, %v", f.byPath, f.paths.pins)
+	if len(f.openByPath)+len(f.paths.openPaths) != 0 {
+		t.Errorf("left behind: %v, %v", f.openByPath, f.paths.openPaths)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestFlagsFromTheDriversRequest(t *testing.T) {
 		[...]uintptr{4, 16, 48} {
 		t.Errorf("offsets %v differ from those in WinFsp's fsctl.h", got)
 	}
-	if at, size := unsafe.Offsetof(r.nameAt), unsafe.Sizeof(r); at != 80 || size != 88 {
+	if at, size := unsafe.Offsetof(r.nameOffset), unsafe.Sizeof(r); at != 80 || size != 88 {
 		t.Errorf("the name at %d and the buffer at %d differ from WinFsp's fsctl.h", at, size)
 	}
 	for r, want := range map[driverRequest]vfs.OpenMode{
@@ -145,7 +145,7 @@ func TestPathOfARequest(t *testing.T) {
 	}
 	name := utf16.Encode([]rune(`\Büro\a.txt` + "\x00"))
 	copy(sent.behind[2:], name)
-	sent.nameAt = 4
+	sent.nameOffset = 4
 	sent.nameBytes = uint16(2 * len(name))
 	for kind, want := range map[uint32]string{cleanupRequest: "/Büro/a.txt", setInfoRequest: "/Büro/a.txt",
 		openRequest: ""} {

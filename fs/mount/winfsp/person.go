@@ -58,11 +58,11 @@ func (pf *pathFS) checkUserRightsByIno(ino meta.Ino, need uint32) error {
 func (pf *pathFS) checkList(dir meta.Ino) error {
 	err := pf.checkUserRightsByIno(dir, mayRead)
 	for pf.person != nil && err == nil && dir != meta.Root {
-		above, parentErr := pf.fs.Parent(pf.ctx, dir)
-		if parentErr != nil || above == dir {
+		parent, parentErr := pf.fs.Parent(pf.ctx, dir)
+		if parentErr != nil || parent == dir {
 			return errDenied
 		}
-		dir, err = above, pf.checkUserRightsByIno(above, mayEnter)
+		dir, err = parent, pf.checkUserRightsByIno(parent, mayEnter)
 	}
 	return err
 }
@@ -72,7 +72,7 @@ func (pf *pathFS) owns(st *meta.Inode) bool { return pf.person == nil || st.UID 
 // checkNameChange checks that the person may create, remove or replace the name of p.
 func (pf *pathFS) checkNameChange(p resolvedPath) error {
 	err := pf.checkUserRights(&p.dir, mayWrite|mayEnter)
-	if err == nil && p.node.Ino != 0 && p.dir.Mode&sticky != 0 && !pf.owns(&p.dir) && !pf.owns(&p.node) {
+	if err == nil && p.node.Ino != 0 && p.dir.Mode&stickyBit != 0 && !pf.owns(&p.dir) && !pf.owns(&p.node) {
 		return errNotOwner
 	}
 	return err
@@ -114,17 +114,17 @@ type suppressedFileAttributes struct {
 
 // clearFlagsLocally shows only the kept attributes of a file that the person may delete, and reports whether it does.
 // The drive stays as it is. Windows programs clear attributes before they delete a file, and give up if that fails.
-func (pf *pathFS) clearFlagsLocally(path string, kept meta.WindowsFlags) bool {
+func (pf *pathFS) clearFlagsLocally(path string, keptFlags meta.WindowsFlags) bool {
 	p, err := pf.resolveOpenName(path)
 	if err != nil || p.node.Ino.InSnapshot() || pf.checkNameChange(p) != nil {
 		return false
 	}
 
 	onDrive := pf.flagsOnDrive(&p.node)
-	if kept&^onDrive != 0 {
+	if keptFlags&^onDrive != 0 {
 		return false
 	}
-	pf.cleared.put(p.node.Ino, suppressedFileAttributes{onDrive &^ kept, p.node.Ctime})
+	pf.clearedFlags.put(p.node.Ino, suppressedFileAttributes{onDrive &^ keptFlags, p.node.Ctime})
 	return true
 }
 
@@ -133,7 +133,7 @@ func (pf *pathFS) locallyClearedFlags(st *meta.Inode) meta.WindowsFlags {
 	if pf.person == nil {
 		return 0
 	}
-	if c := pf.cleared.get(st.Ino); c.ctime == st.Ctime {
+	if c := pf.clearedFlags.get(st.Ino); c.ctime == st.Ctime {
 		return c.flags
 	}
 	return 0

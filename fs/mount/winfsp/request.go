@@ -23,8 +23,8 @@ type driverRequest struct {
 	access  uint32
 	_       [7]uint32
 
-	nameAt, nameBytes uint16 // of a path in the bytes after this structure, with its final zero
-	_                 uint32
+	nameOffset, nameBytes uint16 // of a path in the bytes after this structure, with its final zero
+	_                     uint32
 }
 
 // Kinds of requests.
@@ -73,6 +73,6 @@ func (r *driverRequest) path() string {
 	if (r.kind != cleanupRequest && r.kind != setInfoRequest) || r.nameBytes <= 2 {
 		return ""
 	}
-	first := (*uint16)(unsafe.Add(unsafe.Pointer(r), unsafe.Sizeof(*r)+uintptr(r.nameAt)))
+	first := (*uint16)(unsafe.Add(unsafe.Pointer(r), unsafe.Sizeof(*r)+uintptr(r.nameOffset)))
 	return strings.ReplaceAll(string(utf16.Decode(unsafe.Slice(first, r.nameBytes/2-1))), `\`, "/")
 }

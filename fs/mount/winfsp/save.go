@@ -24,26 +24,26 @@ const (
 
 // recentMap is a map that keeps its last recentMax entries, and at most twice as many. It is safe for concurrent use.
 type recentMap[K comparable, V any] struct {
-	mu       sync.Mutex
-	new, old map[K]V
+	mu                sync.Mutex
+	current, previous map[K]V
 }
 
 func (r *recentMap[K, V]) put(k K, v V) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.new == nil || len(r.new) >= recentMax {
-		r.old, r.new = r.new, map[K]V{}
+	if r.current == nil || len(r.current) >= recentMax {
+		r.previous, r.current = r.current, map[K]V{}
 	}
-	r.new[k] = v
+	r.current[k] = v
 }
 
 func (r *recentMap[K, V]) get(k K) V {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if v, ok := r.new[k]; ok {
+	if v, ok := r.current[k]; ok {
 		return v
 	}
-	return r.old[k]
+	return r.previous[k]
 }
 
 // foldedName is a name in a directory, in capitals.
@@ -57,21 +57,21 @@ func (p resolvedPath) folded() foldedName { return foldedName{p.dir.Ino, strings
 // formerFilePerms describes the file that has last left a name.
 type formerFilePerms struct {
 	rights  *acl.FilePerms // nil: it passes none on
-	since   time.Time
+	leftAt  time.Time
 	renamed bool // and not deleted
 	ino     meta.Ino
 }
 
 // newFileInitialPerms describes a file that this mount has created.
 type newFileInitialPerms struct {
-	rights  acl.FilePerms // its first ones
-	usualIn meta.Ino      // the directory that gave it these rights; 0 if a document did
-	born    time.Time
+	rights           acl.FilePerms // its first ones
+	inheritedFromDir meta.Ino      // the directory that gave it these rights; 0 if a document did
+	createdAt        time.Time
 }
 
 // inheritableRights returns the rights that the file at p passes on. They are nil unless the caller could write it.
 func (pf *pathFS) inheritableRights(p resolvedPath) (*acl.FilePerms, error) {
-	if !pf.windows || p.node.Type != meta.File || isWriteProtected(&p.node) {
+	if !pf.usesWindowsRules || p.node.Type != meta.File || isWriteProtected(&p.node) {
 		return nil, nil
 	}
 	if err := pf.checkAccess(&p.node, mayWrite); errors.Is(err, fault.Permission) {
@@ -92,24 +92,24 @@ func (pf *pathFS) vacateName(p resolvedPath, renamed bool, remove func() error) 
 	}
 	if err == nil {
 		pf.noteCaseConflict(p)
-		pf.vacated.put(pf.formerFileKey(p), formerFilePerms{rights, time.Now(), renamed, p.node.Ino})
+		pf.formerFiles.put(pf.formerFileKey(p), formerFilePerms{rights, time.Now(), renamed, p.node.Ino})
 	}
 	return err
 }
 
 // noteCaseConflict records that the name of p, whose file has left, may now lead to another file.
 func (pf *pathFS) noteCaseConflict(p resolvedPath) {
-	if !pf.windows || p.node.Type == meta.Dir {
+	if !pf.usesWindowsRules || p.node.Type == meta.Dir {
 		return
 	}
 	other := resolvedPath{dir: p.dir, name: p.name, requestedName: p.name}
 	if pf.findChild(&other) != nil || (other.name != p.name && (other.node.Ino != p.node.Ino || p.node.Nlink > 1)) {
-		pf.twins.Store(p.folded(), true)
+		pf.caseConflicts.Store(p.folded(), true)
 	}
 }
 
 func (pf *pathFS) hadCaseConflict(p resolvedPath) bool {
-	_, had := pf.twins.Load(p.folded())
+	_, had := pf.caseConflicts.Load(p.folded())
 	return had
 }
 
@@ -130,8 +130,8 @@ func (pf *pathFS) formerFileKey(p resolvedPath) foldedName {
 }
 
 // formerFileAt returns the zero value unless a file has left the name of p shortly before born, or since then.
-func (pf *pathFS) formerFileAt(p resolvedPath, born time.Time) formerFilePerms {
-	if v := pf.vacated.get(pf.formerFileKey(p)); born.Sub(v.since) < saveWindow {
+func (pf *pathFS) formerFileAt(p resolvedPath, createdAt time.Time) formerFilePerms {
+	if v := pf.formerFiles.get(pf.formerFileKey(p)); createdAt.Sub(v.leftAt) < saveWindow {
 		return v
 	}
 	return formerFilePerms{}
@@ -139,49 +139,49 @@ func (pf *pathFS) formerFileAt(p resolvedPath, born time.Time) formerFilePerms {
 
 // noteCreated remembers the first rights of a new file. If it takes the name of a document that was just renamed, it
 // gets the rights of that document instead.
-func (pf *pathFS) noteCreated(p resolvedPath, born time.Time) error {
-	first, err := pf.rightsOf(&p.node)
+func (pf *pathFS) noteCreated(p resolvedPath, createdAt time.Time) error {
+	initialRights, err := pf.rightsOf(&p.node)
 	if err != nil {
 		return err
 	}
 
-	file := &newFileInitialPerms{first, p.dir.Ino, born}
-	vacancy := pf.formerFileAt(p, born)
-	follows := vacancy.renamed && vacancy.rights != nil
-	if follows && !sameRights(first, *vacancy.rights) {
-		if err := pf.setRights(p.node.Ino, first, *vacancy.rights); err != nil {
+	file := &newFileInitialPerms{initialRights, p.dir.Ino, createdAt}
+	formerFile := pf.formerFileAt(p, createdAt)
+	replacesRenamed := formerFile.renamed && formerFile.rights != nil
+	if replacesRenamed && !sameRights(initialRights, *formerFile.rights) {
+		if err := pf.setRights(p.node.Ino, initialRights, *formerFile.rights); err != nil {
 			return err
 		}
 		st, list, err := pf.fs.Access(pf.ctx, p.node.Ino)
 		if err != nil {
 			return err
 		}
-		file = &newFileInitialPerms{acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}, 0, born}
+		file = &newFileInitialPerms{acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}, 0, createdAt}
 	}
 
-	if follows {
-		pf.addXattrs(p.node.Ino, pf.userXattrs(vacancy.ino))
+	if replacesRenamed {
+		pf.addXattrs(p.node.Ino, pf.userXattrs(formerFile.ino))
 	}
 
-	pf.created.put(p.node.Ino, file)
+	pf.createdFiles.put(p.node.Ino, file)
 	return nil
 }
 
 // renameKeepingRights calls rename, which moves a file from one place to another. A file that this mount has created,
 // and whose rights nobody has changed, first gets the rights of the document that it replaces.
 func (pf *pathFS) renameKeepingRights(from, to resolvedPath, rename func() error) error {
-	first := pf.created.get(from.node.Ino)
-	if first == nil || from.node.Nlink != 1 {
+	initial := pf.createdFiles.get(from.node.Ino)
+	if initial == nil || from.node.Nlink != 1 {
 		return rename()
 	}
 
-	present, err := pf.rightsOf(&from.node)
-	vacancy := pf.formerFileAt(to, first.born)
-	document := vacancy.ino
-	wanted := vacancy.rights
+	currentRights, err := pf.rightsOf(&from.node)
+	formerFile := pf.formerFileAt(to, initial.createdAt)
+	document := formerFile.ino
+	wantedRights := formerFile.rights
 	if err == nil && to.node.Ino != 0 {
 		document = to.node.Ino
-		wanted, err = pf.inheritableRights(to)
+		wantedRights, err = pf.inheritableRights(to)
 	}
 	if err != nil {
 		return err
@@ -189,15 +189,16 @@ func (pf *pathFS) renameKeepingRights(from, to resolvedPath, rename func() error
 
 	// The file keeps its rights if there are none to inherit, or if they were changed. A file from another directory
 	// also keeps them if the new ones could add readers.
-	if wanted == nil || !sameRights(present, first.rights) ||
-		(first.usualIn != to.dir.Ino && !sameRights(present, *wanted) && mayAddReaders(present, *wanted)) {
+	if wantedRights == nil || !sameRights(currentRights, initial.rights) ||
+		(initial.inheritedFromDir != to.dir.Ino && !sameRights(currentRights, *wantedRights) &&
+			mayAddReaders(currentRights, *wantedRights)) {
 		return rename()
 	}
 
 	xattrs := pf.userXattrs(document)
-	differ := !sameRights(present, *wanted)
-	if differ {
-		err = pf.setRights(from.node.Ino, present, *wanted)
+	rightsDiffer := !sameRights(currentRights, *wantedRights)
+	if rightsDiffer {
+		err = pf.setRights(from.node.Ino, currentRights, *wantedRights)
 	}
 	if err == nil {
 		err = rename()
@@ -205,8 +206,8 @@ func (pf *pathFS) renameKeepingRights(from, to resolvedPath, rename func() error
 
 	if err == nil {
 		pf.addXattrs(from.node.Ino, xattrs)
-	} else if differ {
-		pf.restoreRights(from, present)
+	} else if rightsDiffer {
+		pf.restoreRights(from, currentRights)
 	}
 	return err
 }
@@ -234,13 +235,13 @@ func (pf *pathFS) addXattrs(ino meta.Ino, xattrs []meta.SetXattr) {
 
 // restoreRights gives a file its first rights back if it still has its name, so that the program can delete it or try
 // again.
-func (pf *pathFS) restoreRights(p resolvedPath, first acl.FilePerms) {
+func (pf *pathFS) restoreRights(p resolvedPath, initialRights acl.FilePerms) {
 	e, err := pf.fs.Lookup(pf.ctx, p.dir.Ino, p.name, nil)
 	if err != nil || e.Inode.Ino != p.node.Ino {
 		return
 	}
 	if present, err := pf.rightsOf(&e.Inode); err == nil {
-		_ = pf.setRights(p.node.Ino, present, first) // the error of the save says more
+		_ = pf.setRights(p.node.Ino, present, initialRights) // the error of the save says more
 	}
 }
 
@@ -288,28 +289,29 @@ func aclOf(f acl.FilePerms) acl.ACL {
 // withoutRoot returns the rights nearest to wanted that a peer may set if it is no admin. It can neither change the
 // owner nor choose root's group. So the document's owner gets an entry in the ACL.
 func withoutRoot(present, wanted acl.FilePerms) acl.FilePerms {
-	got := acl.FilePerms{UID: present.UID, GID: cmp.Or(wanted.GID, present.GID)}
-	if got.UID == wanted.UID && got.GID == wanted.GID {
+	result := acl.FilePerms{UID: present.UID, GID: cmp.Or(wanted.GID, present.GID)}
+	if result.UID == wanted.UID && result.GID == wanted.GID {
 		return wanted
 	}
 
 	owner, mask, others := uint16(wanted.Mode>>6&7), uint16(wanted.Mode>>3&7), uint16(wanted.Mode&7)
-	got.List = acl.ACL{{Tag: acl.User, ID: wanted.UID, Perm: owner}, {Tag: acl.Mask, ID: acl.NoID, Perm: mask | owner}}
+	result.List = acl.ACL{{Tag: acl.User, ID: wanted.UID, Perm: owner},
+		{Tag: acl.Mask, ID: acl.NoID, Perm: mask | owner}}
 	for _, e := range aclOf(wanted) {
 		switch {
 		case e.Tag == acl.Mask, e.Tag == acl.User && e.ID == wanted.UID:
 			continue
-		case e.Tag == acl.GroupObj && got.GID != wanted.GID:
+		case e.Tag == acl.GroupObj && result.GID != wanted.GID:
 			e.Perm = others
 		case e.Tag != acl.UserObj && e.Tag != acl.Other:
 			e.Perm &= mask // the wider mask must give it nothing
 		}
-		got.List = append(got.List, e)
+		result.List = append(result.List, e)
 	}
 
-	slices.SortFunc(got.List, func(a, b acl.Entry) int {
+	slices.SortFunc(result.List, func(a, b acl.Entry) int {
 		return cmp.Or(cmp.Compare(a.Tag, b.Tag), cmp.Compare(a.ID, b.ID))
 	})
-	got.Mode = got.List.Mode()
-	return got
+	result.Mode = result.List.Mode()
+	return result
 }

@@ -15,7 +15,7 @@ func TestInterruptedSaveSparesAnotherSpelling(t *testing.T) {
 		"time passes": func(forest) { time.Sleep(2 * saveWindow) },
 		"many files leave": func(f forest) {
 			for i := range 2 * recentMax {
-				f.vacated.put(foldedName{dir: meta.Ino(i)}, formerFilePerms{})
+				f.formerFiles.put(foldedName{dir: meta.Ino(i)}, formerFilePerms{})
 			}
 		},
 		"the other is saved here": func(f forest) {

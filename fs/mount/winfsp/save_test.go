@@ -110,9 +110,9 @@ func TestOnlySavesPassRightsOn(t *testing.T) {
 		"a late file": func(f forest) {
 			f.move("/doc", "/other")
 			name := foldedName{meta.Root, "DOC"}
-			v := f.vacated.get(name)
-			v.since = v.since.Add(-saveWindow)
-			f.vacated.put(name, v)
+			v := f.formerFiles.get(name)
+			v.leftAt = v.leftAt.Add(-saveWindow)
+			f.formerFiles.put(name, v)
 			f.write("/doc", "")
 			f.wantRights("/doc", usual)
 		},

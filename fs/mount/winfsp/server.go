@@ -24,15 +24,15 @@ type Server struct {
 	opts           Options
 	fuse           *fuse.FileSystemHost
 	host           *meteredHost
-	tree           *pathFS
+	fs             *pathFS
 	notifier       *changeNotifier
 	cancelRequests context.CancelFunc // cancels waiting requests
 
 	ended chan struct{} // closed when cgofuse has returned
 	err   error         // set before ended is closed
 
-	mu   sync.RWMutex // held during calls of cgofuse, so that the mount does not end meanwhile
-	live bool         // between Init and the beginning of the unmount
+	mu        sync.RWMutex // held during calls of cgofuse, so that the mount does not end meanwhile
+	isMounted bool         // between Init and the beginning of the unmount
 }
 
 var _ coherence.Kernel = (*Server)(nil)
@@ -61,21 +61,21 @@ func Mount(ctx context.Context, point string, fs *vfs.FS, opts Options) (*Server
 
 // mountAs is one attempt of Mount. WinFsp gets the mount point in the given spelling.
 func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, opts Options) (*Server, error) {
-	requests, cancelRequests := context.WithCancel(context.Background())
-	s := &Server{point: point, opts: opts, tree: newPathFS(requests, fs, opts.Windows), cancelRequests: cancelRequests,
+	requestsCtx, cancelRequests := context.WithCancel(context.Background())
+	s := &Server{point: point, opts: opts, fs: newPathFS(requestsCtx, fs, opts.Windows), cancelRequests: cancelRequests,
 		ended: make(chan struct{})}
-	s.tree.squash = opts.Squash
-	s.tree.person = opts.Person
-	s.tree.driverReads = func(typ meta.InodeType) bool { return currentRequest().readsContents(typ) }
-	s.tree.driverPath = func() string { return currentRequest().path() }
-	s.notifier = newChangeNotifier(s.tree, s.sendNotification)
+	s.fs.squash = opts.Squash
+	s.fs.person = opts.Person
+	s.fs.driverReads = func(typ meta.InodeType) bool { return currentRequest().readsContents(typ) }
+	s.fs.driverPath = func() string { return currentRequest().path() }
+	s.notifier = newChangeNotifier(s.fs, s.sendNotification)
 
-	up := make(chan struct{})
+	initialized := make(chan struct{})
 	s.host = &meteredHost{meter: mount.RequestMeter{Names: requestNames}, cgofuseHost: &cgofuseHost{
-		pathFS: s.tree,
+		pathFS: s.fs,
 		onInit: func() {
 			s.setMounted(true)
-			close(up)
+			close(initialized)
 		},
 		onDestroy: func() { s.setMounted(false) },
 	}}
@@ -89,7 +89,7 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, opts Optio
 
 	go s.serve(spelling) // Run waits for its end
 	select {
-	case <-up: // before that there is nothing to unmount
+	case <-initialized: // before that there is nothing to unmount
 		if s.awaitVolume(ctx) {
 			return s, nil
 		}
@@ -102,12 +102,12 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, opts Optio
 		fault.New("mount "+point, fault.Other, "the driver removed the drive at once"))
 }
 
-const volumePoll = 10 * time.Millisecond
+const volumePollInterval = 10 * time.Millisecond
 
 // awaitVolume returns true when the drive exists, and false if the mount or ctx ends first. WinFsp creates the volume
 // some time after Init, and tells nobody. A notification without a volume crashes the process.
 func (s *Server) awaitVolume(ctx context.Context) bool {
-	tick := time.NewTicker(volumePoll)
+	tick := time.NewTicker(volumePollInterval)
 	defer tick.Stop()
 	for !hasAppeared(s.point) {
 		select {
@@ -135,10 +135,10 @@ func (s *Server) serve(spelling string) {
 	}
 }
 
-func (s *Server) setMounted(live bool) {
+func (s *Server) setMounted(mounted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.live = live
+	s.isMounted = mounted
 }
 
 // unmountTimeout is how long waiting requests may continue after the unmount has begun.
@@ -183,10 +183,10 @@ func (s *Server) unmountAndWait() {
 func (s *Server) Unmount() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.live && !s.fuse.Unmount() {
+	if s.isMounted && !s.fuse.Unmount() {
 		return fault.New("unmount "+s.point, fault.Busy, "the driver refused")
 	}
-	s.live = false
+	s.isMounted = false
 	return nil
 }
 
@@ -206,7 +206,7 @@ func (s *Server) HadNestedMounts() bool { return false }
 func (s *Server) Guard() coherence.LeaseExpiryWatchdog { return nil }
 
 // InodeCount returns the number of inodes with a known path.
-func (s *Server) InodeCount() int { return s.tree.paths.len() }
+func (s *Server) InodeCount() int { return s.fs.paths.len() }
 
 // Changed queues notifications about a change that another mount has made. It never blocks.
 func (s *Server) Changed(c *meta.Change) { s.notifier.enqueueChange(c) }
@@ -242,7 +242,7 @@ var actions = map[eventKind]uint32{
 func (s *Server) sendNotification(path string, kind eventKind) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.live {
+	if s.isMounted {
 		s.fuse.Notify(path, actions[kind])
 	}
 }

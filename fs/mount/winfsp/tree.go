@@ -17,33 +17,34 @@ import (
 // pathFS answers requests by path from a vfs.FS, which works with inodes. It does not depend on cgofuse. Paths begin
 // with a slash. Handles are those of vfs; noHandle means none. It is safe for concurrent use.
 type pathFS struct {
-	fs      *vfs.FS
-	ctx     context.Context // context of every request; it ends when the mount is given up
-	windows bool
-	squash  func() bool                // see Options.Squash
-	person  *mount.WindowsUserIdentity // see Options.Person
-	paths   *inodeToPathCache
+	fs               *vfs.FS
+	ctx              context.Context // context of every request; it ends when the mount is given up
+	usesWindowsRules bool
+	squash           func() bool                // see Options.Squash
+	person           *mount.WindowsUserIdentity // see Options.Person
+	paths            *inodeToPathCache
 
 	driverPath  func() string             // see driverRequest.path
 	driverReads func(meta.InodeType) bool // see driverRequest.readsContents
 
-	created recentMap[meta.Ino, *newFileInitialPerms]
-	written recentMap[meta.Ino, bool] // files that were opened for writing
-	cleared recentMap[meta.Ino, suppressedFileAttributes]
-	vacated recentMap[foldedName, formerFilePerms]
-	twins   sync.Map // see noteCaseConflict; at most one foldedName for each pair of files, and never forgotten
+	createdFiles  recentMap[meta.Ino, *newFileInitialPerms]
+	writtenFiles  recentMap[meta.Ino, bool] // files that were opened for writing
+	clearedFlags  recentMap[meta.Ino, suppressedFileAttributes]
+	formerFiles   recentMap[foldedName, formerFilePerms]
+	caseConflicts sync.Map // see noteCaseConflict; at most one foldedName for each pair of files, and never forgotten
 
-	mu     sync.Mutex           // taken before paths.mu
-	opens  map[uint64]*openFile // by handle
-	byPath map[string][]*openFile
+	mu           sync.Mutex           // taken before paths.mu
+	openByHandle map[uint64]*openFile // by handle
+	openByPath   map[string][]*openFile
 }
 
 // noHandle is the handle that cgofuse passes if a request has none.
 const noHandle = ^uint64(0)
 
 func newPathFS(ctx context.Context, fs *vfs.FS, windows bool) *pathFS {
-	return &pathFS{fs: fs, ctx: ctx, windows: windows, paths: newPathCache(), opens: map[uint64]*openFile{},
-		byPath: map[string][]*openFile{}, driverPath: func() string { return "" },
+	return &pathFS{fs: fs, ctx: ctx, usesWindowsRules: windows, paths: newPathCache(),
+		openByHandle: map[uint64]*openFile{},
+		openByPath:   map[string][]*openFile{}, driverPath: func() string { return "" },
 		driverReads: func(meta.InodeType) bool { return true }}
 }
 
@@ -88,7 +89,7 @@ func (pf *pathFS) resolveChild(p resolvedPath, name string) (resolvedPath, error
 	switch {
 	case p.node.Ino == 0:
 		return resolvedPath{}, fault.New("walk", fault.NotExist, "%s", p.shownPath)
-	case p.node.Type != meta.Dir && pf.windows:
+	case p.node.Type != meta.Dir && pf.usesWindowsRules:
 		// After any other error WinFsp does not look for symbolic links on the path.
 		return resolvedPath{}, fault.New("walk", fault.NotExist, "%s is no directory", p.shownPath)
 	case p.node.Type != meta.Dir:
@@ -100,15 +101,15 @@ func (pf *pathFS) resolveChild(p resolvedPath, name string) (resolvedPath, error
 	}
 
 	next := resolvedPath{dir: p.node, name: name, requestedName: name}
-	if pf.windows {
-		real, ok := fromWindows(name)
+	if pf.usesWindowsRules {
+		driveName, ok := fromWindows(name)
 		if !ok {
 			next.shownPath = p.shownPath + "/" + name
 			next.createErr = fault.New("name", fault.Invalid, "%q is not a valid name", name)
 			return next, nil
 		}
-		next.name = real
-		next.requestedName = real
+		next.name = driveName
+		next.requestedName = driveName
 	}
 
 	err := pf.findChild(&next)
@@ -118,7 +119,7 @@ func (pf *pathFS) resolveChild(p resolvedPath, name string) (resolvedPath, error
 }
 
 func (pf *pathFS) shownName(name string) string {
-	if pf.windows {
+	if pf.usesWindowsRules {
 		return toWindows(name)
 	}
 	return name
@@ -132,19 +133,19 @@ func (pf *pathFS) findChild(p *resolvedPath) error {
 	for range findTries {
 		e, err := pf.fs.Lookup(pf.ctx, p.dir.Ino, p.name, nil)
 		p.node = e.Inode
-		if err != nil || e.Inode.Ino != 0 || !pf.windows {
+		if err != nil || e.Inode.Ino != 0 || !pf.usesWindowsRules {
 			return err
 		}
 
 		p.name = p.requestedName
-		real, err := pf.fs.LookupSpelling(pf.ctx, p.dir.Ino, p.requestedName)
+		driveName, err := pf.fs.LookupSpelling(pf.ctx, p.dir.Ino, p.requestedName)
 		switch {
 		case errors.Is(err, fault.NotExist):
 			return nil
 		case err != nil:
 			return err
 		}
-		p.name = real
+		p.name = driveName
 	}
 	return fault.New("walk", fault.Busy, "%q is renamed all the time", p.requestedName)
 }
@@ -256,7 +257,7 @@ func (pf *pathFS) rename(c vfs.Caller, from, to string, flags uint32) error {
 	// Both paths lead to one name, so the rename can only change its spelling.
 	if source.dir.Ino == target.dir.Ino && source.name == target.name {
 		target.name = target.requestedName
-		if pf.windows && source.name == target.name {
+		if pf.usesWindowsRules && source.name == target.name {
 			return nil
 		}
 	}
@@ -303,14 +304,14 @@ func (pf *pathFS) symlink(c vfs.Caller, target, path string) error {
 		return err
 	}
 
-	if pf.windows {
+	if pf.usesWindowsRules {
 		names := strings.Split(target, "/")
 		for i, name := range names {
-			real, ok := fromWindows(name)
+			driveName, ok := fromWindows(name)
 			if !ok {
 				return fault.New("symlink", fault.Invalid, "%q is not a valid name", name)
 			}
-			names[i] = real
+			names[i] = driveName
 		}
 		target = strings.Join(names, "/")
 	}
@@ -326,7 +327,7 @@ func (pf *pathFS) readlink(path string) (string, error) {
 	}
 
 	target, err := pf.fs.Readlink(pf.ctx, p.node.Ino)
-	if err != nil || !pf.windows {
+	if err != nil || !pf.usesWindowsRules {
 		return target, err
 	}
 
@@ -361,16 +362,16 @@ func (pf *pathFS) setAttr(path string, fh uint64, s meta.SetAttr) error {
 
 // dotAttrs returns the attributes of a directory and of its parent, for "." and ".." in its listing. They are nil if
 // they cannot be read.
-func (pf *pathFS) dotAttrs(ino meta.Ino) (self, above *meta.Inode) {
+func (pf *pathFS) dotAttrs(ino meta.Ino) (self, parent *meta.Inode) {
 	a, err := pf.fs.Getattr(pf.ctx, ino)
 	if err != nil {
 		return nil, nil
 	}
-	up, err := pf.fs.Parent(pf.ctx, ino)
+	parentIno, err := pf.fs.Parent(pf.ctx, ino)
 	if err != nil {
 		return &a.Inode, nil
 	}
-	b, err := pf.fs.Getattr(pf.ctx, up)
+	b, err := pf.fs.Getattr(pf.ctx, parentIno)
 	if err != nil {
 		return &a.Inode, nil
 	}
@@ -451,7 +452,7 @@ func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, err
 		err = fault.New("open", fault.IsDir, "%s", path)
 	}
 
-	limits := handleAccessDenials{readOnly: !m.Write}
+	denials := handleAccessDenials{readOnly: !m.Write}
 	switch writes := m.Write || m.Trunc; {
 	case err != nil:
 	case writes && m.Read: // one entry of an ACL must give both
@@ -459,7 +460,7 @@ func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, err
 	case writes:
 		err = pf.checkAccess(&p.node, mayWrite)
 	case m.Read:
-		limits.unreadable, err = pf.checkReadOpen(&p.node)
+		denials.unreadable, err = pf.checkReadOpen(&p.node)
 	}
 
 	if err != nil {
@@ -470,7 +471,7 @@ func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, err
 	if err != nil {
 		return noHandle, vfs.OpenResult{}, err
 	}
-	return pf.addOpenFile(o.Handle, path, p, limits), o, nil
+	return pf.addOpenFile(o.Handle, path, p, denials), o, nil
 }
 
 func (pf *pathFS) readAt(fh uint64, off int64, p []byte) (int, error) {
@@ -484,8 +485,8 @@ func (pf *pathFS) readAt(fh uint64, off int64, p []byte) (int, error) {
 // even if that handle can only read. The pages of an earlier writer need no right, so that a chmod does not lose them.
 func (pf *pathFS) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, error) {
 	h := vfs.Handle(fh)
-	if f := pf.fileOfHandle(fh); pf.windows && f != nil && f.readOnly {
-		if err := pf.checkUserRightsByIno(f.ino, mayWrite); err != nil && !pf.written.get(f.ino) {
+	if f := pf.fileOfHandle(fh); pf.usesWindowsRules && f != nil && f.readOnly {
+		if err := pf.checkUserRightsByIno(f.ino, mayWrite); err != nil && !pf.writtenFiles.get(f.ino) {
 			return 0, err
 		}
 		o, err := pf.fs.Open(pf.ctx, f.ino, vfs.OpenMode{Read: true, Write: true})
@@ -500,9 +501,9 @@ func (pf *pathFS) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, e
 
 func (pf *pathFS) opendir(path string) (uint64, error) {
 	p, err := pf.walkExisting(path)
-	var limits handleAccessDenials
+	var denials handleAccessDenials
 	if err == nil {
-		limits.unreadable, err = pf.checkReadOpen(&p.node)
+		denials.unreadable, err = pf.checkReadOpen(&p.node)
 	}
 	if err != nil {
 		return noHandle, err
@@ -511,7 +512,7 @@ func (pf *pathFS) opendir(path string) (uint64, error) {
 	if err != nil {
 		return noHandle, err
 	}
-	return pf.addOpenFile(h, path, p, limits), nil
+	return pf.addOpenFile(h, path, p, denials), nil
 }
 
 // Offsets in a listing: 0 is the start, 1 is after ".", 2 is after "..". Every larger value is a cursor; a cursor is
@@ -542,8 +543,8 @@ func (pf *pathFS) list(
 	}
 
 	if offset < afterDotDot {
-		self, above := pf.dotAttrs(dir.ino)
-		if (offset < afterDot && !fill(".", self, afterDot)) || !fill("..", above, afterDotDot) {
+		self, parent := pf.dotAttrs(dir.ino)
+		if (offset < afterDot && !fill(".", self, afterDot)) || !fill("..", parent, afterDotDot) {
 			return nil
 		}
 	}
@@ -563,7 +564,7 @@ func (pf *pathFS) list(
 			st := &l.Inode
 			if onlyNames {
 				st = &meta.Inode{Ino: st.Ino, Type: st.Type}
-			} else if !l.Full && pf.windows {
+			} else if !l.Full && pf.usesWindowsRules {
 				st = nil
 			}
 

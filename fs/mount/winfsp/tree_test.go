@@ -234,7 +234,7 @@ func TestAttributesOfOpenFiles(t *testing.T) {
 	f.want("truncate a directory", f.truncate("/", noHandle, 1, false), fault.IsDir)
 	_, err = f.stat("/f", noHandle)
 	f.want("stat", err, fault.NotExist)
-	if n := len(f.opens); n != 0 {
+	if n := len(f.openByHandle); n != 0 {
 		t.Fatalf("%d handles are still open", n)
 	}
 }

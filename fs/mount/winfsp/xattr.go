@@ -30,7 +30,7 @@ func xattrErrc(err error) int {
 
 // withXattrInode calls fn with the inode of a path. It fails on systems without extended attributes.
 func (h *cgofuseHost) withXattrInode(path string, fn func(ino meta.Ino) error) int {
-	if h.windows {
+	if h.usesWindowsRules {
 		return -fuse.ENOSYS
 	}
 	p, err := h.walkExisting(path)

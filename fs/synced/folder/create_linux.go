@@ -13,17 +13,17 @@ import (
 	"dfs/net/drafts"
 )
 
-// buffers are as large as a request of FUSE.
-var buffers = sync.Pool{New: func() any { return new([1 << 20]byte) }}
+// copyBuffers are as large as a request of FUSE.
+var copyBuffers = sync.Pool{New: func() any { return new([1 << 20]byte) }}
 
-func (t *syscallDirTree) Create(name string, as synced.FileInfo, replaces string, content io.Reader) error {
+func (t *syscallDirTree) Create(name string, source synced.FileInfo, replaces string, content io.Reader) error {
 	return t.withParent("create", name, func(dir int, base string) error {
-		rights, err := t.chooseRights(dir, as)
+		rights, err := t.chooseRights(dir, source)
 		if err != nil {
 			return err
 		}
 
-		switch as.Kind {
+		switch source.Kind {
 		case synced.Dir:
 			if err := unix.Mkdirat(dir, base, rights.perm|0o700); err != nil || rights.group < 0 {
 				return err
@@ -37,7 +37,7 @@ func (t *syscallDirTree) Create(name string, as synced.FileInfo, replaces string
 			if err != nil {
 				return err
 			}
-			return setMtime(dir, base, as.Mtime)
+			return setMtime(dir, base, source.Mtime)
 		}
 
 		if replaces != "" {
@@ -52,16 +52,16 @@ func (t *syscallDirTree) Create(name string, as synced.FileInfo, replaces string
 			if replaces == "" {
 				err = rights.applyGroup(f)
 			} else {
-				err = t.inheritRights(f, dir, replaces, as)
+				err = t.inheritRights(f, dir, replaces, source)
 			}
 			if err != nil {
 				return err
 			}
 
-			if err := writeContent(f, as.Size, content); err != nil {
+			if err := writeContent(f, source.Size, content); err != nil {
 				return err
 			}
-			return setMtime(dir, base, as.Mtime) // before the close, so that it is part of the same commit
+			return setMtime(dir, base, source.Mtime) // before the close, so that it is part of the same commit
 		})
 	})
 }
@@ -70,14 +70,14 @@ func writeContent(f *os.File, size int64, content io.Reader) error {
 	if err := drafts.CheckRoom(f, size); err != nil {
 		return err
 	}
-	buffer := buffers.Get().(*[1 << 20]byte)
-	defer buffers.Put(buffer)
+	buffer := copyBuffers.Get().(*[1 << 20]byte)
+	defer copyBuffers.Put(buffer)
 	_, err := io.CopyBuffer(struct{ io.Writer }{f}, content, buffer[:]) // File.ReadFrom would use a small buffer
 	return err
 }
 
 // inheritRights gives f the rights of a file in the same directory.
-func (t *syscallDirTree) inheritRights(f *os.File, dir int, replaces string, as synced.FileInfo) error {
+func (t *syscallDirTree) inheritRights(f *os.File, dir int, replaces string, source synced.FileInfo) error {
 	oldInfo, err := t.statAt(dir, path.Base(replaces))
 	// A rename alone would also replace a file that only its owner may edit.
 	if err == nil && oldInfo.Foreign && oldInfo.Perm&0o200 != 0 {
@@ -92,12 +92,12 @@ func (t *syscallDirTree) inheritRights(f *os.File, dir int, replaces string, as 
 		if err == nil {
 			err = drafts.Inherit(f, old, info)
 		}
-		if err != nil || (oldInfo.Perm^as.Perm)&0o100 == 0 {
+		if err != nil || (oldInfo.Perm^source.Perm)&0o100 == 0 {
 			return err
 		}
 		if info, err = f.Stat(); err != nil {
 			return err
 		}
-		return f.Chmod(fs.FileMode(synced.WithExecutable(uint16(info.Mode().Perm()), as)))
+		return f.Chmod(fs.FileMode(synced.WithExecutable(uint16(info.Mode().Perm()), source)))
 	})
 }

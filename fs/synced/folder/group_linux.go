@@ -10,19 +10,19 @@ import (
 
 // newFileModeAndGroup has the rights of a new file or directory.
 type newFileModeAndGroup struct {
-	perm  uint32 // with which it is created
-	group int    // that it gets then, or -1
-	later uint32 // bits that it gets only with that group
+	perm          uint32 // with which it is created
+	group         int    // that it gets then, or -1
+	groupOnlyPerm uint32 // bits that it gets only with that group
 }
 
 // chooseRights decides on them. If the source's group has more rights than everybody, no other group may get these.
-func (t *syscallDirTree) chooseRights(dir int, as synced.FileInfo) (newFileModeAndGroup, error) {
+func (t *syscallDirTree) chooseRights(dir int, source synced.FileInfo) (newFileModeAndGroup, error) {
 	var st unix.Statx_t
 	err := ignoringEINTR(func() error {
 		return unix.Statx(dir, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_GID|unix.STATX_MODE, &st)
 	})
 
-	rights := newFileModeAndGroup{perm: uint32(as.Perm | 0o400), group: -1}
+	rights := newFileModeAndGroup{perm: uint32(source.Perm | 0o400), group: -1}
 	defaultGID := uint32(os.Getegid())
 	if st.Mode&unix.S_ISGID != 0 {
 		defaultGID = st.Gid
@@ -38,10 +38,10 @@ func (t *syscallDirTree) chooseRights(dir int, as synced.FileInfo) (newFileModeA
 	}
 
 	switch {
-	case groupOnly != 0 && defaultGID != as.Group:
+	case groupOnly != 0 && defaultGID != source.Group:
 		rights.perm = rights.perm &^ groupOnly
-		rights.group = int(as.Group)
-		rights.later = groupOnly
+		rights.group = int(source.Group)
+		rights.groupOnlyPerm = groupOnly
 	case groupOnly == 0 && t.joinsGroup && defaultGID != st.Gid:
 		rights.group = int(st.Gid)
 	}
@@ -50,12 +50,12 @@ func (t *syscallDirTree) chooseRights(dir int, as synced.FileInfo) (newFileModeA
 
 // applyGroup changes nothing unless this user is in the group.
 func (g newFileModeAndGroup) applyGroup(f *os.File) error {
-	if g.group < 0 || f.Chown(-1, g.group) != nil || g.later == 0 {
+	if g.group < 0 || f.Chown(-1, g.group) != nil || g.groupOnlyPerm == 0 {
 		return nil
 	}
 	info, err := f.Stat()
 	if err != nil {
 		return err
 	}
-	return f.Chmod(info.Mode() | os.FileMode(g.later))
+	return f.Chmod(info.Mode() | os.FileMode(g.groupOnlyPerm))
 }

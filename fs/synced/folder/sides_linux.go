@@ -57,7 +57,7 @@ func Drive(dir string, d DaemonClient) synced.TreeOpener {
 		}
 
 		var st unix.Statfs_t
-		if err = unix.Fstatfs(t.root, &st); err == nil && st.Type != unix.FUSE_SUPER_MAGIC {
+		if err = unix.Fstatfs(t.rootFD, &st); err == nil && st.Type != unix.FUSE_SUPER_MAGIC {
 			err = fault.Advise(fmt.Errorf("the drive is not mounted at %s", dir), "see dfsctl status")
 		}
 		if err != nil {
@@ -95,7 +95,7 @@ func Local(dir string) synced.TreeOpener {
 		if err != nil {
 			return nil, err
 		}
-		t.reserve = 4 << 20
+		t.preallocBytes = 4 << 20
 		return localTree{t}, nil
 	}
 }

@@ -19,18 +19,18 @@ const parallelSyncsMax = 64
 
 // syscallDirTree has the calls that are the same on both sides.
 type syscallDirTree struct {
-	ctx        context.Context
-	root       int
-	dev        uint64
-	uid        uint32
-	joinsGroup bool  // new files may get the group of their directory
-	reserve    int64 // bytes that WriteAt allocates ahead, so that the base can grow on a full disk
+	ctx           context.Context
+	rootFD        int
+	dev           uint64
+	uid           uint32
+	joinsGroup    bool  // new files may get the group of their directory
+	preallocBytes int64 // bytes that WriteAt allocates ahead, so that the base can grow on a full disk
 }
 
 func openTree(ctx context.Context, dir string) (*syscallDirTree, error) {
 	t := &syscallDirTree{ctx: ctx, uid: uint32(os.Geteuid())}
 	err := ignoringEINTR(func() (err error) {
-		t.root, err = unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+		t.rootFD, err = unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		return err
 	})
 	if err != nil {
@@ -38,7 +38,7 @@ func openTree(ctx context.Context, dir string) (*syscallDirTree, error) {
 	}
 
 	var st unix.Stat_t
-	if err := ignoringEINTR(func() error { return unix.Fstat(t.root, &st) }); err != nil {
+	if err := ignoringEINTR(func() error { return unix.Fstat(t.rootFD, &st) }); err != nil {
 		t.Close()
 		return nil, pathError("stat", dir, err)
 	}
@@ -46,7 +46,7 @@ func openTree(ctx context.Context, dir string) (*syscallDirTree, error) {
 	return t, nil
 }
 
-func (t *syscallDirTree) Close() error { return unix.Close(t.root) }
+func (t *syscallDirTree) Close() error { return unix.Close(t.rootFD) }
 
 // ignoringEINTR repeats a call that a signal has interrupted. That must do no harm if the first call took effect.
 func ignoringEINTR(call func() error) error {
@@ -77,7 +77,7 @@ func (t *syscallDirTree) open(name string, flags int) (fd int, err error) {
 	}
 
 	err = ignoringEINTR(func() (err error) {
-		fd, err = unix.Openat2(t.root, name, &how)
+		fd, err = unix.Openat2(t.rootFD, name, &how)
 		return err
 	})
 	if err == unix.ELOOP || err == unix.ENOTDIR {
@@ -158,7 +158,7 @@ func (t *syscallDirTree) statAt(dir int, base string) (synced.FileInfo, error) {
 
 func (t *syscallDirTree) Free() (int64, error) {
 	var st unix.Statfs_t
-	err := ignoringEINTR(func() error { return unix.Fstatfs(t.root, &st) })
+	err := ignoringEINTR(func() error { return unix.Fstatfs(t.rootFD, &st) })
 	if err == nil && st.Blocks == 0 { // it does not tell its size
 		err = errors.ErrUnsupported
 	}
@@ -208,8 +208,9 @@ func (t *syscallDirTree) Read(name string, use func(io.Reader) error) error {
 
 func (t *syscallDirTree) WriteAt(name string, data []byte, off int64) error {
 	return t.withFile(name, unix.O_WRONLY, func(f *os.File) error {
-		if t.reserve > 0 {
-			unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, off, t.reserve) // the write reports a lack of room
+		if t.preallocBytes > 0 {
+			// The write reports a lack of room.
+			unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, off, t.preallocBytes)
 		}
 		_, err := f.WriteAt(data, off)
 		return err

@@ -35,32 +35,32 @@ type RemovalTracker struct {
 	now      func() time.Time
 	describe func(thread uint32) Process
 
-	mu        sync.Mutex
-	threads   map[uint32]cachedThread
-	processes map[uint32]*trackedProcess
-	handles   map[uint64]openHandle
-	recent    []*bulkDeleteOperation // the newest last
-	swept     time.Time
+	mu             sync.Mutex
+	threads        map[uint32]cachedThread
+	processes      map[uint32]*trackedProcess
+	handles        map[uint64]openHandle
+	recentRemovals []*bulkDeleteOperation // the newest last
+	lastSweepAt    time.Time
 }
 
 // bulkDeleteOperation is one act.
 type bulkDeleteOperation struct {
-	id               uint32
-	began, last      time.Time
-	names, processes int
-	unsynced         bool // no fsync has followed its last name
-	ended            bool
-	lineage          []Process                      // of the newest process
-	program          string                         // that removes its files
-	dirs             map[meta.Ino]*dirDeletionTally // from which it has removed names, and those above them
+	id                      uint32
+	startedAt, lastActiveAt time.Time
+	nameCount, processCount int
+	unsynced                bool // no fsync has followed its last name
+	ended                   bool
+	lineage                 []Process                      // of the newest process
+	program                 string                         // that removes its files
+	dirs                    map[meta.Ino]*dirDeletionTally // from which it has removed names, and those above them
 }
 
 // dirDeletionTally is a directory of a removal.
 type dirDeletionTally struct {
-	parent       *dirDeletionTally
-	firstRemoved time.Time // when the first name below it was removed
-	names        int       // below it
-	direct       bool      // one of them was its own
+	parent           *dirDeletionTally
+	firstRemoved     time.Time // when the first name below it was removed
+	namesBelow       int       // below it
+	hasDirectRemoval bool      // one of them was its own
 }
 
 // New returns a RemovalTracker. describe is Describe, except in tests.
@@ -71,10 +71,10 @@ func New(now func() time.Time, describe func(thread uint32) Process) *RemovalTra
 }
 
 func (t *RemovalTracker) registerHandle(id uint64, h openHandle, now time.Time) {
-	h.before = h.use.last
-	h.use.last = now
-	h.use.open++
-	h.owner.open[h.use] = true
+	h.previousUseAt = h.use.lastUseAt
+	h.use.lastUseAt = now
+	h.use.openCount++
+	h.owner.openInodes[h.use] = true
 	t.handles[id] = h
 }
 
@@ -82,18 +82,18 @@ func (t *RemovalTracker) registerHandle(id uint64, h openHandle, now time.Time) 
 func (t *RemovalTracker) NoteWriteOpen(thread uint32, id uint64, ino, dir meta.Ino, created bool) {
 	p, now := t.lockProcess(thread)
 	defer t.mu.Unlock()
-	u := p.written.add(ino, now)
+	u := p.writtenFiles.add(ino, now)
 	u.dir = dir
 	t.registerHandle(id, openHandle{owner: p, use: u}, now)
 	if !created {
 		return
 	}
 
-	for _, r := range t.recent {
-		next := len(r.lineage) > 1 &&
-			(r.lineage[1].ID == p.id || (r.lineage[1].ID == p.parent && p.first.After(r.last)))
+	for _, r := range t.recentRemovals {
+		isShellOrNext := len(r.lineage) > 1 &&
+			(r.lineage[1].ID == p.id || (r.lineage[1].ID == p.parent && p.firstSeenAt.After(r.lastActiveAt)))
 			// The remover, its shell or its next command.
-		if (r == p.removal || next) && r.hasDir(dir) && r.dirs[dir].direct {
+		if (r == p.removal || isShellOrNext) && r.hasDir(dir) && r.dirs[dir].hasDirectRemoval {
 			r.interrupt(dir, now)
 		}
 	}
@@ -103,12 +103,12 @@ func (t *RemovalTracker) NoteWriteOpen(thread uint32, id uint64, ino, dir meta.I
 func (t *RemovalTracker) NoteDirOpen(thread uint32, id uint64, dir meta.Ino, empty bool) {
 	p, now := t.lockProcess(thread)
 	defer t.mu.Unlock()
-	u := p.listed.add(dir, now)
-	if empty && u.last.IsZero() {
-		u.first = time.Time{} // it has found nothing to begin a removal with
+	u := p.listedDirs.add(dir, now)
+	if empty && u.lastUseAt.IsZero() {
+		u.firstOpenAt = time.Time{} // it has found nothing to begin a removal with
 	}
-	t.registerHandle(id, openHandle{owner: p, use: u, listed: dir}, now)
-	if r := p.removal; r != nil && p.refused == dir && r.hasDir(dir) {
+	t.registerHandle(id, openHandle{owner: p, use: u, listedDir: dir}, now)
+	if r := p.removal; r != nil && p.notEmptyDir == dir && r.hasDir(dir) {
 		r.interrupt(dir, now)
 	}
 }
@@ -117,22 +117,22 @@ func (t *RemovalTracker) NoteDirOpen(thread uint32, id uint64, dir meta.Ino, emp
 func (t *RemovalTracker) NoteNotEmpty(thread uint32, dir meta.Ino) {
 	p, _ := t.lockProcess(thread)
 	defer t.mu.Unlock()
-	p.refused = dir
+	p.notEmptyDir = dir
 }
 
 // NoteDirSync reports the end of the fsync of a directory, which was therefore not opened for a listing.
 func (t *RemovalTracker) NoteDirSync(id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if h := t.handles[id]; h.listed != 0 {
+	if h := t.handles[id]; h.listedDir != 0 {
 		t.endHandle(id)
-		if r := h.owner.removal; r != nil && r.unsynced && r.isBusy(h.use.last) { // a slow disk is no pause
-			r.last = t.now()
+		if r := h.owner.removal; r != nil && r.unsynced && r.isBusy(h.use.lastUseAt) { // a slow disk is no pause
+			r.lastActiveAt = t.now()
 			r.unsynced = false
 		}
-		h.use.last = h.before
-		if h.before.IsZero() && h.use.open == 0 {
-			delete(h.owner.listed.byIno, h.listed)
+		h.use.lastUseAt = h.previousUseAt
+		if h.previousUseAt.IsZero() && h.use.openCount == 0 {
+			delete(h.owner.listedDirs.byIno, h.listedDir)
 		}
 	}
 }
@@ -159,13 +159,13 @@ func (t *RemovalTracker) endHandle(id uint64) {
 		return
 	}
 	delete(t.handles, id)
-	h.use.open--
-	if h.use.open == 0 {
-		delete(h.owner.open, h.use)
+	h.use.openCount--
+	if h.use.openCount == 0 {
+		delete(h.owner.openInodes, h.use)
 	}
-	h.owner.last = t.now()
-	if h.listed == 0 {
-		h.use.last = h.owner.last
+	h.owner.lastSeenAt = t.now()
+	if h.listedDir == 0 {
+		h.use.lastUseAt = h.owner.lastSeenAt
 	}
 }
 
@@ -187,10 +187,10 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 		fn()
 	}
 
-	p.refused = 0
+	p.notEmptyDir = 0
 	o.Kind = meta.Deliberate
 	var ino meta.Ino
-	if n.IsDir || len(p.written.byIno) > 0 {
+	if n.IsDir || len(p.writtenFiles.byIno) > 0 {
 		unlocked(func() { ino = n.Ino() })
 		o.Kind = p.kindOf(ino, n.Dir, now)
 		if o.Kind == meta.SideFile {
@@ -198,19 +198,19 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 		}
 	}
 
-	var way []meta.Ino
-	var line []Process
+	var ancestors []meta.Ino
+	var lineage []Process
 	if r := p.removal; r == nil {
 		unlocked(func() {
-			way = n.Way()
-			line = t.lineage(p.id)
+			ancestors = n.Way()
+			lineage = t.lineage(p.id)
 		})
 	} else if !r.hasDir(n.Dir) || !r.isBusy(now) {
-		unlocked(func() { way = n.Way() })
+		unlocked(func() { ancestors = n.Way() })
 	}
 
-	if p.removal == nil || !p.removal.continuesAfterPause(p, way, p.removal.names >= seriesMin, now) {
-		p.removal = t.joinOrStartRemoval(line, way, n.IsDir, now)
+	if p.removal == nil || !p.removal.continuesAfterPause(p, ancestors, p.removal.nameCount >= seriesMin, now) {
+		p.removal = t.joinOrStartRemoval(lineage, ancestors, n.IsDir, now)
 	}
 
 	r := p.removal
@@ -218,10 +218,10 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 	return o, func(err error) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		p.last = t.now()
+		p.lastSeenAt = t.now()
 		t.processes[p.id] = p
 		if err == nil {
-			r.add(n.Dir, way, p.last)
+			r.add(n.Dir, ancestors, p.lastSeenAt)
 			delete(r.dirs, ino) // a directory may be restored while r lasts
 		}
 	}
@@ -229,77 +229,79 @@ func (t *RemovalTracker) NoteRemoval(thread uint32, n RemovedName) (o meta.Remov
 
 // joinOrStartRemoval returns the removal that a new process continues, as under find -exec, or else a new one.
 func (t *RemovalTracker) joinOrStartRemoval(
-	line []Process, way []meta.Ino, rmdir bool, now time.Time,
+	lineage []Process, ancestors []meta.Ino, rmdir bool, now time.Time,
 ) *bulkDeleteOperation {
-	r := &bulkDeleteOperation{id: max(rand.Uint32(), 1), began: now, last: now, dirs: map[meta.Ino]*dirDeletionTally{}}
-	for i, other := range slices.Backward(t.recent) {
-		if t.continues(other, line, way, rmdir, now) {
+	r := &bulkDeleteOperation{id: max(rand.Uint32(), 1), startedAt: now, lastActiveAt: now,
+		dirs: map[meta.Ino]*dirDeletionTally{}}
+	for i, other := range slices.Backward(t.recentRemovals) {
+		if t.continues(other, lineage, ancestors, rmdir, now) {
 			r = other
-			t.recent = slices.Delete(t.recent, i, i+1)
+			t.recentRemovals = slices.Delete(t.recentRemovals, i, i+1)
 			break
 		}
 	}
 
-	r.lineage = line
-	if len(line) > 0 && !rmdir {
-		r.program = line[0].Name
+	r.lineage = lineage
+	if len(lineage) > 0 && !rmdir {
+		r.program = lineage[0].Name
 	}
-	r.processes++
-	t.recent = append(t.recent[max(0, len(t.recent)+1-removalsMax):], r)
+	r.processCount++
+	t.recentRemovals = append(t.recentRemovals[max(0, len(t.recentRemovals)+1-removalsMax):], r)
 	return r
 }
 
 func (t *RemovalTracker) continues(
-	r *bulkDeleteOperation, line []Process, way []meta.Ino, rmdir bool, now time.Time,
+	r *bulkDeleteOperation, lineage []Process, ancestors []meta.Ino, rmdir bool, now time.Time,
 ) bool {
-	up := commonAncestor(line, r.lineage)
-	if up == 0 || (!rmdir && r.program != "" && r.program != line[0].Name) {
+	ancestorDepth := commonAncestor(lineage, r.lineage)
+	if ancestorDepth == 0 || (!rmdir && r.program != "" && r.program != lineage[0].Name) {
 		return false
 	}
 
 	driver := &trackedProcess{}
-	for i, member := range line[:up+1] {
+	for i, member := range lineage[:ancestorDepth+1] {
 		p := t.processes[member.ID]
 		if p == nil {
 			continue
 		}
-		for _, dir := range way {
-			if u := p.listed.byIno[dir]; u != nil && r.hasDir(dir) && u.first.After(r.dirs[dir].firstRemoved) {
+		for _, dir := range ancestors {
+			if u := p.listedDirs.byIno[dir]; u != nil && r.hasDir(dir) &&
+				u.firstOpenAt.After(r.dirs[dir].firstRemoved) {
 				return false // it works from a listing that lacks the names of r
 			}
 		}
-		if i == up {
+		if i == ancestorDepth {
 			driver = p
 		}
 	}
 
-	list := driver.listed.byIno[way[0]]
-	loop := list != nil && list.usedWithin(shortPause, r.began)
-	return r.continuesAfterPause(driver, way, loop || r.processes >= seriesMin, now)
+	list := driver.listedDirs.byIno[ancestors[0]]
+	loop := list != nil && list.usedWithin(shortPause, r.startedAt)
+	return r.continuesAfterPause(driver, ancestors, loop || r.processCount >= seriesMin, now)
 }
 
 func (o *bulkDeleteOperation) hasDir(dir meta.Ino) bool { return o.dirs[dir] != nil }
 
 func (o *bulkDeleteOperation) isBusy(now time.Time) bool {
-	return !o.ended && now.Sub(o.last) <= shortPause
+	return !o.ended && now.Sub(o.lastActiveAt) <= shortPause
 }
 
 // continuesAfterPause reports whether o goes on after its present pause. driver is the process that chooses the names.
 func (o *bulkDeleteOperation) continuesAfterPause(
-	driver *trackedProcess, way []meta.Ino, isSeries bool, now time.Time,
+	driver *trackedProcess, ancestors []meta.Ino, isSeries bool, now time.Time,
 ) (walking bool) {
-	switch pause := now.Sub(o.last); {
+	switch pause := now.Sub(o.lastActiveAt); {
 	case o.ended || pause > walkPause:
 		return false
 	case pause <= shortPause || (isSeries && pause <= longPause):
 		return true
 	}
-	for _, dir := range way {
-		if u := driver.listed.byIno[dir]; u != nil && o.hasDir(dir) {
-			if u.last.Sub(o.last) > shortPause { // a server has a new request
+	for _, dir := range ancestors {
+		if u := driver.listedDirs.byIno[dir]; u != nil && o.hasDir(dir) {
+			if u.lastUseAt.Sub(o.lastActiveAt) > shortPause { // a server has a new request
 				return false
 			}
-			walking = walking || (u.open > 0 && o.began.Sub(u.last) <= memoryDuration)
+			walking = walking || (u.openCount > 0 && o.startedAt.Sub(u.lastUseAt) <= memoryDuration)
 		}
 	}
 	return walking
@@ -308,21 +310,23 @@ func (o *bulkDeleteOperation) continuesAfterPause(
 // interrupt ends o because its remover has turned to something else in dir. A server may do that for another client,
 // so a large removal goes on.
 func (o *bulkDeleteOperation) interrupt(dir meta.Ino, now time.Time) {
-	o.ended = o.dirs[dir].names < bulkNamesMin || !o.isBusy(now)
+	o.ended = o.dirs[dir].namesBelow < bulkNamesMin || !o.isBusy(now)
 }
 
-// add counts a name of dir. way may be nil if o has that directory.
-func (o *bulkDeleteOperation) add(dir meta.Ino, way []meta.Ino, now time.Time) {
-	o.names++
-	o.last = now
+// add counts a name of dir. ancestors may be nil if o has that directory.
+func (o *bulkDeleteOperation) add(dir meta.Ino, ancestors []meta.Ino, now time.Time) {
+	o.nameCount++
+	o.lastActiveAt = now
 	o.unsynced = true
 
 	if len(o.dirs) >= dirsMax {
-		maps.DeleteFunc(o.dirs, func(ino meta.Ino, _ *dirDeletionTally) bool { return !slices.Contains(way, ino) })
+		maps.DeleteFunc(o.dirs, func(ino meta.Ino, _ *dirDeletionTally) bool {
+			return !slices.Contains(ancestors, ino)
+		})
 	}
 
 	var up *dirDeletionTally
-	for _, ino := range slices.Backward(way) {
+	for _, ino := range slices.Backward(ancestors) {
 		if !o.hasDir(ino) {
 			o.dirs[ino] = &dirDeletionTally{firstRemoved: now, parent: up}
 		}
@@ -331,7 +335,7 @@ func (o *bulkDeleteOperation) add(dir meta.Ino, way []meta.Ino, now time.Time) {
 
 	own := o.dirs[dir]
 	for d := own; d != nil; d = d.parent {
-		d.names++
-		d.direct = d.direct || d == own
+		d.namesBelow++
+		d.hasDirectRemoval = d.hasDirectRemoval || d == own
 	}
 }

@@ -15,27 +15,27 @@ type Process struct {
 
 // trackedProcess is what a RemovalTracker remembers of a Process.
 type trackedProcess struct {
-	id          uint32
-	first, last time.Time // when it was seen
-	parent      uint32
-	open        map[*inodeUse]bool
-	listed      inodeUses // directories
-	written     inodeUses // files
-	removal     *bulkDeleteOperation
-	refused     meta.Ino // the directory that was not empty at its last call of rmdir
+	id                      uint32
+	firstSeenAt, lastSeenAt time.Time // when it was seen
+	parent                  uint32
+	openInodes              map[*inodeUse]bool
+	listedDirs              inodeUses // directories
+	writtenFiles            inodeUses // files
+	removal                 *bulkDeleteOperation
+	notEmptyDir             meta.Ino // the directory that was not empty at its last call of rmdir
 }
 
 // inodeUse describes the opens of one inode by one process.
 type inodeUse struct {
-	dir         meta.Ino  // of a file
-	first, last time.Time // its opens; for a file, last is its close
-	open        int
+	dir                    meta.Ino  // of a file
+	firstOpenAt, lastUseAt time.Time // its opens; for a file, last is its close
+	openCount              int
 }
 
 // inodeUses forgets the closed inodes whenever it has grown by usesMax.
 type inodeUses struct {
-	byIno map[meta.Ino]*inodeUse
-	kept  int
+	byIno          map[meta.Ino]*inodeUse
+	sizeAfterPrune int
 }
 
 const usesMax = 4096
@@ -44,32 +44,32 @@ func (iu *inodeUses) add(ino meta.Ino, now time.Time) *inodeUse {
 	if iu.byIno == nil {
 		iu.byIno = map[meta.Ino]*inodeUse{}
 	}
-	if len(iu.byIno) >= iu.kept+usesMax {
-		maps.DeleteFunc(iu.byIno, func(_ meta.Ino, u *inodeUse) bool { return u.open == 0 })
-		iu.kept = len(iu.byIno)
+	if len(iu.byIno) >= iu.sizeAfterPrune+usesMax {
+		maps.DeleteFunc(iu.byIno, func(_ meta.Ino, u *inodeUse) bool { return u.openCount == 0 })
+		iu.sizeAfterPrune = len(iu.byIno)
 	}
 	if iu.byIno[ino] == nil {
-		iu.byIno[ino] = &inodeUse{first: now}
+		iu.byIno[ino] = &inodeUse{firstOpenAt: now}
 	}
 	return iu.byIno[ino]
 }
 
 // openHandle is an open directory, or a file that is open for writing.
 type openHandle struct {
-	owner  *trackedProcess
-	use    *inodeUse
-	listed meta.Ino  // 0 for a file
-	before time.Time // inodeUse.last before this open
+	owner         *trackedProcess
+	use           *inodeUse
+	listedDir     meta.Ino  // 0 for a file
+	previousUseAt time.Time // inodeUse.lastUseAt before this open
 }
 
 // cachedThread caches the process of a thread.
 type cachedThread struct {
 	Process
-	read time.Time
+	readAt time.Time
 }
 
 func (p *trackedProcess) isIdle(now time.Time) bool {
-	return len(p.open) == 0 && now.Sub(p.last) > memoryDuration
+	return len(p.openInodes) == 0 && now.Sub(p.lastSeenAt) > memoryDuration
 }
 
 // lockProcess locks t, and returns the process of a thread and the time.
@@ -77,25 +77,25 @@ func (t *RemovalTracker) lockProcess(id uint32) (*trackedProcess, time.Time) {
 	now := t.now()
 	t.mu.Lock()
 	th := t.threads[id]
-	if now.Sub(th.read) > shortPause { // numbers are used again
+	if now.Sub(th.readAt) > shortPause { // numbers are used again
 		t.mu.Unlock()
 		th = cachedThread{t.describe(id), now}
 		t.mu.Lock()
 		t.threads[id] = th
 	}
 
-	if now.Sub(t.swept) > longPause {
-		t.swept = now
-		maps.DeleteFunc(t.threads, func(_ uint32, th cachedThread) bool { return now.Sub(th.read) > shortPause })
+	if now.Sub(t.lastSweepAt) > longPause {
+		t.lastSweepAt = now
+		maps.DeleteFunc(t.threads, func(_ uint32, th cachedThread) bool { return now.Sub(th.readAt) > shortPause })
 		maps.DeleteFunc(t.processes, func(_ uint32, p *trackedProcess) bool { return p.isIdle(now) })
 	}
 
 	p := t.processes[th.ID]
 	if p == nil {
-		p = &trackedProcess{id: th.ID, first: now, open: map[*inodeUse]bool{}}
+		p = &trackedProcess{id: th.ID, firstSeenAt: now, openInodes: map[*inodeUse]bool{}}
 		t.processes[th.ID] = p
 	}
-	p.last = now
+	p.lastSeenAt = now
 	p.parent = th.Parent
 	return p, now
 }
@@ -107,12 +107,12 @@ func (t *RemovalTracker) ProcessOf(thread uint32) uint32 {
 	return p.id
 }
 
-// generations is the length of a lineage. It reaches from rm through sudo and a shell to find.
-const generations = 5
+// lineageMax is the length of a lineage. It reaches from rm through sudo and a shell to find.
+const lineageMax = 5
 
 // lineage returns a process and its ancestors.
 func (t *RemovalTracker) lineage(id uint32) (line []Process) {
-	for id != 0 && len(line) < generations {
+	for id != 0 && len(line) < lineageMax {
 		p := t.describe(id)
 		if p.ID == 0 {
 			break
@@ -136,15 +136,15 @@ func commonAncestor(a, b []Process) int {
 // kindOf says whether p removes a file as its own housekeeping. A process that lists the directory after writing may
 // have found the file there like any other, as a file server does for its client.
 func (p *trackedProcess) kindOf(ino, dir meta.Ino, now time.Time) meta.RemovalCause {
-	file := p.written.byIno[ino]
-	list := p.listed.byIno[dir]
+	file := p.writtenFiles.byIno[ino]
+	list := p.listedDirs.byIno[dir]
 	if file == nil || !file.usedWithin(memoryDuration, now) ||
-		(list != nil && list.last.After(file.last) && list.usedWithin(longPause, now)) {
+		(list != nil && list.lastUseAt.After(file.lastUseAt) && list.usedWithin(longPause, now)) {
 		return meta.Deliberate
 	}
 	if file.usedWithin(shortPause, now) {
-		for other := range p.open {
-			if other.dir == dir && other.first.Before(file.first) {
+		for other := range p.openInodes {
+			if other.dir == dir && other.firstOpenAt.Before(file.firstOpenAt) {
 				return meta.SideFile
 			}
 		}
@@ -156,5 +156,5 @@ func (p *trackedProcess) kindOf(ino, dir meta.Ino, now time.Time) meta.RemovalCa
 }
 
 func (u *inodeUse) usedWithin(d time.Duration, now time.Time) bool {
-	return u.open > 0 || now.Sub(u.last) <= d
+	return u.openCount > 0 || now.Sub(u.lastUseAt) <= d
 }

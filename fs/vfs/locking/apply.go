@@ -17,26 +17,26 @@ func (m *Manager) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 // ApplyCreate is Apply for an op that may create a file with O_EXCL. While programs have exclusive locks, the op is
 // bound to its session. Otherwise a machine that wakes would repeat it in the next one, before it has any fence.
 func (m *Manager) ApplyCreate(ctx context.Context, exclusive bool, op meta.Op) (meta.Result, error) {
-	if !m.fences.armed.Load() || m.mount.Thread(ctx) == 0 {
+	if !m.fences.inUse.Load() || m.mount.Thread(ctx) == 0 {
 		return m.mount.Apply(ctx, op)
 	}
 	edit := editOf(op)
-	edit.exclusive = edit.exclusive || exclusive
+	edit.createsExclusively = edit.createsExclusively || exclusive
 	return m.applyAndAwaitRelease(ctx, op, edit)
 }
 
 // ApplyLocked is like Apply, for an op that changes bytes which may be locked through the given handles. Some handles
 // may be nil. The log applies the op only in the session that has the locks. Otherwise a mount whose session has ended
 // could overwrite the bytes of the lock's next holder. It returns fault.Ended if the locks are lost.
-func (m *Manager) ApplyLocked(ctx context.Context, op meta.Op, through ...*OpenFile) (meta.Result, error) {
-	return m.applyAndAwaitRelease(ctx, op, editOf(op), through...)
+func (m *Manager) ApplyLocked(ctx context.Context, op meta.Op, handles ...*OpenFile) (meta.Result, error) {
+	return m.applyAndAwaitRelease(ctx, op, editOf(op), handles...)
 }
 
 // applyAndAwaitRelease is ApplyLocked with a description of op for the fences.
 func (m *Manager) applyAndAwaitRelease(
-	ctx context.Context, op meta.Op, edit fenceCheckedChange, through ...*OpenFile,
+	ctx context.Context, op meta.Op, edit fenceCheckedChange, handles ...*OpenFile,
 ) (meta.Result, error) {
-	res, err := m.applyEdit(ctx, op, edit, through)
+	res, err := m.applyEdit(ctx, op, edit, handles)
 	if err == nil || res.Index != 0 { // a refusal may reveal an unreleased change
 		err = cmp.Or(m.mount.Released(ctx, res.Index), err)
 	}
@@ -44,8 +44,8 @@ func (m *Manager) applyAndAwaitRelease(
 }
 
 // ApplyLockedUnreleased is ApplyLocked without the wait for the release. The caller may wait with Released.
-func (m *Manager) ApplyLockedUnreleased(ctx context.Context, op meta.Op, through ...*OpenFile) (meta.Result, error) {
-	return m.applyEdit(ctx, op, editOf(op), through)
+func (m *Manager) ApplyLockedUnreleased(ctx context.Context, op meta.Op, handles ...*OpenFile) (meta.Result, error) {
+	return m.applyEdit(ctx, op, editOf(op), handles)
 }
 
 func (m *Manager) applyEdit(
@@ -69,9 +69,9 @@ func (m *Manager) applyEdit(
 		}
 
 		// The op can succeed only in the session of the locks, so a success proves that they lasted until now.
-		began := fences.now()
+		beforeOp := fences.now()
 		if res, err = m.mount.ApplyUnder(ctx, session, op); err == nil {
-			fences.confirm(began)
+			fences.confirm(beforeOp)
 			fences.recordEdit(permits, edit, createdBy(op, res))
 		}
 		if !errors.Is(err, fault.Conflict) {

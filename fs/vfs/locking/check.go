@@ -15,7 +15,7 @@ import (
 
 // CheckOpen returns nil if the caller may open a file for writing.
 func (m *Manager) CheckOpen(ctx context.Context, ino meta.Ino) error {
-	return m.fences.admit(ctx, fenceCheckedChange{ino: ino, opens: true})
+	return m.fences.admit(ctx, fenceCheckedChange{ino: ino, onlyOpens: true})
 }
 
 // CheckChange returns nil if the caller may change an inode.
@@ -26,15 +26,15 @@ func (m *Manager) CheckChange(ctx context.Context, ino meta.Ino) error {
 // SkipsTruncation reports whether a covered caller opens the empty file of the lost lock. Scripts do that with O_TRUNC
 // before they take the lock anew, and the truncation would be refused.
 func (m *Manager) SkipsTruncation(ctx context.Context, st meta.Inode) bool {
-	return st.Size == 0 && m.fences.armed.Load() && slices.ContainsFunc(m.fences.list(), func(f *lostLockFence) bool {
+	return st.Size == 0 && m.fences.inUse.Load() && slices.ContainsFunc(m.fences.list(), func(f *lostLockFence) bool {
 		return f.ino == st.Ino && m.fences.covers(f, m.mount.Thread(ctx))
 	})
 }
 
 // CheckWrite is CheckChange for a change of bytes through h.
 func (m *Manager) CheckWrite(ctx context.Context, h *OpenFile) error {
-	if m.fences.armed.Load() && h.writer.Load() == 0 {
-		h.writer.Store(processOf(m.mount.Thread(ctx)))
+	if m.fences.inUse.Load() && h.writerPID.Load() == 0 {
+		h.writerPID.Store(processOf(m.mount.Thread(ctx)))
 	}
 	return m.fences.admit(ctx, fenceCheckedChange{ino: h.Ino})
 }
@@ -45,7 +45,7 @@ func (m *Manager) CheckMappedWrite(ctx context.Context, id Handle) error {
 	if err != nil || h.Ino == 0 {
 		return err
 	}
-	return m.fences.admitFor(ctx, cmp.Or(h.writer.Load(), h.Opener), fenceCheckedChange{ino: h.Ino})
+	return m.fences.admitFor(ctx, cmp.Or(h.writerPID.Load(), h.Opener), fenceCheckedChange{ino: h.Ino})
 }
 
 // CheckRead returns nil if a read through h may return the bytes of st.
@@ -55,7 +55,8 @@ func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) er
 		unconfirmed := m.unconfirmed.Load()
 
 		// Bytes that are newer than an unconfirmed lock may be those of its next holder.
-		mustWait := unconfirmed != nil && len(m.files[st.Ino]) > 0 && st.DataGen > unconfirmed.lockedOffline[st.Ino] &&
+		mustWait := unconfirmed != nil && len(m.ownersByFile[st.Ino]) > 0 &&
+			st.DataGen > unconfirmed.lockedOffline[st.Ino] &&
 			(len(unconfirmed.endedSessions) > 0 || unconfirmed.lockedOffline[st.Ino] > 0)
 		m.mu.Unlock()
 		if mustWait {
@@ -84,7 +85,7 @@ func (m *Manager) CheckAck(ctx context.Context, h *OpenFile) error {
 		return RevokedError(h.Ino)
 	}
 
-	return m.fences.admit(ctx, fenceCheckedChange{ino: h.Ino, acknowledges: true})
+	return m.fences.admit(ctx, fenceCheckedChange{ino: h.Ino, onlyAcknowledges: true})
 }
 
 // RevokedError returns the error of a call through a handle that has lost locks or written bytes.

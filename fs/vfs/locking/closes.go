@@ -31,7 +31,7 @@ func (m *Manager) DrainCloses(ctx context.Context, ino meta.Ino) {
 func (lr *lockRegistry) pendingUnlocksOf(ino meta.Ino) (signals []chan struct{}) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	for h, u := range lr.unlocking {
+	for h, u := range lr.unlocksInFlight {
 		if h.ino == ino {
 			signals = append(signals, u.done)
 		}
@@ -42,17 +42,17 @@ func (lr *lockRegistry) pendingUnlocksOf(ino meta.Ino) (signals []chan struct{})
 // blockersAfterCloses is blockers, but the first lock of the result has outlasted DrainCloses, or its mount does not
 // answer.
 func (m *Manager) blockersAfterCloses(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
-	for asked := map[uint64]bool{}; ; {
+	for drainedSessions := map[uint64]bool{}; ; {
 		blockers, err := m.blockers(ctx, ino, l)
 		if err != nil || len(blockers) == 0 {
 			return blockers, err
 		}
 
 		owner := blockers[0].Owner
-		if asked[owner.Session] || owner.ID == lock.Reservation || !m.drainClosesOf(ctx, owner.Session, ino) {
+		if drainedSessions[owner.Session] || owner.ID == lock.Reservation || !m.drainClosesOf(ctx, owner.Session, ino) {
 			return blockers, nil
 		}
-		asked[owner.Session] = true
+		drainedSessions[owner.Session] = true
 	}
 }
 

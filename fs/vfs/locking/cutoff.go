@@ -23,30 +23,30 @@ func (m *Manager) grantsOfflineAfter(err error) bool {
 // blockersOffline returns the locks that conflict with l: those of programs here, and the last known ones of other
 // mounts. It also returns the index of that knowledge.
 func (m *Manager) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, index uint64, err error) {
-	var t lock.Table
+	var table lock.Table
 	err = m.mount.Newest(func(v meta.View) (err error) {
 		index = v.Index()
-		t, err = v.Locks(ino)
+		table, err = v.Locks(ino)
 		return err
 	})
 
 	// The log may lack or still have locks of this mount, so the registry's take their place.
-	t.Held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
+	table.Held = slices.DeleteFunc(table.Held, func(l lock.Lock) bool {
 		return m.mount.OwnSession(l.Owner.Session)
 	})
 
 	// A process number means nothing on another machine.
-	for i := range t.Held {
-		t.Held[i].PID = 0
+	for i := range table.Held {
+		table.Held[i].PID = 0
 	}
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, owner := range m.files[ino] {
-		t.Held = append(t.Held, owner.table.Held...)
+	for _, owner := range m.ownersByFile[ino] {
+		table.Held = append(table.Held, owner.table.Held...)
 	}
 	l.Owner.Session = 0
-	return t.Blockers(l), index, err
+	return table.Blockers(l), index, err
 }
 
 // lockOffline grants a shared lock without the log. It never waits, because the holder of a lock may be out of reach.
@@ -70,7 +70,7 @@ func (m *Manager) lockOffline(req *lockRequest) error {
 		u.lockedOffline[req.ino] = index
 	}
 	// now, so that no attempt lacks it
-	m.files[req.ino][ownerKey{req.lock.Owner.ID, req.lock.Whole}].recordGrant(req.lock)
+	m.ownersByFile[req.ino][ownerKey{req.lock.Owner.ID, req.lock.Whole}].recordGrant(req.lock)
 	return nil
 }
 
@@ -78,7 +78,7 @@ func (m *Manager) lockOffline(req *lockRequest) error {
 func (lr *lockRegistry) forgetIfAllQueued(ino meta.Ino, owner ownerKey) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	if holder := lr.files[ino][owner]; holder != nil && holder.table.Empty() {
+	if holder := lr.ownersByFile[ino][owner]; holder != nil && holder.table.Empty() {
 		holder.holdsLocks = false
 		lr.forgetIfIdle(ino, owner)
 	}

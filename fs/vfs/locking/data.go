@@ -28,7 +28,7 @@ import (
 //	a file of a mapped database loses bytes        FailFile of all its files
 //	the process of an orphaned lock ends           CloseOrphan
 //
-// The Manager holds none of its mutexes during these calls, except lockRecovery.ending, and lockRecovery.mu for
+// The Manager holds none of its mutexes during these calls, except lockRecovery.orphanEndMu, and lockRecovery.mu for
 // FailHandles. So the others may call the Manager. Except for Background, they do nothing for a file that is neither
 // open nor has unflushed changes.
 type BufferControl interface {

@@ -16,28 +16,29 @@ import (
 type lockedFileParents struct {
 	nonEmpty atomic.Bool // files is not empty
 
-	mu       sync.Mutex // taken last
-	files    map[meta.Ino][]meta.Ino
-	counts   map[meta.Ino]int    // how often a directory occurs in files
-	stale    map[meta.Ino]uint64 // files that may have other directories, each with the number of its last mark
-	lastMark uint64
+	mu             sync.Mutex // taken last
+	dirsByFile     map[meta.Ino][]meta.Ino
+	fileCountByDir map[meta.Ino]int    // how often a directory occurs in files
+	staleFiles     map[meta.Ino]uint64 // files that may have other directories, each with the number of its last mark
+	lastMark       uint64
 }
 
 func newLockedFileParents() lockedFileParents {
-	return lockedFileParents{files: map[meta.Ino][]meta.Ino{}, counts: map[meta.Ino]int{}, stale: map[meta.Ino]uint64{}}
+	return lockedFileParents{dirsByFile: map[meta.Ino][]meta.Ino{}, fileCountByDir: map[meta.Ino]int{},
+		staleFiles: map[meta.Ino]uint64{}}
 }
 
 // LockedIn reports whether a program of this mount holds an exclusive lock on a file of dir. It also returns true if it
 // cannot tell. It may read the newest state.
 func (m *Manager) LockedIn(dir meta.Ino) bool {
-	d := &m.dirs
+	d := &m.lockedDirs
 	if !d.nonEmpty.Load() {
 		return false
 	}
 
 	// The state is read without the mutex. The mark tells storeDirs whether the result is still valid.
 	d.mu.Lock()
-	stale := maps.Clone(d.stale)
+	stale := maps.Clone(d.staleFiles)
 	d.mu.Unlock()
 	for ino, mark := range stale {
 		dirs, err := m.dirsOf(ino)
@@ -52,12 +53,12 @@ func (m *Manager) LockedIn(dir meta.Ino) bool {
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.counts[dir] > 0
+	return d.fileCountByDir[dir] > 0
 }
 
 // LockedBeside is LockedIn for the directories of a file.
 func (m *Manager) LockedBeside(ino meta.Ino) bool {
-	if !m.dirs.nonEmpty.Load() {
+	if !m.lockedDirs.nonEmpty.Load() {
 		return false
 	}
 	dirs, err := m.dirsOf(ino)
@@ -92,7 +93,7 @@ func (m *Manager) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
 func (p *lockedFileParents) setLocked(ino meta.Ino, locked bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if _, wasLocked := p.files[ino]; wasLocked == locked {
+	if _, wasLocked := p.dirsByFile[ino]; wasLocked == locked {
 		return
 	}
 
@@ -100,10 +101,10 @@ func (p *lockedFileParents) setLocked(ino meta.Ino, locked bool) {
 	if locked {
 		p.markStaleLocked(ino)
 	} else {
-		delete(p.files, ino)
-		delete(p.stale, ino)
+		delete(p.dirsByFile, ino)
+		delete(p.staleFiles, ino)
 	}
-	p.nonEmpty.Store(len(p.files) > 0)
+	p.nonEmpty.Store(len(p.dirsByFile) > 0)
 }
 
 // markRenamed marks the files whose names c may have changed.
@@ -114,7 +115,7 @@ func (p *lockedFileParents) markRenamed(c meta.Change) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, ino := range c.Attrs {
-		if _, locked := p.files[ino]; locked {
+		if _, locked := p.dirsByFile[ino]; locked {
 			p.markStaleLocked(ino)
 		}
 	}
@@ -124,36 +125,36 @@ func (p *lockedFileParents) markRenamed(c meta.Change) {
 func (p *lockedFileParents) markAllStale() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for ino := range p.files {
+	for ino := range p.dirsByFile {
 		p.markStaleLocked(ino)
 	}
 }
 
 func (p *lockedFileParents) markStaleLocked(ino meta.Ino) {
 	p.lastMark++
-	p.stale[ino] = p.lastMark
+	p.staleFiles[ino] = p.lastMark
 }
 
 // storeDirs stores the directories of a file, unless it was marked again or unlocked meanwhile.
 func (p *lockedFileParents) storeDirs(ino meta.Ino, mark uint64, dirs []meta.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.stale[ino] == mark {
-		delete(p.stale, ino)
+	if p.staleFiles[ino] == mark {
+		delete(p.staleFiles, ino)
 		p.replaceDirsLocked(ino, dirs)
 	}
 }
 
 func (p *lockedFileParents) replaceDirsLocked(ino meta.Ino, dirs []meta.Ino) {
-	for _, dir := range p.files[ino] {
-		p.counts[dir]--
-		if p.counts[dir] == 0 {
-			delete(p.counts, dir)
+	for _, dir := range p.dirsByFile[ino] {
+		p.fileCountByDir[dir]--
+		if p.fileCountByDir[dir] == 0 {
+			delete(p.fileCountByDir, dir)
 		}
 	}
-	p.files[ino] = dirs
+	p.dirsByFile[ino] = dirs
 	for _, dir := range dirs {
-		p.counts[dir]++
+		p.fileCountByDir[dir]++
 	}
 }
 

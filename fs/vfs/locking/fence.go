@@ -21,19 +21,19 @@ import (
 type fenceSet struct {
 	manager *Manager
 	mount   *MountDependencies
-	armed   atomic.Bool // there are candidates or fences
+	inUse   atomic.Bool // there are candidates or fences
 
-	mu         sync.Mutex // taken last; it also guards the maps of each fence
-	candidates map[Handle]fenceCandidate
-	raised     []*lostLockFence // replaced for each change
-	confirmed  logIndexAndTime  // the log still had the locks then
+	mu            sync.Mutex // taken last; it also guards the maps of each fence
+	candidates    map[Handle]fenceCandidate
+	activeFences  []*lostLockFence // replaced for each change
+	lastConfirmed logIndexAndTime  // the log still had the locks then
 }
 
 // fenceCandidate is kept for a handle from its first request for an exclusive lock. By the time that the lock is lost,
 // another machine may have removed the file, and the opening thread may have ended.
 type fenceCandidate struct {
-	dir         meta.Ino      // 0: the file had no name
-	opener      uint32        // the process
+	lockedDir   meta.Ino      // 0: the file had no name
+	openerPID   uint32        // the process
 	requestedAt time.Duration // the last request, on the clock MountDependencies.Boot
 }
 
@@ -45,26 +45,26 @@ type logIndexAndTime struct {
 
 type lostLockFence struct {
 	fenceCandidate
-	handle Handle
-	ino    meta.Ino
-	locker uint32          // the process
-	since  logIndexAndTime // later changes may be those of the lock's next holder
+	handle        Handle
+	ino           meta.Ino
+	lockerPID     uint32          // the process
+	lockHeldUntil logIndexAndTime // later changes may be those of the lock's next holder
 
 	reportOnce     sync.Once   // the first refusal
 	reported       atomic.Bool // by ReportFenced
 	record         *ledger.Record
-	notes          map[fenceLedgerFactKey]fenceLedgerFact // nil when the fence has ended
+	facts          map[fenceLedgerFactKey]fenceLedgerFact // nil when the fence has ended
 	coverCache     map[uint32]uint32                      // see fenceSet.coveringProcess
 	cacheClearedAt time.Time                              // when coverCache was last emptied
 }
 
 // Kinds of notes, which are the flags of ledger.FenceNote.
 const (
-	notedCandidate ledger.RecordFlags = iota + 1 // has the fenceCandidate; only in the ledger
-	notedSession                                 // a session of this mount
-	notedCreated                                 // a file that a covered process has created exclusively
-	notedChanged                                 // an inode that it has changed last; the value is its ctime afterwards
-	notedRelocked                                // a descendant that has taken the lock anew; the value is that time
+	factCandidate ledger.RecordFlags = iota + 1 // has the fenceCandidate; only in the ledger
+	factSession                                 // a session of this mount
+	factCreated                                 // a file that a covered process has created exclusively
+	factChanged                                 // an inode that it has changed last; the value is its ctime afterwards
+	factRelocked                                // a descendant that has taken the lock anew; the value is that time
 )
 
 type fenceLedgerFactKey struct {
@@ -77,13 +77,13 @@ type fenceLedgerFact struct {
 	record *ledger.Record
 }
 
-// notesMax limits the notes of a fence. Beyond it, the changes of its processes count as those of others.
-const notesMax = 1 << 17
+// factsMax limits the notes of a fence. Beyond it, the changes of its processes count as those of others.
+const factsMax = 1 << 17
 
 func (set *fenceSet) list() []*lostLockFence {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	return set.raised
+	return set.activeFences
 }
 
 func (set *fenceSet) now() logIndexAndTime {
@@ -94,7 +94,7 @@ func (set *fenceSet) now() logIndexAndTime {
 func (set *fenceSet) confirm(m logIndexAndTime) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	set.confirmed = logIndexAndTime{max(set.confirmed.index, m.index), max(set.confirmed.time, m.time)}
+	set.lastConfirmed = logIndexAndTime{max(set.lastConfirmed.index, m.index), max(set.lastConfirmed.time, m.time)}
 }
 
 // addCandidate is called before a handle gets an exclusive lock.
@@ -103,15 +103,15 @@ func (set *fenceSet) addCandidate(id Handle, h *OpenFile) {
 	candidate, known := set.candidates[id]
 	set.mu.Unlock()
 	if !known {
-		candidate.dir = set.manager.firstDirOf(h.Ino)
-		candidate.opener = processOf(h.Opener)
+		candidate.lockedDir = set.manager.firstDirOf(h.Ino)
+		candidate.openerPID = processOf(h.Opener)
 	}
 
 	candidate.requestedAt = set.mount.Boot()
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	set.candidates[id] = candidate
-	set.armed.Store(true)
+	set.inUse.Store(true)
 }
 
 func (set *fenceSet) candidateOf(id Handle) fenceCandidate {
@@ -121,8 +121,8 @@ func (set *fenceSet) candidateOf(id Handle) fenceCandidate {
 }
 
 // addFences gives fences to the handles of an owner that has an exclusive lock on ino. The lock has lasted at least
-// until the given index. The caller holds lockRegistry.mu, unless lockRegistry.files lacks the owner.
-func (set *fenceSet) addFences(ino meta.Ino, owner *ownerState, index uint64) (raised []*lostLockFence) {
+// until the given index. The caller holds lockRegistry.mu, unless lockRegistry.ownersByFile lacks the owner.
+func (set *fenceSet) addFences(ino meta.Ino, owner *ownerState, index uint64) (newFences []*lostLockFence) {
 	i := slices.IndexFunc(owner.table.Held, func(l lock.Lock) bool { return l.Write && l.PID != 0 })
 	if i < 0 {
 		return nil
@@ -132,17 +132,17 @@ func (set *fenceSet) addFences(ino meta.Ino, owner *ownerState, index uint64) (r
 	defer set.mu.Unlock()
 	for id := range owner.handles {
 		candidate, found := set.candidates[id]
-		if !found || slices.ContainsFunc(set.raised, func(x *lostLockFence) bool { return x.handle == id }) {
+		if !found || slices.ContainsFunc(set.activeFences, func(x *lostLockFence) bool { return x.handle == id }) {
 			continue
 		}
 
-		raisedFence := &lostLockFence{fenceCandidate: candidate, handle: id, ino: ino, locker: owner.table.Held[i].PID,
-			since: logIndexAndTime{max(index, set.confirmed.index), set.confirmed.time}}
-		raisedFence.writeToLedger(set.mount.Ledger)
-		set.raised = append(slices.Clone(set.raised), raisedFence)
-		raised = append(raised, raisedFence)
+		fence := &lostLockFence{fenceCandidate: candidate, handle: id, ino: ino, lockerPID: owner.table.Held[i].PID,
+			lockHeldUntil: logIndexAndTime{max(index, set.lastConfirmed.index), set.lastConfirmed.time}}
+		fence.writeToLedger(set.mount.Ledger)
+		set.activeFences = append(slices.Clone(set.activeFences), fence)
+		newFences = append(newFences, fence)
 	}
-	return raised
+	return newFences
 }
 
 // fenceHolders raises the fences for the exclusive locks on ino, whose handles fail now.
@@ -150,7 +150,7 @@ func (m *Manager) fenceHolders(ino meta.Ino) {
 	index := m.fences.now().index
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, owner := range m.files[ino] {
+	for _, owner := range m.ownersByFile[ino] {
 		m.fences.addFences(ino, owner, index)
 	}
 }
@@ -158,29 +158,29 @@ func (m *Manager) fenceHolders(ino meta.Ino) {
 // failOwner makes the handles of an owner fail, which has lost a lock although the session lives.
 func (m *Manager) failOwner(h holderKey) {
 	m.mu.Lock()
-	if owner := m.files[h.ino][h.ownerKey]; owner != nil {
+	if owner := m.ownersByFile[h.ino][h.ownerKey]; owner != nil {
 		m.fences.addFences(h.ino, owner, 0)
 	}
 	m.mu.Unlock()
-	m.data.FailHandles(m.handlesOf(h.ino, h.ownerKey))
+	m.buffers.FailHandles(m.handlesOf(h.ino, h.ownerKey))
 }
 
 // stopWriters applies new fences to the bytes that their processes have written before the loss was known.
-func (set *fenceSet) stopWriters(raised []*lostLockFence) {
+func (set *fenceSet) stopWriters(newFences []*lostLockFence) {
 	m := set.manager
 	for _, h := range m.mount.Writers() {
-		for _, f := range raised {
-			if !set.covers(f, cmp.Or(h.writer.Load(), h.Opener)) {
+		for _, f := range newFences {
+			if !set.covers(f, cmp.Or(h.writerPID.Load(), h.Opener)) {
 				continue
 			}
 
 			removed := m.mount.NamelessInLog(h.Ino) || m.firstDirOf(h.Ino) == 0
 			if removed && m.mount.Status(h.Ino).HadName { // nobody would read the bytes
-				m.data.FailFile(h.Ino)
+				m.buffers.FailFile(h.Ino)
 			} else if verdict, err := set.evaluate(f, fenceCheckedChange{ino: h.Ino}); err != nil || verdict.refused {
-				m.data.DivertUnclosed(h.Ino) // the file may be a document that only lies beside the locked one
+				m.buffers.DivertUnclosed(h.Ino) // the file may be a document that only lies beside the locked one
 			} else {
-				set.noteChanged(f, verdict.below)
+				set.noteChanged(f, verdict.unprotectedInos)
 			}
 		}
 	}
@@ -189,24 +189,24 @@ func (set *fenceSet) stopWriters(raised []*lostLockFence) {
 // Unfence forgets the candidate and the fence of a handle that has ended.
 func (m *Manager) Unfence(id Handle) {
 	set := &m.fences
-	if !set.armed.Load() {
+	if !set.inUse.Load() {
 		return
 	}
 
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	delete(set.candidates, id)
-	if i := slices.IndexFunc(set.raised, func(x *lostLockFence) bool { return x.handle == id }); i >= 0 {
-		ended := set.raised[i]
-		set.mount.Ledger.Remove(ended.record)
-		for _, note := range ended.notes {
-			set.mount.Ledger.Remove(note.record)
+	if i := slices.IndexFunc(set.activeFences, func(x *lostLockFence) bool { return x.handle == id }); i >= 0 {
+		fence := set.activeFences[i]
+		set.mount.Ledger.Remove(fence.record)
+		for _, fact := range fence.facts {
+			set.mount.Ledger.Remove(fact.record)
 		}
-		ended.notes = nil
-		set.raised = slices.Delete(slices.Clone(set.raised), i, i+1)
+		fence.facts = nil
+		set.activeFences = slices.Delete(slices.Clone(set.activeFences), i, i+1)
 	}
 
-	set.armed.Store(len(set.candidates)+len(set.raised) > 0)
+	set.inUse.Store(len(set.candidates)+len(set.activeFences) > 0)
 }
 
 // ReportFenced returns the running processes that have lost an exclusive lock through a handle that is still open.
@@ -214,7 +214,7 @@ func (m *Manager) Unfence(id Handle) {
 func (m *Manager) ReportFenced() (processes []origin.Process) {
 	for _, f := range m.fences.list() {
 		f.reported.Store(true)
-		for _, id := range []uint32{f.locker, f.opener} {
+		for _, id := range []uint32{f.lockerPID, f.openerPID} {
 			if id != 0 && !processEnded(int(id)) {
 				if p := (origin.Process{ID: id, Name: origin.Describe(id).Name}); !slices.Contains(processes, p) {
 					processes = append(processes, p)
@@ -231,7 +231,8 @@ func (set *fenceSet) reportRefusal(f *lostLockFence, process uint32) {
 	opts := &set.manager.opts
 	set.mount.Log.Warn("changes refused: a process has lost its lock, and must close that file", "process", process,
 		"ino", f.ino)
-	if named := f.reported.Load() && (process == f.locker || process == f.opener); !named && opts.FenceRefused != nil {
+	if named := f.reported.Load() && (process == f.lockerPID || process == f.openerPID); !named &&
+		opts.FenceRefused != nil {
 		opts.FenceRefused(origin.Process{ID: process, Name: origin.Describe(process).Name}, f.ino)
 	}
 }

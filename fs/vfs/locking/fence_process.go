@@ -49,24 +49,24 @@ func (set *fenceSet) covers(f *lostLockFence, thread uint32) bool {
 
 // coveringProcess returns the process because of which f covers a thread, or 0. That is the nearest among the thread's
 // process and its ancestors that keeps the handle of f open, unless a nearer one has taken the lock anew.
-func (set *fenceSet) coveringProcess(f *lostLockFence, thread uint32, useCache bool) (covering uint32) {
+func (set *fenceSet) coveringProcess(f *lostLockFence, thread uint32, useCache bool) (coveringPID uint32) {
 	var visited []uint32
 	for thread != 0 && len(visited) < ancestorsMax {
 		if known, found := set.cachedCover(f, thread); found && useCache {
-			covering = known
+			coveringPID = known
 			break
 		}
 
 		visited = append(visited, thread)
 		p := origin.Describe(thread)
 		process := cmp.Or(p.ID, thread)
-		if relockedAt, found := set.lookupFact(f, notedRelocked, uint64(process)); found &&
+		if relockedAt, found := set.lookupFact(f, factRelocked, uint64(process)); found &&
 			set.wasRunningAt(process, time.Duration(relockedAt)) {
 			break
 		}
 
 		if set.keepsOpen(f, thread, process) {
-			covering = process
+			coveringPID = process
 			break
 		}
 		thread = p.Parent
@@ -76,9 +76,9 @@ func (set *fenceSet) coveringProcess(f *lostLockFence, thread uint32, useCache b
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	for _, thread := range visited {
-		f.coverCache[thread] = covering
+		f.coverCache[thread] = coveringPID
 	}
-	return covering
+	return coveringPID
 }
 
 // cachedCover returns a recent result of coveringProcess.
@@ -100,9 +100,9 @@ func (set *fenceSet) noteRelock(ino meta.Ino, id Handle, locker uint32) {
 		if f.ino != ino || f.handle == id {
 			continue
 		}
-		for _, process := range []uint32{locker, set.candidateOf(id).opener} {
+		for _, process := range []uint32{locker, set.candidateOf(id).openerPID} {
 			if !set.openedOrLocked(f, process) && set.coveringProcess(f, process, false) != 0 {
-				set.setFact(f, notedRelocked, uint64(process), uint64(set.mount.Boot()))
+				set.setFact(f, factRelocked, uint64(process), uint64(set.mount.Boot()))
 				set.mu.Lock()
 				clear(f.coverCache)
 				set.mu.Unlock()
@@ -118,7 +118,7 @@ func (set *fenceSet) wasRunningAt(process uint32, at time.Duration) bool {
 
 // openedOrLocked reports whether a process has opened or locked the handle of f.
 func (set *fenceSet) openedOrLocked(f *lostLockFence, process uint32) bool {
-	return (process == f.locker || process == f.opener) && set.wasRunningAt(process, f.requestedAt)
+	return (process == f.lockerPID || process == f.openerPID) && set.wasRunningAt(process, f.requestedAt)
 }
 
 // keepsOpen reports whether a thread of a process has a descriptor of the handle of f.
@@ -136,7 +136,7 @@ func (set *fenceSet) keepsOpen(f *lostLockFence, thread, process uint32) bool {
 	switch {
 	case !known:
 		return isHolder
-	case !open || f.handle >= firstOrphan: // the descriptor of an orphan belongs to another mount
+	case !open || f.handle >= firstOrphanHandle: // the descriptor of an orphan belongs to another mount
 		return false
 	}
 	return isHolder || set.inheritedFile(f, process)
@@ -146,20 +146,20 @@ func (set *fenceSet) keepsOpen(f *lostLockFence, thread, process uint32) bool {
 // command of flock(1). The kernel does not tell the handle of a descriptor, so the nearest ancestor decides that has
 // opened the file.
 func (set *fenceSet) inheritedFile(f *lostLockFence, process uint32) bool {
-	others := map[uint32]bool{}
+	otherOpeners := map[uint32]bool{}
 	onlyHandle := true
 	for id, h := range set.mount.OpenFilesOf(f.ino) {
 		if id != f.handle {
-			others[cmp.Or(set.candidateOf(id).opener, processOf(h.Opener))] = true
+			otherOpeners[cmp.Or(set.candidateOf(id).openerPID, processOf(h.Opener))] = true
 			onlyHandle = false
 		}
 	}
 
-	for i := 0; !onlyHandle && i < ancestorsMax && process != 0 && !others[process]; i++ {
-		if process = origin.Describe(process).Parent; process != 0 && process == f.opener {
+	for i := 0; !onlyHandle && i < ancestorsMax && process != 0 && !otherOpeners[process]; i++ {
+		if process = origin.Describe(process).Parent; process != 0 && process == f.openerPID {
 			return true
 		}
 	}
 	// A daemon has no ancestors, but may be the next holder.
-	return onlyHandle || (!others[process] && !set.manager.hasLocks(f.ino))
+	return onlyHandle || (!otherOpeners[process] && !set.manager.hasLocks(f.ino))
 }

@@ -17,21 +17,21 @@ import (
 
 // fenceCheckedChange describes a change.
 type fenceCheckedChange struct {
-	ino          meta.Ino         // it changes this inode, or gives it a name; may be 0
-	names        []meta.NameInDir // it adds, removes or replaces these
-	exclusive    bool             // it creates a file with O_EXCL, or without a name
-	opens        bool             // it only opens ino for writing
-	acknowledges bool             // it only reports success for earlier writes to ino
+	ino                meta.Ino         // it changes this inode, or gives it a name; may be 0
+	names              []meta.NameInDir // it adds, removes or replaces these
+	createsExclusively bool             // it creates a file with O_EXCL, or without a name
+	onlyOpens          bool             // it only opens ino for writing
+	onlyAcknowledges   bool             // it only reports success for earlier writes to ino
 }
 
 // isChange reports whether c itself changes anything.
-func (c fenceCheckedChange) isChange() bool { return !c.opens && !c.acknowledges }
+func (c fenceCheckedChange) isChange() bool { return !c.onlyOpens && !c.onlyAcknowledges }
 
 func editOf(op meta.Op) fenceCheckedChange {
 	switch op := op.(type) {
 	case meta.Create:
 		if op.Name == meta.Nameless {
-			return fenceCheckedChange{exclusive: true}
+			return fenceCheckedChange{createsExclusively: true}
 		}
 		return fenceCheckedChange{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Link:
@@ -81,29 +81,30 @@ func (c fenceCheckedChange) inodes(v meta.View) (subjects, dirs []meta.Inode, st
 
 // fenceVerdict is the answer of a fence to an edit of a covered process.
 type fenceVerdict struct {
-	refused bool
-	below   []meta.Ino // the edit's inodes further down that others have not changed
+	refused         bool
+	unprotectedInos []meta.Ino // the edit's inodes further down that others have not changed
 }
 
-func (set *fenceSet) evaluate(f *lostLockFence, e fenceCheckedChange) (verdict fenceVerdict, err error) {
-	if e.opens && e.ino == f.ino { // the program may want to read, or to ask for the lock
+func (set *fenceSet) evaluate(f *lostLockFence, change fenceCheckedChange) (verdict fenceVerdict, err error) {
+	if change.onlyOpens && change.ino == f.ino { // the program may want to read, or to ask for the lock
 		return verdict, nil
 	}
 
 	err = set.mount.Newest(func(v meta.View) error {
-		subjects, dirs, err := e.inodes(v)
-		exempt := e.exclusive || (len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
-			_, created := set.lookupFact(f, notedCreated, uint64(st.Ino))
-			return !created
-		}))
+		subjects, dirs, err := change.inodes(v)
+		exempt := change.createsExclusively ||
+			(len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
+				_, created := set.lookupFact(f, factCreated, uint64(st.Ino))
+				return !created
+			}))
 
 		for _, st := range append(subjects, dirs...) {
-			inside, below, failed := locateInTree(v, st, f.dir)
+			inside, below, failed := locateInTree(v, st, f.lockedDir)
 			err = cmp.Or(err, failed)
 			if inside || (below && set.changedByOthers(f, st)) {
 				verdict.refused = !exempt
 			} else if below {
-				verdict.below = append(verdict.below, st.Ino)
+				verdict.unprotectedInos = append(verdict.unprotectedInos, st.Ino)
 			}
 		}
 		return err
@@ -112,10 +113,10 @@ func (set *fenceSet) evaluate(f *lostLockFence, e fenceCheckedChange) (verdict f
 }
 
 // locateInTree reports whether st is the directory top or one of its files, or else lies further down.
-func locateInTree(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool, err error) {
+func locateInTree(v meta.View, st meta.Inode, lockedDir meta.Ino) (inside, below bool, err error) {
 	names := []meta.NameInDir{{Dir: st.FirstDir()}}
 	switch {
-	case st.Nlink == 0 || top == 0:
+	case st.Nlink == 0 || lockedDir == 0:
 		return false, false, nil
 	case st.Type == meta.Dir:
 		names[0].Dir = st.Ino
@@ -125,62 +126,64 @@ func locateInTree(v meta.View, st meta.Inode, top meta.Ino) (inside, below bool,
 
 	for _, n := range names {
 		dir := n.Dir
-		for ; err == nil && dir != top && dir != meta.Root && dir != 0 && !dir.InSnapshot(); dir = st.Parent {
+		for ; err == nil && dir != lockedDir && dir != meta.Root && dir != 0 && !dir.InSnapshot(); dir = st.Parent {
 			st, err = v.Stat(dir)
 		}
-		inside = inside || n.Dir == top
-		below = below || dir == top
+		inside = inside || n.Dir == lockedDir
+		below = below || dir == lockedDir
 	}
 	return inside, below, err
 }
 
 // changedByOthers reports whether a process that f does not cover has changed st since the loss of the lock.
 func (set *fenceSet) changedByOthers(f *lostLockFence, st meta.Inode) bool {
-	ctime, own := set.lookupFact(f, notedChanged, uint64(st.Ino))
-	_, writtenHere := set.lookupFact(f, notedSession, st.Writer)
-	written := st.Type == meta.File && st.DataGen > f.since.index
+	ctime, changedByCovered := set.lookupFact(f, factChanged, uint64(st.Ino))
+	_, writtenHere := set.lookupFact(f, factSession, st.Writer)
+	written := st.Type == meta.File && st.DataGen > f.lockHeldUntil.index
 
 	switch {
-	case own && st.Type == meta.File:
+	case changedByCovered && st.Type == meta.File:
 		return written && !writtenHere && st.Writer != 0 && st.Writer != set.mount.Session()
-	case own:
+	case changedByCovered:
 		return st.Ctime != meta.Time(ctime)
 	case written:
 		return true
-	case st.Type == meta.File && st.Ctime == st.Mtime && st.Btime <= f.since.time: // an earlier write set the ctime
+	case st.Type == meta.File && st.Ctime == st.Mtime && st.Btime <= f.lockHeldUntil.time:
+		// an earlier write set the ctime
 		return false
 	}
-	return st.Changed > f.since.index && st.Ctime > f.since.time // reads and delegations change only the index
+	// reads and delegations change only the index
+	return st.Changed > f.lockHeldUntil.index && st.Ctime > f.lockHeldUntil.time
 }
 
 // noteChanged records that a covered process has changed inodes.
 func (set *fenceSet) noteChanged(f *lostLockFence, inos []meta.Ino) {
-	set.setFact(f, notedSession, set.mount.Session(), 0)
+	set.setFact(f, factSession, set.mount.Session(), 0)
 	for _, ino := range inos {
 		_ = set.mount.Newest(func(v meta.View) error { // without a note, the next change is refused
 			st, err := v.Stat(ino)
 			if err == nil {
-				set.setFact(f, notedChanged, uint64(ino), uint64(st.Ctime))
+				set.setFact(f, factChanged, uint64(ino), uint64(st.Ctime))
 			}
 			return err
 		})
 	}
 }
 
-// fenceExemptInodes has the fences that cover the maker of an edit, each with its fenceVerdict.below.
+// fenceExemptInodes has the fences that cover the maker of an edit, each with its fenceVerdict.unprotectedInos.
 type fenceExemptInodes map[*lostLockFence][]meta.Ino
 
 // check returns fault.Ended if a fence refuses the edit of a thread.
 func (set *fenceSet) check(
-	ctx context.Context, thread uint32, e fenceCheckedChange,
+	ctx context.Context, thread uint32, change fenceCheckedChange,
 ) (permits fenceExemptInodes, err error) {
 	for _, f := range set.list() {
-		verdict, err := set.evaluate(f, e)
+		verdict, err := set.evaluate(f, change)
 		switch {
-		case err == nil && !verdict.refused && !e.exclusive && len(verdict.below) == 0:
+		case err == nil && !verdict.refused && !change.createsExclusively && len(verdict.unprotectedInos) == 0:
 		case !set.covers(f, thread):
-			if e.isChange() {
-				set.forgetChanged(f, verdict.below)
+			if change.isChange() {
+				set.forgetChanged(f, verdict.unprotectedInos)
 			}
 		case err != nil:
 			return nil, err
@@ -191,9 +194,9 @@ func (set *fenceSet) check(
 				return nil, fault.New("vfs", fault.Ended, "the process has lost its lock on inode %d", f.ino)
 			}
 		case permits == nil:
-			permits = fenceExemptInodes{f: verdict.below}
+			permits = fenceExemptInodes{f: verdict.unprotectedInos}
 		default:
-			permits[f] = verdict.below
+			permits[f] = verdict.unprotectedInos
 		}
 	}
 
@@ -209,14 +212,14 @@ func createdBy(op meta.Op, res meta.Result) meta.Ino {
 }
 
 // recordEdit records a permitted edit. created is the inode that it has created, or 0.
-func (set *fenceSet) recordEdit(permits fenceExemptInodes, e fenceCheckedChange, created meta.Ino) {
-	for f, below := range permits {
-		if created != 0 && e.exclusive {
-			set.setFact(f, notedCreated, uint64(created), 0)
+func (set *fenceSet) recordEdit(permits fenceExemptInodes, change fenceCheckedChange, created meta.Ino) {
+	for f, inos := range permits {
+		if created != 0 && change.createsExclusively {
+			set.setFact(f, factCreated, uint64(created), 0)
 		} else if created != 0 {
-			below = append(below, created)
+			inos = append(inos, created)
 		}
-		set.noteChanged(f, below)
+		set.noteChanged(f, inos)
 	}
 }
 
@@ -226,7 +229,7 @@ func (set *fenceSet) admit(ctx context.Context, e fenceCheckedChange) error {
 }
 
 func (set *fenceSet) admitFor(ctx context.Context, thread uint32, e fenceCheckedChange) error {
-	if !set.armed.Load() || thread == 0 {
+	if !set.inUse.Load() || thread == 0 {
 		return nil
 	}
 	if err := set.manager.awaitConfirmed(ctx); err != nil {

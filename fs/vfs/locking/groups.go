@@ -13,11 +13,11 @@ import (
 
 // lockOrWriteUse is one reason why a file is in an attempt: an owner of locks, or a handle that can write.
 type lockOrWriteUse struct {
-	ino     meta.Ino
-	dirs    []meta.Ino // in which the file was locked
-	threads []uint32   // that have opened, locked or written it
-	locks   bool
-	ended   bool // its handles have ended, or it has no lock and its processes have ended; so none is hidden
+	ino        meta.Ino
+	dirs       []meta.Ino // in which the file was locked
+	threads    []uint32   // that have opened, locked or written it
+	holdsLocks bool
+	usersGone  bool // its handles have ended, or it has no lock and its processes have ended; so none is hidden
 }
 
 // inodeOrProcessKey is an inode or a process.
@@ -46,7 +46,7 @@ func (s disjointSets) join(a, b inodeOrProcessKey) {
 
 // groupFiles divides the files of an attempt. The result others has those that no lock may protect. If the mount cannot
 // tell who uses a file, or where it is, all files are one group.
-func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks, others []meta.FileLocks) {
+func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks, unprotected []meta.FileLocks) {
 	uses := m.listFileUses(attempt)
 	sets := disjointSets{}
 	if !sets.joinByProcess(uses) || !m.joinByDirectory(sets, uses) {
@@ -56,7 +56,7 @@ func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks
 	filesBySet := map[inodeOrProcessKey][]meta.FileLocks{}
 	locked := map[inodeOrProcessKey]bool{}
 	for _, u := range uses {
-		if u.locks {
+		if u.holdsLocks {
 			locked[sets.find(inodeOrProcessKey{ino: u.ino})] = true
 		}
 	}
@@ -65,10 +65,10 @@ func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks
 		if set := sets.find(inodeOrProcessKey{ino: file.Ino}); locked[set] {
 			filesBySet[set] = append(filesBySet[set], file)
 		} else {
-			others = append(others, file)
+			unprotected = append(unprotected, file)
 		}
 	}
-	return slices.Collect(maps.Values(filesBySet)), others
+	return slices.Collect(maps.Values(filesBySet)), unprotected
 }
 
 // listFileUses lists the reasons for the files of an attempt.
@@ -76,19 +76,21 @@ func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []lockOrWriteUse) 
 	for id, h := range attempt.writers {
 		_, err := m.mount.OpenFile(id)
 		opener := h.Opener
-		writer := h.writer.Load()
+		writer := h.writerPID.Load()
 		exited := opener != 0 && processEnded(int(opener)) && (writer == 0 || processEnded(int(writer)))
-		uses = append(uses, lockOrWriteUse{ino: h.Ino, threads: []uint32{opener, writer}, ended: err != nil || exited})
+		uses = append(uses, lockOrWriteUse{ino: h.Ino, threads: []uint32{opener, writer},
+			usersGone: err != nil || exited})
 	}
 
 	for _, owner := range attempt.owners {
-		use := lockOrWriteUse{ino: owner.ino, threads: slices.Clone(owner.lockers), locks: true, ended: true}
+		use := lockOrWriteUse{ino: owner.ino, threads: slices.Clone(owner.lockerPIDs), holdsLocks: true,
+			usersGone: true}
 		for _, id := range owner.handles {
 			if h, err := m.mount.OpenFile(id); err == nil {
 				candidate := m.fences.candidateOf(id)
-				use.dirs = append(use.dirs, candidate.dir)
-				use.threads = append(use.threads, h.Opener, candidate.opener)
-				use.ended = false
+				use.dirs = append(use.dirs, candidate.lockedDir)
+				use.threads = append(use.threads, h.Opener, candidate.openerPID)
+				use.usersGone = false
 			}
 		}
 		uses = append(uses, use)
@@ -109,10 +111,10 @@ func (s disjointSets) joinByProcess(uses []lockOrWriteUse) bool {
 			}
 			if line := lineages[thread]; len(line) > 0 {
 				visible = true
-				holders[line[0]] = holders[line[0]] || u.locks
+				holders[line[0]] = holders[line[0]] || u.holdsLocks
 			}
 		}
-		if !visible && !u.ended {
+		if !visible && !u.usersGone {
 			return false
 		}
 	}

@@ -55,7 +55,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 	}
 
 	for try := 0; ; try++ {
-		began := m.fences.now()
+		beforeRequest := m.fences.now()
 		req, err := m.newRequest(ctx, h, id, l, interrupt)
 		if err != nil {
 			return err
@@ -70,7 +70,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		if err == nil {
 			err = m.sendRequest(ctx, req, wait, interrupt)
 		}
-		if m.retired.Load() {
+		if m.grantsStopped.Load() {
 			return awaitSignal(ctx, nil)
 		}
 
@@ -79,14 +79,14 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		}
 
 		if err == nil && l.Write {
-			m.fences.confirm(began)
+			m.fences.confirm(beforeRequest)
 			m.fences.noteRelock(req.ino, id, l.PID)
 		}
 		if err == nil && meta.MayBePresenceLock(l) {
 			m.rememberDataFiles(req.ino)
 		}
 		if err == nil && l.Write && !h.Health.Failed() && m.isMapInvalid(req.ino, l) {
-			m.brokenMaps.Delete(req.ino)
+			m.invalidMaps.Delete(req.ino)
 		}
 
 		if l.Whole && errors.Is(err, fault.Locked) { // flock(2) gives up the old lock first
@@ -114,18 +114,18 @@ func (m *Manager) commitDelayedFlushes(ctx context.Context, ino meta.Ino, l lock
 			if !m.mount.Status(data).Journaled {
 				continue
 			}
-			if err := m.data.Commit(ctx, data); err != nil {
+			if err := m.buffers.Commit(ctx, data); err != nil {
 				return err
 			}
 		}
 	}
 
 	file := m.mount.Status(ino)
-	endangered := file.Stuck && l.Write && !m.anyOwnerHolds(ino, func(lock.Lock) bool { return true })
-	if !file.Journaled && !endangered {
+	stuckBytesAtRisk := file.Stuck && l.Write && !m.anyOwnerHolds(ino, func(lock.Lock) bool { return true })
+	if !file.Journaled && !stuckBytesAtRisk {
 		return nil
 	}
-	return m.data.Commit(ctx, ino)
+	return m.buffers.Commit(ctx, ino)
 }
 
 // TestLock returns a lock that keeps l's owner from getting l now, like F_GETLK. Its PID is 0 if the program runs on
@@ -290,9 +290,9 @@ func (m *Manager) proposeLock(ctx context.Context, req *lockRequest, wait bool) 
 		if err != nil {
 			return meta.Result{}, err
 		}
-		mine := lock.Owner{Session: m.mount.Session(), ID: req.lock.Owner.ID}
-		req.held = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
-			return l.Owner != mine || l.Whole || l.End <= req.lock.From || req.lock.End <= l.From
+		owner := lock.Owner{Session: m.mount.Session(), ID: req.lock.Owner.ID}
+		req.previousLocks = slices.DeleteFunc(t.Held, func(l lock.Lock) bool {
+			return l.Owner != owner || l.Whole || l.End <= req.lock.From || req.lock.End <= l.From
 		})
 	}
 
@@ -343,9 +343,10 @@ func (m *Manager) awaitGrant(
 	if interrupt == nil { // otherwise the end of ctx asks for an answer at once, and Tick withdraws the request
 		ctx = context.WithoutCancel(ctx)
 	}
-	work, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockOpTimeout))
+	cancelCtx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockOpTimeout))
 	defer cancel()
-	res, cancelErr := m.mount.ApplyUnreleased(work, meta.Unlock{Ino: req.ino, Owner: req.lock.Owner.ID, Cancel: req.id})
+	res, cancelErr := m.mount.ApplyUnreleased(cancelCtx,
+		meta.Unlock{Ino: req.ino, Owner: req.lock.Owner.ID, Cancel: req.id})
 	switch {
 	case cancelErr != nil:
 		m.withdrawRequest(req)
@@ -386,14 +387,14 @@ func (m *Manager) mayBeUnreleased(ino meta.Ino) bool {
 
 // Table returns the locks on a file as this mount knows them: those in the newest state, and those granted here.
 func (m *Manager) Table(ino meta.Ino) (t lock.Table, err error) {
-	own := lock.Owner{Session: m.mount.Session(), ID: lock.Reservation}
+	reservationOwner := lock.Owner{Session: m.mount.Session(), ID: lock.Reservation}
 	for range 2 { // the reservation may be replaced between the two steps
 		err = m.mount.Newest(func(v meta.View) (err error) {
 			t, err = v.Locks(ino)
 			return err
 		})
-		m.reservations.mergeInto(&t, ino, own.Session)
-		if !t.Holds(own, false) {
+		m.reservations.mergeInto(&t, ino, reservationOwner.Session)
+		if !t.Holds(reservationOwner, false) {
 			break
 		}
 	}
@@ -404,7 +405,7 @@ func (m *Manager) Table(ino meta.Ino) (t lock.Table, err error) {
 // have got these changes. It does not block.
 func (m *Manager) Applied(changes ...meta.Change) {
 	for _, c := range changes {
-		m.dirs.markRenamed(c)
+		m.lockedDirs.markRenamed(c)
 		for _, w := range c.Woken {
 			m.wakeGranted(w, c.Index)
 		}
@@ -419,7 +420,7 @@ func (m *Manager) Applied(changes ...meta.Change) {
 // Reset reports that a snapshot has replaced the state. Each waiting request checks in the new state whether its lock
 // was granted.
 func (m *Manager) Reset() {
-	m.dirs.markAllStale()
+	m.lockedDirs.markAllStale()
 	for _, k := range m.reservations.keys() {
 		m.reservations.markContended(k) // another mount may have begun to wait
 	}

@@ -29,7 +29,7 @@
 // The tree shows the lock order, outer first. It includes the mutexes of package vfs. A caller of the Manager may hold
 // a turn of vfs, but none of its mutexes, unless the method allows that.
 //
-//	lockRecovery.ending         held while orphans are given up
+//	lockRecovery.orphanEndMu         held while orphans are given up
 //	  the turns of vfs
 //	    lockRecovery.mu         may be held while the state is read
 //	      openFiles.mu and node.mu of vfs
@@ -69,9 +69,9 @@ type Options struct {
 // Manager has the file locks and fences of one mount. All methods are safe for concurrent use.
 type Manager struct {
 	lockRegistry
-	opts  Options
-	mount MountDependencies
-	data  BufferControl
+	opts    Options
+	mount   MountDependencies
+	buffers BufferControl
 
 	reservations localGrantTable
 	fences       fenceSet
@@ -80,12 +80,12 @@ type Manager struct {
 }
 
 // New returns the Manager of a mount. The mount must have restored the handles of its ledger.
-func New(mount MountDependencies, data BufferControl, opts Options) *Manager {
+func New(mount MountDependencies, buffers BufferControl, opts Options) *Manager {
 	if opts.MayReserve == nil {
 		opts.MayReserve = func() bool { return false }
 	}
 
-	m := &Manager{lockRegistry: newLockRegistry(), opts: opts, mount: mount, data: data}
+	m := &Manager{lockRegistry: newLockRegistry(), opts: opts, mount: mount, buffers: buffers}
 	m.ledger = mount.Ledger
 	m.reservations = newLocalGrantTable(m)
 	m.fences = fenceSet{manager: m, mount: &m.mount, candidates: map[Handle]fenceCandidate{}}
@@ -110,7 +110,7 @@ func (m *Manager) Tick() {
 // Idle reports whether the mount has no locks, requests, queued unlocks or reservations.
 func (m *Manager) Idle() bool {
 	m.mu.Lock()
-	inUse := len(m.files) + len(m.requests) + len(m.queuedUnlocks)
+	inUse := len(m.ownersByFile) + len(m.requests) + len(m.queuedUnlocks)
 	m.mu.Unlock()
 	return inUse == 0 && len(m.reservations.keys()) == 0
 }

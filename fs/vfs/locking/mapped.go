@@ -54,7 +54,7 @@ func (lr *lockRegistry) isMapInvalid(ino meta.Ino, l lock.Lock) bool {
 	if !meta.MayBePresenceLock(l) {
 		return false
 	}
-	_, broken := lr.brokenMaps.Load(ino)
+	_, broken := lr.invalidMaps.Load(ino)
 	return broken
 }
 
@@ -78,7 +78,7 @@ func (m *Manager) rememberDataFiles(ino meta.Ino) {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(data) > 0 && len(m.files[ino]) > 0 {
+	if len(data) > 0 && len(m.ownersByFile[ino]) > 0 {
 		m.dataFiles[ino] = data
 	} else {
 		delete(m.dataFiles, ino)
@@ -95,7 +95,7 @@ func (m *Manager) MayDrop(ino meta.Ino) bool {
 			return true
 		}
 	}
-	return len(m.files[ino]) > 0
+	return len(m.ownersByFile[ino]) > 0
 }
 
 // flushMappedData flushes and returns the data files, if an unlock of [from, end) ends a presence lock. SQLite closes
@@ -110,7 +110,7 @@ func (m *Manager) flushMappedData(
 	}
 	data, err := m.dataFilesOf(ino)
 	for _, file := range data {
-		err = cmp.Or(err, m.data.Flush(ctx, file))
+		err = cmp.Or(err, m.buffers.Flush(ctx, file))
 	}
 	return data, err
 }
@@ -121,7 +121,7 @@ func (m *Manager) publishBeforeUnlock(ctx context.Context, ino meta.Ino, owner o
 	if m.mount.Status(ino).WaitsForRoom && m.keepsPresenceLock(ino, owner, end) {
 		return nil
 	}
-	err := m.data.Publish(ctx, ino)
+	err := m.buffers.Publish(ctx, ino)
 	if errors.Is(err, fault.NoSpace) && m.keepsPresenceLock(ino, owner, end) {
 		return nil
 	}
@@ -150,7 +150,7 @@ func (lr *lockRegistry) anyOwnerHolds(ino meta.Ino, match func(lock.Lock) bool) 
 }
 
 func (lr *lockRegistry) anyOwnerHoldsLocked(ino meta.Ino, match func(lock.Lock) bool) bool {
-	for _, owner := range lr.files[ino] {
+	for _, owner := range lr.ownersByFile[ino] {
 		if slices.ContainsFunc(owner.table.Held, match) {
 			return true
 		}
@@ -164,16 +164,16 @@ func (m *Manager) checkNoForeignDBLock(ctx context.Context, id Handle, ino meta.
 	if !meta.MayBePresenceLock(l) {
 		return nil
 	}
-	_, metRival := m.metRival.LoadAndDelete(id)
+	_, sawForeignLock := m.sawForeignDBLock.LoadAndDelete(id)
 	if l.Write && wait {
 		return nil
 	}
 
 	_, found, err := m.findForeignDBLock(ctx, ino, l)
 	if found && l.Write {
-		m.metRival.Store(id, nil)
+		m.sawForeignDBLock.Store(id, nil)
 	}
-	if found || (metRival && wait) || (!l.Write && m.isMapInvalid(ino, l)) {
+	if found || (sawForeignLock && wait) || (!l.Write && m.isMapInvalid(ino, l)) {
 		return fault.New("vfs lock", fault.Locked, "the database of inode %d is in use", ino)
 	}
 	return err
@@ -185,7 +185,7 @@ func (m *Manager) invalidateMaps(selected func(meta.Ino) bool) map[meta.Ino][]Ha
 	var files []meta.Ino
 	for _, database := range m.mappedDatabases() {
 		if selected(database[0]) {
-			m.brokenMaps.Store(database[0], nil)
+			m.invalidMaps.Store(database[0], nil)
 			files = append(files, database...)
 		}
 	}
@@ -202,8 +202,8 @@ func (m *Manager) invalidateMaps(selected func(meta.Ino) bool) map[meta.Ino][]Ha
 // mappedDatabases returns the files of each mapped database that has locks here, the map file first.
 func (m *Manager) mappedDatabases() (databases [][]meta.Ino) {
 	m.mu.Lock()
-	locked := slices.Collect(maps.Keys(m.files))
-	remembered := maps.Clone(m.dataFiles)
+	locked := slices.Collect(maps.Keys(m.ownersByFile))
+	knownDataFiles := maps.Clone(m.dataFiles)
 	m.mu.Unlock()
 
 	for _, ino := range locked {
@@ -211,7 +211,7 @@ func (m *Manager) mappedDatabases() (databases [][]meta.Ino) {
 		if err != nil {
 			m.mount.Log.Error("cannot tell whether a lock protects a database", "ino", ino, "err", err)
 		}
-		data = append(data, remembered[ino]...)
+		data = append(data, knownDataFiles[ino]...)
 		if len(data) > 0 {
 			databases = append(databases, slices.Insert(data, 0, ino))
 		}
@@ -225,9 +225,9 @@ func (m *Manager) WritesLost(ino meta.Ino) {
 	m.fenceHolders(ino)
 	for _, files := range m.mappedDatabases() {
 		if slices.Contains(files, ino) {
-			m.brokenMaps.Store(files[0], nil)
+			m.invalidMaps.Store(files[0], nil)
 			for _, file := range files {
-				m.data.FailFile(file)
+				m.buffers.FailFile(file)
 			}
 		}
 	}

@@ -63,7 +63,7 @@ type OpenFile struct {
 	Wrote      atomic.Bool
 	Overwrites atomic.Bool // it has written at an offset, and not only appended
 
-	writer atomic.Uint32 // the first process that wrote through it while fenceSet.armed was set
+	writerPID atomic.Uint32 // the first process that wrote through it while fenceSet.inUse was set
 }
 
 // HandleHealth tells whether a handle still works.

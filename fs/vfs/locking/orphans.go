@@ -16,29 +16,29 @@ import (
 // Such a lock is an orphan. It hangs on a handle that no kernel knows, and which is released when the lock's process
 // ends. Until then it is inherited, reclaimed and evicted like any other lock.
 
-// firstOrphan is the number of the first such handle.
-const firstOrphan = 1 << 63
+// firstOrphanHandle is the number of the first such handle.
+const firstOrphanHandle = 1 << 63
 
 // AdoptOrphans enters into the ledger of a new mount the exclusive locks and fences that outlive an ended one.
-func AdoptOrphans(ended, next *ledger.Ledger) {
-	adoptFences(ended, next)
-	openers := lockOpeners(ended)
+func AdoptOrphans(oldLedger, newLedger *ledger.Ledger) {
+	adoptFences(oldLedger, newLedger)
+	openers := lockOpeners(oldLedger)
 	adopted := map[holderKey]bool{}
-	for _, e := range ended.All(ledger.Lock) {
+	for _, e := range oldLedger.All(ledger.Lock) {
 		opener, open := openers[holderOf(e)]
 		if !open || !e.Has(flagExclusive) {
 			continue
 		}
-		next.Add(e)
+		newLedger.Add(e)
 		if adopted[holderOf(e)] {
 			continue
 		}
 
-		id := firstOrphan + uint64(len(adopted))
+		id := firstOrphanHandle + uint64(len(adopted))
 		flags := e.Flags & flagWholeFile
 		adopted[holderOf(e)] = true
-		next.Add(ledger.RecordContent{Kind: ledger.Locker, Flags: flags, Ino: e.Ino, ID: e.ID, Count: id})
-		orphan := next.Add(ledger.RecordContent{Kind: ledger.Orphan, Flags: flags, Ino: e.Ino, ID: id, PID: e.PID})
+		newLedger.Add(ledger.RecordContent{Kind: ledger.Locker, Flags: flags, Ino: e.Ino, ID: e.ID, Count: id})
+		orphan := newLedger.Add(ledger.RecordContent{Kind: ledger.Orphan, Flags: flags, Ino: e.Ino, ID: id, PID: e.PID})
 		if e.Has(flagWholeFile) { // in `exec 9>file; flock 9`, the lock belongs to the shell
 			orphan.SetCount(uint64(origin.Describe(opener).ID))
 		}
@@ -80,8 +80,8 @@ func isOwnerless(orphan ledger.RecordContent) bool {
 // a program that opens its database again gets rid of its old ones. The number 0 may stand for any process.
 func (m *Manager) endOrphansFor(ino meta.Ino, l lock.Lock) {
 	m.endOrphans(func(e ledger.RecordContent) bool {
-		own := l.PID != 0 && e.PID == l.PID
-		return meta.Ino(e.Ino) == ino && ((own && !l.Whole && !e.Has(flagWholeFile)) || isOwnerless(e))
+		sameProcess := l.PID != 0 && e.PID == l.PID
+		return meta.Ino(e.Ino) == ino && ((sameProcess && !l.Whole && !e.Has(flagWholeFile)) || isOwnerless(e))
 	})
 }
 
@@ -91,11 +91,11 @@ func (m *Manager) endOrphans(selected func(ledger.RecordContent) bool) {
 		return
 	}
 
-	m.recovery.ending.Lock() // a second caller must not return before the locks are free
-	defer m.recovery.ending.Unlock()
+	m.recovery.orphanEndMu.Lock() // a second caller must not return before the locks are free
+	defer m.recovery.orphanEndMu.Unlock()
 	for _, e := range m.recovery.liveOrphans() {
 		if selected(e) {
-			m.data.CloseOrphan(Handle(e.ID))
+			m.buffers.CloseOrphan(Handle(e.ID))
 			m.recovery.mu.Lock()
 			delete(m.recovery.orphans, Handle(e.ID))
 			m.recovery.mu.Unlock()
@@ -107,7 +107,7 @@ func (m *Manager) endOrphans(selected func(ledger.RecordContent) bool) {
 func (r *lockRecovery) liveOrphans() []ledger.RecordContent {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.locks != nil || len(r.orphans) == 0 {
+	if r.inheritedOwners != nil || len(r.orphans) == 0 {
 		return nil
 	}
 	return slices.Collect(maps.Values(r.orphans))
@@ -116,7 +116,7 @@ func (r *lockRecovery) liveOrphans() []ledger.RecordContent {
 // isOrphaned reports whether the locks of x are from an ended mount.
 func (x *ownerState) isOrphaned() bool {
 	for id := range x.handles {
-		if id >= firstOrphan {
+		if id >= firstOrphanHandle {
 			return true
 		}
 	}

@@ -19,27 +19,27 @@ const rangeLockedMax = 1 << 16
 // lockRegistry knows which programs of this mount may have locks, so that closing a file that nobody locked costs
 // nothing.
 type lockRegistry struct {
-	sendLock    chan struct{}                    // a lock: its holder sends the queued unlocks
-	unconfirmed atomic.Pointer[unconfirmedLocks] // nil while the log has all locks; changed under mu
-	waiters     atomic.Int32                     // see Manager.Waiters
-	lastSection atomic.Uint64                    // number of the newest section
-	retired     atomic.Bool                      // see Manager.StopGranting
-	metRival    sync.Map                         // has handles as keys; see Manager.checkNoForeignDBLock
-	brokenMaps  sync.Map                         // has inodes as keys; see lockRegistry.isMapInvalid
-	ledger      *ledger.Ledger
-	dirs        lockedFileParents
-	streams     largeWriteBufferFiles
+	sendLock         chan struct{}                    // a lock: its holder sends the queued unlocks
+	unconfirmed      atomic.Pointer[unconfirmedLocks] // nil while the log has all locks; changed under mu
+	waiters          atomic.Int32                     // see Manager.Waiters
+	lastSection      atomic.Uint64                    // number of the newest section
+	grantsStopped    atomic.Bool                      // see Manager.StopGranting
+	sawForeignDBLock sync.Map                         // has handles as keys; see Manager.checkNoForeignDBLock
+	invalidMaps      sync.Map                         // has inodes as keys; see lockRegistry.isMapInvalid
+	ledger           *ledger.Ledger
+	lockedDirs       lockedFileParents
+	largeBuffers     largeWriteBufferFiles
 
-	mu             sync.Mutex
-	lastRequestID  uint64 // number of the newest request
-	sessionCount   uint64 // number of sessions so far
-	files          map[meta.Ino]map[ownerKey]*ownerState
-	dataFiles      map[meta.Ino][]meta.Ino // of the map files among them; see Manager.rememberDataFiles
-	requests       map[uint64]*lockRequest
-	unlocking      map[holderKey]*pendingUnlocks
-	queuedUnlocks  []meta.Unlock         // queued, in order
-	rangeLocked    map[meta.Ino]struct{} // files of which a range was locked here
-	allRangeLocked bool                  // rangeLocked is full: every close is reported
+	mu              sync.Mutex
+	lastRequestID   uint64 // number of the newest request
+	sessionCount    uint64 // number of sessions so far
+	ownersByFile    map[meta.Ino]map[ownerKey]*ownerState
+	dataFiles       map[meta.Ino][]meta.Ino // of the map files among them; see Manager.rememberDataFiles
+	requests        map[uint64]*lockRequest
+	unlocksInFlight map[holderKey]*pendingUnlocks
+	queuedUnlocks   []meta.Unlock         // queued, in order
+	rangeLocked     map[meta.Ino]struct{} // files of which a range was locked here
+	allRangeLocked  bool                  // rangeLocked is full: every close is reported
 }
 
 // ownerKey is an owner of locks on this mount, and whether they are flocks (whole) or range locks.
@@ -50,16 +50,17 @@ type ownerKey struct {
 
 // ownerState is an owner that may have locks on a file.
 type ownerState struct {
-	grantCount uint64                    // number of locks granted so far
-	section    uint64                    // number of the section of its exclusive locks
-	holdsLocks bool                      // it was granted locks, and has not given up all
-	requests   int                       // in progress
-	handles    map[Handle]*ledger.Record // open handles through which it has asked for locks
-	table      lock.Table                // the locks on which its program counts; the session of their owner is 0
-	inLog      bool                      // the log may have some of them
-	writable   bool                      // it got a lock while the mount accepted writes
+	grantCount     uint64                    // number of locks granted so far
+	section        uint64                    // number of the section of its exclusive locks
+	holdsLocks     bool                      // it was granted locks, and has not given up all
+	activeRequests int                       // in progress
+	handles        map[Handle]*ledger.Record // open handles through which it has asked for locks
+	// the locks on which its program counts; the session of their owner is 0
+	table               lock.Table
+	inLog               bool // the log may have some of them
+	lockedWhileWritable bool // it got a lock while the mount accepted writes
 
-	unprotected fileSet // by its exclusive locks; see lockRegistry.unprotectedFiles
+	unprotectedFiles fileSet // by its exclusive locks; see lockRegistry.unprotectedFiles
 
 	records    map[lock.Lock]*ledger.Record // of table
 	converting bool                         // it has asked for the other mode of its flock, which ends the old one
@@ -96,7 +97,7 @@ type lockRequest struct {
 	lock          lock.Lock
 	mayQueue      atomic.Bool // it goes to the log, and may wait there
 	hadLocks      bool        // its owner had locks on the file
-	held          []lock.Lock // the range locks that its owner had on these bytes, sorted
+	previousLocks []lock.Lock // the range locks that its owner had on these bytes, sorted
 	// one slot: index of the op that granted it, if it had to wait; closed: repeat the request
 	granted chan uint64
 
@@ -105,15 +106,15 @@ type lockRequest struct {
 
 func newLockRegistry() lockRegistry {
 	return lockRegistry{
-		sendLock: make(chan struct{}, 1),
-		dirs:     newLockedFileParents(),
+		sendLock:   make(chan struct{}, 1),
+		lockedDirs: newLockedFileParents(),
 
-		lastRequestID: rand.Uint64() >> 1, // other daemons of this peer use other numbers
-		files:         map[meta.Ino]map[ownerKey]*ownerState{},
-		dataFiles:     map[meta.Ino][]meta.Ino{},
-		requests:      map[uint64]*lockRequest{},
-		unlocking:     map[holderKey]*pendingUnlocks{},
-		rangeLocked:   map[meta.Ino]struct{}{},
+		lastRequestID:   rand.Uint64() >> 1, // other daemons of this peer use other numbers
+		ownersByFile:    map[meta.Ino]map[ownerKey]*ownerState{},
+		dataFiles:       map[meta.Ino][]meta.Ino{},
+		requests:        map[uint64]*lockRequest{},
+		unlocksInFlight: map[holderKey]*pendingUnlocks{},
+		rangeLocked:     map[meta.Ino]struct{}{},
 	}
 }
 
@@ -141,7 +142,7 @@ func (lr *lockRegistry) beginRequest(
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	key := ownerKey{l.Owner.ID, l.Whole}
-	if pending := lr.unlocking[holderKey{ino, key}]; pending != nil {
+	if pending := lr.unlocksInFlight[holderKey{ino, key}]; pending != nil {
 		return nil, pending.done
 	}
 
@@ -155,16 +156,16 @@ func (lr *lockRegistry) beginRequest(
 		lr.allRangeLocked = len(lr.rangeLocked) > rangeLockedMax
 	}
 
-	if lr.files[ino] == nil {
-		lr.files[ino] = map[ownerKey]*ownerState{}
+	if lr.ownersByFile[ino] == nil {
+		lr.ownersByFile[ino] = map[ownerKey]*ownerState{}
 	}
-	owner := lr.files[ino][key]
+	owner := lr.ownersByFile[ino][key]
 	if owner == nil {
 		owner = &ownerState{handles: map[Handle]*ledger.Record{}}
-		lr.files[ino][key] = owner
+		lr.ownersByFile[ino][key] = owner
 	}
 
-	owner.requests++
+	owner.activeRequests++
 	owner.inLog = owner.inLog || !offline
 	if _, known := owner.handles[id]; !known {
 		owner.handles[id] = lr.ledger.Add(ledger.RecordContent{Kind: ledger.Locker, Flags: flagWholeFile.If(key.whole),
@@ -185,7 +186,7 @@ func (lr *lockRegistry) beginRequest(
 func (lr *lockRegistry) handlesOf(ino meta.Ino, key ownerKey) []Handle {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	if owner := lr.files[ino][key]; owner != nil {
+	if owner := lr.ownersByFile[ino][key]; owner != nil {
 		return slices.Collect(maps.Keys(owner.handles))
 	}
 	return nil
@@ -212,18 +213,18 @@ func (lr *lockRegistry) endRequest(req *lockRequest, granted bool) bool {
 		return false
 	}
 
-	owner := lr.files[req.ino][key]
-	owner.requests--
+	owner := lr.ownersByFile[req.ino][key]
+	owner.activeRequests--
 	if granted {
 		if req.lock.Write && !slices.ContainsFunc(owner.table.Held, isExclusive) {
 			owner.section = lr.lastSection.Add(1)
-			owner.unprotected = lr.unprotectedFilesLocked(req.ino)
+			owner.unprotectedFiles = lr.unprotectedFilesLocked(req.ino)
 			if req.reservation != nil { // its earlier locks have ended without a flush
-				owner.unprotected = owner.unprotected.intersect(req.reservation.unprotected)
+				owner.unprotectedFiles = owner.unprotectedFiles.intersect(req.reservation.unprotectedFiles)
 			}
 		}
 		owner.recordGrant(req.lock)
-		owner.writable = owner.writable || !req.offline
+		owner.lockedWhileWritable = owner.lockedWhileWritable || !req.offline
 		owner.converting = false
 		lr.recordOwner(req.ino, owner)
 	}
@@ -237,7 +238,7 @@ func (lr *lockRegistry) endRequest(req *lockRequest, granted bool) bool {
 func (lr *lockRegistry) releaseRange(ino meta.Ino, key ownerKey, from, end uint64) (inLog bool) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	owner := lr.files[ino][key]
+	owner := lr.ownersByFile[ino][key]
 	if owner == nil {
 		return false
 	}
@@ -256,7 +257,8 @@ func (lr *lockRegistry) releaseRange(ino meta.Ino, key ownerKey, from, end uint6
 func (lr *lockRegistry) markHoldsNothing(ino meta.Ino, key ownerKey, grantCount uint64) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	if owner := lr.files[ino][key]; owner != nil && owner.requests == 0 && owner.grantCount == grantCount &&
+	if owner := lr.ownersByFile[ino][key]; owner != nil && owner.activeRequests == 0 &&
+		owner.grantCount == grantCount &&
 		owner.table.Empty() {
 		owner.holdsLocks = false
 		lr.forgetIfIdle(ino, key)
@@ -265,14 +267,14 @@ func (lr *lockRegistry) markHoldsNothing(ino meta.Ino, key ownerKey, grantCount 
 
 // forgetIfIdle removes an owner without locks and requests. The caller holds mu.
 func (lr *lockRegistry) forgetIfIdle(ino meta.Ino, key ownerKey) {
-	if owner := lr.files[ino][key]; owner.holdsLocks || owner.requests > 0 {
+	if owner := lr.ownersByFile[ino][key]; owner.holdsLocks || owner.activeRequests > 0 {
 		return
 	}
 
-	lr.unrecordOwner(lr.files[ino][key])
-	delete(lr.files[ino], key)
-	if len(lr.files[ino]) == 0 {
-		delete(lr.files, ino)
+	lr.unrecordOwner(lr.ownersByFile[ino][key])
+	delete(lr.ownersByFile[ino], key)
+	if len(lr.ownersByFile[ino]) == 0 {
+		delete(lr.ownersByFile, ino)
 		delete(lr.dataFiles, ino)
 		if u := lr.unconfirmed.Load(); u != nil {
 			delete(u.lockedOffline, ino)
@@ -284,7 +286,7 @@ func (lr *lockRegistry) forgetIfIdle(ino meta.Ino, key ownerKey) {
 func (lr *lockRegistry) grantState(ino meta.Ino, key ownerKey) (grantCount uint64, mayHold bool) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	owner := lr.files[ino][key]
+	owner := lr.ownersByFile[ino][key]
 	if owner == nil {
 		return 0, false
 	}
@@ -295,7 +297,7 @@ func (lr *lockRegistry) grantState(ino meta.Ino, key ownerKey) (grantCount uint6
 func (m *Manager) hasLocks(ino meta.Ino) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.files[ino]) > 0
+	return len(m.ownersByFile[ino]) > 0
 }
 
 func (lr *lockRegistry) mayHold(ino meta.Ino, key ownerKey) bool {
@@ -306,7 +308,7 @@ func (lr *lockRegistry) mayHold(ino meta.Ino, key ownerKey) bool {
 func (lr *lockRegistry) ownerHolds(ino meta.Ino, key ownerKey, match func(lock.Lock) bool) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	owner := lr.files[ino][key]
+	owner := lr.ownersByFile[ino][key]
 	return owner != nil && slices.ContainsFunc(owner.table.Held, match)
 }
 
@@ -315,10 +317,10 @@ func isExclusive(l lock.Lock) bool { return l.Write }
 // closeHandle forgets a closed handle. It returns the owners that have asked for locks through no other open handle.
 // The caller must give up their locks, and then call endUnlock for each.
 func (lr *lockRegistry) closeHandle(ino meta.Ino, id Handle) (owners []ownerKey) {
-	lr.metRival.Delete(id)
+	lr.sawForeignDBLock.Delete(id)
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	for key, owner := range lr.files[ino] {
+	for key, owner := range lr.ownersByFile[ino] {
 		if _, ok := owner.handles[id]; !ok {
 			continue
 		}
@@ -340,20 +342,20 @@ func (lr *lockRegistry) beginUnlock(h holderKey) {
 }
 
 func (lr *lockRegistry) beginUnlockLocked(h holderKey) {
-	if lr.unlocking[h] == nil {
-		lr.unlocking[h] = &pendingUnlocks{done: make(chan struct{})}
+	if lr.unlocksInFlight[h] == nil {
+		lr.unlocksInFlight[h] = &pendingUnlocks{done: make(chan struct{})}
 	}
-	lr.unlocking[h].count++
+	lr.unlocksInFlight[h].count++
 }
 
 // endUnlock records the end of such an unlock.
 func (lr *lockRegistry) endUnlock(h holderKey) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	pending := lr.unlocking[h]
+	pending := lr.unlocksInFlight[h]
 	pending.count--
 	if pending.count == 0 {
-		delete(lr.unlocking, h)
+		delete(lr.unlocksInFlight, h)
 		close(pending.done)
 	}
 }
@@ -402,9 +404,9 @@ func (lr *lockRegistry) restartRequestsLocked() {
 	}
 	clear(lr.requests)
 	lr.sessionCount++
-	for ino, owners := range lr.files {
+	for ino, owners := range lr.ownersByFile {
 		for key, owner := range owners {
-			owner.requests = 0
+			owner.activeRequests = 0
 			lr.forgetIfIdle(ino, key)
 		}
 	}

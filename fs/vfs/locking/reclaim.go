@@ -33,8 +33,8 @@ type unconfirmedLocks struct {
 	endedSessions []uint64             // sessions that have ended since the log had the locks
 	lockedOffline map[meta.Ino]uint64  // files that were locked while cut off, and the index of the state at that time
 	writers       map[Handle]*OpenFile // those that could write at the beginning; never changed
-	written       []meta.Ino           // their files
-	changes       int                  // counts the additions to endedSessions and lockedOffline
+	writtenFiles  []meta.Ino           // their files
+	generation    int                  // counts the additions to endedSessions and lockedOffline
 	decided       chan struct{}
 }
 
@@ -44,11 +44,11 @@ func (lr *lockRegistry) markUnconfirmedLocked(writers map[Handle]*OpenFile) *unc
 	if u == nil {
 		u = &unconfirmedLocks{lockedOffline: map[meta.Ino]uint64{}, writers: writers, decided: make(chan struct{})}
 		for _, h := range writers {
-			u.written = append(u.written, h.Ino)
+			u.writtenFiles = append(u.writtenFiles, h.Ino)
 		}
 		lr.unconfirmed.Store(u)
 	}
-	u.changes++
+	u.generation++
 	return u
 }
 
@@ -72,7 +72,7 @@ func (m *Manager) SessionEnded(session uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.restartRequestsLocked()
-	if len(m.files) > 0 {
+	if len(m.ownersByFile) > 0 {
 		u := m.markUnconfirmedLocked(writers)
 		u.endedSessions = slices.Compact(append(u.endedSessions, session))
 	}
@@ -118,24 +118,24 @@ func (lr *lockRegistry) unconfirmedProtects(ino meta.Ino) bool {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
 	u := lr.unconfirmed.Load()
-	return u != nil && (len(lr.files[ino]) > 0 || slices.Contains(u.written, ino))
+	return u != nil && (len(lr.ownersByFile[ino]) > 0 || slices.Contains(u.writtenFiles, ino))
 }
 
 // reclaimAttempt is one try to reclaim the locks.
 type reclaimAttempt struct {
 	meta.RegainLocks
 	endedSessions []uint64
-	changes       int
+	generation    int
 	writers       map[Handle]*OpenFile
 	owners        []reclaimOwner
-	loss          Revocation
+	revocation    Revocation
 }
 
 // reclaimOwner describes an ownerState at the beginning of an attempt.
 type reclaimOwner struct {
-	ino     meta.Ino
-	handles []Handle
-	lockers []uint32 // processes
+	ino        meta.Ino
+	handles    []Handle
+	lockerPIDs []uint32 // processes
 }
 
 // Revocation names the files whose locks a mount could not reclaim.
@@ -152,29 +152,29 @@ func (lr *lockRegistry) newReclaimAttempt() (attempt reclaimAttempt, ok bool) {
 	if u == nil {
 		return attempt, false
 	}
-	if len(lr.files) == 0 || len(u.endedSessions)+len(u.lockedOffline) == 0 {
+	if len(lr.ownersByFile) == 0 || len(u.endedSessions)+len(u.lockedOffline) == 0 {
 		lr.endUnconfirmedLocked()
 		return attempt, false
 	}
 
 	attempt.Since = math.MaxUint64
 	attempt.endedSessions = slices.Clone(u.endedSessions)
-	attempt.changes = u.changes
+	attempt.generation = u.generation
 	attempt.writers = u.writers
 	for _, index := range u.lockedOffline {
 		attempt.Since = min(attempt.Since, index)
 	}
 
-	inos := slices.AppendSeq(slices.Clone(u.written), maps.Keys(lr.files))
+	inos := slices.AppendSeq(slices.Clone(u.writtenFiles), maps.Keys(lr.ownersByFile))
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {
 		file := meta.FileLocks{Ino: ino}
-		for _, state := range lr.files[ino] {
+		for _, state := range lr.ownersByFile[ino] {
 			file.Held = append(file.Held, state.table.Held...)
 			state.inLog = true
 			owner := reclaimOwner{ino: ino, handles: slices.Collect(maps.Keys(state.handles))}
 			for _, l := range state.table.Held {
-				owner.lockers = append(owner.lockers, l.PID)
+				owner.lockerPIDs = append(owner.lockerPIDs, l.PID)
 			}
 			attempt.owners = append(attempt.owners, owner)
 		}
@@ -198,19 +198,19 @@ func (m *Manager) Reclaim(ctx context.Context) Revocation {
 
 	if err := m.runReclaim(ctx, &attempt); err != nil {
 		m.mount.Log.Info("cannot regain the locks yet", "err", err)
-		return attempt.loss
+		return attempt.revocation
 	}
-	if attempt.loss.Why == nil {
+	if attempt.revocation.Why == nil {
 		m.mount.Log.Info("regained the locks of this machine's programs", "files", len(attempt.Files))
 	}
 
 	// If a session has ended or a file was locked offline meanwhile, this attempt has not covered that.
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if u := m.unconfirmed.Load(); u != nil && u.changes == attempt.changes {
+	if u := m.unconfirmed.Load(); u != nil && u.generation == attempt.generation {
 		m.endUnconfirmedLocked()
 	}
-	return attempt.loss
+	return attempt.revocation
 }
 
 // runReclaim completes an attempt and carries it out. If it returns nil, each lock is reclaimed or lost.
@@ -250,8 +250,8 @@ func (m *Manager) runReclaim(ctx context.Context, attempt *reclaimAttempt) error
 	}
 
 	// The log refused the locks as a whole, so each group gets its own chance.
-	groups, others := m.groupFiles(attempt)
-	m.failStaleWriters(others, attempt.Since)
+	groups, unprotected := m.groupFiles(attempt)
+	m.failStaleWriters(unprotected, attempt.Since)
 	return m.reclaimGroups(ctx, attempt, groups)
 }
 
@@ -290,10 +290,10 @@ func cannotReclaim(err error) bool {
 
 // revokeGroup gives up the locks of a group, and notes that in the attempt.
 func (m *Manager) revokeGroup(attempt *reclaimAttempt, files []meta.FileLocks, reason error) {
-	attempt.loss.Why = cmp.Or(attempt.loss.Why, reason)
+	attempt.revocation.Why = cmp.Or(attempt.revocation.Why, reason)
 	for _, file := range files {
 		if len(file.Held) > 0 {
-			attempt.loss.Files = append(attempt.loss.Files, file.Ino)
+			attempt.revocation.Files = append(attempt.revocation.Files, file.Ino)
 		}
 	}
 	m.revoke(inFiles(files), attempt.Since)
@@ -329,8 +329,8 @@ func (m *Manager) failStaleWriters(files []meta.FileLocks, since uint64) {
 		own := m.mount.OwnSession(st.Writer)
 		if err == nil && !own && st.DataGen > since && listed(st.Ino) && h.Overwrites.Load() {
 			m.mount.Log.Warn("an open file fails: another machine has changed it during an absence", "ino", st.Ino)
-			m.data.FailHandles([]Handle{id})
-			m.data.DivertUnflushed(st.Ino)
+			m.buffers.FailHandles([]Handle{id})
+			m.buffers.DivertUnflushed(st.Ino)
 		}
 	}
 }
@@ -352,23 +352,23 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 		}
 	}
 
-	failing := m.invalidateMaps(selected)
-	dropping := slices.Collect(maps.Keys(failing))
-	var raised []*lostLockFence
+	handlesToFail := m.invalidateMaps(selected)
+	filesToDrop := slices.Collect(maps.Keys(handlesToFail))
+	var newFences []*lostLockFence
 	m.mu.Lock()
 	for _, req := range m.requests { // first, or an unlock below could grant one
 		m.queuedUnlocks = append(m.queuedUnlocks, meta.Unlock{Ino: req.ino, Owner: req.lock.Owner.ID, Cancel: req.id})
 	}
 	m.restartRequestsLocked()
-	for ino, owners := range m.files {
+	for ino, owners := range m.ownersByFile {
 		if !selected(ino) {
 			continue
 		}
 		for key, owner := range owners {
-			failing[ino] = slices.AppendSeq(failing[ino], maps.Keys(owner.handles))
-			raised = append(raised, m.fences.addFences(ino, owner, since)...)
-			if owner.writable {
-				dropping = append(dropping, ino)
+			handlesToFail[ino] = slices.AppendSeq(handlesToFail[ino], maps.Keys(owner.handles))
+			newFences = append(newFences, m.fences.addFences(ino, owner, since)...)
+			if owner.lockedWhileWritable {
+				filesToDrop = append(filesToDrop, ino)
 			}
 			// The session may live, and have some of the locks.
 			m.queuedUnlocks = append(m.queuedUnlocks,
@@ -378,23 +378,23 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 	m.mu.Unlock()
 
 	// FailHandles and DropUnclosed must be called without the mutex; see BufferControl.
-	for _, handles := range failing {
-		m.data.FailHandles(handles)
+	for _, handles := range handlesToFail {
+		m.buffers.FailHandles(handles)
 	}
-	for _, ino := range dropping {
-		m.data.DropUnclosed(ino)
+	for _, ino := range filesToDrop {
+		m.buffers.DropUnclosed(ino)
 	}
-	m.fences.stopWriters(raised)
+	m.fences.stopWriters(newFences)
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.restartRequestsLocked()
-	for ino := range failing {
-		for _, owner := range m.files[ino] {
+	for ino := range handlesToFail {
+		for _, owner := range m.ownersByFile[ino] {
 			m.unrecordOwner(owner)
 		}
-		delete(m.files, ino)
+		delete(m.ownersByFile, ino)
 		delete(m.dataFiles, ino)
-		m.dirs.setLocked(ino, false)
+		m.lockedDirs.setLocked(ino, false)
 	}
 }

@@ -23,11 +23,11 @@ import (
 
 // lockRecovery has the locks of the last daemon.
 type lockRecovery struct {
-	ending clock.Mutex // held while orphans are given up
+	orphanEndMu clock.Mutex // held while orphans are given up
 
-	mu      sync.Mutex
-	locks   map[holderKey]*ownerState // until Recover
-	orphans map[Handle]ledger.RecordContent
+	mu              sync.Mutex
+	inheritedOwners map[holderKey]*ownerState // until Recover
+	orphans         map[Handle]ledger.RecordContent
 }
 
 // readLedger restores the locks and fences of the inherited handles.
@@ -36,7 +36,7 @@ func (m *Manager) readLedger() {
 	for _, e := range m.mount.Ledger.All(ledger.Orphan) {
 		m.recovery.orphans[Handle(e.ID)] = e
 	}
-	m.recovery.locks = m.recordedOwners()
+	m.recovery.inheritedOwners = m.recordedOwners()
 	m.fences.restoreFromLedger(m.mount.Ledger)
 }
 
@@ -61,7 +61,7 @@ const (
 // recordOwner brings the ledger and lr.dirs up to date with the locks of an owner. A crash in between leaves the old
 // and the new locks. The caller holds mu.
 func (lr *lockRegistry) recordOwner(ino meta.Ino, owner *ownerState) {
-	lr.dirs.setLocked(ino, lr.anyOwnerHoldsLocked(ino, isExclusive))
+	lr.lockedDirs.setLocked(ino, lr.anyOwnerHoldsLocked(ino, isExclusive))
 	if lr.ledger == nil {
 		return
 	}
@@ -102,7 +102,7 @@ func (lr *lockRegistry) unrecordOwner(owner *ownerState) {
 
 // UnlockFailed makes a handle fail, because its program got an error for an unlock between two daemons. SQLite ignores
 // that error. It would go on with a lock that blocks its checkpoints, or count on one that is gone.
-func (m *Manager) UnlockFailed(id Handle) { m.data.FailHandles([]Handle{id}) }
+func (m *Manager) UnlockFailed(id Handle) { m.buffers.FailHandles([]Handle{id}) }
 
 // holderOf returns the holder in a record of ledger.Lock or ledger.Locker.
 func holderOf(e ledger.RecordContent) holderKey {
@@ -118,7 +118,7 @@ func (m *Manager) recordedOwners() map[holderKey]*ownerState {
 			continue
 		}
 		if owners[holderOf(e)] == nil {
-			owners[holderOf(e)] = &ownerState{inLog: true, writable: e.Count < firstOrphan,
+			owners[holderOf(e)] = &ownerState{inLog: true, lockedWhileWritable: e.Count < firstOrphanHandle,
 				handles: map[Handle]*ledger.Record{}, records: map[lock.Lock]*ledger.Record{}}
 		}
 		owners[holderOf(e)].handles[Handle(e.Count)] = r
@@ -149,14 +149,14 @@ func (m *Manager) recordedOwners() map[holderKey]*ownerState {
 func (m *Manager) NeedsRecovery() bool {
 	m.recovery.mu.Lock()
 	defer m.recovery.mu.Unlock()
-	return len(m.recovery.locks) > 0
+	return len(m.recovery.inheritedOwners) > 0
 }
 
 // Unrecoverable reports whether programs on this mount count on locks of the last daemon that are not among logged.
 func (m *Manager) Unrecoverable(logged map[meta.Ino][]lock.Lock) bool {
 	m.recovery.mu.Lock()
 	defer m.recovery.mu.Unlock()
-	for holder, owner := range m.recovery.locks {
+	for holder, owner := range m.recovery.inheritedOwners {
 		if !owner.isOrphaned() && !coversLocks(owner.table.Held, logged[holder.ino], false) {
 			return true
 		}
@@ -169,8 +169,8 @@ func (m *Manager) Unrecoverable(logged map[meta.Ino][]lock.Lock) bool {
 func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	m.recovery.mu.Lock()
 	defer m.recovery.mu.Unlock()
-	owners := m.recovery.locks
-	m.recovery.locks = nil
+	owners := m.recovery.inheritedOwners
+	m.recovery.inheritedOwners = nil
 
 	for holder, owner := range owners {
 		for id := range owner.handles {
@@ -190,7 +190,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 		}
 		// A call that has failed made a lock shared; see withdrawRequest.
 		if !coversLocks(owner.table.Held, logged[holder.ino], true) {
-			m.data.FailHandles(slices.Collect(maps.Keys(owner.handles)))
+			m.buffers.FailHandles(slices.Collect(maps.Keys(owner.handles)))
 		}
 
 		m.adoptOwner(holder, owner)
@@ -202,7 +202,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 		if m.anyBroken(m.handlesOf(holder.ino, holder.ownerKey)) {
 			m.fenceHolders(holder.ino)
 			if data, err := m.dataFilesOf(holder.ino); len(data) > 0 || err != nil {
-				m.brokenMaps.Store(holder.ino, nil)
+				m.invalidMaps.Store(holder.ino, nil)
 			}
 		}
 	}
@@ -260,10 +260,10 @@ func coversLocks(wanted, logged []lock.Lock, exact bool) bool {
 func (lr *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
 	lr.mu.Lock()
 	defer lr.mu.Unlock()
-	if lr.files[h.ino] == nil {
-		lr.files[h.ino] = map[ownerKey]*ownerState{}
+	if lr.ownersByFile[h.ino] == nil {
+		lr.ownersByFile[h.ino] = map[ownerKey]*ownerState{}
 	}
-	lr.files[h.ino][h.ownerKey] = owner
+	lr.ownersByFile[h.ino][h.ownerKey] = owner
 	if !h.whole {
 		lr.rangeLocked[h.ino] = struct{}{}
 	}
@@ -272,12 +272,12 @@ func (lr *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
 
 // inheritReservation restores a reservation. Tick replaces it.
 func (lgt *localGrantTable) inheritReservation(k localGrantKey, owners map[holderKey]*ownerState) {
-	r := &localGrantReservation{session: lgt.mount.Session(), leaving: true}
+	r := &localGrantReservation{session: lgt.mount.Session(), handoverPending: true}
 	for holder, owner := range owners {
 		if holder.ino == k.ino && holder.whole == k.whole {
 			for _, l := range owner.table.Held {
 				if ok, _ := r.TryLock(l); !ok { // the ledger lacks a call that made another owner's lock shared
-					lgt.manager.data.FailHandles(slices.Collect(maps.Keys(owner.handles)))
+					lgt.manager.buffers.FailHandles(slices.Collect(maps.Keys(owner.handles)))
 				}
 			}
 		}
@@ -294,7 +294,7 @@ func (m *Manager) CheckHandover() error {
 	registry := &m.lockRegistry
 	lockCount := 0
 	registry.mu.Lock()
-	for _, owners := range registry.files {
+	for _, owners := range registry.ownersByFile {
 		for _, owner := range owners {
 			lockCount += len(owner.table.Held)
 		}
@@ -320,7 +320,7 @@ func (m *Manager) lockingPrograms() string {
 	const namesMax = 8
 	lockers := map[uint32][]Handle{}
 	m.mu.Lock()
-	for _, owners := range m.files {
+	for _, owners := range m.ownersByFile {
 		for _, owner := range owners {
 			if len(owner.table.Held) > 0 {
 				lockers[owner.table.Held[0].PID] = slices.Collect(maps.Keys(owner.handles))
@@ -355,7 +355,7 @@ func (m *Manager) Waiters() int { return int(m.waiters.Load()) }
 
 // StopGranting makes queued requests wait on even if the log grants them, because the kernel may keep old pages from
 // now on. The next daemon gives such locks up.
-func (m *Manager) StopGranting() { m.retired.Store(true) }
+func (m *Manager) StopGranting() { m.grantsStopped.Store(true) }
 
 func (m *Manager) anyBroken(ids []Handle) bool {
 	return slices.ContainsFunc(ids, func(id Handle) bool {

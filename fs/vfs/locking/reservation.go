@@ -42,20 +42,20 @@ type localGrantKey struct {
 
 // localGrantReservation is a file whose locks of one kind are granted here.
 type localGrantReservation struct {
-	lock.Table               // the locks granted here, without a queue; the session of their owners is 0
-	session    uint64        // in which it was made
-	lastUsed   time.Time     // last request
-	changing   chan struct{} // it is being made or replaced; closed when that is over
-	leaving    bool          // it was not replaced completely: no more locks are granted here
+	lock.Table                    // the locks granted here, without a queue; the session of their owners is 0
+	session         uint64        // in which it was made
+	lastUsed        time.Time     // last request
+	changeDone      chan struct{} // it is being made or replaced; closed when that is over
+	handoverPending bool          // it was not replaced completely: no more locks are granted here
 
-	unflushed criticalSection // covers the exclusive locks that have ended here
-	flushed   <-chan struct{} // see flushReserved
+	unflushedSection criticalSection // covers the exclusive locks that have ended here
+	flushDone        <-chan struct{} // see flushReserved
 
-	unprotected fileSet // lockRegistry.unprotectedFiles at its first lock; it never changes
+	unprotectedFiles fileSet // lockRegistry.unprotectedFiles at its first lock; it never changes
 
-	tied     bool      // it depends on locks, not on a delegation
-	presence lock.Lock // to which it is tied, if that is valid
-	index    uint64    // of the op that made a tied reservation
+	tiedToLocks  bool      // it depends on locks, not on a delegation
+	presenceLock lock.Lock // to which it is tied, if that is valid
+	tieIndex     uint64    // of the op that made a tied reservation
 }
 
 // localGrantTable has the reservations of one mount.
@@ -63,28 +63,28 @@ type localGrantTable struct {
 	manager *Manager
 	mount   *MountDependencies
 
-	mu        sync.Mutex
-	byKey     map[localGrantKey]*localGrantReservation
-	contended map[localGrantKey]time.Time // see contentionBackoff; at most reservationsMax
-	sending   map[localGrantKey]int       // locks and unlocks on their way to the log
-	sent      clock.ChangeBroadcaster     // the last of them for some file has returned
+	mu          sync.Mutex
+	byKey       map[localGrantKey]*localGrantReservation
+	contendedAt map[localGrantKey]time.Time // see contentionBackoff; at most reservationsMax
+	opsInFlight map[localGrantKey]int       // locks and unlocks on their way to the log
+	opsReturned clock.ChangeBroadcaster     // the last of them for some file has returned
 }
 
 func newLocalGrantTable(m *Manager) localGrantTable {
 	return localGrantTable{manager: m, mount: &m.mount, byKey: map[localGrantKey]*localGrantReservation{},
-		contended: map[localGrantKey]time.Time{}, sending: map[localGrantKey]int{}}
+		contendedAt: map[localGrantKey]time.Time{}, opsInFlight: map[localGrantKey]int{}}
 }
 
 // markContended notes that k is not worth a reservation for a while.
 func (lgt *localGrantTable) markContended(k localGrantKey) {
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
-	if len(lgt.contended) >= reservationsMax {
-		clear(lgt.contended)
+	if len(lgt.contendedAt) >= reservationsMax {
+		clear(lgt.contendedAt)
 	}
-	lgt.contended[k] = lgt.mount.Now()
-	if reserved := lgt.byKey[k]; reserved != nil && reserved.tied {
-		reserved.leaving = true
+	lgt.contendedAt[k] = lgt.mount.Now()
+	if reserved := lgt.byKey[k]; reserved != nil && reserved.tiedToLocks {
+		reserved.handoverPending = true
 	}
 }
 
@@ -96,16 +96,16 @@ func (lgt *localGrantTable) sendUnlessReserved(k localGrantKey, send func()) (ca
 		return false
 	}
 
-	lgt.sending[k]++
+	lgt.opsInFlight[k]++
 	lgt.mu.Unlock()
 	send()
 
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
-	lgt.sending[k]--
-	if lgt.sending[k] == 0 {
-		delete(lgt.sending, k)
-		lgt.sent.Send()
+	lgt.opsInFlight[k]--
+	if lgt.opsInFlight[k] == 0 {
+		delete(lgt.opsInFlight, k)
+		lgt.opsReturned.Send()
 	}
 	return true
 }
@@ -114,8 +114,8 @@ func (lgt *localGrantTable) sendUnlessReserved(k localGrantKey, send func()) (ca
 func (lgt *localGrantTable) awaitSent(ctx context.Context, k localGrantKey) bool {
 	for {
 		lgt.mu.Lock()
-		n := lgt.sending[k]
-		sent := lgt.sent.C()
+		n := lgt.opsInFlight[k]
+		sent := lgt.opsReturned.C()
 		lgt.mu.Unlock()
 		if n == 0 {
 			return true
@@ -132,12 +132,12 @@ func (lgt *localGrantTable) awaitSent(ctx context.Context, k localGrantKey) bool
 func (lgt *localGrantTable) getSettled(ctx context.Context, k localGrantKey) (*localGrantReservation, error) {
 	for {
 		lgt.mu.Lock()
-		reserved := lgt.byKey[k]
-		if reserved == nil || reserved.changing == nil {
+		reservation := lgt.byKey[k]
+		if reservation == nil || reservation.changeDone == nil {
 			lgt.mu.Unlock()
-			return reserved, nil
+			return reservation, nil
 		}
-		changed := reserved.changing
+		changed := reservation.changeDone
 		lgt.mu.Unlock()
 		select {
 		case <-changed:
@@ -153,52 +153,52 @@ func (lgt *localGrantTable) beginReserve(k localGrantKey, session uint64, tied b
 	unprotected := lgt.manager.unprotectedFiles(k.ino)
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
-	if lgt.mount.Now().Sub(lgt.contended[k]) < contentionBackoff || lgt.byKey[k] != nil ||
+	if lgt.mount.Now().Sub(lgt.contendedAt[k]) < contentionBackoff || lgt.byKey[k] != nil ||
 		len(lgt.byKey) >= reservationsMax {
 		return nil
 	}
 
-	reserved := &localGrantReservation{session: session, tied: tied, unprotected: unprotected,
-		changing: make(chan struct{})}
-	lgt.byKey[k] = reserved
-	return reserved
+	reservation := &localGrantReservation{session: session, tiedToLocks: tied, unprotectedFiles: unprotected,
+		changeDone: make(chan struct{})}
+	lgt.byKey[k] = reservation
+	return reservation
 }
 
 // beginReplace begins to replace a reservation. The result is nil if it has changed meanwhile. The caller must call
 // endChange.
-func (lgt *localGrantTable) beginReplace(k localGrantKey, reserved *localGrantReservation) *localGrantReservation {
+func (lgt *localGrantTable) beginReplace(k localGrantKey, reservation *localGrantReservation) *localGrantReservation {
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
-	if lgt.byKey[k] != reserved || reserved.changing != nil {
+	if lgt.byKey[k] != reservation || reservation.changeDone != nil {
 		return nil
 	}
-	reserved.changing = make(chan struct{})
-	reserved.leaving = true
-	return reserved
+	reservation.changeDone = make(chan struct{})
+	reservation.handoverPending = true
+	return reservation
 }
 
 // endChange ends a change that beginReserve or beginReplace has begun. exists says whether the reservation exists
 // afterwards.
-func (lgt *localGrantTable) endChange(k localGrantKey, reserved *localGrantReservation, exists bool, now time.Time) {
+func (lgt *localGrantTable) endChange(k localGrantKey, reservation *localGrantReservation, exists bool, now time.Time) {
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
-	if !exists && lgt.byKey[k] == reserved {
+	if !exists && lgt.byKey[k] == reservation {
 		delete(lgt.byKey, k)
 	}
-	close(reserved.changing)
-	reserved.changing = nil
-	reserved.lastUsed = now
+	close(reservation.changeDone)
+	reservation.changeDone = nil
+	reservation.lastUsed = now
 }
 
 // updateIfGranting runs fn on the locks granted here, if locks of k are granted here now.
 func (lgt *localGrantTable) updateIfGranting(k localGrantKey, fn func(*localGrantReservation)) (done bool) {
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
-	reserved := lgt.byKey[k]
-	if reserved == nil || reserved.changing != nil || reserved.leaving {
+	reservation := lgt.byKey[k]
+	if reservation == nil || reservation.changeDone != nil || reservation.handoverPending {
 		return false
 	}
-	fn(reserved)
+	fn(reservation)
 	return true
 }
 
@@ -251,36 +251,36 @@ func (lgt *localGrantTable) isUsable(k localGrantKey, tied bool) bool {
 // all locks that were granted here.
 func (lgt *localGrantTable) tryLock(ctx context.Context, req *lockRequest, wait bool) (decided bool, err error) {
 	k := localGrantKey{req.ino, req.lock.Whole}
-	reserved, err := lgt.getSettled(ctx, k)
+	reservation, err := lgt.getSettled(ctx, k)
 	if err != nil {
 		return true, err
 	}
-	if reserved == nil {
-		if reserved = lgt.reserve(ctx, k, req, wait); reserved == nil {
+	if reservation == nil {
+		if reservation = lgt.reserve(ctx, k, req, wait); reservation == nil {
 			return false, nil
 		}
 	}
 
-	if err := lgt.manager.awaitCaughtUp(ctx, req.ino, reserved.index); err != nil {
+	if err := lgt.manager.awaitCaughtUp(ctx, req.ino, reservation.tieIndex); err != nil {
 		return true, err
 	}
 
 	l := req.lock
 	granted := false
 	l.Owner.Session = 0
-	if lgt.isUsable(k, reserved.tied) { // a recall that begins from now on brings this lock into the log
+	if lgt.isUsable(k, reservation.tiedToLocks) { // a recall that begins from now on brings this lock into the log
 		lgt.updateIfGranting(k, func(current *localGrantReservation) {
-			if decided = current == reserved && reserved.session == req.sessionID &&
-				(!reserved.tied || reserved.Len() < tiedLocksMax); decided {
-				granted, _ = reserved.TryLock(l)
-				reserved.lastUsed = lgt.mount.Now()
+			if decided = current == reservation && reservation.session == req.sessionID &&
+				(!reservation.tiedToLocks || reservation.Len() < tiedLocksMax); decided {
+				granted, _ = reservation.TryLock(l)
+				reservation.lastUsed = lgt.mount.Now()
 			}
 		})
 	}
 
 	switch {
 	case granted:
-		req.reservation = reserved
+		req.reservation = reservation
 		return true, nil
 	case decided && !wait:
 		return true, fault.New("vfs lock", fault.Locked, "inode %d", req.ino)
@@ -302,18 +302,18 @@ func (lgt *localGrantTable) reserve(
 		return nil
 	}
 
-	reserved := lgt.beginReserve(k, req.sessionID, tied)
-	if reserved == nil {
+	reservation := lgt.beginReserve(k, req.sessionID, tied)
+	if reservation == nil {
 		return nil
 	}
 
 	ok := lgt.awaitSent(ctx, k) &&
-		((tied && lgt.reserveTied(ctx, k, reserved, req, wait)) || (!tied && lgt.reserveUnlocked(ctx, k, req)))
-	lgt.endChange(k, reserved, ok, lgt.mount.Now())
+		((tied && lgt.reserveTied(ctx, k, reservation, req, wait)) || (!tied && lgt.reserveUnlocked(ctx, k, req)))
+	lgt.endChange(k, reservation, ok, lgt.mount.Now())
 	if !ok {
 		return nil
 	}
-	return reserved
+	return reservation
 }
 
 // reserveUnlocked enters the reservation of a file without locks in the log, and reports whether it could.
@@ -347,18 +347,18 @@ func unreserveOp(k localGrantKey) meta.Unlock {
 // handOver replaces a reservation by the locks that were granted here. After an error the reservation is still there.
 func (lgt *localGrantTable) handOver(ctx context.Context, k localGrantKey) error {
 	for {
-		reserved, err := lgt.getSettled(ctx, k)
-		if reserved == nil || err != nil {
+		reservation, err := lgt.getSettled(ctx, k)
+		if reservation == nil || err != nil {
 			return err
 		}
-		if lgt.beginReplace(k, reserved) == nil {
+		if lgt.beginReplace(k, reservation) == nil {
 			continue // somebody else replaces it
 		}
 
-		if err = lgt.replace(ctx, k, reserved); errors.Is(err, fault.Conflict) {
+		if err = lgt.replace(ctx, k, reservation); errors.Is(err, fault.Conflict) {
 			err = nil // the reservation has ended with its session
 		}
-		lgt.endChange(k, reserved, err != nil, lgt.mount.Now())
+		lgt.endChange(k, reservation, err != nil, lgt.mount.Now())
 		return err
 	}
 }
@@ -371,16 +371,17 @@ func (lgt *localGrantTable) handOver(ctx context.Context, k localGrantKey) error
 // An exclusive lock would conflict with the reservation, so one meta.RegainLocks does both. Below its format level the
 // reservation ends first. A mount that waits for it, because this one was cut off, could then get its lock before ours
 // are in the log. This mount then treats its locks as lost. A tied reservation always uses meta.RegainLocks.
-func (lgt *localGrantTable) replace(ctx context.Context, k localGrantKey, reserved *localGrantReservation) error {
-	if err := lgt.manager.flushReserved(ctx, k.ino, reserved); err != nil {
+func (lgt *localGrantTable) replace(ctx context.Context, k localGrantKey, reservation *localGrantReservation) error {
+	if err := lgt.manager.flushReserved(ctx, k.ino, reservation); err != nil {
 		return err
 	}
 
-	session := reserved.session
-	held := reserved.Held
+	session := reservation.session
+	held := reservation.Held
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
 	if len(held) > 0 &&
-		(reserved.tied || (!shared && lgt.manager.opts.History != nil && lgt.manager.opts.History.CanReclaim())) {
+		(reservation.tiedToLocks ||
+			(!shared && lgt.manager.opts.History != nil && lgt.manager.opts.History.CanReclaim())) {
 		op := meta.RegainLocks{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
 		if _, err := lgt.mount.ApplyUnder(ctx, session, op); !isRefusal(err) {
 			return err
@@ -447,7 +448,7 @@ func (m *Manager) RecallAll(ctx context.Context) (err error) {
 // unlock gives up locks that were granted here. If it returns false, they are in the log.
 func (lgt *localGrantTable) unlock(ctx context.Context, op meta.Unlock) (done bool, err error) {
 	k := localGrantKey{op.Ino, op.Whole}
-	remains := false
+	stillReserved := false
 	if _, err := lgt.getSettled(ctx, k); err != nil {
 		return false, err
 	}
@@ -455,10 +456,10 @@ func (lgt *localGrantTable) unlock(ctx context.Context, op meta.Unlock) (done bo
 	done = lgt.updateIfGranting(k, func(reserved *localGrantReservation) {
 		reserved.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
 		reserved.lastUsed = lgt.mount.Now()
-		reserved.leaving = reserved.tiedLocksEnded() || (reserved.tied && reserved.Len() > tiedLocksMax)
-		remains = !reserved.leaving
+		reserved.handoverPending = reserved.tiedLocksEnded() || (reserved.tiedToLocks && reserved.Len() > tiedLocksMax)
+		stillReserved = !reserved.handoverPending
 	})
-	if remains {
+	if stillReserved {
 		return true, nil
 	}
 	return done, lgt.handOver(ctx, k)
@@ -482,16 +483,17 @@ func (lgt *localGrantTable) isObsolete(k localGrantKey) bool {
 	delegated := lgt.isUsable(k, false)
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
-	reserved := lgt.byKey[k]
-	if reserved == nil || reserved.changing != nil {
+	reservation := lgt.byKey[k]
+	if reservation == nil || reservation.changeDone != nil {
 		return false
 	}
 
-	unused := lgt.mount.Now().Sub(reserved.lastUsed) >= reservationIdleTTL
-	if reserved.tied {
-		return reserved.leaving || reserved.tiedLocksEnded() || (unused && !reserved.presence.Valid())
+	unused := lgt.mount.Now().Sub(reservation.lastUsed) >= reservationIdleTTL
+	if reservation.tiedToLocks {
+		return reservation.handoverPending || reservation.tiedLocksEnded() ||
+			(unused && !reservation.presenceLock.Valid())
 	}
-	return reserved.leaving || !delegated || (unused && reserved.Empty())
+	return reservation.handoverPending || !delegated || (unused && reservation.Empty())
 }
 
 // expire replaces the reservations that are obsolete.

@@ -33,18 +33,18 @@ func (lgt *localGrantTable) mayReserveTied(req *lockRequest) bool {
 
 // reserveTied replaces this mount's locks in the log by a reservation. It reports whether the log may have it.
 func (lgt *localGrantTable) reserveTied(
-	ctx context.Context, k localGrantKey, reserved *localGrantReservation, req *lockRequest, wait bool,
+	ctx context.Context, k localGrantKey, reservation *localGrantReservation, req *lockRequest, wait bool,
 ) bool {
-	var t lock.Table
+	var table lock.Table
 	var presence lock.Lock
 	err := lgt.mount.Newest(func(v meta.View) (err error) {
-		if t, err = v.Locks(k.ino); err == nil {
+		if table, err = v.Locks(k.ino); err == nil {
 			presence, _, err = v.Rival(k.ino, lock.Lock{End: lock.EndOfAll})
 		}
 		return err
 	})
 
-	op := meta.SwapLocksForReservation{Ino: k.ino, PID: req.lock.PID, Held: t.Ranges()}
+	op := meta.SwapLocksForReservation{Ino: k.ino, PID: req.lock.PID, Held: table.Ranges()}
 	l := req.lock
 	if presence.Valid() {
 		op.PID = presence.PID
@@ -53,9 +53,9 @@ func (lgt *localGrantTable) reserveTied(
 		return false
 	}
 
-	l.Owner.Session = reserved.session
-	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedLocksMax || (wait && len(t.Blockers(l)) > 0) ||
-		lgt.manager.anyMayQueue(op.Held) || !t.Reserve(reserved.session, op.PID) {
+	l.Owner.Session = reservation.session
+	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedLocksMax || (wait && len(table.Blockers(l)) > 0) ||
+		lgt.manager.anyMayQueue(op.Held) || !table.Reserve(reservation.session, op.PID) {
 		lgt.markContended(k)
 		return false
 	}
@@ -63,11 +63,11 @@ func (lgt *localGrantTable) reserveTied(
 	lgt.mu.Lock()
 	for _, l := range op.Held {
 		l.Owner.Session = 0
-		reserved.TryLock(l)
+		reservation.TryLock(l)
 	}
 	lgt.mu.Unlock()
 
-	res, err := lgt.mount.ApplyUnder(ctx, reserved.session, op)
+	res, err := lgt.mount.ApplyUnder(ctx, reservation.session, op)
 	if isRefusal(err) || errors.Is(err, fault.Conflict) {
 		lgt.markContended(k)
 		return false
@@ -75,16 +75,16 @@ func (lgt *localGrantTable) reserveTied(
 
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
-	reserved.presence = presence
-	reserved.index = res.Index
-	reserved.leaving = reserved.leaving || err != nil // meta.RegainLocks undoes either outcome
+	reservation.presenceLock = presence
+	reservation.tieIndex = res.Index
+	reservation.handoverPending = reservation.handoverPending || err != nil // meta.RegainLocks undoes either outcome
 	return true
 }
 
 // tiedLocksEnded reports whether the locks to which x is tied have ended.
 func (x *localGrantReservation) tiedLocksEnded() bool {
-	return x.tied && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
-		return !x.presence.Valid() || (l.Owner.ID == x.presence.Owner.ID && l.End == x.presence.End)
+	return x.tiedToLocks && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
+		return !x.presenceLock.Valid() || (l.Owner.ID == x.presenceLock.Owner.ID && l.End == x.presenceLock.End)
 	})
 }
 
@@ -101,7 +101,7 @@ func (lgt *localGrantTable) handOverTied(ctx context.Context, ino meta.Ino) erro
 func (lgt *localGrantTable) isTied(k localGrantKey) bool {
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
-	return lgt.byKey[k] != nil && lgt.byKey[k].tied
+	return lgt.byKey[k] != nil && lgt.byKey[k].tiedToLocks
 }
 
 // beforeQueue puts the range locks of a request's owner into the log, which needs them to find deadlocks.

@@ -40,7 +40,7 @@ type criticalSection struct {
 	number  uint64     // see lockRegistry.lastSection; 0: it began under an earlier daemon
 	holders processSet // that have opened, locked or unlocked the file
 
-	unprotected fileSet // see lockRegistry.unprotectedFiles
+	unprotectedFiles fileSet // see lockRegistry.unprotectedFiles
 }
 
 func (s *criticalSection) isZero() bool { return len(s.holders) == 0 }
@@ -49,10 +49,10 @@ func (s *criticalSection) isZero() bool { return len(s.holders) == 0 }
 func (s *criticalSection) include(other criticalSection) {
 	if s.isZero() {
 		s.number = other.number
-		s.unprotected = other.unprotected
+		s.unprotectedFiles = other.unprotectedFiles
 	} else {
 		s.number = min(s.number, other.number)
-		s.unprotected = s.unprotected.intersect(other.unprotected)
+		s.unprotectedFiles = s.unprotectedFiles.intersect(other.unprotectedFiles)
 	}
 	for _, process := range other.holders {
 		s.holders.add(process)
@@ -92,7 +92,7 @@ func (m *Manager) Stamp(w *DirtyWriteAttribution, process uint32, clean bool) {
 func (m *Manager) sectionOf(ino meta.Ino, key ownerKey, from, end uint64) (s criticalSection) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	owner := m.files[ino][key]
+	owner := m.ownersByFile[ino][key]
 	if owner == nil {
 		return s
 	}
@@ -102,9 +102,9 @@ func (m *Manager) sectionOf(ino meta.Ino, key ownerKey, from, end uint64) (s cri
 	}
 
 	s = criticalSection{number: owner.section, holders: processSet{owner.table.Held[i].PID},
-		unprotected: owner.unprotected}
+		unprotectedFiles: owner.unprotectedFiles}
 	for id := range owner.handles {
-		if opener := m.fences.candidateOf(id).opener; opener != 0 {
+		if opener := m.fences.candidateOf(id).openerPID; opener != 0 {
 			s.holders.add(opener)
 		}
 	}
@@ -122,7 +122,7 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, owner ownerKey
 	section.holders.add(m.mount.Process(ctx, section.holders[0]))
 	// Under a reservation no other mount can get the lock, so the flush can wait until the reservation ends.
 	if m.reservations.updateIfGranting(localGrantKey{ino, owner.whole}, func(x *localGrantReservation) {
-		x.unflushed.include(section)
+		x.unflushedSection.include(section)
 	}) {
 		return nil
 	}
@@ -134,30 +134,30 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, owner ownerKey
 
 // flushReserved is called before each try to replace a reservation. All tries wait for the same flushes. It fails only
 // if ctx ends.
-func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, reserved *localGrantReservation) error {
+func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, reservation *localGrantReservation) error {
 	if m.unconfirmed.Load() != nil { // commits wait until the locks are reclaimed, which needs this replacement
 		return nil
 	}
-	if !reserved.unflushed.isZero() {
-		reserved.flushed = m.flushSection(ino, reserved.unflushed)
-		reserved.unflushed = criticalSection{}
+	if !reservation.unflushedSection.isZero() {
+		reservation.flushDone = m.flushSection(ino, reservation.unflushedSection)
+		reservation.unflushedSection = criticalSection{}
 	}
-	if reserved.flushed == nil {
+	if reservation.flushDone == nil {
 		return nil
 	}
-	return awaitSignal(ctx, reserved.flushed)
+	return awaitSignal(ctx, reservation.flushDone)
 }
 
 // flushSection begins to publish the files that were changed in s, except for the locked one. The channel is closed
 // when each has had its try. It is nil if there is nothing to wait for.
-func (m *Manager) flushSection(locked meta.Ino, s criticalSection) <-chan struct{} {
+func (m *Manager) flushSection(lockedIno meta.Ino, s criticalSection) <-chan struct{} {
 	if m.mount.CutOff() != nil {
 		return nil
 	}
 
 	var changed []meta.Ino
 	for _, file := range m.mount.DirtyFiles() {
-		if file.Ino != locked && m.isChangedIn(file, s) {
+		if file.Ino != lockedIno && m.isChangedIn(file, s) {
 			changed = append(changed, file.Ino)
 		}
 	}
@@ -173,7 +173,7 @@ func (m *Manager) flushSection(locked meta.Ino, s criticalSection) <-chan struct
 		for _, ino := range changed {
 			slots <- struct{}{}
 			flushes.Go(func() {
-				m.data.TryPublish(context.Background(), ino)
+				m.buffers.TryPublish(context.Background(), ino)
 				<-slots
 			})
 		}
@@ -190,7 +190,7 @@ func (m *Manager) isChangedIn(file DirtyFile, s criticalSection) bool {
 	if file.Bytes <= bulkBytes {
 		return true
 	}
-	if slices.Contains(s.unprotected, file.Ino) {
+	if slices.Contains(s.unprotectedFiles, file.Ino) {
 		return false
 	}
 	writers := file.Stamp.processes

@@ -37,14 +37,14 @@ func (m *Manager) BufferResized(ino meta.Ino, before, after int64) {
 		return
 	}
 
-	m.streams.mu.Lock()
-	defer m.streams.mu.Unlock()
+	m.largeBuffers.mu.Lock()
+	defer m.largeBuffers.mu.Unlock()
 	// Owners and reservations share the old set, so it must not change.
-	files := slices.DeleteFunc(slices.Clone(m.streams.files), func(other meta.Ino) bool { return other == ino })
+	files := slices.DeleteFunc(slices.Clone(m.largeBuffers.files), func(other meta.Ino) bool { return other == ino })
 	if isStream {
 		files = append(files, ino)
 	}
-	m.streams.files = files
+	m.largeBuffers.files = files
 }
 
 // unprotectedFiles returns the files that an exclusive lock on ino does not protect, if it is taken now. These are the
@@ -56,16 +56,16 @@ func (lr *lockRegistry) unprotectedFiles(ino meta.Ino) fileSet {
 }
 
 func (lr *lockRegistry) unprotectedFilesLocked(ino meta.Ino) fileSet {
-	lr.streams.mu.Lock()
-	files := lr.streams.files
-	lr.streams.mu.Unlock()
+	lr.largeBuffers.mu.Lock()
+	files := lr.largeBuffers.files
+	lr.largeBuffers.mu.Unlock()
 	if len(files) == 0 {
 		return nil
 	}
 
-	for _, owner := range lr.files[ino] {
+	for _, owner := range lr.ownersByFile[ino] {
 		if slices.ContainsFunc(owner.table.Held, isExclusive) {
-			files = files.intersect(owner.unprotected)
+			files = files.intersect(owner.unprotectedFiles)
 		}
 	}
 	return files

@@ -27,7 +27,7 @@ func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 		return nil
 	}
 	if err != nil && !l.Whole {
-		m.data.FailHandles([]Handle{id})
+		m.buffers.FailHandles([]Handle{id})
 	}
 	return err
 }
@@ -51,10 +51,11 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from
 
 	dataFiles, flushErr := m.flushMappedData(ctx, ino, owner, from, end)
 	flushErr = cmp.Or(flushErr, m.publishBeforeUnlock(ctx, ino, owner, end))
-	unfinished := cmp.Or(m.leaveSection(ctx, ino, owner, from, end), flushErr)
-	if unfinished != nil && ctx.Err() != nil { // the program is dying: keep the lock until the flushes have ended
+	flushOrSectionErr := cmp.Or(m.leaveSection(ctx, ino, owner, from, end), flushErr)
+	// The program is dying: keep the lock until the flushes have ended.
+	if flushOrSectionErr != nil && ctx.Err() != nil {
 		m.beginUnlock(holderKey{ino, owner})
-		m.data.Background(ino, func(ctx context.Context) {
+		m.buffers.Background(ino, func(ctx context.Context) {
 			defer m.endUnlock(holderKey{ino, owner})
 			if err := m.unlock(ctx, ino, owner, from, end); err != nil {
 				m.mount.Log.Info("cannot give up the lock of a dead program yet", "ino", ino, "err", err)
@@ -65,14 +66,14 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from
 
 	// A later flush would write these bytes over those of the lock's next holder.
 	if flushErr != nil && m.ownerHolds(ino, owner, isExclusive) {
-		m.data.DropUnclosed(ino)
+		m.buffers.DropUnclosed(ino)
 	}
 
 	op := meta.Unlock{Ino: ino, Owner: owner.id, Whole: owner.whole, From: from, End: end}
 	inLog := m.releaseRange(ino, owner, from, end)
 	if flushErr != nil && len(dataFiles) > 0 && !m.hasPresenceLock(ino) {
 		for _, file := range append(dataFiles, ino) {
-			m.data.DropUnclosed(file)
+			m.buffers.DropUnclosed(file)
 		}
 	}
 	if !inLog {
@@ -109,7 +110,7 @@ func (m *Manager) applyUnlock(ctx context.Context, op meta.Unlock) (err error) {
 		return err
 	}
 	for !m.reservations.sendUnlessReserved(localGrantKey{op.Ino, op.Whole}, send) {
-		if here, err := m.reservations.unlock(ctx, op); here || err != nil {
+		if doneLocally, err := m.reservations.unlock(ctx, op); doneLocally || err != nil {
 			return err
 		}
 	}
@@ -135,7 +136,7 @@ func (m *Manager) Release(id Handle, h *OpenFile) {
 // exclusive lock shared, another program may have got a shared lock meanwhile. In that case the owner's handles fail.
 func (m *Manager) withdrawRequest(req *lockRequest) {
 	m.queueUnlock(meta.Unlock{Ino: req.ino, Owner: req.lock.Owner.ID, Whole: req.lock.Whole, Cancel: req.id})
-	keep := req.held
+	keep := req.previousLocks
 	if !req.lock.Write && slices.ContainsFunc(keep, isExclusive) {
 		m.failOwner(holderKey{req.ino, ownerKey{req.lock.Owner.ID, req.lock.Whole}})
 		keep = nil

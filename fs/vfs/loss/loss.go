@@ -52,10 +52,10 @@ type Tracker struct {
 	persist    func(ino meta.Ino, unreported bool)
 	stalePages atomic.Bool
 
-	mu         sync.Mutex
-	open       map[*HandleErrors]meta.Ino
-	unreported map[meta.Ino]*ledger.Record
-	dirs       map[meta.Ino]error
+	mu               sync.Mutex
+	openHandles      map[*HandleErrors]meta.Ino
+	unreportedLosses map[meta.Ino]*ledger.Record
+	dirErrors        map[meta.Ino]error
 }
 
 // HandleErrors has the losses of one open file.
@@ -68,9 +68,9 @@ type HandleErrors struct {
 // New returns a Tracker with the losses in l, which may be nil. A ledger ends with its peer, so store must remember the
 // files whose next fsync fails. stored are those that it has from earlier.
 func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported bool)) *Tracker {
-	t := &Tracker{ledger: l, persist: store, open: map[*HandleErrors]meta.Ino{},
-		unreported: map[meta.Ino]*ledger.Record{},
-		dirs:       map[meta.Ino]error{}}
+	t := &Tracker{ledger: l, persist: store, openHandles: map[*HandleErrors]meta.Ino{},
+		unreportedLosses: map[meta.Ino]*ledger.Record{},
+		dirErrors:        map[meta.Ino]error{}}
 
 	counts := map[uint64]uint64{} // 0.5.0 counts the errors of each file, and those that each handle has reported
 	for r, e := range l.All(ledger.File) {
@@ -105,14 +105,14 @@ func (t *Tracker) Open(h *HandleErrors, r *ledger.Record, e ledger.RecordContent
 
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.open[h] = meta.Ino(e.Ino)
+	t.openHandles[h] = meta.Ino(e.Ino)
 }
 
 // Release removes a handle. Call it before its record is removed.
 func (t *Tracker) Release(h *HandleErrors) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.open, h)
+	delete(t.openHandles, h)
 	h.record = nil
 }
 
@@ -128,13 +128,13 @@ func (t *Tracker) Record(ino meta.Ino, effect FailingCallMask, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if effect&FailDirSync != 0 {
-		if len(t.dirs) >= dirsMax {
-			clear(t.dirs)
+		if len(t.dirErrors) >= dirsMax {
+			clear(t.dirErrors)
 		}
-		t.dirs[ino] = err
+		t.dirErrors[ino] = err
 	}
 
-	for h, openIno := range t.open {
+	for h, openIno := range t.openHandles {
 		if openIno == ino && effect&FailOnce != 0 {
 			h.pendingErr = err
 			h.record.SetFlags(flagErrorPending, true)
@@ -148,8 +148,8 @@ func (t *Tracker) Record(ino meta.Ino, effect FailingCallMask, err error) {
 func (t *Tracker) addUnreported(ino meta.Ino, r *ledger.Record) {
 	t.persist(ino, true)
 	t.mu.Lock()
-	old := t.unreported[ino]
-	t.unreported[ino] = cmp.Or(old, r)
+	old := t.unreportedLosses[ino]
+	t.unreportedLosses[ino] = cmp.Or(old, r)
 	t.mu.Unlock()
 	if old != nil {
 		t.ledger.Remove(r)
@@ -166,22 +166,22 @@ func (t *Tracker) Report(call ReportingCall, ino meta.Ino, h *HandleErrors, err 
 	}
 
 	if call == SyncDir {
-		err = cmp.Or(t.dirs[ino], err)
-		delete(t.dirs, ino)
+		err = cmp.Or(t.dirErrors[ino], err)
+		delete(t.dirErrors, ino)
 	}
 
-	r, owed := t.unreported[ino]
-	if owed = owed && call == Sync; owed {
-		delete(t.unreported, ino)
+	r, mustReport := t.unreportedLosses[ino]
+	if mustReport = mustReport && call == Sync; mustReport {
+		delete(t.unreportedLosses, ino)
 	}
 	t.mu.Unlock()
 
-	if owed {
+	if mustReport {
 		t.ledger.Remove(r)
 		t.persist(ino, false)
 	}
 
-	if owed || (h != nil && h.Broken() && (call == Sync || err == nil)) {
+	if mustReport || (h != nil && h.Broken() && (call == Sync || err == nil)) {
 		return LostBytesError(ino)
 	}
 	return err
@@ -191,7 +191,7 @@ func (t *Tracker) Report(call ReportingCall, ino meta.Ino, h *HandleErrors, err 
 func (t *Tracker) HasUnreportedLoss(ino meta.Ino) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	_, owed := t.unreported[ino]
+	_, owed := t.unreportedLosses[ino]
 	return owed
 }
 

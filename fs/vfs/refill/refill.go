@@ -49,8 +49,8 @@ func (r byteRange) empty() bool { return r.from >= r.end }
 // pageCacheFillRead is a READ that fills cached pages. It has their locks until it is answered.
 type pageCacheFillRead struct {
 	byteRange
-	safeFor    uint32 // a thread whose next write begins after the read has begun; 0: none is known
-	endedFirst bool   // it has ended before the daemon got the next write
+	safeForThread    uint32 // a thread whose next write begins after the read has begun; 0: none is known
+	endedBeforeWrite bool   // it has ended before the daemon got the next write
 }
 
 // NonMmapWrite is a WRITE that does not come from a memory map.
@@ -66,11 +66,11 @@ func (w *NonMmapWrite) byteRange() byteRange { return rangeOf(w.Off, len(w.Data)
 // ReadWriteRaceTracker follows the requests for one file that is open for writing. The zero value is ready for use. The
 // methods of a nil ReadWriteRaceTracker do nothing.
 type ReadWriteRaceTracker struct {
-	mu        sync.Mutex
-	reads     []*pageCacheFillRead        // since the previous write
-	write     *NonMmapWrite               // in progress, or nil
-	mapped    map[chan struct{}]byteRange // the mapped writes in progress; each closes its channel when it ends
-	lateDrops []<-chan struct{}           // drops that have outlasted the wait of their write
+	mu              sync.Mutex
+	reads           []*pageCacheFillRead        // since the previous write
+	activeWrite     *NonMmapWrite               // in progress, or nil
+	mappedWrites    map[chan struct{}]byteRange // the mapped writes in progress; each closes its channel when it ends
+	unfinishedDrops []<-chan struct{}           // drops that have outlasted the wait of their write
 }
 
 // BeginRead must be called before the bytes for cached pages are read. Call end afterwards.
@@ -79,7 +79,7 @@ func (t *ReadWriteRaceTracker) BeginRead(thread uint32, off int64, bytes int) (e
 		return func() {}
 	}
 
-	r := &pageCacheFillRead{byteRange: rangeOf(off, bytes), safeFor: thread}
+	r := &pageCacheFillRead{byteRange: rangeOf(off, bytes), safeForThread: thread}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.reads) >= readsMax {
@@ -89,7 +89,7 @@ func (t *ReadWriteRaceTracker) BeginRead(thread uint32, off int64, bytes int) (e
 	return func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		r.endedFirst = t.write == nil
+		r.endedBeforeWrite = t.activeWrite == nil
 	}
 }
 
@@ -97,10 +97,10 @@ func (t *ReadWriteRaceTracker) BeginRead(thread uint32, off int64, bytes int) (e
 // lock.
 func (t *ReadWriteRaceTracker) compactReads() {
 	kept := slices.DeleteFunc(t.reads, func(r *pageCacheFillRead) bool {
-		return r.endedFirst || (t.write != nil && r.intersect(t.write.byteRange()).empty())
+		return r.endedBeforeWrite || (t.activeWrite != nil && r.intersect(t.activeWrite.byteRange()).empty())
 	})
 	kept = kept[:min(len(kept), readsMax/2)]
-	t.reads = append(kept, &pageCacheFillRead{byteRange: byteRange{0, math.MaxInt64}, endedFirst: true})
+	t.reads = append(kept, &pageCacheFillRead{byteRange: byteRange{0, math.MaxInt64}, endedBeforeWrite: true})
 }
 
 // AboutToWrite reports a request of a thread that has not yet copied any bytes, so the reads up to now cannot harm its
@@ -113,7 +113,7 @@ func (t *ReadWriteRaceTracker) AboutToWrite(thread uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, r := range t.reads {
-		r.safeFor = thread
+		r.safeForThread = thread
 	}
 }
 
@@ -152,8 +152,8 @@ func (t *ReadWriteRaceTracker) finishWrite(ctx context.Context, w *NonMmapWrite,
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.reads = nil
-	t.write = nil
-	t.lateDrops = slices.DeleteFunc(append(t.lateDrops, drops...), isClosed)
+	t.activeWrite = nil
+	t.unfinishedDrops = slices.DeleteFunc(append(t.unfinishedDrops, drops...), isClosed)
 }
 
 // AwaitDrops waits for the drops of answered writes. Call it in an fsync, which also follows each write with O_DSYNC.
@@ -163,9 +163,9 @@ func (t *ReadWriteRaceTracker) AwaitDrops(ctx context.Context) {
 		return
 	}
 	t.mu.Lock()
-	late := slices.Clone(t.lateDrops)
+	drops := slices.Clone(t.unfinishedDrops)
 	t.mu.Unlock()
-	for _, done := range late {
+	for _, done := range drops {
 		await(ctx, done, longWait)
 	}
 }
@@ -174,8 +174,8 @@ func (t *ReadWriteRaceTracker) AwaitDrops(ctx context.Context) {
 func (t *ReadWriteRaceTracker) startWrite(w *NonMmapWrite) (mustEnd []chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.write = w
-	for ended, s := range t.mapped {
+	t.activeWrite = w
+	for ended, s := range t.mappedWrites {
 		if t.mayBeRefilled(w, s) {
 			mustEnd = append(mustEnd, ended)
 		}
@@ -187,7 +187,7 @@ func (t *ReadWriteRaceTracker) startWrite(w *NonMmapWrite) (mustEnd []chan struc
 func (t *ReadWriteRaceTracker) mayBeRefilled(w *NonMmapWrite, s byteRange) bool {
 	s = s.intersect(w.byteRange())
 	return slices.ContainsFunc(t.reads, func(r *pageCacheFillRead) bool {
-		harmless := r.endedFirst && r.safeFor == w.Thread && w.Thread != 0
+		harmless := r.endedBeforeWrite && r.safeForThread == w.Thread && w.Thread != 0
 		return !harmless && !r.intersect(s).empty()
 	})
 }
@@ -202,24 +202,24 @@ type pendingDrop struct {
 func (t *ReadWriteRaceTracker) rangesToDrop(w *NonMmapWrite) (parts []pendingDrop) {
 	written := w.byteRange()
 	lastPage := (written.end - 1) / pageBytes * pageBytes
-	front := byteRange{written.from, lastPage}
-	last := byteRange{max(written.from, lastPage), written.end}
+	leadingPages := byteRange{written.from, lastPage}
+	lastPagePart := byteRange{max(written.from, lastPage), written.end}
 
-	if t.mayBeRefilled(w, front) {
-		parts = append(parts, pendingDrop{front, longWait})
+	if t.mayBeRefilled(w, leadingPages) {
+		parts = append(parts, pendingDrop{leadingPages, longWait})
 	}
-	if !t.mayBeRefilled(w, last) {
+	if !t.mayBeRefilled(w, lastPagePart) {
 		return parts
 	}
 
 	// If a read has had the page's lock during the write, the write does not have it.
 	readMeanwhile := slices.ContainsFunc(t.reads, func(r *pageCacheFillRead) bool {
-		return !r.endedFirst && !r.intersect(last).empty()
+		return !r.endedBeforeWrite && !r.intersect(lastPagePart).empty()
 	})
-	if w.Direct || last.end-last.from == pageBytes || readMeanwhile {
-		return append(parts, pendingDrop{last, longWait})
+	if w.Direct || lastPagePart.end-lastPagePart.from == pageBytes || readMeanwhile {
+		return append(parts, pendingDrop{lastPagePart, longWait})
 	}
-	return append(parts, pendingDrop{last, briefWait})
+	return append(parts, pendingDrop{lastPagePart, briefWait})
 }
 
 // BeginMappedWrite must be called before mapped pages are written. Call end afterwards. A program may have changed
@@ -233,19 +233,19 @@ func (t *ReadWriteRaceTracker) BeginMappedWrite(off int64, p []byte) (end func()
 	ended := make(chan struct{})
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if w := t.write; w != nil && !w.Direct && t.mayBeRefilled(w, s) {
+	if w := t.activeWrite; w != nil && !w.Direct && t.mayBeRefilled(w, s) {
 		from := max(off, w.Off)
 		copy(p[from-off:], w.Data[from-w.Off:])
 	}
 
-	if t.mapped == nil {
-		t.mapped = map[chan struct{}]byteRange{}
+	if t.mappedWrites == nil {
+		t.mappedWrites = map[chan struct{}]byteRange{}
 	}
-	t.mapped[ended] = s
+	t.mappedWrites[ended] = s
 	return func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		delete(t.mapped, ended)
+		delete(t.mappedWrites, ended)
 		close(ended)
 	}
 }
