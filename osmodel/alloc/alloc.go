@@ -89,19 +89,19 @@ func Measure(blocks []Block) (s Stats) {
 
 // Unusable returns the share of the free memory that is in holes too small for a request of size; 0 if nothing is free.
 func Unusable(blocks []Block, size int64) float64 {
-	var free, small int64
+	var free, unusableUnits int64
 	for _, b := range blocks {
 		if !b.Used {
 			free += b.Size
 			if b.Size < size {
-				small += b.Size
+				unusableUnits += b.Size
 			}
 		}
 	}
 	if free == 0 {
 		return 0
 	}
-	return float64(small) / float64(free)
+	return float64(unusableUnits) / float64(free)
 }
 
 // Name names an allocator.
@@ -138,26 +138,26 @@ func New(n Name, size int64) (Allocator, error) {
 
 // ledger has the blocks in use, by the address that their users know, and the addresses that were freed.
 type ledger struct {
-	used  map[int64]Block
-	freed map[int64]bool
+	usedBlocks     map[int64]Block
+	freedAddresses map[int64]bool
 }
 
 func newLedger() ledger { return ledger{map[int64]Block{}, map[int64]bool{}} }
 
 func (l ledger) markUsed(address int64, b Block) {
 	b.Used = true
-	l.used[address] = b
-	delete(l.freed, address)
+	l.usedBlocks[address] = b
+	delete(l.freedAddresses, address)
 }
 
 func (l ledger) markFreed(address int64) (Block, error) {
-	b, ok := l.used[address]
+	b, ok := l.usedBlocks[address]
 	switch {
 	case ok:
-		delete(l.used, address)
-		l.freed[address] = true
+		delete(l.usedBlocks, address)
+		l.freedAddresses[address] = true
 		return b, nil
-	case l.freed[address]:
+	case l.freedAddresses[address]:
 		return b, ErrDoubleFree
 	}
 	return b, ErrBadAddress
@@ -165,9 +165,9 @@ func (l ledger) markFreed(address int64) (Block, error) {
 
 // allBlocks returns used blocks and holes in order of addresses.
 func (l ledger) allBlocks(holes []Block) []Block {
-	all := slices.AppendSeq(slices.Clone(holes), maps.Values(l.used))
-	slices.SortFunc(all, func(a, b Block) int { return cmp.Compare(a.Start, b.Start) })
-	return all
+	blocks := slices.AppendSeq(slices.Clone(holes), maps.Values(l.usedBlocks))
+	slices.SortFunc(blocks, func(a, b Block) int { return cmp.Compare(a.Start, b.Start) })
+	return blocks
 }
 
 // checkSize returns the error of a request that can never be met: limit is the size of the largest block.

@@ -14,7 +14,7 @@ type Options struct {
 
 // Fit allocates from a list of holes in order of addresses.
 type Fit struct {
-	name    Name
+	policy  Name
 	opts    Options
 	regions []Block // the memory; regions do not touch
 	holes   []Block // in order of addresses; holes do not touch
@@ -38,7 +38,7 @@ func NewFit(n Name, regions []int64, opts Options) (*Fit, error) {
 		return nil, fmt.Errorf("alloc: a header of %d", opts.Header)
 	}
 
-	f := &Fit{name: n, opts: opts, ledger: newLedger()}
+	f := &Fit{policy: n, opts: opts, ledger: newLedger()}
 	var start int64
 	for _, size := range regions {
 		if size < 1 || size > MaxSize-start {
@@ -52,20 +52,20 @@ func NewFit(n Name, regions []int64, opts Options) (*Fit, error) {
 }
 
 // placeInHole returns the begin of a request in hole h and the units that it takes, or false if it does not fit.
-func (f *Fit) placeInHole(h Block, size int64) (start, need int64, ok bool) {
+func (f *Fit) placeInHole(h Block, size int64) (start, blockSize int64, ok bool) {
 	align := f.opts.Align
 	address := (h.Start + f.opts.Header + align - 1) / align * align
 	start = address - f.opts.Header
-	need = (f.opts.Header + size + align - 1) / align * align
-	return start, need, start+need <= h.End()
+	blockSize = (f.opts.Header + size + align - 1) / align * align
+	return start, blockSize, start+blockSize <= h.End()
 }
 
 // chooseHole returns the index of the hole that the policy takes, or -1 if none is large enough.
 func (f *Fit) chooseHole(size int64) int {
-	chosen := -1
+	best := -1
 	for k := range f.holes {
 		i := k
-		if f.name == Next { // start at the first hole that ends after the rover, and go around
+		if f.policy == Next { // start at the first hole that ends after the rover, and go around
 			first, _ := slices.BinarySearchFunc(f.holes, f.rover+1, func(h Block, at int64) int {
 				return int(min(1, max(-1, h.End()-at)))
 			})
@@ -75,15 +75,15 @@ func (f *Fit) chooseHole(size int64) int {
 			continue
 		}
 		switch {
-		case f.name == First || f.name == Next:
+		case f.policy == First || f.policy == Next:
 			return i
-		case chosen < 0,
-			f.name == Best && f.holes[i].Size < f.holes[chosen].Size,
-			f.name == Worst && f.holes[i].Size > f.holes[chosen].Size:
-			chosen = i
+		case best < 0,
+			f.policy == Best && f.holes[i].Size < f.holes[best].Size,
+			f.policy == Worst && f.holes[i].Size > f.holes[best].Size:
+			best = i
 		}
 	}
-	return chosen
+	return best
 }
 
 // Allocate implements Allocator. Units that alignment skips at the low end of a hole remain a hole.
@@ -102,19 +102,19 @@ func (f *Fit) Allocate(size int64) (Grant, error) {
 	}
 
 	h := f.holes[i]
-	start, need, _ := f.placeInHole(h, size)
+	start, blockSize, _ := f.placeInHole(h, size)
 	var leftovers []Block
 	if start > h.Start {
 		leftovers = append(leftovers, Block{Start: h.Start, Size: start - h.Start})
 	}
-	if start+need < h.End() {
-		leftovers = append(leftovers, Block{Start: start + need, Size: h.End() - start - need})
+	if start+blockSize < h.End() {
+		leftovers = append(leftovers, Block{Start: start + blockSize, Size: h.End() - start - blockSize})
 	}
 	f.holes = slices.Replace(f.holes, i, i+1, leftovers...)
 
-	f.rover = start + need
-	f.markUsed(start+f.opts.Header, Block{Start: start, Size: need, Requested: size})
-	return Grant{Address: start + f.opts.Header, Hole: h.Size, Block: need}, nil
+	f.rover = start + blockSize
+	f.markUsed(start+f.opts.Header, Block{Start: start, Size: blockSize, Requested: size})
+	return Grant{Address: start + f.opts.Header, Hole: h.Size, Block: blockSize}, nil
 }
 
 // Free implements Allocator.
@@ -158,7 +158,7 @@ func (f *Fit) Compact() []Move {
 	var moves []Move
 	blocks := f.Blocks()
 	f.holes = nil
-	f.freed = map[int64]bool{}
+	f.freedAddresses = map[int64]bool{}
 	f.rover = 0
 
 	for _, r := range f.regions {
@@ -175,9 +175,9 @@ func (f *Fit) Compact() []Move {
 			if start != b.Start {
 				from := b.Start + f.opts.Header
 				moves = append(moves, Move{from, start + f.opts.Header, b.Size})
-				delete(f.used, from)
+				delete(f.usedBlocks, from)
 				b.Start = start
-				f.used[start+f.opts.Header] = b
+				f.usedBlocks[start+f.opts.Header] = b
 			}
 			cursor = b.End()
 		}

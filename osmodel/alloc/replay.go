@@ -172,10 +172,10 @@ var (
 type Replay struct {
 	Unit Unit // of its drawings
 
-	allocator Allocator
-	names     map[string]namedAllocation
-	owner     map[int64]string // by address
-	stats     struct{ failed, fragmented int }
+	allocator     Allocator
+	allocations   map[string]namedAllocation
+	nameByAddress map[int64]string // by address
+	stats         struct{ failed, fragmented int }
 }
 
 type namedAllocation struct {
@@ -195,13 +195,13 @@ type Step struct {
 
 // NewReplay starts with an allocator that has no other user.
 func NewReplay(a Allocator) *Replay {
-	return &Replay{allocator: a, names: map[string]namedAllocation{}, owner: map[int64]string{}}
+	return &Replay{allocator: a, allocations: map[string]namedAllocation{}, nameByAddress: map[int64]string{}}
 }
 
 // Do carries out a request.
 func (r *Replay) Do(op Op) Step {
 	step := Step{Op: op, Size: op.Size}
-	allocation, known := r.names[op.Name]
+	allocation, known := r.allocations[op.Name]
 	switch op.Verb {
 	case "allocate":
 		if known && !allocation.freed {
@@ -219,8 +219,8 @@ func (r *Replay) Do(op Op) Step {
 		}
 
 		step.Address = step.Grant.Address
-		r.names[op.Name] = namedAllocation{address: step.Address, size: op.Size}
-		r.owner[step.Address] = op.Name
+		r.allocations[op.Name] = namedAllocation{address: step.Address, size: op.Size}
+		r.nameByAddress[step.Address] = op.Name
 
 	case "free":
 		switch {
@@ -234,8 +234,8 @@ func (r *Replay) Do(op Op) Step {
 			step.Address = allocation.address
 			if _, step.Err = r.allocator.Free(allocation.address); step.Err == nil {
 				allocation.freed = true
-				r.names[op.Name] = allocation
-				delete(r.owner, allocation.address)
+				r.allocations[op.Name] = allocation
+				delete(r.nameByAddress, allocation.address)
 			}
 		}
 
@@ -249,16 +249,16 @@ func (r *Replay) Do(op Op) Step {
 		step.Moves = f.Compact()
 
 		// A block may move to the old address of another, so all old addresses are removed first.
-		moved := map[int64]string{}
+		namesByNewAddress := map[int64]string{}
 		for _, m := range step.Moves {
-			moved[m.To] = r.owner[m.From]
-			delete(r.owner, m.From)
+			namesByNewAddress[m.To] = r.nameByAddress[m.From]
+			delete(r.nameByAddress, m.From)
 		}
-		for address, name := range moved {
-			r.owner[address] = name
-			allocation := r.names[name]
+		for address, name := range namesByNewAddress {
+			r.nameByAddress[address] = name
+			allocation := r.allocations[name]
 			allocation.address = address
-			r.names[name] = allocation
+			r.allocations[name] = allocation
 		}
 	}
 	return step
@@ -287,7 +287,7 @@ func (r *Replay) Blocks() []Named {
 	for _, b := range r.allocator.Blocks() {
 		n := Named{Block: b}
 		if b.Used {
-			n.Name = r.owner[b.Start+r.headerSize()]
+			n.Name = r.nameByAddress[b.Start+r.headerSize()]
 		}
 		named = append(named, n)
 	}
@@ -315,57 +315,58 @@ const rowsMax = 200
 
 // SVG draws the memory after each step, one row for each. It carries out ops on r, which must be new.
 func SVG(r *Replay, ops []Op, title string) *draw.Picture {
-	const left, top, row, chart = 190, 50, 34, 760
-	shown := min(len(ops), rowsMax)
-	p := &draw.Picture{Width: left + chart + 40, Height: float64(top + row*(shown+1) + 50)}
+	const left, top, rowHeight, chartWidth = 190, 50, 34, 760
+	stepsShown := min(len(ops), rowsMax)
+	p := &draw.Picture{Width: left + chartWidth + 40, Height: float64(top + rowHeight*(stepsShown+1) + 50)}
 	p.Text(left, 28, "start", 15, draw.Ink, title)
 
-	start := r.Blocks()
-	end := float64(start[len(start)-1].End())
+	initialBlocks := r.Blocks()
+	memorySize := float64(initialBlocks[len(initialBlocks)-1].End())
 	colours := map[string]int{}
-	drawRow := func(i int, words string, colour string) {
-		y := float64(top + row*i)
-		p.Text(left-8, y+20, "end", 12, colour, words)
-		last := -1e9
+	drawRow := func(i int, label string, colour string) {
+		y := float64(top + rowHeight*i)
+		p.Text(left-8, y+20, "end", 12, colour, label)
+		lastLabelX := -1e9
 		for _, b := range r.Blocks() {
-			x := left + float64(b.Start)/end*chart
-			w := max(0.5, float64(b.Size)/end*chart)
+			x := left + float64(b.Start)/memorySize*chartWidth
+			w := max(0.5, float64(b.Size)/memorySize*chartWidth)
 			if !b.Used {
-				p.Box(x, y+4, w, row-14, draw.Empty, "")
+				p.Box(x, y+4, w, rowHeight-14, draw.Empty, "")
 			} else {
 				if _, ok := colours[b.Name]; !ok {
 					colours[b.Name] = len(colours)
 				}
-				p.Box(x, y+4, w, row-14, draw.Colour(colours[b.Name]), b.Name)
+				p.Box(x, y+4, w, rowHeight-14, draw.Colour(colours[b.Name]), b.Name)
 			}
-			if x > last+float64(7*len(r.AddressText(b.Start))) {
-				p.Text(x, y+row-1, "start", 9, draw.Faint, r.AddressText(b.Start))
-				last = x
+			if x > lastLabelX+float64(7*len(r.AddressText(b.Start))) {
+				p.Text(x, y+rowHeight-1, "start", 9, draw.Faint, r.AddressText(b.Start))
+				lastLabelX = x
 			}
 		}
 	}
 
 	drawRow(0, "empty", draw.Ink)
-	for i, op := range ops[:shown] {
+	for i, op := range ops[:stepsShown] {
 		s := r.Do(op)
-		words := strings.TrimSpace(op.Verb + " " + op.Name)
+		label := strings.TrimSpace(op.Verb + " " + op.Name)
 		colour := draw.Ink
 		if op.Verb == "allocate" {
-			words += " " + r.Unit.Text(op.Size)
+			label += " " + r.Unit.Text(op.Size)
 		}
 		if s.Err != nil {
-			words = words + ": fails"
+			label = label + ": fails"
 			colour = draw.Alarm
 		}
-		drawRow(i+1, words, colour)
+		drawRow(i+1, label, colour)
 	}
 
 	s := r.Stats()
 	p.Text(left, p.Height-16, "start", 12, draw.Ink,
 		fmt.Sprintf("free %s, holes %d, largest %s; external fragmentation %.1f%%, internal %.1f%%",
 			r.Unit.Text(s.Free), s.Holes, r.Unit.Text(s.LargestHole), 100*s.External, 100*s.Internal))
-	if shown < len(ops) {
-		p.Text(left+chart, 28, "end", 12, draw.Alarm, fmt.Sprintf("the first %d of %d steps", shown, len(ops)))
+	if stepsShown < len(ops) {
+		p.Text(left+chartWidth, 28, "end", 12, draw.Alarm,
+			fmt.Sprintf("the first %d of %d steps", stepsShown, len(ops)))
 	}
 	return p
 }

@@ -95,13 +95,13 @@ func (b *buddySystem) allocateExact(used Block) bool {
 		return false
 	}
 
-	for k := order; k < len(b.free); k++ {
-		at := used.Start &^ (1<<k - 1)
-		i, free := slices.BinarySearch(b.free[k], at)
-		if !free {
+	for k := order; k < len(b.freeLists); k++ {
+		address := used.Start &^ (1<<k - 1)
+		i, isFree := slices.BinarySearch(b.freeLists[k], address)
+		if !isFree {
 			continue
 		}
-		b.free[k] = slices.Delete(b.free[k], i, i+1)
+		b.freeLists[k] = slices.Delete(b.freeLists[k], i, i+1)
 		for k > order {
 			k--
 			half := used.Start &^ (1<<k - 1)

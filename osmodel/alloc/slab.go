@@ -6,18 +6,18 @@ import "fmt"
 // 1994). A slab is on one of three lists: full, partial, empty. Objects come from a partial slab first, so that empty
 // slabs can be given back. A new slab is cut from the memory only if no slab has room.
 type Slab struct {
-	objectSize int64
-	perSlab    int
-	memorySize int64
-	slabs      []slab
+	objectSize     int64
+	objectsPerSlab int
+	memorySize     int64
+	slabs          []slab
 	ledger
 }
 
 type slab struct {
-	start  int64
-	inUse  []bool
-	count  int
-	reaped bool
+	start     int64
+	inUse     []bool
+	usedCount int
+	reaped    bool
 }
 
 var _ Allocator = (*Slab)(nil)
@@ -31,7 +31,7 @@ func NewSlab(memory, object int64, perSlab int) (*Slab, error) {
 		object > memory/int64(perSlab) {
 		return nil, fmt.Errorf("alloc: no slab of %d objects of %d units fits into %d", perSlab, object, memory)
 	}
-	return &Slab{objectSize: object, perSlab: perSlab, memorySize: memory, ledger: newLedger()}, nil
+	return &Slab{objectSize: object, objectsPerSlab: perSlab, memorySize: memory, ledger: newLedger()}, nil
 }
 
 // Lists returns the numbers of full, partial and empty slabs.
@@ -39,9 +39,9 @@ func (s *Slab) Lists() (full, partial, empty int) {
 	for _, sl := range s.slabs {
 		switch {
 		case sl.reaped:
-		case sl.count == s.perSlab:
+		case sl.usedCount == s.objectsPerSlab:
 			full++
-		case sl.count == 0:
+		case sl.usedCount == 0:
 			empty++
 		default:
 			partial++
@@ -56,32 +56,32 @@ func (s *Slab) Allocate(size int64) (Grant, error) {
 		return Grant{}, err
 	}
 
-	chosen := -1
+	slabIndex := -1
 	for i, sl := range s.slabs {
-		if sl.reaped || sl.count == s.perSlab {
+		if sl.reaped || sl.usedCount == s.objectsPerSlab {
 			continue
 		}
-		if chosen < 0 || (s.slabs[chosen].count == 0 && sl.count > 0) {
-			chosen = i
+		if slabIndex < 0 || (s.slabs[slabIndex].usedCount == 0 && sl.usedCount > 0) {
+			slabIndex = i
 		}
 	}
-	if chosen < 0 {
-		if chosen = s.grow(); chosen < 0 {
+	if slabIndex < 0 {
+		if slabIndex = s.grow(); slabIndex < 0 {
 			return Grant{}, ErrNoSpace
 		}
 	}
 
-	sl := &s.slabs[chosen]
+	sl := &s.slabs[slabIndex]
 	k := 0
 	for sl.inUse[k] {
 		k++
 	}
 	sl.inUse[k] = true
-	sl.count++
+	sl.usedCount++
 
-	at := sl.start + int64(k)*s.objectSize
-	s.markUsed(at, Block{Start: at, Size: s.objectSize, Requested: size})
-	return Grant{Address: at, Hole: s.objectSize, Block: s.objectSize}, nil
+	address := sl.start + int64(k)*s.objectSize
+	s.markUsed(address, Block{Start: address, Size: s.objectSize, Requested: size})
+	return Grant{Address: address, Hole: s.objectSize, Block: s.objectSize}, nil
 }
 
 // grow cuts a slab from the memory and returns its index, or -1 if there is no room.
@@ -93,12 +93,12 @@ func (s *Slab) grow() int {
 		}
 	}
 
-	bytes := s.objectSize * int64(s.perSlab)
-	start := bytes * int64(len(s.slabs))
-	if start+bytes > s.memorySize {
+	slabSize := s.objectSize * int64(s.objectsPerSlab)
+	start := slabSize * int64(len(s.slabs))
+	if start+slabSize > s.memorySize {
 		return -1
 	}
-	s.slabs = append(s.slabs, slab{start: start, inUse: make([]bool, s.perSlab)})
+	s.slabs = append(s.slabs, slab{start: start, inUse: make([]bool, s.objectsPerSlab)})
 	return len(s.slabs) - 1
 }
 
@@ -108,9 +108,9 @@ func (s *Slab) Free(address int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	sl := &s.slabs[address/(s.objectSize*int64(s.perSlab))]
+	sl := &s.slabs[address/(s.objectSize*int64(s.objectsPerSlab))]
 	sl.inUse[(address-sl.start)/s.objectSize] = false
-	sl.count--
+	sl.usedCount--
 	return b.Size, nil
 }
 
@@ -118,7 +118,7 @@ func (s *Slab) Free(address int64) (int64, error) {
 func (s *Slab) Reap() int {
 	n := 0
 	for i := range s.slabs {
-		if sl := &s.slabs[i]; !sl.reaped && sl.count == 0 {
+		if sl := &s.slabs[i]; !sl.reaped && sl.usedCount == 0 {
 			sl.reaped = true
 			n++
 		}
@@ -129,7 +129,7 @@ func (s *Slab) Reap() int {
 // Blocks implements Allocator. Holes end with their slab; the rest of the memory is one hole.
 func (s *Slab) Blocks() []Block {
 	var holes []Block
-	bytes := s.objectSize * int64(s.perSlab)
+	slabSize := s.objectSize * int64(s.objectsPerSlab)
 	for _, sl := range s.slabs {
 		inHole := false
 		for k, used := range sl.inUse {
@@ -145,7 +145,7 @@ func (s *Slab) Blocks() []Block {
 		}
 	}
 
-	if end := bytes * int64(len(s.slabs)); end < s.memorySize {
+	if end := slabSize * int64(len(s.slabs)); end < s.memorySize {
 		holes = append(holes, Block{Start: end, Size: s.memorySize - end})
 	}
 	return s.allBlocks(holes)

@@ -7,11 +7,11 @@ import "math/bits"
 // allocating and freeing take a constant number of steps. A request is rounded up to a list whose blocks all fit. The
 // list below may have a block that fits, but is not searched.
 type tlsfAllocator struct {
-	size        int64
-	firstLevel  uint64     // bit f: some list of row f is not empty
-	secondLevel [64]uint16 // bit s of row f: list f, s is not empty
-	lists       [64][16]*linkedBlock
-	blocksAt    map[int64]*linkedBlock // by address, used and free
+	size            int64
+	firstLevelBits  uint64     // bit f: some list of row f is not empty
+	secondLevelBits [64]uint16 // bit s of row f: list f, s is not empty
+	freeLists       [64][16]*linkedBlock
+	blocksAt        map[int64]*linkedBlock // by address, used and free
 	ledger
 }
 
@@ -54,13 +54,13 @@ func (t *tlsfAllocator) insert(p *linkedBlock) {
 	f, s := sizeClass(p.Size)
 	p.Used = false
 	p.prev = nil
-	p.next = t.lists[f][s]
+	p.next = t.freeLists[f][s]
 	if p.next != nil {
 		p.next.prev = p
 	}
-	t.lists[f][s] = p
-	t.secondLevel[f] |= 1 << s
-	t.firstLevel |= 1 << f
+	t.freeLists[f][s] = p
+	t.secondLevelBits[f] |= 1 << s
+	t.firstLevelBits |= 1 << f
 }
 
 func (t *tlsfAllocator) remove(p *linkedBlock) {
@@ -71,11 +71,11 @@ func (t *tlsfAllocator) remove(p *linkedBlock) {
 	if p.prev != nil {
 		p.prev.next = p.next
 	} else {
-		t.lists[f][s] = p.next
+		t.freeLists[f][s] = p.next
 		if p.next == nil {
-			t.secondLevel[f] &^= 1 << s
-			if t.secondLevel[f] == 0 {
-				t.firstLevel &^= 1 << f
+			t.secondLevelBits[f] &^= 1 << s
+			if t.secondLevelBits[f] == 0 {
+				t.firstLevelBits &^= 1 << f
 			}
 		}
 	}
@@ -88,15 +88,15 @@ func (t *tlsfAllocator) findFree(size int64) *linkedBlock {
 	f, s := sizeClass(roundUp(size))
 
 	// The two shifts clear the bits of the lists whose blocks may be too small.
-	if row := t.secondLevel[f] >> s << s; row != 0 {
-		return t.lists[f][bits.TrailingZeros16(row)]
+	if row := t.secondLevelBits[f] >> s << s; row != 0 {
+		return t.freeLists[f][bits.TrailingZeros16(row)]
 	}
-	rows := t.firstLevel >> (f + 1) << (f + 1)
+	rows := t.firstLevelBits >> (f + 1) << (f + 1)
 	if rows == 0 {
 		return nil
 	}
 	f = bits.TrailingZeros64(rows)
-	return t.lists[f][bits.TrailingZeros16(t.secondLevel[f])]
+	return t.freeLists[f][bits.TrailingZeros16(t.secondLevelBits[f])]
 }
 
 // Allocate implements Allocator.
@@ -109,23 +109,23 @@ func (t *tlsfAllocator) Allocate(size int64) (Grant, error) {
 		return Grant{}, ErrNoSpace
 	}
 
-	hole := block.Size
+	holeSize := block.Size
 	t.remove(block)
 	if block.Size > size {
-		rest := &linkedBlock{Block: Block{Start: block.Start + size, Size: block.Size - size}, below: block,
+		remainder := &linkedBlock{Block: Block{Start: block.Start + size, Size: block.Size - size}, below: block,
 			above: block.above}
 		if block.above != nil {
-			block.above.below = rest
+			block.above.below = remainder
 		}
-		block.above = rest
+		block.above = remainder
 		block.Size = size
-		t.blocksAt[rest.Start] = rest
-		t.insert(rest)
+		t.blocksAt[remainder.Start] = remainder
+		t.insert(remainder)
 	}
 
 	block.Used = true
 	t.markUsed(block.Start, Block{Start: block.Start, Size: size, Requested: size})
-	return Grant{Address: block.Start, Hole: hole, Block: size}, nil
+	return Grant{Address: block.Start, Hole: holeSize, Block: size}, nil
 }
 
 // Free implements Allocator.

@@ -84,7 +84,7 @@ type Request struct {
 type Bank struct {
 	total, available []int64
 	processes        []Process // in order of registration
-	waiting          []Request // in order of arrival
+	waitingRequests  []Request // in order of arrival
 }
 
 // New makes a bank with total units of each type.
@@ -107,7 +107,7 @@ func (b *Bank) processIndex(id string) int {
 }
 
 func (b *Bank) waitingIndex(id string) int {
-	return slices.IndexFunc(b.waiting, func(r Request) bool { return r.ID == id })
+	return slices.IndexFunc(b.waitingRequests, func(r Request) bool { return r.ID == id })
 }
 
 // Register admits a process with its claim and its first allocation. ErrClaim means that the claim exceeds the total. A
@@ -144,22 +144,22 @@ func (b *Bank) Request(id string, want []int64) (Outcome, error) {
 	case !allAtMost(want, b.processes[i].Need()):
 		return 0, ErrNeed
 	case !allAtMost(want, b.available):
-		b.waiting = append(b.waiting, Request{ID: id, Want: slices.Clone(want)})
+		b.waitingRequests = append(b.waitingRequests, Request{ID: id, Want: slices.Clone(want)})
 		return Waits, nil
-	case b.mustQueue(i, len(b.waiting)):
-		b.waiting = append(b.waiting, Request{ID: id, Want: slices.Clone(want)})
+	case b.mustQueue(i, len(b.waitingRequests)):
+		b.waitingRequests = append(b.waitingRequests, Request{ID: id, Want: slices.Clone(want)})
 		return Waits, nil
 	case !b.grantIfSafe(i, want):
 		return Denied, nil
 	}
 
-	b.countOvertake(i, want, len(b.waiting))
+	b.countOvertake(i, want, len(b.waitingRequests))
 	return Granted, nil
 }
 
 // mustQueue reports whether process i may not overtake the first n waiting requests.
 func (b *Bank) mustQueue(i, n int) bool {
-	return isZero(b.processes[i].Allocated) && slices.ContainsFunc(b.waiting[:n], func(r Request) bool {
+	return isZero(b.processes[i].Allocated) && slices.ContainsFunc(b.waitingRequests[:n], func(r Request) bool {
 		return r.Overtaken >= MaxOvertakes
 	})
 }
@@ -169,7 +169,7 @@ func (b *Bank) countOvertake(i int, want []int64, n int) {
 	// The grant is already in Allocated, so the two are equal only if the process held nothing before.
 	if slices.Equal(b.processes[i].Allocated, want) {
 		for k := range n {
-			b.waiting[k].Overtaken++
+			b.waitingRequests[k].Overtaken++
 		}
 	}
 }
@@ -190,18 +190,18 @@ func (b *Bank) grantIfSafe(i int, want []int64) bool {
 }
 
 // Release gives back units. It returns the waiting requests that this grants, in order.
-func (b *Bank) Release(id string, give []int64) ([]Request, error) {
+func (b *Bank) Release(id string, units []int64) ([]Request, error) {
 	i := b.processIndex(id)
 	switch {
 	case i < 0:
 		return nil, ErrUnknown
-	case !b.isValidVector(give):
+	case !b.isValidVector(units):
 		return nil, ErrShape
-	case !allAtMost(give, b.processes[i].Allocated):
+	case !allAtMost(units, b.processes[i].Allocated):
 		return nil, ErrNotHeld
 	}
-	b.processes[i].Allocated = minus(b.processes[i].Allocated, give)
-	b.available = plus(b.available, give)
+	b.processes[i].Allocated = minus(b.processes[i].Allocated, units)
+	b.available = plus(b.available, units)
 	return b.grantWaiting(), nil
 }
 
@@ -215,7 +215,7 @@ func (b *Bank) Exit(id string) ([]Request, error) {
 	b.available = plus(b.available, b.processes[i].Allocated)
 	b.processes = slices.Delete(b.processes, i, i+1)
 	if w := b.waitingIndex(id); w >= 0 {
-		b.waiting = slices.Delete(b.waiting, w, w+1)
+		b.waitingRequests = slices.Delete(b.waitingRequests, w, w+1)
 	}
 	return b.grantWaiting(), nil
 }
@@ -227,20 +227,20 @@ func (b *Bank) Cancel(id string) ([]Request, error) {
 	if w < 0 {
 		return nil, ErrUnknown
 	}
-	b.waiting = slices.Delete(b.waiting, w, w+1)
+	b.waitingRequests = slices.Delete(b.waitingRequests, w, w+1)
 	return b.grantWaiting(), nil
 }
 
 // grantWaiting examines the waiting requests in order, and starts again after each grant.
 func (b *Bank) grantWaiting() (granted []Request) {
-	for k := 0; k < len(b.waiting); k++ {
-		r := b.waiting[k]
+	for k := 0; k < len(b.waitingRequests); k++ {
+		r := b.waitingRequests[k]
 		i := b.processIndex(r.ID)
 		if !allAtMost(r.Want, b.available) || b.mustQueue(i, k) || !b.grantIfSafe(i, r.Want) {
 			continue
 		}
 		b.countOvertake(i, r.Want, k)
-		b.waiting = slices.Delete(b.waiting, k, k+1)
+		b.waitingRequests = slices.Delete(b.waitingRequests, k, k+1)
 		granted = append(granted, r)
 		k = -1
 	}
@@ -320,7 +320,7 @@ func (b *Bank) Total() []int64 { return slices.Clone(b.total) }
 func (b *Bank) Available() []int64 { return slices.Clone(b.available) }
 
 // Waiting returns the waiting requests in order of arrival.
-func (b *Bank) Waiting() []Request { return slices.Clone(b.waiting) }
+func (b *Bank) Waiting() []Request { return slices.Clone(b.waitingRequests) }
 
 // Processes returns the processes in order of registration.
 func (b *Bank) Processes() []Process {
@@ -350,8 +350,8 @@ func allAtMost(a, b []int64) bool {
 	return true
 }
 
-func allSatisfy(v []int64, good func(int64) bool) bool {
-	return !slices.ContainsFunc(v, func(n int64) bool { return !good(n) })
+func allSatisfy(v []int64, pred func(int64) bool) bool {
+	return !slices.ContainsFunc(v, func(n int64) bool { return !pred(n) })
 }
 
 func isZero(v []int64) bool { return allSatisfy(v, func(n int64) bool { return n == 0 }) }
@@ -369,9 +369,9 @@ func plus(a, b []int64) []int64 {
 }
 
 func minus(a, b []int64) []int64 {
-	rest := slices.Clone(a)
+	difference := slices.Clone(a)
 	for k := range b {
-		rest[k] -= b[k]
+		difference[k] -= b[k]
 	}
-	return rest
+	return difference
 }

@@ -116,7 +116,7 @@ func TestSafeStaysSafe(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if len(b.waiting) != 0 || !slices.Equal(b.available, b.total) {
+		if len(b.waitingRequests) != 0 || !slices.Equal(b.available, b.total) {
 			t.Fatalf("seed %d: %+v", s, b)
 		}
 	}
@@ -203,7 +203,7 @@ func TestNobodyStarves(t *testing.T) {
 func TestHoldersMayOvertake(t *testing.T) {
 	b := bank(t, []int64{4}, []string{"big", "holder"}, [][]int64{{4}, {2}}, [][]int64{{0}, {1}})
 	request(t, b, "big", "4", Waits)
-	b.waiting[0].Overtaken = MaxOvertakes
+	b.waitingRequests[0].Overtaken = MaxOvertakes
 	request(t, b, "holder", "1", Granted)
 	if woken, err := b.Exit("holder"); err != nil || len(woken) != 1 {
 		t.Errorf("%v, %v", woken, err)

@@ -63,23 +63,23 @@ func ReadTrace(r io.Reader) (Problem, error) {
 func parseProblem(lines []trace.Line) (p Problem, err error) {
 	for _, l := range lines {
 		verb := strings.ToLower(l.Words[0])
-		rest := splitAtCommas(l.Words[1:])
+		args := splitAtCommas(l.Words[1:])
 		if (verb == "total") != (p.Total == nil) {
 			return Problem{}, l.Errorf("the total of each type comes first, and once")
 		}
 
 		if verb == "total" {
-			if len(rest) == 0 || len(rest) > MaxTypes {
-				return Problem{}, l.Errorf("%d types of resources, want 1 to %d", len(rest), MaxTypes)
+			if len(args) == 0 || len(args) > MaxTypes {
+				return Problem{}, l.Errorf("%d types of resources, want 1 to %d", len(args), MaxTypes)
 			}
-			p.Total, err = parseVector(l, rest, len(rest))
+			p.Total, err = parseVector(l, args, len(args))
 			if err != nil {
 				return Problem{}, err
 			}
 			continue
 		}
 
-		op, err := parseOp(l, verb, rest, len(p.Total))
+		op, err := parseOp(l, verb, args, len(p.Total))
 		if err != nil {
 			return Problem{}, err
 		}
@@ -93,43 +93,43 @@ func parseProblem(lines []trace.Line) (p Problem, err error) {
 }
 
 // splitAtCommas cuts words at their commas: people also write vectors as 7,5,3.
-func splitAtCommas(words []string) (cut []string) {
+func splitAtCommas(words []string) (parts []string) {
 	for _, w := range words {
 		if strings.ContainsFunc(w, unicode.IsLetter) {
-			cut = append(cut, w)
+			parts = append(parts, w)
 		} else {
-			cut = append(cut, strings.Split(w, ",")...)
+			parts = append(parts, strings.Split(w, ",")...)
 		}
 	}
-	return cut
+	return parts
 }
 
-func parseOp(l trace.Line, verb string, rest []string, types int) (op Op, err error) {
+func parseOp(l trace.Line, verb string, args []string, typeCount int) (op Op, err error) {
 	op.Verb = verb
-	if len(rest) == 0 {
+	if len(args) == 0 {
 		return op, l.Errorf("want process, request, release or exit, and an ID")
 	}
-	op.ID, err = l.Name(rest[0], "ID")
+	op.ID, err = l.Name(args[0], "ID")
 	if err != nil {
 		return op, err
 	}
-	rest = rest[1:]
+	args = args[1:]
 
 	switch verb {
 	case "process":
-		if len(rest) != 2*types+2 || !strings.EqualFold(rest[0], "max") ||
-			!strings.EqualFold(rest[types+1], "allocated") {
-			return op, l.Errorf("want process ID max and %d numbers, allocated and %d numbers", types, types)
+		if len(args) != 2*typeCount+2 || !strings.EqualFold(args[0], "max") ||
+			!strings.EqualFold(args[typeCount+1], "allocated") {
+			return op, l.Errorf("want process ID max and %d numbers, allocated and %d numbers", typeCount, typeCount)
 		}
-		op.Max, err = parseVector(l, rest[1:types+1], types)
+		op.Max, err = parseVector(l, args[1:typeCount+1], typeCount)
 		if err != nil {
 			return op, err
 		}
-		op.Allocated, err = parseVector(l, rest[types+2:], types)
+		op.Allocated, err = parseVector(l, args[typeCount+2:], typeCount)
 	case "request", "release":
-		op.Amount, err = parseVector(l, rest, types)
+		op.Amount, err = parseVector(l, args, typeCount)
 	case "exit":
-		_, err = parseVector(l, rest, 0)
+		_, err = parseVector(l, args, 0)
 	default:
 		err = l.Errorf("%q is none of process, request, release, exit", verb)
 	}
@@ -189,5 +189,5 @@ func (b *Bank) Do(op Op) Step {
 
 // Clone returns an independent copy.
 func (b *Bank) Clone() *Bank {
-	return &Bank{b.total, slices.Clone(b.available), b.Processes(), slices.Clone(b.waiting)}
+	return &Bank{b.total, slices.Clone(b.available), b.Processes(), slices.Clone(b.waitingRequests)}
 }

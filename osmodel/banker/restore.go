@@ -29,7 +29,7 @@ func Restore(total []int64, processes []Process, waiting []Request) (*Bank, erro
 		case !allAtMost(r.Want, b.processes[i].Need()):
 			return nil, ErrNeed
 		}
-		b.waiting = append(b.waiting, Request{r.ID, slices.Clone(r.Want), r.Overtaken})
+		b.waitingRequests = append(b.waitingRequests, Request{r.ID, slices.Clone(r.Want), r.Overtaken})
 	}
 	return b, nil
 }

@@ -62,9 +62,9 @@ func (s *Snapshot) addResource(l trace.Line) error {
 		return l.Errorf("want RESOURCE has N, PROCESS holds RESOURCE [N] or PROCESS wants RESOURCE [N]")
 	}
 
-	has := l.Words[1] == "has"
+	isTotalLine := l.Words[1] == "has"
 	name := l.Words[2]
-	if has {
+	if isTotalLine {
 		name = l.Words[0]
 	}
 	if _, err := l.Name(name, "RESOURCE"); err != nil {
@@ -81,7 +81,7 @@ func (s *Snapshot) addResource(l trace.Line) error {
 		s.Total = append(s.Total, 1)
 	}
 
-	if !has {
+	if !isTotalLine {
 		return nil
 	}
 	n, err := l.Number64(l.Words[2], "N", 0)
@@ -107,8 +107,8 @@ func (s *Snapshot) addFact(l trace.Line) error {
 			return l.Errorf("more than %d processes", MaxProcesses)
 		}
 		i = len(s.Holders)
-		none := make([]int64, len(s.Resources))
-		s.Holders = append(s.Holders, Holder{ID: l.Words[0], Allocated: none, Request: slices.Clone(none),
+		zeros := make([]int64, len(s.Resources))
+		s.Holders = append(s.Holders, Holder{ID: l.Words[0], Allocated: zeros, Request: slices.Clone(zeros),
 			Started: int64(i)})
 	}
 
@@ -131,30 +131,30 @@ func (s *Snapshot) addFact(l trace.Line) error {
 
 // Analyse returns the deadlocked processes; the processes that hold nothing and wait for them, or for more than there
 // is; and an order in which the others finish.
-func (s Snapshot) Analyse() (deadlocked, behind, finish []string) {
-	deadlocked, done := Detect(s.Available, s.Holders)
+func (s Snapshot) Analyse() (deadlocked, blockedBehind, finishOrder []string) {
+	deadlocked, finished := Detect(s.Available, s.Holders)
 	work := slices.Clone(s.Available)
-	var waiting []Holder // they hold nothing: they block no other process, but may wait for ever
+	var emptyHanded []Holder // they hold nothing: they block no other process, but may wait for ever
 	for _, h := range s.Holders {
 		if isZero(h.Allocated) {
-			waiting = append(waiting, h)
+			emptyHanded = append(emptyHanded, h)
 		}
 	}
 
-	for _, id := range done {
+	for _, id := range finished {
 		i := slices.IndexFunc(s.Holders, func(h Holder) bool { return h.ID == id })
 		if !isZero(s.Holders[i].Allocated) {
 			addInto(work, s.Holders[i].Allocated)
-			finish = append(finish, id)
+			finishOrder = append(finishOrder, id)
 		}
 	}
 
-	for _, h := range waiting {
+	for _, h := range emptyHanded {
 		if allAtMost(h.Request, work) {
-			finish = append(finish, h.ID)
+			finishOrder = append(finishOrder, h.ID)
 		} else {
-			behind = append(behind, h.ID)
+			blockedBehind = append(blockedBehind, h.ID)
 		}
 	}
-	return deadlocked, behind, finish
+	return deadlocked, blockedBehind, finishOrder
 }

@@ -14,8 +14,9 @@ func TableFacts(text string) ([]trace.Line, error) {
 	if h := t.Header; h.Word(allocatedColumn) == "" || h.Word(amountColumn) == "" || h.Word(verbColumn) != "" {
 		return nil, nil
 	}
-	totals := t.Header.Word(availableColumn)+t.Header.Word(totalColumn) != "" || len(t.verbLines) > 0
-	if !totals && !trace.Like(t.Header.Word(allocatedColumn), "allocation", "alloc") { // cells of Holds name resources
+	hasTotals := t.Header.Word(availableColumn)+t.Header.Word(totalColumn) != "" || len(t.verbLines) > 0
+	// cells of Holds name resources
+	if !hasTotals && !trace.Like(t.Header.Word(allocatedColumn), "allocation", "alloc") {
 		return nil, nil
 	}
 	if err != nil {
@@ -45,7 +46,7 @@ func (t parsedInputTable) toFacts(lines []trace.Line) (facts []trace.Line, err e
 	}
 
 	names := t.resourceNames(len(p.Total))
-	known := map[string]bool{}
+	seenProcesses := map[string]bool{}
 	addFact := func(l trace.Line, words ...string) { facts = append(facts, trace.Line{Number: l.Number, Words: words}) }
 	for k, n := range p.Total {
 		addFact(lines[0], names[k], "has", fmt.Sprint(n))
@@ -56,16 +57,16 @@ func (t parsedInputTable) toFacts(lines []trace.Line) (facts []trace.Line, err e
 		verb := "wants"
 		units := op.Amount
 		switch {
-		case op.Verb == "process" && known[op.ID]:
+		case op.Verb == "process" && seenProcesses[op.ID]:
 			return nil, l.Errorf("process %s is there already", op.ID)
 		case op.Verb == "process":
-			known[op.ID] = true
+			seenProcesses[op.ID] = true
 			verb = "holds"
 			units = op.Allocated
 			if isZero(units) { // it still belongs to the answer
 				addFact(l, op.ID, verb, names[0], "0")
 			}
-		case op.Verb != "request" || !known[op.ID]:
+		case op.Verb != "request" || !seenProcesses[op.ID]:
 			return nil, l.Errorf("want a request by a process of the table")
 		}
 

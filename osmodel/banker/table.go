@@ -73,7 +73,7 @@ func readTable(text string) (t parsedInputTable, err error) {
 	t.Table, err = processForm.ReadTable(strings.NewReader(text))
 	if t.Header.Words != nil && len(t.Lines) > 0 && isResourceNameRow(t.Lines[0]) {
 		line := strings.Split(text, "\n")[t.Lines[0].Number-1]
-		t.resources = slices.DeleteFunc(strings.FieldsFunc(line, isNameSeparator), heading.MatchString)
+		t.resources = slices.DeleteFunc(strings.FieldsFunc(line, isNameSeparator), headingPattern.MatchString)
 		t.Lines = t.Lines[1:]
 	}
 	return t, err
@@ -81,14 +81,14 @@ func readTable(text string) (t parsedInputTable, err error) {
 
 func isNameSeparator(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsNumber(r) }
 
-// heading matches the first cell in the second line of a header.
-var heading = regexp.MustCompile(`(?i)^(-*|process(es)?|threads?|name|p?id|no|(resources? ?)?(types?)?)[.:]?$`)
+// headingPattern matches the first cell in the second line of a header.
+var headingPattern = regexp.MustCompile(`(?i)^(-*|process(es)?|threads?|name|p?id|no|(resources? ?)?(types?)?)[.:]?$`)
 
 // isResourceNameRow reports whether a row is the second line of the header, and not a process without its numbers.
 // Between spaces, the first resource stands in the column of the processes.
 func isResourceNameRow(l trace.Line) bool {
 	id := l.Word(idColumn)
-	return !hasNumber(l) && (heading.MatchString(id) || slices.Contains(vectorWords(l), strings.Trim(id, "(,)")))
+	return !hasNumber(l) && (headingPattern.MatchString(id) || slices.Contains(vectorWords(l), strings.Trim(id, "(,)")))
 }
 
 // tableLines returns the lines of the trace that a table stands for, or nil if text has no header.
@@ -107,7 +107,7 @@ func tableLines(text string) ([]trace.Line, error) {
 
 // traceLines returns the trace that t stands for. claim returns the claim in a row.
 func (t parsedInputTable) traceLines(claim func(trace.Line, []int64) ([]int64, error)) ([]trace.Line, error) {
-	builder := tableToTraceConverter{claim: claim}
+	builder := tableToTraceConverter{parseClaim: claim}
 	for _, l := range t.Lines {
 		if err := builder.addRow(l); err != nil {
 			return nil, err
@@ -132,7 +132,7 @@ func hasNumber(l trace.Line) bool {
 }
 
 // extractVerbLines takes the lines that begin with a verb out of text. The other lines keep their numbers.
-func extractVerbLines(text string) (rest string, taken []trace.Line, err error) {
+func extractVerbLines(text string) (rest string, verbLines []trace.Line, err error) {
 	lines, err := trace.Lines(strings.NewReader(text))
 	texts := strings.Split(text, "\n")
 	for _, l := range lines {
@@ -143,11 +143,11 @@ func extractVerbLines(text string) (rest string, taken []trace.Line, err error) 
 		// A header may begin with such a word too, but it ends with a name.
 		last := l.Words[len(l.Words)-1]
 		if verbOf(l.Words[0]) == "exit" || (isVerb(l.Words[0]) && !strings.ContainsFunc(last, unicode.IsLetter)) {
-			taken = append(taken, l)
+			verbLines = append(verbLines, l)
 			texts[l.Number-1] = ""
 		}
 	}
-	return strings.Join(texts, "\n"), taken, err
+	return strings.Join(texts, "\n"), verbLines, err
 }
 
 // packedVector matches a vector without spaces, such as 010 for 0 1 0.
@@ -155,7 +155,7 @@ var packedVector = regexp.MustCompile(`^0\d+$`)
 
 // tableToTraceConverter collects the lines of a table.
 type tableToTraceConverter struct {
-	claim func(l trace.Line, allocated []int64) ([]int64, error)
+	parseClaim func(l trace.Line, allocated []int64) ([]int64, error)
 
 	lines, requests  []trace.Line
 	total, available trace.Line // with numbers only
@@ -203,7 +203,7 @@ func (c *tableToTraceConverter) addRow(l trace.Line) error {
 	if err != nil {
 		return err
 	}
-	claim, err := c.claim(l, allocated)
+	claim, err := c.parseClaim(l, allocated)
 	if err != nil {
 		return err
 	}
@@ -239,14 +239,14 @@ func claimOf(l trace.Line, allocated []int64) ([]int64, error) {
 }
 
 // parseVectorCell returns the vector in a column. It must be as long as like, unless like is nil.
-func parseVectorCell(l trace.Line, column int, like []int64) ([]int64, error) {
+func parseVectorCell(l trace.Line, column int, reference []int64) ([]int64, error) {
 	words := splitVector(l.Word(column))
 	name := processForm.Columns[column].Names[0]
 	switch {
 	case len(words) == 0:
 		return nil, l.Errorf("%s is missing", name)
-	case like != nil && len(words) != len(like):
-		return nil, l.Errorf("%s has %d numbers, want %d", name, len(words), len(like))
+	case reference != nil && len(words) != len(reference):
+		return nil, l.Errorf("%s has %d numbers, want %d", name, len(words), len(reference))
 	case slices.ContainsFunc(words, packedVector.MatchString):
 		return nil, l.Errorf("%s %s can be one number or several: put spaces between them", name, l.Word(column))
 	}

@@ -93,9 +93,9 @@ func (c Comparison) SVG(title string) *draw.Picture {
 		end = max(end, start+e.Result.Makespan)
 	}
 	x := func(t int64) float64 { return chartLeft + float64(t-start)/float64(max(end-start, 1))*chartWidth }
-	rows := map[string]int{}
+	rowByID := map[string]int{}
 	for i, t := range c.Entries[0].Result.Processes {
-		rows[t.ID] = i
+		rowByID[t.ID] = i
 	}
 
 	for i, e := range c.Entries {
@@ -105,7 +105,7 @@ func (c Comparison) SVG(title string) *draw.Picture {
 		for _, s := range e.Result.Gantt {
 			if x(s.End) >= drawnUpTo[s.CPU]+0.5 {
 				drawnUpTo[s.CPU] = x(s.End)
-				s.drawBox(p, x, y+float64(rowHeight*s.CPU), rows, true)
+				s.drawBox(p, x, y+float64(rowHeight*s.CPU), rowByID, true)
 			}
 		}
 		p.Text(chartLeft+chartWidth+10, y+18, "start", 12, draw.Ink, fmt.Sprintf("%.4g", e.Result.Mean.Waiting))
@@ -128,12 +128,12 @@ func (c Comparison) cpuCount() (n int) {
 // WriteRows draws a row of text for each CPU under each discipline. Each character is the mark of the process that has
 // the CPU at that time, or a dot if the CPU is idle.
 func (c Comparison) WriteRows(w io.Writer, width int, mark func(process int) byte) error {
-	index := map[string]int{}
+	indexByID := map[string]int{}
 	span := int64(1)
 	for _, e := range c.Entries {
 		span = max(span, e.Result.Makespan)
 		for i, p := range e.Result.Processes {
-			index[p.ID] = i
+			indexByID[p.ID] = i
 		}
 	}
 
@@ -147,7 +147,7 @@ func (c Comparison) WriteRows(w io.Writer, width int, mark func(process int) byt
 				return int(float64(t-e.Result.Gantt[0].Start) / float64(span) * float64(width))
 			}
 			for i := column(s.Start); s.Kind == Run && i < min(width, max(column(s.End), column(s.Start)+1)); i++ {
-				rows[s.CPU][i] = mark(index[s.ID])
+				rows[s.CPU][i] = mark(indexByID[s.ID])
 			}
 		}
 

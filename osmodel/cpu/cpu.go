@@ -118,9 +118,9 @@ func runSimulation(processes []Process, opts Options, observe func(Moment) bool)
 
 	m := newSimulator(processes, opts, q)
 	m.observe = observe
-	for m.unfinished > 0 {
-		m.decisions++
-		if m.decisions > MaxDecisions {
+	for m.unfinishedCount > 0 {
+		m.decisionCount++
+		if m.decisionCount > MaxDecisions {
 			return Result{}, ErrTooLong
 		}
 		m.step()

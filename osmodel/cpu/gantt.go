@@ -61,22 +61,23 @@ func (r Result) SVG(title string) *draw.Picture {
 	drawAxis(p, r.Gantt, r.Decimals, x, bottom)
 	p.Text(left-8, chartTop+18, "end", 12, draw.Faint, "CPU")
 
-	rows := map[string]int{}
+	rowByID := map[string]int{}
 	for i, t := range r.Processes {
-		rows[t.ID] = i
+		rowByID[t.ID] = i
 		y := float64(chartTop + rowHeight*(i+1))
 		p.Text(left-8, y+18, "end", 12, draw.Ink, draw.Short(t.ID, left-16))
 		p.Line(x(t.Completion-t.Turnaround), y+rowHeight/2, x(t.Completion), y+rowHeight/2, draw.Faint, 1.5)
 	}
 
 	for _, s := range r.Away[:min(len(r.Away), slicesMax)] {
-		p.Box(x(s.Start), float64(chartTop+rowHeight*(rows[s.ID]+1)+7), x(s.End)-x(s.Start), rowHeight-14, draw.Empty,
+		p.Box(x(s.Start), float64(chartTop+rowHeight*(rowByID[s.ID]+1)+7), x(s.End)-x(s.Start), rowHeight-14,
+			draw.Empty,
 			labelIfFits("I/O", x(s.End)-x(s.Start)))
 	}
 	for _, s := range r.Gantt[:min(len(r.Gantt), slicesMax)] {
-		s.drawBox(p, x, chartTop, rows, false)
+		s.drawBox(p, x, chartTop, rowByID, false)
 		if s.Kind == Run {
-			s.drawBox(p, x, float64(chartTop+rowHeight*(rows[s.ID]+1)), rows, true)
+			s.drawBox(p, x, float64(chartTop+rowHeight*(rowByID[s.ID]+1)), rowByID, true)
 		}
 	}
 
@@ -102,14 +103,14 @@ func (r Result) labelMargin() float64 {
 }
 
 // drawBox draws s in the row at y, in the colour of its process.
-func (s Span) drawBox(p *draw.Picture, x func(int64) float64, y float64, rows map[string]int, named bool) {
+func (s Span) drawBox(p *draw.Picture, x func(int64) float64, y float64, rowByID map[string]int, showLabel bool) {
 	w := max(x(s.End)-x(s.Start), 0.5)
 	fill := draw.Ink
 	label := ""
 	switch s.Kind {
 	case Run:
-		fill = draw.Colour(rows[s.ID])
-		if named {
+		fill = draw.Colour(rowByID[s.ID])
+		if showLabel {
 			label = s.ID
 		}
 	case Idle:
@@ -120,39 +121,39 @@ func (s Span) drawBox(p *draw.Picture, x func(int64) float64, y float64, rows ma
 }
 
 // labelIfFits returns words if they fit into w pixels, otherwise "": row and colour name the process too.
-func labelIfFits(words string, w float64) string {
-	if float64(7*utf8.RuneCountInString(words)+4) > w {
+func labelIfFits(label string, w float64) string {
+	if float64(7*utf8.RuneCountInString(label)+4) > w {
 		return ""
 	}
-	return words
+	return label
 }
 
 // legend explains the parts of the picture that are not boxes.
 func (r Result) legend() string {
-	words := "line: the process waits"
+	text := "line: the process waits"
 	if len(r.Away) > 0 {
-		words += "; narrow box: I/O"
+		text += "; narrow box: I/O"
 	}
 	if slices.ContainsFunc(r.Gantt, func(s Span) bool { return s.Kind == Switch }) {
-		words += "; black: context switch"
+		text += "; black: context switch"
 	}
-	return words
+	return text
 }
 
 // drawAxis draws the times at which slices meet, as many as are readable.
 func drawAxis(p *draw.Picture, gantt []Span, d Decimals, x func(int64) float64, bottom float64) {
-	lastText := -1e9
-	lastLine := -1e9
+	lastLabelX := -1e9
+	lastLineX := -1e9
 	drawTick := func(t int64) {
-		if x(t)-lastLine < 2 {
+		if x(t)-lastLineX < 2 {
 			return
 		}
-		lastLine = x(t)
+		lastLineX = x(t)
 		p.Line(x(t), chartTop, x(t), bottom+4, "#dddddd", 1)
-		words := d.Text(t)
-		if need := float64(4*len(words)) + 6; x(t)-need > lastText {
-			lastText = x(t) + need - 4
-			p.Text(x(t), bottom+20, "middle", 11, draw.Ink, words)
+		label := d.Text(t)
+		if halfWidth := float64(4*len(label)) + 6; x(t)-halfWidth > lastLabelX {
+			lastLabelX = x(t) + halfWidth - 4
+			p.Text(x(t), bottom+20, "middle", 11, draw.Ink, label)
 		}
 	}
 

@@ -10,13 +10,13 @@ import (
 
 // simulator is a schedule in progress. It jumps from event to event; between two events each CPU keeps its process.
 type simulator struct {
-	opts       Options
-	queue      *discipline.Queue
-	tasks      []simProcess
-	events     eventHeap // arrivals and ends of I/O
-	now        int64
-	unfinished int // processes that have not completed
-	decisions  int
+	opts            Options
+	queue           *discipline.Queue
+	processes       []simProcess
+	events          eventHeap // arrivals and ends of I/O
+	now             int64
+	unfinishedCount int // processes that have not completed
+	decisionCount   int
 
 	cores []core
 
@@ -26,29 +26,29 @@ type simulator struct {
 
 // core is one CPU.
 type core struct {
-	running      int   // index in tasks, or -1
-	sliceEnd     int64 // when the slice ends; 0: with the burst
-	previous     int   // the process that ran before, or -1
-	number       int
-	lastSpan     int // index in the chart of its last span, or -1
-	lastDecision int // the last decision that looked at this CPU
+	runningIndex  int   // index in tasks, or -1
+	sliceEnd      int64 // when the slice ends; 0: with the burst
+	previousIndex int   // the process that ran before, or -1
+	number        int
+	lastSpan      int // index in the chart of its last span, or -1
+	lastDecision  int // the last decision that looked at this CPU
 }
 
 // simProcess is a process and its progress.
 type simProcess struct {
 	Process
-	burst     int   // index in Bursts of the current or next burst
-	ticksLeft int64 // ticks left of that burst
-	started   bool
-	done      bool
-	tau       float64 // prediction for the next CPU burst
-	arrived   bool    // it was pushed at least once
+	burstIndex     int   // index in Bursts of the current or next burst
+	ticksLeft      int64 // ticks left of that burst
+	started        bool
+	done           bool
+	predictedBurst float64 // prediction for the next CPU burst
+	arrived        bool    // it was pushed at least once
 }
 
 // readyEvent makes a process ready at a time. Events at one time are in the order of the trace.
 type readyEvent struct {
-	at   int64
-	task int
+	at           int64
+	processIndex int
 }
 
 type eventHeap []readyEvent
@@ -58,7 +58,7 @@ func (h eventHeap) Less(i, j int) bool {
 	if h[i].at != h[j].at {
 		return h[i].at < h[j].at
 	}
-	return h[i].task < h[j].task
+	return h[i].processIndex < h[j].processIndex
 }
 func (h eventHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 func (h *eventHeap) Push(x any)   { *h = append(*h, x.(readyEvent)) }
@@ -70,13 +70,14 @@ func (h *eventHeap) Pop() any {
 }
 
 func newSimulator(processes []Process, opts Options, q *discipline.Queue) *simulator {
-	m := &simulator{opts: opts, queue: q, unfinished: len(processes),
-		cores: slices.Repeat([]core{{running: -1, previous: -1, lastSpan: -1}},
+	m := &simulator{opts: opts, queue: q, unfinishedCount: len(processes),
+		cores: slices.Repeat([]core{{runningIndex: -1, previousIndex: -1, lastSpan: -1}},
 			max(opts.CPUs, 1))}
-	m.tasks = make([]simProcess, len(processes))
+	m.processes = make([]simProcess, len(processes))
 	m.outcome.Processes = make([]Times, len(processes))
 	for i, p := range processes {
-		m.tasks[i] = simProcess{Process: p, ticksLeft: p.Bursts[0], tau: firstGuess * opts.Decimals.Unit()}
+		m.processes[i] = simProcess{Process: p, ticksLeft: p.Bursts[0],
+			predictedBurst: firstGuess * opts.Decimals.Unit()}
 		m.outcome.Processes[i].ID = p.ID
 		m.events = append(m.events, readyEvent{p.Arrival, i})
 	}
@@ -94,18 +95,18 @@ func newSimulator(processes []Process, opts Options, q *discipline.Queue) *simul
 // step handles the events of this instant, makes the decisions, and moves to the next event.
 func (m *simulator) step() {
 	for len(m.events) > 0 && m.events[0].at <= m.now {
-		m.makeReady(heap.Pop(&m.events).(readyEvent).task)
+		m.makeReady(heap.Pop(&m.events).(readyEvent).processIndex)
 	}
 
 	for _, idle := range []bool{true, false} { // idle CPUs first: no process is preempted while a CPU is free
 		for i := range m.cores {
 			c := &m.cores[i]
-			if (c.running < 0) != idle || c.lastDecision == m.decisions {
+			if (c.runningIndex < 0) != idle || c.lastDecision == m.decisionCount {
 				continue
 			}
-			c.lastDecision = m.decisions
+			c.lastDecision = m.decisionCount
 			m.releaseCPU(c)
-			if c.running < 0 {
+			if c.runningIndex < 0 {
 				m.dispatch(c)
 			}
 		}
@@ -115,10 +116,10 @@ func (m *simulator) step() {
 }
 
 func (m *simulator) makeReady(i int) {
-	t := &m.tasks[i]
+	t := &m.processes[i]
 	burst := t.ticksLeft
 	if m.opts.Predict {
-		burst = max(1, int64(t.tau+0.5))
+		burst = max(1, int64(t.predictedBurst+0.5))
 	}
 	m.queue.Push(m.now, discipline.Item{ID: t.ID, Seq: i, Arrival: t.Arrival, Burst: burst, Priority: t.Priority})
 	if t.arrived {
@@ -131,15 +132,15 @@ func (m *simulator) makeReady(i int) {
 
 // releaseCPU takes the CPU from the running process if its burst or slice is over, or if a better process waits.
 func (m *simulator) releaseCPU(c *core) {
-	if c.running < 0 {
+	if c.runningIndex < 0 {
 		return
 	}
 
-	i := c.running
-	t := &m.tasks[i]
+	i := c.runningIndex
+	t := &m.processes[i]
 	switch {
-	case t.ticksLeft == 0 && t.burst == len(t.Bursts)-1:
-		c.running = -1
+	case t.ticksLeft == 0 && t.burstIndex == len(t.Bursts)-1:
+		c.runningIndex = -1
 		m.queue.Leave(m.now, t.ID, false)
 		p := &m.outcome.Processes[i]
 		p.Completion = m.now
@@ -148,30 +149,30 @@ func (m *simulator) releaseCPU(c *core) {
 		for _, b := range t.Bursts {
 			p.Waiting -= b
 		}
-		m.unfinished--
+		m.unfinishedCount--
 		t.done = true
 		m.traceEvent("%s is done", t.ID)
 
 	case t.ticksLeft == 0:
-		c.running = -1
+		c.runningIndex = -1
 		m.queue.Leave(m.now, t.ID, true)
-		t.tau = exponentialAverage(0.5, t.tau, float64(t.Bursts[t.burst]))
-		ioEnd := m.now + t.Bursts[t.burst+1]
+		t.predictedBurst = exponentialAverage(0.5, t.predictedBurst, float64(t.Bursts[t.burstIndex]))
+		ioEnd := m.now + t.Bursts[t.burstIndex+1]
 		m.outcome.Away = append(m.outcome.Away, Span{ID: t.ID, Kind: IO, Start: m.now, End: ioEnd})
 		heap.Push(&m.events, readyEvent{ioEnd, i})
-		t.burst += 2
-		t.ticksLeft = t.Bursts[t.burst]
+		t.burstIndex += 2
+		t.ticksLeft = t.Bursts[t.burstIndex]
 		m.traceEvent("%s waits for I/O", t.ID)
 
 	case c.sliceEnd > 0 && m.now >= c.sliceEnd:
-		c.running = -1
+		c.runningIndex = -1
 		m.queue.Return(m.now, t.ID)
 		if m.queue.Len() > 1 {
 			m.traceEvent("the slice of %s is over", t.ID)
 		}
 
 	case m.queue.Preempts(m.now, t.ID):
-		c.running = -1
+		c.runningIndex = -1
 		m.queue.Return(m.now, t.ID)
 		m.traceEvent("%s is preempted", t.ID)
 	}
@@ -185,19 +186,19 @@ func (m *simulator) dispatch(c *core) {
 	}
 
 	i := item.Seq
-	if c.previous >= 0 && c.previous != i {
+	if c.previousIndex >= 0 && c.previousIndex != i {
 		m.outcome.Switches++
 		if m.opts.SwitchCost > 0 {
 			m.appendSpan(c, Switch, "", m.opts.SwitchCost)
 			m.now += m.opts.SwitchCost
 		}
 	}
-	if c.previous != i || m.wasIdle(c) {
+	if c.previousIndex != i || m.wasIdle(c) {
 		m.traceRun(i)
 	}
 
-	c.running = i
-	c.previous = i
+	c.runningIndex = i
+	c.previousIndex = i
 	c.sliceEnd = 0
 	if slice > 0 {
 		c.sliceEnd = m.now + slice
@@ -222,11 +223,11 @@ func (m *simulator) advanceTime() {
 	}
 	busy := false
 	for _, c := range m.cores {
-		if c.running < 0 {
+		if c.runningIndex < 0 {
 			continue
 		}
 		busy = true
-		consider(m.now + m.tasks[c.running].ticksLeft)
+		consider(m.now + m.processes[c.runningIndex].ticksLeft)
 		if c.sliceEnd > 0 {
 			consider(c.sliceEnd)
 		}
@@ -245,24 +246,24 @@ func (m *simulator) advanceTime() {
 
 	m.now = next
 	for _, c := range m.cores {
-		if c.running >= 0 {
-			m.queue.Charge(m.now, m.tasks[c.running].ID, ticks)
+		if c.runningIndex >= 0 {
+			m.queue.Charge(m.now, m.processes[c.runningIndex].ID, ticks)
 		}
 	}
 }
 
 // runCore lets c continue its activity for some ticks.
 func (m *simulator) runCore(c *core, ticks int64) {
-	if c.running < 0 {
+	if c.runningIndex < 0 {
 		m.appendSpan(c, Idle, "", ticks)
 		return
 	}
-	t := &m.tasks[c.running]
+	t := &m.processes[c.runningIndex]
 
 	// The response time ends with the first tick on a CPU, which is later than the dispatch if a switch costs time.
 	if !t.started {
 		t.started = true
-		m.outcome.Processes[c.running].Response = m.now - t.Arrival
+		m.outcome.Processes[c.runningIndex].Response = m.now - t.Arrival
 	}
 	m.appendSpan(c, Run, t.ID, ticks)
 	t.ticksLeft -= ticks
@@ -285,20 +286,20 @@ func (m *simulator) appendSpan(c *core, k Kind, id string, ticks int64) {
 
 func (m *simulator) traceEvent(format string, args ...any) {
 	if m.opts.Trace || m.observe != nil {
-		m.recordStep(fmt.Sprintf(format, args...), m.cores[0].running)
+		m.recordStep(fmt.Sprintf(format, args...), m.cores[0].runningIndex)
 	}
 }
 
 func (m *simulator) traceRun(i int) {
 	if m.opts.Trace || m.observe != nil {
-		m.recordStep(m.tasks[i].ID+" runs", i)
+		m.recordStep(m.processes[i].ID+" runs", i)
 	}
 }
 
 func (m *simulator) recordStep(event string, running int) {
 	s := Step{Time: m.now, Event: event}
 	if running >= 0 {
-		s.Running = m.tasks[running].ID
+		s.Running = m.processes[running].ID
 	}
 	for _, it := range m.queue.Waiting() {
 		s.Ready = append(s.Ready, it.ID)
@@ -319,9 +320,9 @@ func (m *simulator) result() Result {
 		return r
 	}
 
-	first := m.tasks[0].Arrival
+	firstArrival := m.processes[0].Arrival
 	for i, p := range r.Processes {
-		first = min(first, m.tasks[i].Arrival)
+		firstArrival = min(firstArrival, m.processes[i].Arrival)
 		r.Mean.Waiting += float64(p.Waiting)
 		r.Mean.Turnaround += float64(p.Turnaround)
 		r.Mean.Response += float64(p.Response)
@@ -332,7 +333,7 @@ func (m *simulator) result() Result {
 	r.Mean.Waiting /= n * unit
 	r.Mean.Turnaround /= n * unit
 	r.Mean.Response /= n * unit
-	r.Makespan = m.now - first
+	r.Makespan = m.now - firstArrival
 	r.Throughput = n * unit / float64(r.Makespan)
 	r.Utilisation = float64(r.Busy) / float64(r.Makespan*int64(len(m.cores)))
 	return r

@@ -81,7 +81,7 @@ func ReadProblem(r io.Reader, minDecimals Decimals) (Problem, error) {
 
 var (
 	timeWithUnit      = regexp.MustCompile(`\b(\d+)\p{Zs}?([mnuµ]?s|m?secs?|(?:milli)?seconds|min|minutes)\b`)
-	fraction          = regexp.MustCompile(`^(\d*)[.,](\d{1,6})$`)
+	fractionPattern   = regexp.MustCompile(`^(\d*)[.,](\d{1,6})$`)
 	ambiguousThousand = regexp.MustCompile(`^[1-9]\d{0,2}[.,]\d{3}$`)
 )
 
@@ -108,7 +108,7 @@ func cutFraction(word string) (whole, places string) {
 	if f, err := strconv.ParseFloat(word, 64); err == nil && strings.ContainsAny(word, "eE") { // from a spreadsheet
 		plain = strconv.FormatFloat(f, 'f', -1, 64)
 	}
-	m := fraction.FindStringSubmatch(plain)
+	m := fractionPattern.FindStringSubmatch(plain)
 	if m == nil || ambiguousThousand.MatchString(word) {
 		return word, ""
 	}
@@ -116,17 +116,17 @@ func cutFraction(word string) (whole, places string) {
 }
 
 // parseTicks reads a time of at least low ticks.
-func (d Decimals) parseTicks(l trace.Line, word, what string, low int64) (int64, error) {
+func (d Decimals) parseTicks(l trace.Line, word, columnName string, minTicks int64) (int64, error) {
 	whole, places := cutFraction(word)
 	switch {
 	case ambiguousThousand.MatchString(word):
-		return 0, l.Errorf("%s %q can be read in two ways: write it without separators, or as %[2]s0", what, word)
+		return 0, l.Errorf("%s %q can be read in two ways: write it without separators, or as %[2]s0", columnName, word)
 	case len(places) > int(d):
-		return l.Number64(word, what, low)
+		return l.Number64(word, columnName, minTicks)
 	case places != "":
-		return l.Number64(whole+places+strings.Repeat("0", int(d)-len(places)), what, low)
+		return l.Number64(whole+places+strings.Repeat("0", int(d)-len(places)), columnName, minTicks)
 	}
-	n, err := l.Number64(whole, what, low)
+	n, err := l.Number64(whole, columnName, minTicks)
 	return n * int64(d.Unit()), err
 }
 

@@ -46,8 +46,8 @@ func (m *simulator) snapshot(s Step) Moment {
 		ready[id] = true
 	}
 
-	progress := make([]Progress, len(m.tasks))
-	for i, t := range m.tasks {
+	progress := make([]Progress, len(m.processes))
+	for i, t := range m.processes {
 		p := Progress{State: InIO, Left: t.ticksLeft, Standing: standings[t.ID]}
 		switch {
 		case t.done:
@@ -56,7 +56,7 @@ func (m *simulator) snapshot(s Step) Moment {
 			p.State = Running
 		case ready[t.ID]:
 			p.State = Ready
-		case t.burst == 0:
+		case t.burstIndex == 0:
 			p.State = Coming
 		}
 		progress[i] = p

@@ -73,11 +73,11 @@ func (p *Picture) Line(x1, y1, x2, y2 float64, colour string, width float64) {
 func (p *Picture) Arrow(x1, y1, x2, y2 float64, colour string, width float64) {
 	p.Line(x1, y1, x2, y2, colour, width)
 	a := math.Atan2(y2-y1, x2-x1)
-	head := func(turn float64) string {
-		return formatNumber(x2-10*math.Cos(a+turn)) + "," + formatNumber(y2-10*math.Sin(a+turn))
+	headPoint := func(angle float64) string {
+		return formatNumber(x2-10*math.Cos(a+angle)) + "," + formatNumber(y2-10*math.Sin(a+angle))
 	}
 	fmt.Fprintf(&p.shapes, `<polygon points="%s,%s %s %s" fill="%s"/>`+"\n", formatNumber(x2), formatNumber(y2),
-		head(0.4), head(-0.4),
+		headPoint(0.4), headPoint(-0.4),
 		colour)
 }
 
@@ -105,18 +105,18 @@ func (p *Picture) WriteTo(w io.Writer) (int64, error) {
 func Short(words string, width float64) string { return fitText(words, width) }
 
 // fitText is Short.
-func fitText(words string, width float64) string {
-	runes := []rune(words)
-	if room := int((width - 4) / 7); room < len(runes) {
-		if room < 1 {
+func fitText(text string, width float64) string {
+	runes := []rune(text)
+	if maxRunes := int((width - 4) / 7); maxRunes < len(runes) {
+		if maxRunes < 1 {
 			return ""
 		}
-		if room < 3 {
-			return string(runes[:room])
+		if maxRunes < 3 {
+			return string(runes[:maxRunes])
 		}
-		return string(runes[:room-1]) + "…"
+		return string(runes[:maxRunes-1]) + "…"
 	}
-	return words
+	return text
 }
 
 func formatNumber(f float64) string {
@@ -124,9 +124,9 @@ func formatNumber(f float64) string {
 }
 
 // escape makes words safe inside an element. Characters that XML cannot have become the replacement character.
-func escape(words string) string {
+func escape(text string) string {
 	var b strings.Builder
-	for _, r := range words {
+	for _, r := range text {
 		switch {
 		case r == '<':
 			b.WriteString("&lt;")

@@ -36,15 +36,15 @@ func All() ([]Exercise, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all []Exercise
+	var exercises []Exercise
 	for _, e := range entries {
 		text, err := files.ReadFile(path.Join("files", e.Name()))
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, parse(strings.TrimSuffix(e.Name(), ".trace"), string(text)))
+		exercises = append(exercises, parse(strings.TrimSuffix(e.Name(), ".trace"), string(text)))
 	}
-	return all, nil
+	return exercises, nil
 }
 
 // Find returns the exercise with a name, or nil.
@@ -124,17 +124,17 @@ func Generate(kind string, seed uint64) string {
 }
 
 func generateMemory(b *strings.Builder, r *rand.Rand) {
-	var held []string
+	var allocatedNames []string
 	for i := range 10 {
-		if len(held) > 2 && r.IntN(5) < 2 {
-			k := r.IntN(len(held))
-			fmt.Fprintf(b, "free %s\n", held[k])
-			held = append(held[:k], held[k+1:]...)
+		if len(allocatedNames) > 2 && r.IntN(5) < 2 {
+			k := r.IntN(len(allocatedNames))
+			fmt.Fprintf(b, "free %s\n", allocatedNames[k])
+			allocatedNames = append(allocatedNames[:k], allocatedNames[k+1:]...)
 			continue
 		}
 		name := string(rune('A' + i))
 		fmt.Fprintf(b, "allocate %s %d\n", name, 10*(2+r.IntN(30)))
-		held = append(held, name)
+		allocatedNames = append(allocatedNames, name)
 	}
 }
 
@@ -176,39 +176,39 @@ func formatVector(v []int) string { return strings.Trim(fmt.Sprint(v), "[]") }
 
 // generateMonitor makes the calls of a few processes that enter a monitor and wait for conditions or signal them.
 func generateMonitor(b *strings.Builder, r *rand.Rand) {
-	inside := ""
-	outside := []string{"A", "B", "C", "D"}
+	holder := ""
+	notEntered := []string{"A", "B", "C", "D"}
 	for range 12 {
 		switch {
-		case inside == "" || (len(outside) > 0 && r.IntN(3) == 0):
-			if len(outside) == 0 {
+		case holder == "" || (len(notEntered) > 0 && r.IntN(3) == 0):
+			if len(notEntered) == 0 {
 				return
 			}
-			fmt.Fprintf(b, "%s enter\n", outside[0])
-			if inside == "" {
-				inside = outside[0]
+			fmt.Fprintf(b, "%s enter\n", notEntered[0])
+			if holder == "" {
+				holder = notEntered[0]
 			}
-			outside = outside[1:]
+			notEntered = notEntered[1:]
 		case r.IntN(2) == 0:
-			fmt.Fprintf(b, "%s signal full\n", inside)
+			fmt.Fprintf(b, "%s signal full\n", holder)
 		default:
-			fmt.Fprintf(b, "%s %s\n", inside, []string{"leave", "wait full"}[r.IntN(2)])
-			inside = ""
+			fmt.Fprintf(b, "%s %s\n", holder, []string{"leave", "wait full"}[r.IntN(2)])
+			holder = ""
 		}
 	}
 }
 
 // generateQueue makes calls of senders and receivers. The number of a message is its priority or type.
-func generateQueue(b *strings.Builder, r *rand.Rand, types bool) {
+func generateQueue(b *strings.Builder, r *rand.Rand, isSysV bool) {
 	for i := range 6 {
 		fmt.Fprintf(b, "S%d send m%d %d\n", i+1, i+1, 1+r.IntN(4))
 	}
 	for i := range 6 {
-		selects := ""
-		if types {
-			selects = fmt.Sprintf(" %d", []int{0, -2, 1 + r.IntN(4)}[r.IntN(3)])
+		typeArg := ""
+		if isSysV {
+			typeArg = fmt.Sprintf(" %d", []int{0, -2, 1 + r.IntN(4)}[r.IntN(3)])
 		}
-		fmt.Fprintf(b, "R%d receive%s\n", i+1, selects)
+		fmt.Fprintf(b, "R%d receive%s\n", i+1, typeArg)
 	}
 }
 

@@ -32,40 +32,41 @@ func Philosophers(n, rounds int, ordered bool) *Stage {
 // Buffer is the problem of the bounded buffer. Each of several makers puts goods pieces into a shelf with a number of
 // places, and one consumer takes them all. With wrong, the makers take the lock before they wait for a free place. When
 // all places are taken, a maker then holds the lock that the consumer needs to free one.
-func Buffer(makers, goods, places int, wrong bool) *Stage {
-	free := &Semaphore{value: places, limit: places}
-	full := &Semaphore{limit: MaxSemaphore}
+func Buffer(producers, itemCount, capacity int, lockFirst bool) *Stage {
+	freeSlots := &Semaphore{value: capacity, limit: capacity}
+	fullSlots := &Semaphore{limit: MaxSemaphore}
 	lock := &Semaphore{value: 1,
 		limit: 1}
 	s := &Stage{}
-	var shelf []string
+	var buffer []string
 	produced := 0
 	put := s.actionLine(func(who string) {
 		produced++
-		shelf = append(shelf, fmt.Sprintf("%d", produced))
+		buffer = append(buffer, fmt.Sprintf("%d", produced))
 		s.Say("%s puts %d", who, produced)
 	})
 
-	first := s.waitLine(free, "a free place")
+	first := s.waitLine(freeSlots, "a free place")
 	second := s.waitLine(lock, "the lock")
-	if wrong {
+	if lockFirst {
 		first, second = second, first
 	}
 
-	for i := range makers {
+	for i := range producers {
 		s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{
-			Name:   fmt.Sprintf("maker%d", i+1),
-			Script: repeat(goods, first, second, put, s.postLine(lock, "the lock"), s.postLine(full, "a full place")),
+			Name: fmt.Sprintf("maker%d", i+1),
+			Script: repeat(itemCount, first, second, put, s.postLine(lock, "the lock"),
+				s.postLine(fullSlots, "a full place")),
 		}})
 	}
 
 	s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{
 		Name: "consumer",
-		Script: repeat(goods*makers, s.waitLine(full, "a full place"), s.waitLine(lock, "the lock"),
+		Script: repeat(itemCount*producers, s.waitLine(fullSlots, "a full place"), s.waitLine(lock, "the lock"),
 			s.actionLine(func(who string) {
-				s.Say("%s takes %s", who, shelf[0])
-				shelf = shelf[1:]
-			}), s.postLine(lock, "the lock"), s.postLine(free, "a free place")),
+				s.Say("%s takes %s", who, buffer[0])
+				buffer = buffer[1:]
+			}), s.postLine(lock, "the lock"), s.postLine(freeSlots, "a free place")),
 	}})
 	return s
 }
@@ -76,7 +77,7 @@ func Buffer(makers, goods, places int, wrong bool) *Stage {
 func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *Stage {
 	lock := NewRWLock(p)
 	s := &Stage{}
-	text := 0
+	version := 0
 
 	acquire := func(lockFunc func(string) (bool, error), what string) Line {
 		return func(who string) (Next, []Wake) {
@@ -98,13 +99,13 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 		s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{
 			Name: fmt.Sprintf("reader%d", i+1),
 			Script: repeat(rounds, acquire(lock.Read, "the lock to read"), s.actionLine(func(who string) {
-				s.Say("%s reads %d", who, text)
+				s.Say("%s reads %d", who, version)
 			}), release),
 		}})
 	}
 
 	for i := range writers {
-		write := []Line{s.actionLine(func(who string) { text++; s.Say("%s writes %d", who, text) }), release}
+		write := []Line{s.actionLine(func(who string) { version++; s.Say("%s writes %d", who, version) }), release}
 		script := append([]Line{acquire(lock.Write, "the lock to write")}, write...)
 		if upgrades {
 			script = append([]Line{acquire(lock.Read, "the lock to read"), acquire(lock.Upgrade, "to write as well")},
@@ -119,25 +120,25 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 // Barber is the problem of the sleeping barber (Dijkstra 1965). Customers leave if all chairs are taken. With wrong,
 // the barber holds the lock on the chairs while he waits for a customer: the first customer cannot sit down, and both
 // wait for ever.
-func Barber(customers, chairs int, wrong bool) *Stage {
-	waiting := &Semaphore{limit: MaxSemaphore}
-	ready := &Semaphore{limit: MaxSemaphore}
+func Barber(customers, chairs int, lockFirst bool) *Stage {
+	customerWaiting := &Semaphore{limit: MaxSemaphore}
+	barberReady := &Semaphore{limit: MaxSemaphore}
 	lock := &Semaphore{value: 1,
 		limit: 1}
-	seated := 0
+	seatedCount := 0
 	s := &Stage{}
 
-	first := s.waitLine(waiting, "a customer")
+	first := s.waitLine(customerWaiting, "a customer")
 	second := s.waitLine(lock, "the lock")
-	if wrong {
+	if lockFirst {
 		first, second = second, first
 	}
 	s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{
 		Name: "barber",
 		Script: []Line{first, second, s.actionLine(func(string) {
-			seated--
+			seatedCount--
 			s.currentAction = "calls the next one"
-		}), s.postLine(ready, "a haircut"), s.postLine(lock, "the lock")},
+		}), s.postLine(barberReady, "a haircut"), s.postLine(lock, "the lock")},
 		Endless: true,
 	}})
 
@@ -145,7 +146,7 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 		s.actors = append(s.actors, &actorScriptCursor{Actor: Actor{Name: fmt.Sprintf("customer%d", i+1)}})
 		customer := s.actors[i+1]
 		leaveIfFull := func(who string) (Next, []Wake) { // leave if all chairs are taken: skip the rest of the script
-			if seated < chairs {
+			if seatedCount < chairs {
 				s.currentAction = "finds a chair"
 				return Goes, nil
 			}
@@ -156,11 +157,11 @@ func Barber(customers, chairs int, wrong bool) *Stage {
 		}
 		customer.Script = []Line{
 			s.waitLine(lock, "the lock"), leaveIfFull, s.actionLine(func(string) {
-				seated++
+				seatedCount++
 				s.currentAction = "sits down"
 			}),
-			s.postLine(waiting, "the barber a sign"),
-			s.postLine(lock, "the lock"), s.waitLine(ready, "a haircut"),
+			s.postLine(customerWaiting, "the barber a sign"),
+			s.postLine(lock, "the lock"), s.waitLine(barberReady, "a haircut"),
 			s.actionLine(func(who string) { s.Say("%s is served", who) }),
 		}
 	}

@@ -56,23 +56,23 @@ func wokenNames(ws []Wake) (who []string) {
 type waitQueue[T any] []waiter[T]
 
 type waiter[T any] struct {
-	who  string
-	want T
+	caller  string
+	request T
 }
 
 func (w waitQueue[T]) has(who string) bool {
-	return slices.ContainsFunc(w, func(x waiter[T]) bool { return x.who == who })
+	return slices.ContainsFunc(w, func(x waiter[T]) bool { return x.caller == who })
 }
 
 func (w waitQueue[T]) names() (who []string) {
 	for _, x := range w {
-		who = append(who, x.who)
+		who = append(who, x.caller)
 	}
 	return who
 }
 
 func (w *waitQueue[T]) remove(who string) bool {
-	i := slices.IndexFunc(*w, func(x waiter[T]) bool { return x.who == who })
+	i := slices.IndexFunc(*w, func(x waiter[T]) bool { return x.caller == who })
 	if i < 0 {
 		return false
 	}

@@ -13,7 +13,7 @@ type Names struct {
 
 type namedQueue struct {
 	*Queue
-	opens int
+	openCount int
 }
 
 // Handle is an open queue.
@@ -39,15 +39,15 @@ func (n *Names) Open(name string, create, exclusive bool, messages, bytes int) (
 	case !exists && !create:
 		return nil, ErrNoEntry
 	case !exists:
-		fresh, err := NewQueue(messages, bytes)
+		newQueue, err := NewQueue(messages, bytes)
 		if err != nil {
 			return nil, err
 		}
-		q = &namedQueue{Queue: fresh}
+		q = &namedQueue{Queue: newQueue}
 		n.queues[name] = q
 	}
 
-	q.opens++
+	q.openCount++
 	return &Handle{Queue: q.Queue, entry: q}, nil
 }
 
@@ -64,7 +64,7 @@ func (n *Names) Unlink(name string) error {
 func (h *Handle) Close() int {
 	if !h.closed {
 		h.closed = true
-		h.entry.opens--
+		h.entry.openCount--
 	}
-	return h.entry.opens
+	return h.entry.openCount
 }

@@ -20,7 +20,7 @@ type Queue struct {
 	messages              []Message // in the order of delivery
 	senders               waitQueue[Message]
 	receivers             waitQueue[struct{}]
-	notify                string // told when a message enters the empty queue; "": nobody
+	notifyTarget          string // told when a message enters the empty queue; "": nobody
 }
 
 // NewQueue makes a queue with a limit on the number of messages and on the bytes of each; 0 means the default.
@@ -58,15 +58,15 @@ func (q *Queue) TrySend(m Message) (wakes []Wake, notify string, err error) {
 
 	m.Body = slices.Clone(m.Body)
 	if len(q.receivers) > 0 { // a waiting receiver takes it, so there is no notification
-		who := q.receivers[0].who
+		who := q.receivers[0].caller
 		q.receivers = q.receivers[1:]
 		return []Wake{{Who: who, Message: m}}, "", nil
 	}
 
 	q.insert(m)
 	if len(q.messages) == 1 {
-		notify = q.notify
-		q.notify = ""
+		notify = q.notifyTarget
+		q.notifyTarget = ""
 	}
 	return nil, notify, nil
 }
@@ -107,8 +107,8 @@ func (q *Queue) TryReceive(buffer int) (m Message, wakes []Wake, err error) {
 	if len(q.senders) > 0 {
 		s := q.senders[0]
 		q.senders = q.senders[1:]
-		q.insert(s.want)
-		wakes = []Wake{{Who: s.who}}
+		q.insert(s.request)
+		wakes = []Wake{{Who: s.caller}}
 	}
 	return m, wakes, nil
 }
@@ -120,7 +120,7 @@ func (q *Queue) Receive(who string, buffer int) (m Message, blocked bool, wakes 
 	}
 	m, wakes, err = q.TryReceive(buffer)
 	if err == ErrAgain {
-		q.receivers = append(q.receivers, waiter[struct{}]{who: who})
+		q.receivers = append(q.receivers, waiter[struct{}]{caller: who})
 		return Message{}, true, nil, nil
 	}
 	return m, false, wakes, err
@@ -137,9 +137,9 @@ func (q *Queue) Expire(who string) []Wake {
 // Notify registers who to be told once, when a message enters the empty queue and no receiver waits. ErrBusy means that
 // another caller is registered. An empty name removes the registration.
 func (q *Queue) Notify(who string) error {
-	if who != "" && q.notify != "" {
+	if who != "" && q.notifyTarget != "" {
 		return ErrBusy
 	}
-	q.notify = who
+	q.notifyTarget = who
 	return nil
 }

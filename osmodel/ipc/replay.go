@@ -117,9 +117,9 @@ func (m monitorAdapter) Do(c Call) Step {
 
 // State implements Object.
 func (m monitorAdapter) State() State {
-	s := State{Inside: m.inside, Urgent: slices.Clone(m.urgent), Entry: slices.Clone(m.entry),
+	s := State{Inside: m.holder, Urgent: slices.Clone(m.urgentQueue), Entry: slices.Clone(m.entryQueue),
 		Conditions: map[string][]string{}}
-	for name, waiting := range m.conditions {
+	for name, waiting := range m.conditionQueues {
 		if len(waiting) > 0 {
 			s.Conditions[name] = slices.Clone(waiting)
 		}
@@ -137,16 +137,16 @@ func (q posixQueueAdapter) Do(c Call) Step {
 		c.Buffer = q.maxBytes
 	}
 
-	var got Message
+	var received Message
 	switch {
 	case c.Verb == "send" && c.Try:
 		s.Wakes, s.Notify, s.Err = q.TrySend(m)
 	case c.Verb == "send":
 		s.Blocked, s.Wakes, s.Notify, s.Err = q.Send(c.Who, m)
 	case c.Verb == "receive" && c.Try:
-		got, s.Wakes, s.Err = q.TryReceive(c.Buffer)
+		received, s.Wakes, s.Err = q.TryReceive(c.Buffer)
 	case c.Verb == "receive":
-		got, s.Blocked, s.Wakes, s.Err = q.Receive(c.Who, c.Buffer)
+		received, s.Blocked, s.Wakes, s.Err = q.Receive(c.Who, c.Buffer)
 	case c.Verb == "notify":
 		s.Err = q.Notify(c.Who)
 	case c.Verb == "expire":
@@ -156,7 +156,7 @@ func (q posixQueueAdapter) Do(c Call) Step {
 	}
 
 	if c.Verb == "receive" && !s.Blocked && s.Err == nil {
-		s.Message = &got
+		s.Message = &received
 	}
 	return s
 }
@@ -172,17 +172,17 @@ type sysvQueueAdapter struct{ *TypedQueue }
 func (q sysvQueueAdapter) Do(c Call) Step {
 	s := Step{Call: c}
 	if c.Buffer < 0 {
-		c.Buffer = q.capacity
+		c.Buffer = q.capacityBytes
 	}
 
 	switch c.Verb {
 	case "send":
 		s.Blocked, s.Wakes, s.Err = q.Send(c.Who, Message{Body: []byte(c.Text), Type: c.Number}, c.Try)
 	case "receive":
-		var got Message
-		got, s.Blocked, s.Wakes, s.Err = q.Receive(c.Who, c.Number, c.Buffer, c.Truncate, c.Try)
+		var received Message
+		received, s.Blocked, s.Wakes, s.Err = q.Receive(c.Who, c.Number, c.Buffer, c.Truncate, c.Try)
 		if !s.Blocked && s.Err == nil {
-			s.Message = &got
+			s.Message = &received
 		}
 	case "remove":
 		if q.removed {

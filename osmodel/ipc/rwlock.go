@@ -14,10 +14,10 @@ const (
 
 // RWLock is held by any number of readers, or by one writer.
 type RWLock struct {
-	prefer  Preference
-	readers []string
-	writer  string
-	waiting waitQueue[lockMode]
+	preference Preference
+	readers    []string
+	writer     string
+	waiters    waitQueue[lockMode]
 }
 
 type lockMode uint8
@@ -29,7 +29,7 @@ const (
 )
 
 // NewRWLock makes a free lock.
-func NewRWLock(p Preference) *RWLock { return &RWLock{prefer: p} }
+func NewRWLock(p Preference) *RWLock { return &RWLock{preference: p} }
 
 // Holders returns the readers and the writer, "" if there is none.
 func (l *RWLock) Holders() (readers []string, writer string) {
@@ -47,18 +47,18 @@ func (l *RWLock) Write(who string) (blocked bool, err error) { return l.acquire(
 // Upgrade turns a reader into a writer without releasing the lock. Two upgrades wait for each other for ever.
 func (l *RWLock) Upgrade(who string) (blocked bool, err error) { return l.acquire(who, modeUpgrade) }
 
-func (l *RWLock) acquire(who string, want lockMode) (blocked bool, err error) {
+func (l *RWLock) acquire(who string, mode lockMode) (blocked bool, err error) {
 	switch {
-	case l.waiting.has(who):
+	case l.waiters.has(who):
 		return false, ErrWaiting
-	case want == modeUpgrade && !slices.Contains(l.readers, who):
+	case mode == modeUpgrade && !slices.Contains(l.readers, who):
 		return false, ErrNotOwner
-	case want != modeUpgrade && l.holds(who):
+	case mode != modeUpgrade && l.holds(who):
 		return false, ErrDeadlock
 	}
 
 	// The caller joins the queue even if the lock is free, so that the preference decides in one place.
-	l.waiting = append(l.waiting, waiter[lockMode]{who, want})
+	l.waiters = append(l.waiters, waiter[lockMode]{who, mode})
 	return !slices.Contains(wokenNames(l.grantWaiting()), who), nil
 }
 
@@ -67,7 +67,7 @@ func (l *RWLock) Release(who string) ([]Wake, error) {
 	switch {
 	case !l.holds(who):
 		return nil, ErrNotOwner
-	case l.waiting.has(who):
+	case l.waiters.has(who):
 		return nil, ErrWaiting
 	case l.writer == who:
 		l.writer = ""
@@ -84,24 +84,24 @@ func (l *RWLock) grantWaiting() (wakes []Wake) {
 		if i < 0 {
 			return wakes
 		}
-		w := l.waiting[i]
-		l.waiting = slices.Delete(l.waiting, i, i+1)
-		switch w.want {
+		w := l.waiters[i]
+		l.waiters = slices.Delete(l.waiters, i, i+1)
+		switch w.request {
 		case modeRead:
-			l.readers = append(l.readers, w.who)
+			l.readers = append(l.readers, w.caller)
 		case modeUpgrade:
 			l.readers = nil
-			l.writer = w.who
+			l.writer = w.caller
 		case modeWrite:
-			l.writer = w.who
+			l.writer = w.caller
 		}
-		wakes = append(wakes, Wake{Who: w.who})
+		wakes = append(wakes, Wake{Who: w.caller})
 	}
 }
 
 // canGrant reports whether w can have the lock now.
 func (l *RWLock) canGrant(w waiter[lockMode]) bool {
-	switch w.want {
+	switch w.request {
 	case modeRead:
 		return l.writer == ""
 	case modeUpgrade:
@@ -113,30 +113,32 @@ func (l *RWLock) canGrant(w waiter[lockMode]) bool {
 // nextGrantable returns the index of the next waiting caller that gets the lock, or -1. An upgrade comes before all
 // others.
 func (l *RWLock) nextGrantable() int {
-	if i := slices.IndexFunc(l.waiting, func(w waiter[lockMode]) bool {
-		return w.want == modeUpgrade && l.canGrant(w)
+	if i := slices.IndexFunc(l.waiters, func(w waiter[lockMode]) bool {
+		return w.request == modeUpgrade && l.canGrant(w)
 	}); i >= 0 {
 		return i
 	}
 
-	first := func(want lockMode) int {
-		return slices.IndexFunc(l.waiting, func(w waiter[lockMode]) bool { return w.want == want })
+	firstWaiter := func(mode lockMode) int {
+		return slices.IndexFunc(l.waiters, func(w waiter[lockMode]) bool { return w.request == mode })
 	}
-	var order []int
-	switch l.prefer {
+	var candidates []int
+	switch l.preference {
 	case Fair:
-		order = []int{slices.IndexFunc(l.waiting, func(w waiter[lockMode]) bool { return w.want != modeUpgrade })}
+		candidates = []int{slices.IndexFunc(l.waiters, func(w waiter[lockMode]) bool {
+			return w.request != modeUpgrade
+		})}
 	case ReadersFirst:
-		order = []int{first(modeRead), first(modeWrite)}
+		candidates = []int{firstWaiter(modeRead), firstWaiter(modeWrite)}
 	case WritersFirst:
-		order = []int{first(modeWrite)}
-		if order[0] < 0 {
-			order[0] = first(modeRead)
+		candidates = []int{firstWaiter(modeWrite)}
+		if candidates[0] < 0 {
+			candidates[0] = firstWaiter(modeRead)
 		}
 	}
 
-	for _, i := range order {
-		if i >= 0 && l.canGrant(l.waiting[i]) {
+	for _, i := range candidates {
+		if i >= 0 && l.canGrant(l.waiters[i]) {
 			return i
 		}
 	}

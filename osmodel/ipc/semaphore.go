@@ -10,7 +10,7 @@ const MaxSemaphore = 1<<31 - 1
 // not a mutex.
 type Semaphore struct {
 	value, limit int
-	waiting      waitQueue[struct{}]
+	waiters      waitQueue[struct{}]
 }
 
 // NewSemaphore makes a semaphore with a value and a limit; a limit of 0 means MaxSemaphore.
@@ -26,7 +26,7 @@ func NewSemaphore(value, limit int) (*Semaphore, error) {
 func (s *Semaphore) Value() int { return s.value }
 
 // Waiting returns the waiting callers in order.
-func (s *Semaphore) Waiting() (who []string) { return s.waiting.names() }
+func (s *Semaphore) Waiting() (who []string) { return s.waiters.names() }
 
 // TryWait lowers the value by one. The error is ErrAgain if it is 0.
 func (s *Semaphore) TryWait() error {
@@ -39,22 +39,22 @@ func (s *Semaphore) TryWait() error {
 
 // Wait lowers the value by one, or waits until it can.
 func (s *Semaphore) Wait(who string) (blocked bool, err error) {
-	if s.waiting.has(who) {
+	if s.waiters.has(who) {
 		return false, ErrWaiting
 	}
 	if s.TryWait() == nil {
 		return false, nil
 	}
-	s.waiting = append(s.waiting, waiter[struct{}]{who: who})
+	s.waiters = append(s.waiters, waiter[struct{}]{caller: who})
 	return true, nil
 }
 
 // Post ends the first wait, or raises the value by one if there is none. The error is ErrOverflow at the limit.
 func (s *Semaphore) Post() ([]Wake, error) {
 	switch {
-	case len(s.waiting) > 0:
-		who := s.waiting[0].who
-		s.waiting = s.waiting[1:]
+	case len(s.waiters) > 0:
+		who := s.waiters[0].caller
+		s.waiters = s.waiters[1:]
 		return []Wake{{Who: who}}, nil
 	case s.value == s.limit:
 		return nil, ErrOverflow
@@ -65,7 +65,7 @@ func (s *Semaphore) Post() ([]Wake, error) {
 
 // Expire ends a wait of who with ErrTimedOut.
 func (s *Semaphore) Expire(who string) []Wake {
-	if s.waiting.remove(who) {
+	if s.waiters.remove(who) {
 		return []Wake{{Who: who, Err: ErrTimedOut}}
 	}
 	return nil

@@ -15,10 +15,10 @@ type SetOp struct {
 
 // Set is a set of System V semaphores (semop(2)). A vector of operations is carried out as a whole or not at all.
 type Set struct {
-	values  []int
-	undo    map[string][]int
-	waiting waitQueue[[]SetOp]
-	removed bool
+	values       []int
+	undoByCaller map[string][]int
+	waiters      waitQueue[[]SetOp]
+	removed      bool
 }
 
 // NewSet makes n semaphores with value 0.
@@ -26,7 +26,7 @@ func NewSet(n int) (*Set, error) {
 	if n < 1 || n > 1000 {
 		return nil, ErrInvalid
 	}
-	return &Set{values: make([]int, n), undo: map[string][]int{}}, nil
+	return &Set{values: make([]int, n), undoByCaller: map[string][]int{}}, nil
 }
 
 // Values returns all values.
@@ -35,24 +35,24 @@ func (s *Set) Values() []int { return slices.Clone(s.values) }
 // tryApply carries out the whole vector if it can be done now.
 func (s *Set) tryApply(who string, ops []SetOp) (bool, error) {
 	// The operations work on a copy, so that a vector that blocks or overflows changes nothing.
-	next := slices.Clone(s.values)
+	newValues := slices.Clone(s.values)
 	for _, op := range ops {
 		switch {
-		case op.Delta == 0 && next[op.Number] != 0, next[op.Number]+op.Delta < 0:
+		case op.Delta == 0 && newValues[op.Number] != 0, newValues[op.Number]+op.Delta < 0:
 			return false, nil
-		case next[op.Number]+op.Delta > MaxSetValue:
+		case newValues[op.Number]+op.Delta > MaxSetValue:
 			return false, ErrOverflow
 		}
-		next[op.Number] += op.Delta
+		newValues[op.Number] += op.Delta
 	}
 
-	s.values = next
+	s.values = newValues
 	for _, op := range ops {
 		if op.Undo {
-			if s.undo[who] == nil {
-				s.undo[who] = make([]int, len(s.values))
+			if s.undoByCaller[who] == nil {
+				s.undoByCaller[who] = make([]int, len(s.values))
 			}
-			s.undo[who][op.Number] -= op.Delta
+			s.undoByCaller[who][op.Number] -= op.Delta
 		}
 	}
 	return true, nil
@@ -63,7 +63,7 @@ func (s *Set) Op(who string, ops []SetOp, noWait bool) (blocked bool, wakes []Wa
 	switch {
 	case s.removed:
 		return false, nil, ErrRemoved
-	case s.waiting.has(who):
+	case s.waiters.has(who):
 		return false, nil, ErrWaiting
 	case len(ops) == 0 || slices.ContainsFunc(ops, func(op SetOp) bool {
 		return op.Number < 0 || op.Number >= len(s.values) || op.Delta > MaxSetValue || op.Delta < -MaxSetValue
@@ -71,30 +71,30 @@ func (s *Set) Op(who string, ops []SetOp, noWait bool) (blocked bool, wakes []Wa
 		return false, nil, ErrInvalid
 	}
 
-	done, err := s.tryApply(who, ops)
+	applied, err := s.tryApply(who, ops)
 	switch {
 	case err != nil:
 		return false, nil, err
-	case done:
+	case applied:
 		return false, s.serveWaiting(), nil
 	case noWait:
 		return false, nil, ErrAgain
 	}
-	s.waiting = append(s.waiting, waiter[[]SetOp]{who, slices.Clone(ops)})
+	s.waiters = append(s.waiters, waiter[[]SetOp]{who, slices.Clone(ops)})
 	return true, nil, nil
 }
 
 // serveWaiting carries out waiting vectors as long as one can be done. A caller whose vector overflows is woken with
 // the error.
 func (s *Set) serveWaiting() (wakes []Wake) {
-	for i := 0; i < len(s.waiting); i++ {
-		w := s.waiting[i]
-		done, err := s.tryApply(w.who, w.want)
-		if !done && err == nil {
+	for i := 0; i < len(s.waiters); i++ {
+		w := s.waiters[i]
+		applied, err := s.tryApply(w.caller, w.request)
+		if !applied && err == nil {
 			continue
 		}
-		wakes = append(wakes, Wake{Who: w.who, Err: err})
-		s.waiting = slices.Delete(s.waiting, i, i+1)
+		wakes = append(wakes, Wake{Who: w.caller, Err: err})
+		s.waiters = slices.Delete(s.waiters, i, i+1)
 
 		// The values have changed, so an earlier vector may be possible now.
 		i = -1
@@ -111,7 +111,7 @@ func (s *Set) SetValue(number, value int) ([]Wake, error) {
 		return nil, ErrInvalid
 	}
 	s.values[number] = value
-	for _, u := range s.undo {
+	for _, u := range s.undoByCaller {
 		u[number] = 0
 	}
 	return s.serveWaiting(), nil
@@ -123,18 +123,18 @@ func (s *Set) Exit(who string) []Wake {
 	if s.removed {
 		return nil
 	}
-	s.waiting.remove(who)
-	for i, d := range s.undo[who] {
+	s.waiters.remove(who)
+	for i, d := range s.undoByCaller[who] {
 		s.values[i] = min(max(0, s.values[i]+d), MaxSetValue)
 	}
-	delete(s.undo, who)
+	delete(s.undoByCaller, who)
 	return s.serveWaiting()
 }
 
 // Remove deletes the set and ends all waits with ErrRemoved.
 func (s *Set) Remove() (wakes []Wake) {
-	for _, w := range s.waiting {
-		wakes = append(wakes, Wake{Who: w.who, Err: ErrRemoved})
+	for _, w := range s.waiters {
+		wakes = append(wakes, Wake{Who: w.caller, Err: ErrRemoved})
 	}
 	*s = Set{removed: true}
 	return wakes

@@ -72,14 +72,14 @@ func (s *Stage) Say(format string, args ...any) {
 // Play plays to the end. If random is nil, the actors that can go on take turns; otherwise random picks one for each
 // line. Play stops after limit lines in any case.
 func (s *Stage) Play(random *rand.Rand, limit int) (outcome Outcome) {
-	turn := 0
+	nextActor := 0
 	for outcome.Lines < limit {
 		ready := s.readyActors()
 		if len(ready) == 0 {
 			break
 		}
 
-		k := turn % len(s.actors)
+		k := nextActor % len(s.actors)
 		if random != nil {
 			k = ready[random.IntN(len(ready))]
 		} else {
@@ -88,19 +88,19 @@ func (s *Stage) Play(random *rand.Rand, limit int) (outcome Outcome) {
 			}
 		}
 
-		turn = k + 1
+		nextActor = k + 1
 		s.playLine(s.actors[k])
 		outcome.Lines++
 	}
 
-	stuck := false
+	deadlocked := false
 	for _, actor := range s.actors {
 		if actor.blocked && actor.nextLine < len(actor.Script) {
 			outcome.Blocked = append(outcome.Blocked, actor.Name)
-			stuck = stuck || !actor.Endless
+			deadlocked = deadlocked || !actor.Endless
 		}
 	}
-	if !stuck {
+	if !deadlocked {
 		outcome.Blocked = nil
 	}
 	return outcome

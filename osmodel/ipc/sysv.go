@@ -10,17 +10,17 @@ const DefaultQueueBytes = 16384
 
 // TypedQueue is a System V message queue (msgop(2)). Messages have a type, and receivers select by it.
 type TypedQueue struct {
-	capacity, used int
-	messages       []Message
-	senders        waitQueue[Message]
-	receivers      waitQueue[msgrcvArgs]
-	removed        bool
+	capacityBytes, usedBytes int
+	messages                 []Message
+	senders                  waitQueue[Message]
+	receivers                waitQueue[msgrcvArgs]
+	removed                  bool
 }
 
 type msgrcvArgs struct {
-	kind     int64
-	buffer   int
-	truncate bool
+	msgType    int64
+	bufferSize int
+	truncate   bool
 }
 
 // NewTypedQueue makes a queue with a limit on the bytes of all messages; 0 means the default.
@@ -29,7 +29,7 @@ func NewTypedQueue(bytes int) (*TypedQueue, error) {
 		return nil, ErrInvalid
 	}
 	bytes = cmp.Or(bytes, DefaultQueueBytes)
-	return &TypedQueue{capacity: bytes}, nil
+	return &TypedQueue{capacityBytes: bytes}, nil
 }
 
 // Len returns the number of messages in the queue.
@@ -37,7 +37,7 @@ func (q *TypedQueue) Len() int { return len(q.messages) }
 
 // isFullFor reports whether m has no room. The number of messages is limited too, because empty ones take no bytes.
 func (q *TypedQueue) isFullFor(m Message) bool {
-	return q.used+len(m.Body) > q.capacity || len(q.messages) >= q.capacity
+	return q.usedBytes+len(m.Body) > q.capacityBytes || len(q.messages) >= q.capacityBytes
 }
 
 // Send puts m into the queue. If the queue is full it waits, or returns ErrAgain with noWait.
@@ -47,7 +47,7 @@ func (q *TypedQueue) Send(who string, m Message, noWait bool) (blocked bool, wak
 		return false, nil, ErrRemoved
 	case q.senders.has(who) || q.receivers.has(who):
 		return false, nil, ErrWaiting
-	case m.Type < 1 || len(m.Body) > q.capacity:
+	case m.Type < 1 || len(m.Body) > q.capacityBytes:
 		return false, nil, ErrInvalid
 	}
 
@@ -65,7 +65,7 @@ func (q *TypedQueue) Send(who string, m Message, noWait bool) (blocked bool, wak
 
 func (q *TypedQueue) enqueue(m Message) {
 	q.messages = append(q.messages, m)
-	q.used += len(m.Body)
+	q.usedBytes += len(m.Body)
 }
 
 // selectMessage returns the index of the message that kind selects, or -1. Kind 0 selects the first message, above 0
@@ -85,17 +85,17 @@ func (q *TypedQueue) selectMessage(kind int64) int {
 
 // dequeue removes the selected message. With ErrSize the message stays in the queue.
 func (q *TypedQueue) dequeue(req msgrcvArgs) (Message, error) {
-	i := q.selectMessage(req.kind)
+	i := q.selectMessage(req.msgType)
 	if i < 0 {
 		return Message{}, ErrNoMsg
 	}
 	m := q.messages[i]
-	if len(m.Body) > req.buffer && !req.truncate {
+	if len(m.Body) > req.bufferSize && !req.truncate {
 		return Message{}, ErrSize
 	}
 	q.messages = slices.Delete(q.messages, i, i+1)
-	q.used -= len(m.Body)
-	m.Body = m.Body[:min(len(m.Body), req.buffer)]
+	q.usedBytes -= len(m.Body)
+	m.Body = m.Body[:min(len(m.Body), req.bufferSize)]
 	return m, nil
 }
 
@@ -126,24 +126,24 @@ func (q *TypedQueue) Receive(who string, kind int64, buffer int, truncate, noWai
 
 // serveWaiting serves waiting senders and receivers as long as one can be served.
 func (q *TypedQueue) serveWaiting() (wakes []Wake) {
-	for again := true; again; {
-		again = false
-		for len(q.senders) > 0 && !q.isFullFor(q.senders[0].want) {
-			q.enqueue(q.senders[0].want)
-			wakes = append(wakes, Wake{Who: q.senders[0].who})
+	for progress := true; progress; {
+		progress = false
+		for len(q.senders) > 0 && !q.isFullFor(q.senders[0].request) {
+			q.enqueue(q.senders[0].request)
+			wakes = append(wakes, Wake{Who: q.senders[0].caller})
 			q.senders = q.senders[1:]
-			again = true
+			progress = true
 		}
 
 		for i := 0; i < len(q.receivers); i++ {
-			m, err := q.dequeue(q.receivers[i].want)
+			m, err := q.dequeue(q.receivers[i].request)
 			if err == ErrNoMsg {
 				continue
 			}
-			wakes = append(wakes, Wake{Who: q.receivers[i].who, Message: m, Err: err})
+			wakes = append(wakes, Wake{Who: q.receivers[i].caller, Message: m, Err: err})
 			q.receivers = slices.Delete(q.receivers, i, i+1)
 			i--
-			again = true
+			progress = true
 		}
 	}
 	return wakes
@@ -152,10 +152,10 @@ func (q *TypedQueue) serveWaiting() (wakes []Wake) {
 // Remove deletes the queue and ends all waits with ErrRemoved.
 func (q *TypedQueue) Remove() (wakes []Wake) {
 	for _, s := range q.senders {
-		wakes = append(wakes, Wake{Who: s.who, Err: ErrRemoved})
+		wakes = append(wakes, Wake{Who: s.caller, Err: ErrRemoved})
 	}
 	for _, r := range q.receivers {
-		wakes = append(wakes, Wake{Who: r.who, Err: ErrRemoved})
+		wakes = append(wakes, Wake{Who: r.caller, Err: ErrRemoved})
 	}
 	*q = TypedQueue{removed: true}
 	return wakes

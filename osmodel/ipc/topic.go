@@ -4,9 +4,9 @@ import "slices"
 
 // Topic is a broadcast: each current subscriber gets a copy of each message. Later subscribers do not get it.
 type Topic struct {
-	limit     int
-	mailboxes map[string][]Message
-	losses    map[string]int
+	mailboxMax int
+	mailboxes  map[string][]Message
+	lostCounts map[string]int
 }
 
 // NewTopic makes a topic. Each subscriber has room for limit messages; 0 means the default of a queue.
@@ -29,15 +29,15 @@ func (t *Topic) Subscribe(who string) error {
 // Unsubscribe removes a subscriber and its messages.
 func (t *Topic) Unsubscribe(who string) {
 	delete(t.mailboxes, who)
-	delete(t.losses, who)
+	delete(t.lostCounts, who)
 }
 
 // Publish gives each subscriber a copy, and returns the number of copies. A subscriber without room loses the message,
 // which is counted.
 func (t *Topic) Publish(m Message) (copies int) {
 	for who, box := range t.mailboxes {
-		if len(box) == t.limit {
-			t.losses[who]++
+		if len(box) == t.mailboxMax {
+			t.lostCounts[who]++
 			continue
 		}
 		c := m
@@ -59,7 +59,7 @@ func (t *Topic) Receive(who string) (m Message, lost int, err error) {
 		return Message{}, 0, ErrAgain
 	}
 	t.mailboxes[who] = box[1:]
-	lost = t.losses[who]
-	delete(t.losses, who)
+	lost = t.lostCounts[who]
+	delete(t.lostCounts, who)
 	return box[0], lost, nil
 }

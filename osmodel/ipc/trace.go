@@ -29,8 +29,8 @@ var lineSyntax = map[string]string{
 // With try-send and try-receive a call fails instead of waiting. Mistakes in the trace are errors of type *trace.Error.
 // Calls that the object refuses are results instead.
 func ReadTrace(r io.Reader, object string) ([]Call, error) {
-	want := lineSyntax[object]
-	if want == "" {
+	syntax := lineSyntax[object]
+	if syntax == "" {
 		return nil, ErrInvalid
 	}
 
@@ -39,13 +39,13 @@ func ReadTrace(r io.Reader, object string) ([]Call, error) {
 		return nil, err
 	}
 	if len(lines) == 0 {
-		return nil, trace.Errorf("no call in it: a line is %s", want)
+		return nil, trace.Errorf("no call in it: a line is %s", syntax)
 	}
 
 	calls := make([]Call, len(lines))
 	for i, l := range lines {
 		if len(l.Words) < 2 {
-			return nil, l.Errorf("want %s", want)
+			return nil, l.Errorf("want %s", syntax)
 		}
 
 		c := Call{Buffer: -1}
@@ -63,8 +63,8 @@ func ReadTrace(r io.Reader, object string) ([]Call, error) {
 			err = c.parseSendArgs(l, rest, object)
 		case c.Verb == "receive":
 			err = c.parseReceiveArgs(l, rest, object)
-		case len(rest) > 0 || c.Try || !strings.Contains(want, "WHO "+c.Verb):
-			err = l.Errorf("want %s", want)
+		case len(rest) > 0 || c.Try || !strings.Contains(syntax, "WHO "+c.Verb):
+			err = l.Errorf("want %s", syntax)
 		}
 		if err != nil {
 			return nil, err
@@ -75,8 +75,8 @@ func ReadTrace(r io.Reader, object string) ([]Call, error) {
 }
 
 func (c *Call) parseMonitorArgs(l trace.Line, rest []string) (err error) {
-	conditions := map[string]int{"enter": 0, "leave": 0, "wait": 1, "signal": 1, "broadcast": 1}
-	if n, known := conditions[c.Verb]; !known || n != len(rest) {
+	argCounts := map[string]int{"enter": 0, "leave": 0, "wait": 1, "signal": 1, "broadcast": 1}
+	if n, known := argCounts[c.Verb]; !known || n != len(rest) {
 		return l.Errorf("want %s", lineSyntax[MonitorObject])
 	}
 	if len(rest) == 1 {

@@ -32,12 +32,12 @@ type Options struct {
 
 // Store is a Memory with a history. Not safe for concurrent use.
 type Store struct {
-	opts      Options
-	entries   map[string]Entry
-	bytes     int
-	revision  uint64
-	compacted uint64 // there are no events up to this revision
-	history   []Event
+	opts              Options
+	entries           map[string]Entry
+	usedBytes         int
+	revision          uint64
+	compactedRevision uint64 // there are no events up to this revision
+	history           []Event
 }
 
 // NewStore makes an empty store.
@@ -85,14 +85,14 @@ func (s *Store) Commit(t Txn) (Outcome, error) {
 		}
 	}
 
-	before := maps.Clone(s.entries)
-	bytesBefore := s.bytes
+	entriesBefore := maps.Clone(s.entries)
+	bytesBefore := s.usedBytes
 	outcome := Run(s, t, s.revision+1)
 
 	// A transaction is refused only if it makes the store grow beyond a limit. It is then rolled back.
-	if len(s.entries) > max(s.opts.Keys, len(before)) || s.bytes > max(s.opts.Bytes, bytesBefore) {
-		s.entries = before
-		s.bytes = bytesBefore
+	if len(s.entries) > max(s.opts.Keys, len(entriesBefore)) || s.usedBytes > max(s.opts.Bytes, bytesBefore) {
+		s.entries = entriesBefore
+		s.usedBytes = bytesBefore
 		return Outcome{}, ErrFull
 	}
 	s.recordRevision(outcome.Events)
@@ -120,8 +120,8 @@ func (s *Store) recordRevision(events []Event) {
 	s.revision++
 	s.history = append(s.history, events...)
 	for len(s.history) > s.opts.History { // a revision is removed as a whole
-		s.compacted = s.history[0].Modified
-		n := slices.IndexFunc(s.history, func(e Event) bool { return e.Modified > s.compacted })
+		s.compactedRevision = s.history[0].Modified
+		n := slices.IndexFunc(s.history, func(e Event) bool { return e.Modified > s.compactedRevision })
 		if n < 0 {
 			n = len(s.history)
 		}
@@ -132,7 +132,7 @@ func (s *Store) recordRevision(events []Event) {
 // Since returns about limit events from revision from on, and at least the first revision as a whole. ErrCompacted
 // means that some of them are gone.
 func (s *Store) Since(from uint64, limit int) ([]Event, error) {
-	if from <= s.compacted && s.compacted > 0 {
+	if from <= s.compactedRevision && s.compactedRevision > 0 {
 		return nil, ErrCompacted
 	}
 	i := slices.IndexFunc(s.history, func(e Event) bool { return e.Modified >= from })
@@ -155,16 +155,16 @@ func (s *Store) Load(key string) (Entry, bool) {
 // Store implements Memory.
 func (s *Store) Store(e Entry) {
 	if old, ok := s.entries[e.Key]; ok {
-		s.bytes -= len(old.Key) + len(old.Value)
+		s.usedBytes -= len(old.Key) + len(old.Value)
 	}
 	e.Value = bytes.Clone(e.Value)
 	s.entries[e.Key] = e
-	s.bytes += len(e.Key) + len(e.Value)
+	s.usedBytes += len(e.Key) + len(e.Value)
 }
 
 // Remove implements Memory.
 func (s *Store) Remove(e Entry) {
-	s.bytes -= len(e.Key) + len(s.entries[e.Key].Value)
+	s.usedBytes -= len(e.Key) + len(s.entries[e.Key].Value)
 	delete(s.entries, e.Key)
 }
 

@@ -48,8 +48,8 @@ func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []i
 	results := make([]Translated, len(r.Steps))
 	for i, step := range r.Steps {
 		logical := addresses[i].Page
-		first, err := space.Translate(logical)
-		walk := first
+		firstWalk, err := space.Translate(logical)
+		walk := firstWalk
 		if errors.Is(err, ErrNotMapped) {
 			if step.Replaced {
 				space.Unmap(step.Evicted)
@@ -58,7 +58,7 @@ func (r Result) WatchTranslation(addresses []Ref, pageBytes int64, levelBits []i
 				return nil, nil, err
 			}
 			walk, err = space.Translate(logical)
-			walk.Accesses += first.Accesses
+			walk.Accesses += firstWalk.Accesses
 		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("%w: %d", err, logical)

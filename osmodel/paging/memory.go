@@ -31,8 +31,8 @@ func snapshotMemory(p replacementPolicy, pages []int64, dirty []bool) Memory {
 }
 
 func (p *fifoPolicy) describe(m *Memory) {
-	for i := range p.frames {
-		m.Queue = append(m.Queue, (p.next+i)%p.frames)
+	for i := range p.frameCount {
+		m.Queue = append(m.Queue, (p.nextVictim+i)%p.frameCount)
 	}
 }
 
@@ -58,7 +58,7 @@ func (p *secondChancePolicy) describe(m *Memory) {
 
 func (p *optPolicy) describe(m *Memory) {
 	for _, r := range p.ranks.entries {
-		if r.version != p.ranks.version[r.frame] {
+		if r.version != p.ranks.versions[r.frame] {
 			continue
 		}
 		m.Frames[r.frame].Next = -r.rank

@@ -109,7 +109,7 @@ func Watch(refs []Ref, frames int, n Name, observe func(Step, Memory) bool) (Res
 
 	r := Result{Policy: n, Frames: frames, Steps: make([]Step, len(refs))}
 	frameOf := map[int64]int{}
-	var inFrame []int64
+	var pageInFrame []int64
 	var dirty []bool
 	for i, ref := range refs {
 		step := Step{Ref: ref}
@@ -118,11 +118,11 @@ func Watch(refs []Ref, frames int, n Name, observe func(Step, Memory) bool) (Res
 		case present:
 			r.Hits++
 			policy.onHit(i, frame)
-		case len(inFrame) < frames:
+		case len(pageInFrame) < frames:
 			r.Faults++
 			step.Fault = true
-			frame = len(inFrame)
-			inFrame = append(inFrame, ref.Page)
+			frame = len(pageInFrame)
+			pageInFrame = append(pageInFrame, ref.Page)
 			dirty = append(dirty, false)
 			policy.onFill(i, frame, ref.Page)
 		default:
@@ -130,13 +130,13 @@ func Watch(refs []Ref, frames int, n Name, observe func(Step, Memory) bool) (Res
 			frame = policy.chooseVictim(i)
 			step.Fault = true
 			step.Replaced = true
-			step.Evicted = inFrame[frame]
+			step.Evicted = pageInFrame[frame]
 			step.WriteBack = dirty[frame]
 			if dirty[frame] {
 				r.WriteBacks++
 			}
-			delete(frameOf, inFrame[frame])
-			inFrame[frame] = ref.Page
+			delete(frameOf, pageInFrame[frame])
+			pageInFrame[frame] = ref.Page
 			dirty[frame] = false
 			policy.onFill(i, frame, ref.Page)
 		}
@@ -145,7 +145,7 @@ func Watch(refs []Ref, frames int, n Name, observe func(Step, Memory) bool) (Res
 		dirty[frame] = dirty[frame] || ref.Write
 		step.Frame = frame
 		r.Steps[i] = step
-		if observe != nil && !observe(step, snapshotMemory(policy, inFrame, dirty)) {
+		if observe != nil && !observe(step, snapshotMemory(policy, pageInFrame, dirty)) {
 			observe = nil
 		}
 	}

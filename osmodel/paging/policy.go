@@ -14,7 +14,7 @@ func newPolicy(n Name, refs []Ref, frames int) (replacementPolicy, error) {
 	case LRU:
 		return &lruPolicy{order: list.New()}, nil
 	case Clock:
-		return &clockPolicy{frames: frames}, nil
+		return &clockPolicy{frameCount: frames}, nil
 	case SecondChance:
 		return &secondChancePolicy{}, nil
 	case OPT:
@@ -27,15 +27,15 @@ func newPolicy(n Name, refs []Ref, frames int) (replacementPolicy, error) {
 
 // fifoPolicy replaces the page that came first. Frames are filled in order, and each victim is filled at once, so the
 // victims follow each other in the order of the frames.
-type fifoPolicy struct{ next, frames int }
+type fifoPolicy struct{ nextVictim, frameCount int }
 
 func (p *fifoPolicy) onHit(int, int) {}
 
-func (p *fifoPolicy) onFill(_, frame int, _ int64) { p.frames = max(p.frames, frame+1) }
+func (p *fifoPolicy) onFill(_, frame int, _ int64) { p.frameCount = max(p.frameCount, frame+1) }
 
 func (p *fifoPolicy) chooseVictim(int) int {
-	f := p.next
-	p.next = (p.next + 1) % p.frames
+	f := p.nextVictim
+	p.nextVictim = (p.nextVictim + 1) % p.frameCount
 	return f
 }
 
@@ -58,8 +58,8 @@ func (p *lruPolicy) chooseVictim(int) int { return p.order.Remove(p.order.Front(
 
 // clockPolicy gives a second chance to pages that were used since the hand last passed.
 type clockPolicy struct {
-	referenced   []bool
-	hand, frames int
+	referenced       []bool
+	hand, frameCount int
 }
 
 func (p *clockPolicy) onHit(_, frame int) { p.referenced[frame] = true }
@@ -69,13 +69,13 @@ func (p *clockPolicy) onFill(_, frame int, _ int64) {
 		p.referenced = append(p.referenced, true)
 	}
 	p.referenced[frame] = true
-	p.hand = (frame + 1) % p.frames
+	p.hand = (frame + 1) % p.frameCount
 }
 
 func (p *clockPolicy) chooseVictim(int) int {
 	for p.referenced[p.hand] {
 		p.referenced[p.hand] = false
-		p.hand = (p.hand + 1) % p.frames
+		p.hand = (p.hand + 1) % p.frameCount
 	}
 	return p.hand
 }
@@ -111,8 +111,8 @@ func (p *secondChancePolicy) chooseVictim(int) int {
 
 // evictionCandidateHeap is a heap of frames. It skips entries that a newer entry of the same frame has replaced.
 type evictionCandidateHeap struct {
-	entries []frameEvictionRank
-	version []int // of the valid entry of each frame
+	entries  []frameEvictionRank
+	versions []int // of the valid entry of each frame
 }
 
 type frameEvictionRank struct {
@@ -140,17 +140,17 @@ func (h *evictionCandidateHeap) Pop() any {
 
 // set changes the rank of frame.
 func (h *evictionCandidateHeap) set(frame, rank, tieBreak int) {
-	for frame >= len(h.version) {
-		h.version = append(h.version, 0)
+	for frame >= len(h.versions) {
+		h.versions = append(h.versions, 0)
 	}
-	h.version[frame]++
-	heap.Push(h, frameEvictionRank{frame, h.version[frame], rank, tieBreak})
+	h.versions[frame]++
+	heap.Push(h, frameEvictionRank{frame, h.versions[frame], rank, tieBreak})
 }
 
 // popFrame removes the frame with the smallest rank.
 func (h *evictionCandidateHeap) popFrame() int {
 	for {
-		if r := heap.Pop(h).(frameEvictionRank); r.version == h.version[r.frame] {
+		if r := heap.Pop(h).(frameEvictionRank); r.version == h.versions[r.frame] {
 			return r.frame
 		}
 	}
@@ -164,14 +164,14 @@ type optPolicy struct {
 
 func newOPT(refs []Ref) *optPolicy {
 	p := &optPolicy{nextUse: make([]int, len(refs))}
-	seen := map[int64]int{}
+	nextRefOf := map[int64]int{}
 	for i := len(refs) - 1; i >= 0; i-- {
-		if at, ok := seen[refs[i].Page]; ok {
+		if at, ok := nextRefOf[refs[i].Page]; ok {
 			p.nextUse[i] = at
 		} else {
 			p.nextUse[i] = math.MaxInt
 		}
-		seen[refs[i].Page] = i
+		nextRefOf[refs[i].Page] = i
 	}
 	return p
 }

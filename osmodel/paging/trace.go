@@ -24,11 +24,11 @@ var referenceForm = trace.Form{Columns: []trace.Column{
 
 // referenceWord returns a row of a table as the word of a list.
 func referenceWord(l trace.Line) string {
-	among := func(word, list string) bool { return slices.Contains(strings.Fields(list), strings.ToLower(word)) }
+	isOneOf := func(word, list string) bool { return slices.Contains(strings.Fields(list), strings.ToLower(word)) }
 	if l.Words[0] == "" {
 		return ""
 	}
-	if among(l.Word(1), "w write store") || among(l.Word(2), "w write 1 x y yes true") {
+	if isOneOf(l.Word(1), "w write store") || isOneOf(l.Word(2), "w write 1 x y yes true") {
 		page := l.Words[0]
 		if len(page) > 1 { // W alone is a name
 			page = strings.TrimRight(page, "wW")
@@ -71,7 +71,7 @@ func ReadProblem(r io.Reader) (p Problem, err error) {
 	}
 
 	p.Notes = notes
-	if first := &lines[0]; len(lines) == 1 && len(first.Words) == 1 && unseparated.MatchString(first.Words[0]) {
+	if first := &lines[0]; len(lines) == 1 && len(first.Words) == 1 && unseparatedPattern.MatchString(first.Words[0]) {
 		first.Words = strings.Split(first.Words[0], "")
 		p.Notes = append(p.Notes,
 			fmt.Sprintf("line %d has no separators, so each character is read as a page", first.Number))
@@ -80,15 +80,15 @@ func ReadProblem(r io.Reader) (p Problem, err error) {
 			"if it is several, put spaces between them", lines[i].Number))
 	}
 
-	if !pageName.MatchString(lines[0].Word(0)) {
+	if !pageNamePattern.MatchString(lines[0].Word(0)) {
 		p.Refs, err = parseRefs(lines, parsePageNumber)
 		return p, err
 	}
 
-	numbers := map[string]int64{}
+	pageByName := map[string]int64{}
 	p.Refs, err = parseRefs(lines, func(l trace.Line, name string) (int64, error) {
-		unlike := len(p.Labels) > 0 && (len(name) == 1) != (len(p.Labels[0]) == 1) // Q1 above letters is no page
-		if unlike || !pageName.MatchString(name) {
+		differentForm := len(p.Labels) > 0 && (len(name) == 1) != (len(p.Labels[0]) == 1) // Q1 above letters is no page
+		if differentForm || !pageNamePattern.MatchString(name) {
 			return 0, l.Errorf("page %q is no name like %s: use only letters or only numbers", name, p.Labels[0])
 		}
 		if len(name) > 1 && len(p.Labels) > 0 && name[0] != p.Labels[0][0] { // R1 and W1 may be accesses to one page
@@ -96,19 +96,19 @@ func ReadProblem(r io.Reader) (p Problem, err error) {
 				p.Labels[0], name)
 		}
 
-		if _, known := numbers[name]; !known {
-			numbers[name] = int64(len(p.Labels))
+		if _, known := pageByName[name]; !known {
+			pageByName[name] = int64(len(p.Labels))
 			p.Labels = append(p.Labels, name)
 		}
-		return numbers[name], nil
+		return pageByName[name], nil
 	})
 	return p, err
 }
 
 var (
-	pageName    = regexp.MustCompile(`^[A-Za-z]\d{0,9}w?$`)
-	unseparated = regexp.MustCompile(`^(0\d+|\d{5,}|[A-Z]{5,})$`)
-	padded      = regexp.MustCompile(`^0\d{3,}$`)
+	pageNamePattern    = regexp.MustCompile(`^[A-Za-z]\d{0,9}w?$`)
+	unseparatedPattern = regexp.MustCompile(`^(0\d+|\d{5,}|[A-Z]{5,})$`)
+	zeroPaddedPattern  = regexp.MustCompile(`^0\d{3,}$`)
 
 	referenceList = trace.List{
 		Label: regexp.MustCompile(`(?i)^\D*(string|sequence|stream|references|requests|pages|addresses)( is| are)?$`),
@@ -116,7 +116,9 @@ var (
 	}
 )
 
-func hasZeroPaddedWord(l trace.Line) bool { return slices.ContainsFunc(l.Words, padded.MatchString) }
+func hasZeroPaddedWord(l trace.Line) bool {
+	return slices.ContainsFunc(l.Words, zeroPaddedPattern.MatchString)
+}
 
 // readLines returns the references of a table, a list or a sentence. There is at least one line.
 func readLines(r io.Reader) (_ []trace.Line, notes []string, _ error) {
@@ -132,8 +134,8 @@ func readLines(r io.Reader) (_ []trace.Line, notes []string, _ error) {
 		}
 	} else if lines := referenceList.Read(text); lines != nil {
 		_, parseErr := parseRefs(t.Lines, parsePageNumber)
-		titled := len(t.Lines) > 0 && parseErr == nil && len(lines[0].Words) == 1 // such as "p" above numbers
-		if !titled && (err == nil || t.Header.Number >= lines[0].Number) {
+		hasTitle := len(t.Lines) > 0 && parseErr == nil && len(lines[0].Words) == 1 // such as "p" above numbers
+		if !hasTitle && (err == nil || t.Header.Number >= lines[0].Number) {
 			return lines, tableNotes(t), nil
 		}
 	}

@@ -16,18 +16,18 @@ func WorkingSet(refs []Ref, window int) ([]WorkingSetStep, error) {
 	if window < 1 {
 		return nil, fmt.Errorf("paging: a window of %d references, want at least 1", window)
 	}
-	last := map[int64]int{} // last use of each page in the set
+	lastUse := map[int64]int{} // last use of each page in the set
 	steps := make([]WorkingSetStep, len(refs))
 	for i, r := range refs {
 		s := WorkingSetStep{Page: r.Page}
-		_, present := last[r.Page]
+		_, present := lastUse[r.Page]
 		s.Fault = !present
-		last[r.Page] = i
-		if old := i - window; old >= 0 && last[refs[old].Page] == old {
-			delete(last, refs[old].Page)
+		lastUse[r.Page] = i
+		if old := i - window; old >= 0 && lastUse[refs[old].Page] == old {
+			delete(lastUse, refs[old].Page)
 			s.Dropped = append(s.Dropped, refs[old].Page)
 		}
-		s.Size = len(last)
+		s.Size = len(lastUse)
 		steps[i] = s
 	}
 	return steps, nil

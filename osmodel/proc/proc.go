@@ -108,12 +108,12 @@ type Options struct {
 
 // Table is the process table of a cluster.
 type Table struct {
-	opts  Options
-	next  PID
-	procs map[PID]*Process
-	inits map[string]PID // by node
-	dead  []PID          // TERMINATED, oldest first
-	live  int
+	opts           Options
+	nextPID        PID
+	procs          map[PID]*Process
+	initByNode     map[string]PID // by node
+	terminatedPIDs []PID          // TERMINATED, oldest first
+	liveCount      int
 }
 
 // NewTable makes an empty table.
@@ -124,12 +124,12 @@ func NewTable(opts Options) *Table {
 	if opts.Keep <= 0 {
 		opts.Keep = 1000
 	}
-	return &Table{opts: opts, next: 1, procs: map[PID]*Process{}, inits: map[string]PID{}}
+	return &Table{opts: opts, nextPID: 1, procs: map[PID]*Process{}, initByNode: map[string]PID{}}
 }
 
 // AddNode makes the init process of a node, which is RUNNING at once.
 func (t *Table) AddNode(node string) (PID, error) {
-	if _, exists := t.inits[node]; exists {
+	if _, exists := t.initByNode[node]; exists {
 		return 0, ErrNode
 	}
 	p, err := t.add(nil, node, "init")
@@ -137,25 +137,25 @@ func (t *Table) AddNode(node string) (PID, error) {
 		return 0, err
 	}
 	p.State = Running
-	t.inits[node] = p.PID
+	t.initByNode[node] = p.PID
 	return p.PID, nil
 }
 
 // Init returns the init process of a node, 0 if there is no such node.
-func (t *Table) Init(node string) PID { return t.inits[node] }
+func (t *Table) Init(node string) PID { return t.initByNode[node] }
 
 func (t *Table) add(parent *Process, node, name string) (*Process, error) {
-	if t.live >= t.opts.Max {
+	if t.liveCount >= t.opts.Max {
 		return nil, ErrFull
 	}
-	p := &Process{PID: t.next, Group: t.next, Node: node, Name: name, State: New}
+	p := &Process{PID: t.nextPID, Group: t.nextPID, Node: node, Name: name, State: New}
 	if parent != nil {
 		p.Parent = parent.PID
 		p.Group = parent.Group
 		parent.Children = append(parent.Children, p.PID)
 	}
-	t.next++
-	t.live++
+	t.nextPID++
+	t.liveCount++
 	t.procs[p.PID] = p
 	return p, nil
 }
@@ -168,7 +168,7 @@ func (t *Table) Fork(parent PID, node, name string) (PID, error) {
 		return 0, err
 	}
 	node = cmp.Or(node, p.Node)
-	if _, exists := t.inits[node]; !exists {
+	if _, exists := t.initByNode[node]; !exists {
 		return 0, ErrNode
 	}
 
@@ -205,7 +205,7 @@ func (t *Table) findAlive(pid PID) (*Process, error) {
 	return p, nil
 }
 
-func (t *Table) isInit(p *Process) bool { return t.inits[p.Node] == p.PID }
+func (t *Table) isInit(p *Process) bool { return t.initByNode[p.Node] == p.PID }
 
 // Move changes a state: NEW -> READY -> RUNNING -> READY or WAITING, WAITING -> READY. A stopped process cannot become
 // RUNNING.
@@ -257,11 +257,11 @@ func (t *Table) reap(parent, p *Process) {
 		parent.Children = slices.DeleteFunc(parent.Children, func(id PID) bool { return id == p.PID })
 	}
 	p.State = Terminated
-	t.live--
-	t.dead = append(t.dead, p.PID)
-	if len(t.dead) > t.opts.Keep {
-		delete(t.procs, t.dead[0])
-		t.dead = t.dead[1:]
+	t.liveCount--
+	t.terminatedPIDs = append(t.terminatedPIDs, p.PID)
+	if len(t.terminatedPIDs) > t.opts.Keep {
+		delete(t.procs, t.terminatedPIDs[0])
+		t.terminatedPIDs = t.terminatedPIDs[1:]
 	}
 }
 
@@ -329,19 +329,19 @@ func (t *Table) Terminate(pid PID) ([]PID, error) {
 // RemoveNode ends all processes of a node that is gone, with its init. Their children on other nodes go to the init of
 // their node; their parents on other nodes learn of the end by Wait.
 func (t *Table) RemoveNode(node string) ([]PID, error) {
-	if _, exists := t.inits[node]; !exists {
+	if _, exists := t.initByNode[node]; !exists {
 		return nil, ErrNode
 	}
 
-	delete(t.inits, node)
-	var gone []PID
+	delete(t.initByNode, node)
+	var nodePIDs []PID
 	for _, id := range t.sortedPIDs() {
 		if p := t.procs[id]; p.Node == node && p.State != Terminated {
-			gone = append(gone, id)
+			nodePIDs = append(nodePIDs, id)
 		}
 	}
 
-	for _, id := range gone {
+	for _, id := range nodePIDs {
 		p := t.procs[id]
 		for _, child := range p.Children {
 			if c := t.procs[child]; c.Node != node {
@@ -358,18 +358,18 @@ func (t *Table) RemoveNode(node string) ([]PID, error) {
 	}
 
 	// Reaping needs a second pass, because only now are all parents on this node marked as ended.
-	for _, id := range gone {
+	for _, id := range nodePIDs {
 		p := t.procs[id]
 		if parent := t.procs[p.Parent]; parent == nil || !parent.Alive() || t.isInit(parent) {
 			t.reap(parent, p)
 		}
 	}
-	return gone, nil
+	return nodePIDs, nil
 }
 
 // adopt gives p, whose parent is gone, to the init of its node.
 func (t *Table) adopt(p *Process) {
-	adopter := t.procs[t.inits[p.Node]]
+	adopter := t.procs[t.initByNode[p.Node]]
 	if adopter != nil {
 		p.Parent = adopter.PID
 		adopter.Children = append(adopter.Children, p.PID)

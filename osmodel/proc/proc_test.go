@@ -269,8 +269,8 @@ func (t *Table) check() error {
 			}
 		}
 	}
-	if live != t.live {
-		return fmt.Errorf("%d live, counted %d", live, t.live)
+	if live != t.liveCount {
+		return fmt.Errorf("%d live, counted %d", live, t.liveCount)
 	}
 	return nil
 }

@@ -9,13 +9,13 @@ import (
 var ErrTable = errors.New("proc: these processes make no table")
 
 // Next returns the number of the next process.
-func (t *Table) Next() PID { return t.next }
+func (t *Table) Next() PID { return t.nextPID }
 
 // Restore makes a table with these processes, as List returned them, and this Next. From then on, TERMINATED processes
 // with the lowest numbers are forgotten first.
 func Restore(opts Options, next PID, processes []Process) (*Table, error) {
 	t := NewTable(opts)
-	t.next = next
+	t.nextPID = next
 
 	for _, p := range processes {
 		if p.PID <= 0 || p.PID >= next || t.procs[p.PID] != nil || p.State < New || p.State > Terminated {
@@ -28,15 +28,15 @@ func Restore(opts Options, next PID, processes []Process) (*Table, error) {
 		t.procs[p.PID] = &c
 		switch {
 		case p.State == Terminated:
-			t.dead = append(t.dead, p.PID)
+			t.terminatedPIDs = append(t.terminatedPIDs, p.PID)
 			continue
 		case p.Parent == 0:
-			if _, exists := t.inits[p.Node]; exists {
+			if _, exists := t.initByNode[p.Node]; exists {
 				return nil, ErrTable
 			}
-			t.inits[p.Node] = p.PID
+			t.initByNode[p.Node] = p.PID
 		}
-		t.live++
+		t.liveCount++
 	}
 
 	for _, p := range t.procs {
@@ -47,6 +47,6 @@ func Restore(opts Options, next PID, processes []Process) (*Table, error) {
 		}
 	}
 
-	slices.Sort(t.dead)
+	slices.Sort(t.terminatedPIDs)
 	return t, nil
 }

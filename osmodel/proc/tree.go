@@ -15,8 +15,8 @@ import (
 func (t *Table) WriteTree(w io.Writer) error {
 	var b strings.Builder
 	var draw func(p *Process, first, rest string)
-	draw = func(p *Process, first, rest string) {
-		fmt.Fprintf(&b, "%s%d %s", first, p.PID, p.Name)
+	draw = func(p *Process, linePrefix, childPrefix string) {
+		fmt.Fprintf(&b, "%s%d %s", linePrefix, p.PID, p.Name)
 		if parent := t.procs[p.Parent]; parent == nil || parent.Node != p.Node {
 			fmt.Fprintf(&b, " (%s)", p.Node)
 		}
@@ -28,9 +28,9 @@ func (t *Table) WriteTree(w io.Writer) error {
 
 		for i, id := range p.Children {
 			if i == len(p.Children)-1 {
-				draw(t.procs[id], rest+"└─ ", rest+"   ")
+				draw(t.procs[id], childPrefix+"└─ ", childPrefix+"   ")
 			} else {
-				draw(t.procs[id], rest+"├─ ", rest+"│  ")
+				draw(t.procs[id], childPrefix+"├─ ", childPrefix+"│  ")
 			}
 		}
 	}

@@ -21,12 +21,12 @@ func unwrapCells(text string) string {
 	}
 
 	var b strings.Builder
-	breaks := 0
-	comment := false
+	pendingBreaks := 0
+	inComment := false
 	for text != "" {
-		if m := quotedCell.FindStringSubmatch(text); m != nil && !comment && !dittoMarks.MatchString(m[1]) {
+		if m := quotedCell.FindStringSubmatch(text); m != nil && !inComment && !dittoMarks.MatchString(m[1]) {
 			b.WriteString(strings.ReplaceAll(m[1], "\n", " "))
-			breaks += strings.Count(m[1], "\n")
+			pendingBreaks += strings.Count(m[1], "\n")
 			text = text[len(m[1]):]
 		}
 
@@ -37,11 +37,11 @@ func unwrapCells(text string) string {
 
 		b.WriteString(text[:end+1])
 		if text[end] == '\n' {
-			b.WriteString(strings.Repeat("#\n", breaks))
-			breaks = 0
-			comment = false
+			b.WriteString(strings.Repeat("#\n", pendingBreaks))
+			pendingBreaks = 0
+			inComment = false
 		} else if at := strings.IndexByte(text[:end], '#'); at == 0 || (at > 0 && at < end-1) { // not "Process #"
-			comment = true
+			inComment = true
 		}
 		text = text[end+1:]
 	}

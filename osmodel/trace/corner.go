@@ -22,7 +22,7 @@ func (cnr columnNameResolver) fillCorner(cells []string, indent int, below []raw
 	if cells[0] == "" {
 		return slices.Concat(name, cells[1:]), indent
 	}
-	if h.named+h.ignored < len(cells) {
+	if h.namedCells+h.ignoredCells < len(cells) {
 		return cells, indent
 	}
 

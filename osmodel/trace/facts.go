@@ -47,9 +47,9 @@ func Facts(r io.Reader, verbs ...string) ([]Line, error) {
 	t, err := f.ReadTable(strings.NewReader(text))
 	if t.Header.Word(1) == "" && slices.Contains(verbs, "holds") && slices.Contains(verbs, "wants") {
 		// The fact "process holds R" looks like such a header without its last column.
-		wide, err := perProcessForm.ReadTable(strings.NewReader(text))
-		if h := wide.Header; h.Word(1) != "" && h.Word(2) != "" {
-			return factsFromRows(wide.Lines), err
+		perProcess, err := perProcessForm.ReadTable(strings.NewReader(text))
+		if h := perProcess.Header; h.Word(1) != "" && h.Word(2) != "" {
+			return factsFromRows(perProcess.Lines), err
 		}
 	}
 

@@ -80,8 +80,8 @@ func (f Form) ReadTable(r io.Reader) (t Table, err error) {
 		t.Lines, err = f.readList(rows[titles:], sep)
 		t.Notes = f.columnOrderNotes(rows[:titles], rows[titles:], t.Lines)
 		return t, err
-	case h.missing >= 0:
-		return Table{Header: f.headerLine(h, rows[i])}, Line{Number: rows[i].number}.Missing(f.Columns[h.missing])
+	case h.missingColumn >= 0:
+		return Table{Header: f.headerLine(h, rows[i])}, Line{Number: rows[i].number}.Missing(f.Columns[h.missingColumn])
 	case len(h.cells) > 1:
 		below := h.takeUnits(rows[i+1:])
 		t.Notes = f.guessColumnsByPlace(h, rows[i].number, below)
@@ -121,7 +121,7 @@ func (f Form) readList(rows []rawRow, sep rune) ([]Line, error) {
 			continue
 		}
 		l := Line{row.number, words}
-		if saved := len(cutOutsideQuotes(row.text, space)) == 1; saved && i > 0 && i == len(rows)-1 &&
+		if isSheetRow := len(cutOutsideQuotes(row.text, space)) == 1; isSheetRow && i > 0 && i == len(rows)-1 &&
 			len(f.Columns) > 0 {
 			if err := l.rejectSumRow(); err != nil {
 				return nil, err
@@ -156,13 +156,13 @@ func splitRows(text string) (rows []rawRow, sep rune, err error) {
 			return nil, 0, Line{Number: number}.Errorf("#%s is an error in a cell of the spreadsheet", e)
 		}
 
-		piped := len(data) > 1 && data[0] == '|' && data[len(data)-1] == '|'
-		if piped {
+		isMarkdownRow := len(data) > 1 && data[0] == '|' && data[len(data)-1] == '|'
+		if isMarkdownRow {
 			data = strings.TrimSpace(strings.ReplaceAll(data[1:len(data)-1], "|", ";"))
 		}
 
 		switch {
-		case data == "" && commented, strings.HasPrefix(data, "```"), piped && strings.Trim(data, "-:; ") == "":
+		case data == "" && commented, strings.HasPrefix(data, "```"), isMarkdownRow && strings.Trim(data, "-:; ") == "":
 		case strings.Trim(data, "\",; \t") == "":
 			if len(rows) > 0 {
 				rows[len(rows)-1].endsParagraph = true

@@ -23,18 +23,18 @@ type headerLayout struct {
 	indent      int     // tabs before the header that are white space
 	width       int     // cells in the widest of the next rows
 
-	named   int  // cells that name a column
-	ignored int  // cells with a usual name of another column
-	missing int  // the first required column that is missing, or -1
-	literal bool // all columns that are not Optional have one of their Names, and there is no digit
+	namedCells    int  // cells that name a column
+	ignoredCells  int  // cells with a usual name of another column
+	missingColumn int  // the first required column that is missing, or -1
+	hasExactNames bool // all columns that are not Optional have one of their Names, and there is no digit
 }
 
 // confidence says how sure it is that a row is the header.
 func (h headerLayout) confidence() int {
 	switch {
-	case h.literal:
+	case h.hasExactNames:
 		return 2
-	case h.missing < 0:
+	case h.missingColumn < 0:
 		return 1
 	}
 	return 0
@@ -59,7 +59,7 @@ func (h headerLayout) isInDefaultOrder() bool {
 // cellsOf returns the cells of a row. Tabs at its start are empty cells, if there is room for them.
 func (h headerLayout) cellsOf(r rawRow) []string {
 	cells := splitWords(r.text, h.sep)
-	if len(cells) == 1 && len(h.cells) > 1 && h.named == len(h.cells) { // the rows may have another separator
+	if len(cells) == 1 && len(h.cells) > 1 && h.namedCells == len(h.cells) { // the rows may have another separator
 		return splitWords(r.text, 0)
 	}
 	if empty := r.indent - h.indent; h.sep == '\t' && empty > 0 && empty+len(cells) <= len(h.cells) {
@@ -92,7 +92,7 @@ func (cnr columnNameResolver) parseHeader(top rawRow, below []rawRow, sep rune) 
 	if len(text) > headerBytesMax {
 		return best, false
 	}
-	fit := func(h headerLayout) int { return -max(h.width-len(h.cells), len(h.cells)-h.width) }
+	widthScore := func(h headerLayout) int { return -max(h.width-len(h.cells), len(h.cells)-h.width) }
 	for _, s := range []rune{sep, ';', ',', '\t', space} {
 		if s == 0 || (s != space && !strings.ContainsRune(text, s)) {
 			continue
@@ -102,7 +102,7 @@ func (cnr columnNameResolver) parseHeader(top rawRow, below []rawRow, sep rune) 
 		}
 
 		cells := splitWords(text, s)
-		if slices.ContainsFunc(cells, numeric.MatchString) {
+		if slices.ContainsFunc(cells, numberPattern.MatchString) {
 			continue
 		}
 		candidates := [][]string{cells}
@@ -115,7 +115,7 @@ func (cnr columnNameResolver) parseHeader(top rawRow, below []rawRow, sep rune) 
 		for _, cells := range candidates {
 			cells, indent := cnr.fillCorner(cells, top.indent, below, s)
 			h := cnr.locateColumns(cells)
-			if h.named+h.ignored == 0 {
+			if h.namedCells+h.ignoredCells == 0 {
 				continue
 			}
 
@@ -137,12 +137,12 @@ func (cnr columnNameResolver) parseHeader(top rawRow, below []rawRow, sep rune) 
 			h = cnr.widenVectors(h, s)
 			h.sep = s
 			h.indent = indent
-			h.literal = h.literal && !strings.ContainsFunc(text, unicode.IsDigit)
+			h.hasExactNames = h.hasExactNames && !strings.ContainsFunc(text, unicode.IsDigit)
 
 			// A header with all required columns wins, then the one with more columns, then the one closest to the
 			// rows' width.
 			if !ok || cmp.Or(min(h.confidence(), 1)-min(best.confidence(), 1), h.columnCount()-best.columnCount(),
-				fit(h)-fit(best)) > 0 {
+				widthScore(h)-widthScore(best)) > 0 {
 				best = h
 				ok = true
 			}
@@ -170,7 +170,8 @@ func (h headerLayout) columnCount() (n int) {
 
 // locateColumns finds the columns among the cells of a header.
 func (cnr columnNameResolver) locateColumns(cells []string) headerLayout {
-	h := headerLayout{cells: cells, cellIndices: make([][]int, len(cnr.columns)), missing: -1, literal: true}
+	h := headerLayout{cells: cells, cellIndices: make([][]int, len(cnr.columns)), missingColumn: -1,
+		hasExactNames: true}
 	ranks := make([]int, len(cnr.columns))
 	elements := make([]string, len(cells))
 	vector := -1 // the Vector column of the cell before
@@ -184,12 +185,12 @@ func (cnr columnNameResolver) locateColumns(cells []string) headerLayout {
 		vector = -1
 		if !ok {
 			if cnr.isKnown(cell) {
-				h.ignored++
+				h.ignoredCells++
 			}
 			continue
 		}
 
-		h.named++
+		h.namedCells++
 		switch k := m.column; {
 		case cnr.columns[k].Vector:
 			h.cellIndices[k] = append(h.cellIndices[k], i)
@@ -204,10 +205,10 @@ func (cnr columnNameResolver) locateColumns(cells []string) headerLayout {
 	for k, c := range cnr.columns {
 		sortVectorCells(h.cellIndices[k], elements)
 		if !c.Optional && (h.cellIndices[k] == nil || ranks[k] > 0) {
-			h.literal = false
+			h.hasExactNames = false
 		}
-		if !c.Optional && c.Default == "" && h.cellIndices[k] == nil && h.missing < 0 {
-			h.missing = k
+		if !c.Optional && c.Default == "" && h.cellIndices[k] == nil && h.missingColumn < 0 {
+			h.missingColumn = k
 		}
 	}
 	return h
@@ -264,38 +265,39 @@ func (cnr columnNameResolver) widenVectors(h headerLayout, sep rune) headerLayou
 
 // isTitleOrData reports whether a row with names of columns is no header after all.
 func (f Form) isTitleOrData(h headerLayout) bool {
-	prose := h.sep == space && slices.ContainsFunc(nameWords(strings.Join(h.cells, " ")), func(w string) bool {
+	isProse := h.sep == space && slices.ContainsFunc(nameWords(strings.Join(h.cells, " ")), func(w string) bool {
 		return slices.Contains(titleWords, w)
 	})
-	narrow := len(h.cells) < h.width
-	onlyColumns := h.named == len(h.cells)
-	unknown := h.named+h.ignored < len(h.cells)
+	isNarrow := len(h.cells) < h.width
+	onlyColumns := h.namedCells == len(h.cells)
+	hasUnknownName := h.namedCells+h.ignoredCells < len(h.cells)
 
 	switch {
-	case h.literal:
-		return prose && narrow
-	case prose, narrow && onlyColumns && h.isInDefaultOrder(), h.sep == space && unknown && len(h.cells) != h.width:
+	case h.hasExactNames:
+		return isProse && isNarrow
+	case isProse, isNarrow && onlyColumns && h.isInDefaultOrder(),
+		h.sep == space && hasUnknownName && len(h.cells) != h.width:
 		return true
-	case h.missing < 0:
+	case h.missingColumn < 0:
 		return false
 	case f.Data != nil && f.Data(h.cells) && !onlyColumns: // such as "thread holds lock"
 		return true
 	case len(h.cells) == 1 && f.requiredColumns() == 1: // any word over a list
 		return true
 	case h.sep == space:
-		return len(h.cells) != h.width || (unknown && h.named < 2)
-	case narrow:
+		return len(h.cells) != h.width || (hasUnknownName && h.namedCells < 2)
+	case isNarrow:
 		return !onlyColumns
 	}
 	// A header in another language may share one name, as in "PID;Ankunft;Dauer". Its columns count by position.
-	return h.named == 1 && h.ignored == 0 && h.isInDefaultOrder() && len(h.cells) >= f.requiredColumns()
+	return h.namedCells == 1 && h.ignoredCells == 0 && h.isInDefaultOrder() && len(h.cells) >= f.requiredColumns()
 }
 
 // isSeparateTitle reports whether the first of rows, with header h that does not fit, is a title: an empty line and a
 // plain line of data follow it.
 func (f Form) isSeparateTitle(h headerLayout, rows []rawRow, sep rune) bool {
-	if f.Data == nil || h.literal || !rows[0].endsParagraph || len(rows) == 1 ||
-		(h.missing < 0 && len(h.cells) >= h.width) {
+	if f.Data == nil || h.hasExactNames || !rows[0].endsParagraph || len(rows) == 1 ||
+		(h.missingColumn < 0 && len(h.cells) >= h.width) {
 		return false
 	}
 	words := splitWords(rows[1].text, sep)
@@ -322,13 +324,13 @@ func (f Form) guessColumnsByPlace(h headerLayout, line int, below []rawRow) (not
 
 	columns := newColumnNameResolver(f.Columns)
 	for k, c := range f.Columns[:len(h.cells)] {
-		if h.cellIndices[k] != nil || !numeric.MatchString(c.Default) ||
+		if h.cellIndices[k] != nil || !numberPattern.MatchString(c.Default) ||
 			(columns.isKnown(h.cells[k]) && nameKey(h.cells[k]) != "time") {
 			continue
 		}
 		if slices.ContainsFunc(below, func(r rawRow) bool {
 			cells := h.cellsOf(r)
-			return k >= len(cells) || !numeric.MatchString(cells[k])
+			return k >= len(cells) || !numberPattern.MatchString(cells[k])
 		}) {
 			continue
 		}

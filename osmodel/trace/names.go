@@ -23,9 +23,9 @@ var (
 	titleWords = strings.Fields(`and assignment data example exercise for graph homework list order problem replacement
 		scheduling sequence table times trace with`)
 
-	brackets    = regexp.MustCompile(`\(.*?\)|\[.*?\]`)
-	wordPattern = regexp.MustCompile(`\p{Lu}+\p{Ll}*|[\p{Ll}\p{Lo}\p{M}]+|\d+`)
-	numeric     = regexp.MustCompile(`^[+-]?\d[\d.,eE+ ]*$`)
+	brackets      = regexp.MustCompile(`\(.*?\)|\[.*?\]`)
+	wordPattern   = regexp.MustCompile(`\p{Lu}+\p{Ll}*|[\p{Ll}\p{Lo}\p{M}]+|\d+`)
+	numberPattern = regexp.MustCompile(`^[+-]?\d[\d.,eE+ ]*$`)
 )
 
 // nameWords returns the words of a name in lower case, without a unit in brackets. A capital letter begins a word, as
@@ -62,10 +62,10 @@ type columnNameResolver struct {
 }
 
 func newColumnNameResolver(columns []Column) columnNameResolver {
-	index := columnNameResolver{columns, map[string]columnMatch{}}
+	resolver := columnNameResolver{columns, map[string]columnMatch{}}
 	add := func(name string, m columnMatch) {
-		if old, ok := index.byKey[nameKey(name)]; !ok || m.rank < old.rank {
-			index.byKey[nameKey(name)] = m
+		if old, ok := resolver.byKey[nameKey(name)]; !ok || m.rank < old.rank {
+			resolver.byKey[nameKey(name)] = m
 		}
 	}
 	for k, c := range columns {
@@ -76,7 +76,7 @@ func newColumnNameResolver(columns []Column) columnNameResolver {
 			add(name, columnMatch{column: k, rank: 2 + i})
 		}
 	}
-	return index
+	return resolver
 }
 
 // literalColumn returns the column that has name among its Names, or -1.

@@ -23,13 +23,13 @@ var (
 // have one in the middle of a line too.
 func WithoutFullStops(text string) string {
 	lines := strings.Split(text, "\n")
-	inner := map[string]bool{}
+	dottedNames := map[string]bool{}
 	for _, line := range lines {
 		data, _, _ := strings.Cut(line, "#")
 		words := strings.FieldsFunc(data, func(r rune) bool { return strings.ContainsRune(" \t,;\"", r) })
 		for _, word := range words[:max(0, len(words)-1)] {
 			if name, ok := strings.CutSuffix(word, "."); ok && strings.ContainsFunc(name, unicode.IsLetter) {
-				inner[name] = true
+				dottedNames[name] = true
 			}
 		}
 	}
@@ -38,7 +38,7 @@ func WithoutFullStops(text string) string {
 		if !strings.Contains(line, ".") {
 			continue
 		}
-		if m := fullStop.FindStringSubmatch(line); m != nil && !inner[m[2]] && !sentText.MatchString(m[1]+m[2]) {
+		if m := fullStop.FindStringSubmatch(line); m != nil && !dottedNames[m[2]] && !sentText.MatchString(m[1]+m[2]) {
 			lines[i] = m[1] + m[2] + m[3]
 		}
 	}

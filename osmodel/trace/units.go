@@ -58,7 +58,7 @@ func (h headerLayout) takeUnits(below []rawRow) []rawRow {
 	}
 
 	next := h.cellsOf(below[1])
-	if !slices.ContainsFunc(next, func(cell string) bool { return numeric.MatchString(ungroupDigits(cell)) }) {
+	if !slices.ContainsFunc(next, func(cell string) bool { return numberPattern.MatchString(ungroupDigits(cell)) }) {
 		return below
 	}
 

@@ -13,28 +13,28 @@ type Probe struct {
 // Messages arrive in order. No site sees the whole graph; the initiator learns of a deadlock when its own probe comes
 // back. Waits may have ended meanwhile, so confirm a declared deadlock before ending a process for it.
 type Sites struct {
-	waits     map[string][]waitEdge
-	epochs    uint64
-	dependent map[string]map[string]Probe // by initiator and process: the probe that told the process
-	queue     []Probe                     // sent and not yet delivered
-	declared  []string
+	waits             map[string][]waitEdge
+	lastEpoch         uint64
+	receivedProbes    map[string]map[string]Probe // by initiator and process: the probe that told the process
+	queue             []Probe                     // sent and not yet delivered
+	declaredDeadlocks []string
 }
 
 type waitEdge struct {
-	on    string
-	epoch uint64
+	target string
+	epoch  uint64
 }
 
 // NewSites makes a model without waits.
 func NewSites() *Sites {
-	return &Sites{waits: map[string][]waitEdge{}, dependent: map[string]map[string]Probe{}}
+	return &Sites{waits: map[string][]waitEdge{}, receivedProbes: map[string]map[string]Probe{}}
 }
 
 // Wait adds waits of process for others.
 func (s *Sites) Wait(process string, on ...string) {
 	for _, o := range on {
-		s.epochs++
-		s.waits[process] = append(s.waits[process], waitEdge{o, s.epochs})
+		s.lastEpoch++
+		s.waits[process] = append(s.waits[process], waitEdge{o, s.lastEpoch})
 	}
 }
 
@@ -43,14 +43,14 @@ func (s *Sites) Stop(process string) { delete(s.waits, process) }
 
 // Chase starts a new question of initiator, and returns the probes that it sends: none if it does not wait.
 func (s *Sites) Chase(initiator string) []Probe {
-	s.dependent[initiator] = map[string]Probe{}
+	s.receivedProbes[initiator] = map[string]Probe{}
 	return s.sendProbes(initiator, initiator)
 }
 
 func (s *Sites) sendProbes(initiator, from string) []Probe {
 	var probes []Probe
 	for _, w := range s.waits[from] {
-		probes = append(probes, Probe{initiator, from, w.on, w.epoch})
+		probes = append(probes, Probe{initiator, from, w.target, w.epoch})
 	}
 	s.queue = append(s.queue, probes...)
 	return probes
@@ -65,14 +65,14 @@ func (s *Sites) Deliver() (p Probe, ok bool) {
 
 	p = s.queue[0]
 	s.queue = s.queue[1:]
-	probes := s.dependent[p.Initiator]
-	if _, before := probes[p.To]; before || len(s.waits[p.To]) == 0 {
+	probes := s.receivedProbes[p.Initiator]
+	if _, seen := probes[p.To]; seen || len(s.waits[p.To]) == 0 {
 		return p, true
 	}
 
 	probes[p.To] = p
 	if p.To == p.Initiator {
-		s.declared = append(s.declared, p.Initiator)
+		s.declaredDeadlocks = append(s.declaredDeadlocks, p.Initiator)
 		return p, true
 	}
 	s.sendProbes(p.Initiator, p.To)
@@ -88,12 +88,12 @@ func (s *Sites) Run() (delivered []Probe) {
 }
 
 // Declared returns the initiators whose probes came back, in order.
-func (s *Sites) Declared() []string { return slices.Clone(s.declared) }
+func (s *Sites) Declared() []string { return slices.Clone(s.declaredDeadlocks) }
 
 // Confirm checks that every wait on the way of the returned probe is still the same. It returns the cycle if all are;
 // otherwise the deadlock was a phantom.
 func (s *Sites) Confirm(initiator string) (cycle []string, real bool) {
-	probes := s.dependent[initiator]
+	probes := s.receivedProbes[initiator]
 	current := initiator
 	for {
 		p, ok := probes[current]

@@ -28,42 +28,42 @@ func (g *Graph) Prevent(rule func(requester, holder Stamp) Verdict) Prevention {
 func (g *Graph) WatchPrevention(
 	rule func(requester, holder Stamp) Verdict, observe func(Meeting, *Graph) bool,
 ) Prevention {
-	run := &deadlockPreventionSim{rule: rule, observe: observe, processes: g.processes, age: map[string]Stamp{},
+	sim := &deadlockPreventionSim{rule: rule, observe: observe, processes: g.processes, age: map[string]Stamp{},
 		holder: map[string]string{}}
 	for i, p := range g.processes {
-		run.age[p] = Stamp{Time: uint64(i), Node: p}
+		sim.age[p] = Stamp{Time: uint64(i), Node: p}
 		for _, r := range g.holds[p] {
-			run.holder[r] = p
-			run.held = append(run.held, r)
+			sim.holder[r] = p
+			sim.heldResources = append(sim.heldResources, r)
 		}
 	}
 
 	for _, p := range g.processes {
 		for _, r := range g.wants[p] {
-			if !slices.Contains(run.RolledBack, p) && run.holder[r] != p {
-				run.decideRequest(p, r)
+			if !slices.Contains(sim.RolledBack, p) && sim.holder[r] != p {
+				sim.decideRequest(p, r)
 			}
 		}
 	}
 
-	for _, w := range run.waits {
-		run.Waiting = append(run.Waiting, Edge{w.From, run.holder[w.Over], w.Over})
+	for _, w := range sim.waits {
+		sim.Waiting = append(sim.Waiting, Edge{w.From, sim.holder[w.Over], w.Over})
 	}
-	return run.Prevention
+	return sim.Prevention
 }
 
 // deadlockPreventionSim computes a Prevention.
 type deadlockPreventionSim struct {
 	Prevention
-	rule   func(requester, holder Stamp) Verdict
-	age    map[string]Stamp
-	holder map[string]string // by resource
-	held   []string          // resources in the order in which they were first held
-	waits  []Edge            // From and Over, in the order in which the waits began
+	rule          func(requester, holder Stamp) Verdict
+	age           map[string]Stamp
+	holder        map[string]string // by resource
+	heldResources []string          // resources in the order in which they were first held
+	waits         []Edge            // From and Over, in the order in which the waits began
 
-	observe   func(Meeting, *Graph) bool
-	processes []string
-	toRetry   []Edge // waits for a released resource that have yet to meet its new holder
+	observe      func(Meeting, *Graph) bool
+	processes    []string
+	waitsToRetry []Edge // waits for a released resource that have yet to meet its new holder
 }
 
 // notifyObserver calls observe with the last meeting. A process that was rolled back holds and wants nothing.
@@ -76,12 +76,12 @@ func (pr *deadlockPreventionSim) notifyObserver() {
 	for _, p := range pr.processes {
 		g.addProcess(p)
 	}
-	for _, r := range pr.held {
+	for _, r := range pr.heldResources {
 		if h, held := pr.holder[r]; held && !slices.Contains(pr.RolledBack, h) {
 			_ = g.Holds(h, r) // each resource is listed once
 		}
 	}
-	for _, w := range slices.Concat(pr.waits, pr.toRetry) {
+	for _, w := range slices.Concat(pr.waits, pr.waitsToRetry) {
 		if !slices.Contains(pr.RolledBack, w.From) {
 			g.Wants(w.From, w.Over)
 		}
@@ -119,8 +119,8 @@ func (pr *deadlockPreventionSim) decideRequest(process, resource string) {
 
 func (pr *deadlockPreventionSim) acquire(process, resource string) {
 	pr.holder[resource] = process
-	if !slices.Contains(pr.held, resource) {
-		pr.held = append(pr.held, resource)
+	if !slices.Contains(pr.heldResources, resource) {
+		pr.heldResources = append(pr.heldResources, resource)
 	}
 }
 
@@ -129,7 +129,7 @@ func (pr *deadlockPreventionSim) rollback(process string) {
 	pr.RolledBack = append(pr.RolledBack, process)
 	pr.waits = slices.DeleteFunc(pr.waits, func(w Edge) bool { return w.From == process })
 	pr.notifyObserver()
-	for _, r := range slices.Clone(pr.held) {
+	for _, r := range slices.Clone(pr.heldResources) {
 		if pr.holder[r] == process {
 			delete(pr.holder, r)
 			pr.handOver(r)
@@ -147,9 +147,9 @@ func (pr *deadlockPreventionSim) handOver(resource string) {
 		return w.Over == resource
 	})
 
-	pr.toRetry = append(pr.toRetry, waiters...)
+	pr.waitsToRetry = append(pr.waitsToRetry, waiters...)
 	for _, w := range waiters {
-		pr.toRetry = slices.DeleteFunc(pr.toRetry, func(o Edge) bool { return o == w })
+		pr.waitsToRetry = slices.DeleteFunc(pr.waitsToRetry, func(o Edge) bool { return o == w })
 		if !slices.Contains(pr.RolledBack, w.From) {
 			pr.decideRequest(w.From, resource)
 		}

@@ -149,22 +149,22 @@ func (g *Graph) SVG(title string) *draw.Picture {
 		p.Circle(position[id][0], position[id][1], r, fill, id)
 	}
 
-	words := fmt.Sprintf("%d deadlocked (red), %d blocked behind them (orange)", len(report.Deadlocked),
+	caption := fmt.Sprintf("%d deadlocked (red), %d blocked behind them (orange)", len(report.Deadlocked),
 		len(report.BlockedBehind))
 	if len(shown) < len(g.processes) {
-		words += fmt.Sprintf("; the first %d of %d processes", len(shown), len(g.processes))
+		caption += fmt.Sprintf("; the first %d of %d processes", len(shown), len(g.processes))
 	}
-	p.Text(20, 48, "start", 12, draw.Ink, words)
+	p.Text(20, 48, "start", 12, draw.Ink, caption)
 	return p
 }
 
 // drawSelfWait writes outside the circle that the process at pos waits for itself. (ux, uy) points outwards.
-func drawSelfWait(p *draw.Picture, ux, uy float64, pos [2]float64, r float64, colour, over string) {
+func drawSelfWait(p *draw.Picture, ux, uy float64, pos [2]float64, r float64, colour, resource string) {
 	anchor := "middle"
 	if ux > 0.3 {
 		anchor = "start"
 	} else if ux < -0.3 {
 		anchor = "end"
 	}
-	p.Text(pos[0]+ux*(r+6), pos[1]+uy*(r+12)+4, anchor, 11, colour, "itself: "+draw.Short(over, 84))
+	p.Text(pos[0]+ux*(r+6), pos[1]+uy*(r+12)+4, anchor, 11, colour, "itself: "+draw.Short(resource, 84))
 }

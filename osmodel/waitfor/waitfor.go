@@ -91,7 +91,7 @@ func (g digraph) components() (group []int, size []int) {
 	const white, grey, black = 0, 1, 2
 	n := len(g.out)
 	colour := make([]byte, n)
-	next := make([]int, n)
+	nextEdge := make([]int, n)
 	finished := make([]int, 0, n)
 
 	// The first search lists the nodes in the order in which they finish.
@@ -102,9 +102,9 @@ func (g digraph) components() (group []int, size []int) {
 			if colour[v] == white {
 				colour[v] = grey
 			}
-			if colour[v] == grey && next[v] < len(g.out[v]) {
-				w := g.out[v][next[v]]
-				next[v]++
+			if colour[v] == grey && nextEdge[v] < len(g.out[v]) {
+				w := g.out[v][nextEdge[v]]
+				nextEdge[v]++
 				if colour[w] == white {
 					stack = append(stack, w)
 				}
@@ -172,7 +172,7 @@ func (g digraph) nodesReaching(marked []bool) []bool {
 
 // shortestCycle returns a shortest cycle through start, which must be on one. It begins with start.
 func (g digraph) shortestCycle(names []string, start int) []string {
-	from := map[int]int{}
+	predecessor := map[int]int{}
 	queue := []int{start}
 	for len(queue) > 0 {
 		v := queue[0]
@@ -181,14 +181,14 @@ func (g digraph) shortestCycle(names []string, start int) []string {
 			if w == start {
 				path := []string{names[v]}
 				for v != start {
-					v = from[v]
+					v = predecessor[v]
 					path = append(path, names[v])
 				}
 				slices.Reverse(path)
 				return path
 			}
-			if _, seen := from[w]; !seen {
-				from[w] = v
+			if _, seen := predecessor[w]; !seen {
+				predecessor[w] = v
 				queue = append(queue, w)
 			}
 		}

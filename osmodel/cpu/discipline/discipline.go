@@ -101,10 +101,10 @@ func (e *queueEntry) arrivedBefore(other *queueEntry) bool {
 
 // Queue is a run queue. It is not safe for concurrent use.
 type Queue struct {
-	rule    schedulingAlgorithm
-	waiting []*queueEntry          // in the order of entry
-	running map[string]*queueEntry // popped, and neither returned nor left yet
-	away    map[string]*queueEntry // left and will come back: they keep their level, pass and virtual time
+	algorithm   schedulingAlgorithm
+	waiting     []*queueEntry          // in the order of entry
+	running     map[string]*queueEntry // popped, and neither returned nor left yet
+	blockedOnIO map[string]*queueEntry // left and will come back: they keep their level, pass and virtual time
 }
 
 // New makes an empty queue. It returns an error for invalid options.
@@ -113,7 +113,7 @@ func New(opts Options) (*Queue, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Queue{rule: r, running: map[string]*queueEntry{}, away: map[string]*queueEntry{}}, nil
+	return &Queue{algorithm: r, running: map[string]*queueEntry{}, blockedOnIO: map[string]*queueEntry{}}, nil
 }
 
 func newAlgorithm(opts *Options) (schedulingAlgorithm, error) {
@@ -148,7 +148,7 @@ func newAlgorithm(opts *Options) (schedulingAlgorithm, error) {
 	case CFS:
 		return newCFSRule(opts.Latency, opts.Granularity, opts.Quantum), nil
 	case EEVDF:
-		return eevdfRule{request: quantum}, nil
+		return eevdfRule{requestTicks: quantum}, nil
 	}
 	return nil, fmt.Errorf("discipline: %q is none of %v", opts.Name, Names)
 }
@@ -169,14 +169,14 @@ func Validate(n Name, item Item) error {
 // Push makes item ready. The item is new, or comes back after Leave with again. A second Push of a known item does
 // nothing.
 func (q *Queue) Push(now int64, item Item) {
-	q.rule.advance(now, q.allEntries)
+	q.algorithm.advance(now, q.allEntries)
 	if q.waitingIndex(item.ID) >= 0 || q.running[item.ID] != nil {
 		return
 	}
 
-	e, returning := q.away[item.ID]
+	e, returning := q.blockedOnIO[item.ID]
 	if returning {
-		delete(q.away, item.ID)
+		delete(q.blockedOnIO, item.ID)
 		e.Item = item
 	} else {
 		e = &queueEntry{Item: item}
@@ -184,36 +184,36 @@ func (q *Queue) Push(now int64, item Item) {
 
 	e.waitingSince = now
 	e.agingSteps = 0
-	q.rule.join(e, q.activeEntries, returning)
+	q.algorithm.join(e, q.activeEntries, returning)
 	q.waiting = append(q.waiting, e)
 }
 
 // Pop takes the next item to run, and its longest slice; 0 means to the end of its burst. The item runs until Return or
 // Leave. Several items may run at once.
 func (q *Queue) Pop(now int64) (item Item, slice int64, ok bool) {
-	q.rule.advance(now, q.allEntries)
+	q.algorithm.advance(now, q.allEntries)
 	if len(q.waiting) == 0 {
 		return Item{}, 0, false
 	}
-	i := q.rule.pick(now, q.waiting)
+	i := q.algorithm.pick(now, q.waiting)
 	e := q.waiting[i]
 	q.waiting = slices.Delete(q.waiting, i, i+1)
 	q.running[e.ID] = e
-	return e.Item, q.rule.slice(now, e, q.waiting), true
+	return e.Item, q.algorithm.slice(now, e, q.waiting), true
 }
 
 // Charge notes that the running item id had the CPU for some ticks up to now.
 func (q *Queue) Charge(now int64, id string, ticks int64) {
 	if e := q.running[id]; e != nil {
 		e.Burst = max(0, e.Burst-ticks)
-		q.rule.charge(e, ticks)
+		q.algorithm.charge(e, ticks)
 	}
-	q.rule.advance(now, q.allEntries)
+	q.algorithm.advance(now, q.allEntries)
 }
 
 // Return puts the running item id behind the waiting ones, because its slice is over or it was preempted.
 func (q *Queue) Return(now int64, id string) {
-	q.rule.advance(now, q.allEntries)
+	q.algorithm.advance(now, q.allEntries)
 	if e := q.running[id]; e != nil {
 		delete(q.running, id)
 		e.waitingSince = now
@@ -224,11 +224,11 @@ func (q *Queue) Return(now int64, id string) {
 
 // Leave ends the burst of the running item id. With again, the item will be pushed once more after a wait.
 func (q *Queue) Leave(now int64, id string, again bool) {
-	q.rule.advance(now, q.allEntries)
+	q.algorithm.advance(now, q.allEntries)
 	if e := q.running[id]; e != nil {
 		delete(q.running, id)
 		if again {
-			q.away[id] = e
+			q.blockedOnIO[id] = e
 		}
 	}
 }
@@ -236,25 +236,25 @@ func (q *Queue) Leave(now int64, id string, again bool) {
 // Remove forgets item id in any state. It reports whether the item was known.
 func (q *Queue) Remove(id string) bool {
 	i := q.waitingIndex(id)
-	known := i >= 0 || q.running[id] != nil || q.away[id] != nil
+	known := i >= 0 || q.running[id] != nil || q.blockedOnIO[id] != nil
 	if i >= 0 {
 		q.waiting = slices.Delete(q.waiting, i, i+1)
 	}
 	delete(q.running, id)
-	delete(q.away, id)
+	delete(q.blockedOnIO, id)
 	return known
 }
 
 // Preempts reports whether the running item id must give up the CPU to a waiting one.
 func (q *Queue) Preempts(now int64, id string) bool {
-	q.rule.advance(now, q.allEntries)
+	q.algorithm.advance(now, q.allEntries)
 	e := q.running[id]
-	return e != nil && len(q.waiting) > 0 && q.rule.shouldPreempt(now, q.waiting, e)
+	return e != nil && len(q.waiting) > 0 && q.algorithm.shouldPreempt(now, q.waiting, e)
 }
 
 // Next returns the next instant after now at which Preempts may change or the queue must be called, although nothing
 // happens; 0 if there is none.
-func (q *Queue) Next(now int64) int64 { return q.rule.nextChange(now, q.waiting) }
+func (q *Queue) Next(now int64) int64 { return q.algorithm.nextChange(now, q.waiting) }
 
 // Len returns the number of waiting items.
 func (q *Queue) Len() int { return len(q.waiting) }
@@ -305,7 +305,7 @@ func (q *Queue) allEntries(yield func(*queueEntry) bool) {
 			return
 		}
 	}
-	for _, e := range q.away {
+	for _, e := range q.blockedOnIO {
 		if !yield(e) {
 			return
 		}

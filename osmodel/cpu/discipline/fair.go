@@ -32,16 +32,16 @@ func Slice(latency float64, weight, total int64) float64 {
 	return latency * float64(weight) / float64(total)
 }
 
-// vUnit is the number of parts into which virtual time divides a tick. Virtual times stay below 2^62 while a queue has
-// charged at most 10^12 ticks.
-const vUnit = 1 << 15
+// virtualTimeScale is the number of parts into which virtual time divides a tick. Virtual times stay below 2^62 while a
+// queue has charged at most 10^12 ticks.
+const virtualTimeScale = 1 << 15
 
 // virtualTime converts ticks of real time to the virtual time of an item. It passes more slowly for heavier items.
 func virtualTime(e *queueEntry, ticks int64) int64 {
 	w := Weight(e.Priority)
 
 	// Quotient and remainder are scaled separately, so that the product does not overflow.
-	return ticks/w*1024*vUnit + ticks%w*1024*vUnit/w
+	return ticks/w*1024*virtualTimeScale + ticks%w*1024*virtualTimeScale/w
 }
 
 // cfsRule is a discipline like CFS: the item with the least virtual run time runs for its share of the latency. A new
@@ -95,32 +95,32 @@ func (r cfsRule) charge(e *queueEntry, ticks int64) { e.vruntime += virtualTime(
 // request/weight. A new item starts at the mean, without lag.
 type eevdfRule struct {
 	fcfsRule
-	request int64
+	requestTicks int64
 }
 
 // meanVruntime returns the weighted mean of virtual run times, rounded down, and false if there are no items. Its sums
 // have 128 bits, so the order of the items does not matter.
 func meanVruntime(items func(func(*queueEntry) bool)) (int64, bool) {
-	var low int64 = math.MaxInt64
+	var minVruntime int64 = math.MaxInt64
 	for e := range items {
-		low = min(low, e.vruntime)
+		minVruntime = min(minVruntime, e.vruntime)
 	}
 
-	var high, sum, total uint64
+	var sumHigh, sumLow, totalWeight uint64
 	for e := range items {
 		w := uint64(Weight(e.Priority))
-		productHigh, productLow := bits.Mul64(uint64(e.vruntime-low), w)
+		productHigh, productLow := bits.Mul64(uint64(e.vruntime-minVruntime), w)
 		var carry uint64
-		sum, carry = bits.Add64(sum, productLow, 0)
-		high += productHigh + carry
-		total += w
+		sumLow, carry = bits.Add64(sumLow, productLow, 0)
+		sumHigh += productHigh + carry
+		totalWeight += w
 	}
-	if total == 0 {
+	if totalWeight == 0 {
 		return 0, false
 	}
 
-	quotient, _ := bits.Div64(high, sum, total)
-	return low + int64(quotient), true
+	quotient, _ := bits.Div64(sumHigh, sumLow, totalWeight)
+	return minVruntime + int64(quotient), true
 }
 
 func (r eevdfRule) pick(_ int64, waiting []*queueEntry) int {
@@ -138,15 +138,15 @@ func (r eevdfRule) pick(_ int64, waiting []*queueEntry) int {
 }
 
 func (r eevdfRule) hasEarlierDeadline(a, b *queueEntry) bool {
-	da := a.vruntime + virtualTime(a, r.request)
-	db := b.vruntime + virtualTime(b, r.request)
+	da := a.vruntime + virtualTime(a, r.requestTicks)
+	db := b.vruntime + virtualTime(b, r.requestTicks)
 	if da != db {
 		return da < db
 	}
 	return a.arrivedBefore(b)
 }
 
-func (r eevdfRule) slice(int64, *queueEntry, []*queueEntry) int64 { return r.request }
+func (r eevdfRule) slice(int64, *queueEntry, []*queueEntry) int64 { return r.requestTicks }
 
 func (r eevdfRule) join(e *queueEntry, others func(func(*queueEntry) bool), _ bool) {
 	if v, ok := meanVruntime(others); ok {

@@ -7,15 +7,16 @@ import "cmp"
 // up the CPU in between. Every Boost ticks all items move to the top with new allotments. A boost does not preempt.
 type mlfqRule struct {
 	fcfsRule
-	quantum, allotment, boost int64
-	levels                    int
-	boosts                    *int64 // number of boosts so far
+	quantum, allotment, boostInterval int64
+	levels                            int
+	boostCount                        *int64 // number of boosts so far
 }
 
 func newMLFQRule(quantum int64, levels int, allotment, boost int64) mlfqRule {
 	levels = cmp.Or(levels, 3)
 	allotment = cmp.Or(allotment, quantum)
-	return mlfqRule{quantum: quantum, allotment: allotment, boost: boost, levels: levels, boosts: new(int64)}
+	return mlfqRule{quantum: quantum, allotment: allotment, boostInterval: boost, levels: levels,
+		boostCount: new(int64)}
 }
 
 func (r mlfqRule) pick(_ int64, waiting []*queueEntry) int {
@@ -39,18 +40,18 @@ func (r mlfqRule) charge(e *queueEntry, ticks int64) {
 }
 
 func (r mlfqRule) nextChange(now int64, _ []*queueEntry) int64 {
-	if r.boost == 0 {
+	if r.boostInterval == 0 {
 		return 0
 	}
-	return (now/r.boost + 1) * r.boost
+	return (now/r.boostInterval + 1) * r.boostInterval
 }
 
-func (r mlfqRule) advance(now int64, everyone func(func(*queueEntry) bool)) {
-	if r.boost == 0 || now/r.boost <= *r.boosts {
+func (r mlfqRule) advance(now int64, allEntries func(func(*queueEntry) bool)) {
+	if r.boostInterval == 0 || now/r.boostInterval <= *r.boostCount {
 		return
 	}
-	*r.boosts = now / r.boost
-	for e := range everyone {
+	*r.boostCount = now / r.boostInterval
+	for e := range allEntries {
 		e.level = 0
 		e.allotmentUsed = 0
 	}

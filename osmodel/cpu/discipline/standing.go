@@ -16,21 +16,21 @@ func (q *Queue) Standings(now int64) map[string]Standing {
 }
 
 func (q *Queue) standing(now int64, e *queueEntry) Standing {
-	switch r := q.rule.(type) {
+	switch r := q.algorithm.(type) {
 	case shortestJobRule:
 		return Standing{"burst", float64(e.Burst)}
 	case priorityRule:
-		var raised int64
+		var agingSteps int64
 		if q.running[e.ID] != nil {
-			raised = int64(e.agingSteps)
-		} else if r.aging > 0 && q.away[e.ID] == nil {
-			raised = (now - e.waitingSince) / r.aging
+			agingSteps = int64(e.agingSteps)
+		} else if r.aging > 0 && q.blockedOnIO[e.ID] == nil {
+			agingSteps = (now - e.waitingSince) / r.aging
 		}
 
 		if r.lowerFirst {
-			raised = -raised
+			agingSteps = -agingSteps
 		}
-		return Standing{"priority", float64(int64(e.Priority) + raised)}
+		return Standing{"priority", float64(int64(e.Priority) + agingSteps)}
 	case mlfqRule:
 		return Standing{"level", float64(e.level)}
 	case lotteryRule:
@@ -38,7 +38,7 @@ func (q *Queue) standing(now int64, e *queueEntry) Standing {
 	case *strideRule:
 		return Standing{"pass", float64(e.pass) / float64(r.quantum)}
 	case cfsRule, eevdfRule:
-		return Standing{"vruntime", float64(e.vruntime) / vUnit}
+		return Standing{"vruntime", float64(e.vruntime) / virtualTimeScale}
 	}
 	return Standing{}
 }
