@@ -133,17 +133,17 @@ func UnmetClaims(t plane.Ready, free map[string]int64) (unmet []plane.Amount) {
 // take earlier ones into account: it counts each assigned task as running in peers, and subtracts the task's claims
 // from freeResources.
 //
-// Among the members of a task group, the one with the fewest running tasks comes first. turns is Reply.Tasks.
+// Among the members of a task group, the one with the fewest running tasks comes first. memberTasks is Reply.Tasks.
 func Plan(
-	tasks []plane.Ready, peers []CandidatePeer, freeResources map[string]int64, turns ...plane.Task,
+	tasks []plane.Ready, peers []CandidatePeer, freeResources map[string]int64, memberTasks ...plane.Task,
 ) (plan []Assignment) {
 	fits := func(t plane.Ready) bool {
 		return len(UnmetClaims(t, freeResources)) == 0 &&
 			slices.ContainsFunc(peers, func(p CandidatePeer) bool { return !p.Refuses(t) })
 	}
 
-	waiting := newFairQueues(tasks, turns)
-	for t := waiting.next(fits); t != nil; t = waiting.next(fits) {
+	queues := newFairQueues(tasks, memberTasks)
+	for t := queues.next(fits); t != nil; t = queues.next(fits) {
 		// The task fits, so at least one peer accepts it.
 		best := -1
 		eligible := 0

@@ -50,7 +50,7 @@ func (e *Error) Error() string {
 type Client struct {
 	conn     net.Conn
 	token    string
-	turn     chan struct{} // has a value while a call uses conn
+	connLock chan struct{} // has a value while a call uses conn
 	connErr  error         // why conn cannot be used any more
 	loggedIn bool          // the cluster has accepted a message, and so the token
 }
@@ -73,7 +73,7 @@ func Dial(ctx context.Context, address, token string) (*Client, error) {
 
 // New returns a client on a connection, such as one with TLS.
 func New(conn net.Conn, token string) *Client {
-	return &Client{conn: conn, token: token, turn: make(chan struct{}, 1)}
+	return &Client{conn: conn, token: token, connLock: make(chan struct{}, 1)}
 }
 
 // Close ends the connection. The cluster takes back what the client holds.
@@ -88,8 +88,8 @@ func (c *Client) Ask(ctx context.Context, kind string, f Fields, answer any) err
 	}
 
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case c.connLock <- struct{}{}:
+		defer func() { <-c.connLock }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}

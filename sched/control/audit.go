@@ -11,8 +11,8 @@ import (
 
 // auditLog records the acts that only machines with the role admin may carry out.
 type auditLog struct {
-	logger *slog.Logger
-	acts   adminActionRecorder // nil: nobody remembers them
+	logger   *slog.Logger
+	recorder adminActionRecorder // nil: nobody remembers them
 }
 
 // adminActionRecorder remembers administrative acts.
@@ -26,7 +26,7 @@ const recordTimeout = 2 * time.Second
 
 // record adds an act to the audit, also a refused one. The act is a command on an object.
 func (a *auditLog) record(ctx context.Context, command, object string, result error) {
-	if a.acts == nil {
+	if a.recorder == nil {
 		return
 	}
 	who := localrpc.Account(ctx)
@@ -36,7 +36,8 @@ func (a *auditLog) record(ctx context.Context, command, object string, result er
 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 	defer cancel()
-	if err := a.acts.Record(ctx, admin.Act{Who: who, What: command, On: object, Result: admin.ResultOf(result)}); err !=
+	if err := a.recorder.Record(ctx, admin.Act{Who: who, What: command, On: object,
+		Result: admin.ResultOf(result)}); err !=
 		nil {
 		a.logger.Warn("an act is missing in the audit", "what", command, "err", err)
 	}

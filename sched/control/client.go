@@ -39,17 +39,17 @@ func dial(ctx context.Context, dataDir string, wasMember *atomic.Bool) (net.Conn
 }
 
 // NewClient returns a client, which connects when it sends its first request.
-func NewClient(data string) *Client {
+func NewClient(dataDir string) *Client {
 	var wasMember atomic.Bool
 	return &Client{localrpc.NewClient(localrpc.Options{
 		Host: "plane", Server: "control plane", AnswerMax: answerBytesMax,
-		Dial: func(ctx context.Context) (net.Conn, error) { return dial(ctx, data, &wasMember) },
+		Dial: func(ctx context.Context) (net.Conn, error) { return dial(ctx, dataDir, &wasMember) },
 		Explain: func(verb string, err error) error {
 			if !errors.Is(err, fault.NotExist) && !errors.Is(err, fault.Unreachable) {
 				return err
 			}
-			return fault.Advise(fault.New(verb, fault.Unreachable, "no control plane runs on %s", data),
-				"dfsd up --data %s (without --plane off)", data)
+			return fault.Advise(fault.New(verb, fault.Unreachable, "no control plane runs on %s", dataDir),
+				"dfsd up --data %s (without --plane off)", dataDir)
 		},
 	})}
 }

@@ -44,17 +44,18 @@ type Gate struct {
 
 // NewGate makes the gate of a data directory. If open is false, clients must show the token in DATA/plane.token, which
 // is created if it is missing. Mount returns where the drive is mounted, "" if it is not.
-func (s *Service) NewGate(data string, open bool, mount func() string) (*Gate, error) {
+func (s *Service) NewGate(dataDir string, tokenOptional bool, mount func() string) (*Gate, error) {
 	g := &Gate{
-		dataDir: data, listAdmins: adminLister(data), handlers: newJSONRequestHandlers(s, data, open, mount),
+		dataDir: dataDir, listAdmins: adminLister(dataDir),
+		handlers:   newJSONRequestHandlers(s, dataDir, tokenOptional, mount),
 		largeSlots: make(chan struct{}, largeMessagesMax),
 		callers:    newClientSessionTable(s),
 	}
-	if open {
+	if tokenOptional {
 		return g, nil
 	}
 	var err error
-	g.token, err = identity.Password(data, tokenFileName)
+	g.token, err = identity.Password(dataDir, tokenFileName)
 	return g, err
 }
 
@@ -70,7 +71,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 	defer conns.Wait()
 	defer cancel()
 
-	table := &clientConnLimiter{}
+	limiter := &clientConnLimiter{}
 	for {
 		conn, err := l.Accept()
 		if ctx.Err() != nil {
@@ -80,7 +81,7 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 			return fault.WrapKind("plane protocol", fault.Other, err)
 		}
 
-		entry, evicted := table.add(conn)
+		entry, evicted := limiter.add(conn)
 		if evicted != nil {
 			evicted.conn.Close() // this ends its serveConn
 		}
@@ -92,8 +93,8 @@ func (g *Gate) Serve(ctx context.Context, l net.Listener) error {
 		}
 
 		conns.Go(func() {
-			defer table.remove(entry)
-			g.serveConn(ctx, conn, func() { table.markAdmitted(entry) })
+			defer limiter.remove(entry)
+			g.serveConn(ctx, conn, func() { limiter.markAdmitted(entry) })
 		})
 	}
 }
@@ -126,7 +127,7 @@ func (g *Gate) serveConn(ctx context.Context, raw net.Conn, onAdmitted func()) {
 		msg, err := reader.read(auth.trusted || !auth.peer.IsZero(), state.holdsGrants())
 		if err != nil {
 			if fault.KindOf(err) != fault.Other {
-				_ = writeAnswer(conn, errorAnswer(nil, err), reader.plain) // the client may have gone
+				_ = writeAnswer(conn, errorAnswer(nil, err), reader.plainText) // the client may have gone
 			}
 			return
 		}
@@ -147,7 +148,7 @@ func (g *Gate) serveConn(ctx context.Context, raw net.Conn, onAdmitted func()) {
 		if id, found := msg.values["request_id"]; found {
 			answer["request_id"] = id
 		}
-		err = writeAnswer(conn, answer, reader.plain)
+		err = writeAnswer(conn, answer, reader.plainText)
 		if fields.onWritten != nil {
 			fields.onWritten(err == nil)
 		}
@@ -166,7 +167,7 @@ var blockingMessages = []string{"CPU_TASK", "CPU_BATCH", "RECEIVE_MESSAGE", "WAI
 func (g *Gate) answerUntilClosed(
 	ctx context.Context, reader *jsonRequestStreamReader, f *jsonRequestFieldReader,
 ) (map[string]any, error) {
-	if !slices.Contains(blockingMessages, f.kind()) || len(reader.queued) > 0 {
+	if !slices.Contains(blockingMessages, f.kind()) || len(reader.queuedRequests) > 0 {
 		return g.dispatch(ctx, f)
 	}
 
@@ -174,11 +175,11 @@ func (g *Gate) answerUntilClosed(
 	defer cancel()
 	reader.conn.SetReadDeadline(time.Time{})
 	watchDone := make(chan struct{})
-	clientLeft := false
+	clientClosed := false
 	go func() {
 		defer close(watchDone)
 		if reader.awaitClose(ctx) { // otherwise the client has sent its next message
-			clientLeft = ctx.Err() == nil
+			clientClosed = ctx.Err() == nil
 			cancel()
 		}
 	}()
@@ -189,7 +190,7 @@ func (g *Gate) answerUntilClosed(
 	<-watchDone
 
 	// A client that closed only its sending half reads this. A proposal that is cancelled has timed out.
-	if kind := fault.KindOf(err); clientLeft && (kind == fault.Canceled || kind == fault.Timeout) {
+	if kind := fault.KindOf(err); clientClosed && (kind == fault.Canceled || kind == fault.Timeout) {
 		err = fault.New("plane", fault.Canceled, "the client closed the connection before it had the answer")
 		err = fault.Advise(err, "keep it open, and its sending half, until the answer is there")
 	}

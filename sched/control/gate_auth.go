@@ -52,24 +52,24 @@ func (g *Gate) handshake(ctx context.Context, raw net.Conn) (net.Conn, *clientAu
 	if err != nil {
 		return nil, nil, err
 	}
-	secure := tls.Server(conn, &tls.Config{
+	tlsConn := tls.Server(conn, &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{*self.Certificate()},
 		ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true,
 	})
 
 	handshakeCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	if err := secure.HandshakeContext(handshakeCtx); err != nil {
+	if err := tlsConn.HandshakeContext(handshakeCtx); err != nil {
 		return nil, nil, fault.WrapKind("plane", fault.Other, err)
 	}
 
-	if chain := secure.ConnectionState().PeerCertificates; len(chain) > 0 && !auth.trusted {
+	if chain := tlsConn.ConnectionState().PeerCertificates; len(chain) > 0 && !auth.trusted {
 		auth.peer, err = self.Verify(chain)
 		if err == nil {
 			err = g.checkAdmin(ctx, auth)
 		}
 	}
-	return secure, auth, err
+	return tlsConn, auth, err
 }
 
 // peekedConn is a connection whose first bytes are in a buffer.
@@ -114,8 +114,8 @@ func (g *Gate) checkAdmin(ctx context.Context, auth *clientAuth) error {
 
 // adminLister returns a function that asks the daemon of a data directory for the members with the role admin. Clients
 // of the protocol read and write files as the daemon's user, which may be root.
-func adminLister(data string) func(context.Context) ([]cluster.PeerID, error) {
-	daemon := admin.NewClient(data)
+func adminLister(dataDir string) func(context.Context) ([]cluster.PeerID, error) {
+	daemon := admin.NewClient(dataDir)
 	return func(ctx context.Context) (ids []cluster.PeerID, err error) {
 		ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 		defer cancel()

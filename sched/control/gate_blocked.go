@@ -17,11 +17,11 @@ const showWaitingAfter = 50 * time.Millisecond
 // process in the table; if it selects none, nothing happens.
 func (p *processHandler) showWaiting(ctx context.Context, match func(plane.Process) bool) (done func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	paused := make(chan uint64, 1)
-	go func() { paused <- p.markWaiting(ctx, match) }()
+	waitingPID := make(chan uint64, 1)
+	go func() { waitingPID <- p.markWaiting(ctx, match) }()
 	return func() {
 		cancel()
-		if pid := <-paused; pid != 0 {
+		if pid := <-waitingPID; pid != 0 {
 			p.log.cleanUp(&plane.Processes{Do: plane.ProcessPause, PID: pid})
 		}
 	}

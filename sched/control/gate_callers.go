@@ -14,9 +14,9 @@ import (
 
 const (
 	// namedCallerTTL is how long a named process outlives its last connection, so that it may connect for each message.
-	namedCallerTTL  = time.Minute
-	namedCallersMax = 1_000           // processes that a connection names
-	namedHome       = "JSON protocol" // Session.Home of named processes; any gate may renew their sessions
+	namedCallerTTL   = time.Minute
+	namedCallersMax  = 1_000           // processes that a connection names
+	namedSessionHome = "JSON protocol" // Session.Home of named processes; any gate may renew their sessions
 )
 
 // clientSessionTable has the callers of a gate. A caller is the process that a message names, or else the connection.
@@ -27,63 +27,64 @@ type clientSessionTable struct {
 	sessions  *sessionRenewer
 	processes *processHandler
 
-	mu    sync.Mutex
-	named map[string]*clientSessionState // the processes that open connections have named
+	mu            sync.Mutex
+	callersByName map[string]*clientSessionState // the processes that open connections have named
 }
 
 // clientSessionState is the state of one caller: a named process, or a connection without a name.
 type clientSessionState struct {
-	name  string
-	conns int // number of connections that have named it; guarded by clientSessionTable.mu
+	name      string
+	connCount int // number of connections that have named it; guarded by clientSessionTable.mu
 
-	opening ctxMutex // guards session
-	session uint64
+	sessionMu ctxMutex // guards session
+	session   uint64
 }
 
 // clientConnState is the state of one connection. It belongs to one goroutine.
 type clientConnState struct {
-	table      *clientSessionTable
-	self       *clientSessionState
-	addr       string                         // of the gate, as the client knows it
-	named      map[string]*clientSessionState // the processes that this connection has named
-	subscribed map[string]bool                // queues whose broadcasts it gets, with the caller
+	table            *clientSessionTable
+	defaultCaller    *clientSessionState
+	addr             string                         // of the gate, as the client knows it
+	callersByName    map[string]*clientSessionState // the processes that this connection has named
+	subscribedQueues map[string]bool                // queues whose broadcasts it gets, with the caller
 }
 
 func newClientSessionTable(s *Service) *clientSessionTable {
 	return &clientSessionTable{log: s.log, sessions: s.sessions, processes: s.processes,
-		named: map[string]*clientSessionState{}}
+		callersByName: map[string]*clientSessionState{}}
 }
 
 // newConnState returns the state for a new connection. from is the client's address, and addr is the gate's. The caller
 // must call disconnect when the connection ends.
 func (v *clientSessionTable) newConnState(from, addr string) *clientConnState {
 	return &clientConnState{
-		table: v, self: &clientSessionState{name: v.log.Self() + "/" + from, opening: newCtxMutex()}, addr: addr,
-		named: map[string]*clientSessionState{}, subscribed: map[string]bool{},
+		table: v, defaultCaller: &clientSessionState{name: v.log.Self() + "/" + from, sessionMu: newCtxMutex()},
+		addr:          addr,
+		callersByName: map[string]*clientSessionState{}, subscribedQueues: map[string]bool{},
 	}
 }
 
 // callerNamed returns the caller with a name.
 func (x *clientConnState) callerNamed(name string) (*clientSessionState, error) {
-	if name == x.self.name {
-		return x.self, nil
+	if name == x.defaultCaller.name {
+		return x.defaultCaller, nil
 	}
-	if caller := x.named[name]; caller != nil {
+	if caller := x.callersByName[name]; caller != nil {
 		return caller, nil
 	}
-	if len(x.named) >= namedCallersMax {
+	if len(x.callersByName) >= namedCallersMax {
 		return nil, fault.New("plane", fault.Quota, "at most %d processes on one connection", namedCallersMax)
 	}
 
 	x.table.mu.Lock()
 	defer x.table.mu.Unlock()
-	caller := x.table.named[name]
+	caller := x.table.callersByName[name]
 	if caller == nil {
-		caller = &clientSessionState{name: name, opening: newCtxMutex()}
-		x.table.named[name] = caller
+		caller = &clientSessionState{name: name, sessionMu: newCtxMutex()}
+		x.table.callersByName[name] = caller
 	}
-	caller.conns++
-	x.named[name] = caller
+	caller.connCount++
+	x.callersByName[name] = caller
 	return caller, nil
 }
 
@@ -94,17 +95,17 @@ func (x *clientConnState) session(ctx context.Context, name string) (uint64, err
 		return 0, err
 	}
 
-	if err := caller.opening.lock(ctx); err != nil {
+	if err := caller.sessionMu.lock(ctx); err != nil {
 		return 0, err
 	}
-	defer caller.opening.unlock()
+	defer caller.sessionMu.unlock()
 	if caller.session != 0 && x.table.sessions.isRenewed(caller.session) {
 		return caller.session, nil
 	}
 
 	ctx, cancel := withTimeoutOrDefault(ctx, 0)
 	defer cancel()
-	if caller == x.self {
+	if caller == x.defaultCaller {
 		caller.session, _, err = x.table.sessions.sessionFor(ctx, Hold{PID: os.Getpid(), Owner: caller.name})
 		return caller.session, err
 	}
@@ -125,7 +126,7 @@ func (v *clientSessionTable) findNamedSession(ctx context.Context, name string) 
 	}
 
 	for _, s := range r.Sessions {
-		if s.Home != namedHome || s.Owner != name {
+		if s.Home != namedSessionHome || s.Owner != name {
 			continue
 		}
 
@@ -136,27 +137,29 @@ func (v *clientSessionTable) findNamedSession(ctx context.Context, name string) 
 		}
 	}
 
-	res, err := v.log.Propose(ctx, &plane.Open{TTL: int64(namedCallerTTL), Owner: name, Home: namedHome})
+	res, err := v.log.Propose(ctx, &plane.Open{TTL: int64(namedCallerTTL), Owner: name, Home: namedSessionHome})
 	return res.ID, err
 }
 
 // holdsGrants reports whether closing the connection could end a grant, a claim or a subscription.
-func (x *clientConnState) holdsGrants() bool { return x.self.session != 0 || len(x.named) > 0 }
+func (x *clientConnState) holdsGrants() bool {
+	return x.defaultCaller.session != 0 || len(x.callersByName) > 0
+}
 
 // disconnect is called when the connection ends. It releases the grants of the unnamed caller. A named process keeps
 // its grants for namedCallerTTL after its last connection.
 func (x *clientConnState) disconnect() {
 	x.table.mu.Lock()
-	for name, caller := range x.named {
-		caller.conns--
-		if caller.conns == 0 {
-			delete(x.table.named, name)
+	for name, caller := range x.callersByName {
+		caller.connCount--
+		if caller.connCount == 0 {
+			delete(x.table.callersByName, name)
 			x.table.sessions.stopRenewing(caller.session)
 		}
 	}
 	x.table.mu.Unlock()
 
-	if id := x.self.session; id != 0 {
+	if id := x.defaultCaller.session; id != 0 {
 		x.table.sessions.forget(id)
 		x.table.log.cleanUp(&plane.Close{Session: id})
 	}
@@ -165,7 +168,7 @@ func (x *clientConnState) disconnect() {
 // caller returns the name of the caller of a message.
 func (f *jsonRequestFieldReader) caller() string {
 	if f.values["process"] == nil {
-		return f.conn.self.name
+		return f.conn.defaultCaller.name
 	}
 	name := f.id("process")
 	if name == "" {
@@ -190,7 +193,7 @@ func (f *jsonRequestFieldReader) hold(ctx context.Context, caller string) (Hold,
 // showWaiting shows the caller as WAITING, if the process table has a process with the caller's pid or name. Call done
 // when the wait is over.
 func (f *jsonRequestFieldReader) showWaiting(ctx context.Context, caller string) (done func()) {
-	if caller == f.conn.self.name {
+	if caller == f.conn.defaultCaller.name {
 		return func() {}
 	}
 	return f.conn.table.processes.showWaiting(ctx, func(x plane.Process) bool {

@@ -30,9 +30,9 @@ type jsonRequestStreamReader struct {
 	in         *bufio.Reader // reads conn
 	largeSlots chan struct{} // one slot for each large message in memory
 
-	plain       bool // the client sends text, and gets a line for each answer
-	formatKnown bool
-	queued      []parsedJSONRequest // further objects of the last frame
+	plainText      bool // the client sends text, and gets a line for each answer
+	formatKnown    bool
+	queuedRequests []parsedJSONRequest // further objects of the last frame
 }
 
 // parsedJSONRequest is a JSON object that a client has sent, or the reason why its bytes are not such an object.
@@ -45,9 +45,9 @@ type parsedJSONRequest struct {
 // read reads a message. An error of kind fault.Other means that the client has gone. Other errors are for the client,
 // and nothing more can be read from it. A client that holds something may be silent for as long as it lives.
 func (r *jsonRequestStreamReader) read(trusted, holdsGrants bool) (parsedJSONRequest, error) {
-	if len(r.queued) > 0 {
-		next := r.queued[0]
-		r.queued = r.queued[1:]
+	if len(r.queuedRequests) > 0 {
+		next := r.queuedRequests[0]
+		r.queuedRequests = r.queuedRequests[1:]
 		return next, nil
 	}
 
@@ -63,14 +63,14 @@ func (r *jsonRequestStreamReader) read(trusted, holdsGrants bool) (parsedJSONReq
 	if !r.formatKnown {
 		const noText = 0xF5 // no UTF-8 text has this byte, or one above it
 		r.formatKnown = true
-		r.plain = first[0] > frameMax>>24 && first[0] < noText
+		r.plainText = first[0] > frameMax>>24 && first[0] < noText
 	}
 
 	limit := int64(frameMax)
 	if !trusted {
 		limit = unauthenticatedMax
 	}
-	if r.plain {
+	if r.plainText {
 		return r.readText(int(limit))
 	}
 
@@ -79,7 +79,7 @@ func (r *jsonRequestStreamReader) read(trusted, holdsGrants bool) (parsedJSONReq
 		return parsedJSONRequest{}, err
 	}
 	messages := parseMessages(body)
-	r.queued = messages[1:]
+	r.queuedRequests = messages[1:]
 	return messages[0], nil
 }
 
@@ -282,7 +282,7 @@ func parseObject(body []byte) map[string]any {
 // still read the answers. To find out whether it does, awaitClose writes a space now and then, which JSON parsers
 // ignore.
 func (r *jsonRequestStreamReader) awaitClose(ctx context.Context) bool {
-	if !r.plain {
+	if !r.plainText {
 		_, err := r.in.Peek(1)
 		return err != nil
 	}

@@ -58,23 +58,23 @@ func (f *jsonRequestFieldReader) withTaskID(answer map[string]any) map[string]an
 type taskNameIndex struct {
 	tasks *taskHandler
 
-	mu   sync.Mutex
-	next uint64
-	ids  map[string]uint64
+	mu        sync.Mutex
+	nextID    uint64
+	idsByName map[string]uint64
 }
 
 // find returns the newest task of a name, 0 if there is none.
 func (n *taskNameIndex) find(ctx context.Context, name string) (uint64, error) {
 	n.mu.Lock() // held during the question: other calls would ask the same
 	defer n.mu.Unlock()
-	if len(n.ids) > plane.TasksMax+plane.TasksRemembered {
+	if len(n.idsByName) > plane.TasksMax+plane.TasksRemembered {
 		// the cluster has forgotten most of them
-		n.next = 0
-		n.ids = nil
+		n.nextID = 0
+		n.idsByName = nil
 	}
 
 	ids := map[string]uint64{}
-	next := n.next
+	next := n.nextID
 	err := n.tasks.forEachTask(ctx, next, func(t plane.Task) {
 		next = t.ID + 1
 		if info := n.tasks.describe(t); t.Owner == protocolUser && info.Name != defaultTaskName {
@@ -85,10 +85,10 @@ func (n *taskNameIndex) find(ctx context.Context, name string) (uint64, error) {
 		return 0, err
 	}
 
-	n.next = next
-	if n.ids == nil {
-		n.ids = ids
+	n.nextID = next
+	if n.idsByName == nil {
+		n.idsByName = ids
 	}
-	maps.Copy(n.ids, ids)
-	return n.ids[name], nil
+	maps.Copy(n.idsByName, ids)
+	return n.idsByName[name], nil
 }

@@ -34,8 +34,8 @@ const nobody = 65534
 
 // protocolIdentity returns the user for tasks that are submitted through the JSON protocol. That is the owner of the
 // data directory. If the owner is root, it is the user "nobody".
-func protocolIdentity(data string) *plane.Identity {
-	id := ownerOf(data)
+func protocolIdentity(dataDir string) *plane.Identity {
+	id := ownerOf(dataDir)
 	if id.UID == 0 {
 		id = &plane.Identity{UID: nobody, GID: nobody}
 	}

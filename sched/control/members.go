@@ -21,8 +21,8 @@ import (
 )
 
 // MemberSocket returns the path of the socket on which the members of a task group reach root's sidecar in data.
-func MemberSocket(data string) string {
-	return strings.TrimSuffix(admin.PublicSocket(data), ".sock") + ".tasks.sock"
+func MemberSocket(dataDir string) string {
+	return strings.TrimSuffix(admin.PublicSocket(dataDir), ".sock") + ".tasks.sock"
 }
 
 // memberVerbs are served to members by the usual handlers, which then see only the member's tasks.
@@ -33,15 +33,15 @@ var memberVerbs = []string{"submit", "batch", "info", "list", "history", "wait",
 // number of this machine.
 func (s *Service) Members(group string) http.Handler {
 	allVerbs := http.NewServeMux()
-	allowed := http.NewServeMux()
+	memberMux := http.NewServeMux()
 	s.Register(allVerbs)
 	for _, verb := range memberVerbs {
-		handleRaw(allowed, "task/"+verb, allVerbs.ServeHTTP)
+		handleRaw(memberMux, "task/"+verb, allVerbs.ServeHTTP)
 	}
 
-	handle(allowed, "proc/list", s.processes.listOwn)
-	handle(allowed, "proc/signal", s.processes.signalOwn)
-	allowed.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+	handle(memberMux, "proc/list", s.processes.listOwn)
+	handle(memberMux, "proc/signal", s.processes.signalOwn)
+	memberMux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
 		localrpc.WriteError(w, fault.Advise(notForMembersError("anything but their own tasks"),
 			"the same command with sudo"))
 	})
@@ -52,8 +52,8 @@ func (s *Service) Members(group string) http.Handler {
 			localrpc.WriteError(w, err)
 			return
 		}
-		owner := plane.MemberOwner(s.submitter.ids.Users.Drive(id.UID))
-		allowed.ServeHTTP(w, r.WithContext(asMember(r.Context(), owner)))
+		owner := plane.MemberOwner(s.submitter.idMapping.Users.Drive(id.UID))
+		memberMux.ServeHTTP(w, r.WithContext(asMember(r.Context(), owner)))
 	})
 }
 
@@ -116,7 +116,7 @@ func (l memberState) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Re
 // restrictForMember returns a member's request without the choices that members do not have.
 func (s *taskSubmitter) restrictForMember(ctx context.Context, req TaskAsk) (TaskAsk, error) {
 	switch {
-	case s.readable == nil:
+	case s.checkReadable == nil:
 		return req, fault.New("task submit", fault.Refused, "this peer runs no tasks")
 	case len(req.Claims) > 0:
 		return req, fault.Advise(notForMembersError("the bank"), "the same command without --claim")
@@ -127,7 +127,7 @@ func (s *taskSubmitter) restrictForMember(ctx context.Context, req TaskAsk) (Tas
 	if spawned := req.Owner == memberOf(ctx); !spawned { // no client can send such an owner
 		// A drive at a place of the member's choice could cover the system's files in the sandbox.
 		req.Owner = memberOf(ctx)
-		req.Mount = s.mount()
+		req.Mount = s.mountPoint()
 		req.Parent = 0
 	}
 	if req.Key != "" {
@@ -138,7 +138,7 @@ func (s *taskSubmitter) restrictForMember(ctx context.Context, req TaskAsk) (Tas
 		if !path.IsAbs(name) || path.Clean(name) != name {
 			return req, fault.New("task input", fault.Invalid, "%q is not an absolute path on the drive", name)
 		}
-		if err := s.readable(identityOf(ctx), name); err != nil {
+		if err := s.checkReadable(identityOf(ctx), name); err != nil {
 			return req, fault.Advise(fault.WrapKind("task input", fault.Refused, err),
 				"name an input that you can read")
 		}
@@ -168,9 +168,9 @@ func (p *processHandler) listOwn(ctx context.Context, _ struct{}) (ProcessList, 
 		return doc, err
 	}
 
-	own := map[string]bool{}
-	err = p.tasks.forEachTask(ctx, 0, func(t plane.Task) { own[taskID(t.ID)] = true })
-	doc.Processes = slices.DeleteFunc(doc.Processes, func(x ProcessInfo) bool { return !own[x.Task] })
+	ownTaskIDs := map[string]bool{}
+	err = p.tasks.forEachTask(ctx, 0, func(t plane.Task) { ownTaskIDs[taskID(t.ID)] = true })
+	doc.Processes = slices.DeleteFunc(doc.Processes, func(x ProcessInfo) bool { return !ownTaskIDs[x.Task] })
 
 	doc.Tree = ""
 	for _, x := range doc.Processes {

@@ -15,7 +15,7 @@ const protocolUser = "protocol"
 
 // newJSONRequestHandlers returns the messages of the package comment by their type.
 func newJSONRequestHandlers(
-	s *Service, dataDir string, open bool, mount func() string,
+	s *Service, dataDir string, tokenOptional bool, mount func() string,
 ) map[string]jsonRequestHandlerFunc {
 	daemon := admin.NewClient(dataDir)
 	handlers := map[string]jsonRequestHandlerFunc{}
@@ -23,8 +23,8 @@ func newJSONRequestHandlers(
 		handlers() map[string]jsonRequestHandlerFunc
 	}{
 		&taskSubmitResultJSONAPI{log: s.log, submitter: s.submitter, tasks: s.tasks, outputs: s.outputs,
-			names: taskNameIndex{tasks: s.tasks}},
-		keyValueJSONAPI{s.log}, fileReadWriteJSONAPI{mount, daemon, open}, processTableJSONAPI{s.processes},
+			nameIndex: taskNameIndex{tasks: s.tasks}},
+		keyValueJSONAPI{s.log}, fileReadWriteJSONAPI{mount, daemon, tokenOptional}, processTableJSONAPI{s.processes},
 		clusterStatusJSONAPI{s.schedule, daemon},
 		bankersAlgorithmJSONAPI{s.log, s.bank, s.deadlocks}, simulatedMemoryJSONAPI{s.log, s.memories},
 		messageQueueJSONAPI{s.log, s.queues},

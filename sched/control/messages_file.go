@@ -18,9 +18,9 @@ import (
 
 // fileReadWriteJSONAPI reads and writes files of the drive.
 type fileReadWriteJSONAPI struct {
-	mount  func() string // where the drive is mounted, "" if it is not
-	daemon unmountedFileClient
-	open   bool // clients need no token
+	mount         func() string // where the drive is mounted, "" if it is not
+	daemon        unmountedFileClient
+	tokenOptional bool // clients need no token
 }
 
 func (d fileReadWriteJSONAPI) handlers() map[string]jsonRequestHandlerFunc {

@@ -43,7 +43,7 @@ func (d *oneFile) FetchFile(_ context.Context, ask admin.FileAsk, use func(admin
 
 func TestAnOpenPortServesNoFilesWithoutAMount(t *testing.T) {
 	daemon := &oneFile{t: t, path: "/a"}
-	files := fileReadWriteJSONAPI{mount: func() string { return "" }, daemon: daemon, open: true}
+	files := fileReadWriteJSONAPI{mount: func() string { return "" }, daemon: daemon, tokenOptional: true}
 
 	_, getErr := files.get(t.Context(), &jsonRequestFieldReader{values: map[string]any{"path": "a"}})
 	_, putErr := files.put(t.Context(), &jsonRequestFieldReader{values: map[string]any{"path": "a", "data": "aGk="}})

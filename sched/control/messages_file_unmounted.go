@@ -25,7 +25,7 @@ var errOpenPort = fault.Advise(
 // putUnmounted stores a file through the daemon. A client of the port need not be the peer's owner, so the daemon
 // checks the rights as a kernel would.
 func (d fileReadWriteJSONAPI) putUnmounted(ctx context.Context, name string, data []byte) error {
-	if d.open {
+	if d.tokenOptional {
 		return errOpenPort
 	}
 
@@ -38,7 +38,7 @@ func (d fileReadWriteJSONAPI) putUnmounted(ctx context.Context, name string, dat
 
 // getUnmounted reads a file through the daemon, with the same rights as putUnmounted.
 func (d fileReadWriteJSONAPI) getUnmounted(ctx context.Context, name string) (data []byte, err error) {
-	if d.open {
+	if d.tokenOptional {
 		return nil, errOpenPort
 	}
 

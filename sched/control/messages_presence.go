@@ -48,23 +48,23 @@ func (p externalProcessJSONAPI) updateLoad(ctx context.Context, f *jsonRequestFi
 	}
 
 	for {
-		var before kv.Entry
+		var oldEntry kv.Entry
 		r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskEntry, Name: presencePrefix + name})
 		if err == nil {
-			before = r.Entries[0]
+			oldEntry = r.Entries[0]
 		} else if fault.KindOf(err) != fault.NotExist {
 			return nil, err
 		}
 
 		report := maps.Clone(f.values)
-		if old := parseObject(before.Value); old != nil {
+		if old := parseObject(oldEntry.Value); old != nil {
 			delete(report, "type")
 			maps.Copy(old, report)
 			report = old
 		}
 
 		// Another update may come between the read and the write. The condition then fails, and the loop reads again.
-		unchanged := kv.Condition{Key: presencePrefix + name, Field: kv.Modified, Number: before.Modified}
+		unchanged := kv.Condition{Key: presencePrefix + name, Field: kv.Modified, Number: oldEntry.Modified}
 		stored, err := p.storePresence(ctx, name, report, unchanged)
 		if stored || err != nil {
 			return presenceAnswer(f, name), err
@@ -81,12 +81,12 @@ func (p externalProcessJSONAPI) storePresence(ctx context.Context, name string, 
 	delete(report, "request_id")
 	b, _ := json.Marshal(report) // it was parsed from JSON
 
-	open, err := p.log.propose(ctx, &plane.Open{TTL: int64(presenceTTL)})
+	session, err := p.log.propose(ctx, &plane.Open{TTL: int64(presenceTTL)})
 	if err != nil {
 		return false, err
 	}
 
-	set := []kv.Step{{Do: kv.Set, Key: presencePrefix + name, Value: b, Lease: open.ID}}
+	set := []kv.Step{{Do: kv.Set, Key: presencePrefix + name, Value: b, Lease: session.ID}}
 	res, err := p.log.propose(ctx, &plane.Commit{User: protocolUser, Txn: kv.Txn{If: conditions, Then: set}})
 	return err == nil && res.KV.Held, err
 }
@@ -120,10 +120,10 @@ func (p externalProcessJSONAPI) requestCPU(ctx context.Context, f *jsonRequestFi
 	}
 
 	doc, err := p.keys.list(ctx, KVAsk{Prefix: presencePrefix})
-	others := []any{}
+	programs := []any{}
 	for _, e := range doc.Entries {
-		others = append(others, decodeValue(e.Raw()))
+		programs = append(programs, decodeValue(e.Raw()))
 	}
-	answer["registered"] = others
+	answer["registered"] = programs
 	return answer, err
 }

@@ -35,14 +35,14 @@ func (q messageQueueJSONAPI) create(ctx context.Context, f *jsonRequestFieldRead
 // queueOf returns the queue that a message names. A receiver has a queue of its own name; the second result says so.
 func queueOf(f *jsonRequestFieldReader) (name string, isMailbox bool) {
 	name = field[string](f, "queue", false)
-	to := field[string](f, "receiver", false)
+	receiver := field[string](f, "receiver", false)
 	switch {
-	case name == "" && to == "":
+	case name == "" && receiver == "":
 		return f.text("queue"), false
 	case name == "":
-		return to, true
-	case to != "" && to != broadcastReceiver && to != name:
-		f.fail("the field receiver is %q: with a queue it is %q, for all who receive from the queue", to,
+		return receiver, true
+	case receiver != "" && receiver != broadcastReceiver && receiver != name:
+		f.fail("the field receiver is %q: with a queue it is %q, for all who receive from the queue", receiver,
 			broadcastReceiver)
 	}
 	return name, false
@@ -80,22 +80,22 @@ func (q messageQueueJSONAPI) send(ctx context.Context, f *jsonRequestFieldReader
 func (q messageQueueJSONAPI) broadcast(
 	ctx context.Context, name string, everyQueue bool, body []byte,
 ) (map[string]any, error) {
-	to := []string{name}
+	queueNames := []string{name}
 	if everyQueue {
 		r, err := q.log.askFresh(ctx, plane.Ask{What: plane.AskQueues})
 		if err != nil {
 			return nil, err
 		}
-		to = nil
+		queueNames = nil
 		for _, queue := range r.Queues {
 			if len(queue.Subscribers) > 0 && !queue.Ending {
-				to = append(to, queue.Name)
+				queueNames = append(queueNames, queue.Name)
 			}
 		}
 	}
 
 	copies := int64(0)
-	for _, name := range to {
+	for _, name := range queueNames {
 		doc, err := q.queues.broadcast(ctx, QueueAsk{Name: name, Body: body})
 		copies += doc.Copies
 		if err != nil {
@@ -126,13 +126,13 @@ func (q messageQueueJSONAPI) receive(ctx context.Context, f *jsonRequestFieldRea
 
 	// The first try does not wait, so a caller that finds a message needs no subscription.
 	req := QueueAsk{Name: name, Timeout: -1}
-	if f.conn.subscribed[caller+"\x00"+name] {
+	if f.conn.subscribedQueues[caller+"\x00"+name] {
 		req.session, _ = f.conn.session(ctx, caller) // an error: it hears no broadcasts this time
 	}
 	message, err := q.queues.receive(ctx, req)
 	if fault.KindOf(err) == fault.Timeout {
-		first := req.session == 0
-		if first {
+		notSubscribed := req.session == 0
+		if notSubscribed {
 			req.session = q.subscribe(ctx, f, caller, name)
 		}
 		switch {
@@ -141,7 +141,7 @@ func (q messageQueueJSONAPI) receive(ctx context.Context, f *jsonRequestFieldRea
 			done := f.showWaiting(ctx, caller)
 			message, err = q.queues.receive(ctx, req)
 			done()
-		case first && f.values["process"] != nil: // it may have copies since an earlier connection
+		case notSubscribed && f.values["process"] != nil: // it may have copies since an earlier connection
 			message, err = q.queues.receive(ctx, req)
 		}
 	}
@@ -154,7 +154,7 @@ func (q messageQueueJSONAPI) receive(ctx context.Context, f *jsonRequestFieldRea
 		return nil, err
 	}
 
-	setAnswerValue(answer, "message", message.stored)
+	setAnswerValue(answer, "message", message.storedBody)
 	answer["number"] = message.Number
 	f.onWritten = func(ok bool) {
 		settle := &plane.Settle{Name: name, Receipt: message.Receipt, How: plane.Back}
@@ -176,7 +176,7 @@ func (q messageQueueJSONAPI) subscribe(ctx context.Context, f *jsonRequestFieldR
 	if err != nil {
 		return 0
 	}
-	f.conn.subscribed[caller+"\x00"+name] = true
+	f.conn.subscribedQueues[caller+"\x00"+name] = true
 	return id
 }
 

@@ -51,13 +51,13 @@ func (s semaphoreJSONAPI) wait(ctx context.Context, f *jsonRequestFieldReader) (
 		return nil, err
 	}
 
-	giveBack := &plane.Signal{Name: req.Name, Token: grant.Token}
+	undoOp := &plane.Signal{Name: req.Name, Token: grant.Token}
 	if req.Consume {
-		giveBack = &plane.Signal{Name: req.Name, Permits: 1}
+		undoOp = &plane.Signal{Name: req.Name, Permits: 1}
 	}
 	f.onWritten = func(ok bool) {
 		if !ok {
-			s.log.cleanUp(giveBack)
+			s.log.cleanUp(undoOp)
 		}
 	}
 	return map[string]any{"type": "WAIT_SEMAPHORE", "name": req.Name, "grant": grant.Token}, nil

@@ -8,8 +8,8 @@ import (
 
 // clusterStatusJSONAPI says how the cluster is, and what its peers do.
 type clusterStatusJSONAPI struct {
-	schedule *schedulingPolicyHandler
-	daemon   *admin.Client
+	policy *schedulingPolicyHandler
+	daemon *admin.Client
 }
 
 func (s clusterStatusJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
@@ -17,12 +17,12 @@ func (s clusterStatusJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
 }
 
 func (s clusterStatusJSONAPI) status(ctx context.Context, f *jsonRequestFieldReader) (map[string]any, error) {
-	doc, err := s.schedule.runQueue(ctx, struct{}{})
+	doc, err := s.policy.runQueue(ctx, struct{}{})
 	if err != nil {
 		return nil, err
 	}
 	answer := map[string]any{
-		"type": "STATUS", "peer": s.schedule.log.Self(), "address": f.conn.addr, "health": "unknown",
+		"type": "STATUS", "peer": s.policy.log.Self(), "address": f.conn.addr, "health": "unknown",
 		"discipline": doc.Discipline, "pending": doc.Pending, "running": doc.Running, "peers": doc.Peers,
 	}
 

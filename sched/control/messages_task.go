@@ -19,7 +19,7 @@ type taskSubmitResultJSONAPI struct {
 	submitter *taskSubmitter
 	tasks     *taskHandler
 	outputs   *outputHandler
-	names     taskNameIndex
+	nameIndex taskNameIndex
 }
 
 func (t *taskSubmitResultJSONAPI) handlers() map[string]jsonRequestHandlerFunc {
@@ -171,17 +171,17 @@ const outputBytesMax = 1 << 20
 // readOutput returns the first outputBytesMax bytes that a task that has ended wrote to standard output, nil if they
 // are not available, and the same of standard error.
 func (t *taskSubmitResultJSONAPI) readOutput(ctx context.Context, id string) (output any, stderr string) {
-	var out, errs []byte
-	for ask := (OutputAsk{ID: id, Now: true}); len(out) < outputBytesMax; {
+	var stdoutBytes, stderrBytes []byte
+	for ask := (OutputAsk{ID: id, Now: true}); len(stdoutBytes) < outputBytesMax; {
 		doc, err := t.outputs.nextOutput(ctx, ask)
 		if err != nil || doc.Missing != "" {
 			return nil, ""
 		}
 		for _, p := range doc.Pieces {
 			if p.Stream == worker.Stdout {
-				out = append(out, p.Data...)
-			} else if len(errs) < outputBytesMax {
-				errs = append(errs, p.Data...)
+				stdoutBytes = append(stdoutBytes, p.Data...)
+			} else if len(stderrBytes) < outputBytesMax {
+				stderrBytes = append(stderrBytes, p.Data...)
 			}
 		}
 		if len(doc.Pieces) == 0 {
@@ -191,7 +191,7 @@ func (t *taskSubmitResultJSONAPI) readOutput(ctx context.Context, id string) (ou
 		ask.From = doc.Next
 	}
 	text := func(b []byte) string { return strings.ToValidUTF8(string(b[:min(len(b), outputBytesMax)]), "\uFFFD") }
-	return text(out), text(errs)
+	return text(stdoutBytes), text(stderrBytes)
 }
 
 // findTask returns the task that a message refers to. The field "id" is the cluster's id of the task. The field
@@ -208,24 +208,24 @@ func (t *taskSubmitResultJSONAPI) findTask(ctx context.Context, f *jsonRequestFi
 	}
 
 	name := f.taskName()
-	if own := f.taskIDs[name]; own != "" {
-		return t.taskByID(ctx, f, own)
+	if connTaskID := f.taskIDs[name]; connTaskID != "" {
+		return t.taskByID(ctx, f, connTaskID)
 	}
 
-	byName, err := t.names.find(ctx, name)
+	idByName, err := t.nameIndex.find(ctx, name)
 	switch {
 	case err != nil:
 		return TaskInfo{}, err
-	case byName == 0:
+	case idByName == 0:
 		return t.taskByID(ctx, f, id)
-	case f.values["client"] == nil && id != taskID(byName):
+	case f.values["client"] == nil && id != taskID(idByName):
 		if _, err := t.taskByID(ctx, f, id); err == nil {
 			err = fault.New("task", fault.Conflict, "%s is the id of one task, and a client's name for task %d", id,
-				byName)
+				idByName)
 			return TaskInfo{}, fault.Advise(err, "ask by the field id")
 		}
 	}
-	return t.taskByID(ctx, f, taskID(byName))
+	return t.taskByID(ctx, f, taskID(idByName))
 }
 
 // taskByID returns the task with this whole id. The error is of kind fault.NotExist.

@@ -25,7 +25,7 @@ func (printer) Read(_ context.Context, _, _ uint64, from int64) ([]worker.Piece,
 func TestResultsOfTasks(t *testing.T) {
 	l := newLog(t)
 	s := serve(t, l)
-	s.outputs.attempts = printer{}
+	s.outputs.taskIO = printer{}
 	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 	session := do(t, l, &plane.Open{TTL: int64(time.Hour)}).ID
 	for _, x := range []struct {

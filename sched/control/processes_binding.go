@@ -118,11 +118,11 @@ func (p *processHandler) deadPeers(ctx context.Context) (names []string) {
 
 // markDeadRoots shows the root process of a dead peer as terminated, once all other processes of that peer have ended.
 // The stored table keeps the root process, because the peer may come back.
-func markDeadRoots(table []plane.Process, dead []string) []plane.Process {
+func markDeadRoots(table []plane.Process, deadPeers []string) []plane.Process {
 	for i := range table {
 		root := &table[i]
 		stillRuns := func(o plane.Process) bool { return o.Node == root.Node && o.Parent != 0 && o.Alive() }
-		if root.Parent == 0 && slices.Contains(dead, root.Node) && !slices.ContainsFunc(table, stillRuns) {
+		if root.Parent == 0 && slices.Contains(deadPeers, root.Node) && !slices.ContainsFunc(table, stillRuns) {
 			root.State = proc.Terminated
 			root.Status = proc.StatusKill
 		}

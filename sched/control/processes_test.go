@@ -104,13 +104,13 @@ func TestProcessesOfADeadMachine(t *testing.T) {
 func TestSessionsOfOneProcess(t *testing.T) {
 	s := newSessionRenewer(stateClient{State: newLog(t)})
 	for i := range 1000 {
-		s.byHome[sessionHome("host-a", os.Getpid(), fmt.Sprint("client ", i))] = uint64(i)
+		s.sessionsByHome[sessionHome("host-a", os.Getpid(), fmt.Sprint("client ", i))] = uint64(i)
 	}
 	looks := 0
 	s.startStamp = func(pid int) string { looks++; return processStartStamp(pid) }
 	s.closeOrphanedSessions(t.Context())
-	if looks != 1 || len(s.byHome) != 1000 {
-		t.Errorf("%d looks, %d sessions are left", looks, len(s.byHome))
+	if looks != 1 || len(s.sessionsByHome) != 1000 {
+		t.Errorf("%d looks, %d sessions are left", looks, len(s.sessionsByHome))
 	}
 }
 

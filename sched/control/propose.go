@@ -66,19 +66,19 @@ func (c stateClient) findMember(ctx context.Context, op, name string) (string, e
 		return "", err
 	}
 
-	var names, similar []string
+	var names, caseMatches []string
 	for _, report := range r.Reports {
 		if report.Peer == name {
 			return name, nil
 		}
 		names = append(names, report.Peer)
 		if strings.EqualFold(report.Peer, name) {
-			similar = append(similar, report.Peer)
+			caseMatches = append(caseMatches, report.Peer)
 		}
 	}
 
-	if len(similar) == 1 {
-		return similar[0], nil
+	if len(caseMatches) == 1 {
+		return caseMatches[0], nil
 	}
 	return "", fault.Advise(fault.New(op, fault.NotExist, "no member is called %q: there are %s", name,
 		strings.Join(names, ", ")), "dfsctl peer list")

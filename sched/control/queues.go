@@ -43,7 +43,7 @@ type Message struct {
 	Key   string    `json:"key,omitempty"`
 	From  string    `json:"from,omitempty"` // of a dead letter: its first queue
 
-	stored []byte // the body as the log has it
+	storedBody []byte // the body as the log has it
 }
 
 // Sent answers send and broadcast.
@@ -78,10 +78,10 @@ type Queues struct {
 
 // queueHandler serves the message queues of the cluster.
 type queueHandler struct {
-	log       stateClient
-	topics    *topicWatcher
-	sessions  *sessionRenewer
-	receivers *waiterQueuesByName // of receivers, by queue
+	log              stateClient
+	topics           *topicWatcher
+	sessions         *sessionRenewer
+	waitingReceivers *waiterQueuesByName // of receivers, by queue
 }
 
 func (q *queueHandler) registerRoutes(mux *http.ServeMux) {
@@ -186,8 +186,10 @@ func (a QueueAsk) isSenderKnown() bool { return len(a.From) > 0 || a.Lent }
 
 // awaitMessageFrom is awaitMessage. Meanwhile the wait-for graph shows that the receiver waits for one of the given
 // senders.
-func (q *queueHandler) awaitMessageFrom(ctx context.Context, op *plane.Receive, from []string) (plane.Result, error) {
-	listen := plane.Listen{Name: op.Name, Session: op.Session, Ask: rand.Uint64(), From: from}
+func (q *queueHandler) awaitMessageFrom(
+	ctx context.Context, op *plane.Receive, senders []string,
+) (plane.Result, error) {
+	listen := plane.Listen{Name: op.Name, Session: op.Session, Ask: rand.Uint64(), From: senders}
 	_, err := q.log.proposeUntilKnown(ctx, &listen)
 	var res plane.Result
 	if err == nil {
@@ -208,24 +210,24 @@ func (q *queueHandler) awaitMessage(ctx context.Context, op *plane.Receive) (pla
 		return q.awaitOnTopic(ctx, plane.TopicCopies(op.Session), op)
 	}
 
-	turn, leave := q.receivers.join(op.Name)
+	receiveLock, leave := q.waitingReceivers.join(op.Name)
 	defer leave()
-	copies, unsubscribe := q.topics.subscribe(plane.TopicCopies(op.Session))
+	copiesChanged, unsubscribe := q.topics.subscribe(plane.TopicCopies(op.Session))
 	defer unsubscribe()
 
 	for {
 		if op.Session != 0 {
-			own := *op
-			own.Own = true
-			if res, received, err := q.tryReceive(ctx, &own); received || (err != nil && !outcomeUnknown(err)) {
+			copiesOp := *op
+			copiesOp.Own = true
+			if res, received, err := q.tryReceive(ctx, &copiesOp); received || (err != nil && !outcomeUnknown(err)) {
 				return res, err
 			}
 		}
 		select {
-		case turn <- struct{}{}:
-			defer turn.unlock()
+		case receiveLock <- struct{}{}:
+			defer receiveLock.unlock()
 			return q.awaitOnTopic(ctx, plane.TopicQueue(op.Name), op)
-		case <-copies:
+		case <-copiesChanged:
 		case <-ctx.Done():
 			return plane.Result{}, waitError(ctx)
 		}
@@ -293,6 +295,6 @@ func messageOf(m plane.Message) Message {
 	return Message{
 		Number: m.Number, Receipt: m.Receipt, Text: TextOf(stripTextMark(m.Body)), Sent: time.Unix(0, m.Sent).UTC(),
 		Tries: m.Tries,
-		Key:   m.Key, From: m.From, stored: m.Body,
+		Key:   m.Key, From: m.From, storedBody: m.Body,
 	}
 }

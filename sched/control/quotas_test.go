@@ -21,7 +21,7 @@ func (a *acts) Record(_ context.Context, act admin.Act) error {
 func TestQuotasAreRecorded(t *testing.T) {
 	var did acts
 	s := serve(t, newLog(t))
-	s.audit.acts = &did
+	s.audit.recorder = &did
 	ctx := withIdentity(t.Context(), &plane.Identity{UID: 4242})
 	limits := map[string]*QuotaLimit{"tasks": {Most: 5, Within: time.Hour}, "keys": nil}
 	if _, err := s.quotas.set(ctx, QuotaAsk{Account: "user:ann", Limits: limits}); err != nil {
@@ -41,7 +41,7 @@ func TestQuotasAreRecorded(t *testing.T) {
 func TestSchedulingIsRecorded(t *testing.T) {
 	var did acts
 	s := serve(t, newLog(t))
-	s.audit.acts = &did
+	s.audit.recorder = &did
 	ctx := withIdentity(t.Context(), &plane.Identity{UID: 4242})
 	_, set := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "sjf"})
 	_, unknown := s.schedule.setDiscipline(ctx, DisciplineAsk{Discipline: "none"})

@@ -17,9 +17,9 @@ const reportsCacheTTL = time.Second // how long reports are cached; peers renew 
 type installedRuntimesCache struct {
 	log stateClient
 
-	mu        sync.Mutex
-	fetchedAt time.Time
-	cached    []plane.Report
+	mu            sync.Mutex
+	fetchedAt     time.Time
+	cachedReports []plane.Report
 }
 
 // runtimeToStore returns the runtime to store in the task, so that only peers with that runtime take the task. It may
@@ -27,26 +27,26 @@ type installedRuntimesCache struct {
 // normally an error. If the runtime follows from the program's type, the result is "auto": any peer may then take the
 // task, and fails it with an explanation.
 func (o *installedRuntimesCache) runtimeToStore(ctx context.Context, req TaskAsk) (string, error) {
-	need := neededRuntime(req)
-	if need == "auto" {
-		return need, nil
+	runtime := neededRuntime(req)
+	if runtime == "auto" {
+		return runtime, nil
 	}
 
 	anyAvailable := false
 	for _, report := range o.reports(ctx) {
-		if report.Available && report.Has(need) {
-			return need, nil
+		if report.Available && report.Has(runtime) {
+			return runtime, nil
 		}
 		anyAvailable = anyAvailable || report.Available
 	}
 
-	if need == neededRuntime(TaskAsk{Program: req.Program, Columns: req.Columns}) {
+	if runtime == neededRuntime(TaskAsk{Program: req.Program, Columns: req.Columns}) {
 		return "auto", nil
 	}
 	if !anyAvailable || req.Confidential {
-		return need, nil
+		return runtime, nil
 	}
-	return "", fault.Advise(fault.New("task submit", fault.Unsupported, "no peer can run %s programs", need),
+	return "", fault.Advise(fault.New("task submit", fault.Unsupported, "no peer can run %s programs", runtime),
 		"dfsd doctor, on the peer that should run it")
 }
 
@@ -68,7 +68,7 @@ func (o *installedRuntimesCache) reports(ctx context.Context) []plane.Report {
 	o.mu.Lock()
 	if time.Since(o.fetchedAt) < reportsCacheTTL {
 		defer o.mu.Unlock()
-		return o.cached
+		return o.cachedReports
 	}
 	o.mu.Unlock()
 
@@ -80,6 +80,6 @@ func (o *installedRuntimesCache) reports(ctx context.Context) []plane.Report {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.fetchedAt = time.Now()
-	o.cached = r.Reports
+	o.cachedReports = r.Reports
 	return r.Reports
 }

@@ -63,10 +63,10 @@ type Semaphores struct {
 
 // semaphoreHandler serves the semaphores of the cluster.
 type semaphoreHandler struct {
-	log      stateClient
-	topics   *topicWatcher
-	sessions *sessionRenewer
-	reads    *readCoalescer // of those who wait
+	log         stateClient
+	topics      *topicWatcher
+	sessions    *sessionRenewer
+	waiterReads *readCoalescer // of those who wait
 }
 
 func (s *semaphoreHandler) registerRoutes(mux *http.ServeMux) {
@@ -102,11 +102,11 @@ func (s *semaphoreHandler) wait(ctx context.Context, req SemaphoreAsk) (Grant, e
 	}
 	waitCtx, cancel := withClientTimeout(ctx, req.Timeout)
 	defer cancel()
-	var pending bool
-	grant.Token, pending, err = s.awaitGrant(waitCtx, op)
+	var mayBeLogged bool
+	grant.Token, mayBeLogged, err = s.awaitGrant(waitCtx, op)
 
 	// The wait may still be in the log, and would then be granted to nobody.
-	if ctx.Err() != nil || (err != nil && (pending || outcomeUnknown(err) || fault.KindOf(err) == fault.Canceled)) {
+	if ctx.Err() != nil || (err != nil && (mayBeLogged || outcomeUnknown(err) || fault.KindOf(err) == fault.Canceled)) {
 		grant.Token, err = s.cancelWait(ctx, op, err)
 	}
 
@@ -151,15 +151,15 @@ func (s *semaphoreHandler) consume(ctx context.Context, op *plane.Wait, token ui
 }
 
 // awaitGrant returns the token once the wait is granted. Pending means that the op may still be carried out.
-func (s *semaphoreHandler) awaitGrant(ctx context.Context, op *plane.Wait) (token uint64, pending bool, err error) {
-	res, pending, err := s.log.proposeRepeatedly(ctx, op)
+func (s *semaphoreHandler) awaitGrant(ctx context.Context, op *plane.Wait) (token uint64, mayBeLogged bool, err error) {
+	res, mayBeLogged, err := s.log.proposeRepeatedly(ctx, op)
 	if err != nil || res.Outcome != plane.Waits {
-		return res.ID, pending, err
+		return res.ID, mayBeLogged, err
 	}
 
 	err = s.topics.waitUntil(ctx, plane.TopicSemaphore(op.Name), func(ctx context.Context) (bool, error) {
 		ask := plane.Ask{What: plane.AskSemaphore, Name: op.Name}
-		r, err := s.reads.ask(ctx, plane.TopicSemaphore(op.Name), ask)
+		r, err := s.waiterReads.ask(ctx, plane.TopicSemaphore(op.Name), ask)
 		if err != nil {
 			return false, err
 		}
@@ -173,7 +173,7 @@ func (s *semaphoreHandler) awaitGrant(ctx context.Context, op *plane.Wait) (toke
 		}
 		return false, nil
 	})
-	return token, pending, err
+	return token, mayBeLogged, err
 }
 
 // cancelWait cancels a wait that has failed with the error cause. The wait may have been granted in the meantime. In

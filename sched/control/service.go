@@ -76,28 +76,29 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 func (s *Service) Work(w *worker.Worker) {
 	s.submitter.secrets = w
 	s.tasks.secrets = w
-	s.submitter.mount = w.Mount
-	s.submitter.ids = w.IDs()
-	s.submitter.readable = w.Readable
+	s.submitter.mountPoint = w.Mount
+	s.submitter.idMapping = w.IDs()
+	s.submitter.checkReadable = w.Readable
 	s.submitter.abilities = w.Abilities
 	s.trust = w.Trust()
 	s.feeder.trust = w.Trust()
-	s.outputs.attempts = w
-	s.feeder.attempts = w
-	s.signals.attempts = w
+	s.outputs.taskIO = w
+	s.feeder.taskIO = w
+	s.signals.taskIO = w
 }
 
-// UseStarlark lets the Service recognise Starlark programs. ownName returns a name in a program that only Starlark has,
-// or "". It is passed in so that the clients of this package link no interpreter. Call UseStarlark before Register.
-func (s *Service) UseStarlark(ownName func(program []byte) string) {
-	s.submitter.starlarkName = ownName
+// UseStarlark lets the Service recognise Starlark programs. findStarlarkName returns a name in a program that only
+// Starlark has, or "". It is passed in so that the clients of this package link no interpreter. Call UseStarlark before
+// Register.
+func (s *Service) UseStarlark(findStarlarkName func(program []byte) string) {
+	s.submitter.findStarlarkName = findStarlarkName
 }
 
 // UseDaemon gives the Service a client of the daemon's admin socket. The Service uses it to learn which peers are dead,
 // and to record administrative acts. Call UseDaemon before Register.
 func (s *Service) UseDaemon(daemon *admin.Client) {
 	s.processes.peers = daemon
-	s.audit.acts = daemon
+	s.audit.recorder = daemon
 }
 
 // Run follows changes of the state, renews sessions and removes old secrets until ctx ends.

@@ -135,7 +135,7 @@ func TestGrantsEndWithTheirProcess(t *testing.T) {
 	eventually(t, func() bool {
 		again.sessions.mu.Lock()
 		defer again.sessions.mu.Unlock()
-		return len(again.sessions.byHome) == 1
+		return len(again.sessions.sessionsByHome) == 1
 	})
 	info, _ := again.semaphores.info(t.Context(), SemaphoreAsk{Name: "s"})
 	if len(info.Holders) != 1 || info.Holders[0].Process != fmt.Sprintf("host-a/%d", child.Process.Pid) {

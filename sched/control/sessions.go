@@ -32,58 +32,58 @@ type Hold struct {
 
 // sessionRenewer opens sessions, renews those of living local processes, and closes those of processes that have ended.
 type sessionRenewer struct {
-	log        stateClient
-	startStamp func(pid int) string // the start time of a process
-	added      chan struct{}        // capacity 1: there is a new session to renew
+	log          stateClient
+	startStamp   func(pid int) string // the start time of a process
+	sessionAdded chan struct{}        // capacity 1: there is a new session to renew
 
-	mu     sync.Mutex
-	byHome map[string]uint64   // session by the home of its process
-	extra  map[uint64]struct{} // further sessions that are renewed
+	mu             sync.Mutex
+	sessionsByHome map[string]uint64   // session by the home of its process
+	extraSessions  map[uint64]struct{} // further sessions that are renewed
 }
 
 func newSessionRenewer(log stateClient) *sessionRenewer {
-	return &sessionRenewer{log: log, startStamp: processStartStamp, added: make(chan struct{}, 1),
-		byHome: map[string]uint64{}, extra: map[uint64]struct{}{}}
+	return &sessionRenewer{log: log, startStamp: processStartStamp, sessionAdded: make(chan struct{}, 1),
+		sessionsByHome: map[string]uint64{}, extraSessions: map[uint64]struct{}{}}
 }
 
 // startRenewing renews a session until stopRenewing is called for it.
 func (s *sessionRenewer) startRenewing(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.extra[id] = struct{}{}
-	clock.Wake(s.added)
+	s.extraSessions[id] = struct{}{}
+	clock.Wake(s.sessionAdded)
 }
 
 // stopRenewing undoes startRenewing. The session then expires after its TTL.
 func (s *sessionRenewer) stopRenewing(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.extra, id)
+	delete(s.extraSessions, id)
 }
 
 // forget stops renewing the session of a process. The caller is about to close that session.
 func (s *sessionRenewer) forget(id uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.byHome, func(_ string, open uint64) bool { return open == id })
+	maps.DeleteFunc(s.sessionsByHome, func(_ string, sessionID uint64) bool { return sessionID == id })
 }
 
 // sessionOfHome returns the open session of a home, 0 if there is none.
 func (s *sessionRenewer) sessionOfHome(home string) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.byHome[home]
+	return s.sessionsByHome[home]
 }
 
 // isRenewed reports whether a session is renewed.
 func (s *sessionRenewer) isRenewed(id uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, found := s.extra[id]; found {
+	if _, found := s.extraSessions[id]; found {
 		return true
 	}
-	for _, open := range s.byHome {
-		if open == id {
+	for _, sessionID := range s.sessionsByHome {
+		if sessionID == id {
 			return true
 		}
 	}
@@ -100,15 +100,15 @@ func sessionHome(peer string, pid int, owner string) string {
 }
 
 // checkHome reports whether home belongs to peer, and whether its process lives.
-func checkHome(home, peer string) (mine, alive bool) {
-	pid, start, mine := parseHome(home, peer)
-	return mine, mine && processStartStamp(pid) == start
+func checkHome(home, peer string) (isLocal, alive bool) {
+	pid, start, isLocal := parseHome(home, peer)
+	return isLocal, isLocal && processStartStamp(pid) == start
 }
 
 // parseHome returns the number and the start time of the process in a home, if it belongs to peer.
-func parseHome(home, peer string) (pid int, start string, mine bool) {
-	rest, mine := strings.CutPrefix(home, peer+" ")
-	if !mine {
+func parseHome(home, peer string) (pid int, start string, isLocal bool) {
+	rest, isLocal := strings.CutPrefix(home, peer+" ")
+	if !isLocal {
 		return 0, "", false
 	}
 	n, _ := fmt.Sscan(rest, &pid, &start)
@@ -135,7 +135,7 @@ func (s *sessionRenewer) sessionFor(ctx context.Context, hold Hold) (id uint64, 
 	home := sessionHome(peer, hold.PID, owner)
 
 	s.mu.Lock()
-	id, ok := s.byHome[home]
+	id, ok := s.sessionsByHome[home]
 	s.mu.Unlock()
 
 	// The session may have expired while this peer was cut off, so ask before it is used again.
@@ -152,14 +152,14 @@ func (s *sessionRenewer) sessionFor(ctx context.Context, hold Hold) (id uint64, 
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.byHome[home] = res.ID
-	clock.Wake(s.added)
+	s.sessionsByHome[home] = res.ID
+	clock.Wake(s.sessionAdded)
 	return res.ID, true, nil
 }
 
 // run renews and closes sessions until ctx ends. It sleeps while there are none.
 func (s *sessionRenewer) run(ctx context.Context) {
-	for s.runWhileSessionsExist(ctx, false); clock.Await(ctx, s.added); {
+	for s.runWhileSessionsExist(ctx, false); clock.Await(ctx, s.sessionAdded); {
 		s.runWhileSessionsExist(ctx, true)
 	}
 }
@@ -175,9 +175,9 @@ func (s *sessionRenewer) runWhileSessionsExist(ctx context.Context, adopted bool
 			adopted = s.adoptSessions(ctx)
 		}
 		s.mu.Lock()
-		none := len(s.byHome)+len(s.extra) == 0
+		noSessions := len(s.sessionsByHome)+len(s.extraSessions) == 0
 		s.mu.Unlock()
-		if adopted && none {
+		if adopted && noSessions {
 			return
 		}
 
@@ -207,11 +207,11 @@ func (s *sessionRenewer) adoptSessions(ctx context.Context) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, session := range r.Sessions {
-		if _, known := s.byHome[session.Home]; known || session.Home == "" {
+		if _, known := s.sessionsByHome[session.Home]; known || session.Home == "" {
 			continue
 		}
 		if mine, _ := checkHome(session.Home, peer); mine {
-			s.byHome[session.Home] = session.ID
+			s.sessionsByHome[session.Home] = session.ID
 		}
 	}
 	return true
@@ -221,11 +221,11 @@ func (s *sessionRenewer) adoptSessions(ctx context.Context) bool {
 func (s *sessionRenewer) closeOrphanedSessions(ctx context.Context) {
 	peer := s.log.Self()
 	s.mu.Lock()
-	open := maps.Clone(s.byHome)
+	sessions := maps.Clone(s.sessionsByHome)
 	s.mu.Unlock()
 
 	stamps := map[int]string{} // read each start time once, because one process may have a thousand sessions
-	for home, id := range open {
+	for home, id := range sessions {
 		pid, start, mine := parseHome(home, peer)
 		if _, known := stamps[pid]; !known {
 			stamps[pid] = s.startStamp(pid)
@@ -242,7 +242,7 @@ func (s *sessionRenewer) closeOrphanedSessions(ctx context.Context) {
 		}
 
 		s.mu.Lock()
-		delete(s.byHome, home)
+		delete(s.sessionsByHome, home)
 		s.mu.Unlock()
 	}
 }
@@ -250,7 +250,7 @@ func (s *sessionRenewer) closeOrphanedSessions(ctx context.Context) {
 // renewAll renews all sessions, and forgets those that the state no longer has.
 func (s *sessionRenewer) renewAll(ctx context.Context) {
 	s.mu.Lock()
-	ids := slices.AppendSeq(slices.Collect(maps.Keys(s.extra)), maps.Values(s.byHome))
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(s.extraSessions)), maps.Values(s.sessionsByHome))
 	s.mu.Unlock()
 
 	for chunk := range slices.Chunk(ids, renewBatchMax) {
@@ -263,8 +263,8 @@ func (s *sessionRenewer) renewAll(ctx context.Context) {
 		}
 
 		s.mu.Lock()
-		maps.DeleteFunc(s.byHome, func(_ string, id uint64) bool { return slices.Contains(res.Gone, id) })
-		maps.DeleteFunc(s.extra, func(id uint64, _ struct{}) bool { return slices.Contains(res.Gone, id) })
+		maps.DeleteFunc(s.sessionsByHome, func(_ string, id uint64) bool { return slices.Contains(res.Gone, id) })
+		maps.DeleteFunc(s.extraSessions, func(id uint64, _ struct{}) bool { return slices.Contains(res.Gone, id) })
 		s.mu.Unlock()
 	}
 }

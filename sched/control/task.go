@@ -64,7 +64,7 @@ type Submitted struct {
 	Again  bool     `json:"again,omitempty"` // they were submitted before, with the same key
 	Notes  []string `json:"notes,omitempty"` // for people: which scripts run as Starlark unasked, and why
 
-	first uint64
+	firstID uint64
 }
 
 // TaskName names a task by its id, or by the beginning of its id if no other id begins like that.
@@ -127,9 +127,9 @@ type Tasks struct {
 
 func taskID(id uint64) string { return strconv.FormatUint(id, 10) }
 
-func firstTask(ts []plane.Task) (t plane.Task) {
-	if len(ts) > 0 {
-		t = ts[0]
+func firstTask(tasks []plane.Task) (t plane.Task) {
+	if len(tasks) > 0 {
+		t = tasks[0]
 	}
 	return t
 }

@@ -29,22 +29,22 @@ func (t *taskHandler) attach(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	start := processStartStamp(req.PID)
+	startStamp := processStartStamp(req.PID)
 	w.WriteHeader(http.StatusContinue)
 	<-r.Context().Done()
-	t.cancelIfKilled(r.Context(), req, start)
+	t.cancelIfKilled(r.Context(), req, startStamp)
 	localrpc.WriteReply(w, Done{Schema: Schema}, nil)
 }
 
 // cancelIfKilled cancels the unfinished tasks if process req.PID dies within exitWaitMax. The end of its request proves
 // nothing: the client may have withdrawn it, or the sidecar may be shutting down.
-func (t *taskHandler) cancelIfKilled(ctx context.Context, req Attach, start string) {
+func (t *taskHandler) cancelIfKilled(ctx context.Context, req Attach, startStamp string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	if doc, err := t.listEnded(ctx, req.IDs, false); err == nil && len(doc.Tasks) == len(req.IDs) {
 		return
 	}
-	for deadline := time.Now().Add(exitWaitMax); processStartStamp(req.PID) == start; {
+	for deadline := time.Now().Add(exitWaitMax); processStartStamp(req.PID) == startStamp; {
 		if time.Now().After(deadline) || !clock.Sleep(ctx, exitPollInterval) {
 			return
 		}

@@ -61,7 +61,7 @@ func (t *taskHandler) closeBatch(ctx context.Context, req TaskName) (Done, error
 func (t *taskHandler) closeLocalBatch(ctx context.Context, req TaskName) (Done, error) {
 	task, err := t.find(ctx, req.ID)
 	if err == nil {
-		t.closed.add(batchKeyOf(task.Owner, t.specOf(task)))
+		t.closedBatches.add(batchKeyOf(task.Owner, t.specOf(task)))
 	}
 	return Done{Schema: Schema}, err
 }
@@ -71,11 +71,11 @@ func (t *taskHandler) closeLocalBatch(ctx context.Context, req TaskName) (Done, 
 func (t *taskHandler) submitUnlessClosed(ctx context.Context, op *plane.Submit,
 	propose func(context.Context, *plane.Submit) (Submitted, error)) (Submitted, error) {
 	key := batchKeyOf(op.Owner, &op.Tasks[0])
-	if t.closed.contains(key) {
+	if t.closedBatches.contains(key) {
 		return Submitted{}, fault.New("task batch", fault.Stale, "it was cancelled")
 	}
 	doc, err := propose(ctx, op)
-	if err == nil && t.closed.contains(key) {
+	if err == nil && t.closedBatches.contains(key) {
 		_, err = t.cancelAll(ctx, TaskSet{IDs: doc.IDs})
 	}
 	return doc, err

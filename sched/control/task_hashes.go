@@ -16,12 +16,12 @@ func similarityHashes(req TaskAsk) []uint64 {
 	if req.Fed {
 		return nil
 	}
-	program := digest(string(req.Program), req.Function)
+	programDigest := digest(string(req.Program), req.Function)
 	if len(req.Program) == 0 && len(req.Command) > 0 {
-		program = digest(req.Command[0])
+		programDigest = digest(req.Command[0])
 	}
-	same := digest(append([]string{string(req.Program), req.Function, string(req.Args)}, req.Command...)...)
-	return []uint64{binary.BigEndian.Uint64(same[:]), binary.BigEndian.Uint64(program[:])}
+	callDigest := digest(append([]string{string(req.Program), req.Function, string(req.Args)}, req.Command...)...)
+	return []uint64{binary.BigEndian.Uint64(callDigest[:]), binary.BigEndian.Uint64(programDigest[:])}
 }
 
 // cacheKey returns the key of a task in the cache of results: a digest of everything on which the result depends. It
@@ -30,12 +30,12 @@ func similarityHashes(req TaskAsk) []uint64 {
 // With --cached, the submitter promises that the result depends only on program, arguments and inputs. Without
 // --cached, a result is reused only if the runtime has verified that. req.Runtime is the chosen language.
 func cacheKey(req TaskAsk, options plane.RunOptions, inputs []plane.Input) ([]byte, error) {
-	verifies := req.Runtime != "native" && req.Runtime != "wasm"
-	observable := req.Function != "" && len(req.Inputs) == 0 && verifies
+	runtimeVerifies := req.Runtime != "native" && req.Runtime != "wasm"
+	verifiable := req.Function != "" && len(req.Inputs) == 0 && runtimeVerifies
 	hasEffects := req.Confidential || req.Network || req.Fed || req.Array != nil || req.Out != "" ||
 		len(req.After)+len(req.Claims) > 0
 	switch {
-	case req.Cached == nil && (hasEffects || !observable), req.Cached != nil && !*req.Cached:
+	case req.Cached == nil && (hasEffects || !verifiable), req.Cached != nil && !*req.Cached:
 		return nil, nil
 	case req.Cached != nil && (hasEffects || req.Dir != ""):
 		return nil, fault.New("task submit", fault.Invalid,

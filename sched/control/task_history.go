@@ -42,8 +42,8 @@ func (t *taskHandler) history(ctx context.Context, filter TaskFilter) (Tasks, er
 			return doc, err
 		}
 
-		for _, ended := range slices.Backward(r.Tasks) {
-			if info := t.describe(ended); len(doc.Tasks) < limit && isVisible(ctx, &ended) && filter.matches(&info) {
+		for _, task := range slices.Backward(r.Tasks) {
+			if info := t.describe(task); len(doc.Tasks) < limit && isVisible(ctx, &task) && filter.matches(&info) {
 				if filter.Brief {
 					info.Result = nil
 					info.Error = ""

@@ -32,11 +32,11 @@ import (
 // Grants and unacknowledged messages are given back when the attempt ends. The task of a task group's member may call
 // only checkpoint and spawn.
 type Host struct {
-	service *Service
-	job     worker.Job
-	hold    Hold
-	mayHold bool                // the attempt may hold grants or messages
-	tokens  map[string][]uint64 // of the grants, by semaphore
+	service       *Service
+	job           worker.Job
+	hold          Hold
+	mayHoldGrants bool                // the attempt may hold grants or messages
+	grantTokens   map[string][]uint64 // of the grants, by semaphore
 }
 
 // NewHost returns the Host of an attempt. Close it when the attempt has ended.
@@ -45,12 +45,12 @@ func (s *Service) NewHost(job worker.Job) *Host {
 		job.SaveCheckpoint = job.Keep
 	}
 	return &Host{service: s, job: job, hold: Hold{PID: os.Getpid(), Owner: "task " + job.ID},
-		tokens: map[string][]uint64{}}
+		grantTokens: map[string][]uint64{}}
 }
 
 // Close gives back the grants and messages that the program holds.
 func (h *Host) Close() {
-	if !h.mayHold {
+	if !h.mayHoldGrants {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
@@ -103,7 +103,7 @@ func (h *Host) dispatch(ctx context.Context, name string, args hostCallArgs) (an
 		doc, err := h.service.queues.send(ctx, QueueAsk{Name: args.Queue, Body: unquoteJSON(args.Message)})
 		return doc.Number, err
 	case "queue.receive":
-		h.mayHold = true
+		h.mayHoldGrants = true
 		message, err := h.service.queues.receive(ctx,
 			QueueAsk{Name: args.Queue, Timeout: args.waitTimeout(), Hold: &h.hold})
 		if fault.KindOf(err) == fault.Timeout {
@@ -114,7 +114,7 @@ func (h *Host) dispatch(ctx context.Context, name string, args hostCallArgs) (an
 		_, err := h.service.log.propose(ctx, &plane.Settle{Name: args.Queue, Receipt: args.ID, How: plane.Ack})
 		return nil, err
 	case "sem.wait":
-		h.mayHold = true
+		h.mayHoldGrants = true
 		grant, err := h.service.semaphores.wait(ctx, SemaphoreAsk{
 			Name: args.Name, Permits: args.Count, Hold: h.hold, Timeout: args.waitTimeout(),
 			Try: args.Timeout != nil && *args.Timeout <= 0, Consume: args.Consume,
@@ -123,14 +123,14 @@ func (h *Host) dispatch(ctx context.Context, name string, args hostCallArgs) (an
 			return nil, nil
 		}
 		if err == nil && !args.Consume {
-			h.tokens[args.Name] = append(h.tokens[args.Name], grant.Token)
+			h.grantTokens[args.Name] = append(h.grantTokens[args.Name], grant.Token)
 		}
 		return grant.Token, err
 	case "sem.signal":
 		op := &plane.Signal{Name: args.Name}
-		if tokens := h.tokens[args.Name]; len(tokens) > 0 {
+		if tokens := h.grantTokens[args.Name]; len(tokens) > 0 {
 			op.Token = tokens[len(tokens)-1]
-			h.tokens[args.Name] = tokens[:len(tokens)-1]
+			h.grantTokens[args.Name] = tokens[:len(tokens)-1]
 		} else {
 			op.Permits = max(args.Count, 1)
 		}
@@ -169,11 +169,11 @@ func (h *Host) callKV(ctx context.Context, name string, args hostCallArgs) (any,
 		return string(doc.Entries[0].Raw()), nil
 	case "kv.list":
 		doc, err := h.service.keys.list(ctx, KVAsk{Prefix: args.Prefix})
-		found := map[string]string{}
+		values := map[string]string{}
 		for _, e := range doc.Entries {
-			found[e.Key] = string(e.Raw())
+			values[e.Key] = string(e.Raw())
 		}
-		return found, err
+		return values, err
 	case "kv.set":
 		op.Then = []kv.Step{{Do: kv.Set, Key: args.Key, Value: unquoteJSON(args.Value)}}
 	case "kv.delete":
@@ -215,7 +215,7 @@ func (h *Host) spawn(ctx context.Context, args hostCallArgs) (any, error) {
 	opts, _ := parent.RunOptions()
 	languages := h.service.submitter.newLanguageChooser()
 	if args.Program == "" {
-		languages.inherited = &taskLanguage{parent.PlainRuntime(), opts.WhyStarlark}
+		languages.parentLanguage = &taskLanguage{parent.PlainRuntime(), opts.WhyStarlark}
 	} else {
 		req.Program = []byte(args.Program)
 		req.Name = fmt.Sprintf("child of %d", parent.ID)

@@ -22,22 +22,22 @@ type taskLanguage struct {
 // asks the daemon only once, and parses each program only once.
 type languageChooser struct {
 	*taskSubmitter
-	onlyPeer  string        // the only peer that may run the tasks; "": any
-	inherited *taskLanguage // of the task that spawns its own program
+	onlyPeer       string        // the only peer that may run the tasks; "": any
+	parentLanguage *taskLanguage // of the task that spawns its own program
 
-	members       *plane.Reply      // the answer to plane.AskAbilities; nil until it is needed
-	starlarkNames map[string]string // results of starlarkName, by program
-	peers         map[string]string // names of members, by the spelling in the request
+	abilitiesReply *plane.Reply      // the answer to plane.AskAbilities; nil until it is needed
+	starlarkNames  map[string]string // results of findStarlarkName, by program
+	peerNames      map[string]string // names of members, by the spelling in the request
 }
 
 func (s *taskSubmitter) newLanguageChooser() *languageChooser {
-	return &languageChooser{taskSubmitter: s, starlarkNames: map[string]string{}, peers: map[string]string{}}
+	return &languageChooser{taskSubmitter: s, starlarkNames: map[string]string{}, peerNames: map[string]string{}}
 }
 
 // choose returns the language of a task.
 func (c *languageChooser) choose(ctx context.Context, req TaskAsk) (taskLanguage, error) {
-	if c.inherited != nil {
-		return *c.inherited, nil
+	if c.parentLanguage != nil {
+		return *c.parentLanguage, nil
 	}
 
 	req.Runtime = runtimeName(req.Runtime)
@@ -55,7 +55,7 @@ func (c *languageChooser) choose(ctx context.Context, req TaskAsk) (taskLanguage
 	if err := c.loadAbilities(ctx); err != nil {
 		return taskLanguage{}, err
 	}
-	if c.members.Ready {
+	if c.abilitiesReply.Ready {
 		return c.chooseForScript(ctx, req)
 	}
 	if req.Runtime == plane.Python { // some members know only the older name
@@ -75,8 +75,8 @@ func (c *languageChooser) chooseByType(ctx context.Context, req TaskAsk) (taskLa
 
 // chooseForScript chooses between python3 and Starlark.
 func (c *languageChooser) chooseForScript(ctx context.Context, req TaskAsk) (taskLanguage, error) {
-	undecided := req.Runtime == "auto" && req.Columns == 0 // Starlark cannot use a terminal
-	if undecided {
+	mayUseStarlark := req.Runtime == "auto" && req.Columns == 0 // Starlark cannot use a terminal
+	if mayUseStarlark {
 		// In the JSON protocol, the name is a task_id and not that of a file.
 		if req.Owner != protocolUser && strings.EqualFold(path.Ext(req.Name), ".star") {
 			return taskLanguage{runtime: "starlark"}, nil
@@ -91,7 +91,7 @@ func (c *languageChooser) chooseForScript(ctx context.Context, req TaskAsk) (tas
 		return taskLanguage{runtime: plane.Python}, nil
 	case req.Runtime == plane.Python:
 		return taskLanguage{}, c.noPythonError(req)
-	case !undecided:
+	case !mayUseStarlark:
 		return c.chooseByType(ctx, req)
 	case !c.anyMemberRuns(req, "starlark"): // the task has to wait in either language
 		return taskLanguage{runtime: plane.Python}, nil
@@ -128,8 +128,8 @@ func mayBePython(req TaskAsk) bool {
 // starlarkNameIn returns a name that makes program Starlark, or "".
 func (c *languageChooser) starlarkNameIn(program []byte) string {
 	name, known := c.starlarkNames[string(program)]
-	if !known && c.starlarkName != nil {
-		name = c.starlarkName(program)
+	if !known && c.findStarlarkName != nil {
+		name = c.findStarlarkName(program)
 		c.starlarkNames[string(program)] = name
 	}
 	return name
@@ -137,7 +137,7 @@ func (c *languageChooser) starlarkNameIn(program []byte) string {
 
 // loadAbilities sets c.members.
 func (c *languageChooser) loadAbilities(ctx context.Context) error {
-	if c.members != nil {
+	if c.abilitiesReply != nil {
 		return nil
 	}
 
@@ -156,24 +156,24 @@ func (c *languageChooser) loadAbilities(ctx context.Context) error {
 			r.Reports[i].Runtimes = c.abilities()
 		}
 	}
-	c.members = &r
+	c.abilitiesReply = &r
 	return nil
 }
 
 // anyMemberRuns reports whether some member, awake or not, could run a task with this runtime.
 func (c *languageChooser) anyMemberRuns(req TaskAsk, runtime string) bool {
-	only := cmp.Or(c.onlyPeer, req.Peer)
+	onlyPeer := cmp.Or(c.onlyPeer, req.Peer)
 	if req.Confidential {
-		only = c.log.Self()
+		onlyPeer = c.log.Self()
 	}
 	t := plane.Task{Owner: req.Owner,
 		Spec: plane.Spec{Runtime: runtime, Network: req.Network, Dir: req.Dir, Out: req.Out, Reads: req.Inputs}}
-	return slices.ContainsFunc(c.members.Reports, func(report plane.Report) bool {
+	return slices.ContainsFunc(c.abilitiesReply.Reports, func(report plane.Report) bool {
 		switch {
 		case report.Lacks(t.Ready()) != "":
 			return false
-		case only != "":
-			return report.Peer == only
+		case onlyPeer != "":
+			return report.Peer == onlyPeer
 		}
 		return !t.OnDrive() || report.Runtimes&plane.Unmounted == 0
 	})

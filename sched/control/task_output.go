@@ -58,10 +58,10 @@ type remoteOutput struct {
 // outputHandler serves requests for the output of tasks. The output is stored on the peer that ran the task. If that is
 // another peer, this sidecar fetches the output from that peer's sidecar.
 type outputHandler struct {
-	log      stateClient
-	topics   *topicWatcher
-	tasks    taskFinder
-	attempts localTaskIO // nil: this peer runs no tasks
+	log    stateClient
+	topics *topicWatcher
+	tasks  taskFinder
+	taskIO localTaskIO // nil: this peer runs no tasks
 }
 
 // taskFinder is the part of *taskHandler that outputHandler needs.
@@ -83,7 +83,7 @@ func (o *outputHandler) registerRoutes(mux *http.ServeMux) {
 // readLocal returns output of an attempt that runs or ran on this peer. If there is no new output, it waits for some,
 // but for only half of outputWaitMax, so that the asking sidecar notices changes of the task.
 func (o *outputHandler) readLocal(ctx context.Context, req remoteOutputRequest) (doc remoteOutput, err error) {
-	if o.attempts == nil {
+	if o.taskIO == nil {
 		return doc, fault.New("task output", fault.NotExist, "this peer runs no tasks")
 	}
 
@@ -92,7 +92,7 @@ func (o *outputHandler) readLocal(ctx context.Context, req remoteOutputRequest) 
 	if req.Now {
 		cancel() // with an ended context, Read returns the available output without waiting
 	}
-	doc.Pieces, doc.Next, doc.Ended, err = o.attempts.Read(waitCtx, req.Task, req.Attempt, req.From)
+	doc.Pieces, doc.Next, doc.Ended, err = o.taskIO.Read(waitCtx, req.Task, req.Attempt, req.From)
 	return doc, err
 }
 
@@ -175,8 +175,8 @@ func (o *outputHandler) fetchOutput(
 	// A task may reuse the result of an identical earlier task instead of running (t.ResultFrom). That happens by
 	// default if the earlier task had no effects and printed nothing. With --cached the earlier task may have printed
 	// something, and that output is shown.
-	silent := t.ResultFrom != 0 && !t.TrustCache
-	if t.Attempt == 0 || silent { // there is no output to fetch
+	hasNoOutput := t.ResultFrom != 0 && !t.TrustCache
+	if t.Attempt == 0 || hasNoOutput { // there is no output to fetch
 		setTaskIfEnded()
 		return doc, 0, nil
 	}

@@ -12,12 +12,12 @@ func (c *languageChooser) chosenPeer(ctx context.Context, req TaskAsk) (name str
 		return "", nil
 	}
 
-	name, known := c.peers[req.Peer]
+	name, known := c.peerNames[req.Peer]
 	if !known {
 		if name, err = c.log.findMember(ctx, "task submit", req.Peer); err != nil {
 			return "", err
 		}
-		c.peers[req.Peer] = name
+		c.peerNames[req.Peer] = name
 	}
 
 	if self := c.log.Self(); req.Confidential && name != self {

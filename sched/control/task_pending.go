@@ -68,9 +68,9 @@ func withPending(table []plane.Process, tasks []plane.Task) []plane.Process {
 // cancelPending handles a request that would end the process of a pending task. There is no such process yet, so it
 // cancels the task.
 func (p *processHandler) cancelPending(ctx context.Context, action uint8, op *plane.Processes) (ProcessDone, error) {
-	ends := action == plane.ProcessTerminate || op.Signal == string(proc.Term) || op.Signal == string(proc.Kill)
+	endsProcess := action == plane.ProcessTerminate || op.Signal == string(proc.Term) || op.Signal == string(proc.Kill)
 	doc := ProcessDone{Schema: Schema, PID: op.PID, PIDs: []uint64{op.PID}}
-	if !ends {
+	if !endsProcess {
 		return doc, fault.New("process", fault.Refused, "%d has not begun: it can only be ended", op.PID)
 	}
 	_, err := p.log.proposeUntilKnown(ctx, &plane.Cancel{ID: op.PID - pendingPIDBase})

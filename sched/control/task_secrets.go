@@ -14,12 +14,12 @@ const secretSweepInterval = time.Hour
 func (t *taskHandler) sweepSecrets(ctx context.Context, interval time.Duration) {
 	for t.secrets != nil && clock.Sleep(ctx, interval) {
 		oldSecrets := t.secrets.SecretsOlderThan(interval) // skip newer secrets, whose tasks may not be in the log yet
-		known := map[string]bool{}
-		if len(oldSecrets) == 0 || t.forEachTask(ctx, 0, func(x plane.Task) { known[x.Private] = true }) != nil {
+		secretsInUse := map[string]bool{}
+		if len(oldSecrets) == 0 || t.forEachTask(ctx, 0, func(x plane.Task) { secretsInUse[x.Private] = true }) != nil {
 			continue // an error: the next round tries again
 		}
 		for _, name := range oldSecrets {
-			if !known[name] {
+			if !secretsInUse[name] {
 				t.secrets.DeleteSecret(name)
 			}
 		}

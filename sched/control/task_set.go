@@ -56,9 +56,9 @@ type Ended struct {
 }
 
 // tasksByIDs returns the tasks with these ids that the caller can see, in the order of their submission.
-func (t *taskHandler) tasksByIDs(ctx context.Context, texts []string, fresh bool) (found []plane.Task, err error) {
+func (t *taskHandler) tasksByIDs(ctx context.Context, idTexts []string, fresh bool) (tasks []plane.Task, err error) {
 	var ids []uint64
-	for _, text := range texts {
+	for _, text := range idTexts {
 		if id, err := strconv.ParseUint(text, 10, 64); err == nil {
 			ids = append(ids, id)
 		}
@@ -72,18 +72,18 @@ func (t *taskHandler) tasksByIDs(ctx context.Context, texts []string, fresh bool
 
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTasks, From: ids[0], Limit: uint64(runLength)}, fresh)
 		if err != nil || len(r.Tasks) == 0 {
-			return found, err
+			return tasks, err
 		}
 		for _, task := range r.Tasks {
 			if _, wanted := slices.BinarySearch(ids, task.ID); wanted && isVisible(ctx, &task) {
-				found = append(found, task)
+				tasks = append(tasks, task)
 			}
 		}
 
 		next, _ := slices.BinarySearch(ids, r.Tasks[len(r.Tasks)-1].ID+1)
 		ids = ids[next:]
 	}
-	return found, nil
+	return tasks, nil
 }
 
 // awaitAnyEnded serves "task/ended". It waits a short time for the end of any of the tasks.
@@ -108,21 +108,21 @@ func (t *taskHandler) awaitAnyEnded(ctx context.Context, req TaskSet) (Ended, er
 
 func (t *taskHandler) listEnded(ctx context.Context, ids []string, fresh bool) (Ended, error) {
 	doc := Ended{Schema: Schema, Tasks: []TaskInfo{}}
-	found, err := t.tasksByIDs(ctx, ids, fresh)
+	tasks, err := t.tasksByIDs(ctx, ids, fresh)
 	if err != nil {
 		return doc, err
 	}
 
-	known := map[string]bool{}
-	for _, task := range found {
-		known[taskID(task.ID)] = true
+	knownIDs := map[string]bool{}
+	for _, task := range tasks {
+		knownIDs[taskID(task.ID)] = true
 		if task.State.Ended() {
 			doc.Tasks = append(doc.Tasks, t.describe(task))
 		} else if task.State == plane.TaskRunning {
 			doc.Running++
 		}
 	}
-	doc.Forgotten = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return known[id] })
+	doc.Forgotten = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return knownIDs[id] })
 	return doc, nil
 }
 
@@ -134,22 +134,24 @@ func (t *taskHandler) siblings(ctx context.Context, req TaskName) (Siblings, err
 		return doc, err
 	}
 
-	wanted := batchKeyOf(task.Owner, t.specOf(task))
-	done := map[uint64]bool{}
+	batchKey := batchKeyOf(task.Owner, t.specOf(task))
+	isDone := map[uint64]bool{}
 	err = t.forEachTask(ctx, 0, func(other plane.Task) {
-		done[other.ID] = other.State == plane.TaskDone
+		isDone[other.ID] = other.State == plane.TaskDone
 		spec := t.specOf(other)
-		if batchKeyOf(other.Owner, spec) != wanted || (wanted.name.Size == 0 && other.Batch != task.Batch) {
+		if batchKeyOf(other.Owner, spec) != batchKey || (batchKey.name.Size == 0 && other.Batch != task.Batch) {
 			return
 		}
 		sibling := Sibling{ID: taskID(other.ID), State: other.State.String(), Input: bytetext.Text(inputOf(spec))}
-		if i := slices.IndexFunc(other.After, func(id uint64) bool { return !done[id] }); i >= 0 && other.Attempt == 0 {
+		if i := slices.IndexFunc(other.After, func(id uint64) bool {
+			return !isDone[id]
+		}); i >= 0 && other.Attempt == 0 {
 			sibling.Awaits = taskID(other.After[i])
 		}
 		doc.Tasks = append(doc.Tasks, sibling)
 	})
 
-	doc.Size = max(wanted.name.Size, len(doc.Tasks))
+	doc.Size = max(batchKey.name.Size, len(doc.Tasks))
 	return doc, err
 }
 
@@ -174,13 +176,13 @@ func inputOf(spec *plane.Spec) string {
 
 // cancelAll serves "task/cancel-all". It returns when the cancellation is in the log.
 func (t *taskHandler) cancelAll(ctx context.Context, req TaskSet) (Done, error) {
-	found, err := t.tasksByIDs(ctx, req.IDs, true)
+	tasks, err := t.tasksByIDs(ctx, req.IDs, true)
 	if err != nil {
 		return Done{}, err
 	}
 
 	var pending, running []uint64
-	for _, task := range slices.Backward(found) { // the end of an array waits for its beginning
+	for _, task := range slices.Backward(tasks) { // the end of an array waits for its beginning
 		switch task.State {
 		case plane.TaskPending:
 			pending = append(pending, task.ID)

@@ -15,8 +15,8 @@ import (
 
 // signalSender delivers signals to the programs of tasks, on whatever peer they run.
 type signalSender struct {
-	log      stateClient
-	attempts localTaskIO // nil: this peer runs no tasks
+	log    stateClient
+	taskIO localTaskIO // nil: this peer runs no tasks
 }
 
 // remoteSignalRequest asks a peer to deliver a signal to a task that runs there.
@@ -31,10 +31,10 @@ func (s *signalSender) registerRoutes(mux *http.ServeMux) {
 }
 
 func (s *signalSender) deliverLocal(ctx context.Context, req remoteSignalRequest) (Done, error) {
-	if s.attempts == nil {
+	if s.taskIO == nil {
 		return Done{}, fault.New("signal", fault.NotExist, "this peer runs no tasks")
 	}
-	return Done{Schema: Schema}, s.attempts.Signal(ctx, req.Task, req.Name, req.Grace)
+	return Done{Schema: Schema}, s.taskIO.Signal(ctx, req.Task, req.Name, req.Grace)
 }
 
 // send delivers a signal to a task.
@@ -93,9 +93,9 @@ func (p *processHandler) signal(ctx context.Context, req ProcessAsk, group bool)
 		return p.change(ctx, action, req)
 	}
 
-	members, err := p.signalTargets(ctx, req.PID, group)
+	targets, err := p.signalTargets(ctx, req.PID, group)
 	doc := ProcessDone{Schema: Schema, PID: req.PID}
-	for _, process := range members {
+	for _, process := range targets {
 		if err == nil {
 			err = p.signalOne(ctx, process, name)
 		}
@@ -107,17 +107,19 @@ func (p *processHandler) signal(ctx context.Context, req ProcessAsk, group bool)
 }
 
 // signalTargets returns the living process pid, or those of the group pid.
-func (p *processHandler) signalTargets(ctx context.Context, pid uint64, group bool) (found []plane.Process, err error) {
+func (p *processHandler) signalTargets(
+	ctx context.Context, pid uint64, group bool,
+) (targets []plane.Process, err error) {
 	r, err := p.log.askFresh(ctx, plane.Ask{What: plane.AskProcesses})
 	for _, process := range r.Processes {
 		if process.Alive() && ((uint64(process.PID) == pid && !group) || (uint64(process.Group) == pid && group)) {
-			found = append(found, process)
+			targets = append(targets, process)
 		}
 	}
-	if err == nil && len(found) == 0 {
+	if err == nil && len(targets) == 0 {
 		err = fault.Advise(fault.New("process", fault.NotExist, "%d", pid), "dfsctl proc list")
 	}
-	return found, err
+	return targets, err
 }
 
 func (p *processHandler) signalOne(ctx context.Context, process plane.Process, name string) error {

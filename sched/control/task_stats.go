@@ -71,19 +71,19 @@ func (t *taskHandler) stats(ctx context.Context, _ struct{}) (TaskStats, error) 
 		Hits:      sched.Hits, Misses: sched.Misses, All: PeerStats{Peer: "all"}, Peers: []PeerStats{},
 	}
 
-	for _, ended := range r.Tasks {
+	for _, task := range r.Tasks {
 		// A task that never ran would distort the averages.
-		if ended.Attempt == 0 || ended.ResultFrom != 0 {
+		if task.Attempt == 0 || task.ResultFrom != 0 {
 			continue
 		}
-		info := t.describe(ended)
-		doc.All.add(ended, info)
-		i := slices.IndexFunc(doc.Peers, func(p PeerStats) bool { return p.Peer == ended.Peer })
+		info := t.describe(task)
+		doc.All.add(task, info)
+		i := slices.IndexFunc(doc.Peers, func(p PeerStats) bool { return p.Peer == task.Peer })
 		if i < 0 {
 			i = len(doc.Peers)
-			doc.Peers = append(doc.Peers, PeerStats{Peer: ended.Peer})
+			doc.Peers = append(doc.Peers, PeerStats{Peer: task.Peer})
 		}
-		doc.Peers[i].add(ended, info)
+		doc.Peers[i].add(task, info)
 	}
 
 	doc.All.toAverages()

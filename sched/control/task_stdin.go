@@ -35,10 +35,10 @@ type forwardStdinRequest struct {
 
 // stdinFeeder brings standard input to running tasks.
 type stdinFeeder struct {
-	log      stateClient
-	topics   *topicWatcher
-	attempts localTaskIO // nil: this peer runs no tasks
-	trust    *trust.Client
+	log    stateClient
+	topics *topicWatcher
+	taskIO localTaskIO // nil: this peer runs no tasks
+	trust  *trust.Client
 }
 
 func (f *stdinFeeder) registerRoutes(mux *http.ServeMux) {
@@ -53,7 +53,7 @@ func (f *stdinFeeder) registerRoutes(mux *http.ServeMux) {
 
 // feedLocal gives a part to a task that runs on this peer.
 func (f *stdinFeeder) feedLocal(ctx context.Context, req forwardStdinRequest) (int64, error) {
-	if f.attempts == nil {
+	if f.taskIO == nil {
 		return 0, fault.New("task feed", fault.NotExist, "this peer runs no tasks")
 	}
 	waitCtx, cancel := context.WithTimeout(ctx, outputWaitMax/2)
@@ -61,7 +61,7 @@ func (f *stdinFeeder) feedLocal(ctx context.Context, req forwardStdinRequest) (i
 	if err := f.checkOrigin(waitCtx, req); err != nil {
 		return 0, err
 	}
-	return f.attempts.Feed(waitCtx, req.Task, req.StdinChunk)
+	return f.taskIO.Feed(waitCtx, req.Task, req.StdinChunk)
 }
 
 // feed forwards a part to the peer that runs the task. It waits up to outputWaitMax for the task to start and to read
@@ -73,11 +73,11 @@ func (f *stdinFeeder) feed(ctx context.Context, req FeedAsk) (doc Fed, err error
 	}
 
 	if registry := trustOf(ctx); registry != nil {
-		end, err := registry.Lend(ctx, forwardStdinRequest{id, req.Food}.mark())
+		endLoan, err := registry.Lend(ctx, forwardStdinRequest{id, req.Food}.mark())
 		if err != nil {
 			return doc, err
 		}
-		defer end()
+		defer endLoan()
 	}
 
 	waitCtx, cancel := context.WithTimeout(ctx, outputWaitMax)

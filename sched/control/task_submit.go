@@ -18,16 +18,16 @@ import (
 
 // taskSubmitter serves "task/submit" and "task/batch". It turns the requests into Submit ops, and proposes the ops.
 type taskSubmitter struct {
-	log      stateClient
-	tasks    *taskHandler
-	secrets  secretStore // nil: this peer runs no tasks
-	mount    func() string
-	runtimes *installedRuntimesCache
-	ids      people.IDs
-	readable func(*plane.Identity, string) error // see worker.Readable
+	log           stateClient
+	tasks         *taskHandler
+	secrets       secretStore // nil: this peer runs no tasks
+	mountPoint    func() string
+	runtimes      *installedRuntimesCache
+	idMapping     people.IDs
+	checkReadable func(*plane.Identity, string) error // see worker.Readable
 
-	abilities    func() uint64               // see worker.Abilities; nil: this peer runs no tasks
-	starlarkName func(program []byte) string // see Service.UseStarlark; may be nil
+	abilities        func() uint64               // see worker.Abilities; nil: this peer runs no tasks
+	findStarlarkName func(program []byte) string // see Service.UseStarlark; may be nil
 }
 
 func (s *taskSubmitter) registerRoutes(mux *http.ServeMux) {
@@ -89,10 +89,10 @@ func (s *taskSubmitter) buildSubmitOp(
 		}
 		op.AtOnce = req.Array.AtOnce
 		op.Tasks = nil
-		shared := spec.Env
+		sharedEnv := spec.Env
 		for i := range req.Array.Last - req.Array.First + 1 {
 			spec.Index = req.Array.First + i
-			spec.Env = append(slices.Clip(shared), fmt.Sprintf("DFS_INDEX=%d", spec.Index))
+			spec.Env = append(slices.Clip(sharedEnv), fmt.Sprintf("DFS_INDEX=%d", spec.Index))
 			op.Tasks = append(op.Tasks, spec)
 		}
 	}
@@ -106,17 +106,17 @@ func (s *taskSubmitter) buildSubmitOp(
 // buildSpec translates a request into a plane.Spec. For that it asks the daemon which peers store the task's input
 // files, and looks up the tasks that the new task must wait for (--after).
 func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *languageChooser) (plane.Spec, error) {
-	chosen, err := languages.choose(ctx, req)
+	language, err := languages.choose(ctx, req)
 	if err != nil {
 		return plane.Spec{}, err
 	}
 
 	var options plane.RunOptions
 	options, req.Env = plane.SplitOptions(req.Env) // the client may set options, but never the user
-	options.As = identityOf(ctx).Renumbered(s.ids.Users.Drive, s.ids.Groups.Drive)
+	options.As = identityOf(ctx).Renumbered(s.idMapping.Users.Drive, s.idMapping.Groups.Drive)
 	options.Grace = req.Grace
-	req.Runtime = chosen.runtime
-	options.WhyStarlark = chosen.whyStarlark
+	req.Runtime = language.runtime
+	options.WhyStarlark = language.whyStarlark
 	options.Peer = req.Peer
 
 	spec := plane.Spec{
@@ -145,8 +145,8 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 		return spec, err
 	}
 
-	if spec.Mount == "" && s.mount != nil {
-		spec.Mount = s.mount()
+	if spec.Mount == "" && s.mountPoint != nil {
+		spec.Mount = s.mountPoint()
 	}
 	spec.Mount = plane.SeenAs(spec.Mount)
 
@@ -195,7 +195,7 @@ func (s *taskSubmitter) propose(ctx context.Context, op *plane.Submit) (doc Subm
 		return s.log.Propose(opCtx, op)
 	})
 
-	doc = Submitted{Schema: Schema, IDs: []string{}, Again: res.Outcome == plane.Repeat, first: res.ID}
+	doc = Submitted{Schema: Schema, IDs: []string{}, Again: res.Outcome == plane.Repeat, firstID: res.ID}
 	for i := range uint64(res.Count) {
 		doc.IDs = append(doc.IDs, taskID(res.ID+i))
 	}
@@ -232,7 +232,7 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 			"this peer runs no tasks, and no other peer may run a confidential one")
 	}
 
-	var names []string
+	var secretNames []string
 	for i, spec := range op.Tasks {
 		if len(spec.Claims) > 0 {
 			return doc, fault.New("task submit", fault.Refused,
@@ -242,7 +242,7 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 		if err != nil {
 			return doc, err
 		}
-		names = append(names, name)
+		secretNames = append(secretNames, name)
 		op.Tasks[i] = plane.Spec{
 			Home: spec.Home, Private: name, Priority: spec.Priority, Retries: spec.Retries,
 			Once: spec.Once, After: spec.After, Network: spec.Network && plane.IsMember(op.Owner),
@@ -257,12 +257,12 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 		// try was lost. Then the tasks are new and need their secrets. To tell the two cases apart, check whether the
 		// first task in the state refers to the secret that was just saved.
 		var r plane.Reply
-		r, err = s.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: doc.first})
-		doc.Again = err == nil && firstTask(r.Tasks).Private != names[0]
+		r, err = s.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: doc.firstID})
+		doc.Again = err == nil && firstTask(r.Tasks).Private != secretNames[0]
 	}
 
 	if doc.Again || (err != nil && !outcomeUnknown(err)) { // this request has created no tasks
-		for _, name := range names {
+		for _, name := range secretNames {
 			s.secrets.DeleteSecret(name)
 		}
 	}

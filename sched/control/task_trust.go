@@ -63,7 +63,7 @@ func (f *stdinFeeder) checkOrigin(ctx context.Context, req forwardStdinRequest) 
 	if f.trust == nil {
 		return nil
 	}
-	if own, err := f.trust.Has(ctx, req.mark()); own || err != nil {
+	if isOwnInput, err := f.trust.Has(ctx, req.mark()); isOwnInput || err != nil {
 		return err
 	}
 

@@ -29,7 +29,7 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 	s.submitter.abilities = func() uint64 { return plane.RuntimesOf("native" + plane.ForTrusting) }
 	owner := s.withTrust(t.Context(), true)
 	submit := func(ctx context.Context, key string) uint64 {
-		return must[Submitted](t)(s.submitter.submit(ctx, TaskAsk{Command: []string{"sh"}, Key: key})).first
+		return must[Submitted](t)(s.submitter.submit(ctx, TaskAsk{Command: []string{"sh"}, Key: key})).firstID
 	}
 	check := func(what string, id uint64, want bool) plane.Task {
 		t.Helper()

@@ -16,11 +16,11 @@ import (
 
 // taskHandler shows, awaits and changes tasks that were submitted.
 type taskHandler struct {
-	log     stateClient
-	topics  *topicWatcher
-	secrets secretStore // nil: this peer runs no tasks
-	signals *signalSender
-	closed  sealedTaskBatches
+	log           stateClient
+	topics        *topicWatcher
+	secrets       secretStore // nil: this peer runs no tasks
+	signals       *signalSender
+	closedBatches sealedTaskBatches
 }
 
 // secretStore keeps on this peer the parts of confidential tasks that must not enter the log. *worker.Worker is one.
@@ -61,22 +61,22 @@ func (t *taskHandler) find(ctx context.Context, text string) (plane.Task, error)
 		return firstTask(r.Tasks), err
 	}
 
-	var found []plane.Task
+	var matches []plane.Task
 	if err := t.forEachTask(ctx, 0, func(task plane.Task) {
 		if strings.HasPrefix(taskID(task.ID), text) {
-			found = append(found, task)
+			matches = append(matches, task)
 		}
 	}); err != nil {
 		return plane.Task{}, err
 	}
 
-	switch len(found) {
+	switch len(matches) {
 	case 1:
-		return found[0], nil
+		return matches[0], nil
 	case 0:
 		return plane.Task{}, fault.Advise(fault.New("task", fault.NotExist, "%s", text), "dfsctl task list")
 	}
-	return plane.Task{}, fault.New("task", fault.Invalid, "%s begins the ids of %d tasks", text, len(found))
+	return plane.Task{}, fault.New("task", fault.Invalid, "%s begins the ids of %d tasks", text, len(matches))
 }
 
 // forEachTask calls fn with all tasks that the caller can see, from the given id on.
@@ -179,18 +179,19 @@ func (t *taskHandler) wait(ctx context.Context, req TaskName) (TaskInfo, error) 
 // failure. So if the first read shows a failed or cancelled task, awaitEnded reads again with a quorum.
 func (t *taskHandler) awaitEnded(ctx context.Context, id uint64) (task plane.Task, err error) {
 	var firstErr error // error of the first read; after errors of later reads, awaitEnded keeps waiting
-	polled := false
+	firstReadDone := false
 	err = t.topics.waitUntil(ctx, plane.TopicTask(id), func(ctx context.Context) (bool, error) {
 		r, _, err := t.log.Ask(ctx, plane.Ask{What: plane.AskTask, Number: id}, false)
-		if task = firstTask(r.Tasks); err == nil && task.State.Ended() && task.State != plane.TaskDone && !polled {
+		if task = firstTask(r.Tasks); err == nil && task.State.Ended() && task.State != plane.TaskDone &&
+			!firstReadDone {
 			r, err = t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
 			task = firstTask(r.Tasks)
 		}
-		if err != nil && !polled {
+		if err != nil && !firstReadDone {
 			firstErr = err
 			return true, nil
 		}
-		polled = true
+		firstReadDone = true
 		return err == nil && task.State.Ended(), err
 	})
 	return task, cmp.Or(firstErr, err)

@@ -14,12 +14,12 @@ const followRetryDelay = 200 * time.Millisecond // after the stream of changes b
 
 // topicWatcher wakes the calls that wait for a change of a topic of the state.
 type topicWatcher struct {
-	mu      sync.Mutex
-	waiting map[string]map[chan struct{}]struct{} // by topic
+	mu          sync.Mutex
+	subscribers map[string]map[chan struct{}]struct{} // by topic
 }
 
 func newTopicWatcher() *topicWatcher {
-	return &topicWatcher{waiting: map[string]map[chan struct{}]struct{}{}}
+	return &topicWatcher{subscribers: map[string]map[chan struct{}]struct{}{}}
 }
 
 // run follows the changes of the state until ctx ends.
@@ -35,16 +35,16 @@ func (t *topicWatcher) subscribe(topic string) (<-chan struct{}, func()) {
 	ch := make(chan struct{}, 1)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.waiting[topic] == nil {
-		t.waiting[topic] = map[chan struct{}]struct{}{}
+	if t.subscribers[topic] == nil {
+		t.subscribers[topic] = map[chan struct{}]struct{}{}
 	}
-	t.waiting[topic][ch] = struct{}{}
+	t.subscribers[topic][ch] = struct{}{}
 	return ch, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		delete(t.waiting[topic], ch)
-		if len(t.waiting[topic]) == 0 {
-			delete(t.waiting, topic)
+		delete(t.subscribers[topic], ch)
+		if len(t.subscribers[topic]) == 0 {
+			delete(t.subscribers, topic)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func (t *topicWatcher) notify(names []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if names == nil {
-		for name := range t.waiting {
+		for name := range t.subscribers {
 			t.wakeLocked(name)
 		}
 	}
@@ -64,7 +64,7 @@ func (t *topicWatcher) notify(names []string) {
 }
 
 func (t *topicWatcher) wakeLocked(topic string) {
-	for ch := range t.waiting[topic] {
+	for ch := range t.subscribers[topic] {
 		clock.Wake(ch)
 	}
 }

@@ -168,8 +168,8 @@ func (q KVTxn) toOp() (op *plane.Commit, err error) {
 	return op, nil
 }
 
-func stepsOf(named []KVStep) (steps []kv.Step, err error) {
-	for _, step := range named {
+func stepsOf(requested []KVStep) (steps []kv.Step, err error) {
+	for _, step := range requested {
 		action, known := actionNames[step.Do]
 		if !known {
 			return nil, fault.New("kv", fault.Invalid, "%q is not one of get, set, delete", step.Do)

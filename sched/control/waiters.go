@@ -18,7 +18,7 @@ type waiterQueuesByName struct {
 
 type blockedCallerQueue struct {
 	ctxMutex
-	members int
+	waiterCount int
 }
 
 func newWaiterQueuesByName() *waiterQueuesByName {
@@ -26,21 +26,21 @@ func newWaiterQueuesByName() *waiterQueuesByName {
 }
 
 // join returns the line with a name. The caller must leave it.
-func (n *waiterQueuesByName) join(name string) (turn ctxMutex, leave func()) {
+func (n *waiterQueuesByName) join(name string) (lock ctxMutex, leave func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	line := n.byName[name]
-	if line == nil {
-		line = &blockedCallerQueue{ctxMutex: newCtxMutex()}
-		n.byName[name] = line
+	queue := n.byName[name]
+	if queue == nil {
+		queue = &blockedCallerQueue{ctxMutex: newCtxMutex()}
+		n.byName[name] = queue
 	}
 
-	line.members++
-	return line.ctxMutex, func() {
+	queue.waiterCount++
+	return queue.ctxMutex, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		line.members--
-		if line.members == 0 {
+		queue.waiterCount--
+		if queue.waiterCount == 0 {
 			delete(n.byName, name)
 		}
 	}
@@ -51,35 +51,35 @@ func (n *waiterQueuesByName) join(name string) (turn ctxMutex, leave func()) {
 type readCoalescer struct {
 	log stateClient
 
-	mu   sync.Mutex
-	last map[string]*sharedRead // by topic: the newest, which may not have begun
+	mu          sync.Mutex
+	latestReads map[string]*sharedRead // by topic: the newest, which may not have begun
 }
 
 type sharedRead struct {
-	begun, ended chan struct{}
-	reply        plane.Reply
-	err          error
+	started, done chan struct{}
+	reply         plane.Reply
+	err           error
 }
 
 func newReadCoalescer(log stateClient) *readCoalescer {
-	return &readCoalescer{log: log, last: map[string]*sharedRead{}}
+	return &readCoalescer{log: log, latestReads: map[string]*sharedRead{}}
 }
 
 // ask answers a question. All calls with the same topic must pass the same question. The callers share the reply, so
 // they must not change it.
 func (q *readCoalescer) ask(ctx context.Context, topic string, question plane.Ask) (plane.Reply, error) {
 	q.mu.Lock()
-	read := q.last[topic]
-	if previous := read; read == nil || clock.IsClosed(read.begun) {
-		read = &sharedRead{begun: make(chan struct{}), ended: make(chan struct{})}
-		q.last[topic] = read
+	read := q.latestReads[topic]
+	if previous := read; read == nil || clock.IsClosed(read.started) {
+		read = &sharedRead{started: make(chan struct{}), done: make(chan struct{})}
+		q.latestReads[topic] = read
 		// It ends within opTimeout after the one before.
 		go q.run(context.WithoutCancel(ctx), topic, question, read, previous)
 	}
 	q.mu.Unlock()
 
 	select {
-	case <-read.ended:
+	case <-read.done:
 		return read.reply, read.err
 	case <-ctx.Done():
 		return plane.Reply{}, waitError(ctx)
@@ -88,22 +88,22 @@ func (q *readCoalescer) ask(ctx context.Context, topic string, question plane.As
 
 func (q *readCoalescer) run(ctx context.Context, topic string, question plane.Ask, read, previous *sharedRead) {
 	if previous != nil {
-		<-previous.ended
+		<-previous.done
 	}
 
 	// The mutex orders this against ask: a call either joins before the read begins, or starts the next one.
 	q.mu.Lock()
-	close(read.begun)
+	close(read.started)
 	q.mu.Unlock()
 
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
 	read.reply, _, read.err = q.log.Ask(ctx, question, false)
-	close(read.ended)
+	close(read.done)
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.last[topic] == read {
-		delete(q.last, topic)
+	if q.latestReads[topic] == read {
+		delete(q.latestReads, topic)
 	}
 }

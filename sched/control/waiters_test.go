@@ -27,9 +27,10 @@ func TestManyWaitForMessages(t *testing.T) {
 		})
 	}
 	eventually(t, func() bool {
-		s.queues.receivers.mu.Lock()
-		defer s.queues.receivers.mu.Unlock()
-		return s.queues.receivers.byName["q"] != nil && s.queues.receivers.byName["q"].members == callers
+		s.queues.waitingReceivers.mu.Lock()
+		defer s.queues.waitingReceivers.mu.Unlock()
+		return s.queues.waitingReceivers.byName["q"] != nil &&
+			s.queues.waitingReceivers.byName["q"].waiterCount == callers
 	})
 	before := entries()
 	for range callers {
@@ -43,8 +44,8 @@ func TestManyWaitForMessages(t *testing.T) {
 	for range callers {
 		seen[<-got] = true
 	}
-	if len(seen) != callers || len(s.queues.receivers.byName) != 0 {
-		t.Errorf("%d messages, %d lines", len(seen), len(s.queues.receivers.byName))
+	if len(seen) != callers || len(s.queues.waitingReceivers.byName) != 0 {
+		t.Errorf("%d messages, %d lines", len(seen), len(s.queues.waitingReceivers.byName))
 	}
 }
 
@@ -66,5 +67,5 @@ func TestQuestionsAreShared(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	eventually(t, func() bool { q.mu.Lock(); defer q.mu.Unlock(); return len(q.last) == 0 })
+	eventually(t, func() bool { q.mu.Lock(); defer q.mu.Unlock(); return len(q.latestReads) == 0 })
 }

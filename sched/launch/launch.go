@@ -223,9 +223,9 @@ var (
 // taskProcess is a runner.Process with the methods of worker.Process.
 type taskProcess struct {
 	*runner.Process
-	host   *control.Host
-	feed   *worker.Feed
-	advice string // precedes the error of the program
+	host        *control.Host
+	feed        *worker.Feed
+	errorPrefix string // precedes the error of the program
 }
 
 // Signal implements worker.Signaler.
@@ -248,7 +248,7 @@ func (p taskProcess) Wait() plane.Ending {
 		outcome.Err = cmp.Or(p.feed.Lost(), outcome.Err)
 	}
 	if outcome.Cause == runner.Exited && outcome.Err != "" {
-		outcome.Err = p.advice + outcome.Err
+		outcome.Err = p.errorPrefix + outcome.Err
 	}
 
 	return plane.Ending{Cause: outcome.Cause.String(), ExitCode: int64(outcome.ExitCode), Result: outcome.Result,

@@ -8,10 +8,10 @@ import (
 
 // isMounted reports whether a file system is mounted at point.
 func isMounted(point string) bool {
-	own, err := os.Stat(point)
+	info, err := os.Stat(point)
 	if err != nil {
 		return false
 	}
 	parent, err := os.Stat(filepath.Dir(point))
-	return err == nil && own.Sys().(*syscall.Stat_t).Dev != parent.Sys().(*syscall.Stat_t).Dev
+	return err == nil && info.Sys().(*syscall.Stat_t).Dev != parent.Sys().(*syscall.Stat_t).Dev
 }

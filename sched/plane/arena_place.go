@@ -52,22 +52,22 @@ func (a *Arena) allocate(m *stateMutator, name string, size int64, fit string) (
 		return Result{}, limitError("memory", BlocksMax, "blocks in one memory")
 	}
 
-	chooser := *a
+	arenaWithFit := *a
 	if fit != "" && fit != a.Fit {
 		if hasOwnLayout(a.Fit) || hasOwnLayout(fit) {
 			return Result{}, fault.New("memory", fault.Refused, "%s is divided by %s, so %s cannot choose in it",
 				a.Name,
 				a.Fit, fit)
 		}
-		chooser.Fit = fit
+		arenaWithFit.Fit = fit
 	}
 
-	model, err := chooser.Model()
+	model, err := arenaWithFit.Model()
 	if err != nil {
 		return Result{}, err
 	}
 
-	granted, err := model.Allocate(size)
+	allocation, err := model.Allocate(size)
 	switch {
 	case errors.Is(err, alloc.ErrNoSpace):
 		a.Failed++
@@ -79,10 +79,10 @@ func (a *Arena) allocate(m *stateMutator, name string, size int64, fit string) (
 		return Result{}, fault.New("memory", fault.Invalid, "%d units: %v", size, err)
 	}
 
-	a.Blocks = append(a.Blocks, ArenaBlock{name, granted.Address, granted.Block, size})
+	a.Blocks = append(a.Blocks, ArenaBlock{name, allocation.Address, allocation.Block, size})
 	a.Rover = alloc.Rover(model)
 	m.save(key(keyArena, a.Name), a)
-	return Result{Count: granted.Address}, nil
+	return Result{Count: allocation.Address}, nil
 }
 
 // Vacate frees the block of a process at Address, or with All each of its blocks. Result: Count is the freed units.

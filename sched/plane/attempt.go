@@ -77,7 +77,7 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 		res.Tokens[i] = t.Token
 	}
 
-	if procs.added {
+	if procs.hasNewProcess {
 		m.saveProcesses(procs)
 	}
 	m.saveSchedule(sched)
@@ -168,7 +168,7 @@ func (o *Finish) recordEnd(m *stateMutator, schedule *Schedule) error {
 
 // retryBackoff returns the pause before the next attempt of a task that has failed the given number of times.
 func retryBackoff(failures uint64) time.Duration {
-	return min(backoffFirst<<min(failures-1, 10), backoffMax)
+	return min(initialBackoff<<min(failures-1, 10), backoffMax)
 }
 
 // Backoff returns the pause between the last failed attempt of t and the next.

@@ -269,7 +269,7 @@ func (o *ReleaseUnits) check() error { return checkBank(o.Name, o.Give) }
 
 func (o *ReleaseUnits) apply(m *stateMutator) (Result, error) {
 	bank := m.loadBank()
-	give, err := bank.unitVector(o.Give)
+	units, err := bank.unitVector(o.Give)
 	if err != nil {
 		return Result{}, err
 	}
@@ -283,7 +283,7 @@ func (o *ReleaseUnits) apply(m *stateMutator) (Result, error) {
 	if o.All {
 		granted, err = model.Exit(o.Name)
 	} else {
-		granted, err = model.Release(o.Name, give)
+		granted, err = model.Release(o.Name, units)
 	}
 	if err != nil {
 		return Result{}, bankError(o.Name, err)

@@ -15,7 +15,7 @@ import (
 // that wants several things waits for all of them.
 type Graph struct {
 	resources     []string
-	free          []int64
+	freeUnits     []int64
 	processes     []graphProcess
 	resourceIndex map[string]int // index by name
 	processIndex  map[string]int
@@ -23,9 +23,9 @@ type Graph struct {
 
 // graphProcess is a node. It holds and wants units of resources, which it names by their index.
 type graphProcess struct {
-	name         string
-	born         uint64 // its newest session
-	holds, wants []resourceUnits
+	name                   string
+	newestSession          uint64 // its newest session
+	heldUnits, wantedUnits []resourceUnits
 }
 
 type resourceUnits struct {
@@ -45,25 +45,25 @@ func (g *Graph) Resource(name string, n int64) int {
 		i = len(g.resources)
 		g.resourceIndex[name] = i
 		g.resources = append(g.resources, name)
-		g.free = append(g.free, 0)
+		g.freeUnits = append(g.freeUnits, 0)
 	}
-	g.free[i] += n
+	g.freeUnits[i] += n
 	return i
 }
 
 // Holds notes that process holds n units of a resource. Born orders processes by age.
-func (g *Graph) Holds(process, resource string, n int64, born uint64) {
-	p := g.addProcess(process, born)
-	p.holds = append(p.holds, resourceUnits{g.Resource(resource, 0), n})
+func (g *Graph) Holds(process, resource string, n int64, session uint64) {
+	p := g.addProcess(process, session)
+	p.heldUnits = append(p.heldUnits, resourceUnits{g.Resource(resource, 0), n})
 }
 
 // Wants notes that process waits for n units of a resource.
-func (g *Graph) Wants(process, resource string, n int64, born uint64) {
-	p := g.addProcess(process, born)
-	p.wants = append(p.wants, resourceUnits{g.Resource(resource, 0), n})
+func (g *Graph) Wants(process, resource string, n int64, session uint64) {
+	p := g.addProcess(process, session)
+	p.wantedUnits = append(p.wantedUnits, resourceUnits{g.Resource(resource, 0), n})
 }
 
-func (g *Graph) addProcess(name string, born uint64) *graphProcess {
+func (g *Graph) addProcess(name string, session uint64) *graphProcess {
 	i, known := g.processIndex[name]
 	if !known {
 		i = len(g.processes)
@@ -71,7 +71,7 @@ func (g *Graph) addProcess(name string, born uint64) *graphProcess {
 		g.processes = append(g.processes, graphProcess{name: name})
 	}
 	p := &g.processes[i]
-	p.born = max(p.born, born)
+	p.newestSession = max(p.newestSession, session)
 	return p
 }
 
@@ -105,15 +105,15 @@ func (g *Graph) Check() (d Deadlock) {
 
 // wantsMoreThan reports whether a process wants more than is free.
 func (p *graphProcess) wantsMoreThan(free []int64) bool {
-	return slices.ContainsFunc(p.wants, func(w resourceUnits) bool { return w.count > free[w.resource] })
+	return slices.ContainsFunc(p.wantedUnits, func(w resourceUnits) bool { return w.count > free[w.resource] })
 }
 
 // findStuck returns the processes that hold something and can never go on, and the free units after all others have
 // ended.
 func (g *Graph) findStuck() (stuck []int, free []int64) {
-	free = slices.Clone(g.free)
+	free = slices.Clone(g.freeUnits)
 	for i, p := range g.processes {
-		if len(p.holds) > 0 {
+		if len(p.heldUnits) > 0 {
 			stuck = append(stuck, i)
 		}
 	}
@@ -125,7 +125,7 @@ func (g *Graph) findStuck() (stuck []int, free []int64) {
 			if p.wantsMoreThan(free) {
 				return false
 			}
-			for _, h := range p.holds {
+			for _, h := range p.heldUnits {
 				free[h.resource] += h.count
 			}
 			return true
@@ -144,18 +144,18 @@ func (g *Graph) findCycles(stuck []int) (deadlocked []string, cycles [][]string)
 
 // edgesAmong returns the waits among some processes. A process waits for all that hold a resource of which it wants too
 // much.
-func (g *Graph) edgesAmong(among []int) (edges []waitfor.Edge) {
+func (g *Graph) edgesAmong(indexes []int) (edges []waitfor.Edge) {
 	holders := map[int][]int{}
-	for _, i := range among {
-		for _, h := range g.processes[i].holds {
+	for _, i := range indexes {
+		for _, h := range g.processes[i].heldUnits {
 			holders[h.resource] = append(holders[h.resource], i)
 		}
 	}
 
-	for _, i := range among {
+	for _, i := range indexes {
 		p := &g.processes[i]
-		for _, w := range p.wants {
-			if w.count <= g.free[w.resource] {
+		for _, w := range p.wantedUnits {
+			if w.count <= g.freeUnits[w.resource] {
 				continue
 			}
 			for _, h := range holders[w.resource] {
@@ -176,13 +176,13 @@ func (g *Graph) namesOf(indexes []int) (names []string) {
 
 // chooseVictims asks the model which of the stuck processes to end.
 func (g *Graph) chooseVictims(stuck []int) []string {
-	column := map[int]int{} // only resources that are wanted matter
+	columnOf := map[int]int{} // only resources that are wanted matter
 	var free []int64
 	for _, i := range stuck {
-		for _, w := range g.processes[i].wants {
-			if _, known := column[w.resource]; !known {
-				column[w.resource] = len(free)
-				free = append(free, g.free[w.resource])
+		for _, w := range g.processes[i].wantedUnits {
+			if _, known := columnOf[w.resource]; !known {
+				columnOf[w.resource] = len(free)
+				free = append(free, g.freeUnits[w.resource])
 			}
 		}
 	}
@@ -191,8 +191,8 @@ func (g *Graph) chooseVictims(stuck []int) []string {
 		if slices.Contains(stuck, i) {
 			continue
 		}
-		for _, h := range p.holds { // a victim gives back what it holds
-			if k, known := column[h.resource]; known {
+		for _, h := range p.heldUnits { // a victim gives back what it holds
+			if k, known := columnOf[h.resource]; known {
 				free[k] += h.count
 			}
 		}
@@ -201,7 +201,7 @@ func (g *Graph) chooseVictims(stuck []int) []string {
 	row := func(units []resourceUnits) []int64 {
 		v := make([]int64, len(free))
 		for _, u := range units {
-			if k, known := column[u.resource]; known {
+			if k, known := columnOf[u.resource]; known {
 				v[k] += u.count
 			}
 		}
@@ -211,19 +211,19 @@ func (g *Graph) chooseVictims(stuck []int) []string {
 	var holders []banker.Holder
 	for _, i := range stuck {
 		p := &g.processes[i]
-		holders = append(holders, banker.Holder{ID: p.name, Allocated: row(p.holds), Request: row(p.wants),
-			Started: int64(p.born)})
+		holders = append(holders, banker.Holder{ID: p.name, Allocated: row(p.heldUnits), Request: row(p.wantedUnits),
+			Started: int64(p.newestSession)})
 	}
 	return banker.Recover(free, holders)
 }
 
 // Edges returns all waits.
 func (g *Graph) Edges() []waitfor.Edge {
-	all := make([]int, len(g.processes))
-	for i := range all {
-		all[i] = i
+	indexes := make([]int, len(g.processes))
+	for i := range indexes {
+		indexes[i] = i
 	}
-	return g.edgesAmong(all)
+	return g.edgesAmong(indexes)
 }
 
 // DOT writes the graph in the language of Graphviz. Processes are ellipses, resources are boxes. Deadlocked processes
@@ -248,12 +248,12 @@ func (g *Graph) DOT() string {
 	}
 
 	for _, p := range g.processes {
-		for _, h := range p.holds {
+		for _, h := range p.heldUnits {
 			fmt.Fprintf(&b, "  %s -> %s [label=\"%d\"];\n", quoteDOT("r:"+g.resources[h.resource]),
 				quoteDOT("p:"+p.name),
 				h.count)
 		}
-		for _, w := range p.wants {
+		for _, w := range p.wantedUnits {
 			fmt.Fprintf(&b, "  %s -> %s [label=\"%d\", style=dashed];\n", quoteDOT("p:"+p.name),
 				quoteDOT("r:"+g.resources[w.resource]), w.count)
 		}
@@ -304,14 +304,14 @@ func (g *Graph) addBank(b Bank, owner func(uint64) string) {
 		for _, p := range b.Processes {
 			free -= p.Allocated[i]
 			if p.Allocated[i] > 0 {
-				name, born := nodeOf(p.Name)
-				g.Holds(name, r, p.Allocated[i], born)
+				name, session := nodeOf(p.Name)
+				g.Holds(name, r, p.Allocated[i], session)
 			}
 		}
 		for _, w := range b.Waiting {
 			if w.Want[i] > 0 {
-				name, born := nodeOf(w.Name)
-				g.Wants(name, r, w.Want[i], born)
+				name, session := nodeOf(w.Name)
+				g.Wants(name, r, w.Want[i], session)
 			}
 		}
 		g.Resource(r, free)

@@ -146,13 +146,13 @@ func parseIdentity(text string) *Identity {
 }
 
 // Renumbered returns i with other numbers, or nil for nil.
-func (i *Identity) Renumbered(user, group func(uint32) uint32) *Identity {
+func (i *Identity) Renumbered(mapUser, mapGroup func(uint32) uint32) *Identity {
 	if i == nil {
 		return nil
 	}
-	other := &Identity{UID: user(i.UID), GID: group(i.GID)}
+	renumbered := &Identity{UID: mapUser(i.UID), GID: mapGroup(i.GID)}
 	for _, g := range i.Groups {
-		other.Groups = append(other.Groups, group(g))
+		renumbered.Groups = append(renumbered.Groups, mapGroup(g))
 	}
-	return other
+	return renumbered
 }

@@ -116,7 +116,7 @@ func checkKV(k string, v []byte) error {
 
 func (o *Commit) apply(m *stateMutator) (Result, error) {
 	counters := m.counters()
-	before := *counters
+	countersBefore := *counters
 
 	txn := o.Txn
 	for _, fence := range o.Fences {
@@ -132,7 +132,7 @@ func (o *Commit) apply(m *stateMutator) (Result, error) {
 	}
 
 	mem := &kvMemory{mutator: m, user: o.User, peer: o.Peer}
-	out := kv.Run(mem, txn, counters.Revision+1)
+	outcome := kv.Run(mem, txn, counters.Revision+1)
 	if mem.bindErr != nil {
 		return Result{}, mem.bindErr
 	}
@@ -142,17 +142,17 @@ func (o *Commit) apply(m *stateMutator) (Result, error) {
 	}
 
 	// A memory that is above a limit may still shrink or stay as it is.
-	if counters.Keys > KeysMax && counters.Keys > before.Keys {
+	if counters.Keys > KeysMax && counters.Keys > countersBefore.Keys {
 		return Result{}, limitError("kv", KeysMax, "keys")
 	}
-	if counters.KeyBytes > KeyBytes && counters.KeyBytes > before.KeyBytes {
+	if counters.KeyBytes > KeyBytes && counters.KeyBytes > countersBefore.KeyBytes {
 		return Result{}, limitError("kv", KeyBytes, "bytes of keys and values")
 	}
 
-	m.recordRevision(out.Events)
-	out.Events = nil
-	out.Found = answerEntries(txn, out)
-	return Result{KV: &out, Revision: counters.Revision}, nil
+	m.recordRevision(outcome.Events)
+	outcome.Events = nil
+	outcome.Found = answerEntries(txn, outcome)
+	return Result{KV: &outcome, Revision: counters.Revision}, nil
 }
 
 // answerEntries returns the entries for the answer. Only entries that a step asked for have their values.

@@ -31,14 +31,14 @@ func (l *Local) Do(o *Commit) (Result, error) {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	out, err := l.store.Commit(o.Txn)
+	outcome, err := l.store.Commit(o.Txn)
 	if err != nil {
 		return Result{}, fault.New("kv", fault.Quota, "%v", err)
 	}
 
-	out.Events = nil
-	out.Found = answerEntries(o.Txn, out)
-	return Result{KV: &out, Revision: l.store.Revision()}, nil
+	outcome.Events = nil
+	outcome.Found = answerEntries(o.Txn, outcome)
+	return Result{KV: &outcome, Revision: l.store.Revision()}, nil
 }
 
 // Answer answers AskEntry, AskList and AskSince.

@@ -52,27 +52,27 @@ const (
 	ArenasMax = 100
 	BlocksMax = 500 // in one arena
 
-	TasksMax        = 20_000 // that have not ended
-	TasksAtOnce     = 1_000  // in one op
-	TogetherMax     = 100    // ends of attempts, or submissions, in one op
-	TasksRemembered = 10_000 // ended tasks that are remembered
-	ArgsMax         = 16 << 10
-	ResultMax       = 24 << 10
-	ErrorMax        = 4 << 10
-	ProgramMax      = 60 << 10
-	WordsMax        = 1_000 // words of a command line, and variables
-	AfterMax        = 100
-	likeHashesMax   = 4
-	ReadsMax        = 100
-	ResultsMax      = 1_000 // results that can be used again
-	cacheKeyMax     = 64
-	RetriesMax      = 100
-	PriorityMax     = 1_000_000
-	LostMax         = 5 // lost attempts after which a task fails, because it may be the reason why peers die
-	WhyMax          = 200
-	backoffFirst    = time.Second // pause after a failed attempt; it doubles with each further one
-	backoffMax      = time.Minute
-	ProcessesMax    = 1_000 // living and zombies
+	TasksMax            = 20_000 // that have not ended
+	TasksAtOnce         = 1_000  // in one op
+	TogetherMax         = 100    // ends of attempts, or submissions, in one op
+	TasksRemembered     = 10_000 // ended tasks that are remembered
+	ArgsMax             = 16 << 10
+	ResultMax           = 24 << 10
+	ErrorMax            = 4 << 10
+	ProgramMax          = 60 << 10
+	WordsMax            = 1_000 // words of a command line, and variables
+	AfterMax            = 100
+	similarityHashesMax = 4
+	ReadsMax            = 100
+	ResultsMax          = 1_000 // results that can be used again
+	cacheKeyMax         = 64
+	RetriesMax          = 100
+	PriorityMax         = 1_000_000
+	LostMax             = 5 // lost attempts after which a task fails, because it may be the reason why peers die
+	WhyMax              = 200
+	initialBackoff      = time.Second // pause after a failed attempt; it doubles with each further one
+	backoffMax          = time.Minute
+	ProcessesMax        = 1_000 // living and zombies
 	// ProcessesKept is the number of ended processes that stay in the table. It is small, because each op reads the
 	// whole table.
 	ProcessesKept = 20
@@ -83,33 +83,33 @@ const (
 )
 
 // checkName returns the error of an invalid name.
-func checkName(what, name string) error { return checkRunes(what, name, frozen.IsPrint) }
+func checkName(op, name string) error { return checkRunes(op, name, frozen.IsPrint) }
 
 // checkReference is checkName for a name that the op only looks up. Releases up to 0.7.0 have stored all names that
 // their compiler could print.
-func checkReference(what, name string) error {
-	return checkRunes(what, name, func(r rune) bool { return frozen.IsPrint(r) || !frozen.IsAssigned(r) })
+func checkReference(op, name string) error {
+	return checkRunes(op, name, func(r rune) bool { return frozen.IsPrint(r) || !frozen.IsAssigned(r) })
 }
 
-func checkRunes(what, name string, allowed func(rune) bool) error {
+func checkRunes(op, name string, isAllowed func(rune) bool) error {
 	if name == "" || len(name) > NameMax || !utf8.ValidString(name) {
-		return fault.New(what, fault.Invalid, "a name has 1 to %d bytes of UTF-8", NameMax)
+		return fault.New(op, fault.Invalid, "a name has 1 to %d bytes of UTF-8", NameMax)
 	}
 	for _, r := range name {
-		if !allowed(r) {
-			return fault.New(what, fault.Invalid, "a name has only what can be printed")
+		if !isAllowed(r) {
+			return fault.New(op, fault.Invalid, "a name has only what can be printed")
 		}
 	}
 	return nil
 }
 
-func checkTTL(what string, ttl int64) error {
+func checkTTL(op string, ttl int64) error {
 	if ttl < int64(TTLMin) || ttl > int64(TTLMax) {
-		return fault.New(what, fault.Invalid, "a time from %v to %v", TTLMin, TTLMax)
+		return fault.New(op, fault.Invalid, "a time from %v to %v", TTLMin, TTLMax)
 	}
 	return nil
 }
 
-func limitError(what string, limit int, things string) error {
-	return fault.New(what, fault.Quota, "at most %d %s", limit, things)
+func limitError(op string, limit int, unit string) error {
+	return fault.New(op, fault.Quota, "at most %d %s", limit, unit)
 }

@@ -51,7 +51,7 @@ func key(kind byte, parts ...any) []byte {
 	return k
 }
 
-const nameEnd = byte(0) // of a name
+const nameTerminator = byte(0) // of a name
 
 type stateReader interface {
 	Get(key []byte) ([]byte, bool, error)
@@ -67,10 +67,10 @@ type stateMutator struct {
 	countersLoaded bool
 	accounts       map[string]*Account // the accounts that the op has used
 	// cached by an op that ends many tasks; nil: each change loads and stores the table
-	table *processTable
-	err   error
+	cachedProcesses *processTable
+	err             error
 
-	pruneLater bool // the op ends many tasks, and calls pruneEnded once
+	deferPruning bool // the op ends many tasks, and calls pruneEnded once
 }
 
 // stateCounters are the counters of the whole state.

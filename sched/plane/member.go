@@ -7,17 +7,17 @@ import (
 
 // A member is a user who may run tasks through the setting task-group, and has no other right in the control plane.
 
-// memberMark begins the Owner of a member's task. Clients name owners in JSON, which cannot carry this byte.
-const memberMark = "\xff"
+// memberPrefix begins the Owner of a member's task. Clients name owners in JSON, which cannot carry this byte.
+const memberPrefix = "\xff"
 
 // MemberOwner returns the Owner of the tasks of the member with this number on the drive.
-func MemberOwner(uid uint32) string { return memberMark + strconv.FormatUint(uint64(uid), 10) }
+func MemberOwner(uid uint32) string { return memberPrefix + strconv.FormatUint(uint64(uid), 10) }
 
 // IsMember reports whether an Owner is a member.
-func IsMember(owner string) bool { return strings.HasPrefix(owner, memberMark) }
+func IsMember(owner string) bool { return strings.HasPrefix(owner, memberPrefix) }
 
 // OwnerName returns an Owner as lists and quotas name it. For a member that is the number on the drive.
-func OwnerName(owner string) string { return strings.TrimPrefix(owner, memberMark) }
+func OwnerName(owner string) string { return strings.TrimPrefix(owner, memberPrefix) }
 
 // Ends of Ready.Runtime.
 const (
@@ -51,7 +51,7 @@ func (t *Task) needsRoot() bool {
 
 // Member returns the OwnerName of the member whose task is ready, or "" if its owner is no member.
 func (r *Ready) Member() string {
-	_, member, _ := strings.Cut(r.Runtime, memberMark)
+	_, member, _ := strings.Cut(r.Runtime, memberPrefix)
 	return strings.TrimSuffix(member, suffixNetwork)
 }
 
@@ -67,20 +67,20 @@ func RunBy(uid uint32) uint64 { return uint64(uid) << userShift }
 
 // Lacks says why the peer cannot run t however idle it is, or returns "".
 func (w *Report) Lacks(t Ready) string {
-	runtime, member, _ := strings.Cut(t.Runtime, memberMark)
-	member, network := strings.CutSuffix(member, suffixNetwork)
-	runtime, root := strings.CutSuffix(runtime, suffixRoot)
-	switch user := w.Runtimes >> userShift; {
+	runtime, member, _ := strings.Cut(t.Runtime, memberPrefix)
+	member, needsNetwork := strings.CutSuffix(member, suffixNetwork)
+	runtime, needsRoot := strings.CutSuffix(runtime, suffixRoot)
+	switch peerUID := w.Runtimes >> userShift; {
 	case !w.Has(runtime):
 		return "it cannot run " + strings.TrimSuffix(runtime, ForTrusting) + " programs"
-	case root && w.Runtimes&RootSquashed != 0:
+	case needsRoot && w.Runtimes&RootSquashed != 0:
 		return "its root has no rights on the drive: run the task as another user, or with --peer " + w.Peer
 	case member == "":
 	case w.Runtimes&WholeSandbox == 0:
 		return "tasks of a task-group need Linux with the whole sandbox: dfsd doctor, on that peer"
-	case user != 0 && strconv.FormatUint(user, 10) != member:
+	case peerUID != 0 && strconv.FormatUint(peerUID, 10) != member:
 		return "it is run by neither root nor the task's user"
-	case network && w.Runtimes&MemberNetwork == 0:
+	case needsNetwork && w.Runtimes&MemberNetwork == 0:
 		return "it allows a task-group no --network: dfsd config set task-network true, on that peer"
 	}
 	return ""

@@ -126,8 +126,8 @@ func (p Part) Apply(tx state.Tx, opCtx state.ProposalContext, body []byte) ([]by
 		return err
 	})
 
-	if bug, ok := errors.AsType[*state.PanicError](err); ok {
-		return p.recordPanic(tx, op, bug)
+	if panicErr, ok := errors.AsType[*state.PanicError](err); ok {
+		return p.recordPanic(tx, op, panicErr)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -163,11 +163,11 @@ const (
 // recordPanic records in the state that the control plane has stopped, because op has panicked. It must return a nil
 // error to keep that record: the changes of an op that returns an error are undone. So the proposer of op learns of the
 // stop from the field Result.Stopped.
-func (p Part) recordPanic(tx state.Tx, op Op, bug *state.PanicError) ([]byte, any, error) {
-	reason := opName(op) + ": " + bug.Error()
+func (p Part) recordPanic(tx state.Tx, op Op, panicErr *state.PanicError) ([]byte, any, error) {
+	reason := opName(op) + ": " + panicErr.Error()
 	reason = reason[:min(len(reason), stopReasonMax)]
 	if p.Log != nil {
-		p.Log.Error("the control plane's state has stopped: a bug", "why", reason, "stack", string(bug.Stack))
+		p.Log.Error("the control plane's state has stopped: a bug", "why", reason, "stack", string(panicErr.Stack))
 	}
 	if err := tx.Set(stoppedKey, []byte(reason)); err != nil {
 		return nil, nil, err

@@ -56,28 +56,29 @@ func (p *Process) equal(q *Process) bool {
 // processTable is the process table during an op.
 type processTable struct {
 	*proc.Table
-	tasks  map[proc.PID]uint64
-	stored map[proc.PID]*Process // as they are stored
-	added  bool                  // a birth is to be saved
-	ended  bool                  // a death is to be saved
+	taskByPID       map[proc.PID]uint64
+	storedByPID     map[proc.PID]*Process // as they are stored
+	hasNewProcess   bool                  // a birth is to be saved
+	hasEndedProcess bool                  // a death is to be saved
 }
 
 func (m *stateMutator) loadProcesses() *processTable {
-	const usual = 2 * ProcessesKept
-	procs := &processTable{tasks: make(map[proc.PID]uint64, usual), stored: make(map[proc.PID]*Process, usual)}
-	processes := make([]proc.Process, 0, usual)
+	const typicalSize = 2 * ProcessesKept
+	procs := &processTable{taskByPID: make(map[proc.PID]uint64, typicalSize),
+		storedByPID: make(map[proc.PID]*Process, typicalSize)}
+	processes := make([]proc.Process, 0, typicalSize)
 	if err := forEachRecord(m.tx, key(keyProcess), nil, noLimit, func(p *Process) bool {
 		processes = append(processes, p.Process)
-		procs.tasks[p.PID] = p.Task
-		procs.stored[p.PID] = p
+		procs.taskByPID[p.PID] = p.Task
+		procs.storedByPID[p.PID] = p
 		return true
 	}); err != nil {
 		m.fail(err)
 	}
 
-	next := countRecord(1)
-	m.load(key(keyNextProcess), &next)
-	table, err := proc.Restore(proc.Options{Max: ProcessesMax, Keep: ProcessesKept}, proc.PID(next), processes)
+	nextPID := countRecord(1)
+	m.load(key(keyNextProcess), &nextPID)
+	table, err := proc.Restore(proc.Options{Max: ProcessesMax, Keep: ProcessesKept}, proc.PID(nextPID), processes)
 	if err != nil {
 		panic("processes: " + err.Error())
 	}
@@ -92,19 +93,19 @@ func (c *countRecord) fields(f *wire.FieldCodec) { wire.Uints(f, (*uint64)(c)) }
 
 // saveProcesses stores the processes that have changed.
 func (m *stateMutator) saveProcesses(procs *processTable) {
-	next := countRecord(procs.Next())
-	m.save(key(keyNextProcess), &next)
+	nextPID := countRecord(procs.Next())
+	m.save(key(keyNextProcess), &nextPID)
 
 	for _, p := range procs.List() {
-		if current := (Process{p, procs.tasks[p.PID]}); !current.equal(procs.stored[p.PID]) {
+		if current := (Process{p, procs.taskByPID[p.PID]}); !current.equal(procs.storedByPID[p.PID]) {
 			changed := current // copy here, so that only changed processes are allocated
 			m.save(key(keyProcess, uint64(p.PID)), &changed)
 		}
-		delete(procs.stored, p.PID)
+		delete(procs.storedByPID, p.PID)
 	}
 
 	// The loop above has removed all processes that still exist, so the table has dropped the remaining ones.
-	for pid := range procs.stored { // in any order: each has a key of its own
+	for pid := range procs.storedByPID { // in any order: each has a key of its own
 		m.delete(key(keyProcess, uint64(pid)))
 	}
 
@@ -120,7 +121,7 @@ func (pt *processTable) initProcess(node string) (proc.PID, error) {
 }
 
 // addProcessOf adds a process for the new attempt of t, unless the table is full. Its parent is the process that
-// spawned t, or else the peer's init process. The caller must save pt if pt.added is set.
+// spawned t, or else the peer's init process. The caller must save pt if pt.hasNewProcess is set.
 func (pt *processTable) addProcessOf(t *Task) {
 	parent, err := pt.initProcess(t.Peer)
 	if err != nil {
@@ -138,10 +139,10 @@ func (pt *processTable) addProcessOf(t *Task) {
 	}
 
 	t.PID = uint64(pid)
-	pt.tasks[pid] = t.ID
+	pt.taskByPID[pid] = t.ID
 	_ = pt.Move(pid, proc.Ready) // a new process can become ready
 	_ = pt.Move(pid, proc.Running)
-	pt.added = true
+	pt.hasNewProcess = true
 }
 
 // endProcessOf ends the process of an attempt.
@@ -149,8 +150,9 @@ func (m *stateMutator) endProcessOf(t *Task) {
 	if t.PID == 0 {
 		return
 	}
-	if m.table != nil {
-		m.table.ended = m.table.Exit(proc.PID(t.PID), int(t.ExitCode)) == nil || m.table.ended
+	if m.cachedProcesses != nil {
+		m.cachedProcesses.hasEndedProcess = m.cachedProcesses.Exit(proc.PID(t.PID), int(t.ExitCode)) == nil ||
+			m.cachedProcesses.hasEndedProcess
 		return
 	}
 	procs := m.loadProcesses()
@@ -242,7 +244,7 @@ func (o *Processes) applyToTable(m *stateMutator, procs *processTable) (res Resu
 	case ProcessGroup:
 		err = procs.SetGroup(pid, proc.PID(o.Other))
 	case ProcessExit:
-		if procs.tasks[pid] != 0 {
+		if procs.taskByPID[pid] != 0 {
 			return res, fault.New("process", fault.Refused, "%d is a task: its program ends it", pid)
 		}
 		err = procs.Exit(pid, int(o.Status))
@@ -267,7 +269,7 @@ func (o *Processes) applyToTable(m *stateMutator, procs *processTable) (res Resu
 	for _, p := range affected {
 		res.Gone = append(res.Gone, uint64(p))
 		if err == nil {
-			m.signalTask(procs.tasks[p], signal)
+			m.signalTask(procs.taskByPID[p], signal)
 		}
 	}
 	return res, err
@@ -298,7 +300,7 @@ func (m *stateMutator) endNodeProcesses(node string) {
 	hasTasks := false
 	for _, p := range procs.List() {
 		if p.Node == node && p.Alive() && p.Parent != 0 {
-			if procs.tasks[p.PID] != 0 {
+			if procs.taskByPID[p.PID] != 0 {
 				hasTasks = true // its own session ends it
 			} else if err := procs.Exit(p.PID, proc.StatusKill); err != nil {
 				panic("processes: " + err.Error())

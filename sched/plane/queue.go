@@ -13,11 +13,11 @@ import (
 //	03 'd' name 00 idempotency-key  number of the message that was sent with it
 //	03 'e' name 00 number           idempotency key, oldest first
 const (
-	keyQueue    = 'q'
-	keyMessage  = 'm'
-	keyFlight   = 'i'
-	keyRepeat   = 'd'
-	keyRepeated = 'e'
+	keyQueue            = 'q'
+	keyMessage          = 'm'
+	keyInFlight         = 'i'
+	keyIdempotency      = 'd'
+	keyIdempotencyOrder = 'e'
 )
 
 // Queue is a named queue. It delivers at least once: a received message that is not acknowledged in time is delivered
@@ -178,20 +178,20 @@ func (o *DeleteQueue) apply(m *stateMutator) (Result, error) {
 	}
 
 	q.Ending = true
-	left := deleteBatchMax
-	for _, kind := range []byte{keyMessage, keyFlight, keyRepeat, keyRepeated} {
-		keys, values := m.scanKeys(key(kind, o.Name, nameEnd), nil, left)
-		left -= len(keys)
+	deletesLeft := deleteBatchMax
+	for _, kind := range []byte{keyMessage, keyInFlight, keyIdempotency, keyIdempotencyOrder} {
+		keys, values := m.scanKeys(key(kind, o.Name, nameTerminator), nil, deletesLeft)
+		deletesLeft -= len(keys)
 		for i, k := range keys {
 			m.delete(k)
-			if kind == keyFlight {
+			if kind == keyInFlight {
 				m.clearInFlight(o.Name, values[i])
 			}
 		}
 	}
 
 	m.notifyTopic(TopicQueue(o.Name))
-	if left == 0 {
+	if deletesLeft == 0 {
 		m.saveQueue(&q)
 		return Result{Outcome: More}, nil
 	}
@@ -209,7 +209,7 @@ func (o *DeleteQueue) apply(m *stateMutator) (Result, error) {
 func (m *stateMutator) clearInFlight(queue string, b []byte) {
 	msg := m.decodeMessage(b)
 	m.disarmAlarm(msg.Receipt)
-	m.removeOwned(msg.Holder, keyFlight, inFlightName(queue, msg.Receipt))
+	m.removeOwned(msg.Holder, keyInFlight, inFlightName(queue, msg.Receipt))
 }
 
 func (m *stateMutator) loadQueue(name string) (q Queue, err error) {

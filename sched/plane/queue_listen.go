@@ -65,15 +65,15 @@ func (o *Listen) check() error {
 
 func (o *Listen) apply(m *stateMutator) (Result, error) {
 	if o.Stop {
-		if invalid := checkName("queue", o.Name); invalid != nil {
+		if nameErr := checkName("queue", o.Name); nameErr != nil {
 			if _, err := m.loadQueue(o.Name); err != nil {
-				return Result{}, invalid // earlier releases refuse the op, so it must change nothing
+				return Result{}, nameErr // earlier releases refuse the op, so it must change nothing
 			}
 		}
 
 		m.recordCancelledWait(o.Session, o.Ask)
 		var l Listener
-		if m.load(key(keyListener, o.Name, nameEnd, o.Session), &l) && l.Ask == o.Ask {
+		if m.load(key(keyListener, o.Name, nameTerminator, o.Session), &l) && l.Ask == o.Ask {
 			m.endListen(o.Name, o.Session)
 		}
 		return Result{}, nil
@@ -94,7 +94,7 @@ func (o *Listen) apply(m *stateMutator) (Result, error) {
 	if err := m.addOwned(o.Session, keyListener, o.Name); err != nil {
 		return Result{}, err
 	}
-	m.save(key(keyListener, o.Name, nameEnd, o.Session), &Listener{Queue: o.Name, Session: o.Session, Ask: o.Ask,
+	m.save(key(keyListener, o.Name, nameTerminator, o.Session), &Listener{Queue: o.Name, Session: o.Session, Ask: o.Ask,
 		From: o.From})
 	return Result{}, nil
 }
@@ -102,7 +102,7 @@ func (o *Listen) apply(m *stateMutator) (Result, error) {
 // endListen ends the wait of a session for a message, if there is one.
 func (m *stateMutator) endListen(queue string, session uint64) {
 	m.removeOwned(session, keyListener, queue)
-	m.delete(key(keyListener, queue, nameEnd, session))
+	m.delete(key(keyListener, queue, nameTerminator, session))
 }
 
 // listeners returns the sessions that wait for named senders, with everything that may end their wait.

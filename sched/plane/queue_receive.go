@@ -52,14 +52,14 @@ func (o *Receive) apply(m *stateMutator) (Result, error) {
 	msg.Tries++
 	if o.Session != 0 {
 		m.endListen(o.Name, o.Session)
-		if err := m.addOwned(o.Session, keyFlight, inFlightName(o.Name, msg.Receipt)); err != nil {
+		if err := m.addOwned(o.Session, keyInFlight, inFlightName(o.Name, msg.Receipt)); err != nil {
 			return Result{}, err
 		}
 	}
 
-	m.save(key(keyFlight, o.Name, nameEnd, msg.Receipt), &msg)
-	after := cmp.Or(o.Visible, q.Visible)
-	m.armAlarm(Alarm{ID: msg.Receipt, After: after, Queue: o.Name})
+	m.save(key(keyInFlight, o.Name, nameTerminator, msg.Receipt), &msg)
+	visibility := cmp.Or(o.Visible, q.Visible)
+	m.armAlarm(Alarm{ID: msg.Receipt, After: visibility, Queue: o.Name})
 
 	q.Ready--
 	q.InFlight++
@@ -70,7 +70,7 @@ func (o *Receive) apply(m *stateMutator) (Result, error) {
 // nextMessage returns the first message that may be received, and its key.
 func (m *stateMutator) nextMessage(q *Queue, o *Receive) (k []byte, msg Message, ok bool) {
 	if o.Session != 0 && slices.Contains(q.Subscribers, o.Session) {
-		if keys, values := m.scanKeys(key(keyMessage, q.Name, nameEnd, o.Session), nil, 1); len(keys) > 0 {
+		if keys, values := m.scanKeys(key(keyMessage, q.Name, nameTerminator, o.Session), nil, 1); len(keys) > 0 {
 			return keys[0], m.decodeMessage(values[0]), true
 		}
 	}
@@ -78,8 +78,8 @@ func (m *stateMutator) nextMessage(q *Queue, o *Receive) (k []byte, msg Message,
 		return nil, msg, false
 	}
 
-	sharedPrefix := key(keyMessage, q.Name, nameEnd, uint64(0))
-	keys, values := m.scanKeys(sharedPrefix, key(keyMessage, q.Name, nameEnd, uint64(0), q.Low), 1)
+	sharedPrefix := key(keyMessage, q.Name, nameTerminator, uint64(0))
+	keys, values := m.scanKeys(sharedPrefix, key(keyMessage, q.Name, nameTerminator, uint64(0), q.Low), 1)
 	if len(keys) == 0 {
 		return nil, msg, false
 	}
@@ -97,7 +97,7 @@ func (m *stateMutator) decodeMessage(b []byte) (msg Message) {
 }
 
 func inFlightName(queue string, receipt uint64) string {
-	return string(binary.BigEndian.AppendUint64(append([]byte(queue), nameEnd), receipt))
+	return string(binary.BigEndian.AppendUint64(append([]byte(queue), nameTerminator), receipt))
 }
 
 // The ways to settle a received message.
@@ -136,7 +136,7 @@ func (o *Settle) apply(m *stateMutator) (Result, error) {
 	}
 
 	var msg Message
-	k := key(keyFlight, o.Name, nameEnd, o.Receipt)
+	k := key(keyInFlight, o.Name, nameTerminator, o.Receipt)
 	if !m.load(k, &msg) {
 		return Result{}, fault.New("queue", fault.Stale,
 			"receipt %d of %s: the message was settled, or is another's by now", o.Receipt, o.Name)
@@ -144,14 +144,14 @@ func (o *Settle) apply(m *stateMutator) (Result, error) {
 
 	switch o.How {
 	case Extend:
-		after := cmp.Or(o.Visible, q.Visible)
-		m.armAlarm(Alarm{ID: o.Receipt, After: after, Queue: o.Name})
+		visibility := cmp.Or(o.Visible, q.Visible)
+		m.armAlarm(Alarm{ID: o.Receipt, After: visibility, Queue: o.Name})
 	case Back:
 		m.requeueMessage(o.Name, o.Receipt)
 	default:
 		m.delete(k)
 		m.disarmAlarm(o.Receipt)
-		m.removeOwned(msg.Holder, keyFlight, inFlightName(o.Name, o.Receipt))
+		m.removeOwned(msg.Holder, keyInFlight, inFlightName(o.Name, o.Receipt))
 		q.InFlight--
 		q.Bytes -= uint64(len(msg.Body))
 		m.saveQueue(&q)
@@ -162,7 +162,7 @@ func (o *Settle) apply(m *stateMutator) (Result, error) {
 // requeueMessage makes a received message ready again, at its old place, or makes it a dead letter.
 func (m *stateMutator) requeueMessage(name string, receipt uint64) {
 	var msg Message
-	k := key(keyFlight, name, nameEnd, receipt)
+	k := key(keyInFlight, name, nameTerminator, receipt)
 	q, err := m.loadQueue(name)
 	if err != nil || !m.load(k, &msg) {
 		return
@@ -170,7 +170,7 @@ func (m *stateMutator) requeueMessage(name string, receipt uint64) {
 
 	m.delete(k)
 	m.disarmAlarm(receipt)
-	m.removeOwned(msg.Holder, keyFlight, inFlightName(name, receipt))
+	m.removeOwned(msg.Holder, keyInFlight, inFlightName(name, receipt))
 	q.InFlight--
 	q.Bytes -= uint64(len(msg.Body))
 	msg.Receipt = 0
@@ -189,14 +189,14 @@ func (m *stateMutator) requeueMessage(name string, receipt uint64) {
 }
 
 // moveToDeadLetters makes a message a dead letter. If that queue is missing or full, the message stays where it is.
-func (m *stateMutator) moveToDeadLetters(dead string, msg Message, from string) bool {
-	q, err := m.loadQueue(dead)
+func (m *stateMutator) moveToDeadLetters(deadLetterQueue string, msg Message, sourceQueue string) bool {
+	q, err := m.loadQueue(deadLetterQueue)
 	if err != nil || q.checkRoom(len(msg.Body), 1) != nil {
 		return false
 	}
 
 	msg.Number = m.nextToken()
-	msg.From = from
+	msg.From = sourceQueue
 	msg.Tries = 0
 	msg.For = 0
 
@@ -208,7 +208,7 @@ func (m *stateMutator) moveToDeadLetters(dead string, msg Message, from string) 
 
 // storeReady stores a message as ready.
 func (m *stateMutator) storeReady(q *Queue, msg Message) {
-	m.save(key(keyMessage, q.Name, nameEnd, msg.For, msg.Number), &msg)
+	m.save(key(keyMessage, q.Name, nameTerminator, msg.For, msg.Number), &msg)
 	q.Ready++
 	q.Bytes += uint64(len(msg.Body))
 	if msg.For == 0 {

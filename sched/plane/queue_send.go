@@ -40,9 +40,9 @@ func (o *Send) apply(m *stateMutator) (Result, error) {
 		return Result{}, err
 	}
 
-	var old Message // only its number is needed
-	if o.Key != "" && m.load(key(keyRepeat, o.Name, nameEnd, o.Key), &old) {
-		return Result{ID: old.Number, Outcome: Repeat}, nil
+	var original Message // only its number is needed
+	if o.Key != "" && m.load(key(keyIdempotency, o.Name, nameTerminator, o.Key), &original) {
+		return Result{ID: original.Number, Outcome: Repeat}, nil
 	}
 	if err := q.checkRoom(len(o.Body), 1); err != nil {
 		return Result{}, err
@@ -74,8 +74,8 @@ func (q *Queue) checkRoom(bytes, count int) error {
 
 // saveIdempotencyKey stores an idempotency key, and removes the oldest one above the limit.
 func (m *stateMutator) saveIdempotencyKey(q *Queue, k string, number uint64) {
-	m.save(key(keyRepeat, q.Name, nameEnd, k), &Message{Number: number})
-	m.putRaw(key(keyRepeated, q.Name, nameEnd, number), []byte(k))
+	m.save(key(keyIdempotency, q.Name, nameTerminator, k), &Message{Number: number})
+	m.putRaw(key(keyIdempotencyOrder, q.Name, nameTerminator, number), []byte(k))
 	q.Repeats++
 	if q.Repeats == 1 {
 		q.FirstRepeat = number
@@ -84,12 +84,13 @@ func (m *stateMutator) saveIdempotencyKey(q *Queue, k string, number uint64) {
 		return
 	}
 
-	keys, values := m.scanKeys(key(keyRepeated, q.Name, nameEnd), key(keyRepeated, q.Name, nameEnd, q.FirstRepeat), 2)
+	keys, values := m.scanKeys(key(keyIdempotencyOrder, q.Name, nameTerminator),
+		key(keyIdempotencyOrder, q.Name, nameTerminator, q.FirstRepeat), 2)
 	if len(keys) < 2 {
 		return
 	}
 	m.delete(keys[0])
-	m.delete(key(keyRepeat, q.Name, nameEnd, string(values[0])))
+	m.delete(key(keyIdempotency, q.Name, nameTerminator, string(values[0])))
 	q.Repeats--
 	q.FirstRepeat = binary.BigEndian.Uint64(keys[1][len(keys[1])-8:])
 }
@@ -159,7 +160,7 @@ func (m *stateMutator) unsubscribe(name string, session uint64) {
 		return
 	}
 	q.Subscribers = slices.DeleteFunc(q.Subscribers, func(s uint64) bool { return s == session })
-	keys, values := m.scanKeys(key(keyMessage, name, nameEnd, session), nil, deleteBatchMax)
+	keys, values := m.scanKeys(key(keyMessage, name, nameTerminator, session), nil, deleteBatchMax)
 	for i, k := range keys {
 		m.delete(k)
 		q.Ready--

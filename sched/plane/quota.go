@@ -52,7 +52,7 @@ type Account struct {
 	Tasks  uint64 // submitted since Since; counted only if there is a limit
 	Since  int64  // UTC nanoseconds by the clocks of the submitters: a quota is fair, not exact
 
-	stored bool
+	isStored bool
 }
 
 func (a *Account) fields(f *wire.FieldCodec) {
@@ -66,9 +66,9 @@ func (a *Account) fields(f *wire.FieldCodec) {
 
 // Limit returns the limit of an account for a thing: its own, otherwise that of anybody. It returns false if there is
 // none.
-func (a *Account) Limit(of string, anybody *Account) (Limit, bool) {
-	for _, l := range slices.Concat(a.Limits, anybody.Limits) {
-		if l.Of == of {
+func (a *Account) Limit(resource string, wildcard *Account) (Limit, bool) {
+	for _, l := range slices.Concat(a.Limits, wildcard.Limits) {
+		if l.Of == resource {
 			return l, true
 		}
 	}
@@ -115,20 +115,22 @@ func (o *SetQuota) check() error {
 		}
 	}
 
-	named := append(o.limitedResources(), o.Lift...)
-	for i, of := range named {
-		if (of != OfTasks && of != OfKeys && of != OfBytes) || slices.Contains(named[:i], of) {
-			return fault.New("quota", fault.Invalid, "%q: each of %s, %s and %s once", of, OfTasks, OfKeys, OfBytes)
+	resources := append(o.limitedResources(), o.Lift...)
+	for i, resource := range resources {
+		if (resource != OfTasks && resource != OfKeys && resource != OfBytes) ||
+			slices.Contains(resources[:i], resource) {
+			return fault.New("quota", fault.Invalid, "%q: each of %s, %s and %s once", resource, OfTasks, OfKeys,
+				OfBytes)
 		}
 	}
 	return checkName("quota", name)
 }
 
-func (o *SetQuota) limitedResources() (things []string) {
+func (o *SetQuota) limitedResources() (resources []string) {
 	for _, l := range o.Limits {
-		things = append(things, l.Of)
+		resources = append(resources, l.Of)
 	}
-	return things
+	return resources
 }
 
 func (o *SetQuota) apply(m *stateMutator) (Result, error) {
@@ -146,7 +148,7 @@ func (m *stateMutator) loadAccount(name string) *Account {
 		return a
 	}
 	a := &Account{Name: name}
-	a.stored = m.load(key(keyAccount, name), a)
+	a.isStored = m.load(key(keyAccount, name), a)
 	if m.accounts == nil {
 		m.accounts = map[string]*Account{}
 	}
@@ -162,10 +164,10 @@ func (m *stateMutator) saveAccounts() {
 		a := m.accounts[name]
 		needed := len(a.Limits) > 0 || a.Keys+a.Tasks > 0
 		switch {
-		case !needed && a.stored:
+		case !needed && a.isStored:
 			m.delete(key(keyAccount, name))
 			counters().Accounts--
-		case needed && !a.stored:
+		case needed && !a.isStored:
 			counters().Accounts++
 			if counters().Accounts > AccountsMax {
 				m.evictIdleAccount()
@@ -194,10 +196,10 @@ func (m *stateMutator) evictIdleAccount() {
 	m.fail(limitError("quota", AccountsMax, "users and peers that have something"))
 }
 
-func (m *stateMutator) limitOf(a *Account, thing string) (Limit, bool) {
-	var anybody Account
-	m.load(key(keyAccount, a.Anybody()), &anybody)
-	return a.Limit(thing, &anybody)
+func (m *stateMutator) limitOf(a *Account, resource string) (Limit, bool) {
+	var wildcard Account
+	m.load(key(keyAccount, a.Anybody()), &wildcard)
+	return a.Limit(resource, &wildcard)
 }
 
 // chargeTasks counts tasks that a user submits at a peer. fault.Quota: the tasks exceed the quota of one of the two.
@@ -216,10 +218,10 @@ func (m *stateMutator) chargeTasks(user, peer string, tasks uint64) error {
 		}
 
 		if a.Tasks+tasks > l.Most {
-			left := time.Duration(a.Since + l.Within - m.opCtx.Time).Round(time.Second)
+			timeLeft := time.Duration(a.Since + l.Within - m.opCtx.Time).Round(time.Second)
 			return quotaError(a, l, "at most %d within %v, and it has submitted %d; the count begins anew in %v",
 				l.Most,
-				time.Duration(l.Within), a.Tasks, left)
+				time.Duration(l.Within), a.Tasks, timeLeft)
 		}
 		a.Tasks += tasks
 	}
@@ -232,14 +234,14 @@ func (m *stateMutator) checkKVQuotas(before []Account) error {
 	for _, old := range before {
 		a := m.loadAccount(old.Name)
 		for _, usage := range []struct {
-			of       string
-			had, has uint64
+			resource           string
+			oldValue, newValue uint64
 		}{{OfKeys, old.Keys, a.Keys}, {OfBytes, old.Bytes, a.Bytes}} {
-			if usage.has <= usage.had {
+			if usage.newValue <= usage.oldValue {
 				continue
 			}
-			if l, ok := m.limitOf(a, usage.of); ok && usage.has > l.Most {
-				return quotaError(a, l, "at most %d, and this would make %d", l.Most, usage.has)
+			if l, ok := m.limitOf(a, usage.resource); ok && usage.newValue > l.Most {
+				return quotaError(a, l, "at most %d, and this would make %d", l.Most, usage.newValue)
 			}
 		}
 	}

@@ -48,7 +48,7 @@ func (m *stateMutator) cacheResult(schedule *Schedule, t *Task) {
 	if m.load(key(keyCached, string(t.Same)), &old) {
 		m.delete(key(keyCachedOrder, old.Number))
 	} else {
-		schedule.cached++
+		schedule.cachedResults++
 	}
 
 	entry := cachedResult{Task: t.ID, At: m.opCtx.Time, Number: m.nextToken()}
@@ -59,14 +59,14 @@ func (m *stateMutator) cacheResult(schedule *Schedule, t *Task) {
 
 // pruneResults removes the oldest results above the limit.
 func (m *stateMutator) pruneResults(schedule *Schedule) {
-	if schedule.cached <= schedule.Results {
+	if schedule.cachedResults <= schedule.Results {
 		return
 	}
-	keys, digests := m.scanKeys(key(keyCachedOrder), nil, int(schedule.cached-schedule.Results))
+	keys, digests := m.scanKeys(key(keyCachedOrder), nil, int(schedule.cachedResults-schedule.Results))
 	for i, k := range keys {
 		m.delete(k)
 		m.delete(key(keyCached, string(digests[i])))
-		schedule.cached--
+		schedule.cachedResults--
 	}
 }
 
@@ -79,20 +79,20 @@ func (m *stateMutator) reuseResult(schedule *Schedule, t *Task) bool {
 	}
 
 	var entry cachedResult
-	var earlier Task
+	var sourceTask Task
 	if !m.load(key(keyCached, string(t.Same)), &entry) || !m.isFresh(entry, schedule) ||
-		!m.load(key(keyTask, entry.Task), &earlier) ||
-		(!t.TrustCache && !earlier.Repeatable) {
+		!m.load(key(keyTask, entry.Task), &sourceTask) ||
+		(!t.TrustCache && !sourceTask.Repeatable) {
 		schedule.Misses++
 		return false
 	}
 
 	schedule.Hits++
-	t.ResultFrom = earlier.ID
-	t.Peer = earlier.Peer
-	t.Attempt = earlier.Attempt
-	t.Why = fmt.Sprintf("it had this result as task %d", earlier.ID)
-	t.Ending = Ending{Cause: earlier.Cause, Result: earlier.Result}
+	t.ResultFrom = sourceTask.ID
+	t.Peer = sourceTask.Peer
+	t.Attempt = sourceTask.Attempt
+	t.Why = fmt.Sprintf("it had this result as task %d", sourceTask.ID)
+	t.Ending = Ending{Cause: sourceTask.Cause, Result: sourceTask.Result}
 	t.Started = m.opCtx.Time
 	t.Ended = m.opCtx.Time
 	t.Waits = ForArray // it does not count as an active task of its array

@@ -17,28 +17,29 @@ type Schedule struct {
 	Quantum    int64  // nanoseconds of a turn, if the discipline has turns
 	Aging      int64  // priority: nanoseconds of waiting that count like one step of priority; 0: never
 
-	order      uint64 // version of the sort order of ready tasks; SetDiscipline increments it
-	oldest     uint64 // the lowest version under which ready tasks are still indexed
-	Pending    uint64
-	Running    uint64
-	Remembered uint64 // ended tasks that are remembered
-	Done       uint64 // since the cluster was created
-	Failed     uint64
-	Canceled   uint64
-	Hits       uint64 // tasks that got the result of an earlier one
-	Misses     uint64 // tasks for which there was no such result
+	orderVersion       uint64 // version of the sort order of ready tasks; SetDiscipline increments it
+	oldestOrderVersion uint64 // the lowest version under which ready tasks are still indexed
+	Pending            uint64
+	Running            uint64
+	Remembered         uint64 // ended tasks that are remembered
+	Done               uint64 // since the cluster was created
+	Failed             uint64
+	Canceled           uint64
+	Hits               uint64 // tasks that got the result of an earlier one
+	Misses             uint64 // tasks for which there was no such result
 
-	Results uint64 // how many results can be used again
-	Fresh   int64  // nanoseconds for which a result can be reused
-	cached  uint64
+	Results       uint64 // how many results can be used again
+	Fresh         int64  // nanoseconds for which a result can be reused
+	cachedResults uint64
 }
 
 func (s *Schedule) fields(f *wire.FieldCodec) {
 	wire.String(f, &s.Discipline, NameMax)
 	wire.Ints(f, &s.Quantum)
 	wire.Ints(f, &s.Aging)
-	for _, v := range []*uint64{&s.order, &s.oldest, &s.Pending, &s.Running, &s.Remembered, &s.Done, &s.Failed,
-		&s.Canceled, &s.Hits, &s.Misses, &s.Results, &s.cached} {
+	for _, v := range []*uint64{&s.orderVersion, &s.oldestOrderVersion, &s.Pending, &s.Running, &s.Remembered, &s.Done,
+		&s.Failed,
+		&s.Canceled, &s.Hits, &s.Misses, &s.Results, &s.cachedResults} {
 		wire.Uints(f, v)
 	}
 	wire.Ints(f, &s.Fresh)
@@ -94,32 +95,32 @@ func (t *Task) Ready() Ready {
 }
 
 // readyListNames returns the name of the list in which t waits while it is ready, and that name below level.Everyday.
-func (t *Task) readyListNames() (list, earlier string) {
-	needs := t.requiredRuntime()
-	if only := t.onlyPeer(); only != "" {
-		return "@" + only + " " + needs, "@" + only
+func (t *Task) readyListNames() (list, legacyList string) {
+	requirements := t.requiredRuntime()
+	if peer := t.onlyPeer(); peer != "" {
+		return "@" + peer + " " + requirements, "@" + peer
 	}
 	if t.needsRoot() {
-		return needs, t.Runtime
+		return requirements, t.Runtime
 	}
-	return needs, needs
+	return requirements, requirements
 }
 
 func (t *Task) readyKey(list string) []byte {
-	return key(keyReady, t.order, list, nameEnd, t.rank, t.ID)
+	return key(keyReady, t.orderVersion, list, nameTerminator, t.rank, t.ID)
 }
 
 // makeReady makes t ready to be taken.
 func (m *stateMutator) makeReady(schedule *Schedule, t *Task) {
 	t.Waits = ForPeer
 	t.Expected = m.expectedRunTime(t)
-	t.order = schedule.order
+	t.orderVersion = schedule.orderVersion
 	t.rank = schedule.rankOf(t)
 	ready := t.Ready()
 
-	list, earlier := t.readyListNames()
-	if list != earlier && !m.hasLevel(level.Everyday) {
-		list = earlier
+	list, legacyList := t.readyListNames()
+	if list != legacyList && !m.hasLevel(level.Everyday) {
+		list = legacyList
 		if t.needsRoot() {
 			ready.Runtime = t.Runtime
 		}
@@ -131,9 +132,9 @@ func (m *stateMutator) makeReady(schedule *Schedule, t *Task) {
 
 // removeReady removes t from the index of ready tasks, which it may have entered at an earlier level.
 func (m *stateMutator) removeReady(t *Task) {
-	list, earlier := t.readyListNames()
-	m.delete(t.readyKey(earlier))
-	if list != earlier && m.hasLevel(level.Everyday) {
+	list, legacyList := t.readyListNames()
+	m.delete(t.readyKey(legacyList))
+	if list != legacyList && m.hasLevel(level.Everyday) {
 		m.delete(t.readyKey(list))
 	}
 }
@@ -183,23 +184,23 @@ func (o *SetDiscipline) apply(m *stateMutator) (Result, error) {
 	}
 
 	// Ready tasks can be indexed under two orders at most, so an unfinished reordering ends before the next begins.
-	changed := next.Discipline != schedule.Discipline || next.Quantum != schedule.Quantum ||
+	changePending := next.Discipline != schedule.Discipline || next.Quantum != schedule.Quantum ||
 		next.Aging != schedule.Aging
-	if changed && schedule.oldest == schedule.order {
+	if changePending && schedule.oldestOrderVersion == schedule.orderVersion {
 		schedule.Discipline = next.Discipline
 		schedule.Quantum = next.Quantum
 		schedule.Aging = next.Aging
-		schedule.order++
-		changed = false
+		schedule.orderVersion++
+		changePending = false
 	}
 
-	if schedule.oldest < schedule.order && m.reorderReady(schedule) {
-		schedule.oldest = schedule.order
+	if schedule.oldestOrderVersion < schedule.orderVersion && m.reorderReady(schedule) {
+		schedule.oldestOrderVersion = schedule.orderVersion
 	}
 
 	m.saveSchedule(schedule)
 	m.notifyTopic(TopicTasks)
-	if changed || schedule.oldest < schedule.order {
+	if changePending || schedule.oldestOrderVersion < schedule.orderVersion {
 		return Result{Outcome: More}, nil
 	}
 	return Result{}, nil
@@ -209,7 +210,7 @@ const reorderBatchMax = 1_000
 
 // reorderReady moves some ready tasks to the new order. It reports whether they were the last.
 func (m *stateMutator) reorderReady(schedule *Schedule) bool {
-	keys, _ := m.scanKeys(key(keyReady, schedule.oldest), nil, reorderBatchMax)
+	keys, _ := m.scanKeys(key(keyReady, schedule.oldestOrderVersion), nil, reorderBatchMax)
 	size := 0
 	for _, k := range keys {
 		if size > answerBytesMax {

@@ -181,8 +181,8 @@ func (o *Wait) apply(m *stateMutator) (Result, error) {
 		return Result{}, limitError("semaphore", HoldersMax, "who hold one semaphore, and as many who wait")
 	}
 
-	free := len(sem.Waiters) == 0 && o.Permits <= sem.Free()
-	if !free && o.Try {
+	grantable := len(sem.Waiters) == 0 && o.Permits <= sem.Free()
+	if !grantable && o.Try {
 		return Result{}, fault.New("semaphore", fault.Refused, "%s has %d free permits, and %d wait", o.Name,
 			sem.Free(),
 			len(sem.Waiters))
@@ -383,6 +383,6 @@ func (s *Semaphore) assertValid() {
 	}
 }
 
-func findClaimant(claimants []Claimant, session, ask uint64) int {
-	return slices.IndexFunc(claimants, func(c Claimant) bool { return c.Session == session && c.Ask == ask })
+func findClaimant(claimants []Claimant, session, waitID uint64) int {
+	return slices.IndexFunc(claimants, func(c Claimant) bool { return c.Session == session && c.Ask == waitID })
 }

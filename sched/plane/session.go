@@ -116,12 +116,12 @@ func (m *stateMutator) loadSession(id uint64) (Session, error) {
 }
 
 // recordCancelledWait records a cancelled wait in its session, so that the Wait op is refused if it arrives late.
-func (m *stateMutator) recordCancelledWait(id, ask uint64) {
+func (m *stateMutator) recordCancelledWait(id, waitID uint64) {
 	var s Session
 	if !m.load(key(keySession, id), &s) {
 		return
 	}
-	s.CancelledWaits = append(s.CancelledWaits, ask)
+	s.CancelledWaits = append(s.CancelledWaits, waitID)
 	s.CancelledWaits = s.CancelledWaits[max(0, len(s.CancelledWaits)-cancelledWaitsMax):]
 	m.save(key(keySession, id), &s)
 }
@@ -172,26 +172,26 @@ func (m *stateMutator) endSession(id uint64) {
 	}
 
 	prefix := key(keyOwned, id)
-	owned, _ := m.scanKeys(prefix, nil, OwnedMax)
+	ownedKeys, _ := m.scanKeys(prefix, nil, OwnedMax)
 	m.delete(key(keySession, id))
 	m.disarmAlarm(id)
 	m.counters().Sessions--
 
 	var boundKeys []string
-	for _, k := range owned {
+	for _, k := range ownedKeys {
 		m.delete(k)
 		switch kind, name := k[len(prefix)], string(k[len(prefix)+1:]); kind {
 		case keyEntry:
 			boundKeys = append(boundKeys, name)
 		case keySemaphore:
 			m.leaveSemaphore(name, id)
-		case keyFlight:
+		case keyInFlight:
 			queueEnd := len(name) - 9
 			m.requeueMessage(name[:queueEnd], binary.BigEndian.Uint64([]byte(name[queueEnd+1:])))
 		case keyQueue:
 			m.unsubscribe(name, id)
 		case keyListener:
-			m.delete(key(keyListener, name, nameEnd, id))
+			m.delete(key(keyListener, name, nameTerminator, id))
 		case keyBank:
 			m.leaveBank(name)
 		case keyTask:

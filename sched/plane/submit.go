@@ -30,8 +30,8 @@ func (o *Submit) fields(f *wire.FieldCodec) {
 }
 
 func (o *Submit) level() uint32 {
-	isNew := func(s Spec) bool { return s.ChosenPeer() != "" || s.Runtime != s.PlainRuntime() }
-	if slices.ContainsFunc(o.Tasks, isNew) {
+	usesNewFeature := func(s Spec) bool { return s.ChosenPeer() != "" || s.Runtime != s.PlainRuntime() }
+	if slices.ContainsFunc(o.Tasks, usesNewFeature) {
 		return level.Everyday
 	}
 	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.Runtime == Python }) {
@@ -73,7 +73,7 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 	schedule := m.loadSchedule()
 	if o.Key != "" {
 		var b Batch
-		if m.load(key(keySubmitted, o.Key), &b) {
+		if m.load(key(keySubmitKey, o.Key), &b) {
 			return Result{ID: b.First, Count: int64(b.Size), Outcome: Repeat}, nil
 		}
 	}
@@ -92,7 +92,7 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 	// A task that reuses the cached result of an earlier task never runs, and is ended by this op. Such tasks are
 	// collected here, and ended after all ids have been given out. Ending a task draws a number from the counter that
 	// also yields the ids (m.nextToken), so doing it earlier would leave a gap in the ids.
-	var reused []Task
+	var cacheHits []Task
 	for i := range o.Tasks {
 		t := Task{ID: m.nextToken(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.opCtx.Time, OnlyPeer: o.onlyPeer}
 		if m.isPinnedToPeer(&t) {
@@ -107,7 +107,7 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 		batch.Size++
 
 		if m.reuseResult(schedule, &t) {
-			reused = append(reused, t)
+			cacheHits = append(cacheHits, t)
 			continue
 		}
 
@@ -126,11 +126,11 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 		m.putRaw(key(keyProgram, batch.First), o.Program)
 	}
 	if batch.Key != "" {
-		m.save(key(keySubmitted, batch.Key), &batch)
+		m.save(key(keySubmitKey, batch.Key), &batch)
 	}
 
-	for i := range reused {
-		m.endTask(schedule, &reused[i], TaskDone)
+	for i := range cacheHits {
+		m.endTask(schedule, &cacheHits[i], TaskDone)
 	}
 
 	m.saveSchedule(schedule)

@@ -37,7 +37,7 @@ const (
 	keyParked     = 'P'
 	keyDependent  = 'A'
 	keyEnded      = 'E'
-	keySubmitted  = 'Y'
+	keySubmitKey  = 'Y'
 	keyCheckpoint = 'C'
 	keySchedule   = 'S'
 )
@@ -165,7 +165,7 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &s.Parent)
 	wire.CopiedBytes(f, &s.Same, cacheKeyMax)
 	wire.Bools(f, &s.TrustCache)
-	wire.List(f, &s.Like, likeHashesMax, func(v *uint64) { wire.Uints(f, v) })
+	wire.List(f, &s.Like, similarityHashesMax, func(v *uint64) { wire.Uints(f, v) })
 
 	wire.Uints(f, &s.Input)
 	peerBlocksFields(f, &s.Near)
@@ -210,11 +210,11 @@ func (s *Spec) check() error {
 		}
 	}
 
-	words := 0
+	totalBytes := 0
 	for _, w := range append(s.Command, s.Env...) {
-		words += len(w)
+		totalBytes += len(w)
 	}
-	if words > ArgsMax {
+	if totalBytes > ArgsMax {
 		return fault.New("task", fault.TooBig, "the command line and its variables exceed %d bytes", ArgsMax)
 	}
 
@@ -297,9 +297,10 @@ type Task struct {
 	Submitted, Started, Ended int64
 	Ending
 
-	order  uint64 // part of the task's key among the ready tasks: the version of the discipline (Schedule.order)
-	rank   uint64 // part of the same key: tasks with a lower rank run first
-	endSeq uint64 // sequence number among ended tasks
+	// part of the task's key among the ready tasks: the version of the discipline (Schedule.orderVersion)
+	orderVersion uint64
+	rank         uint64 // part of the same key: tasks with a lower rank run first
+	endSeq       uint64 // sequence number among ended tasks
 }
 
 func (t *Task) fields(f *wire.FieldCodec) {
@@ -309,7 +310,8 @@ func (t *Task) fields(f *wire.FieldCodec) {
 	t.Spec.fields(f)
 	wire.Byte(f, &t.State)
 	wire.Byte(f, &t.Waits)
-	for _, v := range []*uint64{&t.Attempt, &t.Failures, &t.Lost, &t.Token, &t.Session, &t.order, &t.rank, &t.endSeq} {
+	for _, v := range []*uint64{&t.Attempt, &t.Failures, &t.Lost, &t.Token, &t.Session, &t.orderVersion, &t.rank,
+		&t.endSeq} {
 		wire.Uints(f, v)
 	}
 

@@ -19,7 +19,7 @@ func (*FinishAll) check() error  { return nil }
 
 func (o *FinishAll) apply(m *stateMutator) (res Result, err error) {
 	schedule := m.loadSchedule()
-	m.table = m.loadProcesses()
+	m.cachedProcesses = m.loadProcesses()
 	for i := range o.Ends {
 		switch err := o.Ends[i].recordEnd(m, schedule); {
 		case fault.KindOf(err) == fault.Stale:
@@ -28,8 +28,8 @@ func (o *FinishAll) apply(m *stateMutator) (res Result, err error) {
 			return Result{}, err
 		}
 	}
-	if m.table.ended {
-		m.saveProcesses(m.table)
+	if m.cachedProcesses.hasEndedProcess {
+		m.saveProcesses(m.cachedProcesses)
 	}
 	m.saveSchedule(schedule)
 	return res, nil
@@ -44,11 +44,11 @@ func (o *SubmitAll) fields(f *wire.FieldCodec) {
 }
 
 func (o *SubmitAll) level() uint32 {
-	needed := level.TaskBatches
+	minLevel := level.TaskBatches
 	for i := range o.All {
-		needed = max(needed, o.All[i].level())
+		minLevel = max(minLevel, o.All[i].level())
 	}
-	return needed
+	return minLevel
 }
 
 func (o *SubmitAll) check() error {
@@ -65,11 +65,11 @@ func (o *SubmitAll) check() error {
 
 func (o *SubmitAll) apply(m *stateMutator) (res Result, err error) {
 	for i := range o.All {
-		one, err := o.All[i].apply(m)
+		submitResult, err := o.All[i].apply(m)
 		if err != nil {
 			return Result{}, err
 		}
-		res.Tokens = append(res.Tokens, one.ID)
+		res.Tokens = append(res.Tokens, submitResult.ID)
 	}
 	return res, nil
 }
@@ -85,7 +85,7 @@ func (*CancelAll) level() uint32 { return level.Programs }
 func (*CancelAll) check() error  { return nil }
 
 func (o *CancelAll) apply(m *stateMutator) (Result, error) {
-	m.pruneLater = true
+	m.deferPruning = true
 	for _, id := range o.IDs {
 		if _, err := (&Cancel{ID: id}).apply(m); err != nil && fault.KindOf(err) != fault.NotExist {
 			return Result{}, err

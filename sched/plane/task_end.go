@@ -8,7 +8,7 @@ import (
 // endTask gives a task its final state. It then admits the next task of the array, and makes the dependents of t ready
 // or cancels them. The dependents are the tasks that name t in After (dfsctl run --after).
 func (m *stateMutator) endTask(schedule *Schedule, t *Task, state TaskState) {
-	active := t.Waits == ForPeer || t.Waits == ForBackoff
+	wasActive := t.Waits == ForPeer || t.Waits == ForBackoff
 	t.State = state
 	t.Waits = ForPeer
 	t.endSeq = m.nextToken()
@@ -26,13 +26,13 @@ func (m *stateMutator) endTask(schedule *Schedule, t *Task, state TaskState) {
 	m.saveTask(t)
 	schedule.Remembered++
 
-	if active {
+	if wasActive {
 		m.admitNextOfBatch(schedule, t.Batch)
 	}
 	if keys, _ := m.scanKeys(key(keyDependent, t.ID), nil, 1); len(keys) > 0 {
 		m.updateDependents(schedule, t)
 	}
-	if !m.pruneLater {
+	if !m.deferPruning {
 		m.pruneEnded(schedule)
 	}
 }
@@ -147,7 +147,7 @@ func (m *stateMutator) pruneEnded(schedule *Schedule) {
 		m.delete(key(keyBatch, batch.First))
 		m.delete(key(keyProgram, batch.First))
 		if batch.Key != "" {
-			m.delete(key(keySubmitted, batch.Key))
+			m.delete(key(keySubmitKey, batch.Key))
 		}
 	}
 }

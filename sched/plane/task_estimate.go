@@ -50,16 +50,16 @@ func (m *stateMutator) loadRunTime(hash uint64) (estimate runTimeEstimate) {
 // recordRunTime adds the execution time of a successful task to the averages. That time is the task's wall time, or its
 // CPU time if the discipline has time slices.
 func (m *stateMutator) recordRunTime(schedule *Schedule, t *Task) {
-	took := t.Ran
+	runTime := t.Ran
 	if schedule.TimeSliced() {
-		took = t.Used
+		runTime = t.Used
 	}
 	for _, hash := range t.Like {
 		estimate := m.loadRunTime(hash)
 		if estimate.Hash != hash {
-			estimate = runTimeEstimate{hash, took}
+			estimate = runTimeEstimate{hash, runTime}
 		}
-		estimate.Takes = int64(cpu.Predictions(newestWeight, float64(estimate.Takes), []float64{float64(took)})[1])
+		estimate.Takes = int64(cpu.Predictions(newestWeight, float64(estimate.Takes), []float64{float64(runTime)})[1])
 		m.save(key(keyRunTime, hash%runTimeSlots), &estimate)
 	}
 }

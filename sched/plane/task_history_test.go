@@ -96,7 +96,7 @@ func TestResultsAreUsedAgain(t *testing.T) {
 
 	w.ok(&SetResults{})
 	runs(same("c"))
-	if x, _ := w.view().Schedule(); x.Hits != 2 || x.Misses != 8 || x.cached != 0 {
+	if x, _ := w.view().Schedule(); x.Hits != 2 || x.Misses != 8 || x.cachedResults != 0 {
 		t.Fatalf("%+v", x)
 	}
 	w.tasksHold(map[uint64]uint64{})
@@ -178,7 +178,7 @@ func TestOldTasksAreForgotten(t *testing.T) {
 	if s, _ := w.view().Schedule(); s.Remembered != TasksRemembered || s.Pending != 0 {
 		t.Fatalf("%+v", s)
 	}
-	for _, k := range [][]byte{key(keyBatch, first), key(keyProgram, first), key(keySubmitted, "0")} {
+	for _, k := range [][]byte{key(keyBatch, first), key(keyProgram, first), key(keySubmitKey, "0")} {
 		r, _ := w.m.At(0)
 		if _, there, _ := r.Get(k); there {
 			t.Errorf("%q is left", k)

@@ -160,7 +160,7 @@ func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 		}
 
 		// Continue with the next list: this key comes after all keys of the present one.
-		from = append(listPrefix[:len(listPrefix)-1], nameEnd+1)
+		from = append(listPrefix[:len(listPrefix)-1], nameTerminator+1)
 	}
 	slices.SortFunc(work, func(a, b Ready) int { return bytes.Compare(a.sortKey, b.sortKey) })
 	return work, more, nil

@@ -23,22 +23,22 @@ func (m *stateMutator) recordMemberTurn(t *Task) {
 // There is a running Task for each slot that a member uses, and a pending Task with the Token of each waiting member's
 // last turn. Of the other fields, only Owner is set.
 func (v View) memberSlotUsage(work []Ready, attempts []Attempt) (turns []Task, err error) {
-	waiting := map[string]bool{}
+	waitingMembers := map[string]bool{}
 	for i := range work {
 		if member := work[i].Member(); member != "" {
-			waiting[member] = true
+			waitingMembers[member] = true
 		}
 	}
-	if len(waiting) < 2 {
+	if len(waitingMembers) < 2 {
 		return nil, nil
 	}
 
-	for _, member := range slices.Sorted(maps.Keys(waiting)) {
-		var last countRecord
-		if _, err := loadRecord(v.reader, key(keyTurn, member), &last); err != nil {
+	for _, member := range slices.Sorted(maps.Keys(waitingMembers)) {
+		var lastToken countRecord
+		if _, err := loadRecord(v.reader, key(keyTurn, member), &lastToken); err != nil {
 			return nil, err
 		}
-		turns = append(turns, Task{Owner: memberMark + member, Token: uint64(last)})
+		turns = append(turns, Task{Owner: memberPrefix + member, Token: uint64(lastToken)})
 	}
 
 	for _, a := range attempts {

@@ -54,10 +54,10 @@ func (v View) Since(from uint64, limit int) (events []kv.Event, err error) {
 	}
 
 	size := 0
-	full := false
+	limitReached := false
 	err = forEachRecord(v.reader, key(keyEvent), key(keyEvent, from), noLimit, func(e *kvEvent) bool {
-		if full = full || (len(events) > 0 && e.Modified != events[len(events)-1].Modified &&
-			(len(events) >= limit || size > answerBytesMax)); full {
+		if limitReached = limitReached || (len(events) > 0 && e.Modified != events[len(events)-1].Modified &&
+			(len(events) >= limit || size > answerBytesMax)); limitReached {
 			return false
 		}
 		size += len(e.Key) + len(e.Value)
@@ -120,7 +120,7 @@ func (v View) Queues() (queues []Queue, err error) {
 
 // Ready returns at most limit messages of a queue that any session may receive, in order.
 func (v View) Ready(q Queue, limit int) (messages []Message, err error) {
-	prefix := key(keyMessage, q.Name, nameEnd, uint64(0))
+	prefix := key(keyMessage, q.Name, nameTerminator, uint64(0))
 	err = forEachRecord(v.reader, prefix, binary.BigEndian.AppendUint64(prefix[:len(prefix):len(prefix)], q.Low), limit,
 		func(m *Message) bool {
 			messages = append(messages, *m)
@@ -131,7 +131,7 @@ func (v View) Ready(q Queue, limit int) (messages []Message, err error) {
 
 // InFlight returns at most limit received messages of a queue that are not settled.
 func (v View) InFlight(q Queue, limit int) (messages []Message, err error) {
-	err = forEachRecord(v.reader, key(keyFlight, q.Name, nameEnd), nil, limit, func(m *Message) bool {
+	err = forEachRecord(v.reader, key(keyInFlight, q.Name, nameTerminator), nil, limit, func(m *Message) bool {
 		messages = append(messages, *m)
 		return true
 	})
@@ -140,7 +140,7 @@ func (v View) InFlight(q Queue, limit int) (messages []Message, err error) {
 
 // HasCopy reports whether a session can receive a copy of a broadcast.
 func (v View) HasCopy(queue string, session uint64) (has bool, err error) {
-	err = forEachRecord(v.reader, key(keyMessage, queue, nameEnd, session), nil, 1, func(*Message) bool {
+	err = forEachRecord(v.reader, key(keyMessage, queue, nameTerminator, session), nil, 1, func(*Message) bool {
 		has = session != 0
 		return true
 	})

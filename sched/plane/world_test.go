@@ -145,7 +145,7 @@ func (w *world) dump() []byte {
 }
 
 func (w *world) copies(queue string, session uint64) (int, error) {
-	return w.count(key(keyMessage, queue, nameEnd, session)), nil
+	return w.count(key(keyMessage, queue, nameTerminator, session)), nil
 }
 
 func (w *world) count(prefix []byte) (n int) {

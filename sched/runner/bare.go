@@ -18,21 +18,21 @@ func (r *Runner) probeTrusted() string {
 	if runtime.GOOS != "linux" {
 		return ""
 	}
-	lack := jail.SandboxMissing(r.opts.Binary, false)
-	if lack.Problem == "" {
+	missing := jail.SandboxMissing(r.opts.Binary, false)
+	if missing.Problem == "" {
 		return ""
 	}
 
-	r.bare = jail.SandboxMissing(r.opts.Binary, true).Problem != ""
-	if r.bare {
-		return "with little or no sandbox: " + lack.Problem
+	r.noNamespaces = jail.SandboxMissing(r.opts.Binary, true).Problem != ""
+	if r.noNamespaces {
+		return "with little or no sandbox: " + missing.Problem
 	}
-	return "in a weaker sandbox: " + lack.Problem
+	return "in a weaker sandbox: " + missing.Problem
 }
 
 // Bare reports whether trusted commands run without namespaces. They then find each Bind only if this machine has it at
 // the path Inside.
-func (r *Runner) Bare() bool { return r.bare }
+func (r *Runner) Bare() bool { return r.noNamespaces }
 
 // attemptDir is the directory of an attempt without namespaces. It replaces the private /tmp and /run.
 type attemptDir string

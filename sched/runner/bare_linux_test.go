@@ -15,7 +15,7 @@ func TestNothingSurvivesWithoutNamespaces(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.bare = true
+	r.noNamespaces = true
 
 	const program = `#!/bin/sh
 		test "$PWD $TMPDIR $(stat -c %a . ..|xargs)" = "$HOME $HOME 700 700" || echo shared

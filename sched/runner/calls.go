@@ -64,21 +64,21 @@ func (p *Process) readInput() (json.RawMessage, error) {
 		bytes []byte
 		err   error
 	}
-	read := make(chan readResult, 1)
+	results := make(chan readResult, 1)
 	go func() {
 		b := make([]byte, 32<<10)
 		n, err := p.job.Stdin.Read(b)
-		read <- readResult{b[:n], err}
+		results <- readResult{b[:n], err}
 	}()
 
 	select {
 	case <-p.callsCtx.Done():
 		return nil, p.callsCtx.Err()
-	case got := <-read:
-		if len(got.bytes) == 0 && got.err != nil && got.err != io.EOF {
-			return nil, got.err
+	case result := <-results:
+		if len(result.bytes) == 0 && result.err != nil && result.err != io.EOF {
+			return nil, result.err
 		}
-		return json.Marshal(got.bytes)
+		return json.Marshal(result.bytes)
 	}
 }
 

@@ -16,10 +16,10 @@ import (
 const startPrelude = `import sys; names = {"PRELUDE": sys.argv[1]}; exec(sys.argv[1], names); ` +
 	`sys.exit(names["main"](*sys.argv[2:]))`
 
-// pythonCommand returns the command line for a Python script, without its arguments. original may be "".
-func pythonCommand(python []string, usesProtocol bool, copied, original string) []string {
-	return slices.Concat(python, []string{"-c", startPrelude, pythonPrelude, strconv.FormatBool(usesProtocol), copied,
-		original})
+// pythonCommand returns the command line for a Python script, without its arguments. originalPath may be "".
+func pythonCommand(python []string, usesProtocol bool, copyPath, originalPath string) []string {
+	return slices.Concat(python, []string{"-c", startPrelude, pythonPrelude, strconv.FormatBool(usesProtocol), copyPath,
+		originalPath})
 }
 
 // These commands get the original as $0, and the copy as $1. The text is no argument, because ps would show it to all.
@@ -50,13 +50,13 @@ var knownShebang = regexp.MustCompile(`^(?:\S*/env\s+(?:-S\s*(?:\w+=\S*\s+)*)?)?
 	`(python(?:3[.\d]*t?)?|(?:a|ba|da|k|mk|z)?sh)(?:[ \t]+(?:-[abd-ln-zA-Z]+|--login|pipefail))*$`)
 
 // executableCommand returns the command line for a program that the kernel could start, without its arguments, and
-// the variables that this line needs. original may be "".
-func executableCommand(program []byte, copied, original string) (argv, env []string) {
-	first, _, _ := bytes.Cut(program, []byte("\n"))
-	line, isScript := strings.CutPrefix(string(first), "#!")
+// the variables that this line needs. originalPath may be "".
+func executableCommand(program []byte, copyPath, originalPath string) (argv, env []string) {
+	firstLine, _, _ := bytes.Cut(program, []byte("\n"))
+	line, isScript := strings.CutPrefix(string(firstLine), "#!")
 	line = strings.Trim(line, " \t")
 	if !isScript || !strings.Contains(line, "/") || strings.ContainsAny(line, "\r\x00") {
-		return []string{copied}, nil
+		return []string{copyPath}, nil
 	}
 
 	// The kernel splits the line only once.
@@ -73,20 +73,21 @@ func executableCommand(program []byte, copied, original string) (argv, env []str
 		argv = append(argv, option)
 	}
 
-	if original == path.Base(original) {
-		original = "./" + original // as in a shell, so that the script can start itself
+	if originalPath == path.Base(originalPath) {
+		originalPath = "./" + originalPath // as in a shell, so that the script can start itself
 	}
 
-	known := knownShebang.FindStringSubmatch(line)
+	shebangMatch := knownShebang.FindStringSubmatch(line)
 	switch {
-	case known != nil && strings.HasPrefix(known[1], "python"):
-		return pythonCommand(argv, false, copied, original), nil
-	case original == "":
-		return []string{copied}, nil
-	case known == nil || bytes.IndexByte(program, 0) >= 0: // eval cannot take an appended archive
-		return []string{"/bin/sh", "-c", startOther, original, copied, interpreter, option}, nil
-	case known[1] == "bash":
-		return append(argv, "-c", startBash, original, copied), []string{"BASH_SOURCE=", "BASH_LINENO=", "FUNCNAME="}
+	case shebangMatch != nil && strings.HasPrefix(shebangMatch[1], "python"):
+		return pythonCommand(argv, false, copyPath, originalPath), nil
+	case originalPath == "":
+		return []string{copyPath}, nil
+	case shebangMatch == nil || bytes.IndexByte(program, 0) >= 0: // eval cannot take an appended archive
+		return []string{"/bin/sh", "-c", startOther, originalPath, copyPath, interpreter, option}, nil
+	case shebangMatch[1] == "bash":
+		return append(argv, "-c", startBash, originalPath, copyPath),
+			[]string{"BASH_SOURCE=", "BASH_LINENO=", "FUNCNAME="}
 	}
-	return append(argv, "-c", startShell, original, copied), nil
+	return append(argv, "-c", startShell, originalPath, copyPath), nil
 }

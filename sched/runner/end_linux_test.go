@@ -128,8 +128,8 @@ func TestSignals(t *testing.T) {
 func age(p *Process, by time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.ran += by
-	clock.Wake(p.changed)
+	p.wallTime += by
+	clock.Wake(p.frozenChanged)
 }
 
 // A program that is to end can clean up, and its exit code counts. One that does not end is killed.

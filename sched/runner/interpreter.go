@@ -25,12 +25,12 @@ type workerOutcome struct {
 // runInWorker runs the program of p in a worker.
 func (r *Runner) runInWorker(p *Process, runtime string) workerOutcome {
 	job := &p.job
-	rights := job.As.String()
+	identity := job.As.String()
 	if job.Umask != nil {
-		rights += fmt.Sprint(" umask ", *job.Umask)
+		identity += fmt.Sprint(" umask ", *job.Umask)
 	}
 
-	worker, err := r.pool.take(workerReuseKey{job.User, rights, job.Limits.Memory, fmt.Sprint(job.Binds)})
+	worker, err := r.pool.take(workerReuseKey{job.User, identity, job.Limits.Memory, fmt.Sprint(job.Binds)})
 	if err != nil {
 		return workerOutcome{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: fault.Text(err), Runtime: runtime}}
 	}
@@ -59,12 +59,12 @@ func (r *Runner) runInWorker(p *Process, runtime string) workerOutcome {
 		out = worker.deathOutcome(err)
 	}
 
-	if reusable && out.Cause == Exited && worker.tasks < tasksPerWorkerMax {
+	if reusable && out.Cause == Exited && worker.taskCount < tasksPerWorkerMax {
 		r.pool.put(worker)
 	} else {
 		worker.quit()
 	}
-	if reusable && out.Cause == Refused && worker.tasks > 1 {
+	if reusable && out.Cause == Refused && worker.taskCount > 1 {
 		// A reused worker cannot open directories that were replaced since its start, for example by a new mount. Try
 		// again with another worker.
 		return r.runInWorker(p, runtime)
@@ -78,16 +78,16 @@ func (r *Runner) runInWorker(p *Process, runtime string) workerOutcome {
 
 // workerProcess is a worker process that runs Starlark or wasm programs one after the other.
 type workerProcess struct {
-	cmd    *exec.Cmd
-	limits *jail.Worker
-	conn   *protocol.Conn
-	pipes  [2]*os.File
-	stderr *prefixBuffer
-	exited chan struct{}
-	closed sync.Once // closes our ends once
+	cmd       *exec.Cmd
+	limits    *jail.Worker
+	conn      *protocol.Conn
+	pipes     [2]*os.File
+	stderr    *prefixBuffer
+	exited    chan struct{}
+	closeOnce sync.Once // closes our ends once
 
 	key        workerReuseKey
-	tasks      int // number of started tasks
+	taskCount  int // number of started tasks
 	idleSince  time.Time
 	cpuAtStart time.Duration // CPU time when its task started
 
@@ -96,33 +96,34 @@ type workerProcess struct {
 }
 
 func startWorker(binary string) (*workerProcess, error) {
-	inside, to, err := os.Pipe()
+	childStdin, toWorker, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	from, outside, err := os.Pipe()
+	fromWorker, childStdout, err := os.Pipe()
 	if err != nil {
-		return nil, errors.Join(err, inside.Close(), to.Close())
+		return nil, errors.Join(err, childStdin.Close(), toWorker.Close())
 	}
 
-	w := &workerProcess{pipes: [2]*os.File{to, from}, conn: protocol.New(from, to, protocol.ToRunnerMax),
+	w := &workerProcess{pipes: [2]*os.File{toWorker, fromWorker},
+		conn:   protocol.New(fromWorker, toWorker, protocol.ToRunnerMax),
 		stderr: &prefixBuffer{},
 		exited: make(chan struct{})}
 	w.cmd = exec.Command(binary)
 	w.cmd.Args = []string{os.Args[0], workerEntry}
 	w.cmd.Env = []string{"GOMAXPROCS=2", "GOTRACEBACK=none"}
-	w.cmd.Stdin = inside
-	w.cmd.Stdout = outside
+	w.cmd.Stdin = childStdin
+	w.cmd.Stdout = childStdout
 	w.cmd.Stderr = w.stderr
 
 	w.limits, err = jail.StartWorker(w.cmd)
 
 	// The worker has its own copies of these ends. Ours must be closed, or its death would not end the reads.
-	inside.Close()
-	outside.Close()
+	childStdin.Close()
+	childStdout.Close()
 	if err != nil {
-		to.Close()
-		from.Close()
+		toWorker.Close()
+		fromWorker.Close()
 		return nil, fault.WrapKind("worker", fault.Unsupported, err)
 	}
 
@@ -139,7 +140,7 @@ func startWorker(binary string) (*workerProcess, error) {
 }
 
 func (w *workerProcess) beginTask(p *Process) {
-	w.tasks++
+	w.taskCount++
 	w.cpuAtStart = w.totalCPU()
 	w.mu.Lock()
 	w.onDeath = p.cancelCalls
@@ -159,7 +160,7 @@ func (w *workerProcess) endTask(p *Process) bool {
 func (w *workerProcess) quit() {
 	w.Kill()
 	<-w.exited
-	w.closed.Do(func() {
+	w.closeOnce.Do(func() {
 		w.pipes[0].Close()
 		w.pipes[1].Close()
 		w.limits.Close()
@@ -198,8 +199,8 @@ var outOfMemoryTexts = []string{"out of memory", "cannot allocate memory", "fail
 
 // deathOutcome returns the reason why a worker died, or was killed, before its program ended.
 func (w *workerProcess) deathOutcome(err error) Outcome {
-	if broken, ok := protocolErrorOutcome(err); ok {
-		return broken
+	if outcome, ok := protocolErrorOutcome(err); ok {
+		return outcome
 	}
 
 	text := w.stderr.String()
@@ -208,13 +209,13 @@ func (w *workerProcess) deathOutcome(err error) Outcome {
 		return outOfMemoryOutcome(w.key.memory)
 	}
 	if code < 0 {
-		return Outcome{Cause: Crashed, ExitCode: 137, Err: killedOutside}
+		return Outcome{Cause: Crashed, ExitCode: 137, Err: killedExternallyText}
 	}
 	line, _, _ := strings.Cut(text, "\n")
 	return Outcome{Cause: Crashed, ExitCode: 1, Err: fmt.Sprintf("the interpreter ended with code %d: %s", code, line)}
 }
 
-const killedOutside = "killed from outside, as the system does where it runs out of memory"
+const killedExternallyText = "killed from outside, as the system does where it runs out of memory"
 
 func outOfMemoryOutcome(limit int64) Outcome {
 	return Outcome{Cause: OutOfMemory, ExitCode: 137,

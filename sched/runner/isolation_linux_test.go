@@ -212,10 +212,10 @@ func TestWorkersCloseDirectories(t *testing.T) {
 			}
 		}
 		r.pool.mu.Lock()
-		if len(r.pool.idle) != 1 || r.pool.idle[0].tasks != 2 {
-			t.Errorf("%d: %d workers", i, len(r.pool.idle))
+		if len(r.pool.idleWorkers) != 1 || r.pool.idleWorkers[0].taskCount != 2 {
+			t.Errorf("%d: %d workers", i, len(r.pool.idleWorkers))
 		}
-		fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", r.pool.idle[0].cmd.Process.Pid))
+		fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", r.pool.idleWorkers[0].cmd.Process.Pid))
 		for _, fd := range fds {
 			if to, _ := os.Readlink(fd); strings.HasPrefix(to, dir) {
 				t.Errorf("%s is %s", fd, to)
@@ -224,8 +224,8 @@ func TestWorkersCloseDirectories(t *testing.T) {
 		r.pool.mu.Unlock()
 	}
 	r.pool.mu.Lock()
-	r.pool.idle[0].cmd.Process.Kill()
-	<-r.pool.idle[0].exited
+	r.pool.idleWorkers[0].cmd.Process.Kill()
+	<-r.pool.idleWorkers[0].exited
 	r.pool.mu.Unlock()
 	if out := run(t, r, j); out.ExitCode != 0 {
 		t.Errorf("after its worker was killed: %+v", out)

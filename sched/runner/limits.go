@@ -13,13 +13,13 @@ const lastOutputMax = 4 << 10
 
 // explainLimits adds the limits that a failed program has met to its error, each with its remedy. The kernel counts
 // only some refusals, and a failing program often removes its temporary files. So its last words count as a sign, too.
-func explainLimits(out *Outcome, spec *jail.Spec, end jail.ExitInfo, lastOutput string) {
-	words := strings.ToLower(lastOutput + out.Err)
-	mentions := func(signs ...string) bool {
-		return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(words, sign) })
+func explainLimits(out *Outcome, spec *jail.Spec, exit jail.ExitInfo, lastOutput string) {
+	outputText := strings.ToLower(lastOutput + out.Err)
+	mentions := func(phrases ...string) bool {
+		return slices.ContainsFunc(phrases, func(sign string) bool { return strings.Contains(outputText, sign) })
 	}
 
-	add := func(format string, args ...any) {
+	appendHint := func(format string, args ...any) {
 		if out.Err != "" && !strings.HasSuffix(out.Err, "\n") {
 			out.Err += "\n"
 		}
@@ -27,23 +27,24 @@ func explainLimits(out *Outcome, spec *jail.Spec, end jail.ExitInfo, lastOutput 
 	}
 
 	switch {
-	case end.RlimitOnly && mentions("memoryerror", "cannot allocate", "out of memory", "bad_alloc", "start new thread"):
-		add("without control groups, each process may reserve %s of memory, with the stacks of its threads: "+
+	case exit.RlimitOnly && mentions("memoryerror", "cannot allocate", "out of memory", "bad_alloc",
+		"start new thread"):
+		appendHint("without control groups, each process may reserve %s of memory, with the stacks of its threads: "+
 			"--memory gives it more", formatSize(spec.Memory))
-	case out.Cause == OutOfMemory && !end.OutOfMemory:
-		add("%s", outOfMemoryOutcome(spec.Memory).Err)
+	case out.Cause == OutOfMemory && !exit.OutOfMemory:
+		appendHint("%s", outOfMemoryOutcome(spec.Memory).Err)
 	}
 
-	if end.OutOfProcesses || (end.RlimitOnly && mentions("cannot fork", "fork: retry")) {
-		add("a task may have %d processes and threads at once: start fewer, as with --env OMP_NUM_THREADS=1, "+
-			"or divide the work among tasks", end.Processes)
+	if exit.OutOfProcesses || (exit.RlimitOnly && mentions("cannot fork", "fork: retry")) {
+		appendHint("a task may have %d processes and threads at once: start fewer, as with --env OMP_NUM_THREADS=1, "+
+			"or divide the work among tasks", exit.Processes)
 	}
-	if end.ScratchFull || (end.HadScratch && mentions("no space left on device")) {
-		add("a task's /tmp holds at most %s, half of its memory: --memory gives it more, "+
+	if exit.ScratchFull || (exit.HadScratch && mentions("no space left on device")) {
+		appendHint("a task's /tmp holds at most %s, half of its memory: --memory gives it more, "+
 			"and --env TMPDIR=DIR puts temporary files into a directory of the drive", formatSize(spec.Scratch))
 	}
 	if mentions("too many open files") {
-		add("a process of a task may have %d open files: ulimit -n %d in the task allows more",
+		appendHint("a process of a task may have %d open files: ulimit -n %d in the task allows more",
 			jail.OpenFiles, jail.OpenFilesMax)
 	}
 }

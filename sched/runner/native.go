@@ -51,7 +51,7 @@ func isExecutable(program []byte) bool {
 // runNative runs a command, a program with an interpreter line, or python3 in a sandbox.
 func (r *Runner) runNative(p *Process) Outcome {
 	job := &p.job
-	refused := func(reason string) Outcome { return Outcome{Cause: Refused, ExitCode: 1, Err: reason, Runtime: Native} }
+	refusal := func(reason string) Outcome { return Outcome{Cause: Refused, ExitCode: 1, Err: reason, Runtime: Native} }
 
 	spec := jail.Spec{
 		Argv: job.Command, ProgramEnvironment: job.ProgramEnvironment, Network: job.Network,
@@ -67,15 +67,15 @@ func (r *Runner) runNative(p *Process) Outcome {
 	spec.Name = safeFileName(job.Name)
 	spec.Program = job.Program
 	home := "/tmp"
-	copied := jail.ProgramPath(spec.Name)
-	if job.Trusted && r.bare && job.As == nil {
+	copyPath := jail.ProgramPath(spec.Name)
+	if job.Trusted && r.noNamespaces && job.As == nil {
 		dir, err := newAttemptDir(&spec)
 		if err != nil {
-			return refused(fault.Text(err))
+			return refusal(fault.Text(err))
 		}
 		defer dir.remove()
 		home = dir.homeDir()
-		copied = dir.programPath(spec.Name)
+		copyPath = dir.programPath(spec.Name)
 	}
 
 	if job.Trusted && r.trustedNote != "" {
@@ -87,65 +87,65 @@ func (r *Runner) runNative(p *Process) Outcome {
 	switch {
 	case job.Program == nil:
 	case job.Runtime != Python && isExecutable(job.Program):
-		argv, env := executableCommand(job.Program, copied, job.Path)
+		argv, env := executableCommand(job.Program, copyPath, job.Path)
 		spec.Argv = append(argv, job.Command...)
 		spec.Env = append(spec.Env, env...)
 	case r.python == "":
-		return refused(r.missingReason(Python))
+		return refusal(r.missingReason(Python))
 	default:
 		spec.Talk = true
-		spec.Argv = append(pythonCommand([]string{r.python, "-B"}, true, copied, job.Path), job.Command...)
+		spec.Argv = append(pythonCommand([]string{r.python, "-B"}, true, copyPath, job.Path), job.Command...)
 	}
 
 	streams := &sandboxStdio{process: p}
 	defer streams.close()
 	pipes, conn, err := streams.open(spec.Talk)
 	if err != nil {
-		return refused(fault.Text(err))
+		return refusal(fault.Text(err))
 	}
 
 	sandbox, err := jail.Start(r.opts.Binary, spec, pipes)
 	streams.closeChildFiles()
 	if err != nil {
-		return refused(fault.Text(err))
+		return refusal(fault.Text(err))
 	}
 
 	p.attach(sandboxProcessAdapter{sandbox})
-	var done *protocol.DoneReport
+	var report *protocol.DoneReport
 	if conn != nil {
 		go func() { sandbox.Wait(); p.cancelCalls() }() // ends a call whose program has gone
-		if done, err = p.talkToPython(conn); err != nil && !errors.Is(err, io.EOF) {
+		if report, err = p.talkToPython(conn); err != nil && !errors.Is(err, io.EOF) {
 			sandbox.Kill()
 		}
 	}
 
-	end := sandbox.Wait()
+	exit := sandbox.Wait()
 	p.detach()
 	streams.drain()
 
-	out := sandboxOutcome(p, end, done)
-	if end.OutOfMemory && out.Cause == Exited && out.Err == "" {
+	out := sandboxOutcome(p, exit, report)
+	if exit.OutOfMemory && out.Cause == Exited && out.Err == "" {
 		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %d MiB of memory; "+
 			"--memory gives them more", job.Limits.Memory>>20)
 	}
 	if out.ExitCode != 0 && out.Cause != Refused {
-		explainLimits(&out, &spec, end, string(p.lastOutput))
+		explainLimits(&out, &spec, exit, string(p.lastOutput))
 	}
 
 	if spec.Bare != "" && string(spec.Dir) == home {
-		end.LeftFiles = attemptDir(spec.Bare).hasFiles()
+		exit.LeftFiles = attemptDir(spec.Bare).hasFiles()
 	}
-	if end.LeftFiles && out.Cause == Exited && out.ExitCode == 0 {
+	if exit.LeftFiles && out.Cause == Exited && out.ExitCode == 0 {
 		job.printNote("the task worked in a temporary directory, so the files that it left there are gone; " +
 			"to keep them, start it from a directory of the drive")
 	}
 
-	if broken, ok := protocolErrorOutcome(err); ok {
-		out = broken
+	if protocolOutcome, ok := protocolErrorOutcome(err); ok {
+		out = protocolOutcome
 	}
 	out.Runtime = Native
-	out.MemoryPeak = end.Peak
-	out.Repeatable = job.Reusable && done != nil && done.Same && out.Cause == Exited
+	out.MemoryPeak = exit.Peak
+	out.Repeatable = job.Reusable && report != nil && report.Same && out.Cause == Exited
 	return out
 }
 
@@ -161,18 +161,18 @@ func (j *Job) printNote(text string) {
 }
 
 // sandboxOutcome derives the Outcome from the end of the sandbox and, for python3, from the program's own report.
-func sandboxOutcome(p *Process, end jail.ExitInfo, done *protocol.DoneReport) Outcome {
+func sandboxOutcome(p *Process, exit jail.ExitInfo, report *protocol.DoneReport) Outcome {
 	switch {
-	case end.Refused != "":
-		return Outcome{Cause: Refused, ExitCode: max(end.Code, 1), Err: end.Refused}
-	case end.OutOfMemory && end.Code != 0:
+	case exit.Refused != "":
+		return Outcome{Cause: Refused, ExitCode: max(exit.Code, 1), Err: exit.Refused}
+	case exit.OutOfMemory && exit.Code != 0:
 		return outOfMemoryOutcome(p.job.Limits.Memory)
-	case end.Code < 0:
-		return Outcome{Cause: Crashed, ExitCode: 137, Err: killedOutside}
-	case done != nil:
-		return p.outcomeOf(*done)
+	case exit.Code < 0:
+		return Outcome{Cause: Crashed, ExitCode: 137, Err: killedExternallyText}
+	case report != nil:
+		return p.outcomeOf(*report)
 	}
-	return Outcome{ExitCode: end.Code}
+	return Outcome{ExitCode: exit.Code}
 }
 
 // talkToPython talks with a python3 program until it ends. It returns nil if the program ended without a report, for

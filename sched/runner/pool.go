@@ -29,10 +29,10 @@ type workerPool struct {
 	opts Options
 	wake chan struct{} // a new worker was taken, or a used one must be watched
 
-	mu      sync.Mutex
-	closed  bool
-	watched bool             // run will look for workers that are idle for too long
-	idle    []*workerProcess // the longest idle one first
+	mu              sync.Mutex
+	closed          bool
+	expiryScheduled bool             // run will look for workers that are idle for too long
+	idleWorkers     []*workerProcess // the longest idle one first
 }
 
 func newWorkerPool(opts Options) *workerPool {
@@ -69,16 +69,16 @@ func (p *workerPool) run(ctx context.Context) {
 func (p *workerPool) needsExpiryCheck() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.watched = slices.ContainsFunc(p.idle, func(w *workerProcess) bool { return w.tasks > 0 })
-	return p.watched
+	p.expiryScheduled = slices.ContainsFunc(p.idleWorkers, func(w *workerProcess) bool { return w.taskCount > 0 })
+	return p.expiryScheduled
 }
 
 func (p *workerPool) unusedCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := 0
-	for _, w := range p.idle {
-		if w.tasks == 0 {
+	for _, w := range p.idleWorkers {
+		if w.taskCount == 0 {
 			n++
 		}
 	}
@@ -106,20 +106,20 @@ func (p *workerPool) pickOrStart(key workerReuseKey) (*workerProcess, error) {
 
 	// A used worker with the same key is preferred to an unused one, which any program can take.
 	best := -1
-	for i, w := range p.idle {
-		if (w.tasks > 0 && w.key == key) || (w.tasks == 0 && (best < 0 || p.idle[best].tasks == 0)) {
+	for i, w := range p.idleWorkers {
+		if (w.taskCount > 0 && w.key == key) || (w.taskCount == 0 && (best < 0 || p.idleWorkers[best].taskCount == 0)) {
 			best = i
 		}
 	}
 
 	var w *workerProcess
 	if best >= 0 {
-		w = p.idle[best]
-		p.idle = slices.Delete(p.idle, best, best+1)
+		w = p.idleWorkers[best]
+		p.idleWorkers = slices.Delete(p.idleWorkers, best, best+1)
 	}
 	p.mu.Unlock()
 
-	if w != nil && w.tasks > 0 {
+	if w != nil && w.taskCount > 0 {
 		return w, nil
 	}
 
@@ -140,17 +140,17 @@ func (p *workerPool) put(w *workerProcess) {
 	w.idleSince = time.Now()
 	p.mu.Lock()
 	var surplus *workerProcess
-	p.idle = append(p.idle, w)
-	if w.tasks > 0 && !p.watched {
+	p.idleWorkers = append(p.idleWorkers, w)
+	if w.taskCount > 0 && !p.expiryScheduled {
 		clock.Wake(p.wake)
 	}
-	switch used := slices.IndexFunc(p.idle, func(w *workerProcess) bool { return w.tasks > 0 }); {
+	switch oldestUsed := slices.IndexFunc(p.idleWorkers, func(w *workerProcess) bool { return w.taskCount > 0 }); {
 	case p.closed:
 		surplus = w
-		p.idle = nil
-	case len(p.idle) > idleWorkersMax+max(0, p.opts.Warm) && used >= 0:
-		surplus = p.idle[used]
-		p.idle = slices.Delete(p.idle, used, used+1)
+		p.idleWorkers = nil
+	case len(p.idleWorkers) > idleWorkersMax+max(0, p.opts.Warm) && oldestUsed >= 0:
+		surplus = p.idleWorkers[oldestUsed]
+		p.idleWorkers = slices.Delete(p.idleWorkers, oldestUsed, oldestUsed+1)
 	}
 	p.mu.Unlock()
 
@@ -162,14 +162,14 @@ func (p *workerPool) put(w *workerProcess) {
 func (p *workerPool) quitExpired(now time.Time) {
 	p.mu.Lock()
 	var expired, kept []*workerProcess
-	for _, w := range p.idle {
-		if w.tasks > 0 && now.Sub(w.idleSince) > workerIdleTimeout {
+	for _, w := range p.idleWorkers {
+		if w.taskCount > 0 && now.Sub(w.idleSince) > workerIdleTimeout {
 			expired = append(expired, w)
 		} else {
 			kept = append(kept, w)
 		}
 	}
-	p.idle = kept
+	p.idleWorkers = kept
 	p.mu.Unlock()
 
 	for _, w := range expired {
@@ -181,8 +181,8 @@ func (p *workerPool) quitExpired(now time.Time) {
 func (p *workerPool) close() {
 	p.mu.Lock()
 	p.closed = true
-	idle := p.idle
-	p.idle = nil
+	idle := p.idleWorkers
+	p.idleWorkers = nil
 	p.mu.Unlock()
 	for _, w := range idle {
 		w.quit()

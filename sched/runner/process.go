@@ -24,19 +24,19 @@ type Process struct {
 	done        chan struct{}
 	result      Outcome // valid once done is closed
 
-	changed chan struct{} // tells watchLimits that frozen has changed
+	frozenChanged chan struct{} // tells watchLimits that frozen has changed
 
-	mu       sync.Mutex     // may be held during system calls on procs, but never while waiting for the program
-	procs    processControl // nil before its processes start and after they end
-	cpuSpent time.Duration
-	cause    ExitCause // why the attempt is being killed; Exited if it is not
-	reason   string
-	term     *pendingTermination // set once the program has been sent TERM
-	frozen   bool
-	ran      time.Duration // wall time that the attempt had run at the time since
-	since    time.Time     // when the attempt started or was last thawed
-	output   int64         // bytes passed on
-	screen   *os.File      // our end of its terminal, or nil
+	mu           sync.Mutex     // may be held during system calls on procs, but never while waiting for the program
+	procs        processControl // nil before its processes start and after they end
+	cpuSpent     time.Duration
+	killCause    ExitCause // why the attempt is being killed; Exited if it is not
+	killReason   string
+	termination  *pendingTermination // set once the program has been sent TERM
+	frozen       bool
+	wallTime     time.Duration // wall time that the attempt had run at the time since
+	runningSince time.Time     // when the attempt started or was last thawed
+	outputBytes  int64         // bytes passed on
+	terminal     *os.File      // our end of its terminal, or nil
 
 	lastOutput []byte // at most lastOutputMax bytes; guarded by mu while the program runs
 }
@@ -54,14 +54,14 @@ var errNoSignals = errors.New("cannot receive signals")
 
 // pendingTermination records that the program was sent TERM, and why.
 type pendingTermination struct {
-	cause    ExitCause
-	reason   string
-	deadline time.Time // deadline at which the timer kills the program
-	kill     *time.Timer
+	cause     ExitCause
+	reason    string
+	deadline  time.Time // deadline at which the timer kills the program
+	killTimer *time.Timer
 }
 
 func newProcess(ctx context.Context, job Job) *Process {
-	p := &Process{job: job, done: make(chan struct{}), changed: make(chan struct{}, 1), since: time.Now()}
+	p := &Process{job: job, done: make(chan struct{}), frozenChanged: make(chan struct{}, 1), runningSince: time.Now()}
 	p.ctx, p.cancel = context.WithCancel(ctx)
 	p.callsCtx, p.cancelCalls = context.WithCancel(p.ctx)
 	return p
@@ -82,22 +82,22 @@ func (p *Process) run(runProgram runFunc) Outcome {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.cause != Exited:
+	case p.killCause != Exited:
 		// Keep the exit code if the program exited after TERM, and only its children had to be killed.
-		if p.term == nil || p.cause != p.term.cause || out.Cause != Exited {
+		if p.termination == nil || p.killCause != p.termination.cause || out.Cause != Exited {
 			out.ExitCode = 128 + 9
 		}
-		out.Cause = p.cause
-		out.Err = p.reason
+		out.Cause = p.killCause
+		out.Err = p.killReason
 		out.Result = nil
-	case p.term != nil && out.Cause != Refused: // the program ended after TERM, and keeps its exit code
-		out.Cause = p.term.cause
-		out.Err = p.term.reason
+	case p.termination != nil && out.Cause != Refused: // the program ended after TERM, and keeps its exit code
+		out.Cause = p.termination.cause
+		out.Err = p.termination.reason
 		out.Result = nil
 	}
 
-	if p.term != nil {
-		p.term.kill.Stop()
+	if p.termination != nil {
+		p.termination.killTimer.Stop()
 	}
 	out.CPU = p.cpuSpent
 	return out
@@ -131,17 +131,17 @@ func (p *Process) Thaw() error { return p.setFrozen(false) }
 func (p *Process) setFrozen(frozen bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.frozen == frozen || p.cause != Exited {
+	if p.frozen == frozen || p.killCause != Exited {
 		return nil
 	}
 
 	p.frozen = frozen
 	if frozen {
-		p.ran += time.Since(p.since)
+		p.wallTime += time.Since(p.runningSince)
 	} else {
-		p.since = time.Now()
+		p.runningSince = time.Now()
 	}
-	clock.Wake(p.changed)
+	clock.Wake(p.frozenChanged)
 
 	if p.procs == nil {
 		return nil
@@ -185,10 +185,10 @@ func (p *Process) Stop(grace time.Duration) { p.stop(Killed, "cancelled", grace)
 
 func (p *Process) stop(cause ExitCause, reason string, grace time.Duration) {
 	p.mu.Lock()
-	if p.term != nil || p.cause != Exited {
-		if p.term != nil && time.Now().Add(grace).Before(p.term.deadline) {
-			p.term.deadline = time.Now().Add(grace)
-			p.term.kill.Reset(max(grace, 0))
+	if p.termination != nil || p.killCause != Exited {
+		if p.termination != nil && time.Now().Add(grace).Before(p.termination.deadline) {
+			p.termination.deadline = time.Now().Add(grace)
+			p.termination.killTimer.Reset(max(grace, 0))
 		}
 		p.mu.Unlock()
 		return
@@ -196,7 +196,7 @@ func (p *Process) stop(cause ExitCause, reason string, grace time.Duration) {
 
 	mustKill := p.procs == nil || grace <= 0 || p.procs.Signal(TERM.String()) != nil
 	if !mustKill {
-		p.term = &pendingTermination{cause, reason, time.Now().Add(grace), time.AfterFunc(grace, func() {
+		p.termination = &pendingTermination{cause, reason, time.Now().Add(grace), time.AfterFunc(grace, func() {
 			p.kill(cause, reason)
 		})}
 	}
@@ -206,21 +206,21 @@ func (p *Process) stop(cause ExitCause, reason string, grace time.Duration) {
 	}
 }
 
-func (p *Process) setTerminal(screen *os.File) {
+func (p *Process) setTerminal(terminal *os.File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.screen = screen
+	p.terminal = terminal
 }
 
 // Resize changes the size of the terminal. Without a terminal it does nothing.
 func (p *Process) Resize(size TerminalSize) error {
 	p.mu.Lock()
-	screen := p.screen
+	terminal := p.terminal
 	p.mu.Unlock()
-	if screen == nil {
+	if terminal == nil {
 		return nil
 	}
-	return fault.WrapKind("runner resize", fault.Closed, resizeTerminal(screen, size))
+	return fault.WrapKind("runner resize", fault.Closed, resizeTerminal(terminal, size))
 }
 
 // CPU returns the CPU time of all processes of the attempt so far.
@@ -240,9 +240,9 @@ func (p *Process) cpuLocked() time.Duration {
 // kill kills the attempt. Only the first cause counts.
 func (p *Process) kill(cause ExitCause, reason string) {
 	p.mu.Lock()
-	if p.cause == Exited {
-		p.cause = cause
-		p.reason = reason
+	if p.killCause == Exited {
+		p.killCause = cause
+		p.killReason = reason
 	}
 	if p.procs != nil {
 		p.procs.Kill()
@@ -257,7 +257,7 @@ func (p *Process) attach(procs processControl) {
 	defer p.mu.Unlock()
 	p.procs = procs
 	switch {
-	case p.cause != Exited:
+	case p.killCause != Exited:
 		procs.Kill()
 	case p.frozen:
 		procs.Freeze()
@@ -270,22 +270,22 @@ func (p *Process) detach() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.cpuSpent += p.procs.CPU()
-	if p.frozen && p.cause == Exited {
+	if p.frozen && p.killCause == Exited {
 		p.procs.Thaw()
 	}
 	p.procs = nil
-	return p.cause == Exited
+	return p.killCause == Exited
 }
 
 // watchLimits ends the attempt at its limits of time.
 func (p *Process) watchLimits(programDone <-chan struct{}) {
 	for {
 		p.mu.Lock()
-		ran := p.ran
+		wallTime := p.wallTime
 		if !p.frozen {
-			ran += time.Since(p.since)
+			wallTime += time.Since(p.runningSince)
 		}
-		wait, cause := checkLimits(p.job.Limits, ran, p.cpuLocked(), p.frozen)
+		wait, cause := checkLimits(p.job.Limits, wallTime, p.cpuLocked(), p.frozen)
 		p.mu.Unlock()
 
 		switch cause {
@@ -303,7 +303,7 @@ func (p *Process) watchLimits(programDone <-chan struct{}) {
 		case <-programDone:
 			timer.Stop()
 			return
-		case <-p.changed:
+		case <-p.frozenChanged:
 			timer.Stop()
 		case <-timer.C:
 		}
@@ -315,37 +315,37 @@ const cpuCheckMin = 5 * time.Millisecond
 
 // checkLimits returns the cause if a time limit is exceeded. Otherwise it returns Exited, and the time until the next
 // check.
-func checkLimits(limits Limits, ran, cpu time.Duration, frozen bool) (time.Duration, ExitCause) {
+func checkLimits(limits Limits, wallTime, cpu time.Duration, frozen bool) (time.Duration, ExitCause) {
 	switch {
 	case cpu >= limits.CPU:
 		return 0, OutOfCPU
 	case frozen:
 		return time.Hour, Exited
-	case ran >= limits.Time:
+	case wallTime >= limits.Time:
 		return 0, TimedOut
 	}
 
 	// The limit of CPU time cannot be reached sooner than with all CPUs busy.
-	return min(limits.Time-ran, max(cpuCheckMin, (limits.CPU-cpu)/time.Duration(runtime.NumCPU()))), Exited
+	return min(limits.Time-wallTime, max(cpuCheckMin, (limits.CPU-cpu)/time.Duration(runtime.NumCPU()))), Exited
 }
 
 // writeOutput passes output of the program on, up to the limit.
 func (p *Process) writeOutput(w io.Writer, b []byte) {
 	p.mu.Lock()
-	room := p.job.Limits.Output - p.output
-	if int64(len(b)) < room {
-		room = int64(len(b))
+	allowedBytes := p.job.Limits.Output - p.outputBytes
+	if int64(len(b)) < allowedBytes {
+		allowedBytes = int64(len(b))
 	}
 
-	p.output += room
+	p.outputBytes += allowedBytes
 	p.lastOutput = append(p.lastOutput, b[max(0, len(b)-lastOutputMax):]...)
 	p.lastOutput = p.lastOutput[max(0, len(p.lastOutput)-lastOutputMax):]
 	p.mu.Unlock()
 
-	if w != nil && room > 0 {
-		w.Write(b[:room]) // errors of a reader that has gone do not matter
+	if w != nil && allowedBytes > 0 {
+		w.Write(b[:allowedBytes]) // errors of a reader that has gone do not matter
 	}
-	if room < int64(len(b)) {
+	if allowedBytes < int64(len(b)) {
 		p.kill(TooMuchOutput, "wrote more than "+formatSize(p.job.Limits.Output)+": --output allows more")
 	}
 }

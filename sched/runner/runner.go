@@ -43,17 +43,17 @@ type Options struct {
 
 // Runner runs programs. Safe for concurrent use.
 type Runner struct {
-	opts        Options
-	abilities   []RuntimeAvailability
-	python      string // path of python3; "" if it is not installed
-	pool        *workerPool
-	trustedNote string // see RuntimeAvailability.Trusted
-	bare        bool   // see Bare
+	opts         Options
+	abilities    []RuntimeAvailability
+	python       string // path of python3; "" if it is not installed
+	pool         *workerPool
+	trustedNote  string // see RuntimeAvailability.Trusted
+	noNamespaces bool   // see Bare
 
-	mu      sync.Mutex
-	closed  bool
-	running map[string]*Process
-	ended   sync.WaitGroup // has one count for each running attempt
+	mu            sync.Mutex
+	closed        bool
+	processesByID map[string]*Process
+	attempts      sync.WaitGroup // has one count for each running attempt
 }
 
 // New returns a Runner. It finds out which runtimes work on this machine, and runs a trial command in a sandbox for
@@ -73,11 +73,11 @@ func New(opts Options) (*Runner, error) {
 
 	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
 	opts.Warm = cmp.Or(opts.Warm, 2)
-	r := &Runner{opts: opts, pool: newWorkerPool(opts), running: map[string]*Process{}}
+	r := &Runner{opts: opts, pool: newWorkerPool(opts), processesByID: map[string]*Process{}}
 
-	worker := jail.WorkerMissing()
-	sandbox := jail.SandboxMissing(opts.Binary, opts.Weaker)
-	if sandbox.Problem != "" || opts.Weaker {
+	workerMissing := jail.WorkerMissing()
+	sandboxMissing := jail.SandboxMissing(opts.Binary, opts.Weaker)
+	if sandboxMissing.Problem != "" || opts.Weaker {
 		r.trustedNote = r.probeTrusted()
 	}
 
@@ -94,8 +94,8 @@ func New(opts Options) (*Runner, error) {
 	}
 
 	r.abilities = []RuntimeAvailability{
-		{Runtime: Starlark, Missing: worker}, {Runtime: Wasm, Missing: worker},
-		{Runtime: Native, Missing: sandbox.Problem, Fix: sandbox.Fix, Trusted: r.trustedNote}, python,
+		{Runtime: Starlark, Missing: workerMissing}, {Runtime: Wasm, Missing: workerMissing},
+		{Runtime: Native, Missing: sandboxMissing.Problem, Fix: sandboxMissing.Fix, Trusted: r.trustedNote}, python,
 	}
 	return r, nil
 }
@@ -107,13 +107,13 @@ func (r *Runner) Run(ctx context.Context) error {
 
 	r.mu.Lock()
 	r.closed = true
-	running := slices.Collect(maps.Values(r.running))
+	running := slices.Collect(maps.Values(r.processesByID))
 	r.mu.Unlock()
 
 	for _, p := range running {
 		p.kill(Killed, "the runner ended")
 	}
-	r.ended.Wait()
+	r.attempts.Wait()
 	r.pool.close()
 	return nil
 }
@@ -164,17 +164,17 @@ func (r *Runner) Start(ctx context.Context, job Job) (*Process, error) {
 	if r.closed {
 		return nil, fault.New("runner", fault.Closed, "%s", job.ID)
 	}
-	if r.running[job.ID] != nil {
+	if r.processesByID[job.ID] != nil {
 		return nil, fault.New("runner", fault.Exist, "%s", job.ID)
 	}
 
-	r.running[job.ID] = p
-	r.ended.Add(1)
+	r.processesByID[job.ID] = p
+	r.attempts.Add(1)
 	go func() { // this goroutine ends with the attempt; at shutdown, Run waits for it
-		defer r.ended.Done()
+		defer r.attempts.Done()
 		out := p.run(runProgram)
 		r.mu.Lock()
-		delete(r.running, job.ID)
+		delete(r.processesByID, job.ID)
 		r.mu.Unlock()
 		p.finish(out)
 	}()
@@ -225,16 +225,16 @@ func (r *Runner) workerRunFunc(name string) runFunc {
 // that the older peers of the cluster give. They try Starlark, and then python3 if the script has failed without any
 // effect.
 func (r *Runner) runAuto(p *Process) Outcome {
-	first := r.runInWorker(p, Starlark)
-	if !first.tryPython || first.Cause != Exited || p.ctx.Err() != nil {
-		return first.Outcome
+	starlarkOutcome := r.runInWorker(p, Starlark)
+	if !starlarkOutcome.tryPython || starlarkOutcome.Cause != Exited || p.ctx.Err() != nil {
+		return starlarkOutcome.Outcome
 	}
 
-	second := r.runNative(p)
-	if second.Cause == Refused {
-		first.Err += "\n(python3 could not try: " + second.Err + ")"
-		first.LackedRuntime = true
-		return first.Outcome
+	pythonOutcome := r.runNative(p)
+	if pythonOutcome.Cause == Refused {
+		starlarkOutcome.Err += "\n(python3 could not try: " + pythonOutcome.Err + ")"
+		starlarkOutcome.LackedRuntime = true
+		return starlarkOutcome.Outcome
 	}
-	return second
+	return pythonOutcome
 }

@@ -373,11 +373,11 @@ func TestWorkersAreNotSharedBetweenUsers(t *testing.T) {
 	r.pool.mu.Lock()
 	defer r.pool.mu.Unlock()
 	tasks := map[string]int{}
-	for _, w := range r.pool.idle {
-		tasks[w.key.user] += w.tasks
+	for _, w := range r.pool.idleWorkers {
+		tasks[w.key.user] += w.taskCount
 	}
-	if len(r.pool.idle) != 2 || tasks["ann"] != 2 || tasks["bob"] != 1 {
-		t.Errorf("%d workers, tasks %v", len(r.pool.idle), tasks)
+	if len(r.pool.idleWorkers) != 2 || tasks["ann"] != 2 || tasks["bob"] != 1 {
+		t.Errorf("%d workers, tasks %v", len(r.pool.idleWorkers), tasks)
 	}
 }
 

@@ -11,10 +11,10 @@ import (
 
 // sandboxStdio connects a sandbox with the reader and the writers of its job.
 type sandboxStdio struct {
-	process *Process
-	theirs  []*os.File // closed once the program has them
-	ours    []*os.File
-	copying sync.WaitGroup
+	process       *Process
+	childFiles    []*os.File // closed once the program has them
+	parentFiles   []*os.File
+	outputCopiers sync.WaitGroup
 }
 
 // open creates the pipes of the program. If usesProtocol is true, it also creates a connection for calls.
@@ -22,22 +22,22 @@ func (s *sandboxStdio) open(usesProtocol bool) (jail.Pipes, *protocol.Conn, erro
 	var pipes jail.Pipes
 	var conn *protocol.Conn
 	if usesProtocol {
-		in, to, err := os.Pipe()
+		childRead, parentWrite, err := os.Pipe()
 		if err != nil {
 			return pipes, nil, err
 		}
-		s.theirs = append(s.theirs, in)
-		s.ours = append(s.ours, to)
+		s.childFiles = append(s.childFiles, childRead)
+		s.parentFiles = append(s.parentFiles, parentWrite)
 
-		from, out, err := os.Pipe()
+		parentRead, childWrite, err := os.Pipe()
 		if err != nil {
 			return pipes, nil, err
 		}
-		s.theirs = append(s.theirs, out)
-		s.ours = append(s.ours, from)
-		pipes.TalkIn = in
-		pipes.TalkOut = out
-		conn = protocol.New(from, to, protocol.ToRunnerMax)
+		s.childFiles = append(s.childFiles, childWrite)
+		s.parentFiles = append(s.parentFiles, parentRead)
+		pipes.TalkIn = childRead
+		pipes.TalkOut = childWrite
+		conn = protocol.New(parentRead, parentWrite, protocol.ToRunnerMax)
 	}
 
 	job := &s.process.job
@@ -69,19 +69,19 @@ func (s *sandboxStdio) open(usesProtocol bool) (jail.Pipes, *protocol.Conn, erro
 
 // openTerminal makes a terminal between the program and the reader and writer of the job.
 func (s *sandboxStdio) openTerminal(size TerminalSize) (*os.File, error) {
-	ours, theirs, err := openTerminal(size)
+	master, childEnd, err := openTerminal(size)
 	if err != nil {
 		return nil, err
 	}
 
-	s.theirs = append(s.theirs, theirs)
-	s.ours = append(s.ours, ours)
-	s.process.setTerminal(ours)
+	s.childFiles = append(s.childFiles, childEnd)
+	s.parentFiles = append(s.parentFiles, master)
+	s.process.setTerminal(master)
 	if in := s.process.job.Stdin; in != nil {
-		go io.Copy(ours, in) // a blocked read outlives the attempt
+		go io.Copy(master, in) // a blocked read outlives the attempt
 	}
-	s.copyOutput(ours, s.process.job.Stdout)
-	return theirs, nil
+	s.copyOutput(master, s.process.job.Stdout)
+	return childEnd, nil
 }
 
 // sameWriter reports whether two writers are equal. Equal ones share a pipe, so that their lines stay in order. Writers
@@ -95,37 +95,37 @@ func sameWriter(a, b io.Writer) bool {
 func (s *sandboxStdio) inputPipe(r io.Reader) (*os.File, error) {
 	if r == nil {
 		null, err := os.Open(os.DevNull)
-		s.theirs = append(s.theirs, null)
+		s.childFiles = append(s.childFiles, null)
 		return null, err
 	}
 
-	inside, to, err := os.Pipe()
+	childRead, parentWrite, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	s.theirs = append(s.theirs, inside)
+	s.childFiles = append(s.childFiles, childRead)
 	go func() {
-		io.Copy(to, r)
-		to.Close()
+		io.Copy(parentWrite, r)
+		parentWrite.Close()
 	}()
-	return inside, nil
+	return childRead, nil
 }
 
 // outputPipe copies the output of the program to w, up to the limit.
 func (s *sandboxStdio) outputPipe(w io.Writer) (*os.File, error) {
-	from, outside, err := os.Pipe()
+	parentRead, childWrite, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	s.theirs = append(s.theirs, outside)
-	s.ours = append(s.ours, from)
-	s.copyOutput(from, w)
-	return outside, nil
+	s.childFiles = append(s.childFiles, childWrite)
+	s.parentFiles = append(s.parentFiles, parentRead)
+	s.copyOutput(parentRead, w)
+	return childWrite, nil
 }
 
 // copyOutput copies until the program's end of the given file is closed.
 func (s *sandboxStdio) copyOutput(from *os.File, w io.Writer) {
-	s.copying.Go(func() {
+	s.outputCopiers.Go(func() {
 		b := make([]byte, 32<<10)
 		for {
 			n, err := from.Read(b)
@@ -141,19 +141,19 @@ func (s *sandboxStdio) copyOutput(from *os.File, w io.Writer) {
 
 // closeChildFiles closes this process's copies of the program's pipe ends.
 func (s *sandboxStdio) closeChildFiles() {
-	for _, f := range s.theirs {
+	for _, f := range s.childFiles {
 		f.Close()
 	}
-	s.theirs = nil
+	s.childFiles = nil
 }
 
 // drain returns when all output of the program was passed on.
-func (s *sandboxStdio) drain() { s.copying.Wait() }
+func (s *sandboxStdio) drain() { s.outputCopiers.Wait() }
 
 func (s *sandboxStdio) close() {
 	s.closeChildFiles()
 	s.drain()
-	for _, f := range s.ours {
+	for _, f := range s.parentFiles {
 		f.Close()
 	}
 }

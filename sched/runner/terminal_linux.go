@@ -11,14 +11,14 @@ import (
 )
 
 // openTerminal opens a terminal. Ours is its keyboard and screen; the program gets theirs.
-func openTerminal(size TerminalSize) (ours, theirs *os.File, err error) {
-	ours, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+func openTerminal(size TerminalSize) (master, childEnd *os.File, err error) {
+	master, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		return nil, nil, fault.WrapKind("terminal", fault.Unsupported, err)
 	}
 
 	var number int
-	err = withFD(ours, func(fd int) (err error) {
+	err = withFD(master, func(fd int) (err error) {
 		if err = unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0); err == nil {
 			number, err = unix.IoctlGetInt(fd, unix.TIOCGPTN)
 		}
@@ -26,21 +26,21 @@ func openTerminal(size TerminalSize) (ours, theirs *os.File, err error) {
 	})
 
 	if err == nil {
-		err = resizeTerminal(ours, size)
+		err = resizeTerminal(master, size)
 	}
 	if err == nil {
-		theirs, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
+		childEnd, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	}
 	if err != nil {
-		ours.Close()
+		master.Close()
 		return nil, nil, fault.WrapKind("terminal", fault.Unsupported, err)
 	}
-	return ours, theirs, nil
+	return master, childEnd, nil
 }
 
 // resizeTerminal changes the size of a terminal, which the kernel tells its program.
-func resizeTerminal(ours *os.File, size TerminalSize) error {
-	return withFD(ours, func(fd int) error {
+func resizeTerminal(master *os.File, size TerminalSize) error {
+	return withFD(master, func(fd int) error {
 		return unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Col: size.Columns, Row: size.Rows})
 	})
 }

@@ -10,6 +10,6 @@ import (
 
 var errTerminal = fault.New("terminal", fault.Unsupported, "only peers on Linux have terminals for tasks")
 
-func openTerminal(TerminalSize) (ours, theirs *os.File, err error) { return nil, nil, errTerminal }
+func openTerminal(TerminalSize) (master, childEnd *os.File, err error) { return nil, nil, errTerminal }
 
 func resizeTerminal(*os.File, TerminalSize) error { return errTerminal }

@@ -36,10 +36,10 @@ type Queue struct {
 	opts  Options
 	start time.Time
 
-	mu    sync.Mutex
-	ready *discipline.Queue
-	tasks map[string]*taskEntry // waiting and running
-	seq   int
+	mu      sync.Mutex
+	ready   *discipline.Queue
+	tasks   map[string]*taskEntry // waiting and running
+	nextSeq int
 }
 
 type taskEntry struct {
@@ -92,12 +92,12 @@ func (q *Queue) Push(t Task) error {
 	}
 
 	now := q.nowLocked()
-	item := discipline.Item{ID: t.ID, Seq: q.seq, Arrival: now, Burst: burst, Priority: t.Priority}
+	item := discipline.Item{ID: t.ID, Seq: q.nextSeq, Arrival: now, Burst: burst, Priority: t.Priority}
 	if err := discipline.Validate(q.opts.Discipline.Name, item); err != nil {
 		return fault.WrapKind("queue push", fault.Invalid, err)
 	}
 
-	q.seq++
+	q.nextSeq++
 	q.tasks[t.ID] = &taskEntry{Item: item}
 	q.ready.Push(now, item)
 	return nil
@@ -174,7 +174,7 @@ func (q *Queue) Waiting() []string {
 func (q *Queue) Switch(opts discipline.Options) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	next, err := discipline.New(opts)
+	newQueue, err := discipline.New(opts)
 	if err != nil {
 		return fault.WrapKind("queue switch", fault.Invalid, err)
 	}
@@ -189,16 +189,16 @@ func (q *Queue) Switch(opts discipline.Options) error {
 	now := q.nowLocked()
 	for _, e := range q.bySubmissionLocked() {
 		if e.running {
-			next.Push(now, e.Item)
-			next.Pop(now)
+			newQueue.Push(now, e.Item)
+			newQueue.Pop(now)
 		}
 	}
 
 	for _, item := range q.ready.Waiting() {
-		next.Push(now, item)
+		newQueue.Push(now, item)
 	}
 
-	q.ready = next
+	q.ready = newQueue
 	q.opts.Discipline = opts
 	return nil
 }

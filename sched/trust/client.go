@@ -12,21 +12,21 @@ import (
 
 // Client is a sidecar's access to the OwnTaskRegistry. Safe for concurrent use.
 type Client struct {
-	dataDir  string
-	lifeline *trustRegistryClientConn // stays open, to show the end of the OwnTaskRegistry
+	dataDir   string
+	watchConn *trustRegistryClientConn // stays open, to show the end of the OwnTaskRegistry
 }
 
 // Find returns a Client that lasts until ctx ends, or nil if no OwnTaskRegistry of this user serves the data directory.
 func Find(ctx context.Context, dataDir string) *Client {
-	lifeline, err := dial(ctx, dataDir)
+	watchConn, err := dial(ctx, dataDir)
 	if err != nil {
 		return nil
 	}
-	return &Client{dataDir, lifeline}
+	return &Client{dataDir, watchConn}
 }
 
 // Wait returns when the OwnTaskRegistry or the Client has ended.
-func (c *Client) Wait() { _, _ = io.Copy(io.Discard, c.lifeline.conn) } // an error is an end, too
+func (c *Client) Wait() { _, _ = io.Copy(io.Discard, c.watchConn.conn) } // an error is an end, too
 
 // Has reports whether the OwnTaskRegistry has a mark. A nil Client has none.
 func (c *Client) Has(ctx context.Context, m Mark) (bool, error) {
@@ -76,9 +76,9 @@ func (c *Client) Lend(ctx context.Context, m Mark) (end func(), err error) {
 
 // trustRegistryClientConn is a connection that ends with its context at the latest.
 type trustRegistryClientConn struct {
-	conn  net.Conn
-	in    *json.Decoder
-	close context.CancelFunc
+	conn    net.Conn
+	decoder *json.Decoder
+	close   context.CancelFunc
 }
 
 func dial(ctx context.Context, dataDir string) (*trustRegistryClientConn, error) {
@@ -98,7 +98,7 @@ func dial(ctx context.Context, dataDir string) (*trustRegistryClientConn, error)
 
 func (x *trustRegistryClientConn) send(verb string, marks ...Mark) (answer bool, err error) {
 	if err = json.NewEncoder(x.conn).Encode(taskDigestRequest{verb, marks}); err == nil {
-		err = x.in.Decode(&answer)
+		err = x.decoder.Decode(&answer)
 	}
 	return answer, fault.WrapKind("dfsd dev", fault.Unreachable, err)
 }

@@ -19,19 +19,20 @@ const grantsMax = 1 << 20
 
 // OwnTaskRegistry has the marks. Safe for concurrent use.
 type OwnTaskRegistry struct {
-	ctx     context.Context
-	cancel  context.CancelFunc
-	serving sync.WaitGroup
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 
-	mu             sync.Mutex
-	granted, older map[Mark]bool
-	lent           map[Mark]int
-	announced      map[chan struct{}]bool // each is closed with its connection
+	mu                       sync.Mutex
+	grantedMarks, olderMarks map[Mark]bool
+	lentMarks                map[Mark]int
+	pendingSubmits           map[chan struct{}]bool // each is closed with its connection
 }
 
 // NewOwnTaskRegistry returns an empty OwnTaskRegistry, which the caller must close.
 func NewOwnTaskRegistry() *OwnTaskRegistry {
-	r := &OwnTaskRegistry{granted: map[Mark]bool{}, lent: map[Mark]int{}, announced: map[chan struct{}]bool{}}
+	r := &OwnTaskRegistry{grantedMarks: map[Mark]bool{}, lentMarks: map[Mark]int{},
+		pendingSubmits: map[chan struct{}]bool{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
 }
@@ -39,7 +40,7 @@ func NewOwnTaskRegistry() *OwnTaskRegistry {
 // Close ends all trust, and removes the sockets.
 func (r *OwnTaskRegistry) Close() {
 	r.cancel()
-	r.serving.Wait()
+	r.wg.Wait()
 }
 
 // ServeDir serves the sidecars that start in a data directory from now on.
@@ -49,12 +50,12 @@ func (r *OwnTaskRegistry) ServeDir(dataDir string) error {
 		return err
 	}
 
-	r.serving.Go(func() {
+	r.wg.Go(func() {
 		<-r.ctx.Done()
 		l.Close()
 	})
 
-	r.serving.Go(func() {
+	r.wg.Go(func() {
 		for {
 			switch conn, err := l.Accept(); {
 			case errors.Is(err, net.ErrClosed):
@@ -62,7 +63,7 @@ func (r *OwnTaskRegistry) ServeDir(dataDir string) error {
 			case err != nil: // such as a lack of descriptors
 				clock.Sleep(r.ctx, 100*time.Millisecond)
 			default:
-				r.serving.Go(func() { r.serve(conn) })
+				r.wg.Go(func() { r.serve(conn) })
 			}
 		}
 	})
@@ -104,35 +105,35 @@ func (r *OwnTaskRegistry) serve(conn net.Conn) {
 }
 
 func (r *OwnTaskRegistry) announce() (end func()) {
-	ended := make(chan struct{})
+	done := make(chan struct{})
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.announced[ended] = true
+	r.pendingSubmits[done] = true
 	return func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		delete(r.announced, ended)
-		close(ended)
+		delete(r.pendingSubmits, done)
+		close(done)
 	}
 }
 
 func (r *OwnTaskRegistry) grant(marks []Mark) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.granted) >= grantsMax {
-		r.older, r.granted = r.granted, map[Mark]bool{}
+	if len(r.grantedMarks) >= grantsMax {
+		r.olderMarks, r.grantedMarks = r.grantedMarks, map[Mark]bool{}
 	}
 	for _, m := range marks {
-		r.granted[m] = true
+		r.grantedMarks[m] = true
 	}
 }
 
-func (r *OwnTaskRegistry) adjustLent(m Mark, change int) {
+func (r *OwnTaskRegistry) adjustLent(m Mark, delta int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lent[m] += change
-	if r.lent[m] == 0 {
-		delete(r.lent, m)
+	r.lentMarks[m] += delta
+	if r.lentMarks[m] == 0 {
+		delete(r.lentMarks, m)
 	}
 }
 
@@ -140,13 +141,13 @@ func (r *OwnTaskRegistry) adjustLent(m Mark, change int) {
 // waits for the submissions that are under way.
 func (r *OwnTaskRegistry) awaitMark(m Mark) bool {
 	r.mu.Lock()
-	underWay := slices.Collect(maps.Keys(r.announced))
+	pending := slices.Collect(maps.Keys(r.pendingSubmits))
 	r.mu.Unlock()
-	for _, ended := range underWay {
+	for _, done := range pending {
 		if r.hasMark(m) {
 			return true
 		}
-		clock.Await(r.ctx, ended)
+		clock.Await(r.ctx, done)
 	}
 	return r.hasMark(m)
 }
@@ -154,5 +155,5 @@ func (r *OwnTaskRegistry) awaitMark(m Mark) bool {
 func (r *OwnTaskRegistry) hasMark(m Mark) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.granted[m] || r.older[m] || r.lent[m] > 0
+	return r.grantedMarks[m] || r.olderMarks[m] || r.lentMarks[m] > 0
 }

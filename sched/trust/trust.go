@@ -23,12 +23,12 @@ type Mark [sha256.Size]byte
 
 // TaskMarks returns the marks of tasks with consecutive ids, as the log has them. They cover the work too, because a
 // recovered cluster may give out an id again.
-func TaskMarks(first uint64, program []byte, specs ...plane.Spec) (marks []Mark) {
+func TaskMarks(firstID uint64, program []byte, specs ...plane.Spec) (marks []Mark) {
 	sum := sha256.Sum256(program)
 	for i, s := range specs {
 		s.After = nil // the log sorts it
-		work := plane.Encode(&plane.Submit{Program: sum[:], Tasks: []plane.Spec{s}})
-		marks = append(marks, sha256.Sum256(fmt.Appendf(nil, "task %d %s", first+uint64(i), work)))
+		encodedTask := plane.Encode(&plane.Submit{Program: sum[:], Tasks: []plane.Spec{s}})
+		marks = append(marks, sha256.Sum256(fmt.Appendf(nil, "task %d %s", firstID+uint64(i), encodedTask)))
 	}
 	return marks
 }

@@ -16,19 +16,19 @@ import (
 // state no longer lists the attempt.
 type localAttempt struct {
 	plane.Attempt
-	cancel    context.CancelFunc // kills the program; a Finish op still reports the end
-	abandon   context.CancelFunc // kills the program, and prevents the Finish op
-	reporting atomic.Bool        // the program has ended, and the Finish op is being proposed
-	done      chan struct{}      // closed when the attempt's goroutine has ended, with or without a Finish op
+	cancel          context.CancelFunc // kills the program; a Finish op still reports the end
+	abandon         context.CancelFunc // kills the program, and prevents the Finish op
+	reportingFinish atomic.Bool        // the program has ended, and the Finish op is being proposed
+	done            chan struct{}      // closed when the attempt's goroutine has ended, with or without a Finish op
 
 	// guarded by the worker's mu
-	launched   bool           // the program may have started
-	atMostOnce bool           // it is launched, and no other attempt may follow; so a drain lets it finish
-	repeatable bool           // it is launched, and another attempt follows if this one is lost
-	proc       Process        // set once the program has started
-	ending     bool           // the worker has decided to stop the program, for example after a cancellation
-	giveBack   bool           // the worker ends it, as for a drain, so another peer should run the task
-	grace      *time.Duration // between TERM and KILL; nil: the task's own setting
+	launched      bool           // the program may have started
+	atMostOnce    bool           // it is launched, and no other attempt may follow; so a drain lets it finish
+	repeatable    bool           // it is launched, and another attempt follows if this one is lost
+	proc          Process        // set once the program has started
+	stopRequested bool           // the worker has decided to stop the program, for example after a cancellation
+	givingBack    bool           // the worker ends it, as for a drain, so another peer should run the task
+	grace         *time.Duration // between TERM and KILL; nil: the task's own setting
 }
 
 func (a *localAttempt) isDone() bool { return clock.IsClosed(a.done) }
@@ -39,11 +39,11 @@ func (a *localAttempt) isDone() bool { return clock.IsClosed(a.done) }
 // If upToDate is false, the list may be too old to contain an attempt that has just started, so killing an unlisted
 // attempt could be a mistake. In that case reconcile returns false instead of killing, and the caller must call it
 // again with an up-to-date list. In all other cases reconcile returns true.
-func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, upToDate bool) bool {
+func (w *Worker) reconcile(ctx context.Context, listedAttempts []plane.Attempt, upToDate bool) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	isListed := map[uint64]bool{}
-	for _, a := range listed {
+	for _, a := range listedAttempts {
 		// Attempts of an earlier session are not started: closing that session gives their tasks back.
 		if a.Session != w.session || w.session == 0 {
 			continue
@@ -60,7 +60,8 @@ func (w *Worker) reconcile(ctx context.Context, listed []plane.Attempt, upToDate
 
 	for token, a := range w.attempts {
 		switch {
-		case isListed[token], a.reporting.Load() && !a.isDone(): // listed, or just reporting its end: leave it alone
+		case isListed[token], a.reportingFinish.Load() && !a.isDone():
+			// listed, or just reporting its end: leave it alone
 		case a.isDone():
 			delete(w.attempts, token)
 			w.lastActive = w.clock()
@@ -91,11 +92,11 @@ func (w *Worker) startAttemptLocked(ctx context.Context, listed plane.Attempt) {
 		if w.isGivingBack(a) && !op.OK() {
 			// The worker has stopped the program itself, for a shutdown or a drain, so a Finish op would wrongly report
 			// a failure.
-			a.reporting.Store(true)
+			a.reportingFinish.Store(true)
 			w.handOverTask(ctx, a)
 			return
 		}
-		a.reporting.Store(true)
+		a.reportingFinish.Store(true)
 		w.reportFinish(ctx, op)
 	})
 }
@@ -143,12 +144,12 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	options.As = options.As.Renumbered(w.opts.IDs.Users.Here, w.opts.IDs.Groups.Here)
 	job.Task.Env = options.Variables(env)
 
-	turn, err := w.slots.awaitSlot(ctx, job.ID, job.Task)
+	slot, err := w.slots.awaitSlot(ctx, job.ID, job.Task)
 	if err != nil {
 		return markRefused(op, err)
 	}
 	defer w.slots.removeAttempt(job.ID)
-	if turn.gaveUp {
+	if slot.gaveUpWaiting {
 		// No slot became free in time, so the task goes back to the cluster. This peer has taken too many tasks in
 		// advance. Recording a long duration raises the average run time, which makes the peer take fewer.
 		w.recordDuration(giveBackAfter)
@@ -159,8 +160,8 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	job.Output = w.outputs.create(a.ID, job.Task.Attempt)
 	defer job.Output.Close()
 	if job.Task.Fed {
-		feed, done := w.openFeed(a.ID, func() { w.endAttempt(a) })
-		defer done()
+		feed, closeFeed := w.openFeed(a.ID, func() { w.endAttempt(a) })
+		defer closeFeed()
 		job.Feed = feed
 	}
 
@@ -182,13 +183,13 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 		return w.redact(secretName, markRefused(op, fault.Wrap(w.opts.Daemon.Self(), err)))
 	}
 
-	turn.setProcess(proc)
+	slot.setProcess(proc)
 	w.mu.Lock()
 	if a.grace == nil && options.Grace != 0 {
 		a.grace = &options.Grace
 	}
 	a.proc = proc
-	if a.ending { // a request to stop came while Start was running, when there was no process to signal yet
+	if a.stopRequested { // a request to stop came while Start was running, when there was no process to signal yet
 		w.stopProgramLocked(a)
 	}
 	w.mu.Unlock()
@@ -222,7 +223,7 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 func (w *Worker) markLaunched(a *localAttempt, t *plane.Task) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if a.giveBack {
+	if a.givingBack {
 		return false
 	}
 	// a task that reads input may never end

@@ -33,14 +33,14 @@ type attemptCPUSlotState struct {
 	firstSlot chan struct{} // closed when the attempt first gets a slot
 	done      chan struct{} // closed when the attempt has ended
 
-	mu      sync.Mutex
-	proc    Process // nil until the program has started
-	used    time.Duration
-	stopped bool // stopped by the user; stays frozen even during its turn
-	halted  bool // frozen by halt, because the session may expire
-	hasSlot bool // the attempt has a slot now
-	ending  bool // the program got TERM, and may use the CPU until it ends
-	gaveUp  bool // the attempt has stopped waiting for its first turn
+	mu            sync.Mutex
+	proc          Process // nil until the program has started
+	cpuCharged    time.Duration
+	stoppedByUser bool // stopped by the user; stays frozen even during its turn
+	halted        bool // frozen by halt, because the session may expire
+	hasSlot       bool // the attempt has a slot now
+	terminating   bool // the program got TERM, and may use the CPU until it ends
+	gaveUpWaiting bool // the attempt has stopped waiting for its first turn
 }
 
 func newCPUSlotScheduler() *cpuSlotScheduler {
@@ -84,7 +84,8 @@ func (c *cpuSlotScheduler) notifyLocked() {
 //
 // This peer may have taken the task in advance, and the task before it may turn out to be long. Without time slices,
 // the new attempt would wait for that task's end, although another peer may be idle. So in that case awaitSlot waits at
-// most giveBackAfter. Then it sets attemptCPUSlotState.gaveUp, and the caller gives the task back to the cluster.
+// most giveBackAfter. Then it sets attemptCPUSlotState.gaveUpWaiting, and the caller gives the task back to the
+// cluster.
 func (c *cpuSlotScheduler) awaitSlot(ctx context.Context, id string, task plane.Task) (*attemptCPUSlotState, error) {
 	state := &attemptCPUSlotState{firstSlot: make(chan struct{}), done: make(chan struct{})}
 	c.mu.Lock()
@@ -135,9 +136,9 @@ func (s *attemptCPUSlotState) giveUp() bool {
 	select {
 	case <-s.firstSlot:
 	default:
-		s.gaveUp = true
+		s.gaveUpWaiting = true
 	}
-	return s.gaveUp
+	return s.gaveUpWaiting
 }
 
 // removeAttempt removes an attempt that has ended.
@@ -155,7 +156,7 @@ func (c *cpuSlotScheduler) setStopped(id string, frozen bool) {
 	state := c.byJobID[id]
 	c.mu.Unlock()
 	if state != nil {
-		state.setFrozenBy(&state.stopped, frozen)
+		state.setFrozenBy(&state.stoppedByUser, frozen)
 	}
 }
 
@@ -170,8 +171,8 @@ func (c *cpuSlotScheduler) letFinish(id string) {
 
 	state.mu.Lock()
 	defer state.mu.Unlock()
-	state.ending = true
-	state.stopped = false
+	state.terminating = true
+	state.stoppedByUser = false
 	if state.proc != nil && !state.halted {
 		_ = state.proc.Thaw() // fails only if the program has ended
 	}
@@ -241,11 +242,11 @@ func (c *cpuSlotScheduler) runSlot(ctx context.Context) {
 func (c *cpuSlotScheduler) awaitTurnEnd(
 	ctx context.Context, id string, state *attemptCPUSlotState, slice time.Duration,
 ) bool {
-	var end <-chan time.Time
+	var sliceOver <-chan time.Time
 	if slice > 0 {
 		timer := time.NewTimer(slice)
 		defer timer.Stop()
-		end = timer.C
+		sliceOver = timer.C
 	}
 
 	for {
@@ -262,16 +263,17 @@ func (c *cpuSlotScheduler) awaitTurnEnd(
 		case <-ctx.Done():
 			return false
 		case <-changed:
-		case <-end:
+		case <-sliceOver:
 			if c.queue.Len() > 0 {
 				return true
 			}
-			end = time.After(slice) // no other attempt waits for the slot
+			sliceOver = time.After(slice) // no other attempt waits for the slot
 		}
 	}
 }
 
-// setFrozenBy sets or clears reason, which points to s.stopped or s.halted. The attempt is frozen while either is set.
+// setFrozenBy sets or clears reason, which points to s.stoppedByUser or s.halted. The attempt is frozen while either is
+// set.
 func (s *attemptCPUSlotState) setFrozenBy(reason *bool, set bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -281,9 +283,9 @@ func (s *attemptCPUSlotState) setFrozenBy(reason *bool, set bool) {
 	*reason = set
 	switch {
 	case s.proc == nil:
-	case s.stopped || s.halted:
+	case s.stoppedByUser || s.halted:
 		_ = s.proc.Freeze() // fails only if the program has ended
-	case s.hasSlot || s.ending:
+	case s.hasSlot || s.terminating:
 		_ = s.proc.Thaw()
 	}
 }
@@ -293,7 +295,7 @@ func (s *attemptCPUSlotState) setProcess(p Process) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.proc = p
-	if s.stopped || s.halted {
+	if s.stoppedByUser || s.halted {
 		_ = p.Freeze() // fails only if the program has ended
 	}
 }
@@ -301,13 +303,13 @@ func (s *attemptCPUSlotState) setProcess(p Process) {
 func (s *attemptCPUSlotState) resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.gaveUp {
+	if s.gaveUpWaiting {
 		return
 	}
 	s.hasSlot = true
 	select {
 	case <-s.firstSlot:
-		if s.proc != nil && !s.stopped && !s.halted {
+		if s.proc != nil && !s.stoppedByUser && !s.halted {
 			_ = s.proc.Thaw() // fails only if the program has ended
 		}
 	default:
@@ -325,12 +327,12 @@ func (s *attemptCPUSlotState) suspend() time.Duration {
 	}
 
 	s.hasSlot = false
-	if !s.ending {
+	if !s.terminating {
 		_ = s.proc.Freeze() // an attempt that cannot be frozen gets more than its share
 	}
 
 	used := s.proc.CPU()
-	d := used - s.used
-	s.used = used
+	d := used - s.cpuCharged
+	s.cpuCharged = used
 	return d
 }

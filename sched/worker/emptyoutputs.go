@@ -17,14 +17,14 @@ const emptyOutputsMax = 10_000
 // emptyOutputList lists the attempts that wrote no output, so that Read can tell them from attempts whose output was
 // removed. A line in one file costs less than an empty file for each attempt. Safe for concurrent use.
 type emptyOutputList struct {
-	path  string
-	limit int // names
+	path     string
+	namesMax int // names
 
-	mu    sync.Mutex
-	file  *os.File
-	lines int // in the file
-	names map[string]bool
-	order []string // the oldest first
+	mu         sync.Mutex
+	file       *os.File
+	fileLines  int // in the file
+	names      map[string]bool
+	namesByAge []string // the oldest first
 }
 
 func (l *emptyOutputList) open(path string) error {
@@ -45,12 +45,12 @@ func (l *emptyOutputList) rememberLocked(name string) {
 	if l.names[name] {
 		return
 	}
-	if len(l.order) == l.limit {
-		delete(l.names, l.order[0])
-		l.order = l.order[1:]
+	if len(l.namesByAge) == l.namesMax {
+		delete(l.names, l.namesByAge[0])
+		l.namesByAge = l.namesByAge[1:]
 	}
 	l.names[name] = true
-	l.order = append(l.order, name)
+	l.namesByAge = append(l.namesByAge, name)
 }
 
 // add records an attempt. If the disk is full, the record lasts only until this process ends.
@@ -60,18 +60,18 @@ func (l *emptyOutputList) add(name string) {
 	l.rememberLocked(name)
 
 	// The file also has the names that were dropped from memory. A rewrite already includes the new name.
-	if l.lines >= 2*l.limit && l.rewriteLocked() == nil {
+	if l.fileLines >= 2*l.namesMax && l.rewriteLocked() == nil {
 		return
 	}
 	if _, err := l.file.WriteString(name + "\n"); err == nil {
-		l.lines++
+		l.fileLines++
 	}
 }
 
 // rewriteLocked rewrites the file with only the names that are still remembered.
 func (l *emptyOutputList) rewriteLocked() error {
 	tmpPath := l.path + ".new"
-	text := strings.Join(l.order, "\n")
+	text := strings.Join(l.namesByAge, "\n")
 	if text != "" {
 		text += "\n"
 	}
@@ -93,7 +93,7 @@ func (l *emptyOutputList) rewriteLocked() error {
 		l.file.Close()
 	}
 	l.file = f
-	l.lines = len(l.order)
+	l.fileLines = len(l.namesByAge)
 	return nil
 }
 

@@ -47,8 +47,8 @@ func (w *Worker) encryptOldFiles(ctx context.Context) {
 			continue // the daemon is not there yet, or does not encrypt
 		}
 
-		left, err := w.outputs.encryptAll(ctx, cipher)
-		if err = errors.Join(err, w.encryptSecrets(cipher)); err == nil && left == 0 {
+		plainLeft, err := w.outputs.encryptAll(ctx, cipher)
+		if err = errors.Join(err, w.encryptSecrets(cipher)); err == nil && plainLeft == 0 {
 			if err = os.WriteFile(markerPath, nil, 0o600); err == nil {
 				return
 			}
@@ -61,53 +61,53 @@ func (w *Worker) encryptOldFiles(ctx context.Context) {
 }
 
 // encryptAll converts the plain files of ended attempts. It returns the number of running attempts with plain output.
-func (o *outputStore) encryptAll(ctx context.Context, cipher *crypt.LocalCipher) (left int, err error) {
+func (o *outputStore) encryptAll(ctx context.Context, cipher *crypt.LocalCipher) (plainLeft int, err error) {
 	o.mu.Lock()
-	live := maps.Clone(o.live)
+	liveOutputs := maps.Clone(o.liveOutputs)
 	o.mu.Unlock()
-	for _, out := range live {
+	for _, out := range liveOutputs {
 		out.Lost() // waits for a write that began before the encryption
 	}
 
 	entries, err := os.ReadDir(o.dir)
 	for _, e := range entries {
 		if ctx.Err() != nil {
-			return left, ctx.Err()
+			return plainLeft, ctx.Err()
 		}
 		running, fileErr := o.encryptFile(e.Name(), cipher)
 		if running {
-			left++
+			plainLeft++
 		}
 		if !errors.Is(fileErr, fs.ErrNotExist) { // else it was pruned meanwhile
 			err = errors.Join(err, fileErr)
 		}
 	}
-	return left, errors.Join(err, disk.Dir(o.dir).Sync())
+	return plainLeft, errors.Join(err, disk.Dir(o.dir).Sync())
 }
 
 // encryptFile converts a file that begins with a plain piece, unless its attempt is still running.
 func (o *outputStore) encryptFile(name string, cipher *crypt.LocalCipher) (running bool, err error) {
 	o.mu.Lock()
-	running = o.live[name] != nil
+	running = o.liveOutputs[name] != nil
 	o.mu.Unlock()
 
 	path := filepath.Join(o.dir, name)
 	tmpPath := o.dir + ".new"
-	old, err := os.Open(path)
+	plainFile, err := os.Open(path)
 	if err != nil {
 		return false, err
 	}
-	defer old.Close()
+	defer plainFile.Close()
 
 	// An empty or encrypted file needs nothing. convertedMark has the bit encryptedFlag, too.
-	if first, err := firstByte(old); err != nil || first == 0 || first&encryptedFlag != 0 {
+	if first, err := firstByte(plainFile); err != nil || first == 0 || first&encryptedFlag != 0 {
 		return false, err
 	}
 	if running {
 		return true, nil
 	}
 
-	info, err := old.Stat()
+	info, err := plainFile.Stat()
 	if err != nil {
 		return false, err
 	}
@@ -118,7 +118,8 @@ func (o *outputStore) encryptFile(name string, cipher *crypt.LocalCipher) (runni
 	}
 	defer os.Remove(tmpPath)
 
-	if err := errors.Join(encryptChunks(f, old, name, cipher), f.Sync(), f.Close(), old.Close()); err != nil {
+	if err := errors.Join(encryptChunks(f, plainFile, name, cipher), f.Sync(), f.Close(),
+		plainFile.Close()); err != nil {
 		return false, err
 	}
 	if err := os.Chtimes(tmpPath, info.ModTime(), info.ModTime()); err != nil { // the oldest files are pruned first
@@ -136,11 +137,11 @@ func firstByte(f io.ReaderAt) (byte, error) {
 	return b[0], nil
 }
 
-func encryptChunks(to io.Writer, from io.ReaderAt, name string, cipher *crypt.LocalCipher) error {
+func encryptChunks(dst io.Writer, src io.ReaderAt, name string, cipher *crypt.LocalCipher) error {
 	plain := make([]byte, chunkBytes)
 	sealed := []byte{convertedMark}
 	for chunk := int64(0); ; chunk++ {
-		n, err := from.ReadAt(plain, chunk*chunkBytes)
+		n, err := src.ReadAt(plain, chunk*chunkBytes)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
@@ -149,7 +150,7 @@ func encryptChunks(to io.Writer, from io.ReaderAt, name string, cipher *crypt.Lo
 		}
 
 		sealed = cipher.Seal(sealed, plain[:n], chunkAssocData(name, chunk))
-		if _, err := to.Write(sealed); err != nil {
+		if _, err := dst.Write(sealed); err != nil {
 			return err
 		}
 		sealed = sealed[:0]

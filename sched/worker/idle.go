@@ -26,7 +26,7 @@ func (w *Worker) sleepUntilChange(ctx context.Context) {
 	select {
 	case <-restDone:
 	case <-w.optionsChanged:
-	case <-w.wake:
+	case <-w.stepRequested:
 		w.requestStep()
 	case <-w.tasksChanged:
 		w.requestStep()
@@ -34,5 +34,5 @@ func (w *Worker) sleepUntilChange(ctx context.Context) {
 
 	cancel()
 	<-restDone
-	w.meter.Restart() // the average of the whole sleep says nothing about the present load
+	w.loadMeter.Restart() // the average of the whole sleep says nothing about the present load
 }

@@ -14,17 +14,17 @@ import (
 )
 
 // requestStep wakes the work loop for another step.
-func (w *Worker) requestStep() { clock.Wake(w.wake) }
+func (w *Worker) requestStep() { clock.Wake(w.stepRequested) }
 
 // requestStepIn makes sure that the work loop is woken after the duration d at the latest. If a wake-up is already
 // scheduled for an earlier time, that wake-up is enough. Only the work loop may call requestStepIn.
 func (w *Worker) requestStepIn(d time.Duration) {
-	if at := w.clock() + d; w.stepTimer == nil || at < w.stepAt {
+	if at := w.clock() + d; w.stepTimer == nil || at < w.nextStepAt {
 		if w.stepTimer != nil {
 			w.stepTimer.Stop()
 		}
 		w.stepTimer = time.AfterFunc(d, w.requestStep)
-		w.stepAt = at
+		w.nextStepAt = at
 	}
 }
 
@@ -67,7 +67,7 @@ func (w *Worker) workLoop(ctx context.Context) {
 func (w *Worker) workUntilIdle(ctx context.Context) {
 	tick := clock.NewAlignedTicker(ctx, reportInterval)
 	defer tick.Stop()
-	for quietTicks, began := 0, w.clock(); ; {
+	for quietTicks, startTime := 0, w.clock(); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -76,16 +76,17 @@ func (w *Worker) workUntilIdle(ctx context.Context) {
 			continue
 		case <-tick.C:
 			quietTicks++
-			if w.idle && quietTicks >= idleAfterReports && w.opts.Rest != nil {
+			if w.isIdleStep && quietTicks >= idleAfterReports && w.opts.Rest != nil {
 				return
 			}
-			if w.clock()-began > reportInterval/2 { // before that, the meter still has the load from before the sleep
+			// Before that, the meter still has the load from before the sleep.
+			if w.clock()-startTime > reportInterval/2 {
 				w.reportCapacity(ctx)
 			}
-			if w.idle {
+			if w.isIdleStep {
 				continue
 			}
-		case <-w.wake:
+		case <-w.stepRequested:
 		case <-w.tasksChanged:
 		}
 
@@ -94,7 +95,7 @@ func (w *Worker) workUntilIdle(ctx context.Context) {
 			w.opts.Logger.Warn("cannot read the list of tasks", "err", err)
 		}
 		clock.Sleep(ctx, stepPauseMin)
-		if w.full {
+		if w.atCapacity {
 			w.awaitRoom(ctx)
 		}
 	}
@@ -109,7 +110,7 @@ func (w *Worker) awaitRoom(ctx context.Context) {
 	select {
 	case <-ctx.Done():
 	case <-timer.C:
-	case <-w.wake:
+	case <-w.stepRequested:
 		w.requestStep()
 	}
 }
@@ -123,7 +124,7 @@ func (w *Worker) reportCapacity(ctx context.Context) {
 
 func (w *Worker) capacityReport() plane.Report {
 	return plane.Report{
-		Slots: uint64(w.opts.Slots), Capacity: w.capacity(), OtherLoad: w.meter.OtherLoad(w.cpuTime()),
+		Slots: uint64(w.opts.Slots), Capacity: w.capacity(), OtherLoad: w.loadMeter.OtherLoad(w.cpuTime()),
 		Memory: machine.MemoryFree(), Runtimes: w.Abilities(), Gate: w.opts.Gate(),
 	}
 }
@@ -154,8 +155,8 @@ func (w *Worker) recordDuration(d time.Duration) {
 // tasks that are assigned to this peer. If upToDate is true, step first catches up with the leader, which needs a
 // quorum. Otherwise it reads this peer's copy of the state as it is, although that copy may lag.
 func (w *Worker) step(ctx context.Context, upToDate bool) error {
-	w.full = false
-	w.idle = false
+	w.atCapacity = false
+	w.isIdleStep = false
 	if w.stepTimer != nil {
 		w.stepTimer.Stop()
 		w.stepTimer = nil
@@ -177,7 +178,7 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 		return w.step(ctx, true)
 	}
 
-	w.idle = len(reply.Work) == 0 && w.isIdle()
+	w.isIdleStep = len(reply.Work) == 0 && w.isIdle()
 	self := w.opts.Daemon.Self()
 	if w.endIfDrained(ctx, slices.ContainsFunc(reply.Reports,
 		func(report plane.Report) bool { return report.Peer == self && report.Draining() })) {
@@ -189,8 +190,8 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 	// this peer has, while a later task would fit. So if this peer has room but got no task, it asks for the whole
 	// list. That is expensive, so it happens at most once in fullReadInterval.
 	if now := w.clock(); len(assigned) > 0 || !reply.More || !hasRoom {
-	} else if left := w.lastFullRead + fullReadInterval - now; left > 0 {
-		w.requestStepIn(left)
+	} else if timeLeft := w.lastFullRead + fullReadInterval - now; timeLeft > 0 {
+		w.requestStepIn(timeLeft)
 	} else {
 		w.lastFullRead = now
 		if reply, _, err = w.opts.Daemon.Ask(opCtx, plane.AskAllWork(), upToDate); err != nil {
@@ -243,9 +244,9 @@ func (w *Worker) isIdle() bool {
 func (w *Worker) tasksToTake(reply plane.Reply, self string) (assigned []assign.Assignment, hasRoom bool) {
 	now := w.clock()
 	reply.Work = w.driveTasks.filterOut(reply.Work)
-	ready := map[uint64]plane.Ready{}
+	readyByID := map[uint64]plane.Ready{}
 	for _, t := range reply.Work {
-		ready[t.ID] = t
+		readyByID[t.ID] = t
 	}
 
 	peers := assign.Candidates(reply)
@@ -255,7 +256,7 @@ func (w *Worker) tasksToTake(reply plane.Reply, self string) (assigned []assign.
 		return nil, false // this peer is not a member yet
 	}
 
-	waiting := map[uint64]time.Duration{}
+	plannedSince := map[uint64]time.Duration{}
 	nextCheck := time.Duration(0)
 	for _, assignment := range assignments {
 		if w.missingRuntime.shouldAvoid(assignment.Task, now) {
@@ -270,27 +271,27 @@ func (w *Worker) tasksToTake(reply plane.Reply, self string) (assigned []assign.
 		if !seen {
 			since = now
 		}
-		waiting[assignment.Task] = since
+		plannedSince[assignment.Task] = since
 
 		// The peers step in one after the other, so that they do not all propose a Take op for the same task.
 		delay := takeTimeout + time.Duration(assign.FallbackRank(self, peers, assignment.Task))*fallbackInterval
-		switch left := delay - (now - since); {
-		case left > 0:
-			if nextCheck == 0 || left < nextCheck {
-				nextCheck = left
+		switch timeLeft := delay - (now - since); {
+		case timeLeft > 0:
+			if nextCheck == 0 || timeLeft < nextCheck {
+				nextCheck = timeLeft
 			}
-		case !peers[selfIndex].Refuses(ready[assignment.Task]):
+		case !peers[selfIndex].Refuses(readyByID[assignment.Task]):
 			why := assignment.Peer + " was chosen and did not take it"
 			assigned = append(assigned, assign.Assignment{Task: assignment.Task, Peer: self, Why: why})
-			peers[selfIndex].AddTask(ready[assignment.Task])
+			peers[selfIndex].AddTask(readyByID[assignment.Task])
 		}
 	}
 
 	// Replacing the map forgets the tasks that are no longer planned for another peer.
-	w.plannedSince = waiting
+	w.plannedSince = plannedSince
 	if nextCheck > 0 {
 		w.requestStepIn(nextCheck)
 	}
-	w.full = peers[selfIndex].Running >= peers[selfIndex].Capacity
-	return assigned, peers[selfIndex].Available && !w.full
+	w.atCapacity = peers[selfIndex].Running >= peers[selfIndex].Capacity
+	return assigned, peers[selfIndex].Available && !w.atCapacity
 }

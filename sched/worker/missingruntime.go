@@ -13,8 +13,8 @@ const avoidTaskFor = 2 * time.Second
 // this machine lacks. Other peers get avoidTaskFor to take such a task. If none does, this peer takes the task again,
 // and this time lets it fail with an explanation. Safe for concurrent use.
 type missingRuntimeTasks struct {
-	mu    sync.Mutex
-	since map[uint64]time.Duration // by task
+	mu          sync.Mutex
+	givenBackAt map[uint64]time.Duration // by task
 }
 
 // recordFirst records that this machine cannot run a task. It returns true the first time, when the caller should give
@@ -22,16 +22,16 @@ type missingRuntimeTasks struct {
 func (t *missingRuntimeTasks) recordFirst(task uint64, now time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if _, known := t.since[task]; known {
-		delete(t.since, task)
+	if _, known := t.givenBackAt[task]; known {
+		delete(t.givenBackAt, task)
 		return false
 	}
 
-	if t.since == nil {
-		t.since = map[uint64]time.Duration{}
+	if t.givenBackAt == nil {
+		t.givenBackAt = map[uint64]time.Duration{}
 	}
-	maps.DeleteFunc(t.since, func(_ uint64, since time.Duration) bool { return now-since > time.Hour })
-	t.since[task] = now
+	maps.DeleteFunc(t.givenBackAt, func(_ uint64, since time.Duration) bool { return now-since > time.Hour })
+	t.givenBackAt[task] = now
 	return true
 }
 
@@ -39,6 +39,6 @@ func (t *missingRuntimeTasks) recordFirst(task uint64, now time.Duration) bool {
 func (t *missingRuntimeTasks) shouldAvoid(task uint64, now time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	since, known := t.since[task]
+	since, known := t.givenBackAt[task]
 	return known && now-since < avoidTaskFor
 }

@@ -45,21 +45,21 @@ const (
 // sequence of pieces, each with a header. The oldest files are removed when outputFilesMax or outputBytesMax is
 // exceeded.
 type outputStore struct {
-	dir    string
-	cipher func(context.Context) (*crypt.LocalCipher, error)
-	empty  emptyOutputList
+	dir          string
+	cipher       func(context.Context) (*crypt.LocalCipher, error)
+	emptyOutputs emptyOutputList
 
-	mu      sync.Mutex
-	live    map[string]*Output
-	created int
+	mu           sync.Mutex
+	liveOutputs  map[string]*Output
+	filesCreated int
 }
 
 func (o *outputStore) open() error {
-	o.live = map[string]*Output{}
+	o.liveOutputs = map[string]*Output{}
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
 		return fault.WrapKind("task output", fault.Other, err)
 	}
-	return o.empty.open(o.dir + ".silent")
+	return o.emptyOutputs.open(o.dir + ".silent")
 }
 
 func outputName(task, attempt uint64) string { return fmt.Sprintf("%d.%d", task, attempt) }
@@ -71,16 +71,16 @@ func (o *outputStore) create(task, attempt uint64) *Output {
 	out.createFile = func() (*os.File, *crypt.LocalCipher, error) { return o.createFile(name) }
 	out.onClose = func(empty bool) {
 		if empty {
-			o.empty.add(name)
+			o.emptyOutputs.add(name)
 		}
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		delete(o.live, name)
+		delete(o.liveOutputs, name)
 	}
 
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.live[name] = out
+	o.liveOutputs[name] = out
 	return out
 }
 
@@ -91,8 +91,8 @@ func (o *outputStore) createFile(name string) (*os.File, *crypt.LocalCipher, err
 	}
 
 	o.mu.Lock()
-	o.created++
-	if o.created%pruneInterval == 0 {
+	o.filesCreated++
+	if o.filesCreated%pruneInterval == 0 {
 		o.pruneLocked()
 	}
 	o.mu.Unlock()
@@ -115,15 +115,15 @@ func (o *outputStore) pruneLocked() {
 
 	var files []file
 	for _, e := range entries {
-		if i, err := e.Info(); err == nil && o.live[e.Name()] == nil {
+		if i, err := e.Info(); err == nil && o.liveOutputs[e.Name()] == nil {
 			files = append(files, file{e.Name(), i.ModTime(), i.Size()})
 		}
 	}
 	slices.SortFunc(files, func(a, b file) int { return b.modTime.Compare(a.modTime) })
-	sum := int64(0)
+	totalBytes := int64(0)
 	for i, f := range files {
-		sum += f.size
-		if i >= outputFilesMax || sum > outputBytesMax {
+		totalBytes += f.size
+		if i >= outputFilesMax || totalBytes > outputBytesMax {
 			os.Remove(filepath.Join(o.dir, f.name))
 		}
 	}
@@ -141,7 +141,7 @@ type Output struct {
 	size     int64
 	closed   bool
 	writeErr error                   // of the first write that failed
-	more     clock.ChangeBroadcaster // signalled when output is added, and on Close
+	changed  clock.ChangeBroadcaster // signalled when output is added, and on Close
 }
 
 // Writer returns the writer of a stream.
@@ -209,7 +209,7 @@ func (o *Output) Lost() error {
 }
 
 func (o *Output) notifyLocked() {
-	o.more.Send()
+	o.changed.Send()
 }
 
 // Close ends the output. It stays readable.
@@ -238,29 +238,29 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (pi
 	name := outputName(task, attempt)
 	for {
 		w.outputs.mu.Lock()
-		live := w.outputs.live[name]
+		liveOutput := w.outputs.liveOutputs[name]
 		w.outputs.mu.Unlock()
 
 		// The channel is taken before the file is read, so that a write between the two is not missed.
-		var more <-chan struct{}
-		if live != nil {
-			live.mu.Lock()
-			more = live.more.C()
-			live.mu.Unlock()
+		var changed <-chan struct{}
+		if liveOutput != nil {
+			liveOutput.mu.Lock()
+			changed = liveOutput.changed.C()
+			liveOutput.mu.Unlock()
 		}
 
 		pieces, next, err = w.outputs.readPieces(name, from)
-		if errors.Is(err, fs.ErrNotExist) && (live != nil || w.outputs.empty.has(name)) {
+		if errors.Is(err, fs.ErrNotExist) && (liveOutput != nil || w.outputs.emptyOutputs.has(name)) {
 			err = nil // nothing was written yet
 		} else if errors.Is(err, fs.ErrNotExist) {
 			err = fault.New("task output", fault.NotExist, "this peer no longer has what attempt %d of task %d wrote",
 				attempt, task)
 		}
 
-		if err != nil || len(pieces) > 0 || live == nil {
-			return pieces, next, live == nil && len(pieces) == 0, err
+		if err != nil || len(pieces) > 0 || liveOutput == nil {
+			return pieces, next, liveOutput == nil && len(pieces) == 0, err
 		}
-		if !clock.Await(ctx, more) {
+		if !clock.Await(ctx, changed) {
 			return nil, from, false, nil
 		}
 	}

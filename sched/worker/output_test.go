@@ -16,7 +16,7 @@ func openOutputs(t *testing.T, dir string) *Worker {
 	if err := w.outputs.open(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(w.outputs.empty.close)
+	t.Cleanup(w.outputs.emptyOutputs.close)
 	return w
 }
 
@@ -51,7 +51,7 @@ func TestSilentAttempts(t *testing.T) {
 
 func TestSilentAttemptsAreBounded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "silent")
-	s := emptyOutputList{limit: 10}
+	s := emptyOutputList{namesMax: 10}
 	if err := s.open(path); err != nil {
 		t.Fatal(err)
 	}

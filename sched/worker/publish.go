@@ -19,19 +19,19 @@ import (
 // partial file, or a file of a failed attempt.
 
 // attemptDir returns the directory into which an attempt writes: a hidden one beside the task's output directory.
-func attemptDir(out string, task, token uint64) string {
-	return path.Join(path.Dir(out), attemptPrefix(out, task)+fmt.Sprint(token))
+func attemptDir(outDir string, task, token uint64) string {
+	return path.Join(path.Dir(outDir), attemptPrefix(outDir, task)+fmt.Sprint(token))
 }
 
-func attemptPrefix(out string, task uint64) string {
-	return fmt.Sprintf(".%s.task-%d.", path.Base(out), task)
+func attemptPrefix(outDir string, task uint64) string {
+	return fmt.Sprintf(".%s.task-%d.", path.Base(outDir), task)
 }
 
 // prepareOutDir creates the hidden directory of the attempt. It removes the hidden directories of the task's earlier
 // attempts.
 func (w *Worker) prepareOutDir(job *Job, token uint64) error {
-	out := job.Task.Out
-	if out == "" {
+	outDir := job.Task.Out
+	if outDir == "" {
 		return nil
 	}
 	if job.Mount == "" {
@@ -47,25 +47,25 @@ func (j *Job) asOwner(fn func(mount string) error) error {
 }
 
 func makeAttemptDir(job *Job, mount string, token uint64) error {
-	out := job.Task.Out
+	outDir := job.Task.Out
 	mode := fs.FileMode(0o755)
 	if opts, _ := job.Task.RunOptions(); opts.Umask != nil {
 		mode = fs.ModePerm &^ fs.FileMode(*opts.Umask)
 	}
 
-	parent := filepath.Join(mount, path.Dir(out))
+	parent := filepath.Join(mount, path.Dir(outDir))
 	if err := os.MkdirAll(parent, mode); err != nil {
 		return fault.WrapKind("task output", fault.Other, err)
 	}
 
 	entries, err := os.ReadDir(parent)
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), attemptPrefix(out, job.Task.ID)) {
+		if strings.HasPrefix(e.Name(), attemptPrefix(outDir, job.Task.ID)) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(parent, e.Name())))
 		}
 	}
 
-	job.Out = attemptDir(out, job.Task.ID, token)
+	job.Out = attemptDir(outDir, job.Task.ID, token)
 	return fault.WrapKind("task output", fault.Other, errors.Join(err, os.Mkdir(filepath.Join(mount, job.Out), mode)))
 }
 

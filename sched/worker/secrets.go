@@ -156,12 +156,12 @@ func (w *Worker) loadSecret(job *Job) error {
 	}
 
 	// These two fields come from the log, and must survive the replacement of the spec.
-	private := job.Task.Private
+	secretName := job.Task.Private
 	home := job.Task.Home
 	job.Task.Spec = s.Spec
 	job.Program = s.Program
 	job.Restored = s.Checkpoint
-	job.Task.Private = private
+	job.Task.Private = secretName
 	job.Task.Home = home
 	return nil
 }

@@ -44,7 +44,7 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	}
 
 	// The session's time counts from before the proposal, so it ends here no later than in the cluster.
-	began := w.clock()
+	startTime := w.clock()
 	home := plane.WorkerHome(self)
 	res, err := w.opts.Daemon.Propose(ctx, &plane.Open{TTL: int64(sessionTTL), Owner: home, Home: home})
 	if err != nil {
@@ -60,7 +60,7 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.session = res.ID
-	w.renewedAt = began
+	w.renewedAt = startTime
 	w.extraTTL = ttl - sessionTTL
 	clock.Wake(w.sessionOpened)
 	return res.ID, nil
@@ -94,17 +94,17 @@ func (w *Worker) renewUntilClosed(ctx context.Context) {
 // renewSession renews the session, and retries until the session is safe or lost.
 func (w *Worker) renewSession(ctx context.Context, id uint64) {
 	for {
-		began := w.clock()
-		res, held, err := w.proposeRenewal(ctx, id)
+		sentAt := w.clock()
+		res, keepSession, err := w.proposeRenewal(ctx, id)
 		switch {
-		case !held:
+		case !keepSession:
 			w.abandonSession(id, "the cluster cannot be reached")
 			return
 		case err == nil && slices.Contains(res.Gone, id):
 			w.abandonSession(id, "its time was over before the cluster heard of this peer again")
 			return
 		case err == nil:
-			if w.recordRenewal(id, began, time.Duration(res.Count)) {
+			if w.recordRenewal(id, sentAt, time.Duration(res.Count)) {
 				w.slots.resumeAll()
 				return
 			}
@@ -118,29 +118,29 @@ func (w *Worker) renewSession(ctx context.Context, id uint64) {
 	}
 }
 
-// proposeRenewal waits for one renewal, however slow, and meanwhile freezes or kills the attempts (enforceExpiry). held
-// is false if the session must be given up.
-func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Result, held bool, err error) {
+// proposeRenewal waits for one renewal, however slow, and meanwhile freezes or kills the attempts (enforceExpiry).
+// keepSession is false if the session must be given up.
+func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Result, keepSession bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	answered := make(chan struct{})
+	proposeDone := make(chan struct{})
 	go func() {
-		defer close(answered)
+		defer close(proposeDone)
 		res, err = w.opts.Daemon.Propose(ctx, &plane.Renew{Sessions: []uint64{id}})
 	}()
 
 	for {
-		next, ok := w.enforceExpiry(id)
+		nextCheck, ok := w.enforceExpiry(id)
 		if !ok {
 			cancel()
-			<-answered
+			<-proposeDone
 			return res, false, err
 		}
 		select {
-		case <-answered:
+		case <-proposeDone:
 			return res, true, err
-		case <-time.After(next - w.clock()):
+		case <-time.After(nextCheck - w.clock()):
 		}
 	}
 }
@@ -148,7 +148,7 @@ func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Resul
 // enforceExpiry freezes the attempts when the session has less than freezeMargin left. When no time is left, it kills
 // those that other peers may now run. The others stay frozen, because only the log knows whether the session has
 // expired. enforceExpiry returns the time of its next call, or false if the session must be given up.
-func (w *Worker) enforceExpiry(id uint64) (next time.Duration, held bool) {
+func (w *Worker) enforceExpiry(id uint64) (nextCheck time.Duration, keepSession bool) {
 	w.mu.Lock()
 	expiry := w.renewedAt + sessionTTL + w.extraTTL
 	closed := w.session != id
@@ -162,30 +162,30 @@ func (w *Worker) enforceExpiry(id uint64) (next time.Duration, held bool) {
 	if w.clock() < expiry {
 		return expiry, true
 	}
-	return expiry + unansweredMax, w.clock() < expiry+unansweredMax && w.killRepeatable()
+	return expiry + frozenWaitMax, w.clock() < expiry+frozenWaitMax && w.killRepeatable()
 }
 
 // killRepeatable kills the programs that other peers start again if the session has expired. If all attempts are such
 // programs, it only returns false: the session is not worth keeping then.
-func (w *Worker) killRepeatable() (keep bool) {
+func (w *Worker) killRepeatable() (keepSession bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var toKill []*localAttempt
 	for _, a := range w.attempts {
 		switch {
 		case a.isDone():
-		case a.repeatable && !a.reporting.Load():
+		case a.repeatable && !a.reportingFinish.Load():
 			toKill = append(toKill, a)
 		default:
-			keep = true
+			keepSession = true
 		}
 	}
 
-	if !keep {
+	if !keepSession {
 		return len(toKill) == 0 // a Take op may be on its way
 	}
 	for _, a := range toKill {
-		a.giveBack = true
+		a.givingBack = true
 		a.cancel()
 	}
 	return true
@@ -193,11 +193,11 @@ func (w *Worker) killRepeatable() (keep bool) {
 
 // recordRenewal records a successful renewal, and reports whether the session is safe now. ttl is 0 unless the daemon
 // has prolonged the session.
-func (w *Worker) recordRenewal(id uint64, began, ttl time.Duration) (safe bool) {
+func (w *Worker) recordRenewal(id uint64, sentAt, ttl time.Duration) (safe bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.session == id {
-		w.renewedAt = began
+		w.renewedAt = sentAt
 		w.extraTTL = max(w.extraTTL, ttl-sessionTTL)
 	}
 	if safe = w.sessionIsSafeLocked(id); safe { // otherwise the programs stay frozen, and need no deadline

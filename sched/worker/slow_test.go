@@ -85,7 +85,7 @@ func TestLostTaskNeverContinues(t *testing.T) {
 			l.m.runs(id, "nobody", true) // fails the test if the program runs from now on
 			time.Sleep(sessionTTL)
 			h.log.Cut(!returns)
-			time.Sleep(unansweredMax)
+			time.Sleep(frozenWaitMax)
 			if x := l.task(id); x.State != plane.TaskFailed || x.Attempt != 1 || h.worker.cpuTime() != 0 {
 				t.Errorf("%v in attempt %d; CPU time of programs: %v", x.State, x.Attempt, h.worker.cpuTime())
 			}

@@ -31,29 +31,29 @@ type Food = StdinChunk
 // Feed is the standard input of an attempt. The submitter (dfsctl run -i) sends it in parts while the attempt runs.
 // Safe for concurrent use.
 type Feed struct {
-	timeout *time.Timer // ends the attempt
+	idleTimer *time.Timer // ends the attempt
 
 	mu           sync.Mutex
-	data         []byte // not read yet
-	next         int64  // position after the last byte
-	ended        bool   // the last part has arrived
+	unread       []byte // not read yet
+	nextOffset   int64  // position after the last byte
+	gotEOF       bool   // the last part has arrived
 	closed       bool   // the attempt has ended
 	timedOut     bool   // no part came in time
 	changed      clock.ChangeBroadcaster
 	terminalSize [2]uint16
-	resize       func(columns, rows uint16)
+	onResize     func(columns, rows uint16)
 }
 
 var _ io.Reader = (*Feed)(nil)
 
 // newFeed makes a Feed that calls end if no part comes in time.
-func newFeed(end func()) *Feed {
+func newFeed(onTimeout func()) *Feed {
 	f := &Feed{}
-	f.timeout = time.AfterFunc(feedIdleTimeout, func() {
+	f.idleTimer = time.AfterFunc(feedIdleTimeout, func() {
 		f.mu.Lock()
 		f.timedOut = true
 		f.mu.Unlock()
-		end()
+		onTimeout()
 	})
 	return f
 }
@@ -73,11 +73,11 @@ func (f *Feed) Lost() string {
 func (f *Feed) Read(b []byte) (int, error) {
 	for {
 		f.mu.Lock()
-		n := copy(b, f.data)
-		finished := f.ended || f.closed
+		n := copy(b, f.unread)
+		finished := f.gotEOF || f.closed
 		changed := f.changed.C()
 		if n > 0 {
-			f.data = f.data[n:]
+			f.unread = f.unread[n:]
 			f.changed.Send()
 		}
 		f.mu.Unlock()
@@ -98,14 +98,14 @@ func (f *Feed) appendChunk(ctx context.Context, chunk StdinChunk) (next int64, e
 	for {
 		f.mu.Lock()
 		if !f.closed {
-			f.timeout.Reset(feedIdleTimeout)
+			f.idleTimer.Reset(feedIdleTimeout)
 		}
-		hasRoom := len(f.data) < feedBufferMax || f.closed
+		hasRoom := len(f.unread) < feedBufferMax || f.closed
 		changed := f.changed.C()
 		if hasRoom {
 			next, err = f.appendChunkLocked(chunk)
 		} else {
-			next = f.next
+			next = f.nextOffset
 		}
 		f.mu.Unlock()
 
@@ -119,33 +119,34 @@ func (f *Feed) appendChunk(ctx context.Context, chunk StdinChunk) (next int64, e
 }
 
 func (f *Feed) appendChunkLocked(chunk StdinChunk) (int64, error) {
-	if chunk.From > f.next {
-		return f.next, fault.New("task input", fault.Invalid, "it goes on at %d, not at %d", f.next, chunk.From)
+	if chunk.From > f.nextOffset {
+		return f.nextOffset, fault.New("task input", fault.Invalid, "it goes on at %d, not at %d", f.nextOffset,
+			chunk.From)
 	}
 
 	// A part that is sent again after a lost answer repeats bytes that are already here.
-	if known := f.next - chunk.From; known < int64(len(chunk.Data)) {
-		f.data = append(f.data, chunk.Data[known:]...)
-		f.next = chunk.From + int64(len(chunk.Data))
+	if repeatedBytes := f.nextOffset - chunk.From; repeatedBytes < int64(len(chunk.Data)) {
+		f.unread = append(f.unread, chunk.Data[repeatedBytes:]...)
+		f.nextOffset = chunk.From + int64(len(chunk.Data))
 	}
 
-	f.ended = f.ended || chunk.End
+	f.gotEOF = f.gotEOF || chunk.End
 	if size := [2]uint16{chunk.Columns, chunk.Rows}; chunk.Columns > 0 && size != f.terminalSize {
 		f.terminalSize = size
-		if f.resize != nil {
-			f.resize(chunk.Columns, chunk.Rows) // this system call does not block
+		if f.onResize != nil {
+			f.onResize(chunk.Columns, chunk.Rows) // this system call does not block
 		}
 	}
 
 	f.changed.Send()
-	return f.next, nil
+	return f.nextOffset, nil
 }
 
 // Resized sets fn, which is called whenever the size of the terminal changes.
 func (f *Feed) Resized(fn func(columns, rows uint16)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.resize = fn
+	f.onResize = fn
 	if f.terminalSize[0] > 0 {
 		fn(f.terminalSize[0], f.terminalSize[1])
 	}
@@ -155,9 +156,9 @@ func (f *Feed) Resized(fn func(columns, rows uint16)) {
 func (f *Feed) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.timeout.Stop()
+	f.idleTimer.Stop()
 	f.closed = true
-	f.data = nil
+	f.unread = nil
 	f.changed.Send()
 }
 
@@ -173,10 +174,10 @@ func (w *Worker) Feed(ctx context.Context, task uint64, chunk StdinChunk) (next 
 	return f.appendChunk(ctx, chunk)
 }
 
-// openFeed opens the standard input of a task, and returns a function that closes it. end is called if the submitter
-// stops sending.
-func (w *Worker) openFeed(task uint64, end func()) (*Feed, func()) {
-	f := newFeed(end)
+// openFeed opens the standard input of a task, and returns a function that closes it. onTimeout is called if the
+// submitter stops sending.
+func (w *Worker) openFeed(task uint64, onTimeout func()) (*Feed, func()) {
+	f := newFeed(onTimeout)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.feeds[task] = f

@@ -15,10 +15,10 @@ const stopGrace = 10 * time.Second
 // endAttemptLocked ends an attempt. A program that has not started is cancelled. A running program is stopped by
 // stopProgramLocked.
 func (w *Worker) endAttemptLocked(a *localAttempt) {
-	if a.ending {
+	if a.stopRequested {
 		return
 	}
-	a.ending = true
+	a.stopRequested = true
 	if a.proc == nil {
 		a.cancel()
 		return
@@ -54,7 +54,7 @@ func (w *Worker) endAllAttempts() {
 func (w *Worker) endAttemptsLocked(includeOnce bool) {
 	for _, a := range w.attempts {
 		if !a.isDone() && (includeOnce || !a.atMostOnce) {
-			a.giveBack = true
+			a.givingBack = true
 			w.endAttemptLocked(a)
 		}
 	}
@@ -72,7 +72,7 @@ func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 	running := 0
 	givingBack := false
 	for _, a := range w.attempts {
-		givingBack = givingBack || a.giveBack
+		givingBack = givingBack || a.givingBack
 		if !a.isDone() {
 			running++
 		}
@@ -89,7 +89,7 @@ func (w *Worker) endIfDrained(ctx context.Context, drained bool) bool {
 func (w *Worker) isGivingBack(a *localAttempt) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return a.giveBack
+	return a.givingBack
 }
 
 // handOverTask lets other peers take the task of an attempt that the worker has ended. Closing the session does that,
@@ -99,7 +99,7 @@ func (w *Worker) handOverTask(ctx context.Context, a *localAttempt) {
 	var op plane.Op
 	w.mu.Lock()
 	for _, other := range w.attempts {
-		if !other.giveBack && !other.isDone() {
+		if !other.givingBack && !other.isDone() {
 			op = &plane.Lose{ID: a.ID, Token: a.Token}
 		}
 	}
@@ -130,7 +130,7 @@ func (w *Worker) Signal(_ context.Context, task uint64, name string, grace *time
 		}
 		if grace != nil {
 			a.grace = grace
-			a.ending = true
+			a.stopRequested = true
 			w.stopProgramLocked(a)
 			return nil
 		}

@@ -123,7 +123,7 @@ const (
 	renewInterval      = time.Second
 	freezeMargin       = 3 * time.Second // attempts are frozen this long before the session expires
 	killMargin         = time.Second / 4 // and killed this long before, if the worker hangs
-	unansweredMax      = time.Minute     // frozen attempts wait this long after a possible expiry for an answer
+	frozenWaitMax      = time.Minute     // frozen attempts wait this long after a possible expiry for an answer
 	sessionIdleTimeout = time.Minute     // the session is closed after this time without attempts
 	closeTimeout       = 2 * time.Second
 	shutdownGrace      = 4 * time.Second // time between TERM and KILL when the worker shuts down
@@ -144,11 +144,11 @@ const (
 type Worker struct {
 	opts           Options
 	clock          func() time.Duration
-	wake           chan struct{} // capacity 1: asks the work loop for another step
+	stepRequested  chan struct{} // capacity 1: asks the work loop for another step
 	tasksChanged   chan struct{} // capacity 1: the list of tasks has changed
 	optionsChanged chan struct{} // capacity 1: see Changed
 	sessionOpened  chan struct{} // capacity 1: a session was opened
-	meter          link.Meter
+	loadMeter      link.Meter
 	outputs        outputStore
 	slots          *cpuSlotScheduler
 	attemptsWG     sync.WaitGroup // counts the goroutines that run attempts
@@ -164,10 +164,10 @@ type Worker struct {
 	feeds        map[uint64]*Feed         // by task id: the standard input of running tasks
 
 	// Only the work loop (Worker.workLoop) uses the following fields, so they need no lock.
-	idle           bool                     // the last step found no ready task, and no attempt on this peer
-	full           bool                     // this peer has no room for more tasks
+	isIdleStep     bool                     // the last step found no ready task, and no attempt on this peer
+	atCapacity     bool                     // this peer has no room for more tasks
 	stepTimer      *time.Timer              // calls requestStep; nil if no step is scheduled
-	stepAt         time.Duration            // when stepTimer fires
+	nextStepAt     time.Duration            // when stepTimer fires
 	lastFullRead   time.Duration            // when step last read the whole list of ready tasks
 	plannedSince   map[uint64]time.Duration // by task id: since when this peer has waited for another to take it
 	missingRuntime missingRuntimeTasks
@@ -195,12 +195,12 @@ func New(opts Options) *Worker {
 		opts.Cipher = func(context.Context) (*crypt.LocalCipher, error) { return nil, nil }
 	}
 
-	return &Worker{opts: opts, clock: clock.Boot, wake: make(chan struct{}, 1),
+	return &Worker{opts: opts, clock: clock.Boot, stepRequested: make(chan struct{}, 1),
 		tasksChanged: make(chan struct{}, 1), optionsChanged: make(chan struct{}, 1),
 		sessionOpened: make(chan struct{}, 1),
 		slots:         newCPUSlotScheduler(),
 		outputs: outputStore{dir: filepath.Join(opts.Dir, "output"), cipher: opts.Cipher,
-			empty: emptyOutputList{limit: emptyOutputsMax}},
+			emptyOutputs: emptyOutputList{namesMax: emptyOutputsMax}},
 		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, driveTasks: tasksNeedingMount{}}
 }
 
@@ -210,7 +210,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	if err := w.outputs.open(); err != nil {
 		return err
 	}
-	defer w.outputs.empty.close()
+	defer w.outputs.emptyOutputs.close()
 
 	var background sync.WaitGroup
 	background.Go(func() { w.watchTasks(ctx) })
@@ -219,8 +219,8 @@ func (w *Worker) Run(ctx context.Context) error {
 	// The session is still renewed after ctx has ended. Otherwise it could expire, and another peer could start a task
 	// whose program is still shutting down on this machine.
 	sessionCtx, stopRenewing := context.WithCancel(context.WithoutCancel(ctx))
-	var renewer sync.WaitGroup
-	renewer.Go(func() { w.runSessionRenewal(sessionCtx) })
+	var renewerWG sync.WaitGroup
+	renewerWG.Go(func() { w.runSessionRenewal(sessionCtx) })
 
 	// The goroutines that hand out CPU slots also keep running after ctx has ended. With time slices, a program is
 	// frozen while it has no slot, and a frozen program could not shut down.
@@ -240,7 +240,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	killTimer.Stop()
 
 	stopRenewing()
-	renewer.Wait()
+	renewerWG.Wait()
 	stopSlots()
 	slotRunners.Wait()
 	w.closeSession(context.WithoutCancel(ctx))

@@ -15,17 +15,17 @@ import (
 )
 
 // keyCall is a call on a key: get, or set and cas with new. keyAnswer is its answer.
-type keyCall struct{ do, key, old, new string }
+type keyCall struct{ action, key, oldValue, newValue string }
 type keyAnswer struct {
-	value string // "-" if there is none
-	held  bool
-	known bool
+	value        string // "-" if there is none
+	casSucceeded bool
+	outcomeKnown bool
 }
 
 // Memory has registers with read, set, and compare and set. No value is written twice, so that old ones are
 // recognizable.
 var Memory = Workload{
-	Name: "memory", clients: 6, work: (*historyRun).useMemory,
+	Name: "memory", clientCount: 6, runOperation: (*historyRun).useMemory,
 	model: porcupine.Model{
 		Partition: func(history []porcupine.Operation) (partitions [][]porcupine.Operation) {
 			byKey := map[string][]porcupine.Operation{}
@@ -44,27 +44,27 @@ var Memory = Workload{
 			op := in.(keyCall)
 			got := out.(keyAnswer)
 			switch {
-			case op.do == "get":
+			case op.action == "get":
 				return got.value == s, s
-			case op.do == "set":
-				return true, op.new
-			case s != op.old:
-				return !got.known || !got.held, s
+			case op.action == "set":
+				return true, op.newValue
+			case s != op.oldValue:
+				return !got.outcomeKnown || !got.casSucceeded, s
 			}
-			return !got.known || got.held, op.new
+			return !got.outcomeKnown || got.casSucceeded, op.newValue
 		},
 	},
 }
 
 func (r *historyRun) useMemory(c *testClient) {
-	op := keyCall{do: []string{"get", "get", "set", "cas"}[c.rng.IntN(4)], key: fmt.Sprint(r.name, c.rng.IntN(3)),
-		old: c.lastRead, new: r.uniqueText()}
+	op := keyCall{action: []string{"get", "get", "set", "cas"}[c.rng.IntN(4)], key: fmt.Sprint(r.name, c.rng.IntN(3)),
+		oldValue: c.lastRead, newValue: r.uniqueText()}
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	call := time.Now()
+	callTime := time.Now()
 
-	if op.do == "get" {
+	if op.action == "get" {
 		got := keyAnswer{value: "-"}
 		reply, _, err := c.peer.Ask(ctx, plane.Ask{What: plane.AskEntry, Name: op.key}, true)
 		if err == nil {
@@ -72,22 +72,22 @@ func (r *historyRun) useMemory(c *testClient) {
 			c.lastRead = got.value
 		}
 		if err == nil || errors.Is(err, fault.NotExist) {
-			r.addAnswered(c.id, op, call, got)
+			r.addAnswered(c.id, op, callTime, got)
 		}
 		return // a failed call tells nothing
 	}
 
-	txn := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: op.key, Value: []byte(op.new)}}}
-	if op.do == "cas" {
-		txn.If = []kv.Condition{{Key: op.key, Field: kv.Value, Value: []byte(op.old)}}
+	txn := kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: op.key, Value: []byte(op.newValue)}}}
+	if op.action == "cas" {
+		txn.If = []kv.Condition{{Key: op.key, Field: kv.Value, Value: []byte(op.oldValue)}}
 	}
 
 	res, err := c.peer.Propose(ctx, &plane.Commit{Txn: txn})
 	if err != nil {
-		r.addUnknown(c, op, call, keyAnswer{})
+		r.addUnknown(c, op, callTime, keyAnswer{})
 		return
 	}
-	r.addAnswered(c.id, op, call, keyAnswer{held: res.KV.Held, known: true})
+	r.addAnswered(c.id, op, callTime, keyAnswer{casSucceeded: res.KV.Held, outcomeKnown: true})
 }
 
 const permits = 2
@@ -95,7 +95,7 @@ const permits = 2
 // Semaphores is one semaphore. Its state is the number of free permits. An operation is true for a wait that does not
 // block, and false for a signal.
 var Semaphores = Workload{
-	Name: "semaphores", clients: 6, work: (*historyRun).useSemaphore,
+	Name: "semaphores", clientCount: 6, runOperation: (*historyRun).useSemaphore,
 	setup: func(name string) plane.Op { return &plane.CreateSemaphore{Name: name, Permits: permits} },
 	model: porcupine.Model{
 		Init: func() any { return permits },
@@ -122,10 +122,10 @@ func (r *historyRun) useSemaphore(c *testClient) {
 	defer r.proposeUntilKnown(&plane.Close{Session: session.ID})
 
 	r.mu.Lock()
-	before := r.token // the newest token that was granted before this call
+	previousToken := r.newestToken // the newest token that was granted before this call
 	r.mu.Unlock()
 
-	call := time.Now()
+	callTime := time.Now()
 	op := &plane.Wait{Name: r.name, Session: session.ID, Ask: c.rng.Uint64(), Permits: 1, Try: true}
 	ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 	res, err := c.peer.Propose(ctx, op)
@@ -137,7 +137,7 @@ func (r *historyRun) useSemaphore(c *testClient) {
 		}
 	}
 
-	r.addAnswered(c.id, true, call, err == nil)
+	r.addAnswered(c.id, true, callTime, err == nil)
 	if err != nil {
 		if !errors.Is(err, fault.Refused) {
 			r.t.Error(err)
@@ -145,29 +145,30 @@ func (r *historyRun) useSemaphore(c *testClient) {
 		return
 	}
 
-	r.checkToken(res.ID, before)
+	r.checkToken(res.ID, previousToken)
 	time.Sleep(time.Duration(c.rng.IntN(300)) * time.Millisecond)
-	call = time.Now()
+	callTime = time.Now()
 	if _, err := r.proposeUntilKnown(&plane.Signal{Name: r.name, Token: res.ID}); err != nil &&
 		!errors.Is(err, fault.Stale) {
 		r.t.Error(err) // a first try may have given it back
 	}
-	r.addAnswered(c.id, false, call, true)
+	r.addAnswered(c.id, false, callTime, true)
 }
 
-func (r *historyRun) checkToken(token, before uint64) {
-	if token <= before {
-		r.t.Errorf("token %d after %d", token, before)
+func (r *historyRun) checkToken(token, previousToken uint64) {
+	if token <= previousToken {
+		r.t.Errorf("token %d after %d", token, previousToken)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.token = max(r.token, token)
+	r.newestToken = max(r.newestToken, token)
 }
 
 // Queues is one queue. An operation sends a text, or receives one (""); the answer "-" means that there was none.
 var Queues = Workload{
-	Name: "queues", clients: 4, work: (*historyRun).useQueue, after: (*historyRun).resolveUnknownReceives,
-	setup: func(name string) plane.Op { return &plane.CreateQueue{Name: name, Visible: int64(time.Hour)} },
+	Name: "queues", clientCount: 4, runOperation: (*historyRun).useQueue,
+	afterRun: (*historyRun).resolveUnknownReceives,
+	setup:    func(name string) plane.Op { return &plane.CreateQueue{Name: name, Visible: int64(time.Hour)} },
 	model: porcupine.Model{
 		Init: func() any { return "" },
 		Step: func(state, in, out any) (bool, any) {
@@ -187,8 +188,8 @@ var Queues = Workload{
 
 // indeterminateDequeue is a receive with an unknown outcome.
 type indeterminateDequeue struct {
-	client int
-	call   time.Time
+	client   int
+	callTime time.Time
 }
 
 func (r *historyRun) useQueue(c *testClient) {
@@ -205,12 +206,12 @@ func (r *historyRun) useQueue(c *testClient) {
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	call := time.Now()
+	callTime := time.Now()
 	res, err := c.peer.Propose(ctx, &plane.Receive{Name: r.name, Session: session.ID})
 	switch {
 	case isOutcomeUnknown(err):
 		r.mu.Lock()
-		r.unknown[session.ID] = indeterminateDequeue{c.id, call}
+		r.unknownReceives[session.ID] = indeterminateDequeue{c.id, callTime}
 		r.mu.Unlock()
 		c.id = r.newClientID()
 		return
@@ -218,11 +219,11 @@ func (r *historyRun) useQueue(c *testClient) {
 		r.t.Error(err)
 		return
 	case res.Outcome == plane.Empty:
-		r.addAnswered(c.id, "", call, "-")
+		r.addAnswered(c.id, "", callTime, "-")
 		return
 	}
 
-	r.addAnswered(c.id, "", call, string(res.Message.Body))
+	r.addAnswered(c.id, "", callTime, string(res.Message.Body))
 	if _, err := r.proposeUntilKnown(&plane.Settle{Name: r.name, Receipt: res.ID}); err != nil &&
 		!errors.Is(err, fault.Stale) {
 		r.t.Error(err)
@@ -231,13 +232,13 @@ func (r *historyRun) useQueue(c *testClient) {
 
 func (r *historyRun) send(c *testClient) {
 	text := r.uniqueText()
-	call := time.Now()
+	callTime := time.Now()
 	// it counts once, however often it is repeated
 	if _, err := r.proposeUntilKnown(&plane.Send{Name: r.name, Body: []byte(text), Key: text}); err != nil {
 		r.t.Error(err)
 		return
 	}
-	r.addAnswered(c.id, text, call, "")
+	r.addAnswered(c.id, text, callTime, "")
 }
 
 // resolveUnknownReceives finds the outcome of unknown receives in the state: messages that such a session holds were
@@ -252,8 +253,8 @@ func (r *historyRun) resolveUnknownReceives() {
 			continue
 		}
 		for _, m := range reply.InFlight {
-			if receive, ok := r.unknown[m.Holder]; ok {
-				r.addAnswered(receive.client, "", receive.call, string(m.Body))
+			if receive, ok := r.unknownReceives[m.Holder]; ok {
+				r.addAnswered(receive.client, "", receive.callTime, string(m.Body))
 			}
 		}
 		return

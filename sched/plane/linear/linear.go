@@ -28,12 +28,12 @@ type PlanePeer interface {
 
 // Workload is the object that clients use: Memory, Semaphores or Queues.
 type Workload struct {
-	Name    string
-	clients int
-	setup   func(name string) plane.Op // nil: none
-	model   porcupine.Model
-	work    func(*historyRun, *testClient)
-	after   func(*historyRun) // called when all clients have ended; may be nil
+	Name         string
+	clientCount  int
+	setup        func(name string) plane.Op // nil: none
+	model        porcupine.Model
+	runOperation func(*historyRun, *testClient)
+	afterRun     func(*historyRun) // called when all clients have ended; may be nil
 }
 
 // Workloads has all workloads. They can run at the same time.
@@ -41,17 +41,17 @@ var Workloads = []Workload{Memory, Semaphores, Queues}
 
 // historyRun is the state that the clients of one history share.
 type historyRun struct {
-	t     testing.TB
-	name  string // name of the semaphore or queue, or prefix of the keys; each history has its own
-	peers []PlanePeer
-	began time.Time
+	t         testing.TB
+	name      string // name of the semaphore or queue, or prefix of the keys; each history has its own
+	peers     []PlanePeer
+	startTime time.Time
 
-	mu          sync.Mutex
-	ops         []porcupine.Operation
-	clientCount int // the last id given out
-	token       uint64
-	textCount   int
-	unknown     map[uint64]indeterminateDequeue // by session
+	mu              sync.Mutex
+	ops             []porcupine.Operation
+	clientCount     int // the last id given out
+	newestToken     uint64
+	textCount       int
+	unknownReceives map[uint64]indeterminateDequeue // by session
 }
 
 type testClient struct {
@@ -65,7 +65,7 @@ type testClient struct {
 // that unknown outcomes can be found out.
 func (w Workload) Run(ctx context.Context, t testing.TB, peers []PlanePeer, seed uint64) []porcupine.Operation {
 	r := &historyRun{t: t, name: fmt.Sprintf("%s-%x", w.Name, seed), peers: peers,
-		unknown: map[uint64]indeterminateDequeue{}}
+		unknownReceives: map[uint64]indeterminateDequeue{}}
 	if w.setup != nil {
 		if _, err := r.proposeUntilKnown(w.setup(r.name)); err != nil {
 			t.Error(err)
@@ -73,22 +73,22 @@ func (w Workload) Run(ctx context.Context, t testing.TB, peers []PlanePeer, seed
 		}
 	}
 
-	r.began = time.Now()
+	r.startTime = time.Now()
 	var wg sync.WaitGroup
-	for i := range w.clients {
+	for i := range w.clientCount {
 		wg.Go(func() {
 			c := &testClient{id: r.newClientID(), rng: rand.New(rand.NewPCG(seed, uint64(i)))}
 			for ctx.Err() == nil {
 				time.Sleep(time.Duration(c.rng.IntN(200)) * time.Millisecond)
 				c.peer = peers[c.rng.IntN(len(peers))]
-				w.work(r, c)
+				w.runOperation(r, c)
 			}
 		})
 	}
 	wg.Wait()
 
-	if w.after != nil { // later changes are invisible to the history
-		w.after(r)
+	if w.afterRun != nil { // later changes are invisible to the history
+		w.afterRun(r)
 	}
 	return r.ops
 }
@@ -97,15 +97,15 @@ func (w Workload) Run(ctx context.Context, t testing.TB, peers []PlanePeer, seed
 func (w Workload) Check(t testing.TB, ops []porcupine.Operation) {
 	t.Helper()
 
-	known := 0
+	answeredOps := 0
 	for _, o := range ops {
 		if o.Return != math.MaxInt64 {
-			known++
+			answeredOps++
 		}
 	}
 
-	t.Logf("%s: %d operations, of %d nobody knows the outcome", w.Name, len(ops), len(ops)-known)
-	if known < 50 {
+	t.Logf("%s: %d operations, of %d nobody knows the outcome", w.Name, len(ops), len(ops)-answeredOps)
+	if answeredOps < 50 {
 		t.Fatal("too few operations to say anything")
 	}
 	if r := porcupine.CheckOperationsTimeout(w.model, ops, time.Minute); r != porcupine.Ok {
@@ -129,21 +129,22 @@ func (r *historyRun) uniqueText() string {
 }
 
 // addAnswered adds an operation that was answered now.
-func (r *historyRun) addAnswered(client int, in any, call time.Time, out any) {
-	r.addOperation(client, in, call, out, int64(time.Since(r.began)))
+func (r *historyRun) addAnswered(client int, in any, callTime time.Time, out any) {
+	r.addOperation(client, in, callTime, out, int64(time.Since(r.startTime)))
 }
 
 // addUnknown adds an operation without an answer: it may take effect at any time after its call. Its client counts as
 // still waiting, so the caller continues with another id.
-func (r *historyRun) addUnknown(c *testClient, in any, call time.Time, out any) {
-	r.addOperation(c.id, in, call, out, math.MaxInt64)
+func (r *historyRun) addUnknown(c *testClient, in any, callTime time.Time, out any) {
+	r.addOperation(c.id, in, callTime, out, math.MaxInt64)
 	c.id = r.newClientID()
 }
 
-func (r *historyRun) addOperation(client int, in any, call time.Time, out any, returnedAt int64) {
+func (r *historyRun) addOperation(client int, in any, callTime time.Time, out any, returnedAt int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ops = append(r.ops, porcupine.Operation{ClientId: client, Input: in, Call: int64(call.Sub(r.began)), Output: out,
+	r.ops = append(r.ops, porcupine.Operation{ClientId: client, Input: in, Call: int64(callTime.Sub(r.startTime)),
+		Output: out,
 		Return: returnedAt})
 }
 

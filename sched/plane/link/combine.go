@@ -20,22 +20,23 @@ const combinedBytesMax = 256 << 10
 // and are then proposed as one FinishAll. Submit ops are combined in the same way. An op that finds no other op under
 // way is proposed at once.
 func CombineOps(daemon Daemon) Daemon {
-	return &proposalBatchingClient{Daemon: daemon, ends: proposalBatcher{daemon: daemon, join: combineFinishes},
-		submits: proposalBatcher{daemon: daemon, join: combineSubmits}}
+	return &proposalBatchingClient{Daemon: daemon,
+		finishBatcher: proposalBatcher{daemon: daemon, combine: combineFinishes},
+		submitBatcher: proposalBatcher{daemon: daemon, combine: combineSubmits}}
 }
 
 type proposalBatchingClient struct {
 	Daemon
-	ends, submits proposalBatcher
+	finishBatcher, submitBatcher proposalBatcher
 }
 
 func (t *proposalBatchingClient) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	switch op := op.(type) {
 	case *plane.Finish:
-		return t.ends.propose(ctx, op)
+		return t.finishBatcher.propose(ctx, op)
 	case *plane.Submit:
 		if op.Key == "" {
-			return t.submits.propose(ctx, op)
+			return t.submitBatcher.propose(ctx, op)
 		}
 	}
 	return t.Daemon.Propose(ctx, op)
@@ -45,7 +46,7 @@ func (t *proposalBatchingClient) Propose(ctx context.Context, op plane.Op) (plan
 type queuedProposal struct {
 	op        plane.Op
 	size      int
-	done      chan opAnswer // one slot
+	answer    chan opAnswer // one slot
 	abandoned chan struct{}
 }
 
@@ -56,12 +57,12 @@ type opAnswer struct {
 
 // proposalBatcher combines the ops of one kind. It has at most one proposal under way.
 type proposalBatcher struct {
-	daemon Daemon
-	join   func([]*queuedProposal) (op plane.Op, split func(plane.Result) []opAnswer)
+	daemon  Daemon
+	combine func([]*queuedProposal) (op plane.Op, split func(plane.Result) []opAnswer)
 
 	mu              sync.Mutex
 	proposing       bool
-	waiting         []*queuedProposal
+	queue           []*queuedProposal
 	uncombinedUntil time.Time // until this time, ops are not combined
 }
 
@@ -71,7 +72,7 @@ func (b *proposalBatcher) propose(ctx context.Context, op plane.Op) (plane.Resul
 		return plane.Result{}, err
 	}
 
-	waiter := &queuedProposal{op: op, size: len(plane.Encode(op)), done: make(chan opAnswer, 1),
+	waiter := &queuedProposal{op: op, size: len(plane.Encode(op)), answer: make(chan opAnswer, 1),
 		abandoned: make(chan struct{})}
 	b.mu.Lock()
 	if time.Now().Before(b.uncombinedUntil) {
@@ -79,7 +80,7 @@ func (b *proposalBatcher) propose(ctx context.Context, op plane.Op) (plane.Resul
 		return b.daemon.Propose(ctx, op)
 	}
 
-	b.waiting = append(b.waiting, waiter)
+	b.queue = append(b.queue, waiter)
 	if !b.proposing {
 		b.proposing = true
 		go b.proposeQueued() // ends when no op is waiting
@@ -87,7 +88,7 @@ func (b *proposalBatcher) propose(ctx context.Context, op plane.Op) (plane.Resul
 	b.mu.Unlock()
 
 	select {
-	case answer := <-waiter.done:
+	case answer := <-waiter.answer:
 		return answer.Result, answer.err
 	case <-ctx.Done():
 		close(waiter.abandoned)
@@ -115,13 +116,13 @@ func (b *proposalBatcher) proposeQueued() {
 // nextBatchLocked removes and returns the next ops to combine. It drops ops whose proposer has stopped waiting.
 func (b *proposalBatcher) nextBatchLocked() (batch []*queuedProposal) {
 	size := 0
-	for len(b.waiting) > 0 && len(batch) < plane.TogetherMax {
-		waiter := b.waiting[0]
+	for len(b.queue) > 0 && len(batch) < plane.TogetherMax {
+		waiter := b.queue[0]
 		size += waiter.size
 		if size > combinedBytesMax && len(batch) > 0 {
 			break
 		}
-		b.waiting = b.waiting[1:]
+		b.queue = b.queue[1:]
 		select {
 		case <-waiter.abandoned:
 			size -= waiter.size
@@ -152,12 +153,12 @@ func (b *proposalBatcher) proposeCombined(batch []*queuedProposal) {
 	}()
 
 	if len(batch) > 1 {
-		op, split := b.join(batch)
+		op, split := b.combine(batch)
 		res, err := b.daemon.Propose(ctx, op)
 		switch fault.KindOf(err) {
 		case fault.Timeout, fault.Unreachable, fault.Canceled: // nobody knows whether it happened
 			for _, waiter := range batch {
-				waiter.done <- opAnswer{err: err}
+				waiter.answer <- opAnswer{err: err}
 			}
 			return
 		case fault.Unsupported:
@@ -168,7 +169,7 @@ func (b *proposalBatcher) proposeCombined(batch []*queuedProposal) {
 			if err == nil {
 				for i, answer := range split(res) {
 					answer.Index = res.Index
-					batch[i].done <- answer
+					batch[i].answer <- answer
 				}
 				return
 			}
@@ -179,7 +180,7 @@ func (b *proposalBatcher) proposeCombined(batch []*queuedProposal) {
 	for _, waiter := range batch {
 		wg.Go(func() {
 			res, err := b.daemon.Propose(ctx, waiter.op)
-			waiter.done <- opAnswer{res, err}
+			waiter.answer <- opAnswer{res, err}
 		})
 	}
 	wg.Wait()
@@ -191,14 +192,14 @@ func combineFinishes(batch []*queuedProposal) (plane.Op, func(plane.Result) []op
 		op.Ends = append(op.Ends, *waiter.op.(*plane.Finish))
 	}
 	return op, func(r plane.Result) (answers []opAnswer) {
-		stale := map[uint64]bool{}
+		staleIDs := map[uint64]bool{}
 		for _, id := range r.Gone {
-			stale[id] = true
+			staleIDs[id] = true
 		}
 
 		for _, e := range op.Ends {
 			answer := opAnswer{Result: plane.Result{ID: e.ID}}
-			if stale[e.ID] {
+			if staleIDs[e.ID] {
 				answer = opAnswer{err: fault.New("task", fault.Stale, "%d is not this attempt's any more", e.ID)}
 			}
 			answers = append(answers, answer)

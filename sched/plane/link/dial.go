@@ -25,15 +25,15 @@ const (
 
 // Remote is a Daemon in another process.
 type Remote struct {
-	rpc  *localrpc.Client
-	self atomic.Pointer[string]
+	rpc            *localrpc.Client
+	cachedPeerName atomic.Pointer[string]
 }
 
 var _ Daemon = (*Remote)(nil)
 
 // Dial returns the daemon of a data directory. It connects with the first question.
-func Dial(data string) *Remote {
-	return DialWith(func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, SocketName) })
+func Dial(dataDir string) *Remote {
+	return DialWith(func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, dataDir, SocketName) })
 }
 
 // DialWith is Dial for a daemon that dial reaches.
@@ -115,14 +115,14 @@ func (r *Remote) Relay(ctx context.Context, peer, verb string, ask []byte) ([]by
 
 // Self implements Daemon. It returns "" while the daemon does not answer.
 func (r *Remote) Self() string {
-	if s := r.self.Load(); s != nil {
+	if s := r.cachedPeerName.Load(); s != nil {
 		return *s
 	}
 
 	b, _, err := r.rpc.Call(context.Background(), "plane", http.MethodGet, "/self", nil)
 	name := string(b)
 	if err == nil {
-		r.self.Store(&name)
+		r.cachedPeerName.Store(&name)
 	}
 	return name
 }
@@ -143,14 +143,14 @@ func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, lineBytesMax)
 	for lines.Scan() {
-		var news changeNotice
-		if err := json.Unmarshal(lines.Bytes(), &news); err != nil {
+		var notice changeNotice
+		if err := json.Unmarshal(lines.Bytes(), &notice); err != nil {
 			return fault.WrapKind("plane news", fault.Invalid, err)
 		}
-		if news.All {
+		if notice.All {
 			fn(nil)
-		} else if len(news.Topics) > 0 {
-			fn(news.Topics)
+		} else if len(notice.Topics) > 0 {
+			fn(notice.Topics)
 		}
 	}
 	return r.rpc.ExchangeError(ctx, "plane", lines.Err())

@@ -19,9 +19,9 @@ type Hub struct {
 
 // topicChangeSubscriber has the topics that a follower has not received yet.
 type topicChangeSubscriber struct {
-	topics     []string
-	allChanged bool
-	ready      chan struct{} // one slot
+	pendingTopics []string
+	allChanged    bool
+	wake          chan struct{} // one slot
 }
 
 // Publish tells followers that topics have changed; nil means all.
@@ -30,22 +30,22 @@ func (h *Hub) Publish(topics []string) {
 	defer h.mu.Unlock()
 	for f := range h.followers {
 		for _, t := range topics {
-			if !slices.Contains(f.topics, t) {
-				f.topics = append(f.topics, t)
+			if !slices.Contains(f.pendingTopics, t) {
+				f.pendingTopics = append(f.pendingTopics, t)
 			}
 		}
-		if topics == nil || len(f.topics) > topicsMax {
+		if topics == nil || len(f.pendingTopics) > topicsMax {
 			f.allChanged = true
-			f.topics = nil
+			f.pendingTopics = nil
 		}
-		clock.Wake(f.ready)
+		clock.Wake(f.wake)
 	}
 }
 
 // Follow implements the method of Daemon.
 func (h *Hub) Follow(ctx context.Context, fn func([]string)) error {
-	f := &topicChangeSubscriber{allChanged: true, ready: make(chan struct{}, 1)}
-	f.ready <- struct{}{}
+	f := &topicChangeSubscriber{allChanged: true, wake: make(chan struct{}, 1)}
+	f.wake <- struct{}{}
 
 	h.mu.Lock()
 	if h.followers == nil {
@@ -60,11 +60,11 @@ func (h *Hub) Follow(ctx context.Context, fn func([]string)) error {
 		delete(h.followers, f)
 	}()
 
-	for clock.Await(ctx, f.ready) {
+	for clock.Await(ctx, f.wake) {
 		h.mu.Lock()
-		topics := f.topics
+		topics := f.pendingTopics
 		allChanged := f.allChanged
-		f.topics = nil
+		f.pendingTopics = nil
 		f.allChanged = false
 		h.mu.Unlock()
 		if allChanged {

@@ -32,7 +32,7 @@ type LastReport struct {
 	mu         sync.Mutex
 	report     plane.Report
 	reportedAt time.Duration // by clock.Boot
-	resting    int           // calls of Rest
+	idleCalls  int           // calls of Rest
 	meter      Meter
 }
 
@@ -48,7 +48,7 @@ func (l *LastReport) Set(report plane.Report) {
 func (l *LastReport) Rest(ctx context.Context, report plane.Report, hub *Hub) error {
 	l.mu.Lock()
 	l.report = report
-	l.resting++
+	l.idleCalls++
 	l.meter.Restart()
 	l.mu.Unlock()
 
@@ -56,17 +56,17 @@ func (l *LastReport) Rest(ctx context.Context, report plane.Report, hub *Hub) er
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.reportedAt = clock.Boot()
-		l.resting--
+		l.idleCalls--
 	}()
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	begun := false // the first call always gets nil
+	sawFirstCall := false // the first call always gets nil
 	return hub.Follow(ctx, func(topics []string) {
-		if begun && (topics == nil || slices.Contains(topics, plane.TopicTasks)) {
+		if sawFirstCall && (topics == nil || slices.Contains(topics, plane.TopicTasks)) {
 			cancel()
 		}
-		begun = true
+		sawFirstCall = true
 	})
 }
 
@@ -75,10 +75,10 @@ func (l *LastReport) Get() plane.Report {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
-	case l.resting > 0 && l.meter.isDue():
+	case l.idleCalls > 0 && l.meter.isDue():
 		l.report.OtherLoad = l.meter.OtherLoad(0)
 		l.report.Memory = machine.MemoryFree()
-	case l.resting == 0 && clock.Boot()-l.reportedAt > ReportTTL:
+	case l.idleCalls == 0 && clock.Boot()-l.reportedAt > ReportTTL:
 		return plane.Report{}
 	}
 	return l.report

@@ -49,7 +49,7 @@ type Cipher struct {
 	remote *Remote
 
 	mu        sync.Mutex
-	local     *crypt.LocalCipher
+	cipher    *crypt.LocalCipher
 	fetchedAt time.Duration // by clock.Boot
 }
 
@@ -59,7 +59,7 @@ func (r *Remote) Cipher() *Cipher { return &Cipher{remote: r} }
 // Local returns the cipher for records. It is nil if the daemon is of a version without one.
 func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 	c.mu.Lock()
-	local := c.local
+	local := c.cipher
 	fresh := local.Enabled() || (local != nil && clock.Boot()-c.fetchedAt < keyRecheckAfter)
 	c.mu.Unlock()
 	if fresh {
@@ -92,7 +92,7 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.local = local
+	c.cipher = local
 	c.fetchedAt = clock.Boot()
 	return local, nil
 }

@@ -9,8 +9,8 @@ import (
 
 // Meter measures the CPU load that does not come from tasks. The zero value works.
 type Meter struct {
-	readAt, busy, taskTime time.Duration // time of the last reading, and its values
-	load                   uint64
+	readAt, busyTime, taskTime time.Duration // time of the last reading, and its values
+	lastLoad                   uint64
 }
 
 const (
@@ -21,7 +21,7 @@ const (
 // Restart begins a new interval. No task may be running.
 func (m *Meter) Restart() {
 	m.readAt = clock.Boot()
-	m.busy = machine.BusyTime()
+	m.busyTime = machine.BusyTime()
 	m.taskTime = 0
 }
 
@@ -31,15 +31,16 @@ func (m *Meter) isDue() bool { return m.readAt == 0 || clock.Boot()-m.readAt >= 
 // is the CPU time that the running tasks have used so far.
 func (m *Meter) OtherLoad(taskTime time.Duration) uint64 {
 	if !m.isDue() {
-		return m.load
+		return m.lastLoad
 	}
 
-	last := *m
-	*m = Meter{readAt: clock.Boot(), busy: machine.BusyTime(), taskTime: taskTime}
-	if last.readAt != 0 {
-		used := m.busy - last.busy - max(0, m.taskTime-last.taskTime) // the time of an ended task counts as other work
-		share := 1000 * max(0, used) / (m.readAt - last.readAt)
-		m.load = uint64((share + loadResolution/2) / loadResolution * loadResolution)
+	previous := *m
+	*m = Meter{readAt: clock.Boot(), busyTime: machine.BusyTime(), taskTime: taskTime}
+	if previous.readAt != 0 {
+		// The time of an ended task counts as other work.
+		otherTime := m.busyTime - previous.busyTime - max(0, m.taskTime-previous.taskTime)
+		share := 1000 * max(0, otherTime) / (m.readAt - previous.readAt)
+		m.lastLoad = uint64((share + loadResolution/2) / loadResolution * loadResolution)
 	}
-	return m.load
+	return m.lastLoad
 }

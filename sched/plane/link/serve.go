@@ -70,13 +70,13 @@ func Serve(daemon Daemon) http.Handler {
 		return nil, daemon.ReportCapacity(r.Context(), report)
 	})
 
-	if rester, ok := daemon.(Rester); ok {
+	if idleReporter, ok := daemon.(Rester); ok {
 		handle("/rest", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
 			report, err := plane.DecodeReport(body)
 			if err != nil {
 				return nil, err
 			}
-			return nil, rester.ReportWhileIdle(r.Context(), report)
+			return nil, idleReporter.ReportWhileIdle(r.Context(), report)
 		})
 	}
 
@@ -114,9 +114,9 @@ type changeNotice struct {
 // streamChanges streams changes until the follower has gone.
 func streamChanges(w http.ResponseWriter, r *http.Request, daemon Daemon) {
 	notices := make(chan changeNotice)
-	ended := make(chan struct{})
+	followDone := make(chan struct{})
 	go func() { // it ends with the context of the request
-		defer close(ended)
+		defer close(followDone)
 		_ = daemon.Follow(r.Context(), func(topics []string) {
 			select {
 			case notices <- changeNotice{All: topics == nil, Topics: topics}:
@@ -132,19 +132,19 @@ func streamChanges(w http.ResponseWriter, r *http.Request, daemon Daemon) {
 		heartbeats = tick.C
 	}
 
-	out := json.NewEncoder(w)
-	flush := http.NewResponseController(w)
+	encoder := json.NewEncoder(w)
+	controller := http.NewResponseController(w)
 	for {
 		var notice changeNotice
 		select {
 		case notice = <-notices:
 		case <-heartbeats:
-		case <-ended:
+		case <-followDone:
 			return
 		}
-		if out.Encode(notice) != nil || flush.Flush() != nil {
+		if encoder.Encode(notice) != nil || controller.Flush() != nil {
 			break
 		}
 	}
-	<-ended
+	<-followDone
 }

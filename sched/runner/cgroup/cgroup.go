@@ -66,16 +66,16 @@ func MoveIntoChild(controllers ...string) error {
 		}
 	}
 
-	self := strconv.Itoa(os.Getpid())
+	pid := strconv.Itoa(os.Getpid())
 	if procs, err := os.ReadFile(filepath.Join(dir, "cgroup.procs")); err != nil ||
-		strings.TrimSpace(string(procs)) != self {
+		strings.TrimSpace(string(procs)) != pid {
 		return nil
 	}
 
 	child := filepath.Join(dir, ownGroupName)
 	err := os.Mkdir(child, 0o755)
 	if err == nil || errors.Is(err, fs.ErrExist) {
-		err = os.WriteFile(filepath.Join(child, "cgroup.procs"), []byte(self), 0)
+		err = os.WriteFile(filepath.Join(child, "cgroup.procs"), []byte(pid), 0)
 	}
 	if errors.Is(err, fs.ErrPermission) {
 		return nil // it was not delegated to this user

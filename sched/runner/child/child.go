@@ -47,11 +47,11 @@ func Main() int {
 	}
 }
 
-var wasmMachine wasm.ModuleRunner
+var wasmRunner wasm.ModuleRunner
 
 func run(req *protocol.RunRequest, tree *files.BindTree, host hostCallForwarder) protocol.DoneReport {
 	if req.Runtime == "wasm" {
-		return wasmMachine.Run(req, tree, wasm.Stdio{In: &stdinReader{hostCallForwarder: host},
+		return wasmRunner.Run(req, tree, wasm.Stdio{In: &stdinReader{hostCallForwarder: host},
 			Out: outputWriter{host, false},
 			Err: outputWriter{host, true}})
 	}

@@ -16,25 +16,25 @@ import (
 // bareScript is buildScript for a bare sandbox.
 func (s *Spec) bareScript(abi int) *syscallScript {
 	script := newScript()
-	script.program = script.newCell(-1)
-	script.connector = script.newCell(-1)
-	script.listener = -1
+	script.programPID = script.newCell(-1)
+	script.connectorPID = script.newCell(-1)
+	script.connectListenerFD = -1
 
 	script.describe("prepare the first process")
 	script.call(unix.SYS_SETSID)
 	script.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, script.putBytes(bytesOf(^uint64(0))), 0, 8)
 	script.call(unix.SYS_PRCTL, unix.PR_SET_CHILD_SUBREAPER, 1)
 	script.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGCONT)) // if frozen, it must see the runner's end
-	script.signals = script.watchChildren()
+	script.sigchldFD = script.watchChildren()
 
 	script.describe("list its processes in /proc")
-	script.children = script.call(unix.SYS_OPENAT, cwd, "/proc/thread-self/children", unix.O_CLOEXEC).result()
+	script.childListFD = script.call(unix.SYS_OPENAT, cwd, "/proc/thread-self/children", unix.O_CLOEXEC).result()
 	rules := script.newRuleset(abi)
 	s.allowBare(rules)
 
 	script.describe("start a process")
 	fork := script.call(unix.SYS_CLONE, int(unix.SIGCHLD))
-	fork.storeResultIn(script.program)
+	fork.storeResultIn(script.programPID)
 	script.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))
 	script.prepareProgram(s)
 
@@ -50,7 +50,7 @@ func (s *Spec) bareScript(abi int) *syscallScript {
 
 	script.execute(s.Argv, dedupeEnv(s.Env))
 	fork.onSuccessJumpHere()
-	script.measure = uint32(len(script.calls))
+	script.measureStep = uint32(len(script.stepList))
 	script.call(stopStep)
 	return script
 }
@@ -101,9 +101,9 @@ func (b *Sandbox) killBare() {
 //
 //go:nosplit
 //go:norace
-func killChildren(list uintptr) {
-	for text := &pid1.numbers; ; {
-		n, errno := rawSyscall(unix.SYS_PREAD64, list, uintptr(unsafe.Pointer(text)), unsafe.Sizeof(*text), 0)
+func killChildren(childListFD uintptr) {
+	for text := &pid1.childPIDText; ; {
+		n, errno := rawSyscall(unix.SYS_PREAD64, childListFD, uintptr(unsafe.Pointer(text)), unsafe.Sizeof(*text), 0)
 		if errno != 0 {
 			return
 		}

@@ -26,29 +26,29 @@ import (
 // If version 2 has the controllers, one group is enough. If version 1 has them, most machines also mount version 2
 // without controllers, which can still freeze, kill and count CPU time.
 type cgroupHierarchy struct {
-	unified        string // version 2
-	hasControllers bool   // unified has the controllers for memory and processes
-	memory, pids   string // version 1
+	unifiedDir         string // version 2
+	hasControllers     bool   // unified has the controllers for memory and processes
+	memoryDir, pidsDir string // version 1
 }
 
 // findHierarchy reads /proc/self/cgroup and /proc/self/mountinfo. It may turn on controllers for our groups.
-func findHierarchy(self, table []byte) cgroupHierarchy {
+func findHierarchy(selfCgroup, mountTable []byte) cgroupHierarchy {
 	var h cgroupHierarchy
-	mounts, _ := mountinfo.Parse(string(table))
+	mounts, _ := mountinfo.Parse(string(mountTable))
 	for _, m := range mounts {
 		root := m.Root
 		mount := m.Point
 		switch options := strings.Split(m.FSOptions, ","); {
 		case m.Type == "cgroup2":
-			own := cgroup.Path(self, "", root, mount)
-			if dir := findControllerDir(own, mount); dir != "" {
-				return cgroupHierarchy{unified: dir, hasControllers: true}
+			ownDir := cgroup.Path(selfCgroup, "", root, mount)
+			if dir := findControllerDir(ownDir, mount); dir != "" {
+				return cgroupHierarchy{unifiedDir: dir, hasControllers: true}
 			}
-			h.unified = dirIfWritable(own)
+			h.unifiedDir = dirIfWritable(ownDir)
 		case m.Type == "cgroup" && slices.Contains(options, "memory"):
-			h.memory = dirIfWritable(cgroup.Path(self, "memory", root, mount))
+			h.memoryDir = dirIfWritable(cgroup.Path(selfCgroup, "memory", root, mount))
 		case m.Type == "cgroup" && slices.Contains(options, "pids"):
-			h.pids = dirIfWritable(cgroup.Path(self, "pids", root, mount))
+			h.pidsDir = dirIfWritable(cgroup.Path(selfCgroup, "pids", root, mount))
 		}
 	}
 	return h
@@ -58,11 +58,11 @@ func findHierarchy(self, table []byte) cgroupHierarchy {
 // that has processes cannot have such children, so it is seldom our own.
 func findControllerDir(dir, top string) string {
 	for ; len(dir) >= len(top); dir = filepath.Dir(dir) {
-		control := filepath.Join(dir, "cgroup.subtree_control")
-		enabled, _ := os.ReadFile(control)
+		controlFile := filepath.Join(dir, "cgroup.subtree_control")
+		enabled, _ := os.ReadFile(controlFile)
 		if !hasMemoryAndPids(enabled) {
 			if available, _ := os.ReadFile(filepath.Join(dir, "cgroup.controllers")); !hasMemoryAndPids(available) ||
-				os.WriteFile(control, []byte("+memory +pids"), 0) != nil {
+				os.WriteFile(controlFile, []byte("+memory +pids"), 0) != nil {
 				continue
 			}
 		}
@@ -86,13 +86,15 @@ func dirIfWritable(dir string) string {
 }
 
 // canLimit reports whether groups can limit memory and processes.
-func (h cgroupHierarchy) canLimit() bool { return h.hasControllers || (h.memory != "" && h.pids != "") }
+func (h cgroupHierarchy) canLimit() bool {
+	return h.hasControllers || (h.memoryDir != "" && h.pidsDir != "")
+}
 
 // sandboxProcessMax returns a quarter of the processes that the machine and the groups above ours allow, but at least
 // 128. The daemon is under the same limits, and dies if it gets no thread.
 func (h cgroupHierarchy) sandboxProcessMax() int {
 	files := []string{"/proc/sys/kernel/threads-max", "/proc/sys/kernel/pid_max"}
-	for dir := cmp.Or(h.pids, h.unified); len(dir) > 1; dir = filepath.Dir(dir) {
+	for dir := cmp.Or(h.pidsDir, h.unifiedDir); len(dir) > 1; dir = filepath.Dir(dir) {
 		files = append(files, filepath.Join(dir, "pids.max"))
 	}
 
@@ -109,9 +111,9 @@ const groupPrefix = "dfs-task."
 
 // removeStaleGroups removes the groups of killed runners. Groups with processes stay.
 func (h cgroupHierarchy) removeStaleGroups() {
-	for _, dir := range []string{h.unified, h.memory, h.pids} {
-		old, _ := filepath.Glob(filepath.Join(dir, groupPrefix+"*"))
-		for _, group := range old {
+	for _, dir := range []string{h.unifiedDir, h.memoryDir, h.pidsDir} {
+		groups, _ := filepath.Glob(filepath.Join(dir, groupPrefix+"*"))
+		for _, group := range groups {
 			owner, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(group), groupPrefix), ".")
 			if pid, err := strconv.Atoi(owner); dir != "" && err == nil && unix.Kill(pid, 0) == unix.ESRCH {
 				os.Remove(group)
@@ -122,9 +124,9 @@ func (h cgroupHierarchy) removeStaleGroups() {
 
 // controlGroup is the control group of a sandbox, as far as this machine has them.
 type controlGroup struct {
-	unified, memory, pids string
-	bounded               bool
-	startedInside         bool // the first process began in unified
+	unifiedDir, memoryDir, pidsDir string
+	hasLimits                      bool
+	startedInside                  bool // the first process began in unified
 }
 
 var groupCounter atomic.Int64
@@ -136,7 +138,7 @@ func (h cgroupHierarchy) newGroup(memory int64, processes int) (*controlGroup, e
 	memory = max(memory, 128<<10)
 
 	name := fmt.Sprintf("%s%d.%d", groupPrefix, os.Getpid(), groupCounter.Add(1))
-	g := &controlGroup{bounded: h.canLimit()}
+	g := &controlGroup{hasLimits: h.canLimit()}
 
 	var errs []error
 	mkdir := func(parent string) string {
@@ -153,18 +155,18 @@ func (h cgroupHierarchy) newGroup(memory int64, processes int) (*controlGroup, e
 		}
 	}
 
-	g.unified = mkdir(h.unified)
+	g.unifiedDir = mkdir(h.unifiedDir)
 	if h.hasControllers {
-		set(g.unified, "memory.max", memory)
-		set(g.unified, "pids.max", int64(processes))
-		writeSetting(filepath.Join(g.unified, "memory.swap.max"), "0") // missing on machines without swap
-		writeSetting(filepath.Join(g.unified, "memory.oom.group"), "1")
-	} else if g.bounded {
-		g.memory = mkdir(h.memory)
-		g.pids = mkdir(h.pids)
-		set(g.memory, "memory.limit_in_bytes", memory)
-		set(g.pids, "pids.max", int64(processes))
-		writeSetting(filepath.Join(g.memory, "memory.memsw.limit_in_bytes"), strconv.FormatInt(memory, 10))
+		set(g.unifiedDir, "memory.max", memory)
+		set(g.unifiedDir, "pids.max", int64(processes))
+		writeSetting(filepath.Join(g.unifiedDir, "memory.swap.max"), "0") // missing on machines without swap
+		writeSetting(filepath.Join(g.unifiedDir, "memory.oom.group"), "1")
+	} else if g.hasLimits {
+		g.memoryDir = mkdir(h.memoryDir)
+		g.pidsDir = mkdir(h.pidsDir)
+		set(g.memoryDir, "memory.limit_in_bytes", memory)
+		set(g.pidsDir, "pids.max", int64(processes))
+		writeSetting(filepath.Join(g.memoryDir, "memory.memsw.limit_in_bytes"), strconv.FormatInt(memory, 10))
 	}
 
 	if err := errors.Join(errs...); err != nil {
@@ -175,7 +177,7 @@ func (h cgroupHierarchy) newGroup(memory int64, processes int) (*controlGroup, e
 }
 
 func (g *controlGroup) dirs() []string {
-	return slices.DeleteFunc([]string{g.unified, g.memory, g.pids}, func(d string) bool { return d == "" })
+	return slices.DeleteFunc([]string{g.unifiedDir, g.memoryDir, g.pidsDir}, func(d string) bool { return d == "" })
 }
 
 // openJoinFDs returns the descriptors by which a process begins in the group, or joins it: see spawnRequest.
@@ -183,7 +185,7 @@ func (g *controlGroup) openJoinFDs() (fds []int, err error) {
 	for _, dir := range g.dirs() {
 		name := dir + "/tasks"
 		flags := unix.O_WRONLY
-		if dir == g.unified {
+		if dir == g.unifiedDir {
 			name = dir
 			flags = unix.O_PATH
 		}
@@ -199,10 +201,10 @@ func (g *controlGroup) openJoinFDs() (fds []int, err error) {
 // addProcess adds a process that could not begin in the group of version 2. That can take 10 ms, during which no
 // process of the machine can start a thread.
 func (g *controlGroup) addProcess(pid int) error {
-	if g.unified == "" {
+	if g.unifiedDir == "" {
 		return nil
 	}
-	return writeSetting(g.unified+"/cgroup.procs", strconv.Itoa(pid))
+	return writeSetting(g.unifiedDir+"/cgroup.procs", strconv.Itoa(pid))
 }
 
 // writeSetting writes to a file of the kernel. An os.File would take five more system calls.
@@ -236,11 +238,11 @@ const freezeTimeout = time.Second
 
 // freeze returns when all processes of the group are frozen.
 func (g *controlGroup) freeze() error {
-	if err := writeSetting(filepath.Join(g.unified, "cgroup.freeze"), "1"); err != nil {
+	if err := writeSetting(filepath.Join(g.unifiedDir, "cgroup.freeze"), "1"); err != nil {
 		return err
 	}
 	for start := time.Now(); time.Since(start) < freezeTimeout; time.Sleep(50 * time.Microsecond) {
-		events, err := os.ReadFile(filepath.Join(g.unified, "cgroup.events"))
+		events, err := os.ReadFile(filepath.Join(g.unifiedDir, "cgroup.events"))
 		if err != nil || bytes.Contains(events, []byte("frozen 1")) || bytes.Contains(events, []byte("populated 0")) {
 			return err
 		}
@@ -249,32 +251,32 @@ func (g *controlGroup) freeze() error {
 }
 
 func (g *controlGroup) thaw() error {
-	return writeSetting(filepath.Join(g.unified, "cgroup.freeze"), "0")
+	return writeSetting(filepath.Join(g.unifiedDir, "cgroup.freeze"), "0")
 }
 
 func (g *controlGroup) cpuTime() time.Duration {
-	return time.Duration(readNumber(filepath.Join(g.unified, "cpu.stat"), "usage_usec")) * time.Microsecond
+	return time.Duration(readNumber(filepath.Join(g.unifiedDir, "cpu.stat"), "usage_usec")) * time.Microsecond
 }
 
 // memoryPeak returns a number of bytes.
 func (g *controlGroup) memoryPeak() int64 {
-	if g.memory != "" {
-		return readNumber(filepath.Join(g.memory, "memory.max_usage_in_bytes"), "")
+	if g.memoryDir != "" {
+		return readNumber(filepath.Join(g.memoryDir, "memory.max_usage_in_bytes"), "")
 	}
-	return readNumber(filepath.Join(g.unified, "memory.peak"), "")
+	return readNumber(filepath.Join(g.unifiedDir, "memory.peak"), "")
 }
 
 // hitMemoryLimit reports whether the kernel has killed a process at the limit of memory.
 func (g *controlGroup) hitMemoryLimit() bool {
-	if g.memory != "" {
-		return readNumber(filepath.Join(g.memory, "memory.oom_control"), "oom_kill") > 0
+	if g.memoryDir != "" {
+		return readNumber(filepath.Join(g.memoryDir, "memory.oom_control"), "oom_kill") > 0
 	}
-	return readNumber(filepath.Join(g.unified, "memory.events"), "oom_kill") > 0
+	return readNumber(filepath.Join(g.unifiedDir, "memory.events"), "oom_kill") > 0
 }
 
 // hitProcessLimit reports whether the kernel has refused a process or a thread at the limit.
 func (g *controlGroup) hitProcessLimit() bool {
-	return g.bounded && readNumber(filepath.Join(cmp.Or(g.pids, g.unified), "pids.events"), "max") > 0
+	return g.hasLimits && readNumber(filepath.Join(cmp.Or(g.pidsDir, g.unifiedDir), "pids.events"), "max") > 0
 }
 
 // readNumber returns the number after name in a file of the kernel, or the only number in it; 0 if it is missing.

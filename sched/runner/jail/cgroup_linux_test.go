@@ -50,13 +50,13 @@ func TestWhereGroupsGo(t *testing.T) {
 	}{
 		{"version 2, beside our own busy group", "0::/user.slice/a.scope\n",
 			fmt.Sprintf(mount, "/", v2, "cgroup2", "rw"),
-			cgroupHierarchy{unified: v2 + "/user.slice", hasControllers: true}},
+			cgroupHierarchy{unifiedDir: v2 + "/user.slice", hasControllers: true}},
 		{"version 2, below a group that is free", "0::/user.slice/free\n", fmt.Sprintf(mount, "/", v2, "cgroup2", "rw"),
-			cgroupHierarchy{unified: v2 + "/user.slice/free", hasControllers: true}},
+			cgroupHierarchy{unifiedDir: v2 + "/user.slice/free", hasControllers: true}},
 		{"both, in a container that sees its own part", "4:memory:/box/own\n3:pids:/\n0::/\n",
 			fmt.Sprintf(mount, "/", bare, "cgroup2", "rw") + fmt.Sprintf(mount, "/box", memory, "cgroup", "rw,memory") +
 				fmt.Sprintf(mount, "/", pids, "cgroup", "rw,pids"),
-			cgroupHierarchy{unified: bare, memory: memory + "/own", pids: pids}},
+			cgroupHierarchy{unifiedDir: bare, memoryDir: memory + "/own", pidsDir: pids}},
 		{"none", "", "20 1 8:1 / / rw - ext4 /dev/sda1 rw\nnonsense\n", cgroupHierarchy{}},
 	} {
 		got := findHierarchy([]byte(c.self), []byte(c.mounts))
@@ -75,11 +75,11 @@ func TestWhereGroupsGo(t *testing.T) {
 // With groups of version 2 alone, no process of a sandbox is ever outside of its group.
 func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	h, was := ownHierarchy(), ownHierarchy
-	if h.unified == "" {
+	if h.unifiedDir == "" {
 		testenv.Lacks(t, testenv.UnifiedGroups, "this user has no such group")
 	}
-	h.memory = ""
-	h.pids = ""
+	h.memoryDir = ""
+	h.pidsDir = ""
 	ownHierarchy = func() cgroupHierarchy { return h }
 	defer func() { ownHierarchy = was }()
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
@@ -95,7 +95,7 @@ func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in, err := os.ReadFile(filepath.Join(b.group.unified, "cgroup.procs"))
+	in, err := os.ReadFile(filepath.Join(b.group.unifiedDir, "cgroup.procs"))
 	if !b.group.startedInside || err != nil || strings.Fields(string(in))[0] != strconv.Itoa(b.pid1.Pid) {
 		t.Errorf("born %v; the group has %q, want %d, %v", b.group.startedInside, in, b.pid1.Pid, err)
 	}
@@ -112,7 +112,7 @@ func TestSandboxWithoutItsGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
-	b := &Sandbox{group: &controlGroup{pids: filepath.Join(t.TempDir(), "gone")}, ended: make(chan struct{})}
+	b := &Sandbox{group: &controlGroup{pidsDir: filepath.Join(t.TempDir(), "gone")}, done: make(chan struct{})}
 	err = b.start("/proc/self/exe", Spec{Argv: []string{"true"}, ProgramEnvironment: ProgramEnvironment{Dir: "/tmp"}},
 		Pipes{Stdin: null, Stdout: null, Stderr: null})
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -141,7 +141,7 @@ func TestARemovedGroupIsMadeAgain(t *testing.T) {
 					return
 				default:
 				}
-				all, _ := filepath.Glob(filepath.Join(cmp.Or(h.pids, h.unified),
+				all, _ := filepath.Glob(filepath.Join(cmp.Or(h.pidsDir, h.unifiedDir),
 					fmt.Sprint(groupPrefix, os.Getpid(), ".*")))
 				removed = len(all) > 0 && os.Remove(all[0]) == nil
 			}
@@ -176,7 +176,7 @@ func TestTheLowestLimitAboveDecidesTheShareOfProcesses(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, h := range []cgroupHierarchy{{unified: service}, {pids: service, unified: t.TempDir()}} {
+		for _, h := range []cgroupHierarchy{{unifiedDir: service}, {pidsDir: service, unifiedDir: t.TempDir()}} {
 			if got := h.sandboxProcessMax(); got != c.want {
 				t.Errorf("%+v in %+v: %d", c, h, got)
 			}
@@ -197,10 +197,10 @@ func TestASandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer null.Close()
-	usual := processShare
-	defer func() { processShare = usual }()
+	usual := sandboxProcessMax
+	defer func() { sandboxProcessMax = usual }()
 	for share, refused := range map[int]bool{8: true, 128: false} {
-		processShare = func() int { return share }
+		sandboxProcessMax = func() int { return share }
 		b, err := Start(self, Spec{Argv: []string{"sh", "-c", "for i in $(seq 64); do sleep 600 & done"},
 			ProgramEnvironment: ProgramEnvironment{Env: []string{"PATH=" + Path}, Dir: "/"}, Memory: 256 << 20,
 			Scratch:   1 << 20,

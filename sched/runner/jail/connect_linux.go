@@ -23,13 +23,13 @@ import (
 
 // seccompNotif is struct seccomp_notif.
 type seccompNotif struct {
-	id        uint64
-	pid       uint32 // a thread
-	flags     uint32
-	nr        int32
-	arch      uint32
-	pointer   uint64
-	arguments [6]uint64
+	id                 uint64
+	pid                uint32 // a thread
+	flags              uint32
+	nr                 int32
+	arch               uint32
+	instructionPointer uint64
+	arguments          [6]uint64
 }
 
 // seccompResponse is struct seccomp_notif_resp.
@@ -59,18 +59,18 @@ func serveConnects() int {
 	}
 
 	proxy := &connectSyscallProxy{scratchDev: info.Dev}
-	free := make(chan *seccompNotif, connectsMax)
+	freeSlots := make(chan *seccompNotif, connectsMax)
 	for i := range calls {
-		free <- &calls[i]
+		freeSlots <- &calls[i]
 	}
 
 	for {
-		notif := <-free
+		notif := <-freeSlots
 		*notif = seccompNotif{}
 		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), unix.SECCOMP_IOCTL_NOTIF_RECV,
 			uintptr(unsafe.Pointer(notif)))
 		if errno != 0 { // the caller was killed before the call was read
-			free <- notif
+			freeSlots <- notif
 			if errno == unix.EINTR || errno == unix.ENOENT {
 				continue
 			}
@@ -78,7 +78,7 @@ func serveConnects() int {
 		}
 
 		go func() {
-			defer func() { free <- notif }()
+			defer func() { freeSlots <- notif }()
 			response := seccompResponse{id: notif.id}
 			if err := proxy.connect(notif); err != nil {
 				errno := unix.EACCES
@@ -115,16 +115,16 @@ func (c *connectSyscallProxy) connect(notif *seccompNotif) error {
 		return err
 	}
 
-	const family = 2 // bytes before the name
-	if domain == unix.AF_UNIX && size > family && address[family] != 0 &&
+	const familyBytes = 2 // bytes before the name
+	if domain == unix.AF_UNIX && size > familyBytes && address[familyBytes] != 0 &&
 		binary.NativeEndian.Uint16(address) == unix.AF_UNIX {
-		name, _, _ := strings.Cut(string(address[family:]), "\x00")
+		name, _, _ := strings.Cut(string(address[familyBytes:]), "\x00")
 		file, err := c.openOwnSocket(notif.pid, name)
 		if err != nil {
 			return err
 		}
 		defer unix.Close(file)
-		address = append(append(address[:family:family], fmt.Sprintf("/proc/self/fd/%d", file)...), 0)
+		address = append(append(address[:familyBytes:familyBytes], fmt.Sprintf("/proc/self/fd/%d", file)...), 0)
 	}
 
 	_, _, errno := unix.Syscall(unix.SYS_CONNECT, uintptr(socket), uintptr(unsafe.Pointer(unsafe.SliceData(address))),
@@ -181,12 +181,12 @@ func dupSocket(thread uint32, fd int) (int, error) {
 		return -1, unix.ESRCH
 	}
 
-	process, err := unix.PidfdOpen(pid, 0)
+	pidFD, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
 		return -1, err
 	}
-	defer unix.Close(process)
-	return unix.PidfdGetfd(process, fd, 0)
+	defer unix.Close(pidFD)
+	return unix.PidfdGetfd(pidFD, fd, 0)
 }
 
 // isOwnSocket reports whether the unix socket at a file was made in this network namespace, which has only sockets of
@@ -199,17 +199,17 @@ func isOwnSocket(dev, ino uint64) bool {
 	defer unix.Close(socket)
 
 	const (
-		header    = 16 // struct nlmsghdr
-		dump      = unix.NLM_F_REQUEST | unix.NLM_F_DUMP
-		showFiles = 1 << 1 // UDIAG_SHOW_VFS
-		answer    = 16     // struct unix_diag_msg
-		file      = 1      // UNIX_DIAG_VFS: inode and device, 32 bits each
+		headerBytes  = 16 // struct nlmsghdr
+		dumpFlags    = unix.NLM_F_REQUEST | unix.NLM_F_DUMP
+		showFiles    = 1 << 1 // UDIAG_SHOW_VFS
+		diagMsgBytes = 16     // struct unix_diag_msg
+		vfsAttr      = 1      // UNIX_DIAG_VFS: inode and device, 32 bits each
 	)
 
 	order := binary.NativeEndian
-	request := order.AppendUint32(nil, header+24)
+	request := order.AppendUint32(nil, headerBytes+24)
 	request = order.AppendUint16(request, unix.SOCK_DIAG_BY_FAMILY)
-	request = order.AppendUint16(request, dump)
+	request = order.AppendUint16(request, dumpFlags)
 	request = append(request, make([]byte, 8)...)
 	request = append(request, unix.AF_UNIX, 0, 0, 0)
 	request = order.AppendUint32(request, ^uint32(0)) // in any state
@@ -222,21 +222,22 @@ func isOwnSocket(dev, ino uint64) bool {
 
 	for b := make([]byte, 64<<10); ; {
 		n, _, err := unix.Recvfrom(socket, b, 0)
-		if err != nil || n < header {
+		if err != nil || n < headerBytes {
 			return false
 		}
-		for messages := b[:n]; len(messages) >= header; {
+		for messages := b[:n]; len(messages) >= headerBytes; {
 			size := int(order.Uint32(messages))
-			if kind := order.Uint16(messages[4:]); kind != unix.SOCK_DIAG_BY_FAMILY || size < header+answer ||
+			if kind := order.Uint16(messages[4:]); kind != unix.SOCK_DIAG_BY_FAMILY ||
+				size < headerBytes+diagMsgBytes ||
 				size > len(messages) {
 				return false // the last one, or an error
 			}
-			for attrs := messages[header+answer : size]; len(attrs) >= 4; {
+			for attrs := messages[headerBytes+diagMsgBytes : size]; len(attrs) >= 4; {
 				length := int(order.Uint16(attrs))
 				if length < 4 || length > len(attrs) {
 					break
 				}
-				if order.Uint16(attrs[2:]) == file && length >= 12 && order.Uint32(attrs[4:]) == uint32(ino) &&
+				if order.Uint16(attrs[2:]) == vfsAttr && length >= 12 && order.Uint32(attrs[4:]) == uint32(ino) &&
 					order.Uint32(attrs[8:]) == kernelDevice(dev) {
 					return true
 				}

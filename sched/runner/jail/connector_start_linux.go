@@ -20,40 +20,40 @@ const (
 // static binary. A dynamic linker would read the sandbox's files, which a task can replace by the place of its binds.
 // So a dynamic binary is started early, before the root changes.
 type connectProxyLauncher struct {
-	early        bool
-	ours, theirs int // process 1's descriptors of a pair of sockets, if early is set
-	binary       syscallResultSlot
-	calls        syscallResultSlot // becomes callsFD
+	startEarly        bool
+	parentFD, childFD int // process 1's descriptors of a pair of sockets, if early is set
+	binaryFD          syscallResultSlot
+	callsMemFD        syscallResultSlot // becomes callsFD
 }
 
 // addSetupSteps adds the steps before the root changes.
 func (c *connectProxyLauncher) addSetupSteps(s *syscallScript) {
 	s.describe("start the connector")
-	c.binary = s.call(unix.SYS_OPENAT, cwd, "/proc/self/exe", unix.O_PATH|unix.O_CLOEXEC).result()
-	c.calls = s.call(unix.SYS_MEMFD_CREATE, "calls", unix.MFD_CLOEXEC).tolerate().result()
-	if c.early {
+	c.binaryFD = s.call(unix.SYS_OPENAT, cwd, "/proc/self/exe", unix.O_PATH|unix.O_CLOEXEC).result()
+	c.callsMemFD = s.call(unix.SYS_MEMFD_CREATE, "calls", unix.MFD_CLOEXEC).tolerate().result()
+	if c.startEarly {
 		s.call(unix.SYS_CHDIR, "/")
-		c.addStartSteps(s, c.theirs)
-		s.call(unix.SYS_CLOSE, c.theirs)
-		s.call(unix.SYS_READ, c.ours, s.putBytes([]byte{0}), 1) // returns when it runs, or has ended
+		c.addStartSteps(s, c.childFD)
+		s.call(unix.SYS_CLOSE, c.childFD)
+		s.call(unix.SYS_READ, c.parentFD, s.putBytes([]byte{0}), 1) // returns when it runs, or has ended
 	}
 }
 
 // addServingSteps adds the steps after the start of the program.
 func (c *connectProxyLauncher) addServingSteps(s *syscallScript) {
-	if c.early {
+	if c.startEarly {
 		c.sendListener(s)
 	} else {
 		s.call(stopStep)
-		s.connect = uint32(len(s.calls))
+		s.connectorStep = uint32(len(s.stepList))
 		c.addStartSteps(s, listenerFD)
 	}
 
 	s.call(stopStep)
-	s.abandon = uint32(len(s.calls))
+	s.abandonStep = uint32(len(s.stepList))
 	refusal := s.putBytes(bytesOf(seccompResponse{errno: -int32(unix.EAGAIN)}))
 	for i := range connectsMax { // both structs begin with the id; the kernel rejects an id that was answered
-		s.call(unix.SYS_PREAD64, c.calls, refusal, 8, i*int(unsafe.Sizeof(seccompNotif{}))).tolerate()
+		s.call(unix.SYS_PREAD64, c.callsMemFD, refusal, 8, i*int(unsafe.Sizeof(seccompNotif{}))).tolerate()
 		s.call(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND, refusal).tolerate()
 	}
 }
@@ -65,17 +65,17 @@ func (c *connectProxyLauncher) sendListener(s *syscallScript) {
 	message := s.putBytes(bytesOf[uint64](0, 0, 0, 1, 0, uint64(len(fds)), 0)) // struct msghdr
 	s.setPointer(message+16, uintptr(iov))
 	s.setPointer(message+32, uintptr(s.putBytes(fds)))
-	s.call(unix.SYS_SENDMSG, c.ours, message, unix.MSG_NOSIGNAL).tolerate() // the program may not have started
+	s.call(unix.SYS_SENDMSG, c.parentFD, message, unix.MSG_NOSIGNAL).tolerate() // the program may not have started
 }
 
 // addStartSteps adds steps that start the connector with the descriptor fd. No failure of them is reported.
 func (c *connectProxyLauncher) addStartSteps(s *syscallScript, fd int) {
 	fork := s.call(unix.SYS_CLONE, int(unix.SIGCHLD)).tolerate()
-	fork.storeResultIn(s.connector)
+	fork.storeResultIn(s.connectorPID)
 	s.call(unix.SYS_CLOSE_RANGE, 0, talkOutFD).tolerate()
 	s.call(unix.SYS_DUP3, fd, connectorFD).tolerate()
-	s.call(unix.SYS_DUP3, c.calls, callsFD).tolerate()
-	s.call(unix.SYS_EXECVEAT, c.binary, "", s.putStrings(os.Args[0], connectorEntry), s.putStrings("GOMAXPROCS=1"),
+	s.call(unix.SYS_DUP3, c.callsMemFD, callsFD).tolerate()
+	s.call(unix.SYS_EXECVEAT, c.binaryFD, "", s.putStrings(os.Args[0], connectorEntry), s.putStrings("GOMAXPROCS=1"),
 		unix.AT_EMPTY_PATH).tolerate()
 	s.call(unix.SYS_EXIT_GROUP, 1)
 	fork.onSuccessJumpHere()

@@ -21,7 +21,7 @@ type syscallRule struct {
 	mask         uint32
 	values       []uint32
 	negated      bool
-	types        []uint32 // of sockets: for AF_UNIX, the next argument must be one of them
+	socketTypes  []uint32 // of sockets: for AF_UNIX, the next argument must be one of them
 	viaConnector bool     // the connector decides: see serveConnects
 }
 
@@ -93,10 +93,10 @@ func assembleFilter(arch uint32, calls []syscallRule) ([]bpf.RawInstruction, err
 			continue
 		}
 
-		match := bpf.Instruction(allow)
-		other := returnErrno(unix.EPERM)
+		onMatch := bpf.Instruction(allow)
+		onMismatch := returnErrno(unix.EPERM)
 		if c.negated {
-			match, other = other, match
+			onMatch, onMismatch = onMismatch, onMatch
 		}
 
 		check := []bpf.Instruction{
@@ -104,23 +104,23 @@ func assembleFilter(arch uint32, calls []syscallRule) ([]bpf.RawInstruction, err
 			bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: c.mask},
 		}
 		for _, v := range c.values {
-			check = append(check, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: v, SkipTrue: 1}, match)
+			check = append(check, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: v, SkipTrue: 1}, onMatch)
 		}
 
-		if len(c.types) > 0 {
+		if len(c.socketTypes) > 0 {
 			unixSocket := []bpf.Instruction{
 				bpf.LoadAbsolute{Off: offsetArgs + 8*(c.arg+1), Size: 4},
 				bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: socketTypeMask},
 			}
-			for _, v := range c.types {
-				unixSocket = append(unixSocket, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: v, SkipTrue: 1}, match)
+			for _, v := range c.socketTypes {
+				unixSocket = append(unixSocket, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: v, SkipTrue: 1}, onMatch)
 			}
 			check = append(check, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.AF_UNIX,
 				SkipTrue: uint8(len(unixSocket))})
 			check = append(check, unixSocket...)
 		}
 
-		check = append(check, other)
+		check = append(check, onMismatch)
 		program = append(program, bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: c.nr, SkipTrue: uint8(len(check))})
 		program = append(program, check...)
 	}
@@ -184,7 +184,7 @@ var sandboxFilters = map[bool]func() ([]unix.SockFilter, error){
 func (s *syscallScript) filterSyscalls(network bool) {
 	filter, err := sandboxFilters[network]()
 	if err != nil {
-		s.explain = func(unix.Errno) error { return fmt.Errorf("filter system calls: %w", err) }
+		s.nextStepError = func(unix.Errno) error { return fmt.Errorf("filter system calls: %w", err) }
 		s.fail(unix.ENOSYS)
 		return
 	}
@@ -199,9 +199,9 @@ func (s *syscallScript) filterSyscalls(network bool) {
 		return
 	}
 
-	newer := install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
+	killableInstall := install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV)
 	install(unix.SECCOMP_FILTER_FLAG_NEW_LISTENER) // before Linux 5.19 a signal to the caller could repeat the call
-	newer.tolerate(unix.EINVAL).onSuccessJumpHere()
+	killableInstall.tolerate(unix.EINVAL).onSuccessJumpHere()
 }
 
 // putFilter adds a filter to the data.

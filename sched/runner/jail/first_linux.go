@@ -22,18 +22,18 @@ const (
 // spawnResultMessage answers a request to the spawner. Its sender is process 1 if that was started, and otherwise the
 // spawner.
 type spawnResultMessage struct {
-	errno    int32 // why there is no process 1, or why it ends
-	started  bool
-	inCgroup bool // it began in the control group of version 2
-	dynamic  bool // the binary needs a dynamic linker
+	errno         int32 // why there is no process 1, or why it ends
+	started       bool
+	inCgroup2     bool // it began in the control group of version 2
+	dynamicBinary bool // the binary needs a dynamic linker
 }
 
 // exitReport says how the program ended, or why it never started. Only the first report counts.
 type exitReport struct {
-	step  uint32 // that has failed
-	errno int32  // 0: the program has run
-	code  int32
-	start [256]byte // of a file that could not be executed; the kernel reads no more of it
+	step     uint32 // that has failed
+	errno    int32  // 0: the program has run
+	code     int32
+	fileHead [256]byte // of a file that could not be executed; the kernel reads no more of it
 
 	leftFiles, scratchFull bool // see ExitInfo
 }
@@ -47,24 +47,24 @@ type fdPassingMessage struct {
 // pid1 has the variables of process 1, for which its stack is too small.
 var pid1 struct {
 	syscallScriptHeader
-	list, data uintptr // addresses of the script's parts
+	stepsAddr, dataAddr uintptr // addresses of the script's parts
 
-	hello       spawnResultMessage
-	report      exitReport
-	clone       [11]uint64 // struct clone_args
-	message     struct{ name, nameLen, iov, iovLen, control, controlLen, flags uintptr }
-	iov         [2]uintptr
-	rights      fdPassingMessage
-	mask        uint64
-	action      [4]uint64 // struct sigaction with SIG_DFL
-	polled      [3]unix.PollFd
-	zeroTimeout unix.Timespec
-	status      uint32
-	signal      byte
-	info        unix.SignalfdSiginfo
-	notif       seccompNotif
-	refusal     seccompResponse
-	numbers     [4096]byte // of children
+	hello           spawnResultMessage
+	report          exitReport
+	cloneArgs       [11]uint64 // struct clone_args
+	message         struct{ name, nameLen, iov, iovLen, control, controlLen, flags uintptr }
+	iov             [2]uintptr
+	passedFDs       fdPassingMessage
+	signalMask      uint64
+	defaultAction   [4]uint64 // struct sigaction with SIG_DFL
+	pollFDs         [3]unix.PollFd
+	zeroTimeout     unix.Timespec
+	waitStatus      uint32
+	signal          byte
+	signalInfo      unix.SignalfdSiginfo
+	notif           seccompNotif
+	refusalResponse seccompResponse
+	childPIDText    [4096]byte // of children
 }
 
 //go:nosplit
@@ -84,7 +84,7 @@ func pointerAt(address uintptr) unsafe.Pointer { return unsafe.Add(nil, address)
 //go:nosplit
 //go:norace
 //go:nocheckptr
-func cellValue(c syscallResultSlot) *int32 { return (*int32)(pointerAt(pid1.data + uintptr(c))) }
+func cellValue(c syscallResultSlot) *int32 { return (*int32)(pointerAt(pid1.dataAddr + uintptr(c))) }
 
 //go:nosplit
 //go:norace
@@ -99,15 +99,15 @@ func exit(code uintptr) {
 //
 //go:nosplit
 //go:norace
-func prepareRecvmsg(to, bytes uintptr) (message uintptr) {
+func prepareRecvmsg(address, size uintptr) (message uintptr) {
 	m := &pid1.message
-	pid1.iov[0] = to
-	pid1.iov[1] = bytes
-	pid1.rights.Len = unix.SizeofCmsghdr
+	pid1.iov[0] = address
+	pid1.iov[1] = size
+	pid1.passedFDs.Len = unix.SizeofCmsghdr
 	m.iov = uintptr(unsafe.Pointer(&pid1.iov))
 	m.iovLen = 1
-	m.control = uintptr(unsafe.Pointer(&pid1.rights))
-	m.controlLen = unsafe.Sizeof(pid1.rights)
+	m.control = uintptr(unsafe.Pointer(&pid1.passedFDs))
+	m.controlLen = unsafe.Sizeof(pid1.passedFDs)
 	return uintptr(unsafe.Pointer(m))
 }
 
@@ -128,19 +128,20 @@ func spawn(req *spawnRequest, fds []int32) {
 	socket := uintptr(fds[0])
 	blocked := ^uint64(0)
 	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&blocked)),
-		uintptr(unsafe.Pointer(&pid1.mask)), 8) // Go's handlers must not run in the child
+		uintptr(unsafe.Pointer(&pid1.signalMask)), 8) // Go's handlers must not run in the child
 
 	pid := uintptr(0)
 	errno := unix.ENOSYS
 	fds = fds[1:]
-	if req.unified {
-		pid1.clone[0] = req.namespaces | unix.CLONE_PARENT | unix.CLONE_INTO_CGROUP
-		pid1.clone[10] = uint64(fds[0])
-		pid, errno = rawSyscall(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&pid1.clone)), unsafe.Sizeof(pid1.clone), 0, 0)
+	if req.hasCgroup2 {
+		pid1.cloneArgs[0] = req.namespaces | unix.CLONE_PARENT | unix.CLONE_INTO_CGROUP
+		pid1.cloneArgs[10] = uint64(fds[0])
+		pid, errno = rawSyscall(unix.SYS_CLONE3, uintptr(unsafe.Pointer(&pid1.cloneArgs)),
+			unsafe.Sizeof(pid1.cloneArgs), 0, 0)
 		fds = fds[1:]
 	}
 
-	pid1.hello.inCgroup = errno == 0
+	pid1.hello.inCgroup2 = errno == 0
 	if errno != 0 {
 		pid, errno = rawSyscall(unix.SYS_CLONE, uintptr(req.namespaces|unix.CLONE_PARENT), 0, 0, 0)
 	}
@@ -152,13 +153,13 @@ func spawn(req *spawnRequest, fds []int32) {
 		loadScript()
 		runSteps(0)
 		supervise()
-		if pid1.children != 0 {
-			killChildren(uintptr(*cellValue(pid1.children)))
+		if pid1.childListFD != 0 {
+			killChildren(uintptr(*cellValue(pid1.childListFD)))
 		}
 		exit(0)
 	}
 
-	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&pid1.mask)), 0, 8)
+	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&pid1.signalMask)), 0, 8)
 }
 
 // initProcess1 joins the control groups of version 1, drops the descriptors and signal handlers of the spawner, and
@@ -192,10 +193,10 @@ func initProcess1(socket uintptr, groups []int32) {
 	// The kernel drops signals for a process 1 without handlers. And the program must not inherit ignored signals.
 	for signal := uintptr(1); signal <= 64; signal++ {
 		// fails for KILL and STOP
-		rawSyscall(unix.SYS_RT_SIGACTION, signal, uintptr(unsafe.Pointer(&pid1.action)), 0, 8)
+		rawSyscall(unix.SYS_RT_SIGACTION, signal, uintptr(unsafe.Pointer(&pid1.defaultAction)), 0, 8)
 	}
-	pid1.mask = 1 << (unix.SIGCHLD - 1)
-	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&pid1.mask)), 0, 8)
+	pid1.signalMask = 1 << (unix.SIGCHLD - 1)
+	rawSyscall(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, uintptr(unsafe.Pointer(&pid1.signalMask)), 0, 8)
 }
 
 // closeOtherFDs closes all descriptors but runnerFD.
@@ -231,23 +232,24 @@ func loadScript() {
 		exit(1)
 	}
 
-	pointers := uintptr(pid1.steps) * unsafe.Sizeof(syscallStep{})
-	data := pointers + 4*uintptr(pid1.pointers)
-	size := data + uintptr(pid1.bytes)
-	pid1.list, _, errno = syscall.RawSyscall6(unix.SYS_MMAP, 0, size, unix.PROT_READ|unix.PROT_WRITE,
+	pointersOffset := uintptr(pid1.stepCount) * unsafe.Sizeof(syscallStep{})
+	dataOffset := pointersOffset + 4*uintptr(pid1.pointerCount)
+	size := dataOffset + uintptr(pid1.dataBytes)
+	pid1.stepsAddr, _, errno = syscall.RawSyscall6(unix.SYS_MMAP, 0, size, unix.PROT_READ|unix.PROT_WRITE,
 		unix.MAP_PRIVATE|unix.MAP_ANONYMOUS|unix.MAP_POPULATE, ^uintptr(0), 0)
-	for done := uintptr(0); done < size; done += n {
+	for bytesRead := uintptr(0); bytesRead < size; bytesRead += n {
 		if errno == 0 {
-			n, errno = rawSyscall(unix.SYS_READ, runnerFD, pid1.list+done, size-done, 0)
+			n, errno = rawSyscall(unix.SYS_READ, runnerFD, pid1.stepsAddr+bytesRead, size-bytesRead, 0)
 		}
 		if errno != 0 || n == 0 {
 			exit(1)
 		}
 	}
 
-	pid1.data = pid1.list + data
-	for ; pointers < data; pointers += 4 {
-		*(*uintptr)(pointerAt(pid1.data + uintptr(*(*syscallDataOffset)(pointerAt(pid1.list + pointers))))) += pid1.data
+	pid1.dataAddr = pid1.stepsAddr + dataOffset
+	for ; pointersOffset < dataOffset; pointersOffset += 4 {
+		*(*uintptr)(pointerAt(pid1.dataAddr +
+			uintptr(*(*syscallDataOffset)(pointerAt(pid1.stepsAddr + pointersOffset))))) += pid1.dataAddr
 	}
 }
 
@@ -258,16 +260,16 @@ func loadScript() {
 //go:nocheckptr
 func runSteps(i uint32) {
 	for {
-		step := (*syscallStep)(pointerAt(pid1.list + uintptr(i)*unsafe.Sizeof(syscallStep{})))
+		step := (*syscallStep)(pointerAt(pid1.stepsAddr + uintptr(i)*unsafe.Sizeof(syscallStep{})))
 		if step.nr == stopStep {
 			return
 		}
 
 		args := step.args
 		for n := range args {
-			if step.addresses>>n&1 != 0 {
-				args[n] += pid1.data
-			} else if step.cells>>n&1 != 0 {
+			if step.addressArgs>>n&1 != 0 {
+				args[n] += pid1.dataAddr
+			} else if step.cellArgs>>n&1 != 0 {
 				args[n] = uintptr(*cellValue(syscallResultSlot(args[n])))
 			}
 		}
@@ -279,25 +281,25 @@ func runSteps(i uint32) {
 				args[5])
 		}
 
-		switch tolerated, code := &step.tolerated, uint8(errno); {
+		switch tolerated, code := &step.toleratedErrnos, uint8(errno); {
 		case errno == 0 && step.nr == unix.SYS_CLONE && result == 0:
 			i++
 		case errno == 0:
-			i = step.next
+			i = step.nextOnSuccess
 			if step.result != 0 {
 				*cellValue(step.result) = int32(result)
 			}
 		case errno == unix.EINTR: // the sandbox was frozen during the call, so repeat it
 		case tolerated[0] == anyError || tolerated[0] == code || tolerated[1] == code || tolerated[2] == code ||
 			tolerated[3] == code:
-			i = step.otherwise
+			i = step.nextOnError
 		default:
 			if step.nr == unix.SYS_EXECVE {
 				file, _ := rawSyscall(unix.SYS_OPENAT, ^uintptr(-unix.AT_FDCWD-1), args[0],
 					unix.O_CLOEXEC|unix.O_NONBLOCK,
 					0)
-				start := &pid1.report.start
-				rawSyscall(unix.SYS_READ, file, uintptr(unsafe.Pointer(start)), unsafe.Sizeof(*start), 0)
+				fileHead := &pid1.report.fileHead
+				rawSyscall(unix.SYS_READ, file, uintptr(unsafe.Pointer(fileHead)), unsafe.Sizeof(*fileHead), 0)
 			}
 			pid1.report.step = i
 			pid1.report.errno = int32(errno)
@@ -321,28 +323,28 @@ func sendReport() {
 //go:nosplit
 //go:norace
 func supervise() {
-	group := uintptr(-*cellValue(pid1.program))
-	connector := cellValue(pid1.connector)
-	orders := &pid1.polled[0]
-	children := &pid1.polled[1]
-	connects := &pid1.polled[2]
-	orders.Fd = runnerFD
-	children.Fd = *cellValue(pid1.signals)
-	orders.Events = unix.POLLIN
-	children.Events = unix.POLLIN
-	connects.Events = unix.POLLIN
+	group := uintptr(-*cellValue(pid1.programPID))
+	connector := cellValue(pid1.connectorPID)
+	runnerPoll := &pid1.pollFDs[0]
+	childPoll := &pid1.pollFDs[1]
+	connectPoll := &pid1.pollFDs[2]
+	runnerPoll.Fd = runnerFD
+	childPoll.Fd = *cellValue(pid1.sigchldFD)
+	runnerPoll.Events = unix.POLLIN
+	childPoll.Events = unix.POLLIN
+	connectPoll.Events = unix.POLLIN
 
-	for ended, terminated, failed := false, false, false; ; {
-		connects.Fd = pid1.listener
+	for programEnded, gotTerm, connectorFailed := false, false, false; ; {
+		connectPoll.Fd = pid1.connectListenerFD
 		if *connector > 0 {
-			connects.Fd = -1
+			connectPoll.Fd = -1
 		}
 		timeout := uintptr(0)
-		if failed {
+		if connectorFailed {
 			timeout = uintptr(unsafe.Pointer(&pid1.zeroTimeout))
 		}
 
-		if _, errno := rawSyscall(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&pid1.polled)), 3, timeout,
+		if _, errno := rawSyscall(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&pid1.pollFDs)), 3, timeout,
 			0); errno == unix.EINTR {
 			continue
 		} else if errno != 0 {
@@ -350,55 +352,56 @@ func supervise() {
 		}
 
 		switch {
-		case connects.Revents == 0:
-			failed = false
-		case connects.Revents&unix.POLLIN == 0: // no process has the filter any more
-			pid1.listener = -1
-		case failed || pid1.connect == 0:
+		case connectPoll.Revents == 0:
+			connectorFailed = false
+		case connectPoll.Revents&unix.POLLIN == 0: // no process has the filter any more
+			pid1.connectListenerFD = -1
+		case connectorFailed || pid1.connectorStep == 0:
 			refuseConnect()
-			failed = false
+			connectorFailed = false
 		default:
-			runSteps(pid1.connect)
-			failed = *connector <= 0
+			runSteps(pid1.connectorStep)
+			connectorFailed = *connector <= 0
 		}
 
-		if orders.Revents != 0 {
+		if runnerPoll.Revents != 0 {
 			if n, _ := rawSyscall(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&pid1.signal)), 1, 0); n != 1 {
 				return // the runner has gone
 			}
-			terminated = terminated || pid1.signal == byte(unix.SIGTERM)
-			if _, errno := rawSyscall(unix.SYS_KILL, group, uintptr(pid1.signal), 0, 0); errno != 0 && !ended {
+			gotTerm = gotTerm || pid1.signal == byte(unix.SIGTERM)
+			if _, errno := rawSyscall(unix.SYS_KILL, group, uintptr(pid1.signal), 0, 0); errno != 0 && !programEnded {
 				// A bare program has not made its group yet.
 				rawSyscall(unix.SYS_KILL, -group, uintptr(pid1.signal), 0, 0)
 			}
 		}
 
-		if children.Revents == 0 {
+		if childPoll.Revents == 0 {
 			continue
 		}
-		rawSyscall(unix.SYS_READ, uintptr(children.Fd), uintptr(unsafe.Pointer(&pid1.info)), unsafe.Sizeof(pid1.info),
+		rawSyscall(unix.SYS_READ, uintptr(childPoll.Fd), uintptr(unsafe.Pointer(&pid1.signalInfo)),
+			unsafe.Sizeof(pid1.signalInfo),
 			0)
 		for pid := reap(); pid > 0; pid = reap() {
 			if pid == *connector {
 				*connector = -1
-				failed = true
-				runSteps(pid1.abandon)
-			} else if pid == *cellValue(pid1.program) && !ended {
-				pid1.report.code = int32(pid1.status >> 8 & 0xff)
-				if pid1.status&0x7f != 0 {
-					pid1.report.code = 128 + int32(pid1.status&0x7f)
+				connectorFailed = true
+				runSteps(pid1.abandonStep)
+			} else if pid == *cellValue(pid1.programPID) && !programEnded {
+				pid1.report.code = int32(pid1.waitStatus >> 8 & 0xff)
+				if pid1.waitStatus&0x7f != 0 {
+					pid1.report.code = 128 + int32(pid1.waitStatus&0x7f)
 				}
 
-				runSteps(pid1.measure)
+				runSteps(pid1.measureStep)
 				pid1.report.leftFiles = *cellValue(pid1.sizeAfter) > *cellValue(pid1.sizeBefore)
-				pid1.report.scratchFull = *cellValue(pid1.room) == 0
+				pid1.report.scratchFull = *cellValue(pid1.freeBlocks) == 0
 				sendReport()
-				ended = true
+				programEnded = true
 			}
 		}
 
-		if ended {
-			if _, errno := rawSyscall(unix.SYS_KILL, group, 0, 0, 0); errno != 0 || !terminated {
+		if programEnded {
+			if _, errno := rawSyscall(unix.SYS_KILL, group, 0, 0, 0); errno != 0 || !gotTerm {
 				return
 			}
 		}
@@ -410,7 +413,7 @@ func supervise() {
 //go:nosplit
 //go:norace
 func reap() int32 {
-	pid, _ := rawSyscall(unix.SYS_WAIT4, ^uintptr(0), uintptr(unsafe.Pointer(&pid1.status)), unix.WNOHANG, 0)
+	pid, _ := rawSyscall(unix.SYS_WAIT4, ^uintptr(0), uintptr(unsafe.Pointer(&pid1.waitStatus)), unix.WNOHANG, 0)
 	return int32(pid)
 }
 
@@ -422,8 +425,9 @@ func refuseConnect() {
 	pid1.notif = seccompNotif{}
 	if _, errno := rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_RECV,
 		uintptr(unsafe.Pointer(&pid1.notif)), 0); errno == 0 {
-		pid1.refusal.id = pid1.notif.id
-		pid1.refusal.errno = -int32(unix.EAGAIN)
-		rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&pid1.refusal)), 0)
+		pid1.refusalResponse.id = pid1.notif.id
+		pid1.refusalResponse.errno = -int32(unix.EAGAIN)
+		rawSyscall(unix.SYS_IOCTL, listenerFD, unix.SECCOMP_IOCTL_NOTIF_SEND,
+			uintptr(unsafe.Pointer(&pid1.refusalResponse)), 0)
 	}
 }

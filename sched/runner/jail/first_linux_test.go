@@ -79,13 +79,13 @@ func TestConnectorsStartEarlyOrLate(t *testing.T) {
 func TestASandboxAtItsLimitOfProcesses(t *testing.T) {
 	s := startShell(t)
 	s.expect("trap 'exit 5' TERM; echo ready", "ready")
-	if !s.group.bounded {
+	if !s.group.hasLimits {
 		testenv.Lacks(t, testenv.ControlGroups, "the sandbox got none")
 	}
 	limit := func(processes int) {
-		dir := s.group.pids
+		dir := s.group.pidsDir
 		if dir == "" {
-			dir = s.group.unified
+			dir = s.group.unifiedDir
 		}
 		if err := writeSetting(dir+"/pids.max", fmt.Sprint(processes)); err != nil {
 			t.Fatal(err)

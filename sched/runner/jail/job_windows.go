@@ -44,9 +44,9 @@ func newJobObject(memory int64, processes int) (*jobObject, error) {
 }
 
 var (
-	ntdll   = windows.NewLazySystemDLL("ntdll.dll")
-	suspend = ntdll.NewProc("NtSuspendProcess")
-	resume  = ntdll.NewProc("NtResumeProcess")
+	ntdll            = windows.NewLazySystemDLL("ntdll.dll")
+	ntSuspendProcess = ntdll.NewProc("NtSuspendProcess")
+	ntResumeProcess  = ntdll.NewProc("NtResumeProcess")
 )
 
 // start starts cmd in the job. Its code runs only after it was added.
@@ -60,7 +60,7 @@ func (j *jobObject) start(cmd *exec.Cmd) error {
 	var assignErr error
 	err := cmd.Process.WithHandle(func(handle uintptr) {
 		if assignErr = windows.AssignProcessToJobObject(j.handle, windows.Handle(handle)); assignErr == nil {
-			assignErr = callNT(resume, handle)
+			assignErr = callNT(ntResumeProcess, handle)
 		}
 	})
 	if err == nil {
@@ -100,14 +100,14 @@ func (j *jobObject) processes() []uint32 {
 
 // callOnAll suspends or resumes every process, also those that start meanwhile.
 func (j *jobObject) callOnAll(call *windows.LazyProc) error {
-	done := map[uint32]bool{}
-	for before := -1; before < len(done); {
-		before = len(done)
+	visited := map[uint32]bool{}
+	for previousCount := -1; previousCount < len(visited); {
+		previousCount = len(visited)
 		for _, pid := range j.processes() {
-			if done[pid] {
+			if visited[pid] {
 				continue
 			}
-			done[pid] = true
+			visited[pid] = true
 			p, err := windows.OpenProcess(windows.PROCESS_SUSPEND_RESUME, false, pid)
 			if err != nil {
 				continue // the process has ended
@@ -123,13 +123,13 @@ func (j *jobObject) callOnAll(call *windows.LazyProc) error {
 }
 
 func (j *jobObject) cpuTime() (time.Duration, error) {
-	var used struct {
+	var accounting struct {
 		user, kernel, userPeriod, kernelPeriod int64 // in units of 100 ns
 		faults, processes, active, ended       uint32
 	}
 	err := windows.QueryInformationJobObject(j.handle, windows.JobObjectBasicAccountingInformation,
-		uintptr(unsafe.Pointer(&used)), uint32(unsafe.Sizeof(used)), nil)
-	return time.Duration(used.user+used.kernel) * 100, err
+		uintptr(unsafe.Pointer(&accounting)), uint32(unsafe.Sizeof(accounting)), nil)
+	return time.Duration(accounting.user+accounting.kernel) * 100, err
 }
 
 func (j *jobObject) peakMemory() int64 {
@@ -165,10 +165,10 @@ func StartWorker(cmd *exec.Cmd) (*Worker, error) {
 }
 
 // Freeze returns when the worker is frozen.
-func (w *Worker) Freeze() error { return w.job.callOnAll(suspend) }
+func (w *Worker) Freeze() error { return w.job.callOnAll(ntSuspendProcess) }
 
 // Thaw lets the worker continue.
-func (w *Worker) Thaw() error { return w.job.callOnAll(resume) }
+func (w *Worker) Thaw() error { return w.job.callOnAll(ntResumeProcess) }
 
 // CPU returns the CPU time of the worker since its start.
 func (w *Worker) CPU() (time.Duration, error) { return w.job.cpuTime() }

@@ -16,9 +16,9 @@ type rulesetAttr struct{ files, _, scoped uint64 }
 // rulesetAttrFor returns all that a version of Landlock can restrict for a sandbox. The network namespace bounds the
 // network.
 func rulesetAttrFor(abi int) (r rulesetAttr) {
-	for since, rights := range []uint64{1: v1Rights, 2: unix.LANDLOCK_ACCESS_FS_REFER,
+	for minABI, rights := range []uint64{1: v1Rights, 2: unix.LANDLOCK_ACCESS_FS_REFER,
 		3: unix.LANDLOCK_ACCESS_FS_TRUNCATE, 5: unix.LANDLOCK_ACCESS_FS_IOCTL_DEV} {
-		if abi >= since {
+		if abi >= minABI {
 			r.files |= rights
 		}
 	}
@@ -30,9 +30,9 @@ func rulesetAttrFor(abi int) (r rulesetAttr) {
 
 // landlockRuleset is the program's rules of Landlock, in a script. Without Landlock its methods add no steps.
 type landlockRuleset struct {
-	script *syscallScript
-	fd     syscallResultSlot
-	rights uint64 // that the kernel knows
+	script      *syscallScript
+	fd          syscallResultSlot
+	knownRights uint64 // that the kernel knows
 }
 
 func (s *syscallScript) newRuleset(abi int) landlockRuleset {
@@ -40,10 +40,10 @@ func (s *syscallScript) newRuleset(abi int) landlockRuleset {
 		return landlockRuleset{}
 	}
 	s.describe("restrict files")
-	handled := rulesetAttrFor(abi)
-	attr := bytesOf(handled)
+	ruleset := rulesetAttrFor(abi)
+	attr := bytesOf(ruleset)
 	return landlockRuleset{s, s.call(unix.SYS_LANDLOCK_CREATE_RULESET, s.putBytes(attr), len(attr), 0).result(),
-		handled.files}
+		ruleset.files}
 }
 
 // allow grants rights below a path.
@@ -62,7 +62,7 @@ func (r landlockRuleset) add(rights uint64, open func() syscallStepHandle) {
 	if r.script == nil {
 		return
 	}
-	rule := r.script.putBytes(bytesOf(unix.LandlockPathBeneathAttr{Allowed_access: rights & r.rights}))
+	rule := r.script.putBytes(bytesOf(unix.LandlockPathBeneathAttr{Allowed_access: rights & r.knownRights}))
 	fd := open().storeResultIn(syscallResultSlot(rule + 8)) // Parent_fd
 	r.script.call(unix.SYS_LANDLOCK_ADD_RULE, r.fd, unix.LANDLOCK_RULE_PATH_BENEATH, rule, 0)
 	r.script.call(unix.SYS_CLOSE, fd)

@@ -34,10 +34,10 @@ func (hostFeatureReader) Landlock() prereq.LandlockState {
 // machine may lack control groups and Landlock.
 func SandboxMissing(binary string, weaker bool) prereq.MissingSandboxFeature {
 	// The essential layers come first, because no remedy for the others helps without them.
-	switch refused := probeWeakSandbox(binary); {
-	case refused != "":
+	switch failure := probeWeakSandbox(binary); {
+	case failure != "":
 		return cmp.Or(prereq.Essentials(hostFeatureReader{}),
-			prereq.MissingSandboxFeature{Problem: "this machine refuses the sandbox (" + refused + ")"})
+			prereq.MissingSandboxFeature{Problem: "this machine refuses the sandbox (" + failure + ")"})
 	case weaker:
 	case !ownHierarchy().canLimit():
 		return prereq.Groups(hostFeatureReader{})
@@ -49,7 +49,7 @@ func SandboxMissing(binary string, weaker bool) prereq.MissingSandboxFeature {
 }
 
 // probeWeakSandbox returns why a sandbox fails although it may lack control groups and Landlock, or "".
-func probeWeakSandbox(binary string) (refused string) {
+func probeWeakSandbox(binary string) (failure string) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		return fault.Text(err)

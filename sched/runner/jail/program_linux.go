@@ -13,39 +13,39 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// buildScript returns all steps of process 1: it sets up the isolation and starts the program. trees are its
+// buildScript returns all steps of process 1: it sets up the isolation and starts the program. bindFDs are its
 // descriptors of Binds and Drive, if it does not open them itself. abi is the version of Landlock.
-func (s *Spec) buildScript(trees []int, connector connectProxyLauncher, abi int) *syscallScript {
+func (s *Spec) buildScript(bindFDs []int, connector connectProxyLauncher, abi int) *syscallScript {
 	if s.Bare != "" {
 		return s.bareScript(abi)
 	}
 
 	script := newScript()
-	script.program = script.newCell(-1)
-	script.connector = script.newCell(-1)
-	script.listener = -1
+	script.programPID = script.newCell(-1)
+	script.connectorPID = script.newCell(-1)
+	script.connectListenerFD = -1
 	script.becomeUser(s.user())
 
 	script.describe("prepare process 1")
 	script.call(unix.SYS_SETPGID, 0, 0)
 	hostname := cmp.Or(s.Hostname, "task")
 	script.call(unix.SYS_SETHOSTNAME, hostname, len(hostname)).tolerate()
-	script.signals = script.watchChildren()
+	script.sigchldFD = script.watchChildren()
 
 	if abi == 0 && !s.Weaker {
-		script.explain = func(unix.Errno) error { return errors.New("there is no Landlock in this kernel") }
+		script.nextStepError = func(unix.Errno) error { return errors.New("there is no Landlock in this kernel") }
 		script.fail(unix.ENOSYS)
 	}
 
 	if !s.Network {
-		script.listener = listenerFD
+		script.connectListenerFD = listenerFD
 		script.loopbackUp()
 		connector.addSetupSteps(script)
 	}
 
 	script.setNextPID(s.Serial)
 	rules := script.newRuleset(abi)
-	script.buildRoot(s, trees, rules)
+	script.buildRoot(s, bindFDs, rules)
 	script.describe("its working directory", string(s.Dir))
 	script.call(unix.SYS_CHDIR, string(s.Dir))
 	script.sizeBefore = script.measureScratch(s)
@@ -55,7 +55,7 @@ func (s *Spec) buildScript(trees []int, connector connectProxyLauncher, abi int)
 	script.describe("start a process")
 	script.call(unix.SYS_CLOSE, listenerFD)
 	fork := script.call(unix.SYS_CLONE, unix.CLONE_FILES|unix.CLONE_VFORK|int(unix.SIGCHLD))
-	fork.storeResultIn(script.program)
+	fork.storeResultIn(script.programPID)
 
 	script.prepareProgram(s)
 	script.describe("give up new privileges")
@@ -70,9 +70,9 @@ func (s *Spec) buildScript(trees []int, connector connectProxyLauncher, abi int)
 	}
 
 	script.call(stopStep)
-	script.measure = uint32(len(script.calls))
+	script.measureStep = uint32(len(script.stepList))
 	script.sizeAfter = script.measureScratch(s)
-	script.room = script.measureFreeBlocks()
+	script.freeBlocks = script.measureFreeBlocks()
 	script.call(stopStep)
 	return script
 }
@@ -104,19 +104,19 @@ func (s *syscallScript) measureFreeBlocks() syscallResultSlot {
 
 // prepareProgram gives the program its limits, its descriptors and its session.
 func (s *syscallScript) prepareProgram(spec *Spec) {
-	limit := func(resource int, soft, hard uint64) {
+	setRlimit := func(resource int, soft, hard uint64) {
 		s.call(unix.SYS_PRLIMIT64, 0, resource, s.putBytes(bytesOf(soft, hard))).tolerate() // ours may be lower
 	}
 	if spec.RlimitOnly {
-		limit(unix.RLIMIT_DATA, uint64(spec.Memory), uint64(spec.Memory))
+		setRlimit(unix.RLIMIT_DATA, uint64(spec.Memory), uint64(spec.Memory))
 	}
 	if spec.RlimitOnly && spec.Bare == "" {
 		// This limit counts processes of this namespace only, and does not apply to user 0.
-		limit(unix.RLIMIT_NPROC, uint64(spec.Processes+ownThreads), uint64(spec.Processes+ownThreads))
+		setRlimit(unix.RLIMIT_NPROC, uint64(spec.Processes+helperThreads), uint64(spec.Processes+helperThreads))
 	}
 
-	limit(unix.RLIMIT_CORE, 0, 0)
-	limit(unix.RLIMIT_NOFILE, OpenFiles, OpenFilesMax)
+	setRlimit(unix.RLIMIT_CORE, 0, 0)
+	setRlimit(unix.RLIMIT_NOFILE, OpenFiles, OpenFilesMax)
 	for fd := 0; fd < talkInFD || (spec.Talk && fd <= talkOutFD); fd++ {
 		s.call(unix.SYS_FCNTL, fd, unix.F_SETFD, 0)
 	}
@@ -155,10 +155,10 @@ func (s *syscallScript) execute(argv, env []string) {
 	args := s.putStrings(argv...)
 	vars := s.putStrings(env...)
 	explainAs := func(cause error) {
-		s.explain = func(unix.Errno) error { return &startError{program: name, cause: cause} }
+		s.nextStepError = func(unix.Errno) error { return &startError{program: name, cause: cause} }
 	}
 	withErrno := func(errno unix.Errno) error { return &startError{program: name, cause: errno} }
-	s.explain = withErrno
+	s.nextStepError = withErrno
 
 	if strings.Contains(name, "/") {
 		isDir := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, name+"/", unix.F_OK).tolerate()
@@ -177,16 +177,16 @@ func (s *syscallScript) execute(argv, env []string) {
 
 	for _, dir := range dirs {
 		file := filepath.Join(dir, name)
-		missing := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, file, unix.X_OK).tolerate()
+		accessCheck := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, file, unix.X_OK).tolerate()
 		isDir := s.call(unix.SYS_FACCESSAT, unix.AT_FDCWD, file+"/", unix.F_OK).tolerate()
-		s.explain = withErrno
+		s.nextStepError = withErrno
 		if filepath.IsAbs(file) {
 			s.call(unix.SYS_EXECVE, file, args, vars)
 		} else {
 			explainAs(exec.ErrDot)
 			s.fail(unix.EACCES)
 		}
-		missing.onFailureJumpHere()
+		accessCheck.onFailureJumpHere()
 		isDir.onSuccessJumpHere()
 	}
 
@@ -194,14 +194,14 @@ func (s *syscallScript) execute(argv, env []string) {
 	s.fail(unix.ENOENT)
 }
 
-// toExitInfo explains a report of process 1. reasons are those of its script.
-func (r *exitReport) toExitInfo(reasons []func(unix.Errno) error) ExitInfo {
+// toExitInfo explains a report of process 1. stepErrors are those of its script.
+func (r *exitReport) toExitInfo(stepErrors []func(unix.Errno) error) ExitInfo {
 	if r.errno == 0 {
 		return ExitInfo{Code: int(r.code), LeftFiles: r.leftFiles, HadScratch: true, ScratchFull: r.scratchFull}
 	}
-	err := reasons[r.step](unix.Errno(r.errno))
+	err := stepErrors[r.step](unix.Errno(r.errno))
 	if e := (*startError)(nil); errors.As(err, &e) {
-		e.interpreter = interpreterOf(unix.ByteSliceToString(r.start[:]))
+		e.interpreter = interpreterOf(unix.ByteSliceToString(r.fileHead[:]))
 	}
 	return ExitInfo{Refused: err.Error(), Code: shellExitCode(err)}
 }
@@ -241,11 +241,11 @@ func (e *startError) Error() string {
 }
 
 // interpreterOf returns the interpreter that the start of a script names, "" if it names none.
-func interpreterOf(start string) string {
-	line, _, _ := strings.Cut(start, "\n")
-	line, script := strings.CutPrefix(line, "#!")
+func interpreterOf(fileHead string) string {
+	line, _, _ := strings.Cut(fileHead, "\n")
+	line, isScript := strings.CutPrefix(line, "#!")
 	name, _, _ := strings.Cut(strings.Trim(line, " \t"), " ")
-	if !script {
+	if !isScript {
 		return ""
 	}
 	return name

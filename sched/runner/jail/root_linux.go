@@ -53,13 +53,13 @@ var noLinks = unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC | unix.O_DIRECTOR
 
 // buildRoot gives process 1 a root of its own: the system read-only, an empty /tmp in memory, the further paths, the
 // binds, and nothing else of the machine. It adds the rules for these files.
-func (s *syscallScript) buildRoot(spec *Spec, trees []int, rules landlockRuleset) {
+func (s *syscallScript) buildRoot(spec *Spec, bindFDs []int, rules landlockRuleset) {
 	s.describe("keep mounts private") // mounts that the machine removes are removed here too
 	s.call(unix.SYS_CHDIR, "/")
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
 
-	binds := s.openBinds(spec, trees)
-	further := s.openExtraMounts(spec)
+	binds := s.openBinds(spec, bindFDs)
+	extraMounts := s.openExtraMounts(spec)
 	hosts := hostsFile(spec.Hostname) // a list that blocks advertisements has megabytes
 
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
@@ -83,7 +83,7 @@ func (s *syscallScript) buildRoot(spec *Spec, trees []int, rules landlockRuleset
 	rules.allow("tmp", writeRights)
 	rules.allow("dev", devRights)
 
-	for _, f := range further {
+	for _, f := range extraMounts {
 		s.mountExtra(f)
 	}
 	for _, b := range binds {
@@ -158,12 +158,12 @@ func (s *syscallScript) mountHostPath(name string) {
 	}
 
 	s.describe("show", name)
-	to := name[1:]
-	if strings.Count(to, "/") > 1 { // such as etc/ssl/certs
+	relPath := name[1:]
+	if strings.Count(relPath, "/") > 1 { // such as etc/ssl/certs
 		defer s.call(unix.SYS_FACCESSAT2, cwd, name, unix.F_OK, unix.AT_SYMLINK_NOFOLLOW).tolerate().onFailureJumpHere()
-		for i, c := range to {
+		for i, c := range relPath {
 			if c == '/' {
-				s.call(unix.SYS_MKDIRAT, cwd, to[:i], 0o755).tolerate(unix.EEXIST)
+				s.call(unix.SYS_MKDIRAT, cwd, relPath[:i], 0o755).tolerate(unix.EEXIST)
 			}
 		}
 	}
@@ -171,14 +171,14 @@ func (s *syscallScript) mountHostPath(name string) {
 	switch info.Mode & unix.S_IFMT {
 	case unix.S_IFLNK:
 		target, _ := os.Readlink(name) // without a target the step fails
-		s.call(unix.SYS_SYMLINKAT, target, cwd, to)
+		s.call(unix.SYS_SYMLINKAT, target, cwd, relPath)
 		return
 	case unix.S_IFDIR:
-		s.call(unix.SYS_MKDIRAT, cwd, to, 0o755)
+		s.call(unix.SYS_MKDIRAT, cwd, relPath, 0o755)
 	default:
-		s.call(unix.SYS_MKNODAT, cwd, to, unix.S_IFREG|0o644)
+		s.call(unix.SYS_MKNODAT, cwd, relPath, unix.S_IFREG|0o644)
 	}
-	s.call(unix.SYS_MOUNT, name, to, "", unix.MS_BIND|unix.MS_REC)
+	s.call(unix.SYS_MOUNT, name, relPath, "", unix.MS_BIND|unix.MS_REC)
 }
 
 func (s *syscallScript) populateDev() {
@@ -196,7 +196,7 @@ func (s *syscallScript) populateDev() {
 func (s *syscallScript) mountProc(user Identity) {
 	s.describe("make /proc")
 	s.call(unix.SYS_MKDIRAT, cwd, "proc", 0o555)
-	refused := s.call(unix.SYS_MOUNT, "proc", "proc", "proc",
+	mountStep := s.call(unix.SYS_MOUNT, "proc", "proc", "proc",
 		unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC).tolerate() // in a container: /proc stays empty
 	if user.UID == 0 {
 		for _, name := range rootOnlyProcFiles {
@@ -205,7 +205,7 @@ func (s *syscallScript) mountProc(user Identity) {
 			s.call(unix.SYS_MOUNT, "dev/null", "proc/"+name, "", unix.MS_BIND).tolerate(unix.ENOENT)
 		}
 	}
-	refused.onFailureJumpHere()
+	mountStep.onFailureJumpHere()
 }
 
 func (s *syscallScript) storeProgram(spec *Spec) {
@@ -246,22 +246,22 @@ var unavailableErrors = []unix.Errno{unix.EACCES, unix.ENOENT, unix.ENOTCONN}
 
 // openBinds opens the directories of the binds, unless the runner has passed their descriptors. It returns them in the
 // order in which they are mounted.
-func (s *syscallScript) openBinds(spec *Spec, passed []int) (binds []pendingBindMount) {
+func (s *syscallScript) openBinds(spec *Spec, passedFDs []int) (binds []pendingBindMount) {
 	for i, b := range spec.binds() {
-		opened := pendingBindMount{Bind: b, optional: i == len(spec.Binds)}
-		if passed != nil {
-			opened.fd = s.newCell(int32(passed[i]))
+		bind := pendingBindMount{Bind: b, optional: i == len(spec.Binds)}
+		if passedFDs != nil {
+			bind.fd = s.newCell(int32(passedFDs[i]))
 		} else {
 			s.describeBind(b, "show")
 			open := s.openDir(cwd, b.Host)
 			source := open.result()
-			opened.fd = s.call(unix.SYS_OPEN_TREE, source, "", cloneTree).result()
+			bind.fd = s.call(unix.SYS_OPEN_TREE, source, "", cloneTree).result()
 			s.call(unix.SYS_CLOSE, source)
-			if opened.optional {
+			if bind.optional {
 				open.tolerate(unavailableErrors...).onFailureJumpHere()
 			}
 		}
-		binds = append(binds, opened)
+		binds = append(binds, bind)
 	}
 	// outer directories first
 	slices.SortStableFunc(binds[:len(spec.Binds)], func(a, b pendingBindMount) int {
@@ -276,7 +276,7 @@ func (s *syscallScript) openDir(dir any, name string) syscallStepHandle {
 
 // describeBind is describe for the steps of a bind.
 func (s *syscallScript) describeBind(b Bind, purpose string) {
-	s.explain = func(errno unix.Errno) error {
+	s.nextStepError = func(errno unix.Errno) error {
 		if errno == unix.ELOOP {
 			return fmt.Errorf("show %s: a symbolic link leads to it", b.Inside)
 		}
@@ -293,12 +293,13 @@ func (s *syscallScript) mountBind(bind pendingBindMount, rules landlockRuleset) 
 	}
 
 	s.describeBind(bind.Bind, "show")
-	unopened := s.setAttributes(bind.fd, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH, unix.MountAttr{Attr_set: attributes})
+	setAttrStep := s.setAttributes(bind.fd, "", unix.AT_RECURSIVE|unix.AT_EMPTY_PATH,
+		unix.MountAttr{Attr_set: attributes})
 	s.describeBind(bind.Bind, "no place for a directory at")
 
-	var opens []syscallStepHandle
+	var openSteps []syscallStepHandle
 	dir := any(cwd)
-	held := []syscallResultSlot{bind.fd}
+	openFDs := []syscallResultSlot{bind.fd}
 	for name := range strings.SplitSeq(path.Clean("/" + bind.Inside)[1:], "/") {
 		if mkdir := s.call(unix.SYS_MKDIRAT, dir, name, 0o755).tolerate(unix.EEXIST); bind.optional {
 			mkdir.tolerate(append(unavailableErrors, unix.EEXIST)...)
@@ -306,8 +307,8 @@ func (s *syscallScript) mountBind(bind pendingBindMount, rules landlockRuleset) 
 		open := s.openDir(dir, name)
 		fd := open.result()
 		dir = fd
-		opens = append(opens, open)
-		held = append(held, fd)
+		openSteps = append(openSteps, open)
+		openFDs = append(openFDs, fd)
 	}
 
 	s.describeBind(bind.Bind, "show")
@@ -317,13 +318,13 @@ func (s *syscallScript) mountBind(bind pendingBindMount, rules landlockRuleset) 
 	}
 
 	if bind.optional {
-		unopened.tolerate(unix.EBADF).onFailureJumpHere()
-		for _, step := range append(opens, move) {
+		setAttrStep.tolerate(unix.EBADF).onFailureJumpHere()
+		for _, step := range append(openSteps, move) {
 			step.tolerate(unavailableErrors...).onFailureJumpHere()
 		}
 	}
 
-	for _, fd := range held {
+	for _, fd := range openFDs {
 		s.call(unix.SYS_CLOSE, fd).tolerate(unix.EBADF)
 	}
 }

@@ -33,24 +33,24 @@ var ownHierarchy = sync.OnceValue(func() cgroupHierarchy {
 	return h
 })
 
-// processShare is the most processes that a sandbox gets on this machine.
-var processShare = sync.OnceValue(func() int { return ownHierarchy().sandboxProcessMax() })
+// sandboxProcessMax is the most processes that a sandbox gets on this machine.
+var sandboxProcessMax = sync.OnceValue(func() int { return ownHierarchy().sandboxProcessMax() })
 
 // Sandbox is an isolated program with all processes that it starts. Safe for concurrent use.
 type Sandbox struct {
-	pid1   *os.Process // process 1
-	socket *os.File    // to process 1
-	group  *controlGroup
-	bare   bool // see bare_linux.go
+	pid1         *os.Process // process 1
+	socket       *os.File    // to process 1
+	group        *controlGroup
+	noNamespaces bool // see bare_linux.go
 
 	cpuUsed atomic.Int64 // nanoseconds of CPU time at the last reading
 
-	ended chan struct{}
-	end   ExitInfo // valid once ended is closed
+	done     chan struct{}
+	exitInfo ExitInfo // valid once ended is closed
 }
 
-// ownThreads is the number of threads that process 1 and the connector may need.
-const ownThreads = 12 + connectsMax
+// helperThreads is the number of threads that process 1 and the connector may need.
+const helperThreads = 12 + connectsMax
 
 // Start starts a sandbox by running binary, which must import this package. If this machine lacks a layer of the
 // isolation, the error is fault.Unsupported. Failures inside the sandbox are reported by Wait.
@@ -61,7 +61,7 @@ func Start(binary string, spec Spec, pipes Pipes) (*Sandbox, error) {
 	}
 
 	spec.RlimitOnly = !hierarchy.canLimit()
-	spec.Processes = min(spec.Processes, processShare())
+	spec.Processes = min(spec.Processes, sandboxProcessMax())
 	b, err := startOnce(hierarchy, binary, spec, pipes)
 	if isTransient(err) {
 		b, err = startOnce(hierarchy, binary, spec, pipes)
@@ -76,11 +76,11 @@ func isTransient(err error) bool {
 }
 
 func startOnce(hierarchy cgroupHierarchy, binary string, spec Spec, pipes Pipes) (*Sandbox, error) {
-	group, err := hierarchy.newGroup(spec.Memory, spec.Processes+ownThreads)
+	group, err := hierarchy.newGroup(spec.Memory, spec.Processes+helperThreads)
 	if err != nil {
 		return nil, err
 	}
-	b := &Sandbox{group: group, bare: spec.Bare != "", ended: make(chan struct{})}
+	b := &Sandbox{group: group, noNamespaces: spec.Bare != "", done: make(chan struct{})}
 	if err := b.start(binary, spec, pipes); err != nil {
 		b.close()
 		return nil, err
@@ -94,8 +94,8 @@ func (b *Sandbox) close() {
 }
 
 func (b *Sandbox) start(binary string, spec Spec, pipes Pipes) error {
-	trees, err := spec.openBindTrees()
-	defer closeAll(trees)
+	bindFDs, err := spec.openBindTrees()
+	defer closeAll(bindFDs)
 	if err != nil {
 		return err
 	}
@@ -109,19 +109,20 @@ func (b *Sandbox) start(binary string, spec Spec, pipes Pipes) error {
 	}
 
 	hello, err := b.spawn(binary, spec.Network)
-	if err == nil && !b.bare {
+	if err == nil && !b.noNamespaces {
 		err = mapUser(b.pid1.Pid, spec.user())
 	}
-	if err == nil && !hello.inCgroup {
+	if err == nil && !hello.inCgroup2 {
 		err = b.group.addProcess(b.pid1.Pid)
 	}
-	var reasons []func(unix.Errno) error
+	var stepErrors []func(unix.Errno) error
 	if err == nil {
-		reasons, err = b.sendScript(&spec, pipes, trees, (hello.dynamic || forceEarlyConnector) && !b.bare)
+		stepErrors, err = b.sendScript(&spec, pipes, bindFDs,
+			(hello.dynamicBinary || forceEarlyConnector) && !b.noNamespaces)
 	}
 
 	if err == nil || (b.pid1 != nil && errors.Is(err, unix.EPIPE)) { // it may have been killed already
-		go b.wait(&spec, reasons) // it ends with the sandbox
+		go b.wait(&spec, stepErrors) // it ends with the sandbox
 		return nil
 	}
 
@@ -129,8 +130,9 @@ func (b *Sandbox) start(binary string, spec Spec, pipes Pipes) error {
 		b.pid1.Kill()
 		b.pid1.Wait()
 	}
-	if lack := prereq.Essentials(hostFeatureReader{}); lack.Problem != "" && !isTransient(err) && !b.bare {
-		err = fmt.Errorf("%w; probably %v", err, lack)
+	if missing := prereq.Essentials(hostFeatureReader{}); missing.Problem != "" && !isTransient(err) &&
+		!b.noNamespaces {
+		err = fmt.Errorf("%w; probably %v", err, missing)
 	}
 	return fault.WrapKind("sandbox", fault.Unsupported, err)
 }
@@ -146,13 +148,13 @@ func closeAll(fds []int) {
 
 // spawn gets process 1 from the spawner, in new namespaces and, if possible, already in its control groups.
 func (b *Sandbox) spawn(binary string, network bool) (hello spawnResultMessage, err error) {
-	req := spawnRequest{unified: b.group.unified != "",
+	req := spawnRequest{hasCgroup2: b.group.unifiedDir != "",
 		namespaces: unix.CLONE_NEWUSER | unix.CLONE_NEWNS | unix.CLONE_NEWPID |
 			unix.CLONE_NEWIPC | unix.CLONE_NEWUTS | unix.CLONE_NEWCGROUP}
 	if !network {
 		req.namespaces |= unix.CLONE_NEWNET
 	}
-	if b.bare {
+	if b.noNamespaces {
 		req.namespaces = 0
 	}
 
@@ -197,7 +199,7 @@ func (b *Sandbox) spawn(binary string, network bool) (hello spawnResultMessage, 
 		}
 		b.pid1, _ = os.FindProcess(int(sender.Pid)) // always succeeds on Linux
 	}
-	b.group.startedInside = hello.inCgroup
+	b.group.startedInside = hello.inCgroup2
 	if hello.errno != 0 {
 		return hello, fmt.Errorf("start a process in new namespaces: %w", unix.Errno(hello.errno))
 	}
@@ -205,7 +207,9 @@ func (b *Sandbox) spawn(binary string, network bool) (hello spawnResultMessage, 
 }
 
 // sendScript sends process 1 its descriptors and its script, and returns the explanations of the steps.
-func (b *Sandbox) sendScript(spec *Spec, pipes Pipes, trees []int, early bool) ([]func(unix.Errno) error, error) {
+func (b *Sandbox) sendScript(
+	spec *Spec, pipes Pipes, bindFDs []int, earlyConnector bool,
+) ([]func(unix.Errno) error, error) {
 	in := int(pipes.Stdin.Fd())
 	// The copies reserve numbers up to listenerFD.
 	fds := []int{in, int(pipes.Stdout.Fd()), int(pipes.Stderr.Fd()), in, in, in}
@@ -218,22 +222,22 @@ func (b *Sandbox) sendScript(spec *Spec, pipes Pipes, trees []int, early bool) (
 		fds = append(fds, fd)
 		return len(fds) // runnerFD is not among them
 	}
-	var inside []int
-	for _, fd := range trees {
-		inside = append(inside, pass(fd))
+	var childBindFDs []int
+	for _, fd := range bindFDs {
+		childBindFDs = append(childBindFDs, pass(fd))
 	}
 
 	var connector connectProxyLauncher
-	if early && !spec.Network {
+	if earlyConnector && !spec.Network {
 		pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return nil, err
 		}
 		defer closeAll(pair[:])
-		connector = connectProxyLauncher{early: true, ours: pass(pair[0]), theirs: pass(pair[1])}
+		connector = connectProxyLauncher{startEarly: true, parentFD: pass(pair[0]), childFD: pass(pair[1])}
 	}
 
-	script := spec.buildScript(inside, connector, landlockABI())
+	script := spec.buildScript(childBindFDs, connector, landlockABI())
 	parts := script.encode()
 	control := unix.UnixRights(fds...)
 	for len(parts) > 0 {
@@ -241,7 +245,7 @@ func (b *Sandbox) sendScript(spec *Spec, pipes Pipes, trees []int, early bool) (
 		if err == unix.EINTR {
 			continue
 		} else if err != nil {
-			return script.reasons, err
+			return script.stepErrors, err
 		}
 		for control = nil; len(parts) > 0 && n >= len(parts[0]); parts = parts[1:] {
 			n -= len(parts[0])
@@ -250,7 +254,7 @@ func (b *Sandbox) sendScript(spec *Spec, pipes Pipes, trees []int, early bool) (
 			parts[0] = parts[0][n:]
 		}
 	}
-	return script.reasons, nil
+	return script.stepErrors, nil
 }
 
 // openBindTrees opens the directories of a program that runs as another user. That user may have no right to the
@@ -274,30 +278,30 @@ func (s *Spec) openBindTrees() (trees []int, err error) {
 	return trees, nil
 }
 
-func (b *Sandbox) wait(spec *Spec, reasons []func(unix.Errno) error) {
+func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
 	state, err := b.pid1.Wait()
-	b.end.Code = -1 // without a report it was killed
+	b.exitInfo.Code = -1 // without a report it was killed
 	if r, ok := b.readReport(!errors.Is(err, unix.ECHILD)); ok {
-		b.end = r.toExitInfo(reasons)
+		b.exitInfo = r.toExitInfo(stepErrors)
 	}
 
 	b.CPU()
-	if b.group.unified == "" && err == nil {
+	if b.group.unifiedDir == "" && err == nil {
 		b.recordCPU(state.UserTime() + state.SystemTime())
 	}
 
-	b.end.Peak = b.group.memoryPeak()
-	b.end.OutOfMemory = b.group.hitMemoryLimit()
-	b.end.Processes = spec.Processes
-	b.end.OutOfProcesses = b.group.hitProcessLimit()
-	b.end.RlimitOnly = spec.RlimitOnly
-	if b.bare {
-		b.end.HadScratch = false
-		b.end.ScratchFull = false
+	b.exitInfo.Peak = b.group.memoryPeak()
+	b.exitInfo.OutOfMemory = b.group.hitMemoryLimit()
+	b.exitInfo.Processes = spec.Processes
+	b.exitInfo.OutOfProcesses = b.group.hitProcessLimit()
+	b.exitInfo.RlimitOnly = spec.RlimitOnly
+	if b.noNamespaces {
+		b.exitInfo.HadScratch = false
+		b.exitInfo.ScratchFull = false
 	}
 
 	b.close()
-	close(b.ended)
+	close(b.done)
 }
 
 // readReport returns the report of process 1, if it has sent one. A process that was not reaped may still run, because
@@ -316,18 +320,18 @@ func (b *Sandbox) readReport(reaped bool) (exitReport, bool) {
 
 // Wait returns when no process of the sandbox is left.
 func (b *Sandbox) Wait() ExitInfo {
-	<-b.ended
-	return b.end
+	<-b.done
+	return b.exitInfo
 }
 
 // Kill ends every process of the sandbox. It does not wait.
 func (b *Sandbox) Kill() {
-	if b.bare {
+	if b.noNamespaces {
 		b.killBare()
 		return
 	}
-	if b.group.unified != "" {
-		os.WriteFile(filepath.Join(b.group.unified, "cgroup.kill"), []byte("1"), 0)
+	if b.group.unifiedDir != "" {
+		os.WriteFile(filepath.Join(b.group.unifiedDir, "cgroup.kill"), []byte("1"), 0)
 	}
 	b.pid1.Kill() // the other processes end with the first one of their namespace
 }
@@ -339,13 +343,15 @@ func (b *Sandbox) Signal(name string) error {
 		return err
 	}
 	number := []byte{byte(unix.SignalNum("SIG" + name))}
-	closed := conn.Control(func(fd uintptr) { err = unix.Send(int(fd), number, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT) })
-	return cmp.Or(closed, err)
+	controlErr := conn.Control(func(fd uintptr) {
+		err = unix.Send(int(fd), number, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
+	})
+	return cmp.Or(controlErr, err)
 }
 
 // Freeze returns when all processes are frozen.
 func (b *Sandbox) Freeze() error {
-	if b.group.unified != "" && !b.bare { // no signal would thaw its first process
+	if b.group.unifiedDir != "" && !b.noNamespaces { // no signal would thaw its first process
 		return b.group.freeze()
 	}
 	err := b.signalAll(unix.SIGSTOP)
@@ -358,7 +364,7 @@ func (b *Sandbox) Freeze() error {
 
 // Thaw lets them continue.
 func (b *Sandbox) Thaw() error {
-	if b.group.unified != "" && !b.bare {
+	if b.group.unifiedDir != "" && !b.noNamespaces {
 		return b.group.thaw()
 	}
 	return b.signalAll(unix.SIGCONT)
@@ -366,7 +372,7 @@ func (b *Sandbox) Thaw() error {
 
 // CPU returns the CPU time of all processes.
 func (b *Sandbox) CPU() time.Duration {
-	if b.group.unified != "" {
+	if b.group.unifiedDir != "" {
 		return b.recordCPU(b.group.cpuTime())
 	}
 	var sum time.Duration
@@ -392,15 +398,15 @@ func (b *Sandbox) recordCPU(d time.Duration) time.Duration {
 
 // signalAll sends a signal to every process, until no new ones appear.
 func (b *Sandbox) signalAll(signal unix.Signal) error {
-	for seen := 0; ; {
+	for previousCount := 0; ; {
 		pids := processTree(b.pid1.Pid)
 		for _, pid := range pids {
 			unix.Kill(pid, signal)
 		}
-		if len(pids) <= seen {
+		if len(pids) <= previousCount {
 			return nil
 		}
-		seen = len(pids)
+		previousCount = len(pids)
 	}
 }
 

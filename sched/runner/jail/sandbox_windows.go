@@ -27,14 +27,14 @@ func SandboxMissing(_ string, weaker bool) prereq.MissingSandboxFeature {
 
 // Sandbox is a program in a Job Object, with all processes that it starts. Safe for concurrent use.
 type Sandbox struct {
-	cmd   *exec.Cmd
-	job   *jobObject
-	dir   string // removed at the end
-	ended chan struct{}
-	end   ExitInfo // valid after the end
+	cmd      *exec.Cmd
+	job      *jobObject
+	tempDir  string // removed at the end
+	done     chan struct{}
+	exitInfo ExitInfo // valid after the end
 
-	mu  sync.Mutex // guards the handle of the job, which must not be used after it is closed
-	cpu time.Duration
+	mu      sync.Mutex // guards the handle of the job, which must not be used after it is closed
+	cpuUsed time.Duration
 }
 
 // withLiveJob calls f unless the job has ended.
@@ -63,7 +63,7 @@ func Start(_ string, spec Spec, pipes Pipes) (*Sandbox, error) {
 	if err != nil {
 		return nil, fault.WrapKind(op, fault.Unsupported, err)
 	}
-	b := &Sandbox{dir: tempDir, ended: make(chan struct{})}
+	b := &Sandbox{tempDir: tempDir, done: make(chan struct{})}
 	if err := b.start(spec, pipes); err != nil {
 		os.RemoveAll(tempDir)
 		return nil, fault.WrapKind(op, fault.Unsupported, err)
@@ -75,7 +75,7 @@ func Start(_ string, spec Spec, pipes Pipes) (*Sandbox, error) {
 func (b *Sandbox) start(spec Spec, pipes Pipes) error {
 	argv := append([]string(nil), spec.Argv...)
 	if spec.Program != nil {
-		file := filepath.Join(b.dir, spec.Name)
+		file := filepath.Join(b.tempDir, spec.Name)
 		if err := os.WriteFile(file, spec.Program, 0o700); err != nil {
 			return err
 		}
@@ -84,7 +84,7 @@ func (b *Sandbox) start(spec Spec, pipes Pipes) error {
 
 	dir, err := hostPath(spec.Binds, string(spec.Dir))
 	if err != nil {
-		dir = b.dir
+		dir = b.tempDir
 	}
 
 	b.cmd = exec.Command(argv[0], argv[1:]...)
@@ -92,7 +92,7 @@ func (b *Sandbox) start(spec Spec, pipes Pipes) error {
 	b.cmd.Stdin = pipes.Stdin
 	b.cmd.Stdout = pipes.Stdout
 	b.cmd.Stderr = pipes.Stderr
-	b.cmd.Env = []string{"TEMP=" + b.dir, "TMP=" + b.dir, "SystemRoot=" + os.Getenv("SystemRoot"),
+	b.cmd.Env = []string{"TEMP=" + b.tempDir, "TMP=" + b.tempDir, "SystemRoot=" + os.Getenv("SystemRoot"),
 		"PATH=" + os.Getenv("PATH")}
 	for _, e := range spec.Env {
 		if out, ok := strings.CutPrefix(e, "DFS_OUT="); ok {
@@ -124,19 +124,19 @@ func (b *Sandbox) wait() {
 	}
 
 	b.mu.Lock()
-	b.cpu, _ = b.job.cpuTime()
-	b.end = ExitInfo{Code: b.cmd.ProcessState.ExitCode(), Peak: b.job.peakMemory()}
+	b.cpuUsed, _ = b.job.cpuTime()
+	b.exitInfo = ExitInfo{Code: b.cmd.ProcessState.ExitCode(), Peak: b.job.peakMemory()}
 	windows.CloseHandle(b.job.handle)
 	b.job = nil
 	b.mu.Unlock()
-	os.RemoveAll(b.dir)
-	close(b.ended)
+	os.RemoveAll(b.tempDir)
+	close(b.done)
 }
 
 // Wait returns when no process of the sandbox is left.
 func (b *Sandbox) Wait() ExitInfo {
-	<-b.ended
-	return b.end
+	<-b.done
+	return b.exitInfo
 }
 
 // Kill ends every process of the sandbox. It does not wait.
@@ -149,18 +149,18 @@ func (b *Sandbox) Signal(string) error { b.Kill(); return nil }
 
 // Freeze returns when all processes are frozen.
 func (b *Sandbox) Freeze() error {
-	return b.withLiveJob(func(j *jobObject) error { return j.callOnAll(suspend) })
+	return b.withLiveJob(func(j *jobObject) error { return j.callOnAll(ntSuspendProcess) })
 }
 
 // Thaw lets them continue.
 func (b *Sandbox) Thaw() error {
-	return b.withLiveJob(func(j *jobObject) error { return j.callOnAll(resume) })
+	return b.withLiveJob(func(j *jobObject) error { return j.callOnAll(ntResumeProcess) })
 }
 
 // CPU returns the CPU time of all processes.
 func (b *Sandbox) CPU() time.Duration {
-	b.withLiveJob(func(j *jobObject) (err error) { b.cpu, err = j.cpuTime(); return err })
+	b.withLiveJob(func(j *jobObject) (err error) { b.cpuUsed, err = j.cpuTime(); return err })
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.cpu
+	return b.cpuUsed
 }

@@ -15,14 +15,14 @@ import (
 
 // syscallStep is a system call of a script, as process 1 reads it.
 type syscallStep struct {
-	args      [6]uintptr
-	nr        uint16
-	addresses uint8             // bit i: args[i] is an offset in the data, and the call gets the address
-	cells     uint8             // bit i: args[i] is the offset of a cell, and the call gets its value
-	tolerated [4]uint8          // errors that lead to the step otherwise; any other error ends the sandbox
-	result    syscallResultSlot // gets the result of a successful call; 0: none
-	next      uint32            // step after a successful call
-	otherwise uint32
+	args            [6]uintptr
+	nr              uint16
+	addressArgs     uint8             // bit i: args[i] is an offset in the data, and the call gets the address
+	cellArgs        uint8             // bit i: args[i] is the offset of a cell, and the call gets its value
+	toleratedErrnos [4]uint8          // errors that lead to the step otherwise; any other error ends the sandbox
+	result          syscallResultSlot // gets the result of a successful call; 0: none
+	nextOnSuccess   uint32            // step after a successful call
+	nextOnError     uint32
 }
 
 // Steps that are no system calls.
@@ -31,21 +31,22 @@ const (
 	failStep                    // fails with the error args[0]
 )
 
-const anyError = 255 // in syscallStep.tolerated
+const anyError = 255 // in syscallStep.toleratedErrnos
 
 // syscallScriptHeader precedes a script. The steps, the offsets of the pointers and the data follow in that order.
 type syscallScriptHeader struct {
-	steps, pointers, bytes uint32            // their numbers
-	program, connector     syscallResultSlot // their processes; not positive if there is none
-	signals                syscallResultSlot // descriptor that reports SIGCHLD
-	listener               int32             // descriptor that gets the program's connect calls; -1: there is none
+	stepCount, pointerCount, dataBytes uint32            // their numbers
+	programPID, connectorPID           syscallResultSlot // their processes; not positive if there is none
+	sigchldFD                          syscallResultSlot // descriptor that reports SIGCHLD
+	// descriptor that gets the program's connect calls; -1: there is none
+	connectListenerFD int32
 	// first of the steps that start the connector; 0: it cannot be started late
-	connect               uint32
-	abandon               uint32            // first of the steps that fail the calls of a connector that has ended
-	measure               uint32            // first of the steps that set sizeAfter and room
+	connectorStep         uint32
+	abandonStep           uint32            // first of the steps that fail the calls of a connector that has ended
+	measureStep           uint32            // first of the steps that set sizeAfter and room
 	sizeBefore, sizeAfter syscallResultSlot // see measureScratch
-	room                  syscallResultSlot // see measureFreeBlocks
-	children              syscallResultSlot // descriptor that lists them in a bare sandbox; otherwise 0
+	freeBlocks            syscallResultSlot // see measureFreeBlocks
+	childListFD           syscallResultSlot // descriptor that lists them in a bare sandbox; otherwise 0
 }
 
 // syscallDataOffset is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.
@@ -57,23 +58,24 @@ type (
 // syscallScript is a list of system calls with their data.
 type syscallScript struct {
 	syscallScriptHeader
-	calls    []syscallStep
-	data     []byte
-	pointers []syscallDataOffset // words of the data that are offsets; process 1 turns them into addresses
+	stepList       []syscallStep
+	data           []byte
+	pointerOffsets []syscallDataOffset // words of the data that are offsets; process 1 turns them into addresses
 
-	explain func(unix.Errno) error   // for the steps that are added next
-	reasons []func(unix.Errno) error // by step
+	nextStepError func(unix.Errno) error   // for the steps that are added next
+	stepErrors    []func(unix.Errno) error // by step
 }
 
 func newScript() *syscallScript {
-	const steps, bytes = 400, 8 << 10 // enough for most
-	return &syscallScript{calls: make([]syscallStep, 0, steps), reasons: make([]func(unix.Errno) error, 0, steps),
-		data: make([]byte, 8, bytes)} // no cell has the offset 0
+	const stepsCap, dataCap = 400, 8 << 10 // enough for most
+	return &syscallScript{stepList: make([]syscallStep, 0, stepsCap),
+		stepErrors: make([]func(unix.Errno) error, 0, stepsCap),
+		data:       make([]byte, 8, dataCap)} // no cell has the offset 0
 }
 
 // describe names the purpose of the steps that are added next, for their errors.
 func (s *syscallScript) describe(purpose ...string) {
-	s.explain = func(errno unix.Errno) error { return fmt.Errorf("%s: %w", strings.Join(purpose, " "), errno) }
+	s.nextStepError = func(errno unix.Errno) error { return fmt.Errorf("%s: %w", strings.Join(purpose, " "), errno) }
 }
 
 // putBytes adds bytes to the data.
@@ -114,7 +116,7 @@ func (s *syscallScript) putStrings(values ...string) syscallDataOffset {
 // setPointer makes the word at an offset a pointer to another offset.
 func (s *syscallScript) setPointer(word syscallDataOffset, to uintptr) {
 	binary.NativeEndian.PutUint64(s.data[word:], uint64(to))
-	s.pointers = append(s.pointers, word)
+	s.pointerOffsets = append(s.pointerOffsets, word)
 }
 
 // newCell adds a cell with a value.
@@ -130,27 +132,27 @@ type syscallStepHandle struct {
 
 // call adds a system call. Its arguments are ints, strings, addresses and cells.
 func (s *syscallScript) call(nr uint16, args ...any) syscallStepHandle {
-	i := len(s.calls)
-	step := syscallStep{nr: nr, next: uint32(i + 1), otherwise: uint32(i + 1)}
+	i := len(s.stepList)
+	step := syscallStep{nr: nr, nextOnSuccess: uint32(i + 1), nextOnError: uint32(i + 1)}
 	for n, arg := range args {
 		switch arg := arg.(type) {
 		case int:
 			step.args[n] = uintptr(arg)
 		case string:
 			step.args[n] = s.putString(arg)
-			step.addresses = step.addresses | 1<<n
+			step.addressArgs = step.addressArgs | 1<<n
 		case syscallDataOffset:
 			step.args[n] = uintptr(arg)
-			step.addresses = step.addresses | 1<<n
+			step.addressArgs = step.addressArgs | 1<<n
 		case syscallResultSlot:
 			step.args[n] = uintptr(arg)
-			step.cells = step.cells | 1<<n
+			step.cellArgs = step.cellArgs | 1<<n
 		default:
 			panic("jail: a system call cannot take this type")
 		}
 	}
-	s.calls = append(s.calls, step)
-	s.reasons = append(s.reasons, s.explain)
+	s.stepList = append(s.stepList, step)
+	s.stepErrors = append(s.stepErrors, s.nextStepError)
 	return syscallStepHandle{s, i}
 }
 
@@ -159,7 +161,7 @@ func (s *syscallScript) fail(errno unix.Errno) { s.call(failStep, int(errno)) }
 
 // storeResultIn stores the result of the call in c, which it returns.
 func (h syscallStepHandle) storeResultIn(c syscallResultSlot) syscallResultSlot {
-	h.script.calls[h.index].result = c
+	h.script.stepList[h.index].result = c
 	return c
 }
 
@@ -172,29 +174,29 @@ func (h syscallStepHandle) tolerate(errors ...unix.Errno) syscallStepHandle {
 		errors = []unix.Errno{anyError}
 	}
 	for i, e := range errors {
-		h.script.calls[h.index].tolerated[i] = uint8(e)
+		h.script.stepList[h.index].toleratedErrnos[i] = uint8(e)
 	}
 	return h
 }
 
 // onFailureJumpHere makes the script continue with the step that is added next, after a tolerated error of the call.
 func (h syscallStepHandle) onFailureJumpHere() {
-	h.script.calls[h.index].otherwise = uint32(len(h.script.calls))
+	h.script.stepList[h.index].nextOnError = uint32(len(h.script.stepList))
 }
 
 // onSuccessJumpHere makes the script continue with the step that is added next, after the call has succeeded. The child
 // of a clone call continues with the step after the call.
 func (h syscallStepHandle) onSuccessJumpHere() {
-	h.script.calls[h.index].next = uint32(len(h.script.calls))
+	h.script.stepList[h.index].nextOnSuccess = uint32(len(h.script.stepList))
 }
 
 // encode returns the script as process 1 reads it.
 func (s *syscallScript) encode() [][]byte {
-	if len(s.pointers)%2 != 0 { // keeps the data aligned
+	if len(s.pointerOffsets)%2 != 0 { // keeps the data aligned
 		s.setPointer(s.putBytes(make([]byte, 8)), 0)
 	}
-	s.syscallScriptHeader.steps = uint32(len(s.calls))
-	s.syscallScriptHeader.pointers = uint32(len(s.pointers))
-	s.syscallScriptHeader.bytes = uint32(len(s.data))
-	return [][]byte{bytesOf(s.syscallScriptHeader), bytesOf(s.calls...), bytesOf(s.pointers...), s.data}
+	s.syscallScriptHeader.stepCount = uint32(len(s.stepList))
+	s.syscallScriptHeader.pointerCount = uint32(len(s.pointerOffsets))
+	s.syscallScriptHeader.dataBytes = uint32(len(s.data))
+	return [][]byte{bytesOf(s.syscallScriptHeader), bytesOf(s.stepList...), bytesOf(s.pointerOffsets...), s.data}
 }

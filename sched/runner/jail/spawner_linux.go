@@ -26,7 +26,7 @@ const (
 // control group of version 2 if unified is set, and the files "tasks" of its control groups of version 1.
 type spawnRequest struct {
 	namespaces uint64
-	unified    bool
+	hasCgroup2 bool
 }
 
 // init turns this binary into a spawner or a connector, if it was started as one. That happens before main, so that
@@ -45,11 +45,11 @@ var currentRequest spawnRequest
 // serveSpawns is the main function of the spawner. It ends when the runner closes its socket.
 func serveSpawns() int {
 	runtime.LockOSThread()
-	const linker = 7 // AT_BASE
+	const linkerBase = 7 // AT_BASE
 	vector, err := unix.Auxv()
-	pid1.hello.dynamic = err != nil
+	pid1.hello.dynamicBinary = err != nil
 	for _, entry := range vector {
-		pid1.hello.dynamic = pid1.hello.dynamic || (entry[0] == linker && entry[1] != 0)
+		pid1.hello.dynamicBinary = pid1.hello.dynamicBinary || (entry[0] == linkerBase && entry[1] != 0)
 	}
 
 	for {
@@ -62,7 +62,7 @@ func serveSpawns() int {
 			return 1
 		}
 
-		fds := pid1.rights.fds[:(pid1.rights.Len-unix.SizeofCmsghdr)/4]
+		fds := pid1.passedFDs.fds[:(pid1.passedFDs.Len-unix.SizeofCmsghdr)/4]
 		spawn(&currentRequest, fds)
 		for _, fd := range fds {
 			unix.Close(int(fd))
@@ -74,10 +74,10 @@ func serveSpawns() int {
 type spawnerClient struct {
 	binary string
 
-	mu     sync.Mutex
-	cmd    *exec.Cmd // nil if none runs
-	socket int
-	idle   *time.Timer
+	mu        sync.Mutex
+	cmd       *exec.Cmd // nil if none runs
+	socket    int
+	idleTimer *time.Timer
 }
 
 var spawners sync.Map // by binary
@@ -96,7 +96,7 @@ func (s *spawnerClient) sendRequest(req spawnRequest, fds []int) (*exec.Cmd, err
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	send := func() error {
-		s.idle.Reset(spawnerIdleTimeout)
+		s.idleTimer.Reset(spawnerIdleTimeout)
 		return unix.Sendmsg(s.socket, bytesOf(req), unix.UnixRights(fds...), nil, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
 	}
 
@@ -120,19 +120,19 @@ func (s *spawnerClient) startLocked() error {
 		return err
 	}
 
-	theirs := os.NewFile(uintptr(pair[1]), "requests")
-	defer theirs.Close()
+	childSocket := os.NewFile(uintptr(pair[1]), "requests")
+	defer childSocket.Close()
 	cmd := exec.Command(s.binary)
 	cmd.Args = []string{os.Args[0], Entry}
 	cmd.Env = []string{"GOMAXPROCS=1"}
-	cmd.ExtraFiles = []*os.File{theirs}
+	cmd.ExtraFiles = []*os.File{childSocket}
 	if err := startChild(cmd); err != nil {
 		unix.Close(pair[0])
 		return err
 	}
 	s.cmd = cmd
 	s.socket = pair[0]
-	s.idle = time.AfterFunc(spawnerIdleTimeout, func() { s.discard(cmd) })
+	s.idleTimer = time.AfterFunc(spawnerIdleTimeout, func() { s.discard(cmd) })
 	return nil
 }
 
@@ -157,7 +157,7 @@ func (s *spawnerClient) stopLocked() {
 	if s.cmd == nil {
 		return
 	}
-	s.idle.Stop()
+	s.idleTimer.Stop()
 	unix.Close(s.socket)
 	go s.cmd.Wait() // it ends with the process
 	s.cmd = nil

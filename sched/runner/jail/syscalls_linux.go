@@ -93,8 +93,8 @@ var interpreterCalls = func() []syscallRule {
 		values: []uint32{uint32(os.Getpid())}})
 }()
 
-// diskOrTerminal are the file types of devices.
-var diskOrTerminal = []uint32{unix.S_IFBLK, unix.S_IFCHR}
+// deviceFileTypes are the file types of devices.
+var deviceFileTypes = []uint32{unix.S_IFBLK, unix.S_IFCHR}
 
 // sandboxCalls are for any program that computes.
 func sandboxCalls(network bool) []syscallRule {
@@ -102,10 +102,10 @@ func sandboxCalls(network bool) []syscallRule {
 	sockets := syscallRule{nr: unix.SYS_SOCKET, mask: ^uint32(0),
 		values: []uint32{unix.AF_INET, unix.AF_INET6, unix.AF_NETLINK}}
 	if !network { // the network has only this sandbox; a datagram could be sent outside without a connect
-		sockets.types = []uint32{unix.SOCK_STREAM, unix.SOCK_SEQPACKET}
+		sockets.socketTypes = []uint32{unix.SOCK_STREAM, unix.SOCK_SEQPACKET}
 	}
 	return append(append(calls, oldNodes...), threadsOnlyClone,
-		syscallRule{nr: unix.SYS_MKNODAT, arg: 2, mask: unix.S_IFMT, values: diskOrTerminal, negated: true},
+		syscallRule{nr: unix.SYS_MKNODAT, arg: 2, mask: unix.S_IFMT, values: deviceFileTypes, negated: true},
 		syscallRule{nr: unix.SYS_SOCKETPAIR, mask: ^uint32(0), values: []uint32{unix.AF_UNIX}},
 		sockets, syscallRule{nr: unix.SYS_CONNECT, viaConnector: !network},
 		// These two would type keys into the terminal of the reader.

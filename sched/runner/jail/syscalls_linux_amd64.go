@@ -15,4 +15,4 @@ var oldCalls = []uint32{
 
 var oldProcessCalls = []uint32{unix.SYS_FORK, unix.SYS_VFORK, unix.SYS_GETPGRP}
 
-var oldNodes = []syscallRule{{nr: unix.SYS_MKNOD, arg: 1, mask: unix.S_IFMT, values: diskOrTerminal, negated: true}}
+var oldNodes = []syscallRule{{nr: unix.SYS_MKNOD, arg: 1, mask: unix.S_IFMT, values: deviceFileTypes, negated: true}}

@@ -87,7 +87,7 @@ func TestAnInterruptedStepIsRepeated(t *testing.T) {
 	ready := s.call(unix.SYS_PPOLL, 0, 0, s.putBytes(bytesOf(unix.Timespec{})), none, 8).tolerate().result()
 	s.call(unix.SYS_RT_SIGPROCMASK, unix.SIG_UNBLOCK, urgent, 0, 8)
 	s.call(stopStep)
-	steps := bytesOf(s.calls...)
+	steps := bytesOf(s.stepList...)
 	memory, err := unix.Mmap(-1, 0, len(steps)+len(s.data), unix.PROT_READ|unix.PROT_WRITE,
 		unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
@@ -95,8 +95,8 @@ func TestAnInterruptedStepIsRepeated(t *testing.T) {
 	}
 	defer unix.Munmap(memory)
 	copy(memory, slices.Concat(steps, s.data))
-	pid1.list = uintptr(unsafe.Pointer(&memory[0]))
-	pid1.data = pid1.list + uintptr(len(steps))
+	pid1.stepsAddr = uintptr(unsafe.Pointer(&memory[0]))
+	pid1.dataAddr = pid1.stepsAddr + uintptr(len(steps))
 	runSteps(0)
 	if *cellValue(ready) != 0 {
 		t.Error("the interrupted call was not repeated")
@@ -114,11 +114,11 @@ func TestAFirstProcessThatIsNoChild(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := &Sandbox{pid1: noChild, socket: os.NewFile(uintptr(pair[0]), "sandbox"), group: &controlGroup{},
-		ended: make(chan struct{})}
+		done: make(chan struct{})}
 	go b.wait(&Spec{}, nil)
 	select {
-	case <-b.ended:
-		t.Errorf("it has ended before its first process: %+v", b.end)
+	case <-b.done:
+		t.Errorf("it has ended before its first process: %+v", b.exitInfo)
 	case <-time.After(100 * time.Millisecond):
 	}
 

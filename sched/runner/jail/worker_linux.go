@@ -52,9 +52,9 @@ func (w *Worker) Thaw() error { return w.process.Signal(unix.SIGCONT) }
 
 // CPU returns the CPU time of the worker since its start, and an error after it has ended.
 func (w *Worker) CPU() (time.Duration, error) {
-	const scheduled = 2 // CPUCLOCK_SCHED: nanoseconds of all threads
+	const schedClock = 2 // CPUCLOCK_SCHED: nanoseconds of all threads
 	var t unix.Timespec
-	err := unix.ClockGettime(int32(^w.process.Pid<<3|scheduled), &t)
+	err := unix.ClockGettime(int32(^w.process.Pid<<3|schedClock), &t)
 	return time.Duration(t.Nano()), err
 }
 
@@ -107,13 +107,13 @@ func Confine(binds []Bind, memory int64, user *Identity, umask *uint32) error {
 		unix.Umask(int(*umask))
 	}
 
-	mapped, err := dataBytes()
+	currentBytes, err := dataBytes()
 	if err != nil {
 		return err
 	}
 
 	debug.SetMemoryLimit(memory)
-	limit := uint64(mapped + memory)
+	limit := uint64(currentBytes + memory)
 	if err := unix.Setrlimit(unix.RLIMIT_DATA, &unix.Rlimit{Cur: limit, Max: limit}); err != nil {
 		return fault.WrapKind("jail memory", fault.Unsupported, err)
 	}

@@ -77,9 +77,9 @@ func Groups(m HostFeatureReader) MissingSandboxFeature {
 		return missing
 	}
 
-	own := probe.readText("/proc/self/cgroup")
+	ownCgroup := probe.readText("/proc/self/cgroup")
 	// Only a user's own systemd delegates, and only groups of version 2.
-	if !m.Root() && strings.Contains(own, "/user.slice/") && !strings.Contains(own, "/dfsd.service") &&
+	if !m.Root() && strings.Contains(ownCgroup, "/user.slice/") && !strings.Contains(ownCgroup, "/dfsd.service") &&
 		probe.exists("/sys/fs/cgroup/cgroup.controllers") {
 		return MissingSandboxFeature{problem,
 			"dfsd service install, or systemd-run --user --scope -p Delegate=yes dfsd up"}
@@ -223,8 +223,8 @@ func checkLandlock(probe sandboxSupportProbe) MissingSandboxFeature {
 				allowWeaker + " does without it"}
 		}
 		modules := "landlock"
-		if on := probe.readText("/sys/kernel/security/lsm"); on != "" {
-			modules += "," + on
+		if activeModules := probe.readText("/sys/kernel/security/lsm"); activeModules != "" {
+			modules += "," + activeModules
 		}
 		return MissingSandboxFeature{"the security module Landlock was left out at boot",
 			probe.bootParamAdvice("lsm=" + modules)}

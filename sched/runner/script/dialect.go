@@ -37,15 +37,15 @@ func StarlarkOnlyName(program []byte) (name string) {
 	}
 
 	syntax.Walk(file, func(n syntax.Node) bool {
-		used := builtinName(n)
+		usedName := builtinName(n)
 		if dot, ok := n.(*syntax.DotExpr); ok {
-			used = "." + dot.Name.Name
+			usedName = "." + dot.Name.Name
 			if module := builtinName(dot.X); sharedGlobals.Has(module) {
-				used = module + used
+				usedName = module + usedName
 			}
 		}
-		if name == "" && slices.Contains(starlarkOnlyNames, used) {
-			name = used
+		if name == "" && slices.Contains(starlarkOnlyNames, usedName) {
+			name = usedName
 		}
 		return name == ""
 	})

@@ -41,7 +41,7 @@ type builtinFunc = func(l *starlarkBuiltinsState, t *starlark.Thread, name strin
 
 // sharedGlobals is the library without `restored`.
 var sharedGlobals = func() starlark.StringDict {
-	names := starlark.StringDict{"exit": newBuiltin("exit", builtinExit)}
+	globals := starlark.StringDict{"exit": newBuiltin("exit", builtinExit)}
 	modules := map[string]starlark.StringDict{
 		"json": {"dumps": starjson.Module.Members["encode"], "loads": starjson.Module.Members["decode"]},
 		"math": {},
@@ -79,10 +79,10 @@ var sharedGlobals = func() starlark.StringDict {
 	}
 
 	for name, parameters := range protocol.Calls {
-		module, member, inside := strings.Cut(name, ".")
+		module, member, inModule := strings.Cut(name, ".")
 		b := newBuiltin(name, hostCall(parameters))
-		if !inside {
-			names[name] = b
+		if !inModule {
+			globals[name] = b
 			continue
 		}
 		if modules[module] == nil {
@@ -92,19 +92,19 @@ var sharedGlobals = func() starlark.StringDict {
 	}
 
 	for name, members := range modules {
-		names[name] = &starlarkstruct.Module{Name: name, Members: members}
+		globals[name] = &starlarkstruct.Module{Name: name, Members: members}
 	}
-	names.Freeze()
-	return names
+	globals.Freeze()
+	return globals
 }()
 
 // globals returns the library of a run.
 func (s *starlarkBuiltinsState) globals(restored json.RawMessage) (starlark.StringDict, error) {
-	names := make(starlark.StringDict, len(sharedGlobals)+1)
-	maps.Copy(names, sharedGlobals)
+	globals := make(starlark.StringDict, len(sharedGlobals)+1)
+	maps.Copy(globals, sharedGlobals)
 	state, err := decodeJSON(new(starlark.Thread), restored)
-	names["restored"] = state
-	return names, err
+	globals["restored"] = state
+	return globals, err
 }
 
 func (s *starlarkBuiltinsState) print(text string) {
@@ -139,29 +139,29 @@ func builtinExit(
 func hostCall(parameters []string) builtinFunc {
 	return func(l *starlarkBuiltinsState, t *starlark.Thread, name string, args starlark.Tuple,
 		kwargs []starlark.Tuple) (starlark.Value, error) {
-		given := starlark.NewDict(len(parameters))
+		callArgs := starlark.NewDict(len(parameters))
 		if len(args) > len(parameters) {
 			return nil, fmt.Errorf("%s: takes (%s), got %d arguments", name, strings.Join(parameters, ", "), len(args))
 		}
 
 		for i, v := range args {
-			given.SetKey(starlark.String(parameters[i]), v)
+			callArgs.SetKey(starlark.String(parameters[i]), v)
 		}
 		for _, pair := range kwargs {
 			key, _ := starlark.AsString(pair[0])
-			if _, twice, _ := given.Get(pair[0]); twice || !slices.Contains(parameters, key) {
+			if _, duplicate, _ := callArgs.Get(pair[0]); duplicate || !slices.Contains(parameters, key) {
 				return nil, fmt.Errorf("%s: takes (%s): unexpected %s", name, strings.Join(parameters, ", "), key)
 			}
-			given.SetKey(pair[0], pair[1])
+			callArgs.SetKey(pair[0], pair[1])
 		}
 
-		question, err := encodeJSON(t, given)
+		request, err := encodeJSON(t, callArgs)
 		if err != nil {
 			return nil, err
 		}
 
 		l.hadEffects = true
-		answer, err := l.host.Ask(name, question)
+		answer, err := l.host.Ask(name, request)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
@@ -382,7 +382,7 @@ func filesRename(
 	}
 
 	l.hadEffects = true
-	old, err := l.tree.FindWritable(from)
+	source, err := l.tree.FindWritable(from)
 	if err != nil {
 		return nil, err
 	}
@@ -391,8 +391,8 @@ func filesRename(
 		return nil, err
 	}
 
-	if old.Root != target.Root {
+	if source.Root != target.Root {
 		return nil, fmt.Errorf("%s: %s and %s lie in different binds", name, from, to)
 	}
-	return starlark.None, old.Root.Rename(old.Name, target.Name)
+	return starlark.None, source.Root.Rename(source.Name, target.Name)
 }

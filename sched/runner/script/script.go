@@ -51,12 +51,12 @@ const tracebackMax = 16 << 10
 // Run runs req.Program to its end, and then calls req.Function, if there is one, with req.Args. Its files are in tree.
 func Run(req *protocol.RunRequest, tree *files.BindTree, host Host) protocol.DoneReport {
 	library := &starlarkBuiltinsState{host: host, tree: tree}
-	names, err := library.globals(req.Restored)
+	predeclared, err := library.globals(req.Restored)
 	if err != nil {
 		return failedReport(err)
 	}
 
-	_, program, err := starlark.SourceProgramOptions(dialectOptions, req.Name, stripBOM(req.Program), names.Has)
+	_, program, err := starlark.SourceProgramOptions(dialectOptions, req.Name, stripBOM(req.Program), predeclared.Has)
 	if err != nil {
 		return protocol.DoneReport{End: protocol.Syntax, ExitCode: 1, Err: err.Error()}
 	}
@@ -71,7 +71,7 @@ func Run(req *protocol.RunRequest, tree *files.BindTree, host Host) protocol.Don
 		}
 	}
 
-	result, err := runProgram(thread, program, names, req)
+	result, err := runProgram(thread, program, predeclared, req)
 	var exitErr exitError
 	switch {
 	case err == nil:
@@ -83,14 +83,14 @@ func Run(req *protocol.RunRequest, tree *files.BindTree, host Host) protocol.Don
 		return protocol.DoneReport{End: protocol.Exited, ExitCode: int(exitErr)}
 	}
 
-	done := failedReport(err)
-	done.Pure = !library.hadEffects && !strings.Contains(err.Error(), "fail: ")
-	return done
+	report := failedReport(err)
+	report.Pure = !library.hadEffects && !strings.Contains(err.Error(), "fail: ")
+	return report
 }
 
-func runProgram(thread *starlark.Thread, program *starlark.Program, names starlark.StringDict,
+func runProgram(thread *starlark.Thread, program *starlark.Program, predeclared starlark.StringDict,
 	req *protocol.RunRequest) (json.RawMessage, error) {
-	globals, err := program.Init(thread, names)
+	globals, err := program.Init(thread, predeclared)
 	if err != nil || req.Function == "" {
 		return nil, err
 	}

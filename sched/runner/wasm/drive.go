@@ -136,15 +136,15 @@ func (d *driveFS) Chmod(name string, perm fs.FileMode) esys.Errno {
 func (d *driveFS) Rmdir(name string) esys.Errno  { return d.remove(name, true) }
 func (d *driveFS) Unlink(name string) esys.Errno { return d.remove(name, false) }
 
-func (d *driveFS) remove(name string, dir bool) esys.Errno {
+func (d *driveFS) remove(name string, isDir bool) esys.Errno {
 	return d.modify(name, func(p files.RootedPath) error {
 		info, err := p.Root.Lstat(p.Name)
 		switch {
 		case err != nil:
 			return err
-		case dir && !info.IsDir():
+		case isDir && !info.IsDir():
 			return esys.ENOTDIR
-		case !dir && info.IsDir():
+		case !isDir && info.IsDir():
 			return esys.EISDIR
 		}
 		return p.Root.Remove(p.Name)
@@ -213,13 +213,13 @@ func newDriveFile(f *os.File, p files.RootedPath, mode int) (*driveFile, esys.Er
 
 // singleFileFS is a file system with a single open file. Opening it again reads a directory from its beginning.
 type singleFileFS struct {
-	opened *os.File
-	path   files.RootedPath
+	file *os.File
+	path files.RootedPath
 }
 
 func (s *singleFileFS) Open(string) (fs.File, error) {
-	if f := s.opened; f != nil {
-		s.opened = nil
+	if f := s.file; f != nil {
+		s.file = nil
 		return f, nil
 	}
 	return s.path.Root.Open(s.path.Name)
@@ -237,32 +237,32 @@ func (f *driveFile) SetAppend(on bool) esys.Errno {
 	if e != 0 {
 		return e
 	}
-	before, err := f.osFile.Stat()
+	oldInfo, err := f.osFile.Stat()
 	if err != nil {
 		return toErrno(err)
 	}
 
 	mode := f.mode ^ os.O_APPEND
-	opened, err := f.path.Root.OpenFile(f.path.Name, mode, 0)
+	reopened, err := f.path.Root.OpenFile(f.path.Name, mode, 0)
 	if err != nil {
 		return toErrno(err)
 	}
-	if after, err := opened.Stat(); err != nil || !os.SameFile(before, after) {
-		opened.Close()
+	if newInfo, err := reopened.Stat(); err != nil || !os.SameFile(oldInfo, newInfo) {
+		reopened.Close()
 		return esys.ENOENT
 	}
 
-	next, e := newDriveFile(opened, f.path, mode)
+	newFile, e := newDriveFile(reopened, f.path, mode)
 	if e == 0 {
-		_, e = next.Seek(offset, io.SeekStart)
+		_, e = newFile.Seek(offset, io.SeekStart)
 	}
 	if e != 0 {
-		opened.Close()
+		reopened.Close()
 		return e
 	}
 
 	f.Close()
-	*f = *next
+	*f = *newFile
 	return 0
 }
 

@@ -39,8 +39,8 @@ type Stdio struct {
 // ModuleRunner runs modules one after the other. It caches some compiled ones, because compiling takes most of the time
 // of a short run.
 type ModuleRunner struct {
-	cache  wazero.CompilationCache
-	cached map[string]bool
+	cache          wazero.CompilationCache
+	cachedPrograms map[string]bool
 }
 
 // cachedModulesMax is a number of modules. Machine code is about four times as large as its module.
@@ -51,15 +51,15 @@ const pageBytes = 64 << 10
 // Run runs req.Program. It calls req.Function, whose arguments and result are numbers, or _start with the arguments
 // req.Command.
 func (m *ModuleRunner) Run(req *protocol.RunRequest, tree *files.BindTree, io Stdio) protocol.DoneReport {
-	if m.cache == nil || (!m.cached[string(req.Program)] && len(m.cached) >= cachedModulesMax) {
+	if m.cache == nil || (!m.cachedPrograms[string(req.Program)] && len(m.cachedPrograms) >= cachedModulesMax) {
 		if m.cache != nil {
 			m.cache.Close(context.Background())
 		}
 		m.cache = wazero.NewCompilationCache()
-		m.cached = map[string]bool{}
+		m.cachedPrograms = map[string]bool{}
 	}
 
-	m.cached[string(req.Program)] = true
+	m.cachedPrograms[string(req.Program)] = true
 	result, err := m.run(withMmapAllocator(context.Background()), req, tree, io)
 	var exit *sys.ExitError
 	switch {
@@ -86,7 +86,7 @@ func (m *ModuleRunner) run(
 	if err != nil {
 		return nil, err
 	}
-	if _, starts := compiled.ExportedFunctions()["_start"]; !starts && req.Function == "" { // wazero would skip it
+	if _, hasStart := compiled.ExportedFunctions()["_start"]; !hasStart && req.Function == "" { // wazero would skip it
 		return nil, fmt.Errorf("%s: exports no function _start: name the function to call with --function", req.Name)
 	}
 
