@@ -35,12 +35,12 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		Args:    cobra.ExactArgs(1),
 	}
 
-	from := peerconf.PathFlag(c.Flags(), "from", "", "the repository")
+	repository := peerconf.PathFlag(c.Flags(), "from", "", "the repository")
 	id := c.Flags().String("snapshot", "", "an id from restic snapshots (default: the newest complete one)")
 	passwordFile := peerconf.PathFlag(c.Flags(), "password-file", "", "a file with the password of the repository")
 	confirm := c.Flags().Bool("confirm", false, "show who would get each top folder, and ask first")
 	replace := c.Flags().Bool("replace-empty", false, "if DIR has only empty folders, remove them and their settings")
-	missing := peerconf.PathFlag(c.Flags(), "missing-from", "",
+	missingFrom := peerconf.PathFlag(c.Flags(), "missing-from", "",
 		"only the files that this directory lacks, has in another version, or cannot read")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
@@ -51,14 +51,14 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 			Access: func(ctx context.Context) (admin.BackupAccess, error) {
 				return collectBackupAccess(ctx, c, *passwordFile, nil, false)
 			}}
-		job.Repository, err = backup.ParseRepository("--from", *from)
+		job.Repository, err = backup.ParseRepository("--from", *repository)
 		if err != nil {
 			return err
 		}
 
 		var missingFromClient *admin.Client
 		if c.Flags().Changed("missing-from") {
-			if missingFromClient, job.MissingFrom, err = x.resolveRealPath(c, *missing); err != nil {
+			if missingFromClient, job.MissingFrom, err = x.resolveRealPath(c, *missingFrom); err != nil {
 				return err
 			}
 		}

@@ -42,7 +42,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		Args: cobra.ExactArgs(1),
 	}
 
-	to := peerconf.PathFlag(c.Flags(), "to", "",
+	repository := peerconf.PathFlag(c.Flags(), "to", "",
 		"the repository: a directory, s3:https://HOST/BUCKET, or another of restic")
 	interval := c.Flags().String("every", "", "repeat it at this interval, such as 24h or 7d; off ends that")
 	timeOfDay := c.Flags().String("at", "", "repeat it at this time of day, such as 03:00 or 3am; off: at any time")
@@ -58,7 +58,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
 		job := backup.Job{Create: *create, Resume: *resume, PasswordFile: backup.PasswordFile(*passwordFile)}
-		job.Repository, err = backup.ParseRepository("--to", *to)
+		job.Repository, err = backup.ParseRepository("--to", *repository)
 		if err != nil {
 			return err
 		}
@@ -161,16 +161,16 @@ func terminalOf(stream any) *os.File {
 }
 
 // promptRepoPassword reads the password of a repository from the terminal.
-func promptRepoPassword(ctx context.Context, c *cobra.Command, twice bool) ([]byte, error) {
+func promptRepoPassword(ctx context.Context, c *cobra.Command, askTwice bool) ([]byte, error) {
 	if terminalOf(c.InOrStdin()) == nil {
 		return nil, cli.Hint(fault.New("backup", fault.Invalid, "the repository needs a password"),
 			"add --password-file FILE, or set RESTIC_PASSWORD")
 	}
-	return promptPassword(ctx, c, "backup", "password of the repository: ", twice)
+	return promptPassword(ctx, c, "backup", "password of the repository: ", askTwice)
 }
 
 // promptPassword asks for a password that is not shown. Standard input must be a terminal.
-func promptPassword(ctx context.Context, c *cobra.Command, op, question string, twice bool) ([]byte, error) {
+func promptPassword(ctx context.Context, c *cobra.Command, op, question string, askTwice bool) ([]byte, error) {
 	tty := terminalOf(c.InOrStdin())
 	oldState, err := term.MakeRaw(int(tty.Fd()))
 	if err != nil {
@@ -200,7 +200,7 @@ func promptPassword(ctx context.Context, c *cobra.Command, op, question string, 
 	switch {
 	case len(password) == 0:
 		return nil, cli.Hint(fault.New(op, fault.Invalid, "no password was given"), "try again")
-	case twice && !bytes.Equal(password, readPassword("once more: ")):
+	case askTwice && !bytes.Equal(password, readPassword("once more: ")):
 		return nil, cli.Hint(fault.New(op, fault.Invalid, "the two passwords differ"), "try again")
 	}
 	return password, nil

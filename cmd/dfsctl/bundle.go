@@ -103,14 +103,14 @@ type supportBundleFile struct {
 }
 
 // machineParts returns the parts that need no daemon.
-func machineParts(data string) []supportBundleFile {
+func machineParts(dataDir string) []supportBundleFile {
 	return []supportBundleFile{
 		{"version.txt", func(context.Context) []byte {
 			kernel, _ := os.ReadFile("/proc/version") // only Linux has it
 			return fmt.Appendf(nil, "dfsctl %s, %s, %s/%s\n%s", cli.Version, runtime.Version(), runtime.GOOS,
 				runtime.GOARCH, kernel)
 		}},
-		{"doctor.json", func(ctx context.Context) []byte { return runDoctor(ctx, data) }},
+		{"doctor.json", func(ctx context.Context) []byte { return runDoctor(ctx, dataDir) }},
 	}
 }
 
@@ -158,8 +158,8 @@ func writeBundle(ctx context.Context, w io.Writer, parts []supportBundleFile) er
 		return err
 	}
 
-	packed := gzip.NewWriter(w)
-	archive := tar.NewWriter(packed)
+	gzipWriter := gzip.NewWriter(w)
+	archive := tar.NewWriter(gzipWriter)
 	now := time.Now().Truncate(time.Second) // tar rounds, and warns of times in the future
 	for i, p := range parts {
 		header := &tar.Header{Name: "dfs/" + p.name, Mode: 0o600, Size: int64(len(contents[i])), ModTime: now}
@@ -171,7 +171,7 @@ func writeBundle(ctx context.Context, w io.Writer, parts []supportBundleFile) er
 		}
 	}
 
-	return errors.Join(archive.Close(), packed.Close())
+	return errors.Join(archive.Close(), gzipWriter.Close())
 }
 
 // appendError returns content, followed by the text of err if there is one.
@@ -183,14 +183,14 @@ func appendError(content []byte, err error) []byte {
 }
 
 // runDoctor runs the dfsd that was installed with this program, or the one on the path.
-func runDoctor(ctx context.Context, data string) []byte {
+func runDoctor(ctx context.Context, dataDir string) []byte {
 	program := "dfsd"
 	if self, err := os.Executable(); err == nil {
 		if _, err := os.Stat(filepath.Join(filepath.Dir(self), program)); err == nil {
 			program = filepath.Join(filepath.Dir(self), program)
 		}
 	}
-	out, err := exec.CommandContext(ctx, program, "doctor", "--json", "--data", data).CombinedOutput()
+	out, err := exec.CommandContext(ctx, program, "doctor", "--json", "--data", dataDir).CombinedOutput()
 	if len(out) == 0 && err != nil { // exit code 6 means findings, which are in the output
 		return []byte(err.Error())
 	}
@@ -198,9 +198,9 @@ func runDoctor(ctx context.Context, data string) []byte {
 }
 
 // fetchMetrics reads the daemon's metrics. If they are not served on loopback, the daemon asks for its password.
-func fetchMetrics(ctx context.Context, address, data string) ([]byte, error) {
+func fetchMetrics(ctx context.Context, address, dataDir string) ([]byte, error) {
 	page := url.URL{Scheme: "http", Host: address, Path: "/metrics"}
-	if key, err := os.ReadFile(filepath.Join(data, "http.key")); err == nil {
+	if key, err := os.ReadFile(filepath.Join(dataDir, "http.key")); err == nil {
 		page.User = url.UserPassword("dfsctl", strings.TrimSpace(string(key)))
 	}
 	return admin.Fetch(ctx, page.String())

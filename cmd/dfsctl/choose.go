@@ -23,33 +23,34 @@ import (
 
 // defaultPeerCandidates holds the facts from which dfsctl selects a peer when the user has named none.
 type defaultPeerCandidates struct {
-	dir         string           // the current directory
-	mounts      []mounttab.Mount // the mounts of dfs drives
-	daemons     []string         // data directories of running peers
-	home        string           // the default data directory
-	homeHasPeer bool             // home has a peer
-	service     string           // data directory of the machine's service; "": none
+	workDir         string           // the current directory
+	mounts          []mounttab.Mount // the mounts of dfs drives
+	runningDataDirs []string         // data directories of running peers
+	defaultDataDir  string           // the default data directory
+	defaultHasPeer  bool             // home has a peer
+	serviceDataDir  string           // data directory of the machine's service; "": none
 }
 
 // pick returns the data directory of the peer to ask. It prefers the peer whose mount contains the current directory,
 // then the peer in the default data directory, then the only running daemon. If several peers fit, the error lists
 // them.
 func (c defaultPeerCandidates) pick() (data string, err error) {
-	if m, _, ok := mounttab.Containing(c.mounts, c.dir); ok {
+	if m, _, ok := mounttab.Containing(c.mounts, c.workDir); ok {
 		return m.Data, nil
 	}
-	switch others := len(c.daemons); {
-	case !c.homeHasPeer && others == 0 && c.service != "":
+	switch runningCount := len(c.runningDataDirs); {
+	case !c.defaultHasPeer && runningCount == 0 && c.serviceDataDir != "":
 		// do not advise "dfsd up", which would create a second cluster
-		return "", cli.Hint(fault.New("dfsctl", fault.NotExist, "no daemon runs on %s", c.service), "%s",
-			peerconf.StartCommand(c.service))
-	case c.homeHasPeer && (others == 0 || slices.Contains(c.daemons, c.home)), others == 0:
-		return c.home, nil
-	case c.homeHasPeer:
+		return "", cli.Hint(fault.New("dfsctl", fault.NotExist, "no daemon runs on %s", c.serviceDataDir), "%s",
+			peerconf.StartCommand(c.serviceDataDir))
+	case c.defaultHasPeer && (runningCount == 0 || slices.Contains(c.runningDataDirs, c.defaultDataDir)),
+		runningCount == 0:
+		return c.defaultDataDir, nil
+	case c.defaultHasPeer:
 		return "", fault.New("dfsctl", fault.NotExist, "no daemon runs on %s, but others run here: %s",
-			c.home, c.describePeers())
-	case others == 1:
-		return c.daemons[0], nil
+			c.defaultDataDir, c.describePeers())
+	case runningCount == 1:
+		return c.runningDataDirs[0], nil
 	}
 	return "", fault.New("dfsctl", fault.Invalid, "several peers run here: %s", c.describePeers())
 }
@@ -57,7 +58,7 @@ func (c defaultPeerCandidates) pick() (data string, err error) {
 // describePeers describes the running peers, for people: by their mounts, or else their data directories.
 func (c defaultPeerCandidates) describePeers() string {
 	var names []string
-	for _, data := range c.daemons {
+	for _, data := range c.runningDataDirs {
 		name := data
 		if m, ok := mounttab.WholeDrive(c.mounts, data); ok {
 			name = m.Point
@@ -69,10 +70,10 @@ func (c defaultPeerCandidates) describePeers() string {
 
 // ambiguousPeers returns the data directories among which pick could not decide.
 func (c defaultPeerCandidates) ambiguousPeers() []string {
-	if c.homeHasPeer {
-		return append([]string{c.home}, c.daemons...)
+	if c.defaultHasPeer {
+		return append([]string{c.defaultDataDir}, c.runningDataDirs...)
 	}
-	return c.daemons
+	return c.runningDataDirs
 }
 
 // deferPeerChoice arranges for a peer to be selected if the user has named none. That happens only when the command
@@ -83,47 +84,49 @@ func (x *app) deferPeerChoice(c *cobra.Command, args []string) {
 
 // findPeer returns the data directory of the peer to ask for c, if neither the user nor a path has selected one.
 func (x *app) findPeer(c *cobra.Command, args []string) (string, error) {
-	home, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
+	defaultDataDir, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return "", err
 	}
 
-	candidates := defaultPeerCandidates{home: home, homeHasPeer: peerconf.IsKnownPeer(home)}
-	candidates.mounts, err = x.mounts()
+	candidates := defaultPeerCandidates{defaultDataDir: defaultDataDir,
+		defaultHasPeer: peerconf.IsKnownPeer(defaultDataDir)}
+	candidates.mounts, err = x.listMounts()
 	if err != nil {
-		return home, nil
+		return defaultDataDir, nil
 	}
 	for _, m := range candidates.mounts {
-		candidates.daemons = append(candidates.daemons, m.Data)
+		candidates.runningDataDirs = append(candidates.runningDataDirs, m.Data)
 	}
-	if x.daemons != nil {
-		candidates.daemons = x.daemons(candidates.mounts)
-		candidates.service = peerconf.MachineServiceData()
+	if x.runningDataDirs != nil {
+		candidates.runningDataDirs = x.runningDataDirs(candidates.mounts)
+		candidates.serviceDataDir = peerconf.MachineServiceData()
 	}
 
-	candidates.dir, _ = syscall.Getwd() // os.Getwd calls stat in the mount, and would wait for a daemon that hangs
+	candidates.workDir, _ = syscall.Getwd() // os.Getwd calls stat in the mount, and would wait for a daemon that hangs
 	data, err := candidates.pick()
 	switch {
-	case err == nil || len(candidates.daemons) == 0:
+	case err == nil || len(candidates.runningDataDirs) == 0:
 		return data, err
 	case isClusterCommand(c, args) && peerconf.SameCluster(candidates.ambiguousPeers()...):
 		subject := ""
 		if c.Parent().Name() == "peer" && len(args) > 0 {
 			subject = args[0]
 		}
-		return bestPeerToAsk(c.Context(), candidates.daemons, subject), nil
+		return bestPeerToAsk(c.Context(), candidates.runningDataDirs, subject), nil
 	}
 	return "", cli.Hint(err, "%s, or the same command from within a mount",
-		cli.CorrectedCommand(c, c.CommandPath()+" --data "+cli.ShellQuote(candidates.daemons[0]), cli.Arguments(c)...))
+		cli.CorrectedCommand(c, c.CommandPath()+" --data "+cli.ShellQuote(candidates.runningDataDirs[0]),
+			cli.Arguments(c)...))
 }
 
 // client returns the client for the selected peer.
 func (x *app) client(c *cobra.Command) (*admin.Client, error) {
-	data, err := peerconf.ChosenData(c)
+	dataDir, err := peerconf.ChosenData(c)
 	if err != nil {
 		return nil, err
 	}
-	return admin.NewClient(data).Through(x.through), nil
+	return admin.NewClient(dataDir).Through(x.callerName), nil
 }
 
 // commandBody is the body of a command.
@@ -159,7 +162,7 @@ var relativeCommands = []string{"where", "stat", "layout", "wait"}
 // path outside all mounts counts as a path within the drive in two cases: the user has named a peer, or the selected
 // peer has no mount. Any other path outside all mounts is an error, except for relativeCommands.
 func (x *app) resolvePath(c *cobra.Command, path string) (*admin.Client, string, error) {
-	mounts, err := x.mounts()
+	mounts, err := x.listMounts()
 	if err != nil {
 		return nil, "", err
 	}
@@ -170,8 +173,8 @@ func (x *app) resolvePath(c *cobra.Command, path string) (*admin.Client, string,
 	client, err := x.client(c)
 	runsUnmounted := err == nil && !lacksControlSocket(client) &&
 		!slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Data == client.Data() })
-	relative := runsUnmounted && path != "" && !startsInLocalDir(path) && isAmongCommands(c, relativeCommands)
-	if relative || (strings.HasPrefix(path, "/") && err == nil && (peerconf.IsPeerNamed(c) || runsUnmounted)) {
+	isDriveRelative := runsUnmounted && path != "" && !startsInLocalDir(path) && isAmongCommands(c, relativeCommands)
+	if isDriveRelative || (strings.HasPrefix(path, "/") && err == nil && (peerconf.IsPeerNamed(c) || runsUnmounted)) {
 		return client, pathFromDriveRoot(path), nil
 	}
 
@@ -233,8 +236,8 @@ func pathFromDriveRoot(typed string) string { return path.Join("/", filepath.ToS
 // resolveInMount is resolvePath for a path below the mount point of m.
 func (x *app) resolveInMount(m mounttab.Mount, below string) (*admin.Client, string, error) {
 	x.pathInMount = true
-	inside, err := m.Locate(below)
-	return admin.NewClient(m.Data).Through(x.through), inside, err
+	drivePath, err := m.Locate(below)
+	return admin.NewClient(m.Data).Through(x.callerName), drivePath, err
 }
 
 // lacksControlSocket reports whether the peer has no control socket.

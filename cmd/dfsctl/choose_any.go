@@ -45,12 +45,12 @@ const probeTimeout = time.Second
 
 // bestPeerToAsk returns the peer to ask among those of one cluster: the first that serves and is an admin, or else the
 // one that comes nearest. It avoids the peer with the name or id subject, because a peer cannot remove itself.
-func bestPeerToAsk(ctx context.Context, daemons []string, subject string) string {
-	best := daemons[0]
+func bestPeerToAsk(ctx context.Context, dataDirs []string, subject string) string {
+	best := dataDirs[0]
 	bestFitness := 0
-	for _, data := range daemons {
+	for _, dataDir := range dataDirs {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-		status, err := admin.NewClient(data).Status(ctx)
+		status, err := admin.NewClient(dataDir).Status(ctx)
 		cancel()
 		if err != nil {
 			continue
@@ -69,11 +69,11 @@ func bestPeerToAsk(ctx context.Context, daemons []string, subject string) string
 		case isSubject:
 			fitness = 3
 		default:
-			return data
+			return dataDir
 		}
 
 		if fitness > bestFitness {
-			best = data
+			best = dataDir
 			bestFitness = fitness
 		}
 	}

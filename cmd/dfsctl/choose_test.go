@@ -42,7 +42,7 @@ func (all several) ctl(t *testing.T, args ...string) (code int, output string) {
 	for _, b := range all {
 		mounts = append(mounts, mounttab.Mount{Point: b.mnt, Data: b.data})
 	}
-	c := newRootCmd(&app{mounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
+	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
 	var both bytes.Buffer
 	c.SetOut(&both)
 	c.SetErr(&both)

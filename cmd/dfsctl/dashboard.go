@@ -49,8 +49,8 @@ fingerprint is printed.`,
 			return hintIfNotRunning(client, err)
 		}
 
-		mount := func() (string, error) {
-			mounts, err := x.mounts()
+		findMountPoint := func() (string, error) {
+			mounts, err := x.listMounts()
 			if m, ok := mounttab.WholeDrive(mounts, client.Data()); ok {
 				return m.Point, nil
 			}
@@ -66,12 +66,15 @@ fingerprint is printed.`,
 			sample = devSample(c.Context(), client)
 		}
 
-		return x.servePage(c, *listen, *browse, dashboard.Options{Mount: mount, Command: x.commandRunner(client.Data()),
-			Files: func(ctx context.Context) (dashboard.FileTransfer, error) { return x.openDriveFiles(ctx, client) },
-			Umask: umask, DevPeers: peers, Sample: sample,
-			Entered: func(ctx context.Context, from string, ok bool) {
-				_ = client.Entered(ctx, from, ok) // the daemon records it, and refuses what it records as a refusal
-			}})
+		return x.servePage(c, *listen, *browse,
+			dashboard.Options{Mount: findMountPoint, Command: x.commandRunner(client.Data()),
+				Files: func(ctx context.Context) (dashboard.FileTransfer, error) {
+					return x.openDriveFiles(ctx, client)
+				},
+				Umask: umask, DevPeers: peers, Sample: sample,
+				Entered: func(ctx context.Context, from string, ok bool) {
+					_ = client.Entered(ctx, from, ok) // the daemon records it, and refuses what it records as a refusal
+				}})
 	})
 	return c
 }
@@ -102,14 +105,14 @@ func addPageFlags(c *cobra.Command) (listen *string, browse *bool) {
 }
 
 // commandRunner returns a function that runs further commands in this process, for the same peer.
-func (x *app) commandRunner(data string) dashboard.RunDfsctlFunc {
+func (x *app) commandRunner(dataDir string) dashboard.RunDfsctlFunc {
 	return func(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int {
-		c := newRootCmd(&app{mounts: x.mounts, daemons: x.daemons, through: "dashboard"})
+		c := newRootCmd(&app{listMounts: x.listMounts, runningDataDirs: x.runningDataDirs, callerName: "dashboard"})
 		c.SetIn(in)
 		c.SetOut(out)
 		c.SetErr(errs)
-		if data != "" {
-			args = append([]string{"--data", data}, args...)
+		if dataDir != "" {
+			args = append([]string{"--data", dataDir}, args...)
 		}
 		c.SetArgs(args)
 		return cli.Main(ctx, c, errs)
@@ -138,8 +141,8 @@ func (x *app) servePage(c *cobra.Command, address string, browse bool, opts dash
 		}
 
 		opts.Password = strings.ToLower(rand.Text()[:12])
-		shown, _, _ := net.SplitHostPort(host)
-		certificate, fingerprint, err := dashboard.NewCertificate(shown)
+		certHost, _, _ := net.SplitHostPort(host)
+		certificate, fingerprint, err := dashboard.NewCertificate(certHost)
 		if err != nil {
 			return err
 		}
@@ -155,11 +158,11 @@ func (x *app) servePage(c *cobra.Command, address string, browse bool, opts dash
 		return fmt.Sprintf("%s://%s%s", scheme, host, server.NewLoginLink())
 	}
 
-	first := link()
-	fmt.Fprintln(out, first)
+	firstLink := link()
+	fmt.Fprintln(out, firstLink)
 	if browse {
 		go func() { // xdg-open may return only when the browser ends
-			if err := openBrowser(first); err != nil {
+			if err := openBrowser(firstLink); err != nil {
 				fmt.Fprintf(c.ErrOrStderr(), "no browser opened (%v); open the link yourself\n", err)
 			}
 		}()

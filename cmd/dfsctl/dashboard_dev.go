@@ -33,12 +33,13 @@ func devPeers(data string) map[string]dashboard.DevPeerCommands {
 		if _, err := strconv.Atoi(e.Name()); err != nil {
 			continue // no peer, and perhaps a trial mount that hangs
 		}
-		other := filepath.Join(dir, e.Name(), "data")
-		if other == data || !peerconf.SameCluster(data, other) {
+		otherDataDir := filepath.Join(dir, e.Name(), "data")
+		if otherDataDir == data || !peerconf.SameCluster(data, otherDataDir) {
 			continue
 		}
-		if cfg, _, err := peerconf.Resolve(other, pflag.NewFlagSet("", pflag.ContinueOnError), noEnv); err == nil {
-			flag := " --data " + cli.ShellQuote(other)
+		if cfg, _, err := peerconf.Resolve(otherDataDir, pflag.NewFlagSet("", pflag.ContinueOnError),
+			noEnv); err == nil {
+			flag := " --data " + cli.ShellQuote(otherDataDir)
 			peers[cfg.Name] = dashboard.DevPeerCommands{Stop: dfsd + " stop" + flag,
 				Start: dfsd + " up" + flag}
 		}
@@ -57,9 +58,9 @@ func devSample(ctx context.Context, client *admin.Client) string {
 // dfsdCommand returns how to call the dfsd that lies beside this program.
 func dfsdCommand() string {
 	self, err := os.Executable()
-	beside := filepath.Join(filepath.Dir(self), "dfsd"+filepath.Ext(self))
-	if found, _ := exec.LookPath("dfsd"); err != nil || peerconf.ResolveParent(found) == beside {
+	siblingPath := filepath.Join(filepath.Dir(self), "dfsd"+filepath.Ext(self))
+	if found, _ := exec.LookPath("dfsd"); err != nil || peerconf.ResolveParent(found) == siblingPath {
 		return "dfsd"
 	}
-	return cli.ShellQuote(beside)
+	return cli.ShellQuote(siblingPath)
 }

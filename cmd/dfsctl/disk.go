@@ -204,7 +204,7 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 func beginDiskRemoval(
 	ctx context.Context, client *admin.Client, req admin.DiskAsk, w io.Writer,
 ) (d admin.Disk, err error) {
-	line := func(ctx context.Context) string {
+	progressText := func(ctx context.Context) string {
 		if doc, err := client.Disks(ctx, true); err == nil {
 			for _, own := range doc.Peers[0].Disks {
 				if own.Verification != nil {
@@ -215,7 +215,7 @@ func beginDiskRemoval(
 		return ""
 	}
 
-	err = cli.WithProgress(ctx, w, line, func() (err error) {
+	err = cli.WithProgress(ctx, w, progressText, func() (err error) {
 		d, err = client.RemoveDisk(ctx, req)
 		return err
 	})
@@ -239,24 +239,24 @@ func followDiskRemoval(ctx context.Context, client *admin.Client, d admin.Disk, 
 			return d, err
 		}
 
-		own := doc.Peers[0].Disks
-		i := slices.IndexFunc(own, func(listed admin.Disk) bool { return listed.ID == d.ID })
+		ownDisks := doc.Peers[0].Disks
+		i := slices.IndexFunc(ownDisks, func(listed admin.Disk) bool { return listed.ID == d.ID })
 
 		// A disk that is no longer listed has been removed.
 		if i < 0 {
 			return admin.Disk{Schema: d.Schema, ID: d.ID, Path: d.Path, State: admin.DiskRemoved,
 				MovedBytes: d.MovedBytes + d.StoredBytes}, nil
 		}
-		own[i].Schema = d.Schema
-		d = own[i]
+		ownDisks[i].Schema = d.Schema
+		d = ownDisks[i]
 
 		if time.Since(lastReport) >= diskProgressInterval {
 			lastReport = time.Now()
-			var left *float64
+			var secondsLeft *float64
 			if moved := d.MovedBytes - movedAtStart; moved > 0 && d.Problem == "" {
-				left = new(time.Since(began).Seconds() * float64(d.StoredBytes) / float64(moved))
+				secondsLeft = new(time.Since(began).Seconds() * float64(d.StoredBytes) / float64(moved))
 			}
-			fmt.Fprintln(w, formatDiskMoved(d)+formatTimeLeft(left))
+			fmt.Fprintln(w, formatDiskMoved(d)+formatTimeLeft(secondsLeft))
 		}
 	}
 

@@ -22,13 +22,14 @@ func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePathArgument)
 	shown := saves.Files[:min(len(saves.Files), failedSavesShownMax)]
 	for _, f := range shown {
 		file := cli.ShellQuote(p.localPath(f.Path))
-		beside := cli.ShellQuote(p.localPath(f.Path + ".restored"))
+		restoredCopy := cli.ShellQuote(p.localPath(f.Path + ".restored"))
 		switch {
 		case saves.NamesRefused:
 			fmt.Fprintf(w, "  dfsctl trash restore %s --id %s --to %s\n",
-				cli.ShellQuote(p.localPath(cmp.Or(f.TrashPath, f.Path))), f.ID, beside)
+				cli.ShellQuote(p.localPath(cmp.Or(f.TrashPath, f.Path))), f.ID, restoredCopy)
 		case f.HardLinked: // only a write to the file itself reaches all its names
-			fmt.Fprintf(w, "  dfsctl restore %s --id %s --to %s && cp %[3]s %[1]s && rm %[3]s\n", file, f.ID, beside)
+			fmt.Fprintf(w, "  dfsctl restore %s --id %s --to %s && cp %[3]s %[1]s && rm %[3]s\n", file, f.ID,
+				restoredCopy)
 		default:
 			fmt.Fprintf(w, "  dfsctl restore %s --id %s\n", file, f.ID)
 		}

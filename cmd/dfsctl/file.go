@@ -42,8 +42,8 @@ type fileCopyResult struct {
 	Size   int64         `json:"size"`
 }
 
-func (x *app) printCopyResult(c *cobra.Command, inside, local string, size int64, outcome string) error {
-	doc := fileCopyResult{admin.Schema, bytetext.Text(inside), bytetext.Text(local), size}
+func (x *app) printCopyResult(c *cobra.Command, drivePath, local string, size int64, outcome string) error {
+	doc := fileCopyResult{admin.Schema, bytetext.Text(drivePath), bytetext.Text(local), size}
 	return x.printResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "%s: %s\n", outcome, cli.Count(size, "byte")) })
 }
 
@@ -187,16 +187,16 @@ func localType(local string) fs.FileMode {
 
 // writeStream writes to a pipe or a device.
 func writeStream(c *cobra.Command, local string, src io.Reader) error {
-	to := c.OutOrStdout()
+	dst := c.OutOrStdout()
 	if local != "-" {
 		f, err := os.OpenFile(local, os.O_WRONLY, 0)
 		if err != nil {
 			return fileError(local, err)
 		}
 		defer f.Close()
-		to = f
+		dst = f
 	}
-	_, err := io.Copy(to, src)
+	_, err := io.Copy(dst, src)
 	return localError(local, err)
 }
 

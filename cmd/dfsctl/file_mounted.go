@@ -21,7 +21,7 @@ type mountPointFileAccess string
 var _ driveFileAccessor = mountPointFileAccess("")
 
 // withRoot calls fn with the mount and a name below it. No symbolic link can lead fn to the local disk.
-func (m mountPointFileAccess) withRoot(name string, fn func(root *os.Root, below string) error) error {
+func (m mountPointFileAccess) withRoot(name string, fn func(root *os.Root, relPath string) error) error {
 	root, err := os.OpenRoot(string(m) + "/")
 	if err != nil {
 		return fileError(string(m), err)
@@ -36,8 +36,8 @@ func (m mountPointFileAccess) isDir(_ context.Context, name string) bool {
 }
 
 func (m mountPointFileAccess) PutFile(ctx context.Context, req admin.FileAsk, src io.Reader) error {
-	return m.withRoot(string(req.Path), func(root *os.Root, below string) error {
-		err := root.MkdirAll(path.Dir(below), 0o777)
+	return m.withRoot(string(req.Path), func(root *os.Root, relPath string) error {
+		err := root.MkdirAll(path.Dir(relPath), 0o777)
 		if errors.Is(err, fs.ErrExist) {
 			return fault.New("path", fault.NotDir, "%q", path.Dir(string(req.Path)))
 		}
@@ -45,7 +45,7 @@ func (m mountPointFileAccess) PutFile(ctx context.Context, req admin.FileAsk, sr
 			return err
 		}
 		opts := drafts.AtomicWriteOptions{Mode: req.Mode, Size: req.Size, Replace: req.Replace}
-		_, err = drafts.Store(ctx, root, below, src, opts)
+		_, err = drafts.Store(ctx, root, relPath, src, opts)
 		return err
 	})
 }
@@ -53,8 +53,8 @@ func (m mountPointFileAccess) PutFile(ctx context.Context, req admin.FileAsk, sr
 func (m mountPointFileAccess) GetFile(
 	_ context.Context, name string, use func(admin.FileEntry, io.Reader) error,
 ) error {
-	return m.withRoot(name, func(root *os.Root, below string) error {
-		f, err := root.OpenFile(below, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a pipe
+	return m.withRoot(name, func(root *os.Root, relPath string) error {
+		f, err := root.OpenFile(relPath, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a pipe
 		if err != nil {
 			return err
 		}
@@ -73,8 +73,8 @@ func (m mountPointFileAccess) GetFile(
 }
 
 func (m mountPointFileAccess) ListFiles(_ context.Context, name string) (entries []admin.FileEntry, err error) {
-	err = m.withRoot(name, func(root *os.Root, below string) error {
-		info, err := root.Stat(below)
+	err = m.withRoot(name, func(root *os.Root, relPath string) error {
+		info, err := root.Stat(relPath)
 		if err != nil {
 			return err
 		}
@@ -83,7 +83,7 @@ func (m mountPointFileAccess) ListFiles(_ context.Context, name string) (entries
 			return nil
 		}
 
-		dir, err := root.Open(below)
+		dir, err := root.Open(relPath)
 		if err != nil {
 			return err
 		}

@@ -39,30 +39,31 @@ func (d daemonFiles) isDir(ctx context.Context, path string) bool {
 
 // fileLocation is the meaning of a PATH of dfsctl file.
 type fileLocation struct {
-	files   driveFileAccessor
-	peer    *admin.Client
-	path    string // for files
-	inMount bool   // PATH was a local path in a mount
-	top     string // the part of the drive that a bind mount shows
+	files    driveFileAccessor
+	peer     *admin.Client
+	path     string // for files
+	inMount  bool   // PATH was a local path in a mount
+	bindRoot string // the part of the drive that a bind mount shows
 }
 
-func (l fileLocation) drivePath() string { return path.Join(l.top, l.path) }
+func (l fileLocation) drivePath() string { return path.Join(l.bindRoot, l.path) }
 
 // locateFile finds the way to a path in a mount, or else to a path in the drive of the selected peer.
 func (x *app) locateFile(c *cobra.Command, name string) (fileLocation, error) {
 	if name == "" {
 		return fileLocation{}, cli.Hint(fault.New("file", fault.Invalid, "PATH is empty"), "the top of the drive is /")
 	}
-	mounts, err := x.mounts()
+	mounts, err := x.listMounts()
 	if err != nil {
 		return fileLocation{}, err
 	}
 
 	if m, below, ok := mountOf(mounts, name); ok {
 		top, err := m.Locate("/")
-		peer := admin.NewClient(m.Data).Through(x.through)
-		return fileLocation{files: mountPointFileAccess(m.Point), peer: peer, path: pathFromDriveRoot(below), top: top,
-			inMount: true}, err
+		peer := admin.NewClient(m.Data).Through(x.callerName)
+		return fileLocation{files: mountPointFileAccess(m.Point), peer: peer, path: pathFromDriveRoot(below),
+			bindRoot: top,
+			inMount:  true}, err
 	}
 
 	client, err := x.client(c)
@@ -75,7 +76,7 @@ func (x *app) locateFile(c *cobra.Command, name string) (fileLocation, error) {
 
 // openDriveFiles returns the way to the whole drive of a peer.
 func (x *app) openDriveFiles(ctx context.Context, client *admin.Client) (driveFileAccessor, error) {
-	mounts, err := x.mounts()
+	mounts, err := x.listMounts()
 	if err != nil {
 		return nil, err
 	}
@@ -115,20 +116,20 @@ func (l fileLocation) addHint(c *cobra.Command, err error) error {
 		return err
 	}
 
-	list := "dfsctl file list"
+	listCommand := "dfsctl file list"
 	if data := c.Flag("data"); data.Changed {
-		list += " --data " + cli.ShellQuote(data.Value.String())
+		listCommand += " --data " + cli.ShellQuote(data.Value.String())
 	}
 
 	switch fault.KindOf(err) {
 	case fault.Exist:
 		return cli.Hint(err, "the same command with --force replaces it")
 	case fault.NotExist, fault.NotDir, fault.Refused:
-		return cli.Hint(err, "%s %s", list, cli.ShellQuote(path.Dir(l.drivePath())))
+		return cli.Hint(err, "%s %s", listCommand, cli.ShellQuote(path.Dir(l.drivePath())))
 	case fault.IsDir:
-		return cli.Hint(err, "%s %s, and name one file", list, cli.ShellQuote(l.drivePath()))
+		return cli.Hint(err, "%s %s, and name one file", listCommand, cli.ShellQuote(l.drivePath()))
 	case fault.NotEmpty:
-		return cli.Hint(err, "%s %s, and remove those files first", list, cli.ShellQuote(l.drivePath()))
+		return cli.Hint(err, "%s %s, and remove those files first", listCommand, cli.ShellQuote(l.drivePath()))
 	case fault.Canceled:
 		return cli.Hint(errCopyInterrupted, "the same command begins again")
 	case fault.ReadOnly:

@@ -30,33 +30,33 @@ var errCopyInterrupted = fault.New("file", fault.Canceled, "the command was inte
 func copyWithProgress(
 	c *cobra.Command, name string, src io.Reader, total int64, store func(io.Reader) error,
 ) (int64, error) {
-	var showing sync.WaitGroup
-	defer showing.Wait()
+	var progressWG sync.WaitGroup
+	defer progressWG.Wait()
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
 
 	r, w := io.Pipe()
-	counted := &countingReader{src: src}
+	counter := &countingReader{src: src}
 	context.AfterFunc(ctx, func() { w.CloseWithError(errCopyInterrupted) })
 	go func() { // a read of src cannot be interrupted, so nobody waits for this
-		_, err := io.CopyBuffer(w, counted, make([]byte, 1<<20))
+		_, err := io.CopyBuffer(w, counter, make([]byte, 1<<20))
 		if err == nil && total == 0 && !clock.Sleep(ctx, signalDelay) {
 			err = errCopyInterrupted
 		}
 		w.CloseWithError(fileError(name, err))
 	}()
 
-	showing.Go(func() {
+	progressWG.Go(func() {
 		line := newProgressLine(c.ErrOrStderr())
 		began := time.Now()
 		defer line.clear()
 		for clock.Sleep(ctx, copyProgressInterval) {
-			line.show(formatCopyProgress(counted.count.Load(), total, time.Since(began)))
+			line.show(formatCopyProgress(counter.count.Load(), total, time.Since(began)))
 		}
 	})
 
 	err := store(r)
-	return counted.count.Load(), err
+	return counter.count.Load(), err
 }
 
 func formatCopyProgress(done, total int64, elapsed time.Duration) string {

@@ -30,7 +30,7 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), cli.EndSignals()...)
-	program := newRootCmd(&app{mounts: peerconf.Drives, daemons: peerconf.RunningPeers})
+	program := newRootCmd(&app{listMounts: peerconf.Drives, runningDataDirs: peerconf.RunningPeers})
 	program.SetArgs(human.JoinUnits(program, os.Args[1:]))
 	code := cli.Main(ctx, program, os.Stderr)
 	stop()
@@ -39,11 +39,12 @@ func main() {
 
 // app is the state that all commands share.
 type app struct {
-	json        bool
-	mounts      func() ([]mounttab.Mount, error)
-	daemons     func([]mounttab.Mount) []string // data directories of the peers that run here; nil: those with mounts
-	pathInMount bool                            // the path argument lies in a mount
-	through     string                          // the program that runs the command, if it is not dfsctl itself
+	json       bool
+	listMounts func() ([]mounttab.Mount, error)
+	// data directories of the peers that run here; nil: those with mounts
+	runningDataDirs func([]mounttab.Mount) []string
+	pathInMount     bool   // the path argument lies in a mount
+	callerName      string // the program that runs the command, if it is not dfsctl itself
 }
 
 func newRootCmd(x *app) *cobra.Command {
@@ -91,7 +92,7 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 		x.bundleCmd(),
 		cli.VersionCommand())
 
-	plane := planecmd.SubcommandFactory{Mounts: x.mounts, PeerNames: x.completePeerNames,
+	plane := planecmd.SubcommandFactory{Mounts: x.listMounts, PeerNames: x.completePeerNames,
 		Progress: func(w io.Writer) (func(string), func()) {
 			line := newProgressLine(w)
 			return line.show, line.clear

@@ -51,7 +51,7 @@ func serveAs(t *testing.T, peer func(*admintest.Fake) admin.ManagedPeer) bench {
 
 func (b bench) ctl(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	c := newRootCmd(&app{mounts: func() ([]mounttab.Mount, error) {
+	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: b.mnt, Data: b.data}},
 			nil
 	}})
@@ -240,7 +240,7 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 	mounts := []mounttab.Mount{{Point: "/other", Data: t.TempDir()}, {Point: b.mnt, Data: b.data}}
 	status := func() (code int, out string) {
 		var both bytes.Buffer
-		c := newRootCmd(&app{mounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
+		c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
 		c.SetOut(&both)
 		c.SetArgs([]string{"status"})
 		code = cli.Main(t.Context(), c, &both)
@@ -272,18 +272,24 @@ func TestWhichPeerIsAsked(t *testing.T) {
 		want    string
 		problem string
 	}{
-		{"nobody runs", defaultPeerCandidates{home: "/h"}, "/h", ""},
-		{"nobody runs, the user has a peer", defaultPeerCandidates{home: "/h", homeHasPeer: true}, "/h", ""},
-		{"the user's runs beside others", defaultPeerCandidates{home: "/h", homeHasPeer: true,
-			daemons: []string{"/d/1", "/h"}},
+		{"nobody runs", defaultPeerCandidates{defaultDataDir: "/h"}, "/h", ""},
+		{"nobody runs, the user has a peer", defaultPeerCandidates{defaultDataDir: "/h", defaultHasPeer: true}, "/h",
+			""},
+		{"the user's runs beside others", defaultPeerCandidates{defaultDataDir: "/h", defaultHasPeer: true,
+			runningDataDirs: []string{"/d/1", "/h"}},
 			"/h", ""},
-		{"the user's is off", defaultPeerCandidates{home: "/h", homeHasPeer: true, daemons: []string{"/d/1"}}, "",
+		{"the user's is off", defaultPeerCandidates{defaultDataDir: "/h", defaultHasPeer: true,
+			runningDataDirs: []string{"/d/1"}}, "",
 			"no daemon runs on /h"},
-		{"the service is off", defaultPeerCandidates{home: "/h", service: "/s"}, "", "no daemon runs on /s"},
-		{"one without a mount", defaultPeerCandidates{home: "/h", daemons: []string{"/d/9"}}, "/d/9", ""},
-		{"two", defaultPeerCandidates{home: "/h", mounts: mounts, daemons: []string{"/d/1", "/d/9"}}, "", "/m/1, /d/9"},
-		{"in a mount of two", defaultPeerCandidates{dir: "/m/2/x", home: "/h", homeHasPeer: true, mounts: mounts,
-			daemons: []string{"/d/1", "/d/2", "/h"}}, "/d/2", ""},
+		{"the service is off", defaultPeerCandidates{defaultDataDir: "/h", serviceDataDir: "/s"}, "",
+			"no daemon runs on /s"},
+		{"one without a mount", defaultPeerCandidates{defaultDataDir: "/h", runningDataDirs: []string{"/d/9"}}, "/d/9",
+			""},
+		{"two", defaultPeerCandidates{defaultDataDir: "/h", mounts: mounts, runningDataDirs: []string{"/d/1", "/d/9"}},
+			"", "/m/1, /d/9"},
+		{"in a mount of two", defaultPeerCandidates{workDir: "/m/2/x", defaultDataDir: "/h", defaultHasPeer: true,
+			mounts:          mounts,
+			runningDataDirs: []string{"/d/1", "/d/2", "/h"}}, "/d/2", ""},
 	} {
 		data, err := c.s.pick()
 		if data != c.want || (err == nil) != (c.problem == "") || (err != nil &&

@@ -150,7 +150,7 @@ func (x *app) sendToExistingPin(c *cobra.Command, action, arg string) (*admin.Cl
 }
 
 const (
-	pinPollFirst  = 20 * time.Millisecond
+	pinPollMin    = 20 * time.Millisecond
 	pinPollMax    = time.Second
 	pinStuckAfter = 30 * time.Second // a command gives up on a pin that stays incomplete for this time
 )
@@ -165,8 +165,8 @@ func (x *app) awaitPins(
 	line := newProgressLine(c.ErrOrStderr())
 	began := time.Now()
 	lastProgress := time.Now()
-	atStart := sumOfPins(doc)
-	for pause := pinPollFirst; ; pause = min(2*pause, pinPollMax) {
+	initialTotals := sumOfPins(doc)
+	for pause := pinPollMin; ; pause = min(2*pause, pinPollMax) {
 		if slices.ContainsFunc(doc.Pins, isPinBusy) {
 			lastProgress = time.Now()
 		}
@@ -177,7 +177,7 @@ func (x *app) awaitPins(
 
 		// Progress appears only once the polls have slowed down, so a short wait prints none.
 		if pause == pinPollMax {
-			line.show(formatPinProgress(atStart, sumOfPins(doc), time.Since(began)))
+			line.show(formatPinProgress(initialTotals, sumOfPins(doc), time.Since(began)))
 		}
 
 		clock.Sleep(ctx, pause)
@@ -206,7 +206,7 @@ func isPinBusy(p admin.Pin) bool {
 }
 
 // pinWaitResult reports whether the wait for pins is over, and its result.
-func pinWaitResult(ctx context.Context, doc admin.Pins, stuck bool) (over bool, err error) {
+func pinWaitResult(ctx context.Context, doc admin.Pins, stuck bool) (done bool, err error) {
 	incomplete := slices.DeleteFunc(slices.Clone(doc.Pins), isPinComplete)
 	mayHeal := func(p admin.Pin) bool { return isPinBusy(p) || (p.State == admin.PinIncomplete && !p.NoRoom && !stuck) }
 	switch {
@@ -244,14 +244,16 @@ func sumOfPins(doc admin.Pins) (sum admin.Pin) {
 }
 
 // formatPinProgress describes the way from first to now.
-func formatPinProgress(first, now admin.Pin, elapsed time.Duration) string {
-	p := admin.BackupProgress{Files: now.Files, FilesDone: now.FilesHere, Bytes: now.Bytes, BytesDone: now.BytesHere}
-	if done := now.BytesHere - first.BytesHere; done > 0 && now.State != admin.PinScanning && now.Problem == "" {
-		p.SecondsLeft = int64(elapsed.Seconds() * float64(now.Bytes-now.BytesHere) / float64(done))
+func formatPinProgress(initial, current admin.Pin, elapsed time.Duration) string {
+	p := admin.BackupProgress{Files: current.Files, FilesDone: current.FilesHere, Bytes: current.Bytes,
+		BytesDone: current.BytesHere}
+	if done := current.BytesHere - initial.BytesHere; done > 0 && current.State != admin.PinScanning &&
+		current.Problem == "" {
+		p.SecondsLeft = int64(elapsed.Seconds() * float64(current.Bytes-current.BytesHere) / float64(done))
 	}
-	text := now.State + ": " + formatBackupProgress(p)
-	if now.Problem != "" {
-		text += "; " + admin.Printable(now.Problem)
+	text := current.State + ": " + formatBackupProgress(p)
+	if current.Problem != "" {
+		text += "; " + admin.Printable(current.Problem)
 	}
 	return text
 }

@@ -127,7 +127,7 @@ func (s sidecar) ctl(args ...string) (code int, stdout, stderr string) {
 }
 
 func (s sidecar) ctlWith(ctx context.Context, stdin string, args ...string) (code int, stdout, stderr string) {
-	c := newRootCmd(&app{mounts: func() ([]mounttab.Mount, error) { return nil, nil }})
+	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
 	var out, errs bytes.Buffer
 	c.SetOut(&out)
 	c.SetErr(&errs)

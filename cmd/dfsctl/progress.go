@@ -13,14 +13,14 @@ const progressLineInterval = 10 * time.Second
 
 // progressLine shows the progress of long work: on a terminal in one line, and elsewhere in a new line now and then.
 type progressLine struct {
-	w        io.Writer
-	terminal bool
-	last     time.Time // of the last line
-	lineOpen bool      // the cursor is in the line of progress
+	w           io.Writer
+	isTerminal  bool
+	lastPrinted time.Time // of the last line
+	lineOpen    bool      // the cursor is in the line of progress
 }
 
 func newProgressLine(w io.Writer) *progressLine {
-	return &progressLine{w: w, terminal: terminalOf(w) != nil, last: time.Now()}
+	return &progressLine{w: w, isTerminal: terminalOf(w) != nil, lastPrinted: time.Now()}
 }
 
 // newSyncProgress is a synccmd.ProgressLineFactory.
@@ -30,12 +30,12 @@ func newSyncProgress(w io.Writer) (show func(string), remove func()) {
 }
 
 func (v *progressLine) show(text string) {
-	if v.terminal {
+	if v.isTerminal {
 		fmt.Fprintf(v.w, "\r%s\x1b[K", cli.PrintableText(text))
 		v.lineOpen = true
-	} else if time.Since(v.last) >= progressLineInterval {
+	} else if time.Since(v.lastPrinted) >= progressLineInterval {
 		fmt.Fprintln(v.w, cli.PrintableText(text))
-		v.last = time.Now()
+		v.lastPrinted = time.Now()
 	}
 }
 

@@ -68,10 +68,10 @@ Its limits concern the control plane, and are no limits on files:
 
 // accountOrPath returns the body of a command whose first argument is an account or a path. A word without a slash is a
 // path only if it exists.
-func accountOrPath(account, path commandBody) commandBody {
+func accountOrPath(runForAccount, runForPath commandBody) commandBody {
 	return func(c *cobra.Command, args []string) error {
 		if strings.HasPrefix(args[0], "user:") || strings.HasPrefix(args[0], "peer:") {
-			return account(c, args)
+			return runForAccount(c, args)
 		}
 		if !strings.ContainsAny(args[0], `/\`) {
 			if _, err := os.Lstat(args[0]); err != nil {
@@ -79,7 +79,7 @@ func accountOrPath(account, path commandBody) commandBody {
 					"name a directory, or user:NAME, or peer:NAME")
 			}
 		}
-		return path(c, args)
+		return runForPath(c, args)
 	}
 }
 
@@ -208,11 +208,11 @@ type quotaListing struct {
 func (x *app) listQuotas(c *cobra.Command, client *admin.Client, _ []string) error {
 	dirs, dirsErr := client.Quotas(c.Context(), "")
 	accounts, accountsErr := planecmd.ListQuotas(c)
-	absent := []fault.Kind{fault.Unreachable, fault.NotExist, fault.Unsupported}
+	unavailableKinds := []fault.Kind{fault.Unreachable, fault.NotExist, fault.Unsupported}
 	switch {
 	case accountsErr != nil && (dirsErr != nil || fault.KindOf(accountsErr) != fault.Unreachable):
 		return accountsErr
-	case dirsErr != nil && !slices.Contains(absent, fault.KindOf(dirsErr)):
+	case dirsErr != nil && !slices.Contains(unavailableKinds, fault.KindOf(dirsErr)):
 		return dirsErr
 	}
 

@@ -113,11 +113,11 @@ func formatTimeLeft(seconds *float64) string {
 }
 
 func printRebalance(w io.Writer, verb string, r admin.Rebalance) {
-	plan := verb == admin.RebalancePlan
+	isPlan := verb == admin.RebalancePlan
 	switch {
-	case plan && len(r.Moves) == 0:
+	case isPlan && len(r.Moves) == 0:
 		fmt.Fprintln(w, "nothing would move")
-	case plan:
+	case isPlan:
 		fmt.Fprintf(w, "%s would move%s\n", cluster.FormatBytes(r.LeftBytes), formatTimeLeft(r.SecondsLeft))
 	case r.State == admin.BalancingStopped:
 		fmt.Fprintln(w, `stopped: nothing moves by itself until "dfsctl rebalance start"`)
@@ -127,10 +127,10 @@ func printRebalance(w io.Writer, verb string, r admin.Rebalance) {
 		fmt.Fprintln(w, formatRebalanceProgress(r.Balancing))
 	}
 
-	if plan && r.State == admin.BalancingStopped {
+	if isPlan && r.State == admin.BalancingStopped {
 		fmt.Fprintln(w, `it is stopped: "dfsctl rebalance start" begins it`)
 	}
-	if !plan && r.Ended != nil {
+	if !isPlan && r.Ended != nil {
 		took := r.Ended.Sub(*r.Began).Round(time.Second)
 		fmt.Fprintf(w, "last run: %s in %v, ended %s", cluster.FormatBytes(r.MovedBytes), took,
 			r.Ended.Local().Format(time.DateTime))
@@ -142,14 +142,14 @@ func printRebalance(w io.Writer, verb string, r admin.Rebalance) {
 
 	fmt.Fprintln(w)
 	fmt.Fprint(w, "PEER\tSTORED\tCAPACITY\tFULL")
-	if plan {
+	if isPlan {
 		fmt.Fprint(w, "\tTHEN")
 	}
 	fmt.Fprintln(w)
 	for _, p := range r.Peers {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%.0f %%", p.Name, human.FormatUsed(p.StoredBytes, p.CapacityBytes),
 			human.FormatLimit(p.CapacityBytes), p.FillPercent)
-		if plan {
+		if isPlan {
 			fmt.Fprintf(w, "\t%.0f %%", p.ThenPercent)
 		}
 		fmt.Fprintln(w)

@@ -62,8 +62,8 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 		}
 
 		if recovery.Begun {
-			later := func(epoch string) bool { return epoch != recovery.Epoch }
-			recovery.Epoch, err = awaitEpoch(c.Context(), client, later, waitLimit)
+			isNewEpoch := func(epoch string) bool { return epoch != recovery.Epoch }
+			recovery.Epoch, err = awaitEpoch(c.Context(), client, isNewEpoch, waitLimit)
 			if err != nil {
 				return err
 			}
@@ -81,7 +81,7 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 }
 
 // awaitEpoch waits until the restarted daemon serves in a wanted epoch, and returns that epoch.
-func awaitEpoch(ctx context.Context, client *admin.Client, wanted func(string) bool, timeout time.Duration) (
+func awaitEpoch(ctx context.Context, client *admin.Client, isWanted func(string) bool, timeout time.Duration) (
 	string, error,
 ) {
 	ctx, cancel := withOptionalTimeout(ctx, timeout)
@@ -92,7 +92,7 @@ func awaitEpoch(ctx context.Context, client *admin.Client, wanted func(string) b
 	why := "the daemon has not come back yet"
 	for {
 		if st, err := client.Status(ctx); err == nil {
-			if wanted(st.Cluster.Epoch) && st.Self.Ready && isFullMember(st) {
+			if isWanted(st.Cluster.Epoch) && st.Self.Ready && isFullMember(st) {
 				return st.Cluster.Epoch, nil
 			}
 			why = "the drive is not served yet: " + st.Self.Reason
@@ -112,7 +112,7 @@ func isFullMember(status admin.Status) bool {
 }
 
 func printRecovery(w io.Writer, recovery admin.Recovery) {
-	different := strings.Join(recovery.Different, ", ")
+	divergedPeers := strings.Join(recovery.Different, ", ")
 
 	// Peers with a different history get a line of their own, so they are not listed as unreachable too.
 	recovery.Unreachable = slices.DeleteFunc(slices.Clone(recovery.Unreachable),
@@ -134,14 +134,14 @@ func printRecovery(w io.Writer, recovery admin.Recovery) {
 		for _, s := range recovery.Survivors {
 			fmt.Fprintf(w, "%s survived too: unless it rejoins by itself, run dfsctl cluster rejoin there\n", s.Peer)
 		}
-		if different != "" {
-			fmt.Fprintf(w, "next: dfsctl cluster rejoin, on %s\n", different)
+		if divergedPeers != "" {
+			fmt.Fprintf(w, "next: dfsctl cluster rejoin, on %s\n", divergedPeers)
 		}
 		return
 	}
 
 	fmt.Fprintf(w, "%s knows the drive up to entry %d", recovery.Peer, recovery.Index)
-	if recovery.Written != nil && different == "" { // the side that was set back has the later time
+	if recovery.Written != nil && divergedPeers == "" { // the side that was set back has the later time
 		fmt.Fprintf(w, ", written %s ago (%s)", formatAge(*recovery.Written),
 			recovery.Written.Local().Format(time.DateTime))
 	}
@@ -157,9 +157,9 @@ func printRecovery(w io.Writer, recovery admin.Recovery) {
 		fmt.Fprintf(w, "%s was set back to an older state: it lacks the changes between its backup and its restore\n",
 			recovery.Restored)
 	}
-	if different != "" {
+	if divergedPeers != "" {
 		fmt.Fprintf(w, "the history of %s differs: its changes will not be in the drive, and dfsd salvage there "+
-			"copies its files\n", different)
+			"copies its files\n", divergedPeers)
 	} else if recovery.Refused == "" {
 		printMissingChanges(w, recovery)
 	}
@@ -180,7 +180,7 @@ func printRecovery(w io.Writer, recovery admin.Recovery) {
 		if recovery.Rival != "" {
 			fmt.Fprintf(w, "%s\n", recovery.Rival)
 		}
-		if different == "" || len(recovery.Unreachable) > 0 {
+		if divergedPeers == "" || len(recovery.Unreachable) > 0 {
 			fmt.Fprintln(w, "warning: if the others still run, there will be two drives, and they can never be merged")
 		}
 		fmt.Fprintln(w, "to continue with this peer alone: dfsctl cluster recover --yes")
@@ -283,8 +283,8 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 
 		if result.Begun || (result.Already && *yes) {
 			printFollowers(c.ErrOrStderr(), result)
-			theirs := func(epoch string) bool { return epoch == result.To }
-			if _, err = awaitEpoch(c.Context(), client, theirs, waitLimit); err != nil {
+			isTargetEpoch := func(epoch string) bool { return epoch == result.To }
+			if _, err = awaitEpoch(c.Context(), client, isTargetEpoch, waitLimit); err != nil {
 				return err
 			}
 		}
@@ -301,9 +301,10 @@ func rejoin(ctx context.Context, client *admin.Client, epoch string, yes bool, t
 	defer cancel()
 	for {
 		r, err := client.Rejoin(ctx, epoch, yes)
-		restarts := slices.Contains([]fault.Kind{fault.NotExist, fault.Unreachable, fault.Closed, fault.Busy},
+		isRestarting := slices.Contains([]fault.Kind{fault.NotExist, fault.Unreachable, fault.Closed, fault.Busy},
 			fault.KindOf(err))
-		if !restarts || peerconf.UpClient(client.Data()).PostJSON(retryCtx, "config", struct{}{}, &struct{}{}) != nil ||
+		if !isRestarting ||
+			peerconf.UpClient(client.Data()).PostJSON(retryCtx, "config", struct{}{}, &struct{}{}) != nil ||
 			!clock.Sleep(retryCtx, 100*time.Millisecond) {
 			return r, err
 		}
@@ -327,14 +328,15 @@ func printRejoin(w io.Writer, r admin.Rejoin) {
 		return
 	}
 
-	by := strings.Join(r.By, " and ")
+	servingPeers := strings.Join(r.By, " and ")
 	if r.To != r.Epoch {
-		fmt.Fprintf(w, "the drive of %s is that of epoch %s, the one here that of epoch %s\n", by, r.To, r.Epoch)
+		fmt.Fprintf(w, "the drive of %s is that of epoch %s, the one here that of epoch %s\n", servingPeers, r.To,
+			r.Epoch)
 	}
 
 	switch {
 	case r.Different:
-		fmt.Fprintf(w, "this peer's history differs from that of %s, and is put aside\n", by)
+		fmt.Fprintf(w, "this peer's history differs from that of %s, and is put aside\n", servingPeers)
 		fmt.Fprintln(w, "to keep its files, first run dfsd stop and dfsd salvage here")
 	case r.Missed:
 		fmt.Fprintln(w, "this peer missed more than one recovery: whatever the other drive lacks is put aside")

@@ -103,7 +103,7 @@ func TestRunAtATerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	var shown screen
-	c := newRootCmd(&app{mounts: func() ([]mounttab.Mount, error) { return nil, nil }})
+	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
 	c.SetIn(sat)
 	c.SetOut(&shown)
 	c.SetErr(&shown)

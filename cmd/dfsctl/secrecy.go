@@ -14,14 +14,14 @@ func printPrivateKeyStates(w io.Writer, status admin.Status) {
 	if status.Cluster.DataKey == 0 {
 		return
 	}
-	names := map[string][]string{}
+	peersByKeyState := map[string][]string{}
 	for _, p := range sortPeers(status.Peers) {
-		names[p.PrivateKey] = append(names[p.PrivateKey], p.Name)
+		peersByKeyState[p.PrivateKey] = append(peersByKeyState[p.PrivateKey], p.Name)
 	}
-	if locked := names[admin.KeyLocked]; len(locked) > 0 {
+	if locked := peersByKeyState[admin.KeyLocked]; len(locked) > 0 {
 		fmt.Fprintf(w, "the private key is locked with a passphrase or a key file on %s\n", strings.Join(locked, ", "))
 	}
-	if plain := names[admin.KeyPlain]; len(plain) > 0 {
+	if plain := peersByKeyState[admin.KeyPlain]; len(plain) > 0 {
 		fmt.Fprintf(w, "a thief could read the files on %s, because the key is stored there too "+
 			"(dfsd lock protects it)\n", strings.Join(plain, ", "))
 	}

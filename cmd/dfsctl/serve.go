@@ -21,10 +21,10 @@ func (x *app) serveCmd() *cobra.Command {
 
 // networkSharedDir is a directory of the drive that other devices get.
 type networkSharedDir struct {
-	path               string // without symbolic links
-	mountPoint, inside string // the mount point, and the path below it
-	mounts             func() ([]mounttab.Mount, error)
-	checked            atomic.Pointer[os.FileInfo] // the directory, when it was last found in the drive
+	path                    string // without symbolic links
+	mountPoint, pathInMount string // the mount point, and the path below it
+	mounts                  func() ([]mounttab.Mount, error)
+	verifiedInfo            atomic.Pointer[os.FileInfo] // the directory, when it was last found in the drive
 }
 
 // locateSharedDir returns the place in the drive that a user means. Links that lead into the drive are followed. Links
@@ -34,12 +34,12 @@ func (x *app) locateSharedDir(arg string) (*networkSharedDir, error) {
 	if err != nil {
 		return nil, fault.WrapKind("serve", fault.Invalid, err)
 	}
-	mounts, err := x.mounts()
+	mounts, err := x.listMounts()
 	if err != nil {
 		return nil, err
 	}
 
-	d := &networkSharedDir{path: abs, mounts: x.mounts}
+	d := &networkSharedDir{path: abs, mounts: x.listMounts}
 	for prefix := abs; ; prefix = filepath.Dir(prefix) { // the shortest beginning that lies in a drive counts
 		if real, err := filepath.EvalSymlinks(prefix); err == nil {
 			if _, _, ok := mounttab.Containing(mounts, real); ok {
@@ -61,7 +61,7 @@ func (x *app) locateSharedDir(arg string) (*networkSharedDir, error) {
 	}
 
 	d.mountPoint = m.Point
-	d.inside = inside
+	d.pathInMount = inside
 	return d, nil
 }
 
@@ -104,7 +104,7 @@ func (d *networkSharedDir) title() string {
 
 // open opens the directory. It fails while the drive is not mounted, and never returns the local directory beneath.
 func (d *networkSharedDir) open() (*os.Root, error) {
-	if last := d.checked.Load(); last != nil { // reading the table of mounts would take longer than most requests
+	if last := d.verifiedInfo.Load(); last != nil { // reading the table of mounts would take longer than most requests
 		root, info, err := d.openUnchecked()
 		if err == nil && os.SameFile(*last, info) {
 			return root, nil
@@ -128,7 +128,7 @@ func (d *networkSharedDir) open() (*os.Root, error) {
 		root.Close()
 		return nil, errNotMounted
 	}
-	d.checked.Store(&info)
+	d.verifiedInfo.Store(&info)
 	return root, nil
 }
 
@@ -147,19 +147,19 @@ func (d *networkSharedDir) currentMount() *mounttab.Mount {
 
 // allMounts returns all mounts through which the files of the drive can be reached.
 func (d *networkSharedDir) allMounts() []mounttab.Mount {
-	places := []mounttab.Mount{{Point: d.mountPoint}}
+	driveMounts := []mounttab.Mount{{Point: d.mountPoint}}
 	mounts, _ := d.mounts()
-	own := d.currentMount()
+	current := d.currentMount()
 	for _, m := range mounts {
-		if own != nil && m.Data == own.Data {
-			places = append(places, m)
+		if current != nil && m.Data == current.Data {
+			driveMounts = append(driveMounts, m)
 		}
 	}
-	return places
+	return driveMounts
 }
 
 func (d *networkSharedDir) openUnchecked() (*os.Root, os.FileInfo, error) {
-	dir, _, err := mounttab.OpenInDrive(d.mountPoint, d.inside, false)
+	dir, _, err := mounttab.OpenInDrive(d.mountPoint, d.pathInMount, false)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -54,42 +54,42 @@ func sortNamesFirst(urls []string) []string {
 	return append(names, numbers...)
 }
 
-// checkCertificate returns each HOST:PORT that the server's certificate covers, or all if it covers none. own has the
-// addresses of this machine.
-func (d savedWebDAVSettings) checkCertificate(own []netip.Addr, now time.Time) (covered, warnings []string) {
-	listening := addr.ForListener(d.Listen, own)
+// checkCertificate returns each HOST:PORT that the server's certificate covers, or all if it covers none. localIPs has
+// the addresses of this machine.
+func (d savedWebDAVSettings) checkCertificate(localIPs []netip.Addr, now time.Time) (coveredAddrs, warnings []string) {
+	listenAddrs := addr.ForListener(d.Listen, localIPs)
 	leaf := webdav.ReadCertificate(string(d.Certificate))
 	if leaf == nil {
-		return listening, nil
+		return listenAddrs, nil
 	}
 
-	var missed []string
-	for _, address := range slices.Concat(listening, d.namedAddresses(leaf)) {
+	var uncoveredHosts []string
+	for _, address := range slices.Concat(listenAddrs, d.namedAddresses(leaf)) {
 		switch host, _, _ := net.SplitHostPort(address); {
-		case slices.Contains(covered, address):
+		case slices.Contains(coveredAddrs, address):
 		case leaf.VerifyHostname(host) == nil:
-			covered = append(covered, address)
-		case !strings.Contains(host, ":") || address == listening[0]: // further addresses of IPv6 change every day
-			missed = append(missed, host)
+			coveredAddrs = append(coveredAddrs, address)
+		case !strings.Contains(host, ":") || address == listenAddrs[0]: // further addresses of IPv6 change every day
+			uncoveredHosts = append(uncoveredHosts, host)
 		}
 	}
 
-	uncovered := "the certificate does not cover " + strings.Join(missed, ", ")
-	if d.OwnCertificate && missed != nil {
+	uncoveredText := "the certificate does not cover " + strings.Join(uncoveredHosts, ", ")
+	if d.OwnCertificate && uncoveredHosts != nil {
 		warnings = append(warnings, fmt.Sprintf("%s. For a new one, which each device must trust again, remove %s",
-			uncovered, cli.Printable(string(d.Certificate))))
-	} else if covered == nil {
-		warnings = append(warnings, uncovered+"; clients must use one of its names instead")
+			uncoveredText, cli.Printable(string(d.Certificate))))
+	} else if coveredAddrs == nil {
+		warnings = append(warnings, uncoveredText+"; clients must use one of its names instead")
 	}
 	if renewal := webdav.RenewalTime(leaf); d.OwnCertificate && renewal.Sub(now) < renewalWarningLead {
 		warnings = append(warnings, fmt.Sprintf("the certificate will be replaced on %s; each device must then trust "+
 			"the new one", renewal.Local().Format(time.DateOnly)))
 	}
 
-	if covered == nil {
-		return listening, warnings
+	if coveredAddrs == nil {
+		return listenAddrs, warnings
 	}
-	return covered, warnings
+	return coveredAddrs, warnings
 }
 
 // namedAddresses returns HOST:PORT for the names by which other devices may find the server.
@@ -103,7 +103,7 @@ func (d savedWebDAVSettings) namedAddresses(leaf *x509.Certificate) (addresses [
 		return nil
 	}
 	for _, name := range names {
-		if hostName.MatchString(name) && !isLoopback(name) {
+		if hostNamePattern.MatchString(name) && !isLoopback(name) {
 			addresses = append(addresses, net.JoinHostPort(name, port))
 		}
 	}
@@ -113,10 +113,10 @@ func (d savedWebDAVSettings) namedAddresses(leaf *x509.Certificate) (addresses [
 func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
 // watchCertificate logs the warnings that arise while the server runs, until ctx ends.
-func (s *webdavServer) watchCertificate(ctx context.Context, record savedWebDAVSettings) {
-	_, logged := record.checkCertificate(addr.LocalAddrs(), time.Now())
+func (s *webdavServer) watchCertificate(ctx context.Context, settings savedWebDAVSettings) {
+	_, logged := settings.checkCertificate(addr.LocalAddrs(), time.Now())
 	for clock.Sleep(ctx, certCheckInterval) {
-		_, warnings := record.checkCertificate(addr.LocalAddrs(), time.Now())
+		_, warnings := settings.checkCertificate(addr.LocalAddrs(), time.Now())
 		for _, text := range warnings {
 			if !slices.Contains(logged, text) {
 				s.log.Warn(text)

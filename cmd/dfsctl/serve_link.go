@@ -57,7 +57,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 	peerconf.PathFlag(f, "password-file", "", "file with a password that visitors must give")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		row := access.LoginOrShareLink{Account: cmp.Or(*account, invokingAccount())}
+		link := access.LoginOrShareLink{Account: cmp.Or(*account, invokingAccount())}
 		now := time.Now()
 		switch {
 		case f.Changed("for") && *until != "":
@@ -67,13 +67,13 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		case *askPassword && f.Changed("password-file"):
 			return fault.New("link", fault.Invalid, "--ask-password and --password-file exclude each other")
 		case *upload:
-			row.Kind = access.Upload
-			row.Limit, err = parseUploadLimit(*limit)
+			link.Kind = access.Upload
+			link.Limit, err = parseUploadLimit(*limit)
 			if err != nil {
 				return err
 			}
 		}
-		row.Until, err = parseLinkExpiry(*lifetime, *until, now)
+		link.Until, err = parseLinkExpiry(*lifetime, *until, now)
 		if err != nil {
 			return err
 		}
@@ -82,12 +82,12 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		if err != nil {
 			return err
 		}
-		row.Path = admin.Path(dir.path)
-		server, err := serverFor(c, row)
+		link.Path = admin.Path(dir.path)
+		server, err := serverFor(c, link)
 		if err != nil {
 			return err
 		}
-		err = dir.checkAsAccount(row.Account, func(f *os.File) error { return webdav.LinkTo(&row, f, *upload) })
+		err = dir.checkAsAccount(link.Account, func(f *os.File) error { return webdav.LinkTo(&link, f, *upload) })
 		if err != nil {
 			return err
 		}
@@ -97,11 +97,11 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		}
 
 		var secret string
-		row.Name, secret, err = server.table.AddLink(row, access.LoginOrShareLink{}, password, now)
+		link.Name, secret, err = server.credentials.AddLink(link, access.LoginOrShareLink{}, password, now)
 		if err != nil {
 			return err
 		}
-		return printNewLink(c, server, webdavCredentialRow{row, server.Path, password != ""}, secret)
+		return printNewLink(c, server, webdavCredentialRow{link, server.Path, password != ""}, secret)
 	}
 	return c
 }
@@ -174,20 +174,20 @@ func expandDate(text string, now time.Time) string {
 	return text
 }
 
-func printNewLink(c *cobra.Command, s previouslyRunWebDAVServer, row webdavCredentialRow, secret string) error {
+func printNewLink(c *cobra.Command, s previouslyRunWebDAVServer, link webdavCredentialRow, secret string) error {
 	urls := s.urls(c)
 	for i := range urls {
 		urls[i] = strings.TrimSuffix(urls[i], "/") + access.LinkPath(secret)
 	}
-	return cli.PrintResult(c, map[string]any{"schema": 1, "link": row, "urls": urls}, func(w io.Writer) {
+	return cli.PrintResult(c, map[string]any{"schema": 1, "link": link, "urls": urls}, func(w io.Writer) {
 		action := "shares"
-		if row.Kind == access.Upload {
-			action = "collects up to " + human.FormatLimit(row.Limit) + " in"
+		if link.Kind == access.Upload {
+			action = "collects up to " + human.FormatLimit(link.Limit) + " in"
 		}
 		fmt.Fprintln(w, strings.Join(sortNamesFirst(urls), "\n"))
-		fmt.Fprintf(w, "link %s %s %s until %s, as the account %s\n", row.Name, action,
-			cli.Printable(string(row.Path)), row.Until.Local().Format(linkEndLayout), row.Account)
-		if row.HasPassword {
+		fmt.Fprintf(w, "link %s %s %s until %s, as the account %s\n", link.Name, action,
+			cli.Printable(string(link.Path)), link.Until.Local().Format(linkEndLayout), link.Account)
+		if link.HasPassword {
 			fmt.Fprintln(w, "Visitors need the password. Send it by another way than the address.")
 		}
 		if m := bareMinutes.FindStringSubmatch(c.Flag("for").Value.String()); m != nil {
@@ -197,19 +197,19 @@ func printNewLink(c *cobra.Command, s previouslyRunWebDAVServer, row webdavCrede
 }
 
 func listLinks(c *cobra.Command, _ []string) error {
-	rows, err := listCredentials(c, access.GrantKind.IsLink)
+	links, err := listCredentials(c, access.GrantKind.IsLink)
 	if err != nil {
 		return err
 	}
 
-	return cli.PrintResult(c, map[string]any{"schema": 1, "links": rows}, func(w io.Writer) {
-		if len(rows) == 0 {
+	return cli.PrintResult(c, map[string]any{"schema": 1, "links": links}, func(w io.Writer) {
+		if len(links) == 0 {
 			fmt.Fprintln(w, "no links; dfsctl serve link add PATH makes one")
 			return
 		}
 
 		fmt.Fprintln(w, "ID\tKIND\tUNTIL\tLOGIN\tACCOUNT\tPATH")
-		for _, r := range rows {
+		for _, r := range links {
 			kind := string(r.Kind)
 			until := r.Until.Local().Format(linkEndLayout)
 			if r.Kind == access.Upload {
@@ -230,12 +230,12 @@ func listLinks(c *cobra.Command, _ []string) error {
 }
 
 func isLinkTargetGone(link webdavCredentialRow) bool {
-	top, err := os.OpenRoot(string(link.Server))
+	root, err := os.OpenRoot(string(link.Server))
 	if err != nil {
 		return false
 	}
-	defer top.Close()
-	return webdav.IsObjectGone(top, string(link.Server), link.LoginOrShareLink)
+	defer root.Close()
+	return webdav.IsObjectGone(root, string(link.Server), link.LoginOrShareLink)
 }
 
 func removeLink(c *cobra.Command, args []string) error {
@@ -245,8 +245,8 @@ func removeLink(c *cobra.Command, args []string) error {
 	}
 	return removeCredentials(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
 		return t.Remove(func(r access.LoginOrShareLink) bool {
-			_, addressed := access.LoginsAndShareLinks{r}.FindLink(secret)
-			return addressed || (r.Kind.IsLink() && r.Name == args[0])
+			_, matchesSecret := access.LoginsAndShareLinks{r}.FindLink(secret)
+			return matchesSecret || (r.Kind.IsLink() && r.Name == args[0])
 		})
 	})
 }

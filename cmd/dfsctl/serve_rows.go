@@ -26,7 +26,7 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-const serverRecordFile = "server.json"
+const serverSettingsFile = "server.json"
 
 // savedWebDAVSettings has the settings of a WebDAV server at its last start, for the commands that add logins and
 // links.
@@ -42,14 +42,14 @@ type savedWebDAVSettings struct {
 }
 
 func (s *webdavServer) savedSettings(port string) savedWebDAVSettings {
-	host, _, _ := net.SplitHostPort(s.listen)
-	record := savedWebDAVSettings{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
+	host, _, _ := net.SplitHostPort(s.listenAddr)
+	settings := savedWebDAVSettings{Path: admin.Path(s.dir.path), Listen: net.JoinHostPort(host, port), NoTLS: s.noTLS,
 		ReadOnly: s.readOnly, LinkPasswords: true}
 	if s.certificate != nil {
-		record.Certificate = admin.Path(s.certificate.File)
-		record.OwnCertificate = s.cert == ""
+		settings.Certificate = admin.Path(s.certificate.File)
+		settings.OwnCertificate = s.certFile == ""
 	}
-	return record
+	return settings
 }
 
 func (s *webdavServer) saveSettings(port string) error {
@@ -57,17 +57,17 @@ func (s *webdavServer) saveSettings(port string) error {
 	if err != nil {
 		return err
 	}
-	return disk.Replace(s.state, serverRecordFile, text)
+	return disk.Replace(s.stateDir, serverSettingsFile, text)
 }
 
 // previouslyRunWebDAVServer is a WebDAV server that this user has started at least once.
 type previouslyRunWebDAVServer struct {
 	savedWebDAVSettings
-	table *access.CredentialStore
+	credentials *access.CredentialStore
 }
 
 func (d previouslyRunWebDAVServer) isRunning() bool {
-	return pidlock.Holder(filepath.Join(d.table.Dir, "lock")) != 0
+	return pidlock.Holder(filepath.Join(d.credentials.Dir, "lock")) != 0
 }
 
 // withStateFlag gives the commands of a group the flag that knownServers reads.
@@ -84,8 +84,8 @@ func knownServers(c *cobra.Command) ([]previouslyRunWebDAVServer, error) {
 		return nil, fault.New("serve", fault.Unsupported, "logins and links need a server on Linux")
 	}
 
-	states := []string{c.Flag("state").Value.String()}
-	if states[0] == "" {
+	stateDirs := []string{c.Flag("state").Value.String()}
+	if stateDirs[0] == "" {
 		config, err := peerconf.ConfigDir()
 		if err != nil {
 			return nil, cli.Hint(err, "say where: --state DIR")
@@ -94,23 +94,23 @@ func knownServers(c *cobra.Command) ([]previouslyRunWebDAVServer, error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fault.WrapKind("state directory", fault.Permission, err)
 		}
-		states = nil
+		stateDirs = nil
 		for _, e := range entries {
-			states = append(states, filepath.Join(config, "webdav", e.Name()))
+			stateDirs = append(stateDirs, filepath.Join(config, "webdav", e.Name()))
 		}
 	}
 
 	var servers []previouslyRunWebDAVServer
-	for _, state := range states {
-		s := previouslyRunWebDAVServer{table: &access.CredentialStore{Dir: state}}
-		file := filepath.Join(state, serverRecordFile)
+	for _, stateDir := range stateDirs {
+		s := previouslyRunWebDAVServer{credentials: &access.CredentialStore{Dir: stateDir}}
+		file := filepath.Join(stateDir, serverSettingsFile)
 		info, err := os.Stat(file)
 		if errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR) {
 			continue
 		}
 		if os.IsPermission(err) || (err == nil && !access.IsOwnFile(info)) { // the server could not read root's table
 			return nil, cli.Hint(fault.New("serve", fault.Permission, "the server of %s belongs to another user",
-				cli.Printable(state)), "the same command as that user")
+				cli.Printable(stateDir)), "the same command as that user")
 		}
 
 		text, err := os.ReadFile(file)
@@ -135,20 +135,20 @@ func errNoServer(detail string) error {
 }
 
 // serverFor returns the server for a new row: the nearest one above its path, and one that runs if possible.
-func serverFor(c *cobra.Command, row access.LoginOrShareLink) (previouslyRunWebDAVServer, error) {
+func serverFor(c *cobra.Command, credential access.LoginOrShareLink) (previouslyRunWebDAVServer, error) {
 	servers, err := knownServers(c)
 	if err != nil {
 		return previouslyRunWebDAVServer{}, err
 	}
 	servers = slices.DeleteFunc(servers, func(s previouslyRunWebDAVServer) bool {
-		_, ok := row.NameWithin(string(s.Path))
+		_, ok := credential.NameWithin(string(s.Path))
 		return !ok
 	})
 	if len(servers) == 0 {
-		return previouslyRunWebDAVServer{}, errNoServer(" that includes " + cli.Printable(string(row.Path)))
+		return previouslyRunWebDAVServer{}, errNoServer(" that includes " + cli.Printable(string(credential.Path)))
 	}
 
-	if row.Kind == access.Writer || row.Kind == access.Upload {
+	if credential.Kind == access.Writer || credential.Kind == access.Upload {
 		if servers = slices.DeleteFunc(servers, func(s previouslyRunWebDAVServer) bool {
 			return s.ReadOnly
 		}); len(servers) == 0 {
@@ -159,22 +159,23 @@ func serverFor(c *cobra.Command, row access.LoginOrShareLink) (previouslyRunWebD
 	}
 	// The longest path belongs to the nearest server above the row's path.
 	slices.SortFunc(servers, func(a, b previouslyRunWebDAVServer) int { return len(b.Path) - len(a.Path) })
-	running := slices.IndexFunc(servers, previouslyRunWebDAVServer.isRunning)
-	if running < 0 {
+	runningIndex := slices.IndexFunc(servers, previouslyRunWebDAVServer.isRunning)
+	if runningIndex < 0 {
 		c.PrintErrf("note: the server of %s does not run now\n", cli.Printable(string(servers[0].Path)))
 	}
-	return servers[max(running, 0)], nil
+	return servers[max(runningIndex, 0)], nil
 }
 
 // checkAsAccount opens the path of a new row with the rights of its account, and calls check with these rights.
 func (d *networkSharedDir) checkAsAccount(name string, check func(*os.File) error) error {
-	shown := cli.Printable(d.path)
-	if filepage.InHistory(path.Clean("./" + d.inside)) {
-		return cli.Hint(fault.New("serve", fault.Refused, "%s lies in a snapshot or among rescued files", shown),
+	displayPath := cli.Printable(d.path)
+	if filepage.InHistory(path.Clean("./" + d.pathInMount)) {
+		return cli.Hint(fault.New("serve", fault.Refused, "%s lies in a snapshot or among rescued files", displayPath),
 			"copy it out first")
 	}
 	if real, err := filepath.EvalSymlinks(d.path); err == nil && real != d.path {
-		return cli.Hint(fault.New("serve", fault.Invalid, "the way to %s has a symbolic link in the drive", shown),
+		return cli.Hint(fault.New("serve", fault.Invalid, "the way to %s has a symbolic link in the drive",
+			displayPath),
 			"give the path that it leads to: %s", cli.Printable(real))
 	}
 
@@ -197,10 +198,11 @@ func (d *networkSharedDir) checkAsAccount(name string, check func(*os.File) erro
 	})
 	switch {
 	case os.IsPermission(err):
-		return cli.Hint(fault.New("serve", fault.Permission, "%s, for the account %s", shown, cli.Printable(name)),
+		return cli.Hint(fault.New("serve", fault.Permission, "%s, for the account %s", displayPath,
+			cli.Printable(name)),
 			"give that account the right with chown or chmod")
 	case os.IsNotExist(err):
-		return fault.New("serve", fault.NotExist, "%s", shown)
+		return fault.New("serve", fault.NotExist, "%s", displayPath)
 	}
 	return err
 }
@@ -223,20 +225,20 @@ func gatherCredentials(
 	c *cobra.Command, get func(*access.CredentialStore) (access.LoginsAndShareLinks, error),
 ) ([]webdavCredentialRow, error) {
 	servers, failure := knownServers(c)
-	listed := []webdavCredentialRow{}
+	entries := []webdavCredentialRow{}
 	for _, s := range servers {
-		rows, err := get(s.table)
+		credentials, err := get(s.credentials)
 		failure = cmp.Or(failure, err) // one damaged table must not keep a row of another server alive
-		for _, r := range rows {
-			listed = append(listed, s.listEntryOf(r))
+		for _, r := range credentials {
+			entries = append(entries, s.listEntryOf(r))
 		}
 	}
-	return listed, failure
+	return entries, failure
 }
 
 func listCredentials(c *cobra.Command, wanted func(access.GrantKind) bool) ([]webdavCredentialRow, error) {
 	return gatherCredentials(c, func(t *access.CredentialStore) (access.LoginsAndShareLinks, error) {
-		rows, err := t.Grants()
-		return rows.Where(func(r access.LoginOrShareLink) bool { return wanted(r.Kind) }), err
+		credentials, err := t.Grants()
+		return credentials.Where(func(r access.LoginOrShareLink) bool { return wanted(r.Kind) }), err
 	})
 }

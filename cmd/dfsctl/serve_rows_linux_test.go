@@ -24,11 +24,11 @@ func TestCommandsForLoginsAndLinks(t *testing.T) {
 	}
 	run(cli.NotFound, "no WebDAV server", "link add top")
 	for dir, port := range map[string]string{"top": "1", "top/inner": "2"} {
-		s := &webdavServer{dir: &networkSharedDir{path: filepath.Join(b.mnt, dir)}, listen: "nas:0",
+		s := &webdavServer{dir: &networkSharedDir{path: filepath.Join(b.mnt, dir)}, listenAddr: "nas:0",
 			readOnly: port == "2"}
 		config, err := peerconf.ConfigDir()
-		s.state = filepath.Join(config, "webdav", s.id())
-		succeed(t, err, os.MkdirAll(s.state, 0o700), s.saveSettings(port))
+		s.stateDir = filepath.Join(config, "webdav", s.id())
+		succeed(t, err, os.MkdirAll(s.stateDir, 0o700), s.saveSettings(port))
 	}
 	own := " --account " + access.CurrentAccount()
 	run(cli.OK, "https://nas:1/", "user add ann top/inner"+own)

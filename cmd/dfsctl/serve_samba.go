@@ -49,7 +49,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 
 		_, hasModule := samba.Installed()
 		s := sambaShare{name: cmp.Or(*name, dir.title()), path: dir.path, users: *users, readOnly: *readOnly,
-			isMountPoint: dir.inside == "/", mapNames: *mapNames, hasModule: hasModule}
+			isMountPoint: dir.pathInMount == "/", mapNames: *mapNames, hasModule: hasModule}
 		if len(s.users) == 0 {
 			s.users = []string{currentUserName()}
 		}
@@ -116,14 +116,15 @@ func isSafeSambaValue(text string) bool {
 var sambaUser = regexp.MustCompile(`^@?[\pL\pN_][\pL\pN_.@-]*$`)
 
 func (s sambaShare) validate() error {
-	special := []string{"global", "globals", "homes", "printers", "ipc$", "print$"} // Samba ignores case and spaces
+	// Samba ignores case and spaces
+	reservedNames := []string{"global", "globals", "homes", "printers", "ipc$", "print$"}
 	switch {
 	case !isSafeSambaValue(s.path):
 		return cli.Hint(fault.New("serve", fault.Invalid, "Samba would misread the path %s", cli.Printable(s.path)),
 			"rename the directory, without percent signs, backslashes, control characters and extra spaces")
 	case !isSafeSambaValue(s.name) || strings.ContainsAny(s.name, `[]<>*?|/+=;:",`) ||
 		utf8.RuneCountInString(s.name) > 80 ||
-		slices.Contains(special, strings.ToLower(strings.ReplaceAll(s.name, " ", ""))):
+		slices.Contains(reservedNames, strings.ToLower(strings.ReplaceAll(s.name, " ", ""))):
 		return cli.Hint(fault.New("serve", fault.Invalid, "a share cannot be called %s", cli.Printable(s.name)),
 			"give it another name with --name")
 	}
@@ -167,20 +168,20 @@ const mountCheckTemplate = `   # Without the drive, clients would write into the
 
 // moduleLines returns the lines that choose Samba's modules.
 func (s sambaShare) moduleLines() []string {
-	const always = "fruit streams_xattr shadow_copy2"
+	const baseModules = "fruit streams_xattr shadow_copy2"
 	switch {
 	case s.mapNames:
 		// This is no default, because it would hide the names that Macs have stored without it. It excludes
 		// samba.Module, whose questions catia does not translate.
-		return []string{"fruit:encoding = native", "vfs objects = catia " + always}
+		return []string{"fruit:encoding = native", "vfs objects = catia " + baseModules}
 	case s.hasModule:
 		return []string{
 			"# The last module makes large folders fast. After an upgrade, dfsd doctor checks that it is there.",
 			"# Remove it if names exceed 227 bytes, or if a share without it serves the same files.",
-			"vfs objects = " + always + " " + samba.Module, // last, because it passes no question on
+			"vfs objects = " + baseModules + " " + samba.Module, // last, because it passes no question on
 		}
 	}
-	return []string{"vfs objects = " + always}
+	return []string{"vfs objects = " + baseModules}
 }
 
 func (s sambaShare) render() (string, error) {
@@ -192,14 +193,14 @@ func (s sambaShare) render() (string, error) {
 	if s.readOnly {
 		readOnly = "yes"
 	}
-	files := "0644"
-	dirs := "0755"
+	fileMask := "0644"
+	dirMask := "0755"
 	if len(s.users) > 1 || strings.HasPrefix(strings.Join(s.users, ""), "@") { // several people work on the files
-		files = "0664"
-		dirs = "0775"
+		fileMask = "0664"
+		dirMask = "0775"
 	}
 
-	text := fmt.Sprintf(shareTemplate, s.name, s.path, strings.Join(s.users, " "), readOnly, files, dirs,
+	text := fmt.Sprintf(shareTemplate, s.name, s.path, strings.Join(s.users, " "), readOnly, fileMask, dirMask,
 		strings.Join(s.moduleLines(), "\n   "))
 	if s.isMountPoint {
 		text += fmt.Sprintf(mountCheckTemplate, strings.ReplaceAll(s.path, "'", `'\''`))

@@ -49,11 +49,11 @@ func (s *webdavServer) service() systemd.Service {
 // renderUnit returns the text of a unit that runs program with these settings.
 func (s *webdavServer) renderUnit(program string, user bool) string {
 	words := []string{program, "serve", "webdav", s.dir.path}
-	if !s.ownPassword {
+	if !s.generatedPassword {
 		words = append(words, "--password-file", s.passwordFile)
 	}
-	for _, flag := range [][2]string{{"--listen", s.listen}, {"--state", s.state}, {"--cert", s.cert},
-		{"--key", s.key}} {
+	for _, flag := range [][2]string{{"--listen", s.listenAddr}, {"--state", s.stateDir}, {"--cert", s.certFile},
+		{"--key", s.keyFile}} {
 		if flag[1] != "" {
 			words = append(words, flag[:]...)
 		}
@@ -80,7 +80,7 @@ func (s *webdavServer) renderUnit(program string, user bool) string {
 func (s *webdavServer) install(c *cobra.Command) error {
 	ctx := c.Context()
 	service := s.service()
-	_, port, _ := net.SplitHostPort(s.listen)
+	_, port, _ := net.SplitHostPort(s.listenAddr)
 	if port == "0" {
 		return fault.New("serve", fault.Invalid, "a service needs a fixed port")
 	}

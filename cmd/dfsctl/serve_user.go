@@ -54,21 +54,21 @@ server it has the rights of the server's user.`,
 			return err
 		}
 
-		row := access.LoginOrShareLink{Kind: access.Writer, Name: name, Path: admin.Path(dir.path),
+		login := access.LoginOrShareLink{Kind: access.Writer, Name: name, Path: admin.Path(dir.path),
 			Account: cmp.Or(*account, name)}
 		if os.Geteuid() != 0 {
-			row.Account = cmp.Or(*account, access.CurrentAccount())
+			login.Account = cmp.Or(*account, access.CurrentAccount())
 		}
 		if *readOnly {
-			row.Kind = access.Reader
+			login.Kind = access.Reader
 		}
 
-		server, err := serverFor(c, row)
+		server, err := serverFor(c, login)
 		if err != nil {
 			return err
 		}
 		writable := false
-		err = dir.checkAsAccount(row.Account, func(f *os.File) error {
+		err = dir.checkAsAccount(login.Account, func(f *os.File) error {
 			writable = access.CheckWritable(f) == nil
 			return nil
 		})
@@ -76,7 +76,7 @@ server it has the rights of the server's user.`,
 			return err
 		}
 
-		password, err := server.table.AddLogin(row)
+		password, err := server.credentials.AddLogin(login)
 		if errors.Is(err, fault.Exist) {
 			return cli.Hint(err, "for a new password or directory, first: dfsctl serve user remove %s", name)
 		} else if err != nil {
@@ -84,11 +84,11 @@ server it has the rights of the server's user.`,
 		}
 
 		urls := server.urls(c)
-		doc := map[string]any{"schema": 1, "user": server.listEntryOf(row), "password": password, "urls": urls}
+		doc := map[string]any{"schema": 1, "user": server.listEntryOf(login), "password": password, "urls": urls}
 		return cli.PrintResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "address\t%s\nuser name\t%s\n", strings.Join(sortNamesFirst(urls), " or "), name)
 			fmt.Fprintf(w, "password\t%s (shown only now)\n", password)
-			fmt.Fprintf(w, "directory\t%s, %s, as the account %s\n", cli.Printable(dir.path), row.Kind, row.Account)
+			fmt.Fprintf(w, "directory\t%s, %s, as the account %s\n", cli.Printable(dir.path), login.Kind, login.Account)
 			if !writable && !*readOnly {
 				fmt.Fprintln(w, "note: that account may not create files in this directory; chown or chmod allows it")
 			}
@@ -98,17 +98,17 @@ server it has the rights of the server's user.`,
 }
 
 func listLogins(c *cobra.Command, _ []string) error {
-	rows, err := listCredentials(c, access.GrantKind.IsLogin)
+	logins, err := listCredentials(c, access.GrantKind.IsLogin)
 	if err != nil {
 		return err
 	}
-	return cli.PrintResult(c, map[string]any{"schema": 1, "users": rows}, func(w io.Writer) {
-		if len(rows) == 0 {
+	return cli.PrintResult(c, map[string]any{"schema": 1, "users": logins}, func(w io.Writer) {
+		if len(logins) == 0 {
 			fmt.Fprintln(w, "no logins; dfsctl serve user add NAME DIR makes one")
 			return
 		}
 		fmt.Fprintln(w, "NAME\tRIGHTS\tACCOUNT\tDIRECTORY")
-		for _, r := range rows {
+		for _, r := range logins {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", r.Name, r.Kind, r.Account, cli.Printable(string(r.Path)))
 		}
 	})
@@ -124,16 +124,16 @@ func removeLogin(c *cobra.Command, args []string) error {
 func removeCredentials(
 	c *cobra.Command, remove func(*access.CredentialStore) (access.LoginsAndShareLinks, error),
 ) error {
-	rows, err := gatherCredentials(c, remove)
+	removed, err := gatherCredentials(c, remove)
 	if err != nil {
 		return err
 	}
-	if len(rows) == 0 {
+	if len(removed) == 0 {
 		return cli.Hint(fault.New(c.Parent().Name(), fault.NotExist, "%s", cli.Printable(c.Flags().Arg(0))),
 			"%s list", c.Parent().CommandPath())
 	}
-	return cli.PrintResult(c, map[string]any{"schema": 1, "removed": rows}, func(w io.Writer) {
-		for _, r := range rows {
+	return cli.PrintResult(c, map[string]any{"schema": 1, "removed": removed}, func(w io.Writer) {
+		for _, r := range removed {
 			noun := "link"
 			if r.Kind.IsLogin() {
 				noun = "login"

@@ -38,15 +38,15 @@ const webdavPort = "7422" // if --listen names none
 
 // webdavServer has the settings of one server.
 type webdavServer struct {
-	dir                                    *networkSharedDir
-	listen, state, passwordFile, cert, key string
-	noTLS, readOnly                        bool
+	dir                                                   *networkSharedDir
+	listenAddr, stateDir, passwordFile, certFile, keyFile string
+	noTLS, readOnly                                       bool
 
-	password    string
-	ownPassword bool
-	certificate *webdav.TLSCertificateReloader // nil with noTLS
-	fingerprint string
-	log         *slog.Logger
+	password          string
+	generatedPassword bool
+	certificate       *webdav.TLSCertificateReloader // nil with noTLS
+	fingerprint       string
+	log               *slog.Logger
 }
 
 func (x *app) serveWebdavCmd() *cobra.Command {
@@ -77,8 +77,9 @@ With --install, systemd runs the server with the same flags, now and whenever th
 	uninstall := f.Bool("uninstall", false, "stop and remove the service of DIR; its password and certificate stay")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		s := &webdavServer{listen: *listen, state: *state, passwordFile: *passwordFile, cert: *cert, key: *key,
-			noTLS: *noTLS, readOnly: *readOnly, log: slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))}
+		s := &webdavServer{listenAddr: *listen, stateDir: *state, passwordFile: *passwordFile, certFile: *cert,
+			keyFile: *key,
+			noTLS:   *noTLS, readOnly: *readOnly, log: slog.New(slog.NewTextHandler(c.ErrOrStderr(), nil))}
 		if *install && *uninstall {
 			return fault.New("serve", fault.Invalid, "--install and --uninstall exclude each other")
 		}
@@ -135,29 +136,29 @@ func parseListenAddress(text string) (string, error) {
 
 // checkFlags completes and checks the flags.
 func (s *webdavServer) checkFlags() (err error) {
-	s.listen, err = parseListenAddress(s.listen)
+	s.listenAddr, err = parseListenAddress(s.listenAddr)
 	if err != nil {
 		return err
 	}
 
-	host, _, _ := net.SplitHostPort(s.listen)
+	host, _, _ := net.SplitHostPort(s.listenAddr)
 	switch {
 	case s.noTLS && !isLoopback(host):
 		return cli.Hint(fault.New("serve", fault.Invalid, "--no-tls would send the password over the network"),
 			"add --listen 127.0.0.1:%s, or leave --no-tls out", webdavPort)
-	case s.noTLS && s.cert != "":
+	case s.noTLS && s.certFile != "":
 		return fault.New("serve", fault.Invalid, "--no-tls and --cert exclude each other")
-	case s.key != "" && s.cert == "":
+	case s.keyFile != "" && s.certFile == "":
 		return fault.New("serve", fault.Invalid, "--key needs --cert")
-	case s.state == "":
+	case s.stateDir == "":
 		config, err := peerconf.ConfigDir()
 		if err != nil {
 			return cli.Hint(err, "say where: --state DIR")
 		}
-		s.state = filepath.Join(config, "webdav", s.id())
+		s.stateDir = filepath.Join(config, "webdav", s.id())
 	}
 
-	for _, file := range []*string{&s.state, &s.passwordFile, &s.cert, &s.key} {
+	for _, file := range []*string{&s.stateDir, &s.passwordFile, &s.certFile, &s.keyFile} {
 		if *file == "" {
 			continue
 		}
@@ -171,11 +172,11 @@ func (s *webdavServer) checkFlags() (err error) {
 		}
 	}
 
-	err = os.MkdirAll(filepath.Join(s.state, "pending"), 0o700)
+	err = os.MkdirAll(filepath.Join(s.stateDir, "pending"), 0o700)
 	return cli.Hint(fault.WrapKind("state directory", fault.Permission, err), "choose another --state")
 }
 
-func (s *webdavServer) lockFile() string { return filepath.Join(s.state, "lock") }
+func (s *webdavServer) lockFile() string { return filepath.Join(s.stateDir, "lock") }
 
 func (s *webdavServer) errAlreadyServed() error {
 	return cli.Hint(fault.New("serve", fault.Busy, "process %d serves %s already", pidlock.Holder(s.lockFile()),
@@ -184,11 +185,11 @@ func (s *webdavServer) errAlreadyServed() error {
 
 // loadSecrets reads the password and the certificate, or makes them.
 func (s *webdavServer) loadSecrets() (err error) {
-	s.ownPassword = s.passwordFile == ""
-	if s.ownPassword {
-		s.passwordFile = filepath.Join(s.state, "password")
+	s.generatedPassword = s.passwordFile == ""
+	if s.generatedPassword {
+		s.passwordFile = filepath.Join(s.stateDir, "password")
 		if _, err := os.Stat(s.passwordFile); errors.Is(err, fs.ErrNotExist) {
-			if err := disk.Replace(s.state, "password", []byte(access.NewPassword()+"\n")); err != nil {
+			if err := disk.Replace(s.stateDir, "password", []byte(access.NewPassword()+"\n")); err != nil {
 				return err
 			}
 		}
@@ -199,19 +200,19 @@ func (s *webdavServer) loadSecrets() (err error) {
 		return err
 	}
 
-	s.certificate = &webdav.TLSCertificateReloader{File: s.cert, KeyFile: s.key, Now: time.Now, Log: s.log}
-	next := "check the files of --cert and --key"
-	if s.cert == "" {
-		s.certificate.File = filepath.Join(s.state, "private.pem")
+	s.certificate = &webdav.TLSCertificateReloader{File: s.certFile, KeyFile: s.keyFile, Now: time.Now, Log: s.log}
+	hint := "check the files of --cert and --key"
+	if s.certFile == "" {
+		s.certificate.File = filepath.Join(s.stateDir, "private.pem")
 		s.certificate.Hosts = s.certificateHosts
-		next = "remove " + cli.Printable(s.certificate.File) + " to get a new one"
+		hint = "remove " + cli.Printable(s.certificate.File) + " to get a new one"
 	}
-	if s.key == "" {
+	if s.keyFile == "" {
 		s.certificate.KeyFile = s.certificate.File
 	}
 
 	s.fingerprint, err = s.certificate.Load()
-	return cli.Hint(err, "%s", next)
+	return cli.Hint(err, "%s", hint)
 }
 
 func readPassword(file string) (string, error) {
@@ -232,7 +233,7 @@ func readPassword(file string) (string, error) {
 	return password, cli.Hint(access.CheckPassword(password), "write another one into %s", cli.Printable(file))
 }
 
-var hostName = regexp.MustCompile(`^[a-zA-Z0-9.:-]+$`)
+var hostNamePattern = regexp.MustCompile(`^[a-zA-Z0-9.:-]+$`)
 
 // mdnsName returns the name of this machine in multicast DNS.
 func mdnsName() string {
@@ -244,13 +245,13 @@ func mdnsName() string {
 // certificateHosts returns the names and addresses for a new certificate.
 func (s *webdavServer) certificateHosts() (valid []string) {
 	name, _ := os.Hostname()
-	given, _, _ := net.SplitHostPort(s.listen)
-	hosts := []string{name, mdnsName(), given, "localhost", "127.0.0.1", "::1"}
+	listenHost, _, _ := net.SplitHostPort(s.listenAddr)
+	hosts := []string{name, mdnsName(), listenHost, "localhost", "127.0.0.1", "::1"}
 	for _, ip := range addr.LocalAddrs() {
 		hosts = append(hosts, ip.String())
 	}
 	for _, host := range hosts {
-		if hostName.MatchString(host) && host[0] != '.' && !net.ParseIP(host).IsUnspecified() &&
+		if hostNamePattern.MatchString(host) && host[0] != '.' && !net.ParseIP(host).IsUnspecified() &&
 			!slices.Contains(valid, host) {
 			valid = append(valid, host)
 		}
@@ -272,14 +273,14 @@ func (s *webdavServer) run(c *cobra.Command) error {
 		return err
 	}
 
-	listener, err := net.Listen("tcp", s.listen)
+	listener, err := net.Listen("tcp", s.listenAddr)
 	if err != nil {
 		return cli.Hint(fault.WrapKind("serve", fault.Other, err), "choose another --listen HOST:PORT")
 	}
 	defer listener.Close()
 
 	opts := webdav.Options{Open: s.dir.open, Title: s.dir.title(), Password: s.password, ReadOnly: s.readOnly,
-		Pending: filepath.Join(s.state, "pending"), Log: s.log, Now: time.Now}
+		Pending: filepath.Join(s.stateDir, "pending"), Log: s.log, Now: time.Now}
 	if s.certificate != nil {
 		opts.TLS = s.certificate.Config()
 	}
@@ -287,7 +288,7 @@ func (s *webdavServer) run(c *cobra.Command) error {
 	port := strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)
 	if runtime.GOOS == "linux" {
 		opts.Path = s.dir.path
-		opts.Table = &access.CredentialStore{Dir: s.state}
+		opts.Table = &access.CredentialStore{Dir: s.stateDir}
 		if err := s.saveSettings(port); err != nil { // a full disk must not stop the server
 			s.log.Warn("dfsctl serve user and link may not find this server", "error", err)
 		}
@@ -317,15 +318,15 @@ func (s *webdavServer) printConnectionInfo(c *cobra.Command, port, service strin
 		CertificateFile string   `json:"certificate_file,omitempty"`
 		Fingerprint     string   `json:"sha256,omitempty"`
 		Service         string   `json:"service,omitempty"`
-	}{1, s.dir.path, s.savedSettings(port).urls(c), s.passwordFile, s.cert, s.fingerprint, service}
-	if !s.noTLS && s.cert == "" {
-		doc.CertificateFile = filepath.Join(s.state, webdav.PublicFile)
+	}{1, s.dir.path, s.savedSettings(port).urls(c), s.passwordFile, s.certFile, s.fingerprint, service}
+	if !s.noTLS && s.certFile == "" {
+		doc.CertificateFile = filepath.Join(s.stateDir, webdav.PublicFile)
 	}
 
 	return cli.PrintResult(c, doc, func(w io.Writer) {
 		fmt.Fprintf(w, "serving %s at %s\n", cli.Printable(s.dir.path), strings.Join(sortNamesFirst(doc.URLs), " and "))
 		fmt.Fprintln(w, "user name\tany")
-		if out, ok := c.OutOrStdout().(*os.File); ok && s.ownPassword && term.IsTerminal(int(out.Fd())) {
+		if out, ok := c.OutOrStdout().(*os.File); ok && s.generatedPassword && term.IsTerminal(int(out.Fd())) {
 			fmt.Fprintf(w, "password\t%s (in %s)\n", s.password, cli.Printable(s.passwordFile))
 		} else {
 			fmt.Fprintf(w, "password\tin %s\n", cli.Printable(s.passwordFile))
@@ -338,7 +339,7 @@ func (s *webdavServer) printConnectionInfo(c *cobra.Command, port, service strin
 			fmt.Fprintf(w, "service\t%s\n", service)
 		}
 
-		host, _, _ := net.SplitHostPort(s.listen)
+		host, _, _ := net.SplitHostPort(s.listenAddr)
 		if open := firewall.OpenPortsCommand(port + "/tcp"); open != "" && !isLoopback(host) {
 			fmt.Fprintf(w, "firewall\tif it is on: %s\n", open)
 		}

@@ -119,14 +119,14 @@ func printSharing(w io.Writer, dir string, s admin.Sharing) {
 	}
 
 	headline := "%s would be shared by the group %s: %s to change\n"
-	private := "private now, and then open to the group:"
+	privateTitle := "private now, and then open to the group:"
 	if s.Done {
 		headline = "%s is shared by the group %s: %s changed\n"
-		private = "private before, and now open to the group:"
+		privateTitle = "private before, and now open to the group:"
 	}
 
 	fmt.Fprintf(w, headline, cli.Printable(dir), groupName(s.Group), formatEntryCount(s.Changed))
-	printPaths(private, s.Private, s.PrivatePaths)
+	printPaths(privateTitle, s.Private, s.PrivatePaths)
 	printPaths("left out, because they have several names; to share one, replace it by a copy:", s.Linked,
 		s.LinkedPaths)
 	if s.Unreachable {
@@ -143,7 +143,7 @@ func (x *app) listSharedFolders(c *cobra.Command, client *admin.Client, _ []stri
 	if err != nil {
 		return hintIfNotRunning(client, err)
 	}
-	unfinished := map[string]string{
+	notesByState := map[string]string{
 		admin.FolderAdding:   "\tunfinished: repeat dfsctl shared add",
 		admin.FolderRemoving: "\tunfinished: repeat dfsctl shared remove",
 	}
@@ -153,9 +153,9 @@ func (x *app) listSharedFolders(c *cobra.Command, client *admin.Client, _ []stri
 			return
 		}
 		fmt.Fprintln(w, "FOLDER\tGROUP")
-		shown := x.pathFormatter(client)
+		formatPath := x.pathFormatter(client)
 		for _, f := range listing.Folders {
-			fmt.Fprintf(w, "%s\t%s%s\n", shown(string(f.Path), nil), groupName(f.Group), unfinished[f.State])
+			fmt.Fprintf(w, "%s\t%s%s\n", formatPath(string(f.Path), nil), groupName(f.Group), notesByState[f.State])
 		}
 	})
 }

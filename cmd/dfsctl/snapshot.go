@@ -51,7 +51,7 @@ func (p drivePathArgument) displayPath(path admin.Path) string {
 
 // resolveDrivePath is resolvePath for a path of which several elements may be gone. A symbolic link at its end is
 // followed if the argument must be a directory, or ends with a slash. Without arguments it is the whole drive.
-func (x *app) resolveDrivePath(c *cobra.Command, arg string, directory bool) (p drivePathArgument, err error) {
+func (x *app) resolveDrivePath(c *cobra.Command, arg string, mustBeDir bool) (p drivePathArgument, err error) {
 	switch {
 	case len(c.Flags().Args()) == 0:
 		p.path = "/"
@@ -59,16 +59,16 @@ func (x *app) resolveDrivePath(c *cobra.Command, arg string, directory bool) (p 
 	case arg == "": // an unset variable must not mean the current directory
 		err = cli.Hint(fault.New(c.Name(), fault.Invalid, "the path is empty"), "%s --help", c.CommandPath())
 	default:
-		arg = resolveSymlinks(arg, directory || strings.HasSuffix(arg, "/"))
+		arg = resolveSymlinks(arg, mustBeDir || strings.HasSuffix(arg, "/"))
 		p.client, p.path, err = x.resolvePath(c, arg)
 	}
 	if err != nil {
 		return p, err
 	}
 
-	mounts, err := x.mounts()
-	whole, _ := mounttab.WholeDrive(mounts, p.client.Data())
-	p.mountPoint = whole.Point
+	mounts, err := x.listMounts()
+	driveMount, _ := mounttab.WholeDrive(mounts, p.client.Data())
+	p.mountPoint = driveMount.Point
 	abs, _ := absolutePath(arg)
 	if m, below, _ := mounttab.Containing(mounts, abs); m.Root == "" && below == p.path && m.Data == p.client.Data() {
 		p.mountPoint = m.Point // a drive may be mounted at several places
@@ -96,10 +96,10 @@ func resolveSymlinks(path string, followLast bool) string {
 
 // withDrivePath returns the body of a command whose first argument, if it has one, is a path.
 func (x *app) withDrivePath(
-	directory bool, run func(c *cobra.Command, p drivePathArgument, args []string) error,
+	mustBeDir bool, run func(c *cobra.Command, p drivePathArgument, args []string) error,
 ) commandBody {
 	return func(c *cobra.Command, args []string) error {
-		p, err := x.resolveDrivePath(c, optionalArg(args, 0), directory)
+		p, err := x.resolveDrivePath(c, optionalArg(args, 0), mustBeDir)
 		if err != nil {
 			return err
 		}

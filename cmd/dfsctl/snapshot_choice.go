@@ -22,22 +22,22 @@ the newest snapshot up to then that has the path, unless a snapshot has this nam
 
 // snapshotChoice is a snapshot that the user has given by its name, its ID or a time.
 type snapshotChoice struct {
-	typed  string
-	byTime *admin.Snapshot
+	argument      string
+	matchedByTime *admin.Snapshot
 }
 
 // name returns the name or ID for the daemon.
 func (s snapshotChoice) name() string {
-	if s.byTime != nil {
-		return s.byTime.ID
+	if s.matchedByTime != nil {
+		return s.matchedByTime.ID
 	}
-	return s.typed
+	return s.argument
 }
 
 // printChoice says which snapshot a time has selected.
 func (s snapshotChoice) printChoice(w io.Writer) {
-	if found := s.byTime; found != nil {
-		fmt.Fprintf(w, "%s means the snapshot %s (%s), taken at %s\n", s.typed, cli.Printable(found.Name), found.ID,
+	if found := s.matchedByTime; found != nil {
+		fmt.Fprintf(w, "%s means the snapshot %s (%s), taken at %s\n", s.argument, cli.Printable(found.Name), found.ID,
 			formatLocalTime(found.Time))
 	}
 }
@@ -45,19 +45,19 @@ func (s snapshotChoice) printChoice(w io.Writer) {
 // chooseSnapshot resolves an argument of restore or diff. Commands that destroy snapshots take only names. The daemon
 // cannot do this, because it does not know the user's time zone.
 func (p drivePathArgument) chooseSnapshot(ctx context.Context, arg string) (snapshotChoice, error) {
-	s := snapshotChoice{typed: snapshotName(arg)}
+	s := snapshotChoice{argument: snapshotName(arg)}
 	end, isTime := parseEndTime(arg, time.Now())
 	if !isTime {
 		return s, nil
 	}
 
-	listed, err := p.client.Snapshots(ctx, p.path)
+	pathListing, err := p.client.Snapshots(ctx, p.path)
 	if err != nil {
 		return s, err
 	}
-	all, err := p.client.Snapshots(ctx, "/")
+	driveListing, err := p.client.Snapshots(ctx, "/")
 	if err == nil {
-		s.byTime, err = newestBefore(end, arg, listed, all.Snapshots)
+		s.matchedByTime, err = newestBefore(end, arg, pathListing, driveListing.Snapshots)
 	}
 	return s, err
 }
@@ -72,19 +72,23 @@ func parseEndTime(text string, now time.Time) (end time.Time, ok bool) {
 
 // newestBefore returns the last snapshot before end that has the listed path. It returns nil if typed is a name: also
 // that of a snapshot among all that covers the path and lacks it, because the user did not ask for another one then.
-func newestBefore(end time.Time, typed string, listed admin.Snapshots, all []admin.Snapshot) (*admin.Snapshot, error) {
+func newestBefore(
+	end time.Time, argument string, pathListing admin.Snapshots, allSnapshots []admin.Snapshot,
+) (*admin.Snapshot, error) {
 	covers := func(dir, path admin.Path) bool {
 		return dir == "/" || strings.HasPrefix(string(path+"/"), string(dir+"/"))
 	}
-	if slices.ContainsFunc(all, func(s admin.Snapshot) bool { return s.Name == typed && covers(s.Dir, listed.Path) }) {
+	if slices.ContainsFunc(allSnapshots, func(s admin.Snapshot) bool {
+		return s.Name == argument && covers(s.Dir, pathListing.Path)
+	}) {
 		return nil, nil
 	}
 
 	var newest *admin.Snapshot
-	for _, s := range listed.Snapshots {
+	for _, s := range pathListing.Snapshots {
 		switch {
-		case s.Dir != listed.Path && covers(listed.Path, s.Dir): // it has only a part
-		case s.Name == typed:
+		case s.Dir != pathListing.Path && covers(pathListing.Path, s.Dir): // it has only a part
+		case s.Name == argument:
 			return nil, nil
 		case s.Time.Before(end) && (newest == nil || !s.Time.Before(newest.Time)):
 			newest = &s
@@ -92,7 +96,7 @@ func newestBefore(end time.Time, typed string, listed admin.Snapshots, all []adm
 	}
 	if newest == nil {
 		return nil, cli.Hint(fault.New("snapshot", fault.NotExist, "%q has no snapshot %q, and none from before then",
-			listed.Path, typed), "dfsctl snapshot list")
+			pathListing.Path, argument), "dfsctl snapshot list")
 	}
 	return newest, nil
 }

@@ -73,12 +73,12 @@ func printExcludedDirs(w io.Writer, p drivePathArgument, dirs ...admin.Path) {
 }
 
 // printInheritedSchedules names the schedules that apply to a directory whose own one is off.
-func printInheritedSchedules(w io.Writer, p drivePathArgument, off admin.SnapshotSchedule) {
-	for _, s := range off.Above {
+func printInheritedSchedules(w io.Writer, p drivePathArgument, schedule admin.SnapshotSchedule) {
+	for _, s := range schedule.Above {
 		fmt.Fprintf(w, "note: the schedule %s of %s still applies to it\n", s.Keep, p.displayPath(s.Dir))
 	}
-	if len(off.Above) > 0 {
-		fmt.Fprintf(w, "to leave it out: dfsctl snapshot exclude %s\n", cli.ShellQuote(p.localPath(off.Dir)))
+	if len(schedule.Above) > 0 {
+		fmt.Fprintf(w, "to leave it out: dfsctl snapshot exclude %s\n", cli.ShellQuote(p.localPath(schedule.Dir)))
 	}
 }
 

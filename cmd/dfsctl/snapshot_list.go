@@ -141,8 +141,8 @@ func (x *app) snapshotDiffCmd() *cobra.Command {
 	return c
 }
 
-func printDifferences(w io.Writer, page admin.SnapshotDiff, first bool) {
-	if first && len(page.Changes) == 0 {
+func printDifferences(w io.Writer, page admin.SnapshotDiff, isFirstPage bool) {
+	if isFirstPage && len(page.Changes) == 0 {
 		fmt.Fprintln(w, "no differences")
 	}
 	for _, d := range page.Changes {

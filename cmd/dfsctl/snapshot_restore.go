@@ -165,81 +165,81 @@ func restoreVersion(
 }
 
 // restoreError gives an error of the system its kind and a next step.
-func restoreError(err error, from string, left restore.LeftoverStagingDirs) error {
+func restoreError(err error, sourcePath string, leftovers restore.LeftoverStagingDirs) error {
 	kind := fault.Other
-	next := "dfsctl status, then try again"
+	hint := "dfsctl status, then try again"
 	switch {
 	case errors.Is(err, context.Canceled):
 		kind = fault.Canceled
-		next = "the same command begins anew; nothing has changed"
+		hint = "the same command begins anew; nothing has changed"
 	case errors.Is(err, restore.ErrHidden):
 		kind = fault.Conflict
-		next = "rename the entry .snapshots on that path"
+		hint = "rename the entry .snapshots on that path"
 	case errors.Is(err, restore.ErrExcluded):
 		kind = fault.Conflict
-		next = "rename that directory, or use --to; nothing has changed"
+		hint = "rename that directory, or use --to; nothing has changed"
 	case errors.Is(err, restore.ErrReaders):
 		kind = fault.Permission
-		next = "the same command with --to in a private folder; to share it, move it from there"
+		hint = "the same command with --to in a private folder; to share it, move it from there"
 	case errors.Is(err, fs.ErrExist):
 		kind = fault.Exist
-		next = "give --to a path that does not exist"
+		hint = "give --to a path that does not exist"
 	case errors.Is(err, fs.ErrPermission):
 		kind = fault.Permission
-		next = "the same command with sudo, or with --to and a place where you may write"
+		hint = "the same command with sudo, or with --to and a place where you may write"
 	case oserr.Is(err, syscall.EIO):
-		next += "; if files are lost for good, --skip-damaged restores the others"
+		hint += "; if files are lost for good, --skip-damaged restores the others"
 	case oserr.Is(err, syscall.EROFS):
 		kind = fault.ReadOnly
-		next = "give --to a place where you may write"
+		hint = "give --to a place where you may write"
 	case oserr.Is(err, syscall.EDQUOT):
 		kind = fault.Quota
-		next = "give --to a place outside the quota, or raise the limit (dfsctl quota list)"
+		hint = "give --to a place outside the quota, or raise the limit (dfsctl quota list)"
 	case oserr.Is(err, syscall.ENOSPC):
 		kind = fault.NoSpace
-		next = "free some space, or give --to a place on another disk"
+		hint = "free some space, or give --to a place on another disk"
 	case errors.Is(err, fs.ErrNotExist), oserr.Is(err, syscall.ENOTDIR):
 		kind = fault.NotExist
-		next = "ls -d " + cli.Printable(from) + ", and check the directory of the target"
+		hint = "ls -d " + cli.Printable(sourcePath) + ", and check the directory of the target"
 	}
 
 	text := strings.TrimPrefix(strings.ReplaceAll(err.Error(), "\n", "; "), "restore ")
 	text = strings.TrimSuffix(text, ": "+fs.ErrExist.Error()) // the kind says that
-	if len(left.Stages) > 0 && (kind == fault.Quota || kind == fault.NoSpace || kind == fault.Exist) {
-		found, remove := describeLeftovers(left)
+	if len(leftovers.Stages) > 0 && (kind == fault.Quota || kind == fault.NoSpace || kind == fault.Exist) {
+		found, remove := describeLeftovers(leftovers)
 		text += "; " + found
 		if kind == fault.Exist {
-			next += "; " + remove
+			hint += "; " + remove
 		} else {
-			next = "make room and try again; " + remove
+			hint = "make room and try again; " + remove
 		}
 	}
-	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Printable(text)), "%s", next)
+	return cli.Hint(fault.New("snapshot restore", kind, "%s", admin.Printable(text)), "%s", hint)
 }
 
 // describeLeftovers describes the directories of other restores, and the step that frees their room.
-func describeLeftovers(l restore.LeftoverStagingDirs) (found, next string) {
-	words := func(paths []string) (s string) {
+func describeLeftovers(l restore.LeftoverStagingDirs) (description, hint string) {
+	quoteAll := func(paths []string) (s string) {
 		for _, path := range paths {
 			s += " " + cli.ShellQuote(path)
 		}
 		return s
 	}
-	found = "an unfinished restore has left hidden copies from a snapshot"
+	description = "an unfinished restore has left hidden copies from a snapshot"
 	if len(l.Asides) > 0 {
-		found += ", and the files that were set aside are in" + words(l.Asides)
+		description += ", and the files that were set aside are in" + quoteAll(l.Asides)
 	}
-	return found, "unless that restore still runs, remove its copies: rm -rf" + words(l.Stages)
+	return description, "unless that restore still runs, remove its copies: rm -rf" + quoteAll(l.Stages)
 }
 
 // printMovedSettings names the settings that have moved aside with directories that the snapshot lacks.
-func printMovedSettings(ctx context.Context, w io.Writer, p drivePathArgument, aside string) {
-	below, err := filepath.Rel(p.mountPoint, aside)
-	if aside == "" || err != nil {
+func printMovedSettings(ctx context.Context, w io.Writer, p drivePathArgument, asidePath string) {
+	relPath, err := filepath.Rel(p.mountPoint, asidePath)
+	if asidePath == "" || err != nil {
 		return
 	}
 
-	doc, _ := p.client.Snapshots(ctx, filepath.ToSlash(below)) // the restore is done in any case
+	doc, _ := p.client.Snapshots(ctx, filepath.ToSlash(relPath)) // the restore is done in any case
 	for _, s := range doc.Schedules {
 		if strings.HasPrefix(string(s.Dir)+"/", string(doc.Path)+"/") {
 			fmt.Fprintf(w, "note: the schedule %s has moved with %s; set it again for the restored directory\n", s.Keep,
@@ -255,7 +255,7 @@ func printMovedSettings(ctx context.Context, w io.Writer, p drivePathArgument, a
 
 	quotas, _ := p.client.Quotas(ctx, "")
 	for _, q := range quotas.Directories {
-		if strings.HasPrefix(string(q.Path)+"/", "/"+filepath.ToSlash(below)+"/") {
+		if strings.HasPrefix(string(q.Path)+"/", "/"+filepath.ToSlash(relPath)+"/") {
 			fmt.Fprintf(w, "note: a quota has moved with %s; set it again for the restored directory\n",
 				p.displayPath(q.Path))
 		}

@@ -207,14 +207,14 @@ func printStatus(w io.Writer, status admin.Status) {
 
 // describeUnready says what programs get from a peer that is not ready.
 func describeUnready(self admin.SelfStatus) string {
-	const reads = "is read-only now, and may show outdated files"
+	const readOnlyText = "is read-only now, and may show outdated files"
 	switch {
 	case !self.ReadsLastState:
 		return "does not serve now"
 	case self.LastChange.IsZero():
-		return reads
+		return readOnlyText
 	}
-	return reads + ": its state is up to " + formatAge(self.LastChange) + " old"
+	return readOnlyText + ": its state is up to " + formatAge(self.LastChange) + " old"
 }
 
 // printStuckFiles lists the files whose last writes the drive does not take, if there are any.
@@ -274,9 +274,9 @@ func formatCapacity(p admin.PeerStatus) string {
 func formatRole(p admin.PeerStatus) string { return cmp.Or(p.Role, cluster.Admin.String()) }
 
 // formatVote returns a member's part in elections.
-func formatVote(p admin.PeerStatus, leads bool) string {
+func formatVote(p admin.PeerStatus, isLeader bool) string {
 	switch {
-	case leads:
+	case isLeader:
 		return "leader"
 	case p.Voter:
 		return "voter"
@@ -296,19 +296,20 @@ func formatLink(p admin.PeerStatus) string {
 
 // printAbsence tells whether and when the copies of a member that is away are made elsewhere.
 func printAbsence(w io.Writer, p admin.PeerStatus, now time.Time) {
-	distance := func(t *time.Time) time.Duration { return t.Sub(now).Abs().Round(time.Second) }
+	timeFromNow := func(t *time.Time) time.Duration { return t.Sub(now).Abs().Round(time.Second) }
 	switch {
 	case p.AwaySince != nil && p.RepairProblem != "":
-		fmt.Fprintf(w, "%s has been away for %s; %s\n", p.Name, distance(p.AwaySince), p.RepairProblem)
+		fmt.Fprintf(w, "%s has been away for %s; %s\n", p.Name, timeFromNow(p.AwaySince), p.RepairProblem)
 	case p.AwaySince != nil && p.RepairDone:
-		fmt.Fprintf(w, "%s has been away for %s; nothing is left to copy\n", p.Name, distance(p.AwaySince))
+		fmt.Fprintf(w, "%s has been away for %s; nothing is left to copy\n", p.Name, timeFromNow(p.AwaySince))
 	case p.AwaySince != nil && p.RepairAt.After(now):
-		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere in %s\n", p.Name, distance(p.AwaySince),
-			distance(p.RepairAt))
+		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere in %s\n", p.Name,
+			timeFromNow(p.AwaySince),
+			timeFromNow(p.RepairAt))
 	case p.AwaySince != nil:
-		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere\n", p.Name, distance(p.AwaySince))
+		fmt.Fprintf(w, "%s has been away for %s; its copies are made elsewhere\n", p.Name, timeFromNow(p.AwaySince))
 	case p.MaintenanceUntil != nil:
-		fmt.Fprintf(w, "%s is in maintenance for another %s\n", p.Name, distance(p.MaintenanceUntil))
+		fmt.Fprintf(w, "%s is in maintenance for another %s\n", p.Name, timeFromNow(p.MaintenanceUntil))
 	}
 }
 

@@ -49,33 +49,33 @@ func printProtectionAdvice(w io.Writer, status admin.Status) {
 		return
 	}
 
-	top := cli.ShellQuote(cmp.Or(status.Self.Mount, "DIR"))
-	storing := 0
+	rootDir := cli.ShellQuote(cmp.Or(status.Self.Mount, "DIR"))
+	storingPeers := 0
 	command := adminCommand(status)
 	for _, p := range status.Peers {
 		if p.ID == status.Self.ID && p.Role != "" && p.Role != "admin" {
-			top = "DIR"
+			rootDir = "DIR"
 			command = "on an admin's machine, dfsctl"
 		}
 		if !p.NoStore && p.Far == nil {
-			storing++
+			storingPeers++
 		}
 	}
 
 	switch {
 	case status.Cluster.Copies > 1:
-	case storing < 2:
+	case storingPeers < 2:
 		fmt.Fprintf(w, "for another copy, add a machine that stores data: %s token create\n", command)
 	case status.Cluster.Health == admin.Healthy: // otherwise a dead peer may have lowered the number
-		fmt.Fprintf(w, "for another copy: %s layout set %s copies=2\n", command, top)
+		fmt.Fprintf(w, "for another copy: %s layout set %s copies=2\n", command, rootDir)
 	}
 
 	if status.Snapshots.Schedules == status.Snapshots.Resting {
 		fmt.Fprintf(w, "no snapshots are scheduled: %s snapshot schedule %s hourly=24,daily=7,monthly=12\n", command,
-			top)
+			rootDir)
 	}
 	if len(status.Backups) == 0 {
-		fmt.Fprintf(w, "no backup is set up: %s backup run %s --to REPOSITORY --every 24h\n", command, top)
+		fmt.Fprintf(w, "no backup is set up: %s backup run %s --to REPOSITORY --every 24h\n", command, rootDir)
 	} else if !slices.ContainsFunc(status.Backups, func(b admin.BackupStatus) bool { return b.EverySeconds > 0 }) {
 		fmt.Fprintln(w, "no backup has a schedule: repeat its command with --every 24h")
 	}

@@ -134,25 +134,25 @@ func printTop(w io.Writer, doc topReport) {
 
 	fmt.Fprintln(w, "PEER\tSTATE\tSTORED\tFULL\t\tTASKS\tOTHER WORK\tFREE MEMORY")
 	for _, p := range sortPeers(st.Peers) {
-		full := 0
+		fullPercent := 0
 		if p.CapacityBytes > 0 {
-			full = int(100 * p.StoredBytes / p.CapacityBytes)
+			fullPercent = int(100 * p.StoredBytes / p.CapacityBytes)
 		}
 
 		tasks := "-"
-		busy := "-"
+		busyCPUs := "-"
 		memory := "-"
 		i := slices.IndexFunc(doc.Work.Peers, func(w control.WorkingPeer) bool { return w.Peer == p.Name })
 		if i >= 0 && p.State != cluster.Dead.String() {
 			worker := doc.Work.Peers[i]
 			tasks = fmt.Sprintf("%d of %d", len(worker.Running), worker.Slots)
-			busy = fmt.Sprintf("%.1f CPUs", worker.Busy)
+			busyCPUs = fmt.Sprintf("%.1f CPUs", worker.Busy)
 			memory = cluster.FormatBytes(int64(worker.Memory))
 		}
 
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d %%\t%-10s\t%s\t%s\t%s\n", p.Name, p.StateText(),
 			cluster.FormatBytes(p.StoredBytes),
-			full, strings.Repeat("|", min(full, 100)/10), tasks, busy, memory)
+			fullPercent, strings.Repeat("|", min(fullPercent, 100)/10), tasks, busyCPUs, memory)
 	}
 
 	if len(doc.Tasks) == 0 {

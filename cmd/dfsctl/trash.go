@@ -36,7 +36,7 @@ func (x *app) resolveTrashPath(c *cobra.Command, args []string) (*admin.Client, 
 		return nil, "", fault.New("trash "+c.Name(), fault.Invalid, "the path is empty")
 	}
 
-	mounts, err := x.mounts()
+	mounts, err := x.listMounts()
 	if err != nil {
 		return nil, "", err
 	}
@@ -75,7 +75,7 @@ func resolveDirSymlinks(path string) string {
 
 // mountPointOf returns where a peer has mounted the whole drive, or "".
 func (x *app) mountPointOf(client *admin.Client) string {
-	mounts, _ := x.mounts() // without them, paths begin at the top of the drive
+	mounts, _ := x.listMounts() // without them, paths begin at the top of the drive
 	whole, _ := mounttab.WholeDrive(mounts, client.Data())
 	return whole.Point
 }
@@ -104,14 +104,14 @@ they may be somebody's work.`,
 
 	limit := c.Flags().Uint("limit", 0, "show only the newest N entries (0: all)")
 	shallow := c.Flags().Bool("shallow", false, "leave out what was removed in directories below DIR")
-	unfolded := c.Flags().Bool("all", false, "give each entry a line, also temporary files, as --json does")
+	showAll := c.Flags().Bool("all", false, "give each entry a line, also temporary files, as --json does")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		client, path, err := x.resolveTrashPath(c, args)
 		if err != nil {
 			return err
 		}
 
-		req := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, Brief: !*unfolded && !cli.WantsJSON(c)}
+		req := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, Brief: !*showAll && !cli.WantsJSON(c)}
 		listing, err := client.ListTrash(c.Context(), req)
 		for err == nil && listing.More && len(listing.Entries) != int(*limit) {
 			var next admin.TrashList
@@ -126,7 +126,7 @@ they may be somebody's work.`,
 			return addTrashHint(client, err)
 		}
 		return x.printResult(c, listing, func(w io.Writer) {
-			printTrashList(w, listing, *unfolded, x.pathFormatter(client))
+			printTrashList(w, listing, *showAll, x.pathFormatter(client))
 		})
 	}
 	return c
@@ -148,7 +148,7 @@ type trashRow struct {
 
 // foldTrashRows folds entries into the topmost removed directory below listing.Path. The list has the newest first, so
 // a directory comes before what was in it, and after what was removed from a new one with its name.
-func foldTrashRows(listing admin.TrashList, unfolded bool) (rows []*trashRow) {
+func foldTrashRows(listing admin.TrashList, showAll bool) (rows []*trashRow) {
 	dirs := map[string]*trashRow{}
 	for _, e := range listing.Entries {
 		name := e.Path
@@ -156,28 +156,28 @@ func foldTrashRows(listing admin.TrashList, unfolded bool) (rows []*trashRow) {
 			name = string(e.Name)
 		}
 
-		var top *trashRow
-		for up := path.Dir(name); len(up) > 1; up = path.Dir(up) {
-			top = cmp.Or(dirs[up], top)
+		var topRow *trashRow
+		for parent := path.Dir(name); len(parent) > 1; parent = path.Dir(parent) {
+			topRow = cmp.Or(dirs[parent], topRow)
 		}
-		if top != nil {
-			top.foldedEntries++
+		if topRow != nil {
+			topRow.foldedEntries++
 			if e.Type == "file" {
-				top.foldedBytes += e.Size
+				topRow.foldedBytes += e.Size
 			}
 			continue
 		}
 
 		row := &trashRow{TrashEntry: e}
 		rows = append(rows, row)
-		if e.Type == "directory" && !unfolded && e.Path != listing.Path {
+		if e.Type == "directory" && !showAll && e.Path != listing.Path {
 			dirs[name] = row
 		}
 	}
 	return rows
 }
 
-func printTrashList(w io.Writer, listing admin.TrashList, unfolded bool, formatPath func(string, []byte) string) {
+func printTrashList(w io.Writer, listing admin.TrashList, showAll bool, formatPath func(string, []byte) string) {
 	switch dir := formatPath(listing.Path, nil); {
 	case len(listing.Entries) == 0 && listing.Temporary > 0:
 		fmt.Fprintf(w, "the trash has only temporary files from %s\n", dir)
@@ -197,7 +197,7 @@ func printTrashList(w io.Writer, listing admin.TrashList, unfolded bool, formatP
 	if len(listing.Entries) > 0 {
 		fmt.Fprintln(w, "REMOVED\tKEPT UNTIL\tSIZE\tID\tPATH")
 	}
-	for _, e := range foldTrashRows(listing, unfolded) {
+	for _, e := range foldTrashRows(listing, showAll) {
 		size := e.Type
 		if e.Type == "file" {
 			size = cluster.FormatBytes(e.Size)
@@ -288,8 +288,8 @@ const addsNoReadersHelp = `
 --to adds no readers: in a more open folder, the file or directory gets a narrower mode. If no mode keeps it closed, as
 in a shared folder, nothing is restored, and the exit code is 4.`
 
-func printNarrowedNote(w io.Writer, shown string) {
-	fmt.Fprintf(w, "note: %s is closed to those who could not read this version\n", shown)
+func printNarrowedNote(w io.Writer, displayPath string) {
+	fmt.Fprintf(w, "note: %s is closed to those who could not read this version\n", displayPath)
 }
 
 // checkTargetDir refuses a value of --to that ends with a slash, unless it is a directory. Otherwise a file would get
@@ -321,7 +321,7 @@ func withNextStep(err error, next string) error {
 }
 
 func printTrashRestore(w io.Writer, r admin.Restored, formatPath func(string, []byte) string) {
-	const examples = 10
+	const examplesMax = 10
 	directories := fmt.Sprint(r.Directories, " directories")
 	if r.Directories == 1 {
 		directories = "1 directory"
@@ -333,11 +333,11 @@ func printTrashRestore(w io.Writer, r admin.Restored, formatPath func(string, []
 		printNarrowedNote(w, formatPath(r.Path, r.Name))
 	}
 
-	for _, s := range r.Examples[:min(examples, len(r.Examples))] {
+	for _, s := range r.Examples[:min(examplesMax, len(r.Examples))] {
 		fmt.Fprintf(w, "not restored: %s: %s\n", formatPath(s.Path, s.Name), s.Cause)
 	}
-	if r.Skipped > examples {
-		fmt.Fprintf(w, "and %d more, which dfsctl trash list --all shows\n", r.Skipped-examples)
+	if r.Skipped > examplesMax {
+		fmt.Fprintf(w, "and %d more, which dfsctl trash list --all shows\n", r.Skipped-examplesMax)
 	}
 	if r.Earlier > 0 {
 		fmt.Fprintf(w, "left in the trash: %s removed earlier or as temporary files; "+
@@ -373,16 +373,16 @@ and named, and the exit code is 6.`,
 			return hintIfNotRunning(client, err)
 		}
 
-		what := fmt.Sprintf("%s from %s, %s", formatEntryCount(emptied.Entries),
+		summary := fmt.Sprintf("%s from %s, %s", formatEntryCount(emptied.Entries),
 			x.pathFormatter(client)(emptied.Path, nil),
 			cluster.FormatBytes(emptied.Bytes))
 		if !emptied.Done && emptied.Entries > 0 {
-			return cli.Hint(fault.New("trash empty", fault.Refused, "this deletes %s, for good", what),
+			return cli.Hint(fault.New("trash empty", fault.Refused, "this deletes %s, for good", summary),
 				"the same command with --yes")
 		}
 
 		err = x.printResult(c, emptied, func(w io.Writer) {
-			fmt.Fprintf(w, "deleted %s\n", what)
+			fmt.Fprintf(w, "deleted %s\n", summary)
 			if kept, err := client.Snapshots(c.Context(), string(path)); err == nil && len(kept.Versions) > 0 {
 				fmt.Fprintf(w, "note: snapshots still have %s of it; dfsctl snapshot list FILE names them\n",
 					cli.Count(len(kept.Versions), "earlier version"))

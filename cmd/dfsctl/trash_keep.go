@@ -47,8 +47,8 @@ TIME it shows the setting.
 	}
 
 	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
-		typed := strings.Join(args[1:], " ") // "1 month" needs no quotes
-		setting, err := retentionSetting(typed)
+		timeArg := strings.Join(args[1:], " ") // "1 month" needs no quotes
+		setting, err := retentionSetting(timeArg)
 		var layout admin.Layout
 		if len(args) == 1 {
 			layout, err = client.Layout(c.Context(), path)
@@ -63,18 +63,18 @@ TIME it shows the setting.
 			return x.addPathHint(c, client, args[0], err)
 		}
 		return x.printResult(c, trashRetentionResult{admin.Schema, layout.Trash}, func(w io.Writer) {
-			printTrashRetention(w, args[0], typed, layout.Trash)
+			printTrashRetention(w, args[0], timeArg, layout.Trash)
 		})
 	})
 	return c
 }
 
 // retentionSetting returns the layout for a TIME, in the units that daemons of all releases read.
-func retentionSetting(typed string) (string, error) {
-	if strings.EqualFold(typed, "inherit") {
+func retentionSetting(timeArg string) (string, error) {
+	if strings.EqualFold(timeArg, "inherit") {
 		return "trash=inherit", nil
 	}
-	keep, err := trash.ParseRetention(typed)
+	keep, err := trash.ParseRetention(timeArg)
 	return "trash=" + trash.FormatRetention(keep), err
 }
 
@@ -83,16 +83,16 @@ var bareMinutes = regexp.MustCompile(`^\s*(\d\d?)\s*m\s*$`)
 
 // printTrashRetention describes the rule that the daemon reports for dir. It uses the units that the user typed, if
 // they agree.
-func printTrashRetention(w io.Writer, dir, typed, rule string) {
+func printTrashRetention(w io.Writer, dir, timeArg, rule string) {
 	if rule == "off" {
 		fmt.Fprintf(w, "the trash is off in %s\n", cli.Printable(dir))
 		return
 	}
-	if keep, err := trash.ParseRetention(typed); err == nil && trash.FormatRetention(keep) == rule {
-		rule = typed
+	if keep, err := trash.ParseRetention(timeArg); err == nil && trash.FormatRetention(keep) == rule {
+		rule = timeArg
 	}
 	fmt.Fprintf(w, "files that are removed in %s are kept for %s\n", cli.Printable(dir), clock.InWords(rule))
-	if m := bareMinutes.FindStringSubmatch(typed); m != nil {
+	if m := bareMinutes.FindStringSubmatch(timeArg); m != nil {
 		fmt.Fprintf(w, "note: m means minutes; for months: dfsctl trash keep %s %smo\n", cli.ShellQuote(dir), m[1])
 	}
 }

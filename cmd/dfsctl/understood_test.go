@@ -98,10 +98,10 @@ func TestSnapshotByTime(t *testing.T) {
 
 		"2026-12-31": "2026-12-31", "2026-12-30": "2026-12-30", "2026-02-30": "2026-02-30", "monday": "monday",
 	} {
-		s := snapshotChoice{typed: typed}
+		s := snapshotChoice{argument: typed}
 		err := error(nil)
 		if end, ok := parseEndTime(typed, at(29, 20)); ok {
-			s.byTime, err = newestBefore(end, typed, listed, all)
+			s.matchedByTime, err = newestBefore(end, typed, listed, all)
 		}
 		if errors.Is(err, fault.NotExist) != (want == "") || (err == nil && s.name() != want) {
 			t.Errorf("%s: %s, %v; want %s", typed, s.name(), err, want)

@@ -17,7 +17,7 @@ import (
 // offeredVersionsMax is the number of versions that fit on the screen with the question.
 const offeredVersionsMax = 15
 
-var versionID = regexp.MustCompile(`^(@\d{1,8}|\w+\.\w+)$`)
+var versionIDPattern = regexp.MustCompile(`^(@\d{1,8}|\w+\.\w+)$`)
 
 // promptForVersion lets the user choose a version of a present file.
 func (r versionRestoreCommand) promptForVersion() error {
@@ -42,7 +42,7 @@ func (r versionRestoreCommand) promptForVersion() error {
 	}
 	if isYes(answer) {
 		r.req.ID = versions[0].ID
-	} else if versionID.MatchString(answer) {
+	} else if versionIDPattern.MatchString(answer) {
 		r.req.ID = answer
 	} else {
 		r.req.At, err = parseRestoreTime(answer)
@@ -58,30 +58,30 @@ func (r versionRestoreCommand) promptForTime(sources admin.Sources) error {
 	if err := r.printChoices(func(w io.Writer) { r.printChanges(w, sources) }); err != nil {
 		return err
 	}
-	before := func(c admin.FolderChange) time.Time { return c.Began.Add(-time.Nanosecond) }
+	timeBefore := func(c admin.FolderChange) time.Time { return c.Began.Add(-time.Nanosecond) }
 	question := "Go back to before which change? [its number, or any time]"
-	var next string
+	var scriptCommand string
 	switch {
 	case len(sources.Changes) == 0:
 		question = "Go back to which time?"
-		next = r.commandWithFlag(`--at "10 minutes ago"`)
+		scriptCommand = r.commandWithFlag(`--at "10 minutes ago"`)
 	case sources.Changes[0].Removal && r.req.To == "":
-		next = r.trashRestoreCommand()
+		scriptCommand = r.trashRestoreCommand()
 	default:
-		next = r.commandWithFlag("--at " + formatExactTime(before(sources.Changes[0])))
+		scriptCommand = r.commandWithFlag("--at " + formatExactTime(timeBefore(sources.Changes[0])))
 	}
 
-	answer, err := r.prompt(question, next)
+	answer, err := r.prompt(question, scriptCommand)
 	if err != nil {
 		return err
 	}
 
-	typed, err := parseRestoreTime(answer)
-	r.req.At = typed
+	typedTime, err := parseRestoreTime(answer)
+	r.req.At = typedTime
 	for i, c := range sources.Changes { // the end of the second in the table would be too late
 		chosen := answer == strconv.Itoa(i+1)
-		if chosen || formatLocalTime(typed) == formatLocalTime(c.Began) {
-			r.req.At = before(c)
+		if chosen || formatLocalTime(typedTime) == formatLocalTime(c.Began) {
+			r.req.At = timeBefore(c)
 			err = nil
 		}
 		if chosen {
@@ -102,7 +102,7 @@ func (r versionRestoreCommand) printChanges(w io.Writer, sources admin.Sources) 
 		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tFOR EXAMPLE\n", r.displayPath(r.req.Path))
 	}
 
-	joined := 0
+	joinedChanges := 0
 	for i, c := range sources.Changes {
 		what := "replaced"
 		if c.Removal {
@@ -110,14 +110,14 @@ func (r versionRestoreCommand) printChanges(w io.Writer, sources admin.Sources) 
 		}
 		if c.Joined > 0 {
 			what += fmt.Sprintf(" in a run of %d changes", 1+c.Joined)
-			joined += c.Joined
+			joinedChanges += c.Joined
 		}
 		fmt.Fprintf(w, "%d\t%s\t%d %s\t%s\n", i+1, formatLocalTime(c.Began), c.Count, what, r.displayPath(c.Example))
 	}
 
-	if joined > 0 {
+	if joinedChanges > 0 {
 		fmt.Fprintf(w, "the list is cut by %s: it offers only the beginning of each run, but any time is an answer\n",
-			cli.Count(joined, "row"))
+			cli.Count(joinedChanges, "row"))
 	}
 	if slices.ContainsFunc(sources.Changes, func(c admin.FolderChange) bool { return c.Removal }) && r.req.To == "" {
 		fmt.Fprintln(w, "a removal's number brings back only missing files; other answers also undo later saves")
@@ -149,16 +149,17 @@ func (r versionRestoreCommand) trashRestoreCommand() string {
 	return "dfsctl trash restore " + cli.ShellQuote(r.localPath(r.req.Path))
 }
 
-// prompt returns the user's answer, unless that is no. next is a command for scripts.
-func (r versionRestoreCommand) prompt(text, next string) (string, error) {
+// prompt returns the user's answer, unless that is no. scriptCommand is a command for scripts.
+func (r versionRestoreCommand) prompt(text, scriptCommand string) (string, error) {
 	ask := newRestorePrompt(r.cmd)
 	if ask == nil || r.app.json {
 		return "", cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid,
-			"%s exists, so use a terminal, or give either --at or --id", r.displayPath(r.req.Path))), "%s", next)
+			"%s exists, so use a terminal, or give either --at or --id", r.displayPath(r.req.Path))), "%s",
+			scriptCommand)
 	}
 	answer, _ := ask(r.cmd.Context(), text) // no answer means no
 	if answer == "" || human.NormalizeWord(answer) == "n" || human.IsOff(answer) {
-		return "", cli.Hint(fault.New("restore", fault.Refused, "nothing has changed"), "%s", next)
+		return "", cli.Hint(fault.New("restore", fault.Refused, "nothing has changed"), "%s", scriptCommand)
 	}
 	return answer, nil
 }

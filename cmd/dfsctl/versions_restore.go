@@ -58,7 +58,7 @@ or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
 		}
 
 		defer warnOfClockProblem(c, p.client)
-		r := versionRestoreCommand{app: x, cmd: c, drivePathArgument: p, req: req, dryRun: *dryRun, yes: *yes}
+		r := versionRestoreCommand{app: x, cmd: c, drivePathArgument: p, req: req, dryRun: *dryRun, confirmed: *yes}
 		if *at == "" && *id == "" {
 			return r.restoreFromBestSource()
 		}
@@ -72,8 +72,8 @@ type versionRestoreCommand struct {
 	app *app
 	cmd *cobra.Command
 	drivePathArgument
-	req         admin.VersionAsk
-	dryRun, yes bool
+	req               admin.VersionAsk
+	dryRun, confirmed bool
 }
 
 // run restores a version or a time.
@@ -81,22 +81,22 @@ func (r versionRestoreCommand) run() error {
 	req := r.req
 	info, err := os.Lstat(r.localPath(req.Path))
 	isFile := req.ID != "" || (r.mountPoint != "" && err == nil && info.Mode().IsRegular())
-	req.DryRun = r.dryRun || (!isFile && !r.yes) // only the daemon knows whether a removed path was a folder
+	req.DryRun = r.dryRun || (!isFile && !r.confirmed) // only the daemon knows whether a removed path was a folder
 	doc, err := r.client.RestoreVersions(r.cmd.Context(), req)
 	if err != nil {
 		return err
 	}
 
-	report := versionRestorePrinter{r.drivePathArgument, req, plannedFilesMax}
+	printer := versionRestorePrinter{r.drivePathArgument, req, plannedFilesMax}
 	if r.dryRun {
-		report.rowsMax = admin.VersionsMax
+		printer.rowsMax = admin.VersionsMax
 	} else if doc.DryRun && doc.Restored+doc.Directories > 0 {
 		if doc.Directory {
-			if err := r.app.confirmRestore(r.cmd, report, doc); err != nil {
+			if err := r.app.confirmRestore(r.cmd, printer, doc); err != nil {
 				return err
 			}
 			req.Plan = doc.Plan
-			report.rowsMax = 0
+			printer.rowsMax = 0
 		}
 		req.DryRun = false
 		if doc, err = r.client.RestoreVersions(r.cmd.Context(), req); err != nil {
@@ -105,7 +105,7 @@ func (r versionRestoreCommand) run() error {
 	}
 
 	doc.DryRun = r.dryRun
-	return r.finish(doc, func(w io.Writer) { report.write(w, doc) })
+	return r.finish(doc, func(w io.Writer) { printer.write(w, doc) })
 }
 
 // finish prints a result, and returns its exit code.
@@ -160,23 +160,23 @@ func (x *app) parseRestoreRequest(
 // confirmRestore shows the plan for a folder, and returns nil if the user agrees.
 func (x *app) confirmRestore(c *cobra.Command, r versionRestorePrinter, plan admin.VersionsRestored) error {
 	files := formatRestoredCount(plan) + formatReplacedCount(plan)
-	unconfirmed := cli.Hint(fault.New("restore", fault.Refused, "this would restore %s; nothing has changed", files),
+	errUnconfirmed := cli.Hint(fault.New("restore", fault.Refused, "this would restore %s; nothing has changed", files),
 		"the same command with --yes")
 
 	if x.json {
-		return unconfirmed
+		return errUnconfirmed
 	}
 	if err := x.printResult(c, plan, func(w io.Writer) { r.write(w, plan) }); err != nil {
 		return err
 	}
 
-	question := newRestorePrompt(c)
-	if question == nil {
-		return unconfirmed
+	prompt := newRestorePrompt(c)
+	if prompt == nil {
+		return errUnconfirmed
 	}
-	answer, _ := question(c.Context(), "Restore "+files+"? [y/N]") // no answer means no
+	answer, _ := prompt(c.Context(), "Restore "+files+"? [y/N]") // no answer means no
 	if !isYes(answer) {
-		return unconfirmed
+		return errUnconfirmed
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func (r versionRestoreCommand) addMove(doc *admin.VersionsRestored, m *admin.Mov
 func (r versionRestoreCommand) copyFromTrash(s admin.Sources) error {
 	if s.Type == "directory" {
 		r.req.At = s.Trash.Replaced.Add(-time.Nanosecond)
-		r.yes = true
+		r.confirmed = true
 	} else {
 		r.req.ID = s.Trash.ID
 	}
@@ -117,26 +117,26 @@ func (r versionRestoreCommand) restoreFromTrash(sources admin.Sources) error {
 	}
 
 	doc := r.newResult(sources)
-	moves := doc
+	movesOnly := doc
 	if r.dryRun {
 		return r.finish(doc, func(w io.Writer) {
 			fmt.Fprintf(w, "would restore %s from the trash, where it is since %s\n", r.displayPath(doc.Path),
 				formatLocalTime(sources.Trash.Replaced))
-			r.printSkipped(w, moves, r.req)
+			r.printSkipped(w, movesOnly, r.req)
 		})
 	}
 
-	done, err := r.client.RestoreTrash(r.cmd.Context(), admin.TrashAsk{Path: r.req.Path})
+	restored, err := r.client.RestoreTrash(r.cmd.Context(), admin.TrashAsk{Path: r.req.Path})
 	if err != nil {
 		return err
 	}
 
-	addTrashResult(&doc, done)
+	addTrashResult(&doc, restored)
 	return r.finish(doc, func(w io.Writer) {
-		printTrashRestore(w, done, r.app.pathFormatter(r.client))
-		r.printSkipped(w, moves, r.req)
+		printTrashRestore(w, restored, r.app.pathFormatter(r.client))
+		r.printSkipped(w, movesOnly, r.req)
 		switch {
-		case done.Missing == 0:
+		case restored.Missing == 0:
 		case sources.Snapshot == nil:
 			fmt.Fprintf(w, "no snapshot has it; %s\n", r.backupAdvice())
 		default:
@@ -147,24 +147,24 @@ func (r versionRestoreCommand) restoreFromTrash(sources admin.Sources) error {
 	})
 }
 
-func addTrashResult(doc *admin.VersionsRestored, done admin.Restored) {
-	doc.Trash = &done
-	doc.Restored = done.Files
-	doc.Directories = done.Directories
-	doc.Bytes = done.Bytes
-	doc.Skipped += done.Skipped
-	for _, left := range done.Examples {
-		skip := admin.SkippedFile{Path: admin.Path(left.Path), Cause: causeChanged, Reason: left.Cause}
-		if left.Cause == admin.SkippedDenied {
+func addTrashResult(doc *admin.VersionsRestored, restored admin.Restored) {
+	doc.Trash = &restored
+	doc.Restored = restored.Files
+	doc.Directories = restored.Directories
+	doc.Bytes = restored.Bytes
+	doc.Skipped += restored.Skipped
+	for _, skipped := range restored.Examples {
+		skip := admin.SkippedFile{Path: admin.Path(skipped.Path), Cause: causeChanged, Reason: skipped.Cause}
+		if skipped.Cause == admin.SkippedDenied {
 			skip.Cause = causeDenied
 		}
 		doc.Skips = append(doc.Skips, skip)
 	}
 
-	if done.Missing > 0 {
+	if restored.Missing > 0 {
 		doc.Skipped++
 		doc.Skips = append(doc.Skips, admin.SkippedFile{Path: doc.Path, Cause: causeDropped,
-			Reason: "the trash had dropped " + cli.Count(done.Missing, "name")})
+			Reason: "the trash had dropped " + cli.Count(restored.Missing, "name")})
 	}
 }
 

@@ -107,24 +107,24 @@ func waitFor(ctx context.Context, client *admin.Client, state, path string, time
 	var lastErr error
 	for {
 		_, err := client.Status(ctx)
-		left := time.Duration(0)
+		timeLeft := time.Duration(0)
 		if end, ok := ctx.Deadline(); ok {
-			left = max(time.Until(end), time.Millisecond)
+			timeLeft = max(time.Until(end), time.Millisecond)
 		}
 
 		if err == nil {
-			asked := time.Now()
-			err = client.Wait(answerCtx, state, path, left)
+			requestStart := time.Now()
+			err = client.Wait(answerCtx, state, path, timeLeft)
 
 			// A timeout that comes before the time is over is not the end of this wait, so the request is repeated.
-			restarts := fault.KindOf(err) == fault.Timeout && (left == 0 || time.Since(asked) < left)
-			if fault.KindOf(err) != fault.Unreachable && !restarts {
+			shouldRetry := fault.KindOf(err) == fault.Timeout && (timeLeft == 0 || time.Since(requestStart) < timeLeft)
+			if fault.KindOf(err) != fault.Unreachable && !shouldRetry {
 				return err
 			}
 		}
 
 		// The last try may fail only because its time is short.
-		if lastErr == nil || left > waitPollInterval || timeout <= 0 {
+		if lastErr == nil || timeLeft > waitPollInterval || timeout <= 0 {
 			lastErr = err
 		}
 		if !clock.Sleep(ctx, waitPollInterval) {

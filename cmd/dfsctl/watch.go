@@ -21,10 +21,10 @@ const watchRequestWait = 20 * time.Second
 
 // watchChangesCommand is one run of dfsctl watch.
 type watchChangesCommand struct {
-	client  *admin.Client
-	req     admin.WatchAsk
-	count   int           // events until the end; 0: no limit
-	timeout time.Duration // without events until the end; 0: no limit
+	client      *admin.Client
+	req         admin.WatchAsk
+	eventsLeft  int           // events until the end; 0: no limit
+	idleTimeout time.Duration // without events until the end; 0: no limit
 }
 
 func (x *app) watchCmd() *cobra.Command {
@@ -41,16 +41,16 @@ With --from it begins at an earlier index. If events were missed, it says so and
 
 	var w watchChangesCommand
 	c.Flags().Uint64Var(&w.req.From, "from", 0, "from this index on (0: from now on)")
-	c.Flags().IntVar(&w.count, "count", 0, "end after this many changes")
+	c.Flags().IntVar(&w.eventsLeft, "count", 0, "end after this many changes")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
 		"end with exit code 5 when nothing has changed for this time")
 
 	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
-		if w.count < 0 {
+		if w.eventsLeft < 0 {
 			return fault.New("watch", fault.Invalid, "--count is not negative")
 		}
 		if *timeout != "" {
-			w.timeout, err = human.ParseDuration(*timeout)
+			w.idleTimeout, err = human.ParseDuration(*timeout)
 			if err != nil {
 				return err
 			}
@@ -91,8 +91,8 @@ func (w *watchChangesCommand) run(c *cobra.Command) error {
 			printFileEvent(c, out, e)
 
 			// Without a limit the count goes below zero, and never reaches it again.
-			w.count--
-			if w.count == 0 {
+			w.eventsLeft--
+			if w.eventsLeft == 0 {
 				return out.Flush()
 			}
 		}
@@ -102,7 +102,7 @@ func (w *watchChangesCommand) run(c *cobra.Command) error {
 				Event: "missed", Path: string(doc.Path)})
 			err = fault.New("watch", fault.Conflict,
 				"changes up to index %d were missed, so read the files again", doc.Next-1)
-		} else if left := w.timeout - time.Since(lastEvent); w.timeout > 0 {
+		} else if left := w.idleTimeout - time.Since(lastEvent); w.idleTimeout > 0 {
 			w.req.Wait = min(watchRequestWait, left)
 			if left <= 0 {
 				err = fault.New("watch", fault.Timeout, "nothing has changed")

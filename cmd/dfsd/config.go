@@ -62,8 +62,8 @@ func findPeerToConfigure(c *cobra.Command) (dataDir string, isAnswering bool, er
 }
 
 // storedSources returns the settings of a start without flags and variables.
-func storedSources(data string) (*peerconf.SettingSources, error) {
-	return peerconf.ReadSources(data, new(pflag.FlagSet), func(string) (string, bool) { return "", false })
+func storedSources(dataDir string) (*peerconf.SettingSources, error) {
+	return peerconf.ReadSources(dataDir, new(pflag.FlagSet), func(string) (string, bool) { return "", false })
 }
 
 func showConfig(c *cobra.Command, names []string) error {
@@ -111,14 +111,14 @@ func hideSecret(v *peerconf.SettingValue) {
 
 func printSettings(w io.Writer, settings upsocket.Settings) {
 	fmt.Fprintln(w, "NAME\tVALUE\tSOURCE")
-	pending := false
+	hasPending := false
 	for _, name := range slices.Sorted(maps.Keys(settings.Settings)) {
 		s := settings.Settings[name]
 		remark := ""
 		if peerconf.OnlyAtCreation(name) {
 			remark = "; only for a new cluster"
 		} else if s.Pending != nil {
-			pending = true
+			hasPending = true
 			remark = "; not yet in effect: " + valueAndSource(*s.Pending)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s%s\n", name, valueText(s.SettingValue), sourceText(s.SettingValue), remark)
@@ -129,7 +129,7 @@ func printSettings(w io.Writer, settings upsocket.Settings) {
 		fmt.Fprintf(w, "warning: the next start would fail: %s\n", settings.Problem)
 	case !settings.InEffect:
 		fmt.Fprintln(w, "note: no running peer has answered; these are the settings of its next start")
-	case pending:
+	case hasPending:
 		fmt.Fprintln(w, "next: dfsd reload")
 	}
 }

@@ -42,10 +42,10 @@ standard input.`,
 				return err
 			}
 			if change.Set[peerconf.SecretSetting] == "-" {
-				text, err := io.ReadAll(io.LimitReader(c.InOrStdin(), hookMax+1))
-				if err != nil || len(text) == 0 || len(text) > hookMax {
+				text, err := io.ReadAll(io.LimitReader(c.InOrStdin(), hookBytesMax+1))
+				if err != nil || len(text) == 0 || len(text) > hookBytesMax {
 					return fault.New(peerconf.SecretSetting, fault.Invalid, "standard input needs 1 to %d bytes",
-						hookMax)
+						hookBytesMax)
 				}
 				change.Set[peerconf.SecretSetting] = strings.TrimSpace(string(text))
 			}
@@ -54,7 +54,7 @@ standard input.`,
 	}
 }
 
-const hookMax = 4096 // bytes of a hook on standard input
+const hookBytesMax = 4096 // bytes of a hook on standard input
 
 func configUnsetCommand() *cobra.Command {
 	return &cobra.Command{

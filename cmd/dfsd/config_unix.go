@@ -16,9 +16,9 @@ import (
 
 // becomeOwner turns root into the user who has run the peer in data. Root would read another dfsd.toml, and leave files
 // that the user cannot open.
-func becomeOwner(data string) error {
+func becomeOwner(dataDir string) error {
 	var st syscall.Stat_t
-	found := syscall.Lstat(filepath.Join(data, peerconf.UpLock), &st) == nil || syscall.Stat(data, &st) == nil
+	found := syscall.Lstat(filepath.Join(dataDir, peerconf.UpLock), &st) == nil || syscall.Stat(dataDir, &st) == nil
 	if !found || os.Geteuid() != 0 || st.Uid == 0 {
 		return nil
 	}

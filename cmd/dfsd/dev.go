@@ -78,11 +78,11 @@ files. It decides that anew at each start. It also serves the dashboard, and pri
 			return fault.New("dev", fault.Invalid, "--peers must be 1 to %d", devPeersMax)
 		}
 
-		d := &devCluster{copies: *copies, noMount: *noMount, fileManagers: *fileManagers, displayDir: *dir,
+		d := &devCluster{copies: *copies, noMountFlag: *noMount, fileManagersFlag: *fileManagers, displayDir: *dir,
 			out: c.OutOrStdout()}
-		d.sample = *sample
+		d.sampleFlag = *sample
 		if c.Flags().Changed("weaker-sandbox") {
-			d.flags = []string{"--weaker-sandbox=" + strconv.FormatBool(*weakerSandbox)}
+			d.peerFlags = []string{"--weaker-sandbox=" + strconv.FormatBool(*weakerSandbox)}
 		}
 		var err error
 		d.dir, err = filepath.Abs(*dir)
@@ -120,19 +120,19 @@ const otherDirHint = "choose another directory, on a Linux file system: make run
 type devCluster struct {
 	dir, displayDir, executable string
 	copies                      int
-	noMount                     bool     // as the user has asked
-	fileManagers                bool     // likewise
-	sample                      bool     // likewise
+	noMountFlag                 bool     // as the user has asked
+	fileManagersFlag            bool     // likewise
+	sampleFlag                  bool     // likewise
 	usesMounts                  bool     // the peers of this start mount the drive
-	flags                       []string // for new and existing peers
+	peerFlags                   []string // for new and existing peers
 	out                         io.Writer
 
 	trust *trust.OwnTaskRegistry // nil without --trust-own-tasks
 
-	dashboard sync.WaitGroup // its process, and the printing of its links
+	dashboardWG sync.WaitGroup // its process, and the printing of its links
 
-	mu    sync.Mutex
-	ended map[int]<-chan struct{} // the `dfsd up` processes started here
+	mu           sync.Mutex
+	exitedByPeer map[int]<-chan struct{} // the `dfsd up` processes started here
 }
 
 func (d *devCluster) dataDir(i int) string  { return filepath.Join(d.dir, strconv.Itoa(i), "data") }
@@ -183,13 +183,13 @@ func (d *devCluster) prepareDir(context.Context) error {
 }
 
 func (d *devCluster) run(ctx context.Context, peerCount int) error {
-	d.ended = map[int]<-chan struct{}{}
+	d.exitedByPeer = map[int]<-chan struct{}{}
 	// Peers end in stop, in order, and not with ctx.
-	peersCtx, endAll := context.WithCancel(context.WithoutCancel(ctx))
-	defer endAll()
+	peersCtx, cancelPeers := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancelPeers()
 
-	started := time.Now()
-	withSample := d.sample && d.checkSampleDue()
+	startTime := time.Now()
+	withSample := d.sampleFlag && d.checkSampleDue()
 	if err := d.prepareMounts(ctx, peerCount); err != nil {
 		if ctx.Err() != nil {
 			return nil // Ctrl-C is the usual end
@@ -199,11 +199,11 @@ func (d *devCluster) run(ctx context.Context, peerCount int) error {
 
 	err := d.startPeers(ctx, peersCtx, peerCount)
 	if err == nil {
-		d.printUsage(ctx, peerCount, started, withSample)
+		d.printUsage(ctx, peerCount, startTime, withSample)
 		d.watchPeers(ctx)
-		d.dashboard.Wait()
+		d.dashboardWG.Wait()
 	}
-	if stopErr := d.stop(peerCount, endAll); err == nil || ctx.Err() != nil {
+	if stopErr := d.stop(peerCount, cancelPeers); err == nil || ctx.Err() != nil {
 		err = stopErr
 	}
 	return err
@@ -211,54 +211,54 @@ func (d *devCluster) run(ctx context.Context, peerCount int) error {
 
 // startPeers starts all peerCount peers: existing ones at the same time, then new ones one after the other.
 func (d *devCluster) startPeers(ctx, peersCtx context.Context, peerCount int) error {
-	var known, fresh []int
+	var existingPeers, newPeers []int
 	for i := 1; i <= peerCount; i++ {
 		if err := d.prepareData(i); err != nil {
 			return cli.Hint(err, "%s", otherDirHint)
 		}
 		if d.hasJoined(i) {
-			known = append(known, i)
+			existingPeers = append(existingPeers, i)
 		} else {
-			fresh = append(fresh, i)
+			newPeers = append(newPeers, i)
 		}
 	}
 
-	locked := 0
-	known = slices.DeleteFunc(known, func(i int) bool {
+	lockedCount := 0
+	existingPeers = slices.DeleteFunc(existingPeers, func(i int) bool {
 		if !needsPassphrase(d.dataDir(i)) {
 			return false
 		}
 		fmt.Fprintf(d.out, "peer %d is locked; start it on another terminal: %s up --data %s --unlock %s\n", i,
 			d.commandName("dfsd"), d.displayDataDir(i), cli.ShellQuote(d.mountFlag(i)))
-		locked++
+		lockedCount++
 		return true
 	})
-	if len(known) == 0 && locked > 0 {
+	if len(existingPeers) == 0 && lockedCount > 0 {
 		return cli.Hint(fault.New("dev", fault.Refused, "no peer in %s starts without its passphrase", d.displayDir),
 			"%s lock --data %s --remove", d.commandName("dfsd"), d.displayDataDir(1))
 	}
 
 	// All existing peers start before the first wait, because none of them serves without a majority.
-	for _, i := range known {
+	for _, i := range existingPeers {
 		if err := d.startPeer(peersCtx, i, ""); err != nil {
 			return err
 		}
 	}
-	for _, i := range known {
+	for _, i := range existingPeers {
 		// Without the locked peers, the others may lack a majority.
-		if err := d.awaitPeer(ctx, i); err != nil && (locked == 0 || !errors.Is(err, fault.Timeout)) {
+		if err := d.awaitPeer(ctx, i); err != nil && (lockedCount == 0 || !errors.Is(err, fault.Timeout)) {
 			return err
 		}
 	}
 
-	for _, i := range fresh {
+	for _, i := range newPeers {
 		token := ""
 
 		// The first peer of a new drive creates the cluster. Every other new peer joins with a token.
-		if len(known) > 0 || i != fresh[0] {
+		if len(existingPeers) > 0 || i != newPeers[0] {
 			inviter := 1
-			if len(known) > 0 {
-				inviter = known[0]
+			if len(existingPeers) > 0 {
+				inviter = existingPeers[0]
 			}
 			var err error
 			if token, err = d.createToken(ctx, inviter); err != nil {
@@ -295,12 +295,12 @@ func (d *devCluster) prepareData(i int) error {
 }
 
 // needsPassphrase reports whether a peer is locked and no key file opens it.
-func needsPassphrase(data string) bool {
-	dir := peerdir.Identity(data)
+func needsPassphrase(dataDir string) bool {
+	dir := peerdir.Identity(dataDir)
 	if locked, err := dir.Locked(); err != nil || !locked {
 		return false // the peer itself reports an error
 	}
-	cfg, _, err := peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	cfg, _, err := peerconf.Resolve(dataDir, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err != nil {
 		return false
 	}
@@ -312,9 +312,9 @@ func needsPassphrase(data string) bool {
 }
 
 // startPeer starts peer i. A new peer gets all flags, and the token to join with on standard input. An existing one
-// gets only its data directory, its mount and d.flags.
+// gets only its data directory, its mount and d.peerFlags.
 func (d *devCluster) startPeer(ctx context.Context, i int, token string) error {
-	args := slices.Concat([]string{"up", "--data", d.dataDir(i), d.mountFlag(i)}, d.inotifyFlags(i), d.flags)
+	args := slices.Concat([]string{"up", "--data", d.dataDir(i), d.mountFlag(i)}, d.inotifyFlags(i), d.peerFlags)
 	if !d.hasJoined(i) {
 		if token != "" && !peerdir.HasIdentity(d.dataDir(i)) {
 			args[0] = "join"
@@ -344,7 +344,7 @@ func (d *devCluster) startPeer(ctx context.Context, i int, token string) error {
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.ended[i] = ended
+	d.exitedByPeer[i] = ended
 	return nil
 }
 
@@ -371,7 +371,7 @@ func (d *devCluster) awaitPeer(ctx context.Context, i int) error {
 	ctx, cancel := context.WithTimeout(ctx, devReadyTimeout)
 	defer cancel()
 	d.mu.Lock()
-	ended := d.ended[i]
+	exited := d.exitedByPeer[i]
 	d.mu.Unlock()
 
 	ready := make(chan error, 1)
@@ -381,7 +381,7 @@ func (d *devCluster) awaitPeer(ctx context.Context, i int) error {
 	}()
 	var err error
 	select {
-	case <-ended:
+	case <-exited:
 		cancel()
 		<-ready
 		err = fault.New("dev", fault.Other, "peer %d ended while it started:\n%s", i, logTail(d.logPath(i)))
@@ -417,13 +417,13 @@ func logTail(path string) string {
 // watchPeers reports peers that end, until ctx does.
 func (d *devCluster) watchPeers(ctx context.Context) {
 	d.mu.Lock()
-	ended := d.ended
+	exitedByPeer := d.exitedByPeer
 	d.mu.Unlock()
 	var watchers sync.WaitGroup
-	for i, end := range ended {
+	for i, exited := range exitedByPeer {
 		watchers.Go(func() {
 			select {
-			case <-end:
+			case <-exited:
 				d.removeMountPoint(i)
 				fmt.Fprintf(d.out, "peer %d has ended; start it again with: %s up --data %s\n", i,
 					d.commandName("dfsd"),
@@ -439,27 +439,27 @@ func (d *devCluster) watchPeers(ctx context.Context) {
 
 // stop ends all mounts and processes of this directory, including those that were started separately. Mounts end first,
 // because dirty bytes can be placed while every peer still serves.
-func (d *devCluster) stop(peerCount int, endAll func()) error {
+func (d *devCluster) stop(peerCount int, cancelPeers func()) error {
 	peers := d.peerNumbers(peerCount)
 	ctx, cancel := context.WithTimeout(context.Background(), devUnmountTimeout)
-	var work sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, i := range peers {
-		work.Go(func() { admin.NewClient(d.dataDir(i)).Unmount(ctx) }) // the mount of a dead peer is detached below
+		wg.Go(func() { admin.NewClient(d.dataDir(i)).Unmount(ctx) }) // the mount of a dead peer is detached below
 	}
-	work.Wait()
+	wg.Wait()
 	cancel()
 	d.detachMounts()
 
 	errs := make([]error, len(peers))
 	for k, i := range peers {
-		work.Go(func() { errs[k] = stopPeer(d.dataDir(i)) })
+		wg.Go(func() { errs[k] = stopPeer(d.dataDir(i)) })
 	}
-	work.Wait()
-	endAll() // includes a peer that has not taken its lock yet, by which stopPeer finds it
+	wg.Wait()
+	cancelPeers() // includes a peer that has not taken its lock yet, by which stopPeer finds it
 	d.detachMounts()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, end := range d.ended {
+	for _, end := range d.exitedByPeer {
 		<-end
 	}
 	for _, i := range peers {
@@ -492,10 +492,10 @@ func (d *devCluster) detachMounts() {
 }
 
 // stopPeer ends the processes that run on data, however they were started.
-func stopPeer(data string) error {
+func stopPeer(dataDir string) error {
 	// The supervisor ends first, so that it cannot restart the daemon.
 	for _, lock := range []string{peerconf.UpLock, peerdir.ServeLock} {
-		path := filepath.Join(data, lock)
+		path := filepath.Join(dataDir, lock)
 		pid := pidlock.HolderToSignal(path)
 		if pid == 0 {
 			continue
@@ -511,14 +511,14 @@ func stopPeer(data string) error {
 		}
 		if runtime.GOOS == "windows" {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-			admin.NewClient(data).Stop(ctx)
+			admin.NewClient(dataDir).Stop(ctx)
 			cancel()
 		}
 
 		if !awaitUnlocked(path, devStopTimeout) {
 			p.Kill()
 			if !awaitUnlocked(path, time.Second) {
-				return fault.New("stop", fault.Timeout, "process %d of %s does not end", pid, data)
+				return fault.New("stop", fault.Timeout, "process %d of %s does not end", pid, dataDir)
 			}
 		}
 	}

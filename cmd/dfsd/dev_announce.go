@@ -23,31 +23,31 @@ import (
 )
 
 // printUsage says how to use the peers that have started. With withSample, it stores the sample on them.
-func (d *devCluster) printUsage(ctx context.Context, peerCount int, started time.Time, withSample bool) {
+func (d *devCluster) printUsage(ctx context.Context, peerCount int, startTime time.Time, withSample bool) {
 	d.mu.Lock()
-	first := slices.Min(slices.Collect(maps.Keys(d.ended)))
-	allStarted := len(d.ended) == peerCount
+	firstPeer := slices.Min(slices.Collect(maps.Keys(d.exitedByPeer)))
+	allStarted := len(d.exitedByPeer) == peerCount
 	d.mu.Unlock()
 
 	var waitErr error
 	if allStarted {
 		waitErr = runStep(ctx, "the wait for health", devHealthyTimeout, func(ctx context.Context) error {
-			return admin.NewClient(d.dataDir(first)).Wait(ctx, admin.WaitHealthy, "", devHealthyTimeout)
+			return admin.NewClient(d.dataDir(firstPeer)).Wait(ctx, admin.WaitHealthy, "", devHealthyTimeout)
 		})
 	}
 
-	status, err := d.peerStatus(ctx, first)
+	status, err := d.peerStatus(ctx, firstPeer)
 	if err != nil {
 		return
 	}
 	fmt.Fprintf(d.out, "cluster %s: %s, %s after %.1f s\n", status.Cluster.Name, cli.Count(len(status.Peers), "peer"),
 		status.Cluster.Health,
-		time.Since(started).Seconds())
+		time.Since(startTime).Seconds())
 	if waitErr != nil && status.Cluster.Reason != "" {
 		fmt.Fprintf(d.out, "note: %s\n", status.Cluster.Reason)
 	}
 
-	sidecars, cancel := context.WithTimeout(ctx, devPlaneTimeout) // they start after the daemons
+	sidecarCtx, cancel := context.WithTimeout(ctx, devPlaneTimeout) // they start after the daemons
 	defer cancel()
 	for i := 1; i <= peerCount; i++ {
 		st, err := d.peerStatus(ctx, i)
@@ -58,26 +58,26 @@ func (d *devCluster) printUsage(ctx context.Context, peerCount int, started time
 		if st.Self.HTTP != "" {
 			line += "   status page http://" + st.Self.HTTP + "/"
 		}
-		if addr := d.awaitPlaneAddr(sidecars, i); addr != "" {
+		if addr := d.awaitPlaneAddr(sidecarCtx, i); addr != "" {
 			line += "   JSON protocol " + addr
 		}
 		fmt.Fprintln(d.out, line)
 	}
 
 	if withSample {
-		d.announceSample(ctx, first, peerCount, status)
+		d.announceSample(ctx, firstPeer, peerCount, status)
 	}
 	if d.trust != nil {
 		d.printTrustNote(ctx)
 	} else {
-		d.printSandboxNote(ctx, first, peerCount)
+		d.printSandboxNote(ctx, firstPeer, peerCount)
 	}
 	if status.Self.Mount == "" {
-		d.announceFileCommands(first)
+		d.announceFileCommands(firstPeer)
 	}
 
-	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.commandName("dfsctl"), d.displayDataDir(first))
-	d.announceDashboard(ctx, first)
+	fmt.Fprintf(d.out, "Ask it with: %s status --data %s\n", d.commandName("dfsctl"), d.displayDataDir(firstPeer))
+	d.announceDashboard(ctx, firstPeer)
 	effect := "stops"
 	if d.usesMounts {
 		effect = "unmounts and stops"
@@ -115,11 +115,12 @@ func (d *devCluster) mountText(i int, self admin.SelfStatus) string {
 func (d *devCluster) announceFileCommands(i int) {
 	log := filepath.Join(d.displayDir, strconv.Itoa(i), "log")
 	ctl := d.commandName("dfsctl")
-	data := d.displayDataDir(i)
-	fmt.Fprintf(d.out, "Store a file: %s file put --force %s /example.log --data %s\n", ctl, cli.ShellQuote(log), data)
-	fmt.Fprintf(d.out, "List the files: %s file list / --data %s\n", ctl, data)
+	dataDir := d.displayDataDir(i)
+	fmt.Fprintf(d.out, "Store a file: %s file put --force %s /example.log --data %s\n", ctl, cli.ShellQuote(log),
+		dataDir)
+	fmt.Fprintf(d.out, "List the files: %s file list / --data %s\n", ctl, dataDir)
 	fmt.Fprintf(d.out, "Read it back: %s file get --force /example.log %s --data %s\n", ctl,
-		cli.ShellQuote(filepath.Join(d.displayDir, "example.log")), data)
+		cli.ShellQuote(filepath.Join(d.displayDir, "example.log")), dataDir)
 }
 
 // printSandboxNote says so if peer i of n cannot run commands.
@@ -130,11 +131,11 @@ func (d *devCluster) printSandboxNote(ctx context.Context, i, n int) {
 		runtimes, err = queryRuntimes(ctx, cfg, false)
 	}
 
-	commands := nativeRuntime(runtimes)
-	if err != nil || commands.Missing == "" {
+	nativeStatus := nativeRuntime(runtimes)
+	if err != nil || nativeStatus.Missing == "" {
 		return
 	}
-	fmt.Fprintf(d.out, "note: \"dfsctl run -- COMMAND\" ends with 126 here: %s\n", commands.Missing)
+	fmt.Fprintf(d.out, "note: \"dfsctl run -- COMMAND\" ends with 126 here: %s\n", nativeStatus.Missing)
 
 	flag := "--trust-own-tasks"
 	if runtimes, err = queryRuntimes(ctx, peerconf.Config{Weaker: true}, false); err == nil &&
@@ -145,7 +146,7 @@ func (d *devCluster) printSandboxNote(ctx context.Context, i, n int) {
 	}
 
 	restartCommand := fmt.Sprintf("%s dev --peers %d --dir %s", d.commandName("dfsd"), n, cli.ShellQuote(d.displayDir))
-	if d.noMount {
+	if d.noMountFlag {
 		restartCommand += " --no-mount"
 	}
 	fmt.Fprintf(d.out, "To run commands with less isolation, start again with: %s %s\n", restartCommand, flag)
@@ -192,21 +193,21 @@ func (d *devCluster) siblingProgram(program string) string {
 // commandName returns how to call a program that lies beside this one: by its name if the shell finds it there, else by
 // its path.
 func (d *devCluster) commandName(program string) string {
-	beside := d.siblingProgram(program)
+	programPath := d.siblingProgram(program)
 	if found, err := exec.LookPath(program); err == nil {
 		if a, aerr := os.Stat(found); aerr == nil {
-			if b, berr := os.Stat(beside); berr == nil && os.SameFile(a, b) {
+			if b, berr := os.Stat(programPath); berr == nil && os.SameFile(a, b) {
 				return program
 			}
 		}
 	}
 
 	if dir, err := os.Getwd(); err == nil {
-		if near, err := filepath.Rel(dir, beside); err == nil && !strings.HasPrefix(near, "..") {
-			beside = "." + string(filepath.Separator) + near
+		if relPath, err := filepath.Rel(dir, programPath); err == nil && !strings.HasPrefix(relPath, "..") {
+			programPath = "." + string(filepath.Separator) + relPath
 		}
 	}
-	return cli.ShellQuote(beside)
+	return cli.ShellQuote(programPath)
 }
 
 // displayDataDir returns the data directory of peer i for a command line.

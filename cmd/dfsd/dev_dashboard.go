@@ -43,7 +43,7 @@ func (d *devCluster) serveDashboard(ctx context.Context, i int, atTerminal bool)
 	if atTerminal {
 		cmd.Stdin = os.Stdin
 	}
-	ended, _ := startChild(cmd) // after a failure, the output is empty
+	exited, _ := startChild(cmd) // after a failure, the output is empty
 	w.Close()
 
 	links := bufio.NewScanner(output)
@@ -57,12 +57,12 @@ func (d *devCluster) serveDashboard(ctx context.Context, i int, atTerminal bool)
 	// Closing the pipe ends the wait for a first link that does not come.
 	timeout := time.AfterFunc(devDashboardTimeout, func() { output.Close() })
 	defer timeout.Stop()
-	serves := printLink()
-	d.dashboard.Go(func() {
+	gotLink := printLink()
+	d.dashboardWG.Go(func() {
 		defer output.Close()
 		for printLink() {
 		}
-		<-ended
+		<-exited
 	})
-	return serves
+	return gotLink
 }

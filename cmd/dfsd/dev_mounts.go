@@ -25,7 +25,7 @@ import (
 
 // prepareMounts decides whether the n peers mount the drive, and clears the mount points of earlier starts.
 func (d *devCluster) prepareMounts(ctx context.Context, n int) error {
-	if !d.noMount {
+	if !d.noMountFlag {
 		// Ctrl-C waits for the trial, which would otherwise leave its mount behind.
 		err := runStep(context.WithoutCancel(ctx), "a trial mount", devTrialTimeout, func(context.Context) error {
 			return mount.TryMount(peerconf.ResolveMountPoint(filepath.Join(d.dir, ".trial")))
@@ -63,9 +63,9 @@ func (d *devCluster) mountFlag(i int) string {
 	sources, err := peerconf.ReadSources(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err == nil {
 		v := sources.Values()["mount"]
-		chosen := v.Source == peerconf.FromStored && v.Text != "" &&
+		chosenByUser := v.Source == peerconf.FromStored && v.Text != "" &&
 			!strings.HasSuffix(filepath.ToSlash(v.Text), fmt.Sprintf("/%d/mnt", i))
-		if chosen || v.Where == filepath.Join(d.dataDir(i), "dfsd.toml") {
+		if chosenByUser || v.Where == filepath.Join(d.dataDir(i), "dfsd.toml") {
 			return "--no-mount=false"
 		}
 	}
@@ -74,7 +74,7 @@ func (d *devCluster) mountFlag(i int) string {
 
 // inotifyFlags turns the events of peer i on. A value that the user has chosen stays.
 func (d *devCluster) inotifyFlags(i int) []string {
-	if !d.fileManagers || !d.usesMounts || echo.CheckSupport() != nil {
+	if !d.fileManagersFlag || !d.usesMounts || echo.CheckSupport() != nil {
 		return nil
 	}
 	sources, err := peerconf.ReadSources(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
@@ -113,9 +113,10 @@ func (d *devCluster) clearMountPoint(i int) error {
 		return fault.WrapKind("dev", fault.Permission, err)
 	}
 
-	shown := cli.Printable(d.displayMountDir(i))
-	fmt.Fprintf(d.out, "note: the files in %s were on the local disk, not in the drive; they are now in %s\n", shown,
-		shown+suffix)
+	displayPath := cli.Printable(d.displayMountDir(i))
+	fmt.Fprintf(d.out, "note: the files in %s were on the local disk, not in the drive; they are now in %s\n",
+		displayPath,
+		displayPath+suffix)
 	return nil
 }
 

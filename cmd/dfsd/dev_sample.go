@@ -69,12 +69,12 @@ func (d *devCluster) checkSampleDue() bool {
 // A writer counts its bytes twice for some seconds. So the last peer writes them, and peer i, which the user tries
 // next, spreads a file evenly as soon as it has the others' reports.
 func (d *devCluster) announceSample(ctx context.Context, i, n int, st admin.Status) {
-	var where admin.Where
+	var placement admin.Where
 	err := runStep(ctx, "storing it", devStepTimeout, func(ctx context.Context) (err error) {
 		if err := storeSample(ctx, admin.NewClient(d.dataDir(n))); err != nil {
 			return err
 		}
-		where, err = awaitSample(ctx, admin.NewClient(d.dataDir(i)))
+		placement, err = awaitSample(ctx, admin.NewClient(d.dataDir(i)))
 		return err
 	})
 	if err != nil && ctx.Err() != nil {
@@ -86,16 +86,16 @@ func (d *devCluster) announceSample(ctx context.Context, i, n int, st admin.Stat
 		return
 	}
 
-	shown := peerconf.DevSample
+	displayPath := peerconf.DevSample
 	if st.Self.Mount != "" {
-		shown = filepath.Join(d.mountText(i, st.Self), shown)
+		displayPath = filepath.Join(d.mountText(i, st.Self), displayPath)
 	}
-	fmt.Fprintf(d.out, "The sample %s has %d blocks of %d bytes:\n", shown, sampleBlocks, blockstore.Size)
+	fmt.Fprintf(d.out, "The sample %s has %d blocks of %d bytes:\n", displayPath, sampleBlocks, blockstore.Size)
 	peers := slices.SortedFunc(slices.Values(st.Peers), func(a, b admin.PeerStatus) int {
 		return cmp.Or(cmp.Compare(len(a.Name), len(b.Name)), cmp.Compare(a.Name, b.Name)) // peer-9, peer-10
 	})
 	for _, peer := range peers {
-		if blocks := blocksOn(where, peer.ID); len(blocks) > 0 {
+		if blocks := blocksOn(placement, peer.ID); len(blocks) > 0 {
 			fmt.Fprintf(d.out, "  %s has %s\n", peer.Name, strings.Join(blocks, " "))
 		}
 	}

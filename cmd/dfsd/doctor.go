@@ -109,16 +109,16 @@ func diagnose(c *cobra.Command) ([]doctorCheckResult, error) {
 			resolve = peerconf.ResolveData
 		}
 	})
-	data, err := resolve(c.Flags(), os.LookupEnv)
+	dataDir, err := resolve(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return nil, err
 	}
 
-	if data == peerconf.MachineServiceData() && os.Geteuid() > 0 { // -1 on Windows
-		return examineService(c.Context(), data), nil
+	if dataDir == peerconf.MachineServiceData() && os.Geteuid() > 0 { // -1 on Windows
+		return examineService(c.Context(), dataDir), nil
 	}
 
-	cfg, _, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
+	cfg, _, err := peerconf.Resolve(dataDir, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return nil, err
 	}
@@ -126,21 +126,22 @@ func diagnose(c *cobra.Command) ([]doctorCheckResult, error) {
 }
 
 // examineService runs the checks of the machine's service for which an ordinary user has the rights.
-func examineService(ctx context.Context, data string) []doctorCheckResult {
+func examineService(ctx context.Context, dataDir string) []doctorCheckResult {
 	results := []doctorCheckResult{passedCheck("data",
 		"%s belongs to the machine's service; sudo dfsd doctor checks more",
-		data),
-		checkMemory(), checkClock(), checkMounts(data)}
-	if _, err := os.Stat(admin.PublicSocket(data)); err != nil {
-		return append(results, failedCheck("peer", peerconf.StartCommand(data), "the machine's service does not run"))
+		dataDir),
+		checkMemory(), checkClock(), checkMounts(dataDir)}
+	if _, err := os.Stat(admin.PublicSocket(dataDir)); err != nil {
+		return append(results, failedCheck("peer", peerconf.StartCommand(dataDir),
+			"the machine's service does not run"))
 	}
-	return append(results, examineRunningPeer(ctx, data)...)
+	return append(results, examineRunningPeer(ctx, dataDir)...)
 }
 
 // examineRunningPeer runs the checks that ask the daemon.
-func examineRunningPeer(ctx context.Context, data string) []doctorCheckResult {
-	return []doctorCheckResult{checkPeer(ctx, data), checkBeacons(ctx, data), checkLogins(ctx, data),
-		checkPeerClocks(ctx, data)}
+func examineRunningPeer(ctx context.Context, dataDir string) []doctorCheckResult {
+	return []doctorCheckResult{checkPeer(ctx, dataDir), checkBeacons(ctx, dataDir), checkLogins(ctx, dataDir),
+		checkPeerClocks(ctx, dataDir)}
 }
 
 func printFindings(out io.Writer, results []doctorCheckResult, problems int) {
@@ -202,30 +203,30 @@ func examinePeer(ctx context.Context, cfg peerconf.Config) []doctorCheckResult {
 }
 
 // checkPeer asks the running daemon.
-func checkPeer(ctx context.Context, data string) doctorCheckResult {
+func checkPeer(ctx context.Context, dataDir string) doctorCheckResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	status, err := admin.NewClient(data).Status(ctx)
-	unready := "it does not serve"
+	status, err := admin.NewClient(dataDir).Status(ctx)
+	unreadyText := "it does not serve"
 	if status.Self.ReadsLastState {
-		unready = "it can only read"
+		unreadyText = "it can only read"
 	}
 
 	switch {
 	case err != nil:
 		return failedCheck("peer", "look into its log; or end it, then dfsd up", "it runs and does not answer: %v", err)
 	case status.Self.Unmounted:
-		return failedCheck("peer", peerdir.RemountHint(data), "somebody has unmounted its drive")
+		return failedCheck("peer", peerdir.RemountHint(dataDir), "somebody has unmounted its drive")
 	case status.Self.Advice != "":
 		next := "start the machines that it waits for; " + status.Self.Advice
 		if status.Self.Next != "" {
 			next += "; if they are lost for good: " + status.Self.Next
 		}
-		return failedCheck("peer", next, "%s: %s", unready, status.Self.Reason)
+		return failedCheck("peer", next, "%s: %s", unreadyText, status.Self.Reason)
 	case !status.Self.Ready:
 		return failedCheck("peer", cmp.Or(status.Self.Next,
 			"start the machines that it waits for; it serves once they answer"),
-			"%s: %s", unready, status.Self.Reason)
+			"%s: %s", unreadyText, status.Self.Reason)
 	case slices.ContainsFunc(status.Peers, func(p admin.PeerStatus) bool { return p.DiskTrouble != "" }):
 		return failedCheck("peer", "dfsctl disk list", "the cluster is %s: %s", status.Cluster.Health,
 			status.Cluster.Reason)
@@ -240,10 +241,10 @@ func checkPeer(ctx context.Context, data string) doctorCheckResult {
 }
 
 // checkPeerClocks asks the running daemon whether the clocks of the peers agree.
-func checkPeerClocks(ctx context.Context, data string) doctorCheckResult {
+func checkPeerClocks(ctx context.Context, dataDir string) doctorCheckResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	st, err := admin.NewClient(data).Status(ctx)
+	st, err := admin.NewClient(dataDir).Status(ctx)
 	switch {
 	case err != nil:
 		return passedCheck("time", "unknown: %v", err)
@@ -255,10 +256,10 @@ func checkPeerClocks(ctx context.Context, data string) doctorCheckResult {
 }
 
 // checkBeacons asks the daemon that runs here whether its beacons arrive.
-func checkBeacons(ctx context.Context, data string) doctorCheckResult {
+func checkBeacons(ctx context.Context, dataDir string) doctorCheckResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	nearby, err := admin.NewClient(data).Nearby(ctx)
+	nearby, err := admin.NewClient(dataDir).Nearby(ctx)
 	switch {
 	case err != nil:
 		return passedCheck("nearby", "unknown: %v", err)
@@ -280,29 +281,30 @@ func checkBeacons(ctx context.Context, data string) doctorCheckResult {
 }
 
 // checkData checks the data directory, or the place where it would be made.
-func checkData(data string) doctorCheckResult {
-	err := peerconf.CheckData(data)
+func checkData(dataDir string) doctorCheckResult {
+	err := peerconf.CheckData(dataDir)
 	if err == nil {
-		err = probeFileSystem(peerconf.NearestExisting(data))
+		err = probeFileSystem(peerconf.NearestExisting(dataDir))
 	}
 	if err != nil {
 		return failedCheck("data", fault.NextStep(err), "%v", fault.WithoutAdvice(err))
 	}
 
-	info, err := os.Stat(data)
+	info, err := os.Stat(dataDir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return passedCheck("data", "%s will be made", data)
+		return passedCheck("data", "%s will be made", dataDir)
 	case err != nil:
 		return failedCheck("data", "choose another --data", "%v", err)
 	case isOpenToOthers(info):
-		return failedCheck("data", "chmod 700 "+data, "%s is open to other users (mode %04o)", data, info.Mode().Perm())
+		return failedCheck("data", "chmod 700 "+dataDir, "%s is open to other users (mode %04o)", dataDir,
+			info.Mode().Perm())
 	}
-	return passedCheck("data", "%s", data)
+	return passedCheck("data", "%s", dataDir)
 }
 
-func checkFreeSpace(data string) doctorCheckResult {
-	dir := peerconf.NearestExisting(data)
+func checkFreeSpace(dataDir string) doctorCheckResult {
+	dir := peerconf.NearestExisting(dataDir)
 	free, err := datadir.FreeSpace(dir)
 	switch {
 	case errors.Is(err, fault.Unsupported):

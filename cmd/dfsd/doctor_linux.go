@@ -36,8 +36,8 @@ func probeFileSystem(dir string) error {
 		return nil // other checks tell of a disk that is full or has failed
 	}
 	defer os.RemoveAll(probe)
-	refuse := func(lack string) error {
-		return cli.Hint(fault.New("data directory", fault.Refused, "the file system of %s %s", dir, lack),
+	refuse := func(problem string) error {
+		return cli.Hint(fault.New("data directory", fault.Refused, "the file system of %s %s", dir, problem),
 			"choose a --data on another disk; this one can still store the files: dfsctl disk add DIR")
 	}
 
@@ -123,15 +123,15 @@ func checkMountPoint(point string) doctorCheckResult {
 }
 
 // checkMounts looks for mounts whose peer has ended. In containers it looks only for those of the peer in data.
-func checkMounts(data string) doctorCheckResult {
+func checkMounts(dataDir string) doctorCheckResult {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return failedCheck("mounts", "mount proc on /proc", "%v", err)
 	}
 
 	for _, m := range mounts {
-		whole, _ := mounttab.WholeDrive(mounts, m.Data)
-		if m.Device != whole.Device && mounttab.IsDead(m.Point) {
+		driveMount, _ := mounttab.WholeDrive(mounts, m.Data)
+		if m.Device != driveMount.Device && mounttab.IsDead(m.Point) {
 			return failedCheck("mounts", mounttab.RebindHint(m.Point),
 				"the bind mount %s belongs to a daemon that has ended",
 				m.Point)
@@ -143,7 +143,7 @@ func checkMounts(data string) doctorCheckResult {
 		}
 	}
 
-	if pid, point, found := mount.FindDeadMount(data, strings.TrimPrefix(mounttab.FSType, "fuse.")); found {
+	if pid, point, found := mount.FindDeadMount(dataDir, strings.TrimPrefix(mounttab.FSType, "fuse.")); found {
 		return failedCheck("mounts", "restart its container or service while the peer runs; see docs/containers.md",
 			"the volume %s of process %d (%s) belongs to a daemon that has ended", point, pid,
 			origin.Describe(uint32(pid)).Name)

@@ -60,7 +60,7 @@ func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) docto
 		return failedCheck("programs", "look into the log of dfsd up",
 			"the control plane does not say which it can run: %v", err)
 	}
-	if commands := nativeRuntime(runtimes); running && commands.Missing != "" && commands.Trusted != "" {
+	if nativeStatus := nativeRuntime(runtimes); running && nativeStatus.Missing != "" && nativeStatus.Trusted != "" {
 		return evaluateTrusted(runtimes)
 	}
 	return evaluateRuntimes(runtimes, runtime.GOOS)
@@ -68,13 +68,13 @@ func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) docto
 
 // evaluateTrusted describes a peer that runs commands only because of `dfsd dev --trust-own-tasks`.
 func evaluateTrusted(runtimes []taskRuntimeAvailability) doctorCheckResult {
-	commands := nativeRuntime(runtimes)
-	note := "until dfsd dev ends, your own commands run " + commands.Trusted + "; those of others are refused"
-	if commands.Fix != "" {
-		note += " (to allow them: " + commands.Fix + ")"
+	nativeStatus := nativeRuntime(runtimes)
+	note := "until dfsd dev ends, your own commands run " + nativeStatus.Trusted + "; those of others are refused"
+	if nativeStatus.Fix != "" {
+		note += " (to allow them: " + nativeStatus.Fix + ")"
 	}
 	for _, status := range runtimes {
-		if status != commands && status.Missing != "" {
+		if status != nativeStatus && status.Missing != "" {
 			note += "; " + status.Missing
 		}
 	}
@@ -83,14 +83,14 @@ func evaluateTrusted(runtimes []taskRuntimeAvailability) doctorCheckResult {
 
 func evaluateRuntimes(runtimes []taskRuntimeAvailability, system string) doctorCheckResult {
 	if system != "linux" { // the user cannot change what these systems lack
-		var works []string
+		var workingRuntimes []string
 		for _, status := range runtimes {
 			if status.Missing == "" {
-				works = append(works, status.Runtime)
+				workingRuntimes = append(workingRuntimes, status.Runtime)
 			}
 		}
 		return passedCheck("programs", "these run here: %s; a sandbox for commands and python3 needs Linux",
-			cmp.Or(strings.Join(works, ", "), "none"))
+			cmp.Or(strings.Join(workingRuntimes, ", "), "none"))
 	}
 
 	note := "commands and python3 run in a sandbox"
@@ -112,20 +112,20 @@ func evaluateRuntimes(runtimes []taskRuntimeAvailability, system string) doctorC
 	return passedCheck("programs", "%s", note)
 }
 
-func sidecarHealth(ctx context.Context, data string) ([]byte, error) {
+func sidecarHealth(ctx context.Context, dataDir string) ([]byte, error) {
 	client := localrpc.NewClient(localrpc.Options{Host: "plane", Server: "control plane", AnswerMax: 1 << 20,
-		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, data, control.SocketName) }})
+		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, dataDir, control.SocketName) }})
 	health, _, err := client.Call(ctx, "health", http.MethodGet, "/health", nil)
 	return health, err
 }
 
-func trySandbox(ctx context.Context, weaker bool) ([]byte, error) {
+func trySandbox(ctx context.Context, weakerSandbox bool) ([]byte, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
 	args := []string{"runtimes"}
-	if weaker {
+	if weakerSandbox {
 		args = append(args, "--weaker-sandbox")
 	}
 	cmd := exec.CommandContext(ctx, supervisor.SidecarBeside(self), args...)
@@ -134,11 +134,11 @@ func trySandbox(ctx context.Context, weaker bool) ([]byte, error) {
 }
 
 // checkRestic is a problem only for a peer that has a schedule of backups.
-func checkRestic(ctx context.Context, data string) doctorCheckResult {
+func checkRestic(ctx context.Context, dataDir string) doctorCheckResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	for _, id := range backups.ScheduledIDs(data) {
-		access, _ := admin.NewClient(data).BackupAccess(ctx, id) // without a daemon, PATH is searched
+	for _, id := range backups.ScheduledIDs(dataDir) {
+		access, _ := admin.NewClient(dataDir).BackupAccess(ctx, id) // without a daemon, PATH is searched
 		if _, err := backup.FindProgram(access.Program); err != nil {
 			return failedCheck("backup", fault.NextStep(err),
 				"this peer has a schedule of backups, and restic is missing")

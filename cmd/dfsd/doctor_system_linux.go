@@ -28,11 +28,11 @@ func checkSystem(cfg peerconf.Config) []doctorCheckResult {
 // checkSamba looks for samba.Module, which an upgrade of the system may have moved to another package.
 func checkSamba() []doctorCheckResult {
 	const fix = "install its package (" + samba.Packages + ")"
-	server, module := samba.Installed()
+	hasServer, hasModule := samba.Installed()
 	switch {
-	case !server:
+	case !hasServer:
 		return nil
-	case module:
+	case hasModule:
 		return []doctorCheckResult{passedCheck("samba", "the module %s is installed", samba.Module)}
 	case samba.NeedsModule():
 		return []doctorCheckResult{failedCheck("samba", fix, "Samba refuses the shares that name the missing module %s",
@@ -46,12 +46,12 @@ func checkSamba() []doctorCheckResult {
 // checkNetworkManager looks for suspend.NetworkScript. Only a spare fails without it; other peers send their bytes
 // later.
 func checkNetworkManager(root fs.FS, cfg peerconf.Config) []doctorCheckResult {
-	has := func(path string) bool { _, err := fs.Stat(root, path); return err == nil }
+	exists := func(path string) bool { _, err := fs.Stat(root, path); return err == nil }
 	const problem = "NetworkManager ends the network before this peer is ready to sleep"
 	switch {
-	case !has("run/NetworkManager"):
+	case !exists("run/NetworkManager"):
 		return nil
-	case has("etc/"+suspend.NetworkScriptPath) || has("usr/lib/"+suspend.NetworkScriptPath):
+	case exists("etc/"+suspend.NetworkScriptPath) || exists("usr/lib/"+suspend.NetworkScriptPath):
 		return []doctorCheckResult{passedCheck("sleep", "NetworkManager waits until this peer is ready")}
 	case cfg.Vote == cluster.VoteSpare:
 		return []doctorCheckResult{failedCheck("sleep", installSleepScript, problem)}

@@ -70,27 +70,27 @@ func mountFlag(cfg peerconf.Config) string {
 
 // alreadyMemberError returns the error of a join in a data directory that already belongs to a member, with next as the
 // advice. For a former member the error says that it has left.
-func alreadyMemberError(data, token, next string) error {
-	if left := datadir.RefuseIfLeft(data); left != nil {
-		return cli.WithExitCode(left, cli.Conflict)
+func alreadyMemberError(dataDir, token, next string) error {
+	if leftErr := datadir.RefuseIfLeft(dataDir); leftErr != nil {
+		return cli.WithExitCode(leftErr, cli.Conflict)
 	}
-	return withPutAsideHint(cli.Hint(clusterConflictError(data, token), "%s", next), data)
+	return withPutAsideHint(cli.Hint(clusterConflictError(dataDir, token), "%s", next), dataDir)
 }
 
 // clusterConflictError says of which cluster the peer in data is a member.
-func clusterConflictError(data, token string) error {
-	id, name, err := peerdir.Identity(data).Cluster()
+func clusterConflictError(dataDir, token string) error {
+	id, name, err := peerdir.Identity(dataDir).Cluster()
 	if err != nil {
-		return fault.New("join", fault.Conflict, "%s belongs to a member of a cluster already", data)
+		return fault.New("join", fault.Conflict, "%s belongs to a member of a cluster already", dataDir)
 	}
 	t, err := identity.ParseToken(token)
 	if err != nil {
 		return fault.New("join", fault.Conflict,
-			"%s belongs to a member of cluster %s already, and the token is mistyped or cut off", data, name)
+			"%s belongs to a member of cluster %s already, and the token is mistyped or cut off", dataDir, name)
 	}
 	if t.Cluster != id {
 		return fault.New("join", fault.Conflict, "%s belongs to a member of cluster %s already, and the token is of %s",
-			data, name, t.Cluster.Name())
+			dataDir, name, t.Cluster.Name())
 	}
-	return fault.New("join", fault.Conflict, "%s belongs to a member of cluster %s already", data, name)
+	return fault.New("join", fault.Conflict, "%s belongs to a member of cluster %s already", dataDir, name)
 }

@@ -24,12 +24,12 @@ import (
 const findMembersTimeout = 30 * time.Second // time limit for a running daemon's answer
 
 // tokenAddresses returns the addresses in a token, if it is of the cluster that the peer in data belongs to.
-func tokenAddresses(data, token string) []string {
+func tokenAddresses(dataDir, token string) []string {
 	t, err := identity.ParseToken(token)
-	if err != nil || datadir.RefuseIfLeft(data) != nil {
+	if err != nil || datadir.RefuseIfLeft(dataDir) != nil {
 		return nil
 	}
-	if id, _, err := peerdir.Identity(data).Cluster(); err != nil || id != t.Cluster {
+	if id, _, err := peerdir.Identity(dataDir).Cluster(); err != nil || id != t.Cluster {
 		return nil
 	}
 	return t.Addrs
@@ -37,14 +37,14 @@ func tokenAddresses(data, token string) []string {
 
 // sendAddresses passes addresses to the running peer in data. settings has the flags of this command and the remembered
 // ones.
-func sendAddresses(c *cobra.Command, data string, addrs []string, settings map[string]string) error {
+func sendAddresses(c *cobra.Command, dataDir string, addrs []string, settings map[string]string) error {
 	ctx, cancel := context.WithTimeout(c.Context(), findMembersTimeout)
 	defer cancel()
-	found, err := admin.NewClient(data).FindMembers(ctx, addrs)
+	found, err := admin.NewClient(dataDir).FindMembers(ctx, addrs)
 	switch {
 	case errors.Is(err, fault.Unsupported):
-		return cli.Hint(fault.New("join", fault.Unsupported, "the peer in %s runs an older dfsd", data),
-			"dfsd stop --data %s, then this command again", data)
+		return cli.Hint(fault.New("join", fault.Unsupported, "the peer in %s runs an older dfsd", dataDir),
+			"dfsd stop --data %s, then this command again", dataDir)
 	case err != nil && fault.NextStep(err) == "":
 		return cli.Hint(err, "the same command in a moment, if the peer is just starting")
 	case err != nil:
@@ -52,8 +52,8 @@ func sendAddresses(c *cobra.Command, data string, addrs []string, settings map[s
 	}
 
 	cli.PrintFound(c.OutOrStdout(), found)
-	fmt.Fprintf(c.OutOrStdout(), "the peer in %s runs already, and connects now\n", cli.Printable(data))
-	if before, err := peerconf.RememberedFlags(data); err == nil && settingsDiffer(before, settings) {
+	fmt.Fprintf(c.OutOrStdout(), "the peer in %s runs already, and connects now\n", cli.Printable(dataDir))
+	if before, err := peerconf.RememberedFlags(dataDir); err == nil && settingsDiffer(before, settings) {
 		fmt.Fprintln(c.OutOrStdout(), "note: other flags have no effect on a peer that runs")
 	}
 	return nil

@@ -12,17 +12,17 @@ import (
 )
 
 // checkKeyLocation returns an error if a key file can only be read while the drive that it unlocks is mounted, by this
-// peer or by another one on this machine. joins says that a peer without an identity joins a cluster, which may be that
-// of any mount.
-func checkKeyLocation(cfg peerconf.Config, file string, joins bool) error {
+// peer or by another one on this machine. isJoining says that a peer without an identity joins a cluster, which may be
+// that of any mount.
+func checkKeyLocation(cfg peerconf.Config, file string, isJoining bool) error {
 	mounts, _ := peerconf.Drives() // without the list, the peer's own mount point is still known
-	own, _, err := peerdir.Identity(cfg.Data).Cluster()
-	if err != nil && !joins {
+	ownCluster, _, err := peerdir.Identity(cfg.Data).Cluster()
+	if err != nil && !isJoining {
 		mounts = nil // a new cluster
 	}
 	mounts = slices.DeleteFunc(mounts, func(m mounttab.Mount) bool {
 		other, _, otherErr := peerdir.Identity(m.Data).Cluster()
-		return err == nil && otherErr == nil && other != own
+		return err == nil && otherErr == nil && other != ownCluster
 	})
 	if cfg.Mount != "" {
 		mounts = append(mounts, mounttab.Mount{Point: cfg.Mount})
@@ -37,12 +37,12 @@ func checkKeyLocation(cfg peerconf.Config, file string, joins bool) error {
 
 // checkKeyAtStart refuses to lock a new peer with a key file on its drive. A peer that is locked already only gets a
 // warning, because it may still have a way to start.
-func checkKeyAtStart(cfg peerconf.Config, fresh, joins bool, log *slog.Logger) error {
+func checkKeyAtStart(cfg peerconf.Config, isNewPeer, isJoining bool, log *slog.Logger) error {
 	if cfg.UnlockFile == "" {
 		return nil
 	}
-	err := checkKeyLocation(cfg, cfg.UnlockFile, joins)
-	if locked, _ := peerdir.Identity(cfg.Data).Locked(); err == nil || (fresh && !locked) {
+	err := checkKeyLocation(cfg, cfg.UnlockFile, isJoining)
+	if locked, _ := peerdir.Identity(cfg.Data).Locked(); err == nil || (isNewPeer && !locked) {
 		return err
 	}
 	log.Warn("copy the key file to another device, and name the copy with --unlock-file", "err", err)

@@ -45,23 +45,23 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 	aside := c.Flags().Bool("put-aside", false, "leave a drive that is over, and keep this machine's data")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := peerconf.ExistingData(c.Flags(), os.LookupEnv)
+		dataDir, err := peerconf.ExistingData(c.Flags(), os.LookupEnv)
 		if err != nil {
 			return err
 		}
 		if *aside {
-			return putAside(c, data, *yes)
+			return putAside(c, dataDir, *yes)
 		}
 
-		client := admin.NewClient(data)
+		client := admin.NewClient(dataDir)
 		status, err := client.Status(c.Context())
 		if err != nil {
-			unsent := withPutAsideHint(refuseUnsent(data), data)
-			return errorUnlessLeft(c, data, cmp.Or(unsent, cli.Hint(err, "%s", startOrFindHint(data))))
+			unsentErr := withPutAsideHint(refuseUnsent(dataDir), dataDir)
+			return errorUnlessLeft(c, dataDir, cmp.Or(unsentErr, cli.Hint(err, "%s", startOrFindHint(dataDir))))
 		}
 		if status.Self.Removed {
 			return cli.Hint(fault.New("leave", fault.Refused, "the drive has removed this machine already"),
-				"%s", datadir.PutAsideCommand(data))
+				"%s", datadir.PutAsideCommand(dataDir))
 		}
 		if !*yes {
 			if err := checkCanLeave(c.Context(), client, status); err != nil {
@@ -73,10 +73,10 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, status.Self.ID) },
 			func() error { return client.Leave(c.Context()) })
 		if !status.Self.Ready {
-			err = withPutAsideHint(err, data)
+			err = withPutAsideHint(err, dataDir)
 		}
 		if err != nil {
-			return errorUnlessLeft(c, data, err)
+			return errorUnlessLeft(c, dataDir, err)
 		}
 
 		fmt.Fprintf(c.OutOrStdout(), "%s has left %s\n", status.Self.Name, status.Cluster.Name)
@@ -91,30 +91,30 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 		if err := client.Stop(c.Context()); err != nil {
 			return err
 		}
-		if err := awaitStop(c.Context(), data); err != nil {
+		if err := awaitStop(c.Context(), dataDir); err != nil {
 			return err
 		}
-		fmt.Fprintf(c.OutOrStdout(), "to join a cluster again: %s\n", cli.PrintableText(datadir.RejoinAdvice(data)))
+		fmt.Fprintf(c.OutOrStdout(), "to join a cluster again: %s\n", cli.PrintableText(datadir.RejoinAdvice(dataDir)))
 		return nil
 	}
 	return c
 }
 
 // withPutAsideHint adds the way out of a drive that is over to the next step of err, which may be nil.
-func withPutAsideHint(err error, data string) error {
+func withPutAsideHint(err error, dataDir string) error {
 	return cli.Hint(err, "%s; if this machine's drive is over for good: %s",
-		cmp.Or(fault.NextStep(err), "dfsctl status"), datadir.PutAsideCommand(data))
+		cmp.Or(fault.NextStep(err), "dfsctl status"), datadir.PutAsideCommand(dataDir))
 }
 
 // errorUnlessLeft returns err, unless an earlier request has made the peer leave. Then it says so, and stops the peer.
-func errorUnlessLeft(c *cobra.Command, data string, err error) error {
-	text := datadir.FarewellText(data)
+func errorUnlessLeft(c *cobra.Command, dataDir string, err error) error {
+	text := datadir.FarewellText(dataDir)
 	if text == "" {
 		return err
 	}
 	fmt.Fprintln(c.OutOrStdout(), text)
-	admin.NewClient(data).Stop(c.Context()) // fails if the daemon has ended by itself
-	return awaitStop(c.Context(), data)
+	admin.NewClient(dataDir).Stop(c.Context()) // fails if the daemon has ended by itself
+	return awaitStop(c.Context(), dataDir)
 }
 
 // checkCanLeave refuses if this peer relays between others now, and one of them cannot be dialled from here: probably
@@ -147,11 +147,11 @@ func checkCanLeave(ctx context.Context, client *admin.Client, status admin.Statu
 }
 
 // awaitStop returns when the daemon of a data directory and its supervisor have ended.
-func awaitStop(ctx context.Context, data string) error {
+func awaitStop(ctx context.Context, dataDir string) error {
 	ctx, cancel := context.WithTimeout(ctx, devStopTimeout)
 	defer cancel()
 	for _, name := range []string{peerdir.ServeLock, peerconf.UpLock} {
-		lock, err := pidlock.TakeWithin(ctx, filepath.Join(data, name))
+		lock, err := pidlock.TakeWithin(ctx, filepath.Join(dataDir, name))
 		if err != nil {
 			return cli.Hint(err, "the peer has left the cluster, but its process still runs; end it by hand")
 		}

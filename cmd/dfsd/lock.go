@@ -48,16 +48,17 @@ The peer must be stopped when its key is locked for the first time, and for --re
 	c.MarkFlagsMutuallyExclusive("remove", "unlock-file")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
+		dataDir, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 		if err != nil {
 			return err
 		}
-		if !peerdir.HasIdentity(data) {
-			return cli.Hint(fault.New("lock", fault.NotExist, "no peer is in %s", data), "dfsd up --unlock --data %s",
-				data)
+		if !peerdir.HasIdentity(dataDir) {
+			return cli.Hint(fault.New("lock", fault.NotExist, "no peer is in %s", dataDir),
+				"dfsd up --unlock --data %s",
+				dataDir)
 		}
 
-		change, err := newIdentityKeyLockCommand(c, data)
+		change, err := newIdentityKeyLockCommand(c, dataDir)
 		if err != nil {
 			return err
 		}
@@ -72,21 +73,21 @@ The peer must be stopped when its key is locked for the first time, and for --re
 
 // identityKeyLockCommand is one change of an identity's lock.
 type identityKeyLockCommand struct {
-	cmd         *cobra.Command
-	dataDir     string
-	identityDir identity.Dir
-	locked      bool
-	cfg         peerconf.Config
-	heldLocks   []*pidlock.Lock
-	prompter    *passphrasePrompter
-	current     unlockSecret // the present passphrase, if a pipe had it together with the new one
+	cmd               *cobra.Command
+	dataDir           string
+	identityDir       identity.Dir
+	locked            bool
+	cfg               peerconf.Config
+	heldLocks         []*pidlock.Lock
+	prompter          *passphrasePrompter
+	currentPassphrase unlockSecret // the present passphrase, if a pipe had it together with the new one
 }
 
-func newIdentityKeyLockCommand(c *cobra.Command, data string) (*identityKeyLockCommand, error) {
-	l := &identityKeyLockCommand{cmd: c, dataDir: data, identityDir: peerdir.Identity(data),
+func newIdentityKeyLockCommand(c *cobra.Command, dataDir string) (*identityKeyLockCommand, error) {
+	l := &identityKeyLockCommand{cmd: c, dataDir: dataDir, identityDir: peerdir.Identity(dataDir),
 		prompter: newPassphrasePrompter(c)}
 	var err error
-	l.cfg, _, err = peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
+	l.cfg, _, err = peerconf.Resolve(dataDir, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +134,7 @@ func (l *identityKeyLockCommand) openKey(pipeEnded bool) (slots keylock.Slots, e
 	if slots, err = readKeySlots(l.identityDir); err != nil {
 		return slots, err
 	}
-	if l.current.kind == "" {
+	if l.currentPassphrase.kind == "" {
 		if s, err := configuredSecret(l.cfg.UnlockFile, "", os.LookupEnv); err == nil && s.kind != "" {
 			l.identityDir.Lock, err = s.open(slots)
 			if err == nil {
@@ -148,11 +149,11 @@ func (l *identityKeyLockCommand) openKey(pipeEnded bool) (slots keylock.Slots, e
 				"write two lines: %s, then %s; or name the present key file in DFS_UNLOCK_FILE",
 				presentPassphraseName, newPassphraseName)
 		case l.prompter.tty != nil:
-			l.current, err = l.prompter.ask("present passphrase: ")
+			l.currentPassphrase, err = l.prompter.ask("present passphrase: ")
 		default:
 			var secrets []unlockSecret
 			if secrets, err = readPassphrases(l.prompter.in, presentPassphraseName); err == nil {
-				l.current = secrets[0]
+				l.currentPassphrase = secrets[0]
 			}
 		}
 		if err != nil {
@@ -160,7 +161,7 @@ func (l *identityKeyLockCommand) openKey(pipeEnded bool) (slots keylock.Slots, e
 		}
 	}
 
-	l.identityDir.Lock, err = openIdentity(l.identityDir, l.current)
+	l.identityDir.Lock, err = openIdentity(l.identityDir, l.currentPassphrase)
 	return slots, err
 }
 
@@ -169,16 +170,16 @@ const presentPassphraseName, newPassphraseName = "the present passphrase", "the 
 // readPipedPassphrase reads the new passphrase from a pipe. It is the last line, and a line before it is the present
 // one.
 func (l *identityKeyLockCommand) readPipedPassphrase() (unlockSecret, error) {
-	wanted := []string{newPassphraseName}
+	lineNames := []string{newPassphraseName}
 	if l.locked {
-		wanted = []string{presentPassphraseName, newPassphraseName}
+		lineNames = []string{presentPassphraseName, newPassphraseName}
 	}
-	secrets, err := readPassphrases(l.prompter.in, wanted...)
+	secrets, err := readPassphrases(l.prompter.in, lineNames...)
 	if err != nil {
 		return unlockSecret{}, err
 	}
 	if len(secrets) > 1 {
-		l.current = secrets[0]
+		l.currentPassphrase = secrets[0]
 	}
 	return secrets[len(secrets)-1], nil
 }
@@ -188,8 +189,8 @@ this peer stays off until somebody types "dfsd up --unlock". A key file avoids t
 `
 
 // setSecret adds or changes a way to open the key, and locks the identity if it is not locked yet.
-func (l *identityKeyLockCommand) setSecret(file string, only bool) (err error) {
-	if file == "" && (!l.locked || only) {
+func (l *identityKeyLockCommand) setSecret(file string, removeOthers bool) (err error) {
+	if file == "" && (!l.locked || removeOthers) {
 		fmt.Fprint(l.cmd.ErrOrStderr(), noStartWarning)
 	}
 	if !l.locked {
@@ -228,7 +229,7 @@ func (l *identityKeyLockCommand) setSecret(file string, only bool) (err error) {
 	}
 
 	summary := secretChangeText(slots, secret)
-	if only {
+	if removeOthers {
 		slots = keylock.Slots{}
 	}
 	slots = slots.With(l.identityDir.Lock, secret.kind, secret.text, keyLockCost, time.Now())
@@ -243,7 +244,7 @@ func (l *identityKeyLockCommand) setSecret(file string, only bool) (err error) {
 		}
 	}
 
-	if secret.kind == keylock.KeyFile || only {
+	if secret.kind == keylock.KeyFile || removeOthers {
 		if err := l.rememberKeyFile(file); err != nil {
 			return err
 		}

@@ -18,15 +18,15 @@ const (
 	conflictsShownMax = 4 // conflicts of logins that are printed
 )
 
-func compareLogins(ctx context.Context, data string) (admin.Logins, error) {
+func compareLogins(ctx context.Context, dataDir string) (admin.Logins, error) {
 	ctx, cancel := context.WithTimeout(ctx, loginsTimeout)
 	defer cancel()
-	return admin.NewClient(data).CompareLogins(ctx)
+	return admin.NewClient(dataDir).CompareLogins(ctx)
 }
 
 // checkLogins asks the running daemon whether numbers mean the same people on all peers.
-func checkLogins(ctx context.Context, data string) doctorCheckResult {
-	logins, err := compareLogins(ctx, data)
+func checkLogins(ctx context.Context, dataDir string) doctorCheckResult {
+	logins, err := compareLogins(ctx, dataDir)
 	switch {
 	case err != nil:
 		return passedCheck("logins", "unknown: %v", err)
@@ -37,8 +37,8 @@ func checkLogins(ctx context.Context, data string) doctorCheckResult {
 }
 
 // loginsWarning returns the lines about logins for a peer that has joined, or "" if all is well.
-func loginsWarning(ctx context.Context, data string) string {
-	logins, err := compareLogins(ctx, data)
+func loginsWarning(ctx context.Context, dataDir string) string {
+	logins, err := compareLogins(ctx, dataDir)
 	switch text := cli.PrintableText(loginsText(logins)); {
 	case err != nil:
 		return "note: the logins were not compared with those of the other peers (dfsd doctor)\n"
@@ -90,23 +90,24 @@ func fixesText(fixes []people.Fix) string {
 			continue
 		}
 
-		pairs := ""
-		instead := ""
-		guess := ""
+		settingArgs := ""
+		alternativeArgs := ""
+		condition := ""
 		for _, f := range fixes[i:] {
 			if f.Peer == first.Peer {
-				pairs += " " + f.Setting + " " + f.Value
-				if guess = cmp.Or(guess, f.If); f.If != guess { // a guess about users says nothing of other groups
+				settingArgs += " " + f.Setting + " " + f.Value
+				// A guess about users says nothing of other groups.
+				if condition = cmp.Or(condition, f.If); f.If != condition {
 					f.Instead = ""
 				}
-				instead += " " + f.Setting + " " + cmp.Or(f.Instead, f.Value)
+				alternativeArgs += " " + f.Setting + " " + cmp.Or(f.Instead, f.Value)
 			}
 		}
 
-		if guess != "" {
-			pairs += " (if " + guess + ": dfsd config set" + instead + ")"
+		if condition != "" {
+			settingArgs += " (if " + condition + ": dfsd config set" + alternativeArgs + ")"
 		}
-		steps = append(steps, "run on "+first.Peer+": dfsd config set"+pairs)
+		steps = append(steps, "run on "+first.Peer+": dfsd config set"+settingArgs)
 	}
 	return strings.Join(steps, "; ") + "; then chown any files that these accounts have created there"
 }

@@ -23,27 +23,29 @@ const (
 
 // heapStats is the result of a collection, in bytes.
 type heapStats struct {
-	live    int64
-	scanned int64 // the part with pointers, and the stacks
+	liveBytes    int64
+	scannedBytes int64 // the part with pointers, and the stacks
 }
 
 // headroom returns how much the heap may grow until the next collection. The work of a collection depends only on the
 // scanned part. So memory without pointers, such as the buffers of a large write, adds less to the allowed growth. It
 // still adds something, because otherwise a large heap on a busy machine would be collected all the time.
 func (h heapStats) headroom() int64 {
-	return min(h.live*heapGrowth/100, max(heapHeadroom, 2*h.scanned, h.live/4))
+	return min(h.liveBytes*heapGrowth/100, max(heapHeadroom, 2*h.scannedBytes, h.liveBytes/4))
 }
 
 // gcPercent returns headroom as a GOGC.
 func (h heapStats) gcPercent() int {
-	if h.headroom() == h.live*heapGrowth/100 {
+	if h.headroom() == h.liveBytes*heapGrowth/100 {
 		return heapGrowth
 	}
-	return int((100*h.headroom() + h.live - 1) / h.live)
+	return int((100*h.headroom() + h.liveBytes - 1) / h.liveBytes)
 }
 
 // memoryLimit returns the memory that the runtime may keep.
-func (h heapStats) memoryLimit() int64 { return max(heapLimitMin, h.live+h.headroom()+heapOverhead) }
+func (h heapStats) memoryLimit() int64 {
+	return max(heapLimitMin, h.liveBytes+h.headroom()+heapOverhead)
+}
 
 // limitHeap sets the growth and the runtime's memory limit, and again after each collection until ctx ends. The limit
 // makes the runtime return the memory of a peak at once instead of after minutes. GOGC or GOMEMLIMIT in the daemon's

@@ -83,7 +83,7 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 		if u, err := user.Current(); err == nil && os.Getenv("HOME") == "" && !peerdir.HasIdentity(machineDataDir()) {
 			os.Setenv("HOME", u.HomeDir)
 		}
-		data, err := peerconf.ResolveData(upFlags, os.LookupEnv)
+		dataDir, err := peerconf.ResolveData(upFlags, os.LookupEnv)
 		if err != nil {
 			return err
 		}
@@ -92,10 +92,10 @@ when-cut-off=wait. The peer must exist already: create it with "dfsd service ins
 		if err := upFlags.Parse(settings); err != nil {
 			return fault.WrapKind("mount", fault.Invalid, err)
 		}
-		if _, _, err := peerconf.Resolve(data, upFlags, os.LookupEnv); err != nil || *fake {
+		if _, _, err := peerconf.Resolve(dataDir, upFlags, os.LookupEnv); err != nil || *fake {
 			return err
 		}
-		return mountPeer(c.Context(), data, peerconf.ResolveMountPoint(point), settings)
+		return mountPeer(c.Context(), dataDir, peerconf.ResolveMountPoint(point), settings)
 	}
 	return c
 }
@@ -122,14 +122,14 @@ func mountSettings(options []string, sloppy bool) (flags []string, err error) {
 	known := pflag.NewFlagSet("up", pflag.ContinueOnError)
 	peerconf.AddFlags(known)
 	for _, option := range options {
-		name, value, given := strings.Cut(option, "=")
+		name, value, hasValue := strings.Cut(option, "=")
 		flag := known.Lookup(name)
 		switch {
 		case option == "" || slices.Contains(ignoredMountOptions, name) || strings.HasPrefix(name, "x-") ||
 			name == "comment":
 		case flag != nil && name != "data" && name != "mount" && name != "no-mount" &&
-			(given || flag.Value.Type() == "bool"):
-			if !given {
+			(hasValue || flag.Value.Type() == "bool"):
+			if !hasValue {
 				value = "true"
 			}
 			flags = append(flags, "--"+name+"="+value)
@@ -142,16 +142,16 @@ func mountSettings(options []string, sloppy bool) (flags []string, err error) {
 }
 
 // mountPeer returns when the drive of the peer in data is mounted at point.
-func mountPeer(ctx context.Context, data, point string, settings []string) error {
-	if !peerdir.HasIdentity(data) {
-		return cli.Hint(fault.New("mount", fault.NotExist, "no peer lives in %s", data),
+func mountPeer(ctx context.Context, dataDir, point string, settings []string) error {
+	if !peerdir.HasIdentity(dataDir) {
+		return cli.Hint(fault.New("mount", fault.NotExist, "no peer lives in %s", dataDir),
 			"dfsd service install --mount %s", point)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, mountTimeout)
 	defer cancel()
-	if peerdir.IsRunning(data) {
-		switch current := awaitMount(ctx, data); current {
+	if peerdir.IsRunning(dataDir) {
+		switch current := awaitMount(ctx, dataDir); current {
 		case point:
 			return nil
 		case "": // the drive was unmounted by hand
@@ -162,46 +162,46 @@ func mountPeer(ctx context.Context, data, point string, settings []string) error
 		}
 	}
 
-	ended, err := startMountedPeer(ctx, data, point, settings)
+	exited, err := startMountedPeer(ctx, dataDir, point, settings)
 	if err != nil {
 		return err
 	}
 
 	ready := make(chan error, 1)
 	go func() {
-		_, err := supervisor.AwaitReady(ctx, admin.NewClient(data), os.Stderr, func(bool) {})
+		_, err := supervisor.AwaitReady(ctx, admin.NewClient(dataDir), os.Stderr, func(bool) {})
 		ready <- err
 	}()
 	select {
-	case err = <-ended:
+	case err = <-exited:
 		cancel()
 		<-ready
 		return err
 	case err = <-ready:
 	}
 
-	switch current := liveMountPoint(data); {
+	switch current := liveMountPoint(dataDir); {
 	case current != "" && current != point:
 		return cli.Hint(fault.New("mount", fault.Conflict, "the drive is mounted at %s", current),
-			"remove \"mount\" from %s", filepath.Join(data, "dfsd.toml"))
+			"remove \"mount\" from %s", filepath.Join(dataDir, "dfsd.toml"))
 	case current == "":
-		return cli.Hint(fault.New("mount", fault.Timeout, "the peer in %s has not mounted its drive", data),
-			"dfsctl status --data %s", data)
+		return cli.Hint(fault.New("mount", fault.Timeout, "the peer in %s has not mounted its drive", dataDir),
+			"dfsctl status --data %s", dataDir)
 	case err != nil: // requests wait in the mount until it serves
 		fmt.Fprintf(os.Stderr, "%s: mounted, but the peer still waits for other peers\nnext: dfsctl status --data %s\n",
-			mountHelperName, data)
+			mountHelperName, dataDir)
 	}
 	return nil
 }
 
 // awaitMount returns the mount point of a running peer's drive, or "" if the drive is not mounted and will not be.
 // While the machine starts, the peer may be about to mount it.
-func awaitMount(ctx context.Context, data string) string {
-	client := admin.NewClient(data)
+func awaitMount(ctx context.Context, dataDir string) string {
+	client := admin.NewClient(dataDir)
 	tick := time.NewTicker(upsocket.ReadyPollInterval)
 	defer tick.Stop()
 	for {
-		if point := liveMountPoint(data); point != "" {
+		if point := liveMountPoint(dataDir); point != "" {
 			return point
 		}
 		if st, err := client.Status(ctx); err == nil && (st.Self.Unmounted || st.Self.Mount == "") {
@@ -215,42 +215,42 @@ func awaitMount(ctx context.Context, data string) string {
 
 // liveMountPoint is mountPointOf without dead mounts. Before Linux 6.5 the mount of a crashed daemon stays beneath the
 // next one, and umount uncovers it.
-func liveMountPoint(data string) string {
-	if point := mountPointOf(data); point != "" && !mounttab.IsDead(point) {
+func liveMountPoint(dataDir string) string {
+	if point := mountPointOf(dataDir); point != "" && !mounttab.IsDead(point) {
 		return point
 	}
 	return ""
 }
 
-func mountPointOf(data string) string {
+func mountPointOf(dataDir string) string {
 	mounts, _ := mounttab.Mounts()
-	m, _ := mounttab.WholeDrive(mounts, data)
+	m, _ := mounttab.WholeDrive(mounts, dataDir)
 	return m.Point
 }
 
 // startMountedPeer starts the peer. If the peer runs without its mount, because somebody has unmounted it, it is
 // stopped first. The machine's own peer is started as its service, if there is one.
-func startMountedPeer(ctx context.Context, data, point string, settings []string) (ended <-chan error, err error) {
-	if err := peerconf.CheckMount(data, point, true); err != nil {
+func startMountedPeer(ctx context.Context, dataDir, point string, settings []string) (ended <-chan error, err error) {
+	if err := peerconf.CheckMount(dataDir, point, true); err != nil {
 		return nil, err
 	}
 
-	args := append([]string{"up", "--data", data, "--mount", point}, settings...)
-	if data == machineDataDir() {
+	args := append([]string{"up", "--data", dataDir, "--mount", point}, settings...)
+	if dataDir == machineDataDir() {
 		manager := newPeerSystemdUnit(false)
 		if props, err := manager.Properties(ctx); err == nil && props["LoadState"] == "loaded" {
 			up := upCommand()
 			if err := up.ParseFlags(args[1:]); err != nil {
 				return nil, fault.WrapKind("mount", fault.Invalid, err)
 			}
-			if _, remembered, err := peerconf.Resolve(data, up.Flags(), os.LookupEnv); err != nil {
+			if _, remembered, err := peerconf.Resolve(dataDir, up.Flags(), os.LookupEnv); err != nil {
 				return nil, err
-			} else if err := peerconf.RememberFlags(data, remembered); err != nil {
+			} else if err := peerconf.RememberFlags(dataDir, remembered); err != nil {
 				return nil, err
 			}
 
 			verb := "start" // no change if the service already starts with the machine
-			if peerdir.IsRunning(data) {
+			if peerdir.IsRunning(dataDir) {
 				verb = "restart"
 			}
 			_, err := manager.Systemctl(ctx, verb, "--no-block", unitName)
@@ -258,23 +258,23 @@ func startMountedPeer(ctx context.Context, data, point string, settings []string
 		}
 	}
 
-	if peerdir.IsRunning(data) {
-		if err := stopPeer(data); err != nil {
+	if peerdir.IsRunning(dataDir) {
+		if err := stopPeer(dataDir); err != nil {
 			return nil, err
 		}
 	}
-	return startDetached(data, args)
+	return startDetached(dataDir, args)
 }
 
 // startDetached starts dfsd in its own session, so that it continues after this process ends. The channel receives the
 // result if dfsd ends.
-func startDetached(data string, args []string) (<-chan error, error) {
+func startDetached(dataDir string, args []string) (<-chan error, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fault.WrapKind("mount", fault.Other, err)
 	}
 
-	path := filepath.Join(data, "up.log")
+	path := filepath.Join(dataDir, "up.log")
 	mode := os.O_CREATE | os.O_WRONLY | os.O_APPEND
 	if info, err := os.Stat(path); err == nil && info.Size() > mountLogMax {
 		mode |= os.O_TRUNC

@@ -17,14 +17,14 @@ import (
 
 // prepareMountPoint creates the mount point if it is missing. A dead mount there stays until the drive replaces it. The
 // caller has the lock, so no daemon serves the mounts of this data directory. If they are held, they will work again.
-func prepareMountPoint(cfg peerconf.Config, held bool, log *slog.Logger) error {
+func prepareMountPoint(cfg peerconf.Config, mountsHeld bool, log *slog.Logger) error {
 	mounts, err := mounttab.Mounts()
 	if err != nil {
 		return err
 	}
 
 	for _, m := range mounts {
-		if m.Data == cfg.Data && m.Point != cfg.Mount && !held {
+		if m.Data == cfg.Data && m.Point != cfg.Mount && !mountsHeld {
 			log.Warn("a bind mount of an earlier daemon gives errors", "mount", m.Point, "next",
 				mounttab.RebindHint(m.Point))
 		}

@@ -33,7 +33,7 @@ var nearbyPeers = func(ctx context.Context) []discover.NearbyPeer {
 func askForToken(c *cobra.Command) (string, error) {
 	out := c.ErrOrStderr()
 	fmt.Fprintln(out, "looking for clusters nearby ...")
-	missing := cli.Hint(fault.New("join", fault.Invalid, "TOKEN is missing"),
+	errNoToken := cli.Hint(fault.New("join", fault.Invalid, "TOKEN is missing"),
 		"dfsctl token create, on a machine of the cluster; then dfsd join TOKEN")
 
 	clusters := describeClusters(nearbyPeers(c.Context()))
@@ -45,7 +45,7 @@ func askForToken(c *cobra.Command) (string, error) {
 	}
 
 	if in, ok := c.InOrStdin().(*os.File); !ok || !cli.IsTerminal(in) || c.Context().Err() != nil {
-		return "", missing
+		return "", errNoToken
 	}
 	fmt.Fprint(out, "On one of these machines, `dfsctl token create` prints a token.\ntoken: ")
 	return readToken(c, "-")
@@ -55,25 +55,25 @@ func askForToken(c *cobra.Command) (string, error) {
 func describeClusters(peersSeen []discover.NearbyPeer) (lines []string) {
 	const namesMax = 8 // peers named for one cluster
 	peers := map[[16]byte][]string{}
-	var order []discover.NearbyPeer
-	for _, seen := range peersSeen {
-		if peers[seen.Cluster] == nil {
-			order = append(order, seen)
+	var firstOfCluster []discover.NearbyPeer
+	for _, peer := range peersSeen {
+		if peers[peer.Cluster] == nil {
+			firstOfCluster = append(firstOfCluster, peer)
 		}
 		addr := ""
-		if i := slices.IndexFunc(seen.At, func(a string) bool { return !strings.Contains(a, "%") }); i >= 0 {
-			addr = " (" + seen.At[i] + ")" // people do not know their machines by link-local addresses
+		if i := slices.IndexFunc(peer.At, func(a string) bool { return !strings.Contains(a, "%") }); i >= 0 {
+			addr = " (" + peer.At[i] + ")" // people do not know their machines by link-local addresses
 		}
-		peers[seen.Cluster] = append(peers[seen.Cluster], cli.Printable(seen.PeerName)+addr)
+		peers[peer.Cluster] = append(peers[peer.Cluster], cli.Printable(peer.PeerName)+addr)
 	}
 
-	for _, seen := range order {
-		names := peers[seen.Cluster]
+	for _, peer := range firstOfCluster {
+		names := peers[peer.Cluster]
 		more := ""
 		if len(names) > namesMax {
 			names, more = names[:namesMax], fmt.Sprintf(" and %d more", len(names)-namesMax)
 		}
-		lines = append(lines, cli.Printable(seen.Name)+": "+strings.Join(names, ", ")+more)
+		lines = append(lines, cli.Printable(peer.Name)+": "+strings.Join(names, ", ")+more)
 	}
 	return lines
 }

@@ -22,15 +22,15 @@ from a version without reload, and for another mount point.`,
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := controlledDataDir(c)
+		dataDir, err := controlledDataDir(c)
 		if err != nil {
 			return err
 		}
-		if !peerdir.IsRunning(data) {
-			return cli.Hint(fault.New("reload", fault.NotExist, "no peer runs in %s", data), "%s",
-				startOrFindHint(data))
+		if !peerdir.IsRunning(dataDir) {
+			return cli.Hint(fault.New("reload", fault.NotExist, "no peer runs in %s", dataDir), "%s",
+				startOrFindHint(dataDir))
 		}
-		return upsocket.Reload(c.Context(), c.OutOrStdout(), data)
+		return upsocket.Reload(c.Context(), c.OutOrStdout(), dataDir)
 	}
 	return c
 }

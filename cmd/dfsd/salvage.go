@@ -40,10 +40,10 @@ that list in DIR. The exit code is then 6.`,
 	flags := c.Flags()
 	to := peerconf.PathFlag(flags, "to", "", "a new or empty directory for the files")
 	only := flags.String("only", "", "copy only this directory of the drive, such as /photos")
-	from := peerconf.PathFlag(flags, "metadata-from", "",
+	metadataFrom := peerconf.PathFlag(flags, "metadata-from", "",
 		"use only the metadata of this DATA, or of a directory in its aside/")
-	prompts := flags.Bool("unlock", false, "ask for the passphrase of each locked identity; an empty one skips it")
-	files := flags.StringArray("unlock-file", nil, "a key file of locked identities; may be repeated")
+	mayPrompt := flags.Bool("unlock", false, "ask for the passphrase of each locked identity; an empty one skips it")
+	keyFiles := flags.StringArray("unlock-file", nil, "a key file of locked identities; may be repeated")
 	trash := flags.Bool("trash", false, "also copy the files of the trash, into dfs-salvage.trash")
 	asJSON := flags.Bool("json", false, "as JSON")
 
@@ -52,8 +52,8 @@ that list in DIR. The exit code is then 6.`,
 			return fault.New("salvage", fault.Invalid, "--to is missing")
 		}
 
-		unlocker := &identityUnlocker{cmd: c, mayPrompt: *prompts}
-		for _, file := range *files {
+		unlocker := &identityUnlocker{cmd: c, mayPrompt: *mayPrompt}
+		for _, file := range *keyFiles {
 			s, err := readKeyFile(file, "name the key file that the peer was locked with")
 			if err != nil {
 				return err
@@ -63,13 +63,14 @@ that list in DIR. The exit code is then 6.`,
 
 		progress := &salvageProgress{out: c.ErrOrStderr()}
 		if f, ok := progress.out.(*os.File); ok {
-			progress.terminal = cli.IsTerminal(f)
+			progress.isTerminal = cli.IsTerminal(f)
 		}
 
-		local, _ := peerconf.ExistingData(flags, os.LookupEnv) // salvage needs no peer here
-		report, err := salvage.Run(c.Context(), salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *from,
-			Parts: node.StateParts(), Unlock: unlocker.unlock, Progress: progress.show, Trash: *trash,
-			LocalPeer: local})
+		localDataDir, _ := peerconf.ExistingData(flags, os.LookupEnv) // salvage needs no peer here
+		report, err := salvage.Run(c.Context(),
+			salvage.Options{Data: args, To: *to, Only: *only, MetadataFrom: *metadataFrom,
+				Parts: node.StateParts(), Unlock: unlocker.unlock, Progress: progress.show, Trash: *trash,
+				LocalPeer: localDataDir})
 		progress.end()
 		if err != nil {
 			return err
@@ -143,8 +144,8 @@ type identityUnlocker struct {
 	secrets   []unlockSecret
 }
 
-func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key, error) {
-	cfg, _, _ := peerconf.Resolve(data, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv) // may be damaged
+func (u *identityUnlocker) unlock(dataDir string, slots keylock.Slots) (keylock.Key, error) {
+	cfg, _, _ := peerconf.Resolve(dataDir, pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv) // may be damaged
 	if s, err := configuredSecret(cfg.UnlockFile, "", os.LookupEnv); err == nil && s.kind != "" {
 		u.secrets = append(u.secrets, s)
 	}
@@ -160,7 +161,7 @@ func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key
 	}
 	prompter := newPassphrasePrompter(u.cmd)
 	defer prompter.restore()
-	s, err := prompter.ask("passphrase of " + data + ": ")
+	s, err := prompter.ask("passphrase of " + dataDir + ": ")
 	if fault.KindOf(err) == fault.Invalid { // none was typed
 		return keylock.Key{}, fault.Locked
 	} else if err != nil {
@@ -170,7 +171,7 @@ func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key
 	k, err := s.open(slots)
 	if err != nil {
 		return k, cli.Hint(fault.New("unlock", fault.Refused, "this passphrase does not open the private key in %s",
-			data), "try again; an empty passphrase leaves that key out")
+			dataDir), "try again; an empty passphrase leaves that key out")
 	}
 	u.secrets = append(u.secrets, s)
 	return k, nil
@@ -178,21 +179,21 @@ func (u *identityUnlocker) unlock(data string, slots keylock.Slots) (keylock.Key
 
 // salvageProgress shows progress: a bar on a terminal, and otherwise a line for each step and every few seconds.
 type salvageProgress struct {
-	out              io.Writer
-	terminal         bool
-	step             salvage.ProgressPhase
-	began, lastShown time.Time
+	out                  io.Writer
+	isTerminal           bool
+	step                 salvage.ProgressPhase
+	stepStart, lastShown time.Time
 }
 
 func (s *salvageProgress) show(p salvage.Progress) {
 	now := time.Now()
 	interval := 10 * time.Second
-	if s.terminal {
+	if s.isTerminal {
 		interval = cli.ProgressInterval
 	}
 	if p.Step != s.step {
 		s.step = p.Step
-		s.began = now
+		s.stepStart = now
 	} else if now.Sub(s.lastShown) < interval {
 		return
 	}
@@ -203,10 +204,10 @@ func (s *salvageProgress) show(p salvage.Progress) {
 		line += fmt.Sprintf(": %s of %s", cluster.FormatBytes(p.Done), cluster.FormatBytes(p.Total))
 	}
 	if p.Total > 0 {
-		line += "  " + cli.ProgressLine(p.Total, p.Total-p.Done, now.Sub(s.began))
+		line += "  " + cli.ProgressLine(p.Total, p.Total-p.Done, now.Sub(s.stepStart))
 	}
 
-	if s.terminal {
+	if s.isTerminal {
 		fmt.Fprintf(s.out, "\r%s\x1b[K", line)
 	} else {
 		fmt.Fprintln(s.out, line)
@@ -214,7 +215,7 @@ func (s *salvageProgress) show(p salvage.Progress) {
 }
 
 func (s *salvageProgress) end() {
-	if s.terminal && s.step != "" {
+	if s.isTerminal && s.step != "" {
 		fmt.Fprint(s.out, "\r\x1b[K")
 	}
 }

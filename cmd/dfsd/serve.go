@@ -68,7 +68,7 @@ func serveCommand() *cobra.Command {
 			log.Info("the hypervisor reports restored snapshots and migrations of this machine")
 		}
 		if err = serve(ctx, stop, cfg, log); errors.Is(err, recovery.ErrRestart) {
-			return cli.SilentExitCode(child.AgainCode)
+			return cli.SilentExitCode(child.RestartExitCode)
 		} else if err != nil && cfg.Existing {
 			upsocket.ReportFailure(cfg.Data, err)
 		}
@@ -77,11 +77,13 @@ func serveCommand() *cobra.Command {
 	return c
 }
 
-func readServeConfig(c *cobra.Command, supervised bool, ended func()) (cfg supervisor.DaemonConfig, err error) {
+func readServeConfig(
+	c *cobra.Command, supervised bool, onSupervisorExit func(),
+) (cfg supervisor.DaemonConfig, err error) {
 	if !supervised {
-		data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
+		dataDir, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 		if err == nil {
-			cfg.Config, _, err = peerconf.Resolve(data, c.Flags(), os.LookupEnv)
+			cfg.Config, _, err = peerconf.Resolve(dataDir, c.Flags(), os.LookupEnv)
 		}
 		return cfg, err
 	}
@@ -97,7 +99,7 @@ func readServeConfig(c *cobra.Command, supervised bool, ended func()) (cfg super
 	// Owned by the process: it ends with standard input, and so with the supervisor.
 	go func() {
 		child.AwaitEnd(in)
-		ended()
+		onSupervisorExit()
 	}()
 	return cfg, nil
 }
@@ -140,24 +142,25 @@ func serve(ctx context.Context, stop func(), cfg supervisor.DaemonConfig, log *s
 		return err
 	}
 
-	ctx, end := context.WithCancelCause(ctx)
-	defer end(nil)
+	ctx, cancelPeer := context.WithCancelCause(ctx)
+	defer cancelPeer(nil)
 	// The socket answers until the peer has ended, so that programs can watch its end.
 	serverCtx, endServer := context.WithCancel(context.WithoutCancel(ctx))
 	serverEnded := make(chan error, 1)
 	go func() {
 		err := server.Run(serverCtx, daemon)
 		serverEnded <- err
-		end(err) // a failure is no request to unmount
+		cancelPeer(err) // a failure is no request to unmount
 	}()
 
 	peerEnded := make(chan error, 1)
 	go func() { peerEnded <- daemon.Run(ctx) }()
 
-	lastReport := startStopReports(ctx, daemon, cfg.Data, log)
+	finishReports := startStopReports(ctx, daemon, cfg.Data, log)
 	err = awaitPeerEnd(ctx, peerEnded, cfg, log)
-	if loss := lastReport(); err == nil && !cfg.KeepMount { // a supervisor reads the report, and restarts after errors
-		err = loss
+	// A supervisor reads the report, and restarts after errors.
+	if lossErr := finishReports(); err == nil && !cfg.KeepMount {
+		err = lossErr
 	}
 	endServer()
 	if serverErr := <-serverEnded; err == nil {

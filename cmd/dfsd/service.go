@@ -72,15 +72,16 @@ dfsd.`,
 	user := unit.Flags().Bool("user", false, "the unit of a user's own manager")
 	ready := unit.Flags().Bool("ready", false, "the unit that waits until the drive works")
 	unit.RunE = func(c *cobra.Command, _ []string) error {
-		data := admin.MachineData
+		dataDir := admin.MachineData
 		if *user {
-			data = "%h/.local/share/dfs"
+			dataDir = "%h/.local/share/dfs"
 		}
 		name := unitName
 		if *ready {
 			name = readyUnit
 		}
-		_, err := fmt.Fprint(c.OutOrStdout(), strings.ReplaceAll(unitFiles(*program, data, *user)[name], "%%h", "%h"))
+		_, err := fmt.Fprint(c.OutOrStdout(),
+			strings.ReplaceAll(unitFiles(*program, dataDir, *user)[name], "%%h", "%h"))
 		return err
 	}
 
@@ -107,12 +108,12 @@ peers of this machine have saved their files and handed their vote over. The pac
 // prepareService stores in data the flags with which the service starts, and the token to join with. main is the
 // process of a service that already runs. undo restores what was stored before, and reports whether the peer can start
 // with that.
-func prepareService(c *cobra.Command, data, token, main string) (undo func() bool, err error) {
-	if err := cmp.Or(peerconf.CheckData(data), datadir.RefuseIfHalfAside(data)); err != nil {
+func prepareService(c *cobra.Command, dataDir, token, main string) (undo func() bool, err error) {
+	if err := cmp.Or(peerconf.CheckData(dataDir), datadir.RefuseIfHalfAside(dataDir)); err != nil {
 		return nil, err
 	}
 
-	cfg, remembered, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
+	cfg, remembered, err := peerconf.Resolve(dataDir, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return nil, err
 	}
@@ -121,26 +122,26 @@ func prepareService(c *cobra.Command, data, token, main string) (undo func() boo
 			"%s --mount /dfs, or --no-mount", c.CommandPath())
 	}
 
-	if pid := pidlock.Holder(filepath.Join(data, peerconf.UpLock)); pid != 0 && strconv.Itoa(pid) != main {
+	if pid := pidlock.Holder(filepath.Join(dataDir, peerconf.UpLock)); pid != 0 && strconv.Itoa(pid) != main {
 		return nil, cli.Hint(fault.New("service install", fault.Busy, "process %d runs the peer in %s already", pid,
-			data),
-			"dfsd stop --data %s", data)
+			dataDir),
+			"dfsd stop --data %s", dataDir)
 	}
 
-	if peerdir.HasIdentity(data) {
+	if peerdir.HasIdentity(dataDir) {
 		if token != "" {
 			next := c.CommandPath() + " without a token"
-			if len(tokenAddresses(data, token)) > 0 {
-				next += "; to give it new addresses: dfsd join TOKEN --data " + data
+			if len(tokenAddresses(dataDir, token)) > 0 {
+				next += "; to give it new addresses: dfsd join TOKEN --data " + dataDir
 			}
-			return nil, alreadyMemberError(data, token, next)
+			return nil, alreadyMemberError(dataDir, token, next)
 		}
-	} else if err := peerconf.CheckFresh(data, cfg.Mount); err != nil {
+	} else if err := peerconf.CheckFresh(dataDir, cfg.Mount); err != nil {
 		return nil, err
 	}
 
-	if mountPointOf(data) != cfg.Mount { // a look into the drive would wait while the peer has no majority
-		if err := peerconf.CheckMount(data, cfg.Mount, peerdir.HasIdentity(data)); err != nil {
+	if mountPointOf(dataDir) != cfg.Mount { // a look into the drive would wait while the peer has no majority
+		if err := peerconf.CheckMount(dataDir, cfg.Mount, peerdir.HasIdentity(dataDir)); err != nil {
 			return nil, err
 		}
 	}
@@ -158,38 +159,38 @@ func prepareService(c *cobra.Command, data, token, main string) (undo func() boo
 		remembered["mount-user"] = sid
 	}
 
-	if err := checkOwners(data); err != nil {
+	if err := checkOwners(dataDir); err != nil {
 		return nil, err
 	}
-	if err = os.MkdirAll(data, 0o700); err == nil {
-		err = makePrivate(data)
+	if err = os.MkdirAll(dataDir, 0o700); err == nil {
+		err = makePrivate(dataDir)
 	}
 	if err != nil {
 		return nil, cli.Hint(fault.WrapKind("data directory", fault.Permission, err), "choose another --data")
 	}
-	if err := checkOwners(data); err != nil { // again, because others could add files until now
+	if err := checkOwners(dataDir); err != nil { // again, because others could add files until now
 		return nil, err
 	}
 
-	known := peerconf.IsKnownPeer(data)
-	previousFlags, err := peerconf.RememberedFlags(data)
+	known := peerconf.IsKnownPeer(dataDir)
+	previousFlags, err := peerconf.RememberedFlags(dataDir)
 	if err != nil {
 		return nil, err
 	}
 	if token != "" {
-		if err := peerconf.StoreToken(data, token); err != nil {
+		if err := peerconf.StoreToken(dataDir, token); err != nil {
 			return nil, err
 		}
 	}
 
 	return func() bool {
 		if known {
-			return peerconf.RememberFlags(data, previousFlags) == nil
+			return peerconf.RememberFlags(dataDir, previousFlags) == nil
 		}
-		if !peerdir.HasIdentity(data) { // otherwise the flags were good enough to create a peer
+		if !peerdir.HasIdentity(dataDir) { // otherwise the flags were good enough to create a peer
 			// the next install replaces both
-			_ = errors.Join(peerconf.ForgetFlags(data), os.Remove(filepath.Join(data, peerconf.TokenFile)))
+			_ = errors.Join(peerconf.ForgetFlags(dataDir), os.Remove(filepath.Join(dataDir, peerconf.TokenFile)))
 		}
 		return false
-	}, peerconf.RememberFlags(data, remembered)
+	}, peerconf.RememberFlags(dataDir, remembered)
 }

@@ -32,13 +32,13 @@ import (
 func runAsService(context.Context) (code int, isService bool) { return 0, false }
 
 // makeDataDir creates a missing data directory, closed to other users.
-func makeDataDir(data string) error { return os.MkdirAll(data, 0o700) }
+func makeDataDir(dataDir string) error { return os.MkdirAll(dataDir, 0o700) }
 
 // checkOwners does nothing: ordinary users cannot create the usual data directory of a service.
 func checkOwners(string) error { return nil }
 
 // makePrivate closes the data directory to other users. It may have existed before, with another mode.
-func makePrivate(data string) error { return os.Chmod(data, 0o700) }
+func makePrivate(dataDir string) error { return os.Chmod(dataDir, 0o700) }
 
 func installService(c *cobra.Command, token string) error {
 	if runtime.GOOS != "linux" {
@@ -51,15 +51,15 @@ func installService(c *cobra.Command, token string) error {
 		return err
 	}
 
-	data, err := unitDataDir(c, manager)
+	dataDir, err := unitDataDir(c, manager)
 	if err != nil {
 		return err
 	}
-	undo, err := prepareService(c, data, token, props["MainPID"])
+	undo, err := prepareService(c, dataDir, token, props["MainPID"])
 	if err != nil {
 		return err
 	}
-	if err := manager.installUnits(data); err != nil {
+	if err := manager.installUnits(dataDir); err != nil {
 		return err
 	}
 
@@ -67,8 +67,8 @@ func installService(c *cobra.Command, token string) error {
 	verb := "restart"
 
 	// A reload keeps the mount, so it is tried before a restart.
-	if keepsMount(props, data) {
-		if err := upsocket.Reload(c.Context(), io.Discard, data); err == nil {
+	if keepsMount(props, dataDir) {
+		if err := upsocket.Reload(c.Context(), io.Discard, dataDir); err == nil {
 			verb = "start"
 		} else if !errors.Is(err, fault.Refused) {
 			undo()
@@ -76,16 +76,16 @@ func installService(c *cobra.Command, token string) error {
 		}
 	}
 
-	status, err := manager.startAndWait(c.Context(), verb, data, c.ErrOrStderr())
+	status, err := manager.startAndWait(c.Context(), verb, dataDir, c.ErrOrStderr())
 	if err != nil {
 		reason := manager.Reason(c.Context(), began)
-		switch now, _ := manager.Properties(c.Context()); {
-		case now["ActiveState"] == "activating":
+		switch current, _ := manager.Properties(c.Context()); {
+		case current["ActiveState"] == "activating":
 			fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")
-		case now["ActiveState"] != "failed":
+		case current["ActiveState"] != "failed":
 		case undo(): // systemd has given up, so the flags are wrong, or the token
 			_, _ = manager.Systemctl(c.Context(), "restart", unitName) // the peer ran before
-		case !isUnitEnabled(props) && !peerdir.HasIdentity(data):
+		case !isUnitEnabled(props) && !peerdir.HasIdentity(dataDir):
 			_ = manager.remove(c.Context()) // the first error says more
 		}
 		if reason != nil {
@@ -95,12 +95,12 @@ func installService(c *cobra.Command, token string) error {
 	}
 
 	fmt.Fprintf(c.OutOrStdout(), "%s runs as a service of cluster %s, with its data in %s\n",
-		status.Self.Name, status.Cluster.Name, data)
+		status.Self.Name, status.Cluster.Name, dataDir)
 	if status.Self.Mount != "" {
 		fmt.Fprintf(c.OutOrStdout(), "mounted  %s\n", status.Self.Mount)
 	}
 	if status.Self.Ready {
-		fmt.Fprint(c.OutOrStdout(), loginsWarning(c.Context(), data))
+		fmt.Fprint(c.OutOrStdout(), loginsWarning(c.Context(), dataDir))
 	}
 	if !manager.Lingers() {
 		fmt.Fprintln(c.OutOrStdout(), "It ends when you log out. To keep it running, type once: loginctl enable-linger")
@@ -110,23 +110,23 @@ func installService(c *cobra.Command, token string) error {
 
 // keepsMount reports whether a unit with these properties has a mount that a reload would keep, and already runs the
 // command that install gives it.
-func keepsMount(properties map[string]string, data string) bool {
+func keepsMount(properties map[string]string, dataDir string) bool {
 	self, _ := os.Executable()
 	command, _ := os.ReadFile("/proc/" + properties["MainPID"] + "/cmdline")
-	return properties["ActiveState"] == "active" && mountPointOf(data) != "" &&
-		strings.HasPrefix(string(command), self+"\x00up\x00--data\x00"+data+"\x00")
+	return properties["ActiveState"] == "active" && mountPointOf(dataDir) != "" &&
+		strings.HasPrefix(string(command), self+"\x00up\x00--data\x00"+dataDir+"\x00")
 }
 
 // startAndWait enables and starts the service, and returns when its peer serves or its process has ended. systemd's
 // start may be complete before that; then it prints to out what the peer waits for.
-func (s peerSystemdUnit) startAndWait(ctx context.Context, verb, data string, out io.Writer) (admin.Status, error) {
+func (s peerSystemdUnit) startAndWait(ctx context.Context, verb, dataDir string, out io.Writer) (admin.Status, error) {
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", unitName}, {verb, unitName}} {
 		if _, err := s.Systemctl(ctx, args...); err != nil {
 			return admin.Status{}, err
 		}
 	}
 
-	client := admin.NewClient(data)
+	client := admin.NewClient(dataDir)
 	mainPID := ""
 	reported := false
 	for {
@@ -163,7 +163,7 @@ func (s peerSystemdUnit) startAndWait(ctx context.Context, verb, data string, ou
 var packagedUnitDirs = []string{"/usr/lib/systemd", "/lib/systemd", "/usr/local/lib/systemd"}
 
 // installUnits writes the units, unless a package has installed the same ones.
-func (s peerSystemdUnit) installUnits(data string) error {
+func (s peerSystemdUnit) installUnits(dataDir string) error {
 	self, err := os.Executable()
 	if err != nil {
 		return fault.WrapKind("service", fault.Other, err)
@@ -172,7 +172,7 @@ func (s peerSystemdUnit) installUnits(data string) error {
 	if err != nil {
 		return err
 	}
-	for name, text := range unitFiles(self, data, s.User) {
+	for name, text := range unitFiles(self, dataDir, s.User) {
 		if err := s.installUnit(dir, name, text); err != nil {
 			return err
 		}
@@ -183,8 +183,8 @@ func (s peerSystemdUnit) installUnits(data string) error {
 func (s peerSystemdUnit) installUnit(dir, name, text string) error {
 	path := filepath.Join(dir, name)
 	for _, packagedDir := range packagedUnitDirs {
-		if have, err := os.ReadFile(filepath.Join(packagedDir, "system", name)); err == nil && !s.User &&
-			string(have) == text {
+		if packagedText, err := os.ReadFile(filepath.Join(packagedDir, "system", name)); err == nil && !s.User &&
+			string(packagedText) == text {
 			return removeOwnUnit(path)
 		}
 	}
@@ -268,18 +268,18 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 	}
 
 	installed := props["LoadState"] == "loaded"
-	active := props["ActiveState"]
+	activeState := props["ActiveState"]
 	startsAtBoot := isUnitEnabled(props)
 	if asJSON {
 		err = json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "installed": installed,
-			"state":          active,
+			"state":          activeState,
 			"starts_at_boot": startsAtBoot, "unit": props["FragmentPath"]})
 	} else if installed {
 		when := "starts with the machine"
 		if !startsAtBoot {
 			when = "does not start with the machine"
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "%s; %s (%s)\n", active, when, props["FragmentPath"])
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s; %s (%s)\n", activeState, when, props["FragmentPath"])
 	} else {
 		_, err = fmt.Fprintln(c.OutOrStdout(), "not installed")
 	}
@@ -289,7 +289,7 @@ func serviceStatus(c *cobra.Command, asJSON bool) error {
 		return err
 	case !installed:
 		return cli.SilentExitCode(cli.NotFound)
-	case active != "active":
+	case activeState != "active":
 		return cli.SilentExitCode(cli.Degraded)
 	}
 	return nil

@@ -43,13 +43,13 @@ func runAsService(ctx context.Context) (code int, isService bool) {
 	if err := svc.Run(serviceName, s); err != nil {
 		return cli.Failed, true
 	}
-	return s.code, true
+	return s.exitCode, true
 }
 
 // windowsService is what the manager calls.
 type windowsService struct {
-	ctx  context.Context
-	code int
+	ctx      context.Context
+	exitCode int
 }
 
 // Execute runs the command line of this process until the manager says stop.
@@ -77,8 +77,8 @@ func (s *windowsService) Execute(
 	status <- svc.Status{State: svc.Running, Accepts: accepts}
 	for {
 		select {
-		case s.code = <-ended:
-			return s.code != 0, uint32(s.code) // the manager starts it again
+		case s.exitCode = <-ended:
+			return s.exitCode != 0, uint32(s.exitCode) // the manager starts it again
 		case r := <-requests:
 			switch r.Cmd {
 			case svc.Interrogate:
@@ -86,7 +86,7 @@ func (s *windowsService) Execute(
 			case svc.Stop, svc.Shutdown:
 				status <- svc.Status{State: svc.StopPending, WaitHint: uint32(serviceStopTimeout.Milliseconds())}
 				stop()
-				s.code = <-ended
+				s.exitCode = <-ended
 				return false, 0
 			}
 		}
@@ -107,8 +107,8 @@ func openServiceLog(args []string) *os.File {
 			return f
 		}
 	}
-	nowhere, _ := os.OpenFile(os.DevNull, os.O_WRONLY, 0) // always there
-	return nowhere
+	devNull, _ := os.OpenFile(os.DevNull, os.O_WRONLY, 0) // always there
+	return devNull
 }
 
 // withService opens the service and calls fn with it. Without rights the error says what is needed.
@@ -137,7 +137,7 @@ func withAdminHint(c *cobra.Command, err error) error {
 }
 
 func installService(c *cobra.Command, token string) error {
-	data, err := serviceDataDir(c)
+	dataDir, err := serviceDataDir(c)
 	if err != nil {
 		return err
 	}
@@ -156,7 +156,7 @@ func installService(c *cobra.Command, token string) error {
 			}
 		}
 
-		undo, err := prepareService(c, data, token, "")
+		undo, err := prepareService(c, dataDir, token, "")
 		if err != nil {
 			if wasRunning {
 				_ = s.Start() // as it was; the first error says more
@@ -165,11 +165,11 @@ func installService(c *cobra.Command, token string) error {
 		}
 
 		var logOffset int64
-		if info, err := os.Stat(filepath.Join(data, serviceLog)); err == nil {
+		if info, err := os.Stat(filepath.Join(dataDir, serviceLog)); err == nil {
 			logOffset = info.Size()
 		}
 
-		command := []string{self, "up", "--data", data}
+		command := []string{self, "up", "--data", dataDir}
 		cfg := mgr.Config{DisplayName: "dfs", StartType: mgr.StartAutomatic, DelayedAutoStart: true,
 			Description: "Joins the disks of several machines into one drive."}
 		if s == nil {
@@ -201,16 +201,16 @@ func installService(c *cobra.Command, token string) error {
 			s.Start(),
 		); err != nil {
 			return cli.Hint(fault.WrapKind("service", fault.Other, err), "look into %s",
-				filepath.Join(data, serviceLog))
+				filepath.Join(dataDir, serviceLog))
 		}
 
-		refused, err := awaitService(c, s, data, logOffset)
+		refused, err := awaitService(c, s, dataDir, logOffset)
 		switch {
 		case err == nil:
-			printRights(c, data)
+			printRights(c, dataDir)
 		case refused && undo():
 			_ = s.Start() // with the earlier flags; fails if the manager was faster
-		case refused && !peerdir.HasIdentity(data):
+		case refused && !peerdir.HasIdentity(dataDir):
 			_ = errors.Join(s.Delete(), changeFirewallRule("delete")) // the first error says more
 		default:
 			fmt.Fprintln(c.ErrOrStderr(), "the service is installed and tries again until dfsd service remove")
@@ -220,9 +220,9 @@ func installService(c *cobra.Command, token string) error {
 }
 
 // printRights says whose rights the drive of the service has.
-func printRights(c *cobra.Command, data string) {
+func printRights(c *cobra.Command, dataDir string) {
 	noEnvironment := func(string) (string, bool) { return "", false } // the service does not get this terminal's
-	cfg, _, err := peerconf.Resolve(data, c.Flags(), noEnvironment)
+	cfg, _, err := peerconf.Resolve(dataDir, c.Flags(), noEnvironment)
 	if rights := cfg.RightsOnWindows(); err == nil && rights != "" {
 		fmt.Fprintln(c.OutOrStdout(), rights)
 	}
@@ -230,24 +230,25 @@ func printRights(c *cobra.Command, data string) {
 
 // serviceDataDir returns the data directory of the service: the machine's, unless one is named.
 func serviceDataDir(c *cobra.Command) (string, error) {
-	if common := os.Getenv("ProgramData"); common != "" && !c.Flags().Changed("data") && os.Getenv("DFS_DATA") == "" {
-		return filepath.Join(common, "dfs"), nil
+	if programData := os.Getenv("ProgramData"); programData != "" && !c.Flags().Changed("data") &&
+		os.Getenv("DFS_DATA") == "" {
+		return filepath.Join(programData, "dfs"), nil
 	}
 	return peerconf.ResolveData(c.Flags(), os.LookupEnv)
 }
 
 // awaitService returns when the peer answers, or when the service has ended. The log of this start begins at offset.
 // refused means that the same flags and token would fail again.
-func awaitService(c *cobra.Command, s *mgr.Service, data string, offset int64) (refused bool, err error) {
+func awaitService(c *cobra.Command, s *mgr.Service, dataDir string, offset int64) (refused bool, err error) {
 	ctx, cancel := context.WithTimeout(c.Context(), serviceStartTimeout)
 	defer cancel()
-	client := admin.NewClient(data)
-	log := filepath.Join(data, serviceLog)
+	client := admin.NewClient(dataDir)
+	log := filepath.Join(dataDir, serviceLog)
 	for {
 		st, err := client.Status(ctx)
 		if err == nil {
 			fmt.Fprintf(c.OutOrStdout(), "%s runs as a service of cluster %s, with its data in %s\n", st.Self.Name,
-				st.Cluster.Name, data)
+				st.Cluster.Name, dataDir)
 			return false, nil
 		}
 		if code, ended := serviceExitCode(s); ended || !clock.Sleep(ctx, 200*time.Millisecond) {

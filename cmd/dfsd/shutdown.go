@@ -60,13 +60,13 @@ func (s peerSystemdUnit) isStoppingOthers(ctx context.Context) bool {
 // othersAreEnding reports whether the lines of systemctl list-jobs show a shutdown in which other programs are being
 // stopped. Jobs that have not begun do not count, because they may wait for this unit.
 func othersAreEnding(jobs string) bool {
-	var shutdown, others bool
+	var isShutdown, othersStopping bool
 	for line := range strings.Lines(jobs) {
 		var id, unit, verb, state string
 		fmt.Sscan(line, &id, &unit, &verb, &state) // a shorter line is no job
-		programs := strings.HasSuffix(unit, ".service") || strings.HasSuffix(unit, ".scope")
-		shutdown = shutdown || (unit == "shutdown.target" && verb == "start")
-		others = others || (programs && unit != unitName && verb == "stop" && state == "running")
+		isProgram := strings.HasSuffix(unit, ".service") || strings.HasSuffix(unit, ".scope")
+		isShutdown = isShutdown || (unit == "shutdown.target" && verb == "start")
+		othersStopping = othersStopping || (isProgram && unit != unitName && verb == "stop" && state == "running")
 	}
-	return shutdown && others
+	return isShutdown && othersStopping
 }

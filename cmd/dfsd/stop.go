@@ -33,39 +33,39 @@ stop fails if writes are lost, such as those to a file that was still open while
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		data, err := controlledDataDir(c)
+		dataDir, err := controlledDataDir(c)
 		if err != nil {
 			return err
 		}
 
-		point := peerdir.DefaultMountPoint(data)
-		if !peerdir.IsRunning(data) {
-			if peerdir.CountOwnMounts(data, point) > 0 && mounttab.IsDead(point) {
+		point := peerdir.DefaultMountPoint(dataDir)
+		if !peerdir.IsRunning(dataDir) {
+			if peerdir.CountOwnMounts(dataDir, point) > 0 && mounttab.IsDead(point) {
 				fmt.Fprintf(c.OutOrStdout(), "unmounting %s, which a failed peer has left\n", cli.Printable(point))
-				peerdir.DetachOwnMounts(data, point, cli.NewLog(slog.LevelWarn))
+				peerdir.DetachOwnMounts(dataDir, point, cli.NewLog(slog.LevelWarn))
 			}
-			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", data), findPeersHint)
+			return cli.Hint(fault.New("stop", fault.NotExist, "no peer runs in %s", dataDir), findPeersHint)
 		}
 
 		// Only the running daemon knows the cost, so it is asked before the stop.
-		cost := costOfStop(c.Context(), data)
-		if err := stopPeer(data); err != nil {
+		cost := costOfStop(c.Context(), dataDir)
+		if err := stopPeer(dataDir); err != nil {
 			return err
 		}
-		fmt.Fprintf(c.OutOrStdout(), "stopped the peer in %s\n", cli.Printable(data))
+		fmt.Fprintf(c.OutOrStdout(), "stopped the peer in %s\n", cli.Printable(dataDir))
 		if cost != "" {
 			fmt.Fprintf(c.ErrOrStderr(), "note: %s\n", cost)
 		}
 
 		// The signal kills a `dfsd up` that a reload has only just executed. All data is written by then.
-		if !peerdir.IsRunning(data) && peerdir.CountOwnMounts(data, point) > 0 && mounttab.IsDead(point) {
-			peerdir.DetachOwnMounts(data, point, cli.NewLog(slog.LevelWarn))
+		if !peerdir.IsRunning(dataDir) && peerdir.CountOwnMounts(dataDir, point) > 0 && mounttab.IsDead(point) {
+			peerdir.DetachOwnMounts(dataDir, point, cli.NewLog(slog.LevelWarn))
 		}
 
-		if err := printStopOutcome(c.ErrOrStderr(), data); err != nil {
+		if err := printStopOutcome(c.ErrOrStderr(), dataDir); err != nil {
 			return err
 		}
-		if peerdir.CountOwnMounts(data, point) > 0 {
+		if peerdir.CountOwnMounts(dataDir, point) > 0 {
 			return cli.Hint(fault.New("stop", fault.Busy, "%s is still mounted, but no longer works", point),
 				"findmnt %s shows the mounts there, and umount removes the top one", point)
 		}
@@ -75,10 +75,10 @@ stop fails if writes are lost, such as those to a file that was still open while
 }
 
 // costOfStop says what the other peers lose with this one. It returns "" if the daemon does not answer soon.
-func costOfStop(ctx context.Context, data string) string {
+func costOfStop(ctx context.Context, dataDir string) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	st, _ := admin.NewClient(data).Status(ctx)
+	st, _ := admin.NewClient(dataDir).Status(ctx)
 	return st.Self.IfStopped
 }
 
@@ -86,28 +86,28 @@ const findPeersHint = "dfsctl status, which also finds peers with other data dir
 
 // startOrFindHint returns the next step if no peer runs in data. In a mistyped directory, a start would create a
 // cluster.
-func startOrFindHint(data string) string {
-	if peerconf.HasNoPeer(data) {
+func startOrFindHint(dataDir string) string {
+	if peerconf.HasNoPeer(dataDir) {
 		return findPeersHint
 	}
-	return peerconf.StartCommand(data)
+	return peerconf.StartCommand(dataDir)
 }
 
 // controlledDataDir returns the data directory of the peer that a command stops or reloads.
 func controlledDataDir(c *cobra.Command) (string, error) {
-	data, err := peerconf.ExistingData(c.Flags(), os.LookupEnv)
+	dataDir, err := peerconf.ExistingData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return "", err
 	}
-	return data, checkCanControl(c.Name(), data)
+	return dataDir, checkCanControl(c.Name(), dataDir)
 }
 
 // checkCanControl checks whether this user can see the processes that run on data.
-func checkCanControl(command, data string) error {
-	f, err := os.Open(filepath.Join(data, peerconf.UpLock))
+func checkCanControl(command, dataDir string) error {
+	f, err := os.Open(filepath.Join(dataDir, peerconf.UpLock))
 	if errors.Is(err, fs.ErrPermission) {
-		return cli.Hint(fault.New(command, fault.Permission, "the peer in %s belongs to another user", data),
-			"sudo dfsd %s --data %s", command, data)
+		return cli.Hint(fault.New(command, fault.Permission, "the peer in %s belongs to another user", dataDir),
+			"sudo dfsd %s --data %s", command, dataDir)
 	}
 	if err == nil {
 		f.Close()

@@ -21,66 +21,66 @@ const (
 
 // startStopReports keeps the daemon's peerdir.UnsentAtShutdownReport up to date from the end of ctx on. finish writes
 // the final one, and returns its loss.
-func startStopReports(ctx context.Context, d Daemon, data string, log *slog.Logger) (finish func() error) {
-	running, ended := context.WithCancel(context.Background())
-	final := make(chan peerdir.UnsentAtShutdownReport, 1)
+func startStopReports(ctx context.Context, d Daemon, dataDir string, log *slog.Logger) (finish func() error) {
+	reportCtx, stopReporting := context.WithCancel(context.Background())
+	finalReport := make(chan peerdir.UnsentAtShutdownReport, 1)
 	go func() { // owned by the process
-		_ = peerdir.UnsentAtShutdownReport{}.Save(data)
+		_ = peerdir.UnsentAtShutdownReport{}.Save(dataDir)
 		select {
 		case <-ctx.Done():
-		case <-running.Done():
+		case <-reportCtx.Done():
 		}
 
 		// Interim reports tell how far the stop came if the process is killed before its end.
-		for clock.Sleep(running, stopReportInterval) {
-			_ = peerdir.UnsentAtShutdownReport(d.UnsentAtStop()).Save(data)
+		for clock.Sleep(reportCtx, stopReportInterval) {
+			_ = peerdir.UnsentAtShutdownReport(d.UnsentAtStop()).Save(dataDir)
 		}
 
 		report := peerdir.UnsentAtShutdownReport(d.UnsentAtStop())
-		if err := report.Save(data); err != nil {
+		if err := report.Save(dataDir); err != nil {
 			log.Warn("cannot record the outcome of the stop", "err", err)
 		}
-		final <- report
+		finalReport <- report
 	}()
 
 	return func() error {
-		ended()
+		stopReporting()
 		select {
-		case s := <-final:
+		case s := <-finalReport:
 			if s.Sealed && s.UnsentText() != "" {
 				log.Warn("the next start sends the rest of the journal", "bytes", s.Bytes, "records", s.Changes)
 			}
-			return s.LossError(data)
+			return s.LossError(dataDir)
 		case <-time.After(stopReportTimeout):
-			return uncleanStopError(data)
+			return uncleanStopError(dataDir)
 		}
 	}
 }
 
-func uncleanStopError(data string) error {
+func uncleanStopError(dataDir string) error {
 	return cli.Hint(fault.New("stop", fault.Other, "the daemon did not end in order; its last changes may be lost"),
-		"%s, before this machine shuts down", peerconf.StartCommand(data))
+		"%s, before this machine shuts down", peerconf.StartCommand(dataDir))
 }
 
 // printStopOutcome says which changes a stopped peer keeps for its next start. It returns an error if it may have lost
 // some.
-func printStopOutcome(out io.Writer, data string) error {
-	report, ok := peerdir.ReadStopReport(data)
+func printStopOutcome(out io.Writer, dataDir string) error {
+	report, ok := peerdir.ReadStopReport(dataDir)
 	if report.Sealed && report.UnsentText() != "" {
 		fmt.Fprintf(out, "note: %s are not sent yet; they are safe on this machine, and its next start sends them\n",
 			report.UnsentText())
 	}
-	if err := report.LossError(data); err != nil || !ok || report.Sealed {
+	if err := report.LossError(dataDir); err != nil || !ok || report.Sealed {
 		return err
 	}
-	return uncleanStopError(data)
+	return uncleanStopError(dataDir)
 }
 
 // refuseUnsent returns the refusal to leave if a stopped peer has changes in its journal.
-func refuseUnsent(data string) error {
-	if s, _ := peerdir.ReadStopReport(data); s.UnsentText() != "" {
+func refuseUnsent(dataDir string) error {
+	if s, _ := peerdir.ReadStopReport(dataDir); s.UnsentText() != "" {
 		return cli.Hint(fault.New("leave", fault.Refused, "%s are only on this machine", s.UnsentText()),
-			"%s, which sends them; then try again", peerconf.StartCommand(data))
+			"%s, which sends them; then try again", peerconf.StartCommand(dataDir))
 	}
 	return nil
 }

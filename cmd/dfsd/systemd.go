@@ -23,21 +23,21 @@ func ownUnit() peerSystemdUnit { return newPeerSystemdUnit(os.Geteuid() != 0) }
 
 // unitDataDir returns the data directory of a service. A new peer of the machine has a fixed one.
 func unitDataDir(c *cobra.Command, manager peerSystemdUnit) (string, error) {
-	data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
+	dataDir, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil && (manager.User || errors.Is(err, fault.Conflict)) {
 		return "", err
 	}
-	own, _ := peerconf.DataDir()
-	if !manager.User && (err != nil || (data == own && !peerconf.IsKnownPeer(own))) {
+	userDataDir, _ := peerconf.DataDir()
+	if !manager.User && (err != nil || (dataDir == userDataDir && !peerconf.IsKnownPeer(userDataDir))) {
 		return admin.MachineData, nil
 	}
-	return data, nil
+	return dataDir, nil
 }
 
 // setupDataDir returns the data directory of the existing peer, or else that of a new service.
 func setupDataDir(c *cobra.Command) (string, error) {
-	if data, err := peerconf.ExistingData(c.Flags(), os.LookupEnv); err == nil && !peerconf.HasNoPeer(data) {
-		return data, checkCanControl(c.Name(), data)
+	if dataDir, err := peerconf.ExistingData(c.Flags(), os.LookupEnv); err == nil && !peerconf.HasNoPeer(dataDir) {
+		return dataDir, checkCanControl(c.Name(), dataDir)
 	}
 	return unitDataDir(c, ownUnit())
 }

@@ -22,7 +22,7 @@ var readyUnitText string
 
 // unitFiles returns the systemd units by their names. They run program on data, for the machine or for a user's own
 // manager.
-func unitFiles(program, data string, user bool) map[string]string {
+func unitFiles(program, dataDir string, user bool) map[string]string {
 	text := unitText
 	target := "multi-user.target"
 	if user { // it knows none of the machine's units
@@ -31,9 +31,9 @@ func unitFiles(program, data string, user bool) map[string]string {
 	}
 	fill := func(text, program string) string {
 		return strings.NewReplacer("@PROGRAM@", systemd.QuoteWord(program), "--data @DATA@",
-			"--data "+systemd.QuoteWord(data),
-			"PathExists=@DATA@", "PathExists="+systemd.EscapeSpecifiers(data), // conditions take no quotes
-			"@DATA@", systemd.QuotePath(data), "@TARGET@", target).Replace(text)
+			"--data "+systemd.QuoteWord(dataDir),
+			"PathExists=@DATA@", "PathExists="+systemd.EscapeSpecifiers(dataDir), // conditions take no quotes
+			"@DATA@", systemd.QuotePath(dataDir), "@TARGET@", target).Replace(text)
 	}
 	return map[string]string{
 		unitName:  fill(text, program),

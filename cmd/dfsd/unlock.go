@@ -38,17 +38,17 @@ type unlockSecret struct {
 // unlockIdentity returns the key of the identity in cfg.Data, or zero if it is not locked. With prompt it asks for a
 // passphrase; otherwise it reads the key file, if there is one. The identity of a new peer is locked from the start if
 // either was given.
-func unlockIdentity(c *cobra.Command, cfg peerconf.Config, prompt, fresh bool) (key keylock.Key, err error) {
+func unlockIdentity(c *cobra.Command, cfg peerconf.Config, prompt, isNewPeer bool) (key keylock.Key, err error) {
 	identityDir := peerdir.Identity(cfg.Data)
 	locked, err := identityDir.Locked()
 	if err != nil {
 		return key, err
 	}
 
-	if !locked && fresh && datadir.HasPeerData(cfg.Data) {
+	if !locked && isNewPeer && datadir.HasPeerData(cfg.Data) {
 		return key, nil // the daemon reports the missing identity; new slots would replace those that open it
 	}
-	if !locked && !fresh {
+	if !locked && !isNewPeer {
 		if prompt {
 			return key,
 				cli.Hint(fault.New("unlock", fault.Invalid, "the private key in %s is not locked", identityDir.Path),
@@ -65,11 +65,11 @@ func unlockIdentity(c *cobra.Command, cfg peerconf.Config, prompt, fresh bool) (
 	case prompt:
 		secret, err = prompter.ask(newPassphrasePrompts...)
 	default:
-		next := ""
+		hint := ""
 		if locked {
-			next = missingKeyFileHint(identityDir, cfg.Data)
+			hint = missingKeyFileHint(identityDir, cfg.Data)
 		}
-		secret, err = configuredSecret(cfg.UnlockFile, next, os.LookupEnv)
+		secret, err = configuredSecret(cfg.UnlockFile, hint, os.LookupEnv)
 	}
 	prompter.restore()
 
@@ -120,10 +120,10 @@ func readKeySlots(d identity.Dir) (keylock.Slots, error) {
 }
 
 // missingKeyFileHint is the next step if the key file of a locked identity is missing or empty.
-func missingKeyFileHint(d identity.Dir, data string) string {
+func missingKeyFileHint(d identity.Dir, dataDir string) string {
 	slots, err := d.Slots()
 	if err == nil && slices.Contains(slots.Methods(), keylock.Passphrase) {
-		return fmt.Sprintf("put its contents back, or type the passphrase: dfsd up --data %s --unlock", data)
+		return fmt.Sprintf("put its contents back, or type the passphrase: dfsd up --data %s --unlock", dataDir)
 	}
 	return "put its contents back from a copy, or start the service that has the credential " + credentialName +
 		". If there is neither: " + startAnewHint
@@ -142,7 +142,7 @@ func secretKindsText(slots keylock.Slots) string {
 
 // configuredSecret returns the secret that the service manager passes as a credential, or else the one in file, or
 // none. See readKeyFile for next.
-func configuredSecret(file, next string, env peerconf.EnvLookup) (unlockSecret, error) {
+func configuredSecret(file, hint string, env peerconf.EnvLookup) (unlockSecret, error) {
 	if dir, ok := env("CREDENTIALS_DIRECTORY"); ok {
 		path := filepath.Join(dir, credentialName)
 		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
@@ -152,13 +152,13 @@ func configuredSecret(file, next string, env peerconf.EnvLookup) (unlockSecret, 
 	if file == "" {
 		return unlockSecret{}, nil
 	}
-	return readKeyFile(file, next)
+	return readKeyFile(file, hint)
 }
 
 // readKeyFile reads a key file. The advice next is for a file that is missing or empty; "" if a new file will do.
-func readKeyFile(file, next string) (s unlockSecret, err error) {
-	if next == "" {
-		next = fmt.Sprintf("to make a key file: head -c 32 /dev/urandom > %s", file)
+func readKeyFile(file, hint string) (s unlockSecret, err error) {
+	if hint == "" {
+		hint = fmt.Sprintf("to make a key file: head -c 32 /dev/urandom > %s", file)
 	}
 
 	f, err := os.Open(file)
@@ -168,7 +168,7 @@ func readKeyFile(file, next string) (s unlockSecret, err error) {
 			kind = fault.NotExist
 		}
 		return s, cli.Hint(fault.New("unlock", kind, "the key file %s cannot be read (%v)", file, errors.Unwrap(err)),
-			"%s", next)
+			"%s", hint)
 	}
 	defer f.Close()
 
@@ -180,7 +180,7 @@ func readKeyFile(file, next string) (s unlockSecret, err error) {
 		return s, fault.New("unlock", fault.Invalid, "the key file %s has more than %d bytes", file, secretMax)
 	case len(keylock.Trim(text)) == 0:
 		return s, cli.Hint(fault.New("unlock", fault.Invalid, "the key file %s is empty", file),
-			"%s", next)
+			"%s", hint)
 	}
 	return unlockSecret{kind: keylock.KeyFile, text: text, source: "the key file " + file}, nil
 }

@@ -67,35 +67,35 @@ func wantsUnlockPrompt(c *cobra.Command) (bool, error) {
 	if !ok {
 		return false, nil
 	}
-	asks, err := human.ParseSwitch(v)
-	return asks, fault.Wrap("DFS_UNLOCK", err)
+	wantsPrompt, err := human.ParseSwitch(v)
+	return wantsPrompt, fault.Wrap("DFS_UNLOCK", err)
 }
 
 // runUp runs the peer and returns when it has ended.
 func runUp(c *cobra.Command, token string) (err error) {
 	defer supervisor.LimitBootWait()()
-	data, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
+	dataDir, err := peerconf.ResolveData(c.Flags(), os.LookupEnv)
 	if err != nil {
 		return err
 	}
 
-	started := hook.WatchStart(c, data)
-	defer func() { started(err) }()
-	if err := cmp.Or(peerconf.CheckData(data), datadir.RefuseIfHalfAside(data)); err != nil {
+	reportStart := hook.WatchStart(c, dataDir)
+	defer func() { reportStart(err) }()
+	if err := cmp.Or(peerconf.CheckData(dataDir), datadir.RefuseIfHalfAside(dataDir)); err != nil {
 		return err
 	}
 
-	cfg, remembered, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
+	cfg, flagsToRemember, err := peerconf.Resolve(dataDir, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return err
 	}
 
-	addrs := tokenAddresses(data, token)
+	addrs := tokenAddresses(dataDir, token)
 
 	// A member that joins its own cluster again only takes the addresses from the token.
-	if len(addrs) > 0 && peerdir.HasIdentity(data) {
-		if peerdir.IsRunning(data) {
-			return sendAddresses(c, data, addrs, remembered)
+	if len(addrs) > 0 && peerdir.HasIdentity(dataDir) {
+		if peerdir.IsRunning(dataDir) {
+			return sendAddresses(c, dataDir, addrs, flagsToRemember)
 		}
 		token = ""
 	}
@@ -103,30 +103,30 @@ func runUp(c *cobra.Command, token string) (err error) {
 		return err
 	}
 
-	fresh := !peerdir.HasIdentity(data)
-	if fresh {
-		token, err = checkNewPeer(data, cfg, token)
+	isNewPeer := !peerdir.HasIdentity(dataDir)
+	if isNewPeer {
+		token, err = checkNewPeer(dataDir, cfg, token)
 	} else if token != "" {
-		return refuseSecondJoin(data, cfg, token)
+		return refuseSecondJoin(dataDir, cfg, token)
 	}
 	if err != nil {
 		return err
 	}
 
-	if err := peerconf.CheckMount(data, cfg.Mount, !fresh); err != nil {
+	if err := peerconf.CheckMount(dataDir, cfg.Mount, !isNewPeer); err != nil {
 		return err
 	}
 	if err := peerdir.CheckNewDisks(cfg); err != nil {
 		return err
 	}
 
-	lock, err := lockDataDir(c, data)
+	lock, err := lockDataDir(c, dataDir)
 	if err != nil {
 		return err
 	}
 	defer lock.Release()
-	if fresh {
-		if err := probeFileSystem(data); err != nil {
+	if isNewPeer {
+		if err := probeFileSystem(dataDir); err != nil {
 			return err
 		}
 	}
@@ -140,19 +140,19 @@ func runUp(c *cobra.Command, token string) (err error) {
 		return err
 	}
 
-	start := supervisor.StartOptions{DataLock: lock, Fresh: fresh, Token: token, Flags: remembered,
+	start := supervisor.StartOptions{DataLock: lock, Fresh: isNewPeer, Token: token, Flags: flagsToRemember,
 		JoinWarning: loginsWarning}
-	start.Key, err = prepareStart(c, cfg, token, fresh, log)
+	start.Key, err = prepareStart(c, cfg, token, isNewPeer, log)
 	if err != nil {
 		return err
 	}
-	if fresh {
+	if isNewPeer {
 		printDisksHint(c.ErrOrStderr(), cfg)
 	} else {
 		start.Addrs = addrs
 	}
 
-	started(nil)
+	reportStart(nil)
 	return sup.Run(c.Context(), start)
 }
 
@@ -177,45 +177,45 @@ func requireMountChoice(c *cobra.Command, cfg peerconf.Config, token string) err
 
 // checkNewPeer checks that a new peer can be created in data. It returns the token to join with: the given one, or else
 // the one in the file peerconf.TokenFile. Without a token the peer creates a new cluster.
-func checkNewPeer(data string, cfg peerconf.Config, token string) (_ string, err error) {
+func checkNewPeer(dataDir string, cfg peerconf.Config, token string) (_ string, err error) {
 	if token == "" {
-		if token, err = peerconf.PendingToken(data); err != nil {
+		if token, err = peerconf.PendingToken(dataDir); err != nil {
 			return "", err
 		}
 	}
-	return token, peerconf.CheckFresh(data, cfg.Mount)
+	return token, peerconf.CheckFresh(dataDir, cfg.Mount)
 }
 
 // refuseSecondJoin returns the error for a join in a data directory that already has a peer.
-func refuseSecondJoin(data string, cfg peerconf.Config, token string) error {
-	start := peerconf.StartCommand(data)
-	if strings.HasPrefix(start, "dfsd up") { // a service has its flags
-		start += mountFlag(cfg)
+func refuseSecondJoin(dataDir string, cfg peerconf.Config, token string) error {
+	hint := peerconf.StartCommand(dataDir)
+	if strings.HasPrefix(hint, "dfsd up") { // a service has its flags
+		hint += mountFlag(cfg)
 	}
-	start += " to start it, or join with another --data"
-	if datadir.WasOnlyMember(data) && !datadir.HasOldDrives(data) {
-		start += fmt.Sprintf("; to give up that cluster and all its files: dfsd stop --data %s, rm -r %s, join again",
-			data, data)
+	hint += " to start it, or join with another --data"
+	if datadir.WasOnlyMember(dataDir) && !datadir.HasOldDrives(dataDir) {
+		hint += fmt.Sprintf("; to give up that cluster and all its files: dfsd stop --data %s, rm -r %s, join again",
+			dataDir, dataDir)
 	}
-	return alreadyMemberError(data, token, start)
+	return alreadyMemberError(dataDir, token, hint)
 }
 
 // lockDataDir creates the data directory if it is missing, and locks it against a second `dfsd up`.
-func lockDataDir(c *cobra.Command, data string) (*pidlock.Lock, error) {
-	if err := makeDataDir(data); err != nil {
+func lockDataDir(c *cobra.Command, dataDir string) (*pidlock.Lock, error) {
+	if err := makeDataDir(dataDir); err != nil {
 		return nil, cli.Hint(fault.WrapKind("data directory", fault.Permission, err), "choose another --data")
 	}
 
-	path := filepath.Join(data, peerconf.UpLock)
+	path := filepath.Join(dataDir, peerconf.UpLock)
 	ctx, cancel := context.WithTimeout(c.Context(), time.Second)
 	lock, err := pidlock.TakeWithin(ctx, path)
 	cancel()
 	if errors.Is(err, fault.Busy) {
 		return nil, cli.Hint(
-			fault.New(c.Name(), fault.Busy, "process %d runs the peer in %s already", pidlock.Holder(path), data),
-			"%s", alreadyRunningHint(c.Context(), data))
+			fault.New(c.Name(), fault.Busy, "process %d runs the peer in %s already", pidlock.Holder(path), dataDir),
+			"%s", alreadyRunningHint(c.Context(), dataDir))
 	} else if err != nil {
-		return nil, cli.Hint(err, "choose another --data, or make %s writable for this user", data)
+		return nil, cli.Hint(err, "choose another --data, or make %s writable for this user", dataDir)
 	}
 	return lock, nil
 }
@@ -223,20 +223,20 @@ func lockDataDir(c *cobra.Command, data string) (*pidlock.Lock, error) {
 // prepareStart unlocks the peer's private key, which may ask for a passphrase. It also logs warnings about the
 // settings, and sets up the control groups for tasks.
 func prepareStart(
-	c *cobra.Command, cfg peerconf.Config, token string, fresh bool, log *slog.Logger,
+	c *cobra.Command, cfg peerconf.Config, token string, isNewPeer bool, log *slog.Logger,
 ) (key keylock.Key, err error) {
 	prompt, err := wantsUnlockPrompt(c)
 	if err != nil {
 		return key, err
 	}
-	if err := checkKeyAtStart(cfg, fresh, token != "", log); err != nil {
+	if err := checkKeyAtStart(cfg, isNewPeer, token != "", log); err != nil {
 		return key, err
 	}
-	if key, err = unlockIdentity(c, cfg, prompt, fresh); err != nil {
+	if key, err = unlockIdentity(c, cfg, prompt, isNewPeer); err != nil {
 		return key, err
 	}
 
-	for _, warning := range cfg.Warnings(fresh && token == "") {
+	for _, warning := range cfg.Warnings(isNewPeer && token == "") {
 		log.Warn(warning)
 	}
 	if cfg.Mount != "" && inOwnPIDNamespace() {
@@ -254,11 +254,11 @@ func prepareStart(
 }
 
 // alreadyRunningHint returns the advice for a user who starts a peer that is already running.
-func alreadyRunningHint(ctx context.Context, data string) string {
+func alreadyRunningHint(ctx context.Context, dataDir string) string {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if st, err := admin.NewClient(data).Status(ctx); err == nil && st.Self.Unmounted {
-		return peerdir.RemountHint(data)
+	if st, err := admin.NewClient(dataDir).Status(ctx); err == nil && st.Self.Unmounted {
+		return peerdir.RemountHint(dataDir)
 	}
-	return "dfsctl status --data " + data
+	return "dfsctl status --data " + dataDir
 }

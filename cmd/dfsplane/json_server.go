@@ -23,15 +23,15 @@ const addressName = "plane.addr"
 type jobControlJSONServer struct {
 	*control.Gate
 	data         string
-	listen       string // HOST:PORT, or "off"
+	listenAddr   string // HOST:PORT, or "off"
 	log          *slog.Logger
-	addr         atomic.Pointer[string] // as really bound
+	boundAddr    atomic.Pointer[string] // as really bound
 	onAddrChange func()                 // is called when addr has changed
 }
 
 // Addr returns the address on which the protocol is served, or "" if it is not served.
 func (j *jobControlJSONServer) Addr() string {
-	if a := j.addr.Load(); a != nil {
+	if a := j.boundAddr.Load(); a != nil {
 		return *a
 	}
 	return ""
@@ -39,22 +39,22 @@ func (j *jobControlJSONServer) Addr() string {
 
 // Run serves until ctx ends. A port that is taken is tried again every few seconds; tasks run meanwhile.
 func (j *jobControlJSONServer) Run(ctx context.Context) error {
-	for reported := false; j.listen != "off" && ctx.Err() == nil; {
-		l, err := net.Listen("tcp", j.listen)
+	for reported := false; j.listenAddr != "off" && ctx.Err() == nil; {
+		l, err := net.Listen("tcp", j.listenAddr)
 		if err == nil {
 			addr := l.Addr().String()
 			j.publishAddress(l.Addr().(*net.TCPAddr))
-			j.addr.Store(&addr)
+			j.boundAddr.Store(&addr)
 			j.onAddrChange()
 			err = j.Serve(ctx, l)
 			withdrawAddress(j.data)
-			j.addr.Store(nil)
+			j.boundAddr.Store(nil)
 			j.onAddrChange()
 			reported = false
 		}
 
 		if err != nil && !reported {
-			j.log.Warn("the JSON protocol is not served", "listen", j.listen, "err", err, "next",
+			j.log.Warn("the JSON protocol is not served", "listen", j.listenAddr, "err", err, "next",
 				"dfsd config set plane HOST:PORT")
 			reported = true
 		}

@@ -34,7 +34,7 @@ func TestPythonClientFindsOnlyARunningPeer(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, sidecarSettings{data: data, listen: "127.0.0.1:0"}) }()
+	go func() { ended <- run(ctx, sidecarSettings{dataDir: data, listenAddr: "127.0.0.1:0"}) }()
 
 	address, err := os.ReadFile(file)
 	for err != nil {

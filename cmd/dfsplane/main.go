@@ -66,8 +66,8 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 	c.CompletionOptions.DisableDefaultCmd = true
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	listen := c.Flags().String("listen", "127.0.0.1:9000", "HOST:PORT of the JSON protocol, or off")
-	open := c.Flags().Bool("open", false, "let whoever reaches that port in without a token")
-	weaker := c.PersistentFlags().Bool("weaker-sandbox", false,
+	allowWithoutToken := c.Flags().Bool("open", false, "let whoever reaches that port in without a token")
+	weakerSandbox := c.PersistentFlags().Bool("weaker-sandbox", false,
 		"run commands also if a layer of their sandbox is missing")
 	users := c.Flags().String("map-user", "", "as for dfsd up")
 	groups := c.Flags().String("map-group", "", "as for dfsd up")
@@ -89,8 +89,9 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 		ctx, stop := context.WithCancel(c.Context())
 		defer stop()
 		paths.Data = data
-		settings := sidecarSettings{data: data, listen: *listen, open: *open, weaker: *weaker,
-			taskGroup: *taskGroup, taskNetwork: *taskNetwork, paths: paths}
+		settings := sidecarSettings{dataDir: data, listenAddr: *listen, allowWithoutToken: *allowWithoutToken,
+			weakerSandbox: *weakerSandbox,
+			taskGroup:     *taskGroup, taskNetwork: *taskNetwork, paths: paths}
 		settings.ids, err = people.ParseIDs(*users, *groups)
 		if err != nil {
 			return err
@@ -108,22 +109,22 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 				stop()
 			}()
 		}
-		if err := peerconf.CheckOpen(*listen, *open); err != nil {
+		if err := peerconf.CheckOpen(*listen, *allowWithoutToken); err != nil {
 			return err
 		}
 		return run(ctx, settings)
 	}
 
-	c.AddCommand(runtimesCommand(weaker))
+	c.AddCommand(runtimesCommand(weakerSandbox))
 	return c
 }
 
 // runtimesCommand is what `dfsd doctor` calls if no sidecar runs.
-func runtimesCommand(weaker *bool) *cobra.Command {
+func runtimesCommand(weakerSandbox *bool) *cobra.Command {
 	return &cobra.Command{
 		Use: "runtimes", Short: "which programs this machine can run, as JSON", Args: cobra.NoArgs, Hidden: true,
 		RunE: func(c *cobra.Command, _ []string) error {
-			r, err := runner.New(runner.Options{Weaker: *weaker})
+			r, err := runner.New(runner.Options{Weaker: *weakerSandbox})
 			if err != nil {
 				return err
 			}
@@ -134,18 +135,18 @@ func runtimesCommand(weaker *bool) *cobra.Command {
 
 // sidecarSettings are the flags of the sidecar.
 type sidecarSettings struct {
-	data, listen string
-	open, weaker bool
-	taskGroup    string
-	taskNetwork  bool
-	paths        peerconf.Config // for AllowedTaskPaths
-	ids          people.IDs
-	lockKey      keylock.Key // of the peer's identity; zero if it is not locked
+	dataDir, listenAddr              string
+	allowWithoutToken, weakerSandbox bool
+	taskGroup                        string
+	taskNetwork                      bool
+	paths                            peerconf.Config // for AllowedTaskPaths
+	ids                              people.IDs
+	lockKey                          keylock.Key // of the peer's identity; zero if it is not locked
 }
 
 // run serves until ctx ends.
 func run(ctx context.Context, settings sidecarSettings) error {
-	data := settings.data
+	data := settings.dataDir
 	// a killed sidecar may need a moment to release the lock
 	lockCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	lock, err := pidlock.TakeWithin(lockCtx, filepath.Join(data, lockName))
@@ -162,16 +163,16 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	}
 
 	logger := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	tasks, err := runner.New(runner.Options{Weaker: settings.weaker, Log: logger,
+	taskRunner, err := runner.New(runner.Options{Weaker: settings.weakerSandbox, Log: logger,
 		Further: extraTaskPaths(settings.paths, logger)})
 	if err != nil {
 		return err
 	}
 
 	service := control.New(link.CombineOps(link.Dial(data)), logger)
-	mount := mountFinder(data)
-	server := &jobControlJSONServer{data: data, listen: settings.listen, log: logger}
-	server.Gate, err = service.NewGate(data, settings.open, mount)
+	findMount := mountFinder(data)
+	server := &jobControlJSONServer{data: data, listenAddr: settings.listenAddr, log: logger}
+	server.Gate, err = service.NewGate(data, settings.allowWithoutToken, findMount)
 	if err != nil {
 		return err
 	}
@@ -182,11 +183,11 @@ func run(ctx context.Context, settings sidecarSettings) error {
 		logger.Warn("programs would go on if this process hung", "err", err)
 	}
 
-	launcher := launch.New(tasks, service)
-	wholeSandbox := tasks.WholeSandbox()
+	launcher := launch.New(taskRunner, service)
+	wholeSandbox := taskRunner.WholeSandbox()
 	ctx, stop := context.WithCancel(ctx)
-	var parts sync.WaitGroup
-	defer parts.Wait()
+	var goroutines sync.WaitGroup
+	defer goroutines.Wait()
 	defer stop()
 
 	var registry *trust.Client
@@ -195,7 +196,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	}
 	if registry != nil {
 		launcher.Trusting = true
-		parts.Go(func() {
+		goroutines.Go(func() {
 			registry.Wait()
 			stop() // ends the trusted tasks, also on a peer that outlives `dfsd dev`
 		})
@@ -203,7 +204,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 
 	taskWorker := worker.New(worker.Options{
 		Daemon: link.CombineOps(link.Dial(data)), Launcher: launcher, Trust: registry,
-		Dir: filepath.Join(data, "tasks"), Mount: mount, Gate: server.Addr, Logger: logger, IDs: settings.ids,
+		Dir: filepath.Join(data, "tasks"), Mount: findMount, Gate: server.Addr, Logger: logger, IDs: settings.ids,
 		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).ReportWhileIdle,
 		WholeSandbox: wholeSandbox, MemberNetwork: settings.taskNetwork,
 	})
@@ -221,7 +222,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	service.Register(mux)
 
 	start := func(ctx context.Context, run func(context.Context) error) {
-		parts.Go(func() {
+		goroutines.Go(func() {
 			if err := run(ctx); err != nil {
 				logger.Error("a part of the control plane has ended", "err", err)
 				stop()
@@ -230,18 +231,18 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	}
 
 	// The service and the runner outlive the worker, because programs may use them while they end.
-	serviceCtx, release := context.WithCancel(context.WithoutCancel(ctx))
+	serviceCtx, stopService := context.WithCancel(context.WithoutCancel(ctx))
 	start(serviceCtx, service.Run)
-	start(serviceCtx, tasks.Run)
+	start(serviceCtx, taskRunner.Run)
 	start(ctx, server.Run)
-	start(ctx, func(ctx context.Context) error { return watchMount(ctx, mount, taskWorker.Changed) })
+	start(ctx, func(ctx context.Context) error { return watchMount(ctx, findMount, taskWorker.Changed) })
 	start(ctx, func(ctx context.Context) error {
-		defer release()
+		defer stopService()
 		return taskWorker.Run(ctx)
 	})
 
 	if settings.taskGroup != "" {
-		parts.Go(func() {
+		goroutines.Go(func() {
 			if err := serveMembers(ctx, data, service.Members(settings.taskGroup), logger); err != nil {
 				logger.Warn("the members of the task-group cannot run tasks", "err", err)
 			}

@@ -25,7 +25,7 @@ func TestHealth(t *testing.T) {
 	data := t.TempDir()
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- run(ctx, sidecarSettings{data: data, listen: "off"}) }()
+	go func() { ended <- run(ctx, sidecarSettings{dataDir: data, listenAddr: "off"}) }()
 
 	client := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _,
 		_ string) (net.Conn, error) {
@@ -48,7 +48,7 @@ func TestHealth(t *testing.T) {
 	}
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := run(canceled, sidecarSettings{data: data, listen: "off"}); !errors.Is(err, fault.Busy) {
+	if err := run(canceled, sidecarSettings{dataDir: data, listenAddr: "off"}); !errors.Is(err, fault.Busy) {
 		t.Errorf("a second one: %v", err)
 	}
 	stop()

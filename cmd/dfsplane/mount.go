@@ -18,7 +18,7 @@ func mountFinder(data string) func() string {
 	if runtime.GOOS == "windows" {
 		return daemonMountFinder(admin.NewClient(data).Status)
 	}
-	return (&mountPointCache{data: data}).mount
+	return (&mountPointCache{dataDir: data}).mount
 }
 
 // statusTimeout limits the wait for the daemon's answer.
@@ -27,9 +27,9 @@ const statusTimeout = 2 * time.Second
 // daemonMountFinder is mountFinder without a table of mounts. Once the daemon has been ready, its answer holds: the
 // mount point changes only with a new `dfsd up`, which starts a new sidecar.
 func daemonMountFinder(status func(context.Context) (admin.Status, error)) func() string {
-	var known atomic.Pointer[string]
+	var cachedPoint atomic.Pointer[string]
 	return func() string {
-		if point := known.Load(); point != nil {
+		if point := cachedPoint.Load(); point != nil {
 			return *point
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
@@ -42,7 +42,7 @@ func daemonMountFinder(status func(context.Context) (admin.Status, error)) func(
 		if strings.HasSuffix(point, ":") { // X: alone means the current directory of that drive
 			point += string(filepath.Separator)
 		}
-		known.Store(&point)
+		cachedPoint.Store(&point)
 		return point
 	}
 }
@@ -52,20 +52,20 @@ const mountCacheTTL = time.Second
 
 // mountPointCache remembers where the drive of a data directory is mounted. Safe for concurrent use.
 type mountPointCache struct {
-	data string
+	dataDir string
 
-	mu    sync.Mutex
-	point string
-	until time.Time
+	mu        sync.Mutex
+	point     string
+	expiresAt time.Time
 }
 
 // mount returns the mount point, "" if there is none.
 func (p *mountPointCache) mount() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.point == "" || time.Now().After(p.until) {
-		p.point = mountPointOf(p.data)
-		p.until = time.Now().Add(mountCacheTTL)
+	if p.point == "" || time.Now().After(p.expiresAt) {
+		p.point = mountPointOf(p.dataDir)
+		p.expiresAt = time.Now().Add(mountCacheTTL)
 	}
 	return p.point
 }

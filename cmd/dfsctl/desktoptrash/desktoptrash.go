@@ -27,8 +27,8 @@ func DirsOnDrive() []string {
 
 // Find returns the newest entry that had a path below a mount point, or nil. It also looks into deleted directories.
 func Find(mount, path string) (newest *Entry) {
-	data := cmp.Or(os.Getenv("XDG_DATA_HOME"), filepath.Join(os.Getenv("HOME"), ".local", "share"))
-	found := entriesFor(path, filepath.Join(data, "Trash"), data)
+	dataHome := cmp.Or(os.Getenv("XDG_DATA_HOME"), filepath.Join(os.Getenv("HOME"), ".local", "share"))
+	found := entriesFor(path, filepath.Join(dataHome, "Trash"), dataHome)
 	for _, dir := range DirsOnDrive() {
 		found = append(found, entriesFor(path, filepath.Join(mount, dir), mount)...)
 	}
@@ -41,7 +41,7 @@ func Find(mount, path string) (newest *Entry) {
 }
 
 // entriesFor searches one trash, whose relative paths begin at top.
-func entriesFor(path, trash, top string) (found []Entry) {
+func entriesFor(path, trash, baseDir string) (found []Entry) {
 	if dir, err := os.Lstat(trash); err != nil || !dir.IsDir() || !isOwnedByUser(dir) {
 		return nil
 	}
@@ -54,7 +54,7 @@ func entriesFor(path, trash, top string) (found []Entry) {
 			continue
 		}
 
-		below, err := filepath.Rel(originalPath(filepath.Join(trash, "info", file.Name()), top), path)
+		below, err := filepath.Rel(originalPath(filepath.Join(trash, "info", file.Name()), baseDir), path)
 		if err != nil || !filepath.IsLocal(below) {
 			continue
 		}
@@ -68,13 +68,13 @@ func entriesFor(path, trash, top string) (found []Entry) {
 }
 
 // originalPath returns the absolute path in a .trashinfo file, or "".
-func originalPath(info, top string) string {
-	text, _ := os.ReadFile(info) // then it has no path
+func originalPath(infoFile, baseDir string) string {
+	text, _ := os.ReadFile(infoFile) // then it has no path
 	_, rest, _ := strings.Cut(string(text), "\nPath=")
 	escaped, _, _ := strings.Cut(rest, "\n")
 	path, err := url.PathUnescape(escaped)
 	if err != nil || path == "" || filepath.IsAbs(path) {
 		return path
 	}
-	return filepath.Join(top, path)
+	return filepath.Join(baseDir, path)
 }

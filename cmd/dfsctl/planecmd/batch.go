@@ -91,17 +91,17 @@ func setBatchEnv(tasks []control.BatchTask) {
 
 // setScripts tells the tasks where their programs lie. It looks up each file once.
 func (x *SubcommandFactory) setScripts(c *cobra.Command, tasks []control.BatchTask) {
-	known := map[[2]string]control.TaskAsk{}
+	locations := map[[2]string]control.TaskAsk{}
 	for i, t := range tasks {
 		key := [2]string{t.File, t.Dir}
-		placed, ok := known[key]
+		location, ok := locations[key]
 		if !ok && t.File != "" {
-			placed.Dir = t.Dir
-			x.setScriptPath(c, &placed, t.File)
-			known[key] = placed
+			location.Dir = t.Dir
+			x.setScriptPath(c, &location, t.File)
+			locations[key] = location
 		}
-		tasks[i].Mount = cmp.Or(t.Mount, placed.Mount)
-		tasks[i].Env = append(t.Env, placed.Env...)
+		tasks[i].Mount = cmp.Or(t.Mount, location.Mount)
+		tasks[i].Env = append(t.Env, location.Env...)
 	}
 }
 
@@ -135,7 +135,7 @@ func (x *SubcommandFactory) readBatch(c *cobra.Command, in io.Reader) (batch con
 			t.Owner = currentUserName()
 		}
 		liftDefaultLimits(&t.TaskAsk)
-		if dir := t.Dir; dir == "" || len(files.inputs) > 0 || files.out != "" {
+		if dir := t.Dir; dir == "" || len(files.inputs) > 0 || files.outDir != "" {
 			if err := files.setPaths(x, c, &t.TaskAsk); err != nil {
 				return err
 			}

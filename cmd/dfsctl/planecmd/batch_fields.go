@@ -23,7 +23,7 @@ type taskFieldParser struct {
 	requestField string                         // the field of the request that a flag sets; "": the one of this name
 	parse        func(text string) (any, error) // reads a text as the flag does; nil: texts stay as they are
 	repeated     bool                           // an array of texts is the same as one text with commas
-	want         string                         // what to write, for errors
+	expectedForm string                         // what to write, for errors
 }
 
 const (
@@ -37,40 +37,43 @@ const (
 )
 
 var batchFields = map[string]taskFieldParser{
-	"program": {parse: parseSource, want: "the text of a program, or base64"},
-	"file":    {want: wantText}, "name": {want: wantText},
-	"function": {want: wantText}, "runtime": {want: wantText}, "dir": {want: wantText}, "mount": {want: wantText},
-	"out": {want: wantText}, "key": {want: wantText}, "owner": {want: wantText}, "peer": {want: wantText},
+	"program": {parse: parseSource, expectedForm: "the text of a program, or base64"},
+	"file":    {expectedForm: wantText}, "name": {expectedForm: wantText},
+	"function": {expectedForm: wantText}, "runtime": {expectedForm: wantText}, "dir": {expectedForm: wantText},
+	"mount": {expectedForm: wantText},
+	"out":   {expectedForm: wantText}, "key": {expectedForm: wantText}, "owner": {expectedForm: wantText},
+	"peer": {expectedForm: wantText},
 
-	"args":    {parse: parseRawJSON, want: "a JSON array, such as [5]"},
-	"command": {want: `an array of texts, such as ["echo", "hello"]`},
-	"env":     {parse: parseSingleWord, want: `texts in an array, such as ["NAME=VALUE"]`},
-	"after":   {parse: parseCommaList, want: `ids of tasks in an array, such as ["12"]`},
-	"input":   {parse: parseSingleWord, want: wantTexts}, "inputs": {want: wantTexts},
+	"args":    {parse: parseRawJSON, expectedForm: "a JSON array, such as [5]"},
+	"command": {expectedForm: `an array of texts, such as ["echo", "hello"]`},
+	"env":     {parse: parseSingleWord, expectedForm: `texts in an array, such as ["NAME=VALUE"]`},
+	"after":   {parse: parseCommaList, expectedForm: `ids of tasks in an array, such as ["12"]`},
+	"input":   {parse: parseSingleWord, expectedForm: wantTexts}, "inputs": {expectedForm: wantTexts},
 
-	"priority": {parse: parseRawJSON, want: wantWhole},
-	"retries":  {parse: parseRawJSON, want: wantWhole + " from 0 on"},
-	"columns":  {want: wantWhole}, "rows": {want: wantWhole}, "parent": {want: wantWhole},
+	"priority": {parse: parseRawJSON, expectedForm: wantWhole},
+	"retries":  {parse: parseRawJSON, expectedForm: wantWhole + " from 0 on"},
+	"columns":  {expectedForm: wantWhole}, "rows": {expectedForm: wantWhole}, "parent": {expectedForm: wantWhole},
 
-	"network": {parse: parseOnOff, want: wantBool}, "confidential": {parse: parseOnOff, want: wantBool},
-	"cached": {parse: parseOnOff, want: wantBool}, "fed": {want: wantBool}, "at_most_once": {want: wantBool},
-	"at-most-once": {requestField: "at_most_once", parse: parseOnOff, want: wantBool},
+	"network": {parse: parseOnOff, expectedForm: wantBool}, "confidential": {parse: parseOnOff, expectedForm: wantBool},
+	"cached": {parse: parseOnOff, expectedForm: wantBool}, "fed": {expectedForm: wantBool},
+	"at_most_once": {expectedForm: wantBool},
+	"at-most-once": {requestField: "at_most_once", parse: parseOnOff, expectedForm: wantBool},
 
-	"estimate":    {requestField: "estimate_ns", parse: returningAny(parseOptionalDuration), want: wantTime},
-	"estimate_ns": {want: wantNanos},
-	"timeout":     {requestField: "timeout_ns", parse: returningAny(parseTimeLimit), want: wantTime},
-	"timeout_ns":  {want: wantNanos},
-	"cpu":         {requestField: "cpu_ns", parse: returningAny(parseTimeLimit), want: wantTime},
-	"cpu_ns":      {want: wantNanos},
-	"grace":       {requestField: "grace_ns", parse: returningAny(parseGraceTime), want: wantTime},
-	"grace_ns":    {want: wantNanos},
+	"estimate":    {requestField: "estimate_ns", parse: returningAny(parseOptionalDuration), expectedForm: wantTime},
+	"estimate_ns": {expectedForm: wantNanos},
+	"timeout":     {requestField: "timeout_ns", parse: returningAny(parseTimeLimit), expectedForm: wantTime},
+	"timeout_ns":  {expectedForm: wantNanos},
+	"cpu":         {requestField: "cpu_ns", parse: returningAny(parseTimeLimit), expectedForm: wantTime},
+	"cpu_ns":      {expectedForm: wantNanos},
+	"grace":       {requestField: "grace_ns", parse: returningAny(parseGraceTime), expectedForm: wantTime},
+	"grace_ns":    {expectedForm: wantNanos},
 
-	"memory": {parse: returningAny(human.ParseSize), want: wantSize},
-	"output": {parse: returningAny(human.ParseSize), want: wantSize},
+	"memory": {parse: returningAny(human.ParseSize), expectedForm: wantSize},
+	"output": {parse: returningAny(human.ParseSize), expectedForm: wantSize},
 	"claim": {requestField: "claims", parse: returningAny(parseClaims), repeated: true,
-		want: `a text, such as "cpu=2"`},
-	"claims": {want: `an object, such as {"cpu": 2}`},
-	"array":  {parse: returningAny(parseArray), want: `a text, such as "1-100%4"`},
+		expectedForm: `a text, such as "cpu=2"`},
+	"claims": {expectedForm: `an object, such as {"cpu": 2}`},
+	"array":  {parse: returningAny(parseArray), expectedForm: `a text, such as "1-100%4"`},
 }
 
 func returningAny[T any](parse func(string) (T, error)) func(string) (any, error) {
@@ -130,13 +133,13 @@ func (f taskFieldParser) requestValue(v json.RawMessage) (json.RawMessage, error
 
 // parseBatchTask reads the description of a task. The flags name its files on this machine.
 func parseBatchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, err error) {
-	var given map[string]json.RawMessage
-	if err := json.Unmarshal(object, &given); err != nil || given == nil {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(object, &fields); err != nil || fields == nil {
 		return t, nil, taskSpecError("a task is a JSON object")
 	}
 
 	request := map[string]json.RawMessage{}
-	for _, name := range slices.Sorted(maps.Keys(given)) {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		lower := strings.ToLower(name)
 		f, known := batchFields[lower]
 		if !known {
@@ -148,10 +151,10 @@ func parseBatchTask(object json.RawMessage) (t control.BatchTask, files *taskFla
 			return t, nil, taskSpecError(fmt.Sprintf("the field %s is there twice", name))
 		}
 
-		request[f.requestField], err = f.requestValue(given[name])
+		request[f.requestField], err = f.requestValue(fields[name])
 		if err != nil || !acceptsField(f.requestField, request[f.requestField]) {
 			return t, nil,
-				taskSpecError(fmt.Sprintf("the field %s is %s: write %s", name, excerpt(given[name]), f.want))
+				taskSpecError(fmt.Sprintf("the field %s is %s: write %s", name, excerpt(fields[name]), f.expectedForm))
 		}
 	}
 
@@ -168,7 +171,7 @@ func parseBatchTask(object json.RawMessage) (t control.BatchTask, files *taskFla
 	}
 
 	if t.Out != "" && !path.IsAbs(t.Out) { // a path on the drive is absolute
-		files.out = t.Out
+		files.outDir = t.Out
 		t.Out = ""
 	}
 	return t, files, err

@@ -38,17 +38,17 @@ type batchWatcher struct {
 	showProgress  func(string)
 	clearProgress func()
 
-	results   []batchTaskOutcome
-	counts    map[string]int    // of results, by state
-	failure   *control.TaskInfo // the first failed task
-	explained bool              // it has said why nothing runs
+	results       []batchTaskOutcome
+	counts        map[string]int    // of results, by state
+	firstFailure  *control.TaskInfo // the first failed task
+	waitExplained bool              // it has said why nothing runs
 
-	mu   sync.Mutex
-	open map[string]int // places in results, by the ids of the tasks that have not ended
+	mu               sync.Mutex
+	pendingIndexByID map[string]int // places in results, by the ids of the tasks that have not ended
 }
 
 func (x *SubcommandFactory) newBatchWatcher(c *cobra.Command, inputs []string) (b *batchWatcher, err error) {
-	b = &batchWatcher{cmd: c, results: make([]batchTaskOutcome, len(inputs)), open: map[string]int{},
+	b = &batchWatcher{cmd: c, results: make([]batchTaskOutcome, len(inputs)), pendingIndexByID: map[string]int{},
 		counts: map[string]int{stateNotSubmitted: len(inputs)}}
 	for i, input := range inputs {
 		b.results[i] = batchTaskOutcome{Input: bytetext.Text(input), State: stateNotSubmitted}
@@ -65,7 +65,7 @@ func (b *batchWatcher) add(submit func() (ids []string, err error)) error {
 	ids, err := submit()
 	for _, id := range ids {
 		next := len(b.results) - b.counts[stateNotSubmitted]
-		b.open[id] = next
+		b.pendingIndexByID[id] = next
 		b.results[next].ID = id
 		b.setState(&b.results[next], stateUnknown)
 	}
@@ -82,14 +82,14 @@ func (b *batchWatcher) setState(r *batchTaskOutcome, state string) {
 func (b *batchWatcher) pendingIDs() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return slices.Sorted(maps.Keys(b.open))
+	return slices.Sorted(maps.Keys(b.pendingIndexByID))
 }
 
 func (b *batchWatcher) markEnded(id string) *batchTaskOutcome {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	defer delete(b.open, id)
-	return &b.results[b.open[id]]
+	defer delete(b.pendingIndexByID, id)
+	return &b.results[b.pendingIndexByID[id]]
 }
 
 // collect waits a short time, and reports the tasks that have ended.
@@ -114,8 +114,8 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 		}
 	}
 
-	if doc.Running+len(doc.Tasks)+len(doc.Forgotten) == 0 && !b.explained {
-		b.explained = true
+	if doc.Running+len(doc.Tasks)+len(doc.Forgotten) == 0 && !b.waitExplained {
+		b.waitExplained = true
 		explainWait(b.cmd, b.client, ids[0])
 	}
 	b.showProgress(fmt.Sprintf("%s, %d running", b.formatCounts("failed", "cancelled"), doc.Running))
@@ -139,8 +139,8 @@ func (b *batchWatcher) reportEnded(t control.TaskInfo) (err error) {
 	if t.State == "failed" {
 		fmt.Fprintf(b.cmd.ErrOrStderr(), "failed: %s (task %s, exit code %d)\n", cli.Printable(string(r.Input)), t.ID,
 			*r.ExitCode)
-		if b.failure == nil {
-			b.failure = &t
+		if b.firstFailure == nil {
+			b.firstFailure = &t
 		}
 	}
 	return nil

@@ -17,8 +17,8 @@ import (
 // sparkline shows in a line of text how many tasks there were over time. Each column stands for an interval, and shows
 // the mean number of tasks in it.
 type sparkline struct {
-	span    int64 // milliseconds of all columns
-	columns []float64
+	spanMillis int64 // milliseconds of all columns
+	columns    []float64
 }
 
 func newSparkline(width int, span int64) sparkline {
@@ -27,7 +27,7 @@ func newSparkline(width int, span int64) sparkline {
 
 // add counts number tasks from start to end.
 func (s sparkline) add(start, end int64, number float64) {
-	scale := float64(len(s.columns)) / float64(s.span)
+	scale := float64(len(s.columns)) / float64(s.spanMillis)
 	from, to := float64(start)*scale, float64(end)*scale
 	for i := max(int(from), 0); i < len(s.columns) && float64(i) < to; i++ {
 		s.columns[i] += number * (min(to, float64(i+1)) - max(from, float64(i)))
@@ -60,8 +60,8 @@ func writeScale(w io.Writer, what string, peak float64, width int, span int64) {
 	if peak > 9 {
 		digit = fmt.Sprintf("9 is %.0f", peak)
 	}
-	each := time.Duration(float64(span) / float64(width) * float64(time.Millisecond))
-	fmt.Fprintf(w, "%s over time: %s, a column is %s\n", what, digit, formatBrief(each))
+	columnTime := time.Duration(float64(span) / float64(width) * float64(time.Millisecond))
+	fmt.Fprintf(w, "%s over time: %s, a column is %s\n", what, digit, formatBrief(columnTime))
 }
 
 // formatBrief returns a duration with about three digits.

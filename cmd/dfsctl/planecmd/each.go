@@ -37,25 +37,25 @@ type taskPerInputFlags struct {
 // taskPerInputRunner is one "dfsctl run --each".
 type taskPerInputRunner struct {
 	*SubcommandFactory
-	cmd      *cobra.Command
-	typed    []string        // the program or command, as it was typed
-	req      control.TaskAsk // with placeholders
-	paths    taskFlags       // --input and --out, if they have placeholders
-	inputs   []string
-	numbers  []int // of the inputs
-	numbered bool  // {#} is used
+	cmd           *cobra.Command
+	commandArgs   []string        // the program or command, as it was typed
+	req           control.TaskAsk // with placeholders
+	pathTemplates taskFlags       // --input and --out, if they have placeholders
+	inputs        []string
+	inputNumbers  []int // of the inputs
+	usesNumber    bool  // {#} is used
 
-	signalCtx  context.Context
-	waited     map[string]int // seconds spent on missing output, by peer
-	lostOutput bool
-	closed     bool // by "task cancel --batch"
+	signalCtx     context.Context
+	waitedSeconds map[string]int // seconds spent on missing output, by peer
+	lostOutput    bool
+	batchClosed   bool // by "task cancel --batch"
 }
 
 // runEach runs a task for each input.
 func (x *SubcommandFactory) runEach(
 	c *cobra.Command, flags *taskFlags, args []string, each taskPerInputFlags, detach bool,
 ) error {
-	e := &taskPerInputRunner{SubcommandFactory: x, cmd: c, signalCtx: c.Context(), waited: map[string]int{}}
+	e := &taskPerInputRunner{SubcommandFactory: x, cmd: c, signalCtx: c.Context(), waitedSeconds: map[string]int{}}
 	if err := e.prepare(flags, args, each.numbers); err != nil {
 		return runError(err)
 	}
@@ -88,7 +88,7 @@ func (x *SubcommandFactory) runEach(
 	x.printTaskNotes(c, &e.req, watcher.output)
 	e.printRepeatCommand(watcher.results)
 
-	if signalled || e.closed {
+	if signalled || e.batchClosed {
 		return exitWith(exitCancelled, err)
 	}
 	if e.lostOutput && err == nil {
@@ -102,8 +102,8 @@ func (tpir *taskPerInputRunner) awaitOutput(doc control.Output) bool {
 	if doc.Task.State != "done" {
 		return false
 	}
-	tpir.waited[doc.Peer]++
-	if tpir.waited[doc.Peer] <= outputWaitSeconds && clock.Sleep(tpir.signalCtx, time.Second) {
+	tpir.waitedSeconds[doc.Peer]++
+	if tpir.waitedSeconds[doc.Peer] <= outputWaitSeconds && clock.Sleep(tpir.signalCtx, time.Second) {
 		return true
 	}
 	tpir.lostOutput = true
@@ -111,34 +111,35 @@ func (tpir *taskPerInputRunner) awaitOutput(doc control.Output) bool {
 }
 
 func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, numbers string) (err error) {
-	tpir.typed, tpir.inputs, err = splitInputs(args, tpir.cmd.InOrStdin())
+	tpir.commandArgs, tpir.inputs, err = splitInputs(args, tpir.cmd.InOrStdin())
 	if err != nil {
 		return err
 	}
 
-	tpir.numbers, err = parseNumbers(numbers, len(tpir.inputs))
+	tpir.inputNumbers, err = parseNumbers(numbers, len(tpir.inputs))
 	if err != nil {
 		return err
 	}
 
-	paths := append([]string{flags.out}, flags.inputs...)
+	paths := append([]string{flags.outDir}, flags.inputs...)
 	if input, number := hasPlaceholders(paths...); input || number {
-		tpir.paths = taskFlags{out: flags.out, inputs: flags.inputs}
-		defer func() { flags.out, flags.inputs = tpir.paths.out, tpir.paths.inputs }()
-		flags.out = ""
+		tpir.pathTemplates = taskFlags{outDir: flags.outDir, inputs: flags.inputs}
+		defer func() { flags.outDir, flags.inputs = tpir.pathTemplates.outDir, tpir.pathTemplates.inputs }()
+		flags.outDir = ""
 		flags.inputs = nil
 	}
 
-	tpir.req, err = flags.buildRequest(tpir.SubcommandFactory, tpir.cmd, tpir.typed, tpir.cmd.ArgsLenAtDash() == 0)
+	tpir.req, err = flags.buildRequest(tpir.SubcommandFactory, tpir.cmd, tpir.commandArgs,
+		tpir.cmd.ArgsLenAtDash() == 0)
 	if err != nil {
 		return err
 	}
-	if text := tpir.confidentialNote(tpir.typed[0], &tpir.req); text != "" {
+	if text := tpir.confidentialNote(tpir.commandArgs[0], &tpir.req); text != "" {
 		fmt.Fprintln(tpir.cmd.ErrOrStderr(), text)
 	}
 
 	words := slices.Concat(tpir.req.Command, paths)
-	_, tpir.numbered = hasPlaceholders(words...)
+	_, tpir.usesNumber = hasPlaceholders(words...)
 	for _, text := range unsupportedFormWarnings(words) {
 		fmt.Fprintln(tpir.cmd.ErrOrStderr(), "warning:", text)
 	}
@@ -155,14 +156,14 @@ func (tpir *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error) 
 	b := control.Batch{Programs: map[string][]byte{"program": tpir.req.Program}}
 	for i := from; i < to; i++ {
 		input := tpir.inputs[i]
-		number := tpir.numbers[i]
+		number := tpir.inputNumbers[i]
 		t := control.BatchTask{TaskAsk: tpir.req, File: "program"}
 		t.Program = nil
 		t.Command = expandPlaceholders(t.Command, input, number)
 		t.Env = append(slices.Clip(t.Env), control.InputVariable+input)
-		if tpir.paths.out != "" || len(tpir.paths.inputs) > 0 {
-			paths := taskFlags{out: expandPlaceholders([]string{tpir.paths.out}, input, number)[0],
-				inputs: expandPlaceholders(tpir.paths.inputs, input, number)}
+		if tpir.pathTemplates.outDir != "" || len(tpir.pathTemplates.inputs) > 0 {
+			paths := taskFlags{outDir: expandPlaceholders([]string{tpir.pathTemplates.outDir}, input, number)[0],
+				inputs: expandPlaceholders(tpir.pathTemplates.inputs, input, number)}
 			if err := paths.setPaths(tpir.SubcommandFactory, tpir.cmd, &t.TaskAsk); err != nil {
 				return b, err
 			}
@@ -193,32 +194,32 @@ func (tpir *taskPerInputRunner) detach() error {
 // no more.
 func (tpir *taskPerInputRunner) submitAll(
 	watcher *batchWatcher, interrupts *interruptHandler, jobs int,
-) (refusal error) {
+) (submitErr error) {
 	window := min(cmp.Or(jobs, eachPendingMax), eachPendingMax)
 	detach := func() {}
 	defer func() { detach() }()
 
 	for next := 0; ; {
-		room := window - len(watcher.pendingIDs())
+		freeSlots := window - len(watcher.pendingIDs())
 
 		// Without --jobs, the window is refilled only when it is half empty, so that tasks go in few large batches.
-		shouldSubmit := (room > 0 && jobs > 0) || room > window/2
-		if shouldSubmit && next < len(tpir.inputs) && refusal == nil && !tpir.closed &&
+		shouldSubmit := (freeSlots > 0 && jobs > 0) || freeSlots > window/2
+		if shouldSubmit && next < len(tpir.inputs) && submitErr == nil && !tpir.batchClosed &&
 			watcher.counts["cancelled"] == 0 {
 			from := next
-			next = min(next+room, len(tpir.inputs))
-			refusal = watcher.add(func() ([]string, error) {
+			next = min(next+freeSlots, len(tpir.inputs))
+			submitErr = watcher.add(func() ([]string, error) {
 				return tpir.submit(watcher.client, interrupts, from, next)
 			})
 
 			// The new request is in place before the earlier one ends, so the tasks are watched at every moment.
-			earlier := detach
+			detachPrevious := detach
 			detach = attachTasks(tpir.cmd, watcher.pendingIDs())
-			earlier()
+			detachPrevious()
 		}
 
 		if len(watcher.pendingIDs()) == 0 {
-			return refusal
+			return submitErr
 		}
 		if err := watcher.collect(tpir.cmd.Context()); err != nil {
 			return err
@@ -236,8 +237,8 @@ func (tpir *taskPerInputRunner) submit(
 
 	var doc control.Submitted
 	err = client.Ask(tpir.cmd.Context(), "task/batch", req, &doc)
-	tpir.closed = fault.KindOf(err) == fault.Stale
-	if tpir.closed {
+	tpir.batchClosed = fault.KindOf(err) == fault.Stale
+	if tpir.batchClosed {
 		return nil, nil
 	}
 	if from == 0 { // all parts have the same program
@@ -256,7 +257,7 @@ type dryRunTaskPreview struct {
 
 // dryRun prints the command of each task, quoted for a shell.
 func (tpir *taskPerInputRunner) dryRun() error {
-	planned := make([]dryRunTaskPreview, len(tpir.inputs))
+	previews := make([]dryRunTaskPreview, len(tpir.inputs))
 	for i, input := range tpir.inputs {
 		req, err := tpir.buildBatch(i, i+1)
 		if err != nil {
@@ -264,13 +265,13 @@ func (tpir *taskPerInputRunner) dryRun() error {
 		}
 		t := req.Tasks[0]
 		if tpir.req.Program != nil {
-			t.Command = slices.Insert(t.Command, 0, tpir.typed[0])
+			t.Command = slices.Insert(t.Command, 0, tpir.commandArgs[0])
 		}
-		planned[i] = dryRunTaskPreview{bytetext.Text(input), tpir.numbers[i], t.Command, bytetext.Text(t.Out)}
+		previews[i] = dryRunTaskPreview{bytetext.Text(input), tpir.inputNumbers[i], t.Command, bytetext.Text(t.Out)}
 	}
 
-	return cli.PrintResult(tpir.cmd, map[string]any{"schema": control.Schema, "tasks": planned}, func(w io.Writer) {
-		for _, t := range planned {
+	return cli.PrintResult(tpir.cmd, map[string]any{"schema": control.Schema, "tasks": previews}, func(w io.Writer) {
+		for _, t := range previews {
 			var line []string
 			for _, word := range t.Command {
 				line = append(line, cli.ShellQuote(word))

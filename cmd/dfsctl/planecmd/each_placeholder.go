@@ -49,7 +49,7 @@ func hasPlaceholders(words ...string) (input, number bool) {
 
 // unsupportedFormWarnings returns a warning for each form in words that stays text, although it works in GNU parallel.
 func unsupportedFormWarnings(words []string) (warnings []string) {
-	const known = "{} is the input and {#} its number, and --dry-run shows the commands"
+	const supportedForms = "{} is the input and {#} its number, and --dry-run shows the commands"
 	warn := func(form, advice string) {
 		text := cli.ShellQuote(form) + " stays text, unlike in GNU parallel; " + advice
 		if !slices.Contains(warnings, text) {
@@ -62,11 +62,11 @@ func unsupportedFormWarnings(words []string) (warnings []string) {
 			warn(word, "it needs a shell: "+shellExample)
 		}
 		if perlCode.MatchString(word) {
-			warn("{= =}", known)
+			warn("{= =}", supportedForms)
 		}
 		for _, form := range braces.FindAllString(word, -1) {
 			if parallelOnly.MatchString(form) && !placeholder.MatchString(form) {
-				warn(form, known)
+				warn(form, supportedForms)
 			}
 		}
 	}

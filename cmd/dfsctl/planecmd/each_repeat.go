@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-const retypedMax = 10 // inputs, or ranges of numbers, in the command that repeats them; more go into a file
+const inlineInputsMax = 10 // inputs, or ranges of numbers, in the command that repeats them; more go into a file
 
 // printRepeatCommand prints the command that runs only the unsuccessful inputs. They keep their numbers: otherwise they
 // would overwrite the files that others have made with {#}.
@@ -22,7 +22,7 @@ func (tpir *taskPerInputRunner) printRepeatCommand(results []batchTaskOutcome) {
 	for i, r := range results {
 		if r.State != "done" {
 			inputs = append(inputs, tpir.inputs[i])
-			numbers = append(numbers, tpir.numbers[i])
+			numbers = append(numbers, tpir.inputNumbers[i])
 		}
 	}
 	if len(inputs) == 0 {
@@ -30,16 +30,16 @@ func (tpir *taskPerInputRunner) printRepeatCommand(results []batchTaskOutcome) {
 	}
 
 	tail := append([]string{inputsSeparator}, inputs...)
-	awkward := slices.ContainsFunc(inputs, func(s string) bool { return cli.Printable(s) != s || isSeparator(s) })
-	if (len(inputs) > retypedMax || awkward) && !slices.Contains(inputs, "") { // a list has no empty inputs
+	needsListFile := slices.ContainsFunc(inputs, func(s string) bool { return cli.Printable(s) != s || isSeparator(s) })
+	if (len(inputs) > inlineInputsMax || needsListFile) && !slices.Contains(inputs, "") { // a list has no empty inputs
 		if file, err := writeTempFile("dfs-inputs-", formatList(inputs)); err == nil { // otherwise the command has them
 			tail = []string{listFileSeparator, file}
 		}
 	}
 
-	if tpir.numbered || tpir.cmd.Flags().Changed("numbers") {
+	if tpir.usesNumber || tpir.cmd.Flags().Changed("numbers") {
 		text := formatNumbers(numbers)
-		if strings.Count(text, ",") >= retypedMax {
+		if strings.Count(text, ",") >= inlineInputsMax {
 			if file, err := writeTempFile("dfs-numbers-", text); err == nil {
 				text = "@" + file
 			}
@@ -47,11 +47,11 @@ func (tpir *taskPerInputRunner) printRepeatCommand(results []batchTaskOutcome) {
 		_ = tpir.cmd.Flags().Set("numbers", text) // it takes any text
 	}
 
-	dash := 1
+	dashIndex := 1
 	if tpir.req.Program == nil {
-		dash = 0
+		dashIndex = 0
 	}
-	args := slices.Concat(tpir.typed[:dash], []string{"--"}, tpir.typed[dash:], tail)
+	args := slices.Concat(tpir.commandArgs[:dashIndex], []string{"--"}, tpir.commandArgs[dashIndex:], tail)
 	fmt.Fprintln(tpir.cmd.ErrOrStderr(), "to repeat only the rest:",
 		cli.CorrectedCommand(tpir.cmd, tpir.cmd.CommandPath(), args...))
 }

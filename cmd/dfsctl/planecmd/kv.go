@@ -134,14 +134,14 @@ func (k kvExpiryFlags) newTxn(peer *string) (t control.KVTxn, err error) {
 func (x *SubcommandFactory) kvSetCmd() *cobra.Command {
 	c := &cobra.Command{Use: "set KEY VALUE|-", Short: "set a value; - reads it from standard input",
 		Args: cobra.ExactArgs(2), ValidArgsFunction: completeKeys}
-	lifetime := addKVExpiryFlags(c)
+	expiry := addKVExpiryFlags(c)
 	peer := x.addPeerFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		v, err := readArgOrStdin(c, args[1], plane.ValueMax)
 		if err != nil {
 			return err
 		}
-		t, err := lifetime.newTxn(peer())
+		t, err := expiry.newTxn(peer())
 		if err != nil {
 			return err
 		}
@@ -194,7 +194,7 @@ func (x *SubcommandFactory) kvCasCmd() *cobra.Command {
 
 	absent := c.Flags().Bool("absent", false, "only if the key does not exist")
 	revision := c.Flags().Uint64("revision", 0, "only if it was last changed in this revision")
-	lifetime := addKVExpiryFlags(c)
+	expiry := addKVExpiryFlags(c)
 	peer := x.addPeerFlag(c)
 
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -202,7 +202,7 @@ func (x *SubcommandFactory) kvCasCmd() *cobra.Command {
 		if (len(args) == 2) != (*absent || byRevision) || (*absent && byRevision) {
 			return fault.New("kv cas", fault.Invalid, "give the old value, or --absent, or --revision")
 		}
-		t, err := lifetime.newTxn(peer())
+		t, err := expiry.newTxn(peer())
 		if err != nil {
 			return err
 		}
@@ -245,7 +245,7 @@ func (x *SubcommandFactory) kvListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list [PREFIX]", Short: "keys and values, in order", Args: cobra.MaximumNArgs(1)}
 	after := c.Flags().String("after", "", "only keys after this one, for the next page")
 	limit := c.Flags().Uint64("limit", 0, "at most this many (default: all)")
-	keys := c.Flags().Bool("keys", false, "only the keys, one a line")
+	keysOnly := c.Flags().Bool("keys", false, "only the keys, one a line")
 	stale := c.Flags().Bool("stale", false,
 		"what this peer knows, without asking the others; says how old it is at most")
 	peer := x.addPeerFlag(c)
@@ -264,11 +264,11 @@ func (x *SubcommandFactory) kvListCmd() *cobra.Command {
 			fmt.Fprintf(c.ErrOrStderr(), "as of %s ago at most\n", time.Duration(doc.AgeNS).Round(time.Millisecond))
 		}
 		return cli.PrintResult(c, doc, func(w io.Writer) {
-			if !*keys {
+			if !*keysOnly {
 				fmt.Fprintln(w, "KEY\tVERSION\tREVISION\tLEASE\tVALUE")
 			}
 			for _, e := range doc.Entries {
-				if *keys {
+				if *keysOnly {
 					fmt.Fprintln(w, cli.Printable(e.Key))
 					continue
 				}

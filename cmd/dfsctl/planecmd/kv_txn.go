@@ -26,27 +26,27 @@ The steps are atomic: nobody sees only some of them.
 		Args:    cobra.NoArgs,
 	}
 
-	ifs := c.Flags().StringArray("if", nil, "a condition")
-	then := c.Flags().StringArray("then", nil, "a step if all conditions hold")
-	otherwise := c.Flags().StringArray("else", nil, "a step otherwise")
-	lifetime := addKVExpiryFlags(c)
+	conditions := c.Flags().StringArray("if", nil, "a condition")
+	thenSteps := c.Flags().StringArray("then", nil, "a step if all conditions hold")
+	elseSteps := c.Flags().StringArray("else", nil, "a step otherwise")
+	expiry := addKVExpiryFlags(c)
 	peer := x.addPeerFlag(c)
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		t, err := lifetime.newTxn(peer())
+		t, err := expiry.newTxn(peer())
 		if err != nil {
 			return err
 		}
 
-		t.If, err = parseEach(*ifs, parseCondition)
+		t.If, err = parseEach(*conditions, parseCondition)
 		if err != nil {
 			return err
 		}
-		t.Then, err = parseEach(*then, parseStep)
+		t.Then, err = parseEach(*thenSteps, parseStep)
 		if err != nil {
 			return err
 		}
-		t.Else, err = parseEach(*otherwise, parseStep)
+		t.Else, err = parseEach(*elseSteps, parseStep)
 		if err != nil {
 			return err
 		}

@@ -150,23 +150,23 @@ in the check; the message then belongs to the process, and is given back when th
 		Args: argsThenCommand(1), ValidArgsFunction: completeQueue,
 	}
 
-	var from []string
+	var senders []string
 	timeout := human.Duration.OrNoLimit("").Flag(c.Flags(), "timeout", "",
 		"how long to wait (default: for ever; 0: not at all)")
 	visible := human.Duration.Flag(c.Flags(), "visible", "",
 		"time after which it is delivered again if it was not acknowledged (default: the queue's)")
 	ack := c.Flags().Bool("ack", false, "acknowledge it at once")
 	subscribe := c.Flags().Bool("subscribe", false, "receive copies of broadcasts")
-	c.Flags().StringSliceVar(&from, "from", nil,
+	c.Flags().StringSliceVar(&senders, "from", nil,
 		"the only processes that may send it, by their names in \"dfsctl deadlock check\"")
 	lent := c.Flags().Bool("lent", false,
 		"no new message is expected, only one that another process has received and will give back")
-	as := c.Flags().String("as", "",
+	ownerName := c.Flags().String("as", "",
 		"this process's name in \"dfsctl deadlock check\" (default: this machine's name and the pid)")
 	count := c.Flags().Int("count", 0, "with --subscribe: end after this many")
 
 	c.RunE = func(c *cobra.Command, args []string) (err error) {
-		req := control.QueueAsk{Name: args[0], Subscribe: *subscribe, From: from, Lent: *lent}
+		req := control.QueueAsk{Name: args[0], Subscribe: *subscribe, From: senders, Lent: *lent}
 		req.Timeout, err = parseOptionalDuration(*timeout)
 		if err != nil {
 			return err
@@ -183,9 +183,9 @@ in the check; the message then belongs to the process, and is given back when th
 
 		command := args[1:]
 		if len(command) > 0 || *subscribe {
-			req.Hold = &control.Hold{PID: os.Getpid(), Owner: *as}
-		} else if len(from) > 0 || *lent || *as != "" {
-			req.Hold = &control.Hold{PID: os.Getppid(), Owner: *as}
+			req.Hold = &control.Hold{PID: os.Getpid(), Owner: *ownerName}
+		} else if len(senders) > 0 || *lent || *ownerName != "" {
+			req.Hold = &control.Hold{PID: os.Getppid(), Owner: *ownerName}
 		}
 
 		for n := 1; ; n++ {

@@ -79,15 +79,15 @@ func parseLimits(text string) (map[string]*control.QuotaLimit, error) {
 		}
 
 		l := &control.QuotaLimit{}
-		number, within, timed := strings.Cut(value, "/")
+		number, period, hasPeriod := strings.Cut(value, "/")
 		n, err := human.ParseSize(number)
 		if errors.Is(err, human.ErrFraction) {
 			return nil, human.FractionError("quota", part)
 		}
-		if err == nil && timed {
-			l.Within, err = human.ParseDuration(within)
+		if err == nil && hasPeriod {
+			l.Within, err = human.ParseDuration(period)
 		}
-		if err != nil || timed != (resource == plane.OfTasks) {
+		if err != nil || hasPeriod != (resource == plane.OfTasks) {
 			return nil, fault.New("quota", fault.Invalid, "%q: write tasks=100/1h, keys=1000, bytes=4M, or =none", part)
 		}
 

@@ -82,9 +82,9 @@ with --dry-run it has input, number, command and out.`,
 	}
 
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
-		_, foreign := errors.AsType[*pflag.NotExistError](err)
+		_, isUnknownFlag := errors.AsType[*pflag.NotExistError](err)
 		err = c.Root().FlagErrorFunc()(c, err)
-		if foreign && len(c.Flags().Args()) > 0 {
+		if isUnknownFlag && len(c.Flags().Args()) > 0 {
 			return cli.Hint(err, "flags of the program come after --: dfsctl run -- ls -l, or dfsctl run x.py -- -v")
 		}
 		return err

@@ -37,9 +37,9 @@ func (x *SubcommandFactory) setWorkDir(c *cobra.Command, req *control.TaskAsk) e
 		return err
 	}
 
-	inside, err := setTaskMount(req, mounts, m, below)
+	drivePath, err := setTaskMount(req, mounts, m, below)
 	if !trustsCache(req) {
-		req.Dir = inside
+		req.Dir = drivePath
 	}
 	return err
 }
@@ -47,16 +47,16 @@ func (x *SubcommandFactory) setWorkDir(c *cobra.Command, req *control.TaskAsk) e
 // setTaskMount sets where the task finds the drive, and returns the path within the drive for one below the mount m. A
 // task gets the whole drive, so it cannot get it at the place of a bound directory.
 func setTaskMount(req *control.TaskAsk, mounts []mounttab.Mount, m mounttab.Mount, below string) (string, error) {
-	whole := m
+	driveMount := m
 	ok := true
 	if m.Root != "" {
-		whole, ok = mounttab.WholeDrive(mounts, m.Data)
+		driveMount, ok = mounttab.WholeDrive(mounts, m.Data)
 	}
 	if !ok {
 		return "", cli.Hint(fault.New("run", fault.Invalid, "%s shows only a part of the drive", m.Point),
 			"the same command where the whole drive is mounted")
 	}
-	req.Mount = whole.Point
+	req.Mount = driveMount.Point
 	return m.Locate(below)
 }
 
@@ -91,8 +91,8 @@ func (x *SubcommandFactory) setScriptPath(c *cobra.Command, req *control.TaskAsk
 		file = target
 	}
 
-	var placed control.TaskAsk
-	script, err := x.pathOnDrive(c, &placed, file)
+	var location control.TaskAsk
+	script, err := x.pathOnDrive(c, &location, file)
 	if err != nil {
 		return // it is on another drive
 	}
@@ -101,7 +101,7 @@ func (x *SubcommandFactory) setScriptPath(c *cobra.Command, req *control.TaskAsk
 		script = typed
 	}
 
-	req.Mount = cmp.Or(req.Mount, placed.Mount)
+	req.Mount = cmp.Or(req.Mount, location.Mount)
 	req.Env = append(req.Env, plane.RunOptions{Script: script}.Variables(nil)...)
 }
 

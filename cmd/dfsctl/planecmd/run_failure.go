@@ -83,18 +83,18 @@ func (x *SubcommandFactory) hiddenFileNote(req *control.TaskAsk, peer, messages 
 		if err != nil || name == "" || name == "." || systemPath.MatchString(file) {
 			continue
 		}
-		unseen := "the task cannot see " + cli.ShellQuote(name)
+		notePrefix := "the task cannot see " + cli.ShellQuote(name)
 		switch onDrive := x.isOnDrive(file); {
 		case onDrive && trustsCache(req) && len(req.Inputs) == 0:
-			return unseen + ", because --cached shows the drive only with --input"
+			return notePrefix + ", because --cached shows the drive only with --input"
 		case onDrive:
 		case !filepath.IsAbs(name) && !x.isOnDrive("."):
-			return unseen + ", because this directory is not on the drive; " +
+			return notePrefix + ", because this directory is not on the drive; " +
 				"copy the files there, and start it from there"
 		case strings.HasPrefix(file, "/tmp/"):
-			return unseen + ", because it has its own /tmp; copy it to the drive"
+			return notePrefix + ", because it has its own /tmp; copy it to the drive"
 		default:
-			return unseen + "; copy it to the drive, or on " + cli.Printable(peer) +
+			return notePrefix + "; copy it to the drive, or on " + cli.Printable(peer) +
 				", dfsd config set task-paths DIR shows more, except to root's tasks"
 		}
 	}

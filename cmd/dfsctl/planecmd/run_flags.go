@@ -28,7 +28,7 @@ type taskFlags struct {
 	req     control.TaskAsk
 	parsers []func() error // parsers of the flags that were added as text
 	cached  bool
-	out     string
+	outDir  string
 	inputs  []string
 }
 
@@ -83,7 +83,7 @@ func (f *taskFlags) register(c *cobra.Command) {
 	flags.BoolVar(&req.Confidential, "confidential", false,
 		"run it on this peer, and show no other peer its program and arguments")
 	flags.StringSliceVar(&req.After, "after", nil, "ids of tasks that have to succeed first")
-	flags.StringVar(&f.out, "out", "",
+	flags.StringVar(&f.outDir, "out", "",
 		"directory on the drive for the files that the task wrote into $DFS_OUT, copied when it has succeeded")
 	flags.StringArrayVar(&f.inputs, "input", nil,
 		"file or directory on the drive that it reads; peers that have its blocks are preferred")
@@ -209,10 +209,10 @@ func (f *taskFlags) setPaths(x *SubcommandFactory, c *cobra.Command, req *contro
 		req.Inputs = append(req.Inputs, file)
 	}
 
-	if f.out == "" {
+	if f.outDir == "" {
 		return nil
 	}
-	out, err := x.pathOnDrive(c, req, f.out)
+	out, err := x.pathOnDrive(c, req, f.outDir)
 	req.Out = out
 	return err
 }
@@ -248,17 +248,17 @@ var indexList = regexp.MustCompile(`,[1-9]`)
 
 // parseArray reads FIRST-LAST%N.
 func parseArray(text string) (*control.Array, error) {
-	span, atOnce, bounded := strings.Cut(text, "%")
+	span, atOnce, hasLimit := strings.Cut(text, "%")
 	first, last, ok := strings.Cut(span, "-")
 	a := &control.Array{}
 	var errs [3]error
 	a.First, errs[0] = strconv.ParseUint(human.StripSeparators(first), 10, 32)
 	a.Last, errs[1] = strconv.ParseUint(human.StripSeparators(last), 10, 32)
-	if bounded {
+	if hasLimit {
 		a.AtOnce, errs[2] = strconv.ParseUint(human.StripSeparators(atOnce), 10, 32)
 	}
 
-	if !ok || indexList.MatchString(span) || errors.Join(errs[:]...) != nil || (bounded && a.AtOnce == 0) {
+	if !ok || indexList.MatchString(span) || errors.Join(errs[:]...) != nil || (hasLimit && a.AtOnce == 0) {
 		return nil, fault.New("array", fault.Invalid, "%q: write 1-100, or 1-100%%4 for 4 at once", text)
 	}
 	return a, nil

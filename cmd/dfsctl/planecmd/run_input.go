@@ -39,7 +39,7 @@ type taskStdinForwarder struct {
 	pendingSince atomic.Int64 // when the unanswered request was first sent, in UTC nanoseconds; 0: none
 	savedState   *term.State  // earlier state of the terminal; nil: it was not changed
 	cancel       context.CancelFunc
-	ended        chan struct{}
+	sendDone     chan struct{}
 }
 
 // stdinTerminal returns the descriptor and the size of the terminal that is the standard input of c.
@@ -64,19 +64,19 @@ func sendInput(c *cobra.Command, id string, termFD int, interrupt func()) (*task
 		return nil, err
 	}
 
-	sender := &taskStdinForwarder{client: client, in: c.InOrStdin(), termFD: termFD, interrupt: interrupt,
-		chunks: make(chan []byte, feedChunksMax), ended: make(chan struct{})}
+	forwarder := &taskStdinForwarder{client: client, in: c.InOrStdin(), termFD: termFD, interrupt: interrupt,
+		chunks: make(chan []byte, feedChunksMax), sendDone: make(chan struct{})}
 	ctx, cancel := context.WithCancel(c.Context())
-	sender.cancel = cancel
-	go sender.read(ctx) // this goroutine may stay blocked in Read until dfsctl exits
-	go sender.send(ctx, id)
-	return sender, nil
+	forwarder.cancel = cancel
+	go forwarder.read(ctx) // this goroutine may stay blocked in Read until dfsctl exits
+	go forwarder.send(ctx, id)
+	return forwarder, nil
 }
 
 // stop stops sending and restores the terminal.
 func (a *taskStdinForwarder) stop() {
 	a.cancel()
-	<-a.ended
+	<-a.sendDone
 	if a.savedState != nil {
 		_ = term.Restore(a.termFD, a.savedState) // fails only if the terminal is gone
 	}
@@ -105,13 +105,13 @@ func (a *taskStdinForwarder) read(ctx context.Context) {
 // send sends input until the task has ended. It reports no errors: outputViewer.stream talks to the same sidecar about
 // the same task, and reports them.
 func (a *taskStdinForwarder) send(ctx context.Context, id string) {
-	defer close(a.ended)
+	defer close(a.sendDone)
 	resized, stopResize := notifyResize()
 	defer stopResize()
 	tick := time.NewTicker(feedInterval)
 	defer tick.Stop()
 
-	typed := a.chunks
+	chunks := a.chunks
 	req := control.FeedAsk{ID: id}
 	for {
 		if a.termFD >= 0 {
@@ -130,11 +130,11 @@ func (a *taskStdinForwarder) send(ctx context.Context, id string) {
 		}
 
 		select {
-		case b, more := <-typed:
+		case b, more := <-chunks:
 			req.Data = b
 			if !more {
 				req.End = true
-				typed = nil
+				chunks = nil
 			}
 		case <-resized:
 		case <-tick.C:
@@ -167,9 +167,9 @@ func (a *taskStdinForwarder) sendChunk(ctx context.Context, req *control.FeedAsk
 			a.savedState, _ = term.MakeRaw(a.termFD) // if this fails, whole lines are sent
 		}
 
-		arrived := min(max(0, doc.Next-req.From), int64(len(req.Data)))
-		req.Data = req.Data[arrived:]
-		req.From += arrived
+		acceptedBytes := min(max(0, doc.Next-req.From), int64(len(req.Data)))
+		req.Data = req.Data[acceptedBytes:]
+		req.From += acceptedBytes
 		return true
 	}
 	return false

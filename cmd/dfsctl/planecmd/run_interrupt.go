@@ -30,12 +30,12 @@ const (
 // requests for output. So the handler replaces that context by one that signals do not cancel. A second signal kills
 // the programs.
 type interruptHandler struct {
-	parent    context.Context // ends with the first signal
-	ctx       context.Context
-	cancel    context.CancelFunc
-	stop      func() bool
-	requested chan struct{} // closed after the requests to cancel the tasks
-	err       error         // the error of these requests; valid once requested is closed
+	signalCtx     context.Context // ends with the first signal
+	ctx           context.Context
+	cancel        context.CancelFunc
+	stopAfterFunc func() bool
+	cancelDone    chan struct{} // closed after the requests to cancel the tasks
+	cancelErr     error         // the error of these requests; valid once requested is closed
 }
 
 // watchOrCancel calls watch. If dfsctl gets a signal or watch fails, it cancels the tasks that ids then returns, so
@@ -44,9 +44,9 @@ func watchOrCancel(
 	c *cobra.Command, ids func() []string, watch func(*interruptHandler) error,
 ) (signalled bool, err error) {
 	// Catch SIGPIPE, so that a write to a closed pipe returns an error instead of killing dfsctl.
-	closed := make(chan os.Signal, 1)
-	signal.Notify(closed, syscall.SIGPIPE)
-	defer signal.Stop(closed)
+	sigpipe := make(chan os.Signal, 1)
+	signal.Notify(sigpipe, syscall.SIGPIPE)
+	defer signal.Stop(sigpipe)
 
 	handler := cancelOnInterrupt(c, ids)
 	err = watch(handler)
@@ -62,17 +62,17 @@ func watchOrCancel(
 
 // cancelOnInterrupt gives c a context that no signal cancels. The caller must call end.
 func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interruptHandler {
-	handler := &interruptHandler{parent: c.Context(), requested: make(chan struct{})}
-	handler.ctx, handler.cancel = context.WithCancel(context.WithoutCancel(handler.parent))
+	handler := &interruptHandler{signalCtx: c.Context(), cancelDone: make(chan struct{})}
+	handler.ctx, handler.cancel = context.WithCancel(context.WithoutCancel(handler.signalCtx))
 	c.SetContext(handler.ctx)
 
-	handler.stop = context.AfterFunc(handler.parent, func() {
-		defer close(handler.requested)
+	handler.stopAfterFunc = context.AfterFunc(handler.signalCtx, func() {
+		defer close(handler.cancelDone)
 		var secondSignal sync.WaitGroup
 		defer secondSignal.Wait()
 		secondSignal.Go(func() { handler.killOnSecondSignal(c, ids) })
-		handler.err = cancelTasks(c, ids(), nil)
-		if handler.err != nil {
+		handler.cancelErr = cancelTasks(c, ids(), nil)
+		if handler.cancelErr != nil {
 			handler.cancel() // the sidecar is unreachable, so dfsctl cannot wait for the tasks to end
 		}
 	})
@@ -84,12 +84,12 @@ func (i *interruptHandler) killOnSecondSignal(c *cobra.Command, ids func() []str
 	if !clock.Sleep(i.ctx, sameSignalWindow) {
 		return
 	}
-	again := make(chan os.Signal, 1)
-	signal.Notify(again, cli.EndSignals()...)
-	defer signal.Stop(again)
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, cli.EndSignals()...)
+	defer signal.Stop(signals)
 	for {
 		select {
-		case <-again:
+		case <-signals:
 			_ = cancelTasks(c, ids(), new(time.Duration)) // after an error, the next signal tries again
 		case <-i.ctx.Done():
 			return
@@ -106,10 +106,10 @@ func attachTasks(c *cobra.Command, ids []string) (detach func()) {
 	}
 
 	ctx, cancel := context.WithCancel(context.WithoutCancel(c.Context()))
-	waiting, answered := context.WithTimeout(c.Context(), attachTimeout)
-	defer answered()
+	confirmCtx, stopWaiting := context.WithTimeout(c.Context(), attachTimeout)
+	defer stopWaiting()
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		Got1xxResponse: func(int, textproto.MIMEHeader) error { answered(); return nil },
+		Got1xxResponse: func(int, textproto.MIMEHeader) error { stopWaiting(); return nil },
 	})
 
 	var requests sync.WaitGroup
@@ -117,12 +117,12 @@ func attachTasks(c *cobra.Command, ids []string) (detach func()) {
 		for ctx.Err() == nil { // a restarted sidecar has to be asked again
 			var doc control.Done
 			_ = client.Ask(ctx, "task/attach", control.Attach{IDs: ids, PID: os.Getpid()}, &doc)
-			answered()
+			stopWaiting()
 			clock.Sleep(ctx, time.Second)
 		}
 	})
 
-	<-waiting.Done()
+	<-confirmCtx.Done()
 	return func() {
 		cancel()
 		requests.Wait()
@@ -130,18 +130,18 @@ func attachTasks(c *cobra.Command, ids []string) (detach func()) {
 }
 
 // signalled reports whether dfsctl has received a signal.
-func (i *interruptHandler) signalled() bool { return i.parent.Err() != nil }
+func (i *interruptHandler) signalled() bool { return i.signalCtx.Err() != nil }
 
 // restoreContext restores the context of c. It returns an error if a signal came and the tasks could not be cancelled.
 // They may still be running in that case.
 func (i *interruptHandler) restoreContext(c *cobra.Command) error {
 	i.cancel()
-	c.SetContext(i.parent)
-	if i.stop() {
+	c.SetContext(i.signalCtx)
+	if i.stopAfterFunc() {
 		return nil
 	}
-	<-i.requested
-	return i.err
+	<-i.cancelDone
+	return i.cancelErr
 }
 
 // cancelTasks calls cancelAll, even if the context of c has ended.

@@ -119,12 +119,12 @@ func takenFlagNote(c *cobra.Command, words []string, script string, req *control
 
 // printTaskNotes prints the notes on the tasks that v has shown.
 func (x *SubcommandFactory) printTaskNotes(c *cobra.Command, req *control.TaskAsk, v *outputViewer) {
-	if v.reused && trustsCache(req) {
+	if v.reusedResult && trustsCache(req) {
 		printNote(c, "--cached reused an earlier result; of the files that the program reads, "+
 			"only the --input files were checked")
 	}
-	if v.failure != nil {
-		x.explainFailure(c, req, v.failure)
+	if v.firstFailure != nil {
+		x.explainFailure(c, req, v.firstFailure)
 	}
 }
 
@@ -147,20 +147,20 @@ func startsPython(req *control.TaskAsk) bool {
 func (x *SubcommandFactory) unusedVenvNote(req *control.TaskAsk) string {
 	venv := os.Getenv("VIRTUAL_ENV")
 	dir := cmp.Or(venv, os.Getenv("CONDA_PREFIX"))
-	passed := slices.ContainsFunc(req.Env, func(v string) bool {
-		searched := req.Program == nil || bytes.HasPrefix(req.Program, []byte("#!"))
-		return strings.Contains(v, dir) && (searched || strings.HasPrefix(v, "PYTHONPATH="))
+	isInTaskEnv := slices.ContainsFunc(req.Env, func(v string) bool {
+		usesPath := req.Program == nil || bytes.HasPrefix(req.Program, []byte("#!"))
+		return strings.Contains(v, dir) && (usesPath || strings.HasPrefix(v, "PYTHONPATH="))
 	})
 
-	const use = "use dfsctl run --env PATH -- python"
+	const advice = "use dfsctl run --env PATH -- python"
 	switch {
 	case dir == "", len(req.Command) > 0 && strings.Contains(req.Command[0], filepath.Base(dir)+"/bin/"):
 		return ""
-	case x.isOnDrive(dir) && passed:
+	case x.isOnDrive(dir) && isInTaskEnv:
 		return ""
 	case x.isOnDrive(dir):
-		return "tasks do not inherit the active environment " + cli.ShellQuote(dir) + "; " + use
-	case passed:
+		return "tasks do not inherit the active environment " + cli.ShellQuote(dir) + "; " + advice
+	case isInTaskEnv:
 		return "tasks find " + cli.ShellQuote(dir) +
 			" only on peers whose task-paths have it, and root's tasks never do"
 	case venv != "":
@@ -169,7 +169,7 @@ func (x *SubcommandFactory) unusedVenvNote(req *control.TaskAsk) string {
 			"and use dfsctl run -- VENV/bin/python"
 	}
 	return "tasks do not inherit the conda environment " + cli.ShellQuote(dir) + "; create one on the drive, " +
-		"or show it with dfsd config set task-paths, and " + use
+		"or show it with dfsd config set task-paths, and " + advice
 }
 
 func (x *SubcommandFactory) isOnDrive(name string) bool {

@@ -104,17 +104,17 @@ type outputViewer struct {
 	client       *control.Client           // nil until it is needed
 	retryMissing func(control.Output) bool // is called if output is missing; may be nil
 
-	failure *failedTask // the first task that has failed
-	reused  bool        // a task got the result of an earlier one
+	firstFailure *failedTask // the first task that has failed
+	reusedResult bool        // a task got the result of an earlier one
 }
 
 const lastOutputMax = 8 << 10 // bytes of a failure
 
 // recordEnd remembers the facts about a task that deserve a note.
 func (v *outputViewer) recordEnd(t control.TaskInfo, lastOutput []byte) {
-	v.reused = v.reused || t.Of != ""
-	if v.failure == nil && t.State == "failed" {
-		v.failure = &failedTask{t, string(lastOutput)}
+	v.reusedResult = v.reusedResult || t.Of != ""
+	if v.firstFailure == nil && t.State == "failed" {
+		v.firstFailure = &failedTask{t, string(lastOutput)}
 	}
 }
 

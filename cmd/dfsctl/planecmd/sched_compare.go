@@ -84,8 +84,8 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 // compareTasks runs every discipline on processes with the priorities of tasks.
 func compareTasks(processes []cpu.Process, opts cpu.Options) cpu.Comparison {
 	opts.Quantum = max(opts.Quantum, 1)
-	each := func(n discipline.Name) []cpu.Process { return withScaledPriorities(processes, n) }
-	return cpu.CompareEach(each, opts)
+	processesFor := func(n discipline.Name) []cpu.Process { return withScaledPriorities(processes, n) }
+	return cpu.CompareEach(processesFor, opts)
 }
 
 // withScaledPriorities translates the priorities of tasks into tickets or nice values for the disciplines that need
@@ -120,10 +120,10 @@ const slicesMax = 20_000
 // would be idle, because it is idle then under every discipline.
 func workloadOf(tasks []control.TaskInfo) (processes []cpu.Process) {
 	slices.SortStableFunc(tasks, func(a, b control.TaskInfo) int { return a.Submitted.Compare(b.Submitted) })
-	first := tasks[0].Submitted
+	firstSubmit := tasks[0].Submitted
 	var idle, busyUntil int64
 	for _, t := range tasks {
-		p := cpu.Process{ID: t.ID, Arrival: t.Submitted.Sub(first).Milliseconds() - idle,
+		p := cpu.Process{ID: t.ID, Arrival: t.Submitted.Sub(firstSubmit).Milliseconds() - idle,
 			Bursts: []int64{max(1, int64(t.Execution*1000))}, Priority: int(t.Priority)}
 		if p.Arrival > busyUntil {
 			idle += p.Arrival - busyUntil
@@ -223,15 +223,15 @@ func writeWaitingChart(w io.Writer, c cpu.Comparison, width int) {
 	peak := 0.0
 	for i, e := range c.Entries {
 		curves[i] = newSparkline(width, end)
-		first := e.Result.Gantt[0].Start
+		firstStart := e.Result.Gantt[0].Start
 		for _, p := range e.Result.Processes {
-			curves[i].add(p.Completion-p.Turnaround-first, p.Completion-first, 1)
+			curves[i].add(p.Completion-p.Turnaround-firstStart, p.Completion-firstStart, 1)
 		}
 
 		// A task waits from its arrival to its completion, except while it runs.
 		for _, s := range e.Result.Gantt {
 			if s.Kind == cpu.Run {
-				curves[i].add(s.Start-first, s.End-first, -1)
+				curves[i].add(s.Start-firstStart, s.End-firstStart, -1)
 			}
 		}
 		peak = max(peak, curves[i].peak())

@@ -70,18 +70,18 @@ tasks it draws how many ran on each peer. The drawing is as wide as the terminal
 
 	filter := control.TaskFilter{}
 	svg := addHistoryFlags(c, &filter, 30)
-	whole := c.Flags().Bool("all", false, "look at all tasks that the cluster remembers")
-	live := c.Flags().Bool("running", false, "also draw the tasks that run now")
+	allTasks := c.Flags().Bool("all", false, "look at all tasks that the cluster remembers")
+	withRunning := c.Flags().Bool("running", false, "also draw the tasks that run now")
 	c.MarkFlagsMutuallyExclusive("all", "limit")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		if *whole {
+		if *allTasks {
 			filter.Limit = plane.TasksRemembered
 		}
 
 		var tasks []control.TaskInfo
 		var err error
-		if *live {
+		if *withRunning {
 			tasks, err = runningTasks(c, filter.Peer)
 		}
 		if err == nil {
@@ -139,7 +139,7 @@ func writeGantt(w io.Writer, lanes []ganttLane, width int) {
 func writeLanes(w io.Writer, lanes []ganttLane, chartWidth, width int) {
 	end := chartEnd(lanes)
 	n := 0
-	wide := int64(chartWidth)
+	columns := int64(chartWidth)
 	var legend []string
 	for _, l := range lanes {
 		row := []byte(strings.Repeat(".", chartWidth))
@@ -147,8 +147,8 @@ func writeLanes(w io.Writer, lanes []ganttLane, chartWidth, width int) {
 			mark := taskMarks[n]
 			n++
 			legend = append(legend, fmt.Sprintf("%c %s %s", mark, bar.Task, shorten(cli.Printable(bar.Name), nameMax)))
-			from := int(bar.Start * wide / max(end, 1))
-			for i := from; i < min(chartWidth, max(from+1, int(bar.End*wide/max(end, 1)))); i++ {
+			from := int(bar.Start * columns / max(end, 1))
+			for i := from; i < min(chartWidth, max(from+1, int(bar.End*columns/max(end, 1)))); i++ {
 				row[i] = mark
 			}
 		}
@@ -160,10 +160,10 @@ func writeLanes(w io.Writer, lanes []ganttLane, chartWidth, width int) {
 // writeLoads draws for each peer how many tasks it ran over time. Of very many peers it draws the busiest.
 func writeLoads(w io.Writer, lanes []ganttLane, chartWidth int) {
 	type peerLoad struct {
-		peer  string
-		tasks int
-		work  int64
-		curve sparkline
+		peer       string
+		tasks      int
+		busyMillis int64
+		curve      sparkline
 	}
 
 	var peers []*peerLoad
@@ -176,12 +176,12 @@ func writeLoads(w io.Writer, lanes []ganttLane, chartWidth int) {
 		p := peers[len(peers)-1]
 		for _, bar := range l.Tasks {
 			p.tasks++
-			p.work += bar.End - bar.Start
+			p.busyMillis += bar.End - bar.Start
 			p.curve.add(bar.Start, bar.End, 1)
 		}
 		peak = max(peak, p.curve.peak())
 	}
-	slices.SortStableFunc(peers, func(a, b *peerLoad) int { return cmp.Compare(b.work, a.work) })
+	slices.SortStableFunc(peers, func(a, b *peerLoad) int { return cmp.Compare(b.busyMillis, a.busyMillis) })
 	shown := peers[:min(len(peers), peersMax)]
 	slices.SortFunc(shown, func(a, b *peerLoad) int { return cmp.Compare(a.peer, b.peer) })
 	for _, p := range shown {
@@ -191,8 +191,8 @@ func writeLoads(w io.Writer, lanes []ganttLane, chartWidth int) {
 
 	fmt.Fprintln(w, "\nPEER\tTASKS\tAT ONCE\tMEAN TIME")
 	for _, p := range shown {
-		fmt.Fprintf(w, "%s\t%d\t%.1f\t%s\n", p.peer, p.tasks, float64(p.work)/float64(max(end, 1)),
-			formatBrief(time.Duration(p.work)*time.Millisecond/time.Duration(p.tasks)))
+		fmt.Fprintf(w, "%s\t%d\t%.1f\t%s\n", p.peer, p.tasks, float64(p.busyMillis)/float64(max(end, 1)),
+			formatBrief(time.Duration(p.busyMillis)*time.Millisecond/time.Duration(p.tasks)))
 	}
 	if more := len(peers) - len(shown); more > 0 {
 		fmt.Fprintf(w, "%d more peers had less to do\n", more)

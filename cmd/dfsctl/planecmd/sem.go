@@ -85,7 +85,7 @@ func addLockLifetimeFlags(c *cobra.Command) lockLifetimeFlags {
 const processVariable = "DFS_PROCESS"
 
 // processName returns the process's name: that of --as, or of the command that called dfsctl.
-func processName(as string) string { return cmp.Or(as, os.Getenv(processVariable)) }
+func processName(flagValue string) string { return cmp.Or(flagValue, os.Getenv(processVariable)) }
 
 // parse returns how long a permit or message is held. Without --hold or --pid, it is held while the process that called
 // dfsctl lives. If dfsctl runs a command, it is held while dfsctl itself lives.

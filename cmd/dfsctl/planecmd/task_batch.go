@@ -20,10 +20,10 @@ func withBatchFlag(c *cobra.Command, runBatch func(*cobra.Command, control.Sibli
 		c.MarkFlagsMutuallyExclusive("batch", "grace")
 	}
 
-	single := c.RunE
+	runSingle := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if !*batch {
-			return single(c, args)
+			return runSingle(c, args)
 		}
 		siblings, err := callPlane[control.Siblings](c, "task/siblings", control.TaskName{ID: args[0]})
 		if err != nil {
@@ -84,8 +84,8 @@ func (x *SubcommandFactory) waitBatch(c *cobra.Command, batch control.Siblings) 
 		return err
 	}
 
-	if watcher.failure != nil {
-		fmt.Fprintln(c.ErrOrStderr(), "to repeat only the rest: dfsctl task retry --batch", watcher.failure.ID)
+	if watcher.firstFailure != nil {
+		fmt.Fprintln(c.ErrOrStderr(), "to repeat only the rest: dfsctl task retry --batch", watcher.firstFailure.ID)
 	}
 	if missingTaskCount(batch) > 0 { // they may have failed
 		return exitWith(cmp.Or(watcher.exitCode(), exitRunFailed), nil)
@@ -95,11 +95,11 @@ func (x *SubcommandFactory) waitBatch(c *cobra.Command, batch control.Siblings) 
 
 func (x *SubcommandFactory) cancelBatch(c *cobra.Command, batch control.Siblings) (err error) {
 	if missingTaskCount(batch) > 0 && len(batch.Tasks) > 0 { // "run --each" may be about to submit them
-		one := control.TaskName{ID: batch.Tasks[len(batch.Tasks)-1].ID}
-		if _, err := callPlane[control.Done](c, "task/close-batch", one); err != nil {
+		lastTask := control.TaskName{ID: batch.Tasks[len(batch.Tasks)-1].ID}
+		if _, err := callPlane[control.Done](c, "task/close-batch", lastTask); err != nil {
 			printNote(c, "if its dfsctl run has not ended, press Ctrl-C there: "+cli.PrintableText(fault.Text(err)))
 		}
-		if batch, err = callPlane[control.Siblings](c, "task/siblings", one); err != nil {
+		if batch, err = callPlane[control.Siblings](c, "task/siblings", lastTask); err != nil {
 			return err
 		}
 	}

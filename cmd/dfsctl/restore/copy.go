@@ -21,24 +21,24 @@ const copyChunkSize = 256 << 20
 type copier struct {
 	Options
 	Result
-	ctx            context.Context
-	stage          *openDir            // the one that is being filled
-	links          map[uint64]dirEntry // by inode of the source: the restored version of a file with several names
-	sparedInodes   map[uint64]uint64   // by inode of an unchanged file with several names: that of its source
-	sourceReadable bool                // the source itself could be read
-	committed      bool                // the copies have begun to take their places
-	withdrawnBits  uint32              // the bits that the top of the copy loses from its mode
+	ctx             context.Context
+	stagingDir      *openDir            // the one that is being filled
+	restoredByInode map[uint64]dirEntry // by inode of the source: the restored version of a file with several names
+	unchangedInodes map[uint64]uint64   // by inode of an unchanged file with several names: that of its source
+	sourceReadable  bool                // the source itself could be read
+	committed       bool                // the copies have begun to take their places
+	removedModeBits uint32              // the bits that the top of the copy loses from its mode
 }
 
 // fileAttrs are those of a file or directory.
 type fileAttrs struct {
 	fs.FileInfo
-	ino, links   uint64
-	uid, gid     int
-	mode         uint32 // as in stat(2)
-	device       uint64
-	atime, mtime time.Time
-	xattrs       []xattr
+	ino, linkCount uint64
+	uid, gid       int
+	mode           uint32 // as in stat(2)
+	device         uint64
+	atime, mtime   time.Time
+	xattrs         []xattr
 }
 
 type xattr struct {
@@ -68,10 +68,10 @@ func (c *copier) copy(from, to dirEntry, subpath []string) error {
 		return c.readError(from, err)
 	}
 
-	first, linked := c.links[attrs.ino]
+	firstLink, linked := c.restoredByInode[attrs.ino]
 	if linked {
 		// A quota lies between the names.
-		if err = os.Link(first.sysPath(), to.sysPath()); oserr.Is(err, syscall.EXDEV) {
+		if err = os.Link(firstLink.sysPath(), to.sysPath()); oserr.Is(err, syscall.EXDEV) {
 			linked = c.recordAttrResult("hard links", err)
 			err = nil
 		}
@@ -104,12 +104,12 @@ func (c *copier) copy(from, to dirEntry, subpath []string) error {
 		return nil
 	}
 
-	if attrs.links > 1 && !attrs.IsDir() {
-		below, err := filepath.Rel(c.stage.path, to.path())
+	if attrs.linkCount > 1 && !attrs.IsDir() {
+		below, err := filepath.Rel(c.stagingDir.path, to.path())
 		if err != nil {
 			return err
 		}
-		c.links[attrs.ino] = dirEntry{c.stage, below}
+		c.restoredByInode[attrs.ino] = dirEntry{c.stagingDir, below}
 	}
 
 	if err := c.applyAttrs(to, attrs); err != nil || c.InPlace {
@@ -229,10 +229,10 @@ func seek(f *os.File, to int64) error {
 }
 
 // applyAttrs gives e the attributes, as far as this user and the file system allow.
-func (c *copier) applyAttrs(e dirEntry, attrs fileAttrs) (fatal error) {
+func (c *copier) applyAttrs(e dirEntry, attrs fileAttrs) (fatalErr error) {
 	try := func(what string, err error) bool {
 		if oserr.Is(err, syscall.EIO, syscall.EROFS) || errors.Is(err, fs.ErrNotExist) {
-			fatal = e.wrapError(err)
+			fatalErr = e.wrapError(err)
 		}
 		return c.recordAttrResult(what, err)
 	}
@@ -248,7 +248,7 @@ func (c *copier) applyAttrs(e dirEntry, attrs fileAttrs) (fatal error) {
 		try("modes", chmod(e, attrs))
 	}
 	try("times", setTimes(e, attrs))
-	return fatal
+	return fatalErr
 }
 
 // recordAttrResult counts a failure, and reports whether there was none.

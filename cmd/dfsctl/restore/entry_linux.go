@@ -78,8 +78,8 @@ func (e dirEntry) mkdirStaging() (*openDir, error) {
 	var st unix.Stat_t
 	const nobody = 65534 // root on a machine without the role admin
 	err = unix.Fstat(d.fd, &st)
-	if me := uint32(os.Geteuid()); err == nil &&
-		(st.Mode&0o077 != 0 || (st.Uid != me && (me != 0 || st.Uid != nobody))) {
+	if euid := uint32(os.Geteuid()); err == nil &&
+		(st.Mode&0o077 != 0 || (st.Uid != euid && (euid != 0 || st.Uid != nobody))) {
 		err = errors.New("a new directory is open to other users")
 	}
 	if err != nil {
@@ -136,7 +136,7 @@ func attributesOf(e dirEntry) (a fileAttrs, err error) {
 	}
 	st := a.Sys().(*syscall.Stat_t)
 	a.ino = st.Ino
-	a.links = uint64(st.Nlink)
+	a.linkCount = uint64(st.Nlink)
 	a.mode = st.Mode
 	a.device = uint64(st.Rdev)
 	a.uid = int(st.Uid)
@@ -202,7 +202,7 @@ func layoutOf(e dirEntry) []byte {
 
 // setLayout gives a directory a layout, if it lies in a drive.
 func setLayout(e dirEntry, want []byte) error {
-	if has := layoutOf(e); has == nil || bytes.Equal(want, has) {
+	if current := layoutOf(e); current == nil || bytes.Equal(want, current) {
 		return nil
 	} else if want == nil {
 		return unix.ENODATA

@@ -40,14 +40,14 @@ func move(from, to dirEntry) error {
 }
 
 func exchange(a, b dirEntry) error {
-	between := dirEntry{a.parent, a.name + "~"}
-	if err := move(a, between); err != nil {
+	tempEntry := dirEntry{a.parent, a.name + "~"}
+	if err := move(a, tempEntry); err != nil {
 		return err
 	}
 	if err := move(b, a); err != nil {
-		return errors.Join(err, move(between, a))
+		return errors.Join(err, move(tempEntry, a))
 	}
-	return move(between, b)
+	return move(tempEntry, b)
 }
 
 func attributesOf(e dirEntry) (a fileAttrs, err error) {

@@ -14,30 +14,30 @@ import (
 var ErrExcluded = errors.New("a directory that the snapshot leaves out is now in this place")
 
 // isAboveExcluded reports whether one of Options.Excluded lies below a path, which is relative to the target.
-func (c *copier) isAboveExcluded(below string) bool {
-	return slices.ContainsFunc(c.Excluded, func(p admin.Path) bool { return strings.HasPrefix(string(p), below+"/") })
+func (c *copier) isAboveExcluded(relPath string) bool {
+	return slices.ContainsFunc(c.Excluded, func(p admin.Path) bool { return strings.HasPrefix(string(p), relPath+"/") })
 }
 
 // keepExcludedDirs lets the excluded directories of a site stay. A directory above one stays as a whole if src, the
 // earlier version of the site, lacks it. Otherwise it becomes a site itself.
-func (c *copier) keepExcludedDirs(s *inPlaceRestoreDir, src *openDir) error {
-	for _, name := range s.presentNames {
-		below := path.Join(s.relPath, name)
-		present := dirEntry{s.openDir, name}
-		excluded := slices.Contains(c.Excluded, admin.Path(below))
-		if !excluded && !c.isAboveExcluded(below) {
+func (c *copier) keepExcludedDirs(dir *inPlaceRestoreDir, src *openDir) error {
+	for _, name := range dir.liveNames {
+		relPath := path.Join(dir.relPath, name)
+		liveEntry := dirEntry{dir.openDir, name}
+		excluded := slices.Contains(c.Excluded, admin.Path(relPath))
+		if !excluded && !c.isAboveExcluded(relPath) {
 			continue
 		}
 
-		earlier, err := os.Lstat(dirEntry{src, name}.sysPath())
+		snapshotInfo, err := os.Lstat(dirEntry{src, name}.sysPath())
 		switch {
 		case errors.Is(err, os.ErrNotExist):
-			s.keepNames[name] = true
-			c.LeftAlone = append(c.LeftAlone, present.path())
+			dir.keepNames[name] = true
+			c.LeftAlone = append(c.LeftAlone, liveEntry.path())
 		case err != nil:
 			return dirEntry{src, name}.wrapError(err)
-		case excluded || !earlier.IsDir():
-			return present.wrapError(ErrExcluded)
+		case excluded || !snapshotInfo.IsDir():
+			return liveEntry.wrapError(ErrExcluded)
 		}
 	}
 	return nil

@@ -23,7 +23,7 @@ func (c *copier) narrowToSourceReaders(from, copied dirEntry, into *openDir) err
 	if err != nil || attrs.Mode()&fs.ModeSymlink != 0 { // a link opens nothing
 		return copied.wrapError(err)
 	}
-	before, err := c.exposureOf(from, from.parent)
+	sourceExposure, err := c.exposureOf(from, from.parent)
 	if err != nil {
 		return err
 	}
@@ -33,13 +33,13 @@ func (c *copier) narrowToSourceReaders(from, copied dirEntry, into *openDir) err
 			attrs.mode &^= bits
 			_ = chmod(copied, attrs) // the result is checked
 		}
-		after, err := c.exposureOf(copied, into)
+		copyExposure, err := c.exposureOf(copied, into)
 		if err != nil {
 			return err
 		}
-		after.IsDir = attrs.IsDir()
-		if !after.WiderThan(before, uint32(os.Geteuid())) {
-			c.withdrawnBits = bits
+		copyExposure.IsDir = attrs.IsDir()
+		if !copyExposure.WiderThan(sourceExposure, uint32(os.Geteuid())) {
+			c.removedModeBits = bits
 			return nil
 		}
 	}
@@ -48,28 +48,28 @@ func (c *copier) narrowToSourceReaders(from, copied dirEntry, into *openDir) err
 
 // narrowTargetDir is narrowToSourceReaders for an empty directory that takes the entries of from. A model in a stage
 // shows which attributes it may get in the end. Until then it is closed.
-func (c *copier) narrowTargetDir(s *inPlaceRestoreDir, from dirEntry) error {
-	trial := &copier{Options: c.Options, Result: Result{Unset: map[string]int{}}}
-	err := trial.withStagingDir(s.openDir, func() error {
-		model := dirEntry{trial.stage, "model"}
+func (c *copier) narrowTargetDir(dir *inPlaceRestoreDir, from dirEntry) error {
+	trialCopier := &copier{Options: c.Options, Result: Result{Unset: map[string]int{}}}
+	err := trialCopier.withStagingDir(dir.openDir, func() error {
+		model := dirEntry{trialCopier.stagingDir, "model"}
 		if err := os.Mkdir(model.sysPath(), 0o700); err != nil {
-			return s.location.wrapError(err)
+			return dir.location.wrapError(err)
 		}
-		if err := trial.applyAttrs(model, s.earlierAttrs); err != nil {
+		if err := trialCopier.applyAttrs(model, dir.snapshotAttrs); err != nil {
 			return err
 		}
-		return trial.narrowToSourceReaders(from, model, s.location.parent)
+		return trialCopier.narrowToSourceReaders(from, model, dir.location.parent)
 	})
 	if err != nil {
 		return err
 	}
-	c.withdrawnBits = trial.withdrawnBits
-	s.earlierAttrs = s.earlierAttrs.withoutModeBits(c.withdrawnBits)
+	c.removedModeBits = trialCopier.removedModeBits
+	dir.snapshotAttrs = dir.snapshotAttrs.withoutModeBits(c.removedModeBits)
 
-	_ = chmod(s.self(), s.presentAttrs.withoutModeBits(0o077)) // only its owner can, and the result is checked
-	err = trial.narrowToSourceReaders(from, s.self(), s.location.parent)
+	_ = chmod(dir.self(), dir.liveAttrs.withoutModeBits(0o077)) // only its owner can, and the result is checked
+	err = trialCopier.narrowToSourceReaders(from, dir.self(), dir.location.parent)
 	if err != nil {
-		_ = chmod(s.self(), s.presentAttrs)
+		_ = chmod(dir.self(), dir.liveAttrs)
 	}
 	return err
 }

@@ -19,55 +19,55 @@ import (
 // private directories, because a directory cannot be moved across the border of a quota.
 type inPlaceRestoreDir struct {
 	*openDir
-	location                   dirEntry
-	relPath                    string // its path from the target, with slashes
-	earlierAttrs, presentAttrs fileAttrs
-	layout                     []byte   // of the earlier version
-	presentNames               []string // its names at the beginning
-	keepNames                  map[string]bool
-	inner                      []*inPlaceRestoreDir
-	isInner                    bool
-	linked                     bool // copier.links has one of its files
+	location                 dirEntry
+	relPath                  string // its path from the target, with slashes
+	snapshotAttrs, liveAttrs fileAttrs
+	layout                   []byte   // of the earlier version
+	liveNames                []string // its names at the beginning
+	keepNames                map[string]bool
+	subdirs                  []*inPlaceRestoreDir
+	isSubdir                 bool
+	hasHardLink              bool // copier.restoredByInode has one of its files
 
-	stage *openDir // for the earlier entries; nil: none is needed
-	aside *openDir // for the present entries; likewise
-	moved []string // into aside
+	stagingDir      *openDir // for the earlier entries; nil: none is needed
+	asideDir        *openDir // for the present entries; likewise
+	movedAsideNames []string // into aside
 }
 
 // restoreDirInPlace gives the directory to the entries and attributes of from. The directory itself stays, because
 // snapshots, quotas and the working directories of programs belong to it. Nothing moves until all copies are made.
 func (c *copier) restoreDirInPlace(from, to dirEntry) error {
-	top := &inPlaceRestoreDir{location: to}
-	defer top.closeAll()
-	err := c.stageDir(top, from)
+	root := &inPlaceRestoreDir{location: to}
+	defer root.closeAll()
+	err := c.stageDir(root, from)
 	if err == nil && !c.InPlace {
-		err = c.narrowTargetDir(top, from)
+		err = c.narrowTargetDir(root, from)
 	}
 
 	if err == nil {
-		err = top.moveLiveEntriesAside()
+		err = root.moveLiveEntriesAside()
 	}
 	if err != nil {
-		return errors.Join(err, top.undo())
+		return errors.Join(err, root.undo())
 	}
 
 	c.committed = true
-	return errors.Join(top.forEach(c.moveStagedEntriesIn), c.finishDir(top, nil))
+	return errors.Join(root.forEach(c.moveStagedEntriesIn), c.finishDir(root, nil))
 }
 
 // forEach calls fn for the sites inside s, and then for s. It goes on after an error.
 func (iprd *inPlaceRestoreDir) forEach(fn func(*inPlaceRestoreDir) error) (err error) {
-	for _, in := range iprd.inner {
-		err = errors.Join(err, in.forEach(fn))
+	for _, subdir := range iprd.subdirs {
+		err = errors.Join(err, subdir.forEach(fn))
 	}
 	return errors.Join(err, fn(iprd))
 }
 
 func (iprd *inPlaceRestoreDir) closeAll() {
-	for _, in := range iprd.inner {
-		in.closeAll()
+	for _, subdir := range iprd.subdirs {
+		subdir.closeAll()
 	}
-	for _, d := range []*openDir{iprd.openDir, iprd.stage, iprd.aside} {
+	for _, d := range []*openDir{iprd.openDir, iprd.stagingDir, iprd.asideDir} {
 		if d != nil {
 			d.Close()
 		}
@@ -81,11 +81,11 @@ func (iprd *inPlaceRestoreDir) entryOf(d *openDir) dirEntry {
 
 func (iprd *inPlaceRestoreDir) mkdirPrivate(name string) (*openDir, error) {
 	d, err := dirEntry{iprd.openDir, name}.mkdirPrivate()
-	writable := iprd.presentAttrs
+	writable := iprd.liveAttrs
 	writable.mode |= 0o200
-	if iprd.isInner && errors.Is(err, fs.ErrPermission) && chmod(iprd.self(), writable) == nil {
+	if iprd.isSubdir && errors.Is(err, fs.ErrPermission) && chmod(iprd.self(), writable) == nil {
 		if d, err = (dirEntry{iprd.openDir, name}).mkdirPrivate(); err != nil {
-			err = errors.Join(err, chmod(iprd.self(), iprd.presentAttrs))
+			err = errors.Join(err, chmod(iprd.self(), iprd.liveAttrs))
 		}
 	}
 	if err != nil {
@@ -98,18 +98,18 @@ func (iprd *inPlaceRestoreDir) mkdirPrivate(name string) (*openDir, error) {
 func (iprd *inPlaceRestoreDir) open() (err error) {
 	iprd.openDir, err = iprd.location.open()
 	if err == nil {
-		iprd.presentAttrs, err = attributesOf(iprd.self())
+		iprd.liveAttrs, err = attributesOf(iprd.self())
 	}
 	iprd.keepNames = map[string]bool{}
 	if err == nil {
-		iprd.presentNames, err = iprd.names()
+		iprd.liveNames, err = iprd.names()
 	}
 	return iprd.location.wrapError(err)
 }
 
 // stageDir does all work for a site that needs room.
-func (c *copier) stageDir(s *inPlaceRestoreDir, from dirEntry) (err error) {
-	s.earlierAttrs, err = attributesOf(from)
+func (c *copier) stageDir(dir *inPlaceRestoreDir, from dirEntry) (err error) {
+	dir.snapshotAttrs, err = attributesOf(from)
 	if err != nil {
 		return c.readError(from, err)
 	}
@@ -119,77 +119,79 @@ func (c *copier) stageDir(s *inPlaceRestoreDir, from dirEntry) (err error) {
 	}
 	defer src.Close()
 
-	if err := s.open(); err != nil {
+	if err := dir.open(); err != nil {
 		return err
 	}
 
-	for _, name := range c.Left.collect(s.path, s.presentNames) {
-		s.keepNames[name] = isStagingName(name) || isMissing(dirEntry{src, name}.sysPath())
+	for _, name := range c.Left.collect(dir.path, dir.liveNames) {
+		dir.keepNames[name] = isStagingName(name) || isMissing(dirEntry{src, name}.sysPath())
 	}
-	if len(s.presentNames) > 0 && !c.InPlace {
-		return s.location.wrapError(fs.ErrExist)
+	if len(dir.liveNames) > 0 && !c.InPlace {
+		return dir.location.wrapError(fs.ErrExist)
 	}
-	if err := c.keepExcludedDirs(s, src); err != nil {
+	if err := c.keepExcludedDirs(dir, src); err != nil {
 		return err
 	}
 
-	s.layout = layoutOf(from)
+	dir.layout = layoutOf(from)
 	if err := c.forEachName(src, func(name string) error {
-		return c.stageEntry(s, dirEntry{src, name})
+		return c.stageEntry(dir, dirEntry{src, name})
 	}); err != nil {
 		return err
 	}
 
 	// The site needs a directory for its present entries if any of them must go, or if an inner site will hand in its
 	// own.
-	if (s.isInner && !c.Sparing) || slices.ContainsFunc(s.presentNames, func(name string) bool {
-		return !s.keepNames[name]
+	if (dir.isSubdir && !c.Sparing) || slices.ContainsFunc(dir.liveNames, func(name string) bool {
+		return !dir.keepNames[name]
 	}) ||
-		slices.ContainsFunc(s.inner, func(in *inPlaceRestoreDir) bool { return in.aside != nil }) {
-		s.aside, err = s.mkdirPrivate(asidePrefix + strings.ToLower(rand.Text()[:4]))
+		slices.ContainsFunc(dir.subdirs, func(in *inPlaceRestoreDir) bool { return in.asideDir != nil }) {
+		dir.asideDir, err = dir.mkdirPrivate(asidePrefix + strings.ToLower(rand.Text()[:4]))
 	}
 	return err
 }
 
-func (c *copier) stageEntry(s *inPlaceRestoreDir, from dirEntry) (err error) {
-	if s.keepNames[from.name] { // the snapshot has caught the stage of another restore
+func (c *copier) stageEntry(dir *inPlaceRestoreDir, from dirEntry) (err error) {
+	if dir.keepNames[from.name] { // the snapshot has caught the stage of another restore
 		return nil
 	}
 
-	to := dirEntry{s.openDir, from.name}
-	below := path.Join(s.relPath, from.name)
-	earlier, present, ok := c.statBothVersions(from, to)
+	to := dirEntry{dir.openDir, from.name}
+	relPath := path.Join(dir.relPath, from.name)
+	snapshotAttrs, liveAttrs, ok := c.statBothVersions(from, to)
 
 	// A directory becomes a site of its own if it must stay: for its settings, for an excluded one below it, or to save
 	// room.
-	if c.isAboveExcluded(below) || (ok && earlier.IsDir() && present.IsDir() && (c.Sparing || c.isAnchored(present))) {
-		inner := &inPlaceRestoreDir{location: to, relPath: below, isInner: true}
-		s.keepNames[to.name] = true
-		err := c.stageDir(inner, from)
+	if c.isAboveExcluded(relPath) ||
+		(ok && snapshotAttrs.IsDir() && liveAttrs.IsDir() && (c.Sparing || c.isAnchored(liveAttrs))) {
+		subdir := &inPlaceRestoreDir{location: to, relPath: relPath, isSubdir: true}
+		dir.keepNames[to.name] = true
+		err := c.stageDir(subdir, from)
 		if err == nil {
 			c.countFile()
 		}
-		if inner.openDir == nil || (err == nil && inner.isUntouched()) {
-			inner.closeAll()
+		if subdir.openDir == nil || (err == nil && subdir.isUntouched()) {
+			subdir.closeAll()
 		} else {
-			s.inner = append(s.inner, inner)
+			dir.subdirs = append(dir.subdirs, subdir)
 		}
 		return err
-	} else if ok && c.keepIfUnchanged(from, to, earlier, present) {
-		s.keepNames[to.name] = true
-		s.linked = s.linked || earlier.links > 1
+	} else if ok && c.keepIfUnchanged(from, to, snapshotAttrs, liveAttrs) {
+		dir.keepNames[to.name] = true
+		dir.hasHardLink = dir.hasHardLink || snapshotAttrs.linkCount > 1
 		return nil
 	}
 
-	if s.stage == nil {
-		s.stage, err = s.mkdirPrivate(newStagingName())
+	if dir.stagingDir == nil {
+		dir.stagingDir, err = dir.mkdirPrivate(newStagingName())
 		if err != nil {
 			return err
 		}
-		c.recordAttrResult("layouts", setLayout(s.stage.self(), s.layout)) // for the files that are created in it
+		// For the files that are created in it.
+		c.recordAttrResult("layouts", setLayout(dir.stagingDir.self(), dir.layout))
 	}
-	c.stage = s.stage
-	return c.copy(from, dirEntry{s.stage, from.name}, nil)
+	c.stagingDir = dir.stagingDir
+	return c.copy(from, dirEntry{dir.stagingDir, from.name}, nil)
 }
 
 // isAnchored reports whether a present directory must stay. Where inode numbers are unknown, each one may be meant.
@@ -200,19 +202,19 @@ func (c *copier) isAnchored(a fileAttrs) bool {
 
 // isUntouched reports whether the restore has no further use for s.
 func (iprd *inPlaceRestoreDir) isUntouched() bool {
-	return iprd.stage == nil && iprd.aside == nil && iprd.inner == nil && !iprd.linked &&
-		iprd.earlierAttrs.equal(iprd.presentAttrs) &&
+	return iprd.stagingDir == nil && iprd.asideDir == nil && iprd.subdirs == nil && !iprd.hasHardLink &&
+		iprd.snapshotAttrs.equal(iprd.liveAttrs) &&
 		slices.Equal(iprd.layout, layoutOf(iprd.self()))
 }
 
 // moveLiveEntriesAside moves the present entries of all sites away.
 func (iprd *inPlaceRestoreDir) moveLiveEntriesAside() error {
-	for _, in := range iprd.inner {
-		if err := in.moveLiveEntriesAside(); err != nil {
+	for _, subdir := range iprd.subdirs {
+		if err := subdir.moveLiveEntriesAside(); err != nil {
 			return err
 		}
 	}
-	if iprd.aside == nil {
+	if iprd.asideDir == nil {
 		return nil
 	}
 
@@ -221,9 +223,9 @@ func (iprd *inPlaceRestoreDir) moveLiveEntriesAside() error {
 		if iprd.keepNames[name] {
 			continue
 		}
-		switch err := move(dirEntry{iprd.openDir, name}, dirEntry{iprd.aside, name}); {
+		switch err := move(dirEntry{iprd.openDir, name}, dirEntry{iprd.asideDir, name}); {
 		case err == nil:
-			iprd.moved = append(iprd.moved, name)
+			iprd.movedAsideNames = append(iprd.movedAsideNames, name)
 		case !errors.Is(err, fs.ErrNotExist): // otherwise a running program has removed it
 			return dirEntry{iprd.openDir, name}.wrapError(err)
 		}
@@ -234,26 +236,26 @@ func (iprd *inPlaceRestoreDir) moveLiveEntriesAside() error {
 // undo takes back prepare and moveLiveEntriesAside.
 func (iprd *inPlaceRestoreDir) undo() error {
 	return iprd.forEach(func(s *inPlaceRestoreDir) (err error) {
-		if s.aside == nil && s.stage == nil {
+		if s.asideDir == nil && s.stagingDir == nil {
 			return nil
 		}
 
-		for _, name := range s.moved {
-			err = errors.Join(err, move(dirEntry{s.aside, name}, dirEntry{s.openDir, name}))
+		for _, name := range s.movedAsideNames {
+			err = errors.Join(err, move(dirEntry{s.asideDir, name}, dirEntry{s.openDir, name}))
 		}
 		// Present entries must never get the name of a stage, which users are told to remove.
-		if s.aside != nil && (!s.aside.isEmpty() || removeEmptyTree(s.entryOf(s.aside)) != nil) {
-			err = errors.Join(err, fmt.Errorf("some of the present entries are in %s", s.aside.path))
+		if s.asideDir != nil && (!s.asideDir.isEmpty() || removeEmptyTree(s.entryOf(s.asideDir)) != nil) {
+			err = errors.Join(err, fmt.Errorf("some of the present entries are in %s", s.asideDir.path))
 		}
-		if s.stage != nil {
-			err = errors.Join(err, removeStagingDir(s.entryOf(s.stage), s.stage))
+		if s.stagingDir != nil {
+			err = errors.Join(err, removeStagingDir(s.entryOf(s.stagingDir), s.stagingDir))
 		}
 
-		if s.presentAttrs.mode&0o200 == 0 {
-			_ = chmod(s.self(), s.presentAttrs) // only its owner can have changed it
+		if s.liveAttrs.mode&0o200 == 0 {
+			_ = chmod(s.self(), s.liveAttrs) // only its owner can have changed it
 		}
-		if names, _ := s.names(); slices.Equal(names, s.presentNames) {
-			_ = setTimes(s.self(), s.presentAttrs) // only its owner can
+		if names, _ := s.names(); slices.Equal(names, s.liveNames) {
+			_ = setTimes(s.self(), s.liveAttrs) // only its owner can
 		}
 		return err
 	})
@@ -261,17 +263,17 @@ func (iprd *inPlaceRestoreDir) undo() error {
 
 // moveStagedEntriesIn moves the entries of the stage into s. It goes on after an error, because s has lost its own
 // entries.
-func (c *copier) moveStagedEntriesIn(s *inPlaceRestoreDir) (firstErr error) {
-	if s.stage == nil {
+func (c *copier) moveStagedEntriesIn(dir *inPlaceRestoreDir) (firstErr error) {
+	if dir.stagingDir == nil {
 		return nil
 	}
-	names, err := s.stage.names()
+	names, err := dir.stagingDir.names()
 	if err != nil {
-		return s.self().wrapError(err)
+		return dir.self().wrapError(err)
 	}
 	for _, name := range names {
-		staged := dirEntry{s.stage, name}
-		target := dirEntry{s.openDir, name}
+		staged := dirEntry{dir.stagingDir, name}
+		target := dirEntry{dir.openDir, name}
 		err := move(staged, target)
 		if errors.Is(err, fs.ErrExist) { // a running program has created the name again
 			var aside string
@@ -286,40 +288,40 @@ func (c *copier) moveStagedEntriesIn(s *inPlaceRestoreDir) (firstErr error) {
 
 // finishDir joins the present entries of all sites to one tree, and gives the sites their earlier attributes. That tree
 // lies beside the top if possible, and otherwise in it.
-func (c *copier) finishDir(s, outer *inPlaceRestoreDir) (err error) {
-	for _, in := range s.inner {
-		err = errors.Join(err, c.finishDir(in, s))
+func (c *copier) finishDir(dir, parent *inPlaceRestoreDir) (err error) {
+	for _, subdir := range dir.subdirs {
+		err = errors.Join(err, c.finishDir(subdir, dir))
 	}
 
-	if s.stage != nil {
-		err = errors.Join(err, removeStagingDir(s.entryOf(s.stage), s.stage))
+	if dir.stagingDir != nil {
+		err = errors.Join(err, removeStagingDir(dir.entryOf(dir.stagingDir), dir.stagingDir))
 	}
-	if s.aside != nil && outer != nil {
-		err = errors.Join(err, c.moveAsideDirToParent(s, dirEntry{outer.aside, s.location.name}))
-	} else if s.aside != nil {
-		c.Aside = s.aside.path
-		if beside, err := moveAside(s.entryOf(s.aside), s.location); err == nil {
+	if dir.asideDir != nil && parent != nil {
+		err = errors.Join(err, c.moveAsideDirToParent(dir, dirEntry{parent.asideDir, dir.location.name}))
+	} else if dir.asideDir != nil {
+		c.Aside = dir.asideDir.path
+		if beside, err := moveAside(dir.entryOf(dir.asideDir), dir.location); err == nil {
 			c.Aside = beside.path()
 		}
-		err = errors.Join(err, c.applyAttrs(s.aside.self(), s.presentAttrs))
+		err = errors.Join(err, c.applyAttrs(dir.asideDir.self(), dir.liveAttrs))
 	}
 
-	c.recordAttrResult("layouts", setLayout(s.self(), s.layout))
-	for _, x := range s.presentAttrs.xattrs {
-		if !slices.ContainsFunc(s.earlierAttrs.xattrs, func(y xattr) bool { return x.name == y.name }) {
-			c.recordAttrResult("extended attributes", removeXattr(s.self(), x.name))
+	c.recordAttrResult("layouts", setLayout(dir.self(), dir.layout))
+	for _, x := range dir.liveAttrs.xattrs {
+		if !slices.ContainsFunc(dir.snapshotAttrs.xattrs, func(y xattr) bool { return x.name == y.name }) {
+			c.recordAttrResult("extended attributes", removeXattr(dir.self(), x.name))
 		}
 	}
-	return errors.Join(err, c.applyAttrs(s.self(), s.earlierAttrs))
+	return errors.Join(err, c.applyAttrs(dir.self(), dir.snapshotAttrs))
 }
 
 // moveAsideDirToParent moves the present entries of an inner site to those of the site around it, if they can get
 // there.
-func (c *copier) moveAsideDirToParent(s *inPlaceRestoreDir, to dirEntry) error {
-	from := s.entryOf(s.aside)
+func (c *copier) moveAsideDirToParent(dir *inPlaceRestoreDir, to dirEntry) error {
+	from := dir.entryOf(dir.asideDir)
 	err := move(from, to)
-	if oserr.Is(err, syscall.EXDEV) && c.canLeaveQuota(s.aside) {
-		if crossErr := c.moveAcrossQuota(s.aside, to, s.presentAttrs); oserr.Is(crossErr, syscall.EXDEV) {
+	if oserr.Is(err, syscall.EXDEV) && c.canLeaveQuota(dir.asideDir) {
+		if crossErr := c.moveAcrossQuota(dir.asideDir, to, dir.liveAttrs); oserr.Is(crossErr, syscall.EXDEV) {
 			_ = removeEmptyTree(to) // no file leaves a shared folder
 		} else if crossErr == nil && removeEmptyTree(from) == nil {
 			return nil
@@ -328,7 +330,7 @@ func (c *copier) moveAsideDirToParent(s *inPlaceRestoreDir, to dirEntry) error {
 	if err != nil {
 		c.AsideToo = append(c.AsideToo, from.path())
 	}
-	return c.applyAttrs(s.aside.self(), s.presentAttrs)
+	return c.applyAttrs(dir.asideDir.self(), dir.liveAttrs)
 }
 
 // withOpenDir calls fn with the open directory e.
@@ -358,7 +360,7 @@ func (c *copier) canLeaveQuota(d *openDir) bool {
 	var check func(*openDir) error
 	check = func(d *openDir) error {
 		return forEachEntry(d, func(e dirEntry, a fileAttrs) error {
-			if c.isAnchored(a) || (!a.IsDir() && a.links > 1) {
+			if c.isAnchored(a) || (!a.IsDir() && a.linkCount > 1) {
 				return errors.ErrUnsupported
 			} else if a.IsDir() {
 				return withOpenDir(e, check)

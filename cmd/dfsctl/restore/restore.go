@@ -77,9 +77,10 @@ type Result struct {
 
 // Run copies from to the path to. Both are absolute. The error is fs.ErrExist if the target is in the way.
 func Run(ctx context.Context, from, to string, opts Options) (Result, error) {
-	attempt := func(sparing bool) (*copier, error) {
-		c := &copier{Options: opts, ctx: ctx, links: map[uint64]dirEntry{}, sparedInodes: map[uint64]uint64{},
-			Result: Result{Sparing: sparing, Unset: map[string]int{}}}
+	attempt := func(keepUnchanged bool) (*copier, error) {
+		c := &copier{Options: opts, ctx: ctx, restoredByInode: map[uint64]dirEntry{},
+			unchangedInodes: map[uint64]uint64{},
+			Result:          Result{Sparing: keepUnchanged, Unset: map[string]int{}}}
 		return c, c.run(from, to)
 	}
 
@@ -96,7 +97,7 @@ func Run(ctx context.Context, from, to string, opts Options) (Result, error) {
 	if err != nil && c.Aside != "" {
 		err = fmt.Errorf("%w; the version that was there is now %s", err, c.Aside)
 	}
-	c.Narrowed = c.withdrawnBits != 0
+	c.Narrowed = c.removedModeBits != 0
 	return c.Result, err
 }
 
@@ -148,13 +149,13 @@ func (c *copier) run(from, to string) error {
 		return toEntry.wrapError(ErrExcluded)
 	}
 
-	if earlier, current, ok := c.statBothVersions(fromEntry, toEntry); ok &&
-		c.keepIfUnchanged(fromEntry, toEntry, earlier, current) {
+	if snapshotAttrs, liveAttrs, ok := c.statBothVersions(fromEntry, toEntry); ok &&
+		c.keepIfUnchanged(fromEntry, toEntry, snapshotAttrs, liveAttrs) {
 		return nil
 	}
 	c.Left.collectIn(dst.path)
 	return c.withStagingDir(dst, func() error {
-		staged := dirEntry{c.stage, toEntry.name}
+		staged := dirEntry{c.stagingDir, toEntry.name}
 		if err := c.copy(fromEntry, staged, subpath); err != nil {
 			return err
 		}
@@ -205,12 +206,12 @@ func isMissing(path string) bool {
 // withStagingDir calls fn with a private directory inside parent, and then removes that directory.
 func (c *copier) withStagingDir(parent *openDir, fn func() error) (err error) {
 	e := dirEntry{parent, newStagingName()}
-	c.stage, err = e.mkdirPrivate()
+	c.stagingDir, err = e.mkdirPrivate()
 	if err != nil {
 		return &fs.PathError{Op: "write to", Path: parent.path, Err: withoutPath(err)}
 	}
-	defer c.stage.Close()
-	return errors.Join(fn(), removeStagingDir(e, c.stage))
+	defer c.stagingDir.Close()
+	return errors.Join(fn(), removeStagingDir(e, c.stagingDir))
 }
 
 func newStagingName() string { return stagePrefix + rand.Text()[:8] }
@@ -240,18 +241,18 @@ func swapIn(staged, present dirEntry) (string, error) {
 }
 
 // moveAside gives e a free name beside another entry.
-func moveAside(e, beside dirEntry) (aside dirEntry, err error) {
+func moveAside(e, sibling dirEntry) (aside dirEntry, err error) {
 	const tries = 1000
 	for n := 1; n <= tries; n++ {
 		suffix := asideSuffix
 		if n > 1 {
 			suffix = fmt.Sprint(asideSuffix, "-", n)
 		}
-		stem := beside.name
+		stem := sibling.name
 		if len(stem)+len(suffix) > nameMax {
 			stem = strings.ToValidUTF8(stem[:nameMax-len(suffix)], "")
 		}
-		aside = dirEntry{beside.parent, stem + suffix}
+		aside = dirEntry{sibling.parent, stem + suffix}
 		if err = move(e, aside); !errors.Is(err, fs.ErrExist) {
 			break
 		}

@@ -59,10 +59,10 @@ func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
 	c := &copier{}
 	must(t, c.withStagingDir(d, func() error {
 		for _, name := range []string{"/a", "/b", "/c"} {
-			write(t, c.stage.path+name, "then")
+			write(t, c.stagingDir.path+name, "then")
 		}
 		write(t, top+"/b", "meanwhile")
-		return c.moveStagedEntriesIn(&inPlaceRestoreDir{openDir: d, stage: c.stage})
+		return c.moveStagedEntriesIn(&inPlaceRestoreDir{openDir: d, stagingDir: c.stagingDir})
 	}))
 	for _, name := range []string{"/a", "/b", "/c"} {
 		want(t, top+name, "then")

@@ -9,15 +9,15 @@ import (
 
 // statBothVersions returns the attributes of an earlier and of a present entry. ok is false if the present one cannot
 // stay.
-func (c *copier) statBothVersions(from, to dirEntry) (earlier, present fileAttrs, ok bool) {
+func (c *copier) statBothVersions(from, to dirEntry) (snapshotAttrs, liveAttrs fileAttrs, ok bool) {
 	if !c.Sparing && len(c.Anchored) == 0 {
-		return earlier, present, false
+		return snapshotAttrs, liveAttrs, false
 	}
-	present, err := attributesOf(to)
+	liveAttrs, err := attributesOf(to)
 	if err == nil {
-		earlier, err = attributesOf(from)
+		snapshotAttrs, err = attributesOf(from)
 	}
-	return earlier, present, err == nil
+	return snapshotAttrs, liveAttrs, err == nil
 }
 
 // equal compares the attributes that a restore sets, except for the atime.
@@ -29,26 +29,27 @@ func (a fileAttrs) equal(b fileAttrs) bool {
 }
 
 // keepIfUnchanged reports whether a present file stays in its place because it is unchanged, and then counts it.
-func (c *copier) keepIfUnchanged(from, to dirEntry, earlier, present fileAttrs) bool {
-	if !c.Sparing || earlier.IsDir() || !earlier.equal(present) || earlier.Size() != present.Size() {
+func (c *copier) keepIfUnchanged(from, to dirEntry, snapshotAttrs, liveAttrs fileAttrs) bool {
+	if !c.Sparing || snapshotAttrs.IsDir() || !snapshotAttrs.equal(liveAttrs) ||
+		snapshotAttrs.Size() != liveAttrs.Size() {
 		return false
 	}
 
-	_, linked := c.links[earlier.ino]
+	_, linked := c.restoredByInode[snapshotAttrs.ino]
 	// names must share a file exactly if they did before
-	if sourceIno, spared := c.sparedInodes[present.ino]; linked || spared {
-		if sourceIno != earlier.ino {
+	if sourceIno, isKept := c.unchangedInodes[liveAttrs.ino]; linked || isKept {
+		if sourceIno != snapshotAttrs.ino {
 			return false
 		}
-	} else if !c.sameContents(from, to, earlier) {
+	} else if !c.sameContents(from, to, snapshotAttrs) {
 		return false
 	}
 
-	if present.links > 1 {
-		c.sparedInodes[present.ino] = earlier.ino
+	if liveAttrs.linkCount > 1 {
+		c.unchangedInodes[liveAttrs.ino] = snapshotAttrs.ino
 	}
-	if earlier.links > 1 && !linked {
-		c.links[earlier.ino] = to
+	if snapshotAttrs.linkCount > 1 && !linked {
+		c.restoredByInode[snapshotAttrs.ino] = to
 	}
 
 	c.Unchanged++
@@ -66,25 +67,25 @@ func (c *copier) sameContents(from, to dirEntry, a fileAttrs) bool {
 		return true
 	}
 
-	earlier, err := os.Open(from.sysPath())
+	snapshotFile, err := os.Open(from.sysPath())
 	if err != nil {
 		return false
 	}
-	defer earlier.Close()
-	present, err := os.OpenFile(to.sysPath(), safeReadFlags, 0)
+	defer snapshotFile.Close()
+	liveFile, err := os.OpenFile(to.sysPath(), safeReadFlags, 0)
 	if err != nil {
 		return false
 	}
-	defer present.Close()
+	defer liveFile.Close()
 
 	size := a.Size()
-	step := min(size, 1<<20)
-	earlierBuf := make([]byte, step)
-	presentBuf := make([]byte, step)
-	for offset := int64(0); offset < size; offset += step {
-		i, _ := earlier.ReadAt(earlierBuf, offset)
-		j, _ := present.ReadAt(presentBuf, offset)
-		if int64(i) != min(step, size-offset) || !bytes.Equal(earlierBuf[:i], presentBuf[:j]) || c.ctx.Err() != nil {
+	chunkSize := min(size, 1<<20)
+	snapshotBuf := make([]byte, chunkSize)
+	liveBuf := make([]byte, chunkSize)
+	for offset := int64(0); offset < size; offset += chunkSize {
+		i, _ := snapshotFile.ReadAt(snapshotBuf, offset)
+		j, _ := liveFile.ReadAt(liveBuf, offset)
+		if int64(i) != min(chunkSize, size-offset) || !bytes.Equal(snapshotBuf[:i], liveBuf[:j]) || c.ctx.Err() != nil {
 			return false
 		}
 	}

@@ -30,8 +30,8 @@ A request beyond the claim is an error. A request for more than is available wai
 checked again at every release. A request that would make the state unsafe is denied and changes
 nothing. A process whose claim exceeds the total is not admitted. If it belongs to the first
 state, there is no verdict.`,
-		flags: func(*pflag.FlagSet) {},
-		solve: solveBanker,
+		addFlags: func(*pflag.FlagSet) {},
+		solve:    solveBanker,
 	}
 }
 
@@ -116,15 +116,15 @@ func solveBanker(_ *pflag.FlagSet, text string) (*simulationOutput, error) {
 	}
 
 	s := &simulationOutput{
-		notes:   lookalikeNotes("processes", problem.Ops, func(op banker.Op) string { return op.ID }),
-		doc:     doc,
-		text:    func(w io.Writer) { writeBankerResult(w, doc) },
-		chart:   func(w io.Writer) { writeBankerTable(w, bank) },
-		picture: func() *draw.Picture { return bankerPicture(bank, doc) },
-		sheet:   func() *problemInputTable { return bankerInputTable(problem) },
-		scenes:  func(anim *solutionAnimation) { addBankerScenes(anim, problem) },
-		steps:   len(problem.Ops),
-		step: func(w io.Writer, i int) {
+		notes:       lookalikeNotes("processes", problem.Ops, func(op banker.Op) string { return op.ID }),
+		jsonDoc:     doc,
+		writeText:   func(w io.Writer) { writeBankerResult(w, doc) },
+		writeChart:  func(w io.Writer) { writeBankerTable(w, bank) },
+		drawPicture: func() *draw.Picture { return bankerPicture(bank, doc) },
+		inputTable:  func() *problemInputTable { return bankerInputTable(problem) },
+		addScenes:   func(anim *solutionAnimation) { addBankerScenes(anim, problem) },
+		stepCount:   len(problem.Ops),
+		writeStep: func(w io.Writer, i int) {
 			b, err := banker.New(problem.Total)
 			if err != nil {
 				return
@@ -138,17 +138,17 @@ func solveBanker(_ *pflag.FlagSet, text string) (*simulationOutput, error) {
 		},
 		question: "What becomes of each request and release, in order: granted, waits, denied or error?\n" +
 			"Answer with these words, separated by commas.",
-		expected: strings.Join(outcomes, ","),
-		check:    expectWords(outcomes),
+		expectedAnswer: strings.Join(outcomes, ","),
+		checkAnswer:    expectWords(outcomes),
 	}
 
 	if len(outcomes) == 0 {
 		s.question = "Is the state safe? Answer with a safe sequence, separated by commas, or with: unsafe"
-		s.expected = strings.Join(order, ",")
+		s.expectedAnswer = strings.Join(order, ",")
 		if !safe {
-			s.expected = "unsafe"
+			s.expectedAnswer = "unsafe"
 		}
-		s.check = func(answer string) bool {
+		s.checkAnswer = func(answer string) bool {
 			if !safe {
 				return strings.EqualFold(strings.TrimSpace(answer), "unsafe")
 			}
@@ -216,17 +216,17 @@ func writeColumns(w io.Writer, rows [][]string) {
 // tablePicture draws a table whose first cells have the colours of fills. It returns the height for text below it.
 func tablePicture(title string, head []string, rows [][]string, fills []string) (*draw.Picture, float64) {
 	const left, top, height = 40, 60, 26
-	column := 100.0
+	columnWidth := 100.0
 	for _, r := range rows {
 		for _, cell := range r {
-			column = max(column, float64(7*len(cell)+24))
+			columnWidth = max(columnWidth, float64(7*len(cell)+24))
 		}
 	}
 
-	p := &draw.Picture{Width: max(left+float64(len(head))*column+60, float64(left+8*len(title)+20))}
+	p := &draw.Picture{Width: max(left+float64(len(head))*columnWidth+60, float64(left+8*len(title)+20))}
 	p.Text(left, 28, "start", 15, draw.Ink, title)
 	for k, words := range head {
-		p.Text(left+column*(float64(k)+0.5), top-8, "middle", 12, draw.Faint, words)
+		p.Text(left+columnWidth*(float64(k)+0.5), top-8, "middle", 12, draw.Faint, words)
 	}
 
 	for i, r := range rows {
@@ -235,7 +235,7 @@ func tablePicture(title string, head []string, rows [][]string, fills []string) 
 			if k == 0 {
 				fill = fills[i]
 			}
-			p.Box(left+column*float64(k), float64(top+height*i), column, height, fill, cell)
+			p.Box(left+columnWidth*float64(k), float64(top+height*i), columnWidth, height, fill, cell)
 		}
 	}
 

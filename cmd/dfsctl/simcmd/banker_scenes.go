@@ -34,10 +34,10 @@ func addBankerScenes(anim *solutionAnimation, p banker.Problem) {
 		return
 	}
 
-	first := 0
-	for first < len(p.Ops) && p.Ops[first].Verb == "process" && bank.Do(p.Ops[first]).Err == nil {
-		first++
-		if anim.exceedsItemLimit(first, "processes") {
+	initialOps := 0
+	for initialOps < len(p.Ops) && p.Ops[initialOps].Verb == "process" && bank.Do(p.Ops[initialOps]).Err == nil {
+		initialOps++
+		if anim.exceedsItemLimit(initialOps, "processes") {
 			return
 		}
 	}
@@ -45,17 +45,18 @@ func addBankerScenes(anim *solutionAnimation, p banker.Problem) {
 	verdict := addSafetyScenes(anim, bank, "the state at the start: is it safe?", 0)
 	anim.add(verdict)
 
-	for i := first; i < len(p.Ops) && !anim.full && !anim.exceedsItemLimit(len(bank.Processes()), "processes"); i++ {
+	for i := initialOps; i < len(p.Ops) && !anim.full &&
+		!anim.exceedsItemLimit(len(bank.Processes()), "processes"); i++ {
 		op := p.Ops[i]
 		row := i + 2
 
 		// The copy is made before the operation, because a denied request leaves no trace in the bank.
-		tried := bank.Pretend(op.ID, op.Amount)
+		tentativeBank := bank.Pretend(op.ID, op.Amount)
 		step := bank.Do(op)
 		if op.Verb == "request" && (step.Outcome == banker.Granted || step.Outcome == banker.Denied) {
 			text := fmt.Sprintf("%s requests %s: pretend to grant it, and check the state", op.ID,
 				formatVector(op.Amount))
-			if verdict := addSafetyScenes(anim, tried, text, row); step.Outcome == banker.Denied {
+			if verdict := addSafetyScenes(anim, tentativeBank, text, row); step.Outcome == banker.Denied {
 				anim.add(verdict)
 			}
 		}
@@ -78,9 +79,9 @@ type safeSequenceStep struct {
 // addSafetyScenes adds a scene with text, and one for each process that can finish. It returns the scene of the
 // verdict. row is that of the request which is checked, or 0.
 func addSafetyScenes(anim *solutionAnimation, b *banker.Bank, text string, row int) animationScene {
-	turns := []safeSequenceStep{}
+	sequence := []safeSequenceStep{}
 	currentScene := func(text string) animationScene {
-		s := bankScene(anim, b, turns)
+		s := bankScene(anim, b, sequence)
 		s.Text = text
 		s.Row = row
 		if row > 0 {
@@ -96,7 +97,7 @@ func addSafetyScenes(anim *solutionAnimation, b *banker.Bank, text string, row i
 	var order []string
 	safe := b.Check(func(id string, after []int64) {
 		p := processes[slices.IndexFunc(processes, func(p banker.Process) bool { return p.ID == id })]
-		turns = append(turns, safeSequenceStep{id, slices.Clone(after)})
+		sequence = append(sequence, safeSequenceStep{id, slices.Clone(after)})
 		order = append(order, id)
 		add(fmt.Sprintf("%s can finish: its need %s fits into work %s, and it gives back %s", id,
 			formatVector(p.Need()),
@@ -119,8 +120,8 @@ func addSafetyScenes(anim *solutionAnimation, b *banker.Bank, text string, row i
 	return s
 }
 
-// bankScene draws the matrices, and who has the units of each type. turns is nil outside of the safety algorithm.
-func bankScene(anim *solutionAnimation, b *banker.Bank, turns []safeSequenceStep) animationScene {
+// bankScene draws the matrices, and who has the units of each type. sequence is nil outside of the safety algorithm.
+func bankScene(anim *solutionAnimation, b *banker.Bank, sequence []safeSequenceStep) animationScene {
 	s := animationScene{Grid: &sceneGrid{Heads: []string{"process", "allocation", "max", "need", "work after it"},
 		Rows: [][]sceneLabel{}}}
 	var ids []string
@@ -130,14 +131,14 @@ func bankScene(anim *solutionAnimation, b *banker.Bank, turns []safeSequenceStep
 		held = append(held, p.Allocated)
 		s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{anim.colouredLabel(p.ID), {Text: formatVector(p.Allocated)},
 			{Text: formatVector(p.Max)},
-			{Text: formatVector(p.Need())}, workAfterLabel(turns, p.ID)})
+			{Text: formatVector(p.Need())}, workAfterLabel(sequence, p.ID)})
 	}
 
 	var types []string
 	for k := range b.Total() {
 		types = append(types, fmt.Sprintf("R%d", k+1))
 	}
-	s.Lanes = unitLanes(anim, types, b.Total(), ids, held, turns)
+	s.Lanes = unitLanes(anim, types, b.Total(), ids, held, sequence)
 
 	waiting := anim.newQueue("waiting")
 	for _, r := range b.Waiting() {
@@ -145,30 +146,30 @@ func bankScene(anim *solutionAnimation, b *banker.Bank, turns []safeSequenceStep
 		m.Note = "for " + formatVector(r.Want)
 		waiting.Items = append(waiting.Items, m)
 	}
-	s.Queues = append(workQueues(anim, b.Available(), turns), waiting)
+	s.Queues = append(workQueues(anim, b.Available(), sequence), waiting)
 	return s
 }
 
 // workAfterLabel returns the work after the turn of a process, if it has had one.
-func workAfterLabel(turns []safeSequenceStep, id string) sceneLabel {
-	i := slices.IndexFunc(turns, func(t safeSequenceStep) bool { return t.id == id })
+func workAfterLabel(sequence []safeSequenceStep, id string) sceneLabel {
+	i := slices.IndexFunc(sequence, func(t safeSequenceStep) bool { return t.id == id })
 	switch {
 	case i < 0:
 		return sceneLabel{}
-	case i == len(turns)-1:
-		return sceneLabel{Text: formatVector(turns[i].work), Tone: toneChanged}
+	case i == len(sequence)-1:
+		return sceneLabel{Text: formatVector(sequence[i].work), Tone: toneChanged}
 	}
-	return sceneLabel{Text: formatVector(turns[i].work), Tone: toneGood}
+	return sceneLabel{Text: formatVector(sequence[i].work), Tone: toneGood}
 }
 
 // workQueues shows what is available, and the processes that have had their turn.
-func workQueues(anim *solutionAnimation, available []int64, turns []safeSequenceStep) []sceneQueue {
+func workQueues(anim *solutionAnimation, available []int64, sequence []safeSequenceStep) []sceneQueue {
 	work := anim.newQueue("work")
 	finished := anim.newQueue("can finish")
-	if turns != nil {
+	if sequence != nil {
 		work.Items = []sceneLabel{{Text: formatVector(available)}}
 	}
-	for _, t := range turns {
+	for _, t := range sequence {
 		work.Items[0] = sceneLabel{Text: formatVector(t.work), Tone: toneChanged}
 		finished.Items = append(finished.Items, anim.colouredLabel(t.id))
 	}
@@ -177,7 +178,7 @@ func workQueues(anim *solutionAnimation, available []int64, turns []safeSequence
 
 // unitLanes draws the units of each type of resource. Those of a process that has had its turn are faint.
 func unitLanes(
-	anim *solutionAnimation, types []string, total []int64, ids []string, held [][]int64, turns []safeSequenceStep,
+	anim *solutionAnimation, types []string, total []int64, ids []string, held [][]int64, sequence []safeSequenceStep,
 ) (lanes []sceneLane) {
 	for k, name := range types {
 		l := sceneLane{Name: name, Pieces: []chartLaneSegment{}}
@@ -186,7 +187,7 @@ func unitLanes(
 			if n := held[i][k]; n > 0 {
 				m := anim.colouredLabel(id)
 				m.Note = fmt.Sprint(n)
-				m.Tone = toneIf(workAfterLabel(turns, id).Text != "", toneFaint)
+				m.Tone = toneIf(workAfterLabel(sequence, id).Text != "", toneFaint)
 				l.Pieces = append(l.Pieces, chartLaneSegment{m, offset, offset + n})
 				offset += n
 			}

@@ -13,12 +13,12 @@ import (
 // also on a request, would be that of another problem. b is an empty bank, and is changed.
 func invalidStateSolution(p banker.Problem, b *banker.Bank) *simulationOutput {
 	doc := bankerResult{Schema: 1, Sequence: []string{}, Waiting: []string{}}
-	var first animationScene
+	var errorScene animationScene
 	for i := 0; i < len(p.Ops) && p.Ops[i].Verb == "process"; i++ {
 		if s := b.Do(p.Ops[i]); s.Err != nil {
 			doc.Steps = append(doc.Steps, newBankerStep(s))
-			if first.Row == 0 {
-				first = animationScene{Row: i + 2, Tone: toneBad,
+			if errorScene.Row == 0 {
+				errorScene = animationScene{Row: i + 2, Tone: toneBad,
 					Text: fmt.Sprintf("no verdict: correct the row of %s: %s", s.Op.ID, doc.Steps[0].Reason)}
 			}
 		}
@@ -30,7 +30,7 @@ func invalidStateSolution(p banker.Problem, b *banker.Bank) *simulationOutput {
 
 	doc.Available = b.Available()
 	text := func(w io.Writer) {
-		fmt.Fprintln(w, first.Text)
+		fmt.Fprintln(w, errorScene.Text)
 		for _, s := range doc.Steps[1:] {
 			writeBankerStep(w, s)
 		}
@@ -38,20 +38,20 @@ func invalidStateSolution(p banker.Problem, b *banker.Bank) *simulationOutput {
 	}
 
 	return &simulationOutput{
-		doc:   doc,
-		text:  text,
-		chart: func(io.Writer) {},
-		picture: func() *draw.Picture {
-			picture, _ := tablePicture(first.Text, nil, nil, nil)
+		jsonDoc:    doc,
+		writeText:  text,
+		writeChart: func(io.Writer) {},
+		drawPicture: func() *draw.Picture {
+			picture, _ := tablePicture(errorScene.Text, nil, nil, nil)
 			return picture
 		},
-		sheet:    func() *problemInputTable { return bankerInputTable(p) },
-		scenes:   func(anim *solutionAnimation) { anim.add(first) },
-		steps:    1,
-		step:     func(w io.Writer, _ int) { text(w) },
-		question: "Is the state safe, unsafe, or an error?",
-		expected: "error",
-		check:    expectWords([]string{"error"}),
+		inputTable:     func() *problemInputTable { return bankerInputTable(p) },
+		addScenes:      func(anim *solutionAnimation) { anim.add(errorScene) },
+		stepCount:      1,
+		writeStep:      func(w io.Writer, _ int) { text(w) },
+		question:       "Is the state safe, unsafe, or an error?",
+		expectedAnswer: "error",
+		checkAnswer:    expectWords([]string{"error"}),
 	}
 }
 

@@ -17,10 +17,10 @@ import (
 
 // classicSyncProblem is a classic problem of synchronization.
 type classicSyncProblem struct {
-	name, actors string
-	actorCount   int // number of actors without --actors
-	right, wrong string
-	newStage     func(n int, wrong bool) *ipc.Stage
+	name, actorsText            string
+	actorCount                  int // number of actors without --actors
+	correctScript, faultyScript string
+	newStage                    func(n int, wrong bool) *ipc.Stage
 }
 
 var classicProblems = []classicSyncProblem{
@@ -112,29 +112,29 @@ type syncProblemActorStep struct {
 }
 
 // play plays the problem to its end. If random is nil, the actors take turns.
-func (p classicSyncProblem) play(wrong bool, random *rand.Rand) *simulationOutput {
-	stage := p.newStage(p.actorCount, wrong)
+func (p classicSyncProblem) play(faulty bool, random *rand.Rand) *simulationOutput {
+	stage := p.newStage(p.actorCount, faulty)
 	outcome := stage.Play(random, movesMax)
-	doc := syncProblemResult{Schema: 1, Name: p.name, Wrong: wrong, Moves: []syncProblemActorStep{},
+	doc := syncProblemResult{Schema: 1, Name: p.name, Wrong: faulty, Moves: []syncProblemActorStep{},
 		Deadlocked: nonNil(outcome.Blocked)}
 	for _, m := range stage.Moves {
 		doc.Moves = append(doc.Moves, syncProblemActorStep(m))
 	}
 
 	return &simulationOutput{
-		doc: doc,
-		text: func(w io.Writer) {
+		jsonDoc: doc,
+		writeText: func(w io.Writer) {
 			fmt.Fprintln(w, classicOutcome(doc))
 			if random == nil { // otherwise the problem was printed before
-				fmt.Fprintln(w, p.describe(wrong))
+				fmt.Fprintln(w, p.describe(faulty))
 			}
 			for i, m := range doc.Moves {
 				writeClassicMove(w, i, m)
 			}
 		},
-		scenes: func(anim *solutionAnimation) { addClassicScenes(anim, p.describe(wrong), doc) },
-		steps:  len(doc.Moves),
-		step: func(w io.Writer, i int) {
+		addScenes: func(anim *solutionAnimation) { addClassicScenes(anim, p.describe(faulty), doc) },
+		stepCount: len(doc.Moves),
+		writeStep: func(w io.Writer, i int) {
 			writeClassicMove(w, i, doc.Moves[i])
 			if waiting := waitingActors(doc.Moves[:i+1]); len(waiting) > 0 {
 				fmt.Fprintf(w, "waiting: %s\n", strings.Join(waiting, ", "))
@@ -143,9 +143,9 @@ func (p classicSyncProblem) play(wrong bool, random *rand.Rand) *simulationOutpu
 				fmt.Fprintln(w, classicOutcome(doc))
 			}
 		},
-		question: "Are all done in the end? Answer with: done, or with the names of those who wait for ever.",
-		expected: cmp.Or(strings.Join(doc.Deadlocked, ","), "done"),
-		check: func(answer string) bool {
+		question:       "Are all done in the end? Answer with: done, or with the names of those who wait for ever.",
+		expectedAnswer: cmp.Or(strings.Join(doc.Deadlocked, ","), "done"),
+		checkAnswer: func(answer string) bool {
 			if len(doc.Deadlocked) == 0 {
 				return strings.EqualFold(strings.TrimSpace(answer), "done")
 			}
@@ -155,8 +155,9 @@ func (p classicSyncProblem) play(wrong bool, random *rand.Rand) *simulationOutpu
 }
 
 // describe describes the actors and their script.
-func (p classicSyncProblem) describe(wrong bool) string {
-	return fmt.Sprintf("%d %s: %s", p.actorCount, p.actors, map[bool]string{false: p.right, true: p.wrong}[wrong])
+func (p classicSyncProblem) describe(faulty bool) string {
+	return fmt.Sprintf("%d %s: %s", p.actorCount, p.actorsText,
+		map[bool]string{false: p.correctScript, true: p.faultyScript}[faulty])
 }
 
 func classicOutcome(d syncProblemResult) string {

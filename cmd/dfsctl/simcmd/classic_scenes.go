@@ -7,11 +7,11 @@ import (
 
 // addClassicScenes draws the last move of each actor, and the queue of everything that an actor ever waits for.
 func addClassicScenes(anim *solutionAnimation, problem string, d syncProblemResult) {
-	var actors, wanted []string
+	var actors, blockingMoves []string
 	for _, m := range d.Moves[:min(len(d.Moves), scenesMax)] {
 		actors = appendUnique(actors, m.Who)
 		if m.Blocked {
-			wanted = appendUnique(wanted, m.What)
+			blockingMoves = appendUnique(blockingMoves, m.What)
 		}
 	}
 
@@ -19,17 +19,17 @@ func addClassicScenes(anim *solutionAnimation, problem string, d syncProblemResu
 		return
 	}
 
-	slices.Sort(wanted)
-	last := map[string]string{}
+	slices.Sort(blockingMoves)
+	lastMove := map[string]string{}
 	for i, m := range d.Moves {
-		last[m.Who] = m.What
+		lastMove[m.Who] = m.What
 		waiting := waitingActors(d.Moves[:i+1])
 		s := animationScene{Text: m.Who + " " + m.What + m.effect(), Tone: toneIf(m.Blocked, toneWarn),
 			Figures: problem,
 			Grid:    &sceneGrid{Heads: []string{"actor", "last move"}}}
 
 		for _, who := range actors {
-			move := sceneLabel{Text: last[who], Tone: toneIf(who == m.Who, toneChanged)}
+			move := sceneLabel{Text: lastMove[who], Tone: toneIf(who == m.Who, toneChanged)}
 			if slices.Contains(waiting, who) {
 				move.Note = "waits"
 				move.Tone = toneWarn
@@ -37,9 +37,9 @@ func addClassicScenes(anim *solutionAnimation, problem string, d syncProblemResu
 			s.Grid.Rows = append(s.Grid.Rows, []sceneLabel{anim.colouredLabel(who), move})
 		}
 
-		for _, what := range wanted {
+		for _, what := range blockingMoves {
 			s.Queues = append(s.Queues, anim.newQueue("queue: "+strings.TrimPrefix(what, "wants "),
-				slices.DeleteFunc(slices.Clone(waiting), func(who string) bool { return last[who] != what })...))
+				slices.DeleteFunc(slices.Clone(waiting), func(who string) bool { return lastMove[who] != what })...))
 		}
 
 		if i == len(d.Moves)-1 {

@@ -35,7 +35,7 @@ deadlocked. The trace may also be a table with the columns Allocation, Request a
 
 --chase P lets P find out by edge chasing whether it is deadlocked. --prevent shows what a rule
 does with each request; a process is older than those that the trace names later.`,
-		flags: func(f *pflag.FlagSet) {
+		addFlags: func(f *pflag.FlagSet) {
 			f.Bool("dot", false, "print the graph in Graphviz's language")
 			f.String("chase", "", "a process that asks by probes whether it is deadlocked (Chandy, Misra, Haas)")
 			human.Choice("wait-die", "wound-wait").Flag(f, "prevent", "",
@@ -157,16 +157,16 @@ func solveDeadlock(flags *pflag.FlagSet, text string) (*simulationOutput, error)
 	}
 
 	return &simulationOutput{
-		notes:   factNotes(lines),
-		doc:     doc,
-		text:    func(w io.Writer) { show(w, doc) },
-		bare:    dot,
-		chart:   func(w io.Writer) { writeWaitEdges(w, doc) },
-		picture: func() *draw.Picture { return g.SVG("wait-for graph") },
-		sheet:   func() *problemInputTable { return deadlockInputTable(lines) },
-		scenes:  func(anim *solutionAnimation) { addDeadlockScenes(anim, lines, g, doc) },
-		steps:   len(lines),
-		step: func(w io.Writer, i int) {
+		notes:       factNotes(lines),
+		jsonDoc:     doc,
+		writeText:   func(w io.Writer) { show(w, doc) },
+		textOnly:    dot,
+		writeChart:  func(w io.Writer) { writeWaitEdges(w, doc) },
+		drawPicture: func() *draw.Picture { return g.SVG("wait-for graph") },
+		inputTable:  func() *problemInputTable { return deadlockInputTable(lines) },
+		addScenes:   func(anim *solutionAnimation) { addDeadlockScenes(anim, lines, g, doc) },
+		stepCount:   len(lines),
+		writeStep: func(w io.Writer, i int) {
 			var part strings.Builder
 			for _, l := range lines[:i+1] {
 				fmt.Fprintln(&part, l)
@@ -177,9 +177,9 @@ func solveDeadlock(flags *pflag.FlagSet, text string) (*simulationOutput, error)
 				writeDeadlockResult(w, newDeadlockResult(g))
 			}
 		},
-		question: deadlockQuestion,
-		expected: cmp.Or(strings.Join(doc.Deadlocked, ","), "none"),
-		check:    expectNames(doc.Deadlocked),
+		question:       deadlockQuestion,
+		expectedAnswer: cmp.Or(strings.Join(doc.Deadlocked, ","), "none"),
+		checkAnswer:    expectNames(doc.Deadlocked),
 	}, nil
 }
 
@@ -230,12 +230,12 @@ func runPrevention(g *waitfor.Graph, rule string) (*deadlockPreventionResult, er
 	p := g.Prevent(preventionRules[rule])
 	d := &deadlockPreventionResult{Rule: rule, Meetings: []waitDieWoundDecision{}, RolledBack: nonNil(p.RolledBack)}
 	for _, m := range p.Meetings {
-		meeting := waitDieWoundDecision{Process: m.Process, Resource: m.Resource,
+		decision := waitDieWoundDecision{Process: m.Process, Resource: m.Resource,
 			Outcome: cmp.Or(string(m.Verdict), "takes")}
 		if m.Holder != "" {
-			meeting.Holder = &m.Holder
+			decision.Holder = &m.Holder
 		}
-		d.Meetings = append(d.Meetings, meeting)
+		d.Meetings = append(d.Meetings, decision)
 	}
 	return d, nil
 }

@@ -27,8 +27,8 @@ func deadlockInputTable(lines []trace.Line) *problemInputTable {
 
 // allocationGraphVertex is a process or a resource. The two may have the same name.
 type allocationGraphVertex struct {
-	name     string
-	resource bool
+	name       string
+	isResource bool
 }
 
 // allocationGraphLayout has the places of the vertices, which stay the same in all scenes.
@@ -37,7 +37,7 @@ type allocationGraphLayout []allocationGraphVertex
 // newAllocationGraphLayout follows the edges of the last graph depth first, so that the members of a cycle are
 // neighbours. It stops when there are too many vertices to draw.
 func newAllocationGraphLayout(lines []trace.Line) (order allocationGraphLayout) {
-	next := map[allocationGraphVertex][]allocationGraphVertex{}
+	successors := map[allocationGraphVertex][]allocationGraphVertex{}
 	var vertices []allocationGraphVertex
 	for _, l := range lines {
 		from := allocationGraphVertex{l.Words[0], false}
@@ -49,7 +49,7 @@ func newAllocationGraphLayout(lines []trace.Line) (order allocationGraphLayout) 
 		case "holds":
 			from, to = to, from
 		}
-		next[from] = append(next[from], to)
+		successors[from] = append(successors[from], to)
 		vertices = append(vertices, from, to)
 	}
 
@@ -59,7 +59,7 @@ func newAllocationGraphLayout(lines []trace.Line) (order allocationGraphLayout) 
 			return
 		}
 		order = append(order, v)
-		for _, w := range next[v] {
+		for _, w := range successors[v] {
 			visit(w)
 		}
 	}
@@ -71,15 +71,15 @@ func newAllocationGraphLayout(lines []trace.Line) (order allocationGraphLayout) 
 }
 
 func (l allocationGraphLayout) processes() allocationGraphLayout {
-	return slices.DeleteFunc(slices.Clone(l), func(v allocationGraphVertex) bool { return v.resource })
+	return slices.DeleteFunc(slices.Clone(l), func(v allocationGraphVertex) bool { return v.isResource })
 }
 
 // graph returns the vertices without edges. Those that are not known yet are faint.
 func (l allocationGraphLayout) graph(name string, known func(allocationGraphVertex) bool, d deadlockResult) sceneGraph {
 	g := sceneGraph{Name: name, Edges: []graphEdge{}}
 	for _, v := range l {
-		n := graphNode{sceneLabel{Text: v.name, Tone: toneIf(!known(v), toneFaint)}, v.resource}
-		if !v.resource {
+		n := graphNode{sceneLabel{Text: v.name, Tone: toneIf(!known(v), toneFaint)}, v.isResource}
+		if !v.isResource {
 			n.Tone = cmp.Or(toneIf(slices.Contains(d.Deadlocked, v.name), toneBad),
 				toneIf(slices.Contains(d.BlockedBehind, v.name), toneWarn), n.Tone)
 		}
@@ -100,13 +100,13 @@ func (l allocationGraphLayout) factEdge(process, verb, resource string, m sceneL
 
 // addDeadlockScenes draws the graph as it grows by each line, and then the probes of --chase. With --prevent it draws
 // the requests under that rule instead.
-func addDeadlockScenes(anim *solutionAnimation, lines []trace.Line, last *waitfor.Graph, d deadlockResult) {
-	places := newAllocationGraphLayout(lines)
-	if anim.exceedsItemLimit(len(places), "processes and resources") {
+func addDeadlockScenes(anim *solutionAnimation, lines []trace.Line, finalGraph *waitfor.Graph, d deadlockResult) {
+	layout := newAllocationGraphLayout(lines)
+	if anim.exceedsItemLimit(len(layout), "processes and resources") {
 		return
 	}
 	if d.Prevention != nil {
-		addPreventionScenes(anim, places, lines, last, d.Prevention)
+		addPreventionScenes(anim, layout, lines, finalGraph, d.Prevention)
 		return
 	}
 
@@ -117,7 +117,7 @@ func addDeadlockScenes(anim *solutionAnimation, lines []trace.Line, last *waitfo
 		} else {
 			_ = g.Holds(l.Words[0], l.Words[2]) // it had no error for last
 		}
-		s := graphScene(places, g, l.Words[0], l.Words[2])
+		s := graphScene(layout, g, l.Words[0], l.Words[2])
 		s.Text = strings.Join(l.Words, " ")
 		s.Row = i + 1
 		if !anim.add(s) {
@@ -126,28 +126,28 @@ func addDeadlockScenes(anim *solutionAnimation, lines []trace.Line, last *waitfo
 	}
 
 	if d.Chase != nil {
-		addChaseScenes(anim, places, g, d.Chase)
+		addChaseScenes(anim, layout, g, d.Chase)
 	}
 }
 
 // graphScene draws the resource allocation graph and the wait-for graph. The edges between process and resource are
 // changed, and those on a cycle are bad.
-func graphScene(places allocationGraphLayout, g *waitfor.Graph, process, resource string) animationScene {
+func graphScene(layout allocationGraphLayout, g *waitfor.Graph, process, resource string) animationScene {
 	d := newDeadlockResult(g)
 	known := map[allocationGraphVertex]bool{}
-	waits := map[[2]string]colourTone{} // by either process and the resource
-	circle := places.processes()
-	var edges, facts []graphEdge
+	cycleTones := map[[2]string]colourTone{} // by either process and the resource
+	processLayout := layout.processes()
+	var waitEdges, allocationEdges []graphEdge
 
 	for _, e := range g.Edges() {
 		t := toneIf(e.Over == resource && (e.From == process || e.To == process), toneChanged)
 		if slices.Contains(d.Deadlocked, e.From) && reaches(g.Edges(), e.To, e.From) {
 			t = toneBad
-			waits[[2]string{e.From, e.Over}], waits[[2]string{e.To, e.Over}] = toneBad, toneBad
+			cycleTones[[2]string{e.From, e.Over}], cycleTones[[2]string{e.To, e.Over}] = toneBad, toneBad
 		}
-		edges = append(edges, graphEdge{sceneLabel{Text: e.Over, Tone: t},
-			slices.Index(circle, allocationGraphVertex{e.From, false}),
-			slices.Index(circle, allocationGraphVertex{e.To, false}), false})
+		waitEdges = append(waitEdges, graphEdge{sceneLabel{Text: e.Over, Tone: t},
+			slices.Index(processLayout, allocationGraphVertex{e.From, false}),
+			slices.Index(processLayout, allocationGraphVertex{e.To, false}), false})
 	}
 
 	for _, p := range g.Processes() {
@@ -155,8 +155,9 @@ func graphScene(places allocationGraphLayout, g *waitfor.Graph, process, resourc
 		for k, resources := range [][]string{g.Held(p), g.Wanted(p)} {
 			for _, r := range resources {
 				known[allocationGraphVertex{r, true}] = true
-				t := cmp.Or(waits[[2]string{p, r}], toneIf(p == process && r == resource, toneChanged))
-				facts = append(facts, places.factEdge(p, []string{"holds", "wants"}[k], r, sceneLabel{Tone: t}))
+				t := cmp.Or(cycleTones[[2]string{p, r}], toneIf(p == process && r == resource, toneChanged))
+				allocationEdges = append(allocationEdges,
+					layout.factEdge(p, []string{"holds", "wants"}[k], r, sceneLabel{Tone: t}))
 			}
 		}
 	}
@@ -164,10 +165,10 @@ func graphScene(places allocationGraphLayout, g *waitfor.Graph, process, resourc
 	s := animationScene{Tone: toneIf(len(d.Deadlocked) > 0, toneBad), Figures: asOneLine(func(w io.Writer) {
 		writeDeadlockResult(w, d)
 	}),
-		Graphs: []sceneGraph{places.graph("resource allocation graph", isKnown, d),
-			circle.graph("wait-for graph", isKnown, d)}}
-	s.Graphs[0].Edges = append(s.Graphs[0].Edges, facts...)
-	s.Graphs[1].Edges = append(s.Graphs[1].Edges, edges...)
+		Graphs: []sceneGraph{layout.graph("resource allocation graph", isKnown, d),
+			processLayout.graph("wait-for graph", isKnown, d)}}
+	s.Graphs[0].Edges = append(s.Graphs[0].Edges, allocationEdges...)
+	s.Graphs[1].Edges = append(s.Graphs[1].Edges, waitEdges...)
 	return s
 }
 
@@ -185,67 +186,68 @@ func reaches(edges []waitfor.Edge, from, to string) bool {
 }
 
 func addChaseScenes(
-	anim *solutionAnimation, places allocationGraphLayout, g *waitfor.Graph, c *edgeChasingDeadlockResult,
+	anim *solutionAnimation, layout allocationGraphLayout, g *waitfor.Graph, c *edgeChasingDeadlockResult,
 ) {
-	circle := places.processes()
-	sent := anim.newQueue("probes")
+	processLayout := layout.processes()
+	sentProbes := anim.newQueue("probes")
 	for _, p := range c.Probes {
-		s := graphScene(places, g, "", "")
+		s := graphScene(layout, g, "", "")
 		text := fmt.Sprintf("(%s, %s, %s)", p.Initiator, p.From, p.To)
 		s.Text = fmt.Sprintf("%s sends the probe %s to %s", p.From, text, p.To)
 		s.Tone = ""
 		for i, e := range s.Graphs[1].Edges {
-			s.Graphs[1].Edges[i].Tone = toneIf(circle[e.From].name == p.From && circle[e.To].name == p.To, toneChanged)
+			s.Graphs[1].Edges[i].Tone = toneIf(processLayout[e.From].name == p.From && processLayout[e.To].name == p.To,
+				toneChanged)
 		}
-		s.Queues = []sceneQueue{{sent.Name, append(slices.Clone(sent.Items),
+		s.Queues = []sceneQueue{{sentProbes.Name, append(slices.Clone(sentProbes.Items),
 			sceneLabel{Text: text, Tone: toneChanged})}}
-		sent.Items = append(sent.Items, sceneLabel{Text: text})
+		sentProbes.Items = append(sentProbes.Items, sceneLabel{Text: text})
 		if !anim.add(s) {
 			return
 		}
 	}
 
-	s := graphScene(places, g, "", "")
+	s := graphScene(layout, g, "", "")
 	s.Text = asOneLine(func(w io.Writer) {
 		writeChaseResult(w, &edgeChasingDeadlockResult{Initiator: c.Initiator, Declared: c.Declared})
 	})
 	s.Tone = toneIf(c.Declared, toneBad)
-	s.Queues = []sceneQueue{sent}
+	s.Queues = []sceneQueue{sentProbes}
 	anim.add(s)
 }
 
 func addPreventionScenes(
-	anim *solutionAnimation, places allocationGraphLayout, lines []trace.Line, last *waitfor.Graph,
+	anim *solutionAnimation, layout allocationGraphLayout, lines []trace.Line, finalGraph *waitfor.Graph,
 	d *deadlockPreventionResult,
 ) {
 	start := waitfor.NewGraph()
-	for _, p := range last.Processes() {
-		for _, r := range last.Held(p) {
+	for _, p := range finalGraph.Processes() {
+		for _, r := range finalGraph.Held(p) {
 			_ = start.Holds(p, r) // it had no error for last
 		}
 	}
 
-	age := anim.newQueue("oldest first")
+	ageQueue := anim.newQueue("oldest first")
 	rolledBack := anim.newQueue("rolled back")
-	for _, p := range last.Processes() {
-		age.Items = append(age.Items, sceneLabel{Text: p})
+	for _, p := range finalGraph.Processes() {
+		ageQueue.Items = append(ageQueue.Items, sceneLabel{Text: p})
 	}
 
-	s := graphScene(places, start, "", "")
+	s := graphScene(layout, start, "", "")
 	s.Text = d.Rule + ": nobody has made a request yet"
-	s.Queues = []sceneQueue{age, rolledBack}
+	s.Queues = []sceneQueue{ageQueue, rolledBack}
 	anim.add(s)
 
 	i := 0
-	last.WatchPrevention(preventionRules[d.Rule], func(m waitfor.Meeting, g *waitfor.Graph) bool {
-		s := graphScene(places, g, m.Process, m.Resource)
+	finalGraph.WatchPrevention(preventionRules[d.Rule], func(m waitfor.Meeting, g *waitfor.Graph) bool {
+		s := graphScene(layout, g, m.Process, m.Resource)
 		victim := map[waitfor.Verdict]string{waitfor.Die: m.Process, waitfor.Wound: m.Holder}[m.Verdict]
 		if victim != "" {
 			rolledBack.Items = append(rolledBack.Items, sceneLabel{Text: victim, Tone: toneWarn})
 			s.Tone = toneWarn
 		}
 		s.Text = d.Meetings[i].String()
-		s.Queues = []sceneQueue{age, rolledBack}
+		s.Queues = []sceneQueue{ageQueue, rolledBack}
 		s.Row = 1 + slices.IndexFunc(lines, func(l trace.Line) bool {
 			return slices.Equal(l.Words, []string{m.Process, "wants", m.Resource})
 		})

@@ -22,10 +22,10 @@ func solveInstances(flags *pflag.FlagSet, text string) (*simulationOutput, error
 		return nil, err
 	}
 
-	for _, foreign := range []string{"dot", "chase", "prevent"} {
-		if flags.Changed(foreign) {
+	for _, flagName := range []string{"dot", "chase", "prevent"} {
+		if flags.Changed(flagName) {
 			return nil, fmt.Errorf("--%s is for resources of one instance: with several a cycle alone proves nothing",
-				foreign)
+				flagName)
 		}
 	}
 
@@ -34,17 +34,17 @@ func solveInstances(flags *pflag.FlagSet, text string) (*simulationOutput, error
 		return nil, err
 	}
 
-	doc, finish := newInstancesResult(snapshot)
+	doc, finishOrder := newInstancesResult(snapshot)
 	return &simulationOutput{
-		notes:   factNotes(lines),
-		doc:     doc,
-		text:    func(w io.Writer) { writeInstancesResult(w, doc, finish) },
-		chart:   func(w io.Writer) { writeInstancesTable(w, snapshot) },
-		picture: func() *draw.Picture { return instancesPicture(snapshot, doc, finish) },
-		sheet:   func() *problemInputTable { return deadlockInputTable(lines) },
-		scenes:  func(anim *solutionAnimation) { addInstancesScenes(anim, lines, snapshot) },
-		steps:   len(lines),
-		step: func(w io.Writer, i int) {
+		notes:       factNotes(lines),
+		jsonDoc:     doc,
+		writeText:   func(w io.Writer) { writeInstancesResult(w, doc, finishOrder) },
+		writeChart:  func(w io.Writer) { writeInstancesTable(w, snapshot) },
+		drawPicture: func() *draw.Picture { return instancesPicture(snapshot, doc, finishOrder) },
+		inputTable:  func() *problemInputTable { return deadlockInputTable(lines) },
+		addScenes:   func(anim *solutionAnimation) { addInstancesScenes(anim, lines, snapshot) },
+		stepCount:   len(lines),
+		writeStep: func(w io.Writer, i int) {
 			fmt.Fprintln(w, lines[i])
 			if s, err := snapshotAfter(lines, i); err == nil {
 				doc, finish := newInstancesResult(s)
@@ -52,9 +52,9 @@ func solveInstances(flags *pflag.FlagSet, text string) (*simulationOutput, error
 				writeInstancesResult(w, doc, finish)
 			}
 		},
-		question: deadlockQuestion,
-		expected: cmp.Or(strings.Join(doc.Deadlocked, ","), "none"),
-		check:    expectNames(doc.Deadlocked),
+		question:       deadlockQuestion,
+		expectedAnswer: cmp.Or(strings.Join(doc.Deadlocked, ","), "none"),
+		checkAnswer:    expectNames(doc.Deadlocked),
 	}, nil
 }
 
@@ -71,7 +71,7 @@ func snapshotAfter(lines []trace.Line, i int) (banker.Snapshot, error) {
 
 // newInstancesResult analyses s. It also returns the order in which processes can finish.
 func newInstancesResult(s banker.Snapshot) (deadlockResult, []string) {
-	deadlocked, behind, finish := s.Analyse()
+	deadlocked, behind, finishOrder := s.Analyse()
 	d := deadlockResult{Schema: 1, Deadlocked: nonNil(deadlocked), BlockedBehind: nonNil(behind), Cycles: [][]string{},
 		Waits: []waitEdge{}, Victims: nonNil(banker.Recover(s.Available, s.Holders))}
 	for _, h := range s.Holders {
@@ -86,10 +86,10 @@ func newInstancesResult(s banker.Snapshot) (deadlockResult, []string) {
 			}
 		}
 	}
-	return d, finish
+	return d, finishOrder
 }
 
-func writeInstancesResult(w io.Writer, d deadlockResult, finish []string) {
+func writeInstancesResult(w io.Writer, d deadlockResult, finishOrder []string) {
 	if len(d.Deadlocked) == 0 {
 		fmt.Fprintln(w, "no deadlock")
 	} else {
@@ -98,8 +98,8 @@ func writeInstancesResult(w io.Writer, d deadlockResult, finish []string) {
 	if len(d.BlockedBehind) > 0 {
 		fmt.Fprintf(w, "hold nothing and wait for ever: %s\n", strings.Join(d.BlockedBehind, ", "))
 	}
-	if len(finish) > 0 {
-		fmt.Fprintf(w, "can finish: %s\n", strings.Join(finish, ", "))
+	if len(finishOrder) > 0 {
+		fmt.Fprintf(w, "can finish: %s\n", strings.Join(finishOrder, ", "))
 	}
 	if len(d.Victims) > 0 {
 		fmt.Fprintf(w, "to break it, end %s\n", strings.Join(d.Victims, ", "))
@@ -118,7 +118,7 @@ func writeInstancesTable(w io.Writer, s banker.Snapshot) {
 }
 
 // instancesPicture draws the matrices and the order in which processes finish.
-func instancesPicture(s banker.Snapshot, d deadlockResult, finish []string) *draw.Picture {
+func instancesPicture(s banker.Snapshot, d deadlockResult, finishOrder []string) *draw.Picture {
 	rows := [][]string{}
 	var fills []string
 	for _, h := range s.Holders[:min(len(s.Holders), 100)] {
@@ -136,9 +136,10 @@ func instancesPicture(s banker.Snapshot, d deadlockResult, finish []string) *dra
 		formatVector(s.Total),
 		formatVector(s.Available)),
 		[]string{"process", "allocated", "request"}, rows, fills)
-	words := fmt.Sprintf("%d deadlocked (red), %d wait behind them (orange), %d can finish (green)", len(d.Deadlocked),
-		len(d.BlockedBehind), len(finish))
-	p.Text(40, y, "start", 12, draw.Ink, words)
+	caption := fmt.Sprintf("%d deadlocked (red), %d wait behind them (orange), %d can finish (green)",
+		len(d.Deadlocked),
+		len(d.BlockedBehind), len(finishOrder))
+	p.Text(40, y, "start", 12, draw.Ink, caption)
 	p.Width = max(p.Width, 520)
 	p.Height = y + 24
 	return p

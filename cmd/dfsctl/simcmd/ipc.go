@@ -39,7 +39,7 @@ try-receive fail instead. expire ends a wait by its time limit.
 
 With --signal mesa the signaller continues, and the signalled process enters the monitor again.
 With --signal hoare the signalled process runs at once, and the signaller waits.`,
-		flags: func(f *pflag.FlagSet) {
+		addFlags: func(f *pflag.FlagSet) {
 			human.Choice("monitor", "posix", "sysv|system v").Flag(f, "object", "monitor", "monitor|posix|sysv")
 			human.Choice("mesa", "hoare").Flag(f, "signal", "mesa", "monitor: mesa|hoare")
 			f.Int("messages", ipc.DefaultMessages, "posix: messages that fit into the queue")
@@ -222,7 +222,7 @@ func solveIPC(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 	}
 
 	// play returns the document after the first n calls. It calls each with the document after every call.
-	play := func(n int, each func(ipcResult)) (ipcResult, error) {
+	play := func(n int, onStep func(ipcResult)) (ipcResult, error) {
 		doc := ipcResult{Schema: 1, Object: opts.Object, Steps: []ipcStep{}}
 		object, err := ipc.NewObject(opts)
 		if err != nil {
@@ -230,9 +230,9 @@ func solveIPC(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 		}
 		for _, c := range calls[:n] {
 			doc.Steps = append(doc.Steps, newIPCStep(opts.Object, object.Do(c)))
-			if each != nil {
+			if onStep != nil {
 				doc.setState(object.State(), signal)
-				each(doc)
+				onStep(doc)
 			}
 		}
 		doc.setState(object.State(), signal)
@@ -261,25 +261,25 @@ func solveIPC(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 	}
 
 	return &simulationOutput{
-		notes: callNotes(opts.Object, calls),
-		doc:   doc,
-		text:  func(w io.Writer) { writeIPCResult(w, title, doc) },
-		chart: func(w io.Writer) {
+		notes:     callNotes(opts.Object, calls),
+		jsonDoc:   doc,
+		writeText: func(w io.Writer) { writeIPCResult(w, title, doc) },
+		writeChart: func(w io.Writer) {
 			writeColumns(w, append([][]string{{"CALL", "RESULT", "STATE"}}, rows(len(calls))...))
 		},
-		picture: func() *draw.Picture { return ipcPicture(title, doc, rows(100)) },
-		sheet:   func() *problemInputTable { return ipcInputTable(opts.Object, calls) },
-		scenes:  func(anim *solutionAnimation) { addIPCScenes(anim, opts, calls, title) },
-		steps:   len(calls),
-		step: func(w io.Writer, i int) {
+		drawPicture: func() *draw.Picture { return ipcPicture(title, doc, rows(100)) },
+		inputTable:  func() *problemInputTable { return ipcInputTable(opts.Object, calls) },
+		addScenes:   func(anim *solutionAnimation) { addIPCScenes(anim, opts, calls, title) },
+		stepCount:   len(calls),
+		writeStep: func(w io.Writer, i int) {
 			part, _ := play(i+1, nil) // it had no error above
 			writeIPCStep(w, part.Steps[i])
 			writeIPCState(w, part)
 		},
 		question: fmt.Sprintf("%s. What is the outcome of each call, in order: done, waits or error?\n"+
 			"Answer with these words, separated by commas.", title),
-		expected: strings.Join(outcomes, ","),
-		check:    expectWords(outcomes),
+		expectedAnswer: strings.Join(outcomes, ","),
+		checkAnswer:    expectWords(outcomes),
 	}, nil
 }
 

@@ -10,7 +10,7 @@ import (
 func ipcInputTable(object string, calls []ipc.Call) *problemInputTable {
 	sends := []string{"send", "try-send"}
 	receives := []string{"receive", "try-receive"}
-	both := slices.Concat(sends, receives)
+	sendsAndReceives := slices.Concat(sends, receives)
 	s := &problemInputTable{Columns: []problemInputColumn{{Name: "process"}}}
 	switch object {
 	case ipc.MonitorObject:
@@ -19,12 +19,13 @@ func ipcInputTable(object string, calls []ipc.Call) *problemInputTable {
 			problemInputColumn{Name: "call", Choices: append([]string{"enter", "leave"}, conditions...)},
 			problemInputColumn{Name: "condition", For: conditions})
 	case ipc.POSIXObject:
-		s.Columns = append(s.Columns, problemInputColumn{Name: "call", Choices: append(both, "notify", "expire")},
+		s.Columns = append(s.Columns, problemInputColumn{Name: "call",
+			Choices: append(sendsAndReceives, "notify", "expire")},
 			problemInputColumn{Name: "text", For: sends}, problemInputColumn{Name: "priority", For: sends},
 			problemInputColumn{Name: "buffer", For: receives})
 	default:
-		s.Columns = append(s.Columns, problemInputColumn{Name: "call", Choices: append(both, "remove")},
-			problemInputColumn{Name: "text", For: sends}, problemInputColumn{Name: "type", For: both},
+		s.Columns = append(s.Columns, problemInputColumn{Name: "call", Choices: append(sendsAndReceives, "remove")},
+			problemInputColumn{Name: "text", For: sends}, problemInputColumn{Name: "type", For: sendsAndReceives},
 			problemInputColumn{Name: "buffer", For: receives}, problemInputColumn{Name: "truncate", For: receives})
 	}
 

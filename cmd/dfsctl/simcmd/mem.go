@@ -37,7 +37,7 @@ least 1. slab allocates objects of one size, --object, from slabs of --per-slab 
 
 Sizes may have a unit, as in 212K. K, KB and KiB all stand for 1024; M, G and T follow. The
 text then has that unit, and no room between holes. A plain list of sizes allocates P1, P2, ...`,
-		flags: func(f *pflag.FlagSet) {
+		addFlags: func(f *pflag.FlagSet) {
 			human.Fit.Flag(f, "fit", "first", "first|best|worst|next|buddy|tlsf|slab")
 			f.Int64("size", 1024, "units of memory")
 			f.String("holes", "", "sizes of several holes, separated by commas, instead of --size")
@@ -191,16 +191,16 @@ func solveMem(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 	r := replay(memory)
 	name, _ := flags.GetString("fit")
 	doc := allocatorSimResult{Schema: 1, Fit: name}
-	var addresses, inUnits []string
+	var addresses, addressesInUnits []string
 	for _, op := range ops {
 		s := r.Do(op)
 		doc.Steps = append(doc.Steps, newAllocatorSimStep(s))
 		if op.Verb == "allocate" && s.Err == nil {
 			addresses = append(addresses, strconv.FormatInt(s.Address, 10))
-			inUnits = append(inUnits, r.AddressText(s.Address))
+			addressesInUnits = append(addressesInUnits, r.AddressText(s.Address))
 		} else if op.Verb == "allocate" {
 			addresses = append(addresses, "-")
-			inUnits = append(inUnits, "-")
+			addressesInUnits = append(addressesInUnits, "-")
 		}
 	}
 
@@ -210,22 +210,22 @@ func solveMem(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 		full, partial, empty := s.Lists()
 		doc.Slabs = &slabCounts{full, partial, empty}
 	}
-	var fragmented int
-	doc.Failed, fragmented = r.Failed()
+	var fragmentationFailures int
+	doc.Failed, fragmentationFailures = r.Failed()
 	notes := lookalikeNotes("blocks", ops, func(op alloc.Op) string { return op.Name })
 	return &simulationOutput{
-		notes:   append(notes, unitNotes(holes, text)...),
-		doc:     doc,
-		text:    func(w io.Writer) { writeMemResult(w, r, title, doc, fragmented) },
-		chart:   func(w io.Writer) { writeMemChart(w, replay(newAllocator()), ops) },
-		picture: func() *draw.Picture { return alloc.SVG(replay(newAllocator()), ops, title) },
-		sheet:   func() *problemInputTable { return memInputTable(ops, unit) },
-		scenes: func(anim *solutionAnimation) {
+		notes:       append(notes, unitNotes(holes, text)...),
+		jsonDoc:     doc,
+		writeText:   func(w io.Writer) { writeMemResult(w, r, title, doc, fragmentationFailures) },
+		writeChart:  func(w io.Writer) { writeMemChart(w, replay(newAllocator()), ops) },
+		drawPicture: func() *draw.Picture { return alloc.SVG(replay(newAllocator()), ops, title) },
+		inputTable:  func() *problemInputTable { return memInputTable(ops, unit) },
+		addScenes: func(anim *solutionAnimation) {
 			anim.LargestHole = unit.Text(stats.LargestHole)
 			addMemScenes(anim, replay(newAllocator()), ops, title)
 		},
-		steps: len(ops),
-		step: func(w io.Writer, i int) {
+		stepCount: len(ops),
+		writeStep: func(w io.Writer, i int) {
 			r := replay(newAllocator())
 			var last alloc.Step
 			for _, op := range ops[:i+1] {
@@ -237,10 +237,10 @@ func solveMem(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 		},
 		question: fmt.Sprintf("%s. At which address does each allocation begin, in order? - where it fails.\n"+
 			"Answer with numbers and -, separated by commas.", title),
-		expected: strings.Join(addresses, ","),
-		inUnits:  strings.Join(inUnits, ","),
-		check: func(answer string) bool {
-			return expectWords(addresses)(answer) || sameSizes(answer, inUnits, unit)
+		expectedAnswer: strings.Join(addresses, ","),
+		answerInUnits:  strings.Join(addressesInUnits, ","),
+		checkAnswer: func(answer string) bool {
+			return expectWords(addresses)(answer) || sameSizes(answer, addressesInUnits, unit)
 		},
 	}, nil
 }
@@ -304,7 +304,7 @@ func writeMemStep(w io.Writer, r *alloc.Replay, s allocatorSimStep) {
 	}
 }
 
-func writeMemResult(w io.Writer, r *alloc.Replay, title string, d allocatorSimResult, fragmented int) {
+func writeMemResult(w io.Writer, r *alloc.Replay, title string, d allocatorSimResult, fragmentationFailures int) {
 	fr := d.Fragmentation
 	fmt.Fprintf(w, "%s: %d of %d steps fail\n", title, countFailures(d), len(d.Steps))
 	for _, s := range d.Steps {
@@ -315,8 +315,8 @@ func writeMemResult(w io.Writer, r *alloc.Replay, title string, d allocatorSimRe
 	if d.Slabs != nil {
 		fmt.Fprintf(w, "slabs: %d full, %d partial, %d empty\n", d.Slabs.Full, d.Slabs.Partial, d.Slabs.Empty)
 	}
-	if fragmented > 0 {
-		fmt.Fprintf(w, "%s failed although as much was free in all\n", cli.Count(fragmented, "request"))
+	if fragmentationFailures > 0 {
+		fmt.Fprintf(w, "%s failed although as much was free in all\n", cli.Count(fragmentationFailures, "request"))
 	}
 }
 

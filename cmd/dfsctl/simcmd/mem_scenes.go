@@ -23,8 +23,8 @@ func memInputTable(ops []alloc.Op, unit alloc.Unit) *problemInputTable {
 
 // addMemScenes draws the empty memory, and the memory after each request.
 func addMemScenes(anim *solutionAnimation, r *alloc.Replay, ops []alloc.Op, title string) {
-	size := r.Unit.Text
-	add := func(s animationScene, name, touched string) bool {
+	formatSize := r.Unit.Text
+	add := func(s animationScene, name, changedBlock string) bool {
 		blocks := r.Blocks()
 		if anim.exceedsItemLimit(len(blocks)/2, "blocks and as many holes") {
 			return false
@@ -33,13 +33,13 @@ func addMemScenes(anim *solutionAnimation, r *alloc.Replay, ops []alloc.Op, titl
 		s.Memory = &sceneLane{Name: name}
 		holes := anim.newQueue("holes")
 		for _, b := range blocks {
-			m := sceneLabel{Text: size(b.Size), Tone: toneFaint}
+			m := sceneLabel{Text: formatSize(b.Size), Tone: toneFaint}
 			if b.Used {
 				m = anim.colouredLabel(b.Name)
-				m.Note = size(b.Size)
-				m.Tone = toneIf(b.Name == touched, toneChanged)
+				m.Note = formatSize(b.Size)
+				m.Tone = toneIf(b.Name == changedBlock, toneChanged)
 				if b.Requested != b.Size {
-					m.Note = size(b.Requested) + " of " + size(b.Size)
+					m.Note = formatSize(b.Requested) + " of " + formatSize(b.Size)
 				}
 			} else {
 				holes.Items = append(holes.Items, sceneLabel{Text: m.Text, Note: "at " + r.AddressText(b.Start)})
@@ -64,20 +64,20 @@ func addMemScenes(anim *solutionAnimation, r *alloc.Replay, ops []alloc.Op, titl
 			writeMemStep(w, r, newAllocatorSimStep(step))
 		}), Row: i + 1}
 		if len(step.Grant.Splits) > 0 {
-			s.Text += "; split into halves of " + joinWithCommas(formatEach(step.Grant.Splits, size))
+			s.Text += "; split into halves of " + joinWithCommas(formatEach(step.Grant.Splits, formatSize))
 		}
 
 		name := op.Verb + " " + op.Name
-		touched := op.Name
+		changedBlock := op.Name
 		if op.Verb == "allocate" {
-			name += " " + size(op.Size)
+			name += " " + formatSize(op.Size)
 		}
 		if step.Err != nil {
 			s.Tone = toneBad
 			name = name + ": fails"
-			touched = ""
+			changedBlock = ""
 		}
-		if !add(s, name, touched) {
+		if !add(s, name, changedBlock) {
 			return
 		}
 	}

@@ -17,7 +17,7 @@ const lookalikesMax = 10
 // such names apart, since textbooks do use both "a" and "A".
 func lookalikeNotes[T any](kinds string, items []T, nameOf func(T) string) (notes []string) {
 	seen := map[string]bool{}
-	first := map[string]string{}
+	firstByKey := map[string]string{}
 	for _, item := range items {
 		name := nameOf(item)
 		if seen[name] || len(notes) == lookalikesMax {
@@ -26,9 +26,9 @@ func lookalikeNotes[T any](kinds string, items []T, nameOf func(T) string) (note
 		seen[name] = true
 
 		key := strings.ToUpper(strings.TrimSuffix(norm.NFKC.String(name), "."))
-		other, alike := first[key]
+		other, alike := firstByKey[key]
 		if !alike {
-			first[key] = name
+			firstByKey[key] = name
 			continue
 		}
 

@@ -32,7 +32,7 @@ pages of the last --window references.
 
 With --page-bytes the numbers are addresses, which go through a TLB and page tables; --gantt
 shows each translation.`,
-		flags: func(f *pflag.FlagSet) {
+		addFlags: func(f *pflag.FlagSet) {
 			human.Replacement.Flag(f, "policy", "fifo", "fifo|lru|clock|opt|lfu|second-chance|working-set")
 			f.Int("frames", 3, "frames of memory")
 			f.Int("window", 4, "working-set: references that count")
@@ -94,7 +94,7 @@ func solvePaging(flags *pflag.FlagSet, text string) (_ *simulationOutput, err er
 		return nil, err
 	}
 	s.notes = append(p.Notes, lookalikeNotes("pages", p.Labels, func(name string) string { return name })...)
-	s.sheet = func() *problemInputTable { return pagingInputTable(flags, p) }
+	s.inputTable = func() *problemInputTable { return pagingInputTable(flags, p) }
 	return s, nil
 }
 
@@ -164,21 +164,21 @@ func replacePages(flags *pflag.FlagSet, addresses []paging.Ref, labels paging.La
 	}
 
 	return &simulationOutput{
-		doc:     doc,
-		text:    func(w io.Writer) { writePagingResult(w, title, doc) },
-		chart:   chart,
-		picture: func() *draw.Picture { return r.SVG(title) },
-		scenes:  func(anim *solutionAnimation) { addPagingScenes(anim, refs, doc, tlbs, title) },
-		steps:   len(r.Steps),
-		step: func(w io.Writer, i int) {
+		jsonDoc:     doc,
+		writeText:   func(w io.Writer) { writePagingResult(w, title, doc) },
+		writeChart:  chart,
+		drawPicture: func() *draw.Picture { return r.SVG(title) },
+		addScenes:   func(anim *solutionAnimation) { addPagingScenes(anim, refs, doc, tlbs, title) },
+		stepCount:   len(r.Steps),
+		writeStep: func(w io.Writer, i int) {
 			part := r
 			part.Steps = r.Steps[:i+1]
 			writePagingStep(w, doc.Steps[i], labels)
 			_ = part.WriteTable(w, chartWidth)
 		},
-		question: fmt.Sprintf("Policy %s. How many page faults are there?", title),
-		expected: strconv.Itoa(r.Faults),
-		check:    expectWords([]string{strconv.Itoa(r.Faults)}),
+		question:       fmt.Sprintf("Policy %s. How many page faults are there?", title),
+		expectedAnswer: strconv.Itoa(r.Faults),
+		checkAnswer:    expectWords([]string{strconv.Itoa(r.Faults)}),
 	}, nil
 }
 
@@ -188,9 +188,9 @@ func pagesOf(flags *pflag.FlagSet, addresses []paging.Ref) ([]paging.Ref, error)
 		size, _ := flags.GetInt64("page-bytes")
 		return paging.Pages(addresses, size)
 	}
-	for _, needs := range []string{"levels", "tlb"} {
-		if flags.Changed(needs) {
-			return nil, fmt.Errorf("--%s needs --page-bytes: page numbers are not translated", needs)
+	for _, flagName := range []string{"levels", "tlb"} {
+		if flags.Changed(flagName) {
+			return nil, fmt.Errorf("--%s needs --page-bytes: page numbers are not translated", flagName)
 		}
 	}
 	return addresses, nil
@@ -255,13 +255,14 @@ func writeTranslations(out io.Writer, translations []paging.Translated) {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "ADDRESS\tPAGE\tTABLES\tOFFSET\tTLB\tFRAME\tPHYSICAL\tACCESSES")
 	for _, t := range translations {
-		found := "miss"
+		tlbResult := "miss"
 		if t.Fault {
-			found = "fault"
+			tlbResult = "fault"
 		} else if t.TLBHit {
-			found = "hit"
+			tlbResult = "hit"
 		}
-		fmt.Fprintf(w, "%d\t%d\t%s\t%d\t%s\t%d\t%d\t%d\n", t.Logical, t.Page, formatVector(t.Indices), t.Offset, found,
+		fmt.Fprintf(w, "%d\t%d\t%s\t%d\t%s\t%d\t%d\t%d\n", t.Logical, t.Page, formatVector(t.Indices), t.Offset,
+			tlbResult,
 			t.Frame, t.Physical, t.Accesses)
 	}
 	fmt.Fprintln(w)
@@ -329,9 +330,9 @@ func writePagingResult(w io.Writer, title string, d pagingResult) {
 
 func solveWorkingSet(flags *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) (*simulationOutput, error) {
 	window, _ := flags.GetInt("window")
-	for _, foreign := range []string{"frames", "curve", "levels", "tlb"} {
-		if flags.Changed(foreign) {
-			return nil, fmt.Errorf("--%s does not apply to working-set", foreign)
+	for _, flagName := range []string{"frames", "curve", "levels", "tlb"} {
+		if flags.Changed(flagName) {
+			return nil, fmt.Errorf("--%s does not apply to working-set", flagName)
 		}
 	}
 
@@ -362,20 +363,20 @@ func solveWorkingSet(flags *pflag.FlagSet, refs []paging.Ref, labels paging.Labe
 
 	title := fmt.Sprintf("working-set, window %d, up to %d frames", window, doc.Frames)
 	return &simulationOutput{
-		doc:     doc,
-		text:    func(w io.Writer) { writePagingResult(w, title, doc) },
-		chart:   func(w io.Writer) { writeWorkingSetTable(w, refs, labels, window, len(refs)) },
-		picture: func() *draw.Picture { return workingSetPicture(title, doc) },
-		scenes:  func(anim *solutionAnimation) { addWorkingSetScenes(anim, steps, doc, window) },
-		steps:   len(steps),
-		step: func(w io.Writer, i int) {
+		jsonDoc:     doc,
+		writeText:   func(w io.Writer) { writePagingResult(w, title, doc) },
+		writeChart:  func(w io.Writer) { writeWorkingSetTable(w, refs, labels, window, len(refs)) },
+		drawPicture: func() *draw.Picture { return workingSetPicture(title, doc) },
+		addScenes:   func(anim *solutionAnimation) { addWorkingSetScenes(anim, steps, doc, window) },
+		stepCount:   len(steps),
+		writeStep: func(w io.Writer, i int) {
 			writePagingStep(w, doc.Steps[i], labels)
 			writeWorkingSetTable(w, refs, labels, window, i+1)
 		},
 		question: fmt.Sprintf("Policy %s. How many page faults are there?",
 			fmt.Sprintf("working-set, window %d", window)),
-		expected: strconv.Itoa(doc.Faults),
-		check:    expectWords([]string{strconv.Itoa(doc.Faults)}),
+		expectedAnswer: strconv.Itoa(doc.Faults),
+		checkAnswer:    expectWords([]string{strconv.Itoa(doc.Faults)}),
 	}, nil
 }
 

@@ -23,7 +23,7 @@ func pagingInputTable(flags *pflag.FlagSet, p paging.Problem) *problemInputTable
 	if flags.Changed("page-bytes") {
 		s.Columns[0].Name = "addresses"
 	}
-	for _, r := range p.Refs[:min(len(p.Refs), sheetRowsMax+1)] {
+	for _, r := range p.Refs[:min(len(p.Refs), inputTableRowsMax+1)] {
 		s.Rows = append(s.Rows, []string{formatReference(p.Labels.Text(r.Page), r.Write)})
 	}
 	return s
@@ -36,14 +36,14 @@ func referenceScene(d pagingResult, i int, cells []sceneLabel, faults *int) anim
 	s := animationScene{Text: asOneLine(func(w io.Writer) {
 		writePagingStep(w, step, d.Labels)
 	}), Tone: toneGood, Row: i + 1}
-	foot := sceneLabel{}
+	faultMark := sceneLabel{}
 	if step.Fault {
 		*faults++
 		s.Tone = toneBad
-		foot = sceneLabel{Text: "F"}
+		faultMark = sceneLabel{Text: "F"}
 	}
 	s.Column = slices.Concat([]sceneLabel{{Text: formatReference(d.Labels.Text(step.Page), step.Write)}}, cells,
-		[]sceneLabel{foot})
+		[]sceneLabel{faultMark})
 	s.Figures = fmt.Sprintf("so far %s, %s", cli.Count(*faults, "fault"), cli.Count(i+1-*faults, "hit"))
 	return s
 }

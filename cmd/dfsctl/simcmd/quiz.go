@@ -23,22 +23,23 @@ type quizResult struct {
 
 func showQuiz(c *cobra.Command, text string, s *simulationOutput) error {
 	if !cli.WantsJSON(c) || c.Flags().Changed("scenes") {
-		s.expected = cmp.Or(s.inUnits, s.expected)
+		s.expectedAnswer = cmp.Or(s.answerInUnits, s.expectedAnswer)
 	}
 
 	doc := quizResult{Schema: 1, Problem: withoutHints(text), Question: s.question}
 	if c.Flags().Changed("answer") {
 		answer, _ := c.Flags().GetString("answer")
-		right := s.check(answer)
+		right := s.checkAnswer(answer)
 		doc.Answer = &answer
 		doc.Correct = &right
-		doc.Expected = &s.expected
+		doc.Expected = &s.expectedAnswer
 	}
 
 	if cli.WantsJSON(c) {
-		more := map[string]any{}
-		addLabField(more, c.Flags(), text, &simulationOutput{sheet: s.sheet}) // the steps would show the answer
-		return writeJSONWith(c.OutOrStdout(), doc, more)
+		extraFields := map[string]any{}
+		// The steps would show the answer.
+		addLabField(extraFields, c.Flags(), text, &simulationOutput{inputTable: s.inputTable})
+		return writeJSONWith(c.OutOrStdout(), doc, extraFields)
 	}
 
 	out := c.OutOrStdout()
@@ -47,14 +48,14 @@ func showQuiz(c *cobra.Command, text string, s *simulationOutput) error {
 		fmt.Fprintf(out, "%s\n%s\nThen: the same command with --answer ...\n", cli.PrintableText(doc.Problem),
 			doc.Question)
 	case *doc.Correct:
-		fmt.Fprintf(out, "right: %s\n", s.expected)
+		fmt.Fprintf(out, "right: %s\n", s.expectedAnswer)
 	default:
-		fmt.Fprintf(out, "wrong: it is %s\n\n", s.expected)
-		if s.chart != nil {
-			s.chart(out)
+		fmt.Fprintf(out, "wrong: it is %s\n\n", s.expectedAnswer)
+		if s.writeChart != nil {
+			s.writeChart(out)
 			fmt.Fprintln(out)
 		}
-		return cli.PrintResult(c, nil, s.text)
+		return cli.PrintResult(c, nil, s.writeText)
 	}
 	return nil
 }

@@ -50,15 +50,15 @@ func eventLines(text string) ([]trace.Line, error) {
 		if slices.Contains([]string{"join", "write", "delete"}, event) {
 			column = sizeColumn
 		}
-		from := column
+		sourceColumn := column
 		if l.Word(column) == "" {
-			from = argColumn
+			sourceColumn = argColumn
 		}
 
 		when, err := cellWithUnit(t.Header, l, timeColumn)
-		argument := l.Word(from)
+		argument := l.Word(sourceColumn)
 		if err == nil && column == sizeColumn {
-			argument, err = cellWithUnit(t.Header, l, from)
+			argument, err = cellWithUnit(t.Header, l, sourceColumn)
 		}
 		if err != nil {
 			return nil, err

@@ -34,9 +34,9 @@ type solutionAnimation struct {
 	Places      map[int64]string `json:"places,omitempty"`       // times or addresses in the units of the question
 	LargestHole string           `json:"largest_hole,omitempty"` // at the end, in those units
 
-	bytes int
-	full  bool
-	hues  map[string]int
+	encodedBytes int
+	full         bool
+	hueByName    map[string]int
 }
 
 // animationScene is the state after one step.
@@ -118,8 +118,8 @@ type graphEdge struct {
 // add appends a scene. It returns false if the animation is full.
 func (a *solutionAnimation) add(s animationScene) bool {
 	b, _ := json.Marshal(s) // it has only strings and whole numbers
-	a.bytes += len(b)
-	if len(a.Scenes) == scenesMax || a.bytes > animationBytesMax {
+	a.encodedBytes += len(b)
+	if len(a.Scenes) == scenesMax || a.encodedBytes > animationBytesMax {
 		a.full = true
 		a.Cut = fmt.Sprintf("Only the first %d steps are drawn. The result is that of all steps.", len(a.Scenes))
 		return false
@@ -146,10 +146,10 @@ func (a *solutionAnimation) exceedsItemLimit(n int, what string) bool {
 
 // colouredLabel returns a label in the colour of a name. Each name keeps its colour.
 func (a *solutionAnimation) colouredLabel(name string) sceneLabel {
-	if a.hues[name] == 0 {
-		a.hues[name] = len(a.hues) + 1
+	if a.hueByName[name] == 0 {
+		a.hueByName[name] = len(a.hueByName) + 1
 	}
-	return sceneLabel{Text: name, Hue: a.hues[name]}
+	return sceneLabel{Text: name, Hue: a.hueByName[name]}
 }
 
 // newQueue returns a queue of processes.
@@ -176,11 +176,11 @@ type problemInputColumn struct {
 	Unique  bool     `json:"unique,omitempty"`  // a copy of a row needs another value
 }
 
-// sheetRowsMax is the length of the longest sheet. Longer problems are edited as text.
-const sheetRowsMax = 200
+// inputTableRowsMax is the length of the longest sheet. Longer problems are edited as text.
+const inputTableRowsMax = 200
 
 // addLabField adds the field "lab" to a document, if --scenes asks for it.
-func addLabField(more map[string]any, flags *pflag.FlagSet, text string, s *simulationOutput) {
+func addLabField(extraFields map[string]any, flags *pflag.FlagSet, text string, s *simulationOutput) {
 	if on, _ := flags.GetBool("scenes"); !on {
 		return
 	}
@@ -190,7 +190,7 @@ func addLabField(more map[string]any, flags *pflag.FlagSet, text string, s *simu
 		Sheet    *problemInputTable `json:"sheet,omitempty"`
 		Text     string             `json:"text,omitempty"` // of a problem that the page has not sent
 		Settings map[string]string  `json:"settings"`       // with those of an exercise
-	}{solutionAnimation: &solutionAnimation{Scenes: []json.RawMessage{}, hues: map[string]int{}},
+	}{solutionAnimation: &solutionAnimation{Scenes: []json.RawMessage{}, hueByName: map[string]int{}},
 		Settings: map[string]string{}}
 	lab.Places = map[int64]string{}
 	flags.Visit(func(flag *pflag.Flag) { lab.Settings[flag.Name] = flag.Value.String() })
@@ -198,16 +198,16 @@ func addLabField(more map[string]any, flags *pflag.FlagSet, text string, s *simu
 		lab.Text = withoutHints(text)
 	}
 
-	if s.sheet != nil {
-		lab.Sheet = s.sheet()
-		if len(lab.Sheet.Rows) > sheetRowsMax {
+	if s.inputTable != nil {
+		lab.Sheet = s.inputTable()
+		if len(lab.Sheet.Rows) > inputTableRowsMax {
 			lab.Sheet = nil
 		}
 	}
-	if s.scenes != nil {
-		s.scenes(lab.solutionAnimation)
+	if s.addScenes != nil {
+		s.addScenes(lab.solutionAnimation)
 	}
-	more["lab"] = lab
+	extraFields["lab"] = lab
 }
 
 // asOneLine returns the lines of the text output as one line.
@@ -218,8 +218,8 @@ func asOneLine(write func(io.Writer)) string {
 }
 
 // toneIf returns t, or no tone.
-func toneIf(yes bool, t colourTone) colourTone {
-	if yes {
+func toneIf(cond bool, t colourTone) colourTone {
+	if cond {
 		return t
 	}
 	return ""

@@ -47,7 +47,7 @@ PRIORITY is the number of tickets, for cfs and eevdf the nice value. A header su
 Ties go to the earlier arrival, then to the earlier line of the trace. A process that arrives at
 the moment of a preemption enters the ready queue before the preempted one. The discipline
 priority preempts only with --preemptive, and ages only with --aging.`,
-		flags: func(f *pflag.FlagSet) {
+		addFlags: func(f *pflag.FlagSet) {
 			human.Discipline.Flag(f, "discipline", "fcfs", "fcfs|sjf|srtf|priority|rr|mlfq|lottery|stride|cfs|eevdf")
 			f.Float64("quantum", 1, "ticks of a slice; priority: equals share round robin; cfs: a fixed slice")
 			f.Bool("lower-first", false, "priority: the lower number runs first")
@@ -187,7 +187,7 @@ func solveSched(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 		return nil, err
 	}
 	s.notes = append(p.Notes, lookalikeNotes("processes", p.Processes, func(p cpu.Process) string { return p.ID })...)
-	s.sheet = func() *problemInputTable { return schedInputTable(p) }
+	s.inputTable = func() *problemInputTable { return schedInputTable(p) }
 	return s, nil
 }
 
@@ -205,18 +205,18 @@ func solveOneDiscipline(processes []cpu.Process, opts cpu.Options) (*simulationO
 	}
 
 	return &simulationOutput{
-		doc:     newSchedResult(opts.Name, r),
-		text:    func(w io.Writer) { writeSchedResult(w, title, r) },
-		chart:   func(w io.Writer) { _ = r.WriteGantt(w, chartWidth) },
-		picture: func() *draw.Picture { return r.SVG(title) },
-		steps:   len(r.Steps),
-		step:    func(w io.Writer, i int) { writeSchedStep(w, r, i) },
-		scenes:  func(anim *solutionAnimation) { addSchedScenes(anim, processes, opts, r) },
+		jsonDoc:     newSchedResult(opts.Name, r),
+		writeText:   func(w io.Writer) { writeSchedResult(w, title, r) },
+		writeChart:  func(w io.Writer) { _ = r.WriteGantt(w, chartWidth) },
+		drawPicture: func() *draw.Picture { return r.SVG(title) },
+		stepCount:   len(r.Steps),
+		writeStep:   func(w io.Writer, i int) { writeSchedStep(w, r, i) },
+		addScenes:   func(anim *solutionAnimation) { addSchedScenes(anim, processes, opts, r) },
 		question: fmt.Sprintf("Discipline %s. How long does each process wait, in the order of the trace "+
 			"(or: what is the mean)?\n"+
 			"Answer with numbers, separated by commas.", title),
-		expected: strings.Join(waits, ",") + ", mean " + strconv.FormatFloat(r.Mean.Waiting, 'g', 6, 64),
-		check: func(answer string) bool {
+		expectedAnswer: strings.Join(waits, ",") + ", mean " + strconv.FormatFloat(r.Mean.Waiting, 'g', 6, 64),
+		checkAnswer: func(answer string) bool {
 			if slices.EqualFunc(splitAnswer(answer), waits, sameNumber) {
 				return true
 			}
@@ -350,8 +350,8 @@ func compareSched(processes []cpu.Process, opts cpu.Options) (*simulationOutput,
 	}
 
 	return &simulationOutput{
-		doc: doc,
-		text: func(w io.Writer) {
+		jsonDoc: doc,
+		writeText: func(w io.Writer) {
 			fmt.Fprintf(w, "least mean waiting: %.4g, by %s\n", waiting, strings.Join(best, ", "))
 			_ = c.WriteTable(w)
 			fmt.Fprintf(w, "%squantum %s where there is one\n", workload, opts.Decimals.Text(opts.Quantum))
@@ -359,16 +359,16 @@ func compareSched(processes []cpu.Process, opts cpu.Options) (*simulationOutput,
 				fmt.Fprintf(w, "not run: %v\n", err)
 			}
 		},
-		chart: func(w io.Writer) {
+		writeChart: func(w io.Writer) {
 			for _, e := range c.Entries {
 				fmt.Fprintln(w, e.Name)
 				_ = e.Result.WriteGantt(w, chartWidth)
 			}
 		},
-		picture:  func() *draw.Picture { return DrawComparison(c, opts) },
-		question: "Which discipline has the least mean waiting time?",
-		expected: strings.Join(best, " or "),
-		check: func(answer string) bool {
+		drawPicture:    func() *draw.Picture { return DrawComparison(c, opts) },
+		question:       "Which discipline has the least mean waiting time?",
+		expectedAnswer: strings.Join(best, " or "),
+		checkAnswer: func(answer string) bool {
 			given := splitAnswer(strings.ToLower(answer))
 			return len(given) > 0 && !slices.ContainsFunc(given, func(n string) bool {
 				return !slices.Contains(best, n)

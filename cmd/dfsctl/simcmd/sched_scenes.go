@@ -43,7 +43,7 @@ func addSchedScenes(anim *solutionAnimation, processes []cpu.Process, opts cpu.O
 		anim.colouredLabel(p.ID)
 	}
 
-	var last int64
+	var lastTime int64
 	_, _ = cpu.Watch(processes, opts, func(m cpu.Moment) bool { // it had no error for r
 		anim.Places[m.Time] = opts.Decimals.Text(m.Time)
 		s := animationScene{Text: fmt.Sprintf("t = %s: %s", anim.Places[m.Time], m.Event), Time: &m.Time,
@@ -54,11 +54,11 @@ func addSchedScenes(anim *solutionAnimation, processes []cpu.Process, opts cpu.O
 				s.Row = i + 1
 			}
 		}
-		last = m.Time
+		lastTime = m.Time
 		return anim.add(s)
 	})
 
-	anim.Chart = schedChart(anim, processes, r, last)
+	anim.Chart = schedChart(anim, processes, r, lastTime)
 	for _, l := range anim.Chart {
 		anim.labelEnds(l, opts.Decimals.Text)
 	}
@@ -116,13 +116,13 @@ func schedQueues(
 
 	queues := append([]sceneQueue{onCPU}, ready...)
 	if slices.ContainsFunc(processes, func(p cpu.Process) bool { return len(p.Bursts) > 1 }) {
-		away := anim.newQueue("I/O")
+		ioQueue := anim.newQueue("I/O")
 		for i, p := range m.Processes {
 			if p.State == cpu.InIO {
-				away.Items = append(away.Items, anim.colouredLabel(processes[i].ID))
+				ioQueue.Items = append(ioQueue.Items, anim.colouredLabel(processes[i].ID))
 			}
 		}
-		queues = append(queues, away)
+		queues = append(queues, ioQueue)
 	}
 	return queues
 }
@@ -155,9 +155,9 @@ var pauseLabels = map[cpu.Kind]sceneLabel{cpu.Idle: {Text: "idle", Tone: toneFai
 
 // schedChart returns the Gantt chart until the time end, and a lane for the I/O of each process that has any.
 func schedChart(anim *solutionAnimation, processes []cpu.Process, r cpu.Result, end int64) []sceneLane {
-	pieces := func(spans []cpu.Span, only string) (list []chartLaneSegment) {
+	segments := func(spans []cpu.Span, onlyID string) (list []chartLaneSegment) {
 		for _, s := range spans {
-			if s.Start >= end || (only != "" && s.ID != only) {
+			if s.Start >= end || (onlyID != "" && s.ID != onlyID) {
 				continue
 			}
 			m := pauseLabels[s.Kind]
@@ -169,10 +169,10 @@ func schedChart(anim *solutionAnimation, processes []cpu.Process, r cpu.Result, 
 		return list
 	}
 
-	chart := []sceneLane{{"CPU", append([]chartLaneSegment{}, pieces(r.Gantt, "")...)}}
+	chart := []sceneLane{{"CPU", append([]chartLaneSegment{}, segments(r.Gantt, "")...)}}
 	for _, p := range processes {
-		if away := pieces(r.Away, p.ID); away != nil {
-			chart = append(chart, sceneLane{"I/O of " + p.ID, away})
+		if ioSegments := segments(r.Away, p.ID); ioSegments != nil {
+			chart = append(chart, sceneLane{"I/O of " + p.ID, ioSegments})
 		}
 	}
 	return chart

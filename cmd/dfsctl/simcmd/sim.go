@@ -28,27 +28,27 @@ import (
 // simulator is a sim command: it turns the text of a problem into a solution.
 type simulator struct {
 	kind, short, long string
-	flags             func(f *pflag.FlagSet)
+	addFlags          func(f *pflag.FlagSet)
 	solve             func(f *pflag.FlagSet, text string) (*simulationOutput, error)
 }
 
 // simulationOutput is a simulated problem, with everything that the flags can ask for.
 type simulationOutput struct {
-	doc      any                  // the JSON document
-	text     func(w io.Writer)    // tables, with tabs
-	bare     bool                 // text is for another program: nothing else is printed
-	chart    func(w io.Writer)    // for --gantt; nil: there is no such flag
-	picture  func() *draw.Picture // --svg
-	steps    int                  // for --step: the number of steps
-	step     func(w io.Writer, i int)
-	question string // --quiz
-	expected string
-	inUnits  string // expected in the units of the question; "": it is the same
-	check    func(answer string) bool
-	notes    []string // guesses about the trace
+	jsonDoc        any                  // the JSON document
+	writeText      func(w io.Writer)    // tables, with tabs
+	textOnly       bool                 // text is for another program: nothing else is printed
+	writeChart     func(w io.Writer)    // for --gantt; nil: there is no such flag
+	drawPicture    func() *draw.Picture // --svg
+	stepCount      int                  // for --step: the number of steps
+	writeStep      func(w io.Writer, i int)
+	question       string // --quiz
+	expectedAnswer string
+	answerInUnits  string // expected in the units of the question; "": it is the same
+	checkAnswer    func(answer string) bool
+	notes          []string // guesses about the trace
 
-	sheet  func() *problemInputTable // --scenes: the problem as a table; nil: it has none
-	scenes func(*solutionAnimation)  // --scenes: draws the steps; nil: there are none
+	inputTable func() *problemInputTable // --scenes: the problem as a table; nil: it has none
+	addScenes  func(*solutionAnimation)  // --scenes: draws the steps; nil: there are none
 }
 
 // simChoices has the values of flags with a fixed list, for completion in the shell.
@@ -99,7 +99,7 @@ func newSimulatorCmd(s simulator) *cobra.Command {
 	peerconf.PathFlag(f, "trace", "", "trace file, - is standard input")
 	f.String("exercise", "", "an exercise that ships with the program (dfsctl sim list)")
 	f.Uint64("seed", 0, "make a problem from this number; for sched with a given problem, the seed of the lottery")
-	s.flags(f)
+	s.addFlags(f)
 	f.Bool("gantt", false, "draw the result in text")
 	f.Bool("step", false, "walk through the steps: Enter, b (back), a number, q (quit); with --json: a text for each")
 	peerconf.PathFlag(f, "svg", "", "draw the result as a picture into this file; - is standard output")
@@ -223,7 +223,7 @@ func applyExerciseFlags(flags *pflag.FlagSet, words []string) error {
 	}
 
 	// These flags describe the problem itself, so they apply to every algorithm.
-	keep := []string{"--holes", "--size", "--frames", "--page-bytes", "--levels", "--tlb"}
+	problemFlags := []string{"--holes", "--size", "--frames", "--page-bytes", "--levels", "--tlb"}
 	for i := 0; i < len(words); i++ {
 		name := words[i]
 		value := "true"
@@ -231,7 +231,7 @@ func applyExerciseFlags(flags *pflag.FlagSet, words []string) error {
 			i++
 			value = words[i]
 		}
-		if flags.Changed(name[2:]) || (otherAlgorithm && !slices.Contains(keep, name)) {
+		if flags.Changed(name[2:]) || (otherAlgorithm && !slices.Contains(problemFlags, name)) {
 			continue
 		}
 		// The working-set policy has no fixed number of frames.
@@ -266,11 +266,11 @@ func showSolution(c *cobra.Command, text string, s *simulationOutput) error {
 		if cli.WantsJSON(c) || step || gantt {
 			return usageError(c, "--svg - prints the picture and nothing else")
 		}
-		_, err := s.picture().WriteTo(out)
+		_, err := s.drawPicture().WriteTo(out)
 		return err
 	}
 	if f.Changed("svg") {
-		if err := WritePicture(c, svg, s.picture()); err != nil {
+		if err := WritePicture(c, svg, s.drawPicture()); err != nil {
 			return err
 		}
 	}
@@ -284,40 +284,40 @@ func showSolution(c *cobra.Command, text string, s *simulationOutput) error {
 
 	generated := f.Changed("seed") && !f.Changed("trace") && !f.Changed("exercise")
 	if cli.WantsJSON(c) {
-		more := map[string]any{}
+		extraFields := map[string]any{}
 		if generated {
-			more["problem"] = text
+			extraFields["problem"] = text
 		}
 		if step {
-			more["step_texts"] = stepTexts(s)
+			extraFields["step_texts"] = stepTexts(s)
 		}
-		addLabField(more, f, text, s)
-		return writeJSONWith(out, s.doc, more)
+		addLabField(extraFields, f, text, s)
+		return writeJSONWith(out, s.jsonDoc, extraFields)
 	}
 
-	if generated && !s.bare {
+	if generated && !s.textOnly {
 		fmt.Fprintf(out, "%s\n", text)
 	}
-	if gantt && !s.bare {
-		s.chart(out)
+	if gantt && !s.textOnly {
+		s.writeChart(out)
 		fmt.Fprintln(out)
 	}
 
-	err := cli.PrintResult(c, nil, s.text)
-	if err == nil && svg != "" && !s.bare {
+	err := cli.PrintResult(c, nil, s.writeText)
+	if err == nil && svg != "" && !s.textOnly {
 		_, err = fmt.Fprintf(out, "picture: %s\n", cli.Printable(svg))
 	}
 	return err
 }
 
 // writeJSONWith prints doc with more fields at its end.
-func writeJSONWith(w io.Writer, doc any, more map[string]any) error {
+func writeJSONWith(w io.Writer, doc any, extraFields map[string]any) error {
 	b, err := json.Marshal(doc)
 	if err != nil {
 		return err
 	}
-	for _, name := range slices.Sorted(maps.Keys(more)) {
-		value, err := json.Marshal(more[name])
+	for _, name := range slices.Sorted(maps.Keys(extraFields)) {
+		value, err := json.Marshal(extraFields[name])
 		if err != nil {
 			return err
 		}

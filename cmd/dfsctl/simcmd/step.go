@@ -12,9 +12,9 @@ import (
 // that step. q or the end of the input ends it.
 func stepThrough(in io.Reader, out io.Writer, s *simulationOutput) error {
 	keys := bufio.NewScanner(in)
-	for i := 0; s.steps > 0; {
-		fmt.Fprintf(out, "--- step %d of %d ---\n", i+1, s.steps)
-		s.step(out, i)
+	for i := 0; s.stepCount > 0; {
+		fmt.Fprintf(out, "--- step %d of %d ---\n", i+1, s.stepCount)
+		s.writeStep(out, i)
 
 		for moved := false; !moved; {
 			if _, err := fmt.Fprint(out, "[Enter forward, b back, NUMBER, q end] "); err != nil {
@@ -31,7 +31,7 @@ func stepThrough(in io.Reader, out io.Writer, s *simulationOutput) error {
 			case key == "q":
 				return nil
 			case key == "" || key == "n":
-				if i == s.steps-1 {
+				if i == s.stepCount-1 {
 					fmt.Fprintln(out, "this is the last step")
 					continue
 				}
@@ -42,8 +42,8 @@ func stepThrough(in io.Reader, out io.Writer, s *simulationOutput) error {
 					continue
 				}
 				to = i
-			case err != nil || to < 1 || to > s.steps:
-				fmt.Fprintf(out, "there are steps 1 to %d\n", s.steps)
+			case err != nil || to < 1 || to > s.stepCount:
+				fmt.Fprintf(out, "there are steps 1 to %d\n", s.stepCount)
 				continue
 			}
 
@@ -60,9 +60,9 @@ const stepTextsMax = 1000
 // stepTexts returns the text of each step, of the first steps if there are very many.
 func stepTexts(s *simulationOutput) []string {
 	texts := []string{}
-	for i := range min(s.steps, stepTextsMax) {
+	for i := range min(s.stepCount, stepTextsMax) {
 		var b strings.Builder
-		s.step(&b, i)
+		s.writeStep(&b, i)
 		texts = append(texts, b.String())
 	}
 	return texts

@@ -25,7 +25,7 @@ type addSyncedFolderCommand struct {
 	syncCommandContext
 	ignore                    []string
 	dryRun, noService, noWait bool
-	yes, private              bool
+	skipPrompts, private      bool
 
 	doc struct {
 		Schema  int                   `json:"schema"`
@@ -57,7 +57,7 @@ The local folder is not encrypted. Databases of several files, other than SQLite
 	var a addSyncedFolderCommand
 	c.Flags().StringArrayVar(&a.ignore, "ignore", nil,
 		"leave a name like '*.o', or a path like photos/raw or 'src/**/tmp', alone on both sides; may be repeated")
-	c.Flags().BoolVar(&a.yes, "yes", false, "do not ask before ignored files begin to travel")
+	c.Flags().BoolVar(&a.skipPrompts, "yes", false, "do not ask before ignored files begin to travel")
 	c.Flags().BoolVar(&a.private, "private", false,
 		"close the drive's folder to all other users; --private=false leaves it open although the local one is not")
 	c.Flags().BoolVar(&a.dryRun, "dry-run", false, "only show the plan")
@@ -156,23 +156,23 @@ func (a *addSyncedFolderCommand) addNewFolder(f syncer.FolderConfig) error {
 	if err := f.CheckDaemon(a.Context()); err != nil {
 		return err
 	}
-	missing, mode, err := checkFolders(f)
+	missingDir, mode, err := checkFolders(f)
 	if err != nil {
 		return err
 	}
 
-	a.doc.Plan, err = a.preview(f, missing)
+	a.doc.Plan, err = a.preview(f, missingDir)
 	if err != nil {
 		return err
 	}
-	a.doc.Readers, err = a.planAccess(f, missing, mode, a.doc.Plan.ClosedHere)
+	a.doc.Readers, err = a.planAccess(f, missingDir, mode, a.doc.Plan.ClosedHere)
 	if err != nil {
 		return err
 	}
 
 	if !cli.WantsJSON(a.Command) {
 		err = cli.PrintResult(a.Command, nil, func(w io.Writer) {
-			printPlan(w, f, missing, a.doc.Plan)
+			printPlan(w, f, missingDir, a.doc.Plan)
 			a.doc.Readers.print(w)
 		})
 	}
@@ -183,9 +183,9 @@ func (a *addSyncedFolderCommand) addNewFolder(f syncer.FolderConfig) error {
 	if err := a.makeFoldersPrivate(a.doc.Readers); err != nil {
 		return err
 	}
-	if missing != "" {
-		if err := os.Mkdir(missing, a.doc.Readers.mode); err != nil && !errors.Is(err, fs.ErrExist) {
-			return errUnusableDir(missing, err)
+	if missingDir != "" {
+		if err := os.Mkdir(missingDir, a.doc.Readers.mode); err != nil && !errors.Is(err, fs.ErrExist) {
+			return errUnusableDir(missingDir, err)
 		}
 	}
 
@@ -193,19 +193,19 @@ func (a *addSyncedFolderCommand) addNewFolder(f syncer.FolderConfig) error {
 }
 
 // preview lets an empty directory stand in for a missing folder.
-func (a *addSyncedFolderCommand) preview(f syncer.FolderConfig, missing string) (*synced.SyncPreview, error) {
-	empty, err := os.MkdirTemp(a.store.Dir(), "empty")
+func (a *addSyncedFolderCommand) preview(f syncer.FolderConfig, missingDir string) (*synced.SyncPreview, error) {
+	emptyDir, err := os.MkdirTemp(a.store.Dir(), "empty")
 	if err != nil {
 		return nil, err
 	}
-	defer os.Remove(empty)
+	defer os.Remove(emptyDir)
 
 	opts := f.Options()
-	switch missing {
+	switch missingDir {
 	case f.Local:
-		opts.Local = folder.Local(empty)
+		opts.Local = folder.Local(emptyDir)
 	case f.Drive:
-		opts.Drive = folder.Local(empty)
+		opts.Drive = folder.Local(emptyDir)
 	}
 	return a.comparePair(opts, (*synced.FolderPair).Preview)
 }
@@ -224,10 +224,10 @@ func (a *addSyncedFolderCommand) comparePair(opts synced.Options,
 	return &plan, cmp.Or(err, a.Context().Err())
 }
 
-func printPlan(w io.Writer, f syncer.FolderConfig, missing string, plan *synced.SyncPreview) {
+func printPlan(w io.Writer, f syncer.FolderConfig, missingDir string, plan *synced.SyncPreview) {
 	fmt.Fprintf(w, "plan for %s <-> %s, which deletes nothing:\n", displayPath(f.Local), displayPath(f.Drive))
-	if missing != "" {
-		fmt.Fprintf(w, "  create:\t%s\n", displayPath(missing))
+	if missingDir != "" {
+		fmt.Fprintf(w, "  create:\t%s\n", displayPath(missingDir))
 	}
 	printAmounts(w, plan)
 	fmt.Fprintf(w, "  equal already:\t%s\n", cli.Count(plan.Equal, "file"))

@@ -23,16 +23,16 @@ func patternsFor(f syncer.FolderConfig, given []string) (list []string) {
 			continue
 		}
 		list = append(list, pattern)
-		whole := filepath.Clean(pattern)
+		absPath := filepath.Clean(pattern)
 		if rest, ok := strings.CutPrefix(pattern, "~/"); ok {
-			whole = filepath.Join(os.Getenv("HOME"), rest)
+			absPath = filepath.Join(os.Getenv("HOME"), rest)
 		}
-		if !filepath.IsAbs(whole) {
+		if !filepath.IsAbs(absPath) {
 			continue
 		}
-		whole = filepath.Join(resolveSymlinks(filepath.Dir(whole)), filepath.Base(whole))
-		if isInsideFolder(f, whole) && whole != filepath.Clean(pattern) && !slices.Contains(given, whole) {
-			list = append(list, whole)
+		absPath = filepath.Join(resolveSymlinks(filepath.Dir(absPath)), filepath.Base(absPath))
+		if isInsideFolder(f, absPath) && absPath != filepath.Clean(pattern) && !slices.Contains(given, absPath) {
+			list = append(list, absPath)
 		}
 	}
 	return list
@@ -44,8 +44,8 @@ func isInsideFolder(f syncer.FolderConfig, path string) bool {
 
 // checkRunnerVersion fails if a process of 0.5.0 would get a list by which it removes files, or uploads ignored ones.
 func (a *addSyncedFolderCommand) checkRunnerVersion(f syncer.FolderConfig, dropped []string) error {
-	newForm := func(pattern string) bool { return strings.Contains(pattern, "**") || isInsideFolder(f, pattern) }
-	if a.dryRun || (len(dropped) == 0 && !slices.ContainsFunc(f.Ignore, newForm)) || !a.store.RunnerIsOld() {
+	isNewForm := func(pattern string) bool { return strings.Contains(pattern, "**") || isInsideFolder(f, pattern) }
+	if a.dryRun || (len(dropped) == 0 && !slices.ContainsFunc(f.Ignore, isNewForm)) || !a.store.RunnerIsOld() {
 		return nil
 	}
 	return cli.Hint(fault.New(addOp, fault.Refused, "an older dfs keeps your folders, and would misread this list"),
@@ -111,7 +111,7 @@ func printChange(w io.Writer, f syncer.FolderConfig, dropped []string, plan *syn
 
 func (a *addSyncedFolderCommand) canPrompt() bool {
 	in, ok := a.InOrStdin().(*os.File)
-	return !a.yes && !cli.WantsJSON(a.Command) && ok && cli.IsTerminal(in)
+	return !a.skipPrompts && !cli.WantsJSON(a.Command) && ok && cli.IsTerminal(in)
 }
 
 // confirm asks a person at a terminal. Scripts are not asked.

@@ -60,10 +60,10 @@ func (c syncCommandContext) settle(
 	f syncer.FolderConfig, decision syncer.PausedSyncUserChoice,
 ) (syncer.FolderStatus, error) {
 	ctx, stop := context.WithCancel(c.Context())
-	var showing sync.WaitGroup
-	defer showing.Wait()
+	var progressWG sync.WaitGroup
+	defer progressWG.Wait()
 	defer stop()
-	showing.Go(func() { c.showProgress(ctx, f) })
+	progressWG.Go(func() { c.showProgress(ctx, f) })
 
 	r, err := c.store.Settle(ctx, f, decision)
 	if err == nil || ctx.Err() == nil {
@@ -82,16 +82,16 @@ func (c syncCommandContext) showProgress(ctx context.Context, f syncer.FolderCon
 	defer remove()
 
 	var began time.Time
-	var before int64 // bytes that were done then
+	var bytesAtStart int64 // bytes that were done then
 	for clock.Sleep(ctx, cli.ProgressInterval) {
 		r := c.store.Report(ctx, f)
-		if began.IsZero() || r.Total.Files == 0 || r.Done.Bytes < before {
+		if began.IsZero() || r.Total.Files == 0 || r.Done.Bytes < bytesAtStart {
 			began = time.Now()
-			before = r.Done.Bytes
+			bytesAtStart = r.Done.Bytes
 		}
 		line := formatProgress(r)
 		if left := r.Total.Bytes - r.Done.Bytes; left > 0 {
-			line += "  " + cli.ProgressLine(r.Total.Bytes-before, left, time.Since(began))
+			line += "  " + cli.ProgressLine(r.Total.Bytes-bytesAtStart, left, time.Since(began))
 		}
 		show(line)
 	}

@@ -27,8 +27,8 @@ const exposureCheckTimeout = 10 * time.Second
 // folderExposureCheck compares who can enter the two sides of a folder. Its paths are relative to the folder.
 type folderExposureCheck struct {
 	syncer.FolderConfig
-	mount  string // the directories above it guard nothing, because other machines mount the drive elsewhere
-	shared []string
+	mountPoint string // the directories above it guard nothing, because other machines mount the drive elsewhere
+	sharedDirs []string
 }
 
 func newFolderExposureCheck(ctx context.Context, f syncer.FolderConfig) (folderExposureCheck, error) {
@@ -43,11 +43,11 @@ func (c folderExposureCheck) localReaders(dir string) syncer.AllowedReaders {
 }
 
 func (c folderExposureCheck) driveReaders(dir string) syncer.AllowedReaders {
-	return syncer.ReadersOf(filepath.Join(c.Drive, dir), c.mount)
+	return syncer.ReadersOf(filepath.Join(c.Drive, dir), c.mountPoint)
 }
 
 func (c folderExposureCheck) isShared(dir string) bool {
-	return slices.ContainsFunc(c.shared, func(shared string) bool { return syncer.Within(dir, shared) })
+	return slices.ContainsFunc(c.sharedDirs, func(shared string) bool { return syncer.Within(dir, shared) })
 }
 
 // canMakePrivate reports whether a directory of the drive is the user's own, and has nothing to do with a shared
@@ -55,13 +55,13 @@ func (c folderExposureCheck) isShared(dir string) bool {
 func (c folderExposureCheck) canMakePrivate(dir string) bool {
 	var st unix.Stat_t
 	return unix.Lstat(filepath.Join(c.Drive, dir), &st) == nil && int(st.Uid) == os.Geteuid() && !c.isShared(dir) &&
-		!slices.ContainsFunc(c.shared, func(shared string) bool { return syncer.Within(shared, dir) })
+		!slices.ContainsFunc(c.sharedDirs, func(shared string) bool { return syncer.Within(shared, dir) })
 }
 
 // exposedDirs returns those of the top folder and the inner ones that are private here, but not on the drive.
-func (c folderExposureCheck) exposedDirs(inner []string) (list []syncer.ExposedPrivatePath) {
+func (c folderExposureCheck) exposedDirs(subdirs []string) (list []syncer.ExposedPrivatePath) {
 	addCommand := "dfsctl sync add " + cli.ShellQuote(c.Local) + " " + cli.ShellQuote(c.Drive)
-	for _, dir := range append([]string{"."}, inner...) {
+	for _, dir := range append([]string{"."}, subdirs...) {
 		if (c.Open && dir == ".") || c.isShared(dir) || !c.localReaders(dir).Nobody {
 			continue
 		}
@@ -135,38 +135,38 @@ type folderReadAccessPlan struct {
 	Close   []string                    `json:"close,omitempty"` // the drive's directories that become private
 	Exposed []syncer.ExposedPrivatePath `json:"exposed,omitempty"`
 
-	privacy folderExposureCheck
-	mode    fs.FileMode // of the missing folder
+	exposure folderExposureCheck
+	mode     fs.FileMode // of the missing folder
 }
 
 // planAccess gets the missing folder with the other one's mode, and the inner directories that are private only here.
 func (a *addSyncedFolderCommand) planAccess(
-	f syncer.FolderConfig, missing string, mode fs.FileMode, inner []string,
+	f syncer.FolderConfig, missingDir string, mode fs.FileMode, privateSubdirs []string,
 ) (*folderReadAccessPlan, error) {
-	privacy, err := newFolderExposureCheck(a.Context(), f)
+	exposure, err := newFolderExposureCheck(a.Context(), f)
 	if err != nil {
 		return nil, err
 	}
-	if a.private && (privacy.isShared(".") || (missing != f.Drive && !privacy.canMakePrivate("."))) {
+	if a.private && (exposure.isShared(".") || (missingDir != f.Drive && !exposure.canMakePrivate("."))) {
 		return nil, cli.Hint(fault.New(addOp, fault.Refused, "%s is not yours alone", displayPath(f.Drive)),
 			"leave out --private, or choose a folder of your own apart from shared folders")
 	}
 
-	plan := &folderReadAccessPlan{privacy: privacy}
-	local := privacy.localReaders(".")
-	drive := privacy.driveReaders(".")
-	switch gid := inheritedGroup(filepath.Dir(missing), missing == f.Drive && privacy.isShared(".")); {
-	case missing == f.Local:
+	plan := &folderReadAccessPlan{exposure: exposure}
+	local := exposure.localReaders(".")
+	drive := exposure.driveReaders(".")
+	switch gid := inheritedGroup(filepath.Dir(missingDir), missingDir == f.Drive && exposure.isShared(".")); {
+	case missingDir == f.Local:
 		plan.mode = drive.NarrowMode(mode, gid)
 		local = local.RestrictedBy(plan.mode, gid, false)
-	case missing == f.Drive:
+	case missingDir == f.Drive:
 		plan.mode = local.NarrowMode(mode, gid)
 		if a.private {
 			plan.mode &= 0o700
 		} else if f.Open {
 			plan.mode = mode
 		}
-		if privacy.isShared(".") {
+		if exposure.isShared(".") {
 			plan.mode |= 0o070
 		}
 		drive = drive.RestrictedBy(plan.mode, gid, false)
@@ -176,7 +176,7 @@ func (a *addSyncedFolderCommand) planAccess(
 		plan.Close = []string{"."}
 		drive.Nobody = true
 	} else {
-		plan.Exposed = privacy.exposedDirs(inner)
+		plan.Exposed = exposure.exposedDirs(privateSubdirs)
 	}
 	plan.Local = local.String()
 	plan.Drive = drive.String()
@@ -193,7 +193,7 @@ func inheritedGroup(dir string, shared bool) uint32 {
 }
 
 func (plan *folderReadAccessPlan) print(w io.Writer) {
-	f := plan.privacy.FolderConfig
+	f := plan.exposure.FolderConfig
 	for _, dir := range plan.Close {
 		fmt.Fprintf(w, "  close to others:\t%s\n", displayPath(filepath.Join(f.Drive, dir)))
 	}
@@ -203,16 +203,16 @@ func (plan *folderReadAccessPlan) print(w io.Writer) {
 
 // makeFoldersPrivate closes the directories of the plan, and the exposed ones to which a person at a terminal consents.
 func (a *addSyncedFolderCommand) makeFoldersPrivate(plan *folderReadAccessPlan) error {
-	privacy := plan.privacy
+	exposure := plan.exposure
 	for _, e := range plan.Exposed {
 		covered := slices.ContainsFunc(plan.Close, func(dir string) bool { return syncer.Within(e.Path, dir) })
-		if !covered && privacy.canMakePrivate(e.Path) && a.canPrompt() &&
-			a.confirm("Close "+displayPath(filepath.Join(privacy.Drive, e.Path))+" to all other users?") {
+		if !covered && exposure.canMakePrivate(e.Path) && a.canPrompt() &&
+			a.confirm("Close "+displayPath(filepath.Join(exposure.Drive, e.Path))+" to all other users?") {
 			plan.Close = append(plan.Close, e.Path)
 		}
 	}
 	for _, dir := range plan.Close {
-		if err := privacy.makePrivate(a.Context(), dir); err != nil {
+		if err := exposure.makePrivate(a.Context(), dir); err != nil {
 			return err
 		}
 	}

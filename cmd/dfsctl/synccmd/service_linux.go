@@ -52,22 +52,23 @@ func storeLine(store syncer.FolderStore) string {
 
 // ensureService returns the unit that keeps the folders, if there is one, and says in words what the user can rely on.
 func ensureService(ctx context.Context, store syncer.FolderStore, install bool) (unit, note string) {
-	const byHand = "Changes travel only while \"dfsctl sync run\" runs: add it to the programs that start at login."
+	const manualRunNote = "Changes travel only while \"dfsctl sync run\" runs: add it to the programs that start at login."
 	service := syncService()
 	if !install {
-		return "", "No service was installed. " + byHand
+		return "", "No service was installed. " + manualRunNote
 	}
 
 	properties, err := service.Properties(ctx)
 	if pid := store.RunnerPID(); pid != 0 && strconv.Itoa(pid) != properties["MainPID"] {
-		return "", fmt.Sprintf("Process %d keeps both equal, but it is no service.\n%s", pid, byHand)
+		return "", fmt.Sprintf("Process %d keeps both equal, but it is no service.\n%s", pid, manualRunNote)
 	} else if err == nil && (pid == 0 || properties["UnitFileState"] != "enabled") {
 		err = installService(ctx, service, store)
 	}
 
 	switch {
 	case err != nil:
-		return "", fmt.Sprintf("No service runs (%s).\n%s", strings.TrimPrefix(fault.Text(err), "service: "), byHand)
+		return "", fmt.Sprintf("No service runs (%s).\n%s", strings.TrimPrefix(fault.Text(err), "service: "),
+			manualRunNote)
 	case service.User:
 		return service.Unit, service.Unit + " keeps both equal while you are logged in, also after a reboot.\n" +
 			"To keep it running after you log out, type once: loginctl enable-linger"
@@ -76,24 +77,26 @@ func ensureService(ctx context.Context, store syncer.FolderStore, install bool) 
 }
 
 // findInstalledUnit returns the unit's file, and whether it exists for this store or for another one.
-func findInstalledUnit(service systemd.Service, store syncer.FolderStore) (file string, this, other bool, err error) {
+func findInstalledUnit(
+	service systemd.Service, store syncer.FolderStore,
+) (file string, forThisStore, forOtherStore bool, err error) {
 	dir, err := service.UnitDir()
 	if err != nil {
 		return "", false, false, err
 	}
 	file = filepath.Join(dir, service.Unit)
 	text, _ := os.ReadFile(file) // an unreadable one cannot be replaced either
-	this = strings.Contains(string(text), storeLine(store)+"\n")
-	return file, this, len(text) > 0 && !this, nil
+	forThisStore = strings.Contains(string(text), storeLine(store)+"\n")
+	return file, forThisStore, len(text) > 0 && !forThisStore, nil
 }
 
 func installService(ctx context.Context, service systemd.Service, store syncer.FolderStore) error {
 	program, exeErr := os.Executable()
-	file, _, other, err := findInstalledUnit(service, store)
+	file, _, forOtherStore, err := findInstalledUnit(service, store)
 	if err = cmp.Or(err, exeErr); err != nil {
 		return err
 	}
-	if other {
+	if forOtherStore {
 		return fmt.Errorf("%s is for another XDG_STATE_HOME", file)
 	}
 
@@ -109,7 +112,7 @@ func installService(ctx context.Context, service systemd.Service, store syncer.F
 }
 
 func removeService(ctx context.Context, store syncer.FolderStore) error {
-	if file, this, _, _ := findInstalledUnit(syncService(), store); this {
+	if file, forThisStore, _, _ := findInstalledUnit(syncService(), store); forThisStore {
 		return syncService().Remove(ctx, file)
 	}
 	return nil

@@ -212,31 +212,31 @@ func (c syncCommandContext) remove(args []string) error {
 	}
 	defer lock.Release()
 
-	last := c.store.Report(c.Context(), f)
+	lastStatus := c.store.Report(c.Context(), f)
 	cleared, err := c.store.Remove(c.Context(), f)
 	if err != nil {
 		return err
 	}
 
-	state := filepath.Join(f.Local, synced.StateDir)
+	stateDir := filepath.Join(f.Local, synced.StateDir)
 
 	// Remove deletes only an empty directory, so this error means that earlier versions are left in it.
-	hasOld := errors.Is(os.Remove(state), fs.ErrExist)
-	doc := map[string]any{"schema": admin.Schema, "folder": last, "cleared": cleared}
+	hasOld := errors.Is(os.Remove(stateDir), fs.ErrExist)
+	doc := map[string]any{"schema": admin.Schema, "folder": lastStatus, "cleared": cleared}
 	err = cli.PrintResult(c.Command, doc, func(w io.Writer) {
 		fmt.Fprintf(w, "%s is no longer synced; its files stay, and so do those in %s\n", displayPath(f.Local),
 			displayPath(f.Drive))
-		if last.State != synced.Equal {
-			fmt.Fprintf(w, "It was %s, so each side may have changes that the other lacks.\n", last.State)
+		if lastStatus.State != synced.Equal {
+			fmt.Fprintf(w, "It was %s, so each side may have changes that the other lacks.\n", lastStatus.State)
 		}
 		if !cleared {
 			fmt.Fprintf(w, "Files whose names begin with %s may be left on both sides.\n", synced.StateDir)
 		} else if hasOld {
-			fmt.Fprintf(w, "You may delete %s, which has earlier versions of files.\n", displayPath(state))
+			fmt.Fprintf(w, "You may delete %s, which has earlier versions of files.\n", displayPath(stateDir))
 		}
 	})
 
-	if left, readErr := c.store.Folders(); len(left) == 0 && readErr == nil {
+	if remaining, readErr := c.store.Folders(); len(remaining) == 0 && readErr == nil {
 		err = cmp.Or(err, removeService(c.Context(), c.store))
 	}
 	return err

@@ -18,11 +18,11 @@ import (
 // An address may try five wrong passwords, and then one a minute. All addresses that have never given the right one
 // may together try a hundred, and then six a minute.
 var (
-	perAddressLimit = passwordGuessLimit{burst: 5, interval: time.Minute}
-	strangersLimit  = passwordGuessLimit{burst: 100, interval: 10 * time.Second}
+	perAddressLimit     = passwordGuessLimit{burst: 5, interval: time.Minute}
+	unknownClientsLimit = passwordGuessLimit{burst: 100, interval: 10 * time.Second}
 )
 
-const sourcesMax = 4096
+const trackedClientsMax = 4096
 
 // passwordGuessLimit limits wrong passwords. Its state is the time at which all earlier ones are forgiven.
 type passwordGuessLimit struct {
@@ -30,32 +30,32 @@ type passwordGuessLimit struct {
 	interval time.Duration
 }
 
-func (l passwordGuessLimit) waitTime(forgiven, now time.Time) time.Duration {
-	if !forgiven.After(now) {
+func (l passwordGuessLimit) waitTime(forgivenAt, now time.Time) time.Duration {
+	if !forgivenAt.After(now) {
 		return 0
 	}
-	return max(0, forgiven.Sub(now)-time.Duration(l.burst-1)*l.interval)
+	return max(0, forgivenAt.Sub(now)-time.Duration(l.burst-1)*l.interval)
 }
 
-func (l passwordGuessLimit) charge(forgiven, now time.Time) time.Time {
-	if forgiven.Before(now) {
-		forgiven = now
+func (l passwordGuessLimit) charge(forgivenAt, now time.Time) time.Time {
+	if forgivenAt.Before(now) {
+		forgivenAt = now
 	}
-	return forgiven.Add(l.interval)
+	return forgivenAt.Add(l.interval)
 }
 
 // authenticator checks passwords, and slows guessing.
 type authenticator struct {
 	mu                sync.Mutex
-	sum               [sha256.Size]byte // zero while the password is not known
-	sources           map[netip.Addr]clientLoginAttempts
-	strangersForgiven time.Time
+	digest            [sha256.Size]byte // zero while the password is not known
+	clients           map[netip.Addr]clientLoginAttempts
+	unknownForgivenAt time.Time
 }
 
 type clientLoginAttempts struct {
-	forgiven  time.Time
-	lastWrong [4][sha256.Size]byte // of the last wrong passwords
-	known     bool                 // has given the right password
+	forgivenAt         time.Time
+	recentWrongDigests [4][sha256.Size]byte // of the last wrong passwords
+	hasLoggedIn        bool                 // has given the right password
 }
 
 func newAuthenticator(password string) *authenticator {
@@ -66,13 +66,13 @@ func newAuthenticator(password string) *authenticator {
 
 // newLockedAuthenticator returns an authenticator that refuses all passwords until it learns the right one.
 func newLockedAuthenticator() *authenticator {
-	return &authenticator{sources: map[netip.Addr]clientLoginAttempts{}}
+	return &authenticator{clients: map[netip.Addr]clientLoginAttempts{}}
 }
 
 func (a *authenticator) setPassword(password string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.sum = passwordDigest(password)
+	a.digest = passwordDigest(password)
 }
 
 // needsPassword reports whether check would need the right password, which is not known yet.
@@ -80,16 +80,17 @@ func (a *authenticator) needsPassword(from netip.Addr, password string, now time
 	sum := passwordDigest(password)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	client := a.sources[from]
-	return a.sum == [sha256.Size]byte{} && a.waitTime(client, now) == 0 && !slices.Contains(client.lastWrong[:], sum)
+	client := a.clients[from]
+	return a.digest == [sha256.Size]byte{} && a.waitTime(client, now) == 0 &&
+		!slices.Contains(client.recentWrongDigests[:], sum)
 }
 
 // waitTime returns the time until a source may try again. The caller holds mu.
 func (a *authenticator) waitTime(client clientLoginAttempts, now time.Time) time.Duration {
-	if client.known {
-		return perAddressLimit.waitTime(client.forgiven, now)
+	if client.hasLoggedIn {
+		return perAddressLimit.waitTime(client.forgivenAt, now)
 	}
-	return max(perAddressLimit.waitTime(client.forgiven, now), strangersLimit.waitTime(a.strangersForgiven, now))
+	return max(perAddressLimit.waitTime(client.forgivenAt, now), unknownClientsLimit.waitTime(a.unknownForgivenAt, now))
 }
 
 // passwordDigest is the same for composed and decomposed accents, because devices differ in which they send.
@@ -98,44 +99,44 @@ func passwordDigest(password string) [sha256.Size]byte {
 }
 
 // check checks a password. While the address has to wait, it does not look at the password, because any difference in
-// the answer would let the guessing go on. fresh reports a wrong password that was counted. ofLogin says that the
-// password is that of a login.
+// the answer would let the guessing go on. counted reports a wrong password that was counted. matchesLogin says that
+// the password is that of a login.
 func (a *authenticator) check(
-	from netip.Addr, password string, ofLogin bool, now time.Time,
-) (ok, fresh bool, wait time.Duration) {
+	from netip.Addr, password string, matchesLogin bool, now time.Time,
+) (ok, counted bool, wait time.Duration) {
 	sum := passwordDigest(password)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 
-	client, seen := a.sources[from]
+	client, seen := a.clients[from]
 	wait = a.waitTime(client, now)
 	switch {
 	case wait > 0:
 		return false, false, wait
-	case ofLogin || subtle.ConstantTimeCompare(sum[:], a.sum[:]) == 1:
+	case matchesLogin || subtle.ConstantTimeCompare(sum[:], a.digest[:]) == 1:
 		ok = true
-		client.known = true
-	case slices.Contains(client.lastWrong[:], sum):
+		client.hasLoggedIn = true
+	case slices.Contains(client.recentWrongDigests[:], sum):
 		// devices that repeat old passwords must not lock out their household
 		return false, false, 0
 	default:
-		copy(client.lastWrong[1:], client.lastWrong[:])
-		client.lastWrong[0] = sum
-		client.forgiven = perAddressLimit.charge(client.forgiven, now)
-		if !client.known {
-			a.strangersForgiven = strangersLimit.charge(a.strangersForgiven, now)
+		copy(client.recentWrongDigests[1:], client.recentWrongDigests[:])
+		client.recentWrongDigests[0] = sum
+		client.forgivenAt = perAddressLimit.charge(client.forgivenAt, now)
+		if !client.hasLoggedIn {
+			a.unknownForgivenAt = unknownClientsLimit.charge(a.unknownForgivenAt, now)
 		}
 	}
 
-	if !seen && len(a.sources) >= sourcesMax {
-		maps.DeleteFunc(a.sources, func(_ netip.Addr, s clientLoginAttempts) bool {
-			return !s.known && s.forgiven.Before(now)
+	if !seen && len(a.clients) >= trackedClientsMax {
+		maps.DeleteFunc(a.clients, func(_ netip.Addr, s clientLoginAttempts) bool {
+			return !s.hasLoggedIn && s.forgivenAt.Before(now)
 		})
-		if len(a.sources) >= sourcesMax { // nearly all are known, because strangersLimit limits the others
-			clear(a.sources)
+		if len(a.clients) >= trackedClientsMax { // nearly all are known, because unknownClientsLimit limits the others
+			clear(a.clients)
 		}
 	}
-	a.sources[from] = client
+	a.clients[from] = client
 	return ok, !ok, 0
 }
 
@@ -155,17 +156,17 @@ func clientAddress(remote string) netip.Addr {
 func (q *request) authenticate() error {
 	// Clients first ask without a password, or as a guest with an empty one.
 	if name, password, _ := q.r.BasicAuth(); password != "" {
-		rows, err := q.opts.Table.Grants()
-		row, ofLogin := rows.FindLogin(name, password)
-		ok, fresh, wait := q.auth.check(clientAddress(q.r.RemoteAddr), password, ofLogin, q.opts.Now())
+		credentials, err := q.opts.Table.Grants()
+		login, matchesLogin := credentials.FindLogin(name, password)
+		ok, counted, wait := q.auth.check(clientAddress(q.r.RemoteAddr), password, matchesLogin, q.opts.Now())
 		switch {
-		case ok && ofLogin:
-			return q.useCredential(row)
+		case ok && matchesLogin:
+			return q.useCredential(login)
 		case ok:
 			return nil
 		case err != nil && wait == 0: // not 401, after which devices forget their password
 			return q.unavailableError(err)
-		case fresh:
+		case counted:
 			q.opts.Log.Warn("wrong password", "from", q.r.RemoteAddr)
 		case wait > 0:
 			return q.tooManyAttempts(wait)

@@ -55,7 +55,7 @@ func TestManyAddressesGuessNoFaster(t *testing.T) {
 	phone := clientAddress("192.0.2.1:1")
 	g.check(phone, password, false, now)
 	count := func(format string) (tried int) {
-		for i := range 2 * sourcesMax {
+		for i := range 2 * trackedClientsMax {
 			if _, fresh, _ := g.check(clientAddress(fmt.Sprintf(format, i)), fmt.Sprint(i), false, now); fresh {
 				tried++
 			}
@@ -64,7 +64,7 @@ func TestManyAddressesGuessNoFaster(t *testing.T) {
 	}
 	one, many := count("[2001:db8::%x]:1"), count("[2001:db8:1:%x::1]:1")
 	if ok, _, _ := g.check(phone, password, false, now); !ok || one != perAddressLimit.burst ||
-		one+many != strangersLimit.burst {
+		one+many != unknownClientsLimit.burst {
 		t.Errorf("one network tried %d, and many %d; the known phone gets in: %v", one, many, ok)
 	}
 }

@@ -34,17 +34,17 @@ type TLSCertificateReloader struct {
 	Now   func() time.Time
 	Log   *slog.Logger
 
-	current     atomic.Pointer[tls.Certificate]
-	loading     atomic.Bool // one handshake checks the files, and the others go on
-	text        []byte      // of the files when they were last read
-	lastFailure string      // the last one that was logged
+	current      atomic.Pointer[tls.Certificate]
+	loading      atomic.Bool // one handshake checks the files, and the others go on
+	fileContents []byte      // of the files when they were last read
+	lastFailure  string      // the last one that was logged
 }
 
 // Load reads the files, and returns the certificate's fingerprint. It must have succeeded before Config is used.
 func (r *TLSCertificateReloader) Load() (fingerprint string, err error) {
 	err = r.read()
-	ending := err == nil && r.Now().After(RenewalTime(r.current.Load().Leaf))
-	if r.Hosts != nil && (ending || errors.Is(err, fs.ErrNotExist)) {
+	expiresSoon := err == nil && r.Now().After(RenewalTime(r.current.Load().Leaf))
+	if r.Hosts != nil && (expiresSoon || errors.Is(err, fs.ErrNotExist)) {
 		if err = r.create(); err == nil {
 			err = r.read()
 		}
@@ -85,7 +85,7 @@ func (r *TLSCertificateReloader) read() error {
 	}
 
 	text := append(chain[:len(chain):len(chain)], key...)
-	if r.text != nil && bytes.Equal(text, r.text) {
+	if r.fileContents != nil && bytes.Equal(text, r.fileContents) {
 		return nil
 	}
 
@@ -94,7 +94,7 @@ func (r *TLSCertificateReloader) read() error {
 		return err
 	}
 
-	r.text = text
+	r.fileContents = text
 	if r.current.Swap(&pair) != nil {
 		r.Log.Info("new certificate", "sha256", certificate.Fingerprint(&pair))
 	}

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	collectedNameMax = 240 // bytes, which leaves room for a number
-	numberedMax      = 100 // further files of one name get a random word
+	uploadNameMax    = 240 // bytes, which leaves room for a number
+	numberedNamesMax = 100 // further files of one name get a random word
 )
 
 var errLimit = statusError{http.StatusRequestEntityTooLarge,
@@ -33,40 +33,40 @@ var errLimit = statusError{http.StatusRequestEntityTooLarge,
 type uploadLinkQuotas struct{ byHash sync.Map }
 
 func (q *uploadLinkQuotas) usedBytes(link access.LoginOrShareLink) *atomic.Int64 {
-	fresh := new(atomic.Int64)
-	fresh.Store(link.Used)
-	used, _ := q.byHash.LoadOrStore(link.Hash, fresh)
+	counter := new(atomic.Int64)
+	counter.Store(link.Used)
+	used, _ := q.byHash.LoadOrStore(link.Hash, counter)
 	return used.(*atomic.Int64)
 }
 
 // quotaChargingBody is the body of one upload. It takes the bytes from the budget before they reach the drive.
 type quotaChargingBody struct {
-	body               io.Reader
-	used               *atomic.Int64
-	limit, taken, read int64
+	body                                 io.Reader
+	linkUsedBytes                        *atomic.Int64
+	limitBytes, reservedBytes, readBytes int64
 }
 
 // reserve raises the bytes that this upload has taken to size.
 func (b *quotaChargingBody) reserve(size int64) error {
-	for size > b.taken {
-		used := b.used.Load()
-		if size-b.taken > b.limit-used {
+	for size > b.reservedBytes {
+		used := b.linkUsedBytes.Load()
+		if size-b.reservedBytes > b.limitBytes-used {
 			return errLimit
 		}
-		if b.used.CompareAndSwap(used, used+size-b.taken) {
-			b.taken = size
+		if b.linkUsedBytes.CompareAndSwap(used, used+size-b.reservedBytes) {
+			b.reservedBytes = size
 		}
 	}
 	return nil
 }
 
 // release gives back the bytes that were taken but not kept.
-func (b *quotaChargingBody) release() { b.used.Add(-b.taken) }
+func (b *quotaChargingBody) release() { b.linkUsedBytes.Add(-b.reservedBytes) }
 
 func (b *quotaChargingBody) Read(p []byte) (int, error) {
 	n, err := b.body.Read(p)
-	b.read += int64(n)
-	if err := b.reserve(b.read); err != nil {
+	b.readBytes += int64(n)
+	if err := b.reserve(b.readBytes); err != nil {
 		return 0, err
 	}
 	return n, err
@@ -83,13 +83,13 @@ func (q *request) getUploadLink() error {
 // admitUpload checks the name of an upload at a link, and takes its size from the budget.
 func (q *request) admitUpload(size int64) (*quotaChargingBody, error) {
 	// Programs obey hidden files such as .profile, and a file named .snapshots would hide the snapshots.
-	if q.name[0] == '.' || strings.Contains(q.name, "/") || len(q.name) > collectedNameMax ||
+	if q.name[0] == '.' || strings.Contains(q.name, "/") || len(q.name) > uploadNameMax ||
 		!utf8.ValidString(q.name) || strings.ContainsFunc(q.name, unicode.IsControl) {
 		return nil, statusError{http.StatusForbidden,
 			"this link takes no folders, hidden files, or odd or very long names"}
 	}
-	meter := &quotaChargingBody{used: q.budgets.usedBytes(q.row), limit: q.row.Limit}
-	return meter, meter.reserve(max(size, access.FileCostMin))
+	body := &quotaChargingBody{linkUsedBytes: q.uploadQuotas.usedBytes(q.credential), limitBytes: q.credential.Limit}
+	return body, body.reserve(max(size, access.FileCostMin))
 }
 
 // putAtUploadLink is PUT at an upload link. Its answer does not depend on the names in the folder, so it ignores
@@ -99,24 +99,24 @@ func (q *request) putAtUploadLink() error {
 		return err
 	}
 
-	want, _ := q.announcedSize()
-	meter, err := q.admitUpload(max(want, q.r.ContentLength))
+	announcedSize, _ := q.announcedSize()
+	body, err := q.admitUpload(max(announcedSize, q.r.ContentLength))
 	if err != nil {
 		return err
 	}
-	defer meter.release()
+	defer body.release()
 
-	meter.body = q.r.Body
+	body.body = q.r.Body
 	draft, err := q.newTempFile(q.name, 0o666)
 	if err != nil {
 		return err
 	}
 	defer draft.discard()
 
-	if _, err := q.receiveBody(draft, meter); err != nil {
+	if _, err := q.receiveBody(draft, body); err != nil {
 		return err
 	}
-	if err := q.commitUpload(draft, meter); err != nil {
+	if err := q.commitUpload(draft, body); err != nil {
 		return err
 	}
 
@@ -125,22 +125,23 @@ func (q *request) putAtUploadLink() error {
 }
 
 // commitUpload charges a complete upload to its link, and gives it a free name.
-func (q *request) commitUpload(draft *uploadTempFile, meter *quotaChargingBody) (err error) {
+func (q *request) commitUpload(draft *uploadTempFile, body *quotaChargingBody) (err error) {
 	if err := draft.Sync(); err != nil {
 		return err
 	}
-	if err := q.chargeLink(meter.taken); err != nil { // first, so that no crash lets a link exceed its limit
+	if err := q.chargeLink(body.reservedBytes); err != nil { // first, so that no crash lets a link exceed its limit
 		return err
 	}
 	// After an error of the drive the file may have its name, so only a refusal gives the bytes back.
-	if err = q.publishUnderFreeName(draft); err == nil || statusOf(err) >= 500 || q.chargeLink(-meter.taken) != nil {
-		meter.taken = 0
+	if err = q.publishUnderFreeName(draft); err == nil || statusOf(err) >= 500 ||
+		q.chargeLink(-body.reservedBytes) != nil {
+		body.reservedBytes = 0
 	}
 	return err
 }
 
 func (q *request) chargeLink(bytes int64) error {
-	err := access.AsProcess(func() error { return q.opts.Table.Charge(q.row, bytes) })
+	err := access.AsProcess(func() error { return q.opts.Table.Charge(q.credential, bytes) })
 	if errors.Is(err, fault.NotExist) {
 		return errNoLink
 	} else if err != nil {
@@ -154,11 +155,11 @@ func (q *request) publishUnderFreeName(d *uploadTempFile) error {
 	name := q.name
 	extension := path.Ext(q.name)
 	for n := 2; ; n++ {
-		if err := q.publishNew(d, name); !errors.Is(err, fs.ErrExist) || n > 2*numberedMax {
+		if err := q.publishNew(d, name); !errors.Is(err, fs.ErrExist) || n > 2*numberedNamesMax {
 			return err
 		}
 		suffix := strconv.Itoa(n)
-		if n > numberedMax {
+		if n > numberedNamesMax {
 			suffix = rand.Text()[:8]
 		}
 		name = fmt.Sprintf("%s (%s)%s", strings.TrimSuffix(q.name, extension), suffix, extension)

@@ -16,7 +16,7 @@ import (
 // the ctime reveals a program that writes in place and then sets the old mtime.
 func etag(info fs.FileInfo) string {
 	v := versionOf(info)
-	return fmt.Sprintf(`"%x-%x-%x-%x"`, v.inode, info.Size(), uint64(info.ModTime().UnixNano()), uint64(v.changed))
+	return fmt.Sprintf(`"%x-%x-%x-%x"`, v.inode, info.Size(), uint64(info.ModTime().UnixNano()), uint64(v.ctime))
 }
 
 // ifHeaderConditionList is one list of the header If. It holds if all its conditions hold.
@@ -27,16 +27,16 @@ type ifHeaderConditionList struct {
 
 // ifHeaderCondition has either a lock token or an entity tag.
 type ifHeaderCondition struct {
-	not         bool
+	negated     bool
 	token, etag string
 }
 
 // parseIf parses the header If (RFC 4918, 10.4).
 func parseIf(text string) (lists []ifHeaderConditionList, err error) {
-	bad := badRequest("the header If is malformed")
+	errMalformed := badRequest("the header If is malformed")
 	var list ifHeaderConditionList
 	inList := false
-	not := false
+	negated := false
 	cutEnclosed := func(end string) (inner string, ok bool) {
 		inner, text, ok = strings.Cut(text[1:], end)
 		return inner, ok && inner != ""
@@ -44,7 +44,7 @@ func parseIf(text string) (lists []ifHeaderConditionList, err error) {
 
 	for text = strings.TrimSpace(text); text != ""; text = strings.TrimSpace(text) {
 		ok := true
-		switch c := (ifHeaderCondition{not: not}); {
+		switch c := (ifHeaderCondition{negated: negated}); {
 		case !inList && text[0] == '<':
 			list.resource, ok = cutEnclosed(">")
 			ok = ok && strings.HasPrefix(strings.TrimSpace(text), "(")
@@ -52,31 +52,31 @@ func parseIf(text string) (lists []ifHeaderConditionList, err error) {
 			inList = true
 			text = text[1:]
 			list.conditions = nil
-		case inList && text[0] == ')' && !not && len(list.conditions) > 0:
+		case inList && text[0] == ')' && !negated && len(list.conditions) > 0:
 			inList = false
 			text = text[1:]
 			lists = append(lists, list)
-		case inList && !not && len(text) >= 3 && strings.EqualFold(text[:3], "not"):
-			not = true
+		case inList && !negated && len(text) >= 3 && strings.EqualFold(text[:3], "not"):
+			negated = true
 			text = text[3:]
 		case inList && text[0] == '<':
 			c.token, ok = cutEnclosed(">")
-			not = false
+			negated = false
 			list.conditions = append(list.conditions, c)
 		case inList && text[0] == '[':
 			c.etag, ok = cutEnclosed("]")
-			not = false
+			negated = false
 			list.conditions = append(list.conditions, c)
 		default:
 			ok = false
 		}
 		if !ok {
-			return nil, bad
+			return nil, errMalformed
 		}
 	}
 
 	if inList {
-		return nil, bad
+		return nil, errMalformed
 	}
 	return lists, nil
 }
@@ -85,7 +85,7 @@ func parseIf(text string) (lists []ifHeaderConditionList, err error) {
 func (q *request) lockTokens() (tokens []string) {
 	for _, list := range q.ifLists {
 		for _, c := range list.conditions {
-			if c.token != "" && !c.not {
+			if c.token != "" && !c.negated {
 				tokens = append(tokens, c.token)
 			}
 		}
@@ -100,7 +100,7 @@ func (q *request) statVisible(name string) (fs.FileInfo, error) {
 	case isMissing(err), err == nil && q.isHidden(info):
 		return nil, nil
 	case err == nil && !isServable(info):
-		return nil, errSpecial
+		return nil, errSpecialFile
 	}
 	return info, err
 }
@@ -175,7 +175,7 @@ func (q *request) evalIfList(list ifHeaderConditionList, info fs.FileInfo) (bool
 	}
 	for _, c := range list.conditions {
 		found := (c.token != "" && hasLockToken(locks, []string{c.token})) || (info != nil && c.etag == etag(info))
-		if found == c.not {
+		if found == c.negated {
 			return false, nil
 		}
 	}
@@ -184,10 +184,10 @@ func (q *request) evalIfList(list ifHeaderConditionList, info fs.FileInfo) (bool
 
 // checkUnlocked checks that the client has shown the tokens for a change of name. With entry, the name itself appears
 // or disappears, which also changes its folder and all below it.
-func (q *request) checkUnlocked(name string, entry bool) error {
+func (q *request) checkUnlocked(name string, changesEntry bool) error {
 	name = q.servedPath(name)
 	names := []string{name}
-	if entry {
+	if changesEntry {
 		names = append(q.locks.lockedNamesBelow(name), name, path.Dir(name))
 	}
 	for _, name := range names {

@@ -22,12 +22,12 @@ func (e statusError) Error() string { return e.text }
 func badRequest(text string) error { return statusError{http.StatusBadRequest, text} }
 
 var (
-	errCondition = statusError{http.StatusPreconditionFailed, "the file is not as the request expects"}
-	errLocked    = statusError{http.StatusLocked, "another client has a lock"}
-	errSpecial   = statusError{http.StatusForbidden, "this is neither a file nor a folder"}
-	errIsDir     = statusError{http.StatusMethodNotAllowed, "a folder has this name"}
-	errTop       = statusError{http.StatusForbidden, "the served directory itself cannot be removed or replaced"}
-	errNoParent  = statusError{http.StatusConflict, "the folder above does not exist"}
+	errCondition   = statusError{http.StatusPreconditionFailed, "the file is not as the request expects"}
+	errLocked      = statusError{http.StatusLocked, "another client has a lock"}
+	errSpecialFile = statusError{http.StatusForbidden, "this is neither a file nor a folder"}
+	errIsDir       = statusError{http.StatusMethodNotAllowed, "a folder has this name"}
+	errRootDir     = statusError{http.StatusForbidden, "the served directory itself cannot be removed or replaced"}
+	errNoParent    = statusError{http.StatusConflict, "the folder above does not exist"}
 )
 
 // isMissing reports whether err says that a name does not exist.
@@ -84,11 +84,11 @@ func statusOf(err error) int {
 // fail answers with err. If the answer has begun, it cuts the connection, so that no client takes a part for the whole.
 func (q *request) fail(err error) {
 	status := statusOf(err)
-	if status >= 500 && !q.w.broken && !errors.Is(err, context.Canceled) {
+	if status >= 500 && !q.w.clientGone && !errors.Is(err, context.Canceled) {
 		q.opts.Log.Warn("request failed", "method", q.r.Method, "name", q.name, "error", err)
 	}
 	// A Mac takes 409, and every 5xx but 507, for "no such file".
-	if q.w.begun || (q.isFromMac() && status >= 500 && status != http.StatusInsufficientStorage) {
+	if q.w.responseStarted || (q.isFromMac() && status >= 500 && status != http.StatusInsufficientStorage) {
 		panic(http.ErrAbortHandler)
 	}
 

@@ -47,5 +47,5 @@ func (q *request) get() error {
 	h.Set("ETag", etag(info))
 
 	http.ServeContent(q.w, q.r, "", info.ModTime(), f)
-	return q.w.failure
+	return q.w.readFromErr
 }

@@ -32,12 +32,13 @@ type linkAuthenticators struct {
 // hash.
 type linkPasswordChecker struct {
 	*authenticator
-	turn chan struct{} // held during an attempt, so that parallel ones cannot start more slow hashes than the limit
+	// held during an attempt, so that parallel ones cannot start more slow hashes than the limit
+	attemptLock chan struct{}
 }
 
 // forLink returns the authenticator of a link, which is among rows.
 func (l *linkAuthenticators) forLink(
-	link access.LoginOrShareLink, rows access.LoginsAndShareLinks,
+	link access.LoginOrShareLink, credentials access.LoginsAndShareLinks,
 ) *linkPasswordChecker {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,7 +47,7 @@ func (l *linkAuthenticators) forLink(
 	}
 	if l.byHash[link.Hash] == nil {
 		maps.DeleteFunc(l.byHash, func(hash string, _ *linkPasswordChecker) bool {
-			return !slices.ContainsFunc(rows, func(r access.LoginOrShareLink) bool { return r.Hash == hash })
+			return !slices.ContainsFunc(credentials, func(r access.LoginOrShareLink) bool { return r.Hash == hash })
 		})
 		l.byHash[link.Hash] = &linkPasswordChecker{newLockedAuthenticator(), make(chan struct{}, 1)}
 	}
@@ -76,7 +77,7 @@ func (q *request) requirePassword(auth *linkPasswordChecker, link access.LoginOr
 	switch err := try(password); {
 	case err == nil:
 		return nil
-	case filepage.ServeStyle(q.w, q.r, q.prefix+"/"):
+	case filepage.ServeStyle(q.w, q.r, q.urlPrefix+"/"):
 		return errAnswered
 	case q.r.Method == http.MethodGet && strings.Contains(q.r.Header.Get("Accept"), "text/html"):
 		return q.servePasswordForm(http.StatusForbidden, "")
@@ -93,35 +94,35 @@ func (q *request) tryPassword(auth *linkPasswordChecker, link access.LoginOrShar
 		return errWrongPassword
 	}
 
-	auth.turn <- struct{}{}
+	auth.attemptLock <- struct{}{}
 	from := clientAddress(q.r.RemoteAddr)
 	now := q.opts.Now()
 	if auth.needsPassword(from, password, now) && link.MatchesPassword(secret, password) {
 		auth.setPassword(password)
 	}
-	ok, fresh, wait := auth.check(from, password, false, now)
-	<-auth.turn
+	ok, counted, wait := auth.check(from, password, false, now)
+	<-auth.attemptLock
 
 	switch {
 	case ok:
 		return nil
 	case wait > 0:
 		return q.tooManyAttempts(wait)
-	case fresh:
+	case counted:
 		q.opts.Log.Warn("wrong password", "from", q.r.RemoteAddr, "link", link.Name)
 	}
 	return errWrongPassword
 }
 
 func (q *request) servePasswordForm(status int, problem string) error {
-	filepage.ServePasswordForm(q.w, q.prefix+"/", status, problem)
+	filepage.ServePasswordForm(q.w, q.urlPrefix+"/", status, problem)
 	return errAnswered
 }
 
 // setTicketCookie sets the cookie, and sends the browser back to the address that it wanted.
 func (q *request) setTicketCookie(ticket string) error {
 	encrypted := q.r.TLS != nil || strings.HasPrefix(q.r.Header.Get("Origin"), "https:") // up to a proxy
-	http.SetCookie(q.w, &http.Cookie{Name: ticketCookie, Value: ticket, Path: q.prefix, Secure: encrypted,
+	http.SetCookie(q.w, &http.Cookie{Name: ticketCookie, Value: ticket, Path: q.urlPrefix, Secure: encrypted,
 		HttpOnly: true, SameSite: http.SameSiteLaxMode})
 	q.w.Header().Set("Location", q.r.URL.RequestURI())
 	q.w.WriteHeader(http.StatusSeeOther)

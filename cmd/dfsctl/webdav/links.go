@@ -17,14 +17,14 @@ import (
 
 // getFileLink answers at a link to one file. Its top gives browsers the page, and other programs the bytes.
 func (q *request) getFileLink() error {
-	if q.name != "." && q.name != q.file {
+	if q.name != "." && q.name != q.sharedFile {
 		return fs.ErrNotExist
 	}
 	q.w.Header().Set("Vary", "Accept")
 	if q.name == "." && strings.Contains(q.r.Header.Get("Accept"), "text/html") {
 		return q.servePage()
 	}
-	q.name = q.file
+	q.name = q.sharedFile
 	return q.get()
 }
 
@@ -34,7 +34,7 @@ type userShareLinkStore struct{ q *request }
 var _ filepage.LinkStore = userShareLinkStore{}
 
 func (l userShareLinkStore) owns(r access.LoginOrShareLink) bool {
-	return r.Kind.IsLink() && r.Maker == l.q.row.Name
+	return r.Kind.IsLink() && r.Maker == l.q.credential.Name
 }
 
 // withCredentials calls fn with the server's rights.
@@ -82,13 +82,14 @@ func (l userShareLinkStore) Add(
 			access.PasswordMax))
 	}
 
-	row := access.LoginOrShareLink{Path: admin.Path(path.Join(q.opts.Path, q.servedPath(name))), Account: q.row.Account,
-		Until: until.UTC()}
+	credential := access.LoginOrShareLink{Path: admin.Path(path.Join(q.opts.Path, q.servedPath(name))),
+		Account: q.credential.Account,
+		Until:   until.UTC()}
 	if q.isOwner() {
-		row.Account = access.CurrentAccount()
+		credential.Account = access.CurrentAccount()
 	}
 	if upload {
-		row.Limit = access.DefaultLimit
+		credential.Limit = access.DefaultLimit
 	}
 
 	f, _, err := q.open(name, os.O_RDONLY)
@@ -96,12 +97,12 @@ func (l userShareLinkStore) Add(
 		return link, err
 	}
 	defer f.Close()
-	if err = LinkTo(&row, f, upload); err != nil {
+	if err = LinkTo(&credential, f, upload); err != nil {
 		return link, err
 	}
 
 	err = l.withCredentials(func(t *access.CredentialStore) error {
-		id, secret, err := t.AddLink(row, q.row, password, q.opts.Now())
+		id, secret, err := t.AddLink(credential, q.credential, password, q.opts.Now())
 		link.ID = id
 		link.URL = access.LinkPath(secret)
 		return err
@@ -113,14 +114,14 @@ func (l userShareLinkStore) Add(
 func (l userShareLinkStore) isUsable(r access.LoginOrShareLink) bool {
 	q := l.q
 	return !r.HasEnded(q.opts.Now()) &&
-		(r.Kind != access.File || !IsObjectGone(q.root, path.Join(q.opts.Path, q.dir), r))
+		(r.Kind != access.File || !IsObjectGone(q.root, path.Join(q.opts.Path, q.rootDir), r))
 }
 
 func (l userShareLinkStore) List() (links []filepage.ShareLink, err error) {
 	err = l.withCredentials(func(t *access.CredentialStore) error {
-		rows, err := t.Grants()
-		for _, r := range rows.Where(l.owns) {
-			if name, ok := r.NameWithin(path.Join(l.q.opts.Path, l.q.dir)); ok && l.isUsable(r) {
+		credentials, err := t.Grants()
+		for _, r := range credentials.Where(l.owns) {
+			if name, ok := r.NameWithin(path.Join(l.q.opts.Path, l.q.rootDir)); ok && l.isUsable(r) {
 				links = append(links, filepage.ShareLink{ID: r.Name, Name: name, Until: r.Until,
 					Upload: r.Kind == access.Upload, Protected: r.IsProtected()})
 			}

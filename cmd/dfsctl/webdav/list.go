@@ -19,7 +19,7 @@ func (q *request) open(name string, flag int) (*os.File, fs.FileInfo, error) {
 	}
 	info, err := f.Stat()
 	if err == nil && !isServable(info) {
-		err = errSpecial
+		err = errSpecialFile
 	} else if err == nil && q.isHidden(info) {
 		err = fs.ErrNotExist
 	}

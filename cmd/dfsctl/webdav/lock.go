@@ -46,12 +46,13 @@ func (q *request) lock() error {
 	}
 
 	depth := q.depth()
-	l := davLock{token: newLockToken(), name: q.servedPath(q.name), holder: q.row.Name, deep: depth == infinity,
-		owner: lockInfo.child("owner").content(), shared: lockInfo.child("lockscope").child("shared") != nil}
+	l := davLock{token: newLockToken(), name: q.servedPath(q.name), holder: q.credential.Name,
+		recursive: depth == infinity,
+		ownerXML:  lockInfo.child("owner").content(), shared: lockInfo.child("lockscope").child("shared") != nil}
 	switch {
 	case depth != "0" && depth != infinity:
 		return badRequest("a lock has the depth 0 or infinity")
-	case lockInfo.child("locktype").child("write") == nil || len(l.owner) > lockOwnerSizeMax:
+	case lockInfo.child("locktype").child("write") == nil || len(l.ownerXML) > lockOwnerSizeMax:
 		return badRequest("this is no write lock, or its owner is too long")
 	}
 
@@ -114,7 +115,7 @@ func (q *request) locksOn(name string, now time.Time) []davLock {
 // maskForeignTokens removes the tokens of other logins, which the visitor may neither see nor use (RFC 4918, 6.4).
 func (q *request) maskForeignTokens(locks []davLock) []davLock {
 	for i, l := range locks {
-		if !q.isOwner() && l.holder != q.row.Name {
+		if !q.isOwner() && l.holder != q.credential.Name {
 			locks[i].token = ""
 		}
 	}
@@ -170,7 +171,7 @@ func (q *request) describeLock(l davLock, now time.Time) string {
 	if l.shared {
 		scope = "shared"
 	}
-	if l.deep {
+	if l.recursive {
 		depth = infinity
 	}
 	// A lock above the visitor's root appears at that root.
@@ -179,11 +180,11 @@ func (q *request) describeLock(l davLock, now time.Time) string {
 	if l.token != "" {
 		token = "<D:locktoken><D:href>" + l.token + "</D:href></D:locktoken>"
 	}
-	if top := q.servedPath("."); !isWithin(l.name, top) {
-		root = strings.TrimPrefix(l.name, top+"/")
+	if visitorRoot := q.servedPath("."); !isWithin(l.name, visitorRoot) {
+		root = strings.TrimPrefix(l.name, visitorRoot+"/")
 	}
 	return fmt.Sprintf("<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:%s/></D:lockscope>"+
 		"<D:depth>%s</D:depth><D:owner>%s</D:owner><D:timeout>Second-%d</D:timeout>"+
 		"%s<D:lockroot><D:href>%s</D:href></D:lockroot></D:activelock>",
-		scope, depth, l.owner, l.expires.Sub(now)/time.Second, token, href(root, false))
+		scope, depth, l.ownerXML, l.expires.Sub(now)/time.Second, token, href(root, false))
 }

@@ -13,16 +13,16 @@ const locksMax = 4096 // of one holder
 
 // davLock is a write lock of WebDAV. It binds only the clients of this server.
 type davLock struct {
-	token        string
-	name         string // below the served directory
-	holder       string // a login; "": the server's own password
-	owner        string // XML
-	deep, shared bool
-	expires      time.Time
+	token             string
+	name              string // below the served directory
+	holder            string // a login; "": the server's own password
+	ownerXML          string // XML
+	recursive, shared bool
+	expires           time.Time
 }
 
 func (l davLock) covers(name string) bool {
-	return l.name == name || (l.deep && isWithin(l.name, name))
+	return l.name == name || (l.recursive && isWithin(l.name, name))
 }
 
 // hasLockToken reports whether one of the locks has one of the tokens.
@@ -114,9 +114,9 @@ func (t *lockTable) removeTree(dir string) {
 	maps.DeleteFunc(t.byName, func(name string, _ []davLock) bool { return isWithin(dir, name) })
 }
 
-func (t *lockTable) deleteLocked(name string, gone func(davLock) bool) {
-	if left := slices.DeleteFunc(t.byName[name], gone); len(left) > 0 {
-		t.byName[name] = left
+func (t *lockTable) deleteLocked(name string, shouldDelete func(davLock) bool) {
+	if remaining := slices.DeleteFunc(t.byName[name], shouldDelete); len(remaining) > 0 {
+		t.byName[name] = remaining
 	} else {
 		delete(t.byName, name)
 	}

@@ -136,7 +136,7 @@ func TestRowsOpenNothingElse(t *testing.T) {
 	ann := f.login(access.Writer, "ann", ".", "")
 	link := f.link(access.Folder, ".", 0)
 	f.ask(200, "GET "+link, "", noPassword)
-	if len(f.auth.sources) > 0 {
+	if len(f.auth.clients) > 0 {
 		t.Error("a link has made its address known")
 	}
 	f.ask(200, "GET /.link/real", "")
@@ -201,8 +201,9 @@ func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 func TestTheSweepHasTheRightsOfTheAccount(t *testing.T) {
 	f := forAccounts(t)
 	q := &request{Server: f.Server,
-		authenticatedClient: authenticatedClient{row: access.LoginOrShareLink{Kind: access.Writer, Account: "1:1"},
-			dir: "."}}
+		authenticatedClient: authenticatedClient{credential: access.LoginOrShareLink{Kind: access.Writer,
+			Account: "1:1"},
+			rootDir: "."}}
 	staged, _, err := q.newStagedName("a")
 	f.must(err)
 	f.write(staged+"/roots", "kept")

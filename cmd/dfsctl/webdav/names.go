@@ -67,23 +67,23 @@ func isWithin(dir, name string) bool {
 
 // pathSubtreeLocks makes changes wait for each other if their names are the same, or lie below each other.
 type pathSubtreeLocks struct {
-	mu    sync.Mutex
-	held  []string // at most two for each connection
-	freed clock.ChangeBroadcaster
+	mu        sync.Mutex
+	heldNames []string // at most two for each connection
+	released  clock.ChangeBroadcaster
 }
 
 // lockNames is pathSubtreeLocks.acquire for names in the visitor's root.
 func (q *request) lockNames(names ...string) (release func(), err error) {
-	var full []string
+	var servedPaths []string
 	for _, name := range names {
-		full = append(full, q.servedPath(name))
+		servedPaths = append(servedPaths, q.servedPath(name))
 	}
-	return q.nameLocks.acquire(q.r.Context(), full...)
+	return q.nameLocks.acquire(q.r.Context(), servedPaths...)
 }
 
 // acquire waits until the names are free, and holds them until release is called.
 func (l *pathSubtreeLocks) acquire(ctx context.Context, names ...string) (release func(), err error) {
-	related := func(held string) bool {
+	overlaps := func(held string) bool {
 		return slices.ContainsFunc(names, func(name string) bool {
 			return isWithin(held, name) || isWithin(name, held)
 		})
@@ -91,17 +91,17 @@ func (l *pathSubtreeLocks) acquire(ctx context.Context, names ...string) (releas
 
 	for {
 		l.mu.Lock()
-		freed := l.freed.C()
-		busy := slices.ContainsFunc(l.held, related)
+		released := l.released.C()
+		busy := slices.ContainsFunc(l.heldNames, overlaps)
 		if !busy {
-			l.held = append(l.held, names...)
+			l.heldNames = append(l.heldNames, names...)
 		}
 		l.mu.Unlock()
 
 		if !busy {
 			break
 		}
-		if !clock.Await(ctx, freed) {
+		if !clock.Await(ctx, released) {
 			return nil, ctx.Err()
 		}
 	}
@@ -109,7 +109,7 @@ func (l *pathSubtreeLocks) acquire(ctx context.Context, names ...string) (releas
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.held = slices.DeleteFunc(l.held, func(held string) bool { return slices.Contains(names, held) })
-		l.freed.Send()
+		l.heldNames = slices.DeleteFunc(l.heldNames, func(held string) bool { return slices.Contains(names, held) })
+		l.released.Send()
 	}, nil
 }

@@ -34,13 +34,13 @@ func objectAt(root *os.Root, name string) (string, fs.FileInfo, error) {
 
 // checkObject fails if the visitor's link has lost its object. The request may then open no other file under that name.
 func (q *request) checkObject() error {
-	if q.row.Object == "" {
+	if q.credential.Object == "" {
 		return nil
 	}
-	object, info, err := objectAt(q.root, cmp.Or(q.file, "."))
-	q.shared = info
-	if err == nil && object != q.row.Object {
-		return errEnded
+	object, info, err := objectAt(q.root, cmp.Or(q.sharedFile, "."))
+	q.sharedInfo = info
+	if err == nil && object != q.credential.Object {
+		return errLinkEnded
 	}
 	return err
 }
@@ -64,27 +64,27 @@ func hasIdentities(root *os.Root) bool {
 // bindLinksToObjects gives the links from before an update their present objects. After a failure the next call tries
 // again.
 func (s *Server) bindLinksToObjects() {
-	rows, _ := s.opts.Table.Grants()
-	rows = rows.Where(func(r access.LoginOrShareLink) bool {
+	unboundLinks, _ := s.opts.Table.Grants()
+	unboundLinks = unboundLinks.Where(func(r access.LoginOrShareLink) bool {
 		return r.Kind.IsLink() && r.Object == "" && !r.HasEnded(s.opts.Now())
 	})
-	if len(rows) == 0 {
+	if len(unboundLinks) == 0 {
 		return
 	}
 
-	top, err := s.opts.Open()
+	servedRoot, err := s.opts.Open()
 	if err != nil {
 		return
 	}
-	defer top.Close()
-	if !hasIdentities(top) {
+	defer servedRoot.Close()
+	if !hasIdentities(servedRoot) {
 		return
 	}
 
 	objects := map[string]string{}
-	for _, r := range rows {
+	for _, r := range unboundLinks {
 		if name, inside := r.NameWithin(s.opts.Path); inside {
-			if object, _, err := objectAt(top, name); err == nil {
+			if object, _, err := objectAt(servedRoot, name); err == nil {
 				objects[r.Hash] = object
 			}
 		}

@@ -19,8 +19,8 @@ import (
 // The record of a login or a link begins with its account and its root, each followed by a zero byte. The sweep acts as
 // that account, which could have given the staged name to a folder with other people's files.
 type tempFileCleanupJournal struct {
-	dir    string
-	active sync.Map // the last elements of the names that requests still use
+	dir         string
+	activeNames sync.Map // the last elements of the names that requests still use
 }
 
 // newStagedName returns a new staged name beside name. cleanup removes what is left under it.
@@ -28,18 +28,18 @@ func (q *request) newStagedName(name string) (staged string, cleanup func(), err
 	base := cluster.UploadPrefix + rand.Text()
 	staged = path.Join(path.Dir(name), base)
 	cleanup = func() {
-		q.pending.removeStaged(q.root, staged)
-		q.pending.active.Delete(base)
+		q.cleanupJournal.removeStaged(q.root, staged)
+		q.cleanupJournal.activeNames.Delete(base)
 	}
 
-	q.pending.active.Store(base, true)
+	q.cleanupJournal.activeNames.Store(base, true)
 	record := staged
 	if !q.isOwner() {
-		record = strings.Join([]string{q.row.Account, q.dir, staged}, "\x00")
+		record = strings.Join([]string{q.credential.Account, q.rootDir, staged}, "\x00")
 	}
 
 	err = access.AsProcess(func() error {
-		return os.WriteFile(filepath.Join(q.pending.dir, base), []byte(record), 0o600)
+		return os.WriteFile(filepath.Join(q.cleanupJournal.dir, base), []byte(record), 0o600)
 	})
 	if err != nil {
 		cleanup()
@@ -58,13 +58,13 @@ func (j *tempFileCleanupJournal) removeStaged(root *os.Root, staged string) {
 
 // sweepStaged removes the staged names that no request uses.
 func (s *Server) sweepStaged() {
-	records, _ := os.ReadDir(s.pending.dir) // the next sweep tries again
+	records, _ := os.ReadDir(s.cleanupJournal.dir) // the next sweep tries again
 	for _, record := range records {
-		if _, used := s.pending.active.Load(record.Name()); used || !cluster.IsStaged(record.Name()) {
+		if _, used := s.cleanupJournal.activeNames.Load(record.Name()); used || !cluster.IsStaged(record.Name()) {
 			continue
 		}
 
-		file := filepath.Join(s.pending.dir, record.Name())
+		file := filepath.Join(s.cleanupJournal.dir, record.Name())
 		text, err := os.ReadFile(file)
 		if err != nil {
 			continue
@@ -74,17 +74,17 @@ func (s *Server) sweepStaged() {
 		if path.Base(fields[len(fields)-1]) != record.Name() { // unfinished, so the name was never used
 			_ = os.Remove(file)
 		} else if top, err := s.opts.Open(); err == nil {
-			s.pending.cleanRecorded(top, fields)
+			s.cleanupJournal.cleanRecorded(top, fields)
 			top.Close()
 		}
 	}
 }
 
-func (j *tempFileCleanupJournal) cleanRecorded(top *os.Root, fields []string) {
+func (j *tempFileCleanupJournal) cleanRecorded(servedRoot *os.Root, fields []string) {
 	if len(fields) == 1 {
-		j.removeStaged(top, fields[0])
+		j.removeStaged(servedRoot, fields[0])
 	} else if account, err := access.Lookup(fields[0]); err == nil && len(fields) == 3 {
-		_ = withRootAs(top, fields[1], account, func(root *os.Root) error { // the next sweep tries again
+		_ = withRootAs(servedRoot, fields[1], account, func(root *os.Root) error { // the next sweep tries again
 			j.removeStaged(root, fields[2])
 			return nil
 		})

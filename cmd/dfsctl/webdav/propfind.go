@@ -28,15 +28,15 @@ const supportedLockXML = "<D:lockentry><D:lockscope><D:exclusive/></D:lockscope>
 
 // propfindQuery is what a PROPFIND asks for.
 type propfindQuery struct {
-	all, namesOnly bool
-	names          []xml.Name // besides all
+	allProps, namesOnly bool
+	names               []xml.Name // besides all
 }
 
 func parsePropfind(propfind *xmlElement) (propfindQuery, error) {
-	query := propfindQuery{all: propfind == nil || propfind.child("allprop") != nil,
+	query := propfindQuery{allProps: propfind == nil || propfind.child("allprop") != nil,
 		namesOnly: propfind.child("propname") != nil}
-	query.all = query.all || query.namesOnly
-	if !query.all && propfind.child("prop") == nil {
+	query.allProps = query.allProps || query.namesOnly
+	if !query.allProps && propfind.child("prop") == nil {
 		return query, badRequest("the propfind asks for nothing")
 	}
 	for _, e := range cmp.Or(propfind.child("prop"), propfind.child("include")).elements() {
@@ -96,7 +96,7 @@ func (q *request) propfind() error {
 type multistatusWriter struct{ w *deadlineWriter }
 
 func (m multistatusWriter) Write(p []byte) (int, error) {
-	if !m.w.begun {
+	if !m.w.responseStarted {
 		m.w.Header().Set("Content-Type", xmlContentType)
 		m.w.WriteHeader(http.StatusMultiStatus)
 	}
@@ -104,9 +104,9 @@ func (m multistatusWriter) Write(p []byte) (int, error) {
 }
 
 // describeEntry returns the part of the answer for one entry.
-func (q *request) describeEntry(e listEntry, wanted propfindQuery) (string, error) {
+func (q *request) describeEntry(e listEntry, query propfindQuery) (string, error) {
 	var stored []storedProperty
-	if wanted.all || slices.ContainsFunc(wanted.names, func(n xml.Name) bool { return n.Space != davNamespace }) {
+	if query.allProps || slices.ContainsFunc(query.names, func(n xml.Name) bool { return n.Space != davNamespace }) {
 		var err error
 		if stored, err = q.storedProperties(e); err != nil {
 			return "", err
@@ -114,7 +114,7 @@ func (q *request) describeEntry(e listEntry, wanted propfindQuery) (string, erro
 	}
 
 	var names []xml.Name
-	if wanted.all {
+	if query.allProps {
 		for _, local := range defaultProperties {
 			names = append(names, xml.Name{Space: davNamespace, Local: local})
 		}
@@ -124,7 +124,7 @@ func (q *request) describeEntry(e listEntry, wanted propfindQuery) (string, erro
 	}
 
 	implicitCount := len(names)
-	for _, name := range wanted.names {
+	for _, name := range query.names {
 		if !slices.Contains(names[:implicitCount], name) {
 			names = append(names, name)
 		}
@@ -142,7 +142,7 @@ func (q *request) describeEntry(e listEntry, wanted propfindQuery) (string, erro
 			ok = true
 		}
 		switch {
-		case ok && wanted.namesOnly:
+		case ok && query.namesOnly:
 			found.WriteString(formatTag(name, "", ""))
 		case ok:
 			found.WriteString(text)
@@ -151,16 +151,16 @@ func (q *request) describeEntry(e listEntry, wanted propfindQuery) (string, erro
 		}
 	}
 
-	stats := propstat(http.StatusOK, found.String()) + propstat(http.StatusNotFound, absent.String())
-	return "<D:response><D:href>" + q.prefix + href(q.inClientSpelling(e.name), e.info.IsDir()) + "</D:href>" +
-		cmp.Or(stats, propstat(http.StatusOK, " ")) + "</D:response>\n", nil
+	propstats := propstat(http.StatusOK, found.String()) + propstat(http.StatusNotFound, absent.String())
+	return "<D:response><D:href>" + q.urlPrefix + href(q.inClientSpelling(e.name), e.info.IsDir()) + "</D:href>" +
+		cmp.Or(propstats, propstat(http.StatusOK, " ")) + "</D:response>\n", nil
 }
 
 // storedProperties returns the stored properties of an entry. It has none if this user may not read it, or if it has
 // just gone.
 func (q *request) storedProperties(e listEntry) (stored []storedProperty, err error) {
 	now := q.opts.Now()
-	if e.name != q.name && q.noProperties.has(e.info, now) {
+	if e.name != q.name && q.noPropertyCache.has(e.info, now) {
 		return nil, nil
 	}
 
@@ -179,17 +179,17 @@ func (q *request) storedProperties(e listEntry) (stored []storedProperty, err er
 		return nil, nil
 	}
 	if err == nil && len(text) == 0 {
-		q.noProperties.add(e.info, now)
+		q.noPropertyCache.add(e.info, now)
 	}
 	return decodeProperties(text), err
 }
 
 // computedProperty returns the content of a property in DAV's namespace.
 func (q *request) computedProperty(local string, e listEntry) (text string, ok bool) {
-	dir := e.info.IsDir()
+	isDir := e.info.IsDir()
 	switch local {
 	case "resourcetype":
-		if dir {
+		if isDir {
 			text = "<D:collection/>"
 		}
 	case "displayname":
@@ -199,13 +199,13 @@ func (q *request) computedProperty(local string, e listEntry) (text string, ok b
 		}
 		text = escapeXML(text)
 	case "getcontentlength":
-		return strconv.FormatInt(e.info.Size(), 10), !dir
+		return strconv.FormatInt(e.info.Size(), 10), !isDir
 	case "getcontenttype":
-		return escapeXML(mediaTypeOf(e.name)), !dir
+		return escapeXML(mediaTypeOf(e.name)), !isDir
 	case "getlastmodified":
 		text = e.info.ModTime().UTC().Format(http.TimeFormat)
 	case "getetag": // none for folders: clients would take an unchanged tag for an unchanged tree
-		return etag(e.info), !dir
+		return etag(e.info), !isDir
 	case "supportedlock":
 		if q.canWrite() {
 			text = supportedLockXML
@@ -226,7 +226,7 @@ func (q *request) computedProperty(local string, e listEntry) (text string, ok b
 // quotaProperty returns the bytes that df shows for the folder of the request. Explorer asks before it copies. A Mac
 // gets no answer, because from macOS 15.4 on that delays the mount by 90 seconds.
 func (q *request) quotaProperty(e listEntry, wantUsed bool) (text string, ok bool) {
-	if e.name != q.name || q.isFromMac() || q.row.Kind.IsLink() {
+	if e.name != q.name || q.isFromMac() || q.credential.Kind.IsLink() {
 		return "", false
 	}
 	dir, err := q.openDir(e.name)

@@ -67,9 +67,9 @@ func parseTime(text string) (time.Time, bool) {
 
 // propertyPatch is the outcome of a propertyupdate.
 type propertyPatch struct {
-	stored            []storedProperty
-	modified          *time.Time
-	accepted, refused string // the names, as XML
+	properties              []storedProperty
+	mtime                   *time.Time
+	acceptedXML, refusedXML string // the names, as XML
 }
 
 // apply applies a propertyupdate in its order.
@@ -83,17 +83,17 @@ func (p *propertyPatch) apply(update *xmlElement) {
 			t, isTime := parseTime(e.content())
 			switch {
 			case set && isTime && slices.Contains(timeProperties, e.name):
-				p.modified = &t
+				p.mtime = &t
 			case e.name.Space == davNamespace:
-				p.refused += formatTag(e.name, "", "")
+				p.refusedXML += formatTag(e.name, "", "")
 				continue
 			default:
-				p.stored = slices.DeleteFunc(p.stored, func(o storedProperty) bool { return o.name == e.name })
+				p.properties = slices.DeleteFunc(p.properties, func(o storedProperty) bool { return o.name == e.name })
 				if set {
-					p.stored = append(p.stored, storedProperty{e.name, e.String()})
+					p.properties = append(p.properties, storedProperty{e.name, e.String()})
 				}
 			}
-			p.accepted += formatTag(e.name, "", "")
+			p.acceptedXML += formatTag(e.name, "", "")
 		}
 	}
 }
@@ -122,30 +122,31 @@ func (q *request) proppatch() error {
 		return err
 	}
 	defer f.Close()
-	before, err := propertiesOf(f)
+	oldProperties, err := propertiesOf(f)
 	if err != nil {
 		return err
 	}
 
-	defer q.noProperties.remove(info)
-	patch := propertyPatch{stored: decodeProperties(before)}
+	defer q.noPropertyCache.remove(info)
+	patch := propertyPatch{properties: decodeProperties(oldProperties)}
 	patch.apply(update)
-	stats := propstat(http.StatusOK, patch.accepted)
-	if patch.refused != "" { // all or nothing
-		stats = propstat(http.StatusForbidden, patch.refused) + propstat(http.StatusFailedDependency, patch.accepted)
-	} else if patch.accepted == "" {
+	propstats := propstat(http.StatusOK, patch.acceptedXML)
+	if patch.refusedXML != "" { // all or nothing
+		propstats = propstat(http.StatusForbidden, patch.refusedXML) + propstat(http.StatusFailedDependency,
+			patch.acceptedXML)
+	} else if patch.acceptedXML == "" {
 		return badRequest("the propertyupdate changes nothing")
-	} else if err := q.storeProperties(f, patch, len(before) > 0); err != nil {
+	} else if err := q.storeProperties(f, patch, len(oldProperties) > 0); err != nil {
 		return err
 	}
 
 	return q.answerXML(http.StatusMultiStatus, `<D:multistatus xmlns:D="DAV:"><D:response><D:href>`+
-		href(q.clientName, info.IsDir())+"</D:href>"+stats+"</D:response></D:multistatus>")
+		href(q.clientName, info.IsDir())+"</D:href>"+propstats+"</D:response></D:multistatus>")
 }
 
 func (q *request) storeProperties(f *os.File, patch propertyPatch, hadProperties bool) error {
-	if text := encodeProperties(patch.stored); hadProperties || len(patch.stored) > 0 {
-		if len(text) > propertiesMax || len(decodeProperties(text)) != len(patch.stored) {
+	if text := encodeProperties(patch.properties); hadProperties || len(patch.properties) > 0 {
+		if len(text) > propertiesMax || len(decodeProperties(text)) != len(patch.properties) {
 			return statusError{http.StatusInsufficientStorage, "the file has too many properties"}
 		}
 		// Explorer takes a refusal for a failed upload, so a system without attributes drops the properties.
@@ -154,8 +155,8 @@ func (q *request) storeProperties(f *os.File, patch propertyPatch, hadProperties
 		}
 	}
 	var err error
-	if patch.modified != nil {
-		err = q.root.Chtimes(q.name, time.Time{}, *patch.modified)
+	if patch.mtime != nil {
+		err = q.root.Chtimes(q.name, time.Time{}, *patch.mtime)
 	}
 	return cmp.Or(err, syncOpen(f))
 }

@@ -16,8 +16,8 @@ import (
 // uploadTempFile is a file that is being written. If possible it has no name, so that it vanishes with this process.
 type uploadTempFile struct {
 	*os.File
-	staged  string // its name, or ""
-	cleanup func() // removes that name
+	stagedName string // its name, or ""
+	cleanup    func() // removes that name
 }
 
 // newTempFile creates a draft in the folder of name, so that it gets that folder's layout, quota, group and ACL.
@@ -34,11 +34,11 @@ func (q *request) newTempFile(name string, perm fs.FileMode) (*uploadTempFile, e
 		return draft, err
 	}
 
-	draft.staged, draft.cleanup, err = q.newStagedName(name)
+	draft.stagedName, draft.cleanup, err = q.newStagedName(name)
 	if err != nil {
 		return nil, err
 	}
-	draft.File, err = q.root.OpenFile(draft.staged, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
+	draft.File, err = q.root.OpenFile(draft.stagedName, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
 	if err != nil {
 		draft.cleanup()
 	}
@@ -56,11 +56,11 @@ func (f *uploadTempFile) discard() {
 // publish gives a synced draft its name, and syncs that. Without replace, it fails with fs.ErrExist if the name is
 // taken.
 func (q *request) publish(draft *uploadTempFile, name string, replace bool) error {
-	if draft.staged != "" {
+	if draft.stagedName != "" {
 		if err := draft.Close(); err != nil { // Windows renames no open files
 			return err
 		}
-		return q.rename(draft.staged, name, replace)
+		return q.rename(draft.stagedName, name, replace)
 	}
 
 	dir, err := q.openDir(path.Dir(name))
@@ -75,14 +75,14 @@ func (q *request) publish(draft *uploadTempFile, name string, replace bool) erro
 		return syncOpen(dir)
 	}
 
-	draft.staged, draft.cleanup, err = q.newStagedName(name)
+	draft.stagedName, draft.cleanup, err = q.newStagedName(name)
 	if err != nil { // a link cannot replace a name
 		return err
 	}
-	if err := drafts.Link(draft.File, dir, path.Base(draft.staged)); err != nil {
+	if err := drafts.Link(draft.File, dir, path.Base(draft.stagedName)); err != nil {
 		return err
 	}
-	return q.rename(draft.staged, name, true)
+	return q.rename(draft.stagedName, name, true)
 }
 
 // checkPut checks all conditions of an upload, and returns the file that it replaces, or nil.
@@ -118,8 +118,8 @@ func (q *request) announcedSize() (size int64, ok bool) {
 	return size, err == nil
 }
 
-// receiveBody writes an upload into a draft. dated reports whether the client has set the file's time.
-func (q *request) receiveBody(d *uploadTempFile, body io.Reader) (dated bool, err error) {
+// receiveBody writes an upload into a draft. hasClientTime reports whether the client has set the file's time.
+func (q *request) receiveBody(d *uploadTempFile, body io.Reader) (hasClientTime bool, err error) {
 	want, announced := q.announcedSize()
 	if err := drafts.CheckRoom(d.File, max(want, q.r.ContentLength)); err != nil {
 		return false, err
@@ -135,12 +135,12 @@ func (q *request) receiveBody(d *uploadTempFile, body io.Reader) (dated bool, er
 }
 
 // applyClientTime gives a complete draft the client's time, if the request has one.
-func (q *request) applyClientTime(d *uploadTempFile) (dated bool, err error) {
-	modified, dated := parseTime(q.r.Header.Get("X-OC-Mtime")) // of ownCloud, which rclone and phone apps speak
-	if dated {
+func (q *request) applyClientTime(d *uploadTempFile) (hasClientTime bool, err error) {
+	modified, hasClientTime := parseTime(q.r.Header.Get("X-OC-Mtime")) // of ownCloud, which rclone and phone apps speak
+	if hasClientTime {
 		err = q.setTime(d, modified)
 	}
-	return dated, err
+	return hasClientTime, err
 }
 
 func (q *request) put() error {
@@ -156,7 +156,7 @@ func (q *request) put() error {
 		return err
 	}
 	defer draft.discard()
-	dated, err := q.receiveBody(draft, q.r.Body)
+	hasClientTime, err := q.receiveBody(draft, q.r.Body)
 	if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (q *request) put() error {
 		return err
 	}
 
-	if dated {
+	if hasClientTime {
 		q.w.Header().Set("X-OC-Mtime", "accepted")
 	}
 	q.w.Header().Set("ETag", etag(info))
@@ -175,8 +175,8 @@ func (q *request) put() error {
 }
 
 func (q *request) setTime(d *uploadTempFile, t time.Time) error {
-	if d.staged != "" {
-		return q.root.Chtimes(d.staged, time.Time{}, t)
+	if d.stagedName != "" {
+		return q.root.Chtimes(d.stagedName, time.Time{}, t)
 	}
 	return os.Chtimes(pathOf(d.File), time.Time{}, t)
 }
@@ -197,12 +197,12 @@ func (q *request) commit(draft *uploadTempFile) (info fs.FileInfo, replaced bool
 	}
 	defer release()
 
-	before, err := q.checkPut()
+	existing, err := q.checkPut()
 	if err != nil {
 		return nil, false, err
 	}
 
-	if replaced = before != nil; replaced {
+	if replaced = existing != nil; replaced {
 		old, oldInfo, err := q.open(q.name, os.O_WRONLY) // a rename alone would also replace a write-protected file
 		if err != nil {
 			return nil, false, err
@@ -237,9 +237,10 @@ func (q *request) commit(draft *uploadTempFile) (info fs.FileInfo, replaced bool
 		return nil, false, err
 	}
 	// The new name has changed the ctime. If a program has changed the file already, the client gets the outdated tag.
-	if named, err := q.root.Stat(q.name); err == nil && os.SameFile(named, info) && named.Size() == info.Size() &&
-		named.ModTime().Equal(info.ModTime()) {
-		info = named
+	if published, err := q.root.Stat(q.name); err == nil && os.SameFile(published, info) &&
+		published.Size() == info.Size() &&
+		published.ModTime().Equal(info.ModTime()) {
+		info = published
 	}
 	return info, replaced, nil
 }

@@ -18,16 +18,16 @@ const plainRequestMax = 64 << 10 // bytes that are read of a request without TLS
 // httpsRedirectConn lies beneath TLS, and sends a client that speaks plain HTTP to the same address with https.
 type httpsRedirectConn struct {
 	net.Conn
-	begun bool
+	sawFirstByte bool
 }
 
 func (c *httpsRedirectConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.begun || n == 0 {
+	if c.sawFirstByte || n == 0 {
 		return n, err
 	}
 
-	c.begun = true
+	c.sawFirstByte = true
 	if p[0] < 'A' || p[0] > 'Z' { // TLS begins with the byte 22, and HTTP with a method
 		return n, err
 	}

@@ -26,14 +26,14 @@ var (
 // resumableUpload is a file that may arrive in several requests. It outlives its draft, so that a repeated request gets
 // the first answer.
 type resumableUpload struct {
-	mu          clock.Mutex // not held while waiting for a client, whose connection may have died unnoticed
-	draft       *uploadTempFile
-	meter       *quotaChargingBody // of an upload link
-	received    int64
-	sum         uint32 // CRC-32 of the received bytes
-	newestSince int64  // the greatest ?since
-	ended       bool
-	failure     error
+	mu             clock.Mutex // not held while waiting for a client, whose connection may have died unnoticed
+	draft          *uploadTempFile
+	quotaBody      *quotaChargingBody // of an upload link
+	receivedBytes  int64
+	checksum       uint32 // CRC-32 of the received bytes
+	latestTakeover int64  // the greatest ?since
+	ended          bool
+	failure        error
 }
 
 // release frees the draft, and its room in a link.
@@ -41,13 +41,13 @@ func (u *resumableUpload) release() {
 	if u.draft != nil {
 		u.draft.discard()
 	}
-	if u.meter != nil {
-		u.meter.release()
+	if u.quotaBody != nil {
+		u.quotaBody.release()
 	}
 	u.draft = nil
-	u.meter = nil
-	u.received = 0
-	u.sum = 0
+	u.quotaBody = nil
+	u.receivedBytes = 0
+	u.checksum = 0
 }
 
 func (u *resumableUpload) end(failure error) {
@@ -59,7 +59,7 @@ func (u *resumableUpload) end(failure error) {
 // uploadPart is the share of one request in an upload.
 type uploadPart struct {
 	*resumableUpload
-	offset, since int64
+	offset, takeoverTime int64
 }
 
 // runStep calls do unless the upload has ended. An error ends it, but while the drive is away it may begin again.
@@ -67,14 +67,14 @@ func (p *uploadPart) runStep(do func() error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if p.since < p.newestSince {
+	if p.takeoverTime < p.latestTakeover {
 		return errTakenOver
 	}
 	if p.ended {
 		return p.failure
 	}
 
-	p.newestSince = p.since
+	p.latestTakeover = p.takeoverTime
 	err := do()
 	switch {
 	case err == nil, errors.Is(err, errGap):
@@ -89,13 +89,13 @@ func (p *uploadPart) runStep(do func() error) error {
 // Write leaves out the bytes that another request has brought.
 func (p *uploadPart) Write(b []byte) (int, error) {
 	err := p.runStep(func() error {
-		if p.draft == nil || p.offset > p.received {
+		if p.draft == nil || p.offset > p.receivedBytes {
 			return errGap
 		}
-		fresh := b[min(p.received-p.offset, int64(len(b))):]
-		_, err := p.draft.Write(fresh)
-		p.received += int64(len(fresh))
-		p.sum = crc32.Update(p.sum, crc32.IEEETable, fresh)
+		newBytes := b[min(p.receivedBytes-p.offset, int64(len(b))):]
+		_, err := p.draft.Write(newBytes)
+		p.receivedBytes += int64(len(newBytes))
+		p.checksum = crc32.Update(p.checksum, crc32.IEEETable, newBytes)
 		return err
 	})
 	if err != nil {
@@ -110,9 +110,9 @@ func (p *uploadPart) Write(b []byte) (int, error) {
 // page that takes an upload over gives a later time as ?since, and so shuts out the bytes of the earlier page.
 func (q *request) resumeUpload() error {
 	query := q.r.URL.Query()
-	size, badSize := strconv.ParseInt(query.Get("size"), 10, 64)
-	offset, badOffset := strconv.ParseInt(query.Get("at"), 10, 64)
-	if len(query.Get("upload")) < uploadIDMin || badSize != nil || badOffset != nil || offset < 0 || offset > size ||
+	size, sizeErr := strconv.ParseInt(query.Get("size"), 10, 64)
+	offset, offsetErr := strconv.ParseInt(query.Get("at"), 10, 64)
+	if len(query.Get("upload")) < uploadIDMin || sizeErr != nil || offsetErr != nil || offset < 0 || offset > size ||
 		q.r.ContentLength > size-offset {
 		return badRequest("an upload needs a random id, its size, and bytes within that size")
 	}
@@ -121,8 +121,8 @@ func (q *request) resumeUpload() error {
 	}
 
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d", query.Get("upload"), q.clientName, size))
-	upload, leave := q.uploads.acquire(q.row.Hash, key, q.opts.Now)
-	defer leave()
+	upload, release := q.uploads.acquire(q.credential.Hash, key, q.opts.Now)
+	defer release()
 	since, _ := strconv.ParseInt(query.Get("since"), 10, 64)
 	part := &uploadPart{upload, offset, since}
 	if query.Has("cancel") {
@@ -140,12 +140,12 @@ func (q *request) resumeUpload() error {
 
 	status := http.StatusCreated
 	err := part.runStep(func() error {
-		if upload.draft != nil && upload.received == size {
+		if upload.draft != nil && upload.receivedBytes == size {
 			return q.finishUpload(upload)
 		}
 		status = http.StatusAccepted
-		q.w.Header().Set("Upload-Offset", fmt.Sprint(upload.received))
-		q.w.Header().Set("Upload-Crc32", fmt.Sprint(upload.sum))
+		q.w.Header().Set("Upload-Offset", fmt.Sprint(upload.receivedBytes))
+		q.w.Header().Set("Upload-Crc32", fmt.Sprint(upload.checksum))
 		return nil
 	})
 	if err == nil {
@@ -159,8 +159,8 @@ func (q *request) beginUpload(u *resumableUpload, size int64) (err error) {
 	switch {
 	case u.draft != nil:
 		return nil
-	case q.row.Kind == access.Upload:
-		u.meter, err = q.admitUpload(size)
+	case q.credential.Kind == access.Upload:
+		u.quotaBody, err = q.admitUpload(size)
 	default:
 		_, err = q.checkPut()
 	}
@@ -183,8 +183,8 @@ func (q *request) finishUpload(u *resumableUpload) error {
 	switch {
 	case err != nil:
 		return err
-	case u.meter != nil:
-		err = q.commitUpload(u.draft, u.meter)
+	case u.quotaBody != nil:
+		err = q.commitUpload(u.draft, u.quotaBody)
 	default:
 		_, _, err = q.commitWithRetry(u.draft)
 	}

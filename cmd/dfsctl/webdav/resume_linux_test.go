@@ -82,7 +82,7 @@ func TestPausedUploadsAreBounded(t *testing.T) {
 	f := newFixture(t)
 	bob := f.login(access.Writer, "bob", ".", "")
 	f.ask(202, piece("/a", 0, 2, 0), "b", bob)
-	for id := range pausedMax + 1 {
+	for id := range pausedUploadsMax + 1 {
 		f.ask(202, piece("/a", id, 2, 0), "x")
 	}
 	f.arrived("x", piece("/a", 1, 2, 0))

@@ -7,11 +7,12 @@ import (
 
 // pageScope tells the page what the visitor may do.
 func (q *request) pageScope() filepage.RequestAccessScope {
-	s := filepage.RequestAccessScope{Root: q.root, Prefix: q.prefix + "/", Title: q.title(), ReadOnly: !q.canWrite(),
-		History: q.canSeeHistory(), File: q.file, Shared: q.shared, Until: q.row.Until, Account: q.account}
-	s.UploadOnly = q.row.Kind == access.Upload
+	s := filepage.RequestAccessScope{Root: q.root, Prefix: q.urlPrefix + "/", Title: q.title(), ReadOnly: !q.canWrite(),
+		History: q.canSeeHistory(), File: q.sharedFile, Shared: q.sharedInfo, Until: q.credential.Until,
+		Account: q.account}
+	s.UploadOnly = q.credential.Kind == access.Upload
 	if s.UploadOnly {
-		s.Room = q.row.Limit - q.budgets.usedBytes(q.row).Load()
+		s.Room = q.credential.Limit - q.uploadQuotas.usedBytes(q.credential).Load()
 	}
 	if q.canWrite() && q.opts.Table != nil {
 		s.Links = userShareLinkStore{q}
@@ -21,11 +22,11 @@ func (q *request) pageScope() filepage.RequestAccessScope {
 
 // servePageAPI answers a request of the page's scripts.
 func (q *request) servePageAPI() error {
-	q.files.Serve(q.w, q.r, q.pageScope())
-	return q.w.failure
+	q.pageHandler.Serve(q.w, q.r, q.pageScope())
+	return q.w.readFromErr
 }
 
 // servePage sends the page for browsers.
 func (q *request) servePage() error {
-	return q.files.ServePage(q.w, q.r, q.pageScope(), q.name)
+	return q.pageHandler.ServePage(q.w, q.r, q.pageScope(), q.name)
 }

@@ -16,7 +16,7 @@ func (q *request) equatesSpellings() bool {
 // deleting the only file. DESIGN.md says how.
 func (q *request) resolveSpelling() {
 	q.clientName = q.name
-	if q.row.Kind == access.File || q.row.Kind == access.Upload {
+	if q.credential.Kind == access.File || q.credential.Kind == access.Upload {
 		return
 	}
 	if q.equatesSpellings() || !q.canWrite() || q.r.Method == http.MethodGet || q.r.Method == http.MethodHead {

@@ -42,8 +42,8 @@ func copyInChunks(to io.Writer, from io.Reader) (total int64, err error) {
 // deadlineBody is the body of a request, with a time limit for each read. Its errors are the client's fault.
 type deadlineBody struct {
 	io.ReadCloser
-	control *http.ResponseController
-	ended   bool
+	controller *http.ResponseController
+	reachedEOF bool
 }
 
 // limitBody returns r with such a body. The short first limit applies to bodies that no handler reads.
@@ -51,21 +51,21 @@ func limitBody(w http.ResponseWriter, r *http.Request) *http.Request {
 	if r.ContentLength == 0 {
 		return r
 	}
-	b := &deadlineBody{ReadCloser: r.Body, control: http.NewResponseController(w)}
-	_ = b.control.SetReadDeadline(time.Now().Add(localrpc.RequestTimeout)) // fails only without deadlines
+	b := &deadlineBody{ReadCloser: r.Body, controller: http.NewResponseController(w)}
+	_ = b.controller.SetReadDeadline(time.Now().Add(localrpc.RequestTimeout)) // fails only without deadlines
 	limited := *r
 	limited.Body = b
 	return &limited
 }
 
 func (b *deadlineBody) Read(p []byte) (int, error) {
-	if b.ended { // net/http now watches the connection, and a deadline would cancel the request
+	if b.reachedEOF { // net/http now watches the connection, and a deadline would cancel the request
 		return 0, io.EOF
 	}
-	_ = b.control.SetReadDeadline(time.Now().Add(idleTimeout))
+	_ = b.controller.SetReadDeadline(time.Now().Add(idleTimeout))
 	n, err := b.ReadCloser.Read(p)
-	b.ended = err == io.EOF
-	if err != nil && !b.ended {
+	b.reachedEOF = err == io.EOF
+	if err != nil && !b.reachedEOF {
 		err = badRequest("the request was cut off")
 	}
 	return n, err
@@ -74,10 +74,10 @@ func (b *deadlineBody) Read(p []byte) (int, error) {
 // deadlineWriter is an answer with a time limit for each write.
 type deadlineWriter struct {
 	http.ResponseWriter
-	conn    *writeBatchingConn // nil without TLS
-	begun   bool
-	broken  bool  // the client has gone
-	failure error // of ReadFrom, which http.ServeContent does not return
+	conn            *writeBatchingConn // nil without TLS
+	responseStarted bool
+	clientGone      bool  // the client has gone
+	readFromErr     error // of ReadFrom, which http.ServeContent does not return
 }
 
 func (w *deadlineWriter) extendDeadline() {
@@ -85,7 +85,7 @@ func (w *deadlineWriter) extendDeadline() {
 }
 
 func (w *deadlineWriter) Write(p []byte) (int, error) {
-	w.begun = true
+	w.responseStarted = true
 	w.extendDeadline()
 	send := func() error { return nil }
 	if w.conn != nil {
@@ -93,12 +93,12 @@ func (w *deadlineWriter) Write(p []byte) (int, error) {
 	}
 	n, err := w.ResponseWriter.Write(p)
 	err = cmp.Or(err, send())
-	w.broken = err != nil
+	w.clientGone = err != nil
 	return n, err
 }
 
 func (w *deadlineWriter) ReadFrom(from io.Reader) (n int64, _ error) {
-	w.begun = true
-	n, w.failure = copyInChunks(w, from)
-	return n, w.failure
+	w.responseStarted = true
+	n, w.readFromErr = copyInChunks(w, from)
+	return n, w.readFromErr
 }

@@ -60,13 +60,13 @@ func (q *request) mkcol() error {
 	}
 	defer release()
 
-	exists := statusError{http.StatusMethodNotAllowed, "the name is taken"}
+	errNameTaken := statusError{http.StatusMethodNotAllowed, "the name is taken"}
 	info, err := q.statVisible(q.name)
 	switch {
 	case err != nil:
 		return err
 	case info != nil:
-		return exists
+		return errNameTaken
 	}
 
 	if err := q.checkConditions(nil); err != nil {
@@ -77,7 +77,7 @@ func (q *request) mkcol() error {
 	}
 
 	if err := q.root.Mkdir(q.name, 0o777); errors.Is(err, fs.ErrExist) {
-		return exists
+		return errNameTaken
 	} else if err != nil {
 		return asMissingParent(err)
 	}
@@ -90,7 +90,7 @@ func (q *request) mkcol() error {
 
 func (q *request) delete() error {
 	if q.name == "." {
-		return errTop
+		return errRootDir
 	}
 
 	release, err := q.lockNames(q.name)
@@ -139,7 +139,7 @@ func (m copyOrMoveRequest) removesTarget() bool {
 func (q *request) destination() (string, error) {
 	to, err := q.nameOfURL(q.r.Header.Get("Destination"))
 	if err == nil && to == "." {
-		err = errTop
+		err = errRootDir
 	}
 	if err == nil && q.equatesSpellings() {
 		to = filepage.MatchTargetSpelling(q.root, q.name, to)

@@ -9,10 +9,10 @@ import (
 
 // Limits of each login and link, for uploads without a request under way. Those that have waited longest go first.
 const (
-	pausedMax       = 64 // each has an open file, and takes room in the drive
-	pausedRetention = time.Hour
-	endedMax        = 4096
-	endedRetention  = 7 * 24 * time.Hour // a phone may fall asleep just before its answer
+	pausedUploadsMax = 64 // each has an open file, and takes room in the drive
+	pausedRetention  = time.Hour
+	endedUploadsMax  = 4096
+	endedRetention   = 7 * 24 * time.Hour // a phone may fall asleep just before its answer
 )
 
 // uploadTable keeps uploads between their requests.
@@ -24,14 +24,14 @@ type uploadTable struct {
 type uploadTableEntry struct {
 	resumableUpload // while it has no requests, the table's mutex guards it
 	key             [sha256.Size]byte
-	requests        int
+	activeRequests  int
 	lastUsed        time.Time
 }
 
 // acquire finds or adds an upload. It stays at least until leave is called.
 func (t *uploadTable) acquire(
 	visitor string, key [sha256.Size]byte, now func() time.Time,
-) (_ *resumableUpload, leave func()) {
+) (_ *resumableUpload, release func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byVisitor == nil {
@@ -40,20 +40,20 @@ func (t *uploadTable) acquire(
 
 	entries := t.byVisitor[visitor]
 	u := &uploadTableEntry{key: key}
-	same := func(other *uploadTableEntry) bool { return other.key == key }
-	if i := slices.IndexFunc(entries, same); i >= 0 {
+	hasKey := func(other *uploadTableEntry) bool { return other.key == key }
+	if i := slices.IndexFunc(entries, hasKey); i >= 0 {
 		u = entries[i]
 	} else {
 		t.byVisitor[visitor] = append(entries, u)
 	}
 
-	u.requests++
+	u.activeRequests++
 	return &u.resumableUpload, func() {
 		leftAt := now()
 		t.mu.Lock()
-		u.requests--
+		u.activeRequests--
 		u.lastUsed = leftAt
-		t.byVisitor[visitor] = append(slices.DeleteFunc(t.byVisitor[visitor], same), u)
+		t.byVisitor[visitor] = append(slices.DeleteFunc(t.byVisitor[visitor], hasKey), u)
 		dropped := t.trim(visitor, leftAt)
 		t.mu.Unlock()
 		releaseAll(dropped)
@@ -79,16 +79,16 @@ func (t *uploadTable) trim(visitor string, now time.Time) (dropped []*uploadTabl
 
 	// The most recently used uploads come first, so the limits drop those that have waited longest.
 	for i, u := range slices.Backward(entries) {
-		if u.requests > 0 {
+		if u.activeRequests > 0 {
 			continue
 		}
 
 		count := &paused
-		limit := pausedMax
+		limit := pausedUploadsMax
 		retention := pausedRetention
 		if u.ended {
 			count = &ended
-			limit = endedMax
+			limit = endedUploadsMax
 			retention = endedRetention
 		}
 

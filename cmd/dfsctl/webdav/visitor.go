@@ -15,27 +15,27 @@ import (
 
 // authenticatedClient is the sender of a request. The zero value has given the server's own password.
 type authenticatedClient struct {
-	row     access.LoginOrShareLink
-	account *access.UnixAccount
-	prefix  string      // of a link's URLs, without the last slash
-	dir     string      // the visitor's root, below the served directory
-	file    string      // for a link to a file: the only name in that root
-	shared  fs.FileInfo // the object of a link, if it is bound to one
+	credential access.LoginOrShareLink
+	account    *access.UnixAccount
+	urlPrefix  string      // of a link's URLs, without the last slash
+	rootDir    string      // the visitor's root, below the served directory
+	sharedFile string      // for a link to a file: the only name in that root
+	sharedInfo fs.FileInfo // the object of a link, if it is bound to one
 }
 
-func (c *authenticatedClient) isOwner() bool { return c.row.Kind == "" }
+func (c *authenticatedClient) isOwner() bool { return c.credential.Kind == "" }
 
 // servedPath returns the name by which all visitors know a name in this visitor's root.
-func (c *authenticatedClient) servedPath(name string) string { return path.Join(c.dir, name) }
+func (c *authenticatedClient) servedPath(name string) string { return path.Join(c.rootDir, name) }
 
 var (
-	errNoLink = statusError{http.StatusNotFound, "this link does not exist; ask its sender for a new one"}
-	errEnded  = statusError{http.StatusGone, "this link has ended; ask its sender for a new one"}
+	errNoLink    = statusError{http.StatusNotFound, "this link does not exist; ask its sender for a new one"}
+	errLinkEnded = statusError{http.StatusGone, "this link has ended; ask its sender for a new one"}
 )
 
 // unavailableError logs an error whose text is not for clients.
 func (q *request) unavailableError(err error) error {
-	q.opts.Log.Warn("cannot use logins or links", "row", q.row.Name, "error", err)
+	q.opts.Log.Warn("cannot use logins or links", "row", q.credential.Name, "error", err)
 	return statusError{http.StatusServiceUnavailable, "this does not work now; the server's log has the cause"}
 }
 
@@ -48,41 +48,41 @@ func (q *request) identifyClient() error {
 	}
 
 	q.w.Header().Set("X-Robots-Tag", "noindex, nofollow")
-	rows, err := q.opts.Table.Grants()
-	row, found := rows.FindLink(secret)
+	credentials, err := q.opts.Table.Grants()
+	link, found := credentials.FindLink(secret)
 	switch {
 	case err != nil:
 		return q.unavailableError(err)
 	case !found:
 		return errNoLink
-	case row.HasEnded(q.opts.Now()):
-		return errEnded
+	case link.HasEnded(q.opts.Now()):
+		return errLinkEnded
 	}
 
-	q.prefix = strings.TrimSuffix(access.LinkPath(secret), "/")
-	if row.IsProtected() {
-		if err := q.requirePassword(q.linkAuth.forLink(row, rows), row, secret); err != nil {
+	q.urlPrefix = strings.TrimSuffix(access.LinkPath(secret), "/")
+	if link.IsProtected() {
+		if err := q.requirePassword(q.linkAuth.forLink(link, credentials), link, secret); err != nil {
 			return err
 		}
 	}
-	return q.useCredential(row)
+	return q.useCredential(link)
 }
 
 // useCredential makes a row the visitor. Its account is looked up each time, so that a change of its groups counts at
 // once.
-func (q *request) useCredential(row access.LoginOrShareLink) (err error) {
-	dir, inside := row.NameWithin(q.opts.Path)
+func (q *request) useCredential(credential access.LoginOrShareLink) (err error) {
+	dir, inside := credential.NameWithin(q.opts.Path)
 	if !inside {
 		return statusError{http.StatusForbidden, "the server now serves another directory"}
 	}
 
-	q.row = row
-	q.dir = dir
-	if row.Kind == access.File {
-		q.dir = path.Dir(dir)
-		q.file = path.Base(dir)
+	q.credential = credential
+	q.rootDir = dir
+	if credential.Kind == access.File {
+		q.rootDir = path.Dir(dir)
+		q.sharedFile = path.Base(dir)
 	}
-	q.account, err = access.Lookup(row.Account)
+	q.account, err = access.Lookup(credential.Account)
 	if err != nil {
 		return q.unavailableError(err)
 	}
@@ -91,17 +91,17 @@ func (q *request) useCredential(row access.LoginOrShareLink) (err error) {
 
 // runAsVisitor calls handle in the visitor's root, with the visitor's rights.
 func (q *request) runAsVisitor(handle func(*request) error) error {
-	top, err := q.opts.Open()
+	servedRoot, err := q.opts.Open()
 	if err != nil {
 		return errRootUnavailable(err)
 	}
-	defer top.Close()
+	defer servedRoot.Close()
 	if q.isOwner() {
-		q.root = top
+		q.root = servedRoot
 		return handle(q)
 	}
 
-	err = withRootAs(top, q.dir, q.account, func(root *os.Root) error {
+	err = withRootAs(servedRoot, q.rootDir, q.account, func(root *os.Root) error {
 		if _, err := os.Stat(q.opts.Path); err != nil { // the account must also get through the folders above
 			return errRootUnavailable(err)
 		}
@@ -112,8 +112,8 @@ func (q *request) runAsVisitor(handle func(*request) error) error {
 		return handle(q)
 	})
 
-	if q.root == nil && IsObjectGone(top, q.opts.Path, q.row) {
-		return errEnded
+	if q.root == nil && IsObjectGone(servedRoot, q.opts.Path, q.credential) {
+		return errLinkEnded
 	}
 	return err
 }
@@ -125,8 +125,8 @@ func errRootUnavailable(err error) error {
 
 // withRootAs opens a folder below top as an account, and calls use as that account. It follows no symbolic link,
 // because the owner of a folder on the way could point it anywhere.
-func withRootAs(top *os.Root, name string, account *access.UnixAccount, use func(*os.Root) error) error {
-	start, err := top.Open(".")
+func withRootAs(servedRoot *os.Root, name string, account *access.UnixAccount, use func(*os.Root) error) error {
+	start, err := servedRoot.Open(".")
 	if err != nil {
 		return errRootUnavailable(err)
 	}
@@ -148,7 +148,7 @@ func withRootAs(top *os.Root, name string, account *access.UnixAccount, use func
 
 // canWrite reports whether the visitor may use all methods.
 func (q *request) canWrite() bool {
-	return !q.opts.ReadOnly && (q.isOwner() || q.row.Kind == access.Writer)
+	return !q.opts.ReadOnly && (q.isOwner() || q.credential.Kind == access.Writer)
 }
 
 // canSeeHistory reports whether the visitor may open .snapshots.
@@ -158,7 +158,7 @@ func (q *request) title() string {
 	if q.isOwner() {
 		return q.opts.Title
 	}
-	return path.Base(string(q.row.Path))
+	return path.Base(string(q.credential.Path))
 }
 
 // checkReachable fails if a name leads into snapshots that the visitor must not see. The answer is the same whether or
@@ -177,11 +177,11 @@ func (q *request) checkReachable(name string) error {
 // isHidden reports whether the visitor must not see a file. Unlike checkReachable, it holds while symbolic links are
 // changed.
 func (q *request) isHidden(info fs.FileInfo) bool {
-	if q.file != "" {
-		if q.shared != nil && !os.SameFile(q.shared, info) {
+	if q.sharedFile != "" {
+		if q.sharedInfo != nil && !os.SameFile(q.sharedInfo, info) {
 			return true
 		}
-		if shared, err := q.root.Lstat(q.file); err != nil || info.IsDir() || !os.SameFile(shared, info) {
+		if shared, err := q.root.Lstat(q.sharedFile); err != nil || info.IsDir() || !os.SameFile(shared, info) {
 			return true
 		}
 	}

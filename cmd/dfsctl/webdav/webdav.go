@@ -53,16 +53,16 @@ type Options struct {
 
 // Server answers the requests for one directory.
 type Server struct {
-	opts         Options
-	auth         *authenticator
-	linkAuth     linkAuthenticators
-	locks        lockTable
-	nameLocks    pathSubtreeLocks
-	pending      tempFileCleanupJournal
-	noProperties propertyNegativeCache
-	budgets      uploadLinkQuotas
-	uploads      uploadTable
-	files        *filepage.Handler
+	opts            Options
+	auth            *authenticator
+	linkAuth        linkAuthenticators
+	locks           lockTable
+	nameLocks       pathSubtreeLocks
+	cleanupJournal  tempFileCleanupJournal
+	noPropertyCache propertyNegativeCache
+	uploadQuotas    uploadLinkQuotas
+	uploads         uploadTable
+	pageHandler     *filepage.Handler
 }
 
 var _ http.Handler = (*Server)(nil)
@@ -70,8 +70,8 @@ var _ http.Handler = (*Server)(nil)
 // New returns a server.
 func New(opts Options) *Server {
 	return &Server{opts: opts, auth: newAuthenticator(opts.Password),
-		pending: tempFileCleanupJournal{dir: opts.Pending},
-		files:   filepage.New()}
+		cleanupJournal: tempFileCleanupJournal{dir: opts.Pending},
+		pageHandler:    filepage.New()}
 }
 
 // Serve answers on l until ctx ends.
@@ -86,8 +86,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	}
 
 	ctx, cancel := context.WithCancel(ctx)
-	var ending sync.WaitGroup
-	defer ending.Wait()
+	var shutdownWG sync.WaitGroup
+	defer shutdownWG.Wait()
 	defer cancel()
 	go func() { // not awaited, because the drive may hang
 		for again := true; again; again = clock.Sleep(ctx, sweepInterval) {
@@ -97,11 +97,11 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		}
 	}()
 
-	ending.Go(func() {
+	shutdownWG.Go(func() {
 		<-ctx.Done()
-		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+		shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 		defer cancel()
-		if server.Shutdown(grace) != nil {
+		if server.Shutdown(shutdownCtx) != nil {
 			server.Close()
 		}
 	})
@@ -145,7 +145,7 @@ var (
 // permittedMethods returns the visitor's handlers besides OPTIONS, and the reason why there are no more.
 func (q *request) permittedMethods() (m methodTable, why string) {
 	const readOnly = "this server is read-only"
-	switch kind := q.row.Kind; {
+	switch kind := q.credential.Kind; {
 	case q.canWrite():
 		return writerMethods, ""
 	case kind == access.Upload && q.opts.ReadOnly:
@@ -184,14 +184,14 @@ func (q *request) serve() (err error) {
 	if err := q.identifyClient(); err != nil {
 		return err
 	}
-	if filepage.Owns(q.prefix+"/", q.r.URL.Path) {
+	if filepage.Owns(q.urlPrefix+"/", q.r.URL.Path) {
 		return q.runAsVisitor((*request).servePageAPI)
 	}
 
 	permitted, why := q.permittedMethods()
 	method := q.r.Method
-	resumes := method == http.MethodPatch && q.r.URL.Query().Has("upload")
-	if resumes {
+	isResume := method == http.MethodPatch && q.r.URL.Query().Has("upload")
+	if isResume {
 		method = http.MethodPut // it needs the same rights
 	}
 
@@ -205,11 +205,11 @@ func (q *request) serve() (err error) {
 		return statusError{http.StatusForbidden, why}
 	case crossOriginGuard.Check(q.r) != nil:
 		return statusError{http.StatusForbidden, "the request comes from another site"}
-	case resumes:
+	case isResume:
 		handle = (*request).resumeUpload
 	}
 
-	q.name, err = nameOfPath(strings.TrimPrefix(q.r.URL.Path, q.prefix))
+	q.name, err = nameOfPath(strings.TrimPrefix(q.r.URL.Path, q.urlPrefix))
 	if err != nil {
 		return err
 	}

@@ -324,7 +324,7 @@ func TestNewFilesAreAskedForPropertiesAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	var bare propertyNegativeCache
-	changed := time.Unix(0, versionOf(info).changed)
+	changed := time.Unix(0, versionOf(info).ctime)
 	later := changed.Add(time.Hour)
 	bare.add(info, changed)
 	if !bare.has(info, changed) || bare.has(info, later) {

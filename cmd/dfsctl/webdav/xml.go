@@ -62,9 +62,9 @@ func newDecoder(text []byte) *xml.Decoder {
 
 // parseXML returns the top element of a document, or nil if there is none.
 func parseXML(text []byte) (*xmlElement, error) {
-	bad := badRequest("the body is no valid XML")
+	errInvalid := badRequest("the body is no valid XML")
 	d := newDecoder(text)
-	open := []*xmlElement{{}}
+	stack := []*xmlElement{{}}
 	count := 0
 	for {
 		token, err := d.Token()
@@ -72,37 +72,37 @@ func parseXML(text []byte) (*xmlElement, error) {
 			break
 		}
 		if err != nil {
-			return nil, bad
+			return nil, errInvalid
 		}
 
-		parent := open[len(open)-1]
+		parent := stack[len(stack)-1]
 		switch t := token.(type) {
 		case xml.StartElement:
 			e, ok := newElement(t)
 			count++
 			if !ok || count > elementsMax {
-				return nil, bad
+				return nil, errInvalid
 			}
 			parent.children = append(parent.children, e)
-			open = append(open, e)
+			stack = append(stack, e)
 		case xml.EndElement:
-			open = open[:len(open)-1]
+			stack = stack[:len(stack)-1]
 		case xml.CharData:
-			if len(open) > 1 {
+			if len(stack) > 1 {
 				parent.children = append(parent.children, &xmlElement{text: string(t)})
 			} else if len(bytes.Trim(t, " \t\r\n\uFEFF")) > 0 {
-				return nil, bad
+				return nil, errInvalid
 			}
 		}
 	}
 
-	switch tops := open[0].children; len(tops) {
+	switch tops := stack[0].children; len(tops) {
 	case 0:
 		return nil, nil
 	case 1:
 		return tops[0], nil
 	}
-	return nil, bad
+	return nil, errInvalid
 }
 
 // newElement refuses the names that encoding/xml accepts although other parsers would refuse them in an answer.

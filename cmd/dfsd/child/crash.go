@@ -13,8 +13,8 @@ import (
 const crashVariable = "DFS_CRASH_PIPE"
 
 // relayCrash copies the output of a daemon's runtime to out. If that is the report of a SIGBUS, and the disk is full,
-// it drops the report and returns the error of checkRoom instead.
-func relayCrash(in io.Reader, out io.Writer, checkRoom func() error) error {
+// it drops the report and returns the error of checkDiskSpace instead.
+func relayCrash(in io.Reader, out io.Writer, checkDiskSpace func() error) error {
 	lines := bufio.NewReader(in)
 	for {
 		text, err := lines.ReadString('\n')
@@ -24,9 +24,9 @@ func relayCrash(in io.Reader, out io.Writer, checkRoom func() error) error {
 				next, err = lines.ReadString('\n')
 				text += next
 			}
-			if full := checkRoom(); full != nil && strings.Contains(text, "SIGBUS") {
+			if diskFullErr := checkDiskSpace(); diskFullErr != nil && strings.Contains(text, "SIGBUS") {
 				io.Copy(io.Discard, lines)
-				return full
+				return diskFullErr
 			}
 		}
 		io.WriteString(out, text)

@@ -33,7 +33,7 @@ func init() {
 
 // watchCrashes gives cmd a pipe for its runtime's output; see relayCrash. The caller must call the returned function
 // when cmd has ended or failed to start. That function reports whether a full disk has ended cmd.
-func watchCrashes(cmd *exec.Cmd, checkRoom func() error) (ended func() (diskFull bool)) {
+func watchCrashes(cmd *exec.Cmd, checkDiskSpace func() error) (finish func() (diskFull bool)) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return func() bool { return false }
@@ -41,17 +41,17 @@ func watchCrashes(cmd *exec.Cmd, checkRoom func() error) (ended func() (diskFull
 
 	cmd.ExtraFiles = []*os.File{w}
 	cmd.Env = append(cmd.Environ(), crashVariable+"=1")
-	relayed := make(chan error, 1)
-	go func() { relayed <- relayCrash(r, cmd.Stderr, checkRoom) }()
+	relayResult := make(chan error, 1)
+	go func() { relayResult <- relayCrash(r, cmd.Stderr, checkDiskSpace) }()
 
 	return func() bool {
 		defer r.Close()
 		w.Close()
 		r.SetReadDeadline(time.Now().Add(time.Second)) // a daemon of an older version passes the pipe to its children
-		full := <-relayed
-		if full != nil {
-			cli.PrintError(cmd.Stderr, "dfsd", full)
+		diskFullErr := <-relayResult
+		if diskFullErr != nil {
+			cli.PrintError(cmd.Stderr, "dfsd", diskFullErr)
 		}
-		return full != nil
+		return diskFullErr != nil
 	}
 }

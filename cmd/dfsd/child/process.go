@@ -24,8 +24,8 @@ const (
 	KillAfter         = 9500 * time.Millisecond // time between the request to end and the kill
 )
 
-// AgainCode is the exit code of a daemon that must be restarted at once, whether it has served or not.
-const AgainCode = 75
+// RestartExitCode is the exit code of a daemon that must be restarted at once, whether it has served or not.
+const RestartExitCode = 75
 
 // Process is a process that `dfsd up` keeps running.
 type Process struct {
@@ -62,7 +62,7 @@ func (p Process) Run(ctx context.Context, log *slog.Logger) (int, error) {
 			return 0, nil
 		}
 
-		if err == nil && code == AgainCode {
+		if err == nil && code == RestartExitCode {
 			log.Info("the process asked for a restart", "process", p.Name)
 			continue
 		}
@@ -116,8 +116,8 @@ func (p Process) RunOnce(ctx context.Context) (code int, err error) {
 		}
 
 		if p.CheckRoom != nil {
-			ended := watchCrashes(cmd, p.CheckRoom)
-			defer func() { diskFull = ended() }()
+			finishWatch := watchCrashes(cmd, p.CheckRoom)
+			defer func() { diskFull = finishWatch() }()
 		}
 		if p.Holder != nil {
 			defer p.Holder.Connect(cmd)()

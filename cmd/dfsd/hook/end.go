@@ -33,9 +33,9 @@ const (
 const diskProbeTimeout = 10 * time.Second // a disk that takes longer counts as hung
 
 // probeDisk returns diskDead, diskHung or "".
-func probeDisk(data string) string {
+func probeDisk(dataDir string) string {
 	dead := make(chan bool, 1)
-	go func() { dead <- peerdir.DiskIsDead(data) }() // owned by the process, because the disk may hang
+	go func() { dead <- peerdir.DiskIsDead(dataDir) }() // owned by the process, because the disk may hang
 	select {
 	case isDead := <-dead:
 		if isDead {
@@ -57,12 +57,12 @@ func (n *AlertNotifier) NotifyEnded(ctx context.Context, code int, served bool) 
 // notifyEnd calls the hook. A service manager repeats a failed start every few seconds, so a peer that has not served
 // is reported only once in crashResetAfter. A failed call does not count, because the network may be down during a
 // boot.
-func (n *AlertNotifier) notifyEnd(ctx context.Context, trouble, text string, served bool) {
-	marker := n.endMarkerPath(trouble)
+func (n *AlertNotifier) notifyEnd(ctx context.Context, diskTrouble, text string, served bool) {
+	marker := n.endMarkerPath(diskTrouble)
 	if info, err := os.Stat(marker); !served && err == nil && time.Since(info.ModTime()).Abs() < crashResetAfter {
 		return
 	}
-	if n.notifyFailure(ctx, trouble+text) && marker != "" && makeMarkerDir(filepath.Dir(marker)) == nil {
+	if n.notifyFailure(ctx, diskTrouble+text) && marker != "" && makeMarkerDir(filepath.Dir(marker)) == nil {
 		os.WriteFile(marker, nil, 0o600) // otherwise the next start is reported too
 	}
 }
@@ -78,8 +78,8 @@ func makeMarkerDir(dir string) error {
 
 // endMarkerPath returns the file whose mtime says when the hook last heard of such an end, or "". It lies outside the
 // data directory, whose disk may be dead or full.
-func (n *AlertNotifier) endMarkerPath(trouble string) string {
-	sum := sha256.Sum256([]byte(trouble + n.dataDir))
+func (n *AlertNotifier) endMarkerPath(diskTrouble string) string {
+	sum := sha256.Sum256([]byte(diskTrouble + n.dataDir))
 	name := fmt.Sprintf("%x.failed", sum[:8])
 	if dir := os.Getenv("XDG_RUNTIME_DIR"); dir != "" {
 		return filepath.Join(dir, "dfs", name)
@@ -87,7 +87,7 @@ func (n *AlertNotifier) endMarkerPath(trouble string) string {
 	if os.Geteuid() == 0 {
 		return filepath.Join(filepath.Dir(admin.MachineSocket), name)
 	}
-	if dir, err := os.UserCacheDir(); err == nil && trouble != diskHung { // it may be on the same disk
+	if dir, err := os.UserCacheDir(); err == nil && diskTrouble != diskHung { // it may be on the same disk
 		return filepath.Join(dir, "dfs", name)
 	}
 	return ""
@@ -95,16 +95,16 @@ func (n *AlertNotifier) endMarkerPath(trouble string) string {
 
 // WatchStart tells the hook of a start that hangs or fails before the supervisor runs. The first call of end gives the
 // result of the start.
-func WatchStart(c *cobra.Command, data string) (end func(error)) {
+func WatchStart(c *cobra.Command, dataDir string) (end func(error)) {
 	notify := func(ctx context.Context, trouble, text string) {
-		cfg := peerconf.HookSettings(data, trouble != diskHung, c.Flags(), os.LookupEnv)
+		cfg := peerconf.HookSettings(dataDir, trouble != diskHung, c.Flags(), os.LookupEnv)
 		New(cfg, cli.NewLog(slog.LevelWarn)).notifyEnd(ctx, trouble, text, false)
 	}
 
 	ctx, cancel := context.WithCancel(c.Context())
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		if clock.Sleep(ctx, silentAfter) && probeDisk(data) == diskHung { // otherwise it waits for a passphrase
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		if clock.Sleep(ctx, silentAfter) && probeDisk(dataDir) == diskHung { // otherwise it waits for a passphrase
 			notify(ctx, diskHung, "it cannot start")
 		}
 	})
@@ -112,15 +112,16 @@ func WatchStart(c *cobra.Command, data string) (end func(error)) {
 	return func(err error) {
 		alreadyEnded := ctx.Err() != nil
 		cancel()
-		watching.Wait()
+		watcher.Wait()
 		if alreadyEnded || err == nil {
 			return
 		}
 
-		trouble := probeDisk(data)
-		if trouble == "" && (c.Name() == "join" || term.IsTerminal(int(os.Stderr.Fd())) || peerdir.IsRunning(data)) {
+		diskTrouble := probeDisk(dataDir)
+		if diskTrouble == "" &&
+			(c.Name() == "join" || term.IsTerminal(int(os.Stderr.Fd())) || peerdir.IsRunning(dataDir)) {
 			return // a person reads the error
 		}
-		notify(c.Context(), trouble, "it cannot start: "+admin.Printable(fault.WithoutAdvice(err).Error()))
+		notify(c.Context(), diskTrouble, "it cannot start: "+admin.Printable(fault.WithoutAdvice(err).Error()))
 	}
 }

@@ -48,33 +48,34 @@ const majorityAway = "majority away"
 // programs, and remembers across restarts which events it has passed on.
 type AlertNotifier struct {
 	target          string // a command or an http address; "": there is no hook
-	name            string // of this peer; "": that of the machine
+	configuredName  string // of this peer; "": that of the machine
 	dataDir         string
 	log             *slog.Logger
 	fetchEvents     func(ctx context.Context, after uint64) (admin.Events, error)
 	fetchSentAlerts func(ctx context.Context) (admin.SentAlerts, error)
-	grace           time.Duration // how long a majority must be away before the hook is called
+	outageGrace     time.Duration // how long a majority must be away before the hook is called
 	retryDelay      time.Duration // pause between two tries
 	settleTime      time.Duration // see predates
-	began           time.Time     // before the daemon's start
+	createdAt       time.Time     // before the daemon's start
 
-	outage  majorityOutage
-	retries alertQueue
+	outage     majorityOutage
+	retryQueue alertQueue
 	// holds even if hookFile cannot be written; nil before the first poll
 	state        atomic.Pointer[savedAlertDeliveryState]
 	crashLoopDue atomic.Bool // a crash loop is still to be reported
 
-	mu        sync.Mutex
-	claimed   []admin.Event // see claim
-	crashes   int           // in a row
-	lastCrash time.Time
+	mu                 sync.Mutex
+	claimedDiskEvents  []admin.Event // see claim
+	consecutiveCrashes int           // in a row
+	lastCrash          time.Time
 }
 
 // New returns the hook of a peer. Without the setting on-event it does nothing.
 func New(cfg peerconf.Config, log *slog.Logger) *AlertNotifier {
 	client := admin.NewClient(cfg.Data)
-	return &AlertNotifier{target: cfg.OnEvent, name: cfg.Name, dataDir: cfg.Data, log: log, began: time.Now(),
-		fetchEvents: client.Events, fetchSentAlerts: client.SentAlerts, grace: cfg.RepairAfter,
+	return &AlertNotifier{target: cfg.OnEvent, configuredName: cfg.Name, dataDir: cfg.Data, log: log,
+		createdAt:   time.Now(),
+		fetchEvents: client.Events, fetchSentAlerts: client.SentAlerts, outageGrace: cfg.RepairAfter,
 		retryDelay: callRetryDelay, settleTime: settleTime}
 }
 
@@ -100,11 +101,11 @@ func (n *AlertNotifier) Run(ctx context.Context) {
 	if n.target == "" {
 		return
 	}
-	var watching sync.WaitGroup
+	var workers sync.WaitGroup
 	defer n.saveAlerts() // after an error, an event is repeated or skipped
-	defer watching.Wait()
-	watching.Go(func() { n.retryLoop(ctx) })
-	watching.Go(func() { n.watchDaemon(ctx) })
+	defer workers.Wait()
+	workers.Go(func() { n.retryLoop(ctx) })
+	workers.Go(func() { n.watchDaemon(ctx) })
 
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
@@ -120,7 +121,7 @@ func (n *AlertNotifier) Run(ctx context.Context) {
 
 // deliverNewEvents passes on the events since the last check, except those from before the hook was set.
 func (n *AlertNotifier) deliverNewEvents(ctx context.Context) error {
-	state, known := n.loadState()
+	state, hasSavedState := n.loadState()
 	doc, err := n.fetchEvents(ctx, 0)
 	if err != nil {
 		return err
@@ -130,29 +131,29 @@ func (n *AlertNotifier) deliverNewEvents(ctx context.Context) error {
 	// A peer lists its own events before the log numbers them, so they may precede others with lower numbers.
 	slices.SortStableFunc(doc.Events, func(a, b admin.Event) int { return cmp.Compare(a.Number, b.Number) })
 
-	next := state
+	nextState := state
 	otherReceipts := sync.OnceValue(func() []string { return n.awaitPeerReceipts(ctx) })
 	for _, e := range doc.Events {
-		if e.Number <= next.Told {
+		if e.Number <= nextState.Told {
 			continue
 		}
 
 		// Without a saved state, the hook was only just set, so all listed events are old.
-		if known && !n.predatesHook(e, state) && !slices.Contains(transientKinds, e.Kind) && n.claimEvent(e) {
-			n.notifyOnce(ctx, e, &next, otherReceipts)
+		if hasSavedState && !n.predatesHook(e, state) && !slices.Contains(transientKinds, e.Kind) && n.claimEvent(e) {
+			n.notifyOnce(ctx, e, &nextState, otherReceipts)
 			if ctx.Err() != nil {
 				return ctx.Err() // these events are passed on again after the next start
 			}
 		}
-		next.Told = e.Number
-		if known {
-			err = n.saveState(next)
+		nextState.Told = e.Number
+		if hasSavedState {
+			err = n.saveState(nextState)
 		}
 	}
 
-	if !known {
-		next.Set = n.began
-		return n.saveState(next)
+	if !hasSavedState {
+		nextState.Set = n.createdAt
+		return n.saveState(nextState)
 	}
 	return err
 }
@@ -177,7 +178,7 @@ func (n *AlertNotifier) checkOutage(ctx context.Context, events []admin.Event, n
 		if !e.Time.Equal(n.outage.eventTime) {
 			n.outage = majorityOutage{eventTime: e.Time, firstSeen: now}
 		}
-		if !n.outage.reported && now.Sub(n.outage.firstSeen) >= n.grace {
+		if !n.outage.reported && now.Sub(n.outage.firstSeen) >= n.outageGrace {
 			n.outage.reported = true
 			n.notify(ctx, e)
 		}
@@ -196,13 +197,13 @@ func (n *AlertNotifier) loadState() (state savedAlertDeliveryState, known bool) 
 	}
 	n.state.Store(&savedAlertDeliveryState{Told: state.Told, Set: state.Set, Receipts: state.Receipts})
 	for _, a := range state.Waiting {
-		n.retries.add(a)
+		n.retryQueue.add(a)
 	}
 	return state, true
 }
 
-func readStateFile(data string) (state savedAlertDeliveryState, known bool) {
-	text, err := os.ReadFile(filepath.Join(data, hookFile))
+func readStateFile(dataDir string) (state savedAlertDeliveryState, known bool) {
+	text, err := os.ReadFile(filepath.Join(dataDir, hookFile))
 	if err != nil || json.Unmarshal(text, &state) != nil {
 		return savedAlertDeliveryState{}, false
 	}
@@ -211,7 +212,7 @@ func readStateFile(data string) (state savedAlertDeliveryState, known bool) {
 
 func (n *AlertNotifier) saveState(state savedAlertDeliveryState) error {
 	state.Schema = 1
-	state.Waiting = n.retries.takeSnapshot()
+	state.Waiting = n.retryQueue.takeSnapshot()
 	n.state.Store(&state)
 	text, err := json.Marshal(state)
 	if err != nil {
@@ -235,7 +236,7 @@ func (n *AlertNotifier) notify(ctx context.Context, e admin.Event) bool {
 
 	redelivered := ctx.Err() != nil && e.Number != 0 // deliverNewEvents passes it on after the next start
 	if err != nil && e.Severity != admin.SeverityInfo && !redelivered {
-		n.retries.add(pendingAlert{Event: e})
+		n.retryQueue.add(pendingAlert{Event: e})
 	}
 	return err == nil
 }

@@ -71,7 +71,7 @@ func listening(t *testing.T, events *[]admin.Event) (h *AlertNotifier, kinds fun
 	}))
 	t.Cleanup(server.Close)
 	h = &AlertNotifier{target: server.URL, dataDir: t.TempDir(), log: slog.New(slog.DiscardHandler),
-		grace:       10 * time.Minute,
+		outageGrace: 10 * time.Minute,
 		fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: *events}, nil }}
 	return h, func() []string {
 		mu.Lock()
@@ -83,7 +83,7 @@ func listening(t *testing.T, events *[]admin.Event) (h *AlertNotifier, kinds fun
 func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 	var all []admin.Event
 	h, kinds := listening(t, &all)
-	h.began = time.Now()
+	h.createdAt = time.Now()
 	h.settleTime = time.Hour
 	look := func(more ...admin.Event) {
 		all = append(all, more...)
@@ -91,11 +91,11 @@ func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	yesterday := h.began.AddDate(0, 0, -1)
+	yesterday := h.createdAt.AddDate(0, 0, -1)
 	look()
 	h.state.Store(nil) // as after a restart
 	look(admin.Event{Number: 1, Kind: "old", Time: yesterday})
-	look(admin.Event{Number: 2, Kind: "old", Time: yesterday}, admin.Event{Number: 3, Kind: "start", Time: h.began})
+	look(admin.Event{Number: 2, Kind: "old", Time: yesterday}, admin.Event{Number: 3, Kind: "start", Time: h.createdAt})
 	h.settleTime = 0
 	look(admin.Event{Number: 4, Kind: "slow clock", Time: yesterday})
 	if want := []string{"start", "slow clock"}; !slices.Equal(kinds(), want) {
@@ -127,7 +127,8 @@ func TestALostMajorityCallsTheHookAfterTheGraceTime(t *testing.T) {
 		events []admin.Event
 		after  time.Duration
 		calls  int
-	}{{lost, 0, 0}, {lost, h.grace - 1, 0}, {lost, h.grace, 1}, {lost, 2 * h.grace, 1}, {over, time.Hour, 1},
+	}{{lost, 0, 0}, {lost, h.outageGrace - 1, 0}, {lost, h.outageGrace, 1}, {lost, 2 * h.outageGrace, 1},
+		{over, time.Hour, 1},
 		{over, 2 * time.Hour, 1}} {
 		h.checkOutage(t.Context(), step.events, began.Add(step.after))
 		if len(kinds()) != step.calls {

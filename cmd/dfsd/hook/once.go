@@ -17,9 +17,9 @@ import (
 // This file keeps several machines from sending one event to the same phone.
 
 const (
-	turnDelay   = 10 * time.Second // how long a hook waits for each peer ahead of it
-	turnsMax    = 3
-	receiptsMax = 1024 // as many events as the daemon lists
+	delayPerPeerAhead = 10 * time.Second // how long a hook waits for each peer ahead of it
+	peersAheadMax     = 3
+	receiptsMax       = 1024 // as many events as the daemon lists
 )
 
 // The parts of a PostCommand. The settings of existing peers contain them.
@@ -61,7 +61,7 @@ func (n *AlertNotifier) receipt(e admin.Event) string {
 func (n *AlertNotifier) awaitPeerReceipts(ctx context.Context) []string {
 	sent, _ := n.fetchSentAlerts(ctx) // after an error, an event may arrive twice
 	receipts := sent.Receipts
-	end := time.Now().Add(time.Duration(min(sent.Ahead, turnsMax)) * turnDelay)
+	end := time.Now().Add(time.Duration(min(sent.Ahead, peersAheadMax)) * delayPerPeerAhead)
 	for time.Now().Before(end) && clock.Sleep(ctx, pollInterval) { // a peer may send, and go off before the end
 		sent, _ = n.fetchSentAlerts(ctx)
 		receipts = append(receipts, sent.Receipts...)
@@ -72,14 +72,14 @@ func (n *AlertNotifier) awaitPeerReceipts(ctx context.Context) []string {
 // notifyOnce is notify, unless another peer has a receipt for e. It adds the receipt to state if e has arrived either
 // way.
 func (n *AlertNotifier) notifyOnce(
-	ctx context.Context, e admin.Event, state *savedAlertDeliveryState, others func() []string,
+	ctx context.Context, e admin.Event, state *savedAlertDeliveryState, peerReceipts func() []string,
 ) {
 	if !n.hasSharedReceiver() {
 		n.notify(ctx, e)
 		return
 	}
 	receipt := n.receipt(e)
-	if slices.Contains(others(), receipt) || (ctx.Err() == nil && n.notify(ctx, e)) {
+	if slices.Contains(peerReceipts(), receipt) || (ctx.Err() == nil && n.notify(ctx, e)) {
 		all := append(state.Receipts, receipt)
 		state.Receipts = all[max(0, len(all)-receiptsMax):]
 	}

@@ -61,7 +61,7 @@ func passOneEvent(t *testing.T, targets []string) {
 		h.fetchSentAlerts = func(context.Context) (admin.SentAlerts, error) {
 			sent := admin.SentAlerts{Ahead: ahead}
 			for i, other := range hooks {
-				if i > 0 || time.Since(began) < turnDelay/2 {
+				if i > 0 || time.Since(began) < delayPerPeerAhead/2 {
 					sent.Receipts = append(sent.Receipts, Receipts(other.dataDir)...)
 				}
 			}

@@ -25,8 +25,8 @@ type pendingAlert struct {
 	Event   admin.Event `json:"event"`
 	Retries int         `json:"retries"`
 
-	pause time.Duration
-	due   time.Time
+	retryDelay  time.Duration
+	nextAttempt time.Time
 }
 
 // alertQueue is the list of waiting events, the oldest first.
@@ -40,8 +40,8 @@ type alertQueue struct {
 func (q *alertQueue) add(a pendingAlert) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	a.pause = retryDelayMin
-	a.due = time.Now().Add(retryDelayMin)
+	a.retryDelay = retryDelayMin
+	a.nextAttempt = time.Now().Add(retryDelayMin)
 	q.alerts = append(q.alerts, &a)
 	q.unsaved = true
 	if len(q.alerts) > alertsMax {
@@ -55,7 +55,9 @@ func (q *alertQueue) add(a pendingAlert) {
 func (q *alertQueue) dueAlerts() []*pendingAlert {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(q.alerts), func(a *pendingAlert) bool { return time.Now().Before(a.due) })
+	return slices.DeleteFunc(slices.Clone(q.alerts), func(a *pendingAlert) bool {
+		return time.Now().Before(a.nextAttempt)
+	})
 }
 
 // recordAttempt records a call, and reports whether it was the last one.
@@ -63,9 +65,9 @@ func (q *alertQueue) recordAttempt(a *pendingAlert, arrived bool) (last bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	a.Retries++
-	a.pause = min(2*a.pause, retryDelayMax)
+	a.retryDelay = min(2*a.retryDelay, retryDelayMax)
 	q.unsaved = true
-	a.due = time.Now().Add(a.pause)
+	a.nextAttempt = time.Now().Add(a.retryDelay)
 	if last = arrived || a.Retries >= retriesMax; last {
 		q.alerts = slices.DeleteFunc(q.alerts, func(b *pendingAlert) bool { return b == a })
 	}
@@ -92,12 +94,12 @@ func (q *alertQueue) takeSnapshot() (alerts []pendingAlert) {
 // retryLoop repeats failed calls until ctx ends. It delays no new event, and never waits for the data directory.
 func (n *AlertNotifier) retryLoop(ctx context.Context) {
 	for clock.Sleep(ctx, pollInterval) {
-		for _, a := range n.retries.dueAlerts() {
+		for _, a := range n.retryQueue.dueAlerts() {
 			err := n.callHook(ctx, a.Event, nil)
 			if err != nil && ctx.Err() != nil {
 				return
 			}
-			if n.retries.recordAttempt(a, err == nil) && err != nil {
+			if n.retryQueue.recordAttempt(a, err == nil) && err != nil {
 				n.log.Warn("an event has not reached the hook for a day, and is given up", "kind", a.Event.Kind,
 					"text", a.Event.Text, "err", err)
 			}
@@ -107,7 +109,7 @@ func (n *AlertNotifier) retryLoop(ctx context.Context) {
 
 // saveAlerts writes hookFile if the waiting events have changed.
 func (n *AlertNotifier) saveAlerts() error {
-	if state := n.state.Load(); state != nil && n.retries.hasUnsaved() {
+	if state := n.state.Load(); state != nil && n.retryQueue.hasUnsaved() {
 		return n.saveState(*state)
 	}
 	return nil

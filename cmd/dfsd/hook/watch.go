@@ -22,7 +22,7 @@ const (
 	stuckAfter         = 10 * time.Second // how long an event about a disk waits for the log
 	silentAfter        = 2 * time.Minute  // a daemon is reported if it does not answer for this time
 	firstAnswerTimeout = 15 * time.Minute // likewise before its first answer, because it may be rebuilding its state
-	loopCrashes        = 3                // crashes in a row that count as a loop
+	crashLoopThreshold = 3                // crashes in a row that count as a loop
 	crashResetAfter    = time.Hour        // time without a crash that ends a row
 )
 
@@ -34,7 +34,7 @@ func (n *AlertNotifier) notifyFailure(ctx context.Context, text string) bool {
 
 func (n *AlertNotifier) peerName() string {
 	host, _ := os.Hostname()
-	return cmp.Or(n.name, host)
+	return cmp.Or(n.configuredName, host)
 }
 
 // RecordCrash notes that the daemon has ended and will be restarted.
@@ -42,11 +42,11 @@ func (n *AlertNotifier) RecordCrash() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if time.Since(n.lastCrash) > crashResetAfter {
-		n.crashes = 0
+		n.consecutiveCrashes = 0
 	}
-	n.crashes++
+	n.consecutiveCrashes++
 	n.lastCrash = time.Now()
-	if n.crashes == loopCrashes {
+	if n.consecutiveCrashes == crashLoopThreshold {
 		n.crashLoopDue.Store(true)
 	}
 }
@@ -62,22 +62,22 @@ func (n *AlertNotifier) watchDaemon(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 
-	var waiting map[int64]time.Duration
-	for silent, limit := time.Duration(0), firstAnswerTimeout; ; {
+	var waitTimes map[int64]time.Duration
+	for silentFor, limit := time.Duration(0), firstAnswerTimeout; ; {
 		select {
 		case <-ctx.Done():
 			return
 		case events := <-answers:
-			silent = 0
+			silentFor = 0
 			limit = silentAfter
-			waiting = n.notifyStuckEvents(ctx, events, waiting)
+			waitTimes = n.notifyStuckEvents(ctx, events, waitTimes)
 		case <-tick.C:
 			if n.crashLoopDue.Swap(false) {
 				n.notifyFailure(ctx, fmt.Sprintf("its daemon has crashed %d times, and is restarted again",
-					loopCrashes))
+					crashLoopThreshold))
 			}
-			silent += pollInterval
-			if silent == limit {
+			silentFor += pollInterval
+			if silentFor == limit {
 				n.notifyFailure(ctx, fmt.Sprintf("its daemon has not answered for %.0f minutes", limit.Minutes()))
 			}
 		}
@@ -99,21 +99,21 @@ func (n *AlertNotifier) pollEvents(ctx context.Context, answers chan<- []admin.E
 // notifyStuckEvents passes on the events about disks that deliverNewEvents has not reached in time. It takes and
 // returns how long each has waited, by its time.
 func (n *AlertNotifier) notifyStuckEvents(
-	ctx context.Context, events []admin.Event, before map[int64]time.Duration,
+	ctx context.Context, events []admin.Event, prevWaitTimes map[int64]time.Duration,
 ) map[int64]time.Duration {
-	waiting := map[int64]time.Duration{}
+	waitTimes := map[int64]time.Duration{}
 	state := n.state.Load()
 	for _, e := range events {
 		if e.Kind != "disk" || (e.Number != 0 && (state == nil || e.Number <= state.Told)) {
 			continue
 		}
 		eventTime := e.Time.UnixNano()
-		waiting[eventTime] = before[eventTime] + pollInterval
-		if waiting[eventTime] == stuckAfter && n.claimEvent(e) {
+		waitTimes[eventTime] = prevWaitTimes[eventTime] + pollInterval
+		if waitTimes[eventTime] == stuckAfter && n.claimEvent(e) {
 			n.notify(ctx, e)
 		}
 	}
-	return waiting
+	return waitTimes
 }
 
 // claimEvent reports whether the caller is the first to pass on e. Both deliverNewEvents and watchDaemon pass on events
@@ -125,11 +125,11 @@ func (n *AlertNotifier) claimEvent(e admin.Event) bool {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if slices.ContainsFunc(n.claimed, func(c admin.Event) bool {
+	if slices.ContainsFunc(n.claimedDiskEvents, func(c admin.Event) bool {
 		return c.Time.Equal(e.Time) && (c.Number == 0 || e.Number == 0 || c.Number == e.Number)
 	}) {
 		return false
 	}
-	n.claimed = append(n.claimed[max(0, len(n.claimed)-remembered):], e)
+	n.claimedDiskEvents = append(n.claimedDiskEvents[max(0, len(n.claimedDiskEvents)-remembered):], e)
 	return true
 }

@@ -60,19 +60,19 @@ func (c *ioTrafficCounters) addDelta(prev, now ioTrafficCounters) {
 
 // ioTrafficHistory remembers the last hour and the last day in two rings of fixed size. The zero value is empty.
 type ioTrafficHistory struct {
-	mu         sync.Mutex
-	lastSample time.Time
-	last       ioTrafficCounters
-	hour       [time.Hour / hourStep]ioTrafficTimeBucket
-	day        [24 * time.Hour / dayStep]ioTrafficTimeBucket
+	mu           sync.Mutex
+	lastSample   time.Time
+	lastCounters ioTrafficCounters
+	hourBuckets  [time.Hour / hourStep]ioTrafficTimeBucket
+	dayBuckets   [24 * time.Hour / dayStep]ioTrafficTimeBucket
 }
 
 // ioTrafficTimeBucket has the sums of the samples that began in one step of a ring.
 type ioTrafficTimeBucket struct {
-	start   time.Time
-	covered time.Duration
-	sums    ioTrafficCounters
-	space   admin.SpaceStatus
+	start       time.Time
+	sampledTime time.Duration
+	sums        ioTrafficCounters
+	space       admin.SpaceStatus
 }
 
 // bucketAt returns the place in a ring for the step that begins at start. An older step may still be there.
@@ -87,15 +87,16 @@ func (h *ioTrafficHistory) add(now time.Time, c ioTrafficCounters, space admin.S
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	began := h.lastSample
-	prev := h.last
+	prev := h.lastCounters
 	h.lastSample = now
-	h.last = c
-	passed := now.Sub(began)
-	if passed <= 0 || passed > hourStep {
+	h.lastCounters = c
+	elapsed := now.Sub(began)
+	if elapsed <= 0 || elapsed > hourStep {
 		return
 	}
 
-	for length, ring := range map[time.Duration][]ioTrafficTimeBucket{hourStep: h.hour[:], dayStep: h.day[:]} {
+	for length, ring := range map[time.Duration][]ioTrafficTimeBucket{hourStep: h.hourBuckets[:],
+		dayStep: h.dayBuckets[:]} {
 		start := began.Truncate(length)
 		bucket := bucketAt(ring, length, start)
 
@@ -103,7 +104,7 @@ func (h *ioTrafficHistory) add(now time.Time, c ioTrafficCounters, space admin.S
 		if !bucket.start.Equal(start) {
 			*bucket = ioTrafficTimeBucket{start: start}
 		}
-		bucket.covered += passed
+		bucket.sampledTime += elapsed
 		bucket.space = space
 		bucket.sums.addDelta(prev, c)
 	}
@@ -112,10 +113,10 @@ func (h *ioTrafficHistory) add(now time.Time, c ioTrafficCounters, space admin.S
 // report returns the hour or the day that ends with the step of now.
 func (h *ioTrafficHistory) report(now time.Time, day bool) admin.Activity {
 	length := hourStep
-	ring := h.hour[:]
+	ring := h.hourBuckets[:]
 	if day {
 		length = dayStep
-		ring = h.day[:]
+		ring = h.dayBuckets[:]
 	}
 
 	to := now.Truncate(length).Add(length).UTC()
@@ -129,7 +130,7 @@ func (h *ioTrafficHistory) report(now time.Time, day bool) admin.Activity {
 		if !bucket.start.Equal(start) {
 			continue
 		}
-		mean := func(sum uint64) float64 { return float64(sum) / bucket.covered.Seconds() }
+		mean := func(sum uint64) float64 { return float64(sum) / bucket.sampledTime.Seconds() }
 		doc.Steps = append(doc.Steps, admin.ActivityStep{Start: start, Read: mean(bucket.sums.read),
 			Written: mean(bucket.sums.written), Sent: mean(bucket.sums.sent), Received: mean(bucket.sums.received),
 			Operations: mean(bucket.sums.operations), SpaceStatus: bucket.space})

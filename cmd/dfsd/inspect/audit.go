@@ -123,13 +123,13 @@ func (a *AdminAuditLogger) RecordJoin(from string, req identity.JoinRequest, err
 // RecordLayoutSet records that root or the daemon's user set the layout of a directory by its attribute, as dfsctl does
 // for them. Other users can only set that of their own directories. They must not fill the audit.
 func (a *AdminAuditLogger) RecordLayoutSet(c vfs.Caller, ino meta.Ino, text string, err error) {
-	who := admin.CallerCredentials{UID: a.users.Here(c.UID)}
-	if who.IsOrdinary() {
+	caller := admin.CallerCredentials{UID: a.users.Here(c.UID)}
+	if caller.IsOrdinary() {
 		return
 	}
 	v := a.store.FullView(0)
 	defer v.Close()
-	a.Record(admin.Act{Who: admin.UserName(int(who.UID)), What: admin.Printable("layout set " + text),
+	a.Record(admin.Act{Who: admin.UserName(int(caller.UID)), What: admin.Printable("layout set " + text),
 		On: admin.Printable(dirPath(v, ino)), Result: admin.ResultOf(err)})
 }
 

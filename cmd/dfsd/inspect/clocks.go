@@ -24,9 +24,9 @@ const (
 	readingLifetime = 24 * time.Hour // the clock may have been set since
 
 	// A proposal can reach this peer long after it was stamped. But two proposals hardly have the same long delay. So
-	// stamps count only if two of them arrive stampsApart, and agree within stampsAgree.
-	stampsApart = 10 * time.Second
-	stampsAgree = 2 * time.Second
+	// stamps count only if two of them arrive stampGapMin, and agree within stampSkewMax.
+	stampGapMin  = 10 * time.Second
+	stampSkewMax = 2 * time.Second
 
 	clocksNamedMax = 3 // peers in a note
 )
@@ -41,13 +41,13 @@ func (m *wallClockQueryMessage) fields(f *wire.FieldCodec) { wire.Ints(f, &m.Now
 
 // clockReading is the time that another peer's clock has shown. It stays true when this machine's clock is set.
 type clockReading struct {
-	shown time.Time
-	taken time.Duration // clock.Boot
+	wallTime time.Time
+	readAt   time.Duration // clock.Boot
 }
 
 // offsetFrom returns how far the clock of r is ahead of that of other.
 func (r clockReading) offsetFrom(other clockReading) time.Duration {
-	return r.shown.Add(other.taken - r.taken).Sub(other.shown)
+	return r.wallTime.Add(other.readAt - r.readAt).Sub(other.wallTime)
 }
 
 // peerClock is all that is known of one peer's clock. Zero values are unknown.
@@ -82,19 +82,19 @@ func (c *ClockSkewMonitor) Applied(entry state.AppliedEntry) {
 	if entry.Stamp.Peer.IsZero() {
 		return
 	}
-	stamp := clockReading{shown: time.Unix(0, entry.Stamp.Time), taken: clock.Boot()}
+	stamp := clockReading{wallTime: time.Unix(0, entry.Stamp.Time), readAt: clock.Boot()}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	known := c.peerLocked(entry.Stamp.Peer)
-	if stamp.offsetFrom(known.reading).Abs() > clock.SkewMax/2 { // the clock may have been set
-		known.reading = clockReading{}
+	peerState := c.peerLocked(entry.Stamp.Peer)
+	if stamp.offsetFrom(peerState.reading).Abs() > clock.SkewMax/2 { // the clock may have been set
+		peerState.reading = clockReading{}
 	}
 	switch {
-	case stamp.offsetFrom(known.firstStamp).Abs() > stampsAgree:
-		known.firstStamp = stamp
-	case stamp.taken-known.firstStamp.taken >= stampsApart:
-		known.reading = stamp
+	case stamp.offsetFrom(peerState.firstStamp).Abs() > stampSkewMax:
+		peerState.firstStamp = stamp
+	case stamp.readAt-peerState.firstStamp.readAt >= stampGapMin:
+		peerState.reading = stamp
 	}
 }
 
@@ -116,8 +116,8 @@ func (c *ClockSkewMonitor) peerLocked(id cluster.PeerID) *peerClock {
 func (c *ClockSkewMonitor) queryPeers(ctx context.Context, v cluster.View) {
 	var calls sync.WaitGroup
 	for _, p := range v.Peers {
-		answers := p.ID != v.Self && p.Level >= level.WayBack && p.Seen == cluster.Alive && !c.Net.IsSilent(p.ID)
-		if answers && c.beginQuery(p.ID) {
+		canAnswer := p.ID != v.Self && p.Level >= level.WayBack && p.Seen == cluster.Alive && !c.Net.IsSilent(p.ID)
+		if canAnswer && c.beginQuery(p.ID) {
 			calls.Go(func() { c.queryPeer(ctx, p.ID) })
 		}
 	}
@@ -128,11 +128,11 @@ func (c *ClockSkewMonitor) queryPeers(ctx context.Context, v cluster.View) {
 func (c *ClockSkewMonitor) beginQuery(id cluster.PeerID) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	known := c.peerLocked(id)
-	if known.lastQueried != 0 && clock.Boot()-known.lastQueried < clockQueryInterval {
+	peerState := c.peerLocked(id)
+	if peerState.lastQueried != 0 && clock.Boot()-peerState.lastQueried < clockQueryInterval {
 		return false
 	}
-	known.lastQueried = clock.Boot()
+	peerState.lastQueried = clock.Boot()
 	return true
 }
 
@@ -150,12 +150,12 @@ func (c *ClockSkewMonitor) queryPeer(ctx context.Context, id cluster.PeerID) {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.peerLocked(id).reading = clockReading{shown: time.Unix(0, reply.Now), taken: began + took/2}
+	c.peerLocked(id).reading = clockReading{wallTime: time.Unix(0, reply.Now), readAt: began + took/2}
 }
 
 // offsets returns how far the known clocks of other members are ahead of this peer's.
 func (c *ClockSkewMonitor) offsets(v cluster.View) map[cluster.PeerID]time.Duration {
-	own := clockReading{shown: c.Now(), taken: clock.Boot()}
+	ownReading := clockReading{wallTime: c.Now(), readAt: clock.Boot()}
 	offsets := map[cluster.PeerID]time.Duration{}
 
 	c.mu.Lock()
@@ -164,8 +164,9 @@ func (c *ClockSkewMonitor) offsets(v cluster.View) map[cluster.PeerID]time.Durat
 		switch {
 		case v.Find(id) == nil:
 			delete(c.peers, id)
-		case id != v.Self && !known.reading.shown.IsZero() && own.taken-known.reading.taken < readingLifetime:
-			offsets[id] = known.reading.offsetFrom(own)
+		case id != v.Self && !known.reading.wallTime.IsZero() &&
+			ownReading.readAt-known.reading.readAt < readingLifetime:
+			offsets[id] = known.reading.offsetFrom(ownReading)
 		}
 	}
 	return offsets

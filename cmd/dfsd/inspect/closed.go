@@ -34,13 +34,13 @@ func (fas *FileAdminService) ClosedFiles(
 		return nil, 0, err
 	}
 
-	written, silent, err := fas.queryWritersOn(ctx, peers, inos)
-	closed := slices.DeleteFunc(slices.Clone(inos), func(ino meta.Ino) bool { return written[ino] })
-	if err != nil || len(silent) > 0 || len(closed) == 0 {
+	openForWrite, silentPeers, err := fas.queryWritersOn(ctx, peers, inos)
+	closed := slices.DeleteFunc(slices.Clone(inos), func(ino meta.Ino) bool { return openForWrite[ino] })
+	if err != nil || len(silentPeers) > 0 || len(closed) == 0 {
 		return nil, 0, err
 	}
 
-	redone, err := fas.queryRedoCount(ctx, peer)
+	redoCount, err := fas.queryRedoCount(ctx, peer)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -52,7 +52,7 @@ func (fas *FileAdminService) ClosedFiles(
 	if _, err := fas.sessionPeer(w.Session); err != nil {
 		return nil, 0, err
 	}
-	return closed, redone, nil
+	return closed, redoCount, nil
 }
 
 func (fas *FileAdminService) isSilent(p cluster.PeerID) bool {

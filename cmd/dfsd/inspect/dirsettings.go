@@ -25,13 +25,13 @@ func (fas *FileAdminService) TreeSettings(
 			return fault.New(path, fault.NotDir, "only directories have settings")
 		}
 
-		own, err := indexedSettings(v, top.Ino)
+		settingsByDir, err := indexedSettings(v, top.Ino)
 		if err != nil {
 			return err
 		}
 
 		walker := descent.Walker{List: v.Entries}
-		above := []placement.Layout{}
+		ancestorLayouts := []placement.Layout{}
 		_, err = walker.Run(meta.Dentry{Name: ".", Inode: top}, func(e meta.Dentry) (bool, error) {
 			if e.Inode.Type != meta.Dir {
 				return true, nil
@@ -41,11 +41,12 @@ func (fas *FileAdminService) TreeSettings(
 				return false, err
 			}
 
-			settings := own[dir.Ino]
+			settings := settingsByDir[dir.Ino]
 			depth := walker.Depth()
 
 			// A layout is listed only where it differs from that of the parent.
-			if above = append(above[:depth], dir.Layout); depth == 0 || above[depth-1] != dir.Layout {
+			if ancestorLayouts = append(ancestorLayouts[:depth], dir.Layout); depth == 0 ||
+				ancestorLayouts[depth-1] != dir.Layout {
 				settings.Layout = dir.Layout.String()
 			}
 			if dir.Shared == dir.Ino {

@@ -44,7 +44,7 @@ func (e *EncryptionAdminService) Encrypt(ctx context.Context, rotate bool) (admi
 			"install the newest dfs on every machine, then try again")
 	}
 
-	run, keys, err := e.Jobs.Encryption()
+	progress, keyCount, err := e.Jobs.Encryption()
 	if err == nil {
 		_, err = e.Store.ProposeKeys(ctx, func(v state.View) (state.ClusterFactOp, error) {
 			if all, err := v.DataKeys(); err != nil || (len(all) > 0 && !rotate) {
@@ -54,7 +54,7 @@ func (e *EncryptionAdminService) Encrypt(ctx context.Context, rotate bool) (admi
 		})
 	}
 
-	if err == nil && !run.IsRunning() && !(rotate && keys > 0) {
+	if err == nil && !progress.IsRunning() && !(rotate && keyCount > 0) {
 		err = e.Jobs.BeginEncryption(ctx)
 	}
 	if err != nil {
@@ -66,26 +66,26 @@ func (e *EncryptionAdminService) Encrypt(ctx context.Context, rotate bool) (admi
 // Progress returns the progress according to the log.
 func (e *EncryptionAdminService) Progress() admin.Encryption {
 	status := admin.Encryption{Remains: []string{}}
-	run, keys, err := e.Jobs.Encryption()
+	progress, keyCount, err := e.Jobs.Encryption()
 	if err != nil {
 		return status
 	}
 
-	status.DataKey = uint32(keys)
-	status.Running = run.IsRunning()
-	status.DoneBytes = run.Done
-	status.LeftBytes = max(0, run.Left)
-	status.Began = timeOrNil(run.Began)
-	status.Ended = timeOrNil(run.Ended)
-	status.Note = run.Note
-	if took := time.Since(time.Unix(0, run.Began)); run.IsRunning() && run.Done > 0 && took > 0 {
-		seconds := took.Seconds() / float64(run.Done) * float64(run.Left)
+	status.DataKey = uint32(keyCount)
+	status.Running = progress.IsRunning()
+	status.DoneBytes = progress.Done
+	status.LeftBytes = max(0, progress.Left)
+	status.Began = timeOrNil(progress.Began)
+	status.Ended = timeOrNil(progress.Ended)
+	status.Note = progress.Note
+	if took := time.Since(time.Unix(0, progress.Began)); progress.IsRunning() && progress.Done > 0 && took > 0 {
+		seconds := took.Seconds() / float64(progress.Done) * float64(progress.Left)
 		status.SecondsLeft = &seconds
-	} else if run.IsRunning() && run.Left > 0 && e.Rate > 0 {
-		seconds := float64(run.Left) / float64(e.Rate)
+	} else if progress.IsRunning() && progress.Left > 0 && e.Rate > 0 {
+		seconds := float64(progress.Left) / float64(e.Rate)
 		status.SecondsLeft = &seconds
 	}
-	if run.Began == 0 {
+	if progress.Began == 0 {
 		return status
 	}
 
@@ -98,12 +98,12 @@ func (e *EncryptionAdminService) Progress() admin.Encryption {
 	peers := slices.SortedFunc(slices.Values(e.Roster.View().Peers),
 		func(p, q cluster.Peer) int { return strings.Compare(p.Name, q.Name) })
 	for _, p := range peers {
-		away := absences[p.ID].Since
-		if !mayHavePlain(run, p.Secrecy, away, time.Now().UnixNano()) {
+		awaySince := absences[p.ID].Since
+		if !mayHavePlain(progress, p.Secrecy, awaySince, time.Now().UnixNano()) {
 			continue
 		}
 		status.Remains = append(status.Remains, p.Name)
-		if away != 0 {
+		if awaySince != 0 {
 			status.Away = append(status.Away, p.Name)
 		} else if p.Secrecy.Has(cluster.PlainState) {
 			status.Restart = append(status.Restart, p.Name)
@@ -114,12 +114,12 @@ func (e *EncryptionAdminService) Progress() admin.Encryption {
 
 // mayHavePlain reports whether a peer's disk may still have plain data. secrecy is its last report, and away the time
 // since which it is absent, or 0.
-func mayHavePlain(run state.EncryptionProgress, secrecy cluster.Secrecy, away, now int64) bool {
+func mayHavePlain(progress state.EncryptionProgress, secrecy cluster.Secrecy, awaySince, now int64) bool {
 	switch {
 	case secrecy.Has(cluster.PlainLeft):
 		return true
 	case secrecy.Has(cluster.SecrecyReported): // the report may be older than the run
-		return run.Done > 0 && run.Ended > 0 && now-run.Ended < int64(plainReportDelay)
+		return progress.Done > 0 && progress.Ended > 0 && now-progress.Ended < int64(plainReportDelay)
 	}
-	return run.IsRunning() || cmp.Or(away, now)-run.Ended < int64(plainRemovalDelay)
+	return progress.IsRunning() || cmp.Or(awaySince, now)-progress.Ended < int64(plainRemovalDelay)
 }

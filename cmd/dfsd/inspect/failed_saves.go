@@ -20,10 +20,10 @@ func (csr *ClusterStatusReporter) failedSavesStatus(ctx context.Context) admin.F
 
 // describeHeldSaves returns the files whose texts stay when the caller empties a directory.
 func (fas *FileAdminService) describeHeldSaves(
-	ctx context.Context, v *meta.MaintenanceQueryView, held []trash.PathEntry,
+	ctx context.Context, v *meta.MaintenanceQueryView, heldEntries []trash.PathEntry,
 ) (admin.FailedSaves, error) {
 	files := map[meta.Ino]bool{}
-	for _, item := range held {
+	for _, item := range heldEntries {
 		files[item.Successor] = true
 	}
 	saves, err := v.FailedSaves()
@@ -33,18 +33,18 @@ func (fas *FileAdminService) describeHeldSaves(
 
 // describeFailedSaves counts all saves. It names a file only to its owner, and to users who may read its old text.
 func describeFailedSaves(
-	ctx context.Context, v *meta.MaintenanceQueryView, who requestingUser, saves []meta.IncompletelySavedFile,
-	cramped bool,
+	ctx context.Context, v *meta.MaintenanceQueryView, user requestingUser, saves []meta.IncompletelySavedFile,
+	lowOnSpace bool,
 ) admin.FailedSaves {
-	doc := admin.FailedSaves{Count: len(saves), NamesRefused: cramped && len(saves) > 0}
+	doc := admin.FailedSaves{Count: len(saves), NamesRefused: lowOnSpace && len(saves) > 0}
 	for _, s := range saves {
 		if len(doc.Files) == admin.FailedSavesMax {
 			break
 		}
 		path := pathOrNumber(v, s.File.Ino)
 		text := s.Texts[0]
-		trashPath, readable := trash.HeldTextPath(ctx, v, who.Subject, text)
-		if who.maySeeFileName(v, s.File, path) || (readable && trashPath == path) {
+		trashPath, readable := trash.HeldTextPath(ctx, v, user.Subject, text)
+		if user.maySeeFileName(v, s.File, path) || (readable && trashPath == path) {
 			doc.Files = append(doc.Files,
 				admin.FailedSave{Path: admin.Path(path), ID: trash.ID(text.Key), TrashPath: admin.Path(trashPath),
 					HardLinked: s.File.Nlink > 1})

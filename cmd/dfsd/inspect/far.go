@@ -36,15 +36,15 @@ func (csr *ClusterStatusReporter) describeFarState(status *admin.FarStatus, p cl
 
 	states, err := v.FarStates()
 	hints := csr.Roster.AllHints()[p.ID] // the log never learns of a bad copy that is the only one
-	switch held := states.NewestOn(p.ID); {
+	switch newestState := states.NewestOn(p.ID); {
 	case err != nil:
 		status.NoState = "the metadata cannot be read here"
-	case held != nil && (hints.Bad > 0 || (hints.Surveying && hints.DiskTrouble != "")):
+	case newestState != nil && (hints.Bad > 0 || (hints.Surveying && hints.DiskTrouble != "")):
 		status.NoState = "its last one may have gaps, because some of its copies are rotten or missing"
-	case held != nil && held.IsCompleteOn(p.ID):
-		status.State = new(held.TakenAt())
-		status.StateCurrent = states.Current && held == states.Newest()
-	case held != nil:
+	case newestState != nil && newestState.IsCompleteOn(p.ID):
+		status.State = new(newestState.TakenAt())
+		status.StateCurrent = states.Current && newestState == states.Newest()
+	case newestState != nil:
 		status.NoState = "its last one may have gaps, after lost copies or a change of a layout"
 	case csr.Store.Machine.Level() < level.Programs:
 		status.NoState = "all peers must be updated first"
@@ -63,13 +63,13 @@ func (csr *ClusterStatusReporter) describeFarState(status *admin.FarStatus, p cl
 
 // hasLostFarData reports whether far peers wait for data that only dead and removed peers have.
 func hasLostFarData(v *meta.MaintenanceQueryView, members cluster.View) bool {
-	var left []cluster.PeerID
+	var livePeers []cluster.PeerID
 	for _, p := range members.Peers {
 		if p.State != cluster.Dead {
-			left = append(left, p.ID)
+			livePeers = append(livePeers, p.ID)
 		}
 	}
-	lost, _ := v.LostForFar(left) // it only chooses between reasons
+	lost, _ := v.LostForFar(livePeers) // it only chooses between reasons
 	return lost
 }
 
@@ -91,9 +91,9 @@ func farTrouble(peers []admin.PeerStatus) string {
 }
 
 // staysOffFarPeers reports whether there are far peers, and data with the layout layout will not be on them in the end.
-func (fas *FileAdminService) staysOffFarPeers(judge *placement.RedundancyChecker, layout placement.Layout) bool {
-	becomesStripes := layout.IsStriped() && int(layout.Data)+int(layout.Parity) <= judge.MemberCount()
+func (fas *FileAdminService) staysOffFarPeers(checker *placement.RedundancyChecker, layout placement.Layout) bool {
+	willBeStriped := layout.IsStriped() && int(layout.Data)+int(layout.Parity) <= checker.MemberCount()
 	stripesStay := fas.Machine.Level() < level.Programs
-	return len(judge.FarMembers()) > 0 &&
-		((becomesStripes && stripesStay) || len(judge.FarMembersFor(layout.Goal())) == 0)
+	return len(checker.FarMembers()) > 0 &&
+		((willBeStriped && stripesStay) || len(checker.FarMembersFor(layout.Goal())) == 0)
 }

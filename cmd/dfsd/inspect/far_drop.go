@@ -26,9 +26,9 @@ func (s *SnapshotAdminService) DropFarState(
 
 	var states meta.FarSiteSnapshotStatus
 	var risk string
-	silent, err := s.Flushes.FlushAll(ctx) // gossip needs seconds to notice a dead peer
+	silentPeers, err := s.Flushes.FlushAll(ctx) // gossip needs seconds to notice a dead peer
 	if err == nil {
-		states, risk, err = s.farStatesAndRisk(ctx, silent)
+		states, risk, err = s.farStatesAndRisk(ctx, silentPeers)
 	}
 	if err != nil {
 		return doc, err
@@ -63,7 +63,7 @@ func (s *SnapshotAdminService) DropFarState(
 func planDrop(
 	states meta.FarSiteSnapshotStatus, id cluster.PeerID, members cluster.View,
 ) (doc admin.StateDropped, ops []meta.Op) {
-	var left meta.FarSiteSnapshotStatus
+	var remaining meta.FarSiteSnapshotStatus
 	for _, s := range states.List {
 		switch {
 		case slices.Contains(s.Holders, id):
@@ -72,11 +72,11 @@ func planDrop(
 		case len(s.OfferingPeers()) == 0:
 			ops = append(ops, meta.AdvanceFarSiteSnapshot{Number: s.Number, Step: meta.FarYields})
 		default:
-			left.List = append(left.List, s)
+			remaining.List = append(remaining.List, s)
 		}
 	}
 	for _, p := range members.Peers {
-		if states.NewestOn(p.ID) != nil && left.NewestOn(p.ID) == nil {
+		if states.NewestOn(p.ID) != nil && remaining.NewestOn(p.ID) == nil {
 			doc.Peers = append(doc.Peers, p.Name)
 		}
 	}
@@ -86,14 +86,15 @@ func planDrop(
 // farStatesAndRisk returns the far states, and the reason why the near peers may lack data, or "". Only peers count
 // that have answered, and that vouch for all their copies.
 func (s *SnapshotAdminService) farStatesAndRisk(
-	ctx context.Context, silent []string,
+	ctx context.Context, silentPeers []string,
 ) (states meta.FarSiteSnapshotStatus, _ string, _ error) {
 	hints := s.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
-	var sound []cluster.PeerID
+	var verifiedPeers []cluster.PeerID
 	for _, p := range placement.WithoutFar(s.Roster.View()).Peers {
-		if h := hints[p.ID]; isServing(&p) && !slices.Contains(silent, p.Name) && !h.Surveying && h.Bad+h.Damaged == 0 {
+		if h := hints[p.ID]; isServing(&p) && !slices.Contains(silentPeers, p.Name) && !h.Surveying &&
+			h.Bad+h.Damaged == 0 {
 			if now, err := s.Stores.StoreCondition(ctx, p.ID); err == nil && !now.Unverified {
-				sound = append(sound, p.ID)
+				verifiedPeers = append(verifiedPeers, p.ID)
 			}
 		}
 	}
@@ -106,7 +107,7 @@ func (s *SnapshotAdminService) farStatesAndRisk(
 	if states, err = v.FarStates(); err != nil {
 		return states, "", err
 	}
-	if lacking, err := v.Unreadable(sound); err != nil || lacking.Blocks == 0 {
+	if lacking, err := v.Unreadable(verifiedPeers); err != nil || lacking.Blocks == 0 {
 		return states, "", err
 	}
 	return states, "some data at home is unreadable, or not checked yet", nil

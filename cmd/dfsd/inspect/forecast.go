@@ -16,16 +16,17 @@ import (
 
 // dataLossRiskSummary says which data cannot be read now, and which would follow with the next failure.
 type dataLossRiskSummary struct {
-	unreadable  int64                              // bytes on dead peers only, and bytes in bad replicas only
-	damaged     bool                               // some of them are of the second kind
-	counting    bool                               // a peer that has found damage has more copies to check
-	stranded    bool                               // some data is only on peers that are dead, suspect or stalled
-	soleCopies  map[cluster.PeerID]meta.DataAmount // data that depends on one peer
-	uncertainty string                             // why the maps may name replicas that do not exist; "": they do not
+	unreadableBytes int64                              // bytes on dead peers only, and bytes in bad replicas only
+	hasDamagedData  bool                               // some of them are of the second kind
+	stillCounting   bool                               // a peer that has found damage has more copies to check
+	hasStrandedData bool                               // some data is only on peers that are dead, suspect or stalled
+	soleCopies      map[cluster.PeerID]meta.DataAmount // data that depends on one peer
+	// why the maps may name replicas that do not exist; "": they do not
+	uncertainty string
 
 	// A peer lacks a disk whose copies the maps still count. They do not say which copies these are, so none of that
 	// peer's copies count here, and the amounts are upper bounds.
-	upperBounds bool
+	isUpperBound bool
 }
 
 // assessDataRisk reads the histogram and the reports of the members in v.
@@ -33,32 +34,32 @@ func assessDataRisk(
 	store *drive.MetaStore, members cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus,
 ) (risk dataLossRiskSummary, err error) {
 	var serving, notDead []cluster.PeerID
-	var lacking string // a peer that lacks a disk
-	var missed int64   // unreadable bytes that such peers have noticed
+	var peerLackingDisk string // a peer that lacks a disk
+	var missingDiskBytes int64 // unreadable bytes that such peers have noticed
 
 	for _, p := range members.Peers {
 		if p.Seen == cluster.Dead {
 			continue
 		}
 		if h := hints[p.ID]; h.Surveying && h.DiskTrouble != "" {
-			risk.upperBounds = true
-			lacking = p.Name
-			missed += h.Unreadable
+			risk.isUpperBound = true
+			peerLackingDisk = p.Name
+			missingDiskBytes += h.Unreadable
 			continue
 		}
 		notDead = append(notDead, p.ID)
 		if isServing(&p) {
 			serving = append(serving, p.ID)
 		}
-		risk.unreadable += hints[p.ID].Unreadable
+		risk.unreadableBytes += hints[p.ID].Unreadable
 		if h := hints[p.ID]; h.Bad > 0 {
-			risk.counting = risk.counting || (h.Damaged > 0 && h.Bad > h.Damaged)
+			risk.stillCounting = risk.stillCounting || (h.Damaged > 0 && h.Bad > h.Damaged)
 			risk.uncertainty = p.Name + " has rotten or missing copies"
 		}
 	}
 
-	if risk.upperBounds {
-		risk.uncertainty = lacking + " is without one of its disks"
+	if risk.isUpperBound {
+		risk.uncertainty = peerLackingDisk + " is without one of its disks"
 	}
 	if names := SurveyingPeers(members, hints); risk.uncertainty == "" && len(names) > 0 {
 		risk.uncertainty = names[0] + " has not checked its copies yet"
@@ -72,10 +73,10 @@ func assessDataRisk(
 		return risk, err
 	}
 
-	risk.damaged = risk.unreadable+missed > 0
-	risk.stranded = exposure.Stranded.Blocks > 0
+	risk.hasDamagedData = risk.unreadableBytes+missingDiskBytes > 0
+	risk.hasStrandedData = exposure.Stranded.Blocks > 0
 	risk.soleCopies = exposure.Sole
-	risk.unreadable += max(missed, exposure.Gone.Bytes())
+	risk.unreadableBytes += max(missingDiskBytes, exposure.Gone.Bytes())
 	return risk, nil
 }
 
@@ -141,22 +142,22 @@ func SurveyingPeers(members cluster.View, hints map[cluster.PeerID]roster.Gossip
 
 // headline describes the data that cannot be read now, or returns "".
 func (r dataLossRiskSummary) headline() string {
-	if r.unreadable == 0 {
+	if r.unreadableBytes == 0 {
 		return ""
 	}
 	command := "dfsctl fsck --quick"
-	if r.damaged { // only reading finds rot
+	if r.hasDamagedData { // only reading finds rot
 		command = "dfsctl fsck"
 	}
-	text := fmt.Sprintf("%s cannot be read now (%s lists the files)", r.amountText(r.unreadable), command)
-	if r.counting {
+	text := fmt.Sprintf("%s cannot be read now (%s lists the files)", r.amountText(r.unreadableBytes), command)
+	if r.stillCounting {
 		text += "; the count is not finished"
 	}
 	return text
 }
 
 func (r dataLossRiskSummary) amountText(bytes int64) string {
-	if r.upperBounds {
+	if r.isUpperBound {
 		return "up to " + cluster.FormatBytes(bytes)
 	}
 	return cluster.FormatBytes(bytes)
@@ -166,15 +167,15 @@ func (r dataLossRiskSummary) amountText(bytes int64) string {
 func (r dataLossRiskSummary) caveat(v cluster.View, lost meta.DataAmount) (clause string) {
 	largest := lost.Bytes()
 	for _, p := range v.Peers {
-		if only := r.soleCopies[p.ID].Bytes(); only > largest {
-			clause = fmt.Sprintf("; %s depends on %s alone", r.amountText(only), p.Name)
-			largest = only
+		if soleBytes := r.soleCopies[p.ID].Bytes(); soleBytes > largest {
+			clause = fmt.Sprintf("; %s depends on %s alone", r.amountText(soleBytes), p.Name)
+			largest = soleBytes
 		}
 	}
 	switch {
 	case r.uncertainty == "":
 		return clause
-	case r.upperBounds && clause != "":
+	case r.isUpperBound && clause != "":
 		return clause + ": " + r.uncertainty
 	}
 	return clause + "; more may be at risk: " + r.uncertainty
@@ -184,63 +185,63 @@ func (r dataLossRiskSummary) caveat(v cluster.View, lost meta.DataAmount) (claus
 // failure costs most.
 func (r dataLossRiskSummary) describeNextFailure(v cluster.View) string {
 	voters := 0
-	present := 0
-	too := ""
-	more := ""
+	presentVoters := 0
+	tooWord := ""
+	moreWord := ""
 	for i := range v.Peers {
 		if v.Peers[i].Seen == cluster.Dead && !v.Peers[i].Optional() {
-			too = " too"
-			more = " more"
+			tooWord = " too"
+			moreWord = " more"
 		}
 		if v.Peers[i].Voter {
 			voters++
 			if isServing(&v.Peers[i]) {
-				present++
+				presentVoters++
 			}
 		}
 	}
 
-	critical := present-1 < voters/2+1 // each present voter
-	worst := ""
-	worstStops := false
-	lost := meta.DataAmount{}
+	quorumAtRisk := presentVoters-1 < voters/2+1 // each present voter
+	worstPeer := ""
+	worstStopsDrive := false
+	worstLoss := meta.DataAmount{}
 	for i := range v.Peers {
 		p := &v.Peers[i]
 		if !isServing(p) {
 			continue
 		}
-		stops := critical && p.Voter
-		only := r.soleCopies[p.ID]
-		if (stops && !worstStops) || (stops == worstStops && only.Blocks > lost.Blocks) {
-			worst = p.Name
-			worstStops = stops
-			lost = only
+		stopsDrive := quorumAtRisk && p.Voter
+		soleData := r.soleCopies[p.ID]
+		if (stopsDrive && !worstStopsDrive) || (stopsDrive == worstStopsDrive && soleData.Blocks > worstLoss.Blocks) {
+			worstPeer = p.Name
+			worstStopsDrive = stopsDrive
+			worstLoss = soleData
 		}
 	}
 
-	until := "most voters are back"
+	untilClause := "most voters are back"
 	if voters == 1 {
-		until = "it is back"
+		untilClause = "it is back"
 	}
 
-	bytes := r.amountText(lost.Bytes())
-	caveat := r.caveat(v, lost)
+	bytes := r.amountText(worstLoss.Bytes())
+	caveat := r.caveat(v, worstLoss)
 	switch {
-	case worstStops && lost.Blocks > 0:
+	case worstStopsDrive && worstLoss.Blocks > 0:
 		return fmt.Sprintf("if %s fails%s, the drive stops until %s, and %s has no other copy that is there",
-			worst, too, until, bytes) + caveat
-	case worstStops:
-		return fmt.Sprintf("if %s fails%s, the drive stops until %s", worst, too, until) + caveat
-	case lost.Blocks > 0:
+			worstPeer, tooWord, untilClause, bytes) + caveat
+	case worstStopsDrive:
+		return fmt.Sprintf("if %s fails%s, the drive stops until %s", worstPeer, tooWord, untilClause) + caveat
+	case worstLoss.Blocks > 0:
 		return fmt.Sprintf("if %s fails%s, %s cannot be read until a peer that has it is back",
-			worst, too, bytes) + caveat
+			worstPeer, tooWord, bytes) + caveat
 	case r.uncertainty != "":
-		return fmt.Sprintf("if one%s peer fails, some data may be unreadable: %s", more, r.uncertainty)
-	case r.stranded:
+		return fmt.Sprintf("if one%s peer fails, some data may be unreadable: %s", moreWord, r.uncertainty)
+	case r.hasStrandedData:
 		return fmt.Sprintf("if one%s peer fails, the drive goes on, but some data is only on peers that do not answer",
-			more)
+			moreWord)
 	}
-	return fmt.Sprintf("if one%s peer fails, %s", more, noCostText)
+	return fmt.Sprintf("if one%s peer fails, %s", moreWord, noCostText)
 }
 
 const noCostText = "the drive goes on and all data can be read"

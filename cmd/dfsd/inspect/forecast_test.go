@@ -53,7 +53,8 @@ func TestTheCostOfTheNextFailure(t *testing.T) {
 
 func TestAnUnfinishedCountOfALossSaysSo(t *testing.T) {
 	const want = "2.0 MB cannot be read now (dfsctl fsck lists the files); the count is not finished"
-	if got := (dataLossRiskSummary{unreadable: 2e6, damaged: true, counting: true}).headline(); got != want {
+	if got := (dataLossRiskSummary{unreadableBytes: 2e6, hasDamagedData: true, stillCounting: true}).headline(); got !=
+		want {
 		t.Errorf("%q", got)
 	}
 }

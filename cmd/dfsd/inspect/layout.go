@@ -31,13 +31,13 @@ func (fas *FileAdminService) ConvertLayout(ctx context.Context, path string) (ad
 	files := []meta.Ino{} // nil would convert the whole drive
 	var changes errgroup.Group
 	changes.SetLimit(layoutChangesMax)
-	_, err = fas.walkBelow(ctx, top, func(i meta.Inode, elsewhere bool) {
+	_, err = fas.walkBelow(ctx, top, func(i meta.Inode, linkedOutside bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
 		want := i.Layout.As(top.Layout.Redundancy())
 		want.Zones = top.Layout.Zones
-		if elsewhere { // its other directory may be safer
+		if linkedOutside { // its other directory may be safer
 			want = i.Layout.MovedTo(top.Layout, true)
 		}
 		if i.Layout != want && (i.Type == meta.File || i.Type == meta.Dir) {
@@ -83,9 +83,9 @@ func (fas *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 		return admin.LayoutPlan{}, err
 	}
 
-	judge := placement.RedundancyCheckerFor(fas.Roster.View())
-	plan := layoutCost(layout, judge.MemberCount())
-	if far := len(judge.FarMembers()); !fas.staysOffFarPeers(judge, layout) {
+	checker := placement.RedundancyCheckerFor(fas.Roster.View())
+	plan := layoutCost(layout, checker.MemberCount())
+	if far := len(checker.FarMembers()); !fas.staysOffFarPeers(checker, layout) {
 		plan.Space += float64(far)
 		plan.Failures += far
 	}
@@ -93,7 +93,7 @@ func (fas *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 	plan.Layout = fas.describeLayout(layout)
 
 	var files []meta.Ino
-	unlisted, err := fas.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
+	unlistedDirs, err := fas.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
 		}
@@ -101,9 +101,9 @@ func (fas *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 	if err != nil {
 		return plan, err
 	}
-	if unlisted > 0 {
+	if unlistedDirs > 0 {
 		plan.Layout.Note = strings.TrimPrefix(fmt.Sprintf("%s; you may not list %d of the directories, so their "+
-			"contents are left out", plan.Layout.Note, unlisted), "; ")
+			"contents are left out", plan.Layout.Note, unlistedDirs), "; ")
 	}
 
 	v, err := fas.Store.NewestFullView()
@@ -172,33 +172,34 @@ func (fas *FileAdminService) lookupDir(ctx context.Context, path string) (top me
 	return top, err
 }
 
-// walkBelow calls fn for all files and directories below a directory, once for each inode. elsewhere says that a file
-// also has a name outside. It leaves out the contents of the directories that the user may not list, and counts these.
+// walkBelow calls fn for all files and directories below a directory, once for each inode. linkedOutside says that a
+// file also has a name outside. It leaves out the contents of the directories that the user may not list, and counts
+// these.
 func (fas *FileAdminService) walkBelow(
-	ctx context.Context, top meta.Inode, fn func(i meta.Inode, elsewhere bool),
+	ctx context.Context, top meta.Inode, fn func(i meta.Inode, linkedOutside bool),
 ) (int, error) {
-	who := actorOf(ctx, fas.IDs, fas.Roster.Role())
-	unlisted := 0
-	linked := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
+	user := actorOf(ctx, fas.IDs, fas.Roster.Role())
+	unlistedDirs := 0
+	hardLinkedFiles := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
 		for after, more := meta.DirCursor(0), true; more; {
 			if err := ctx.Err(); err != nil {
-				return unlisted, fault.WrapKind("layout", fault.Canceled, err)
+				return unlistedDirs, fault.WrapKind("layout", fault.Canceled, err)
 			}
 
 			v, err := fas.Store.NewestFullView()
 			if err != nil {
-				return unlisted, err
+				return unlistedDirs, err
 			}
-			list, err := who.list(v, todo[0], after, 256)
+			list, err := user.list(v, todo[0], after, 256)
 			v.Close()
 			if errors.Is(err, fault.Permission) {
-				unlisted++
+				unlistedDirs++
 				break
 			}
 			if err != nil {
 				if err = ignoreNotExist(err); err != nil {
-					return unlisted, err
+					return unlistedDirs, err
 				}
 				break
 			}
@@ -206,7 +207,7 @@ func (fas *FileAdminService) walkBelow(
 			more = len(list) == 256
 			for _, d := range list {
 				after = d.Cursor
-				inode, seen := linked[d.Inode.Ino]
+				inode, seen := hardLinkedFiles[d.Inode.Ino]
 				if !seen {
 					inode = d.Inode
 				}
@@ -215,7 +216,7 @@ func (fas *FileAdminService) walkBelow(
 					todo = append(todo, inode.Ino)
 				case seen || inode.Nlink > 1:
 					inode.Nlink = max(inode.Nlink, 1) - 1
-					linked[inode.Ino] = inode
+					hardLinkedFiles[inode.Ino] = inode
 					continue
 				}
 				fn(inode, false)
@@ -224,10 +225,10 @@ func (fas *FileAdminService) walkBelow(
 	}
 
 	// Files with several names come last: only now is it known whether all their names lie below top.
-	for _, ino := range slices.Sorted(maps.Keys(linked)) {
-		fn(linked[ino], linked[ino].Nlink > 0)
+	for _, ino := range slices.Sorted(maps.Keys(hardLinkedFiles)) {
+		fn(hardLinkedFiles[ino], hardLinkedFiles[ino].Nlink > 0)
 	}
-	return unlisted, nil
+	return unlistedDirs, nil
 }
 
 // changeLayout changes the layout of a file or directory, but not its timestamps.

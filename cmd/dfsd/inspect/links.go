@@ -20,22 +20,22 @@ func describeLink(net *peer.Net, members *roster.Roster, id cluster.PeerID) (lin
 }
 
 // soleRelay returns the name of the only machine that connects the others, or "" if the links of this peer do not show
-// one. relays reports whether this peer relays connections now.
-func soleRelay(s admin.Status, relays bool) string {
-	links := map[string]int{}
+// one. isRelaying reports whether this peer relays connections now.
+func soleRelay(s admin.Status, isRelaying bool) string {
+	peersByLinkKind := map[string]int{}
 	relay := ""
-	others := 0
+	otherPeers := 0
 	for _, p := range s.Peers {
 		if p.ID != s.Self.ID && p.State != cluster.Dead.String() {
-			others++
-			links[p.Link]++
+			otherPeers++
+			peersByLinkKind[p.Link]++
 			relay = cmp.Or(relay, p.Relay)
 		}
 	}
 	switch {
-	case relays && links[peer.Inbound.String()] == others:
+	case isRelaying && peersByLinkKind[peer.Inbound.String()] == otherPeers:
 		return s.Self.Name
-	case links[peer.Relayed.String()] == others-1:
+	case peersByLinkKind[peer.Relayed.String()] == otherPeers-1:
 		return relay
 	}
 	return ""
@@ -68,20 +68,21 @@ func relayMetrics(net *peer.Net, members *roster.Roster) (metrics []admin.Metric
 
 // linkMetrics returns the metrics of the traffic between this peer and the others.
 func linkMetrics(net *peer.Net, members *roster.Roster) (metrics []admin.Metric) {
-	for _, f := range net.TrafficStats() {
-		label := peerLabels(f.Peer, members.NameOf(f.Peer))
-		count := func(name, help string, n uint64) {
+	for _, traffic := range net.TrafficStats() {
+		label := peerLabels(traffic.Peer, members.NameOf(traffic.Peer))
+		addCounter := func(name, help string, n uint64) {
 			metrics = append(metrics, admin.Metric{Name: name, Help: help, Counter: true, Labels: label,
 				Value: float64(n)})
 		}
-		count("dfs_link_sent_bytes_total", "Bytes sent to the peer.", f.Sent)
-		count("dfs_link_received_bytes_total", "Bytes received from the peer.", f.Received)
-		count("dfs_link_relayed_bytes_total", "Bytes of both that another peer has relayed.", f.Relayed)
-		count("dfs_link_reconnects_total", "How often the link to the peer was opened again.", f.Reconnects)
-		count("dfs_peer_request_errors_total", "Requests for blocks that the peer did not answer in time.",
-			f.Unanswered)
+		addCounter("dfs_link_sent_bytes_total", "Bytes sent to the peer.", traffic.Sent)
+		addCounter("dfs_link_received_bytes_total", "Bytes received from the peer.", traffic.Received)
+		addCounter("dfs_link_relayed_bytes_total", "Bytes of both that another peer has relayed.", traffic.Relayed)
+		addCounter("dfs_link_reconnects_total", "How often the link to the peer was opened again.", traffic.Reconnects)
+		addCounter("dfs_peer_request_errors_total", "Requests for blocks that the peer did not answer in time.",
+			traffic.Unanswered)
 		metrics = append(metrics, admin.Metric{Name: "dfs_peer_request_seconds",
-			Help: "Time until the peer answered a request for blocks.", Labels: label, Times: histogram(f.Blocks)})
+			Help: "Time until the peer answered a request for blocks.", Labels: label,
+			Times: histogram(traffic.Blocks)})
 	}
 	return metrics
 }

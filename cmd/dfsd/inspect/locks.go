@@ -56,9 +56,9 @@ func (fas *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (adm
 		inos = inos[:admin.LockedMax]
 	}
 
-	silent := unresponsiveSessionSet{}
+	silentSessions := unresponsiveSessionSet{}
 	for _, ino := range inos {
-		f, err := fas.locksOf(ctx, v, ino, silent)
+		f, err := fas.locksOf(ctx, v, ino, silentSessions)
 		if err != nil {
 			return doc, err
 		}
@@ -70,12 +70,12 @@ func (fas *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (adm
 }
 
 func (fas *FileAdminService) locksOf(
-	ctx context.Context, v *meta.MaintenanceQueryView, ino meta.Ino, silent unresponsiveSessionSet,
+	ctx context.Context, v *meta.MaintenanceQueryView, ino meta.Ino, silentSessions unresponsiveSessionSet,
 ) (file admin.LockedFile, err error) {
 	file = admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{}, Waiting: []admin.Lock{}}
 	table, err := v.Locks(ino)
 	if err == nil && fas.FS != nil {
-		table, err = fas.resolveReservations(ctx, ino, table, silent)
+		table, err = fas.resolveReservations(ctx, ino, table, silentSessions)
 	}
 	if err != nil {
 		return file, err
@@ -104,16 +104,16 @@ func (fas *FileAdminService) locksOf(
 // resolveReservations returns the locks of an inode that programs have. In t, which is from the log, a mount may have a
 // reservation instead of locks that it granted itself. This mount knows its own, and others bring theirs into the log.
 func (fas *FileAdminService) resolveReservations(
-	ctx context.Context, ino meta.Ino, table lock.Table, silent unresponsiveSessionSet,
+	ctx context.Context, ino meta.Ino, table lock.Table, silentSessions unresponsiveSessionSet,
 ) (lock.Table, error) {
 	for range reservationTries {
 		i := slices.IndexFunc(table.Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
 		if i < 0 {
 			return table, nil
 		}
-		if session := table.Held[i].Owner.Session; session != fas.Session.ID.Load() && !silent[session] {
+		if session := table.Held[i].Owner.Session; session != fas.Session.ID.Load() && !silentSessions[session] {
 			recallCtx, cancel := context.WithTimeout(ctx, fas.Net.ScaleTimeout(reservationTimeout))
-			silent[session] = fas.recallDelegation(recallCtx, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
+			silentSessions[session] = fas.recallDelegation(recallCtx, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
 			cancel()
 		}
 		var err error

@@ -72,20 +72,20 @@ type UserAccountExchange struct {
 	IDs       people.IDs
 	Everybody bool // other users than the daemon's can use this peer
 
-	known sync.Map // the people.Logins of each cluster.PeerID, also of this peer
-	sent  sync.Map // the peerUserAccounts of this peer that each cluster.PeerID has
+	loginsByPeer sync.Map // the people.Logins of each cluster.PeerID, also of this peer
+	sentAccounts sync.Map // the peerUserAccounts of this peer that each cluster.PeerID has
 
-	waited atomic.Bool // the peers that run have had time to answer
+	initialWaitOver atomic.Bool // the peers that run have had time to answer
 }
 
 // Run keeps the other peers informed until ctx ends.
 func (e *UserAccountExchange) Run(ctx context.Context) error {
-	var conflicts uidConflictAlarm
+	var conflictAlarm uidConflictAlarm
 	for pause := time.Second; ; pause = min(2*pause, loginsInterval) {
-		e.waited.Store(pause == loginsInterval)
+		e.initialWaitOver.Store(pause == loginsInterval)
 		e.exchange(ctx, false)
 		self, _ := e.Roster.Member(e.Roster.Self)
-		if text := conflicts.dueEvent(e.compareKnownLogins(e.Roster.View()).Conflicts, self.Name,
+		if text := conflictAlarm.dueEvent(e.compareKnownLogins(e.Roster.View()).Conflicts, self.Name,
 			time.Now()); text != "" {
 			e.Events.Add(numberTakenEvent, text)
 		}
@@ -98,7 +98,7 @@ func (e *UserAccountExchange) Run(ctx context.Context) error {
 // readOwnAccounts reads this machine's logins anew.
 func (e *UserAccountExchange) readOwnAccounts() peerUserAccounts {
 	own := e.IDs.Local(e.Everybody)
-	e.known.Store(e.Roster.Self, own)
+	e.loginsByPeer.Store(e.Roster.Self, own)
 	e.updateRegister(nil)
 	return peerUserAccounts{Logins: own, Register: e.Register.Get()}
 }
@@ -106,17 +106,17 @@ func (e *UserAccountExchange) readOwnAccounts() peerUserAccounts {
 // mergeReceived takes the logins of any peer, and the register of an admin.
 func (e *UserAccountExchange) mergeReceived(
 	from cluster.PeerID, m userAccountsMessage,
-) (theirs peerUserAccounts, err error) {
-	if err := json.Unmarshal(m.Doc, &theirs); err != nil {
-		return theirs, fault.WrapKind("logins", fault.Invalid, err)
+) (received peerUserAccounts, err error) {
+	if err := json.Unmarshal(m.Doc, &received); err != nil {
+		return received, fault.WrapKind("logins", fault.Invalid, err)
 	}
 	if sender, ok := e.Roster.Member(from); !ok || sender.Role != cluster.Admin {
-		theirs.Register = nil
+		received.Register = nil
 	}
-	e.updateRegister(theirs.Register) // former people come before the accounts that have their numbers now
-	e.known.Store(from, theirs.Checked())
+	e.updateRegister(received.Register) // former people come before the accounts that have their numbers now
+	e.loginsByPeer.Store(from, received.Checked())
 	e.updateRegister(nil)
-	return theirs, nil
+	return received, nil
 }
 
 // ServeLogins answers KindLogins.
@@ -146,7 +146,7 @@ func (e *UserAccountExchange) exchange(ctx context.Context, toAll bool) {
 
 	var calls sync.WaitGroup
 	for _, p := range e.Roster.View().Peers {
-		sent, ok := e.sent.Load(p.ID)
+		sent, ok := e.sentAccounts.Load(p.ID)
 		if p.ID == e.Roster.Self || (!toAll && (p.Seen == cluster.Dead || (ok && own.equal(sent.(peerUserAccounts))))) {
 			continue
 		}
@@ -156,7 +156,8 @@ func (e *UserAccountExchange) exchange(ctx context.Context, toAll bool) {
 				return
 			}
 			if theirs, err := e.mergeReceived(p.ID, reply); err == nil {
-				e.sent.Store(p.ID, peerUserAccounts{Logins: own.Logins, Register: own.Register.Merge(theirs.Register)})
+				e.sentAccounts.Store(p.ID, peerUserAccounts{Logins: own.Logins,
+					Register: own.Register.Merge(theirs.Register)})
 			}
 		})
 	}
@@ -174,7 +175,7 @@ func peersByRank(v cluster.View) []cluster.Peer {
 // knownMachines returns the peers whose logins are known, by rank, and the names of the others.
 func (e *UserAccountExchange) knownMachines(v cluster.View) (machines []people.MachineLogins, unknown []string) {
 	for _, p := range peersByRank(v) {
-		if known, ok := e.known.Load(p.ID); ok {
+		if known, ok := e.loginsByPeer.Load(p.ID); ok {
 			machines = append(machines, people.MachineLogins{Name: p.Name, Logins: known.(people.Logins)})
 		} else {
 			unknown = append(unknown, p.Name)
@@ -243,7 +244,7 @@ func (e *UserAccountExchange) lockedOutNote() string {
 // numberWithName returns a number of the drive as the right side of a pair, with its name if a peer has one.
 func (e *UserAccountExchange) numberWithName(k people.Kind, number uint32) string {
 	for _, id := range e.Roster.IDs() {
-		known, _ := e.known.Load(id)
+		known, _ := e.loginsByPeer.Load(id)
 		logins, _ := known.(people.Logins)
 		for _, one := range logins.Of(k) {
 			if one.Drive == number && one.Name != "" {

@@ -20,8 +20,8 @@ func joinNotes(notes ...string) string {
 
 // oldMetadataNote names the metadata that a rejoin has moved aside. The data of its files stays until a person deletes
 // it.
-func oldMetadataNote(data string) string {
-	dirs := recovery.AsideDirs(data)
+func oldMetadataNote(dataDir string) string {
+	dirs := recovery.AsideDirs(dataDir)
 	if len(dirs) == 0 {
 		return ""
 	}
@@ -44,12 +44,12 @@ func slowMountPeerName(v cluster.View, logStatus raft.Status, leader roster.Goss
 // them for two places.
 func similarZonesNote(v cluster.View) string {
 	var notes []string
-	first := map[string]cluster.Peer{}
+	firstPeerByZone := map[string]cluster.Peer{}
 	separators := strings.NewReplacer("-", " ", "_", " ")
 	for _, p := range v.Peers {
 		key := strings.Join(strings.Fields(separators.Replace(strings.ToLower(norm.NFC.String(p.Zone)))), "")
-		if other, ok := first[key]; !ok {
-			first[key] = p
+		if other, ok := firstPeerByZone[key]; !ok {
+			firstPeerByZone[key] = p
 		} else if other.Zone != p.Zone {
 			notes = append(notes, fmt.Sprintf("the zones %q of %s and %q of %s count as two places; "+
 				"if they are one, give both the same name: dfsd config set zone NAME",

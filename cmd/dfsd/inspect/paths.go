@@ -39,7 +39,7 @@ func resolvePath(v meta.View, path string, passThrough func(meta.Inode) bool) (m
 		return root, err
 	}
 
-	trail := []meta.Inode{root}
+	ancestors := []meta.Inode{root}
 	rest := strings.Split(path, "/")
 	for links := 0; len(rest) > 0; {
 		name := rest[0]
@@ -48,13 +48,13 @@ func resolvePath(v meta.View, path string, passThrough func(meta.Inode) bool) (m
 		case "", ".":
 			continue
 		case "..":
-			if len(trail) > 1 {
-				trail = trail[:len(trail)-1]
+			if len(ancestors) > 1 {
+				ancestors = ancestors[:len(ancestors)-1]
 			}
 			continue
 		}
 
-		next, err := v.Lookup(trail[len(trail)-1].Ino, name)
+		next, err := v.Lookup(ancestors[len(ancestors)-1].Ino, name)
 		if err != nil {
 			return next, pathError(path, name, err)
 		}
@@ -64,7 +64,7 @@ func resolvePath(v meta.View, path string, passThrough func(meta.Inode) bool) (m
 
 		// A symbolic link at the end of the path is returned, not followed.
 		if next.Type != meta.Symlink || len(rest) == 0 {
-			trail = append(trail, next)
+			ancestors = append(ancestors, next)
 			continue
 		}
 
@@ -74,7 +74,7 @@ func resolvePath(v meta.View, path string, passThrough func(meta.Inode) bool) (m
 		}
 		rest = append(strings.Split(next.Target, "/"), rest...)
 	}
-	return trail[len(trail)-1], nil
+	return ancestors[len(ancestors)-1], nil
 }
 
 // pathError returns the error for a path in which the element name does not exist.
@@ -98,7 +98,7 @@ func (fas *FileAdminService) WithInode(
 
 // withInodeAs is WithInode for a user, who must have the right to search the directories on the way.
 func (fas *FileAdminService) withInodeAs(
-	ctx context.Context, who requestingUser, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
+	ctx context.Context, user requestingUser, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
 ) error {
 	for caughtUp := false; ; {
 		if fas.Delegations != nil {
@@ -112,7 +112,7 @@ func (fas *FileAdminService) withInodeAs(
 			return err
 		}
 
-		inode, err := resolvePath(permissionCheckedView{v, who}, path, fas.isOwnDelegation)
+		inode, err := resolvePath(permissionCheckedView{v, user}, path, fas.isOwnDelegation)
 		if err == nil && (inode.DelegatedTo == 0 || fas.isOwnDelegation(inode)) {
 			err = fn(v, inode)
 			v.Close()
@@ -236,20 +236,20 @@ func (fas *FileAdminService) describeLayout(layout placement.Layout) admin.Layou
 // unfulfilledNote describes the part of a requested layout that the present members cannot provide, or returns "". The
 // layout is accepted anyway, because more members may join.
 func (fas *FileAdminService) unfulfilledNote(layout placement.Layout) string {
-	judge := placement.RedundancyCheckerFor(fas.Roster.View())
-	near := judge.MemberCount()
-	far := len(judge.FarMembers())
+	checker := placement.RedundancyCheckerFor(fas.Roster.View())
+	nearPeers := checker.MemberCount()
+	farPeers := len(checker.FarMembers())
 	var notes []string
-	if fas.staysOffFarPeers(judge, layout) {
+	if fas.staysOffFarPeers(checker, layout) {
 		notes = append(notes, "this layout keeps the data from peers with --copy-later")
 	}
-	if want := int(layout.Copies); want > near+far {
+	if want := int(layout.Copies); want > nearPeers+farPeers {
 		notes = append(notes, fmt.Sprintf("%s can hold %d of %d copies: what is written stays degraded until more join",
-			peerCount(near+far), near+far, want))
+			peerCount(nearPeers+farPeers), nearPeers+farPeers, want))
 	}
-	if want := int(layout.Data) + int(layout.Parity); layout.IsStriped() && want > near {
+	if want := int(layout.Data) + int(layout.Parity); layout.IsStriped() && want > nearPeers {
 		notes = append(notes, fmt.Sprintf("%s cannot hold %d shards: what is written stays replicated until more join",
-			peerCount(near), want))
+			peerCount(nearPeers), want))
 	}
 	if want, zones := int(layout.Zones),
 		placement.RedundancyCheckerFor(placement.TreatFarAsNear(fas.Roster.View())).ZoneCount(); want >
@@ -285,10 +285,10 @@ func (fas *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 	var set meta.SetAttr
 	var rule *meta.SetTrashRetention
 	var oldRedundancy placement.Redundancy
-	rest := text
-	who := actorOf(ctx, fas.IDs, fas.Roster.Role())
-	err := fas.withInodeAs(ctx, who, path, func(_ *meta.MaintenanceQueryView, inode meta.Inode) (err error) {
-		if err := who.checkOwner("layout set", path, inode.UID); err != nil {
+	layoutText := text
+	user := actorOf(ctx, fas.IDs, fas.Roster.Role())
+	err := fas.withInodeAs(ctx, user, path, func(_ *meta.MaintenanceQueryView, inode meta.Inode) (err error) {
+		if err := user.checkOwner("layout set", path, inode.UID); err != nil {
 			return err
 		}
 		if inode.Ino.InSnapshot() {
@@ -303,8 +303,8 @@ func (fas *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 		set = meta.SetAttr{Ino: inode.Ino, Mask: meta.SetLayout, Time: meta.Time(time.Now().UnixNano())}
 		oldRedundancy = inode.Layout.Redundancy()
 		set.Layout = inode.Layout
-		if rule, rest, err = trash.CutRule(inode.Ino, text); err == nil && (rule == nil || rest != "") {
-			set.Layout, err = inode.Layout.With(rest)
+		if rule, layoutText, err = trash.CutRule(inode.Ino, text); err == nil && (rule == nil || layoutText != "") {
+			set.Layout, err = inode.Layout.With(layoutText)
 		}
 		return err
 	})
@@ -312,7 +312,7 @@ func (fas *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 	if err == nil && rule != nil {
 		err = fas.setTrashRule(ctx, *rule)
 	}
-	if err == nil && rest != "" {
+	if err == nil && layoutText != "" {
 		_, err = fas.setAttr(ctx, set)
 	}
 	if err != nil {
@@ -388,7 +388,7 @@ func (fas *FileAdminService) WhereFrom(ctx context.Context, path string, from in
 			extents = extents[:wherePage]
 		}
 
-		peers := map[cluster.PeerID]*peerReplicaQueryBatch{}
+		queriesByPeer := map[cluster.PeerID]*peerReplicaQueryBatch{}
 		members := fas.Roster.View()
 		for n, e := range extents {
 			e = check.WithoutReplaced(e, inode.Layout, &members)
@@ -407,16 +407,16 @@ func (fas *FileAdminService) WhereFrom(ctx context.Context, path string, from in
 				if e.Location.IsStriped() {
 					id = placement.ShardOf(id, k)
 				}
-				if peers[p] == nil {
-					peers[p] = &peerReplicaQueryBatch{pieces: map[blockstore.ID][]replicaSpanQuery{}}
+				if queriesByPeer[p] == nil {
+					queriesByPeer[p] = &peerReplicaQueryBatch{pieces: map[blockstore.ID][]replicaSpanQuery{}}
 				}
-				peers[p].add(id, replicaSpanQuery{e.Span, &described.Replicas[k]})
+				queriesByPeer[p].add(id, replicaSpanQuery{e.Span, &described.Replicas[k]})
 			}
 			where.Extents = append(where.Extents, described)
 		}
 
 		var wg sync.WaitGroup
-		for p, query := range peers {
+		for p, query := range queriesByPeer {
 			wg.Go(func() {
 				name := p.String()
 				for n, reply := range fas.examineExtents(ctx, p, query.extents) {

@@ -20,10 +20,10 @@ const (
 func (e *UserAccountExchange) updateRegister(received people.UnixIDRegistry) {
 	v := e.Roster.View()
 	machines, _ := e.knownMachines(v)
-	hasEldest := len(machines) > 0 && machines[0].Name == peersByRank(v)[0].Name
-	learns := e.Roster.Role() == cluster.Admin
+	knowsOldestAdmin := len(machines) > 0 && machines[0].Name == peersByRank(v)[0].Name
+	isAdmin := e.Roster.Role() == cluster.Admin
 	_ = e.Register.Change(func(reg people.UnixIDRegistry) (people.UnixIDRegistry, error) { // the next call saves again
-		if reg = reg.Merge(received); learns && (hasEldest || (len(reg) > 0 && e.waited.Load())) {
+		if reg = reg.Merge(received); isAdmin && (knowsOldestAdmin || (len(reg) > 0 && e.initialWaitOver.Load())) {
 			reg = reg.Learn(machines, time.Now())
 		}
 		return reg, nil
@@ -32,8 +32,8 @@ func (e *UserAccountExchange) updateRegister(received people.UnixIDRegistry) {
 
 // uidConflictAlarm decides when to tell of accounts that have another person's number.
 type uidConflictAlarm struct {
-	since    time.Time // of the present conflicts
-	reported []string
+	conflictsSince time.Time // of the present conflicts
+	reportedTexts  []string
 }
 
 // dueEvent returns the text of an event about a peer, or "". One event stands for all conflicts that begin together.
@@ -43,12 +43,12 @@ func (a *uidConflictAlarm) dueEvent(conflicts []people.Conflict, peer string, no
 	})
 	if len(conflicts) == 0 {
 		*a = uidConflictAlarm{}
-	} else if a.since.IsZero() {
-		a.since = now
+	} else if a.conflictsSince.IsZero() {
+		a.conflictsSince = now
 	}
 	for _, c := range slices.Backward(conflicts) {
-		if !slices.Contains(a.reported, c.Text) && (c.Former != "" || now.Sub(a.since) >= mappingGrace) {
-			a.reported = append(a.reported, c.Text)
+		if !slices.Contains(a.reportedTexts, c.Text) && (c.Former != "" || now.Sub(a.conflictsSince) >= mappingGrace) {
+			a.reportedTexts = append(a.reportedTexts, c.Text)
 			text = sharedNumberText(c)
 		}
 	}

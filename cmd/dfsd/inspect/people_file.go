@@ -25,16 +25,16 @@ type UIDRegisterFile struct {
 	Cipher *crypt.LocalCipher
 	Log    *slog.Logger
 
-	newest atomic.Value // a people.UnixIDRegistry; readers never wait for the disk
+	currentRegistry atomic.Value // a people.UnixIDRegistry; readers never wait for the disk
 
-	changeMu        sync.Mutex
-	saved           people.UnixIDRegistry
-	loaded, failing bool
+	changeMu               sync.Mutex
+	savedRegistry          people.UnixIDRegistry
+	loaded, lastSaveFailed bool
 }
 
 // Get returns the result of the last Change.
 func (f *UIDRegisterFile) Get() people.UnixIDRegistry {
-	reg, _ := f.newest.Load().(people.UnixIDRegistry)
+	reg, _ := f.currentRegistry.Load().(people.UnixIDRegistry)
 	return reg
 }
 
@@ -43,23 +43,23 @@ func (f *UIDRegisterFile) Change(fn func(people.UnixIDRegistry) (people.UnixIDRe
 	f.changeMu.Lock()
 	defer f.changeMu.Unlock()
 	err := f.load()
-	reg, refused := fn(f.Get())
-	if refused != nil {
-		return refused
+	reg, changeErr := fn(f.Get())
+	if changeErr != nil {
+		return changeErr
 	}
 
-	f.newest.Store(reg)
-	if err == nil && !slices.Equal(reg, f.saved) {
+	f.currentRegistry.Store(reg)
+	if err == nil && !slices.Equal(reg, f.savedRegistry) {
 		text, _ := json.Marshal(reg) // texts and numbers cannot fail
 		if err = disk.Replace(f.Dir, peopleFile, f.Cipher.Seal(nil, text, []byte(peopleFile))); err == nil {
-			f.saved = reg
+			f.savedRegistry = reg
 		}
 	}
 
-	if err != nil && !f.failing {
+	if err != nil && !f.lastSaveFailed {
 		f.Log.Warn("cannot keep the list of people", "err", err)
 	}
-	f.failing = err != nil
+	f.lastSaveFailed = err != nil
 	return fault.Wrap("list of people", err)
 }
 
@@ -71,7 +71,7 @@ func (f *UIDRegisterFile) load() error {
 	sealed, err := os.ReadFile(path)
 	if err == nil {
 		text, err := f.Cipher.Open(nil, sealed, []byte(peopleFile))
-		if err != nil || json.Unmarshal(text, &f.saved) != nil {
+		if err != nil || json.Unmarshal(text, &f.savedRegistry) != nil {
 			if err := disk.Rename(path, path+".damaged"); err != nil {
 				return err
 			}
@@ -82,6 +82,6 @@ func (f *UIDRegisterFile) load() error {
 	}
 
 	f.loaded = true
-	f.newest.Store(f.Get().Merge(f.saved))
+	f.currentRegistry.Store(f.Get().Merge(f.savedRegistry))
 	return nil
 }

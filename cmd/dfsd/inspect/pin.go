@@ -34,26 +34,27 @@ func (fas *FileAdminService) PinRights(owner pin.Pin) pin.ReadAccessChecker {
 }
 
 // pinRights asks for the user each time, because the role of this peer may change.
-type pinRights struct{ who func() requestingUser }
+type pinRights struct{ currentUser func() requestingUser }
 
 func (r pinRights) Find(v *meta.MaintenanceQueryView, path string) (meta.Inode, error) {
-	return resolveFollowingLink(v, r.who(), path)
+	return resolveFollowingLink(v, r.currentUser(), path)
 }
 
 func (r pinRights) MayRead(v *meta.MaintenanceQueryView, n meta.Inode) (bool, error) {
 	if n.Type == meta.Dir {
-		return r.who().canAccess(v, n, mayList)
+		return r.currentUser().canAccess(v, n, mayList)
 	}
-	return r.who().canAccess(v, n, acl.MayRead)
+	return r.currentUser().canAccess(v, n, acl.MayRead)
 }
 
 // Pin implements admin.ManagedPeer.
 func (p *CachePinService) Pin(ctx context.Context, req admin.PinAsk) (admin.Pins, error) {
-	who := admin.CallerOf(ctx)
+	caller := admin.CallerOf(ctx)
 	pinPath := path.Join("/", string(req.Path))
-	isPrivileged := !who.IsOrdinary()
+	isPrivileged := !caller.IsOrdinary()
 	match := func(q pin.Pin) bool {
-		return (req.Path == "" || q.Path == pinPath) && (q.UID == who.UID || (isPrivileged && req.Do != admin.PinAdd))
+		return (req.Path == "" || q.Path == pinPath) &&
+			(q.UID == caller.UID || (isPrivileged && req.Do != admin.PinAdd))
 	}
 
 	var err error
@@ -65,7 +66,7 @@ func (p *CachePinService) Pin(ctx context.Context, req admin.PinAsk) (admin.Pins
 		err = fault.Advise(fault.New("pin", fault.Permission, "a check reads the pins of all users"),
 			"the same command with sudo")
 	case req.Do == admin.PinAdd && req.Path != "":
-		err = p.add(ctx, pin.Pin{Path: pinPath, UID: who.UID, Groups: who.Groups})
+		err = p.add(ctx, pin.Pin{Path: pinPath, UID: caller.UID, Groups: caller.Groups})
 	case req.Do == admin.PinRemove && req.Path != "":
 		var removed int
 		if removed, err = p.Pins.Remove(ctx, match); err == nil && removed == 0 {

@@ -65,10 +65,10 @@ func quotaLimit(n int64) *int64 {
 }
 
 func isQuotaFull(q meta.Quota) bool {
-	near := func(used, limit int64) bool {
+	isNearLimit := func(used, limit int64) bool {
 		return limit != meta.NoLimit && float64(used)*100 >= float64(limit)*admin.FullPercent
 	}
-	return near(q.Bytes, q.MaxBytes) || near(q.Files, q.MaxFiles)
+	return isNearLimit(q.Bytes, q.MaxBytes) || isNearLimit(q.Files, q.MaxFiles)
 }
 
 // countFullQuotas returns the number of full quotas.

@@ -82,19 +82,19 @@ func (s *RebalanceAdminService) previewMoves(
 		return id.Short()
 	}
 
-	sums := map[[2]cluster.PeerID]*admin.RebalanceMove{}
+	movesByPair := map[[2]cluster.PeerID]*admin.RebalanceMove{}
 	err := s.Jobs.Preview(ctx, plan, func(from, to cluster.PeerID, bytes int64) {
-		m := sums[[2]cluster.PeerID{from, to}]
+		m := movesByPair[[2]cluster.PeerID{from, to}]
 		if m == nil {
 			m = &admin.RebalanceMove{From: name(from), To: name(to)}
-			sums[[2]cluster.PeerID{from, to}] = m
+			movesByPair[[2]cluster.PeerID{from, to}] = m
 		}
 		m.Extents++
 		m.Bytes += bytes
 	})
 
 	var moves []admin.RebalanceMove
-	for _, m := range sums {
+	for _, m := range movesByPair {
 		moves = append(moves, *m)
 	}
 	slices.SortFunc(moves, func(x, y admin.RebalanceMove) int {
@@ -105,28 +105,28 @@ func (s *RebalanceAdminService) previewMoves(
 
 // Progress returns the progress of balancing according to the log.
 func (s *RebalanceAdminService) Progress() (status admin.Balancing) {
-	run, err := s.Jobs.Balancing()
+	progress, err := s.Jobs.Balancing()
 	status.State = admin.BalancingIdle
 	if err != nil {
 		return status
 	}
 
-	status.MovedBytes = run.Moved
-	status.LeftBytes = run.Left
-	status.Note = run.Note
-	status.Began = timeOrNil(run.Began)
-	status.Ended = timeOrNil(run.Ended)
+	status.MovedBytes = progress.Moved
+	status.LeftBytes = progress.Left
+	status.Note = progress.Note
+	status.Began = timeOrNil(progress.Began)
+	status.Ended = timeOrNil(progress.Ended)
 	switch {
-	case run.Held:
+	case progress.Held:
 		status.State = admin.BalancingStopped
 		status.LeftBytes = 0
-	case run.IsRunning() && s.Store.Safety().Repairable.Extents > 0:
+	case progress.IsRunning() && s.Store.Safety().Repairable.Extents > 0:
 		status.State = admin.BalancingWaits
-	case run.IsRunning() || run.Wanted:
+	case progress.IsRunning() || progress.Wanted:
 		status.State = admin.BalancingRuns
 	}
-	if run.IsRunning() && !run.Held {
-		status.SecondsLeft = s.Jobs.SecondsToMove(run.Left)
+	if progress.IsRunning() && !progress.Held {
+		status.SecondsLeft = s.Jobs.SecondsToMove(progress.Left)
 	}
 	return status
 }

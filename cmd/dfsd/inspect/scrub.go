@@ -143,23 +143,23 @@ func (s scrubService) healthOfReplicas() admin.Health {
 
 // replicaMetrics returns the numbers of replicas as metrics.
 func (s scrubService) replicaMetrics() []admin.Metric {
-	healing := s.Healer.Stats()
+	healStats := s.Healer.Stats()
 	scrub := s.Scrubber.State()
 	kind := func(k string) []admin.MetricLabel { return []admin.MetricLabel{{Name: "kind", Value: k}} }
-	const found = "Replicas in this peer's store found bad."
+	const badReplicasHelp = "Replicas in this peer's store found bad."
 	return []admin.Metric{
-		{Name: "dfs_bad_replicas_total", Help: found, Counter: true, Labels: kind("rotten"),
-			Value: float64(healing.Rotten)},
-		{Name: "dfs_bad_replicas_total", Help: found, Counter: true, Labels: kind("missing"),
-			Value: float64(healing.Missing)},
+		{Name: "dfs_bad_replicas_total", Help: badReplicasHelp, Counter: true, Labels: kind("rotten"),
+			Value: float64(healStats.Rotten)},
+		{Name: "dfs_bad_replicas_total", Help: badReplicasHelp, Counter: true, Labels: kind("missing"),
+			Value: float64(healStats.Missing)},
 		{Name: "dfs_healed_replicas_total", Help: "Replicas in this peer's store made whole again.", Counter: true,
-			Value: float64(healing.Healed)},
+			Value: float64(healStats.Healed)},
 		{Name: "dfs_retired_replicas_total", Help: "Bad replicas given up here and made elsewhere.", Counter: true,
-			Value: float64(healing.Retired)},
+			Value: float64(healStats.Retired)},
 		{Name: "dfs_bad_replicas", Help: "Replicas in this peer's store that are bad now.",
-			Value: float64(healing.Waiting)},
+			Value: float64(healStats.Waiting)},
 		{Name: "dfs_damaged_replicas", Help: "Of those, without a good replica anywhere.",
-			Value: float64(healing.Damaged)},
+			Value: float64(healStats.Damaged)},
 		{Name: "dfs_scrubbed_bytes", Help: "Bytes verified in this pass of the scrub.", Value: float64(scrub.Looked)},
 		{Name: "dfs_scrub_passes", Help: "Whole passes of the scrub, ever.", Value: float64(scrub.Passes)},
 		{Name: "dfs_scrub_last_end_timestamp_seconds",

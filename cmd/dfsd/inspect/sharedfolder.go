@@ -25,18 +25,18 @@ var stageText = map[meta.FolderSharingProgress]string{
 // SharedFolders implements admin.ManagedPeer.
 func (fas *FileAdminService) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
 	fas.catchUp(ctx)
-	who := actorOf(ctx, fas.IDs, fas.Roster.Role())
+	user := actorOf(ctx, fas.IDs, fas.Roster.Role())
 	err = fas.WithInode(ctx, "/", func(v *meta.MaintenanceQueryView, _ meta.Inode) error {
 		all, err := fas.sharedFolders(v)
-		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool { return !canReach(v, who, f.Path) })
+		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool { return !canReach(v, user, f.Path) })
 		return err
 	})
 	return l, err
 }
 
 // canReach reports whether a user may enter all directories above a path.
-func canReach(v *meta.MaintenanceQueryView, who requestingUser, path admin.Path) bool {
-	_, err := resolvePath(permissionCheckedView{v, who}, string(path), func(meta.Inode) bool { return true })
+func canReach(v *meta.MaintenanceQueryView, user requestingUser, path admin.Path) bool {
+	_, err := resolvePath(permissionCheckedView{v, user}, string(path), func(meta.Inode) bool { return true })
 	return !errors.Is(err, fault.Permission)
 }
 
@@ -72,8 +72,8 @@ func (fas *FileAdminService) describeFolder(
 
 // sharedFolderSetupRun is one call of Share.
 type sharedFolderSetupRun struct {
-	inspector *FileAdminService
-	doc       admin.Sharing
+	service *FileAdminService
+	doc     admin.Sharing
 	sharing.FolderPermsConversion
 }
 
@@ -85,37 +85,37 @@ func (fas *FileAdminService) Share(ctx context.Context, path string, req admin.S
 			"dfsctl status names them")
 	}
 
-	op := sharedFolderSetupRun{inspector: fas,
+	setup := sharedFolderSetupRun{service: fas,
 		FolderPermsConversion: sharing.FolderPermsConversion{Newest: fas.Store.NewestFullView,
 			Apply: fas.applyUndelegated}}
 	if _, err := fas.Flushes.FlushAll(ctx); err != nil {
-		return op.doc, err
+		return setup.doc, err
 	}
 
 	fas.catchUp(ctx)
 	err := fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, dir meta.Inode) error {
-		if err := op.prepare(v, dir, path, req); err != nil {
+		if err := setup.prepare(v, dir, path, req); err != nil {
 			return err
 		}
-		survey, err := op.Survey(ctx, v, admin.SharingPaths)
-		op.doc.Changed = survey.Changed
-		op.doc.Private = survey.Private.Count
-		op.doc.Linked = survey.Linked.Count
-		op.doc.PrivatePaths = pathsOf(survey.Private)
-		op.doc.LinkedPaths = pathsOf(survey.Linked)
+		survey, err := setup.Survey(ctx, v, admin.SharingPaths)
+		setup.doc.Changed = survey.Changed
+		setup.doc.Private = survey.Private.Count
+		setup.doc.Linked = survey.Linked.Count
+		setup.doc.PrivatePaths = pathsOf(survey.Private)
+		setup.doc.LinkedPaths = pathsOf(survey.Linked)
 		return err
 	})
-	if err != nil || req.DryRun || (op.doc.Private > 0 && !req.Yes) {
-		return op.doc, err
+	if err != nil || req.DryRun || (setup.doc.Private > 0 && !req.Yes) {
+		return setup.doc, err
 	}
 
-	end, err := op.Run(ctx)
+	finalStage, err := setup.Run(ctx)
 	if err != nil {
-		return op.doc, fault.Advise(err, "the same command again")
+		return setup.doc, fault.Advise(err, "the same command again")
 	}
-	op.doc.Done = true
-	op.doc.State = stageText[end]
-	return op.doc, nil
+	setup.doc.Done = true
+	setup.doc.State = stageText[finalStage]
+	return setup.doc, nil
 }
 
 func pathsOf(s sharing.PathSample) []admin.Path {
@@ -138,28 +138,28 @@ func (s *sharedFolderSetupRun) prepare(
 			"name a folder in the drive")
 	}
 
-	s.Top = meta.Inode{Ino: dir.Ino, Shared: dir.Ino, GID: s.inspector.IDs.Groups.Drive(req.GID)}
+	s.Top = meta.Inode{Ino: dir.Ino, Shared: dir.Ino, GID: s.service.IDs.Groups.Drive(req.GID)}
 	if req.Remove {
 		s.Top.Shared = 0
 		s.Top.GID = dir.GID
 	}
 
-	folders, err := s.inspector.sharedFolders(v)
+	folders, err := s.service.sharedFolders(v)
 	if err == nil {
-		s.doc.SharedFolder, err = s.inspector.describeFolder(v, meta.GroupSharedFolder{Dir: dir.Ino, GID: s.Top.GID})
+		s.doc.SharedFolder, err = s.service.describeFolder(v, meta.GroupSharedFolder{Dir: dir.Ino, GID: s.Top.GID})
 	}
 	if err != nil {
 		return err
 	}
-	inside := func(a, b admin.Path) bool { return strings.HasPrefix(string(a), string(b)+"/") }
+	isInside := func(a, b admin.Path) bool { return strings.HasPrefix(string(a), string(b)+"/") }
 	for _, f := range folders {
 		switch {
 		case f.Ino == s.doc.Ino:
 			s.doc.State = f.State
-		case inside(s.doc.Path, f.Path):
+		case isInside(s.doc.Path, f.Path):
 			return fault.Advise(fault.New("shared", fault.Refused, "%q is part of the shared folder %q", path, f.Path),
 				"move it out of that folder first")
-		case inside(f.Path, s.doc.Path) && !req.Remove:
+		case isInside(f.Path, s.doc.Path) && !req.Remove:
 			return fault.Advise(fault.New("shared", fault.Refused, "%q contains the shared folder %q", path, f.Path),
 				"dfsctl shared remove for that folder first")
 		}

@@ -23,16 +23,16 @@ func (csr *ClusterStatusReporter) shortenedStatus(ctx context.Context) admin.Sho
 }
 
 // describeShortened counts all files. To ordinary users it names only their own, where they can reach them.
-func describeShortened(v *meta.MaintenanceQueryView, who requestingUser, files []meta.Inode) (s admin.Shortened) {
+func describeShortened(v *meta.MaintenanceQueryView, user requestingUser, files []meta.Inode) (s admin.Shortened) {
 	s.Count = len(files)
 	if s.Count > 0 {
 		s.Files = []admin.Path{}
 	}
 	for _, n := range files {
-		if len(s.Files) == shortenedNamedMax || (who.UID != 0 && who.UID != n.UID) {
+		if len(s.Files) == shortenedNamedMax || (user.UID != 0 && user.UID != n.UID) {
 			continue
 		}
-		if filePath := pathOrNumber(v, n.Ino); who.maySeeFileName(v, n, filePath) {
+		if filePath := pathOrNumber(v, n.Ino); user.maySeeFileName(v, n, filePath) {
 			s.Files = append(s.Files, admin.Path(filePath))
 		}
 	}
@@ -46,10 +46,10 @@ func pathOrNumber(v *meta.MaintenanceQueryView, ino meta.Ino) string {
 
 // AcceptShortened implements admin.ManagedPeer.
 func (csr *ClusterStatusReporter) AcceptShortened(
-	ctx context.Context, top string, yes bool,
+	ctx context.Context, top string, confirmed bool,
 ) (doc admin.Shortened, err error) {
 	const op = "repair accept"
-	if err := csr.Snapshotter.requireLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && yes {
+	if err := csr.Snapshotter.requireLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && confirmed {
 		return doc, err
 	}
 
@@ -57,11 +57,11 @@ func (csr *ClusterStatusReporter) AcceptShortened(
 	var seenIndex uint64
 	doc.Files = []admin.Path{}
 	_, err = csr.Snapshotter.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) error {
-		named, err := resolvePath(c.view, top, func(meta.Inode) bool { return true })
+		topInode, err := resolvePath(c.view, top, func(meta.Inode) bool { return true })
 		files, listErr := csr.Upkeep.CutFiles(c.view)
 		for _, n := range files {
 			filePath := pathOrNumber(c.view, n.Ino)
-			if _, below := relativePath(path.Clean(top), filePath); below || n.Ino == named.Ino {
+			if _, below := relativePath(path.Clean(top), filePath); below || n.Ino == topInode.Ino {
 				inos = append(inos, n.Ino)
 				doc.Files = append(doc.Files, admin.Path(filePath))
 			}
@@ -72,7 +72,7 @@ func (csr *ClusterStatusReporter) AcceptShortened(
 	})
 
 	for part := range slices.Chunk(inos, meta.ReportMax) {
-		if err == nil && yes {
+		if err == nil && confirmed {
 			_, err = csr.Store.Apply(ctx, meta.RecordLostFileTails{Inos: part, Accept: seenIndex})
 		}
 	}

@@ -23,7 +23,7 @@ const (
 )
 
 // Sizes implements admin.ManagedPeer. It ends no delegation.
-func (fas *FileAdminService) Sizes(ctx context.Context, at string, top int) (admin.Sizes, error) {
+func (fas *FileAdminService) Sizes(ctx context.Context, targetPath string, entriesMax int) (admin.Sizes, error) {
 	note, err := fas.collectChanges(ctx)
 	if err != nil {
 		return admin.Sizes{}, err
@@ -41,58 +41,58 @@ func (fas *FileAdminService) Sizes(ctx context.Context, at string, top int) (adm
 		return admin.Sizes{}, err
 	}
 	defer v.Close()
-	s, err := sizesOf(ctx, v, fas.callerOf(ctx), at, top)
+	s, err := sizesOf(ctx, v, fas.callerOf(ctx), targetPath, entriesMax)
 	s.Note = note
 	return s, err
 }
 
 // resolveFollowingLink returns the inode at the end of a path. It follows a last symbolic link, and ignores
 // delegations.
-func resolveFollowingLink(v *meta.MaintenanceQueryView, who requestingUser, at string) (meta.Inode, error) {
+func resolveFollowingLink(v *meta.MaintenanceQueryView, user requestingUser, targetPath string) (meta.Inode, error) {
 	always := func(meta.Inode) bool { return true }
-	n, err := resolvePath(permissionCheckedView{v, who}, at, always)
+	n, err := resolvePath(permissionCheckedView{v, user}, targetPath, always)
 	if err == nil && n.Type == meta.Symlink {
-		return resolvePath(permissionCheckedView{v, who}, at+"/", always)
+		return resolvePath(permissionCheckedView{v, user}, targetPath+"/", always)
 	}
 	return n, err
 }
 
 // dirDiskUsageCounter adds up the entries of one directory.
 type dirDiskUsageCounter struct {
-	view    *meta.MaintenanceQueryView
-	user    requestingUser
-	entries []admin.SizedEntry    // Path is only the name
-	dirs    []diskUsageQueueEntry // not listed yet
-	files   []diskUsageQueueEntry // not read yet
-	linked  map[meta.Ino]bool     // counted files with several names
+	view          *meta.MaintenanceQueryView
+	user          requestingUser
+	entries       []admin.SizedEntry    // Path is only the name
+	pendingDirs   []diskUsageQueueEntry // not listed yet
+	pendingFiles  []diskUsageQueueEntry // not read yet
+	seenHardLinks map[meta.Ino]bool     // counted files with several names
 }
 
 // diskUsageQueueEntry is an inode in or below one of the entries.
 type diskUsageQueueEntry struct {
-	ino   meta.Ino
-	entry int
+	ino        meta.Ino
+	entryIndex int
 }
 
 func sizesOf(
-	ctx context.Context, v *meta.MaintenanceQueryView, who requestingUser, at string, top int,
+	ctx context.Context, v *meta.MaintenanceQueryView, user requestingUser, targetPath string, entriesMax int,
 ) (admin.Sizes, error) {
-	doc := admin.Sizes{Path: at, Entries: []admin.SizedEntry{}}
-	counter := dirDiskUsageCounter{view: v, user: who, linked: map[meta.Ino]bool{}}
-	n, err := resolveFollowingLink(v, who, at)
+	doc := admin.Sizes{Path: targetPath, Entries: []admin.SizedEntry{}}
+	counter := dirDiskUsageCounter{view: v, user: user, seenHardLinks: map[meta.Ino]bool{}}
+	n, err := resolveFollowingLink(v, user, targetPath)
 	if err != nil {
 		return doc, err
 	}
 	if n.Type != meta.Dir {
 		return doc, counter.countFile(&doc.Size, n)
 	}
-	if err := who.checkAccess(v, n, mayList, at); err != nil {
+	if err := user.checkAccess(v, n, mayList, targetPath); err != nil {
 		return doc, err
 	}
 
 	err = counter.listDir(ctx, diskUsageQueueEntry{n.Ino, -1})
-	for err == nil && len(counter.dirs) > 0 {
-		dir := counter.dirs[len(counter.dirs)-1]
-		counter.dirs = counter.dirs[:len(counter.dirs)-1]
+	for err == nil && len(counter.pendingDirs) > 0 {
+		dir := counter.pendingDirs[len(counter.pendingDirs)-1]
+		counter.pendingDirs = counter.pendingDirs[:len(counter.pendingDirs)-1]
 		err = counter.enterDir(ctx, dir)
 	}
 	if err = cmp.Or(err, counter.countPendingFiles()); err != nil {
@@ -114,8 +114,8 @@ func sizesOf(
 		}
 		return cmp.Compare(a.Path, b.Path)
 	})
-	for _, e := range counter.entries[:min(top, len(counter.entries))] {
-		e.Path = path.Join(at, e.Path)
+	for _, e := range counter.entries[:min(entriesMax, len(counter.entries))] {
+		e.Path = path.Join(targetPath, e.Path)
 		doc.Entries = append(doc.Entries, e)
 	}
 	doc.More = len(counter.entries) - len(doc.Entries)
@@ -131,7 +131,7 @@ func (c *dirDiskUsageCounter) enterDir(ctx context.Context, dir diskUsageQueueEn
 	if err != nil {
 		return err
 	}
-	e := &c.entries[dir.entry]
+	e := &c.entries[dir.entryIndex]
 	e.Directories++
 	if ok, err := c.user.canAccess(c.view, n, mayList); !ok {
 		e.Unlisted++
@@ -143,7 +143,7 @@ func (c *dirDiskUsageCounter) enterDir(ctx context.Context, dir diskUsageQueueEn
 	return c.listDir(ctx, dir)
 }
 
-// listDir notes the inodes in a directory. If dir.entry is negative, each of them is an entry of its own.
+// listDir notes the inodes in a directory. If dir.entryIndex is negative, each of them is an entry of its own.
 func (c *dirDiskUsageCounter) listDir(ctx context.Context, dir diskUsageQueueEntry) error {
 	for after := meta.DirCursor(0); ; {
 		if ctx.Err() != nil {
@@ -152,20 +152,20 @@ func (c *dirDiskUsageCounter) listDir(ctx context.Context, dir diskUsageQueueEnt
 		list, err := c.view.Entries(dir.ino, after, sizesPage)
 		for i := range list {
 			d := &list[i]
-			f := diskUsageQueueEntry{d.Inode.Ino, dir.entry}
+			f := diskUsageQueueEntry{d.Inode.Ino, dir.entryIndex}
 			after = d.Cursor
-			if f.entry < 0 {
-				f.entry = len(c.entries)
+			if f.entryIndex < 0 {
+				f.entryIndex = len(c.entries)
 				c.entries = append(c.entries, admin.SizedEntry{Path: d.Name, Type: typeText[d.Inode.Type]})
 			}
 			if d.Inode.Type == meta.Dir {
-				c.dirs = append(c.dirs, f)
+				c.pendingDirs = append(c.pendingDirs, f)
 			} else {
-				c.files = append(c.files, f)
+				c.pendingFiles = append(c.pendingFiles, f)
 			}
 		}
 
-		if err == nil && len(c.files) >= sizesBatch {
+		if err == nil && len(c.pendingFiles) >= sizesBatch {
 			err = c.countPendingFiles()
 		}
 		if err != nil || len(list) < sizesPage {
@@ -176,27 +176,27 @@ func (c *dirDiskUsageCounter) listDir(ctx context.Context, dir diskUsageQueueEnt
 
 // countPendingFiles counts the noted files.
 func (c *dirDiskUsageCounter) countPendingFiles() (firstErr error) {
-	slices.SortFunc(c.files, func(a, b diskUsageQueueEntry) int {
-		return cmp.Or(cmp.Compare(a.ino, b.ino), a.entry-b.entry)
+	slices.SortFunc(c.pendingFiles, func(a, b diskUsageQueueEntry) int {
+		return cmp.Or(cmp.Compare(a.ino, b.ino), a.entryIndex-b.entryIndex)
 	})
-	inos := make([]meta.Ino, len(c.files))
-	for i, f := range c.files {
+	inos := make([]meta.Ino, len(c.pendingFiles))
+	for i, f := range c.pendingFiles {
 		inos[i] = f.ino
 	}
 	err := c.view.StatEach(inos, func(i int, n meta.Inode) {
-		firstErr = cmp.Or(firstErr, c.countFile(&c.entries[c.files[i].entry].Size, n))
+		firstErr = cmp.Or(firstErr, c.countFile(&c.entries[c.pendingFiles[i].entryIndex].Size, n))
 	})
-	c.files = c.files[:0]
+	c.pendingFiles = c.pendingFiles[:0]
 	return cmp.Or(err, firstErr)
 }
 
 // countFile adds a file to a size, unless it was counted under another name.
 func (c *dirDiskUsageCounter) countFile(to *admin.Size, n meta.Inode) error {
 	if n.Nlink > 1 {
-		if c.linked[n.Ino] {
+		if c.seenHardLinks[n.Ino] {
 			return nil
 		}
-		c.linked[n.Ino] = true
+		c.seenHardLinks[n.Ino] = true
 	}
 	blocks, err := c.view.Blocks(n)
 	to.Files++
@@ -208,14 +208,14 @@ func (c *dirDiskUsageCounter) countFile(to *admin.Size, n meta.Inode) error {
 // collectChanges brings the changes that mounts have answered into this peer's state, without ending a delegation. The
 // note says what may be missing.
 func (fas *FileAdminService) collectChanges(ctx context.Context) (note string, err error) {
-	const lacking = "the newest changes of %s may be missing"
+	const missingFormat = "the newest changes of %s may be missing"
 	if err := fas.requireQuorum("ask the other machines for their changes"); err != nil {
 		return "", err
 	}
 	if fas.Machine.Level() >= level.Safety {
-		missed, err := fas.Flushes.FlushAll(ctx)
-		if len(missed) > 0 {
-			note = fmt.Sprintf(lacking, strings.Join(missed, ", "))
+		unflushedPeers, err := fas.Flushes.FlushAll(ctx)
+		if len(unflushedPeers) > 0 {
+			note = fmt.Sprintf(missingFormat, strings.Join(unflushedPeers, ", "))
 		}
 		return note, err
 	}
@@ -224,5 +224,5 @@ func (fas *FileAdminService) collectChanges(ctx context.Context) (note string, e
 			return "", err
 		}
 	}
-	return fmt.Sprintf(lacking+" until all peers are updated", "other machines"), fas.Store.CatchUp(ctx)
+	return fmt.Sprintf(missingFormat+" until all peers are updated", "other machines"), fas.Store.CatchUp(ctx)
 }

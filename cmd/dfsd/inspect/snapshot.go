@@ -51,12 +51,12 @@ func (s *SnapshotAdminService) requireLevel(op string, minLevel uint32, feature 
 // withCatalog calls fn with a state that has the changes of all mounts, apart from those of the peers in the result.
 // Unlike FileAdminService.WithInode, it recalls no delegation.
 func (s *SnapshotAdminService) withCatalog(
-	ctx context.Context, op string, who requestingUser, fn func(*snapshotCatalog) error,
+	ctx context.Context, op string, user requestingUser, fn func(*snapshotCatalog) error,
 ) ([]string, error) {
 	if err := s.checkSupported(op); err != nil {
 		return nil, err
 	}
-	missed, err := s.Flushes.FlushAll(ctx)
+	unflushedPeers, err := s.Flushes.FlushAll(ctx)
 	if err != nil {
 		return nil, fault.Wrap(op, err)
 	}
@@ -65,11 +65,11 @@ func (s *SnapshotAdminService) withCatalog(
 		return nil, err
 	}
 	defer v.Close()
-	c, err := newCatalog(op, v, who, s.IDs.Users)
+	c, err := newCatalog(op, v, user, s.IDs.Users)
 	if err != nil {
 		return nil, err
 	}
-	return append([]string{}, missed...), fn(c)
+	return append([]string{}, unflushedPeers...), fn(c)
 }
 
 // checkSnapshotName refuses names that cannot be typed, shown or told from an ID.
@@ -92,9 +92,9 @@ func checkSnapshotName(op, name string) error {
 }
 
 // checkUserMayTake returns an error if an ordinary user cannot take a snapshot of this name.
-func (s *SnapshotAdminService) checkUserMayTake(op string, who requestingUser, name string) error {
+func (s *SnapshotAdminService) checkUserMayTake(op string, user requestingUser, name string) error {
 	switch _, parseErr := time.Parse(snapshot.NameFormat, name); {
-	case who.UID == 0:
+	case user.UID == 0:
 	case s.Levels.Now.Level() < level.Homes:
 		return fault.Advise(fault.New(op, fault.Permission, "users can take snapshots once all peers are updated"),
 			"the same command with sudo")
@@ -110,14 +110,15 @@ func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name str
 	doc admin.SnapshotTaken, err error,
 ) {
 	const op = "snapshot create"
-	who := actorOf(ctx, s.IDs, s.Roster.Role())
-	if err := cmp.Or(s.checkSupported(op), checkSnapshotName(op, name), s.checkUserMayTake(op, who, name)); err != nil {
+	user := actorOf(ctx, s.IDs, s.Roster.Role())
+	if err := cmp.Or(s.checkSupported(op), checkSnapshotName(op, name),
+		s.checkUserMayTake(op, user, name)); err != nil {
 		return doc, err
 	}
 
 	taken, err := s.Taker.Take(ctx, func(v *meta.MaintenanceQueryView) (meta.TakeSnapshot, error) {
-		top, dirPath, err := snapshotTop(op, v, who, dir)
-		return meta.TakeSnapshot{Dir: top, Name: name, Path: dirPath, Replace: replace, Owner: who.UID}, err
+		top, dirPath, err := snapshotTop(op, v, user, dir)
+		return meta.TakeSnapshot{Dir: top, Name: name, Path: dirPath, Replace: replace, Owner: user.UID}, err
 	})
 
 	switch {
@@ -126,7 +127,7 @@ func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name str
 			"another name, or the same command with --replace")
 	case errors.Is(err, fault.TooBig):
 		return doc, fault.Advise(err, "dfsctl snapshot list, and delete some")
-	case errors.Is(err, fault.Permission) && who.UID != 0 && fault.NextStep(err) == "":
+	case errors.Is(err, fault.Permission) && user.UID != 0 && fault.NextStep(err) == "":
 		return doc, fault.Advise(err, "another name, or the same command with sudo")
 	case err != nil:
 		return doc, err
@@ -137,9 +138,9 @@ func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name str
 
 // liveDirectory returns the directory at a path outside of snapshots, and its path in the drive.
 func liveDirectory(
-	op string, v *meta.MaintenanceQueryView, who requestingUser, dir string,
+	op string, v *meta.MaintenanceQueryView, user requestingUser, dir string,
 ) (meta.Inode, string, error) {
-	n, err := resolvePath(permissionCheckedView{v, who}, dir, func(meta.Inode) bool { return true })
+	n, err := resolvePath(permissionCheckedView{v, user}, dir, func(meta.Inode) bool { return true })
 	switch {
 	case err != nil:
 		return n, "", err
@@ -154,15 +155,15 @@ func liveDirectory(
 }
 
 // snapshotTop is liveDirectory for a directory of which the user can take snapshots.
-func snapshotTop(op string, v *meta.MaintenanceQueryView, who requestingUser, dir string) (meta.Ino, string, error) {
-	n, dirPath, err := liveDirectory(op, v, who, dir)
+func snapshotTop(op string, v *meta.MaintenanceQueryView, user requestingUser, dir string) (meta.Ino, string, error) {
+	n, dirPath, err := liveDirectory(op, v, user, dir)
 	if err != nil {
 		return 0, "", err
 	}
-	if err := who.checkOwner(op, dir, n.UID); err != nil {
+	if err := user.checkOwner(op, dir, n.UID); err != nil {
 		return 0, "", err
 	}
-	if hides, err := v.Lookup(n.Ino, meta.SnapshotsName); err == nil && !hides.Ino.InSnapshot() {
+	if shadowing, err := v.Lookup(n.Ino, meta.SnapshotsName); err == nil && !shadowing.Ino.InSnapshot() {
 		return 0, "", fault.Advise(fault.New(op, fault.Refused, "%q has an entry %s, which would hide its snapshots",
 			dir, meta.SnapshotsName), "rename that entry")
 	}
@@ -183,11 +184,11 @@ func (s *SnapshotAdminService) DeleteSnapshots(ctx context.Context, dir string, 
 
 	_, err = s.withCatalog(ctx, "snapshot remove", actorOf(ctx, s.IDs, s.Roster.Role()),
 		func(c *snapshotCatalog) error {
-			own, err := c.snapshotsOfDir(dir)
+			dirSnapshots, err := c.snapshotsOfDir(dir)
 			for _, name := range names {
 				var entry snapshotCatalogEntry
 				if err == nil {
-					entry, err = c.pickByName(own, dir, name)
+					entry, err = c.pickByName(dirSnapshots, dir, name)
 				}
 				if err == nil {
 					err = c.user.checkOwner(c.op, name, entry.Owner)
@@ -240,11 +241,13 @@ func (s *SnapshotAdminService) ScheduleSnapshots(
 
 		doc = admin.SnapshotSchedule{Dir: admin.Path(cmp.Or(dirPath, path.Clean(dir))), Keep: schedule.Text()}
 		if schedule.Keep == (meta.SnapshotRetention{}) && topErr == nil {
-			applying, _, err := c.schedulesCovering(dirPath)
+			activeSchedules, _, err := c.schedulesCovering(dirPath)
 			if err != nil {
 				return err
 			}
-			doc.Above = slices.DeleteFunc(applying, func(s admin.SnapshotSchedule) bool { return s.Dir == doc.Dir })
+			doc.Above = slices.DeleteFunc(activeSchedules, func(s admin.SnapshotSchedule) bool {
+				return s.Dir == doc.Dir
+			})
 		}
 
 		schedules, err := c.view.Schedules()
@@ -253,7 +256,7 @@ func (s *SnapshotAdminService) ScheduleSnapshots(
 			if err != nil {
 				return err
 			}
-			if location.path == string(doc.Dir) && (location.gone || topErr != nil) {
+			if location.path == string(doc.Dir) && (location.isRemoved || topErr != nil) {
 				ops = append(ops, meta.SnapshotSchedule{Dir: old.Dir})
 			}
 		}

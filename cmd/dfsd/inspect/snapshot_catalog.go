@@ -23,12 +23,12 @@ import (
 // A snapshot belongs to the present path of its directory. It is also found under the path that was recorded when it
 // was taken, because the directory may have been renamed or removed since.
 type snapshotCatalog struct {
-	op          string
-	view        *meta.MaintenanceQueryView
-	user        requestingUser
-	visible     []snapshotCatalogEntry // the oldest first
-	unreachable []snapshotCatalogEntry // those that the user took, and cannot reach any more
-	locations   map[meta.Ino]snapshottedDirPath
+	op                 string
+	view               *meta.MaintenanceQueryView
+	user               requestingUser
+	visibleEntries     []snapshotCatalogEntry // the oldest first
+	unreachableEntries []snapshotCatalogEntry // those that the user took, and cannot reach any more
+	locations          map[meta.Ino]snapshottedDirPath
 }
 
 // snapshotCatalogEntry is a snapshot, and perhaps an inode in it.
@@ -42,15 +42,15 @@ type snapshotCatalogEntry struct {
 
 // snapshottedDirPath is where a directory with snapshots or a schedule is.
 type snapshottedDirPath struct {
-	path    string // the recorded one if it is gone
-	gone    bool
-	visible bool // by the user
+	path      string // the recorded one if it is gone
+	isRemoved bool
+	isVisible bool // by the user
 }
 
 func newCatalog(
-	op string, v *meta.MaintenanceQueryView, who requestingUser, users *people.Map,
+	op string, v *meta.MaintenanceQueryView, user requestingUser, users *people.Map,
 ) (*snapshotCatalog, error) {
-	c := &snapshotCatalog{op: op, view: v, user: who, locations: map[meta.Ino]snapshottedDirPath{}}
+	c := &snapshotCatalog{op: op, view: v, user: user, locations: map[meta.Ino]snapshottedDirPath{}}
 	all, err := v.Snapshots()
 	for _, s := range all {
 		location, err := c.locationOf(s.Dir, s.Path)
@@ -58,18 +58,18 @@ func newCatalog(
 			return nil, err
 		}
 		// Its owner must be able to delete it, but need not learn where it is now.
-		if !location.visible && s.Owner == who.UID {
+		if !location.isVisible && s.Owner == user.UID {
 			location.path = s.Path
 		}
 		if entry := (snapshotCatalogEntry{Snapshot: s,
-			doc: describeSnapshot(s, location.path, location.gone, users)}); location.visible {
+			doc: describeSnapshot(s, location.path, location.isRemoved, users)}); location.isVisible {
 			entry.doc.Excluded, err = c.excludedPaths(s)
 			if err != nil {
 				return nil, err
 			}
-			c.visible = append(c.visible, entry)
-		} else if s.Owner == who.UID {
-			c.unreachable = append(c.unreachable, entry)
+			c.visibleEntries = append(c.visibleEntries, entry)
+		} else if s.Owner == user.UID {
+			c.unreachableEntries = append(c.unreachableEntries, entry)
 		}
 	}
 	return c, err
@@ -87,7 +87,7 @@ func describeSnapshot(s meta.Snapshot, dir string, gone bool, users *people.Map)
 }
 
 // locationOf returns where a directory is that once had the recorded path.
-func (c *snapshotCatalog) locationOf(dir meta.Ino, recorded string) (location snapshottedDirPath, err error) {
+func (c *snapshotCatalog) locationOf(dir meta.Ino, recordedPath string) (location snapshottedDirPath, err error) {
 	location, known := c.locations[dir]
 	if !known {
 		if location, err = c.locate(dir); err != nil {
@@ -95,40 +95,40 @@ func (c *snapshotCatalog) locationOf(dir meta.Ino, recorded string) (location sn
 		}
 		c.locations[dir] = location
 	}
-	location.path = cmp.Or(location.path, recorded)
+	location.path = cmp.Or(location.path, recordedPath)
 	return location, nil
 }
 
 func (c *snapshotCatalog) locate(dir meta.Ino) (location snapshottedDirPath, err error) {
-	location.gone, err = snapshot.IsRemoved(c.view, dir)
+	location.isRemoved, err = snapshot.IsRemoved(c.view, dir)
 	if err != nil {
 		return location, err
 	}
-	route := "/" + meta.RemovedSnapshotsName(dir)
-	if !location.gone {
+	lookupPath := "/" + meta.RemovedSnapshotsName(dir)
+	if !location.isRemoved {
 		paths, err := c.view.Paths(dir)
 		if err != nil {
 			return location, err
 		}
 		location.path = paths[0]
-		route = paths[0]
+		lookupPath = paths[0]
 	}
-	location.visible = c.user.UID == 0
-	if location.visible || route == "" {
+	location.isVisible = c.user.UID == 0
+	if location.isVisible || lookupPath == "" {
 		return location, nil
 	}
-	n, err := c.lookupBelow(meta.Root, route)
+	n, err := c.lookupBelow(meta.Root, lookupPath)
 	if err == nil && n.Ino != 0 {
-		location.visible, err = c.user.canAccess(c.view, n, acl.MaySearch)
+		location.isVisible, err = c.user.canAccess(c.view, n, acl.MaySearch)
 	}
 	return location, err
 }
 
 // lookupBelow returns the inode at a path below a directory. Its number is 0 if there is none that the user may see. It
 // follows no symbolic link, because that could lead out of a snapshot.
-func (c *snapshotCatalog) lookupBelow(top meta.Ino, below string) (meta.Inode, error) {
+func (c *snapshotCatalog) lookupBelow(top meta.Ino, relPath string) (meta.Inode, error) {
 	n, err := c.view.Stat(top)
-	for name := range strings.FieldsFuncSeq(below, func(r rune) bool { return r == '/' }) {
+	for name := range strings.FieldsFuncSeq(relPath, func(r rune) bool { return r == '/' }) {
 		if err == nil {
 			n, err = permissionCheckedView{c.view, c.user}.Lookup(n.Ino, name)
 		}
@@ -140,26 +140,26 @@ func (c *snapshotCatalog) lookupBelow(top meta.Ino, below string) (meta.Inode, e
 }
 
 // liveInode returns the live inode at a path, as descend does.
-func (c *snapshotCatalog) liveInode(at string) (meta.Inode, error) {
-	n, err := c.lookupBelow(meta.Root, at)
+func (c *snapshotCatalog) liveInode(targetPath string) (meta.Inode, error) {
+	n, err := c.lookupBelow(meta.Root, targetPath)
 	if err == nil && n.Ino.InSnapshot() {
-		err = errInSnapshot(c.op, at)
+		err = errInSnapshot(c.op, targetPath)
 	}
 	return n, err
 }
 
 // relativePath returns a path relative to dir, and whether it is dir or lies below it.
-func relativePath(dir, at string) (string, bool) {
-	rest, ok := strings.CutPrefix(at+"/", strings.TrimSuffix(dir, "/")+"/")
+func relativePath(dir, targetPath string) (string, bool) {
+	rest, ok := strings.CutPrefix(targetPath+"/", strings.TrimSuffix(dir, "/")+"/")
 	return strings.TrimSuffix(rest, "/"), ok
 }
 
 // snapshotsWithPath returns the snapshots that have a clean path, with its inodes.
-func (c *snapshotCatalog) snapshotsWithPath(at string) (list []snapshotCatalogEntry, err error) {
-	for _, entry := range c.visible {
+func (c *snapshotCatalog) snapshotsWithPath(targetPath string) (list []snapshotCatalogEntry, err error) {
+	for _, entry := range c.visibleEntries {
 		for _, dir := range []string{string(entry.doc.Dir), entry.Path} {
 			var covers bool
-			entry.relPath, covers = relativePath(dir, at)
+			entry.relPath, covers = relativePath(dir, targetPath)
 			if !covers {
 				continue
 			}
@@ -180,7 +180,7 @@ func (c *snapshotCatalog) snapshotsWithPath(at string) (list []snapshotCatalogEn
 func (c *snapshotCatalog) snapshotsOfDir(dir string) ([]snapshotCatalogEntry, error) {
 	dir = path.Clean(dir)
 	_, err := c.liveInode(dir)
-	return slices.DeleteFunc(slices.Concat(c.visible, c.unreachable), func(f snapshotCatalogEntry) bool {
+	return slices.DeleteFunc(slices.Concat(c.visibleEntries, c.unreachableEntries), func(f snapshotCatalogEntry) bool {
 		return string(f.doc.Dir) != dir
 	}), err
 }
@@ -188,12 +188,15 @@ func (c *snapshotCatalog) snapshotsOfDir(dir string) ([]snapshotCatalogEntry, er
 func (f snapshotCatalogEntry) matches(name string) bool { return f.Name == name || f.doc.ID == name }
 
 // pickByName returns the one snapshot of a list that has a name or ID. The list was made for the given path.
-func (c *snapshotCatalog) pickByName(list []snapshotCatalogEntry, at, name string) (snapshotCatalogEntry, error) {
+func (c *snapshotCatalog) pickByName(
+	list []snapshotCatalogEntry, targetPath, name string,
+) (snapshotCatalogEntry, error) {
 	list = slices.DeleteFunc(slices.Clone(list), func(f snapshotCatalogEntry) bool { return !f.matches(name) })
 	switch len(list) {
 	case 0:
-		return snapshotCatalogEntry{}, fault.Advise(fault.New(c.op, fault.NotExist, "%q has no snapshot %q", at, name),
-			"dfsctl snapshot list")
+		return snapshotCatalogEntry{},
+			fault.Advise(fault.New(c.op, fault.NotExist, "%q has no snapshot %q", targetPath, name),
+				"dfsctl snapshot list")
 	case 1:
 		return list[0], nil
 	}
@@ -202,38 +205,39 @@ func (c *snapshotCatalog) pickByName(list []snapshotCatalogEntry, at, name strin
 		choices = append(choices, fmt.Sprintf("%s (%q at %s)", f.doc.ID, f.doc.Dir, f.doc.Time.Format(time.RFC3339)))
 	}
 	return snapshotCatalogEntry{},
-		fault.Advise(fault.New(c.op, fault.Conflict, "%q has %d snapshots with the name %q", at, len(list),
+		fault.Advise(fault.New(c.op, fault.Conflict, "%q has %d snapshots with the name %q", targetPath, len(list),
 			name), "the same command with %s in place of the name", strings.Join(choices, " or "))
 }
 
 // find returns a path in the snapshot with a name or ID.
-func (c *snapshotCatalog) find(at, name string) (snapshotCatalogEntry, error) {
-	if _, err := c.liveInode(at); err != nil {
+func (c *snapshotCatalog) find(targetPath, name string) (snapshotCatalogEntry, error) {
+	if _, err := c.liveInode(targetPath); err != nil {
 		return snapshotCatalogEntry{}, err
 	}
-	list, err := c.snapshotsWithPath(at)
+	list, err := c.snapshotsWithPath(targetPath)
 	if err != nil {
 		return snapshotCatalogEntry{}, err
 	}
 	if !slices.ContainsFunc(list, func(f snapshotCatalogEntry) bool { return f.matches(name) }) {
-		for _, f := range c.visible {
-			if isAtOrBelow(string(f.doc.Dir), at) && f.matches(name) {
+		for _, f := range c.visibleEntries {
+			if isAtOrBelow(string(f.doc.Dir), targetPath) && f.matches(name) {
 				return snapshotCatalogEntry{},
-					fault.Advise(c.missingPathError(f, at, name), "dfsctl snapshot list PATH")
+					fault.Advise(c.missingPathError(f, targetPath, name), "dfsctl snapshot list PATH")
 			}
 		}
 	}
-	return c.pickByName(list, at, name)
+	return c.pickByName(list, targetPath, name)
 }
 
 // missingPathError says why entry, which the user knows under this name, lacks a path.
-func (c *snapshotCatalog) missingPathError(entry snapshotCatalogEntry, at, name string) error {
+func (c *snapshotCatalog) missingPathError(entry snapshotCatalogEntry, targetPath, name string) error {
 	for _, below := range entry.doc.Excluded {
-		if dir := path.Join(string(entry.doc.Dir), string(below)); isAtOrBelow(dir, at) {
+		if dir := path.Join(string(entry.doc.Dir), string(below)); isAtOrBelow(dir, targetPath) {
 			return fault.New(c.op, fault.NotExist, "the snapshot %q leaves out %q", name, dir)
 		}
 	}
-	return fault.New(c.op, fault.NotExist, "%q is not in the snapshot %q, or you may not see it there", at, name)
+	return fault.New(c.op, fault.NotExist, "%q is not in the snapshot %q, or you may not see it there", targetPath,
+		name)
 }
 
 func (f snapshotCatalogEntry) version() admin.Version {

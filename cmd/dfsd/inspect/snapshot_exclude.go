@@ -47,11 +47,11 @@ func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir str
 
 	doc = admin.SnapshotExclusion{Dir: admin.Path(dirPath), Excluded: !undo}
 	_, err = s.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) error {
-		having, err := c.snapshotsWithPath(dirPath)
+		containing, err := c.snapshotsWithPath(dirPath)
 		if err != nil {
 			return err
 		}
-		doc.Snapshots = len(having)
+		doc.Snapshots = len(containing)
 		doc.Schedules, doc.Within, err = c.schedulesCovering(dirPath)
 		return err
 	})
@@ -60,38 +60,40 @@ func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir str
 
 // schedulesCovering returns the schedules whose next snapshots have a path, and the nearest excluded directory at or
 // above it.
-func (c *snapshotCatalog) schedulesCovering(at string) (list []admin.SnapshotSchedule, within admin.Path, err error) {
-	excluded, err := c.exclusions(at)
+func (c *snapshotCatalog) schedulesCovering(
+	targetPath string,
+) (list []admin.SnapshotSchedule, excludedDir admin.Path, err error) {
+	excluded, err := c.exclusions(targetPath)
 	if err != nil {
 		return nil, "", err
 	}
 	for _, dir := range excluded { // the nearest comes last
-		if isAtOrBelow(string(dir), at) {
-			within = dir
+		if isAtOrBelow(string(dir), targetPath) {
+			excludedDir = dir
 		}
 	}
-	list, err = c.schedules(at)
+	list, err = c.schedules(targetPath)
 	list = slices.DeleteFunc(list, func(s admin.SnapshotSchedule) bool {
-		return s.Gone || !isAtOrBelow(string(s.Dir), at) || len(s.Dir) < len(within)
+		return s.Gone || !isAtOrBelow(string(s.Dir), targetPath) || len(s.Dir) < len(excludedDir)
 	})
-	return list, within, err
+	return list, excludedDir, err
 }
 
 // isAtOrBelow reports whether a path is dir or lies below it.
-func isAtOrBelow(dir, at string) bool {
-	_, ok := relativePath(dir, at)
+func isAtOrBelow(dir, targetPath string) bool {
+	_, ok := relativePath(dir, targetPath)
 	return ok
 }
 
 // exclusions returns the sorted paths of the excluded directories at, above and below a path.
-func (c *snapshotCatalog) exclusions(at string) (list []admin.Path, err error) {
+func (c *snapshotCatalog) exclusions(targetPath string) (list []admin.Path, err error) {
 	dirs, err := c.view.Exclusions()
 	if err != nil {
 		return nil, err
 	}
 	paths, err := c.presentPaths(dirs)
 	for _, dir := range paths {
-		if isAtOrBelow(dir, at) || isAtOrBelow(at, dir) {
+		if isAtOrBelow(dir, targetPath) || isAtOrBelow(targetPath, dir) {
 			list = append(list, admin.Path(dir))
 		}
 	}
@@ -111,20 +113,20 @@ func (c *snapshotCatalog) presentPaths(dirs []meta.Ino) (list []string, err erro
 }
 
 // maskPath returns a path below top, with "..." in place of the part that the user may not see.
-func (c *snapshotCatalog) maskPath(top meta.Ino, below string) string {
+func (c *snapshotCatalog) maskPath(top meta.Ino, relPath string) string {
 	if c.user.UID == 0 {
-		return below
+		return relPath
 	}
-	seen := ""
-	for name := range strings.SplitSeq(below, "/") {
+	visiblePrefix := ""
+	for name := range strings.SplitSeq(relPath, "/") {
 		n, err := permissionCheckedView{c.view, c.user}.Lookup(top, name)
 		if err != nil && !errors.Is(err, fault.NotExist) { // a snapshot lacks the last name
-			return path.Join(seen, "...")
+			return path.Join(visiblePrefix, "...")
 		}
-		seen = path.Join(seen, name)
+		visiblePrefix = path.Join(visiblePrefix, name)
 		top = n.Ino
 	}
-	return seen
+	return visiblePrefix
 }
 
 // excludedPaths returns the masked paths of the directories that a snapshot leaves out, relative to its top.
@@ -139,23 +141,25 @@ func (c *snapshotCatalog) excludedPaths(s meta.Snapshot) (list []admin.Path, err
 
 // dirsKeptOnRestore returns admin.Version.Excluded for entry, which was found under the path at. These are the
 // directories that entry leaves out, wherever they are now, and those that have taken their places.
-func (c *snapshotCatalog) dirsKeptOnRestore(entry snapshotCatalogEntry, at string) (list []admin.Path, err error) {
+func (c *snapshotCatalog) dirsKeptOnRestore(
+	entry snapshotCatalogEntry, targetPath string,
+) (list []admin.Path, err error) {
 	paths, err := c.presentPaths(entry.Excluded())
 	if err != nil {
 		return nil, err
 	}
 	for _, dir := range paths {
-		if isAtOrBelow(dir, at) {
+		if isAtOrBelow(dir, targetPath) {
 			return []admin.Path{"."}, nil
 		}
-		if below, ok := relativePath(at, dir); ok {
+		if below, ok := relativePath(targetPath, dir); ok {
 			list = append(list, admin.Path(below))
 		}
 	}
 
 	for _, dir := range entry.doc.Excluded {
 		if below, ok := relativePath("/"+entry.relPath, "/"+string(dir)); ok {
-			n, err := c.lookupBelow(meta.Root, path.Join(at, below))
+			n, err := c.lookupBelow(meta.Root, path.Join(targetPath, below))
 			if err != nil {
 				return nil, err
 			}

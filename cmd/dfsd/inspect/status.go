@@ -73,18 +73,18 @@ type ClusterStatusReporter struct {
 func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error) {
 	csr.RefreshHints(ctx)
 	// It may wait, so it comes before all that must be current.
-	clocks := csr.Clocks.describeSkew(ctx, csr.Roster.View())
+	clockProblem := csr.Clocks.describeSkew(ctx, csr.Roster.View())
 	view := csr.Roster.View()
 	logStatus := csr.Store.Group.Status()
 	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
 	hints := forgetEmptySurveys(csr.Store, csr.Roster.AllHints())
 	safety := csr.Store.Safety()
 
-	members := len(view.Peers)
+	storingMembers := len(view.Peers)
 	votersTarget, _ := voters.Target(view.Peers)
 	for _, p := range view.Peers {
 		if p.State == cluster.Dead || p.NoStore {
-			members--
+			storingMembers--
 		}
 	}
 
@@ -94,7 +94,7 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 			Name:         csr.ID.Name,
 			Epoch:        csr.ID.Epoch.String(),
 			Term:         logStatus.Term,
-			Copies:       csr.Store.RootCopies(members),
+			Copies:       csr.Store.RootCopies(storingMembers),
 			Voters:       len(logStatus.Voters),
 			VoteAdvice:   csr.voteAdvice(view),
 			VotersTarget: votersTarget,
@@ -102,7 +102,7 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 			FormatLevel:  csr.Store.Machine.Level(),
 			FormatReason: csr.Levels.HeldBack(),
 			Full:         csr.isFull(view),
-			ClockProblem: clocks,
+			ClockProblem: clockProblem,
 			Note: joinNotes(csr.lowSpaceNote(view), csr.Logins.statusNote(view), describeSharedMachines(view),
 				similarZonesNote(view),
 				csr.desktopsNote(view)),
@@ -150,13 +150,13 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 		status.Cluster.SlowMount = slowMountPeerName(view, logStatus, hints[logStatus.Leader])
 	}
 
-	divided := placement.WithSharedRoomDivided(view)
+	dividedView := placement.WithSharedRoomDivided(view)
 	for i, p := range view.Peers {
 		if p.ID == csr.ID.ID() {
 			status.Self.Name = p.Name
 		}
 		peerStatus := csr.peerStatus(p)
-		peerStatus.OverlapBytes = divided.Peers[i].Reserve - p.Reserve
+		peerStatus.OverlapBytes = dividedView.Peers[i].Reserve - p.Reserve
 		peerStatus.RepairDone = p.State == cluster.Dead && !p.NoStore && peerStatus.Far == nil &&
 			safety.Below.Extents == 0
 		status.Peers = append(status.Peers, peerStatus)
@@ -206,22 +206,22 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 	}
 
 	status.Cluster.Health, status.Cluster.Reason = overallHealth(view, status, csr.Epochs.OtherEpochProblems())
-	uncopied := csr.Upkeep.Checkpoints.CopyProblem()
-	switch names, unready := SurveyingPeers(view, hints), csr.Absences.UnreadyHeir(); {
+	checkpointCopyErr := csr.Upkeep.Checkpoints.CopyProblem()
+	switch names, unreadyPeer := SurveyingPeers(view, hints), csr.Absences.UnreadyHeir(); {
 	case status.Cluster.Health != admin.Healthy:
 	case len(names) > 0:
 		status.Cluster.Health = admin.Degraded
 		status.Cluster.Reason = names[0] + " is checking its copies after a start"
-	case csr.Upkeep.Checkpoints.Problem() != nil && members == 1:
+	case csr.Upkeep.Checkpoints.Problem() != nil && storingMembers == 1:
 		status.Cluster.Health = admin.Degraded
 		status.Cluster.Reason = "the metadata has no second copy: " +
 			datadir.RootCause(csr.Upkeep.Checkpoints.Problem())
-	case uncopied != nil && members == 1:
+	case checkpointCopyErr != nil && storingMembers == 1:
 		status.Cluster.Health = admin.Degraded
-		status.Cluster.Reason = uncopied.Error()
-	case unready != "":
+		status.Cluster.Reason = checkpointCopyErr.Error()
+	case unreadyPeer != "":
 		status.Cluster.Health = admin.Degraded
-		status.Cluster.Reason = unready + " is starting or stopping"
+		status.Cluster.Reason = unreadyPeer + " is starting or stopping"
 	case safety.Moving:
 		status.Cluster.Health = admin.Degraded
 		status.Cluster.Reason = "moved files are getting the layouts of their directories"
@@ -265,29 +265,30 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 // outageAccessAdvice says how to get at the files if this peer does not serve because most voters are silent.
 func (csr *ClusterStatusReporter) outageAccessAdvice(v cluster.View) string {
 	voterCount := 0
-	silent := 0
+	silentVoters := 0
 	for _, p := range v.Peers {
 		if p.Voter {
 			voterCount++
 			if p.ID != v.Self && (p.Seen != cluster.Alive || csr.Net.IsSilent(p.ID)) {
-				silent++
+				silentVoters++
 			}
 		}
 	}
 
-	if silent == 0 || voterCount-silent > voterCount/2 || csr.Epochs.HeldBack() != "" ||
+	if silentVoters == 0 || voterCount-silentVoters > voterCount/2 || csr.Epochs.HeldBack() != "" ||
 		csr.Members.ExplainRefusal() != "" {
 		return ""
 	}
 
-	var ways []string
+	var suggestions []string
 	if c := csr.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
-		ways = append(ways, "to read meanwhile the files that this peer can reach: dfsd config set when-cut-off read")
+		suggestions = append(suggestions,
+			"to read meanwhile the files that this peer can reach: dfsd config set when-cut-off read")
 	}
 	if self := v.Find(v.Self); (self != nil && self.CopyLater > 0) || (voterCount < 3 && voters.HasSpare(v.Peers)) {
-		ways = append(ways, "if the other machines are lost for good: dfsctl cluster recover")
+		suggestions = append(suggestions, "if the other machines are lost for good: dfsctl cluster recover")
 	}
-	return strings.Join(ways, "; ")
+	return strings.Join(suggestions, "; ")
 }
 
 // addForecast adds to s what cannot be read now, and what the next failure would cost.
@@ -298,18 +299,18 @@ func (csr *ClusterStatusReporter) addForecast(
 	if err != nil {
 		return err
 	}
-	s.Repair.UnreadableBytes = risk.unreadable
+	s.Repair.UnreadableBytes = risk.unreadableBytes
 	s.Cluster.Unreadable = risk.headline()
-	if risk.unreadable > 0 {
+	if risk.unreadableBytes > 0 {
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = strings.TrimSuffix(s.Cluster.Unreadable+"; "+s.Cluster.Reason, "; ")
 	}
 
 	s.Cluster.NextFailure = risk.describeNextFailure(v)
-	s.Repair.Uncounted = risk.upperBounds
+	s.Repair.Uncounted = risk.isUpperBound
 	s.Self.IfStopped = csr.describeStopCost(v, risk)
-	relays := slices.ContainsFunc(csr.Net.Relays(), func(r peer.RelayStats) bool { return r.Conns > 0 })
-	if relay := soleRelay(*s, relays); relay != "" {
+	isRelaying := slices.ContainsFunc(csr.Net.Relays(), func(r peer.RelayStats) bool { return r.Conns > 0 })
+	if relay := soleRelay(*s, isRelaying); relay != "" {
 		s.Cluster.NextFailure = withRelay(s.Cluster.NextFailure, relay)
 	}
 	return nil
@@ -342,9 +343,9 @@ func (csr *ClusterStatusReporter) peerStatus(p cluster.Peer) admin.PeerStatus {
 }
 
 // PeerInfo implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) PeerInfo(ctx context.Context, who string) (info admin.PeerInfo, err error) {
+func (csr *ClusterStatusReporter) PeerInfo(ctx context.Context, peerName string) (info admin.PeerInfo, err error) {
 	csr.RefreshHints(ctx)
-	p, err := csr.Roster.Find("peer info", who)
+	p, err := csr.Roster.Find("peer info", peerName)
 	if err != nil {
 		return info, err
 	}

@@ -23,7 +23,7 @@ type unflushableFiles struct {
 }
 
 // localStuckFiles returns those at or below top.
-func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, who requestingUser, top string) (stuck unflushableFiles) {
+func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, user requestingUser, top string) (stuck unflushableFiles) {
 	if mount == nil || !mount.AnyStuck() {
 		return stuck
 	}
@@ -35,7 +35,7 @@ func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, who requestingUser, 
 			continue
 		}
 		stuck.count++
-		if st, _ := v.Stat(f.Ino); len(stuck.paths) < stuckNamedMax && who.maySeeFileName(v, st, filePath) {
+		if st, _ := v.Stat(f.Ino); len(stuck.paths) < stuckNamedMax && user.maySeeFileName(v, st, filePath) {
 			stuck.paths = append(stuck.paths, filePath)
 		}
 		if !errors.Is(f.Err, fault.NoSpace) {
@@ -58,11 +58,11 @@ func (f unflushableFiles) describe(paths []string) string {
 }
 
 // maySeeFileName reports whether a report may name the file n at a path to u.
-func (u requestingUser) maySeeFileName(v *meta.MaintenanceQueryView, n meta.Inode, at string) bool {
+func (u requestingUser) maySeeFileName(v *meta.MaintenanceQueryView, n meta.Inode, filePath string) bool {
 	if u.UID == 0 {
 		return true
 	}
-	_, err := resolvePath(permissionCheckedView{v, u}, at, func(meta.Inode) bool { return true })
+	_, err := resolvePath(permissionCheckedView{v, u}, filePath, func(meta.Inode) bool { return true })
 	return err == nil && u.UID == n.UID
 }
 

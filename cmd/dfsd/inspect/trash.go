@@ -83,12 +83,12 @@ func (fas *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) 
 			return err
 		}
 
-		counted := map[meta.Ino]bool{}
-		budget := listBytesMax
+		countedInodes := map[meta.Ino]bool{}
+		bytesLeft := listBytesMax
 		for _, item := range found.Rows {
 			inode, err := v.Stat(item.Ino)
-			budget -= len(item.Path)
-			if err != nil || (budget < 0 && len(list.Entries) > 0) {
+			bytesLeft -= len(item.Path)
+			if err != nil || (bytesLeft < 0 && len(list.Entries) > 0) {
 				list.More = true
 				return err
 			}
@@ -99,8 +99,8 @@ func (fas *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) 
 			list.Entries = append(list.Entries, e)
 
 			// A file with several removed names takes its space only once.
-			if !counted[item.Ino] {
-				counted[item.Ino] = true
+			if !countedInodes[item.Ino] {
+				countedInodes[item.Ino] = true
 				list.Bytes += trashBytes(inode)
 			}
 		}
@@ -290,21 +290,21 @@ func (fas *FileAdminService) countRestored(r *admin.Restored, steps []trash.Rest
 // EmptyTrash implements admin.ManagedPeer.
 func (fas *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
 	result.Path = cleanPath(req.Path)
-	var drop []meta.TrashEntry
+	var entriesToDrop []meta.TrashEntry
 	err = fas.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
 		plan, err := userTrash.PlanEmpty(ctx, result.Path)
 		if err != nil {
 			return err
 		}
-		drop = plan.Drop
+		entriesToDrop = plan.Drop
 		result.Left = plan.Left
 		result.Held, err = fas.describeHeldSaves(ctx, v, plan.Held)
 
 		counted := map[meta.Ino]bool{}
 		inFarState := v.InFarStates()
-		for i := 0; i < len(drop) && err == nil; i++ {
+		for i := 0; i < len(entriesToDrop) && err == nil; i++ {
 			var inode meta.Inode
-			if inode, err = v.Stat(drop[i].Ino); !counted[inode.Ino] {
+			if inode, err = v.Stat(entriesToDrop[i].Ino); !counted[inode.Ino] {
 				counted[inode.Ino] = true
 				result.Bytes += trashBytes(inode)
 				if inFarState(inode) {
@@ -315,12 +315,12 @@ func (fas *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk)
 		return err
 	})
 
-	result.Entries = len(drop)
+	result.Entries = len(entriesToDrop)
 	if err != nil || !req.Yes {
 		return result, err
 	}
 	result.Done = true
-	return result, trash.ProposeFunc(fas.Store.Apply).Drop(ctx, drop, meta.Emptied, metaNow())
+	return result, trash.ProposeFunc(fas.Store.Apply).Drop(ctx, entriesToDrop, meta.Emptied, metaNow())
 }
 
 // addTrashRule adds the rule of a directory to its layout. The text names it only if somebody has chosen it.

@@ -29,22 +29,22 @@ func (fas *FileAdminService) withHistory(ctx context.Context, req admin.VersionA
 	}
 	defer v.Close()
 
-	who := fas.callerOf(ctx)
-	catalog, err := newCatalog("versions", v, who, fas.IDs.Users)
+	user := fas.callerOf(ctx)
+	catalog, err := newCatalog("versions", v, user, fas.IDs.Users)
 	if err != nil {
 		return err
 	}
 
-	history := &versions.FileHistory{View: v, Who: who.Subject, GID: nobody, Read: fas.FS.ReadStored}
+	history := &versions.FileHistory{View: v, Who: user.Subject, GID: nobody, Read: fas.FS.ReadStored}
 	history.Within = path.Dir(cleanPath(req.Path))
 	if req.Within != "" && isAtOrBelow(cleanPath(req.Within), history.Within) {
 		history.Within = cleanPath(req.Within)
 	}
-	if groups := toDriveIDs(fas.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && who.In(groups[0]) {
+	if groups := toDriveIDs(fas.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && user.In(groups[0]) {
 		history.GID = groups[0]
 	}
 
-	for _, s := range catalog.visible {
+	for _, s := range catalog.visibleEntries {
 		for _, top := range slices.Compact([]string{string(s.doc.Dir), s.Path}) {
 			history.Snapshots = append(history.Snapshots, versions.SnapshotAtPath{Snapshot: s.Snapshot, Top: top})
 		}
@@ -167,20 +167,20 @@ func (fas *FileAdminService) ReadVersion(
 // RestoreVersions implements admin.ManagedPeer.
 func (fas *FileAdminService) RestoreVersions(
 	ctx context.Context, req admin.VersionAsk,
-) (none admin.VersionsRestored, _ error) {
+) (empty admin.VersionsRestored, _ error) {
 	plan, err := fas.planRestore(ctx, req)
 	if err != nil {
-		return none, err
+		return empty, err
 	}
 	restorer := fas.newRestorer()
 	if err := restorer.Review(ctx, plan); err != nil {
-		return none, err
+		return empty, err
 	}
 
 	doc := admin.VersionsRestored{Path: admin.Path(cleanPath(req.Path)), DryRun: req.DryRun, Plan: plan.Digest(),
 		Began: timeOf(metaNow())}
 	if req.Plan != "" && req.Plan != doc.Plan {
-		return none, fault.Advise(fault.New("restore", fault.Conflict,
+		return empty, fault.Advise(fault.New("restore", fault.Conflict,
 			"files have changed since the plan was shown, so nothing was restored"), "the same command again")
 	}
 
@@ -235,7 +235,7 @@ func (fas *FileAdminService) newRestorer() *versions.Restorer {
 			if err := fas.Store.Barrier(ctx); err != nil {
 				return nil, nil, err
 			}
-			open, silent, err := fas.queryAllWriters(ctx, files)
+			open, silentPeers, err := fas.queryAllWriters(ctx, files)
 			if err != nil {
 				return nil, nil, err
 			}
@@ -243,11 +243,11 @@ func (fas *FileAdminService) newRestorer() *versions.Restorer {
 			for _, ino := range unflushed {
 				open[ino] = true
 			}
-			if err := cmp.Or(err, fas.Store.Barrier(ctx)); err != nil || len(silent) == 0 {
+			if err := cmp.Or(err, fas.Store.Barrier(ctx)); err != nil || len(silentPeers) == 0 {
 				return open, nil, err
 			}
-			unsure, err := fas.filesPossiblyOpenOn(silent, files)
-			return open, unsure, err
+			possiblyOpen, err := fas.filesPossiblyOpenOn(silentPeers, files)
+			return open, possiblyOpen, err
 		},
 	}
 }
@@ -270,7 +270,7 @@ func (fas *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.In
 	}
 	defer v.Close()
 
-	unsure := map[meta.Ino]string{}
+	peerByFile := map[meta.Ino]string{}
 	for _, s := range sessions {
 		name := fas.Roster.NameOf(s.Peer)
 		if !slices.Contains(peers, name) {
@@ -283,11 +283,11 @@ func (fas *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.In
 		absent := fas.isSilent(s.Peer)
 		for _, ino := range files {
 			if !absent || len(locks[ino]) > 0 {
-				unsure[ino] = name
+				peerByFile[ino] = name
 			}
 		}
 	}
-	return unsure, nil
+	return peerByFile, nil
 }
 
 // describePlan counts all files, and names as many as fit into an answer.
@@ -305,12 +305,12 @@ func describePlan(doc *admin.VersionsRestored, plan *versions.RestorePlan) {
 	doc.Files = []admin.RestoredFile{}
 	doc.Skips = []admin.SkippedFile{}
 
-	budget := listBytesMax
+	bytesLeft := listBytesMax
 	fits := func(i int, path string) bool {
 		if i < admin.VersionsMax {
-			budget -= len(path)
+			bytesLeft -= len(path)
 		}
-		return i < admin.VersionsMax && budget > 0
+		return i < admin.VersionsMax && bytesLeft > 0
 	}
 
 	for i, s := range skips {

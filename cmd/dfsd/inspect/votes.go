@@ -26,30 +26,31 @@ func (csr *ClusterStatusReporter) voteAdvice(v cluster.View) string {
 // describeStopCost says what a stop of this peer would cost the others, or returns "".
 func (csr *ClusterStatusReporter) describeStopCost(v cluster.View, risk dataLossRiskSummary) string {
 	if !slices.ContainsFunc(v.Peers, func(p cluster.Peer) bool { return p.ID != v.Self && isServing(&p) }) {
-		voting := slices.DeleteFunc(slices.Clone(v.Peers), func(p cluster.Peer) bool { return !p.Voter })
-		if len(v.Peers) > 1 && voters.HasSpare(v.Peers) && len(voting) == 1 && voting[0].ID == v.Self {
+		votingPeers := slices.DeleteFunc(slices.Clone(v.Peers), func(p cluster.Peer) bool { return !p.Voter })
+		if len(v.Peers) > 1 && voters.HasSpare(v.Peers) && len(votingPeers) == 1 && votingPeers[0].ID == v.Self {
 			return "this peer keeps the only vote, so it must come on first"
 		}
 		return ""
 	}
 
 	voterCount := 0
-	others := 0
+	otherServingVoters := 0
 	for _, p := range v.Peers {
 		if p.Voter {
 			voterCount++
 			if p.ID != v.Self && isServing(&p) {
-				others++
+				otherServingVoters++
 			}
 		}
 	}
 
 	var costs []string
-	if self := v.Find(v.Self); self != nil && self.Voter && others <= voterCount/2 && !csr.Absences.HasHeir() {
+	if self := v.Find(v.Self); self != nil && self.Voter && otherServingVoters <= voterCount/2 &&
+		!csr.Absences.HasHeir() {
 		costs = append(costs, "the drive stops on the other machines")
 	}
-	if only := risk.soleCopies[v.Self].Bytes(); only > 0 {
-		costs = append(costs, risk.amountText(only)+" cannot be read elsewhere")
+	if soleBytes := risk.soleCopies[v.Self].Bytes(); soleBytes > 0 {
+		costs = append(costs, risk.amountText(soleBytes)+" cannot be read elsewhere")
 	}
 	if len(costs) == 0 {
 		return ""

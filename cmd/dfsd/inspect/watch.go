@@ -27,9 +27,9 @@ var eventText = map[meta.FileChangeKind]string{
 
 // Watch implements admin.ManagedPeer. It ends no delegation.
 func (fas *FileAdminService) Watch(ctx context.Context, req admin.WatchAsk) (doc admin.FileEvents, err error) {
-	who := fas.callerOf(ctx)
+	user := fas.callerOf(ctx)
 	if !req.Again {
-		if req, err = fas.beginWatch(ctx, who, req); err != nil {
+		if req, err = fas.beginWatch(ctx, user, req); err != nil {
 			return doc, err
 		}
 	}
@@ -42,19 +42,19 @@ func (fas *FileAdminService) Watch(ctx context.Context, req admin.WatchAsk) (doc
 		return doc, err
 	}
 	defer end()
-	wait, cancel := context.WithTimeout(ctx, min(req.Wait, watchWaitMax))
+	waitCtx, cancel := context.WithTimeout(ctx, min(req.Wait, watchWaitMax))
 	defer cancel()
 
 	doc = admin.FileEvents{Path: req.Path, Next: req.From}
 	defer func() { doc.Losses, _ = fas.Store.Losses() }() // it is only a reason to ask for the status
 	for {
 		// The channel is taken before the events are read, so that one which arrives in between ends the wait.
-		added := fas.Store.Recent.Added()
-		err := fas.nextEvents(ctx, watch.Filter{Path: string(req.Path), May: who.hasRights}, &doc)
+		eventAdded := fas.Store.Recent.Added()
+		err := fas.nextEvents(ctx, watch.Filter{Path: string(req.Path), May: user.hasRights}, &doc)
 		if err != nil || doc.Missed || len(doc.Events) > 0 {
 			return doc, statelog.CutOffCause(ctx, err)
 		}
-		if !clock.Await(wait, added) || !clock.Sleep(wait, watchPause) {
+		if !clock.Await(waitCtx, eventAdded) || !clock.Sleep(waitCtx, watchPause) {
 			return doc, statelog.CutOffCause(ctx, ctx.Err())
 		}
 	}
@@ -69,7 +69,7 @@ func (fas *FileAdminService) IsWatched() bool {
 
 // beginWatch returns req with the path that events have, and with its first index.
 func (fas *FileAdminService) beginWatch(
-	ctx context.Context, who requestingUser, req admin.WatchAsk,
+	ctx context.Context, user requestingUser, req admin.WatchAsk,
 ) (admin.WatchAsk, error) {
 	if fas.Machine.Level() < level.Safety {
 		return req, fault.Advise(fault.New("watch", fault.Unsupported, "all peers must be updated first"),
@@ -94,7 +94,7 @@ func (fas *FileAdminService) beginWatch(
 		return req, fault.New("watch", fault.Invalid, "the log has no index %d yet: it ends at %d", req.From, v.Index())
 	}
 
-	resolved, err := watchedPath(v, who, string(req.Path))
+	resolved, err := watchedPath(v, user, string(req.Path))
 	if errors.Is(err, fault.NotExist) && req.From > 0 { // its removal may be among the events
 		resolved = path.Join("/", string(req.Path))
 		err = nil
@@ -107,25 +107,25 @@ func (fas *FileAdminService) beginWatch(
 }
 
 // watchedPath returns a path without symbolic links, if the user may watch it.
-func watchedPath(v *meta.MaintenanceQueryView, who requestingUser, requested string) (string, error) {
+func watchedPath(v *meta.MaintenanceQueryView, user requestingUser, requested string) (string, error) {
 	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", requested)
 	current := requested
 	for range linksMax + 1 {
-		n, err := resolveFollowingLink(v, who, current)
+		n, err := resolveFollowingLink(v, user, current)
 		switch {
 		case err != nil:
 			return "", err
 		case n.Ino.InSnapshot():
 			return "", inSnapshot
 		case n.Type == meta.Dir:
-			if err := who.checkAccess(v, n, mayList, current); err != nil {
+			if err := user.checkAccess(v, n, mayList, current); err != nil {
 				return "", err
 			}
 			return v.Path(n.Ino)
 		}
 
 		dir, name := path.Split(current) // a file may have further names, which the user must not learn
-		d, err := resolveFollowingLink(v, who, dir)
+		d, err := resolveFollowingLink(v, user, dir)
 		if err != nil {
 			return "", err
 		}
@@ -155,8 +155,8 @@ func (fas *FileAdminService) nextEvents(ctx context.Context, f watch.Filter, doc
 		return err
 	}
 
-	events, whole := fas.Store.Recent.Between(doc.Next, v.Index())
-	if !whole {
+	events, complete := fas.Store.Recent.Between(doc.Next, v.Index())
+	if !complete {
 		doc.Missed = true
 		doc.Next = v.Index() + 1
 		return nil

@@ -77,23 +77,23 @@ func (fas *FileAdminService) Writers(ctx context.Context, paths []string) (_ []a
 		return nil, err
 	}
 
-	who := fas.callerOf(ctx)
+	user := fas.callerOf(ctx)
 	answers := make([]admin.Writing, len(paths))
-	indexes := map[meta.Ino][]int{}
+	answerIndexes := map[meta.Ino][]int{}
 	versions := map[meta.Ino]uint64{}
 	for i, path := range paths {
-		answers[i] = lookupAnswer(fas.withInodeAs(ctx, who, path,
+		answers[i] = lookupAnswer(fas.withInodeAs(ctx, user, path,
 			func(v *meta.MaintenanceQueryView, n meta.Inode) error {
-				err := who.checkAccess(v, n, acl.MayRead, path)
+				err := user.checkAccess(v, n, acl.MayRead, path)
 				if err == nil {
-					indexes[n.Ino] = append(indexes[n.Ino], i)
+					answerIndexes[n.Ino] = append(answerIndexes[n.Ino], i)
 					versions[n.Ino] = n.DataGen
 				}
 				return err
 			}))
 	}
 
-	written, silent, err := fas.queryAllWriters(ctx, slices.Sorted(maps.Keys(indexes)))
+	openForWrite, silentPeers, err := fas.queryAllWriters(ctx, slices.Sorted(maps.Keys(answerIndexes)))
 	if err != nil {
 		return nil, err
 	}
@@ -109,12 +109,12 @@ func (fas *FileAdminService) Writers(ctx context.Context, paths []string) (_ []a
 		return nil, err
 	}
 
-	for ino, list := range indexes {
+	for ino, list := range answerIndexes {
 		for _, i := range list {
-			if written[ino] {
+			if openForWrite[ino] {
 				answers[i].State = admin.WriterOpen
-			} else if len(silent) > 0 {
-				answers[i] = admin.Writing{State: admin.WriterUnknown, Reason: strings.Join(silent, ", ")}
+			} else if len(silentPeers) > 0 {
+				answers[i] = admin.Writing{State: admin.WriterUnknown, Reason: strings.Join(silentPeers, ", ")}
 			} else {
 				answers[i].Written = versions[ino]
 				answers[i].Lost = lost[ino]
@@ -169,7 +169,7 @@ func lookupAnswer(err error) admin.Writing {
 
 // queryAllWriters asks the peers that may write, and also names those that do not answer. A Barrier must precede it.
 func (fas *FileAdminService) queryAllWriters(ctx context.Context, inos []meta.Ino) (
-	written map[meta.Ino]bool, silent []string, err error,
+	openForWrite map[meta.Ino]bool, silentPeers []string, err error,
 ) {
 	peers, err := fas.Flushes.PossibleWriters()
 	if err != nil || len(inos) == 0 {
@@ -180,7 +180,7 @@ func (fas *FileAdminService) queryAllWriters(ctx context.Context, inos []meta.In
 
 // queryWritersOn is queryAllWriters for this peer and the given ones.
 func (fas *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster.PeerID, inos []meta.Ino) (
-	written map[meta.Ino]bool, silent []string, err error,
+	openForWrite map[meta.Ino]bool, silentPeers []string, err error,
 ) {
 	local, _, err := fas.localOpenWrites(inos) // this mount shows its own unflushed bytes
 	if err != nil {
@@ -188,49 +188,49 @@ func (fas *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster
 	}
 
 	var mu sync.Mutex
-	written = map[meta.Ino]bool{}
-	found := func(inos ...meta.Ino) {
+	openForWrite = map[meta.Ino]bool{}
+	markOpen := func(inos ...meta.Ino) {
 		mu.Lock()
 		defer mu.Unlock()
 		for _, ino := range inos {
-			written[ino] = true
+			openForWrite[ino] = true
 		}
 	}
-	found(local...)
+	markOpen(local...)
 	peers = slices.DeleteFunc(peers, func(p cluster.PeerID) bool { return p == fas.ID.ID() })
 	for i, err := range fas.Flushes.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
 		if fas.Machine.Level() < level.Programs {
-			return fas.queryPerFile(ctx, p, inos, found)
+			return fas.queryPerFile(ctx, p, inos, markOpen)
 		}
 		var reply openForWriteQueryMessage
 		err := fas.Net.Call(ctx, p, &openForWriteQueryMessage{Inos: inos}, &reply)
 		if err == nil {
-			found(reply.Inos...)
+			markOpen(reply.Inos...)
 		}
 		return err
 	}) {
 		if err != nil {
-			silent = append(silent, fas.Roster.NameOf(peers[i]))
+			silentPeers = append(silentPeers, fas.Roster.NameOf(peers[i]))
 		}
 	}
 
-	slices.Sort(silent)
-	return written, silent, nil
+	slices.Sort(silentPeers)
+	return openForWrite, silentPeers, nil
 }
 
 // queryPerFile asks an older peer as lsof does. That leaves out the unflushed bytes of closed files, so a flush
 // follows.
 func (fas *FileAdminService) queryPerFile(
-	ctx context.Context, p cluster.PeerID, inos []meta.Ino, found func(...meta.Ino),
+	ctx context.Context, p cluster.PeerID, inos []meta.Ino, markOpen func(...meta.Ino),
 ) error {
-	calls, untilFailure := errgroup.WithContext(ctx)
+	calls, groupCtx := errgroup.WithContext(ctx)
 	calls.SetLimit(singleQueriesMax)
 	for _, ino := range inos {
 		calls.Go(func() error {
 			var reply fileOpenersResponse
-			err := fas.Net.Call(untilFailure, p, &fileOpenersRequest{ino}, &reply)
+			err := fas.Net.Call(groupCtx, p, &fileOpenersRequest{ino}, &reply)
 			if err == nil && slices.ContainsFunc(reply.Users, func(u admin.User) bool { return u.Mode != "r" }) {
-				found(ino)
+				markOpen(ino)
 			}
 			return err
 		})

@@ -34,7 +34,7 @@ var _ admin.ManagedPeer = (*Node)(nil)
 // Attend implements admin.ManagedPeer.
 func (n *Node) Attend(ctx context.Context) (end func()) {
 	if n.standby.On() {
-		defer n.presence.Refresh(ctx)
+		defer n.statusGossiper.Refresh(ctx)
 	}
 	return n.mounted.Attend(ctx)
 }

@@ -24,24 +24,24 @@ import (
 
 // peerStartupAnnouncer announces this daemon to the cluster, and creates the cluster first if this peer is to.
 type peerStartupAnnouncer struct {
-	cfg        Config
-	id         *identity.Identity
-	ca         *identity.CA // see Node
-	log        *slog.Logger
-	data       *datadir.Dir
-	store      *drive.MetaStore
-	roster     *roster.Roster
-	levels     *roster.FormatLevelNegotiator
-	location   *roster.OwnAddresses
-	membership *member.Membership
-	blocks     segment.StoreIdentity
-	mounted    *drive.Mount
+	cfg          Config
+	id           *identity.Identity
+	ca           *identity.CA // see Node
+	log          *slog.Logger
+	data         *datadir.Dir
+	store        *drive.MetaStore
+	roster       *roster.Roster
+	levels       *roster.FormatLevelNegotiator
+	ownAddrs     *roster.OwnAddresses
+	membership   *member.Membership
+	blockStoreID segment.StoreIdentity
+	mounted      *drive.Mount
 }
 
 func (n *Node) newAnnouncer() *peerStartupAnnouncer {
 	return &peerStartupAnnouncer{cfg: n.cfg, id: n.id, ca: n.ca, log: n.log, data: n.data, store: n.store,
 		roster: n.roster,
-		levels: n.levels, location: n.ownAddrs, membership: n.Membership, blocks: n.upkeep.Blocks.Identity(),
+		levels: n.levels, ownAddrs: n.ownAddrs, membership: n.Membership, blockStoreID: n.upkeep.Blocks.Identity(),
 		mounted: n.mounted}
 }
 
@@ -84,7 +84,7 @@ func (a *peerStartupAnnouncer) announce(ctx context.Context) error {
 		}
 	}
 
-	addrs := a.location.Addrs()
+	addrs := a.ownAddrs.Addrs()
 	set := state.SetMember{ID: self.ID, Addr: addrs[0], Capacity: a.cfg.Capacity, Zone: a.cfg.Zone,
 		Host: a.cfg.Machine.ID, Name: a.cfg.Name, NoStore: a.cfg.NoStore, CopyLater: a.cfg.CopyLater, Vote: a.cfg.Vote}
 	if a.store.Machine.Level() >= level.Addresses {
@@ -124,8 +124,8 @@ func (a *peerStartupAnnouncer) announceProcessor(ctx context.Context) error {
 			return nil
 		}
 		if a.store.Machine.Level() >= level.Programs {
-			try, cancel := context.WithTimeout(ctx, retryDelay)
-			_, _ = a.store.Propose(try, set) // the roster shows the result
+			attemptCtx, cancel := context.WithTimeout(ctx, retryDelay)
+			_, _ = a.store.Propose(attemptCtx, set) // the roster shows the result
 			cancel()
 		}
 		if !clock.Sleep(ctx, retryDelay) {
@@ -146,8 +146,8 @@ func (a *peerStartupAnnouncer) proposeUntilLogged(ctx context.Context, f state.C
 func (a *peerStartupAnnouncer) retryOnTimeout(ctx context.Context, request func(context.Context) error) error {
 	for {
 		a.membership.DialAll() // a peer without a vote calls nobody by itself
-		try, cancel := context.WithTimeout(ctx, 10*time.Second)
-		err := request(try)
+		attemptCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		err := request(attemptCtx)
 		cancel()
 		if errors.Is(err, fault.Refused) { // by the log, which a call can still reach for a moment after the removal
 			return a.membership.RemovedError()
@@ -187,7 +187,7 @@ func (a *peerStartupAnnouncer) createCluster(ctx context.Context) error {
 	genesis.First.ID = a.id.ID()
 	genesis.First.Key = a.id.PublicKey()
 	genesis.First.Name = a.cfg.name()
-	genesis.First.Addr = a.location.First()
+	genesis.First.Addr = a.ownAddrs.First()
 	genesis.First.Zone = a.cfg.Zone
 	genesis.First.Host = a.cfg.Machine.ID
 	genesis.First.Capacity = a.cfg.Capacity
@@ -221,7 +221,7 @@ func (a *peerStartupAnnouncer) createCluster(ctx context.Context) error {
 	if err := a.data.Identity().Save(a.id); err != nil {
 		return err
 	}
-	return a.data.MarkParts(a.blocks)
+	return a.data.MarkParts(a.blockStoreID)
 }
 
 // setLevelAndKey gives a new cluster the newest format level, and its first data key.

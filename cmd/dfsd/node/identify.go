@@ -110,9 +110,9 @@ func checkSameCluster(c *Config, id *identity.Identity) error {
 }
 
 // listen creates the roster with the known members, and the transport to them.
-func (n *Node) listen(ctx context.Context, known []cluster.Member) (err error) {
+func (n *Node) listen(ctx context.Context, knownMembers []cluster.Member) (err error) {
 	n.data.SetOwner(n.id)
-	n.roster = roster.New(n.id.ID(), known)
+	n.roster = roster.New(n.id.ID(), knownMembers)
 	transport := peer.New(peer.Options{
 		Identity: n.id,
 		Network:  n.cfg.Machine.Network,

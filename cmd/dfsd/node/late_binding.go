@@ -155,5 +155,7 @@ func (c cyclicDependencyProxy) recall(ctx context.Context, session uint64, ino m
 
 // Gossip announces new reports to the presence, which reads them from it.
 
-func (c cyclicDependencyProxy) onGossipChanged()                    { c.node.presence.UpdateHints() }
-func (c cyclicDependencyProxy) refreshPresence(ctx context.Context) { c.node.presence.Refresh(ctx) }
+func (c cyclicDependencyProxy) onGossipChanged() { c.node.statusGossiper.UpdateHints() }
+func (c cyclicDependencyProxy) refreshPresence(ctx context.Context) {
+	c.node.statusGossiper.Refresh(ctx)
+}

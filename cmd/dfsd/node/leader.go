@@ -27,8 +27,8 @@ type leaderDuties struct {
 	leading     *atomic.Bool
 	leaseLapsed chan struct{} // capacity 1: the lease of some mount has certainly ended
 
-	members *member.LeaderDuties
-	mounts  *drive.LeaderDuties
+	memberDuties *member.LeaderDuties
+	mountDuties  *drive.LeaderDuties
 }
 
 func (n *Node) newLeaderDuties(repairer *repair.Repairer) *leaderDuties {
@@ -38,10 +38,10 @@ func (n *Node) newLeaderDuties(repairer *repair.Repairer) *leaderDuties {
 		defer v.Close()
 		return v.Index()
 	}}
-	l.members = &member.LeaderDuties{ID: n.id, Log: n.log, State: n.store.Client, Roster: n.roster, Net: n.net,
+	l.memberDuties = &member.LeaderDuties{ID: n.id, Log: n.log, State: n.store.Client, Roster: n.roster, Net: n.net,
 		Holdings: n.Membership.Holdings, Levels: n.levels, Verifier: n.upkeep, Absences: n.absences,
 		VoterGrace: cmp.Or(n.cfg.VoterGrace, voters.Grace)}
-	l.mounts = &drive.LeaderDuties{Log: n.log, Store: n.store, Roster: n.roster,
+	l.mountDuties = &drive.LeaderDuties{Log: n.log, Store: n.store, Roster: n.roster,
 		SessionExpiry: cmp.Or(n.cfg.SessionExpiry, drive.SessionExpiry), Stretch: n.net.ScaleTimeout}
 	l.onLeaderChange(0, false)
 	return l
@@ -59,18 +59,18 @@ func (l *leaderDuties) run(ctx context.Context) error {
 			return nil
 		case <-l.leaseLapsed: // others wait for the delegations of such a mount
 			if l.leading.Load() {
-				l.mounts.EndDelegations(ctx, l.repairer)
+				l.mountDuties.EndDelegations(ctx, l.repairer)
 			}
-		case <-l.members.Absences.Moving:
+		case <-l.memberDuties.Absences.Moving:
 			l.moveVote(ctx)
 		case <-tick.C:
 			if time.Since(lastTick) > stage.StoppedAfter {
-				l.members.ResetAbsences() // this process was stopped and heard no session
-				l.mounts.ResetSilence()
+				l.memberDuties.ResetAbsences() // this process was stopped and heard no session
+				l.mountDuties.ResetSilence()
 			}
 			lastTick = time.Now()
 			if !l.leading.Load() {
-				l.members.Follow()
+				l.memberDuties.Follow()
 				continue
 			}
 			l.runRound(ctx)
@@ -88,32 +88,32 @@ func (l *leaderDuties) onLeaseLapse() { clock.Wake(l.leaseLapsed) }
 const roundTimeout = 5 * time.Second
 
 func (l *leaderDuties) moveVote(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(roundTimeout))
+	ctx, cancel := context.WithTimeout(ctx, l.mountDuties.Stretch(roundTimeout))
 	defer cancel()
-	l.members.MoveVote(ctx)
+	l.memberDuties.MoveVote(ctx)
 }
 
 // runRound does the short tasks once.
 func (l *leaderDuties) runRound(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, l.mounts.Stretch(roundTimeout))
+	ctx, cancel := context.WithTimeout(ctx, l.mountDuties.Stretch(roundTimeout))
 	defer cancel()
 	warn := func(what string, err error) {
 		if err != nil && ctx.Err() == nil {
 			l.log.Warn(what, "err", err)
 		}
 	}
-	l.members.RunRound(ctx, warn)
-	l.mounts.RunRound(ctx, l.repairer, warn)
+	l.memberDuties.RunRound(ctx, warn)
+	l.mountDuties.RunRound(ctx, l.repairer, warn)
 }
 
 // onLeaderChange is called when this peer becomes the leader or stops leading.
 func (l *leaderDuties) onLeaderChange(_ uint64, leading bool) {
-	l.members.NewTerm(leading)
-	l.mounts.NewTerm()
+	l.memberDuties.NewTerm(leading)
+	l.mountDuties.NewTerm()
 	l.leading.Store(leading)
 	l.jobs.SetLeading(leading)
 	if leading { // this may be the second half of a hand-over
-		clock.Wake(l.members.Absences.Moving)
+		clock.Wake(l.memberDuties.Absences.Moving)
 	}
 }
 
@@ -123,6 +123,6 @@ func (l *leaderDuties) onReport(from cluster.PeerID, b []byte) {
 	if err != nil {
 		return // a peer that has not begun yet reports nothing
 	}
-	l.members.RecordReport(from, note.Acked, note.Owes)
-	l.mounts.HandleReport(from, note)
+	l.memberDuties.RecordReport(from, note.Acked, note.Owes)
+	l.mountDuties.HandleReport(from, note)
 }

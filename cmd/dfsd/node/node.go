@@ -133,44 +133,44 @@ type Node struct {
 	givenCapacity int64 // cfg.Capacity before its default was filled in
 	log           *slog.Logger
 	data          *datadir.Dir
-	detach        func() // ends the use of HostEnvironment.Disks
+	detachDisks   func() // ends the use of HostEnvironment.Disks
 	id            *identity.Identity
 	ca            *identity.CA // authority of a cluster that this peer is about to create; otherwise nil
 	session       statelog.Session
 
 	// Others.
-	port        *peer.Listeners
-	net         *peer.Net
-	ownAddrs    *roster.OwnAddresses
-	roster      *roster.Roster
-	levels      *roster.FormatLevelNegotiator
-	presence    *member.StatusGossiper
-	newcomers   *member.NewcomerExchange
-	epochs      *recovery.EpochManager
-	absences    *member.AbsenceTracker
-	records     *member.IdentityAndRosterUpdater
-	eventSharer *events.ClusterBroadcaster
+	port             *peer.Listeners
+	net              *peer.Net
+	ownAddrs         *roster.OwnAddresses
+	roster           *roster.Roster
+	levels           *roster.FormatLevelNegotiator
+	statusGossiper   *member.StatusGossiper
+	newcomers        *member.NewcomerExchange
+	epochs           *recovery.EpochManager
+	absences         *member.AbsenceTracker
+	identityUpdater  *member.IdentityAndRosterUpdater
+	eventBroadcaster *events.ClusterBroadcaster
 
 	// The log and the state.
-	ownLog      *recovery.LogRepairer
+	logRepairer *recovery.LogRepairer
 	state       *datadir.ReplicatedStateStore
 	checkpoints *checkpoint.Saver
 	store       *drive.MetaStore
 	subscriber  *drive.LogSubscriber
-	logs        *drive.LogReplicaWaiter
+	logWaiter   *drive.LogReplicaWaiter
 	plane       *planehost.SidecarBackend
 	leader      *leaderDuties
 
 	// Data.
-	keys       *crypt.KeyRing
-	pool       *pool.Pool
-	upkeep     *upkeep.StoreMaintainer
-	cache      *cache.Cache
-	earlyMount *drive.StartupWriteGate
-	mounted    *drive.Mount
-	demand     *drive.ForegroundActivityCounter
-	repairs    *repair.Jobs
-	rewrites   *rewrite.Jobs
+	keys               *crypt.KeyRing
+	pool               *pool.Pool
+	upkeep             *upkeep.StoreMaintainer
+	cache              *cache.Cache
+	earlyMount         *drive.StartupWriteGate
+	mounted            *drive.Mount
+	foregroundActivity *drive.ForegroundActivityCounter
+	repairs            *repair.Jobs
+	rewrites           *rewrite.Jobs
 
 	adminAPIFacade
 
@@ -192,9 +192,9 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	}
 
 	n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log),
-		events: events.NewRecentRing(), detach: disk.Attach(cfg.Machine.Disks)}
+		events: events.NewRecentRing(), detachDisks: disk.Attach(cfg.Machine.Disks)}
 	if err := n.open(ctx); err != nil {
-		defer n.detach()
+		defer n.detachDisks()
 		return nil, n.data.WrapDiskFailure(errors.Join(err, n.cleanUpFailedOpen()))
 	}
 	cfg.Holder.SetDaemon(n.mounted)

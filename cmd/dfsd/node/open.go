@@ -27,11 +27,11 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 
-	known, err := n.identify(ctx)
+	knownMembers, err := n.identify(ctx)
 	if err != nil {
 		return err
 	}
-	if err := n.listen(ctx, known); err != nil {
+	if err := n.listen(ctx, knownMembers); err != nil {
 		return err
 	}
 
@@ -53,7 +53,7 @@ func (n *Node) open(ctx context.Context) error {
 	if err := n.openState(); err != nil {
 		return err
 	}
-	if err := n.openMembers(known); err != nil {
+	if err := n.openMembers(knownMembers); err != nil {
 		return err
 	}
 	if err := n.openBlocks(ctx); err != nil {
@@ -106,7 +106,8 @@ func (n *Node) subscribe() {
 	for _, s := range []state.Subscriber{
 		&n.upkeep.Leftovers, n.subscriber, &n.store.Recent, &n.store.Touched, n.plane,
 		repair.UnlinkedInodeWatcher{Repairer: n.leader.repairer, Leading: n.leading.Load},
-		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Late, n.demand, &n.rewrites.Changes, n.Clocks,
+		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Late, n.foregroundActivity, &n.rewrites.Changes,
+		n.Clocks,
 	} {
 		n.store.Machine.Subscribe(s)
 	}
@@ -125,7 +126,7 @@ func (n *Node) servePeerRequests() {
 	n.net.Serve(upkeep.KindLocate, upkeep.KindLocate, n.upkeep.ServeLocate)
 	n.net.Serve(upkeep.KindStanding, upkeep.KindStanding, n.upkeep.ServeStoreCondition)
 	n.net.Serve(upkeep.KindAdopt, upkeep.KindAdopt, roster.Guarded(roles.RequireAdmin, n.upkeep.ServeAdopt))
-	n.net.Serve(member.KindReadmit, member.KindReadmit, n.leader.members.ServeReadmit)
+	n.net.Serve(member.KindReadmit, member.KindReadmit, n.leader.memberDuties.ServeReadmit)
 	n.net.Serve(recovery.KindLogSummary, recovery.KindLogSummary, n.epochs.ServeLogSummary)
 	n.net.Serve(roster.KindNewcomers, roster.KindNewcomers, n.newcomers.Serve)
 	n.net.Serve(inspect.KindScrub, inspect.KindScrub, roster.Guarded(roles.RequireAdmin, n.ServeScrub))
@@ -150,9 +151,9 @@ func (n *Node) cleanUpFailedOpen() error {
 		errs = append(errs, n.store.Group.Abandon())
 	}
 	if n.net != nil { // the listener ends with its Run
-		canceled, cancel := context.WithCancel(context.Background())
+		canceledCtx, cancel := context.WithCancel(context.Background())
 		cancel()
-		errs = append(errs, n.net.Run(canceled))
+		errs = append(errs, n.net.Run(canceledCtx))
 	}
 	errs = append(errs, n.close())
 	if n.earlyMount != nil {
@@ -164,8 +165,8 @@ func (n *Node) cleanUpFailedOpen() error {
 // close closes all parts after everything that runs has ended.
 func (n *Node) close() error {
 	var errs []error
-	if n.presence != nil {
-		n.presence.Gossip.Close()
+	if n.statusGossiper != nil {
+		n.statusGossiper.Gossip.Close()
 	}
 	if n.port != nil {
 		errs = append(errs, n.port.Close())

@@ -27,7 +27,7 @@ func (n *Node) openAdmin() (err error) {
 		Rate: n.cfg.RepairRate}
 	n.FileAdminService = &inspect.FileAdminService{
 		ID: n.id, Store: n.store, Machine: n.store.Machine, Roster: n.roster, Net: n.net, Upkeep: n.upkeep,
-		Session: &n.session, Flushes: n.SnapshotAdminService.Flushes, Logs: n.logs, Rewrites: n.rewrites,
+		Session: &n.session, Flushes: n.SnapshotAdminService.Flushes, Logs: n.logWaiter, Rewrites: n.rewrites,
 		IDs: n.cfg.IDs,
 		FS:  n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
 	}
@@ -57,7 +57,7 @@ func (n *Node) openAdmin() (err error) {
 	n.mounted.FindPerson = n.findPerson
 
 	n.ClusterStatusReporter = &inspect.ClusterStatusReporter{
-		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.ownLog, Roster: n.roster,
+		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.logRepairer, Roster: n.roster,
 		Members: n.Membership, Net: n.net, Addresses: addresses, Levels: n.levels, Keys: n.keys, Pool: n.pool,
 		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.SnapshotAdminService,
 		Pinner:   n.CachePinService,

@@ -79,8 +79,8 @@ func (n *Node) diskOptions(ctx context.Context) disks.Options {
 }
 
 func (n *Node) newPool() *pool.Pool {
-	resolver := &peerBlockStoreResolver{late: cyclicDependencyProxy{n}, net: n.net, roster: n.roster,
-		remotes: map[cluster.PeerID]blockstore.Store{}}
+	resolver := &peerBlockStoreResolver{proxy: cyclicDependencyProxy{n}, net: n.net, roster: n.roster,
+		remoteStores: map[cluster.PeerID]blockstore.Store{}}
 	return pool.New(pool.Options{
 		Self:    n.id.ID(),
 		Keys:    n.keys,
@@ -104,28 +104,28 @@ func (n *Node) newPool() *pool.Pool {
 
 // peerBlockStoreResolver finds the block store of each peer.
 type peerBlockStoreResolver struct {
-	late   cyclicDependencyProxy
+	proxy  cyclicDependencyProxy
 	net    *peer.Net
 	roster *roster.Roster
 
-	mu      sync.Mutex
-	remotes map[cluster.PeerID]blockstore.Store
+	mu           sync.Mutex
+	remoteStores map[cluster.PeerID]blockstore.Store
 }
 
 // storeOf returns a peer's store, or nil if there is no such peer.
 func (s *peerBlockStoreResolver) storeOf(id cluster.PeerID) blockstore.Store {
 	if id == s.roster.Self {
-		return s.late.ownBlocks()
+		return s.proxy.ownBlocks()
 	}
 	if _, ok := s.roster.Member(id); !ok {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := s.remotes[id]
+	r := s.remoteStores[id]
 	if r == nil {
-		r = remote.New(s.net, id, remote.Options{OnStart: func(start uint64) { s.late.onStoreStarted(id, start) }})
-		s.remotes[id] = r
+		r = remote.New(s.net, id, remote.Options{OnStart: func(start uint64) { s.proxy.onStoreStarted(id, start) }})
+		s.remoteStores[id] = r
 	}
 	return r
 }

@@ -32,17 +32,18 @@ func (n *Node) openJobs() {
 	n.leader = n.newLeaderDuties(repairer)
 	hooks := repair.ClusterHooks{Roster: n.roster.View, Safety: n.store.Safety, Event: n.events.Add,
 		Cramped: n.store.Cramped.Load, Record: n.store.Propose, Hold: n.SnapshotAdminService.Flushes.Hold,
-		Logged:   n.logs.Await,
-		Sessions: n.store.Sessions, Reports: n.leader.mounts.ReportsOnOpenFiles, Unseen: n.leader.mounts.Unseen,
+		Logged:   n.logWaiter.Await,
+		Sessions: n.store.Sessions, Reports: n.leader.mountDuties.ReportsOnOpenFiles,
+		Unseen:        n.leader.mountDuties.Unseen,
 		AskForReports: n.store.Group.RequestReports, TrashSize: &n.store.TrashSize, Gain: n.upkeep.FreeableSpaceOn}
 	n.repairs = repair.NewJobs(repairer, hooks)
 
-	n.demand = &drive.ForegroundActivityCounter{Mount: n.mounted}
+	n.foregroundActivity = &drive.ForegroundActivityCounter{Mount: n.mounted}
 	n.rewrites = rewrite.NewJobs(rewrite.New(repairer), rewrite.Options{
 		ClusterHooks: hooks, Repair: n.repairs, Levels: n.store.Machine, Facts: n.store.ReadFacts,
 		Propose:      n.store.Propose,
 		SurplusAfter: n.cfg.SurplusAfter, BalanceAfter: n.cfg.BalanceAfter,
-		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.demand.Requests,
+		DefragAfter: n.cfg.Calm, ConvertAfter: n.cfg.StripeAfter, Requests: n.foregroundActivity.Requests,
 	})
 
 	n.PlanAndRunRegistry = &backups.PlanAndRunRegistry{Self: n.id.ID(), Levels: n.store.Machine,

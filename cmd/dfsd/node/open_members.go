@@ -15,34 +15,36 @@ import (
 	"dfs/net/cluster"
 )
 
-// openMembers creates the parts that make this peer a member. known has the members that identify has returned.
-func (n *Node) openMembers(known []cluster.Member) (err error) {
+// openMembers creates the parts that make this peer a member. knownMembers has the members that identify has returned.
+func (n *Node) openMembers(knownMembers []cluster.Member) (err error) {
 	self := n.id.ID()
-	facts := n.store.Client
-	n.levels = &roster.FormatLevelNegotiator{Roster: n.roster, Now: facts.Machine}
-	n.keys = member.NewRing(n.id, facts)
+	stateClient := n.store.Client
+	n.levels = &roster.FormatLevelNegotiator{Roster: n.roster, Now: stateClient.Machine}
+	n.keys = member.NewRing(n.id, stateClient)
 	n.keys.AvoidAES = n.roster.AnyLacksAES
-	n.newcomers = &member.NewcomerExchange{Self: self, Net: n.net, State: facts, Roster: n.roster}
-	n.eventSharer = &events.ClusterBroadcaster{Self: self, Log: n.log, State: facts, Levels: facts.Machine,
+	n.newcomers = &member.NewcomerExchange{Self: self, Net: n.net, State: stateClient, Roster: n.roster}
+	n.eventBroadcaster = &events.ClusterBroadcaster{Self: self, Log: n.log, State: stateClient,
+		Levels: stateClient.Machine,
 		Roster: n.roster,
 		Events: n.events, Paths: events.PrivateDetailStore{Dir: n.data.Path, Cipher: n.data.Cipher}}
 
-	holdings := &drive.MemberDataDependencies{Store: n.store, Roster: n.roster}
+	dataDeps := &drive.MemberDataDependencies{Store: n.store, Roster: n.roster}
 	n.absences = &member.AbsenceTracker{
-		Self: self, Log: n.log, State: facts, Roster: n.roster, Levels: facts.Machine, Group: facts.Group,
+		Self: self, Log: n.log, State: stateClient, Roster: n.roster, Levels: stateClient.Machine,
+		Group: stateClient.Group,
 		Grace: absence.GraceTimes{
 			Vanished: cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished),
 			Planned:  cmp.Or(n.cfg.Grace.Planned, absence.Default.Planned),
 		},
-		Started: &n.started, Leading: &n.leading, Events: n.events, RepairProblem: holdings.RepairProblem,
+		Started: &n.started, Leading: &n.leading, Events: n.events, RepairProblem: dataDeps.RepairProblem,
 		Moving: make(chan struct{}, 1),
 	}
 
 	n.AdminAuditLogger = inspect.NewAdminAuditLogger(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Dependencies{
-		ID: n.id, Data: n.data, Log: n.log, State: facts, Roster: n.roster, Location: n.ownAddrs, Net: n.net,
-		Holdings: holdings, Removed: cyclicDependencyProxy{n}.removedErr,
-		WaitsFor: n.ownLog.WaitsFor, Early: n.earlyMount.CheckWritable, Redone: n.earlyMount.Replayed,
+		ID: n.id, Data: n.data, Log: n.log, State: stateClient, Roster: n.roster, Location: n.ownAddrs, Net: n.net,
+		Holdings: dataDeps, Removed: cyclicDependencyProxy{n}.removedErr,
+		WaitsFor: n.logRepairer.WaitsFor, Early: n.earlyMount.CheckWritable, Redone: n.earlyMount.Replayed,
 		Verifier: cyclicDependencyProxy{n}, HeldBack: cyclicDependencyProxy{n}.heldBackReason,
 		Flush:  cyclicDependencyProxy{n}.flushToLeave,
 		GiveUp: cyclicDependencyProxy{n}.giveUpPeers,
@@ -52,9 +54,9 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	}
 
 	n.epochs, err = recovery.OpenEpochs(
-		recovery.Dependencies{LocalPeer: n.ownLog.LocalPeer, State: facts,
+		recovery.Dependencies{LocalPeer: n.logRepairer.LocalPeer, State: stateClient,
 			Members: n.Membership,
-			OwnLog:  n.ownLog, Unsent: cyclicDependencyProxy{n}.describeUnsent, Name: n.cfg.name(),
+			OwnLog:  n.logRepairer, Unsent: cyclicDependencyProxy{n}.describeUnsent, Name: n.cfg.name(),
 			VoterGrace: n.cfg.VoterGrace})
 	if err != nil {
 		return err
@@ -63,19 +65,19 @@ func (n *Node) openMembers(known []cluster.Member) (err error) {
 	if err := n.openCheckpoint(); err != nil { // it may move aside, so the log and the state are read first
 		return err
 	}
-	n.roster.Remember(known)
+	n.roster.Remember(knownMembers)
 	return n.openIdentityUpdater()
 }
 
 // openIdentityUpdater brings this peer's identity up to date.
 func (n *Node) openIdentityUpdater() error {
-	n.records = &member.IdentityAndRosterUpdater{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk,
+	n.identityUpdater = &member.IdentityAndRosterUpdater{ID: n.id, Log: n.log, Data: n.data, Disk: n.state.Disk,
 		State:  n.store.Client,
 		Roster: n.roster, Keys: n.keys, Events: n.events}
-	if err := n.records.EncryptLocalData(); err != nil {
+	if err := n.identityUpdater.EncryptLocalData(); err != nil {
 		return err
 	}
-	if err := n.records.RenewCertificate(); err != nil { // the chores try again
+	if err := n.identityUpdater.RenewCertificate(); err != nil { // the chores try again
 		n.log.Warn("cannot renew this peer's certificate yet", "err", err)
 	}
 	return nil
@@ -101,7 +103,7 @@ func (n *Node) openGossip() error {
 		return err
 	}
 
-	n.presence = &member.StatusGossiper{
+	n.statusGossiper = &member.StatusGossiper{
 		ID: n.id.ID(), Version: n.cfg.Version, Log: n.log, Events: n.events, Data: n.data, State: n.store.Client,
 		Roster: n.roster, Location: n.ownAddrs, Net: n.net, Gossip: g, Pool: n.pool, Started: &n.started,
 		Measure: n.measureStatus, Failed: n.upkeep.Blocks.Failed, Awaits: n.upkeep.Blocks.IsAwaitingDisk,

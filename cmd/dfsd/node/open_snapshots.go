@@ -10,12 +10,12 @@ import (
 
 // openSnapshots creates the parts that take and describe snapshots.
 func (n *Node) openSnapshots() {
-	flushes := &drive.ClusterFlusher{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster, Mounted: n.mounted}
+	flusher := &drive.ClusterFlusher{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster, Mounted: n.mounted}
 	n.SnapshotAdminService = &inspect.SnapshotAdminService{Store: n.store, Roster: n.roster, Levels: n.levels,
-		Flushes: flushes,
+		Flushes: flusher,
 		IDs:     n.cfg.IDs, Counter: &snapshot.SizeCounter{View: n.store.NewestFullView, Changes: &n.store.History},
 		Stores: cyclicDependencyProxy{n},
-		Taker: &snapshot.Taker{Mounts: flushes, View: n.store.NewestFullView, Apply: n.store.Apply,
+		Taker: &snapshot.Taker{Mounts: flusher, View: n.store.NewestFullView, Apply: n.store.Apply,
 			Members: n.roster.Storing, Sync: n.pool.Sync, Stretch: n.net.ScaleTimeout}}
 }
 
@@ -28,6 +28,6 @@ func (n *Node) snapshotJobs() []job.Job {
 		n.store.TrashSize.Job(n.store.NewestFullView, n.store.Safety)}
 }
 
-func (n *Node) expectedPeers(missed []string) []string {
-	return snapshot.ExpectedPeers(n.roster.View(), missed)
+func (n *Node) expectedPeers(unflushedPeers []string) []string {
+	return snapshot.ExpectedPeers(n.roster.View(), unflushedPeers)
 }

@@ -27,7 +27,7 @@ import (
 // openState opens the log and the state. It replaces either if it is provably damaged. Any other error ends the start.
 func (n *Node) openState() (err error) {
 	n.session.ID.Store(statelog.RandomSession())
-	n.ownLog, err = recovery.OpenLogRepairer(recovery.LocalPeer{ID: n.id, Data: n.data, Log: n.log,
+	n.logRepairer, err = recovery.OpenLogRepairer(recovery.LocalPeer{ID: n.id, Data: n.data, Log: n.log,
 		Events: n.events,
 		Net:    n.net, Roster: n.roster, Exit: &n.DaemonShutdownTrigger})
 	if err != nil {
@@ -48,7 +48,7 @@ func (n *Node) openState() (err error) {
 	var corruptLog *recovery.CorruptLogError
 	if errors.As(err, &corruptLog) {
 		if err = n.withBareState(func(m *state.Machine) error {
-			return n.ownLog.HandleCorruption(m, corruptLog.Err)
+			return n.logRepairer.HandleCorruption(m, corruptLog.Err)
 		}); err == nil {
 			err = n.tryOpenState(true)
 		}
@@ -59,7 +59,7 @@ func (n *Node) openState() (err error) {
 // openCheckpoint reads the head of the checkpoint, and compares it with the log.
 func (n *Node) openCheckpoint() error {
 	last := n.store.Group.Tail().Last
-	if n.ownLog.Lost.Load() {
+	if n.logRepairer.Lost.Load() {
 		last = math.MaxUint64
 	}
 	return n.checkpoints.Open(last)
@@ -127,15 +127,15 @@ func (n *Node) logOptions() raft.Options {
 
 // openGroup opens the log.
 func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
-	files := n.logOptions()
-	links := raftLatencySource{n.net, m}
+	fileOpts := n.logOptions()
+	latencySource := raftLatencySource{n.net, m}
 	idlePolicy := drive.IdlePolicy{Levels: m, After: cmp.Or(n.cfg.RestAfter, coherence.IdleAfter),
 		May: cyclicDependencyProxy{n}.mayStandBy}
 
 	group, err := raft.Open(cyclicDependencyProxy{n}.withLogCallbacks(raft.Options{
-		Self:      files.Self,
-		Cluster:   files.Cluster,
-		Dir:       files.Dir,
+		Self:      fileOpts.Self,
+		Cluster:   fileOpts.Cluster,
+		Dir:       fileOpts.Dir,
 		Disk:      n.data.Stalls.Entries,
 		Stalls:    n.data.Stalls,
 		Transport: n.net,
@@ -147,19 +147,19 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 		Wall:      n.cfg.Machine.Now,
 		Keep:      n.cfg.LogKeep,
 
-		SegmentBytes: files.SegmentBytes,
-		Cipher:       files.Cipher,
+		SegmentBytes: fileOpts.SegmentBytes,
+		Cipher:       fileOpts.Cipher,
 
 		Log:            n.log,
 		DiskNearlyFull: n.data.IsLowOnSpace,
-		Far:            links.isFar,
-		Delays:         links,
+		Far:            latencySource.isFar,
+		Delays:         latencySource,
 		Rests:          idlePolicy,
 		StoresNothing:  func() bool { return n.cfg.NoStore && n.roster.StoresNothing() },
-		Lost:           n.ownLog.Lost.Load(),
-		Readmit:        n.ownLog.RequestReadmission,
+		Lost:           n.logRepairer.Lost.Load(),
+		Readmit:        n.logRepairer.RequestReadmission,
 		Members:        n.roster.PeersToDial,
-		Readmitted:     n.ownLog.Readmitted,
+		Readmitted:     n.logRepairer.Readmitted,
 	}))
 
 	switch {

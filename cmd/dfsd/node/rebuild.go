@@ -68,7 +68,7 @@ func (n *Node) rebuildState(cause error) error {
 		return errors.Join(cause, err)
 	}
 
-	log, err := raft.SummarizeLog(n.logOptions())
+	logSummary, err := raft.SummarizeLog(n.logOptions())
 	logCorrupt := errors.Is(err, fault.Corrupt)
 	if err != nil && !logCorrupt {
 		return n.data.AdviseUnreadable("log", err)
@@ -76,21 +76,22 @@ func (n *Node) rebuildState(cause error) error {
 
 	path := checkpoint.Path(n.data.PartPath(datadir.CheckpointDir))
 	head, checkpointErr := checkpoint.Verify(path, n.data.Cipher)
-	alone := (len(log.Peers) <= 1 && datadir.WasOnlyMember(n.data.Path)) ||
-		(len(log.Peers) == 1 && len(n.data.ReadPeers()) == 0)
+	isOnlyMember := (len(logSummary.Peers) <= 1 && datadir.WasOnlyMember(n.data.Path)) ||
+		(len(logSummary.Peers) == 1 && len(n.data.ReadPeers()) == 0)
 	switch kind := fault.KindOf(checkpointErr); {
 	case kind == fault.NotExist, kind == fault.Corrupt, kind == fault.Refused, kind == fault.Unsupported:
 	case checkpointErr != nil:
 		return n.data.AdviseUnreadable(datadir.CheckpointDir, checkpointErr)
 	case head.Owner != checkpointOwner(n.id):
 		checkpointErr = fault.New("checkpoint", fault.Conflict, "it belongs to %s", head.Owner)
-	case !logCorrupt && (head.Index+1 < log.First || (alone && head.Index > log.Last)):
+	case !logCorrupt && (head.Index+1 < logSummary.First || (isOnlyMember && head.Index > logSummary.Last)):
 		checkpointErr = fault.New("checkpoint", fault.Conflict, "it is of entry %d, and the log has entries %d to %d",
-			head.Index, log.First, log.Last)
+			head.Index, logSummary.First, logSummary.Last)
 	}
 
 	// Without a checkpoint and without other peers, only a log that still begins at entry 1 can rebuild the state.
-	if wholeLog := log.First == 1 && log.Last > 0 && head.Index <= log.Last; checkpointErr != nil && alone &&
+	if wholeLog := logSummary.First == 1 && logSummary.Last > 0 &&
+		head.Index <= logSummary.Last; checkpointErr != nil && isOnlyMember &&
 		!wholeLog {
 		return n.data.BeyondRepairError(
 			"the state cannot be used (%v), nor can its second copy (%v), and no other peer "+
@@ -101,11 +102,11 @@ func (n *Node) rebuildState(cause error) error {
 	}
 
 	if cause != errNoState {
-		aside, err := badger.PutAside(n.data.PartPath("state"))
+		movedTo, err := badger.PutAside(n.data.PartPath("state"))
 		if err != nil {
 			return errors.Join(cause, err)
 		}
-		n.log.Error("the state cannot be used; it was put aside and is rebuilt", "to", aside, "err", cause)
+		n.log.Error("the state cannot be used; it was put aside and is rebuilt", "to", movedTo, "err", cause)
 		n.events.Add("state damaged", "it was put aside, and is rebuilt")
 	}
 

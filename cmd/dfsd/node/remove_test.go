@@ -263,7 +263,7 @@ func TestLeaveWaitsForPendingWrites(t *testing.T) {
 		b := up(t, filepath.Join(dir, "b"), a.token())
 		commit := b.placeAlone("f")
 		must(t, a.ProposeState(t.Context(), b.id.ID(), cluster.Lost))
-		must(t, a.leader.members.RemoveLeavers(t.Context())) // what its chores do anyway, but at once
+		must(t, a.leader.memberDuties.RemoveLeavers(t.Context())) // what its chores do anyway, but at once
 		commit()
 		b.until("nothing more is written there", func() bool { return errors.Is(b.ReadOnlyErr(), fault.ReadOnly) })
 		a.until("it has the file", func() bool { return a.holds("/f", content(4)) })

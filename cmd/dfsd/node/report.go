@@ -58,8 +58,9 @@ func (n *Node) runRound(ctx context.Context) error {
 	}
 	n.mounted.Watch()
 	n.epochs.Watch()
-	note := n.mounted.LeaderReport(n.upkeep.Synced.Load(), n.upkeep.Dropped.Load(), n.Membership.Declared.Load())
-	note.Owes = note.Owes || n.Membership.AwaitsVerification()
-	n.store.Group.SendNote(note.Encode())
+	leaderReport := n.mounted.LeaderReport(n.upkeep.Synced.Load(), n.upkeep.Dropped.Load(),
+		n.Membership.Declared.Load())
+	leaderReport.Owes = leaderReport.Owes || n.Membership.AwaitsVerification()
+	n.store.Group.SendNote(leaderReport.Encode())
 	return nil
 }

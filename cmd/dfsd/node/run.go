@@ -22,7 +22,7 @@ import (
 // Run runs the peer until ctx ends or it cannot go on. When it returns, dirty bytes are flushed (or reported as lost),
 // the mount is gone, lease and leadership are given up, and everything is closed.
 func (n *Node) Run(ctx context.Context) error {
-	defer n.detach()
+	defer n.detachDisks()
 	return n.data.WrapDiskFailure(n.runToEnd(clock.WithStandby(ctx, &n.standby)))
 }
 
@@ -34,9 +34,9 @@ func (n *Node) runToEnd(ctx context.Context) error {
 	defer fail(nil)
 	n.DaemonShutdownTrigger.Set(fail)
 
-	stopped := n.mounted.SealInTime(ctx)
+	markStopped := n.mounted.SealInTime(ctx)
 	err := n.run(ctx, fail)
-	stopped()
+	markStopped()
 
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.Canceled) {
 		if err == nil || errors.Is(err, fault.Closed) ||
@@ -49,15 +49,15 @@ func (n *Node) runToEnd(ctx context.Context) error {
 
 	var mismatch *datadir.ForeignOrMissingDataError
 	if err != nil && !errors.As(err, &mismatch) {
-		if gone := n.data.CheckInPlace(); gone != nil { // err only tells how the loss was noticed
+		if missingDirErr := n.data.CheckInPlace(); missingDirErr != nil { // err only tells how the loss was noticed
 			n.log.Info("ended", "err", err)
-			err = gone
+			err = missingDirErr
 		}
 	}
 
 	if errors.As(err, &mismatch) {
 		// Open files cannot be flushed any more: closing them would take forever, and could damage newer data.
-		n.presence.Gossip.Close()
+		n.statusGossiper.Gossip.Close()
 		return err
 	}
 	return errors.Join(err, n.close())
@@ -68,51 +68,54 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	defer func() { lastStep() }()
 
 	// The stages end in the reverse order of their start, so each outlives those that need it.
-	guard := stage.NewGoroutineGroup(ctx, fail)
-	defer guard.End()
-	guard.Run("data directory", n.data.GuardParts)
-	guard.Run("membership", n.EndMembership)
+	guardStage := stage.NewGoroutineGroup(ctx, fail)
+	defer guardStage.End()
+	guardStage.Run("data directory", n.data.GuardParts)
+	guardStage.Run("membership", n.EndMembership)
 
-	links := stage.NewGoroutineGroup(ctx, fail) // needs nothing
-	defer links.End()
-	links.Run("transport", n.net.Run)
-	links.Run("addresses", func(ctx context.Context) error { return n.ownAddrs.Run(ctx, n.cfg.Machine.FollowAddrs) })
-	links.Run("beacons", n.BeaconService.Run)
-	links.Run("gossip", n.presence.Gossip.Run)
-	links.Run("block store", n.upkeep.Blocks.Run)
-	links.Run("pool", n.pool.Run)
+	networkStage := stage.NewGoroutineGroup(ctx, fail) // needs nothing
+	defer networkStage.End()
+	networkStage.Run("transport", n.net.Run)
+	networkStage.Run("addresses", func(ctx context.Context) error {
+		return n.ownAddrs.Run(ctx, n.cfg.Machine.FollowAddrs)
+	})
+	networkStage.Run("beacons", n.BeaconService.Run)
+	networkStage.Run("gossip", n.statusGossiper.Gossip.Run)
+	networkStage.Run("block store", n.upkeep.Blocks.Run)
+	networkStage.Run("pool", n.pool.Run)
 
-	log := stage.NewGoroutineGroup(ctx, fail) // needs links
-	defer log.End()
-	log.Run("log", func(ctx context.Context) error {
+	logStage := stage.NewGoroutineGroup(ctx, fail) // needs links
+	defer logStage.End()
+	logStage.Run("log", func(ctx context.Context) error {
 		defer n.store.CutOff.Close()
 		n.epochs.Hold(ctx)
-		return n.ownLog.Run(ctx, n.store.Group)
+		return n.logRepairer.Run(ctx, n.store.Group)
 	})
-	log.Run("histories", n.epochs.Histories.Run)
-	log.Run("rejoin", n.epochs.Follow)
-	log.Run("cache", n.mounted.Driver.Run)
-	log.Run("newcomers", n.newcomers.Run)
+	logStage.Run("histories", n.epochs.Histories.Run)
+	logStage.Run("rejoin", n.epochs.Follow)
+	logStage.Run("cache", n.mounted.Driver.Run)
+	logStage.Run("newcomers", n.newcomers.Run)
 
-	chores := stage.NewGoroutineGroup(ctx, fail) // needs the log
-	defer chores.End()
-	chores.Run("presence", n.presence.Run)
-	chores.Run("records", n.records.Run)
-	chores.Run("leader's chores", n.leader.run)
-	chores.Run("jobs", n.runJobs)
-	chores.Run("busiest leads", func(ctx context.Context) error {
+	backgroundStage := stage.NewGoroutineGroup(ctx, fail) // needs the log
+	defer backgroundStage.End()
+	backgroundStage.Run("presence", n.statusGossiper.Run)
+	backgroundStage.Run("records", n.identityUpdater.Run)
+	backgroundStage.Run("leader's chores", n.leader.run)
+	backgroundStage.Run("jobs", n.runJobs)
+	backgroundStage.Run("busiest leads", func(ctx context.Context) error {
 		next := &member.LeaderEligibility{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
 		return n.store.Group.FollowBusiest(ctx, next.MayLead)
 	})
-	chores.Run("audit", n.AdminAuditLogger.Run)
-	chores.Run("activity", n.ClusterStatusReporter.RecordActivity)
-	chores.Run("events for all", n.eventSharer.Run)
-	chores.Run("absences", n.absences.Run)
-	chores.Run("suspensions", n.watchSleep)
-	chores.Run("stalled disks", n.data.Stalls.Run)
-	n.upkeep.Start(chores, n.mounted)
-	chores.Run("disk cache", n.cache.Run) // the cache and its pins work before this peer has reached the others
-	chores.Run("pins", n.CachePinService.Pins.Run)
+	backgroundStage.Run("audit", n.AdminAuditLogger.Run)
+	backgroundStage.Run("activity", n.ClusterStatusReporter.RecordActivity)
+	backgroundStage.Run("events for all", n.eventBroadcaster.Run)
+	backgroundStage.Run("absences", n.absences.Run)
+	backgroundStage.Run("suspensions", n.watchSleep)
+	backgroundStage.Run("stalled disks", n.data.Stalls.Run)
+	n.upkeep.Start(backgroundStage, n.mounted)
+	// The cache and its pins work before this peer has reached the others.
+	backgroundStage.Run("disk cache", n.cache.Run)
+	backgroundStage.Run("pins", n.CachePinService.Pins.Run)
 
 	mount, err := n.mounted.BeginEarly(ctx, fail)
 	if err != nil {
@@ -128,9 +131,9 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	}
 
 	n.upkeep.AddDisks(ctx, n.cfg.Disks, false)
-	chores.Run("processor", n.newAnnouncer().announceProcessor)
-	chores.Run("logins", n.UserAccountExchange.Run)
-	chores.Run("new disks", func(ctx context.Context) error {
+	backgroundStage.Run("processor", n.newAnnouncer().announceProcessor)
+	backgroundStage.Run("logins", n.UserAccountExchange.Run)
+	backgroundStage.Run("new disks", func(ctx context.Context) error {
 		n.upkeep.AddDisks(ctx, n.cfg.Disks, true)
 		return nil
 	})
@@ -139,40 +142,44 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	defer n.session.Begun.Store(false)
 	n.upkeep.TruncateLostTails(ctx)
 
-	sidecar := stage.NewGoroutineGroup(ctx, fail) // needs the log
-	defer sidecar.End()
-	sidecar.Run("control plane", func(ctx context.Context) error { return n.plane.Run(ctx, n.cfg.Machine.ListenLocal) })
+	sidecarStage := stage.NewGoroutineGroup(ctx, fail) // needs the log
+	defer sidecarStage.End()
+	sidecarStage.Run("control plane", func(ctx context.Context) error {
+		return n.plane.Run(ctx, n.cfg.Machine.ListenLocal)
+	})
 
 	if n.mounted.FS != nil {
-		delegations := stage.NewGoroutineGroup(ctx, fail) // needs the log
+		delegationStage := stage.NewGoroutineGroup(ctx, fail) // needs the log
 		defer func() {
-			delegations.End()
+			delegationStage.End()
 			n.mounted.EndJournal()
 		}()
-		delegations.Run("delegations", n.mounted.Delegations.Run)
+		delegationStage.Run("delegations", n.mounted.Delegations.Run)
 
-		files := stage.NewGoroutineGroup(ctx, fail)
-		defer files.End()                  // flushes all changes
+		fileStage := stage.NewGoroutineGroup(ctx, fail)
+		defer fileStage.End()              // flushes all changes
 		defer n.mounted.Ending.Store(true) // however this ends, the end does not wait for an absent cluster
-		files.Run("files", n.mounted.FS.Run)
+		fileStage.Run("files", n.mounted.FS.Run)
 		defer func() { n.mounted.End(ctx, mount, err) }() // before the parts it needs
 		if err := n.mounted.Serve(ctx); err != nil {
 			return err
 		}
-		files.Run("marks", n.mounted.RunMarks)
-		files.Run("rescue", n.mounted.RunRescue)
+		fileStage.Run("marks", n.mounted.RunMarks)
+		fileStage.Run("rescue", n.mounted.RunRescue)
 
-		echoes := stage.NewGoroutineGroup(ctx, fail) // needs the mount
-		defer echoes.End()
-		echoes.Run("inotify", func(ctx context.Context) error { return n.mounted.RunEchoes(ctx, n.FileAdminService) })
+		inotifyStage := stage.NewGoroutineGroup(ctx, fail) // needs the mount
+		defer inotifyStage.End()
+		inotifyStage.Run("inotify", func(ctx context.Context) error {
+			return n.mounted.RunEchoes(ctx, n.FileAdminService)
+		})
 	} else {
-		transfers := stage.NewGoroutineGroup(ctx, fail) // needs the log
-		defer transfers.End()
-		transfers.Run("transfers", n.FileService.Run)
+		transferStage := stage.NewGoroutineGroup(ctx, fail) // needs the log
+		defer transferStage.End()
+		transferStage.Run("transfers", n.FileService.Run)
 	}
 
 	n.upkeep.SurveyBriefly(ctx)
-	n.presence.Report()
+	n.statusGossiper.Report()
 	n.started.Store(true)
 	n.log.Info("serving", "peer", n.id.ID().Short(), "listen", n.net.Addr(), "mount", n.cfg.Mount)
 
@@ -201,28 +208,28 @@ const (
 
 // scheduleFinalCopies returns the last step of a clean stop. A stop that waits for absent voters may get there too
 // late, so a slow one also takes that step beside the others.
-func (n *Node) scheduleFinalCopies(stopped time.Time) (lastStep func()) {
+func (n *Node) scheduleFinalCopies(stopTime time.Time) (lastStep func()) {
 	done := make(chan struct{})
-	slow := time.AfterFunc(finalCopiesDelay, func() {
+	fallbackTimer := time.AfterFunc(finalCopiesDelay, func() {
 		defer close(done)
-		n.writeFinalCopies(stopped)
+		n.writeFinalCopies(stopTime)
 	})
 	return func() {
-		if !slow.Stop() {
+		if !fallbackTimer.Stop() {
 			<-done
 		}
-		if time.Since(stopped) < finalCopiesTimeout {
-			n.writeFinalCopies(stopped)
+		if time.Since(stopTime) < finalCopiesTimeout {
+			n.writeFinalCopies(stopTime)
 		}
 	}
 }
 
 // writeFinalCopies writes the last state to the further disks. The blocks are synced first, in case the time runs out.
-func (n *Node) writeFinalCopies(stopped time.Time) {
+func (n *Node) writeFinalCopies(stopTime time.Time) {
 	if len(n.upkeep.Blocks.ExtraDisks()) == 0 {
 		return
 	}
-	ctx, cancel := context.WithDeadline(context.Background(), stopped.Add(finalCopiesTimeout))
+	ctx, cancel := context.WithDeadline(context.Background(), stopTime.Add(finalCopiesTimeout))
 	defer cancel()
 	_ = n.upkeep.Blocks.Sync(ctx) // the closing syncs again, and reports errors
 	n.checkpoints.FinishCopies(ctx)
@@ -236,7 +243,7 @@ func (n *Node) resign() {
 	n.absences.Ending.Wait()
 	n.store.Group.Resign()
 	if n.mounted.PassesSession() {
-		n.presence.Gossip.SkipLeave()
+		n.statusGossiper.Gossip.SkipLeave()
 		return // the session keeps the locks and the unlinked files for the next daemon
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), statelog.EndTimeout)
@@ -253,15 +260,15 @@ func (n *Node) resign() {
 // proposed once more, without effect.
 func (n *Node) spreadSessionEnd(ctx context.Context) {
 	s := n.store.Group.Status()
-	others := slices.DeleteFunc(slices.Clone(s.Learners), func(id cluster.PeerID) bool {
+	activeLearners := slices.DeleteFunc(slices.Clone(s.Learners), func(id cluster.PeerID) bool {
 		return !s.Match[id].Recent || n.net.IsSilent(id)
 	})
-	if len(s.Voters) != 1 || len(others) == 0 {
+	if len(s.Voters) != 1 || len(activeLearners) == 0 {
 		return
 	}
 	_, _ = n.store.Propose(ctx, state.EndSession{Session: n.session.ID.Load()})
 	last := n.store.Machine.Applied()
-	for _, id := range others {
+	for _, id := range activeLearners {
 		_, _ = n.store.Group.AwaitMatch(ctx, id, last)
 	}
 }

@@ -19,13 +19,13 @@ func (p *SidecarBackend) noteAbilities(w plane.Report) {
 	if !p.Mounts {
 		runtimes |= plane.Unmounted
 	}
-	p.reported.Store(runtimes)
+	p.reportedAbilities.Store(runtimes)
 	p.wakeRecorder()
 }
 
 func (p *SidecarBackend) wakeRecorder() {
-	if p.reported.Load() != p.recorded.Load() {
-		clock.Wake(p.unrecorded)
+	if p.reportedAbilities.Load() != p.recordedAbilities.Load() {
+		clock.Wake(p.abilitiesChanged)
 	}
 }
 
@@ -33,19 +33,19 @@ func (p *SidecarBackend) wakeRecorder() {
 // not allow that yet, it checks again after each log entry.
 func (p *SidecarBackend) recordAbilities(ctx context.Context) {
 	if p.NoSidecar { // no report will replace the abilities of an earlier start
-		p.recorded.Store(math.MaxUint64)
+		p.recordedAbilities.Store(math.MaxUint64)
 		p.wakeRecorder()
 	}
-	for clock.Await(ctx, p.unrecorded) {
+	for clock.Await(ctx, p.abilitiesChanged) {
 		if p.State.Machine.Level() < level.NoSurprises || p.Roster.Role() > cluster.User {
 			continue
 		}
-		runtimes := p.reported.Load()
+		runtimes := p.reportedAbilities.Load()
 		if err := p.proposeAbilities(ctx, runtimes); err != nil {
 			p.Log.Debug("cannot record which programs run here: trying again", "err", err)
 			clock.Sleep(ctx, recordRetryDelay)
 		} else {
-			p.recorded.Store(runtimes)
+			p.recordedAbilities.Store(runtimes)
 		}
 		p.wakeRecorder()
 	}

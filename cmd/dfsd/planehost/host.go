@@ -36,7 +36,7 @@ const (
 	ringInterval  = 250 * time.Millisecond // how often the leader looks for expired alarms
 	ringTimeout   = 5 * time.Second        // time limit for proposing one Ring op
 	ringBatchMax  = 64                     // the most Ring ops that are proposed at a time
-	freshEnough   = time.Second            // if the local state may be older than this, Ask tries to catch up
+	stateAgeMax   = time.Second            // if the local state may be older than this, Ask tries to catch up
 	freshTimeout  = 100 * time.Millisecond // how long Ask tries that, if its caller accepts an old answer
 	planeConnsMax = 256
 	planeTimeout  = 60 * time.Second // the longest wait for an op, or for catching up with the leader
@@ -52,17 +52,18 @@ const (
 // Finally, SidecarBackend holds the keys and values that this peer stores outside the log (plane.Local).
 type SidecarBackend struct {
 	Deps
-	hub   link.Hub
-	local *plane.Local
-	armed chan struct{} // capacity 1: an alarm was added
+	hub        link.Hub
+	local      *plane.Local
+	alarmAdded chan struct{} // capacity 1: an alarm was added
 
 	slowestDelay func() time.Duration // the measured delay of the cluster
 
 	Worker  workerReport
 	sidecar *control.Client // this machine's sidecar
 
-	reported, recorded atomic.Uint64 // this member's abilities: as the sidecar says, and as the state has them
-	unrecorded         chan struct{} // capacity 1: the two may differ
+	// this member's abilities: as the sidecar says, and as the state has them
+	reportedAbilities, recordedAbilities atomic.Uint64
+	abilitiesChanged                     chan struct{} // capacity 1: the two may differ
 
 	mu      sync.Mutex
 	alarms  map[uint64]controlPlaneTimeout
@@ -88,7 +89,7 @@ type Deps struct {
 // clock.Boot.
 type controlPlaneTimeout struct {
 	plane.Alarm
-	since time.Duration
+	startedAt time.Duration
 }
 
 var (
@@ -100,10 +101,10 @@ var (
 
 // New reads the current alarms from the state. It must be called before any log entry is applied, so that no
 // change of an alarm is missed.
-func New(parts Deps) (*SidecarBackend, error) {
-	p := &SidecarBackend{Deps: parts, local: plane.NewLocal(), sidecar: control.NewClient(parts.Data.Path),
-		armed: make(chan struct{}, 1), unrecorded: make(chan struct{}, 1), freshAt: clock.Boot(),
-		slowestDelay: parts.Net.SlowestDelay}
+func New(deps Deps) (*SidecarBackend, error) {
+	p := &SidecarBackend{Deps: deps, local: plane.NewLocal(), sidecar: control.NewClient(deps.Data.Path),
+		alarmAdded: make(chan struct{}, 1), abilitiesChanged: make(chan struct{}, 1), freshAt: clock.Boot(),
+		slowestDelay: deps.Net.SlowestDelay}
 	return p, p.readAlarms()
 }
 
@@ -121,8 +122,8 @@ func (p *SidecarBackend) Run(ctx context.Context, listen func(dir, name string) 
 
 	s := &http.Server{Handler: link.Serve(p)}
 	localrpc.LimitServerTo(s, planeConnsMax)
-	ended := make(chan error, 1)
-	go func() { ended <- s.Serve(l) }()
+	serveErr := make(chan error, 1)
+	go func() { serveErr <- s.Serve(l) }()
 
 	var recorder sync.WaitGroup
 	defer recorder.Wait()
@@ -130,7 +131,7 @@ func (p *SidecarBackend) Run(ctx context.Context, listen func(dir, name string) 
 
 	p.ringAlarms(ctx)
 	s.Close()
-	if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
+	if err := <-serveErr; !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
@@ -150,7 +151,7 @@ func (p *SidecarBackend) Applied(a state.AppliedEntry) {
 		}
 		for _, alarm := range change.Armed {
 			p.alarms[alarm.ID] = controlPlaneTimeout{alarm, clock.Boot()}
-			clock.Wake(p.armed)
+			clock.Wake(p.alarmAdded)
 		}
 		p.mu.Unlock()
 		if len(change.Topics) > 0 {
@@ -178,14 +179,14 @@ func (p *SidecarBackend) readAlarms() error {
 	p.alarms = map[uint64]controlPlaneTimeout{}
 	for _, alarm := range alarms {
 		p.alarms[alarm.ID] = controlPlaneTimeout{alarm, clock.Boot()}
-		clock.Wake(p.armed)
+		clock.Wake(p.alarmAdded)
 	}
 	return err
 }
 
 // ringAlarms runs until ctx ends. While this peer is the leader, it proposes a Ring op for each alarm that has expired.
 func (p *SidecarBackend) ringAlarms(ctx context.Context) {
-	for clock.Await(ctx, p.armed) {
+	for clock.Await(ctx, p.alarmAdded) {
 		p.ringWhileArmed(ctx)
 	}
 }
@@ -196,9 +197,9 @@ func (p *SidecarBackend) ringWhileArmed(ctx context.Context) {
 	leadsSince := lastTick
 	for range clock.Ticks(ctx, ringInterval) {
 		p.mu.Lock()
-		none := len(p.alarms) == 0
+		noAlarms := len(p.alarms) == 0
 		p.mu.Unlock()
-		if none {
+		if noAlarms {
 			return
 		}
 
@@ -231,7 +232,7 @@ func (p *SidecarBackend) expiredAlarms(now, leadingFor time.Duration) (rings []p
 	var expired []controlPlaneTimeout
 	p.mu.Lock()
 	for _, id := range slices.Sorted(maps.Keys(p.alarms)) {
-		if a := p.alarms[id]; now-a.since >= time.Duration(a.After) {
+		if a := p.alarms[id]; now-a.startedAt >= time.Duration(a.After) {
 			expired = append(expired, a)
 		}
 	}
@@ -294,7 +295,7 @@ func (p *SidecarBackend) Ask(ctx context.Context, req plane.Ask, fresh bool) (pl
 	var err error
 	if fresh {
 		err = p.catchUp(ctx)
-	} else if p.stateAge() > freshEnough {
+	} else if p.stateAge() > stateAgeMax {
 		catchUpCtx, cancel := context.WithTimeout(ctx, freshTimeout)
 		_ = p.catchUp(catchUpCtx) // if this fails, the caller gets an older answer, and learns its age
 		cancel()

@@ -17,11 +17,11 @@ const (
 // describeInput describes a path, so that a task can run near its data. It reads metadata, and asks no store.
 func (p *SidecarBackend) describeInput(ctx context.Context, path string) (in plane.Input, err error) {
 	err = p.At(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
-		s := inputDataLocalityScan{view: v, held: map[cluster.PeerID]uint64{}, namesLeft: inputNamesMax,
+		s := inputDataLocalityScan{view: v, blocksByPeer: map[cluster.PeerID]uint64{}, namesLeft: inputNamesMax,
 			extentsLeft: inputExtentsMax}
 		err := s.scan(i)
-		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.blocks}
-		for id, blocks := range s.held {
+		in = plane.Input{Ino: uint64(i.Ino), Written: i.DataGen, Dir: i.Type == meta.Dir, Blocks: s.totalBlocks}
+		for id, blocks := range s.blocksByPeer {
 			if m, ok := p.Roster.Member(id); ok {
 				in.Near = append(in.Near, plane.PeerBlocks{Peer: m.Name, Blocks: blocks})
 			}
@@ -35,8 +35,8 @@ func (p *SidecarBackend) describeInput(ctx context.Context, path string) (in pla
 // inputDataLocalityScan adds up which peers have the blocks of files.
 type inputDataLocalityScan struct {
 	view                   *meta.MaintenanceQueryView
-	blocks                 uint64
-	held                   map[cluster.PeerID]uint64
+	totalBlocks            uint64
+	blocksByPeer           map[cluster.PeerID]uint64
 	namesLeft, extentsLeft int // how many it may still examine
 }
 
@@ -72,9 +72,9 @@ func (s *inputDataLocalityScan) scanFile(ino meta.Ino) error {
 		if e.Inline != "" { // every peer has it
 			continue
 		}
-		s.blocks += uint64(e.Span.Count)
+		s.totalBlocks += uint64(e.Span.Count)
 		for _, p := range e.Holders() {
-			s.held[p] += uint64(e.Span.Count)
+			s.blocksByPeer[p] += uint64(e.Span.Count)
 		}
 	}
 	return err

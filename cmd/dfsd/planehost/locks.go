@@ -29,13 +29,13 @@ func (p *SidecarBackend) fileLocks(r kv.Reader, index uint64) (locks []plane.Loc
 	if err != nil {
 		return nil, err
 	}
-	peers := map[uint64]cluster.PeerID{}
+	peerBySession := map[uint64]cluster.PeerID{}
 	for _, s := range sessions {
-		peers[s.ID] = s.Peer
+		peerBySession[s.ID] = s.Peer
 	}
 
-	process := func(session uint64, pid uint32) string {
-		id := peers[session]
+	processName := func(session uint64, pid uint32) string {
+		id := peerBySession[session]
 		name := id.Short()
 		if m, ok := p.Roster.Member(id); ok {
 			name = m.Name
@@ -49,12 +49,12 @@ func (p *SidecarBackend) fileLocks(r kv.Reader, index uint64) (locks []plane.Loc
 			return nil, err
 		}
 		for _, w := range t.Waits {
-			waiter := process(w.Owner.Session, w.PID)
+			waiter := processName(w.Owner.Session, w.PID)
 			for _, h := range t.Blockers(w.Lock) {
 				if len(locks) >= lockEdgesMax {
 					return locks, nil
 				}
-				holder := process(h.Owner.Session, h.PID)
+				holder := processName(h.Owner.Session, h.PID)
 				resource := fmt.Sprintf("lock of inode %d, %s before %s", ino, holder, waiter)
 				locks = append(locks, plane.Lock{Process: holder, Resource: resource},
 					plane.Lock{Process: waiter, Resource: resource, Waits: true})

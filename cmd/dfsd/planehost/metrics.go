@@ -29,12 +29,12 @@ func (p *SidecarBackend) Metrics() []admin.Metric {
 		out = append(out, admin.Metric{Name: name, Help: help, Counter: counter,
 			Labels: []admin.MetricLabel{{Name: "state", Value: state}}, Value: float64(n)})
 	}
-	const now, ended = "Tasks that wait or run now.", "Tasks that have ended."
-	addByState("dfs_tasks", now, "pending", false, schedule.Pending)
-	addByState("dfs_tasks", now, "running", false, schedule.Running)
-	addByState("dfs_tasks_total", ended, "done", true, schedule.Done)
-	addByState("dfs_tasks_total", ended, "failed", true, schedule.Failed)
-	addByState("dfs_tasks_total", ended, "cancelled", true, schedule.Canceled)
+	const activeHelp, endedHelp = "Tasks that wait or run now.", "Tasks that have ended."
+	addByState("dfs_tasks", activeHelp, "pending", false, schedule.Pending)
+	addByState("dfs_tasks", activeHelp, "running", false, schedule.Running)
+	addByState("dfs_tasks_total", endedHelp, "done", true, schedule.Done)
+	addByState("dfs_tasks_total", endedHelp, "failed", true, schedule.Failed)
+	addByState("dfs_tasks_total", endedHelp, "cancelled", true, schedule.Canceled)
 
 	queues, _ := v.Queues() // without them the rest still counts
 	for _, q := range queues[:min(len(queues), queueSeriesMax)] {

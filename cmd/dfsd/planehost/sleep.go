@@ -8,14 +8,14 @@ import (
 	"dfs/sched/plane"
 )
 
-const excuseTimeout = 2 * time.Second // how long the machine waits before it sleeps
+const suspendNoticeTimeout = 2 * time.Second // how long the machine waits before it sleeps
 
 var _ suspend.SleepWakeListener = (*SidecarBackend)(nil)
 
 // Sleep implements suspend.SleepWakeListener. It tells the log that this peer's attempts are not about to be lost by a
 // crash.
 func (p *SidecarBackend) Sleep(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, excuseTimeout)
+	ctx, cancel := context.WithTimeout(ctx, suspendNoticeTimeout)
 	defer cancel()
 	if err := p.announceSuspend(ctx); err != nil {
 		p.Log.Info("cannot announce the suspension: the running attempts count as lost", "err", err)

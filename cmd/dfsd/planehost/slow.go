@@ -50,7 +50,7 @@ func (p *SidecarBackend) adaptToDelay(op plane.Op) plane.Op {
 // awaitsRenewal reports whether an expired alarm belongs to a machine's session whose renewal may still be on its way.
 // This peer has led without a pause for the time leadingFor. Ending a session later is always safe.
 func (p *SidecarBackend) awaitsRenewal(a controlPlaneTimeout, now, leadingFor time.Duration) bool {
-	overdue := now - a.since - time.Duration(a.After)
+	overdue := now - a.startedAt - time.Duration(a.After)
 	return (overdue < p.scaleTimeout(shortestTTL)-shortestTTL || leadingFor < p.scaleTimeout(renewalGrace)) &&
 		p.isMachineSession(a.ID)
 }

@@ -26,7 +26,7 @@ type dialogue struct {
 	out, errOut io.Writer
 	tty         *os.File // nil: nobody is asked
 	dryRun      bool
-	flags       map[*question]string
+	flagAnswers map[*question]string
 	usedFlags   map[*question]bool
 }
 
@@ -34,7 +34,7 @@ var _ answerer = (*dialogue)(nil)
 
 // newDialogue parses all flags, so that a wrong one stops setup before its first change.
 func newDialogue(c *cobra.Command) (*dialogue, error) {
-	d := &dialogue{ctx: c.Context(), out: c.OutOrStdout(), errOut: c.ErrOrStderr(), flags: map[*question]string{},
+	d := &dialogue{ctx: c.Context(), out: c.OutOrStdout(), errOut: c.ErrOrStderr(), flagAnswers: map[*question]string{},
 		usedFlags: map[*question]bool{}}
 	d.dryRun, _ = c.Flags().GetBool("dry-run")
 	unattended, _ := c.Flags().GetBool("yes")
@@ -57,14 +57,14 @@ func newDialogue(c *cobra.Command) (*dialogue, error) {
 			err = invalidError("it is empty")
 		}
 		if err == nil {
-			d.flags[q], err = q.parse(text)
+			d.flagAnswers[q], err = q.parse(text)
 		}
 		if err != nil {
 			return nil, fault.Wrap("--"+q.flag, err)
 		}
 	}
 
-	if d.flags[joinQuestion] == no && d.flags[tokenQuestion] != "" {
+	if d.flagAnswers[joinQuestion] == no && d.flagAnswers[tokenQuestion] != "" {
 		return nil, invalidError("--join no and --token-file exclude each other")
 	}
 	return d, nil
@@ -91,7 +91,7 @@ func (d *dialogue) isInteractive() bool { return d.tty != nil }
 
 func (d *dialogue) flagAnswer(q *question) string {
 	d.usedFlags[q] = true
-	return d.flags[q]
+	return d.flagAnswers[q]
 }
 
 func (d *dialogue) printLine(format string, args ...any) {
@@ -103,15 +103,15 @@ func (d *dialogue) answer(p questionWithDefault) (text string, explicit bool, er
 		p.check = func(string) error { return nil }
 	}
 	if given := d.flagAnswer(p.question); given != "" || !d.isInteractive() {
-		if text = cmp.Or(given, p.fallback); text == "" {
+		if text = cmp.Or(given, p.defaultAnswer); text == "" {
 			return "", false, invalidError("--%s is needed (%s)", p.flag, p.usage)
 		}
 		return text, given != "", p.check(text)
 	}
 
 	line := "\n" + p.text + " "
-	if p.fallback != "" {
-		line += "[" + p.fallback + "] "
+	if p.defaultAnswer != "" {
+		line += "[" + p.defaultAnswer + "] "
 	}
 
 	// After a wrong answer, only the last line of the question is repeated.
@@ -120,7 +120,7 @@ func (d *dialogue) answer(p questionWithDefault) (text string, explicit bool, er
 		if err != nil {
 			return "", false, err
 		}
-		text = p.fallback
+		text = p.defaultAnswer
 		if typed != "" {
 			text, err = p.parse(typed)
 		} else if text == "" {
@@ -141,14 +141,14 @@ func (d *dialogue) answer(p questionWithDefault) (text string, explicit bool, er
 // the commands that read it later.
 func (d *dialogue) readLine(question string) (string, error) {
 	fmt.Fprint(d.out, cli.PrintableText(question))
-	read := make(chan []byte, 1)
+	lineCh := make(chan []byte, 1)
 	go func() { // ends with the line, or with the process
 		line := make([]byte, answerMax)
 		n, _ := d.tty.Read(line)
-		read <- line[:n]
+		lineCh <- line[:n]
 	}()
 	select {
-	case line := <-read:
+	case line := <-lineCh:
 		if len(line) > 0 { // otherwise Ctrl-D, or the terminal is gone
 			return strings.TrimSpace(string(line)), nil
 		}
@@ -162,7 +162,7 @@ func stoppedError(why string, code int) error {
 	return cli.Hint(cli.WithExitCode(errors.New("setup: "+why), code), "run it again at any time")
 }
 
-func (d *dialogue) showPlan(steps []planStep, last bool) {
+func (d *dialogue) showPlan(steps []planStep, isLastPlan bool) {
 	d.printLine("\nThe plan:")
 	for i, s := range steps {
 		if i == 0 || s.reason != steps[i-1].reason {
@@ -170,7 +170,7 @@ func (d *dialogue) showPlan(steps []planStep, last bool) {
 		}
 		d.printLine("  %s", s)
 	}
-	if !last {
+	if !isLastPlan {
 		d.printLine("The further questions depend on the result.")
 	}
 }
@@ -189,7 +189,7 @@ func (d *dialogue) confirm() error {
 
 func (d *dialogue) warnOfUnusedFlags() {
 	for _, q := range questions {
-		if d.flags[q] != "" && !d.usedFlags[q] {
+		if d.flagAnswers[q] != "" && !d.usedFlags[q] {
 			fmt.Fprintf(d.errOut, "note: --%s had no effect, because its question does not arise here\n", q.flag)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 // findPerson returns an account that /etc/passwd lacks.
 func (s *machineState) findPerson(name string) (account localAccount, ok bool) {
-	if !s.hasDirectory {
+	if !s.useDirectoryService {
 		return account, false
 	}
 	u, err := nss.Lookup(name)
@@ -19,19 +19,19 @@ func (s *machineState) findPerson(name string) (account localAccount, ok bool) {
 		return account, false
 	}
 	account = localAccount{name: u.Username, folder: u.Username, uid: parseID(u.Uid), gid: parseID(u.Gid),
-		unlisted: true}
+		fromDirectoryService: true}
 	gids, _ := nss.GroupIDs(u) // at worst, setup adds the person to a group again
 	for _, gid := range gids {
 		account.groups = append(account.groups, parseID(gid))
 	}
-	const firstPerson, nobody = 1000, 65534
-	return account, account.uid >= firstPerson && account.uid != nobody && !strings.HasPrefix(account.folder, ".") &&
+	const firstUserUID, nobody = 1000, 65534
+	return account, account.uid >= firstUserUID && account.uid != nobody && !strings.HasPrefix(account.folder, ".") &&
 		!strings.Contains(account.folder, "/")
 }
 
 // findGroup returns the number of a group.
 func (s *machineState) findGroup(name string) (gid uint32, ok bool) {
-	if gid, ok = s.groups[name]; !ok && s.hasDirectory {
+	if gid, ok = s.groups[name]; !ok && s.useDirectoryService {
 		if g, err := nss.LookupGroup(name); err == nil {
 			return parseID(g.Gid), true
 		}
@@ -41,7 +41,7 @@ func (s *machineState) findGroup(name string) (gid uint32, ok bool) {
 
 // directoryHasGroup reports whether a group has this number.
 func (s *machineState) directoryHasGroup(gid uint32) bool {
-	if !s.hasDirectory {
+	if !s.useDirectoryService {
 		return false
 	}
 	_, err := nss.LookupGroupID(strconv.FormatUint(uint64(gid), 10))

@@ -19,7 +19,7 @@ import (
 // play returns the screen and the first plan of a person who types some lines, and then only Enter.
 func play(t *testing.T, s machineState, flags map[*question]string, typed ...string) (*planner, string) {
 	var out strings.Builder
-	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, flags: flags, usedFlags: map[*question]bool{},
+	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, flagAnswers: flags, usedFlags: map[*question]bool{},
 		tty: typing(t, typed)})
 	steps, err := p.plan(s)
 	return p, fmt.Sprint(&out, steps, err)
@@ -88,10 +88,10 @@ func TestEnterGoesOnWithKeptData(t *testing.T) {
 		s := settled()
 		s.isMember = false
 		s.running = false
-		s.data = "nothing"
+		s.dataDir = "nothing"
 		s.oldDataDirs = strings.Fields(c.kept)
 		p, screen := play(t, s, nil, strings.Fields(c.typed)...)
-		got := p.data
+		got := p.dataDir
 		if p.createsDrive {
 			got = "new"
 		}
@@ -142,11 +142,11 @@ func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
 	s := settled()
 	s.isMember = false
 	s.running = false
-	s.data = ""
+	s.dataDir = ""
 	s.oldDataDirs = []string{"/media/ann/stick"}
 	s.untrustedDirs = s.oldDataDirs
 	for _, typed := range []string{"", s.oldDataDirs[0]} {
-		if p, screen := play(t, s, nil, strings.Fields(typed)...); p.data != typed || p.createsDrive {
+		if p, screen := play(t, s, nil, strings.Fields(typed)...); p.dataDir != typed || p.createsDrive {
 			t.Errorf("after %q:\n%s", typed, screen)
 		}
 	}

@@ -50,12 +50,12 @@ func execute(ctx context.Context, d *dialogue, steps []planStep) error {
 
 // findProgram prefers the programs of this installation. It also looks into /usr/sbin, which su leaves out of PATH.
 func findProgram(name string) string {
-	places := []string{name, filepath.Join("/usr/sbin", name)}
+	candidates := []string{name, filepath.Join("/usr/sbin", name)}
 	if self, err := os.Executable(); err == nil && isOwnProgram(name) {
-		places = []string{filepath.Join(filepath.Dir(self), name)}
+		candidates = []string{filepath.Join(filepath.Dir(self), name)}
 	}
-	for _, place := range places {
-		if path, err := exec.LookPath(place); err == nil {
+	for _, candidate := range candidates {
+		if path, err := exec.LookPath(candidate); err == nil {
 			return path
 		}
 	}

@@ -35,15 +35,15 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 	fresh := func(s *machineState) {
 		s.isMember = false
 		s.running = false
-		s.lingers = true
-		s.data = "/var/lib/dfs"
-		s.dataDirChoices = []dataDirCandidate{{s.data, 3e9}, {"/srv/disk/dfs-data", 40e9}}
+		s.lingerEnabled = true
+		s.dataDir = "/var/lib/dfs"
+		s.dataDirChoices = []dataDirCandidate{{s.dataDir, 3e9}, {"/srv/disk/dfs-data", 40e9}}
 		s.checkData = func(string, bool) error { return nil }
 	}
 	stopped := func(s *machineState) {
 		s.recovery = &admin.Recovery{Unreachable: []string{"server"}, LostBytes: 512, Files: []string{"/new"}}
 	}
-	away := func(s *machineState) { s.absent = []admin.Removal{{Name: "server"}} }
+	away := func(s *machineState) { s.absentPeers = []admin.Removal{{Name: "server"}} }
 	const install, set, script = "dfsd service install - --mount /dfs", "dfsd config set ", "--yes"
 	for name, c := range map[string]struct {
 		change             func(*machineState)
@@ -88,7 +88,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}}
 		if !s.isMember {
-			d.flags = map[*question]string{tokenQuestion: "SECRET"}
+			d.flagAnswers = map[*question]string{tokenQuestion: "SECRET"}
 		}
 		if c.typed != script {
 			d.tty = typing(t, strings.Split(c.typed, ","))

@@ -29,9 +29,9 @@ func (s planStep) String() string {
 // questionWithDefault is a question as it is put in one state.
 type questionWithDefault struct {
 	*question
-	text     string
-	fallback string             // the default; "": an answer is needed
-	check    func(string) error // of the parsed answer; may be nil
+	text          string
+	defaultAnswer string             // the default; "": an answer is needed
+	check         func(string) error // of the parsed answer; may be nil
 }
 
 // answerer is the person or the script that runs setup.
@@ -57,12 +57,12 @@ type planner struct {
 
 	createsDrive, joinsDrive bool // in this run; otherwise all defaults are the present values
 	people                   []localAccount
-	group                    string   // of the shared folder; "": none
-	completesPeople          bool     // the people get the folders and the membership that they lack
-	unmapped                 bool     // accounts of this machine have wrong numbers on the drive
+	sharedGroup              string   // of the shared folder; "": none
+	addsMissingFolders       bool     // the people get the folders and the membership that they lack
+	hasUnmappedAccounts      bool     // accounts of this machine have wrong numbers on the drive
 	machineKind              string   // of this machine; "": not yet asked
 	lostPeers                []string // the members that the user has given up
-	rejoining                []string // the others that answer, during a recovery
+	rejoiningPeers           []string // the others that answer, during a recovery
 	answers                  map[*question]string
 
 	switchesDrive bool   // this run puts an old drive aside, and keeps its data directory
@@ -115,8 +115,8 @@ func (p *planner) keepsDriveSettings() bool { return p.joinsDrive || len(p.lostP
 // askUnlessKnown is ask, but takes the default if the drive knows the answer, and no flag gives another.
 func (p *planner) askUnlessKnown(known bool, q questionWithDefault) (text string, explicit bool) {
 	if known && p.keepsDriveSettings() && p.err == nil && p.flagAnswer(q.question) == "" &&
-		(q.check == nil || q.check(q.fallback) == nil) {
-		return q.fallback, false
+		(q.check == nil || q.check(q.defaultAnswer) == nil) {
+		return q.defaultAnswer, false
 	}
 	return p.ask(q)
 }

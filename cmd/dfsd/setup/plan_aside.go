@@ -31,8 +31,8 @@ var asideQuestion = &question{parse: func(text string) (string, error) {
 
 // formerMemberState is the state of a member whose drive may be over.
 type formerMemberState struct {
-	removed bool               // it has left, or the others have removed it
-	unsent  *admin.UnsentFiles // nil: the peer does not run, or its drive works
+	removed     bool               // it has left, or the others have removed it
+	unsentFiles *admin.UnsentFiles // nil: the peer does not run, or its drive works
 }
 
 // readOldDrive completes the state of a peer that runs, but does not serve.
@@ -78,9 +78,9 @@ func (p *planner) requirePutAside(refusal error) {
 // is touched.
 func (p *planner) offerPutAside() bool {
 	p.printLine("\nIf the old drive is over, setup can put it aside and join the new one. Nothing is deleted: this\n"+
-		"machine's data and settings move to %s.", path.Join(p.data, datadir.OldDrives))
-	if p.unsent != nil {
-		p.printLine("%s", p.unsent.Describe(unsentShownMax))
+		"machine's data and settings move to %s.", path.Join(p.dataDir, datadir.OldDrives))
+	if p.unsentFiles != nil {
+		p.printLine("%s", p.unsentFiles.Describe(unsentShownMax))
 	}
 	p.printLine("Setup then names the unsent files, and the command that copies them out.")
 	if !p.isInteractive() {

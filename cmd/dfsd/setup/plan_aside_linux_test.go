@@ -23,10 +23,10 @@ func TestOnlyTheTypedWordPutsADriveAside(t *testing.T) {
 	} {
 		for typed, moves := range map[string]bool{"--yes": false, "": false, "yes": false, "Aside," + token: true} {
 			s := settled()
-			s.unsent = &admin.UnsentFiles{Paths: []string{"/ann/letter"}, Files: 1}
+			s.unsentFiles = &admin.UnsentFiles{Paths: []string{"/ann/letter"}, Files: 1}
 			c.change(&s)
 			var out strings.Builder
-			d := &dialogue{ctx: t.Context(), out: &out, flags: c.flags, usedFlags: map[*question]bool{}}
+			d := &dialogue{ctx: t.Context(), out: &out, flagAnswers: c.flags, usedFlags: map[*question]bool{}}
 			if typed != "--yes" {
 				d.tty = typing(t, strings.Split(typed, ","))
 			}

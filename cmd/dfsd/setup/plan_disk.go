@@ -21,8 +21,8 @@ const dataFolder = "dfs-data"
 
 // dataDirCandidate is a possible data directory.
 type dataDirCandidate struct {
-	data string
-	free int64
+	path      string
+	freeBytes int64
 }
 
 // diskQuestion is not among the questions, because --data also selects an existing peer.
@@ -38,8 +38,8 @@ var diskQuestion = &question{flag: "data", parse: func(text string) (string, err
 func extraDiskMountPoints(mounts []mountinfo.Mount, data string) (points []string) {
 	seen := map[string]bool{mountOf(mounts, data).Device: true}
 	for _, m := range mounts {
-		fit := isLocalDisk(m) && !isRemovableMount(m.Point) && strings.HasPrefix(m.Options, "rw")
-		if fit && !seen[m.Device] && !isBelow(m.Point, "/boot") {
+		usable := isLocalDisk(m) && !isRemovableMount(m.Point) && strings.HasPrefix(m.Options, "rw")
+		if usable && !seen[m.Device] && !isBelow(m.Point, "/boot") {
 			points = append(points, m.Point)
 			seen[m.Device] = true
 		}
@@ -49,13 +49,13 @@ func extraDiskMountPoints(mounts []mountinfo.Mount, data string) (points []strin
 
 // mountOf returns the mount that holds data.
 func mountOf(mounts []mountinfo.Mount, data string) mountinfo.Mount {
-	var own mountinfo.Mount
+	var longestMatch mountinfo.Mount
 	for _, m := range mounts {
-		if (m.Point == "/" || isBelow(data, m.Point)) && len(m.Point) >= len(own.Point) {
-			own = m
+		if (m.Point == "/" || isBelow(data, m.Point)) && len(m.Point) >= len(longestMatch.Point) {
+			longestMatch = m
 		}
 	}
-	return own
+	return longestMatch
 }
 
 func isLocalDisk(m mountinfo.Mount) bool {
@@ -71,14 +71,14 @@ func isBelow(path, dir string) bool { return path == dir || mounttab.IsBelow(dir
 
 // readDataDirChoices lists the usual data directory, and one on each further disk that this user can write.
 func (s *machineState) readDataDirChoices() {
-	s.dataDirChoices = []dataDirCandidate{{s.data, freeBytes(peerconf.NearestExisting(s.data))}}
+	s.dataDirChoices = []dataDirCandidate{{s.dataDir, freeBytes(peerconf.NearestExisting(s.dataDir))}}
 	s.checkData = checkData
 	mounts, _ := mountinfo.Read(mountinfo.Self) // without the table there is nothing to offer
 	s.oldDataDirs = findOldDataDirs(mounts, "/srv")
 	s.untrustedDirs = slices.DeleteFunc(slices.Clone(s.oldDataDirs), func(data string) bool {
 		return !isUntrustedDir(mounts, data)
 	})
-	for _, point := range extraDiskMountPoints(mounts, peerconf.ResolveMountPoint(s.data)) {
+	for _, point := range extraDiskMountPoints(mounts, peerconf.ResolveMountPoint(s.dataDir)) {
 		if data := filepath.Join(point, dataFolder); peerconf.CheckData(data) == nil {
 			s.dataDirChoices = append(s.dataDirChoices, dataDirCandidate{data, freeBytes(point)})
 		}
@@ -106,30 +106,30 @@ func (p *planner) chooseDisk() {
 		return
 	}
 
-	usual := p.data
+	defaultDir := p.dataDir
 	text := "Setup formats nothing. The disk must be mounted at each start, as by /etc/fstab.\n"
-	if len(p.dataDirChoices) == 1 && p.checkData(usual, false) == nil {
+	if len(p.dataDirChoices) == 1 && p.checkData(defaultDir, false) == nil {
 		return
 	}
 	for _, choice := range p.dataDirChoices {
-		text += fmt.Sprintf("  %s (%s free)\n", choice.data, cluster.FormatBytes(choice.free))
-		if err := p.checkData(choice.data, false); err != nil { // it may have the drive that the user takes for lost
+		text += fmt.Sprintf("  %s (%s free)\n", choice.path, cluster.FormatBytes(choice.freeBytes))
+		if err := p.checkData(choice.path, false); err != nil { // it may have the drive that the user takes for lost
 			text += "    " + strings.TrimPrefix(fault.Text(err), "setup: ") + "\n"
 		}
 	}
 
-	p.ask(questionWithDefault{diskQuestion, text + "Where should this machine store the data?", usual,
+	p.ask(questionWithDefault{diskQuestion, text + "Where should this machine store the data?", defaultDir,
 		func(data string) error {
-			p.data = data
+			p.dataDir = data
 			if slices.ContainsFunc(p.dataDirChoices, func(choice dataDirCandidate) bool {
-				return choice.data == filepath.Join(data, dataFolder)
+				return choice.path == filepath.Join(data, dataFolder)
 			}) {
-				p.data = filepath.Join(data, dataFolder)
+				p.dataDir = filepath.Join(data, dataFolder)
 			}
-			return p.checkData(p.data, p.data != usual)
+			return p.checkData(p.dataDir, p.dataDir != defaultDir)
 		}})
 
-	if p.err == nil && p.data != usual {
-		p.dataFlag = []string{"--data", p.data}
+	if p.err == nil && p.dataDir != defaultDir {
+		p.dataFlag = []string{"--data", p.dataDir}
 	}
 }

@@ -15,7 +15,7 @@ const (
 	sometimesOff = "sometimes off"
 	laptop       = "laptop"
 
-	usualCopies = 2
+	defaultCopies = 2
 )
 
 func parseKind(text string) (string, error) {
@@ -46,12 +46,12 @@ func (s machineState) currentKind() string {
 }
 
 // chooseKind reports whether the answer was explicit. A script changes votes and storing only by its flags.
-func (p *planner) chooseKind(usual string) (explicit bool) {
+func (p *planner) chooseKind(defaultKind string) (explicit bool) {
 	p.machineKind = keep
 	if p.flagAnswer(kindQuestion) != "" || p.isInteractive() {
 		p.machineKind, explicit = p.ask(questionWithDefault{kindQuestion,
 			"The machines that are always on keep the drive going for the " +
-				"others.\nIs this machine always on, sometimes off, or a laptop?", usual, nil})
+				"others.\nIs this machine always on, sometimes off, or a laptop?", defaultKind, nil})
 	}
 	return explicit
 }
@@ -77,7 +77,7 @@ func (p *planner) kindFlags() []string {
 	case p.machineKind == laptop && p.joinsDrive:
 		return append(flags, "--no-store")
 	}
-	if p.joining && human.IsOn(p.settings["no-store"]) { // from an earlier answer
+	if p.hasPendingToken && human.IsOn(p.settings["no-store"]) { // from an earlier answer
 		flags = append(flags, "--no-store=false")
 	}
 	return flags
@@ -97,14 +97,14 @@ func (p *planner) planKind() {
 	}
 
 	vote := no
-	stores := true
+	storesData := true
 	zone := self.Zone
 	if p.machineKind == alwaysOn {
 		// a witness stays one
 		vote = yes
-		stores = !self.NoStore || self.Vote != yes
+		storesData = !self.NoStore || self.Vote != yes
 	} else if p.machineKind == laptop {
-		stores = p.shouldLaptopStore()
+		storesData = p.shouldLaptopStore()
 	} else if p.flagAnswer(spareQuestion) != no && (self.Vote == "spare" || len(p.otherPeers(countsAsVoter)) == 0) {
 		vote = "spare"
 	}
@@ -119,8 +119,8 @@ func (p *planner) planKind() {
 	if vote != self.Vote && self.Role == "admin" {
 		changes = append(changes, "vote", vote)
 	}
-	if stores == self.NoStore {
-		changes = append(changes, "no-store", switchText(!stores))
+	if storesData == self.NoStore {
+		changes = append(changes, "no-store", switchText(!storesData))
 	}
 	if zone != self.Zone {
 		changes = append(changes, "zone", zone)
@@ -133,18 +133,18 @@ func (p *planner) planKind() {
 
 // planInotify offers the setting inotify on the machines at which people sit.
 func (p *planner) planInotify() {
-	personal := (p.machineKind == sometimesOff || p.machineKind == laptop) && len(p.lostPeers) == 0
-	if p.mount == "" || (!personal && p.flagAnswer(windowsQuestion) == "") {
+	isPersonalMachine := (p.machineKind == sometimesOff || p.machineKind == laptop) && len(p.lostPeers) == 0
+	if p.mount == "" || (!isPersonalMachine && p.flagAnswer(fileManagersQuestion) == "") {
 		return
 	}
-	on := cmp.Or(p.settings["inotify"], off) != off
-	wanted := p.askYesNo(windowsQuestion, switchText(on),
+	enabled := cmp.Or(p.settings["inotify"], off) != off
+	wanted := p.askYesNo(fileManagersQuestion, switchText(enabled),
 		"File managers can show the changes of other machines at once. "+
 			"The price is a slower \"git status\".\nShould open windows follow the other machines?")
 	switch {
-	case wanted && !on:
+	case wanted && !enabled:
 		p.addStep("let open windows follow the other machines", "dfsd", "config", "set", "inotify", "watched")
-	case on && !wanted:
+	case enabled && !wanted:
 		p.addStep("let open windows follow only this machine", "dfsd", "config", "set", "inotify", off)
 	}
 }
@@ -156,15 +156,15 @@ func (p *planner) planReadWhenCutOff() {
 	if p.mount == "" || (!newDesktop && p.flagAnswer(readableQuestion) == "") {
 		return
 	}
-	on := p.settings["when-cut-off"] == "read"
-	wanted := p.askYesNo(readableQuestion, switchText(on),
+	enabled := p.settings["when-cut-off"] == "read"
+	wanted := p.askYesNo(readableQuestion, switchText(enabled),
 		"Without the server, this machine can still show its own copies, "+
 			"read-only.\nRecent files may then be outdated or missing.\n"+
 			"Should the drive stay readable while the server is off?")
 	switch {
-	case wanted && !on:
+	case wanted && !enabled:
 		p.addStep("show the last known files while the server is off", "dfsd", "config", "set", "when-cut-off", "read")
-	case on && !wanted:
+	case enabled && !wanted:
 		p.addStep("give errors while the server is off", "dfsd", "config", "set", "when-cut-off", "fail")
 	}
 }
@@ -175,7 +175,7 @@ func (p *planner) shouldLaptopStore() bool {
 	switch others := len(p.otherPeers(isNearStoringPeer)); {
 	case others == 0:
 		return true
-	case others < max(usualCopies, p.status.Cluster.Copies):
+	case others < max(defaultCopies, p.status.Cluster.Copies):
 		return p.askYesNo(storeQuestion, switchText(p.joinsDrive || !p.self().NoStore),
 			"Without this machine, files have fewer copies: only %d."+question, others)
 	case !p.self().NoStore:
@@ -201,18 +201,18 @@ func (p *planner) otherPeers(match func(admin.PeerStatus) bool) []admin.PeerStat
 // undeclaredPeers returns the machines of unknown kind, if that matters: of three or more, they may hold a vote or all
 // copies of a file while the others expect to go on.
 func (s machineState) undeclaredPeers() (names []string) {
-	storing := 0
-	declared := false
+	storingPeers := 0
+	anyDeclared := false
 	for _, peer := range s.status.Peers {
 		if isNearStoringPeer(peer) {
-			storing++
+			storingPeers++
 		}
-		declared = declared || peer.Vote != "auto"
+		anyDeclared = anyDeclared || peer.Vote != "auto"
 		if peer.Vote == "auto" && countsAsVoter(peer) {
 			names = append(names, peer.Name)
 		}
 	}
-	if storing <= usualCopies || !declared {
+	if storingPeers <= defaultCopies || !anyDeclared {
 		return nil
 	}
 	return names

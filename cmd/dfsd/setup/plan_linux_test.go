@@ -13,9 +13,9 @@ import (
 // settled is the desktop of a family whose setup is complete, with other values than the usual ones.
 func settled() machineState {
 	s := machineState{isRoot: true, mount: "/dfs", isMember: true, running: true, hasPassword: true,
-		snapshotSchedule: "weekly=9",
-		settings:         map[string]string{"vote": "spare", "on-event": "tell SECRET", "task-group": "3000"},
-		shared:           &sharedGroup{"home", 3000},
+		snapshotSchedule:  "weekly=9",
+		settings:          map[string]string{"vote": "spare", "on-event": "tell SECRET", "task-group": "3000"},
+		sharedFolderGroup: &sharedGroup{"home", 3000},
 		folders: map[string]folderOwnerAndAccess{"ann": {true, 1000, 1000, false}, sharedFolder: {true, 0, 3000, false},
 			trashFolder: {isDir: true}, ".Trash/1000": {uid: 1000}},
 		backups: []admin.Backup{{Here: true, Repository: "/usb"}}}
@@ -62,7 +62,7 @@ func TestPlans(t *testing.T) {
 			"dfsd config set map-user ann=anna:1000"},
 		"joining needs an answer": {swapped, flags{joinQuestion: yes}, "error: --map-accounts is needed"},
 		"a taken number":          {noGroup, flags{joinQuestion: yes}, "groupadd -g 3001 home; gpasswd -a ann home"},
-		"another peer's group gives no rights here": {func(s *machineState) { s.shared.name = "sudo" },
+		"another peer's group gives no rights here": {func(s *machineState) { s.sharedFolderGroup.name = "sudo" },
 			flags{joinQuestion: yes}, ""},
 		"another time keeps the retention": {nil, flags{backupTimeQuestion: "04:00"},
 			"dfsctl backup run /dfs --to /usb --at 04:00 --keep 90"},
@@ -77,7 +77,7 @@ func TestPlans(t *testing.T) {
 		"a token": {func(s *machineState) {
 			s.isMember = false
 			s.running = false
-			s.lingers = true
+			s.lingerEnabled = true
 		},
 			flags{tokenQuestion: "SECRET"}, "dfsd service install - --mount /dfs"},
 	} {
@@ -87,7 +87,7 @@ func TestPlans(t *testing.T) {
 		}
 		checkEnter(t, name, s)
 
-		p := newPlanner(&dialogue{out: io.Discard, flags: c.flags, usedFlags: map[*question]bool{}})
+		p := newPlanner(&dialogue{out: io.Discard, flagAnswers: c.flags, usedFlags: map[*question]bool{}})
 		steps, err := p.plan(s)
 		var commands []string
 		for _, s := range steps {
@@ -108,7 +108,8 @@ func TestPlans(t *testing.T) {
 func TestPlansNameTheirCosts(t *testing.T) {
 	var out strings.Builder
 	s := settled()
-	d := &dialogue{out: &out, flags: map[*question]string{backupKeepQuestion: "3"}, usedFlags: map[*question]bool{}}
+	d := &dialogue{out: &out, flagAnswers: map[*question]string{backupKeepQuestion: "3"},
+		usedFlags: map[*question]bool{}}
 	s.folders["ann"] = folderOwnerAndAccess{true, 1000, 1000, true}
 	steps, err := newPlanner(d).plan(s)
 	d.showPlan(steps, true)

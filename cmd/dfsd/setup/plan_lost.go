@@ -48,24 +48,24 @@ func (s *machineState) awaitDrive(ctx context.Context, client *admin.Client) (er
 		}
 
 		rejoinsByItself = rejoinsByItself || rejoin.Recovered
-		next := s.status.Self.Next
-		overdue := time.Since(began) >= suspectAfter
+		nextStep := s.status.Self.Next
+		waitedTooLong := time.Since(began) >= suspectAfter
 		switch r, err := client.Recover(ctx, false); {
 		case err != nil || rejoinsByItself:
 		case r.Rival != "" || len(r.Different) > 0:
-			if overdue {
-				return cli.Hint(readyErr, "%s", cmp.Or(next, "dfsctl status"))
+			if waitedTooLong {
+				return cli.Hint(readyErr, "%s", cmp.Or(nextStep, "dfsctl status"))
 			}
-		case len(s.missingVoters(r)) > 0 && (r.Newest != "" || (overdue && r.Refused == "" && !r.Unread)):
+		case len(s.missingVoters(r)) > 0 && (r.Newest != "" || (waitedTooLong && r.Refused == "" && !r.Unread)):
 			s.recovery = &r
 			return nil
 		default:
-			next = r.Next
+			nextStep = r.Next
 		}
 
-		failed := fault.KindOf(readyErr) != fault.Timeout && overdue && !rejoinsByItself
+		failed := fault.KindOf(readyErr) != fault.Timeout && waitedTooLong && !rejoinsByItself
 		if failed || time.Since(began) > readyTimeout || !clock.Sleep(ctx, pollInterval) {
-			return cli.Hint(readyErr, "%s; run setup again when the drive works", cmp.Or(next, "dfsctl status"))
+			return cli.Hint(readyErr, "%s; run setup again when the drive works", cmp.Or(nextStep, "dfsctl status"))
 		}
 	}
 }
@@ -92,7 +92,7 @@ func (s *machineState) readAbsentPeers(ctx context.Context, client *admin.Client
 			if err != nil {
 				return err
 			}
-			s.absent = append(s.absent, r)
+			s.absentPeers = append(s.absentPeers, r)
 		}
 	}
 	return nil
@@ -106,8 +106,8 @@ func (p *planner) planRecovery() {
 	}
 
 	recovery := p.recovery
-	missing := p.missingVoters(*p.recovery)
-	names := strings.Join(missing, " and ")
+	missingVoters := p.missingVoters(*p.recovery)
+	names := strings.Join(missingVoters, " and ")
 	refuse := func(next string) {
 		p.err = cmp.Or(p.err, cli.Hint(fault.New("setup", fault.Refused, "the drive waits for %s", names),
 			"start %s; if that is impossible, %s", names, next))
@@ -136,30 +136,33 @@ func (p *planner) planRecovery() {
 		return
 	}
 
-	since := "this machine last heard of them"
+	lastWriteText := "this machine last heard of them"
 	if recovery.Written != nil {
-		since = recovery.Written.Local().Format(time.DateTime)
+		lastWriteText = recovery.Written.Local().Format(time.DateTime)
 	}
 	if len(recovery.Survivors) > 0 {
 		p.printLine("No other machine that answers has a newer state of the drive.")
 	}
-	p.printLine("This machine can restart the drive. Changes that others have made since %s would be lost.", since)
+	p.printLine("This machine can restart the drive. Changes that others have made since %s would be lost.",
+		lastWriteText)
 	if text := recovery.Warning(); text != "" {
 		p.printLine("%s.", text)
 	}
 	p.printLoss(recovery.LostBytes, recovery.Files)
 	p.printBackupNote()
-	for _, peer := range p.otherPeers(func(x admin.PeerStatus) bool { return !slices.Contains(missing, x.Name) }) {
+	for _, peer := range p.otherPeers(func(x admin.PeerStatus) bool {
+		return !slices.Contains(missingVoters, x.Name)
+	}) {
 		if slices.Contains(recovery.Unreachable, peer.Name) {
 			p.printLine("%s does not answer either. Start it first, because it may have newer changes.", peer.Name)
 		} else {
-			p.rejoining = append(p.rejoining, peer.Name)
+			p.rejoiningPeers = append(p.rejoiningPeers, peer.Name)
 		}
 	}
 
 	p.printLine("If a new drive has replaced this one already, run \"dfsd setup --join yes\" instead.")
 	p.printLine("If %s still runs somewhere, there will be two drives, and they can never be merged.", names)
-	for _, name := range missing {
+	for _, name := range missingVoters {
 		if !p.confirmPeerLost(name) {
 			refuse("run dfsd setup in a terminal, without --yes, and type the name")
 			return
@@ -173,7 +176,7 @@ func (p *planner) planRecovery() {
 // planAbsentPeers finds a lost machine beside a drive that works, as with three voters or after an interrupted
 // recovery.
 func (p *planner) planAbsentPeers() {
-	for _, removal := range p.absent {
+	for _, removal := range p.absentPeers {
 		if p.isInteractive() && !p.joinsDrive && !slices.Contains(p.lostPeers, removal.Name) {
 			p.printLine("\n%s is away. First try to start it, and check the network.", removal.Name)
 			p.printLoss(removal.LostBytes, removal.Files)
@@ -215,7 +218,7 @@ func (p *planner) confirmPeerLost(name string) bool {
 
 // planRemoval is the last topic, because a member can still rejoin.
 func (p *planner) planRemoval() {
-	atRisk := slices.DeleteFunc(slices.Clone(p.absent), func(r admin.Removal) bool {
+	atRisk := slices.DeleteFunc(slices.Clone(p.absentPeers), func(r admin.Removal) bool {
 		return r.LostBytes == 0 || !slices.Contains(p.lostPeers, r.Name)
 	})
 	if !p.confirmSurvivorsLost(atRisk) {

@@ -21,7 +21,7 @@ func (t *typist) printLine(format string, args ...any) { fmt.Fprintf(&t.screen, 
 
 func (t *typist) answer(p questionWithDefault) (string, bool, error) {
 	if len(t.answers) == 0 {
-		return p.fallback, false, nil
+		return p.defaultAnswer, false, nil
 	}
 	text := t.answers[0]
 	t.answers = t.answers[1:]
@@ -45,7 +45,8 @@ func TestPlansOfSurvivors(t *testing.T) {
 	removal := func(survivors ...string) func(*planner) {
 		return func(p *planner) {
 			p.lostPeers = []string{"server"}
-			p.absent = []admin.Removal{{Name: "server", LostBytes: 1, Files: []string{"/photo"}, Survivors: survivors}}
+			p.absentPeers = []admin.Removal{{Name: "server", LostBytes: 1, Files: []string{"/photo"},
+				Survivors: survivors}}
 			p.planRemoval()
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 // planUnfinishedJoin stops a service that still tries to join. Its success would outdate the next plan.
 func (p *planner) planUnfinishedJoin() {
-	if p.joining && p.serviceEnabled && !p.isMember {
+	if p.hasPendingToken && p.serviceEnabled && !p.isMember {
 		p.steps = append(p.steps, planStep{reason: "end the earlier attempt to join",
 			args: []string{"dfsd", "service", "remove"}}) // it takes no --data
 		p.joinsDrive = true
@@ -33,7 +33,7 @@ func (p *planner) planService() {
 	}
 
 	p.joinsDrive = p.switchesDrive || p.flagAnswer(tokenQuestion) != "" ||
-		p.askYesNo(joinQuestion, switchText(p.joining),
+		p.askYesNo(joinQuestion, switchText(p.hasPendingToken),
 			"Begin on the machine that is always on: a drive of two machines works only while the first one runs.\n"+
 				"After a reinstall, first mount the disk with the old data; or name it: dfsd setup --data DIR\n"+
 				"Does the drive exist on another machine already?")
@@ -48,18 +48,19 @@ func (p *planner) planService() {
 		p.chooseDisk()
 	}
 	p.mount, _ = p.ask(questionWithDefault{mountQuestion, "Where should the drive appear?", cmp.Or(p.oldMount, p.mount),
-		func(point string) error { return p.checkMount(p.data, point) }})
+		func(point string) error { return p.checkMount(p.dataDir, point) }})
 	flags = append([]string{"--mount", p.mount}, flags...)
 
 	if p.joinsDrive {
-		p.installService("join with the token, and store data in "+p.data, p.token, append([]string{"-"}, flags...)...)
+		p.installService("join with the token, and store data in "+p.dataDir, p.token,
+			append([]string{"-"}, flags...)...)
 		return
 	}
 
-	if p.joining {
-		p.addStep("forget the earlier token", "rm", "-f", path.Join(p.data, peerconf.TokenFile))
+	if p.hasPendingToken {
+		p.addStep("forget the earlier token", "rm", "-f", path.Join(p.dataDir, peerconf.TokenFile))
 	}
-	p.installService("create the drive, and store its data in "+p.data, "", flags...)
+	p.installService("create the drive, and store its data in "+p.dataDir, "", flags...)
 }
 
 func (p *planner) askForToken() {
@@ -70,12 +71,12 @@ func (p *planner) askForToken() {
 }
 
 func (p *planner) installService(reason, token string, args ...string) {
-	if !p.lingers && !p.isMember {
+	if !p.lingerEnabled && !p.isMember {
 		// Without a name, loginctl takes the owner of the session, who is somebody else after su or sudo.
 		p.addStep("keep the peer running when you log out", "loginctl", "enable-linger", p.user).optional = true
 	}
-	if len(p.variables) > 0 {
-		reason += "; it also stores " + strings.Join(p.variables, ", ")
+	if len(p.envVarNames) > 0 {
+		reason += "; it also stores " + strings.Join(p.envVarNames, ", ")
 	}
 	p.addStep(reason, slices.Concat([]string{"dfsd", "service", "install"}, args)...).secret = token
 }
@@ -96,23 +97,24 @@ func (p *planner) checkSameDrive() {
 func (p *planner) planVote() {
 	i := slices.IndexFunc(p.status.Peers, func(x admin.PeerStatus) bool { return x.ID != p.status.Self.ID })
 	self := p.self()
-	spare := p.settings["vote"] == "spare"
-	if len(p.status.Peers) != 2 || self.Role != "admin" || (self.Voter && !spare) || p.flagAnswer(spareQuestion) == "" {
+	isSpare := p.settings["vote"] == "spare"
+	if len(p.status.Peers) != 2 || self.Role != "admin" || (self.Voter && !isSpare) ||
+		p.flagAnswer(spareQuestion) == "" {
 		return
 	}
 	other := p.status.Peers[i].Name
 	switch wanted := p.flagAnswer(spareQuestion) == yes; {
-	case wanted && !spare:
+	case wanted && !isSpare:
 		p.addStep("take the vote when "+other+" shuts down", "dfsd", "config", "set", "vote", "spare")
-	case spare && !wanted && (p.answers[kindQuestion] == "" || p.machineKind == keep):
+	case isSpare && !wanted && (p.answers[kindQuestion] == "" || p.machineKind == keep):
 		// otherwise planKind has set the vote
 		p.addStep("no longer take the vote", "dfsd", "config", "set", "vote", "auto")
 	}
 }
 
 func (p *planner) planInvitation() {
-	usual := switchText(p.createsDrive || len(p.lostPeers) > 0)
-	if p.canAdminister() && !p.joinsDrive && p.askYesNo(inviteQuestion, usual, "Will another machine join?") {
+	defaultAnswer := switchText(p.createsDrive || len(p.lostPeers) > 0)
+	if p.canAdminister() && !p.joinsDrive && p.askYesNo(inviteQuestion, defaultAnswer, "Will another machine join?") {
 		p.addStep("print a secret token for dfsd setup on that machine", "dfsctl", "token", "create", "--uses", "1")
 	}
 }

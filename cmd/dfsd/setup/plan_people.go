@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	usualGroup = "family"
-	usualGID   = 2000 // far from the numbers that new accounts get
-	systemGIDs = 1000 // lower numbers give rights on the machine
+	defaultGroup = "family"
+	defaultGID   = 2000 // far from the numbers that new accounts get
+	firstUserGID = 1000 // lower numbers give rights on the machine
 
-	conflictsShown = 4
+	conflictsShownMax = 4
 )
 
 // memberQuestion has no flag of its own: a script names the person in --people.
@@ -28,25 +28,25 @@ func (p *planner) planIDMapping() {
 	fixes := slices.DeleteFunc(slices.Clone(p.logins.Fixes), func(f people.Fix) bool {
 		return f.Peer != p.status.Self.Name
 	})
-	if len(fixes) == 0 || p.unmapped {
+	if len(fixes) == 0 || p.hasUnmappedAccounts {
 		return
 	}
 
 	p.printLine("\nFiles belong to numbers, and these differ between the machines, as in:")
-	for _, c := range p.logins.Conflicts[:min(len(p.logins.Conflicts), conflictsShown)] {
+	for _, c := range p.logins.Conflicts[:min(len(p.logins.Conflicts), conflictsShownMax)] {
 		p.printLine("  %s", c.Text)
 	}
 	p.printLine("Files that these accounts have already stored on the drive keep their numbers, and may need a chown.")
-	p.unmapped = !p.askYesNo(mapQuestion, p.defaultMapAnswer(), "Translate this machine's numbers?")
-	if p.unmapped {
+	p.hasUnmappedAccounts = !p.askYesNo(mapQuestion, p.defaultMapAnswer(), "Translate this machine's numbers?")
+	if p.hasUnmappedAccounts {
 		return
 	}
 
 	args := []string{"dfsd", "config", "set"}
 	guess := fixes[0].If
-	same := guess != "" && p.askYesNo(samePersonQuestion, no, "Is it true that %s?", guess)
+	isSamePerson := guess != "" && p.askYesNo(samePersonQuestion, no, "Is it true that %s?", guess)
 	for _, f := range fixes {
-		if same && f.If == guess { // an answer about users says nothing of other groups
+		if isSamePerson && f.If == guess { // an answer about users says nothing of other groups
 			f.Value = f.Instead
 		}
 		args = append(args, f.Setting, f.Value)
@@ -74,7 +74,7 @@ func (p *planner) planPeople() {
 	if !p.isMultiUser() || !p.canAdminister() {
 		return
 	}
-	if p.unmapped {
+	if p.hasUnmappedAccounts {
 		p.printLine("Setup leaves people and folders alone until the numbers agree.")
 		return
 	}
@@ -89,11 +89,13 @@ func (p *planner) planPeople() {
 		}
 	}
 	list := func(names []string) string { return cmp.Or(strings.Join(names, ","), none) }
-	known := !slices.ContainsFunc(loginNames, func(name string) bool { return !slices.Contains(defaults, name) })
-	_, explicit := p.askUnlessKnown(known, questionWithDefault{peopleQuestion,
+	allHaveFolders := !slices.ContainsFunc(loginNames, func(name string) bool {
+		return !slices.Contains(defaults, name)
+	})
+	_, explicit := p.askUnlessKnown(allHaveFolders, questionWithDefault{peopleQuestion,
 		"Accounts of this machine: " + list(loginNames) + ".\nWho gets a private folder?", list(defaults),
 		p.choosePeople})
-	p.completesPeople = explicit || p.createsDrive || p.joinsDrive
+	p.addsMissingFolders = explicit || p.createsDrive || p.joinsDrive
 	if len(p.people) > 0 {
 		p.planGroup()
 	}
@@ -129,53 +131,54 @@ func (p *planner) choosePeople(names string) error {
 }
 
 func (p *planner) planGroup() {
-	fallback := none
-	gid := uint32(usualGID)
-	if p.shared != nil {
-		gid = p.shared.gid
-		if p.shared.name != "" && p.checkGroup(p.shared.name) == nil {
-			fallback = p.shared.name
+	defaultAnswer := none
+	gid := uint32(defaultGID)
+	if p.sharedFolderGroup != nil {
+		gid = p.sharedFolderGroup.gid
+		if p.sharedFolderGroup.name != "" && p.checkGroup(p.sharedFolderGroup.name) == nil {
+			defaultAnswer = p.sharedFolderGroup.name
 		}
 	} else if p.createsDrive && len(p.people) > 1 {
-		fallback = usualGroup
+		defaultAnswer = defaultGroup
 	}
 
-	name, explicit := p.askUnlessKnown(p.shared == nil || fallback != none, questionWithDefault{groupQuestion,
-		"Which group of these people shares " + p.drivePath(sharedFolder) + "?", fallback, p.checkGroup})
-	if name == none && explicit && p.shared != nil {
+	name, explicit := p.askUnlessKnown(p.sharedFolderGroup == nil || defaultAnswer != none,
+		questionWithDefault{groupQuestion,
+			"Which group of these people shares " + p.drivePath(sharedFolder) + "?", defaultAnswer, p.checkGroup})
+	if name == none && explicit && p.sharedFolderGroup != nil {
 		p.printLine("The folder stays shared. \"dfsctl shared remove\" ends that.")
 	}
 
 	actualGID, exists := p.findGroup(name)
-	p.completesPeople = p.completesPeople || explicit
+	p.addsMissingFolders = p.addsMissingFolders || explicit
 	if name == none || p.err != nil {
 		return
 	}
 
-	var newcomers []localAccount
+	var newMembers []localAccount
 	for _, account := range p.people {
 		isMember := exists && slices.Contains(account.groups, actualGID)
-		if !isMember && (p.completesPeople || p.askAddToGroup(account, name)) {
-			newcomers = append(newcomers, account)
+		if !isMember && (p.addsMissingFolders || p.askAddToGroup(account, name)) {
+			newMembers = append(newMembers, account)
 		}
 	}
-	p.completesPeople = p.completesPeople || len(newcomers) > 0
-	if !exists && !p.completesPeople {
+	p.addsMissingFolders = p.addsMissingFolders || len(newMembers) > 0
+	if !exists && !p.addsMissingFolders {
 		p.printLine("This machine has no group %s. To create it: dfsd setup --group %[1]s", name)
 		return
 	}
 
-	p.group = name
+	p.sharedGroup = name
 	if !exists {
 		// The wanted number may be taken on this machine or on the drive, so the next free one is used.
 		for actualGID = gid; p.isGIDTaken(actualGID); {
 			actualGID++
 		}
 		p.addStep("create the group", "groupadd", "-g", fmt.Sprint(actualGID), name)
-		p.needsReread = len(p.status.Peers) > 1 && (p.shared == nil || actualGID != gid)
+		p.needsReread = len(p.status.Peers) > 1 && (p.sharedFolderGroup == nil || actualGID != gid)
 	}
 
-	for _, a := range newcomers {
+	for _, a := range newMembers {
 		if _, local := p.groups[name]; exists && !local {
 			p.printLine("Add %s to the group %s in your directory service.", a.name, name)
 		} else {
@@ -197,27 +200,29 @@ func (p *planner) askAddToGroup(a localAccount, group string) bool {
 
 func (p *planner) isGIDTaken(gid uint32) bool {
 	return slices.Contains(slices.Collect(maps.Values(p.groups)), gid) || p.directoryHasGroup(gid) ||
-		(p.shared == nil && p.logins.Groups[gid] != "") || p.isOtherGroupsGID(gid)
+		(p.sharedFolderGroup == nil && p.logins.Groups[gid] != "") || p.isOtherGroupsGID(gid)
 }
 
 func (p *planner) checkGroup(name string) error {
 	gid, exists := p.findGroup(name)
 	switch {
 	case name == none:
-	case exists && gid < systemGIDs:
-		return invalidError("%s is a group of the system; choose another name, such as %s", name, usualGroup)
-	case p.shared != nil && p.shared.name != "" && name != p.shared.name && gid != p.shared.gid:
-		return invalidError("the group %s shares the folder already; dfsctl shared changes that", p.shared.name)
+	case exists && gid < firstUserGID:
+		return invalidError("%s is a group of the system; choose another name, such as %s", name, defaultGroup)
+	case p.sharedFolderGroup != nil && p.sharedFolderGroup.name != "" && name != p.sharedFolderGroup.name &&
+		gid != p.sharedFolderGroup.gid:
+		return invalidError("the group %s shares the folder already; dfsctl shared changes that",
+			p.sharedFolderGroup.name)
 	}
 	return nil
 }
 
 func (p *planner) planFolders() {
-	if len(p.people) == 0 || p.unmapped {
+	if len(p.people) == 0 || p.hasUnmappedAccounts {
 		return
 	}
 	for _, account := range p.people {
-		if account.unlisted && p.folders != nil {
+		if account.fromDirectoryService && p.folders != nil {
 			p.err = cmp.Or(p.err, p.statFolders(append(account.trashFolders(), account.folder)))
 		}
 		dir := p.drivePath(account.folder)
@@ -230,13 +235,13 @@ func (p *planner) planFolders() {
 			account.name):
 			p.addStep("change the owner of the folder, but not of its files", "chown", "-h", account.name+":", dir)
 		}
-		if p.folders[account.folder].open {
+		if p.folders[account.folder].worldSearchable {
 			p.printLine("%s is not private: others may enter it. To close it: chmod 700 %s", dir, cli.ShellQuote(dir))
 		}
 	}
 
 	p.planTrash()
-	if p.group != "" && p.shared == nil {
+	if p.sharedGroup != "" && p.sharedFolderGroup == nil {
 		p.planSharedFolder()
 	}
 }
@@ -249,12 +254,12 @@ func (p *planner) addPrivateFolder(reason string, a localAccount, dir string) {
 // another machine.
 func (p *planner) planTrash() {
 	const why = "let the desktop's trash work"
-	if _, exists := p.folders[trashFolder]; !exists && p.completesPeople {
+	if _, exists := p.folders[trashFolder]; !exists && p.addsMissingFolders {
 		p.addStep(why, "mkdir", "-m", "1777", p.drivePath(trashFolder))
 	} else if !exists {
 		p.printLine("The desktop's trash needs %s. To create it: dfsd setup --people NAMES", p.drivePath(trashFolder))
 	}
-	if !p.completesPeople {
+	if !p.addsMissingFolders {
 		return
 	}
 
@@ -282,25 +287,25 @@ func (p *planner) planSharedFolder() {
 	switch f, exists := p.folders[sharedFolder]; {
 	case !exists:
 		p.addStep(why, "mkdir", "-m", "770", dir)
-		p.addStep(why, "dfsctl", "shared", "add", dir, "--group", p.group)
+		p.addStep(why, "dfsctl", "shared", "add", dir, "--group", p.sharedGroup)
 	case !f.isDir:
 		p.printLine("%s is no folder, and stays as it is.", dir)
-	case p.askYesNo(shareQuestion, no, "%s exists. Open all its files to %s, also private ones?", dir, p.group):
-		p.addStep(why, "dfsctl", "shared", "add", dir, "--group", p.group, "--yes")
+	case p.askYesNo(shareQuestion, no, "%s exists. Open all its files to %s, also private ones?", dir, p.sharedGroup):
+		p.addStep(why, "dfsctl", "shared", "add", dir, "--group", p.sharedGroup, "--yes")
 	}
 }
 
 func (p *planner) planTasks() {
-	if p.group == "" || p.unmapped || (len(p.lostPeers) > 0 && p.flagAnswer(tasksQuestion) == "") {
+	if p.sharedGroup == "" || p.hasUnmappedAccounts || (len(p.lostPeers) > 0 && p.flagAnswer(tasksQuestion) == "") {
 		return
 	}
 	current := p.settings["task-group"]
-	gid, exists := p.findGroup(p.group)
-	allowed := current == p.group || (exists && current == fmt.Sprint(gid))
+	gid, exists := p.findGroup(p.sharedGroup)
+	allowed := current == p.sharedGroup || (exists && current == fmt.Sprint(gid))
 	switch wanted := p.askYesNo(tasksQuestion, switchText(allowed),
 		"May they run programs on the other machines, as tasks?"); {
 	case wanted && !allowed:
-		p.addStep("let this group, and no other, run tasks", "dfsd", "config", "set", "task-group", p.group)
+		p.addStep("let this group, and no other, run tasks", "dfsd", "config", "set", "task-group", p.sharedGroup)
 	case allowed && !wanted:
 		p.addStep("let only root run tasks", "dfsd", "config", "unset", "task-group")
 	}

@@ -49,15 +49,17 @@ func (s machineState) rememberedGroup(gid uint32) string {
 // isOtherGroupsGID reports whether the drive knows a number as that of another group than the chosen one.
 func (p *planner) isOtherGroupsGID(gid uint32) bool {
 	return !p.isSharedGID(gid) && slices.ContainsFunc(p.unreservedIDs, func(x admin.Person) bool {
-		return x.Kind == people.Group && x.Number == gid && x.Name != p.group
+		return x.Kind == people.Group && x.Number == gid && x.Name != p.sharedGroup
 	})
 }
 
-func (s machineState) isSharedGID(gid uint32) bool { return s.shared != nil && s.shared.gid == gid }
+func (s machineState) isSharedGID(gid uint32) bool {
+	return s.sharedFolderGroup != nil && s.sharedFolderGroup.gid == gid
+}
 
 // planPlaceholders occupies the numbers of absent people. It leaves that of the shared folder's group for planGroup.
 func (p *planner) planPlaceholders() {
-	if p.unmapped { // a map would change the numbers
+	if p.hasUnmappedAccounts { // a map would change the numbers
 		return
 	}
 	for _, person := range p.unreservedIDs {

@@ -15,17 +15,17 @@ func (p *planner) planSnapshots() {
 		return
 	}
 	current := cmp.Or(p.snapshotSchedule, off)
-	fallback := current
+	defaultAnswer := current
 	text := "Snapshots bring back files that were overwritten."
 	if p.createsDrive {
-		fallback = defaultSnapshots
+		defaultAnswer = defaultSnapshots
 	} else if current == off {
 		text += ` "yes" takes ` + defaultSnapshots + "."
 	}
 
 	wanted, _ := p.askUnlessKnown(true, questionWithDefault{snapshotsQuestion,
 		text + "\nHow many snapshots should be kept?",
-		fallback, nil})
+		defaultAnswer, nil})
 	if wanted == yes {
 		wanted = cmp.Or(p.snapshotSchedule, defaultSnapshots)
 	}
@@ -41,22 +41,22 @@ func (p *planner) planSnapshots() {
 
 func (p *planner) planAlert() {
 	current := peerconf.HookTarget(p.settings["on-event"])
-	fallback := keep
+	defaultAnswer := keep
 	text := "This machine has an alert. Another web address or command replaces it."
 	if current == "" && p.joinsDrive && (p.machineKind == laptop || p.self().Optional()) {
-		fallback = none
+		defaultAnswer = none
 		text = "Give the same address or command as on the other machine, to hear of failures here.\n" +
 			"A machine without copies does not report a dead server, because it may be away itself."
 	} else if current == "" && p.joinsDrive {
-		fallback = none
+		defaultAnswer = none
 		text = "Give the same address or command as on the other machine, so that each reports the other."
 	} else if current == "" {
-		fallback = none
+		defaultAnswer = none
 		text = "Alerts tell you of failures. For your phone, subscribe in the app ntfy to a secret " +
 			"topic, such as\n" + p.ntfyAddress + ", and paste its address on each machine. A command works too."
 	}
 
-	wanted, _ := p.ask(questionWithDefault{alertQuestion, text + "\nWhere should alerts go?", fallback,
+	wanted, _ := p.ask(questionWithDefault{alertQuestion, text + "\nWhere should alerts go?", defaultAnswer,
 		func(command string) error {
 			program, _, _ := strings.Cut(command, " ")
 			return p.requireProgram(program)
@@ -103,18 +103,18 @@ func (p *planner) planBackup() {
 		return p.checkRepository(to)
 	}
 
-	offered := current
-	stopped := p.stoppedBackups(p.lostPeers...)
-	for _, b := range stopped {
+	defaultRepo := current
+	stoppedBackups := p.stoppedBackups(p.lostPeers...)
+	for _, b := range stoppedBackups {
 		var continues bool
 		if text, continues = p.describeStoppedBackup(b); continues {
-			offered = string(b.Repository)
+			defaultRepo = string(b.Repository)
 			break
 		}
 	}
 
-	repository, _ := p.askUnlessKnown(len(p.backups) > 0 && len(stopped) == 0,
-		questionWithDefault{backupQuestion, text + "\nWhere should this machine's backup go?", offered, check})
+	repository, _ := p.askUnlessKnown(len(p.backups) > 0 && len(stoppedBackups) == 0,
+		questionWithDefault{backupQuestion, text + "\nWhere should this machine's backup go?", defaultRepo, check})
 	if p.err == nil && current != none && repository != current {
 		p.printLine("The backup to %s goes on. \"dfsctl backup remove\" ends it.", current)
 	}
@@ -130,25 +130,26 @@ func (p *planner) planBackup() {
 }
 
 // askBackupRules takes the defaults, and returns the answers.
-func (p *planner) askBackupRules(at, runs string) (string, string) {
-	at, _ = p.ask(questionWithDefault{backupTimeQuestion, "At what time of day?", at, nil})
-	runs, _ = p.ask(questionWithDefault{backupKeepQuestion, "Removing old backups keeps the disk from filling.\n" +
-		"How many should stay: a number such as 30, or forever?", runs, nil})
-	return at, runs
+func (p *planner) askBackupRules(timeOfDay, keepRuns string) (string, string) {
+	timeOfDay, _ = p.ask(questionWithDefault{backupTimeQuestion, "At what time of day?", timeOfDay, nil})
+	keepRuns, _ = p.ask(questionWithDefault{backupKeepQuestion, "Removing old backups keeps the disk from filling.\n" +
+		"How many should stay: a number such as 30, or forever?", keepRuns, nil})
+	return timeOfDay, keepRuns
 }
 
 func (p *planner) addBackup(repository string) {
 	if p.offerRestore(repository, func() { p.addBackup(repository) }) {
 		return
 	}
-	fallback := forever
+	defaultKeep := forever
 	if p.isInteractive() {
-		fallback = "" // both choices have a cost
+		defaultKeep = "" // both choices have a cost
 	}
 
-	at, runs := p.askBackupRules("03:00", fallback)
-	args := []string{"dfsctl", "backup", "run", p.mount, "--to", repository, "--every", "24h", "--at", at, "--keep",
-		runs}
+	timeOfDay, keepRuns := p.askBackupRules("03:00", defaultKeep)
+	args := []string{"dfsctl", "backup", "run", p.mount, "--to", repository, "--every", "24h", "--at", timeOfDay,
+		"--keep",
+		keepRuns}
 	args = append(args, p.restoreMissingFlag()...)
 	if file := p.flagAnswer(passwordQuestion); file != "" {
 		args = append(args, "--password-file", file)
@@ -161,7 +162,7 @@ func (p *planner) addBackup(repository string) {
 
 // changeBackup leaves the interval and the password as they are.
 func (p *planner) changeBackup(b admin.Backup) {
-	if p.content == backup.NoFiles && p.flagAnswer(restoreQuestion) == yes &&
+	if p.targetState == backup.NoFiles && p.flagAnswer(restoreQuestion) == yes &&
 		p.offerRestore(string(b.Repository), func() { p.changeBackup(b) }) {
 		return
 	}

@@ -27,18 +27,18 @@ var keptDataQuestion = &question{parse: func(text string) (string, error) {
 // findOldDataDirs returns the data directories that may have outlived an installation. It searches the top of each
 // local disk, and the further directories.
 func findOldDataDirs(mounts []mountinfo.Mount, extraDirs ...string) (dirs []string) {
-	tops := extraDirs
-	foreign := map[string]bool{}
+	searchRoots := extraDirs
+	nonLocalMounts := map[string]bool{}
 	for _, m := range mounts {
-		foreign[m.Point] = !isLocalDisk(m) // access to such a mount may hang
+		nonLocalMounts[m.Point] = !isLocalDisk(m) // access to such a mount may hang
 		if isLocalDisk(m) {
-			tops = append(tops, m.Point)
+			searchRoots = append(searchRoots, m.Point)
 		}
 	}
 
 	var seen []os.FileInfo
-	examine := func(dir string) {
-		if foreign[dir] {
+	addIfDataDir := func(dir string) {
+		if nonLocalMounts[dir] {
 			return
 		}
 		info, err := os.Lstat(dir)
@@ -48,11 +48,11 @@ func findOldDataDirs(mounts []mountinfo.Mount, extraDirs ...string) (dirs []stri
 			seen = append(seen, info)
 		}
 	}
-	for _, top := range slices.DeleteFunc(tops, func(top string) bool { return foreign[top] }) {
-		examine(top)
+	for _, top := range slices.DeleteFunc(searchRoots, func(top string) bool { return nonLocalMounts[top] }) {
+		addIfDataDir(top)
 		entries, _ := os.ReadDir(top) // --data can still name a directory in it
 		for _, e := range entries {
-			examine(filepath.Join(top, e.Name()))
+			addIfDataDir(filepath.Join(top, e.Name()))
 		}
 	}
 	return dirs
@@ -76,8 +76,8 @@ func isUntrustedDir(mounts []mountinfo.Mount, data string) bool {
 			return true
 		}
 		owner := int(newFolderOwnerAndAccess(info).uid)
-		open := info.Mode()&0o022 != 0 && info.Mode()&os.ModeSticky == 0
-		if open || (owner != 0 && owner != os.Geteuid()) {
+		writableByOthers := info.Mode()&0o022 != 0 && info.Mode()&os.ModeSticky == 0
+		if writableByOthers || (owner != 0 && owner != os.Geteuid()) {
 			return true
 		}
 	}
@@ -124,7 +124,7 @@ func (p *planner) planOldDataDir() {
 		"Answer none to begin anew, or if another machine runs with a copy of it.\n" +
 			"Which data should this machine go on with?", fallback, p.checkOldDataDir})
 	if p.err == nil && data != none {
-		p.data = data
+		p.dataDir = data
 		p.needsReread = true
 	}
 }

@@ -25,16 +25,16 @@ func (p *planner) planRejoin() {
 	p.printLine("\nThe drive was recovered, and goes on with %s.", recoverers)
 	p.printLine("This machine has not rejoined it, because %s.", rejoin.Obstacle)
 
-	fallback := yes
+	defaultAnswer := yes
 	if rejoin.Doubt != "" {
-		fallback = no
+		defaultAnswer = no
 		if rejoin.Doubt != rejoin.Obstacle {
 			p.printLine("Also, %s.", rejoin.Doubt)
 		}
 	}
 
 	if rejoin.HasOwnChanges() || rejoin.HasUnsent() {
-		fallback = no
+		defaultAnswer = no
 		if rejoin.Since != nil {
 			p.printLine("Its own changes begin at %s.", rejoin.Since.Local().Format(time.DateTime))
 		}
@@ -44,19 +44,19 @@ func (p *planner) planRejoin() {
 		p.printLine(
 			"Files that only this machine has will not be on the drive. To keep them, answer no, and first run:")
 		p.printLine("  %s", planStep{args: slices.Concat([]string{"dfsd", "stop"}, p.dataFlag)})
-		p.printLine("  dfsd salvage %s --to DIR", cli.ShellQuote(p.data))
-		p.printLine("  %s", peerconf.StartCommand(p.data))
+		p.printLine("  dfsd salvage %s --to DIR", cli.ShellQuote(p.dataDir))
+		p.printLine("  %s", peerconf.StartCommand(p.dataDir))
 	} else {
 		p.printLine("As far as it can tell, the recovered drive has all its changes.")
 	}
 
 	if p.status.Self.Ready {
-		fallback = no
+		defaultAnswer = no
 		p.printLine("The old drive still works here. To keep that one, run \"dfsctl cluster rejoin --epoch %s\" on %s.",
 			rejoin.Epoch, recoverers)
 	}
 
-	if !p.isInteractive() || !p.askYesNo(rejoinQuestion, fallback, "Rejoin the drive?") {
+	if !p.isInteractive() || !p.askYesNo(rejoinQuestion, defaultAnswer, "Rejoin the drive?") {
 		p.err = cmp.Or(p.err, cli.Hint(fault.New("setup", fault.Refused, "this machine has not rejoined the drive"),
 			"run dfsd setup in a terminal, and answer yes; or dfsctl cluster rejoin --yes"))
 		return
@@ -73,7 +73,7 @@ func (r machineStateReader) awaitSurvivors(ctx context.Context, d *dialogue, nam
 	d.printLine("\nWaiting for %s to rejoin.", strings.Join(names, " and "))
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	client := admin.NewClient(r.data)
+	client := admin.NewClient(r.dataDir)
 	for len(names) > 0 && clock.Sleep(ctx, pollInterval) {
 		status, _ := client.Status(ctx) // the next readState reports a lasting error
 		for _, peer := range status.Peers {

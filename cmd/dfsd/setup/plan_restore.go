@@ -14,31 +14,31 @@ var restoreQuestion = &question{"restore", parseSwitch, "yes or no: restore the 
 
 // backupRestorePreconditions is the part of the state that decides about a restore.
 type backupRestorePreconditions struct {
-	content         backup.RestoreTargetState             // of the drive
+	targetState     backup.RestoreTargetState             // of the drive
 	repositoryInUse func(repository string) (bool, error) // nil: none is
 }
 
 func (s *machineState) readRestoreState(ctx context.Context) {
 	s.repositoryInUse = func(repository string) (bool, error) { return backup.Repository(repository).InUse(ctx) }
 	if !s.isMember {
-		s.content = backup.NoFiles
+		s.targetState = backup.NoFiles
 	} else if s.running && s.status.Self.Ready && s.canAdminister() {
-		s.content = backup.TargetStateOf(s.mount)
+		s.targetState = backup.TargetStateOf(s.mount)
 	}
 }
 
 // planUnfinishedRestore comes before all topics that change the drive, because a change would block the restore.
 func (p *planner) planUnfinishedRestore() {
-	if p.content != backup.Unfinished {
+	if p.targetState != backup.Unfinished {
 		return
 	}
-	from := none
+	repository := none
 	if p.flagAnswer(restoreQuestion) != no {
-		from, _ = p.ask(questionWithDefault{backupQuestion, "A restore of the drive is incomplete.\n" +
+		repository, _ = p.ask(questionWithDefault{backupQuestion, "A restore of the drive is incomplete.\n" +
 			"From which repository should it go on?", none, nil})
 	}
-	if from != none {
-		p.addRestore(from)
+	if repository != none {
+		p.addRestore(repository)
 		return
 	}
 	delete(p.answers, backupQuestion)
@@ -84,30 +84,30 @@ func (p *planner) offerRestore(repository string, backUp func()) bool {
 		return false
 	}
 
-	wanted := p.flagAnswer(restoreQuestion) == yes
-	if p.content != backup.NoFiles && (p.hasLostMachine() || (len(p.backups) > 0 && !wanted)) {
+	restoreWanted := p.flagAnswer(restoreQuestion) == yes
+	if p.targetState != backup.NoFiles && (p.hasLostMachine() || (len(p.backups) > 0 && !restoreWanted)) {
 		return false // the run itself offers the files that the drive lacks
 	}
 
 	text := repository + " has earlier backups."
-	switch used, err := p.repositoryInUse(repository); {
+	switch hasRuns, err := p.repositoryInUse(repository); {
 	case err != nil:
 		text = repository + " may have earlier backups, but cannot be read: " + fault.Text(err)
-	case !used && wanted:
+	case !hasRuns && restoreWanted:
 		p.err = cli.Hint(invalidError("%s has no backup to restore", repository), "check --backup, and mount its disk")
 		return true
-	case !used:
+	case !hasRuns:
 		return false
 	}
 
-	if p.content != backup.NoFiles {
+	if p.targetState != backup.NoFiles {
 		command := planStep{args: []string{"dfsctl", "backup", "restore", p.drivePath("restored"), "--from",
 			repository}}
 		p.printLine("%s\nThey stay. To get their files: %s --confirm", text, command)
-		if wanted {
+		if restoreWanted {
 			p.err = cli.Hint(invalidError("the drive has files, and a restore replaces none"), "leave --restore out")
 		}
-		return wanted
+		return restoreWanted
 	}
 
 	fallback := "" // a script must say it

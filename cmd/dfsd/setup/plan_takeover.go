@@ -61,24 +61,24 @@ func (p *planner) checkRunsReachable(repository string) error {
 	if err := p.checkRepository(repository); err != nil {
 		return err
 	}
-	used, err := p.repositoryInUse(repository)
-	if err == nil && !used {
+	hasRuns, err := p.repositoryInUse(repository)
+	if err == nil && !hasRuns {
 		return fault.New("backup", fault.NotExist, "%s has no runs here; is its disk mounted?", repository)
 	}
 	return err
 }
 
 func (p *planner) checkRepository(repository string) error {
-	return cmp.Or(p.requireProgram("restic"), p.checkBackup(backup.Repository(repository), p.mount, p.data))
+	return cmp.Or(p.requireProgram("restic"), p.checkBackup(backup.Repository(repository), p.mount, p.dataDir))
 }
 
 // retireSchedules follows the choice of this machine's repository. A member keeps its schedule, because it may return.
 func (p *planner) retireSchedules(repository string) {
 	for _, b := range p.backups {
-		switch continued := string(b.Repository) == repository; {
-		case continued && p.isOrphanedBackup(b):
+		switch isSameRepo := string(b.Repository) == repository; {
+		case isSameRepo && p.isOrphanedBackup(b):
 			p.addStep("forget the former machine's schedule; its runs stay", "dfsctl", "backup", "remove", b.ID)
-		case continued && p.isBackupPeerGone(b):
+		case isSameRepo && p.isBackupPeerGone(b):
 			p.printLine("%s keeps its schedule. If it is lost for good: dfsctl backup remove %s", b.Peer, b.ID)
 		case p.isOrphanedBackup(b):
 			p.printLine("The backup to %s stays overdue. \"dfsctl backup remove %s\" ends that.", b.Repository, b.ID)

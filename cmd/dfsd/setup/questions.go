@@ -50,7 +50,7 @@ var (
 	storeQuestion = &question{"store", parseSwitch, "yes or no: a laptop or workstation stores copies", false}
 	spareQuestion = &question{"spare", parseSwitch, "yes or no: take the vote while the only voter is shut down", false}
 
-	windowsQuestion = &question{"file-managers", parseSwitch, "yes or no: open windows follow the other machines",
+	fileManagersQuestion = &question{"file-managers", parseSwitch, "yes or no: open windows follow the other machines",
 		false}
 	readableQuestion = &question{"stay-readable", parseSwitch, "yes or no: read old copies while the server is off",
 		false}
@@ -82,7 +82,7 @@ var (
 		peopleQuestion, groupQuestion, mapQuestion,
 		samePersonQuestion, ownersQuestion, shareQuestion, tasksQuestion, snapshotsQuestion, alertQuestion,
 		testAlertQuestion, backupQuestion, backupTimeQuestion, backupKeepQuestion, passwordQuestion,
-		inviteQuestion, restoreQuestion, windowsQuestion, readableQuestion}
+		inviteQuestion, restoreQuestion, fileManagersQuestion, readableQuestion}
 )
 
 func invalidError(format string, args ...any) error {

@@ -35,19 +35,19 @@ const readyTimeout = time.Minute
 
 // machineStateReader is the source of the state.
 type machineStateReader struct {
-	service systemd.Service
-	data    string
-	named   bool // the user has chosen data
+	service      systemd.Service
+	dataDir      string
+	dataDirGiven bool // the user has chosen data
 }
 
 // readState reads the state. It fails if a part is unknown, because the planner would take that part for absent.
 func (r machineStateReader) readState(ctx context.Context) (s machineState, err error) {
-	s = machineState{isRoot: !r.service.User, data: r.data, isMember: peerdir.HasIdentity(r.data),
+	s = machineState{isRoot: !r.service.User, dataDir: r.dataDir, isMember: peerdir.HasIdentity(r.dataDir),
 		ntfyAddress: "https://ntfy.sh/dfs-" + strings.ToLower(rand.Text())}
-	s.running = s.isMember && peerdir.IsRunning(r.data)
-	s.cluster, _, _ = peerdir.Identity(r.data).Cluster() // an unknown one matches no token
+	s.running = s.isMember && peerdir.IsRunning(r.dataDir)
+	s.cluster, _, _ = peerdir.Identity(r.dataDir).Cluster() // an unknown one matches no token
 	s.readEnvironment()
-	if !s.isMember && !r.named {
+	if !s.isMember && !r.dataDirGiven {
 		s.readDataDirChoices()
 	}
 	if err := r.readService(ctx, &s); err != nil {
@@ -71,9 +71,9 @@ func (s *machineState) readEnvironment() {
 	if me, err := user.Current(); err == nil {
 		s.user = me.Username
 	}
-	usual := peerconf.IsDefaultData(s.data) || (s.isRoot && !s.isMember && s.data == admin.MachineData)
-	if !usual || os.Getenv("DFS_DATA") != "" {
-		s.dataFlag = []string{"--data", s.data}
+	isDefaultDir := peerconf.IsDefaultData(s.dataDir) || (s.isRoot && !s.isMember && s.dataDir == admin.MachineData)
+	if !isDefaultDir || os.Getenv("DFS_DATA") != "" {
+		s.dataFlag = []string{"--data", s.dataDir}
 	}
 
 	for _, program := range []string{"curl", "restic"} {
@@ -89,39 +89,39 @@ func (s *machineState) readEnvironment() {
 // readService also refuses a peer that does not run, and that the service cannot start.
 func (r machineStateReader) readService(ctx context.Context, s *machineState) error {
 	unit, err := r.service.Properties(ctx)
-	start := peerconf.StartCommand(r.data)
+	startCommand := peerconf.StartCommand(r.dataDir)
 	enabled := strings.HasPrefix(unit["UnitFileState"], "enabled")
-	isOwnService := strings.Contains(start, "systemctl")
+	isOwnService := strings.Contains(startCommand, "systemctl")
 	s.serviceEnabled = enabled && isOwnService
-	s.lingers = r.service.Lingers()
+	s.lingerEnabled = r.service.Lingers()
 
 	switch {
 	case s.running:
 		return nil
 	case err != nil:
-	case strings.HasSuffix(start, " --unlock"):
+	case strings.HasSuffix(startCommand, " --unlock"):
 		err = fault.New("setup", fault.Refused, "the peer does not run, and needs its passphrase")
 	case !isOwnService && (enabled || unit["ActiveState"] == "active"):
-		err = fault.New("setup", fault.Conflict, "the service belongs to another peer than that in %s", r.data)
+		err = fault.New("setup", fault.Conflict, "the service belongs to another peer than that in %s", r.dataDir)
 		other, _ := peerconf.ExistingData(new(pflag.FlagSet), os.LookupEnv)
 		if other != "" && peerconf.HasNoPeer(other) && strings.Contains(peerconf.StartCommand(other), "systemctl") {
 			return cli.Hint(err, "mount the disk of %s; if that is lost for good: dfsd service remove", other)
 		}
 	}
 	if !s.isMember {
-		start += " --mount DIR (or dfsd join)"
+		startCommand += " --mount DIR (or dfsd join)"
 	}
-	return cli.Hint(err, "%s; then dfsd setup in another terminal", start)
+	return cli.Hint(err, "%s; then dfsd setup in another terminal", startCommand)
 }
 
 // readDataDirectory completes the state of a peer that does not run.
 func (s *machineState) readDataDirectory() error {
-	if err := datadir.RefuseIfHalfAside(s.data); err != nil {
+	if err := datadir.RefuseIfHalfAside(s.dataDir); err != nil {
 		return err
 	}
 
-	s.removed = wasRemoved(s.data)
-	sources, err := peerconf.ReadSources(s.data, new(pflag.FlagSet), os.LookupEnv)
+	s.removed = wasRemoved(s.dataDir)
+	sources, err := peerconf.ReadSources(s.dataDir, new(pflag.FlagSet), os.LookupEnv)
 	if err != nil {
 		return err
 	}
@@ -130,10 +130,10 @@ func (s *machineState) readDataDirectory() error {
 	for name, v := range sources.Values() {
 		s.settings[name] = v.Text
 		if v.Source == peerconf.FromVariable {
-			s.variables = append(s.variables, v.Where)
+			s.envVarNames = append(s.envVarNames, v.Where)
 		}
 	}
-	slices.Sort(s.variables)
+	slices.Sort(s.envVarNames)
 
 	cfg, err := sources.Config()
 	if err != nil {
@@ -145,8 +145,8 @@ func (s *machineState) readDataDirectory() error {
 		s.mount = s.freeMountPoint()
 	}
 
-	token, err := peerconf.PendingToken(s.data)
-	s.joining = token != ""
+	token, err := peerconf.PendingToken(s.dataDir)
+	s.hasPendingToken = token != ""
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (s *machineState) freeMountPoint() string {
 	if !s.isRoot {
 		point, _ = expandHome(peerconf.FreeMountPoint())
 	}
-	if !filepath.IsAbs(point) || s.checkMount(s.data, point) != nil {
+	if !filepath.IsAbs(point) || s.checkMount(s.dataDir, point) != nil {
 		return ""
 	}
 	return peerconf.ResolveMountPoint(point)
@@ -170,7 +170,7 @@ func (s *machineState) freeMountPoint() string {
 func (s *machineState) readPeer(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*readyTimeout)
 	defer cancel()
-	client := admin.NewClient(s.data)
+	client := admin.NewClient(s.dataDir)
 	if err := s.awaitDrive(ctx, client); err != nil {
 		return err
 	}
@@ -183,7 +183,7 @@ func (s *machineState) readPeer(ctx context.Context) (err error) {
 	}
 
 	var doc upsocket.Settings
-	if err := peerconf.UpClient(s.data).PostJSON(ctx, "config", struct{}{}, &doc); err != nil {
+	if err := peerconf.UpClient(s.dataDir).PostJSON(ctx, "config", struct{}{}, &doc); err != nil {
 		return err
 	}
 	s.settings = map[string]string{}
@@ -241,7 +241,8 @@ func (s *machineState) readFolders(ctx context.Context, client *admin.Client, id
 	doc, err := client.SharedFolders(ctx)
 	for _, f := range doc.Folders {
 		if gid := s.folders[sharedFolder].gid; f.Path == "/"+sharedFolder && f.State == admin.FolderShared {
-			s.shared = &sharedGroup{cmp.Or(s.logins.Groups[ids.Groups.Drive(gid)], s.rememberedGroup(gid)), gid}
+			s.sharedFolderGroup = &sharedGroup{cmp.Or(s.logins.Groups[ids.Groups.Drive(gid)], s.rememberedGroup(gid)),
+				gid}
 		}
 	}
 	if errors.Is(err, fault.Unsupported) { // older peers share nothing
@@ -268,7 +269,7 @@ func (s *machineState) readAccounts() (people.IDs, error) {
 	if err != nil || !s.isMultiUser() {
 		return ids, err
 	}
-	s.hasDirectory = true
+	s.useDirectoryService = true
 	users, usersErr := os.ReadFile("/etc/passwd")
 	groups, groupsErr := os.ReadFile("/etc/group")
 	s.accounts, s.groups = parseAccounts(ids.Local(true).Users, string(users), string(groups))

@@ -29,13 +29,13 @@ func TestOtherAnswersOnAMember(t *testing.T) {
 			return true, nil
 		}}
 		var out strings.Builder
-		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, flags: c.flags,
+		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, flagAnswers: c.flags,
 			tty: typing(t, nil)}
 		p := newPlanner(d)
 		if steps, err := p.plan(s); err != nil || fmt.Sprint(steps) != c.want {
 			t.Errorf("%v, %v; want %s", steps, err, c.want)
 		}
-		s.content = backup.SomeFiles
+		s.targetState = backup.SomeFiles
 		if steps, err := p.plan(s); err != nil || len(steps) > 0 {
 			t.Errorf("after %s: %v, %v", c.want, steps, err)
 		}
@@ -54,7 +54,7 @@ func TestWhichAbsentMachinesMayBeLost(t *testing.T) {
 func TestADiskWithAPeerIsPointedOut(t *testing.T) {
 	var out strings.Builder
 	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, tty: typing(t, nil)})
-	p.data = "/var/lib/dfs"
+	p.dataDir = "/var/lib/dfs"
 	p.dataDirChoices = []dataDirCandidate{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
 	p.checkData = func(data string, _ bool) error {
 		if data != "/var/lib/dfs" {

@@ -88,7 +88,7 @@ func run(ctx context.Context, d *dialogue, reader machineStateReader) error {
 		}
 
 		steps, err := p.plan(state)
-		reader.data = p.data
+		reader.dataDir = p.dataDir
 		if err == nil && len(steps) > 0 {
 			d.showPlan(steps, p.isDone())
 			if d.dryRun {
@@ -106,7 +106,7 @@ func run(ctx context.Context, d *dialogue, reader machineStateReader) error {
 			return err
 		}
 
-		reader.awaitSurvivors(ctx, d, p.rejoining)
-		p.rejoining = nil
+		reader.awaitSurvivors(ctx, d, p.rejoiningPeers)
+		p.rejoiningPeers = nil
 	}
 }

@@ -18,7 +18,7 @@ const (
 type machineState struct {
 	isRoot   bool     // root runs setup
 	user     string   // the name or number of the account that does
-	data     string   // the data directory
+	dataDir  string   // the data directory
 	dataFlag []string // names it for other commands; nil if they find it by themselves
 	mount    string   // the present mount point; before the first start, a free one
 
@@ -34,10 +34,10 @@ type machineState struct {
 
 	cluster           identity.ClusterID
 	isMember, running bool
-	joining           bool     // an earlier run has left a token
+	hasPendingToken   bool     // an earlier run has left a token
 	serviceEnabled    bool     // the service starts by itself
-	lingers           bool     // also without a login
-	variables         []string // names of the DFS_* variables that `dfsd service install` would store
+	lingerEnabled     bool     // also without a login
+	envVarNames       []string // names of the DFS_* envVarNames that `dfsd service install` would store
 	missingPrograms   []string // programs that are not installed
 	hasPassword       bool     // restic's variables have one
 	ntfyAddress       string   // a new secret address for alerts
@@ -48,18 +48,18 @@ type machineState struct {
 	accounts []localAccount
 	groups   map[string]uint32
 
-	hasDirectory bool // further names may be looked up; see directory.go
+	useDirectoryService bool // further names may be looked up; see directory.go
 
 	// The rest is known only while the peer runs.
-	status           admin.Status
-	settings         map[string]string
-	logins           admin.Logins
-	unreservedIDs    []admin.Person                  // no account of this machine has their numbers
-	folders          map[string]folderOwnerAndAccess // those that setup would create
-	shared           *sharedGroup                    // nil: sharedFolder is not shared
-	snapshotSchedule string                          // the schedule of the whole drive; "": none
-	backups          []admin.Backup                  // the schedules of the whole drive, of all peers
-	absent           []admin.Removal                 // previews for the machines that should be on, and are away
+	status            admin.Status
+	settings          map[string]string
+	logins            admin.Logins
+	unreservedIDs     []admin.Person                  // no account of this machine has their numbers
+	folders           map[string]folderOwnerAndAccess // those that setup would create
+	sharedFolderGroup *sharedGroup                    // nil: sharedFolder is not shared
+	snapshotSchedule  string                          // the schedule of the whole drive; "": none
+	backups           []admin.Backup                  // the schedules of the whole drive, of all peers
+	absentPeers       []admin.Removal                 // previews for the machines that should be on, and are away
 	// not nil: the drive lacks its voters, and only the status is known
 	recovery *admin.Recovery
 	// with recovery: another machine has recovered it, and a person must decide
@@ -67,12 +67,12 @@ type machineState struct {
 }
 
 type localAccount struct {
-	name     string
-	folder   string // the person's name on the drive
-	uid, gid uint32
-	groups   []uint32
-	canLogIn bool
-	unlisted bool // it is from findPerson, so machineState.folders may lack its folders
+	name                 string
+	folder               string // the person's name on the drive
+	uid, gid             uint32
+	groups               []uint32
+	canLogIn             bool
+	fromDirectoryService bool // it is from findPerson, so machineState.folders may lack its folders
 }
 
 // trashFolders returns the folders that the account's desktop tries, in their order.
@@ -81,9 +81,9 @@ func (a localAccount) trashFolders() []string {
 }
 
 type folderOwnerAndAccess struct {
-	isDir    bool
-	uid, gid uint32
-	open     bool // everybody may enter it
+	isDir           bool
+	uid, gid        uint32
+	worldSearchable bool // everybody may enter it
 }
 
 type sharedGroup struct {

@@ -23,12 +23,12 @@ import (
 // announce waits until the daemon serves, and then prints the first lines.
 func (s *Supervisor) announce(ctx context.Context) {
 	client := admin.NewClient(s.cfg.Data)
-	member := s.token == ""
+	isMember := s.token == ""
 	status, err := AwaitReady(ctx, client, s.out, func(answers bool) {
-		s.answered.Store(s.answered.Load() || answers)
+		s.daemonAnswered.Store(s.daemonAnswered.Load() || answers)
 		// Store the flags as soon as the peer is a member; it may be killed.
-		if !member && peerdir.HasIdentity(s.cfg.Data) {
-			member = true
+		if !isMember && peerdir.HasIdentity(s.cfg.Data) {
+			isMember = true
 			s.storeFlags()
 		}
 	})
@@ -40,12 +40,12 @@ func (s *Supervisor) announce(ctx context.Context) {
 	if !s.reloaded {
 		s.rememberStart(status)
 	}
-	close(s.served)
+	close(s.readyCh)
 
 	switch {
 	case s.token != "":
 		s.printJoined(ctx, client, status)
-	case s.fresh:
+	case s.isNewPeer:
 		s.printCreated(ctx, client, status)
 	default:
 		fmt.Fprintf(s.out, "started %s of cluster %s (%s)\n", status.Self.Name, status.Cluster.Name,
@@ -77,23 +77,23 @@ func (s *Supervisor) rememberStart(st admin.Status) {
 // decision that the user must make first.
 func AwaitReady(ctx context.Context, client *admin.Client, out io.Writer, beforePoll func(answers bool)) (admin.Status,
 	error) {
-	printed := ""
-	answers := false
+	printedAdvice := ""
+	daemonAnswers := false
 	catchUp := catchUpPrinter{out: out}
 	tick := time.NewTicker(upsocket.ReadyPollInterval)
 	defer tick.Stop()
 
 	for {
-		beforePoll(answers)
+		beforePoll(daemonAnswers)
 		st, err := client.Status(ctx)
-		answers = err == nil
+		daemonAnswers = err == nil
 		switch {
 		case err != nil:
 		case st.Self.Ready:
 			return st, nil
-		case st.Self.Next != "" && st.Self.Next != printed:
-			printed = st.Self.Next
-			fmt.Fprintf(out, "%s does not serve: %s\nnext: %s --data %s\n", st.Self.Name, st.Self.Reason, printed,
+		case st.Self.Next != "" && st.Self.Next != printedAdvice:
+			printedAdvice = st.Self.Next
+			fmt.Fprintf(out, "%s does not serve: %s\nnext: %s --data %s\n", st.Self.Name, st.Self.Reason, printedAdvice,
 				client.Data())
 		default:
 			catchUp.update(st)
@@ -136,17 +136,17 @@ func sharesLog(out io.Writer) bool {
 // invitation tells how to join. The command has a line of its own, so that it can be copied as a whole.
 func (s *Supervisor) invitation(ctx context.Context, client *admin.Client) string {
 	token := "TOKEN"
-	about := "a token"
+	tokenNote := "a token"
 	if !isJournal(s.out, os.LookupEnv) { // a token must not end up in the system's journal
 		if t, err := client.CreateToken(ctx, admin.TokenAsk{}); err != nil {
 			s.log.Warn("no token could be created", "err", err)
 		} else {
 			token = t.Text
-			about = "valid 24 h; new one"
+			tokenNote = "valid 24 h; new one"
 		}
 	}
 	return fmt.Sprintf("join from another machine (%s: dfsctl token create):\n\n    dfsd join %s --mount %s\n\n",
-		about, token, peerconf.AbbreviateHome(s.suggestedMountPoint()))
+		tokenNote, token, peerconf.AbbreviateHome(s.suggestedMountPoint()))
 }
 
 func (s *Supervisor) suggestedMountPoint() string {
@@ -173,15 +173,17 @@ func (s *Supervisor) printJoined(ctx context.Context, client *admin.Client, stat
 	if s.cfg.NoStore || s.cfg.CopyLater > 0 {
 		return
 	}
-	storing := slices.DeleteFunc(status.Peers, func(p admin.PeerStatus) bool { return p.NoStore || p.Far != nil })
-	if need, room := roomForCopies(status, storing); need > room {
+	storingPeers := slices.DeleteFunc(status.Peers, func(p admin.PeerStatus) bool { return p.NoStore || p.Far != nil })
+	if need, room := roomForCopies(status, storingPeers); need > room {
 		fmt.Fprintf(s.out, "warning: the further copies need up to %s, and there is room for %s. When that is used, "+
 			"writes to the drive fail.\nnext: dfsctl disk add DIR; or dfsd config set capacity SIZE, or "+
 			"dfsd config set no-store true\n", cluster.FormatBytes(need), cluster.FormatBytes(room))
 	}
-	if len(storing) == 2 && status.Cluster.FormatLevel < level.Homes { // --vote does not work yet
-		for _, p := range storing {
-			if p.Voter && !slices.ContainsFunc(storing, func(p admin.PeerStatus) bool { return p.Role != "admin" }) {
+	if len(storingPeers) == 2 && status.Cluster.FormatLevel < level.Homes { // --vote does not work yet
+		for _, p := range storingPeers {
+			if p.Voter && !slices.ContainsFunc(storingPeers, func(p admin.PeerStatus) bool {
+				return p.Role != "admin"
+			}) {
 				fmt.Fprintf(s.out, "note: two peers have one voter (%s). A third storing peer removes this limit.\n",
 					p.Name)
 			}
@@ -195,21 +197,21 @@ func (s *Supervisor) printJoined(ctx context.Context, client *admin.Client, stat
 
 // roomForCopies estimates the bytes of the missing copies, and the room for them. The peers with the most data have the
 // present copies, so the room of only the others counts.
-func roomForCopies(st admin.Status, storing []admin.PeerStatus) (need, room int64) {
-	storing = slices.DeleteFunc(slices.Clone(storing), func(p admin.PeerStatus) bool {
+func roomForCopies(st admin.Status, storingPeers []admin.PeerStatus) (neededBytes, freeBytes int64) {
+	storingPeers = slices.DeleteFunc(slices.Clone(storingPeers), func(p admin.PeerStatus) bool {
 		if p.ID == st.Self.ID {
-			room = freeBytesOf(p)
+			freeBytes = freeBytesOf(p)
 		}
 		return p.ID == st.Self.ID || p.State == cluster.Dead.String()
 	})
-	slices.SortFunc(storing, func(a, b admin.PeerStatus) int { return cmp.Compare(b.StoredBytes, a.StoredBytes) })
-	for i, p := range storing {
+	slices.SortFunc(storingPeers, func(a, b admin.PeerStatus) int { return cmp.Compare(b.StoredBytes, a.StoredBytes) })
+	for i, p := range storingPeers {
 		if i >= st.Cluster.Copies-1 {
-			room += freeBytesOf(p)
+			freeBytes += freeBytesOf(p)
 		}
 	}
 	// This counts shared blocks again for each file. The peers' stored bytes are no limit for it, because gossip lags.
-	return st.Repair.BytesBelowTarget - st.Repair.CrowdedBytes, room
+	return st.Repair.BytesBelowTarget - st.Repair.CrowdedBytes, freeBytes
 }
 
 // freeBytesOf returns about how many more bytes a peer takes. Its store needs a part of the capacity for itself.

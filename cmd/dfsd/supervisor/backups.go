@@ -24,9 +24,10 @@ const (
 	backupCommandName  = "scheduled-backup"
 	backupPollInterval = 2 * time.Second // time between two checks of the schedules
 	backupsParallelMax = 4
-	backupPauseMax     = time.Minute // between two starts of one backup, in case a run cannot even record its failure
-	backupQueryTimeout = 10 * time.Second
-	uncoverInterval    = 10 * time.Second
+	// between two starts of one backup, in case a run cannot even record its failure
+	backupPauseMax         = time.Minute
+	backupQueryTimeout     = 10 * time.Second
+	unhideVersionsInterval = 10 * time.Second
 )
 
 // BackupCommand makes one run of a schedule. It is a process of its own, because the supervisor must never wait for
@@ -66,8 +67,8 @@ type backupStarter struct {
 	client     *admin.Client
 	log        *slog.Logger
 
-	busy sync.Map // ids of the backups that run, or pause after a run
-	runs sync.WaitGroup
+	activeBackups sync.Map // ids of the backups that run, or pause after a run
+	runs          sync.WaitGroup
 }
 
 // run returns when ctx and all runs have ended.
@@ -76,27 +77,27 @@ func (s *backupStarter) run(ctx context.Context) {
 	s.runs.Go(func() { s.unhideVersionsLoop(ctx) })
 
 	slots := make(chan struct{}, backupsParallelMax)
-	repositories := map[admin.Path]*sync.Mutex{} // a run that removes old ones would fail the others
+	repoLocks := map[admin.Path]*sync.Mutex{} // a run that removes old ones would fail the others
 	for clock.Sleep(ctx, backupPollInterval) {
 		s.reportUnfinished(ctx)
 		for _, b := range s.dueBackups(ctx) {
-			if _, busy := s.busy.LoadOrStore(b.ID, true); busy {
+			if _, busy := s.activeBackups.LoadOrStore(b.ID, true); busy {
 				continue
 			}
 
-			repository := cmp.Or(repositories[b.Repository], new(sync.Mutex))
-			repositories[b.Repository] = repository
+			repoLock := cmp.Or(repoLocks[b.Repository], new(sync.Mutex))
+			repoLocks[b.Repository] = repoLock
 			s.runs.Go(func() {
-				defer s.busy.Delete(b.ID)
+				defer s.activeBackups.Delete(b.ID)
 
 				// The repository is locked before a slot is taken, so that a waiting run holds no slot.
-				repository.Lock()
+				repoLock.Lock()
 				slots <- struct{}{} // the other runs end with ctx
 				pause := min(backupPauseMax, time.Duration(b.EverySeconds*float64(time.Second)))
 				next := time.Now().Add(pause)
 				s.runBackup(ctx, b.ID)
 				<-slots
-				repository.Unlock()
+				repoLock.Unlock()
 				clock.Sleep(ctx, time.Until(next))
 			})
 		}
@@ -110,7 +111,7 @@ func (s *backupStarter) reportUnfinished(ctx context.Context) {
 }
 
 func (s *backupStarter) unhideVersionsLoop(ctx context.Context) {
-	for done := 0; clock.Sleep(ctx, uncoverInterval); {
+	for done := 0; clock.Sleep(ctx, unhideVersionsInterval); {
 		ctx, cancel := context.WithTimeout(ctx, backupQueryTimeout)
 		done = backup.UnhideVersions(ctx, s.client, done)
 		cancel()

@@ -16,31 +16,31 @@ const sidecarStopTimeout = 4500 * time.Millisecond
 type sidecarAndBackupRunner struct {
 	supervisor *Supervisor
 
-	mu       sync.Mutex
-	stop     context.CancelFunc
-	ended    chan struct{}
-	finished bool // they are not started again
+	mu             sync.Mutex
+	stop           context.CancelFunc
+	done           chan struct{}
+	stoppedForGood bool // they are not started again
 }
 
 // start starts them, as soon as the earlier ones have ended.
 func (r *sidecarAndBackupRunner) start() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.finished {
+	if r.stoppedForGood {
 		return
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
 	s := r.supervisor
-	earlier := r.ended
-	ended := make(chan struct{})
+	prevDone := r.done
+	done := make(chan struct{})
 	r.stop = stop
-	r.ended = ended
+	r.done = done
 
 	go func() {
-		defer close(ended)
-		if earlier != nil {
-			<-earlier
+		defer close(done)
+		if prevDone != nil {
+			<-prevDone
 		}
 		var sidecar sync.WaitGroup
 		defer sidecar.Wait()
@@ -55,7 +55,7 @@ func (r *sidecarAndBackupRunner) start() {
 func (r *sidecarAndBackupRunner) end(forGood bool) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.finished = r.finished || forGood
+	r.stoppedForGood = r.stoppedForGood || forGood
 	r.stop()
-	return r.ended
+	return r.done
 }

@@ -51,9 +51,9 @@ func (s notifySocket) reportStatus(
 	tick := time.NewTicker(statusInterval)
 	defer tick.Stop()
 
-	reported := "starting"
+	lastStatus := "starting"
 	answered := false
-	s.notify("STATUS=" + reported)
+	s.notify("STATUS=" + lastStatus)
 	defer s.notify("STATUS=") // systemd would keep showing the last text
 
 	for {
@@ -70,7 +70,7 @@ func (s notifySocket) reportStatus(
 		statusCtx, cancel := context.WithTimeout(ctx, upsocket.RequestTimeout)
 		self, err := client.Serving(statusCtx)
 		cancel()
-		text := reported
+		text := lastStatus
 		if err == nil {
 			text = StatusText(self)
 			answered = true
@@ -78,9 +78,9 @@ func (s notifySocket) reportStatus(
 			text = "the daemon does not answer"
 		}
 
-		if text != reported && ctx.Err() == nil {
+		if text != lastStatus && ctx.Err() == nil {
 			s.notify("STATUS=" + text)
-			reported = text
+			lastStatus = text
 		}
 		if ready && readyTimer.Stop() {
 			s.notify("READY=1")
@@ -91,15 +91,15 @@ func (s notifySocket) reportStatus(
 // StatusText says in one line whether the peer serves, or why not.
 func StatusText(self admin.SelfStatus) string {
 	text := "serving"
-	unready := "not serving: "
+	notReadyPrefix := "not serving: "
 	if self.ReadsLastState {
-		unready = "read-only: "
+		notReadyPrefix = "read-only: "
 	}
 	switch {
 	case !self.Ready && self.Next != "":
-		text = unready + self.Reason + "; next: " + self.Next
+		text = notReadyPrefix + self.Reason + "; next: " + self.Next
 	case !self.Ready:
-		text = unready + self.Reason
+		text = notReadyPrefix + self.Reason
 	case self.Mount != "":
 		text += " " + self.Mount
 	}

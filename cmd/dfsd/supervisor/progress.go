@@ -36,13 +36,13 @@ func showCopyProgress(ctx context.Context, w io.Writer, client *admin.Client, to
 // catchUpPrinter reports the progress of a peer that starts far behind: one line at first, and one for every ten
 // percent.
 type catchUpPrinter struct {
-	out  io.Writer
-	next int // the next percentage to print
+	out         io.Writer
+	nextPercent int // the next percentage to print
 }
 
 func (c *catchUpPrinter) update(st admin.Status) {
-	if p := st.Self.CatchUpPercent; p != nil && *p >= c.next {
+	if p := st.Self.CatchUpPercent; p != nil && *p >= c.nextPercent {
 		fmt.Fprintln(c.out, st.Self.Reason)
-		c.next = (*p/10 + 1) * 10
+		c.nextPercent = (*p/10 + 1) * 10
 	}
 }

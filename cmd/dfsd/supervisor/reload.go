@@ -17,8 +17,8 @@ func (s *Supervisor) checkCanReload(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil || s.reloader.isPending():
 		return fault.New("reload", fault.Busy, "the peer is stopping or reloading")
-	case s.fresh && !peerdir.HasIdentity(s.cfg.Data):
-	case !s.fresh || s.awaitServing(ctx):
+	case s.isNewPeer && !peerdir.HasIdentity(s.cfg.Data):
+	case !s.isNewPeer || s.awaitServing(ctx):
 		return nil
 	}
 	return fault.New("reload", fault.Busy, "the peer has not joined or created its cluster yet")
@@ -28,7 +28,7 @@ func (s *Supervisor) checkCanReload(ctx context.Context) error {
 func (s *Supervisor) awaitServing(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, upsocket.RequestTimeout)
 	defer cancel()
-	clock.Await(ctx, s.served)
+	clock.Await(ctx, s.readyCh)
 	return s.ready.Load()
 }
 

@@ -55,19 +55,19 @@ type reloadHandover struct {
 
 // reloader is the part of a supervisor that answers `dfsd reload`.
 type reloader struct {
-	supervisor *Supervisor
-	path       string         // see invocationPath
-	flags      []string       // the settings on the command line
-	from       reloadHandover // of the reload that has started this program; zero: none has
+	supervisor  *Supervisor
+	invokedPath string         // see invocationPath
+	flags       []string       // the settings on the command line
+	inherited   reloadHandover // of the reload that has started this program; zero: none has
 
-	next        atomic.Pointer[upsocket.ReloadRequest]
-	edits       peerconf.FileEdits                            // that next puts into effect; written before next
-	failure     atomic.Pointer[upsocket.ReloadRollbackReason] // of the last daemon that has reported one
-	revertCause atomic.Pointer[error]                         // why the daemon runs with from.Config
+	pendingReload atomic.Pointer[upsocket.ReloadRequest]
+	edits         peerconf.FileEdits                            // that next puts into effect; written before next
+	failure       atomic.Pointer[upsocket.ReloadRollbackReason] // of the last daemon that has reported one
+	revertCause   atomic.Pointer[error]                         // why the daemon runs with from.Config
 }
 
 func newReloader(s *Supervisor, c *cobra.Command) *reloader {
-	r := &reloader{supervisor: s, path: invocationPath(), flags: []string{"--data", s.cfg.Data}}
+	r := &reloader{supervisor: s, invokedPath: invocationPath(), flags: []string{"--data", s.cfg.Data}}
 	c.Flags().Visit(func(f *pflag.Flag) {
 		values := []string{f.Value.String()}
 		if list, ok := f.Value.(pflag.SliceValue); ok {
@@ -106,7 +106,7 @@ func (r *reloader) addRoutes(ctx context.Context, mux *http.ServeMux) {
 // begin takes the first three steps, and stops the supervisor. The caller holds s.reloadMu.
 func (r *reloader) begin(ctx context.Context, req upsocket.ReloadRequest, edits peerconf.FileEdits) error {
 	s := r.supervisor
-	clients := r.supervisor.clients
+	clients := r.supervisor.driveUsers
 	if err := r.check(ctx); err != nil {
 		return err
 	}
@@ -128,24 +128,25 @@ func (r *reloader) begin(ctx context.Context, req upsocket.ReloadRequest, edits 
 	clients.end(true)
 	s.log.Info("reloading")
 	r.edits = edits
-	r.next.Store(&req)
+	r.pendingReload.Store(&req)
 	s.stop()
 	return nil
 }
 
 // isPending reports whether the daemon has handed its mount over.
-func (r *reloader) isPending() bool { return r.next.Load() != nil }
+func (r *reloader) isPending() bool { return r.pendingReload.Load() != nil }
 
 // execute replaces this program. All other processes of the peer have ended. It returns only after an error.
 func (r *reloader) execute() error {
 	s := r.supervisor
-	handover := reloadHandover{Reload: *r.next.Load(), Program: r.program(), Config: s.daemonSettings(), Key: s.lockKey,
-		Lock: int(s.dataLock.File().Fd()), Pin: s.pin,
+	handover := reloadHandover{Reload: *r.pendingReload.Load(), Program: r.program(), Config: s.daemonSettings(),
+		Key:  s.lockKey,
+		Lock: int(s.dataLock.File().Fd()), Pin: s.dataMountPin,
 		Mount: s.holder.Release(), Values: s.valuesInEffect(), Edits: r.edits}
 	if s.reloaded && !s.ready.Load() && r.revertCause.Load() == nil { // no daemon has accepted these settings yet
-		handover.Config = r.from.Config
-		handover.Values = r.from.Values
-		handover.Edits = append(r.from.Edits, r.edits...)
+		handover.Config = r.inherited.Config
+		handover.Values = r.inherited.Values
+		handover.Edits = append(r.inherited.Edits, r.edits...)
 	}
 	defer handover.Mount.Close()
 
@@ -165,7 +166,9 @@ func invocationPath() string {
 }
 
 // program returns the installed program.
-func (r *reloader) program() string { return cmp.Or(r.from.Program, r.path, r.supervisor.executable) }
+func (r *reloader) program() string {
+	return cmp.Or(r.inherited.Program, r.invokedPath, r.supervisor.executable)
+}
 
 func (r *reloader) execWithHandover(program string, handover reloadHandover) error {
 	fd, err := unix.MemfdCreate("dfs-baton", 0)
@@ -232,12 +235,12 @@ func ContinueReload(c *cobra.Command, store SaveSettingsFunc) (isReload bool, er
 	defer s.dataLock.Release()
 	s.lockKey = handover.Key
 	s.reloaded = true
-	s.reloader.from = handover
+	s.reloader.inherited = handover
 	if handover.Failure != "" {
 		s.reloader.useOldSettings(upsocket.ReloadRollbackReason{Why: handover.Failure})
 	}
-	s.pin = handover.Pin
-	s.answered.Store(true)
+	s.dataMountPin = handover.Pin
+	s.daemonAnswered.Store(true)
 	s.holder.Adopt(handover.Mount)
 
 	for _, warning := range cfg.Warnings(false) {
@@ -254,29 +257,30 @@ func (r *reloader) revertSettings() bool {
 	r.supervisor.log.Error("the daemon has not started after the reload; it gets the old settings")
 	r.useOldSettings(*cmp.Or(r.failure.Load(),
 		&upsocket.ReloadRollbackReason{Why: "the new daemon has failed, and logged why"}))
-	r.supervisor.clients.end(false) // the sidecar must have the daemon's maps of users
-	r.supervisor.clients.start()
+	r.supervisor.driveUsers.end(false) // the sidecar must have the daemon's maps of users
+	r.supervisor.driveUsers.start()
 	return true
 }
 
 func (r *reloader) useOldSettings(f upsocket.ReloadRollbackReason) {
-	err := r.supervisor.undoEdits(r.from.Edits, cli.Hint(fault.New("reload", fault.Invalid, "%s", f.Why), "%s", f.Next))
+	err := r.supervisor.undoEdits(r.inherited.Edits,
+		cli.Hint(fault.New("reload", fault.Invalid, "%s", f.Why), "%s", f.Next))
 	r.revertCause.Store(&err)
 	r.supervisor.mu.Lock()
 	defer r.supervisor.mu.Unlock()
-	r.supervisor.settings = r.from.Config
-	r.supervisor.values = r.from.Values
+	r.supervisor.settings = r.inherited.Config
+	r.supervisor.settingValues = r.inherited.Values
 }
 
 // awaitOutcome waits until the daemon serves after a reload, but not for a cluster that is out of reach.
 func (r *reloader) awaitOutcome(
 	ctx context.Context, req upsocket.ReloadRequest,
 ) (outcome upsocket.ReloadOutcome, err error) {
-	if next := r.next.Load(); !r.supervisor.reloaded || (next != nil && *next == req) {
+	if next := r.pendingReload.Load(); !r.supervisor.reloaded || (next != nil && *next == req) {
 		return outcome, fault.New("reload", fault.NotExist, "the peer has not been reloaded")
 	}
 	select {
-	case <-r.supervisor.served:
+	case <-r.supervisor.readyCh:
 	case <-time.After(defaultStartTimeout):
 	case <-ctx.Done():
 		return outcome, fault.New("reload", fault.Unreachable, "the peer is stopping")

@@ -95,9 +95,9 @@ func TestARefusedSettingStaysOnlyIfARestartWouldTakeIt(t *testing.T) {
 		"echo {}; exit 1":                           false,
 	} {
 		s := newSupervisor(t)
-		s.reloader.path = t.TempDir() + "/dfsd"
+		s.reloader.invokedPath = t.TempDir() + "/dfsd"
 		before, err := peerconf.RememberedFlags(s.cfg.Data)
-		must(t, err, os.WriteFile(s.reloader.path, []byte("#!/bin/sh\n"+program), 0o700))
+		must(t, err, os.WriteFile(s.reloader.invokedPath, []byte("#!/bin/sh\n"+program), 0o700))
 		change := peerconf.SettingsChange{Set: map[string]string{"zone": "attic"}}
 		done, refusal := s.changeSettings(t.Context(), upsocket.SettingsChangeRequest{Change: change})
 		after, err := peerconf.RememberedFlags(s.cfg.Data)
@@ -113,8 +113,8 @@ func TestARefusedSettingStaysOnlyIfARestartWouldTakeIt(t *testing.T) {
 
 func TestAPeerDoesNotReloadBeforeItHasJoinedOrTwiceAtOnce(t *testing.T) {
 	joining, reloading := newSupervisor(t), newSupervisor(t)
-	joining.fresh = true // a reload would lose its token
-	reloading.reloader.next.Store(&upsocket.ReloadRequest{})
+	joining.isNewPeer = true // a reload would lose its token
+	reloading.reloader.pendingReload.Store(&upsocket.ReloadRequest{})
 	for name, s := range map[string]*Supervisor{"joining": joining, "reloading": reloading} {
 		if err := s.checkCanReload(t.Context()); !errors.Is(err, fault.Busy) {
 			t.Errorf("a %s peer: %v", name, err)

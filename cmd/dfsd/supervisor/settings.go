@@ -26,7 +26,7 @@ func (s *Supervisor) sources() (*peerconf.SettingSources, error) {
 func (s *Supervisor) valuesInEffect() map[string]peerconf.SettingValue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.values
+	return s.settingValues
 }
 
 // howToSet returns the step that changes a setting. `dfsd config set` refuses one that a flag or variable overrides.
@@ -62,7 +62,7 @@ func (s *Supervisor) changeSettings(
 		return outcome, err
 	}
 
-	outcome, edits, err := s.store(sources, req.Change)
+	outcome, edits, err := s.saveSettings(sources, req.Change)
 	onlyCapacity := slices.Equal(req.Change.Names(), []string{"capacity"})
 	if onlyCapacity && errors.Is(err, fault.Refused) && s.hasStuckWrites(ctx) { // a flag overrides the setting
 		return outcome, cli.Hint(fault.New("config", fault.Refused, "%s; a stop would lose writes that wait for room",
@@ -113,25 +113,25 @@ func (s *Supervisor) raiseCapacity(ctx context.Context, sources *peerconf.Settin
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.settings.Capacity = cfg.Capacity
-	s.values = values
+	s.settingValues = values
 	return nil
 }
 
 // undoEdits undoes the edits of a change that was refused, and adds the result to the refusal.
-func (s *Supervisor) undoEdits(edits peerconf.FileEdits, refused error) error {
+func (s *Supervisor) undoEdits(edits peerconf.FileEdits, refusal error) error {
 	if len(edits) == 0 {
-		return refused
+		return refusal
 	}
 	result := "nothing was stored"
-	next := fault.NextStep(refused)
+	next := fault.NextStep(refusal)
 	if err := edits.Undo(); err != nil {
 		s.log.Error("the refused settings are still stored; see dfsd config", "err", err)
 		result = "the old settings could not be restored"
 		next = "dfsd config"
-	} else if next == "" && errors.Is(refused, fault.Invalid) {
+	} else if next == "" && errors.Is(refusal, fault.Invalid) {
 		next = "choose another value"
 	}
-	return cli.Hint(fault.New("reload", fault.KindOf(refused), "%s; %s", reloadCause(refused), result), "%s", next)
+	return cli.Hint(fault.New("reload", fault.KindOf(refusal), "%s; %s", reloadCause(refusal), result), "%s", next)
 }
 
 // checkNewName refuses the name of another peer, to which the cluster would add a number.

@@ -12,7 +12,7 @@ import (
 )
 
 // serveSocket serves peerconf.UpSocket until listening ends. ctx is that of the supervisor.
-func (s *Supervisor) serveSocket(ctx, listening context.Context, h *hook.AlertNotifier) {
+func (s *Supervisor) serveSocket(ctx, listenCtx context.Context, h *hook.AlertNotifier) {
 	mux := http.NewServeMux()
 	handle(mux, "test", h.SendTest)
 	handle(mux, "config", s.showSettings)
@@ -25,7 +25,7 @@ func (s *Supervisor) serveSocket(ctx, listening context.Context, h *hook.AlertNo
 	localrpc.LimitServer(server)
 	l, err := localrpc.Listen(s.cfg.Data, peerconf.UpSocket)
 	if err == nil {
-		err = localrpc.Serve(listening, []*http.Server{server}, []net.Listener{l})
+		err = localrpc.Serve(listenCtx, []*http.Server{server}, []net.Listener{l})
 	}
 	if err != nil && ctx.Err() == nil {
 		s.log.Warn("dfsd reload, dfsd config and dfsctl events test will not work", "err", err)

@@ -34,14 +34,14 @@ type StartOptions struct {
 func (s *Supervisor) Run(ctx context.Context, start StartOptions) error {
 	s.dataLock = start.DataLock
 	s.lockKey = start.Key
-	s.fresh = start.Fresh
+	s.isNewPeer = start.Fresh
 	s.pendingFlags = start.Flags
 	s.token = start.Token
-	s.addrs = start.Addrs
+	s.memberAddrs = start.Addrs
 	s.joinWarning = start.JoinWarning
 
 	data := s.cfg.Data
-	known := peerconf.IsKnownPeer(data)
+	isKnownPeer := peerconf.IsKnownPeer(data)
 	previousFlags, err := peerconf.RememberedFlags(data)
 	if err != nil {
 		return err
@@ -57,14 +57,14 @@ func (s *Supervisor) Run(ctx context.Context, start StartOptions) error {
 	}
 
 	err = s.run(ctx)
-	var refused cli.SilentExitCode
+	var silentExit cli.SilentExitCode
 	switch {
-	case known && errors.As(err, &refused) && !s.ready.Load():
+	case isKnownPeer && errors.As(err, &silentExit) && !s.ready.Load():
 		// An existing peer has refused the new flags. Restore the old ones, so that the next start does not fail too.
 		if rerr := peerconf.RememberFlags(data, previousFlags); rerr != nil {
 			s.log.Warn("the flags of this failed start stay the defaults of the next one", "err", rerr)
 		}
-	case !known && !peerdir.HasIdentity(data): // no peer was created
+	case !isKnownPeer && !peerdir.HasIdentity(data): // no peer was created
 		if ferr := peerconf.ForgetFlags(data); err == nil {
 			err = ferr
 		}
@@ -74,16 +74,16 @@ func (s *Supervisor) Run(ctx context.Context, start StartOptions) error {
 
 // findMembers passes the addresses of a token to the daemon, as soon as it answers.
 func (s *Supervisor) findMembers(ctx context.Context) {
-	if len(s.addrs) == 0 {
+	if len(s.memberAddrs) == 0 {
 		return
 	}
 	client := admin.NewClient(s.cfg.Data)
-	for !s.answered.Load() {
+	for !s.daemonAnswered.Load() {
 		if !clock.Sleep(ctx, upsocket.ReadyPollInterval) {
 			return
 		}
 	}
-	found, err := client.FindMembers(ctx, s.addrs)
+	found, err := client.FindMembers(ctx, s.memberAddrs)
 	if err != nil && ctx.Err() == nil {
 		s.log.Warn("the token did not help; this peer keeps its old addresses", "err", err, "next", fault.NextStep(err))
 	}

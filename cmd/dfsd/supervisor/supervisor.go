@@ -42,49 +42,50 @@ import (
 type Supervisor struct {
 	cfg          peerconf.Config
 	token        string
-	addrs        []string    // where to look for members; from a token of the peer's own cluster
+	memberAddrs  []string    // where to look for members; from a token of the peer's own cluster
 	lockKey      keylock.Key // of the identity
 	log          *slog.Logger
 	executable   string // this program
 	flags        *pflag.FlagSet
 	pendingFlags map[string]string // flags that are still to be stored
-	fresh        bool              // no peer has lived here before
+	isNewPeer    bool              // no peer has lived here before
 	out          io.Writer
 
-	store       SaveSettingsFunc
-	joinWarning func(ctx context.Context, data string) string
+	saveSettings SaveSettingsFunc
+	joinWarning  func(ctx context.Context, data string) string
 
-	pin      disk.MountPin
-	dataLock *pidlock.Lock
-	holder   *holder.Holder
-	reloader *reloader
-	reloaded bool // this program continues another one
-	clients  *sidecarAndBackupRunner
-	stop     func()     // ends run
-	reloadMu sync.Mutex // held during a request for a reload or a change of settings
+	dataMountPin disk.MountPin
+	dataLock     *pidlock.Lock
+	holder       *holder.Holder
+	reloader     *reloader
+	reloaded     bool // this program continues another one
+	driveUsers   *sidecarAndBackupRunner
+	stop         func()     // ends run
+	reloadMu     sync.Mutex // held during a request for a reload or a change of settings
 
 	notifier notifySocket
-	served   chan struct{} // closed when ready is set
+	readyCh  chan struct{} // closed when ready is set
 
-	answered atomic.Bool // the daemon has answered since this start, so its settings are valid
-	ready    atomic.Bool // the daemon has served since this start
+	daemonAnswered atomic.Bool // the daemon has answered since this start, so its settings are valid
+	ready          atomic.Bool // the daemon has served since this start
 	// Number of successive ends with a locked data directory; used only by the goroutine that runs the daemon.
-	conflicts int
+	lockConflicts int
 
 	mu sync.Mutex
 	// of the daemon: cfg with the actual port once known, or see reloader.revertSettings
-	settings peerconf.Config
-	values   map[string]peerconf.SettingValue // the same for `dfsd config`
+	settings      peerconf.Config
+	settingValues map[string]peerconf.SettingValue // the same for `dfsd config`
 }
 
 // New returns a supervisor for the command c. It fails if the sidecar is missing.
 func New(c *cobra.Command, cfg peerconf.Config, store SaveSettingsFunc, log *slog.Logger) (*Supervisor, error) {
-	s := &Supervisor{cfg: cfg, store: store, log: log, notifier: takeNotifySocket(), served: make(chan struct{}),
+	s := &Supervisor{cfg: cfg, saveSettings: store, log: log, notifier: takeNotifySocket(),
+		readyCh:  make(chan struct{}),
 		settings: cfg, out: c.OutOrStdout(), holder: holder.New(cmp.Or(cfg.CutOffAfter, defaultStartTimeout), log)}
 	s.reloader = newReloader(s, c)
 	s.flags = c.Flags()
 	if sources, err := s.sources(); err == nil { // the caller has handled errors when it read cfg
-		s.values = sources.Values()
+		s.settingValues = sources.Values()
 	}
 
 	var err error
@@ -121,13 +122,13 @@ func (s *Supervisor) run(parent context.Context) error {
 	eventHook := hook.New(s.cfg, s.log)
 	ctx, stop := context.WithCancel(parent)
 	defer stop()
-	serving, release := context.WithCancel(context.WithoutCancel(ctx))
-	defer release()
+	daemonCtx, stopDaemon := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopDaemon()
 
-	clients := &sidecarAndBackupRunner{supervisor: s}
-	s.clients = clients
+	driveUsers := &sidecarAndBackupRunner{supervisor: s}
+	s.driveUsers = driveUsers
 	s.stop = stop
-	clients.start()
+	driveUsers.start()
 
 	killCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
@@ -136,38 +137,38 @@ func (s *Supervisor) run(parent context.Context) error {
 	defer context.AfterFunc(ctx, func() {
 		time.AfterFunc(child.KillAfter, kill)
 		select {
-		case <-clients.end(true):
+		case <-driveUsers.end(true):
 		case <-time.After(sidecarStopTimeout):
 		}
-		release()
+		stopDaemon()
 	})()
 
-	var parts sync.WaitGroup
-	parts.Go(func() { s.notifier.reportStatus(ctx, admin.NewClient(s.cfg.Data), s.served, s.cfg.CutOffAfter) })
-	parts.Go(func() { eventHook.Run(ctx) })
-	parts.Go(func() { s.findMembers(ctx) })
-	parts.Go(func() { s.announce(ctx) })
+	var goroutines sync.WaitGroup
+	goroutines.Go(func() { s.notifier.reportStatus(ctx, admin.NewClient(s.cfg.Data), s.readyCh, s.cfg.CutOffAfter) })
+	goroutines.Go(func() { eventHook.Run(ctx) })
+	goroutines.Go(func() { s.findMembers(ctx) })
+	goroutines.Go(func() { s.announce(ctx) })
 
 	// Without the socket, `dfsd reload` would take a slow end of the daemon for a version that needs a restart.
-	listening, hangUp := context.WithCancel(context.WithoutCancel(ctx))
-	parts.Go(func() { s.serveSocket(ctx, listening, eventHook) })
-	reloads := func() bool { return s.reloader.isPending() && parent.Err() == nil }
+	listenCtx, stopListening := context.WithCancel(context.WithoutCancel(ctx))
+	goroutines.Go(func() { s.serveSocket(ctx, listenCtx, eventHook) })
+	shouldReload := func() bool { return s.reloader.isPending() && parent.Err() == nil }
 	context.AfterFunc(ctx, func() {
-		if !reloads() {
+		if !shouldReload() {
 			s.notifier.notify("STOPPING=1")
 		}
 	})
 
 	pin, unpin := disk.PinMount(s.cfg.Data)
 	defer unpin()
-	s.pin = cmp.Or(s.pin, pin) // during a reload, dataLock has kept the disk mounted
+	s.dataMountPin = cmp.Or(s.dataMountPin, pin) // during a reload, dataLock has kept the disk mounted
 	daemon := s.daemonProcess()
 	daemon.Late = killCtx
 	daemon.Crashed = eventHook.RecordCrash
-	inherited := s.reloaded || (s.cfg.Mount != "" && mounttab.IsDead(s.cfg.Mount))
+	inheritedMount := s.reloaded || (s.cfg.Mount != "" && mounttab.IsDead(s.cfg.Mount))
 	peerdir.RemoveStopReport(s.cfg.Data)
 
-	code, err := daemon.Run(serving, s.log)
+	code, err := daemon.Run(daemonCtx, s.log)
 	switch {
 	case err != nil || code == 0:
 	case code < 0: // a signal ended it before it answered, so it could not give a reason
@@ -178,27 +179,27 @@ func (s *Supervisor) run(parent context.Context) error {
 	}
 
 	stop()
-	hangUp()
-	if reloads() {
-		parts.Wait()
+	stopListening()
+	if shouldReload() {
+		goroutines.Wait()
 
 		// A request to stop may have arrived during the wait, and it wins over the reload.
-		if reloads() {
+		if shouldReload() {
 			err = s.reloader.execute()
 		}
 	}
 
 	s.holder.Drop()
-	var notifying sync.WaitGroup // beside the rest, which may wait for the disk
-	defer notifying.Wait()
-	if err != nil && (!s.fresh || s.answered.Load()) {
-		notifying.Go(func() { eventHook.NotifyEnded(parent, cli.ExitCode(err), s.ready.Load()) })
+	var hookCalls sync.WaitGroup // beside the rest, which may wait for the disk
+	defer hookCalls.Wait()
+	if err != nil && (!s.isNewPeer || s.daemonAnswered.Load()) {
+		hookCalls.Go(func() { eventHook.NotifyEnded(parent, cli.ExitCode(err), s.ready.Load()) })
 	}
 
-	parts.Wait()
-	<-clients.end(true)
+	goroutines.Wait()
+	<-driveUsers.end(true)
 	// A disk may die after programs have begun to use the drive, and before announce has seen that it serves.
-	s.endMount(err != nil && (inherited || s.ready.Load() || peerdir.DiskIsDead(s.cfg.Data)))
+	s.endMount(err != nil && (inheritedMount || s.ready.Load() || peerdir.DiskIsDead(s.cfg.Data)))
 	if err == nil {
 		last, _ := peerdir.ReadStopReport(s.cfg.Data)
 		err = last.LossError(s.cfg.Data)
@@ -212,7 +213,7 @@ func (s *Supervisor) daemonProcess() child.Process {
 		Name: "daemon", Path: s.executable, Args: []string{"serve", "--supervised", "--data", s.cfg.Data},
 		Out: os.Stderr,
 		Stdin: func() []byte {
-			cfg := DaemonConfig{Config: s.daemonSettings(), Lock: s.lockKey, Pin: s.pin,
+			cfg := DaemonConfig{Config: s.daemonSettings(), Lock: s.lockKey, Pin: s.dataMountPin,
 				Existing: s.ready.Load() || s.reloaded}
 			if !peerdir.HasIdentity(s.cfg.Data) && !cfg.Existing {
 				cfg.Token = s.token
@@ -243,15 +244,15 @@ const conflictsMax = 3
 // isFinalExit reports whether the daemon must not be restarted: it was told to end, it has never served, the cluster
 // has refused it, or its data directory belongs to another process or has lost its identity.
 func (s *Supervisor) isFinalExit(code int) bool {
-	if (code < 0 && s.answered.Load()) || (code > 0 && !s.ready.Load() && s.reloader.revertSettings()) {
+	if (code < 0 && s.daemonAnswered.Load()) || (code > 0 && !s.ready.Load() && s.reloader.revertSettings()) {
 		return false
 	}
 	if code != cli.Conflict {
-		s.conflicts = 0
+		s.lockConflicts = 0
 		return code == 0 || !s.ready.Load() || code == cli.Refused
 	}
-	s.conflicts++
-	return !s.ready.Load() || s.conflicts >= conflictsMax || !peerdir.HasIdentity(s.cfg.Data)
+	s.lockConflicts++
+	return !s.ready.Load() || s.lockConflicts >= conflictsMax || !peerdir.HasIdentity(s.cfg.Data)
 }
 
 func (s *Supervisor) sidecarProcess(cfg peerconf.Config) child.Process {

@@ -22,20 +22,20 @@ func (s *FileService) recordsDir() string { return s.drive.Data.PartPath("upload
 // newDraft records and returns a name for a draft in dir.
 func (s *FileService) newDraft(dir meta.Ino) (string, error) {
 	name := cluster.UploadPrefix + rand.Text()
-	s.active.Store(name, true)
+	s.activeDrafts.Store(name, true)
 	err := disk.MkdirAll(s.recordsDir())
 	if err == nil {
 		err = disk.Replace(s.recordsDir(), name, strconv.AppendUint(nil, uint64(dir), 10))
 	}
 	if err != nil {
-		s.active.Delete(name)
+		s.activeDrafts.Delete(name)
 	}
 	return name, fault.Wrap("record the upload", err)
 }
 
 // endDraft removes a draft unless it was renamed, and then its record. After an error the record stays for a sweep.
 func (s *FileService) endDraft(ctx context.Context, files *vfs.FS, dir meta.Ino, name string) {
-	defer s.active.Delete(name)
+	defer s.activeDrafts.Delete(name)
 	if ctx.Err() != nil {
 		return
 	}
@@ -83,7 +83,7 @@ func (s *FileService) sweepDrafts(ctx context.Context, files *vfs.FS) {
 		if err != nil {
 			continue
 		}
-		if _, used := s.active.LoadOrStore(name, true); !used {
+		if _, used := s.activeDrafts.LoadOrStore(name, true); !used {
 			s.endDraft(ctx, files, meta.Ino(dir), name)
 		}
 	}

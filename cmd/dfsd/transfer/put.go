@@ -40,11 +40,11 @@ func (s *FileService) PutFile(ctx context.Context, req admin.FileAsk, from admin
 			return err
 		}
 
-		u.draft, err = s.newDraft(dir.Ino)
+		u.draftName, err = s.newDraft(dir.Ino)
 		if err != nil {
 			return err
 		}
-		defer s.endDraft(files.lifetime, files.FS, dir.Ino, u.draft)
+		defer s.endDraft(files.fsCtx, files.FS, dir.Ino, u.draftName)
 		return u.store(ctx, from)
 	})
 	return withPath(string(req.Path), err)
@@ -64,10 +64,10 @@ func (s *FileService) userOf(ctx context.Context) vfs.Caller {
 // upload is one call of PutFile.
 type upload struct {
 	requestScopedVFS
-	req         admin.FileAsk
-	user        vfs.Caller
-	dir         meta.Ino
-	name, draft string // in dir
+	req             admin.FileAsk
+	user            vfs.Caller
+	dir             meta.Ino
+	name, draftName string // in dir
 }
 
 // existingFile returns the file that has the name now. Its number is 0 if there is none.
@@ -92,20 +92,20 @@ func (u *upload) existingFile(ctx context.Context) (meta.Inode, error) {
 
 func (u *upload) store(ctx context.Context, from io.Reader) error {
 	// If a client could interrupt this call, the draft might appear after its removal.
-	entry, err := u.Mknod(u.lifetime, u.user, u.dir, u.draft, meta.File, 0o600, 0, nil)
+	entry, err := u.Mknod(u.fsCtx, u.user, u.dir, u.draftName, meta.File, 0o600, 0, nil)
 	if err != nil {
 		return err
 	}
 
-	open, err := u.Open(ctx, entry.Inode.Ino, vfs.OpenMode{Write: true})
+	opened, err := u.Open(ctx, entry.Inode.Ino, vfs.OpenMode{Write: true})
 	if err != nil {
 		return err
 	}
-	defer u.Release(open.Handle)
-	if err := u.receive(ctx, open.Handle, from); err != nil {
+	defer u.Release(opened.Handle)
+	if err := u.receive(ctx, opened.Handle, from); err != nil {
 		return err
 	}
-	if err := u.Fsync(ctx, open.Handle); err != nil {
+	if err := u.Fsync(ctx, opened.Handle); err != nil {
 		return err
 	}
 
@@ -180,7 +180,7 @@ func (u *upload) publish(ctx context.Context, draft meta.Ino) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return u.RenameAs(u.lifetime, u.user, u.dir, u.draft, u.dir, u.name, flags) // endDraft must know the outcome
+	return u.RenameAs(u.fsCtx, u.user, u.dir, u.draftName, u.dir, u.name, flags) // endDraft must know the outcome
 }
 
 // newMode returns the mode of the source, without the rights that the directory's default ACL withholds.
@@ -194,11 +194,11 @@ func (u *upload) newMode(ctx context.Context) (uint32, error) {
 	if err != nil {
 		return 0, err
 	}
-	limit, err := acl.Parse(value)
+	defaultACL, err := acl.Parse(value)
 	if err != nil {
 		return 0, err
 	}
-	return mode & limit.Mode(), nil
+	return mode & defaultACL.Mode(), nil
 }
 
 // inheritAttrs gives the draft the owner, the ACL and the users' attributes of old.

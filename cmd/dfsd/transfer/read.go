@@ -18,7 +18,7 @@ const listPage = 1024 // entries that are read at once
 
 // GetFile implements admin.ManagedPeer.
 func (s *FileService) GetFile(
-	ctx context.Context, req admin.FileAsk, to admin.FileStream, found func(admin.FileEntry) error,
+	ctx context.Context, req admin.FileAsk, to admin.FileStream, onEntry func(admin.FileEntry) error,
 ) error {
 	name := string(req.Path)
 	return s.withCheckedFS(ctx, req, func(ctx context.Context, files requestScopedVFS) error {
@@ -33,7 +33,7 @@ func (s *FileService) GetFile(
 			return err
 		}
 		defer files.Release(open.Handle)
-		if err := found(entryOf(path.Base(name), inode)); err != nil {
+		if err := onEntry(entryOf(path.Base(name), inode)); err != nil {
 			return err
 		}
 
@@ -68,14 +68,14 @@ var errChanged = fault.Advise(
 // the bytes count only if the file still has a name afterwards.
 func (v requestScopedVFS) readPiece(ctx context.Context, ino meta.Ino, h vfs.Handle, off int64, p []byte) error {
 	n, err := v.Read(ctx, h, off, p)
-	var now vfs.Attr
+	var attr vfs.Attr
 	if err == nil {
-		now, err = v.Getattr(ctx, ino)
+		attr, err = v.Getattr(ctx, ino)
 	}
 	if err != nil && !errors.Is(err, fault.Stale) {
 		return err
 	}
-	if n < len(p) || now.Inode.Nlink == 0 {
+	if n < len(p) || attr.Inode.Nlink == 0 {
 		return errChanged
 	}
 	return nil

@@ -25,24 +25,24 @@ var errDenied = fault.Advise(fault.WrapKind("path", fault.Permission, fs.ErrPerm
 
 // withCheckedFS is withRequestFS with the rights that req names.
 func (s *FileService) withCheckedFS(
-	request context.Context, req admin.FileAsk, fn func(context.Context, requestScopedVFS) error,
+	requestCtx context.Context, req admin.FileAsk, fn func(context.Context, requestScopedVFS) error,
 ) error {
 	if !req.CheckRights {
-		return s.withRequestFS(request, fn)
+		return s.withRequestFS(requestCtx, fn)
 	}
 	if s.drive.Config.Mount != "" { // the sidecar asks only while it sees no mount
 		return errNotServing
 	}
 
-	return s.withRequestFS(request, func(ctx context.Context, files requestScopedVFS) error {
-		files.limitedTo = s.subjectOf(request)
+	return s.withRequestFS(requestCtx, func(ctx context.Context, files requestScopedVFS) error {
+		files.rightsSubject = s.subjectOf(requestCtx)
 		return fn(ctx, files)
 	})
 }
 
 // subjectOf returns the sender of a request with the numbers of the drive, or nil for root.
-func (s *FileService) subjectOf(request context.Context) *acl.Subject {
-	caller := admin.CallerOf(request)
+func (s *FileService) subjectOf(requestCtx context.Context) *acl.Subject {
+	caller := admin.CallerOf(requestCtx)
 	if caller.UID == 0 {
 		return nil
 	}
@@ -56,7 +56,7 @@ func (s *FileService) subjectOf(request context.Context) *acl.Subject {
 
 // checkRights returns an error unless the request has all rights of need to an inode.
 func (v requestScopedVFS) checkRights(ctx context.Context, ino meta.Ino, need uint32) error {
-	if v.limitedTo == nil {
+	if v.rightsSubject == nil {
 		return nil
 	}
 
@@ -69,7 +69,7 @@ func (v requestScopedVFS) checkRights(ctx context.Context, ino meta.Ino, need ui
 	}
 
 	file := acl.FilePerms{UID: inode.UID, GID: inode.GID, Mode: inode.Mode, List: list}
-	if !file.May(*v.limitedTo, need) {
+	if !file.May(*v.rightsSubject, need) {
 		return errDenied
 	}
 	return nil
@@ -78,7 +78,7 @@ func (v requestScopedVFS) checkRights(ctx context.Context, ino meta.Ino, need ui
 // checkMayCreateName returns an error unless the request may create a name in dir, in place of old if its number is not
 // 0.
 func (v requestScopedVFS) checkMayCreateName(ctx context.Context, dir, old meta.Inode) error {
-	user := v.limitedTo
+	user := v.rightsSubject
 	if user != nil && old.Ino != 0 && dir.Mode&sticky != 0 && user.UID != dir.UID && user.UID != old.UID {
 		return errDenied
 	}
@@ -88,10 +88,10 @@ func (v requestScopedVFS) checkMayCreateName(ctx context.Context, dir, old meta.
 // ownerFields returns those of the owner and the group of old that the request may give to a file of its own.
 func (v requestScopedVFS) ownerFields(old meta.Inode) meta.SetAttr {
 	owner := meta.SetAttr{UID: old.UID, GID: old.GID, Time: now()}
-	if v.limitedTo == nil {
+	if v.rightsSubject == nil {
 		owner.Mask |= meta.SetUID
 	}
-	if v.limitedTo == nil || v.limitedTo.In(old.GID) {
+	if v.rightsSubject == nil || v.rightsSubject.In(old.GID) {
 		owner.Mask |= meta.SetGID
 	}
 	return owner

@@ -26,16 +26,16 @@ func bobsView(t *testing.T, dirMode, fileMode uint32) (requestScopedVFS, meta.In
 	}
 
 	request := admin.WithCaller(t.Context(), admin.CallerCredentials{UID: bob, Groups: []uint32{bob}})
-	files.limitedTo = newKeeper(t, cluster.Admin).subjectOf(request)
+	files.rightsSubject = newKeeper(t, cluster.Admin).subjectOf(request)
 	return files, file.Ino
 }
 
 func read(files requestScopedVFS, path string) error {
-	file, err := files.resolvePath(files.lifetime, path, nil)
+	file, err := files.resolvePath(files.fsCtx, path, nil)
 	if err != nil {
 		return err
 	}
-	open, err := files.openToRead(files.lifetime, path, file)
+	open, err := files.openToRead(files.fsCtx, path, file)
 	if err == nil {
 		files.Release(open.Handle)
 	}
@@ -68,7 +68,7 @@ func TestCheckedRequestsHaveTheRightsOfAMount(t *testing.T) {
 		check("replace", x.replace, u.store(t.Context(), strings.NewReader("new")))
 
 		if !x.replace {
-			files.limitedTo = nil
+			files.rightsSubject = nil
 			wantText(t, files, "/f", "old")
 		} else if file, err := files.resolvePath(t.Context(), "/f", nil); err != nil || file.UID != bob ||
 			file.GID != bob {

@@ -26,17 +26,17 @@ const (
 
 // FileService stores and reads whole files for admin.ManagedPeer.
 type FileService struct {
-	drive    *drive.Mount
-	slots    *semaphore.Weighted
-	lifetime context.Context
-	cancel   context.CancelCauseFunc
-	active   sync.Map // the names of the drafts that requests use
+	drive        *drive.Mount
+	slots        *semaphore.Weighted
+	serviceCtx   context.Context
+	cancel       context.CancelCauseFunc
+	activeDrafts sync.Map // the names of the drafts that requests use
 }
 
 // New returns the FileService of a peer.
 func New(d *drive.Mount) *FileService {
 	service := &FileService{drive: d, slots: semaphore.NewWeighted(requestsMax)}
-	service.lifetime, service.cancel = context.WithCancelCause(context.Background())
+	service.serviceCtx, service.cancel = context.WithCancelCause(context.Background())
 	return service
 }
 
@@ -70,7 +70,7 @@ func (s *FileService) checkRequestAllowed(ctx context.Context) error {
 	case mount != "":
 		err := fault.New("file", fault.Refused, "this peer's mount %s is not visible here", mount)
 		return fault.Advise(err, "the same command where it is mounted; or dfsctl status")
-	case !s.drive.Started.Load() || s.lifetime.Err() != nil:
+	case !s.drive.Started.Load() || s.serviceCtx.Err() != nil:
 		return errNotServing
 	case role != cluster.Admin:
 		err := fault.New("file", fault.Permission,
@@ -81,18 +81,20 @@ func (s *FileService) checkRequestAllowed(ctx context.Context) error {
 }
 
 // withRequestFS runs fn for a request. The context of fn ends with the request or its file system.
-func (s *FileService) withRequestFS(request context.Context, fn func(context.Context, requestScopedVFS) error) error {
-	if err := s.slots.Acquire(request, 1); err != nil {
-		return fault.WrapKind("file", fault.KindOfContext(request), err)
+func (s *FileService) withRequestFS(
+	requestCtx context.Context, fn func(context.Context, requestScopedVFS) error,
+) error {
+	if err := s.slots.Acquire(requestCtx, 1); err != nil {
+		return fault.WrapKind("file", fault.KindOfContext(requestCtx), err)
 	}
 	defer s.slots.Release(1)
-	if err := s.checkRequestAllowed(request); err != nil {
+	if err := s.checkRequestAllowed(requestCtx); err != nil {
 		return err
 	}
-	return s.drive.WithTempFS(s.lifetime, func(life context.Context, files *vfs.FS) error {
-		ctx, cancel := context.WithCancel(life)
+	return s.drive.WithTempFS(s.serviceCtx, func(fsCtx context.Context, files *vfs.FS) error {
+		ctx, cancel := context.WithCancel(fsCtx)
 		defer cancel()
-		defer context.AfterFunc(request, cancel)()
-		return fn(ctx, requestScopedVFS{FS: files, lifetime: life})
+		defer context.AfterFunc(requestCtx, cancel)()
+		return fn(ctx, requestScopedVFS{FS: files, fsCtx: fsCtx})
 	})
 }

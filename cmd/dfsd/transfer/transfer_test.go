@@ -34,7 +34,7 @@ func must(t *testing.T, errs ...error) {
 // newTree returns the file system of a request, on an empty drive.
 func newTree(t *testing.T) (requestScopedVFS, *fstest.Drive) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	return requestScopedVFS{FS: d.Bare(vfs.Options{}), lifetime: t.Context()}, d
+	return requestScopedVFS{FS: d.Bare(vfs.Options{}), fsCtx: t.Context()}, d
 }
 
 // newKeeper returns the FileService of a serving peer. It has no cluster to visit.
@@ -50,8 +50,8 @@ func newKeeper(t *testing.T, role cluster.Role) *FileService {
 // uploadOf returns an upload of /f.
 func uploadOf(files requestScopedVFS, replace bool) *upload {
 	return &upload{requestScopedVFS: files, req: admin.FileAsk{Mode: 0o644, Replace: replace}, dir: meta.Root,
-		name:  "f",
-		draft: "upload"}
+		name:      "f",
+		draftName: "upload"}
 }
 
 func wantText(t *testing.T, files requestScopedVFS, path, text string) {
@@ -127,7 +127,7 @@ func TestAnUploadIsPrivateUntilItIsDurable(t *testing.T) {
 	u := uploadOf(files, false)
 	must(t, u.store(t.Context(), io.MultiReader(strings.NewReader("text"), atEnd(func() {
 		list, err := files.listDir(t.Context(), meta.Root)
-		if err != nil || len(list) != 1 || string(list[0].Name) != u.draft || list[0].Mode != 0o600 {
+		if err != nil || len(list) != 1 || string(list[0].Name) != u.draftName || list[0].Mode != 0o600 {
 			t.Errorf("during the upload the directory has %v: %v", list, err)
 		}
 	}))))

@@ -17,8 +17,8 @@ const linksMax = 40
 // requestScopedVFS is the drive during one request.
 type requestScopedVFS struct {
 	*vfs.FS
-	lifetime  context.Context // outlasts a client that has gone
-	limitedTo *acl.Subject    // the user whose rights count; nil: the request may do everything
+	fsCtx         context.Context // outlasts a client that has gone
+	rightsSubject *acl.Subject    // the user whose rights count; nil: the request may do everything
 }
 
 // resolvePath returns the inode at the end of path, and follows symbolic links within the drive. Other mounts first
@@ -29,10 +29,10 @@ func (v requestScopedVFS) resolvePath(ctx context.Context, path string, creator 
 		return meta.Inode{}, err
 	}
 
-	trail := []meta.Inode{root.Inode}
+	ancestors := []meta.Inode{root.Inode}
 	rest := strings.Split(path, "/")
 	for links := 0; len(rest) > 0; {
-		dir := trail[len(trail)-1]
+		dir := ancestors[len(ancestors)-1]
 		name := rest[0]
 		rest = rest[1:]
 		switch {
@@ -40,10 +40,10 @@ func (v requestScopedVFS) resolvePath(ctx context.Context, path string, creator 
 			return dir, fault.New("path", fault.NotDir, "%q", path)
 		case name == "" || name == ".":
 			continue
-		case name == ".." && len(trail) == 1:
+		case name == ".." && len(ancestors) == 1:
 			return dir, leavesDriveError(path)
 		case name == "..":
-			trail = trail[:len(trail)-1]
+			ancestors = ancestors[:len(ancestors)-1]
 			continue
 		}
 
@@ -54,7 +54,7 @@ func (v requestScopedVFS) resolvePath(ctx context.Context, path string, creator 
 		case next.Ino == 0:
 			return next, fault.New("path", fault.NotExist, "%q", path)
 		case next.Type != meta.Symlink:
-			trail = append(trail, next)
+			ancestors = append(ancestors, next)
 		case links == linksMax || strings.HasPrefix(next.Target, "/"):
 			return next, leavesDriveError(path)
 		default:
@@ -62,7 +62,7 @@ func (v requestScopedVFS) resolvePath(ctx context.Context, path string, creator 
 			rest = append(strings.Split(next.Target, "/"), rest...)
 		}
 	}
-	return trail[len(trail)-1], nil
+	return ancestors[len(ancestors)-1], nil
 }
 
 func leavesDriveError(path string) error {

@@ -31,10 +31,11 @@ func DescribeSettings(values map[string]peerconf.SettingValue, sources *peerconf
 	if err != nil {
 		doc.Problem = fault.Text(err)
 	}
-	for name, next := range stored {
-		doc.Settings[name] = Setting{SettingValue: next}
-		if now, known := values[name]; known && now.Text != next.Text && !peerconf.OnlyAtCreation(name) {
-			doc.Settings[name] = Setting{now, &next}
+	for name, storedValue := range stored {
+		doc.Settings[name] = Setting{SettingValue: storedValue}
+		if activeValue, known := values[name]; known && activeValue.Text != storedValue.Text &&
+			!peerconf.OnlyAtCreation(name) {
+			doc.Settings[name] = Setting{activeValue, &storedValue}
 		}
 	}
 	return doc

@@ -26,8 +26,8 @@ var (
 		"SSL_CERT_FILE", "USER", "LOGNAME", "TZ", "GOMAXPROCS", "GOGC", "GOMEMLIMIT", "GODEBUG"})
 	// searchPaths are the variables with directories in which programs look for files.
 	searchPaths = []string{"PATH", "LD_LIBRARY_PATH", "TMPDIR", "HOME", "XDG_CONFIG_HOME", "SSL_CERT_DIR"}
-	// ownVariables begin the variables for which dfs sets the values.
-	ownVariables = []string{"RESTIC_PASSWORD", "RESTIC_REPOSITORY", "RESTIC_PROGRESS_FPS", "RESTIC_FROM_"}
+	// reservedPrefixes begin the variables for which dfs sets the values.
+	reservedPrefixes = []string{"RESTIC_PASSWORD", "RESTIC_REPOSITORY", "RESTIC_PROGRESS_FPS", "RESTIC_FROM_"}
 	// pathSuffixes end the names of variables whose values are paths.
 	pathSuffixes = []string{"_FILE", "_DIR", "CACERT", "_CERT", "APPLICATION_CREDENTIALS", "RCLONE_CONFIG"}
 	// secretWords are in the names of variables whose values must not be shown.
@@ -45,7 +45,7 @@ func StorageEnv(stored, env []string) (result []string) {
 	for _, v := range slices.Concat(stored, env) {
 		name, value, _ := strings.Cut(v, "=")
 		general := slices.Contains(generalVariables, strings.ToUpper(name))
-		if !general && (!hasPrefix(name, storagePrefixes) || hasPrefix(name, ownVariables) || value == "") {
+		if !general && (!hasPrefix(name, storagePrefixes) || hasPrefix(name, reservedPrefixes) || value == "") {
 			continue
 		}
 
@@ -107,11 +107,11 @@ func envValue(env []string, name string) string {
 
 // resticEnv completes the stored variables with those of this process. The runs of a schedule get only the stored
 // ones, so that the first run proves the later ones. But version 0.3.0 stored no PATH, and Windows needs many more.
-func resticEnv(stored, own []string, scheduled bool) []string {
+func resticEnv(stored, processEnv []string, scheduled bool) []string {
 	if scheduled && envValue(stored, "PATH") != "" && runtime.GOOS != "windows" {
-		own = nil
+		processEnv = nil
 	}
-	return slices.DeleteFunc(slices.Concat(inheritedEnv(own), stored), func(v string) bool {
+	return slices.DeleteFunc(slices.Concat(inheritedEnv(processEnv), stored), func(v string) bool {
 		dir, temporary := strings.CutPrefix(v, "TMPDIR=")
 		if !temporary {
 			return false

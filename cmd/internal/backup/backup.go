@@ -25,32 +25,32 @@ import (
 )
 
 const (
-	reportInterval     = 2 * time.Second // of progress
-	lockTimeout        = time.Minute     // for the end of another run
-	appearTimeout      = 3 * time.Minute // for the network or the disk of a repository
-	appearPollInterval = 5 * time.Second
-	reportTimeout      = time.Minute // of the result: the daemon may be restarting
+	reportInterval   = 2 * time.Second // of progress
+	lockWaitTimeout  = time.Minute     // for the end of another run
+	repoWaitTimeout  = 3 * time.Minute // for the network or the disk of a repository
+	repoPollInterval = 5 * time.Second
+	reportTimeout    = time.Minute // of the result: the daemon may be restarting
 )
 
 // Causes of failures. All users of all peers see them, so they name no file.
 const (
-	causeProgram    = "restic cannot be started"
-	causeSecret     = "the stored password cannot be read"
-	causeMissing    = "the repository is missing"
-	causePlace      = "the repository is in the wrong place"
-	causePassword   = "the password is wrong"
-	causeLocked     = "the repository is locked"
-	causeFull       = "the disk of the repository is full"
-	causeScratch    = "the disk for restic's temporary files is full"
-	causeStalled    = "the run has made no progress for hours"
-	causeCheck      = "the repository has failed its check"
-	causeOpen       = "the repository cannot be opened"
-	causeSnapshot   = "no snapshot of the directory can be read"
-	causeIncomplete = "some files could not be read"
-	causeUnfinished = "the run was killed, or has ended with its peer"
-	causeSettings   = "the files are saved, but their settings cannot be read"
-	causeRestoring  = "a restore of the directory is incomplete"
-	causeOther      = "restic has failed"
+	causeProgram      = "restic cannot be started"
+	causeSecret       = "the stored password cannot be read"
+	causeMissing      = "the repository is missing"
+	causeBadLocation  = "the repository is in the wrong place"
+	causePassword     = "the password is wrong"
+	causeLocked       = "the repository is locked"
+	causeFull         = "the disk of the repository is full"
+	causeTempDiskFull = "the disk for restic's temporary files is full"
+	causeStalled      = "the run has made no progress for hours"
+	causeCheck        = "the repository has failed its check"
+	causeOpen         = "the repository cannot be opened"
+	causeSnapshot     = "no snapshot of the directory can be read"
+	causeIncomplete   = "some files could not be read"
+	causeUnfinished   = "the run was killed, or has ended with its peer"
+	causeSettings     = "the files are saved, but their settings cannot be read"
+	causeRestoring    = "a restore of the directory is incomplete"
+	causeOther        = "restic has failed"
 )
 
 // runError is an error with one of the causes above.
@@ -125,17 +125,17 @@ type Result struct {
 // backupRun is the state of one run.
 type backupRun struct {
 	Job
-	status   admin.Status
-	result   Result
-	recorded atomic.Bool // the cluster has a record of this backup
-	progress atomic.Pointer[admin.BackupProgress]
+	status         admin.Status
+	result         Result
+	knownToCluster atomic.Bool // the cluster has a record of this backup
+	progress       atomic.Pointer[admin.BackupProgress]
 
-	failedCheck  bool // the last run has ended with causeCheck
-	waitsForRepo bool // the repository may need some time to appear
-	newSchedule  bool // there was no schedule before this run
-	restic       *resticRunner
-	matched      map[string]bool    // the readings of patterns that have matched in the survey
-	record       retentionRunRecord // of this run, once it is complete
+	failedCheck     bool // the last run has ended with causeCheck
+	waitsForRepo    bool // the repository may need some time to appear
+	newSchedule     bool // there was no schedule before this run
+	restic          *resticRunner
+	matchedPatterns map[string]bool    // the readings of patterns that have matched in the survey
+	record          retentionRunRecord // of this run, once it is complete
 }
 
 // ErrRunning is the error of a run while another one is in progress.
@@ -147,7 +147,7 @@ var errRemoved = fault.Advise(fault.New("backup", fault.Canceled, "it was remove
 // Run makes one backup. The cluster learns of a new backup only once its repository is open, so a mistyped command
 // leaves no failure in the status. An interrupted run is not recorded either, but a killed one is.
 func Run(ctx context.Context, job Job) (_ Result, err error) {
-	r := &backupRun{Job: job, matched: map[string]bool{}}
+	r := &backupRun{Job: job, matchedPatterns: map[string]bool{}}
 	if r.Note == nil {
 		r.Note = func(string) {}
 	}
@@ -177,24 +177,24 @@ func Run(ctx context.Context, job Job) (_ Result, err error) {
 		return r.result, err
 	}
 
-	own, known := Find(listing, r.result.ID)
-	if job.IfDue && !IsDue(own) {
+	existing, known := Find(listing, r.result.ID)
+	if job.IfDue && !IsDue(existing) {
 		return r.result, nil
 	}
-	if err := cmp.Or(r.planSchedule(own), r.planExclude(known)); err != nil {
+	if err := cmp.Or(r.planSchedule(existing), r.planExclude(known)); err != nil {
 		return r.result, err
 	}
 
-	r.recorded.Store(known)
-	r.result.EverySeconds = own.EverySeconds
-	r.failedCheck = own.Failures > 0 && own.Cause == causeCheck
-	r.waitsForRepo = job.IfDue && own.Cause != causeOpen && own.Cause != causeMissing
-	used := slices.ContainsFunc(listing.Backups, func(b admin.Backup) bool {
+	r.knownToCluster.Store(known)
+	r.result.EverySeconds = existing.EverySeconds
+	r.failedCheck = existing.Failures > 0 && existing.Cause == causeCheck
+	r.waitsForRepo = job.IfDue && existing.Cause != causeOpen && existing.Cause != causeMissing
+	repoUsedBefore := slices.ContainsFunc(listing.Backups, func(b admin.Backup) bool {
 		return b.Here && Repository(b.Repository) == job.Repository
 	})
 
 	err = r.runWithProgress(ctx, func(ctx context.Context) error {
-		err := r.backUp(ctx, used)
+		err := r.backUp(ctx, repoUsedBefore)
 		if causeOf(err) == causeFull && r.restic != nil {
 			return r.cleanUpFullDisk(ctx, err)
 		}
@@ -242,7 +242,7 @@ func (r *backupRun) lock(ctx context.Context) (unlock func(), err error) {
 	l, err := pidlock.Take(path)
 	if errors.Is(err, fault.Busy) && !r.IfDue {
 		r.Note("waiting for another run of this backup")
-		ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+		ctx, cancel := context.WithTimeout(ctx, lockWaitTimeout)
 		defer cancel()
 		l, err = pidlock.TakeWithin(ctx, path)
 	}
@@ -265,7 +265,7 @@ func (r *backupRun) runWithProgress(ctx context.Context, fn func(context.Context
 	r.progress.Store(&admin.BackupProgress{})
 	reporter.Go(func() {
 		for ok := true; ok; ok = clock.Sleep(ctx, reportInterval) {
-			if r.recorded.Load() && r.reportProgress(ctx) {
+			if r.knownToCluster.Load() && r.reportProgress(ctx) {
 				cancel(errRemoved)
 			}
 		}
@@ -288,8 +288,8 @@ func (r *backupRun) reportProgress(ctx context.Context) bool {
 	return err == nil && !known
 }
 
-// backUp does the work. used says that this peer has written to the repository before.
-func (r *backupRun) backUp(ctx context.Context, used bool) error {
+// backUp does the work. repoUsedBefore says that this peer has written to the repository before.
+func (r *backupRun) backUp(ctx context.Context, repoUsedBefore bool) error {
 	if err := r.checkDir(); err != nil {
 		return withCause(causeSnapshot, err)
 	}
@@ -302,11 +302,11 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 	}
 
 	if err := r.Repository.checkOutside(ctx, r.status); err != nil {
-		return withCause(causePlace, err)
+		return withCause(causeBadLocation, err)
 	}
 
 	r.warnOfPasswordFile(ctx)
-	restic, err := r.awaitRepository(ctx, used)
+	restic, err := r.awaitRepository(ctx, repoUsedBefore)
 	if err != nil {
 		return err
 	}
@@ -336,7 +336,7 @@ func (r *backupRun) backUp(ctx context.Context, used bool) error {
 	}
 	settings, settingsErr := r.readSettings(ctx, snap, owners) // an error must not keep the files from being saved
 
-	restic.exclude = excludeFlags(snap.dir.Name(), r.resticPatterns())
+	restic.excludeArgs = excludeFlags(snap.dir.Name(), r.resticPatterns())
 	began := time.Now()
 	summary, err := restic.backUp(ctx, snap.dir, r.status.Cluster.Name, func(p admin.BackupProgress) {
 		r.progress.Store(&p)
@@ -390,22 +390,22 @@ func (r *backupRun) warnOfPasswordFile(ctx context.Context) {
 
 // awaitRepository is openRepository, but a scheduled run tries for a while. A missed one begins as soon as the machine
 // starts or wakes, when its network or disk may not be there yet.
-func (r *backupRun) awaitRepository(ctx context.Context, used bool) (*resticRunner, error) {
+func (r *backupRun) awaitRepository(ctx context.Context, repoUsedBefore bool) (*resticRunner, error) {
 	interval := time.Duration(r.result.EverySeconds * float64(time.Second))
-	end := time.Now().Add(min(appearTimeout, interval))
+	end := time.Now().Add(min(repoWaitTimeout, interval))
 	for {
-		restic, err := r.openRepository(ctx, used)
+		restic, err := r.openRepository(ctx, repoUsedBefore)
 		absent := causeOf(err) == causeOpen || causeOf(err) == causeMissing
-		if !r.waitsForRepo || !absent || time.Until(end) < appearPollInterval || !clock.Sleep(ctx, appearPollInterval) {
+		if !r.waitsForRepo || !absent || time.Until(end) < repoPollInterval || !clock.Sleep(ctx, repoPollInterval) {
 			return restic, err
 		}
 	}
 }
 
 // openRepository gets the secrets, and creates the repository if that is safe.
-func (r *backupRun) openRepository(ctx context.Context, used bool) (*resticRunner, error) {
-	mayCreate := r.Create || !used
-	missing, err := r.Repository.checkLocal(mayCreate, r.Create)
+func (r *backupRun) openRepository(ctx context.Context, repoUsedBefore bool) (*resticRunner, error) {
+	mayCreate := r.Create || !repoUsedBefore
+	repoMissing, err := r.Repository.checkLocal(mayCreate, r.Create)
 	if err != nil {
 		return nil, err
 	}
@@ -419,7 +419,7 @@ func (r *backupRun) openRepository(ctx context.Context, used bool) (*resticRunne
 		}
 	}
 
-	access, err := r.Access(ctx, stored, missing || (mayCreate && !r.Repository.isLocal()))
+	access, err := r.Access(ctx, stored, repoMissing || (mayCreate && !r.Repository.isLocal()))
 	if err != nil {
 		return nil, err
 	}
@@ -430,11 +430,12 @@ func (r *backupRun) openRepository(ctx context.Context, used bool) (*resticRunne
 	}
 
 	// A known backup needs a separate test only before its secrets are stored, or to wait for the network.
-	if !missing && (!r.recorded.Load() || r.Every != nil || r.Create || (r.waitsForRepo && !r.Repository.isLocal())) {
+	if !repoMissing &&
+		(!r.knownToCluster.Load() || r.Every != nil || r.Create || (r.waitsForRepo && !r.Repository.isLocal())) {
 		err = restic.open(ctx)
-		missing = mayCreate && !r.Repository.isLocal() && causeOf(err) == causeMissing
+		repoMissing = mayCreate && !r.Repository.isLocal() && causeOf(err) == causeMissing
 	}
-	if !missing {
+	if !repoMissing {
 		return restic, err
 	}
 
@@ -475,7 +476,7 @@ func (r *backupRun) finish(ctx context.Context, err error) error {
 			next = "its schedule continues it; dfsctl backup list shows the progress"
 		}
 		return cli.Hint(fault.New("backup", fault.Canceled, "it is not complete"), "%s", next)
-	case err != nil && (!r.recorded.Load() || causeOf(err) == ""):
+	case err != nil && (!r.knownToCluster.Load() || causeOf(err) == ""):
 		return err
 	case err != nil:
 		report.Cause = causeOf(err)

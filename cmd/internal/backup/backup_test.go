@@ -97,7 +97,7 @@ var failures = []struct {
 		causeIncomplete, "1 file could not be read: a\uFFFDb"},
 	{3, `{"message_type":"error","error":{"message":"input/output error"},"during":"archival","item":"a"}`,
 		causeIncomplete, "a (input/output error)"},
-	{1, "Fatal: write /tmp/restic-temp-pack-12: no space left on device\n", causeScratch, ""},
+	{1, "Fatal: write /tmp/restic-temp-pack-12: no space left on device\n", causeTempDiskFull, ""},
 	{1, strings.Replace(noConfig, "%", "The specified blob does not exist.", 1), causeMissing, ""},
 	{99, "new\n", causeOther, "new"},
 }

@@ -86,9 +86,9 @@ func (r *resticRunner) settingsOf(
 	})
 
 	const triesMax = 3 // the times are rounded, so another run may be nearer
-	for i, near := range snapshots[:min(len(snapshots), triesMax)] {
+	for i, snapshot := range snapshots[:min(len(snapshots), triesMax)] {
 		var candidate backedUpDriveSettings
-		if err := r.readJSON(ctx, &candidate, "dump", near.ID, "/"+settingsFile(files.backupID())); err != nil {
+		if err := r.readJSON(ctx, &candidate, "dump", snapshot.ID, "/"+settingsFile(files.backupID())); err != nil {
 			return settings, false, err
 		}
 		if err := candidate.check(); err != nil {
@@ -105,9 +105,9 @@ func (r *resticRunner) settingsOf(
 }
 
 // readSources gives each snapshot the source that the newest run of its backup names. It skips the backup own.
-func (r *resticRunner) readSources(ctx context.Context, snapshots []resticSnapshot, own string) {
+func (r *resticRunner) readSources(ctx context.Context, snapshots []resticSnapshot, skipID string) {
 	slices.SortFunc(snapshots, newestFirst)
-	sources := map[string]string{"": "", own: ""}
+	sources := map[string]string{"": "", skipID: ""}
 	for _, s := range snapshots {
 		if _, known := sources[s.backupID()]; !known && s.hasTag(settingsTag) {
 			var got backedUpDriveSettings

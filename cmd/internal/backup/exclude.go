@@ -65,7 +65,7 @@ func isBadPatternPart(part string) bool {
 
 // storeExclude keeps the patterns for later runs.
 func (r *backupRun) storeExclude() error {
-	if r.Exclude == nil && r.recorded.Load() {
+	if r.Exclude == nil && r.knownToCluster.Load() {
 		return nil
 	}
 	return writePatterns(r.stateDir(), r.result.ID+excludeSuffix, r.result.Exclude)
@@ -82,50 +82,50 @@ func writePatterns(folder, name string, patterns []string) error {
 	return disk.Replace(folder, name, raw)
 }
 
-// plainBrackets returns the reading of a pattern in which brackets stand for themselves, as in "Film [2020]".
-var plainBrackets = strings.NewReplacer(`\\`, `\\`, `\[`, `\[`, "[", "[[]").Replace
+// escapeBrackets returns the reading of a pattern in which brackets stand for themselves, as in "Film [2020]".
+var escapeBrackets = strings.NewReplacer(`\\`, `\\`, `\[`, `\[`, "[", "[[]").Replace
 
 // matchesPattern reports whether a pattern matches a path in the directory. With **, restic may match more.
-func matchesPattern(pattern, at string) bool {
+func matchesPattern(pattern, filePath string) bool {
 	if !path.IsAbs(pattern) {
-		parts := strings.Split(at, "/")
-		at = path.Join(parts[max(0, len(parts)-1-strings.Count(pattern, "/")):]...)
+		parts := strings.Split(filePath, "/")
+		filePath = path.Join(parts[max(0, len(parts)-1-strings.Count(pattern, "/")):]...)
 	}
-	ok, _ := path.Match(pattern, at) // planExclude has checked it
+	ok, _ := path.Match(pattern, filePath) // planExclude has checked it
 	return ok
 }
 
 // isExcluded reports whether a path is sure to be left out, and notes the readings that match it.
-func (r *backupRun) isExcluded(at string) (sure bool) {
+func (r *backupRun) isExcluded(filePath string) (excluded bool) {
 	for _, pattern := range r.result.Exclude {
-		plain := plainBrackets(pattern)
-		if matchesPattern(plain, at) {
-			r.matched[plain] = true
-			sure = true
-		} else if plain != pattern && matchesPattern(pattern, at) {
-			r.matched[pattern] = true
+		literal := escapeBrackets(pattern)
+		if matchesPattern(literal, filePath) {
+			r.matchedPatterns[literal] = true
+			excluded = true
+		} else if literal != pattern && matchesPattern(pattern, filePath) {
+			r.matchedPatterns[pattern] = true
 		}
 	}
-	return sure
+	return excluded
 }
 
 // resticPatterns returns the patterns for restic, after the survey. If a name has the brackets of a pattern, they are
 // no set of characters: "Film [2020]" must not leave out "Film 2".
-func (r *backupRun) resticPatterns() (readings []string) {
+func (r *backupRun) resticPatterns() (patterns []string) {
 	for _, pattern := range r.result.Exclude {
-		plain := plainBrackets(pattern)
-		readings = append(readings, plain)
-		if r.matched[plain] {
+		literal := escapeBrackets(pattern)
+		patterns = append(patterns, literal)
+		if r.matchedPatterns[literal] {
 			continue
 		}
-		if pattern != plain {
-			readings = append(readings, pattern)
+		if pattern != literal {
+			patterns = append(patterns, pattern)
 		}
-		if r.Exclude != nil && !r.matched[pattern] && !strings.Contains(pattern, "**") {
+		if r.Exclude != nil && !r.matchedPatterns[pattern] && !strings.Contains(pattern, "**") {
 			r.Note("--exclude " + cli.ShellQuote(pattern) + " leaves out nothing at present")
 		}
 	}
-	return readings
+	return patterns
 }
 
 // excludeFlags ties patterns to the directory of a run. restic matches whole paths, so a plain ".*" would match

@@ -36,17 +36,17 @@ type MappedOwner struct {
 
 // ownerMapping translates the numbers of a backup to those of this machine. Two owners never get one number.
 type ownerMapping struct {
-	saved, drive namedOwners
-	local        accountIndex
-	ownDrive     bool // the backup is one of this drive
-	rows         []MappedOwner
-	newNumbers   map[ownerID]uint32
-	assigned     map[ownerID]bool // the values of newNumbers
+	backupOwners, driveOwners namedOwners
+	localAccounts             accountIndex
+	isOwnDrive                bool // the backup is one of this drive
+	rows                      []MappedOwner
+	newNumbers                map[ownerID]uint32
+	assigned                  map[ownerID]bool // the values of newNumbers
 }
 
 // newOwnerMapping decides about the people of a backup, and about the other owners that it is known to have.
 func newOwnerMapping(saved namedOwners, owners []ownerID, local accountIndex, ownDrive bool) *ownerMapping {
-	m := &ownerMapping{saved: saved, drive: local.nameOwners(), local: local, ownDrive: ownDrive,
+	m := &ownerMapping{backupOwners: saved, driveOwners: local.nameOwners(), localAccounts: local, isOwnDrive: ownDrive,
 		newNumbers: map[ownerID]uint32{}, assigned: map[ownerID]bool{}}
 
 	for _, p := range saved {
@@ -59,10 +59,10 @@ func newOwnerMapping(saved namedOwners, owners []ownerID, local accountIndex, ow
 	if ownDrive {
 		m.keepNumbers(owners)
 	}
-	for _, early := range []string{reasonByName, reasonNameless} { // the unused numbers must avoid theirs
+	for _, reason := range []string{reasonByName, reasonNameless} { // the unused numbers must avoid theirs
 		for _, o := range owners {
 			if m.isUndecided(o) {
-				if row := m.decideRow(o); row.Reason == early {
+				if row := m.decideRow(o); row.Reason == reason {
 					m.add(row)
 				}
 			}
@@ -84,7 +84,8 @@ func (m *ownerMapping) keepNumbers(owners []ownerID) {
 			if !m.isUndecided(o) || to.isFixed() || m.assigned[to] {
 				continue
 			}
-			row := MappedOwner{Kind: o.Kind, Name: strings.Join(m.saved.names(o), ","), From: o.Number, To: to.Number,
+			row := MappedOwner{Kind: o.Kind, Name: strings.Join(m.backupOwners.names(o), ","), From: o.Number,
+				To:     to.Number,
 				Reason: reasonByName}
 			if row.Name == "" {
 				row.Reason = reasonNameless
@@ -97,15 +98,15 @@ func (m *ownerMapping) keepNumbers(owners []ownerID) {
 // registeredNumber returns the number under which the drive still knows an owner, or 0. It is another one than in the
 // backup if only one of the two machines translates it.
 func (m *ownerMapping) registeredNumber(o ownerID) uint32 {
-	names := m.saved.names(o)
+	names := m.backupOwners.names(o)
 	if len(names) == 0 {
 		return 0
 	}
-	local := m.drive.firstNumbers(o.Kind, names[0])
+	local := m.driveOwners.firstNumbers(o.Kind, names[0])
 	if slices.Contains(local, o.Number) {
 		return o.Number
 	}
-	if len(local) == 1 && len(m.saved.firstNumbers(o.Kind, names[0])) == 1 {
+	if len(local) == 1 && len(m.backupOwners.firstNumbers(o.Kind, names[0])) == 1 {
 		return local[0]
 	}
 	return 0
@@ -114,13 +115,13 @@ func (m *ownerMapping) registeredNumber(o ownerID) uint32 {
 // unclaimedNumber returns the number of an owner, or 0 if it has passed to another person. It also returns 0 if nobody
 // has the number any more, and the owner's account has a new one.
 func (m *ownerMapping) unclaimedNumber(o ownerID) uint32 {
-	then := m.saved.names(o)
-	now := m.local.names(o)
-	if len(then) > 0 && len(now) > 0 && !slices.Contains(then, now[0]) {
+	namesInBackup := m.backupOwners.names(o)
+	localNames := m.localAccounts.names(o)
+	if len(namesInBackup) > 0 && len(localNames) > 0 && !slices.Contains(namesInBackup, localNames[0]) {
 		return 0
 	}
-	if len(then) == 1 && len(now) == 0 && m.local.numberOf(o.Kind, then[0]) != 0 &&
-		len(m.saved.numbers(o.Kind, then[0])) == 1 {
+	if len(namesInBackup) == 1 && len(localNames) == 0 && m.localAccounts.numberOf(o.Kind, namesInBackup[0]) != 0 &&
+		len(m.backupOwners.numbers(o.Kind, namesInBackup[0])) == 1 {
 		return 0
 	}
 	return o.Number
@@ -155,10 +156,10 @@ func (m *ownerMapping) translate(o ownerID) uint32 {
 
 // decideRow returns the row of an owner. To is 0 if it needs an unused number.
 func (m *ownerMapping) decideRow(o ownerID) MappedOwner {
-	names := m.saved.names(o)
+	names := m.backupOwners.names(o)
 	row := MappedOwner{Kind: o.Kind, Name: strings.Join(names, ","), From: o.Number, Reason: reasonAmbiguous}
 	switch {
-	case len(names) == 0 && !m.assigned[o] && len(m.local.names(o)) == 0:
+	case len(names) == 0 && !m.assigned[o] && len(m.localAccounts.names(o)) == 0:
 		row.To = o.Number
 		row.Reason = reasonNameless
 	case len(names) == 0:
@@ -176,16 +177,16 @@ func (m *ownerMapping) decideRow(o ownerID) MappedOwner {
 
 // localNumber returns the number that a person has here, or 0.
 func (m *ownerMapping) localNumber(owner namedOwner) (_ uint32, reason string) {
-	inBackup := m.saved.numbers(owner.Kind, owner.Name)
-	onDrive := m.drive.numbers(owner.Kind, owner.Name)
+	inBackup := m.backupOwners.numbers(owner.Kind, owner.Name)
+	onDrive := m.driveOwners.numbers(owner.Kind, owner.Name)
 	account := owner.Name
-	for _, known := range m.local.drive {
+	for _, known := range m.localAccounts.drivePeople {
 		if known.Kind == owner.Kind && known.Name == owner.Name {
 			account = cmp.Or(known.Account, account)
 		}
 	}
 
-	to := ownerID{owner.Kind, m.local.numberOf(owner.Kind, account)}
+	to := ownerID{owner.Kind, m.localAccounts.numberOf(owner.Kind, account)}
 	switch {
 	case len(inBackup) > 1 && slices.Equal(inBackup, onDrive): // the backup's own drive
 		to = owner.ownerID
@@ -197,7 +198,7 @@ func (m *ownerMapping) localNumber(owner namedOwner) (_ uint32, reason string) {
 		to.Number = onDrive[0]
 	}
 
-	if to.isFixed() || m.assigned[to] || len(m.local.names(to)) > 1 {
+	if to.isFixed() || m.assigned[to] || len(m.localAccounts.names(to)) > 1 {
 		return 0, reasonAmbiguous
 	}
 	return to.Number, reasonByName
@@ -206,13 +207,14 @@ func (m *ownerMapping) localNumber(owner namedOwner) (_ uint32, reason string) {
 // unusedNumber returns a number that nobody else has. It prefers the one that an earlier restore has chosen for the
 // name.
 func (m *ownerMapping) unusedNumber(k people.Kind, name string) uint32 {
-	for _, n := range m.drive.numbers(k, name) {
-		if o := (ownerID{k, n}); !m.assigned[o] && len(m.local.names(o)) == 1 {
+	for _, n := range m.driveOwners.numbers(k, name) {
+		if o := (ownerID{k, n}); !m.assigned[o] && len(m.localAccounts.names(o)) == 1 {
 			return n
 		}
 	}
 	o := ownerID{k, firstUnusedID}
-	for m.assigned[o] || len(m.local.names(o)) > 0 || m.local.nameOf(o) != "" || m.hasOtherName(o.Number, name) {
+	for m.assigned[o] || len(m.localAccounts.names(o)) > 0 || m.localAccounts.nameOf(o) != "" ||
+		m.hasOtherName(o.Number, name) {
 		o.Number += unusedIDStep
 	}
 	return o.Number
@@ -221,7 +223,9 @@ func (m *ownerMapping) unusedNumber(k people.Kind, name string) uint32 {
 // hasOtherName reports whether a user or a group with another name has a number. Both kinds count, because useradd
 // gives a new user's group the user's number.
 func (m *ownerMapping) hasOtherName(number uint32, name string) bool {
-	return slices.ContainsFunc(m.drive, func(p namedOwner) bool { return p.Number == number && p.Name != name }) ||
+	return slices.ContainsFunc(m.driveOwners, func(p namedOwner) bool {
+		return p.Number == number && p.Name != name
+	}) ||
 		slices.ContainsFunc(m.rows, func(r MappedOwner) bool {
 			return r.To == number && cmp.Or(r.registerAs, r.Name) != name
 		})

@@ -27,7 +27,8 @@ func censusOf(drive, accounts namedOwners) accountIndex {
 	}
 	for _, p := range drive {
 		name, account, _ := strings.Cut(p.Name, "/")
-		c.drive = append(c.drive, admin.Person{Kind: p.Kind, Name: name, Account: account, Number: p.Number})
+		c.drivePeople = append(c.drivePeople,
+			admin.Person{Kind: p.Kind, Name: name, Account: account, Number: p.Number})
 	}
 	return c
 }

@@ -22,10 +22,10 @@ type filesNeedingRestore struct {
 
 // unreadableDriveFiles has the unreadable files of a directory, by their paths in it and by their inode numbers.
 type unreadableDriveFiles struct {
-	paths  map[string]bool
-	inodes map[uint64]bool // a check names only one path of each file
-	live   bool            // some of the files are outside of snapshots
-	found  bool            // there are such files, if only in the trash
+	paths        map[string]bool
+	inodes       map[uint64]bool // a check names only one path of each file
+	hasLiveFiles bool            // some of the files are outside of snapshots
+	anyDamaged   bool            // there are such files, if only in the trash
 }
 
 // findDamage asks the peers' indexes, and so reads no file.
@@ -33,14 +33,14 @@ func findDamage(ctx context.Context, c *admin.Client, dir string) (unreadableDri
 	damage := unreadableDriveFiles{paths: map[string]bool{}, inodes: map[uint64]bool{}}
 	err := c.FsckParts(ctx, dir, true, func(part admin.FsckPart) error {
 		for _, f := range part.Damaged {
-			damage.found = true
+			damage.anyDamaged = true
 			if f.Name != nil {
 				f.Path = string(f.Name)
 			}
 			if !f.InTrash {
 				damage.paths[toListedPath(path.Join("/", strings.TrimPrefix(f.Path, dir)))] = true
 				damage.inodes[f.Ino] = true
-				damage.live = damage.live || !strings.Contains(f.Path+"/", "/"+meta.SnapshotsName+"/")
+				damage.hasLiveFiles = damage.hasLiveFiles || !strings.Contains(f.Path+"/", "/"+meta.SnapshotsName+"/")
 			}
 		}
 		return nil
@@ -51,15 +51,15 @@ func findDamage(ctx context.Context, c *admin.Client, dir string) (unreadableDri
 // backupToDriveDiff walks a directory along the listing of a run, in which each folder precedes its contents.
 type backupToDriveDiff struct {
 	filesNeedingRestore
-	damage unreadableDriveFiles
-	open   []backupDiffFolder // from the top to the parent of the last entry
+	damage      unreadableDriveFiles
+	folderStack []backupDiffFolder // from the top to the parent of the last entry
 }
 
 // backupDiffFolder is a folder that both the run and the directory have.
 type backupDiffFolder struct {
-	listed    string            // its path in the run, with a final slash
-	mountPath string            // its path in the mount
-	names     map[string]string // those not yet compared, by their listed form
+	backupPath string            // its path in the run, with a final slash
+	mountPath  string            // its path in the mount
+	names      map[string]string // those not yet compared, by their listed form
 }
 
 // findMissing compares a run with the directory at top.
@@ -76,24 +76,24 @@ func (r *resticRunner) findMissing(
 	return &c.filesNeedingRestore, errors.Join(visitErr, err)
 }
 
-func (d *backupToDriveDiff) enterFolder(listed, at string) error {
-	entries, err := os.ReadDir(at)
+func (d *backupToDriveDiff) enterFolder(backupPath, mountPath string) error {
+	entries, err := os.ReadDir(mountPath)
 	names := make(map[string]string, len(entries))
 	for _, e := range entries {
 		names[toListedPath(e.Name())] = e.Name()
 	}
-	d.open = append(d.open, backupDiffFolder{listed, at, names})
+	d.folderStack = append(d.folderStack, backupDiffFolder{backupPath, mountPath, names})
 	return ignoreAbsent(err)
 }
 
 func (d *backupToDriveDiff) visit(entry resticEntry) error {
-	for len(d.open) > 1 && !strings.HasPrefix(entry.Path, d.open[len(d.open)-1].listed) {
-		d.open = d.open[:len(d.open)-1]
+	for len(d.folderStack) > 1 && !strings.HasPrefix(entry.Path, d.folderStack[len(d.folderStack)-1].backupPath) {
+		d.folderStack = d.folderStack[:len(d.folderStack)-1]
 	}
 
-	folder := d.open[len(d.open)-1]
+	folder := d.folderStack[len(d.folderStack)-1]
 	parent, listed := path.Split(entry.Path)
-	if parent != folder.listed { // a folder above it is missing
+	if parent != folder.backupPath { // a folder above it is missing
 		d.count(entry)
 		return nil
 	}

@@ -88,13 +88,13 @@ type resticOutput struct {
 	note     func(string)
 	redactor *strings.Replacer
 
-	summary resticSummary
-	full    diskFullWatchdog
+	summary      resticSummary
+	fullWatchdog diskFullWatchdog
 
 	mu          sync.Mutex // the callbacks run one at a time
 	lastLines   []string
 	unreadNames []string
-	unread      int
+	unreadCount int
 }
 
 // readMessage takes a line of standard output.
@@ -127,7 +127,7 @@ func (o *resticOutput) readError(line []byte) {
 		if msg.During != "archival" { // the count of the files meets the same errors
 			return
 		}
-		o.unread++
+		o.unreadCount++
 		if len(o.unreadNames) < namesMax {
 			o.unreadNames = append(o.unreadNames,
 				o.sanitize(strings.TrimSuffix(msg.Item+" ("+msg.Error.Message+")", " ()")))
@@ -138,7 +138,7 @@ func (o *resticOutput) readError(line []byte) {
 	}
 
 	text = o.sanitize(text)
-	o.full.observe(text)
+	o.fullWatchdog.observe(text)
 	if strings.Contains(text, retryText) {
 		o.note("restic: " + text)
 	}
@@ -160,11 +160,11 @@ func (o *resticOutput) stderrTail() string {
 
 // unreadableText names some of the files that restic could not read; "": none.
 func (o *resticOutput) unreadableText() string {
-	if o.unread == 0 {
+	if o.unreadCount == 0 {
 		return ""
 	}
-	text := fmt.Sprintf("%s could not be read: %s", cli.Count(o.unread, "file"), strings.Join(o.unreadNames, ", "))
-	if o.unread > len(o.unreadNames) {
+	text := fmt.Sprintf("%s could not be read: %s", cli.Count(o.unreadCount, "file"), strings.Join(o.unreadNames, ", "))
+	if o.unreadCount > len(o.unreadNames) {
 		text += ", ..."
 	}
 	return text

@@ -117,20 +117,20 @@ func (r *restoreRun) translateFile(path string, rights fileRights) error {
 
 	uid := rights.uid
 	gid := rights.gid
-	root := os.Geteuid() == 0
-	if root {
+	isRoot := os.Geteuid() == 0
+	if isRoot {
 		uid = int(r.mapping.translate(userOf(uid)))
 		gid = int(r.mapping.translate(groupOf(gid)))
-	} else if saved, ok := r.groups[toListedPath(path[len(r.target()):])]; ok && saved != unknownGroup {
+	} else if saved, ok := r.gidByPath[toListedPath(path[len(r.target()):])]; ok && saved != unknownGroup {
 		gid = int(r.mapping.translate(groupOf(saved)))
 	} else {
 		gid = unknownGroup
 	}
 
 	if uid != rights.uid || gid != rights.gid {
-		before := rights.Sys().(*syscall.Stat_t).Mode & 0o7777
-		mode := before
-		if err = os.Lchown(path, uid, gid); !root && (err != nil || gid == unknownGroup) {
+		oldMode := rights.Sys().(*syscall.Stat_t).Mode & 0o7777
+		mode := oldMode
+		if err = os.Lchown(path, uid, gid); !isRoot && (err != nil || gid == unknownGroup) {
 			maps.Copy(rights.xattrs, newXattrs)
 			newXattrs, mode, err = rights.xattrs, modeForAnyGroup(mode, rights.xattrs),
 				os.Lchown(path, uid, os.Getegid())
@@ -138,7 +138,7 @@ func (r *restoreRun) translateFile(path string, rights fileRights) error {
 
 		// chown clears the setuid and setgid bits, so the mode is set again.
 		if err == nil && rights.Mode()&fs.ModeSymlink == 0 &&
-			(mode != before || mode&(unix.S_ISUID|unix.S_ISGID) != 0) {
+			(mode != oldMode || mode&(unix.S_ISUID|unix.S_ISGID) != 0) {
 			err = unix.Chmod(path, mode)
 		}
 		if value, ok := rights.xattrs[meta.Capability]; ok {

@@ -63,9 +63,9 @@ func (list namedOwners) firstNumbers(k people.Kind, name string) []uint32 {
 
 // accountIndex knows the people of a drive and the accounts of a machine.
 type accountIndex struct {
-	drive    []admin.Person
-	nameOf   func(ownerID) string             // of an account; "": none
-	numberOf func(people.Kind, string) uint32 // likewise; 0: none
+	drivePeople []admin.Person
+	nameOf      func(ownerID) string             // of an account; "": none
+	numberOf    func(people.Kind, string) uint32 // likewise; 0: none
 }
 
 func readAccountIndex(ctx context.Context, c *admin.Client) (accountIndex, error) {
@@ -79,7 +79,7 @@ func readAccountIndex(ctx context.Context, c *admin.Client) (accountIndex, error
 // names returns the drive's name for a number, and that of another person's account that has it here.
 func (a accountIndex) names(o ownerID) (names []string) {
 	account := a.nameOf(o)
-	for _, p := range a.drive {
+	for _, p := range a.drivePeople {
 		if (ownerID{p.Kind, p.Number}) == o {
 			names = append(names, p.Name)
 			if account == p.Name || account == p.Account {
@@ -95,7 +95,7 @@ func (a accountIndex) names(o ownerID) (names []string) {
 
 // nameOwners names the drive's people and further owners. The result is never nil.
 func (a accountIndex) nameOwners(owners ...ownerID) namedOwners {
-	for _, p := range a.drive {
+	for _, p := range a.drivePeople {
 		owners = append(owners, ownerID{p.Kind, p.Number})
 	}
 	named := namedOwners{}

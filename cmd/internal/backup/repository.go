@@ -32,7 +32,7 @@ var secretInAddress = regexp.MustCompile(`^[^@]*:[^@]*@|\?|,.*=`)
 
 // ParseRepository checks the value of a flag. Its errors do not repeat the text, which may have a password.
 func ParseRepository(flag, text string) (Repository, error) {
-	bad := func(problem, next string) (Repository, error) {
+	invalid := func(problem, next string) (Repository, error) {
 		return "", cli.Hint(fault.New(flag, fault.Invalid, "%s", problem), "%s", strings.ReplaceAll(next, "--to", flag))
 	}
 
@@ -40,14 +40,14 @@ func ParseRepository(flag, text string) (Repository, error) {
 	scheme = strings.ToLower(scheme)
 	switch {
 	case text == "" || (colon && rest == "" && filepath.VolumeName(text) == ""):
-		return bad("the repository is missing", "add --to /mnt/disk/backup, or --to s3:https://HOST/BUCKET")
+		return invalid("the repository is missing", "add --to /mnt/disk/backup, or --to s3:https://HOST/BUCKET")
 	case !colon || filepath.VolumeName(text) != "" || strings.ContainsAny(scheme, `/\`):
 	case scheme == "local":
 		text = rest
 	case scheme == "http" || scheme == "https":
-		return bad("the address does not name its kind of storage", "--to s3:https://HOST/BUCKET")
+		return invalid("the address does not name its kind of storage", "--to s3:https://HOST/BUCKET")
 	case !slices.Contains(schemes, scheme):
-		return bad("restic knows only paths, and addresses that begin with "+strings.Join(schemes, ": ")+":",
+		return invalid("restic knows only paths, and addresses that begin with "+strings.Join(schemes, ": ")+":",
 			"--to sftp:USER@HOST:/PATH for another machine; --to ./NAME for a directory with a colon in its name")
 	default:
 		if rest = strings.TrimRight(rest, "/"); rest == "" {
@@ -59,7 +59,7 @@ func ParseRepository(flag, text string) (Repository, error) {
 
 		address := strings.TrimPrefix(strings.TrimPrefix(rest, "http://"), "https://")
 		if secretInAddress.MatchString(address) {
-			return bad("the address has a password or options, which every user of this machine could read",
+			return invalid("the address has a password or options, which every user of this machine could read",
 				"give them in restic's variables, such as AWS_SECRET_ACCESS_KEY or RESTIC_REST_PASSWORD")
 		}
 		return Repository(scheme + ":" + rest), nil
@@ -76,10 +76,10 @@ func (r Repository) String() string { return cli.Printable(string(r)) }
 
 // withLogin returns the place with the login for a rest-server. Before 0.16.1, restic ignores these variables.
 func (r Repository) withLogin(env []string) string {
-	address, rest := strings.CutPrefix(string(r), "rest:")
+	address, isRest := strings.CutPrefix(string(r), "rest:")
 	password := envValue(env, "RESTIC_REST_PASSWORD")
 	u, err := url.Parse(address)
-	if !rest || password == "" || err != nil || u.Host == "" {
+	if !isRest || password == "" || err != nil || u.Host == "" {
 		return string(r)
 	}
 	u.User = url.UserPassword(cmp.Or(u.User.Username(), envValue(env, "RESTIC_REST_USERNAME")), password)

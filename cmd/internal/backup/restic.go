@@ -46,18 +46,18 @@ var missingTexts = []string{"specified key does not exist", "specified bucket do
 
 // resticRunner runs the program of that name on one repository.
 type resticRunner struct {
-	repository Repository
-	access     admin.BackupAccess
-	env        []string // with the secrets: only the same user can read the variables of a process
-	note       func(string)
-	stallMax   time.Duration
-	fullMax    time.Duration
-	exclude    []string // flags for backUp
+	repository   Repository
+	access       admin.BackupAccess
+	env          []string // with the secrets: only the same user can read the variables of a process
+	note         func(string)
+	stallMax     time.Duration
+	fullRetryMax time.Duration
+	excludeArgs  []string // flags for backUp
 
 	input     []byte    // for standard input
 	rawStdout io.Writer // gets standard output, unless it is nil
 
-	companion func(context.Context, *os.Process) // runs until the process ends, and may pause it; may be nil
+	processMonitor func(context.Context, *os.Process) // runs until the process ends, and may pause it; may be nil
 }
 
 // FindProgram returns the path of restic. It prefers the one that a schedule has stored, because a service may have
@@ -87,7 +87,7 @@ func newRestic(
 		[]string{"RESTIC_REPOSITORY=" + repository.withLogin(access.Env), "RESTIC_PASSWORD=" + string(access.Password),
 			"RESTIC_PROGRESS_FPS=2"})
 	return &resticRunner{repository: repository, access: access, env: env, note: note, stallMax: stallMax,
-		fullMax: fullMax}, nil
+		fullRetryMax: fullRetryMax}, nil
 }
 
 // open checks that the repository exists, and that the secrets are right. It does not wait for all retries, because
@@ -144,11 +144,11 @@ func (r *resticRunner) backUp(
 
 	backUp := func(target string) (*resticOutput, error) {
 		args := []string{"backup", "--json", "--host=" + host, "--tag=dfs", target}
-		return r.callLocking(ctx, dir, watch, append(args, r.exclude...)...)
+		return r.callLocking(ctx, dir, watch, append(args, r.excludeArgs...)...)
 	}
 
 	out, err := backUp(".")
-	if err != nil && out.unread == 0 && strings.Contains(out.stderrTail(), "snapshot is empty") {
+	if err != nil && out.unreadCount == 0 && strings.Contains(out.stderrTail(), "snapshot is empty") {
 		out, err = backUp(filepath.Join("..", filepath.Base(dir.Name()))) // the directory itself
 		out.summary.empty = true
 	}
@@ -207,7 +207,7 @@ func (r *resticRunner) call(
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	out := &resticOutput{progress: progress, note: r.note, redactor: newSecretRedactor(r.env),
-		full: diskFullWatchdog{timeout: r.fullMax, kill: cancel}}
+		fullWatchdog: diskFullWatchdog{timeout: r.fullRetryMax, kill: cancel}}
 	stdout := &lineWriter{onLine: out.readMessage}
 	stderr := &lineWriter{onLine: out.readError}
 
@@ -227,7 +227,7 @@ func (r *resticRunner) call(
 	}
 
 	cmd.WaitDelay = interruptTimeout
-	cmd.SysProcAttr = endWithParent(r.companion != nil)
+	cmd.SysProcAttr = endWithParent(r.processMonitor != nil)
 	if runtime.GOOS != "windows" {
 		cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	}
@@ -238,13 +238,13 @@ func (r *resticRunner) call(
 
 	stdout.flush()
 	stderr.flush()
-	endedAsFull := out.full.stop()
+	endedAsFull := out.fullWatchdog.stop()
 	var exit *exec.ExitError
 	switch {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay) && ctx.Err() == nil: // ssh may keep the pipes open
 		return out, nil
 	case endedAsFull:
-		return out, r.explainExit(1, out.full.refusal, out)
+		return out, r.explainExit(1, out.fullWatchdog.diskFullMessage, out)
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return out,
 			withCause(causeOpen, cli.Hint(fault.New("restic", fault.Timeout, "%s does not answer", r.repository),
@@ -260,50 +260,50 @@ func (r *resticRunner) run(ctx context.Context, cmd *exec.Cmd) error {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	var companion sync.WaitGroup
-	defer companion.Wait()
+	var monitor sync.WaitGroup
+	defer monitor.Wait()
 	defer cancel()
-	if r.companion != nil {
-		companion.Go(func() { r.companion(ctx, cmd.Process) })
+	if r.processMonitor != nil {
+		monitor.Go(func() { r.processMonitor(ctx, cmd.Process) })
 	}
 	return cmd.Wait()
 }
 
 // explainExit returns the error for an exit code and the last messages of restic.
 func (r *resticRunner) explainExit(code int, stderr string, out *resticOutput) error {
-	has := func(texts ...string) bool {
+	stderrHas := func(texts ...string) bool {
 		return slices.ContainsFunc(texts, func(s string) bool { return strings.Contains(stderr, s) })
 	}
 	failure := func(cause string, kind fault.Kind, next string) error {
 		return withCause(cause, cli.Hint(fault.WrapKind("restic", kind, errors.New(stderr)), "%s", next))
 	}
 
-	full := fullText.MatchString(stderr)
+	diskFull := diskFullPattern.MatchString(stderr)
 	cache := envValue(r.env, "RESTIC_CACHE_DIR")
-	unopened := has("unable to open config file", "unable to open repository", "create repository at")
+	openFailed := stderrHas("unable to open config file", "unable to open repository", "create repository at")
 	switch {
 	case code == exitIncomplete:
 		return withCause(causeIncomplete, cli.Hint(fault.WrapKind("the backup is incomplete", fault.Other,
 			errors.New(cmp.Or(out.unreadableText(), stderr))),
 			"try again while all peers run, as a user who may read the files; "+
 				"replace or remove the damaged ones, which dfsctl fsck finds"))
-	case code == exitPassword || has("wrong password"):
+	case code == exitPassword || stderrHas("wrong password"):
 		return withCause(causePassword, cli.Hint(fault.New("backup", fault.Permission, "the password does not open %s",
 			r.repository), "give the password with which the repository was created"))
-	case code == exitLocked || has("already locked"):
+	case code == exitLocked || stderrHas("already locked"):
 		return failure(causeLocked, fault.Busy, "wait until the other restic has ended; if none runs, restic unlock")
-	case full && has("restic-temp-pack-", "restic-check-cache-"):
-		return failure(causeScratch, fault.NoSpace, "make room there, or repeat the command with another TMPDIR")
-	case full && cache != "" && has(cache+string(filepath.Separator)):
-		return failure(causeScratch, fault.NoSpace, "make room there, or choose another RESTIC_CACHE_DIR")
-	case full:
+	case diskFull && stderrHas("restic-temp-pack-", "restic-check-cache-"):
+		return failure(causeTempDiskFull, fault.NoSpace, "make room there, or repeat the command with another TMPDIR")
+	case diskFull && cache != "" && stderrHas(cache+string(filepath.Separator)):
+		return failure(causeTempDiskFull, fault.NoSpace, "make room there, or choose another RESTIC_CACHE_DIR")
+	case diskFull:
 		return failure(causeFull, fault.NoSpace, "make room there; restic forget --prune removes old backups")
 	// Old versions also ask whether there is a repository after a refusal or a failure of the network.
-	case code == exitMissing || (has("unable to open config file") && has(missingTexts...)):
+	case code == exitMissing || (stderrHas("unable to open config file") && stderrHas(missingTexts...)):
 		return r.repository.missingError("")
-	case unopened && strings.HasPrefix(string(r.repository), "sftp:"):
+	case openFailed && strings.HasPrefix(string(r.repository), "sftp:"):
 		return failure(causeOpen, fault.Other, "check the address; a schedule needs an SSH key without a passphrase")
-	case unopened:
+	case openFailed:
 		return failure(causeOpen, fault.Other, "check the address, the rights, and keys such as AWS_ACCESS_KEY_ID")
 	}
 	return failure(causeOther, fault.Other, "remove that cause, and try again; restic check tests the repository")

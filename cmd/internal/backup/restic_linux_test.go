@@ -60,9 +60,9 @@ func TestARunEndsWhenSFTPRefusesItsWrites(t *testing.T) {
 	if err := errors.Join(os.WriteFile(bin+"/ssh", []byte(script), 0o755), tool.create(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	tool.fullMax = time.Millisecond
+	tool.fullRetryMax = time.Millisecond
 	out, err := tool.call(t.Context(), nil, nil, "backup", "--json", server)
-	if causeOf(err) != causeFull || !strings.Contains(err.Error(), out.full.refusal) {
+	if causeOf(err) != causeFull || !strings.Contains(err.Error(), out.fullWatchdog.diskFullMessage) {
 		t.Error(err)
 	}
 }

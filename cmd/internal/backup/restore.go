@@ -61,22 +61,22 @@ type RestoreResult struct {
 type restoreRun struct {
 	RestoreJob
 	backedUpDriveSettings
-	self     admin.SelfStatus
-	drive    string // its id
-	sameRun  bool   // the settings and the files are from one run
-	resumed  string // the snapshot of an interrupted restore in the directory, see markedSnapshot
-	failures int    // of settings
+	self            admin.SelfStatus
+	driveID         string // its id
+	sameRun         bool   // the settings and the files are from one run
+	resumedSnapshot string // the snapshot of an interrupted restore in the directory, see markedSnapshot
+	failedSettings  int    // of settings
 
-	mapping *ownerMapping        // nil: the backup has no names
-	missing *filesNeedingRestore // nil: all files are restored
+	mapping      *ownerMapping        // nil: the backup has no names
+	missingFiles *filesNeedingRestore // nil: all files are restored
 
 	// Only without root:
-	groups     map[string]int // of the backup's paths; restic sets none unless it can set the owner too
-	unreadable bool           // a mode keeps the owner from reading a file
+	gidByPath          map[string]int // of the backup's paths; restic sets none unless it can set the owner too
+	hasUnreadableFiles bool           // a mode keeps the owner from reading a file
 }
 
 func newRestoreRun(j RestoreJob, st admin.Status) *restoreRun {
-	return &restoreRun{RestoreJob: j, self: st.Self, drive: st.Cluster.ID, groups: map[string]int{}}
+	return &restoreRun{RestoreJob: j, self: st.Self, driveID: st.Cluster.ID, gidByPath: map[string]int{}}
 }
 
 // Restore copies the files and the settings of a backup into a drive. It only reads the repository.
@@ -101,7 +101,7 @@ func Restore(ctx context.Context, job RestoreJob) (doc RestoreResult, err error)
 		return doc, err
 	}
 
-	restic, files, err := r.findSnapshot(ctx)
+	restic, snapshot, err := r.findSnapshot(ctx)
 	if causeOf(err) == causeMissing {
 		return doc, cli.Hint(fault.New(opRestore, fault.NotExist, "no repository is at %s", job.Repository),
 			"check --from, and mount its disk")
@@ -109,34 +109,34 @@ func Restore(ctx context.Context, job RestoreJob) (doc RestoreResult, err error)
 		return doc, err
 	}
 
-	sum := cmp.Or(files.Size, &fileAndByteTotals{})
+	sum := cmp.Or(snapshot.Size, &fileAndByteTotals{})
 	if job.MissingFrom == "" {
-		err = r.restore(ctx, restic, files)
-	} else if err = r.restoreMissing(ctx, restic, files); err == nil {
-		sum = &r.missing.fileAndByteTotals
+		err = r.restore(ctx, restic, snapshot)
+	} else if err = r.restoreMissing(ctx, restic, snapshot); err == nil {
+		sum = &r.missingFiles.fileAndByteTotals
 	}
 
-	return RestoreResult{Schema: admin.Schema, Path: admin.Path(job.Dir), Snapshot: files.ID, Taken: files.Time,
+	return RestoreResult{Schema: admin.Schema, Path: admin.Path(job.Dir), Snapshot: snapshot.ID, Taken: snapshot.Time,
 		Settings: append([]admin.DirSettings{}, r.Directories...), EverySeconds: r.EverySeconds,
 		Files: sum.Files, Bytes: sum.Bytes, Owners: cmp.Or(r.mapping, &ownerMapping{}).rows, Options: r.Options}, err
 }
 
 // restore decides on the owners, and fills the directory.
-func (r *restoreRun) restore(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
-	if r.missing != nil {
+func (r *restoreRun) restore(ctx context.Context, restic *resticRunner, snapshot resticSnapshot) error {
+	if r.missingFiles != nil {
 		if err := r.checkRoom(ctx); err != nil {
 			return err
 		}
 	}
-	if err := r.planOwners(ctx, restic, files); err != nil {
+	if err := r.planOwners(ctx, restic, snapshot); err != nil {
 		return err
 	}
 	if byNames := r.mapping != nil && r.sameRun && os.Geteuid() == 0; r.Confirm || (hasOwners && !byNames) {
-		if err := r.confirmOwners(ctx, restic, files); err != nil {
+		if err := r.confirmOwners(ctx, restic, snapshot); err != nil {
 			return err
 		}
 	}
-	return r.fillTarget(ctx, restic, files)
+	return r.fillTarget(ctx, restic, snapshot)
 }
 
 // checkTarget returns an error unless the drive serves, and the directory is missing or empty, or has a mark.
@@ -146,8 +146,8 @@ func (r *restoreRun) checkTarget() error {
 			"dfsctl wait ready")
 	}
 	entries, err := os.ReadDir(r.target())
-	r.resumed = markedSnapshot(entries)
-	if (err == nil && (len(entries) == 0 || r.resumed != "")) || errors.Is(err, os.ErrNotExist) {
+	r.resumedSnapshot = markedSnapshot(entries)
+	if (err == nil && (len(entries) == 0 || r.resumedSnapshot != "")) || errors.Is(err, os.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return cli.Hint(fault.WrapKind(opRestore, fault.Invalid, err), "give a new or empty directory")
@@ -165,9 +165,9 @@ func (r *restoreRun) checkTarget() error {
 func (r *restoreRun) target() string { return filepath.Join(r.self.Mount, r.Dir) }
 
 // commandLine returns the arguments of dfsctl for this restore.
-func (r *restoreRun) commandLine(files resticSnapshot) string {
+func (r *restoreRun) commandLine(snapshot resticSnapshot) string {
 	text := fmt.Sprintf("backup restore %s --from %s --snapshot %.8s", cli.ShellQuote(r.target()),
-		cli.ShellQuote(string(r.Repository)), files.ID)
+		cli.ShellQuote(string(r.Repository)), snapshot.ID)
 	if r.MissingFrom != "" {
 		text += " --missing-from " + cli.ShellQuote(filepath.Join(r.self.Mount, r.MissingFrom))
 	}
@@ -175,9 +175,9 @@ func (r *restoreRun) commandLine(files resticSnapshot) string {
 }
 
 // findSnapshot opens the repository, chooses the files, and reads their settings.
-func (r *restoreRun) findSnapshot(ctx context.Context) (restic *resticRunner, files resticSnapshot, err error) {
+func (r *restoreRun) findSnapshot(ctx context.Context) (restic *resticRunner, snapshot resticSnapshot, err error) {
 	if err := r.Repository.checkPresent(); err != nil {
-		return nil, files, err
+		return nil, snapshot, err
 	}
 
 	access, err := r.Access(ctx)
@@ -198,38 +198,38 @@ func (r *restoreRun) findSnapshot(ctx context.Context) (restic *resticRunner, fi
 		}) {
 			restic.readSources(ctx, snapshots, "")
 		}
-		files, err = r.chooseRun(ctx, snapshots, func(s *resticSnapshot) { restic.measure(ctx, s) })
+		snapshot, err = r.chooseRun(ctx, snapshots, func(s *resticSnapshot) { restic.measure(ctx, s) })
 	}
 	if err != nil {
-		return nil, files, err
+		return nil, snapshot, err
 	}
 
 	if r.MissingFrom == "" {
-		r.Note("restoring " + files.String() + ": " + files.Size.String())
+		r.Note("restoring " + snapshot.String() + ": " + snapshot.Size.String())
 	}
 	for _, s := range snapshots {
-		if s.hasTag(incompleteTag) && s.backupID() == files.backupID() && !s.Time.Before(files.Time) {
+		if s.hasTag(incompleteTag) && s.backupID() == snapshot.backupID() && !s.Time.Before(snapshot.Time) {
 			r.Note("the snapshot " + s.String() + " lacks the files that its run could not read")
 		}
 	}
 
-	r.backedUpDriveSettings, r.sameRun, err = restic.settingsOf(ctx, snapshots, files)
+	r.backedUpDriveSettings, r.sameRun, err = restic.settingsOf(ctx, snapshots, snapshot)
 	switch {
 	case err != nil:
 		err = cli.Hint(fault.Wrap("the settings of the backup cannot be read", fault.WithoutAdvice(err)),
-			"try again; for the files alone: restic restore %.8s --target DIR", files.ID)
+			"try again; for the files alone: restic restore %.8s --target DIR", snapshot.ID)
 	case r.Schema == 0:
 		r.Note("this backup has only files: set layouts, trash times, quotas, schedules and the top's mode by hand")
 	case !r.sameRun:
 		r.Note("the settings of this run are not in the repository, so those of the nearest run are used")
 	}
-	return restic, files, err
+	return restic, snapshot, err
 }
 
 // fillTarget does the work. Until it is complete, the directory is closed to other users: they must not see files that
 // the top's mode protects, nor lay links for restic. Layouts come first, so that files are stored in the right way.
 // Quotas come last, because a directory may have been over its limit.
-func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
+func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, snapshot resticSnapshot) error {
 	unlock, err := r.lock()
 	if err != nil {
 		return err
@@ -246,8 +246,8 @@ func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, files
 		return err
 	}
 
-	if r.resumed != "" {
-		err = r.checkResumed(ctx, files)
+	if r.resumedSnapshot != "" {
+		err = r.checkResumed(ctx, snapshot)
 	} else if err = r.claimTarget(dir); err != nil {
 		err = errors.Join(err, oldAttrs.applyTo(dir))
 	}
@@ -255,13 +255,13 @@ func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, files
 		return err
 	}
 
-	begun := backups.UnfinishedRestore{Mark: admin.Path(filepath.ToSlash(markPath(r.Dir, files.ID))),
-		Command: r.commandLine(files)}
-	if err := begun.Save(r.Client.Data()); err != nil {
+	restoreRecord := backups.UnfinishedRestore{Mark: admin.Path(filepath.ToSlash(markPath(r.Dir, snapshot.ID))),
+		Command: r.commandLine(snapshot)}
+	if err := restoreRecord.Save(r.Client.Data()); err != nil {
 		r.Note("dfsctl status will not show this restore: " + fault.Text(err))
 	}
-	err = withIncompleteMark(ctx, markPath(r.target(), files.ID), func() error {
-		if err := r.restoreFiles(ctx, restic, files); err != nil {
+	err = withIncompleteMark(ctx, markPath(r.target(), snapshot.ID), func() error {
+		if err := r.restoreFiles(ctx, restic, snapshot); err != nil {
 			return r.warnOfOwners(err)
 		}
 		return r.warnOfOwners(r.restoreOwners(ctx))
@@ -279,16 +279,16 @@ func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, files
 			"repeat the command to go on; until then %s is closed to other users", cli.ShellQuote(r.target()))
 	}
 
-	begun.Remove(r.Client.Data())
+	restoreRecord.Remove(r.Client.Data())
 	r.restoreLimits(ctx)
 	r.renameTrashes()
 	r.noteFailure(".", "the patterns of --exclude", writePatterns(stateDirOf(r.Client),
 		backups.ID(r.self.ID, r.Dir, string(r.Repository))+restoredSuffix, r.Exclude))
 	r.noteFailure(".", "its mode, owner and attributes", cmp.Or(r.Top, oldAttrs).applyTo(dir))
 	r.restoreSharing(ctx)
-	if r.failures > 0 {
+	if r.failedSettings > 0 {
 		return cli.Hint(fault.New(opRestore, fault.Other, "the files are back, but %s failed",
-			cli.Count(r.failures, "setting")), "set those by hand")
+			cli.Count(r.failedSettings, "setting")), "set those by hand")
 	}
 	return nil
 }
@@ -296,7 +296,7 @@ func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, files
 // claimTarget closes the directory to other users, and checks that it is still empty.
 func (r *restoreRun) claimTarget(dir *os.File) error {
 	err := cmp.Or(closeToOthers(dir), r.checkTarget())
-	if err == nil && r.resumed != "" {
+	if err == nil && r.resumedSnapshot != "" {
 		return fault.New(opRestore, fault.NotEmpty, "another restore has begun in %s", cli.Printable(r.target()))
 	}
 	if err == nil && r.ReplaceEmpty {
@@ -306,43 +306,43 @@ func (r *restoreRun) claimTarget(dir *os.File) error {
 }
 
 // checkResumed returns an error unless the interrupted restore can go on with these files.
-func (r *restoreRun) checkResumed(ctx context.Context, files resticSnapshot) error {
-	if !strings.HasPrefix(files.ID, r.resumed) {
+func (r *restoreRun) checkResumed(ctx context.Context, snapshot resticSnapshot) error {
+	if !strings.HasPrefix(snapshot.ID, r.resumedSnapshot) {
 		return cli.Hint(fault.New(opRestore, fault.NotEmpty, "%s has a part of the snapshot %s",
-			cli.Printable(r.target()), r.resumed), "leave --snapshot out, or give a new or empty directory")
+			cli.Printable(r.target()), r.resumedSnapshot), "leave --snapshot out, or give a new or empty directory")
 	}
 	shortened := map[string]bool{}
 	listed, _ := r.Client.AcceptShortened(ctx, r.Dir, false) // without the list, these files count as changed
 	for _, file := range listed.Files {
 		shortened[filepath.Join(r.self.Mount, string(file))] = true
 	}
-	return checkPartialRestore(markPath(r.target(), files.ID), r.self.Mount, shortened)
+	return checkPartialRestore(markPath(r.target(), snapshot.ID), r.self.Mount, shortened)
 }
 
 // restoreFiles does the part of the work that needs the mark.
-func (r *restoreRun) restoreFiles(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
-	if r.resumed != "" {
+func (r *restoreRun) restoreFiles(ctx context.Context, restic *resticRunner, snapshot resticSnapshot) error {
+	if r.resumedSnapshot != "" {
 		r.Note("resuming the interrupted restore; a restic older than 0.17 fetches the finished files again")
 		if err := reopenPartialRestore(r.target()); err != nil {
 			return err
 		}
 	}
 
-	if r.resumed != "" && r.missing != nil {
-		if err := clearPartialRestore(markPath(r.target(), files.ID)); err != nil {
+	if r.resumedSnapshot != "" && r.missingFiles != nil {
+		if err := clearPartialRestore(markPath(r.target(), snapshot.ID)); err != nil {
 			return err
 		}
 	}
 
 	if r.sameRun {
-		r.dropExcluded(ctx, restic, files)
+		r.dropExcluded(ctx, restic, snapshot)
 		r.restoreLayouts(ctx)
 		if r.Empty {
 			return ctx.Err()
 		}
 	}
 
-	err := r.copyFiles(ctx, restic, files)
+	err := r.copyFiles(ctx, restic, snapshot)
 	if !r.sameRun {
 		r.restoreLayouts(ctx)
 	}
@@ -364,7 +364,7 @@ func (r *restoreRun) lock() (unlock func(), err error) {
 }
 
 // copyFiles runs restic. The progress comes from the mount, because restic reports none before 0.16.
-func (r *restoreRun) copyFiles(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
+func (r *restoreRun) copyFiles(ctx context.Context, restic *resticRunner, snapshot resticSnapshot) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var reporter sync.WaitGroup
 	defer reporter.Wait()
@@ -388,16 +388,17 @@ func (r *restoreRun) copyFiles(ctx context.Context, restic *resticRunner, files 
 	})
 
 	if r.hasStripedLayout(ctx) {
-		if r.resumed != "" {
+		if r.resumedSnapshot != "" {
 			r.makeRoom(ctx, restic.note)
 		}
-		restic.companion = func(ctx context.Context, p *os.Process) { r.convertInRounds(ctx, p, restic.note) }
+		restic.processMonitor = func(ctx context.Context, p *os.Process) { r.convertInRounds(ctx, p, restic.note) }
 	}
-	if r.unreadable {
+	if r.hasUnreadableFiles {
 		restic.note("only root may read some of the files, so restic does not read the result again to verify it")
 	}
 
-	args := []string{"restore", "--no-lock", fmt.Sprint("--verify=", !r.unreadable), "--target=" + r.target(), files.ID}
+	args := []string{"restore", "--no-lock", fmt.Sprint("--verify=", !r.hasUnreadableFiles), "--target=" + r.target(),
+		snapshot.ID}
 	restore := func(flags ...string) error {
 		args := slices.Concat(args, flags)
 		out, err := restic.call(ctx, nil, nil, append(args, "--sparse")...)
@@ -407,8 +408,8 @@ func (r *restoreRun) copyFiles(ctx context.Context, restic *resticRunner, files 
 		return err
 	}
 
-	if r.missing != nil {
-		return restoreInBatches(r.target(), r.missing.paths, includesMax(), restore)
+	if r.missingFiles != nil {
+		return restoreInBatches(r.target(), r.missingFiles.paths, includesMax(), restore)
 	}
 	return restore()
 }

@@ -98,20 +98,20 @@ func candidateRuns(snapshots []resticSnapshot, id string) []resticSnapshot {
 func newestFirst(a, b resticSnapshot) int { return b.Time.Compare(a.Time) }
 
 // sampleRuns measures and returns some runs of one backup: the recent ones, older ones at doubling distances, the
-// oldest, and the last one before a loss. lost says that the newest has at most half the files of another.
-func sampleRuns(runs []resticSnapshot, measure func(*resticSnapshot)) (sampled []resticSnapshot, lost bool) {
-	larger := func(i int) bool {
+// oldest, and the last one before a loss. hasLoss says that the newest has at most half the files of another.
+func sampleRuns(runs []resticSnapshot, measure func(*resticSnapshot)) (sampled []resticSnapshot, hasLoss bool) {
+	isMuchLarger := func(i int) bool {
 		measure(&runs[i])
 		sampled = append(sampled, runs[i])
 		return runs[0].Size.isAtMostHalfOf(runs[i].Size)
 	}
 	for last, i := -1, 0; last < i; {
-		if larger(i) && !lost {
-			lost = true
+		if isMuchLarger(i) && !hasLoss {
+			hasLoss = true
 
 			// A binary search finds the last run before the loss.
 			for after, before := last, i; before-after > 1; {
-				if middle := (after + before) / 2; larger(middle) {
+				if middle := (after + before) / 2; isMuchLarger(middle) {
 					before = middle
 				} else {
 					after = middle
@@ -123,48 +123,48 @@ func sampleRuns(runs []resticSnapshot, measure func(*resticSnapshot)) (sampled [
 		}
 		i = min(i, len(runs)-1)
 	}
-	return sampled, lost
+	return sampled, hasLoss
 }
 
 // compareRuns returns the runs to choose from, and a reason if the first one may be the wrong one.
 func compareRuns(
 	runs []resticSnapshot, now time.Time, measure func(*resticSnapshot),
-) (shown []resticSnapshot, doubt string) {
+) (shown []resticSnapshot, ambiguity string) {
 	byBackup := map[string][]resticSnapshot{}
 	for _, s := range runs {
 		b := cmp.Or(s.source, s.backupID(), strings.Join(s.Paths, " "))
 		byBackup[b] = append(byBackup[b], s)
 	}
 
-	several := len(byBackup) > 1
+	severalBackups := len(byBackup) > 1
 	for _, runs := range byBackup {
 		ids := make([]string, len(runs))
 		for i, s := range runs {
 			ids[i] = s.backupID()
 		}
 		ids = slices.Compact(ids) // an id that is left twice has run beside another, perhaps on a split drive
-		several = several || len(slices.Compact(slices.Sorted(slices.Values(ids)))) < len(ids)
+		severalBackups = severalBackups || len(slices.Compact(slices.Sorted(slices.Values(ids)))) < len(ids)
 		sampled, lost := sampleRuns(runs, measure)
 		shown = append(shown, sampled...)
 		if lost {
-			doubt = "the newest run has lost half of its files or more"
+			ambiguity = "the newest run has lost half of its files or more"
 		}
 	}
 
 	slices.SortFunc(shown, newestFirst)
-	if several { // the newest may be that of a new and empty drive
-		doubt = "the repository has several backups"
+	if severalBackups { // the newest may be that of a new and empty drive
+		ambiguity = "the repository has several backups"
 	} else if runs[0].Time.After(now.Add(clockSlack)) {
-		doubt = "a run is dated in the future, so the newest one is not known"
+		ambiguity = "a run is dated in the future, so the newest one is not known"
 	}
-	return shown, doubt
+	return shown, ambiguity
 }
 
 // chooseRun returns the run to restore. If that is in doubt, it lists runs, and asks or fails.
 func (r *restoreRun) chooseRun(
 	ctx context.Context, snapshots []resticSnapshot, measure func(*resticSnapshot),
 ) (resticSnapshot, error) {
-	id := cmp.Or(r.RestoreJob.Snapshot, r.resumed)
+	id := cmp.Or(r.RestoreJob.Snapshot, r.resumedSnapshot)
 	runs := candidateRuns(snapshots, id)
 	if len(runs) == 0 {
 		return resticSnapshot{}, cli.Hint(fault.New(opRestore, fault.NotExist, "the repository has no %s",
@@ -172,10 +172,10 @@ func (r *restoreRun) chooseRun(
 	}
 
 	r.Note("counting the files in the repository")
-	shown, doubt := compareRuns(runs, time.Now(), measure)
+	shown, ambiguity := compareRuns(runs, time.Now(), measure)
 	if id != "" && len(runs) > 1 {
-		doubt = "several runs begin with " + id
-	} else if id != "" || doubt == "" {
+		ambiguity = "several runs begin with " + id
+	} else if id != "" || ambiguity == "" {
 		return shown[0], ctx.Err()
 	}
 
@@ -187,10 +187,10 @@ func (r *restoreRun) chooseRun(
 	}
 
 	if r.Ask == nil {
-		return resticSnapshot{}, cli.Hint(fault.New(opRestore, fault.Invalid, "%s", doubt),
+		return resticSnapshot{}, cli.Hint(fault.New(opRestore, fault.Invalid, "%s", ambiguity),
 			"choose one with --snapshot ID")
 	}
-	r.Note(doubt)
+	r.Note(ambiguity)
 	for {
 		id, err := r.Ask(ctx, "Which run should be restored? Type its id:")
 		if err != nil {

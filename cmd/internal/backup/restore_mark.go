@@ -28,7 +28,7 @@ If the restore no longer runs, repeat its command. Change nothing here until it 
 
 const (
 	markRenewInterval = 2 * time.Second
-	markAhead         = 5 * time.Second // covers the writes between the last renewal and a kill
+	markMtimeLead     = 5 * time.Second // covers the writes between the last renewal and a kill
 )
 
 var markName = regexp.MustCompile(`^RESTORE-INCOMPLETE-([0-9a-f]{8})\.txt$`)
@@ -64,15 +64,15 @@ func withIncompleteMark(ctx context.Context, mark string, work func() error) err
 	// After a failure the next restore takes more files for changed ones, which is safe.
 	renew := func(ahead time.Duration) { _ = os.Chtimes(mark, time.Time{}, time.Now().Add(ahead)) }
 	ctx, cancel := context.WithCancel(ctx)
-	var renewing sync.WaitGroup
-	renewing.Go(func() {
-		for renew(markAhead); clock.Sleep(ctx, markRenewInterval); renew(markAhead) {
+	var renewer sync.WaitGroup
+	renewer.Go(func() {
+		for renew(markMtimeLead); clock.Sleep(ctx, markRenewInterval); renew(markMtimeLead) {
 		}
 	})
 
 	err = work()
 	cancel()
-	renewing.Wait()
+	renewer.Wait()
 	if err != nil {
 		renew(0)
 		return err
@@ -86,8 +86,8 @@ func withIncompleteMark(ctx context.Context, mark string, work func() error) err
 
 // checkPartialRestore returns an error unless an interrupted restore is as it was left. Going on would overwrite later
 // work. A folder that has only lost an entry counts too: its times no longer show whether it was moved here.
-// shortened has the files whose ends a power cut has taken. That changes their ctime, but not their mtime.
-func checkPartialRestore(mark, mount string, shortened map[string]bool) error {
+// shortenedFiles has the files whose ends a power cut has taken. That changes their ctime, but not their mtime.
+func checkPartialRestore(mark, mount string, shortenedFiles map[string]bool) error {
 	dir := filepath.Dir(mark)
 	top, err := os.Stat(dir)
 	markInfo, markErr := os.Lstat(mark)
@@ -109,7 +109,7 @@ func checkPartialRestore(mark, mount string, shortened map[string]bool) error {
 		}
 
 		info, err := e.Info()
-		if err == nil && shortened[path] && !info.ModTime().After(markInfo.ModTime()) {
+		if err == nil && shortenedFiles[path] && !info.ModTime().After(markInfo.ModTime()) {
 			return nil
 		}
 		if err == nil && changeTime(info).After(markInfo.ModTime()) {

@@ -20,28 +20,28 @@ import (
 )
 
 // restoreMissing is restore for a job with MissingFrom.
-func (r *restoreRun) restoreMissing(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
+func (r *restoreRun) restoreMissing(ctx context.Context, restic *resticRunner, snapshot resticSnapshot) error {
 	if isWithin(r.MissingFrom, r.Dir) {
 		return cli.Hint(fault.New(opRestore, fault.Invalid, "the missing files need a folder of their own"),
 			"give a new directory")
 	}
-	if err := r.checkMissingFromDir(files); err != nil {
+	if err := r.checkMissingFromDir(snapshot); err != nil {
 		return err
 	}
 	damaged, err := findDamage(ctx, r.Client, r.MissingFrom)
 	if err != nil {
 		return err
 	}
-	if anyMissing, err := r.planMissing(ctx, restic, files, damaged); err != nil || !anyMissing {
+	if anyMissing, err := r.planMissing(ctx, restic, snapshot, damaged); err != nil || !anyMissing {
 		return err
 	}
-	return r.restore(ctx, restic, files)
+	return r.restore(ctx, restic, snapshot)
 }
 
 // checkMissingFromDir refuses a MissingFrom above or below the directory of the run, in which all files would seem
 // missing.
-func (r *restoreRun) checkMissingFromDir(files resticSnapshot) error {
-	dir := files.dirIn(r.drive, r.Source)
+func (r *restoreRun) checkMissingFromDir(snapshot resticSnapshot) error {
+	dir := snapshot.dirIn(r.driveID, r.Source)
 	nested := isWithin(dir, r.MissingFrom) != isWithin(r.MissingFrom, dir)
 	if dir == "" || !nested {
 		return nil
@@ -54,11 +54,11 @@ func (r *restoreRun) checkMissingFromDir(files resticSnapshot) error {
 // planMissing limits the restore to the files that MissingFrom lacks, and names their size. It reports whether there
 // is work to do.
 func (r *restoreRun) planMissing(
-	ctx context.Context, restic *resticRunner, files resticSnapshot, damage unreadableDriveFiles,
+	ctx context.Context, restic *resticRunner, snapshot resticSnapshot, damage unreadableDriveFiles,
 ) (_ bool, err error) {
 	top := filepath.Join(r.self.Mount, r.MissingFrom)
 	r.Note("comparing the backup with " + cli.Printable(top))
-	r.missing, err = restic.findMissing(ctx, files.ID, top, damage)
+	r.missingFiles, err = restic.findMissing(ctx, snapshot.ID, top, damage)
 	if err != nil {
 		return false, err
 	}
@@ -69,18 +69,18 @@ func (r *restoreRun) planMissing(
 	r.EverySeconds = 0
 	r.restrictTop()
 
-	taken := files.Time.Local().Format(time.DateTime)
-	if r.missing.Files == 0 {
-		r.Note("The drive has all files of the backup of " + taken + ".")
-		return r.resumed != "", nil
+	takenText := snapshot.Time.Local().Format(time.DateTime)
+	if r.missingFiles.Files == 0 {
+		r.Note("The drive has all files of the backup of " + takenText + ".")
+		return r.resumedSnapshot != "", nil
 	}
 
 	r.Note(fmt.Sprintf("The backup of %s has %s, that the drive lacks, has in another version, or cannot read:",
-		taken, &r.missing.fileAndByteTotals))
-	for _, name := range r.missing.examples {
+		takenText, &r.missingFiles.fileAndByteTotals))
+	for _, name := range r.missingFiles.examples {
 		r.Note("  " + cli.Printable(filepath.Join(top, name)))
 	}
-	if more := int(r.missing.Files) - len(r.missing.examples); more > 0 {
+	if more := int(r.missingFiles.Files) - len(r.missingFiles.examples); more > 0 {
 		r.Note(fmt.Sprintf("  and %d more", more))
 	}
 	return true, nil
@@ -93,10 +93,10 @@ func (r *restoreRun) restrictTop() {
 	}
 	for dir := path.Dir(r.MissingFrom); !isWithin(r.Dir, dir); dir = path.Dir(dir) {
 		parent := r.attributesAt(dir)
-		plain := parent.Xattrs[meta.AccessACL] == nil && r.Top.Xattrs[meta.AccessACL] == nil
+		noACLs := parent.Xattrs[meta.AccessACL] == nil && r.Top.Xattrs[meta.AccessACL] == nil
 		switch {
 		case parent.Mode&0o001 != 0:
-		case parent.Mode&0o010 != 0 && parent.GID == r.Top.GID && plain:
+		case parent.Mode&0o010 != 0 && parent.GID == r.Top.GID && noACLs:
 			r.Top.Mode &^= 0o007
 		default:
 			r.Top.Mode &^= 0o077
@@ -136,11 +136,11 @@ func (r *restoreRun) askRestoreMissing(ctx context.Context) (bool, error) {
 // checkRoom keeps the missing files from filling a drive that is in use.
 func (r *restoreRun) checkRoom(ctx context.Context) error {
 	st, err := r.Client.Status(ctx)
-	if err != nil || st.Space == nil || r.resumed != "" || r.missing.Bytes <= st.Space.FreeBytes {
+	if err != nil || st.Space == nil || r.resumedSnapshot != "" || r.missingFiles.Bytes <= st.Space.FreeBytes {
 		return err
 	}
 	return cli.Hint(fault.New(opRestore, fault.NoSpace, "the files need %s, and the drive has room for %s",
-		cluster.FormatBytes(r.missing.Bytes), cluster.FormatBytes(st.Space.FreeBytes)),
+		cluster.FormatBytes(r.missingFiles.Bytes), cluster.FormatBytes(st.Space.FreeBytes)),
 		"make room, and repeat the command")
 }
 
@@ -185,8 +185,8 @@ func restoreInBatches(target string, paths []string, limit int, restore func(fla
 }
 
 // reopenParents lets restic add a file to folders that an earlier batch has completed. restic sets their rights again.
-func reopenParents(target, listed string, reopened map[string]bool) error {
-	parent := path.Dir(listed)
+func reopenParents(target, backupPath string, reopened map[string]bool) error {
+	parent := path.Dir(backupPath)
 	if reopened[parent] {
 		return nil
 	}

@@ -16,29 +16,30 @@ import (
 )
 
 // confirmOwners shows who would get the top of a run, and asks if that is wanted.
-func (r *restoreRun) confirmOwners(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
-	var top []resticEntry
+func (r *restoreRun) confirmOwners(ctx context.Context, restic *resticRunner, snapshot resticSnapshot) error {
+	var topEntries []resticEntry
 	if r.Top != nil {
-		top = append(top, resticEntry{Type: "dir", UID: r.Top.UID, GID: r.Top.GID, Mode: fs.FileMode(r.Top.Mode)})
+		topEntries = append(topEntries, resticEntry{Type: "dir", UID: r.Top.UID, GID: r.Top.GID,
+			Mode: fs.FileMode(r.Top.Mode)})
 	}
 	if !r.Empty || !r.sameRun {
 		add := func(e resticEntry) {
 			e.UID = int(r.mapping.translate(userOf(e.UID)))
 			e.GID = int(r.mapping.translate(groupOf(e.GID)))
-			top = append(top, e)
+			topEntries = append(topEntries, e)
 		}
-		if err := restic.list(ctx, add, files.ID, "/"); err != nil && r.Confirm { // otherwise the restore reports it
+		if err := restic.list(ctx, add, snapshot.ID, "/"); err != nil && r.Confirm { // otherwise the restore reports it
 			return err
 		}
 	}
 
-	next := "create the missing accounts under their old names"
+	advice := "create the missing accounts under their old names"
 	if r.mapping == nil {
 		r.Note("This backup has no names, so files keep their numbers.")
-		next = "give people their old numbers with usermod -u and groupmod -g, run dfsctl people forget for each"
+		advice = "give people their old numbers with usermod -u and groupmod -g, run dfsctl people forget for each"
 	}
 	if os.Geteuid() == 0 {
-		r.Note("On this machine, these accounts get the files:\n" + r.ownersText(top))
+		r.Note("On this machine, these accounts get the files:\n" + r.ownersText(topEntries))
 	} else {
 		r.Note("All files will belong to you, because only root restores owners. " +
 			"Groups that you are not in lose their rights.")
@@ -49,24 +50,24 @@ func (r *restoreRun) confirmOwners(ctx context.Context, restic *resticRunner, fi
 		if err != nil {
 			return err
 		}
-		if right, err := human.ParseSwitch(text); err != nil || text == "" {
+		if confirmed, err := human.ParseSwitch(text); err != nil || text == "" {
 			continue
-		} else if right {
+		} else if confirmed {
 			return nil
 		}
 		return cli.Hint(fault.New(opRestore, fault.Refused, "nothing was restored"),
-			"%s, and repeat the command as root", next)
+			"%s, and repeat the command as root", advice)
 	}
 	return nil
 }
 
 // ownersText has a line for each folder, and for one file of each owner.
-func (r *restoreRun) ownersText(top []resticEntry) string {
+func (r *restoreRun) ownersText(topEntries []resticEntry) string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	seen := map[[2]int]bool{}
 	fmt.Fprint(table, "  PATH\tOWNER\tGROUP\tMODE")
-	for _, e := range top {
+	for _, e := range topEntries {
 		if ids := [2]int{e.UID, e.GID}; e.Type != "dir" && seen[ids] {
 			continue
 		} else if e.Type != "dir" {

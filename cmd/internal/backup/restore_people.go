@@ -23,9 +23,9 @@ import (
 const unknownGroup = -1 // chown leaves the group as it is
 
 // planOwners decides on the mapping, translates the settings, and shows the result. It changes nothing on the drive.
-func (r *restoreRun) planOwners(ctx context.Context, restic *resticRunner, files resticSnapshot) error {
-	root := os.Geteuid() == 0
-	if (r.People == nil && root) || !hasOwners {
+func (r *restoreRun) planOwners(ctx context.Context, restic *resticRunner, snapshot resticSnapshot) error {
+	isRoot := os.Geteuid() == 0
+	if (r.People == nil && isRoot) || !hasOwners {
 		return nil
 	}
 
@@ -34,15 +34,16 @@ func (r *restoreRun) planOwners(ctx context.Context, restic *resticRunner, files
 	_ = restic.list(ctx, func(e resticEntry) {
 		owners[userOf(e.UID)] = true
 		owners[groupOf(e.GID)] = true
-		if root {
+		if isRoot {
 			return
 		}
-		if gid, twice := r.groups[e.Path]; twice && gid != e.GID { // see toListedPath
+		if gid, twice := r.gidByPath[e.Path]; twice && gid != e.GID { // see toListedPath
 			e.GID = unknownGroup
 		}
-		r.groups[e.Path] = e.GID
-		r.unreadable = r.unreadable || (e.Type == "file" && e.Mode&0o400 == 0) || (e.Type == "dir" && e.Mode&0o100 == 0)
-	}, files.ID)
+		r.gidByPath[e.Path] = e.GID
+		r.hasUnreadableFiles = r.hasUnreadableFiles || (e.Type == "file" && e.Mode&0o400 == 0) ||
+			(e.Type == "dir" && e.Mode&0o100 == 0)
+	}, snapshot.ID)
 
 	if r.People == nil {
 		return nil
@@ -52,7 +53,8 @@ func (r *restoreRun) planOwners(ctx context.Context, restic *resticRunner, files
 		return err
 	}
 
-	mapping := newOwnerMapping(r.People, slices.Collect(maps.Keys(owners)), local, files.isOfDrive(r.drive, r.Source))
+	mapping := newOwnerMapping(r.People, slices.Collect(maps.Keys(owners)), local,
+		snapshot.isOfDrive(r.driveID, r.Source))
 	for _, d := range r.Directories {
 		if d.SharedBy != nil {
 			*d.SharedBy = mapping.translate(ownerID{people.Group, *d.SharedBy})
@@ -69,7 +71,7 @@ func (r *restoreRun) planOwners(ctx context.Context, restic *resticRunner, files
 	}
 
 	r.mapping = mapping
-	if mapping.ownDrive && !mapping.changesNumbers() {
+	if mapping.isOwnDrive && !mapping.changesNumbers() {
 		r.Note("This is the backup's own drive, so the owners keep their numbers.")
 	} else if len(mapping.rows) > 0 {
 		r.Note("Files return to the same names:\n" + mapping.formatRows(mapping.rows))
@@ -84,26 +86,26 @@ func (r *restoreRun) restoreOwners(ctx context.Context) error {
 		return nil
 	}
 
-	shown := len(mapping.rows)
+	shownRows := len(mapping.rows)
 	r.Note("setting owners and ACLs")
 	if err := r.translateBelow(ctx, r.target(), map[uint64]bool{}); err != nil {
 		return err
 	}
-	if len(mapping.rows) > shown {
-		r.Note("The files have further numbers:\n" + mapping.formatRows(mapping.rows[shown:]))
+	if len(mapping.rows) > shownRows {
+		r.Note("The files have further numbers:\n" + mapping.formatRows(mapping.rows[shownRows:]))
 	}
 
-	var unused []admin.Person
+	var reservedIDs []admin.Person
 	for _, row := range mapping.rows {
 		if row.registerAs != "" {
-			unused = append(unused, admin.Person{Kind: row.Kind, Name: row.registerAs, Number: row.To})
+			reservedIDs = append(reservedIDs, admin.Person{Kind: row.Kind, Name: row.registerAs, Number: row.To})
 		}
 	}
-	if len(unused) == 0 {
+	if len(reservedIDs) == 0 {
 		return nil
 	}
 
-	err := r.Client.RememberPeople(ctx, unused)
+	err := r.Client.RememberPeople(ctx, reservedIDs)
 	if errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Quota) {
 		r.Note("keep the list above, because the drive cannot remember the unused numbers: " + fault.Text(err))
 		return nil
@@ -152,7 +154,7 @@ func (m *ownerMapping) formatRows(rows []MappedOwner) string {
 			fmt.Fprint(table, " (unused: somebody here has the old number)")
 		case row.Reason == reasonAbsent:
 			fmt.Fprint(table, " (unused: no account here)")
-		case m.local.nameOf(ownerID{row.Kind, row.To}) == "":
+		case m.localAccounts.nameOf(ownerID{row.Kind, row.To}) == "":
 			fmt.Fprint(table, " (no account here)")
 		}
 	}

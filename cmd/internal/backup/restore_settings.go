@@ -27,7 +27,7 @@ func (r *restoreRun) keepChosenSettings(ctx context.Context) error {
 
 	current := tree.Directories[0]
 	top := &r.Directories[0]
-	stays := func(name, present, standard, saved string) bool {
+	keepsCurrent := func(name, present, standard, saved string) bool {
 		chosen := present != "" && present != standard
 		if chosen && saved != "" && saved != present {
 			r.Note(fmt.Sprintf("%s keeps its %s %s; the backup has %s", cli.Printable(r.target()), name,
@@ -36,16 +36,16 @@ func (r *restoreRun) keepChosenSettings(ctx context.Context) error {
 		return chosen || present == saved
 	}
 
-	if stays("layout", current.Layout, placement.Layout{}.String(), top.Layout) {
+	if keepsCurrent("layout", current.Layout, placement.Layout{}.String(), top.Layout) {
 		top.Layout = ""
 	}
-	if stays("trash time", current.Trash, trash.FormatRetention(trash.DefaultRetention), top.Trash) {
+	if keepsCurrent("trash time", current.Trash, trash.FormatRetention(trash.DefaultRetention), top.Trash) {
 		top.Trash = ""
 	}
-	if stays("quota", current.Quota.String(), "", top.Quota.String()) {
+	if keepsCurrent("quota", current.Quota.String(), "", top.Quota.String()) {
 		top.Quota = admin.QuotaLimits{}
 	}
-	if stays("schedule", current.Schedule, "", top.Schedule) {
+	if keepsCurrent("schedule", current.Schedule, "", top.Schedule) {
 		top.Schedule = ""
 	}
 	return nil
@@ -53,7 +53,7 @@ func (r *restoreRun) keepChosenSettings(ctx context.Context) error {
 
 // dropExcluded drops the settings of directories that the run has left out, because nothing would give these their
 // owners. A damaged run keeps all its settings.
-func (r *restoreRun) dropExcluded(ctx context.Context, restic *resticRunner, files resticSnapshot) {
+func (r *restoreRun) dropExcluded(ctx context.Context, restic *resticRunner, snapshot resticSnapshot) {
 	if len(r.Exclude) == 0 {
 		return
 	}
@@ -62,7 +62,7 @@ func (r *restoreRun) dropExcluded(ctx context.Context, restic *resticRunner, fil
 	for _, d := range r.Directories {
 		absent[listed(d)] = d.Path != "."
 	}
-	if restic.list(ctx, func(e resticEntry) { delete(absent, e.Path) }, files.ID) == nil {
+	if restic.list(ctx, func(e resticEntry) { delete(absent, e.Path) }, snapshot.ID) == nil {
 		r.Directories = slices.DeleteFunc(r.Directories, func(d admin.DirSettings) bool { return absent[listed(d)] })
 	}
 }
@@ -91,10 +91,10 @@ func (r *restoreRun) restoreLayouts(ctx context.Context) {
 }
 
 // restoreLayout sets one layout. The layouts above must have spread before, or they could later replace this one.
-func (r *restoreRun) restoreLayout(ctx context.Context, at, text string) error {
+func (r *restoreRun) restoreLayout(ctx context.Context, dirPath, text string) error {
 	want, err := placement.ParseLayout(text)
 	if err == nil {
-		_, err = r.Client.TreeSettings(ctx, at, true)
+		_, err = r.Client.TreeSettings(ctx, dirPath, true)
 	}
 	if err != nil {
 		return err
@@ -106,9 +106,9 @@ func (r *restoreRun) restoreLayout(ctx context.Context, at, text string) error {
 	if !want.CommitClose {
 		text += ",commit=auto"
 	}
-	l, err := r.Client.SetLayout(ctx, at, text)
+	l, err := r.Client.SetLayout(ctx, dirPath, text)
 	if l.Note != "" {
-		r.Note(cli.Printable(at) + ": " + l.Note)
+		r.Note(cli.Printable(dirPath) + ": " + l.Note)
 	}
 	return err
 }
@@ -160,7 +160,7 @@ func (r *restoreRun) restoreSharing(ctx context.Context) {
 // noteFailure reports err, unless it is nil. The files matter more than a setting, so the restore goes on.
 func (r *restoreRun) noteFailure(dir admin.Path, setting string, err error) {
 	if err != nil {
-		r.failures++
+		r.failedSettings++
 		r.Note(cli.Printable(path.Join(r.target(), string(dir))) + " did not get " + setting + ": " + fault.Text(err))
 	}
 }

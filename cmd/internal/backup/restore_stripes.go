@@ -15,11 +15,11 @@ import (
 // Files with parity are first stored as copies, which take up to twice the room of their stripes. So restic writes in
 // rounds, and pauses while each round is converted.
 const (
-	roundShare      = 3       // a round is this part of the free space
-	roundMin        = 2 << 20 // a drive with smaller rounds is full
+	roundDivisor    = 3       // a round is this part of the free space
+	roundBytesMin   = 2 << 20 // a drive with smaller rounds is full
 	writeRateMax    = 1 << 30 // bytes a second that restic may write
 	pollIntervalMin = 10 * time.Millisecond
-	freedAfter      = 3 * time.Second // the peers delete copies and report their room within this time
+	spaceFreedDelay = 3 * time.Second // the peers delete copies and report their room within this time
 )
 
 // hasStripedLayout reports whether a layout in the directory has parity, or may have.
@@ -42,7 +42,7 @@ func (r *restoreRun) convertInRounds(ctx context.Context, restic *os.Process, no
 
 // awaitRound waits until the mount has written a round. It returns false if ctx has ended.
 func (r *restoreRun) awaitRound(ctx context.Context) bool {
-	var begin, end uint64
+	var lastWritten, writtenLimit uint64
 	for wait := time.Duration(0); clock.Sleep(ctx, wait) && ctx.Err() == nil; {
 		st, err := r.Client.Status(ctx)
 		wait = time.Second
@@ -50,17 +50,17 @@ func (r *restoreRun) awaitRound(ctx context.Context) bool {
 			continue
 		}
 		written := st.Self.WrittenBytes
-		round := st.Space.FreeBytes / roundShare
+		roundBytes := st.Space.FreeBytes / roundDivisor
 		switch {
-		case end == 0 && round < roundMin:
+		case writtenLimit == 0 && roundBytes < roundBytesMin:
 			continue
-		case end == 0:
-			end = written + uint64(round)
-		case written >= end, written < begin: // a new daemon counts from zero
+		case writtenLimit == 0:
+			writtenLimit = written + uint64(roundBytes)
+		case written >= writtenLimit, written < lastWritten: // a new daemon counts from zero
 			return true
 		}
-		begin = written
-		wait = max(pollIntervalMin, time.Duration(float64(end-written)/writeRateMax*float64(time.Second)))
+		lastWritten = written
+		wait = max(pollIntervalMin, time.Duration(float64(writtenLimit-written)/writeRateMax*float64(time.Second)))
 	}
 	return false
 }
@@ -78,9 +78,9 @@ func (r *restoreRun) makeRoom(ctx context.Context, note func(string)) {
 	if conversion.Note != "" && (err != nil || conversion.Left > 0) && ctx.Err() == nil {
 		note("some files stay as copies: " + conversion.Note)
 	}
-	for free := int64(-1); conversion.Bytes > 0; clock.Sleep(ctx, freedAfter) {
+	for free := int64(-1); conversion.Bytes > 0; clock.Sleep(ctx, spaceFreedDelay) {
 		st, err := r.Client.Status(ctx)
-		if err != nil || st.Space == nil || st.Space.FreeBytes <= free+free/roundShare {
+		if err != nil || st.Space == nil || st.Space.FreeBytes <= free+free/roundDivisor {
 			return
 		}
 		free = st.Space.FreeBytes

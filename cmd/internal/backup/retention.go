@@ -25,8 +25,8 @@ const (
 	recordsMax     = 2 * KeepMax // older runs stay in the repository
 	forgetBatchMax = 100         // runs in one command line
 
-	causeHalved = "the directory has lost half of its files or bytes"
-	causeKept   = "the repository refuses to remove runs"
+	causeHalved         = "the directory has lost half of its files or bytes"
+	causeRemovalRefused = "the repository refuses to remove runs"
 )
 
 // retentionRunRecord is a complete run of a schedule. Retention removes only snapshots that a record names.
@@ -148,24 +148,24 @@ func (r *backupRun) removeOldRuns(ctx context.Context, runs []retentionRunRecord
 		return err
 	}
 
-	gone, refused := r.forgetRuns(ctx, old, ids)
-	r.result.Removed = len(gone)
-	if len(gone) == 0 {
-		return refused
+	removedRuns, forgetErr := r.forgetRuns(ctx, old, ids)
+	r.result.Removed = len(removedRuns)
+	if len(removedRuns) == 0 {
+		return forgetErr
 	}
-	if err := r.saveRecords(withoutRuns(runs, gone)); err != nil {
+	if err := r.saveRecords(withoutRuns(runs, removedRuns)); err != nil {
 		return err
 	}
 
 	_, err := r.restic.callLocking(ctx, nil, nil, "prune")
-	return cmp.Or(refused, err)
+	return cmp.Or(forgetErr, err)
 }
 
 // forgetRuns removes the snapshots of old runs, and returns the runs that are gone. The exit code does not tell: if the
 // storage refuses, restic ends with 0, 1 or 3, depending on its version.
 func (r *backupRun) forgetRuns(
 	ctx context.Context, old []retentionRunRecord, ids []string,
-) (gone []retentionRunRecord, err error) {
+) (removedRuns []retentionRunRecord, err error) {
 	var out *resticOutput
 	for batch := range slices.Chunk(ids, 2*forgetBatchMax) {
 		if out, err = r.restic.callLocking(ctx, nil, nil, append([]string{"forget", "--"}, batch...)...); err != nil {
@@ -173,26 +173,28 @@ func (r *backupRun) forgetRuns(
 		}
 	}
 
-	var left []resticSnapshot
-	if err := r.restic.readJSON(ctx, &left, "snapshots"); err != nil {
+	var remaining []resticSnapshot
+	if err := r.restic.readJSON(ctx, &remaining, "snapshots"); err != nil {
 		return nil, err
 	}
-	gone = slices.DeleteFunc(slices.Clone(old), func(run retentionRunRecord) bool {
-		return slices.ContainsFunc(left, func(s resticSnapshot) bool { return strings.HasPrefix(s.ID, run.Snapshot) })
+	removedRuns = slices.DeleteFunc(slices.Clone(old), func(run retentionRunRecord) bool {
+		return slices.ContainsFunc(remaining, func(s resticSnapshot) bool {
+			return strings.HasPrefix(s.ID, run.Snapshot)
+		})
 	})
 
 	switch {
-	case len(gone) == len(old):
-		return gone, nil
+	case len(removedRuns) == len(old):
+		return removedRuns, nil
 	case err != nil && causeOf(err) != causeIncomplete:
-		return gone, err
+		return removedRuns, err
 	}
-	return gone, withCause(causeKept, fault.New("restic", fault.Refused, "it has not removed %s: %s",
-		cli.Count(len(old)-len(gone), "old run"), cmp.Or(out.stderrTail(), "the repository may be append-only")))
+	return removedRuns, withCause(causeRemovalRefused, fault.New("restic", fault.Refused, "it has not removed %s: %s",
+		cli.Count(len(old)-len(removedRuns), "old run"), cmp.Or(out.stderrTail(), "the repository may be append-only")))
 }
 
 // withoutRuns drops removed runs. Earlier records stay for another disk, but their sizes no longer matter.
-func withoutRuns(runs, removed []retentionRunRecord) (left []retentionRunRecord) {
+func withoutRuns(runs, removed []retentionRunRecord) (remaining []retentionRunRecord) {
 	newest := slices.Index(runs, removed[0])
 	for i, r := range runs {
 		if slices.Contains(removed, r) {
@@ -202,9 +204,9 @@ func withoutRuns(runs, removed []retentionRunRecord) (left []retentionRunRecord)
 			r.Files = 0
 			r.Bytes = 0
 		}
-		left = append(left, r)
+		remaining = append(remaining, r)
 	}
-	return left
+	return remaining
 }
 
 // loadRecords returns the runs of the schedule, the oldest first. The runs of a damaged list stay in the repository.

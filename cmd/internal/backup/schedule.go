@@ -64,7 +64,7 @@ func (r *backupRun) planSchedule(stored admin.Backup) error {
 
 // storeSchedule tells the cluster of a new backup, or of a changed schedule.
 func (r *backupRun) storeSchedule(ctx context.Context) error {
-	if r.recorded.Load() && r.Every == nil {
+	if r.knownToCluster.Load() && r.Every == nil {
 		return nil
 	}
 	plan := admin.BackupPlan{Path: r.result.Path, Repository: r.result.Repository, Rules: r.result.BackupRules}
@@ -76,7 +76,7 @@ func (r *backupRun) storeSchedule(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.recorded.Store(true)
+	r.knownToCluster.Store(true)
 	r.result.EverySeconds = b.EverySeconds
 	if b.BackupRules != plan.Rules {
 		return cli.Hint(fault.New("backup", fault.Unsupported, "this peer runs an older dfsd, without --at and --keep"),

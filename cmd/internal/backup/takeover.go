@@ -22,7 +22,7 @@ import (
 
 // takeOver precedes the first run to a repository that exists, and a person's run while data is unreadable.
 func (r *backupRun) takeOver(ctx context.Context) error {
-	wanted := !r.recorded.Load() || (r.Ask != nil && r.status.Cluster.Unreadable != "")
+	wanted := !r.knownToCluster.Load() || (r.Ask != nil && r.status.Cluster.Unreadable != "")
 	if r.RestoreMissing != nil {
 		wanted = *r.RestoreMissing
 	}
@@ -59,20 +59,20 @@ func (r *backupRun) offerMissingFiles(ctx context.Context) error {
 		return err
 	}
 	restic.readSources(ctx, snapshots, "")
-	files, found := r.newestRun(snapshots, records)
+	snapshot, found := r.newestRun(snapshots, records)
 	if !found {
 		return nil
 	}
 
-	folder, repeated := r.missingFilesFolder(ctx, files)
+	folder, folderExisted := r.missingFilesFolder(ctx, snapshot)
 	// The usual name shows that an earlier offer was taken. Outside of Dir, it may be from another backup.
-	if repeated && isWithin(folder, r.Dir) && r.recorded.Load() && r.RestoreMissing == nil {
+	if folderExisted && isWithin(folder, r.Dir) && r.knownToCluster.Load() && r.RestoreMissing == nil {
 		return nil
 	}
 
 	restore := newRestoreRun(RestoreJob{Client: r.Client, Dir: folder, MissingFrom: r.Dir,
 		Repository: r.Repository, Progress: r.Restoring, Note: r.Note, Ask: r.Ask}, r.status)
-	restore.backedUpDriveSettings, restore.sameRun, err = restic.settingsOf(ctx, snapshots, files)
+	restore.backedUpDriveSettings, restore.sameRun, err = restic.settingsOf(ctx, snapshots, snapshot)
 	if err != nil {
 		return err
 	}
@@ -84,26 +84,26 @@ func (r *backupRun) offerMissingFiles(ctx context.Context) error {
 		return err
 	}
 
-	record, _ := Find(records, files.backupID())
-	good := restore.sameRun && record.LastGood != nil && record.LastGood.Equal(restore.Taken)
-	mayBeNewer := r.wasRecovered() && !good && !failedSince(record, files)
-	if !mayBeNewer && !r.mayHaveLostFiles(ctx, files, damaged) && r.status.Shortened.Count == 0 &&
-		restore.resumed == "" {
+	record, _ := Find(records, snapshot.backupID())
+	isLastGoodRun := restore.sameRun && record.LastGood != nil && record.LastGood.Equal(restore.Taken)
+	mayBeNewer := r.wasRecovered() && !isLastGoodRun && !failedSince(record, snapshot)
+	if !mayBeNewer && !r.mayHaveLostFiles(ctx, snapshot, damaged) && r.status.Shortened.Count == 0 &&
+		restore.resumedSnapshot == "" {
 		return nil
 	}
 
-	if files.hasTag(incompleteTag) {
+	if snapshot.hasTag(incompleteTag) {
 		r.Note("The newest backup lacks the files that it could not read. An earlier one may have them.")
 	}
-	anyMissing, err := restore.planMissing(ctx, &restic, files, damaged)
+	anyMissing, err := restore.planMissing(ctx, &restic, snapshot, damaged)
 	if anyMissing {
-		err = r.restoreIfAgreed(ctx, restore, &restic, files)
+		err = r.restoreIfAgreed(ctx, restore, &restic, snapshot)
 	}
 	if err != nil {
 		return err
 	}
 
-	if damaged.live {
+	if damaged.hasLiveFiles {
 		r.Note("Backups are incomplete until you replace or remove the unreadable files. To list them: dfsctl fsck " +
 			cli.ShellQuote(filepath.Join(r.status.Self.Mount, r.Dir)))
 	}
@@ -112,19 +112,20 @@ func (r *backupRun) offerMissingFiles(ctx context.Context) error {
 
 // mayHaveLostFiles reports whether a run may have files that the drive cannot read. Snapshots and the trash keep such
 // files long after their removal, so for a run of this backup its own snapshot decides.
-func (r *backupRun) mayHaveLostFiles(ctx context.Context, files resticSnapshot, damage unreadableDriveFiles) bool {
-	if !damage.found {
+func (r *backupRun) mayHaveLostFiles(ctx context.Context, snapshot resticSnapshot, damage unreadableDriveFiles) bool {
+	if !damage.anyDamaged {
 		return false
 	}
-	if damage.live || files.backupID() != r.result.ID {
+	if damage.hasLiveFiles || snapshot.backupID() != r.result.ID {
 		return true
 	}
-	own, err := findDamage(ctx, r.Client, filepath.ToSlash(strings.TrimPrefix(files.Paths[0], r.status.Self.Mount)))
-	return err != nil || own.found
+	snapshotDamage, err := findDamage(ctx, r.Client,
+		filepath.ToSlash(strings.TrimPrefix(snapshot.Paths[0], r.status.Self.Mount)))
+	return err != nil || snapshotDamage.anyDamaged
 }
 
 func (r *backupRun) restoreIfAgreed(
-	ctx context.Context, restore *restoreRun, restic *resticRunner, files resticSnapshot,
+	ctx context.Context, restore *restoreRun, restic *resticRunner, snapshot resticSnapshot,
 ) (err error) {
 	agreed := r.RestoreMissing != nil
 	if !agreed && r.Ask != nil {
@@ -133,14 +134,14 @@ func (r *backupRun) restoreIfAgreed(
 		}
 	}
 	if !agreed {
-		r.Note("They stay in the backup. To get them: dfsctl " + restore.commandLine(files))
+		r.Note("They stay in the backup. To get them: dfsctl " + restore.commandLine(snapshot))
 		return nil
 	}
-	if err := restore.restore(ctx, restic, files); err != nil {
+	if err := restore.restore(ctx, restic, snapshot); err != nil {
 		return err
 	}
 	r.result.Restored = admin.Path(restore.Dir)
-	r.Note(MissingText(restore.missing.Files, restore.target()))
+	r.Note(MissingText(restore.missingFiles.Files, restore.target()))
 	return nil
 }
 
@@ -172,8 +173,8 @@ func failedSince(record admin.Backup, s resticSnapshot) bool {
 }
 
 // missingFilesFolder returns a new folder for the missing files of a run, or the one in which their restore was
-// interrupted. repeated says that the usual name is taken.
-func (r *backupRun) missingFilesFolder(ctx context.Context, files resticSnapshot) (_ string, repeated bool) {
+// interrupted. nameTaken says that the usual name is taken.
+func (r *backupRun) missingFilesFolder(ctx context.Context, snapshot resticSnapshot) (_ string, nameTaken bool) {
 	parent := r.Dir
 	shared, _ := r.Client.SharedFolders(ctx) // after an error, the restore itself refuses a shared folder
 	for _, f := range shared.Folders {
@@ -181,17 +182,17 @@ func (r *backupRun) missingFilesFolder(ctx context.Context, files resticSnapshot
 			parent = path.Dir(string(f.Path))
 		}
 	}
-	first := path.Join(parent, "from-backup-"+files.Time.Local().Format(time.DateOnly))
-	for dir, n := first, 2; ; dir, n = fmt.Sprint(first, "-", n), n+1 {
+	baseName := path.Join(parent, "from-backup-"+snapshot.Time.Local().Format(time.DateOnly))
+	for dir, n := baseName, 2; ; dir, n = fmt.Sprint(baseName, "-", n), n+1 {
 		at := filepath.Join(r.status.Self.Mount, dir)
-		if _, err := os.Lstat(at); err != nil || isRestoreOf(at, files) {
-			return dir, dir != first
+		if _, err := os.Lstat(at); err != nil || isRestoreOf(at, snapshot) {
+			return dir, dir != baseName
 		}
 	}
 }
 
 // isRestoreOf reports whether a folder has an interrupted restore of a run.
-func isRestoreOf(folder string, files resticSnapshot) bool {
-	_, err := os.Lstat(markPath(folder, files.ID))
+func isRestoreOf(folder string, snapshot resticSnapshot) bool {
+	_, err := os.Lstat(markPath(folder, snapshot.ID))
 	return err == nil
 }

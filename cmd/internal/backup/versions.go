@@ -41,24 +41,24 @@ func isVersion(s admin.Snapshot) bool {
 //
 // The caller repeats it with its last result: the number of snapshots for which the work is done. A list of snapshots
 // makes all mounts flush, so it is fetched only when that number has changed.
-func UnhideVersions(ctx context.Context, c *admin.Client, done int) int {
+func UnhideVersions(ctx context.Context, c *admin.Client, handledCount int) int {
 	entries, _ := os.ReadDir(stateDirOf(c))
-	locks := map[string]string{} // by the name of the snapshot
+	lockPaths := map[string]string{} // by the name of the snapshot
 	for _, e := range entries {
 		if id, ok := strings.CutSuffix(e.Name(), lockSuffix); ok {
-			locks[snapshotName(id)] = filepath.Join(stateDirOf(c), e.Name())
+			lockPaths[snapshotName(id)] = filepath.Join(stateDirOf(c), e.Name())
 		}
 	}
-	if len(locks) == 0 {
+	if len(lockPaths) == 0 {
 		return 0
 	}
 
-	if s, err := c.SnapshotStatus(ctx); err == nil && s.Count == done { // Status would end a standby
-		return done
+	if s, err := c.SnapshotStatus(ctx); err == nil && s.Count == handledCount { // Status would end a standby
+		return handledCount
 	}
 	st, err := c.Status(ctx)
-	if err != nil || !st.Self.Ready || st.Snapshots.Count == done {
-		return done
+	if err != nil || !st.Self.Ready || st.Snapshots.Count == handledCount {
+		return handledCount
 	}
 	if slices.ContainsFunc(st.Backups, func(b admin.BackupStatus) bool { return b.Running != nil }) {
 		return 0
@@ -69,17 +69,17 @@ func UnhideVersions(ctx context.Context, c *admin.Client, done int) int {
 		return 0
 	}
 
-	done = st.Snapshots.Count
+	handledCount = st.Snapshots.Count
 	for _, s := range all.Snapshots {
 		dir := string(s.Dir)
-		if locks[s.Name] == "" || s.Gone || versionsDir(all.Snapshots, dir) == dir {
+		if lockPaths[s.Name] == "" || s.Gone || versionsDir(all.Snapshots, dir) == dir {
 			continue
 		}
-		done = 0                                               // the next call sees whether it is gone
-		if l, err := pidlock.Take(locks[s.Name]); err == nil { // otherwise a run reads the snapshot
+		handledCount = 0                                           // the next call sees whether it is gone
+		if l, err := pidlock.Take(lockPaths[s.Name]); err == nil { // otherwise a run reads the snapshot
 			_, _ = c.DeleteSnapshots(ctx, dir, []string{s.ID}, false)
 			l.Release()
 		}
 	}
-	return done
+	return handledCount
 }

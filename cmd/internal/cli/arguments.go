@@ -45,14 +45,14 @@ func describeArgProblem(use string, args []string) string {
 	if slices.Contains(words, "|") {
 		return ""
 	}
-	many := false
+	variadic := false
 	for i, w := range words {
-		many = many || strings.HasSuffix(w, "...")
+		variadic = variadic || strings.HasSuffix(w, "...")
 		if i >= len(args) && !strings.HasPrefix(w, "[") {
 			return w + " is missing"
 		}
 	}
-	if len(args) <= len(words) || many {
+	if len(args) <= len(words) || variadic {
 		return ""
 	}
 	return "unexpected argument " + Printable(args[len(words)])

@@ -152,36 +152,36 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 
 	started := false
 	trackStart(root, &started)
-	ran, err := root.ExecuteContextC(ctx)
+	executedCmd, err := root.ExecuteContextC(ctx)
 	if err != nil && !started && fault.KindOf(err) == fault.Other {
 		var exit SilentExitCode
 		if !errors.As(err, &exit) {
-			err = Hint(AsUsage(err), "%s --help", ran.CommandPath())
+			err = Hint(AsUsage(err), "%s --help", executedCmd.CommandPath())
 		}
 	}
 
 	if fault.KindOf(err) == fault.Invalid && fault.NextStep(err) == "" {
-		if ran.Hidden { // people do not call it
-			ran = root
+		if executedCmd.Hidden { // people do not call it
+			executedCmd = root
 		}
-		err = Hint(err, "%s --help", ran.CommandPath())
+		err = Hint(err, "%s --help", executedCmd.CommandPath())
 	}
 
-	PrintError(stderr, root.Name(), avoidCircularHint(ran, err), ran.Flags().Args()...)
+	PrintError(stderr, root.Name(), avoidCircularHint(executedCmd, err), executedCmd.Flags().Args()...)
 	return ExitCode(err)
 }
 
 // avoidCircularHint replaces the next step of err if that step is the command that has just failed.
-func avoidCircularHint(ran *cobra.Command, err error) error {
+func avoidCircularHint(executedCmd *cobra.Command, err error) error {
 	if err == nil {
 		return nil
 	}
 	next := fault.NextStep(err)
 	if next == "" {
-		next = defaultNextStep(ran.Root().Name(), err)
+		next = defaultNextStep(executedCmd.Root().Name(), err)
 	}
 	command, _, _ := strings.Cut(strings.NewReplacer(";", ",", ":", ",").Replace(next), ",")
-	if command != ran.CommandPath() {
+	if command != executedCmd.CommandPath() {
 		return err
 	}
 	if command == lastResortCommand {

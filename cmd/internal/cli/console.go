@@ -37,11 +37,11 @@ func ProgressLine(total, left int64, spent time.Duration) string {
 	case done <= 0:
 		return line
 	}
-	rest := time.Duration(float64(spent) / float64(done) * float64(left)).Round(time.Second)
-	if rest < time.Minute {
-		return fmt.Sprintf("%s  %d s left", line, int(rest/time.Second))
+	timeLeft := time.Duration(float64(spent) / float64(done) * float64(left)).Round(time.Second)
+	if timeLeft < time.Minute {
+		return fmt.Sprintf("%s  %d s left", line, int(timeLeft/time.Second))
 	}
-	return fmt.Sprintf("%s  %s left", line, rest)
+	return fmt.Sprintf("%s  %s left", line, timeLeft)
 }
 
 // IsTerminal reports whether f is a terminal.

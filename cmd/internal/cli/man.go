@@ -68,12 +68,12 @@ func (w *roffWriter) text(text string) { w.line("%s", escapeRoff(text)) }
 
 // prose writes a help text. Indented lines stay as they are, and the others become paragraphs.
 func (w *roffWriter) prose(text string) {
-	example := false
+	inExample := false
 	for line := range strings.Lines(strings.TrimRight(text, "\n") + "\n") {
 		line = strings.TrimRight(line, "\n")
-		if indented := strings.HasPrefix(line, "  "); indented != example {
+		if indented := strings.HasPrefix(line, "  "); indented != inExample {
 			w.line("%s", map[bool]string{true: ".PP\n.EX", false: ".EE"}[indented])
-			example = indented
+			inExample = indented
 		}
 		if line == "" {
 			w.line(".PP")
@@ -81,7 +81,7 @@ func (w *roffWriter) prose(text string) {
 			w.text(line)
 		}
 	}
-	if example {
+	if inExample {
 		w.line(".EE")
 	}
 }

@@ -12,8 +12,8 @@ import (
 // characters, which can control terminals, are quoted. Spaces of all widths stay, and so do the joiners within emoji
 // and Persian words.
 func Printable(name string) string {
-	odd := func(r rune) bool { return !unicode.IsGraphic(r) && !unicode.Is(unicode.Join_Control, r) }
-	if utf8.ValidString(name) && !strings.ContainsFunc(name, odd) {
+	isUnprintable := func(r rune) bool { return !unicode.IsGraphic(r) && !unicode.Is(unicode.Join_Control, r) }
+	if utf8.ValidString(name) && !strings.ContainsFunc(name, isUnprintable) {
 		return name
 	}
 	return strconv.Quote(name)
@@ -25,16 +25,16 @@ var textWord = regexp.MustCompile(`[^ \t\n]*[^ \t\n:,;]`)
 // PrintableText quotes the words of a text that could control a terminal. It covers names within sentences from
 // daemons and libraries. Tabs and line breaks stay, so a name that is known as such still needs Printable.
 func PrintableText(text string) string {
-	harmless := func(s string) bool {
+	isHarmless := func(s string) bool {
 		return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool {
 			return (unicode.IsControl(r) && r != '\t' && r != '\n') || unicode.Is(unicode.Bidi_Control, r)
 		})
 	}
-	if harmless(text) {
+	if isHarmless(text) {
 		return text
 	}
 	return textWord.ReplaceAllStringFunc(strings.ReplaceAll(text, "\r\n", "\n"), func(word string) string {
-		if harmless(word) {
+		if isHarmless(word) {
 			return word
 		}
 		return strconv.Quote(word)

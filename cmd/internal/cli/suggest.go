@@ -34,14 +34,14 @@ func unknownCommandError(c *cobra.Command, word string, args ...string) error {
 		return suggest(sub)
 	}
 
-	switch owners := findWithoutNoun(c, word); {
-	case len(owners) == 1:
-		return suggest(owners[0])
-	case len(owners) == 2:
-		return Hint(err, "%s, or %s", owners[0].CommandPath(), owners[1].CommandPath())
-	case len(owners) == 3:
-		return Hint(err, "%s, %s, or %s", owners[0].CommandPath(), owners[1].CommandPath(), owners[2].CommandPath())
-	case len(owners) == 0:
+	switch matches := findWithoutNoun(c, word); {
+	case len(matches) == 1:
+		return suggest(matches[0])
+	case len(matches) == 2:
+		return Hint(err, "%s, or %s", matches[0].CommandPath(), matches[1].CommandPath())
+	case len(matches) == 3:
+		return Hint(err, "%s, %s, or %s", matches[0].CommandPath(), matches[1].CommandPath(), matches[2].CommandPath())
+	case len(matches) == 0:
 		if sub := findMistyped(c, word); sub != nil {
 			return suggest(sub)
 		}
@@ -110,8 +110,8 @@ var synonyms = []string{
 
 // findSynonym returns the command of a noun that means the same as word, or nil.
 func findSynonym(noun *cobra.Command, word string) *cobra.Command {
-	for _, same := range synonyms {
-		verbs := strings.Fields(same)
+	for _, synonymGroup := range synonyms {
+		verbs := strings.Fields(synonymGroup)
 		if !noun.HasParent() || !slices.Contains(verbs, word) {
 			continue
 		}
@@ -145,8 +145,8 @@ func findMistyped(c *cobra.Command, word string) (best *cobra.Command) {
 		name := sub.Name()
 		distance := EditDistance(word, name)
 		sameFirst := word[0] == name[0]
-		near := (distance == 1 && (sameFirst || len(word) > 4)) || (distance == 2 && sameFirst && len(word) > 5)
-		if !sub.IsAvailableCommand() || (!near && !strings.HasPrefix(name, word)) {
+		isCloseMatch := (distance == 1 && (sameFirst || len(word) > 4)) || (distance == 2 && sameFirst && len(word) > 5)
+		if !sub.IsAvailableCommand() || (!isCloseMatch && !strings.HasPrefix(name, word)) {
 			continue
 		}
 		if best == nil || distance < bestDistance {

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// unreleased is the version of commits without a tag. It sorts after the last release, and before the next one.
-const unreleased = "0.9.0-dev"
+// devVersion is the version of commits without a tag. It sorts after the last release, and before the next one.
+const devVersion = "0.9.0-dev"
 
 // commit describes the source, as .package/commit has it: the commit's id, its time in seconds since 1970, and `git
 // describe`, which is empty without a tag.
@@ -28,19 +28,19 @@ func version(commit string, build func() (*debug.BuildInfo, bool)) string {
 	id, rest, _ := strings.Cut(commit, " ")
 	seconds, tag, _ := strings.Cut(rest, " ")
 	unixTime, err := strconv.ParseInt(seconds, 10, 64)
-	when := time.Unix(unixTime, 0)
+	commitTime := time.Unix(unixTime, 0)
 
 	if err != nil { // a plain `go build` records the commit itself
 		info, ok := build()
 		if !ok {
-			return unreleased
+			return devVersion
 		}
 		settings := map[string]string{}
 		for _, s := range info.Settings {
 			settings[s.Key] = s.Value
 		}
-		if when, err = time.Parse(time.RFC3339, settings["vcs.time"]); err != nil {
-			return unreleased
+		if commitTime, err = time.Parse(time.RFC3339, settings["vcs.time"]); err != nil {
+			return devVersion
 		}
 		id = settings["vcs.revision"]
 		tag = ""
@@ -49,7 +49,7 @@ func version(commit string, build func() (*debug.BuildInfo, bool)) string {
 	if tagged, ok := strings.CutPrefix(tag, "v"); ok && !strings.Contains(tagged, "-g") {
 		return tagged
 	}
-	return fmt.Sprintf("%s+%s.%s", unreleased, when.UTC().Format("20060102150405"), id[:min(7, len(id))])
+	return fmt.Sprintf("%s+%s.%s", devVersion, commitTime.UTC().Format("20060102150405"), id[:min(7, len(id))])
 }
 
 // VersionCommand returns the command that prints a program's version.

@@ -58,10 +58,10 @@ func (s *Server) handleMove(w http.ResponseWriter, r *http.Request) {
 		}
 
 		// A rename cannot cross the border of a quota or of a shared folder, so the tree is copied.
-		staged := path.Join(path.Dir(to), cluster.UploadPrefix+rand.Text())
-		defer root.RemoveAll(staged)
-		err = carry.Move(r.Context(), root, from, staged, func() error {
-			return rename(root, staged, to, q.Has("replace"))
+		tempPath := path.Join(path.Dir(to), cluster.UploadPrefix+rand.Text())
+		defer root.RemoveAll(tempPath)
+		err = carry.Move(r.Context(), root, from, tempPath, func() error {
+			return rename(root, tempPath, to, q.Has("replace"))
 		})
 		if why, ok := errors.AsType[carry.MoveRefusedError](err); ok {
 			return filepage.BadRequestError(why)

@@ -62,8 +62,8 @@ type Server struct {
 	logins       *loginStore
 	feeds        *feedCache
 	commandSlots chan struct{} // one token for each command that may run at once
-	files        *filepage.Handler
-	uploads      sync.RWMutex // each upload holds it for reading, so that Serve can wait for them
+	filePage     *filepage.Handler
+	uploadsMu    sync.RWMutex // each upload holds it for reading, so that Serve can wait for them
 	handler      http.Handler
 }
 
@@ -78,7 +78,7 @@ const (
 // New makes a server.
 func New(opts Options) *Server {
 	s := &Server{opts: opts, logins: newLoginStore(), commandSlots: make(chan struct{}, commandsMax),
-		files: filepage.New()}
+		filePage: filepage.New()}
 	s.feeds = newFeedCache(s)
 
 	mux := http.NewServeMux()
@@ -136,8 +136,8 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 // awaitUploads gives interrupted uploads time to delete their partial files. It does not wait for a drive that hangs.
 func (s *Server) awaitUploads() {
 	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if s.uploads.TryLock() {
-			s.uploads.Unlock()
+		if s.uploadsMu.TryLock() {
+			s.uploadsMu.Unlock()
 			return
 		}
 	}

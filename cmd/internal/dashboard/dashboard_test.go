@@ -209,11 +209,11 @@ func TestOtherMachinesNeedThePassword(t *testing.T) {
 		t.Errorf("the password: %d", w.Code)
 	}
 	link = s.NewLoginLink()
-	for range missesMax {
+	for range wrongPasswordsMax {
 		ask(http.MethodPost, link, "password=wrong", "")
 	}
 	if w := ask(http.MethodPost, link, "password=secret", ""); w.Code != http.StatusForbidden {
-		t.Errorf("after %d wrong passwords the link still works: %d", missesMax, w.Code)
+		t.Errorf("after %d wrong passwords the link still works: %d", wrongPasswordsMax, w.Code)
 	}
 }
 

@@ -112,7 +112,7 @@ func (s *Server) makePrivateDir(ctx context.Context, files FileTransfer, dir str
 // removeEmptyDir removes the folder of a failed drop, also after the browser has gone. A daemon may still be removing
 // the draft in it. A folder with a file stays.
 func removeEmptyDir(ctx context.Context, files FileTransfer, dir string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), silentAfter)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
 	defer cancel()
 	for errors.Is(files.RemoveFile(ctx, dir), fault.NotEmpty) {
 		if !clock.Sleep(ctx, time.Second) {
@@ -123,11 +123,11 @@ func removeEmptyDir(ctx context.Context, files FileTransfer, dir string) {
 
 // runCommandAt runs a command in which {} stands for a path in the drive, and returns its output.
 func (s *Server) runCommandAt(ctx context.Context, name string, args ...string) (string, error) {
-	full, err := s.commandPath(escapePath(name))
+	fullPath, err := s.commandPath(escapePath(name))
 	if err != nil {
 		return "", err
 	}
-	args[slices.Index(args, "{}")] = full
+	args[slices.Index(args, "{}")] = fullPath
 	result := s.runCommand(ctx, args, "")
 	if result.Code != 0 {
 		return "", filepage.BadRequestError(result.Err)

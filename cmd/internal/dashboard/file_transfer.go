@@ -23,8 +23,8 @@ type FileTransfer interface {
 // withFiles returns the handler of a route that needs a session and a FileTransfer.
 func (s *Server) withFiles(handle func(http.ResponseWriter, *http.Request, FileTransfer) error) http.Handler {
 	return s.requireSession(func(w http.ResponseWriter, r *http.Request) {
-		s.uploads.RLock()
-		defer s.uploads.RUnlock()
+		s.uploadsMu.RLock()
+		defer s.uploadsMu.RUnlock()
 		files, err := s.opts.Files(r.Context())
 		if err == nil {
 			err = handle(w, r, files)

@@ -68,7 +68,7 @@ func (s *Server) handleBrowse(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer root.Close()
-	s.files.Serve(w, r, filepage.RequestAccessScope{Root: root, Prefix: "/", Title: "Drive", History: true,
+	s.filePage.Serve(w, r, filepage.RequestAccessScope{Root: root, Prefix: "/", Title: "Drive", History: true,
 		Dashboard: true})
 }
 
@@ -81,8 +81,8 @@ func (s *Server) handleUpload(w http.ResponseWriter, r *http.Request) {
 	}
 	defer root.Close()
 
-	s.uploads.RLock()
-	defer s.uploads.RUnlock()
+	s.uploadsMu.RLock()
+	defer s.uploadsMu.RUnlock()
 
 	name := filepage.MatchSpelling(root, requestPath(r))
 	replace := r.URL.Query().Has("replace")
@@ -92,19 +92,19 @@ func (s *Server) handleUpload(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	part := path.Join(path.Dir(name), cluster.UploadPrefix+rand.Text())
-	err = receiveFile(root, part, r.Body, old)
+	tempName := path.Join(path.Dir(name), cluster.UploadPrefix+rand.Text())
+	err = receiveFile(root, tempName, r.Body, old)
 	switch {
 	case err != nil:
 	case replace:
-		err = root.Rename(part, name)
+		err = root.Rename(tempName, name)
 	default: // unlike a rename, a link replaces nothing that was made meanwhile
-		if err = root.Link(part, name); err == nil {
-			err = root.Remove(part)
+		if err = root.Link(tempName, name); err == nil {
+			err = root.Remove(tempName)
 		}
 	}
 	if err != nil {
-		_ = root.Remove(part)
+		_ = root.Remove(tempName)
 		filepage.WriteError(w, err)
 		return
 	}
@@ -115,15 +115,15 @@ func (s *Server) handleUpload(w http.ResponseWriter, r *http.Request) {
 // and its owner as far as this user may give files away.
 func receiveFile(root *os.Root, name string, from io.Reader, old fs.FileInfo) error {
 	mode := fs.FileMode(0o666)
-	inherits := old != nil && old.Mode().IsRegular()
-	if inherits {
+	inheritsMode := old != nil && old.Mode().IsRegular()
+	if inheritsMode {
 		mode = 0o600
 	}
 	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err
 	}
-	if inherits {
+	if inheritsMode {
 		copyOwner(f, old)
 		err = f.Chmod(old.Mode().Perm())
 	}

@@ -45,8 +45,8 @@ var labFlags = []string{"discipline", "quantum", "lower-first", "preemptive", "a
 	"prevent", "wrong", "actors"}
 
 var (
-	labValue    = regexp.MustCompile(`^[\w ,.-]{0,100}$`)
-	classicName = regexp.MustCompile(`^[a-z][a-z-]*$`) // an argument, so it must not look like a flag
+	labValuePattern    = regexp.MustCompile(`^[\w ,.-]{0,100}$`)
+	classicNamePattern = regexp.MustCompile(`^[a-z][a-z-]*$`) // an argument, so it must not look like a flag
 )
 
 // args returns the arguments of the command, or an error text.
@@ -61,7 +61,7 @@ func (r *simulatorLabRequest) args() (args []string, problem string) {
 	args = []string{"sim", r.Kind}
 	switch {
 	case r.Kind == "classic":
-		if !classicName.MatchString(r.Exercise) {
+		if !classicNamePattern.MatchString(r.Exercise) {
 			return nil, "no classic problem " + r.Exercise
 		}
 		args = append(args, r.Exercise)
@@ -76,7 +76,7 @@ func (r *simulatorLabRequest) args() (args []string, problem string) {
 	}
 	for _, name := range labFlags {
 		if v, ok := r.Flags[name]; ok {
-			if !labValue.MatchString(v) {
+			if !labValuePattern.MatchString(v) {
 				return nil, "--" + name + ": letters, digits and commas"
 			}
 			args = append(args, "--"+name+"="+v)
@@ -116,9 +116,9 @@ func (s *Server) handleLab(w http.ResponseWriter, r *http.Request) {
 
 	ctx, cancel := context.WithTimeout(r.Context(), 30*time.Second)
 	defer cancel()
-	problem := ""
+	traceText := ""
 	if req.Trace != nil {
-		problem = *req.Trace
+		traceText = *req.Trace
 	}
 
 	response := simulatorLabResponse{Line: append([]string{"dfsctl"}, args...)}
@@ -138,14 +138,14 @@ func (s *Server) handleLab(w http.ResponseWriter, r *http.Request) {
 		extraArgs = append(extraArgs, "--step")
 	}
 
-	result := s.runCommand(ctx, append(slices.Clone(args), extraArgs...), problem)
+	result := s.runCommand(ctx, append(slices.Clone(args), extraArgs...), traceText)
 	response.Code = result.Code
 	response.Err = result.Err
 	if result.Code == 0 && json.Valid([]byte(result.Out)) {
 		response.Result = json.RawMessage(result.Out)
 	}
 	if withPicture && result.Code == 0 {
-		response.Picture = s.runCommand(ctx, append(args, "--svg=-"), problem).Out
+		response.Picture = s.runCommand(ctx, append(args, "--svg=-"), traceText).Out
 	}
 	writeJSON(w, response)
 }

@@ -39,14 +39,15 @@ var documentCommands = map[string][]string{
 const directoryDoc = "directory"
 
 const (
-	freshFor = time.Second
+	refreshIntervalMin = time.Second
 	// the pause as a multiple of the time that a command took, so that a large cluster is asked less often
-	pauseFactor       = 9
-	pauseMax          = 4 * time.Second  // a command is also slow while a machine fails, and then the page must keep up
-	silentAfter       = 10 * time.Second // the page then says that the daemon does not answer
-	forgetAfter       = time.Minute
-	heartbeatInterval = 15 * time.Second // keeps proxies from closing a stream without news
-	watchedMax        = 20               // documents in one stream
+	pauseFactor = 9
+	// a command is also slow while a machine fails, and then the page must keep up
+	pauseMax           = 4 * time.Second
+	fetchTimeout       = 10 * time.Second // the page then says that the daemon does not answer
+	feedIdleTimeout    = time.Minute
+	heartbeatInterval  = 15 * time.Second // keeps proxies from closing a stream without news
+	topicsPerStreamMax = 20               // documents in one stream
 )
 
 // feedCache asks for each document at most once a second, however many pages watch it.
@@ -54,7 +55,7 @@ type feedCache struct {
 	server *Server
 	seed   maphash.Seed
 	mu     sync.Mutex
-	docs   map[feedTopic]*cachedFeed
+	feeds  map[feedTopic]*cachedFeed
 }
 
 // feedTopic is a document: its name, and for some of them a part to which it is limited.
@@ -63,14 +64,14 @@ type feedTopic struct{ name, filter string }
 type cachedFeed struct {
 	lastUsed time.Time // guarded by feedCache.mu
 
-	mu     sync.Mutex
-	next   time.Time // not asked again before
-	answer commandResult
-	sum    uint64
+	mu         sync.Mutex
+	nextFetch  time.Time // not asked again before
+	answer     commandResult
+	answerHash uint64
 }
 
 func newFeedCache(s *Server) *feedCache {
-	return &feedCache{server: s, seed: maphash.MakeSeed(), docs: map[feedTopic]*cachedFeed{}}
+	return &feedCache{server: s, seed: maphash.MakeSeed(), feeds: map[feedTopic]*cachedFeed{}}
 }
 
 // parseTopic reads a document as a page names it: NAME, keys:PREFIX or directory:PATH, the last written as in a link.
@@ -87,11 +88,11 @@ func (f *feedCache) feedFor(topic feedTopic) *cachedFeed {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(f.docs, func(_ feedTopic, d *cachedFeed) bool { return now.Sub(d.lastUsed) > forgetAfter })
-	feed := f.docs[topic]
+	maps.DeleteFunc(f.feeds, func(_ feedTopic, d *cachedFeed) bool { return now.Sub(d.lastUsed) > feedIdleTimeout })
+	feed := f.feeds[topic]
 	if feed == nil {
 		feed = &cachedFeed{}
-		f.docs[topic] = feed
+		f.feeds[topic] = feed
 	}
 	feed.lastUsed = now
 	return feed
@@ -105,25 +106,25 @@ func (f *feedCache) get(ctx context.Context, topic feedTopic) (commandResult, ui
 	feed.mu.Lock()
 	defer feed.mu.Unlock()
 	began := time.Now()
-	if began.Before(feed.next) {
-		return feed.answer, feed.sum
+	if began.Before(feed.nextFetch) {
+		return feed.answer, feed.answerHash
 	}
 
-	bounded, cancel := context.WithTimeout(ctx, silentAfter)
+	fetchCtx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	result := f.fetch(bounded, topic)
+	result := f.fetch(fetchCtx, topic)
 	switch {
 	case ctx.Err() != nil: // the page was closed, which says nothing about the cluster
-		return feed.answer, feed.sum
-	case bounded.Err() != nil:
-		result = commandResult{Code: 1, Err: fmt.Sprintf("No answer within %v.", silentAfter)}
+		return feed.answer, feed.answerHash
+	case fetchCtx.Err() != nil:
+		result = commandResult{Code: 1, Err: fmt.Sprintf("No answer within %v.", fetchTimeout)}
 	}
 
 	took := time.Since(began)
 	feed.answer = result
-	feed.sum = maphash.String(f.seed, fmt.Sprint(result.Code, result.Out, result.Err))
-	feed.next = began.Add(max(freshFor, took+min(pauseFactor*took, pauseMax)))
-	return feed.answer, feed.sum
+	feed.answerHash = maphash.String(f.seed, fmt.Sprint(result.Code, result.Out, result.Err))
+	feed.nextFetch = began.Add(max(refreshIntervalMin, took+min(pauseFactor*took, pauseMax)))
+	return feed.answer, feed.answerHash
 }
 
 func (f *feedCache) fetch(ctx context.Context, topic feedTopic) commandResult {
@@ -153,7 +154,7 @@ func (f *feedCache) watch(ctx context.Context, topic feedTopic, to chan<- feedUp
 			case <-ctx.Done():
 			}
 		}
-		if !clock.Sleep(ctx, freshFor) {
+		if !clock.Sleep(ctx, refreshIntervalMin) {
 			return
 		}
 	}
@@ -164,7 +165,7 @@ func (f *feedCache) serve(w http.ResponseWriter, r *http.Request) {
 	var topics []feedTopic
 	for _, text := range r.URL.Query()["doc"] {
 		t, ok := parseTopic(text)
-		if !ok || len(topics) == watchedMax {
+		if !ok || len(topics) == topicsPerStreamMax {
 			http.Error(w, "no document "+text, http.StatusBadRequest)
 			return
 		}
@@ -175,22 +176,22 @@ func (f *feedCache) serve(w http.ResponseWriter, r *http.Request) {
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 	defer cancel()
-	changed := make(chan feedUpdate)
+	updates := make(chan feedUpdate)
 	for _, t := range topics {
-		watchers.Go(func() { f.watch(ctx, t, changed) })
+		watchers.Go(func() { f.watch(ctx, t, updates) })
 	}
 
 	out := newEventStream(w)
-	beat := time.NewTicker(heartbeatInterval)
-	defer beat.Stop()
+	heartbeat := time.NewTicker(heartbeatInterval)
+	defer heartbeat.Stop()
 	for {
 		var err error
 		select {
 		case <-ctx.Done():
 			return
-		case update := <-changed:
+		case update := <-updates:
 			err = out.send(update.name, update.commandResult)
-		case <-beat.C:
+		case <-heartbeat.C:
 			err = out.send("beat", nil)
 		}
 		if err != nil {
@@ -248,34 +249,34 @@ func (s *Server) handleFollow(w http.ResponseWriter, r *http.Request) {
 
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	printed := &commandOutputSSEWriter{out: out, stop: cancel}
+	stdout := &commandOutputSSEWriter{out: out, stop: cancel}
 	errs := &limitedBuffer{limit: 64 << 10}
 	stderr := io.Writer(errs)
 	if q.Get("what") == "logs" { // the output of a task includes its standard error
-		stderr = printed
+		stderr = stdout
 	}
 
-	code := s.opts.Command(ctx, args, strings.NewReader(""), printed, stderr)
-	_ = printed.send(len(printed.partial))
+	code := s.opts.Command(ctx, args, strings.NewReader(""), stdout, stderr)
+	_ = stdout.send(len(stdout.pendingBytes))
 	_ = out.send("end", commandResult{Code: code, Err: strings.TrimSpace(errs.String())})
 }
 
 // commandOutputSSEWriter sends each piece that a command prints. The command ends when nobody reads any more.
 type commandOutputSSEWriter struct {
-	out     *eventStream
-	stop    func()
-	partial []byte // the start of a character whose other bytes are in the next piece
+	out          *eventStream
+	stop         func()
+	pendingBytes []byte // the start of a character whose other bytes are in the next piece
 }
 
 func (s *commandOutputSSEWriter) Write(b []byte) (int, error) {
-	s.partial = append(s.partial, b...)
-	whole := len(s.partial)
-	for i := max(0, whole-utf8.UTFMax+1); i < whole; i++ {
-		if !utf8.FullRune(s.partial[i:]) {
-			whole = i
+	s.pendingBytes = append(s.pendingBytes, b...)
+	completeLen := len(s.pendingBytes)
+	for i := max(0, completeLen-utf8.UTFMax+1); i < completeLen; i++ {
+		if !utf8.FullRune(s.pendingBytes[i:]) {
+			completeLen = i
 		}
 	}
-	if err := s.send(whole); err != nil {
+	if err := s.send(completeLen); err != nil {
 		s.stop()
 		return 0, err
 	}
@@ -287,7 +288,7 @@ func (s *commandOutputSSEWriter) send(n int) error {
 	if n == 0 {
 		return nil
 	}
-	text := strings.ToValidUTF8(string(s.partial[:n]), "\uFFFD")
-	s.partial = slices.Delete(s.partial, 0, n)
+	text := strings.ToValidUTF8(string(s.pendingBytes[:n]), "\uFFFD")
+	s.pendingBytes = slices.Delete(s.pendingBytes, 0, n)
 	return s.out.send("out", text)
 }

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	linkLifetime = 10 * time.Minute
-	sessionsMax  = 100
-	missesMax    = 20 // wrong passwords for one link
+	linkLifetime      = 10 * time.Minute
+	sessionsMax       = 100
+	wrongPasswordsMax = 20 // wrong passwords for one link
 )
 
 // loginStore has the one-time links that have not been used yet, and the sessions of the browsers that have used one.
@@ -27,8 +27,8 @@ type loginStore struct {
 }
 
 type loginLink struct {
-	expires time.Time
-	misses  int
+	expires        time.Time
+	wrongPasswords int
 }
 
 func newLoginStore() *loginStore {
@@ -50,8 +50,8 @@ func (s *Server) NewLoginLink() string {
 }
 
 // redeemLink uses up the link with this key, and returns the secret of a new session. If needed is not "", password
-// must equal it; otherwise the secret is "". known reports whether the link was valid.
-func (d *loginStore) redeemLink(key, password, needed string) (secret string, known bool) {
+// must equal it; otherwise the secret is "". linkValid reports whether the link was valid.
+func (d *loginStore) redeemLink(key, password, wantPassword string) (secret string, linkValid bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	keyHash := sha256.Sum256([]byte(key))
@@ -60,9 +60,9 @@ func (d *loginStore) redeemLink(key, password, needed string) (secret string, kn
 		return "", false
 	}
 
-	if subtle.ConstantTimeCompare([]byte(password), []byte(needed)) != 1 && needed != "" {
-		link.misses++
-		if link.misses >= missesMax {
+	if subtle.ConstantTimeCompare([]byte(password), []byte(wantPassword)) != 1 && wantPassword != "" {
+		link.wrongPasswords++
+		if link.wrongPasswords >= wrongPasswordsMax {
 			delete(d.links, keyHash)
 		}
 		return "", true
@@ -132,11 +132,11 @@ func showLoginPage(w http.ResponseWriter, code int, page loginPage) {
 
 // handleLogin starts a session for a browser that opens a link. From another machine the password is needed too.
 func (s *Server) handleLogin(w http.ResponseWriter, r *http.Request) {
-	needed := ""
-	given := ""
+	wantPassword := ""
+	givenPassword := ""
 	if !admin.FromLoopback(r) {
-		needed = s.opts.Password
-		if needed == "" { // without a password there is no access from other machines
+		wantPassword = s.opts.Password
+		if wantPassword == "" { // without a password there is no access from other machines
 			showLoginPage(w, http.StatusForbidden, loginPage{Title: "This page is for the machine itself",
 				Text: "Start dfsctl with --listen to open it from another machine."})
 			return
@@ -146,16 +146,16 @@ func (s *Server) handleLogin(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, 4<<10)
-		given = r.PostFormValue("password")
+		givenPassword = r.PostFormValue("password")
 	}
 
-	secret, known := s.logins.redeemLink(r.PathValue("key"), given, needed)
-	if known && s.opts.Entered != nil { // whoever has a link, so that strangers cannot cause many calls
+	secret, linkValid := s.logins.redeemLink(r.PathValue("key"), givenPassword, wantPassword)
+	if linkValid && s.opts.Entered != nil { // whoever has a link, so that strangers cannot cause many calls
 		s.opts.Entered(r.Context(), r.RemoteAddr, secret != "")
 	}
 
 	switch {
-	case !known:
+	case !linkValid:
 		showLoginPage(w, http.StatusForbidden, loginPage{Title: "This link was used, or is too old",
 			Text: "For a new link, press Enter in the terminal that printed this one."})
 	case secret == "":

@@ -81,13 +81,13 @@ func (pr *pageRequest) download() error {
 		return err
 	}
 	defer f.Close()
-	kind := pr.inlineType(pr.name)
+	contentType := pr.inlineType(pr.name)
 	disposition := "inline"
-	if kind == "" || !pr.r.URL.Query().Has("show") {
-		kind = "application/octet-stream"
+	if contentType == "" || !pr.r.URL.Query().Has("show") {
+		contentType = "application/octet-stream"
 		disposition = "attachment"
 	}
-	SetFileHeaders(pr.w, kind, disposition, path.Base(pr.name))
+	SetFileHeaders(pr.w, contentType, disposition, path.Base(pr.name))
 	http.ServeContent(pr.w, pr.r, "", info.ModTime(), f)
 	return nil
 }
@@ -110,14 +110,14 @@ func (pr *pageRequest) sendThumbnail() error {
 		size = thumbnail.Preview(pixels)
 	}
 
-	small, err := pr.thumbnails.Thumbnail(pr.r.Context(), f, info, size)
+	jpeg, err := pr.thumbnails.Thumbnail(pr.r.Context(), f, info, size)
 	if errors.Is(err, thumbnail.ErrNone) {
 		pr.w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
 	if err == nil {
 		pr.w.Header().Set("Content-Type", "image/jpeg")
-		_, _ = pr.w.Write(small)
+		_, _ = pr.w.Write(jpeg)
 	}
 	return err
 }

@@ -99,17 +99,17 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s RequestAccessS
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.Header().Set("Cache-Control", "no-store") // a browser's cache would keep thumbnails on its disk
 
-	first, name, below := strings.Cut(strings.TrimPrefix(r.URL.Path, s.routeBase()), "/")
+	routeName, name, hasPath := strings.Cut(strings.TrimPrefix(r.URL.Path, s.routeBase()), "/")
 	method := r.Method
 	if method == http.MethodHead {
 		method = http.MethodGet
 	}
 
 	req := &pageRequest{Handler: h, RequestAccessScope: s, w: w, r: r, name: CleanRelative(name)}
-	route, known := routes[method+" "+first]
+	route, known := routes[method+" "+routeName]
 	switch {
-	case !below && first != "" && method == http.MethodGet:
-		ServeAsset(w, r, first)
+	case !hasPath && routeName != "" && method == http.MethodGet:
+		ServeAsset(w, r, routeName)
 	case !known, strings.ContainsRune(name, 0):
 		http.NotFound(w, r)
 	case crossOrigin.Check(r) != nil:
@@ -118,9 +118,9 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s RequestAccessS
 		http.Error(w, "this login or link does not allow that", http.StatusForbidden)
 	default:
 		// A name from the past must not lead to another file of today.
-		past := first == "earlier" || first == "saves" || first == "save" ||
-			(first == "trash" && method == http.MethodPost)
-		if s.canList() && !past {
+		namesOldVersion := routeName == "earlier" || routeName == "saves" || routeName == "save" ||
+			(routeName == "trash" && method == http.MethodPost)
+		if s.canList() && !namesOldVersion {
 			req.name = MatchSpelling(s.Root, req.name)
 		}
 

@@ -45,28 +45,28 @@ var pageTemplate = template.Must(template.New("").Parse(`<!doctype html>
 // screen does not read and send its directory twice.
 func (h *Handler) ServePage(w http.ResponseWriter, r *http.Request, s RequestAccessScope, dir string) (err error) {
 	title := cli.Printable(s.Title)
-	about := map[string]any{"prefix": s.Prefix, "base": s.routeBase(), "title": title, "dir": escapePath(dir),
+	scopeInfo := map[string]any{"prefix": s.Prefix, "base": s.routeBase(), "title": title, "dir": escapePath(dir),
 		"writes": s.canList() && !s.ReadOnly, "history": s.canRestore(), "shares": s.canShare(),
 		"file": escapePath(s.File), "collects": s.UploadOnly, "room": s.Room}
 	if !s.Until.IsZero() {
-		about["until"] = s.Until
+		scopeInfo["until"] = s.Until
 	}
 
-	text, _ := json.Marshal(about)
-	parts := map[string]any{"Scope": string(text), "Title": title}
+	text, _ := json.Marshal(scopeInfo)
+	templateData := map[string]any{"Scope": string(text), "Title": title}
 	if strings.Contains(r.Header.Get("Accept"), "text/html") { // wget would save them among the user's files
-		parts["Assets"] = s.routeBase()
+		templateData["Assets"] = s.routeBase()
 	}
 
 	switch {
 	case s.UploadOnly:
 	case s.File != "":
-		parts["File"] = s.href(escapePath(s.File))
+		templateData["File"] = s.href(escapePath(s.File))
 	case r.Header.Get("Sec-Fetch-Dest") == "document" && !r.URL.Query().Has("after"):
-		parts["Deferred"] = true
+		templateData["Deferred"] = true
 	default:
 		q := &pageRequest{Handler: h, RequestAccessScope: s, r: r, name: dir}
-		parts["Index"], err = q.readIndex()
+		templateData["Index"], err = q.readIndex()
 		if err != nil {
 			return err
 		}
@@ -75,7 +75,7 @@ func (h *Handler) ServePage(w http.ResponseWriter, r *http.Request, s RequestAcc
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", Policy)
 	w.Header().Set("Cache-Control", "no-store")
-	_ = pageTemplate.Execute(w, parts)
+	_ = pageTemplate.Execute(w, templateData)
 	return nil
 }
 
@@ -109,8 +109,8 @@ func (pr *pageRequest) readIndex() (index dirIndex, err error) {
 	return index, err
 }
 
-// noEntities escapes the characters that HTML would write as entities, which simple scripts do not decode.
-var noEntities = strings.NewReplacer("&", "%26", "+", "%2B")
+// entityEscaper escapes the characters that HTML would write as entities, which simple scripts do not decode.
+var entityEscaper = strings.NewReplacer("&", "%26", "+", "%2B")
 
 // href returns the address of an escaped path.
-func (s RequestAccessScope) href(path string) string { return s.Prefix + noEntities.Replace(path) }
+func (s RequestAccessScope) href(path string) string { return s.Prefix + entityEscaper.Replace(path) }

@@ -23,10 +23,10 @@ import (
 // driveLocation is a name of the scope as the daemon knows it. The daemon follows no symbolic links, and checks the
 // rights of its client.
 type driveLocation struct {
-	client *admin.Client
-	path   string // in the drive
-	top    string // of the scope, in the drive
-	point  string // where the whole drive is mounted, or ""
+	client     *admin.Client
+	path       string // in the drive
+	scopeRoot  string // of the scope, in the drive
+	mountPoint string // where the whole drive is mounted, or ""
 }
 
 // locate finds a name in the drive. The last element of the name is followed only with follow.
@@ -50,23 +50,24 @@ func (pr *pageRequest) locate(follow bool) (loc driveLocation, err error) {
 	if err != nil {
 		return loc, err
 	}
-	m, inside, ok := mounttab.Containing(mounts, top)
+	m, pathInDrive, ok := mounttab.Containing(mounts, top)
 	if !ok {
 		return loc, errors.New("the folder is not on a mounted drive")
 	}
 
-	inside, err = m.Locate(inside)
-	whole, _ := mounttab.WholeDrive(mounts, m.Data)
-	through := "webdav"
+	pathInDrive, err = m.Locate(pathInDrive)
+	driveMount, _ := mounttab.WholeDrive(mounts, m.Data)
+	clientName := "webdav"
 	if pr.Dashboard {
-		through = "dashboard"
+		clientName = "dashboard"
 	}
 
 	client := admin.NewClient(m.Data)
 	if pr.Account != nil {
 		client = admin.NewClientAs(pr.r.Context(), m.Data, pr.Account)
 	}
-	return driveLocation{client.Through(through), path.Join(inside, dir, base), path.Join("/", inside), whole.Point},
+	return driveLocation{client.Through(clientName), path.Join(pathInDrive, dir, base), path.Join("/", pathInDrive),
+			driveMount.Point},
 		err
 }
 
@@ -107,11 +108,11 @@ func (pr *pageRequest) listTrash() error {
 
 	list, err := loc.client.ListTrash(pr.r.Context(), req)
 	if err == nil && list.More && !req.Shallow { // one large removal must not hide those of the directory itself
-		var own admin.TrashList
+		var directEntries admin.TrashList
 		req.Shallow = true
 		req.Before = list.Entries[len(list.Entries)-1].ID
-		own, err = loc.client.ListTrash(pr.r.Context(), req)
-		list.Entries = append(list.Entries, own.Entries...)
+		directEntries, err = loc.client.ListTrash(pr.r.Context(), req)
+		list.Entries = append(list.Entries, directEntries.Entries...)
 	}
 
 	if errors.Is(err, fault.Unsupported) { // the cluster has peers without a trash
@@ -129,8 +130,8 @@ func (pr *pageRequest) listTrash() error {
 // foldTrashEntries folds entries into their removed directories. The newest entry is first, so a directory precedes its
 // names.
 func (pr *pageRequest) foldTrashEntries(dir string, entries []admin.TrashEntry) []*trashEntry {
-	tops := []*trashEntry{}
-	topOf := map[string]*trashEntry{}
+	folded := []*trashEntry{}
+	foldedByDir := map[string]*trashEntry{}
 	for _, e := range entries {
 		if e.Name != nil {
 			e.Path = string(e.Name)
@@ -140,22 +141,22 @@ func (pr *pageRequest) foldTrashEntries(dir string, entries []admin.TrashEntry) 
 			continue
 		}
 
-		top := topOf[path.Dir(name)]
+		top := foldedByDir[path.Dir(name)]
 		if top == nil {
 			top = &trashEntry{ID: e.ID, Name: cli.Printable(name), Path: escapePath(path.Join(pr.name, name)),
 				Dir: e.Type == "directory", Removed: e.Removed, Expires: e.Expires}
 			if e.Replaced {
 				top.Versions = 1 + e.Older
 			}
-			tops = append(tops, top)
+			folded = append(folded, top)
 		}
 		if e.Type == "directory" {
-			topOf[name] = top
+			foldedByDir[name] = top
 		} else {
 			top.Size += e.Size
 		}
 	}
-	return tops
+	return folded
 }
 
 // restoreOutcome is the result of a restore, in sentences.
@@ -259,7 +260,7 @@ func (pr *pageRequest) listVersions() error {
 
 // findVersion finds the request's name in ?snapshot. That may be the snapshot of a directory above the scope.
 func (pr *pageRequest) findVersion(follow bool) (loc driveLocation, version admin.Version, err error) {
-	if loc, err = pr.locate(follow); err == nil && loc.point == "" {
+	if loc, err = pr.locate(follow); err == nil && loc.mountPoint == "" {
 		err = errors.New("only a part of the drive is mounted here; use dfsctl snapshot restore on another machine")
 	}
 	if err == nil {
@@ -276,27 +277,28 @@ func (pr *pageRequest) sendFromSnapshot() error {
 	}
 
 	dir := string(version.At)
-	past := &pageRequest{Handler: pr.Handler, RequestAccessScope: RequestAccessScope{History: true}, w: pr.w, r: pr.r,
+	snapshotReq := &pageRequest{Handler: pr.Handler, RequestAccessScope: RequestAccessScope{History: true}, w: pr.w,
+		r:    pr.r,
 		name: "."}
-	send := past.list
+	send := snapshotReq.list
 	if version.Type != "directory" {
-		past.name = path.Base(dir)
-		past.File = path.Base(dir)
+		snapshotReq.name = path.Base(dir)
+		snapshotReq.File = path.Base(dir)
 		dir = path.Dir(dir)
-		send = past.download
+		send = snapshotReq.download
 	}
 
-	f, _, err := mounttab.OpenInDrive(loc.point, dir, false)
+	f, _, err := mounttab.OpenInDrive(loc.mountPoint, dir, false)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	past.Root, err = os.OpenRoot(mounttab.PathOfOpen(f))
+	snapshotReq.Root, err = os.OpenRoot(mounttab.PathOfOpen(f))
 	if err != nil {
 		return err
 	}
-	defer past.Root.Close()
-	if err := past.checkInScope(past.name); err != nil {
+	defer snapshotReq.Root.Close()
+	if err := snapshotReq.checkInScope(snapshotReq.name); err != nil {
 		return err
 	}
 	return send()
@@ -311,10 +313,10 @@ func (pr *pageRequest) restoreVersion() error {
 	if err != nil {
 		return err
 	}
-	local := func(name string) string { return filepath.Join(loc.point+string(filepath.Separator), name) }
-	restored, err := restore.Run(pr.r.Context(), local(string(version.At)), local(loc.path),
+	localPath := func(name string) string { return filepath.Join(loc.mountPoint+string(filepath.Separator), name) }
+	restored, err := restore.Run(pr.r.Context(), localPath(string(version.At)), localPath(loc.path),
 		restore.Options{InPlace: true,
-			Depth: strings.Count(string(version.At[len(version.Snapshot.At):]), "/"), Mount: loc.point,
+			Depth: strings.Count(string(version.At[len(version.Snapshot.At):]), "/"), Mount: loc.mountPoint,
 			Ino:      version.Ino,
 			Anchored: version.Anchored,
 			Excluded: version.Excluded})
@@ -328,7 +330,7 @@ func (pr *pageRequest) restoreVersion() error {
 		outcome.noteIf(true, "The restore has failed: %s.", errorText(err))
 	}
 	for _, aside := range slices.Concat([]string{restored.Aside}, restored.AsideToo, restored.Displaced) {
-		name, _ := relativeTo(filepath.ToSlash(local(path.Dir(loc.path))), filepath.ToSlash(aside))
+		name, _ := relativeTo(filepath.ToSlash(localPath(path.Dir(loc.path))), filepath.ToSlash(aside))
 		outcome.noteIf(aside != "", "The version that was there is now %s.", cli.Printable(name))
 	}
 	outcome.noteIf(len(restored.LeftAlone) > 0, "Folders that the snapshot leaves out stay as they are.")

@@ -139,7 +139,7 @@ func (pr *pageRequest) readPage(dir *os.Root, listing *dirListing, limit int) er
 		return err
 	}
 	keys, more, _ := sorted.page(after, limit)
-	listing.Total = sorted.total
+	listing.Total = sorted.matchCount
 	if more {
 		listing.More = "after=" + url.QueryEscape(string(keys[len(keys)-1]))
 	}

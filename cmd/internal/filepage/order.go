@@ -64,9 +64,9 @@ func (o sortOrder) key(e dirEntry) naturalNameSortKey {
 
 // listingFilterAndOrder selects and sorts the names of a directory.
 type listingFilterAndOrder struct {
-	find  string
-	order sortOrder
-	scope RequestAccessScope // only the fields that hide names
+	searchText string
+	order      sortOrder
+	scope      RequestAccessScope // only the fields that hide names
 }
 
 func (o listingFilterAndOrder) key(parent *os.Root, name string, dir bool) naturalNameSortKey {
@@ -86,14 +86,14 @@ const sortedMax = 20_000
 
 // sortedListingWindow is a run of the sorted names in a directory that match a text.
 type sortedListingWindow struct {
-	dir     os.FileInfo // before it was read
-	view    listingFilterAndOrder
-	after   naturalNameSortKey
-	keys    []naturalNameSortKey // the first ones behind after
-	more    bool                 // others follow
-	total   int                  // all names that match
-	large   bool                 // the directory has more names than a window
-	expires time.Time
+	dirInfo    os.FileInfo // before it was read
+	view       listingFilterAndOrder
+	after      naturalNameSortKey
+	keys       []naturalNameSortKey // the first ones behind after
+	hasMore    bool                 // others follow
+	matchCount int                  // all names that match
+	isLargeDir bool                 // the directory has more names than a window
+	expires    time.Time
 }
 
 // readWindow reads a whole directory, and keeps the first names of a view that sort behind after.
@@ -101,23 +101,23 @@ func readWindow(
 	ctx context.Context, root *os.Root, view listingFilterAndOrder, after naturalNameSortKey, limit int,
 ) (*sortedListingWindow, error) {
 	w := &sortedListingWindow{view: view, after: after}
-	matches := newMatcher(view.find)
+	matches := newMatcher(view.searchText)
 	scanned := 0
 	trim := func() {
 		slices.Sort(w.keys)
 		if len(w.keys) > limit {
 			w.keys = w.keys[:limit]
-			w.more = true
+			w.hasMore = true
 		}
 	}
 
 	err := readNames(root, func(name string, dir bool) bool {
 		scanned++
 		if matches(name) && !view.scope.hidesName(name) {
-			w.total++
+			w.matchCount++
 
 			// Once the window has been trimmed, a key behind its last one cannot belong to it.
-			if key := view.key(root, name, dir); key > after && (!w.more || key < w.keys[limit-1]) {
+			if key := view.key(root, name, dir); key > after && (!w.hasMore || key < w.keys[limit-1]) {
 				w.keys = append(w.keys, key)
 				if len(w.keys) == 2*limit {
 					trim()
@@ -131,7 +131,7 @@ func readWindow(
 		err = ctx.Err()
 	}
 	trim()
-	w.large = scanned > limit
+	w.isLargeDir = scanned > limit
 	return w, err
 }
 
@@ -142,7 +142,7 @@ func (w *sortedListingWindow) page(after naturalNameSortKey, limit int) (keys []
 		start++
 	}
 	end := min(start+limit, len(w.keys))
-	return w.keys[start:end], w.more || end < len(w.keys), after >= w.after && (start < end || !w.more)
+	return w.keys[start:end], w.hasMore || end < len(w.keys), after >= w.after && (start < end || !w.hasMore)
 }
 
 const (
@@ -169,8 +169,8 @@ func (c *listingWindowCache) windowAfter(
 	}
 	began := time.Now()
 	w, err := readWindow(ctx, root, view, after, limit)
-	if err == nil && w.large {
-		w.dir = dir
+	if err == nil && w.isLargeDir {
+		w.dirInfo = dir
 		w.expires = time.Now().Add(max(windowLifetime, 20*time.Since(began)))
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -188,10 +188,11 @@ func (c *listingWindowCache) find(
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cached = slices.DeleteFunc(c.cached, func(w *sortedListingWindow) bool {
-		return time.Now().After(w.expires) || (os.SameFile(w.dir, dir) && changeStamp(w.dir) != changeStamp(dir))
+		return time.Now().After(w.expires) ||
+			(os.SameFile(w.dirInfo, dir) && changeStamp(w.dirInfo) != changeStamp(dir))
 	})
 	for _, w := range c.cached {
-		if _, _, ok := w.page(after, 1); ok && w.view == v && os.SameFile(w.dir, dir) {
+		if _, _, ok := w.page(after, 1); ok && w.view == v && os.SameFile(w.dirInfo, dir) {
 			return w
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // versionRequest returns a request about the file at l. A file that was moved into the scope brings no versions with
 // it.
 func (l driveLocation) versionRequest(id string) admin.VersionAsk {
-	return admin.VersionAsk{Path: admin.Path(l.path), ID: id, Within: admin.Path(l.top)}
+	return admin.VersionAsk{Path: admin.Path(l.path), ID: id, Within: admin.Path(l.scopeRoot)}
 }
 
 // listSaves sends the list of `dfsctl versions`: the earlier contents of a file, from the trash and from snapshots.

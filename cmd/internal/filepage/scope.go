@@ -67,8 +67,8 @@ func (s RequestAccessScope) checkInScope(name string) error {
 	if hidden(name) {
 		return fs.ErrNotExist
 	}
-	real, err := Resolve(s.Root, name)
-	if err == nil && (hidden(real) || (s.File != "" && real != s.File)) {
+	resolved, err := Resolve(s.Root, name)
+	if err == nil && (hidden(resolved) || (s.File != "" && resolved != s.File)) {
 		return fs.ErrNotExist
 	}
 	return err
@@ -110,10 +110,10 @@ var errLeadsOut = fmt.Errorf("a symbolic link leads out of the folder, or in a c
 
 // Resolve returns the name without symbolic links to which a name in root leads. Missing elements stay as they are.
 func Resolve(root *os.Root, name string) (string, error) {
-	real := "."
+	resolved := "."
 	links := 0
 	for rest := strings.Split(name, "/"); len(rest) > 0; {
-		next := path.Join(real, rest[0])
+		next := path.Join(resolved, rest[0])
 		rest = rest[1:]
 		if next == ".." {
 			return "", errLeadsOut
@@ -125,7 +125,7 @@ func Resolve(root *os.Root, name string) (string, error) {
 		case err != nil:
 			return "", err
 		case info.Mode()&fs.ModeSymlink == 0:
-			real = next
+			resolved = next
 			continue
 		}
 
@@ -140,7 +140,7 @@ func Resolve(root *os.Root, name string) (string, error) {
 		}
 		rest = append(strings.Split(target, "/"), rest...)
 	}
-	return real, nil
+	return resolved, nil
 }
 
 // CleanRelative cleans a path, so that it stays below the top. The top itself is ".".

@@ -57,7 +57,7 @@ type nameSearch struct {
 	matches      func(name string) bool
 	listing      *dirListing
 	namesLeft    int      // names at which it may still look
-	pending      []string // directories
+	pendingDirs  []string // directories
 	pendingBytes int      // in pending
 }
 
@@ -65,9 +65,9 @@ func (s *nameSearch) walk(ctx context.Context, top string) error {
 	if err := s.searchDir(ctx, top); err != nil {
 		return err
 	}
-	for len(s.pending) > 0 && !s.shouldStop(ctx) {
-		dir := s.pending[0]
-		s.pending = s.pending[1:]
+	for len(s.pendingDirs) > 0 && !s.shouldStop(ctx) {
+		dir := s.pendingDirs[0]
+		s.pendingDirs = s.pendingDirs[1:]
 		s.pendingBytes -= len(dir)
 		if err := s.searchDir(ctx, dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			s.listing.Unread++
@@ -91,8 +91,8 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 	}
 	defer root.Close()
 
-	var found []naturalNameSortKey
-	pendingBefore := len(s.pending)
+	var matchKeys []naturalNameSortKey
+	pendingBefore := len(s.pendingDirs)
 	err = readNames(root, func(name string, isDir bool) bool {
 		if s.shouldStop(ctx) {
 			return false
@@ -104,22 +104,22 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 		s.namesLeft--
 		if isDir {
 			below := path.Join(dir, name)
-			s.pending = append(s.pending, below)
+			s.pendingDirs = append(s.pendingDirs, below)
 			s.pendingBytes += len(below)
 		}
 		if s.matches(name) {
-			s.listing.Stopped = len(s.listing.Entries)+len(found) == pageSize
+			s.listing.Stopped = len(s.listing.Entries)+len(matchKeys) == pageSize
 			if !s.listing.Stopped {
-				found = append(found, nameKey(name, isDir))
+				matchKeys = append(matchKeys, nameKey(name, isDir))
 			}
 		}
 		return true
 	})
-	slices.SortFunc(s.pending[pendingBefore:], func(a, b string) int {
+	slices.SortFunc(s.pendingDirs[pendingBefore:], func(a, b string) int {
 		return cmp.Compare(nameKey(a, true), nameKey(b, true))
 	})
-	slices.Sort(found)
-	for _, key := range found {
+	slices.Sort(matchKeys)
+	for _, key := range matchKeys {
 		if e, ok := s.describeEntry(root, path.Join(dir, key.name())); ok {
 			s.listing.Entries = append(s.listing.Entries, e)
 		}

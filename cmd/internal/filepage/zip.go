@@ -67,12 +67,12 @@ func (pr *pageRequest) sendZip() error {
 	}
 
 	out := bufio.NewWriterSize(pr.w, zipChunk)
-	archive := zipStream{req: pr, writer: zip.NewWriter(out), top: top, buffer: make([]byte, zipChunk)}
+	archive := zipStream{req: pr, writer: zip.NewWriter(out), topName: top, buffer: make([]byte, zipChunk)}
 	// Readers that stream cannot find the end of a stored file whose size follows it.
-	plain, _ := flate.NewWriter(nil, flate.NoCompression)
+	storeOnlyWriter, _ := flate.NewWriter(nil, flate.NoCompression)
 	archive.writer.RegisterCompressor(zip.Deflate, func(w io.Writer) (io.WriteCloser, error) {
-		plain.Reset(w)
-		return plain, nil
+		storeOnlyWriter.Reset(w)
+		return storeOnlyWriter, nil
 	})
 
 	if archive.write(dropNestedNames(names)) != nil || out.Flush() != nil {
@@ -96,13 +96,13 @@ func dropNestedNames(names []string) (kept []string) {
 
 // zipStream is a zip file that is being sent.
 type zipStream struct {
-	req       *pageRequest
-	writer    *zip.Writer
-	top       string // the name of the request's folder in it
-	buffer    []byte
-	count     int
-	pathBytes int             // of all names so far
-	missing   strings.Builder // a line for each name that is left out
+	req         *pageRequest
+	writer      *zip.Writer
+	topName     string // the name of the request's folder in it
+	buffer      []byte
+	nameCount   int
+	pathBytes   int             // of all names so far
+	omittedList strings.Builder // a line for each name that is left out
 }
 
 func (s *zipStream) write(names []string) (err error) {
@@ -112,10 +112,10 @@ func (s *zipStream) write(names []string) (err error) {
 	for i := 0; i < len(names) && err == nil; i++ {
 		err = s.add(names[i])
 	}
-	if err == nil && s.missing.Len() > 0 {
+	if err == nil && s.omittedList.Len() > 0 {
 		var w io.Writer
 		if w, err = s.writer.CreateHeader(&zip.FileHeader{Name: omittedListName, Modified: time.Now()}); err == nil {
-			_, err = io.WriteString(w, s.missing.String())
+			_, err = io.WriteString(w, s.omittedList.String())
 		}
 	}
 	if err != nil {
@@ -130,9 +130,9 @@ func (s *zipStream) add(name string) error {
 		return nil
 	}
 
-	s.count++
+	s.nameCount++
 	s.pathBytes += len(name)
-	if s.count > zipNamesMax || s.pathBytes > zipPathBytesMax {
+	if s.nameCount > zipNamesMax || s.pathBytes > zipPathBytesMax {
 		return errors.New("too many names")
 	}
 
@@ -163,7 +163,7 @@ func (s *zipStream) add(name string) error {
 		err = s.addFile(name)
 	}
 	if err == errSpecial || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-		fmt.Fprintf(&s.missing, "%s: %s\r\n", cli.Printable(s.pathOf(name)), errorText(err))
+		fmt.Fprintf(&s.omittedList, "%s: %s\r\n", cli.Printable(s.pathOf(name)), errorText(err))
 		err = nil
 	}
 	return cmp.Or(err, s.req.r.Context().Err())
@@ -175,12 +175,12 @@ func (s *zipStream) addBelow(dir string) error {
 		return err
 	}
 	defer root.Close()
-	var failed error
+	var addErr error
 	err = readNames(root, func(base string, _ bool) bool {
-		failed = s.add(path.Join(dir, base))
-		return failed == nil
+		addErr = s.add(path.Join(dir, base))
+		return addErr == nil
 	})
-	return cmp.Or(failed, err)
+	return cmp.Or(addErr, err)
 }
 
 func (s *zipStream) addFile(name string) error {
@@ -205,7 +205,7 @@ func (s *zipStream) addFile(name string) error {
 
 // pathOf returns the path of a name in the archive. On Windows, a backslash could lead out of the unpacked folder.
 func (s *zipStream) pathOf(name string) string {
-	return strings.ReplaceAll(s.top+"/"+strings.TrimPrefix(name, s.req.name+"/"), `\`, "%5C")
+	return strings.ReplaceAll(s.topName+"/"+strings.TrimPrefix(name, s.req.name+"/"), `\`, "%5C")
 }
 
 func (s *zipStream) create(name string, info fs.FileInfo) (io.Writer, error) {

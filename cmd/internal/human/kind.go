@@ -20,40 +20,41 @@ import (
 // commands and files see only the plain one, which earlier releases read too. The zero FlagValueSyntax is text, such as
 // a name, and is never changed.
 type FlagValueSyntax struct {
-	name     string
-	synonyms map[string]string   // the plain spellings of keywords
-	plain    func(string) string // that of other texts; it leaves invalid ones to the parser
-	valid    func(string) bool   // only for values that may have several words
-	inWords  func(string) string // of a valid text
+	name      string
+	synonyms  map[string]string   // the plain spellings of keywords
+	normalize func(string) string // that of other texts; it leaves invalid ones to the parser
+	valid     func(string) bool   // only for values that may have several words
+	describe  func(string) string // of a valid text
 }
 
 // The kinds of values.
 var (
-	Size      = FlagValueSyntax{name: "size", valid: validatorOf(ParseSize), inWords: SizeInWords}
-	Rate      = FlagValueSyntax{name: "rate", valid: validatorOf(ParseRate), plain: plainRate, inWords: rateInWords}
-	Duration  = FlagValueSyntax{name: "duration", valid: validatorOf(ParseDuration), inWords: clock.InWords}
+	Size = FlagValueSyntax{name: "size", valid: validatorOf(ParseSize), describe: SizeInWords}
+	Rate = FlagValueSyntax{name: "rate", valid: validatorOf(ParseRate), normalize: plainRate,
+		describe: rateInWords}
+	Duration  = FlagValueSyntax{name: "duration", valid: validatorOf(ParseDuration), describe: clock.InWords}
 	Timeout   = Duration.OrNoLimit("0")
 	TimeOfDay = FlagValueSyntax{name: "time of day", valid: validatorOf(ParseTimeOfDay)}
-	Keyword   = FlagValueSyntax{name: "keyword", plain: NormalizeWord}
+	Keyword   = FlagValueSyntax{name: "keyword", normalize: NormalizeWord}
 
 	// Retention says how long data is kept. It has no synonyms: see IsOff.
-	Retention = FlagValueSyntax{name: "retention", valid: Duration.valid, inWords: Duration.inWords}
+	Retention = FlagValueSyntax{name: "retention", valid: Duration.valid, describe: Duration.describe}
 
-	Switch = FlagValueSyntax{name: "switch", plain: plainSwitch}
-	Hours  = FlagValueSyntax{name: "hours", valid: validatorOf(clock.ParseHours), plain: plainHours,
-		inWords: hoursInWords}
+	Switch = FlagValueSyntax{name: "switch", normalize: plainSwitch}
+	Hours  = FlagValueSyntax{name: "hours", valid: validatorOf(clock.ParseHours), normalize: plainHours,
+		describe: hoursInWords}
 	TextOrOff = FlagValueSyntax{name: "text"}.OrOff("off")
 )
 
 // KeywordBy returns a FlagValueSyntax of keywords whose plain spelling a function gives.
 func KeywordBy(plain func(string) string) FlagValueSyntax {
-	return FlagValueSyntax{name: Keyword.name, plain: plain}
+	return FlagValueSyntax{name: Keyword.name, normalize: plain}
 }
 
 // CountBy returns a FlagValueSyntax of whole numbers with units, which a function multiplies out.
 func CountBy(plain func(string) string) FlagValueSyntax {
-	k := FlagValueSyntax{name: "count", plain: func(text string) string { return plain(StripSeparators(text)) }}
-	k.valid = validatorOf(func(text string) (int, error) { return strconv.Atoi(k.plain(text)) })
+	k := FlagValueSyntax{name: "count", normalize: func(text string) string { return plain(StripSeparators(text)) }}
+	k.valid = validatorOf(func(text string) (int, error) { return strconv.Atoi(k.normalize(text)) })
 	return k
 }
 
@@ -99,18 +100,18 @@ func (s FlagValueSyntax) Normalize(text string) string {
 	if plain, ok := s.synonyms[NormalizeWord(text)]; ok {
 		return plain
 	}
-	if s.plain == nil {
+	if s.normalize == nil {
 		return text
 	}
-	return cmp.Or(s.plain(text), text)
+	return cmp.Or(s.normalize(text), text)
 }
 
 // InWords says how a valid text with a unit is understood. It returns "" for other texts.
 func (s FlagValueSyntax) InWords(text string) string {
-	if s.inWords == nil || !s.valid(text) {
+	if s.describe == nil || !s.valid(text) {
 		return ""
 	}
-	return s.inWords(text)
+	return s.describe(text)
 }
 
 func plainSwitch(text string) string {
@@ -151,7 +152,7 @@ func (s FlagValueSyntax) ApplyTo(f *pflag.FlagSet, names ...string) {
 func SyntaxOf(f *pflag.Flag) FlagValueSyntax {
 	if f != nil {
 		if v, ok := f.Value.(*normalizingFlagValue); ok {
-			return v.kind
+			return v.syntax
 		}
 	}
 	return FlagValueSyntax{}
@@ -159,11 +160,11 @@ func SyntaxOf(f *pflag.Flag) FlagValueSyntax {
 
 type normalizingFlagValue struct {
 	pflag.Value
-	kind FlagValueSyntax
+	syntax FlagValueSyntax
 }
 
 func (v *normalizingFlagValue) Set(text string) error {
-	err := v.Value.Set(v.kind.Normalize(text))
+	err := v.Value.Set(v.syntax.Normalize(text))
 	if err != nil && v.Type() == "bool" {
 		_, err = ParseSwitch(text) // its message lists the spellings
 	}
@@ -182,7 +183,7 @@ func ApplyDefaultSyntaxes(c *cobra.Command) {
 			case t == "bool":
 				Switch.ApplyTo(set, f.Name)
 			case slices.Contains([]string{"int", "int64", "uint", "uint64"}, t) && !slices.Contains(idFlags, f.Name):
-				FlagValueSyntax{name: "count", plain: StripSeparators}.ApplyTo(set, f.Name)
+				FlagValueSyntax{name: "count", normalize: StripSeparators}.ApplyTo(set, f.Name)
 			}
 		})
 	}
@@ -217,24 +218,24 @@ func JoinUnits(root *cobra.Command, args []string) []string {
 	args = slices.Clone(args)
 	for i := 0; i+1 < len(args) && args[i] != "--"; i++ {
 		name, isFlag := strings.CutPrefix(args[i], "--")
-		name, number, assigned := strings.Cut(name, "=")
-		unit := i + 1
-		if !assigned {
+		name, number, hasEquals := strings.Cut(name, "=")
+		unitIndex := i + 1
+		if !hasEquals {
 			number = args[i+1]
-			unit = i + 2
+			unitIndex = i + 2
 		}
 
-		if isFlag && !assigned && SyntaxOf(c.Flag(name)).name == Moment.name { // it may have any number of words
+		if isFlag && !hasEquals && SyntaxOf(c.Flag(name)).name == Moment.name { // it may have any number of words
 			value, rest := Moment.CutValue(args[i+1:])
 			args = slices.Concat(args[:i+1], []string{value}, rest)
 			continue
 		}
 
-		if !isFlag || unit == len(args) || !SyntaxOf(c.Flag(name)).isUnitOf(args[unit], number) {
+		if !isFlag || unitIndex == len(args) || !SyntaxOf(c.Flag(name)).isUnitOf(args[unitIndex], number) {
 			continue
 		}
-		if _, err := os.Lstat(args[unit]); err != nil {
-			args = slices.Replace(args, unit-1, unit+1, args[unit-1]+" "+args[unit])
+		if _, err := os.Lstat(args[unitIndex]); err != nil {
+			args = slices.Replace(args, unitIndex-1, unitIndex+1, args[unitIndex-1]+" "+args[unitIndex])
 		}
 	}
 	return args

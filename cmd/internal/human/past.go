@@ -14,8 +14,8 @@ var Moment = FlagValueSyntax{name: "moment", valid: validatorOf(func(text string
 })}
 
 var (
-	endsAgo  = regexp.MustCompile(`(?i)ago\s*$`)
-	fraction = regexp.MustCompile(`:\d\d[.,]\d`)
+	agoSuffix         = regexp.MustCompile(`(?i)ago\s*$`)
+	fractionalSeconds = regexp.MustCompile(`:\d\d[.,]\d`)
 )
 
 // ParsePast reads "two hours ago", "2h", "last week", "@1798450205", the last 14:30, Monday or 28 Dec, 28.12.2026, and
@@ -46,12 +46,12 @@ func parseExactTime(text string, now time.Time) (time.Time, bool) {
 		since, err := time.ParseDuration(seconds + "s")
 		return time.Unix(0, 0).Add(since), err == nil
 	}
-	if ago, err := ParseDuration(numberWordToDigits(endsAgo.ReplaceAllString(text, ""))); err == nil {
+	if ago, err := ParseDuration(numberWordToDigits(agoSuffix.ReplaceAllString(text, ""))); err == nil {
 		return now.Add(-ago), true
 	}
 
 	zones := []string{"Z07:00", "Z0700", " Z07:00", " Z0700"}
-	if fraction.MatchString(word) {
+	if fractionalSeconds.MatchString(word) {
 		zones = append(zones, "")
 	}
 	stamp := strings.NewReplacer("utc", "Z", "z", "Z", "t", " ").Replace(word)

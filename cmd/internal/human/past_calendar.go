@@ -22,15 +22,15 @@ const wordsMax = 10
 func parseCalendarTime(text string, now time.Time) (time.Time, bool) {
 	words := strings.Fields(strings.ReplaceAll(ordinal.ReplaceAllString(text, "$1"), ", ", " "))
 	words = slices.DeleteFunc(words, func(w string) bool { return w == "at" || w == "on" })
-	zone := slices.IndexFunc(words, func(w string) bool { return zoneOf(w, now) != nil })
-	if zone >= 0 {
-		now = now.In(zoneOf(words[zone], now))
-		words = slices.Delete(words, zone, zone+1)
+	zoneIndex := slices.IndexFunc(words, func(w string) bool { return zoneOf(w, now) != nil })
+	if zoneIndex >= 0 {
+		now = now.In(zoneOf(words[zoneIndex], now))
+		words = slices.Delete(words, zoneIndex, zoneIndex+1)
 	}
 	end, timeOfDay, ok := endOfLatestMatch(words, now)
 	last := end.Add(-time.Nanosecond)
 	switch {
-	case zone < 0 || timeOfDay == "":
+	case zoneIndex < 0 || timeOfDay == "":
 		return last, ok
 	case strings.Count(timeOfDay, ":") == 2:
 		return last.Truncate(time.Second), ok

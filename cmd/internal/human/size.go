@@ -23,8 +23,8 @@ var sizeUnits = map[string]float64{
 	"p": 1 << 50, "pi": 1 << 50, "pib": 1 << 50, "pb": 1e15,
 }
 
-// roundedFrom is the smallest amount whose fraction is dropped. Scripts compute sizes such as 966367641.6.
-const roundedFrom = 1024
+// roundingMin is the smallest amount whose fraction is dropped. Scripts compute sizes such as 966367641.6.
+const roundingMin = 1024
 
 // ErrFraction is the cause for refusing an amount such as 1.5 or 0.0001K. Rounding would hide the mistake, and 0 often
 // means "no limit".
@@ -44,7 +44,7 @@ func ParseSize(s string) (int64, error) {
 	if err != nil || !ok || strings.Trim(number, "0123456789.") != "" || n*unit >= math.MaxInt64 {
 		return 0, fault.New("size", fault.Invalid, "%q: write 512, 64K, 4MiB or 1.5GB", s)
 	}
-	if (0 < n*unit && n*unit < 1) || (unit == 1 && n < roundedFrom && n != math.Trunc(n)) {
+	if (0 < n*unit && n*unit < 1) || (unit == 1 && n < roundingMin && n != math.Trunc(n)) {
 		return 0, FractionError("size", s)
 	}
 	return int64(n * unit), nil
@@ -88,14 +88,14 @@ func SizeInWords(s string) string {
 func FormatLimit(n int64) string {
 	const digitsMax = 4
 	text := cluster.FormatBytes(n)
-	fewest := digitsMax + 1
+	fewestDigits := digitsMax + 1
 	for _, unit := range slices.Concat(decimalUnits, binaryUnits) {
 		x := math.Round(float64(n)/bytesIn(unit)*100) / 100
 		number := strconv.FormatFloat(x, 'f', -1, 64)
 		digits := len(strings.Replace(number, ".", "", 1))
-		if x >= 1 && int64(x*bytesIn(unit)) == n && digits < fewest {
+		if x >= 1 && int64(x*bytesIn(unit)) == n && digits < fewestDigits {
 			text = number + " " + unit
-			fewest = digits
+			fewestDigits = digits
 		}
 	}
 	return text

@@ -17,14 +17,14 @@ import (
 // missing directories, for this user alone.
 func OpenInDrive(mount, path string, create bool) (dir *os.File, ino uint64, err error) {
 	const flags = unix.O_PATH | unix.O_DIRECTORY | unix.O_CLOEXEC
-	reached := mount
+	currentPath := mount
 	fd, err := unix.Open(mount, flags, 0)
 	for name := range strings.FieldsFuncSeq(path, func(r rune) bool { return r == '/' }) {
 		if err != nil {
 			break
 		}
 		parent := fd
-		reached = filepath.Join(reached, name)
+		currentPath = filepath.Join(currentPath, name)
 		fd, err = unix.Openat(parent, name, flags|unix.O_NOFOLLOW, 0)
 		if create && err == unix.ENOENT {
 			if err = unix.Mkdirat(parent, name, 0o700); err == nil || err == unix.EEXIST {
@@ -41,9 +41,9 @@ func OpenInDrive(mount, path string, create bool) (dir *os.File, ino uint64, err
 		}
 	}
 	if err != nil {
-		return nil, 0, &fs.PathError{Op: "open", Path: cli.Printable(reached), Err: err}
+		return nil, 0, &fs.PathError{Op: "open", Path: cli.Printable(currentPath), Err: err}
 	}
-	return os.NewFile(uintptr(fd), reached), st.Ino, nil
+	return os.NewFile(uintptr(fd), currentPath), st.Ino, nil
 }
 
 // PathOfOpen returns a path that leads this process, or a new one, to an open directory, whatever has happened to its

@@ -14,8 +14,8 @@ import (
 
 // autoSelectedPeer is the peer that dfsctl has selected for a command, because the user has named none.
 type autoSelectedPeer struct {
-	find   func() (string, error)
-	byPath bool
+	findDataDir   func() (string, error)
+	chosenByMount bool
 }
 
 // selectedPeerContextKey is the context key of the choice.
@@ -30,15 +30,15 @@ func IsPeerNamed(c *cobra.Command) bool {
 // calls ChosenData.
 func ChoosePeer(c *cobra.Command, find func() (string, error)) {
 	c.SetContext(context.WithValue(c.Context(), selectedPeerContextKey{},
-		autoSelectedPeer{find: sync.OnceValues(find)}))
+		autoSelectedPeer{findDataDir: sync.OnceValues(find)}))
 }
 
 // ChooseMount selects the peer that serves m, unless the user has named a peer or an earlier mount has selected one.
 func ChooseMount(c *cobra.Command, m mounttab.Mount) {
-	if earlier, _ := c.Context().Value(selectedPeerContextKey{}).(autoSelectedPeer); !earlier.byPath {
+	if earlier, _ := c.Context().Value(selectedPeerContextKey{}).(autoSelectedPeer); !earlier.chosenByMount {
 		find := func() (string, error) { return m.Data, nil }
 		c.SetContext(context.WithValue(c.Context(), selectedPeerContextKey{},
-			autoSelectedPeer{find: find, byPath: true}))
+			autoSelectedPeer{findDataDir: find, chosenByMount: true}))
 	}
 }
 
@@ -46,7 +46,7 @@ func ChooseMount(c *cobra.Command, m mounttab.Mount) {
 func ChosenData(c *cobra.Command) (string, error) {
 	if ctx := c.Context(); ctx != nil && !IsPeerNamed(c) {
 		if chosen, ok := ctx.Value(selectedPeerContextKey{}).(autoSelectedPeer); ok {
-			return chosen.find()
+			return chosen.findDataDir()
 		}
 	}
 	return ResolveData(c.Flags(), os.LookupEnv)

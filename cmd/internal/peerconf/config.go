@@ -95,7 +95,7 @@ type settingDef struct {
 	name, defaultText, usage string                // as the help shows them
 	isSwitch                 bool                  // its flag takes no value
 	isList                   bool                  // its flag may be repeated
-	kind                     human.FlagValueSyntax // of its value, unless it is a switch
+	syntax                   human.FlagValueSyntax // of its value, unless it is a switch
 	zeroMeaning              string                // the meaning of 0, for answers
 	set                      func(c *Config, text string) error
 }
@@ -118,32 +118,32 @@ var settings = []settingDef{
 		set: setTrackers},
 	{name: "no-beacon", isSwitch: true, usage: "do not announce this peer on the local network, nor listen for others",
 		set: boolSetter(func(c *Config) *bool { return &c.NoBeacon })},
-	{name: "capacity", kind: human.Size.WithSynonyms("0", "auto"), zeroMeaning: "the free space",
+	{name: "capacity", syntax: human.Size.WithSynonyms("0", "auto"), zeroMeaning: "the free space",
 		usage: "bytes this peer offers, such as 200G (default, or 0: what is free; for none use --no-store)",
 		set:   setCapacity},
 	{name: "disk", usage: "DIR or DIR:SIZE on a further disk that stores data; may be repeated", set: setDisks},
 	{name: "no-store", isSwitch: true, usage: "hold no copies, so that this machine may come and go, like a laptop",
 		set: boolSetter(func(c *Config) *bool { return &c.NoStore })},
-	{name: "cache", defaultText: "0", kind: human.Size.OrOff("off"), zeroMeaning: "off",
+	{name: "cache", defaultText: "0", syntax: human.Size.OrOff("off"), zeroMeaning: "off",
 		usage: "bytes of this disk for recently read and pinned files, such as 20G; 0: none",
 		set:   setCache},
 	{name: "zone", usage: "failure zone of this peer, such as a room or a site",
 		set: func(c *Config, s string) error { c.Zone = s; return nil }},
-	{name: "copy-later", defaultText: "0", kind: human.Rate.OrOff("off"), zeroMeaning: "off",
+	{name: "copy-later", defaultText: "0", syntax: human.Rate.OrOff("off"), zeroMeaning: "off",
 		set:   setCopyLater,
 		usage: "get copies in the background, at these bytes per second, such as 1M; for a peer in another building"},
-	{name: "vote", defaultText: "auto", kind: human.Keyword.OrOff("no").OrOn("yes"),
+	{name: "vote", defaultText: "auto", syntax: human.Keyword.OrOff("no").OrOn("yes"),
 		usage: "auto; yes: also with --no-store; spare: while the only voter is stopped or asleep; no: often off",
 		set:   func(c *Config, s string) (err error) { c.Vote, err = cluster.ParseVote(s); return err }},
-	{name: "copies", defaultText: "0", kind: human.Keyword.WithSynonyms("0", "auto"),
+	{name: "copies", defaultText: "0", syntax: human.Keyword.WithSynonyms("0", "auto"),
 		usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
-	{name: "trash", defaultText: trash.FormatRetention(trash.DefaultRetention), kind: human.Retention,
+	{name: "trash", defaultText: trash.FormatRetention(trash.DefaultRetention), syntax: human.Retention,
 		usage: "how long a new cluster keeps removed files, or off",
 		set:   func(c *Config, s string) (err error) { c.Trash, err = trash.ParseRetention(s); return err }},
-	{name: "http", defaultText: "127.0.0.1:7420", kind: human.TextOrOff,
+	{name: "http", defaultText: "127.0.0.1:7420", syntax: human.TextOrOff,
 		usage: "HOST:PORT of status page and metrics, or off",
 		set:   addressSetter(true, func(c *Config) *string { return &c.HTTP })},
-	{name: "plane", defaultText: "127.0.0.1:9000", kind: human.TextOrOff,
+	{name: "plane", defaultText: "127.0.0.1:9000", syntax: human.TextOrOff,
 		usage: "HOST:PORT of the JSON protocol, or off for no control plane",
 		set:   addressSetter(true, func(c *Config) *string { return &c.Plane })},
 	{name: "plane-open", isSwitch: true,
@@ -156,43 +156,43 @@ var settings = []settingDef{
 		set: setTaskGroup},
 	{name: "task-network", isSwitch: true, usage: "let tasks of such members use this machine's network",
 		set: boolSetter(func(c *Config) *bool { return &c.TaskNetwork })},
-	{name: "task-paths", isList: true, kind: human.TextOrOff, set: setTaskPaths,
+	{name: "task-paths", isList: true, syntax: human.TextOrOff, set: setTaskPaths,
 		usage: "further paths that tasks may read, such as /opt/conda, with commas, or off; not for root's tasks"},
 	{name: "allow-other", isSwitch: true, usage: "let other users use the mount (the default for root)",
 		set: boolSetter(func(c *Config) *bool { return &c.AllowOther })},
 	{name: "mount-user", usage: "on Windows, the account or group that may use the drive beside administrators " +
 		"(default: who starts or installs dfsd)",
 		set: func(c *Config, s string) error { c.MountUser = s; return nil }},
-	{name: "mount-as", kind: human.TextOrOff, set: setMountAs,
+	{name: "mount-as", syntax: human.TextOrOff, set: setMountAs,
 		usage: "on Windows, NAME or UID:GID,...: the person whose rights the drive has, or off"},
 	mapSetting(people.User), mapSetting(people.Group),
-	{name: "inotify", defaultText: "off", kind: inotifyKind, set: setInotify,
+	{name: "inotify", defaultText: "off", syntax: inotifySyntax, set: setInotify,
 		usage: "tell file managers and media servers of other machines' changes: off, watched or all"},
-	{name: "when-cut-off", defaultText: "fail", kind: human.Keyword,
+	{name: "when-cut-off", defaultText: "fail", syntax: human.Keyword,
 		usage: "what file operations do while the cluster cannot be reached: wait, fail or read", set: setWhenCutOff},
-	{name: "cut-off-after", defaultText: "15s", kind: human.Duration, zeroMeaning: "15 seconds",
+	{name: "cut-off-after", defaultText: "15s", syntax: human.Duration, zeroMeaning: "15 seconds",
 		usage: "how long file operations wait for the cluster before --when-cut-off applies; 0 means 15s",
 		set:   setCutOffAfter},
-	{name: "repair-after", defaultText: "10m", kind: human.Duration,
+	{name: "repair-after", defaultText: "10m", syntax: human.Duration,
 		usage: "time after which the copies of a vanished peer are made on others; the leader's setting applies",
 		set:   durationSetter(func(c *Config) *time.Duration { return &c.RepairAfter })},
-	{name: "repair-after-stop", defaultText: "24h", kind: human.Duration,
+	{name: "repair-after-stop", defaultText: "24h", syntax: human.Duration,
 		usage: "the same for a peer that was stopped or is suspended",
 		set:   durationSetter(func(c *Config) *time.Duration { return &c.StoppedFor })},
-	{name: "repair-rate", defaultText: "100M", kind: human.Rate.OrNoLimit("0"), zeroMeaning: "no limit",
+	{name: "repair-rate", defaultText: "100M", syntax: human.Rate.OrNoLimit("0"), zeroMeaning: "no limit",
 		usage: "bytes per second for repair and for moving data; 0: no limit",
 		set:   setRate},
-	{name: "rebalance-after", defaultText: "10m", kind: human.Duration,
+	{name: "rebalance-after", defaultText: "10m", syntax: human.Duration,
 		usage: "time for which peers must be unequally full before data is moved; the leader's setting applies",
 		set:   durationSetter(func(c *Config) *time.Duration { return &c.BalanceIn })},
-	{name: "upkeep-hours", defaultText: "2-5", kind: human.Hours,
+	{name: "upkeep-hours", defaultText: "2-5", syntax: human.Hours,
 		usage: "local hours in which stored data is verified and swept; a machine that was off makes up for them",
 		set:   func(c *Config, s string) (err error) { c.UpkeepHours, err = clock.ParseHours(s); return err }},
 	{name: "on-event", usage: "command to run, or web address to call, for each event of the cluster, or off",
 		set: func(c *Config, s string) error { c.OnEvent = HookTarget(s); return nil }},
 	{name: "unlock-file", usage: "file that unlocks this peer's private key (dfsd lock)",
 		set: func(c *Config, s string) error { c.UnlockFile = s; return nil }},
-	{name: "log-level", defaultText: "info", kind: human.Keyword.WithSynonyms("warn", "warning"),
+	{name: "log-level", defaultText: "info", syntax: human.Keyword.WithSynonyms("warn", "warning"),
 		usage: "debug, info, warn or error",
 		set: func(c *Config, s string) error {
 			if err := c.LogLevel.UnmarshalText([]byte(s)); err != nil {
@@ -207,7 +207,7 @@ func (s settingDef) normalize(text string) string {
 	if s.isSwitch {
 		return human.Switch.Normalize(text)
 	}
-	return s.kind.Normalize(text)
+	return s.syntax.Normalize(text)
 }
 
 func boolSetter(field func(*Config) *bool) func(*Config, string) error {
@@ -259,8 +259,8 @@ func setCopies(c *Config, s string) error {
 	return nil
 }
 
-// inotifyKind also takes the words of a switch.
-var inotifyKind = human.KeywordBy(func(s string) string {
+// inotifySyntax also takes the words of a switch.
+var inotifySyntax = human.KeywordBy(func(s string) string {
 	switch on, err := human.ParseSwitch(s); {
 	case err != nil:
 		return human.NormalizeWord(s)
@@ -303,11 +303,11 @@ func AddFlags(flags *pflag.FlagSet) {
 			human.Switch.ApplyTo(flags, s.name)
 		} else if s.isList {
 			flags.Var(new(commaListFlagValue), s.name, s.usage)
-			s.kind.ApplyTo(flags, s.name)
+			s.syntax.ApplyTo(flags, s.name)
 		} else if s.name == "disk" {
 			flags.StringArray(s.name, nil, s.usage)
 		} else {
-			s.kind.Flag(flags, s.name, s.defaultText, s.usage)
+			s.syntax.Flag(flags, s.name, s.defaultText, s.usage)
 		}
 	}
 }
@@ -357,7 +357,7 @@ func Resolve(data string, flags *pflag.FlagSet, env EnvLookup) (Config, map[stri
 
 // Config checks the settings, and returns the configuration.
 func (src *SettingSources) Config() (c Config, err error) {
-	data := src.data
+	data := src.dataDir
 	c.Data = data
 	for _, s := range settings {
 		v, from := src.value(s)
@@ -368,8 +368,8 @@ func (src *SettingSources) Config() (c Config, err error) {
 			return c, fault.Wrap(from, err)
 		}
 		// A peer that has run with such a capacity must still start. Its files may have had the setting all along.
-		if s.name == "capacity" && c.HasTinyCapacity() && v.Text != src.stored[s.name] &&
-			(src.given[s.name] != "" || !IsKnownPeer(data)) {
+		if s.name == "capacity" && c.HasTinyCapacity() && v.Text != src.storedValues[s.name] &&
+			(src.givenValues[s.name] != "" || !IsKnownPeer(data)) {
 			return c, c.capacityError(from)
 		}
 	}
@@ -495,10 +495,11 @@ func parseTOML(path string, text []byte) (map[string]string, error) {
 	}
 
 	values := map[string]string{}
-	for written, v := range raw {
-		name := human.SettingName(written)
-		if name != written && raw[name] != nil {
-			return nil, fault.New("settings", fault.Invalid, "%s: %s and %s are the same setting", path, name, written)
+	for writtenName, v := range raw {
+		name := human.SettingName(writtenName)
+		if name != writtenName && raw[name] != nil {
+			return nil, fault.New("settings", fault.Invalid, "%s: %s and %s are the same setting", path, name,
+				writtenName)
 		}
 		if name != "data" && !slices.ContainsFunc(settings, func(s settingDef) bool { return s.name == name }) {
 			return nil, fault.New("settings", fault.Invalid, "%s: there is no setting %q", path, name)

@@ -36,9 +36,9 @@ func syntaxError(path, text string, err error) error {
 		// For a mistake at a line break, the parser's number may be off by one.
 		for n := max(1, parse.Position.Line-1); n <= min(len(lines), parse.Position.Line+1); n++ {
 			line := strings.TrimSpace(lines[n-1])
-			if right := correctLine(line); right != "" && isTOML(right) && !isTOML(line) {
+			if corrected := correctLine(line); corrected != "" && isTOML(corrected) && !isTOML(line) {
 				return cli.Hint(fault.New("settings", fault.Invalid, "%s: line %d is not valid TOML", path, n),
-					"write it as: %s", right)
+					"write it as: %s", corrected)
 			}
 		}
 	}
@@ -91,17 +91,17 @@ func tomlString(value string) string {
 	return strconv.Quote(value)
 }
 
-// slowRate is the repair rate below which the unit was probably forgotten.
-const slowRate = 10_000
+// repairRateWarnBelow is the repair rate below which the unit was probably forgotten.
+const repairRateWarnBelow = 10_000
 
-// Warnings explains the settings that are valid, but probably do not mean what the user thinks. creates says that this
-// start creates the cluster. The warnings do not repeat OnEvent, which may contain a secret.
-func (c *Config) Warnings(creates bool) (warnings []string) {
-	if c.RepairRate > 0 && c.RepairRate < slowRate {
+// Warnings explains the settings that are valid, but probably do not mean what the user thinks. createsCluster says
+// that this start creates the cluster. The warnings do not repeat OnEvent, which may contain a secret.
+func (c *Config) Warnings(createsCluster bool) (warnings []string) {
+	if c.RepairRate > 0 && c.RepairRate < repairRateWarnBelow {
 		warnings = append(warnings, fmt.Sprintf("--repair-rate means %s per second, so repair would hardly advance: "+
 			"give it a unit, such as 50M", cli.Count(c.RepairRate, "byte")))
 	}
-	if creates && c.Trash > 0 && c.Trash < 3600 && c.Trash%60 == 0 {
+	if createsCluster && c.Trash > 0 && c.Trash < 3600 && c.Trash%60 == 0 {
 		warnings = append(warnings, fmt.Sprintf("--trash means %s; for months: dfsctl trash keep DIR %dmo",
 			clock.InWords(trash.FormatRetention(c.Trash)), c.Trash/60))
 	}

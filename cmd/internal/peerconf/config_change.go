@@ -58,7 +58,7 @@ func ParseChange(args []string) (SettingsChange, error) {
 		}
 
 		var text string
-		text, args = setting.kind.CutValue(args[1:])
+		text, args = setting.syntax.CutValue(args[1:])
 		switch {
 		case !utf8.ValidString(text):
 			return change, fault.New(setting.name, fault.Invalid, "the value is not UTF-8")
@@ -84,8 +84,8 @@ func SettingInWords(name, text string) string {
 	switch {
 	case text == "0" && s.zeroMeaning != "":
 		return "0 (" + s.zeroMeaning + ")"
-	case s.kind.InWords(text) != "":
-		return s.kind.InWords(text)
+	case s.syntax.InWords(text) != "":
+		return s.syntax.InWords(text)
 	}
 	return text
 }
@@ -102,37 +102,37 @@ func (src *SettingSources) Apply(change SettingsChange) (FileEdits, error) {
 		}
 	}
 
-	file, err := newFileEdit(src.filePath)
+	tomlEdit, err := newFileEdit(src.filePath)
 	if err != nil {
 		return nil, err
 	}
-	stored, err := newFileEdit(filepath.Join(src.data, flagsFile))
+	flagsEdit, err := newFileEdit(filepath.Join(src.dataDir, flagsFile))
 	if err != nil {
 		return nil, err
 	}
 
-	delete(src.stored, supersededBy(change.Set))
+	delete(src.storedValues, supersededBy(change.Set))
 	for _, name := range change.Names() {
-		text, set := change.Set[name]
-		_, inFile := src.file[name]
-		_, inUser := src.user[name]
+		text, isSet := change.Set[name]
+		_, inFile := src.fileValues[name]
+		_, inUser := src.userFileValues[name]
 		switch {
-		case !set:
-			delete(src.stored, name)
-			file.New = replaceStatement(file.New, name, "")
-		case inFile && text == src.file[name]:
+		case !isSet:
+			delete(src.storedValues, name)
+			tomlEdit.New = replaceStatement(tomlEdit.New, name, "")
+		case inFile && text == src.fileValues[name]:
 		case inFile || inUser:
-			file.New = replaceStatement(file.New, name, tomlStatement(name, text))
-			file.Private = file.Private || name == SecretSetting
+			tomlEdit.New = replaceStatement(tomlEdit.New, name, tomlStatement(name, text))
+			tomlEdit.Private = tomlEdit.Private || name == SecretSetting
 		default:
-			src.stored[name] = text
+			src.storedValues[name] = text
 		}
 	}
 
-	stored.Old = cmp.Or(stored.Old, "{}")
-	stored.New = flagsText(src.stored)
-	src.file, err = parseTOML(src.filePath, []byte(file.New))
-	return slices.DeleteFunc(FileEdits{file, stored}, func(e FileEdit) bool { return e.Old == e.New }), err
+	flagsEdit.Old = cmp.Or(flagsEdit.Old, "{}")
+	flagsEdit.New = flagsText(src.storedValues)
+	src.fileValues, err = parseTOML(src.filePath, []byte(tomlEdit.New))
+	return slices.DeleteFunc(FileEdits{tomlEdit, flagsEdit}, func(e FileEdit) bool { return e.Old == e.New }), err
 }
 
 // checkChange checks one setting of a change by itself.
@@ -142,12 +142,12 @@ func (src *SettingSources) checkChange(name string, change SettingsChange) error
 		return err
 	}
 
-	text, set := change.Set[name]
-	overriddenBy := src.givenBy[name]
-	if set && overriddenBy != "" && text == src.toRemember()[name] {
+	text, isSet := change.Set[name]
+	overriddenBy := src.givenSource[name]
+	if isSet && overriddenBy != "" && text == src.toRemember()[name] {
 		overriddenBy = ""
-	} else if set && name == supersededBy(src.given) {
-		overriddenBy = src.givenBy[map[string]string{"mount": "no-mount", "no-mount": "mount"}[name]]
+	} else if isSet && name == supersededBy(src.givenValues) {
+		overriddenBy = src.givenSource[map[string]string{"mount": "no-mount", "no-mount": "mount"}[name]]
 	}
 
 	switch current, _ := src.value(setting); {
@@ -158,7 +158,7 @@ func (src *SettingSources) checkChange(name string, change SettingsChange) error
 		return cli.Hint(fault.New(name, fault.Refused, "the peer was started with %s, which overrides a stored value",
 			overriddenBy),
 			"dfsd stop, this command again, and a start without %s", overriddenBy)
-	case !set && current.Source == FromFile && current.Where != src.filePath:
+	case !isSet && current.Source == FromFile && current.Where != src.filePath:
 		return cli.Hint(fault.New(name, fault.Refused, "%s sets it for all peers of this user", current.Where),
 			"delete its line there, then dfsd reload")
 	case text == "":
@@ -167,7 +167,7 @@ func (src *SettingSources) checkChange(name string, change SettingsChange) error
 		return cli.Hint(fault.New(name, fault.Invalid, "the other peers need a fixed port"), "name one, such as :9001")
 	}
 
-	c := Config{Data: src.data}
+	c := Config{Data: src.dataDir}
 	if err := setting.set(&c, setting.normalize(text)); err != nil {
 		if strings.HasPrefix(fault.Text(err), name+": ") {
 			return err

@@ -31,23 +31,23 @@ type SettingValue struct {
 
 // SettingSources has the texts of a peer's settings, unchecked, from each place that may have some.
 type SettingSources struct {
-	data, filePath            string
-	given, file, user, stored map[string]string
-	givenBy                   map[string]string // flag or variable
+	dataDir, filePath                                     string
+	givenValues, fileValues, userFileValues, storedValues map[string]string
+	givenSource                                           map[string]string // flag or variable
 }
 
 // ReadSources reads the settings of the peer in data.
 func ReadSources(data string, flags *pflag.FlagSet, env EnvLookup) (_ *SettingSources, err error) {
-	src := &SettingSources{data: data, filePath: filepath.Join(data, "dfsd.toml")}
-	src.user, err = readUserFile()
+	src := &SettingSources{dataDir: data, filePath: filepath.Join(data, "dfsd.toml")}
+	src.userFileValues, err = readUserFile()
 	if err != nil {
 		return nil, err
 	}
 
-	src.file, err = readTOML(src.filePath)
-	if src.file == nil && err == nil && data == machineData { // the link went with the data of an earlier peer
-		src.file, err = readTOML(machineFile)
-		if src.file != nil {
+	src.fileValues, err = readTOML(src.filePath)
+	if src.fileValues == nil && err == nil && data == machineData { // the link went with the data of an earlier peer
+		src.fileValues, err = readTOML(machineFile)
+		if src.fileValues != nil {
 			src.filePath = machineFile
 		}
 	}
@@ -55,31 +55,31 @@ func ReadSources(data string, flags *pflag.FlagSet, env EnvLookup) (_ *SettingSo
 		return nil, err
 	}
 
-	src.stored, err = RememberedFlags(data)
+	src.storedValues, err = RememberedFlags(data)
 	if err != nil {
 		return nil, err
 	}
 
-	src.given = map[string]string{}
-	src.givenBy = map[string]string{}
+	src.givenValues = map[string]string{}
+	src.givenSource = map[string]string{}
 	for _, s := range settings {
 		text, given := env(envName(s.name))
-		by := envName(s.name)
+		source := envName(s.name)
 		if flags.Changed(s.name) {
 			text = flags.Lookup(s.name).Value.String()
 			given = true
-			by = "--" + s.name
+			source = "--" + s.name
 		}
 		if given {
-			src.givenBy[s.name] = by
-			src.given[s.name], err = absolutePaths(s.name, s.normalize(text), flags)
+			src.givenSource[s.name] = source
+			src.givenValues[s.name], err = absolutePaths(s.name, s.normalize(text), flags)
 			if err != nil {
-				return nil, fault.Wrap(by, err)
+				return nil, fault.Wrap(source, err)
 			}
 		}
 	}
 
-	delete(src.stored, supersededBy(src.given))
+	delete(src.storedValues, supersededBy(src.givenValues))
 	return src, nil
 }
 
@@ -111,29 +111,29 @@ func supersededBy(newer map[string]string) string {
 
 // toRemember returns the settings to remember for later starts.
 func (src *SettingSources) toRemember() map[string]string {
-	keep := maps.Clone(src.stored)
-	maps.Copy(keep, src.given)
+	keep := maps.Clone(src.storedValues)
+	maps.Copy(keep, src.givenValues)
 	replaceNamesByIDs(keep)
 	return keep
 }
 
 // value returns the value that wins, and the name of its source in errors.
 func (src *SettingSources) value(s settingDef) (v SettingValue, from string) {
-	if text, ok := src.given[s.name]; ok {
-		if from = src.givenBy[s.name]; from == envName(s.name) {
+	if text, ok := src.givenValues[s.name]; ok {
+		if from = src.givenSource[s.name]; from == envName(s.name) {
 			return SettingValue{text, FromVariable, from}, from
 		}
 		return SettingValue{text, FromFlag, from}, from
 	}
-	if text, ok := src.file[s.name]; ok {
+	if text, ok := src.fileValues[s.name]; ok {
 		return SettingValue{text, FromFile, src.filePath}, s.name + " in dfsd.toml"
 	}
-	if text, ok := src.user[s.name]; ok {
+	if text, ok := src.userFileValues[s.name]; ok {
 		dir, _ := ConfigDir() // the file was read from there
 		return SettingValue{text, FromFile, filepath.Join(dir, "dfsd.toml")}, s.name + " in the user's dfsd.toml"
 	}
-	if text, ok := src.stored[s.name]; ok {
-		return SettingValue{text, FromStored, filepath.Join(src.data, flagsFile)}, s.name + " in " + flagsFile
+	if text, ok := src.storedValues[s.name]; ok {
+		return SettingValue{text, FromStored, filepath.Join(src.dataDir, flagsFile)}, s.name + " in " + flagsFile
 	}
 
 	v = SettingValue{Text: s.defaultText, Source: FromDefault}

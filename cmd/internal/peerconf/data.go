@@ -79,7 +79,7 @@ func CheckFresh(data, mount string) error {
 		return cli.Hint(fault.WrapKind("data directory", fault.Permission, err), "choose another --data")
 	}
 
-	foreign := ""
+	foreignName := ""
 	for _, e := range entries {
 		switch name := e.Name(); {
 		case name == UpLock:
@@ -89,16 +89,16 @@ func CheckFresh(data, mount string) error {
 		case name == "dev.sock": // of `dfsd dev`: see package sched/trust
 		case name == ServiceLog, name == ServiceLog+".old":
 		case strings.HasPrefix(mount+string(filepath.Separator), filepath.Join(data, name)+string(filepath.Separator)):
-		case foreign == "":
-			foreign = name
+		case foreignName == "":
+			foreignName = name
 		}
 	}
 
-	if foreign == "" {
+	if foreignName == "" {
 		return nil
 	}
 	return cli.Hint(fault.New("data directory", fault.NotEmpty, "%s holds files that dfs did not make (%s)", data,
-		cli.Printable(foreign)),
+		cli.Printable(foreignName)),
 		"choose a directory that is empty, or one that is not there yet")
 }
 

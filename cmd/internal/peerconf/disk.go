@@ -55,12 +55,12 @@ func ParseDisk(text, base string) (spec admin.DiskAsk, err error) {
 
 // splitDisk cuts the size off DIR:SIZE. With letters, the colon of a drive letter belongs to DIR, and a letter alone
 // means the top of that drive.
-func splitDisk(text string, letters bool) (dir, size string) {
+func splitDisk(text string, hasDriveLetters bool) (dir, size string) {
 	dir = text
 	if i := strings.LastIndexByte(text, ':'); i >= 0 && !strings.ContainsAny(text[i:], `/\`) {
 		dir, size = text[:i], text[i+1:]
 	}
-	if letter := strings.TrimSuffix(dir, ":"); letters && len(letter) == 1 && len(text) > 1 {
+	if letter := strings.TrimSuffix(dir, ":"); hasDriveLetters && len(letter) == 1 && len(text) > 1 {
 		dir = letter + `:\`
 	}
 	return dir, size

@@ -15,7 +15,7 @@ import (
 
 // mapSetting returns --map-user or --map-group.
 func mapSetting(k people.Kind) settingDef {
-	return settingDef{name: k.Setting(), isList: true, kind: human.TextOrOff,
+	return settingDef{name: k.Setting(), isList: true, syntax: human.TextOrOff,
 		usage: "HERE=DRIVE: give a " + string(k) + " of this machine another number on the drive, as in ann=1000; " +
 			"may be repeated",
 		set: func(c *Config, s string) error {
@@ -40,17 +40,17 @@ func checkAmbiguousPair(k people.Kind, text string) error {
 		return nil
 	}
 	pair := m[0]
-	here := m[1]
+	localName := m[1]
 	first := m[2]
 	second := m[3]
 	err := fault.New(k.Setting(), fault.Invalid,
 		"%s looks like user %s with group %s, but means %s %[3]s of the drive, whose name elsewhere is %[2]q",
 		pair, first, second, k)
 	if k == people.Group {
-		return cli.Hint(err, "write only the group's number: map-group %s=%s", here, second)
+		return cli.Hint(err, "write only the group's number: map-group %s=%s", localName, second)
 	}
 	return cli.Hint(err, "for a user and a group write map-user %s=%s map-group GROUP=%s; "+
-		"for user %[3]s write map-user %[1]s=%[3]s", here, first, second)
+		"for user %[3]s write map-user %[1]s=%[3]s", localName, first, second)
 }
 
 func (c *Config) mapOf(k people.Kind) *string {

@@ -27,21 +27,22 @@ var machineFile = "/etc/dfs/dfsd.toml"
 // defaultData returns the data directory if the user names none. That is the one of the user's service, or for root of
 // the machine's. Only another peer in the user's own directory comes first.
 func defaultData() (string, error) {
-	usual, err := dataWithoutService()
-	service := userServiceData()
+	fallbackDir, err := dataWithoutService()
+	serviceDir := userServiceData()
 	if os.Geteuid() == 0 {
-		service = MachineServiceData()
+		serviceDir = MachineServiceData()
 	}
 	switch {
-	case service == "", service == usual:
-	case err == nil && usual != machineData && IsKnownPeer(usual) && !isSamePeer(usual, service):
-	case !HasNoPeer(service):
-		return service, nil
-	case err == nil && IsKnownPeer(usual): // it may be the copy from before a move
-		return "", cli.Hint(fault.New("data directory", fault.Conflict, "the service's peer is missing in %s", service),
-			"mount the disk of %s; if that is lost for good: dfsd service remove", service)
+	case serviceDir == "", serviceDir == fallbackDir:
+	case err == nil && fallbackDir != machineData && IsKnownPeer(fallbackDir) && !isSamePeer(fallbackDir, serviceDir):
+	case !HasNoPeer(serviceDir):
+		return serviceDir, nil
+	case err == nil && IsKnownPeer(fallbackDir): // it may be the copy from before a move
+		return "",
+			cli.Hint(fault.New("data directory", fault.Conflict, "the service's peer is missing in %s", serviceDir),
+				"mount the disk of %s; if that is lost for good: dfsd service remove", serviceDir)
 	}
-	return usual, err
+	return fallbackDir, err
 }
 
 // isSamePeer reports whether one data directory is a copy of the other.
@@ -54,14 +55,14 @@ func isSamePeer(a, b string) bool {
 // dataWithoutService returns the user's own data directory. For root it returns that of a package instead, if that
 // exists and root's own has no peer.
 func dataWithoutService() (string, error) {
-	own, err := DataDir()
-	if runtime.GOOS != "linux" || os.Geteuid() != 0 || (err == nil && IsKnownPeer(own)) {
-		return own, err
+	userDataDir, err := DataDir()
+	if runtime.GOOS != "linux" || os.Geteuid() != 0 || (err == nil && IsKnownPeer(userDataDir)) {
+		return userDataDir, err
 	}
 	if info, statErr := os.Stat(machineData); statErr == nil && info.IsDir() {
 		return machineData, nil
 	}
-	return own, err
+	return userDataDir, err
 }
 
 // ConfigDir returns the directory of the user's dfsd.toml.

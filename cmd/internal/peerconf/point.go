@@ -35,12 +35,12 @@ func FreeMountPoint(taken ...string) string {
 }
 
 // CheckMount refuses mount points that would hide the peer's data or the user's files, with fault.Conflict or NotEmpty.
-// member says that a peer already lives in data. Both paths are absolute, and point is as Resolve returns it.
+// isMember says that a peer already lives in data. Both paths are absolute, and point is as Resolve returns it.
 //
 // If the peer has used point before, programs may have written files there while the drive was not mounted. CheckMount
 // accepts such a directory, because the daemon covers the files, or advises to move them away. Both would be wrong for
 // any other directory.
-func CheckMount(data, point string, member bool) error {
+func CheckMount(data, point string, isMember bool) error {
 	if _, letter := driveLetter(point); point == "" || letter {
 		return nil
 	}
@@ -65,8 +65,8 @@ func CheckMount(data, point string, member bool) error {
 	if !errors.Is(notEmptyErr, fault.NotEmpty) {
 		notEmptyErr = nil
 	}
-	used := member && wasMount(data, point)
-	if used && notEmptyErr == nil {
+	usedBefore := isMember && wasMount(data, point)
+	if usedBefore && notEmptyErr == nil {
 		return nil
 	}
 
@@ -76,7 +76,7 @@ func CheckMount(data, point string, member bool) error {
 		return refuse(fault.New(op, fault.Conflict, "%s lies in the data directory", point))
 	case err == nil && point == ResolveMountPoint(home):
 		return refuse(fault.New(op, fault.Conflict, "%s is the home directory", point))
-	case used, notEmptyErr == nil:
+	case usedBefore, notEmptyErr == nil:
 		return nil
 	}
 	return refuse(notEmptyErr)

@@ -38,37 +38,37 @@ func setTaskPaths(c *Config, list string) error {
 
 // AllowedTaskPaths returns the allowed paths of TaskPaths, each with its real place. The error names the first path
 // that is refused; the others are returned nevertheless.
-func (c *Config) AllowedTaskPaths() (shown map[string]string, refusal error) {
+func (c *Config) AllowedTaskPaths() (allowed map[string]string, refusal error) {
 	if c.TaskPaths == "" {
 		return nil, nil
 	}
-	own, err := c.protectedPaths()
+	protectedPaths, err := c.protectedPaths()
 	if err != nil {
 		return nil, fault.Wrap("task-paths", err)
 	}
-	shown = map[string]string{}
+	allowed = map[string]string{}
 	for path := range strings.SplitSeq(c.TaskPaths, ",") {
-		err := checkTaskPath(path, own) // first, because access to the drive may wait
+		err := checkTaskPath(path, protectedPaths) // first, because access to the drive may wait
 		if err == nil {
 			real := filepath.Clean(ResolveMountPoint(path))
-			if err = checkTaskPath(real, own); err == nil {
-				shown[path] = real
-				shown[real] = real
+			if err = checkTaskPath(real, protectedPaths); err == nil {
+				allowed[path] = real
+				allowed[real] = real
 			}
 		}
 		refusal = cmp.Or(refusal, err)
 	}
-	return shown, refusal
+	return allowed, refusal
 }
 
-func checkTaskPath(path string, own []string) error {
+func checkTaskPath(path string, protectedPaths []string) error {
 	overlaps := func(other string) bool {
 		return path == other || mounttab.IsBelow(path, other) || mounttab.IsBelow(other, path)
 	}
-	own = slices.Concat(own, dfsDirsInHomes(overlaps))
+	protectedPaths = slices.Concat(protectedPaths, dfsDirsInHomes(overlaps))
 	var why string
-	if i := slices.IndexFunc(own, overlaps); i >= 0 {
-		why = "it overlaps " + own[i] + ", a place for data or settings of dfs"
+	if i := slices.IndexFunc(protectedPaths, overlaps); i >= 0 {
+		why = "it overlaps " + protectedPaths[i] + ", a place for data or settings of dfs"
 	} else if path == "/tmp" || slices.ContainsFunc([]string{"/dev", "/proc", "/run", "/sys"}, overlaps) {
 		why = "that would weaken their sandbox"
 	} else {
@@ -108,13 +108,13 @@ func (c *Config) protectedPaths() (paths []string, err error) {
 	config, _ := ConfigDir() // without a home there is none
 	data, _ := DataDir()
 	state, _ := userDir("XDG_STATE_HOME", ".local/state", "LOCALAPPDATA")
-	named := []string{c.Data, c.Mount, c.UnlockFile, machineData, filepath.Dir(machineFile), config, data, state}
+	candidates := []string{c.Data, c.Mount, c.UnlockFile, machineData, filepath.Dir(machineFile), config, data, state}
 
 	for _, dir := range []string{c.Data, config} { // a link may have moved a part to another disk
 		entries, _ := os.ReadDir(dir) // a new peer has none
 		for _, e := range entries {
 			if e.Type() == os.ModeSymlink {
-				named = append(named, filepath.Join(dir, e.Name()))
+				candidates = append(candidates, filepath.Join(dir, e.Name()))
 			}
 		}
 	}
@@ -128,13 +128,13 @@ func (c *Config) protectedPaths() (paths []string, err error) {
 		return nil, fault.Wrap(disks.ListFile, err)
 	}
 	for _, d := range added.Disks {
-		named = append(named, filepath.Join(d.Path, disks.Folder))
+		candidates = append(candidates, filepath.Join(d.Path, disks.Folder))
 	}
 	for _, d := range c.DiskList() {
-		named = append(named, filepath.Join(d.Path, disks.Folder))
+		candidates = append(candidates, filepath.Join(d.Path, disks.Folder))
 	}
 
-	for _, path := range named {
+	for _, path := range candidates {
 		if path != "" {
 			paths = append(paths, path, ResolveMountPoint(path))
 		}
@@ -144,12 +144,12 @@ func (c *Config) protectedPaths() (paths []string, err error) {
 
 // taskPathWarnings says why tasks do not see some of TaskPaths.
 func (c *Config) taskPathWarnings() (warnings []string) {
-	shown, err := c.AllowedTaskPaths()
+	allowed, err := c.AllowedTaskPaths()
 	if err != nil {
 		warnings = append(warnings, fault.Text(err)+"; "+fault.NextStep(err))
 	}
 	for path := range strings.SplitSeq(c.TaskPaths, ",") {
-		if real, ok := shown[path]; ok {
+		if real, ok := allowed[path]; ok {
 			if _, err := os.Lstat(real); isMissing(err) {
 				warnings = append(warnings, "--task-paths: "+path+" does not exist; tasks see it once it does")
 			}

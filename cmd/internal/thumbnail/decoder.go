@@ -63,7 +63,7 @@ func writeThumbnail(to io.Writer, from io.Reader, opts decodeOptions) error {
 	if _, err := photo.ReadFrom(from); err != nil {
 		return err
 	}
-	whole, _, err := image.Decode(bytes.NewReader(photo.Bytes()))
+	picture, _, err := image.Decode(bytes.NewReader(photo.Bytes()))
 	if err != nil {
 		return nil
 	}
@@ -75,8 +75,9 @@ func writeThumbnail(to io.Writer, from io.Reader, opts decodeOptions) error {
 
 	var out []byte
 	if opts.size == Tile {
-		out, err = encodeJPEG(applyOrientation(scaleToTile(whole), orientation), 78, 62, 45, 30, 18, 8)
-	} else if out, err = encodeJPEG(applyOrientation(scaleToFit(whole, int(opts.size)), orientation), 82); err == nil {
+		out, err = encodeJPEG(applyOrientation(scaleToTile(picture), orientation), 78, 62, 45, 30, 18, 8)
+	} else if out, err = encodeJPEG(applyOrientation(scaleToFit(picture, int(opts.size)), orientation),
+		82); err == nil {
 		out = withProfile(out, profileOf(format, photo.Bytes()))
 	}
 	if err == nil {
@@ -102,35 +103,35 @@ func encodeJPEG(picture image.Image, qualities ...int) ([]byte, error) {
 
 // scaleToFit scales a whole picture down to the length of its longer edge. A step mixes only four pixels, so a much
 // larger picture takes several steps. A proper filter would need hundreds of megabytes.
-func scaleToFit(whole image.Image, edge int) *image.RGBA {
-	size := whole.Bounds().Size()
+func scaleToFit(picture image.Image, edge int) *image.RGBA {
+	size := picture.Bounds().Size()
 	longer := max(size.X, size.Y)
 	if longer > 3*edge {
-		whole = scaleToFit(whole, 2*edge)
+		picture = scaleToFit(picture, 2*edge)
 	}
 	size = size.Mul(min(edge, longer)).Div(longer)
-	small := image.NewRGBA(image.Rect(0, 0, max(size.X, 1), max(size.Y, 1)))
-	draw.Draw(small, small.Rect, image.White, image.Point{}, draw.Src)
-	draw.ApproxBiLinear.Scale(small, small.Rect, whole, whole.Bounds(), draw.Over, nil)
-	return small
+	scaled := image.NewRGBA(image.Rect(0, 0, max(size.X, 1), max(size.Y, 1)))
+	draw.Draw(scaled, scaled.Rect, image.White, image.Point{}, draw.Src)
+	draw.ApproxBiLinear.Scale(scaled, scaled.Rect, picture, picture.Bounds(), draw.Over, nil)
+	return scaled
 }
 
 // scaleToTile scales the square in the middle of a picture. The first step only samples, because the filter would take
 // longer for all pixels than decoding them did.
-func scaleToTile(whole image.Image) *image.RGBA {
-	b := whole.Bounds()
+func scaleToTile(picture image.Image) *image.RGBA {
+	b := picture.Bounds()
 	n := min(b.Dx(), b.Dy())
 	middle := image.Rect(0, 0, n, n).Add(b.Min).Add(image.Pt(b.Dx()-n, b.Dy()-n).Div(2))
 	if n > 3*tileSide {
 		sampled := image.NewRGBA(image.Rect(0, 0, 3*tileSide, 3*tileSide))
-		draw.ApproxBiLinear.Scale(sampled, sampled.Rect, whole, middle, draw.Src, nil)
-		whole = sampled
+		draw.ApproxBiLinear.Scale(sampled, sampled.Rect, picture, middle, draw.Src, nil)
+		picture = sampled
 		middle = sampled.Rect
 	}
-	small := image.NewRGBA(image.Rect(0, 0, tileSide, tileSide))
-	draw.Draw(small, small.Rect, image.White, image.Point{}, draw.Src)
-	draw.BiLinear.Scale(small, small.Rect, whole, middle, draw.Over, nil)
-	return small
+	scaled := image.NewRGBA(image.Rect(0, 0, tileSide, tileSide))
+	draw.Draw(scaled, scaled.Rect, image.White, image.Point{}, draw.Src)
+	draw.BiLinear.Scale(scaled, scaled.Rect, picture, middle, draw.Over, nil)
+	return scaled
 }
 
 // applyOrientation turns and mirrors a thumbnail by an orientation of EXIF.
@@ -142,13 +143,13 @@ func applyOrientation(stored *image.RGBA, orientation int) *image.RGBA {
 	if orientation >= 5 {
 		width, height = height, width
 	}
-	shown := image.NewRGBA(image.Rect(0, 0, width, height))
+	oriented := image.NewRGBA(image.Rect(0, 0, width, height))
 	for y := range height {
 		for x := range width {
 			u, v := width-1-x, height-1-y
 			from := [...][2]int{2: {u, y}, {u, v}, {x, v}, {y, x}, {y, u}, {v, u}, {v, x}}[orientation]
-			shown.SetRGBA(x, y, stored.RGBAAt(from[0], from[1]))
+			oriented.SetRGBA(x, y, stored.RGBAAt(from[0], from[1]))
 		}
 	}
-	return shown
+	return oriented
 }

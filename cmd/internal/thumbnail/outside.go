@@ -23,7 +23,7 @@ const (
 )
 
 const (
-	videoStart = 8 << 20 // bytes of frames that a decoder gets; about a second of a phone's best video
+	videoPrefixBytes = 8 << 20 // bytes of frames that a decoder gets; about a second of a phone's best video
 	// heifEdge fits a photo of 12 megapixels, which the decoder then shrinks. heif-thumbnailer would drop pixels.
 	heifEdge   = 4096
 	boxesMax   = 16
@@ -95,12 +95,12 @@ func (f mediaFormat) neededRanges(file *io.SectionReader) (spans []byteRange, er
 	case heif:
 		return []byteRange{{0, min(file.Size(), readMax)}}, nil
 	case matroska:
-		return []byteRange{{0, min(file.Size(), videoStart)}}, nil
+		return []byteRange{{0, min(file.Size(), videoPrefixBytes)}}, nil
 	}
 
 	// The file is a row of boxes. Its index, "moov", may lie before or after its frames, "mdat".
 	seen := map[string]bool{}
-	budget := int64(readMax)
+	bytesLeft := int64(readMax)
 	for offset := int64(0); offset < file.Size() && len(spans) < boxesMax && !(seen["moov"] && seen["mdat"]); {
 		var head [16]byte
 		if _, err := file.ReadAt(head[:], offset); err != nil && err != io.EOF {
@@ -116,14 +116,14 @@ func (f mediaFormat) neededRanges(file *io.SectionReader) (spans []byteRange, er
 			length = file.Size() - offset
 		}
 
-		taken := min(length, budget)
+		spanLength := min(length, bytesLeft)
 		if kind != "moov" {
-			taken = min(taken, videoStart)
+			spanLength = min(spanLength, videoPrefixBytes)
 		}
-		spans = append(spans, byteRange{offset, taken})
+		spans = append(spans, byteRange{offset, spanLength})
 		seen[kind] = true
 		offset += length
-		budget -= taken
+		bytesLeft -= spanLength
 	}
 	return spans, nil
 }
@@ -151,7 +151,7 @@ func (g *Generator) decodeExternally(
 		}
 	}
 	if format == heif && err == nil && len(picture) == 0 {
-		g.heifHint.Do(func() {
+		g.heifWarningOnce.Do(func() {
 			slog.Warn("heif-thumbnailer cannot read a photo; those of iOS 18 and later may need libheif 1.18 or newer")
 		})
 	}

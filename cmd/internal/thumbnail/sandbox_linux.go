@@ -34,23 +34,23 @@ func runSandboxed(ctx context.Context, argv []string, file *io.SectionReader, sp
 	}
 	defer output.Close()
 
-	box, err := startSandbox(argv, input, writeEnd)
+	sandbox, err := startSandbox(argv, input, writeEnd)
 	writeEnd.Close()
 	if err != nil {
 		return nil, err
 	}
 
-	limited, cancel := context.WithTimeout(ctx, sandboxTimeout)
+	timeoutCtx, cancel := context.WithTimeout(ctx, sandboxTimeout)
 	defer cancel()
-	defer context.AfterFunc(limited, box.Kill)()
+	defer context.AfterFunc(timeoutCtx, sandbox.Kill)()
 	picture, err := io.ReadAll(io.LimitReader(output, readMax))
 	output.Close() // a program that writes more fails
-	switch end := box.Wait(); {
-	case end.Refused != "" && end.Code == exitNotFound:
+	switch result := sandbox.Wait(); {
+	case result.Refused != "" && result.Code == exitNotFound:
 		return nil, fmt.Errorf("%w: install %s", errCannotRun, argv[0])
-	case end.Refused != "":
-		return nil, fmt.Errorf("%w: %s", errCannotRun, end.Refused)
-	case end.Code != 0:
+	case result.Refused != "":
+		return nil, fmt.Errorf("%w: %s", errCannotRun, result.Refused)
+	case result.Code != 0:
 		return nil, ctx.Err()
 	}
 	return picture, err

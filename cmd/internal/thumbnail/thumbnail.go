@@ -45,7 +45,7 @@ type Generator struct {
 	decoderSlots    chan struct{} // one token for each process
 	tiles, previews *pictureCache // apart, because one preview would displace dozens of tiles
 	startFailures   sync.Map      // by program: the last time at which it could not be started
-	heifHint        sync.Once
+	heifWarningOnce sync.Once
 }
 
 // NewGenerator returns a Generator.
@@ -55,14 +55,14 @@ func NewGenerator() *Generator {
 }
 
 // Thumbnail returns the thumbnail of a file as JPEG. The file is open for reading, and info describes it.
-func (g *Generator) Thumbnail(ctx context.Context, f *os.File, info fs.FileInfo, size Size) (small []byte, err error) {
+func (g *Generator) Thumbnail(ctx context.Context, f *os.File, info fs.FileInfo, size Size) (thumb []byte, err error) {
 	key := fmt.Sprintln(size, versionOf(f, info))
 	cache := g.previews
 	if size == Tile {
 		cache = g.tiles
 	}
 
-	small, known := cache.get(key)
+	thumb, known := cache.get(key)
 	if !known {
 		select {
 		case g.decoderSlots <- struct{}{}:
@@ -70,23 +70,24 @@ func (g *Generator) Thumbnail(ctx context.Context, f *os.File, info fs.FileInfo,
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		small, known = cache.get(key) // another request may have made it meanwhile
+		thumb, known = cache.get(key) // another request may have made it meanwhile
 	}
 
 	if !known {
-		var other sync.WaitGroup // the caller's thread may act for an account, and a child of it could not give up root
-		other.Go(func() { small, err = g.render(ctx, io.NewSectionReader(f, 0, info.Size()), size) })
-		other.Wait()
+		// The caller's thread may act for an account, and a child of it could not give up root.
+		var renderer sync.WaitGroup
+		renderer.Go(func() { thumb, err = g.render(ctx, io.NewSectionReader(f, 0, info.Size()), size) })
+		renderer.Wait()
 		if err != nil {
 			return nil, err
 		}
-		cache.add(key, small)
+		cache.add(key, thumb)
 	}
 
-	if len(small) == 0 {
+	if len(thumb) == 0 {
 		return nil, ErrNone
 	}
-	return small, nil
+	return thumb, nil
 }
 
 // render returns neither bytes nor an error for a file that can never have a thumbnail. It goes on without its
@@ -115,14 +116,14 @@ func decode(ctx context.Context, photo io.Reader, opts decodeOptions) ([]byte, e
 		return nil, err
 	}
 	cmd.Stdin = photo
-	small, err := cmd.Output()
+	thumb, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		if exit.ExitCode() == exitCrashed {
 			return nil, nil
 		}
 		err = fmt.Errorf("the decoder of pictures has failed: %w %s", err, exit.Stderr)
 	}
-	return small, err
+	return thumb, err
 }
 
 func decoderCommand(ctx context.Context, opts decodeOptions) (*exec.Cmd, error) {

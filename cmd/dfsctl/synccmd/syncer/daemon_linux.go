@@ -30,7 +30,7 @@ const (
 
 // daemonClient is the peer whose mount has a folder. That peer may stop and start at any time.
 type daemonClient struct {
-	dir string
+	driveDir string
 
 	mu     sync.Mutex
 	client *admin.Client
@@ -41,12 +41,12 @@ var _ folder.DaemonClient = (*daemonClient)(nil)
 // Options returns the options for the folder's pair.
 func (f FolderConfig) Options() synced.Options {
 	return synced.Options{ID: f.ID, Ignore: f.Ignore, Local: folder.Local(f.Local),
-		Drive: folder.Drive(f.Drive, &daemonClient{dir: f.Drive}), Paths: []string{f.Local, f.Drive}}
+		Drive: folder.Drive(f.Drive, &daemonClient{driveDir: f.Drive}), Paths: []string{f.Local, f.Drive}}
 }
 
 // CheckDaemon fails unless the peer serves, and can answer this user's questions for writers.
 func (f FolderConfig) CheckDaemon(ctx context.Context) error {
-	d := daemonClient{dir: f.Drive}
+	d := daemonClient{driveDir: f.Drive}
 	if _, err := d.Era(ctx); err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (d *daemonClient) locate() (*admin.Client, string, error) {
 	if err != nil {
 		return nil, "", err
 	}
-	m, below, ok := mounttab.Containing(mounts, d.dir)
+	m, below, ok := mounttab.Containing(mounts, d.driveDir)
 	if !ok {
 		return nil, "", cli.Hint(errors.New("the drive is not mounted"), "start the peer; dfsctl status says how")
 	}
@@ -120,11 +120,11 @@ func (d *daemonClient) Versions(ctx context.Context, paths []string) (versions [
 
 // SharedFolders is synced.Tree.SharedFolders for the drive's side, which need not exist.
 func (f FolderConfig) SharedFolders(ctx context.Context) ([]string, error) {
-	return (&daemonClient{dir: f.Drive}).SharedFolders(ctx)
+	return (&daemonClient{driveDir: f.Drive}).SharedFolders(ctx)
 }
 
 func (d *daemonClient) SharedFolders(ctx context.Context) (dirs []string, err error) {
-	client, top, err := d.locate()
+	client, rootPath, err := d.locate()
 	if err != nil {
 		return nil, err
 	}
@@ -133,27 +133,27 @@ func (d *daemonClient) SharedFolders(ctx context.Context) (dirs []string, err er
 		return nil, errors.New("cannot ask for shared folders: " + fault.Text(err))
 	}
 
-	top = path.Join("/", top)
+	rootPath = path.Join("/", rootPath)
 	for _, f := range list.Folders {
-		if dir := string(f.Path); Within(top, dir) {
+		if dir := string(f.Path); Within(rootPath, dir) {
 			dirs = append(dirs, ".")
-		} else if Within(dir, top) {
-			dirs = append(dirs, strings.TrimPrefix(dir[len(top):], "/"))
+		} else if Within(dir, rootPath) {
+			dirs = append(dirs, strings.TrimPrefix(dir[len(rootPath):], "/"))
 		}
 	}
 	return dirs, nil
 }
 
 func (d *daemonClient) queryWriters(ctx context.Context, paths []string) ([]admin.Writing, error) {
-	client, top, err := d.locate()
+	client, rootPath, err := d.locate()
 	if err != nil {
 		return nil, err
 	}
-	inside := make([]string, len(paths))
+	drivePaths := make([]string, len(paths))
 	for i, p := range paths {
-		inside[i] = path.Join(top, strings.TrimPrefix(p, d.dir))
+		drivePaths[i] = path.Join(rootPath, strings.TrimPrefix(p, d.driveDir))
 	}
-	return client.Writers(ctx, inside)
+	return client.Writers(ctx, drivePaths)
 }
 
 func writerError(w admin.Writing) error {
@@ -211,13 +211,13 @@ func (d *daemonClient) watchUntilError(ctx context.Context, listener pathChangeL
 	if _, err := d.Era(ctx); err != nil {
 		return
 	}
-	client, top, err := d.locate()
+	client, rootPath, err := d.locate()
 	if err != nil {
 		return
 	}
 
 	var losses uint64
-	for req := (admin.WatchAsk{Path: admin.Path(top)}); ; {
+	for req := (admin.WatchAsk{Path: admin.Path(rootPath)}); ; {
 		doc, err := client.Watch(ctx, req)
 		if err != nil {
 			return
@@ -235,7 +235,7 @@ func (d *daemonClient) watchUntilError(ctx context.Context, listener pathChangeL
 	}
 }
 
-func forwardEvent(e admin.FileEvent, top string, listener pathChangeListener) {
+func forwardEvent(e admin.FileEvent, rootPath string, listener pathChangeListener) {
 	report := listener.pathChanged
 	if e.Event == "change" && e.Type == "directory" {
 		report = listener.rightsChanged
@@ -243,10 +243,10 @@ func forwardEvent(e admin.FileEvent, top string, listener pathChangeListener) {
 	for _, name := range []string{cmp.Or(string(e.Name), e.Path), cmp.Or(string(e.FromName), e.From)} {
 		switch {
 		case name == "":
-		case Within(top, name):
+		case Within(rootPath, name):
 			report(".")
-		case Within(name, top):
-			report(strings.TrimPrefix(name[len(top):], "/"))
+		case Within(name, rootPath):
+			report(strings.TrimPrefix(name[len(rootPath):], "/"))
 		}
 	}
 }

@@ -36,8 +36,8 @@ func sessionBus() string {
 // before the desktop, so a notice is tried again for as long as it is true.
 func (s *folderSyncer) notifyDesktop(ctx context.Context, bus string, notified FolderStatus) {
 	notified.Cause = "" // a pause is shown again after each login, like exposed files
-	for delay := retryDelayMin; bus != "" && clock.Await(ctx, s.reported); {
-		current := *s.saved.Load()
+	for delay := retryDelayMin; bus != "" && clock.Await(ctx, s.notifySignal); {
+		current := *s.savedStatus.Load()
 		if current.State == synced.Offline {
 			current.Cause = notified.Cause
 			current.Exposed = notified.Exposed
@@ -49,7 +49,7 @@ func (s *folderSyncer) notifyDesktop(ctx context.Context, bus string, notified F
 			notified = current
 			delay = retryDelayMin
 		} else if delay = min(2*delay, pollInterval); clock.Sleep(ctx, delay) {
-			clock.Wake(s.reported)
+			clock.Wake(s.notifySignal)
 		}
 	}
 }
@@ -60,18 +60,18 @@ func composeNotice(notified, current FolderStatus) (title, text string) {
 	for _, name := range notified.Conflicts {
 		known[name] = true
 	}
-	var fresh []string
+	var newConflicts []string
 	for _, name := range current.Conflicts {
 		if !known[name] {
-			fresh = append(fresh, name)
+			newConflicts = append(newConflicts, name)
 		}
 	}
 
 	folder := cli.Printable(peerconf.AbbreviateHome(current.Local))
-	if len(fresh) > 0 {
-		title = fmt.Sprintf("%s has %s", folder, cli.Count(len(fresh), "new conflict"))
+	if len(newConflicts) > 0 {
+		title = fmt.Sprintf("%s has %s", folder, cli.Count(len(newConflicts), "new conflict"))
 		text = fmt.Sprintf("Compare %s with the file beside it. dfsctl sync list shows all conflicts.",
-			cli.Printable(fresh[0]))
+			cli.Printable(newConflicts[0]))
 	}
 
 	if exposed := newlyExposed(notified, current); len(exposed) > 0 {

@@ -34,10 +34,10 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 	}
 
 	k := &folderSyncer{store: FolderStore{t.TempDir()}, log: slog.New(slog.DiscardHandler),
-		reported: make(chan struct{}, 1)}
+		notifySignal: make(chan struct{}, 1)}
 	r := FolderStatus{FolderConfig: FolderConfig{Local: "/docs"},
 		PairReport: synced.PairReport{Conflicts: []string{"old"}}}
-	k.saved.Store(new(r))
+	k.savedStatus.Store(new(r))
 	go k.notifyDesktop(t.Context(), bus, r)
 	hears := func(want string) {
 		t.Helper()

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	cureOwnFile = "chmod go= on the drive closes such a file, except in a shared folder: move it out of that; " +
+	adviceOwnFile = "chmod go= on the drive closes such a file, except in a shared folder: move it out of that; " +
 		"chmod g+r on this machine leaves it open"
-	cureForeignFile = "another user owns it on the drive, so edit a copy outside this folder; " +
+	adviceForeignFile = "another user owns it on the drive, so edit a copy outside this folder; " +
 		"chmod g+r on this machine leaves it open"
 )
 
@@ -28,28 +28,29 @@ func (f FolderConfig) ExposedFiles(names []string) (list []ExposedPrivatePath) {
 
 	mounts, _ := mounttab.Mounts() // without them, all parents count
 	m, _, _ := mounttab.Containing(mounts, f.Drive)
-	dirs := map[string]AllowedReaders{}
+	readersByDir := map[string]AllowedReaders{}
 	for _, name := range names {
 		file := filepath.Join(f.Drive, unquoteName(name))
 		dir := filepath.Dir(file)
-		if _, known := dirs[dir]; !known {
-			dirs[dir] = ReadersOf(dir, m.Point)
+		if _, known := readersByDir[dir]; !known {
+			readersByDir[dir] = ReadersOf(dir, m.Point)
 		}
 
 		var st unix.Stat_t
-		if dirs[dir].Nobody || unix.Lstat(file, &st) != nil {
+		if readersByDir[dir].Nobody || unix.Lstat(file, &st) != nil {
 			continue
 		}
-		readers := dirs[dir].RestrictedBy(fs.FileMode(st.Mode>>2), st.Gid, hasACL(file)) // reading counts as entering
+		// reading counts as entering
+		readers := readersByDir[dir].RestrictedBy(fs.FileMode(st.Mode>>2), st.Gid, hasACL(file))
 		if readers.Nobody {
 			continue
 		}
 
-		cure := cureOwnFile
+		advice := adviceOwnFile
 		if int(st.Uid) != os.Geteuid() {
-			cure = cureForeignFile
+			advice = adviceForeignFile
 		}
-		list = append(list, ExposedPrivatePath{Path: name, File: true, Readers: readers.String(), Cure: cure})
+		list = append(list, ExposedPrivatePath{Path: name, File: true, Readers: readers.String(), Cure: advice})
 	}
 	return list
 }

@@ -31,49 +31,49 @@ const (
 // treeWatcher reports the changes in a local tree. A directory is reported after it has got its watch, so no change
 // falls between the two. Directories for which the kernel has no watch left are reported at intervals.
 type treeWatcher struct {
-	root     string
-	ignores  func(dir string) bool
-	listener pathChangeListener
-	fd       int
-	events   *os.File // nil if the kernel has refused it
-	atLimit  atomic.Bool
+	root         string
+	isIgnored    func(dir string) bool
+	listener     pathChangeListener
+	fd           int
+	inotifyFile  *os.File // nil if the kernel has refused it
+	atWatchLimit atomic.Bool
 
-	mu        sync.Mutex
-	dev, ino  uint64         // of the root; zero while it is missing
-	dirs      map[int]string // by watch descriptor
-	unwatched map[string]bool
-	denied    bool // some directory was unreadable
+	mu               sync.Mutex
+	dev, ino         uint64         // of the root; zero while it is missing
+	dirByWatch       map[int]string // by watch descriptor
+	unwatchedDirs    map[string]bool
+	sawUnreadableDir bool // some directory was unreadable
 }
 
 // newTreeWatcher returns a watch that begins with checkRoot.
 func newTreeWatcher(root string, ignores func(string) bool, listener pathChangeListener) *treeWatcher {
-	w := &treeWatcher{root: root, ignores: ignores, listener: listener, dirs: map[int]string{},
-		unwatched: map[string]bool{}}
+	w := &treeWatcher{root: root, isIgnored: ignores, listener: listener, dirByWatch: map[int]string{},
+		unwatchedDirs: map[string]bool{}}
 	var err error
 	w.fd, err = unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
 	if err == nil {
-		w.events = os.NewFile(uintptr(w.fd), "inotify")
+		w.inotifyFile = os.NewFile(uintptr(w.fd), "inotify")
 	}
 	return w
 }
 
 // limitNote tells people why changes are noticed late, or is empty.
 func (w *treeWatcher) limitNote() string {
-	if !w.atLimit.Load() {
+	if !w.atWatchLimit.Load() {
 		return ""
 	}
-	cure := "sudo sysctl fs.inotify.max_user_watches=1000000"
-	if w.events == nil {
-		cure = "sudo sysctl fs.inotify.max_user_instances=1024, and a restart of the sync service"
+	advice := "sudo sysctl fs.inotify.max_user_watches=1000000"
+	if w.inotifyFile == nil {
+		advice = "sudo sysctl fs.inotify.max_user_instances=1024, and a restart of the sync service"
 	}
-	return fmt.Sprintf("inotify is at its limit, so some changes are noticed only once a minute; the cure: %s", cure)
+	return fmt.Sprintf("inotify is at its limit, so some changes are noticed only once a minute; the cure: %s", advice)
 }
 
 // run reports events until ctx ends.
 func (w *treeWatcher) run(ctx context.Context) {
-	var reading sync.WaitGroup
-	if w.events != nil {
-		reading.Go(func() { w.readEvents(ctx) })
+	var readerWG sync.WaitGroup
+	if w.inotifyFile != nil {
+		readerWG.Go(func() { w.readEvents(ctx) })
 	}
 
 	for clock.Sleep(ctx, pollInterval) {
@@ -83,14 +83,14 @@ func (w *treeWatcher) run(ctx context.Context) {
 	w.mu.Lock()
 	w.fd = -1
 	w.mu.Unlock()
-	w.events.Close()
-	reading.Wait()
+	w.inotifyFile.Close()
+	readerWG.Wait()
 }
 
 func (w *treeWatcher) readEvents(ctx context.Context) {
 	buffer := make([]byte, 256<<10)
 	for clock.Sleep(ctx, readPause) {
-		n, err := w.events.Read(buffer)
+		n, err := w.inotifyFile.Read(buffer)
 		if err != nil { // it is closed
 			return
 		}
@@ -106,7 +106,7 @@ func (w *treeWatcher) readEvents(ctx context.Context) {
 func (w *treeWatcher) handleEvent(wd int, mask uint32, name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	dir, known := w.dirs[wd]
+	dir, known := w.dirByWatch[wd]
 	name = path.Join(dir, name)
 
 	switch {
@@ -115,7 +115,7 @@ func (w *treeWatcher) handleEvent(wd int, mask uint32, name string) {
 		w.listener.pathChanged(".")
 	case !known:
 	case mask&unix.IN_IGNORED != 0:
-		delete(w.dirs, wd)
+		delete(w.dirByWatch, wd)
 	case mask&selfEvents != 0:
 		if dir == "." {
 			w.dev, w.ino = 0, 0
@@ -129,7 +129,7 @@ func (w *treeWatcher) handleEvent(wd int, mask uint32, name string) {
 		w.watchTree(name)
 		w.listener.pathChanged(name)
 	default:
-		if w.denied {
+		if w.sawUnreadableDir {
 			w.watchTree(name)
 		}
 		w.listener.rightsChanged(name)
@@ -153,20 +153,20 @@ func (w *treeWatcher) pollUnwatched() {
 	w.checkRoot()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, dir := range slices.Collect(maps.Keys(w.unwatched)) {
-		delete(w.unwatched, dir)
+	for _, dir := range slices.Collect(maps.Keys(w.unwatchedDirs)) {
+		delete(w.unwatchedDirs, dir)
 		w.watchTree(dir)
 		w.listener.pathChanged(dir)
 	}
-	w.atLimit.Store(len(w.unwatched) > 0)
+	w.atWatchLimit.Store(len(w.unwatchedDirs) > 0)
 }
 
 // rewatchTree replaces the watches of a tree, and reports it.
 func (w *treeWatcher) rewatchTree(top string) {
-	for wd, dir := range w.dirs {
+	for wd, dir := range w.dirByWatch {
 		if Within(dir, top) {
 			_, _ = unix.InotifyRmWatch(w.fd, uint32(wd)) // it may be gone with its directory
-			delete(w.dirs, wd)
+			delete(w.dirByWatch, wd)
 		}
 	}
 	w.watchTree(top)
@@ -177,25 +177,25 @@ func (w *treeWatcher) rewatchTree(top string) {
 func (w *treeWatcher) watchTree(dir string) {
 	var st unix.Stat_t
 	fullPath := w.root + "/" + dir
-	if w.ignores(dir) || (unix.Lstat(fullPath, &st) == nil && uint64(st.Dev) != w.dev) {
+	if w.isIgnored(dir) || (unix.Lstat(fullPath, &st) == nil && uint64(st.Dev) != w.dev) {
 		return
 	}
 
 	var entries []os.DirEntry
 	wd, err := unix.InotifyAddWatch(w.fd, fullPath, watchMask)
 	if err == nil {
-		w.dirs[wd] = dir
+		w.dirByWatch[wd] = dir
 		entries, err = os.ReadDir(fullPath)
 	}
 
 	switch {
 	case err == nil, errors.Is(err, unix.ENOENT), errors.Is(err, unix.ENOTDIR): // an event follows
 	case errors.Is(err, unix.EACCES):
-		w.denied = true
+		w.sawUnreadableDir = true
 	default:
-		w.unwatched[dir] = true
-		if errors.Is(err, unix.ENOSPC) || w.events == nil {
-			w.atLimit.Store(true)
+		w.unwatchedDirs[dir] = true
+		if errors.Is(err, unix.ENOSPC) || w.inotifyFile == nil {
+			w.atWatchLimit.Store(true)
 		}
 	}
 

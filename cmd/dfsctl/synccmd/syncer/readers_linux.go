@@ -18,7 +18,7 @@ import (
 type AllowedReaders struct {
 	Nobody bool
 	groups []uint32 // they must be in each of these
-	acl    bool     // an ACL decides
+	hasACL bool     // an ACL decides
 }
 
 // ReadersOf judges a folder by itself and its parents up to top. A directory that cannot be examined keeps nobody out.
@@ -46,7 +46,7 @@ func (r AllowedReaders) RestrictedBy(mode fs.FileMode, gid uint32, acl bool) All
 	case mode&0o010 == 0, !acl && isOwnGroup(gid):
 		r.Nobody = true
 	case acl:
-		r.acl = true
+		r.hasACL = true
 	case !slices.Contains(r.groups, gid):
 		r.groups = append(slices.Clone(r.groups), gid)
 	}
@@ -56,7 +56,7 @@ func (r AllowedReaders) RestrictedBy(mode fs.FileMode, gid uint32, acl bool) All
 // NarrowMode returns a mode with which a new folder of a group lets in nobody else.
 func (r AllowedReaders) NarrowMode(mode fs.FileMode, gid uint32) fs.FileMode {
 	switch {
-	case r.Nobody, r.acl, slices.ContainsFunc(r.groups, func(g uint32) bool { return g != gid }):
+	case r.Nobody, r.hasACL, slices.ContainsFunc(r.groups, func(g uint32) bool { return g != gid }):
 		return mode & 0o700
 	case len(r.groups) > 0:
 		return mode & 0o770
@@ -79,7 +79,7 @@ func (r AllowedReaders) String() string {
 		return "only you"
 	case len(names) > 0:
 		return "the members of the group " + strings.Join(names, " who are also in ")
-	case r.acl:
+	case r.hasACL:
 		return "the users whom an ACL lets in"
 	}
 	return "all users"

@@ -37,7 +37,7 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 
 	lockCtx, cancel := context.WithTimeout(ctx, time.Second) // RunnerPID takes the lock for a moment
 	defer cancel()
-	lock, err := pidlock.TakeWithin(lockCtx, s.path(runLock))
+	lock, err := pidlock.TakeWithin(lockCtx, s.path(runLockFile))
 	if errors.Is(err, fault.Busy) {
 		return cli.Hint(fault.New("sync run", fault.Busy, "process %d keeps your folders already", s.RunnerPID()),
 			"dfsctl sync list")
@@ -46,21 +46,21 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 	}
 	defer lock.Release()
 
-	versionLock, err := pidlock.TakeWithin(ctx, s.path(notesLock))
+	versionLock, err := pidlock.TakeWithin(ctx, s.path(versionLockFile))
 	if err != nil {
 		return err
 	}
 	defer versionLock.Release()
 	ready()
 
-	var parts sync.WaitGroup
-	defer parts.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	changed := make(settingsListener, 1)
-	watch := newTreeWatcher(s.Dir(), func(string) bool { return false }, changed)
-	watch.checkRoot()
-	parts.Go(func() { watch.run(ctx) })
+	watcher := newTreeWatcher(s.Dir(), func(string) bool { return false }, changed)
+	watcher.checkRoot()
+	wg.Go(func() { watcher.run(ctx) })
 
-	var kept sync.Map // by id
+	var runningSyncers sync.Map // by id
 	for clock.Await(ctx, changed) {
 		folders, err := s.Folders()
 		if err != nil {
@@ -69,9 +69,9 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 			log.Info("no folder is synced; waiting for dfsctl sync add")
 		}
 		for _, f := range folders {
-			if _, running := kept.LoadOrStore(f.ID, true); !running {
-				parts.Go(func() {
-					defer kept.Delete(f.ID)
+			if _, running := runningSyncers.LoadOrStore(f.ID, true); !running {
+				wg.Go(func() {
+					defer runningSyncers.Delete(f.ID)
 					s.syncUntilRemoved(ctx, f, log)
 				})
 			}

@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	settingsExt = ".json"
-	lockExt     = ".lock"
-	socketExt   = ".sock"
-	reportExt   = ".report"
-	runLock     = "run.lock"
-	notesLock   = "notes.lock"
-	editLock    = "edit.lock"
+	settingsExt     = ".json"
+	lockExt         = ".lock"
+	socketExt       = ".sock"
+	reportExt       = ".report"
+	runLockFile     = "run.lock"
+	versionLockFile = "notes.lock"
+	editLockFile    = "edit.lock"
 )
 
 // FolderStore has the synced folders of one user. It is not in ~/.config, which people copy to their other machines:
@@ -106,14 +106,14 @@ func (s FolderStore) Lock() (*pidlock.Lock, error) {
 	if err := s.create(); err != nil {
 		return nil, err
 	}
-	lock, err := pidlock.Take(s.path(editLock))
+	lock, err := pidlock.Take(s.path(editLockFile))
 	return lock, cli.Hint(err, "another command is adding or removing a folder; try again when it has ended")
 }
 
 // RunnerPID returns the process that is in Run, or 0.
-func (s FolderStore) RunnerPID() int { return pidlock.Holder(s.path(runLock)) }
+func (s FolderStore) RunnerPID() int { return pidlock.Holder(s.path(runLockFile)) }
 
 // RunnerIsOld reports whether the process in Run is of 0.5.0, which an update of the programs leaves running.
 func (s FolderStore) RunnerIsOld() bool {
-	return s.RunnerPID() != 0 && pidlock.Holder(s.path(notesLock)) == 0
+	return s.RunnerPID() != 0 && pidlock.Holder(s.path(versionLockFile)) == 0
 }

@@ -27,16 +27,16 @@ const (
 // folderSyncer runs the rounds of one folder.
 type folderSyncer struct {
 	FolderConfig
-	store  FolderStore
-	log    *slog.Logger
-	pair   *synced.FolderPair
-	local  *treeWatcher
-	hinted chan struct{}
-	turn   chan struct{}                // full while the loop or a command uses the pair
-	saved  atomic.Pointer[FolderStatus] // as in the store
-	loaded atomic.Bool                  // a round has succeeded, so the pair knows its conflicts
+	store          FolderStore
+	log            *slog.Logger
+	pair           *synced.FolderPair
+	localWatcher   *treeWatcher
+	changeSignal   chan struct{}
+	pairLock       chan struct{}                // full while the loop or a command uses the pair
+	savedStatus    atomic.Pointer[FolderStatus] // as in the store
+	roundSucceeded atomic.Bool                  // a round has succeeded, so the pair knows its conflicts
 
-	reported chan struct{} // wakes notifyDesktop
+	notifySignal chan struct{} // wakes notifyDesktop
 }
 
 var _ pathChangeListener = (*folderSyncer)(nil)
@@ -48,64 +48,65 @@ func (s FolderStore) syncFolder(ctx context.Context, id, bus string, log *slog.L
 		return err
 	}
 
-	syncer := &folderSyncer{FolderConfig: f, store: s, log: log.With("folder", f.Local), hinted: make(chan struct{}, 1),
-		turn: make(chan struct{}, 1), reported: make(chan struct{}, 1)}
+	syncer := &folderSyncer{FolderConfig: f, store: s, log: log.With("folder", f.Local),
+		changeSignal: make(chan struct{}, 1),
+		pairLock:     make(chan struct{}, 1), notifySignal: make(chan struct{}, 1)}
 	syncer.pair, err = synced.New(f.Options())
 	if err != nil {
 		return err
 	}
 
 	last := s.lastReport(f)
-	syncer.saved.Store(&last)
-	syncer.local = newTreeWatcher(f.Local, syncer.pair.Ignores, syncer)
+	syncer.savedStatus.Store(&last)
+	syncer.localWatcher = newTreeWatcher(f.Local, syncer.pair.Ignores, syncer)
 	debug.SetGCPercent(50) // most of the heap is the base, which stays
 
 	ctx, stop := context.WithCancel(ctx)
-	var parts sync.WaitGroup
-	parts.Go(func() { syncer.local.run(ctx) })
-	parts.Go(func() { (&daemonClient{dir: f.Drive}).followEvents(ctx, syncer) })
-	parts.Go(func() { syncer.loop(ctx) })
-	parts.Go(func() { syncer.notifyDesktop(ctx, bus, last) })
+	var wg sync.WaitGroup
+	wg.Go(func() { syncer.localWatcher.run(ctx) })
+	wg.Go(func() { (&daemonClient{driveDir: f.Drive}).followEvents(ctx, syncer) })
+	wg.Go(func() { syncer.loop(ctx) })
+	wg.Go(func() { syncer.notifyDesktop(ctx, bus, last) })
 
 	err = syncer.serve(ctx, stop)
 	stop()
-	parts.Wait()
-	syncer.turn <- struct{}{} // the lock must outlast the round of a command
+	wg.Wait()
+	syncer.pairLock <- struct{}{} // the lock must outlast the round of a command
 	return err
 }
 
 func (s *folderSyncer) pathChanged(path string) {
 	if s.pair.Hint(path) {
-		clock.Wake(s.hinted)
+		clock.Wake(s.changeSignal)
 	}
 }
 
 // rightsChanged may be a cure, or make a directory private. The rights of the top folder do not travel.
 func (s *folderSyncer) rightsChanged(dir string) {
-	if dir != "." || s.saved.Load().State != synced.Equal {
+	if dir != "." || s.savedStatus.Load().State != synced.Equal {
 		s.pathChanged(dir)
 	} else {
-		clock.Wake(s.reported) // others may reach private files now
+		clock.Wake(s.notifySignal) // others may reach private files now
 	}
 }
 
 func (s *folderSyncer) loop(ctx context.Context) {
-	due := time.NewTimer(statusTimeout) // the first scan should follow the beginning of the drive's events
-	defer due.Stop()
+	timer := time.NewTimer(statusTimeout) // the first scan should follow the beginning of the drive's events
+	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-due.C:
-		case <-s.hinted:
+		case <-timer.C:
+		case <-s.changeSignal:
 		}
 
 		s.awaitBurst(ctx)
 		if s.lockPair(ctx) {
 			s.runRound(ctx)
-			<-s.turn
+			<-s.pairLock
 		}
-		due.Reset(time.Until(s.pair.Due()))
+		timer.Reset(time.Until(s.pair.Due()))
 	}
 }
 
@@ -113,7 +114,7 @@ func (s *folderSyncer) loop(ctx context.Context) {
 func (s *folderSyncer) awaitBurst(ctx context.Context) {
 	for began := time.Now(); clock.Sleep(ctx, burstPause) && time.Since(began) < burstMax; {
 		select {
-		case <-s.hinted:
+		case <-s.changeSignal:
 		default:
 			return
 		}
@@ -122,7 +123,7 @@ func (s *folderSyncer) awaitBurst(ctx context.Context) {
 
 func (s *folderSyncer) lockPair(ctx context.Context) bool {
 	select {
-	case s.turn <- struct{}{}:
+	case s.pairLock <- struct{}{}:
 		return true
 	case <-ctx.Done():
 		return false
@@ -132,9 +133,9 @@ func (s *folderSyncer) lockPair(ctx context.Context) bool {
 // runRound returns the report after one round, which includes its error.
 func (s *folderSyncer) runRound(ctx context.Context) FolderStatus {
 	began := time.Now()
-	s.local.checkRoot()
+	s.localWatcher.checkRoot()
 	if s.pair.Round(ctx) == nil {
-		s.loaded.Store(true)
+		s.roundSucceeded.Store(true)
 	}
 	if time.Since(began) > longRound {
 		debug.FreeOSMemory()
@@ -153,8 +154,8 @@ func (s *folderSyncer) settle(ctx context.Context, decision PausedSyncUserChoice
 		return r, errStopped
 	}
 	defer func() {
-		<-s.turn
-		clock.Wake(s.hinted) // the loop needs a new timer
+		<-s.pairLock
+		clock.Wake(s.changeSignal) // the loop needs a new timer
 	}()
 
 	s.pair.Hint(".")
@@ -163,8 +164,9 @@ func (s *folderSyncer) settle(ctx context.Context, decision PausedSyncUserChoice
 	}
 	for range settleRoundsMax {
 		r = s.runRound(ctx)
-		next := time.Until(s.pair.Due())
-		if (r.State != synced.Copying && (r.State != synced.Waiting || next > burstMax)) || !clock.Sleep(ctx, next) {
+		untilNextRound := time.Until(s.pair.Due())
+		if (r.State != synced.Copying && (r.State != synced.Waiting || untilNextRound > burstMax)) ||
+			!clock.Sleep(ctx, untilNextRound) {
 			break
 		}
 	}
@@ -194,7 +196,7 @@ func (s *folderSyncer) applyDecision(ctx context.Context, decision PausedSyncUse
 }
 
 func (s *folderSyncer) report() FolderStatus {
-	r := FolderStatus{FolderConfig: s.FolderConfig, PairReport: s.pair.Report(), Note: s.local.limitNote()}
+	r := FolderStatus{FolderConfig: s.FolderConfig, PairReport: s.pair.Report(), Note: s.localWatcher.limitNote()}
 	r.Cure = strings.ReplaceAll(r.Cure, " DIR", " "+cli.ShellQuote(s.Local))
 	for i := range r.Stuck {
 		r.Stuck[i].Path = quoteIfNotUTF8(r.Stuck[i].Path)
@@ -207,8 +209,8 @@ func (s *folderSyncer) report() FolderStatus {
 	}
 
 	// Before its first successful round the pair knows no conflicts, so the saved ones are shown.
-	if !s.loaded.Load() {
-		r.Conflicts = s.saved.Load().Conflicts
+	if !s.roundSucceeded.Load() {
+		r.Conflicts = s.savedStatus.Load().Conflicts
 	}
 	return r
 }
@@ -223,7 +225,7 @@ func quoteIfNotUTF8(name string) string {
 
 // saveReport logs and stores the problems of a report if they have changed. Ordinary rounds write nothing.
 func (s *folderSyncer) saveReport(r FolderStatus) {
-	defer clock.Wake(s.reported)
+	defer clock.Wake(s.notifySignal)
 
 	// Progress is left out, so that ordinary rounds give equal reports.
 	r.Files = 0
@@ -236,7 +238,7 @@ func (s *folderSyncer) saveReport(r FolderStatus) {
 		}
 	}
 
-	if last := s.saved.Swap(&r); reflect.DeepEqual(*last, r) ||
+	if last := s.savedStatus.Swap(&r); reflect.DeepEqual(*last, r) ||
 		(last.State == synced.Offline && r.State == last.State) {
 		return
 	}

@@ -68,8 +68,8 @@ func (l LoginOrShareLink) MatchesPassword(secret, password string) bool {
 		return err == nil && hmac.Equal([]byte(sum), []byte(l.Hash))
 	}
 	password = normalizePassword(password)
-	earlier := norm.NFC.String(password) // releases up to 0.7.0 used the compiler's table
-	return matches(password) || (earlier != password && matches(earlier))
+	legacySpelling := norm.NFC.String(password) // releases up to 0.7.0 used the compiler's table
+	return matches(password) || (legacySpelling != password && matches(legacySpelling))
 }
 
 // Ticket returns the proof that a visitor has given the password of a protected link. Visitors do not know the salt, so

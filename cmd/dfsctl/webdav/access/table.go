@@ -28,8 +28,8 @@ const (
 
 // CredentialStore is the file of grants in a state directory.
 type CredentialStore struct {
-	Dir  string
-	last atomic.Pointer[cachedCredentialFile]
+	Dir    string
+	cached atomic.Pointer[cachedCredentialFile]
 }
 
 type credentialFileJSON struct {
@@ -50,21 +50,21 @@ func (s *CredentialStore) Grants() (LoginsAndShareLinks, error) {
 		return nil, nil
 	}
 	name := filepath.Join(s.Dir, fileName)
-	last := s.last.Load()
+	cached := s.cached.Load()
 	info, err := os.Stat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
-	case err == nil && last != nil && os.SameFile(info, last.info) && info.Size() == last.info.Size() &&
-		info.ModTime().Equal(last.info.ModTime()) && s.last.Load() == last:
-		return last.grants, nil
+	case err == nil && cached != nil && os.SameFile(info, cached.info) && info.Size() == cached.info.Size() &&
+		info.ModTime().Equal(cached.info.ModTime()) && s.cached.Load() == cached:
+		return cached.grants, nil
 	}
 
 	next, err := readCredentialFile(name)
 	if err != nil {
 		return nil, cli.Hint(fault.WrapKind("logins and links", fault.Other, err), "check %s", cli.Printable(name))
 	}
-	if old := s.last.Swap(next); old != nil {
+	if old := s.cached.Swap(next); old != nil {
 		old.file.Close()
 	}
 	return next.grants, nil
@@ -159,13 +159,15 @@ func (s *CredentialStore) AddLink(
 		grants = slices.DeleteFunc(grants, func(o LoginOrShareLink) bool {
 			return o.HasEnded(now.Add(-endedRetention))
 		})
-		sibling := func(o LoginOrShareLink) bool { return o.Kind.IsLink() && o.Maker == link.Maker }
+		isSameMaker := func(o LoginOrShareLink) bool { return o.Kind.IsLink() && o.Maker == link.Maker }
 
 		// At the limit, the maker's ended links make room before their retention is over.
-		if len(grants.Where(sibling)) >= linksMax {
-			grants = slices.DeleteFunc(grants, func(o LoginOrShareLink) bool { return sibling(o) && o.HasEnded(now) })
+		if len(grants.Where(isSameMaker)) >= linksMax {
+			grants = slices.DeleteFunc(grants, func(o LoginOrShareLink) bool {
+				return isSameMaker(o) && o.HasEnded(now)
+			})
 		}
-		if len(grants.Where(sibling)) >= linksMax {
+		if len(grants.Where(isSameMaker)) >= linksMax {
 			return nil, fault.New("link", fault.Refused, "there are %d already; remove some", linksMax)
 		}
 		return append(grants, link), nil
