@@ -224,7 +224,7 @@ func (e *extentEntry) searchPiece(block uint32) int {
 	return i
 }
 
-// coverage returns how many blocks of s the pieces have, and how many of these are sound. The caller holds Cache.mu.
+// coverage returns how many blocks of s the pieces have, and how many of these are verified. The caller holds Cache.mu.
 func coverage(pieces []*cachedSpan, s blockstore.Span) (present, verified uint32) {
 	for _, p := range pieces {
 		n := intersect(p.span, s).Count

@@ -17,8 +17,8 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// Has returns how many blocks of s are in the cache, and how many of these are sound: read or written whole by this
-// process, and synced. Sound blocks survive a power cut once Sync has returned.
+// Has returns how many blocks of s are in the cache, and how many of these are verified (sound): read or written whole
+// by this process, and synced. Sound blocks survive a power cut once Sync has returned.
 func (c *Cache) Has(s blockstore.Span) (present, verified uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,7 +69,7 @@ func (c *Cache) Ensure(ctx context.Context, s blockstore.Span, fetch FetchFunc) 
 	}
 }
 
-// fetchPiece fetches, writes and syncs a new piece. For checked see cachedSpan.
+// fetchPiece fetches, writes and syncs a new piece. For verifiedModTime see cachedSpan.
 func (c *Cache) fetchPiece(ctx context.Context, p *cachedSpan, fetch FetchFunc) (verifiedModTime int64, err error) {
 	data := bufpool.Get(int(p.span.Bytes()))
 	defer bufpool.Put(data)

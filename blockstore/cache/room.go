@@ -158,7 +158,7 @@ func findGaps(pieces []*cachedSpan, s blockstore.Span) (gaps []blockstore.Span) 
 	return gaps
 }
 
-// finishWrite ends the writing of a piece from reserve. After an error the piece is dropped. For checked see
+// finishWrite ends the writing of a piece from reserve. After an error the piece is dropped. For verifiedModTime see
 // cachedSpan.
 func (c *Cache) finishWrite(p *cachedSpan, verifiedModTime int64, err error) {
 	c.mu.Lock()

@@ -55,7 +55,7 @@ func (l *LocalCipher) Enable() { l.enabled.Store(true) }
 // Enabled reports whether new records must be encrypted.
 func (l *LocalCipher) Enabled() bool { return l != nil && l.enabled.Load() }
 
-// Seal appends the encrypted plain to dst. Open needs the same place, which tells the record from all others of this
+// Seal appends the encrypted plain to dst. Open needs the same location, which tells the record from all others of this
 // peer. plain and dst must not overlap.
 func (l *LocalCipher) Seal(dst, plain, location []byte) []byte {
 	start := len(dst)

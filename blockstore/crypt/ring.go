@@ -17,7 +17,7 @@ type KeyRing struct {
 	keys               map[uint32]Key
 	newestGeneration   uint32
 	invalidations      uint64 // number of times that the cluster may have got keys
-	loadedInvalidation uint64 // value of changes that keys covers
+	loadedInvalidation uint64 // value of invalidations that keys covers
 }
 
 // NewKeyRing returns a ring that gets all keys of the cluster from load when it needs them.

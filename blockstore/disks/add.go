@@ -21,7 +21,7 @@ import (
 const opAdd = "disk"
 
 // checkCandidate returns the identity of the store in a directory that is to become a disk, or zero if it has none. It
-// refuses a directory that cannot be a disk of the peer whose first store is own.
+// refuses a directory that cannot be a disk of the peer whose first store has ownIdentity.
 func (opts *Options) checkCandidate(
 	path string, ownIdentity segment.StoreIdentity,
 ) (id segment.StoreIdentity, err error) {

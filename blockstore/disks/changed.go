@@ -136,8 +136,8 @@ func (s *Store) MayHaveChanged() bool {
 	return slices.ContainsFunc(s.layout.Load().usable, func(d *diskWithOpenStore) bool { return d.needsScrub.Load() })
 }
 
-// OrderScrub calls order for each disk in use that may have changed. Once that succeeds, it is the caller's duty to
-// have the disk read, also after a restart.
+// OrderScrub calls orderScrub for each disk in use that may have changed. Once that succeeds, it is the caller's duty
+// to have the disk read, also after a restart.
 func (s *Store) OrderScrub(orderScrub func() error) error {
 	for _, d := range s.layout.Load().usable {
 		if !d.needsScrub.Load() {

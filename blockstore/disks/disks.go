@@ -180,13 +180,13 @@ type diskWithOpenStore struct {
 	reclaimDone atomic.Bool // see BeginReclaim
 	needsScrub  atomic.Bool // see MayHaveChanged
 
-	nextCleanupAt time.Time // the earliest time of the next tidy; zero before the first. Used only by the mover
+	nextCleanupAt time.Time // the earliest time of the next dropOutdated; zero before the first. Used only by the mover
 
 	writers      int  // puts and mends in progress; guarded by Store.mu
 	closingEmpty bool // it is empty and about to be closed; guarded by Store.mu
 }
 
-// disksByUsability says which disks are used for what. It never changes.
+// disksByUsability groups the disks by how they can be used. It never changes.
 type disksByUsability struct {
 	singleStore *segment.Store // not nil if this peer has a single disk
 	usable      []*diskWithOpenStore

@@ -92,7 +92,7 @@ func (m *missedDeletes) withFileLocked(fn func(disk.File) error) error {
 	return errors.Join(fn(f), f.Close())
 }
 
-// readSpans returns the intact spans that begin in the next page of a file from at on, and the end of that page.
+// readSpans returns the intact spans that begin in the next page of a file from offset on, and the end of that page.
 func readSpans(f disk.File, offset, size int64) (list []blockstore.Span, next int64, err error) {
 	next = min(size, offset+int64(missedDeletesPerPage.Max())*spanBytes)
 	list = make([]blockstore.Span, 0, max(0, next-offset)/spanBytes+1)
@@ -276,7 +276,7 @@ func (m *missedDeletes) cancelAll(f disk.File) error {
 }
 
 // cancel cancels the deletes of an extent, which is about to be stored on the disk again. If there are any, it first
-// passes them to before, unless that is nil.
+// passes them to beforeCancel, unless that is nil.
 func (m *missedDeletes) cancel(id blockstore.ID, beforeCancel func([]blockstore.Span) error) error {
 	return m.cancelMany([]blockstore.ID{id}, beforeCancel)
 }

@@ -17,10 +17,11 @@ import (
 )
 
 const (
-	opRemove             = "disk remove"
-	moveBatchBytes       = 64 << 20        // moved between two syncs
-	moveRetryInterval    = 5 * time.Second // pause before work that could not be finished is tried again
-	cleanupBackoffFactor = 10              // after a fruitless tidy, the next one waits for this multiple of its time
+	opRemove          = "disk remove"
+	moveBatchBytes    = 64 << 20        // moved between two syncs
+	moveRetryInterval = 5 * time.Second // pause before work that could not be finished is tried again
+	// after a fruitless cleanup, the next one waits for this multiple of its time
+	cleanupBackoffFactor = 10
 )
 
 // problemOthersFull is the problem of a removal that waits for room.
@@ -252,7 +253,7 @@ func (s *Store) evacuate(ctx context.Context, d *diskWithOpenStore) error {
 }
 
 // moveAll deletes the extents from d for which move returns another disk, after that disk has synced them. It returns
-// the number of the others. If move returns d itself, the extent is given up. It stops when wanted returns false.
+// the number of the others. If move returns d itself, the extent is given up. It stops when stillWanted returns false.
 func (s *Store) moveAll(
 	ctx context.Context, d *diskWithOpenStore, stillWanted func() bool,
 	move func(blockstore.ID) (*diskWithOpenStore, error),
@@ -407,7 +408,7 @@ func (s *Store) finishRemoval(ctx context.Context, d *diskWithOpenStore) error {
 	defer s.listMu.Unlock()
 	s.mu.Lock()
 
-	// A sealed disk refuses new writes, so it stays empty after the check below.
+	// With closingEmpty set, the disk refuses new writes, so it stays empty after the check below.
 	d.closingEmpty = d.Removal != nil && d.writers == 0 && d.Usage().Live == 0 && !clock.IsClosed(d.lostSignal)
 	closingEmpty := d.closingEmpty
 	s.mu.Unlock()

@@ -15,7 +15,7 @@ type diskSpace struct {
 	capacity       int64 // its limit, or less if other files have filled its file system
 	freeBytes      int64 // for more blocks
 	liveBytes      int64 // of blocks
-	excessBytes    int64 // of live: it must be freed before there is room
+	excessBytes    int64 // of liveBytes: it must be freed before there is room
 	fileSystemFree int64 // of its file system, for all stores on it
 
 	allowanceLeft int64 // the rest of its allowance for saves

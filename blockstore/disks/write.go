@@ -314,7 +314,7 @@ func (d *diskWithOpenStore) mend(ctx context.Context, patch blockstore.RepairPat
 }
 
 // CancelDeletes cancels the deletes of extents that returned disks have not carried out yet, and syncs the store. A
-// disk that is still BeginReclaim needs no cancellation: Options.Outdated is asked about its deletes only afterwards.
+// disk that still awaits a reclaim needs no cancellation: Options.Outdated is asked about its deletes only afterwards.
 func (s *Store) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
 	if err := s.forEachUsable(func() {}, func(d *diskWithOpenStore) error {
 		if s.awaitsReclaim(d) {
@@ -327,7 +327,7 @@ func (s *Store) CancelDeletes(ctx context.Context, ids ...blockstore.ID) error {
 	return s.Sync(ctx)
 }
 
-// Delete implements blockstore.Store. A disk that is away or BeginReclaim deletes the blocks later.
+// Delete implements blockstore.Store. A disk that is away or awaits a reclaim deletes the blocks later.
 func (s *Store) Delete(ctx context.Context, spans ...blockstore.Span) error {
 	if only := s.layout.Load().singleStore; only != nil {
 		defer s.followProgress(ctx, nil)()

@@ -30,7 +30,7 @@ type RedundancyChecker struct {
 	farPeers []cluster.PeerID // see FarMembers
 }
 
-// NewRedundancyChecker returns the judge of a cluster with these members.
+// NewRedundancyChecker returns the checker for a cluster with these members.
 func NewRedundancyChecker(members []cluster.Member) *RedundancyChecker {
 	checker := &RedundancyChecker{countedByID: make(map[cluster.PeerID]*cluster.Member, len(members))}
 	hosts := map[string]int{}
@@ -72,7 +72,7 @@ func NewRedundancyChecker(members []cluster.Member) *RedundancyChecker {
 	return checker
 }
 
-// RedundancyCheckerFor returns the judge of the members in v.
+// RedundancyCheckerFor returns the checker for the members in v.
 func RedundancyCheckerFor(v cluster.View) *RedundancyChecker {
 	members := make([]cluster.Member, len(v.Peers))
 	for i := range v.Peers {
@@ -81,7 +81,7 @@ func RedundancyCheckerFor(v cluster.View) *RedundancyChecker {
 	return NewRedundancyChecker(members)
 }
 
-// WithAbsent returns the judge for promises to the user. It asks for as many copies as if the members that were
+// WithAbsent returns the checker for promises to the user. It asks for as many copies as if the members that were
 // declared dead were back. So one copy is not enough while one of two peers is off, although repair can do no more.
 func (c *RedundancyChecker) WithAbsent() *RedundancyChecker {
 	widened := *c

@@ -7,10 +7,11 @@ import (
 	"dfs/net/cluster"
 )
 
-// WholeAllowance is a loan that only the allowances of the peers limit.
+// WholeAllowance is an overdraft that only the allowances of the peers limit.
 const WholeAllowance = math.MaxInt64
 
-// WithOverdraft returns v as a save sees it, for which each peer may go into debt by up to loan bytes of its allowance.
+// WithOverdraft returns v as a save sees it, for which each peer may go into debt by up to overdraftBytes of its
+// allowance.
 func WithOverdraft(v cluster.View, overdraftBytes int64) cluster.View {
 	if overdraftBytes <= 0 {
 		return v

@@ -52,8 +52,8 @@ func (c *RedundancyChecker) RepairNeedOf(goal RedundancyGoal, peers []cluster.Pe
 	return demand
 }
 
-// SimulateRepair returns v as repair would leave it, and the part of the list that would not fit. Peers whose room is
-// not IsRoomKnown take any amount. Data that no present peer has is left out.
+// SimulateRepair returns v as repair would leave it, and the part of the demands that would not fit. Peers whose room
+// is not IsRoomKnown take any amount. Data that no present peer has is left out.
 func SimulateRepair(v cluster.View, demands []RepairSpaceDemand) (_ cluster.View, unplaced []RepairSpaceDemand) {
 	v.Peers = slices.Clone(v.Peers)
 	byFewestChoices := func(a, b RepairSpaceDemand) int { return (len(a.To) - a.Pieces) - (len(b.To) - b.Pieces) }

@@ -79,7 +79,7 @@ func SpaceOf(v cluster.View, layout Layout) DriveSpace {
 	return spaceOf(WithoutFar(WithSharedRoomDivided(v)), layout, largestExtent)
 }
 
-// spaceOf is SpaceOf for extents of at most grain bytes.
+// spaceOf is SpaceOf for extents of at most extentBytesMax bytes.
 func spaceOf(v cluster.View, layout Layout, extentBytesMax int64) DriveSpace {
 	var stored int64
 	members := 0

@@ -55,7 +55,7 @@ func sameZone(a, b *cluster.Member) bool { return a.Zone == b.Zone }
 // sameHost reports whether two members run on one machine. A member that reports none counts as alone on its machine.
 func sameHost(a, b *cluster.Member) bool { return (a.Host == b.Host && a.Host != "") || a.ID == b.ID }
 
-// crowding returns the crowding of a piece on m, if the other pieces are on rest.
+// crowding returns the crowding of a piece on m, if the other pieces are on otherHolders.
 func (s spreadRule) crowding(otherHolders []*cluster.Member, m *cluster.Member) (c FailureDomainOverlap) {
 	if n := countSame(otherHolders, m, sameZone); n > 0 {
 		if countDistinct(otherHolders, sameZone) < s.wantedZones {

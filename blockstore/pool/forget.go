@@ -151,7 +151,7 @@ func (p *Pool) filterUnreferenced(
 			continue
 		}
 
-		// named has one entry for each orphan with an owner, in the order of batch.
+		// referenced has one entry for each orphan with an owner, in the order of batch.
 		isReferenced := referenced[0]
 		referenced = referenced[1:]
 		if !isReferenced {

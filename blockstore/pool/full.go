@@ -29,7 +29,7 @@ func (p *Pool) WriteStrict(
 		writeGuaranteeFlags{strict: true}))
 }
 
-// viewFor is View with the room that the loan of ctx adds.
+// viewFor is View with the room that the overdraft of ctx adds.
 func (p *Pool) viewFor(ctx context.Context) cluster.View {
 	return placement.WithOverdraft(p.View(), blockstore.OverdraftOf(ctx))
 }

@@ -27,7 +27,7 @@ type PeerStats struct {
 	InFlight int64         // bytes sent that the peer's last report does not include yet
 }
 
-// peerLatencyTracker measures one peer. Invariants: sending, reading >= 0.
+// peerLatencyTracker measures one peer. Invariants: sendingBytes, activeGets >= 0.
 type peerLatencyTracker struct {
 	putLatency, getLatency movingAverage
 	errorAverage           float64
@@ -115,7 +115,7 @@ func (p *Pool) View() cluster.View {
 	return v
 }
 
-// pruneTrackers removes the gauges of former members.
+// pruneTrackers removes the trackers of former members.
 func (p *Pool) pruneTrackers() {
 	v := p.opts.View()
 	p.mu.Lock()
@@ -124,7 +124,7 @@ func (p *Pool) pruneTrackers() {
 		return v.Find(r.from) == nil || v.Find(r.to) == nil
 	})
 	for id, g := range p.trackers {
-		// A request in progress still updates its gauge when it ends.
+		// A request in progress still updates its tracker when it ends.
 		if v.Find(id) == nil && g.sendingBytes == 0 && g.activeGets == 0 {
 			delete(p.trackers, id)
 			delete(p.syncCoalescers, id)

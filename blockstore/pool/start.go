@@ -10,7 +10,7 @@ import "dfs/net/cluster"
 type peerRestartTracker struct {
 	restartCount   uint64                    // restarts noticed, of all stores
 	lastRunID      map[cluster.PeerID]uint64 // the run that answered last
-	countAtRestart map[cluster.PeerID]uint64 // value of count at the peer's last restart
+	countAtRestart map[cluster.PeerID]uint64 // value of restartCount at the peer's last restart
 }
 
 // RestartMark returns a number for the present moment, never 0. Take it before a put, and pass it to RestartedSince

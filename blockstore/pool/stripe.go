@@ -34,7 +34,7 @@ type Stripe struct {
 //
 // After an error Run deletes the written shards. The error is fault.NoSpace when fewer peers than shards can take
 // one, and fault.Unreachable when too many of those did not answer. If the caller does not commit the shards to a map,
-// it must call DeleteLater. The peers in relieved are asked even if they are full; see placement.AssumeRoomOn.
+// it must call DeleteLater. The peers in assumeRoomOn are asked even if they are full; see placement.AssumeRoomOn.
 func (p *Pool) WriteStripe(
 	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 	assumeRoomOn ...cluster.PeerID,

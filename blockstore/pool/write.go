@@ -15,9 +15,10 @@ import (
 	"dfs/net/fault"
 )
 
-// extentWriteProgress is an extent that is being written. A peer is in at most one of the lists "acked" and "failed".
+// extentWriteProgress is an extent that is being written. A peer is in at most one of the lists ackedPeers and
+// failedPeers.
 //
-// A peer may have stored the extent although its answer never came. So the list "tried" has every peer that was sent
+// A peer may have stored the extent although its answer never came. So triedPeers has every peer that was sent
 // the extent, and the pool later deletes the extent from those that did not acknowledge it. A peer that answers
 // fault.Exist is left out of that list. It has a different extent with the same ID, which must not be deleted.
 type extentWriteProgress struct {
@@ -304,7 +305,7 @@ func (p *Pool) pickPeers(
 	for _, d := range pending {
 		d.chosenPeers = nil
 		missing := wantCopies - len(d.ackedPeers)
-		if v.Far(v.Self) && slices.Contains(d.ackedPeers, v.Self) { // want counts only near replicas
+		if v.Far(v.Self) && slices.Contains(d.ackedPeers, v.Self) { // wantCopies counts only near replicas
 			missing++
 		}
 		if missing <= 0 {

@@ -65,7 +65,7 @@ func (c *ReplicationChain) Put(ctx context.Context, i int, withSync bool) error 
 	return c.stores[i].callAndReportStart(ctx, "remote put", &completeUploadRequest{c.headerAt(i), withSync})
 }
 
-// sendParts sends all parts of t, in the order in which next names them. It does not read data after its return.
+// sendParts sends all parts of t, in the order in which nextPart names them. It does not read data after its return.
 func (s *Store) sendParts(
 	ctx context.Context, t chainedPutHeader, data [][]byte, nextPart func(context.Context) (int, error),
 ) error {

@@ -26,7 +26,7 @@ const (
 var errIndirect = fault.New("forward", fault.Refused, "no direct link to the next holder")
 
 // WithChains returns h, which must be a Handler, with the requests of a ReplicationChain. It forwards parts with
-// caller, to the peers for which direct returns true.
+// caller, to the peers for which hasDirectLink returns true.
 func WithChains(h peer.Handler, caller peer.Caller, hasDirectLink func(cluster.PeerID) bool) peer.Handler {
 	return (&chainReplicationServer{storeHandler: h, caller: caller, hasDirectLink: hasDirectLink,
 		transfers: map[chainedPutHeader]*uploadReassemblyBuffer{}}).handle
@@ -41,7 +41,7 @@ type chainReplicationServer struct {
 
 	mu          sync.Mutex
 	transfers   map[chainedPutHeader]*uploadReassemblyBuffer
-	bufferCount int // arrivals that have memory, including dropped ones that are still in use
+	bufferCount int // transfers that have memory, including dropped ones that are still in use
 	bufferBytes int // their size
 }
 

@@ -29,7 +29,7 @@ const paceBytes = 1 << 20
 // compactLoop compacts whenever a segment has become worth it.
 func (s *Store) compactLoop(ctx context.Context) {
 	pace := s.newCompactionPacer()
-	// idleCompactedSeq is the newest record when tidying last ended
+	// idleCompactedSeq is the newest record when idle compaction last ended
 	idleCompacting := false
 	idleCompactedSeq := uint64(math.MaxUint64)
 	for {
@@ -263,7 +263,7 @@ func (s *Store) chooseVictim() *segmentFile {
 }
 
 // emptiestLocked returns the segment with the smallest live share, or nil. The share must be below the given one,
-// unless the segment is untidy or must be purged, and the live bytes at most liveMax.
+// unless the segment has compactWhenIdle set or must be purged, and the live bytes at most liveMax.
 func (s *Store) emptiestLocked(share float64, liveMax int64) (best *segmentFile) {
 	var lowestShare float64
 	for _, seg := range s.segments {

@@ -43,8 +43,8 @@ func (s *Store) postponeSync(ctx context.Context) {
 	})
 }
 
-// waitWhileStreaming waits while a stream goes on and more returns true, but not beyond limit. It calls more with mu
-// held.
+// waitWhileStreaming waits while a stream goes on and keepWaiting returns true, but not beyond limit. It calls that
+// with mu held.
 func (s *Store) waitWhileStreaming(ctx context.Context, limit time.Duration, keepWaiting func() bool) {
 	for began := time.Now(); time.Since(began) < limit; {
 		s.mu.Lock()

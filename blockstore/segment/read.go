@@ -61,7 +61,7 @@ func (s *Store) lendUncached(
 	return accepted
 }
 
-// get fills p and passes the sums of its blocks to done.
+// get fills p and passes the sums of its blocks to useSums.
 func (s *Store) get(ctx context.Context, span blockstore.Span, p []byte, useSums func([]blockstore.Sum) error) error {
 	return s.withSpan(ctx, span, p, func(seg *segmentFile, e *indexEntry) error {
 		return s.readSpan(seg, span, e, p, useSums)

@@ -64,7 +64,7 @@ func (s *Store) recoverIndex() error {
 }
 
 // catchUp replays the records after a position and counts the live blocks. The stream is known to have been at
-// least as long as reached.
+// least as long as knownEnd.
 func (s *Store) catchUp(from, knownEnd appendLogPosition, victim uint64) error {
 	s.seq = from.seq
 	if s.segments[victim] != nil {

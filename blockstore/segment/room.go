@@ -178,7 +178,7 @@ const (
 	useCompactionRoom                    // also a part of the room that is kept for compaction; see Options.Frees
 )
 
-// checkRoom returns fault.NoSpace if a put of need bytes exceeds the capacity, or would use space that is reserved on
+// checkRoom returns fault.NoSpace if a put of neededBytes exceeds the capacity, or would use space that is reserved on
 // the disk for other purposes. Compaction then hurries. A put that frees others may use more, but compaction keeps room
 // for one segment.
 func (s *Store) checkRoom(neededBytes int64, access reserveSpaceAccess) error {

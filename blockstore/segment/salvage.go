@@ -50,8 +50,8 @@ func ReadIdentity(d disk.Disk) (StoreIdentity, error) {
 // Bytes returns the size of all added segments.
 func (s *SalvageStore) Bytes() int64 { return s.bytes }
 
-// Add finds the records in the segments on d. It calls done after each segment, with the error that has made it skip
-// all or a part of that segment. Add itself fails only if the index does, or if ctx ends.
+// Add finds the records in the segments on d. It calls onSegment after each segment, with the error that has made it
+// skip all or a part of that segment. Add itself fails only if the index does, or if ctx ends.
 func (s *SalvageStore) Add(ctx context.Context, d disk.Disk, onSegment func(name string, skipped error)) error {
 	names, err := d.Names()
 	if err != nil {

@@ -232,13 +232,13 @@ type Store struct {
 	syncDone      chan struct{}       // closed when the current sync ends; nil: none
 	syncedSeq     uint64              // highest sequence number that is durable
 	durablePos    appendLogPosition   // all records before this place are durable; its seq is not used
-	indexedSeq    uint64              // highest sequence number in the index; never above synced
+	indexedSeq    uint64              // highest sequence number in the index; never above syncedSeq
 	syncTimings   deferredSyncTimings // see deferred_sync.go
 	stopErr       error               // fault.ReadOnly after a failed sync; fault.Closed after Close
 	wakeCompactor chan struct{}       // wakes compaction
 }
 
-// segmentFile is one file of the stream. mu guards all fields except number, file, prealloc and list.
+// segmentFile is one file of the stream. mu guards all fields except number, file, prealloc and recordList.
 type segmentFile struct {
 	number          uint64
 	file            disk.File
@@ -250,12 +250,13 @@ type segmentFile struct {
 	unreadable      bool                // compaction could not read all of it: skip it until it has no live blocks
 	mustPurge       bool                // compaction must remove it, because it has plain bytes of deleted extents
 	compactWhenIdle bool                // compact it although more than half of it is alive: see markForIdleCompaction
-	skipUntilReopen bool                // it had no live blocks when it got stuck: skip it until the store is reopened
+	// it had no live blocks when it proved unreadable: skip it until the store is reopened
+	skipUntilReopen bool
 	// bytes from the first unreadable header on: the index may lack records among them
 	unscannedBytes int64
 	readersDone    chan struct{} // closed by the last release while the segment is being retired; otherwise nil
 
-	tombstoneBytes int64 // bytes of those that were appended since the store was opened
+	tombstoneBytes int64 // of the tombstones that were appended since the store was opened
 }
 
 // appendLogPosition is a place in the stream.

@@ -93,7 +93,7 @@ func (s *Store) syncOnce(withIndex bool) error {
 	victim := s.compactingSegment
 	dirty := s.syncedSeq < s.seq || s.repairedTail
 
-	// Lookups find these changes in flushing until the index has them.
+	// Lookups find these changes in flushingUpdates until the index has them.
 	if withIndex {
 		s.flushingUpdates = s.pendingUpdates
 		s.pendingUpdates = pendingIndexUpdates{}
@@ -165,7 +165,7 @@ func (s *Store) restoreUnflushed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	// The changes in pending are newer, so they overwrite the others.
+	// The changes in pendingUpdates are newer, so they overwrite the others.
 	maps.Copy(s.flushingUpdates, s.pendingUpdates)
 	s.pendingUpdates = s.flushingUpdates
 	s.flushingUpdates = pendingIndexUpdates{}

@@ -9,7 +9,7 @@ import (
 type Impersonator interface{ Do(func() error) error }
 
 // NewClientAs is NewClient for a server that acts for a user. It connects within impersonator.Do, so the kernel names
-// that user to the daemon. Its connections end with lifetime.
+// that user to the daemon. Its connections end with lifetimeCtx.
 func NewClientAs(lifetimeCtx context.Context, dataDir string, impersonator Impersonator) *Client {
 	return newClient(dataDir, func(ctx context.Context) (c net.Conn, err error) {
 		err = impersonator.Do(func() (err error) {

@@ -30,10 +30,10 @@ type Plan struct {
 type peerLoad struct {
 	takesPart              bool // it takes part in balancing
 	storedBytes, goalBytes int64
-	capacity, limitBytes   int64   // it takes no more than limit
+	capacity, limitBytes   int64   // it takes no more than limitBytes
 	unscannedBytes         int64   // bytes on the peer whose extents the plan has not seen yet
 	owedBytes              float64 // bytes that the peer should have given by now and has not
-	giveThreshold          float64 // it gives an extent if credit is at least this share of the extent's size
+	giveThreshold          float64 // it gives an extent if owedBytes is at least this share of the extent's size
 }
 
 // NewPlan creates a plan for the peers in v. A peer holds at most one replica or shard of each extent. perPeerMax is

@@ -65,8 +65,8 @@ func (p *Plan) Undo(e MoveCandidate, from, to cluster.PeerID) {
 	}
 }
 
-// pickReceiver returns the peer that is farthest below its goal among those that may get e from giver, or -1 if there
-// is none.
+// pickReceiver returns the peer that is farthest below its goal among those that may get e from sourceIndex, or -1 if
+// there is none.
 func (p *Plan) pickReceiver(e MoveCandidate, sourceIndex int) int {
 	source := &p.view.Peers[sourceIndex]
 	otherHolders := slices.DeleteFunc(slices.Concat(e.Holders, e.Others),

@@ -41,7 +41,7 @@ func (d *Dir) hasJournal() bool {
 	return len(entries) > 0
 }
 
-// leavingFile holds a Departure. Unlike leftFile, it does not prevent a start.
+// leavingFile holds a ClusterLeaveStage. Unlike leftFile, it does not prevent a start.
 const leavingFile = "leaving"
 
 // ClusterLeaveStage is the progress of this peer's own request to leave. The others may complete it while this peer is

@@ -19,8 +19,8 @@ const (
 )
 
 // PutAside moves the contents of a stopped peer's data directory to OldDrives/name, and returns that path. The entries
-// in stay are not moved. After an interruption, another call completes the move. If an entry cannot be moved, this call
-// moves the others back.
+// in keepNames are not moved. After an interruption, another call completes the move. If an entry cannot be moved, this
+// call moves the others back.
 func PutAside(data, name string, keepNames []string) (string, error) {
 	const op = "put aside"
 	staging := filepath.Join(data, asideStagingDir)

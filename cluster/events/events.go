@@ -14,7 +14,7 @@ const eventsMax = 1024
 // RecentRing is the list of recent events on this peer.
 type RecentRing struct {
 	mu      sync.Mutex
-	lastSeq uint64 // number of the next event
+	lastSeq uint64 // number of the newest event
 	ring    []admin.Event
 	outbox  *outbox
 }

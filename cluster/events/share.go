@@ -118,8 +118,8 @@ func (b *ClusterBroadcaster) proposeEvent(ctx context.Context, e admin.Event) bo
 	return err == nil
 }
 
-// readShared adds the logged events whose numbers are above after, and returns the number of the last one. It also
-// prints the events of other peers that are newer than began.
+// readShared adds the logged events whose numbers are above afterSeq, and returns the number of the last one. It also
+// prints the events of other peers that are newer than startTime.
 func (b *ClusterBroadcaster) readShared(afterSeq uint64, startTime time.Time) uint64 {
 	var notices []state.ClusterEventNotice
 	err := b.State.ReadFacts(func(v state.View) (err error) {

@@ -60,7 +60,7 @@ type holderEntry struct {
 	// shortcut before it gets a lease.
 	requiredIndex uint64        // the index of that entry
 	firstUnacked  uint64        // the first committed index it has not acknowledged; 0: none
-	unackedSince  time.Duration // when the field "missing" last changed
+	unackedSince  time.Duration // when firstUnacked last changed
 }
 
 // leaderConfirmationRound is one request to a quorum to confirm the leader. Its renewals are granted when the quorum

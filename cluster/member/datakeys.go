@@ -40,7 +40,7 @@ func NewDataKey(id *identity.Identity, v state.View) (state.ClusterFactOp, error
 	return state.AddDataKey{DataKey: state.DataKey{Generation: nextGeneration, Wrapped: wrapped}}, err
 }
 
-// newRewrapFact returns the fact that replaces the wrapping key. With add, the fact also adds a data key.
+// newRewrapFact returns the fact that replaces the wrapping key. With addDataKey, the fact also adds a data key.
 func newRewrapFact(id *identity.Identity, v state.View, addDataKey bool) (fact state.RewrapKeys, err error) {
 	keys, err := keyring.DataKeys(id, v)
 	if err != nil {

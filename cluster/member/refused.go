@@ -111,7 +111,7 @@ func (mb *Membership) ExplainRefusal() string {
 	return ""
 }
 
-// RefusedText says that the peers in by refuse this one as a member of the cluster named from.
+// RefusedText says that the peers in refusers refuse this one as a member of clusterName.
 func RefusedText(refusers []string, clusterName string, now time.Time) string {
 	verb := "take"
 	if len(refusers) == 1 {

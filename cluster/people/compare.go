@@ -37,7 +37,7 @@ type Fix struct {
 }
 
 // Compare returns the conflicts between machines, the worst first, and the settings that end all of them. Accounts are
-// the same if they have the same name. The people of reg keep their numbers, and then those of earlier machines.
+// the same if they have the same name. The people of u keep their numbers, and then those of earlier machines.
 func (u UnixIDRegistry) Compare(machines []MachineLogins) (conflicts []Conflict, fixes []Fix) {
 	var splitConflicts []Conflict
 	for _, k := range []Kind{User, Group} {

@@ -64,7 +64,7 @@ func (u UnixIDRegistry) Merge(other UnixIDRegistry) UnixIDRegistry {
 }
 
 // Add gives a number to a name, unless one of them is invalid. It returns fault.Conflict if the number has another
-// name, and fault.Quota if the register is full. After an error, the result is reg.
+// name, and fault.Quota if the register is full. After an error, the result is u.
 func (u UnixIDRegistry) Add(k Kind, name string, number uint32, now time.Time) (UnixIDRegistry, error) {
 	r := UnixIDOwnerRecord{Kind: k, Number: number, Name: name, Since: now.Unix()}
 	switch i, found := slices.BinarySearchFunc(u, r, compareNumbers); {

@@ -29,7 +29,7 @@ type peerCoalescingBuffer struct {
 	to         cluster.PeerID
 	sendAt     time.Duration
 	appendMsg  *pb.Message // MsgApp without entries, or a batch for an idle learner
-	bytes      int         // of the entries in app
+	bytes      int         // of the entries in appendMsg
 	appendResp *pb.Message // MsgAppResp that acknowledges nothing new
 	release    *lease.AllAckedChangesNotice
 }
@@ -61,7 +61,7 @@ func (c *Core) Hurry(now time.Duration) {
 	}
 }
 
-// takeDelayed removes and returns the delayed messages for a peer. The parameter "outgoing" is the message that the
+// takeDelayed removes and returns the delayed messages for a peer. The parameter outgoing is the message that the
 // caller is about to send, or nil. takeDelayed omits the delayed messages that this message makes redundant.
 func (c *Core) takeDelayed(to cluster.PeerID, outgoing *pb.Message) (out []OutgoingMessage) {
 	n := slices.IndexFunc(c.delayedMessages, func(w *peerCoalescingBuffer) bool { return w.to == to })

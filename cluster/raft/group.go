@@ -344,7 +344,7 @@ type UnknownOutcomeError struct {
 func (u *UnknownOutcomeError) Error() string { return u.Err.Error() }
 func (u *UnknownOutcomeError) Unwrap() error { return u.Err }
 
-// RenewSession begins a new session after the current one has ended. The op "openOp" opens the new session. Proposals
+// RenewSession begins a new session after the current one has ended. openOp opens the new session. Proposals
 // that are not applied yet end with fault.Ended. RenewSession returns when that op is applied here. If ctx ends before
 // that, the error is an *UnknownOutcomeError, and the op is still sent.
 func (g *Group) RenewSession(ctx context.Context, session uint64, openOp []byte) (result []byte, err error) {

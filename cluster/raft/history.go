@@ -48,7 +48,7 @@ func (ml MergedLog) EndsAt(index uint64) bool {
 	})
 }
 
-// Replay applies to m the entries after its state, up to the first one that no log has. It calls applied after each.
+// Replay applies to m the entries after its state, up to the first one that no log has. It calls onApplied after each.
 func (ml MergedLog) Replay(ctx context.Context, m Machine, onApplied func(index uint64)) error {
 	return ml.replay(ctx, m, math.MaxUint64, onApplied)
 }

@@ -36,8 +36,8 @@ type deferredFsyncState struct {
 	wantedSeq                                        uint64 // somebody waits for the sync of this one
 
 	syncRunning   bool          // PendingIOActions.Sync is not answered yet
-	firstWriteAt  time.Duration // of the first write after begun
-	unsyncedBytes int           // of the entries after begun
+	firstWriteAt  time.Duration // of the first write after syncStartedSeq
+	unsyncedBytes int           // of the entries after syncStartedSeq
 
 	ackAfterThisSync, ackAfterNextSync *pb.Message // the MsgAppResp that waits for each sync; may be nil
 }

@@ -39,10 +39,10 @@ type ownHistory struct {
 	// The history ranges of committed entries that the state lacked at the start. After a power cut they may hold the
 	// whole difference, and other peers call before they are applied.
 	unappliedRanges []state.ChecksummedLogRange
-	hasAllRanges    bool // replay has all history ranges, because the state had none
+	hasAllRanges    bool // unappliedRanges has all history ranges, because the state had none
 }
 
-// addUnapplied adds the entries that unapplied lists to replay.
+// addUnapplied adds the entries that unapplied lists to unappliedRanges.
 func (h *ownHistory) addUnapplied(unapplied func(func(uint64, []raft.Proposal)) error) error {
 	tip, err := h.tip()
 	if err != nil {

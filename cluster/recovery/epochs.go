@@ -189,7 +189,7 @@ func (e *EpochManager) adminOfLaterEpoch(ctx context.Context) string {
 	return ""
 }
 
-// addLoss adds to report the data that would have no copy if only the peers in stay survived.
+// addLoss adds to report the data that would have no copy if only the peers in survivorIDs survived.
 func (e *EpochManager) addLoss(report *admin.Recovery, lostIDs, survivorIDs []cluster.PeerID) error {
 	lost, files, err := e.Members.Holdings.LostWithout(lostIDs, survivorIDs, member.LossPathsMax)
 	if errors.Is(err, statelog.ErrFetching) {

@@ -138,8 +138,8 @@ func (e *EpochManager) refuserNames() (names []string) {
 	return names
 }
 
-// callOtherEpochs calls the members of other epochs or histories. It waits until all of them were heard since asked,
-// for a few seconds at most.
+// callOtherEpochs calls the members of other epochs or histories. It waits until all of them were heard since
+// requestedAt, for a few seconds at most.
 func (e *EpochManager) callOtherEpochs(ctx context.Context, askedAt time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()

@@ -300,7 +300,7 @@ func (p *OfflineSurvivorPeer) advanceState(
 	return applied, nil
 }
 
-// startEpoch applies the first entries of the new epoch, from index from on, unless that has been done. They declare
+// startEpoch applies the first entries of the new epoch, from firstIndex on, unless that has been done. They declare
 // the other members dead and end the sessions of all daemons. The entries go only into the state, and the log begins
 // after them.
 func startEpoch(m *state.Machine, self cluster.PeerID, firstIndex uint64, afterFact func() error) error {
@@ -374,7 +374,7 @@ func promoteToAdmin(m *state.Machine, self cluster.PeerID, firstIndex uint64) er
 		})
 }
 
-// applyFacts applies facts from index from on, in a session that the first of them opens.
+// applyFacts applies facts from firstIndex on, in a session that the first of them opens.
 func applyFacts(m *state.Machine, firstIndex uint64, facts []state.ClusterFactOp, afterFact func() error) error {
 	session := rand.Uint64() | 1
 	now := time.Now().UnixNano()

@@ -21,7 +21,7 @@ var errRemoved = fault.New("change", fault.ReadOnly,
 
 // removalState is this peer's knowledge that a recovered drive has removed it.
 type removalState struct {
-	enforcedNotice atomic.Pointer[datadir.PeerEvictionNotice] // known, while it makes this peer read-only
+	enforcedNotice atomic.Pointer[datadir.PeerEvictionNotice] // the notice, while it makes this peer read-only
 
 	mu               clock.Mutex
 	notice           *datadir.PeerEvictionNotice

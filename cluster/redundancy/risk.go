@@ -131,7 +131,7 @@ func (c *simulatedCluster) killPeer(now float64) {
 		partsLeft := c.n - bits.OnesCount64(mask)
 		affectedShare := mass * min(1, float64(partsLeft)/livePeers)
 		newShares[mask] += mass - affectedShare
-		if partsLeft > c.k { // otherwise the data is lost, which hazard has counted
+		if partsLeft > c.k { // otherwise the data is lost, which expectedLosses has counted
 			newShares[mask|bit] += affectedShare
 		}
 	}

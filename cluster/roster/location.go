@@ -65,8 +65,7 @@ func (a *OwnAddresses) Run(ctx context.Context, follow func(context.Context, fun
 	return nil
 }
 
-// advertisedAddrs returns the addresses of a peer that listens at listen on a machine with the addresses in
-// "machineIPs".
+// advertisedAddrs returns the addresses of a peer that listens at listen on a machine with the addresses in machineIPs.
 func advertisedAddrs(advertise, listen string, machineIPs []netip.Addr) []string {
 	if advertise == "" {
 		return addr.ForListener(listen, machineIPs)

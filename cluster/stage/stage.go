@@ -26,7 +26,7 @@ type GoroutineGroup struct {
 	fail context.CancelCauseFunc
 }
 
-// NewGoroutineGroup returns a stage whose goroutines get the values of ctx, but outlive it. The first one that fails
+// NewGoroutineGroup returns a group whose goroutines get the values of ctx, but outlive it. The first one that fails
 // calls fail.
 func NewGoroutineGroup(ctx context.Context, fail context.CancelCauseFunc) *GoroutineGroup {
 	s := &GoroutineGroup{fail: fail}

@@ -228,9 +228,9 @@ type diskProber struct {
 	finishedJobs atomic.Int64  // number of finished jobs
 
 	// Used only by Run.
-	lastFinishedJobs   int64 // returned at the last poll
+	lastFinishedJobs   int64 // finishedJobs at the last poll
 	waitingPolls       int
-	pollsSinceProgress int    // polls of age since the disk's last progress
+	pollsSinceProgress int    // waiting polls since the disk's last progress
 	lastProgress       uint64 // at the last poll
 }
 
@@ -263,7 +263,8 @@ func (p *diskProber) run(ctx context.Context) {
 	}
 }
 
-// poll begins the next job, and returns for how many polls no job has returned. With doubt the job is always a probe.
+// poll begins the next job, and returns for how many polls no job has returned. With forceProbe the job is always a
+// probe.
 func (p *diskProber) poll(forceProbe bool) int {
 	p.waitingPolls++
 	if n := p.finishedJobs.Load(); n != p.lastFinishedJobs {

@@ -93,7 +93,7 @@ func (o *proposalWriteOverlay) Scan(prefix, from []byte, fn func(key, value []by
 	overlayKeys := o.keys[i:]
 	hasOverlayKey := func() bool { return len(overlayKeys) > 0 && strings.HasPrefix(overlayKeys[0], begin) }
 	wantsMore := true
-	emit := func() { // passes on the first key of own
+	emit := func() { // passes on the first of overlayKeys
 		if v := o.writes[overlayKeys[0]]; v != nil {
 			wantsMore = fn([]byte(overlayKeys[0]), v)
 		}

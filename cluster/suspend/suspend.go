@@ -19,7 +19,8 @@ type SleepWakeListener interface {
 	Wake()
 }
 
-// SleepWakeBroadcaster tells several sleepers. They prepare at the same time, because the machine waits only briefly.
+// SleepWakeBroadcaster notifies several listeners. They prepare at the same time, because the machine waits only
+// briefly.
 type SleepWakeBroadcaster []SleepWakeListener
 
 var _ SleepWakeListener = SleepWakeBroadcaster(nil)

@@ -27,7 +27,7 @@ type defaultPeerCandidates struct {
 	mounts          []mounttab.Mount // the mounts of dfs drives
 	runningDataDirs []string         // data directories of running peers
 	defaultDataDir  string           // the default data directory
-	defaultHasPeer  bool             // home has a peer
+	defaultHasPeer  bool             // defaultDataDir has a peer
 	serviceDataDir  string           // data directory of the machine's service; "": none
 }
 

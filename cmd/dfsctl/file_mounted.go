@@ -15,7 +15,7 @@ import (
 	"dfs/net/fault"
 )
 
-// mountPointFileAccess is a mount point.
+// mountPointFileAccess reaches the files of a drive through the mount point that it names.
 type mountPointFileAccess string
 
 var _ driveFileAccessor = mountPointFileAccess("")

@@ -21,7 +21,7 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// driveFileAccessor is a way to the files of a drive: a mount, or a daemon that has none. Paths begin with a slash.
+// driveFileAccessor gives access to the files of a drive: a mount, or a daemon that has none. Paths begin with a slash.
 type driveFileAccessor interface {
 	dashboard.FileTransfer
 	ListFiles(ctx context.Context, path string) ([]admin.FileEntry, error)

@@ -243,7 +243,7 @@ func sumOfPins(doc admin.Pins) (sum admin.Pin) {
 	return sum
 }
 
-// formatPinProgress describes the way from first to now.
+// formatPinProgress describes the progress from initial to current.
 func formatPinProgress(initial, current admin.Pin, elapsed time.Duration) string {
 	p := admin.BackupProgress{Files: current.Files, FilesDone: current.FilesHere, Bytes: current.Bytes,
 		BytesDone: current.BytesHere}

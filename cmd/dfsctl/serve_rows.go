@@ -38,7 +38,7 @@ type savedWebDAVSettings struct {
 
 	Certificate    admin.Path `json:"certificate,omitempty"` // its file
 	OwnCertificate bool       `json:"own_certificate,omitempty"`
-	LinkPasswords  bool       `json:"link_passwords"` // false if an older version has written the record
+	LinkPasswords  bool       `json:"link_passwords"` // false if an older version has written the file
 }
 
 func (s *webdavServer) savedSettings(port string) savedWebDAVSettings {
@@ -108,7 +108,8 @@ func knownServers(c *cobra.Command) ([]previouslyRunWebDAVServer, error) {
 		if errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR) {
 			continue
 		}
-		if os.IsPermission(err) || (err == nil && !access.IsOwnFile(info)) { // the server could not read root's table
+		// The server could not read root's credentials.
+		if os.IsPermission(err) || (err == nil && !access.IsOwnFile(info)) {
 			return nil, cli.Hint(fault.New("serve", fault.Permission, "the server of %s belongs to another user",
 				cli.Printable(stateDir)), "the same command as that user")
 		}
@@ -134,7 +135,7 @@ func errNoServer(detail string) error {
 	return cli.Hint(fault.New("serve", fault.NotExist, "this user has no WebDAV server%s", detail), "%s", next)
 }
 
-// serverFor returns the server for a new row: the nearest one above its path, and one that runs if possible.
+// serverFor returns the server for a new credential: the nearest one above its path, and one that runs if possible.
 func serverFor(c *cobra.Command, credential access.LoginOrShareLink) (previouslyRunWebDAVServer, error) {
 	servers, err := knownServers(c)
 	if err != nil {
@@ -157,7 +158,7 @@ func serverFor(c *cobra.Command, credential access.LoginOrShareLink) (previously
 					"start it without --read-only")
 		}
 	}
-	// The longest path belongs to the nearest server above the row's path.
+	// The longest path belongs to the nearest server above the credential's path.
 	slices.SortFunc(servers, func(a, b previouslyRunWebDAVServer) int { return len(b.Path) - len(a.Path) })
 	runningIndex := slices.IndexFunc(servers, previouslyRunWebDAVServer.isRunning)
 	if runningIndex < 0 {
@@ -166,7 +167,7 @@ func serverFor(c *cobra.Command, credential access.LoginOrShareLink) (previously
 	return servers[max(runningIndex, 0)], nil
 }
 
-// checkAsAccount opens the path of a new row with the rights of its account, and calls check with these rights.
+// checkAsAccount opens the path of a new credential with the rights of its account, and calls check with these rights.
 func (d *networkSharedDir) checkAsAccount(name string, check func(*os.File) error) error {
 	displayPath := cli.Printable(d.path)
 	if filepage.InHistory(path.Clean("./" + d.pathInMount)) {
@@ -207,7 +208,7 @@ func (d *networkSharedDir) checkAsAccount(name string, check func(*os.File) erro
 	return err
 }
 
-// webdavCredentialRow is a row in an answer.
+// webdavCredentialRow is a login or link as the commands list it.
 type webdavCredentialRow struct {
 	access.LoginOrShareLink
 	Server      admin.Path `json:"server"` // the served directory
@@ -220,7 +221,7 @@ func (d previouslyRunWebDAVServer) listEntryOf(r access.LoginOrShareLink) webdav
 	return l
 }
 
-// gatherCredentials returns the rows that get returns for the tables of all servers.
+// gatherCredentials returns the credentials that get returns for the stores of all servers.
 func gatherCredentials(
 	c *cobra.Command, get func(*access.CredentialStore) (access.LoginsAndShareLinks, error),
 ) ([]webdavCredentialRow, error) {
@@ -228,7 +229,7 @@ func gatherCredentials(
 	entries := []webdavCredentialRow{}
 	for _, s := range servers {
 		credentials, err := get(s.credentials)
-		failure = cmp.Or(failure, err) // one damaged table must not keep a row of another server alive
+		failure = cmp.Or(failure, err) // one damaged store must not keep a credential of another server alive
 		for _, r := range credentials {
 			entries = append(entries, s.listEntryOf(r))
 		}

@@ -120,7 +120,7 @@ func removeLogin(c *cobra.Command, args []string) error {
 	})
 }
 
-// removeCredentials calls remove for the tables of all servers, and prints the removed rows.
+// removeCredentials calls remove for the stores of all servers, and prints the removed credentials.
 func removeCredentials(
 	c *cobra.Command, remove func(*access.CredentialStore) (access.LoginsAndShareLinks, error),
 ) error {

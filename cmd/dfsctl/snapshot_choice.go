@@ -70,8 +70,9 @@ func parseEndTime(text string, now time.Time) (end time.Time, ok bool) {
 	return human.EndOf(text, now)
 }
 
-// newestBefore returns the last snapshot before end that has the listed path. It returns nil if typed is a name: also
-// that of a snapshot among all that covers the path and lacks it, because the user did not ask for another one then.
+// newestBefore returns the last snapshot before end that has the listed path. It returns nil if argument is a name:
+// also that of a snapshot among allSnapshots that covers the path and lacks it, because the user did not ask for
+// another one then.
 func newestBefore(
 	end time.Time, argument string, pathListing admin.Snapshots, allSnapshots []admin.Snapshot,
 ) (*admin.Snapshot, error) {

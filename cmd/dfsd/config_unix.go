@@ -14,8 +14,8 @@ import (
 	"dfs/net/fault"
 )
 
-// becomeOwner turns root into the user who has run the peer in data. Root would read another dfsd.toml, and leave files
-// that the user cannot open.
+// becomeOwner turns root into the user who has run the peer in dataDir. Root would read another dfsd.toml, and leave
+// files that the user cannot open.
 func becomeOwner(dataDir string) error {
 	var st syscall.Stat_t
 	found := syscall.Lstat(filepath.Join(dataDir, peerconf.UpLock), &st) == nil || syscall.Stat(dataDir, &st) == nil

@@ -491,7 +491,7 @@ func (d *devCluster) detachMounts() {
 	}
 }
 
-// stopPeer ends the processes that run on data, however they were started.
+// stopPeer ends the processes that run on dataDir, however they were started.
 func stopPeer(dataDir string) error {
 	// The supervisor ends first, so that it cannot restart the daemon.
 	for _, lock := range []string{peerconf.UpLock, peerdir.ServeLock} {

@@ -122,7 +122,7 @@ func checkMountPoint(point string) doctorCheckResult {
 	return passedCheck("mount", "%s is free", point)
 }
 
-// checkMounts looks for mounts whose peer has ended. In containers it looks only for those of the peer in data.
+// checkMounts looks for mounts whose peer has ended. In containers it looks only for those of the peer in dataDir.
 func checkMounts(dataDir string) doctorCheckResult {
 	mounts, err := mounttab.Mounts()
 	if err != nil {

@@ -77,7 +77,7 @@ func alreadyMemberError(dataDir, token, next string) error {
 	return withPutAsideHint(cli.Hint(clusterConflictError(dataDir, token), "%s", next), dataDir)
 }
 
-// clusterConflictError says of which cluster the peer in data is a member.
+// clusterConflictError says of which cluster the peer in dataDir is a member.
 func clusterConflictError(dataDir, token string) error {
 	id, name, err := peerdir.Identity(dataDir).Cluster()
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 
 const findMembersTimeout = 30 * time.Second // time limit for a running daemon's answer
 
-// tokenAddresses returns the addresses in a token, if it is of the cluster that the peer in data belongs to.
+// tokenAddresses returns the addresses in a token, if it is of the cluster that the peer in dataDir belongs to.
 func tokenAddresses(dataDir, token string) []string {
 	t, err := identity.ParseToken(token)
 	if err != nil || datadir.RefuseIfLeft(dataDir) != nil {
@@ -35,8 +35,8 @@ func tokenAddresses(dataDir, token string) []string {
 	return t.Addrs
 }
 
-// sendAddresses passes addresses to the running peer in data. settings has the flags of this command and the remembered
-// ones.
+// sendAddresses passes addresses to the running peer in dataDir. settings has the flags of this command and the
+// remembered ones.
 func sendAddresses(c *cobra.Command, dataDir string, addrs []string, settings map[string]string) error {
 	ctx, cancel := context.WithTimeout(c.Context(), findMembersTimeout)
 	defer cancel()

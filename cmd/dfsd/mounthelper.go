@@ -141,7 +141,7 @@ func mountSettings(options []string, sloppy bool) (flags []string, err error) {
 	return flags, nil
 }
 
-// mountPeer returns when the drive of the peer in data is mounted at point.
+// mountPeer returns when the drive of the peer in dataDir is mounted at point.
 func mountPeer(ctx context.Context, dataDir, point string, settings []string) error {
 	if !peerdir.HasIdentity(dataDir) {
 		return cli.Hint(fault.New("mount", fault.NotExist, "no peer lives in %s", dataDir),

@@ -105,7 +105,7 @@ peers of this machine have saved their files and handed their vote over. The pac
 	}
 }
 
-// prepareService stores in data the flags with which the service starts, and the token to join with. main is the
+// prepareService stores in dataDir the flags with which the service starts, and the token to join with. main is the
 // process of a service that already runs. undo restores what was stored before, and reports whether the peer can start
 // with that.
 func prepareService(c *cobra.Command, dataDir, token, main string) (undo func() bool, err error) {

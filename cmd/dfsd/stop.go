@@ -84,7 +84,7 @@ func costOfStop(ctx context.Context, dataDir string) string {
 
 const findPeersHint = "dfsctl status, which also finds peers with other data directories"
 
-// startOrFindHint returns the next step if no peer runs in data. In a mistyped directory, a start would create a
+// startOrFindHint returns the next step if no peer runs in dataDir. In a mistyped directory, a start would create a
 // cluster.
 func startOrFindHint(dataDir string) string {
 	if peerconf.HasNoPeer(dataDir) {
@@ -102,7 +102,7 @@ func controlledDataDir(c *cobra.Command) (string, error) {
 	return dataDir, checkCanControl(c.Name(), dataDir)
 }
 
-// checkCanControl checks whether this user can see the processes that run on data.
+// checkCanControl checks whether this user can see the processes that run on dataDir.
 func checkCanControl(command, dataDir string) error {
 	f, err := os.Open(filepath.Join(dataDir, peerconf.UpLock))
 	if errors.Is(err, fs.ErrPermission) {

@@ -20,7 +20,7 @@ var unitText string
 //go:embed unit_ready.service
 var readyUnitText string
 
-// unitFiles returns the systemd units by their names. They run program on data, for the machine or for a user's own
+// unitFiles returns the systemd units by their names. They run program on dataDir, for the machine or for a user's own
 // manager.
 func unitFiles(program, dataDir string, user bool) map[string]string {
 	text := unitText

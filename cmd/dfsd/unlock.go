@@ -141,7 +141,7 @@ func secretKindsText(slots keylock.Slots) string {
 }
 
 // configuredSecret returns the secret that the service manager passes as a credential, or else the one in file, or
-// none. See readKeyFile for next.
+// none. See readKeyFile for hint.
 func configuredSecret(file, hint string, env peerconf.EnvLookup) (unlockSecret, error) {
 	if dir, ok := env("CREDENTIALS_DIRECTORY"); ok {
 		path := filepath.Join(dir, credentialName)
@@ -155,7 +155,7 @@ func configuredSecret(file, hint string, env peerconf.EnvLookup) (unlockSecret, 
 	return readKeyFile(file, hint)
 }
 
-// readKeyFile reads a key file. The advice next is for a file that is missing or empty; "" if a new file will do.
+// readKeyFile reads a key file. The hint is for a file that is missing or empty; "" if a new file will do.
 func readKeyFile(file, hint string) (s unlockSecret, err error) {
 	if hint == "" {
 		hint = fmt.Sprintf("to make a key file: head -c 32 /dev/urandom > %s", file)

@@ -175,8 +175,8 @@ func requireMountChoice(c *cobra.Command, cfg peerconf.Config, token string) err
 	return cli.Hint(fault.New(c.Name(), fault.Invalid, "no mount point was given"), "%s", next)
 }
 
-// checkNewPeer checks that a new peer can be created in data. It returns the token to join with: the given one, or else
-// the one in the file peerconf.TokenFile. Without a token the peer creates a new cluster.
+// checkNewPeer checks that a new peer can be created in dataDir. It returns the token to join with: the given one, or
+// else the one in the file peerconf.TokenFile. Without a token the peer creates a new cluster.
 func checkNewPeer(dataDir string, cfg peerconf.Config, token string) (_ string, err error) {
 	if token == "" {
 		if token, err = peerconf.PendingToken(dataDir); err != nil {

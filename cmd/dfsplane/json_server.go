@@ -26,7 +26,7 @@ type jobControlJSONServer struct {
 	listenAddr   string // HOST:PORT, or "off"
 	log          *slog.Logger
 	boundAddr    atomic.Pointer[string] // as really bound
-	onAddrChange func()                 // is called when addr has changed
+	onAddrChange func()                 // is called when boundAddr has changed
 }
 
 // Addr returns the address on which the protocol is served, or "" if it is not served.

@@ -14,7 +14,7 @@ import (
 // quickStreams is the number of concurrent questions to a peer that only looks into its index.
 const quickStreams = 16
 
-// peerReplicaExaminer is upkeep.StoreMaintainer.
+// peerReplicaExaminer is implemented by upkeep.StoreMaintainer.
 type peerReplicaExaminer interface {
 	extentExaminer
 	DisksOf(context.Context, cluster.PeerID, []blockstore.ID) []byte

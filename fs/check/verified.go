@@ -21,7 +21,7 @@ type replicaKey struct {
 	extent blockstore.ID
 }
 
-// extentExaminer is upkeep.StoreMaintainer.
+// extentExaminer is implemented by upkeep.StoreMaintainer.
 type extentExaminer interface {
 	ExamineAt(context.Context, cluster.PeerID, upkeep.ExtentHealthRequest) (*upkeep.ExamineReply, error)
 }

@@ -31,10 +31,11 @@ const (
 
 // dirAcquisitionPlanner decides which directories to acquire. Manager.mu guards it.
 type dirAcquisitionPlanner struct {
-	inFlight          bool // an AcquireDelegations is in flight, so the inodes of every op must be inspected
-	uninspectedOps    int  // ops in flight whose inodes were not inspected
-	wantedDir         meta.Ino
-	includeFiles      bool          // also acquire the files below want, because its names are being removed or renamed
+	inFlight       bool // an AcquireDelegations is in flight, so the inodes of every op must be inspected
+	uninspectedOps int  // ops in flight whose inodes were not inspected
+	wantedDir      meta.Ino
+	// also acquire the files below wantedDir, because its names are being removed or renamed
+	includeFiles      bool
 	nextAt            time.Duration // earliest time of the next op
 	lastSize          int           // inodes in the last op
 	lastAt            time.Duration // its time
@@ -284,7 +285,7 @@ func (m *Manager) recentlyRecalled(v *meta.MaintenanceQueryView, dir meta.Ino, n
 // acquireCandidate is an inode to acquire, and its directory.
 type acquireCandidate struct{ ino, dir meta.Ino }
 
-// findCandidates returns the inodes to acquire after changes in dir. That is dir itself and, if files is true,
+// findCandidates returns the inodes to acquire after changes in dir. That is dir itself and, if includeFiles is true,
 // everything below it. If a program seems to be walking through a tree, findCandidates adds the parent and the siblings
 // of dir.
 func (m *Manager) findCandidates(dir meta.Ino, includeFiles bool, now time.Duration) (candidates []acquireCandidate) {

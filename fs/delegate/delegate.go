@@ -184,7 +184,7 @@ type Manager struct {
 	// the overlay is outdated until this op is applied; see noteQuotaChange
 	outdatedUntil     uint64
 	oldestQueuedAt    time.Time               // time of the oldest op that is not applied yet
-	progress          clock.ChangeBroadcaster // sent when the field "applied" has grown
+	progress          clock.ChangeBroadcaster // sent when the field lastAppliedOp has grown
 	waiters           map[*opWaiter]bool      // callers that wait for ops
 	delegationEnds    endingDelegationTracker
 	slots             queuedCommitPlaceholders

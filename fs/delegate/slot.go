@@ -106,8 +106,8 @@ func (m *Manager) waitsForCommit(q queuedOp) bool {
 }
 
 // scheduleSlotRecheck is called when the sender has stopped at an empty slot. It makes the sender check the slot again
-// soon. If rush is true, a caller waits for ops behind the slot, and scheduleSlotRecheck also starts the delayed
-// flushes.
+// soon. If callerBlocked is true, a caller waits for ops behind the slot, and scheduleSlotRecheck also starts the
+// delayed flushes.
 func (m *Manager) scheduleSlotRecheck(callerBlocked bool) {
 	if callerBlocked {
 		clock.Wake(m.slots.flushWanted)

@@ -15,8 +15,8 @@ import (
 	"dfs/net/fault"
 )
 
-// CachingBlockAdapter is Blocks for the mount, whose reads use the cache and do not wait for peers while it is cut off.
-// Repair and all other checks of replicas must use Blocks or the pool.
+// CachingBlockAdapter is BlockPoolAdapter for the mount, whose reads use the cache and do not wait for peers while it
+// is cut off. Repair and all other checks of replicas must use BlockPoolAdapter or the pool.
 type CachingBlockAdapter struct {
 	BlockPoolAdapter
 	Self   cluster.PeerID

@@ -220,7 +220,7 @@ func (a *opApplier) setWriteTimes(n *loadedInode, mtime, now Time) {
 // A time that is further in the future than clockSkewMax was set by a program, or by a wrong clock.
 const clockSkewMax = Time(clock.SkewMax)
 
-// nextCtime returns the ctime for a change made at the time "at". It is not before "earliest", unless that is ahead.
+// nextCtime returns the ctime for a change made at the time "at". It is not before earliest, unless that is ahead.
 func (a *opApplier) nextCtime(earliest, at Time) Time {
 	if a.isFromFastClock(earliest, at) {
 		return at
@@ -238,9 +238,9 @@ func (a *opApplier) isFromFastClock(stored, at Time) bool {
 	return formatLevel >= level.Safety
 }
 
-// MonotonicTime returns the time for a change made at the time "at". The result is not before the time "earliest",
-// which follows the previous change, because the clock of another peer may have been ahead then. A "earliest" that is
-// far in the future is ignored.
+// MonotonicTime returns the time for a change made at the time "at". The result is not before earliest, which
+// follows the previous change, because the clock of another peer may have been ahead then. An earliest time that is far
+// in the future is ignored.
 func MonotonicTime(earliest, at Time) Time {
 	if earliest-at > clockSkewMax {
 		return at

@@ -26,8 +26,8 @@ func backlinkKey(i Ino, l backlink) []byte {
 }
 
 // A file with one name stores only the first 16 bits of its cursor, because the others would be the largest field of
-// its inode. Such a backlink is rough: it leads to a short range of dentries, and has truncatedCursorMark in place of
-// the other bits. No real cursor has that mark, because the bit is beyond their range.
+// its inode. Such a backlink is truncated: it leads to a short range of dentries, and has truncatedCursorMark in place
+// of the other bits. No real cursor has that mark, because the bit is beyond their range.
 const (
 	truncatedCursorShift           = 46
 	truncatedCursorMark  DirCursor = 1 << 63
@@ -35,7 +35,7 @@ const (
 
 func (l backlink) isTruncated() bool { return l.cursor&truncatedCursorMark != 0 }
 
-// truncated returns the rough form of l, or l if its cursor does not fit.
+// truncated returns the truncated form of l, or l if its cursor does not fit.
 func (l backlink) truncated() backlink {
 	if l.cursor>>truncatedCursorShift <= math.MaxUint16 {
 		l.cursor = l.cursor>>truncatedCursorShift<<truncatedCursorShift | truncatedCursorMark
@@ -70,7 +70,7 @@ func (l *backlink) readCursor(d *wire.Reader) {
 }
 
 // findDentry returns the dentry of ino to which l leads, or one without an inode. known has the backlinks of ino,
-// because further names may be in the range of a rough one.
+// because further names may be in the range of a truncated one.
 func (l backlink) findDentry(r stateReader, ino Ino, known []backlink) (found storedDentry, err error) {
 	key := dentKey(l.dir, l.cursor&^truncatedCursorMark)
 	if !l.isTruncated() {
@@ -81,7 +81,7 @@ func (l backlink) findDentry(r stateReader, ino Ino, known []backlink) (found st
 		return found, err
 	}
 
-	// The first 12 bytes of the key end with the 16 bits of the cursor that a rough backlink has.
+	// The first 12 bytes of the key end with the 16 bits of the cursor that a truncated backlink has.
 	err = scan(r, key[:12:12], key, func(k, b []byte) (more bool, err error) {
 		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
 		if e.ino == ino && !slices.Contains(known, backlink{LiveIno(l.dir), e.cursor}) {

@@ -140,7 +140,7 @@ type DataAvailabilityRisk struct {
 	Sole     map[cluster.PeerID]DataAmount // of those that surely serve; it must not be changed
 }
 
-// Exposure returns the Exposure in v.
+// Exposure returns the data at risk in v.
 func (c *RedundancySummaryCache) Exposure(
 	v *MaintenanceQueryView, surelyServing, maybeServing []cluster.PeerID,
 ) (e DataAvailabilityRisk, err error) {

@@ -21,7 +21,7 @@ type PowerCutTailCheck struct {
 	Waiting []cluster.PeerID // peers that have not reported, or are the last holder of a lost piece
 
 	from, to     int64
-	minBornAfter uint64        // the lowest of the pieces; older bytes of the range may be in shadows
+	minBornAfter uint64        // the lowest bornAfter of the pieces; older bytes of the range may be in shadows
 	newestExtent blockstore.ID // of the pieces; later writes to the range have higher IDs
 	fsynced      bool          // the file was whole at an fsync, so only its shadows are left to check
 }

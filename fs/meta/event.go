@@ -19,7 +19,7 @@ type FileChangeEvent struct {
 	Was *acl.FilePerms
 }
 
-// FileChangeKind says what has happened to the inode of an Event.
+// FileChangeKind says what has happened to the inode of a FileChangeEvent.
 type FileChangeKind uint8
 
 const (

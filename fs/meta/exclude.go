@@ -194,7 +194,7 @@ func (v *MaintenanceQueryView) ExcludedPaths(s Snapshot) (paths []string, err er
 
 		var names []string
 		for _, l := range slices.Backward(slices.Insert(links, 0, o.entry)) {
-			e, err := l.findDentry(atSnapshot, 0, nil) // the backlink of a directory is never rough
+			e, err := l.findDentry(atSnapshot, 0, nil) // the backlink of a directory is never truncated
 			if err != nil {
 				return nil, err
 			}

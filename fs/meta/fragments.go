@@ -20,9 +20,9 @@ type FragmentedWindow struct {
 	Newest time.Time // when the youngest piece was written, by its writer's clock
 }
 
-// FragmentedWindows checks up to examine extents after a place. It returns the windows with more than limit pieces, and
-// the place to continue; done says that there are no more. A window that is not complete is checked again in the next
-// call, so examine must be larger than blockstore.MaxBlocks.
+// FragmentedWindows checks up to examineLimit extents after a place. It returns the windows with more than limit
+// pieces, and the place to continue; done says that there are no more. A window that is not complete is checked again
+// in the next call, so examineLimit must be larger than blockstore.MaxBlocks.
 func (v *MaintenanceQueryView) FragmentedWindows(
 	after ExtentScanCursor, examineLimit, limit int,
 ) (list []FragmentedWindow, next ExtentScanCursor, done bool, err error) {

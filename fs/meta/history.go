@@ -80,14 +80,14 @@ func decodeVersion(r stateReader, k, b []byte) (keyVersion, error) {
 type historyTx struct {
 	state.Tx
 	index        uint64 // of the log entry
-	infoLoaded   bool   // era is loaded
+	infoLoaded   bool   // snapshotInfo is loaded
 	snapshotInfo latestSnapshotInfo
 	bytesWritten int // approximate number of bytes that the op has written for snapshots
 }
 
 var _ state.Tx = (*historyTx)(nil)
 
-// loadSnapshotInfo returns the era in which the op began.
+// loadSnapshotInfo returns the state of the snapshots when the op began.
 func (t *historyTx) loadSnapshotInfo() (_ latestSnapshotInfo, err error) {
 	if !t.infoLoaded {
 		t.snapshotInfo, err = readSnapshotInfo(t.Tx)

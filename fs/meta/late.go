@@ -65,8 +65,8 @@ func PlaceOfKey(k string) (ExtentScanCursor, bool) {
 	return ExtentScanCursor{Ino: Ino(uint64At([]byte(k), 2)), End: int64(uint64At([]byte(k), 10))}, true
 }
 
-// WaitingForFar checks up to examine extents after a place. It returns those that wait for a far member, and the place
-// to continue; done says that there are no more.
+// WaitingForFar checks up to examineLimit extents after a place. It returns those that wait for a far member, and the
+// place to continue; done says that there are no more.
 func (v *MaintenanceQueryView) WaitingForFar(
 	far cluster.PeerID, after ExtentScanCursor, examineLimit int,
 ) (waiting []UnderReplicated, next ExtentScanCursor, done bool, err error) {

@@ -13,7 +13,8 @@ type ReplaceSharedExtents struct {
 	Again bool
 }
 
-// addSharedExtent adds an extent to n's map, and counts it. If again is set, another record must name all of it.
+// addSharedExtent adds an extent to n's map, and counts it. If alreadyShared is set, another record must name all of
+// it.
 func (a *opApplier) addSharedExtent(n *loadedInode, rec storedFileExtent, alreadyShared bool) error {
 	if err := a.checkHasMember(rec.Location.Peers); err != nil {
 		return err

@@ -17,8 +17,8 @@ const (
 	NoSource                  // some data cannot be read without the member
 )
 
-// ObstacleWithout returns the worst obstacle to replacing the copies of an absent member. The members in stay remain,
-// and those of them in full take no data. It reads the histogram, not the extents.
+// ObstacleWithout returns the worst obstacle to replacing the copies of an absent member. The members in staying
+// remain, and those of them in full take no data. It reads the histogram, not the extents.
 func (v *MaintenanceQueryView) ObstacleWithout(
 	id cluster.PeerID, staying, full []cluster.PeerID,
 ) (worst RepairObstacle, err error) {

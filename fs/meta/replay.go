@@ -16,7 +16,7 @@ type inodeLastChangerSessions struct {
 	acquirer        uint64 // session that last acquired the inode, unless another one has changed it since
 	journalRecord   uint64 // see Inode.Record
 	recordIsPartial bool
-	// like setter, for the mode, the owner and ACLs; a session that acquires the inode adopts them
+	// like attrSetter, for the mode, the owner and ACLs; a session that acquires the inode adopts them
 	rightsSetter uint64
 }
 

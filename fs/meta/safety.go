@@ -8,7 +8,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// RedundancyChecker returns the judge of the members in this state.
+// RedundancyChecker returns a checker for the members in this state.
 func (v *MaintenanceQueryView) RedundancyChecker() (*placement.RedundancyChecker, error) {
 	if v.checker == nil {
 		members, err := state.NewView(v.r).Members()

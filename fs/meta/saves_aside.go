@@ -11,7 +11,7 @@ import (
 // or never. Since level.WayBack the moved file remembers the name that it has lost, and the time. These marks do not
 // change its entry in the trash. They are in the inode, because a program can still write to a removed file.
 
-// SaveByRenameHistory has these marks.
+// SaveByRenameHistory records when a file was moved aside, and the name that it had.
 type SaveByRenameHistory struct {
 	Succeeded Time // when a successor took the name that the file has left by its last rename
 

@@ -234,7 +234,7 @@ func isSynced(
 }
 
 // freeReplacedPieces frees the pieces that a commit has replaced, because it is synced now, and deletes its record. If
-// there is not enough room for all of them, whole is false, and the rest waits for the next op.
+// there is not enough room for all of them, complete is false, and the rest waits for the next op.
 func (a *opApplier) freeReplacedPieces(commit unsyncedCommitPart, byteBudget int) (complete bool, err error) {
 	a.pendingBytes += (2 + len(commit.peers)) * keyBytes
 	for len(commit.replaced) > 0 && a.pendingBytes < byteBudget {

@@ -31,7 +31,7 @@ type PeerRemovalDataImpact struct {
 	TooFew bool // the members that count are too few for the copies of some of the held data
 }
 
-// EffectOfRemoving returns the effect on the data of the peers in gone if only those in stay were left. It
+// EffectOfRemoving returns the effect on the data of the peers in removed if only those in staying were left. It
 // reads the histogram, not the extents.
 func (v *MaintenanceQueryView) EffectOfRemoving(
 	removed, staying []cluster.PeerID,

@@ -13,7 +13,7 @@ import (
 const helperProfile = "/etc/apparmor.d/fusermount3"
 
 // BlockedByAppArmor reports whether AppArmor keeps this user from mounting at point, and what an administrator types to
-// allow it. Root mounts without the helper and is never barred.
+// allow it. Root mounts without the helper and is never blocked.
 func BlockedByAppArmor(point string) (advice string, blocked bool) {
 	enabled, err := os.ReadFile("/sys/module/apparmor/parameters/enabled")
 	if os.Geteuid() == 0 || err != nil || strings.TrimSpace(string(enabled)) != "Y" {

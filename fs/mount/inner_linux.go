@@ -12,7 +12,7 @@ import (
 )
 
 // NestedMountFinder finds the file systems that are mounted inside a drive, in the mount namespaces of all processes
-// that it can see. The kernel detaches such a file system when it drops a name on the way to it. Inner is safe for
+// that it can see. The kernel detaches such a file system when it drops a name on the way to it. It is safe for
 // concurrent use.
 type NestedMountFinder struct {
 	point, device string

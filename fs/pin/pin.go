@@ -37,7 +37,7 @@ type Pin struct {
 	Groups []uint32 // as they were when the pin was added
 }
 
-// ReadAccessChecker are those of a pin's user.
+// ReadAccessChecker checks the rights of a pin's user.
 type ReadAccessChecker interface {
 	// Find returns the inode at a path, if the user may search the directories on the way.
 	Find(v *meta.MaintenanceQueryView, path string) (meta.Inode, error)
@@ -65,7 +65,7 @@ const pinsMax = 256
 // Set has the pins of one peer. It is safe for concurrent use.
 type Set struct {
 	opts         Options
-	followerWake chan struct{} // wakes follow
+	followerWake chan struct{} // wakes followChanges
 	fetcherWake  chan struct{} // wakes runFetcher
 
 	pinCount, pendingCount atomic.Int64
@@ -246,7 +246,7 @@ func (set *Set) followChanges(ctx context.Context) {
 	}
 }
 
-// stepInodes limits the inodes that one step reads for each tree, and so the time for which it has the turn.
+// stepInodes limits the inodes that one step reads for each tree, and so the time for which it holds treesLock.
 const stepInodes = 2048
 
 // updateTrees brings the trees nearer to the newest state, and reports whether more steps are needed.

@@ -29,7 +29,7 @@ type pinnedTree struct {
 
 	fitsInCache     bool  // otherwise its holds are loose
 	neededBytes     int64 // room for all spans
-	lastNeededBytes int64 // need at the last allocateCacheRoom
+	lastNeededBytes int64 // neededBytes at the last allocateCacheRoom
 
 	staleInodes     []meta.Ino         // inodes to read again
 	incompleteFiles map[meta.Ino]error // files that may lack blocks, with the error of the last try

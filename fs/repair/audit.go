@@ -110,7 +110,7 @@ func (a *PreRemovalReplicaAudit) findRequests(
 }
 
 // checkRequests checks the requests that have not passed yet, and returns a refusal. If there is none, it clears
-// passed.
+// passedKeys.
 func (a *PreRemovalReplicaAudit) checkRequests(
 	ctx context.Context, list []*DropRequest, passedKeys map[string]bool,
 ) (refusal error) {

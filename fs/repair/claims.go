@@ -58,7 +58,7 @@ type MissingReplicaDetector struct {
 	mu               sync.Mutex
 	uncheckedExtents []meta.InodeExtentPair // extents that are not checked yet
 	recheckExtents   []meta.InodeExtentPair // extents that the next CheckPending checks again
-	// unchecked overflowed, or entries were skipped: all extents must be checked
+	// uncheckedExtents overflowed, or entries were skipped: all extents must be checked
 	overflowed bool
 	// A survey was requested, and has not begun; it has not ended.
 	surveyWanted, surveyUnfinished bool

@@ -86,7 +86,8 @@ type repairRound struct {
 	sendFar         bool // this walk carries such plans out
 }
 
-// walk repairs the extents that can lose at most spare replicas or shards. It ends early if it sets r.dangerIncreased.
+// walk repairs the extents that can lose at most lossMargin replicas or shards. It ends early if it sets
+// r.dangerIncreased.
 func (r *repairRound) walk(ctx context.Context, lossMargin int) (left int, err error) {
 	var pos meta.ExtentScanCursor
 	for done := false; !done; {
@@ -125,7 +126,7 @@ func (r *repairRound) walk(ctx context.Context, lossMargin int) (left int, err e
 	return left, nil
 }
 
-// nextPlans returns the next extents with missing copies that survive the loss of at most spare replicas.
+// nextPlans returns the next extents with missing copies that survive the loss of at most lossMargin replicas.
 func (rp *Repairer) nextPlans(
 	pos meta.ExtentScanCursor, lossMargin int,
 ) ([]CopyPlan, meta.ExtentScanCursor, bool, error) {

@@ -22,7 +22,7 @@ type FreedBlockDeleter struct {
 
 const freedSpansPerRead = 4096 // spans read at once
 
-// DeleteFreed deletes the blocks freed up to the index released, which no reader on any mount needs any more. It
+// DeleteFreed deletes the blocks freed up to releasedIndex, which no reader on any mount needs any more. It
 // returns the index up to which the deletions are done and synced. Two passes must not overlap.
 func (d *FreedBlockDeleter) DeleteFreed(ctx context.Context, releasedIndex uint64) (uint64, error) {
 	v, err := d.View()

@@ -32,7 +32,7 @@ type farCopyThrottle struct {
 	inFlightBytes    *semaphore.Weighted
 }
 
-// farCopyThrottlesByPeer has the link of each far peer. The zero value is ready, and safe for concurrent use.
+// farCopyThrottlesByPeer has the throttle of each far peer. The zero value is ready, and safe for concurrent use.
 type farCopyThrottlesByPeer struct {
 	mu     sync.Mutex
 	byPeer map[cluster.PeerID]*farCopyThrottle

@@ -75,7 +75,7 @@ func (lrr *LocalReplicaRepairer) reportBadReplica(
 	lrr.emitFinding(s, state, pieces, bad)
 }
 
-// noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those that are gone, and
+// noteUnreadable records the blocks of a suspect that could not be fetched. Every holder lacks those in lostBlocks, and
 // counts its share of them. The others are on peers that do not answer.
 func (lrr *LocalReplicaRepairer) noteUnreadable(
 	s *suspectExtent, e extent.Extent, bad, lostBlocks, unreachableBlocks blockset.Set,

@@ -22,7 +22,7 @@ type suspectedLoss struct {
 // pass, so the first ones stay until then. Other work repeats its findings soon, and needs only the latest ones.
 type suspectedLosses struct {
 	earliestFindings, latestFindings map[blockstore.Span]suspectedLoss
-	lastAdmittedAt                   time.Time // of the newest loss in first
+	lastAdmittedAt                   time.Time // of the newest loss in earliestFindings
 }
 
 func (l *suspectedLosses) forget(s blockstore.Span) {

@@ -92,7 +92,7 @@ type suspectExtent struct {
 	id                          blockstore.ID
 	ino                         meta.Ino               // 0 if it is unknown
 	foundByWalk                 bool                   // a walk over all maps has found ino
-	filePieces                  []meta.InodeExtentPair // its pieces in the file located, on any peers
+	filePieces                  []meta.InodeExtentPair // its pieces in the file locatedIn, on any peers
 	locatedIn                   meta.Ino
 	inRecount                   bool         // it belongs to a recount, and not to the table
 	countedBefore               bool         // it was counted as bad before that recount
@@ -103,11 +103,11 @@ type suspectExtent struct {
 	knownMissing                bool            // the store is known to lack it, even before the first check
 	reportedState               BadReplicaState // "" before the first finding
 	damageEvents                []BadReplicaEvent
-	lostBlocks                  blockset.Set // the blocks of damaged
+	lostBlocks                  blockset.Set // the blocks of damageEvents
 	lossLastSeen, lossFirstSeen time.Time    // the last and the first try that found exactly these
 	// Its bytes that no peer could supply at the last try. Peers that all lack the same bytes share them.
 	unreadableBytes     int64
-	estimatedUnreadable int64 // the estimate of unreadable for a missing replica, until its first try
+	estimatedUnreadable int64 // the estimate of unreadableBytes for a missing replica, until its first try
 }
 
 // healOutcome is the result of one check of a suspect.
@@ -308,7 +308,8 @@ func (lrr *LocalReplicaRepairer) dueSuspects() (list []*suspectExtent, wait time
 	return append(urgent, list[:min(len(list), healBatch-len(urgent))]...), wait
 }
 
-// healSuspects checks and heals a batch of suspects, and settles them unless it fails. Only Run works on suspects.
+// healSuspects checks and heals a batch of suspects, and records their outcomes unless it fails. Only Run works on
+// suspects.
 func (lrr *LocalReplicaRepairer) healSuspects(
 	ctx context.Context, list []*suspectExtent, record func(*suspectExtent, healOutcome, error),
 ) error {

@@ -30,7 +30,7 @@ var outdatedBatchMax = caps.New("outdated copies in memory", 1<<14, 3)
 
 // Prune calls drop with those of the spans that can go, and reports whether the maps place all others on this peer.
 // Blocks that no map names go at once, and the others through the Gate. Data that still lacks copies stays, apart from
-// the needed bytes, which repair requires for its work. Prune overwrites spans.
+// neededBytes, which repair requires for its work. Prune overwrites spans.
 func (o *OutdatedCopyPruner) Prune(
 	ctx context.Context, spans []blockstore.Span, neededBytes int64, drop func([]blockstore.Span) error,
 ) (done bool, err error) {

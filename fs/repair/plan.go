@@ -145,7 +145,7 @@ func (rp *Repairer) Discard(p *CopyPlan) {
 	}
 }
 
-// Sync syncs every peer that received a copy since the given moment, once. It returns the peers that have their copies
+// Sync syncs every peer that received a copy since restartMark, once. It returns the peers that have their copies
 // on disk.
 func (rp *Repairer) Sync(ctx context.Context, plans []CopyPlan, restartMark uint64) map[cluster.PeerID]bool {
 	var peers []cluster.PeerID

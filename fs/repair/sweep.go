@@ -149,7 +149,7 @@ func (s *OrphanSweeper) sweepPart(ctx context.Context, part []storedExtent) (swe
 	return swept, s.Rest(ctx, workTime)
 }
 
-// readOwners returns the extents that were not seen in a map, with their notes.
+// readOwners returns the extents that were not seen in a map, with their owners.
 func (s *OrphanSweeper) readOwners(ctx context.Context, part []storedExtent) (list []pool.OrphanReplica, err error) {
 	for _, stored := range part {
 		if stored.isMapped {

@@ -21,7 +21,7 @@ type leftoverReplicaCleaner struct {
 
 	isClean        bool      // the last walk found nothing to do
 	lastBalanceEnd int64     // when the last run of balancing before that walk ended
-	retryAt        time.Time // when to try again, if it is not done
+	retryAt        time.Time // when to try again, if isClean is false
 }
 
 // reset makes the next pass walk again.

@@ -18,7 +18,7 @@ const (
 	inFlightBytesMax   = 48 << 20 // of their shards; programs need the rest of the pool's memory
 )
 
-// stripeInFlight is a stripe that is being made. done receives its error, after packed was set.
+// stripeInFlight is a stripe that is being made. done receives its error, after dataBytes was set.
 type stripeInFlight struct {
 	pieceCount            int
 	shardBytes, dataBytes int64

@@ -103,7 +103,7 @@ func (rw *Rewriter) deferIfRemoved(changes *DirtyFileTracker, ino meta.Ino) bool
 	return true
 }
 
-// noteRestored makes the next walk cover everything if a file that was set aside has a name again.
+// noteRestored makes the next walk cover everything if a file that was deferred has a name again.
 func (rw *Rewriter) noteRestored(changes *DirtyFileTracker) {
 	for ino := range changes.removedFragmented {
 		switch file, err := rw.stat(ino); {

@@ -123,7 +123,7 @@ func locationForPool(e extent.Extent) placement.ExtentLocation {
 	return l
 }
 
-// read passes all of e, in order, to one of two functions: good for bytes, and lost for ranges that cannot be read.
+// read passes all of e, in order, to one of two functions: onData for bytes, and onLost for ranges that cannot be read.
 func (r *extentReader) read(
 	ctx context.Context, e extent.Extent, onData func(off int64, p []byte) error,
 	onLost func(off, n int64, cause string),

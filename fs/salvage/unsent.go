@@ -75,7 +75,7 @@ func (r *salvageRun) findUnsent(ctx context.Context, m *tempMetadataStore, data 
 	return u, err
 }
 
-// collect adds the files below a directory that were written after the index sent.
+// collect adds the files below a directory that were written after sentIndex.
 func (u *UnsentFiles) collect(
 	ctx context.Context, d *recoveredMetadata, dir meta.Ino, path string, sentIndex uint64,
 ) error {

@@ -22,7 +22,7 @@ const (
 	groupSize = 256
 )
 
-// CountAndSizeSummary describe all snapshots and schedules of a drive.
+// CountAndSizeSummary describes all snapshots and schedules of a drive.
 type CountAndSizeSummary struct {
 	Count                       int
 	Held                        *int64 // bytes that only snapshots hold; nil: not counted yet

@@ -81,7 +81,7 @@ func (b *stepBatch) interleave() {
 	slices.SortStableFunc(b.steps, func(x, y *runningSyncStep) int { return rankInDir[x] - rankInDir[y] })
 }
 
-// run fails only if the round cannot go on. A job that fails drops out, and leaves its intent to
+// run fails only if the round cannot go on. A step that fails drops out, and leaves its intent to
 // syncRound.settleIntents.
 func (b *stepBatch) run() error {
 	b.fetchCopyVersions(local)
@@ -105,7 +105,7 @@ func (b *stepBatch) run() error {
 	return b.saveChanges((*runningSyncStep).result)
 }
 
-// liveSteps yields the jobs that have not failed.
+// liveSteps yields the steps that have not failed.
 func (b *stepBatch) liveSteps(yield func(*runningSyncStep) bool) {
 	for _, j := range b.steps {
 		if j.err == nil && !yield(j) {
@@ -169,7 +169,7 @@ func (b *stepBatch) saveChanges(changeOf func(*runningSyncStep) (c *baselinePath
 	return b.save(changes, newSerial)
 }
 
-// checkRepositories stops the jobs in repositories that have changed. Further objects can do no harm.
+// checkRepositories stops the steps in repositories that have changed. Further objects can do no harm.
 func (b *stepBatch) checkRepositories() {
 	results := map[*gitRepo]error{}
 	for j := range b.liveSteps {

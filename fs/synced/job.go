@@ -19,7 +19,7 @@ type runningSyncStep struct {
 	planStep
 	round      *syncRound
 	path       string
-	change     baselinePathUpdate // of the base, if the job succeeds
+	change     baselinePathUpdate // of the base, if the step succeeds
 	draftPath  string             // while that name may exist
 	staged     *tempFile
 	isDatabase bool

@@ -173,7 +173,7 @@ func (p *planner) hasChanges(it *diffItem, s pairSide) bool {
 	})
 }
 
-// chooseAttrs is choose for equal bytes.
+// chooseAttrs is chooseOp for equal bytes.
 func chooseAttrs(it *diffItem) (stepOp, pairSide) {
 	weight := func(s pairSide) int { // without a base, the executable bit counts for more than the mtime
 		switch now, was := it.current[s], it.base.info[s]; {

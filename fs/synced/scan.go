@@ -127,7 +127,7 @@ func (s *diffScanner) list(
 }
 
 // isSyncedName completes the listing for a name, and reports whether the name is one that is synced. It enters the
-// names that must be left alone for now in held.
+// names that must be left alone for now in holdReasons.
 func (s *diffScanner) isSyncedName(
 	dir *diffItem, dirPath, name string, list dirListing, holdReasons map[string]error,
 ) bool {

@@ -16,7 +16,7 @@ import (
 // ceilingGracePeriod is the time for which the versions must be too large. Reports and counts lag behind deletions.
 const ceilingGracePeriod = 2 * peerReportDelay
 
-// versionSpaceLimitState is the leader's memory of that limit.
+// versionSpaceLimitState is the leader's state for enforcing that limit.
 type versionSpaceLimitState struct {
 	nextCheckAt   time.Duration // of the next check, by the clock Running
 	exceededLimit int64         // the limit at the last check, if versions were due

@@ -27,7 +27,7 @@ const (
 // gainQueryShare limits the questions about the Gain: a trial asks again when it has grown by this part.
 const gainQueryShare = 4
 
-// evictionTrialLimits is what a trial may delete: a number of snapshots, which are the surplus or all, and entries up
+// evictionTrialLimits says what a trial may delete: a number of snapshots, which are the surplus or all, and entries up
 // to a depth.
 type evictionTrialLimits struct{ snapshots, depth int }
 
@@ -40,7 +40,7 @@ type evictionChooser struct {
 	surplusSnapshots  []meta.Snapshot         // see evictionOrder.surplusSnapshots
 	noYieldPeers      []cluster.PeerID        // deletions bring no room on them
 	estimateGain      FreedSpaceEstimator     // may be nil
-	unresponsivePeers map[cluster.PeerID]bool // gain has failed for them
+	unresponsivePeers map[cluster.PeerID]bool // estimateGain has failed for them
 
 	// unmappedFreedBytes is room that no map shows: deletions that peers have not confirmed, or may not have reported.
 	unmappedFreedBytes map[cluster.PeerID]int64
@@ -75,7 +75,7 @@ func (c *evictionChooser) countFreed(p cluster.PeerID) error {
 	}
 }
 
-// countPendingFreed counts the room that is being freed, and returns it. At least the room in earlier is assumed.
+// countPendingFreed counts the room that is being freed, and returns it. At least the room in previousBytes is assumed.
 func (c *evictionChooser) countPendingFreed(
 	previousBytes map[cluster.PeerID]int64,
 ) (pendingBytes map[cluster.PeerID]int64, err error) {
@@ -308,7 +308,7 @@ func (c *evictionChooser) spareAmong(
 	}
 
 	list := ofKind(true)
-	// The searches are run for their effect: each success of enough replaces t by a trial with fewer snapshots.
+	// The searches are run for their effect: each success of trySnapshots replaces t by a trial with fewer snapshots.
 	sort.Search(len(list), func(n int) bool { return trySnapshots(list[:n]) })
 
 	tried := map[meta.Ino]bool{}

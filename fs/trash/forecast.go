@@ -45,7 +45,7 @@ type peerHoldings struct {
 	at    time.Time
 
 	mappedBlocks     map[cluster.PeerID]uint64 // blocks; shared ones count for each file
-	deletedBytes     bytesByPeer               // the part of mapped that only deleted files have
+	deletedBytes     bytesByPeer               // the part of mappedBlocks that only deleted files have
 	unconfirmedBytes bytesByPeer               // freed, but the peer has not confirmed that
 }
 

@@ -41,7 +41,7 @@ func batchBytes(p *cluster.Peer, streak int) int64 {
 	return min(first<<streak, max(p.Capacity/batchShare, 4*extentBytes), batchMax)
 }
 
-// predictedFreedSpace is the drive after some deletions.
+// predictedFreedSpace describes the drive after some deletions.
 type predictedFreedSpace struct {
 	freed   map[cluster.PeerID]int64
 	missing []placement.RepairSpaceDemand
@@ -129,8 +129,8 @@ func notFullGoal(members cluster.View, layout placement.Layout, room func(*clust
 	}
 }
 
-// needOfWrite is that of a waiting write with the size of layout's unit. It asks the peers that lack this room for a
-// batch, and then for ever less.
+// needOfWrite is that of a waiting write with the size of the layout's unit. It asks the peers that lack this room for
+// a batch, and then for ever less.
 func needOfWrite(members cluster.View, layout placement.Layout, streak int) roomNeed {
 	bytes := int64(layout.Unit()) * blockstore.Size
 	upTo := func(limit int64) enoughSpacePredicate {

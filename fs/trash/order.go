@@ -26,7 +26,7 @@ type evictionOrder struct {
 	view            *meta.MaintenanceQueryView
 	excessEntries   []entryRef // the versions beyond their share of the bytes
 	priorityEntries []entryRef
-	priorityKeys    map[meta.TrashKey]bool // the keys in first; nil until those beyond quotas were added
+	priorityKeys    map[meta.TrashKey]bool // the keys in priorityEntries; nil until those beyond quotas were added
 
 	longestLived map[meta.TrashKey]entryRef // by the key of its file's newest version, if that is another one
 	deferredKeys map[meta.TrashKey]bool     // the keys of those entries

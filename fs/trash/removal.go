@@ -17,8 +17,8 @@ import (
 // dirRemovalLagMax is the longest time between the removal of a tree's files and that of its empty directories.
 const dirRemovalLagMax = meta.Time(time.Minute)
 
-// treeUndeleteCandidates is the past of one tree: the entries that could come back into it, and its losses. Both have
-// the oldest first. Entries without an origin form the removal 0.
+// treeUndeleteCandidates holds the past of one tree: the entries that could come back into it, and its losses. Both
+// have the oldest first. Entries without an origin form the removal 0.
 type treeUndeleteCandidates struct {
 	*UserView
 	entries []PathEntry

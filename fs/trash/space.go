@@ -42,7 +42,7 @@ type trashSizeScan struct {
 	duration  time.Duration
 }
 
-// sizeScanFingerprint change when a count is outdated. Data that has moved is noticed only after recountAfter.
+// sizeScanFingerprint changes when a count is outdated. Data that has moved is noticed only after recountAfter.
 type sizeScanFingerprint struct {
 	entries, trashBlocks, totalBlocks uint64
 	snapshots                         [2]uint64 // their count, and the number of the newest

@@ -44,10 +44,10 @@ type RoomWaiter struct {
 	firstAwaitAt                             time.Time // of the first Await
 	nothingEvictable                         bool      // nothing gives way
 	waitStart, lastProgressAt, lastRequestAt time.Time
-	idleTimeout                              time.Duration // after moved; 0: awaitIdleTimeout
+	idleTimeout                              time.Duration // after lastProgressAt; 0: awaitIdleTimeout
 	lastSupply                               evictableSupply
 
-	supplyChangedAt time.Time // when last has changed
+	supplyChangedAt time.Time // when lastSupply has changed
 	settledIndex    uint64    // the log index at denialSettleDelay since then; 0: not yet
 	refusedUntil    time.Time // the end of its Refusal
 }

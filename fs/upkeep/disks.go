@@ -278,7 +278,7 @@ func (sm *StoreMaintainer) DiskTrouble() string {
 	return text
 }
 
-// failedDiskSalvageStore is the store as the healer uses it. The healer gets the extents that no other peer has, and a
+// failedDiskSalvageStore wraps the store for the healer. The healer gets the extents that no other peer has, and a
 // failed disk may still return them.
 type failedDiskSalvageStore struct {
 	*disks.Store

@@ -85,7 +85,7 @@ func (s *RestoreStep) entry() meta.NameInDir {
 	return meta.NameInDir{Dir: in.ino, Name: cmp.Or(s.tempName, path.Base(s.Path))}
 }
 
-// targetDir is one that gets restored files.
+// targetDir is a directory that gets restored files.
 type targetDir struct {
 	existing meta.Inode // itself, or the nearest one above it that exists
 	ino      meta.Ino   // 0 until it is created

@@ -72,7 +72,7 @@ func (h *FileHistory) chooseReadable(ctx context.Context, p pathHistory, at meta
 	return v, nil
 }
 
-// inodeAttributes are those that a restore gives to a new inode.
+// inodeAttributes are the attributes that a restore gives to a new inode.
 type inodeAttributes struct {
 	acl.FilePerms
 	layout placement.Layout

@@ -18,7 +18,7 @@ import (
 // A unit is a repository, the directory of a database, or a database's file with its journals. A missing one comes back
 // from one source, as it was at one moment, or not at all.
 
-// repoOrDatabaseState is a unit at one moment.
+// repoOrDatabaseState describes a unit at one moment.
 type repoOrDatabaseState struct {
 	members         []repoOrDatabaseMember // a directory comes before its entries
 	exact           bool                   // nothing shows that the unit was different at the time of the restore

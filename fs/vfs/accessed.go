@@ -28,7 +28,7 @@ type pendingAtimes struct {
 	// times has at most pendingAtimesMax entries. Beyond that, reads are not recorded until there is room.
 	times    map[meta.Ino]meta.Time
 	inFlight map[meta.Ino]bool
-	sendDone chan struct{} // closed when all of sending is in the state; nil: nothing is sent
+	sendDone chan struct{} // closed when all of inFlight is in the state; nil: nothing is sent
 }
 
 // applyTo sets the atime in st if the inode was read later.

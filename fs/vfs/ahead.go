@@ -158,7 +158,7 @@ func (s *readSequence) requestAhead(
 	return true
 }
 
-// readAheadCache is the read-ahead cache: a bounded number of steps of extents. Extents never change, so its bytes are
+// readAheadCache holds a bounded number of steps of extents. Extents never change, so its bytes are
 // never stale. A step is dropped when all of it was read once, because the kernel then has the pages. It is also
 // dropped when its file is closed, or when there is no room.
 type readAheadCache struct {

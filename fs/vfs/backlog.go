@@ -31,14 +31,14 @@ type delayedFlushThrottle struct {
 	backlogShrank clock.ChangeBroadcaster
 }
 
-// delayedFlushCharge is one delayed flush, from the close until the end of the flush.
+// delayedFlushCharge accounts for one delayed flush, from the close until the end of the flush.
 type delayedFlushCharge struct {
 	bytes         int64
 	closedAt      time.Time
 	storedAtClose int64 // delayedFlushThrottle.storedBytes at the close
 	ended         bool
 
-	// These are closed and stored of the oldest entry at the close, which may be this one.
+	// These are closedAt and storedAtClose of the oldest entry at the close, which may be this one.
 	oldestClosedAt      time.Time
 	oldestStoredAtClose int64
 }

@@ -94,7 +94,7 @@ func (f *FS) copyHandles(from, to Handle) (src, dst *openHandle, err error) {
 type rangeCopy struct {
 	fs                   *FS
 	srcHandle, dstHandle Handle
-	lockFiles            []*locking.OpenFile // of from and to
+	lockFiles            []*locking.OpenFile // of srcHandle and dstHandle
 	src, dst             *node
 	killPriv             bool
 }

@@ -20,8 +20,8 @@ func HasLostWrites(l *ledger.Ledger) bool {
 	return false
 }
 
-// LostFiles returns the files that have lost bytes with an ended mount. The result late has those of NoteRefusal. Both
-// are from before the replay of the journal, whose conflict copies lose nothing.
+// LostFiles returns the files that have lost bytes with an ended mount. The result refusedInos has those of
+// NoteRefusal. Both are from before the replay of the journal, whose conflict copies lose nothing.
 func (f *FS) LostFiles() (lostInos, refusedInos []uint64) {
 	return f.inherited.lostInos, f.inherited.refusedInos
 }

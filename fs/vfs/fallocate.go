@@ -95,7 +95,7 @@ func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error 
 	return err
 }
 
-// holeBytes returns the bytes of [off, end) that the map of ino lacks. It stops looking once they are at most enough.
+// holeBytes returns the bytes of [off, end) that the map of ino lacks. It stops looking once they are at most stopAt.
 func (f *FS) holeBytes(ctx context.Context, ino meta.Ino, off, end, stopAt int64) (int64, error) {
 	need := end - off
 	for pos := off; need > stopAt && pos < end; {

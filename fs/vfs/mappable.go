@@ -17,7 +17,7 @@ type mmapDirtyHoles struct {
 	mappableHandles int         // that can read and write
 	filledPages     pageset.Set // empty without handles
 	pagesAdopted    bool        // adoptPages has dealt with the pages from before the first handle
-	blocksInflated  bool        // a reply has counted more blocks because of filled
+	blocksInflated  bool        // a reply has counted more blocks because of filledPages
 }
 
 func (m OpenMode) allowsWritableMap() bool { return m.Read && m.Write }

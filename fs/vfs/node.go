@@ -218,7 +218,7 @@ func (n *node) lockFlushAndDrain(ctx context.Context) error {
 		return err
 	}
 
-	// A flush that waits for later ones would wait in vain while the caller holds the turn.
+	// A flush that waits for later ones would wait in vain while the caller holds the flush lock.
 	n.mu.Lock()
 	n.expediteFlushLocked()
 	n.mu.Unlock()

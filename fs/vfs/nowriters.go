@@ -57,7 +57,7 @@ func (f *FS) beginOpen(ctx context.Context, m OpenMode) error {
 
 	f.coherence.Wake(ctx)
 	err := p.withLock(ctx, func() (err error) {
-		// Another open may have taken the promise back while this one waited for the turn.
+		// Another open may have taken the promise back while this one waited for the lock.
 		if p.promised.Load() {
 			err = f.opts.SetNoWriters(ctx, false)
 			p.promised.Store(err != nil)

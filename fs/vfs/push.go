@@ -205,8 +205,8 @@ func (n *node) endPush() {
 	}
 }
 
-// blockPushes stops the pushes of n and waits for them. No new push begins until the caller calls end. After an error
-// (fault.Timeout), the caller must not call end.
+// blockPushes stops the pushes of n and waits for them. No new push begins until the caller calls unblock. After an
+// error (fault.Timeout), the caller must not call unblock.
 func (n *node) blockPushes(ctx context.Context) (unblock func(), err error) {
 	unblock = func() {
 		n.mu.Lock()

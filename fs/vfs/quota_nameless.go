@@ -11,9 +11,9 @@ import (
 	"dfs/net/fault"
 )
 
-// unlinkedFileQuotaState is an open file without a name that this mount has written to, below a quota. Its writes are
-// charged like all others. Before the charges are lowered, the log is asked to count the file. So a short-lived one
-// costs no op.
+// unlinkedFileQuotaState describes an open file without a name that this mount has written to, below a quota. Its
+// writes are charged like all others. Before the charges are lowered, the log is asked to count the file. So a
+// short-lived one costs no op.
 type unlinkedFileQuotaState struct {
 	exemptBlocks   uint64 // see meta.OpenUnlinkedFile
 	countRequested bool   // the log may count it
@@ -89,7 +89,7 @@ func (a *quotaAccount) namelessUpdate(recount bool) (op meta.ChargeUnlinkedFiles
 	return op
 }
 
-// countNameless proposes the update. The caller has the turn to settle, and the log has all queued ops.
+// countNameless proposes the update. The caller holds settleLock, and the log has all queued ops.
 func (a *quotaAccount) countNameless(ctx context.Context, update meta.ChargeUnlinkedFilesToQuota) error {
 	session := a.fs.session.Load()
 	for len(update.Open)+len(update.Closed) > 0 {

@@ -13,7 +13,7 @@ import (
 // syncs it, and only then names it. Until that moment the caller keeps the bytes. So a rescue can be repeated after any
 // error or crash: a draft is deleted like any orphan, and a finished copy is recognised by its bytes.
 
-// rescueCopy is the making of one copy.
+// rescueCopy tracks one copy while it is being made.
 type rescueCopy struct {
 	rescuedBytes
 	copyIno meta.Ino // 0 until it has a name

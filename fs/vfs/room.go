@@ -140,7 +140,7 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, ne
 		}
 
 		fits := func() bool {
-			// While room is scarce, only one of the waiting writes may pass in each turn.
+			// While room is scarce, only one of the waiting writes may pass in each round.
 			if f.opts.Room.IsScarce(ctx, layout, f.acceptedBytes()) {
 				return unbuffered == 0 && claims.grantsAfterWait.CompareAndSwap(grantsBefore, grantsBefore+1)
 			}

@@ -84,8 +84,8 @@ func (s *truncateAndRewriteSave) oldSizeCovers(end int64) bool {
 	return s != nil && end <= roundToDiskBlocks(max(s.oldSize.Load(), 1))
 }
 
-// overdraftBytes returns the loan for a write that ends at end. A longer file must find room as if the old contents
-// were gone.
+// overdraftBytes returns the room that may be borrowed for a write that ends at end. A longer file must find room as if
+// the old contents were gone.
 func (s *truncateAndRewriteSave) overdraftBytes(end int64) int64 {
 	if s.oldSizeCovers(end) {
 		return placement.WholeAllowance

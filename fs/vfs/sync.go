@@ -23,7 +23,7 @@ import (
 type fsyncGroup struct {
 	lock          chan struct{} // a lock
 	lastStarted   atomic.Uint64 // number of the newest run
-	lastSucceeded uint64        // number of the newest run that has succeeded; guarded by turn
+	lastSucceeded uint64        // number of the newest run that has succeeded; guarded by lock
 }
 
 // syncNode flushes n, and syncs all its bytes.

@@ -39,9 +39,9 @@
 // handles), quotaAccount, pendingAtimes, delayedFlushes, readAheadCache and kernelCachePreloader. File locks are in
 // package locking, which changes buffers and handles only through locks_data.go.
 //
-// The tree shows the lock order, outer first; package locking adds its own mutexes to it. A turn is a channel with one
-// slot, so that a wait for it can be canceled. None named mu may be held during a call of meta.Store, BlockPool or
-// Coherence.
+// The tree shows the lock order, outer first; package locking adds its own mutexes to it. Each lock not named mu is a
+// channel with one slot, so that a wait for it can be canceled. None named mu may be held during a call of meta.Store,
+// BlockPool or Coherence.
 //
 //	quotaAccount.settleLock, fsyncGroup.lock, noWritersPromise.proposeLock
 //	  node.flushLock             orders the flushes and truncations of one file

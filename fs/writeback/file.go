@@ -8,7 +8,7 @@ import (
 	"dfs/net/fault"
 )
 
-// TimeAndLogPosition is what a File needs to know about the outside world when an event happens.
+// TimeAndLogPosition holds what a File needs to know about the outside world when an event happens.
 type TimeAndLogPosition struct {
 	Now      time.Time
 	Session  uint64 // of this mount
@@ -66,9 +66,10 @@ type changeSet struct {
 	mtime            meta.Time      // time of the last write; 0: none
 	attrs            meta.SetAttr   // attributes that programs on this mount have set
 	attrsAtLastWrite meta.SetAttr   // the value of "attrs" at the last write; see takeLeadingAttrs
-	followsRecord    uint64         // the newest journal record at the last write; "leading" supersedes its attributes
-	coversRecord     uint64         // the journal records up to this number have nothing of later changes
-	closeAcked       bool           // a close has reported success for some of it
+	// the newest journal record at the last write; attrsAtLastWrite supersedes its attributes
+	followsRecord uint64
+	coversRecord  uint64 // the journal records up to this number have nothing of later changes
+	closeAcked    bool   // a close has reported success for some of it
 	staleWriteState
 }
 

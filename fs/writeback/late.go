@@ -28,7 +28,7 @@ type staleWriteState struct {
 	conflictCopy *ConflictCopy // if set, the change goes there instead of into the file
 }
 
-// mergedWith returns the age of two merged changes.
+// mergedWith returns the state of two merged changes.
 func (s staleWriteState) mergedWith(b staleWriteState) staleWriteState {
 	return staleWriteState{min(s.baseIndex, b.baseIndex), min(s.truncGen, b.truncGen), s.late || b.late,
 		s.overtaken || b.overtaken,

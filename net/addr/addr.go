@@ -78,7 +78,7 @@ func Rank(ifaces []Interface) []netip.Addr {
 func LocalAddrs() []netip.Addr { return Rank(listInterfaces()) }
 
 // ForListener returns the addresses, HOST:PORT, at which others reach a listener: its own, or one for each address in
-// own if it listens on all. There is always one at least.
+// localAddrs if it listens on all. There is always one at least.
 func ForListener(listen string, localAddrs []netip.Addr) []string {
 	host, port, err := net.SplitHostPort(listen)
 	ip, _ := netip.ParseAddr(host)

@@ -14,7 +14,7 @@ const (
 	settleDelay  = 100 * time.Millisecond // changes come in groups: an address, then its route
 )
 
-// Follow calls changed with the addresses of this machine now, and again whenever they change, until ctx ends.
+// Follow calls onChange with the addresses of this machine now, and again whenever they change, until ctx ends.
 func Follow(ctx context.Context, onChange func([]netip.Addr)) {
 	lastAddrs := LocalAddrs()
 	onChange(lastAddrs)

@@ -70,7 +70,7 @@ func PausedTime() time.Duration {
 	if r.marker.Load() != r.lastMarker.Load() {
 		r.mu.Lock()
 		if marker := r.marker.Load(); marker != r.lastMarker.Load() {
-			r.count.Add(1) // first, because readers without the lock trust the count once seen is current
+			r.count.Add(1) // first, because readers without the lock trust the count once lastMarker is current
 			r.lastMarker.Store(marker)
 		}
 		r.mu.Unlock()

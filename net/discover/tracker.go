@@ -33,7 +33,7 @@ type outgoingBeacon struct {
 }
 
 // handleBeacon returns what to send after a proven beacon of sender arrived from a socket. moved says that its peer is
-// new or has other addresses, and known are all members that were heard lately, this one included.
+// new or has other addresses, and knownPeers are all members that were heard lately, this one included.
 func (c *crossNetworkBeaconRelay) handleBeacon(
 	sender NearbyPeer, from netip.AddrPort, moved bool, knownPeers []NearbyPeer,
 ) (out []outgoingBeacon) {

@@ -77,8 +77,8 @@ func ServeStream(w http.ResponseWriter, r *http.Request, limit int64, request an
 	}
 }
 
-// Stream posts request as JSON to /v1/VERB, followed by more unless that is nil. The answer ends with io.EOF only if it
-// is complete. The caller closes it, and ends a read of more that may still wait.
+// Stream posts request as JSON to /v1/VERB, followed by extraBody unless that is nil. The answer ends with io.EOF only
+// if it is complete. The caller closes it, and ends a read of extraBody that may still wait.
 func (c *Client) Stream(ctx context.Context, verb string, request any, extraBody io.Reader) (io.ReadCloser, error) {
 	head, err := json.Marshal(request)
 	if err != nil {

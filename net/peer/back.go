@@ -172,7 +172,7 @@ func (n *Net) handleDialBack(c *conn, req dialBackRequest) {
 	}
 }
 
-// dialBack opens the connection of s and shows the ticket.
+// dialBack opens the connection of pending and shows the ticket.
 func (n *Net) dialBack(ctx context.Context, pending *unidentifiedConn, addr string, ticket dialTicket) error {
 	ctx, cancel := context.WithTimeout(ctx, n.ScaleTimeout(n.opts.Handshake))
 	defer cancel()

@@ -38,10 +38,10 @@ type conn struct {
 	ctx           context.Context // ends with the connection; its cause is the reason
 	cancel        context.CancelCauseFunc
 	sendQueue     chan *outgoingFrame
-	sendQueueRoom *semaphore.Weighted // bytes in out
+	sendQueueRoom *semaphore.Weighted // bytes in sendQueue
 
 	writeMu      sync.Mutex       // held while writing to tls; runWriter holds it until its frames have been sent
-	unsentFrames atomic.Int64     // frames in out, or with the writer
+	unsentFrames atomic.Int64     // frames in sendQueue, or with the writer
 	pingsSent    atomic.Int64     // dialled: pings sent
 	onPong       func(sent int64) // dialled: called with the time of a ping when its answer arrives
 
@@ -50,7 +50,7 @@ type conn struct {
 	requestMemory   *semaphore.Weighted
 	notices         chan receivedNotice
 	pendingNotices  atomic.Int64 // notices queued or being handled
-	pongPending     atomic.Bool  // the answer to a ping waits for room in out
+	pongPending     atomic.Bool  // the answer to a ping waits for room in sendQueue
 	noticeRoom      *semaphore.Weighted
 	prevNoticesDone <-chan struct{} // closed when the notices of the sender's previous connection are done; may be nil
 	noticesDone     chan struct{}
@@ -89,7 +89,7 @@ type callResult struct {
 	err  error
 }
 
-// receivedNotice is a received notice.
+// receivedNotice is a notice or request whose body is not decoded yet.
 type receivedNotice struct {
 	kind wire.Kind
 	body wire.UndecodedMessage

@@ -99,7 +99,8 @@ type dialResult struct {
 	err error
 }
 
-// openConn opens a connection to a peer for one protocol, by the first of the ways from best to worst that leads there.
+// openConn opens a connection to a peer for one protocol, by the first of the ways from bestKind to worstKind that
+// leads there.
 func (n *Net) openConn(
 	ctx context.Context, to cluster.PeerID, proto string, bestKind, worstKind ConnKind,
 ) (establishedClientConn, error) {

@@ -41,8 +41,8 @@ func toFront[T comparable](list []T, first T) []T {
 
 // dial opens a connection to a peer, at the first of addrs where the peer proves its identity. The zero id accepts any
 // member. Other machines may have the same address in their networks, so an address alone proves nothing. config must
-// come from firstHandshakeOnly, which lets only one handshake finish. Something is sent to found, if there is room,
-// when an address accepts the connection.
+// come from firstHandshakeOnly, which lets only one handshake finish. Something is sent to tcpAccepted, if there is
+// room, when an address accepts the connection.
 func (n *Net) dial(ctx context.Context, addrs []string, config *tls.Config, wantPeer cluster.PeerID,
 	tcpAccepted chan<- struct{}) (*tls.Conn, *activityTrackingConn, error) {
 	if len(addrs) == 0 {

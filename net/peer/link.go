@@ -29,7 +29,7 @@ type outboundConnPool struct {
 	minRTT        atomic.Int64      // see Net.Distance
 	pingDelays    latency.DelayEstimator
 	lastAddr      atomic.Value  // string: the address that answered last
-	usedSinceTick atomic.Bool   // since the last tick
+	usedSinceTick atomic.Bool   // a call or notice has used the link
 	activeCalls   atomic.Int32  // calls in progress
 	requestBytes  atomic.Int64  // bytes of their requests
 	payloadBytes  atomic.Int64  // bytes of their payloads, also while they wait for a dial
@@ -488,7 +488,7 @@ func (s *redialingConnSlot) cancelOnSilence(ctx context.Context) (context.Contex
 }
 
 // newPongHandler returns a function to call for each answer to a ping, with the clock time at which the ping was sent.
-// That function updates the round-trip time and then calls first.
+// That function updates the round-trip time and then calls onPong.
 func (s *redialingConnSlot) newPongHandler(onPong func()) func(sent int64) {
 	var minRTT int64 // of this connection alone, because a machine may have moved since the last one
 	return func(sent int64) {

@@ -23,7 +23,7 @@ type activityTrackingConn struct {
 
 	receivedBytes atomic.Uint64 // bytes
 
-	spillMu  sync.Mutex  // held while spill and the write deadline change
+	spillMu  sync.Mutex  // held while spilling and the write deadline change
 	spilling atomic.Bool // see spillUntil
 
 	// Set after the handshake, before others read or write.

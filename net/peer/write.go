@@ -34,7 +34,7 @@ func (n *Net) encode(h wire.Header, m wire.Message) (*outgoingFrame, error) {
 	return n.encodeAfter(nil, h, m)
 }
 
-// encodeAfter appends a frame to those in before, which must have no payload or be nil.
+// encodeAfter appends a frame to those in batch, which must have no payload or be nil.
 func (n *Net) encodeAfter(batch *outgoingFrame, h wire.Header, m wire.Message) (*outgoingFrame, error) {
 	out := batch
 	if out == nil {

@@ -6,7 +6,7 @@ type FieldCodec struct {
 	reader *Reader // nil: it writes
 }
 
-// AppendFields appends the fields that list names.
+// AppendFields appends the fields that listFields names.
 func AppendFields(b []byte, listFields func(*FieldCodec)) []byte {
 	f := &FieldCodec{out: b}
 	listFields(f)
@@ -16,7 +16,7 @@ func AppendFields(b []byte, listFields func(*FieldCodec)) []byte {
 // Fields returns a FieldCodec that reads from r. An error stays in r.
 func (r *Reader) Fields() *FieldCodec { return &FieldCodec{reader: r} }
 
-// ReadFields reads the fields that list names, which must be all of b.
+// ReadFields reads the fields that listFields names, which must be all of b.
 func ReadFields(b []byte, listFields func(*FieldCodec)) error {
 	r := NewReader(b)
 	listFields(r.Fields())

@@ -238,7 +238,7 @@ func claimOf(l trace.Line, allocated []int64) ([]int64, error) {
 	return plus(need, allocated), nil
 }
 
-// parseVectorCell returns the vector in a column. It must be as long as like, unless like is nil.
+// parseVectorCell returns the vector in a column. It must be as long as reference, unless that is nil.
 func parseVectorCell(l trace.Line, column int, reference []int64) ([]int64, error) {
 	words := splitVector(l.Word(column))
 	name := processForm.Columns[column].Names[0]

@@ -27,7 +27,8 @@ func Compare(processes []Process, opts Options) (c Comparison) {
 	return CompareEach(func(discipline.Name) []Process { return processes }, opts)
 }
 
-// CompareEach is Compare with processes that depend on the discipline, because each reads priorities in its own way.
+// CompareEach is like Compare, with processes that depend on the discipline, because each reads priorities in its own
+// way.
 func CompareEach(processes func(discipline.Name) []Process, opts Options) (c Comparison) {
 	for _, n := range discipline.Names {
 		runOpts := opts

@@ -26,7 +26,7 @@ type simulator struct {
 
 // core is one CPU.
 type core struct {
-	runningIndex  int   // index in tasks, or -1
+	runningIndex  int   // index in processes, or -1
 	sliceEnd      int64 // when the slice ends; 0: with the burst
 	previousIndex int   // the process that ran before, or -1
 	number        int

@@ -115,7 +115,7 @@ func cutFraction(word string) (whole, places string) {
 	return "0" + m[1], strings.TrimRight(m[2], "0")
 }
 
-// parseTicks reads a time of at least low ticks.
+// parseTicks reads a time of at least minTicks ticks.
 func (d Decimals) parseTicks(l trace.Line, word, columnName string, minTicks int64) (int64, error) {
 	whole, places := cutFraction(word)
 	switch {

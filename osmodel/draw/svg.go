@@ -104,7 +104,7 @@ func (p *Picture) WriteTo(w io.Writer) (int64, error) {
 // letter fits.
 func Short(words string, width float64) string { return fitText(words, width) }
 
-// fitText is Short.
+// fitText implements Short.
 func fitText(text string, width float64) string {
 	runes := []rune(text)
 	if maxRunes := int((width - 4) / 7); maxRunes < len(runes) {

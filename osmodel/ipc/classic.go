@@ -29,9 +29,9 @@ func Philosophers(n, rounds int, ordered bool) *Stage {
 	return s
 }
 
-// Buffer is the problem of the bounded buffer. Each of several makers puts goods pieces into a shelf with a number of
-// places, and one consumer takes them all. With wrong, the makers take the lock before they wait for a free place. When
-// all places are taken, a maker then holds the lock that the consumer needs to free one.
+// Buffer is the problem of the bounded buffer. Each of several producers puts itemCount items into a buffer with
+// capacity places, and one consumer takes them all. With lockFirst, the producers take the lock before they wait for a
+// free place. When all places are taken, a producer then holds the lock that the consumer needs to free one.
 func Buffer(producers, itemCount, capacity int, lockFirst bool) *Stage {
 	freeSlots := &Semaphore{value: capacity, limit: capacity}
 	fullSlots := &Semaphore{limit: MaxSemaphore}
@@ -117,9 +117,9 @@ func ReadersWriters(readers, writers, rounds int, p Preference, upgrades bool) *
 	return s
 }
 
-// Barber is the problem of the sleeping barber (Dijkstra 1965). Customers leave if all chairs are taken. With wrong,
-// the barber holds the lock on the chairs while he waits for a customer: the first customer cannot sit down, and both
-// wait for ever.
+// Barber is the problem of the sleeping barber (Dijkstra 1965). Customers leave if all chairs are taken. With
+// lockFirst, the barber holds the lock on the chairs while he waits for a customer: the first customer cannot sit down,
+// and both wait for ever.
 func Barber(customers, chairs int, lockFirst bool) *Stage {
 	customerWaiting := &Semaphore{limit: MaxSemaphore}
 	barberReady := &Semaphore{limit: MaxSemaphore}

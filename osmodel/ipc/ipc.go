@@ -52,7 +52,7 @@ func wokenNames(ws []Wake) (who []string) {
 	return who
 }
 
-// waitQueue are waiting callers, in order.
+// waitQueue lists waiting callers, in order.
 type waitQueue[T any] []waiter[T]
 
 type waiter[T any] struct {

@@ -7,7 +7,7 @@ import (
 	"dfs/osmodel/trace"
 )
 
-// lineSyntax are the lines of a trace, by object.
+// lineSyntax describes the lines of a trace, by object.
 var lineSyntax = map[string]string{
 	MonitorObject: "WHO enter, WHO leave, WHO wait CONDITION, WHO signal CONDITION or WHO broadcast CONDITION",
 	POSIXObject:   "WHO send TEXT [PRIORITY], WHO receive [BUFFER], WHO notify or WHO expire",

@@ -122,7 +122,7 @@ func (c *Client) encodeMessage(kind string, f Fields) ([]byte, error) {
 	return json.Marshal(message)
 }
 
-// roundTrip sends a message and returns its answer. A refusal is an *Error. The caller has the turn.
+// roundTrip sends a message and returns its answer. A refusal is an *Error. The caller holds connLock.
 func (c *Client) roundTrip(ctx context.Context, text []byte) ([]byte, error) {
 	if c.connErr != nil {
 		return nil, c.connErr

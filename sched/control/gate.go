@@ -42,8 +42,8 @@ type Gate struct {
 	largeSlots chan struct{} // one slot for each large message in memory
 }
 
-// NewGate makes the gate of a data directory. If open is false, clients must show the token in DATA/plane.token, which
-// is created if it is missing. Mount returns where the drive is mounted, "" if it is not.
+// NewGate makes the gate of a data directory. If tokenOptional is false, clients must show the token in
+// DATA/plane.token, which is created if it is missing. Mount returns where the drive is mounted, "" if it is not.
 func (s *Service) NewGate(dataDir string, tokenOptional bool, mount func() string) (*Gate, error) {
 	g := &Gate{
 		dataDir: dataDir, listAdmins: adminLister(dataDir),
@@ -163,7 +163,7 @@ func (g *Gate) serveConn(ctx context.Context, raw net.Conn, onAdmitted func()) {
 var blockingMessages = []string{"CPU_TASK", "CPU_BATCH", "RECEIVE_MESSAGE", "WAIT_SEMAPHORE", "REQUEST_RESOURCE",
 	"WAIT_PROCESS"}
 
-// answerUntilClosed is answer. It ends early if the client closes its connection.
+// answerUntilClosed is like dispatch, but ends early if the client closes its connection.
 func (g *Gate) answerUntilClosed(
 	ctx context.Context, reader *jsonRequestStreamReader, f *jsonRequestFieldReader,
 ) (map[string]any, error) {

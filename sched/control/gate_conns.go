@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// clientConnLimiter lists the connections of a gate, oldest first, at most gateConnsMax. If the table is full, a new
+// clientConnLimiter lists the connections of a gate, oldest first, at most gateConnsMax. If the list is full, a new
 // connection replaces the oldest one that has not been admitted yet. So idle connections without a token cannot keep
 // clients out.
 type clientConnLimiter struct {

@@ -54,7 +54,7 @@ func (f *jsonRequestFieldReader) withTaskID(answer map[string]any) map[string]an
 }
 
 // taskNameIndex maps the clients' names for tasks to ids, to the newest task of each name. It has read the tasks with
-// ids below the field "next".
+// ids below nextID.
 type taskNameIndex struct {
 	tasks *taskHandler
 

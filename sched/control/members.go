@@ -20,7 +20,7 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// MemberSocket returns the path of the socket on which the members of a task group reach root's sidecar in data.
+// MemberSocket returns the path of the socket on which the members of a task group reach root's sidecar in dataDir.
 func MemberSocket(dataDir string) string {
 	return strings.TrimSuffix(admin.PublicSocket(dataDir), ".sock") + ".tasks.sock"
 }

@@ -59,7 +59,7 @@ func (c stateClient) askFresh(ctx context.Context, ask plane.Ask) (plane.Reply, 
 	return r, err
 }
 
-// findMember returns the name of the member that is so called, if need be in another case.
+// findMember returns the name of the member with this name, ignoring case if there is no exact match.
 func (c stateClient) findMember(ctx context.Context, op, name string) (string, error) {
 	r, err := c.askFresh(ctx, plane.Ask{What: plane.AskWork})
 	if err != nil {

@@ -81,7 +81,7 @@ type queueHandler struct {
 	log              stateClient
 	topics           *topicWatcher
 	sessions         *sessionRenewer
-	waitingReceivers *waiterQueuesByName // of receivers, by queue
+	waitingReceivers *waiterQueuesByName // by queue
 }
 
 func (q *queueHandler) registerRoutes(mux *http.ServeMux) {
@@ -184,8 +184,8 @@ func (q *queueHandler) receive(ctx context.Context, req QueueAsk) (Message, erro
 // isSenderKnown reports whether the wait-for graph can show for whom the receiver waits.
 func (a QueueAsk) isSenderKnown() bool { return len(a.From) > 0 || a.Lent }
 
-// awaitMessageFrom is awaitMessage. Meanwhile the wait-for graph shows that the receiver waits for one of the given
-// senders.
+// awaitMessageFrom is like awaitMessage. Meanwhile the wait-for graph shows that the receiver waits for one of the
+// given senders.
 func (q *queueHandler) awaitMessageFrom(
 	ctx context.Context, op *plane.Receive, senders []string,
 ) (plane.Result, error) {

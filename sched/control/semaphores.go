@@ -66,7 +66,7 @@ type semaphoreHandler struct {
 	log         stateClient
 	topics      *topicWatcher
 	sessions    *sessionRenewer
-	waiterReads *readCoalescer // of those who wait
+	waiterReads *readCoalescer // shared by the calls that wait
 }
 
 func (s *semaphoreHandler) registerRoutes(mux *http.ServeMux) {
@@ -150,7 +150,7 @@ func (s *semaphoreHandler) consume(ctx context.Context, op *plane.Wait, token ui
 	return nil
 }
 
-// awaitGrant returns the token once the wait is granted. Pending means that the op may still be carried out.
+// awaitGrant returns the token once the wait is granted. mayBeLogged means that the op may still be carried out.
 func (s *semaphoreHandler) awaitGrant(ctx context.Context, op *plane.Wait) (token uint64, mayBeLogged bool, err error) {
 	res, mayBeLogged, err := s.log.proposeRepeatedly(ctx, op)
 	if err != nil || res.Outcome != plane.Waits {

@@ -28,7 +28,7 @@ func batchKeyOf(owner string, spec *plane.Spec) ownerAndBatchName {
 	return ownerAndBatchName{owner, opts.Batch}
 }
 
-// sealedTaskBatches are the newest batches that accept no more tasks.
+// sealedTaskBatches lists the newest batches that accept no more tasks.
 type sealedTaskBatches struct {
 	mu   sync.Mutex
 	keys []ownerAndBatchName

@@ -135,7 +135,7 @@ func (c *languageChooser) starlarkNameIn(program []byte) string {
 	return name
 }
 
-// loadAbilities sets c.members.
+// loadAbilities sets c.abilitiesReply.
 func (c *languageChooser) loadAbilities(ctx context.Context) error {
 	if c.abilitiesReply != nil {
 		return nil

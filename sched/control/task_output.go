@@ -154,7 +154,7 @@ func (o *outputHandler) findTask(ctx context.Context, req OutputAsk) (plane.Task
 }
 
 // fetchOutput gets output from the peer that runs or ran the newest attempt of t. The answer may be empty, and retryIn
-// then tells the caller how to wait. If retryIn is positive, the caller should call fetch again after that time. If
+// then tells the caller how to wait. If retryIn is positive, the caller should call it again after that time. If
 // retryIn is 0, the caller should wait until the task changes in the replicated state, for example because it starts or
 // ends.
 func (o *outputHandler) fetchOutput(

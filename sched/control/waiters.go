@@ -9,8 +9,8 @@ import (
 )
 
 // waiterQueuesByName groups the calls that wait for the same thing, such as a message of one queue. In each group,
-// called a line, only the call that holds the line's lock checks the state. So a change of the state costs the same for
-// one waiting call and for a thousand.
+// called a queue, only the call that holds the queue's lock checks the state. So a change of the state costs the same
+// for one waiting call and for a thousand.
 type waiterQueuesByName struct {
 	mu     sync.Mutex
 	byName map[string]*blockedCallerQueue
@@ -25,7 +25,7 @@ func newWaiterQueuesByName() *waiterQueuesByName {
 	return &waiterQueuesByName{byName: map[string]*blockedCallerQueue{}}
 }
 
-// join returns the line with a name. The caller must leave it.
+// join returns the lock of the queue with a name. The caller must call leave.
 func (n *waiterQueuesByName) join(name string) (lock ctxMutex, leave func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

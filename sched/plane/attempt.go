@@ -120,8 +120,8 @@ func (o *Finish) apply(m *stateMutator) (Result, error) {
 	return Result{ID: o.ID}, nil
 }
 
-// recordEnd stores the end of the attempt, and moves the task to its next state. It updates the counts of tasks in s,
-// which the caller must save. If recordEnd returns an error, it has changed nothing.
+// recordEnd stores the end of the attempt, and moves the task to its next state. It updates the counts of tasks in
+// schedule, which the caller must save. If recordEnd returns an error, it has changed nothing.
 func (o *Finish) recordEnd(m *stateMutator, schedule *Schedule) error {
 	t, err := m.runningTask(o.ID, o.Token)
 	if err != nil {

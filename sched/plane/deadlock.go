@@ -24,7 +24,7 @@ type Graph struct {
 // graphProcess is a node. It holds and wants units of resources, which it names by their index.
 type graphProcess struct {
 	name                   string
-	newestSession          uint64 // its newest session
+	newestSession          uint64 // orders processes by age
 	heldUnits, wantedUnits []resourceUnits
 }
 
@@ -51,7 +51,7 @@ func (g *Graph) Resource(name string, n int64) int {
 	return i
 }
 
-// Holds notes that process holds n units of a resource. Born orders processes by age.
+// Holds notes that process holds n units of a resource. session orders processes by age.
 func (g *Graph) Holds(process, resource string, n int64, session uint64) {
 	p := g.addProcess(process, session)
 	p.heldUnits = append(p.heldUnits, resourceUnits{g.Resource(resource, 0), n})

@@ -85,8 +85,8 @@ const (
 // checkName returns the error of an invalid name.
 func checkName(op, name string) error { return checkRunes(op, name, frozen.IsPrint) }
 
-// checkReference is checkName for a name that the op only looks up. Releases up to 0.7.0 have stored all names that
-// their compiler could print.
+// checkReference is like checkName, for a name that the op only looks up. Releases up to 0.7.0 have stored all names
+// that their compiler could print.
 func checkReference(op, name string) error {
 	return checkRunes(op, name, func(r rune) bool { return frozen.IsPrint(r) || !frozen.IsAssigned(r) })
 }

@@ -51,7 +51,7 @@ func key(kind byte, parts ...any) []byte {
 	return k
 }
 
-const nameTerminator = byte(0) // of a name
+const nameTerminator = byte(0) // follows a name in a key
 
 type stateReader interface {
 	Get(key []byte) ([]byte, bool, error)
@@ -104,7 +104,7 @@ func (m *stateMutator) counters() *stateCounters {
 	return &m.counterValues
 }
 
-// saveCounters stores the counters.
+// saveCounters stores the counters and the accounts.
 func (m *stateMutator) saveCounters() {
 	m.saveAccounts()
 	if m.countersLoaded {

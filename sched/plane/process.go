@@ -58,8 +58,8 @@ type processTable struct {
 	*proc.Table
 	taskByPID       map[proc.PID]uint64
 	storedByPID     map[proc.PID]*Process // as they are stored
-	hasNewProcess   bool                  // a birth is to be saved
-	hasEndedProcess bool                  // a death is to be saved
+	hasNewProcess   bool                  // the table must be saved
+	hasEndedProcess bool                  // the table must be saved
 }
 
 func (m *stateMutator) loadProcesses() *processTable {

@@ -64,8 +64,8 @@ func (a *Account) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &a.Since)
 }
 
-// Limit returns the limit of an account for a thing: its own, otherwise that of anybody. It returns false if there is
-// none.
+// Limit returns the limit of an account for a resource: its own, otherwise that of wildcard. It returns false if there
+// is none.
 func (a *Account) Limit(resource string, wildcard *Account) (Limit, bool) {
 	for _, l := range slices.Concat(a.Limits, wildcard.Limits) {
 		if l.Of == resource {

@@ -37,7 +37,7 @@ func (r *Runner) Bare() bool { return r.noNamespaces }
 // attemptDir is the directory of an attempt without namespaces. It replaces the private /tmp and /run.
 type attemptDir string
 
-// newAttemptDir makes the directory, and changes s to use it.
+// newAttemptDir makes the directory, and changes spec to use it.
 func newAttemptDir(spec *jail.Spec) (attemptDir, error) {
 	parent, err := filepath.Abs(os.TempDir())
 	if err != nil {

@@ -85,7 +85,7 @@ func (p *workerPool) unusedCount() int {
 	return n
 }
 
-// take returns a worker that was last used for k, or a new one.
+// take returns a worker that was last used for key, or a new one.
 func (p *workerPool) take(key workerReuseKey) (*workerProcess, error) {
 	for {
 		w, err := p.pickOrStart(key)

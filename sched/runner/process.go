@@ -24,7 +24,7 @@ type Process struct {
 	done        chan struct{}
 	result      Outcome // valid once done is closed
 
-	frozenChanged chan struct{} // tells watchLimits that frozen has changed
+	frozenChanged chan struct{} // wakes watchLimits
 
 	mu           sync.Mutex     // may be held during system calls on procs, but never while waiting for the program
 	procs        processControl // nil before its processes start and after they end
@@ -33,7 +33,7 @@ type Process struct {
 	killReason   string
 	termination  *pendingTermination // set once the program has been sent TERM
 	frozen       bool
-	wallTime     time.Duration // wall time that the attempt had run at the time since
+	wallTime     time.Duration // wall time that the attempt had run at runningSince
 	runningSince time.Time     // when the attempt started or was last thawed
 	outputBytes  int64         // bytes passed on
 	terminal     *os.File      // our end of its terminal, or nil

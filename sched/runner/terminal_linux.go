@@ -10,7 +10,7 @@ import (
 	"dfs/net/fault"
 )
 
-// openTerminal opens a terminal. Ours is its keyboard and screen; the program gets theirs.
+// openTerminal opens a terminal. master is its keyboard and screen; the program gets childEnd.
 func openTerminal(size TerminalSize) (master, childEnd *os.File, err error) {
 	master, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {

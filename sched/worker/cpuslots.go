@@ -36,7 +36,7 @@ type attemptCPUSlotState struct {
 	mu            sync.Mutex
 	proc          Process // nil until the program has started
 	cpuCharged    time.Duration
-	stoppedByUser bool // stopped by the user; stays frozen even during its turn
+	stoppedByUser bool // it stays frozen even during its turn
 	halted        bool // frozen by halt, because the session may expire
 	hasSlot       bool // the attempt has a slot now
 	terminating   bool // the program got TERM, and may use the CPU until it ends

@@ -15,7 +15,7 @@ const driveTasksMax = 10_000
 // needs the drive. So such a peer looks up each task before taking it, and remembers the answer here.
 type tasksNeedingMount map[uint64]bool
 
-// filterOut returns the tasks of work that are not in s.
+// filterOut returns the tasks of work that are not in m.
 func (m tasksNeedingMount) filterOut(work []plane.Ready) []plane.Ready {
 	if len(m) == 0 {
 		return work

@@ -18,7 +18,7 @@ const emptyOutputsMax = 10_000
 // removed. A line in one file costs less than an empty file for each attempt. Safe for concurrent use.
 type emptyOutputList struct {
 	path     string
-	namesMax int // names
+	namesMax int // names that are remembered
 
 	mu         sync.Mutex
 	file       *os.File

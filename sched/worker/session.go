@@ -119,7 +119,7 @@ func (w *Worker) renewSession(ctx context.Context, id uint64) {
 }
 
 // proposeRenewal waits for one renewal, however slow, and meanwhile freezes or kills the attempts (enforceExpiry).
-// keepSession is false if the session must be given up.
+// runSessionRenewal is false if the session must be given up.
 func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Result, keepSession bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

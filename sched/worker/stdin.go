@@ -34,7 +34,7 @@ type Feed struct {
 	idleTimer *time.Timer // ends the attempt
 
 	mu           sync.Mutex
-	unread       []byte // not read yet
+	unread       []byte // bytes that the program has not read yet
 	nextOffset   int64  // position after the last byte
 	gotEOF       bool   // the last part has arrived
 	closed       bool   // the attempt has ended
@@ -46,7 +46,7 @@ type Feed struct {
 
 var _ io.Reader = (*Feed)(nil)
 
-// newFeed makes a Feed that calls end if no part comes in time.
+// newFeed makes a Feed that calls onTimeout if no part comes in time.
 func newFeed(onTimeout func()) *Feed {
 	f := &Feed{}
 	f.idleTimer = time.AfterFunc(feedIdleTimeout, func() {

@@ -25,7 +25,7 @@ type deadRangeSet struct {
 	ranges        []deadRange // ascending, disjoint
 }
 
-// deadRange states that no key in [from, to) is live in version since and later ones. Its slices never change.
+// deadRange states that no key in [from, to) is live in sinceVersion and later ones. Its slices never change.
 type deadRange struct {
 	sinceVersion uint64
 	from, to     []byte

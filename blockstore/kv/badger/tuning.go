@@ -69,7 +69,7 @@ type badgerLogger struct {
 	compactions  compactionTracker
 	lostTable    atomic.Bool
 	flushErrText atomic.Pointer[string] // error of the first memtable that could not be flushed or created
-	flushFailed  chan struct{}          // closed when unflushed is set
+	flushFailed  chan struct{}          // closed when flushErrText is set
 }
 
 func (l *badgerLogger) Errorf(format string, v ...any) {

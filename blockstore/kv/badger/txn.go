@@ -115,7 +115,7 @@ func (s *Store) checkSpace() error {
 	return s.options.checkSpace(0)
 }
 
-// checkSpace returns fault.NoSpace when the disk would be nearly full after more bytes.
+// checkSpace returns fault.NoSpace when the disk would be nearly full after extraBytes more.
 func (opts *Options) checkSpace(extraBytes int64) error {
 	if opts.Free == nil {
 		return nil

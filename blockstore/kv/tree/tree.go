@@ -102,7 +102,7 @@ func insert(n *node, ins keyValueToInsert) (*node, bool) {
 	return parent, grew
 }
 
-// writable returns n if m has made it, and otherwise a copy that m has made. owner may be nil.
+// writable returns n if owner has made it, and otherwise a copy for owner. owner may be nil.
 func (n *node) writable(owner *nodeOwnerToken) *node {
 	if owner != nil && n.owner == owner {
 		return n
@@ -113,7 +113,7 @@ func (n *node) writable(owner *nodeOwnerToken) *node {
 // Delete returns the tree without key.
 func (t Tree) Delete(key []byte) Tree { return t.without(key, nil) }
 
-// without is Delete, but changes the nodes of m in place.
+// without is Delete, but changes the nodes of owner in place.
 func (t Tree) without(key []byte, owner *nodeOwnerToken) Tree {
 	if _, ok := t.Get(key); !ok {
 		return t

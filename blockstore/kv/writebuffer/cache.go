@@ -18,7 +18,7 @@ const (
 type readCache struct {
 	mu                sync.Mutex
 	newestVersion     uint64                 // the version that was written last, or is being written
-	current, previous map[string]cachedValue // when young is full, it replaces old
+	current, previous map[string]cachedValue // when current is full, it replaces previous
 }
 
 type cachedValue struct {

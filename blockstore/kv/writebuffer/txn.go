@@ -60,7 +60,7 @@ func (r *bufferOverlayReader) Scan(prefix, from []byte, fn func(key, value []byt
 // txn reads the newest state, overlaid with its own writes.
 type txn struct {
 	bufferOverlayReader
-	editor      tree.Editor // starts as buffered, and takes the transaction's writes
+	editor      tree.Editor // starts as bufferedWrites, and takes the transaction's writes
 	store       *Store
 	baseVersion uint64 // newest version when it began
 	flushSeq    uint64 // Store.flushSeq when it began

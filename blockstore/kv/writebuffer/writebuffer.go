@@ -196,7 +196,7 @@ func (s *Store) Close() error {
 }
 
 // commit buffers pending, or writes it below if it is large, and writes older transactions below when that is due.
-// baseVersion and drops are Store.newest and Store.flushSeq at the beginning of pending.
+// baseVersion and flushSeq are Store.newest and Store.flushSeq at the beginning of pending.
 func (s *Store) commit(baseVersion, flushSeq uint64, pending bufferedTxn) error {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
@@ -264,7 +264,8 @@ func withWrites(below tree.Tree, writes []keyValue) tree.Tree {
 	return e.Tree()
 }
 
-// makeRoom writes transactions below if all is set, if a limit is reached, or if enough of them are below the floor.
+// makeRoom writes transactions below if flushAll is set, if a limit is reached, or if enough of them are below the
+// floor.
 func (s *Store) makeRoom(flushAll bool) error {
 	s.mu.Lock()
 	mergeableTxns, mergeableBytes := s.mergeableLocked()

@@ -17,7 +17,7 @@ type unsyncedRecords struct {
 	// syncMu is held during each sync of records, and is locked before mu. Of two concurrent syncs of a file, the
 	// system may tell only one of a failure. It also keeps a segment open during its sync.
 	syncMu  clock.Mutex
-	syncErr error // guarded by syncing
+	syncErr error // guarded by syncMu
 
 	mu                    sync.Mutex
 	writtenPos, syncedPos writePosition // equal if nothing waits for a sync

@@ -40,7 +40,7 @@ func Find(mount, path string) (newest *Entry) {
 	return newest
 }
 
-// entriesFor searches one trash, whose relative paths begin at top.
+// entriesFor searches one trash, whose relative paths begin at baseDir.
 func entriesFor(path, trash, baseDir string) (found []Entry) {
 	if dir, err := os.Lstat(trash); err != nil || !dir.IsDir() || !isOwnedByUser(dir) {
 		return nil

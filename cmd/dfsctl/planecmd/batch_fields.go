@@ -17,8 +17,8 @@ import (
 	"dfs/sched/control"
 )
 
-// taskFieldParser is a field of a task in a batch. Its name is that of a field of the request, or of a flag of "dfsctl
-// run".
+// taskFieldParser parses a field of a task in a batch. Its name is that of a field of the request, or of a flag of
+// "dfsctl run".
 type taskFieldParser struct {
 	requestField string                         // the field of the request that a flag sets; "": the one of this name
 	parse        func(text string) (any, error) // reads a text as the flag does; nil: texts stay as they are

@@ -35,7 +35,7 @@ type interruptHandler struct {
 	cancel        context.CancelFunc
 	stopAfterFunc func() bool
 	cancelDone    chan struct{} // closed after the requests to cancel the tasks
-	cancelErr     error         // the error of these requests; valid once requested is closed
+	cancelErr     error         // the error of these requests; valid once cancelDone is closed
 }
 
 // watchOrCancel calls watch. If dfsctl gets a signal or watch fails, it cancels the tasks that ids then returns, so
@@ -60,7 +60,7 @@ func watchOrCancel(
 	return handler.signalled(), err
 }
 
-// cancelOnInterrupt gives c a context that no signal cancels. The caller must call end.
+// cancelOnInterrupt gives c a context that no signal cancels. The caller must call restoreContext.
 func cancelOnInterrupt(c *cobra.Command, ids func() []string) *interruptHandler {
 	handler := &interruptHandler{signalCtx: c.Context(), cancelDone: make(chan struct{})}
 	handler.ctx, handler.cancel = context.WithCancel(context.WithoutCancel(handler.signalCtx))

@@ -18,8 +18,8 @@ func (c *copier) isAboveExcluded(relPath string) bool {
 	return slices.ContainsFunc(c.Excluded, func(p admin.Path) bool { return strings.HasPrefix(string(p), relPath+"/") })
 }
 
-// keepExcludedDirs lets the excluded directories of a site stay. A directory above one stays as a whole if src, the
-// earlier version of the site, lacks it. Otherwise it becomes a site itself.
+// keepExcludedDirs lets the excluded directories of dir stay. A directory above one stays as a whole if src, the
+// snapshot's version of dir, lacks it. Otherwise it is restored in place itself.
 func (c *copier) keepExcludedDirs(dir *inPlaceRestoreDir, src *openDir) error {
 	for _, name := range dir.liveNames {
 		relPath := path.Join(dir.relPath, name)

@@ -15,7 +15,7 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-// inPlaceRestoreDir is a present directory that stays in its place and gets the earlier entries. Each site has its own
+// inPlaceRestoreDir is a present directory that stays in its place and gets the earlier entries. Each one has its own
 // private directories, because a directory cannot be moved across the border of a quota.
 type inPlaceRestoreDir struct {
 	*openDir
@@ -31,7 +31,7 @@ type inPlaceRestoreDir struct {
 
 	stagingDir      *openDir // for the earlier entries; nil: none is needed
 	asideDir        *openDir // for the present entries; likewise
-	movedAsideNames []string // into aside
+	movedAsideNames []string // into asideDir
 }
 
 // restoreDirInPlace gives the directory to the entries and attributes of from. The directory itself stays, because
@@ -55,7 +55,7 @@ func (c *copier) restoreDirInPlace(from, to dirEntry) error {
 	return errors.Join(root.forEach(c.moveStagedEntriesIn), c.finishDir(root, nil))
 }
 
-// forEach calls fn for the sites inside s, and then for s. It goes on after an error.
+// forEach calls fn for the subdirs, and then for this directory. It goes on after an error.
 func (iprd *inPlaceRestoreDir) forEach(fn func(*inPlaceRestoreDir) error) (err error) {
 	for _, subdir := range iprd.subdirs {
 		err = errors.Join(err, subdir.forEach(fn))
@@ -74,7 +74,7 @@ func (iprd *inPlaceRestoreDir) closeAll() {
 	}
 }
 
-// entryOf returns the name of a private directory of s.
+// entryOf returns the name of a private directory in this one.
 func (iprd *inPlaceRestoreDir) entryOf(d *openDir) dirEntry {
 	return dirEntry{iprd.openDir, filepath.Base(d.path)}
 }
@@ -107,7 +107,7 @@ func (iprd *inPlaceRestoreDir) open() (err error) {
 	return iprd.location.wrapError(err)
 }
 
-// stageDir does all work for a site that needs room.
+// stageDir does all work for dir that needs room.
 func (c *copier) stageDir(dir *inPlaceRestoreDir, from dirEntry) (err error) {
 	dir.snapshotAttrs, err = attributesOf(from)
 	if err != nil {
@@ -140,7 +140,7 @@ func (c *copier) stageDir(dir *inPlaceRestoreDir, from dirEntry) (err error) {
 		return err
 	}
 
-	// The site needs a directory for its present entries if any of them must go, or if an inner site will hand in its
+	// A directory is needed for the present entries if any of them must go, or if a subdirectory will hand in its
 	// own.
 	if (dir.isSubdir && !c.Sparing) || slices.ContainsFunc(dir.liveNames, func(name string) bool {
 		return !dir.keepNames[name]
@@ -160,8 +160,8 @@ func (c *copier) stageEntry(dir *inPlaceRestoreDir, from dirEntry) (err error) {
 	relPath := path.Join(dir.relPath, from.name)
 	snapshotAttrs, liveAttrs, ok := c.statBothVersions(from, to)
 
-	// A directory becomes a site of its own if it must stay: for its settings, for an excluded one below it, or to save
-	// room.
+	// A directory is restored in place itself if it must stay: for its settings, for an excluded one below it, or to
+	// save room.
 	if c.isAboveExcluded(relPath) ||
 		(ok && snapshotAttrs.IsDir() && liveAttrs.IsDir() && (c.Sparing || c.isAnchored(liveAttrs))) {
 		subdir := &inPlaceRestoreDir{location: to, relPath: relPath, isSubdir: true}
@@ -200,14 +200,14 @@ func (c *copier) isAnchored(a fileAttrs) bool {
 	return found || (a.ino == 0 && a.IsDir())
 }
 
-// isUntouched reports whether the restore has no further use for s.
+// isUntouched reports whether the restore has no further use for this directory.
 func (iprd *inPlaceRestoreDir) isUntouched() bool {
 	return iprd.stagingDir == nil && iprd.asideDir == nil && iprd.subdirs == nil && !iprd.hasHardLink &&
 		iprd.snapshotAttrs.equal(iprd.liveAttrs) &&
 		slices.Equal(iprd.layout, layoutOf(iprd.self()))
 }
 
-// moveLiveEntriesAside moves the present entries of all sites away.
+// moveLiveEntriesAside moves the present entries of this directory and its subdirs away.
 func (iprd *inPlaceRestoreDir) moveLiveEntriesAside() error {
 	for _, subdir := range iprd.subdirs {
 		if err := subdir.moveLiveEntriesAside(); err != nil {
@@ -233,7 +233,7 @@ func (iprd *inPlaceRestoreDir) moveLiveEntriesAside() error {
 	return iprd.location.wrapError(err)
 }
 
-// undo takes back prepare and moveLiveEntriesAside.
+// undo takes back stageDir and moveLiveEntriesAside.
 func (iprd *inPlaceRestoreDir) undo() error {
 	return iprd.forEach(func(s *inPlaceRestoreDir) (err error) {
 		if s.asideDir == nil && s.stagingDir == nil {
@@ -286,8 +286,8 @@ func (c *copier) moveStagedEntriesIn(dir *inPlaceRestoreDir) (firstErr error) {
 	return firstErr
 }
 
-// finishDir joins the present entries of all sites to one tree, and gives the sites their earlier attributes. That tree
-// lies beside the top if possible, and otherwise in it.
+// finishDir joins the present entries of all directories to one tree, and gives the directories their earlier
+// attributes. That tree lies beside the top if possible, and otherwise in it.
 func (c *copier) finishDir(dir, parent *inPlaceRestoreDir) (err error) {
 	for _, subdir := range dir.subdirs {
 		err = errors.Join(err, c.finishDir(subdir, dir))
@@ -315,8 +315,7 @@ func (c *copier) finishDir(dir, parent *inPlaceRestoreDir) (err error) {
 	return errors.Join(err, c.applyAttrs(dir.self(), dir.snapshotAttrs))
 }
 
-// moveAsideDirToParent moves the present entries of an inner site to those of the site around it, if they can get
-// there.
+// moveAsideDirToParent moves the present entries of a subdirectory to those of its parent, if they can get there.
 func (c *copier) moveAsideDirToParent(dir *inPlaceRestoreDir, to dirEntry) error {
 	from := dir.entryOf(dir.asideDir)
 	err := move(from, to)

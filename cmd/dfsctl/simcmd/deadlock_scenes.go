@@ -115,7 +115,7 @@ func addDeadlockScenes(anim *solutionAnimation, lines []trace.Line, finalGraph *
 		if l.Words[1] == "wants" {
 			g.Wants(l.Words[0], l.Words[2])
 		} else {
-			_ = g.Holds(l.Words[0], l.Words[2]) // it had no error for last
+			_ = g.Holds(l.Words[0], l.Words[2]) // it had no error for finalGraph
 		}
 		s := graphScene(layout, g, l.Words[0], l.Words[2])
 		s.Text = strings.Join(l.Words, " ")
@@ -223,7 +223,7 @@ func addPreventionScenes(
 	start := waitfor.NewGraph()
 	for _, p := range finalGraph.Processes() {
 		for _, r := range finalGraph.Held(p) {
-			_ = start.Holds(p, r) // it had no error for last
+			_ = start.Holds(p, r) // it had no error for finalGraph
 		}
 	}
 

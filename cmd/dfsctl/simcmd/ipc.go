@@ -221,7 +221,7 @@ func solveIPC(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 		return nil, err
 	}
 
-	// play returns the document after the first n calls. It calls each with the document after every call.
+	// play returns the document after the first n calls. It calls onStep with the document after every call.
 	play := func(n int, onStep func(ipcResult)) (ipcResult, error) {
 		doc := ipcResult{Schema: 1, Object: opts.Object, Steps: []ipcStep{}}
 		object, err := ipc.NewObject(opts)

@@ -43,7 +43,7 @@ type solutionAnimation struct {
 type animationScene struct {
 	Text string     `json:"text"` // what has happened
 	Tone colourTone `json:"tone,omitempty"`
-	Row  int        `json:"row,omitempty"` // of the sheet, from 1: the row that the step is about
+	Row  int        `json:"row,omitempty"` // of the input table, from 1: the row that the step is about
 
 	Time    *int64       `json:"time,omitempty"`
 	Column  []sceneLabel `json:"column,omitempty"` // it is drawn behind the columns of the scenes before
@@ -176,7 +176,7 @@ type problemInputColumn struct {
 	Unique  bool     `json:"unique,omitempty"`  // a copy of a row needs another value
 }
 
-// inputTableRowsMax is the length of the longest sheet. Longer problems are edited as text.
+// inputTableRowsMax is the length of the longest input table. Longer problems are edited as text.
 const inputTableRowsMax = 200
 
 // addLabField adds the field "lab" to a document, if --scenes asks for it.

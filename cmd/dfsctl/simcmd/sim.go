@@ -43,7 +43,7 @@ type simulationOutput struct {
 	writeStep      func(w io.Writer, i int)
 	question       string // --quiz
 	expectedAnswer string
-	answerInUnits  string // expected in the units of the question; "": it is the same
+	answerInUnits  string // expectedAnswer in the units of the question; "": it is the same
 	checkAnswer    func(answer string) bool
 	notes          []string // guesses about the trace
 

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// batchListener accepts batchConns.
+// batchListener accepts writeBatchingConns.
 type batchListener struct{ net.Listener }
 
 func (l batchListener) Accept() (net.Conn, error) {

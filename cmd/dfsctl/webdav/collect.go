@@ -29,7 +29,7 @@ var errLimit = statusError{http.StatusRequestEntityTooLarge,
 	"the file exceeds the size limit of this link; ask its sender for a new one"}
 
 // uploadLinkQuotas counts the bytes of each upload link, including those of unfinished uploads. Only this server
-// changes the count in the table, so that is read once.
+// changes the count in the credential store, so that is read once.
 type uploadLinkQuotas struct{ byHash sync.Map }
 
 func (q *uploadLinkQuotas) usedBytes(link access.LoginOrShareLink) *atomic.Int64 {
@@ -39,7 +39,7 @@ func (q *uploadLinkQuotas) usedBytes(link access.LoginOrShareLink) *atomic.Int64
 	return used.(*atomic.Int64)
 }
 
-// quotaChargingBody is the body of one upload. It takes the bytes from the budget before they reach the drive.
+// quotaChargingBody is the body of one upload. It takes the bytes from the link's quota before they reach the drive.
 type quotaChargingBody struct {
 	body                                 io.Reader
 	linkUsedBytes                        *atomic.Int64
@@ -80,7 +80,7 @@ func (q *request) getUploadLink() error {
 	return q.servePage()
 }
 
-// admitUpload checks the name of an upload at a link, and takes its size from the budget.
+// admitUpload checks the name of an upload at a link, and takes its size from the link's quota.
 func (q *request) admitUpload(size int64) (*quotaChargingBody, error) {
 	// Programs obey hidden files such as .profile, and a file named .snapshots would hide the snapshots.
 	if q.name[0] == '.' || strings.Contains(q.name, "/") || len(q.name) > uploadNameMax ||

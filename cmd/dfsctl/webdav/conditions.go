@@ -182,8 +182,8 @@ func (q *request) evalIfList(list ifHeaderConditionList, info fs.FileInfo) (bool
 	return true, nil
 }
 
-// checkUnlocked checks that the client has shown the tokens for a change of name. With entry, the name itself appears
-// or disappears, which also changes its folder and all below it.
+// checkUnlocked checks that the client has shown the tokens for a change of name. With changesEntry, the name itself
+// appears or disappears, which also changes its folder and all below it.
 func (q *request) checkUnlocked(name string, changesEntry bool) error {
 	name = q.servedPath(name)
 	names := []string{name}

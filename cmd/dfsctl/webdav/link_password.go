@@ -36,7 +36,7 @@ type linkPasswordChecker struct {
 	attemptLock chan struct{}
 }
 
-// forLink returns the authenticator of a link, which is among rows.
+// forLink returns the authenticator of a link, which is among credentials.
 func (l *linkAuthenticators) forLink(
 	link access.LoginOrShareLink, credentials access.LoginsAndShareLinks,
 ) *linkPasswordChecker {

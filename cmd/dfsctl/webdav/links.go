@@ -28,7 +28,7 @@ func (q *request) getFileLink() error {
 	return q.get()
 }
 
-// userShareLinkStore are the links of a visitor, behind the page's share button.
+// userShareLinkStore holds the links of a visitor, behind the page's share button.
 type userShareLinkStore struct{ q *request }
 
 var _ filepage.LinkStore = userShareLinkStore{}

@@ -13,7 +13,7 @@ const noPropertyCacheMax = 1 << 16
 // inodeCtimeCacheKey names a file with its attributes at one time.
 type inodeCtimeCacheKey struct {
 	device, inode uint64
-	ctime         int64 // the ctime
+	ctime         int64 // in nanoseconds
 }
 
 // isSettled reports whether every further change makes a new version. The ctime never goes back, so it stays the same

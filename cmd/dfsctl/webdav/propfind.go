@@ -29,7 +29,7 @@ const supportedLockXML = "<D:lockentry><D:lockscope><D:exclusive/></D:lockscope>
 // propfindQuery is what a PROPFIND asks for.
 type propfindQuery struct {
 	allProps, namesOnly bool
-	names               []xml.Name // besides all
+	names               []xml.Name // besides those of allProps
 }
 
 func parsePropfind(propfind *xmlElement) (propfindQuery, error) {

@@ -20,7 +20,8 @@ type uploadTempFile struct {
 	cleanup    func() // removes that name
 }
 
-// newTempFile creates a draft in the folder of name, so that it gets that folder's layout, quota, group and ACL.
+// newTempFile creates a temporary file in the folder of name, so that it gets that folder's layout, quota, group and
+// ACL.
 func (q *request) newTempFile(name string, perm fs.FileMode) (*uploadTempFile, error) {
 	dir, err := q.openDir(path.Dir(name))
 	if err != nil {

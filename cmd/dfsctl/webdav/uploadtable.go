@@ -28,7 +28,7 @@ type uploadTableEntry struct {
 	lastUsed        time.Time
 }
 
-// acquire finds or adds an upload. It stays at least until leave is called.
+// acquire finds or adds an upload. It stays at least until release is called.
 func (t *uploadTable) acquire(
 	visitor string, key [sha256.Size]byte, now func() time.Time,
 ) (_ *resumableUpload, release func()) {

@@ -68,8 +68,8 @@ func (q *request) identifyClient() error {
 	return q.useCredential(link)
 }
 
-// useCredential makes a row the visitor. Its account is looked up each time, so that a change of its groups counts at
-// once.
+// useCredential makes a login or link the visitor. Its account is looked up each time, so that a change of its groups
+// counts at once.
 func (q *request) useCredential(credential access.LoginOrShareLink) (err error) {
 	dir, inside := credential.NameWithin(q.opts.Path)
 	if !inside {
@@ -123,7 +123,7 @@ func errRootUnavailable(err error) error {
 	return statusError{http.StatusServiceUnavailable, "the served directory cannot be opened: " + errorText(err)}
 }
 
-// withRootAs opens a folder below top as an account, and calls use as that account. It follows no symbolic link,
+// withRootAs opens a folder below servedRoot as an account, and calls use as that account. It follows no symbolic link,
 // because the owner of a folder on the way could point it anywhere.
 func withRootAs(servedRoot *os.Root, name string, account *access.UnixAccount, use func(*os.Root) error) error {
 	start, err := servedRoot.Open(".")

@@ -3,8 +3,8 @@
 // The server is an ordinary program on the mount, with the rights of its user. Each request opens the directory anew,
 // as an os.Root. So no name or link leads out of it, and a restart of the daemon costs only the requests under way.
 //
-// The request of a login or a link has its own root, and its goroutine has the rights of the row's account. All other
-// goroutines have the rights of the server, so a handler must not leave its work on files to them.
+// The request of a login or a link has its own root, and its goroutine has the rights of the credential's account. All
+// other goroutines have the rights of the server, so a handler must not leave its work on files to them.
 //
 // A change is answered when it is on disk. It holds its names (nameLocks) while it checks its conditions and takes
 // effect. The mutex of an upload is taken before its names. No other mutex of this package is held together with
@@ -41,7 +41,7 @@ const (
 type Options struct {
 	Open     func() (*os.Root, error) // opens the served directory; fails while the drive is not mounted
 	Title    string                   // the directory's name on the page
-	Path     string                   // its absolute path, for the rows of Table
+	Path     string                   // its absolute path, for the credentials in Table
 	Table    *access.CredentialStore  // nil: no logins and links
 	Password string
 	ReadOnly bool

@@ -34,7 +34,7 @@ const (
 	callTimeout    = 30 * time.Second // time limit for one call
 	callTries      = 3
 	callRetryDelay = 5 * time.Second // pause between two tries
-	settleTime     = 5 * time.Minute // see predates
+	settleTime     = 5 * time.Minute // see predatesHook
 )
 
 // transientKinds lists the kinds of events that a closed laptop causes. They are not passed on: if its absence outlasts
@@ -55,7 +55,7 @@ type AlertNotifier struct {
 	fetchSentAlerts func(ctx context.Context) (admin.SentAlerts, error)
 	outageGrace     time.Duration // how long a majority must be away before the hook is called
 	retryDelay      time.Duration // pause between two tries
-	settleTime      time.Duration // see predates
+	settleTime      time.Duration // see predatesHook
 	createdAt       time.Time     // before the daemon's start
 
 	outage     majorityOutage
@@ -65,7 +65,7 @@ type AlertNotifier struct {
 	crashLoopDue atomic.Bool // a crash loop is still to be reported
 
 	mu                 sync.Mutex
-	claimedDiskEvents  []admin.Event // see claim
+	claimedDiskEvents  []admin.Event // see claimEvent
 	consecutiveCrashes int           // in a row
 	lastCrash          time.Time
 }

@@ -38,7 +38,7 @@ type AdminAuditLogger struct {
 	queue  chan state.ClusterEventNotice
 }
 
-// NewAdminAuditLogger returns the auditor of the peer that has this roster.
+// NewAdminAuditLogger returns the audit logger of the peer that has this roster.
 func NewAdminAuditLogger(
 	store *drive.MetaStore, members *roster.Roster, users *people.Map, log *slog.Logger,
 ) *AdminAuditLogger {

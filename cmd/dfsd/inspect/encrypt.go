@@ -112,8 +112,8 @@ func (e *EncryptionAdminService) Progress() admin.Encryption {
 	return status
 }
 
-// mayHavePlain reports whether a peer's disk may still have plain data. secrecy is its last report, and away the time
-// since which it is absent, or 0.
+// mayHavePlain reports whether a peer's disk may still have plain data. secrecy is its last report, and awaySince the
+// time since which it is absent, or 0.
 func mayHavePlain(progress state.EncryptionProgress, secrecy cluster.Secrecy, awaySince, now int64) bool {
 	switch {
 	case secrecy.Has(cluster.PlainLeft):

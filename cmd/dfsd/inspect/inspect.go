@@ -1,10 +1,10 @@
 // Package inspect answers the requests of the control socket that concern the drive and its data.
 //
-//	Observer   status, the cost of the next failure, and metrics
+//	ClusterStatusReporter  status, the cost of the next failure, and metrics
 //	FileAdminService  paths, layouts, replicas, fsck, scrubs, locks and sessions
 //	Balancer   plans, starts and stops balancing
-//	Encrypter  begins the encryption, and reports its progress
-//	Snapshotter  takes, lists, compares and deletes snapshots
+//	EncryptionAdminService  begins the encryption, and reports its progress
+//	SnapshotAdminService  takes, lists, compares and deletes snapshots
 //	Pinner     adds, lists and removes pins
 //	Logins     compares the users and groups of the peers
 //	AdminAuditLogger    records administrative acts

@@ -19,7 +19,7 @@ const (
 	reservationTimeout = time.Second // time limit of its answer
 )
 
-// unresponsiveSessionSet have not answered during one listing, and are not asked again.
+// unresponsiveSessionSet holds sessions that have not answered during one listing. They are not asked again.
 type unresponsiveSessionSet map[uint64]bool
 
 // Locks implements admin.ManagedPeer.
@@ -101,8 +101,9 @@ func (fas *FileAdminService) locksOf(
 	return file, err
 }
 
-// resolveReservations returns the locks of an inode that programs have. In t, which is from the log, a mount may have a
-// reservation instead of locks that it granted itself. This mount knows its own, and others bring theirs into the log.
+// resolveReservations returns the locks of an inode that programs have. In table, which is from the log, a mount may
+// have a reservation instead of locks that it granted itself. This mount knows its own, and others bring theirs into
+// the log.
 func (fas *FileAdminService) resolveReservations(
 	ctx context.Context, ino meta.Ino, table lock.Table, silentSessions unresponsiveSessionSet,
 ) (lock.Table, error) {

@@ -100,7 +100,7 @@ func mountMetrics(stats mount.Stats) []admin.Metric {
 	return out
 }
 
-// histogram returns the figures in the form of the metrics, where each class includes the faster ones.
+// histogram returns stats in the form of the metrics, where each class includes the faster ones.
 func histogram(stats latency.Stats) *admin.DurationHistogram {
 	hist := &admin.DurationHistogram{Sum: stats.Spent.Seconds(), Upto: map[float64]uint64{}}
 	for i, n := range stats.Slots {

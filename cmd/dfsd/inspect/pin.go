@@ -25,7 +25,7 @@ type CachePinService struct {
 	Pins    *pin.Set
 }
 
-// PinRights returns the rights of a pin's user.
+// PinRights returns the access checker for a pin's user.
 func (fas *FileAdminService) PinRights(owner pin.Pin) pin.ReadAccessChecker {
 	return pinRights{func() requestingUser {
 		return newRequestingUser(toDriveIDs(fas.IDs, admin.CallerCredentials{UID: owner.UID, Groups: owner.Groups}),

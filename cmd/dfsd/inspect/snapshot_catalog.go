@@ -139,7 +139,7 @@ func (c *snapshotCatalog) lookupBelow(top meta.Ino, relPath string) (meta.Inode,
 	return n, err
 }
 
-// liveInode returns the live inode at a path, as descend does.
+// liveInode returns the live inode at a path, as lookupBelow does.
 func (c *snapshotCatalog) liveInode(targetPath string) (meta.Inode, error) {
 	n, err := c.lookupBelow(meta.Root, targetPath)
 	if err == nil && n.Ino.InSnapshot() {

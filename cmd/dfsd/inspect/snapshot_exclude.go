@@ -139,7 +139,7 @@ func (c *snapshotCatalog) excludedPaths(s meta.Snapshot) (list []admin.Path, err
 	return slices.Compact(list), err
 }
 
-// dirsKeptOnRestore returns admin.Version.Excluded for entry, which was found under the path at. These are the
+// dirsKeptOnRestore returns admin.Version.Excluded for entry, which was found under targetPath. These are the
 // directories that entry leaves out, wherever they are now, and those that have taken their places.
 func (c *snapshotCatalog) dirsKeptOnRestore(
 	entry snapshotCatalogEntry, targetPath string,

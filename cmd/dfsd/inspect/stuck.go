@@ -22,7 +22,7 @@ type unflushableFiles struct {
 	cause error    // nil: they only lack room
 }
 
-// localStuckFiles returns those at or below top.
+// localStuckFiles returns the unflushable files at or below top.
 func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, user requestingUser, top string) (stuck unflushableFiles) {
 	if mount == nil || !mount.AnyStuck() {
 		return stuck

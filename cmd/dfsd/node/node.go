@@ -138,7 +138,7 @@ type Node struct {
 	ca            *identity.CA // authority of a cluster that this peer is about to create; otherwise nil
 	session       statelog.Session
 
-	// Others.
+	// The other peers.
 	port             *peer.Listeners
 	net              *peer.Net
 	ownAddrs         *roster.OwnAddresses
@@ -209,7 +209,8 @@ func (c *Config) mountConfig() drive.Config {
 		Echo: c.Echo, Inotify: c.Inotify, MountAs: c.MountAs, OldFiles: c.OldFiles}
 }
 
-// idleAfter returns the time after which an unused mount rests. Until then each change waits for the mount's line.
+// idleAfter returns the time after which an unused mount becomes idle. Until then each change waits for the mount's
+// line.
 func (c *Config) idleAfter() time.Duration {
 	if c.RestAfter == 0 && c.CopyLater > 0 {
 		return coherence.IdleAfterMin

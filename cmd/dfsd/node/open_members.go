@@ -77,7 +77,7 @@ func (n *Node) openIdentityUpdater() error {
 	if err := n.identityUpdater.EncryptLocalData(); err != nil {
 		return err
 	}
-	if err := n.identityUpdater.RenewCertificate(); err != nil { // the chores try again
+	if err := n.identityUpdater.RenewCertificate(); err != nil { // the background tasks try again
 		n.log.Warn("cannot renew this peer's certificate yet", "err", err)
 	}
 	return nil

@@ -84,7 +84,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	networkStage.Run("block store", n.upkeep.Blocks.Run)
 	networkStage.Run("pool", n.pool.Run)
 
-	logStage := stage.NewGoroutineGroup(ctx, fail) // needs links
+	logStage := stage.NewGoroutineGroup(ctx, fail) // needs networkStage
 	defer logStage.End()
 	logStage.Run("log", func(ctx context.Context) error {
 		defer n.store.CutOff.Close()

@@ -85,8 +85,8 @@ type Deps struct {
 	At func(ctx context.Context, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error) error
 }
 
-// controlPlaneTimeout is a time limit of the control plane. The field since says when this peer began to measure it, by
-// clock.Boot.
+// controlPlaneTimeout is a time limit of the control plane. The field startedAt says when this peer began to measure
+// it, by clock.Boot.
 type controlPlaneTimeout struct {
 	plane.Alarm
 	startedAt time.Duration

@@ -37,7 +37,7 @@ const readyTimeout = time.Minute
 type machineStateReader struct {
 	service      systemd.Service
 	dataDir      string
-	dataDirGiven bool // the user has chosen data
+	dataDirGiven bool // the user has chosen dataDir
 }
 
 // readState reads the state. It fails if a part is unknown, because the planner would take that part for absent.

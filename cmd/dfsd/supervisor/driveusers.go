@@ -11,8 +11,8 @@ import (
 // sidecarStopTimeout is the time limit for the sidecar's end, before the daemon is told to end.
 const sidecarStopTimeout = 4500 * time.Millisecond
 
-// sidecarAndBackupRunner are the processes of a supervisor that use the drive: the sidecar and backups. They end before
-// the daemon.
+// sidecarAndBackupRunner runs the processes of a supervisor that use the drive: the sidecar and backups. They end
+// before the daemon.
 type sidecarAndBackupRunner struct {
 	supervisor *Supervisor
 
@@ -22,7 +22,7 @@ type sidecarAndBackupRunner struct {
 	stoppedForGood bool // they are not started again
 }
 
-// start starts them, as soon as the earlier ones have ended.
+// start starts the processes, as soon as the earlier ones have ended.
 func (r *sidecarAndBackupRunner) start() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -51,7 +51,7 @@ func (r *sidecarAndBackupRunner) start() {
 	}()
 }
 
-// end tells them to end, for good or until the next start. The channel is closed when they have.
+// end tells the processes to end, for good or until the next start. The channel is closed when they have.
 func (r *sidecarAndBackupRunner) end(forGood bool) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -22,7 +22,7 @@ const (
 // (sd_notify(3)); "": there is none.
 type notifySocket string
 
-// takeNotifySocket returns the manager of this process. Child processes do not inherit it.
+// takeNotifySocket returns the socket of the service manager of this process. Child processes do not inherit it.
 func takeNotifySocket() notifySocket {
 	socket := notifySocket(os.Getenv("NOTIFY_SOCKET"))
 	os.Unsetenv("NOTIFY_SOCKET")

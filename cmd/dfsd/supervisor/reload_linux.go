@@ -61,9 +61,10 @@ type reloader struct {
 	inherited   reloadHandover // of the reload that has started this program; zero: none has
 
 	pendingReload atomic.Pointer[upsocket.ReloadRequest]
-	edits         peerconf.FileEdits                            // that next puts into effect; written before next
-	failure       atomic.Pointer[upsocket.ReloadRollbackReason] // of the last daemon that has reported one
-	revertCause   atomic.Pointer[error]                         // why the daemon runs with from.Config
+	// that pendingReload puts into effect; written before it
+	edits       peerconf.FileEdits
+	failure     atomic.Pointer[upsocket.ReloadRollbackReason] // of the last daemon that has reported one
+	revertCause atomic.Pointer[error]                         // why the daemon runs with inherited.Config
 }
 
 func newReloader(s *Supervisor, c *cobra.Command) *reloader {

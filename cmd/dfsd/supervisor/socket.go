@@ -11,7 +11,7 @@ import (
 	"dfs/net/localrpc"
 )
 
-// serveSocket serves peerconf.UpSocket until listening ends. ctx is that of the supervisor.
+// serveSocket serves peerconf.UpSocket until listenCtx ends. ctx is that of the supervisor.
 func (s *Supervisor) serveSocket(ctx, listenCtx context.Context, h *hook.AlertNotifier) {
 	mux := http.NewServeMux()
 	handle(mux, "test", h.SendTest)

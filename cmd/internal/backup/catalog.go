@@ -104,7 +104,7 @@ func (r *resticRunner) settingsOf(
 	return settings, false, nil
 }
 
-// readSources gives each snapshot the source that the newest run of its backup names. It skips the backup own.
+// readSources gives each snapshot the source that the newest run of its backup names. It skips the backup skipID.
 func (r *resticRunner) readSources(ctx context.Context, snapshots []resticSnapshot, skipID string) {
 	slices.SortFunc(snapshots, newestFirst)
 	sources := map[string]string{"": "", skipID: ""}

@@ -44,7 +44,7 @@ func (w *diskFullWatchdog) observe(text string) {
 	}
 }
 
-// stop reports whether the watch has ended restic.
+// stop reports whether the watchdog has ended restic.
 func (w *diskFullWatchdog) stop() bool { return w.diskFullMessage != "" && !w.timer.Stop() }
 
 // cleanUpFullDisk frees the space of a run that did not fit, which would otherwise fail all later runs too. It returns

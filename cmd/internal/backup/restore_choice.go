@@ -21,7 +21,7 @@ const (
 	typedIDMin = 4               // characters, so that the number of a line is not taken for an id
 )
 
-// fileAndByteTotals is that of the regular files in a run.
+// fileAndByteTotals is the count and the size of the regular files in a run.
 type fileAndByteTotals struct {
 	Files int64 `json:"total_files_processed"`
 	Bytes int64 `json:"total_bytes_processed"`
@@ -34,7 +34,7 @@ func (t *fileAndByteTotals) String() string {
 	return cli.Count(int(t.Files), "file") + ", " + cluster.FormatBytes(t.Bytes)
 }
 
-// isAtMostHalfOf reports whether s is known to have at most half of the files of an earlier run.
+// isAtMostHalfOf reports whether t is known to have at most half of the files of an earlier run.
 func (t *fileAndByteTotals) isAtMostHalfOf(earlier *fileAndByteTotals) bool {
 	return t != nil && earlier != nil && earlier.Files > 0 && t.Files <= earlier.Files/2
 }

@@ -24,7 +24,7 @@ const (
 	Unfinished                           // an interrupted restore, which is still closed to other users
 )
 
-// TargetStateOf looks into a directory.
+// TargetStateOf reports whether a directory can take a restore.
 func TargetStateOf(dir string) RestoreTargetState {
 	entries, _ := os.ReadDir(dir) // hasOnlyFolders meets the same error
 	if top, err := os.Stat(dir); err == nil && isClosedToOthers(top) && markedSnapshot(entries) != "" {

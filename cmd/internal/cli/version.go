@@ -20,7 +20,7 @@ const devVersion = "0.9.0-dev"
 var commit string
 
 // Version is the tag of the commit from which this program was built, without the v. For a commit without a tag it is
-// unreleased, followed by the commit's time and id, so that later versions sort after earlier ones:
+// devVersion, followed by the commit's time and id, so that later versions sort after earlier ones:
 // 0.9.0-dev+20261224030344.6372a63.
 var Version = version(commit, debug.ReadBuildInfo)
 

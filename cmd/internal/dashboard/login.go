@@ -49,8 +49,8 @@ func (s *Server) NewLoginLink() string {
 	return "/login/" + key
 }
 
-// redeemLink uses up the link with this key, and returns the secret of a new session. If needed is not "", password
-// must equal it; otherwise the secret is "". linkValid reports whether the link was valid.
+// redeemLink uses up the link with this key, and returns the secret of a new session. If wantPassword is not "",
+// password must equal it; otherwise the secret is "". linkValid reports whether the link was valid.
 func (d *loginStore) redeemLink(key, password, wantPassword string) (secret string, linkValid bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

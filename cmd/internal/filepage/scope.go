@@ -74,8 +74,8 @@ func (s RequestAccessScope) checkInScope(name string) error {
 	return err
 }
 
-// checkOpenedInScope repeats the checks of admit for an open file, because a name may have become a symbolic link
-// since.
+// checkOpenedInScope repeats the checks of checkInScope for an open file, because a name may have become a symbolic
+// link since.
 func (s RequestAccessScope) checkOpenedInScope(info fs.FileInfo) error {
 	if !s.History && isInSnapshot(info) {
 		return fs.ErrNotExist

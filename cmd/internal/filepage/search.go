@@ -58,7 +58,7 @@ type nameSearch struct {
 	listing      *dirListing
 	namesLeft    int      // names at which it may still look
 	pendingDirs  []string // directories
-	pendingBytes int      // in pending
+	pendingBytes int      // in pendingDirs
 }
 
 func (s *nameSearch) walk(ctx context.Context, top string) error {

@@ -148,7 +148,7 @@ func (s FlagValueSyntax) ApplyTo(f *pflag.FlagSet, names ...string) {
 	}
 }
 
-// SyntaxOf returns the kind of a flag, which may be nil.
+// SyntaxOf returns the syntax of a flag, which may be nil.
 func SyntaxOf(f *pflag.Flag) FlagValueSyntax {
 	if f != nil {
 		if v, ok := f.Value.(*normalizingFlagValue); ok {
@@ -174,7 +174,7 @@ func (v *normalizingFlagValue) Set(text string) error {
 // idFlags lists the flags whose number names something. There "12,345" is more likely a list.
 var idFlags = []string{"pid", "parent", "lease", "token"}
 
-// ApplyDefaultSyntaxes gives the switches and counts of c, and of all commands below it, their kinds.
+// ApplyDefaultSyntaxes gives the switches and counts of c, and of all commands below it, their syntaxes.
 func ApplyDefaultSyntaxes(c *cobra.Command) {
 	for _, set := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags()} {
 		set.VisitAll(func(f *pflag.Flag) {

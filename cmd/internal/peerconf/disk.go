@@ -53,8 +53,8 @@ func ParseDisk(text, base string) (spec admin.DiskAsk, err error) {
 	return spec, fault.WrapKind("disk", fault.Invalid, err)
 }
 
-// splitDisk cuts the size off DIR:SIZE. With letters, the colon of a drive letter belongs to DIR, and a letter alone
-// means the top of that drive.
+// splitDisk cuts the size off DIR:SIZE. With hasDriveLetters, the colon of a drive letter belongs to DIR, and a letter
+// alone means the top of that drive.
 func splitDisk(text string, hasDriveLetters bool) (dir, size string) {
 	dir = text
 	if i := strings.LastIndexByte(text, ':'); i >= 0 && !strings.ContainsAny(text[i:], `/\`) {

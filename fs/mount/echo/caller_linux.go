@@ -184,7 +184,7 @@ func (r *HelperRunner) stop() {
 	r.process = nil
 }
 
-// exchange sends an order, unless that is nil, and returns the next answer.
+// exchange sends a request, unless that is nil, and returns the next answer.
 func (p *helperProcess) exchange(ctx context.Context, request *stepRequest) (answer uint32, err error) {
 	err = p.conn.SetDeadline(time.Now().Add(stepTimeout))
 	defer context.AfterFunc(ctx, func() { p.conn.Close() })()

@@ -22,7 +22,7 @@ type stepRequest struct {
 	Token uint64 // see ActiveStep
 }
 
-// Main is dfs-echo. It carries out orders until its daemon has ended.
+// Main is dfs-echo. It carries out requests until its daemon has ended.
 func Main() error {
 	runtime.LockOSThread() // the daemon recognises the calls by their thread
 	_ = os.WriteFile("/proc/self/comm", []byte(processName), 0)

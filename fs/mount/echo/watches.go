@@ -29,7 +29,7 @@ type watchTracker struct {
 	watchesAll bool // every inode that the kernel knows counts as watched
 
 	watchedInodes   map[meta.Ino]bool
-	searchedAt      time.Time              // when the search for marks began
+	searchedAt      time.Time              // when the search for watches began
 	budgetUsedUntil time.Time              // when the searches so far fit into their share
 	newDirTimes     map[meta.Ino]time.Time // directories that have just got their event
 }

@@ -25,7 +25,7 @@ const (
 )
 
 // HandOver stops reading requests and sending notifies, for good. Run then ends without an unmount. While no request
-// runs, it calls settle, which must flush. After an error the mount is served as before.
+// runs, it calls flushAll, which must flush. After an error the mount is served as before.
 func (s *Server) HandOver(ctx context.Context, flushAll func(context.Context) error) error {
 	for timeout := quietFirstTimeout; ; timeout *= 2 {
 		gate, err := s.loop.halt()

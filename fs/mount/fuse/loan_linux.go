@@ -11,8 +11,8 @@ import (
 )
 
 // go-fuse copies every reply into one buffer. That would add a tenth to the cost of a sequential read, whose bytes are
-// in the read-ahead cache. So rawFS.Read leaves them out of the buffer, and the exchange sends them from where they
-// are.
+// in the read-ahead cache. So rawFS.Read leaves them out of the buffer, and the requestBuffer sends them from where
+// they are.
 
 // borrowedByBuffer has a *borrowedReadBytes for each READ that is between rawFS.Read and its reply. The key is the
 // address of its buffer.
@@ -26,7 +26,8 @@ type borrowedReadBytes struct {
 
 const outHeaderBytes = int(unsafe.Sizeof(fuse.OutHeader{}))
 
-// takeBorrowedBytes returns the loan of the READ that was answered into out, or nil. The caller must return it.
+// takeBorrowedBytes returns the borrowed bytes of the READ that was answered into out, or nil. The caller must return
+// them.
 func takeBorrowedBytes(out []byte) *borrowedReadBytes {
 	if l, ok := borrowedByBuffer.LoadAndDelete(&out[outHeaderBytes]); ok {
 		return l.(*borrowedReadBytes)

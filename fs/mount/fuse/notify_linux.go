@@ -42,7 +42,7 @@ func (n *kernelNotifier) addInFlight(delta int) (allowed bool) {
 }
 
 // stop ends all notifies for good, unless one is in the kernel now. It reports whether it did, and then calls
-// first before any notify is left out.
+// onStop before any notify is left out.
 func (n *kernelNotifier) stop(onStop func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -70,7 +70,7 @@ type workerScheduler struct {
 
 	stallTimerArmed     bool   // the timer will call checkStall
 	receivedCount       uint64 // number of requests so far
-	requestsAtLastCheck uint64 // value of requests at the last check
+	requestsAtLastCheck uint64 // value of receivedCount at the last check
 
 	pollsToSkip, nextPollsToSkip int // replies until the next poll; the pause after the next poll that finds nothing
 }

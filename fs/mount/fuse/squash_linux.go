@@ -38,7 +38,7 @@ type rootSquashFS struct {
 
 var _ fuse.RawFileSystem = (*rootSquashFS)(nil)
 
-// accessChecker is a request whose user is checked.
+// accessChecker checks the rights of the user of one request.
 type accessChecker struct {
 	fs         *vfs.FS
 	ctx        *requestCtx

@@ -61,7 +61,7 @@ type guardProcess struct {
 	lifeSocket  *os.File // the daemon's end of a socket; the process ends when it is closed
 	began       time.Time
 	exited      chan struct{} // closed when the process has ended
-	lastMessage string        // its last message; read it only after gone is closed
+	lastMessage string        // its last message; read it only after exited is closed
 }
 
 // New returns a guard of m without a process. program is the command that calls Main. Call StartProcess, then Run.

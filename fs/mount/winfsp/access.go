@@ -151,7 +151,7 @@ func (pf *pathFS) flagsOnDrive(st *meta.Inode) meta.WindowsFlags {
 	return st.Flags
 }
 
-// setFlags is the inverse of flags: the owner may write a file again that loses the attribute read-only.
+// setFlags is the inverse of shownFlags: the owner may write a file again that loses the attribute read-only.
 func (pf *pathFS) setFlags(path string, flags meta.WindowsFlags) error {
 	ino, err := pf.targetInode(path, noHandle)
 	if err != nil {

@@ -19,7 +19,7 @@ const pathCacheMax = 4096
 // inodeToPathCache remembers the paths of inodes. It is safe for concurrent use.
 type inodeToPathCache struct {
 	mu                sync.Mutex
-	current, previous map[meta.Ino]string             // when new is full, it replaces old
+	current, previous map[meta.Ino]string             // when current is full, it replaces previous
 	openPaths         map[meta.Ino]refCountedOpenPath // open files and directories, which a program may watch for days
 }
 

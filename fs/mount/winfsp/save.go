@@ -129,7 +129,7 @@ func (pf *pathFS) formerFileKey(p resolvedPath) foldedName {
 	return p.folded()
 }
 
-// formerFileAt returns the zero value unless a file has left the name of p shortly before born, or since then.
+// formerFileAt returns the zero value unless a file has left the name of p shortly before createdAt, or since then.
 func (pf *pathFS) formerFileAt(p resolvedPath, createdAt time.Time) formerFilePerms {
 	if v := pf.formerFiles.get(pf.formerFileKey(p)); createdAt.Sub(v.leftAt) < saveWindow {
 		return v

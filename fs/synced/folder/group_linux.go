@@ -8,14 +8,15 @@ import (
 	"dfs/fs/synced"
 )
 
-// newFileModeAndGroup has the rights of a new file or directory.
+// newFileModeAndGroup has the mode and the group of a new file or directory.
 type newFileModeAndGroup struct {
 	perm          uint32 // with which it is created
 	group         int    // that it gets then, or -1
 	groupOnlyPerm uint32 // bits that it gets only with that group
 }
 
-// chooseRights decides on them. If the source's group has more rights than everybody, no other group may get these.
+// chooseRights decides on the mode and group of a new file in dir. If the source's group has more rights than
+// everybody, no other group may get these.
 func (t *syscallDirTree) chooseRights(dir int, source synced.FileInfo) (newFileModeAndGroup, error) {
 	var st unix.Statx_t
 	err := ignoringEINTR(func() error {

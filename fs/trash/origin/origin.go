@@ -43,7 +43,7 @@ type RemovalTracker struct {
 	lastSweepAt    time.Time
 }
 
-// bulkDeleteOperation is one act.
+// bulkDeleteOperation is one removal as a user means it, such as an rm -r.
 type bulkDeleteOperation struct {
 	id                      uint32
 	startedAt, lastActiveAt time.Time
@@ -55,7 +55,7 @@ type bulkDeleteOperation struct {
 	dirs                    map[meta.Ino]*dirDeletionTally // from which it has removed names, and those above them
 }
 
-// dirDeletionTally is a directory of a removal.
+// dirDeletionTally counts the names that a removal has taken below one directory.
 type dirDeletionTally struct {
 	parent           *dirDeletionTally
 	firstRemoved     time.Time // when the first name below it was removed

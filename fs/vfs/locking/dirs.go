@@ -14,11 +14,11 @@ import (
 // lockedFileParents knows the directories of the files on which programs of this mount hold exclusive locks. It looks
 // them up only when it is asked, so a lock costs no read of the state.
 type lockedFileParents struct {
-	nonEmpty atomic.Bool // files is not empty
+	nonEmpty atomic.Bool // dirsByFile is not empty
 
 	mu             sync.Mutex // taken last
 	dirsByFile     map[meta.Ino][]meta.Ino
-	fileCountByDir map[meta.Ino]int    // how often a directory occurs in files
+	fileCountByDir map[meta.Ino]int    // how often a directory occurs in dirsByFile
 	staleFiles     map[meta.Ino]uint64 // files that may have other directories, each with the number of its last mark
 	lastMark       uint64
 }

@@ -58,7 +58,7 @@ type lostLockFence struct {
 	cacheClearedAt time.Time                              // when coverCache was last emptied
 }
 
-// Kinds of notes, which are the flags of ledger.FenceNote.
+// Kinds of facts, which are the flags of ledger.FenceNote.
 const (
 	factCandidate ledger.RecordFlags = iota + 1 // has the fenceCandidate; only in the ledger
 	factSession                                 // a session of this mount
@@ -77,7 +77,7 @@ type fenceLedgerFact struct {
 	record *ledger.Record
 }
 
-// factsMax limits the notes of a fence. Beyond it, the changes of its processes count as those of others.
+// factsMax limits the facts of a fence. Beyond it, the changes of its processes count as those of others.
 const factsMax = 1 << 17
 
 func (set *fenceSet) list() []*lostLockFence {

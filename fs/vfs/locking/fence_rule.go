@@ -15,7 +15,7 @@ import (
 // directories that others have changed since. Files that a covered process has created exclusively are exempt, and so
 // are their names.
 
-// fenceCheckedChange describes a change.
+// fenceCheckedChange describes a change that the fences must check.
 type fenceCheckedChange struct {
 	ino                meta.Ino         // it changes this inode, or gives it a name; may be 0
 	names              []meta.NameInDir // it adds, removes or replaces these
@@ -112,7 +112,7 @@ func (set *fenceSet) evaluate(f *lostLockFence, change fenceCheckedChange) (verd
 	return verdict, err
 }
 
-// locateInTree reports whether st is the directory top or one of its files, or else lies further down.
+// locateInTree reports whether st is the directory lockedDir or one of its files, or else lies further down.
 func locateInTree(v meta.View, st meta.Inode, lockedDir meta.Ino) (inside, below bool, err error) {
 	names := []meta.NameInDir{{Dir: st.FirstDir()}}
 	switch {
@@ -160,7 +160,7 @@ func (set *fenceSet) changedByOthers(f *lostLockFence, st meta.Inode) bool {
 func (set *fenceSet) noteChanged(f *lostLockFence, inos []meta.Ino) {
 	set.setFact(f, factSession, set.mount.Session(), 0)
 	for _, ino := range inos {
-		_ = set.mount.Newest(func(v meta.View) error { // without a note, the next change is refused
+		_ = set.mount.Newest(func(v meta.View) error { // without that fact, the next change is refused
 			st, err := v.Stat(ino)
 			if err == nil {
 				set.setFact(f, factChanged, uint64(ino), uint64(st.Ctime))

@@ -44,8 +44,8 @@ func (s disjointSets) join(a, b inodeOrProcessKey) {
 	}
 }
 
-// groupFiles divides the files of an attempt. The result others has those that no lock may protect. If the mount cannot
-// tell who uses a file, or where it is, all files are one group.
+// groupFiles divides the files of an attempt. The result unprotected has those that no lock may protect. If the mount
+// cannot tell who uses a file, or where it is, all files are one group.
 func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks, unprotected []meta.FileLocks) {
 	uses := m.listFileUses(attempt)
 	sets := disjointSets{}

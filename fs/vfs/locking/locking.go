@@ -27,10 +27,10 @@
 // are revoked. The next daemon of the same mount recovers the locks from the ledger (recover.go).
 //
 // The tree shows the lock order, outer first. It includes the mutexes of package vfs. A caller of the Manager may hold
-// a turn of vfs, but none of its mutexes, unless the method allows that.
+// a channel lock of vfs, but none of its mutexes, unless the method allows that.
 //
 //	lockRecovery.orphanEndMu         held while orphans are given up
-//	  the turns of vfs
+//	  the channel locks of vfs
 //	    lockRecovery.mu         may be held while the state is read
 //	      openFiles.mu and node.mu of vfs
 //	        lockRegistry.mu

@@ -34,13 +34,13 @@ const (
 	contentionBackoff = 10 * time.Second
 )
 
-// localGrantKey is one of the two independent kinds of locks on a file.
+// localGrantKey identifies one of the two independent kinds of locks on a file.
 type localGrantKey struct {
 	ino   meta.Ino
 	whole bool
 }
 
-// localGrantReservation is a file whose locks of one kind are granted here.
+// localGrantReservation is the reservation of a file whose locks of one kind are granted here.
 type localGrantReservation struct {
 	lock.Table                    // the locks granted here, without a queue; the session of their owners is 0
 	session         uint64        // in which it was made

@@ -297,7 +297,7 @@ func (q *Queue) activeEntries(yield func(*queueEntry) bool) {
 	}
 }
 
-// allEntries also yields the items that are away.
+// allEntries also yields the items that have left and will come back.
 func (q *Queue) allEntries(yield func(*queueEntry) bool) {
 	more := true
 	for e := range q.activeEntries {

@@ -14,7 +14,7 @@ import (
 	"dfs/sched/plane"
 )
 
-// keyCall is a call on a key: get, or set and cas with new. keyAnswer is its answer.
+// keyCall is a call on a key: get, or set and cas with newValue. keyAnswer is its answer.
 type keyCall struct{ action, key, oldValue, newValue string }
 type keyAnswer struct {
 	value        string // "-" if there is none

@@ -36,7 +36,7 @@ func Dial(dataDir string) *Remote {
 	return DialWith(func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, dataDir, SocketName) })
 }
 
-// DialWith is Dial for a daemon that dial reaches.
+// DialWith is like Dial, for a daemon that dial reaches.
 func DialWith(dial func(context.Context) (net.Conn, error)) *Remote {
 	return &Remote{rpc: localrpc.NewClient(localrpc.Options{
 		Host: "machine", Server: "daemon", Slow: "cluster", Conns: connsMax, AnswerMax: answerBytesMax,

@@ -13,7 +13,7 @@ import (
 // orphans, and kills them before it ends. The other layers apply where the machine has them. They guard against
 // mistakes, but not against attacks: the program can reach its user's sockets.
 
-// bareScript is buildScript for a bare sandbox.
+// bareScript is like buildScript, for a bare sandbox.
 func (s *Spec) bareScript(abi int) *syscallScript {
 	script := newScript()
 	script.programPID = script.newCell(-1)

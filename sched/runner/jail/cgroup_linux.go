@@ -27,7 +27,7 @@ import (
 // without controllers, which can still freeze, kill and count CPU time.
 type cgroupHierarchy struct {
 	unifiedDir         string // version 2
-	hasControllers     bool   // unified has the controllers for memory and processes
+	hasControllers     bool   // unifiedDir has the controllers for memory and processes
 	memoryDir, pidsDir string // version 1
 }
 
@@ -126,7 +126,7 @@ func (h cgroupHierarchy) removeStaleGroups() {
 type controlGroup struct {
 	unifiedDir, memoryDir, pidsDir string
 	hasLimits                      bool
-	startedInside                  bool // the first process began in unified
+	startedInside                  bool // the first process began in unifiedDir
 }
 
 var groupCounter atomic.Int64

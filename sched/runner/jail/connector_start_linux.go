@@ -21,7 +21,7 @@ const (
 // So a dynamic binary is started early, before the root changes.
 type connectProxyLauncher struct {
 	startEarly        bool
-	parentFD, childFD int // process 1's descriptors of a pair of sockets, if early is set
+	parentFD, childFD int // process 1's descriptors of a pair of sockets, if startEarly is set
 	binaryFD          syscallResultSlot
 	callsMemFD        syscallResultSlot // becomes callsFD
 }

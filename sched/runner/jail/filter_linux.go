@@ -21,7 +21,7 @@ type syscallRule struct {
 	mask         uint32
 	values       []uint32
 	negated      bool
-	socketTypes  []uint32 // of sockets: for AF_UNIX, the next argument must be one of them
+	socketTypes  []uint32 // for AF_UNIX, the next argument must be one of them
 	viaConnector bool     // the connector decides: see serveConnects
 }
 
@@ -136,7 +136,7 @@ func assembleFilter(arch uint32, calls []syscallRule) ([]bpf.RawInstruction, err
 	return bpf.Assemble(program)
 }
 
-// kernelFilter is assembleFilter for this machine, in the kernel's form.
+// kernelFilter calls assembleFilter for this machine, and returns the result in the kernel's form.
 func kernelFilter(calls []syscallRule) ([]unix.SockFilter, error) {
 	arch, ok := map[string]uint32{"amd64": unix.AUDIT_ARCH_X86_64, "arm64": unix.AUDIT_ARCH_AARCH64}[runtime.GOARCH]
 	if !ok {

@@ -33,7 +33,7 @@ type exitReport struct {
 	step     uint32 // that has failed
 	errno    int32  // 0: the program has run
 	code     int32
-	fileHead [256]byte // of a file that could not be executed; the kernel reads no more of it
+	fileHead [256]byte // the first bytes of a file that could not be executed; the kernel reads no more of it
 
 	leftFiles, scratchFull bool // see ExitInfo
 }
@@ -64,7 +64,7 @@ var pid1 struct {
 	signalInfo      unix.SignalfdSiginfo
 	notif           seccompNotif
 	refusalResponse seccompResponse
-	childPIDText    [4096]byte // of children
+	childPIDText    [4096]byte // the content of /proc/thread-self/children
 }
 
 //go:nosplit
@@ -95,7 +95,7 @@ func exit(code uintptr) {
 }
 
 // prepareRecvmsg prepares pid1.message for a recvmsg call that reads bytes to an address, and descriptors to
-// pid1.rights.
+// pid1.passedFDs.
 //
 //go:nosplit
 //go:norace
@@ -408,7 +408,7 @@ func supervise() {
 	}
 }
 
-// reap returns a process that has ended, with its status in pid1.status. The result is not positive if none has.
+// reap returns a process that has ended, with its status in pid1.waitStatus. The result is not positive if none has.
 //
 //go:nosplit
 //go:norace

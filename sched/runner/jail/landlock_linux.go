@@ -32,7 +32,7 @@ func rulesetAttrFor(abi int) (r rulesetAttr) {
 type landlockRuleset struct {
 	script      *syscallScript
 	fd          syscallResultSlot
-	knownRights uint64 // that the kernel knows
+	knownRights uint64 // the rights that the kernel knows
 }
 
 func (s *syscallScript) newRuleset(abi int) landlockRuleset {

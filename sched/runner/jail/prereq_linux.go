@@ -11,7 +11,7 @@ import (
 	"dfs/sched/runner/prereq"
 )
 
-// hostFeatureReader is this machine.
+// hostFeatureReader reads the features of this machine.
 type hostFeatureReader struct{}
 
 var _ prereq.HostFeatureReader = hostFeatureReader{}

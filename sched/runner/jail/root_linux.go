@@ -274,7 +274,7 @@ func (s *syscallScript) openDir(dir any, name string) syscallStepHandle {
 	return s.call(unix.SYS_OPENAT2, dir, name, s.putBytes(bytesOf(noLinks)), unix.SizeofOpenHow)
 }
 
-// describeBind is describe for the steps of a bind.
+// describeBind is like describe, for the steps of a bind.
 func (s *syscallScript) describeBind(b Bind, purpose string) {
 	s.nextStepError = func(errno unix.Errno) error {
 		if errno == unix.ELOOP {

@@ -46,7 +46,7 @@ type Sandbox struct {
 	cpuUsed atomic.Int64 // nanoseconds of CPU time at the last reading
 
 	done     chan struct{}
-	exitInfo ExitInfo // valid once ended is closed
+	exitInfo ExitInfo // valid once done is closed
 }
 
 // helperThreads is the number of threads that process 1 and the connector may need.

@@ -47,8 +47,8 @@ func (b *Sandbox) withLiveJob(f func(*jobObject) error) error {
 	return f(b.job)
 }
 
-// Start starts s. Memory and processes are limited; files and network are not, so Spec.Weaker must be set. The program
-// sees directories at their paths on this machine, not at Bind.Inside.
+// Start starts a sandbox. Memory and processes are limited; files and network are not, so Spec.Weaker must be set. The
+// program sees directories at their paths on this machine, not at Bind.Inside.
 func Start(_ string, spec Spec, pipes Pipes) (*Sandbox, error) {
 	const op = "sandbox"
 	switch {

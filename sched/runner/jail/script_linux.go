@@ -19,7 +19,7 @@ type syscallStep struct {
 	nr              uint16
 	addressArgs     uint8             // bit i: args[i] is an offset in the data, and the call gets the address
 	cellArgs        uint8             // bit i: args[i] is the offset of a cell, and the call gets its value
-	toleratedErrnos [4]uint8          // errors that lead to the step otherwise; any other error ends the sandbox
+	toleratedErrnos [4]uint8          // errors that lead to nextOnError; any other error ends the sandbox
 	result          syscallResultSlot // gets the result of a successful call; 0: none
 	nextOnSuccess   uint32            // step after a successful call
 	nextOnError     uint32
@@ -35,18 +35,18 @@ const anyError = 255 // in syscallStep.toleratedErrnos
 
 // syscallScriptHeader precedes a script. The steps, the offsets of the pointers and the data follow in that order.
 type syscallScriptHeader struct {
-	stepCount, pointerCount, dataBytes uint32            // their numbers
-	programPID, connectorPID           syscallResultSlot // their processes; not positive if there is none
+	stepCount, pointerCount, dataBytes uint32            // the sizes of the three parts
+	programPID, connectorPID           syscallResultSlot // not positive if there is none
 	sigchldFD                          syscallResultSlot // descriptor that reports SIGCHLD
 	// descriptor that gets the program's connect calls; -1: there is none
 	connectListenerFD int32
 	// first of the steps that start the connector; 0: it cannot be started late
 	connectorStep         uint32
 	abandonStep           uint32            // first of the steps that fail the calls of a connector that has ended
-	measureStep           uint32            // first of the steps that set sizeAfter and room
+	measureStep           uint32            // first of the steps that set sizeAfter and freeBlocks
 	sizeBefore, sizeAfter syscallResultSlot // see measureScratch
 	freeBlocks            syscallResultSlot // see measureFreeBlocks
-	childListFD           syscallResultSlot // descriptor that lists them in a bare sandbox; otherwise 0
+	childListFD           syscallResultSlot // descriptor that lists the children in a bare sandbox; otherwise 0
 }
 
 // syscallDataOffset is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.

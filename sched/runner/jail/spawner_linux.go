@@ -23,7 +23,7 @@ const (
 )
 
 // spawnRequest asks the spawner for a process. It comes with descriptors: the socket of process 1, the directory of its
-// control group of version 2 if unified is set, and the files "tasks" of its control groups of version 1.
+// control group of version 2 if hasCgroup2 is set, and the files "tasks" of its control groups of version 1.
 type spawnRequest struct {
 	namespaces uint64
 	hasCgroup2 bool

@@ -28,7 +28,7 @@ const (
 	pollInterval        = time.Minute // between two scans where there are no events
 )
 
-// daemonClient is the peer whose mount has a folder. That peer may stop and start at any time.
+// daemonClient talks to the peer whose mount has a folder. That peer may stop and start at any time.
 type daemonClient struct {
 	driveDir string
 
