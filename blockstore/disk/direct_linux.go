@@ -48,8 +48,8 @@ func (f hangDetectingFile) ReadDirect(p []byte, off int64) bool {
 	return f.file.ReadDirect(p, off)
 }
 
-// readAligned reads n bytes at off in whole units, into a part of b, which has AlignSlack more. It returns that part,
-// or nil if the file is too short.
+// readAligned reads n bytes at off in whole units, into a part of b, which has AlignSlack more. It returns those n
+// bytes, or nil if the file is too short.
 func readAligned(fd int, b []byte, off int64, n, unit int) ([]byte, error) {
 	skip := int(off % int64(unit))
 	b = b[-uintptr(unsafe.Pointer(&b[0]))%sector:]

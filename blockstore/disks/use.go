@@ -14,8 +14,9 @@ const inUseWindow = 30 * time.Second
 // UsableCount returns the number of disks that work.
 func (s *Store) UsableCount() int { return len(s.layout.Load().usable) }
 
-// DiskOf returns the number of the usable disk that has an extent, or 0 if none has. Directories in one file system
-// share a number. It serves only to spread reads: the numbers change when a disk comes or goes.
+// DiskOf returns the number of the usable disk that has an extent. If none has, it returns 0, as for the first disk.
+// Directories in one file system share a number. It serves only to spread reads: the numbers change when a disk comes
+// or goes.
 func (s *Store) DiskOf(ctx context.Context, id blockstore.ID) int {
 	usable := s.layout.Load().usable
 	for i := len(usable) - 1; i > 0; i-- {

@@ -31,7 +31,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // recordHeader is the fixed part of a record. Runs and sums follow it.
 //
 //	 0 magic 4 | format 1 | kind 1 | flags 2 | segment 8 | offset 8 | seq 8 | cluster 16 | extent 16
-//	64 inode 8 | file offset 8 | session 8 | time 8 | blocks 4 | heldBlocks 4 | runs 4 | key 4 | from 8 | meta sum 4 | sum 4
+//	64 inode 8 | file offset 8 | session 8 | time 8 | blocks 4 | held 4 | runs 4 | key 4 | from 8 | meta sum 4 | sum 4
 //
 // All numbers are little-endian. Flags are zero; they are reserved for compression. In the record of a sealed extent,
 // whose key is not zero, the blocks follow the sums directly, and the zeros up to the next record come last: so a small

@@ -25,7 +25,8 @@ func (s syncSite) String() string { return fmt.Sprintf("%s (line %d)", s.name, s
 var (
 	storage     = regexp.MustCompile(`^(blockstore|cluster|fs)(/|$)`)
 	testSupport = regexp.MustCompile(`(test|/sim|/faulty)$`)
-	syncName    = regexp.MustCompile(`^(Sync(Each|Locations|Answering|Patiently)?|Refresh|Fsync|Fdatasync|Syncfs)$`)
+	syncName    = regexp.MustCompile(
+		`^(Sync(Each|Locations|ResponsivePeers|Deferred)?|Refresh|Fsync|Fdatasync|Syncfs)$`)
 )
 
 // switchName is the environment variable with the name of the removed site.

@@ -52,7 +52,8 @@ func storeLine(store syncer.FolderStore) string {
 
 // ensureService returns the unit that keeps the folders, if there is one, and says in words what the user can rely on.
 func ensureService(ctx context.Context, store syncer.FolderStore, install bool) (unit, note string) {
-	const manualRunNote = "Changes travel only while \"dfsctl sync run\" runs: add it to the programs that start at login."
+	const manualRunNote = "Changes travel only while \"dfsctl sync run\" runs: " +
+		"add it to the programs that start at login."
 	service := syncService()
 	if !install {
 		return "", "No service was installed. " + manualRunNote

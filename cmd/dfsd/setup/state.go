@@ -37,7 +37,7 @@ type machineState struct {
 	hasPendingToken   bool     // an earlier run has left a token
 	serviceEnabled    bool     // the service starts by itself
 	lingerEnabled     bool     // also without a login
-	envVarNames       []string // names of the DFS_* envVarNames that `dfsd service install` would store
+	envVarNames       []string // names of the DFS_* variables that `dfsd service install` would store
 	missingPrograms   []string // programs that are not installed
 	hasPassword       bool     // restic's variables have one
 	ntfyAddress       string   // a new secret address for alerts

@@ -41,7 +41,7 @@ type Item struct {
 	ID       string // unique among the items of one queue
 	Seq      int    // position in the trace, or order of submission: the last tie-break
 	Arrival  int64
-	Burst    int64 // ticks left of this CPU burst, known or estimated; Charge lowers it to 0 at least
+	Burst    int64 // ticks left of this CPU burst, known or estimated; Charge lowers it, but not below 0
 	Priority int   // tickets for lottery and stride (0 counts as 1), nice for cfs and eevdf
 }
 

@@ -17,8 +17,8 @@ const combineBackoff = 10 * time.Second
 const combinedBytesMax = 256 << 10
 
 // CombineOps wraps daemon so that Propose combines ops. While one Finish is being proposed, further Finish ops wait,
-// and are then proposed as one FinishAll. Submit ops are combined in the same way. An op that finds no other op under
-// way is proposed at once.
+// and are then proposed as one FinishAll. Submit ops without a Key are combined in the same way. An op that finds no
+// other op under way is proposed at once.
 func CombineOps(daemon Daemon) Daemon {
 	return &proposalBatchingClient{Daemon: daemon,
 		finishBatcher: proposalBatcher{daemon: daemon, combine: combineFinishes},
