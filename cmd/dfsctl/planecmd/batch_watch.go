@@ -28,6 +28,8 @@ type batchTaskOutcome struct {
 	ID       string        `json:"id,omitempty"`
 	State    string        `json:"state"`
 	ExitCode *int          `json:"exit_code"` // as that of "dfsctl run"; null unless the task has ended
+
+	Restarted bool `json:"restarted,omitempty"` // it has had more than one attempt
 }
 
 // batchWatcher collects the results of a batch as its tasks end, and shows the progress.
@@ -132,6 +134,7 @@ func (b *batchWatcher) reportEnded(t control.TaskInfo) (err error) {
 
 	r := b.markEnded(t.ID)
 	r.ExitCode = new(exitCode(t))
+	r.Restarted = hasRestarted(t)
 	b.setState(r, t.State)
 	if t.Error != "" && t.State != "cancelled" {
 		fmt.Fprintln(b.cmd.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
@@ -160,6 +163,7 @@ func (b *batchWatcher) formatCounts(states ...string) string {
 // which nothing is known.
 func (b *batchWatcher) summarize(w io.Writer, missing int) error {
 	b.clearProgress()
+	defer printNote(b.cmd, restartNote(b.results))
 	if cli.WantsJSON(b.cmd) {
 		return cli.PrintResult(b.cmd, map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing},
 			nil)

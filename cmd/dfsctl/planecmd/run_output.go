@@ -40,6 +40,7 @@ func (x *SubcommandFactory) showTasks(c *cobra.Command, ids []string, req *contr
 		c.SetOut(out)
 		err = cli.PrintResult(c, endedTasksDoc(ended), nil)
 	}
+	printNote(c, restartNoteForTasks(ended))
 	x.printTaskNotes(c, req, v)
 	return exitWith(code, err)
 }
