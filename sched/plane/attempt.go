@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -88,8 +89,14 @@ func (o *Take) apply(m *stateMutator) (Result, error) {
 func idName(id uint64) string { return string(binary.BigEndian.AppendUint64(nil, id)) }
 
 func (m *stateMutator) saveAttempt(t *Task) {
-	m.save(key(keyAttempt, t.ID), &Attempt{ID: t.ID, Token: t.Token, Session: t.Session, Peer: t.Peer,
-		Terminal: t.HasTerminal(), Cancelled: t.Cancelled || t.Moving, Stopped: t.Stopped})
+	attempt := Attempt{ID: t.ID, Token: t.Token, Session: t.Session, Peer: t.Peer,
+		Terminal: t.HasTerminal(), Cancelled: t.Cancelled || t.Moving, Stopped: t.Stopped}
+	if m.hasLevel(level.WayBack) {
+		attempt.CPUs = t.CPUs
+		attempt.Memory = t.Memory
+		attempt.PID = t.PID
+	}
+	m.save(key(keyAttempt, t.ID), &attempt)
 	m.notifyTopic(TopicTasks)
 }
 

@@ -19,7 +19,8 @@ var update = flag.Bool("update", false, "write the golden encodings anew; only b
 
 const goldenEncodings = "testdata/encodings.txt"
 
-// fill gives every exported field of v a value of its own, so that each shows in the encoding.
+// fill gives every exported field of v a value of its own, so that each shows in the encoding. It leaves out the fields
+// that a later level has added.
 func fill(v reflect.Value, n *int) {
 	*n++
 	switch v.Kind() {
@@ -28,7 +29,7 @@ func fill(v reflect.Value, n *int) {
 		fill(v.Elem(), n)
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if v.Type().Field(i).IsExported() {
+			if field := v.Type().Field(i); field.IsExported() && field.Tag.Get("level") == "" {
 				fill(v.Field(i), n)
 			}
 		}

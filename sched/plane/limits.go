@@ -66,6 +66,7 @@ const (
 	ReadsMax            = 100
 	ResultsMax          = 1_000 // results that can be used again
 	cacheKeyMax         = 64
+	CPUsMax             = 4_096
 	RetriesMax          = 100
 	PriorityMax         = 1_000_000
 	LostMax             = 5 // lost attempts after which a task fails, because it may be the reason why peers die

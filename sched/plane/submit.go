@@ -30,6 +30,9 @@ func (o *Submit) fields(f *wire.FieldCodec) {
 }
 
 func (o *Submit) level() uint32 {
+	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.NeedsWayBack() }) {
+		return level.WayBack
+	}
 	usesNewFeature := func(s Spec) bool { return s.ChosenPeer() != "" || s.Runtime != s.PlainRuntime() }
 	if slices.ContainsFunc(o.Tasks, usesNewFeature) {
 		return level.Everyday

@@ -131,6 +131,10 @@ type Spec struct {
 	// TrustCache is --cached: the submitter promises that the result depends only on what is in the digest.
 	TrustCache bool     `json:"Certain"`
 	Like       []uint64 // keys under which the run times of similar tasks are stored, the most specific first
+
+	// The fields below need level.WayBack: see extension.go.
+
+	CPUs uint64 `json:",omitempty" level:"24"` // slots of one peer that the task takes; 0: not given, so one
 }
 
 func (s *Spec) fields(f *wire.FieldCodec) {
@@ -164,11 +168,14 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &s.Index)
 	wire.Uints(f, &s.Parent)
 	wire.CopiedBytes(f, &s.Same, cacheKeyMax)
-	wire.Bools(f, &s.TrustCache)
+	extended := extensibleBool(f, &s.TrustCache, s.NeedsWayBack())
 	wire.List(f, &s.Like, similarityHashesMax, func(v *uint64) { wire.Uints(f, v) })
 
 	wire.Uints(f, &s.Input)
 	peerBlocksFields(f, &s.Near)
+	if extended {
+		s.extensionFields(f)
+	}
 }
 
 // check returns an error if s is invalid. It makes only the checks that need no access to the replicated state.
@@ -181,6 +188,9 @@ func (s *Spec) check() error {
 	if s.Retries > RetriesMax || s.Priority < -PriorityMax || s.Priority > PriorityMax {
 		return fault.New("task", fault.Invalid, "at most %d retries are allowed, and priorities from -%d to %d",
 			RetriesMax, PriorityMax, PriorityMax)
+	}
+	if s.CPUs > CPUsMax {
+		return fault.New("task", fault.Invalid, "a task has at most %d CPUs", CPUsMax)
 	}
 	if s.Home == "" {
 		return fault.New("task", fault.Invalid, "the submitting peer is missing")
@@ -358,6 +368,9 @@ type Ready struct {
 	Near     []PeerBlocks // the peers that store most of the input's blocks
 	Terminal bool         // it has a terminal
 
+	CPUs   uint64 `level:"24"` // as in Spec
+	Parent uint64 `level:"24"` // as in Spec
+
 	sortKey []byte // its position among all ready tasks
 }
 
@@ -370,7 +383,9 @@ func (r *Ready) fields(f *wire.FieldCodec) {
 	amountFields(f, &r.Claims)
 	wire.Uints(f, &r.Input)
 	peerBlocksFields(f, &r.Near)
-	wire.Bools(f, &r.Terminal)
+	if extensibleBool(f, &r.Terminal, r.CPUs > 0 || r.Parent > 0) {
+		wire.Uints(f, &r.CPUs, &r.Parent)
+	}
 }
 
 // OnDrive reports whether a task needs a peer that has mounted the drive. The Spec of a confidential task has no paths
@@ -399,6 +414,10 @@ type Attempt struct {
 	Cancelled bool // the peer must stop the program, because the task was cancelled or is moving to another peer
 	Stopped   bool // the peer must freeze the program, because the task got the signal STOP
 	Terminal  bool // it has a terminal
+
+	CPUs   uint64 `level:"24"` // as in Spec
+	Memory int64  `level:"24"` // bytes that the attempt reserves
+	PID    uint64 `level:"24"` // as in Task
 }
 
 func (a *Attempt) fields(f *wire.FieldCodec) {
@@ -406,5 +425,9 @@ func (a *Attempt) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &a.Token)
 	wire.Uints(f, &a.Session)
 	wire.String(f, &a.Peer, OwnerMax)
-	wire.Bools(f, &a.Cancelled, &a.Stopped, &a.Terminal)
+	wire.Bools(f, &a.Cancelled, &a.Stopped)
+	if extensibleBool(f, &a.Terminal, a.CPUs > 0 || a.Memory > 0 || a.PID > 0) {
+		wire.Uints(f, &a.CPUs, &a.PID)
+		wire.Ints(f, &a.Memory)
+	}
 }

@@ -394,8 +394,11 @@ func (w *world) tasksHold(tokens map[uint64]uint64) {
 			}
 		case t.State == TaskRunning:
 			running++
-			if !slices.Contains(attempts, Attempt{t.ID, t.Token, t.Session, t.Peer, t.Cancelled, t.Stopped,
-				t.HasTerminal()}) || tokens[t.ID] != t.Token {
+			isListed := func(a Attempt) bool {
+				return a == Attempt{t.ID, t.Token, t.Session, t.Peer, t.Cancelled, t.Stopped, t.HasTerminal(), t.CPUs,
+					a.Memory, a.PID} // the last two depend on the level
+			}
+			if !slices.ContainsFunc(attempts, isListed) || tokens[t.ID] != t.Token {
 				w.t.Fatalf("its peer does not know of %+v", t)
 			}
 		default:
