@@ -40,7 +40,7 @@ type Job struct {
 	ProgramEnvironment
 
 	Limits   Limits
-	Grace    time.Duration   // between TERM and KILL after Limits.Time; 0 is defaultGrace, below 0 is none
+	Grace    time.Duration   // until KILL, after Limits.Time or the program's end; 0: defaultGrace, below 0: none
 	Network  bool            // allow the machine's network, including its loopback services
 	Weaker   bool            // allow this machine to lack a layer of the sandbox
 	Trusted  bool            // allow it to lack any, also the namespaces; As must be the user of this process

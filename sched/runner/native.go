@@ -59,6 +59,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 		Weaker:   job.Weaker,
 		Memory:   job.Limits.Memory, Scratch: job.Limits.Memory / 2, Processes: job.Limits.Processes,
 	}
+	spec.OnLinger = p.beginLinger
 	spec.Binds = slices.Clone(job.Binds)
 	if r.opts.Further != nil {
 		spec.Further = r.opts.Further()
@@ -132,6 +133,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 		explainLimits(&out, &spec, exit, string(p.lastOutput))
 	}
 
+	p.noteKilledProcesses(exit)
 	if spec.Bare != "" && string(spec.Dir) == home {
 		exit.LeftFiles = attemptDir(spec.Bare).hasFiles()
 	}

@@ -38,6 +38,9 @@ type Process struct {
 	outputBytes  int64         // bytes passed on
 	terminal     *os.File      // our end of its terminal, or nil
 
+	lingerEnd    time.Duration // wall time until which the group of an ended program may run; 0 before its end
+	lingerIsOver bool
+
 	lastOutput []byte // at most lastOutputMax bytes; guarded by mu while the program runs
 }
 
@@ -257,7 +260,7 @@ func (p *Process) attach(procs processControl) {
 	defer p.mu.Unlock()
 	p.procs = procs
 	switch {
-	case p.killCause != Exited:
+	case p.killCause != Exited || p.lingerIsOver:
 		procs.Kill()
 	case p.frozen:
 		procs.Freeze()
@@ -277,16 +280,29 @@ func (p *Process) detach() bool {
 	return p.killCause == Exited
 }
 
+func (p *Process) wallTimeLocked() time.Duration {
+	if p.frozen {
+		return p.wallTime
+	}
+	return p.wallTime + time.Since(p.runningSince)
+}
+
 // watchLimits ends the attempt at its limits of time.
 func (p *Process) watchLimits(programDone <-chan struct{}) {
 	for {
 		p.mu.Lock()
-		wallTime := p.wallTime
-		if !p.frozen {
-			wallTime += time.Since(p.runningSince)
+		limits := p.job.Limits
+		lingers := p.lingerEnd != 0
+		if lingers {
+			limits.Time = min(limits.Time, p.lingerEnd)
 		}
-		wait, cause := checkLimits(p.job.Limits, wallTime, p.cpuLocked(), p.frozen)
+		wait, cause := checkLimits(limits, p.wallTimeLocked(), p.cpuLocked(), p.frozen)
 		p.mu.Unlock()
+
+		if lingers && cause != Exited {
+			p.endLinger()
+			return
+		}
 
 		switch cause {
 		case TimedOut:

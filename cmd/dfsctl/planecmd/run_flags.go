@@ -54,7 +54,7 @@ func (f *taskFlags) register(c *cobra.Command) {
 	flags.Uint64Var(&req.Retries, "retries", 0, "how often to try again after a failure, with growing pauses")
 	f.addTextFlag(flags, "timeout", "", "how long it may run; exit code 124 if it takes longer (default: no limit)",
 		parseInto(&req.Timeout, parseOptionalDuration))
-	f.addTextFlag(flags, "grace", "", "time between SIGTERM and SIGKILL when it has to end (default: 10s)",
+	f.addTextFlag(flags, "grace", "", "time until SIGKILL, after SIGTERM or the program's end (default: 10s)",
 		func(text string) error {
 			d, err := parseOptionalDuration(text)
 			req.Grace = d

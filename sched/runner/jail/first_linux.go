@@ -28,7 +28,7 @@ type spawnResultMessage struct {
 	dynamicBinary bool // the binary needs a dynamic linker
 }
 
-// exitReport says how the program ended, or why it never started. Only the first report counts.
+// exitReport says how the program ended, or why it never started. A later report replaces one that has no errno.
 type exitReport struct {
 	step     uint32 // that has failed
 	errno    int32  // 0: the program has run
@@ -36,7 +36,17 @@ type exitReport struct {
 	fileHead [256]byte // the first bytes of a file that could not be executed; the kernel reads no more of it
 
 	leftFiles, scratchFull bool // see ExitInfo
+	remaining              remainder
 }
+
+// remainder says which processes the program has left behind.
+type remainder uint8
+
+const (
+	nothingRemains remainder = iota
+	groupRemains             // its process group is not empty yet, and another report follows when it is
+	daemonsRemain            // only processes of other groups, which the runner names and then kills
+)
 
 // fdPassingMessage is a control message with descriptors.
 type fdPassingMessage struct {
@@ -58,7 +68,7 @@ var pid1 struct {
 	signalMask      uint64
 	defaultAction   [4]uint64 // struct sigaction with SIG_DFL
 	pollFDs         [3]unix.PollFd
-	zeroTimeout     unix.Timespec
+	timeout         unix.Timespec
 	waitStatus      uint32
 	signal          byte
 	signalInfo      unix.SignalfdSiginfo
@@ -152,7 +162,9 @@ func spawn(req *spawnRequest, fds []int32) {
 		initProcess1(socket, fds)
 		loadScript()
 		runSteps(0)
-		supervise()
+		if supervise() {
+			reportGroupEnd()
+		}
 		if pid1.childListFD != 0 {
 			killChildren(uintptr(*cellValue(pid1.childListFD)))
 		}
@@ -317,12 +329,11 @@ func sendReport() {
 }
 
 // supervise reaps processes, delivers signals to the program's process group, and starts the connector when it is
-// needed. It returns when the program has ended, and all other processes of the sandbox are then killed. After
-// TERM it also waits until the group is empty: a shell without a trap dies at once, but its command still needs time.
+// needed. It returns true when the program has ended and its group is empty, and false if the runner has gone.
 //
 //go:nosplit
 //go:norace
-func supervise() {
+func supervise() bool {
 	group := uintptr(-*cellValue(pid1.programPID))
 	connector := cellValue(pid1.connectorPID)
 	runnerPoll := &pid1.pollFDs[0]
@@ -334,21 +345,26 @@ func supervise() {
 	childPoll.Events = unix.POLLIN
 	connectPoll.Events = unix.POLLIN
 
-	for programEnded, gotTerm, connectorFailed := false, false, false; ; {
+	for programEnded, connectorFailed := false, false; ; {
 		connectPoll.Fd = pid1.connectListenerFD
 		if *connector > 0 {
 			connectPoll.Fd = -1
 		}
-		timeout := uintptr(0)
-		if connectorFailed {
-			timeout = uintptr(unsafe.Pointer(&pid1.zeroTimeout))
+		timeout := uintptr(unsafe.Pointer(&pid1.timeout))
+		switch {
+		case connectorFailed:
+			pid1.timeout.Nsec = 0
+		case programEnded: // no signal tells that a process has left the group
+			pid1.timeout.Nsec = groupPollNanos
+		default:
+			timeout = 0
 		}
 
 		if _, errno := rawSyscall(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&pid1.pollFDs)), 3, timeout,
 			0); errno == unix.EINTR {
 			continue
 		} else if errno != 0 {
-			return
+			return false
 		}
 
 		switch {
@@ -366,16 +382,15 @@ func supervise() {
 
 		if runnerPoll.Revents != 0 {
 			if n, _ := rawSyscall(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&pid1.signal)), 1, 0); n != 1 {
-				return // the runner has gone
+				return false
 			}
-			gotTerm = gotTerm || pid1.signal == byte(unix.SIGTERM)
 			if _, errno := rawSyscall(unix.SYS_KILL, group, uintptr(pid1.signal), 0, 0); errno != 0 && !programEnded {
 				// A bare program has not made its group yet.
 				rawSyscall(unix.SYS_KILL, -group, uintptr(pid1.signal), 0, 0)
 			}
 		}
 
-		if childPoll.Revents == 0 {
+		if childPoll.Revents == 0 && !programEnded {
 			continue
 		}
 		rawSyscall(unix.SYS_READ, uintptr(childPoll.Fd), uintptr(unsafe.Pointer(&pid1.signalInfo)),
@@ -391,24 +406,61 @@ func supervise() {
 				if pid1.waitStatus&0x7f != 0 {
 					pid1.report.code = 128 + int32(pid1.waitStatus&0x7f)
 				}
-
-				runSteps(pid1.measureStep)
-				pid1.report.leftFiles = *cellValue(pid1.sizeAfter) > *cellValue(pid1.sizeBefore)
-				pid1.report.scratchFull = *cellValue(pid1.freeBlocks) == 0
-				sendReport()
 				programEnded = true
 			}
 		}
 
-		if programEnded {
-			if _, errno := rawSyscall(unix.SYS_KILL, group, 0, 0, 0); errno != 0 || !gotTerm {
-				return
-			}
+		if !programEnded {
+			continue
+		}
+		if _, errno := rawSyscall(unix.SYS_KILL, group, 0, 0, 0); errno != 0 {
+			return true
+		}
+		if pid1.report.remaining != groupRemains {
+			reportEnd(groupRemains)
 		}
 	}
 }
 
-// reap returns a process that has ended, with its status in pid1.waitStatus. The result is not positive if none has.
+const groupPollNanos = 20_000_000
+
+//go:nosplit
+//go:norace
+func reportEnd(remaining remainder) {
+	runSteps(pid1.measureStep)
+	pid1.report.leftFiles = *cellValue(pid1.sizeAfter) > *cellValue(pid1.sizeBefore)
+	pid1.report.scratchFull = *cellValue(pid1.freeBlocks) == 0
+	pid1.report.remaining = remaining
+	sendReport()
+}
+
+// reportGroupEnd sends the last report. If daemons remain, it returns only when the runner has seen them.
+//
+//go:nosplit
+//go:norace
+func reportGroupEnd() {
+	if connector := *cellValue(pid1.connectorPID); connector > 0 {
+		rawSyscall(unix.SYS_KILL, uintptr(connector), uintptr(unix.SIGKILL), 0, 0)
+		rawSyscall(unix.SYS_WAIT4, uintptr(connector), 0, 0, 0)
+	}
+
+	child := reap()
+	for child > 0 {
+		child = reap()
+	}
+	if child < 0 {
+		reportEnd(nothingRemains)
+		return
+	}
+
+	reportEnd(daemonsRemain)
+	for n := uintptr(1); n == 1; {
+		n, _ = rawSyscall(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&pid1.signal)), 1, 0)
+	}
+}
+
+// reap returns a process that has ended, with its status in pid1.waitStatus. The result is 0 if none has, and negative
+// if there is no child at all.
 //
 //go:nosplit
 //go:norace

@@ -197,7 +197,8 @@ func (s *syscallScript) execute(argv, env []string) {
 // toExitInfo explains a report of process 1. stepErrors are those of its script.
 func (r *exitReport) toExitInfo(stepErrors []func(unix.Errno) error) ExitInfo {
 	if r.errno == 0 {
-		return ExitInfo{Code: int(r.code), LeftFiles: r.leftFiles, HadScratch: true, ScratchFull: r.scratchFull}
+		return ExitInfo{Code: int(r.code), LeftFiles: r.leftFiles, HadScratch: true, ScratchFull: r.scratchFull,
+			GroupRemained: r.remaining == groupRemains}
 	}
 	err := stepErrors[r.step](unix.Errno(r.errno))
 	if e := (*startError)(nil); errors.As(err, &e) {

@@ -69,6 +69,10 @@ type Spec struct {
 	// paths, so the caller stores Program. As must be nil.
 	Bare string
 
+	// OnLinger is called if the program has ended, but its process group is not empty. The sandbox then lasts until
+	// the group is empty, or until Kill. If OnLinger is nil, and on Windows, all processes end with the program.
+	OnLinger func()
+
 	RlimitOnly bool // set by Start: without control groups, each process has the limit of memory for itself
 }
 
@@ -85,6 +89,9 @@ type ExitInfo struct {
 	OutOfMemory bool   // the kernel killed a process at the limit
 	Peak        int64  // bytes of memory
 	LeftFiles   bool   // the program worked in its private /tmp, and left files there
+
+	Killed        []string // names of the processes that were killed after the program had ended
+	GroupRemained bool     // its process group was not empty by then
 
 	HadScratch     bool // its /tmp was limited to Spec.Scratch
 	ScratchFull    bool // and was full at the end

@@ -45,6 +45,9 @@ type Sandbox struct {
 
 	cpuUsed atomic.Int64 // nanoseconds of CPU time at the last reading
 
+	programEnded atomic.Bool              // but other processes remain
+	killedNames  atomic.Pointer[[]string] // see ExitInfo.Killed
+
 	done     chan struct{}
 	exitInfo ExitInfo // valid once done is closed
 }
@@ -279,10 +282,17 @@ func (s *Spec) openBindTrees() (trees []int, err error) {
 }
 
 func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
-	state, err := b.pid1.Wait()
 	b.exitInfo.Code = -1 // without a report it was killed
-	if r, ok := b.readReport(!errors.Is(err, unix.ECHILD)); ok {
+	if r, ok := b.awaitLastReport(spec.OnLinger); ok {
 		b.exitInfo = r.toExitInfo(stepErrors)
+	}
+
+	state, err := b.pid1.Wait()
+	if errors.Is(err, unix.ECHILD) { // older gVisors ignore CLONE_PARENT, and make it the spawner's child
+		_, _ = io.Copy(io.Discard, b.socket) // an error is an end, too
+	}
+	if names := b.killedNames.Load(); names != nil {
+		b.exitInfo.Killed = *names
 	}
 
 	b.CPU()
@@ -304,20 +314,6 @@ func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
 	close(b.done)
 }
 
-// readReport returns the report of process 1, if it has sent one. A process that was not reaped may still run, because
-// older gVisors ignore CLONE_PARENT and make it the spawner's child. Then the end of its socket counts as its end.
-func (b *Sandbox) readReport(reaped bool) (exitReport, bool) {
-	report := []exitReport{{}}
-	if reaped {
-		n, _, _ := unix.Recvfrom(int(b.socket.Fd()), bytesOf(report...), unix.MSG_DONTWAIT)
-		return report[0], n == len(bytesOf(report...))
-	}
-
-	_, err := io.ReadFull(b.socket, bytesOf(report...))
-	_, _ = io.Copy(io.Discard, b.socket) // an error is an end, too
-	return report[0], err == nil
-}
-
 // Wait returns when no process of the sandbox is left.
 func (b *Sandbox) Wait() ExitInfo {
 	<-b.done
@@ -326,6 +322,11 @@ func (b *Sandbox) Wait() ExitInfo {
 
 // Kill ends every process of the sandbox. It does not wait.
 func (b *Sandbox) Kill() {
+	if b.programEnded.Swap(false) {
+		names := b.processNames()
+		b.killedNames.Store(&names)
+	}
+
 	if b.noNamespaces {
 		b.killBare()
 		return
