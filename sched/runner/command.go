@@ -43,15 +43,35 @@ fi
 echo "note: $0 has changed since it was submitted, so its earlier text runs as $1" >&2
 _copy=$1; shift 3
 exec "$_copy" "$@"`
+
+	// The linker looks for libraries beside the file that was executed.
+	startCompiled = `if ! command -p cmp -s "$0" "$1"; then
+	echo "note: $0 has changed since it was submitted, so its earlier version runs as $1" >&2
+elif [ -x "$0" ]; then
+	shift
+	exec "$0" "$@"
+fi
+exec "$@"`
 )
 
 // knownShebang matches the #! lines of shells and of Python to which -c can be added. Its group is the interpreter.
 var knownShebang = regexp.MustCompile(`^(?:\S*/env\s+(?:-S\s*(?:\w+=\S*\s+)*)?)?(?:\S*/)?` +
 	`(python(?:3[.\d]*t?)?|(?:a|ba|da|k|mk|z)?sh)(?:[ \t]+(?:-[abd-ln-zA-Z]+|--login|pipefail))*$`)
 
+// tracingOption matches the options with which a shell would print the commands above, and mark the script's own as
+// nested.
+var tracingOption = regexp.MustCompile(`\s-[a-zA-Z]*[xv]`)
+
 // executableCommand returns the command line for a program that the kernel could start, without its arguments, and
 // the variables that this line needs. originalPath may be "".
 func executableCommand(program []byte, copyPath, originalPath string) (argv, env []string) {
+	if originalPath == path.Base(originalPath) {
+		originalPath = "./" + originalPath // as in a shell, so that the script can start itself
+	}
+	if originalPath != "" && bytes.HasPrefix(program, []byte("\x7fELF")) {
+		return []string{"/bin/sh", "-c", startCompiled, originalPath, copyPath}, nil
+	}
+
 	firstLine, _, _ := bytes.Cut(program, []byte("\n"))
 	line, isScript := strings.CutPrefix(string(firstLine), "#!")
 	line = strings.Trim(line, " \t")
@@ -73,17 +93,14 @@ func executableCommand(program []byte, copyPath, originalPath string) (argv, env
 		argv = append(argv, option)
 	}
 
-	if originalPath == path.Base(originalPath) {
-		originalPath = "./" + originalPath // as in a shell, so that the script can start itself
-	}
-
 	shebangMatch := knownShebang.FindStringSubmatch(line)
 	switch {
 	case shebangMatch != nil && strings.HasPrefix(shebangMatch[1], "python"):
 		return pythonCommand(argv, false, copyPath, originalPath), nil
 	case originalPath == "":
 		return []string{copyPath}, nil
-	case shebangMatch == nil || bytes.IndexByte(program, 0) >= 0: // eval cannot take an appended archive
+	case shebangMatch == nil || tracingOption.MatchString(line) ||
+		bytes.IndexByte(program, 0) >= 0: // eval cannot take an appended archive
 		return []string{"/bin/sh", "-c", startOther, originalPath, copyPath, interpreter, option}, nil
 	case shebangMatch[1] == "bash":
 		return append(argv, "-c", startBash, originalPath, copyPath),

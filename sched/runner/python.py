@@ -16,6 +16,7 @@ import _thread, binascii, builtins, fcntl, math, os, time
 
 Module = type(sys)
 FROM_RUNNER, TO_RUNNER = 3, 4
+system_hook = sys.excepthook  # Ubuntu's sitecustomize sets one
 
 try:  # json, with its regular expressions, takes as long as python3 to start; its core in C does without them
     import _json
@@ -35,15 +36,30 @@ except Exception:  # another python3 than these were written for
     from json import dumps, loads
 
 
+def identify_pipes():
+    """The result changes if the script closes these descriptors. Their numbers may then belong to its own files."""
+    try:
+        return [[info.st_dev, info.st_ino] for info in map(os.fstat, (FROM_RUNNER, TO_RUNNER))]
+    except OSError:
+        return None
+
+
+CLOSED = "the script has closed descriptor 3 or 4, by which it talks with dfs"
+
+
 class Runner:
     """The pipes to the runner. All threads and workers of the script share them."""
 
-    def __init__(self):
+    def __init__(self, pipes):
+        self.pipes = pipes
         self.new_lock()
         os.register_at_fork(after_in_child=self.new_lock)
 
     def new_lock(self):
         self.lock = _thread.allocate_lock()
+
+    def is_open(self):
+        return identify_pipes() == self.pipes
 
     def tell(self, message):
         line = memoryview(dumps(message).encode() + b"\n")
@@ -66,6 +82,8 @@ class Runner:
         def ask(*args, **named):
             if len(args) > len(parameters) or set(named) - set(parameters[len(args):]):
                 raise TypeError("%s takes (%s)" % (name, ", ".join(parameters)))
+            if not self.is_open():
+                raise RuntimeError(name + ": " + CLOSED)
             call = {"id": os.urandom(8).hex(), "name": name, "args": dict(zip(parameters, args), **named)}
             with self.lock:
                 try:
@@ -173,7 +191,7 @@ class Script:
         frames = e.__traceback__
         while frames and frames.tb_frame.f_globals is globals():
             frames = frames.tb_next
-        if sys.excepthook is not sys.__excepthook__:
+        if sys.excepthook not in (system_hook, sys.__excepthook__):
             sys.excepthook(type(e), e, frames)
             return ""
         own_path, sys.path = sys.path, system_path
@@ -224,7 +242,7 @@ class Workers:
 
     def pass_prelude(self, util):
         start, script = util.spawnv_passfds, self.script
-        run = {key: script.run[key] for key in ("calls", "restored") if key in script.run}
+        run = {key: script.run[key] for key in ("calls", "restored", "pipes") if key in script.run}
         call = "exec(PRELUDE); worker(%a, %a, sys.argv.pop())" % (script.copy, script.file)
         prelude, order = "exec(%a, {'PRELUDE': %a}); " % (call, PRELUDE), dumps(run)
 
@@ -232,7 +250,7 @@ class Workers:
             at = args.index("-c") + 1 if "-c" in args else 0
             if at and "resource_tracker import" not in args[at]:
                 args = [*args[:at], prelude + args[at], *args[at + 1:], order]
-                fds = {*fds, FROM_RUNNER, TO_RUNNER} if run else fds
+                fds = {*fds, FROM_RUNNER, TO_RUNNER} if run and identify_pipes() == run["pipes"] else fds
             return start(path, args, fds)
         util.spawnv_passfds = start_with_prelude
 
@@ -252,7 +270,7 @@ class Workers:
 def worker(copy, file, order):
     run = loads(order)
     if run:
-        add_library(Runner(), run)
+        add_library(Runner(run["pipes"]), run)
     sys.meta_path.insert(0, Workers(Script(copy, file, run)))
 
 
@@ -283,8 +301,8 @@ def main(talks, copy, path, *arguments):
     """Returns the exit code. path is the place of the original, or empty if the task cannot see that."""
     runner, run, pid = None, {}, os.getpid()
     if talks == "true":
-        runner = Runner()
-        run = runner.hear(b'{"run"')["run"]
+        runner = Runner(identify_pipes())
+        run = dict(runner.hear(b'{"run"')["run"], pipes=runner.pipes)
         add_library(runner, run)
     name = path or run.get("name", copy)
     script = Script(copy, os.path.join(os.getcwd(), path) if path else name, run)
@@ -303,8 +321,12 @@ def main(talks, copy, path, *arguments):
             sys.modules["threading"]._shutdown()  # waits for the program's threads, as python3 does
         if "atexit" in sys.modules:
             sys.modules["atexit"]._run_exitfuncs()
-        runner.tell({"done": dict(done, same=pure and code == 0)})
-        os.close(TO_RUNNER)  # a call from a __del__ fails, instead of waiting for ever
-    elif done.get("err"):
+        if runner.is_open():
+            runner.tell({"done": dict(done, same=pure and code == 0)})
+            os.close(TO_RUNNER)  # a call from a __del__ fails, instead of waiting for ever
+            return code
+        if "result" in done:
+            done["err"], code = "the result is lost: " + CLOSED, 1
+    if done.get("err"):
         print(done["err"].rstrip("\n"), file=sys.stderr)
     return code

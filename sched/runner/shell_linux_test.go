@@ -2,9 +2,11 @@ package runner
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -52,6 +54,65 @@ if __name__ == "__main__": multiprocessing.get_context("spawn").Process(target=s
 		if got != c[1] || out.Err != "" {
 			t.Errorf("%s\nprinted %q, want %q: %+v", c[0], got, c[1], out)
 		}
+	}
+}
+
+func TestAProgramRunsFromItsOwnPlace(t *testing.T) {
+	readlink, err := os.ReadFile("/bin/readlink")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const traced = "#!/bin/bash -ex\necho $0"
+
+	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
+		for _, c := range []struct {
+			submitted, stored string
+			mode              os.FileMode
+			want              string
+		}{
+			{string(readlink), string(readlink), 0o755, `^/\S+/bin/readlink\n$`},
+			{string(readlink), string(readlink), 0o644, `^\S*/run/readlink\n$`},
+			{string(readlink), traced, 0o755, `^note: bin/readlink has changed.*\n\S*/run/readlink\n$`},
+			{traced, traced, 0o644, `^\+ echo bin/readlink\nbin/readlink\n$`},
+		} {
+			dir := t.TempDir()
+			err := errors.Join(os.Mkdir(dir+"/bin", 0o755), os.WriteFile(dir+"/bin/readlink", []byte(c.stored), c.mode))
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			got, out := printed(t, r, Job{Code: Code{Name: "readlink", Program: []byte(c.submitted)},
+				Path: "bin/readlink", Command: []string{"/proc/self/exe"}, Trusted: true,
+				ProgramEnvironment: ProgramEnvironment{Binds: []Bind{{Host: dir, Inside: dir}}}})
+			if !regexp.MustCompile(c.want).MatchString(got) {
+				t.Errorf("printed %q, want %s: %+v", got, c.want, out)
+			}
+		}
+	})
+}
+
+func TestPythonMayCloseAllDescriptors(t *testing.T) {
+	const program = `import atexit, os
+os.closerange(3, 100)
+own = [open(name, "w+") for name in "ab"]
+atexit.register(lambda: print([file.fileno() for file in own]))
+class Last:
+    def __del__(self, write=os.write, size=os.lseek): write(1, b"%d bytes" % size(4, 0, 2))
+last = Last()
+try: kv.get("a")
+except RuntimeError as e: print(e)
+def main(): return 1
+`
+	const want = "kv.get: the script has closed descriptor 3 or 4, by which it talks with dfs\n[3, 4]\n"
+	r := sandboxed(t)
+	got, out := printed(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program)}})
+	if got != want+"0 bytes" || out.ExitCode != 0 {
+		t.Errorf("%q %+v", got, out)
+	}
+
+	got, out = printed(t, r, Job{Runtime: Python, Code: Code{Program: []byte(program), Function: "main"}})
+	if !strings.Contains(got, "the result is lost") || out.ExitCode != 1 {
+		t.Errorf("%q %+v", got, out)
 	}
 }
 
