@@ -219,7 +219,7 @@ const killedExternallyText = "killed from outside, as the system does where it r
 
 func outOfMemoryOutcome(limit int64) Outcome {
 	return Outcome{Cause: OutOfMemory, ExitCode: 137,
-		Err: fmt.Sprintf("needs more than %d MiB of memory: --memory gives it more", limit>>20)}
+		Err: fmt.Sprintf("needs more than %s of memory: --memory gives it more", formatSize(limit))}
 }
 
 // protocolErrorOutcome returns the outcome of a program that broke the protocol.

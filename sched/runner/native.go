@@ -126,8 +126,8 @@ func (r *Runner) runNative(p *Process) Outcome {
 
 	out := sandboxOutcome(p, exit, report)
 	if exit.OutOfMemory && out.Cause == Exited && out.Err == "" {
-		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %d MiB of memory; "+
-			"--memory gives them more", job.Limits.Memory>>20)
+		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %s of memory; "+
+			"--memory gives them more", formatSize(job.Limits.Memory))
 	}
 	if out.ExitCode != 0 && out.Cause != Refused {
 		explainLimits(&out, &spec, exit, string(p.lastOutput))

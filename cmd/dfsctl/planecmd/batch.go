@@ -37,6 +37,8 @@ A file is read here; a program is its text, or base64. Other fields, such as "re
 begins with / is a path on the drive.`,
 		Args: cobra.ExactArgs(1),
 	}
+	wait := c.Flags().Bool("wait", false,
+		"in place of the ids, print the outputs and results in the order of FILE; ends and cancels like dfsctl run")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		in := c.InOrStdin()
 		if args[0] != "-" {
@@ -56,6 +58,13 @@ begins with / is a path on the drive.`,
 		x.choosePeerByFile(c, args[0])
 		setBatchEnv(batch.Tasks)
 		x.setScripts(c, batch.Tasks)
+		if err := x.referToModules(c, batch); err != nil {
+			return err
+		}
+
+		if *wait {
+			return x.runBatch(c, batch)
+		}
 		return submitBatch(c, batch, func(w io.Writer, d control.Submitted) {
 			for _, id := range d.IDs {
 				fmt.Fprintln(w, id)
@@ -63,6 +72,32 @@ begins with / is a path on the drive.`,
 		})
 	}
 	return c
+}
+
+// referToModules replaces the modules that are too large for the log by references.
+func (x *SubcommandFactory) referToModules(c *cobra.Command, batch control.Batch) (err error) {
+	for file, program := range batch.Programs {
+		batch.Programs[file], err = x.referToModule(c, file, program)
+		if err != nil {
+			return err
+		}
+	}
+	for i, t := range batch.Tasks {
+		showModule(&batch.Tasks[i].TaskAsk, batch.Programs[t.File])
+	}
+	return nil
+}
+
+// runBatch submits the tasks, and prints the output and the result of one after the other.
+func (x *SubcommandFactory) runBatch(c *cobra.Command, batch control.Batch) error {
+	doc, err := submitUninterrupted(c, "task/batch", batch)
+	if err != nil {
+		return runError(err)
+	}
+	printLanguageNotes(c, doc)
+
+	viewer := &outputViewer{explainAfter: explainWaitAfter}
+	return x.showTasks(c, doc.IDs, nil, viewer, viewer.stream)
 }
 
 // submitBatch submits the tasks, and prints the answer.
@@ -120,6 +155,9 @@ func (x *SubcommandFactory) readBatch(c *cobra.Command, in io.Reader) (batch con
 			return err
 		}
 
+		if t.File == "" && t.Program == nil && t.Dir == "" && len(t.Command) > 0 && x.namesModule(t.Command[0]) {
+			t.File, t.Command = t.Command[0], t.Command[1:]
+		}
 		if t.File != "" && batch.Programs[t.File] == nil {
 			batch.Programs[t.File], err = readProgram(t.File)
 			if err != nil {
@@ -143,7 +181,11 @@ func (x *SubcommandFactory) readBatch(c *cobra.Command, in io.Reader) (batch con
 		}
 
 		req := &t.TaskAsk
-		for _, note := range []string{x.confidentialNote(t.File, req), ignoredCallWarning(req, len(t.Args) > 0)} {
+		taskNotes := append(requestWarnings(req, len(t.Args) > 0), x.confidentialNote(t.File, req))
+		if note := addShebang(req); note != "" {
+			taskNotes = append(taskNotes, "note: "+note)
+		}
+		for _, note := range taskNotes {
 			if note != "" && !slices.Contains(notes, note) {
 				notes = append(notes, note)
 				fmt.Fprintln(c.ErrOrStderr(), note)
@@ -151,6 +193,7 @@ func (x *SubcommandFactory) readBatch(c *cobra.Command, in io.Reader) (batch con
 		}
 
 		if t.File != "" {
+			batch.Programs[t.File] = t.Program
 			t.Program = nil // the program is sent once, in Programs
 		}
 		batch.Tasks = append(batch.Tasks, t)

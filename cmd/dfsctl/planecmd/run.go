@@ -26,9 +26,9 @@ const (
 )
 
 // runCmd returns the command "dfsctl run". The command works in three steps. First it builds a request from the flags
-// (taskFlags.buildRequest). Then it sends the request to the sidecar (submitTask). Last it prints the task's output
-// until the task has ended, and exits with the task's exit code (showTasks). With --array, one request creates several
-// tasks.
+// (taskFlags.buildRequest). Then it sends the request to the sidecar (submitUninterrupted). Last it prints the task's
+// output until the task has ended, and exits with the task's exit code (showTasks). With --array, one request creates
+// several tasks.
 func (x *SubcommandFactory) runCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run PROGRAM [-- ARGUMENT...] | run -- COMMAND...",
@@ -47,13 +47,17 @@ Other exit codes:
   130  somebody cancelled the task, or a task named in --after failed
 
 PROGRAM is a script or a WebAssembly module on this machine; run sends it to the peer that runs
-the task. COMMAND is a program of the system on that peer, or one on the drive. If the current directory is on
+the task. A module of over 60 KiB must be on the drive, and stay unchanged until the task starts.
+COMMAND is a program of the system on that peer, or one on the drive. If the current directory is on
 the drive, the task works in the same directory. Without --data, the first of these that lies in a
 mount chooses the peer to ask: the current directory, --input, --out, the program.
 
-A script without a #! line runs with python3. It runs as Starlark with --runtime starlark, or if its
-name ends in .star. It also does, with a note, if it uses a name that only Starlark has, or if no peer
-that may run it has python3 and a sandbox.
+A script without a #! line runs with python3, or with bash if its name ends in .sh or .bash. It runs
+as Starlark with --runtime starlark, or if its name ends in .star. It also does, with a note, if it uses
+a name that only Starlark has, or if no peer that may run it has python3 and a sandbox.
+
+If its peer goes away, a task starts again, and the files of the lost attempt stay. So let the program
+overwrite its output, as ffmpeg does with -y, and let it write into a new directory.
 
 --each runs a task for each input: the words after :::, the lines of the file after ::::, or
 the lines of standard input (also from find -print0). In the arguments, --input and --out, {} is
@@ -66,11 +70,11 @@ end, run prints a command that repeats the failed inputs with their numbers.
 
 With --json the output of the task goes to standard error. When the task has ended, its
 document, as "dfsctl task info" prints it, goes to standard output; with --array it is one
-document with a list of them, "tasks". With --each that list has input, id, state and exit_code;
-with --dry-run it has input, number, command and out.`,
+document with a list of them, "tasks". With --each that list has input, id, state and exit_code,
+and restarted after a second attempt; with --dry-run it has input, number, command and out.`,
 		Example: `  dfsctl run --function main --args '[5]' sq.py
-  cd ~/dfs/films && dfsctl run -- ffmpeg -i in.mkv out.mp4
-  dfsctl run --each -- ffmpeg -i {} {.}.mp4 ::: *.mkv
+  cd ~/dfs/films && mkdir one && dfsctl run -- ffmpeg -y -i in.mkv one/in.mp4
+  mkdir all && dfsctl run --each -- ffmpeg -y -i {} all/{/.}.mp4 ::: *.mkv
   dfsctl run -it -- bash                     a shell on the least loaded peer`,
 	}
 
@@ -136,7 +140,7 @@ with --dry-run it has input, number, command and out.`,
 			printNote(c, unreadInputNote(c.InOrStdin()))
 		}
 
-		doc, err := submitTask(c, req)
+		doc, err := submitUninterrupted(c, "task/submit", req)
 		if err != nil {
 			return runError(err)
 		}
@@ -154,10 +158,10 @@ with --dry-run it has input, number, command and out.`,
 	return c
 }
 
-// submitTask submits one task, or all tasks of --array, and returns their ids. If the user presses Ctrl-C while the
-// request is under way, the sidecar may still create the task, and dfsctl needs the id to cancel it. So Ctrl-C does not
-// abort the request at once: submitTask waits up to three more seconds (submitGrace) for the answer.
-func submitTask(c *cobra.Command, req control.TaskAsk) (control.Submitted, error) {
+// submitUninterrupted submits tasks, and returns their ids. If the user presses Ctrl-C while the request is under way,
+// the sidecar may still create the tasks, and dfsctl needs the ids to cancel them. So Ctrl-C does not abort the request
+// at once: it may take up to three more seconds (submitGrace).
+func submitUninterrupted(c *cobra.Command, verb string, req any) (control.Submitted, error) {
 	parent := c.Context()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
 	defer cancel()
@@ -169,7 +173,7 @@ func submitTask(c *cobra.Command, req control.TaskAsk) (control.Submitted, error
 
 	c.SetContext(ctx)
 	defer c.SetContext(parent)
-	return callPlane[control.Submitted](c, "task/submit", req)
+	return callPlane[control.Submitted](c, verb, req)
 }
 
 const submitGrace = 3 * time.Second

@@ -132,6 +132,7 @@ func parseInto[T any](to *T, parse func(string) (T, error)) func(string) error {
 func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []string,
 	isCommand bool) (req control.TaskAsk, err error) {
 	file := args[0]
+	isCommand = isCommand && !x.namesModule(file)
 	if !isCommand {
 		f.req.Program, err = readProgram(file)
 		if err != nil {
@@ -149,11 +150,12 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 
 	req = f.req
 	printNote(c, unsetVariableNote(req.Env))
-	if text := ignoredCallWarning(&req, c.Flags().Changed("args")); text != "" {
+	printNote(c, addShebang(&req))
+	req.Command = args
+	for _, text := range requestWarnings(&req, c.Flags().Changed("args")) {
 		fmt.Fprintln(c.ErrOrStderr(), text)
 	}
 
-	req.Command = args
 	req.Owner = currentUserName()
 	req.Env = inheritEnv(req.Env)
 	if req.Array != nil {
@@ -166,6 +168,10 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 
 	err = f.setPaths(x, c, &req)
 	x.choosePeerByFile(c, file)
+	if err == nil {
+		req.Program, err = x.referToModule(c, file, req.Program)
+		showModule(&req, req.Program)
+	}
 	if !isCommand {
 		x.setScriptPath(c, &req, file)
 		printNote(c, takenFlagNote(c, os.Args[1:], file, &req))
@@ -215,25 +221,6 @@ func (f *taskFlags) setPaths(x *SubcommandFactory, c *cobra.Command, req *contro
 	out, err := x.pathOnDrive(c, req, f.outDir)
 	req.Out = out
 	return err
-}
-
-// readProgram reads the program to run.
-func readProgram(path string) ([]byte, error) {
-	b, err := os.ReadFile(path)
-	switch {
-	case errors.Is(err, os.ErrNotExist):
-		return nil, fault.New("run", fault.NotExist, "%s does not exist", cli.Printable(path))
-	case err != nil:
-		return nil, fault.WrapKind("run", fault.Other, err)
-	case len(b) == 0:
-		return nil, fault.New("run", fault.Invalid, "%s is empty", path)
-	case len(b) > plane.ProgramMax:
-		err := fault.New("run", fault.TooBig, "%s has %d bytes, a program may have at most %d", path, len(b),
-			plane.ProgramMax)
-		return nil, cli.Hint(err, "put it on the drive, and run it there, such as: dfsctl run -- python3 %s",
-			filepath.Base(path))
-	}
-	return b, nil
 }
 
 func currentUserName() string {

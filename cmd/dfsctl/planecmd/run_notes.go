@@ -36,6 +36,12 @@ func printLanguageNotes(c *cobra.Command, doc control.Submitted) {
 	}
 }
 
+// requestWarnings returns the warnings about the parts of a request that will not work as they were probably meant.
+func requestWarnings(req *control.TaskAsk, hasArgs bool) []string {
+	warnings := []string{ignoredCallWarning(req, hasArgs), slurmWarning(req), tinyMemoryWarning(req)}
+	return slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
+}
+
 // ignoredCallWarning returns a warning if the task will ignore --args or --function.
 func ignoredCallWarning(req *control.TaskAsk, hasArgs bool) string {
 	byFirstLine := slices.Contains([]string{"", "auto", "native"}, req.Runtime)

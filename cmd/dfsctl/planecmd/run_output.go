@@ -24,24 +24,24 @@ import (
 // function (dfsctl run --function), showTasks also prints its return values.
 //
 // With --json, the tasks' output goes to standard error, and standard output gets one JSON document that describes the
-// ended tasks.
+// ended tasks. req is nil for the tasks of "task batch", which have no request in common.
 func (x *SubcommandFactory) showTasks(c *cobra.Command, ids []string, req *control.TaskAsk, v *outputViewer,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
 	out := c.OutOrStdout()
-	printResults := req.Function != ""
 	if cli.WantsJSON(c) {
-		printResults = false // the JSON document contains the results
 		c.SetOut(c.ErrOrStderr())
 		defer c.SetOut(out)
 	}
 
-	ended, code, err := followTasks(c, ids, printResults, printOutput)
+	ended, code, err := followTasks(c, ids, printOutput)
 	if err == nil && cli.WantsJSON(c) {
 		c.SetOut(out)
-		err = cli.PrintResult(c, endedTasksDoc(ended), nil)
+		err = cli.PrintResult(c, endedTasksDoc(ended, req == nil), nil)
 	}
 	printNote(c, restartNoteForTasks(ended))
-	x.printTaskNotes(c, req, v)
+	if req != nil {
+		x.printTaskNotes(c, req, v)
+	}
 	return exitWith(code, err)
 }
 
@@ -59,9 +59,9 @@ func exitWith(code int, err error) error {
 	return nil
 }
 
-// endedTasksDoc returns the JSON document for ended tasks: a TaskInfo for one task, and a list for several.
-func endedTasksDoc(tasks []control.TaskInfo) any {
-	if len(tasks) != 1 {
+// endedTasksDoc returns the JSON document for ended tasks: a list, or a TaskInfo for one task outside a batch.
+func endedTasksDoc(tasks []control.TaskInfo, isBatch bool) any {
+	if len(tasks) != 1 || isBatch {
 		return control.Tasks{Schema: control.Schema, Tasks: tasks}
 	}
 	tasks[0].Schema = control.Schema
@@ -70,7 +70,7 @@ func endedTasksDoc(tasks []control.TaskInfo) any {
 
 // followTasks does the work of showTasks. It prints the output of each task until the task has ended, and returns the
 // ended tasks and the exit code for dfsctl.
-func followTasks(c *cobra.Command, ids []string, printResults bool,
+func followTasks(c *cobra.Command, ids []string,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) (
 	ended []control.TaskInfo, code int, err error) {
 	defer attachTasks(c, ids)() // meanwhile the sidecar cancels the tasks if dfsctl is killed
@@ -78,7 +78,7 @@ func followTasks(c *cobra.Command, ids []string, printResults bool,
 		for _, id := range ids {
 			t, err := printOutput(c, id)
 			if err == nil && !(i.signalled() && t.State == "cancelled") {
-				err = printTaskEnd(c, t, printResults)
+				err = printTaskEnd(c, t, t.Function != "" && !cli.WantsJSON(c)) // the JSON document has the results
 			}
 			if err != nil {
 				return err

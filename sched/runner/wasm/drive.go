@@ -1,26 +1,30 @@
 package wasm
 
 import (
-	"errors"
 	"io"
 	"io/fs"
 	"os"
-	"syscall"
 	"time"
 
 	esys "github.com/tetratelabs/wazero/experimental/sys"
 	"github.com/tetratelabs/wazero/experimental/sysfs"
 	"github.com/tetratelabs/wazero/sys"
 
-	"dfs/net/fault/oserr"
 	"dfs/sched/runner/files"
 )
 
 // driveFS gives wazero a files.BindTree as a file system.
 type driveFS struct {
 	esys.UnimplementedFS
-	tree *files.BindTree
+	tree    *files.BindTree
+	lastErr error // see record
 }
+
+// WASI has no modes, and wazero asks for private ones. A module gets the usual ones, which the umask narrows.
+const (
+	newFileMode = 0o666
+	newDirMode  = 0o777
+)
 
 var _ esys.FS = (*driveFS)(nil)
 
@@ -40,28 +44,16 @@ func (d *driveFS) findWritable(name string) (files.RootedPath, error) {
 	return p, err
 }
 
-// toErrno returns the error number for a module. Errors of os.Root have none of their own.
-func toErrno(err error) esys.Errno {
-	var e esys.Errno
-	if errors.As(err, &e) {
-		return e
-	}
-	if e = esys.UnwrapOSError(err); e == esys.EIO && !oserr.Is(err, syscall.EIO) {
-		e = esys.EPERM
-	}
-	return e
-}
-
 // modify changes something at a name.
 func (d *driveFS) modify(name string, f func(files.RootedPath) error) esys.Errno {
 	p, err := d.findWritable(name)
 	if err == nil {
 		err = f(p)
 	}
-	return toErrno(err)
+	return d.toErrno(err)
 }
 
-func (d *driveFS) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys.File, esys.Errno) {
+func (d *driveFS) OpenFile(name string, flag esys.Oflag, _ fs.FileMode) (esys.File, esys.Errno) {
 	mode := os.O_RDONLY
 	switch flag & (esys.O_RDONLY | esys.O_WRONLY | esys.O_RDWR) {
 	case esys.O_WRONLY:
@@ -85,7 +77,7 @@ func (d *driveFS) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys
 	}
 	p, err := find(name)
 	if err != nil {
-		return nil, toErrno(err)
+		return nil, d.toErrno(err)
 	}
 
 	if flag&esys.O_NOFOLLOW != 0 {
@@ -94,9 +86,9 @@ func (d *driveFS) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys
 		}
 	}
 
-	f, err := p.Root.OpenFile(p.Name, mode, perm)
+	f, err := p.Root.OpenFile(p.Name, mode, newFileMode)
 	if err != nil {
-		return nil, toErrno(err)
+		return nil, d.toErrno(err)
 	}
 
 	info, err := f.Stat()
@@ -105,9 +97,9 @@ func (d *driveFS) OpenFile(name string, flag esys.Oflag, perm fs.FileMode) (esys
 	}
 	if err != nil {
 		f.Close()
-		return nil, toErrno(err)
+		return nil, d.toErrno(err)
 	}
-	return newDriveFile(f, p, mode&^(os.O_CREATE|os.O_EXCL|os.O_TRUNC))
+	return d.newFile(f, p, mode&^(os.O_CREATE|os.O_EXCL|os.O_TRUNC))
 }
 
 func (d *driveFS) Stat(name string) (sys.Stat_t, esys.Errno)  { return d.stat(name, (*os.Root).Stat) }
@@ -116,17 +108,17 @@ func (d *driveFS) Lstat(name string) (sys.Stat_t, esys.Errno) { return d.stat(na
 func (d *driveFS) stat(name string, stat func(*os.Root, string) (fs.FileInfo, error)) (sys.Stat_t, esys.Errno) {
 	p, err := d.find(name)
 	if err != nil {
-		return sys.Stat_t{}, toErrno(err)
+		return sys.Stat_t{}, d.toErrno(err)
 	}
 	info, err := stat(p.Root, p.Name)
 	if err != nil {
-		return sys.Stat_t{}, toErrno(err)
+		return sys.Stat_t{}, d.toErrno(err)
 	}
 	return sys.NewStat_t(info), 0
 }
 
-func (d *driveFS) Mkdir(name string, perm fs.FileMode) esys.Errno {
-	return d.modify(name, func(p files.RootedPath) error { return p.Root.Mkdir(p.Name, perm) })
+func (d *driveFS) Mkdir(name string, _ fs.FileMode) esys.Errno {
+	return d.modify(name, func(p files.RootedPath) error { return p.Root.Mkdir(p.Name, newDirMode) })
 }
 
 func (d *driveFS) Chmod(name string, perm fs.FileMode) esys.Errno {
@@ -155,7 +147,7 @@ func (d *driveFS) remove(name string, isDir bool) esys.Errno {
 func (d *driveFS) modifyPair(from, to string, f func(root *os.Root, from, to string) error) esys.Errno {
 	a, err := d.findWritable(from)
 	if err != nil {
-		return toErrno(err)
+		return d.toErrno(err)
 	}
 	return d.modify(to, func(b files.RootedPath) error {
 		if a.Root != b.Root {
@@ -177,10 +169,10 @@ func (d *driveFS) Symlink(target, name string) esys.Errno {
 func (d *driveFS) Readlink(name string) (string, esys.Errno) {
 	p, err := d.find(name)
 	if err != nil {
-		return "", toErrno(err)
+		return "", d.toErrno(err)
 	}
 	target, err := p.Root.Readlink(p.Name)
-	return target, toErrno(err)
+	return target, d.toErrno(err)
 }
 
 func (d *driveFS) Utimens(name string, atime, mtime int64) esys.Errno {
@@ -200,20 +192,21 @@ func setTimes(p files.RootedPath, atime, mtime int64) error {
 // driveFile is an open file or directory of wazero, with the methods that it lacks. A module has one thread.
 type driveFile struct {
 	esys.File
+	drive  *driveFS
 	osFile *os.File
 	path   files.RootedPath
 	mode   int
 }
 
-func newDriveFile(f *os.File, p files.RootedPath, mode int) (*driveFile, esys.Errno) {
-	adapted := &sysfs.AdaptFS{FS: &singleFileFS{f, p}}
+func (d *driveFS) newFile(f *os.File, p files.RootedPath, mode int) (*driveFile, esys.Errno) {
+	adapted := &sysfs.AdaptFS{FS: &singleFileFS{recordingFile{f, d}, p}}
 	opened, e := adapted.OpenFile("file", esys.O_RDONLY, 0)
-	return &driveFile{opened, f, p, mode}, e
+	return &driveFile{opened, d, f, p, mode}, e
 }
 
 // singleFileFS is a file system with a single open file. Opening it again reads a directory from its beginning.
 type singleFileFS struct {
-	file *os.File
+	file fs.File
 	path files.RootedPath
 }
 
@@ -239,20 +232,20 @@ func (f *driveFile) SetAppend(on bool) esys.Errno {
 	}
 	oldInfo, err := f.osFile.Stat()
 	if err != nil {
-		return toErrno(err)
+		return f.drive.toErrno(err)
 	}
 
 	mode := f.mode ^ os.O_APPEND
 	reopened, err := f.path.Root.OpenFile(f.path.Name, mode, 0)
 	if err != nil {
-		return toErrno(err)
+		return f.drive.toErrno(err)
 	}
 	if newInfo, err := reopened.Stat(); err != nil || !os.SameFile(oldInfo, newInfo) {
 		reopened.Close()
 		return esys.ENOENT
 	}
 
-	newFile, e := newDriveFile(reopened, f.path, mode)
+	newFile, e := f.drive.newFile(reopened, f.path, mode)
 	if e == 0 {
 		_, e = newFile.Seek(offset, io.SeekStart)
 	}
@@ -266,9 +259,9 @@ func (f *driveFile) SetAppend(on bool) esys.Errno {
 	return 0
 }
 
-func (f *driveFile) Truncate(size int64) esys.Errno { return toErrno(f.osFile.Truncate(size)) }
-func (f *driveFile) Sync() esys.Errno               { return toErrno(f.osFile.Sync()) }
-func (f *driveFile) Datasync() esys.Errno           { return toErrno(f.osFile.Sync()) }
+func (f *driveFile) Truncate(size int64) esys.Errno { return f.drive.toErrno(f.osFile.Truncate(size)) }
+func (f *driveFile) Sync() esys.Errno               { return f.drive.toErrno(f.osFile.Sync()) }
+func (f *driveFile) Datasync() esys.Errno           { return f.drive.toErrno(f.osFile.Sync()) }
 func (f *driveFile) Utimens(atime, mtime int64) esys.Errno {
-	return toErrno(setTimes(f.path, atime, mtime))
+	return f.drive.toErrno(setTimes(f.path, atime, mtime))
 }

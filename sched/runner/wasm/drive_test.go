@@ -45,7 +45,7 @@ func TestDrive(t *testing.T) {
 		t.Error(e)
 	}
 	for what, c := range map[string]struct{ got, want esys.Errno }{
-		"an error of the disk":         {toErrno(&os.PathError{Op: "read", Err: syscall.EIO}), esys.EIO},
+		"an error of the disk":         {d.toErrno(&os.PathError{Op: "read", Err: syscall.EIO}), esys.EIO},
 		"rename":                       {d.Rename("new", "drive/out/b"), 0},
 		"mkdir":                        {d.Mkdir("dir", 0o755), 0},
 		"rmdir of a file":              {d.Rmdir("b"), esys.ENOTDIR},

@@ -18,16 +18,16 @@ import (
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/experimental/sysfs"
-	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 	"github.com/tetratelabs/wazero/sys"
 
 	"dfs/sched/runner/files"
 	"dfs/sched/runner/protocol"
+	"dfs/sched/runner/wasmref"
 )
 
 // IsModule reports whether program is a module in binary form.
 func IsModule(program []byte) bool {
-	return strings.HasPrefix(string(program[:min(4, len(program))]), "\x00asm")
+	return strings.HasPrefix(string(program[:min(4, len(program))]), wasmref.Magic)
 }
 
 // Stdio has the standard input, output and error of a module.
@@ -41,6 +41,7 @@ type Stdio struct {
 type ModuleRunner struct {
 	cache          wazero.CompilationCache
 	cachedPrograms map[string]bool
+	hasLargeModule bool // it would take memory from the tasks of other modules
 }
 
 // cachedModulesMax is a number of modules. Machine code is about four times as large as its module.
@@ -51,7 +52,8 @@ const pageBytes = 64 << 10
 // Run runs req.Program. It calls req.Function, whose arguments and result are numbers, or _start with the arguments
 // req.Command.
 func (m *ModuleRunner) Run(req *protocol.RunRequest, tree *files.BindTree, io Stdio) protocol.DoneReport {
-	if m.cache == nil || (!m.cachedPrograms[string(req.Program)] && len(m.cachedPrograms) >= cachedModulesMax) {
+	isFull := m.hasLargeModule || len(m.cachedPrograms) >= cachedModulesMax
+	if m.cache == nil || (isFull && !m.cachedPrograms[string(req.Program)]) {
 		if m.cache != nil {
 			m.cache.Close(context.Background())
 		}
@@ -60,6 +62,7 @@ func (m *ModuleRunner) Run(req *protocol.RunRequest, tree *files.BindTree, io St
 	}
 
 	m.cachedPrograms[string(req.Program)] = true
+	_, m.hasLargeModule = wasmref.Decode(req.Program)
 	result, err := m.run(withMmapAllocator(context.Background()), req, tree, io)
 	var exit *sys.ExitError
 	switch {
@@ -79,10 +82,15 @@ func (m *ModuleRunner) run(
 		wazero.NewRuntimeConfig().WithCompilationCache(m.cache).WithMemoryLimitPages(uint32(pages)))
 	defer runtime.Close(ctx)
 
-	if _, err := wasi_snapshot_preview1.Instantiate(ctx, runtime); err != nil {
+	drive := &driveFS{tree: tree}
+	if err := instantiateWASI(ctx, runtime, drive); err != nil {
 		return nil, err
 	}
-	compiled, err := runtime.CompileModule(ctx, req.Program)
+	program, err := loadModule(req, tree)
+	if err != nil {
+		return nil, err
+	}
+	compiled, err := runtime.CompileModule(ctx, program)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +98,7 @@ func (m *ModuleRunner) run(
 		return nil, fmt.Errorf("%s: exports no function _start: name the function to call with --function", req.Name)
 	}
 
-	root := wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(&driveFS{tree: tree}, "/")
+	root := wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(drive, "/")
 	config := wazero.NewModuleConfig().WithName(req.Name).WithArgs(append([]string{req.Name}, req.Command...)...).
 		WithStdin(io.In).WithStdout(io.Out).WithStderr(io.Err).WithFSConfig(root).
 		WithSysWalltime().WithSysNanotime().WithSysNanosleep().WithRandSource(rand.Reader)

@@ -1,0 +1,118 @@
+package planecmd
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+	"dfs/sched/control"
+	"dfs/sched/plane"
+	"dfs/sched/runner/wasmref"
+)
+
+// readProgram reads the program to run. It may be too large for the log if it is a WebAssembly module: see
+// referToModule.
+func readProgram(path string) ([]byte, error) {
+	b, err := os.ReadFile(path)
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		return nil, fault.New("run", fault.NotExist, "%s does not exist", cli.Printable(path))
+	case err != nil:
+		return nil, fault.WrapKind("run", fault.Other, err)
+	case len(b) == 0:
+		return nil, fault.New("run", fault.Invalid, "%s is empty", path)
+	case len(b) > plane.ProgramMax && !isModule(b):
+		return nil, tooLargeError(path, b)
+	}
+	return b, nil
+}
+
+func tooLargeError(path string, program []byte) error {
+	name := cli.ShellQuote("./" + filepath.Base(path))
+	command := "-- python3 " + name
+	switch {
+	case isModule(program):
+		command = name
+	case bytes.HasPrefix(program, []byte("#!")), bytes.HasPrefix(program, []byte("\x7fELF")):
+		command = "-- " + name
+	case hasShellSuffix(path):
+		command = "-- bash " + name
+	}
+
+	err := fault.New("run", fault.TooBig, "%s has %d bytes, a program may have at most %d", path, len(program),
+		plane.ProgramMax)
+	return cli.Hint(err, "put it on the drive, and run it there, such as: dfsctl run %s", command)
+}
+
+func isModule(program []byte) bool { return bytes.HasPrefix(program, []byte(wasmref.Magic)) }
+
+// readHead returns the beginning of a regular file, or nil. It leaves pipes alone, whose bytes are meant for others.
+func readHead(name string, size int64) []byte {
+	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	head, _ := io.ReadAll(io.LimitReader(f, size)) // the task reports a file that cannot be read
+	return head
+}
+
+// namesModule reports whether the first word of a command line is a module on the drive. No kernel can start that, so
+// it is submitted as a program.
+func (x *SubcommandFactory) namesModule(word string) bool {
+	isPath := filepath.Base(word) != word || strings.HasSuffix(word, ".wasm")
+	return isPath && x.isOnDrive(word) && isModule(readHead(word, int64(len(wasmref.Magic))))
+}
+
+// referToModule returns a reference in place of a module that is too large for the log. It returns other programs
+// unchanged. It comes after all that selects the peer.
+func (x *SubcommandFactory) referToModule(c *cobra.Command, file string, program []byte) ([]byte, error) {
+	if len(program) <= plane.ProgramMax {
+		return program, nil
+	}
+	target, err := filepath.EvalSymlinks(file)
+	if err != nil || !x.isOnDrive(target) {
+		return nil, tooLargeError(file, program)
+	}
+
+	path, err := x.pathOnDrive(c, &control.TaskAsk{}, target)
+	return wasmref.Reference{Path: path, Sum: sha256.Sum256(program)}.Encode(), err
+}
+
+// showModule makes a referenced module the input of a task that would otherwise not see the drive.
+func showModule(req *control.TaskAsk, program []byte) {
+	if ref, ok := wasmref.Decode(program); ok && req.Dir == "" && req.Out == "" && len(req.Inputs) == 0 {
+		req.Inputs = append(req.Inputs, ref.Path)
+	}
+}
+
+func hasShellSuffix(name string) bool {
+	extension := strings.ToLower(filepath.Ext(name))
+	return extension == ".sh" || extension == ".bash"
+}
+
+// addShebang lets bash run a shell script without a #! line, as a shell does. It returns a note if it has changed req,
+// because the numbers in bash's messages then count the new line.
+func addShebang(req *control.TaskAsk) (note string) {
+	const shebang = "#!/usr/bin/env bash"
+	text := bytes.TrimPrefix(req.Program, []byte("\ufeff"))
+	hasChosenLanguage := req.Function != "" || (req.Runtime != "" && req.Runtime != "auto" && req.Runtime != "native")
+	isText := len(text) > 0 && bytes.IndexByte(text[:min(len(text), 80)], 0) < 0 // as bash decides it
+	if !hasShellSuffix(req.Name) || hasChosenLanguage || !isText || bytes.HasPrefix(text, []byte("#!")) {
+		return ""
+	}
+
+	req.Program = append([]byte(shebang+"\n"), text...)
+	return cli.Printable(req.Name) + " has no #! line, so it runs with a new first line: " + shebang
+}
