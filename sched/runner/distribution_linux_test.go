@@ -34,6 +34,15 @@ var usualPrograms = []struct{ name, file, script, want string }{
 	{"ExifTool", "bin/exiftool", `exiftool -Title=hi a.xmp; exiftool -S a.xmp`, "Title: hi"},
 	{"FFmpeg", "bin/ffmpeg", `ffmpeg -f lavfi -i color=d=0.1,drawtext=text=hi -threads 1 a.mp4`, "h264"},
 	{"SoX", "bin/sox", `sox -n a.flac synth 1 sine; soxi a.flac`, "FLAC"},
+	{"git LFS", "bin/git-lfs", `git init -q; git lfs track '*.b'; echo x >a.b; git add .; git show :a.b`, "oid sha256"},
+	{"Mercurial", "bin/hg", `hg config web.cacerts`, "/etc/ssl"},
+	{"Maven", "bin/mvn", `echo '<project><modelVersion>4.0.0</modelVersion><groupId>a</groupId>
+<artifactId>a</artifactId><version>1</version></project>' >pom.xml
+mvn -B -o validate; test ! -e /etc/maven/settings.xml`, "BUILD SUCCESS"},
+	{"Gradle", "bin/gradle", `echo 'task a { doLast { println 6 * 7 } }' >build.gradle
+gradle -g . --no-daemon --offline a`, "42"},
+	{"PHP", "bin/php", `php -m`, "ctype"},
+	{"lscpu", "bin/lscpu", `lscpu`, "Core(s) per"},
 }
 
 func TestProgramsOfTheDistribution(t *testing.T) {
@@ -56,6 +65,56 @@ func TestProgramsOfTheDistribution(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestJavaFitsItsHeapToTheTask(t *testing.T) {
+	testenv.NeedAll(t, "it starts a large program")
+	if _, err := os.Stat("/usr/bin/java"); err != nil {
+		t.Skip("it is not installed")
+	}
+	got, out := printed(t, wholeSandboxed(t), Job{Limits: Limits{Memory: 1 << 30},
+		Command: []string{"/usr/bin/java", "-XX:+PrintCommandLineFlags", "-XshowSettings:system", "-version"}})
+	if !strings.Contains(got, "MaxHeapSize=268435456") || out.ExitCode != 0 {
+		t.Errorf("%+v\n%s", out, got)
+	}
+}
+
+func TestATaskReadsOnlyItsOwnLimits(t *testing.T) {
+	const script = `cd /sys/fs/cgroup
+		for file in memory.max memory/memory.limit_in_bytes; do
+			test -e $file && cat $file && echo 1000000000 2>&- >$file
+		done
+		mkdir own memory/own 2>&-
+		find . -name cgroup.procs | xargs grep -Lx $$
+		grep -v ':/$' /proc/self/cgroup
+		cat /sys/devices/system/cpu/cpu0/crash_notes 2>&-
+		cat /sys/devices/system/cpu/online memory.max memory/memory.limit_in_bytes 2>&-`
+	r := wholeSandboxed(t)
+	online, _ := os.ReadFile("/sys/devices/system/cpu/online") // a container may lack it
+	for _, user := range []*Identity{nil, {UID: 1234, GID: 1234}} {
+		got, out := printed(t, r, Job{Command: []string{"bash", "-c", script}, Limits: Limits{Memory: 64 << 20},
+			ProgramEnvironment: ProgramEnvironment{As: user}})
+		if got != "67108864\n"+string(online)+"67108864\n" {
+			t.Errorf("user %v: %+v\n%s", user, out, got)
+		}
+	}
+}
+
+func TestATaskKnowsTheNameOfItsUser(t *testing.T) {
+	const script = `name=$(id -un 2>/dev/null) || name=${USER:?}; test "$USER" = "$name" && echo "$LOGNAME"`
+	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
+		users := []*Identity{nil}
+		if r.WholeSandbox() {
+			users = append(users, &Identity{UID: 54321, GID: 54321})
+		}
+		for _, user := range users {
+			got, out := printed(t, r, Job{Command: []string{"sh", "-c", script}, Trusted: true,
+				ProgramEnvironment: ProgramEnvironment{As: user, Env: []string{"LOGNAME=given"}}})
+			if got != "given\n" {
+				t.Errorf("user %v: %q %+v", user, got, out)
+			}
+		}
+	})
 }
 
 func TestOtherSettingsAndStateStayHidden(t *testing.T) {

@@ -3,6 +3,7 @@ package jail
 import (
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"unsafe"
 
@@ -48,7 +49,7 @@ func (s *Spec) bareScript(abi int) *syscallScript {
 		script.call(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, 0, script.putFilter(filter)).tolerate()
 	}
 
-	script.execute(s.Argv, dedupeEnv(s.Env))
+	script.execute(s.Argv, s.findAccount().environment(s.Env))
 	fork.onSuccessJumpHere()
 	script.measureStep = uint32(len(script.stepList))
 	script.call(stopStep)
@@ -63,9 +64,13 @@ func (s *Spec) allowBare(rules landlockRuleset) {
 		}
 	}
 
-	for _, name := range slices.Concat(systemDirs, packagedFiles,
-		[]string{"etc", "proc", "sys", "run/systemd/resolve"}) {
+	for _, name := range slices.Concat(systemDirs, []string{"etc", "proc", "sys", "run/systemd/resolve"}) {
 		allow("/"+name, readRights)
+	}
+	for _, name := range settingPatterns {
+		if !strings.HasPrefix(name, "/etc/") {
+			allow(name, readRights)
+		}
 	}
 	for _, name := range s.Further {
 		allow(name, readRights)

@@ -147,6 +147,7 @@ func (h cgroupHierarchy) newGroup(memory int64, processes int) (*controlGroup, e
 		}
 		d := filepath.Join(parent, name)
 		errs = append(errs, os.Mkdir(d, 0o755))
+		_ = unix.Chmod(d, 0o755) // in spite of the umask; after an error the program cannot read its limits
 		return d
 	}
 	set := func(dir, file string, value int64) {

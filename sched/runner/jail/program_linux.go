@@ -15,7 +15,7 @@ import (
 
 // buildScript returns all steps of process 1: it sets up the isolation and starts the program. bindFDs are its
 // descriptors of Binds and Drive, if it does not open them itself. abi is the version of Landlock.
-func (s *Spec) buildScript(bindFDs []int, connector connectProxyLauncher, abi int) *syscallScript {
+func (s *Spec) buildScript(bindFDs []int, groups []groupView, connector connectProxyLauncher, abi int) *syscallScript {
 	if s.Bare != "" {
 		return s.bareScript(abi)
 	}
@@ -45,7 +45,9 @@ func (s *Spec) buildScript(bindFDs []int, connector connectProxyLauncher, abi in
 
 	script.setNextPID(s.Serial)
 	rules := script.newRuleset(abi)
-	script.buildRoot(s, bindFDs, rules)
+	account := s.findAccount()
+	script.buildRoot(s, bindFDs, systemFiles{hosts: hostsFile(s.Hostname), passwd: account.passwd,
+		settings: currentSettings(s.user().UID == 0), groups: groups}, rules)
 	script.describe("its working directory", string(s.Dir))
 	script.call(unix.SYS_CHDIR, string(s.Dir))
 	script.sizeBefore = script.measureScratch(s)
@@ -63,7 +65,7 @@ func (s *Spec) buildScript(bindFDs []int, connector connectProxyLauncher, abi in
 	rules.enforce()
 	script.dropCapabilities()
 	script.filterSyscalls(s.Network)
-	script.execute(s.Argv, dedupeEnv(s.Env))
+	script.execute(s.Argv, account.environment(s.Env))
 	fork.onSuccessJumpHere()
 	if !s.Network {
 		connector.addServingSteps(script)

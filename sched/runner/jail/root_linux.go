@@ -13,29 +13,6 @@ import (
 // systemDirs is shown read-only if it exists: programs and their libraries.
 var systemDirs = []string{"usr", "bin", "sbin", "lib", "lib32", "lib64", "libx32"}
 
-// etcFiles are the files below /etc that programs read. Secrets of accounts, keys, and the configuration of services
-// are not among them.
-var etcFiles = []string{
-	"alternatives", "ca-certificates", "ca-certificates.conf", "crypto-policies", "fonts", "gai.conf", "group",
-	"host.conf",
-	"inputrc", "java-17-openjdk", "java-21-openjdk", "ld.so.cache", "ld.so.conf", "ld.so.conf.d", "locale.alias",
-	"locale.conf",
-	"localtime", "magic", "mime.types", "networks", "nsswitch.conf", "os-release", "perl", "pki/ca-trust",
-	"pki/tls/certs",
-	"profile", "protocols", "python3", "resolv.conf", "services", "ssl/certs", "ssl/openssl.cnf", "terminfo",
-	"timezone",
-}
-
-// packagedFiles are the files outside /usr that Debian's programs for science, documents and media need.
-var packagedFiles = []string{
-	"etc/R", "etc/octaverc", "etc/matplotlibrc",
-	"etc/libreoffice", "var/lib/libreoffice", "var/spool/libreoffice",
-	"etc/texmf", "var/lib/texmf", "etc/groff", "etc/papersize",
-	"etc/ghostscript", "var/lib/ghostscript", "etc/ImageMagick-6", "etc/ImageMagick-7",
-	"etc/sgml", "etc/xml", "var/lib/aspell",
-	"var/cache/fontconfig", // otherwise each task reads all fonts
-}
-
 // devices are the harmless devices.
 var devices = []string{"null", "zero", "full", "random", "urandom", "tty"}
 
@@ -51,24 +28,31 @@ const (
 // noLinks opens a directory only if its path has no symbolic link. The error is unix.ELOOP otherwise.
 var noLinks = unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC | unix.O_DIRECTORY, Resolve: unix.RESOLVE_NO_SYMLINKS}
 
+// systemFiles are the parts of the system that differ between sandboxes.
+type systemFiles struct {
+	hosts, passwd []byte // nil: the machine's file
+	settings      machineSettings
+	groups        []groupView
+}
+
 // buildRoot gives process 1 a root of its own: the system read-only, an empty /tmp in memory, the further paths, the
 // binds, and nothing else of the machine. It adds the rules for these files.
-func (s *syscallScript) buildRoot(spec *Spec, bindFDs []int, rules landlockRuleset) {
+func (s *syscallScript) buildRoot(spec *Spec, bindFDs []int, files systemFiles, rules landlockRuleset) {
 	s.describe("keep mounts private") // mounts that the machine removes are removed here too
 	s.call(unix.SYS_CHDIR, "/")
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
 
 	binds := s.openBinds(spec, bindFDs)
 	extraMounts := s.openExtraMounts(spec)
-	hosts := hostsFile(spec.Hostname) // a list that blocks advertisements has megabytes
+	size := spec.Scratch + int64(len(files.hosts)) // a list that blocks advertisements has megabytes
 
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
 	s.describe("mount a scratch file system")
 	s.call(unix.SYS_MOUNT, "tmpfs", "/tmp", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV,
-		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", spec.Scratch+int64(len(hosts)), max(1024, spec.Scratch>>12)))
+		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", size, max(1024, spec.Scratch>>12)))
 	s.call(unix.SYS_CHDIR, "/tmp")
 
-	s.mountSystemFiles(spec.user(), hosts)
+	s.mountSystemFiles(spec.user(), files)
 	s.populateDev()
 	s.mountProc(spec.user())
 	s.storeProgram(spec)
@@ -104,26 +88,32 @@ func (s *syscallScript) setAttributes(dir any, name string, flags int, a unix.Mo
 
 // mountSystemFiles shows the system, the settings and the devices, all read-only. A device on a read-only mount can
 // still be written, but its owner cannot change its mode.
-func (s *syscallScript) mountSystemFiles(user Identity, hosts []byte) {
-	s.describe("make /etc and /dev")
-	s.call(unix.SYS_MKDIRAT, cwd, "etc", 0o755)
-	s.call(unix.SYS_MKDIRAT, cwd, "dev", 0o755)
-
-	for _, part := range []struct {
-		dir   string
-		names []string
-	}{{"/", systemDirs}, {"/etc/", etcFiles}, {"/", packagedFiles}, {"/dev/", devices}} {
-		for _, name := range part.names {
-			s.mountHostPath(part.dir + name)
-		}
+func (s *syscallScript) mountSystemFiles(user Identity, files systemFiles) {
+	s.describe("make /etc, /dev and /var")
+	for _, dir := range []string{"etc", "dev", "var", emptyDir} {
+		s.call(unix.SYS_MKDIRAT, cwd, dir, 0o755)
 	}
 
-	s.mountPasswd(user)
-	if hosts == nil {
+	for _, name := range systemDirs {
+		s.mountHostPath("/" + name)
+	}
+	for _, name := range devices {
+		s.mountHostPath("/dev/" + name)
+	}
+	s.mountSettings(files.settings)
+	s.mountSys(user, files.groups)
+
+	if files.passwd == nil {
+		s.mountHostPath("/etc/passwd")
+	} else {
+		s.describe("add the user's account")
+		s.storeFile("etc/passwd", files.passwd, 0o444)
+	}
+	if files.hosts == nil {
 		s.mountHostPath("/etc/hosts")
 	} else {
 		s.describe("add the host name")
-		s.storeFile("etc/hosts", hosts, 0o444)
+		s.storeFile("etc/hosts", files.hosts, 0o444)
 	}
 
 	// One call for all mounts is much cheaper than one for each. The new root itself is not complete yet.
@@ -131,21 +121,6 @@ func (s *syscallScript) mountSystemFiles(user Identity, hosts []byte) {
 	s.setAttributes(cwd, ".", unix.AT_RECURSIVE,
 		unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY | unix.MOUNT_ATTR_NOSUID})
 	s.setAttributes(cwd, ".", 0, unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY})
-}
-
-// mountPasswd shows /etc/passwd, with a line for the user if it has none. The account may exist only on another peer
-// or in a directory service, and programs such as LibreOffice do not start without it.
-func (s *syscallScript) mountPasswd(user Identity) {
-	text, _ := os.ReadFile("/etc/passwd") // otherwise the user is the only one
-	uid := fmt.Sprint(user.UID)
-	for line := range strings.Lines(string(text)) {
-		if fields := strings.Split(line, ":"); len(fields) > 2 && fields[2] == uid && line[0] != '#' {
-			s.mountHostPath("/etc/passwd")
-			return
-		}
-	}
-	s.describe("add the user's account")
-	s.storeFile("etc/passwd", fmt.Appendf(nil, "user%s:x:%[1]s:%d::/tmp:/bin/sh\n%s", uid, user.GID, text), 0o444)
 }
 
 // mountHostPath shows a path of the machine at the same place of the new root. A path that is missing, or that the user
@@ -161,11 +136,7 @@ func (s *syscallScript) mountHostPath(name string) {
 	relPath := name[1:]
 	if strings.Count(relPath, "/") > 1 { // such as etc/ssl/certs
 		defer s.call(unix.SYS_FACCESSAT2, cwd, name, unix.F_OK, unix.AT_SYMLINK_NOFOLLOW).tolerate().onFailureJumpHere()
-		for i, c := range relPath {
-			if c == '/' {
-				s.call(unix.SYS_MKDIRAT, cwd, relPath[:i], 0o755).tolerate(unix.EEXIST)
-			}
-		}
+		s.makeParents(relPath)
 	}
 
 	switch info.Mode & unix.S_IFMT {
@@ -179,6 +150,14 @@ func (s *syscallScript) mountHostPath(name string) {
 		s.call(unix.SYS_MKNODAT, cwd, relPath, unix.S_IFREG|0o644)
 	}
 	s.call(unix.SYS_MOUNT, name, relPath, "", unix.MS_BIND|unix.MS_REC)
+}
+
+func (s *syscallScript) makeParents(relPath string) {
+	for i, c := range relPath {
+		if c == '/' {
+			s.call(unix.SYS_MKDIRAT, cwd, relPath[:i], 0o755).tolerate(unix.EEXIST)
+		}
+	}
 }
 
 func (s *syscallScript) populateDev() {
@@ -200,9 +179,7 @@ func (s *syscallScript) mountProc(user Identity) {
 		unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC).tolerate() // in a container: /proc stays empty
 	if user.UID == 0 {
 		for _, name := range rootOnlyProcFiles {
-			s.describe("hide", "/proc/"+name)
-			// read-only, like its source
-			s.call(unix.SYS_MOUNT, "dev/null", "proc/"+name, "", unix.MS_BIND).tolerate(unix.ENOENT)
+			s.hide(privatePath{name: "/proc/" + name}) // read-only, like its cover
 		}
 	}
 	mountStep.onFailureJumpHere()

@@ -240,7 +240,7 @@ func (b *Sandbox) sendScript(
 		connector = connectProxyLauncher{startEarly: true, parentFD: pass(pair[0]), childFD: pass(pair[1])}
 	}
 
-	script := spec.buildScript(childBindFDs, connector, landlockABI())
+	script := spec.buildScript(childBindFDs, b.group.views(), connector, landlockABI())
 	parts := script.encode()
 	control := unix.UnixRights(fds...)
 	for len(parts) > 0 {
