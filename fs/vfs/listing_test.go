@@ -45,7 +45,7 @@ func listing(t *testing.T, n int) (most int64) {
 		seen += len(list)
 		at = list[len(list)-1].Cursor
 		if pages%(n/page/2) == 0 { // in the middle and at the end
-			most = max(most, alive()-before)
+			most = max(most, alive())
 		}
 		runtime.KeepAlive(list)
 	}
@@ -53,7 +53,11 @@ func listing(t *testing.T, n int) (most int64) {
 		t.Fatalf("%d names of %d", seen, n)
 	}
 	d.FS.Release(dir)
-	return most
+
+	// Goroutines of earlier tests may have let go of their memory after the first measurement.
+	idle := min(before, alive())
+	runtime.KeepAlive(d)
+	return most - idle
 }
 
 // alive returns the heap bytes in use.
