@@ -15,7 +15,9 @@ import (
 )
 
 // hardwareDirs describe the machine's CPUs and memory.
-var hardwareDirs = []string{"/sys/devices/system/cpu", "/sys/devices/system/node", "/sys/kernel/mm/transparent_hugepage"}
+var hardwareDirs = []string{
+	"/sys/devices/system/cpu", "/sys/devices/system/node", "/sys/kernel/mm/transparent_hugepage",
+}
 
 // rootOnlyHardwareFiles tell user 0 addresses in the kernel, and serial numbers.
 var rootOnlyHardwareFiles = sync.OnceValue(func() []string {
