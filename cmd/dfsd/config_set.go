@@ -25,7 +25,7 @@ import (
 )
 
 func configSetCommand() *cobra.Command {
-	return &cobra.Command{
+	return withWaitFlag(&cobra.Command{
 		Use:   "set NAME VALUE [NAME VALUE]...",
 		Short: "check and store settings, and reload the peer",
 		Long: `set stores the values and reloads the peer, so programs keep running. If the peer refuses one of them,
@@ -51,25 +51,51 @@ standard input.`,
 			}
 			return changeConfig(c, change)
 		},
-	}
+	})
 }
 
 const hookBytesMax = 4096 // bytes of a hook on standard input
 
 func configUnsetCommand() *cobra.Command {
-	return &cobra.Command{
+	return withWaitFlag(&cobra.Command{
 		Use: "unset NAME...", Short: "return settings to their defaults, and reload the peer",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, names []string) error {
 			return changeConfig(c, peerconf.SettingsChange{Unset: names})
 		},
+	})
+}
+
+func withWaitFlag(c *cobra.Command) *cobra.Command {
+	c.Flags().Bool("wait", false, "let this machine's tasks finish first, which a reload would restart")
+	return c
+}
+
+// awaitJobs serves --wait. It reports a wrong value first, because the wait may take days.
+func awaitJobs(c *cobra.Command, dataDir string, change peerconf.SettingsChange) error {
+	sources, err := storedSources(dataDir)
+	if err != nil {
+		return err
 	}
+	if _, err := sources.Apply(change); err != nil {
+		return err
+	}
+	if _, err := sources.Config(); err != nil {
+		return err
+	}
+	return upsocket.AwaitJobs(c.Context(), c.ErrOrStderr(), dataDir)
 }
 
 func changeConfig(c *cobra.Command, change peerconf.SettingsChange) error {
 	dataDir, isAnswering, err := findPeerToConfigure(c)
 	if err != nil {
 		return err
+	}
+
+	if wait, _ := c.Flags().GetBool("wait"); wait && isAnswering {
+		if err := awaitJobs(c, dataDir, change); err != nil {
+			return err
+		}
 	}
 
 	ctx, cancel := context.WithTimeout(c.Context(), upsocket.ReloadTimeout)
@@ -93,6 +119,7 @@ func changeConfig(c *cobra.Command, change peerconf.SettingsChange) error {
 		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", outcome.Restart,
 			peerdir.RemountHint(dataDir))
 	case outcome.Reloads:
+		upsocket.PrintRestartedJobs(c.OutOrStdout(), outcome.Jobs)
 		err = upsocket.AwaitReload(ctx, &effect, dataDir, req.Reload)
 	default:
 		effect.WriteString("this is in effect already\n")

@@ -14,7 +14,8 @@ func reloadCommand() *cobra.Command {
 		Use:   "reload",
 		Short: "start the installed version with the current settings, while programs keep running",
 		Long: `reload replaces the processes of the running peer, and keeps its mount. Programs see a pause and no
-error, and keep their locks. Tasks on this machine restart. Before Linux 6.9, calls that wait for a lock fail.
+error, and keep their locks. Tasks on this machine restart, and reload names them. They get four seconds to end, or
+their --grace, up to a minute. Before Linux 6.9, calls that wait for a lock fail.
 
 If the reload is refused, the peer runs on as before. The exit code is 4 if only a restart can do the job: on Windows,
 from a version without reload, and for another mount point.`,

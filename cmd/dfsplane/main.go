@@ -202,10 +202,12 @@ func run(ctx context.Context, settings sidecarSettings) error {
 		})
 	}
 
+	addedAge, _ := time.ParseDuration(os.Getenv("DFS_ADDED_TASK_AGE")) // only tests set it
 	taskWorker := worker.New(worker.Options{
 		Daemon: link.CombineOps(link.Dial(data)), Launcher: launcher, Trust: registry,
 		Dir: filepath.Join(data, "tasks"), Mount: findMount, Gate: server.Addr, Logger: logger, IDs: settings.ids,
 		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).ReportWhileIdle,
+		MountHealth: link.Dial(data).MountHealth, AddedAge: addedAge,
 		WholeSandbox: wholeSandbox, MemberNetwork: settings.taskNetwork,
 	})
 
@@ -220,6 +222,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 			"runtimes": launcher.Abilities()})
 	})
 	service.Register(mux)
+	addReloadRoutes(mux, taskWorker)
 
 	start := func(ctx context.Context, run func(context.Context) error) {
 		goroutines.Go(func() {

@@ -17,6 +17,7 @@ type RequestMeter struct {
 	latencyByKind [64]latency.Histogram
 	bytesRead     atomic.Uint64
 	bytesWritten  atomic.Uint64
+	failedLocks   atomic.Uint64
 	failureCounts [len(FailureErrnos)]atomic.Uint64
 }
 
@@ -36,10 +37,12 @@ func (m *RequestMeter) AddRead(n int) { m.bytesRead.Add(uint64(n)) }
 // AddWritten counts bytes that programs wrote.
 func (m *RequestMeter) AddWritten(n int) { m.bytesWritten.Add(uint64(n)) }
 
-// RecordFailure counts a request that ended with this error, if it is one of FailureErrnos.
+// RecordFailure counts a request that ended with this error, if it is one of FailureErrnos or ENOLCK.
 func (m *RequestMeter) RecordFailure(errno syscall.Errno) {
 	if i := slices.Index(FailureErrnos[:], errno); i >= 0 {
 		m.failureCounts[i].Add(1)
+	} else if errno == syscall.ENOLCK {
+		m.failedLocks.Add(1)
 	}
 }
 
@@ -48,6 +51,7 @@ type Stats struct {
 	Kinds       []RequestKindStats // by name
 	Read, Wrote uint64             // bytes
 	Failed      [len(FailureErrnos)]uint64
+	FailedLocks uint64
 }
 
 // RequestKindStats is one kind of request.
@@ -58,7 +62,7 @@ type RequestKindStats struct {
 
 // Stats returns the counts until now. Kinds that never came are left out, and those of one name are added up.
 func (m *RequestMeter) Stats() Stats {
-	stats := Stats{Read: m.bytesRead.Load(), Wrote: m.bytesWritten.Load()}
+	stats := Stats{Read: m.bytesRead.Load(), Wrote: m.bytesWritten.Load(), FailedLocks: m.failedLocks.Load()}
 	for i := range m.failureCounts {
 		stats.Failed[i] = m.failureCounts[i].Load()
 	}

@@ -8,6 +8,9 @@ import (
 	"dfs/fs/vfs/loss"
 )
 
+// Losses counts the losses of bytes and locks since the start of this daemon.
+func (f *FS) Losses() uint64 { return f.losses.Count() + f.files.failedHandles.Load() }
+
 // failLostWrites tells programs that written bytes of ino are lost: its open handles and its next fsync fail. If a node
 // drops the bytes, record loss.FailNextSync before it is unlocked, and then call breakHandles.
 func (f *FS) failLostWrites(ino meta.Ino) {

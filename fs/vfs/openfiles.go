@@ -3,6 +3,7 @@ package vfs
 import (
 	"maps"
 	"sync"
+	"sync/atomic"
 
 	"dfs/fs/meta"
 	"dfs/net/fault"
@@ -10,6 +11,8 @@ import (
 
 // openFileTable has the handles of a mount, and the nodes of the inodes that are open, pinned or not yet flushed.
 type openFileTable struct {
+	failedHandles atomic.Uint64 // counts those of failHandles
+
 	fs *FS
 
 	mu         sync.Mutex
@@ -148,6 +151,7 @@ func (t *openFileTable) failHandles(ids []Handle) {
 	for _, id := range ids {
 		if h := t.handles[id]; h != nil {
 			h.lossErrors.Fail()
+			t.failedHandles.Add(1)
 		}
 	}
 }

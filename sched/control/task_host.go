@@ -37,6 +37,7 @@ type Host struct {
 	hold          Hold
 	mayHoldGrants bool                // the attempt may hold grants or messages
 	grantTokens   map[string][]uint64 // of the grants, by semaphore
+	use           hostUse
 }
 
 // NewHost returns the Host of an attempt. Close it when the attempt has ended.
@@ -45,7 +46,7 @@ func (s *Service) NewHost(job worker.Job) *Host {
 		job.SaveCheckpoint = job.Keep
 	}
 	return &Host{service: s, job: job, hold: Hold{PID: os.Getpid(), Owner: "task " + job.ID},
-		grantTokens: map[string][]uint64{}}
+		grantTokens: map[string][]uint64{}, use: hostUse{receipts: map[uint64]bool{}}}
 }
 
 // Close gives back the grants and messages that the program holds.
@@ -75,7 +76,9 @@ func (h *Host) Call(ctx context.Context, name string, args json.RawMessage) (jso
 	if err := json.Unmarshal(args, &params); err != nil {
 		return nil, fault.New(name, fault.Invalid, "%v", err)
 	}
+	h.use.begin(name)
 	answer, err := h.dispatch(ctx, name, params)
+	h.use.end(err, h.grantTokens)
 	if err != nil {
 		return nil, err
 	}
@@ -109,9 +112,15 @@ func (h *Host) dispatch(ctx context.Context, name string, args hostCallArgs) (an
 		if fault.KindOf(err) == fault.Timeout {
 			return nil, nil
 		}
+		if err == nil {
+			h.use.receipts[message.Receipt] = true
+		}
 		return map[string]any{"id": message.Receipt, "message": string(message.Raw())}, err
 	case "queue.ack":
 		_, err := h.service.log.propose(ctx, &plane.Settle{Name: args.Queue, Receipt: args.ID, How: plane.Ack})
+		if err == nil {
+			delete(h.use.receipts, args.ID)
+		}
 		return nil, err
 	case "sem.wait":
 		h.mayHoldGrants = true

@@ -217,6 +217,7 @@ func hostname(peer string, token uint64) string {
 var (
 	_ worker.Process                = taskProcess{}
 	_ worker.MissingRuntimeReporter = taskProcess{}
+	_ worker.ControlPlaneUser       = taskProcess{}
 	_ worker.Signaler               = taskProcess{}
 )
 
@@ -239,6 +240,12 @@ func (p taskProcess) Signal(name string) error {
 
 // LackedRuntime implements worker.MissingRuntimeReporter.
 func (p taskProcess) LackedRuntime() bool { return p.Process.Wait().LackedRuntime }
+
+// HoldsGrants implements worker.ControlPlaneUser.
+func (p taskProcess) HoldsGrants() bool { return p.host.HoldsGrants() }
+
+// LostCall implements worker.ControlPlaneUser.
+func (p taskProcess) LostCall() bool { return p.host.LostCall() }
 
 // Wait implements worker.Process.
 func (p taskProcess) Wait() plane.Ending {

@@ -93,6 +93,7 @@ var opsByNumber = []func() Op{
 	49: func() Op { return &CancelAll{} },
 	50: func() Op { return &SetAbilities{} },
 	51: func() Op { return &Excuse{} },
+	52: func() Op { return &ExtendAttempts{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

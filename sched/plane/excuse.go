@@ -27,6 +27,7 @@ func (o *Excuse) apply(m *stateMutator) (Result, error) {
 		return Result{}, err
 	}
 	m.save(key(keyExcused, o.Session), o)
+	m.deleteExtensions(o.Session)
 	return Result{}, nil
 }
 

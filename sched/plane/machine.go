@@ -233,7 +233,7 @@ func (o *Ring) apply(m *stateMutator) (Result, error) {
 	if a.Queue != "" {
 		m.requeueMessage(a.Queue, a.ID)
 	} else {
-		m.endSession(a.ID)
+		m.expireSession(a)
 		m.onTaskAlarm(a.ID)
 	}
 	return Result{ID: a.ID}, nil

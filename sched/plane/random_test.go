@@ -63,6 +63,7 @@ func randomOp(rng *rand.Rand, w *world) Op {
 	ops := []Op{
 		&Open{TTL: nanos(time.Second), Owner: name()}, &Renew{Sessions: []uint64{session(), session()}},
 		&Prolong{Session: session(), TTL: nanos(time.Minute)},
+		&ExtendAttempts{Prolong{session(), nanos(time.Second)}, []Extension{{rng.Uint64N(200), nanos(time.Minute)}}},
 		&Ring{ID: a.ID, Stamp: a.Stamp},
 		set(name(), fmt.Sprint(n)), &Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: name(), Lease: session()},
 			{Do: kv.Delete, Key: name()}}},

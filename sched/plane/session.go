@@ -174,6 +174,7 @@ func (m *stateMutator) endSession(id uint64) {
 	prefix := key(keyOwned, id)
 	ownedKeys, _ := m.scanKeys(prefix, nil, OwnedMax)
 	m.delete(key(keySession, id))
+	m.deleteExtensions(id)
 	m.disarmAlarm(id)
 	m.counters().Sessions--
 

@@ -22,13 +22,15 @@ type localAttempt struct {
 	done            chan struct{}      // closed when the attempt's goroutine has ended, with or without a Finish op
 
 	// guarded by the worker's mu
-	launched      bool           // the program may have started
-	atMostOnce    bool           // it is launched, and no other attempt may follow; so a drain lets it finish
-	repeatable    bool           // it is launched, and another attempt follows if this one is lost
-	proc          Process        // set once the program has started
-	stopRequested bool           // the worker has decided to stop the program, for example after a cancellation
-	givingBack    bool           // the worker ends it, as for a drain, so another peer should run the task
-	grace         *time.Duration // between TERM and KILL; nil: the task's own setting
+	launched      bool               // the program may have started
+	name          string             // of its task, once it is launched
+	atMostOnce    bool               // it is launched, and no other attempt may follow; so a drain lets it finish
+	repeatable    bool               // it is launched, and another attempt follows if this one is lost
+	proc          Process            // set once the program has started
+	stopRequested bool               // the worker has decided to stop the program, for example after a cancellation
+	givingBack    bool               // the worker ends it, as for a drain, so another peer should run the task
+	grace         *time.Duration     // between TERM and KILL; nil: the task's own setting
+	outage        attemptOutageState // set when it is launched
 }
 
 func (a *localAttempt) isDone() bool { return clock.IsClosed(a.done) }
@@ -173,7 +175,7 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	// program. The wait fails only if ctx has ended. That needs no check, because Start kills a program whose context
 	// has ended.
 	w.awaitSession(ctx, a.Session)
-	if !w.markLaunched(a, &job.Task) {
+	if !w.markLaunched(a, &job) {
 		return markRefused(op, context.Canceled)
 	}
 
@@ -220,15 +222,21 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 }
 
 // markLaunched notes that the program of an attempt starts now. It returns false if the attempt is being given back.
-func (w *Worker) markLaunched(a *localAttempt, t *plane.Task) bool {
+func (w *Worker) markLaunched(a *localAttempt, job *Job) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if a.givingBack {
 		return false
 	}
-	// a task that reads input may never end
+
+	t := &job.Task
 	a.launched = true
-	a.atMostOnce = t.Once && !t.Fed && !t.HasTerminal()
+	a.name = t.Name
+	if t.Private != "" {
+		a.name = "confidential"
+	}
+	a.outage = newAttemptOutageState(job, w.clock())
+	a.atMostOnce = t.Once && !t.Fed && !t.HasTerminal() // a task that reads input may never end
 	a.repeatable = !t.Once
 	w.setDeadlineLocked()
 	return true

@@ -38,6 +38,7 @@ type attemptCPUSlotState struct {
 	cpuCharged    time.Duration
 	stoppedByUser bool // it stays frozen even during its turn
 	halted        bool // frozen by halt, because the session may expire
+	condemned     bool // it is being killed, and stays halted
 	hasSlot       bool // the attempt has a slot now
 	terminating   bool // the program got TERM, and may use the CPU until it ends
 	gaveUpWaiting bool // the attempt has stopped waiting for its first turn
@@ -184,6 +185,20 @@ func (c *cpuSlotScheduler) halt() { c.setHalted(true) }
 // resumeAll undoes halt.
 func (c *cpuSlotScheduler) resumeAll() { c.setHalted(false) }
 
+// neverThaw exempts an attempt from resumeAll.
+func (c *cpuSlotScheduler) neverThaw(id string) {
+	c.mu.Lock()
+	state := c.byJobID[id]
+	c.mu.Unlock()
+	if state == nil {
+		return
+	}
+
+	state.mu.Lock()
+	defer state.mu.Unlock()
+	state.condemned = true
+}
+
 // resetHalt is called when the session is lost. New attempts may run again. The attempts that halt has frozen stay
 // frozen, because they are being killed.
 func (c *cpuSlotScheduler) resetHalt() {
@@ -277,7 +292,7 @@ func (c *cpuSlotScheduler) awaitTurnEnd(
 func (s *attemptCPUSlotState) setFrozenBy(reason *bool, set bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if *reason == set {
+	if *reason == set || (s.condemned && !set) {
 		return
 	}
 	*reason = set

@@ -181,7 +181,7 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 	w.isIdleStep = len(reply.Work) == 0 && w.isIdle()
 	self := w.opts.Daemon.Self()
 	if w.endIfDrained(ctx, slices.ContainsFunc(reply.Reports,
-		func(report plane.Report) bool { return report.Peer == self && report.Draining() })) {
+		func(report plane.Report) bool { return report.Peer == self && report.Draining() })) || w.isPaused() {
 		return nil
 	}
 

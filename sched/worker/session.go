@@ -62,6 +62,7 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 	w.session = res.ID
 	w.renewedAt = startTime
 	w.extraTTL = ttl - sessionTTL
+	w.outage = sessionOutageState{}
 	clock.Wake(w.sessionOpened)
 	return res.ID, nil
 }
@@ -69,6 +70,7 @@ func (w *Worker) ensureSession(ctx context.Context, self string) (uint64, error)
 // runSessionRenewal renews the session every second. It closes the session when this peer has had no attempt for
 // sessionIdleTimeout.
 func (w *Worker) runSessionRenewal(ctx context.Context) {
+	defer w.closersWG.Wait()
 	for clock.Await(ctx, w.sessionOpened) {
 		w.renewUntilClosed(ctx)
 	}
@@ -98,13 +100,17 @@ func (w *Worker) renewSession(ctx context.Context, id uint64) {
 		res, keepSession, err := w.proposeRenewal(ctx, id)
 		switch {
 		case !keepSession:
-			w.abandonSession(id, "the cluster cannot be reached")
+			w.abandonSession(ctx, id, "the cluster cannot be reached")
 			return
 		case err == nil && slices.Contains(res.Gone, id):
-			w.abandonSession(id, "its time was over before the cluster heard of this peer again")
+			w.abandonSession(ctx, id, "its time was over before the cluster heard of this peer again")
 			return
 		case err == nil:
-			if w.recordRenewal(id, sentAt, time.Duration(res.Count)) {
+			w.recordRenewal(id, sentAt, res)
+			if !w.reviewAttempts(ctx, id) {
+				break
+			}
+			if w.setDeadlineIfSafe(id) {
 				w.slots.resumeAll()
 				return
 			}
@@ -119,15 +125,15 @@ func (w *Worker) renewSession(ctx context.Context, id uint64) {
 }
 
 // proposeRenewal waits for one renewal, however slow, and meanwhile freezes or kills the attempts (enforceExpiry).
-// runSessionRenewal is false if the session must be given up.
-func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Result, keepSession bool, err error) {
+// keepSession is false if the session must be given up.
+func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res renewal, keepSession bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
 	proposeDone := make(chan struct{})
 	go func() {
 		defer close(proposeDone)
-		res, err = w.opts.Daemon.Propose(ctx, &plane.Renew{Sessions: []uint64{id}})
+		res, err = w.renewWithExtensions(ctx, id)
 	}()
 
 	for {
@@ -150,7 +156,7 @@ func (w *Worker) proposeRenewal(ctx context.Context, id uint64) (res plane.Resul
 // expired. enforceExpiry returns the time of its next call, or false if the session must be given up.
 func (w *Worker) enforceExpiry(id uint64) (nextCheck time.Duration, keepSession bool) {
 	w.mu.Lock()
-	expiry := w.renewedAt + sessionTTL + w.extraTTL
+	expiry := w.expiryLocked()
 	closed := w.session != id
 	w.mu.Unlock()
 	if closed || w.clock() < expiry-freezeMargin {
@@ -162,45 +168,67 @@ func (w *Worker) enforceExpiry(id uint64) (nextCheck time.Duration, keepSession 
 	if w.clock() < expiry {
 		return expiry, true
 	}
-	return expiry + frozenWaitMax, w.clock() < expiry+frozenWaitMax && w.killRepeatable()
+	return w.killExpired(expiry)
 }
 
-// killRepeatable kills the programs that other peers start again if the session has expired. If all attempts are such
-// programs, it only returns false: the session is not worth keeping then.
-func (w *Worker) killRepeatable() (keepSession bool) {
+// expiryLocked returns the earliest time at which the log may take attempts from the session.
+func (w *Worker) expiryLocked() time.Duration { return w.renewedAt + sessionTTL + w.extraTTL }
+
+// killExpired kills the programs that other peers may start again by now, and holders whose grants others may get. If
+// all attempts are such programs, it only returns false: the session is not worth keeping then. Its results are those
+// of enforceExpiry.
+func (w *Worker) killExpired(expiry time.Duration) (nextCheck time.Duration, keepSession bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	now := w.clock()
+	giveUpAt := expiry + frozenWaitMax
+	nextCheck = giveUpAt + extensionMax
+
 	var toKill []*localAttempt
 	for _, a := range w.attempts {
+		end := expiry + a.outage.extension
+		giveUpAt = max(giveUpAt, end+frozenWaitMax)
 		switch {
 		case a.isDone():
-		case a.repeatable && !a.reportingFinish.Load():
+		case a.reportingFinish.Load():
+			keepSession = true
+		case a.outage.wasExtended && a.isHolder(), a.repeatable && now >= end:
 			toKill = append(toKill, a)
+		case a.repeatable:
+			nextCheck = min(nextCheck, end)
+			keepSession = true
 		default:
 			keepSession = true
 		}
 	}
 
-	if !keepSession {
-		return len(toKill) == 0 // a Take op may be on its way
+	// Without attempts, a Take op may be on its way.
+	if now >= giveUpAt || (!keepSession && len(toKill) > 0) {
+		return 0, false
 	}
 	for _, a := range toKill {
-		a.givingBack = true
-		a.cancel()
+		w.killFrozenLocked(a)
 	}
-	return true
+	return min(nextCheck, giveUpAt), true
 }
 
-// recordRenewal records a successful renewal, and reports whether the session is safe now. ttl is 0 unless the daemon
-// has prolonged the session.
-func (w *Worker) recordRenewal(id uint64, sentAt, ttl time.Duration) (safe bool) {
+// recordRenewal records a successful renewal.
+func (w *Worker) recordRenewal(id uint64, sentAt time.Duration, r renewal) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.session == id {
+		w.recordExtensionsLocked(r)
 		w.renewedAt = sentAt
-		w.extraTTL = max(w.extraTTL, ttl-sessionTTL)
+		w.extraTTL = max(w.extraTTL, time.Duration(r.Count)-sessionTTL) // Count is 0 after a plane.Renew
 	}
-	if safe = w.sessionIsSafeLocked(id); safe { // otherwise the programs stay frozen, and need no deadline
+}
+
+// setDeadlineIfSafe reports whether the session is safe. Otherwise the programs stay frozen, and need no deadline.
+func (w *Worker) setDeadlineIfSafe(id uint64) (safe bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	safe = w.sessionIsSafeLocked(id)
+	if safe {
 		w.setDeadlineLocked()
 	}
 	return safe
@@ -212,7 +240,7 @@ func (w *Worker) setDeadlineLocked() {
 	for _, a := range w.attempts {
 		if a.launched && a.Session == w.session && !a.isDone() {
 			// The duration is at least 1, because 0 would remove the deadline.
-			w.opts.Deadline(max(w.renewedAt+sessionTTL+w.extraTTL-killMargin-w.clock(), 1))
+			w.opts.Deadline(max(w.expiryLocked()-killMargin-w.clock(), 1))
 			return
 		}
 	}
@@ -228,10 +256,10 @@ func (w *Worker) sessionIsSafe(session uint64) bool {
 }
 
 func (w *Worker) sessionIsSafeLocked(session uint64) bool {
-	return w.session == session && w.clock()-w.renewedAt < sessionTTL+w.extraTTL-freezeMargin
+	return w.session == session && !w.outage.lapsed && w.clock() < w.expiryLocked()-freezeMargin
 }
 
-// awaitSession waits until sessionIsSafe is true. It returns false if ctx ends first.
+// awaitSession waits until sessionIsSafe is true. It returns false if ctx has ended.
 func (w *Worker) awaitSession(ctx context.Context, session uint64) bool {
 	for !w.sessionIsSafe(session) {
 		if ctx.Err() != nil {
@@ -239,16 +267,17 @@ func (w *Worker) awaitSession(ctx context.Context, session uint64) bool {
 		}
 		clock.Sleep(ctx, retryDelay)
 	}
-	return true
+	return ctx.Err() == nil // the attempt may have been lost although its session lives
 }
 
 // abandonSession gives up the session and kills all attempts, because other peers may now run their tasks.
-func (w *Worker) abandonSession(id uint64, reason string) {
+func (w *Worker) abandonSession(ctx context.Context, id uint64, reason string) {
 	w.mu.Lock()
 	closed := w.session != id // after its last attempt; present attempts belong to the next session
 	if !closed {
 		w.session = 0
 	}
+	wasExtended := w.outage.wasExtended
 	w.mu.Unlock()
 	if closed {
 		w.slots.resumeAll()
@@ -259,6 +288,9 @@ func (w *Worker) abandonSession(id uint64, reason string) {
 	w.abandonAll()
 	w.opts.Deadline(0)
 	w.slots.resetHalt()
+	if wasExtended {
+		w.closersWG.Go(func() { w.closeWhenReachable(ctx, id) })
+	}
 }
 
 // abandonAll ends all attempts without telling the log.

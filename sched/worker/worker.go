@@ -18,7 +18,7 @@
 // on two peers at once. So a worker that cannot renew its session freezes its programs after three seconds, and kills
 // them after six. Programs that no other peer would start again stay frozen until the log answers. When a sidecar
 // crashes, its programs die with it. The restarted sidecar therefore closes the old session at once, so that the tasks
-// can run again without waiting for the expiry.
+// can run again without waiting for the expiry. Old attempts get more time than six seconds (outage.go).
 package worker
 
 import (
@@ -61,6 +61,10 @@ type Options struct {
 	// Rest is link.Rester.ReportWhileIdle. If it is set, the worker sleeps while there are no tasks, and its owner must
 	// call Changed.
 	Rest func(context.Context, plane.Report) error
+	// MountHealth is link.Remote.MountHealth. If it is nil, no outage harms the mount.
+	MountHealth func(ctx context.Context, withFiles bool) (link.MountHealth, error)
+
+	AddedAge time.Duration // for tests: attempts get the extensions of so much older ones
 }
 
 // IDs returns Options.IDs.
@@ -152,12 +156,16 @@ type Worker struct {
 	outputs        outputStore
 	slots          *cpuSlotScheduler
 	attemptsWG     sync.WaitGroup // counts the goroutines that run attempts
+	closersWG      sync.WaitGroup // counts the goroutines that close abandoned sessions
 	secretsMu      sync.RWMutex   // for confidential tasks' files: shared to change one, exclusive to encrypt all
 
 	mu           sync.Mutex
 	session      uint64
-	renewedAt    time.Duration            // when the last successful renewal of the session was sent, by w.clock
-	extraTTL     time.Duration            // by which the session lasts longer than sessionTTL
+	renewedAt    time.Duration // when the last successful renewal of the session was sent, by w.clock
+	extraTTL     time.Duration // by which the session lasts longer than sessionTTL
+	outage       sessionOutageState
+	pausedUntil  time.Duration            // see PauseTaking
+	isReloading  bool                     // see StopForReload
 	lastActive   time.Duration            // when this peer last had an attempt
 	meanDuration time.Duration            // average duration of attempts
 	attempts     map[uint64]*localAttempt // by fencing token; an attempt stays until the state no longer lists it
@@ -187,6 +195,11 @@ func New(opts Options) *Worker {
 	}
 	if opts.Deadline == nil {
 		opts.Deadline = func(time.Duration) {}
+	}
+	if opts.MountHealth == nil {
+		opts.MountHealth = func(context.Context, bool) (link.MountHealth, error) {
+			return link.MountHealth{Serves: true}, nil
+		}
 	}
 	if opts.Slots <= 0 {
 		opts.Slots = machine.CPUs()

@@ -41,7 +41,7 @@ func (n *Node) openAdmin() (err error) {
 
 	n.plane, err = planehost.New(planehost.Deps{ID: n.id, Data: n.data, Log: n.log, State: n.store.Client,
 		Roster: n.roster, Net: n.net, Leading: &n.leading, At: n.FileAdminService.WithInode,
-		Mounts: n.cfg.Mount != "", NoSidecar: n.cfg.NoSidecar})
+		Mount: n.mounted, Mounts: n.cfg.Mount != "", NoSidecar: n.cfg.NoSidecar})
 	if err != nil {
 		return err
 	}

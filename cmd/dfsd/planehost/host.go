@@ -58,6 +58,9 @@ type SidecarBackend struct {
 
 	slowestDelay func() time.Duration // the measured delay of the cluster
 
+	startedAt time.Time
+	asleep    atomic.Bool // the machine is about to sleep
+
 	Worker  workerReport
 	sidecar *control.Client // this machine's sidecar
 
@@ -79,6 +82,7 @@ type Deps struct {
 	Roster    *roster.Roster
 	Net       *peer.Net
 	Leading   *atomic.Bool
+	Mount     Mount
 	Mounts    bool // this peer is set up to mount the drive
 	NoSidecar bool // it is set up without a control plane
 	// At runs a function on the newest state, with the inode at the end of a path.
@@ -104,7 +108,7 @@ var (
 func New(deps Deps) (*SidecarBackend, error) {
 	p := &SidecarBackend{Deps: deps, local: plane.NewLocal(), sidecar: control.NewClient(deps.Data.Path),
 		alarmAdded: make(chan struct{}, 1), abilitiesChanged: make(chan struct{}, 1), freshAt: clock.Boot(),
-		slowestDelay: deps.Net.SlowestDelay}
+		slowestDelay: deps.Net.SlowestDelay, startedAt: time.Now()}
 	return p, p.readAlarms()
 }
 
@@ -248,6 +252,9 @@ func (p *SidecarBackend) expiredAlarms(now, leadingFor time.Duration) (rings []p
 // Propose implements link.Daemon.
 func (p *SidecarBackend) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
 	if err := plane.Check(op); err != nil {
+		return plane.Result{}, err
+	}
+	if err := p.checkExtend(op); err != nil {
 		return plane.Result{}, err
 	}
 	if plane.Grows(op) {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"time"
 
+	"dfs/cluster/level"
 	"dfs/cluster/suspend"
+	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 
@@ -13,8 +15,9 @@ const suspendNoticeTimeout = 2 * time.Second // how long the machine waits befor
 var _ suspend.SleepWakeListener = (*SidecarBackend)(nil)
 
 // Sleep implements suspend.SleepWakeListener. It tells the log that this peer's attempts are not about to be lost by a
-// crash.
+// crash, and that they need not wait for it.
 func (p *SidecarBackend) Sleep(ctx context.Context) {
+	p.asleep.Store(true)
 	ctx, cancel := context.WithTimeout(ctx, suspendNoticeTimeout)
 	defer cancel()
 	if err := p.announceSuspend(ctx); err != nil {
@@ -23,7 +26,16 @@ func (p *SidecarBackend) Sleep(ctx context.Context) {
 }
 
 // Wake implements suspend.SleepWakeListener.
-func (*SidecarBackend) Wake() {}
+func (p *SidecarBackend) Wake() { p.asleep.Store(false) }
+
+// checkExtend refuses extensions below their level, which saves an entry in the log, and between Sleep and Wake.
+func (p *SidecarBackend) checkExtend(op plane.Op) error {
+	_, extends := op.(*plane.ExtendAttempts)
+	if extends && (p.asleep.Load() || p.State.Machine.Level() < level.WayBack) {
+		return fault.New("plane", fault.Unsupported, "attempts get no extensions now")
+	}
+	return nil
+}
 
 func (p *SidecarBackend) announceSuspend(ctx context.Context) error {
 	r, _ := p.State.Machine.At(0)

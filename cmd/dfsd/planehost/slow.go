@@ -37,6 +37,8 @@ func (p *SidecarBackend) adaptToDelay(op plane.Op) plane.Op {
 		if o.Home != "" {
 			o.TTL = int64(p.scaleTimeout(time.Duration(o.TTL)))
 		}
+	case *plane.ExtendAttempts:
+		o.TTL = int64(p.scaleTimeout(time.Duration(o.TTL)))
 	case *plane.Renew:
 		ttl := p.scaleTimeout(shortestTTL)
 		if ttl > shortestTTL && len(o.Sessions) == 1 && p.State.Machine.Level() >= level.Homes &&

@@ -85,17 +85,18 @@ func newReloader(s *Supervisor, c *cobra.Command) *reloader {
 
 // addRoutes adds the verbs of a reload. ctx is that of the supervisor.
 func (r *reloader) addRoutes(ctx context.Context, mux *http.ServeMux) {
-	handle(mux, "reload", func(_ context.Context, req upsocket.ReloadRequest) (upsocket.ReloadRequest, error) {
+	handle(mux, "reload", func(_ context.Context, req upsocket.ReloadRequest) (upsocket.ReloadBegun, error) {
 		r.supervisor.reloadMu.Lock()
 		defer r.supervisor.reloadMu.Unlock()
+		var begun upsocket.ReloadBegun
 		err := r.supervisor.checkCanReload(ctx)
 		if err == nil {
-			err = r.begin(ctx, req, nil)
+			begun.Jobs, err = r.begin(ctx, req, nil)
 		}
 		if err != nil {
 			err = r.supervisor.refusalError(err)
 		}
-		return req, err
+		return begun, err
 	})
 	handle(mux, "reloaded", r.awaitOutcome)
 	handle(mux, "failed", func(_ context.Context, f upsocket.ReloadRollbackReason) (struct{}, error) {
@@ -104,15 +105,26 @@ func (r *reloader) addRoutes(ctx context.Context, mux *http.ServeMux) {
 	})
 }
 
-// begin takes the first three steps, and stops the supervisor. The caller holds s.reloadMu.
-func (r *reloader) begin(ctx context.Context, req upsocket.ReloadRequest, edits peerconf.FileEdits) error {
+// begin takes the first three steps, and stops the supervisor. It names the tasks that it has ended. The caller holds
+// s.reloadMu.
+func (r *reloader) begin(
+	ctx context.Context, req upsocket.ReloadRequest, edits peerconf.FileEdits,
+) (jobs string, err error) {
 	s := r.supervisor
 	clients := r.supervisor.driveUsers
 	if err := r.check(ctx); err != nil {
-		return err
+		return "", err
 	}
 	if err := s.holder.PrepareHandOver(); err != nil {
-		return err
+		return "", err
+	}
+
+	jobs = upsocket.StopJobs(ctx, s.cfg.Data)
+	if ctx.Err() != nil {
+		return "", fault.New("reload", fault.Busy, "the peer is stopping")
+	}
+	if jobs != "" {
+		s.log.Info("restarting tasks for a reload", "tasks", jobs)
 	}
 
 	// If the reload is refused from here on, the clients run again. After their final end, start does nothing.
@@ -120,10 +132,10 @@ func (r *reloader) begin(ctx context.Context, req upsocket.ReloadRequest, edits 
 	select {
 	case <-clients.end(false):
 	case <-time.After(child.KillAfter + time.Second):
-		return fault.New("reload", fault.Busy, "a task or a backup does not end")
+		return "", fault.New("reload", fault.Busy, "a task or a backup does not end")
 	}
 	if err := s.holder.HandOver(); err != nil {
-		return err
+		return "", err
 	}
 
 	clients.end(true)
@@ -131,7 +143,7 @@ func (r *reloader) begin(ctx context.Context, req upsocket.ReloadRequest, edits 
 	r.edits = edits
 	r.pendingReload.Store(&req)
 	s.stop()
-	return nil
+	return jobs, nil
 }
 
 // isPending reports whether the daemon has handed its mount over.

@@ -18,8 +18,8 @@ type reloader struct{}
 
 func newReloader(*Supervisor, *cobra.Command) *reloader { return &reloader{} }
 
-func (*reloader) begin(context.Context, upsocket.ReloadRequest, peerconf.FileEdits) error {
-	return fault.New("reload", fault.Unsupported, upsocket.OnlyLinux)
+func (*reloader) begin(context.Context, upsocket.ReloadRequest, peerconf.FileEdits) (jobs string, err error) {
+	return "", fault.New("reload", fault.Unsupported, upsocket.OnlyLinux)
 }
 
 func (*reloader) addRoutes(context.Context, *http.ServeMux) {}

@@ -76,7 +76,8 @@ func (s *Supervisor) changeSettings(
 		return outcome, nil
 	}
 
-	switch err := s.reloader.begin(ctx, req.Reload, edits); {
+	outcome.Jobs, err = s.reloader.begin(ctx, req.Reload, edits)
+	switch {
 	case errors.Is(err, fault.Unsupported):
 		outcome.Restart = reloadCause(err)
 	case err != nil:

@@ -21,6 +21,11 @@ const OnlyLinux = "only on Linux can a mount outlive its daemon"
 // ReloadRequest names a reload, so that its outcome is not confused with that of another.
 type ReloadRequest struct{ ID int64 }
 
+// ReloadBegun is the answer to a ReloadRequest.
+type ReloadBegun struct {
+	Jobs string // names the tasks that the reload has ended
+}
+
 // ReloadOutcome is the answer of the new `dfsd up`.
 type ReloadOutcome struct {
 	Version string
@@ -49,9 +54,11 @@ func Reload(ctx context.Context, out io.Writer, data string) error {
 		return NeedsRestartError(data, "the running version cannot reload")
 	}
 	req := ReloadRequest{time.Now().UnixNano()}
-	if err := peerconf.UpClient(data).PostJSON(ctx, "reload", req, nil); err != nil {
+	var begun ReloadBegun
+	if err := peerconf.UpClient(data).PostJSON(ctx, "reload", req, &begun); err != nil {
 		return err
 	}
+	PrintRestartedJobs(out, begun.Jobs)
 	return AwaitReload(ctx, out, data, req)
 }
 

@@ -51,6 +51,7 @@ type SettingsChangeRequest struct {
 type SettingsChangeOutcome struct {
 	Values   map[string]peerconf.SettingValue // all, as stored now
 	Warnings []string
+	Jobs     string // see ReloadBegun
 	Reloads  bool   // the reload has begun
 	Restart  string // why only a restart puts the values into effect
 }

@@ -15,7 +15,7 @@ import (
 const (
 	ReadyPollInterval = 50 * time.Millisecond // between two checks whether it is ready
 	RequestTimeout    = 10 * time.Second      // limit for a simple request
-	ReloadTimeout     = 80 * time.Second      // limit for a whole reload
+	ReloadTimeout     = 140 * time.Second     // limit for a whole reload
 )
 
 // IsListening reports whether `dfsd up` has its socket. That is missing for a moment at the start, and in a reload.

@@ -51,6 +51,7 @@ type Tracker struct {
 	ledger     *ledger.Ledger
 	persist    func(ino meta.Ino, unreported bool)
 	stalePages atomic.Bool
+	recorded   atomic.Uint64
 
 	mu               sync.Mutex
 	openHandles      map[*HandleErrors]meta.Ino
@@ -116,8 +117,12 @@ func (t *Tracker) Release(h *HandleErrors) {
 	h.record = nil
 }
 
+// Count returns the number of calls of Record.
+func (t *Tracker) Count() uint64 { return t.recorded.Load() }
+
 // Record notes a loss of ino. Only FailOnce and FailDirSync need err.
 func (t *Tracker) Record(ino meta.Ino, effect FailingCallMask, err error) {
+	t.recorded.Add(1)
 	if effect&(FailNextSync|Pages) != 0 {
 		t.stalePages.Store(true)
 	}

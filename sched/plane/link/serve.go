@@ -19,7 +19,7 @@ const (
 	ageHeader         = "Dfs-Age"   // age of an answer in nanoseconds
 )
 
-// Serve returns the handler for the requests of a Remote. daemon may also be a Holder and a Rester.
+// Serve returns the handler for the requests of a Remote. daemon may also be a Holder, a Rester and a MountWatcher.
 func Serve(daemon Daemon) http.Handler {
 	mux := http.NewServeMux()
 	handle := func(path string, answer func(w http.ResponseWriter, r *http.Request, body []byte) ([]byte, error)) {
@@ -90,6 +90,9 @@ func Serve(daemon Daemon) http.Handler {
 	})
 	if h, ok := daemon.(Holder); ok {
 		serveKey(mux, h)
+	}
+	if m, ok := daemon.(MountWatcher); ok {
+		serveMountHealth(mux, m)
 	}
 	return localrpc.LimitRequestTime(mux)
 }

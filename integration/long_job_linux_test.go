@@ -1,0 +1,133 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/integration/harness"
+)
+
+// countingJob appends "ATTEMPT NUMBER" to the file $1. The host name tells the attempts apart.
+const countingJob = `set -e; i=0
+while true; do i=$((i+1)); echo "$(uname -n) $i" >>"$1"; sleep 0.05; done`
+
+// awaitLines waits until a countingJob has written more than so many lines.
+func awaitLines(t *testing.T, file string, moreThan int) (lines []string) {
+	t.Helper()
+	eventually(t, "the job writes", func() error {
+		text, err := os.ReadFile(file)
+		lines = strings.Split(strings.TrimSpace(string(text)), "\n")
+		if len(lines) <= moreThan {
+			return errors.Join(err, fmt.Errorf("%d lines", len(lines)))
+		}
+		return nil
+	})
+	return lines
+}
+
+// countAttempts checks that each attempt has written all its lines, and none after a line of the next.
+func countAttempts(t *testing.T, lines []string) int {
+	t.Helper()
+	seen := map[string]int{}
+	last := ""
+	for _, line := range lines {
+		attempt, number, _ := strings.Cut(line, " ")
+		if attempt != last && seen[attempt] > 0 {
+			t.Fatalf("%q follows a line of %s", line, last)
+		}
+		last = attempt
+		seen[attempt]++
+		if number != fmt.Sprint(seen[attempt]) {
+			t.Fatalf("line %d of its attempt is %q", seen[attempt], line)
+		}
+	}
+	return len(seen)
+}
+
+// An old job goes on after an outage that is twice as long as its session's TTL. If the mount has failed a call, the
+// job starts again, unless it cannot.
+func TestLongJobsOutliveACutLink(t *testing.T) {
+	harness.NeedNet(t)
+	if runtime.NumCPU() < 2 {
+		harness.SkipOrFail(t, "two tasks on one peer need two processors")
+	}
+	harness.Together(t)
+	c := harness.Start(t, 3, harness.Options{Net: true, Env: []string{"DFS_ADDED_TASK_AGE=24h"},
+		Args: []string{"--cut-off-after", "30s"}})
+	client, host := c.Peer(1), c.Peer(3)
+	file := client.Path("lines")
+	id := begin(client, "--peer", host.Name(), "--input", client.Path(), "--", "sh", "-c", countingJob, "sh", file)
+
+	// wantAttempts lets the job write for more than two seconds, in which a renewal extends all attempts.
+	wantAttempts := func(want int) {
+		t.Helper()
+		written := awaitLines(t, file, 0)
+		lines := awaitLines(t, file, len(written)+50)
+		var x task
+		client.CtlJSON(&x, "task", "info", id)
+		if got := countAttempts(t, lines); got != want || x.State != "running" {
+			t.Fatalf("the job has had %d attempts, want %d: %+v", got, want, x)
+		}
+	}
+
+	wantAttempts(1)
+	c.Isolate(3)
+	time.Sleep(12 * time.Second) // the outage
+	c.Heal()
+	eventually(t, "the job is thawed", func() error {
+		if host.CountInLog("after an outage") == 0 {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	wantAttempts(1)
+
+	once := begin(client, "--at-most-once", "--peer", host.Name(), "--", "sleep", "600")
+	runs(t, client, once)
+	wantAttempts(1)
+	c.Isolate(3)
+	eventually(t, "the mount fails", func() error {
+		if _, err := os.ReadDir(host.Path()); err == nil {
+			return errors.New("it answers")
+		}
+		return nil
+	})
+	c.Heal()
+	wantAttempts(2)
+	runs(t, client, once)
+	if out, _ := client.Ctl("task", "logs", once); !strings.Contains(out, "was cut off") {
+		t.Errorf("the task that cannot start again has the output %q", out)
+	}
+}
+
+// A reload names its jobs and gives them their grace, and config set can wait for them instead.
+func TestAReloadAndItsJobs(t *testing.T) {
+	harness.Together(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	const script = `[ -e "$1/saved" ] || trap 'sleep 6; echo >"$1/saved"; exit 1' TERM
+echo a >>"$1/started"; echo b >>"$1/started"; while [ ! -e "$1/stop" ]; do sleep 0.1; done`
+	id := begin(p, "--grace", "30s", "--input", p.Path(), "--", "sh", "-c", script, "sh", p.Path())
+	awaitLines(t, p.Path("started"), 1)
+
+	out, code := p.Dfsd("reload")
+	if _, err := os.Stat(p.Path("saved")); err != nil || code != 0 || !strings.Contains(out, "tasks: "+id+" (") {
+		t.Fatalf("%v; reload ends with %d: %s", err, code, out)
+	}
+	t.Log(out)
+	awaitLines(t, p.Path("started"), 3)
+
+	stop := time.AfterFunc(3*time.Second, func() { os.WriteFile(p.Path("stop"), nil, 0o644) })
+	defer stop.Stop()
+	out, code = p.Dfsd("config", "set", "--wait", "repair-rate", "50M")
+	var x task
+	p.CtlJSON(&x, "task", "info", id)
+	if code != 0 || x.State != "done" || strings.Contains(out, "restarting") || !strings.Contains(out, "reloaded") {
+		t.Fatalf("%+v; config set ends with %d: %s", x, code, out)
+	}
+	t.Log(out)
+}

@@ -1,0 +1,41 @@
+package control
+
+import (
+	"testing"
+
+	"dfs/sched/plane"
+	"dfs/sched/plane/link/linktest"
+	"dfs/sched/worker"
+)
+
+func TestAHostKnowsItsGrantsAndLostCalls(t *testing.T) {
+	peer := linktest.New(t).Peer("host-a")
+	for _, op := range []plane.Op{
+		&plane.CreateSemaphore{Name: "s", Permits: 1}, &plane.CreateQueue{Name: "q", MessagesMax: 5},
+	} {
+		if _, err := peer.Propose(t.Context(), op); err != nil {
+			t.Fatal(err)
+		}
+	}
+	host := New(peer, nil).NewHost(worker.Job{ID: "1.2"})
+	defer host.Close()
+
+	call := func(name, args string, holds, lost bool) []byte {
+		t.Helper()
+		answer, err := host.Call(t.Context(), name, []byte(args))
+		if (err != nil) != lost || host.HoldsGrants() != holds || host.LostCall() != lost {
+			t.Fatalf("%s: %v; holds grants: %v, lost the call: %v", name, err, host.HoldsGrants(), host.LostCall())
+		}
+		return answer
+	}
+	call("sem.wait", `{"name": "s", "count": 1}`, true, false)
+	call("sem.signal", `{"name": "s"}`, false, false)
+	call("queue.send", `{"queue": "q", "message": "m"}`, false, false)
+	message := call("queue.receive", `{"queue": "q"}`, true, false)
+	call("queue.ack", `{"queue": "q", `+string(message[1:]), false, false)
+
+	peer.Cut(true)
+	call("kv.set", `{"key": "k", "value": 1}`, false, true)
+	peer.Cut(false)
+	call("kv.set", `{"key": "k", "value": 1}`, false, false)
+}

@@ -1,0 +1,86 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"dfs/net/clock"
+)
+
+const (
+	// ReloadGraceMax limits the time between TERM and KILL before a reload.
+	ReloadGraceMax = time.Minute
+	pauseLength    = 15 * time.Second // of PauseTaking; enough for a reload to begin
+)
+
+// Verbs of the sidecar's socket for the methods below. They have no request, and answer with a list of names.
+const (
+	StopForReloadVerb = "worker/stop"
+	PauseTakingVerb   = "worker/pause"
+)
+
+// StopForReload ends all attempts, and waits for their programs. Unlike a shutdown, it honours a task's own grace.
+// The worker takes no tasks afterwards. The result names the jobs for people.
+func (w *Worker) StopForReload(ctx context.Context) (jobs []string) {
+	w.announceShutdown(ctx)
+
+	w.mu.Lock()
+	w.isReloading = true
+	jobs = w.jobNamesLocked()
+	attempts := slices.Collect(maps.Values(w.attempts))
+	longest := time.Duration(0)
+	for _, a := range attempts {
+		grace := shutdownGrace
+		if a.grace != nil {
+			grace = min(*a.grace, ReloadGraceMax)
+		}
+		a.grace = &grace
+		longest = max(longest, grace)
+	}
+	w.endAttemptsLocked(true)
+	w.mu.Unlock()
+
+	ctx, cancel := context.WithTimeout(ctx, longest+time.Second)
+	defer cancel()
+	for _, a := range attempts {
+		for !a.isDone() && !a.reportingFinish.Load() && ctx.Err() == nil { // the report may wait for the cluster
+			clock.Sleep(ctx, stepPauseMin)
+		}
+	}
+	return jobs
+}
+
+// PauseTaking lets the worker take no tasks for some seconds, and names the jobs that it still has. The pause ends by
+// itself, so a caller that dies leaves nothing behind.
+func (w *Worker) PauseTaking() (jobs []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pausedUntil = w.clock() + pauseLength
+	return w.jobNamesLocked()
+}
+
+func (w *Worker) isPaused() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.isReloading || w.clock() < w.pausedUntil
+}
+
+// jobNamesLocked names the attempts that have not ended, oldest first.
+func (w *Worker) jobNamesLocked() (names []string) {
+	for _, token := range slices.Sorted(maps.Keys(w.attempts)) {
+		a := w.attempts[token]
+		switch {
+		case a.isDone() || a.reportingFinish.Load():
+		case !a.launched:
+			names = append(names, fmt.Sprint(a.ID))
+		case a.repeatable:
+			names = append(names, fmt.Sprintf("%d (%s)", a.ID, a.name))
+		default:
+			names = append(names, fmt.Sprintf("%d (%s; cannot start again)", a.ID, a.name))
+		}
+	}
+	return names
+}

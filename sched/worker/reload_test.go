@@ -1,0 +1,70 @@
+package worker
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/sched/plane"
+)
+
+func TestOnlyAReloadHonoursTheGrace(t *testing.T) {
+	for _, c := range []struct {
+		grace, want time.Duration
+		reloads     bool
+	}{
+		{0, shutdownGrace, true},
+		{time.Second, time.Second, true},
+		{30 * time.Second, 30 * time.Second, true},
+		{time.Hour, time.Minute, true},
+		{30 * time.Second, shutdownGrace, false},
+	} {
+		virtual(t, func(t *testing.T) {
+			l := newLab(t, 1)
+			h := l.hosts[0]
+			env := plane.RunOptions{Grace: c.grace}.Variables(nil)
+			id := l.submit(plane.Spec{Name: "linger", Estimate: int64(day), Env: env})
+			time.Sleep(5 * time.Second)
+
+			begun := time.Now()
+			if c.reloads {
+				jobs := h.worker.StopForReload(t.Context())
+				if !slices.Equal(jobs, []string{fmt.Sprint(id, " (linger)")}) {
+					t.Errorf("the jobs are %q", jobs)
+				}
+			}
+			h.stop()
+			if took := time.Since(begun).Round(time.Second); took != c.want {
+				t.Errorf("%+v: the program had %v", c, took)
+			}
+
+			h.start()
+			time.Sleep(2 * time.Second)
+			l.wantAttempt(id, 2)
+			if lost := l.task(id).Lost; lost != 0 {
+				t.Errorf("%d attempts count as lost", lost)
+			}
+		})
+	}
+}
+
+func TestAPauseLetsJobsFinishAndEndsByItself(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		l := newLab(t, 1)
+		w := l.hosts[0].worker
+		first := l.submit(sleep(time.Minute))
+		time.Sleep(5 * time.Second)
+
+		w.PauseTaking()
+		second := l.submit(sleep(day))
+		for len(w.PauseTaking()) > 0 {
+			time.Sleep(time.Second)
+		}
+		l.wantState(first, plane.TaskDone)
+		l.wantState(second, plane.TaskPending)
+
+		time.Sleep(pauseLength + 2*time.Second)
+		l.wantAttempt(second, 1)
+	})
+}
