@@ -370,8 +370,8 @@ func (o *Retry) apply(m *stateMutator) (Result, error) {
 	}
 
 	schedule := m.loadSchedule()
-	if schedule.Pending+schedule.Running >= TasksMax {
-		return Result{}, limitError("task retry", TasksMax, "tasks that have not ended")
+	if err := m.takeQueueRoom("task retry", schedule, t.Owner, 1); err != nil {
+		return Result{}, err
 	}
 
 	var batch Batch

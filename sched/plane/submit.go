@@ -87,8 +87,8 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 	if err := m.chargeTasks(OwnerName(o.Owner), o.Tasks[0].Home, uint64(len(o.Tasks))); err != nil {
 		return Result{}, err
 	}
-	if schedule.Pending+schedule.Running+uint64(len(o.Tasks)) > TasksMax {
-		return Result{}, limitError("task submit", TasksMax, "tasks that have not ended")
+	if err := m.takeQueueRoom("task submit", schedule, o.Owner, uint64(len(o.Tasks))); err != nil {
+		return Result{}, err
 	}
 
 	batch := Batch{Key: o.Key, AtOnce: o.AtOnce}

@@ -21,6 +21,7 @@ func (m *stateMutator) endTask(schedule *Schedule, t *Task, state TaskState) {
 		schedule.Canceled++
 	}
 
+	m.returnQueueRoom(t.Owner)
 	m.delete(key(keyCheckpoint, t.ID))
 	m.putRaw(key(keyEnded, t.endSeq, t.ID), nil)
 	m.saveTask(t)
