@@ -71,6 +71,7 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 		pid := strings.TrimSpace(ann.types(`dfsctl proc list | awk '$NF == `+id+` {print $1}'`, 0, ""))
 		bob.types("dfsctl proc signal "+pid+" TERM", 3, "")
 		bob.types("(dfsctl task list; dfsctl task history; dfsctl proc tree) | grep sleep", 1, "")
+		bob.types("dfsctl task list", 0, "owner 3000: 0 wait, 1 run")
 		ann.types("dfsctl proc signal "+pid+" TERM; dfsctl task wait "+id, 130, "cancelled")
 	}
 

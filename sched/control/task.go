@@ -111,6 +111,8 @@ type TaskInfo struct {
 
 	Runtime     string `json:"runtime,omitempty"`      // one of plane.Runtimes
 	WhyStarlark string `json:"why_starlark,omitempty"` // if the submitter has not asked for Starlark
+
+	Batch string `json:"batch,omitempty"` // only in "task/list": the first listed task of the same batch
 }
 
 // TaskPage limits a list of tasks.
@@ -123,6 +125,8 @@ type Tasks struct {
 	Schema int        `json:"schema"`
 	Tasks  []TaskInfo `json:"tasks"`
 	More   bool       `json:"more,omitempty"`
+
+	Owners []OwnerTasks `json:"owners,omitempty"` // only of "task/list"; it counts the tasks of everybody
 }
 
 func taskID(id uint64) string { return strconv.FormatUint(id, 10) }

@@ -81,15 +81,22 @@ func (t *taskHandler) find(ctx context.Context, text string) (plane.Task, error)
 
 // forEachTask calls fn with all tasks that the caller can see, from the given id on.
 func (t *taskHandler) forEachTask(ctx context.Context, from uint64, fn func(plane.Task)) error {
+	return t.forEachTaskOfAnybody(ctx, from, func(task plane.Task) {
+		if isVisible(ctx, &task) {
+			fn(task)
+		}
+	})
+}
+
+// forEachTaskOfAnybody is like forEachTask, but includes the tasks that the caller must not see.
+func (t *taskHandler) forEachTaskOfAnybody(ctx context.Context, from uint64, fn func(plane.Task)) error {
 	for {
 		r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTasks, From: from})
 		if err != nil {
 			return err
 		}
 		for _, task := range r.Tasks {
-			if isVisible(ctx, &task) {
-				fn(task)
-			}
+			fn(task)
 			from = task.ID + 1
 		}
 		if !r.More {
@@ -132,21 +139,6 @@ func (t *taskHandler) info(ctx context.Context, req TaskName) (TaskInfo, error) 
 	if task.State == plane.TaskPending {
 		doc.Reasons, err = t.pendingReasons(ctx, task)
 	}
-	return doc, err
-}
-
-// list returns the tasks that have not ended, the oldest first.
-func (t *taskHandler) list(ctx context.Context, page TaskPage) (Tasks, error) {
-	doc := Tasks{Schema: Schema, Tasks: []TaskInfo{}}
-	err := t.forEachTask(ctx, 0, func(task plane.Task) {
-		switch {
-		case task.State.Ended():
-		case page.Limit > 0 && uint64(len(doc.Tasks)) == page.Limit:
-			doc.More = true
-		default:
-			doc.Tasks = append(doc.Tasks, t.describe(task))
-		}
-	})
 	return doc, err
 }
 

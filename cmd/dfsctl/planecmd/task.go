@@ -38,37 +38,6 @@ func formatSeconds(s float64) string {
 	return time.Duration(s * float64(time.Second)).Round(time.Millisecond).String()
 }
 
-func writeTasks(w io.Writer, tasks []control.TaskInfo) {
-	fmt.Fprintln(w, "ID\tSTATE\tNAME\tPEER\tATTEMPT\tWAITED\tRAN\tOWNER")
-	for _, t := range tasks {
-		name := t.Name
-		if t.Confidential && name == "" {
-			name = "(confidential)"
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", t.ID, t.State, cli.Printable(name), orDash(t.Peer),
-			t.Attempt, formatSeconds(t.Waiting), formatSeconds(t.Execution), t.Owner)
-	}
-}
-
-func taskListCmd() *cobra.Command {
-	c := &cobra.Command{Use: "list", Short: "tasks that wait or run", Args: cobra.NoArgs}
-	var page control.TaskPage
-	c.Flags().Uint64Var(&page.Limit, "limit", 0, "at most this many, the oldest (default: all)")
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return callAndPrint(c, "task/list", page, func(w io.Writer, d control.Tasks) {
-			more := ""
-			if d.More {
-				more = "more than "
-			}
-			fmt.Fprintf(w, "%s%d tasks wait or run\n", more, len(d.Tasks))
-			if len(d.Tasks) > 0 {
-				writeTasks(w, d.Tasks)
-			}
-		})
-	}
-	return c
-}
-
 // newTaskQueryCmd makes a command whose answer is a task.
 func newTaskQueryCmd(use, short, verb string, text func(io.Writer, control.TaskInfo)) *cobra.Command {
 	c := &cobra.Command{Use: use + " ID", Short: short, Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}

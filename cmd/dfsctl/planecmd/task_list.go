@@ -1,0 +1,142 @@
+package planecmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/sched/control"
+)
+
+const taskTableHeader = "ID\tSTATE\tNAME\tPEER\tATTEMPT\tWAITED\tRAN\tOWNER"
+
+func taskListCmd() *cobra.Command {
+	c := &cobra.Command{Use: "list", Short: "tasks that wait or run", Args: cobra.NoArgs,
+		Long: `list shows the tasks that wait or run. On a terminal, a batch has one line, with the id of its
+oldest task and the longest times. Members of a task group see only their own tasks, and on
+standard error how many each owner has.`}
+	var page control.TaskPage
+	c.Flags().Uint64Var(&page.Limit, "limit", 0, "at most this many, the oldest (default: all)")
+	expand := c.Flags().Bool("expand", false, "a line for each task of a batch, also on a terminal")
+
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		doc, err := callPlane[control.Tasks](c, "task/list", page)
+		if err != nil {
+			return err
+		}
+
+		out, isFile := c.OutOrStdout().(*os.File)
+		fold := isFile && cli.IsTerminal(out) && !*expand
+		err = cli.PrintResult(c, doc, func(w io.Writer) { writeTaskList(w, doc, fold) })
+		if !cli.WantsJSON(c) {
+			printOwnerCounts(c, doc)
+		}
+		return err
+	}
+	return c
+}
+
+func writeTaskList(w io.Writer, doc control.Tasks, fold bool) {
+	more := ""
+	if doc.More {
+		more = "more than "
+	}
+	fmt.Fprintf(w, "%s%d tasks wait or run\n", more, len(doc.Tasks))
+
+	switch {
+	case len(doc.Tasks) == 0:
+	case fold:
+		writeBatches(w, doc.Tasks)
+	default:
+		writeTasks(w, doc.Tasks)
+	}
+}
+
+// printOwnerCounts says whose tasks fill the queue, if the list lacks some. Scripts take the first word of each line
+// of the list for an id, so the counts go to standard error.
+func printOwnerCounts(c *cobra.Command, doc control.Tasks) {
+	total := 0
+	for _, o := range doc.Owners {
+		total += o.Pending + o.Running
+	}
+	if total <= len(doc.Tasks) {
+		return
+	}
+
+	for _, o := range doc.Owners {
+		fmt.Fprintf(c.ErrOrStderr(), "owner %s: %d wait, %d run\n", orDash(cli.Printable(o.Owner)), o.Pending,
+			o.Running)
+	}
+}
+
+func writeTasks(w io.Writer, tasks []control.TaskInfo) {
+	fmt.Fprintln(w, taskTableHeader)
+	for _, t := range tasks {
+		writeTask(w, t)
+	}
+}
+
+func writeTask(w io.Writer, t control.TaskInfo) {
+	name := t.Name
+	if t.Confidential && name == "" {
+		name = "(confidential)"
+	}
+	fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", t.ID, t.State, cli.Printable(name), orDash(t.Peer),
+		t.Attempt, formatSeconds(t.Waiting), formatSeconds(t.Execution), t.Owner)
+}
+
+// writeBatches is like writeTasks, but gives each batch one line.
+func writeBatches(w io.Writer, tasks []control.TaskInfo) {
+	var order []string
+	batches := map[string][]control.TaskInfo{}
+	for _, t := range tasks {
+		id := cmp.Or(t.Batch, t.ID) // older sidecars name no batch
+		if batches[id] == nil {
+			order = append(order, id)
+		}
+		batches[id] = append(batches[id], t)
+	}
+
+	fmt.Fprintln(w, taskTableHeader)
+	for _, id := range order {
+		writeTask(w, foldBatch(batches[id]))
+	}
+	if len(order) < len(tasks) {
+		fmt.Fprintln(w, "--expand lists each task of a batch")
+	}
+}
+
+// foldBatch returns the line that stands for the tasks of a batch.
+func foldBatch(tasks []control.TaskInfo) control.TaskInfo {
+	line := tasks[0]
+	if len(tasks) == 1 {
+		return line
+	}
+
+	running := 0
+	peers := map[string]bool{}
+	line.Peer = ""
+	for _, t := range tasks {
+		if t.State == "running" {
+			running++
+			peers[t.Peer] = true
+			line.Peer = t.Peer
+		}
+		if t.Name != tasks[0].Name {
+			line.Name = "(several)"
+		}
+		line.Attempt = max(line.Attempt, t.Attempt)
+		line.Waiting = max(line.Waiting, t.Waiting)
+		line.Execution = max(line.Execution, t.Execution)
+	}
+
+	line.State = fmt.Sprintf("%d pending, %d running", len(tasks)-running, running)
+	if len(peers) > 1 {
+		line.Peer = cli.Count(len(peers), "peer")
+	}
+	return line
+}
