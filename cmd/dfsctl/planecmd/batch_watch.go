@@ -8,11 +8,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
 	"dfs/net/bytetext"
+	"dfs/net/clock"
 	"dfs/sched/control"
 )
 
@@ -22,7 +24,11 @@ const (
 	stateUnknown      = "unknown" // its end was not seen
 )
 
-// batchTaskOutcome is the fate of one input.
+// pausePerOpenTask paces the questions for ended tasks. Each question makes the peer read all open tasks of the batch,
+// so a question after every end would cost as much as the tasks themselves.
+const pausePerOpenTask = 400 * time.Microsecond
+
+// batchTaskOutcome is the fate of one task.
 type batchTaskOutcome struct {
 	Input    bytetext.Text `json:"input"`
 	ID       string        `json:"id,omitempty"`
@@ -30,6 +36,17 @@ type batchTaskOutcome struct {
 	ExitCode *int          `json:"exit_code"` // as that of "dfsctl run"; null unless the task has ended
 
 	Restarted bool `json:"restarted,omitempty"` // it has had more than one attempt
+
+	Group bytetext.BinarySafeStrings `json:"inputs,omitempty"` // with --max-args: all inputs; Input is the first
+}
+
+// formatInputs names the inputs of the task for people.
+func (o *batchTaskOutcome) formatInputs() string {
+	text := cli.Printable(string(o.Input))
+	if len(o.Group) > 1 {
+		text += fmt.Sprintf(" and %d more", len(o.Group)-1)
+	}
+	return text
 }
 
 // batchWatcher collects the results of a batch as its tasks end, and shows the progress.
@@ -44,6 +61,7 @@ type batchWatcher struct {
 	counts        map[string]int    // of results, by state
 	firstFailure  *control.TaskInfo // the first failed task
 	waitExplained bool              // it has said why nothing runs
+	nextQuestion  time.Time         // see pausePerOpenTask
 
 	mu               sync.Mutex
 	pendingIndexByID map[string]int // places in results, by the ids of the tasks that have not ended
@@ -96,6 +114,8 @@ func (b *batchWatcher) markEnded(id string) *batchTaskOutcome {
 
 // collect waits a short time, and reports the tasks that have ended.
 func (b *batchWatcher) collect(ctx context.Context) error {
+	clock.Sleep(ctx, time.Until(b.nextQuestion)) // if ctx ends, the question fails
+
 	var doc control.Ended
 	ids := b.pendingIDs()
 	err := b.client.Ask(ctx, "task/ended", control.TaskSet{IDs: ids}, &doc)
@@ -105,6 +125,10 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 	}
 	if err != nil {
 		return addPlaneHint(err)
+	}
+
+	if ended := len(doc.Tasks) + len(doc.Forgotten); ended > 0 { // otherwise the sidecar has waited
+		b.nextQuestion = time.Now().Add(time.Duration(len(ids)-ended) * pausePerOpenTask)
 	}
 
 	for _, id := range doc.Forgotten {
@@ -140,8 +164,7 @@ func (b *batchWatcher) reportEnded(t control.TaskInfo) (err error) {
 		fmt.Fprintln(b.cmd.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
 	}
 	if t.State == "failed" {
-		fmt.Fprintf(b.cmd.ErrOrStderr(), "failed: %s (task %s, exit code %d)\n", cli.Printable(string(r.Input)), t.ID,
-			*r.ExitCode)
+		fmt.Fprintf(b.cmd.ErrOrStderr(), "failed: %s (task %s, exit code %d)\n", r.formatInputs(), t.ID, *r.ExitCode)
 		if b.firstFailure == nil {
 			b.firstFailure = &t
 		}

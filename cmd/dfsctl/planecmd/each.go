@@ -21,8 +21,9 @@ import (
 
 const (
 	// eachPendingMax limits the tasks that are submitted and whose results dfsctl has not collected. So the history and
-	// the peers still have these results, however long the list is, and one op cancels all of them.
-	eachPendingMax = 400
+	// the peers still have these results, however long the list is, and one op cancels all of them. They also fit
+	// into the reserved end of the queue.
+	eachPendingMax = plane.FewTasks
 
 	outputWaitSeconds = 60 // seconds for which a batch waits for the output on one peer, in all
 )
@@ -30,6 +31,7 @@ const (
 // taskPerInputFlags are the flags that need --each.
 type taskPerInputFlags struct {
 	jobs    uint16 // tasks at once; 0 leaves that to the cluster
+	maxArgs uint16 // inputs for each task; 0: one, which may stand in placeholders
 	numbers string
 	dryRun  bool
 }
@@ -41,9 +43,10 @@ type taskPerInputRunner struct {
 	commandArgs   []string        // the program or command, as it was typed
 	req           control.TaskAsk // with placeholders
 	pathTemplates taskFlags       // --input and --out, if they have placeholders
-	inputs        []string
-	inputNumbers  []int // of the inputs
-	usesNumber    bool  // {#} is used
+	inputs        []string        // the first input of each task
+	groups        [][]string      // with --max-args: all inputs of each task
+	inputNumbers  []int           // of the inputs
+	usesNumber    bool            // {#} is used
 
 	signalCtx     context.Context
 	waitedSeconds map[string]int // seconds spent on missing output, by peer
@@ -56,7 +59,7 @@ func (x *SubcommandFactory) runEach(
 	c *cobra.Command, flags *taskFlags, args []string, each taskPerInputFlags, detach bool,
 ) error {
 	e := &taskPerInputRunner{SubcommandFactory: x, cmd: c, signalCtx: c.Context(), waitedSeconds: map[string]int{}}
-	if err := e.prepare(flags, args, each.numbers); err != nil {
+	if err := e.prepare(flags, args, each); err != nil {
 		return runError(err)
 	}
 
@@ -73,6 +76,10 @@ func (x *SubcommandFactory) runEach(
 	watcher, err := x.newBatchWatcher(c, e.inputs)
 	if err != nil {
 		return runError(err)
+	}
+
+	for i, group := range e.groups {
+		watcher.results[i].Group = group
 	}
 
 	out := c.OutOrStdout()
@@ -110,13 +117,13 @@ func (tpir *taskPerInputRunner) awaitOutput(doc control.Output) bool {
 	return false
 }
 
-func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, numbers string) (err error) {
+func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, each taskPerInputFlags) (err error) {
 	tpir.commandArgs, tpir.inputs, err = splitInputs(args, tpir.cmd.InOrStdin())
 	if err != nil {
 		return err
 	}
 
-	tpir.inputNumbers, err = parseNumbers(numbers, len(tpir.inputs))
+	tpir.inputNumbers, err = parseNumbers(each.numbers, len(tpir.inputs))
 	if err != nil {
 		return err
 	}
@@ -147,6 +154,12 @@ func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, numbers
 		tpir.req.Command = append(slices.Clip(tpir.req.Command), "{}")
 	}
 
+	if tpir.cmd.Flags().Changed("max-args") {
+		if err := tpir.groupInputs(int(each.maxArgs), words); err != nil {
+			return err
+		}
+	}
+
 	tpir.req.Env = append(tpir.req.Env, newBatchEnv(len(tpir.inputs))...)
 	return checkScript(tpir.req.Command)
 }
@@ -160,7 +173,11 @@ func (tpir *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error) 
 		t := control.BatchTask{TaskAsk: tpir.req, File: "program"}
 		t.Program = nil
 		t.Command = expandPlaceholders(t.Command, input, number)
-		t.Env = append(slices.Clip(t.Env), control.InputVariable+input)
+		if tpir.groups == nil {
+			t.Env = append(slices.Clip(t.Env), control.InputVariable+input)
+		} else {
+			t.Command = appendInputs(t.Command, tpir.groups[i][1:])
+		}
 		if tpir.pathTemplates.outDir != "" || len(tpir.pathTemplates.inputs) > 0 {
 			paths := taskFlags{outDir: expandPlaceholders([]string{tpir.pathTemplates.outDir}, input, number)[0],
 				inputs: expandPlaceholders(tpir.pathTemplates.inputs, input, number)}
@@ -175,7 +192,7 @@ func (tpir *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error) 
 
 func (tpir *taskPerInputRunner) detach() error {
 	if len(tpir.inputs) > plane.TasksRemembered {
-		return cli.Hint(fault.New("run", fault.TooBig, "%d inputs: the cluster remembers the results of %d tasks",
+		return cli.Hint(fault.New("run", fault.TooBig, "%d tasks: the cluster remembers the results of %d",
 			len(tpir.inputs), plane.TasksRemembered), "the same command without --detach, for example under nohup")
 	}
 	req, err := tpir.buildBatch(0, len(tpir.inputs))

@@ -21,7 +21,7 @@ func (tpir *taskPerInputRunner) printRepeatCommand(results []batchTaskOutcome) {
 	var numbers []int
 	for i, r := range results {
 		if r.State != "done" {
-			inputs = append(inputs, tpir.inputs[i])
+			inputs = append(inputs, tpir.inputsOfTask(i)...)
 			numbers = append(numbers, tpir.inputNumbers[i])
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"dfs/cmd/internal/cli"
 	"dfs/sched/control"
 )
 
@@ -20,7 +19,7 @@ func restartNote(results []batchTaskOutcome) string {
 	var names []string
 	for _, r := range results {
 		if r.Restarted {
-			names = append(names, cmp.Or(cli.Printable(string(r.Input)), "task "+r.ID))
+			names = append(names, cmp.Or(r.formatInputs(), "task "+r.ID))
 		}
 	}
 	if len(names) == 0 {

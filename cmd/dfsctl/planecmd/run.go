@@ -68,6 +68,13 @@ or |, with a warning. Unlike in GNU parallel, blank lines are no inputs, .profil
 extension, and there is only one list. The output of a task appears when it has ended. At the
 end, run prints a command that repeats the failed inputs with their numbers.
 
+With -n, a task gets several inputs as its last arguments, or fewer if the command line is full.
+That is much cheaper for short commands. There are no placeholders then, and all inputs of a
+task fail together; --json lists them as "inputs".
+
+To run a file that has a shell command on each line:
+  dfsctl run --each -- sh -c 'eval "$1"' sh :::: commands.txt
+
 With --json the output of the task goes to standard error. When the task has ended, its
 document, as "dfsctl task info" prints it, goes to standard output; with --array it is one
 document with a list of them, "tasks". With --each that list has input, id, state and exit_code,
@@ -108,6 +115,8 @@ and restarted after a second attempt; with --dry-run it has input, number, comma
 	var eachOpts taskPerInputFlags
 	c.Flags().Uint16VarP(&eachOpts.jobs, "jobs", "j", 0,
 		"with --each: at most so many tasks at once (default: one for each CPU)")
+	c.Flags().Uint16VarP(&eachOpts.maxArgs, "max-args", "n", 0,
+		"with --each: append up to so many inputs to each command, as xargs does")
 	c.Flags().BoolVar(&eachOpts.dryRun, "dry-run", false, "with --each: print the commands, and run nothing")
 	c.Flags().StringVar(&eachOpts.numbers, "numbers", "",
 		"with --each: the inputs' numbers for {#}, such as 2,5-7, or @FILE with that text (default: from 1)")
@@ -115,12 +124,13 @@ and restarted after a second attempt; with --dry-run it has input, number, comma
 		c.MarkFlagsMutuallyExclusive("each", other)
 	}
 	c.MarkFlagsMutuallyExclusive("detach", "jobs")
+	c.MarkFlagsMutuallyExclusive("max-args", "numbers")
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *each {
 			return x.runEach(c, flags, args, eachOpts, *detach)
 		} else if eachOpts != (taskPerInputFlags{}) {
-			return runError(fault.New("run", fault.Invalid, "--jobs, --numbers and --dry-run need --each"))
+			return runError(fault.New("run", fault.Invalid, "--jobs, --max-args, --numbers and --dry-run need --each"))
 		}
 
 		req, err := flags.buildRequest(x, c, args, c.ArgsLenAtDash() == 0)

@@ -1,0 +1,70 @@
+package planecmd
+
+import (
+	"slices"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
+	"dfs/sched/plane"
+)
+
+// optionBytesMax is room for the variables that a task gets after its inputs are grouped, such as its user and groups.
+const optionBytesMax = 2 << 10
+
+// groupInputs gives each task up to limit inputs. templates are the words in which placeholders would work. The command
+// must already end with the placeholder for the first input.
+func (tpir *taskPerInputRunner) groupInputs(limit int, templates []string) error {
+	if limit == 0 {
+		return cli.Hint(fault.New("run", fault.Invalid, "-n must be at least 1"), "the same command with -n 50")
+	}
+	if input, number := hasPlaceholders(templates...); input || number {
+		return cli.Hint(fault.New("run", fault.Invalid, "-n appends the inputs, and allows no placeholder like {}"),
+			`leave out one of the two, or place the inputs with a shell: sh -c 'cp "$@" backup/' sh`)
+	}
+
+	limit = min(limit, plane.WordsMax-len(tpir.req.Command)+1)
+	room := plane.ArgsMax - optionBytesMax
+	for _, word := range slices.Concat(tpir.req.Command, tpir.req.Env) {
+		room -= len(word)
+	}
+
+	tpir.groups = splitIntoGroups(tpir.inputs, limit, room)
+	tpir.inputs = nil
+	for _, group := range tpir.groups {
+		tpir.inputs = append(tpir.inputs, group[0])
+	}
+	return nil
+}
+
+// splitIntoGroups divides inputs into runs of at most limit words and room bytes. A longer input is a run of its own.
+func splitIntoGroups(inputs []string, limit, room int) (groups [][]string) {
+	used := 0
+	for _, input := range inputs {
+		size := len("./") + len(input) // see expandPlaceholders
+		last := len(groups) - 1
+		if last < 0 || len(groups[last]) >= limit || used+size > room {
+			groups = append(groups, []string{input})
+			used = size
+			continue
+		}
+		groups[last] = append(groups[last], input)
+		used += size
+	}
+	return groups
+}
+
+// inputsOfTask returns all inputs of the task with index i.
+func (tpir *taskPerInputRunner) inputsOfTask(i int) []string {
+	if tpir.groups == nil {
+		return tpir.inputs[i : i+1]
+	}
+	return tpir.groups[i]
+}
+
+// appendInputs appends each input to command as {} would.
+func appendInputs(command, inputs []string) []string {
+	for _, input := range inputs {
+		command = append(command, expandPlaceholders([]string{"{}"}, input, 0)...)
+	}
+	return command
+}
