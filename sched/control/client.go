@@ -2,8 +2,10 @@ package control
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net"
+	"net/http"
 	"path/filepath"
 	"sync/atomic"
 
@@ -57,5 +59,18 @@ func NewClient(dataDir string) *Client {
 // Ask sends the request verb, such as "task/info", and decodes the answer into answer. An error has the fault.Kind that
 // the sidecar gave it. After fault.Timeout or fault.Unreachable, the request may or may not have been carried out.
 func (c *Client) Ask(ctx context.Context, verb string, request, answer any) error {
-	return c.rpc.PostJSON(ctx, verb, request, answer)
+	body, isEncoded := request.(json.RawMessage)
+	if !isEncoded || len(body) == 0 {
+		return c.rpc.PostJSON(ctx, verb, request, answer)
+	}
+
+	// The sidecar checks a relayed request. json.Marshal would do so too, which is slow for a task's standard input.
+	text, _, err := c.rpc.Call(ctx, verb, http.MethodPost, "/v1/"+verb, body)
+	if err != nil || answer == nil {
+		return err
+	}
+	if err := json.Unmarshal(text, answer); err != nil {
+		return c.rpc.ExchangeError(ctx, verb, err)
+	}
+	return nil
 }

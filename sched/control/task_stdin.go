@@ -42,8 +42,8 @@ type stdinFeeder struct {
 }
 
 func (f *stdinFeeder) registerRoutes(mux *http.ServeMux) {
-	handle(mux, "task/feed", f.feed)
-	handle(mux, link.SidecarVerb+"feed", func(ctx context.Context, req forwardStdinRequest) (int64, error) {
+	handleStdin(mux, "task/feed", f.feed)
+	handleStdin(mux, link.SidecarVerb+"feed", func(ctx context.Context, req forwardStdinRequest) (int64, error) {
 		if err := checkNotConfidential(ctx, f.log, "task feed", req.Task); err != nil {
 			return 0, err
 		}

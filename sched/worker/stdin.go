@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	feedBufferMax   = 256 << 10        // limit on the bytes that the program has not read yet
+	feedBufferMax   = 1 << 20          // a part waits while the program has not read so many bytes
 	feedIdleTimeout = 30 * time.Second // the task is ended if no part, not even an empty one, arrives for this long
 )
 

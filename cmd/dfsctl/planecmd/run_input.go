@@ -18,8 +18,6 @@ import (
 )
 
 const (
-	feedChunkSize     = 32 << 10        // bytes of one request
-	feedChunksMax     = 256             // pieces of input that may wait to be sent
 	feedInterval      = 5 * time.Second // longest pause between requests; without requests the task is ended
 	unresponsiveAfter = 3 * time.Second // see taskStdinForwarder
 	ctrlC             = 3
@@ -35,7 +33,7 @@ type taskStdinForwarder struct {
 	termFD    int // descriptor of the terminal, or -1
 	interrupt func()
 
-	chunks       chan []byte  // closed at the end of standard input
+	unsent       inputBuffer
 	pendingSince atomic.Int64 // when the unanswered request was first sent, in UTC nanoseconds; 0: none
 	savedState   *term.State  // earlier state of the terminal; nil: it was not changed
 	cancel       context.CancelFunc
@@ -65,7 +63,7 @@ func sendInput(c *cobra.Command, id string, termFD int, interrupt func()) (*task
 	}
 
 	forwarder := &taskStdinForwarder{client: client, in: c.InOrStdin(), termFD: termFD, interrupt: interrupt,
-		chunks: make(chan []byte, feedChunksMax), sendDone: make(chan struct{})}
+		sendDone: make(chan struct{})}
 	ctx, cancel := context.WithCancel(c.Context())
 	forwarder.cancel = cancel
 	go forwarder.read(ctx) // this goroutine may stay blocked in Read until dfsctl exits
@@ -83,20 +81,14 @@ func (a *taskStdinForwarder) stop() {
 }
 
 func (a *taskStdinForwarder) read(ctx context.Context) {
-	defer close(a.chunks)
-	b := make([]byte, feedChunkSize)
+	b := make([]byte, feedChunkMax)
 	for {
 		n, err := a.in.Read(b)
 		if since := a.pendingSince.Load(); a.termFD >= 0 && bytes.IndexByte(b[:n], ctrlC) >= 0 && since > 0 &&
 			time.Since(time.Unix(0, since)) > unresponsiveAfter {
 			a.interrupt()
 		}
-		select {
-		case a.chunks <- bytes.Clone(b[:n]):
-		case <-ctx.Done():
-			return
-		}
-		if err != nil {
+		if !a.unsent.add(ctx, b[:n], err != nil) || err != nil {
 			return
 		}
 	}
@@ -111,7 +103,7 @@ func (a *taskStdinForwarder) send(ctx context.Context, id string) {
 	tick := time.NewTicker(feedInterval)
 	defer tick.Stop()
 
-	chunks := a.chunks
+	sizer := newChunkSizer()
 	req := control.FeedAsk{ID: id}
 	for {
 		if a.termFD >= 0 {
@@ -120,22 +112,23 @@ func (a *taskStdinForwarder) send(ctx context.Context, id string) {
 			}
 		}
 
-		if !a.sendChunk(ctx, &req) {
+		var changed <-chan struct{}
+		req.Data, req.End, changed = a.unsent.peek(sizer.size)
+		began := time.Now()
+		accepted, isRunning := a.sendChunk(ctx, req)
+		if !isRunning {
 			return
 		}
 
-		// The task has accepted only a part, so the rest is sent before more input is read.
+		sizer.record(accepted, time.Since(began))
 		if len(req.Data) > 0 {
+			a.unsent.discard(accepted)
+			req.From += int64(accepted)
 			continue
 		}
 
 		select {
-		case b, more := <-chunks:
-			req.Data = b
-			if !more {
-				req.End = true
-				chunks = nil
-			}
+		case <-changed:
 		case <-resized:
 		case <-tick.C:
 		case <-ctx.Done():
@@ -144,9 +137,9 @@ func (a *taskStdinForwarder) send(ctx context.Context, id string) {
 	}
 }
 
-// sendChunk sends req.Data, and then removes from req.Data the bytes that the task has accepted. It returns false if
-// the task or ctx has ended.
-func (a *taskStdinForwarder) sendChunk(ctx context.Context, req *control.FeedAsk) bool {
+// sendChunk sends req, and returns how many of its bytes the task has accepted. isRunning is false if the task or ctx
+// has ended.
+func (a *taskStdinForwarder) sendChunk(ctx context.Context, req control.FeedAsk) (accepted int, isRunning bool) {
 	for ctx.Err() == nil {
 		a.pendingSince.CompareAndSwap(0, time.Now().UnixNano())
 		var doc control.Fed
@@ -161,16 +154,13 @@ func (a *taskStdinForwarder) sendChunk(ctx context.Context, req *control.FeedAsk
 
 		a.pendingSince.Store(0)
 		if doc.State != "running" {
-			return false
+			return 0, false
 		}
 		if a.termFD >= 0 && a.savedState == nil {
 			a.savedState, _ = term.MakeRaw(a.termFD) // if this fails, whole lines are sent
 		}
 
-		acceptedBytes := min(max(0, doc.Next-req.From), int64(len(req.Data)))
-		req.Data = req.Data[acceptedBytes:]
-		req.From += acceptedBytes
-		return true
+		return int(min(max(0, doc.Next-req.From), int64(len(req.Data)))), true
 	}
-	return false
+	return 0, false
 }
