@@ -257,10 +257,10 @@ func putLeavesNoHalf(u fileUser, dir, _ string) {
 	u.want(0, "", "file", "put", local, dir+"/f")
 	in.Close()
 	u.ends(slow, 7)
-	for signal, code := range map[os.Signal]int{os.Interrupt: 1, os.Kill: -1} {
+	for _, signal := range []os.Signal{os.Interrupt, os.Kill} {
 		cmd, _ := u.halfPut("--force", dir+"/f")
 		must(u.t, cmd.Process.Signal(signal))
-		u.ends(cmd, code)
+		u.ends(cmd, -1) // it dies of the signal
 		u.awaitNames(dir, "f")
 		u.has(dir+"/f", data, 0o644)
 	}

@@ -206,7 +206,15 @@ func mountOf(mounts []mounttab.Mount, path string) (m mounttab.Mount, below stri
 	if m, below, ok = mounttab.Containing(mounts, peerconf.ResolveParent(abs)); ok {
 		return m, below, true
 	}
-	return mounttab.Containing(mounts, abs)
+	if m, below, ok = mounttab.Containing(mounts, abs); ok {
+		return m, below, true
+	}
+
+	// The last name is a link from outside. It stands for a whole drive, or for the directory in LINK/ and LINK/.
+	target, err := filepath.EvalSymlinks(abs)
+	m, below, ok = mounttab.Containing(mounts, target)
+	namesDir := strings.HasSuffix(path, "/") || filepath.Base(path) == "."
+	return m, below, err == nil && ok && (below == "/" || namesDir)
 }
 
 // absolutePath is filepath.Abs, except that ".." after a symbolic link means the parent of its target, as in the

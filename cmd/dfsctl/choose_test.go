@@ -96,6 +96,25 @@ func TestPathOfATaskChoosesThePeer(t *testing.T) {
 	all.want(t, "no control plane runs on "+all[0].data, "run", inside)
 }
 
+// A link from outside stands for its target only where a shell would enter it, or if that is the whole drive.
+func TestPathsBelowALinkToTheDrive(t *testing.T) {
+	home, err := filepath.EvalSymlinks(t.TempDir())
+	point := filepath.Join(home, "mnt")
+	if err = errors.Join(err, os.MkdirAll(point+"/a", 0o755), os.Symlink(point, home+"/drive"),
+		os.Symlink(point+"/a", home+"/part")); err != nil {
+		t.Skip(err)
+	}
+
+	t.Chdir(home + "/part")
+	for path, want := range map[string]string{
+		".": "/a", "new/dir/f": "/a/new/dir/f", home + "/drive": "/", home + "/part/": "/a", home + "/part": "",
+	} {
+		if _, below, ok := mountOf([]mounttab.Mount{{Point: point}}, path); ok != (want != "") || (ok && below != want) {
+			t.Errorf("%s is %q, %v; want %q", path, below, ok, want)
+		}
+	}
+}
+
 func TestClusterCommandsExist(t *testing.T) {
 	for _, path := range clusterCommands {
 		if c, _, err := newRootCmd(&app{}).Find(strings.Fields(path)); err != nil || c.CommandPath() != "dfsctl "+path {

@@ -29,11 +29,18 @@ import (
 )
 
 func main() {
+	interrupted := recordInterrupt()
 	ctx, stop := signal.NotifyContext(context.Background(), cli.EndSignals()...)
 	program := newRootCmd(&app{listMounts: peerconf.Drives, runningDataDirs: peerconf.RunningPeers})
 	program.SetArgs(human.JoinUnits(program, os.Args[1:]))
 	code := cli.Main(ctx, program, os.Stderr)
 	stop()
+
+	if interrupted() {
+		if c, _, err := program.Find(os.Args[1:]); err != nil || !endsWithInterrupt(c) {
+			dieOfInterrupt()
+		}
+	}
 	os.Exit(code)
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -57,7 +58,10 @@ ready also waits for a daemon that is just starting.`,
 		if path == "/" && !x.json {
 			announceScrub(c, client)
 		}
-		if err := waitFor(c.Context(), client, args[0], path, waitLimit); err != nil {
+		stopReporting := reportStoppedDaemon(c, client)
+		err = waitFor(c.Context(), client, args[0], path, waitLimit)
+		stopReporting()
+		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
 
@@ -77,6 +81,17 @@ func announceScrub(c *cobra.Command, client *admin.Client) {
 	if st, err := client.Status(ctx); err == nil && st.Cluster.Unverified != "" {
 		fmt.Fprintf(c.ErrOrStderr(), "waiting: %s\n", st.Cluster.Unverified)
 	}
+}
+
+// reportStoppedDaemon prints one note if the daemon is silent for some seconds before stop is called.
+func reportStoppedDaemon(c *cobra.Command, client *admin.Client) (stop func()) {
+	return cli.ReportStall(c.Context(), c.ErrOrStderr(), func(ctx context.Context) string {
+		switch _, err := client.Status(ctx); fault.KindOf(err) {
+		case fault.NotExist, fault.Unreachable, fault.Timeout:
+			return cli.StoppedPeerNote(client.Data())
+		}
+		return ""
+	})
 }
 
 // withOptionalTimeout returns a context that ends after a --timeout; 0 means for ever.

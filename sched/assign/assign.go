@@ -67,6 +67,9 @@ func (c *CandidatePeer) Refuses(t plane.Ready) bool {
 	return false
 }
 
+// Unavailable is the refusal of a peer that takes no tasks at all.
+const Unavailable = "it does not answer, is being emptied, or its control plane takes no tasks"
+
 // Refusals yields every reason why c cannot run t now. If c is unavailable (silent, being drained, or without a sidecar
 // that takes tasks), that is the last reason yielded. The remaining checks would use figures that may be out of date.
 func (c *CandidatePeer) Refusals(t plane.Ready) iter.Seq[string] {
@@ -76,7 +79,7 @@ func (c *CandidatePeer) Refusals(t plane.Ready) iter.Seq[string] {
 		}
 
 		if !c.Available {
-			yield("it does not answer, is being emptied, or its control plane takes no tasks")
+			yield(Unavailable)
 			return
 		}
 

@@ -108,6 +108,9 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	if job.Limits.CPU >= control.Unlimited {
 		job.Limits.Steps = math.MaxUint64 // without a limit on CPU time, do not limit the interpreter's steps either
 	}
+	if options.OneStream {
+		job.Stderr = job.Stdout
+	}
 	if attempt.Feed != nil {
 		job.Stdin = attempt.Feed
 	}

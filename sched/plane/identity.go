@@ -28,6 +28,8 @@ type RunOptions struct {
 	Batch BatchName
 	Notes bool // the runner may add notes for people to the standard error of the task
 
+	OneStream bool // the program's standard error is its standard output, so that their lines stay in order
+
 	WhyStarlark string // why a script runs as Starlark although its submitter has not asked for that
 	Script      string // the file of the program: a path on the drive, or relative to Spec.Dir; "": it is elsewhere
 }
@@ -50,12 +52,13 @@ const (
 	optionNotes  = "DFS_TASK_NOTES=1"
 	optionWhy    = "DFS_TASK_WHY_STARLARK="
 	optionScript = "DFS_TASK_SCRIPT="
+	optionJoined = "DFS_TASK_ONE_STREAM=1"
 )
 
 func isRunOption(v string) bool {
 	name := v[:strings.IndexByte(v, '=')+1]
 	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch ||
-		name == optionWhy || name == optionPeer || name == optionScript || v == optionNotes
+		name == optionWhy || name == optionPeer || name == optionScript || v == optionNotes || v == optionJoined
 }
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
@@ -93,6 +96,9 @@ func (opts RunOptions) Variables(env []string) []string {
 	if opts.Notes {
 		env = append(env, optionNotes)
 	}
+	if opts.OneStream {
+		env = append(env, optionJoined)
+	}
 
 	return env
 }
@@ -121,6 +127,8 @@ func SplitOptions(variables []string) (opts RunOptions, env []string) {
 			opts.Script = text
 		} else if v == optionNotes {
 			opts.Notes = true
+		} else if v == optionJoined {
+			opts.OneStream = true
 		} else {
 			env = append(env, v)
 		}

@@ -32,6 +32,8 @@ func callPlane[D any](c *cobra.Command, verb string, req any) (doc D, err error)
 	if err != nil {
 		return doc, err
 	}
+
+	defer reportStall(c, taskList())()
 	err = client.Ask(c.Context(), verb, req, &doc)
 	return doc, addPlaneHint(err)
 }

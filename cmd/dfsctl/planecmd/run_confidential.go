@@ -1,11 +1,8 @@
 package planecmd
 
 import (
-	"path/filepath"
 	"strings"
 
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
 	"dfs/sched/control"
 )
 
@@ -17,12 +14,8 @@ func (x *SubcommandFactory) confidentialNote(program string, req *control.TaskAs
 	}
 
 	var parts []string
-	if mounts, err := x.Mounts(); err == nil && len(req.Program) > 0 {
-		if abs, err := filepath.Abs(program); err == nil {
-			if _, _, ok := mounttab.Containing(mounts, peerconf.ResolveParent(abs)); ok {
-				parts = append(parts, "its program")
-			}
-		}
+	if len(req.Program) > 0 && x.isOnDrive(program) {
+		parts = append(parts, "its program")
 	}
 	if len(req.Inputs) > 0 {
 		parts = append(parts, "its inputs")

@@ -2,9 +2,10 @@ package planecmd
 
 import (
 	"cmp"
-	"os"
 	"path"
 	"path/filepath"
+	"runtime"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +20,7 @@ import (
 // setWorkDir makes the current directory the task's working directory, if the directory is on the drive. With --cached
 // the task gets no working directory, because a reusable result must not depend on the files there.
 func (x *SubcommandFactory) setWorkDir(c *cobra.Command, req *control.TaskAsk) error {
-	cwd, err := os.Getwd()
+	cwd, err := syscall.Getwd() // os.Getwd returns $PWD, which may lead through a symbolic link
 	if err != nil {
 		return nil // the current directory was removed, so the task gets no working directory
 	}
@@ -42,6 +43,15 @@ func (x *SubcommandFactory) setWorkDir(c *cobra.Command, req *control.TaskAsk) e
 		req.Dir = drivePath
 	}
 	return err
+}
+
+// physicalAbs is filepath.Abs, but begins at the real name of the current directory, as the kernel does.
+func physicalAbs(name string) (string, error) {
+	if runtime.GOOS == "windows" || filepath.IsAbs(name) {
+		return filepath.Abs(name)
+	}
+	cwd, err := syscall.Getwd()
+	return filepath.Join(cwd, name), err
 }
 
 // setTaskMount sets where the task finds the drive, and returns the path within the drive for one below the mount m. A
@@ -72,7 +82,7 @@ func isTaskCluster(c *cobra.Command, m mounttab.Mount) (bool, error) {
 // every peer, so it comes after the paths that the task must find on its drive.
 func (x *SubcommandFactory) choosePeerByFile(c *cobra.Command, name string) {
 	mounts, err := x.Mounts()
-	abs, absErr := filepath.Abs(name)
+	abs, absErr := physicalAbs(name)
 	if err != nil || absErr != nil {
 		return
 	}
@@ -108,7 +118,7 @@ func (x *SubcommandFactory) setScriptPath(c *cobra.Command, req *control.TaskAsk
 // pathOnDrive returns the path of a file relative to the root of the drive. It also stores this machine's mount point
 // in req, so that the task finds the drive at the same path.
 func (x *SubcommandFactory) pathOnDrive(c *cobra.Command, req *control.TaskAsk, name string) (string, error) {
-	abs, err := filepath.Abs(name)
+	abs, err := physicalAbs(name)
 	if err != nil {
 		return "", fault.WrapKind("run", fault.Invalid, err)
 	}

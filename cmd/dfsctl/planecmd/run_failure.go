@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/sched/control"
 )
 
@@ -78,6 +80,7 @@ func missingFileNames(messages string) (names []string) {
 
 // hiddenFileNote returns a note if a task has missed a file that the caller has, and that the sandbox hides.
 func (x *SubcommandFactory) hiddenFileNote(req *control.TaskAsk, peer, messages string) string {
+	mounts, _ := x.Mounts() // after an error, nothing is on the drive
 	for _, name := range missingFileNames(messages) {
 		file, err := filepath.EvalSymlinks(name)
 		if err != nil || name == "" || name == "." || systemPath.MatchString(file) {
@@ -88,6 +91,12 @@ func (x *SubcommandFactory) hiddenFileNote(req *control.TaskAsk, peer, messages 
 		case onDrive && trustsCache(req) && len(req.Inputs) == 0:
 			return notePrefix + ", because --cached shows the drive only with --input"
 		case onDrive:
+			if note := otherNameNote(mounts, name); note != "" && note != x.unreachableArgumentNote(req) {
+				return note
+			}
+		case len(mounts) == 0 && (!filepath.IsAbs(name) || strings.HasPrefix(file, "/tmp/")):
+			return notePrefix + ", because it sees only the drive, which is not mounted here; " +
+				"dfsctl run -i sends a file as standard input"
 		case !filepath.IsAbs(name) && !x.isOnDrive("."):
 			return notePrefix + ", because this directory is not on the drive; " +
 				"copy the files there, and start it from there"
@@ -99,6 +108,45 @@ func (x *SubcommandFactory) hiddenFileNote(req *control.TaskAsk, peer, messages 
 		}
 	}
 	return ""
+}
+
+// unreachableArgumentNote returns the first otherNameNote of the task's arguments. It comes before the start, because
+// a command such as rm -rf misses its files without failing. A word without a slash may be no path at all.
+func (x *SubcommandFactory) unreachableArgumentNote(req *control.TaskAsk) string {
+	mounts, _ := x.Mounts() // after an error, nothing is on the drive
+	for _, word := range req.Command {
+		if !strings.Contains(word, "/") {
+			continue
+		}
+		if note := otherNameNote(mounts, word); note != "" {
+			return note
+		}
+	}
+	return ""
+}
+
+// otherNameNote returns a note if name leads into the drive from a directory or link that a task does not have.
+func otherNameNote(mounts []mounttab.Mount, name string) string {
+	abs, err := physicalAbs(name)
+	if err != nil {
+		return ""
+	}
+
+	start := abs
+	if !filepath.IsAbs(name) {
+		start, _ = physicalAbs(".") // it has just worked
+	}
+	_, _, startsOnDrive := mounttab.Containing(mounts, start)
+	if _, reachesDrive := mounttab.FirstOnPath(mounts, abs); startsOnDrive || !reachesDrive {
+		return ""
+	}
+
+	target, err := filepath.EvalSymlinks(abs)
+	if err != nil { // the task may be meant to create it
+		target = peerconf.ResolveParent(abs)
+	}
+	return "the task cannot see " + cli.ShellQuote(name) + ", because that path begins outside the drive; write " +
+		cli.ShellQuote(target)
 }
 
 func refusedSocketNote(req *control.TaskAsk, messages string) string {

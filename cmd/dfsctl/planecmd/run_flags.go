@@ -165,6 +165,7 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 	if c.Flags().Changed("cached") {
 		req.Cached = &f.cached
 	}
+	joinStreams(c, &req)
 
 	err = f.setPaths(x, c, &req)
 	x.choosePeerByFile(c, file)
@@ -176,6 +177,7 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 		x.setScriptPath(c, &req, file)
 		printNote(c, takenFlagNote(c, os.Args[1:], file, &req))
 	}
+	printNote(c, x.unreachableArgumentNote(&req))
 	if startsPython(&req) {
 		printNote(c, x.unusedVenvNote(&req))
 	}

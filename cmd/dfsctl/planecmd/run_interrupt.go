@@ -48,6 +48,7 @@ func watchOrCancel(
 	signal.Notify(sigpipe, syscall.SIGPIPE)
 	defer signal.Stop(sigpipe)
 
+	defer reportStall(c, ids)()
 	handler := cancelOnInterrupt(c, ids)
 	err = watch(handler)
 	if cancelErr := handler.restoreContext(c); cancelErr != nil && err != nil {

@@ -180,7 +180,7 @@ func (x *SubcommandFactory) unusedVenvNote(req *control.TaskAsk) string {
 
 func (x *SubcommandFactory) isOnDrive(name string) bool {
 	mounts, _ := x.Mounts() // after an error, nothing is on the drive
-	abs, _ := filepath.Abs(name)
+	abs, _ := physicalAbs(name)
 	_, _, ok := mounttab.Containing(mounts, peerconf.ResolveParent(abs))
 	return ok
 }

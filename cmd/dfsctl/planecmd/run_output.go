@@ -206,6 +206,10 @@ func explainWait(c *cobra.Command, client *control.Client, id string) {
 	if err != nil || t.State != "pending" {
 		return
 	}
+	if probe := stallProbeOf(c); probe != nil && awaitsAbsentPeer(t) {
+		probe.explained.Store(true)
+	}
+
 	fmt.Fprintf(c.ErrOrStderr(), "dfsctl: task %s waits:\n", id)
 	for _, r := range t.Reasons {
 		fmt.Fprintln(c.ErrOrStderr(), "  "+cli.PrintableText(r))

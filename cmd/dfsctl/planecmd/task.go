@@ -167,6 +167,8 @@ func taskWaitCmd() *cobra.Command {
 		if err != nil {
 			return err
 		}
+
+		defer reportStall(c, taskList(args[0]))()
 		t, err := callPlane[control.TaskInfo](c, "task/wait", control.TaskName{ID: args[0], Timeout: waitLimit})
 		if err != nil {
 			return err
@@ -189,6 +191,7 @@ func taskLogsCmd() *cobra.Command {
 
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *follow {
+			defer reportStall(c, taskList(args[0]))()
 			_, err := (&outputViewer{}).stream(c, args[0])
 			return err
 		}

@@ -55,6 +55,7 @@ func (x *SubcommandFactory) awaitBatch(
 	ids, inputs := idsAndInputs(batch)
 	watcher, err := x.newBatchWatcher(c, inputs)
 	if err == nil {
+		defer reportStall(c, watcher.pendingIDs)()
 		err = watcher.add(func() ([]string, error) { return ids, nil })
 	}
 	for err == nil && len(watcher.pendingIDs()) > 0 {

@@ -167,6 +167,10 @@ func Main(ctx context.Context, root *cobra.Command, stderr io.Writer) int {
 		err = Hint(err, "%s --help", executedCmd.CommandPath())
 	}
 
+	if ctx.Err() != nil && fault.KindOf(err) == fault.Canceled && fault.NextStep(err) == "" {
+		err = Hint(err, "see whether it was done before the interruption, and if not try again")
+	}
+
 	PrintError(stderr, root.Name(), avoidCircularHint(executedCmd, err), executedCmd.Flags().Args()...)
 	return ExitCode(err)
 }

@@ -2,6 +2,7 @@ package peerconf
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"sync"
@@ -66,10 +67,14 @@ func SameCluster(dirs ...string) bool {
 	return len(clusters) == 1
 }
 
-// ResolveParent follows symbolic links in the directory of path, but not in its last element.
+// ResolveParent follows symbolic links in the directory of path, but not in its last element. The directory need
+// not exist.
 func ResolveParent(path string) string {
-	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
-	if err != nil {
+	parent := filepath.Dir(path)
+	dir, err := filepath.EvalSymlinks(parent)
+	if errors.Is(err, os.ErrNotExist) && parent != path {
+		dir = ResolveParent(parent)
+	} else if err != nil {
 		return path
 	}
 	return filepath.Join(dir, filepath.Base(path))

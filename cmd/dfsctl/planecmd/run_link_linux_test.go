@@ -1,0 +1,63 @@
+package planecmd
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/mounttab"
+	"dfs/sched/control"
+)
+
+// linkedDrive makes HOME/mnt with the file a/f, and the link HOME/drive to it.
+func linkedDrive(t *testing.T) (x *SubcommandFactory, home string) {
+	home, err := filepath.EvalSymlinks(t.TempDir())
+	if err = errors.Join(err, os.MkdirAll(home+"/mnt/a", 0o755), os.WriteFile(home+"/mnt/a/f", nil, 0o644),
+		os.Symlink("mnt", home+"/drive")); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("DFS_DATA", "")
+	return &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) {
+		return []mounttab.Mount{{Point: home + "/mnt", Data: home + "/data"}}, nil
+	}}, home
+}
+
+func TestTaskBelowALinkToTheDrive(t *testing.T) {
+	x, home := linkedDrive(t)
+	t.Chdir(home + "/drive/a")
+	c := &cobra.Command{}
+	c.SetContext(t.Context())
+
+	var req control.TaskAsk
+	err := (&taskFlags{inputs: []string{"f"}, outDir: home + "/drive/new/out"}).setPaths(x, c, &req)
+	if err != nil || req.Mount != home+"/mnt" || req.Dir != "/a" || req.Inputs[0] != "/a/f" || req.Out != "/new/out" {
+		t.Errorf("%v: %+v", err, req)
+	}
+}
+
+func TestNotesOnPathsFromOutside(t *testing.T) {
+	x, home := linkedDrive(t)
+	t.Chdir(home)
+	for name, hasNote := range map[string]bool{"mnt/a/f": true, home + "/drive/a/f": true, home + "/mnt/a/f": false} {
+		message := "wc: " + name + ": No such file or directory"
+		asArgument := &control.TaskAsk{Command: []string{"wc", name}}
+		for _, note := range []string{x.unreachableArgumentNote(asArgument),
+			x.hiddenFileNote(&control.TaskAsk{}, "p", message)} {
+			if strings.HasSuffix(note, "write "+home+"/mnt/a/f") != hasNote {
+				t.Errorf("%s: %q", name, note)
+			}
+		}
+		if note := x.hiddenFileNote(asArgument, "p", message); note != "" {
+			t.Errorf("%s has a second note: %s", name, note)
+		}
+	}
+
+	x.Mounts = func() ([]mounttab.Mount, error) { return nil, nil }
+	if note := x.hiddenFileNote(&control.TaskAsk{}, "p", "wc: mnt/a/f: not found"); !strings.Contains(note, "run -i") {
+		t.Errorf("without a mount: %q", note)
+	}
+}

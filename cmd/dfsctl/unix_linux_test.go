@@ -1,0 +1,92 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// bash prepares a script in which dfsctl is this test program. It gets a process group, like a job at a terminal.
+func (s sidecar) bash(script string) *exec.Cmd {
+	s.t.Helper()
+	self, err := os.Executable()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	c := exec.Command("bash", "-c", `dfsctl() { "$0" "$@"; }; `+script, self)
+	c.Env = append(os.Environ(), asDfsctl+"=1", "DFS_DATA="+s.data)
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	return c
+}
+
+func TestCtrlCStopsAScript(t *testing.T) {
+	s := newSidecar(t)
+	s.want(0, "", "sem", "create", "s")
+	s.want(0, "", "kv", "set", "a", "1")
+	s.want(0, "", "kv", "set", "b", "2")
+	spins := script(t, "def main():\n    print('begun')\n    for i in range(1000000000000):\n        pass\n")
+
+	for command, wantRest := range map[string]string{
+		"dfsctl run --runtime starlark --function main " + spins:   "",
+		"dfsctl sem wait s -- sh -c 'echo begun; exec sleep 1000'": "",
+		"dfsctl kv watch --from 1":                                 "next line after 0\n",
+	} {
+		c := s.bash(command + `; echo "next line after $?"`)
+		pipe, err := c.StdoutPipe()
+		if err == nil {
+			err = c.Start()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		out := bufio.NewReader(pipe)
+		out.ReadString('\n')
+		syscall.Kill(-c.Process.Pid, syscall.SIGINT)
+		rest, _ := io.ReadAll(out)
+		c.Wait()
+		if !strings.HasSuffix(string(rest), wantRest) || (wantRest == "" && len(rest) > 0) {
+			t.Errorf("%s: after Ctrl-C came %q, want %q", command, rest, wantRest)
+		}
+	}
+
+	s.want(0, "s has 1 of 1 permits free", "sem", "info", "s")
+	s.want(0, "0 tasks ", "task", "list")
+}
+
+func TestEndlessCommandsExist(t *testing.T) {
+	for _, path := range endlessCommands {
+		if c, _, err := newRootCmd(&app{}).Find(strings.Fields(path)[1:]); err != nil || c.CommandPath() != path {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+}
+
+func TestOneFileKeepsTheOrderOfLines(t *testing.T) {
+	s := newSidecar(t)
+	s.commands()
+	const job = ` -- sh -c 'for i in $(seq 200); do echo out $i; echo err $i >&2; done'`
+	var both, outOnly string
+	for i := 1; i <= 200; i++ {
+		both += fmt.Sprintf("out %d\nerr %[1]d\n", i)
+		outOnly += fmt.Sprintf("out %d\n", i)
+	}
+
+	const lastTask = `dfsctl task logs -f $(grep -Eom1 '"id": ?"[0-9]+"|^[0-9]+$' <<<"$said" | tr -dc 0-9)`
+	for script, want := range map[string]string{
+		"dfsctl run" + job + " 2>&1 | grep -E '^(out|err) '":              both,
+		"dfsctl run --each" + job + " ::: a 2>&1 | grep -E '^(out|err) '": both,
+		"dfsctl run" + job: outOnly,
+		"said=$(dfsctl run --detach" + job + " 2>&1); " + lastTask: outOnly,
+		"said=$(dfsctl run --json" + job + " 2>&1); " + lastTask:   outOnly,
+	} {
+		if out, err := s.bash(script).Output(); err != nil || string(out) != want {
+			t.Errorf("%s: %v: %.100q", script, err, out)
+		}
+	}
+}
