@@ -109,7 +109,8 @@ func TestPathsBelowALinkToTheDrive(t *testing.T) {
 	for path, want := range map[string]string{
 		".": "/a", "new/dir/f": "/a/new/dir/f", home + "/drive": "/", home + "/part/": "/a", home + "/part": "",
 	} {
-		if _, below, ok := mountOf([]mounttab.Mount{{Point: point}}, path); ok != (want != "") || (ok && below != want) {
+		_, below, ok := mountOf([]mounttab.Mount{{Point: point}}, path)
+		if ok != (want != "") || (ok && below != want) {
 			t.Errorf("%s is %q, %v; want %q", path, below, ok, want)
 		}
 	}
