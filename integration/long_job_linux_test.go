@@ -16,6 +16,9 @@ import (
 const countingJob = `set -e; i=0
 while true; do i=$((i+1)); echo "$(uname -n) $i" >>"$1"; sleep 0.05; done`
 
+// holdingJob takes the only permit, and waits for another.
+const holdingJob = "sem.wait('licence', 1)\nsem.wait('licence', 1)\n"
+
 // awaitLines waits until a countingJob has written more than so many lines.
 func awaitLines(t *testing.T, file string, moreThan int) (lines []string) {
 	t.Helper()
@@ -76,6 +79,19 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	}
 
 	wantAttempts(1)
+
+	// The holder of a permit is killed nevertheless.
+	if out, code := client.Ctl("sem", "create", "licence"); code != 0 {
+		t.Fatal(out)
+	}
+	script := client.Path("holder.star")
+	if err := os.WriteFile(script, []byte(holdingJob), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	holder := begin(client, "--peer", host.Name(), script)
+	runs(t, client, holder)
+	wantAttempts(1)
+
 	c.Isolate(3)
 	time.Sleep(12 * time.Second) // the outage
 	c.Heal()
@@ -86,6 +102,14 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 		return nil
 	})
 	wantAttempts(1)
+
+	runs(t, client, holder)
+	var x task
+	client.CtlJSON(&x, "task", "info", holder)
+	if x.Attempt != 2 {
+		t.Errorf("the holder: %+v", x)
+	}
+	client.Ctl("task", "cancel", holder)
 
 	once := begin(client, "--at-most-once", "--peer", host.Name(), "--", "sleep", "600")
 	runs(t, client, once)

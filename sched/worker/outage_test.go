@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/net/testenv"
 	"dfs/sched/plane"
@@ -37,6 +38,23 @@ func (d refusingDaemon) Propose(ctx context.Context, op plane.Op) (plane.Result,
 	return d.Daemon.Propose(ctx, op)
 }
 
+// Ask takes longer to catch up than a renewal takes, so the work loop learns of lost attempts too late.
+func (d refusingDaemon) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {
+	if fresh {
+		clock.Sleep(ctx, 2*retryDelay)
+	}
+	return d.Daemon.Ask(ctx, a, fresh)
+}
+
+// slowKiller kills programs with a delay, in which a wrong thaw would let them run.
+type slowKiller struct{ Launcher }
+
+func (k slowKiller) Start(ctx context.Context, j Job) (Process, error) {
+	lateCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() { time.AfterFunc(retryDelay, kill) })
+	return k.Launcher.Start(lateCtx, j)
+}
+
 func newOutageLab(t *testing.T, n int, addedAge time.Duration) (l *lab, hosts []*outageHost) {
 	l = newLab(t, n)
 	for _, h := range l.hosts {
@@ -45,6 +63,7 @@ func newOutageLab(t *testing.T, n int, addedAge time.Duration) (l *lab, hosts []
 		h.mount = "/dfs"
 		h.options = func(opts *Options) {
 			opts.Slots = 4
+			opts.Launcher = slowKiller{h.m}
 			opts.AddedAge = addedAge
 			opts.Daemon = refusingDaemon{h.log, &o.refuses}
 			opts.MountHealth = func(context.Context, bool) (link.MountHealth, error) {
