@@ -142,7 +142,6 @@ echo a >>"$1/started"; echo b >>"$1/started"; while [ ! -e "$1/stop" ]; do sleep
 	if _, err := os.Stat(p.Path("saved")); err != nil || code != 0 || !strings.Contains(out, "tasks: "+id+" (") {
 		t.Fatalf("%v; reload ends with %d: %s", err, code, out)
 	}
-	t.Log(out)
 	awaitLines(t, p.Path("started"), 3)
 
 	stop := time.AfterFunc(3*time.Second, func() { os.WriteFile(p.Path("stop"), nil, 0o644) })
@@ -153,5 +152,4 @@ echo a >>"$1/started"; echo b >>"$1/started"; while [ ! -e "$1/stop" ]; do sleep
 	if code != 0 || x.State != "done" || strings.Contains(out, "restarting") || !strings.Contains(out, "reloaded") {
 		t.Fatalf("%+v; config set ends with %d: %s", x, code, out)
 	}
-	t.Log(out)
 }

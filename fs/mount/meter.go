@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"dfs/net/fault/oserr"
 	"dfs/net/latency"
 )
 
@@ -41,7 +42,7 @@ func (m *RequestMeter) AddWritten(n int) { m.bytesWritten.Add(uint64(n)) }
 func (m *RequestMeter) RecordFailure(errno syscall.Errno) {
 	if i := slices.Index(FailureErrnos[:], errno); i >= 0 {
 		m.failureCounts[i].Add(1)
-	} else if errno == syscall.ENOLCK {
+	} else if oserr.Is(errno, syscall.ENOLCK) {
 		m.failedLocks.Add(1)
 	}
 }
