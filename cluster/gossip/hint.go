@@ -126,6 +126,8 @@ type TaskCapacity struct {
 	Busy     uint64 // thousandths of a CPU in use
 	Memory   uint64 // free bytes
 	Runtimes uint64 // bits defined by package sched/plane
+
+	MemoryLimit, UsedReserved, UsedByOthers uint64 // bytes: see plane.TaskMemory
 }
 
 // PeerLivenessHint is one peer's current knowledge of a member.
@@ -194,7 +196,12 @@ func (r PeerSelfReport) appendTo(b []byte) []byte {
 		}
 		b = wire.AppendInt(wire.AppendInt(b, v.Room), v.Left)
 	}
-	return wire.AppendUint(b, r.Laggard)
+	b = wire.AppendUint(b, r.Laggard)
+
+	for _, v := range []uint64{r.Work.MemoryLimit, r.Work.UsedReserved, r.Work.UsedByOthers} {
+		b = wire.AppendUint(b, v)
+	}
+	return b
 }
 
 // encodeWithin encodes the report in at most limit bytes. If need be, it leaves out the volumes, and then further
@@ -256,6 +263,9 @@ func decodeReport(b []byte) (PeerSelfReport, error) {
 		report.Volumes[i] = cluster.Volume{ID: id, Room: max(0, r.Int()), Left: max(0, r.Int())}
 	}
 	report.Laggard = r.Uint()
+	report.Work.MemoryLimit = r.Uint()
+	report.Work.UsedReserved = r.Uint()
+	report.Work.UsedByOthers = r.Uint()
 
 	if err := r.Err(); err != nil {
 		return PeerSelfReport{}, err

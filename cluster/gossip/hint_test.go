@@ -18,7 +18,7 @@ func TestReportRoundTrip(t *testing.T) {
 		{
 			Addr: "[fd00::1]:9001", Version: "1.2.3", Stored: 1, Capacity: 2, Reserve: 3, Load: 4.5, Errors: 0.125,
 			Latency: time.Second, Synced: 6, Free: 7, Trouble: "its disk is full", NoLeader: true, Misses: 2,
-			Work: TaskCapacity{8, 16, 1500, 1 << 30, 5}, Level: 2,
+			Work: TaskCapacity{8, 16, 1500, 1 << 30, 5, 1 << 33, 1 << 28, 1 << 24}, Level: 2,
 			Others:  [addr.Max - 1]netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fd00::2")},
 			Secrecy: cluster.SecrecyReported | cluster.KeyLocked, Surveying: true, Unreadable: 5, Stalled: true,
 			Waits: cluster.DiskRemovalWaits, Unverified: true, ScrubLeft: cluster.ScrubPaused, Allowance: 1 << 28,

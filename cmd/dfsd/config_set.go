@@ -30,7 +30,7 @@ func configSetCommand() *cobra.Command {
 		Short: "check and store settings, and reload the peer",
 		Long: `set stores the values and reloads the peer, so programs keep running. If the peer refuses one of them,
 all old values stay. A stopped peer gets the values at its next start. The settings mount, no-mount and allow-other need
-a restart, and so do all settings on Windows.
+a restart, and so do all settings on Windows. task-cpus and task-memory need neither, so tasks keep running too.
 
 NAME=VALUE works too. Repeat disk, map-user or map-group to give several values. "on-event -" reads the value from
 standard input.`,

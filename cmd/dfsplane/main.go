@@ -73,6 +73,7 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 	groups := c.Flags().String("map-group", "", "as for dfsd up")
 	taskGroup := c.Flags().String("task-group", "", "as for dfsd up")
 	taskNetwork := c.Flags().Bool("task-network", false, "as for dfsd up")
+	taskLimits := c.Flags().String("task-limits", "{}", "task-cpus and task-memory of dfsd up, as JSON")
 	var paths peerconf.Config
 	c.Flags().StringVar(&paths.TaskPaths, "task-paths", "", "as for dfsd up")
 	c.Flags().StringVar(&paths.Mount, "mount", "", "the peer's mount point, which --task-paths must not overlap")
@@ -97,6 +98,9 @@ use it. It also runs those tasks of "dfsctl run" that the cluster has given to t
 			return err
 		}
 
+		if err := json.Unmarshal([]byte(*taskLimits), &settings.taskLimits); err != nil {
+			return fault.WrapKind("task-limits", fault.Invalid, err)
+		}
 		if *locked {
 			if _, err := io.ReadFull(c.InOrStdin(), settings.lockKey[:]); err != nil {
 				return fault.New("plane", fault.Invalid, "no key on standard input: %v", err)
@@ -139,6 +143,7 @@ type sidecarSettings struct {
 	allowWithoutToken, weakerSandbox bool
 	taskGroup                        string
 	taskNetwork                      bool
+	taskLimits                       peerconf.TaskLimits
 	paths                            peerconf.Config // for AllowedTaskPaths
 	ids                              people.IDs
 	lockKey                          keylock.Key // of the peer's identity; zero if it is not locked
@@ -208,7 +213,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 		Dir: filepath.Join(data, "tasks"), Mount: findMount, Gate: server.Addr, Logger: logger, IDs: settings.ids,
 		Cipher: link.Dial(data).Cipher().Local, Deadline: deadline, Rest: link.Dial(data).ReportWhileIdle,
 		MountHealth: link.Dial(data).MountHealth, AddedAge: addedAge,
-		WholeSandbox: wholeSandbox, MemberNetwork: settings.taskNetwork,
+		WholeSandbox: wholeSandbox, MemberNetwork: settings.taskNetwork, Limits: worker.Limits(settings.taskLimits),
 	})
 
 	server.onAddrChange = taskWorker.Changed

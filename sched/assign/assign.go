@@ -9,6 +9,8 @@
 // The chosen peer may fail to take its task, for example because it has just died. After a short time the other
 // peers try to take the task, in the order that FallbackRank defines. So a task does not have to wait until gossip
 // reports the death.
+//
+// A task may take several slots, and reserve memory. If such a task fits nowhere, one peer keeps room for it (room.go).
 package assign
 
 import (
@@ -24,8 +26,14 @@ import (
 // CandidatePeer is a peer that may run tasks. It has one CPU slot for each CPU that tasks may use (Report.Slots).
 type CandidatePeer struct {
 	plane.Report
-	Running   uint64 // number of running tasks without a terminal
-	Terminals uint64 // number of running tasks with a terminal, which use no CPU slot
+	Running   uint64 // slots of the running tasks
+	Terminals uint64 // number of running tasks with a terminal, which by default use no CPU slot
+	Reserved  uint64 // bytes of memory that the running tasks have reserved
+
+	hasWideTask  bool // a running task has several slots
+	isTimeSliced bool
+	kept         keptRoom
+	runningPIDs  map[uint64]bool // of the attempts of all peers
 }
 
 // tasksPerSlot is the number of tasks that may share one CPU slot if the scheduling discipline has time slices, as
@@ -38,23 +46,23 @@ const terminalsMax = 32
 // Candidates returns the peers that may run tasks, each with its capacity and its number of running tasks. reply is the
 // daemon's answer to the question plane.AskWork, which lists the peers' gossiped reports and all running attempts.
 func Candidates(reply plane.Reply) (peers []CandidatePeer) {
-	running := map[string]uint64{}
-	terminals := map[string]uint64{}
-	for _, a := range reply.Attempts {
-		if a.Terminal {
-			terminals[a.Peer]++
-		} else {
-			running[a.Peer]++
-		}
-	}
-
-	for _, report := range reply.Reports {
+	indexOf := map[string]int{}
+	runningPIDs := map[uint64]bool{}
+	isTimeSliced := reply.Schedule.TimeSliced()
+	for i, report := range reply.Reports {
 		// With time slices several tasks share a CPU, so the peer has room for more tasks than it has slots.
-		if reply.Schedule.TimeSliced() {
+		if isTimeSliced {
 			report.Capacity = tasksPerSlot * report.Slots
 		}
-		peers = append(peers, CandidatePeer{Report: report, Running: running[report.Peer],
-			Terminals: terminals[report.Peer]})
+		indexOf[report.Peer] = i
+		peers = append(peers, CandidatePeer{Report: report, isTimeSliced: isTimeSliced, runningPIDs: runningPIDs})
+	}
+
+	for _, a := range reply.Attempts {
+		runningPIDs[a.PID] = true
+		if i, ok := indexOf[a.Peer]; ok {
+			peers[i].AddTask(plane.Ready{Terminal: a.Terminal, CPUs: a.CPUs, Memory: a.Memory, Reserves: true})
+		}
 	}
 	return peers
 }
@@ -83,29 +91,39 @@ func (c *CandidatePeer) Refusals(t plane.Ready) iter.Seq[string] {
 			return
 		}
 
-		if reason := c.Lacks(t); reason != "" && !yield(reason) {
-			return
-		}
-		if t.Memory > 0 && uint64(t.Memory) > c.Memory &&
-			!yield(fmt.Sprintf("it has %d MiB of memory free, the task may need %d", c.Memory>>20, t.Memory>>20)) {
+		if c.Runtimes&plane.OnlyConfidential != 0 && !t.IsConfidential() {
+			yield("it takes no tasks: dfsd config unset task-cpus, on that peer")
 			return
 		}
 
-		if t.Terminal && c.Terminals >= terminalsMax {
-			yield(fmt.Sprintf("it has %d tasks at terminals, and room for %d", c.Terminals, terminalsMax))
-		} else if !t.Terminal && c.Running >= c.Capacity {
-			yield(fmt.Sprintf("it has %d tasks, and room for %d", c.Running, c.Capacity))
+		if reason := c.Lacks(t); reason != "" && !yield(reason) {
+			return
+		}
+		if t.OnDrive && t.OnlyPeer == "" && c.Runtimes&plane.Unmounted != 0 && !yield(NotMounted) {
+			return
+		}
+
+		if reason := c.lacksSize(&t); reason != "" && (!yield(reason) || t.IsLarge()) {
+			return
+		}
+		if reason := c.lacksRoom(&t); reason != "" {
+			yield(reason)
 		}
 	}
 }
+
+// NotMounted is the refusal of a peer without a mount.
+const NotMounted = "it has not mounted the drive, on which the task works"
 
 // AddTask adds t to the count of c's tasks.
 func (c *CandidatePeer) AddTask(t plane.Ready) {
 	if t.Terminal {
 		c.Terminals++
-	} else {
-		c.Running++
 	}
+	sum := c.load().plus(loadOf(&t))
+	c.Running = sum.slots
+	c.Reserved = sum.memory
+	c.hasWideTask = sum.isWide
 }
 
 // loadWithTask returns the load per CPU slot that c would have with one more task. 1000 means one fully used CPU.
@@ -134,20 +152,21 @@ func UnmetClaims(t plane.Ready, free map[string]int64) (unmet []plane.Amount) {
 // Plan chooses a peer for each task, in the order of the list. It skips a task if no peer can run the task now, or if
 // the task claims more of a resource than freeResources has left. Plan changes its arguments, so that later choices
 // take earlier ones into account: it counts each assigned task as running in peers, and subtracts the task's claims
-// from freeResources.
+// from freeResources. It also notes in peers the room that they keep.
 //
-// Among the members of a task group, the one with the fewest running tasks comes first. memberTasks is Reply.Tasks.
+// Among the members of a task group, the one with the fewest CPUs comes first. memberTasks is Reply.Tasks.
 func Plan(
 	tasks []plane.Ready, peers []CandidatePeer, freeResources map[string]int64, memberTasks ...plane.Task,
 ) (plan []Assignment) {
+	keeper := roomKeeper{peers: peers}
 	fits := func(t plane.Ready) bool {
 		return len(UnmetClaims(t, freeResources)) == 0 &&
-			slices.ContainsFunc(peers, func(p CandidatePeer) bool { return !p.Refuses(t) })
+			(slices.ContainsFunc(peers, func(p CandidatePeer) bool { return !p.Refuses(t) }) ||
+				keeper.choosePeer(&t) != nil)
 	}
 
 	queues := newFairQueues(tasks, memberTasks)
 	for t := queues.next(fits); t != nil; t = queues.next(fits) {
-		// The task fits, so at least one peer accepts it.
 		best := -1
 		eligible := 0
 		for i := range peers {
@@ -158,6 +177,11 @@ func Plan(
 			if best < 0 || suitsBetter(&peers[i], &peers[best], t) {
 				best = i
 			}
+		}
+
+		if best < 0 {
+			keeper.keepRoom(t)
+			continue
 		}
 
 		for _, c := range t.Claims {

@@ -10,12 +10,12 @@ import (
 // ownerQueue has the ready tasks of one member of a task group, or those of all other owners.
 type ownerQueue struct {
 	waitingTasks   []int  // positions in the order of the discipline
-	runningCount   int    // tasks that use a CPU slot
+	slotsInUse     uint64 // by its tasks, with the room that is kept for one
 	lastStartOrder uint64 // higher if the member's last task began later
 }
 
 // fairQueues decides whose task gets the next slot. The discipline decides whether it goes to a member at all, and
-// orders each queue. Of the members, the one with the fewest running tasks gets it.
+// orders each queue. Of the members, the one with the fewest slots gets it.
 type fairQueues struct {
 	tasks      []plane.Ready
 	nonMembers ownerQueue
@@ -39,7 +39,7 @@ func newFairQueues(tasks []plane.Ready, memberTasks []plane.Task) *fairQueues {
 		switch q := qs.members[plane.OwnerName(t.Owner)]; {
 		case q == nil:
 		case t.State == plane.TaskRunning:
-			q.runningCount++
+			q.slotsInUse += t.Slots()
 		default:
 			q.lastStartOrder = t.Token
 		}
@@ -73,9 +73,7 @@ func (qs *fairQueues) next(fits func(plane.Ready) bool) *plane.Ready {
 
 	t := &qs.tasks[chosen.waitingTasks[0]]
 	chosen.waitingTasks = chosen.waitingTasks[1:]
-	if !t.Terminal {
-		chosen.runningCount++
-	}
+	chosen.slotsInUse += t.Slots()
 	return t
 }
 
@@ -94,7 +92,7 @@ func (qs *fairQueues) skipToFitting(q *ownerQueue, fits func(plane.Ready) bool) 
 // They then take turns, or a single task would still wait for a whole batch.
 func (q *ownerQueue) goesBefore(other *ownerQueue) bool {
 	return cmp.Or(
-		cmp.Compare(q.runningCount, other.runningCount),
+		cmp.Compare(q.slotsInUse, other.slotsInUse),
 		cmp.Compare(q.lastStartOrder, other.lastStartOrder),
 		cmp.Compare(q.waitingTasks[0], other.waitingTasks[0]),
 	) < 0

@@ -35,7 +35,7 @@ func (t *taskSubmitResultJSONAPI) taskRequest(f *jsonRequestFieldReader) TaskAsk
 		Name: f.taskName(), Program: []byte(f.text("program")), Function: field[string](f, "function", false),
 		Args: f.raw("args"), Confidential: f.boolean("confidential", false), Priority: f.integer("priority", 0),
 		Retries: f.unsigned("max_retries", 0), Timeout: f.seconds("timeout"), Owner: protocolUser,
-		Runtime: field[string](f, "runtime", false),
+		Runtime: field[string](f, "runtime", false), CPUs: f.unsigned("cpus", 0), Memory: f.integer("memory", 0),
 	}
 	if req.Timeout > time.Minute {
 		req.CPU = Unlimited // the protocol has no field for it, so its default must not end the task before the timeout

@@ -38,6 +38,7 @@ type Service struct {
 	outputs   *outputHandler
 	feeder    *stdinFeeder
 	signals   *signalSender
+	setLimits func(worker.Limits) // nil: this peer runs no tasks
 }
 
 // New makes a Service on a link.Daemon or a link.Log; logger may be nil. Calls that wait need Run.
@@ -80,6 +81,7 @@ func (s *Service) Work(w *worker.Worker) {
 	s.submitter.idMapping = w.IDs()
 	s.submitter.checkReadable = w.Readable
 	s.submitter.abilities = w.Abilities
+	s.setLimits = w.SetLimits
 	s.trust = w.Trust()
 	s.feeder.trust = w.Trust()
 	s.outputs.taskIO = w
@@ -120,4 +122,5 @@ func (s *Service) Register(mux *http.ServeMux) {
 	} {
 		part.registerRoutes(mux)
 	}
+	s.registerLimits(mux)
 }

@@ -29,7 +29,8 @@ type TaskAsk struct {
 	Timeout      time.Duration    `json:"timeout_ns,omitempty"` // default a minute; see Unlimited
 	Grace        time.Duration    `json:"grace_ns,omitempty"`   // between TERM and KILL; default 10 s, below 0 none
 	CPU          time.Duration    `json:"cpu_ns,omitempty"`
-	Memory       int64            `json:"memory,omitempty"`
+	CPUs         uint64           `json:"cpus,omitempty"`   // slots of one peer; default 1
+	Memory       int64            `json:"memory,omitempty"` // limit in bytes, which is also reserved
 	Output       int64            `json:"output,omitempty"`
 	Network      bool             `json:"network,omitempty"`
 	Fed          bool             `json:"fed,omitempty"`     // standard input comes by task/feed; one attempt

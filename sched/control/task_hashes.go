@@ -58,6 +58,9 @@ func cacheKey(req TaskAsk, options plane.RunOptions, inputs []plane.Input) ([]by
 		}
 		parts = append(parts, req.Inputs[i], fmt.Sprint(in.Ino, in.Written))
 	}
+	if req.CPUs > 0 { // the program sees the number
+		parts = append(parts, fmt.Sprint("with CPUs ", req.CPUs))
+	}
 	if req.Peer != "" {
 		parts = append(parts, "on "+req.Peer)
 	}

@@ -23,7 +23,14 @@ func (t *taskHandler) pendingReasons(ctx context.Context, task plane.Task) ([]st
 	if err != nil {
 		return nil, err
 	}
-	reasons = append(reasons, missingResources(task.Ready(), r.Bank)...)
+	ready := task.Ready()
+	if i := slices.IndexFunc(r.Work, func(listed plane.Ready) bool { return listed.ID == task.ID }); i >= 0 {
+		ready.Reserves = r.Work[i].Reserves // it depends on the format level
+	}
+	reasons = append(reasons, missingResources(ready, r.Bank)...)
+	if len(reasons) == 0 {
+		reasons = roomReasons(ready, r)
+	}
 
 	eligibleNote := "it is about to take it, or another that is before it"
 	if len(reasons) > 0 {
@@ -41,12 +48,14 @@ func (t *taskHandler) pendingReasons(ctx context.Context, task plane.Task) ([]st
 
 	for _, p := range peers {
 		if p.Available && task.OnDrive() && p.Runtimes&plane.Unmounted != 0 {
-			reasons = append(reasons, p.Peer+": it has not mounted the drive, on which the task works")
-		} else if !p.Refuses(task.Ready()) {
+			reasons = append(reasons, p.Peer+": "+assign.NotMounted)
+		} else if !p.Refuses(ready) {
 			reasons = append(reasons, p.Peer+": "+eligibleNote)
 		}
-		for refusal := range p.Refusals(task.Ready()) {
-			reasons = append(reasons, p.Peer+": "+refusal)
+		for refusal := range p.Refusals(ready) {
+			if refusal != assign.NotMounted {
+				reasons = append(reasons, p.Peer+": "+refusal)
+			}
 		}
 	}
 	return reasons, nil

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/cluster/level"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
 )
@@ -95,5 +96,31 @@ func TestReasonsDuringThePauseAfterAFailure(t *testing.T) {
 		"host-a: it does not answer, is being emptied, or its control plane takes no tasks"}
 	if !slices.Equal(got, want) {
 		t.Errorf("%q,\nwant %q", got, want)
+	}
+}
+
+func TestReasonsNameKeptRoom(t *testing.T) {
+	c := linktest.New(t)
+	c.RaiseLevel(level.WayBack)
+	a := c.Peer("host-a")
+	s := serve(t, a)
+	if err := a.ReportCapacity(t.Context(), plane.Report{Slots: 2, Capacity: 2, Runtimes: 1}); err != nil {
+		t.Fatal(err)
+	}
+
+	var specs []plane.Spec
+	for _, cpus := range []uint64{0, 3, 2, 0} {
+		specs = append(specs, plane.Spec{Name: "x", Runtime: "auto", Home: "a", Command: []string{"x"}, CPUs: cpus})
+	}
+	first := do(t, a, &plane.Submit{Tasks: specs}).ID
+	session := do(t, a, &plane.Open{TTL: int64(plane.TTLMax)}).ID
+	do(t, a, &plane.Take{Session: session, Peer: "host-a", IDs: []uint64{first}, Why: []string{""}})
+
+	for i, want := range []string{"it fits no peer", "host-a keeps room for it",
+		"it waits behind the large task " + taskID(first+2)} {
+		got := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: taskID(first + 1 + uint64(i))})).Reasons
+		if !strings.HasPrefix(got[0], want) {
+			t.Errorf("%q, want %q", got, want)
+		}
 	}
 }

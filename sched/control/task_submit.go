@@ -122,7 +122,7 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 	spec := plane.Spec{
 		Name: req.Name, Runtime: s.trustedRuntime(ctx, req.Runtime), Function: req.Function, Args: req.Args,
 		Command: req.Command,
-		Dir:     req.Dir, Mount: req.Mount, Out: req.Out,
+		Dir:     req.Dir, Mount: req.Mount, Out: req.Out, CPUs: req.CPUs,
 		Env:      options.Variables(req.Env),
 		Priority: req.Priority, Estimate: int64(req.Estimate), Retries: req.Retries, Timeout: int64(req.Timeout),
 		CPU: int64(req.CPU), Memory: req.Memory, Output: req.Output, Network: req.Network, Once: req.Once || req.Fed,
@@ -233,6 +233,7 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 	}
 
 	var secretNames []string
+	whole := slices.Clone(op.Tasks)
 	for i, spec := range op.Tasks {
 		if len(spec.Claims) > 0 {
 			return doc, fault.New("task submit", fault.Refused,
@@ -250,7 +251,7 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 	}
 
 	op.Program = nil
-	doc, err = s.propose(ctx, op)
+	doc, err = s.proposeRedacted(ctx, op, whole)
 	if doc.Again && err == nil {
 		// The state already knew the idempotency key. Usually an earlier request has used the key, and the secrets that
 		// were just saved are not needed. But s.propose may also have sent op twice, because the answer to its first

@@ -156,6 +156,10 @@ func (s *Launcher) needsTrust(job worker.Job, runtime string) bool {
 // runs.
 func sandboxView(job worker.Job, env []string, identity *plane.Identity) runner.ProgramEnvironment {
 	task := job.Task
+	if task.CPUs > 0 { // of two values of a variable, the later counts
+		env = slices.Concat([]string{fmt.Sprint("OMP_NUM_THREADS=", task.CPUs)}, env,
+			[]string{fmt.Sprint("DFS_CPUS=", task.CPUs)})
+	}
 	view := runner.ProgramEnvironment{Env: append([]string{"DFS_PEER=" + task.Peer}, env...),
 		As:       (*runner.Identity)(identity),
 		Hostname: hostname(task.Peer, task.Token), Serial: task.Token}
@@ -221,6 +225,8 @@ var (
 	_ worker.Process                = taskProcess{}
 	_ worker.MissingRuntimeReporter = taskProcess{}
 	_ worker.ControlPlaneUser       = taskProcess{}
+	_ worker.EvictionReporter       = taskProcess{}
+	_ worker.MemoryUser             = taskProcess{}
 	_ worker.Signaler               = taskProcess{}
 )
 
@@ -249,6 +255,9 @@ func (p taskProcess) HoldsGrants() bool { return p.host.HoldsGrants() }
 
 // LostCall implements worker.ControlPlaneUser.
 func (p taskProcess) LostCall() bool { return p.host.LostCall() }
+
+// WasEvicted implements worker.EvictionReporter.
+func (p taskProcess) WasEvicted() bool { return p.Process.Wait().Evicted }
 
 // Wait implements worker.Process.
 func (p taskProcess) Wait() plane.Ending {

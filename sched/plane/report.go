@@ -19,7 +19,7 @@ type Report struct {
 	Runtimes  uint64 // bit n is set if it has Runtimes[n]; see also Unmounted and WholeSandbox
 	Gate      string // HOST:PORT of its JSON protocol; "" if it has none
 
-	Reservable uint64 `level:"24"` // bytes of memory that its tasks may reserve together; 0: unknown
+	TaskMemory TaskMemory `level:"24"`
 }
 
 // Unmounted is a bit of Report.Runtimes: the peer has not mounted the drive. Earlier versions neither set nor read it.
@@ -34,13 +34,13 @@ func (w *Report) Draining() bool { return w.Slots > 0 && w.Capacity == 0 }
 
 func (w *Report) fields(f *wire.FieldCodec) {
 	wire.String(f, &w.Peer, OwnerMax)
-	extended := extensibleBool(f, &w.Available, w.Reservable > 0)
+	extended := extensibleBool(f, &w.Available, w.TaskMemory != TaskMemory{})
 	wire.String(f, &w.Gate, KeyMax)
 	for _, v := range []*uint64{&w.Slots, &w.Capacity, &w.OtherLoad, &w.Memory, &w.Runtimes} {
 		wire.Uints(f, v)
 	}
 	if extended {
-		wire.Uints(f, &w.Reservable)
+		wire.Uints(f, &w.TaskMemory.Limit, &w.TaskMemory.UsedReserved, &w.TaskMemory.UsedByOthers)
 	}
 }
 

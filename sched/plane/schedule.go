@@ -90,8 +90,11 @@ func (s *Schedule) rankOf(t *Task) uint64 {
 
 // Ready returns the fields of t that sched/assign needs.
 func (t *Task) Ready() Ready {
-	return Ready{ID: t.ID, Runtime: t.requiredRuntime(), Memory: t.Memory, Estimate: t.Expected, OnlyPeer: t.onlyPeer(),
-		Claims: t.Claims, Input: t.Input, Near: t.Near, Terminal: t.HasTerminal(), CPUs: t.CPUs, Parent: t.Parent}
+	ready := Ready{ID: t.ID, Runtime: t.requiredRuntime(), Memory: t.Memory, Estimate: t.Expected,
+		OnlyPeer: t.onlyPeer(), Claims: t.Claims, Input: t.Input, Near: t.Near, Terminal: t.HasTerminal(),
+		CPUs: t.CPUs, Parent: t.Parent, Reserves: t.Memory > 0}
+	ready.OnDrive = ready.IsLarge() && t.OnDrive()
+	return ready
 }
 
 // readyListNames returns the name of the list in which t waits while it is ready, and that name below level.Everyday.
@@ -117,8 +120,10 @@ func (m *stateMutator) makeReady(schedule *Schedule, t *Task) {
 	t.orderVersion = schedule.orderVersion
 	t.rank = schedule.rankOf(t)
 	ready := t.Ready()
-	if ready.Parent != 0 && !m.hasLevel(level.WayBack) {
+	if (ready.Parent != 0 || ready.Reserves) && !m.hasLevel(level.WayBack) {
 		ready.Parent = 0
+		ready.Reserves = false
+		ready.OnDrive = false
 	}
 
 	list, legacyList := t.readyListNames()

@@ -87,9 +87,9 @@ const (
 // together.
 //
 // A confidential task keeps its details out of the log. Its Spec in the log has only the fields Home, Private,
-// Priority, Retries, Once and After, and for a member Network. The peer that submitted the task stores the full Spec,
-// and later the Ending, in a local JSON file (worker.Secret). Because of these files, the JSON names of the fields of
-// Spec and Ending must not change.
+// Priority, Retries, Once and After, for a member Network, and since level.WayBack CPUs and Memory. The peer that
+// submitted the task stores the full Spec, and later the Ending, in a local JSON file (worker.Secret). Because of these
+// files, the JSON names of the fields of Spec and Ending must not change.
 type Spec struct {
 	Name     string   // the program's name, as shown to users
 	Runtime  string   // one of Runtimes; see also ForTrusting
@@ -368,8 +368,10 @@ type Ready struct {
 	Near     []PeerBlocks // the peers that store most of the input's blocks
 	Terminal bool         // it has a terminal
 
-	CPUs   uint64 `level:"24"` // as in Spec
-	Parent uint64 `level:"24"` // as in Spec
+	CPUs     uint64 `level:"24"` // as in Spec
+	Parent   uint64 `level:"24"` // as in Spec
+	Reserves bool   `level:"24"` // Memory is reserved while the task runs
+	OnDrive  bool   `level:"24"` // as in Spec, but set only for a large task
 
 	sortKey []byte // its position among all ready tasks
 }
@@ -383,8 +385,9 @@ func (r *Ready) fields(f *wire.FieldCodec) {
 	amountFields(f, &r.Claims)
 	wire.Uints(f, &r.Input)
 	peerBlocksFields(f, &r.Near)
-	if extensibleBool(f, &r.Terminal, r.CPUs > 0 || r.Parent > 0) {
+	if extensibleBool(f, &r.Terminal, r.CPUs > 0 || r.Parent > 0 || r.Reserves || r.OnDrive) {
 		wire.Uints(f, &r.CPUs, &r.Parent)
+		wire.Bools(f, &r.Reserves, &r.OnDrive)
 	}
 }
 

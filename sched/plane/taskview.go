@@ -113,7 +113,7 @@ func (t *Task) End() uint64 { return t.endSeq }
 //
 // These first tasks may all be blocked by a lack of memory or of the bank's resources, while a later task could run. To
 // find such a task, set scanAll. Work then reads the whole lists, and returns from each list up to readyPerList tasks
-// for each combination of memory, terminal and claims.
+// for each combination of size, terminal and claims, and as many children of tasks.
 func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 	var from []byte
 	for {
@@ -137,7 +137,7 @@ func (v View) Work(scanAll bool) (work []Ready, more bool, err error) {
 				return false
 			}
 			if scanAll {
-				need := fmt.Sprint(r.Runtime, r.Memory, r.Terminal, r.Claims)
+				need := fmt.Sprint(r.Runtime, r.Memory, r.Terminal, r.Claims, r.CPUs, r.Parent != 0)
 				countByNeed[need]++
 				if countByNeed[need] > readyPerList {
 					more = true

@@ -20,8 +20,8 @@ func (m *stateMutator) recordMemberTurn(t *Task) {
 }
 
 // memberSlotUsage returns the facts by which slots are shared, if several members of a task group have ready tasks.
-// There is a running Task for each slot that a member uses, and a pending Task with the Token of each waiting member's
-// last turn. Of the other fields, only Owner is set.
+// There is a running Task with the CPUs of each attempt of a member, and a pending Task with the Token of each waiting
+// member's last turn. Of the other fields, only Owner is set.
 func (v View) memberSlotUsage(work []Ready, attempts []Attempt) (turns []Task, err error) {
 	waitingMembers := map[string]bool{}
 	for i := range work {
@@ -46,8 +46,8 @@ func (v View) memberSlotUsage(work []Ready, attempts []Attempt) (turns []Task, e
 		if err != nil {
 			return nil, err
 		}
-		if IsMember(t.Owner) && !a.Terminal {
-			turns = append(turns, Task{Owner: t.Owner, State: TaskRunning})
+		if IsMember(t.Owner) && a.Slots() > 0 {
+			turns = append(turns, Task{Owner: t.Owner, State: TaskRunning, Spec: Spec{CPUs: a.CPUs}})
 		}
 	}
 	return turns, nil

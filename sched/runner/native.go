@@ -125,6 +125,9 @@ func (r *Runner) runNative(p *Process) Outcome {
 	streams.drain()
 
 	out := sandboxOutcome(p, exit, report)
+	if exit.Evicted && out.Cause == Exited && out.Err == "" {
+		out.Err = "one of its processes was killed, because the machine ran out of memory"
+	}
 	if exit.OutOfMemory && out.Cause == Exited && out.Err == "" {
 		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %s of memory; "+
 			"--memory gives them more", formatSize(job.Limits.Memory))
@@ -167,6 +170,8 @@ func sandboxOutcome(p *Process, exit jail.ExitInfo, report *protocol.DoneReport)
 	switch {
 	case exit.Refused != "":
 		return Outcome{Cause: Refused, ExitCode: max(exit.Code, 1), Err: exit.Refused}
+	case exit.Evicted && exit.Code != 0:
+		return Outcome{Cause: OutOfMemory, ExitCode: 137, Err: evictedText, Evicted: true}
 	case exit.OutOfMemory && exit.Code != 0:
 		return outOfMemoryOutcome(p.job.Limits.Memory)
 	case exit.Code < 0:

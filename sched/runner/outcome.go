@@ -34,6 +34,7 @@ type Outcome struct {
 	Err           string          // the error of the program with its traceback, or the exceeded limit
 	Runtime       string          // the runtime that ran it, which Auto chose
 	LackedRuntime bool            // python3 is needed but cannot run here; another machine may try
+	Evicted       bool            // the kernel killed it below its limit of memory; another attempt may succeed
 	Repeatable    bool            // the result depends only on program and arguments, and there was no other effect
 	CPU           time.Duration   // of all its processes
 	MemoryPeak    int64           // bytes; for a reused worker, the peak since the worker started

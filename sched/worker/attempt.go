@@ -31,6 +31,8 @@ type localAttempt struct {
 	givingBack    bool               // the worker ends it, as for a drain, so another peer should run the task
 	grace         *time.Duration     // between TERM and KILL; nil: the task's own setting
 	outage        attemptOutageState // set when it is launched
+
+	hasReservedMemory bool // guarded by the worker's mu
 }
 
 func (a *localAttempt) isDone() bool { return clock.IsClosed(a.done) }
@@ -99,7 +101,9 @@ func (w *Worker) startAttemptLocked(ctx context.Context, listed plane.Attempt) {
 			return
 		}
 		a.reportingFinish.Store(true)
-		w.reportFinish(ctx, op)
+		if !w.loseIfEvicted(ctx, a) {
+			w.reportFinish(ctx, op)
+		}
 	})
 }
 
@@ -145,6 +149,12 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	options, env := job.Task.RunOptions()
 	options.As = options.As.Renumbered(w.opts.IDs.Users.Here, w.opts.IDs.Groups.Here)
 	job.Task.Env = options.Variables(env)
+
+	if !w.reserveMemory(a) {
+		clock.Sleep(ctx, giveBackAfter) // or this peer could take it again and again until its next report
+		op.GiveBack = true
+		return op
+	}
 
 	slot, err := w.slots.awaitSlot(ctx, job.ID, job.Task)
 	if err != nil {
@@ -306,7 +316,7 @@ func (w *Worker) cpuTime() (sum time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, a := range w.attempts {
-		if a.proc != nil && !a.Terminal && !a.isDone() {
+		if a.proc != nil && a.Slots() > 0 && !a.isDone() {
 			sum += a.proc.CPU()
 		}
 	}

@@ -26,12 +26,17 @@ type cpuSlotScheduler struct {
 	byJobID  map[string]*attemptCPUSlotState
 	halted   bool
 	changed  clock.ChangeBroadcaster // an attempt joins or the discipline changes
+
+	slotCount, slotsInUse int
+	nextWaits             bool // the next attempt has left the queue, and waits for further slots
+	slotsChanged          clock.ChangeBroadcaster
 }
 
 // attemptCPUSlotState is the scheduling state of one attempt.
 type attemptCPUSlotState struct {
 	firstSlot chan struct{} // closed when the attempt first gets a slot
 	done      chan struct{} // closed when the attempt has ended
+	width     int           // slots that it needs at once
 
 	mu            sync.Mutex
 	proc          Process // nil until the program has started
@@ -88,11 +93,12 @@ func (c *cpuSlotScheduler) notifyLocked() {
 // most giveBackAfter. Then it sets attemptCPUSlotState.gaveUpWaiting, and the caller gives the task back to the
 // cluster.
 func (c *cpuSlotScheduler) awaitSlot(ctx context.Context, id string, task plane.Task) (*attemptCPUSlotState, error) {
-	state := &attemptCPUSlotState{firstSlot: make(chan struct{}), done: make(chan struct{})}
+	state := &attemptCPUSlotState{firstSlot: make(chan struct{}), done: make(chan struct{}),
+		width: int(task.Slots())}
 	c.mu.Lock()
 	state.halted = c.halted
 
-	if task.HasTerminal() { // a task with a terminal needs no slot, and runs at once
+	if state.width == 0 { // a task with a terminal needs no slot, and runs at once
 		c.byJobID[id] = state
 		c.mu.Unlock()
 		state.resume()
@@ -226,33 +232,6 @@ func (c *cpuSlotScheduler) setHalted(halted bool) {
 	wg.Wait()
 }
 
-// runSlot gives one slot to attempts, one after the other, until ctx ends.
-func (c *cpuSlotScheduler) runSlot(ctx context.Context) {
-	for ctx.Err() == nil {
-		c.mu.Lock()
-		changed := c.changed.C()
-		id, slice, ok := c.queue.Pop()
-		state := c.byJobID[id]
-		c.mu.Unlock()
-		if !ok {
-			select {
-			case <-changed:
-			case <-ctx.Done():
-			}
-			continue
-		}
-
-		if state == nil {
-			continue // the attempt has just ended
-		}
-		state.resume()
-		if c.awaitTurnEnd(ctx, id, state, slice) {
-			c.queue.Charge(id, state.suspend())
-			c.queue.Return(id)
-		}
-	}
-}
-
 // awaitTurnEnd waits for the end of a turn. It returns true if the attempt has not ended, and needs another turn.
 func (c *cpuSlotScheduler) awaitTurnEnd(
 	ctx context.Context, id string, state *attemptCPUSlotState, slice time.Duration,
@@ -279,7 +258,7 @@ func (c *cpuSlotScheduler) awaitTurnEnd(
 			return false
 		case <-changed:
 		case <-sliceOver:
-			if c.queue.Len() > 0 {
+			if c.anyWaits() {
 				return true
 			}
 			sliceOver = time.After(slice) // no other attempt waits for the slot

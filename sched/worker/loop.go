@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/machine"
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/sched/assign"
@@ -123,10 +122,16 @@ func (w *Worker) reportCapacity(ctx context.Context) {
 }
 
 func (w *Worker) capacityReport() plane.Report {
-	return plane.Report{
-		Slots: uint64(w.opts.Slots), Capacity: w.capacity(), OtherLoad: w.loadMeter.OtherLoad(w.cpuTime()),
-		Memory: machine.MemoryFree(), Runtimes: w.Abilities(), Gate: w.opts.Gate(),
+	report := w.memoryReport()
+	report.Slots = uint64(w.slotCount())
+	report.Capacity = w.capacity()
+	report.OtherLoad = w.loadMeter.OtherLoad(w.cpuTime())
+	report.Gate = w.opts.Gate()
+	report.Runtimes = w.Abilities()
+	if w.limits.Load().NoTasks {
+		report.Runtimes |= plane.OnlyConfidential
 	}
+	return report
 }
 
 // capacity returns how many tasks this peer accepts at one time. Normally that is one task for each slot. But after
@@ -140,7 +145,7 @@ func (w *Worker) capacity() uint64 {
 	if w.meanDuration > 0 {
 		prefetch = min(int(prefetchWindow/w.meanDuration), prefetchMax)
 	}
-	return uint64(w.opts.Slots * (1 + prefetch))
+	return uint64(w.slotCount() * (1 + prefetch))
 }
 
 // recordDuration adds the duration of an attempt to the moving average, which decides how many tasks this peer takes in
@@ -160,6 +165,10 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 	if w.stepTimer != nil {
 		w.stepTimer.Stop()
 		w.stepTimer = nil
+	}
+
+	if w.limitsChanged.Swap(false) {
+		w.reportCapacity(ctx)
 	}
 
 	opCtx, cancel := context.WithTimeout(ctx, opTimeout)
@@ -293,5 +302,6 @@ func (w *Worker) tasksToTake(reply plane.Reply, self string) (assigned []assign.
 		w.requestStepIn(nextCheck)
 	}
 	w.atCapacity = peers[selfIndex].Running >= peers[selfIndex].Capacity
-	return assigned, peers[selfIndex].Available && !w.atCapacity
+	takesAnyTask := peers[selfIndex].Runtimes&plane.OnlyConfidential == 0
+	return assigned, peers[selfIndex].Available && takesAnyTask && !w.atCapacity
 }

@@ -26,6 +26,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/blockstore/crypt"
@@ -42,11 +43,14 @@ type Options struct {
 	Daemon   link.Daemon
 	Launcher Launcher
 	Dir      string        // a local directory for the tasks' output, and the details of confidential tasks
-	Slots    int           // number of tasks that run at once; default: one for each usable CPU
+	Slots    int           // CPUs of this machine; default: all usable ones
 	Gate     func() string // HOST:PORT of this peer's JSON protocol, which is gossiped to others; may be nil
 	Mount    func() string // where the drive is mounted, "" if it is not; may be nil
 	Logger   *slog.Logger  // may be nil
 	IDs      people.IDs    // translate the users of tasks, which have the drive's numbers in the log
+
+	Limits     Limits        // see also SetLimits
+	MemoryFree func() uint64 // default: that of this machine
 
 	WholeSandbox  bool // no layer of the sandbox is missing, so the tasks of a task group's members may run here
 	MemberNetwork bool // these tasks may use the network
@@ -155,6 +159,8 @@ type Worker struct {
 	loadMeter      link.Meter
 	outputs        outputStore
 	slots          *cpuSlotScheduler
+	limits         atomic.Pointer[Limits]
+	limitsChanged  atomic.Bool    // since the last report
 	attemptsWG     sync.WaitGroup // counts the goroutines that run attempts
 	closersWG      sync.WaitGroup // counts the goroutines that close abandoned sessions
 	secretsMu      sync.RWMutex   // for confidential tasks' files: shared to change one, exclusive to encrypt all
@@ -204,17 +210,23 @@ func New(opts Options) *Worker {
 	if opts.Slots <= 0 {
 		opts.Slots = machine.CPUs()
 	}
+	if opts.MemoryFree == nil {
+		opts.MemoryFree = machine.MemoryFree
+	}
 	if opts.Cipher == nil {
 		opts.Cipher = func(context.Context) (*crypt.LocalCipher, error) { return nil, nil }
 	}
 
-	return &Worker{opts: opts, clock: clock.Boot, stepRequested: make(chan struct{}, 1),
+	w := &Worker{opts: opts, clock: clock.Boot, stepRequested: make(chan struct{}, 1),
 		tasksChanged: make(chan struct{}, 1), optionsChanged: make(chan struct{}, 1),
 		sessionOpened: make(chan struct{}, 1),
 		slots:         newCPUSlotScheduler(),
 		outputs: outputStore{dir: filepath.Join(opts.Dir, "output"), cipher: opts.Cipher,
 			emptyOutputs: emptyOutputList{namesMax: emptyOutputsMax}},
 		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, driveTasks: tasksNeedingMount{}}
+	w.limits.Store(&opts.Limits)
+	w.slots.setSlots(w.slotCount())
+	return w
 }
 
 // Run takes and runs tasks until ctx ends. Then it sends SIGTERM to the running programs, and kills those that are left
@@ -239,9 +251,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	// frozen while it has no slot, and a frozen program could not shut down.
 	slotsCtx, stopSlots := context.WithCancel(context.WithoutCancel(ctx))
 	var slotRunners sync.WaitGroup
-	for range w.opts.Slots {
-		slotRunners.Go(func() { w.slots.runSlot(slotsCtx) })
-	}
+	slotRunners.Go(func() { w.slots.run(slotsCtx) })
 
 	w.workLoop(ctx)
 	background.Wait()

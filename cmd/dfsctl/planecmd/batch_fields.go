@@ -68,6 +68,7 @@ var batchFields = map[string]taskFieldParser{
 	"grace":       {requestField: "grace_ns", parse: returningAny(parseGraceTime), expectedForm: wantTime},
 	"grace_ns":    {expectedForm: wantNanos},
 
+	"cpus":   {parse: returningAny(parseCPUs), expectedForm: wantWhole + " from 1 on"},
 	"memory": {parse: returningAny(human.ParseSize), expectedForm: wantSize},
 	"output": {parse: returningAny(human.ParseSize), expectedForm: wantSize},
 	"claim": {requestField: "claims", parse: returningAny(parseClaims), repeated: true,

@@ -66,7 +66,9 @@ func (f *taskFlags) register(c *cobra.Command) {
 
 	f.addTextFlag(flags, "cpu", "", "CPU time it may use (default: no limit)",
 		parseInto(&req.CPU, parseOptionalDuration))
-	f.addTextFlag(flags, "memory", "", "memory it may use, such as 2G (default: 512M)",
+	f.addTextFlag(flags, "cpus", "", "CPUs it takes on one machine; sets DFS_CPUS and OMP_NUM_THREADS (default: 1)",
+		parseInto(&req.CPUs, parseCPUs))
+	f.addTextFlag(flags, "memory", "", "memory it may use and reserves, such as 2G (default: 512M, not reserved)",
 		parseInto(&req.Memory, human.ParseSize))
 	f.addTextFlag(flags, "output", "", "bytes it may write to its output (default: 64M)",
 		parseInto(&req.Output, human.ParseSize))
@@ -230,6 +232,16 @@ func currentUserName() string {
 		return u.Username
 	}
 	return strconv.Itoa(os.Getuid())
+}
+
+// parseCPUs reads the flag --cpus.
+func parseCPUs(text string) (uint64, error) {
+	n, err := strconv.ParseUint(human.StripSeparators(strings.TrimSpace(text)), 10, 64)
+	if err != nil || n == 0 || n > plane.CPUsMax {
+		return 0, fault.New("cpus", fault.Invalid, "%q: write a whole number from 1 to %d; --cpu limits CPU time", text,
+			plane.CPUsMax)
+	}
+	return n, nil
 }
 
 // indexList matches a comma that may begin another index, as in Slurm's "1-5,100". That of "1-10,000" cannot.

@@ -35,6 +35,8 @@ type Process struct {
 	Stdin func() []byte // returns its standard input; nil: none
 	Out   io.Writer     // its standard output and error
 
+	MoreArgs func() []string // returns further arguments for each start; may be nil
+
 	NoConsole bool // see leaveConsole
 
 	Late context.Context // the process is killed when this context ends; may be nil
@@ -98,6 +100,9 @@ func (p Process) RunOnce(ctx context.Context) (code int, err error) {
 		defer runtime.UnlockOSThread()
 
 		cmd := exec.CommandContext(ctx, p.Path, p.Args...)
+		if p.MoreArgs != nil {
+			cmd.Args = append(cmd.Args, p.MoreArgs()...)
+		}
 		cmd.Stdout = p.Out
 		cmd.Stderr = p.Out
 		var in io.WriteCloser

@@ -16,6 +16,7 @@ const recordRetryDelay = 2 * time.Second // pause after a SetAbilities that has 
 // noteAbilities wakes the recorder if the sidecar's runtimes have changed.
 func (p *SidecarBackend) noteAbilities(w plane.Report) {
 	runtimes := w.Runtimes &^ plane.Unmounted // the sidecar also sets this bit while the peer starts and stops
+	runtimes &^= plane.OnlyConfidential       // a script waits for a peer that pauses, and keeps its language
 	if !p.Mounts {
 		runtimes |= plane.Unmounted
 	}

@@ -75,6 +75,9 @@ func (s *Supervisor) changeSettings(
 	if onlyCapacity && s.hasStuckWrites(ctx) && s.raiseCapacity(ctx, sources) == nil {
 		return outcome, nil
 	}
+	if s.applyTaskLimits(ctx, req.Change.Names()) {
+		return outcome, nil
+	}
 
 	outcome.Jobs, err = s.reloader.begin(ctx, req.Reload, edits)
 	switch {

@@ -282,7 +282,8 @@ func (s *Supervisor) sidecarProcess(cfg peerconf.Config) child.Process {
 		stdin = func() []byte { return s.lockKey[:] }
 	}
 	return child.Process{
-		Name: "control plane", Path: SidecarBeside(s.executable), Args: args, Stdin: stdin, Out: os.Stderr,
+		Name: "control plane", Path: SidecarBeside(s.executable), Args: args, MoreArgs: s.taskLimitArgs,
+		Stdin: stdin, Out: os.Stderr,
 		Final: func(int) bool { return false }, // a usage error has the same exit code as a panic, so no code is final
 	}
 }

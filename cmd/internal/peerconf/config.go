@@ -64,21 +64,22 @@ type Config struct {
 	TaskGroup   string              // name or number of the group whose members may run tasks; "": none
 	TaskNetwork bool                // members' tasks may use this machine's network
 	TaskPaths   string              // further paths that tasks may read, with commas between them
-	AllowOther  bool                // other users see the mount, with the kernel's permission checks
-	MountUser   string              // on Windows, the account or group that may use the drive; "": the daemon's user
-	MountAs     string              // see mount.ParsePerson; "": off
-	MapUser     string              // see people.Parse; it has only numbers
-	MapGroup    string              // likewise
-	Inotify     string              // off, watched, all
-	WhenCutOff  string              // wait, fail, read
-	CutOffAfter time.Duration       // how long an operation waits for the cluster before WhenCutOff applies
-	RepairAfter time.Duration       // a member that vanished is repaired around after this time
-	StoppedFor  time.Duration       // and one that was stopped or suspended
-	RepairRate  int64               // bytes a second that the leader has copied to repair or rebalance; 0: no limit
-	BalanceIn   time.Duration       // data moves once the peers have been unevenly full for this time
-	UpkeepHours clock.DailyWindow   // of the daily scrub and sweep
-	UnlockFile  string              // opens the locked identity; "" none
-	OnEvent     string              // a command or a web address that is told of the cluster's events; "" none
+	TaskLimits  TaskLimits
+	AllowOther  bool              // other users see the mount, with the kernel's permission checks
+	MountUser   string            // on Windows, the account or group that may use the drive; "": the daemon's user
+	MountAs     string            // see mount.ParsePerson; "": off
+	MapUser     string            // see people.Parse; it has only numbers
+	MapGroup    string            // likewise
+	Inotify     string            // off, watched, all
+	WhenCutOff  string            // wait, fail, read
+	CutOffAfter time.Duration     // how long an operation waits for the cluster before WhenCutOff applies
+	RepairAfter time.Duration     // a member that vanished is repaired around after this time
+	StoppedFor  time.Duration     // and one that was stopped or suspended
+	RepairRate  int64             // bytes a second that the leader has copied to repair or rebalance; 0: no limit
+	BalanceIn   time.Duration     // data moves once the peers have been unevenly full for this time
+	UpkeepHours clock.DailyWindow // of the daily scrub and sweep
+	UnlockFile  string            // opens the locked identity; "" none
+	OnEvent     string            // a command or a web address that is told of the cluster's events; "" none
 	LogLevel    slog.Level
 }
 
@@ -156,6 +157,10 @@ var settings = []settingDef{
 		set: setTaskGroup},
 	{name: "task-network", isSwitch: true, usage: "let tasks of such members use this machine's network",
 		set: boolSetter(func(c *Config) *bool { return &c.TaskNetwork })},
+	{name: "task-cpus", defaultText: "all", syntax: taskCPUsSyntax, set: setTaskCPUs,
+		usage: "CPUs that this machine gives to tasks at most; 0: it takes only its own confidential tasks"},
+	{name: "task-memory", defaultText: "all", syntax: human.Size.OrNoLimit("all").WithSynonyms("all", "all", "auto"),
+		set: setTaskMemory, usage: "memory that tasks may reserve here together, such as 8G"},
 	{name: "task-paths", isList: true, syntax: human.TextOrOff, set: setTaskPaths,
 		usage: "further paths that tasks may read, such as /opt/conda, with commas, or off; not for root's tasks"},
 	{name: "allow-other", isSwitch: true, usage: "let other users use the mount (the default for root)",

@@ -267,7 +267,7 @@ func (g *controlGroup) memoryPeak() int64 {
 	return readNumber(filepath.Join(g.unifiedDir, "memory.peak"), "")
 }
 
-// hitMemoryLimit reports whether the kernel has killed a process at the limit of memory.
+// hitMemoryLimit reports whether the kernel has killed a process for lack of memory.
 func (g *controlGroup) hitMemoryLimit() bool {
 	if g.memoryDir != "" {
 		return readNumber(filepath.Join(g.memoryDir, "memory.oom_control"), "oom_kill") > 0

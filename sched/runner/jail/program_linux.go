@@ -117,6 +117,7 @@ func (s *syscallScript) prepareProgram(spec *Spec) {
 		setRlimit(unix.RLIMIT_NPROC, uint64(spec.Processes+helperThreads), uint64(spec.Processes+helperThreads))
 	}
 
+	s.call(unix.SYS_SETPRIORITY, unix.PRIO_PROCESS, 0, taskNice).tolerate() // ours may be lower
 	setRlimit(unix.RLIMIT_CORE, 0, 0)
 	setRlimit(unix.RLIMIT_NOFILE, OpenFiles, OpenFilesMax)
 	for fd := 0; fd < talkInFD || (spec.Talk && fd <= talkOutFD); fd++ {

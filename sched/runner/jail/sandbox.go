@@ -86,7 +86,8 @@ type Pipes struct {
 type ExitInfo struct {
 	Refused     string // why no program has run in it
 	Code        int    // of the program, or 128 + its signal; -1: the sandbox was killed; with Refused as in a shell
-	OutOfMemory bool   // the kernel killed a process at the limit
+	OutOfMemory bool   // the kernel killed a process for lack of memory
+	Evicted     bool   // and the sandbox was below its own limit
 	Peak        int64  // bytes of memory
 	LeftFiles   bool   // the program worked in its private /tmp, and left files there
 

@@ -287,7 +287,9 @@ func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
 		b.exitInfo = r.toExitInfo(stepErrors)
 	}
 
+	yieldTimer := time.AfterFunc(yieldSessionsAfter, b.yieldSessions)
 	state, err := b.pid1.Wait()
+	yieldTimer.Stop()
 	if errors.Is(err, unix.ECHILD) { // older gVisors ignore CLONE_PARENT, and make it the spawner's child
 		_, _ = io.Copy(io.Discard, b.socket) // an error is an end, too
 	}
@@ -302,6 +304,7 @@ func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
 
 	b.exitInfo.Peak = b.group.memoryPeak()
 	b.exitInfo.OutOfMemory = b.group.hitMemoryLimit()
+	b.exitInfo.Evicted = b.exitInfo.OutOfMemory && !b.group.reachedOwnLimit()
 	b.exitInfo.Processes = spec.Processes
 	b.exitInfo.OutOfProcesses = b.group.hitProcessLimit()
 	b.exitInfo.RlimitOnly = spec.RlimitOnly

@@ -29,6 +29,7 @@ func StartWorker(cmd *exec.Cmd) (*Worker, error) {
 	if err := startChild(cmd); err != nil {
 		return nil, err
 	}
+	_ = unix.Setpriority(unix.PRIO_PGRP, cmd.Process.Pid, taskNice) // for all its threads; ours may be lower
 	return &Worker{cmd.Process}, nil
 }
 

@@ -55,6 +55,13 @@ func New(t testing.TB) *Cluster {
 	return c
 }
 
+// RaiseLevel begins a format level. A new cluster is at level.First.
+func (c *Cluster) RaiseLevel(format uint32) {
+	if _, err := c.apply(state.Encode(state.RaiseFormatLevel{Level: format})); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
 func (c *Cluster) apply(body []byte) ([]byte, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,0 +1,76 @@
+package assign
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/sched/plane"
+)
+
+func TestKeptRoom(t *testing.T) {
+	wide := plane.Ready{ID: 1, CPUs: 2}
+	small := plane.Ready{ID: 2}
+	for name, x := range map[string]struct {
+		work    []plane.Ready
+		started []uint64
+		keptFor [2]uint64
+	}{
+		"on one peer": {[]plane.Ready{wide, small, {ID: 3}}, []uint64{2}, [2]uint64{1, 0}},
+		"for the first large task only": {[]plane.Ready{wide, {ID: 3, CPUs: 2}, small}, []uint64{2},
+			[2]uint64{1, 0}},
+		"not against earlier tasks": {[]plane.Ready{small, {ID: 3}, wide}, []uint64{2, 3}, [2]uint64{1, 0}},
+		"not for one that fits nowhere": {[]plane.Ready{{ID: 1, CPUs: 3}, small, {ID: 3}}, []uint64{2, 3},
+			[2]uint64{}},
+		"not against children": {[]plane.Ready{wide, small, {ID: 3, Parent: 7}}, []uint64{2, 3}, [2]uint64{1, 0}},
+		"but against orphans":  {[]plane.Ready{wide, small, {ID: 3, Parent: 8}}, []uint64{2}, [2]uint64{1, 0}},
+		"not against shells": {[]plane.Ready{wide, {ID: 2, Terminal: true, OnlyPeer: "a"}}, []uint64{2},
+			[2]uint64{1, 0}},
+		"not without a mount": {[]plane.Ready{{ID: 1, CPUs: 2, OnDrive: true}}, nil, [2]uint64{0, 1}},
+		"also beside a bound task": {[]plane.Ready{{ID: 3, CPUs: 2, OnlyPeer: "a"}, wide, small}, nil,
+			[2]uint64{3, 1}},
+	} {
+		reply := plane.Reply{Reports: []plane.Report{peer("a", 0, 0).Report, peer("b", 0, 0).Report},
+			Attempts: []plane.Attempt{{Peer: "a", PID: 7}, {Peer: "b"}}, Schedule: plane.Schedule{Discipline: "fcfs"}}
+		reply.Reports[0].Runtimes |= plane.Unmounted
+		peers := Candidates(reply)
+
+		var started []uint64
+		for _, a := range Plan(x.work, peers, nil) {
+			started = append(started, a.Task)
+		}
+		keptFor := [2]uint64{peers[0].KeepsRoomFor(), peers[1].KeepsRoomFor()}
+		if !slices.Equal(started, x.started) || keptFor != x.keptFor {
+			t.Errorf("%s: %v start, and room is kept for %v", name, started, keptFor)
+		}
+	}
+}
+
+func TestSharesCountCPUs(t *testing.T) {
+	work := tasksOf("ab")
+	running := tasksOf("abb")
+	for i := range running {
+		running[i].State = plane.TaskRunning
+	}
+	running[0].CPUs = 3
+
+	p := peer("a", 1, 0)
+	p.Runtimes |= plane.WholeSandbox
+	plan := Plan([]plane.Ready{work[0].Ready(), work[1].Ready()}, []CandidatePeer{p}, nil, running...)
+	if len(plan) != 1 || plan[0].Task != work[1].ID {
+		t.Errorf("%+v: the member with two small tasks has fewer CPUs", plan)
+	}
+}
+
+// A peer that pauses gets the same tasks in the plans of earlier versions, which do not know its bit.
+func TestAPausingPeerGetsOnlyConfidentialTasks(t *testing.T) {
+	p := peer("a", 0, 0)
+	p.Runtimes |= plane.OnlyConfidential
+	earlier := CandidatePeer{Report: p.ForEarlierVersions()}
+	earlier.Runtimes &^= plane.OnlyConfidential
+
+	for _, p := range []CandidatePeer{p, earlier} {
+		if !p.Refuses(plane.Ready{Runtime: "auto", OnlyPeer: "a"}) || p.Refuses(plane.Ready{OnlyPeer: "a"}) {
+			t.Errorf("%+v", p)
+		}
+	}
+}

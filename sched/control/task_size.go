@@ -1,0 +1,69 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"dfs/net/fault"
+	"dfs/sched/assign"
+	"dfs/sched/plane"
+	"dfs/sched/worker"
+)
+
+// registerLimits adds the verb by which `dfsd up` passes on the settings task-cpus and task-memory.
+func (s *Service) registerLimits(mux *http.ServeMux) {
+	if s.setLimits == nil {
+		return
+	}
+	handle(mux, "worker/limits", func(_ context.Context, limits worker.Limits) (Done, error) {
+		s.setLimits(limits)
+		return Done{Schema: Schema}, nil
+	})
+}
+
+// proposeRedacted proposes the op of confidential tasks, whose whole specs are given. The op tells only their sizes.
+// Below level.WayBack memory is not reserved, so the op does not tell that either.
+func (s *taskSubmitter) proposeRedacted(ctx context.Context, op *plane.Submit, whole []plane.Spec) (Submitted, error) {
+	if !slices.ContainsFunc(whole, func(spec plane.Spec) bool { return spec.CPUs > 0 || spec.Memory > 0 }) {
+		return s.propose(ctx, op)
+	}
+
+	sized := *op
+	sized.Tasks = slices.Clone(op.Tasks)
+	for i, spec := range whole {
+		sized.Tasks[i].CPUs = max(spec.CPUs, 1) // with CPUs, the op waits for the level
+		sized.Tasks[i].Memory = spec.Memory
+	}
+
+	doc, err := s.propose(ctx, &sized)
+	hasCPUs := slices.ContainsFunc(whole, func(spec plane.Spec) bool { return spec.CPUs > 0 })
+	if fault.KindOf(err) == fault.Unsupported && !hasCPUs {
+		return s.propose(ctx, op)
+	}
+	return doc, err
+}
+
+// roomReasons says whether a task fits no peer, or a peer keeps room for it or against it. work is the answer to
+// plane.AskWork.
+func roomReasons(task plane.Ready, work plane.Reply) (reasons []string) {
+	planned := assign.Candidates(work)
+	if assign.FitsNoPeer(task, planned) {
+		return []string{"it fits no peer that answers, even an idle one, so none keeps room for it: " +
+			"submit it with less --cpus or --memory"}
+	}
+
+	unplanned := slices.Clone(planned)
+	assign.Plan(work.Work, planned, work.Bank.Free(), work.Tasks...)
+	for i, p := range planned {
+		switch keptFor := p.KeepsRoomFor(); {
+		case keptFor == task.ID:
+			reasons = append(reasons, p.Peer+" keeps room for it, and starts it when enough tasks have ended there")
+		case p.KeepsOut(task) && unplanned[i].FitsWhenEmpty(task):
+			reasons = append(reasons, fmt.Sprintf("it waits behind the large task %d, for which %s keeps room", keptFor,
+				p.Peer))
+		}
+	}
+	return reasons
+}

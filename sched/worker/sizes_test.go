@@ -1,0 +1,208 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/net/testenv"
+	"dfs/sched/plane"
+)
+
+const (
+	sizedCPUs   = 4
+	sizedMemory = 8 << 30
+)
+
+// sizedMachine fails the test if its programs have more CPUs or memory than it has. The kernel kills the first attempt
+// of a program with the name "evicted".
+type sizedMachine struct {
+	fakeMachine
+	mu       sync.Mutex
+	programs []*sleeper
+}
+
+type sizedProcess struct{ *sleeper }
+
+func (p sizedProcess) WasEvicted() bool { return p.j.Task.Name == "evicted" && p.j.Task.Attempt == 1 }
+
+func (m *sizedMachine) Start(ctx context.Context, j Job) (Process, error) {
+	p, err := m.fakeMachine.Start(ctx, j)
+	if err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.programs = append(m.programs, p.(*sleeper))
+	return sizedProcess{p.(*sleeper)}, nil
+}
+
+// load returns the CPUs of the programs that run, and the memory of those that have not ended.
+func (m *sizedMachine) load() (cpus uint64, memory int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.programs {
+		p.mu.Lock()
+		if !p.over {
+			memory += p.j.Task.Memory
+			if !p.frozen {
+				cpus += p.j.Task.Slots()
+			}
+		}
+		p.mu.Unlock()
+	}
+	return cpus, memory
+}
+
+// newSizedLab returns a lab at a format level. Its function lets time pass, and checks the machines meanwhile.
+func newSizedLab(t *testing.T, n int, format uint32) (l *lab, pass func(time.Duration)) {
+	l = newLab(t, n)
+	l.c.RaiseLevel(format)
+	var machines []*sizedMachine
+	for _, h := range l.hosts {
+		m := &sizedMachine{fakeMachine: h.m}
+		machines = append(machines, m)
+		h.stop()
+		h.options = func(o *Options) {
+			o.Launcher = m
+			o.Slots = sizedCPUs
+			o.MemoryFree = func() uint64 { return sizedMemory }
+		}
+		h.start()
+	}
+	time.Sleep(2*time.Second + time.Microsecond) // checks fall between the moments at which turns change
+
+	return l, func(d time.Duration) {
+		t.Helper()
+		for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+			for _, m := range machines {
+				if cpus, memory := m.load(); cpus > sizedCPUs || (memory > sizedMemory && format >= level.WayBack) {
+					t.Fatalf("%s runs programs with %d CPUs and %d MiB", m.peer, cpus, memory>>20)
+				}
+			}
+		}
+	}
+}
+
+func sized(d time.Duration, cpus uint64, memory int64) plane.Spec {
+	return plane.Spec{Estimate: int64(d), CPUs: cpus, Memory: memory}
+}
+
+// Random histories of tasks of all sizes, under each discipline, while peers are cut off and crash. Below the level, as
+// beside older peers, tasks have only limits of memory.
+func TestSizedTasksOverbookNoMachine(t *testing.T) {
+	disciplines := []string{"priority", "rr", "fcfs", "mlfq", "sjf"}
+	for seed := range testenv.Seeds(t, testenv.ByTier(3, 15, 300)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			virtual(t, func(t *testing.T) {
+				random := rand.New(rand.NewPCG(seed, 0))
+				format := []uint32{level.WayBack, level.WayBack, level.Everyday}[seed%3]
+				l, pass := newSizedLab(t, 3, format)
+				discipline := &plane.SetDiscipline{Discipline: disciplines[seed%5], Quantum: int64(time.Second / 4)}
+				if _, err := l.hosts[0].log.Propose(t.Context(), discipline); err != nil {
+					t.Fatal(err)
+				}
+
+				var ids []uint64
+				for range 60 {
+					switch h := l.hosts[random.IntN(3)]; random.IntN(20) {
+					case 0:
+						h.log.Cut(true)
+						pass(time.Duration(random.IntN(10)) * time.Second)
+						h.log.Cut(false)
+					case 1:
+						h.crash()
+						h.start()
+					case 2:
+						h.log.LoseAnswers(2)
+					default:
+						spec := sized(time.Duration(1+random.IntN(5_000))*time.Millisecond, 0, random.Int64N(7)<<30)
+						if format >= level.WayBack {
+							spec.CPUs = random.Uint64N(sizedCPUs + 1)
+						}
+						ids = append(ids, l.submitSurely(spec))
+					}
+					pass(time.Duration(random.IntN(3)) * 100 * time.Millisecond)
+				}
+
+				deadline := time.Now().Add(5 * time.Minute)
+				for _, id := range ids {
+					for !l.task(id).State.Ended() && time.Now().Before(deadline) {
+						pass(time.Second)
+					}
+					if x := l.task(id); x.State != plane.TaskDone {
+						t.Fatalf("%+v", x)
+					}
+				}
+			})
+		})
+	}
+}
+
+// Workers step in for each other, and take short tasks in advance. Neither uses the kept room.
+func TestALargeTaskPassesLaterSmallOnes(t *testing.T) {
+	for _, length := range []time.Duration{10 * time.Millisecond, time.Second} {
+		virtual(t, func(t *testing.T) {
+			l, pass := newSizedLab(t, 2, level.WayBack)
+			specs := make([]plane.Spec, 300)
+			for i := range specs {
+				specs[i] = sleep(length * time.Duration(1+i%7))
+			}
+			const large = 40
+			specs[large].CPUs = sizedCPUs
+			first := l.submit(specs...)
+
+			for !l.task(first + large).State.Ended() {
+				pass(time.Second / 10)
+			}
+			if x := l.task(first + large + 100); x.Started != 0 && x.Started < l.task(first+large).Started {
+				t.Errorf("with tasks of %v, a hundred later ones have passed the large one", length)
+			}
+		})
+	}
+}
+
+func TestLimitsApplyWhileTasksRun(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		l, pass := newSizedLab(t, 1, level.WayBack)
+		w := l.hosts[0].worker
+		running := l.submit(sized(10*time.Second, sizedCPUs, 0))
+		pass(time.Second)
+
+		w.SetLimits(Limits{NoTasks: true})
+		later := l.submit(sized(time.Minute, 0, 1<<30), sized(time.Minute, 0, 1<<30), sleep(time.Minute),
+			sleep(time.Minute))
+		expectRunning := func(want ...bool) {
+			t.Helper()
+			pass(2 * time.Second)
+			for i, want := range want {
+				if x := l.task(later + uint64(i)); (x.State == plane.TaskRunning) != want {
+					t.Errorf("with %+v, task %d is %v", *w.limits.Load(), i, x.State)
+				}
+			}
+		}
+		if x := l.wait(running); x.State != plane.TaskDone || x.Attempt != 1 {
+			t.Errorf("%+v", x)
+		}
+		expectRunning(false, false, false, false)
+
+		w.SetLimits(Limits{CPUs: 3, Memory: 1 << 30})
+		expectRunning(true, false, true, false) // one CPU is kept for the second
+		w.SetLimits(Limits{})
+		expectRunning(true, true, true, true)
+	})
+}
+
+func TestAnEvictedAttemptIsLost(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		l, _ := newSizedLab(t, 1, level.WayBack)
+		x := l.wait(l.submit(plane.Spec{Name: "evicted"}))
+		if x.State != plane.TaskDone || x.Attempt != 2 || x.Lost != 1 || x.Failures != 0 {
+			t.Errorf("%+v", x)
+		}
+	})
+}
