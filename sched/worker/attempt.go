@@ -228,7 +228,17 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	}
 
 	w.publishOutDir(ctx, a, &job, op)
+	if ctx.Err() == nil && w.failsTask(a, &job.Task, op) {
+		w.outputs.failures.add(job.Output.name)
+	}
 	return w.redact(secretName, op)
+}
+
+// failsTask reports whether t fails with this end: the program was not told to stop, and no retry follows.
+func (w *Worker) failsTask(a *localAttempt, t *plane.Task, op *plane.Finish) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !op.OK() && !a.stopRequested && (op.NoRetry || t.Failures >= t.Retries)
 }
 
 // markLaunched notes that the program of an attempt starts now. It returns false if the attempt is being given back.

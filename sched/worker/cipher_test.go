@@ -26,7 +26,7 @@ func TestTasksAreEncrypted(t *testing.T) {
 		if err := w.outputs.open(); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(w.outputs.emptyOutputs.close)
+		t.Cleanup(w.outputs.close)
 		return w
 	}
 

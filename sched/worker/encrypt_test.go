@@ -30,7 +30,7 @@ func TestOlderTasksAreEncrypted(t *testing.T) {
 	text := []byte("an old text")
 	w := New(Options{Dir: dir, Cipher: func(context.Context) (*crypt.LocalCipher, error) { return cipher, nil }})
 	must(w.outputs.open())
-	t.Cleanup(w.outputs.emptyOutputs.close)
+	t.Cleanup(w.outputs.close)
 	write := func(o *Output, stream byte, b []byte) {
 		t.Helper()
 		_, err := o.Writer(stream).Write(b)

@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
 	"dfs/blockstore/crypt"
 	"dfs/net/clock"
@@ -43,11 +42,12 @@ const (
 
 // outputStore stores the output of attempts, in one file for each attempt that has written something. A file is a
 // sequence of pieces, each with a header. The oldest files are removed when outputFilesMax or outputBytesMax is
-// exceeded.
+// exceeded, but those of failed tasks last.
 type outputStore struct {
 	dir          string
 	cipher       func(context.Context) (*crypt.LocalCipher, error)
-	emptyOutputs emptyOutputList
+	emptyOutputs attemptList // so that Read can tell them from attempts whose output was removed
+	failures     attemptList // the last attempts of failed tasks
 
 	mu           sync.Mutex
 	liveOutputs  map[string]*Output
@@ -59,7 +59,15 @@ func (o *outputStore) open() error {
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
 		return fault.WrapKind("task output", fault.Other, err)
 	}
+	if err := o.failures.open(o.dir + ".failed"); err != nil {
+		return err
+	}
 	return o.emptyOutputs.open(o.dir + ".silent")
+}
+
+func (o *outputStore) close() {
+	o.failures.close()
+	o.emptyOutputs.close()
 }
 
 func outputName(task, attempt uint64) string { return fmt.Sprintf("%d.%d", task, attempt) }
@@ -104,27 +112,35 @@ func (o *outputStore) createFile(name string) (*os.File, *crypt.LocalCipher, err
 	return f, cipher, nil
 }
 
-// pruneLocked removes the oldest files above the limit.
+// pruneLocked removes the oldest files above the limits. The newest files of failed tasks stay regardless of their age,
+// as far as they fit into half of the room.
 func (o *outputStore) pruneLocked() {
 	entries, _ := os.ReadDir(o.dir) // an unreadable directory is pruned later
-	type file struct {
-		name    string
-		modTime time.Time
-		size    int64
-	}
-
-	var files []file
+	var files []fs.FileInfo
 	for _, e := range entries {
-		if i, err := e.Info(); err == nil && o.liveOutputs[e.Name()] == nil {
-			files = append(files, file{e.Name(), i.ModTime(), i.Size()})
+		if info, err := e.Info(); err == nil && o.liveOutputs[e.Name()] == nil {
+			files = append(files, info)
 		}
 	}
-	slices.SortFunc(files, func(a, b file) int { return b.modTime.Compare(a.modTime) })
+	slices.SortFunc(files, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+
+	var others []fs.FileInfo
+	count := 0
 	totalBytes := int64(0)
-	for i, f := range files {
-		totalBytes += f.size
-		if i >= outputFilesMax || totalBytes > outputBytesMax {
-			os.Remove(filepath.Join(o.dir, f.name))
+	for _, f := range files {
+		if o.failures.has(f.Name()) && count < outputFilesMax/2 && totalBytes+f.Size() <= outputBytesMax/2 {
+			count++
+			totalBytes += f.Size()
+		} else {
+			others = append(others, f)
+		}
+	}
+
+	for _, f := range others {
+		count++
+		totalBytes += f.Size()
+		if count > outputFilesMax || totalBytes > outputBytesMax {
+			os.Remove(filepath.Join(o.dir, f.Name()))
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"dfs/net/fault"
 )
@@ -16,7 +17,7 @@ func openOutputs(t *testing.T, dir string) *Worker {
 	if err := w.outputs.open(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(w.outputs.emptyOutputs.close)
+	t.Cleanup(w.outputs.close)
 	return w
 }
 
@@ -51,7 +52,7 @@ func TestSilentAttempts(t *testing.T) {
 
 func TestSilentAttemptsAreBounded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "silent")
-	s := emptyOutputList{namesMax: 10}
+	s := attemptList{namesMax: 10}
 	if err := s.open(path); err != nil {
 		t.Fatal(err)
 	}
@@ -81,5 +82,44 @@ func TestLostOutput(t *testing.T) {
 	}
 	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.NotExist) {
 		t.Error(err)
+	}
+}
+
+// Failed tasks keep their output while newer tasks lose theirs, but take at most half of the files and of the bytes.
+func TestOutputOfFailedTasksStaysLonger(t *testing.T) {
+	for _, c := range []struct {
+		failed, done         int
+		size                 int64
+		keptFailed, keptDone int
+	}{
+		{1, 1100, 1, 1, 999},
+		{600, 600, 1, 500, 500},
+		{600, 100, 1, 600, 100},
+		{3, 3, 64 << 20, 2, 2},
+		{1, 1, 200 << 20, 0, 1},
+	} {
+		dir := t.TempDir()
+		w := openOutputs(t, dir)
+		path := func(task int) string { return filepath.Join(w.outputs.dir, outputName(uint64(task), 1)) }
+		for task := range c.failed + c.done {
+			modTime := time.Unix(int64(1e9+task), 0)
+			err := errors.Join(os.WriteFile(path(task), nil, 0o600), os.Truncate(path(task), c.size),
+				os.Chtimes(path(task), modTime, modTime))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if task < c.failed {
+				w.outputs.failures.add(filepath.Base(path(task)))
+			}
+		}
+
+		w.outputs.close()
+		openOutputs(t, dir).outputs.pruneLocked() // after a restart
+		for task := range c.failed + c.done {
+			want := task >= c.failed+c.done-c.keptDone || (task < c.failed && task >= c.failed-c.keptFailed)
+			if _, err := os.Stat(path(task)); (err == nil) != want {
+				t.Fatalf("%+v: task %d: %v", c, task, err)
+			}
+		}
 	}
 }

@@ -222,7 +222,7 @@ func New(opts Options) *Worker {
 		sessionOpened: make(chan struct{}, 1),
 		slots:         newCPUSlotScheduler(),
 		outputs: outputStore{dir: filepath.Join(opts.Dir, "output"), cipher: opts.Cipher,
-			emptyOutputs: emptyOutputList{namesMax: emptyOutputsMax}},
+			emptyOutputs: attemptList{namesMax: attemptListMax}, failures: attemptList{namesMax: attemptListMax}},
 		attempts: map[uint64]*localAttempt{}, feeds: map[uint64]*Feed{}, driveTasks: tasksNeedingMount{}}
 	w.limits.Store(&opts.Limits)
 	w.slots.setSlots(w.slotCount())
@@ -235,7 +235,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	if err := w.outputs.open(); err != nil {
 		return err
 	}
-	defer w.outputs.emptyOutputs.close()
+	defer w.outputs.close()
 
 	var background sync.WaitGroup
 	background.Go(func() { w.watchTasks(ctx) })

@@ -11,12 +11,12 @@ import (
 	"dfs/net/fault"
 )
 
-// emptyOutputsMax is the number of attempts without output that a peer remembers.
-const emptyOutputsMax = 10_000
+// attemptListMax is the number of attempts that a peer remembers in each list.
+const attemptListMax = 10_000
 
-// emptyOutputList lists the attempts that wrote no output, so that Read can tell them from attempts whose output was
-// removed. A line in one file costs less than an empty file for each attempt. Safe for concurrent use.
-type emptyOutputList struct {
+// attemptList remembers the newest attempts of some kind. A line in one file costs less than an empty file for each
+// attempt. Safe for concurrent use.
+type attemptList struct {
 	path     string
 	namesMax int // names that are remembered
 
@@ -27,7 +27,7 @@ type emptyOutputList struct {
 	namesByAge []string // the oldest first
 }
 
-func (l *emptyOutputList) open(path string) error {
+func (l *attemptList) open(path string) error {
 	l.path = path
 	l.names = map[string]bool{}
 	text, err := os.ReadFile(path)
@@ -41,7 +41,7 @@ func (l *emptyOutputList) open(path string) error {
 	return l.rewriteLocked()
 }
 
-func (l *emptyOutputList) rememberLocked(name string) {
+func (l *attemptList) rememberLocked(name string) {
 	if l.names[name] {
 		return
 	}
@@ -54,7 +54,7 @@ func (l *emptyOutputList) rememberLocked(name string) {
 }
 
 // add records an attempt. If the disk is full, the record lasts only until this process ends.
-func (l *emptyOutputList) add(name string) {
+func (l *attemptList) add(name string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.rememberLocked(name)
@@ -69,7 +69,7 @@ func (l *emptyOutputList) add(name string) {
 }
 
 // rewriteLocked rewrites the file with only the names that are still remembered.
-func (l *emptyOutputList) rewriteLocked() error {
+func (l *attemptList) rewriteLocked() error {
 	tmpPath := l.path + ".new"
 	text := strings.Join(l.namesByAge, "\n")
 	if text != "" {
@@ -97,13 +97,13 @@ func (l *emptyOutputList) rewriteLocked() error {
 	return nil
 }
 
-func (l *emptyOutputList) has(name string) bool {
+func (l *attemptList) has(name string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.names[name]
 }
 
-func (l *emptyOutputList) close() {
+func (l *attemptList) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.file.Close()
