@@ -40,7 +40,9 @@ type TaskAsk struct {
 	Confidential bool             `json:"confidential,omitempty"`
 	Peer         string           `json:"peer,omitempty"` // the only peer that may run it; the task waits for it
 	After        []string         `json:"after,omitempty"`
-	Claims       map[string]int64 `json:"claims,omitempty"` // of the bank's resources, while it runs
+	AfterBatch   []string         `json:"after_batch,omitempty"` // like After, for the whole batches of these
+	Log          string           `json:"log,omitempty"`         // file on the drive; in an Array, {} is the index
+	Claims       map[string]int64 `json:"claims,omitempty"`      // of the bank's resources, while it runs
 	Array        *Array           `json:"array,omitempty"`
 	Key          string           `json:"key,omitempty"` // idempotency key
 	Owner        string           `json:"owner,omitempty"`
@@ -110,6 +112,7 @@ type TaskInfo struct {
 	Reasons      []string        `json:"reasons"`             // why it waits, or why this peer runs it
 	Of           string          `json:"result_of,omitempty"` // the earlier task whose result was reused
 
+	Log         string `json:"log,omitempty"`          // file on the drive that has its output
 	Runtime     string `json:"runtime,omitempty"`      // one of plane.Runtimes
 	WhyStarlark string `json:"why_starlark,omitempty"` // if the submitter has not asked for Starlark
 
@@ -148,7 +151,7 @@ func describeTask(t plane.Task) TaskInfo {
 		Confidential: t.Private != "", Cause: t.Cause, Result: t.Result, Error: t.Error,
 		Submitted: time.Unix(0, t.Submitted).UTC(),
 		CPU:       time.Duration(t.Used).Seconds(), Expected: time.Duration(t.Expected).Seconds(), Memory: t.Peak,
-		Reasons: []string{}, Runtime: t.PlainRuntime(), WhyStarlark: options.WhyStarlark,
+		Reasons: []string{}, Runtime: t.PlainRuntime(), WhyStarlark: options.WhyStarlark, Log: t.Log,
 	}
 
 	if t.ResultFrom != 0 {

@@ -37,10 +37,12 @@ type batchSubmitChunk struct {
 // batch submits tasks in order. If one of them is invalid, none is submitted.
 func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, error) {
 	result := Submitted{Schema: Schema, IDs: []string{}}
-	ops, err := s.buildBatchOps(ctx, batch)
+	dependencies := s.newDependencyResolver()
+	ops, err := s.buildBatchOps(ctx, batch, dependencies)
 	if err != nil {
 		return result, err
 	}
+	result.Notes = dependencies.withNote(nil)
 
 	for _, op := range ops {
 		result.Notes = withLanguageNotes(result.Notes, op.Submit)
@@ -62,7 +64,9 @@ func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, erro
 }
 
 // buildBatchOps returns the ops for a batch. Neighbours with the same program and owner share an op.
-func (s *taskSubmitter) buildBatchOps(ctx context.Context, batch Batch) (ops []batchSubmitChunk, err error) {
+func (s *taskSubmitter) buildBatchOps(
+	ctx context.Context, batch Batch, dependencies *dependencyResolver,
+) (ops []batchSubmitChunk, err error) {
 	count := 0
 	languages := s.newLanguageChooser()
 	for i, t := range batch.Tasks {
@@ -71,6 +75,9 @@ func (s *taskSubmitter) buildBatchOps(ctx context.Context, batch Batch) (ops []b
 		}
 
 		op, err := s.buildSubmitOp(ctx, t.TaskAsk, languages)
+		if err == nil {
+			err = dependencies.addTo(ctx, op, t.TaskAsk)
+		}
 		if err != nil {
 			return nil, fault.Wrap(fmt.Sprintf("task %d of the batch", i+1), err)
 		}

@@ -28,6 +28,12 @@ func batchKeyOf(owner string, spec *plane.Spec) ownerAndBatchName {
 	return ownerAndBatchName{owner, opts.Batch}
 }
 
+// includes reports whether other, whose whole Spec is spec, belongs to the batch k of task. A batch without a name has
+// the tasks of one Submit op.
+func (k ownerAndBatchName) includes(task, other *plane.Task, spec *plane.Spec) bool {
+	return batchKeyOf(other.Owner, spec) == k && (k.name.Size > 0 || other.Batch == task.Batch)
+}
+
 // sealedTaskBatches lists the newest batches that accept no more tasks.
 type sealedTaskBatches struct {
 	mu   sync.Mutex

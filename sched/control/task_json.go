@@ -24,12 +24,13 @@ type taskRequestJSON struct {
 	Out     bytetext.Text              `json:"out,omitempty"`
 	Inputs  bytetext.BinarySafeStrings `json:"inputs,omitempty"`
 	Env     bytetext.BinarySafeStrings `json:"env,omitempty"`
+	Log     bytetext.Text              `json:"log,omitempty"`
 }
 
 func (a TaskAsk) toJSON() taskRequestJSON {
 	return taskRequestJSON{taskRequestFields(a), bytetext.Text(a.Name), a.Command, bytetext.Text(a.Dir),
 		bytetext.Text(a.Mount),
-		bytetext.Text(a.Out), a.Inputs, a.Env}
+		bytetext.Text(a.Out), a.Inputs, a.Env, bytetext.Text(a.Log)}
 }
 
 func (j taskRequestJSON) toRequest() TaskAsk {
@@ -38,6 +39,7 @@ func (j taskRequestJSON) toRequest() TaskAsk {
 	req.Dir = string(j.Dir)
 	req.Mount = string(j.Mount)
 	req.Out = string(j.Out)
+	req.Log = string(j.Log)
 	req.Command = j.Command
 	req.Inputs = j.Inputs
 	req.Env = j.Env

@@ -70,6 +70,9 @@ func (t *taskHandler) prerequisites(ctx context.Context, task plane.Task) (reaso
 	case plane.ForArray:
 		return []string{"as many tasks of its array run as may at once"}, nil
 	case plane.ForDependency:
+		if reasons, err = t.batchPrerequisites(ctx, task); err != nil {
+			return nil, err
+		}
 		for _, id := range task.After {
 			r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
 			if err != nil && fault.KindOf(err) != fault.NotExist { // a task that the log has forgotten ended long ago

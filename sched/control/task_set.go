@@ -136,17 +136,24 @@ func (t *taskHandler) siblings(ctx context.Context, req TaskName) (Siblings, err
 
 	batchKey := batchKeyOf(task.Owner, t.specOf(task))
 	isDone := map[uint64]bool{}
+	undoneByBatch := map[uint64]uint64{} // a task that has not succeeded, for each plane.Batch that has one
 	err = t.forEachTask(ctx, 0, func(other plane.Task) {
 		isDone[other.ID] = other.State == plane.TaskDone
+		if !isDone[other.ID] {
+			undoneByBatch[other.Batch] = other.ID
+		}
+
 		spec := t.specOf(other)
-		if batchKeyOf(other.Owner, spec) != batchKey || (batchKey.name.Size == 0 && other.Batch != task.Batch) {
+		if !batchKey.includes(&task, &other, spec) {
 			return
 		}
 		sibling := Sibling{ID: taskID(other.ID), State: other.State.String(), Input: bytetext.Text(inputOf(spec))}
-		if i := slices.IndexFunc(other.After, func(id uint64) bool {
-			return !isDone[id]
-		}); i >= 0 && other.Attempt == 0 {
-			sibling.Awaits = taskID(other.After[i])
+		awaited := slices.Clone(other.After)
+		for _, first := range other.AfterBatches {
+			awaited = append(awaited, cmp.Or(undoneByBatch[first], first))
+		}
+		if i := slices.IndexFunc(awaited, func(id uint64) bool { return !isDone[id] }); i >= 0 && other.Attempt == 0 {
+			sibling.Awaits = taskID(awaited[i])
 		}
 		doc.Tasks = append(doc.Tasks, sibling)
 	})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -46,7 +47,12 @@ func (s *taskSubmitter) submitWith(ctx context.Context, req TaskAsk, languages *
 		return Submitted{}, err
 	}
 
-	notes := withLanguageNotes(nil, op)
+	dependencies := s.newDependencyResolver()
+	if err := dependencies.addTo(ctx, op, req); err != nil {
+		return Submitted{}, err
+	}
+
+	notes := dependencies.withNote(withLanguageNotes(nil, op))
 	propose := s.propose
 	if req.Confidential {
 		propose = s.proposeConfidential
@@ -57,6 +63,9 @@ func (s *taskSubmitter) submitWith(ctx context.Context, req TaskAsk, languages *
 	}
 	return doc, err
 }
+
+// indexPlaceholder stands for the index in the log of an array.
+var indexPlaceholder = regexp.MustCompile(`\{#?\}`)
 
 // buildSubmitOp builds the Submit op for one task or for an array of tasks, and checks that the op is valid.
 func (s *taskSubmitter) buildSubmitOp(
@@ -93,6 +102,7 @@ func (s *taskSubmitter) buildSubmitOp(
 		for i := range req.Array.Last - req.Array.First + 1 {
 			spec.Index = req.Array.First + i
 			spec.Env = append(slices.Clip(sharedEnv), fmt.Sprintf("DFS_INDEX=%d", spec.Index))
+			spec.Log = indexPlaceholder.ReplaceAllString(req.Log, fmt.Sprint(spec.Index))
 			op.Tasks = append(op.Tasks, spec)
 		}
 	}
@@ -104,7 +114,7 @@ func (s *taskSubmitter) buildSubmitOp(
 }
 
 // buildSpec translates a request into a plane.Spec. For that it asks the daemon which peers store the task's input
-// files, and looks up the tasks that the new task must wait for (--after).
+// files. The tasks that it must wait for are left to a dependencyResolver.
 func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *languageChooser) (plane.Spec, error) {
 	language, err := languages.choose(ctx, req)
 	if err != nil {
@@ -122,7 +132,7 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 	spec := plane.Spec{
 		Name: req.Name, Runtime: s.trustedRuntime(ctx, req.Runtime), Function: req.Function, Args: req.Args,
 		Command: req.Command,
-		Dir:     req.Dir, Mount: req.Mount, Out: req.Out, CPUs: req.CPUs,
+		Dir:     req.Dir, Mount: req.Mount, Out: req.Out, Log: req.Log, CPUs: req.CPUs,
 		Env:      options.Variables(req.Env),
 		Priority: req.Priority, Estimate: int64(req.Estimate), Retries: req.Retries, Timeout: int64(req.Timeout),
 		CPU: int64(req.CPU), Memory: req.Memory, Output: req.Output, Network: req.Network, Once: req.Once || req.Fed,
@@ -153,18 +163,7 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 	spec.Near, spec.Input = plane.Nearest(inputs)
 	spec.Reads = inputDirs(req, inputs)
 	spec.Same, err = cacheKey(req, options, inputs)
-	if err != nil {
-		return spec, err
-	}
-
-	for _, id := range req.After {
-		t, err := s.tasks.find(ctx, id)
-		if err != nil {
-			return spec, err
-		}
-		spec.After = append(spec.After, t.ID)
-	}
-	return spec, nil
+	return spec, err
 }
 
 // printableName replaces unprintable characters in name by U+FFFD. If name is too long, printableName keeps its end.
@@ -247,6 +246,7 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 		op.Tasks[i] = plane.Spec{
 			Home: spec.Home, Private: name, Priority: spec.Priority, Retries: spec.Retries,
 			Once: spec.Once, After: spec.After, Network: spec.Network && plane.IsMember(op.Owner),
+			AfterBatches: spec.AfterBatches,
 		}
 	}
 

@@ -114,6 +114,7 @@ func (t *taskHandler) describe(task plane.Task) TaskInfo {
 			task.Command = secret.Spec.Command
 			task.Runtime = secret.Spec.Runtime
 			task.Env = secret.Spec.Env
+			task.Log = secret.Spec.Log
 			// The secret has the ending of the last attempt that ended by itself.
 			if secret.Ending != nil && task.State.Ended() && task.Cause == plane.Exited {
 				task.Ending = *secret.Ending

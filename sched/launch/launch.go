@@ -103,6 +103,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 
 	job.Umask = options.Umask
 	job.Notes = options.Notes
+	job.Log = logFile(attempt)
 	job.Path = scriptPath(job.ProgramEnvironment, options.Script)
 	job.Reusable = len(task.Same) > 0
 	if job.Limits.CPU >= control.Unlimited {
@@ -169,7 +170,7 @@ func sandboxView(job worker.Job, env []string, identity *plane.Identity) runner.
 	root := cmp.Or(task.Mount, plane.SeenAs(job.Mount))
 	if job.Mount != "" {
 		drive := runner.Bind{Host: job.Mount, Inside: root, Writable: true}
-		if task.OnDrive() {
+		if task.WorksOnDrive() {
 			view.Binds = []runner.Bind{drive}
 		} else if !task.TrustCache {
 			// The task names no path on the drive, but gets the drive anyway if its user has access. A task with
@@ -193,6 +194,16 @@ func sandboxView(job worker.Job, env []string, identity *plane.Identity) runner.
 		view.Env = append(slices.Clip(view.Env), "DFS_OUT="+path.Join(root, job.Out))
 	}
 	return view
+}
+
+// logFile returns the file of --log, under the path that the submitter knows, or nil.
+func logFile(job worker.Job) *runner.LogFile {
+	if job.Task.Log == "" {
+		return nil
+	}
+	root := cmp.Or(job.Task.Mount, plane.SeenAs(job.Mount))
+	return &runner.LogFile{Drive: runner.Bind{Host: job.Mount, Inside: root, Writable: true},
+		Path: path.Join(root, job.Task.Log)}
 }
 
 // scriptPath returns RunOptions.Script as the program sees it, or "" if the program sees no drive.

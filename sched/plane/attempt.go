@@ -296,8 +296,8 @@ func (m *stateMutator) removePending(schedule *Schedule, t *Task) {
 	case ForBackoff:
 		m.disarmAlarm(t.ID)
 	case ForDependency:
-		for _, id := range t.After {
-			m.delete(key(keyDependent, id, t.ID))
+		for _, k := range t.dependencyKeys() {
+			m.delete(k)
 		}
 	case ForArray:
 		m.delete(key(keyParked, t.Batch, t.ID))
@@ -388,6 +388,7 @@ func (o *Retry) apply(m *stateMutator) (Result, error) {
 	t.endSeq = 0
 	t.Submitted = m.opCtx.Time
 	t.After = nil
+	t.AfterBatches = nil
 	if !m.isPinnedToPeer(&t) {
 		t.OnlyPeer = ""
 	}

@@ -41,9 +41,11 @@ func extensibleBool(f *wire.FieldCodec, v *bool, extended bool) bool {
 }
 
 // NeedsWayBack reports whether s uses a field of level.WayBack. Such a task cannot be submitted below that level.
-func (s *Spec) NeedsWayBack() bool { return s.CPUs > 0 }
+func (s *Spec) NeedsWayBack() bool { return s.CPUs > 0 || s.Log != "" || len(s.AfterBatches) > 0 }
 
 // extensionFields lists the fields of level.WayBack.
 func (s *Spec) extensionFields(f *wire.FieldCodec) {
 	wire.Uints(f, &s.CPUs)
+	wire.String(f, &s.Log, KeyMax)
+	wire.List(f, &s.AfterBatches, AfterBatchesMax, func(v *uint64) { wire.Uints(f, v) })
 }

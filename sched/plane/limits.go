@@ -62,6 +62,7 @@ const (
 	ProgramMax          = 60 << 10
 	WordsMax            = 1_000 // words of a command line, and variables
 	AfterMax            = 100
+	AfterBatchesMax     = 1_000
 	similarityHashesMax = 4
 	ReadsMax            = 100
 	ResultsMax          = 1_000 // results that can be used again

@@ -96,6 +96,7 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 	// collected here, and ended after all ids have been given out. Ending a task draws a number from the counter that
 	// also yields the ids (m.nextToken), so doing it earlier would leave a gap in the ids.
 	var cacheHits []Task
+	remainders := map[uint64]uint64{}
 	for i := range o.Tasks {
 		t := Task{ID: m.nextToken(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.opCtx.Time, OnlyPeer: o.onlyPeer}
 		if m.isPinnedToPeer(&t) {
@@ -116,6 +117,9 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 
 		schedule.Pending++
 		if err := m.awaitDependencies(&t); err != nil {
+			return Result{}, err
+		}
+		if err := m.awaitBatches(&t, remainders); err != nil {
 			return Result{}, err
 		}
 		if t.Waits != ForDependency {

@@ -79,7 +79,7 @@ type WaitReason uint8
 const (
 	ForPeer       WaitReason = iota // for a peer to take it: the task is ready
 	ForBackoff                      // for the end of the pause after a failed attempt
-	ForDependency                   // for the success of the tasks in Spec.After
+	ForDependency                   // for the success of the tasks in Spec.After and Spec.AfterBatches
 	ForArray                        // for another task of its batch to end: only Batch.AtOnce may be active
 )
 
@@ -87,9 +87,9 @@ const (
 // together.
 //
 // A confidential task keeps its details out of the log. Its Spec in the log has only the fields Home, Private,
-// Priority, Retries, Once and After, for a member Network, and since level.WayBack CPUs and Memory. The peer that
-// submitted the task stores the full Spec, and later the Ending, in a local JSON file (worker.Secret). Because of these
-// files, the JSON names of the fields of Spec and Ending must not change.
+// Priority, Retries, Once and After, for a member Network, and since level.WayBack CPUs, Memory and AfterBatches. The
+// peer that submitted the task stores the full Spec, and later the Ending, in a local JSON file (worker.Secret).
+// Because of these files, the JSON names of the fields of Spec and Ending must not change.
 type Spec struct {
 	Name     string   // the program's name, as shown to users
 	Runtime  string   // one of Runtimes; see also ForTrusting
@@ -135,6 +135,9 @@ type Spec struct {
 	// The fields below need level.WayBack: see extension.go.
 
 	CPUs uint64 `json:",omitempty" level:"24"` // slots of one peer that the task takes; 0: not given, so one
+	Log  string `json:",omitempty" level:"24"` // file on the drive to which each attempt's output is appended
+
+	AfterBatches []uint64 `json:",omitempty" level:"24"` // like After, for all tasks of each Batch
 }
 
 func (s *Spec) fields(f *wire.FieldCodec) {
@@ -197,7 +200,7 @@ func (s *Spec) check() error {
 	}
 
 	if s.Private != "" {
-		if s.Name+s.Runtime+s.Function+s.Dir+s.Mount+s.Out != "" ||
+		if s.Name+s.Runtime+s.Function+s.Dir+s.Mount+s.Out+s.Log != "" ||
 			len(s.Args)+len(s.Command)+len(s.Env)+len(s.Reads)+len(s.Near)+len(s.Same)+len(s.Like) > 0 {
 			return fault.New("task", fault.Invalid, "a confidential task has its details in the log")
 		}
@@ -231,10 +234,13 @@ func (s *Spec) check() error {
 	if !slices.Contains(Runtimes, s.PlainRuntime()) {
 		return fault.New("task", fault.Invalid, "the runtime must be one of %v", Runtimes)
 	}
-	for _, p := range append([]string{s.Dir, s.Mount, s.Out}, s.Reads...) {
+	for _, p := range append([]string{s.Dir, s.Mount, s.Out, s.Log}, s.Reads...) {
 		if p != "" && (!path.IsAbs(p) || path.Clean(p) != p) {
 			return fault.New("task", fault.Invalid, "%q is not an absolute path on the drive", p)
 		}
+	}
+	if s.Log == "/" || len(s.Log) > KeyMax {
+		return fault.New("task", fault.Invalid, "the log must be a file whose path has at most %d bytes", KeyMax)
 	}
 	if s.Out == "/" {
 		return fault.New("task", fault.Invalid, "the output directory cannot be the root of the drive")
@@ -393,7 +399,10 @@ func (r *Ready) fields(f *wire.FieldCodec) {
 
 // OnDrive reports whether a task needs a peer that has mounted the drive. The Spec of a confidential task has no paths
 // in the log, so OnDrive returns false for that Spec.
-func (s *Spec) OnDrive() bool { return s.Dir+s.Out != "" || len(s.Reads) > 0 }
+func (s *Spec) OnDrive() bool { return s.WorksOnDrive() || s.Log != "" }
+
+// WorksOnDrive is like OnDrive, for the program itself.
+func (s *Spec) WorksOnDrive() bool { return s.Dir+s.Out != "" || len(s.Reads) > 0 }
 
 // HasTerminal reports whether a task has a terminal. Such a task mostly waits for keystrokes, so it takes no CPU slot.
 func (s *Spec) HasTerminal() bool { return s.Columns > 0 }

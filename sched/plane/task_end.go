@@ -3,10 +3,12 @@ package plane
 import (
 	"encoding/binary"
 	"fmt"
+
+	"dfs/cluster/level"
 )
 
 // endTask gives a task its final state. It then admits the next task of the array, and makes the dependents of t ready
-// or cancels them. The dependents are the tasks that name t in After (dfsctl run --after).
+// or cancels them. The dependents are the tasks that name t in After, or its batch in AfterBatches.
 func (m *stateMutator) endTask(schedule *Schedule, t *Task, state TaskState) {
 	wasActive := t.Waits == ForPeer || t.Waits == ForBackoff
 	t.State = state
@@ -30,7 +32,8 @@ func (m *stateMutator) endTask(schedule *Schedule, t *Task, state TaskState) {
 	if wasActive {
 		m.admitNextOfBatch(schedule, t.Batch)
 	}
-	if keys, _ := m.scanKeys(key(keyDependent, t.ID), nil, 1); len(keys) > 0 {
+	decidesFollowers := m.countEndInBatch(t)
+	if keys, _ := m.scanKeys(key(keyDependent, t.ID), nil, 1); len(keys) > 0 || decidesFollowers {
 		m.updateDependents(schedule, t)
 	}
 	if !m.deferPruning {
@@ -75,6 +78,7 @@ func (m *stateMutator) updateDependents(schedule *Schedule, t *Task) {
 	}
 
 	keys, _ := m.scanKeys(key(keyDependent, t.ID), nil, dependentsPerOpMax)
+	keys = append(keys, m.followerKeys(t, dependentsPerOpMax-len(keys))...)
 	for _, k := range keys {
 		m.delete(k)
 		var dependent Task
@@ -112,8 +116,8 @@ func (m *stateMutator) updateDependent(schedule *Schedule, t, dependent *Task) {
 
 // hasOpenDependency reports whether t still waits for another task.
 func (m *stateMutator) hasOpenDependency(t *Task) bool {
-	for _, id := range t.After {
-		if _, waits, err := m.tx.Get(key(keyDependent, id, t.ID)); err != nil || waits {
+	for _, k := range t.dependencyKeys() {
+		if _, waits, err := m.tx.Get(k); err != nil || waits {
 			return true
 		}
 	}
@@ -128,6 +132,11 @@ func (m *stateMutator) pruneEnded(schedule *Schedule) {
 
 	keys, _ := m.scanKeys(key(keyEnded), nil, int(schedule.Remembered-TasksRemembered))
 	for _, k := range keys {
+		// The alarm of an ended task has further dependents to handle, and cannot do so without the task.
+		if _, armed, _ := m.tx.Get(key(keyAlarm, trailingID(k))); armed && m.hasLevel(level.WayBack) {
+			continue
+		}
+
 		var t Task
 		m.load(key(keyTask, trailingID(k)), &t)
 		m.delete(k)
@@ -147,6 +156,9 @@ func (m *stateMutator) pruneEnded(schedule *Schedule) {
 		// The batch's last task is forgotten, so its program and its idempotency key go too.
 		m.delete(key(keyBatch, batch.First))
 		m.delete(key(keyProgram, batch.First))
+		if m.hasLevel(level.WayBack) {
+			m.delete(key(keyRemainder, batch.First))
+		}
 		if batch.Key != "" {
 			m.delete(key(keySubmitKey, batch.Key))
 		}

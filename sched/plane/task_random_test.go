@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/testenv"
 )
@@ -21,6 +22,10 @@ func TestTaskInvariants(t *testing.T) {
 
 func playTasks(t *testing.T, r *rand.Rand) {
 	w := newWorld(t)
+	hasFollowers := r.IntN(4) > 0
+	if hasFollowers {
+		w.raiseLevel(level.WayBack)
+	}
 	tokens := map[uint64]uint64{} // token of the running attempt, by task
 	old := map[uint64]uint64{}    // invalid tokens with their tasks
 	var ids, sessions []uint64
@@ -47,6 +52,8 @@ func playTasks(t *testing.T, r *rand.Rand) {
 				s.Priority = int64(r.IntN(3))
 				if len(ids) > 0 && r.IntN(3) == 0 {
 					s.After = []uint64{any(ids), any(ids)}
+				} else if hasFollowers && len(ids) > 0 && r.IntN(3) == 0 {
+					s.AfterBatches = []uint64{w.task(any(ids)).Batch, w.task(ids[len(ids)-1]).Batch}
 				} else if r.IntN(4) == 0 {
 					s.Same = []byte{byte(r.IntN(5))}
 					s.TrustCache = true
@@ -64,6 +71,11 @@ func playTasks(t *testing.T, r *rand.Rand) {
 				return
 			}
 			id := any(ready)
+			follows := w.task(id).AfterBatches
+			isAwaited := func(t Task) bool { return t.State != TaskDone && slices.Contains(follows, t.Batch) }
+			if len(follows) > 0 && w.countTasks(isAwaited) > 0 {
+				t.Fatalf("task %d is ready before its batches", id)
+			}
 			if token := w.take(any(sessions), id); token != 0 {
 				tokens[id] = token
 			}

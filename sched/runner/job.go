@@ -50,6 +50,7 @@ type Job struct {
 	Stdin    io.Reader       // nil: empty. A blocked read does not keep the attempt from ending
 	Stdout   io.Writer       // nil: discarded. Must have no other writer, and must not block for ever
 	Stderr   io.Writer       // may be Stdout
+	Log      *LogFile        // with one, Limits.Output kills nothing, and Stderr must be safe for concurrent use
 	Host     HostCallHandler // for calls to the control plane; nil: every call fails
 }
 

@@ -22,7 +22,8 @@ type Process struct {
 	callsCtx    context.Context // for calls to the Host; ends with ctx, or when the calling process dies
 	cancelCalls context.CancelFunc
 	done        chan struct{}
-	result      Outcome // valid once done is closed
+	result      Outcome     // valid once done is closed
+	log         *attemptLog // set before the program starts; nil without Job.Log
 
 	frozenChanged chan struct{} // wakes watchLimits
 
@@ -345,7 +346,7 @@ func checkLimits(limits Limits, wallTime, cpu time.Duration, frozen bool) (time.
 	return min(limits.Time-wallTime, max(cpuCheckMin, (limits.CPU-cpu)/time.Duration(runtime.NumCPU()))), Exited
 }
 
-// writeOutput passes output of the program on, up to the limit.
+// writeOutput passes output of the program on, up to the limit. A log gets all of it.
 func (p *Process) writeOutput(w io.Writer, b []byte) {
 	p.mu.Lock()
 	allowedBytes := p.job.Limits.Output - p.outputBytes
@@ -361,7 +362,14 @@ func (p *Process) writeOutput(w io.Writer, b []byte) {
 	if w != nil && allowedBytes > 0 {
 		w.Write(b[:allowedBytes]) // errors of a reader that has gone do not matter
 	}
-	if allowedBytes < int64(len(b)) {
+
+	overLimit := allowedBytes < int64(len(b))
+	if p.log != nil {
+		p.log.write(b)
+		if overLimit {
+			p.log.noteLimit(&p.job)
+		}
+	} else if overLimit {
 		p.kill(TooMuchOutput, "wrote more than "+formatSize(p.job.Limits.Output)+": --output allows more")
 	}
 }

@@ -172,7 +172,7 @@ func (r *Runner) Start(ctx context.Context, job Job) (*Process, error) {
 	r.attempts.Add(1)
 	go func() { // this goroutine ends with the attempt; at shutdown, Run waits for it
 		defer r.attempts.Done()
-		out := p.run(runProgram)
+		out := r.runWithLog(p, runProgram)
 		r.mu.Lock()
 		delete(r.processesByID, job.ID)
 		r.mu.Unlock()

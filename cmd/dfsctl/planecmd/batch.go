@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 	"dfs/sched/control"
+	"dfs/sched/plane"
 )
 
 func (x *SubcommandFactory) taskBatchCmd() *cobra.Command {
@@ -33,8 +34,8 @@ input. The objects stand one after the other, usually one on a line, or in a JSO
   {"command": ["echo", "hello"], "timeout": "5s", "memory": "2G"}
 
 A file is read here; a program is its text, or base64. Other fields, such as "retries", "memory",
-"env" and "at-most-once", have the names and values of the flags of "dfsctl run". But an "out" that
-begins with / is a path on the drive.`,
+"env" and "at-most-once", have the names and values of the flags of "dfsctl run". But an "out" or
+"log" that begins with / is a path on the drive.`,
 		Args: cobra.ExactArgs(1),
 	}
 	wait := c.Flags().Bool("wait", false,
@@ -173,11 +174,15 @@ func (x *SubcommandFactory) readBatch(c *cobra.Command, in io.Reader) (batch con
 			t.Owner = currentUserName()
 		}
 		liftDefaultLimits(&t.TaskAsk)
-		if dir := t.Dir; dir == "" || len(files.inputs) > 0 || files.outDir != "" {
+		if dir := t.Dir; dir == "" || len(files.inputs) > 0 || files.outDir != "" || files.logFile != "" {
 			if err := files.setPaths(x, c, &t.TaskAsk); err != nil {
 				return err
 			}
 			t.Dir = cmp.Or(dir, t.Dir)
+		}
+
+		if t.Log != "" { // see joinStreams
+			t.Env = append(t.Env, plane.RunOptions{OneStream: true}.Variables(nil)...)
 		}
 
 		req := &t.TaskAsk

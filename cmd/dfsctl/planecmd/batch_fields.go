@@ -42,13 +42,16 @@ var batchFields = map[string]taskFieldParser{
 	"function": {expectedForm: wantText}, "runtime": {expectedForm: wantText}, "dir": {expectedForm: wantText},
 	"mount": {expectedForm: wantText},
 	"out":   {expectedForm: wantText}, "key": {expectedForm: wantText}, "owner": {expectedForm: wantText},
-	"peer": {expectedForm: wantText},
+	"peer": {expectedForm: wantText}, "log": {expectedForm: wantText},
 
 	"args":    {parse: parseRawJSON, expectedForm: "a JSON array, such as [5]"},
 	"command": {expectedForm: `an array of texts, such as ["echo", "hello"]`},
 	"env":     {parse: parseSingleWord, expectedForm: `texts in an array, such as ["NAME=VALUE"]`},
 	"after":   {parse: parseCommaList, expectedForm: `ids of tasks in an array, such as ["12"]`},
 	"input":   {parse: parseSingleWord, expectedForm: wantTexts}, "inputs": {expectedForm: wantTexts},
+
+	"after-batch": {requestField: "after_batch", parse: parseCommaList, expectedForm: `the id of a task, such as "12"`},
+	"after_batch": {expectedForm: `ids of tasks in an array, such as ["12"]`},
 
 	"priority": {parse: parseRawJSON, expectedForm: wantWhole},
 	"retries":  {parse: parseRawJSON, expectedForm: wantWhole + " from 0 on"},
@@ -174,6 +177,10 @@ func parseBatchTask(object json.RawMessage) (t control.BatchTask, files *taskFla
 	if t.Out != "" && !path.IsAbs(t.Out) { // a path on the drive is absolute
 		files.outDir = t.Out
 		t.Out = ""
+	}
+	if !path.IsAbs(t.Log) {
+		files.logFile = t.Log
+		t.Log = ""
 	}
 	return t, files, err
 }

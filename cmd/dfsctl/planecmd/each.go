@@ -42,7 +42,7 @@ type taskPerInputRunner struct {
 	cmd           *cobra.Command
 	commandArgs   []string        // the program or command, as it was typed
 	req           control.TaskAsk // with placeholders
-	pathTemplates taskFlags       // --input and --out, if they have placeholders
+	pathTemplates []string        // taskFlags.pathList, if it has placeholders
 	inputs        []string        // the first input of each task
 	groups        [][]string      // with --max-args: all inputs of each task
 	inputNumbers  []int           // of the inputs
@@ -128,12 +128,11 @@ func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, each ta
 		return err
 	}
 
-	paths := append([]string{flags.outDir}, flags.inputs...)
+	paths := flags.pathList()
 	if input, number := hasPlaceholders(paths...); input || number {
-		tpir.pathTemplates = taskFlags{outDir: flags.outDir, inputs: flags.inputs}
-		defer func() { flags.outDir, flags.inputs = tpir.pathTemplates.outDir, tpir.pathTemplates.inputs }()
-		flags.outDir = ""
-		flags.inputs = nil
+		tpir.pathTemplates = paths
+		defer flags.setPathList(paths)
+		flags.setPathList(new(taskFlags).pathList())
 	}
 
 	tpir.req, err = flags.buildRequest(tpir.SubcommandFactory, tpir.cmd, tpir.commandArgs,
@@ -178,9 +177,9 @@ func (tpir *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error) 
 		} else {
 			t.Command = appendInputs(t.Command, tpir.groups[i][1:])
 		}
-		if tpir.pathTemplates.outDir != "" || len(tpir.pathTemplates.inputs) > 0 {
-			paths := taskFlags{outDir: expandPlaceholders([]string{tpir.pathTemplates.outDir}, input, number)[0],
-				inputs: expandPlaceholders(tpir.pathTemplates.inputs, input, number)}
+		if tpir.pathTemplates != nil {
+			var paths taskFlags
+			paths.setPathList(expandPlaceholders(tpir.pathTemplates, input, number))
 			if err := paths.setPaths(tpir.SubcommandFactory, tpir.cmd, &t.TaskAsk); err != nil {
 				return b, err
 			}
@@ -223,6 +222,10 @@ func (tpir *taskPerInputRunner) submitAll(
 		shouldSubmit := (freeSlots > 0 && jobs > 0) || freeSlots > window/2
 		if shouldSubmit && next < len(tpir.inputs) && submitErr == nil && !tpir.batchClosed &&
 			watcher.counts["cancelled"] == 0 {
+			if watcher.counts["done"]+watcher.counts["failed"] > 0 {
+				tpir.req.AfterBatch = nil // it has succeeded, and may leave the history before the last input
+			}
+
 			from := next
 			next = min(next+freeSlots, len(tpir.inputs))
 			submitErr = watcher.add(func() ([]string, error) {
@@ -270,6 +273,7 @@ type dryRunTaskPreview struct {
 	Number  int                        `json:"number"`
 	Command bytetext.BinarySafeStrings `json:"command"`
 	Out     bytetext.Text              `json:"out,omitempty"` // within the drive
+	Log     bytetext.Text              `json:"log,omitempty"` // likewise
 }
 
 // dryRun prints the command of each task, quoted for a shell.
@@ -284,7 +288,8 @@ func (tpir *taskPerInputRunner) dryRun() error {
 		if tpir.req.Program != nil {
 			t.Command = slices.Insert(t.Command, 0, tpir.commandArgs[0])
 		}
-		previews[i] = dryRunTaskPreview{bytetext.Text(input), tpir.inputNumbers[i], t.Command, bytetext.Text(t.Out)}
+		previews[i] = dryRunTaskPreview{bytetext.Text(input), tpir.inputNumbers[i], t.Command, bytetext.Text(t.Out),
+			bytetext.Text(t.Log)}
 	}
 
 	return cli.PrintResult(tpir.cmd, map[string]any{"schema": control.Schema, "tasks": previews}, func(w io.Writer) {

@@ -44,7 +44,7 @@ Other exit codes:
   125  run itself failed
   126  the program cannot be started
   127  the peer has no such program
-  130  somebody cancelled the task, or a task named in --after failed
+  130  somebody cancelled the task, or a task named by --after or --after-batch failed
 
 PROGRAM is a script or a WebAssembly module on this machine; run sends it to the peer that runs
 the task. A module of over 60 KiB must be on the drive, and stay unchanged until the task starts.
@@ -60,8 +60,8 @@ If its peer goes away, a task starts again, and the files of the lost attempt st
 overwrite its output, as ffmpeg does with -y, and let it write into a new directory.
 
 --each runs a task for each input: the words after :::, the lines of the file after ::::, or
-the lines of standard input (also from find -print0). In the arguments, --input and --out, {} is
-the input, {.} the input without its extension, {/} its last part, {//} its directory, {/.}
+the lines of standard input (also from find -print0). In the arguments, --input, --out and --log,
+{} is the input, {.} the input without its extension, {/} its last part, {//} its directory, {/.}
 its last part without the extension, and {#} its number. {1.}, {1/}, {1//} and {1/.} work too.
 Without any, the input is the last argument. ${#} stays text. So do {1}, {%}, {= =} and a lone >
 or |, with a warning. Unlike in GNU parallel, blank lines are no inputs, .profile has no
@@ -78,7 +78,7 @@ To run a file that has a shell command on each line:
 With --json the output of the task goes to standard error. When the task has ended, its
 document, as "dfsctl task info" prints it, goes to standard output; with --array it is one
 document with a list of them, "tasks". With --each that list has input, id, state and exit_code,
-and restarted after a second attempt; with --dry-run it has input, number, command and out.`,
+and restarted after a second attempt; with --dry-run it has input, number, command, out and log.`,
 		Example: `  dfsctl run --function main --args '[5]' sq.py
   cd ~/dfs/films && mkdir one && dfsctl run -- ffmpeg -y -i in.mkv one/in.mp4
   mkdir all && dfsctl run --each -- ffmpeg -y -i {} all/{/.}.mp4 ::: *.mkv

@@ -26,6 +26,9 @@ func (x *SubcommandFactory) confidentialNote(program string, req *control.TaskAs
 	if req.Out != "" {
 		parts = append(parts, "its output directory")
 	}
+	if req.Log != "" {
+		parts = append(parts, "its log")
+	}
 
 	if len(parts) == 0 {
 		return ""

@@ -2,6 +2,7 @@ package planecmd
 
 import (
 	"cmp"
+	"os"
 	"path"
 	"path/filepath"
 	"runtime"
@@ -113,6 +114,23 @@ func (x *SubcommandFactory) setScriptPath(c *cobra.Command, req *control.TaskAsk
 
 	req.Mount = cmp.Or(req.Mount, location.Mount)
 	req.Env = append(req.Env, plane.RunOptions{Script: script}.Variables(nil)...)
+}
+
+// setLog sets the file of --log, unless name is empty. It resolves links, because the peer follows no absolute ones.
+func (x *SubcommandFactory) setLog(c *cobra.Command, req *control.TaskAsk, name string) (err error) {
+	if name == "" {
+		return nil
+	}
+	if info, err := os.Stat(name); os.IsPathSeparator(name[len(name)-1]) || (err == nil && !info.Mode().IsRegular()) {
+		return cli.Hint(fault.New("run", fault.Invalid, "the log %s is not a regular file", cli.Printable(name)),
+			"name a file on the drive, such as --log job.log")
+	}
+
+	if target, err := filepath.EvalSymlinks(name); err == nil {
+		name = target
+	}
+	req.Log, err = x.pathOnDrive(c, req, name)
+	return err
 }
 
 // pathOnDrive returns the path of a file relative to the root of the drive. It also stores this machine's mount point

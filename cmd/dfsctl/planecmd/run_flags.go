@@ -22,13 +22,14 @@ import (
 	"dfs/sched/plane"
 )
 
-// taskFlags holds the flags that describe a task. Most flags set a field of req directly. The paths of --out and
-// --input are first stored as typed; setPaths later translates them into paths on the drive.
+// taskFlags holds the flags that describe a task. Most flags set a field of req directly. The paths of --out, --log
+// and --input are first stored as typed; setPaths later translates them into paths on the drive.
 type taskFlags struct {
 	req     control.TaskAsk
 	parsers []func() error // parsers of the flags that were added as text
 	cached  bool
 	outDir  string
+	logFile string
 	inputs  []string
 }
 
@@ -85,6 +86,10 @@ func (f *taskFlags) register(c *cobra.Command) {
 	flags.BoolVar(&req.Confidential, "confidential", false,
 		"run it on this peer, and show no other peer its program and arguments")
 	flags.StringSliceVar(&req.After, "after", nil, "ids of tasks that have to succeed first")
+	flags.StringSliceVar(&req.AfterBatch, "after-batch", nil,
+		"id of a task whose whole batch (of --each, --array or task batch) has to succeed first")
+	flags.StringVar(&f.logFile, "log", "",
+		"file on the drive to which each attempt appends its output, without a limit; with --array, {} is the number")
 	flags.StringVar(&f.outDir, "out", "",
 		"directory on the drive for the files that the task wrote into $DFS_OUT, copied when it has succeeded")
 	flags.StringArrayVar(&f.inputs, "input", nil,
@@ -167,7 +172,7 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 	if c.Flags().Changed("cached") {
 		req.Cached = &f.cached
 	}
-	joinStreams(c, &req)
+	joinStreams(c, &req, f.logFile != "")
 
 	err = f.setPaths(x, c, &req)
 	x.choosePeerByFile(c, file)
@@ -202,7 +207,17 @@ func liftDefaultLimits(req *control.TaskAsk) {
 	req.CPU = cmp.Or(req.CPU, control.Unlimited)
 }
 
-// setPaths sets the task's working directory, inputs and output directory.
+// pathList returns the values of --out, --log and --input.
+func (f *taskFlags) pathList() []string { return append([]string{f.outDir, f.logFile}, f.inputs...) }
+
+// setPathList is the inverse of pathList.
+func (f *taskFlags) setPathList(paths []string) {
+	f.outDir = paths[0]
+	f.logFile = paths[1]
+	f.inputs = paths[2:]
+}
+
+// setPaths sets the task's working directory, inputs, log and output directory.
 func (f *taskFlags) setPaths(x *SubcommandFactory, c *cobra.Command, req *control.TaskAsk) error {
 	if err := x.setWorkDir(c, req); err != nil {
 		return err
@@ -217,6 +232,10 @@ func (f *taskFlags) setPaths(x *SubcommandFactory, c *cobra.Command, req *contro
 			return err
 		}
 		req.Inputs = append(req.Inputs, file)
+	}
+
+	if err := x.setLog(c, req, f.logFile); err != nil {
+		return err
 	}
 
 	if f.outDir == "" {

@@ -63,6 +63,9 @@ func taskInfoCmd() *cobra.Command {
 		if len(t.Command) > 0 {
 			fmt.Fprintf(w, "command\t%s\n", cli.Printable(strings.Join(t.Command, " ")))
 		}
+		if t.Log != "" {
+			fmt.Fprintf(w, "log\t%s, on the drive\n", cli.Printable(t.Log))
+		}
 
 		if t.ExitCode != nil {
 			fmt.Fprintf(w, "ended\t%s\n", formatEnding(t))

@@ -50,6 +50,9 @@ func Main() int {
 var wasmRunner wasm.ModuleRunner
 
 func run(req *protocol.RunRequest, tree *files.BindTree, host hostCallForwarder) protocol.DoneReport {
+	if req.Runtime == protocol.LogWriter {
+		return appendLog(req.Command[0], tree, &stdinReader{hostCallForwarder: host})
+	}
 	if req.Runtime == "wasm" {
 		return wasmRunner.Run(req, tree, wasm.Stdio{In: &stdinReader{hostCallForwarder: host},
 			Out: outputWriter{host, false},

@@ -131,6 +131,9 @@ var Calls = map[string][]string{
 // The runner answers it itself.
 const Input = "stdin"
 
+// LogWriter is the RunRequest.Runtime of a worker that appends its standard input to the file Command[0].
+const LogWriter = "log"
+
 // Conn is one end of the connection. One goroutine may read while another writes.
 type Conn struct {
 	r       *bufio.Reader

@@ -1,0 +1,175 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"dfs/net/fault"
+	"dfs/sched/plane"
+)
+
+// dependencyResolver looks up the tasks of --after and the batches of --after-batch for one request. Thousands of its
+// tasks may name the same ones.
+//
+// To users, a batch is all that one command has submitted. The log knows only its parts: a plane.Batch for each op.
+type dependencyResolver struct {
+	tasks     *taskHandler
+	tasksByID map[string]plane.Task // by the text in the request
+	partsByID map[string][]uint64   // likewise
+	note      string                // for people: --after may have been meant as --after-batch
+}
+
+func (s *taskSubmitter) newDependencyResolver() *dependencyResolver {
+	return &dependencyResolver{tasks: s.tasks, tasksByID: map[string]plane.Task{}, partsByID: map[string][]uint64{}}
+}
+
+// addTo gives the tasks of op the dependencies of req.
+func (d *dependencyResolver) addTo(ctx context.Context, op *plane.Submit, req TaskAsk) error {
+	after, err := d.resolveAfter(ctx, req.After)
+	if err != nil {
+		return err
+	}
+	parts, err := d.resolveAfterBatch(ctx, req.AfterBatch)
+	if err != nil {
+		return err
+	}
+
+	for i := range op.Tasks {
+		op.Tasks[i].After = after
+		op.Tasks[i].AfterBatches = parts
+	}
+	return nil
+}
+
+// withNote adds the resolver's note, if it has one.
+func (d *dependencyResolver) withNote(notes []string) []string {
+	if d.note == "" {
+		return notes
+	}
+	return append(notes, d.note)
+}
+
+func (d *dependencyResolver) find(ctx context.Context, id string) (task plane.Task, err error) {
+	task, known := d.tasksByID[id]
+	if !known {
+		if task, err = d.tasks.find(ctx, id); err == nil {
+			d.tasksByID[id] = task
+		}
+	}
+	return task, err
+}
+
+func (d *dependencyResolver) resolveAfter(ctx context.Context, idTexts []string) (ids []uint64, err error) {
+	if len(idTexts) > plane.AfterMax {
+		err := fault.New("task submit", fault.TooBig, "--after has %d ids, and takes at most %d", len(idTexts),
+			plane.AfterMax)
+		return nil, fault.Advise(err, "--after-batch %s waits for all tasks that were submitted with that one",
+			idTexts[0])
+	}
+
+	var batches []ownerAndBatchName
+	for _, text := range idTexts {
+		task, err := d.find(ctx, text)
+		if err != nil {
+			return nil, err
+		}
+		ids = append(ids, task.ID)
+		batches = append(batches, batchKeyOf(task.Owner, d.tasks.specOf(task)))
+	}
+
+	// Somebody who names several tasks of a batch has chosen them.
+	for i, batch := range batches {
+		isOnly := slices.Index(batches, batch) == i && !slices.Contains(batches[i+1:], batch)
+		if d.note == "" && batch.name.Size > 1 && isOnly {
+			d.note = fmt.Sprintf("--after %d waits for only one of the %d tasks of its batch; "+
+				"--after-batch %[1]d waits for all", ids[i], batch.name.Size)
+		}
+	}
+	return ids, nil
+}
+
+func (d *dependencyResolver) resolveAfterBatch(ctx context.Context, idTexts []string) (parts []uint64, err error) {
+	for _, text := range idTexts {
+		if d.partsByID[text] == nil {
+			if d.partsByID[text], err = d.openParts(ctx, text); err != nil {
+				return nil, err
+			}
+		}
+		parts = append(parts, d.partsByID[text]...)
+	}
+
+	slices.Sort(parts)
+	parts = slices.Compact(parts)
+	if len(parts) > plane.AfterBatchesMax {
+		err := fault.New("--after-batch", fault.TooBig, "its tasks were submitted in %d parts, and at most %d can "+
+			"be awaited", len(parts), plane.AfterBatchesMax)
+		return nil, fault.Advise(err, "dfsctl task wait --batch %s, and then submit the task", idTexts[0])
+	}
+	return parts, nil
+}
+
+// openParts returns the parts of a task's batch that have not succeeded, and always the task's own part.
+func (d *dependencyResolver) openParts(ctx context.Context, id string) ([]uint64, error) {
+	refusal := func(format string, args ...any) error {
+		return fault.New("--after-batch", fault.Refused, format, args...)
+	}
+
+	task, err := d.find(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	spec := d.tasks.specOf(task)
+	if spec.Private != "" {
+		return nil, fault.Advise(refusal("task %d is confidential, so its batch is not known here", task.ID),
+			"the same command on %s", task.Home)
+	}
+
+	batch := batchKeyOf(task.Owner, spec)
+	parts := []uint64{task.Batch}
+	count := 0
+	var failed plane.Task
+	err = d.tasks.forEachTask(ctx, 0, func(other plane.Task) {
+		if !batch.includes(&task, &other, d.tasks.specOf(other)) {
+			return
+		}
+		count++
+		if other.State != plane.TaskDone {
+			parts = append(parts, other.Batch)
+		}
+		if other.State.Ended() && other.State != plane.TaskDone && failed.ID == 0 {
+			failed = other
+		}
+	})
+
+	switch {
+	case err != nil:
+		return nil, err
+	case count < batch.name.Size:
+		return nil, fault.Advise(refusal("%d of the batch's %d tasks are not submitted, or have left the history",
+			batch.name.Size-count, batch.name.Size), "submit the batch with --detach, which submits all at once")
+	case failed.ID != 0:
+		return nil, fault.Advise(refusal("the state of task %d of the batch is %q", failed.ID, failed.State),
+			"dfsctl task retry --batch %d, and then the same command", task.ID)
+	}
+	return slices.Compact(parts), nil
+}
+
+// batchPrerequisites explains why a task waits for the batches of its --after-batch.
+func (t *taskHandler) batchPrerequisites(ctx context.Context, task plane.Task) ([]string, error) {
+	if len(task.AfterBatches) == 0 {
+		return nil, nil
+	}
+
+	var open []plane.Task
+	err := t.forEachTask(ctx, slices.Min(task.AfterBatches), func(other plane.Task) {
+		if other.State != plane.TaskDone && slices.Contains(task.AfterBatches, other.Batch) {
+			open = append(open, other)
+		}
+	})
+	if err != nil || len(open) == 0 {
+		return nil, err
+	}
+	return []string{fmt.Sprintf("it follows a batch, and waits for %d of its tasks; the first is task %d, which is %s",
+		len(open), open[0].ID, open[0].State)}, nil
+}

@@ -1,0 +1,95 @@
+package runner
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"dfs/net/testenv"
+)
+
+func newLogFile(t *testing.T, name string) (log *LogFile, content func() string) {
+	drive := t.TempDir()
+	return &LogFile{Drive: Bind{Host: drive, Inside: "/drive", Writable: true}, Path: "/drive/" + name}, func() string {
+		b, _ := os.ReadFile(filepath.Join(drive, name)) // a missing file is empty
+		return string(b)
+	}
+}
+
+func TestLogHasEachAttempt(t *testing.T) {
+	r := start(t, Options{Warm: -1})
+	log, content := newLogFile(t, "new/job.log")
+	var out Outcome
+	for _, program := range []string{"print('one')", "print('two')\nfail('broken')"} {
+		out = run(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte(program)}, Log: log})
+	}
+	if want := "one\ntwo\n" + strings.TrimSuffix(out.Err, "\n") + "\n"; out.Err == "" || content() != want {
+		t.Errorf("%q, want %q", content(), want)
+	}
+}
+
+func TestLogLiftsTheLimitOfOutput(t *testing.T) {
+	log, content := newLogFile(t, "job.log")
+	var stdout, stderr buffer
+	out := run(t, sandboxed(t), Job{Command: []string{"head", "-c", "1000000", "/dev/zero"}, Log: log,
+		Limits: Limits{Output: 1000}, Stdout: &stdout, Stderr: &stderr})
+	if out.Cause != Exited || out.Err != "" || len(content()) != 1000000 || len(stdout.String()) != 1000 {
+		t.Errorf("%+v; %d bytes in the log, %d beside it", out, len(content()), len(stdout.String()))
+	}
+	if strings.Count(stderr.String(), "is only in /drive/job.log") != 1 {
+		t.Error(stderr.String())
+	}
+}
+
+func TestLogOfAKilledProgram(t *testing.T) {
+	log, content := newLogFile(t, "job.log")
+	p := begin(t, sandboxed(t), Job{Command: []string{"sh", "-c", "printf half >&2; exec sleep 1000"}, Log: log})
+	await(t, "output in the log", func() bool { return content() == "half" })
+	p.Kill()
+	if !strings.HasPrefix(content(), "half") || strings.Contains(p.Wait().Err, "cannot open") {
+		t.Errorf("%q, %+v", content(), p.Wait())
+	}
+}
+
+func TestLogIsARegularFileOnTheDrive(t *testing.T) {
+	r := start(t, Options{Warm: -1})
+	outside := t.TempDir()
+	for name, prepare := range map[string]func(string) error{
+		"directory":  func(path string) error { return os.Mkdir(path, 0o777) },
+		"pipe":       func(path string) error { return syscall.Mkfifo(path, 0o666) },
+		"link":       func(path string) error { return os.Symlink(filepath.Join(outside, "file"), path) },
+		"linked/log": func(path string) error { return os.Symlink(outside, filepath.Dir(path)) },
+	} {
+		log, _ := newLogFile(t, name)
+		if err := prepare(filepath.Join(log.Drive.Host, name)); err != nil {
+			t.Fatal(err)
+		}
+		var stdout buffer
+		out := run(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log, Stdout: &stdout})
+		made, _ := os.ReadDir(outside)
+		if out.Cause != Refused || !strings.Contains(out.Err, log.Path) || stdout.String() != "" || len(made) > 0 {
+			t.Errorf("%s: %+v, %v", name, out, made)
+		}
+	}
+}
+
+func TestLogIsWrittenWithTheRightsOfTheTask(t *testing.T) {
+	testenv.Need(t, testenv.OtherUsers)
+	r := sandboxed(t)
+	log, content := newLogFile(t, "job.log")
+	job := Job{Runtime: Starlark, Code: Code{Program: []byte("print(1)")}, Log: log}
+	job.As = &Identity{UID: 1000, GID: 1000}
+	for _, c := range []struct {
+		mode os.FileMode
+		want string
+	}{{0o755, ""}, {0o777, "1\n"}} {
+		if err := os.Chmod(log.Drive.Host, c.mode); err != nil {
+			t.Fatal(err)
+		}
+		if out := run(t, r, job); content() != c.want || (out.Cause == Refused) != (c.want == "") {
+			t.Errorf("mode %o: %q, %+v", c.mode, content(), out)
+		}
+	}
+}
