@@ -125,6 +125,9 @@ func (r *Runner) runNative(p *Process) Outcome {
 	streams.drain()
 
 	out := sandboxOutcome(p, exit, report)
+	if out.Evicted {
+		job.printNote("the machine is out of memory; --memory reserves some for a task")
+	}
 	if exit.Evicted && out.Cause == Exited && out.Err == "" {
 		out.Err = "one of its processes was killed, because the machine ran out of memory"
 	}

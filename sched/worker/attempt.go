@@ -32,7 +32,9 @@ type localAttempt struct {
 	grace         *time.Duration     // between TERM and KILL; nil: the task's own setting
 	outage        attemptOutageState // set when it is launched
 
-	hasReservedMemory bool // guarded by the worker's mu
+	// also guarded by the worker's mu
+	hasReservedMemory bool
+	mayBeLost         bool // it is launched, and its task would not fail if the attempt were lost
 }
 
 func (a *localAttempt) isDone() bool { return clock.IsClosed(a.done) }
@@ -258,6 +260,7 @@ func (w *Worker) markLaunched(a *localAttempt, job *Job) bool {
 	a.outage = newAttemptOutageState(job, w.clock())
 	a.atMostOnce = t.Once && !t.Fed && !t.HasTerminal() // a task that reads input may never end
 	a.repeatable = !t.Once
+	a.mayBeLost = !t.Once && t.Lost+1 < plane.LostMax
 	w.setDeadlineLocked()
 	return true
 }

@@ -15,13 +15,13 @@ type EvictionReporter interface {
 }
 
 // loseIfEvicted reports an evicted attempt as lost, so that it costs the task no retry. It returns false if the caller
-// must still report the end: also for a task that may run only once, whose Finish op names the cause.
+// must still report the end: also if the loss would end the task, because only a Finish op names the cause.
 func (w *Worker) loseIfEvicted(ctx context.Context, a *localAttempt) bool {
 	w.mu.Lock()
 	reporter, ok := a.proc.(EvictionReporter)
-	repeatable := a.repeatable
+	mayBeLost := a.mayBeLost
 	w.mu.Unlock()
-	if !ok || !repeatable || !reporter.WasEvicted() {
+	if !ok || !mayBeLost || !reporter.WasEvicted() {
 		return false
 	}
 

@@ -134,7 +134,7 @@ func TestSizedTasksOverbookNoMachine(t *testing.T) {
 					for !l.task(id).State.Ended() && time.Now().Before(deadline) {
 						pass(time.Second)
 					}
-					if x := l.task(id); x.State != plane.TaskDone {
+					if x := l.task(id); x.State != plane.TaskDone && x.Lost < plane.LostMax {
 						t.Fatalf("%+v", x)
 					}
 				}

@@ -282,14 +282,14 @@ func (s *Spec) openBindTrees() (trees []int, err error) {
 }
 
 func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
+	yieldTimer := time.AfterFunc(yieldSessionsAfter, b.yieldSessions)
 	b.exitInfo.Code = -1 // without a report it was killed
 	if r, ok := b.awaitLastReport(spec.OnLinger); ok {
 		b.exitInfo = r.toExitInfo(stepErrors)
 	}
 
-	yieldTimer := time.AfterFunc(yieldSessionsAfter, b.yieldSessions)
-	state, err := b.pid1.Wait()
 	yieldTimer.Stop()
+	state, err := b.pid1.Wait()
 	if errors.Is(err, unix.ECHILD) { // older gVisors ignore CLONE_PARENT, and make it the spawner's child
 		_, _ = io.Copy(io.Discard, b.socket) // an error is an end, too
 	}
