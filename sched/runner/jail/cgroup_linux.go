@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -129,15 +129,14 @@ type controlGroup struct {
 	startedInside                  bool // the first process began in unifiedDir
 }
 
-var groupCounter atomic.Int64
-
 // newGroup makes a group with a limit of memory in bytes and of processes.
 func (h cgroupHierarchy) newGroup(memory int64, processes int) (*controlGroup, error) {
 	// This is enough for process 1 to greet the runner, but not for a program. The runner can neither reap a process
 	// that dies before its greeting, nor tell why it died.
 	memory = max(memory, 128<<10)
 
-	name := fmt.Sprintf("%s%d.%d", groupPrefix, os.Getpid(), groupCounter.Add(1))
+	// The number of this process is not unique: a killed runner may have had it, and one in another container may.
+	name := fmt.Sprintf("%s%d.%x", groupPrefix, os.Getpid(), rand.Uint64())
 	g := &controlGroup{hasLimits: h.canLimit()}
 
 	var errs []error

@@ -214,3 +214,15 @@ func TestASandboxGetsOnlyItsShareOfProcesses(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupsOfAnotherRunnerAreNotInTheWay(t *testing.T) {
+	h := cgroupHierarchy{unifiedDir: t.TempDir()}
+	for i := range 200 {
+		if err := os.Mkdir(fmt.Sprintf("%s/%s%d.%d", h.unifiedDir, groupPrefix, os.Getpid(), i), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := h.newGroup(1<<20, 1); err != nil {
+		t.Error(err)
+	}
+}
