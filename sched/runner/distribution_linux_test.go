@@ -42,6 +42,7 @@ mvn -B -o validate; test ! -e /etc/maven/settings.xml`, "BUILD SUCCESS"},
 	{"Gradle", "bin/gradle", `echo 'task a { doLast { println 6 * 7 } }' >build.gradle
 gradle -g . --no-daemon --offline a`, "42"},
 	{"PHP", "bin/php", `php -m`, "ctype"},
+	{"clang", "bin/clang", `echo 'int main() { return 7; }' >a.c; clang a.c; ./a.out || echo "code $?"`, "code 7"},
 	{"lscpu", "bin/lscpu", `lscpu`, "Core(s) per"},
 }
 

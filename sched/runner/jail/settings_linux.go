@@ -4,7 +4,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -35,6 +34,10 @@ var settingPatterns = strings.Fields(`
 	/etc/ghostscript /var/lib/ghostscript /etc/ImageMagick-6 /etc/ImageMagick-7 /etc/X11/rgb.txt
 	/etc/fonts /var/cache/fontconfig`)
 
+// mixedPatterns match files below settingPatterns that their program needs, and in which people also keep credentials.
+// A copy without these covers each file.
+var mixedPatterns = []string{"/etc/R/Renviron.site", "/etc/php/*/cli/php.ini"}
+
 // gitConfigPath is shown as a copy, see withoutGitCredentials.
 const gitConfigPath = "/etc/gitconfig"
 
@@ -42,8 +45,15 @@ const gitConfigPath = "/etc/gitconfig"
 type machineSettings struct {
 	paths     []string
 	private   []privatePath // below paths; only found for user 0, whom permissions do not stop
+	copies    []settingsCopy
 	gitConfig []byte
 	foundAt   time.Time
+}
+
+// settingsCopy is the text that a task sees in place of a file.
+type settingsCopy struct {
+	name string
+	text []byte
 }
 
 // privatePath is a file or directory that ordinary users cannot read.
@@ -86,11 +96,29 @@ func findSettings(forRoot bool) machineSettings {
 		}
 	}
 
-	if file, err := filepath.EvalSymlinks(gitConfigPath); err == nil && !isPrivate(file) {
-		text, _ := os.ReadFile(file) // otherwise git has no settings
-		found.gitConfig = withoutGitCredentials(string(text))
+	for _, pattern := range mixedPatterns {
+		names, _ := filepath.Glob(pattern)
+		for _, name := range names {
+			if file, text, ok := readPublicFile(name); ok {
+				found.copies = append(found.copies, settingsCopy{file, withoutCredentials(text)})
+			}
+		}
+	}
+
+	if _, text, ok := readPublicFile(gitConfigPath); ok {
+		found.gitConfig = withoutGitCredentials(text)
 	}
 	return found
+}
+
+// readPublicFile returns the real path and the text of a file that ordinary users can read.
+func readPublicFile(name string) (file, text string, ok bool) {
+	file, err := filepath.EvalSymlinks(name)
+	if err != nil || isPrivate(file) {
+		return "", "", false
+	}
+	content, err := os.ReadFile(file)
+	return file, string(content), err == nil
 }
 
 // isPrivate reports whether ordinary users cannot read a path, or cannot reach it.
@@ -129,26 +157,6 @@ func findPrivatePaths(top string) (paths []privatePath) {
 	return paths
 }
 
-// plainGitSection matches the start of a section that says how git treats files and commits. Others, such as http, url
-// and credential, may hold passwords.
-var plainGitSection = regexp.MustCompile(`(?i)^\[(advice|apply|branch|checkout|color|commit|core|diff|fetch|filter|` +
-	`gc|index|init|log|merge|pack|protocol|pull|push|rebase|safe|status|user)[\s.\]]`)
-
-// withoutGitCredentials returns the plain sections of git's settings. Without its filter, git would silently put
-// pointers in place of the files of LFS.
-func withoutGitCredentials(config string) (plain []byte) {
-	inPlainSection := false
-	for line := range strings.Lines(strings.TrimPrefix(config, "\ufeff")) {
-		if text := strings.TrimSpace(line); strings.HasPrefix(text, "[") {
-			inPlainSection = plainGitSection.MatchString(text)
-		}
-		if inPlainSection {
-			plain = append(plain, line...)
-		}
-	}
-	return plain
-}
-
 func (s *syscallScript) mountSettings(settings machineSettings) {
 	for _, name := range settings.paths {
 		s.mountHostPath(name)
@@ -156,11 +164,23 @@ func (s *syscallScript) mountSettings(settings machineSettings) {
 	for _, private := range settings.private {
 		s.hide(private)
 	}
+	for _, replacement := range settings.copies {
+		s.coverWithCopy(replacement)
+	}
 
 	if settings.gitConfig != nil {
 		s.describe("show", gitConfigPath)
 		s.storeFile(gitConfigPath[1:], settings.gitConfig, 0o444)
 	}
+}
+
+// coverWithCopy replaces a file of the new root, if it exists. The mount keeps the copy after its name is gone.
+func (s *syscallScript) coverWithCopy(replacement settingsCopy) {
+	const temporaryName = "copy"
+	s.describe("show", replacement.name)
+	s.storeFile(temporaryName, replacement.text, 0o444)
+	s.call(unix.SYS_MOUNT, temporaryName, replacement.name[1:], "", unix.MS_BIND).tolerate(unix.ENOENT)
+	s.call(unix.SYS_UNLINKAT, cwd, temporaryName, 0)
 }
 
 // emptyDir is a directory of the new root that stays empty.

@@ -1,6 +1,7 @@
 package jail
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,21 +10,42 @@ import (
 	"dfs/net/testenv"
 )
 
-func TestPrivateSettingsStayHidden(t *testing.T) {
+// publicDir returns a directory that a sandbox can show as settings.
+func publicDir(t *testing.T) string {
 	dir, err := os.MkdirTemp("/var/tmp", "dfs-settings") // the new root is built over /tmp
 	if err != nil {
 		testenv.Lacks(t, testenv.Sandbox, err)
 	}
-	defer os.RemoveAll(dir)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	if err := os.Chmod(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
 
+// usePatterns replaces settingPatterns and mixedPatterns until the test ends.
+func usePatterns(t *testing.T, settings, mixed []string) {
+	swap := func() {
+		settingPatterns, settings = settings, settingPatterns
+		mixedPatterns, mixed = mixed, mixedPatterns
+		settingsCache.ofRoot = machineSettings{}
+		settingsCache.ofOthers = machineSettings{}
+	}
+	swap()
+	t.Cleanup(swap)
+}
+
+func TestPrivateSettingsStayHidden(t *testing.T) {
+	dir := publicDir(t)
 	for _, f := range []struct {
 		name string
 		mode os.FileMode
 	}{
-		{"/", 0o755}, {"key", 0o600}, {"closed/", 0o700}, {"closed/tool", 0o644}, {"tool-1/", 0o755},
+		{"key", 0o600}, {"closed/", 0o700}, {"closed/tool", 0o644}, {"tool-1/", 0o755},
 		{"tool-1/open", 0o644}, {"tool-1/key", 0o640}, {"tool-1/keys/", 0o750}, {"tool-1/keys/a", 0o644},
 	} {
 		name := filepath.Join(dir, f.name)
+		var err error
 		if strings.HasSuffix(f.name, "/") {
 			err = os.MkdirAll(name, 0o700)
 		} else {
@@ -34,13 +56,7 @@ func TestPrivateSettingsStayHidden(t *testing.T) {
 		}
 	}
 
-	usePatterns := func(patterns []string) {
-		settingPatterns = patterns
-		settingsCache.ofRoot = machineSettings{}
-		settingsCache.ofOthers = machineSettings{}
-	}
-	defer usePatterns(settingPatterns)
-	usePatterns([]string{dir + "/key", dir + "/closed/tool", dir + "/tool-*"})
+	usePatterns(t, []string{dir + "/key", dir + "/closed/tool", dir + "/tool-*"}, nil)
 
 	want := "<tool-1/open >"
 	if os.Getuid() != 0 { // these files are the user's own, unlike those in /etc
@@ -53,8 +69,25 @@ func TestGitSettingsLoseTheirCredentials(t *testing.T) {
 	const lfs = "[filter \"lfs\"]\r\n\tclean = git-lfs clean -- %f\r\n"
 	const core = "  [Core] autocrlf = input\n"
 	const secret = "[http \"https://a\"]\nextraHeader = secret\n[url \"https://a:secret@b\"]\ninsteadOf = b\n" +
-		"[coreutils]\nkey = secret\n"
-	if got := string(withoutGitCredentials("\ufeff" + lfs + secret + core + secret)); got != lfs+core {
+		"[coreutils]\nname = secret\n[core] [http]\nextraHeader = secret\n"
+	const inPlainSection = "#[http]\n ; extraHeader = secret\nremote = https://a:secret@b\n"
+	if got := string(withoutGitCredentials("\ufeff" + lfs + secret + core + inPlainSection + secret)); got != lfs+core {
 		t.Errorf("%q", got)
 	}
+}
+
+func TestMixedSettingsLoseTheirCredentials(t *testing.T) {
+	dir := publicDir(t)
+	const plain = "PATH=/a\nTOKENIZERS_PARALLELISM=false\nR_KEYRING_BACKEND=env\nextension=tokenizer\nA=b\\\n#c\n"
+	const secret = "GITHUB_PAT=a\r\n#OLD=a\nAWS_SECRET_ACCESS_KEY=a\\\nb\nPGPASSWORD=a\nmysqli.default_pw = a\n" +
+		"https_proxy=http://a:b@c\nsession.save_path = \"tcp://a?auth=b\"\n"
+	name := dir + "/site"
+	err := errors.Join(os.WriteFile(name, []byte(secret+plain+secret+"TZ=UTC"), 0o600), os.Chmod(name, 0o644),
+		os.Symlink(name, dir+"/link"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	usePatterns(t, []string{dir}, []string{dir + "/link"})
+	startShell(t).expect(`echo "<$(cat `+name+` | tr '\n' ' ')>"`, "<"+strings.ReplaceAll(plain, "\n", " ")+"TZ=UTC >")
 }
