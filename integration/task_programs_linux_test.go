@@ -35,6 +35,15 @@ func TestLargeModulesRunFromTheDrive(t *testing.T) {
 		touch go; dfsctl task wait $id || dfsctl task info $id`, 0, "m.wasm has changed since it was submitted")
 }
 
+func TestLargeBinariesRunFromTheirOwnPlace(t *testing.T) {
+	_, ann, _ := taskGroup(t)
+	ann.types("cd ann; cp /bin/bash shell; dfsctl run shell -- -c 'echo $0; exit 3'", 3, "./shell\n")
+	ann.types("cd ann; dfsctl run --each ./shell -- -c 'echo got $0' ::: a", 0, "got a")
+	ann.types("cd /; dfsctl run .$0/ann/shell -- -c 'readlink /proc/$$/exe; :'", 0, "/ann/shell\n")
+	ann.types("cd ann; dfsctl run --cached shell", 125, "a program may have at most")
+	ann.types("cd ann; dfsctl run /bin/bash", 125, "put it on the drive")
+}
+
 func TestScriptsOfOtherBatchSystems(t *testing.T) {
 	_, ann, _ := taskGroup(t)
 	ann.types(`cd ann; printf '#SBATCH --mem=4G -t 10\necho ${BASH_VERSION:+bash} $1\n' >job.sh

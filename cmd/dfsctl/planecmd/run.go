@@ -47,7 +47,7 @@ Other exit codes:
   130  somebody cancelled the task, or a task named by --after or --after-batch failed
 
 PROGRAM is a script or a WebAssembly module on this machine; run sends it to the peer that runs
-the task. A module of over 60 KiB must be on the drive, and stay unchanged until the task starts.
+the task. A module or binary of over 60 KiB must be on the drive, and stay unchanged until it starts.
 COMMAND is a program of the system on that peer, or one on the drive. If the current directory is on
 the drive, the task works in the same directory. Without --data, the first of these that lies in a
 mount chooses the peer to ask: the current directory, --input, --out, the program.

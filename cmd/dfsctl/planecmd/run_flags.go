@@ -139,7 +139,9 @@ func parseInto[T any](to *T, parse func(string) (T, error)) func(string) error {
 func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []string,
 	isCommand bool) (req control.TaskAsk, err error) {
 	file := args[0]
-	isCommand = isCommand && !x.namesModule(file)
+	// With --cached, a command would get the result of the program's earlier version.
+	isLargeBinary := !isCommand && !f.cached && x.namesLargeBinary(file)
+	isCommand = isLargeBinary || (isCommand && !x.namesModule(file))
 	if !isCommand {
 		f.req.Program, err = readProgram(file)
 		if err != nil {
@@ -179,6 +181,10 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 	if err == nil {
 		req.Program, err = x.referToModule(c, file, req.Program)
 		showModule(&req, req.Program)
+	}
+	if err == nil && isLargeBinary {
+		err = x.locateBinary(c, &req)
+		printNote(c, takenFlagNote(c, os.Args[1:], file, &req))
 	}
 	if !isCommand {
 		x.setScriptPath(c, &req, file)

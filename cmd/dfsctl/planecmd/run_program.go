@@ -6,7 +6,9 @@ import (
 	"errors"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -41,7 +43,7 @@ func tooLargeError(path string, program []byte) error {
 	switch {
 	case isModule(program):
 		command = name
-	case bytes.HasPrefix(program, []byte("#!")), bytes.HasPrefix(program, []byte("\x7fELF")):
+	case bytes.HasPrefix(program, []byte("#!")), bytes.HasPrefix(program, []byte(elfMagic)):
 		command = "-- " + name
 	case hasShellSuffix(path):
 		command = "-- bash " + name
@@ -95,6 +97,41 @@ func showModule(req *control.TaskAsk, program []byte) {
 	if ref, ok := wasmref.Decode(program); ok && req.Dir == "" && req.Out == "" && len(req.Inputs) == 0 {
 		req.Inputs = append(req.Inputs, ref.Path)
 	}
+}
+
+const elfMagic = "\x7fELF"
+
+// namesLargeBinary reports whether a file is a compiled program on the drive that is too large for the log. It is
+// submitted as a command.
+func (x *SubcommandFactory) namesLargeBinary(file string) bool {
+	head := readHead(file, plane.ProgramMax+1)
+	if len(head) <= plane.ProgramMax || !bytes.HasPrefix(head, []byte(elfMagic)) {
+		return false
+	}
+	target, err := filepath.EvalSymlinks(file)
+	return err == nil && x.isOnDrive(file) && x.isOnDrive(target)
+}
+
+// locateBinary replaces the first word of the command with the path under which the task finds that file. It comes
+// after all that selects the peer.
+func (x *SubcommandFactory) locateBinary(c *cobra.Command, req *control.TaskAsk) error {
+	binary, err := x.pathOnDrive(c, req, req.Command[0])
+	if err != nil {
+		return err
+	}
+
+	name := filepath.ToSlash(req.Command[0])
+	if req.Dir == "" || path.Join(".", req.Dir, name) != path.Join(".", binary) {
+		name = path.Join(req.Mount, binary)
+	} else if !strings.Contains(name, "/") {
+		name = "./" + name
+	}
+	req.Command = slices.Concat([]string{name}, req.Command[1:])
+
+	if req.Dir == "" { // the task needs a machine that has mounted the drive
+		req.Inputs = append(req.Inputs, binary)
+	}
+	return nil
 }
 
 func hasShellSuffix(name string) bool {
