@@ -6,13 +6,17 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
-// project is an entry of testdata/projects.txt.
+// project is an entry of testdata/projects.txt or scripts.txt.
 type project struct {
 	name, command string
 	files         []string // each begins with a line that has its name
@@ -21,27 +25,69 @@ type project struct {
 // The two meanings of a project's "run".
 const (
 	runInShell = `run() {
-	while case $1 in --env) export "$2"; shift ;; --network) ;; *) false ;; esac; do shift; done
+	while case $1 in --env) export "$2"; shift ;; --network | -i) ;; *) false ;; esac; do shift; done
 	if [ "$1" = -- ]; then shift; elif [ "$(head -c2 "$1")" != '#!' ]; then set -- python3 "$@"; fi
 	"$@"
 }`
 	runAsTask = `run() { "$0" run --timeout 5m "$@"; }`
 )
 
-// outcome creates the project in dir, and runs its command once alone, and then four times at once. It returns all
+// readProjects reads a file of testdata, which has at least so many projects.
+func readProjects(t *testing.T, file string, atLeast int) (projects []project) {
+	text, err := os.ReadFile(filepath.Join("testdata", file))
+	entries := strings.Split(string(text), "\n\n== ")[1:]
+	if err != nil || len(entries) < atLeast {
+		t.Fatalf("%d projects: %v", len(entries), err)
+	}
+
+	for _, entry := range entries {
+		parts := strings.Split(entry, "\n-- ")
+		p := project{files: parts[1:]}
+		p.name, p.command, _ = strings.Cut(parts[0], "\n")
+		projects = append(projects, p)
+	}
+	return projects
+}
+
+// projectSite is a place where projects run.
+type projectSite struct {
+	parent string   // of their directories
+	run    string   // runInShell or runAsTask
+	enter  []string // precedes each command, if parent is in other namespaces
+}
+
+func (s projectSite) shell(t *testing.T, lines string, args ...string) *exec.Cmd {
+	words := slices.Concat(s.enter, []string{"sh", "-c", lines}, args)
+	cmd := exec.Command(words[0], words[1:]...)
+	cmd.Env = []string{"PATH=/usr/bin:/bin", "LANG=C.UTF-8", "HOME=" + t.TempDir()}
+	return cmd
+}
+
+func (s projectSite) output(t *testing.T, lines string, args ...string) string {
+	out, err := s.shell(t, lines, args...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v: %s", lines, err, out)
+	}
+	return string(out)
+}
+
+var sandboxNote = regexp.MustCompile(`(?m)^note: this task runs with little or no sandbox.*\n`)
+
+// outcome creates the project at a site, and runs its command once alone, and then four times at once. It returns all
 // outputs, exit codes and files as a text.
-func (p project) outcome(t *testing.T, dir, run string) string {
+func (p project) outcome(t *testing.T, site projectSite) string {
+	dir := filepath.Join(site.parent, p.name)
 	for _, file := range p.files {
 		name, text, _ := strings.Cut(file, "\n")
-		harness.Shell(t, "/", `mkdir -p "${0%/*}"; printf '%s\n' "$1" >"$0"; chmod +x "$0"`, dir+"/"+name, text)
+		site.output(t, `mkdir -p "${0%/*}" && printf '%s\n' "$1" >"$0" && chmod +x "$0"`, dir+"/"+name, text)
 	}
+
 	var all strings.Builder
 	for _, numbers := range [][]string{{"0"}, {"1", "2", "3", "4"}} {
 		var started []*exec.Cmd
 		for _, n := range numbers {
-			cmd := exec.Command("sh", "-c", run+"\n"+p.command, harness.Program("dfsctl"))
-			cmd.Env = []string{"PATH=/usr/bin:/bin", "LANG=C.UTF-8", "HOME=" + t.TempDir(), "N=" + n}
-			cmd.Dir = dir
+			cmd := site.shell(t, `cd "$1"; `+site.run+"\n"+p.command, harness.Program("dfsctl"), dir)
+			cmd.Env = append(cmd.Env, "N="+n)
 			cmd.Stdout = new(bytes.Buffer)
 			cmd.Stderr = new(bytes.Buffer)
 			if err := cmd.Start(); err != nil {
@@ -49,16 +95,68 @@ func (p project) outcome(t *testing.T, dir, run string) string {
 			}
 			started = append(started, cmd)
 		}
-		for _, cmd := range started {
+		for _, cmd := range started { // Wait also waits for the background jobs of a shell, which share its streams
 			if err := cmd.Wait(); (err != nil) != strings.HasSuffix(p.name, "fails") {
-				t.Errorf("in %s: %v: %s", dir, err, cmd.Stderr)
+				t.Errorf("in %s: %v: %s%s", dir, err, cmd.Stdout, cmd.Stderr)
 			}
 			fmt.Fprintf(&all, "%v\n%serrors:\n%s", cmd.ProcessState, cmd.Stdout, cmd.Stderr)
 		}
 	}
-	all.WriteString(harness.Shell(t, dir, `find . \( -name __pycache__ -o -name scratch \) -prune -o \
-		-type f -printf '%m %p\n' -exec cksum {} + | sort`))
-	return strings.ReplaceAll(harness.WithoutWaits(all.String()), dir, "PROJECT")
+
+	all.WriteString(site.output(t, `cd "$0" && find . \( -name __pycache__ -o -name scratch \) -prune -o \
+		-type f -printf '%m %p\n' -exec cksum {} + | sort`, dir))
+	text := sandboxNote.ReplaceAllString(harness.WithoutWaits(all.String()), "")
+	return strings.ReplaceAll(text, dir, "PROJECT")
+}
+
+func compareWithShell(t *testing.T, projects []project, tasks projectSite) {
+	for _, p := range projects {
+		t.Run(p.name, func(t *testing.T) {
+			want := p.outcome(t, projectSite{parent: t.TempDir(), run: runInShell})
+			if got := p.outcome(t, tasks); got != want {
+				t.Errorf("as tasks:\n%s\nin a shell:\n%s", got, want)
+			}
+		})
+	}
+}
+
+func startSandboxSite(t *testing.T) projectSite {
+	return projectSite{parent: harness.Start(t, 2, harness.Options{}).Peer(1).Mount, run: runAsTask}
+}
+
+// startBareSite starts the peers of `make run` as on a machine that allows no user namespaces.
+func startBareSite(t *testing.T) projectSite {
+	harness.NeedFUSE(t)
+	testenv.Need(t, testenv.Mounts, testenv.UserNamespaces)
+	dir := t.TempDir()
+	log := filepath.Join(dir, "log")
+	dev := exec.Command("unshare", "--map-root-user", "--pid", "--kill-child", "--mount-proc", "sh", "-ec",
+		`exec >"$2" 2>&1; echo 0 >/proc/sys/user/max_user_namespaces
+		"$0" dev --peers 2 --trust-own-tasks --dir "$1"; exit`, harness.Program("dfsd"), dir+"/run", log)
+	dev.Env = append(os.Environ(), "DFS_NO_BEACON=true")
+	dev.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := dev.Start(); err != nil {
+		t.Fatal(err)
+	}
+
+	namespaces := fmt.Sprintf("/proc/%d/ns/", dev.Process.Pid)
+	site := projectSite{parent: dir + "/run/1/mnt", run: runAsTask, enter: []string{"nsenter", "--preserve-credentials",
+		"--user=" + namespaces + "user", "--mount=" + namespaces + "mnt", "--pid=" + namespaces + "pid_for_children"}}
+	t.Cleanup(func() {
+		if site.shell(t, `kill "$(cat "$0")"`, dir+"/run/dev.lock").Run() != nil {
+			dev.Process.Kill()
+		}
+		dev.Wait()
+	})
+
+	eventually(t, "the peers start without a sandbox", func() error {
+		said, _ := os.ReadFile(log)
+		if !bytes.Contains(said, []byte("Ctrl-C")) || !bytes.Contains(said, []byte("little or no sandbox")) {
+			return fmt.Errorf("dfsd dev said: %s", said)
+		}
+		return nil
+	})
+	return site
 }
 
 func TestProjectsRunAsInAShell(t *testing.T) {
@@ -69,23 +167,16 @@ func TestProjectsRunAsInAShell(t *testing.T) {
 	if exec.Command("/usr/bin/python3", "-c", "import numpy").Run() != nil {
 		harness.SkipOrFail(t, "NumPy is missing: apt-get install python3-numpy libopenblas0-pthread")
 	}
-	text, err := os.ReadFile("testdata/projects.txt")
-	entries := strings.Split(string(text), "\n\n== ")[1:]
-	if err != nil || len(entries) < 30 {
-		t.Fatalf("%d projects: %v", len(entries), err)
-	}
-	peer := harness.Start(t, 2, harness.Options{}).Peer(1)
-	for _, entry := range entries {
-		parts := strings.Split(entry, "\n-- ")
-		p := project{files: parts[1:]}
-		p.name, p.command, _ = strings.Cut(parts[0], "\n")
-		t.Run(p.name, func(t *testing.T) {
-			want := p.outcome(t, filepath.Join(t.TempDir(), p.name), runInShell)
-			if got := p.outcome(t, peer.Path(p.name), runAsTask); got != want {
-				t.Errorf("as tasks:\n%s\nin a shell:\n%s", got, want)
-			}
-		})
-	}
+	compareWithShell(t, readProjects(t, "projects.txt", 30), startSandboxSite(t))
+}
+
+func TestBatchScriptsRunAsInAShell(t *testing.T) {
+	harness.Together(t)
+	harness.NeedProgram(t, "git-lfs", "git-lfs")
+	harness.NeedProgram(t, "javac", "default-jdk-headless")
+	scripts := readProjects(t, "scripts.txt", 20)
+	t.Run("sandbox", func(t *testing.T) { compareWithShell(t, scripts, startSandboxSite(t)) })
+	t.Run("bare", func(t *testing.T) { compareWithShell(t, scripts, startBareSite(t)) })
 }
 
 // Each way to submit a script tells it where it lies. Equal scripts in two folders share no cached result.
