@@ -13,10 +13,12 @@ import (
 
 // flagsBySlurmOption has the flags of "dfsctl run" that match options of sbatch.
 var flagsBySlurmOption = map[string]string{
+	"--cpus-per-task": "--cpus", "-c": "--cpus",
 	"--mem": "--memory", "--mem-per-cpu": "--memory",
 	"--time": "--timeout", "-t": "--timeout",
 	"--array": "--array", "-a": "--array",
-	"--dependency": "--after", "-d": "--after",
+	"--output": "--log", "-o": "--log", "--error": "--log", "-e": "--log",
+	"--dependency": "--after or --after-batch", "-d": "--after or --after-batch",
 	"--nodelist": "--peer", "-w": "--peer",
 	"--licenses": "--claim", "-L": "--claim",
 	"--nice": "--priority", "--priority": "--priority",
