@@ -26,7 +26,7 @@ const (
 
 // pausePerOpenTask paces the questions for ended tasks. Each question makes the peer read all open tasks of the batch,
 // so a question after every end would cost as much as the tasks themselves.
-const pausePerOpenTask = 400 * time.Microsecond
+const pausePerOpenTask = time.Millisecond
 
 // batchTaskOutcome is the fate of one task.
 type batchTaskOutcome struct {
