@@ -46,7 +46,7 @@ def main():
         if i % 100000 == 0:
             print(i)
 `)
-	const needsMore = "MiB of memory free, the task may need 104857600\n"
+	const needsMore = "MiB of memory for tasks, and the task needs 104857600\n"
 
 	for _, x := range []struct {
 		name string
@@ -76,10 +76,12 @@ def main():
 		a.Wait()
 
 		said := noPython.ReplaceAllString(a.errs.text.String(), "")
+		wantLines := 3 // that it waits, that it fits no peer, and what the peer has
 		if x.args == nil {
 			said = withoutMachineNotes(said, began)
+			wantLines = 0
 		}
-		if code := a.ProcessState.ExitCode(); code != x.code || strings.Count(said, "\n") != len(x.args) {
+		if code := a.ProcessState.ExitCode(); code != x.code || strings.Count(said, "\n") != wantLines {
 			t.Errorf("%s: exit code %d: %s", x.name, code, said)
 		}
 		until(t, func() bool { _, out, _ := s.ctl("task", "list"); return strings.HasPrefix(out, "0 tasks ") })

@@ -31,14 +31,10 @@ func setTaskCPUs(c *Config, s string) error {
 }
 
 func setTaskMemory(c *Config, s string) (err error) {
-	if s == "all" {
-		c.TaskLimits.Memory = 0
-		return nil
-	}
 	c.TaskLimits.Memory, err = human.ParseSize(s)
-	if err == nil && c.TaskLimits.Memory < 1<<20 {
+	if err == nil && c.TaskLimits.Memory > 0 && c.TaskLimits.Memory < 1<<20 {
 		return cli.Hint(fault.New("task-memory", fault.Invalid, "%d bytes are less than 1 MiB", c.TaskLimits.Memory),
-			"write a size such as 8G, or all; to take no tasks, set task-cpus to 0")
+			"give it a unit, such as 8G, or 0 for no limit")
 	}
 	return err
 }
