@@ -26,7 +26,7 @@ func (s *Service) registerLimits(mux *http.ServeMux) {
 // proposeRedacted proposes the op of confidential tasks, whose whole specs are given. The op tells only their sizes.
 // Below level.WayBack memory is not reserved, so the op does not tell that either.
 func (s *taskSubmitter) proposeRedacted(ctx context.Context, op *plane.Submit, whole []plane.Spec) (Submitted, error) {
-	if !slices.ContainsFunc(whole, func(spec plane.Spec) bool { return spec.CPUs > 0 || spec.Memory > 0 }) {
+	if !slices.ContainsFunc(whole, func(spec plane.Spec) bool { return spec.NeedsWayBack() || spec.Memory > 0 }) {
 		return s.propose(ctx, op)
 	}
 
@@ -38,8 +38,8 @@ func (s *taskSubmitter) proposeRedacted(ctx context.Context, op *plane.Submit, w
 	}
 
 	doc, err := s.propose(ctx, &sized)
-	hasCPUs := slices.ContainsFunc(whole, func(spec plane.Spec) bool { return spec.CPUs > 0 })
-	if fault.KindOf(err) == fault.Unsupported && !hasCPUs {
+	needsLevel := slices.ContainsFunc(whole, func(spec plane.Spec) bool { return spec.NeedsWayBack() })
+	if fault.KindOf(err) == fault.Unsupported && !needsLevel {
 		return s.propose(ctx, op)
 	}
 	return doc, err
