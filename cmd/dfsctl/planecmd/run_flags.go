@@ -174,7 +174,7 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 	if c.Flags().Changed("cached") {
 		req.Cached = &f.cached
 	}
-	joinStreams(c, &req, f.logFile != "")
+	joinStreams(c, &req)
 
 	err = f.setPaths(x, c, &req)
 	x.choosePeerByFile(c, file)

@@ -15,9 +15,10 @@ import (
 // joinStreams gives a task one pipe for standard output and error if the caller has one file for both, as after 2>&1.
 // Nothing else keeps the order of the lines. A task keeps both streams if its output is meant for a later command.
 // But a detached task with a log is read in that one file.
-func joinStreams(c *cobra.Command, req *control.TaskAsk, hasLog bool) {
+func joinStreams(c *cobra.Command, req *control.TaskAsk) {
 	detached, _ := c.Flags().GetBool("detach") // false for a command without that flag
 	isShownAgain := detached || trustsCache(req) || req.Key != ""
+	hasLog := c.Flags().Changed("log")
 	if (detached && hasLog) || (!isShownAgain && !cli.WantsJSON(c) && hasOneOutputFile(c)) {
 		req.Env = append(req.Env, plane.RunOptions{OneStream: true}.Variables(nil)...)
 	}

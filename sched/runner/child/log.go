@@ -9,6 +9,7 @@ import (
 	"path"
 	"syscall"
 
+	"dfs/net/fault/oserr"
 	"dfs/sched/runner/files"
 	"dfs/sched/runner/protocol"
 )
@@ -44,7 +45,7 @@ func openLog(name string, tree *files.BindTree) (*os.File, error) {
 
 	// Without O_NONBLOCK, the call would wait for the reader of a named pipe.
 	f, err := p.Root.OpenFile(p.Name, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o666)
-	if errors.Is(err, syscall.ENXIO) {
+	if oserr.Is(err, syscall.ENXIO) {
 		return nil, errNotRegular
 	}
 	if err != nil {
