@@ -38,7 +38,7 @@ type Service struct {
 	outputs   *outputHandler
 	feeder    *stdinFeeder
 	signals   *signalSender
-	setLimits func(worker.Limits) // nil: this peer runs no tasks
+	worker    *worker.Worker // nil: this peer runs no tasks
 }
 
 // New makes a Service on a link.Daemon or a link.Log; logger may be nil. Calls that wait need Run.
@@ -81,7 +81,7 @@ func (s *Service) Work(w *worker.Worker) {
 	s.submitter.idMapping = w.IDs()
 	s.submitter.checkReadable = w.Readable
 	s.submitter.abilities = w.Abilities
-	s.setLimits = w.SetLimits
+	s.worker = w
 	s.trust = w.Trust()
 	s.feeder.trust = w.Trust()
 	s.outputs.taskIO = w

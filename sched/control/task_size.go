@@ -14,11 +14,11 @@ import (
 
 // registerLimits adds the verb by which `dfsd up` passes on the settings task-cpus and task-memory.
 func (s *Service) registerLimits(mux *http.ServeMux) {
-	if s.setLimits == nil {
+	if s.worker == nil {
 		return
 	}
 	handle(mux, "worker/limits", func(_ context.Context, limits worker.Limits) (Done, error) {
-		s.setLimits(limits)
+		s.worker.SetLimits(limits)
 		return Done{Schema: Schema}, nil
 	})
 }
