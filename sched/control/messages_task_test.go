@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/level"
 	"dfs/sched/plane"
+	"dfs/sched/plane/link/linktest"
 	"dfs/sched/worker"
 )
 
@@ -68,5 +70,20 @@ func TestLongTimeoutsAreTheOnlyLimit(t *testing.T) {
 	x := must[plane.Task](t)(s.tasks.find(t.Context(), answer["id"].(string)))
 	if time.Duration(x.Timeout) != 2*time.Hour || time.Duration(x.CPU) != Unlimited {
 		t.Errorf("%+v", x.Spec)
+	}
+}
+
+func TestTasksOfTheProtocolHaveSizes(t *testing.T) {
+	cluster := linktest.New(t)
+	cluster.RaiseLevel(level.WayBack)
+	s := serve(t, cluster.Peer("host-a"))
+	g := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
+
+	request := heardBy(g, `{"type": "CPU_TASK", "program": "x", "wait": false, "cpus": 3, "memory": 268435456}`)
+	answer := must[map[string]any](t)(g.dispatch(t.Context(), request))
+
+	task := must[plane.Task](t)(s.tasks.find(t.Context(), answer["id"].(string)))
+	if task.CPUs != 3 || task.Memory != 256<<20 {
+		t.Errorf("the task has %d CPUs and %d bytes", task.CPUs, task.Memory)
 	}
 }
