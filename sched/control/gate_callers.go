@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/net/fault"
@@ -26,6 +27,7 @@ type clientSessionTable struct {
 	log       stateClient
 	sessions  *sessionRenewer
 	processes *processHandler
+	holds     *atomic.Uint64 // Service.gateHolds
 
 	mu            sync.Mutex
 	callersByName map[string]*clientSessionState // the processes that open connections have named
@@ -50,7 +52,7 @@ type clientConnState struct {
 }
 
 func newClientSessionTable(s *Service) *clientSessionTable {
-	return &clientSessionTable{log: s.log, sessions: s.sessions, processes: s.processes,
+	return &clientSessionTable{log: s.log, sessions: s.sessions, processes: s.processes, holds: &s.gateHolds,
 		callersByName: map[string]*clientSessionState{}}
 }
 
@@ -90,6 +92,7 @@ func (x *clientConnState) callerNamed(name string) (*clientSessionState, error) 
 
 // session returns the session of a caller.
 func (x *clientConnState) session(ctx context.Context, name string) (uint64, error) {
+	x.table.holds.Add(1)
 	caller, err := x.callerNamed(name)
 	if err != nil {
 		return 0, err
@@ -181,6 +184,7 @@ func (f *jsonRequestFieldReader) caller() string {
 // that field, the lifetime of the caller's session.
 func (f *jsonRequestFieldReader) hold(ctx context.Context, caller string) (Hold, error) {
 	if ttl := f.seconds("hold"); ttl > 0 && f.err == nil {
+		f.conn.table.holds.Add(1)
 		return Hold{TTL: ttl, Owner: caller}, nil
 	}
 	if f.err != nil {

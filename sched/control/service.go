@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"sync"
+	"sync/atomic"
 
 	"dfs/cluster/admin"
 	"dfs/sched/plane/link"
@@ -22,6 +23,8 @@ type Service struct {
 	sessions *sessionRenewer
 	audit    *auditLog
 	trust    *trust.Client // see worker.Options
+
+	gateHolds atomic.Uint64 // counts the requests for permits, messages and claims over the JSON protocol
 
 	keys       *kvHandler
 	semaphores *semaphoreHandler

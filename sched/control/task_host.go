@@ -45,8 +45,13 @@ func (s *Service) NewHost(job worker.Job) *Host {
 	if job.SaveCheckpoint == nil {
 		job.SaveCheckpoint = job.Keep
 	}
-	return &Host{service: s, job: job, hold: Hold{PID: os.Getpid(), Owner: "task " + job.ID},
-		grantTokens: map[string][]uint64{}, use: hostUse{receipts: map[uint64]bool{}}}
+	return &Host{
+		service:     s,
+		job:         job,
+		hold:        Hold{PID: os.Getpid(), Owner: "task " + job.ID},
+		grantTokens: map[string][]uint64{},
+		use:         hostUse{receipts: map[uint64]bool{}, gateHoldsBefore: s.gateHolds.Load()},
+	}
 }
 
 // Close gives back the grants and messages that the program holds.

@@ -11,6 +11,8 @@ type hostUse struct {
 	receipts map[uint64]bool // of the unacknowledged messages; only calls use it
 	holds    atomic.Bool
 	lostCall atomic.Bool
+
+	gateHoldsBefore uint64 // Service.gateHolds when the attempt began
 }
 
 func (u *hostUse) begin(call string) {
@@ -34,7 +36,11 @@ func (u *hostUse) end(err error, grantTokens map[string][]uint64) {
 }
 
 // HoldsGrants reports whether the program has permits or messages, or waits for some. It may be called during a call.
-func (h *Host) HoldsGrants() bool { return h.use.holds.Load() }
+func (h *Host) HoldsGrants() bool {
+	// The gate cannot tell which task a client belongs to, so each one that can reach it may be the holder.
+	mayHoldAtGate := h.job.Task.Network && h.service.gateHolds.Load() != h.use.gateHoldsBefore
+	return h.use.holds.Load() || mayHoldAtGate
+}
 
 // LostCall reports whether the program's last call has failed for want of the cluster. It may be called during a call.
 func (h *Host) LostCall() bool { return h.use.lostCall.Load() }

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"encoding/json"
 	"testing"
 
 	"dfs/sched/plane"
@@ -38,4 +39,27 @@ func TestAHostKnowsItsGrantsAndLostCalls(t *testing.T) {
 	call("kv.set", `{"key": "k", "value": 1}`, false, true)
 	peer.Cut(false)
 	call("kv.set", `{"key": "k", "value": 1}`, false, false)
+}
+
+func TestATaskWithANetworkMayHoldTheGrantsOfTheGate(t *testing.T) {
+	for _, fields := range []map[string]any{{}, {"process": "ann"}, {"hold": json.Number("30")}} {
+		service := New(linktest.New(t).Peer("host-a"), nil)
+		job := worker.Job{ID: "1.2"}
+		offline := service.NewHost(job)
+		job.Task.Network = true
+		online := service.NewHost(job)
+		if online.HoldsGrants() {
+			t.Error("a task holds grants before any client has asked for one")
+		}
+
+		request := &jsonRequestFieldReader{values: fields, conn: newClientSessionTable(service).newConnState("a", "b")}
+		if _, err := request.hold(t.Context(), request.caller()); err != nil {
+			t.Fatal(err)
+		}
+		later := service.NewHost(job)
+		if !online.HoldsGrants() || offline.HoldsGrants() || later.HoldsGrants() {
+			t.Errorf("%v: holds grants with a network: %v, without: %v, after a later start: %v", fields,
+				online.HoldsGrants(), offline.HoldsGrants(), later.HoldsGrants())
+		}
+	}
 }
