@@ -160,6 +160,7 @@ func (w *Worker) recordExtensionsLocked(r renewal) {
 func (w *Worker) reviewAttempts(ctx context.Context, session uint64) bool {
 	w.mu.Lock()
 	lapsed := w.outage.lapsed
+	isOutdated := w.clock() >= w.expiryLocked()-freezeMargin
 	attempts := slices.Collect(maps.Values(w.attempts)) // later ones may be missing from the list below
 	needsMount := slices.ContainsFunc(attempts, func(a *localAttempt) bool {
 		return a.outage.seesDrive && !a.givingBack && !a.isDone()
@@ -171,6 +172,10 @@ func (w *Worker) reviewAttempts(ctx context.Context, session uint64) bool {
 
 	w.slots.halt() // this process may have been too slow to do it
 	w.opts.Deadline(0)
+	if isOutdated { // the renewal was sent during the outage, so the session would lapse again at once
+		return false
+	}
+
 	mountHarmed := false
 	if needsMount {
 		var known bool
@@ -187,22 +192,27 @@ func (w *Worker) reviewAttempts(ctx context.Context, session uint64) bool {
 		return false
 	}
 
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.session != session {
-		return true
-	}
 	for _, a := range attempts {
 		isListed := slices.ContainsFunc(reply.Attempts, func(l plane.Attempt) bool { return l.Token == a.Token })
-		w.reviewAttemptLocked(a, isListed, mountHarmed)
+		if risk := w.reviewAttempt(a, isListed, mountHarmed); risk != "" {
+			fmt.Fprintf(a.outage.output.Writer(Stderr), "dfs: note: while %s was cut off, %s\n", a.Peer, risk)
+		}
 	}
-	w.outage.lapsed = false
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.session == session {
+		w.outage.lapsed = false
+	}
 	return true
 }
 
-func (w *Worker) reviewAttemptLocked(a *localAttempt, isListed, mountHarmed bool) {
-	if a.isDone() || a.reportingFinish.Load() {
-		return
+// reviewAttempt kills a program that must not continue. If one continues although it is harmed, the result says how.
+func (w *Worker) reviewAttempt(a *localAttempt, isListed, mountHarmed bool) (risk string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if a.Session != w.session || a.isDone() || a.reportingFinish.Load() {
+		return ""
 	}
 
 	harm := ""
@@ -223,11 +233,12 @@ func (w *Worker) reviewAttemptLocked(a *localAttempt, isListed, mountHarmed bool
 		w.opts.Logger.Info("a task continues after an outage", "task", a.ID)
 	case a.outage.isLast:
 		w.opts.Logger.Warn("a task that cannot start again continues after an outage", "task", a.ID, "risk", harm)
-		fmt.Fprintf(a.outage.output.Writer(Stderr), "dfs: note: while %s was cut off, %s\n", a.Peer, harm)
+		return harm
 	default:
 		w.opts.Logger.Warn("a task starts again after an outage", "task", a.ID, "why", harm)
 		w.killFrozenLocked(a)
 	}
+	return ""
 }
 
 // killFrozenLocked kills a halted program, and hands its task over. The program is not thawed meanwhile.

@@ -21,6 +21,7 @@ import (
 type outageHost struct {
 	*host
 	refuses atomic.Bool // as below the level, or before a sleep
+	stalls  atomic.Bool // proposals wait, as they do for a leader
 
 	mu     sync.Mutex
 	health link.MountHealth
@@ -28,10 +29,13 @@ type outageHost struct {
 
 type refusingDaemon struct {
 	link.Daemon
-	refuses *atomic.Bool
+	refuses, stalls *atomic.Bool
 }
 
 func (d refusingDaemon) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+	for d.stalls.Load() && ctx.Err() == nil {
+		clock.Sleep(ctx, retryDelay)
+	}
 	if _, extends := op.(*plane.ExtendAttempts); extends && d.refuses.Load() {
 		return plane.Result{}, fault.Unsupported
 	}
@@ -65,7 +69,7 @@ func newOutageLab(t *testing.T, n int, addedAge time.Duration) (l *lab, hosts []
 			opts.Slots = 4
 			opts.Launcher = slowKiller{h.m}
 			opts.AddedAge = addedAge
-			opts.Daemon = refusingDaemon{h.log, &o.refuses}
+			opts.Daemon = refusingDaemon{h.log, &o.refuses, &o.stalls}
 			opts.MountHealth = func(context.Context, bool) (link.MountHealth, error) {
 				o.mu.Lock()
 				defer o.mu.Unlock()
@@ -250,16 +254,47 @@ func playHarm(t *testing.T, harm func(*link.MountHealth), isHarmful bool) {
 	l.wantAttempt(id+1, 1)
 	l.wantAttempt(id+2, 1)
 	l.wantAttempt(id+3, 2)
-	pieces, _, _, err := h.worker.Read(t.Context(), id+1, 1, 0)
+	if stderr := h.readStderr(t, id+1); strings.Contains(stderr, "was cut off") != isHarmful {
+		t.Errorf("standard error of the task that cannot start again: %q", stderr)
+	}
+}
+
+// The renewal that ends an outage was often sent at its beginning, so its time is over when it is answered.
+func TestOneOutageGivesOneNote(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		l, hosts := newOutageLab(t, 1, day)
+		h := hosts[0]
+		id := l.submit(sleepOnce(day))
+		time.Sleep(5 * time.Second)
+
+		h.stalls.Store(true)
+		time.Sleep(20 * time.Second)
+		h.changeMount(func(m *link.MountHealth) { m.Failures++ })
+		h.stalls.Store(false)
+		time.Sleep(5 * time.Second)
+
+		l.wantAttempt(id, 1)
+		if stderr := h.readStderr(t, id); strings.Count(stderr, "was cut off") != 1 {
+			t.Errorf("standard error: %q", stderr)
+		}
+	})
+}
+
+// readStderr returns the standard error of the first attempt of a task.
+func (h *outageHost) readStderr(t *testing.T, id uint64) string {
+	t.Helper()
+	pieces, _, _, err := h.worker.Read(t.Context(), id, 1, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	var stderr strings.Builder
 	for _, p := range pieces {
 		if p.Stream == Stderr {
 			stderr.Write(p.Data)
 		}
 	}
-	if err != nil || strings.Contains(stderr.String(), "was cut off") != isHarmful {
-		t.Errorf("standard error of the task that cannot start again: %q, %v", &stderr, err)
-	}
+	return stderr.String()
 }
 
 // HoldsGrants implements ControlPlaneUser.
