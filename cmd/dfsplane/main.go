@@ -8,6 +8,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -25,6 +26,7 @@ import (
 	"dfs/cluster/identity/keylock"
 	"dfs/cluster/people"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/human"
 	"dfs/cmd/internal/peerconf"
 	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
@@ -183,6 +185,11 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	}
 	server.Lock = settings.lockKey
 
+	addedAge, err := human.ParseDuration(cmp.Or(os.Getenv("DFS_ADDED_TASK_AGE"), "0s")) // only tests set it
+	if err != nil {
+		return fault.Wrap("DFS_ADDED_TASK_AGE", err)
+	}
+
 	deadline, err := newDeadline()
 	if err != nil {
 		logger.Warn("programs would go on if this process hung", "err", err)
@@ -207,7 +214,6 @@ func run(ctx context.Context, settings sidecarSettings) error {
 		})
 	}
 
-	addedAge, _ := time.ParseDuration(os.Getenv("DFS_ADDED_TASK_AGE")) // only tests set it
 	taskWorker := worker.New(worker.Options{
 		Daemon: link.CombineOps(link.Dial(data)), Launcher: launcher, Trust: registry,
 		Dir: filepath.Join(data, "tasks"), Mount: findMount, Gate: server.Addr, Logger: logger, IDs: settings.ids,
