@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cmd/dfsd/upsocket"
 	"dfs/integration/harness"
 )
 
@@ -129,24 +130,35 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	}
 }
 
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
+
 // A reload names its jobs and gives them their grace, and config set can wait for them instead.
 func TestAReloadAndItsJobs(t *testing.T) {
 	harness.Together(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
-	const script = `[ -e "$1/saved" ] || trap 'sleep 6; echo >"$1/saved"; exit 1' TERM
+	const script = `save() { sleep 6; until [ -e "$1/named" ]; do sleep 0.1; done; echo >"$1/saved"; exit 1; }
+[ -e "$1/saved" ] || trap 'save "$1"' TERM
 echo a >>"$1/started"; echo b >>"$1/started"; while [ ! -e "$1/stop" ]; do sleep 0.1; done`
 	id := begin(p, "--grace", "30s", "--input", p.Path(), "--", "sh", "-c", script, "sh", p.Path())
 	awaitLines(t, p.Path("started"), 1)
 
-	out, code := p.Dfsd("reload")
-	if _, err := os.Stat(p.Path("saved")); err != nil || code != 0 || !strings.Contains(out, "tasks: "+id+" (") {
-		t.Fatalf("%v; reload ends with %d: %s", err, code, out)
+	// The job saves its work only after the reload has named it.
+	var printed strings.Builder
+	err := upsocket.Reload(t.Context(), writerFunc(func(b []byte) (int, error) {
+		printed.Write(b)
+		return len(b), os.WriteFile(p.Path("named"), nil, 0o644)
+	}), p.Data)
+	_, statErr := os.Stat(p.Path("saved"))
+	if err := errors.Join(err, statErr); err != nil || strings.Count(printed.String(), "tasks: "+id+" (") != 1 {
+		t.Fatalf("%v; reload prints: %s", err, &printed)
 	}
 	awaitLines(t, p.Path("started"), 3)
 
 	stop := time.AfterFunc(3*time.Second, func() { os.WriteFile(p.Path("stop"), nil, 0o644) })
 	defer stop.Stop()
-	out, code = p.Dfsd("config", "set", "--wait", "repair-rate", "50M")
+	out, code := p.Dfsd("config", "set", "--wait", "repair-rate", "50M")
 	var x task
 	p.CtlJSON(&x, "task", "info", id)
 	if code != 0 || x.State != "done" || strings.Contains(out, "restarting") || !strings.Contains(out, "reloaded") {

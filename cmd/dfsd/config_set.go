@@ -105,7 +105,9 @@ func changeConfig(c *cobra.Command, change peerconf.SettingsChange) error {
 
 	// A running peer stores the change itself, because only it knows its flags and variables.
 	if isAnswering {
+		finishWatch := upsocket.WatchRestartedJobs(ctx, c.OutOrStdout(), dataDir, req.Reload)
 		err = peerconf.UpClient(dataDir).PostJSON(ctx, "set", req, &outcome)
+		finishWatch(outcome.Jobs)
 	} else {
 		outcome, err = changeStoppedPeer(ctx, dataDir, change)
 	}
@@ -119,7 +121,6 @@ func changeConfig(c *cobra.Command, change peerconf.SettingsChange) error {
 		fmt.Fprintf(&effect, "a restart is needed, because %s\nnext: %s\n", outcome.Restart,
 			peerdir.RemountHint(dataDir))
 	case outcome.Reloads:
-		upsocket.PrintRestartedJobs(c.OutOrStdout(), outcome.Jobs)
 		err = upsocket.AwaitReload(ctx, &effect, dataDir, req.Reload)
 	default:
 		effect.WriteString("this is in effect already\n")

@@ -5,22 +5,26 @@ import (
 	"net/http"
 
 	"dfs/net/localrpc"
+	"dfs/sched/control"
 	"dfs/sched/worker"
 )
 
 // addReloadRoutes adds the verbs with which dfsd prepares a reload. Only the owner's socket has them.
 func addReloadRoutes(mux *http.ServeMux, w *worker.Worker) {
-	handle := func(verb string, answer func(context.Context) []string) {
+	handle := func(verb string, answer func(context.Context) any) {
 		mux.HandleFunc("POST /v1/"+verb, func(out http.ResponseWriter, r *http.Request) {
-			var jobs []string
+			var doc any
 			_, err := localrpc.ReadRequest(out, r, verb, 1<<10, &struct{}{})
 			if err == nil {
-				jobs = answer(r.Context())
+				doc = answer(r.Context())
 			}
-			localrpc.WriteReply(out, jobs, err)
+			localrpc.WriteReply(out, doc, err)
 		})
 	}
 
-	handle(worker.StopForReloadVerb, w.StopForReload)
-	handle(worker.PauseTakingVerb, func(context.Context) []string { return w.PauseTaking() })
+	handle(worker.StopForReloadVerb, func(ctx context.Context) any {
+		w.StopForReload(ctx)
+		return control.Done{}
+	})
+	handle(worker.PauseTakingVerb, func(context.Context) any { return w.PauseTaking() })
 }

@@ -16,20 +16,19 @@ const (
 	pauseLength    = 15 * time.Second // of PauseTaking; enough for a reload to begin
 )
 
-// Verbs of the sidecar's socket for the methods below. They have no request, and answer with a list of names.
+// Verbs of the sidecar's socket for the methods below. They have no request.
 const (
 	StopForReloadVerb = "worker/stop"
 	PauseTakingVerb   = "worker/pause"
 )
 
 // StopForReload ends all attempts, and waits for their programs. Unlike a shutdown, it honours a task's own grace.
-// The worker takes no tasks afterwards. The result names the jobs for people.
-func (w *Worker) StopForReload(ctx context.Context) (jobs []string) {
+// The worker takes no tasks afterwards.
+func (w *Worker) StopForReload(ctx context.Context) {
 	w.announceShutdown(ctx)
 
 	w.mu.Lock()
 	w.isReloading = true
-	jobs = w.jobNamesLocked()
 	attempts := slices.Collect(maps.Values(w.attempts))
 	longest := time.Duration(0)
 	for _, a := range attempts {
@@ -50,7 +49,6 @@ func (w *Worker) StopForReload(ctx context.Context) (jobs []string) {
 			clock.Sleep(ctx, stepPauseMin)
 		}
 	}
-	return jobs
 }
 
 // PauseTaking lets the worker take no tasks for some seconds, and names the jobs that it still has. The pause ends by

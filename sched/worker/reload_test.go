@@ -29,10 +29,10 @@ func TestOnlyAReloadHonoursTheGrace(t *testing.T) {
 
 			begun := time.Now()
 			if c.reloads {
-				jobs := h.worker.StopForReload(t.Context())
-				if !slices.Equal(jobs, []string{fmt.Sprint(id, " (linger)")}) {
+				if jobs := h.worker.PauseTaking(); !slices.Equal(jobs, []string{fmt.Sprint(id, " (linger)")}) {
 					t.Errorf("the jobs are %q", jobs)
 				}
+				h.worker.StopForReload(t.Context())
 			}
 			h.stop()
 			if took := time.Since(begun).Round(time.Second); took != c.want {

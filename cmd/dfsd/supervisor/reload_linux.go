@@ -60,11 +60,18 @@ type reloader struct {
 	flags       []string       // the settings on the command line
 	inherited   reloadHandover // of the reload that has started this program; zero: none has
 
+	endingJobs    atomic.Pointer[reloadJobs] // of the last reload that had tasks
 	pendingReload atomic.Pointer[upsocket.ReloadRequest]
 	// that pendingReload puts into effect; written before it
 	edits       peerconf.FileEdits
 	failure     atomic.Pointer[upsocket.ReloadRollbackReason] // of the last daemon that has reported one
 	revertCause atomic.Pointer[error]                         // why the daemon runs with inherited.Config
+}
+
+// reloadJobs names the tasks that a reload ends.
+type reloadJobs struct {
+	reload upsocket.ReloadRequest
+	names  string
 }
 
 func newReloader(s *Supervisor, c *cobra.Command) *reloader {
@@ -98,6 +105,12 @@ func (r *reloader) addRoutes(ctx context.Context, mux *http.ServeMux) {
 		}
 		return begun, err
 	})
+	handle(mux, "jobs", func(_ context.Context, req upsocket.ReloadRequest) (begun upsocket.ReloadBegun, _ error) {
+		if jobs := r.endingJobs.Load(); jobs != nil && jobs.reload == req {
+			begun.Jobs = jobs.names
+		}
+		return begun, nil
+	})
 	handle(mux, "reloaded", r.awaitOutcome)
 	handle(mux, "failed", func(_ context.Context, f upsocket.ReloadRollbackReason) (struct{}, error) {
 		r.failure.Store(&f)
@@ -119,12 +132,13 @@ func (r *reloader) begin(
 		return "", err
 	}
 
-	jobs = upsocket.StopJobs(ctx, s.cfg.Data)
+	upsocket.StopJobs(ctx, s.cfg.Data, func(names string) {
+		jobs = names
+		r.endingJobs.Store(&reloadJobs{req, names})
+		s.log.Info("restarting tasks for a reload", "tasks", names)
+	})
 	if ctx.Err() != nil {
 		return "", fault.New("reload", fault.Busy, "the peer is stopping")
-	}
-	if jobs != "" {
-		s.log.Info("restarting tasks for a reload", "tasks", jobs)
 	}
 
 	// If the reload is refused from here on, the clients run again. After their final end, start does nothing.

@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 	"time"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/sched/control"
@@ -29,19 +31,20 @@ func listJobs(jobs []string) string {
 	return cli.Printable(text)
 }
 
-// StopJobs ends the tasks of the peer in data for a reload, and names them. The caller must then end the sidecar, which
-// also ends the tasks if this request has failed.
-func StopJobs(ctx context.Context, data string) string {
+// StopJobs ends the tasks of the peer in data for a reload. If there are any, it first passes their names to announce.
+// The caller must then end the sidecar, which also ends the tasks if this request has failed.
+func StopJobs(ctx context.Context, data string, announce func(jobs string)) {
 	ctx, cancel := context.WithTimeout(ctx, worker.ReloadGraceMax+RequestTimeout)
 	defer cancel()
 
 	// A sidecar that hangs would otherwise hold the reload up for the longest grace.
 	jobs, _ := pauseTaking(ctx, data)
 	if len(jobs) == 0 {
-		return ""
+		return
 	}
-	_ = control.NewClient(data).Ask(ctx, worker.StopForReloadVerb, struct{}{}, &jobs)
-	return listJobs(jobs)
+
+	announce(listJobs(jobs))
+	_ = control.NewClient(data).Ask(ctx, worker.StopForReloadVerb, struct{}{}, &control.Done{})
 }
 
 func pauseTaking(ctx context.Context, data string) (jobs []string, err error) {
@@ -51,8 +54,29 @@ func pauseTaking(ctx context.Context, data string) (jobs []string, err error) {
 	return jobs, err
 }
 
-// PrintRestartedJobs prints a result of StopJobs.
-func PrintRestartedJobs(out io.Writer, jobs string) {
+// WatchRestartedJobs prints the tasks that a reload ends, without waiting for their grace. Call finish with the Jobs
+// of the answer to req, because a quick reload begins between two polls.
+func WatchRestartedJobs(ctx context.Context, out io.Writer, data string, req ReloadRequest) (finish func(jobs string)) {
+	ctx, cancel := context.WithCancel(ctx)
+	var begun ReloadBegun
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		for begun.Jobs == "" && clock.Sleep(ctx, ReadyPollInterval) {
+			_ = peerconf.UpClient(data).PostJSON(ctx, "jobs", req, &begun) // older versions lack the verb
+		}
+		printRestartedJobs(out, begun.Jobs)
+	})
+
+	return func(jobs string) {
+		cancel()
+		watcher.Wait()
+		if begun.Jobs == "" {
+			printRestartedJobs(out, jobs)
+		}
+	}
+}
+
+func printRestartedJobs(out io.Writer, jobs string) {
 	if jobs != "" {
 		fmt.Fprintf(out, "restarting tasks: %s\n", jobs)
 	}
@@ -67,7 +91,8 @@ func AwaitJobs(ctx context.Context, progress io.Writer, data string) error {
 		case errors.Is(err, fault.Unreachable): // no task runs without a sidecar
 			return nil
 		case err != nil:
-			return cli.Hint(fault.Wrap("wait for tasks", err), "nothing was changed; try again, or without --wait")
+			return cli.Hint(fault.Wrap("wait for tasks", err),
+				"nothing was changed; try again, or without --wait, which a running peer of 0.8.0 or older lacks")
 		case len(jobs) == 0 && wasIdle: // the first answer lacks a task that was just being taken
 			return nil
 		case len(jobs) > 0 && !announced:

@@ -23,7 +23,7 @@ type ReloadRequest struct{ ID int64 }
 
 // ReloadBegun is the answer to a ReloadRequest.
 type ReloadBegun struct {
-	Jobs string // names the tasks that the reload has ended
+	Jobs string // names the tasks that the reload ends
 }
 
 // ReloadOutcome is the answer of the new `dfsd up`.
@@ -53,12 +53,15 @@ func Reload(ctx context.Context, out io.Writer, data string) error {
 	if !IsListening(ctx, data) {
 		return NeedsRestartError(data, "the running version cannot reload")
 	}
+
 	req := ReloadRequest{time.Now().UnixNano()}
 	var begun ReloadBegun
-	if err := peerconf.UpClient(data).PostJSON(ctx, "reload", req, &begun); err != nil {
+	finishWatch := WatchRestartedJobs(ctx, out, data, req)
+	err := peerconf.UpClient(data).PostJSON(ctx, "reload", req, &begun)
+	finishWatch(begun.Jobs)
+	if err != nil {
 		return err
 	}
-	PrintRestartedJobs(out, begun.Jobs)
 	return AwaitReload(ctx, out, data, req)
 }
 
