@@ -6,7 +6,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -178,7 +177,7 @@ func (x *app) resolvePath(c *cobra.Command, path string) (*admin.Client, string,
 		return client, pathFromDriveRoot(path), nil
 	}
 
-	if abs, err := absolutePath(resolveSymlinks(path, true)); err == nil {
+	if abs, err := peerconf.AbsolutePath(resolveSymlinks(path, true)); err == nil {
 		drivePath := synccmd.DrivePathOf(abs)
 		if _, _, mounted := mounttab.Containing(mounts, drivePath); drivePath != "" && mounted {
 			return nil, "", cli.Hint(fault.New(c.Name(), fault.NotExist,
@@ -199,7 +198,7 @@ func (x *app) resolvePath(c *cobra.Command, path string) (*admin.Client, string,
 
 // mountOf returns the mount that contains a local path, and the path below its mount point.
 func mountOf(mounts []mounttab.Mount, path string) (m mounttab.Mount, below string, ok bool) {
-	abs, err := absolutePath(path)
+	abs, err := peerconf.AbsolutePath(path)
 	if err != nil { // the current directory is gone
 		return m, "", false
 	}
@@ -215,27 +214,6 @@ func mountOf(mounts []mounttab.Mount, path string) (m mounttab.Mount, below stri
 	m, below, ok = mounttab.Containing(mounts, target)
 	namesDir := strings.HasSuffix(path, "/") || filepath.Base(path) == "."
 	return m, below, err == nil && ok && (below == "/" || namesDir)
-}
-
-// absolutePath is filepath.Abs, except that ".." after a symbolic link means the parent of its target, as in the
-// kernel. The name of the current directory may contain such a link, too.
-func absolutePath(path string) (string, error) {
-	if runtime.GOOS == "windows" || !strings.Contains("/"+path+"/", "/../") {
-		return filepath.Abs(path)
-	}
-	if !filepath.IsAbs(path) {
-		current, err := os.Getwd()
-		if err != nil {
-			return "", err
-		}
-		path = current + "/" + path
-	}
-
-	end := strings.LastIndex(path+"/", "/../") + len("/..")
-	if dir, err := filepath.EvalSymlinks(path[:end]); err == nil {
-		return filepath.Join(dir, path[end:]), nil
-	}
-	return filepath.Clean(path), nil // it may lead through a directory in the trash
 }
 
 // pathFromDriveRoot returns a typed path as a clean one that begins at the top of the drive.

@@ -18,10 +18,6 @@ import (
 
 const copyProgressInterval = 250 * time.Millisecond
 
-// signalDelay is the wait after the end of a source of unknown size. Ctrl-C ends all programs of a pipeline, and the
-// end of the input may be noticed before the signal.
-const signalDelay = 100 * time.Millisecond
-
 var errCopyInterrupted = fault.New("file", fault.Canceled, "the command was interrupted")
 
 // copyWithProgress lets store read src, shows how far it is, and returns the number of bytes. total is 0 if it is
@@ -40,7 +36,7 @@ func copyWithProgress(
 	context.AfterFunc(ctx, func() { w.CloseWithError(errCopyInterrupted) })
 	go func() { // a read of src cannot be interrupted, so nobody waits for this
 		_, err := io.CopyBuffer(w, counter, make([]byte, 1<<20))
-		if err == nil && total == 0 && !clock.Sleep(ctx, signalDelay) {
+		if err == nil && total == 0 && !clock.Sleep(ctx, cli.SignalDelay) {
 			err = errCopyInterrupted
 		}
 		w.CloseWithError(fileError(name, err))

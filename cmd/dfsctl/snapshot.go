@@ -69,7 +69,7 @@ func (x *app) resolveDrivePath(c *cobra.Command, arg string, mustBeDir bool) (p 
 	mounts, err := x.listMounts()
 	driveMount, _ := mounttab.WholeDrive(mounts, p.client.Data())
 	p.mountPoint = driveMount.Point
-	abs, _ := absolutePath(arg)
+	abs, _ := peerconf.AbsolutePath(arg)
 	if m, below, _ := mounttab.Containing(mounts, abs); m.Root == "" && below == p.path && m.Data == p.client.Data() {
 		p.mountPoint = m.Point // a drive may be mounted at several places
 	}
@@ -78,7 +78,7 @@ func (x *app) resolveDrivePath(c *cobra.Command, arg string, mustBeDir bool) (p 
 
 // resolveSymlinks resolves the symbolic links in the part of a path that exists.
 func resolveSymlinks(path string, followLast bool) string {
-	abs, err := absolutePath(path)
+	abs, err := peerconf.AbsolutePath(path)
 	if err != nil {
 		return path
 	}

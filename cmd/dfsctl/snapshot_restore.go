@@ -136,7 +136,7 @@ func restoreVersion(
 	} else if info, err := os.Stat(to); err == nil && info.IsDir() && v.Type != "directory" {
 		to = filepath.Join(to, filepath.Base(p.path))
 	}
-	if to, err = absolutePath(to); err != nil {
+	if to, err = peerconf.AbsolutePath(to); err != nil {
 		return doc, err
 	}
 

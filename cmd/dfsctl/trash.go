@@ -15,6 +15,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
 	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -51,7 +52,7 @@ func (x *app) resolveTrashPath(c *cobra.Command, args []string) (*admin.Client, 
 // nameInMount finds a path whose last name lies in a mount. It does not follow that name if it is a symbolic link,
 // because the trash has entries for names.
 func nameInMount(mounts []mounttab.Mount, path string) (m mounttab.Mount, below string, ok bool) {
-	abs, err := absolutePath(path)
+	abs, err := peerconf.AbsolutePath(path)
 	if name := filepath.Base(path); err != nil || name == "." || name == ".." {
 		return m, "", false
 	}
@@ -60,7 +61,7 @@ func nameInMount(mounts []mounttab.Mount, path string) (m mounttab.Mount, below 
 
 // resolveDirSymlinks resolves the symbolic links in the directories of a path that exist. It leaves other paths alone.
 func resolveDirSymlinks(path string) string {
-	abs, err := absolutePath(path)
+	abs, err := peerconf.AbsolutePath(path)
 	for dir, rest := abs, ""; err == nil && dir != filepath.Dir(dir); {
 		if info, err := os.Stat(dir); err == nil && info.IsDir() {
 			if real, err := filepath.EvalSymlinks(dir); err == nil && real != dir {

@@ -71,6 +71,7 @@ func TestOneFileKeepsTheOrderOfLines(t *testing.T) {
 	s := newSidecar(t)
 	s.commands()
 	const job = ` -- sh -c 'for i in $(seq 200); do echo out $i; echo err $i >&2; done'`
+	const batch = `echo '{"command": ["sh", "-c", "for i in $(seq 200); do echo out $i; echo err $i >&2; done"]}'`
 	var both, outOnly string
 	for i := 1; i <= 200; i++ {
 		both += fmt.Sprintf("out %d\nerr %[1]d\n", i)
@@ -82,8 +83,9 @@ func TestOneFileKeepsTheOrderOfLines(t *testing.T) {
 		"dfsctl run" + job + " 2>&1 | grep -E '^(out|err) '":              both,
 		"dfsctl run --each" + job + " ::: a 2>&1 | grep -E '^(out|err) '": both,
 		"dfsctl run" + job: outOnly,
-		"said=$(dfsctl run --detach" + job + " 2>&1); " + lastTask: outOnly,
-		"said=$(dfsctl run --json" + job + " 2>&1); " + lastTask:   outOnly,
+		batch + " | dfsctl task batch --wait - 2>&1 | grep -E '^(out|err) '": both,
+		"said=$(dfsctl run --detach" + job + " 2>&1); " + lastTask:           outOnly,
+		"said=$(dfsctl run --json" + job + " 2>&1); " + lastTask:             outOnly,
 	} {
 		if out, err := s.bash(script).Output(); err != nil || string(out) != want {
 			t.Errorf("%s: %v: %.100q", script, err, out)

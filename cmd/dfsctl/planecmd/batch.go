@@ -41,7 +41,7 @@ A file is read here; a program is its text, or base64. Other fields, such as "re
 	wait := c.Flags().Bool("wait", false,
 		"in place of the ids, print the outputs and results in the order of FILE; ends and cancels like dfsctl run")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		in := c.InOrStdin()
+		in := cli.Input(c)
 		if args[0] != "-" {
 			f, err := os.Open(args[0])
 			if err != nil {
@@ -91,6 +91,10 @@ func (x *SubcommandFactory) referToModules(c *cobra.Command, batch control.Batch
 
 // runBatch submits the tasks, and prints the output and the result of one after the other.
 func (x *SubcommandFactory) runBatch(c *cobra.Command, batch control.Batch) error {
+	for i := range batch.Tasks {
+		joinStreams(c, &batch.Tasks[i].TaskAsk)
+	}
+
 	doc, err := submitUninterrupted(c, "task/batch", batch)
 	if err != nil {
 		return runError(err)

@@ -144,6 +144,9 @@ func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, each ta
 		fmt.Fprintln(tpir.cmd.ErrOrStderr(), text)
 	}
 
+	// The first input stands for all, because each look at a path may ask the drive.
+	printNote(tpir.cmd, tpir.unreachableArgumentNote(tpir.inputs[:min(1, len(tpir.inputs))]))
+
 	words := slices.Concat(tpir.req.Command, paths)
 	_, tpir.usesNumber = hasPlaceholders(words...)
 	for _, text := range unsupportedFormWarnings(words) {

@@ -94,7 +94,7 @@ func readArgOrStdin(c *cobra.Command, arg string, limit int64) ([]byte, error) {
 	if arg != "-" {
 		return []byte(arg), nil
 	}
-	b, err := io.ReadAll(io.LimitReader(c.InOrStdin(), limit+1))
+	b, err := io.ReadAll(io.LimitReader(cli.Input(c), limit+1))
 	return b, fault.WrapKind("standard input", fault.Other, err)
 }
 

@@ -191,18 +191,23 @@ const submitGrace = 3 * time.Second
 // showWithInput is like showTasks, but also sends the standard input of dfsctl to the running task. termFD is the file
 // descriptor of the user's terminal, or -1 if the task has no terminal.
 func (x *SubcommandFactory) showWithInput(c *cobra.Command, ids []string, req *control.TaskAsk, termFD int) error {
-	ctx, interrupt := context.WithCancel(c.Context())
-	defer interrupt()
+	ctx, interrupt := context.WithCancelCause(c.Context())
+	defer interrupt(nil)
 	c.SetContext(ctx)
 	viewer := &outputViewer{explainAfter: explainWaitAfter}
-	return x.showTasks(c, ids, req, viewer, func(c *cobra.Command, id string) (control.TaskInfo, error) {
-		sender, err := sendInput(c, id, termFD, interrupt)
+	err := x.showTasks(c, ids, req, viewer, func(c *cobra.Command, id string) (control.TaskInfo, error) {
+		sender, err := sendInput(ctx, interrupt, c, id, termFD)
 		if err != nil {
 			return control.TaskInfo{}, err
 		}
 		defer sender.stop()
 		return viewer.stream(c, id) // ids has one entry: -i and -t exclude --array
 	})
+
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errUnreadableInput) {
+		return runError(cli.Hint(fault.WrapKind("run", fault.Other, cause), "check the input, and run the task again"))
+	}
+	return err
 }
 
 // connectInput changes req so that the task will read the standard input of dfsctl. If withTerminal is true, the task

@@ -46,13 +46,17 @@ func (x *SubcommandFactory) setWorkDir(c *cobra.Command, req *control.TaskAsk) e
 	return err
 }
 
-// physicalAbs is filepath.Abs, but begins at the real name of the current directory, as the kernel does.
+// physicalAbs is peerconf.AbsolutePath, but begins at the real name of the current directory, as the kernel does.
 func physicalAbs(name string) (string, error) {
 	if runtime.GOOS == "windows" || filepath.IsAbs(name) {
-		return filepath.Abs(name)
+		return peerconf.AbsolutePath(name)
 	}
+
 	cwd, err := syscall.Getwd()
-	return filepath.Join(cwd, name), err
+	if err != nil {
+		return "", err
+	}
+	return peerconf.AbsolutePath(cwd + "/" + name)
 }
 
 // setTaskMount sets where the task finds the drive, and returns the path within the drive for one below the mount m. A

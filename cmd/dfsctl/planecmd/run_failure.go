@@ -44,6 +44,7 @@ var (
 	notFoundMessage = regexp.MustCompile(
 		`(?i)no such file|not found|(cannot|can't) (open|find)|does not exist|that tasks can see`)
 	absolutePath   = regexp.MustCompile(`(?:^|\s)(/[^\s:,'"]+)`)
+	embeddedPath   = regexp.MustCompile(`[\s=<>'"](/[^\s;|&'"]+)`) // as in sh -c 'rm /a', or --to=/a
 	missingProgram = regexp.MustCompile(`(\S+): (?:command )?not found|there is no program (\S+)|env: ‘(.+)’`)
 	missingModule  = regexp.MustCompile(`No module named '(\w+)'`)
 	systemPath     = regexp.MustCompile(`^/(usr|s?bin|lib\w*|proc|dev)(/|$)`)
@@ -91,7 +92,7 @@ func (x *SubcommandFactory) hiddenFileNote(req *control.TaskAsk, peer, messages 
 		case onDrive && trustsCache(req) && len(req.Inputs) == 0:
 			return notePrefix + ", because --cached shows the drive only with --input"
 		case onDrive:
-			if note := otherNameNote(mounts, name); note != "" && note != x.unreachableArgumentNote(req) {
+			if note := otherNameNote(mounts, name); note != "" && note != x.unreachableArgumentNote(req.Command) {
 				return note
 			}
 		case len(mounts) == 0 && (!filepath.IsAbs(name) || strings.HasPrefix(file, "/tmp/")):
@@ -110,16 +111,23 @@ func (x *SubcommandFactory) hiddenFileNote(req *control.TaskAsk, peer, messages 
 	return ""
 }
 
-// unreachableArgumentNote returns the first otherNameNote of the task's arguments. It comes before the start, because
+// unreachableArgumentNote returns the first otherNameNote of a task's arguments. It comes before the start, because
 // a command such as rm -rf misses its files without failing. A word without a slash may be no path at all.
-func (x *SubcommandFactory) unreachableArgumentNote(req *control.TaskAsk) string {
+func (x *SubcommandFactory) unreachableArgumentNote(args []string) string {
 	mounts, _ := x.Mounts() // after an error, nothing is on the drive
-	for _, word := range req.Command {
+	for _, word := range args {
 		if !strings.Contains(word, "/") {
 			continue
 		}
-		if note := otherNameNote(mounts, word); note != "" {
-			return note
+
+		names := []string{word}
+		for _, m := range embeddedPath.FindAllStringSubmatch(word, -1) {
+			names = append(names, m[1])
+		}
+		for _, name := range names {
+			if note := otherNameNote(mounts, name); note != "" {
+				return note
+			}
 		}
 	}
 	return ""

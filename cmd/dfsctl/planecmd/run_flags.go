@@ -190,7 +190,7 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 		x.setScriptPath(c, &req, file)
 		printNote(c, takenFlagNote(c, os.Args[1:], file, &req))
 	}
-	printNote(c, x.unreachableArgumentNote(&req))
+	printNote(c, x.unreachableArgumentNote(req.Command))
 	if startsPython(&req) {
 		printNote(c, x.unusedVenvNote(&req))
 	}

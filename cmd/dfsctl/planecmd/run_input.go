@@ -3,9 +3,12 @@ package planecmd
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +17,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 	"dfs/sched/control"
 )
 
@@ -23,6 +27,8 @@ const (
 	ctrlC             = 3
 )
 
+var errUnreadableInput = errors.New("cannot read all of standard input")
+
 // taskStdinForwarder sends standard input to a running task. With -t the user's terminal is in raw mode until the task
 // ends. Every key, even Ctrl-C, is then sent at once, and the task's own terminal interprets the key. If the task's
 // peer stopped answering, the user would have no way to quit. So once a request has been unanswered for
@@ -30,8 +36,9 @@ const (
 type taskStdinForwarder struct {
 	client    *control.Client
 	in        io.Reader
-	termFD    int // descriptor of the terminal, or -1
-	interrupt func()
+	termFD    int                     // descriptor of the terminal, or -1
+	signalCtx context.Context         // ends with the first signal
+	interrupt context.CancelCauseFunc // ends signalCtx, which cancels the task
 
 	unsent       inputBuffer
 	pendingSince atomic.Int64 // when the unanswered request was first sent, in UTC nanoseconds; 0: none
@@ -56,14 +63,16 @@ func stdinTerminal(c *cobra.Command) (fd int, columns, rows uint16, err error) {
 }
 
 // sendInput starts to send the standard input of c to a task. The caller must call stop.
-func sendInput(c *cobra.Command, id string, termFD int, interrupt func()) (*taskStdinForwarder, error) {
+func sendInput(
+	signalCtx context.Context, interrupt context.CancelCauseFunc, c *cobra.Command, id string, termFD int,
+) (*taskStdinForwarder, error) {
 	client, err := newPlaneClient(c)
 	if err != nil {
 		return nil, err
 	}
 
-	forwarder := &taskStdinForwarder{client: client, in: c.InOrStdin(), termFD: termFD, interrupt: interrupt,
-		sendDone: make(chan struct{})}
+	forwarder := &taskStdinForwarder{client: client, in: c.InOrStdin(), termFD: termFD, signalCtx: signalCtx,
+		interrupt: interrupt, sendDone: make(chan struct{})}
 	ctx, cancel := context.WithCancel(c.Context())
 	forwarder.cancel = cancel
 	go forwarder.read(ctx) // this goroutine may stay blocked in Read until dfsctl exits
@@ -86,12 +95,30 @@ func (a *taskStdinForwarder) read(ctx context.Context) {
 		n, err := a.in.Read(b)
 		if since := a.pendingSince.Load(); a.termFD >= 0 && bytes.IndexByte(b[:n], ctrlC) >= 0 && since > 0 &&
 			time.Since(time.Unix(0, since)) > unresponsiveAfter {
-			a.interrupt()
+			a.interrupt(nil)
 		}
-		if !a.unsent.add(ctx, b[:n], err != nil) || err != nil {
+		if !a.unsent.add(ctx, b[:n], false) {
+			return
+		}
+
+		if err != nil {
+			a.unsent.add(ctx, nil, a.confirmEnd(err))
 			return
 		}
 	}
+}
+
+// confirmEnd reports whether the input is complete after a read has returned err. If it is not, the task is cancelled,
+// and must not see an end: it would succeed with a part of its input, and publish its --out.
+func (a *taskStdinForwarder) confirmEnd(err error) bool {
+	if a.termFD >= 0 {
+		return true
+	}
+	if err != io.EOF && !oserr.Is(err, syscall.EBADF) { // nohup leaves an input that cannot be read
+		a.interrupt(fmt.Errorf("%w: %w", errUnreadableInput, err))
+		return false
+	}
+	return clock.Sleep(a.signalCtx, cli.SignalDelay)
 }
 
 // send sends input until the task has ended. It reports no errors: outputViewer.stream talks to the same sidecar about

@@ -45,7 +45,7 @@ func TestNotesOnPathsFromOutside(t *testing.T) {
 	for name, hasNote := range map[string]bool{"mnt/a/f": true, home + "/drive/a/f": true, home + "/mnt/a/f": false} {
 		message := "wc: " + name + ": No such file or directory"
 		asArgument := &control.TaskAsk{Command: []string{"wc", name}}
-		for _, note := range []string{x.unreachableArgumentNote(asArgument),
+		for _, note := range []string{x.unreachableArgumentNote(asArgument.Command),
 			x.hiddenFileNote(&control.TaskAsk{}, "p", message)} {
 			if strings.HasSuffix(note, "write "+home+"/mnt/a/f") != hasNote {
 				t.Errorf("%s: %q", name, note)
@@ -59,5 +59,35 @@ func TestNotesOnPathsFromOutside(t *testing.T) {
 	x.Mounts = func() ([]mounttab.Mount, error) { return nil, nil }
 	if note := x.hiddenFileNote(&control.TaskAsk{}, "p", "wc: mnt/a/f: not found"); !strings.Contains(note, "run -i") {
 		t.Errorf("without a mount: %q", note)
+	}
+}
+
+func TestParentOfALink(t *testing.T) {
+	x, home := linkedDrive(t)
+	if err := errors.Join(os.Mkdir(home+"/mnt/a/b", 0o755), os.Symlink("a/b", home+"/mnt/link")); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(home + "/drive")
+	c := &cobra.Command{}
+	c.SetContext(t.Context())
+
+	for _, name := range []string{"link/../out", home + "/drive/link/../out"} {
+		if path, err := x.pathOnDrive(c, &control.TaskAsk{}, name); err != nil || path != "/a/out" {
+			t.Errorf("%s: %s, %v", name, path, err)
+		}
+	}
+}
+
+func TestNotesOnPathsWithinWords(t *testing.T) {
+	x, home := linkedDrive(t)
+	t.Chdir(home + "/drive")
+	for _, word := range []string{"rm -rf HOME/drive/a; ls", "--to=HOME/drive/a", `echo >"HOME/drive/a"`} {
+		note := x.unreachableArgumentNote([]string{strings.Replace(word, "HOME", home, 1)})
+		if !strings.HasSuffix(note, "write "+home+"/mnt/a") {
+			t.Errorf("%s: %q", word, note)
+		}
+	}
+	if note := x.unreachableArgumentNote([]string{"sh", "-c", "cat " + home + "/mnt/a/f >/dev/null"}); note != "" {
+		t.Error(note)
 	}
 }

@@ -208,7 +208,7 @@ func readSteps(c *cobra.Command, flags *pflag.FlagSet) (steps []redundancy.Scena
 	name, _ := flags.GetString("trace")
 	problem := ""
 	if name == "-" {
-		problem, err = trace.Text(c.InOrStdin())
+		problem, err = trace.Text(cli.Input(c))
 	} else {
 		problem, err = readTraceFile(c, name)
 	}

@@ -186,7 +186,7 @@ func loadProblem(c *cobra.Command, kind string) (string, error) {
 		}
 		return e.Trace, applyExerciseFlags(f, e.Flags)
 	case file == "-":
-		return trace.Text(c.InOrStdin())
+		return trace.Text(cli.Input(c))
 	case f.Changed("trace"):
 		return readTraceFile(c, file)
 	case f.Changed("seed"):
@@ -279,7 +279,7 @@ func showSolution(c *cobra.Command, text string, s *simulationOutput) error {
 	case quiz:
 		return showQuiz(c, text, s)
 	case step && !cli.WantsJSON(c):
-		return stepThrough(c.InOrStdin(), out, s)
+		return stepThrough(cli.Input(c), out, s)
 	}
 
 	generated := f.Changed("seed") && !f.Changed("trace") && !f.Changed("exercise")

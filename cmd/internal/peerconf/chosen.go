@@ -5,6 +5,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strings"
 	"sync"
 
 	"github.com/spf13/cobra"
@@ -65,6 +67,27 @@ func SameCluster(dirs ...string) bool {
 		clusters[id] = true
 	}
 	return len(clusters) == 1
+}
+
+// AbsolutePath is filepath.Abs, except that ".." after a symbolic link means the parent of its target, as in the
+// kernel. The name of the current directory may contain such a link, too.
+func AbsolutePath(path string) (string, error) {
+	if runtime.GOOS == "windows" || !strings.Contains("/"+path+"/", "/../") {
+		return filepath.Abs(path)
+	}
+	if !filepath.IsAbs(path) {
+		current, err := os.Getwd()
+		if err != nil {
+			return "", err
+		}
+		path = current + "/" + path
+	}
+
+	end := strings.LastIndex(path+"/", "/../") + len("/..")
+	if dir, err := filepath.EvalSymlinks(path[:end]); err == nil {
+		return filepath.Join(dir, path[end:]), nil
+	}
+	return filepath.Clean(path), nil // it may lead through a directory in the trash
 }
 
 // ResolveParent follows symbolic links in the directory of path, but not in its last element. The directory need

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"io"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/iotest"
+
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/mounttab"
+)
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+// ctlFrom runs dfsctl with in as its standard input.
+func (s sidecar) ctlFrom(ctx context.Context, in io.Reader, shown *screen, args ...string) (code int) {
+	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
+	c.SetIn(in)
+	c.SetOut(shown)
+	c.SetErr(shown)
+	c.SetArgs(append([]string{"--data", s.data}, args...))
+	return cli.Main(ctx, c, shown)
+}
+
+func TestAReadErrorIsNotTheEndOfInput(t *testing.T) {
+	s := newSidecar(t)
+	s.commands()
+	for _, test := range []struct {
+		err  error
+		code int
+		text string
+	}{{syscall.EIO, runFailed, "cannot read all of standard input"}, {syscall.EBADF, 0, "complete"}} {
+		var shown screen
+		in := io.MultiReader(strings.NewReader("half"), iotest.ErrReader(test.err))
+		code := s.ctlFrom(t.Context(), in, &shown, "run", "-i", "--", "sh", "-c", "cat && echo complete")
+		if code != test.code || !shown.shows(test.text)() || shown.shows("complete")() != (code == 0) {
+			t.Errorf("%v: exit code %d: %s", test.err, code, &shown.text)
+		}
+	}
+}
+
+// Ctrl-C also ends the program before dfsctl in a pipeline. This task outlives TERM, so it would see a false end.
+func TestCtrlCIsNotTheEndOfInput(t *testing.T) {
+	s := newSidecar(t)
+	s.commands()
+	ctx, interrupt := context.WithCancel(t.Context())
+	in := readerFunc(func([]byte) (int, error) {
+		<-ctx.Done()
+		return 0, io.EOF
+	})
+
+	var shown screen
+	ended := make(chan int)
+	go func() {
+		ended <- s.ctlFrom(ctx, in, &shown, "run", "-i", "--grace", "1s", "--", "sh", "-c",
+			"trap '' TERM; echo begun; cat; echo complete")
+	}()
+	until(t, shown.shows("begun"))
+	interrupt()
+	if code := <-ended; code != exitInterrupted || shown.shows("complete")() {
+		t.Errorf("exit code %d: %s", code, &shown.text)
+	}
+}
+
+func TestCtrlCEndsTheWaitForInput(t *testing.T) {
+	s := newSidecar(t)
+	for _, command := range []string{"kv set k -", "task batch -", "sim sched --trace -"} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		silentTerminal := readerFunc(func([]byte) (int, error) {
+			interrupt()
+			<-t.Context().Done()
+			return 0, io.EOF
+		})
+
+		var shown screen
+		code := s.ctlFrom(ctx, silentTerminal, &shown, strings.Fields(command)...)
+		if code == 0 || !shown.shows("interrupted")() {
+			t.Errorf("%s: exit code %d: %s", command, code, &shown.text)
+		}
+	}
+}
