@@ -154,7 +154,7 @@ type memberDisk struct {
 	rebuild           *rebuildProgress // nil unless an opening rebuilds its index
 	missingSinceStart bool             // it has been missing since Open, and no event has said so
 	reopenRequested   bool             // a person has asked for another attempt
-	removedFromList   bool             // it is not in the list any more
+	removedFromList   bool             // it has left the list, or the store is closed
 }
 
 // diskWithOpenStore is a disk from the opening of its store to the closing.
@@ -172,7 +172,7 @@ type diskWithOpenStore struct {
 	checkSeq      atomic.Int64  // counts beginnings and ends of checks, so it is odd during one
 	stalledChecks atomic.Int32  // checks for which calls have waited without any progress of the disk
 	hanging       atomic.Bool   // it has stood still for longer than waking explains
-	ackedMark     atomic.Uint64 // the store's ChangeMark after the last change that has succeeded
+	ackedMark     atomic.Uint64 // the disk's ChangeMark after the last change that has succeeded
 	usedAt        atomic.Int64  // the last read or write of blocks, in Unix nanoseconds
 	lastSpace     atomic.Pointer[diskSpace]
 	stopRun       func() // ends the store's Run; nil: it does not run. Guarded by opMu

@@ -75,9 +75,9 @@ func (l ExtentLocation) Equal(o ExtentLocation) bool {
 		slices.Equal(l.Peers, o.Peers)
 }
 
-// Layout is what a directory asks for the files created in it. Location is where an extent really is. The zero value is
-// the default of the drive: one copy on each peer but at most 2, balanced, units of 4 MiB. ParseLayout and String
-// convert it from and to the text form of `dfsctl layout set`.
+// Layout is what a directory asks for the files created in it. ExtentLocation is where an extent really is. The zero
+// value is the default of the drive: one copy on each peer but at most 2, balanced, units of 4 MiB. ParseLayout and
+// String convert it from and to the text form of `dfsctl layout set`.
 type Layout struct {
 	Copies       uint8      // 0 = auto: min(2, members)
 	Policy       PolicyName // "" = balanced

@@ -169,7 +169,7 @@ const (
 	//   - The leader's gossip report names a mount for which changes keep waiting.
 	Everyday uint32 = 23
 
-	// WayBack adds rules that keep the earlier contents that people want back.
+	// WayBack adds rules that keep the earlier contents that people want back, and those of a batch system.
 	//   - A file that was moved aside for a successor records its former name, and the time: meta.SaveByRenameHistory.
 	//     A successor that comes by a rename records that time too.
 	//   - A file records the time of its last write, which outlasts its removal: meta.Inode.DataTime.
@@ -180,6 +180,12 @@ const (
 	//   - Stores predict the room of a deletion, and the leader denies hopeless writes: upkeep.KindGain,
 	//     meta.DenyTrashEviction.
 	//   - Peers tell each other their times: inspect.KindClock. Only the two peers need this level.
+	//   - Tasks take several CPUs, and reserve memory: plane.Spec.CPUs, and the added fields of plane.Ready and
+	//     plane.Attempt.
+	//   - Tasks have logs, and wait for batches: plane.Spec.Log and AfterBatches. An ended task stays in the history
+	//     while it has dependents to cancel.
+	//   - Old attempts outlast their session: plane.ExtendAttempts.
+	//   - The state counts each owner's share of the queue, and keeps the last tenth for owners with few tasks.
 	WayBack uint32 = 24
 
 	Newest = WayBack // the highest level that this program understands

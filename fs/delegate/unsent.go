@@ -11,7 +11,7 @@ type UnsentCounts struct {
 	Ops     uint64 // changes in delegated directories
 	Files   uint64 // files that were closed before they were flushed
 	Bytes   int64  // of their records, and of the commits among Ops
-	Unknown bool   // there may be more: the state r does not know a journal, or a journal may have gaps
+	Unknown bool   // there may be more: the state does not know a journal, or a journal may have gaps
 }
 
 // Any reports whether there may be such records.

@@ -21,7 +21,7 @@ import (
 	"dfs/net/fault"
 )
 
-// SnapshotAdminService answers requests about snapshots. This file has those that change something.
+// SnapshotAdminService answers requests about snapshots.
 type SnapshotAdminService struct {
 	Store   *drive.MetaStore
 	Roster  *roster.Roster
