@@ -210,9 +210,14 @@ func (g *controlGroup) addProcess(pid int) error {
 // writeSetting writes to a file of the kernel. An os.File would take five more system calls.
 func writeSetting(file, value string) error {
 	fd, err := unix.Open(file, unix.O_WRONLY|unix.O_CLOEXEC, 0)
-	if err == nil {
+	if err != nil {
+		return &os.PathError{Op: "open", Path: file, Err: err}
+	}
+	defer unix.Close(fd)
+
+	// Version 1 refuses a new limit of memory while a signal is pending, and Go's scheduler sends signals.
+	for err = unix.EINTR; err == unix.EINTR; {
 		_, err = unix.Write(fd, []byte(value))
-		unix.Close(fd)
 	}
 	if err != nil {
 		return &os.PathError{Op: "write", Path: file, Err: err}

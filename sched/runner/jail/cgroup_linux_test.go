@@ -2,14 +2,19 @@ package jail
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"dfs/net/testenv"
 	"dfs/sched/runner/prereq"
@@ -158,6 +163,35 @@ func TestARemovedGroupIsMadeAgain(t *testing.T) {
 		if end := b.Wait(); end.Refused != "" || end.Code != 0 {
 			t.Fatalf("%+v", end)
 		}
+	}
+}
+
+func TestLimitsAreSetInSpiteOfSignals(t *testing.T) {
+	h := ownHierarchy()
+	if !h.canLimit() {
+		testenv.Lacks(t, testenv.ControlGroups, prereq.Groups(hostFeatureReader{}))
+	}
+
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	thread := unix.Gettid()
+	ctx, stop := context.WithCancel(t.Context())
+	var sender sync.WaitGroup
+	defer sender.Wait()
+	defer stop()
+	sender.Go(func() {
+		for ctx.Err() == nil {
+			unix.Tgkill(os.Getpid(), thread, unix.SIGURG)
+			runtime.Gosched()
+		}
+	})
+
+	for range 100 {
+		group, err := h.newGroup(64<<20, 8)
+		if err != nil {
+			t.Fatal(err)
+		}
+		group.remove()
 	}
 }
 
