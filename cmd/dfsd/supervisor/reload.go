@@ -3,6 +3,7 @@ package supervisor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strings"
 
 	"dfs/cmd/dfsd/peerdir"
@@ -12,11 +13,16 @@ import (
 	"dfs/net/fault"
 )
 
+// errStopping refuses a reload of a peer that will not run on.
+var errStopping = fault.New("reload", fault.Busy, "the peer is stopping")
+
 // checkCanReload refuses a reload or a change of settings at the wrong time. The caller holds s.reloadMu.
 func (s *Supervisor) checkCanReload(ctx context.Context) error {
 	switch {
-	case ctx.Err() != nil || s.reloader.isPending():
+	case s.reloader.isPending():
 		return fault.New("reload", fault.Busy, "the peer is stopping or reloading")
+	case ctx.Err() != nil:
+		return errStopping
 	case s.isNewPeer && !peerdir.HasIdentity(s.cfg.Data):
 	case !s.isNewPeer || s.awaitServing(ctx):
 		return nil
@@ -39,6 +45,10 @@ func (s *Supervisor) refusalError(err error) error {
 	why := reloadCause(err)
 	next := "dfsctl status, then try again"
 	s.log.Warn("a reload was refused", "why", why)
+	if errors.Is(err, errStopping) {
+		return err
+	}
+
 	switch fault.KindOf(err) {
 	case fault.Unsupported:
 		return upsocket.NeedsRestartError(s.cfg.Data, why)

@@ -138,7 +138,7 @@ func (r *reloader) begin(
 		s.log.Info("restarting tasks for a reload", "tasks", names)
 	})
 	if ctx.Err() != nil {
-		return "", fault.New("reload", fault.Busy, "the peer is stopping")
+		return "", errStopping
 	}
 
 	// If the reload is refused from here on, the clients run again. After their final end, start does nothing.

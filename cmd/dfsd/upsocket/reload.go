@@ -90,7 +90,7 @@ func AwaitReload(ctx context.Context, out io.Writer, data string, req ReloadRequ
 	}
 }
 
-// RunsOnSuffix ends the text of each refusal.
+// RunsOnSuffix ends the text of a refusal, unless the peer is stopping.
 const RunsOnSuffix = "; the peer runs on as before"
 
 // NeedsRestartError returns the refusal of a reload whose job only a restart can do.
