@@ -102,6 +102,9 @@ func (m *ModuleRunner) run(
 	config := wazero.NewModuleConfig().WithName(req.Name).WithArgs(append([]string{req.Name}, req.Command...)...).
 		WithStdin(io.In).WithStdout(io.Out).WithStderr(io.Err).WithFSConfig(root).
 		WithSysWalltime().WithSysNanotime().WithSysNanosleep().WithRandSource(rand.Reader)
+
+	// WASI has no working directory. Without PWD, Go starts at the root, where it takes ../name for ./name.
+	config = config.WithEnv("PWD", string(req.Dir))
 	for _, e := range req.Env {
 		name, value, _ := strings.Cut(e, "=")
 		config = config.WithEnv(name, value)
