@@ -18,6 +18,7 @@ func TestLargeModulesRunFromTheDrive(t *testing.T) {
 	ann.types("cd ann; umask 027; dfsctl run m.wasm a/f 1; echo $(stat -c '%a %u' a a/f)", 0, "750 3001 640 3001")
 	ann.types("cd ann; dfsctl run -- ./m.wasm b 0", 0, "wrote b")
 	ann.types(`cd ann; echo '{"command": ["./m.wasm", "c", "0"]}' | dfsctl task batch --wait -`, 0, "wrote c")
+	ann.types("cd ann/a; dfsctl run ../m.wasm ../f 0; test -e ../f -a -s f", 0, "wrote ../f")
 	ann.types("cd ann; ln -s $PWD/m.wasm link; dfsctl run --each link {} 0 ::: d", 0, "wrote d")
 	ann.types("cd /; dfsctl run $0/ann/m.wasm e 0; test -e $0/ann/e", 0, "wrote e")
 	ann.types("cd ann; dfsctl run --memory 8M m.wasm f 0", 137, "more than 8 MiB of memory")
@@ -64,6 +65,7 @@ func TestTheSummaryNamesRestartedInputs(t *testing.T) {
 	ann.types("cd ann; touch old; dfsctl run --retries 1 --each"+once+"::: old new", 0, "started again: new;")
 	ann.types("cd ann; dfsctl run --retries 1 --each --json"+once+"::: other", 0, `"restarted":true`)
 	ann.types("cd ann; dfsctl run --retries 1 --array 1-2"+once+"part", 0, "started again: task ")
+	ann.types("cd ann; dfsctl task wait $(dfsctl run --retries 1 --detach"+once+"alone)", 0, "started again: task ")
 	if out := ann.types("cd ann; dfsctl run --each"+once+"::: old", 0, "1 of 1"); strings.Contains(out, "again") {
 		t.Errorf("a first attempt is named: %s", out)
 	}

@@ -179,6 +179,8 @@ func taskWaitCmd() *cobra.Command {
 		if err := cli.PrintResult(c, t, func(w io.Writer) { fmt.Fprintf(w, "%s is %s\n", t.ID, t.State) }); err != nil {
 			return err
 		}
+
+		printNote(c, restartNoteForTasks([]control.TaskInfo{t}))
 		if code := exitCode(t); code != 0 {
 			return cli.SilentExitCode(code)
 		}
