@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -68,7 +70,7 @@ func TestCtrlCIsNotTheEndOfInput(t *testing.T) {
 
 func TestCtrlCEndsTheWaitForInput(t *testing.T) {
 	s := newSidecar(t)
-	for _, command := range []string{"kv set k -", "task batch -", "sim sched --trace -"} {
+	for _, command := range []string{"kv set k -", "task batch -", "run --each -- true", "sim sched --trace -"} {
 		ctx, interrupt := context.WithCancel(t.Context())
 		silentTerminal := readerFunc(func([]byte) (int, error) {
 			interrupt()
@@ -81,5 +83,31 @@ func TestCtrlCEndsTheWaitForInput(t *testing.T) {
 		if code == 0 || !shown.shows("interrupted")() {
 			t.Errorf("%s: exit code %d: %s", command, code, &shown.text)
 		}
+	}
+}
+
+func TestCtrlCEndsTheWaitForANamedPipe(t *testing.T) {
+	s := newSidecar(t)
+	for _, command := range []string{"run", "run --each -- true ::::", "task batch", "sim sched --trace"} {
+		pipe := filepath.Join(t.TempDir(), "pipe")
+		if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		ctx, interrupt := context.WithCancel(t.Context())
+		var shown screen
+		ended := make(chan int)
+		go func() { ended <- s.ctlFrom(ctx, nil, &shown, append(strings.Fields(command), pipe)...) }()
+		silentWriter, err := os.OpenFile(pipe, os.O_WRONLY, 0) // returns once dfsctl has opened the pipe
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		interrupt()
+		until(t, shown.shows("interrupted"))
+		if code := <-ended; code == 0 {
+			t.Errorf("%s: exit code 0: %s", command, &shown.text)
+		}
+		silentWriter.Close()
 	}
 }

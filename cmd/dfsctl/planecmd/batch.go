@@ -41,14 +41,9 @@ A file is read here; a program is its text, or base64. Other fields, such as "re
 	wait := c.Flags().Bool("wait", false,
 		"in place of the ids, print the outputs and results in the order of FILE; ends and cancels like dfsctl run")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		in := cli.Input(c)
-		if args[0] != "-" {
-			f, err := os.Open(args[0])
-			if err != nil {
-				return fault.New("task batch", fault.NotExist, "%s", args[0])
-			}
-			defer f.Close()
-			in = f
+		in, err := openBatchFile(c, args[0])
+		if err != nil {
+			return err
 		}
 
 		batch, err := x.readBatch(c, in)
@@ -145,6 +140,19 @@ func (x *SubcommandFactory) setScripts(c *cobra.Command, tasks []control.BatchTa
 	}
 }
 
+// openBatchFile returns the contents of a file, or standard input for "-".
+func openBatchFile(c *cobra.Command, name string) (io.Reader, error) {
+	if name == "-" {
+		return cli.Input(c), nil
+	}
+
+	text, err := cli.ReadFile(c.Context(), name)
+	if failed, ok := errors.AsType[*os.PathError](err); ok && failed.Op == "open" {
+		return nil, fault.New("task batch", fault.NotExist, "%s", name)
+	}
+	return bytes.NewReader(text), fault.WrapKind("task batch", fault.Other, err)
+}
+
 // readBatch reads all tasks. It reads each program file once.
 func (x *SubcommandFactory) readBatch(c *cobra.Command, in io.Reader) (batch control.Batch, err error) {
 	text, err := io.ReadAll(in)
@@ -164,7 +172,7 @@ func (x *SubcommandFactory) readBatch(c *cobra.Command, in io.Reader) (batch con
 			t.File, t.Command = t.Command[0], t.Command[1:]
 		}
 		if t.File != "" && batch.Programs[t.File] == nil {
-			batch.Programs[t.File], err = readProgram(t.File)
+			batch.Programs[t.File], err = readProgram(c.Context(), t.File)
 			if err != nil {
 				return err
 			}

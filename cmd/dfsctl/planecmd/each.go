@@ -118,7 +118,7 @@ func (tpir *taskPerInputRunner) awaitOutput(doc control.Output) bool {
 }
 
 func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, each taskPerInputFlags) (err error) {
-	tpir.commandArgs, tpir.inputs, err = splitInputs(args, tpir.cmd.InOrStdin())
+	tpir.commandArgs, tpir.inputs, err = splitInputs(tpir.cmd.Context(), args, tpir.cmd.InOrStdin())
 	if err != nil {
 		return err
 	}

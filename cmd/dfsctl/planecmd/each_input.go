@@ -1,6 +1,7 @@
 package planecmd
 
 import (
+	"context"
 	"io"
 	"os"
 	"slices"
@@ -29,7 +30,7 @@ func isLinkSeparator(word string) bool {
 }
 
 // splitInputs divides the arguments of "run --each". Without a separator, the inputs are the lines of stdin.
-func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err error) {
+func splitInputs(ctx context.Context, args []string, stdin io.Reader) (command, inputs []string, err error) {
 	usageError := func(why string) error {
 		return cli.Hint(fault.New("run", fault.Invalid, "%s", why),
 			"dfsctl run --each -- COMMAND {} ::: INPUT..., or :::: FILE with an input on each line")
@@ -42,7 +43,7 @@ func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err 
 			return nil, nil, usageError("--each needs inputs")
 		}
 		command = args
-		list, err = io.ReadAll(stdin)
+		list, err = cli.AwaitRead(ctx, func() ([]byte, error) { return io.ReadAll(stdin) })
 	case slices.ContainsFunc(args, isLinkSeparator):
 		return nil, nil, usageError("--each takes one list of inputs, and cannot link lists with :::+ or ::::+")
 	case sepIndex == 0 || slices.ContainsFunc(args[sepIndex+1:], isSeparator) ||
@@ -52,7 +53,7 @@ func splitInputs(args []string, stdin io.Reader) (command, inputs []string, err 
 		return args[:sepIndex], args[sepIndex+1:], nil
 	default:
 		command = args[:sepIndex]
-		list, err = os.ReadFile(args[sepIndex+1])
+		list, err = cli.ReadFile(ctx, args[sepIndex+1])
 	}
 	return command, parseList(string(list)), fault.WrapKind("list of inputs", fault.Other, err)
 }

@@ -20,7 +20,7 @@ func TestListsOfInputs(t *testing.T) {
 		"::: a", "echo ::: a ::: b", "echo ::::", "echo :::: nowhere",
 		"echo ::: a :::+ b", "echo ::: a ::::+ b", "echo :::+ a",
 	} {
-		if _, inputs, err := splitInputs(strings.Fields(line), nil); err == nil {
+		if _, inputs, err := splitInputs(t.Context(), strings.Fields(line), nil); err == nil {
 			t.Errorf("%s: %q", line, inputs)
 		}
 	}

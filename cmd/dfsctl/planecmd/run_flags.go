@@ -143,7 +143,7 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 	isLargeBinary := !isCommand && !f.cached && x.namesLargeBinary(file)
 	isCommand = isLargeBinary || (isCommand && !x.namesModule(file))
 	if !isCommand {
-		f.req.Program, err = readProgram(file)
+		f.req.Program, err = readProgram(c.Context(), file)
 		if err != nil {
 			return f.req, hintAsCommand(c, err, args)
 		}

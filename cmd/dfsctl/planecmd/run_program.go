@@ -2,6 +2,7 @@ package planecmd
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"io"
@@ -22,8 +23,8 @@ import (
 
 // readProgram reads the program to run. It may be too large for the log if it is a WebAssembly module: see
 // referToModule.
-func readProgram(path string) ([]byte, error) {
-	b, err := os.ReadFile(path)
+func readProgram(ctx context.Context, path string) ([]byte, error) {
+	b, err := cli.ReadFile(ctx, path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil, fault.New("run", fault.NotExist, "%s does not exist", cli.Printable(path))

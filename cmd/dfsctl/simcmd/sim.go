@@ -188,7 +188,7 @@ func loadProblem(c *cobra.Command, kind string) (string, error) {
 	case file == "-":
 		return trace.Text(cli.Input(c))
 	case f.Changed("trace"):
-		return readTraceFile(c, file)
+		return cli.AwaitRead(c.Context(), func() (string, error) { return readTraceFile(c, file) })
 	case f.Changed("seed"):
 		if object, err := f.GetString("object"); err == nil {
 			kind += "-" + object // the calls depend on the object

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"io"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,23 +29,38 @@ type interruptibleReader struct {
 }
 
 func (r *interruptibleReader) Read(p []byte) (int, error) {
-	if r.ctx.Err() != nil {
-		return 0, errInputInterrupted
+	data, err := AwaitRead(r.ctx, func() ([]byte, error) {
+		buffer := make([]byte, len(p)) // an abandoned read must not write into p
+		n, err := r.src.Read(buffer)
+		return buffer[:n], err
+	})
+	return copy(p, data), err
+}
+
+// ReadFile is os.ReadFile for a name that the user gave. That may be a pipe or a terminal, so a signal ends the wait.
+func ReadFile(ctx context.Context, name string) ([]byte, error) {
+	return AwaitRead(ctx, func() ([]byte, error) { return os.ReadFile(name) })
+}
+
+// AwaitRead returns the result of read, or an error as soon as ctx ends. A read of a file cannot be interrupted, so
+// read may then go on until the process exits.
+func AwaitRead[T any](ctx context.Context, read func() (T, error)) (T, error) {
+	var result, none T
+	if ctx.Err() != nil {
+		return none, errInputInterrupted
 	}
 
-	var n int
-	buffer := make([]byte, len(p)) // an abandoned read must not write into p
 	done := make(chan error, 1)
-	go func() { // a read of src cannot be interrupted, so this may last until the process exits
+	go func() {
 		var err error
-		n, err = r.src.Read(buffer)
+		result, err = read()
 		done <- err
 	}()
 
 	select {
 	case err := <-done:
-		return copy(p, buffer[:n]), err
-	case <-r.ctx.Done():
-		return 0, errInputInterrupted
+		return result, err
+	case <-ctx.Done():
+		return none, errInputInterrupted
 	}
 }
