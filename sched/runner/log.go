@@ -57,7 +57,11 @@ func (r *Runner) runWithLog(p *Process, runProgram runFunc) Outcome {
 
 	// People see these two as the end of the output. The error has the traceback of a script.
 	log.writeLine(string(out.Result))
-	log.writeLine(out.Err)
+	if out.Cause == Killed && out.Err == cancelledText { // also before a reload, after which the task goes on
+		log.writeLine("note: this attempt was stopped")
+	} else {
+		log.writeLine(out.Err)
+	}
 
 	log.input.Close()
 	if end := log.writer.Wait(); p.log != nil && end.Err != "" {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"dfs/net/testenv"
 )
@@ -50,6 +51,17 @@ func TestLogOfAKilledProgram(t *testing.T) {
 	p.Kill()
 	if !strings.HasPrefix(content(), "half") || strings.Contains(p.Wait().Err, "cannot open") {
 		t.Errorf("%q, %+v", content(), p.Wait())
+	}
+}
+
+// The runner cannot know whether the task is cancelled, or starts again after a reload.
+func TestLogOfAStoppedProgram(t *testing.T) {
+	log, content := newLogFile(t, "job.log")
+	p := begin(t, sandboxed(t), Job{Command: []string{"sh", "-c", "printf half; exec sleep 1000"}, Log: log})
+	await(t, "output in the log", func() bool { return content() == "half" })
+	p.Stop(time.Minute)
+	if out := p.Wait(); content() != "half\nnote: this attempt was stopped\n" {
+		t.Errorf("%q, %+v", content(), out)
 	}
 }
 

@@ -14,6 +14,9 @@ import (
 	"dfs/net/fault"
 )
 
+// cancelledText is the error of an attempt that its caller has ended.
+const cancelledText = "cancelled"
+
 // Process is an attempt after Start. Safe for concurrent use.
 type Process struct {
 	job         Job
@@ -73,7 +76,7 @@ func newProcess(ctx context.Context, job Job) *Process {
 
 // run calls runProgram, which runs the program. Meanwhile run enforces the time limits.
 func (p *Process) run(runProgram runFunc) Outcome {
-	stop := context.AfterFunc(p.ctx, func() { p.kill(Killed, "cancelled") })
+	stop := context.AfterFunc(p.ctx, func() { p.kill(Killed, cancelledText) })
 	watchDone := make(chan struct{})
 	programDone := make(chan struct{})
 	go func() { defer close(watchDone); p.watchLimits(programDone) }()
@@ -185,7 +188,7 @@ func (p *Process) Signal(s Signal) error {
 // Stop sends TERM to the program, and kills all remaining processes of the attempt after grace. It does not wait. If
 // the program ends in time, the Outcome has its exit code, but the Cause is Killed. A second call can only shorten the
 // grace.
-func (p *Process) Stop(grace time.Duration) { p.stop(Killed, "cancelled", grace) }
+func (p *Process) Stop(grace time.Duration) { p.stop(Killed, cancelledText, grace) }
 
 func (p *Process) stop(cause ExitCause, reason string, grace time.Duration) {
 	p.mu.Lock()
