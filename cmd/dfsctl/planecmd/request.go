@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster/level"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
 	"dfs/cmd/internal/peerconf"
@@ -46,11 +48,20 @@ func newPlaneClient(c *cobra.Command) (*control.Client, error) {
 	return control.NewClient(data), nil
 }
 
+// unknownTaskField matches the error of a sidecar that is older than level.WayBack, for a flag of that level.
+var unknownTaskField = regexp.MustCompile(`json: unknown field "(cpus|log|after_batch)"`)
+
 // addPlaneHint adds a next step to errors that have none.
 func addPlaneHint(err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
+	if match := unknownTaskField.FindStringSubmatch(err.Error()); match != nil {
+		err = fault.New("task submit", fault.KindOf(err), "--%s needs format level %d, and this peer runs an older dfs",
+			strings.ReplaceAll(match[1], "_", "-"), level.WayBack)
+		return cli.Hint(err, "install the newest dfs on every peer, and reload it: dfsd reload")
+	}
+
 	switch fault.KindOf(err) {
 	case fault.Unreachable, fault.CutOff, fault.Closed:
 		return cli.Hint(err, "dfsctl status")

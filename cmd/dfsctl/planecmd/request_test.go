@@ -1,0 +1,21 @@
+package planecmd
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"dfs/net/fault"
+)
+
+// After an update, dfsctl is newer than the sidecar until the reload.
+func TestNewFlagAtAnOlderSidecar(t *testing.T) {
+	decoder := json.NewDecoder(strings.NewReader(`{"after_batch": ["1"]}`))
+	decoder.DisallowUnknownFields()
+
+	err := addPlaneHint(decoder.Decode(&struct{}{}))
+	if !strings.Contains(err.Error(), "--after-batch needs format level 24") ||
+		!strings.Contains(fault.NextStep(err), "dfsd reload") {
+		t.Error(err, fault.NextStep(err))
+	}
+}
