@@ -33,6 +33,43 @@ func TestMergeOfTheLogsOfABatch(t *testing.T) {
 	}
 }
 
+func TestDependenciesAndLogsAsScriptsWriteThem(t *testing.T) {
+	s := sizedTasks{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
+	done := strings.Fields(s.run("run", "--detach", "--", "true"))[0]
+	s.await(done, "done", "")
+	running := s.sleeper()
+	for _, flag := range []string{"--after", "--after-batch"} {
+		s.await(s.sleeper(flag, done+"\n"+running), "pending", "task "+running)
+	}
+
+	photo := s.p.Path("photo.jpg")
+	for want, args := range map[string][]string{
+		"--after-batch has no id":   {"--after-batch", "", "--", "true"},
+		"would append to the input": {"--each", "--log", "{}", "--", "echo", ":::", photo},
+	} {
+		out, code := s.p.Ctl(append([]string{"run", "--detach"}, args...)...)
+		if code != 125 || !strings.Contains(out, want) {
+			t.Error(args, code, out)
+		}
+	}
+}
+
+// A task succeeds although its log is cut, so whoever waits for it must be told.
+func TestLogInAFullQuota(t *testing.T) {
+	s := sizedTasks{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
+	harness.Shell(t, s.p.Mount, "mkdir logs")
+	s.run("quota", "set", s.p.Path("logs"), "bytes=1M")
+	id := strings.Fields(s.run("run", "--detach", "--cpus", "1", "--memory", "64M", "--log", s.p.Path("logs", "l"),
+		"--", "seq", "1000000"))[0]
+
+	if out := s.run("task", "wait", id); !strings.Contains(out, "is incomplete: disk quota exceeded") {
+		t.Error(out)
+	}
+	if out := s.run("task", "info", id); !regexp.MustCompile(`cpus +1\nmemory +64 MiB\n`).MatchString(out) {
+		t.Error(out)
+	}
+}
+
 func TestLogsAndAwaitedBatchesBesideOlderPeers(t *testing.T) {
 	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Version == "0.8.0"

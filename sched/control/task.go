@@ -112,6 +112,9 @@ type TaskInfo struct {
 	Reasons      []string        `json:"reasons"`             // why it waits, or why this peer runs it
 	Of           string          `json:"result_of,omitempty"` // the earlier task whose result was reused
 
+	CPUs        uint64 `json:"cpus,omitempty"`               // if the submitter has given them
+	MemoryLimit int64  `json:"memory_limit_bytes,omitempty"` // likewise
+
 	Log         string `json:"log,omitempty"`          // file on the drive that has its output
 	Runtime     string `json:"runtime,omitempty"`      // one of plane.Runtimes
 	WhyStarlark string `json:"why_starlark,omitempty"` // if the submitter has not asked for Starlark
@@ -152,6 +155,7 @@ func describeTask(t plane.Task) TaskInfo {
 		Submitted: time.Unix(0, t.Submitted).UTC(),
 		CPU:       time.Duration(t.Used).Seconds(), Expected: time.Duration(t.Expected).Seconds(), Memory: t.Peak,
 		Reasons: []string{}, Runtime: t.PlainRuntime(), WhyStarlark: options.WhyStarlark, Log: t.Log,
+		CPUs: t.CPUs, MemoryLimit: t.Memory,
 	}
 
 	if t.ResultFrom != 0 {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -128,6 +129,10 @@ func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, each ta
 		return err
 	}
 
+	if err := tpir.checkLogName(flags.logFile); err != nil {
+		return err
+	}
+
 	paths := flags.pathList()
 	if input, number := hasPlaceholders(paths...); input || number {
 		tpir.pathTemplates = paths
@@ -164,6 +169,21 @@ func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, each ta
 
 	tpir.req.Env = append(tpir.req.Env, newBatchEnv(len(tpir.inputs))...)
 	return checkScript(tpir.req.Command)
+}
+
+// checkLogName refuses a --log that would append the output of a task to its input.
+func (tpir *taskPerInputRunner) checkLogName(template string) error {
+	if template == "" {
+		return nil
+	}
+	for i, input := range tpir.inputs {
+		name := expandPlaceholders([]string{template}, input, tpir.inputNumbers[i])[0]
+		if filepath.Clean(name) == filepath.Clean(input) {
+			return cli.Hint(fault.New("run", fault.Invalid, "--log would append to the input %s", cli.Printable(input)),
+				"give the logs names of their own, such as --log 'logs/{#}.log'")
+		}
+	}
+	return nil
 }
 
 // buildBatch returns the tasks for a range of the inputs.

@@ -9,6 +9,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -85,9 +86,7 @@ func (f *taskFlags) register(c *cobra.Command) {
 	flags.BoolVar(&req.Once, "at-most-once", false, "if its peer is lost, fail instead of running again")
 	flags.BoolVar(&req.Confidential, "confidential", false,
 		"run it on this peer, and show no other peer its program and arguments")
-	flags.StringSliceVar(&req.After, "after", nil, "ids of tasks that have to succeed first")
-	flags.StringSliceVar(&req.AfterBatch, "after-batch", nil,
-		"id of a task whose whole batch (of --each, --array or task batch) has to succeed first")
+	f.addDependencyFlags(flags)
 	flags.StringVar(&f.logFile, "log", "",
 		"file on the drive to which each attempt appends its output, without a limit; with --array, {} is the number")
 	flags.StringVar(&f.outDir, "out", "",
@@ -111,6 +110,30 @@ func (f *taskFlags) register(c *cobra.Command) {
 			"=false: never (default: only if it is certain to be the same)")
 	flags.StringVar(&req.Key, "key", "", "submit nothing if a task was submitted under this key before")
 	flags.StringArrayVar(&req.Env, "env", nil, "NAME=VALUE for its environment; NAME alone passes your value")
+}
+
+// addDependencyFlags adds --after and --after-batch. pflag's own lists would drop all ids after the first line.
+func (f *taskFlags) addDependencyFlags(flags *pflag.FlagSet) {
+	after := flags.StringArray("after", nil, "ids of tasks that have to succeed first")
+	afterBatch := flags.StringArray("after-batch", nil,
+		"id of a task whose whole batch (of --each, --array or task batch) has to succeed first")
+
+	f.parsers = append(f.parsers, func() error {
+		f.req.After = splitTaskIDs(*after...)
+		f.req.AfterBatch = splitTaskIDs(*afterBatch...)
+
+		// A script passes an empty text if the batch was refused. The task must not start in that case.
+		if slices.ContainsFunc(*afterBatch, func(text string) bool { return len(splitTaskIDs(text)) == 0 }) {
+			return cli.Hint(fault.New("run", fault.Invalid, "--after-batch has no id"),
+				"check that the batch was submitted: dfsctl task list")
+		}
+		return nil
+	})
+}
+
+// splitTaskIDs returns the ids in lists with commas, spaces or lines.
+func splitTaskIDs(lists ...string) []string {
+	return strings.Fields(strings.ReplaceAll(strings.Join(lists, ","), ",", " "))
 }
 
 // addTextFlag adds a flag whose value must be parsed, such as a duration. If cobra parsed the value, a bad value would
@@ -161,6 +184,9 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 	printNote(c, unsetVariableNote(req.Env))
 	printNote(c, addShebang(&req))
 	req.Command = args
+	if text := logNameWarning(f.logFile, req.Array != nil); text != "" {
+		fmt.Fprintln(c.ErrOrStderr(), text)
+	}
 	for _, text := range requestWarnings(&req, c.Flags().Changed("args")) {
 		fmt.Fprintln(c.ErrOrStderr(), text)
 	}

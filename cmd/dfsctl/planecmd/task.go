@@ -63,6 +63,12 @@ func taskInfoCmd() *cobra.Command {
 		if len(t.Command) > 0 {
 			fmt.Fprintf(w, "command\t%s\n", cli.Printable(strings.Join(t.Command, " ")))
 		}
+		if t.CPUs > 0 {
+			fmt.Fprintf(w, "cpus\t%d\n", t.CPUs)
+		}
+		if t.MemoryLimit > 0 {
+			fmt.Fprintf(w, "memory\t%s\n", human.FormatLimit(t.MemoryLimit))
+		}
 		if t.Log != "" {
 			fmt.Fprintf(w, "log\t%s, on the drive\n", cli.Printable(t.Log))
 		}
@@ -181,6 +187,9 @@ func taskWaitCmd() *cobra.Command {
 		}
 
 		printNote(c, restartNoteForTasks([]control.TaskInfo{t}))
+		if t.State == "done" && t.Error != "" && !cli.WantsJSON(c) { // the exit code hides an incomplete log
+			fmt.Fprintln(c.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
+		}
 		if code := exitCode(t); code != 0 {
 			return cli.SilentExitCode(code)
 		}
