@@ -54,7 +54,7 @@ func TestDependenciesAndLogsAsScriptsWriteThem(t *testing.T) {
 	}
 }
 
-// A task succeeds although its log is cut, so whoever waits for it must be told.
+// A task whose log is cut fails, although its program succeeds.
 func TestLogInAFullQuota(t *testing.T) {
 	s := sizedTasks{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
 	harness.Shell(t, s.p.Mount, "mkdir logs")
@@ -62,8 +62,9 @@ func TestLogInAFullQuota(t *testing.T) {
 	id := strings.Fields(s.run("run", "--detach", "--cpus", "1", "--memory", "64M", "--log", s.p.Path("logs", "l"),
 		"--", "seq", "1000000"))[0]
 
-	if out := s.run("task", "wait", id); !strings.Contains(out, "is incomplete: disk quota exceeded") {
-		t.Error(out)
+	out, code := s.p.Ctl("task", "wait", id)
+	if code != 1 || !strings.Contains(out, "is incomplete: disk quota exceeded") {
+		t.Error(code, out)
 	}
 	if out := s.run("task", "info", id); !regexp.MustCompile(`cpus +1\nmemory +64 MiB\n`).MatchString(out) {
 		t.Error(out)

@@ -36,7 +36,7 @@ type attemptLog struct {
 }
 
 // runWithLog is like p.run, but also writes the job's Log. The program does not start if the file cannot be opened. If
-// a write fails, the program goes on, and the Outcome says so.
+// a write fails, the program goes on, but the attempt does not succeed.
 func (r *Runner) runWithLog(p *Process, runProgram runFunc) Outcome {
 	if p.job.Log == nil {
 		return p.run(runProgram)
@@ -67,6 +67,9 @@ func (r *Runner) runWithLog(p *Process, runProgram runFunc) Outcome {
 	if end := log.writer.Wait(); p.log != nil && end.Err != "" {
 		out.Err += fmt.Sprintf("\nthe log %s is incomplete: %s", p.job.Log.Path, end.Err)
 		out.Err = strings.TrimPrefix(out.Err, "\n")
+		if out.Cause == Exited && out.ExitCode == 0 {
+			out.ExitCode = 1
+		}
 	}
 	return out
 }

@@ -187,7 +187,7 @@ func taskWaitCmd() *cobra.Command {
 		}
 
 		printNote(c, restartNoteForTasks([]control.TaskInfo{t}))
-		if t.State == "done" && t.Error != "" && !cli.WantsJSON(c) { // the exit code hides an incomplete log
+		if t.State != "cancelled" && t.Error != "" && !cli.WantsJSON(c) {
 			fmt.Fprintln(c.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
 		}
 		if code := exitCode(t); code != 0 {
