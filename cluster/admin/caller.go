@@ -25,6 +25,12 @@ func CallerOf(ctx context.Context) CallerCredentials {
 	return CallerCredentials{UID: uint32(max(user, 0)), Groups: groups}
 }
 
+// IsCallerKnown reports whether the socket has named the user that CallerOf returns.
+func IsCallerKnown(ctx context.Context) bool {
+	user, named := ctx.Value(callerUIDContextKey{}).(int)
+	return named && user >= 0
+}
+
 // WithCaller returns the context of a request that c has sent.
 func WithCaller(ctx context.Context, c CallerCredentials) context.Context {
 	return context.WithValue(context.WithValue(ctx, callerUIDContextKey{}, int(c.UID)), callerGroupsContextKey{},

@@ -123,6 +123,10 @@ func (a *opApplier) vacancyKey(entry storedDentry, uid uint32) uint64 {
 	return (entry.nameHash()*odd+a.proposal.Session)*odd + uint64(uid)
 }
 
+// knownMover is flipped in the key of a vacancy whose user is the rename's Actor. Otherwise that number may be only the
+// owner whom a mount gives to new files.
+const knownMover = 1 << 63
+
 // inheritVacatedName gives n the identity of the file that the same mover has just moved away from its new name, unless
 // that file has been removed since. An editor keeps it until the new one is written. After a removal, n gets only a
 // mark.
@@ -135,9 +139,10 @@ func (a *opApplier) inheritVacatedName(dir, n *loadedInode, entry storedDentry, 
 		return nil
 	}
 
+	key := a.vacancyKey(entry, uid)
 	var refilledName vacatedName
 	dir.lineage.setVacatedNames(slices.DeleteFunc(dir.lineage.recentVacatedNames(at), func(v vacatedName) bool {
-		fills := v.key == a.vacancyKey(entry, uid)
+		fills := v.key == key || v.key == key^knownMover
 		if fills {
 			refilledName = v
 		}
@@ -152,7 +157,12 @@ func (a *opApplier) inheritVacatedName(dir, n *loadedInode, entry storedDentry, 
 		return err
 	}
 	n.takeIdentity(refilledName.identity)
-	return a.recordMovedAside(&moved, n, NameInDir{dir.Ino, entry.name}, at)
+
+	var mover Actor
+	if refilledName.key != key {
+		mover = ActorOf(uid)
+	}
+	return a.recordMovedAside(&moved, n, NameInDir{dir.Ino, entry.name}, at, mover)
 }
 
 // renewIdentity gives a file with a new name an identity that it never had. One with further names keeps theirs,
@@ -198,13 +208,16 @@ func (a *opApplier) passIdentities(
 			if err := a.releaseAfterExchange(target.Ino); err != nil {
 				return err
 			}
-			return a.recordExchangeAsSave(n, target, to, op.Time)
+			return a.recordExchangeAsSave(n, target, to, op.Time, op.By)
 		}
 	}
 
 	// The old name is free now. An editor may be about to fill it with the new version.
 	if op.Flags != RenameExchange {
 		vacated := vacatedName{a.vacancyKey(old, op.UID), op.Time, oldIdentity, n.Ino}
+		if op.By != 0 && op.By == ActorOf(op.UID) {
+			vacated.key ^= knownMover
+		}
 		oldDir.lineage.setVacatedNames(append(oldDir.lineage.recentVacatedNames(op.Time), vacated))
 	}
 	return nil

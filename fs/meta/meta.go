@@ -344,6 +344,7 @@ type Unlink struct {
 	// NotLast makes the op fail with fault.Conflict if the file has no other name. The log may have refused the Link
 	// that came before it in a late batch. Since level.Programs.
 	NotLast bool
+	By      Actor
 }
 
 // Rmdir removes an empty directory. Ino has the same meaning as in Unlink. Errors: fault.NotExist, NotDir, NotEmpty.
@@ -354,6 +355,7 @@ type Rmdir struct {
 	Ino  Ino
 
 	Origin RemovalOrigin
+	By     Actor
 }
 
 // Rename flags, as in renameat2(2).
@@ -383,6 +385,7 @@ type Rename struct {
 	Over    Ino
 	UID     uint32
 	GID     uint32
+	By      Actor
 }
 
 // Nameless is the name with which Create creates a file without a name. No entry can have this name.
@@ -438,6 +441,7 @@ type SetAttr struct {
 	Time         Time
 	Flags        WindowsFlags
 	Btime        Time
+	By           Actor // with KeepOld
 }
 
 // SetAccessTimes reports when inodes were last read. The atime of Inos[i] becomes Times[i] if that is later. Nothing

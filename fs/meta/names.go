@@ -250,7 +250,7 @@ func (a *opApplier) unlink(op Unlink) error {
 		return err
 	}
 	return a.dropNameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin,
-		TrashSuccessorLink: save})
+		By: Remover{User: op.By}, TrashSuccessorLink: save})
 }
 
 func (a *opApplier) rmdir(op Rmdir) error {
@@ -269,7 +269,7 @@ func (a *opApplier) rmdir(op Rmdir) error {
 		return err
 	}
 	return a.dropNameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time,
-		Origin: op.Origin})
+		Origin: op.Origin, By: Remover{User: op.By}})
 }
 
 // checkEmptyDir returns fault.NotDir or NotEmpty if rmdir and rename must not remove n.

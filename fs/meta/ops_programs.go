@@ -66,7 +66,7 @@ func (Unlink) kind() *opDescriptor { return unlinkOp }
 
 var unlinkOp = registerOp(opSpec[Unlink]{
 	number: 3, name: "unlink", OpTraits: OpTraits{Removal, FitsAlways, Batched},
-	level: level.First, levelOf: levelOfUnlink,
+	level: level.First, levelOf: func(o Unlink) uint32 { return max(levelOfUnlink(o), o.By.level()) },
 	sender: users, userMay: func(a *opApplier, o Unlink) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
 	touches: func(o Unlink) TouchedInodes {
 		return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}, Overwrites: o.Ino}
@@ -74,18 +74,22 @@ var unlinkOp = registerOp(opSpec[Unlink]{
 	fields: func(f *wire.FieldCodec, o *Unlink) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
-		more := o.Unflushed || o.Origin.isRecorded() || o.NotLast
+		afterOrigin := o.NotLast || o.By != 0
+		more := o.Unflushed || o.Origin.isRecorded() || afterOrigin
 		if f.More(o.Ino != 0 || more) {
 			wire.Uints(f, &o.Ino)
 		}
 		if f.More(more) { // since level.Safety
 			wire.Bools(f, &o.Unflushed)
 		}
-		if f.More(o.Origin.isRecorded() || o.NotLast) {
+		if f.More(o.Origin.isRecorded() || afterOrigin) {
 			o.Origin.fields(f)
 		}
-		if f.More(o.NotLast) { // since level.Programs
+		if f.More(afterOrigin) { // since level.Programs
 			wire.Bools(f, &o.NotLast)
+		}
+		if f.More(o.By != 0) { // since level.WayBack
+			wire.Uint32s(f, &o.By)
 		}
 	},
 	apply: withoutResult((*opApplier).unlink),
@@ -95,17 +99,21 @@ func (Rmdir) kind() *opDescriptor { return rmdirOp }
 
 var rmdirOp = registerOp(opSpec[Rmdir]{
 	number: 4, name: "rmdir", OpTraits: OpTraits{Removal, FitsAlways, Batched},
-	level: level.First, levelOf: func(o Rmdir) uint32 { return o.Origin.level() },
+	level: level.First, levelOf: func(o Rmdir) uint32 { return max(o.Origin.level(), o.By.level()) },
 	sender: users, userMay: func(a *opApplier, o Rmdir) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
 	touches: func(o Rmdir) TouchedInodes { return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}} },
 	fields: func(f *wire.FieldCodec, o *Rmdir) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
-		if f.More(o.Ino != 0 || o.Origin.isRecorded()) {
+		more := o.Origin.isRecorded() || o.By != 0
+		if f.More(o.Ino != 0 || more) {
 			wire.Uints(f, &o.Ino)
 		}
-		if f.More(o.Origin.isRecorded()) {
+		if f.More(more) {
 			o.Origin.fields(f)
+		}
+		if f.More(o.By != 0) { // since level.WayBack
+			wire.Uint32s(f, &o.By)
 		}
 	},
 	apply: withoutResult((*opApplier).rmdir),
@@ -115,7 +123,7 @@ func (Rename) kind() *opDescriptor { return renameOp }
 
 var renameOp = registerOp(opSpec[Rename]{
 	number: 5, name: "rename", OpTraits: OpTraits{Naming, FitsAlways, Batched},
-	level: level.First, levelOf: levelOfRename,
+	level: level.First, levelOf: func(o Rename) uint32 { return max(levelOfRename(o), o.By.level()) },
 	sender: users, userMay: (*opApplier).mayRename,
 	touches: func(o Rename) TouchedInodes {
 		t := TouchedInodes{Old: []NameInDir{{o.OldDir, o.OldName}, {o.NewDir, o.NewName}}}
@@ -129,15 +137,18 @@ var renameOp = registerOp(opSpec[Rename]{
 		entryFields(f, &o.NewDir, &o.NewName)
 		wire.Uint32s(f, &o.Flags)
 		wire.Ints(f, &o.Time)
-		owned := o.UID != 0 || o.GID != 0
-		if f.More(o.Ino != 0 || o.Over != 0 || owned) {
+		more := o.UID != 0 || o.GID != 0 || o.By != 0
+		if f.More(o.Ino != 0 || o.Over != 0 || more) {
 			wire.Uints(f, &o.Ino)
 		}
-		if f.More(o.Over != 0 || owned) {
+		if f.More(o.Over != 0 || more) {
 			wire.Uints(f, &o.Over)
 		}
-		if f.More(owned) { // since level.Safety
+		if f.More(more) { // since level.Safety
 			wire.Uint32s(f, &o.UID, &o.GID)
+		}
+		if f.More(o.By != 0) { // since level.WayBack
+			wire.Uint32s(f, &o.By)
 		}
 	},
 	apply: withoutResult((*opApplier).rename),
@@ -164,8 +175,15 @@ var setAttrOp = registerOp(opSpec[SetAttr]{
 })
 
 func setAttrFields(f *wire.FieldCodec, o *SetAttr) {
+	const hasActor = 1 << 31 // only in the encoded mask, since level.WayBack; in a Commit further fields follow
+	mask := o.Mask
+	if o.By != 0 {
+		mask |= hasActor
+	}
+
 	wire.Uints(f, &o.Ino)
-	wire.Uint32s(f, &o.Mask, &o.Mode, &o.UID, &o.GID)
+	wire.Uint32s(f, &mask, &o.Mode, &o.UID, &o.GID)
+	o.Mask = mask &^ hasActor
 	wire.Ints(f, &o.Size)
 	wire.Ints(f, &o.Atime, &o.Mtime, &o.Ctime, &o.Time)
 	wire.CheckedField(f, &o.Layout, placement.Layout.Append, placement.ReadLayout)
@@ -175,10 +193,16 @@ func setAttrFields(f *wire.FieldCodec, o *SetAttr) {
 	if o.Mask&SetBtime != 0 {
 		wire.Ints(f, &o.Btime)
 	}
+	if mask&hasActor != 0 {
+		wire.Uint32s(f, &o.By)
+	}
 }
 
 // levelOfAttrs knows that layouts with parity were added together with stripes.
 func levelOfAttrs(o SetAttr) uint32 {
+	if o.By != 0 {
+		return level.WayBack
+	}
 	if o.Mask&(Saving|SavingAgain) != 0 {
 		return level.Everyday
 	}
@@ -209,6 +233,9 @@ var commitOp = registerOp(opSpec[Commit]{
 })
 
 func levelOfCommit(o Commit) uint32 {
+	if o.Attrs.By != 0 {
+		return level.WayBack
+	}
 	if o.Over != 0 || o.Races != 0 || len(o.Written) > 0 {
 		return level.OnlyCopy
 	}

@@ -101,13 +101,13 @@ func (a *opApplier) renewDocument(n *loadedInode) (err error) {
 }
 
 // recordMovedAside notes that n has taken the name from which a file was just moved.
-func (a *opApplier) recordMovedAside(moved *Inode, n *loadedInode, name NameInDir, at Time) error {
+func (a *opApplier) recordMovedAside(moved *Inode, n *loadedInode, name NameInDir, at Time, by Actor) error {
 	marks, err := a.tracksSaves(moved)
 	if !marks || moved.Ino == n.Ino {
 		return err
 	}
 	n.markSuccessorOf(moved, at)
-	if err := a.noteSuccessor(moved, &n.Inode, name, at); err != nil {
+	if err := a.noteSuccessor(moved, &n.Inode, name, at, by); err != nil {
 		return err
 	}
 	return a.updateHiddenFields(moved.Ino, func(m *Inode) { m.saveTracking.successor = n.Ino })
@@ -130,12 +130,12 @@ func (t editorSaveTracking) justRemoved(e storedDentry, at Time) bool {
 
 // recordExchangeAsSave notes that two files have exchanged their names. Programs usually name the new contents first.
 // name is the one that the second file has lost.
-func (a *opApplier) recordExchangeAsSave(first, second *loadedInode, name NameInDir, at Time) (err error) {
+func (a *opApplier) recordExchangeAsSave(first, second *loadedInode, name NameInDir, at Time, by Actor) (err error) {
 	second.saveTracking.replacedAnother, err = a.tracksSaves(&second.Inode)
 	if err != nil {
 		return err
 	}
-	return a.recordMovedAside(&second.Inode, first, name, at)
+	return a.recordMovedAside(&second.Inode, first, name, at, by)
 }
 
 // endMoveAsideSave returns the link for the entry of n, if its removal from dir ends the save that has moved it aside.

@@ -19,6 +19,8 @@ type SaveByRenameHistory struct {
 	Until  Time      // when a successor took that name
 
 	Arrived Time // when the file was last renamed into the place of one that was moved aside
+
+	By Remover // who has moved the file away from Former; another user may remove it later
 }
 
 // HasSuccessor reports whether the marks tell of a file that took a name from this one.
@@ -29,17 +31,32 @@ func (h SaveByRenameHistory) append(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(h.Former.Dir))
 	b = wire.AppendString(b, h.Former.Name)
 	b = wire.AppendInt(b, int64(h.Until))
-	return wire.AppendInt(b, int64(h.Arrived))
+	b = wire.AppendInt(b, int64(h.Arrived))
+	b = wire.AppendBool(b, h.By.IsRecorded())
+	if h.By.IsRecorded() {
+		b = h.By.append(b)
+	}
+	return b
 }
 
 func readRenameHistory(d *wire.Reader) SaveByRenameHistory {
-	return SaveByRenameHistory{Time(d.Int()), NameInDir{Ino(d.Uint()), d.String(NameMax)}, Time(d.Int()), Time(d.Int())}
+	h := SaveByRenameHistory{Succeeded: Time(d.Int()), Former: NameInDir{Ino(d.Uint()), d.String(NameMax)},
+		Until: Time(d.Int()), Arrived: Time(d.Int())}
+	if d.Bool() {
+		h.By = readRemover(d)
+	}
+	return h
 }
 
 // noteSuccessor records that next has just taken a name from which n was moved.
-func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time) error {
+func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time, by Actor) error {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.WayBack {
+		return err
+	}
+
+	mover, err := a.removerOf(by)
+	if err != nil {
 		return err
 	}
 
@@ -53,6 +70,7 @@ func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time) error
 		if moved.Aside.Former.Name == "" {
 			moved.Aside.Former = name
 			moved.Aside.Until = at
+			moved.Aside.By = mover
 		}
 	})
 }

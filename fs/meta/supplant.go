@@ -15,6 +15,7 @@ type LinkAndReplace struct {
 	Name, Via string
 	Over      Ino // as in Rename
 	Time      Time
+	By        Actor
 }
 
 func (LinkAndReplace) kind() *opDescriptor { return linkAndReplaceOp }
@@ -32,6 +33,7 @@ var linkAndReplaceOp = registerOp(opSpec[LinkAndReplace]{
 		entryFields(f, &o.Dir, &o.Name)
 		wire.String(f, &o.Via, nameLimit)
 		wire.Ints(f, &o.Time)
+		wire.Uint32s(f, &o.By)
 	},
 	apply: withoutResult((*opApplier).linkAndReplace),
 })
@@ -54,5 +56,5 @@ func (a *opApplier) linkAndReplace(op LinkAndReplace) error {
 	}
 	a.change.Names = a.change.Names[:namesBefore] // the rename lists that name again, and mounts expect exactly its two
 	return a.rename(Rename{OldDir: op.Dir, OldName: op.Via, NewDir: op.Dir, NewName: op.Name, Over: op.Over,
-		Time: op.Time})
+		Time: op.Time, By: op.By})
 }

@@ -96,6 +96,7 @@ type TrashEntry struct {
 	Time   Time          // of the removal
 	Uptime time.Duration // TrashState.Uptime at the removal
 	Origin RemovalOrigin
+	By     Remover
 	TrashSuccessorLink
 
 	DirUID, DirGID, DirMode uint32 // of the directory, at that time
@@ -110,13 +111,14 @@ func (e *TrashEntry) Expires() Time { return e.Time + Time(e.Key.Keep.Duration()
 
 // These bits in the type of a stored entry say which fields come before the name, and whether it is indexed.
 const (
-	hasOrigin = 0x80
-	hasSave   = 0x40 // since level.NoSurprises
-	isIndexed = 0x20 // since level.Everyday
+	hasOrigin  = 0x80
+	hasSave    = 0x40 // since level.NoSurprises
+	isIndexed  = 0x20 // since level.Everyday
+	hasRemover = 0x10 // since level.WayBack
 )
 
 func (e *TrashEntry) encode() []byte {
-	b := appendUints(append(make([]byte, 0, 48+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
+	b := appendUints(append(make([]byte, 0, 72+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
 		uint64(e.DirUID), uint64(e.DirGID), uint64(e.DirMode))
 	b = wire.AppendInt(wire.AppendInt(b, int64(e.Time)), int64(e.Uptime))
 	b = wire.AppendBool(b, e.inheritedLayout)
@@ -127,6 +129,10 @@ func (e *TrashEntry) encode() []byte {
 	if e.Successor != 0 {
 		b[0] |= hasSave
 		b = wire.AppendString(appendUints(b, uint64(e.Successor), uint64(e.Document)), e.SavedAs)
+	}
+	if e.By.IsRecorded() {
+		b[0] |= hasRemover
+		b = e.By.append(b)
 	}
 	if e.inVersionIndex {
 		b[0] |= isIndexed
@@ -146,6 +152,10 @@ func decodeTrashEntry(key TrashKey, b []byte) (TrashEntry, error) {
 	if e.Type&hasSave != 0 {
 		e.Type = e.Type &^ hasSave
 		e.TrashSuccessorLink = TrashSuccessorLink{Ino(d.Uint()), Ino(d.Uint()), d.String(NameMax)}
+	}
+	if e.Type&hasRemover != 0 {
+		e.Type = e.Type &^ hasRemover
+		e.By = readRemover(d)
 	}
 	e.Type, e.inVersionIndex = e.Type&^isIndexed, e.Type&isIndexed != 0
 	e.Name = string(d.Rest())
@@ -315,6 +325,11 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, rete
 		return err
 	}
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
+	if err != nil {
+		return err
+	}
+
+	e.By, err = a.removerOf(e.By.User)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func (a *opApplier) trashRenameTarget(n, next, dir *loadedInode, name string, op
 		return err
 	}
 
-	e := TrashEntry{NameInDir: NameInDir{dir.Ino, name}, Time: op.Time}
+	e := TrashEntry{NameInDir: NameInDir{dir.Ino, name}, Time: op.Time, By: Remover{User: op.By}}
 	e.byRestore = formatLevel >= level.Everyday && strings.HasPrefix(op.OldName, cluster.RestorePrefix)
 	if formatLevel >= level.Homes {
 		e.Origin.Kind = Superseded

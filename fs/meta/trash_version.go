@@ -26,7 +26,7 @@ func (e *TrashEntry) isOverwritten() bool { return e.Origin.Kind == Overwritten 
 func (a *opApplier) keepBeforeTruncate(n *loadedInode, op SetAttr) (err error) {
 	var version TrashKey
 	if op.Mask&KeepOld != 0 {
-		if version, err = a.keepOverwritten(n, op.Time); err != nil {
+		if version, err = a.keepOverwritten(n, op.Time, op.By); err != nil {
 			return err
 		}
 	}
@@ -34,7 +34,7 @@ func (a *opApplier) keepBeforeTruncate(n *loadedInode, op SetAttr) (err error) {
 }
 
 // keepOverwritten keeps the contents of n, which is about to be emptied. It returns their entry, if they get one.
-func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
+func (a *opApplier) keepOverwritten(n *loadedInode, at Time, by Actor) (TrashKey, error) {
 	if n.Size == 0 {
 		n.saveTracking.emptiedAt = at
 		return TrashKey{}, nil
@@ -70,7 +70,7 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time) (TrashKey, error) {
 	}
 
 	version.saveTracking.emptiedAt = contentsBegan
-	e := TrashEntry{NameInDir: name, Time: at, Origin: RemovalOrigin{Kind: Overwritten},
+	e := TrashEntry{NameInDir: name, Time: at, Origin: RemovalOrigin{Kind: Overwritten}, By: Remover{User: by},
 		TrashSuccessorLink: TrashSuccessorLink{Successor: n.Ino, Document: n.Document()}}
 	return TrashKey{retention, a.proposal.Index, a.proposal.Op}, a.addTrashEntry(version, &dir, e, retention)
 }

@@ -37,6 +37,7 @@ type Restorer struct {
 	Now   func() meta.Time
 	Space func(placement.Layout) placement.DriveSpace // with the trash as free
 	Level level.FormatLevelSource
+	By    meta.Actor // for the trash; 0 below level.WayBack
 
 	// Undelegate returns when none of the inodes is delegated.
 	Undelegate func(context.Context, ...meta.Ino) error
@@ -342,7 +343,8 @@ func (r *Restorer) replace(ctx context.Context, s *RestoreStep, draft meta.Ino) 
 	tempName := cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
 	if s.Aside == "" && r.Level.Level() >= level.WayBack {
 		return r.displace(ctx, s, func(now meta.Time) meta.Op {
-			return meta.LinkAndReplace{Ino: draft, Dir: dir, Name: name, Via: tempName, Over: s.Over.Ino, Time: now}
+			return meta.LinkAndReplace{Ino: draft, Dir: dir, Name: name, Via: tempName, Over: s.Over.Ino, Time: now,
+				By: r.By}
 		})
 	}
 
@@ -354,13 +356,14 @@ func (r *Restorer) replace(ctx context.Context, s *RestoreStep, draft meta.Ino) 
 	err := r.displace(ctx, s, func(now meta.Time) meta.Op {
 		op := meta.Rename{OldDir: dir, OldName: tempName, NewDir: dir, NewName: name, Ino: draft, Over: s.Over.Ino}
 		op.Time = now
+		op.By = r.By
 		if s.Aside != "" {
 			op.Flags = meta.RenameExchange
 		}
 		return op
 	})
 	if err != nil { // if this fails too, only a copy is left
-		_, _ = r.apply(ctx, meta.Unlink{Dir: dir, Name: tempName, Ino: draft, Time: r.Now()}, dir)
+		_, _ = r.apply(ctx, meta.Unlink{Dir: dir, Name: tempName, Ino: draft, Time: r.Now(), By: r.By}, dir)
 	}
 	return err
 }

@@ -106,9 +106,9 @@ func (r *Restorer) discardUnit(ctx context.Context, unit []*RestoreStep) {
 			continue
 		}
 		e := s.entry()
-		var op meta.Op = meta.Unlink{Dir: e.Dir, Name: e.Name, Ino: s.createdIno, Time: r.Now()}
+		var op meta.Op = meta.Unlink{Dir: e.Dir, Name: e.Name, Ino: s.createdIno, Time: r.Now(), By: r.By}
 		if s.From.Type == meta.Dir {
-			op = meta.Rmdir{Dir: e.Dir, Name: e.Name, Ino: s.createdIno, Time: r.Now()}
+			op = meta.Rmdir{Dir: e.Dir, Name: e.Name, Ino: s.createdIno, Time: r.Now(), By: r.By}
 		}
 		if _, err := r.apply(ctx, op, e.Dir); err != nil && ctx.Err() != nil {
 			return

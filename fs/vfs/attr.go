@@ -349,6 +349,10 @@ func (f *FS) truncate(
 	})
 	f.observeInode(n, st) // the op hides who has written last
 
+	if s.Mask&meta.KeepOld != 0 {
+		s.By = f.actorOf(ctx)
+	}
+
 	var res meta.Result
 	if err == nil || errors.Is(err, fault.NotExist) { // if the file is gone, the op reports that
 		res, err = f.locks.ApplyLockedUnreleased(ctx, *s, h.lockFile())

@@ -325,7 +325,7 @@ func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) 
 	removal, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, Ino: func() meta.Ino {
 		return f.inoOf(dir, name)
 	}})
-	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: removal}
+	op := meta.Unlink{Dir: dir, Name: name, Time: f.now(), Origin: removal, By: f.actorOf(ctx)}
 	f.removalsInFlight.Add(1)
 	defer f.removalsInFlight.Add(-1)
 	res, err := f.locks.ApplyUnlink(ctx, op)
@@ -351,7 +351,8 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	removal, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, IsDir: true, Ino: func() meta.Ino {
 		return st.Ino
 	}})
-	_, err := f.locks.Apply(ctx, meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: removal})
+	op := meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: removal, By: f.actorOf(ctx)}
+	_, err := f.locks.Apply(ctx, op)
 	done(err)
 	if errors.Is(err, fault.NotEmpty) {
 		f.removalTracker.NoteNotEmpty(threadOf(ctx), st.Ino)
@@ -422,6 +423,7 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	}
 
 	op.Time = f.now()
+	op.By = f.actorOf(ctx)
 	f.removalsInFlight.Add(1)
 	defer f.removalsInFlight.Add(-1)
 	_, err := f.locks.Apply(ctx, op)

@@ -18,6 +18,30 @@ func threadOf(ctx context.Context) uint32 {
 	return 0
 }
 
+// ActorContext is the context of a call whose user is known. A context that is derived from it has no user, so that
+// later work of the mount is not taken for that user's.
+type ActorContext interface{ Actor() meta.Actor }
+
+type actorContext struct {
+	context.Context
+	actor meta.Actor
+}
+
+func (c actorContext) Actor() meta.Actor { return c.actor }
+
+// WithActor returns the context for a call that removes or replaces a file for a user. The trash records that user.
+func WithActor(ctx context.Context, actor meta.Actor) context.Context {
+	return actorContext{ctx, actor}
+}
+
+// actorOf returns the user of a call, if the ops may name one.
+func (f *FS) actorOf(ctx context.Context) meta.Actor {
+	if c, ok := ctx.(ActorContext); ok {
+		return c.Actor().At(f.store.Level())
+	}
+	return 0
+}
+
 // beginRemoval returns the origin of a name that the caller removes; see origin.RemovalTracker.NoteRemoval.
 func (f *FS) beginRemoval(ctx context.Context, name origin.RemovedName) (o meta.RemovalOrigin, done func(error)) {
 	if !f.opts.Origins() {

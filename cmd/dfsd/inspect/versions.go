@@ -173,6 +173,9 @@ func (fas *FileAdminService) RestoreVersions(
 		return empty, err
 	}
 	restorer := fas.newRestorer()
+	if admin.IsCallerKnown(ctx) {
+		restorer.By = meta.ActorOf(fas.callerOf(ctx).UID).At(fas.Machine.Level())
+	}
 	if err := restorer.Review(ctx, plan); err != nil {
 		return empty, err
 	}

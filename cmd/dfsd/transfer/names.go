@@ -5,20 +5,22 @@ import (
 	"path"
 
 	"dfs/fs/meta"
+	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
 
 // RemoveFile implements admin.ManagedPeer.
 func (s *FileService) RemoveFile(ctx context.Context, file string) error {
+	actor := s.actorOf(ctx)
 	return s.changeName(ctx, file, func(ctx context.Context, files requestScopedVFS, dir meta.Ino, name string) error {
 		e, err := files.Lookup(ctx, dir, name, nil)
 		switch {
 		case err != nil:
 			return err
 		case e.Inode.Type == meta.Dir:
-			return files.Rmdir(ctx, dir, name)
+			return files.Rmdir(vfs.WithActor(ctx, actor), dir, name)
 		}
-		return files.Unlink(ctx, dir, name)
+		return files.Unlink(vfs.WithActor(ctx, actor), dir, name)
 	})
 }
 

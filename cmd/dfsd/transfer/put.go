@@ -18,7 +18,7 @@ import (
 
 // PutFile implements admin.ManagedPeer. The bytes go into a draft beside the file, which is renamed after its sync.
 func (s *FileService) PutFile(ctx context.Context, req admin.FileAsk, from admin.FileStream) error {
-	u := upload{req: req, user: s.userOf(ctx)}
+	u := upload{req: req, user: s.userOf(ctx), actor: s.actorOf(ctx)}
 	u.user.Umask = uint32(req.Umask.Perm())
 	parent, name := path.Split(path.Clean("/" + string(req.Path)))
 	if name == "" {
@@ -44,7 +44,7 @@ func (s *FileService) PutFile(ctx context.Context, req admin.FileAsk, from admin
 		if err != nil {
 			return err
 		}
-		defer s.endDraft(files.fsCtx, files.FS, dir.Ino, u.draftName)
+		defer s.endDraft(vfs.WithActor(files.fsCtx, u.actor), files.FS, dir.Ino, u.draftName)
 		return u.store(ctx, from)
 	})
 	return withPath(string(req.Path), err)
@@ -61,11 +61,20 @@ func (s *FileService) userOf(ctx context.Context) vfs.Caller {
 	return user
 }
 
+// actorOf returns the sender of a request for the trash.
+func (s *FileService) actorOf(ctx context.Context) meta.Actor {
+	if !admin.IsCallerKnown(ctx) {
+		return 0
+	}
+	return meta.ActorOf(s.userOf(ctx).UID)
+}
+
 // upload is one call of PutFile.
 type upload struct {
 	requestScopedVFS
 	req             admin.FileAsk
 	user            vfs.Caller
+	actor           meta.Actor
 	dir             meta.Ino
 	name, draftName string // in dir
 }
@@ -180,7 +189,8 @@ func (u *upload) publish(ctx context.Context, draft meta.Ino) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return u.RenameAs(u.fsCtx, u.user, u.dir, u.draftName, u.dir, u.name, flags) // endDraft must know the outcome
+	renameCtx := vfs.WithActor(u.fsCtx, u.actor) // endDraft must know the outcome
+	return u.RenameAs(renameCtx, u.user, u.dir, u.draftName, u.dir, u.name, flags)
 }
 
 // newMode returns the mode of the source, without the rights that the directory's default ACL withholds.

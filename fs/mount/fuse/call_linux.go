@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/meta"
+	"dfs/fs/vfs"
 	"dfs/net/clock"
 	"dfs/net/procstat"
 )
@@ -36,7 +37,8 @@ type requestCtx struct {
 	requestThreadAndTime
 	raw    *rawFS
 	opcode uint32
-	node   meta.Ino // the inode or directory that the request names
+	actor  meta.Actor // with this machine's number
+	node   meta.Ino   // the inode or directory that the request names
 
 	isMappedWrite  bool        // a WRITE of mapped pages; set before Done
 	seenByEndWaits atomic.Bool // EndWaits has decided on it
@@ -58,7 +60,18 @@ type waitingRequests struct {
 func (r *rawFS) newRequestCtx(h *fuse.InHeader) *requestCtx {
 	unaliasRoot(h)
 	return &requestCtx{requestThreadAndTime: requestThreadAndTime{h.Pid, time.Now()}, raw: r, opcode: h.Opcode,
-		node: meta.Ino(h.NodeId)}
+		actor: meta.ActorOf(h.Uid), node: meta.Ino(h.NodeId)}
+}
+
+var _ vfs.ActorContext = (*requestCtx)(nil)
+
+// Actor implements vfs.ActorContext. A squashed root is nobody already.
+func (c *requestCtx) Actor() meta.Actor {
+	uid, known := c.actor.UID()
+	if !known {
+		return 0
+	}
+	return meta.ActorOf(c.raw.ids.Users.Drive(uid))
 }
 
 // end marks the request as answered.

@@ -68,6 +68,7 @@ func mountAs(ctx context.Context, point, spelling string, fs *vfs.FS, opts Optio
 	s.fs.person = opts.Person
 	s.fs.driverReads = func(typ meta.InodeType) bool { return currentRequest().readsContents(typ) }
 	s.fs.driverPath = func() string { return currentRequest().path() }
+	s.fs.driverUser = func() meta.Actor { return meta.ActorOf(caller().UID) }
 	s.notifier = newChangeNotifier(s.fs, s.sendNotification)
 
 	initialized := make(chan struct{})

@@ -26,6 +26,7 @@ type pathFS struct {
 
 	driverPath  func() string             // see driverRequest.path
 	driverReads func(meta.InodeType) bool // see driverRequest.readsContents
+	driverUser  func() meta.Actor         // of the current request, where that has a Unix number
 
 	createdFiles  recentMap[meta.Ino, *newFileInitialPerms]
 	writtenFiles  recentMap[meta.Ino, bool] // files that were opened for writing
@@ -45,7 +46,19 @@ func newPathFS(ctx context.Context, fs *vfs.FS, windows bool) *pathFS {
 	return &pathFS{fs: fs, ctx: ctx, usesWindowsRules: windows, paths: newPathCache(),
 		openByHandle: map[uint64]*openFile{},
 		openByPath:   map[string][]*openFile{}, driverPath: func() string { return "" },
-		driverReads: func(meta.InodeType) bool { return true }}
+		driverReads: func(meta.InodeType) bool { return true }, driverUser: func() meta.Actor { return 0 }}
+}
+
+// actorCtx returns the context for a call that may put a file into the trash. Without a person, Windows accounts have
+// no number on the drive.
+func (pf *pathFS) actorCtx() context.Context {
+	switch {
+	case !pf.usesWindowsRules:
+		return vfs.WithActor(pf.ctx, pf.driverUser())
+	case pf.person != nil:
+		return vfs.WithActor(pf.ctx, meta.ActorOf(pf.person.UID))
+	}
+	return pf.ctx
 }
 
 // resolvedPath is the result of resolving a path.
@@ -217,7 +230,7 @@ func (pf *pathFS) unlink(path string) error {
 		err = pf.checkNameChange(p)
 	}
 	if err == nil {
-		err = pf.vacateName(p, false, func() error { return pf.fs.Unlink(pf.ctx, p.dir.Ino, p.name) })
+		err = pf.vacateName(p, false, func() error { return pf.fs.Unlink(pf.actorCtx(), p.dir.Ino, p.name) })
 	}
 	return err
 }
@@ -231,7 +244,7 @@ func (pf *pathFS) rmdir(path string) error {
 		err = pf.checkNameChange(p)
 	}
 	if err == nil {
-		err = pf.fs.Rmdir(pf.ctx, p.dir.Ino, p.name)
+		err = pf.fs.Rmdir(pf.actorCtx(), p.dir.Ino, p.name)
 	}
 	return err
 }
@@ -269,7 +282,7 @@ func (pf *pathFS) rename(c vfs.Caller, from, to string, flags uint32) error {
 	// A document keeps its identity only if the same user moves it aside and fills its name.
 	c = pf.newFileOwner(c, target)
 	rename := func() error {
-		return pf.fs.RenameAs(pf.ctx, c, source.dir.Ino, source.name, target.dir.Ino, target.name, flags)
+		return pf.fs.RenameAs(pf.actorCtx(), c, source.dir.Ino, source.name, target.dir.Ino, target.name, flags)
 	}
 	if flags&meta.RenameExchange == 0 {
 		err = pf.vacateName(source, true, func() error { return pf.renameKeepingRights(source, target, rename) })
@@ -353,9 +366,9 @@ func (pf *pathFS) setAttr(path string, fh uint64, s meta.SetAttr) error {
 
 	s.Time = now()
 	if s.Mask&meta.SetSize != 0 && pf.fileOfHandle(fh) != nil { // the handle tells a save from the reuse of a journal
-		_, err = pf.fs.Fsetattr(pf.ctx, vfs.Handle(fh), s)
+		_, err = pf.fs.Fsetattr(pf.actorCtx(), vfs.Handle(fh), s)
 	} else {
-		_, err = pf.fs.Setattr(pf.ctx, ino, s)
+		_, err = pf.fs.Setattr(pf.actorCtx(), ino, s)
 	}
 	return err
 }
@@ -467,7 +480,7 @@ func (pf *pathFS) open(path string, m vfs.OpenMode) (uint64, vfs.OpenResult, err
 		return noHandle, vfs.OpenResult{}, err
 	}
 
-	o, err := pf.fs.Open(pf.ctx, p.node.Ino, m)
+	o, err := pf.fs.Open(pf.actorCtx(), p.node.Ino, m)
 	if err != nil {
 		return noHandle, vfs.OpenResult{}, err
 	}
