@@ -15,6 +15,8 @@ type RemoveAsk struct {
 	Cancel    bool   `json:"cancel"`     // cancel a removal that has not finished
 
 	AlsoLost []string `json:"also_lost,omitempty"` // further absent members that will not come back
+
+	Now bool `json:"now,omitempty"` // treat it like an absent member, even if it is present
 }
 
 // Removal describes the consequences of removing a member.
@@ -31,6 +33,8 @@ type Removal struct {
 	Files       []string `json:"files,omitempty"` // some files that contain lost extents
 
 	Survivors []string `json:"survivors,omitempty"` // names of other absent members that may have the lost extents
+
+	Tokens []Token `json:"tokens,omitempty"` // after RemoveAsk.Now: the tokens with which it could join again
 }
 
 // PeerInfo holds all known facts about one member.
@@ -70,7 +74,8 @@ var removePeerVerb = registerVerb(verbSpec[Removal]{
 		if q.Remove == nil || q.Remove.DryRun {
 			return auditedClusterChange{}, false
 		}
-		flags := flagIf(q.Remove.ForceLost, "--force-lost") + flagIf(q.Remove.Cancel, "--cancel")
+		flags := flagIf(q.Remove.Now, "--now") + flagIf(q.Remove.ForceLost, "--force-lost") +
+			flagIf(q.Remove.Cancel, "--cancel")
 		return auditedClusterChange{command: "peer remove" + flags, target: q.Remove.Peer}, true
 	},
 	answer: func(r verbCall) (Removal, error) {

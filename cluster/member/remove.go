@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -26,105 +27,181 @@ import (
 // gets its vote, and its mount refuses new changes and sends the pending ones. The leader removes the peer once nothing
 // depends on it (see RemoveLeavers), even if the command that asked for it has ended.
 //
-// A dead peer is removed at once, and its data is copied from other replicas.
+// A dead peer is removed at once, and its data is copied from other replicas. With --now, a live peer is treated
+// like that too (see removeNow).
 
 const LossPathsMax = 10 // maximum of files listed in a refusal
 
 // RemovePeer implements admin.ManagedPeer.
-func (mb *Membership) RemovePeer(ctx context.Context, req admin.RemoveAsk) (removal admin.Removal, err error) {
+func (mb *Membership) RemovePeer(ctx context.Context, req admin.RemoveAsk) (admin.Removal, error) {
 	const op = "peer remove"
+	if req.Now && req.Cancel {
+		return admin.Removal{}, fault.New(op, fault.Invalid, "--now and --cancel exclude each other")
+	}
 	if err := mb.State.Applied.CatchUp(ctx); err != nil {
-		return removal, err
+		return admin.Removal{}, err
 	}
 
 	target, err := mb.Roster.Find(op, req.Peer)
 	if err != nil {
-		return removal, err
+		return admin.Removal{}, err
 	}
 
-	removal.ID = target.ID.String()
-	removal.Name = target.Name
-	removal.State = roster.StateOf(target).String()
-	alsoLost, err := mb.findAlsoLost(req)
-	if err != nil {
-		return removal, err
+	r := &pendingRemoval{req: req, target: target}
+	r.report = admin.Removal{ID: target.ID.String(), Name: target.Name, State: roster.StateOf(target).String()}
+	r.alsoLost, err = mb.findAlsoLost(req)
+	if err == nil {
+		err = mb.runRemoval(ctx, r)
 	}
+	return r.report, err
+}
 
-	isAlive := target.Seen != cluster.Dead
-	lastCopyRisk := ""
-	if !isAlive && !req.ForceLost && !req.DryRun && !req.Cancel {
-		if lastCopyRisk, err = mb.awaitSurveys(ctx, target.ID); err != nil {
-			return removal, err
+// pendingRemoval is a request to remove a member, with its consequences as far as they are known.
+type pendingRemoval struct {
+	req      admin.RemoveAsk
+	target   cluster.Peer
+	alsoLost []cluster.PeerID
+	report   admin.Removal
+
+	lastCopyRisk         string // see awaitSurveys
+	survivors            []string
+	withAll, withPresent RemovalDataRisk
+}
+
+// runRemoval does what r asks for, and completes its report.
+func (mb *Membership) runRemoval(ctx context.Context, r *pendingRemoval) (err error) {
+	const op = "peer remove"
+	req := r.req
+	if r.target.Seen == cluster.Dead && !req.ForceLost && !req.DryRun && !req.Cancel && !req.Now {
+		if r.lastCopyRisk, err = mb.awaitSurveys(ctx, r.target.ID); err != nil {
+			return err
 		}
-		if target, err = mb.Roster.Find(op, removal.ID); err != nil { // it may be back
-			return removal, err
-		}
-		isAlive = target.Seen != cluster.Dead
-	}
-
-	survivors := absentHolders(mb.Roster.View(), append(alsoLost, target.ID)) // first, because one may rejoin meanwhile
-	riskWithAll, riskWithPresent, err := mb.Holdings.EffectOfRemoval(target.ID)
-	if err != nil {
-		return removal, err
-	}
-
-	removal.HeldExtents = riskWithAll.Held.Extents
-	removal.HeldBytes = int64(riskWithAll.Held.Blocks) * blockstore.Size
-	removal.LostExtents = riskWithPresent.Only.Extents
-	removal.LostBytes = int64(riskWithPresent.Only.Blocks) * blockstore.Size
-	if (!isAlive || target.State == cluster.Dead) && riskWithPresent.Only.Extents > 0 {
-		removal.Survivors = survivors
-		removal.Files, err = mb.Holdings.FilesLostWith(target.ID, LossPathsMax)
-		if err != nil {
-			return removal, err
+		if r.target, err = mb.Roster.Find(op, r.report.ID); err != nil { // it may be back
+			return err
 		}
 	}
+	if err := mb.assessRemoval(r); err != nil {
+		return err
+	}
 
+	target := r.target
 	switch {
 	case req.Cancel:
-		return removal, mb.cancelRemoval(ctx, target)
+		return mb.cancelRemoval(ctx, target)
 	case target.ID == mb.ID.ID():
-		return removal, fault.Advise(fault.New(op, fault.Refused, "%s is this peer", target.Name),
+		return fault.Advise(fault.New(op, fault.Refused, "%s is this peer", target.Name),
 			"dfsd leave --data %s",
 			mb.Data.Path)
 	case req.DryRun:
-		return removal, nil
-	case isAlive && !req.Yes:
-		return removal, fault.Advise(fault.New(op, fault.Refused,
+		return nil
+	case req.Now:
+		return mb.removeNow(ctx, r)
+	case target.Seen == cluster.Dead:
+		return mb.removeUndrained(ctx, r)
+	case !req.Yes:
+		return fault.Advise(fault.New(op, fault.Refused,
 			"%s is %s: it would lose its mount and its place in the cluster", target.Name,
-			admin.StateText(removal.State)),
-			"dfsd leave, on %s; or dfsctl peer remove %s --yes", target.Name, target.Name)
-	case isAlive:
-		err = mb.drainAndRemove(ctx, target.ID, 0)
-	case len(survivors) > 0 && !req.ForceLost && (riskWithPresent.Only.Extents > 0 || lastCopyRisk != ""):
-		names := strings.Join(survivors, " and ")
-		return removal, fault.Advise(fault.New(op, fault.Refused, "some files of %s may have their other copies on %s",
-			target.Name, names), "start %s, and see dfsctl status there; if that is impossible: dfsctl peer remove %s "+
-			"--also-lost %s", names, target.Name, strings.Join(slices.Concat(req.AlsoLost, survivors), ","))
-	case riskWithPresent.Only.Extents > 0 && !req.ForceLost:
-		return removal, mb.refuseLoss(target, riskWithAll, riskWithPresent, removal)
-	case lastCopyRisk != "":
-		return removal,
-			fault.Advise(fault.New(op, fault.Refused, "%s may have the last copies of some data (%s)", target.Name,
-				lastCopyRisk), "bring %s or a missing disk back; or risk that data: dfsctl peer remove %s --force-lost",
-				target.Name, target.Name)
-	default:
-		if req.ForceLost && riskWithAll.Held.Extents > 0 { // the other copies are unchecked, whatever the maps say
-			if err := mb.State.CountLoss(ctx); err != nil {
-				return removal, err
-			}
-		}
+			admin.StateText(r.report.State)),
+			"dfsd leave, on %s; or dfsctl peer remove %s --yes; if it is stolen, --now", target.Name, target.Name)
+	}
 
-		mb.Log.Warn("a member is removed", "peer", target.ID.Short(), "name", target.Name, "lost extents",
-			riskWithPresent.Only.Extents)
-		_, err = mb.State.Propose(ctx, state.RemoveMember{ID: target.ID})
-		if errors.Is(err, fault.NotExist) { // another request removed it first
-			err = nil
+	err = mb.drainAndRemove(ctx, target.ID, 0)
+	r.report.Removed = err == nil
+	return err
+}
+
+// assessRemoval records in r which data depends on the member now.
+func (mb *Membership) assessRemoval(r *pendingRemoval) (err error) {
+	id := r.target.ID
+	r.survivors = absentHolders(mb.Roster.View(), append(r.alsoLost, id)) // first, because one may rejoin meanwhile
+	r.withAll, r.withPresent, err = mb.Holdings.EffectOfRemoval(id)
+	if err != nil {
+		return err
+	}
+
+	r.report.HeldExtents = r.withAll.Held.Extents
+	r.report.HeldBytes = int64(r.withAll.Held.Blocks) * blockstore.Size
+	r.report.LostExtents = r.withPresent.Only.Extents
+	r.report.LostBytes = int64(r.withPresent.Only.Blocks) * blockstore.Size
+
+	countsAsAbsent := r.req.Now || r.target.Seen == cluster.Dead || r.target.State == cluster.Dead
+	if countsAsAbsent && r.withPresent.Only.Extents > 0 {
+		r.report.Survivors = r.survivors
+		r.report.Files, err = mb.Holdings.FilesLostWith(id, LossPathsMax)
+	}
+	return err
+}
+
+// removeUndrained ends the membership without copying anything first, unless that could lose data without consent.
+func (mb *Membership) removeUndrained(ctx context.Context, r *pendingRemoval) error {
+	if err := r.checkNoLoss(); err != nil {
+		return err
+	}
+	if r.req.ForceLost && r.withAll.Held.Extents > 0 { // the other copies are unchecked, whatever the maps say
+		if err := mb.State.CountLoss(ctx); err != nil {
+			return err
 		}
 	}
 
-	removal.Removed = err == nil
-	return removal, err
+	mb.Log.Warn("a member is removed", "peer", r.target.ID.Short(), "name", r.target.Name, "lost extents",
+		r.withPresent.Only.Extents)
+	_, err := mb.State.Propose(ctx, state.RemoveMember{ID: r.target.ID})
+	if errors.Is(err, fault.NotExist) { // another request removed it first
+		err = nil
+	}
+	r.report.Removed = err == nil
+	return err
+}
+
+// checkNoLoss returns fault.Refused if the member may have a last copy, and the request does not give that up.
+func (r *pendingRemoval) checkNoLoss() error {
+	const op = "peer remove"
+	name := r.target.Name
+	if r.req.ForceLost || (r.withPresent.Only.Extents == 0 && r.lastCopyRisk == "") {
+		return nil
+	}
+
+	command := "dfsctl peer remove " + name
+	rescue := "bring " + name + " back"
+	rescueOrRepair := "bring " + name + " or a missing disk back"
+	if r.req.Now && r.target.Seen != cluster.Dead {
+		rescue = "let it hand its data over: " + command + " --yes"
+		rescueOrRepair = "see dfsctl status, and try again"
+	}
+	if r.req.Now {
+		command += " --now"
+	}
+
+	switch {
+	case len(r.survivors) > 0:
+		names := strings.Join(r.survivors, " and ")
+		return fault.Advise(fault.New(op, fault.Refused, "some files of %s may have their other copies on %s",
+			name, names), "start %s, and see dfsctl status there; if that is impossible: %s --also-lost %s",
+			names, command, strings.Join(slices.Concat(r.req.AlsoLost, r.survivors), ","))
+	case r.withPresent.Only.Extents > 0:
+		return fault.Advise(fault.New(op, fault.Refused, "%s", r.describeLoss()),
+			"%s; or give that up: %s --force-lost", rescue, command)
+	}
+	return fault.Advise(fault.New(op, fault.Refused, "%s may have the last copies of some data (%s)", name,
+		r.lastCopyRisk), "%s; or risk that data: %s --force-lost", rescueOrRepair, command)
+}
+
+// describeLoss lists the data that would be lost with the member.
+func (r *pendingRemoval) describeLoss() string {
+	where := "only there"
+	if r.withAll.Only.Extents < r.withPresent.Only.Extents {
+		where = "only there or on peers that are away too"
+	}
+
+	files := strings.Join(r.report.Files, ", ")
+	if len(r.report.Files) >= LossPathsMax {
+		files += ", ..."
+	}
+	if files != "" {
+		files = ": " + files
+	}
+	return fmt.Sprintf("%s holds %s that are %s%s", r.target.Name, cluster.FormatBytes(r.report.LostBytes), where,
+		files)
 }
 
 // findAlsoLost returns the further members that a request gives up. They no longer rejoin by themselves.
@@ -188,26 +265,6 @@ func (mb *Membership) checkNoDiskMissing(id cluster.PeerID) error {
 	m, _ := mb.Roster.Member(id)
 	return fault.Advise(fault.New("leave", fault.Refused, "%s may have the last copies of some data (%s)", m.Name,
 		missingDisk), "bring that disk back, or give it up with dfsctl disk remove; then try again")
-}
-
-// refuseLoss lists the data that would be lost with p.
-func (mb *Membership) refuseLoss(p cluster.Peer, withAll, withPresent RemovalDataRisk, removal admin.Removal) error {
-	where := "only there"
-	if withAll.Only.Extents < withPresent.Only.Extents {
-		where = "only there or on peers that are away too"
-	}
-
-	files := strings.Join(removal.Files, ", ")
-	if len(removal.Files) >= LossPathsMax {
-		files += ", ..."
-	}
-	if files != "" {
-		files = ": " + files
-	}
-
-	return fault.Advise(fault.New("peer remove", fault.Refused, "%s holds %s that are %s%s",
-		p.Name, cluster.FormatBytes(int64(withPresent.Only.Blocks)*blockstore.Size), where, files),
-		"bring %s back; or give that up: dfsctl peer remove %s --force-lost", p.Name, p.Name)
 }
 
 // Leave implements admin.ManagedPeer. It copies data that only this peer has, and then ends the peer's membership.
@@ -353,7 +410,7 @@ func (mb *Membership) drainAndRemove(ctx context.Context, id cluster.PeerID, idl
 		}
 
 		// The removal has stalled or was canceled. The member must stay, also if ctx has ended.
-		undoCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		undoCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
 		effect, _, err := mb.Holdings.EffectOfRemoval(id)
 		verifyCtx, cancelVerify := context.WithTimeout(undoCtx, time.Second) // a silent member must not use up the time

@@ -9,6 +9,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
 	"dfs/cluster/state"
+	"dfs/cluster/statelog"
 	"dfs/net/addr"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -80,8 +81,11 @@ func (a *Admitter) reachableAddrs() []string {
 }
 
 // Tokens implements admin.ManagedPeer.
-func (a *Admitter) Tokens(context.Context) (out []admin.Token, err error) {
-	err = a.State.ReadFacts(func(v state.View) error {
+func (a *Admitter) Tokens(context.Context) ([]admin.Token, error) { return validTokens(a.State) }
+
+// validTokens returns the tokens with which a machine can still join.
+func validTokens(s *statelog.Client) (out []admin.Token, err error) {
+	err = s.ReadFacts(func(v state.View) error {
 		tokens, err := v.Tokens()
 		for _, t := range tokens {
 			if !t.IsDead(time.Now().UnixNano()) {

@@ -78,16 +78,18 @@ func (mb *Membership) isLeaderCopying(ctx context.Context) bool {
 }
 
 // freshHints returns the members' hints, corrected by the answers of those that store data and can be asked.
-// unverified describes one of them whose answer has Unverified, or is "".
+// unverified describes one of them whose answer has Unverified, or is "". The member ignored is left out, so that it
+// cannot hold up its own removal.
 func (mb *Membership) freshHints(
-	ctx context.Context,
+	ctx context.Context, ignored cluster.PeerID,
 ) (_ map[cluster.PeerID]roster.GossipedPeerStatus, unverified string) {
 	hints := maps.Clone(mb.Roster.AllHints())
+	delete(hints, ignored)
 	var mu sync.Mutex // guards the results
 	var calls sync.WaitGroup
 
 	for _, p := range mb.Roster.View().Peers {
-		if p.NoStore || p.Seen == cluster.Dead {
+		if p.ID == ignored || p.NoStore || p.Seen == cluster.Dead {
 			continue
 		}
 		calls.Go(func() {
@@ -124,7 +126,7 @@ func (mb *Membership) awaitSurveys(ctx context.Context, id cluster.PeerID) (last
 	}
 	for {
 		v := mb.Roster.View()
-		hints, unverified := mb.freshHints(ctx)
+		hints, unverified := mb.freshHints(ctx, id)
 		if lastCopyRisk = describeMissingDisk(v, hints, id, effect); lastCopyRisk != "" ||
 			!awaitsSurvey(v, hints, id, effect) {
 			return cmp.Or(lastCopyRisk, unverified, describeUnhealed(v, hints)), mb.State.Applied.CatchUp(ctx)

@@ -26,7 +26,7 @@ func TestRemovalAwaitsTheAnswersOfPresentMembers(t *testing.T) {
 		var mb Membership
 		mb.Roster = roster.New(nas, []cluster.Member{{ID: nas}})
 		mb.Verifier = failingVerifier{kind: kind}
-		if hints, _ := mb.freshHints(t.Context()); hints[nas].Surveying != waits {
+		if hints, _ := mb.freshHints(t.Context(), cluster.PeerID{}); hints[nas].Surveying != waits {
 			t.Errorf("%v: %+v", kind, hints[nas])
 		}
 	}

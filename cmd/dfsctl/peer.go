@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
 	"dfs/net/cluster"
+	"dfs/net/fault"
 )
 
 func (x *app) peerCmd() *cobra.Command {
@@ -180,6 +181,11 @@ For a living member --yes is needed. It leaves as with "dfsd leave": first all i
 another member gets its vote. Meanwhile the drive is read-only on its mount. Ctrl-C and --timeout cancel the removal.
 --cancel does that for a removal that was interrupted.
 
+--now shuts a member out within seconds, whatever it does, as after a theft. Its vote moves, and then it is treated like
+a member that is away: nothing is copied first, and bytes that it has not sent stay there. If its vote cannot move, or
+it may have a last copy, the command refuses, and it stays a member as before. A new machine needs only a token to
+join, so the valid ones are listed.
+
 A removed peer that comes back learns that it was removed. It can join again as a new peer.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames,
@@ -187,6 +193,7 @@ A removed peer that comes back learns that it was removed. It can join again as 
 
 	var req admin.RemoveAsk
 	c.Flags().BoolVar(&req.Yes, "yes", false, "remove it even if it is alive")
+	c.Flags().BoolVar(&req.Now, "now", false, "remove it within seconds, without waiting for it or for its data")
 	c.Flags().BoolVar(&req.ForceLost, "force-lost", false, "accept the loss of data that only this member has")
 	c.Flags().StringSliceVar(&req.AlsoLost, "also-lost", nil, "other absent members that will not come back")
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "change nothing, and list the data that would be lost")
@@ -203,13 +210,22 @@ A removed peer that comes back learns that it was removed. It can join again as 
 		defer cancel()
 
 		req.Peer = args[0]
+		progress := func(ctx context.Context) string {
+			if req.Now { // nothing is copied
+				return ""
+			}
+			return cli.LeavingLine(ctx, client, req.Peer)
+		}
+
 		var removal admin.Removal
-		err = cli.WithProgress(ctx, c.ErrOrStderr(),
-			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, req.Peer) },
-			func() (err error) {
-				removal, err = client.RemovePeer(ctx, req)
-				return err
-			})
+		err = cli.WithProgress(ctx, c.ErrOrStderr(), progress, func() (err error) {
+			removal, err = client.RemovePeer(ctx, req)
+			return err
+		})
+		if err != nil && strings.Contains(err.Error(), `json: unknown field "now"`) {
+			err = fault.New("peer remove", fault.Unsupported, "this peer runs an older dfs, which has no --now")
+			return cli.Hint(err, "%s is still a member; dfsd reload, or the same command on an updated admin", req.Peer)
+		}
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
@@ -237,7 +253,7 @@ func printRemoval(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
 		fmt.Fprintf(w, "%s that it held have other replicas and are copied from there (dfsctl status)\n",
 			cluster.FormatBytes(kept))
 	}
-	if r.LostExtents > 0 && r.State == "dead" {
+	if r.LostExtents > 0 && (r.State == "dead" || req.Now) {
 		fmt.Fprintf(w, "%s were on no other peer that is there\n", cluster.FormatBytes(r.LostBytes))
 		for _, f := range r.Files {
 			fmt.Fprintf(w, "  %s\n", cli.Printable(f))
@@ -246,6 +262,17 @@ func printRemoval(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
 			fmt.Fprintf(w, "%s may still have these files\n", strings.Join(r.Survivors, " or "))
 		}
 	}
+
+	if !req.Now || !r.Removed {
+		return
+	}
+	fmt.Fprintln(w, "bytes that it had not sent stay there, and will not reach the drive")
+	if len(r.Tokens) == 0 {
+		fmt.Fprintln(w, "no token is valid, so it cannot join again")
+		return
+	}
+	fmt.Fprintln(w, "it could join again with one of these tokens; dfsctl token revoke ID prevents that")
+	printTokens(w, r.Tokens)
 }
 
 // completePeerNames completes the names of members.

@@ -75,16 +75,7 @@ func (x *app) tokenCmd() *cobra.Command {
 			Schema int           `json:"schema"`
 			Tokens []admin.Token `json:"tokens"`
 		}{admin.Schema, tokens}
-		return x.printResult(c, doc, func(w io.Writer) {
-			fmt.Fprintln(w, "TOKEN\tEXPIRES\tUSES LEFT\tROLE")
-			for _, t := range tokens {
-				left := "any"
-				if t.Uses > 0 {
-					left = fmt.Sprint(t.Uses)
-				}
-				fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", t.ID, t.Expires.Local().Format(time.DateTime), left, orDash(t.Role))
-			}
-		})
+		return x.printResult(c, doc, func(w io.Writer) { printTokens(w, tokens) })
 	})
 
 	revoke := &cobra.Command{Use: "revoke ID", Short: "invalidate a token, so that no more peers join with it",
@@ -101,4 +92,15 @@ func (x *app) tokenCmd() *cobra.Command {
 	})
 
 	return cli.Group(&cobra.Command{Use: "token", Short: "tokens with which peers join"}, create, list, revoke)
+}
+
+func printTokens(w io.Writer, tokens []admin.Token) {
+	fmt.Fprintln(w, "TOKEN\tEXPIRES\tUSES LEFT\tROLE")
+	for _, t := range tokens {
+		left := "any"
+		if t.Uses > 0 {
+			left = fmt.Sprint(t.Uses)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", t.ID, t.Expires.Local().Format(time.DateTime), left, orDash(t.Role))
+	}
 }

@@ -55,6 +55,7 @@ func TestOfficePage(t *testing.T) {
 	server, desk1, desk2 := o.machines["server1"], o.machines["desk1"], o.machines["desk2"]
 
 	o.follow("The servers")
+	server.await(`dfsctl snapshot list /dfs --json | grep '"scheduled": *true'`)
 	o.follow("Enrol workstations by script")
 	desk1.run("! dfsctl token create", "...role...", "...")
 
@@ -64,7 +65,7 @@ func TestOfficePage(t *testing.T) {
 	desk1.run("! ls /dfs/ann", "...Permission denied")
 	desk1.run("sudo -u ann df -h --output=size /dfs/ann", "Size", "100G")
 
-	o.sections = o.sections[1:] // see TestOfficeTasks
+	o.sections = o.sections[2:] // see TestOfficeTasks
 	desk1.run("until sudo -u ann dfsctl task list; do sleep 0.1; done")
 
 	server.run("dfsctl token create >/root/token")
@@ -75,10 +76,10 @@ func TestOfficePage(t *testing.T) {
 	desk2.run("systemctl stop dfsd")
 	desk1.run("seq 100000 | sudo -u ann cmp - /dfs/ann/numbers")
 
-	desk1.run("systemctl stop dfsd")
-	server.run(`until [ $(dfsctl status --json | grep -o '"state": *"dead"' | wc -l) = 2 ]; do sleep 0.1; done`)
 	o.follow("A stolen workstation")
-	desk1.run("! timeout 60 dfsd up --data /var/lib/dfs", "...", "...removed...", "...")
+	desk1.run("! sudo -u ann cat /dfs/ann/numbers", "...")
+	desk1.run("systemctl stop dfsd")
+	desk1.run("! timeout 60 dfsd up --data /var/lib/dfs", "...has left...", "...")
 	if len(o.sections) > 0 {
 		t.Errorf("not followed: %q", o.sections)
 	}
@@ -102,9 +103,20 @@ func TestOfficeTasks(t *testing.T) {
 		return on(desk).command(t.Context(), "cd /dfs; sudo -u ann dfsctl task list").Run() == nil
 	})
 	terminals := map[string]terminal{"server1": server, "desk1": on(desk)}
-	for line := range strings.Lines(find(t, pageNamed(t, officePage), "(?s)## Tasks\n.*?```text\n(.*?)```")) {
-		name, command, _ := strings.Cut(line, "$ ")
-		terminals[name].run(command)
+	follow := func(title string) {
+		t.Helper()
+		for line := range strings.Lines(find(t, pageNamed(t, officePage), "(?s)## "+title+"\n.*?```text\n(.*?)```")) {
+			name, command, _ := strings.Cut(line, "$ ")
+			terminals[name].run(command)
+		}
 	}
+
+	follow("Tasks")
 	server.run("stat -c %u /dfs/ann/result; cat /dfs/ann/result", "3000", "done")
+
+	server.run("dfsctl run --detach -- sleep 3000 >/dev/null")
+	on(desk).run("cd /dfs; sudo -u ann dfsctl run --detach --array 1-6 -- sleep 1000 >/dev/null")
+	follow("When somebody leaves")
+	server.run("dfsctl task list | head -1", "1 tasks wait or run")
+	on(desk).run("cd /dfs; ! sudo -u ann dfsctl run -- true", "...quota...", "...")
 }

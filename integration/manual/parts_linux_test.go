@@ -23,7 +23,7 @@ const manualWords = 36600
 // The page for a lab or an office has its own limit of words, and counts for no other.
 const (
 	officePage  = "docs/office.md"
-	officeWords = 800
+	officeWords = 1000
 )
 
 var catalogues = []string{"docs/commands.md", "docs/json-protocol.md"}

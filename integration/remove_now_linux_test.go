@@ -1,0 +1,152 @@
+package integration
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+)
+
+// cutOffSoon makes the calls of a peer that is shut out fail instead of waiting.
+var cutOffSoon = []string{"--plane", "off", "--cut-off-after", "3s"}
+
+// removeNow removes a peer that has seen the file "shared", and checks that it is out. A frozen peer is thawed after
+// that. It has missed its removal, and so goes on with the connections that it had.
+func removeNow(t *testing.T, server, stolen *harness.Peer, isFrozen bool) (output string) {
+	t.Helper()
+	output = ctlOK(t, server, "peer", "remove", stolen.Name(), "--now")
+	stolen.Forget()
+	if slices.ContainsFunc(server.Status().Peers, func(p admin.PeerStatus) bool { return p.Name == stolen.Name() }) {
+		t.Error("it is still a member")
+	}
+
+	must(t, os.WriteFile(server.Path("new"), []byte("secret"), 0o644))
+	if isFrozen {
+		stolen.Thaw()
+	}
+	if text, err := os.ReadFile(stolen.Path("new")); err == nil {
+		t.Errorf("it reads a new file: %q", text)
+	}
+	if err := os.Remove(stolen.Path("shared")); err == nil {
+		t.Error("it removes a file")
+	}
+	if text, err := os.ReadFile(server.Path("shared")); err != nil || string(text) != "for all" {
+		t.Errorf("the shared file has %q, %v", text, err)
+	}
+	return output
+}
+
+func shareFileWith(t *testing.T, server, desk *harness.Peer) {
+	t.Helper()
+	must(t, os.Chmod(server.Mount, 0o777))
+	must(t, os.WriteFile(server.Path("shared"), []byte("for all"), 0o644))
+	_, err := os.ReadFile(desk.Path("shared"))
+	must(t, err)
+}
+
+// holdUnsentBytes fills the drive, and leaves desk with accepted bytes that find no room.
+func holdUnsentBytes(t *testing.T, server, desk *harness.Peer) {
+	t.Helper()
+	fillUp(t, server)
+	if err := writeMapped(t, desk.Path("unsent"), content(1, mib)); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("msync on a full drive: %v", err)
+	}
+}
+
+// Three servers and two desks. Firewalls can keep desk 5 from the servers, and then desk 4 relays it.
+func TestRemoveNowShutsOutAWorkstation(t *testing.T) {
+	for _, how := range []string{"connected", "relayed", "relayed and frozen"} {
+		t.Run(how, func(t *testing.T) {
+			c := harness.Start(t, 3, harness.Options{Net: true, NoTrash: true,
+				Args: append([]string{"--capacity", "24M"}, cutOffSoon...)})
+			server := c.Peer(1)
+			c.AddWithFlags("--no-store")
+			stolen := c.AddWithFlags("--no-store")
+			ctlOK(t, server, "peer", "role", stolen.Name(), "user")
+
+			if strings.Contains(how, "relayed") {
+				for i := 1; i <= 3; i++ {
+					c.Cut(i, 5)
+				}
+				until(t, "it is relayed", func() bool {
+					direct := slices.DeleteFunc(stolen.Status().Peers, func(p admin.PeerStatus) bool {
+						return p.Link == "relayed"
+					})
+					return len(direct) == 2 // the two desks
+				})
+			}
+			eventually(t, "the desk answers", func() error { _, err := os.ReadDir(stolen.Mount); return err })
+			shareFileWith(t, server, stolen)
+
+			isFrozen := strings.Contains(how, "frozen")
+			if isFrozen {
+				stolen.Freeze()
+			} else {
+				holdUnsentBytes(t, server, stolen)
+				out, code := server.Ctl("peer", "remove", stolen.Name(), "--yes", "--force-lost", "--timeout", "4s")
+				if code == 0 {
+					t.Fatalf("nothing holds up its removal: %s", out)
+				}
+			}
+
+			var token admin.Token
+			server.CtlJSON(&token, "token", "create")
+			out := removeNow(t, server, stolen, isFrozen)
+			if !strings.Contains(out, "had not sent stay there") || !strings.Contains(out, token.ID) {
+				t.Errorf("the output lacks the unsent bytes or the token %s: %s", token.ID, out)
+			}
+			_, err := os.ReadFile(c.Peer(4).Path("new"))
+			must(t, err)
+		})
+	}
+}
+
+func TestRemoveNowShutsOutAVoter(t *testing.T) {
+	for _, who := range []string{"leader", "frozen leader", "frozen follower"} {
+		t.Run(who, func(t *testing.T) {
+			c := harness.Start(t, 3, harness.Options{Args: cutOffSoon})
+			c.WaitHealthy()
+			leader := slices.Index(c.Peers(), c.Leader(t, c.Peer(1)))
+			stolen := c.Peers()[leader]
+			server := c.Peers()[(leader+1)%3]
+			if strings.Contains(who, "follower") {
+				stolen = c.Peers()[(leader+2)%3]
+			}
+			shareFileWith(t, server, stolen)
+			harness.Shell(t, stolen.Mount, "seq 300000 >numbers; sync numbers")
+
+			isFrozen := strings.Contains(who, "frozen")
+			if isFrozen {
+				stolen.Freeze()
+			}
+			removeNow(t, server, stolen, isFrozen)
+			ctlOK(t, server, "wait", "healthy")
+			harness.Shell(t, server.Mount, "seq 300000 | cmp - numbers")
+		})
+	}
+}
+
+// Only the peer that gets the command needs to know --now.
+func TestRemoveNowAmongOlderPeers(t *testing.T) {
+	release := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
+		return r.Version == "0.8.0"
+	})]
+	c := harness.Start(t, 3, harness.Options{From: release.Programs(t), Args: cutOffSoon})
+	updated := c.AddFrom(c.Peer(1).Token(), "")
+	c.WaitHealthy()
+	stolen := c.Leader(t, c.Peer(1))
+	shareFileWith(t, updated, stolen)
+
+	out, err := exec.Command(harness.Program("dfsctl"), "--data", stolen.Data, "peer", "remove", updated.Name(),
+		"--now").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "older dfs") {
+		t.Errorf("an older peer answers %s, %v", out, err)
+	}
+	removeNow(t, updated, stolen, false)
+}
