@@ -26,9 +26,9 @@ func (d *Dir) RefuseIfLeft() error {
 	if err != nil {
 		return fault.WrapKind("data directory", fault.Permission, err)
 	}
-	if d.hasJournal() {
+	if d.hasJournal() || d.Departure() == Removed {
 		return fault.Advise(fault.New("start", fault.Refused, "the peer in %s has left cluster %s, and may have "+
-			"unsent files", d.Path, strings.TrimSpace(string(name))), "%s", d.RejoinKeepingAdvice())
+			"unsent files or last copies", d.Path, strings.TrimSpace(string(name))), "%s", d.RejoinKeepingAdvice())
 	}
 	return fault.Advise(fault.New("start", fault.Refused,
 		"the peer in %s has left cluster %s; its data is with the others",
@@ -53,6 +53,8 @@ const (
 	Requested ClusterLeaveStage = "requested" // the request is in the log
 	// the members refused the last start since; a wrong clock can also cause that
 	Dismissed ClusterLeaveStage = "dismissed"
+	// the others removed it unasked, so it may have the last copies of some data
+	Removed ClusterLeaveStage = "removed"
 )
 
 // Departure returns the recorded progress, or Staying if none can be read.

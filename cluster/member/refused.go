@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cluster/datadir"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/peer"
@@ -58,6 +59,9 @@ func (mb *Membership) markLeft() {
 
 // RemovedError records that this peer was removed, and says so.
 func (mb *Membership) RemovedError() error {
+	if mb.Data.Departure() == datadir.Staying {
+		mb.Data.SetDeparture(datadir.Removed)
+	}
 	mb.markLeft()
 	return fault.Advise(fault.New("membership", fault.Refused,
 		"this peer was removed from %s: its data is copied from the other peers", mb.ID.Name),

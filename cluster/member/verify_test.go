@@ -31,3 +31,13 @@ func TestRemovalAwaitsTheAnswersOfPresentMembers(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovalDoesNotAskTheRemovedMember(t *testing.T) {
+	stolen := cluster.PeerID{1}
+	var mb Membership
+	mb.Roster = roster.New(stolen, []cluster.Member{{ID: stolen}})
+	mb.Verifier = failingVerifier{kind: fault.Unreachable}
+	if hints, _ := mb.freshHints(t.Context(), stolen); len(hints) > 0 {
+		t.Errorf("its report counts: %+v", hints)
+	}
+}

@@ -80,6 +80,9 @@ func TestRemoveNowKeepsLastCopies(t *testing.T) {
 		if r = a.removesNow(c, true); !slices.Equal(r.Files, []string{"/precious"}) {
 			t.Errorf("lost files: %q", r.Files)
 		}
+		if _, err := Open(t.Context(), config(t, c.data)); !strings.Contains(fault.NextStep(err), "dfsd salvage") {
+			t.Errorf("its next start does not advise keeping the last copies: %v, next %q", err, fault.NextStep(err))
+		}
 		a.until("the rest is whole", func() bool { return a.holds("/safe", content(5)) })
 	})
 }
