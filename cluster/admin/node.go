@@ -166,6 +166,9 @@ type ManagedPeer interface {
 	Conversion(ctx context.Context, path string) (Conversion, error)
 	// Quotas returns the quotas that limit a path, the innermost first; for "" it returns all, sorted by their paths.
 	Quotas(ctx context.Context, path string) (DirQuotas, error)
+	// QuotaHistory counts the room that counts for no limit, which may take minutes. Meanwhile it calls progress, one
+	// call at a time.
+	QuotaHistory(ctx context.Context, progress func(HistoryProgress)) (QuotaHistory, error)
 	// SetQuota changes the limits of a directory, and returns the quotas that limit it. Errors: fault.NotDir;
 	// NotExist, also if a quota that does not exist is removed; Unsupported while some peers run an older version.
 	SetQuota(ctx context.Context, path string, l QuotaLimits) (DirQuotas, error)

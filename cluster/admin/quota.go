@@ -49,6 +49,9 @@ type DirQuota struct {
 	MaxBytes *int64 `json:"max_bytes"` // null: no limit
 	MaxFiles *int64 `json:"max_files"`
 	Full     bool   `json:"full"` // FullPercent of a limit are used
+
+	// HistoryBytes is about what only snapshots and the trash hold of its files. Only a QuotaHistory has it.
+	HistoryBytes *int64 `json:"history_bytes,omitempty"`
 }
 
 // FullPercent is the share of a limit from which a quota counts as full. Writes fail before the last byte is used.

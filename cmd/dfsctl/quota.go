@@ -60,8 +60,13 @@ Its limits concern the control plane, and are no limits on files:
 			return x.setQuota(c, client, path, args[0], "bytes=none,files=none")
 		}))
 
-	list := &cobra.Command{Use: "list", Short: "all quotas, and their usage", Args: cobra.NoArgs,
-		RunE: x.withPeer(x.listQuotas)}
+	list := &cobra.Command{Use: "list", Short: "all quotas, and their usage", Args: cobra.NoArgs}
+	history := list.Flags().Bool("history", false,
+		"also count what only snapshots and the trash hold, and the desktop's trash; may take minutes")
+	list.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+		return x.listQuotas(c, client, *history)
+	})
+
 	group := &cobra.Command{Use: "quota", Short: "limits on a directory's files, or on a user's tasks and keys"}
 	return cli.Group(group, get, set, remove, list)
 }
@@ -201,12 +206,26 @@ func limitsInWords(text string) string {
 // quotaListing is the answer of quota list. A list is null if it is not known.
 type quotaListing struct {
 	admin.DirQuotas
-	Accounts []control.Quota `json:"quotas"`
+	Accounts []control.Quota       `json:"quotas"`
+	History  *admin.HistorySummary `json:"history,omitempty"` // only with --history
 }
 
 // listQuotas asks the daemon and the control plane. One of them may be off, or older.
-func (x *app) listQuotas(c *cobra.Command, client *admin.Client, _ []string) error {
-	dirs, dirsErr := client.Quotas(c.Context(), "")
+func (x *app) listQuotas(c *cobra.Command, client *admin.Client, withHistory bool) error {
+	var dirs admin.DirQuotas
+	var dirsErr error
+	var history *admin.HistorySummary
+	if withHistory {
+		doc, err := countHistory(c, client)
+		if err != nil {
+			return err
+		}
+		dirs = doc.DirQuotas
+		history = &doc.History
+	} else {
+		dirs, dirsErr = client.Quotas(c.Context(), "")
+	}
+
 	accounts, accountsErr := planecmd.ListQuotas(c)
 	unavailableKinds := []fault.Kind{fault.Unreachable, fault.NotExist, fault.Unsupported}
 	switch {
@@ -217,14 +236,16 @@ func (x *app) listQuotas(c *cobra.Command, client *admin.Client, _ []string) err
 	}
 
 	dirs.Schema = admin.Schema
-	return x.printResult(c, quotaListing{dirs, accounts}, func(w io.Writer) {
-		if len(dirs.Directories) > 0 || accountsErr != nil {
+	return x.printResult(c, quotaListing{dirs, accounts, history}, func(w io.Writer) {
+		if withHistory {
+			printQuotaHistory(w, dirs, *history)
+		} else if len(dirs.Directories) > 0 || accountsErr != nil {
 			printDirQuotas(w, dirs)
 		}
 		switch {
 		case accountsErr != nil:
 			fmt.Fprintln(w, "accounts are not listed, because no control plane runs here")
-		case len(dirs.Directories) == 0:
+		case len(dirs.Directories) == 0 && !withHistory:
 			planecmd.WriteQuotas(w, accounts...)
 		case len(accounts) > 0:
 			fmt.Fprintln(w)
@@ -244,20 +265,29 @@ func printPathQuotas(w io.Writer, path string, doc admin.DirQuotas) {
 func printDirQuotas(w io.Writer, doc admin.DirQuotas) {
 	fmt.Fprintln(w, "DIRECTORY\tBYTES\tFILES")
 	for _, q := range doc.Directories {
-		bytes := cluster.FormatBytes(q.Bytes)
-		files := fmt.Sprint(q.Files)
-		if q.MaxBytes != nil {
-			bytes = human.FormatUsedOf(q.Bytes, *q.MaxBytes)
-		}
-		if q.MaxFiles != nil {
-			files += fmt.Sprint(" of ", *q.MaxFiles)
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s", cmp.Or(cli.Printable(string(q.Path)), fmt.Sprint("inode ", q.Ino)), bytes, files)
-		if q.Full {
-			fmt.Fprint(w, " (full)")
-		}
-		fmt.Fprintln(w)
+		dir, bytes, files := formatDirQuota(q)
+		fmt.Fprintf(w, "%s\t%s\t%s\n", dir, bytes, files)
 	}
+	printCountingNote(w, doc)
+}
+
+// formatDirQuota returns the cells of a quota's row.
+func formatDirQuota(q admin.DirQuota) (dir, bytes, files string) {
+	bytes = cluster.FormatBytes(q.Bytes)
+	files = fmt.Sprint(q.Files)
+	if q.MaxBytes != nil {
+		bytes = human.FormatUsedOf(q.Bytes, *q.MaxBytes)
+	}
+	if q.MaxFiles != nil {
+		files += fmt.Sprint(" of ", *q.MaxFiles)
+	}
+	if q.Full {
+		files += " (full)"
+	}
+	return cmp.Or(cli.Printable(string(q.Path)), fmt.Sprint("inode ", q.Ino)), bytes, files
+}
+
+func printCountingNote(w io.Writer, doc admin.DirQuotas) {
 	if doc.Counting {
 		fmt.Fprintln(w, "note: files are still being counted")
 	}

@@ -184,5 +184,5 @@ func (s lowSpaceWarning) advice(v *meta.MaintenanceQueryView) string {
 	if s == warnNoRoomForNames {
 		return text + "free these disks of other data"
 	}
-	return text + "dfsctl disk add"
+	return text + "dfsctl disk add; dfsctl quota list --history shows who fills the drive"
 }

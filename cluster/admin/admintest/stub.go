@@ -191,6 +191,10 @@ func (s Stub) PutFile(_ context.Context, ask admin.FileAsk, _ admin.FileStream) 
 	return s("PutFile", nil, ask)
 }
 
+func (s Stub) QuotaHistory(context.Context, func(admin.HistoryProgress)) (admin.QuotaHistory, error) {
+	return result[admin.QuotaHistory](s, "QuotaHistory")
+}
+
 func (s Stub) Quotas(_ context.Context, path string) (admin.DirQuotas, error) {
 	return result[admin.DirQuotas](s, "Quotas", path)
 }

@@ -28,22 +28,34 @@ func (fas *FileAdminService) Sizes(ctx context.Context, targetPath string, entri
 	if err != nil {
 		return admin.Sizes{}, err
 	}
+
+	var sizes admin.Sizes
+	err = fas.withSizingView(ctx, "du", func(v *meta.MaintenanceQueryView) (err error) {
+		sizes, err = sizesOf(ctx, v, fas.callerOf(ctx), targetPath, entriesMax)
+		return err
+	})
+	sizes.Note = note
+	return sizes, err
+}
+
+// withSizingView calls fn with the newest state, as soon as fewer than sizesParallelMax others add up files.
+func (fas *FileAdminService) withSizingView(
+	ctx context.Context, op string, fn func(*meta.MaintenanceQueryView) error,
+) error {
 	fas.sizeSlotsOnce.Do(func() { fas.sizeSlots = make(chan struct{}, sizesParallelMax) })
 	select {
 	case fas.sizeSlots <- struct{}{}:
 		defer func() { <-fas.sizeSlots }()
 	case <-ctx.Done():
-		return admin.Sizes{}, fault.WrapKind("du", fault.Canceled, ctx.Err())
+		return fault.WrapKind(op, fault.Canceled, ctx.Err())
 	}
 
 	v, err := fas.Store.NewestFullView()
 	if err != nil {
-		return admin.Sizes{}, err
+		return err
 	}
 	defer v.Close()
-	s, err := sizesOf(ctx, v, fas.callerOf(ctx), targetPath, entriesMax)
-	s.Note = note
-	return s, err
+	return fn(v)
 }
 
 // resolveFollowingLink returns the inode at the end of a path. It follows a last symbolic link, and ignores

@@ -1,0 +1,142 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/integration/harness"
+	"dfs/net/testenv"
+)
+
+func (b bin) history(peer int) (doc admin.QuotaHistory) {
+	b.t.Helper()
+	if code := b.Peer(peer).CtlJSON(&doc, "quota", "list", "--history"); code != 0 {
+		b.t.Fatalf("exit code %d", code)
+	}
+	return doc
+}
+
+// Carl stays within his quota, and fills the drive by rewriting a file between snapshots.
+func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
+	testenv.NeedAll(t, "it fills two disks")
+	harness.Together(t)
+	c := newCrowd(t, 2)
+	b := bin{c.Cluster, t}
+	p := c.Peer(1)
+	for _, name := range []string{"ann", "carl"} {
+		b.must(os.Mkdir(p.Path(name), 0o755))
+		b.ctl(1, 0, "", "quota", "set", p.Path(name), "bytes=30M")
+	}
+
+	// Ann's removed file lives on in a copy, so only the file outside of the quotas is history.
+	b.save(p.Path("ann", "original"), content(100, 8*mib))
+	b.save(p.Path("loose"), content(101, 4*mib))
+	harness.Shell(t, p.Mount, "cp ann/original ann/copy; sync ann/copy")
+	b.ctl(1, 0, "", "snapshot", "create", p.Mount, "s0")
+	b.must(os.Remove(p.Path("ann", "original")), os.Remove(p.Path("loose")))
+
+	for peer := 1; peer <= 2; peer++ {
+		c.leaveFree(peer, 256*mib+54*mib+70*mib) // for the log, for compaction, for data
+	}
+	snapshots := []string{"s0"}
+	for i := 1; ; i++ {
+		err := writeSynced(p.Path("carl", "file"), content(uint64(i), 12*mib))
+		if errors.Is(err, syscall.ENOSPC) {
+			break
+		}
+		b.must(err)
+		snapshots = append(snapshots, fmt.Sprint("s", i))
+		b.ctl(1, 0, "", "snapshot", "create", p.Mount, snapshots[i])
+	}
+	until(t, "the alert names the command", func() bool {
+		out, _ := c.Peer(2).Ctl("events")
+		return strings.Contains(out, "dfsctl quota list --history")
+	})
+
+	doc := b.history(2)
+	ann, carl := doc.Directories[0], doc.Directories[1]
+	if *ann.HistoryBytes != 0 || ann.Bytes != 8*mib || carl.Bytes > 12*mib || doc.History.OutsideBytes != 4*mib ||
+		*carl.HistoryBytes < int64(len(snapshots)-2)*12*mib || doc.History.Bytes != *carl.HistoryBytes+4*mib {
+		t.Fatalf("%d snapshots: %+v, Ann %d, Carl %d", len(snapshots), doc, *ann.HistoryBytes, *carl.HistoryBytes)
+	}
+	out, _ := p.Ctl("quota", "list", "--history")
+	t.Log("\n" + out)
+	if !strings.Contains(strings.Join(strings.Fields(out), " "), "(outside any quota) - 4.2 MB") {
+		t.Error("the row for the rest is missing")
+	}
+
+	// Each peer has one copy of everything.
+	stored := func() int64 {
+		status := p.Status()
+		i := slices.IndexFunc(status.Peers, func(s admin.PeerStatus) bool { return s.Name == p.Name() })
+		return status.Peers[i].StoredBytes
+	}
+	storesOnly := func(what string, want int64) int64 {
+		var got int64
+		eventually(t, what, func() error {
+			if got = stored(); got < want || got > want+want/16 { // checksums take room, too
+				return fmt.Errorf("%d bytes are stored, want about %d", got, want)
+			}
+			return nil
+		})
+		return got
+	}
+	before := storesOnly("files and history are all", ann.Bytes+carl.Bytes+doc.History.Bytes)
+	b.ctl(1, 0, "", append([]string{"snapshot", "remove", p.Mount}, snapshots...)...)
+	b.ctl(1, 0, "", "trash", "empty", p.Path("carl", "file"), "--yes") // the old contents of a failed save need that
+	b.ctl(1, 0, "", "trash", "empty", p.Mount, "--yes")
+	after := storesOnly("the room of the history is back", ann.Bytes+carl.Bytes)
+	t.Logf("%d bytes were history, and %d came back", doc.History.Bytes, before-after)
+	if left := b.history(1).History.Bytes; left != 0 {
+		t.Errorf("%d bytes of history are left", left)
+	}
+}
+
+// A file manager moves files out of their quotas, into either kind of trash.
+func TestHistoryShowsTheDesktopTrash(t *testing.T) {
+	testenv.Need(t, testenv.OtherUsers)
+	harness.NeedProgram(t, "gio", "libglib2.0-bin")
+	harness.Together(t)
+	b := bin{harness.Start(t, 2, harness.Options{}), t}
+	p := b.Peer(1)
+	b.must(os.Chmod(filepath.Dir(t.TempDir()), 0o755), os.Chmod(p.Mount, 0o777))
+	trash := func(name string, uid, mibs int) {
+		b.must(os.Mkdir(p.Path(name), 0o700), os.Chown(p.Path(name), uid, uid))
+		b.ctl(1, 0, "", "quota", "set", p.Path(name), "bytes=3M")
+		harness.Shell(t, p.Path(name), `exec setpriv --reuid $0 --regid $0 --clear-groups env -i HOME=/ sh -ec '
+			for i in $(seq $0); do head -c 2M /dev/urandom >$i; gio trash $i; done' $1`,
+			fmt.Sprint(uid), fmt.Sprint(mibs/2))
+	}
+	trash("ann", 70001, 2)
+	harness.Shell(t, p.Mount, "mkdir -m 1777 .Trash; ln -s ann .Trash-5; mkdir .Trash/6 .Trash-x; seq 9 >.Trash-x/f")
+	trash("carl", 70002, 6)
+
+	doc := b.history(2)
+	var got []string
+	for _, d := range doc.History.DesktopTrash {
+		got = append(got, fmt.Sprint(d.Path, " ", d.UID, " ", d.Bytes/mib))
+	}
+	if want := []string{"/.Trash/70002 70002 6", "/.Trash-70001 70001 2"}; !slices.Equal(got, want) ||
+		doc.Directories[1].Bytes != 0 || doc.History.Bytes >= mib {
+		t.Fatalf("%q, want %q: %+v", got, want, doc)
+	}
+	b.ctl(1, 0, "/.Trash/70002", "quota", "list", "--history")
+	if out, _ := p.Ctl("--json", "quota", "list"); strings.Contains(out, "history") {
+		t.Errorf("without the flag: %s", out)
+	}
+
+	// Root of an ordinary member is nobody on the drive.
+	b.ctl(1, 0, "", "peer", "role", b.Peer(2).Name(), "user")
+	until(t, "the trash of others is hidden", func() bool {
+		h := b.history(2).History
+		return len(h.DesktopTrash) == 0 && h.Unlisted == 2
+	})
+	b.ctl(2, 0, "you may not list 2 folders", "quota", "list", "--history")
+}
