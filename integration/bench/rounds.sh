@@ -1,26 +1,41 @@
 #!/usr/bin/env bash
-# rounds.sh: the workloads of bench.sh in which dfs and MooseFS are closest, on loopback: a cold sequential read; create,
-# rename and unlink from one and from eight threads; rm -rf. The systems alternate, and each round starts them anew.
-# Prints the medians.
+# rounds.sh: compares dfs with MooseFS and with another version, on loopback. The systems alternate, and each round
+# starts them anew. Prints the medians. ROWS lists the workloads:
 #
-#   [ROUNDS=3 FILES=10000 MIB=1024 CAP=6 TREE=GOROOT/src] rounds.sh BIN DIR [BASE]
+#   new       those of bench.sh in which dfs and MooseFS are closest: a cold sequential read; create, rename and unlink
+#             from one and from eight threads; rm -rf
+#   old       nine workloads in folders that another machine has made; each takes CAP seconds, or OLD_FILES files
+#   removal   unlink and rmdir of FILES names in a new folder, with the processor time of a follower
 #
-# BIN and BASE have the programs of two versions. Needs root (drop_caches), go and MooseFS. Works in a new directory in
-# DIR and removes that.
+#   [ROWS=new ROUNDS=3 FILES=10000 OLD_FILES=400 MIB=1024 CAP=SECONDS TREE=GOROOT/src] rounds.sh BIN DIR [BASE]
+#
+# BIN and BASE have the programs of two versions. Needs root (drop_caches), go and MooseFS; old needs sqlite3, and
+# removal jq. Works in a new directory in DIR and removes that.
 set -euo pipefail
-[ $# -eq 2 ] || [ $# -eq 3 ] || { sed -n 2,9p "$0" >&2; exit 2; }
+[ $# -eq 2 ] || [ $# -eq 3 ] || { sed -n 2,13p "$0" >&2; exit 2; }
 here=$(cd "$(dirname "$0")" && pwd)
+rows=${ROWS:-new}
+for row in ${rows//,/ }; do
+  case $row in
+    new) tool=go;;
+    old) tool=sqlite3;;
+    removal) tool=jq;;
+    *) echo "bench: ROWS can list new, old and removal, but not $row" >&2; exit 2;;
+  esac
+  command -v $tool >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
+done
 declare -A programs=([dfs]=$1 [base]=${3:-})
 tmp=$(mktemp -d "$(realpath "$2")/rounds.XXXXXX") dev=
 probe=$tmp/fsprobe tree=${TREE:-$(go env GOROOT)/src}
 
-up() { # SYSTEM; sets mnt
+up() { # SYSTEM; sets mnt, and other to the mount of another machine
   if [ "$1" = moosefs ]; then
-    mnt=$tmp/moosefs/mnt
+    mnt=$tmp/moosefs/mnt other=$tmp/moosefs/other
     "$here/moosefs.sh" up "$tmp/moosefs"
+    "$here/moosefs.sh" other "$tmp/moosefs"
     return
   fi
-  mnt=$tmp/run/1/mnt
+  mnt=$tmp/run/1/mnt other=$tmp/run/2/mnt
   local ctl=${programs[$1]}/dfsctl
   DFS_NO_BEACON=true "${programs[$1]}/dfsd" dev --peers 3 --dir "$tmp/run" >"$tmp/dev.log" 2>&1 &
   dev=$!
@@ -37,7 +52,28 @@ down() {
 trap 'down; rm -rf "$tmp"' EXIT
 
 settle() { sleep 1; sync -f "$tmp"; }
-workloads() { # prints "name value unit"
+servers() { if [ -n "$dev" ]; then echo "$dev"; else "$here/moosefs.sh" pids "$tmp/moosefs"; fi; }
+follower() { # SYSTEM; prints the daemon of a peer that neither leads nor is called
+  [ -n "$dev" ] || return 0
+  for peer in 3 2; do
+    "${programs[$1]}/dfsctl" status --json --data "$tmp/run/$peer/data" > "$tmp/status"
+    if jq -e '.cluster.leader != "" and .cluster.leader != .self.id' "$tmp/status" >/dev/null; then
+      cat "$tmp/run/$peer/data/serve.lock"
+      return
+    fi
+  done
+  echo "bench: no follower was found" >&2
+  return 1
+}
+
+# These take the system, and print "name value unit".
+rows_old() { PIDS=$(servers) "$probe" old "$mnt/old" "$other/old" "${OLD_FILES:-400}" "${CAP:-2}"; }
+rows_removal() {
+  local pid
+  pid=$(follower "$1")
+  PIDS=$(servers) FOLLOWER=$pid "$probe" removals "$mnt/removal" "${FILES:-10000}"
+}
+rows_new() {
   "$probe" seqwrite "$mnt/large" "${MIB:-1024}"
   settle; echo 3 > /proc/sys/vm/drop_caches
   "$probe" seqread "$mnt/large" | sed 's/ /_cold /'
@@ -61,7 +97,9 @@ for round in $(seq "${ROUNDS:-3}"); do
   for system in $order; do
     SECONDS=0
     up "$system"
-    workloads | sed "s/\$/ $system/" >> "$tmp/figures"
+    for row in ${rows//,/ }; do
+      "rows_$row" "$system" | sed "s/\$/ $system/" >> "$tmp/figures"
+    done
     down
     echo "round $round: $system took $SECONDS s" >&2
   done
@@ -69,21 +107,22 @@ for round in $(seq "${ROUNDS:-3}"); do
 done
 
 LC_ALL=C sort -k1,1 -k2,2n "$tmp/figures" | awk '
-  $3 !~ /\/s$/ { next }
+  $3 !~ /\/s$/ && $3 != "us" { next }
   !($1 in unit) { order[++n] = $1; unit[$1] = $3 }
   { value[$1, $4, ++count[$1, $4]] = $2 }
   function median(f, s,   c) { c = count[f, s]; return (value[f, s, int((c + 1) / 2)] + value[f, s, int(c / 2) + 1]) / 2 }
   function cell(f, s) {
     return count[f, s] ? sprintf("%d (%d-%d)", median(f, s), value[f, s, 1], value[f, s, count[f, s]]) : "-"
   }
-  function ratio(f, a, b) { return count[f, a] && count[f, b] ? sprintf("%.2f", median(f, a) / median(f, b)) : "-" }
+  function ratio(f, a, b) { return count[f, a] && median(f, b) ? sprintf("%.2f", median(f, a) / median(f, b)) : "-" }
   END {
-    line = "%-18s %-6s %23s %23s %23s %13s %12s %9s\n"
+    line = "%-24s %-6s %23s %23s %23s %13s %12s %9s\n"
     printf line, "figure", "unit", "moosefs", "base", "dfs", "base:moosefs", "dfs:moosefs", "dfs:base"
     for (i = 1; i <= n; i++) {
       f = order[i]
       printf line, f, unit[f], cell(f, "moosefs"), cell(f, "base"), cell(f, "dfs"), ratio(f, "base", "moosefs"),
         ratio(f, "dfs", "moosefs"), ratio(f, "dfs", "base")
     }
+    print "Ratios are quotients. More op/s are better, and fewer us: the processor time of the servers for each call."
   }'
 ! grep _errors "$tmp/figures"

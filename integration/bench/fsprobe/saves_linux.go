@@ -53,19 +53,11 @@ func (s saveProbe) saveEach(files int) int {
 	return files
 }
 
-// repeat calls step for the time of the span, and returns the number of calls.
-func (s saveProbe) repeat(step func(int)) (done int) {
-	for start := time.Now(); time.Since(start) < s.span; done++ {
-		step(done)
-	}
-	return done
-}
-
 func (s saveProbe) paused() {
 	const pause = 250 * time.Millisecond // longer than a mount delays a flush
 	s.save(0)
 	var waits []time.Duration
-	s.repeat(func(int) {
+	repeatFor(s.span, func(int) {
 		time.Sleep(pause)
 		start := time.Now()
 		s.save(0)
@@ -76,14 +68,14 @@ func (s saveProbe) paused() {
 }
 
 func (s saveProbe) once() {
-	files := s.repeat(s.save)
+	files := repeatFor(s.span, s.save)
 	s.measure(func() int { return s.saveEach(files) })
 }
 
 func (s saveProbe) loop() {
 	files := s.saveEach(20)
 	s.measure(func() int {
-		return s.repeat(func(i int) { s.save(i % files) })
+		return repeatFor(s.span, func(i int) { s.save(i % files) })
 	})
 }
 
