@@ -174,6 +174,7 @@ const (
 	//     A successor that comes by a rename records that time too.
 	//   - A file records the time of its last write, which outlasts its removal: meta.Inode.DataTime.
 	//   - Removals, renames and truncations name their user, and the trash records it with the peer: meta.Remover.
+	//   - A removal into the trash can end its inode's delegation: meta.Unlink.EndDelegation, and that of meta.Rmdir.
 	//   - A restore replaces a file in one op, so a quota counts only the difference: meta.LinkAndReplace.
 	//   - The trash holds the old text of a save with a refused write: meta.SaveRefused, and
 	//     meta.VersionBeforeUnfinishedSave.Held.

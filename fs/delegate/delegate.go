@@ -220,6 +220,8 @@ type delegation struct {
 	unreleased   bool   // its AcquireDelegations op is not known to be released, so other kernels may still cache it
 	confirmed    bool   // the state contains the delegation
 	ending       bool   // the end of the delegation was requested
+	removed      bool   // a queued removal ends the delegation; see trashed.go
+	queries      uint32 // counts the calls by which fs/vfs may have begun to rely on the delegation
 	attrsCached  bool   // the kernel may have cached its attributes since the newest op
 	harmlessUpTo uint64 // the queued ops on it up to this number only create it or set its atime
 	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
@@ -332,20 +334,20 @@ func (m *Manager) processChange(c meta.Change) {
 	}
 
 	m.noteQuotaChange(c.Retreed)
-	for _, ino := range c.Trashed {
-		if m.delegations[ino] != nil {
-			m.delegationEnds.trashedInodes = append(m.delegationEnds.trashedInodes, ino)
-		}
-	}
-
 	for _, ino := range c.Ended {
-		if held := m.delegations[ino]; held != nil && !(held.ending && c.Session == m.session) {
+		if held := m.delegations[ino]; held != nil && !((held.ending || held.removed) && c.Session == m.session) {
 			m.keepLastKnown(ino, held)
 		}
 		delete(m.delegations, ino)
 	}
 	for _, ino := range c.Gone {
 		delete(m.delegations, ino)
+	}
+
+	for _, ino := range c.Trashed {
+		if m.delegations[ino] != nil {
+			m.delegationEnds.trashedInodes = append(m.delegationEnds.trashedInodes, ino)
+		}
 	}
 }
 
@@ -458,12 +460,20 @@ func (m *Manager) SetSession(session uint64) {
 func (m *Manager) Delegated(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
+	return m.answerQuery(ino)
+}
+
+// answerQuery is isDelegatedLocked for fs/vfs, which may delay changes of ino after a true result. The caller holds mu.
+func (m *Manager) answerQuery(ino meta.Ino) bool {
+	if h := m.delegations[ino]; h != nil {
+		h.queries++
+	}
 	return m.isDelegatedLocked(ino)
 }
 
 func (m *Manager) isDelegatedLocked(ino meta.Ino) bool {
 	h := m.delegations[ino]
-	return h != nil && !h.ending && !h.unreleased && !m.replaying
+	return h != nil && !h.ending && !h.removed && !h.unreleased && !m.replaying
 }
 
 // InNewDir reports whether ino is delegated and was created in a new directory of this mount. A close need not commit
@@ -471,7 +481,7 @@ func (m *Manager) isDelegatedLocked(ino meta.Ino) bool {
 func (m *Manager) InNewDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.isDelegatedLocked(ino) && m.delegations[ino].inNewDir && m.hasLease()
+	return m.answerQuery(ino) && m.delegations[ino].inNewDir && m.hasLease()
 }
 
 // InOldDir reports whether ino is delegated and belongs to a directory that existed before this mount took it. A close
@@ -479,7 +489,7 @@ func (m *Manager) InNewDir(ino meta.Ino) bool {
 func (m *Manager) InOldDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.isDelegatedLocked(ino) && m.delegations[ino].inOldDir
+	return m.answerQuery(ino) && m.delegations[ino].inOldDir
 }
 
 // hasLease reports whether the mount may answer now.

@@ -58,9 +58,10 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, submit submitOpFunc) 
 	}
 
 	for {
-		// These two checks call other packages, so they come before mu is locked.
+		// These checks call other packages, so they come before mu is locked.
 		admitted := m.metadata.Admit(op) == nil
 		locked := m.isBesideLock(op)
+		unused := m.findUnusedTarget(op)
 		m.lock()
 		if len(m.delegations) == 0 && m.overlay.Len() == 0 && len(m.undecidedOps) == 0 && !m.acquirePlanner.inFlight {
 			return m.proposeUninspected(ctx, op, submit) // unlocks
@@ -89,7 +90,7 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, submit submitOpFunc) 
 			}
 		}
 
-		r, err := m.applyLocally(ctx, op, touched, locked) // unlocks
+		r, err := m.applyLocally(ctx, op, touched, locked, unused) // unlocks
 		switch {
 		case err == errNoNumbers, err == errFull:
 			continue
@@ -115,9 +116,9 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, submit submitOpFunc) 
 // existed before it was delegated (see mustLog), during WriteThrough, and without a lease (see journalOp). The caller
 // holds mu, which applyLocally unlocks.
 func (m *Manager) applyLocally(
-	ctx context.Context, op meta.Op, touched touchedInodes, besideLock bool,
+	ctx context.Context, op meta.Op, touched touchedInodes, besideLock bool, unused unusedInode,
 ) (meta.Result, error) {
-	local := localOp{queuedOp: queuedOp{op: op}}
+	local := localOp{queuedOp: queuedOp{op: op}, unused: unused}
 	local.number, local.fillsSlot = m.numberOf(op)
 	local.callerWaits = besideLock || m.mustLog(op, touched) || (m.writeThrough.Load() > 0 && !local.fillsSlot)
 	if err := m.tryLocally(&local, touched); err != nil {
@@ -324,6 +325,7 @@ type localOp struct {
 	fillsSlot bool // it is the commit of a closed file, and replaces the placeholder (slot) that has kept its place
 	result    meta.Result
 	orphaned  []meta.Ino // inodes that lose their last name
+	unused    unusedInode
 }
 
 // tryLocally tries local, completes its fields, and queues it. The caller holds mu.
@@ -382,6 +384,11 @@ func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
 		op = o
 	}
 
+	endsDelegation := m.canEndDelegation(local, change)
+	if endsDelegation {
+		op = withDelegationEnd(op)
+	}
+
 	// A slot would put a later commit of the file before this op, which would change the result.
 	if !local.fillsSlot && !commutesWithCommit(op) {
 		m.freeSlots(touched.inos...)
@@ -395,6 +402,9 @@ func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
 		return errNotJournaled
 	}
 	m.enqueue(local.queuedOp, change, local.fillsSlot)
+	if endsDelegation {
+		local.unused.delegation.removed = true
+	}
 	return nil
 }
 

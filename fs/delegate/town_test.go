@@ -189,6 +189,9 @@ func newTown(t *testing.T, seed uint64, mounts int) *town {
 	if seed%4 != 0 {
 		raise(t, local, level.Newest)
 	}
+	if seed%2 != 0 { // then removals end delegations
+		keepTrash(t, &log{Local: local}, 3600)
+	}
 
 	w := &town{t: t, r: rand.New(rand.NewPCG(seed, 1)), begun: time.Now(), local: local, changed: make(chan struct{})}
 	blocks := fstest.NewBlocks()

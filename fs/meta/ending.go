@@ -60,6 +60,15 @@ func (a *opApplier) undelegate(n *loadedInode) error {
 	return a.tx.Delete(delegationKey(holder, n.Ino))
 }
 
+// undelegateTrashed ends the proposer's delegation of n, if only the trash keeps n. A late removal may find another
+// holder, whose changes the proposer does not know. The delegation of an orphan ends with ReapOrphans.
+func (a *opApplier) undelegateTrashed(n *loadedInode) error {
+	if !n.InTrash() || n.DelegatedTo == 0 || n.DelegatedTo != a.proposal.Session {
+		return nil
+	}
+	return a.undelegate(n)
+}
+
 // IsNewTmpfile reports whether a file was created without a name and is still delegated to its creator. The creator may
 // not have had time to report that it has the file open.
 func (n *Inode) IsNewTmpfile() bool {

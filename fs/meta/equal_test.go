@@ -111,7 +111,7 @@ func (h *history) op() Op {
 	case 4:
 		return Link{Ino: h.ino(), Dir: h.ino(), Name: h.name(), Time: now}
 	case 5:
-		return Unlink{Dir: h.ino(), Name: h.name(), Time: now}
+		return Unlink{Dir: h.ino(), Name: h.name(), Time: now, EndDelegation: h.r.IntN(2) == 0}
 	case 6:
 		return Rename{OldDir: h.ino(), OldName: h.name(), NewDir: h.ino(),
 			NewName: h.name(), Flags: uint32(h.r.IntN(3)), Time: now}

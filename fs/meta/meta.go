@@ -345,17 +345,22 @@ type Unlink struct {
 	// that came before it in a late batch. Since level.Programs.
 	NotLast bool
 	By      Actor
+	// EndDelegation also ends the proposer's delegation of the inode, if only the trash keeps it then. The mount must
+	// have no changes of it that come after this op. Since level.WayBack.
+	EndDelegation bool
 }
 
-// Rmdir removes an empty directory. Ino has the same meaning as in Unlink. Errors: fault.NotExist, NotDir, NotEmpty.
+// Rmdir removes an empty directory. Ino and EndDelegation have the same meaning as in Unlink. Errors: fault.NotExist,
+// NotDir, NotEmpty.
 type Rmdir struct {
 	Dir  Ino
 	Name string
 	Time Time
 	Ino  Ino
 
-	Origin RemovalOrigin
-	By     Actor
+	Origin        RemovalOrigin
+	By            Actor
+	EndDelegation bool
 }
 
 // Rename flags, as in renameat2(2).

@@ -249,8 +249,12 @@ func (a *opApplier) unlink(op Unlink) error {
 	if err != nil {
 		return err
 	}
-	return a.dropNameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin,
+	err = a.dropNameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time, Origin: op.Origin,
 		By: Remover{User: op.By}, TrashSuccessorLink: save})
+	if err != nil || !op.EndDelegation {
+		return err
+	}
+	return a.undelegateTrashed(n)
 }
 
 func (a *opApplier) rmdir(op Rmdir) error {
@@ -268,8 +272,12 @@ func (a *opApplier) rmdir(op Rmdir) error {
 	if err := a.removeDirEntry(dir, e, op.Time); err != nil {
 		return err
 	}
-	return a.dropNameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time,
+	err = a.dropNameToTrash(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time,
 		Origin: op.Origin, By: Remover{User: op.By}})
+	if err != nil || !op.EndDelegation {
+		return err
+	}
+	return a.undelegateTrashed(n)
 }
 
 // checkEmptyDir returns fault.NotDir or NotEmpty if rmdir and rename must not remove n.

@@ -66,15 +66,16 @@ func (Unlink) kind() *opDescriptor { return unlinkOp }
 
 var unlinkOp = registerOp(opSpec[Unlink]{
 	number: 3, name: "unlink", OpTraits: OpTraits{Removal, FitsAlways, Batched},
-	level: level.First, levelOf: func(o Unlink) uint32 { return max(levelOfUnlink(o), o.By.level()) },
-	sender: users, userMay: func(a *opApplier, o Unlink) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
+	level:   level.First,
+	levelOf: func(o Unlink) uint32 { return levelOfRemoval(levelOfUnlink(o), o.By, o.EndDelegation) },
+	sender:  users, userMay: func(a *opApplier, o Unlink) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
 	touches: func(o Unlink) TouchedInodes {
 		return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}, Overwrites: o.Ino}
 	},
 	fields: func(f *wire.FieldCodec, o *Unlink) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
-		afterOrigin := o.NotLast || o.By != 0
+		afterOrigin := o.NotLast || o.By != 0 || o.EndDelegation
 		more := o.Unflushed || o.Origin.isRecorded() || afterOrigin
 		if f.More(o.Ino != 0 || more) {
 			wire.Uints(f, &o.Ino)
@@ -88,33 +89,48 @@ var unlinkOp = registerOp(opSpec[Unlink]{
 		if f.More(afterOrigin) { // since level.Programs
 			wire.Bools(f, &o.NotLast)
 		}
-		if f.More(o.By != 0) { // since level.WayBack
-			wire.Uint32s(f, &o.By)
-		}
+		lastRemovalFields(f, &o.By, &o.EndDelegation)
 	},
 	apply: withoutResult((*opApplier).unlink),
 })
+
+// lastRemovalFields are the fields that Unlink and Rmdir have since level.WayBack.
+func lastRemovalFields(f *wire.FieldCodec, by *Actor, endDelegation *bool) {
+	if f.More(*by != 0 || *endDelegation) {
+		wire.Uint32s(f, by)
+	}
+	if f.More(*endDelegation) {
+		wire.Bools(f, endDelegation)
+	}
+}
+
+// levelOfRemoval returns the level of an Unlink or Rmdir whose other fields need the level earlier.
+func levelOfRemoval(earlier uint32, by Actor, endDelegation bool) uint32 {
+	if endDelegation {
+		return max(earlier, level.WayBack)
+	}
+	return max(earlier, by.level())
+}
 
 func (Rmdir) kind() *opDescriptor { return rmdirOp }
 
 var rmdirOp = registerOp(opSpec[Rmdir]{
 	number: 4, name: "rmdir", OpTraits: OpTraits{Removal, FitsAlways, Batched},
-	level: level.First, levelOf: func(o Rmdir) uint32 { return max(o.Origin.level(), o.By.level()) },
-	sender: users, userMay: func(a *opApplier, o Rmdir) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
+	level:   level.First,
+	levelOf: func(o Rmdir) uint32 { return levelOfRemoval(o.Origin.level(), o.By, o.EndDelegation) },
+	sender:  users, userMay: func(a *opApplier, o Rmdir) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
 	touches: func(o Rmdir) TouchedInodes { return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}} },
 	fields: func(f *wire.FieldCodec, o *Rmdir) {
 		entryFields(f, &o.Dir, &o.Name)
 		wire.Ints(f, &o.Time)
-		more := o.Origin.isRecorded() || o.By != 0
+		more := o.Origin.isRecorded() || o.By != 0 || o.EndDelegation
 		if f.More(o.Ino != 0 || more) {
 			wire.Uints(f, &o.Ino)
 		}
 		if f.More(more) {
 			o.Origin.fields(f)
 		}
-		if f.More(o.By != 0) { // since level.WayBack
-			wire.Uint32s(f, &o.By)
-		}
+		lastRemovalFields(f, &o.By, &o.EndDelegation)
 	},
 	apply: withoutResult((*opApplier).rmdir),
 })

@@ -186,7 +186,7 @@ func (a *opApplier) begin(tx state.Tx, c state.ProposalContext) {
 			Index: c.Index, Session: c.Session, Attrs: a.change.Attrs[:0], Names: a.change.Names[:0],
 			Events:    a.change.Events[:0],
 			Delegated: a.change.Delegated[:0], Orphaned: a.change.Orphaned[:0], Trashed: a.change.Trashed[:0],
-			Data: a.change.Data[:0],
+			Data: a.change.Data[:0], Ended: a.change.Ended[:0],
 		},
 	}
 	a.tx = &a.history

@@ -48,9 +48,9 @@ func (w *timeline) removeAll(e NameInDir) {
 		w.removeAll(NameInDir{ino, name})
 	}
 	if w.m.files[ino].typ == Dir {
-		w.both(Rmdir{Dir: e.Dir, Name: e.Name, Time: Time(w.clock)})
+		w.both(Rmdir{Dir: e.Dir, Name: e.Name, Time: Time(w.clock), EndDelegation: w.endsDelegation()})
 	} else {
-		w.both(Unlink{Dir: e.Dir, Name: e.Name, Time: Time(w.clock)})
+		w.both(Unlink{Dir: e.Dir, Name: e.Name, Time: Time(w.clock), EndDelegation: w.endsDelegation()})
 	}
 }
 

@@ -86,6 +86,9 @@ func TestTheMachineIsATree(t *testing.T) {
 	}
 }
 
+// endsDelegation returns the flag of a removal.
+func (w *world) endsDelegation() bool { return w.machine.Level() >= level.WayBack && w.r.IntN(2) == 0 }
+
 func (w *world) ino() Ino {
 	if w.r.IntN(20) == 0 {
 		return Ino(w.r.Uint64N(uint64(w.m.next) + 3))
@@ -138,9 +141,9 @@ func (w *world) step() {
 	case n < 25:
 		w.both(Link{Ino: w.ino(), Dir: w.aDir(), Name: w.name(), Time: now})
 	case n < 33:
-		w.both(Unlink{Dir: w.aDir(), Name: w.name(), Time: now})
+		w.both(Unlink{Dir: w.aDir(), Name: w.name(), Time: now, EndDelegation: w.endsDelegation()})
 	case n < 37:
-		w.both(Rmdir{Dir: w.aDir(), Name: w.name(), Time: now})
+		w.both(Rmdir{Dir: w.aDir(), Name: w.name(), Time: now, EndDelegation: w.endsDelegation()})
 	case n < 52:
 		w.both(Rename{OldDir: w.aDir(), OldName: w.name(), NewDir: w.aDir(),
 			NewName: w.name(), Flags: w.renameFlags(), Time: now})
