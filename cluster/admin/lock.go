@@ -14,7 +14,7 @@ type Locks struct {
 
 // LockedFile is a file with locks or waiting requests.
 type LockedFile struct {
-	Path    string `json:"path,omitempty"`       // set if the file was requested by its path: a file has no unique name
+	Path    string `json:"path,omitempty"`       // "": it was removed, or the caller may not see it
 	Name    []byte `json:"path_bytes,omitempty"` // the path itself, if it is not UTF-8
 	Ino     uint64 `json:"ino"`
 	Held    []Lock `json:"held"`    // by offset

@@ -15,8 +15,8 @@ func (x *app) lockCmd() *cobra.Command {
 		Use:   "list [PATH]",
 		Short: "the holders of file locks, and the programs that wait",
 		Long: `list shows the locks (fcntl and flock) on a file, or on all files: which program has locked which bytes,
-and which programs wait, in the order in which they get the lock. Without PATH, files have inode numbers instead of
-names. find MOUNT -inum N prints the name.`,
+and which programs wait, in the order in which they get the lock. Without PATH, it needs root or the peer's owner, and
+shows paths from the top of the drive. A file that was removed, or that you may not see, has its inode number instead.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 

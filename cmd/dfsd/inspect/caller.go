@@ -34,6 +34,15 @@ func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) requestingU
 	return requestingUser{}
 }
 
+// viewerOf returns the user whose rights limit the paths that a report names. It is actorOf, except that root and the
+// daemon's user have no more rights than in the mount unless this peer is an admin.
+func (fas *FileAdminService) viewerOf(ctx context.Context) requestingUser {
+	if role := fas.Roster.Role(); role == cluster.Admin {
+		return actorOf(ctx, fas.IDs, role)
+	}
+	return fas.callerOf(ctx)
+}
+
 // toDriveIDs returns a user of this machine with the numbers of the drive.
 func toDriveIDs(ids people.IDs, c admin.CallerCredentials) admin.CallerCredentials {
 	mapped := admin.CallerCredentials{UID: ids.Users.Drive(c.UID)}

@@ -56,6 +56,7 @@ func (fas *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (adm
 		inos = inos[:admin.LockedMax]
 	}
 
+	user := fas.viewerOf(ctx)
 	silentSessions := unresponsiveSessionSet{}
 	for _, ino := range inos {
 		f, err := fas.locksOf(ctx, v, ino, silentSessions)
@@ -63,6 +64,7 @@ func (fas *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (adm
 			return doc, err
 		}
 		if len(f.Held)+len(f.Waiting) > 0 {
+			f.Path = user.visiblePath(v, ino)
 			doc.Files = append(doc.Files, f)
 		}
 	}

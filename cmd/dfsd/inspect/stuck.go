@@ -66,6 +66,16 @@ func (u requestingUser) maySeeFileName(v *meta.MaintenanceQueryView, n meta.Inod
 	return err == nil && u.UID == n.UID
 }
 
+// visiblePath returns a path of a live file, or "" if it has none that a report may name to u.
+func (u requestingUser) visiblePath(v *meta.MaintenanceQueryView, ino meta.Ino) string {
+	n, statErr := v.Stat(ino)
+	filePath, pathErr := v.Path(ino)
+	if statErr != nil || pathErr != nil || !u.maySeeFileName(v, n, filePath) {
+		return ""
+	}
+	return filePath
+}
+
 // remoteStuckNote names another peer whose mount has such files, or returns "".
 func remoteStuckNote(v cluster.View) string {
 	for _, p := range v.Peers {

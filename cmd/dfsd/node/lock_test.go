@@ -41,7 +41,8 @@ func TestLocksOfTwoPeers(t *testing.T) {
 				PID:     7,
 				Session: inspect.SessionText(l.session.ID.Load())}
 		}
-		want := admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{of(b)}, Waiting: []admin.Lock{of(a)}}
+		want := admin.LockedFile{Path: "/f", Ino: uint64(ino), Held: []admin.Lock{of(b)},
+			Waiting: []admin.Lock{of(a)}}
 		a.lists("/f", want)
 		b.until("it has heard of the wait", func() bool {
 			doc, err := b.Locks(t.Context(), "")
@@ -63,13 +64,12 @@ func TestLocksOfTwoPeers(t *testing.T) {
 // lists checks what a peer lists of a path.
 func (l *live) lists(path string, want admin.LockedFile) {
 	l.t.Helper()
-	want.Path = path
 	doc, err := l.Locks(l.t.Context(), path)
 	if err != nil || len(doc.Files) != 1 {
 		l.t.Fatalf("%+v, %v", doc, err)
 	}
 	got := doc.Files[0]
-	if got.Path != path || got.Ino != want.Ino || len(got.Held) != 1 || len(got.Waiting) != 1 ||
+	if got.Path != want.Path || got.Ino != want.Ino || len(got.Held) != 1 || len(got.Waiting) != 1 ||
 		got.Held[0] != want.Held[0] || got.Waiting[0] != want.Waiting[0] {
 		l.t.Fatalf("%+v, want %+v", got, want)
 	}
