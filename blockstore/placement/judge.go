@@ -28,6 +28,7 @@ type RedundancyChecker struct {
 	clusterSize int // the members from which a layout without a number of copies takes it
 
 	farPeers []cluster.PeerID // see FarMembers
+	farZones []string         // their zones
 }
 
 // NewRedundancyChecker returns the checker for a cluster with these members.
@@ -42,6 +43,7 @@ func NewRedundancyChecker(members []cluster.Member) *RedundancyChecker {
 		m := &members[i]
 		if anyNear && m.CopyLater > 0 && m.Awaited() {
 			checker.farPeers = append(checker.farPeers, m.ID)
+			checker.farZones = append(checker.farZones, m.Zone)
 			continue
 		}
 		if m.Awaited() {

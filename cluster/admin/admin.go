@@ -215,6 +215,9 @@ type RepairStatus struct {
 	Running            bool   `json:"running"`
 	DoneBytes          int64  `json:"done_bytes"` // copied since all extents had their copies
 
+	// The part of BytesBelowTarget that asks for more copies than all members can hold. See UnmetLayouts.
+	UnmetBytes int64 `json:"unmet_bytes,omitempty"`
+
 	// A disk is away, and the amounts below target leave out its copies. UnreadableBytes is an upper bound.
 	Uncounted bool `json:"uncounted,omitempty"`
 

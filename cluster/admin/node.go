@@ -1,6 +1,9 @@
 package admin
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // ManagedPeer is one peer, as served by this package. Methods are called concurrently. Paths are absolute within the
 // drive ("/docs/a.txt"). A ManagedPeer does not fill Schema or Self.HTTP; the server does. A method returns
@@ -159,6 +162,11 @@ type ManagedPeer interface {
 	// ConvertLayout gives everything below a directory its number of copies or shards, and begins to convert the files.
 	// It does not wait until the files have been idle for a while. It returns fault.NotDir.
 	ConvertLayout(ctx context.Context, path string) (Conversion, error)
+	// UnmetLayouts finds the data that asks for more copies than all members can hold. It searches for at most the
+	// given time; 0 is no limit.
+	UnmetLayouts(ctx context.Context, limit time.Duration) (UnmetLayouts, error)
+	// FitLayouts lowers all such layouts to what the members can hold, also in the trash and in snapshots.
+	FitLayouts(ctx context.Context) (UnmetLayouts, error)
 	// ApplyLayouts is like ConvertLayout for the files whose layouts have parity. It changes no layout.
 	ApplyLayouts(ctx context.Context, path string) (Conversion, error)
 	// Conversion returns the progress of a directory's last conversion. It returns fault.NotExist if there was none

@@ -118,7 +118,8 @@ func (x *app) layoutCmd() *cobra.Command {
 		Short: "change how a directory is stored",
 		Long: `set changes the given settings and leaves the others. New files and directories in PATH get its layout.
 Existing ones follow a new number of copies or shards, unless it was set for them separately: their data is converted
-when it has not changed for an hour, or at once by "dfsctl layout convert".
+when it has not changed for an hour, or at once by "dfsctl layout convert". Only root and the peer's owner may ask for
+more copies, shards or zones than the members provide.
 
   copies=N|auto  policy=balanced|least-stored|lowest-latency|local-first  unit=512..4M  zones=N  commit=close|auto
   ec=DATA+PARITY  erasure coding: any PARITY peers may fail. A file is converted when it has not changed for an hour
@@ -143,7 +144,7 @@ when it has not changed for an hour, or at once by "dfsctl layout convert".
 	})
 
 	return cli.Group(&cobra.Command{Use: "layout", Short: "copies, parity, policy and unit of a directory"}, get, set,
-		x.layoutPlanCmd(), x.layoutConvertCmd())
+		x.layoutPlanCmd(), x.layoutConvertCmd(), x.layoutFitCmd())
 }
 
 func printLayout(w io.Writer, l admin.Layout) {

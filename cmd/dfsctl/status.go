@@ -67,9 +67,11 @@ func (x *app) showStatus(c *cobra.Command, client *admin.Client) error {
 	doc := struct {
 		admin.Status
 		synccmd.SyncedFoldersStatus
-	}{status, synccmd.ReadOverview(c.Context())}
+		UnmetLayouts *admin.UnmetLayouts `json:"unmet_layouts,omitempty"`
+	}{status, synccmd.ReadOverview(c.Context()), client.UnmetLayoutsOf(ctx, status)}
 	err = x.printResult(c, doc, func(w io.Writer) {
 		printStatus(w, status)
+		printUnmetLayouts(w, doc.UnmetLayouts, status.Self.Mount)
 		printBackupStatus(ctx, w, client, status.Backups)
 		printProtectionAdvice(w, status)
 		printTrashStatus(w, status.Trash, time.Now())

@@ -61,6 +61,9 @@ ready also waits for a daemon that is just starting.`,
 		stopReporting := reportStoppedDaemon(c, client)
 		err = waitFor(c.Context(), client, args[0], path, waitLimit)
 		stopReporting()
+		if err != nil && args[0] == admin.WaitHealthy {
+			err = addUnmetLayoutsHint(c.Context(), client, err)
+		}
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}

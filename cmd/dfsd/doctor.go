@@ -206,7 +206,8 @@ func examinePeer(ctx context.Context, cfg peerconf.Config) []doctorCheckResult {
 func checkPeer(ctx context.Context, dataDir string) doctorCheckResult {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	status, err := admin.NewClient(dataDir).Status(ctx)
+	client := admin.NewClient(dataDir)
+	status, err := client.Status(ctx)
 	unreadyText := "it does not serve"
 	if status.Self.ReadsLastState {
 		unreadyText = "it can only read"
@@ -234,6 +235,15 @@ func checkPeer(ctx context.Context, dataDir string) doctorCheckResult {
 		next := "start the machines that are missing, or dfsctl peer remove those that are gone for good"
 		if slices.ContainsFunc(status.Peers, func(p admin.PeerStatus) bool { return p.State == "draining" }) {
 			next += "; if a drain cannot end, add a peer, or dfsctl peer undrain"
+		}
+		if unmet := client.UnmetLayoutsOf(ctx, status); unmet != nil {
+			advice := cli.UnmetAdvice(unmet, status.Self.Mount)
+			if slices.ContainsFunc(status.Peers, func(p admin.PeerStatus) bool {
+				return p.State != cluster.Alive.String() && !p.Optional()
+			}) {
+				advice = next + "; " + advice
+			}
+			next = advice
 		}
 		return failedCheck("peer", next, "the cluster is %s: %s", status.Cluster.Health, status.Cluster.Reason)
 	}

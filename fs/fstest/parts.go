@@ -112,6 +112,9 @@ func addListeners(opts *vfs.Options) {
 	if opts.Fragmented == nil {
 		opts.Fragmented = func(meta.Ino, int64) {}
 	}
+	if opts.CheckLayout == nil {
+		opts.CheckLayout = func(vfs.Caller, placement.Layout, placement.Layout) error { return nil }
+	}
 	if opts.LayoutSet == nil {
 		opts.LayoutSet = func(vfs.Caller, meta.Ino, string, error) {}
 	}

@@ -25,6 +25,7 @@ type SafetySummary struct {
 	Below      DataAmount // not where its layout wants it
 	Crowded    DataAmount // the part of Below that has all copies, but too close together
 	Repairable DataAmount // the part of Below that the members could make safer
+	Unmet      DataAmount // the part of Below that asks for more replicas than all members can hold
 	// Spares has the different values of placement.RedundancyVerdict.SparePieces in Repairable, the most endangered
 	// first. Lost extents are left out.
 	Spares []int
@@ -48,6 +49,9 @@ func (v *MaintenanceQueryView) Safety() (s SafetySummary, err error) {
 
 	err = eachBucket(v.r, func(b extentCountByPeerSet) {
 		s.add(j.Verdict(b.goal, b.peers), b.peers, DataAmount{b.extents, b.blocks})
+		if j.IsBeyondMembers(b.goal.Copies) {
+			s.Unmet.addBucket(b)
+		}
 		if !b.goal.Version {
 			s.addFarBacklog(j, j.FarMembersFor(b.goal), b.peers, DataAmount{b.extents, b.blocks})
 		}

@@ -73,6 +73,8 @@ type Options struct {
 	// Fragmented asks for defragmentation. It is called when this mount has committed more than FragmentsMax extents to
 	// the window of 4 MiB at off. It must not block or call the FS.
 	Fragmented func(ino meta.Ino, off int64)
+	// CheckLayout returns an error if the owner of a directory may not change its layout in this way.
+	CheckLayout func(c Caller, old, next placement.Layout) error
 	// LayoutSet is called after a program has tried to set the layout of a directory; err is nil if it succeeded. It
 	// must not block.
 	LayoutSet func(c Caller, ino meta.Ino, text string, err error)
@@ -147,6 +149,7 @@ func (opts *Options) missingParts() (names []string) {
 		"Cramped":      opts.Cramped != nil,
 		"Inline":       opts.Inline != nil,
 		"Fragmented":   opts.Fragmented != nil,
+		"CheckLayout":  opts.CheckLayout != nil,
 		"LayoutSet":    opts.LayoutSet != nil,
 	}
 

@@ -234,6 +234,9 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 	if err != nil {
 		return err
 	}
+	if err := f.opts.CheckLayout(c, a.Inode.Layout, layout); err != nil {
+		return err
+	}
 
 	if err := f.Writable(); err != nil {
 		return err

@@ -2,6 +2,7 @@ package admintest
 
 import (
 	"context"
+	"time"
 
 	"dfs/cluster/admin"
 )
@@ -267,6 +268,14 @@ func (s Stub) Sessions(_ context.Context) (admin.Sessions, error) {
 
 func (s Stub) SetBackup(_ context.Context, plan admin.BackupPlan) (admin.Backup, error) {
 	return result[admin.Backup](s, "SetBackup", plan)
+}
+
+func (s Stub) UnmetLayouts(_ context.Context, limit time.Duration) (admin.UnmetLayouts, error) {
+	return result[admin.UnmetLayouts](s, "UnmetLayouts", limit)
+}
+
+func (s Stub) FitLayouts(context.Context) (admin.UnmetLayouts, error) {
+	return result[admin.UnmetLayouts](s, "FitLayouts")
 }
 
 func (s Stub) SetLayout(_ context.Context, path, text string) (admin.Layout, error) {

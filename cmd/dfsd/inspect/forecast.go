@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
 	"dfs/cluster/roster"
 	"dfs/fs/check"
 	"dfs/fs/drive"
@@ -128,6 +130,16 @@ func fewStoringClause(v *cluster.View) string {
 		return fmt.Sprintf("; data is stored on only %d of the %d peers", n, len(v.Peers))
 	}
 	return ""
+}
+
+// unmetClause says that a layout asks for too much, as a clause of a sentence, or returns "". It names no path, because
+// everybody can read it on the status page.
+func unmetClause(v cluster.View, repair admin.RepairStatus) string {
+	if repair.UnmetBytes == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; a layout asks for more copies than the %s can hold: add a peer, or %s",
+		peerCount(placement.RedundancyCheckerFor(v).CopiesMax()), admin.FitLayoutsCommand)
 }
 
 // SurveyingPeers returns the names of the members that are still checking their stores after a start.

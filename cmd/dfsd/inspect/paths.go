@@ -233,8 +233,8 @@ func (fas *FileAdminService) describeLayout(layout placement.Layout) admin.Layou
 	}
 }
 
-// unfulfilledNote describes the part of a requested layout that the present members cannot provide, or returns "". The
-// layout is accepted anyway, because more members may join.
+// unfulfilledNote describes the part of a requested layout that the present members cannot provide, or returns "". Root
+// and the peer's owner may set the layout anyway, because more members may join.
 func (fas *FileAdminService) unfulfilledNote(layout placement.Layout) string {
 	checker := placement.RedundancyCheckerFor(fas.Roster.View())
 	nearPeers := checker.MemberCount()
@@ -306,7 +306,10 @@ func (fas *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 		if rule, layoutText, err = trash.CutRule(inode.Ino, text); err == nil && (rule == nil || layoutText != "") {
 			set.Layout, err = inode.Layout.With(layoutText)
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		return LayoutLimit{Roster: fas.Roster}.check(admin.CallerOf(ctx), inode.Layout, set.Layout)
 	})
 
 	if err == nil && rule != nil {

@@ -122,6 +122,7 @@ func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, err
 			ExtentsBelowTarget: safety.Below.Extents,
 			BytesBelowTarget:   safety.Below.Bytes(),
 			CrowdedBytes:       safety.Crowded.Bytes(),
+			UnmetBytes:         safety.Unmet.Bytes(),
 			Running:            csr.Repairs.IsCopying(),
 			Here:               scrubService{csr.Upkeep}.healthOfReplicas(),
 		},
@@ -475,7 +476,7 @@ func overallHealth(v cluster.View, s admin.Status, epochProblems map[cluster.Pee
 				fullPeersClause(v)
 	case s.Repair.ExtentsBelowTarget > 0:
 		return admin.Degraded, fmt.Sprintf("%d extents are below their copies%s", s.Repair.ExtentsBelowTarget,
-			fullPeersClause(v)+fewStoringClause(&v))
+			fullPeersClause(v)+fewStoringClause(&v)+unmetClause(v, s.Repair))
 	case s.Repair.DamagedReplicas > 0:
 		return admin.Degraded, fmt.Sprintf(
 			"%d replicas are damaged and no peer has what they lack: dfsctl fsck names the files",

@@ -1,0 +1,63 @@
+package meta
+
+import "dfs/blockstore/placement"
+
+// UnmetExtents is Repairs for the replicated extents that ask for more replicas than all members can hold.
+func (v *MaintenanceQueryView) UnmetExtents(
+	after ExtentScanCursor, examine int,
+) (unmet []UnderReplicated, next ExtentScanCursor, done bool, err error) {
+	j, err := v.RedundancyChecker()
+	if err != nil {
+		return nil, after, false, err
+	}
+
+	var list []repairCandidate
+	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
+		if j.IsBeyondMembers(rec.goal.Copies) && !rec.isFarOnly() && !rec.striped() && rec.Inline == "" {
+			piece := UnderReplicated{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.bornAfter}
+			list = append(list, repairCandidate{piece, rec})
+		}
+	})
+	if err != nil {
+		return nil, after, false, err
+	}
+	unmet, err = v.withoutDoomed(list)
+	return unmet, next, done, err
+}
+
+// UnmetLayouts checks up to examine inodes after the given one, with or without a name. It returns the files,
+// directories and shadows whose layouts ask for more replicas than all members can hold. next is 0 after the last one.
+func (v *MaintenanceQueryView) UnmetLayouts(after Ino, examine int) (unmet []Inode, next Ino, err error) {
+	j, err := v.RedundancyChecker()
+	if err != nil {
+		return nil, 0, err
+	}
+
+	err = scan(v.r, keyPrefix('i'), inodeKey(after+1), func(k, b []byte) (more bool, err error) {
+		ino := Ino(uint64At(k, 2))
+		n, err := decodeInode(ino, b)
+		if err == nil && (n.Type == File || n.Type == Dir) && j.IsBeyondMembers(n.Layout.Replicas()) {
+			unmet = append(unmet, n)
+		}
+		examine--
+		if examine == 0 {
+			next = ino
+		}
+		return examine > 0, err
+	})
+	return unmet, next, err
+}
+
+// PlanShadowLayout returns the part of a PruneHistory that only gives a shadow another layout. Its File is 0 if the
+// shadow is gone.
+func (v *MaintenanceQueryView) PlanShadowLayout(shadow Ino, l placement.Layout) (SnapshotShadowMergePlan, error) {
+	file, number, err := v.fileOfShadow(shadow)
+	return SnapshotShadowMergePlan{File: file, Number: number, Into: number, Layout: l}, err
+}
+
+// SnapshotsReading returns the file of an extent in a shadow, and the range (after, upto] of the numbers of the
+// snapshots that read the extent if they contain that file.
+func (v *MaintenanceQueryView) SnapshotsReading(e UnderReplicated) (file Ino, after, upto uint64, err error) {
+	file, upto, err = v.fileOfShadow(e.Ino)
+	return file, e.Born, upto, err
+}
