@@ -46,7 +46,7 @@ type historyCounter struct {
 	progress func(done, total int64)
 
 	pass, passes int64
-	done, total  int64 // shadows and entries of the trash, in all passes
+	done, total  int64 // shadows, orphans and entries of the trash, in all passes
 	forecast     *FreeingForecast
 	trees        map[snapshotDirCacheKey]Ino // a cache for treeOfDir
 	bytesByTree  map[Ino]int64
@@ -56,10 +56,11 @@ type historyCounter struct {
 func (c *historyCounter) plan() error {
 	sharedExtents, sharedErr := c.countKeys('s')
 	shadows, shadowsErr := c.countKeys('Y')
+	orphans, orphansErr := c.countKeys('o')
 	trash, trashErr := c.view.Trash()
 	c.passes = 1 + sharedExtents/historyRefsMax
-	c.total = c.passes * (shadows + int64(trash.Entries))
-	return cmp.Or(sharedErr, shadowsErr, trashErr)
+	c.total = c.passes * (shadows + orphans + int64(trash.Entries))
+	return cmp.Or(sharedErr, shadowsErr, orphansErr, trashErr)
 }
 
 func (c *historyCounter) countKeys(kind byte) (n int64, err error) {
@@ -100,13 +101,25 @@ func (c *historyCounter) countPass() (err error) {
 	if err != nil {
 		return err
 	}
+
+	// An orphan's pieces move to a shadow only when it is reaped, which takes a while after a large removal.
+	err = scan(c.view.r, keyPrefix('o'), nil, func(k, _ []byte) (bool, error) {
+		if err := c.advance(); err != nil {
+			return false, err
+		}
+		ino := Ino(uint64At(k, 2))
+		return true, c.countShadow(snapshotShadowIndexEntry{file: ino, ino: ino, number: math.MaxUint64})
+	})
+	if err != nil {
+		return err
+	}
 	return c.countTrash()
 }
 
 // countShadow leaves out the pieces that no snapshot needs. They wait for pruning, or belong to a far state.
 func (c *historyCounter) countShadow(s snapshotShadowIndexEntry) error {
-	shadow, err := c.view.Stat(s.ino)
-	if err != nil {
+	shadow, found, err := getInode(c.view.r, s.ino)
+	if err != nil || !found || shadow.Type != File || shadow.InTrash() {
 		return err
 	}
 	seenBy, err := c.forecast.keptSnapshots.newestContaining(s.file, 0, s.number)

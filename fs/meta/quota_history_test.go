@@ -112,6 +112,18 @@ func TestHistoryFollowsDirectories(t *testing.T) {
 	}
 }
 
+func TestHistoryHasFilesThatAreNotReapedYet(t *testing.T) {
+	d := newQuotaDrive(t)
+	ann := d.limited(Root, "ann")
+	file := d.filled(ann, "file", 8)
+	d.snapshot(Root, "first")
+	d.write(file, d.extent(8, 2, 2))
+	d.do(Unlink{Dir: ann, Name: "file"})
+	d.hasHistory("an orphan", 8, map[Ino]int64{ann: 8})
+	d.do(ReapOrphans{Inos: []Ino{file}})
+	d.hasHistory("reaped", 8, map[Ino]int64{ann: 8})
+}
+
 func TestHistoryLeavesOutWhatNoSnapshotSees(t *testing.T) {
 	d := newQuotaDrive(t)
 	file := d.filled(Root, "file", 8)
