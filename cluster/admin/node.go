@@ -150,6 +150,9 @@ type ManagedPeer interface {
 	// Writers asks all mounts about files that the CallerCredentials may read, and returns one answer for each path.
 	// After WriterNone, this peer's mount shows all writes through descriptors that were opened before the call.
 	Writers(ctx context.Context, paths []string) ([]Writing, error)
+	// CloneSource names the bytes of a file that the CallerCredentials may read. The answer is zero if the file may
+	// have a writer, or if a clone into the file "to" would move the bytes, or be less safe than a copy of them.
+	CloneSource(ctx context.Context, from, to string) (CloneSource, error)
 
 	// Settings of directories.
 

@@ -348,6 +348,10 @@ func (s Stub) WhereFrom(_ context.Context, path string, from int64) (admin.Where
 	return result[admin.Where](s, "WhereFrom", path, from)
 }
 
+func (s Stub) CloneSource(_ context.Context, from, to string) (admin.CloneSource, error) {
+	return result[admin.CloneSource](s, "CloneSource", from, to)
+}
+
 func (s Stub) Writers(_ context.Context, paths []string) ([]admin.Writing, error) {
 	return result[[]admin.Writing](s, "Writers", paths)
 }

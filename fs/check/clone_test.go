@@ -1,0 +1,45 @@
+package check
+
+import (
+	"slices"
+	"testing"
+
+	"dfs/blockstore/placement"
+	"dfs/net/cluster"
+)
+
+func TestCloneMustMatchAFreshCopy(t *testing.T) {
+	replicas := placement.ExtentLocation{Data: 1}
+	stripe := placement.ExtentLocation{Data: 2, Parity: 1}
+	for _, x := range []struct {
+		name            string
+		at              placement.ExtentLocation
+		copies          uint8
+		holders, silent []cluster.PeerID
+		want            bool
+	}{
+		{"all is well", replicas, 2, pids(1, 3), nil, true},
+		{"a replica is missing", replicas, 2, pids(1), nil, false},
+		{"both are in one zone", replicas, 2, pids(1, 2), nil, false},
+		{"another member would stand in for a holder", replicas, 2, pids(1, 3), pids(3), false},
+		{"no other member answers", replicas, 2, pids(1, 3), pids(2, 3), true},
+		{"no holder answers", replicas, 2, pids(1, 3), pids(1, 3), false},
+		{"nobody answers", replicas, 2, pids(1, 3), pids(1, 2, 3), false},
+		{"the members are too few", replicas, 5, pids(1, 2, 3), nil, true},
+		{"a whole stripe", stripe, 2, pids(1, 2, 3), nil, true},
+		{"a stripe without a spare shard", stripe, 2, pids(1, 2, 3), pids(2), false},
+		{"a stripe with too little parity", stripe, 3, pids(1, 2, 3), nil, false},
+	} {
+		var view cluster.View
+		for i, zone := range []string{"house", "house", "garage"} {
+			p := cluster.Peer{Member: cluster.Member{ID: pid(byte(i + 1)), Zone: zone}}
+			if slices.Contains(x.silent, p.ID) {
+				p.Seen = cluster.Dead
+			}
+			view.Peers = append(view.Peers, p)
+		}
+		if matchesFreshCopy(checkerForPresent(view), placement.Layout{Copies: x.copies}, x.at, x.holders) != x.want {
+			t.Errorf("%s: want %v", x.name, x.want)
+		}
+	}
+}
