@@ -102,7 +102,14 @@ func (b *stepBatch) run() error {
 	b.forEachStep((*runningSyncStep).apply)
 	b.examineDisplaced()
 	b.checkPaths((*runningSyncStep).syncAfter, Tree.Sync)
-	return b.saveChanges((*runningSyncStep).result)
+	if err := b.saveChanges((*runningSyncStep).result); err != nil {
+		return err
+	}
+
+	for j := range b.liveSteps {
+		j.updateChunks()
+	}
+	return nil
 }
 
 // liveSteps yields the steps that have not failed.

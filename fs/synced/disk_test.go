@@ -1,7 +1,6 @@
 package synced
 
 import (
-	"bytes"
 	"io"
 	"io/fs"
 	"maps"
@@ -30,6 +29,7 @@ type inode struct {
 	durable contents
 	kids    map[string]*inode
 	writers int
+	cloned  bool // it is a draft that began as a clone
 }
 
 type contents struct {
@@ -225,7 +225,7 @@ func (d *disk) Read(p string, use func(io.Reader) error) error {
 		if n.Kind == Dir {
 			return syscall.EISDIR
 		}
-		return use(strings.NewReader(n.data))
+		return use(io.NewSectionReader(liveFile{n}, 0, 1<<40))
 	})
 }
 
@@ -285,8 +285,7 @@ func (d *disk) Create(p string, as FileInfo, replaces string, content io.Reader)
 
 func (d *disk) WriteAt(p string, data []byte, off int64) error {
 	return d.with(p, func(n *inode) error {
-		old := n.data + string(bytes.Repeat([]byte{0}, max(0, int(off)-len(n.data))))
-		d.fill(n, old[:off]+string(data)+old[min(len(old), int(off)+len(data)):])
+		d.fill(n, overwritten(n.data, int(off), string(data)))
 		return nil
 	})
 }

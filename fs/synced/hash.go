@@ -24,15 +24,18 @@ type hashingReader struct {
 	size     int64
 	err      error           // of in
 	progress func(bytes int) // may be nil
+	chunks   *chunkHasher    // may be nil
 }
 
 func newHashingReader(ctx context.Context, name string, in io.Reader) *hashingReader {
 	h := &hashingReader{ctx: ctx, in: in, sum: sha256.New(), headMax: len(sqliteMagic)}
-	if path.Base(name) == gitIndex && inGitDir(name) {
+	if isGitIndex(name) {
 		h.headMax = indexBytesMax
 	}
 	return h
 }
+
+func isGitIndex(name string) bool { return path.Base(name) == gitIndex && inGitDir(name) }
 
 func (h *hashingReader) Read(p []byte) (int, error) {
 	if err := context.Cause(h.ctx); err != nil {
@@ -40,6 +43,9 @@ func (h *hashingReader) Read(p []byte) (int, error) {
 	}
 	n, err := h.in.Read(p)
 	h.sum.Write(p[:n])
+	if h.chunks != nil {
+		h.chunks.write(p[:n])
+	}
 	h.head = append(h.head, p[:min(n, h.headMax-len(h.head))]...)
 	h.size += int64(n)
 	if err != io.EOF {

@@ -19,15 +19,16 @@ type history struct {
 	last   map[string]string // its files after their last action
 	open   []func()          // each writes to an open file, and closes it
 	backup *inode            // of the drive
+	large  bool              // files have chunks, and get small edits
 }
 
 func newHistory(w *world) *history {
-	h := &history{world: w}
+	h := &history{world: w, large: w.rng.IntN(3) == 0}
 	if w.rng.IntN(3) == 0 {
 		h.lone = pick(w, w.places())
 	}
 	for range 4 {
-		h.someplace().write(h.somePath(), h.newBytes())
+		h.someplace().write(h.somePath(), h.nextBytes(nil))
 	}
 	h.work(h.someplace(), h.somePath())
 	return h
@@ -46,6 +47,17 @@ func (h *history) somePath() string {
 func (w *world) newBytes() string {
 	w.saves++
 	return fmt.Sprintf("%0*d", 3+w.rng.IntN(2), w.saves)
+}
+
+// nextBytes returns the bytes for a save of a file, which may be nil.
+func (h *history) nextBytes(old *inode) string {
+	switch {
+	case !h.large:
+		return h.newBytes()
+	case old == nil || old.Size < tinyChunks.cloneMin:
+		return h.largeBytes()
+	}
+	return h.edited(old.data)
 }
 
 // usedPath prefers paths that exist.
@@ -75,9 +87,9 @@ func (h *history) work(p *place, name string) {
 	case action <= 7:
 		p.move(name, h.somePath())
 	case n == nil || n.Kind != File || action <= 9:
-		p.write(name, h.newBytes())
+		p.write(name, h.nextBytes(n))
 	case action == 10: // as an editor saves
-		p.write("new", h.newBytes())
+		p.write("new", h.nextBytes(n))
 		p.remove(name)
 		p.move("new", name)
 	case action == 11:
@@ -104,7 +116,7 @@ func (h *history) writeAndClose(p *place, file *inode) {
 	})
 	h.checkLone()
 	file.writers--
-	p.writeTo(file, name, h.newBytes())
+	p.writeTo(file, name, h.nextBytes(file))
 	h.noteLone()
 }
 

@@ -22,6 +22,7 @@ type runningSyncStep struct {
 	change     baselinePathUpdate // of the base, if the step succeeds
 	draftPath  string             // while that name may exist
 	staged     *tempFile
+	chunks     *chunkHasher // of the copied bytes, if the file has chunks
 	isDatabase bool
 	err        error
 }
@@ -98,26 +99,10 @@ func (r *runningSyncStep) writeDraft() error {
 	if err := r.round.expectUnchanged(r.source(), r.path, source); err != nil {
 		return err
 	}
-	as, replaces, err := r.createArgs()
-	if err != nil {
+	if err := r.writePatchedOrWhole(); err != nil {
 		return err
 	}
 
-	var writeErr error
-	readErr := r.round.trees[r.source()].Read(r.path, func(in io.Reader) error {
-		h := newHashingReader(r.round.ctx, r.path, io.LimitReader(in, source.Size+1))
-		h.progress = func(n int) { r.round.addToCount(&r.round.report.Done, FileCount{Bytes: int64(n)}) }
-		r.draftPath = r.round.draftPath(r.path)
-		writeErr = r.tree().Create(r.draftPath, as, replaces, h)
-		r.change.hash = h.digest()
-		r.isDatabase = strings.HasPrefix(string(h.head), sqliteMagic)
-		return h.err
-	})
-	if err := cmp.Or(onSide(r.source(), readErr), onSide(r.target, writeErr)); err != nil {
-		return err
-	}
-
-	// The copy reads one byte beyond the expected size, so a source that has grown shows in the draft's size too.
 	draft, err := r.tree().Stat(r.draftPath)
 	if err == nil && draft.Size != source.Size {
 		return onSide(r.source(), errChanged)
@@ -126,6 +111,40 @@ func (r *runningSyncStep) writeDraft() error {
 	r.change.info[r.target] = draft
 	r.round.addToCount(&r.round.report.Done, FileCount{Files: 1})
 	return onSide(r.target, err)
+}
+
+// copyToDraft creates the draft. Without a patcher, it writes all bytes.
+func (r *runningSyncStep) copyToDraft(patcher *draftPatcher) error {
+	as, replaces, err := r.createArgs()
+	if err != nil {
+		return err
+	}
+
+	var writeErr error
+	readErr := r.round.trees[r.source()].Read(r.path, func(in io.Reader) error {
+		h := newHashingReader(r.round.ctx, r.path, io.LimitReader(in, as.Size+1)) // one more shows that it has grown
+		h.progress = func(n int) { r.round.addToCount(&r.round.report.Done, FileCount{Bytes: int64(n)}) }
+		h.chunks = r.chunks
+		r.draftPath = r.round.draftPath(r.path)
+		if patcher == nil {
+			writeErr = r.tree().Create(r.draftPath, as, replaces, h)
+		} else {
+			writeErr = r.tree().CreateInParts(r.draftPath, as, replaces, func(d Draft) error {
+				return patcher.fill(d, h)
+			})
+		}
+
+		r.change.hash = h.digest()
+		r.isDatabase = strings.HasPrefix(string(h.head), sqliteMagic)
+		switch {
+		case errors.Is(writeErr, errDoubtfulClone):
+			h.progress(-int(h.size))
+		case writeErr == nil && h.err == nil && h.size != as.Size: // a clone would hide that in the draft's size
+			return errChanged
+		}
+		return h.err
+	})
+	return cmp.Or(onSide(r.source(), readErr), onSide(r.target, writeErr))
 }
 
 // syncBefore covers the draft, and the source. If a power cut undid a change that has travelled, the old state would

@@ -91,6 +91,7 @@ func (r *syncRound) revisit(path string) {
 func (r *syncRound) runPass(hints *subtreesToRescan, unsettled map[string]error) error {
 	if hints.all {
 		r.sweepOldVersions()
+		r.sweepChunks()
 	}
 
 	scanner := r.newDiffScanner(r.base)

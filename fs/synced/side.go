@@ -18,6 +18,7 @@ type TreeOpener func(context.Context) (Tree, error)
 type Tree interface {
 	TreeReader
 	TreeWriter
+	TreeCloner
 	TreeNameEditor
 	VersionAndACLReader
 	// Era names the history of the file system: see the function Era. It is "" for a local disk.
@@ -61,6 +62,29 @@ type TreeWriter interface {
 	SetAttrs(path string, perm uint16, mtime int64) error
 	// Sync is fsync(2) of files and directories, and answers for each.
 	Sync(paths []string) []error
+}
+
+// TreeCloner is the part of a Tree that lets a new file share bytes with the one that it replaces.
+type TreeCloner interface {
+	// CreateInParts is Create for a file whose bytes come from fill.
+	CreateInParts(path string, as FileInfo, replaces string, fill func(Draft) error) error
+	// CloneSource names the bytes that a file has now. The answer is zero on any doubt, if the file has a writer, and
+	// if a clone into the draft would move the bytes, or be less safe than a copy.
+	CloneSource(path, draft string) ContentID
+}
+
+// ContentID names the bytes of a file on the drive.
+type ContentID struct {
+	Era          string // asked after the others, unlike Tree.Era
+	Ino, Version uint64
+}
+
+// Draft is a new file that is open.
+type Draft interface {
+	io.WriterAt
+	// Clone copies a range of the replaced file to the same place. It fails unless that file has the given inode.
+	Clone(ino uint64, off, bytes int64) error
+	Sync() error
 }
 
 // TreeNameEditor is the part of a Tree that changes names.

@@ -4,7 +4,8 @@
 // The base is the last state on which both sides agreed (basetree.go, basefile.go). A round compares hinted paths with
 // it (scan.go), and waits until they are quiet (round.go). A pure function turns the differences into steps (plan.go),
 // which run in batches (batch.go, job.go). No step overwrites or unlinks a user's file: the file is moved aside, and
-// examined there (displaced.go). DESIGN.md has the rules and their reasons.
+// examined there (displaced.go). An upload writes only the changed chunks of a large file (patch.go, chunks.go).
+// DESIGN.md has the rules and their reasons.
 //
 // A FolderPair has no goroutine and no timer. Its owner passes on events with Hint, and calls Round when it is Due.
 package synced
@@ -59,6 +60,7 @@ type FolderPair struct {
 	notes            persistedPairState // loaded with the base
 	batchBytes       int64
 	outlineThreshold int
+	chunking         chunkRules
 
 	mu            sync.Mutex
 	hints         *subtreesToRescan
@@ -89,7 +91,7 @@ func New(opts Options) (*FolderPair, error) {
 
 	opts.Workers = cmp.Or(opts.Workers, 16)
 	p := &FolderPair{opts: opts, ignore: ignore, batchBytes: batchBytesMax, outlineThreshold: outlineItemsMin,
-		hints:         &subtreesToRescan{all: true},
+		chunking: defaultChunkRules, hints: &subtreesToRescan{all: true},
 		failedRenames: map[string]bool{}, problems: map[string]syncProblem{}}
 	p.notes.Pair = opts.ID
 	p.notes.storedText = p.notes.text()
@@ -251,6 +253,8 @@ func (p *FolderPair) Detach(ctx context.Context) error {
 		for _, err := range r.stuckPaths {
 			return err
 		}
+		r.sweepChunks()
+		r.trees[local].Rmdir(chunksDir)
 		if _, err := r.trees[local].Stat(oldDir); isAbsent(err) {
 			r.trees[local].Unlink(gitIgnorePath)
 		}

@@ -29,6 +29,7 @@ type world struct {
 	story   [][]any         // for a failure
 	saved   map[string]bool // bytes that somebody has saved, and nobody has overwritten or removed
 	saves   int
+	cloneState
 }
 
 // place is a disk with the people who work on it. They sync all that they do.
@@ -60,6 +61,7 @@ var errOff = errors.New("the machine is off")
 
 func newWorld(t testing.TB, seed uint64, ignore ...string) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(2e9, 0), saved: map[string]bool{}}
+	w.everWritten = map[string]bool{}
 	w.tell("seed", seed)
 	w.drive = &place{disk: newDisk(2e6), w: w, name: "drive"}
 	w.a = &laptop{place: &place{disk: newDisk(1e6), w: w, name: "a"}, ignore: ignore}
@@ -122,6 +124,7 @@ func (l *laptop) start() {
 	if err != nil {
 		w.t.Fatal(err)
 	}
+	l.pair.chunking = tinyChunks
 	if l == w.b { // so every history covers both kinds of scan
 		l.pair.outlineThreshold = 0
 	}
@@ -178,7 +181,8 @@ func (w *world) converge() map[string]string {
 		w.require(slices.Contains(named, data), "%q is lost", data)
 	}
 	w.hook = func(c *call) {
-		w.require(!c.changes() || c.path == c.by.pair.markerName() || strings.HasPrefix(c.path, basePath),
+		w.require(!c.changes() || c.path == c.by.pair.markerName() || strings.HasPrefix(c.path, basePath) ||
+			(c.op == "unlink" && path.Dir(c.path) == chunksDir),
 			"a further round of %s calls %s %s", c.by.name, c.op, c.path)
 	}
 	for _, l := range w.laptops() {
@@ -259,6 +263,7 @@ func (p *place) writeTo(n *inode, name, data string) {
 	p.fill(n, data)
 	n.durable = n.contents
 	p.w.saved[data] = true
+	p.w.everWritten[data] = true
 	p.did("writes "+data, name)
 }
 
@@ -294,7 +299,7 @@ type watched struct {
 }
 
 func (c *call) changes() bool {
-	return !slices.Contains([]string{"open", "stat", "list", "read", "writers", "sync"}, c.op)
+	return !slices.Contains([]string{"open", "stat", "list", "read", "writers", "source", "sync"}, c.op)
 }
 
 func (t watched) do(op, name, to string, act func() error) error {
@@ -343,7 +348,13 @@ func (t watched) Unlink(p string) error          { return t.each("unlink", []str
 func (t watched) Rmdir(p string) error           { return t.each("rmdir", []string{p}, t.disk.Rmdir)[0] }
 
 func (t watched) Create(p string, as FileInfo, replaces string, content io.Reader) error {
-	return t.do("create", p, "", func() error { return t.disk.Create(p, as, replaces, content) })
+	return t.do("create", p, "", func() error {
+		err := t.disk.Create(p, as, replaces, content)
+		if err == nil && t.side == drive {
+			t.w.sentBytes += len(t.find(p).data)
+		}
+		return err
+	})
 }
 
 func (t watched) WriteAt(p string, data []byte, off int64) error {
@@ -355,7 +366,12 @@ func (t watched) SetAttrs(p string, perm uint16, mtime int64) error {
 }
 
 func (t watched) Rename(from, to string, how RenameMode) error {
-	return t.do("rename", from, to, func() error { return t.disk.Rename(from, to, how) })
+	return t.do("rename", from, to, func() error {
+		if how == Exchange {
+			t.checkDraft(from)
+		}
+		return t.disk.Rename(from, to, how)
+	})
 }
 
 // accident is something that happens right before a call.

@@ -44,6 +44,7 @@ func TestHomesWithSyncedFolders(t *testing.T) {
 				s.addLaptop("ben", s.members[len(s.members)-2])
 				s.play(opening[0])
 				s.checkOpenFileStays()
+				s.checkLargeFileIsPatched()
 				for range testenv.ByTier(1, 2, 3) {
 					s.play(s.drawEvent(wanted))
 					s.play(powerFailsDuringSync)
@@ -83,6 +84,24 @@ type desks struct {
 
 func (s *story) newLine(d dice) string {
 	return s.newName("line") + strings.Repeat(" ", pick(d, 0, 2*kiB, 40*kiB)) + "\n"
+}
+
+// newLongLine is long enough to be cloned, and differs from others in few chunks.
+func (s *story) newLongLine(d dice) string {
+	before := pick(d, 0, 100, 500, 1100) * kiB
+	after := pick(d, 1150, 1150, 1200, 1280)*kiB - before
+	return s.newName("line") + strings.Repeat(" ", before) + "\t" + strings.Repeat(" ", after) + "\n"
+}
+
+// checkLargeFileIsPatched saves a large file twice in calm weather, so that the later events meet a clone.
+func (s *story) checkLargeFileIsPatched() {
+	l := s.desks.laptops[0]
+	for range 2 {
+		line := s.newLongLine(s.dice)
+		l.save("large", "large", line)
+		s.desks.wanted.Delete(line) // all sides must still end equal
+		s.checkFoldersSync()
+	}
 }
 
 // workAtDesks starts the laptops and their users. It throws no dice in a home without them.

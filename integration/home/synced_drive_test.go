@@ -139,6 +139,53 @@ func (t driveTree) Create(p string, as synced.FileInfo, _ string, content io.Rea
 	}))
 }
 
+func (t driveTree) CloneSource(p, draft string) synced.ContentID {
+	t.m.enterKernel()
+	source, err := t.m.d.node.CloneSource(t.m.ctx, inSynced(p), inSynced(draft))
+	status, statusErr := t.m.d.machine.Status()
+	if err != nil || statusErr != nil || source.Written == 0 {
+		return synced.ContentID{}
+	}
+	era := synced.Era(status.Cluster.ID, status.Cluster.Epoch, status.Cluster.Losses)
+	return synced.ContentID{Era: era, Ino: source.Ino, Version: source.Written}
+}
+
+func (t driveTree) CreateInParts(p string, as synced.FileInfo, replaces string, fill func(synced.Draft) error) error {
+	return treeError(t.m.Create(inSynced(p), func(f File) error {
+		return cmp.Or(fill(driveDraft{f, inSynced(replaces)}), t.SetAttrs(p, as.Perm, as.Mtime))
+	}))
+}
+
+type driveDraft struct {
+	file     File
+	replaces string
+}
+
+func (d driveDraft) WriteAt(data []byte, off int64) (int, error) {
+	return len(data), d.file.WriteAt(data, int(off))
+}
+
+func (d driveDraft) Sync() error { return d.file.Sync() }
+
+func (d driveDraft) Clone(ino uint64, off, bytes int64) error {
+	m := d.file.m
+	defer m.d.attrs.drop(d.file.ino)
+	return m.Open(d.replaces, func(old File) error {
+		if uint64(old.ino) != ino {
+			return errors.New("it is another file")
+		}
+		for end := off + bytes; off < end; {
+			n, err := m.enterKernel().fs.CopyRange(m.ctx, old.handle, off, d.file.handle, off, end-off, false)
+			if n == 0 || err != nil {
+				return cmp.Or(err, io.ErrUnexpectedEOF)
+			}
+			off += n
+		}
+		m.d.machine.home.Logf("    %s: sync has cloned %s", m.d.machine, d.replaces)
+		return nil
+	})
+}
+
 func (t driveTree) WriteAt(p string, data []byte, off int64) error {
 	return treeError(t.m.Edit(inSynced(p), func(f File) error { return f.WriteAt(data, int(off)) }))
 }

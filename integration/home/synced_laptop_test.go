@@ -130,6 +130,9 @@ func (l *laptop) edit(d dice) {
 		return
 	default:
 		model[name] = l.newLine(d)
+		if path.Base(name) == "c.txt" {
+			model[name] = l.newLongLine(d)
+		}
 		l.save(name, pick(d, name, name+".new"), model[name])
 	}
 	for line := range strings.Lines(string(old)) {

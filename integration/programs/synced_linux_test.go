@@ -26,6 +26,8 @@ var syncedPrograms = []program{
 	{name: "synced-vim", script: "use_editor.py", args: []string{"vim"}, near: 1, forks: true},
 	{name: "synced-vim-server", script: "use_editor.py", args: []string{"vim"}, far: 1, forks: true},
 	{name: "synced-editor-both", script: "use_editor.py", args: []string{"in-place"}, near: 1, far: 1},
+	{name: "synced-long", script: "use_editor.py", args: []string{"in-place", "1200"}, near: 1},
+	{name: "synced-long-both", script: "use_editor.py", args: []string{"in-place", "1200"}, near: 1, far: 1},
 }
 
 func TestSyncedFoldersLoseNothing(t *testing.T) {

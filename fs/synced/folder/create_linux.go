@@ -40,36 +40,46 @@ func (t *syscallDirTree) Create(name string, source synced.FileInfo, replaces st
 			return setMtime(dir, base, source.Mtime)
 		}
 
-		if replaces != "" {
-			rights.perm = 0o600 // until it has the rights of the old file
-		}
-		fd, err := unix.Openat(dir, base, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, rights.perm)
-		if err != nil {
-			return err
-		}
-
-		return useFile(fd, name, func(f *os.File) error {
-			if replaces == "" {
-				err = rights.applyGroup(f)
-			} else {
-				err = t.inheritRights(f, dir, replaces, source)
-			}
-			if err != nil {
-				return err
-			}
-
-			if err := writeContent(f, source.Size, content); err != nil {
-				return err
-			}
-			return setMtime(dir, base, source.Mtime) // before the close, so that it is part of the same commit
+		return t.createFile(dir, name, source, rights, replaces, func(f *os.File) error {
+			return writeContent(f, content)
 		})
 	})
 }
 
-func writeContent(f *os.File, size int64, content io.Reader) error {
-	if err := drafts.CheckRoom(f, size); err != nil {
+// createFile makes a regular file in dir, which is the parent of name.
+func (t *syscallDirTree) createFile(
+	dir int, name string, source synced.FileInfo, rights newFileModeAndGroup, replaces string, fill func(*os.File) error,
+) error {
+	if replaces != "" {
+		rights.perm = 0o600 // until it has the rights of the old file
+	}
+	base := path.Base(name)
+	fd, err := unix.Openat(dir, base, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, rights.perm)
+	if err != nil {
 		return err
 	}
+
+	return useFile(fd, name, func(f *os.File) error {
+		if replaces == "" {
+			err = rights.applyGroup(f)
+		} else {
+			err = t.inheritRights(f, dir, replaces, source)
+		}
+		if err != nil {
+			return err
+		}
+
+		if err := drafts.CheckRoom(f, source.Size); err != nil {
+			return err
+		}
+		if err := fill(f); err != nil {
+			return err
+		}
+		return setMtime(dir, base, source.Mtime) // before the close, so that it is part of the same commit
+	})
+}
+
+func writeContent(f *os.File, content io.Reader) error {
 	buffer := copyBuffers.Get().(*[1 << 20]byte)
 	defer copyBuffers.Put(buffer)
 	_, err := io.CopyBuffer(struct{ io.Writer }{f}, content, buffer[:]) // File.ReadFrom would use a small buffer

@@ -23,6 +23,8 @@ type DaemonClient interface {
 	Writers(ctx context.Context, paths []string) []error
 	// Versions is synced.Tree.Versions for absolute paths.
 	Versions(ctx context.Context, paths []string) []uint64
+	// CloneSource is synced.Tree.CloneSource for absolute paths.
+	CloneSource(ctx context.Context, path, draft string) synced.ContentID
 	// SharedFolders is synced.Tree.SharedFolders.
 	SharedFolders(ctx context.Context) ([]string, error)
 }
@@ -80,6 +82,10 @@ func (t driveTree) Versions(paths []string) []uint64 {
 }
 func (t driveTree) SharedFolders() ([]string, error) { return t.daemon.SharedFolders(t.ctx) }
 
+func (t driveTree) CloneSource(path, draft string) synced.ContentID {
+	return t.daemon.CloneSource(t.ctx, filepath.Join(t.dir, path), filepath.Join(t.dir, draft))
+}
+
 func (t driveTree) absolutePaths(paths []string) []string {
 	absolute := make([]string, len(paths))
 	for i, p := range paths {
@@ -103,6 +109,8 @@ func Local(dir string) synced.TreeOpener {
 func (localTree) Era() string                      { return "" }
 func (localTree) Versions([]string) []uint64       { return nil }
 func (localTree) SharedFolders() ([]string, error) { return nil, nil }
+
+func (localTree) CloneSource(_, _ string) synced.ContentID { return synced.ContentID{} }
 
 var errNotOwner = fault.Advise(errors.New("it belongs to another user, so its writers cannot be seen"),
 	"make it yours with chown, or replace it by a copy")

@@ -102,6 +102,7 @@ var copiers = []string{"syncthing", "rsync"}
 // syncRows have a server, and a laptop with a synced folder.
 var syncRows = []benchmark{
 	{"sync-save", "a document is saved in a synced folder", copiers, syncedSaves},
+	{"sync-edit", "4 KiB are changed in a synced file of 16 MiB", copiers, syncedEdit},
 	{"sync-move", "a synced folder of 20 photos is renamed", copiers, syncedRename},
 	{"sync-idle", "an idle laptop with a synced folder", []string{"syncthing"}, syncedIdle},
 	{"sync-tree", "the first copy of Go's source tree", copiers, syncedTree},
@@ -112,7 +113,7 @@ var syncRows = []benchmark{
 // concurrentRows lists rows that only count, or mostly wait. All trials of such a list run at once in each round.
 var concurrentRows = [][]string{
 	{"idle", "idle-open", "idle-log"}, {"commit", "aged", "fsck"}, {"sqlite", "save"}, {"small", "seek"},
-	{"sync-save", "sync-move", "sync-idle"}, {"commit-1", "commit-30", "save-1", "save-30"},
+	{"sync-save", "sync-edit", "sync-move", "sync-idle"}, {"commit-1", "commit-30", "save-1", "save-30"},
 }
 
 // rivalPrograms lists the programs that the other systems need, and their Debian packages.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"crypto/rand"
 	"fmt"
 	"os"
@@ -46,6 +47,41 @@ func syncedSaves(t *trial) {
 	t.headline("seconds to the server", median(up))
 	t.headline("seconds to the laptop", median(down))
 	t.report("seconds, longest", slices.Max(append(up, down...)))
+	p.verify()
+}
+
+// syncedEdit saves a large file with small changes.
+func syncedEdit(t *trial) {
+	p := t.newPair(*mbit)
+	data := make([]byte, 16<<20)
+	rand.Read(data)
+	t.check(os.WriteFile(filepath.Join(p.local, "large"), data, 0o644))
+	p.beginWith(letters)
+
+	var link, seconds []float64
+	for i := range saves {
+		rand.Read(data[(i+1)*4_000_000:][:4096])
+		carried := p.trafficMeter()
+		t.check(os.WriteFile(filepath.Join(p.local, "large"), data, 0o644))
+		began := time.Now()
+		before, err := os.Stat(filepath.Join(p.remote, "large"))
+		t.check(err)
+		p.rsync(p.local)
+		t.await("the new version", func() bool { // all three systems replace the file
+			now, err := os.Stat(filepath.Join(p.remote, "large"))
+			return err == nil && !os.SameFile(before, now)
+		})
+		seconds = append(seconds, time.Since(began).Seconds())
+		time.Sleep(settleTime)
+		link = append(link, carried()/1000)
+
+		if got, err := os.ReadFile(filepath.Join(p.remote, "large")); err != nil || !bytes.Equal(got, data) {
+			t.Fatalf("the server has other bytes: %v", err)
+		}
+	}
+	t.headline("kB on the link", median(link))
+	t.report("kB on the link, most", slices.Max(link))
+	t.report("seconds", median(seconds))
 	p.verify()
 }
 

@@ -2,6 +2,8 @@
 
 vim        Vim has a swap file, renames the letter, and writes a new one.
 in-place   The letter stays open, and is written again as a whole.
+
+A second argument gives the kB of a long greeting, so that a synced folder uploads only the changed parts.
 """
 import os
 import subprocess
@@ -10,6 +12,7 @@ from pathlib import Path
 from driver import arguments, body, directory, main, records, say
 
 letter = Path(directory, "letter")
+GREETING = "Dear Ben," + "".join(f" {n:9}" for n in range(100 * int([*arguments, 0][1]))) + "\n"
 
 
 def line(n):
@@ -37,12 +40,12 @@ def work_in_place():
 
 
 def create():
-    letter.write_text("Dear Ben,\n")
+    letter.write_text(GREETING)
 
 
 def check():
     greeting, *lines = letter.read_text().splitlines(keepends=True)
-    assert greeting == "Dear Ben,\n", greeting
+    assert greeting == GREETING, greeting[:100]
     for text in lines:
         n = int(text.split()[0])
         assert text == line(n), f"record {n} has changed"

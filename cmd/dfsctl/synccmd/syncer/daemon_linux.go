@@ -118,6 +118,22 @@ func (d *daemonClient) Versions(ctx context.Context, paths []string) (versions [
 	return versions
 }
 
+func (d *daemonClient) CloneSource(ctx context.Context, file, draft string) synced.ContentID {
+	client, rootPath, err := d.locate()
+	if err != nil {
+		return synced.ContentID{}
+	}
+	source, err := client.CloneSource(ctx, d.pathInDrive(rootPath, file), d.pathInDrive(rootPath, draft))
+	if err != nil || source.Written == 0 { // an older daemon cannot tell whether a clone is safe
+		return synced.ContentID{}
+	}
+	era, err := d.Era(ctx)
+	if err != nil {
+		return synced.ContentID{}
+	}
+	return synced.ContentID{Era: era, Ino: source.Ino, Version: source.Written}
+}
+
 // SharedFolders is synced.Tree.SharedFolders for the drive's side, which need not exist.
 func (f FolderConfig) SharedFolders(ctx context.Context) ([]string, error) {
 	return (&daemonClient{driveDir: f.Drive}).SharedFolders(ctx)
@@ -151,9 +167,13 @@ func (d *daemonClient) queryWriters(ctx context.Context, paths []string) ([]admi
 	}
 	drivePaths := make([]string, len(paths))
 	for i, p := range paths {
-		drivePaths[i] = path.Join(rootPath, strings.TrimPrefix(p, d.driveDir))
+		drivePaths[i] = d.pathInDrive(rootPath, p)
 	}
 	return client.Writers(ctx, drivePaths)
+}
+
+func (d *daemonClient) pathInDrive(rootPath, absolute string) string {
+	return path.Join(rootPath, strings.TrimPrefix(absolute, d.driveDir))
 }
 
 func writerError(w admin.Writing) error {
