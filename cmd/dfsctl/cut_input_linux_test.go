@@ -19,7 +19,7 @@ type readerFunc func([]byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // ctlFrom runs dfsctl with in as its standard input.
-func (s sidecar) ctlFrom(ctx context.Context, in io.Reader, shown *screen, args ...string) (code int) {
+func (s sidecar) ctlFrom(ctx context.Context, in io.Reader, shown io.Writer, args ...string) (code int) {
 	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
 	c.SetIn(in)
 	c.SetOut(shown)
@@ -110,4 +110,25 @@ func TestCtrlCEndsTheWaitForANamedPipe(t *testing.T) {
 		}
 		silentWriter.Close()
 	}
+}
+
+// interruptingWriter calls interrupt at each write.
+type interruptingWriter struct{ interrupt func() }
+
+func (w interruptingWriter) Write(p []byte) (int, error) {
+	w.interrupt()
+	return len(p), nil
+}
+
+func TestInterruptWhileSubmitting(t *testing.T) {
+	s := newSidecar(t)
+	forever := script(t, "def main():\n    for i in range(1000000000):\n        pass\n")
+
+	// The note about the variable comes between reading the program and submitting it.
+	ctx, interrupt := context.WithCancel(t.Context())
+	code := s.ctlFrom(ctx, nil, interruptingWriter{interrupt}, "run", "--env", "UNSET", "--function", "main", forever)
+	if code != runCancelled {
+		t.Error(code)
+	}
+	s.want(0, "0 tasks wait or run\n", "task", "list")
 }

@@ -280,7 +280,7 @@ func TestInterruptCancels(t *testing.T) {
 }
 
 // Ctrl-C while the task is being submitted leaves no task behind.
-func TestInterruptWhileSubmitting(t *testing.T) {
+func TestInterruptBeforeSubmitting(t *testing.T) {
 	s := newSidecar(t)
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()

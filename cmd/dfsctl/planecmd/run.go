@@ -134,7 +134,9 @@ and restarted after a second attempt; with --dry-run it has input, number, comma
 		}
 
 		req, err := flags.buildRequest(x, c, args, c.ArgsLenAtDash() == 0)
-		if err != nil {
+		if err != nil && c.Context().Err() != nil {
+			return cli.WithExitCode(err, exitCancelled)
+		} else if err != nil {
 			return runError(err)
 		}
 		if note := x.confidentialNote(args[0], &req); note != "" {
