@@ -15,6 +15,7 @@ type TrashAsk struct {
 	Before  string `json:"before,omitempty"`  // list the entries that are older than the one with this id
 	Shallow bool   `json:"shallow,omitempty"` // list only the entries of the directory Path itself
 	Brief   bool   `json:"brief,omitempty"`   // leave out temporary files and older versions below Path
+	By      string `json:"by,omitempty"`      // list only the entries that show this user: a name or a number
 
 	ID     string        `json:"id,omitempty"`        // of the entry to restore; "": the newest one with the path
 	To     Path          `json:"to,omitempty"`        // the new path, or a directory that takes it; "": the old path
@@ -42,6 +43,10 @@ type TrashList struct {
 	// The entries that a brief list has left out. They are no part of Total.
 	Temporary int `json:"hidden_temporary,omitempty"`
 	Older     int `json:"hidden_versions,omitempty"`
+
+	// The entries that TrashAsk.By has left out, likewise: those that show another user, and those that show none.
+	ByOthers  int `json:"hidden_by_others,omitempty"`
+	Anonymous int `json:"hidden_without_user,omitempty"`
 }
 
 // TrashEntry is a removed name.
@@ -51,7 +56,8 @@ type TrashEntry struct {
 	Name    []byte    `json:"path_bytes,omitempty"` // the path itself, if it is not UTF-8
 	Type    string    `json:"type"`                 // as in FileStat
 	Size    int64     `json:"size"`
-	UID     uint32    `json:"uid"`
+	UID     uint32    `json:"uid"` // of its owner
+	By      *Remover  `json:"by,omitempty"`
 	Removed time.Time `json:"removed"`
 	Expires time.Time `json:"expires"` // it goes earlier if space is short
 
@@ -166,6 +172,9 @@ var listTrashVerb = registerVerb(verbSpec[TrashList]{
 
 func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error) {
 	l, err := listTrashVerb.call(ctx, c, verbArgs{Trash: &ask})
+	if ask.By != "" && ask.Before == "" && fault.KindOf(err) == fault.Invalid {
+		return l, fault.Advise(err, "--by needs a daemon newer than 0.8.0; see dfsctl status")
+	}
 	if ask.Brief && fault.KindOf(err) == fault.Invalid { // an older daemon refuses the field
 		ask.Brief = false
 		return c.ListTrash(ctx, ask)

@@ -50,6 +50,7 @@ type FileVersion struct {
 	Replaced time.Time `json:"replaced,omitzero"`  // only for a version in the trash
 	Expires  time.Time `json:"expires,omitzero"`   // likewise; it goes earlier if space is short
 	Snapshot string    `json:"snapshot,omitempty"` // the name of the newest snapshot that has it
+	By       *Remover  `json:"by,omitempty"`       // who has replaced or removed it; only for a version in the trash
 }
 
 // VersionPart is a range of the bytes of a version.
@@ -132,6 +133,9 @@ type FolderChange struct {
 	Count   int       `json:"count"`
 	Example Path      `json:"example"`
 	Joined  int       `json:"joined,omitempty"` // the number of further, earlier changes for which it stands
+
+	By     []*Remover `json:"by,omitempty"`      // the first few
+	ByMore bool       `json:"by_more,omitempty"` // there are others, or some that the caller may not see
 }
 
 // withVersionRequest returns an answer that checks the VersionAsk, and passes it to a method.

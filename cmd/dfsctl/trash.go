@@ -99,20 +99,29 @@ func (x *app) trashListCmd() *cobra.Command {
 		Long: `list shows the files and directories that were removed in DIR and below it (default: the whole drive),
 or were replaced. It shows only what you could list. A removed directory has one line for itself and all that was in
 it, unless it is DIR. So have all earlier versions of one file. The temporary files of programs are only counted, unless
-they may be somebody's work.`,
+they may be somebody's work.
+
+BY names the user and the peer that removed or replaced the entry, if you may restore it. Each machine vouches for its
+own users. Writes in place leave no entry.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 
 	limit := c.Flags().Uint("limit", 0, "show only the newest N entries (0: all)")
 	shallow := c.Flags().Bool("shallow", false, "leave out what was removed in directories below DIR")
 	showAll := c.Flags().Bool("all", false, "give each entry a line, also temporary files, as --json does")
+	by := c.Flags().String("by", "", "show only what this user has removed or replaced: a name or a number")
 	c.RunE = func(c *cobra.Command, args []string) error {
+		if c.Flags().Changed("by") && *by == "" {
+			return cli.Hint(cli.AsUsage(fault.New("--by", fault.Invalid, "the user is empty")),
+				"give a name or a number")
+		}
 		client, path, err := x.resolveTrashPath(c, args)
 		if err != nil {
 			return err
 		}
 
-		req := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, Brief: !*showAll && !cli.WantsJSON(c)}
+		req := admin.TrashAsk{Path: path, Limit: int(*limit), Shallow: *shallow, By: *by,
+			Brief: !*showAll && !cli.WantsJSON(c)}
 		listing, err := client.ListTrash(c.Context(), req)
 		for err == nil && listing.More && len(listing.Entries) != int(*limit) {
 			var next admin.TrashList
@@ -143,8 +152,14 @@ func formatEntryCount(n int) string {
 // trashRow is an entry, with the number and the size of the entries that it stands for.
 type trashRow struct {
 	admin.TrashEntry
-	foldedEntries int
-	foldedBytes   int64
+	foldedEntries    int
+	foldedBytes      int64
+	hasOtherRemovers bool // among the folded entries
+}
+
+// isOtherRemover reports whether both records name a peer, and differ.
+func isOtherRemover(a, b *admin.Remover) bool {
+	return a != nil && b != nil && a.Peer != "" && b.Peer != "" && a.String() != b.String()
 }
 
 // foldTrashRows folds entries into the topmost removed directory below listing.Path. The list has the newest first, so
@@ -163,6 +178,7 @@ func foldTrashRows(listing admin.TrashList, showAll bool) (rows []*trashRow) {
 		}
 		if topRow != nil {
 			topRow.foldedEntries++
+			topRow.hasOtherRemovers = topRow.hasOtherRemovers || isOtherRemover(e.By, topRow.By)
 			if e.Type == "file" {
 				topRow.foldedBytes += e.Size
 			}
@@ -182,6 +198,8 @@ func printTrashList(w io.Writer, listing admin.TrashList, showAll bool, formatPa
 	switch dir := formatPath(listing.Path, nil); {
 	case len(listing.Entries) == 0 && listing.Temporary > 0:
 		fmt.Fprintf(w, "the trash has only temporary files from %s\n", dir)
+	case len(listing.Entries) == 0 && listing.ByOthers+listing.Anonymous > 0:
+		fmt.Fprintf(w, "no entry from %s shows that user\n", dir)
 	case len(listing.Entries) == 0:
 		fmt.Fprintf(w, "the trash has nothing from %s\n", dir)
 	case listing.More:
@@ -196,7 +214,7 @@ func printTrashList(w io.Writer, listing admin.TrashList, showAll bool, formatPa
 	}
 
 	if len(listing.Entries) > 0 {
-		fmt.Fprintln(w, "REMOVED\tKEPT UNTIL\tSIZE\tID\tPATH")
+		fmt.Fprintln(w, "REMOVED\tKEPT UNTIL\tSIZE\tID\tBY\tPATH")
 	}
 	for _, e := range foldTrashRows(listing, showAll) {
 		size := e.Type
@@ -208,10 +226,17 @@ func printTrashList(w io.Writer, listing admin.TrashList, showAll bool, formatPa
 		if e.Older > 0 {
 			size += fmt.Sprintf(", newest of %d", e.Older+1)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", e.Removed.Local().Format(time.DateTime),
-			e.Expires.Local().Format("2006-01-02 15:04"), size, e.ID, formatPath(e.Path, e.Name))
+		by := e.By.String()
+		if e.hasOtherRemovers {
+			by += ", and others"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", e.Removed.Local().Format(time.DateTime),
+			e.Expires.Local().Format("2006-01-02 15:04"), size, e.ID, by, formatPath(e.Path, e.Name))
 	}
 
+	if listing.Anonymous > 0 {
+		fmt.Fprintf(w, "hidden: %s whose user is unknown, or not shown to you\n", formatEntryCount(listing.Anonymous))
+	}
 	if listing.Temporary > 0 {
 		fmt.Fprintf(w, "hidden: %s; --all lists everything\n", cli.Count(listing.Temporary, "temporary file"))
 	}

@@ -17,7 +17,8 @@ func (x *app) versionsCmd() *cobra.Command {
 		Use:   "versions FILE",
 		Short: "list the earlier contents of a file",
 		Long: `versions lists the earlier contents of FILE that the trash and the snapshots have, the newest first. FILE
-may be gone. You see only the versions that you may read. dfsctl restore brings one back.
+may be gone. You see only the versions that you may read. dfsctl restore brings one back. REPLACED BY names
+the user and the peer that replaced or removed a version in the trash, not its author.
 
 A program that appends or writes in place, such as a database or scp, leaves no version. Only snapshots keep those
 files.`,
@@ -61,9 +62,9 @@ func printFileVersions(w io.Writer, p drivePathArgument, doc admin.FileVersions)
 
 func printVersionsTable(w io.Writer, p drivePathArgument, doc admin.FileVersions) {
 	fmt.Fprintf(w, "%s has %s\n", p.displayPath(doc.Path), cli.Count(doc.Total, "earlier version"))
-	fmt.Fprintln(w, "SAVED\tSIZE\tID\tKEPT")
+	fmt.Fprintln(w, "SAVED\tSIZE\tID\tREPLACED BY\tKEPT")
 	if now := doc.Present; now != nil {
-		fmt.Fprintf(w, "%s\t%s\t-\tas the present file\n", formatLocalTime(now.Saved), cluster.FormatBytes(now.Size))
+		fmt.Fprintf(w, "%s\t%s\t-\t-\tas the present file\n", formatLocalTime(now.Saved), cluster.FormatBytes(now.Size))
 	}
 
 	for _, v := range doc.Versions {
@@ -74,7 +75,7 @@ func printVersionsTable(w io.Writer, p drivePathArgument, doc admin.FileVersions
 		if v.Snapshot != "" {
 			kept = append(kept, "in the snapshot "+cli.Printable(v.Snapshot))
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", formatLocalTime(v.Saved), cluster.FormatBytes(v.Size), v.ID,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", formatLocalTime(v.Saved), cluster.FormatBytes(v.Size), v.ID, v.By,
 			strings.Join(kept, ", and "))
 	}
 	if older := doc.Total - len(doc.Versions); older > 0 {

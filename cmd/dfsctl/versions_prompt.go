@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"dfs/cluster/admin"
@@ -99,7 +100,7 @@ func (r versionRestoreCommand) printChanges(w io.Writer, sources admin.Sources) 
 	if len(sources.Changes) == 0 {
 		fmt.Fprintf(w, "the trash shows no replaced or removed files in %s\n", r.displayPath(r.req.Path))
 	} else {
-		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tFOR EXAMPLE\n", r.displayPath(r.req.Path))
+		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tBY\tFOR EXAMPLE\n", r.displayPath(r.req.Path))
 	}
 
 	joinedChanges := 0
@@ -112,7 +113,8 @@ func (r versionRestoreCommand) printChanges(w io.Writer, sources admin.Sources) 
 			what += fmt.Sprintf(" in a run of %d changes", 1+c.Joined)
 			joinedChanges += c.Joined
 		}
-		fmt.Fprintf(w, "%d\t%s\t%d %s\t%s\n", i+1, formatLocalTime(c.Began), c.Count, what, r.displayPath(c.Example))
+		fmt.Fprintf(w, "%d\t%s\t%d %s\t%s\t%s\n", i+1, formatLocalTime(c.Began), c.Count, what, formatRemovers(c),
+			r.displayPath(c.Example))
 	}
 
 	if joinedChanges > 0 {
@@ -126,6 +128,22 @@ func (r versionRestoreCommand) printChanges(w io.Writer, sources admin.Sources) 
 		fmt.Fprintf(w, "its newest snapshot is %s, of %s\n", cli.Printable(sources.Snapshot.Snapshot),
 			formatLocalTime(sources.Taken))
 	}
+}
+
+// formatRemovers names those who have made a change.
+func formatRemovers(c admin.FolderChange) string {
+	if len(c.By) == 0 {
+		return "-"
+	}
+
+	var names []string
+	for _, by := range c.By {
+		names = append(names, by.String())
+	}
+	if c.ByMore {
+		names = append(names, "and others")
+	}
+	return strings.Join(names, ", ")
 }
 
 // formatExactTime writes a time for --at.

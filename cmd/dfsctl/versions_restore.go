@@ -247,14 +247,14 @@ func (r versionRestorePrinter) printFilesTable(w io.Writer, doc admin.VersionsRe
 		return
 	}
 
-	fmt.Fprintln(w, "SAVED\tSIZE\tFROM\tREPLACES\tPATH")
+	fmt.Fprintln(w, "SAVED\tSIZE\tFROM\tREMOVED BY\tREPLACES\tPATH")
 	for _, f := range rows {
 		replaces := "present file"
 		if f.New {
 			replaces = "-"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", formatLocalTime(f.Version.Saved), cluster.FormatBytes(f.Version.Size),
-			versionSource(f.Version), replaces, r.displayPath(f.Path))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", formatLocalTime(f.Version.Saved),
+			cluster.FormatBytes(f.Version.Size), versionSource(f.Version), f.Version.By, replaces, r.displayPath(f.Path))
 	}
 	if more := doc.Restored - len(rows); more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)

@@ -122,6 +122,9 @@ func (r versionRestoreCommand) restoreFromTrash(sources admin.Sources) error {
 		return r.finish(doc, func(w io.Writer) {
 			fmt.Fprintf(w, "would restore %s from the trash, where it is since %s\n", r.displayPath(doc.Path),
 				formatLocalTime(sources.Trash.Replaced))
+			if by := sources.Trash.By; by != nil {
+				fmt.Fprintf(w, "removed by: %s\n", by)
+			}
 			r.printSkipped(w, movesOnly, r.req)
 		})
 	}

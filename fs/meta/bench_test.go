@@ -13,6 +13,8 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/kv/writebuffer"
 	"dfs/blockstore/placement"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/fs/extent"
 )
 
@@ -134,4 +136,31 @@ func BenchmarkScattered(b *testing.B) {
 		}
 		commit(es...)
 	}
+}
+
+// BenchmarkRemoval measures the removal of a file into the trash, without and with a record of the remover.
+func BenchmarkRemoval(b *testing.B) {
+	for _, formatLevel := range []uint32{level.Everyday, level.WayBack} {
+		b.Run(fmt.Sprint("level", formatLevel), func(b *testing.B) { removeFiles(b, formatLevel) })
+	}
+}
+
+func removeFiles(b *testing.B, formatLevel uint32) {
+	s := must(badger.Open(b.TempDir(), badger.Options{}))
+	defer s.Close()
+	l := must(NewLocal(s, LocalOptions{Peers: 2}))
+	must(l.Propose(state.Encode(state.RaiseFormatLevel{Level: formatLevel})))
+	must(l.Apply(b.Context(), SetTrashRetention{Dir: Root, Keep: 3600}))
+	for i := range b.N {
+		must(l.Apply(b.Context(), Create{Dir: Root, Name: fmt.Sprint(i), Type: File, Mode: 0o644, Time: 1}))
+	}
+
+	b.ReportAllocs()
+	b.ResetTimer()
+	for i := range b.N {
+		must(l.Apply(b.Context(), Unlink{Dir: Root, Name: fmt.Sprint(i), Time: 2,
+			Origin: RemovalOrigin{Removal: 1 << 30, Kind: Deliberate}, By: ActorOf(1000).At(formatLevel)}))
+		s.SetFloor(l.Index())
+	}
+	b.StopTimer()
 }

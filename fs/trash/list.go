@@ -15,6 +15,7 @@ type ListQuery struct {
 	Shallow bool          // only the entries of the directory Path itself
 	Before  meta.TrashKey // unless it is zero, only older entries
 	Limit   int           // at least 1
+	By      meta.Actor    // unless it is 0, only entries that show this user
 
 	// Brief leaves out temporary files, and all versions of a file but the newest. It keeps all entries of Path itself.
 	Brief bool
@@ -28,6 +29,8 @@ type Listing struct {
 	Total     int // rows
 	Temporary int // files that Brief has left out
 	Older     int // versions that Brief has left out
+	ByOthers  int // entries that By has left out, because they show another user
+	Anonymous int // and because they show none
 }
 
 // ListRow is a listed entry.
@@ -62,6 +65,14 @@ func (v *UserView) List(ctx context.Context, q ListQuery) (listing Listing, err 
 		if q.Shallow && path.Dir(entry.Path) != q.Path {
 			return nil
 		}
+		if q.By != 0 {
+			match, anonymous, err := v.attribute(ctx, entry, q.By)
+			if match == nil {
+				listing.countUnmatched(anonymous)
+				return err
+			}
+			entry = *match
+		}
 		if !q.Brief || entry.Path == q.Path {
 			listing.add(ListRow{PathEntry: entry}, q)
 			return nil
@@ -92,6 +103,14 @@ func (v *UserView) List(ctx context.Context, q ListQuery) (listing Listing, err 
 	listing.keepNewest(q.Limit)
 	slices.Reverse(listing.Rows)
 	return listing, err
+}
+
+func (l *Listing) countUnmatched(anonymous bool) {
+	if anonymous {
+		l.Anonymous++
+	} else {
+		l.ByOthers++
+	}
 }
 
 // add takes rows in any order.

@@ -34,9 +34,14 @@ func (h *FileHistory) tenuresOf(p *pathHistory, entry trash.PathEntry) ([]pathTe
 		return nil, err
 	}
 
+	// Nothing says that the remover of a backup without marks has also saved the document.
+	if last.path != entry.Path && entry.Successor == 0 {
+		last.PathEntry = entry.WithRemover(meta.Remover{})
+	}
+
 	var list []pathTenure
-	former := pathTenure{PathEntry: entry, path: path.Join(path.Dir(entry.Path), saveHistory.Former.Name),
-		replacedAt: saveHistory.Until}
+	former := pathTenure{PathEntry: entry.WithRemover(saveHistory.By),
+		path: path.Join(path.Dir(entry.Path), saveHistory.Former.Name), replacedAt: saveHistory.Until}
 	former.Origin.Kind = meta.Superseded
 
 	// A draft such as x.new also gets a successor, if the next save follows soon. Only the names tell it from a

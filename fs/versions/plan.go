@@ -68,6 +68,8 @@ type RestoreStep struct {
 	Aside    string     // the new name of that file, if it does not go to the trash
 	Narrowed bool       // fewer people may read it, because they could not read the version
 
+	By *meta.Remover // for a caller that describes the plan; see FileHistory.RemoverOf
+
 	dir        *targetDir // for a directory, itself
 	attributes inodeAttributes
 	movedHere  bool     // Over is no later save, but another file of that time

@@ -39,7 +39,22 @@ type SaveOrRemovalBurst struct {
 	Example string // its last path
 	Joined  int    // the number of further, earlier changes for which it stands
 
+	By     []meta.Remover // up to removersMax different ones
+	ByMore bool           // there are others, or some that the user may not see
+
 	endedAt meta.Time
+}
+
+const removersMax = 3
+
+func (b *SaveOrRemovalBurst) addRemover(r *meta.Remover) {
+	switch {
+	case r != nil && slices.Contains(b.By, *r):
+	case r == nil || len(b.By) == removersMax:
+		b.ByMore = true
+	default:
+		b.By = append(b.By, *r)
+	}
 }
 
 // Sources looks for a path in the tree, the trash and the snapshots. Errors: fault.Permission.
@@ -167,7 +182,10 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]SaveOrRem
 		c.endedAt = entry.Time
 		c.Example = entry.Path
 		c.Count++
-		return nil
+
+		by, err := trashView.RemoverOf(ctx, entry)
+		c.addRemover(by)
+		return err
 	})
 	if err != nil {
 		return nil, err
@@ -205,6 +223,10 @@ func joinRuns(changes []SaveOrRemovalBurst, removal bool) (runs []SaveOrRemovalB
 			run.Began = min(run.Began, c.Began)
 			run.Count += c.Count
 			run.Joined++
+			run.ByMore = run.ByMore || c.ByMore
+			for _, r := range c.By {
+				run.addRemover(&r)
+			}
 		}
 		longestPause = max(longestPause, pause)
 	}

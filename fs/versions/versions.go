@@ -67,6 +67,15 @@ func (v Version) ID() string {
 	return ""
 }
 
+// RemoverOf returns who has replaced or removed a version that h has found. It returns nil unless that is an entry of
+// the trash which the user may restore.
+func (h *FileHistory) RemoverOf(ctx context.Context, v Version) (*meta.Remover, error) {
+	if v.Entry == nil {
+		return nil, nil
+	}
+	return h.trashView.RemoverOf(ctx, *v.Entry)
+}
+
 // mtimeSlack allows for clients that send rounded times.
 const mtimeSlack = meta.Time(2 * time.Second)
 

@@ -45,6 +45,7 @@ type FileAdminService struct {
 	Flushes  *drive.ClusterFlusher
 	Logs     *drive.LogReplicaWaiter
 	IDs      people.IDs // requests and answers have the numbers of this machine
+	Register *UIDRegisterFile
 
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise

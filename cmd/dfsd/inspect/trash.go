@@ -68,16 +68,25 @@ func (fas *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) 
 		return list, err
 	}
 
+	query := trash.ListQuery{Path: list.Path, Shallow: req.Shallow, Before: before, Limit: req.Limit, Brief: req.Brief}
+	if req.By != "" {
+		query.By, err = fas.parseActor(req.By)
+		if err != nil {
+			return list, err
+		}
+	}
+
+	removers := fas.newRemoverDescriber()
 	err = fas.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
-		found, err := userTrash.List(ctx, trash.ListQuery{Path: list.Path, Shallow: req.Shallow, Before: before,
-			Limit: req.Limit,
-			Brief: req.Brief})
+		found, err := userTrash.List(ctx, query)
 		if err != nil {
 			return err
 		}
 		list.Total = found.Total
 		list.Temporary = found.Temporary
 		list.Older = found.Older
+		list.ByOthers = found.ByOthers
+		list.Anonymous = found.Anonymous
 		list.More = found.More
 		if err := fas.describeDirectory(ctx, v, &list); err != nil {
 			return err
@@ -93,9 +102,14 @@ func (fas *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) 
 				return err
 			}
 
+			by, err := userTrash.RemoverOf(ctx, item.PathEntry)
+			if err != nil {
+				return err
+			}
+
 			e := admin.TrashEntry{ID: trash.ID(item.Key), Path: item.Path, Type: typeText[item.Type], Size: inode.Size,
 				UID: fas.IDs.Users.Here(inode.UID), Removed: timeOf(item.Time), Expires: timeOf(item.Expires()),
-				Replaced: item.Replaced(), Older: item.Older}
+				Replaced: item.Replaced(), Older: item.Older, By: removers.describe(by)}
 			list.Entries = append(list.Entries, e)
 
 			// A file with several removed names takes its space only once.
@@ -120,7 +134,7 @@ func (fas *FileAdminService) describeDirectory(
 	dir, err := resolvePath(permissionCheckedView{v, fas.callerOf(ctx)}, list.Path, func(meta.Inode) bool {
 		return true
 	})
-	if err != nil && list.Total+list.Temporary == 0 {
+	if err != nil && list.Total+list.Temporary+list.ByOthers+list.Anonymous == 0 {
 		return fault.Advise(err, "dfsctl trash list, which shows all that you may see")
 	}
 	if err != nil || dir.Type != meta.Dir {

@@ -93,8 +93,15 @@ func (fas *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk)
 			doc.Present = new(describeVersion(current))
 		}
 		doc.Total = len(earlier)
+		removers := fas.newRemoverDescriber()
 		for _, v := range earlier[:min(len(earlier), admin.VersionsMax)] {
-			doc.Versions = append(doc.Versions, describeVersion(v))
+			by, err := h.RemoverOf(ctx, v)
+			if err != nil {
+				return err
+			}
+			version := describeVersion(v)
+			version.By = removers.describe(by)
+			doc.Versions = append(doc.Versions, version)
 		}
 		c := snapshotCatalog{view: h.View, user: requestingUser{h.Who}}
 		doc.LeftOut, err = c.exclusions(string(doc.Path))
@@ -106,17 +113,23 @@ func (fas *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk)
 // Sources implements admin.ManagedPeer.
 func (fas *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
 	var sources versions.RestoreSources
+	var lastRemover *meta.Remover
 	err = fas.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
 		sources, err = h.Sources(ctx, cleanPath(req.Path))
+		if err == nil {
+			lastRemover, err = h.RemoverOf(ctx, sources.Last())
+		}
 		return err
 	})
 
+	removers := fas.newRemoverDescriber()
 	last := sources.Last()
 	doc = admin.Sources{Type: typeText[cmp.Or(sources.Present.Type, last.Type)], Missing: sources.Present.Ino == 0,
 		Move: describeMove(sources.Move), Journal: sources.Journal}
 	if last.Entry != nil {
 		doc.Trash = new(describeVersion(last))
 		doc.Trash.Replaced = timeOf(cmp.Or(sources.RemovalBegan, last.Replaced))
+		doc.Trash.By = removers.describe(lastRemover)
 	}
 	if v := sources.InSnapshot; v.Ino != 0 {
 		doc.Snapshot = new(describeVersion(v))
@@ -124,8 +137,12 @@ func (fas *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) 
 		doc.PathThen = admin.Path(sources.PathThen)
 	}
 	for _, c := range sources.Changes {
-		doc.Changes = append(doc.Changes, admin.FolderChange{Began: timeOf(c.Began), Removal: c.Removal,
-			Count: c.Count, Example: admin.Path(c.Example), Joined: c.Joined})
+		change := admin.FolderChange{Began: timeOf(c.Began), Removal: c.Removal, Count: c.Count,
+			Example: admin.Path(c.Example), Joined: c.Joined, ByMore: c.ByMore}
+		for _, r := range c.By {
+			change.By = append(change.By, removers.describe(&r))
+		}
+		doc.Changes = append(doc.Changes, change)
 	}
 	return doc, err
 }
@@ -193,7 +210,7 @@ func (fas *FileAdminService) RestoreVersions(
 		err = restorer.Run(ctx, plan)
 	}
 
-	describePlan(&doc, plan)
+	describePlan(&doc, plan, fas.newRemoverDescriber())
 	if err != nil {
 		return doc, fault.Advise(err, "dfsctl status, then restore to the same time again; files done so far: %d",
 			len(plan.Steps))
@@ -222,6 +239,9 @@ func (fas *FileAdminService) planRestore(
 	}
 	err = fas.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
 		plan, err = h.PlanRestore(ctx, query)
+		for i := 0; err == nil && i < len(plan.Steps); i++ {
+			plan.Steps[i].By, err = h.RemoverOf(ctx, plan.Steps[i].From)
+		}
 		return err
 	})
 	return plan, err
@@ -294,7 +314,7 @@ func (fas *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.In
 }
 
 // describePlan counts all files, and names as many as fit into an answer.
-func describePlan(doc *admin.VersionsRestored, plan *versions.RestorePlan) {
+func describePlan(doc *admin.VersionsRestored, plan *versions.RestorePlan, removers removerDescriber) {
 	doc.Directory = plan.Folder
 	doc.Unchanged = plan.Unchanged
 	doc.Newer = plan.Newer
@@ -334,6 +354,7 @@ func describePlan(doc *admin.VersionsRestored, plan *versions.RestorePlan) {
 			file.Aside = admin.Path(path.Join(path.Dir(s.Path), s.Aside))
 		}
 		if fits(i, s.Path) {
+			file.Version.By = removers.describe(s.By)
 			doc.Files = append(doc.Files, file)
 		}
 	}

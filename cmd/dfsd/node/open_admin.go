@@ -28,8 +28,8 @@ func (n *Node) openAdmin() (err error) {
 	n.FileAdminService = &inspect.FileAdminService{
 		ID: n.id, Store: n.store, Machine: n.store.Machine, Roster: n.roster, Net: n.net, Upkeep: n.upkeep,
 		Session: &n.session, Flushes: n.SnapshotAdminService.Flushes, Logs: n.logWaiter, Rewrites: n.rewrites,
-		IDs: n.cfg.IDs,
-		FS:  n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
+		IDs: n.cfg.IDs, Register: &inspect.UIDRegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
+		FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
 	}
 
 	pins := pin.Open(pin.Options{File: n.data.PartPath("pins"), Cipher: n.data.Cipher, Cache: n.cache,
@@ -48,7 +48,7 @@ func (n *Node) openAdmin() (err error) {
 
 	n.UserAccountExchange = &inspect.UserAccountExchange{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs,
 		Events:    n.events,
-		Register:  &inspect.UIDRegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
+		Register:  n.FileAdminService.Register,
 		Everybody: n.cfg.AllowOther || os.Geteuid() == 0}
 	n.SentAlertExchange = &inspect.SentAlertExchange{Roster: n.roster, Net: n.net, Levels: n.store.Machine,
 		Data:     n.data.Path,

@@ -79,13 +79,14 @@ func relativeTo(dir, name string) (rest string, ok bool) {
 
 // trashEntry is a name in the trash. A directory stands for everything that was in it.
 type trashEntry struct {
-	ID      string    `json:"id"`
-	Name    string    `json:"name"` // relative to the listed directory
-	Path    string    `json:"path"` // as in dirEntry
-	Dir     bool      `json:"dir"`
-	Size    int64     `json:"size"`
-	Removed time.Time `json:"removed"`
-	Expires time.Time `json:"expires"`
+	ID      string         `json:"id"`
+	Name    string         `json:"name"` // relative to the listed directory
+	Path    string         `json:"path"` // as in dirEntry
+	Dir     bool           `json:"dir"`
+	Size    int64          `json:"size"`
+	Removed time.Time      `json:"removed"`
+	Expires time.Time      `json:"expires"`
+	By      *admin.Remover `json:"by,omitempty"`
 
 	Versions int `json:"versions,omitempty"` // of a file, for which it stands; 0 if it was not replaced but removed
 }
@@ -144,7 +145,7 @@ func (pr *pageRequest) foldTrashEntries(dir string, entries []admin.TrashEntry) 
 		top := foldedByDir[path.Dir(name)]
 		if top == nil {
 			top = &trashEntry{ID: e.ID, Name: cli.Printable(name), Path: escapePath(path.Join(pr.name, name)),
-				Dir: e.Type == "directory", Removed: e.Removed, Expires: e.Expires}
+				Dir: e.Type == "directory", Removed: e.Removed, Expires: e.Expires, By: pr.shownRemover(e.By)}
 			if e.Replaced {
 				top.Versions = 1 + e.Older
 			}
@@ -157,6 +158,15 @@ func (pr *pageRequest) foldTrashEntries(dir string, entries []admin.TrashEntry) 
 		}
 	}
 	return folded
+}
+
+// shownRemover returns r for the dashboard, and for a login with an account of its own. Other logins have the rights of
+// the server's user, but are not that user.
+func (pr *pageRequest) shownRemover(r *admin.Remover) *admin.Remover {
+	if !pr.Dashboard && pr.Account == nil {
+		return nil
+	}
+	return r
 }
 
 // restoreOutcome is the result of a restore, in sentences.

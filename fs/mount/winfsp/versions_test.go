@@ -5,6 +5,7 @@ import (
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/mount"
 	"dfs/fs/vfs"
 )
 
@@ -28,5 +29,38 @@ func TestOnlyTheFirstTruncationOfAHandleKeepsAVersion(t *testing.T) {
 	defer v.Close()
 	if trash, err := v.Trash(); trash.Entries != 1 {
 		t.Errorf("%d versions (%v)", trash.Entries, err)
+	}
+}
+
+// Without a person, the owner of new files says nothing about the caller.
+func TestTheTrashNamesOnlyAPerson(t *testing.T) {
+	for person, want := range map[*mount.WindowsUserIdentity]meta.Actor{nil: 0, annsMount: meta.ActorOf(annsMount.UID)} {
+		d := fstest.NewDrive(t, vfs.Options{})
+		f := forest{newPathFS(t.Context(), d.FS, true), t}
+		f.ok("open the drive", f.setAttr("/", noHandle, meta.SetAttr{Mask: meta.SetMode, Mode: 0o777}))
+		_, err := d.Meta.Apply(f.ctx, meta.SetTrashRetention{Dir: meta.Root, Keep: 3600})
+		f.ok("set the trash", err)
+
+		f.person = person
+		f.write("/f", "first")
+		f.write("/f", "second")
+		f.write("/g", "third")
+		f.ok("truncate", f.truncate("/f", noHandle, 0, false))
+		f.ok("rename", f.rename(vfs.Caller{}, "/g", "/f", 0))
+		f.ok("unlink", f.unlink("/f"))
+		f.ok("mkdir", f.mkdir(vfs.Caller{}, "/d", 0o755))
+		f.ok("rmdir", f.rmdir("/d"))
+
+		v := meta.NewView(d.Meta.Machine().At(0))
+		defer v.Close()
+		entries, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefRetention}, 10)
+		if len(entries) != 5 {
+			t.Errorf("%d entries (%v)", len(entries), err)
+		}
+		for _, e := range entries {
+			if e.By.User != want {
+				t.Errorf("%s has the user %d, want %d", e.Name, e.By.User, want)
+			}
+		}
 	}
 }

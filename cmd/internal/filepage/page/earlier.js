@@ -50,6 +50,9 @@ const row = (key, name, about, action) =>
     h('td', { class: 'n' }, action)
   )
 
+// byWhom names the user and the peer of a removal, if the server shows them.
+const byWhom = by => (by?.peer ? ` by ${by.user ?? by.uid ?? 'an unknown user'} on ${by.peer}` : '')
+
 let everything = false // the trash also lists temporary files and older versions
 export const trashRoute = dir => `trash/${dir}${everything ? '' : '?brief'}`
 
@@ -80,7 +83,7 @@ export function trash({ doc, err }, then, redraw) {
       [e.name, e.dir && '/'],
       [
         !(e.dir && doc.more) && bytes(e.size) + ', ',
-        [e.versions ? 'replaced ' : 'deleted ', moment(e.removed), ', kept until ', moment(e.expires)],
+        [e.versions ? 'replaced ' : 'deleted ', moment(e.removed), byWhom(e.by), ', kept until ', moment(e.expires)],
         e.versions > 1 && [', newest of ', h('a', { href: link(e.path) + '?file' }, count(e.versions, 'version'))]
       ],
       button('Restore', e.name, () => fromTrash(e, then))
@@ -148,10 +151,11 @@ export function snapshots({ doc, err }, dir, then, redraw) {
 
 // versions shows an answer of the route saves.
 export function versions({ doc, err }, path, then, redraw) {
-  const one = ({ id, saved, size, snapshot, expires }) => {
+  const one = ({ id, saved, size, snapshot, expires, by }) => {
     const which = snapshot ? 'the version in ' + snapshot : 'the version of ' + clock(saved)
     const download = { href: address(byId('save', path, id)), download: '', 'aria-label': 'Download ' + which }
-    const about = [bytes(size), snapshot ? ', in ' + snapshot : [', kept until ', moment(expires)]]
+    const kept = snapshot ? ', in ' + snapshot : [', kept until ', moment(expires)]
+    const about = [bytes(size), by?.peer ? ', replaced' + byWhom(by) : '', kept]
     return row(id, clock(saved), about, [
       h('a', { class: 'button small', ...download }, 'Download'),
       ' ',

@@ -1,0 +1,165 @@
+package integration
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/integration/harness"
+)
+
+// wantRemovers checks the entries at a path, the newest first. Each is a number of the drive and a peer, as in
+// "3000@peer-1".
+func wantRemovers(t *testing.T, at *harness.Peer, path string, want ...string) {
+	t.Helper()
+	var list admin.TrashList
+	at.CtlJSON(&list, "trash", "list", at.Path(path))
+	var got []string
+	for _, e := range list.Entries {
+		if e.By != nil && e.By.DriveUID != nil {
+			got = append(got, fmt.Sprint(*e.By.DriveUID, "@", e.By.Peer))
+		} else {
+			got = append(got, e.By.String())
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("%s shows %q for %s, want %q", at.Name(), got, path, want)
+	}
+}
+
+// sees checks that the output of some lines matches a pattern.
+func (p person) sees(lines, pattern string) {
+	p.t.Helper()
+	if out := p.types(lines, 0, ""); !regexp.MustCompile(pattern).MatchString(out) {
+		p.t.Errorf("user %d: %s: want %q:\n%s", p.id, lines, pattern, out)
+	}
+}
+
+// Ann is 3000 on the drive and 3001 on the laptop. Bob is 3002, and works on the server.
+func TestTrashNamesWhoRemoved(t *testing.T) {
+	harness.Together(t)
+	programs := programsForAll(t)
+	c := harness.Start(t, 1, harness.Options{})
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--map-user", "3001=3000")
+	ann := person{t: t, programs: programs, at: laptop, id: 3001, groups: []uint32{travellers}}
+	bob := person{t: t, programs: programs, at: server, id: 3002, groups: []uint32{travellers}}
+	reader := person{t: t, programs: programs, at: server, id: 3003}
+	const byAnn, byBob = "3000@peer-2", "3002@peer-1"
+	harness.Shell(t, server.Mount, `install -d -m 2775 -g 4000 team; cd team; umask 002; mkdir dir
+		for f in removed emptied cut renamed moved root dav task squashed put; do echo old >$f; done; sync *`)
+
+	// Each way into the trash
+	ann.types("cd team; rm removed; rmdir dir; echo new >emptied; truncate -s 0 cut; echo new >x; mv x renamed", 0, "")
+	for _, name := range []string{"removed", "dir", "emptied", "cut", "renamed"} {
+		wantRemovers(t, server, "team/"+name, byAnn)
+	}
+	harness.Shell(t, server.Mount, "rm team/root")
+	wantRemovers(t, laptop, "team/root", "0@peer-1")
+	ann.types("cd team; mkdir new; cd new; echo 1 >f; sync f; echo 2 >f; sync f; cd ..; rm -r new", 0, "")
+	wantRemovers(t, server, "team/new", byAnn, byAnn, byAnn)
+
+	// The daemon may die before it has sent these removals. Its successor then replays them.
+	ann.types("cd team; mkdir crash; cd crash; touch a b; cd ..; env rm -r crash", 0, "")
+	laptop.Crash()
+	wantRemovers(t, laptop, "team/crash", byAnn, byAnn, byAnn)
+
+	// Bob removes the backup of Ann's save.
+	ann.types("cd team; mv moved moved1; echo new >moved", 0, "")
+	bob.types("rm team/moved1", 0, "")
+	bob.sees("dfsctl versions team/moved", `3000 on peer-2 +until`)
+	bob.sees("dfsctl trash list team --by 3002", `3002 on peer-1 +\S+/moved1\n`)
+
+	// The lists, with the numbers of each machine
+	ann.sees("dfsctl trash list team --by 3001", `3001 on peer-2 +\S+/removed\n`)
+	bob.sees("dfsctl trash list team --by root", `^1 entry.*\n.*\n.* root on peer-1 +\S+/root\n`)
+	bob.sees("dfsctl trash list team/new --by 3002", "^no entry from")
+	bob.types("dfsctl trash list --by no-such-user", 3, "no-such-user")
+	bob.types("dfsctl trash list --by ''", 2, "empty")
+	bob.sees("dfsctl versions team/emptied --json", `"by": *\{\s*"uid": *3000,\s*"drive_uid": *3000,\s*"peer"`)
+	bob.sees("dfsctl restore team || true", `removed +3000 on peer-2, root on peer-1, and others `)
+	bob.sees("dfsctl restore team/removed --dry-run", "removed by: 3000 on peer-2")
+
+	// A reader sees names, but no users, also not through the filter.
+	reader.sees("dfsctl trash list team", ` - +\S+/removed\n`)
+	reader.sees("dfsctl trash list team --by 3000", "^no entry from.*\nhidden: ")
+	reader.types("{ dfsctl trash list team --json; dfsctl restore team; } 2>&1 | grep -c peer-2", 1, "0")
+
+	// Programs that act for a user
+	bob.types("dfsctl restore team/emptied --id $(dfsctl versions team/emptied | awk '/--id/ {print $NF}')", 0, "")
+	wantRemovers(t, laptop, "team/emptied", byBob, byAnn)
+
+	state := t.TempDir()
+	dav := startWebDAV(t, server.Path("team"), state)
+	dav.ask(http.StatusNoContent, http.MethodDelete, "dav", nil)
+	wantRemovers(t, laptop, "team/dav", "0@peer-1")
+
+	submitter := bob
+	submitter.caps = []uintptr{unix.CAP_DAC_OVERRIDE} // it reaches the sidecar like a user who runs the peer
+	fileUser{server, t}.plane()
+	submitter.types("dfsctl run --peer peer-1 -- rm team/task", 0, "")
+	wantRemovers(t, laptop, "team/task", byBob)
+
+	carl := newTraveller(t, programs, server, "carl", 3004)
+	carl.types("mkdir docs; echo 1 >docs/a; echo 1 >docs/b; dfsctl sync add docs $D/carl/docs", 0)
+	carl.types("rm docs/a; echo 22 >docs/b; dfsctl sync run --once", 0)
+	wantRemovers(t, laptop, "carl/docs/a", "3004@peer-1")
+	wantRemovers(t, laptop, "carl/docs/b", "3004@peer-1")
+
+	bare := fileUser{c.AddWithFlags("--no-mount"), t}
+	local := filepath.Join(state, "put")
+	must(t, os.WriteFile(local, []byte("new"), 0o644))
+	bare.want(0, "", "file", "put", "--force", local, "/team/put")
+	bare.want(0, "", "file", "remove", "/team/put")
+	wantRemovers(t, server, "team/put", "0@peer-3", "0@peer-3")
+
+	// A squashed root
+	harness.Shell(t, server.Mount, "chmod o+w team; install -m 600 /dev/null closed")
+	ctlOK(t, server, "peer", "role", laptop.Name(), "user")
+	until(t, "the role applies", func() bool {
+		_, err := os.ReadFile(laptop.Path("closed"))
+		return err != nil
+	})
+	must(t, os.Remove(laptop.Path("team", "squashed")))
+	wantRemovers(t, server, "team/squashed", "65534@peer-2")
+}
+
+// Old and new peers keep the same entries, and those get no remover afterwards.
+func TestTrashNamesNobodyBesideOldPeers(t *testing.T) {
+	harness.Together(t)
+	r := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
+		return r.Level == level.Everyday
+	})]
+	c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
+	update := func(p *harness.Peer) {
+		p.Terminate()
+		p.From = ""
+		p.Restart()
+	}
+	updated := c.Peer(1)
+	old := c.Peer(2)
+	update(updated)
+
+	harness.Shell(t, updated.Mount, "mkdir d; cd d; for f in a b c x; do echo 1 >$f; done; sync *; rm a; >b; mv x c")
+	wantRemovers(t, updated, "d", "not recorded", "not recorded", "not recorded")
+	wantRemovers(t, old, "d", "-", "-", "-")
+	if out, code := old.Ctl("trash", "list", "--by", "root"); code == 0 || !strings.Contains(out, "--by") {
+		t.Errorf("an old daemon answers --by with exit code %d: %s", code, out)
+	}
+
+	update(old)
+	until(t, "the new format level begins", func() bool { return old.Status().Cluster.FormatLevel == level.Newest })
+	must(t, os.Remove(old.Path("d", "c")))
+	for _, p := range c.Peers() {
+		wantRemovers(t, p, "d", "0@peer-2", "not recorded", "not recorded", "not recorded")
+	}
+}
