@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"bytes"
 	"fmt"
 	"net/http"
 	"os"
@@ -56,7 +57,7 @@ func TestTrashNamesWhoRemoved(t *testing.T) {
 	reader := person{t: t, programs: programs, at: server, id: 3003}
 	const byAnn, byBob = "3000@peer-2", "3002@peer-1"
 	harness.Shell(t, server.Mount, `install -d -m 2775 -g 4000 team; cd team; umask 002; mkdir dir
-		for f in removed emptied cut renamed moved root dav task squashed put; do echo old >$f; done; sync *`)
+		for f in removed emptied cut renamed moved root task squashed put; do echo old >$f; done; sync *`)
 
 	// Each way into the trash
 	ann.types("cd team; rm removed; rmdir dir; echo new >emptied; truncate -s 0 cut; echo new >x; mv x renamed", 0, "")
@@ -99,9 +100,18 @@ func TestTrashNamesWhoRemoved(t *testing.T) {
 	wantRemovers(t, laptop, "team/emptied", byBob, byAnn)
 
 	state := t.TempDir()
-	dav := startWebDAV(t, server.Path("team"), state)
-	dav.ask(http.StatusNoContent, http.MethodDelete, "dav", nil)
-	wantRemovers(t, laptop, "team/dav", "0@peer-1")
+	harness.Shell(t, server.Mount, "install -d -o 65534 dav; echo old | tee dav/a >dav/b; chown 65534 dav/*")
+	dav := household{davServer: startWebDAV(t, server.Mount, state), peer: server, state: state}
+	login := dav.serve(t, "user add guest dav --account nobody")
+	login.ask(http.StatusNoContent, http.MethodDelete, "a", nil)
+	login.ask(http.StatusNoContent, http.MethodPut, "b", []byte("new"))
+	wantRemovers(t, laptop, "dav", "65534@peer-1", "65534@peer-1")
+	for _, route := range []string{"trash/", "saves/b"} {
+		if text := login.ask(http.StatusOK, http.MethodGet, ".dfs-page/"+route, nil); !bytes.Contains(text,
+			[]byte(`"drive_uid":65534`)) {
+			t.Errorf("the page gets for %s: %s", route, text)
+		}
+	}
 
 	submitter := bob
 	submitter.caps = []uintptr{unix.CAP_DAC_OVERRIDE} // it reaches the sidecar like a user who runs the peer

@@ -145,7 +145,7 @@ func (pr *pageRequest) foldTrashEntries(dir string, entries []admin.TrashEntry) 
 		top := foldedByDir[path.Dir(name)]
 		if top == nil {
 			top = &trashEntry{ID: e.ID, Name: cli.Printable(name), Path: escapePath(path.Join(pr.name, name)),
-				Dir: e.Type == "directory", Removed: e.Removed, Expires: e.Expires, By: pr.shownRemover(e.By)}
+				Dir: e.Type == "directory", Removed: e.Removed, Expires: e.Expires, By: e.By}
 			if e.Replaced {
 				top.Versions = 1 + e.Older
 			}
@@ -158,15 +158,6 @@ func (pr *pageRequest) foldTrashEntries(dir string, entries []admin.TrashEntry) 
 		}
 	}
 	return folded
-}
-
-// shownRemover returns r for the dashboard, and for a login with an account of its own. Other logins have the rights of
-// the server's user, but are not that user.
-func (pr *pageRequest) shownRemover(r *admin.Remover) *admin.Remover {
-	if !pr.Dashboard && pr.Account == nil {
-		return nil
-	}
-	return r
 }
 
 // restoreOutcome is the result of a restore, in sentences.

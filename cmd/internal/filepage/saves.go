@@ -31,7 +31,6 @@ func (pr *pageRequest) listSaves() error {
 	}
 	for i, v := range list.Versions {
 		list.Versions[i].Snapshot = cli.Printable(v.Snapshot)
-		list.Versions[i].By = pr.shownRemover(v.By)
 	}
 	return pr.sendJSON(map[string]any{"versions": list.Versions, "total": list.Total})
 }

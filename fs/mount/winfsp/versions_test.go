@@ -34,7 +34,8 @@ func TestOnlyTheFirstTruncationOfAHandleKeepsAVersion(t *testing.T) {
 
 // Without a person, the owner of new files says nothing about the caller.
 func TestTheTrashNamesOnlyAPerson(t *testing.T) {
-	for person, want := range map[*mount.WindowsUserIdentity]meta.Actor{nil: 0, annsMount: meta.ActorOf(annsMount.UID)} {
+	actors := map[*mount.WindowsUserIdentity]meta.Actor{nil: 0, annsMount: meta.ActorOf(annsMount.UID)}
+	for person, want := range actors {
 		d := fstest.NewDrive(t, vfs.Options{})
 		f := forest{newPathFS(t.Context(), d.FS, true), t}
 		f.ok("open the drive", f.setAttr("/", noHandle, meta.SetAttr{Mask: meta.SetMode, Mode: 0o777}))
@@ -53,9 +54,14 @@ func TestTheTrashNamesOnlyAPerson(t *testing.T) {
 
 		v := meta.NewView(d.Meta.Machine().At(0))
 		defer v.Close()
-		entries, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefRetention}, 10)
+		var entries []meta.TrashEntry
+		for _, keep := range []meta.TrashRetention{meta.BriefRetention, 3600} {
+			list, err := v.TrashAfter(meta.TrashKey{Keep: keep}, 10)
+			f.ok("list the trash", err)
+			entries = append(entries, list...)
+		}
 		if len(entries) != 5 {
-			t.Errorf("%d entries (%v)", len(entries), err)
+			t.Errorf("the entries are %+v", entries)
 		}
 		for _, e := range entries {
 			if e.By.User != want {
