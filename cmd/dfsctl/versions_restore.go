@@ -254,7 +254,8 @@ func (r versionRestorePrinter) printFilesTable(w io.Writer, doc admin.VersionsRe
 			replaces = "-"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", formatLocalTime(f.Version.Saved),
-			cluster.FormatBytes(f.Version.Size), versionSource(f.Version), f.Version.By, replaces, r.displayPath(f.Path))
+			cluster.FormatBytes(f.Version.Size), versionSource(f.Version), f.Version.By, replaces,
+			r.displayPath(f.Path))
 	}
 	if more := doc.Restored - len(rows); more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)
