@@ -65,6 +65,10 @@ func TestOfficePage(t *testing.T) {
 	desk1.run("! ls /dfs/ann", "...Permission denied")
 	desk1.run("sudo -u ann df -h --output=size /dfs/ann", "Size", "100G")
 
+	desk1.run("sudo -u ann sh -c 'seq 1000 >/dfs/projects/draft; sync /dfs/projects/draft; rm /dfs/projects/draft'")
+	o.follow("Who removed it, and who fills the drive")
+	server.await("dfsctl trash list /dfs/projects --by ann --all | grep 'ann on desk1.*draft'")
+
 	o.sections = o.sections[2:] // see TestOfficeTasks
 	desk1.run("until sudo -u ann dfsctl task list; do sleep 0.1; done")
 
