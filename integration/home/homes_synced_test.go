@@ -96,11 +96,15 @@ func (s *story) newLongLine(d dice) string {
 // checkLargeFileIsPatched saves a large file twice in calm weather, so that the later events meet a clone.
 func (s *story) checkLargeFileIsPatched() {
 	l := s.desks.laptops[0]
+	clones := l.clones.Load()
 	for range 2 {
-		line := s.newLongLine(s.dice)
+		line := s.newName("line") + strings.Repeat(" ", 1200*kiB) + "\n"
 		l.save("large", "large", line)
 		s.desks.wanted.Delete(line) // all sides must still end equal
 		s.checkFoldersSync()
+	}
+	if l.clones.Load() == clones {
+		s.Failf("%s has uploaded a large file whole after a small edit", l.name)
 	}
 }
 

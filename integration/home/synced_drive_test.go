@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"sync/atomic"
 
 	"dfs/cluster/admin"
 	"dfs/fs/meta"
@@ -26,6 +27,7 @@ type driveTree struct {
 	m        Mount
 	era      string
 	changing func() // is called before each rename
+	clones   *atomic.Int64
 }
 
 var _ synced.Tree = driveTree{}
@@ -36,7 +38,7 @@ func (l *laptop) openDrive(ctx context.Context) (synced.Tree, error) {
 		err = errors.New(status.Self.Reason)
 	}
 	era := synced.Era(status.Cluster.ID, status.Cluster.Epoch, status.Cluster.Losses)
-	return driveTree{Mount{ctx, l.mount.d}, era, func() { l.announce(l.machine) }}, err
+	return driveTree{Mount{ctx, l.mount.d}, era, func() { l.announce(l.machine) }, &l.clones}, err
 }
 
 func (driveTree) Denied(string) (uint16, error) { return 0, nil } // these files have no ACLs
@@ -152,13 +154,14 @@ func (t driveTree) CloneSource(p, draft string) synced.ContentID {
 
 func (t driveTree) CreateInParts(p string, as synced.FileInfo, replaces string, fill func(synced.Draft) error) error {
 	return treeError(t.m.Create(inSynced(p), func(f File) error {
-		return cmp.Or(fill(driveDraft{f, inSynced(replaces)}), t.SetAttrs(p, as.Perm, as.Mtime))
+		return cmp.Or(fill(driveDraft{f, inSynced(replaces), t.clones}), t.SetAttrs(p, as.Perm, as.Mtime))
 	}))
 }
 
 type driveDraft struct {
 	file     File
 	replaces string
+	clones   *atomic.Int64
 }
 
 func (d driveDraft) WriteAt(data []byte, off int64) (int, error) {
@@ -181,6 +184,7 @@ func (d driveDraft) Clone(ino uint64, off, bytes int64) error {
 			}
 			off += n
 		}
+		d.clones.Add(1)
 		m.d.machine.home.Logf("    %s: sync has cloned %s", m.d.machine, d.replaces)
 		return nil
 	})

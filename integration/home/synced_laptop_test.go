@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/fs/synced"
@@ -34,6 +35,7 @@ type laptop struct {
 	boot     int64    // of the machine, when the pair started
 	epoch    string   // of the drive, when the sides were united
 	unsynced sync.Map // the synced sizes of local files that have further bytes, by inode
+	clones   atomic.Int64
 }
 
 func (s *story) addLaptop(name string, m *Machine) {
