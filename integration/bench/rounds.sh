@@ -54,7 +54,6 @@ trap 'down; rm -rf "$tmp"' EXIT
 settle() { sleep 1; sync -f "$tmp"; }
 servers() { if [ -n "$dev" ]; then echo "$dev"; else "$here/moosefs.sh" pids "$tmp/moosefs"; fi; }
 follower() { # SYSTEM; prints the daemon of a peer that neither leads nor is called
-  [ -n "$dev" ] || return 0
   for peer in 3 2; do
     "${programs[$1]}/dfsctl" status --json --data "$tmp/run/$peer/data" > "$tmp/status"
     if jq -e '.cluster.leader != "" and .cluster.leader != .self.id' "$tmp/status" >/dev/null; then
@@ -69,6 +68,7 @@ follower() { # SYSTEM; prints the daemon of a peer that neither leads nor is cal
 # These take the system, and print "name value unit".
 rows_old() { PIDS=$(servers) "$probe" old "$mnt/old" "$other/old" "${OLD_FILES:-400}" "${CAP:-2}"; }
 rows_removal() {
+  [ "$1" != moosefs ] || return 0 # it has no followers, and the rows "new" compare its rates
   local pid
   pid=$(follower "$1")
   PIDS=$(servers) FOLLOWER=$pid "$probe" removals "$mnt/removal" "${FILES:-10000}"
@@ -93,6 +93,7 @@ rows_new() {
 
 (cd "$here" && CGO_ENABLED=0 go build -o "$tmp/" ./fsprobe)
 order="moosefs ${3:+base} dfs"
+[ "$rows" != removal ] || order=${order#moosefs }
 for round in $(seq "${ROUNDS:-3}"); do
   for system in $order; do
     SECONDS=0
