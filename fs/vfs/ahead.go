@@ -35,47 +35,50 @@ const (
 	readAheadTimeout  = 30 * time.Second
 )
 
-// readSequence detects sequential reads through one handle.
+// readSequence is one run of sequential reads through a handle.
 type readSequence struct {
+	start int64 // offset at which the sequence began; it never changes
+
 	mu                sync.Mutex
-	start             int64 // offset at which the sequence began
+	firstRead         int64 // size of the read that began it, which sequentialBytes lacks
 	largestRead       int64 // size of its largest read
 	nextOffset        int64 // largest end of a read so far
 	sequentialBytes   int64 // bytes read in sequence
 	requestedEnd      int64 // bytes before this offset were read ahead already
 	requestedLocalEnd int64 // the same for the extents that are read ahead only by localReadAheadMax
 	readAheadEnd      int64 // steps that begin before this offset may be read ahead
-	resumeAfter       int64 // nothing is read ahead until the reader has passed this offset
+	pauseFrom         int64 // after a step backwards, no step from this offset on is read ahead...
+	resumeAfter       int64 // ...until the reader has passed this one
 	pace              readPace
 }
 
-// noteRead records a read and returns how many bytes after it should be read ahead: none until 256 KiB were read in
-// sequence, then twice what was read, within its pace. The kernel asks for up to two reads more than its program, so
-// only reads beyond that show that the program wants more than a header. After a seek, only seekReadAheadBytes is read
-// until then, because the program or its next seek would wait for more.
-func (s *readSequence) noteRead(off int64, n int) int64 {
+// advance records a read that continues the sequence, and returns how many bytes after it should be read ahead: none
+// until 256 KiB were read in sequence, then twice what was read, within its pace and up to the offset limit. The kernel
+// asks for up to two reads more than its program, so only reads beyond that show that the program wants more than a
+// header. After a seek, only seekReadAheadBytes is read until then, because the program or its next seek would wait for
+// more.
+func (s *readSequence) advance(off int64, n int, limit int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	end := off + int64(n)
-	if !s.continuesLocked(off, end) {
-		s.restartLocked(off, end)
-		return 0
-	}
-
 	s.largestRead = max(s.largestRead, int64(n))
 	s.pace.add(time.Now(), max(0, end-s.nextOffset))
 	s.nextOffset = max(s.nextOffset, end)
 	// A read that arrives late counts, too.
 	s.sequentialBytes += min(int64(n), max(0, s.nextOffset-s.start-s.sequentialBytes))
 	if s.nextOffset <= s.resumeAfter {
+		limit = min(limit, s.pauseFrom)
+	}
+	if limit <= s.nextOffset {
+		s.readAheadEnd = 0
 		return 0
 	}
 
 	// After a seek, a reader that has read enough gets one short step.
 	if passed := s.nextOffset - s.start; s.start > 0 && passed < seekReadAheadBytes &&
 		s.sequentialBytes >= max(seekSequentialBytes, passed/2) {
-		s.readAheadEnd = s.start + seekReadAheadBytes
+		s.readAheadEnd = min(limit, s.start+seekReadAheadBytes)
 		return s.readAheadEnd - end
 	}
 
@@ -83,7 +86,7 @@ func (s *readSequence) noteRead(off int64, n int) int64 {
 		return 0
 	}
 
-	s.readAheadEnd = s.nextOffset + min(2*s.sequentialBytes, s.pace.readAheadBytes())
+	s.readAheadEnd = min(limit, s.nextOffset+min(2*s.sequentialBytes, s.pace.readAheadBytes()))
 
 	// The program may still want only the file's header.
 	if s.nextOffset-s.start <= headerBytes+2*s.largestRead {
@@ -92,40 +95,7 @@ func (s *readSequence) noteRead(off int64, n int) int64 {
 	return max(0, s.readAheadEnd-end)
 }
 
-// continuesLocked reports whether a read belongs to the sequence. A sequence skips at most half of its bytes.
-func (s *readSequence) continuesLocked(off, end int64) bool {
-	if off > s.nextOffset {
-		return off <= s.nextOffset+reorderSlackBytes && s.sequentialBytes+end-off >= (end-s.start)/2
-	}
-	return off == s.nextOffset || (s.sequentialBytes > 0 && off >= max(s.start, s.nextOffset-reorderSlackBytes))
-}
-
-// restartLocked begins a new sequence with a read. A program that walks backwards reads each of its parts forwards,
-// but already has the bytes after them.
-func (s *readSequence) restartLocked(off, end int64) {
-	s.resumeAfter = 0
-	if off < s.start && s.sequentialBytes >= seekSequentialBytes && s.nextOffset-off <= backwardSpanMax {
-		s.resumeAfter = s.nextOffset
-	}
-
-	s.start = off
-	s.nextOffset = end
-	s.sequentialBytes = 0
-	s.requestedEnd = 0
-	s.requestedLocalEnd = 0
-	s.readAheadEnd = 0
-	s.largestRead = 0
-	s.pace = readPace{}
-}
-
-// isSequential reports whether the handle reads sequentially.
-func (s *readSequence) isSequential() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.sequentialBytes >= sequentialMinBytes
-}
-
-// isSteady reports whether the handle reads most bytes of a long range, and whether it is narrow (narrow.go).
+// isSteady reports whether the sequence reads most bytes of a long range, and whether it is narrow (narrow.go).
 func (s *readSequence) isSteady() (steady, narrow bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +103,7 @@ func (s *readSequence) isSteady() (steady, narrow bool) {
 	return steady, steady && s.largestRead <= narrowBytes
 }
 
-// requestAhead reads ahead the part of e that is due, unless this handle has requested it before. It returns false if
+// requestAhead reads ahead the part of e that is due, unless this sequence has requested it before. It returns false if
 // the extents after e must not be requested, because a part is left. local limits the distance to localReadAheadMax.
 func (s *readSequence) requestAhead(
 	cache *readAheadCache, ino meta.Ino, e extent.Extent, local bool, afterFetch afterFetchFunc,

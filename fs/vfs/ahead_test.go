@@ -6,12 +6,14 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
 	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
+	"dfs/net/testenv"
 )
 
 // peers serves bytes that tell their position, and counts them.
@@ -19,12 +21,14 @@ type peers struct {
 	BlockPool
 	mu   sync.Mutex
 	sent int64
+	trip time.Duration // of each read
 }
 
 func (p *peers) Read(_ context.Context, s blockstore.Span, _ placement.ExtentLocation, b []byte) error {
 	p.mu.Lock()
 	p.sent += int64(len(b))
 	p.mu.Unlock()
+	time.Sleep(p.trip)
 	for i := range b {
 		b[i] = byteAt(s.Extent, int64(s.First)*blockstore.Size+int64(i))
 	}
@@ -67,7 +71,7 @@ func (l *lab) size() int64 { return int64(len(l.m)) * labExtent }
 // read reads like readMapped does with a map.
 func (l *lab) read(t *testing.T, off int64, n int) {
 	t.Helper()
-	far := l.h.readSequence.noteRead(off, n)
+	sequence, far := l.h.sequences.noteRead(off, n)
 	end := min(off+int64(n)+far, l.size())
 	var m extent.Map
 	for _, e := range l.m {
@@ -82,7 +86,7 @@ func (l *lab) read(t *testing.T, off int64, n int) {
 	}
 	var loan ReadLoan
 	defer loan.Return()
-	if err := l.f.fillFromMap(context.Background(), l.h, m, off, got, &loan); err != nil {
+	if err := l.f.fillFromMap(context.Background(), l.h, sequence, m, off, got, &loan); err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(bytes.Join(loan.Parts(off, got), nil), want) {
@@ -152,6 +156,86 @@ func TestOnlyForwardReadingIsReadAhead(t *testing.T) {
 		if sent := l.total(); sent > asked+seekReadAheadBytes {
 			t.Errorf("%s: %d bytes travelled for %d", name, sent, asked)
 		}
+	}
+}
+
+// Programs read two tracks, columns or halves of a file by turns. Each stream waits only for its first round trips, and
+// no byte travels twice.
+func TestAlternatingStreamsAreReadAhead(t *testing.T) {
+	testenv.NeedAll(t, "it reads 100 MiB")
+	clocktest.Run(t, testAlternatingStreams)
+}
+
+func testAlternatingStreams(t *testing.T) {
+	const unit, trip = 128 << 10, 40 * time.Millisecond
+	for name, c := range map[string]struct {
+		starts       []int64 // in MiB
+		length, turn int64
+	}{
+		"near":                  {[]int64{0, 3}, 3 << 20, unit},
+		"short turns":           {[]int64{0, 8}, 8 << 20, unit},
+		"long turns":            {[]int64{0, 8}, 8 << 20, 1 << 20},
+		"the later part begins": {[]int64{8, 0}, 8 << 20, 4 * unit},
+		"far apart":             {[]int64{16, 0}, 16 << 20, 2 * unit},
+		"four streams":          {[]int64{4, 12, 0, 8}, 4 << 20, 2 * unit},
+	} {
+		size := int64(len(c.starts)) * c.length
+		l := newLab(t, int((size+labExtent-1)/labExtent), 64<<20)
+		l.trip = trip
+		began := time.Now()
+		for done := int64(0); done < c.length; done += c.turn {
+			for _, start := range c.starts {
+				for at := done; at < done+c.turn; at += unit {
+					l.read(t, start<<20+at, unit)
+				}
+			}
+		}
+		if trips := int(time.Since(began) / trip); trips > 12*len(c.starts) {
+			t.Errorf("%s: %d round trips for %d reads", name, trips, size/unit)
+		}
+		if sent := l.total(); sent > l.size()+1<<20 {
+			t.Errorf("%s: %d bytes travelled for %d", name, sent, size)
+		}
+	}
+}
+
+// The tracks of a film are interleaved, and a player reads one of them ahead of the other.
+func TestInterleavedTracksAreReadAhead(t *testing.T) { clocktest.Run(t, testInterleavedTracks) }
+
+func testInterleavedTracks(t *testing.T) {
+	const unit, lead, trip = 128 << 10, 2 << 20, 40 * time.Millisecond
+	for _, turn := range []int64{unit, 4 * unit} {
+		l := newLab(t, 2, 64<<20)
+		l.trip = trip
+		began := time.Now()
+		for off := int64(0); off+lead < l.size(); off += 2 * turn {
+			for _, from := range []int64{off + lead + turn, off} {
+				for at := from; at < from+turn; at += unit {
+					l.read(t, at, unit)
+				}
+			}
+		}
+		if trips := int(time.Since(began) / trip); trips > 16 {
+			t.Errorf("turns of %d bytes: %d round trips for 48 reads", turn, trips)
+		}
+	}
+}
+
+// The kernel's requests overtake each other. One that meets the end of an earlier part is no return to that part.
+func TestBackwardWalkContinuesNoEarlierPart(t *testing.T) {
+	const unit = 128 << 10
+	l := newLab(t, 8, 64<<20)
+	for at := range int64(16) {
+		l.read(t, 20<<20+at*unit, unit)
+	}
+	before := l.total()
+	l.f.readAhead.dropAll()
+	order := []int64{-2, -1, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15, 13, 14}
+	for _, at := range order {
+		l.read(t, 20<<20+at*unit, unit)
+	}
+	if sent := l.total() - before; sent > int64(len(order))*unit {
+		t.Errorf("%d bytes travelled for %d reads", sent, len(order))
 	}
 }
 

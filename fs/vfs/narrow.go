@@ -56,13 +56,11 @@ func (f *FS) isDistant(st *meta.Inode) bool {
 func (s *readSequence) notePushed(n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.sequentialBytes >= steadyBytes { // otherwise another sequence has begun since
-		s.sequentialBytes += n
-	}
+	s.sequentialBytes += n
 }
 
-// pushStep pushes a step of e that was read ahead for h. The pushed bytes then count as read.
-func (k *kernelCachePreloader) pushStep(h *openHandle, e extent.Extent, step *readAheadStepBuffer) {
+// pushStep pushes a step of e that was read ahead for s. The pushed bytes then count as read.
+func (k *kernelCachePreloader) pushStep(s *readSequence, e extent.Extent, step *readAheadStepBuffer) {
 	page := int64(k.fs.opts.PageBytes)
 	off := e.Off + int64(step.span.First-e.Span.First)*blockstore.Size
 
@@ -78,7 +76,7 @@ func (k *kernelCachePreloader) pushStep(h *openHandle, e extent.Extent, step *re
 			return 0, nil, err
 		}
 		pushedBytes = to - from
-		h.readSequence.notePushed(pushedBytes)
+		s.notePushed(pushedBytes)
 		return from, step.data[from-off : to-off], nil
 	})
 

@@ -48,13 +48,13 @@ type OpenResult struct {
 }
 
 type openHandle struct {
-	node         *node // nil for a directory
-	dir          meta.Ino
-	listedIndex  atomic.Uint64 // log index of the view from which the directory was last listed
-	mode         OpenMode
-	readSequence readSequence
-	lossErrors   loss.HandleErrors
-	save         atomic.Pointer[truncateAndRewriteSave] // that it has begun; see joinSave
+	node        *node // nil for a directory
+	dir         meta.Ino
+	listedIndex atomic.Uint64 // log index of the view from which the directory was last listed
+	mode        OpenMode
+	sequences   readSequences
+	lossErrors  loss.HandleErrors
+	save        atomic.Pointer[truncateAndRewriteSave] // that it has begun; see joinSave
 
 	countedAsSibling atomic.Bool // FS.siblings has counted its read
 	locks            locking.OpenFile

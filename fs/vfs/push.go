@@ -73,7 +73,7 @@ func (k *kernelCachePreloader) putBuffer(b []byte) {
 // noteRandomRead counts a small read that is not sequential. After pushReadThreshold such reads, their stretch is
 // pushed.
 func (k *kernelCachePreloader) noteRandomRead(h *openHandle, off int64, size int) {
-	if k.fs.opts.Pusher == nil || h.mode.Uncached || !k.fs.isSmallRead(size) || h.readSequence.isSequential() {
+	if k.fs.opts.Pusher == nil || h.mode.Uncached || !k.fs.isSmallRead(size) || h.sequences.isSequential() {
 		return
 	}
 
@@ -98,7 +98,7 @@ func (k *kernelCachePreloader) push(s fileStretch) {
 		h := newFileHandle(n, OpenMode{Read: true, NoAtime: true})
 
 		// No offset is near this one, so the read does not count as sequential and starts no read-ahead.
-		h.readSequence.nextOffset = math.MinInt64 / 2
+		h.sequences.recent = []*readSequence{{nextOffset: math.MinInt64 / 2}}
 		got, err := k.fs.readMapped(ctx, h, s.index*pushBytes, buf, nil)
 		return s.index * pushBytes, buf[:got-got%k.fs.opts.PageBytes], err
 	})

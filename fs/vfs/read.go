@@ -77,7 +77,7 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 // that this mount does not show yet may have added a replica, or a bad one may have been healed meanwhile.
 func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte, loan *ReadLoan) (int, error) {
 	n := h.node
-	aheadBytes := h.readSequence.noteRead(off, len(p))
+	sequence, aheadBytes := h.sequences.noteRead(off, len(p))
 	var lastMap extent.Map
 	var unreachableErr error // why lastMap could not be read, if this mount has caught up since
 
@@ -135,7 +135,8 @@ func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte,
 
 		// The kernel drops a file's pages after each write, so editors often read their own bytes again.
 		needed := overlay.Trim(meta.ByteRange{Off: off, End: off + int64(length)})
-		if err = f.fillWithPriority(ctx, h, &st, m, needed.Off, p[needed.Off-off:needed.End-off], loan); err == nil {
+		err = f.fillWithPriority(ctx, h, sequence, &st, m, needed.Off, p[needed.Off-off:needed.End-off], loan)
+		if err == nil {
 			if st.Size < off+int64(length) {
 				clear(p[max(0, st.Size-off):length]) // the last block may still have truncated bytes
 			}
@@ -196,7 +197,8 @@ func (f *FS) overlayOf(
 
 // fillWithPriority is fillFromMap for the file st. It makes fetching ahead yield to the reads that programs wait for.
 func (f *FS) fillWithPriority(
-	ctx context.Context, h *openHandle, st *meta.Inode, m extent.Map, off int64, p []byte, loan *ReadLoan,
+	ctx context.Context, h *openHandle, sequence *readSequence, st *meta.Inode, m extent.Map, off int64, p []byte,
+	loan *ReadLoan,
 ) error {
 	if st.Size <= siblingSizeMax {
 		f.siblings.noteRead(h, st, m)
@@ -204,27 +206,29 @@ func (f *FS) fillWithPriority(
 		f.siblings.largeReadsInFlight.Add(1)
 		defer f.siblings.largeReadsInFlight.Add(-1)
 	}
-	return f.fillFromMap(ctx, h, m, off, p, loan)
+	return f.fillFromMap(ctx, h, sequence, m, off, p, loan)
 }
 
 // fillFromMap reads [off, off+len(p)) of m into p, several extents at once and holes as zeros. It also starts the
-// read-ahead.
-func (f *FS) fillFromMap(ctx context.Context, h *openHandle, m extent.Map, off int64, p []byte, loan *ReadLoan) error {
+// read-ahead of sequence.
+func (f *FS) fillFromMap(
+	ctx context.Context, h *openHandle, sequence *readSequence, m extent.Map, off int64, p []byte, loan *ReadLoan,
+) error {
 	end := off + int64(len(p))
 	var reads []func() error
 	filledTo := off
 	aheadFull := false
 
-	steady, narrow := h.readSequence.isSteady()
+	steady, narrow := sequence.isSteady()
 	var afterFetch afterFetchFunc
 	if narrow && f.opts.Pusher != nil && !h.mode.Uncached {
-		afterFetch = func(e extent.Extent, x *readAheadStepBuffer) { f.pusher.pushStep(h, e, x) }
+		afterFetch = func(e extent.Extent, x *readAheadStepBuffer) { f.pusher.pushStep(sequence, e, x) }
 	}
 
 	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
 	readAhead := func(e extent.Extent) {
 		if local := slices.Contains(e.Holders(), f.opts.Self); e.Inline == "" && (steady || !local) {
-			aheadFull = !h.readSequence.requestAhead(f.readAhead, h.node.ino, e, local && !narrow, afterFetch)
+			aheadFull = !sequence.requestAhead(f.readAhead, h.node.ino, e, local && !narrow, afterFetch)
 		}
 	}
 

@@ -45,7 +45,7 @@
 //
 //	quotaAccount.settleLock, fsyncGroup.lock, noWritersPromise.proposeLock
 //	  node.flushLock             orders the flushes and truncations of one file
-//	    delayedFlushes.mu, readSequence.mu
+//	    delayedFlushes.mu, readSequences.mu and then readSequence.mu
 //	      openFileTable.mu  tables of nodes and handles
 //	        node.mu         one file's state
 //	          readAheadCache.mu, delegationEndQueue.mu, kernelCachePreloader.mu, siblingPrefetcher.mu

@@ -94,6 +94,7 @@ var costRows = []benchmark{
 	{"small", "the laptop reads 1,000 small files in a row", mounted, smallFilesFromAfar},
 	{"seek", "the laptop seeks in a video at 40 ms", mounted, seeksFromAfar},
 	{"scattered", "the laptop samples a mapped file, and tags a song", mounted, scatteredReads},
+	{"streams", "the laptop reads two parts of a file by turns at 40 ms", mounted, alternatingStreams},
 	{"cipher", "a peer without AES instructions reads a PC's new file", nil, readsWithoutAES},
 }
 
