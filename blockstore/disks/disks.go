@@ -55,6 +55,8 @@ type Options struct {
 	// BeforeAdd is called before a disk enters the list, and may prevent that. It may be nil.
 	BeforeAdd func() error
 
+	SSD SSDSetting
+
 	// Grace is how long a missing disk is awaited before its copies are made again.
 	Grace time.Duration
 	// Outdated gets the spans that were deleted while a disk was away, and that it still has. They may be the last
@@ -75,6 +77,7 @@ type Options struct {
 
 	Now    func() time.Time               // default time.Now
 	Medium func(dir string) disk.MediumID // default disk.MediumOf
+	Kind   func(dir string) disk.Kind     // default disk.KindOf
 }
 
 func (opts Options) withDefaults() Options {
@@ -97,6 +100,9 @@ func (opts Options) withDefaults() Options {
 	}
 	if opts.Medium == nil {
 		opts.Medium = disk.MediumOf
+	}
+	if opts.Kind == nil {
+		opts.Kind = disk.KindOf
 	}
 	if opts.Now == nil {
 		opts.Now = time.Now
@@ -164,6 +170,8 @@ type diskWithOpenStore struct {
 	hangDetector *disk.HangDetectingDir // nil for the first disk
 	dir          string                 // of the segments
 	fileSystem   string
+	kind         disk.Kind
+	countsAsSSD  bool // by its kind or by the setting
 	stamp        string
 	stampFile    fs.FileInfo
 
@@ -260,6 +268,7 @@ func (s *Store) openFirst() error {
 		return errors.Join(err, store.Close())
 	}
 
+	s.detectKind(d)
 	s.detectChange(d, false)
 	s.first.openDisk = d
 	s.first.state = OK

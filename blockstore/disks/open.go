@@ -71,6 +71,7 @@ func (s *Store) openAt(m *memberDisk, spec DiskSpec, create bool) (*diskWithOpen
 	if err := m.missedDeletes.load(d.Store); err != nil {
 		return nil, errors.Join(err, d.Store.Close())
 	}
+	s.detectKind(d)
 	s.measureSpace(d)
 	return d, nil
 }

@@ -347,7 +347,7 @@ func (s *Store) copyExtent(
 		return d, nil
 	}
 
-	return s.placeExtent(id, []*diskWithOpenStore{d}, func(to *diskWithOpenStore) error {
+	return s.placeExtent(id, int(patch.Blocks), []*diskWithOpenStore{d}, func(to *diskWithOpenStore) error {
 		liveBefore, err := to.Live(ctx, id)
 		if err == nil {
 			err = to.mend(ctx, patch)

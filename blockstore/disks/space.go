@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/disk"
 	"dfs/net/fault"
 )
 
@@ -197,6 +198,9 @@ type DiskInfo struct {
 	Hangs   bool   // it does not answer, but is still in use
 	Shares  string // the path of an earlier disk on the same file system, or ""
 
+	Kind disk.Kind // "" if it is out of use
+	SSD  bool      // it counts as an SSD, by its kind or by the setting
+
 	Rebuilds bool // it is out of use until its index is rebuilt; Problem has the progress
 	Copied   bool // it is out of use until a person adds the copy that is in its place
 
@@ -236,6 +240,8 @@ func (s *Store) Disks() []DiskInfo {
 			info.Problem = rootCauseText(d.Failed())
 		default:
 			space := d.space()
+			info.Kind = d.kind
+			info.SSD = d.countsAsSSD
 			info.Stored = space.liveBytes
 			info.Capacity = space.capacity
 			info.Shares = fileSystems[d.fileSystem]

@@ -130,12 +130,18 @@ func (s *Store) AnyDiskHangs() bool {
 	return slices.ContainsFunc(s.layout.Load().usable, (*diskWithOpenStore).isHanging)
 }
 
+// hangDetectorOf returns the detector of a disk. A nil disk is the first one, which may have none.
+func (s *Store) hangDetectorOf(d *diskWithOpenStore) *disk.HangDetectingDir {
+	if d != nil && d.hangDetector != nil {
+		return d.hangDetector
+	}
+	detector, _ := s.opts.First.Disk.(*disk.HangDetectingDir)
+	return detector
+}
+
 // followProgress reports the progress of a disk to ctx, until stop is called. A nil disk is the first one.
 func (s *Store) followProgress(ctx context.Context, d *diskWithOpenStore) (stop func()) {
-	w, _ := s.opts.First.Disk.(*disk.HangDetectingDir)
-	if d != nil && d.hangDetector != nil {
-		w = d.hangDetector
-	}
+	w := s.hangDetectorOf(d)
 	if w == nil {
 		return func() {}
 	}

@@ -57,7 +57,13 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, put putFun
 			newExtents = append(newExtents, extent)
 		}
 	}
-	return s.putNewExtents(ctx, newExtents, put)
+
+	for _, group := range s.groupBySize(newExtents) {
+		if err := s.putNewExtents(ctx, group, put); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // putOnHolder puts an extent on the disk that has it already, and reports whether there is one.
@@ -113,10 +119,14 @@ func (s *Store) putNewExtents(ctx context.Context, extents []blockstore.Extent, 
 		return err
 	}
 
-	_, err := s.placeExtent(extents[0].ID, nil, store)
+	blocks := 0
+	for _, extent := range extents {
+		blocks = max(blocks, len(extent.Sums))
+	}
+	_, err := s.placeExtent(extents[0].ID, blocks, nil, store)
 	// Only a stalled disk is left, which may be waking up.
 	if waitForStalled = err != nil && skippedStalled; waitForStalled {
-		_, err = s.placeExtent(extents[0].ID, nil, store)
+		_, err = s.placeExtent(extents[0].ID, blocks, nil, store)
 	}
 
 	if !errors.Is(err, fault.NoSpace) || len(extents) == 1 {
@@ -218,14 +228,14 @@ func (s *Store) writeToDisk(d *diskWithOpenStore, fn func() error) error {
 	return err
 }
 
-// placeExtent calls store with one disk after the other, until one takes an extent, and returns that disk. It does not
-// try the disks in avoid.
+// placeExtent calls store with one disk after the other, until one takes an extent of so many blocks, and returns that
+// disk. It does not try the disks in avoid.
 func (s *Store) placeExtent(
-	id blockstore.ID, avoid []*diskWithOpenStore, store func(*diskWithOpenStore) error,
+	id blockstore.ID, blocks int, avoid []*diskWithOpenStore, store func(*diskWithOpenStore) error,
 ) (*diskWithOpenStore, error) {
 	var fullErr, otherErr error
 	for {
-		d := s.chooseDisk(id, avoid)
+		d := s.chooseDisk(id, blocks, avoid)
 		if d == nil {
 			break
 		}
@@ -253,16 +263,25 @@ func (s *Store) placeExtent(
 }
 
 // chooseDisk returns the disk for a new extent, or nil. A disk's chance is proportional to its room, so that all become
-// full at the same time. The extent's ID is the random number. Disks whose writes hang come last.
-func (s *Store) chooseDisk(id blockstore.ID, avoid []*diskWithOpenStore) *diskWithOpenStore {
+// full at the same time. The extent's ID is the random number. Disks whose writes hang come last. A small extent
+// tries the preferred disks first.
+func (s *Store) chooseDisk(id blockstore.ID, blocks int, avoid []*diskWithOpenStore) *diskWithOpenStore {
 	var candidates []*diskWithOpenStore
 	var cumulativeWeights []float64 // sum of the weights
 	total := 0.0
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	for _, d := range s.layout.Load().usable {
-		if d.Removal != nil || slices.Contains(avoid, d) {
+	isAvoided := func(d *diskWithOpenStore) bool { return slices.Contains(avoid, d) }
+	choice := s.layout.Load().usable
+	if isSmall(blocks) {
+		if preferred := slices.DeleteFunc(s.preferredDisksLocked(), isAvoided); len(preferred) > 0 {
+			choice = preferred
+		}
+	}
+
+	for _, d := range choice {
+		if d.Removal != nil || isAvoided(d) {
 			continue
 		}
 
@@ -301,7 +320,8 @@ func (s *Store) Mend(ctx context.Context, patch blockstore.RepairPatch) error {
 		}
 	}
 	if len(holders) == 0 {
-		_, err = s.placeExtent(patch.ID, nil, func(d *diskWithOpenStore) error { return d.mend(ctx, patch) })
+		mend := func(d *diskWithOpenStore) error { return d.mend(ctx, patch) }
+		_, err = s.placeExtent(patch.ID, int(patch.Blocks), nil, mend)
 	}
 	return err
 }

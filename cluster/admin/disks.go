@@ -48,6 +48,10 @@ type Disk struct {
 	Problem string `json:"problem,omitempty"` // for people: why it is out of use, or its removal does not go on
 	Shares  string `json:"shares,omitempty"`  // another disk of the peer on the same file system
 
+	// nvme, ssd, hdd, usb, card, virtual, mixed or unknown; "" while it is out of use, and from a peer of 0.8.0 or older
+	Kind string `json:"kind,omitempty"`
+	SSD  bool   `json:"ssd,omitempty"` // it counts as an SSD, by its kind or by the setting ssd
+
 	StoredBytes   int64 `json:"stored_bytes"` // this and the capacity are 0 while it is missing or has failed
 	CapacityBytes int64 `json:"capacity_bytes"`
 	LimitBytes    int64 `json:"limit_bytes"`           // the size that it was given; 0: what is free

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
@@ -42,11 +43,11 @@ func (x *app) diskListCmd() *cobra.Command {
 }
 
 func printDisks(w io.Writer, doc admin.Disks, now time.Time) {
-	fmt.Fprintln(w, "PEER\tDISK\tID\tSTATE\tSTORED\tCAPACITY")
+	fmt.Fprintln(w, "PEER\tDISK\tID\tSTATE\tSTORED\tCAPACITY\tKIND")
 	var notes []string
 	for _, p := range doc.Peers {
 		if p.Unknown != "" {
-			fmt.Fprintf(w, "%s\t-\t-\tunknown\t-\t-\n", p.Name)
+			fmt.Fprintf(w, "%s\t-\t-\tunknown\t-\t-\t-\n", p.Name)
 			notes = append(notes, p.Name+": "+p.Unknown)
 		}
 		for _, d := range p.Disks {
@@ -56,7 +57,8 @@ func printDisks(w io.Writer, doc admin.Disks, now time.Time) {
 				stored = "-"
 				capacity = "-"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%.7s\t%s\t%s\t%s\n", p.Name, d.Path, d.ID, d.State, stored, capacity)
+			fmt.Fprintf(w, "%s\t%s\t%.7s\t%s\t%s\t%s\t%s\n", p.Name, d.Path, d.ID, d.State, stored, capacity,
+				formatDiskKind(d))
 			if note := diskNote(d, now); note != "" {
 				notes = append(notes, p.Name+": "+note)
 			}
@@ -66,6 +68,19 @@ func printDisks(w io.Writer, doc admin.Disks, now time.Time) {
 	if len(notes) > 0 {
 		fmt.Fprintf(w, "\n%s\n", strings.Join(notes, "\n"))
 	}
+}
+
+// formatDiskKind returns the kind of a disk, and says if the setting ssd overrides it.
+func formatDiskKind(d admin.Disk) string {
+	switch {
+	case d.Kind == "":
+		return "-"
+	case d.SSD == disk.Kind(d.Kind).IsSSD():
+		return d.Kind
+	case d.SSD:
+		return d.Kind + " (as ssd)"
+	}
+	return d.Kind + " (not preferred)"
 }
 
 // diskNote returns what people should know about a disk besides its figures, or "".

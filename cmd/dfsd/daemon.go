@@ -106,6 +106,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		CopyLater:     cfg.CopyLater,
 		Vote:          cfg.Vote,
 		Disks:         peerdir.DiskSettings(cfg.Config),
+		SSD:           cfg.SSDSetting(),
 		Cache:         cfg.Cache,
 		Zone:          cfg.Zone,
 		Copies:        cfg.Copies,

@@ -85,6 +85,7 @@ func runWith(m *testing.M, programs string) int {
 	bin = programs
 	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + forksMax)
 	os.Setenv("DFS_NO_BEACON", "true") // tests announce nothing on the machine's own networks
+	os.Setenv("DFS_SSD", "off")        // and place data alike on every machine
 	testenv.DefaultSignals()
 	return m.Run()
 }

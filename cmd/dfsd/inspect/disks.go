@@ -47,7 +47,7 @@ func DescribeDisk(info disks.DiskInfo) admin.Disk {
 	return admin.Disk{ID: info.ID, Path: info.Path, Data: info.First, State: string(info.State), Problem: info.Problem,
 		Shares: info.Shares, StoredBytes: info.Stored, CapacityBytes: info.Capacity, LimitBytes: info.Limit,
 		MovedBytes: info.Removed, Since: info.Since.UTC(), RepairAt: info.RepairAt.UTC(), Rebuilding: info.Rebuilds,
-		Copied: info.Copied}
+		Copied: info.Copied, Kind: string(info.Kind), SSD: info.SSD}
 }
 
 func (csr *ClusterStatusReporter) localDisks() (list []admin.Disk) {
@@ -110,7 +110,7 @@ func (csr *ClusterStatusReporter) queryPeerDisks(ctx context.Context, p cluster.
 
 	// The texts come from another machine, and end up on a terminal.
 	for _, d := range list {
-		for _, text := range []*string{&d.ID, &d.Path, &d.State, &d.Problem, &d.Shares} {
+		for _, text := range []*string{&d.ID, &d.Path, &d.State, &d.Problem, &d.Shares, &d.Kind} {
 			*text = admin.Printable(*text)
 		}
 		if v := d.Verification; v != nil {

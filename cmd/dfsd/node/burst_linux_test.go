@@ -144,6 +144,7 @@ func TestWakingDiskIsNoFault(t *testing.T) {
 		b := up(t, filepath.Join(dir, "b"), a.token(), func(c *Config) {
 			c.Capacity = 1
 			c.Disks = []disks.DiskSpec{{Path: further.Root(), Limit: 16 << 20}}
+			c.SSD.Off = true // the data directory may be on one
 			c.Machine.Disks = further
 		})
 		a.write("early", content(4))

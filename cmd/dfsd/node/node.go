@@ -80,7 +80,8 @@ type Config struct {
 	CopyLater  int64            // get replicas later, at this rate in bytes a second; 0: at once
 	Vote       cluster.Vote     // see package voters
 	Disks      []disks.DiskSpec // further disks to add
-	Cache      int64            // limit of the cache for other peers' blocks; 0: there is none
+	SSD        disks.SSDSetting
+	Cache      int64 // limit of the cache for other peers' blocks; 0: there is none
 	Zone       string
 	Copies     int                 // copies in the root's layout of a new cluster; 0: auto
 	Trash      meta.TrashRetention // how long a new cluster keeps removed files; 0: it has no trash

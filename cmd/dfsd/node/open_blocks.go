@@ -53,6 +53,7 @@ func (n *Node) reachesDirectly(id cluster.PeerID) bool {
 func (n *Node) diskOptions(ctx context.Context) disks.Options {
 	opts := datadir.DiskOptions(n.data.Path, n.cfg.Mount)
 	opts.Grace = cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished)
+	opts.SSD = n.cfg.SSD
 	opts.Tell = func(text, path string) { n.events.Add("disk", text, "disk", path) }
 	opts.BeforeAdd = func() error { return n.data.Identity().MarkNewer(n.id) }
 

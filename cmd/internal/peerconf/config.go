@@ -53,6 +53,7 @@ type Config struct {
 	CopyLater   int64               // bytes a second at which this peer gets its copies later; 0: at once
 	Vote        cluster.Vote        // whether this peer votes
 	Disks       string              // further disks, one DIR:BYTES a line; see DiskList
+	SSD         string              // "", "off", or directories with commas between them; see SSDSetting
 	Cache       int64               // bytes of other peers' data that are kept here; 0: none
 	Zone        string              // "" is a zone like any other
 	Copies      int                 // of the root's layout; 0 is auto. Only the peer that creates the cluster is asked
@@ -123,6 +124,8 @@ var settings = []settingDef{
 		usage: "bytes this peer offers, such as 200G (default, or 0: what is free; for none use --no-store)",
 		set:   setCapacity},
 	{name: "disk", usage: "DIR or DIR:SIZE on a further disk that stores data; may be repeated", set: setDisks},
+	{name: "ssd", isList: true, syntax: human.TextOrOff, set: setSSD,
+		usage: "disks that get small files first, like NVMe and SATA SSDs: their directories, with commas; off: none"},
 	{name: "no-store", isSwitch: true, usage: "hold no copies, so that this machine may come and go, like a laptop",
 		set: boolSetter(func(c *Config) *bool { return &c.NoStore })},
 	{name: "cache", defaultText: "0", syntax: human.Size.OrOff("off"), zeroMeaning: "off",

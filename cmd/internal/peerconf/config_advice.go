@@ -114,6 +114,7 @@ func (c *Config) Warnings(createsCluster bool) (warnings []string) {
 
 	warnings = append(warnings, c.taskGroupWarnings()...)
 	warnings = append(warnings, c.taskPathWarnings()...)
+	warnings = append(warnings, c.ssdWarnings()...)
 	for _, s := range []struct{ name, text string }{
 		{"advertise", c.Advertise}, {"tracker", c.Trackers}, {"zone", c.Zone},
 	} {

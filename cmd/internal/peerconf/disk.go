@@ -1,6 +1,7 @@
 package peerconf
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"dfs/blockstore/disks"
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
@@ -136,4 +138,24 @@ func (c *Config) DiskList() (list []admin.DiskAsk) {
 		}
 	}
 	return list
+}
+
+// furtherDiskPaths returns the directories of the further disks that the peer has, and of those in its settings.
+func (c *Config) furtherDiskPaths() (paths []string, err error) {
+	var added struct{ Disks []disks.DiskSpec } // disks.ListOffline would wake them
+	text, err := os.ReadFile(filepath.Join(c.Data, disks.ListFile))
+	if err == nil {
+		err = json.Unmarshal(text, &added)
+	}
+	if err != nil && !isMissing(err) {
+		return nil, fault.Wrap(disks.ListFile, err)
+	}
+
+	for _, d := range added.Disks {
+		paths = append(paths, d.Path)
+	}
+	for _, d := range c.DiskList() {
+		paths = append(paths, d.Path)
+	}
+	return paths, nil
 }

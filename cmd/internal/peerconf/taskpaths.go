@@ -2,7 +2,6 @@ package peerconf
 
 import (
 	"cmp"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -119,19 +118,12 @@ func (c *Config) protectedPaths() (paths []string, err error) {
 		}
 	}
 
-	var added struct{ Disks []disks.DiskSpec } // disks.ListOffline would wake them
-	text, err := os.ReadFile(filepath.Join(c.Data, disks.ListFile))
-	if err == nil {
-		err = json.Unmarshal(text, &added)
+	furtherDisks, err := c.furtherDiskPaths()
+	if err != nil {
+		return nil, err
 	}
-	if err != nil && !isMissing(err) {
-		return nil, fault.Wrap(disks.ListFile, err)
-	}
-	for _, d := range added.Disks {
-		candidates = append(candidates, filepath.Join(d.Path, disks.Folder))
-	}
-	for _, d := range c.DiskList() {
-		candidates = append(candidates, filepath.Join(d.Path, disks.Folder))
+	for _, path := range furtherDisks {
+		candidates = append(candidates, filepath.Join(path, disks.Folder))
 	}
 
 	for _, path := range candidates {

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"os/exec"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"dfs/integration/harness"
@@ -8,7 +11,8 @@ import (
 
 var folderRows = []benchmark{
 	{"old-hdd", "a laptop fills an old and a new folder on hard disks", nil, foldersOn(harness.HardDisk)},
-	{"old-mixed", "the same with the data directories on SSDs, and all files on hard disks", nil, foldersOnBoth},
+	{"old-mixed", "the same with the data directories on SSDs, and all files on hard disks", nil, foldersOnBoth("1M")},
+	{"old-room", "the same with room for files on the SSDs", nil, foldersOnBoth("2G")},
 	{"old-ssd", "the same on SSDs alone", nil, foldersOn(harness.SSD)},
 }
 
@@ -19,15 +23,24 @@ func foldersOn(model harness.DiskModel) func(*trial) {
 	}
 }
 
-func foldersOnBoth(t *trial) {
-	server, desktop := t.withDisk(harness.SSD), t.withDisk(harness.SSD)
-	var disks []*harness.ModelDisk
-	for _, m := range []*machine{server, desktop} {
-		further := t.withDisk(harness.HardDisk).disk
-		m.flags = []string{"--capacity", "1M", "--disk", further.Dir}
-		disks = append(disks, further, m.disk)
+// foldersOnBoth gives each server an SSD with a capacity, and a hard disk of 32 GiB.
+func foldersOnBoth(capacity string) func(*trial) {
+	return func(t *trial) {
+		help, err := exec.Command(filepath.Join(t.programs(), "dfsd"), "up", "--help").CombinedOutput()
+		t.check(err)
+
+		server, desktop := t.withDisk(harness.SSD), t.withDisk(harness.SSD)
+		var disks []*harness.ModelDisk
+		for _, m := range []*machine{server, desktop} {
+			further := t.withDisk(harness.HardDisk).disk
+			m.flags = []string{"--capacity", capacity, "--disk", further.Dir}
+			if strings.Contains(string(help), "--ssd") { // a modelled disk is a loop device
+				m.flags = append(m.flags, "--ssd", m.disk.Dir)
+			}
+			disks = append(disks, further, m.disk)
+		}
+		fillFolders(t, server, desktop, disks...)
 	}
-	fillFolders(t, server, desktop, disks...)
 }
 
 // fillFolders lets a laptop write small files into a folder that another machine has made, and into its own new one.

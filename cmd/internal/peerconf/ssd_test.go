@@ -1,0 +1,37 @@
+package peerconf
+
+import (
+	"errors"
+	"path/filepath"
+	"reflect"
+	"testing"
+
+	"dfs/blockstore/disks"
+	"dfs/net/fault"
+)
+
+func TestSSDSetting(t *testing.T) {
+	data := place(t)
+	further := filepath.Join(filepath.Dir(data), "b")
+	for _, c := range []struct {
+		args     []string
+		want     disks.SSDSetting
+		warnings int
+	}{
+		{nil, disks.SSDSetting{}, 0},
+		{[]string{"--ssd", "auto"}, disks.SSDSetting{}, 0},
+		{[]string{"--ssd", "Off"}, disks.SSDSetting{Off: true}, 0},
+		{[]string{"--ssd", "~/b/, " + data, "--disk", further}, disks.SSDSetting{Dirs: []string{further, data}}, 0},
+		{[]string{"--ssd", further, "--ssd", data}, disks.SSDSetting{Dirs: []string{further, data}}, 1},
+	} {
+		cfg, _, err := Resolve(data, flags(t, c.args...), env())
+		if err != nil || !reflect.DeepEqual(cfg.SSDSetting(), c.want) || len(cfg.Warnings(false)) != c.warnings {
+			t.Errorf("%q: %+v, %q, %v", c.args, cfg.SSDSetting(), cfg.Warnings(false), err)
+		}
+	}
+	for _, text := range []string{"b", "yes", data + ",", data + "\x1b"} {
+		if _, _, err := Resolve(data, flags(t, "--ssd", text), env()); !errors.Is(err, fault.Invalid) {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
