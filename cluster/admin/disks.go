@@ -48,7 +48,7 @@ type Disk struct {
 	Problem string `json:"problem,omitempty"` // for people: why it is out of use, or its removal does not go on
 	Shares  string `json:"shares,omitempty"`  // another disk of the peer on the same file system
 
-	// nvme, ssd, hdd, usb, card, virtual, mixed or unknown; "" while it is out of use, and from a peer of 0.8.0 or older
+	// nvme, ssd, hdd, usb, card, virtual, mixed or unknown; "" while it is out of use, or if its peer is too old
 	Kind string `json:"kind,omitempty"`
 	SSD  bool   `json:"ssd,omitempty"` // it counts as an SSD, by its kind or by the setting ssd
 
