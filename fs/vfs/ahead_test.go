@@ -221,6 +221,28 @@ func testInterleavedTracks(t *testing.T) {
 	}
 }
 
+// A step that was pushed to the kernel leaves the cache. The second track must not fetch it again.
+func TestInterleavedTracksShareTheirSteps(t *testing.T) {
+	const turn, lead = 128 << 10, 2 << 20
+	var sequences readSequences
+	l := newLab(t, 4, 64<<20)
+	for off := int64(0); off+lead < l.size(); off += 2 * turn {
+		for _, at := range []int64{off + lead + turn, off} {
+			sequence, _ := sequences.noteRead(at, turn)
+			for _, e := range l.m {
+				if !sequence.requestAhead(l.f.readAhead, 7, e, false, nil) {
+					break
+				}
+			}
+			l.total()
+			l.f.readAhead.dropAll()
+		}
+	}
+	if sent := l.total(); sent > l.size()+lead {
+		t.Errorf("%d bytes travelled for %d", sent, l.size())
+	}
+}
+
 // The kernel's requests overtake each other. One that meets the end of an earlier part is no return to that part.
 func TestBackwardWalkContinuesNoEarlierPart(t *testing.T) {
 	const unit = 128 << 10

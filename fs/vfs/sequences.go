@@ -34,8 +34,10 @@ func (r *readSequences) noteRead(off int64, n int) (*readSequence, int64) {
 	s := r.recent[i]
 	if i > 0 {
 		// A program that walks backwards never returns to a part, so these are streams that alternate.
-		for _, other := range r.recent[:i+1] {
+		s.resume()
+		for _, other := range r.recent[:i] {
 			other.resume()
+			s.skipRequested(other.requestedAround(off))
 		}
 		copy(r.recent[1:], r.recent[:i])
 		r.recent[0] = s
@@ -124,6 +126,24 @@ func (s *readSequence) resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.resumeAfter = 0
+}
+
+// requestedAround returns the end of what s has read ahead, if off lies in that range and near its reader, or else 0.
+func (s *readSequence) requestedAround(off int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if off < max(s.start, s.nextOffset-backwardSpanMax) || off >= s.requestedEnd {
+		return 0
+	}
+	return s.requestedEnd
+}
+
+// skipRequested leaves the bytes before end to the sequence of an interleaved track. Its steps may have left the cache
+// already, because they were pushed to the kernel.
+func (s *readSequence) skipRequested(end int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.requestedEnd = max(s.requestedEnd, end)
 }
 
 // hasWalkedInto reports whether s is a part of a backward walk, and has reached the part that was read before it.
