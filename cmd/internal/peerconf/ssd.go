@@ -47,7 +47,7 @@ func (c *Config) SSDSetting() disks.SSDSetting {
 // ssdWarnings names the directories of the setting that have no disk of this peer.
 func (c *Config) ssdWarnings() (warnings []string) {
 	for _, dir := range c.SSDSetting().Dirs {
-		paths, _ := c.furtherDiskPaths() // the start reports a damaged list
+		paths, _ := c.furtherDiskPaths()                       // the start reports a damaged list
 		paths = append(paths, c.Data, NearestExisting(c.Data)) // a new peer has no data directory yet
 		if !slices.ContainsFunc(paths, disks.SSDSetting{Dirs: []string{dir}}.Covers) {
 			warnings = append(warnings, "--ssd: "+dir+" has no disk of this peer; name a directory that "+
