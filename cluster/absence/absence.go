@@ -73,6 +73,10 @@ func (t *Tracker) Check(now time.Time, members []PeerReachability, grace GraceTi
 	silent := map[cluster.PeerID]time.Time{}
 	for _, p := range members {
 		if p.There {
+			// The member ends its absence only once it serves. If it vanishes before that, the cause is another one.
+			if _, wasSilent := t.silentSince[p.ID]; wasSilent && p.Known.Reason != state.NoReason {
+				facts = append(facts, ReasonFact(p.ID, state.NoReason))
+			}
 			continue
 		}
 

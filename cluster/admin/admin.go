@@ -167,10 +167,35 @@ type PeerStatus struct {
 
 	Far *FarStatus `json:"copy_later,omitempty"` // absent if it gets its copies at once
 
+	AwayReason string `json:"away_reason,omitempty"` // what it said when it went away, such as AwayStopped; "": nothing
+
 	AwaySince        *time.Time `json:"away_since,omitempty"`
 	RepairAt         *time.Time `json:"repair_at,omitempty"`   // when its data is copied to others, if it stays away
 	RepairDone       bool       `json:"repair_done,omitempty"` // its copies no longer count, and none is missing
 	MaintenanceUntil *time.Time `json:"maintenance_until,omitempty"`
+}
+
+// Values of PeerStatus.AwayReason.
+const (
+	AwayStopped     = "stopped"
+	AwayAsleep      = "asleep"
+	AwayDiskFailed  = "disk_failed"
+	AwayDataMissing = "data_missing"
+)
+
+// AwayText returns AwayReason for people, or "".
+func (p PeerStatus) AwayText() string {
+	switch p.AwayReason {
+	case AwayStopped:
+		return "it was stopped"
+	case AwayAsleep:
+		return "it went to sleep"
+	case AwayDiskFailed:
+		return "its data disk has failed"
+	case AwayDataMissing:
+		return "its data directory was removed or replaced"
+	}
+	return ""
 }
 
 // FarStatus describes a member with --copy-later. RepairStatus leaves its copies out.

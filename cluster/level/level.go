@@ -188,6 +188,7 @@ const (
 	//     while it has dependents to cancel.
 	//   - Old attempts outlast their session: plane.ExtendAttempts.
 	//   - The state counts each owner's share of the queue, and keeps the last tenth for owners with few tasks.
+	//   - An absence has a reason: state.SetReason, and member.KindFailure.
 	WayBack uint32 = 24
 
 	Newest = WayBack // the highest level that this program understands

@@ -20,6 +20,7 @@ import (
 	"dfs/cluster/suspend"
 	"dfs/net/clock"
 	"dfs/net/cluster"
+	"dfs/net/peer"
 )
 
 const AbsenceTimeout = 5 * time.Second // limit for what one check has to log
@@ -33,6 +34,7 @@ type AbsenceTracker struct {
 	Roster  *roster.Roster
 	Levels  level.FormatLevelSource
 	Group   *raft.Group
+	Net     *peer.Net
 	Grace   absence.GraceTimes
 	Started *atomic.Bool // set when this peer serves
 	Leading *atomic.Bool
@@ -45,6 +47,7 @@ type AbsenceTracker struct {
 	Ending      sync.WaitGroup // waits for Leave
 	asleepUntil atomic.Int64   // by clock.Boot: until then this peer does not note that it is back
 	leftIndex   atomic.Uint64  // see voters.LeaderView.Left
+	notices     absence.Notices
 }
 
 var _ suspend.SleepWakeListener = (*AbsenceTracker)(nil)
@@ -54,7 +57,7 @@ func (a *AbsenceTracker) Sleep(ctx context.Context) {
 	a.asleepUntil.Store(int64(clock.Boot() + suspend.SleepTimeout))
 	ctx, cancel := context.WithTimeout(ctx, AbsenceTimeout)
 	defer cancel()
-	a.announceDeparture(ctx)
+	a.announceDeparture(ctx, state.Asleep)
 }
 
 // Wake implements suspend.SleepWakeListener.
@@ -94,7 +97,12 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 			clock.Boot() > time.Duration(a.asleepUntil.Load()) {
 			facts = append(facts, absence.AbsenceFact(a.Self, time.Time{}, false))
 		}
+		var reasons []state.ClusterFactOp
+		if !a.notices.IsEmpty() {
+			reasons = a.notices.Check(clock.Boot(), a.otherMembers(absences), !a.Group.Status().Leader.IsZero())
+		}
 		if a.Leading.Load() {
+			facts = append(facts, reasons...)
 			facts = append(facts, tracker.Check(time.Now(), a.otherMembers(absences), a.Grace)...)
 			for _, n := range detector.detectChanges(a.Roster.View().Peers, absences) {
 				a.Events.Add(n.kind, n.text)
@@ -164,15 +172,18 @@ func (a *AbsenceTracker) Leave() {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		defer cancel()
-		a.announceDeparture(ctx)
+		a.announceDeparture(ctx, state.Stopped)
 	})
 }
 
-func (a *AbsenceTracker) recordPlannedAbsence(ctx context.Context) (ok bool) {
+func (a *AbsenceTracker) recordPlannedAbsence(ctx context.Context, reason state.AwayReason) (ok bool) {
 	if a.Levels.Level() < level.Absences {
 		return false
 	}
-	f := absence.AbsenceFact(a.Self, time.Now(), true)
+	if a.Levels.Level() < level.WayBack {
+		reason = state.NoReason
+	}
+	f := absence.DepartureFact(a.Self, time.Now(), reason)
 	if _, err := a.State.Propose(ctx, f); err != nil {
 		a.Log.Info("cannot tell the others that this peer was stopped", "err", err)
 		return false
@@ -197,6 +208,7 @@ func (a *AbsenceTracker) Describe(peers []admin.PeerStatus) {
 	if err != nil {
 		return
 	}
+	view := a.Roster.View()
 	for i := range peers {
 		id, err := cluster.ParsePeerID(peers[i].ID)
 		if err != nil {
@@ -204,6 +216,7 @@ func (a *AbsenceTracker) Describe(peers []admin.PeerStatus) {
 		}
 
 		downtime := absences[id]
+		peers[i].AwayReason = a.awayReason(view.Find(id), downtime)
 		if m, _ := a.Roster.Member(id); m.Awaited() && id != a.Self &&
 			(downtime.Since != 0 || m.State == cluster.Dead) {
 			peers[i].RepairProblem = a.RepairProblem(id)

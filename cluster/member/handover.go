@@ -21,14 +21,14 @@ const (
 
 // announceDeparture records that this peer stops or sleeps. In a cluster with a spare, it then waits until another
 // member has the only vote, unless none can take it. The leaders move the vote, in setVoters.
-func (a *AbsenceTracker) announceDeparture(ctx context.Context) {
-	if !a.recordPlannedAbsence(ctx) || !a.mayMoveVote() {
+func (a *AbsenceTracker) announceDeparture(ctx context.Context, reason state.AwayReason) {
+	if !a.recordPlannedAbsence(ctx, reason) || !a.mayMoveVote() {
 		return
 	}
 
 	// The leader may have decided to give this peer a vote while the first record was on its way. That change precedes
 	// a second record in the log.
-	if !a.recordPlannedAbsence(ctx) {
+	if !a.recordPlannedAbsence(ctx, reason) {
 		return
 	}
 

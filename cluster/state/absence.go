@@ -12,12 +12,26 @@ type MemberDowntime struct {
 	Since   int64 // when it went away; 0: it is there
 	Planned bool  // it said that it was going: it was stopped or suspended
 	Until   int64 // end of its maintenance, before which its copies are not made elsewhere; 0: none
+
+	Reason AwayReason // since level.WayBack
 }
+
+// AwayReason is what a member itself has said when it went away. The numbers are part of the format.
+type AwayReason uint32
+
+const (
+	NoReason AwayReason = iota // it has said nothing, or has been heard since
+	Stopped
+	Asleep
+	DiskFailed  // the disk of its data directory
+	DataMissing // its data directory was removed or replaced
+)
 
 // Bits of SetMemberDowntime.Mask.
 const (
-	SetAway  = 1 << iota // Since and Planned
-	SetUntil             // Until
+	SetAway   = 1 << iota // Since and Planned; it clears Reason
+	SetUntil              // Until
+	SetReason             // Reason, if the member is away
 )
 
 // SetMemberDowntime changes the MemberDowntime of a member. fault.NotExist: there is no such member.
@@ -27,11 +41,20 @@ type SetMemberDowntime struct {
 }
 
 func (SetMemberDowntime) factNumber() byte { return 10 }
-func (SetMemberDowntime) level() uint32    { return level.Absences }
+
+func (s SetMemberDowntime) level() uint32 {
+	if s.Mask&SetReason != 0 {
+		return level.WayBack
+	}
+	return level.Absences
+}
 
 func (s *SetMemberDowntime) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &s.Mask)
 	s.MemberDowntime.fields(f)
+	if s.Mask&SetReason != 0 {
+		wire.Uint32s(f, &s.Reason)
+	}
 }
 
 func (d *MemberDowntime) fields(f *wire.FieldCodec) {
@@ -49,8 +72,11 @@ type storedMemberDowntime struct {
 
 func (d *storedMemberDowntime) fields(f *wire.FieldCodec) {
 	d.MemberDowntime.fields(f)
-	if f.More(d.Index != 0) {
+	if f.More(d.Index != 0 || d.Reason != NoReason) {
 		wire.Uints(f, &d.Index)
+	}
+	if f.More(d.Reason != NoReason) {
+		wire.Uint32s(f, &d.Reason)
 	}
 }
 
@@ -85,6 +111,10 @@ func (a *clusterOpApplier) setMemberDowntime(fact SetMemberDowntime) error {
 		}
 		next.Since = fact.Since
 		next.Planned = fact.Planned
+		next.Reason = NoReason
+	}
+	if fact.Mask&SetReason != 0 && next.Since != 0 {
+		next.Reason = fact.Reason
 	}
 	if fact.Mask&SetUntil != 0 {
 		next.Until = fact.Until

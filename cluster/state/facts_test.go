@@ -32,6 +32,7 @@ func every() []ClusterFactOp {
 		AddNotice{ClusterEventNotice{Time: 5, Peer: cluster.PeerID{4}, Kind: "disk", Text: "full"}},
 		SetMemberDowntime{Mask: SetAway | SetUntil, MemberDowntime: MemberDowntime{Peer: cluster.PeerID{4}, Since: 7,
 			Planned: true, Until: 9}},
+		SetMemberDowntime{Mask: SetReason, MemberDowntime: MemberDowntime{Peer: cluster.PeerID{4}, Reason: Asleep}},
 		SetRebalanceStatus{Mask: SetWanted | SetRun,
 			BalanceStatus: BalanceStatus{Held: true, Wanted: true, Began: 1, Ended: 2,
 				Moved: 3, Left: 4, Rest: 5, Note: "x"}},

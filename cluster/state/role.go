@@ -112,7 +112,7 @@ func (a *clusterOpApplier) checkRole(f ClusterFactOp) error {
 			allowed = f.State == cluster.Lost || (mayReturn && f.State == cluster.Alive)
 		}
 	case SetMemberDowntime:
-		allowed = f.Peer == a.proposal.Peer && f.Mask == SetAway
+		allowed = f.Peer == a.proposal.Peer && (f.Mask&^SetReason == SetAway || f.Mask == SetReason)
 	case SetNoOpenWritersFlag:
 		allowed = true
 	case RecordAcceptedDataLoss: // it may give up a disk of its own

@@ -296,9 +296,12 @@ func formatLink(p admin.PeerStatus) string {
 	return orDash(p.Link)
 }
 
-// printAbsence tells whether and when the copies of a member that is away are made elsewhere.
+// printAbsence tells why a member is away, and whether and when its copies are made elsewhere.
 func printAbsence(w io.Writer, p admin.PeerStatus, now time.Time) {
 	timeFromNow := func(t *time.Time) time.Duration { return t.Sub(now).Abs().Round(time.Second) }
+	if why := p.AwayText(); why != "" {
+		fmt.Fprintf(w, "%s is away because %s\n", p.Name, why)
+	}
 	switch {
 	case p.AwaySince != nil && p.RepairProblem != "":
 		fmt.Fprintf(w, "%s has been away for %s; %s\n", p.Name, timeFromNow(p.AwaySince), p.RepairProblem)

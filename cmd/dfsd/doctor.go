@@ -118,6 +118,11 @@ func diagnose(c *cobra.Command) ([]doctorCheckResult, error) {
 		return examineService(c.Context(), dataDir), nil
 	}
 
+	// The settings cannot be read from a failed disk, and all other findings would only follow from it.
+	if err := peerconf.CheckDisk(dataDir); err != nil {
+		return []doctorCheckResult{failedCheck("data", fault.NextStep(err), "%v", fault.WithoutAdvice(err))}, nil
+	}
+
 	cfg, _, err := peerconf.Resolve(dataDir, c.Flags(), os.LookupEnv)
 	if err != nil {
 		return nil, err

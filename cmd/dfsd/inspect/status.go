@@ -444,14 +444,14 @@ func overallHealth(v cluster.View, s admin.Status, epochProblems map[cluster.Pee
 		switch st := roster.StateOf(p); st {
 		case cluster.Alive, cluster.Draining:
 			if p.Seen == cluster.Dead {
-				problems = append(problems, p.Name+" is away")
+				problems = append(problems, p.Name+" is away"+awayClause(s, p.ID))
 			} else if p.Trouble != "" {
 				problems = append(problems, p.Name+": "+p.Trouble)
 			}
 		case cluster.Lost: // it is removed once nothing depends on it
 			problems = append(problems, p.Name+" is leaving")
 		default:
-			problems = append(problems, p.Name+" is "+admin.StateText(st.String()))
+			problems = append(problems, p.Name+" is "+admin.StateText(st.String())+awayClause(s, p.ID))
 		}
 	}
 
@@ -488,6 +488,16 @@ func overallHealth(v cluster.View, s admin.Status, epochProblems map[cluster.Pee
 		return admin.Degraded, why
 	}
 	return admin.Healthy, ""
+}
+
+// awayClause says in parentheses why a peer is away, or returns "".
+func awayClause(s admin.Status, id cluster.PeerID) string {
+	for _, p := range s.Peers {
+		if p.ID == id.String() && p.AwayText() != "" {
+			return " (" + p.AwayText() + ")"
+		}
+	}
+	return ""
 }
 
 func privateKeyText(s cluster.Secrecy) string {

@@ -133,6 +133,7 @@ func (n *Node) servePeerRequests() {
 	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Guarded(roles.RequireAdmin, n.upkeep.ServePull))
 	n.net.Serve(member.KindSendChanges, member.KindSendChanges,
 		roster.Guarded(roles.RequireAdmin, n.Membership.ServeSendChanges))
+	n.net.Serve(member.KindFailure, member.KindFailure, n.absences.ServeFailure)
 	n.net.Serve(inspect.KindDisks, inspect.KindDisks, n.ServeDisks)
 	n.net.Serve(inspect.KindClock, inspect.KindClock, n.Clocks.ServeClock)
 	n.net.Serve(inspect.KindLogins, inspect.KindLogins, n.ServeLogins)

@@ -37,7 +37,7 @@ func (n *Node) openMembers(knownMembers []cluster.Member) (err error) {
 			Planned:  cmp.Or(n.cfg.Grace.Planned, absence.Default.Planned),
 		},
 		Started: &n.started, Leading: &n.leading, Events: n.events, RepairProblem: dataDeps.RepairProblem,
-		Moving: make(chan struct{}, 1),
+		Moving: make(chan struct{}, 1), Net: n.net,
 	}
 
 	n.AdminAuditLogger = inspect.NewAdminAuditLogger(n.store, n.roster, n.cfg.IDs.Users, n.log)

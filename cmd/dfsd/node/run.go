@@ -126,6 +126,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		return err
 	}
 	defer n.resign()
+	n.absences.WithdrawReason(ctx)
 	if err := n.mounted.InheritLocks(ctx); err != nil {
 		return err
 	}
@@ -193,11 +194,26 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 
 	n.mounted.Ending.Store(true)
 	n.started.Store(false)
+	if reason := n.failureReason(context.Cause(ctx)); reason != state.NoReason {
+		n.absences.AnnounceFailure(ctx, reason)
+	}
 	if errors.Is(context.Cause(ctx), context.Canceled) && !n.mounted.HandedOver.Load() {
 		lastStep = n.scheduleFinalCopies(time.Now())
 		n.absences.Leave()
 	}
 	return nil
+}
+
+// failureReason returns what the others are told of an error that ends this peer. After other errors it is restarted.
+func (n *Node) failureReason(err error) state.AwayReason {
+	var mismatch *datadir.ForeignOrMissingDataError
+	switch {
+	case errors.As(err, &mismatch):
+		return state.DataMissing
+	case errors.Is(n.data.WrapDiskFailure(err), fault.ReadOnly):
+		return state.DiskFailed
+	}
+	return state.NoReason
 }
 
 // These times count from the request to stop.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"unicode/utf8"
 
 	"github.com/spf13/pflag"
@@ -18,6 +19,7 @@ import (
 	"dfs/cmd/internal/mounttab"
 	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // NearestExisting returns path, or the nearest directory above it that exists.
@@ -43,6 +45,10 @@ func CheckData(data string) error {
 		return cli.Hint(fault.New(op, fault.Invalid, "%q is not UTF-8", data), "choose another --data")
 	}
 
+	if err := CheckDisk(data); err != nil {
+		return err
+	}
+
 	existing := NearestExisting(data)
 	if info, err := os.Stat(existing); err == nil && !info.IsDir() {
 		return cli.Hint(fault.New(op, fault.Invalid, "%s is not a directory", existing), "choose another --data")
@@ -66,6 +72,21 @@ func CheckData(data string) error {
 		return cli.Hint(err, "choose another --data, or make %s writable for this user", existing)
 	}
 	return nil
+}
+
+// CheckDisk returns fault.ReadOnly if the disk of a directory gives errors. The other checks would take that for a
+// missing directory, or for missing rights.
+func CheckDisk(dir string) error {
+	_, err := os.ReadDir(dir)
+	if err == nil { // the names may come from the kernel's cache
+		_, err = os.ReadFile(filepath.Join(dir, flagsFile))
+	}
+	if !oserr.Is(err, syscall.EIO, syscall.ENXIO) {
+		return nil
+	}
+	return cli.Hint(fault.New("data directory", fault.ReadOnly, "the disk of %s has failed (%v)", dir,
+		errors.Unwrap(err)),
+		"look for errors of the disk (dmesg), and mount it again; or join anew with another data directory")
 }
 
 // CheckFresh refuses to create a peer in a directory with other files, because --data was probably meant to be another

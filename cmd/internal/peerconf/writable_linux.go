@@ -16,6 +16,8 @@ func checkWritable(dir string) error {
 		return nil
 	case errors.Is(err, unix.EROFS):
 		return fault.New("data directory", fault.ReadOnly, "%s is on a file system that takes no writes", dir)
+	case errors.Is(err, unix.EIO):
+		return fault.New("data directory", fault.ReadOnly, "the disk of %s has failed (%v)", dir, err)
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
 		return fault.New("data directory", fault.Permission, "%s is not writable for this user", dir)
 	}

@@ -1,0 +1,60 @@
+package absence
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"dfs/cluster/state"
+	"dfs/net/cluster"
+)
+
+func TestAReasonEndsWhenTheMemberIsHeardAgain(t *testing.T) {
+	var tracker Tracker
+	now := time.Now()
+	p := PeerReachability{ID: cluster.PeerID{1}, State: cluster.Alive,
+		Known: state.MemberDowntime{Since: now.UnixNano(), Planned: true, Reason: state.Stopped}}
+	check := func(there bool, want ...state.ClusterFactOp) {
+		t.Helper()
+		p.There = there
+		if got := tracker.Check(now, []PeerReachability{p}, Default); !slices.Equal(got, want) {
+			t.Errorf("%+v, want %+v", got, want)
+		}
+	}
+
+	check(true) // it is still stopping
+	check(false)
+	check(true, ReasonFact(p.ID, state.NoReason))
+}
+
+func TestNotices(t *testing.T) {
+	id := cluster.PeerID{1}
+	there := PeerReachability{ID: id, There: true}
+	silent := PeerReachability{ID: id}
+	away := PeerReachability{ID: id, Known: state.MemberDowntime{Since: 1}}
+	logged := PeerReachability{ID: id, Known: state.MemberDowntime{Since: 1, Reason: state.DiskFailed}}
+
+	for name, c := range map[string]struct {
+		steps     []PeerReachability
+		age       time.Duration
+		hasLeader bool
+		facts     int
+		stays     bool
+	}{
+		"it waits for the absence":  {[]PeerReachability{there, silent}, 0, true, 0, true},
+		"the log takes over":        {[]PeerReachability{there, silent, away, logged}, 0, true, 1, false},
+		"the member is back":        {[]PeerReachability{silent, there, away}, 0, true, 0, false},
+		"this peer has slept":       {[]PeerReachability{away}, time.Hour, true, 0, false},
+		"the only voter has failed": {[]PeerReachability{silent}, time.Hour, false, 0, true},
+	} {
+		var notices Notices
+		notices.Add(id, state.DiskFailed, 0)
+		facts := 0
+		for _, p := range c.steps {
+			facts += len(notices.Check(c.age, []PeerReachability{p}, c.hasLeader))
+		}
+		if stays := notices.Reason(id) == state.DiskFailed; facts != c.facts || stays != c.stays {
+			t.Errorf("%s: %d facts, and the notice stays: %v", name, facts, stays)
+		}
+	}
+}
