@@ -18,8 +18,8 @@ func (x *app) layoutFitCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "fit",
 		Short: "lower all layouts that ask for more copies than the members can hold",
-		Long: `fit gives such files and directories as many copies as the members can hold, absent ones included. That also
-covers the trash and snapshots. It deletes nothing, and leaves all other layouts alone. The layouts stay lower when
+		Long: `fit gives such files and directories as many copies as the members can hold, absent ones included. That
+also covers the trash and snapshots. It deletes nothing, and leaves all other layouts alone. The layouts stay lower when
 peers join later. The exit code is 6 if such data remains.`,
 		Args: cobra.NoArgs,
 	}
