@@ -14,9 +14,17 @@ import (
 // Listing a directory of many thousand names takes no more memory than one of a thousand.
 func TestListingsTakeConstantMemory(t *testing.T) {
 	names := testenv.ByTier(6000, 20_000, 20_000)
-	short, long := listing(t, 1000), listing(t, names)
+	short := listing(t, 1000)
+	limit := short + 256<<10 // a listing that stayed in memory would take a megabyte or more
+
+	// The heap is shared with the goroutines of earlier tests. Memory that they free meanwhile counts for one listing.
+	long := listing(t, names)
+	for try := 0; try < 2 && long > limit; try++ {
+		long = listing(t, names)
+	}
+
 	t.Logf("%d and %d bytes", short, long)
-	if long > short+256<<10 { // a listing that stayed in memory would take a megabyte or more
+	if long > limit {
 		t.Errorf("a listing of %d names holds %d bytes, one of 1,000 %d", names, long, short)
 	}
 }
