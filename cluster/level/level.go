@@ -189,6 +189,7 @@ const (
 	//   - Old attempts outlast their session: plane.ExtendAttempts.
 	//   - The state counts each owner's share of the queue, and keeps the last tenth for owners with few tasks.
 	//   - An absence has a reason: state.SetReason, and member.KindFailure.
+	//   - A mount reserves a file that only it locks: meta.ReserveFile. RegainLocks also ends a shared reservation.
 	WayBack uint32 = 24
 
 	Newest = WayBack // the highest level that this program understands

@@ -181,7 +181,7 @@ func (d *Mount) newFS() *vfs.FS {
 	opts.Cached = d.Blocks.isCached
 
 	opts.Locks = locking.Options{
-		History: d.Store, MayReserve: d.mayReserve, DrainCloses: d.Recalls.drainCloses,
+		History: d.Store, MayReserve: d.mayReserve, MayEarn: d.mayEarn, DrainCloses: d.Recalls.drainCloses,
 		Processes:     mount.ProcessInspector{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(), FenceRefused: d.fenceEvents(),
 	}

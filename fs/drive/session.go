@@ -156,6 +156,9 @@ func (d *Mount) mayReserve() bool {
 	return leased && d.Store.Machine.Level() >= level.Programs && d.Roster.Role() != cluster.Reader
 }
 
+// mayEarn implements locking.Options.MayEarn.
+func (d *Mount) mayEarn() bool { return d.Store.Machine.Level() >= level.WayBack }
+
 var _ locking.SessionHistory = (*MetaStore)(nil)
 
 // SessionEnd implements locking.SessionHistory.

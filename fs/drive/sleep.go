@@ -73,6 +73,7 @@ func (s *SuspendHandler) Sleep(ctx context.Context) {
 	}
 
 	d.flushBeforeSleep(flushCtx)
+	d.endReservations(flushCtx)
 	d.promiseNoWriters(flushCtx)
 	if err := d.Journal.Sync(); err != nil { // the battery may run out
 		d.Log.Warn("cannot sync the journal", "err", err)
@@ -101,6 +102,16 @@ func (d *Mount) flushBeforeSleep(ctx context.Context) {
 	}
 	if err != nil {
 		d.Log.Warn("some changes stay on this machine while it is suspended", "bytes", d.FS.DirtyBytes(), "err", err)
+	}
+}
+
+// endReservations spares other machines the wait for locks that no program here has.
+func (d *Mount) endReservations(ctx context.Context) {
+	if !d.Started.Load() || !d.Driver.Serves() {
+		return
+	}
+	if err := d.FS.Locks().EndEarned(ctx); err != nil {
+		d.Log.Info("cannot end the reservations of files", "err", err)
 	}
 }
 

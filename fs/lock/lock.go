@@ -84,6 +84,11 @@ func (t *Table) Empty() bool { return len(t.Held)+len(t.Waits) == 0 }
 // Len returns the number of locks and waiting requests.
 func (t *Table) Len() int { return len(t.Held) + len(t.Waits) }
 
+// Contested reports whether the table has an exclusive lock or a waiting request.
+func (t *Table) Contested() bool {
+	return len(t.Waits) > 0 || slices.ContainsFunc(t.Held, func(h Lock) bool { return h.Write })
+}
+
 // Blockers returns the held locks that conflict with l, in order.
 func (t *Table) Blockers(l Lock) (list []Lock) {
 	for _, h := range t.Held {
@@ -164,11 +169,37 @@ func (t *Table) Reserve(session uint64, pid uint32) bool {
 	return true
 }
 
-// ExchangeReservation replaces an exclusive reservation of a session by those of the given locks that have its kind, so
-// that no waiting request gets in between. It does nothing if there is no such reservation.
-func (t *Table) ExchangeReservation(session uint64, whole bool, locks []Lock) (woken []Waiter) {
+// HeldIn returns the locks of one kind that a session holds, in order.
+func (t *Table) HeldIn(session uint64, whole bool) []Lock {
+	return slices.DeleteFunc(slices.Clone(t.Held), func(h Lock) bool {
+		return h.Owner.Session != session || h.Whole != whole
+	})
+}
+
+// ReserveAs replaces the locks that have the session and the kind of the reservation r by r, and reports whether it
+// did. r must cover their modes and conflict with no other lock, and no request may wait.
+func (t *Table) ReserveAs(r Lock) bool {
+	replaced := func(h Lock) bool { return h.Owner.Session == r.Owner.Session && h.Whole == r.Whole }
+	if len(t.Waits) > 0 || slices.ContainsFunc(t.Held, func(h Lock) bool {
+		if replaced(h) {
+			return h.Write && !r.Write
+		}
+		return h.ConflictsWith(r)
+	}) {
+		return false
+	}
+
+	t.Held = slices.DeleteFunc(t.Held, replaced)
+	t.insert(r)
+	return true
+}
+
+// ExchangeReservation replaces a reservation of a session by those of the given locks that have its kind, so that no
+// waiting request gets in between. It does nothing if there is none, or if it is shared and sharedToo is not set.
+func (t *Table) ExchangeReservation(session uint64, whole, sharedToo bool, locks []Lock) (woken []Waiter) {
 	i := slices.IndexFunc(t.Held, func(h Lock) bool {
-		return h.Owner == Owner{session, Reservation} && h.Whole == whole && h.Write && h.From == 0 && h.End == EndOfAll
+		return h.Owner == Owner{session, Reservation} && h.Whole == whole && (h.Write || sharedToo) && h.From == 0 &&
+			h.End == EndOfAll
 	})
 	if i < 0 {
 		return nil

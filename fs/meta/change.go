@@ -27,6 +27,7 @@ type Change struct {
 	Added     []InodeExtentPair // new records of maps, and records with changed peers
 	Remapped  []Ino             // files whose maps got records, also by rewriting that programs do not see
 	Locked    []Ino             // inodes with changed locks or waiting requests
+	Contested []Ino             // those of them that now have an exclusive lock or a waiting request
 	Woken     []GrantedLockWait // waiting requests for locks that were granted
 	Members   bool              // the list of members, or the data about a member, changed
 	NewLayout bool              // an inode may have got another layout
@@ -114,6 +115,7 @@ func (c *Change) merge(o *Change) {
 	c.Added = append(c.Added, o.Added...)
 	c.Remapped = append(c.Remapped, o.Remapped...)
 	c.Locked = append(c.Locked, o.Locked...)
+	c.Contested = append(c.Contested, o.Contested...)
 	c.Woken = append(c.Woken, o.Woken...)
 	c.Retreed = append(c.Retreed, o.Retreed...)
 	c.Members = c.Members || o.Members

@@ -295,6 +295,9 @@ func (t *lockTable) save(woken []lock.Waiter) error {
 	}
 
 	a.change.Locked = append(a.change.Locked, t.ino)
+	if t.Contested() {
+		a.change.Contested = append(a.change.Contested, t.ino)
+	}
 	for _, w := range woken {
 		a.change.Woken = append(a.change.Woken, GrantedLockWait{w.Owner.Session, w.ID})
 		t.lastLocker = w.Owner.Session

@@ -62,6 +62,17 @@ func (m mmapDatabaseFilePattern) dataFileName(v *MaintenanceQueryView, ino Ino) 
 	return NameInDir{}, err
 }
 
+// HasMapFileName implements View.
+func (v *MaintenanceQueryView) HasMapFileName(ino Ino) (bool, error) {
+	for _, m := range mappedDBKinds {
+		m.commonSuffix = false // an empty file may get its bytes at any time
+		if data, err := m.dataFileName(v, ino); err != nil || data.Dir != 0 {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
 // Rival implements View.
 func (v *MaintenanceQueryView) Rival(ino Ino, l lock.Lock) (lock.Lock, bool, error) {
 	t, err := v.Locks(ino)

@@ -17,7 +17,7 @@ const RegainMax = 1024
 // RegainLocks gives the proposal's session all of these locks, or none. Its programs count on them although the log
 // does not have them, because their session has ended or their mount was cut off. That has done no harm if no other
 // session has locked or changed any of the files after the index Since. Repeating the op changes nothing. The locks
-// replace an exclusive reservation of the session that has the kind of the first one.
+// replace a reservation of the session that has the kind of the first one; below level.WayBack only an exclusive one.
 //
 // Errors: fault.Locked if another session has used a file, fault.TooManyLocks, fault.Invalid.
 type RegainLocks struct {
@@ -80,7 +80,12 @@ func (a *opApplier) regainLocks(op RegainLocks) error {
 
 // grantAll gives the locks to the proposal's session, and saves the table.
 func (t *lockTable) grantAll(locks []lock.Lock) error {
-	woken := t.ExchangeReservation(t.applier.proposal.Session, locks[0].Whole, locks)
+	formatLevel, err := t.applier.inodeFormat.levelIn(t.applier.tx)
+	if err != nil {
+		return err
+	}
+
+	woken := t.ExchangeReservation(t.applier.proposal.Session, locks[0].Whole, formatLevel >= level.WayBack, locks)
 	for _, l := range locks {
 		l.Owner.Session = t.applier.proposal.Session
 		if !l.Valid() {

@@ -201,6 +201,8 @@ type View interface {
 	// MappedData returns the data files of that database; with written, ino counts as not empty. See lock_mapped.go.
 	Rival(ino Ino, l lock.Lock) (rival lock.Lock, found bool, err error)
 	MappedData(ino Ino, written bool) ([]Ino, error)
+	// HasMapFileName reports whether ino has a name that the map file of a database may have.
+	HasMapFileName(ino Ino) (bool, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
 	QuotasOf(st Inode) ([]Quota, error)
 	FallbackOf(file Ino) (*VersionBeforeUnfinishedSave, error) // see MaintenanceQueryView.FallbackOf

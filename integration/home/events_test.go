@@ -50,6 +50,7 @@ var events = []event{
 	{"two writers share a folder", twoMachines, twoWriters},
 	{"a letter comes late", twoMachines, lateLetter},
 	{"a database changes hands", twoMachines, databaseChangesHands},
+	{"locks change hands", twoMachines, locksChangeHands},
 	{"all crash", twoMachines, allCrash},
 	{"a chmod before a replay", twoMachines, chmodBeforeReplay},
 	{"a machine joins", func(s *story) bool { return len(s.members) < 5 }, join},

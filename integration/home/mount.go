@@ -322,16 +322,34 @@ func (f File) Lock() error { return f.lock(true) }
 
 // TryLockAt locks one byte, and does not wait.
 func (f File) TryLockAt(off uint64, write bool) error {
-	return f.m.enterKernel().fs.Locks().Lock(f.m.ctx, f.handle, f.byteAt(off, write), false, nil)
+	return f.SetLock(f.rangeLock(off, off+1, write), false)
 }
 
 // UnlockAt gives up the lock on one byte.
-func (f File) UnlockAt(off uint64) error {
-	return f.m.enterKernel().fs.Locks().Unlock(f.m.ctx, f.handle, f.byteAt(off, false))
+func (f File) UnlockAt(off uint64) error { return f.Unlock(f.rangeLock(off, off+1, false)) }
+
+// SetLock is flock(2), F_SETLK or F_SETLKW.
+func (f File) SetLock(l lock.Lock, wait bool) error {
+	return f.m.enterKernel().fs.Locks().Lock(f.m.ctx, f.handle, l, wait, nil)
 }
 
-func (f File) byteAt(off uint64, write bool) lock.Lock {
-	return lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: write, From: off, End: off + 1}
+// Unlock gives up the locks on the bytes of l.
+func (f File) Unlock(l lock.Lock) error {
+	return f.m.enterKernel().fs.Locks().Unlock(f.m.ctx, f.handle, l)
+}
+
+// TestLock is F_GETLK.
+func (f File) TestLock(l lock.Lock) (locked bool, err error) {
+	_, locked, err = f.m.enterKernel().fs.Locks().TestLock(f.m.ctx, f.handle, l)
+	return locked, err
+}
+
+func (f File) rangeLock(from, end uint64, write bool) lock.Lock {
+	return lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: write, From: from, End: end}
+}
+
+func (f File) flock(write bool) lock.Lock {
+	return lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Whole: true, Write: write, End: lock.EndOfAll}
 }
 
 // LockShared is Lock for a shared lock.
@@ -339,7 +357,7 @@ func (f File) LockShared() error { return f.lock(false) }
 
 func (f File) lock(write bool) error {
 	all := lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: write, End: math.MaxInt64, PID: f.m.processID()}
-	return f.m.enterKernel().fs.Locks().Lock(f.m.ctx, f.handle, all, true, nil)
+	return f.SetLock(all, true)
 }
 
 func (f File) close() error {

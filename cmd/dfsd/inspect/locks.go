@@ -110,11 +110,14 @@ func (fas *FileAdminService) resolveReservations(
 	ctx context.Context, ino meta.Ino, table lock.Table, silentSessions unresponsiveSessionSet,
 ) (lock.Table, error) {
 	for range reservationTries {
-		i := slices.IndexFunc(table.Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation })
-		if i < 0 {
+		if !slices.ContainsFunc(table.Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation }) {
 			return table, nil
 		}
-		if session := table.Held[i].Owner.Session; session != fas.Session.ID.Load() && !silentSessions[session] {
+		for _, l := range table.Held { // several mounts may have shared reservations
+			session := l.Owner.Session
+			if l.Owner.ID != lock.Reservation || session == fas.Session.ID.Load() || silentSessions[session] {
+				continue
+			}
 			recallCtx, cancel := context.WithTimeout(ctx, fas.Net.ScaleTimeout(reservationTimeout))
 			silentSessions[session] = fas.recallDelegation(recallCtx, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
 			cancel()

@@ -78,6 +78,9 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 			err = errRetryLock // the session that got the lock has ended
 		}
 
+		if err == nil {
+			m.reservations.noteGrant(req.ino, l)
+		}
 		if err == nil && l.Write {
 			m.fences.confirm(beforeRequest)
 			m.fences.noteRelock(req.ino, id, l.PID)
@@ -247,9 +250,8 @@ func (m *Manager) sendRequest(ctx context.Context, req *lockRequest, wait bool, 
 
 	index := res.Index
 	if res.More {
-		if !req.lock.Whole { // if this recall fails, the holder of a reservation learns of the request from the log
-			m.mount.Go(func() { _, _ = m.blockers(m.mount.Chores, req.ino, req.lock) })
-		}
+		// If this recall fails, the holder of a reservation learns of the request from the log.
+		m.mount.Go(func() { _, _ = m.blockers(m.mount.Chores, req.ino, req.lock) })
 		if index, err = m.awaitGrant(ctx, req, interrupt); err != nil {
 			return err
 		}
@@ -394,7 +396,7 @@ func (m *Manager) Table(ino meta.Ino) (t lock.Table, err error) {
 			return err
 		})
 		m.reservations.mergeInto(&t, ino, reservationOwner.Session)
-		if !t.Holds(reservationOwner, false) {
+		if !t.Holds(reservationOwner, false) && !t.Holds(reservationOwner, true) {
 			break
 		}
 	}
@@ -411,7 +413,8 @@ func (m *Manager) Applied(changes ...meta.Change) {
 		}
 		for _, ino := range c.Locked {
 			if c.Session != m.mount.Session() {
-				m.reservations.markContended(localGrantKey{ino: ino})
+				m.reservations.markUsedByOthers(localGrantKey{ino: ino})
+				m.reservations.noteForeignLock(ino, slices.Contains(c.Contested, ino))
 			}
 		}
 	}

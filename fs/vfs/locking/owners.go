@@ -101,7 +101,7 @@ type lockRequest struct {
 	// one slot: index of the op that granted it, if it had to wait; closed: repeat the request
 	granted chan uint64
 
-	reservation *localGrantReservation // under which it was granted; nil: the log has granted it
+	reservation *localGrantReservation // under which it was granted, if that postpones flushes
 }
 
 func newLockRegistry() lockRegistry {

@@ -272,7 +272,7 @@ func (lr *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
 
 // inheritReservation restores a reservation. Tick replaces it.
 func (lgt *localGrantTable) inheritReservation(k localGrantKey, owners map[holderKey]*ownerState) {
-	r := &localGrantReservation{session: lgt.mount.Session(), handoverPending: true}
+	r := &localGrantReservation{session: lgt.mount.Session(), kind: delegated, handoverPending: true}
 	for holder, owner := range owners {
 		if holder.ino == k.ino && holder.whole == k.whole {
 			for _, l := range owner.table.Held {

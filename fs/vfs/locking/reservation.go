@@ -25,7 +25,7 @@ import (
 // Before another mount may look at the file, the locks granted here replace the reservation in the log. The same
 // happens when a program here has to wait for a lock, because the log has the queue and finds deadlocks.
 //
-// Files in other directories have reservations with stricter rules (reservation_tied.go).
+// Files in other directories have reservations with stricter rules (reservation_tied.go and reservation_earned.go).
 
 const (
 	reservationIdleTTL = time.Second // an unused reservation ends after this time
@@ -40,6 +40,19 @@ type localGrantKey struct {
 	whole bool
 }
 
+// keysOf returns both keys of a file.
+func keysOf(ino meta.Ino) [2]localGrantKey { return [2]localGrantKey{{ino, false}, {ino, true}} }
+
+// reservationKind is the reason for a reservation.
+type reservationKind uint8
+
+const (
+	unreserved reservationKind = iota
+	delegated                  // the file is in a new directory, or the last daemon has left the reservation
+	tied                       // to locks that are held
+	earned                     // by a streak of locks
+)
+
 // localGrantReservation is the reservation of a file whose locks of one kind are granted here.
 type localGrantReservation struct {
 	lock.Table                    // the locks granted here, without a queue; the session of their owners is 0
@@ -53,9 +66,15 @@ type localGrantReservation struct {
 
 	unprotectedFiles fileSet // lockRegistry.unprotectedFiles at its first lock; it never changes
 
-	tiedToLocks  bool      // it depends on locks, not on a delegation
+	kind         reservationKind
 	presenceLock lock.Lock // to which it is tied, if that is valid
-	tieIndex     uint64    // of the op that made a tied reservation
+	tieIndex     uint64    // of the op that made a tied or earned reservation
+
+	// Only for an earned one:
+	shared        bool      // it covers only shared locks
+	lastExclusive time.Time // last grant of an exclusive lock
+	grants        int
+	contended     bool // it ends because somebody wants a lock
 }
 
 // localGrantTable has the reservations of one mount.
@@ -65,25 +84,39 @@ type localGrantTable struct {
 
 	mu          sync.Mutex
 	byKey       map[localGrantKey]*localGrantReservation
-	contendedAt map[localGrantKey]time.Time // see contentionBackoff; at most reservationsMax
-	opsInFlight map[localGrantKey]int       // locks and unlocks on their way to the log
-	opsReturned clock.ChangeBroadcaster     // the last of them for some file has returned
+	contendedAt map[localGrantKey]time.Time    // see contentionBackoff; at most reservationsMax
+	histories   map[localGrantKey]*lockHistory // at most historiesMax
+	opsInFlight map[localGrantKey]int          // locks and unlocks on their way to the log
+	opsReturned clock.ChangeBroadcaster        // the last of them for some file has returned
 }
 
 func newLocalGrantTable(m *Manager) localGrantTable {
 	return localGrantTable{manager: m, mount: &m.mount, byKey: map[localGrantKey]*localGrantReservation{},
-		contendedAt: map[localGrantKey]time.Time{}, opsInFlight: map[localGrantKey]int{}}
+		contendedAt: map[localGrantKey]time.Time{}, opsInFlight: map[localGrantKey]int{},
+		histories: map[localGrantKey]*lockHistory{}}
 }
 
 // markContended notes that k is not worth a reservation for a while.
 func (lgt *localGrantTable) markContended(k localGrantKey) {
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
+	lgt.interruptStreak(k)
+	lgt.markUsedByOthersLocked(k)
+}
+
+// markUsedByOthers is markContended, but still lets k earn a shared reservation.
+func (lgt *localGrantTable) markUsedByOthers(k localGrantKey) {
+	lgt.mu.Lock()
+	defer lgt.mu.Unlock()
+	lgt.markUsedByOthersLocked(k)
+}
+
+func (lgt *localGrantTable) markUsedByOthersLocked(k localGrantKey) {
 	if len(lgt.contendedAt) >= reservationsMax {
 		clear(lgt.contendedAt)
 	}
 	lgt.contendedAt[k] = lgt.mount.Now()
-	if reserved := lgt.byKey[k]; reserved != nil && reserved.tiedToLocks {
+	if reserved := lgt.byKey[k]; reserved != nil && reserved.kind == tied {
 		reserved.handoverPending = true
 	}
 }
@@ -149,16 +182,16 @@ func (lgt *localGrantTable) getSettled(ctx context.Context, k localGrantKey) (*l
 
 // beginReserve begins to make a reservation. The result is nil if there is one, or too many, or if the file is
 // contended. The caller must call endChange.
-func (lgt *localGrantTable) beginReserve(k localGrantKey, session uint64, tied bool) *localGrantReservation {
+func (lgt *localGrantTable) beginReserve(k localGrantKey, session uint64, kind reservationKind) *localGrantReservation {
 	unprotected := lgt.manager.unprotectedFiles(k.ino)
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
-	if lgt.mount.Now().Sub(lgt.contendedAt[k]) < contentionBackoff || lgt.byKey[k] != nil ||
-		len(lgt.byKey) >= reservationsMax {
+	contended := kind != earned && lgt.mount.Now().Sub(lgt.contendedAt[k]) < contentionBackoff // see hasEarned
+	if contended || lgt.byKey[k] != nil || len(lgt.byKey) >= reservationsMax {
 		return nil
 	}
 
-	reservation := &localGrantReservation{session: session, tiedToLocks: tied, unprotectedFiles: unprotected,
+	reservation := &localGrantReservation{session: session, kind: kind, unprotectedFiles: unprotected,
 		changeDone: make(chan struct{})}
 	lgt.byKey[k] = reservation
 	return reservation
@@ -184,6 +217,9 @@ func (lgt *localGrantTable) endChange(k localGrantKey, reservation *localGrantRe
 	defer lgt.mu.Unlock()
 	if !exists && lgt.byKey[k] == reservation {
 		delete(lgt.byKey, k)
+		if reservation.kind == earned {
+			lgt.notePayoff(k, reservation)
+		}
 	}
 	close(reservation.changeDone)
 	reservation.changeDone = nil
@@ -240,8 +276,8 @@ func (lgt *localGrantTable) mergeInto(t *lock.Table, ino meta.Ino, session uint6
 }
 
 // isUsable reports whether this mount may now answer from a reservation of k.
-func (lgt *localGrantTable) isUsable(k localGrantKey, tied bool) bool {
-	if tied {
+func (lgt *localGrantTable) isUsable(k localGrantKey, kind reservationKind) bool {
+	if kind == tied || kind == earned {
 		return lgt.manager.opts.MayReserve() && lgt.manager.unconfirmed.Load() == nil
 	}
 	return lgt.mount.InNewDir(k.ino)
@@ -256,32 +292,30 @@ func (lgt *localGrantTable) tryLock(ctx context.Context, req *lockRequest, wait 
 		return true, err
 	}
 	if reservation == nil {
-		if reservation = lgt.reserve(ctx, k, req, wait); reservation == nil {
-			return false, nil
-		}
+		reservation = lgt.reserveEarned(ctx, k, req)
+	}
+	if reservation == nil {
+		reservation = lgt.reserve(ctx, k, req, wait)
+	}
+	if reservation == nil && lgt.kindOf(k) == earned { // by another request just now; beforeQueue would end it
+		return lgt.tryLock(ctx, req, wait)
+	}
+	if reservation == nil {
+		return false, nil
+	}
+	if reservation.kind == earned && req.lock.Write {
+		lgt.upgradeEarned(ctx, k, reservation, req)
 	}
 
-	if err := lgt.manager.awaitCaughtUp(ctx, req.ino, reservation.tieIndex); err != nil {
-		return true, err
-	}
-
-	l := req.lock
-	granted := false
-	l.Owner.Session = 0
-	if lgt.isUsable(k, reservation.tiedToLocks) { // a recall that begins from now on brings this lock into the log
-		lgt.updateIfGranting(k, func(current *localGrantReservation) {
-			if decided = current == reservation && reservation.session == req.sessionID &&
-				(!reservation.tiedToLocks || reservation.Len() < tiedLocksMax); decided {
-				granted, _ = reservation.TryLock(l)
-				reservation.lastUsed = lgt.mount.Now()
-			}
-		})
+	decided, granted, err := lgt.grant(ctx, k, reservation, req)
+	if decided && !granted && wait && reservation.kind == earned {
+		lgt.manager.DrainCloses(ctx, req.ino) // a loop of open, flock and close may overtake its own last close
+		decided, granted, err = lgt.grant(ctx, k, reservation, req)
 	}
 
 	switch {
-	case granted:
-		req.reservation = reservation
-		return true, nil
+	case granted, err != nil:
+		return true, err
 	case decided && !wait:
 		return true, fault.New("vfs lock", fault.Locked, "inode %d", req.ino)
 	case decided:
@@ -293,22 +327,70 @@ func (lgt *localGrantTable) tryLock(ctx context.Context, req *lockRequest, wait 
 	return err != nil, err
 }
 
-// reserve makes a reservation. The result is nil if it could not.
+// grant decides a request under a reservation, unless that has ended or does not cover it.
+func (lgt *localGrantTable) grant(
+	ctx context.Context, k localGrantKey, reservation *localGrantReservation, req *lockRequest,
+) (decided, granted bool, err error) {
+	lgt.mu.Lock()
+	index := reservation.tieIndex
+	lgt.mu.Unlock()
+	if err := lgt.manager.awaitCaughtUp(ctx, req.ino, index); err != nil {
+		return false, false, err
+	}
+
+	l := req.lock
+	l.Owner.Session = 0
+	renamedToMap := reservation.kind == earned && meta.MayBePresenceLock(l) && lgt.mayBeMapFile(k)
+	if renamedToMap || !lgt.isUsable(k, reservation.kind) {
+		return false, false, nil
+	}
+
+	// A recall that begins from now on brings this lock into the log.
+	lgt.updateIfGranting(k, func(current *localGrantReservation) {
+		decided = current == reservation && reservation.session == req.sessionID && reservation.tieIndex == index &&
+			reservation.covers(l) && (reservation.kind == delegated || reservation.Len() < tiedLocksMax)
+		if !decided {
+			return
+		}
+
+		granted, _ = reservation.TryLock(l)
+		reservation.lastUsed = lgt.mount.Now()
+		reservation.grants++
+		if l.Write {
+			reservation.lastExclusive = reservation.lastUsed
+		}
+	})
+	if granted && reservation.postponesFlushes() {
+		req.reservation = reservation
+	}
+	return decided, granted, nil
+}
+
+// covers reports whether no other mount can have a lock that conflicts with l.
+func (x *localGrantReservation) covers(l lock.Lock) bool { return !x.shared || !l.Write }
+
+// postponesFlushes reports whether the flushes of a section wait until x ends.
+func (x *localGrantReservation) postponesFlushes() bool { return x.kind != earned }
+
+// reserve makes a tied reservation, or one in a new directory. The result is nil if it could not.
 func (lgt *localGrantTable) reserve(
 	ctx context.Context, k localGrantKey, req *lockRequest, wait bool,
 ) *localGrantReservation {
-	tied := lgt.mayReserveTied(req)
-	if !tied && !lgt.isUsable(k, false) {
+	kind := delegated
+	if lgt.mayReserveTied(req) {
+		kind = tied
+	} else if !lgt.isUsable(k, delegated) {
 		return nil
 	}
 
-	reservation := lgt.beginReserve(k, req.sessionID, tied)
+	reservation := lgt.beginReserve(k, req.sessionID, kind)
 	if reservation == nil {
 		return nil
 	}
 
 	ok := lgt.awaitSent(ctx, k) &&
-		((tied && lgt.reserveTied(ctx, k, reservation, req, wait)) || (!tied && lgt.reserveUnlocked(ctx, k, req)))
+		((kind == tied && lgt.reserveTied(ctx, k, reservation, req, wait)) ||
+			(kind == delegated && lgt.reserveUnlocked(ctx, k, req)))
 	lgt.endChange(k, reservation, ok, lgt.mount.Now())
 	if !ok {
 		return nil
@@ -370,7 +452,7 @@ func (lgt *localGrantTable) handOver(ctx context.Context, k localGrantKey) error
 //
 // An exclusive lock would conflict with the reservation, so one meta.RegainLocks does both. Below its format level the
 // reservation ends first. A mount that waits for it, because this one was cut off, could then get its lock before ours
-// are in the log. This mount then treats its locks as lost. A tied reservation always uses meta.RegainLocks.
+// are in the log. This mount then treats its locks as lost. The other kinds always use meta.RegainLocks.
 func (lgt *localGrantTable) replace(ctx context.Context, k localGrantKey, reservation *localGrantReservation) error {
 	if err := lgt.manager.flushReserved(ctx, k.ino, reservation); err != nil {
 		return err
@@ -380,7 +462,7 @@ func (lgt *localGrantTable) replace(ctx context.Context, k localGrantKey, reserv
 	held := reservation.Held
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
 	if len(held) > 0 &&
-		(reservation.tiedToLocks ||
+		(reservation.kind != delegated ||
 			(!shared && lgt.manager.opts.History != nil && lgt.manager.opts.History.CanReclaim())) {
 		op := meta.RegainLocks{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
 		if _, err := lgt.mount.ApplyUnder(ctx, session, op); !isRefusal(err) {
@@ -421,8 +503,8 @@ func (lgt *localGrantTable) replace(ctx context.Context, k localGrantKey, reserv
 
 // ReturnDelegation replaces the reservations that depend on the delegation of an inode.
 func (m *Manager) ReturnDelegation(ctx context.Context, ino meta.Ino) error {
-	for _, k := range []localGrantKey{{ino, false}, {ino, true}} {
-		if m.reservations.isTied(k) {
+	for _, k := range keysOf(ino) {
+		if m.reservations.kindOf(k) != delegated {
 			continue
 		}
 		if err := m.reservations.handOver(ctx, k); err != nil {
@@ -434,7 +516,8 @@ func (m *Manager) ReturnDelegation(ctx context.Context, ino meta.Ino) error {
 
 // Recall replaces all reservations of an inode, because another mount needs the file.
 func (m *Manager) Recall(ctx context.Context, ino meta.Ino) error {
-	return cmp.Or(m.reservations.handOverTied(ctx, ino), m.ReturnDelegation(ctx, ino))
+	return cmp.Or(m.reservations.handOverContended(ctx, localGrantKey{ino, false}),
+		m.reservations.handOverContended(ctx, localGrantKey{ino, true}), m.ReturnDelegation(ctx, ino))
 }
 
 // RecallAll replaces every reservation, so that the log has all locks. It returns the first error.
@@ -456,7 +539,8 @@ func (lgt *localGrantTable) unlock(ctx context.Context, op meta.Unlock) (done bo
 	done = lgt.updateIfGranting(k, func(reserved *localGrantReservation) {
 		reserved.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
 		reserved.lastUsed = lgt.mount.Now()
-		reserved.handoverPending = reserved.tiedLocksEnded() || (reserved.tiedToLocks && reserved.Len() > tiedLocksMax)
+		reserved.handoverPending = reserved.tiedLocksEnded() ||
+			(reserved.kind != delegated && reserved.Len() > tiedLocksMax)
 		stillReserved = !reserved.handoverPending
 	})
 	if stillReserved {
@@ -469,18 +553,23 @@ func (lgt *localGrantTable) unlock(ctx context.Context, op meta.Unlock) (done bo
 func (lgt *localGrantTable) findBlocker(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, decidedHere bool) {
 	k := localGrantKey{ino, l.Whole}
 	l.Owner.Session = 0
-	decidedHere = lgt.isUsable(k, lgt.isTied(k)) && lgt.updateIfGranting(k, func(reserved *localGrantReservation) {
+	if !lgt.isUsable(k, lgt.kindOf(k)) {
+		return held, false, false
+	}
+
+	lgt.updateIfGranting(k, func(reserved *localGrantReservation) {
 		if list := reserved.Blockers(l); len(list) > 0 {
 			held = list[0]
 			locked = true
 		}
+		decidedHere = locked || reserved.covers(l)
 	})
 	return held, locked, decidedHere
 }
 
 // isObsolete reports whether the reservation of k is unused, is wanted by others, or has lost its reason.
 func (lgt *localGrantTable) isObsolete(k localGrantKey) bool {
-	delegated := lgt.isUsable(k, false)
+	inNewDir := lgt.isUsable(k, delegated)
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
 	reservation := lgt.byKey[k]
@@ -489,11 +578,14 @@ func (lgt *localGrantTable) isObsolete(k localGrantKey) bool {
 	}
 
 	unused := lgt.mount.Now().Sub(reservation.lastUsed) >= reservationIdleTTL
-	if reservation.tiedToLocks {
+	switch reservation.kind {
+	case tied:
 		return reservation.handoverPending || reservation.tiedLocksEnded() ||
 			(unused && !reservation.presenceLock.Valid())
+	case earned:
+		return reservation.handoverPending || unused || reservation.hasOutlivedWriters(lgt.mount.Now())
 	}
-	return reservation.handoverPending || !delegated || (unused && reservation.Empty())
+	return reservation.handoverPending || !inNewDir || (unused && reservation.Empty())
 }
 
 // expire replaces the reservations that are obsolete.
@@ -513,13 +605,18 @@ func (lgt *localGrantTable) expire() {
 	}
 }
 
-// Reserved reports whether there is a reservation of an inode. The caller may hold any mutex of the mount.
+// Reserved reports whether a reservation depends on the delegation of an inode. The caller may hold any mutex of the
+// mount.
 func (m *Manager) Reserved(ino meta.Ino) bool {
-	return m.reservations.has(localGrantKey{ino, false}) || m.reservations.has(localGrantKey{ino, true})
+	return m.reservations.kindOf(localGrantKey{ino, false}) == delegated ||
+		m.reservations.kindOf(localGrantKey{ino, true}) == delegated
 }
 
-func (lgt *localGrantTable) has(k localGrantKey) bool {
+func (lgt *localGrantTable) kindOf(k localGrantKey) reservationKind {
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
-	return lgt.byKey[k] != nil
+	if reservation := lgt.byKey[k]; reservation != nil {
+		return reservation.kind
+	}
+	return unreserved
 }

@@ -19,7 +19,7 @@ import (
 // Other mounts use the file as usual. They recall the reservation when it is in the way of a lock.
 
 const (
-	tiedLocksMax = 64 // locks under a tied reservation: one meta.RegainLocks must hold them
+	tiedLocksMax = 64 // locks under a tied or earned reservation: one meta.RegainLocks must hold them
 	// lockRecallTimeout limits the wait for another mount's reservation. Afterwards it counts as a lock on all bytes.
 	lockRecallTimeout = 2 * time.Second
 )
@@ -83,33 +83,26 @@ func (lgt *localGrantTable) reserveTied(
 
 // tiedLocksEnded reports whether the locks to which x is tied have ended.
 func (x *localGrantReservation) tiedLocksEnded() bool {
-	return x.tiedToLocks && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
+	return x.kind == tied && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
 		return !x.presenceLock.Valid() || (l.Owner.ID == x.presenceLock.Owner.ID && l.End == x.presenceLock.End)
 	})
 }
 
-// handOverTied replaces the tied reservation of a file, if there is one, and prevents another for a while.
-func (lgt *localGrantTable) handOverTied(ctx context.Context, ino meta.Ino) error {
-	k := localGrantKey{ino: ino}
-	if !lgt.isTied(k) {
+// handOverContended replaces a tied or earned reservation, if there is one, and prevents another for a while.
+func (lgt *localGrantTable) handOverContended(ctx context.Context, k localGrantKey) error {
+	if kind := lgt.kindOf(k); kind != tied && kind != earned {
 		return nil
 	}
 	lgt.markContended(k)
 	return lgt.handOver(ctx, k)
 }
 
-func (lgt *localGrantTable) isTied(k localGrantKey) bool {
-	lgt.mu.Lock()
-	defer lgt.mu.Unlock()
-	return lgt.byKey[k] != nil && lgt.byKey[k].tiedToLocks
-}
-
 // beforeQueue puts the range locks of a request's owner into the log, which needs them to find deadlocks.
 func (lgt *localGrantTable) beforeQueue(ctx context.Context, req *lockRequest) error {
 	req.mayQueue.Store(true)
 	for _, k := range lgt.keys() {
-		if lgt.manager.mayHold(k.ino, ownerKey{id: req.lock.Owner.ID}) {
-			if err := lgt.handOverTied(ctx, k.ino); err != nil {
+		if !k.whole && lgt.manager.mayHold(k.ino, ownerKey{id: req.lock.Owner.ID}) {
+			if err := lgt.handOverContended(ctx, k); err != nil {
 				return err
 			}
 		}

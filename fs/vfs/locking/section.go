@@ -11,8 +11,9 @@ import (
 
 // A program may lock one file to protect others. So before another mount can get an exclusive lock's range, this mount
 // tries once to flush the files that were changed while the lock was held. Under a reservation that can wait until the
-// reservation ends. The mount cannot know which files a lock protects, so a failed flush drops nothing, and the lock
-// ends all the same. A lock does not protect files that already had megabytes to send when it was taken (streams.go).
+// reservation ends, unless it is an earned one. The mount cannot know which files a lock protects, so a failed flush
+// drops nothing, and the lock ends all the same. A lock does not protect files that already had megabytes to send when
+// it was taken (streams.go).
 
 const (
 	// bulkBytes is the buffer size above which only the files of holders and their descendants are flushed.
@@ -121,9 +122,13 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, owner ownerKey
 
 	section.holders.add(m.mount.Process(ctx, section.holders[0]))
 	// Under a reservation no other mount can get the lock, so the flush can wait until the reservation ends.
-	if m.reservations.updateIfGranting(localGrantKey{ino, owner.whole}, func(x *localGrantReservation) {
-		x.unflushedSection.include(section)
-	}) {
+	postponed := false
+	m.reservations.updateIfGranting(localGrantKey{ino, owner.whole}, func(x *localGrantReservation) {
+		if postponed = x.postponesFlushes(); postponed {
+			x.unflushedSection.include(section)
+		}
+	})
+	if postponed {
 		return nil
 	}
 	if flushed := m.flushSection(ino, section); flushed != nil {

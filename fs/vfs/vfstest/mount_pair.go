@@ -27,6 +27,7 @@ type MountPair struct {
 	Ops          atomic.Int32                 // locks and unlocks that B asked for
 	Deaf         atomic.Bool                  // applied changes are not reported
 	Tying        atomic.Bool                  // see locking.Options.MayReserve
+	Earning      atomic.Bool                  // see locking.Options.MayEarn
 	Hold         func(meta.Op)                // of B's store: comes before each op
 	Refuse       atomic.Pointer[func() error] // its ops happen, and this is what is heard of them
 
@@ -57,11 +58,12 @@ func NewMountPairWith(t *testing.T, delegations func(*MountPair) vfs.Delegations
 	recall := func(fs **vfs.FS) func(context.Context, uint64, meta.Ino) error {
 		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
 	}
+	locks := locking.Options{MayReserve: m.Tying.Load, MayEarn: m.Earning.Load}
 	m.A = fstest.NewFS(am.Machine(), am, blocks, coherencetest.SingleMount{Store: am},
-		vfs.Options{Session: am.Session(), Recall: recall(&m.B), Locks: locking.Options{MayReserve: m.Tying.Load},
+		vfs.Options{Session: am.Session(), Recall: recall(&m.B), Locks: locks,
 			Now: func() time.Time { return time.Now().Add(time.Duration(m.Skipped.Load())) }})
 
-	opts := vfs.Options{Session: SessionOfB, Recall: recall(&m.A), Locks: locking.Options{MayReserve: m.Tying.Load}}
+	opts := vfs.Options{Session: SessionOfB, Recall: recall(&m.A), Locks: locks}
 	if delegations != nil {
 		opts.Delegations = delegations(m)
 	}
@@ -93,7 +95,7 @@ type hookedStore struct {
 
 func (s hookedStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	switch op.(type) {
-	case meta.Lock, meta.Unlock, meta.SwapLocksForReservation, meta.RegainLocks:
+	case meta.Lock, meta.Unlock, meta.SwapLocksForReservation, meta.ReserveFile, meta.RegainLocks:
 		s.m.Ops.Add(1)
 	}
 	if s.m.Hold != nil {

@@ -1,0 +1,241 @@
+package locking
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+// In any directory, a mount earns a reservation by a streak of locks on a file that no other mount contests. Such a
+// reservation outlasts the locks, so that the next ones need no op either. It ends when it has been unused for
+// reservationIdleTTL, or when another mount recalls it. It postpones no flush.
+//
+// Shared locks earn a shared reservation, which several mounts may have. Under it, only shared locks are granted here.
+
+const (
+	streakMin = 4   // locks that earn a reservation
+	streakMax = 512 // the same, after many reservations that have not paid off
+	// payoffLocks is the number of locks under a reservation that outweighs the cost of its recall.
+	payoffLocks  = 8
+	historiesMax = 4096
+	// earnedMax is the number of reservations from which none is earned. After a crash, they count for
+	// meta.InheritedLocksMax, and must leave room for the locks of programs.
+	earnedMax = 128
+)
+
+// lockHistory says whether the locks of one kind on a file are worth a reservation.
+type lockHistory struct {
+	streak        int // locks of this mount, without a pause or contention between them
+	needed        int // the streak that earns a reservation
+	lastGrant     time.Time
+	lastExclusive time.Time
+
+	sharedAt    time.Time // another mount has changed its locks
+	contendedAt time.Time // another mount had an exclusive lock, or somebody wanted a lock of this one
+}
+
+// historyOf returns the history of k, which it creates if necessary. The caller holds mu.
+func (lgt *localGrantTable) historyOf(k localGrantKey) *lockHistory {
+	history := lgt.histories[k]
+	if history == nil {
+		if len(lgt.histories) >= historiesMax {
+			clear(lgt.histories)
+		}
+		history = &lockHistory{needed: streakMin}
+		lgt.histories[k] = history
+	}
+	return history
+}
+
+// noteGrant records a lock that a program of this mount has got.
+func (lgt *localGrantTable) noteGrant(ino meta.Ino, l lock.Lock) {
+	now := lgt.mount.Now()
+	lgt.mu.Lock()
+	defer lgt.mu.Unlock()
+	history := lgt.historyOf(localGrantKey{ino, l.Whole})
+	if now.Sub(history.lastGrant) >= reservationIdleTTL {
+		history.streak = 0
+	}
+	history.streak++
+	history.lastGrant = now
+	if l.Write {
+		history.lastExclusive = now
+	}
+}
+
+// noteForeignLock records that another mount has changed the locks of a file. contested says that they now include an
+// exclusive one, or a waiting request.
+func (lgt *localGrantTable) noteForeignLock(ino meta.Ino, contested bool) {
+	now := lgt.mount.Now()
+	lgt.mu.Lock()
+	defer lgt.mu.Unlock()
+	for _, k := range keysOf(ino) {
+		lgt.historyOf(k).sharedAt = now
+		if contested {
+			lgt.interruptStreak(k)
+		}
+	}
+}
+
+// interruptStreak keeps k from earning a reservation for a while, and lets an earned one end. The caller holds mu.
+func (lgt *localGrantTable) interruptStreak(k localGrantKey) {
+	history := lgt.historyOf(k)
+	history.contendedAt = lgt.mount.Now()
+	history.streak = 0
+	if reservation := lgt.byKey[k]; reservation != nil && reservation.kind == earned {
+		reservation.handoverPending = true
+		reservation.contended = true
+	}
+}
+
+// notePayoff is called at the end of an earned reservation. If that has cost more ops than it has saved, the next one
+// needs a longer streak. So machines that take short turns soon stop reserving. The caller holds mu.
+func (lgt *localGrantTable) notePayoff(k localGrantKey, reservation *localGrantReservation) {
+	history := lgt.historyOf(k)
+	switch {
+	case reservation.grants >= payoffLocks:
+		history.needed = streakMin
+	case reservation.contended || !reservation.Empty():
+		history.needed = min(2*history.needed, streakMax)
+		history.streak = 0
+	}
+}
+
+// hasEarned reports whether a request completes a streak, and whether its reservation must be exclusive.
+func (lgt *localGrantTable) hasEarned(k localGrantKey, l lock.Lock) (ok, exclusive bool) {
+	now := lgt.mount.Now()
+	lgt.mu.Lock()
+	defer lgt.mu.Unlock()
+	history := lgt.historyOf(k)
+	exclusive = l.Write || now.Sub(history.lastExclusive) < reservationIdleTTL
+	hasRoom := len(lgt.byKey) < earnedMax || lgt.byKey[k] != nil
+	return hasRoom && history.streak >= history.needed && now.Sub(history.lastGrant) < reservationIdleTTL &&
+		now.Sub(history.contendedAt) >= contentionBackoff &&
+		(!exclusive || now.Sub(history.sharedAt) >= contentionBackoff), exclusive
+}
+
+// mayEarn reports whether the mount may propose meta.ReserveFile now.
+func (lgt *localGrantTable) mayEarn() bool {
+	return lgt.manager.opts.MayEarn() && lgt.isUsable(localGrantKey{}, earned)
+}
+
+// mayBeMapFile reports whether the locks of k may be those of a mapped database, which earn no reservation.
+func (lgt *localGrantTable) mayBeMapFile(k localGrantKey) (may bool) {
+	if k.whole {
+		return false
+	}
+	err := lgt.mount.Newest(func(v meta.View) (err error) {
+		may, err = v.HasMapFileName(k.ino)
+		return err
+	})
+	return may || err != nil
+}
+
+// reserveEarned makes a reservation, if the request has earned one. The result is nil if there is none.
+func (lgt *localGrantTable) reserveEarned(
+	ctx context.Context, k localGrantKey, req *lockRequest,
+) *localGrantReservation {
+	ok, exclusive := lgt.hasEarned(k, req.lock)
+	if !ok || !lgt.mayEarn() || lgt.isUsable(k, delegated) || lgt.mayBeMapFile(k) {
+		return nil
+	}
+	reservation := lgt.beginReserve(k, req.sessionID, earned)
+	if reservation == nil {
+		return nil
+	}
+
+	// A queued unlock may be the end of an earlier reservation, and would end this one too.
+	ok = lgt.awaitSent(ctx, k) && !lgt.manager.hasQueuedUnlocks() &&
+		lgt.proposeEarned(ctx, k, reservation, reservationOf(k, req.lock.PID, exclusive))
+	lgt.endChange(k, reservation, ok, lgt.mount.Now())
+	if !ok {
+		return nil
+	}
+	return reservation
+}
+
+// upgradeEarned tries to make a shared reservation exclusive.
+func (lgt *localGrantTable) upgradeEarned(
+	ctx context.Context, k localGrantKey, reservation *localGrantReservation, req *lockRequest,
+) {
+	begun := false
+	lgt.updateIfGranting(k, func(current *localGrantReservation) {
+		if current == reservation && reservation.shared {
+			reservation.changeDone = make(chan struct{})
+			begun = true
+		}
+	})
+	if !begun {
+		return
+	}
+
+	if ok, _ := lgt.hasEarned(k, req.lock); ok && lgt.mayEarn() {
+		lgt.proposeEarned(ctx, k, reservation, reservationOf(k, req.lock.PID, true))
+	}
+	lgt.endChange(k, reservation, true, lgt.mount.Now())
+}
+
+// proposeEarned replaces all that this mount has of k in the log by the reservation "wanted". That is either the locks
+// of its programs, or a shared reservation. It reports whether the log may have done so. The caller has begun a change.
+func (lgt *localGrantTable) proposeEarned(
+	ctx context.Context, k localGrantKey, reservation *localGrantReservation, wanted lock.Lock,
+) bool {
+	var table lock.Table
+	err := lgt.mount.Newest(func(v meta.View) (err error) {
+		table, err = v.Locks(k.ino)
+		return err
+	})
+
+	wanted.Owner.Session = reservation.session
+	held := table.HeldIn(reservation.session, k.whole)
+	wanted.Write = wanted.Write || slices.ContainsFunc(held, isExclusive)
+	if err != nil || len(held) >= tiedLocksMax || (!k.whole && lgt.manager.anyMayQueue(held)) ||
+		!table.ReserveAs(wanted) {
+		return false
+	}
+
+	lgt.mu.Lock()
+	for _, l := range held {
+		if l.Owner.ID != lock.Reservation {
+			l.Owner.Session = 0
+			reservation.TryLock(l)
+		}
+	}
+	lgt.mu.Unlock()
+
+	op := meta.ReserveFile{Ino: k.ino, PID: wanted.PID, Whole: k.whole, Write: wanted.Write, Held: held}
+	res, err := lgt.mount.ApplyUnder(ctx, reservation.session, op)
+
+	lgt.mu.Lock()
+	defer lgt.mu.Unlock()
+	if isRefusal(err) || errors.Is(err, fault.Conflict) || errors.Is(err, fault.Permission) {
+		lgt.interruptStreak(k)
+		return false
+	}
+	reservation.shared = !wanted.Write
+	reservation.tieIndex = res.Index
+	reservation.lastExclusive = lgt.mount.Now()
+	reservation.handoverPending = reservation.handoverPending || err != nil // replace undoes either outcome
+	return true
+}
+
+// hasOutlivedWriters reports whether an exclusive reservation serves only shared locks any more.
+func (x *localGrantReservation) hasOutlivedWriters(now time.Time) bool {
+	return !x.shared && now.Sub(x.lastExclusive) >= reservationIdleTTL && !slices.ContainsFunc(x.Held, isExclusive)
+}
+
+// EndEarned replaces the earned reservations, so that they block nobody while this machine sleeps.
+func (m *Manager) EndEarned(ctx context.Context) (err error) {
+	for _, k := range m.reservations.keys() {
+		if m.reservations.kindOf(k) == earned {
+			err = cmp.Or(err, m.reservations.handOverContended(ctx, k))
+		}
+	}
+	return err
+}

@@ -1,0 +1,278 @@
+package locking_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
+	"dfs/net/fault"
+	"dfs/net/testenv"
+)
+
+// withEarning is withTies at a level at which locks earn reservations.
+func withEarning(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
+	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
+		_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.WayBack}))
+		must(t, err)
+		m.Earning.Store(true)
+		test(t, m)
+	})
+}
+
+// earn takes and frees l often enough for a reservation.
+func earn(t *testing.T, fs *vfs.FS, h vfs.Handle, l lock.Lock) {
+	t.Helper()
+	for range 6 {
+		must(t, cmp.Or(fs.Locks().Lock(bg, h, l, false, nil), fs.Locks().Unlock(bg, h, l)))
+	}
+}
+
+func TestEarnedReservationsAgainstOneTable(t *testing.T) {
+	r := rand.New(rand.NewPCG(testenv.Seed(t), 3))
+	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+		idleReservations := 0
+		for file := range testenv.ByTier(30, 200, 5000) {
+			ino, a, b := m.OpenOnBoth(t, fmt.Sprint("f", file))
+			var model lock.Table
+			side := 0
+			writes := r.IntN(4)
+			for step := range 100 {
+				if r.IntN(20) == 0 {
+					side = 1 - side
+					writes = r.IntN(4)
+				} else if r.IntN(30) == 0 {
+					time.Sleep([]time.Duration{700, 1500, 11000}[r.IntN(3)] * time.Millisecond)
+				}
+
+				fs, h := []*vfs.FS{m.A, m.B}[side], []vfs.Handle{a, b}[side]
+				l := part(1+r.Uint64N(2), r.Uint64N(10), 0)
+				l.End = l.From + 1 + r.Uint64N(6)
+				l.Write = r.IntN(6) < writes
+				l.Owner.Session = uint64(side)
+				l.Whole = file%3 == 0
+				action := r.IntN(7)
+				if l.Whole || (action < 3 && r.IntN(4) > 0) {
+					l.From = 0
+					l.End = lock.EndOfAll
+				}
+
+				switch action {
+				case 0, 1, 2:
+					model.Release(l.Owner, l.Whole, l.From, l.End)
+					must(t, fs.Locks().Unlock(bg, h, l))
+				case 3:
+					l.Write = r.IntN(2) == 0
+					_, locked, err := fs.Locks().TestLock(bg, h, l)
+					if err != nil || locked != (len(model.Blockers(l)) > 0) {
+						t.Fatalf("step %d: %+v is locked: %v, %v; the model has %+v", step, l, locked, err, model)
+					}
+				default:
+					free, _ := model.TryLock(l)
+					if !free && l.Whole {
+						model.Release(l.Owner, true, 0, lock.EndOfAll)
+					}
+					err := fs.Locks().Lock(bg, h, l, false, nil)
+					if (free && err != nil) || (!free && !errors.Is(err, fault.Locked)) {
+						t.Fatalf("step %d: %+v: %v; the model has %+v", step, l, err, model)
+					}
+				}
+				if model.Empty() && isReserved(t, m, ino) {
+					idleReservations++
+				}
+			}
+
+			time.Sleep(1500 * time.Millisecond)
+			if table := m.LockTable(t, ino); isReserved(t, m, ino) || table.Len() != model.Len() {
+				t.Fatalf("the log has %+v, and the model %+v", table, model)
+			}
+		}
+		if idleReservations == 0 {
+			t.Error("no reservation was earned")
+		}
+	})
+}
+
+// Reservations are earned, made exclusive and recalled while other requests are on their way.
+func TestEarnedReservationsAmongConcurrentRequests(t *testing.T) {
+	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+		m.Hold = func(meta.Op) { runtime.Gosched() }
+		const writer = 100
+		var inside atomic.Int32
+		work := func(fs *vfs.FS, h vfs.Handle, l lock.Lock, readsFirst int, wait bool) {
+			for i := range 10 {
+				weight := int32(1)
+				if l.Write = i >= readsFirst && i%2 == 0; l.Write {
+					weight = writer
+				}
+				if err := fs.Locks().Lock(bg, h, l, wait, nil); err == nil {
+					if inside.Add(weight) > writer {
+						t.Error("two programs have the lock")
+					}
+					runtime.Gosched()
+					inside.Add(-weight)
+				} else if wait || !errors.Is(err, fault.Locked) {
+					t.Error(err)
+				}
+				if err := fs.Locks().Unlock(bg, h, l); err != nil {
+					t.Error(err)
+				}
+			}
+		}
+
+		for round := range testenv.ByTier(40, 300, 3000) {
+			ino, a, b := m.OpenOnBoth(t, fmt.Sprint("f", round))
+			lockOf := []func(uint64) lock.Lock{excl, flock}[round%2]
+			var all sync.WaitGroup
+			for owner := range uint64(1 + round%3) {
+				all.Go(func() { work(m.B, b, lockOf(1+owner), round%11, round%5 < 2) })
+			}
+			for range round % 40 {
+				runtime.Gosched()
+			}
+			work(m.A, a, lockOf(9), round%7, round%4 < 2)
+			all.Wait()
+			time.Sleep(1500 * time.Millisecond)
+			if !emptyTable(m, t, ino) {
+				t.Fatalf("round %d has left %+v", round, m.LockTable(t, ino))
+			}
+		}
+	})
+}
+
+func TestNothingIsEarnedBelowItsLevel(t *testing.T) {
+	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
+		ino, _, b := m.OpenOnBoth(t, "f")
+		earn(t, m.B, b, flock(1))
+		if !emptyTable(m, t, ino) || m.Ops.Load() != 12 {
+			t.Fatalf("%d ops: %+v", m.Ops.Load(), m.LockTable(t, ino))
+		}
+	})
+}
+
+func TestUnlockUnderAnEarnedReservationFlushes(t *testing.T) {
+	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+		ino, _, b := m.OpenOnBoth(t, "f")
+		other, _, otherOnB := m.OpenOnBoth(t, "other")
+		earn(t, m.B, b, flock(1))
+		must(t, m.B.Locks().Lock(bg, b, flock(1), false, nil))
+		put(t, m.B, b, 0, "new")
+		put(t, m.B, otherOnB, 0, "new")
+		must(t, m.B.Locks().Unlock(bg, b, flock(1)))
+		if !isReserved(t, m, ino) || m.B.Unflushed(ino) || m.B.Unflushed(other) {
+			t.Fatalf("%+v; unflushed: %v", m.LockTable(t, ino), m.B.AllUnflushed())
+		}
+	})
+}
+
+func TestEarnedReservationGrantsNothingWithoutALease(t *testing.T) {
+	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+		_, _, b := m.OpenOnBoth(t, "f")
+		earn(t, m.B, b, flock(1))
+		m.Leaseless.Store(true)
+		isKind(t, m.B.Locks().Lock(bg, b, flock(1), false, nil), fault.CutOff)
+	})
+}
+
+func TestDeadlockThroughAnEarnedReservation(t *testing.T) {
+	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+		_, af, bf := m.OpenOnBoth(t, "f")
+		_, ag, bg2 := m.OpenOnBoth(t, "g")
+		earn(t, m.B, bf, excl(1))
+		earn(t, m.A, ag, excl(2))
+		must(t, cmp.Or(m.B.Locks().Lock(bg, bf, excl(1), false, nil), m.A.Locks().Lock(bg, ag, excl(2), false, nil)))
+		got := begin(func() error { return m.B.Locks().Lock(bg, bg2, excl(1), true, nil) })
+		synctest.Wait()
+		isKind(t, m.A.Locks().Lock(bg, af, excl(2), true, nil), fault.Deadlock)
+		must(t, cmp.Or(m.A.Locks().Unlock(bg, ag, excl(2)), <-got, m.B.Locks().Unlock(bg, bf, excl(1))))
+	})
+}
+
+// The owner keeps exactly the lock that it had, whether the op made the reservation or made it exclusive.
+func TestUnknownOutcomeOfAnEarnedReservation(t *testing.T) {
+	for _, streak := range []int{4, 6} {
+		withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+			ino, _, b := m.OpenOnBoth(t, "f")
+			for range streak {
+				must(t, m.B.Locks().Lock(bg, b, shar(1), false, nil))
+			}
+			m.Refuse.Store(new(func() error { return fault.Timeout }))
+			isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
+			m.Refuse.Store(nil)
+			time.Sleep(time.Second)
+			if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].Write || isReserved(t, m, ino) {
+				t.Fatalf("%+v", held)
+			}
+		})
+	}
+}
+
+// The kernel reports a last close late, so the next flock of a loop may come first.
+func TestLateCloseDoesNotEndAnEarnedReservation(t *testing.T) {
+	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+		ino, _, b := m.OpenOnBoth(t, "f")
+		earn(t, m.B, b, flock(1))
+		must(t, m.B.Locks().Lock(bg, b, flock(1), true, nil))
+		m.B.Locks().SetCloseDrain(func(context.Context, meta.Ino) { m.B.Release(b) })
+		next, err := m.B.Open(bg, ino, update)
+		must(t, err)
+		before := m.Ops.Load()
+		must(t, m.B.Locks().Lock(bg, next.Handle, flock(2), true, nil))
+		if ops := m.Ops.Load() - before; ops > 0 {
+			t.Fatalf("%d ops", ops)
+		}
+	})
+}
+
+func TestFileThatBecomesAMapLosesItsEarnedReservation(t *testing.T) {
+	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+		ino, _, b := m.OpenOnBoth(t, "f")
+		earn(t, m.B, b, shar(1))
+		must(t, m.B.Rename(bg, meta.Root, "f", meta.Root, "f-shm", 0))
+		must(t, m.B.Locks().Lock(bg, b, bytesLock(1, 128, 129, false), false, nil))
+		if isReserved(t, m, ino) {
+			t.Fatalf("%+v", m.LockTable(t, ino))
+		}
+	})
+}
+
+// A reload puts the locks into the log. After a crash, the next daemon does so.
+func TestLocksUnderAnEarnedReservationOutliveTheirDaemon(t *testing.T) {
+	for _, l := range []lock.Lock{flock(1), excl(1), shar(1)} {
+		for _, reload := range []bool{false, true} {
+			d := vfstest.NewCrashableDrive(t)
+			ino, h := create(t, d.FS, "f")
+			must(t, d.FS.Flush(bg, h))
+			earn(t, d.FS, h, l)
+			must(t, d.FS.Locks().Lock(bg, h, l, false, nil))
+			if held := d.LoggedLocks(t)[ino]; len(held) != 1 || held[0].Owner.ID != lock.Reservation {
+				t.Fatalf("not reserved: %+v", held)
+			}
+
+			if reload {
+				must(t, d.FS.PrepareHandover(bg))
+			}
+			if d.Crash(t) {
+				t.Fatalf("%+v is lost", l)
+			}
+			isKind(t, d.FS.Locks().Lock(bg, h, lock.Lock{Owner: lock.Owner{ID: 2}, Whole: l.Whole, Write: true,
+				End: lock.EndOfAll}, false, nil), fault.Locked)
+			if held := d.LoggedLocks(t)[ino]; len(held) != 1 || held[0].Owner.ID != 1 || held[0].Write != l.Write {
+				t.Fatalf("the log has %+v instead of %+v", held, l)
+			}
+		}
+	}
+}

@@ -1,0 +1,369 @@
+//go:build linux
+
+package home
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"dfs/fs/lock"
+	"dfs/net/clock"
+	"dfs/net/fault"
+	"dfs/net/testenv"
+)
+
+// lockedFile is a file in an old folder that programs on several machines lock, and the judge of their locks. Each of
+// its cells has a counter. An exclusive holder raises it, and copies it into a second file that nobody locks.
+type lockedFile struct {
+	*story
+	path  string
+	whole bool // programs use flock
+
+	mu     sync.Mutex
+	backAt time.Time // the end of a mishap; locks of the last half second before it are held beyond it
+	claims []*lockClaim
+	counts [lockedCells]struct{ written, confirmed uint64 }
+}
+
+const lockedCells, cellBytes = 2, 8
+
+// lockClaim lasts from before a request for a lock until its unlock has returned.
+type lockClaim struct {
+	drive     Mount
+	lock      lock.Lock
+	heldSince time.Time // zero: the program does not count on the lock
+	contested bool      // a conflicting claim has overlapped it
+	overtaken bool      // another machine has got the lock during an absence
+}
+
+func (s *story) newLockedFile(dir string, whole bool) *lockedFile {
+	f := &lockedFile{story: s, path: s.newName(dir + "/f"), whole: whole}
+	zeros := make([]byte, lockedCells*cellBytes)
+	s.Must(s.fastest().Use(func(d Mount) error {
+		return cmp.Or(d.SaveFile(f.path, zeros), d.SaveFile(f.path+".copy", zeros))
+	}))
+	for _, m := range s.members { // this ends the delegations
+		s.Must(m.Use(func(d Mount) error { return cmp.Or(errorOf(d.Stat(f.path)), errorOf(d.Stat(f.path+".copy"))) }))
+	}
+	return f
+}
+
+func (f *lockedFile) beginClaim(d Mount, l lock.Lock) *lockClaim {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	l.Owner.Session = uint64(slices.Index(f.machines, d.d.machine))
+	claim := &lockClaim{drive: d, lock: l}
+	for _, other := range f.claims {
+		if other.lock.ConflictsWith(l) {
+			other.contested = true
+			claim.contested = true
+		}
+	}
+	f.claims = append(f.claims, claim)
+	return claim
+}
+
+func (f *lockedFile) endClaim(claim *lockClaim) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.claims = slices.DeleteFunc(f.claims, func(c *lockClaim) bool { return c == claim })
+}
+
+func (f *lockedFile) isCalm() bool { return f.weather.calmSince(f.weather.now()) }
+
+// hasEnded reports whether the daemon of a claim has crashed or stops.
+func (c *lockClaim) hasEnded() bool { return c.drive.d.killed.Load() || c.drive.ctx.Err() != nil }
+
+// judgeGrant checks that nobody else has the lock. Only an absence of seconds costs a holder its lock.
+func (f *lockedFile) judgeGrant(claim *lockClaim) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, other := range f.claims {
+		if other.heldSince.IsZero() || !other.lock.ConflictsWith(claim.lock) || other.hasEnded() || claim.hasEnded() ||
+			other.overtaken {
+			continue
+		}
+		if f.isCalm() || time.Since(other.heldSince) < 2*time.Second {
+			f.Failf("%s: %s gets %+v, but %s has %+v", f.path, claim.drive.d.machine, claim.lock,
+				other.drive.d.machine, other.lock)
+		}
+		other.overtaken = true
+	}
+	claim.heldSince = time.Now()
+}
+
+// judgeRefusal checks that a program had a reason to see the lock as taken.
+func (f *lockedFile) judgeRefusal(claim *lockClaim) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !claim.contested && f.isCalm() {
+		f.Failf("%s: %s is told that the free %+v is taken", f.path, claim.drive.d.machine, claim.lock)
+	}
+}
+
+// probe checks the answer of F_GETLK.
+func (f *lockedFile) probe(file File, l lock.Lock) error {
+	claim := f.beginClaim(file.m, l)
+	defer f.endClaim(claim)
+	began := time.Now()
+	locked, err := file.TestLock(l)
+	if err != nil {
+		return err
+	}
+	if locked {
+		f.judgeRefusal(claim)
+		return nil
+	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, other := range f.claims {
+		if !other.heldSince.IsZero() && other.heldSince.Before(began) && other.lock.ConflictsWith(claim.lock) &&
+			f.isCalm() {
+			f.Failf("%s: %s does not see %+v", f.path, file.m.d.machine, other.lock)
+		}
+	}
+	return nil
+}
+
+func readCell(f File, cell uint64) (uint64, error) {
+	b := make([]byte, cellBytes)
+	_, err := f.ReadAt(b, int(cell*cellBytes))
+	return binary.BigEndian.Uint64(b), err
+}
+
+func writeCell(f File, cell, count uint64) error {
+	return f.WriteAt(binary.BigEndian.AppendUint64(nil, count), int(cell*cellBytes))
+}
+
+// count reads a cell under its lock, and raises it if the lock is exclusive. It returns the new count.
+func (f *lockedFile) count(claim *lockClaim, file, copied File, cell uint64) (uint64, error) {
+	count, err := readCell(file, cell)
+	countCopy, copyErr := readCell(copied, cell)
+	if err != nil || copyErr != nil {
+		return 0, cmp.Or(err, copyErr)
+	}
+
+	f.mu.Lock()
+	want := f.counts[cell]
+	overtaken := claim.overtaken
+	if claim.lock.Write {
+		f.counts[cell].written = count + 1
+	}
+	f.mu.Unlock()
+
+	stale := count < want.confirmed || (f.isCalm() && (count != want.written || countCopy != count))
+	if stale && !overtaken && !claim.hasEnded() {
+		f.Failf("%s: %s reads %d and the copy %d, want %+v", f.path, file.m.d.machine, count, countCopy, want)
+	}
+	if !claim.lock.Write {
+		return count, nil
+	}
+
+	err = cmp.Or(writeCell(file, cell, count+1), writeCell(copied, cell, count+1))
+	if overtaken && err == nil {
+		if err = file.Sync(); err == nil && !claim.hasEnded() {
+			f.Failf("%s: %s writes under a lock that another machine has got", f.path, file.m.d.machine)
+		}
+	}
+	return count + 1, err
+}
+
+func (f *lockedFile) drawHoldTime(d dice) time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if left := time.Until(f.backAt); left > 0 && left < 500*time.Millisecond {
+		return time.Second
+	}
+	if d.oneIn(30) {
+		return d.upTo(1500 * time.Millisecond)
+	}
+	return d.upTo(20 * time.Millisecond)
+}
+
+// useLock takes one lock, works under it, and gives it up.
+func (f *lockedFile) useLock(d dice, file, copied File, write bool) error {
+	cell := d.Uint64N(lockedCells)
+	l := file.rangeLock(cell*cellBytes, (cell+1)*cellBytes, write)
+	if f.whole {
+		l = file.flock(write)
+	} else if d.oneIn(3) {
+		if err := f.probe(file, file.rangeLock(l.From, l.End, write || d.oneIn(2))); err != nil {
+			return err
+		}
+	}
+
+	claim := f.beginClaim(file.m, l)
+	defer f.endClaim(claim)
+	wait := d.oneIn(2)
+	if err := file.SetLock(l, wait); !wait && errors.Is(err, fault.Locked) {
+		f.judgeRefusal(claim)
+		return nil
+	} else if err != nil {
+		return err
+	}
+	f.judgeGrant(claim)
+
+	time.Sleep(f.drawHoldTime(d))
+	file.m.enterKernel()
+	count, err := f.count(claim, file, copied, cell)
+
+	f.mu.Lock()
+	claim.heldSince = time.Time{}
+	f.mu.Unlock()
+	if err = cmp.Or(err, file.Unlock(l)); err != nil || !write || claim.hasEnded() {
+		return err
+	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.counts[cell].confirmed = max(f.counts[cell].confirmed, count)
+	return nil
+}
+
+// runLocker runs a program until ctx ends. It asks for an exclusive lock in writes of four times.
+func (f *lockedFile) runLocker(ctx context.Context, d dice, m *Machine, writes int) {
+	program := func(file, copied File) error {
+		for range 1 + d.IntN(8) {
+			if err := f.useLock(d, file, copied, d.IntN(4) < writes); err != nil {
+				return err
+			}
+			if !clock.Sleep(ctx, d.upTo(pick(d, 10*time.Millisecond, 150*time.Millisecond))) {
+				break
+			}
+		}
+		return nil
+	}
+
+	for ctx.Err() == nil {
+		err := m.Use(func(drive Mount) error {
+			return drive.Edit(f.path, func(file File) error {
+				return drive.Edit(f.path+".copy", func(copied File) error { return program(file, copied) })
+			})
+		})
+		if err == nil {
+			continue
+		}
+		if f.isCalm() {
+			f.Failf("%s: a program on %s fails: %v", f.path, m, err)
+		}
+		f.Logf("    %s: %s: %v", m, f.path, err)
+		clock.Sleep(ctx, 500*time.Millisecond)
+	}
+}
+
+// playRound lets one machine lock the file alone for a while. Then others join, perhaps after a mishap.
+func (f *lockedFile) playRound(accident mishap) {
+	ctx, stop := context.WithCancel(context.Background())
+	var programs sync.WaitGroup
+	defer func() {
+		stop()
+		for _, m := range f.members {
+			m.programs.Thaw()
+		}
+		programs.Wait()
+		if f.Failed() {
+			runtime.Goexit()
+		}
+	}()
+	start := func(ctx context.Context, m *Machine) {
+		dice := f.dice.fork()
+		writes := pick(dice, 0, 0, 1, 4)
+		f.Logf("%s locks %s, flock: %v, %d of 4 exclusively", m, f.path, f.whole, writes)
+		programs.Go(func() { f.runLocker(ctx, dice, m, writes) })
+	}
+
+	first := f.anyone()
+	firstCtx, stopFirst := context.WithCancel(ctx)
+	defer stopFirst()
+	start(firstCtx, first)
+	if f.dice.oneIn(3) {
+		start(firstCtx, f.anyone())
+	}
+	time.Sleep(time.Second + f.dice.upTo(2*time.Second))
+	if f.dice.oneIn(4) {
+		stopFirst()
+		time.Sleep(f.dice.upTo(1500 * time.Millisecond))
+	}
+
+	end := func() {}
+	away := time.Duration(0)
+	if accident != nil {
+		f.weather.trouble()
+		_, end = accident(f.story, []*Machine{first})
+		away = pick(f.dice, f.dice.upTo(2*time.Second), 8*time.Second, 8*time.Second, noticedWithin)
+	}
+	for range 1 + f.dice.IntN(2) {
+		start(ctx, pick(f.dice, f.allBut(first)...))
+		time.Sleep(f.dice.upTo(time.Second))
+	}
+	f.mu.Lock()
+	f.backAt = time.Now().Add(away)
+	f.mu.Unlock()
+	time.Sleep(away)
+	end()
+	if accident != nil {
+		time.Sleep(4 * time.Second)
+	}
+	time.Sleep(time.Second)
+}
+
+// freeze is a sleep without notice, which leaves the reservations in the log.
+func freeze(s *story, among []*Machine) (*Machine, func()) {
+	m := pick(s.dice, among...)
+	return m, m.Sleep(false, s.dice.upTo(time.Second))
+}
+
+// locksChangeHands plays some calm rounds, and one with a mishap. Afterwards the log must have no lock on their files.
+func locksChangeHands(s *story) {
+	dir := s.newName("/locks")
+	s.Must(s.fastest().Use(func(d Mount) error { return d.Mkdir(dir) }))
+	var files []*lockedFile
+	for _, accident := range []mishap{nil, nil, nil, pick(s.dice, crash, stop, sleep, partition, freeze, freeze)} {
+		f := s.newLockedFile(dir, s.dice.oneIn(2))
+		files = append(files, f)
+		f.playRound(accident)
+	}
+
+	s.awaitHealth()
+	for _, f := range files {
+		s.Await(f.path+" has no locks", func() error {
+			return s.fastest().Use(func(d Mount) error {
+				return d.Open(f.path, func(file File) error {
+					if table, err := d.d.fs.Locks().Table(file.ino); err != nil || !table.Empty() {
+						return fmt.Errorf("%+v, %v", table, err)
+					}
+					return nil
+				})
+			})
+		})
+	}
+	s.discard(dir)
+}
+
+// TestDaysOfLocks plays only locksChangeHands, in homes of two to four machines.
+func TestDaysOfLocks(t *testing.T) {
+	testenv.NeedAll(t, "it simulates a long scenario")
+	dice := newDice(testenv.Seed(t))
+	for i := range testenv.ByTier(0, 3, 30) {
+		dice := dice.fork()
+		t.Run(fmt.Sprint(i), func(t *testing.T) {
+			Run(t, func(h *Home) {
+				s := newStory(h, dice, 2+i%3)
+				for range 4 {
+					locksChangeHands(s)
+					s.awaitHealth()
+					s.weather.clear()
+				}
+			})
+		})
+	}
+}
