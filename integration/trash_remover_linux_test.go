@@ -57,7 +57,7 @@ func TestTrashNamesWhoRemoved(t *testing.T) {
 	reader := person{t: t, programs: programs, at: server, id: 3003}
 	const byAnn, byBob = "3000@peer-2", "3002@peer-1"
 	harness.Shell(t, server.Mount, `install -d -m 2775 -g 4000 team; cd team; umask 002; mkdir dir
-		for f in removed emptied cut renamed moved root task squashed put; do echo old >$f; done; sync *`)
+		for f in removed emptied cut renamed moved root task squashed put posed; do echo old >$f; done; sync *`)
 
 	// Each way into the trash
 	ann.types("cd team; rm removed; rmdir dir; echo new >emptied; truncate -s 0 cut; echo new >x; mv x renamed", 0, "")
@@ -113,6 +113,25 @@ func TestTrashNamesWhoRemoved(t *testing.T) {
 		}
 	}
 
+	// The server's password and the JSON protocol name no user. A login with the name of the server's account does.
+	const byGuest = "unknown user on peer-1"
+	harness.Shell(t, server.Mount, "mkdir open; cd open; for f in a b c port; do echo old >$f; done; sync *")
+	rootLogin := dav.serve(t, "user add root open")
+	dav.ask(http.StatusNoContent, http.MethodDelete, "open/a", nil)
+	rootLogin.ask(http.StatusNoContent, http.MethodDelete, "b", nil)
+	dav.serve(t, "user add granny open --account root").ask(http.StatusNoContent, http.MethodPut, "c", []byte("new"))
+	wantRemovers(t, laptop, "open", byGuest, "0@peer-1", byGuest)
+	var versions admin.TrashList
+	server.CtlJSON(&versions, "trash", "list", server.Path("open", "c"))
+	dav.ask(http.StatusOK, http.MethodPost, ".dfs-page/save/open/c?id="+versions.Entries[0].ID, nil)
+	wantRemovers(t, laptop, "open/c", byGuest, byGuest)
+	must(t, fileUser{server, t}.plane().PutFile(t.Context(), "/open/port", []byte("new")))
+	wantRemovers(t, laptop, "open/port", byGuest)
+
+	// An ordinary user cannot pose as a guest.
+	bob.types("printf dfs-guest >/proc/$$/comm; : >team/posed", 0, "")
+	wantRemovers(t, laptop, "team/posed", byBob)
+
 	submitter := bob
 	submitter.caps = []uintptr{unix.CAP_DAC_OVERRIDE} // it reaches the sidecar like a user who runs the peer
 	fileUser{server, t}.plane()
@@ -131,6 +150,8 @@ func TestTrashNamesWhoRemoved(t *testing.T) {
 	bare.want(0, "", "file", "put", "--force", local, "/team/put")
 	bare.want(0, "", "file", "remove", "/team/put")
 	wantRemovers(t, server, "team/put", "0@peer-3", "0@peer-3")
+	must(t, bare.plane().PutFile(t.Context(), "/open/port", []byte("newer")))
+	wantRemovers(t, server, "open/port", "unknown user on peer-3", byGuest)
 
 	// A squashed root
 	harness.Shell(t, server.Mount, "chmod o+w team; install -m 600 /dev/null closed")

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"net/http"
 	"os"
 )
 
@@ -25,10 +26,28 @@ func CallerOf(ctx context.Context) CallerCredentials {
 	return CallerCredentials{UID: uint32(max(user, 0)), Groups: groups}
 }
 
-// IsCallerKnown reports whether the socket has named the user that CallerOf returns.
+// IsCallerKnown reports whether the socket has named the user that CallerOf returns, and that user asks for no guest.
 func IsCallerKnown(ctx context.Context) bool {
 	user, named := ctx.Value(callerUIDContextKey{}).(int)
-	return named && user >= 0
+	return named && user >= 0 && ctx.Value(guestContextKey{}) == nil
+}
+
+// guestHeader marks the requests of ForGuest. Older daemons ignore it.
+const guestHeader = "Dfs-Guest"
+
+// guestContextKey is in the context of a request that a server sends for a guest.
+type guestContextKey struct{}
+
+// ForGuest returns a client for a server that asks for somebody without an account. It is to the control socket what
+// guest.Do is to a mount.
+func ForGuest(c *Client) *Client { return &Client{c.dataDir, c.rpc.WithHeader(guestHeader, "true")} }
+
+// noteGuest records guestHeader in the context of a request. An ordinary user could hide behind it, and is ignored.
+func noteGuest(r *http.Request) *http.Request {
+	if r.Header.Get(guestHeader) == "" || CallerOf(r.Context()).IsOrdinary() {
+		return r
+	}
+	return r.WithContext(context.WithValue(r.Context(), guestContextKey{}, true))
 }
 
 // WithCaller returns the context of a request that c has sent.

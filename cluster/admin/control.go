@@ -69,7 +69,7 @@ func (c *controlServer) newMux(offered func(verbRoute) bool) http.Handler {
 	for path, route := range routes {
 		if offered(route) {
 			mux.HandleFunc(http.MethodPost+" "+path, func(w http.ResponseWriter, r *http.Request) {
-				route.serve(c, w, r)
+				route.serve(c, w, noteGuest(r))
 			})
 		}
 	}

@@ -36,10 +36,14 @@ func WithActor(ctx context.Context, actor meta.Actor) context.Context {
 
 // actorOf returns the user of a call, if the ops may name one.
 func (f *FS) actorOf(ctx context.Context) meta.Actor {
-	if c, ok := ctx.(ActorContext); ok {
-		return c.Actor().At(f.store.Level())
+	c, ok := ctx.(ActorContext)
+	if !ok {
+		return 0
 	}
-	return 0
+	if thread := threadOf(ctx); thread != 0 && f.removalTracker.ServesGuest(thread) {
+		return 0
+	}
+	return c.Actor().At(f.store.Level())
 }
 
 // beginRemoval returns the origin of a name that the caller removes; see origin.RemovalTracker.NoteRemoval.

@@ -48,9 +48,12 @@ func NewClient(opts Options) *Client {
 	}}}
 }
 
-// WithHeader returns a Client that shares the connections of c, and sends one header with each request.
+// WithHeader returns a Client that shares the connections of c, and adds one header to each request.
 func (c *Client) WithHeader(name, value string) *Client {
-	return &Client{c.opts, c.http, http.Header{name: {value}}}
+	header := http.Header{}
+	maps.Copy(header, c.header)
+	header[name] = []string{value}
+	return &Client{c.opts, c.http, header}
 }
 
 // PostJSON posts request as JSON to /v1/VERB. It decodes the answer into reply, unless reply is nil.

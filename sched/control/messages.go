@@ -24,8 +24,8 @@ func newJSONRequestHandlers(
 	}{
 		&taskSubmitResultJSONAPI{log: s.log, submitter: s.submitter, tasks: s.tasks, outputs: s.outputs,
 			nameIndex: taskNameIndex{tasks: s.tasks}},
-		keyValueJSONAPI{s.log}, fileReadWriteJSONAPI{mount, daemon, tokenOptional}, processTableJSONAPI{s.processes},
-		clusterStatusJSONAPI{s.schedule, daemon},
+		keyValueJSONAPI{s.log}, fileReadWriteJSONAPI{mount, admin.ForGuest(daemon), tokenOptional},
+		processTableJSONAPI{s.processes}, clusterStatusJSONAPI{s.schedule, daemon},
 		bankersAlgorithmJSONAPI{s.log, s.bank, s.deadlocks}, simulatedMemoryJSONAPI{s.log, s.memories},
 		messageQueueJSONAPI{s.log, s.queues},
 		semaphoreJSONAPI{s.log, s.semaphores}, externalProcessJSONAPI{s.log, s.keys},

@@ -14,6 +14,7 @@ import (
 	"dfs/net/drafts"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
+	"dfs/net/guest"
 )
 
 // fileReadWriteJSONAPI reads and writes files of the drive.
@@ -90,7 +91,7 @@ func (d fileReadWriteJSONAPI) put(ctx context.Context, f *jsonRequestFieldReader
 
 	ctx = context.WithoutCancel(ctx) // all bytes have arrived, so they are stored even if the client leaves
 	if mount := d.mount(); mount != "" {
-		err = putMounted(ctx, mount, name, data)
+		err = guest.Do(func() error { return putMounted(ctx, mount, name, data) })
 	} else {
 		err = d.putUnmounted(ctx, name, data)
 	}

@@ -9,7 +9,7 @@ import (
 func (q *request) pageScope() filepage.RequestAccessScope {
 	s := filepage.RequestAccessScope{Root: q.root, Prefix: q.urlPrefix + "/", Title: q.title(), ReadOnly: !q.canWrite(),
 		History: q.canSeeHistory(), File: q.sharedFile, Shared: q.sharedInfo, Until: q.credential.Until,
-		Account: q.account}
+		Account: q.account, Guest: q.isGuest()}
 	s.UploadOnly = q.credential.Kind == access.Upload
 	if s.UploadOnly {
 		s.Room = q.credential.Limit - q.uploadQuotas.usedBytes(q.credential).Load()

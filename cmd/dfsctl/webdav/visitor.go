@@ -25,6 +25,11 @@ type authenticatedClient struct {
 
 func (c *authenticatedClient) isOwner() bool { return c.credential.Kind == "" }
 
+// isGuest reports whether the visitor only borrows the server's account. Many people may know the server's password.
+func (c *authenticatedClient) isGuest() bool {
+	return c.account == nil && (c.isOwner() || c.credential.Name != c.credential.Account)
+}
+
 // servedPath returns the name by which all visitors know a name in this visitor's root.
 func (c *authenticatedClient) servedPath(name string) string { return path.Join(c.rootDir, name) }
 

@@ -27,6 +27,7 @@ import (
 	"dfs/cmd/internal/filepage"
 	"dfs/net/clock"
 	"dfs/net/fault"
+	"dfs/net/guest"
 	"dfs/net/localrpc"
 )
 
@@ -220,6 +221,9 @@ func (q *request) serve() (err error) {
 
 	return q.runAsVisitor(func(q *request) error {
 		q.resolveSpelling()
+		if q.isGuest() && readerMethods[method] == nil {
+			return guest.Do(func() error { return handle(q) })
+		}
 		return handle(q)
 	})
 }

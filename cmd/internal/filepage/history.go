@@ -66,6 +66,9 @@ func (pr *pageRequest) locate(follow bool) (loc driveLocation, err error) {
 	if pr.Account != nil {
 		client = admin.NewClientAs(pr.r.Context(), m.Data, pr.Account)
 	}
+	if pr.Guest {
+		client = admin.ForGuest(client)
+	}
 	return driveLocation{client.Through(clientName), path.Join(pathInDrive, dir, base), path.Join("/", pathInDrive),
 			driveMount.Point},
 		err

@@ -36,6 +36,8 @@ type RequestAccessScope struct {
 	Dashboard bool
 	// Account is that of the calling thread, for the connections to the daemon. nil: the user of this process.
 	Account admin.Impersonator
+	// Guest says that the visitor only borrows the account of this process.
+	Guest bool
 }
 
 func (s RequestAccessScope) canRead() bool    { return !s.UploadOnly }

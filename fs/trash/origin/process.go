@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"dfs/fs/meta"
+	"dfs/net/guest"
 )
 
 // Process describes a running program. Threads that the mount cannot see all count as the zero Process.
 type Process struct {
 	ID, Parent uint32
-	Name       string
+	Name       string // of the thread
+	IsTrusted  bool   // its real user is root or the user of this process
 }
 
 // trackedProcess is what a RemovalTracker remembers of a Process.
@@ -105,6 +107,17 @@ func (t *RemovalTracker) ProcessOf(thread uint32) uint32 {
 	p, _ := t.lockProcess(thread)
 	defer t.mu.Unlock()
 	return p.id
+}
+
+// ServesGuest reports whether a thread is within guest.Do. Only root and the peer's owner are believed, because they
+// speak for the machine anyway. Anybody else could hide a removal in this way.
+func (t *RemovalTracker) ServesGuest(thread uint32) bool {
+	t.lockProcess(thread)
+	cached := t.threads[thread]
+	t.mu.Unlock()
+
+	// The mark changes with each request of a server, so it is never cached. Other programs cost no further read.
+	return cached.IsTrusted && guest.MayServe(cached.Name) && guest.IsMark(t.describe(thread).Name)
 }
 
 // lineageMax is the length of a lineage. It reaches from rm through sudo and a shell to find.

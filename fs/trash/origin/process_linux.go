@@ -15,6 +15,8 @@ var procIsOurs = sync.OnceValue(func() bool {
 	return self == strconv.Itoa(os.Getpid())
 })
 
+var ownUser = sync.OnceValue(func() string { return strconv.Itoa(os.Getuid()) })
+
 // Describe returns the process of a thread, or the zero Process if it has ended or cannot be seen. It reads
 // proc_pid_status(5), because a read of stat blocks during an execve, which may wait for this daemon.
 func Describe(thread uint32) (p Process) {
@@ -43,6 +45,9 @@ func Describe(thread uint32) (p Process) {
 			p.ID = number(value)
 		case "PPid":
 			p.Parent = number(value)
+		case "Uid":
+			realUser, _, isWhole := strings.Cut(value, "\t")
+			p.IsTrusted = isWhole && (realUser == "0" || realUser == ownUser())
 		}
 	}
 	return p
