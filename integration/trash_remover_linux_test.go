@@ -162,6 +162,13 @@ func TestTrashNamesWhoRemoved(t *testing.T) {
 	})
 	must(t, os.Remove(laptop.Path("team", "squashed")))
 	wantRemovers(t, server, "team/squashed", "65534@peer-2")
+
+	// The removals of a stolen machine can still be told from the others.
+	out := ctlOK(t, server, "peer", "remove", laptop.Name(), "--now", "--force-lost")
+	laptop.Forget()
+	_, out, _ = strings.Cut(out, "its removals as on ")
+	id, _, _ := strings.Cut(out, "\n")
+	wantRemovers(t, server, "team/squashed", "65534@"+id)
 }
 
 // Old and new peers keep the same entries, and those get no remover afterwards.

@@ -266,6 +266,9 @@ func printRemoval(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
 	if !req.Now || !r.Removed {
 		return
 	}
+	if id, err := cluster.ParsePeerID(r.ID); err == nil { // the drive forgets a removed member's name
+		fmt.Fprintf(w, "dfsctl trash list now shows its removals as on %s\n", id.Short())
+	}
 	fmt.Fprintln(w, "bytes that it had not sent stay there, and will not reach the drive")
 	if len(r.Tokens) == 0 {
 		fmt.Fprintln(w, "no token is valid, so it cannot join again")
