@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -71,7 +72,7 @@ func kindOfDrive(root, drive string) Kind {
 		return KindCard
 	case controller == "" && readSysfs(drive, "device/vendor") != "ATA": // also behind a SAS adapter
 		return KindUnknown
-	case readSysfs(drive, "removable") == "1" && controller == "":
+	case controller == "" && isCompactFlash(drive):
 		return KindCard
 	case rotational == "1":
 		return KindHardDisk
@@ -85,6 +86,13 @@ func kindOfDrive(root, drive string) Kind {
 		return KindVirtual
 	}
 	return KindNVMe
+}
+
+// isCompactFlash reports whether an ATA drive is a card. Many kernels also call each disk on an eSATA or hot-plug port
+// removable, but such disks queue commands.
+func isCompactFlash(drive string) bool {
+	depth, _ := strconv.Atoi(readSysfs(drive, "device/queue_depth")) // 0 if it is unknown
+	return readSysfs(drive, "removable") == "1" && depth <= 1
 }
 
 // nvmeController returns the directory of an NVMe drive's controller, or "". With native multipathing, even a local

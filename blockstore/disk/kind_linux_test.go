@@ -70,8 +70,12 @@ func TestKindsInSysfs(t *testing.T) {
 	ahci := s.pci("0000:00:17.0", "0x8086", "0x1043")
 	s.drive(ahci+"/ata1/host0/target0:0:0/0:0:0:0", "block/sda", "0", ata, "model=Samsung SSD 870 ")
 	s.drive(ahci+"/ata2/host1/target1:0:0/1:0:0:0", "block/sdb", "1", ata, "model=WDC WD40EFRX-68N")
-	s.drive(ahci+"/ata3/host2/target2:0:0/2:0:0:0", "block/sdc", "0", ata, "model=SanDisk SDCFX-03")
-	s.write(s.devices["sdc"], "removable=1")
+	s.drive(ahci+"/ata3/host2/target2:0:0/2:0:0:0", "block/sdc", "0", ata, "model=SanDisk SDCFX-03", "queue_depth=1")
+	s.drive(ahci+"/ata5/host10/target10:0:0/10:0:0:0", "block/sdk", "0", ata, "queue_depth=32")
+	s.drive(ahci+"/ata6/host11/target11:0:0/11:0:0:0", "block/sdl", "1", ata, "queue_depth=32")
+	for _, name := range []string{"sdc", "sdk", "sdl"} {
+		s.write(s.devices[name], "removable=1")
+	}
 	s.drive(ahci+"/ata4/host3/target3:0:0/3:0:0:0", "block/sdd", "0", ata, "model=VBOX HARDDISK   ")
 	sas := s.pci("0000:00:01.0/0000:01:00.0", "0x1000", "0x1000")
 	s.drive(sas+"/host4/port-4:0/end_device-4:0/target4:0:0/4:0:0:0", "block/sde", "0", ata, "model=CT1000MX500SSD1 ")
@@ -118,6 +122,8 @@ func TestKindsInSysfs(t *testing.T) {
 		{"sdap1", "a SATA SSD", KindSATASSD},
 		{"sdbp1", "a hard disk", KindHardDisk},
 		{"sdc", "CompactFlash", KindCard},
+		{"sdk", "an SSD on a hot-plug port", KindSATASSD},
+		{"sdl", "a hard disk on a hot-plug port", KindHardDisk},
 		{"sdd", "VirtualBox", KindVirtual},
 		{"sdep1", "a SATA SSD on a SAS adapter", KindSATASSD},
 		{"sde", "btrfs on an SSD and a hard disk", KindMixed},
