@@ -67,9 +67,10 @@ func TestStatusNamesTheEndOfUnmetLayouts(t *testing.T) {
 			t.Errorf("the doctor says:\n%s", out)
 		}
 
-		_, command, _ := strings.Cut(root.types("dfsctl status", 6, ""), "deletes nothing: ")
+		_, command, _ := strings.Cut(root.types("dfsctl status", 6, ""), "lower these layouts: ")
 		command, _, _ = strings.Cut(command, "\n")
-		root.types(command, 0, "no data asks for more")
+		root.types(command, 4, "--yes")
+		root.types(command+" --yes", 0, "no data asks for more")
 		c.WaitHealthy()
 	}
 
@@ -95,4 +96,30 @@ func TestStatusNamesTheEndOfUnmetLayouts(t *testing.T) {
 	})
 	checkAndFit(past)
 	ann.types("cmp -n 5000 ann/secret "+past, 0, "")
+}
+
+// A server stores nothing for a while, and its replacement has a token.
+func TestLayoutFitAsksBeforeItGivesUpCopies(t *testing.T) {
+	harness.Together(t)
+	programs := programsForAll(t)
+	c := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"}})
+	root := person{t: t, programs: programs, at: c.Peer(1)}
+	root.types("dfsctl layout fit", 0, "no data asks for more")
+	root.types("mkdir empty three; dfsctl layout set empty copies=4; dfsctl layout set three copies=3", 0, "")
+	root.types("dfsctl layout fit", 4, "lowers 1 layout with 0 B")
+
+	root.types("head -c 100000 /dev/urandom >three/file; sync three/file; dfsctl token create", 0, "")
+	c.WaitHealthy()
+	if out, code := c.Peer(3).Dfsd("config", "set", "no-store", "true"); code != 0 {
+		t.Fatal(out)
+	}
+	until(t, "the command names the server's copies", func() bool {
+		out, _ := c.Peer(1).Ctl("layout", "fit")
+		return strings.Contains(out, "peer-3 has no-store, and will delete its copies")
+	})
+	root.types("dfsctl layout fit", 4, "machines can still join")
+	root.types("dfsctl layout get three --json", 0, "copies=3")
+
+	root.types("dfsctl layout fit --yes", 0, "lowered 3 layouts")
+	c.WaitHealthy()
 }

@@ -36,7 +36,7 @@ type verbArgs struct {
 	Drain   *Drain         `json:"drain,omitempty"`
 	Quota   QuotaLimits    `json:"quota,omitzero"`
 	Role    *PeerRole      `json:"role,omitempty"`
-	Yes     bool           `json:"yes,omitempty"` // for accept, evict, recover, rejoin and encrypt
+	Yes     bool           `json:"yes,omitempty"` // for accept, evict, recover, rejoin, encrypt and fit-layouts
 	Act     *Act           `json:"act,omitempty"`
 	Timeout time.Duration  `json:"timeout_ns,omitempty"` // for wait and unmet-layouts; 0: for ever
 

@@ -12,6 +12,8 @@ type UnmetLayouts struct {
 	CopiesMax int   `json:"copies_max"` // that the members can hold, absent ones included
 	Lowered   int   `json:"lowered"`    // layouts that FitLayouts has just changed
 
+	Pending int `json:"pending,omitempty"` // layouts that FitLayouts would change with a confirmation
+
 	Files      []UnmetFile `json:"files,omitempty"`      // some of those that the caller may see
 	Incomplete bool        `json:"incomplete,omitempty"` // the time for the search was over
 }
@@ -51,10 +53,12 @@ func (c *Client) UnmetLayoutsOf(ctx context.Context, status Status) *UnmetLayout
 
 var fitLayoutsVerb = registerVerb(verbSpec[UnmetLayouts]{
 	name: "fit-layouts", needsUpdate: true,
-	action: func(verbArgs) (auditedClusterChange, bool) { return auditedClusterChange{command: "layout fit"}, true },
-	answer: withoutArgs(ManagedPeer.FitLayouts),
+	action: func(q verbArgs) (auditedClusterChange, bool) {
+		return auditedClusterChange{command: "layout fit"}, q.Yes
+	},
+	answer: func(r verbCall) (UnmetLayouts, error) { return r.node.FitLayouts(r.ctx, r.Yes) },
 })
 
-func (c *Client) FitLayouts(ctx context.Context) (UnmetLayouts, error) {
-	return fitLayoutsVerb.call(ctx, c, verbArgs{})
+func (c *Client) FitLayouts(ctx context.Context, yes bool) (UnmetLayouts, error) {
+	return fitLayoutsVerb.call(ctx, c, verbArgs{Yes: yes})
 }

@@ -168,8 +168,9 @@ type ManagedPeer interface {
 	// UnmetLayouts finds the data that asks for more copies than all members can hold. It searches for at most the
 	// given time; 0 is no limit.
 	UnmetLayouts(ctx context.Context, limit time.Duration) (UnmetLayouts, error)
-	// FitLayouts lowers all such layouts to what the members can hold, also in the trash and in snapshots.
-	FitLayouts(ctx context.Context) (UnmetLayouts, error)
+	// FitLayouts lowers all such layouts to what the members can hold, also in the trash and in snapshots. Without
+	// yes it only counts them.
+	FitLayouts(ctx context.Context, yes bool) (UnmetLayouts, error)
 	// ApplyLayouts is like ConvertLayout for the files whose layouts have parity. It changes no layout.
 	ApplyLayouts(ctx context.Context, path string) (Conversion, error)
 	// Conversion returns the progress of a directory's last conversion. It returns fault.NotExist if there was none

@@ -17,14 +17,17 @@ import (
 func (x *app) layoutFitCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "fit",
-		Short: "lower all layouts that ask for more copies than the members can hold",
+		Short: "lower all layouts that ask for more copies than the members can hold (--yes)",
 		Long: `fit gives such files and directories as many copies as the members can hold, absent ones included. That
-also covers the trash and snapshots. It deletes nothing, and leaves all other layouts alone. The layouts stay lower when
-peers join later. The exit code is 6 if such data remains.`,
+also covers the trash and snapshots. Without --yes it only counts them. The exit code is 6 if such data remains.
+
+No file is deleted. But the former layouts are forgotten, also when peers join later, and members that leave or store no
+more lose their copies.`,
 		Args: cobra.NoArgs,
 	}
 
 	dryRun := c.Flags().Bool("dry-run", false, "only name some of the files, however long the search takes")
+	yes := c.Flags().Bool("yes", false, "lower the layouts")
 	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		status, err := client.Status(c.Context())
 		if err != nil {
@@ -35,10 +38,14 @@ peers join later. The exit code is 6 if such data remains.`,
 		if *dryRun {
 			doc, err = client.UnmetLayouts(c.Context(), 0)
 		} else {
-			doc, err = client.FitLayouts(c.Context())
+			doc, err = client.FitLayouts(c.Context(), *yes)
 		}
 		if err != nil {
 			return err
+		}
+		if !*dryRun && !*yes && (doc.Pending > 0 || doc.Bytes > 0) {
+			tokens, _ := client.Tokens(c.Context()) // only for a warning; the command refuses in any case
+			return unconfirmedFitError(doc, status.Peers, tokens)
 		}
 
 		err = x.printResult(c, doc, func(w io.Writer) {
@@ -57,6 +64,25 @@ peers join later. The exit code is 6 if such data remains.`,
 		return err
 	})
 	return c
+}
+
+// unconfirmedFitError says what layout fit would give up, and names the signs that the members are fewer only for now.
+func unconfirmedFitError(doc admin.UnmetLayouts, peers []admin.PeerStatus, tokens []admin.Token) error {
+	text := fmt.Sprintf("this lowers %s with %s for good, to what %s can hold", cli.Count(doc.Pending, "layout"),
+		cluster.FormatBytes(doc.Bytes), cli.Count(doc.CopiesMax, "peer"))
+	for _, p := range peers {
+		switch {
+		case p.State == cluster.Lost.String():
+			text += fmt.Sprintf("; %s is leaving, and does not count", p.Name)
+		case p.NoStore && p.StoredBytes > 0:
+			text += fmt.Sprintf("; %s has no-store, and will delete its copies", p.Name)
+		}
+	}
+	if len(tokens) > 0 {
+		text += fmt.Sprintf("; machines can still join with %s", cli.Count(len(tokens), "token"))
+	}
+	return cli.Hint(fault.New("layout fit", fault.Refused, "%s", text),
+		"if more peers will store, wait for them; otherwise the same command with --yes")
 }
 
 // printUnmetLayouts names the files that ask for too many copies, and the ways out. doc may be nil.
@@ -78,8 +104,7 @@ func printUnmetLayouts(w io.Writer, doc *admin.UnmetLayouts, mount string) {
 	for _, path := range cli.UnmetFiles(doc, mount) {
 		fmt.Fprintf(w, "  %s\n", path)
 	}
-	fmt.Fprintf(w, "add a peer, or let the administrator lower these layouts, which deletes nothing: %s\n",
-		admin.FitLayoutsCommand)
+	fmt.Fprintf(w, "add a peer, or let the administrator lower these layouts: %s\n", admin.FitLayoutsCommand)
 }
 
 // addUnmetLayoutsHint gives a wait for health that has timed out the way to end unmet layouts, if there are any.

@@ -274,8 +274,8 @@ func (s Stub) UnmetLayouts(_ context.Context, limit time.Duration) (admin.UnmetL
 	return result[admin.UnmetLayouts](s, "UnmetLayouts", limit)
 }
 
-func (s Stub) FitLayouts(context.Context) (admin.UnmetLayouts, error) {
-	return result[admin.UnmetLayouts](s, "FitLayouts")
+func (s Stub) FitLayouts(_ context.Context, yes bool) (admin.UnmetLayouts, error) {
+	return result[admin.UnmetLayouts](s, "FitLayouts", yes)
 }
 
 func (s Stub) SetLayout(_ context.Context, path, text string) (admin.Layout, error) {

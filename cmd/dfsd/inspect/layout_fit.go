@@ -15,10 +15,14 @@ import (
 const unmetPage = 4 << 10 // extents or inodes per view
 
 // FitLayouts implements admin.ManagedPeer.
-func (fas *FileAdminService) FitLayouts(ctx context.Context) (admin.UnmetLayouts, error) {
+func (fas *FileAdminService) FitLayouts(ctx context.Context, yes bool) (admin.UnmetLayouts, error) {
 	if _, err := fas.Flushes.FlushAll(ctx); err != nil {
 		return admin.UnmetLayouts{}, err
 	}
+	if !yes {
+		return fas.previewFit(ctx)
+	}
+
 	lowered, err := fas.lowerLayouts(ctx)
 	if err != nil {
 		return admin.UnmetLayouts{}, err
@@ -30,6 +34,26 @@ func (fas *FileAdminService) FitLayouts(ctx context.Context) (admin.UnmetLayouts
 	doc, err := fas.UnmetLayouts(ctx, 0)
 	doc.Lowered = lowered
 	return doc, err
+}
+
+// previewFit counts the layouts that FitLayouts would lower. They include those of directories without data.
+func (fas *FileAdminService) previewFit(ctx context.Context) (admin.UnmetLayouts, error) {
+	doc, err := fas.UnmetLayouts(ctx, 0)
+	if err != nil {
+		return doc, err
+	}
+
+	for after := meta.Ino(0); ; {
+		err := fas.withPageView(ctx, func(v *meta.MaintenanceQueryView) (err error) {
+			var inodes []meta.Inode
+			inodes, after, err = v.UnmetLayouts(after, unmetPage)
+			doc.Pending += len(inodes)
+			return err
+		})
+		if err != nil || after == 0 {
+			return doc, err
+		}
+	}
 }
 
 // withPageView runs one step of a long walk on the newest state.
