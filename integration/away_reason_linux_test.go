@@ -40,6 +40,9 @@ func TestStatusTellsOfAFailedDataDisk(t *testing.T) {
 	disk.Cut(t)
 	must(t, writeSynced(p.Path("file"), content(1, 100_000)))
 	server.AwaitExit()
+	if server.CountInLog("permission denied") > 0 || server.CountInLog("has failed") == 0 {
+		t.Error("the server's log does not blame its disk")
+	}
 	awaitAwayReason(t, p, "peer-3", admin.AwayDiskFailed)
 	if out, _ := p.Ctl("status"); !strings.Contains(out, "peer-3 is away (its data disk has failed)") {
 		t.Errorf("the status says:\n%s", out)

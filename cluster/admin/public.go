@@ -62,7 +62,7 @@ func removeStaleSockets(dir string) {
 func ListenPublic(path string) (net.Listener, error) {
 	dir, name := filepath.Split(path)
 	if err := disk.MkdirAllPublic(dir); err != nil {
-		return nil, fault.WrapKind("public socket", fault.Permission, err)
+		return nil, oserr.Wrap("public socket", err)
 	}
 	removeStaleSockets(dir)
 	l, err := localrpc.Listen(dir, name)
@@ -71,7 +71,7 @@ func ListenPublic(path string) (net.Listener, error) {
 	}
 	if err := os.Chmod(path, 0o666); err != nil {
 		l.Close()
-		return nil, fault.WrapKind("public socket", fault.Permission, err)
+		return nil, oserr.Wrap("public socket", err)
 	}
 	return l, nil
 }

@@ -74,9 +74,9 @@ func RootCause(err error) string {
 }
 
 // WrapDiskFailure adds the kind ReadOnly to an error that ends this peer because of a failed disk. A restart does not
-// help then.
+// help then. Only the first of several joined errors decides the exit code, so the kinds of the others do not count.
 func (d *Dir) WrapDiskFailure(err error) error {
-	if oserr.Is(err, syscall.EIO, syscall.EROFS, syscall.ENXIO) && !errors.Is(err, fault.ReadOnly) {
+	if oserr.Is(err, syscall.EIO, syscall.EROFS, syscall.ENXIO) && fault.KindOf(err) != fault.ReadOnly {
 		return &fault.Error{Op: "disk", Kind: fault.ReadOnly, Detail: "the disk of " + d.Path + " has failed", Err: err}
 	}
 	return err

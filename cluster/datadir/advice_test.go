@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"errors"
 	"fmt"
 	"syscall"
 	"testing"
@@ -19,6 +20,7 @@ func TestDiskFailed(t *testing.T) {
 		{nil, fault.Other},
 		{fmt.Errorf("log: %w", syscall.EIO), fault.ReadOnly},
 		{fault.Wrap("log", syscall.EROFS), fault.ReadOnly},
+		{errors.Join(fault.Wrap("log", syscall.EIO), fault.New("kv close", fault.ReadOnly, "")), fault.ReadOnly},
 		{fault.WrapKind("log", fault.NoSpace, syscall.ENOSPC), fault.NoSpace},
 		{fault.New("state", fault.ReadOnly, "tables cannot be written"), fault.ReadOnly},
 		{fault.New("start", fault.Busy, "port in use"), fault.Busy},

@@ -7,6 +7,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // leftFile marks the data directory of a peer that has left its cluster.
@@ -24,7 +25,7 @@ func (d *Dir) RefuseIfLeft() error {
 		return nil
 	}
 	if err != nil {
-		return fault.WrapKind("data directory", fault.Permission, err)
+		return oserr.Wrap("data directory", err)
 	}
 	if d.hasJournal() || d.Departure() == Removed {
 		return fault.Advise(fault.New("start", fault.Refused, "the peer in %s has left cluster %s, and may have "+

@@ -22,6 +22,7 @@ import (
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // The parts of a data directory belong together: an identity, the log with that peer's votes, and the blocks for which
@@ -70,7 +71,7 @@ func (d *Dir) readParts() (p dirOwnershipRecord, found bool, err error) {
 		return p, false, nil
 	}
 	if err != nil {
-		return p, false, fault.WrapKind("data directory", fault.Permission, err)
+		return p, false, oserr.Wrap("data directory", err)
 	}
 	if err := json.Unmarshal(text, &p); err != nil || p.Schema != 1 || p.Sum != p.checksum() {
 		d.log.Warn("parts.json is damaged; it is replaced if all parts belong to this peer", "file",

@@ -10,6 +10,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cluster/identity/keylock"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // The private key and the cluster's secret can be locked: encrypted with a random key, which the slots in lockFile hold
@@ -116,7 +117,7 @@ func (d Dir) Relock(on bool) error {
 	if on {
 		return nil
 	}
-	return fault.WrapKind("unlock identity", fault.Permission, disk.RemoveSynced(filepath.Join(d.Path, lockFile)))
+	return oserr.Wrap("unlock identity", disk.RemoveSynced(filepath.Join(d.Path, lockFile)))
 }
 
 // removeTempFiles deletes files that disk.Replace did not finish, because they may have secrets.
@@ -127,7 +128,7 @@ func (d Dir) removeTempFiles() error {
 			err = errors.Join(err, disk.Remove(path))
 		}
 		if err != nil {
-			return fault.WrapKind("identity", fault.Permission, err)
+			return oserr.Wrap("identity", err)
 		}
 	}
 	return nil

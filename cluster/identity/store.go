@@ -17,6 +17,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // Files in an identity's directory. The key is written first, before any attempt to join. The cluster's file is
@@ -294,7 +295,7 @@ func readFile(dir, name string) ([]byte, error) {
 func Password(dir, name string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(dir, name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fault.WrapKind("password", fault.Permission, err)
+		return "", oserr.Wrap("password", err)
 	}
 	if password := strings.TrimSpace(string(text)); password != "" {
 		return password, nil

@@ -24,6 +24,7 @@ import (
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 	"dfs/net/peer"
 	"dfs/net/wire"
 )
@@ -99,7 +100,7 @@ func openSplitBrainGuard(epochs *EpochManager) (*SplitBrainGuard, error) {
 		h.votersAtStop = record.Voters
 		h.hadSpare = record.Spare
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return nil, fault.WrapKind("data directory", fault.Permission, err)
+		return nil, oserr.Wrap("data directory", err)
 	}
 
 	epochs.Net.OnGreeting(h)
@@ -109,7 +110,7 @@ func openSplitBrainGuard(epochs *EpochManager) (*SplitBrainGuard, error) {
 
 // clearDivergence lets the next start open its log.
 func clearDivergence(data *datadir.Dir) error {
-	return fault.WrapKind("data directory", fault.Permission, disk.RemoveSynced(data.PartPath(divergedFile)))
+	return oserr.Wrap("data directory", disk.RemoveSynced(data.PartPath(divergedFile)))
 }
 
 // Greeting implements peer.CompatibilityChecker.

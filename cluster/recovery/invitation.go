@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/state"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 	"dfs/net/wire"
 )
 
@@ -90,7 +91,7 @@ func readJSONFile(data, name string, record any) error {
 		return nil
 	}
 	if err != nil {
-		return fault.WrapKind(name, fault.Permission, err)
+		return oserr.Wrap(name, err)
 	}
 	return fault.WrapKind(name, fault.Corrupt, json.Unmarshal(text, record))
 }

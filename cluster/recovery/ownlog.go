@@ -21,6 +21,7 @@ import (
 	"dfs/cluster/statelog"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 	"dfs/net/peer"
 )
 
@@ -65,7 +66,7 @@ func (l *LogRepairer) putAsideIfLost() error {
 		return nil
 	}
 	if err != nil {
-		return fault.WrapKind("data directory", fault.Permission, err)
+		return oserr.Wrap("data directory", err)
 	}
 	l.Lost.Store(true)
 	aside, err := raft.PutLogAside(l.Data.PartPath("log"))

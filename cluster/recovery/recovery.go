@@ -43,6 +43,7 @@ import (
 	"dfs/cluster/state"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // requestFile holds the request.
@@ -98,7 +99,7 @@ func readRequest(data string) (req recoveryRequest, found bool, err error) {
 		return req, false, nil
 	}
 	if err != nil {
-		return req, false, fault.WrapKind("recover", fault.Permission, err)
+		return req, false, oserr.Wrap("recover", err)
 	}
 	if err := json.Unmarshal(text, &req); err != nil {
 		return req, false, fault.WrapKind("recover: "+requestFile, fault.Corrupt, err)
@@ -215,7 +216,7 @@ func (p *OfflineSurvivorPeer) dropRequest(req recoveryRequest, why error) error 
 }
 
 func removeRequest(data string) error {
-	return fault.WrapKind("recover", fault.Permission, disk.RemoveSynced(filepath.Join(data, requestFile)))
+	return oserr.Wrap("recover", disk.RemoveSynced(filepath.Join(data, requestFile)))
 }
 
 // inspect determines where the new log will begin, and whether a recovery is possible at all.

@@ -16,6 +16,7 @@ import (
 	"dfs/cluster/raft"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // A peer from an epoch before a recovery has its own log and state, which may contain data that no other peer has. It
@@ -89,7 +90,7 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fault.WrapKind("rejoin", fault.Permission, err)
+		return false, oserr.Wrap("rejoin", err)
 	}
 
 	var req rejoinRequest
@@ -130,7 +131,7 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 
 	r.Log.Warn("this peer rejoins the recovered cluster", "epoch", req.To, "aside", asidePath)
 	if err := disk.RemoveSynced(filepath.Join(r.Data, rejoinRequestFile)); err != nil {
-		return false, fault.WrapKind("rejoin", fault.Permission, err)
+		return false, oserr.Wrap("rejoin", err)
 	}
 	return true, nil
 }
@@ -138,7 +139,7 @@ func (r *Rejoiner) Finish() (done bool, err error) {
 // putAside moves the remaining parts, and creates an empty log with the same owner.
 func (r *Rejoiner) putAside(asidePath string, id *identity.Identity) error {
 	if err := disk.MkdirAll(asidePath); err != nil {
-		return fault.WrapKind("rejoin", fault.Permission, err)
+		return oserr.Wrap("rejoin", err)
 	}
 
 	for _, part := range asideParts {
@@ -148,7 +149,7 @@ func (r *Rejoiner) putAside(asidePath string, id *identity.Identity) error {
 			continue // an earlier start moved it
 		}
 		if err := disk.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fault.WrapKind("rejoin", fault.Permission, err)
+			return oserr.Wrap("rejoin", err)
 		}
 	}
 

@@ -92,7 +92,7 @@ func knownServers(c *cobra.Command) ([]previouslyRunWebDAVServer, error) {
 		}
 		entries, err := os.ReadDir(filepath.Join(config, "webdav"))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fault.WrapKind("state directory", fault.Permission, err)
+			return nil, oserr.Wrap("state directory", err)
 		}
 		stateDirs = nil
 		for _, e := range entries {

@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/internal/pidlock"
 	"dfs/cmd/internal/systemd"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // webdavUnitTemplate does not depend on the peer's service: the server outlives the daemon's restarts.
@@ -110,7 +111,7 @@ func (s *webdavServer) install(c *cobra.Command) error {
 	file := filepath.Join(dir, service.Unit)
 	oldUnit, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fault.WrapKind("service", fault.Permission, err)
+		return oserr.Wrap("service", err)
 	}
 
 	began := time.Now()

@@ -32,6 +32,7 @@ import (
 	"dfs/cmd/internal/systemd"
 	"dfs/net/addr"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 const webdavPort = "7422" // if --listen names none
@@ -173,7 +174,7 @@ func (s *webdavServer) checkFlags() (err error) {
 	}
 
 	err = os.MkdirAll(filepath.Join(s.stateDir, "pending"), 0o700)
-	return cli.Hint(fault.WrapKind("state directory", fault.Permission, err), "choose another --state")
+	return cli.Hint(oserr.Wrap("state directory", err), "choose another --state")
 }
 
 func (s *webdavServer) lockFile() string { return filepath.Join(s.stateDir, "lock") }

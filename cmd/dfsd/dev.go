@@ -29,6 +29,7 @@ import (
 	"dfs/cmd/internal/peerconf"
 	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 	"dfs/sched/trust"
 )
 
@@ -171,7 +172,7 @@ func runStep(ctx context.Context, name string, timeout time.Duration, step func(
 // prepareDir makes the directory. For a new drive, it checks that the directory can hold peers.
 func (d *devCluster) prepareDir(context.Context) error {
 	if err := os.MkdirAll(d.dir, 0o755); err != nil {
-		return fault.WrapKind("dev", fault.Permission, err)
+		return oserr.Wrap("dev", err)
 	}
 	if !d.isNewDrive() {
 		return nil
@@ -286,7 +287,7 @@ func (d *devCluster) createToken(ctx context.Context, i int) (string, error) {
 // prepareData makes the data directory of peer i. Its trust also holds if the user starts that peer.
 func (d *devCluster) prepareData(i int) error {
 	if err := os.MkdirAll(d.dataDir(i), 0o700); err != nil {
-		return fault.WrapKind("dev", fault.Permission, err)
+		return oserr.Wrap("dev", err)
 	}
 	if d.trust == nil {
 		return nil
@@ -326,7 +327,7 @@ func (d *devCluster) startPeer(ctx context.Context, i int, token string) error {
 
 	logFile, err := os.OpenFile(d.logPath(i), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
-		return fault.WrapKind("dev", fault.Permission, err)
+		return oserr.Wrap("dev", err)
 	}
 	defer logFile.Close()
 

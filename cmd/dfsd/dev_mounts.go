@@ -21,6 +21,7 @@ import (
 	"dfs/fs/mount/echo"
 	"dfs/net/clock"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // prepareMounts decides whether the n peers mount the drive, and clears the mount points of earlier starts.
@@ -110,7 +111,7 @@ func (d *devCluster) clearMountPoint(i int) error {
 
 	suffix := time.Now().Format(".saved-20060102-150405")
 	if err := os.Rename(point, point+suffix); err != nil {
-		return fault.WrapKind("dev", fault.Permission, err)
+		return oserr.Wrap("dev", err)
 	}
 
 	displayPath := cli.Printable(d.displayMountDir(i))

@@ -25,6 +25,7 @@ import (
 	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // mountHelperName is the name under which mount(8) starts this program for `mount -t dfs` and lines of /etc/fstab.
@@ -281,7 +282,7 @@ func startDetached(dataDir string, args []string) (<-chan error, error) {
 	}
 	log, err := os.OpenFile(path, mode, 0o600)
 	if err != nil {
-		return nil, fault.WrapKind("mount", fault.Permission, err)
+		return nil, oserr.Wrap("mount", err)
 	}
 	defer log.Close()
 

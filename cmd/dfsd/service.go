@@ -21,6 +21,7 @@ import (
 	"dfs/cmd/internal/pidlock"
 	"dfs/fs/mount"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 func serviceCommand() *cobra.Command {
@@ -166,7 +167,7 @@ func prepareService(c *cobra.Command, dataDir, token, main string) (undo func() 
 		err = makePrivate(dataDir)
 	}
 	if err != nil {
-		return nil, cli.Hint(fault.WrapKind("data directory", fault.Permission, err), "choose another --data")
+		return nil, cli.Hint(oserr.Wrap("data directory", err), "choose another --data")
 	}
 	if err := checkOwners(dataDir); err != nil { // again, because others could add files until now
 		return nil, err

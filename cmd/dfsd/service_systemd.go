@@ -26,6 +26,7 @@ import (
 	"dfs/cmd/internal/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // runAsService does nothing: systemd runs "dfsd up" like anybody else.
@@ -190,13 +191,13 @@ func (s peerSystemdUnit) installUnit(dir, name, text string) error {
 	}
 
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return fault.WrapKind("service", fault.Permission, err)
+		return oserr.Wrap("service", err)
 	}
 	err := os.WriteFile(path, []byte(text), 0o644)
 	if err == nil && !s.User { // dfsctl of other users finds the data directory in it
 		err = os.Chmod(path, 0o644)
 	}
-	return fault.WrapKind("service", fault.Permission, err)
+	return oserr.Wrap("service", err)
 }
 
 // removeOwnUnit deletes a unit that installUnits has written, and no other.
@@ -209,7 +210,7 @@ func removeOwnUnit(path string) error {
 	if err == nil && strings.HasPrefix(string(text), first) {
 		err = os.Remove(path)
 	}
-	return fault.WrapKind("service", fault.Permission, err)
+	return oserr.Wrap("service", err)
 }
 
 // remove stops the service, and undoes installUnits and "systemctl enable".

@@ -25,6 +25,7 @@ import (
 	"dfs/cmd/internal/peerconf"
 	"dfs/cmd/internal/pidlock"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 	"dfs/sched/runner/cgroup"
 )
 
@@ -203,7 +204,7 @@ func refuseSecondJoin(dataDir string, cfg peerconf.Config, token string) error {
 // lockDataDir creates the data directory if it is missing, and locks it against a second `dfsd up`.
 func lockDataDir(c *cobra.Command, dataDir string) (*pidlock.Lock, error) {
 	if err := makeDataDir(dataDir); err != nil {
-		return nil, cli.Hint(fault.WrapKind("data directory", fault.Permission, err), "choose another --data")
+		return nil, cli.Hint(oserr.Wrap("data directory", err), "choose another --data")
 	}
 
 	path := filepath.Join(dataDir, peerconf.UpLock)
@@ -214,10 +215,10 @@ func lockDataDir(c *cobra.Command, dataDir string) (*pidlock.Lock, error) {
 		return nil, cli.Hint(
 			fault.New(c.Name(), fault.Busy, "process %d runs the peer in %s already", pidlock.Holder(path), dataDir),
 			"%s", alreadyRunningHint(c.Context(), dataDir))
-	} else if err != nil {
+	} else if err != nil && !errors.Is(err, fault.ReadOnly) {
 		return nil, cli.Hint(err, "choose another --data, or make %s writable for this user", dataDir)
 	}
-	return lock, nil
+	return lock, err
 }
 
 // prepareStart unlocks the peer's private key, which may ask for a passphrase. It also logs warnings about the

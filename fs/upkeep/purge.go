@@ -14,6 +14,7 @@ import (
 	"dfs/fs/drive"
 	"dfs/net/clock"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 const (
@@ -120,7 +121,7 @@ func (p *plaintextPurger) load() (began int64, err error) {
 	if err == nil && json.Unmarshal(text, &record) != nil {
 		return 0, nil // it looks again
 	}
-	return record.Began, fault.WrapKind("data directory", fault.Permission, err)
+	return record.Began, oserr.Wrap("data directory", err)
 }
 
 func (p *plaintextPurger) save(began int64) error {

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/windows"
 
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // Windows has unix sockets, but limits their paths to 107 bytes. Named pipes take their place. All users of a machine
@@ -53,7 +54,7 @@ func Listen(dir, name string) (net.Listener, error) {
 
 	note, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
-		return nil, fault.WrapKind(op, fault.Permission, err)
+		return nil, oserr.Wrap(op, err)
 	}
 	l, err := listenAndNote(note, currentUser.User.Sid.String())
 	if err != nil {

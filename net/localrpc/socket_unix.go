@@ -11,13 +11,14 @@ import (
 	"path/filepath"
 
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // Listen opens a unix socket called name in dir with mode 0600. On Linux the path of dir may have any length.
 func Listen(dir, name string) (net.Listener, error) {
 	path := filepath.Join(dir, name)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fault.WrapKind("control socket", fault.Permission, err)
+		return nil, oserr.Wrap("control socket", err)
 	}
 
 	short, done, err := shortSocketPath(dir, name)
@@ -33,7 +34,7 @@ func Listen(dir, name string) (net.Listener, error) {
 	// The directory has mode 0700. The socket's mode is set before a connection is accepted.
 	if err := os.Chmod(path, 0o600); err != nil {
 		l.Close()
-		return nil, fault.WrapKind("control socket", fault.Permission, err)
+		return nil, oserr.Wrap("control socket", err)
 	}
 	l.(*net.UnixListener).SetUnlinkOnClose(false) // its short name may refer to another file by then
 	return &socketListener{Listener: l, path: path}, nil

@@ -17,7 +17,7 @@ import (
 	"dfs/fs/drive/message"
 	"dfs/fs/repair"
 	"dfs/fs/upkeep"
-	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 	"dfs/net/wire"
 )
 
@@ -82,7 +82,7 @@ func (n *Node) open(ctx context.Context) error {
 // prepareData checks the settings, and does the work on the data directory that needs all its parts closed.
 func (n *Node) prepareData() (err error) {
 	if err := disk.MkdirAll(n.cfg.Data); err != nil {
-		return fault.WrapKind("data directory", fault.Permission, err)
+		return oserr.Wrap("data directory", err)
 	}
 	if err := drive.CheckMountPoint(n.cfg.mountConfig()); err != nil {
 		return err

@@ -492,7 +492,7 @@ func readTOML(path string) (map[string]string, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fault.WrapKind("settings", fault.Permission, err)
+		return nil, oserr.Wrap("settings", err)
 	}
 	return parseTOML(path, text)
 }
@@ -551,7 +551,7 @@ func RememberedFlags(data string) (map[string]string, error) {
 		return values, nil
 	}
 	if err != nil {
-		return nil, fault.WrapKind("remembered flags", fault.Permission, err)
+		return nil, oserr.Wrap("remembered flags", err)
 	}
 	if err := json.Unmarshal(text, &values); err != nil {
 		return nil, cli.Hint(fault.New("remembered flags", fault.Corrupt, "%s", filepath.Join(data, flagsFile)),
@@ -567,7 +567,7 @@ func RememberFlags(data string, values map[string]string) error {
 	if old, err := os.ReadFile(path); err == nil && string(old) == text {
 		return nil
 	}
-	return fault.WrapKind("remember flags", fault.Permission, disk.Replace(data, flagsFile, []byte(text)))
+	return oserr.Wrap("remember flags", disk.Replace(data, flagsFile, []byte(text)))
 }
 
 func flagsText(values map[string]string) string {
@@ -578,7 +578,7 @@ func flagsText(values map[string]string) string {
 // ForgetFlags removes the settings remembered for data, if there are any.
 func ForgetFlags(data string) error {
 	if err := os.Remove(filepath.Join(data, flagsFile)); !errors.Is(err, fs.ErrNotExist) {
-		return fault.WrapKind("forget flags", fault.Permission, err)
+		return oserr.Wrap("forget flags", err)
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // SecretSetting may contain a password or a token.
@@ -245,7 +246,7 @@ func newFileEdit(path string) (FileEdit, error) {
 	}
 	text, err := os.ReadFile(path)
 	if err != nil && !isMissing(err) {
-		return FileEdit{}, fault.WrapKind("settings", fault.Permission, err)
+		return FileEdit{}, oserr.Wrap("settings", err)
 	}
 	return FileEdit{Path: path, Old: string(text), New: string(text)}, nil
 }
@@ -256,7 +257,7 @@ func (e FileEdit) write(text string) error {
 		mode = info.Mode().Perm()
 	}
 	err := disk.ReplaceWithMode(filepath.Dir(e.Path), filepath.Base(e.Path), []byte(text), mode)
-	return cli.Hint(fault.WrapKind("settings", fault.Permission, err), "edit %s, then dfsd reload", e.Path)
+	return cli.Hint(oserr.Wrap("settings", err), "edit %s, then dfsd reload", e.Path)
 }
 
 // FileEdits store one or more changes.

@@ -97,7 +97,7 @@ func CheckFresh(data, mount string) error {
 		return nil
 	}
 	if err != nil {
-		return cli.Hint(fault.WrapKind("data directory", fault.Permission, err), "choose another --data")
+		return cli.Hint(oserr.Wrap("data directory", err), "choose another --data")
 	}
 
 	foreignName := ""
@@ -170,12 +170,12 @@ func PendingToken(data string) (string, error) {
 	if isMissing(err) {
 		return "", nil
 	}
-	return strings.TrimSpace(string(text)), fault.WrapKind("token", fault.Permission, err)
+	return strings.TrimSpace(string(text)), oserr.Wrap("token", err)
 }
 
 // StoreToken makes the first `dfsd up` in data join a cluster with token.
 func StoreToken(data, token string) error {
-	return fault.WrapKind("token", fault.Permission, disk.Replace(data, TokenFile, []byte(token+"\n")))
+	return oserr.Wrap("token", disk.Replace(data, TokenFile, []byte(token+"\n")))
 }
 
 // StartCommand returns the command that starts the peer in data. It asks for the passphrase if nothing else unlocks the

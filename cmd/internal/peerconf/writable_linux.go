@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // checkWritable reports whether this process may create files in dir.
@@ -21,5 +22,5 @@ func checkWritable(dir string) error {
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
 		return fault.New("data directory", fault.Permission, "%s is not writable for this user", dir)
 	}
-	return fault.WrapKind("data directory", fault.Permission, err)
+	return oserr.Wrap("data directory", err)
 }

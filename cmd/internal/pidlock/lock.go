@@ -12,6 +12,7 @@ import (
 
 	"dfs/net/clock"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // Lock is held by one process at a time and released when that process ends for any reason. The file contains the
@@ -22,7 +23,7 @@ type Lock struct{ file *os.File }
 func Take(path string) (*Lock, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return nil, fault.WrapKind("lock", fault.Permission, err)
+		return nil, oserr.Wrap("lock", err)
 	}
 	if err := lockFile(f); err != nil {
 		f.Close()

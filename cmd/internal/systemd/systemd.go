@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/peerconf"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // MachineUnits is the directory of the administrator's units. It is a variable for tests.
@@ -124,7 +125,7 @@ func (s Service) Install(ctx context.Context, file, text string) error {
 	if err == nil {
 		err = os.WriteFile(file, []byte(text), 0o644)
 	}
-	err = fault.WrapKind("service", fault.Permission, err)
+	err = oserr.Wrap("service", err)
 	for _, args := range [][]string{{"daemon-reload"}, {"enable", s.Unit}, {"restart", s.Unit}} {
 		if err == nil {
 			_, err = s.Systemctl(ctx, args...)
@@ -139,7 +140,7 @@ func (s Service) Remove(ctx context.Context, file string) error {
 		return cli.Hint(err, "%s", s.LogCommand())
 	}
 	if err := os.Remove(file); err != nil {
-		return fault.WrapKind("service", fault.Permission, err)
+		return oserr.Wrap("service", err)
 	}
 	_, err := s.Systemctl(ctx, "daemon-reload")
 	return err
