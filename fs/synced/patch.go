@@ -32,8 +32,12 @@ func (r *runningSyncStep) newDraftPatcher() *draftPatcher {
 	}
 
 	size := it.current[drive].Size
-	old := chunkedFile{ContentID{r.tree().Era(), it.current[drive].Ino, it.base.version}, size,
-		r.round.chunking.chunkBytes(size), it.base.hash}
+	old := chunkedFile{
+		ContentID:  ContentID{Era: r.tree().Era(), Ino: it.current[drive].Ino, Version: it.base.version},
+		size:       size,
+		chunkBytes: r.round.chunking.chunkBytes(size),
+		digest:     it.base.hash,
+	}
 	if old.Version == 0 || old.chunkBytes != r.chunks.chunkBytes {
 		return nil
 	}
@@ -162,7 +166,13 @@ func (r *runningSyncStep) updateChunks() {
 	if r.chunks == nil || r.change.version == 0 || now.Ctime == 0 || now.Mtime != r.item.current[r.source()].Mtime {
 		return
 	}
+
 	r.chunks.endChunk()
-	id := ContentID{r.round.trees[drive].Era(), now.Ino, r.change.version}
-	r.round.saveChunks(chunkedFile{id, now.Size, r.chunks.chunkBytes, r.change.hash}, r.chunks.sums)
+	file := chunkedFile{
+		ContentID:  ContentID{Era: r.round.trees[drive].Era(), Ino: now.Ino, Version: r.change.version},
+		size:       now.Size,
+		chunkBytes: r.chunks.chunkBytes,
+		digest:     r.change.hash,
+	}
+	r.round.saveChunks(file, r.chunks.sums)
 }
