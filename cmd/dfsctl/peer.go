@@ -226,6 +226,9 @@ A removed peer that comes back learns that it was removed. It can join again as 
 			err = fault.New("peer remove", fault.Unsupported, "this peer runs an older dfs, which has no --now")
 			return cli.Hint(err, "%s is still a member; dfsd reload, or the same command on an updated admin", req.Peer)
 		}
+		if err != nil && req.Now && ctx.Err() != nil {
+			return cli.Hint(err, "%s is probably still a member; check with dfsctl status, and try again", req.Peer)
+		}
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
