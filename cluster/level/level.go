@@ -169,7 +169,7 @@ const (
 	//   - The leader's gossip report names a mount for which changes keep waiting.
 	Everyday uint32 = 23
 
-	// WayBack adds rules that keep the earlier contents that people want back, and those of a batch system.
+	// WayBack adds rules that keep the earlier contents that people want back, and others for tasks, offices and speed.
 	//   - A file that was moved aside for a successor records its former name, and the time: meta.SaveByRenameHistory.
 	//     A successor that comes by a rename records that time too.
 	//   - A file records the time of its last write, which outlasts its removal: meta.Inode.DataTime.

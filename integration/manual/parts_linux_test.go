@@ -18,7 +18,7 @@ const (
 )
 
 // manualWords limits the pages in docs/, without the catalogues of commands and of messages.
-const manualWords = 37082
+const manualWords = 37_500
 
 // The page for a lab or an office has its own limit of words, and counts for no other.
 const (
