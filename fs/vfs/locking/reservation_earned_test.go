@@ -13,12 +13,18 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/blockstore/kv/mem"
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
+	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/vfstest"
+	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 	"dfs/net/testenv"
 )
@@ -150,6 +156,50 @@ func TestEarnedReservationsAmongConcurrentRequests(t *testing.T) {
 				t.Fatalf("round %d has left %+v", round, m.LockTable(t, ino))
 			}
 		}
+	})
+}
+
+// Recalls must not run one after another, because together they would exceed their time limit.
+func TestFreeLockAmongManySharedReservations(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		const readers, recallDelay = 30, 80 * time.Millisecond
+		first, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: readers + 1})
+		must(t, err)
+		_, err = first.Propose(state.Encode(state.RaiseFormatLevel{Level: level.WayBack}))
+		must(t, err)
+
+		mounts := map[uint64]*vfs.FS{}
+		recall := func(ctx context.Context, session uint64, ino meta.Ino) error {
+			time.Sleep(recallDelay)
+			return mounts[session].AnswerRecall(ctx, ino)
+		}
+		always := func() bool { return true }
+		mount := func(store *metatest.Local) *vfs.FS {
+			opts := vfs.Options{Session: store.Session(), Recall: recall,
+				Locks: locking.Options{MayReserve: always, MayEarn: always}}
+			coherence := coherencetest.SingleMount{Store: store}
+			fs := fstest.NewFS(store.Machine(), store, fstest.NewBlocks(), coherence, opts)
+			mounts[store.Session()] = fs
+			return fs
+		}
+		writer := mount(first)
+		ino, h := create(t, writer, "f")
+		must(t, writer.Flush(bg, h))
+
+		// These mounts do not run Tick, so their reservations last, like those of readers that go on.
+		for peer := 1; peer <= readers; peer++ {
+			store, err := first.Join(uint64(100+peer), peer)
+			must(t, err)
+			reader := mount(store)
+			opened, err := reader.Open(bg, ino, update)
+			must(t, err)
+			earn(t, reader, opened.Handle, shar(1))
+		}
+		if table, err := writer.Locks().Table(ino); err != nil || table.Len() != readers {
+			t.Fatalf("not all readers have a reservation: %+v, %v", table, err)
+		}
+
+		must(t, writer.Locks().Lock(bg, h, excl(2), false, nil))
 	})
 }
 

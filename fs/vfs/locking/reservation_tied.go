@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"dfs/fs/lock"
@@ -118,18 +119,43 @@ func (lr *lockRegistry) anyMayQueue(held []lock.Lock) bool {
 	})
 }
 
-// blockers returns the locks that conflict with l. It first recalls another mount's reservation among them.
+// reservationRecall is the recall of one session's reservation.
+type reservationRecall struct {
+	try    func(ctx context.Context, session uint64) error
+	failed bool
+}
+
+// blockers returns the locks that conflict with l. It first recalls the reservations of other mounts among them. Many
+// mounts may have a shared one, so they are asked at the same time, each with its own time limit.
 func (m *Manager) blockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
 	l.Owner.Session = m.mount.Session()
-	for recall := m.mount.NewRecall(ino, lockRecallTimeout); ; {
+	recalls := map[uint64]*reservationRecall{}
+	for {
 		t, err := m.Table(ino)
 		list := t.Blockers(l)
-		i := slices.IndexFunc(list, func(b lock.Lock) bool {
-			return b.Owner.ID == lock.Reservation && b.Owner.Session != l.Owner.Session
-		})
-		if i < 0 || recall(ctx, list[i].Owner.Session) != nil {
+
+		due := map[uint64]*reservationRecall{}
+		for _, blocker := range list {
+			session := blocker.Owner.Session
+			if blocker.Owner.ID != lock.Reservation || session == l.Owner.Session {
+				continue
+			}
+			if recalls[session] == nil {
+				recalls[session] = &reservationRecall{try: m.mount.NewRecall(ino, lockRecallTimeout)}
+			}
+			if !recalls[session].failed {
+				due[session] = recalls[session]
+			}
+		}
+		if len(due) == 0 {
 			return list, err
 		}
+
+		var tries sync.WaitGroup
+		for session, recall := range due {
+			tries.Go(func() { recall.failed = recall.try(ctx, session) != nil })
+		}
+		tries.Wait()
 	}
 }
 
