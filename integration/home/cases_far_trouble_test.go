@@ -55,7 +55,7 @@ func TestDeletedFileDoesNotKeepDeadFarDisk(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
 	runFarCase(t, 1, func(c *farCase) {
 		withDisk := farAway
-		withDisk.Capacity = 40 * miB
+		withDisk.Capacity = 3 * miB / 2 // the film must not land on the first disk
 		withDisk.Disk = 2 << 30
 		far := c.join(withDisk)
 		c.save(c.a, "/thesis", 200*kiB)
