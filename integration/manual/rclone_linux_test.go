@@ -100,7 +100,7 @@ func TestRclone(t *testing.T) {
 			s3 note -T - -H 'Transfer-Encoding:' -H 'Content-Length: 99000000' < pipe & client=$!
 			exec 3> pipe; head -c 50M /dev/zero >&3; kill $(pgrep -P $client)
 			while test -e ~/dfs/post/note; do sleep 0.1; done
-			id=$(dfsctl trash list --all ~/dfs/post/note | awk '/ 6 B / { print $(NF-1) }')
+			id=$(dfsctl trash list --all ~/dfs/post/note | sed -n 's/.* 6 B  *\([^ ]*\) .*/\1/p')
 			dfsctl trash restore ~/dfs/post/note --id $id --to ~/dfs/saved; cmp letter ~/dfs/saved`)
 	})
 }
