@@ -25,13 +25,38 @@ type Checker struct {
 	CatchUp func(context.Context) // waits until the state has the changes that have returned on other machines
 }
 
-// WithoutReplaced returns e without the replicas of former members, if members have as many as layout wants. The map
-// goes on naming a member that has left, but nothing is missing then.
-func WithoutReplaced(e extent.Extent, layout placement.Layout, v *cluster.View) extent.Extent {
-	current := slices.DeleteFunc(slices.Clone(e.Location.Peers), func(id cluster.PeerID) bool {
-		return v.Find(id) == nil
-	})
-	if !e.Location.IsStriped() && len(current) >= placement.TargetCopies(layout, CountStoring(v)) {
+// ReplicaFilter hides the replicas of former members. A map goes on naming a member that has left, even if nothing is
+// missing.
+type ReplicaFilter struct {
+	members    cluster.View
+	redundancy *placement.RedundancyChecker
+}
+
+// NewReplicaFilter returns the filter for these members.
+func NewReplicaFilter(members cluster.View) *ReplicaFilter {
+	return &ReplicaFilter{members, placement.RedundancyCheckerFor(members).WithAbsent()}
+}
+
+// WithoutReplaced returns e without the replicas of former members, if the near members have as many as layout asks of
+// them. As in repair, a far copy replaces no near one: it comes later, and for a version never.
+func (f *ReplicaFilter) WithoutReplaced(e extent.Extent, layout placement.Layout) extent.Extent {
+	if e.Location.IsStriped() {
+		return e
+	}
+
+	var current []cluster.PeerID
+	near := 0
+	for _, id := range e.Location.Peers {
+		if f.members.Find(id) == nil {
+			continue
+		}
+		current = append(current, id)
+		if !slices.Contains(f.redundancy.FarMembers(), id) {
+			near++
+		}
+	}
+
+	if near >= f.redundancy.TargetCopies(layout) {
 		e.Location.Peers = current
 	}
 	return e

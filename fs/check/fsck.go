@@ -190,9 +190,9 @@ func (f *fsckRun) mapFrom(ino meta.Ino, off int64) (m extent.Map, next int64, mo
 
 // checkBatch reads the pieces of the batch, notes their damage, and empties the batch.
 func (f *fsckRun) checkBatch(ctx context.Context) error {
-	members := f.Roster.View()
+	filter := NewReplicaFilter(f.Roster.View())
 	for _, p := range f.pieces {
-		holders := f.asReplicas(WithoutReplaced(p.Extent, p.layout, &members)).Location.Peers
+		holders := f.asReplicas(filter.WithoutReplaced(p.Extent, p.layout)).Location.Peers
 		left := p.Span.Bytes()
 		for i, id := range holders {
 			share := left / int64(len(holders)-i)
@@ -216,7 +216,7 @@ func (f *fsckRun) checkBatch(ctx context.Context) error {
 	})
 
 	for _, p := range f.pieces {
-		if err := cmp.Or(f.recordPieceDamage(ctx, p, &members, catchUp, movesMax), ctx.Err()); err != nil {
+		if err := cmp.Or(f.recordPieceDamage(ctx, p, filter, catchUp, movesMax), ctx.Err()); err != nil {
 			return err
 		}
 	}
@@ -247,10 +247,10 @@ func (f *fsckRun) awaitAnswers(ctx context.Context) {
 // check were deleted, not lost, so their replicas do not count as bad. Blocks that have other peers now are judged
 // there.
 func (f *fsckRun) recordPieceDamage(
-	ctx context.Context, piece checkedFileExtent, members *cluster.View, catchUp func(), moves int,
+	ctx context.Context, piece checkedFileExtent, filter *ReplicaFilter, catchUp func(), moves int,
 ) error {
 	var bad uint64
-	lost, state := f.lostBlocks(ctx, WithoutReplaced(piece.Extent, piece.layout, members), &bad)
+	lost, state := f.lostBlocks(ctx, filter.WithoutReplaced(piece.Extent, piece.layout), &bad)
 	if len(lost) == 0 && bad == 0 {
 		return nil
 	}
@@ -284,7 +284,7 @@ func (f *fsckRun) recordPieceDamage(
 	}
 
 	for i := 0; i < len(movedParts) && err == nil; i++ {
-		err = f.recordPieceDamage(ctx, checkedFileExtent{piece.checkedFile, movedParts[i]}, members, catchUp, moves-1)
+		err = f.recordPieceDamage(ctx, checkedFileExtent{piece.checkedFile, movedParts[i]}, filter, catchUp, moves-1)
 	}
 	return err
 }

@@ -70,3 +70,19 @@ func TestAServerLeavesBesideVersionsWithoutAFarCopy(t *testing.T) {
 		c.removePeer(admin.RemoveAsk{Peer: c.members[1].Name, Yes: true})
 	})
 }
+
+// The maps go on naming a server that has left. No copy of a version takes its place, and none is missing.
+func TestFsckMissesNoFarCopyOfAVersion(t *testing.T) {
+	testenv.NeedAll(t, "it plays a minute of a home")
+	runFarCase(t, 2, func(c *farCase) {
+		c.join(farAway)
+		c.saveOver("/paper", 4)
+		c.awaitHealth()
+
+		c.letLeave(c.members[1])
+		c.awaitHealth()
+		if found := c.fsck(); found.Bad > 0 || len(found.Damaged) > 0 {
+			c.Failf("all is well, but fsck finds %+v", found)
+		}
+	})
+}

@@ -392,9 +392,9 @@ func (fas *FileAdminService) WhereFrom(ctx context.Context, path string, from in
 		}
 
 		queriesByPeer := map[cluster.PeerID]*peerReplicaQueryBatch{}
-		members := fas.Roster.View()
+		filter := check.NewReplicaFilter(fas.Roster.View())
 		for n, e := range extents {
-			e = check.WithoutReplaced(e, inode.Layout, &members)
+			e = filter.WithoutReplaced(e, inode.Layout)
 			extents[n] = e
 			described := admin.Extent{Offset: e.Off, Blocks: int(e.Span.Count), ID: e.Span.Extent.String(),
 				Replicas: make([]admin.Replica, len(e.Location.Peers))}
