@@ -90,6 +90,9 @@ func playLossWith(t *testing.T, order string, enter bool) {
 	checkOneDrive(f.spare, f.desktop, f.laptop)
 
 	if len(givenUp) > 0 {
+		// A family needs hours for all this, so the schedule takes snapshots. In a test it does that only by chance.
+		f.spare.run("dfsctl snapshot create /dfs first-hour; dfsctl snapshot create /dfs second-hour")
+
 		_, resume, _ := strings.Cut(screen, "with the same answers: ")
 		empty := find(t, pageNamed(t, "docs/recovery.md"), "`(sudo dfsctl trash empty FILE[^`]*)`")
 		for _, file := range append(givenUp, "/dfs"+budget) {
@@ -97,10 +100,32 @@ func playLossWith(t *testing.T, order string, enter bool) {
 		}
 		f.spare.start(strings.TrimSpace(resume)).reply(backupReplies).end(0)
 		f.spare.run(`(($(find /dfs -maxdepth 1 -name 'from-backup-*' | wc -l) <= 1))`)
+		f.removeDamagedSnapshots(f.spare)
 	}
 	f.spare.run("dfsctl wait healthy")
 	f.spare.run("dfsctl backup list") // it fails unless the new machine's backup is good, and the only one
 }
+
+// removeDamagedSnapshots removes the snapshots in which fsck finds lost files. It names only the newest for each file.
+func (f *family) removeDamagedSnapshots(m machine) {
+	f.t.Helper()
+	remove := find(f.t, pageNamed(f.t, "docs/recovery.md"), "`(sudo dfsctl snapshot remove [^`]*)`")
+	for {
+		report := m.output("dfsctl fsck || (($? == 6))")
+		match := damagedSnapshot.FindSubmatch(report)
+		if match == nil {
+			return
+		}
+
+		name := string(match[1])
+		if strings.HasPrefix(name, "backup-") { // setup replaces or removes these
+			f.t.Fatalf("the snapshot of a backup still has lost files:\n%s", report)
+		}
+		m.run(strings.ReplaceAll(remove, "NAME", name))
+	}
+}
+
+var damagedSnapshot = regexp.MustCompile(`"/\.snapshots/([^/"]+)/`)
 
 // checkSurvivingFiles requires the newest form of each file that a survivor had whole.
 func (f *family) checkSurvivingFiles(lastDay map[string]int) {
