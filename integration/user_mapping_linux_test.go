@@ -130,7 +130,7 @@ func TestUsersOwnSnapshotsAndLayouts(t *testing.T) {
 
 	ann.types("echo one > ann/f; dfsctl snapshot create ann mine", 0, "32 snapshots; a nearly full drive deletes them")
 	ann.types("echo two > ann/f; dfsctl snapshot restore ann mine >/dev/null; cat ann/f", 0, "one")
-	ann.types("dfsctl layout plan ann copies=3; dfsctl layout set ann copies=3,trash=3d", 0, "")
+	ann.types("dfsctl layout plan ann copies=3; dfsctl layout set ann unit=1M,trash=3d", 0, "")
 	for _, refused := range []string{"snapshot create .", "snapshot create bob", "snapshot create ann roots --replace",
 		"snapshot remove ann mine roots", "snapshot schedule ann off", "snapshot create ann backup-1",
 		"snapshot create ann 2099-01-01T00-00-00Z", "layout set . copies=1", "layout set bob trash=off",
@@ -139,7 +139,7 @@ func TestUsersOwnSnapshotsAndLayouts(t *testing.T) {
 	}
 	bob.types("dfsctl snapshot remove ann mine", 4, "not yours")
 	ann.types("ls -d ann/.snapshots/mine ann/.snapshots/roots; dfsctl snapshot schedule ann", 0, "monthly=2")
-	if l, err := p.Admin.Layout(t.Context(), "/ann"); err != nil || !strings.Contains(l.Text, "copies=3") {
+	if l, err := p.Admin.Layout(t.Context(), "/ann"); err != nil || !strings.Contains(l.Text, "unit=1M") {
 		t.Errorf("the layout: %+v, %v", l, err)
 	}
 
