@@ -20,6 +20,9 @@ const (
 	tableRows      = 1000
 )
 
+// lockMemory is how long a mount reserves no file that another machine has locked, as the maker's sqlite3 has.
+const lockMemory = 10 * time.Second
+
 // oldFolderProbe measures workloads in folders that another mount has made. Each workload has a folder of its own, so
 // that none gains from a delegation or a reservation of an earlier one.
 type oldFolderProbe struct {
@@ -46,6 +49,7 @@ func measureOldFolders(dir, maker string, files int, span time.Duration) {
 		}
 		return err
 	}))
+	time.Sleep(lockMemory)
 	awaitQuiet()
 
 	measureWork("old_sqlite_query", func() int { return p.repeatSQL("query", "SELECT n FROM t WHERE id = %d;") })
