@@ -59,7 +59,8 @@ func (mb *Membership) markAndRemove(ctx context.Context, r *pendingRemoval) (err
 	if !r.req.ForceLost {
 		surveyCtx, cancel := context.WithTimeout(ctx, nowStepTimeout)
 		defer cancel()
-		if r.lastCopyRisk, err = mb.awaitSurveys(surveyCtx, r.target.ID); err != nil {
+		r.lastCopyRisk, err = mb.awaitSurveys(surveyCtx, r.target.ID)
+		if err != nil {
 			return err
 		}
 	}

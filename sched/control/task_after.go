@@ -92,7 +92,8 @@ func (d *dependencyResolver) resolveAfter(ctx context.Context, idTexts []string)
 func (d *dependencyResolver) resolveAfterBatch(ctx context.Context, idTexts []string) (parts []uint64, err error) {
 	for _, text := range idTexts {
 		if d.partsByID[text] == nil {
-			if d.partsByID[text], err = d.openParts(ctx, text); err != nil {
+			d.partsByID[text], err = d.openParts(ctx, text)
+			if err != nil {
 				return nil, err
 			}
 		}

@@ -25,7 +25,8 @@ func (r *batchRemainder) fields(f *wire.FieldCodec) { wire.Uints(f, &r.Tasks) }
 func (m *stateMutator) awaitBatches(t *Task, remainders map[uint64]uint64) (err error) {
 	for _, batch := range t.AfterBatches {
 		if _, counted := remainders[batch]; !counted {
-			if remainders[batch], err = m.countRemainder(batch); err != nil {
+			remainders[batch], err = m.countRemainder(batch)
+			if err != nil {
 				return err
 			}
 		}

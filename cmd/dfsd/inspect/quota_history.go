@@ -48,7 +48,8 @@ func (fas *FileAdminService) QuotaHistory(
 		if err != nil {
 			return err
 		}
-		if doc.DirQuotas, err = allQuotas(v); err != nil {
+		doc.DirQuotas, err = allQuotas(v)
+		if err != nil {
 			return err
 		}
 		for i, q := range doc.Directories {

@@ -46,7 +46,9 @@ func (d fileDraft) Clone(ino uint64, off, bytes int64) error {
 		}
 
 		// EINTR is an error here, because the interrupted clone might take effect after later writes.
-		for from, to, end := off, off, off+bytes; from < end; {
+		from, to := off, off // the kernel advances both
+		end := off + bytes
+		for from < end {
 			n, err := unix.CopyFileRange(old, &from, int(d.Fd()), &to, int(min(end-from, 1<<30)), 0)
 			if err != nil {
 				return err

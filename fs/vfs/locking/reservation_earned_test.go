@@ -121,7 +121,8 @@ func TestEarnedReservationsAmongConcurrentRequests(t *testing.T) {
 		work := func(fs *vfs.FS, h vfs.Handle, l lock.Lock, readsFirst int, wait bool) {
 			for i := range 10 {
 				weight := int32(1)
-				if l.Write = i >= readsFirst && i%2 == 0; l.Write {
+				l.Write = i >= readsFirst && i%2 == 0
+				if l.Write {
 					weight = writer
 				}
 				if err := fs.Locks().Lock(bg, h, l, wait, nil); err == nil {
