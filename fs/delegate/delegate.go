@@ -137,7 +137,8 @@ type Options struct {
 	Overtaken func(ctx context.Context, file meta.LastKnownFileAttrs, commits []meta.Commit, wait bool, done func())
 	// Rescued is called for an inode that is kept under another name than programs have given it. It may be nil.
 	Rescued func(ino meta.Ino, partial bool)
-	// InUse reports whether a file is open, or has bytes that are not committed. nil means never.
+	// InUse reports whether a file is open, or has bytes that are not committed. It must not call the Manager, nor wait
+	// for a caller of it. nil means never.
 	InUse func(meta.Ino) bool
 	// DelegatedMax limits the number of delegated inodes. Near the limit, the least recently used delegations end.
 	// Inodes that are created beyond the limit are not delegated. Default 131,072.
@@ -221,7 +222,6 @@ type delegation struct {
 	confirmed    bool   // the state contains the delegation
 	ending       bool   // the end of the delegation was requested
 	removed      bool   // a queued removal ends the delegation; see trashed.go
-	queries      uint32 // counts the calls by which fs/vfs may have begun to rely on the delegation
 	attrsCached  bool   // the kernel may have cached its attributes since the newest op
 	harmlessUpTo uint64 // the queued ops on it up to this number only create it or set its atime
 	// directory in which this mount created the inode, or to which it moved the inode; 0 if that is not known
@@ -460,14 +460,6 @@ func (m *Manager) SetSession(session uint64) {
 func (m *Manager) Delegated(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.answerQuery(ino)
-}
-
-// answerQuery is isDelegatedLocked for fs/vfs, which may delay changes of ino after a true result. The caller holds mu.
-func (m *Manager) answerQuery(ino meta.Ino) bool {
-	if h := m.delegations[ino]; h != nil {
-		h.queries++
-	}
 	return m.isDelegatedLocked(ino)
 }
 
@@ -481,7 +473,7 @@ func (m *Manager) isDelegatedLocked(ino meta.Ino) bool {
 func (m *Manager) InNewDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.answerQuery(ino) && m.delegations[ino].inNewDir && m.hasLease()
+	return m.isDelegatedLocked(ino) && m.delegations[ino].inNewDir && m.hasLease()
 }
 
 // InOldDir reports whether ino is delegated and belongs to a directory that existed before this mount took it. A close
@@ -489,7 +481,7 @@ func (m *Manager) InNewDir(ino meta.Ino) bool {
 func (m *Manager) InOldDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.answerQuery(ino) && m.delegations[ino].inOldDir
+	return m.isDelegatedLocked(ino) && m.delegations[ino].inOldDir
 }
 
 // hasLease reports whether the mount may answer now.

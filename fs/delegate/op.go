@@ -61,7 +61,6 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, submit submitOpFunc) 
 		// These checks call other packages, so they come before mu is locked.
 		admitted := m.metadata.Admit(op) == nil
 		locked := m.isBesideLock(op)
-		unused := m.findUnusedTarget(op)
 		m.lock()
 		if len(m.delegations) == 0 && m.overlay.Len() == 0 && len(m.undecidedOps) == 0 && !m.acquirePlanner.inFlight {
 			return m.proposeUninspected(ctx, op, submit) // unlocks
@@ -90,7 +89,7 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, submit submitOpFunc) 
 			}
 		}
 
-		r, err := m.applyLocally(ctx, op, touched, locked, unused) // unlocks
+		r, err := m.applyLocally(ctx, op, touched, locked) // unlocks
 		switch {
 		case err == errNoNumbers, err == errFull:
 			continue
@@ -116,9 +115,9 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, submit submitOpFunc) 
 // existed before it was delegated (see mustLog), during WriteThrough, and without a lease (see journalOp). The caller
 // holds mu, which applyLocally unlocks.
 func (m *Manager) applyLocally(
-	ctx context.Context, op meta.Op, touched touchedInodes, besideLock bool, unused unusedInode,
+	ctx context.Context, op meta.Op, touched touchedInodes, besideLock bool,
 ) (meta.Result, error) {
-	local := localOp{queuedOp: queuedOp{op: op}, unused: unused}
+	local := localOp{queuedOp: queuedOp{op: op}}
 	local.number, local.fillsSlot = m.numberOf(op)
 	local.callerWaits = besideLock || m.mustLog(op, touched) || (m.writeThrough.Load() > 0 && !local.fillsSlot)
 	if err := m.tryLocally(&local, touched); err != nil {
@@ -325,7 +324,6 @@ type localOp struct {
 	fillsSlot bool // it is the commit of a closed file, and replaces the placeholder (slot) that has kept its place
 	result    meta.Result
 	orphaned  []meta.Ino // inodes that lose their last name
-	unused    unusedInode
 }
 
 // tryLocally tries local, completes its fields, and queues it. The caller holds mu.
@@ -384,7 +382,7 @@ func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
 		op = o
 	}
 
-	endsDelegation := m.canEndDelegation(local, change)
+	endsDelegation := m.canEndDelegation(local, touched.source, change)
 	if endsDelegation {
 		op = withDelegationEnd(op)
 	}
@@ -403,7 +401,7 @@ func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
 	}
 	m.enqueue(local.queuedOp, change, local.fillsSlot)
 	if endsDelegation {
-		local.unused.delegation.removed = true
+		m.delegations[touched.source].removed = true
 	}
 	return nil
 }

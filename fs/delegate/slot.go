@@ -35,7 +35,7 @@ func placeholderOp() meta.Op { return meta.SetAccessTimes{} }
 func (m *Manager) ReserveSlot(ino meta.Ino) (slot uint64) {
 	m.lock()
 	defer m.mu.Unlock()
-	if !m.answerQuery(ino) || m.slots.byFile[ino] != 0 {
+	if !m.isDelegatedLocked(ino) || m.slots.byFile[ino] != 0 {
 		return 0
 	}
 

@@ -14,55 +14,16 @@ import (
 // would have to recall it. So the removal of an unused inode ends its delegation. This mount ends the others later,
 // many in one op: those of replaced files, of files that were still in use, and all below level.WayBack.
 
-// unusedInode is a delegated inode that was neither open nor had unflushed changes. The zero value is none.
-type unusedInode struct {
-	ino        meta.Ino
-	delegation *delegation
-	queries    uint32 // delegation.queries before that check
-}
-
-// findUnusedTarget returns the inode that op removes, if it is delegated and unused. The caller must not hold mu.
-func (m *Manager) findUnusedTarget(op meta.Op) unusedInode {
-	var name meta.NameInDir
-	switch o := op.(type) {
-	case meta.Unlink:
-		name = meta.NameInDir{Dir: o.Dir, Name: o.Name}
-	case meta.Rmdir:
-		name = meta.NameInDir{Dir: o.Dir, Name: o.Name}
-	default:
-		return unusedInode{}
+// canEndDelegation reports whether a tried op may end the delegation of the inode that it removes. A file in use may
+// have confirmed bytes that only a recall would flush. An op whose caller waits may fail, so it ends nothing. The
+// caller holds mu until it has marked the delegation, so a program that opens the file later finds it undelegated.
+func (m *Manager) canEndDelegation(local *localOp, removed meta.Ino, change *meta.Change) bool {
+	switch local.op.(type) {
+	case meta.Unlink, meta.Rmdir:
+		return !local.callerWaits && slices.Contains(change.Trashed, removed) && m.Level() >= level.WayBack &&
+			(m.opts.InUse == nil || !m.opts.InUse(removed))
 	}
-
-	target := m.lookupDelegated(name)
-	if target.delegation == nil || m.Level() < level.WayBack || (m.opts.InUse != nil && m.opts.InUse(target.ino)) {
-		return unusedInode{}
-	}
-	return target
-}
-
-func (m *Manager) lookupDelegated(name meta.NameInDir) unusedInode {
-	m.lock()
-	defer m.mu.Unlock()
-	if !m.isDelegatedLocked(name.Dir) {
-		return unusedInode{}
-	}
-
-	found, _ := m.lookupNames([]meta.NameInDir{name}) // the op meets the same error
-	held := m.delegations[found[0]]
-	if held == nil {
-		return unusedInode{}
-	}
-	return unusedInode{found[0], held, held.queries}
-}
-
-// canEndDelegation reports whether a tried op may end the delegation of the inode that it puts into the trash. A
-// program may have opened the file since it was found unused. That is harmless unless fs/vfs has asked for the
-// delegation meanwhile: it may then have confirmed bytes that only a recall would flush. An op whose caller waits may
-// fail, so it ends nothing. The caller holds mu.
-func (m *Manager) canEndDelegation(local *localOp, change *meta.Change) bool {
-	unused := local.unused
-	return unused.delegation != nil && !local.callerWaits && slices.Contains(change.Trashed, unused.ino) &&
-		m.delegations[unused.ino] == unused.delegation && unused.delegation.queries == unused.queries
+	return false
 }
 
 func withDelegationEnd(op meta.Op) meta.Op {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -26,19 +27,11 @@ type trashRig struct {
 	m    *delegate.Manager
 	fs   *vfs.FS
 	tree fstest.Tree
-
-	afterCheck atomic.Pointer[func()] // runs once, when the Manager has asked whether a file is in use
 }
 
 func newTrashRig(t *testing.T, format uint32) *trashRig {
 	r := &trashRig{t: t}
-	inUse := func(ino meta.Ino) bool {
-		used := r.fs.InUse(ino)
-		if hook := r.afterCheck.Swap(nil); hook != nil {
-			(*hook)()
-		}
-		return used
-	}
+	inUse := func(ino meta.Ino) bool { return r.fs.InUse(ino) }
 	r.log, r.m, r.fs, _, r.tree = built(t, plainly, delegate.Options{InUse: inUse}, 0)
 	raise(t, r.log.Local, format)
 	keepTrash(t, r.log, 3600)
@@ -132,18 +125,6 @@ func TestRemovalKeepsTheDelegationOfAFileInUse(t *testing.T) {
 			_, err := r.tree.Open("f", fstest.Flags{Read: true})
 			must(r.t, err)
 		}, false},
-		"written after the check": {func(r *trashRig) {
-			ino := inoOf(r.t, r.tree, "f")
-			hook := func() {
-				opened, err := r.fs.Open(r.t.Context(), ino, vfs.OpenMode{Write: true})
-				must(r.t, err)
-				_, err = r.fs.Write(r.t.Context(), opened.Handle, 0, []byte(longText), false)
-				must(r.t, err)
-				must(r.t, r.fs.Flush(r.t.Context(), opened.Handle))
-				r.fs.Release(opened.Handle)
-			}
-			r.afterCheck.Store(&hook)
-		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
@@ -158,26 +139,51 @@ func TestRemovalKeepsTheDelegationOfAFileInUse(t *testing.T) {
 	}
 }
 
-// A program opens a file just before its removal. Its close then commits after the removal, and waits for the log.
+// A program finds a file just before its removal, and opens it just after. Its close then waits for the log.
 func TestFileOpenedDuringItsRemovalIsNotDelegated(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newTrashRig(t, level.Newest)
 		ino := r.flushedFile("f")
-		var opened vfs.OpenResult
-		hook := func() {
-			var err error
-			opened, err = r.fs.Open(t.Context(), ino, vfs.OpenMode{Write: true})
-			must(t, err)
-		}
-		r.afterCheck.Store(&hook)
 		must(t, r.tree.Remove("f"))
+		opened, err := r.fs.Open(t.Context(), ino, vfs.OpenMode{Write: true})
+		must(t, err)
 
-		_, err := r.fs.Write(t.Context(), opened.Handle, 5000, []byte(longText), false)
+		_, err = r.fs.Write(t.Context(), opened.Handle, 5000, []byte(longText), false)
 		must(t, err)
 		must(t, r.fs.Flush(t.Context(), opened.Handle))
 		r.fs.Release(opened.Handle)
 		if st := loggedInode(t, r.log, ino); st.Size != 6000 || !st.InTrash() || st.DelegatedTo != 0 {
 			t.Errorf("after the close the log has %+v", st)
+		}
+	})
+}
+
+// Programs write to files while another removes them. A removed file is never left undelegated without its bytes.
+func TestRemovalRacesWithAWriter(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		r := newTrashRig(t, level.Newest)
+		for i := range 200 {
+			name := fmt.Sprint(i)
+			ino := r.flushedFile(name)
+			var programs sync.WaitGroup
+			programs.Go(func() {
+				if err := r.tree.Remove(name); err != nil {
+					t.Error(err)
+				}
+			})
+
+			opened, err := r.fs.Open(t.Context(), ino, vfs.OpenMode{Write: true})
+			must(t, err)
+			_, err = r.fs.Write(t.Context(), opened.Handle, 5000, []byte(longText), false)
+			must(t, err)
+			must(t, r.fs.Flush(t.Context(), opened.Handle))
+			r.fs.Release(opened.Handle)
+			programs.Wait()
+
+			must(t, r.m.WaitLogged(t.Context()))
+			if st := loggedInode(t, r.log, ino); st.DelegatedTo == 0 && st.Size != 6000 {
+				t.Fatalf("the log has %+v", st)
+			}
 		}
 	})
 }

@@ -19,6 +19,8 @@ type openFileTable struct {
 	nodes      map[meta.Ino]*node
 	handles    map[Handle]*openHandle
 	lastHandle Handle
+
+	nodesMu sync.Mutex // a change of nodes holds this and mu, so either suffices to read it
 }
 
 func newOpenFileTable(f *FS) openFileTable {
@@ -33,7 +35,9 @@ func (t *openFileTable) pin(ino meta.Ino) *node {
 	n := t.nodes[ino]
 	if n == nil {
 		n = newNode(ino)
+		t.nodesMu.Lock()
 		t.nodes[ino] = n
+		t.nodesMu.Unlock()
 	}
 	n.refs++
 	return n
@@ -48,6 +52,13 @@ func (t *openFileTable) pinExisting(ino meta.Ino) *node {
 		n.refs++
 	}
 	return n
+}
+
+// hasNode reports whether ino has a node. The caller may hold any other mutex of the mount.
+func (t *openFileTable) hasNode(ino meta.Ino) bool {
+	t.nodesMu.Lock()
+	defer t.nodesMu.Unlock()
+	return t.nodes[ino] != nil
 }
 
 // withNode calls fn under the mutex of ino's node, if there is one.
@@ -76,7 +87,9 @@ func (t *openFileTable) unpin(n *node) {
 	defer n.mu.Unlock()
 	n.createdInode = nil
 	if n.file.Idle() && (!n.file.Delegated() || (t.fs.delegations != nil && t.fs.delegations.InNewDir(n.ino))) {
+		t.nodesMu.Lock()
 		delete(t.nodes, n.ino)
+		t.nodesMu.Unlock()
 		t.fs.opts.Ledger.Remove(n.ledgerRecord)
 		n.ledgerRecord = nil
 	}

@@ -34,11 +34,9 @@ func (f *FS) AllUnflushed() map[meta.Ino]bool {
 }
 
 // InUse reports whether ino is open or has uncommitted changes. fs/delegate ends the delegation of such a file only if
-// the file itself is recalled.
+// the file itself is recalled. The caller may hold any mutex of the mount.
 func (f *FS) InUse(ino meta.Ino) bool {
-	f.files.mu.Lock()
-	defer f.files.mu.Unlock()
-	return f.files.nodes[ino] != nil || f.locks.Reserved(ino)
+	return f.files.hasNode(ino) || f.locks.Reserved(ino)
 }
 
 // TrackedFiles returns the files for which this mount keeps a state. Besides the open ones, these are closed files that

@@ -50,7 +50,7 @@
 //	        node.mu         one file's state
 //	          readAheadCache.mu, delegationEndQueue.mu, kernelCachePreloader.mu, siblingPrefetcher.mu
 //	            the mu of pendingAtimes, delayedFlushThrottle, saveBursts, quotaAccount, ReadLoan,
-//	            inProgressRewriteTable, taskGroup, loss
+//	            inProgressRewriteTable, taskGroup, loss; the mutex openFileTable.nodesMu
 package vfs
 
 import (
