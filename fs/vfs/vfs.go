@@ -48,6 +48,7 @@
 //	    delayedFlushes.mu, readSequences.mu and then readSequence.mu
 //	      openFileTable.mu  tables of nodes and handles
 //	        node.mu         one file's state
+//	          the mu of delegate.Manager, under which it calls FS.InUse
 //	          readAheadCache.mu, delegationEndQueue.mu, kernelCachePreloader.mu, siblingPrefetcher.mu
 //	            the mu of pendingAtimes, delayedFlushThrottle, saveBursts, quotaAccount, ReadLoan,
 //	            inProgressRewriteTable, taskGroup, loss; the mutex openFileTable.nodesMu

@@ -35,6 +35,8 @@
 //	      openFiles.mu and node.mu of vfs
 //	        lockRegistry.mu
 //	          fenceSet.mu, lockedFileParents.mu, localGrantTable.mu, largeWriteBufferFiles.mu
+//
+// fs/delegate calls Reserved under its own mutex, so nothing may be called under localGrantTable.mu but the clock.
 package locking
 
 import (
