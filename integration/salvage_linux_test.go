@@ -496,7 +496,7 @@ func TestSalvageOfReleases(t *testing.T) {
 			table := w.files(0, "state/*/*.sst")[0]
 			sound, err := os.ReadFile(table)
 			must(w.T, err)
-			w.flip(table, len(sound)/2)
+			w.flip(table, 100) // a later block may hold a logged extent, and be too large to be corrected
 			w.salvage(0)
 
 			// Names, inodes and maps are lost in turn. A file under its own name must always be right.
