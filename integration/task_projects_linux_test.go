@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -135,6 +136,10 @@ func startBareSite(t *testing.T) projectSite {
 		"$0" dev --peers 2 --trust-own-tasks --dir "$1"; exit`, harness.Program("dfsd"), dir+"/run", log)
 	dev.Env = append(os.Environ(), "DFS_NO_BEACON=true")
 	dev.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+
+	// The signal comes when the starting thread ends, and other tests end the threads that they get.
+	runtime.LockOSThread()
+	t.Cleanup(runtime.UnlockOSThread)
 	if err := dev.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -372,6 +373,9 @@ func again(t *testing.T, user *syscall.Credential, namespaces uintptr) {
 		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}}
 		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
 	}
+
+	runtime.LockOSThread() // Pdeathsig comes when the starting thread ends
+	defer runtime.UnlockOSThread()
 	out, err := cmd.CombinedOutput()
 	if err == nil && bytes.Contains(out, []byte("--- SKIP")) {
 		t.Skipf("in the other process: %s", out)
