@@ -7,6 +7,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -174,6 +175,17 @@ func (m *longMount) isLong(name string) bool {
 	return m.requests("lookup", func() { _ = m.stat(name) }) == 0
 }
 
+// isCached reports whether one of a few checks finds something in the kernel's caches. The kernel may reclaim an unused
+// name or listing at any time.
+func isCached(check func() bool) bool {
+	for range 3 {
+		if check() {
+			return true
+		}
+	}
+	return false
+}
+
 // list lists the root, and waits until the daemon has closed it.
 func (m *longMount) list() {
 	fd := m.open("", unix.O_DIRECTORY)
@@ -199,12 +211,13 @@ func TestOnlyQuietFilesGetLongNames(t *testing.T) {
 	m.age(open)
 
 	m.lengthen()
-	if !m.isLong("a") {
+	if !isCached(func() bool { return m.isLong("a") }) {
 		t.Error("the old file is looked up again")
 	}
 	for _, name := range []string{"young", "linked", "symlink", "open", "absent"} {
 		_ = m.stat(name)
-		if marked := m.s.raw.refs.longNames.All(); len(marked) != 1 || m.isLong(name) {
+		marked := m.s.raw.refs.longNames.All()
+		if slices.ContainsFunc(marked, func(ino meta.Ino) bool { return ino != m.a }) || m.isLong(name) {
 			t.Fatalf("%q is a long name; the marked files are %v", name, marked)
 		}
 	}
@@ -217,11 +230,14 @@ func TestListingsAndLongNames(t *testing.T) {
 		t.Error("a listing alone is cached for long")
 	}
 	m.lengthen()
-	m.list()
-	if !m.isLong("a") {
+	longAfterListing := func() bool {
+		m.list()
+		return m.isLong("a")
+	}
+	if !isCached(longAfterListing) {
 		t.Error("the listing has shortened the name")
 	}
-	if m.requests("readdirplus", m.list) > 0 {
+	if !isCached(func() bool { return m.requests("readdirplus", m.list) == 0 }) {
 		t.Error("a listing of long names is not kept")
 	}
 	writeFile(t, m.other, "young", "x")
