@@ -1,11 +1,16 @@
 package harness
 
 import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // Freeze stops the peer like a suspended machine: it sends SIGSTOP to `dfsd up` and the processes that it started.
@@ -19,6 +24,24 @@ func (p *Peer) freeze(pids ...int) {
 	frozen.set(p, true)
 	p.c.t.Cleanup(func() { frozen.set(p, false) })
 	p.signal(syscall.SIGSTOP, pids...)
+
+	// One thread takes the signal and stops the others. They still answer while it waits for a processor or a disk.
+	// It may also wait for a mount that a test has stopped, so this wait has an end.
+	deadline := time.Now().Add(2 * time.Second)
+	for slices.ContainsFunc(pids, hasNoStoppedThread) && time.Now().Before(deadline) {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// hasNoStoppedThread is false for a process that does not exist.
+func hasNoStoppedThread(pid int) bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
+	for _, name := range threads {
+		if status, _ := os.ReadFile(name); bytes.Contains(status, []byte("\nState:\tT")) {
+			return false
+		}
+	}
+	return len(threads) > 0
 }
 
 // frozenPeers turns the garbage collector off while any peer is frozen. Another test may start a program meanwhile. Its
