@@ -192,7 +192,11 @@ const (
 	//   - A mount reserves a file that only it locks: meta.ReserveFile. RegainLocks also ends a shared reservation.
 	WayBack uint32 = 24
 
-	Newest = WayBack // the highest level that this program understands
+	// TrueResults adds rules with which saves, restores and tasks report only what has really happened, and requests
+	// for many small extents.
+	TrueResults uint32 = 25
+
+	Newest = TrueResults // the highest level that this program understands
 )
 
 // FormatLevelSource returns the level of the cluster as known to this peer. The level never goes down. state.Machine is

@@ -36,6 +36,7 @@ var Releases = []*Release{
 	{Version: "0.6.0", Commit: "5046564c", Level: level.OnlyCopy},
 	{Version: "0.7.0", Commit: "ecc53efc", Level: level.NoSurprises},
 	{Version: "0.8.0", Commit: "e4fa94c3", Level: level.Everyday},
+	{Version: "0.9.0", Commit: "3d91b2825", Level: level.WayBack},
 }
 
 // renameGroups hides the control groups of 0.1.0 from other tests. A sidecar that starts in another pid namespace takes

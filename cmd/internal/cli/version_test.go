@@ -20,15 +20,15 @@ func TestVersion(t *testing.T) {
 		build  func() (*debug.BuildInfo, bool)
 		want   string
 	}{
-		{"6372a63f00 1798081424 ", unknown, "0.9.0-dev+20261224030344.6372a63"},
+		{"6372a63f00 1798081424 ", unknown, "0.10.0-dev+20261224030344.6372a63"},
 		{"6372a63f00 1798081424 v0.4.0", unknown, "0.4.0"},
 		{"6372a63f00 1798081424 v0.3.0-rc1", unknown, "0.3.0-rc1"},
-		{"6372a63f00 1798081424 v0.4.0-14-g6372a63", unknown, "0.9.0-dev+20261224030344.6372a63"},
-		{"6372a63f00 1798081424 %(describe:match=v[0-9]*)", unknown, "0.9.0-dev+20261224030344.6372a63"}, // an old git
-		{"$Format:%H %ct$", unknown, "0.9.0-dev"},
+		{"6372a63f00 1798081424 v0.4.0-14-g6372a63", unknown, "0.10.0-dev+20261224030344.6372a63"},
+		{"6372a63f00 1798081424 %(describe:match=v[0-9]*)", unknown, "0.10.0-dev+20261224030344.6372a63"}, // an old git
+		{"$Format:%H %ct$", unknown, "0.10.0-dev"},
 		// Neither git nor an archive from git.
-		{"", noted, "0.9.0-dev+20261224030344.6372a63"},
-		{"", unknown, "0.9.0-dev"},
+		{"", noted, "0.10.0-dev+20261224030344.6372a63"},
+		{"", unknown, "0.10.0-dev"},
 	} {
 		if got := version(c.commit, c.build); got != c.want {
 			t.Errorf("version of %q: %s, not %s", c.commit, got, c.want)
