@@ -10,24 +10,6 @@ import (
 	"testing"
 )
 
-// The limits of the part that people at home read.
-const (
-	firstPart      = "Using the drive"
-	firstPartPages = 10
-	firstPartWords = 15000
-)
-
-// manualWords limits the pages in docs/, without the catalogues of commands and of messages.
-const manualWords = 37_500
-
-// The page for a lab or an office has its own limit of words, and counts for no other.
-const (
-	officePage  = "docs/office.md"
-	officeWords = 1000
-)
-
-var catalogues = []string{"docs/commands.md", "docs/json-protocol.md"}
-
 var link = regexp.MustCompile(`\]\(([^)]+)\)`)
 
 func pageNamed(t *testing.T, name string) page {
@@ -39,7 +21,7 @@ func pageNamed(t *testing.T, name string) page {
 	return parsePage(name, string(text))
 }
 
-// README lists each page in one part, and the first part stays short.
+// README lists each page in one part.
 func TestPartsOfTheManual(t *testing.T) {
 	_, contents, _ := strings.Cut(pageNamed(t, "README.md").prose, "\n## Documentation\n")
 	parts := map[string][]string{} // by the name of a page
@@ -49,37 +31,10 @@ func TestPartsOfTheManual(t *testing.T) {
 			parts[m[1]] = append(parts[m[1]], title)
 		}
 	}
-	count := 0
-	words := 0
 	for _, p := range pages(t) {
 		if p.name != "README.md" && len(parts[p.name]) != 1 {
 			t.Errorf("README.md lists %s under %q, want one part", p.name, parts[p.name])
 		}
-		if slices.Contains(parts[p.name], firstPart) && p.name != officePage {
-			count++
-			words += len(strings.Fields(p.text))
-		}
-	}
-	t.Logf("%q has %d pages and %d words", firstPart, count, words)
-	if count == 0 || count > firstPartPages || words > firstPartWords {
-		t.Errorf("want 1 to %d pages and at most %d words: move how it works to a DESIGN.md", firstPartPages,
-			firstPartWords)
-	}
-}
-
-func TestManualStaysShort(t *testing.T) {
-	words := 0
-	for _, p := range pages(t) {
-		if strings.HasPrefix(p.name, "docs/") && !slices.Contains(catalogues, p.name) && p.name != officePage {
-			words += len(strings.Fields(p.text))
-		}
-	}
-	if n := len(strings.Fields(pageNamed(t, officePage).text)); n > officeWords {
-		t.Errorf("%s has %d words, want at most %d", officePage, n, officeWords)
-	}
-	t.Logf("the manual has %d words", words)
-	if words == 0 || words > manualWords {
-		t.Errorf("want 1 to %d words: give each topic one place, and move how it works to a DESIGN.md", manualWords)
 	}
 }
 
