@@ -8,6 +8,8 @@ import (
 	"dfs/net/testenv"
 )
 
+const officePage = "docs/office.md"
+
 // office has the machines of the page for a lab or an office, by the names in its prompts.
 type office struct {
 	t        *testing.T
