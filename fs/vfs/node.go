@@ -138,7 +138,6 @@ func (f *FS) unlockNode(n *node) {
 
 	usage := usageOf(&n.file)
 	f.dirtyBytes.Add(usage.dirtyBytes - n.countedUsage.dirtyBytes)
-	f.locks.BufferResized(n.ino, n.countedUsage.dirtyBytes, usage.dirtyBytes)
 	if usage.stuckBytes > 0 || n.countedUsage.stuckBytes > 0 {
 		f.stuckBytes.Add(usage.stuckBytes - n.countedUsage.stuckBytes)
 		f.bytesAwaitingSpace.Add(usage.bytesAwaitingSpace - n.countedUsage.bytesAwaitingSpace)

@@ -34,7 +34,7 @@
 //	    lockRecovery.mu         may be held while the state is read
 //	      openFiles.mu and node.mu of vfs
 //	        lockRegistry.mu
-//	          fenceSet.mu, lockedFileParents.mu, localGrantTable.mu, largeWriteBufferFiles.mu
+//	          fenceSet.mu, lockedFileParents.mu, localGrantTable.mu
 //
 // fs/delegate calls Reserved under its own mutex, so nothing may be called under localGrantTable.mu but the clock.
 package locking

@@ -28,7 +28,6 @@ type lockRegistry struct {
 	invalidMaps      sync.Map                         // has inodes as keys; see lockRegistry.isMapInvalid
 	ledger           *ledger.Ledger
 	lockedDirs       lockedFileParents
-	largeBuffers     largeWriteBufferFiles
 
 	mu              sync.Mutex
 	lastRequestID   uint64 // number of the newest request
@@ -59,8 +58,6 @@ type ownerState struct {
 	table               lock.Table
 	inLog               bool // the log may have some of them
 	lockedWhileWritable bool // it got a lock while the mount accepted writes
-
-	unprotectedFiles fileSet // by its exclusive locks; see lockRegistry.unprotectedFiles
 
 	records    map[lock.Lock]*ledger.Record // of table
 	converting bool                         // it has asked for the other mode of its flock, which ends the old one
@@ -100,8 +97,6 @@ type lockRequest struct {
 	previousLocks []lock.Lock // the range locks that its owner had on these bytes, sorted
 	// one slot: index of the op that granted it, if it had to wait; closed: repeat the request
 	granted chan uint64
-
-	reservation *localGrantReservation // under which it was granted, if that postpones flushes
 }
 
 func newLockRegistry() lockRegistry {
@@ -218,10 +213,6 @@ func (lr *lockRegistry) endRequest(req *lockRequest, granted bool) bool {
 	if granted {
 		if req.lock.Write && !slices.ContainsFunc(owner.table.Held, isExclusive) {
 			owner.section = lr.lastSection.Add(1)
-			owner.unprotectedFiles = lr.unprotectedFilesLocked(req.ino)
-			if req.reservation != nil { // its earlier locks have ended without a flush
-				owner.unprotectedFiles = owner.unprotectedFiles.intersect(req.reservation.unprotectedFiles)
-			}
 		}
 		owner.recordGrant(req.lock)
 		owner.lockedWhileWritable = owner.lockedWhileWritable || !req.offline

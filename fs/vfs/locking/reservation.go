@@ -61,8 +61,6 @@ type localGrantReservation struct {
 	unflushedSection criticalSection // covers the exclusive locks that have ended here
 	flushDone        <-chan struct{} // see flushReserved
 
-	unprotectedFiles fileSet // lockRegistry.unprotectedFiles at its first lock; it never changes
-
 	kind         reservationKind
 	presenceLock lock.Lock // to which it is tied, if that is valid
 	tieIndex     uint64    // of the op that made a tied or earned reservation
@@ -180,7 +178,6 @@ func (lgt *localGrantTable) getSettled(ctx context.Context, k localGrantKey) (*l
 // beginReserve begins to make a reservation. The result is nil if there is one, or too many, or if the file is
 // contended. The caller must call endChange.
 func (lgt *localGrantTable) beginReserve(k localGrantKey, session uint64, kind reservationKind) *localGrantReservation {
-	unprotected := lgt.manager.unprotectedFiles(k.ino)
 	lgt.mu.Lock()
 	defer lgt.mu.Unlock()
 	contended := kind != earned && lgt.mount.Now().Sub(lgt.contendedAt[k]) < contentionBackoff // see hasEarned
@@ -188,8 +185,7 @@ func (lgt *localGrantTable) beginReserve(k localGrantKey, session uint64, kind r
 		return nil
 	}
 
-	reservation := &localGrantReservation{session: session, kind: kind, unprotectedFiles: unprotected,
-		changeDone: make(chan struct{})}
+	reservation := &localGrantReservation{session: session, kind: kind, changeDone: make(chan struct{})}
 	lgt.byKey[k] = reservation
 	return reservation
 }
@@ -357,9 +353,6 @@ func (lgt *localGrantTable) grant(
 			reservation.lastExclusive = reservation.lastUsed
 		}
 	})
-	if granted && reservation.postponesFlushes() {
-		req.reservation = reservation
-	}
 	return decided, granted, nil
 }
 

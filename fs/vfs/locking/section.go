@@ -12,8 +12,7 @@ import (
 // A program may lock one file to protect others. So before another mount can get an exclusive lock's range, this mount
 // tries once to flush the files that were changed while the lock was held. Under a reservation that can wait until the
 // reservation ends, unless it is an earned one. The mount cannot know which files a lock protects, so a failed flush
-// drops nothing, and the lock ends all the same. A lock does not protect files that already had megabytes to send when
-// it was taken (streams.go).
+// drops nothing, and the lock ends all the same.
 
 const (
 	// bulkBytes is the buffer size above which only the files of holders and their descendants are flushed.
@@ -40,20 +39,14 @@ func (p *processSet) add(process uint32) {
 type criticalSection struct {
 	number  uint64     // see lockRegistry.lastSection; 0: it began under an earlier daemon
 	holders processSet // that have opened, locked or unlocked the file
-
-	unprotectedFiles fileSet // see lockRegistry.unprotectedFiles
 }
 
 func (s *criticalSection) isZero() bool { return len(s.holders) == 0 }
 
 // include extends s to cover other, too.
 func (s *criticalSection) include(other criticalSection) {
-	if s.isZero() {
+	if s.isZero() || other.number < s.number {
 		s.number = other.number
-		s.unprotectedFiles = other.unprotectedFiles
-	} else {
-		s.number = min(s.number, other.number)
-		s.unprotectedFiles = s.unprotectedFiles.intersect(other.unprotectedFiles)
 	}
 	for _, process := range other.holders {
 		s.holders.add(process)
@@ -102,8 +95,7 @@ func (m *Manager) sectionOf(ino meta.Ino, key ownerKey, from, end uint64) (s cri
 		return s
 	}
 
-	s = criticalSection{number: owner.section, holders: processSet{owner.table.Held[i].PID},
-		unprotectedFiles: owner.unprotectedFiles}
+	s = criticalSection{number: owner.section, holders: processSet{owner.table.Held[i].PID}}
 	for id := range owner.handles {
 		if opener := m.fences.candidateOf(id).openerPID; opener != 0 {
 			s.holders.add(opener)
@@ -195,9 +187,7 @@ func (m *Manager) isChangedIn(file DirtyFile, s criticalSection) bool {
 	if file.Bytes <= bulkBytes {
 		return true
 	}
-	if slices.Contains(s.unprotectedFiles, file.Ino) {
-		return false
-	}
+
 	writers := file.Stamp.processes
 	return len(writers) == 0 || slices.ContainsFunc(writers, s.mayInvolve)
 }

@@ -155,20 +155,21 @@ func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 	})
 }
 
-// film is too large for the locks that are taken while it is unsent, and smaller than a window.
+// film is larger than bulkBytes, and smaller than a window.
 var film = strings.Repeat("f", 3<<20)
 
-func TestUnlockSkipsFilesThatHadMegabytesUnsentBefore(t *testing.T) {
+func TestUnlockFlushesTheHoldersWritesAtAnySize(t *testing.T) {
 	for _, tc := range []struct {
 		// w: 3 MiB are written, s: 1 MiB, b: a few bytes; f: they are flushed; r: the mount answers a recall
 		// 1 and 2: an owner locks its byte; ! and ": it unlocks that byte
 		steps   string
 		flushed bool
 	}{
-		{"w1b!r", false},
-		{"w1b!1b!r", false},
-		{"w1fw!r", false},
-		{`w12b"r`, false},
+		{"w1!r", false},
+		{"w1b!r", true},
+		{"w1b!1b!r", true},
+		{"w1fw!r", true},
+		{`w12b"r`, true},
 		{"1w!r", true},
 		{"s1w!r", true},
 		{"wf1w!r", true},
@@ -217,7 +218,7 @@ func TestUnlockSkipsFilesThatHadMegabytesUnsentBefore(t *testing.T) {
 	}
 }
 
-func TestMegabytesFromBeforeALockDoNotExcuseOtherFlushes(t *testing.T) {
+func TestUnlockAndRenamePublishLargeBuffers(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	_, lockFile, lockFileOnB := m.OpenOnBoth(t, "lock")
 	_, otherFile, otherFileOnB := m.OpenOnBoth(t, "tmp")
