@@ -68,6 +68,13 @@ func TestBackupLeavesOutNamesWithBrackets(t *testing.T) {
 		echo has $(restic ls -q latest | grep ^/) only`, "has /Film 2 /a only", "typo leaves out nothing")
 }
 
+func TestBackupReadsANegatedSetAsAShellDoes(t *testing.T) {
+	_, run := backupShell(t)
+	run(`mkdir logs; touch logs/2026.log logs/app.log
+		$ctl backup run . --to $repository --exclude 'logs/[!0-9]*'
+		echo has $(restic ls -q latest | grep ^/) only`, "has /logs /logs/2026.log only")
+}
+
 // overSFTP begins a script. Its ssh starts OpenSSH's server, unless the file $repository.offline exists.
 func overSFTP(t *testing.T) string {
 	const server = "/usr/lib/openssh/sftp-server"

@@ -112,3 +112,9 @@ func TestPatternAlsoMatchesItsOwnText(t *testing.T) {
 	w.begin("Film [2020]/f", "1", "d/[x]/a.o", "2", "d/[x]/a.c", "3")
 	w.drive.has("d/[x]/a.c", "3")
 }
+
+func TestNegatedSetIgnoresTheOtherNames(t *testing.T) {
+	w := newWorld(t, 1, "logs/[!0-9]*")
+	w.begin("logs/2026.log", "1", "logs/app.log", "2")
+	w.drive.has("logs/2026.log", "1")
+}

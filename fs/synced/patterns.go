@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"dfs/net/fault"
+	"dfs/net/glob"
 )
 
 const anyDirs = "**"
@@ -35,7 +36,7 @@ var escapeLiteral = strings.NewReplacer(`[`, `\[`, `\`, `\\`)
 func parsePatterns(list []string, tops ...string) (rules ignoreRules, _ error) {
 	for _, given := range slices.Concat(editorFiles, list) {
 		pattern := strings.TrimPrefix(path.Clean(given), "/")
-		_, err := path.Match(pattern, "")
+		_, err := glob.Match(pattern, "")
 		if pattern == "" || pattern == "." || isOutside(pattern) {
 			err = errors.New("it matches nothing in the folder")
 		}
@@ -100,7 +101,7 @@ func (r ignoreRule) match(p string) bool {
 }
 
 func matches(pattern, name string) bool {
-	is, _ := path.Match(pattern, name)
+	is, _ := glob.Match(pattern, name)
 	return is || pattern == name // such as "Film [2020]"
 }
 

@@ -35,7 +35,7 @@ const (
 type Options struct {
 	ID           string // from NewID; it stays the same for the life of the pair
 	Local, Drive TreeOpener
-	// Ignore has patterns of path.Match. One with a slash matches a path from the top, any other a name. "**" stands
+	// Ignore has patterns of glob.Match. One with a slash matches a path from the top, any other a name. "**" stands
 	// for any number of directories.
 	Ignore []string
 	Paths  []string // the absolute paths of the folders, with which a pattern may begin

@@ -14,6 +14,7 @@ import (
 	"dfs/blockstore/disk"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
+	"dfs/net/glob"
 )
 
 const (
@@ -59,7 +60,7 @@ func (r *backupRun) planExclude(known bool) error {
 }
 
 func isBadPatternPart(part string) bool {
-	_, err := path.Match(part, "")
+	_, err := glob.Match(part, "")
 	return err != nil || part == "." || part == ".." || !utf8.ValidString(part)
 }
 
@@ -91,7 +92,7 @@ func matchesPattern(pattern, filePath string) bool {
 		parts := strings.Split(filePath, "/")
 		filePath = path.Join(parts[max(0, len(parts)-1-strings.Count(pattern, "/")):]...)
 	}
-	ok, _ := path.Match(pattern, filePath) // planExclude has checked it
+	ok, _ := glob.Match(pattern, filePath) // planExclude has checked it
 	return ok
 }
 
@@ -119,7 +120,7 @@ func (r *backupRun) resticPatterns() (patterns []string) {
 			continue
 		}
 		if pattern != literal {
-			patterns = append(patterns, pattern)
+			patterns = append(patterns, glob.FromShell(pattern))
 		}
 		if r.Exclude != nil && !r.matchedPatterns[pattern] && !strings.Contains(pattern, "**") {
 			r.Note("--exclude " + cli.ShellQuote(pattern) + " leaves out nothing at present")

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"dfs/net/glob"
 )
 
 // Limits of one search. It also ends when it has found one page of names.
@@ -29,7 +31,7 @@ func newMatcher(text string) func(name string) bool {
 	return func(name string) bool {
 		name = foldText(name)
 		return !slices.ContainsFunc(words, func(word string) bool {
-			fits, _ := path.Match(word, name) // a bad pattern is a plain word
+			fits, _ := glob.Match(word, name) // a bad pattern is a plain word
 			return !fits && !strings.Contains(name, word)
 		})
 	}
