@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	"testing"
 	"time"
+
+	"dfs/net/testenv"
 )
 
 // The daemon's heap is bounded more tightly than a Go program's, unless its environment says otherwise.
@@ -41,6 +43,10 @@ func TestTheHeapsLimitFollowsIt(t *testing.T) {
 
 // The bounds follow each collection: up with a large buffer, and down again without it.
 func TestBoundsFollowCollections(t *testing.T) {
+	if testenv.RanInOwnProcess(t) {
+		return
+	}
+
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	ctx, cancel := context.WithCancel(t.Context())

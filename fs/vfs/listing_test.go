@@ -13,15 +13,14 @@ import (
 
 // Listing a directory of many thousand names takes no more memory than one of a thousand.
 func TestListingsTakeConstantMemory(t *testing.T) {
+	if testenv.RanInOwnProcess(t) {
+		return
+	}
+
 	names := testenv.ByTier(6000, 20_000, 20_000)
 	short := listing(t, 1000)
 	limit := short + 256<<10 // a listing that stayed in memory would take a megabyte or more
-
-	// The heap is shared with the goroutines of earlier tests. Memory that they free meanwhile counts for one listing.
 	long := listing(t, names)
-	for try := 0; try < 2 && long > limit; try++ {
-		long = listing(t, names)
-	}
 
 	t.Logf("%d and %d bytes", short, long)
 	if long > limit {
@@ -61,11 +60,7 @@ func listing(t *testing.T, n int) (most int64) {
 		t.Fatalf("%d names of %d", seen, n)
 	}
 	d.FS.Release(dir)
-
-	// Goroutines of earlier tests may have let go of their memory after the first measurement.
-	idle := min(before, alive())
-	runtime.KeepAlive(d)
-	return most - idle
+	return most - before
 }
 
 // alive returns the heap bytes in use.

@@ -1,6 +1,6 @@
 // Package testenv makes tests independent of chance, and of the signal settings that their run inherits. It also
 // tells them their tier: short by default, all that CI checks with DFS_ALL=1, and long with DFS_SOAK=1. Need
-// skips a test that the machine does not allow.
+// skips a test that the machine does not allow, and RanInOwnProcess keeps other tests out of a measurement.
 package testenv
 
 import (

@@ -11,6 +11,7 @@ import (
 	"testing/iotest"
 
 	"dfs/net/fault"
+	"dfs/net/testenv"
 	"dfs/net/wire"
 )
 
@@ -155,6 +156,10 @@ func TestBadFrameIsRefused(t *testing.T) {
 }
 
 func TestHugeLengthCostsNoMemory(t *testing.T) {
+	if testenv.RanInOwnProcess(t) {
+		return
+	}
+
 	whole := encode(t, wire.Header{Type: wire.Request, Kind: wire.KindBlock, ID: 1},
 		&blob{Parts: [][]byte{make([]byte, 4<<20)}})
 	cut := whole[:wire.HeaderBytes+10]

@@ -150,6 +150,10 @@ func damages(rng *rand.Rand, b []byte, at int) []damage {
 // No damage to any file ends the process or takes much memory. The store is reported as corrupt, or it has all keys
 // up to some version. DFS_SOAK=1 damages every byte.
 func TestDamageAnywhere(t *testing.T) {
+	if testenv.RanInOwnProcess(t) {
+		return
+	}
+
 	plainAndEncrypted(t, func(t *testing.T, opts Options) {
 		files := killedImage(t, opts)
 		dir := t.TempDir()

@@ -2,14 +2,13 @@ package badger
 
 import (
 	"errors"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // limited runs fn under a limit of the process.
@@ -29,13 +28,7 @@ func limited(t *testing.T, resource int, limit uint64, fn func()) {
 // A system error is not damage, although badger turns it into text. The store is whole once the cause is gone, even
 // if a Wipe has failed. The limits hold for a whole process, so the test runs in its own.
 func TestSystemErrorIsNoDamage(t *testing.T) {
-	const inChild = "DFS_TEST_LIMITS"
-	if os.Getenv(inChild) == "" {
-		child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-		child.Env = append(os.Environ(), inChild+"=1")
-		if out, err := child.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+	if testenv.RanInOwnProcess(t) {
 		return
 	}
 

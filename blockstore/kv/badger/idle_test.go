@@ -6,6 +6,8 @@ import (
 	"runtime/pprof"
 	"testing"
 	"time"
+
+	"dfs/net/testenv"
 )
 
 // compactors counts badger's compactors in this process.
@@ -38,13 +40,16 @@ func rested(t *testing.T, s *Store) {
 
 // A store without commits stops its compactors by itself. It can be read meanwhile, and compacts again after commits.
 func TestIdlePause(t *testing.T) {
-	others := compactors() // of failed stores, which other tests leave behind
+	if testenv.RanInOwnProcess(t) {
+		return
+	}
+
 	s := open(t, t.TempDir(), Options{})
 	commit(t, s, 1)
-	if compactors() == others {
+	if compactors() == 0 {
 		t.Fatal("no compactor is seen")
 	}
-	await(t, "the compactors end", func() bool { return compactors() == others })
+	await(t, "the compactors end", func() bool { return compactors() == 0 })
 	for v := uint64(2); v <= 3; v++ {
 		if got, _ := get(t, s, v-1, "applied"); got != fmt.Sprint(v-1) {
 			t.Fatalf("version %d reads as %q", v-1, got)

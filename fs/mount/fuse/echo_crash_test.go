@@ -209,6 +209,10 @@ func (r *echoRig) awaitHalt(busy int32) {
 
 // Rule 1. When the connection is cut, dfs-echo can end although a worker still has its request.
 func TestEchoChangesNothingWhenItsMountEnds(t *testing.T) {
+	if testenv.RanInOwnProcess(t) {
+		return
+	}
+
 	needsAbort(t)
 	r := newEchoRig(t)
 	r.mount(t.TempDir(), Options{})

@@ -16,6 +16,7 @@ import (
 
 	"dfs/fs/fstest"
 	"dfs/fs/vfs"
+	"dfs/net/testenv"
 )
 
 // lockers holds a lock on a new file, and starts n calls that wait for it. Each gives the lock back at once. It returns
@@ -71,6 +72,10 @@ func until(t *testing.T, what string, done func() bool) {
 }
 
 func TestWaitingRequestsHoldUpNoOthers(t *testing.T) {
+	if testenv.RanInOwnProcess(t) {
+		return
+	}
+
 	const n = 100
 	s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(hears{d}) })
 	holder, ended := lockers(t, s, n)
@@ -89,6 +94,10 @@ func TestWaitingRequestsHoldUpNoOthers(t *testing.T) {
 
 // Quick requests of one thread make the mount serial. If its next request waits, other programs must be answered.
 func TestWaitingRequestInSerialMode(t *testing.T) {
+	if testenv.RanInOwnProcess(t) {
+		return
+	}
+
 	s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(hears{d}) })
 	holder, _ := lockers(t, s, 0)
 	waiter, err := unix.Open(filepath.Join(s.Point(), "locked"), unix.O_RDWR|unix.O_CLOEXEC, 0)
@@ -119,6 +128,10 @@ func TestWaitingRequestInSerialMode(t *testing.T) {
 }
 
 func TestMountEndsWhileALockIsAwaited(t *testing.T) {
+	if testenv.RanInOwnProcess(t) {
+		return
+	}
+
 	needsAbort(t)
 	d := fstest.NewDrive(t, vfs.Options{})
 	s, err := Mount(context.Background(), t.TempDir(), d.FS, Options{})
