@@ -180,6 +180,22 @@ Check 'start a program' {
     $out
 }
 Check 'who holds it' { (Run 'dfsctl' @('where', $script:file)) -split "`r?`n" | Select-Object -First 1 }
+Check 'no Recycle Bin' {
+    # The drive refuses this folder, whether or not an earlier version has let Explorer create its parent.
+    $inBin = Join-Path (Join-Path $root '$RECYCLE.BIN') $name
+    try { [IO.Directory]::CreateDirectory($inBin) | Out-Null } catch [UnauthorizedAccessException] { return }
+    [IO.Directory]::Delete($inBin)
+    throw "the drive has created $inBin"
+}
+Check 'Explorer deletes into the trash' {
+    $doomed = Join-Path $lab "$name-deleted.txt"
+    Set-Content $doomed 'hello'
+    Add-Type -AssemblyName Microsoft.VisualBasic
+    [Microsoft.VisualBasic.FileIO.FileSystem]::DeleteFile($doomed, 'OnlyErrorDialogs', 'SendToRecycleBin')
+    Must (-not (Test-Path $doomed)) 'the file is still there; delete files with Shift+Delete'
+    $trash = Run 'dfsctl' @('trash', 'list', '--limit', '100', '--data', $Data)
+    Must ($trash.Contains("$name-deleted.txt")) 'dfsctl trash list lacks the file; is the trash off?'
+}
 Check 'delete' {
     Remove-Item $lab -Recurse -Force
     Must (-not (Test-Path $lab)) 'it is still there'

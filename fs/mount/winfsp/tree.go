@@ -128,6 +128,7 @@ func (pf *pathFS) resolveChild(p resolvedPath, name string) (resolvedPath, error
 	err := pf.findChild(&next)
 	pf.avoidCaseConflict(&next)
 	next.shownPath = p.shownPath + "/" + pf.shownName(next.name)
+	next.createErr = pf.checkOutsideRecycleBin(next.shownPath)
 	return next, err
 }
 

@@ -78,6 +78,7 @@ func playAtDesk(t *testing.T, person bool) {
 		{"open files that moved", desk.followsHandles},
 		{"a move into a shared folder", desk.movesIntoShared},
 		{"another's read-only file", desk.deletesProtected},
+		{"no Recycle Bin", desk.refusesRecycleBin},
 		{"snapshots", desk.keepsSnapshots},
 		{"the role user", desk.squashes},
 		{"the end of the volume", desk.ends},
