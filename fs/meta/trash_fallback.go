@@ -42,6 +42,8 @@ type VersionBeforeUnfinishedSave struct {
 
 	// Held has the texts from before saves with a refused write (trash_held.go). The trash may no longer have them.
 	Held []TrashKey
+
+	heldBytes int64 // the size of the longest of them; not stored, and set only by FallbackOf
 }
 
 // MayBeFragment reports whether the present contents of s's file may be the fragment of a killed program, so that the
@@ -57,7 +59,9 @@ func (s *VersionBeforeUnfinishedSave) ServesNextSave(file *Inode) bool {
 }
 
 // OldSize returns the size of the longest text that s keeps.
-func (s *VersionBeforeUnfinishedSave) OldSize() int64 { return max(s.Bytes, s.EarlierBytes) }
+func (s *VersionBeforeUnfinishedSave) OldSize() int64 {
+	return max(s.Bytes, s.EarlierBytes, s.heldBytes)
+}
 
 func fallbackKey(file Ino) []byte { return appendUint64(keyPrefix('O'), uint64(file)) }
 
@@ -105,7 +109,12 @@ func (a *opApplier) deleteFallback(f *VersionBeforeUnfinishedSave) error {
 
 // FallbackOf returns the fallback of a file, or nil.
 func (v *MaintenanceQueryView) FallbackOf(file Ino) (*VersionBeforeUnfinishedSave, error) {
-	return getFallback(v.r, file)
+	f, err := getFallback(v.r, file)
+	if err != nil || f == nil {
+		return nil, err
+	}
+	f.heldBytes, err = longestHeld(v.r, f)
+	return f, err
 }
 
 // EachFallback calls fn for the fallbacks of all files.
@@ -224,7 +233,11 @@ func (a *opApplier) applySaveOutcome(s FileSaveOutcome, op ReportFileSaveOutcome
 	if err != nil {
 		return err
 	}
-	if s.State == SaveClosed {
+	keepsHold, err := a.keepsHold(fallback, file.Size)
+	if err != nil {
+		return err
+	}
+	if s.State == SaveClosed && !keepsHold {
 		if file.Size >= fallback.Bytes {
 			return a.deleteFallback(fallback)
 		}

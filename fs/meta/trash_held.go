@@ -4,34 +4,94 @@ import (
 	"slices"
 
 	"dfs/blockstore"
+	"dfs/cluster/level"
 )
 
 // After a save with a refused write, the file is a fragment, and its old text is the user's only copy. Since
-// level.WayBack the file's VersionBeforeUnfinishedSave holds that text until a later save has no error. Such files have
-// an index, because each answer of df needs them, and every file that has become shorter has a
-// VersionBeforeUnfinishedSave too.
+// level.WayBack the file's VersionBeforeUnfinishedSave holds that text until a later save has no error. Since
+// level.TrueResults that save must also be long enough (keepsHold). Such files have an index, because df needs them,
+// and every file that has become shorter has a VersionBeforeUnfinishedSave too.
 
 // heldVersionsMax is the most texts that one file holds. It is part of the format.
 const heldVersionsMax = 4
 
 func heldKey(file Ino) []byte { return appendUint64(keyPrefix('P'), uint64(file)) }
 
-// holdVersions notes that the save of f had a refused write. If saves keep failing, the first texts stay, and the last.
+// holdVersions notes that the save of f had a refused write.
 func (a *opApplier) holdVersions(f *VersionBeforeUnfinishedSave) error {
 	keys := []TrashKey{f.Key}
 	if f.EarlierBytes > 0 && len(f.Held) == 0 {
 		keys = []TrashKey{f.Earlier, f.Key} // f.Key may be the fragment of a killed program
 	}
 	for _, key := range keys {
-		if !slices.Contains(f.Held, key) {
-			f.Held = append(f.Held[:min(len(f.Held), heldVersionsMax-1)], key)
+		if slices.Contains(f.Held, key) {
+			continue
 		}
+		if len(f.Held) == heldVersionsMax {
+			if err := a.releaseOneVersion(f); err != nil {
+				return err
+			}
+		}
+		f.Held = append(f.Held, key)
 	}
 
 	if err := a.tx.Set(heldKey(f.File), nil); err != nil {
 		return err
 	}
 	return a.putFallback(f)
+}
+
+// releaseOneVersion makes room for another held text. The first one always stays. The shortest of the others goes, or
+// below level.TrueResults the last.
+func (a *opApplier) releaseOneVersion(f *VersionBeforeUnfinishedSave) error {
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
+	if err != nil {
+		return err
+	}
+
+	released := len(f.Held) - 1
+	if formatLevel >= level.TrueResults {
+		sizes, err := heldSizes(a.tx, f.Held[1:])
+		if err != nil {
+			return err
+		}
+		released = 1 + slices.Index(sizes, slices.Min(sizes))
+	}
+	f.Held = slices.Delete(f.Held, released, released+1)
+	return nil
+}
+
+// keepsHold reports whether a save of the given size is too short to end the hold of f. A program that runs again
+// after a failure reads the fragment, and saves its result without an error.
+func (a *opApplier) keepsHold(f *VersionBeforeUnfinishedSave, size int64) (bool, error) {
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
+	if err != nil || formatLevel < level.TrueResults {
+		return false, err
+	}
+	longest, err := longestHeld(a.tx, f)
+	return size < longest, err
+}
+
+// longestHeld returns the size of the longest text that f holds, or 0.
+func longestHeld(r stateReader, f *VersionBeforeUnfinishedSave) (int64, error) {
+	sizes, err := heldSizes(r, f.Held)
+	if err != nil || len(sizes) == 0 {
+		return 0, err
+	}
+	return slices.Max(sizes), nil
+}
+
+// heldSizes returns the size of each text. A text that has left the trash has the size 0.
+func heldSizes(r stateReader, keys []TrashKey) ([]int64, error) {
+	sizes := make([]int64, len(keys))
+	for i, key := range keys {
+		version, _, err := getHeldVersion(r, key)
+		if err != nil {
+			return nil, err
+		}
+		sizes[i] = version.size
+	}
+	return sizes, nil
 }
 
 // releaseHeldVersions ends the hold of f. The caller stores or deletes f.
@@ -85,6 +145,7 @@ type IncompletelySavedFile struct {
 type UnevictableTrashVersion struct {
 	TrashEntry
 	Blocks uint64
+	Ctime  Time // of the file, before the save
 	size   int64
 }
 
@@ -94,7 +155,7 @@ func getHeldVersion(r stateReader, key TrashKey) (UnevictableTrashVersion, bool,
 		return UnevictableTrashVersion{}, false, err
 	}
 	inode, _, err := getInode(r, e.Ino)
-	return UnevictableTrashVersion{e, inode.Blocks, inode.Size}, err == nil, err
+	return UnevictableTrashVersion{e, inode.Blocks, inode.Ctime, inode.Size}, err == nil, err
 }
 
 // HeldVersion returns the text that a VersionBeforeUnfinishedSave names, and whether the trash still has it.

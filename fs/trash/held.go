@@ -27,17 +27,56 @@ func heldTexts(v *meta.MaintenanceQueryView) (map[meta.TrashKey]meta.Unevictable
 	return texts, nil
 }
 
-// SpareTrash returns the state of the trash without the blocks of held texts.
-func SpareTrash(v *meta.MaintenanceQueryView) (meta.TrashState, error) {
+// heldCount is the result of reading all held texts. It never changes.
+type heldCount struct {
+	texts  map[meta.TrashKey]meta.UnevictableTrashVersion
+	blocks uint64
+}
+
+func countHeld(v *meta.MaintenanceQueryView) (*heldCount, error) {
+	texts, err := heldTexts(v)
+	count := &heldCount{texts: texts}
+	for _, text := range texts {
+		count.blocks += text.Blocks
+	}
+	return count, err
+}
+
+// heldReadMax is the most held texts that are read while a program waits.
+const heldReadMax = 16
+
+// recountHeld counts the held texts, and remembers the count if they are many.
+func (s *SizeEstimator) recountHeld(v *meta.MaintenanceQueryView) error {
+	count, err := countHeld(v)
+	if err != nil || len(count.texts) <= heldReadMax {
+		count = nil
+	}
+	s.manyHeld.Store(count)
+	return err
+}
+
+// held returns the held texts of v. If they are many, it returns those that the job has counted a moment ago.
+func (s *SizeEstimator) held(v *meta.MaintenanceQueryView) (*heldCount, error) {
+	if count := s.manyHeld.Load(); count != nil {
+		return count, nil
+	}
+	return countHeld(v)
+}
+
+// spareTrash is SpareTrash with the texts of s.held.
+func (s *SizeEstimator) spareTrash(v *meta.MaintenanceQueryView) (meta.TrashState, error) {
 	t, err := v.Trash()
 	if err != nil || t.Blocks == 0 {
 		return t, err
 	}
-	held, err := heldTexts(v)
-	for _, text := range held {
-		t.Blocks -= min(t.Blocks, text.Blocks)
-	}
+	held, err := s.held(v)
+	t.Blocks -= min(t.Blocks, held.blocks)
 	return t, err
+}
+
+// SpareTrash returns the state of the trash without the blocks of held texts. It reads all of them.
+func SpareTrash(v *meta.MaintenanceQueryView) (meta.TrashState, error) {
+	return new(SizeEstimator).spareTrash(v)
 }
 
 // HeldTextPath returns the path of a held text in the trash, or false unless the user may read that text. Unlike Open,

@@ -1,12 +1,14 @@
 package trash
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
@@ -64,18 +66,15 @@ func TestAHeldTextCountsAsUsed(t *testing.T) {
 
 func TestTheEndsOfAHold(t *testing.T) {
 	save := func(size int64) func(*kept) {
-		return func(r *kept) {
-			r.beginSave("/d/doc")
-			r.endSave("/d/doc", size, meta.SaveClosed)
-		}
+		return func(r *kept) { r.saveOfSize("/d/doc", size) }
 	}
 	for name, end := range map[string]func(*kept){
-		"removal":  func(r *kept) { r.remove("/d/doc") },
-		"save":     save(9 * mib),
-		"emptying": save(0),
-		"rename":   func(r *kept) { r.saveByRename("/d/doc") },
-		"own path": func(r *kept) { r.emptyAs(0, "/d/doc") },
-		"time":     func(r *kept) { r.after(DefaultRetention.Duration(), "") },
+		"removal":   func(r *kept) { r.remove("/d/doc") },
+		"save":      save(9 * mib),
+		"same size": save(8 * mib),
+		"rename":    func(r *kept) { r.saveByRename("/d/doc") },
+		"own path":  func(r *kept) { r.emptyAs(0, "/d/doc") },
+		"time":      func(r *kept) { r.after(DefaultRetention.Duration(), "") },
 		"exchange": func(r *kept) {
 			r.make(0, 0o644, "/d/new")
 			dir := r.stat("/d").Ino
@@ -100,6 +99,100 @@ func TestTheEndsOfAHold(t *testing.T) {
 				t.Errorf("%d blocks have not given way", s.Blocks)
 			}
 		})
+	}
+}
+
+// firstHeld returns the first held text of the only file that has one.
+func (r *rig) firstHeld() meta.UnevictableTrashVersion {
+	r.t.Helper()
+	saves, err := r.view().FailedSaves()
+	if err != nil || len(saves) != 1 {
+		r.t.Fatalf("the failed saves are %+v (%v)", saves, err)
+	}
+	return saves[0].Texts[0]
+}
+
+func (r *rig) saveOfSize(p string, size int64) {
+	r.beginSave(p)
+	r.endSave(p, size, meta.SaveClosed)
+}
+
+func TestShorterSavesKeepAHold(t *testing.T) {
+	r := withHeldText(t)
+	original := r.firstHeld().Key
+
+	for _, size := range []int64{100, 200, 300, 0, 8*mib - 1} {
+		r.saveOfSize("/d/doc", size)
+		r.emptyAs(0, "/d")
+		r.lack(4)
+		r.leaves("/d/doc")
+
+		if held := r.firstHeld().Key; held != original {
+			t.Fatalf("after a save of %d bytes, %v is held instead of %v", size, held, original)
+		}
+	}
+}
+
+func TestAShorterSaveEndsAHoldBelowTrueResults(t *testing.T) {
+	r := newRigAt(t, level.WayBack)
+	r.fill("/doc", 8)
+	r.failSave("/doc", 0)
+
+	r.saveOfSize("/doc", 100)
+
+	if saves, err := r.view().FailedSaves(); err != nil || len(saves) > 0 {
+		t.Errorf("%+v, %v", saves, err)
+	}
+}
+
+func TestTheLongestTextStaysHeldAndDecidesTheEnd(t *testing.T) {
+	r := withHeldText(t)
+	for _, fragment := range []int64{100, 200, 9 * mib, 300, 400, 0} {
+		r.failSave("/d/doc", fragment)
+	}
+
+	r.saveOfSize("/d/doc", 8*mib)
+	r.firstHeld()
+
+	r.saveOfSize("/d/doc", 9*mib)
+	if saves, err := r.view().FailedSaves(); err != nil || len(saves) > 0 {
+		t.Errorf("%+v, %v", saves, err)
+	}
+}
+
+func TestTheFreeSpaceDoesNotReadManyHolds(t *testing.T) {
+	const holds = 100
+	r := newKept(t)
+	for i := range holds {
+		r.fill(fmt.Sprint("/", i), 1)
+		r.failSave(fmt.Sprint("/", i), 0)
+	}
+	r.leaveRoom(0, 0, 0)
+	counting := r.pg.Size.Job(r.pg.View, func() meta.SafetySummary { return meta.SafetySummary{} })
+	count := func() {
+		_, err := counting.Step(t.Context())
+		r.must(err)
+	}
+	room := func() int64 {
+		r.reads = 0
+		v, err := r.pg.View()
+		r.must(err)
+		defer v.Close()
+		members := r.pg.Size.UpToDate(t.Context(), v).AsFree(r.members, v)
+		return placement.Room(members.Find(r.Peers()[0]))
+	}
+	r.discard(4, "/film")
+	count()
+
+	r.discard(2, "/photo")
+	if got := room(); got != 6*mib || r.reads >= holds {
+		t.Errorf("%d bytes are shown as free, after reading %d keys", got, r.reads)
+	}
+
+	r.emptyAs(0, "/0")
+	count()
+	if got := room(); got != 6*mib {
+		t.Errorf("after the end of a hold, %d bytes are shown as free", got)
 	}
 }
 

@@ -32,12 +32,14 @@ func user(uid uint32) acl.Subject {
 	return acl.Subject{UID: uid, In: func(gid uint32) bool { return gid == uid }}
 }
 
-func newRig(t *testing.T) *rig {
+func newRig(t *testing.T) *rig { return newRigAt(t, level.Newest) }
+
+func newRigAt(t *testing.T, formatLevel uint32) *rig {
 	r := &rig{t: t, now: time.Unix(1e9, 0)}
 	var err error
 	r.Local, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
 	r.must(err)
-	_, err = r.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
+	_, err = r.Propose(state.Encode(state.RaiseFormatLevel{Level: formatLevel}))
 	r.must(err)
 	r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: DefaultRetention})
 	return r

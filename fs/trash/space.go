@@ -22,6 +22,7 @@ import (
 type SizeEstimator struct {
 	lastScan     atomic.Pointer[trashSizeScan]
 	onDemandScan atomic.Pointer[extendedSizeScan]
+	manyHeld     atomic.Pointer[heldCount] // nil while the held texts are few
 }
 
 // extendedSizeScan is a count with the entries that the job has not read yet.
@@ -56,17 +57,25 @@ const (
 
 // Job returns the counting for the runner.
 func (s *SizeEstimator) Job(view func() (*meta.MaintenanceQueryView, error), safety func() meta.SafetySummary) job.Job {
-	var index uint64
+	var heldIndex, index uint64 // of the states that were counted last
 	return job.Job{Name: "size of the trash", Level: level.Safety, Every: time.Second, EveryPeer: true,
 		Failure: "the size of the trash is not known", Step: func(ctx context.Context) (job.StepResult, error) {
-			if last := s.lastScan.Load(); last != nil && time.Since(last.startedAt) < 2*pauseRatio*last.duration {
-				return job.Done, nil
-			}
 			v, err := view()
 			if err != nil {
 				return job.Done, nil // the state is being fetched
 			}
 			defer v.Close()
+
+			if v.Index() != heldIndex {
+				heldIndex = v.Index()
+				if err := s.recountHeld(v); err != nil {
+					return job.Done, err
+				}
+			}
+
+			if last := s.lastScan.Load(); last != nil && time.Since(last.startedAt) < 2*pauseRatio*last.duration {
+				return job.Done, nil
+			}
 			if v.Index() != index {
 				index = v.Index()
 				err = s.recount(ctx, v, safety().Below)
@@ -78,7 +87,7 @@ func (s *SizeEstimator) Job(view func() (*meta.MaintenanceQueryView, error), saf
 func (s *SizeEstimator) recount(
 	ctx context.Context, v *meta.MaintenanceQueryView, underReplicated meta.DataAmount,
 ) error {
-	t, err := SpareTrash(v)
+	t, err := s.spareTrash(v)
 	if err != nil || t.Blocks == 0 {
 		s.lastScan.Store(nil)
 		return err
@@ -102,10 +111,10 @@ func (s *SizeEstimator) recount(
 		if last.totals == totals {
 			return nil
 		}
-		scan, err = last.withNewEntries(ctx, v, totals)
+		scan, err = s.withNewEntries(ctx, v, last, totals)
 	}
 	if err == nil && (scan == nil || scan.driftBytes > t.Bytes()/driftShare) {
-		scan, _, err = countFrom(ctx, v, totals, 0)
+		scan, _, err = s.countFrom(ctx, v, totals, 0)
 	}
 
 	if job.Count(ctx, err) == nil {
@@ -123,7 +132,7 @@ func (s *SizeEstimator) recounted(ctx context.Context, v *meta.MaintenanceQueryV
 }
 
 // countFrom counts the files that were removed at a log index or later. It also returns their size.
-func countFrom(
+func (s *SizeEstimator) countFrom(
 	ctx context.Context, v *meta.MaintenanceQueryView, sums sizeScanFingerprint, from uint64,
 ) (scan *trashSizeScan, bytes int64, err error) {
 	f, err := v.NewFreeingForecast(nil)
@@ -133,13 +142,13 @@ func countFrom(
 
 	scan = &trashSizeScan{totals: sums, freeableByPeer: f.Bytes, index: v.Index(), fullReadAt: time.Now(),
 		startedAt: time.Now()}
-	held, err := heldTexts(v)
+	held, err := s.held(v)
 	if err != nil {
 		return nil, 0, err
 	}
 
 	shared := meta.SharedBlocks{}
-	err = forEachTrashedFile(ctx, v, from, held, func(st meta.Inode) error {
+	err = forEachTrashedFile(ctx, v, from, held.texts, func(st meta.Inode) error {
 		duplicated, err := shared.Add(v, st)
 		scan.duplicatedBytes += duplicated
 		bytes += bytesOf(st)
@@ -176,20 +185,21 @@ func forEachTrashedFile(
 	})
 }
 
-// withNewEntries returns s with the entries that are new in v. Files that have left are assumed to be like all others.
-func (s *trashSizeScan) withNewEntries(
-	ctx context.Context, v *meta.MaintenanceQueryView, sums sizeScanFingerprint,
+// withNewEntries returns a count with the entries that are new in v. Files that have left are assumed to be like all
+// others.
+func (s *SizeEstimator) withNewEntries(
+	ctx context.Context, v *meta.MaintenanceQueryView, last *trashSizeScan, sums sizeScanFingerprint,
 ) (*trashSizeScan, error) {
-	next, added, err := countFrom(ctx, v, sums, s.index+1)
+	next, added, err := s.countFrom(ctx, v, sums, last.index+1)
 	if err != nil {
 		return nil, err
 	}
 
-	oldBytes := inBytes(s.totals.trashBlocks)
+	oldBytes := inBytes(last.totals.trashBlocks)
 	remainingBytes := inBytes(sums.trashBlocks) - added
 	fraction := min(1, float64(remainingBytes)/float64(oldBytes))
 	var room int64
-	for id, bytes := range s.freeableByPeer {
+	for id, bytes := range last.freeableByPeer {
 		next.freeableByPeer[id] += int64(fraction * float64(bytes))
 		room += bytes
 	}
@@ -199,13 +209,13 @@ func (s *trashSizeScan) withNewEntries(
 		unknown = min(unknown, room) * (oldBytes / room)
 	}
 
-	next.duplicatedBytes += int64(fraction * float64(s.duplicatedBytes))
-	next.fullReadAt = s.fullReadAt
-	next.hasSharedBlocks = next.hasSharedBlocks || s.hasSharedBlocks
-	repaired := max(0, s.totals.underReplicated.Bytes()-sums.underReplicated.Bytes())
-	next.driftBytes += s.driftBytes + unknown + repaired
-	if s.hasSharedBlocks { // other files may have given up their part
-		next.driftBytes += max(0, inBytes(s.totals.totalBlocks)-inBytes(sums.totalBlocks))
+	next.duplicatedBytes += int64(fraction * float64(last.duplicatedBytes))
+	next.fullReadAt = last.fullReadAt
+	next.hasSharedBlocks = next.hasSharedBlocks || last.hasSharedBlocks
+	repaired := max(0, last.totals.underReplicated.Bytes()-sums.underReplicated.Bytes())
+	next.driftBytes += last.driftBytes + unknown + repaired
+	if last.hasSharedBlocks { // other files may have given up their part
+		next.driftBytes += max(0, inBytes(last.totals.totalBlocks)-inBytes(sums.totalBlocks))
 	}
 	return next, nil
 }
@@ -222,7 +232,7 @@ func (s *SizeEstimator) lastScanAndFraction(t meta.TrashState) (c *trashSizeScan
 
 // UpToDate returns a SizeEstimator that has also counted the newest entries of v, unless they are many.
 func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.MaintenanceQueryView) *SizeEstimator {
-	t, err := SpareTrash(v)
+	t, err := s.spareTrash(v)
 	if err != nil || t.Blocks == 0 {
 		return s
 	}
@@ -240,9 +250,9 @@ func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.MaintenanceQueryVi
 	totals.entries = t.Entries
 	totals.trashBlocks = t.Blocks
 	if scan.totals.trashBlocks == 0 {
-		scan, _, err = countFrom(ctx, v, totals, 0)
+		scan, _, err = s.countFrom(ctx, v, totals, 0)
 	} else if totals != scan.totals && v.Index() > scan.index {
-		scan, err = scan.withNewEntries(ctx, v, totals)
+		scan, err = s.withNewEntries(ctx, v, scan, totals)
 	}
 	if err != nil {
 		return s
@@ -254,6 +264,7 @@ func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.MaintenanceQueryVi
 
 	fresh := &SizeEstimator{}
 	fresh.lastScan.Store(scan)
+	fresh.manyHeld.Store(s.manyHeld.Load())
 	return fresh
 }
 
@@ -275,7 +286,7 @@ func (s *SizeEstimator) RoomOn(id cluster.PeerID) int64 {
 // AsFree returns the members as if the spare trash had given way. Files that are not counted yet are assumed to be
 // spread like all data.
 func (s *SizeEstimator) AsFree(members cluster.View, v *meta.MaintenanceQueryView) cluster.View {
-	t, err := SpareTrash(v)
+	t, err := s.spareTrash(v)
 	usage, usageErr := v.Usage()
 	if err != nil || usageErr != nil || t.Blocks == 0 {
 		return members

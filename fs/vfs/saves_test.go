@@ -183,6 +183,32 @@ func TestARefusedWriteHoldsTheOldTextAtOnce(t *testing.T) {
 	})
 }
 
+func TestASaveBorrowsForTheHeldTextAfterShorterSaves(t *testing.T) {
+	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
+		ino := d.document(t, dir)
+		d.leave(0)
+		h := d.empty(t, ino)
+		_, err := d.FS.Write(bg, h, 0, []byte(essay), false)
+		isKind(t, err, fault.NoSpace)
+		d.close(t, h)
+		d.allowance.Store(plenty)
+		save := func(text string) {
+			h := d.empty(t, ino)
+			put(t, d.FS, h, 0, text)
+			d.close(t, h)
+			time.Sleep(6 * time.Second)
+		}
+
+		for run := range 4 {
+			save(strings.Repeat("header\n", run+1))
+			d.holds(t, true)
+		}
+
+		save(essay)
+		d.holds(t, false)
+	})
+}
+
 // Within the drive, cp shares the blocks of its source.
 func TestARefusedCloneHoldsTheOldText(t *testing.T) {
 	runTight(t, func(t *testing.T, d *tight) {
