@@ -132,6 +132,65 @@ func TestAFailedSaveKeepsTheOldText(t *testing.T) {
 	}
 }
 
+// addHeaders puts a header before each text, in place. The header of the first run is too long for a full drive.
+const addHeaders = `import glob, sys
+for name in sorted(glob.glob("texts/*")):
+    text = open(name, "rb").read()
+    try:
+        with open(name, "wb") as f: f.write(b"#" * int(sys.argv[1]) + text)
+    except OSError as e: print(e)
+`
+
+// statusCommand returns the first line of the status that has a part.
+func (h *smallHome) statusCommand(part string) string {
+	h.t.Helper()
+	out, _ := h.p.Ctl("status")
+	for line := range strings.Lines(out) {
+		if strings.Contains(line, part) {
+			return strings.TrimSpace(line)
+		}
+	}
+	h.t.Fatalf("the status lacks %q:\n%s", part, out)
+	return ""
+}
+
+func TestOldTextsOutliveFiveRunsOfAScript(t *testing.T) {
+	const texts = 22 // more than the status lists
+	harness.NeedProgram(t, "python3", "python3")
+	h := newSmallHome(t)
+	root := person{t: t, programs: programsForAll(t), at: h.p}
+	name := func(i int) string { return fmt.Sprintf("texts/%02d", i) }
+	h.must(os.Mkdir(h.p.Path("texts"), 0o755))
+	for i := range texts {
+		h.must(h.trySave(byCp, name(i), 200_000))
+	}
+	h.save(h.p.Path("headers.py"), []byte(addHeaders))
+	fillUp(t, h.p)
+
+	root.types("python3 headers.py 8000000", 0, "No space left on device")
+	for run := 2; run <= 5; run++ {
+		root.types("python3 headers.py 20", 0, "")
+		h.refuses("download", 8*mib)
+	}
+	h.has(h.q.Path(name(0)), []byte(strings.Repeat("#", 4*20)))
+	if held := h.p.Status().FailedSaves.Count; held != texts {
+		t.Fatalf("%d of %d texts are held", held, texts)
+	}
+
+	root.types(strings.Replace(h.statusCommand("dfsctl trash empty FILE"), "FILE", name(0), 1), 0, "deleted")
+	if held := h.p.Status().FailedSaves.Count; held != texts-1 {
+		t.Fatalf("after the end of one hold, %d of %d texts are held", held, texts)
+	}
+
+	root.types(h.statusCommand(" --at ")+" --yes", 6, name(0)) // that file has no version any more
+	for i := 1; i < texts; i++ {
+		h.has(h.q.Path(name(i)), h.texts[name(i)])
+	}
+	if saves := h.p.Status().FailedSaves; saves.Count > 0 {
+		t.Errorf("after the restore, the status has %+v", saves)
+	}
+}
+
 func TestProgramsShareTheLastRoom(t *testing.T) {
 	h := newSmallHome(t)
 	h.save(h.p.Path("film"), content(0, int(h.free()-12*mib)))

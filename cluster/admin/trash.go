@@ -128,6 +128,15 @@ type FailedSaves struct {
 	Files []FailedSave `json:"files,omitempty"` // up to FailedSavesMax of those that the caller may see
 
 	NamesRefused bool `json:"names_refused,omitempty"` // the metadata has room only for trash restore
+
+	Folder FailedSavesFolder `json:"folder,omitzero"`
+}
+
+// FailedSavesFolder is a folder with many of those files, whose restore to one time brings their old contents back.
+type FailedSavesFolder struct {
+	Path  Path      `json:"path"`
+	Count int       `json:"count"`
+	At    time.Time `json:"at"`
 }
 
 // FailedSavesMax limits FailedSaves.Files.

@@ -223,6 +223,7 @@ func withoutPaths(text []byte) []byte {
 	delete(shortened, "files")
 	failed, _ := doc["failed_saves"].(object)
 	delete(failed, "files")
+	delete(failed, "folder")
 	snapshots, _ := doc["snapshots"].(object)
 	delete(snapshots, "excluded")
 

@@ -116,7 +116,7 @@ func TestBundleNamesNoFiles(t *testing.T) {
 		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths},
 			HiddenFiles: []string{string(paths[0])}},
 		`"count":9`: admin.Status{FailedSaves: admin.FailedSaves{Count: 9,
-			Files: []admin.FailedSave{{Path: "/diary"}}}},
+			Files: []admin.FailedSave{{Path: "/diary"}}, Folder: admin.FailedSavesFolder{Path: "/diary"}}},
 		`"count":8`: admin.Status{Snapshots: admin.SnapshotStatus{Count: 8, Excluded: paths}},
 		"schema":    admin.Status{Restores: []admin.UnfinishedRestore{{Path: "/diary"}}},
 		"c0ffee":    admin.Events{Events: []admin.Event{{}, {With: details}}},

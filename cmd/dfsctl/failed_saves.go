@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"time"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
@@ -11,12 +12,20 @@ import (
 
 const failedSavesShownMax = 20
 
-// printFailedSaves prints the command that restores each file, if there are any. p has the mount point.
-func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePathArgument) {
+// printFailedSavesStatus prints how to restore the held texts, and how to give them up. dfs cannot tell whether a
+// shorter save was meant, so it calls no file incomplete.
+func printFailedSavesStatus(w io.Writer, saves admin.FailedSaves, p drivePathArgument) {
 	if saves.Count == 0 {
 		return
 	}
-	fmt.Fprintf(w, "a failed save has left %s incomplete, and the trash holds the old contents; to get them back:\n",
+	printFailedSaves(w, saves, p)
+	fmt.Fprintln(w, "a restore also undoes later saves; to keep a file as it is now, and delete its earlier versions:")
+	fmt.Fprintln(w, "  dfsctl trash empty FILE --yes")
+}
+
+// printFailedSaves prints the command that restores each file. p has the mount point.
+func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePathArgument) {
+	fmt.Fprintf(w, "the trash holds the old contents of %s after a failed save; to get them back:\n",
 		cli.Count(saves.Count, "file"))
 
 	shown := saves.Files[:min(len(saves.Files), failedSavesShownMax)]
@@ -40,5 +49,12 @@ func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePathArgument)
 		fmt.Fprintf(w, "  %d not shown, for lack of rights; dfsctl status names them to their owners and root\n", more)
 	case more > 0:
 		fmt.Fprintf(w, "  %d more, which appear here once these are restored\n", more)
+	}
+
+	if folder := saves.Folder; folder.Count > 0 {
+		fmt.Fprintf(w, "to get %d of them back at once, and undo all other changes in their folder since (it asks):\n",
+			folder.Count)
+		fmt.Fprintf(w, "  dfsctl restore %s --at %s\n", cli.ShellQuote(p.localPath(folder.Path)),
+			folder.At.Local().Format(time.RFC3339Nano))
 	}
 }

@@ -105,7 +105,7 @@ func printStatus(w io.Writer, status admin.Status) {
 
 	printBackupWarnings(w, status)
 	printShortenedFiles(w, status)
-	printFailedSaves(w, status.FailedSaves, drivePathArgument{mountPoint: status.Self.Mount})
+	printFailedSavesStatus(w, status.FailedSaves, drivePathArgument{mountPoint: status.Self.Mount})
 	printStuckFiles(w, status)
 	printHiddenFiles(w, status)
 

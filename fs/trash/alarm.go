@@ -113,7 +113,7 @@ func (a *SpaceAlarm) reportFailedSaves(v *meta.MaintenanceQueryView, now time.Ti
 	if len(saves) > 1 {
 		files = fmt.Sprint(len(saves), " files")
 	}
-	a.Event("save failed", "a failed save has left "+files+" incomplete, and the trash holds the old contents; "+
+	a.Event("save failed", "the trash holds the old contents of "+files+" after a failed save; "+
 		"next: dfsctl restore FILE --id ID, as dfsctl status shows it")
 	return nil
 }
