@@ -89,7 +89,7 @@ func undoSaves(t *testing.T, c *harness.Cluster) {
 		{"file", undoing.file}, {"backups", undoing.backups}, {"folder", undoing.folder}, {"blocks", undoing.blocks},
 		{"snapshots", undoing.snapshots}, {"skips", undoing.skips}, {"aside", undoing.aside},
 		{"moved", undoing.movedOver}, {"quota", undoing.tightQuota}, {"journal", undoing.journal},
-		{"newer", undoing.bornLater},
+		{"newer", undoing.bornLater}, {"swaps", undoing.swaps}, {"attributes", undoing.attributes},
 		{"rights", undoing.rights}, {"shared", undoing.sharedFolder}, {"silent", undoing.silentPeer},
 	} {
 		t.Run(part.name, func(t *testing.T) {
@@ -124,8 +124,8 @@ func (u undoing) file() {
 	u.shows("cat f first", "5 1")
 	u.ctl(1, 7, "new path", "restore", u.path("f"), "--id", list[3].ID, "--to", u.path("other"))
 	u.ctl(1, 3, "no version", "restore", u.path("other"), "--id", list[3].ID)
-	u.ctl(1, 3, "did not exist", "restore", u.path("f"), "--at", unborn)
-	u.ctl(1, 3, "did not exist", "restore", "--at", "2", "days", "ago", u.path("f"))
+	u.ctl(1, 3, "nothing is known", "restore", u.path("f"), "--at", unborn)
+	u.ctl(1, 3, "may have been moved", "restore", "--at", "2", "days", "ago", u.path("f"))
 	u.ctl(1, 2, "is no time", "restore", u.path("f"), "--at", "soon")
 	u.ctl(1, 2, "either", "restore", u.path("f"))
 	u.ctl(1, 3, "neither", "versions", u.path("typo"))
@@ -238,7 +238,7 @@ func (u undoing) snapshots() {
 	u.do("echo 3 >> log; touch -d 2001-01-01 log; chmod 600 mode")
 	takeSnapshot(u.t, u.Peer(1), u.dir, "late")
 	u.do("echo 4 >> late")
-	u.skipped(u.restore(6, "", "--at", then), map[string]string{"mode": "no-version", "log": "other-time"})
+	u.skipped(u.restore(6, "", "--at", then), map[string]string{"mode": "other-time", "log": "other-time"})
 	u.shows("cat log late mode; ls", "1 1 2 1 2 e elsewhere late log mode")
 }
 
@@ -294,6 +294,36 @@ func (u undoing) movedOver() {
 	u.do("mv a b")
 	u.restore(0, "", "--at", before)
 	u.shows("cat b b.before-restore", "B A")
+}
+
+func (u undoing) swaps() {
+	u.do("mkdir site site.new res; echo old | tee site/index f res/f; echo new | tee site.new/index f.new")
+	unknown := u.do("true")
+	u.do("mv res res.old; mkdir res; echo new > res/f")
+	u.ctl(1, 3, "may have been moved", "restore", u.path("res/f"), "--at", unknown)
+
+	takeSnapshot(u.t, u.Peer(1), u.dir, "s")
+	before := u.do("true")
+	u.do("mv site site.old; mv site.new site; mv f f.old")
+	harness.Shell(u.t, u.path(""), "mv f.new f") // on another mount, so that it counts as no save
+	after := u.do("true")
+	u.do("touch site/later later")
+
+	u.ctl(1, 0, "is as it was", "restore", u.path("site/index"), "--at", after)
+	u.ctl(1, 6, "at an unknown time", "restore", u.path("site/index"), "--at", before)
+	u.ctl(1, 6, "f.before-restore", "restore", u.path("f"), "--at", before)
+	u.shows("cat site/index site/index.before-restore f f.before-restore", "old new old new")
+}
+
+func (u undoing) attributes() {
+	then := u.do("mkdir d; for f in mode link xattr same; do echo $f > d/$f; done")
+	u.do("chmod 600 d/mode; ln d/link link")
+	u.must(syscall.Setxattr(u.path("d/xattr"), "user.tag", []byte("red"), 0))
+
+	changed := map[string]string{"mode": "other-time", "link": "other-time", "xattr": "other-time"}
+	u.skipped(u.restore(6, "d", "--at", then, "--to", u.path("copy")), changed)
+	u.skipped(u.restore(6, "d", "--at", then), changed)
+	u.shows("diff -r d copy; stat -c %a copy/mode; stat -c %h d/link", "600 2")
 }
 
 // The quota has room for one further file.

@@ -36,7 +36,8 @@ who could not read the version. If no mode ensures that, as in a shared folder, 
 It skips and names files that are or may be open for writing, that have no version of that time, or whose owner or hard
 links would change. In a folder that exists, it also skips repositories and databases. It undoes no moves, but names
 those that it finds, also into your desktop's trash. It names removed files whose names are taken, and files from an
-earlier snapshot that may have changed before that time. In all these cases the exit code is 6.
+earlier snapshot that may have changed before that time. It names files whose attributes were changed later, and those
+that lost their names to other files at an unknown time. In all these cases the exit code is 6.
 
 Times are local: "two hours ago", 14:30, "yesterday 5pm", "28 Dec", 28.12.2026 or "2026-12-28 14:30:05". A day, minute
 or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,

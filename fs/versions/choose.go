@@ -12,6 +12,10 @@ import (
 // chooseVersion returns the inode that a path had at a time. It is absent if the path had none. If the path had
 // contents that nothing has kept, the error is NoVersion.
 func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, _ error) {
+	if p.wasTakenOver(at) {
+		return p.displaced.version(at), nil
+	}
+
 	var lastSnapshot, lastTrashed Version // the newest snapshot and the newest entry up to that time
 	for _, v := range p.snapshots {
 		if v.Snapshot.Time <= at {
@@ -45,8 +49,22 @@ func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, 
 		!nextAtPath.writtenAfter(at) {
 		return nextAtPath, nil
 	}
+
+	touched, err := h.onlyTouchedAfter(p, nextAtPath, lastSnapshot, at)
+	if err != nil {
+		return none, err
+	}
 	if lastSnapshot.Ino != 0 && (lastTrashed.Ino == 0 || lastTrashed.Replaced < lastSnapshot.Snapshot.Time) {
-		return h.fromEarlierSnapshot(lastSnapshot, nextAtPath, at)
+		if touched.Ino == 0 {
+			return h.fromEarlierSnapshot(lastSnapshot, nextAtPath, at)
+		}
+		if same, err := h.sameContents(lastSnapshot, touched); err != nil || same {
+			return lastSnapshot, err
+		}
+	}
+	if touched.Ino != 0 {
+		touched.doubt = changedLater
+		return touched, nil
 	}
 
 	replaced := lastTrashed.Ino != 0 && lastTrashed.Entry.Origin.Replaced()
@@ -55,6 +73,42 @@ func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, 
 		return nextAtPath, NoVersion
 	}
 	return none, err
+}
+
+// wasTakenOver reports whether the file that had the path after a time has displaced another one. Without such a file,
+// the other one was merely moved away.
+func (p pathHistory) wasTakenOver(at meta.Time) bool {
+	_, next := p.entriesAround(at)
+	return p.displaced.before.Ino != 0 && (p.current.Ino != 0 || next.Ino != 0)
+}
+
+// onlyTouchedAfter returns the present file, or else one of a later snapshot, if its last write was not after a time.
+// next is the first inode that had the path after that time, and lastSnapshot the one in the snapshot before.
+func (h *FileHistory) onlyTouchedAfter(
+	p pathHistory, next, lastSnapshot Version, at meta.Time,
+) (none Version, _ error) {
+	for _, v := range slices.Concat([]Version{p.current}, p.snapshots) {
+		if v.Ino == 0 || v.Type == meta.Dir || v.lastSeen() <= at {
+			continue
+		}
+		renamedLater := v.Aside.Arrived > at || v.Aside.Succeeded > at
+		if renamedLater || v.ContentsBegan() > at || !h.writtenBy(p, v, at) {
+			continue
+		}
+		if next.Ino != 0 {
+			if v.Btime == next.Btime {
+				return v, nil
+			}
+			continue
+		}
+
+		// The path is free. Its file must not have been moved away, or have replaced that of the snapshot.
+		live, err := h.liveInode(v)
+		if err != nil || (live.Ino == 0 && (lastSnapshot.Ino == 0 || lastSnapshot.Btime == v.Btime)) {
+			return v, err
+		}
+	}
+	return none, nil
 }
 
 // hadPredecessor reports whether the file of v got its name from another one. The clone of overwritten contents has no
@@ -85,9 +139,8 @@ func (p pathHistory) mayBeNewerThan(at meta.Time, v Version) bool {
 
 // movedHereAfter reports whether the present file existed at a time, while another file had its path.
 func (p pathHistory) movedHereAfter(at meta.Time) bool {
-	return p.current.Btime <= at && slices.ContainsFunc(p.trashed, func(v Version) bool {
-		return v.Replaced > at && v.Btime <= at && v.Btime != p.current.Btime
-	})
+	hadPath := func(v Version) bool { return v.Replaced > at && v.Btime <= at && v.Btime != p.current.Btime }
+	return p.current.Btime <= at && (p.wasTakenOver(at) || slices.ContainsFunc(p.trashed, hadPath))
 }
 
 // writtenBetween reports whether the mtime tells of a write in (from, to]. Programs set any mtime, so it never selects
@@ -115,7 +168,7 @@ func (h *FileHistory) fromEarlierSnapshot(v, next Version, at meta.Time) (none V
 		return v, err
 	}
 	if next.Btime <= at && next.writtenBetween(v.Snapshot.Time, at) {
-		return next, NoVersion // perhaps only its mode has changed since, and the snapshot would undo earlier work
+		return next, NoVersion // the snapshot would undo earlier work
 	}
 
 	live, err := h.liveInode(v)

@@ -9,10 +9,21 @@ import (
 
 // Writes in place leave no version. This file says whether a chosen version may lack some, or have too many.
 
+// doubt is a reason why a version may be that of another file. It completes the text of OtherTime.
+type doubt string
+
+const (
+	changedLater doubt = "it was changed later, perhaps only in its attributes or by a rename"
+	undatedMove  doubt = "another file took its name at an unknown time"
+)
+
 // mayDiffer reports whether nothing shows that v has the contents of the time of the plan.
 func (pl *restorePlanner) mayDiffer(p pathHistory, v Version) (bool, error) {
 	if pl.ID != "" || v.Type == meta.Dir {
 		return false, nil
+	}
+	if v.doubt != "" {
+		return true, nil
 	}
 	if v.Snapshot != nil && v.Snapshot.Time < pl.At {
 		return pl.mayBeOlder(p, v)
@@ -23,7 +34,7 @@ func (pl *restorePlanner) mayDiffer(p pathHistory, v Version) (bool, error) {
 
 	// v is an entry, or stands in for one that the user may not read.
 	mayBeNewer := func(entry Version) bool {
-		return saveIDOf(entry) == saveIDOf(v) && entry.DataTime == v.DataTime && !pl.writtenByRestorePoint(p, entry)
+		return saveIDOf(entry) == saveIDOf(v) && entry.DataTime == v.DataTime && !pl.writtenBy(p, entry, pl.At)
 	}
 	return slices.ContainsFunc(p.trashed, mayBeNewer), nil
 }
@@ -35,7 +46,9 @@ func (pl *restorePlanner) mayBeOlder(p pathHistory, v Version) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if p.current.Ino != 0 && p.current.Btime <= pl.At { // this file may have had the path, and the other one a new name
+
+	// The present file may have had the path, and the other one a new name.
+	if p.current.Ino != 0 && p.current.Btime <= pl.At && !p.displaced.dated {
 		live = meta.Inode{}
 	}
 	provesItLasted := func(later Version) bool {
@@ -44,27 +57,26 @@ func (pl *restorePlanner) mayBeOlder(p pathHistory, v Version) (bool, error) {
 	return !slices.ContainsFunc(append(p.all(), Version{Inode: live}), provesItLasted), nil
 }
 
-// writtenByRestorePoint reports whether something shows that the last write to an entry was not after the time of the
-// plan.
-func (pl *restorePlanner) writtenByRestorePoint(p pathHistory, v Version) bool {
+// writtenBy reports whether something shows that the last write to v was not after the time of the restore.
+func (h *FileHistory) writtenBy(p pathHistory, v Version, at meta.Time) bool {
 	if v.DataTime != 0 {
-		return v.DataTime <= pl.At
+		return v.DataTime <= at
 	}
 
 	// The last write was below level.WayBack, so there are only indirect signs.
-	hadSameSave := func(earlier Version) bool { return earlier.Ctime <= pl.At && saveIDOf(earlier) == saveIDOf(v) }
-	if v.DataGen == 0 || v.DataGen < pl.indexAtRestoreTime.index || slices.ContainsFunc(p.all(), hadSameSave) {
+	hadSameSave := func(earlier Version) bool { return earlier.Ctime <= at && saveIDOf(earlier) == saveIDOf(v) }
+	if v.DataGen == 0 || v.DataGen < h.indexAtRestoreTime.index || slices.ContainsFunc(p.all(), hadSameSave) {
 		return true
 	}
-	if v.Entry.Origin.Kind == meta.Overwritten { // it has kept its ctime, and that is later
+	if v.Entry != nil && v.Entry.Origin.Kind == meta.Overwritten { // it has kept its ctime, and that is later
 		return false
 	}
 
-	// The removal has overwritten the ctime. Only the mtime is left, unless a program is known to have set it.
+	// A later change has overwritten the ctime. Only the mtime is left, unless a program is known to have set it.
 	keptMtime := func(earlier Version) bool {
 		return earlier.Btime == v.Btime && earlier.Mtime == v.Mtime && earlier.DataGen < v.DataGen
 	}
-	return v.writtenBetween(v.ContentsBegan()-mtimeSlack, pl.At) && !slices.ContainsFunc(p.snapshots, keptMtime)
+	return v.writtenBetween(v.ContentsBegan()-mtimeSlack, at) && !slices.ContainsFunc(p.snapshots, keptMtime)
 }
 
 // logIndexAtTime is an index that the log had reached at a time. Entries of the trash tell it, because they have both.

@@ -54,7 +54,7 @@ func (p *RestorePlan) Shortfalls() []SkippedPath {
 	list := slices.Clone(p.Skips)
 	for _, s := range p.Steps {
 		if s.mayDiffer {
-			list = append(list, skipFor(s.Path, otherTimeError(s.From.describeTime())))
+			list = append(list, skipFor(s.Path, s.From.otherTimeError()))
 		}
 	}
 	return list
@@ -136,6 +136,9 @@ func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*Res
 	}
 
 	h.Snapshots = nearestSnapshots(h.Snapshots, req.At, byCoverage)
+	if !req.OnlyMissing { // it undoes a removal, whatever had the names before
+		h.restoreTime = req.At
+	}
 	p, err := h.loadTrash(ctx, req.Path, req.At)
 	if err != nil {
 		return nil, err
@@ -147,7 +150,12 @@ func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*Res
 	if req.OnlyMissing {
 		return nil, fault.New("restore", fault.NotDir, "%q", p.path)
 	}
-	if err := p.requireFile(); err != nil {
+	switch err := p.requireFile(); {
+	case errors.Is(err, fault.NotExist) && p.displaced.before.Ino != 0:
+		return &pl.plan, pl.explainAbsence(ctx, p)
+	case errors.Is(err, fault.NotExist):
+		return nil, unknownAtTimeError(p.path)
+	case err != nil:
 		return nil, err
 	}
 
@@ -170,7 +178,12 @@ func (pl *restorePlanner) explainAbsence(ctx context.Context, p pathHistory) err
 	if _, err := pl.noteMove(ctx, dir); err != nil || len(pl.plan.Skips) > 0 {
 		return err
 	}
-	return fault.Advise(fault.New("restore", fault.NotExist, "%q did not exist at that time", p.path),
+	return unknownAtTimeError(p.path)
+}
+
+func unknownAtTimeError(path string) error {
+	return fault.Advise(fault.New("restore", fault.NotExist,
+		"nothing is known of %q at that time; it may have been moved, or not yet created", path),
 		"the same command without --at")
 }
 
@@ -254,7 +267,7 @@ func (pl *restorePlanner) staysUnchanged(ctx context.Context, p pathHistory, v V
 
 	mayDiffer, err := pl.mayDiffer(p, v)
 	if mayDiffer {
-		return true, pl.skip(p.path, otherTimeError(v.describeTime()))
+		return true, pl.skip(p.path, v.otherTimeError())
 	}
 	pl.plan.Unchanged++
 	return true, err

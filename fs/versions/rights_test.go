@@ -67,7 +67,10 @@ func (s *school) as(uid uint32) *FileHistory {
 	all, err := h.View.Snapshots()
 	s.must(err)
 	for _, taken := range all {
-		h.Snapshots = append(h.Snapshots, SnapshotAtPath{Snapshot: taken, Top: "/"})
+		h.Snapshots = append(h.Snapshots, SnapshotAtPath{Snapshot: taken, Top: taken.Path})
+		if now, err := h.View.Path(taken.Dir); err == nil && now != taken.Path {
+			h.Snapshots = append(h.Snapshots, SnapshotAtPath{Snapshot: taken, Top: now})
+		}
 	}
 	return h
 }

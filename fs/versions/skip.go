@@ -58,11 +58,17 @@ func otherTimeError(when string) error { return fmt.Errorf("%w: it is as it was 
 
 func (s *SnapshotAtPath) describeTime() string { return fmt.Sprintf("in the snapshot %q", s.Name) }
 
-func (v Version) describeTime() string {
-	if v.Snapshot != nil {
-		return v.Snapshot.describeTime()
+// otherTimeError returns OtherTime for a file that gets, or has, the contents of v.
+func (v Version) otherTimeError() error {
+	switch {
+	case v.doubt == changedLater:
+		return fmt.Errorf("%w: %s", OtherTime, v.doubt)
+	case v.doubt != "":
+		return fmt.Errorf("%w: %s, so it is as it was %s", OtherTime, v.doubt, v.Snapshot.describeTime())
+	case v.Snapshot != nil:
+		return otherTimeError(v.Snapshot.describeTime())
 	}
-	return "just before it was replaced or removed"
+	return otherTimeError("just before it was replaced or removed")
 }
 
 // SkippedPath is a file or directory that does not become what it was.

@@ -37,6 +37,7 @@ type FileHistory struct {
 	// by the path of their directory and by name, the oldest first
 	tenuresByPath      map[string]map[string][]pathTenure
 	indexAtRestoreTime logIndexAtTime // at the time that loadTrash was given
+	restoreTime        meta.Time      // for which paths get their displacements; 0: none
 }
 
 // SnapshotAtPath is a snapshot under one of the paths of its directory.
@@ -54,6 +55,7 @@ type Version struct {
 
 	dir       meta.Ino  // in which it lay
 	arrivedAt meta.Time // see pathTenure
+	doubt     doubt     // of a chosen version
 }
 
 // ID returns the ID of its entry or its snapshot, or "" for the present file.
@@ -103,6 +105,7 @@ type pathHistory struct {
 	trashed    []Version // by the trash, the oldest first
 	snapshots  []Version // one for each snapshot that covers the path, the oldest first
 	alternates []Version // the other one, where a snapshot has two; see followMovedDir
+	displaced  displacement
 }
 
 // all returns the inodes of p, the present one first.
@@ -171,7 +174,7 @@ func (h *FileHistory) historyOf(filePath string) (p pathHistory, err error) {
 	if err != nil {
 		return p, err
 	}
-	if err := h.addSnapshotsOf(&p); err != nil {
+	if err := h.addSnapshotsOf(pathHistory{}, &p); err != nil {
 		return p, err
 	}
 
@@ -228,7 +231,7 @@ func (h *FileHistory) child(dir pathHistory, name string) (p pathHistory, err er
 	if err := h.dateBackups(dir, &p); err != nil {
 		return p, err
 	}
-	return p, h.addSnapshotsOf(&p)
+	return p, h.addSnapshotsOf(dir, &p)
 }
 
 // lookup finds nothing in a directory that the user may not search.
@@ -248,8 +251,8 @@ func (h *FileHistory) lookup(dir Version, name string) (v Version, err error) {
 	return v, err
 }
 
-// addSnapshotsOf adds the snapshots that were taken of p itself, or have its directory elsewhere.
-func (h *FileHistory) addSnapshotsOf(p *pathHistory) error {
+// addSnapshotsOf adds the snapshots that were taken of p itself, or have its directory elsewhere. p lies in dir.
+func (h *FileHistory) addSnapshotsOf(dir pathHistory, p *pathHistory) (err error) {
 	for i := range h.Snapshots {
 		s := &h.Snapshots[i]
 		if s.Top != p.path {
@@ -260,6 +263,11 @@ func (h *FileHistory) addSnapshotsOf(p *pathHistory) error {
 			return err
 		}
 		p.snapshots = append(p.snapshots, Version{Inode: top, Snapshot: s})
+	}
+
+	p.displaced, err = h.findDisplaced(dir, *p)
+	if err != nil {
+		return err
 	}
 	if err := h.followMovedDir(p); err != nil {
 		return err
