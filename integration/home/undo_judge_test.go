@@ -191,6 +191,9 @@ func (s *study) noteRestored(uid uint32, p *paper, f admin.RestoredFile, during 
 	s.checkReaders(p, p.path, data)
 
 	old := p.present()
+	if n := len(p.drafts); n > 1 && p.drafts[n-2].fate == swappedOut && f.Aside == "" {
+		s.mismatch("%s: %v is no later save, and must stay beside it", p.path, old)
+	}
 	p.save(&draft{data: data, mode: st.Mode, saved: during, restored: true}, restoredOver)
 	if f.Aside != "" {
 		if _, aside := s.look(string(f.Aside)); !bytes.Equal(aside, old.data) {
@@ -274,7 +277,8 @@ func (s *study) restoreAt(uid uint32, path string, at time.Time, papers ...*pape
 		case temporary && exact != nil && exact.fate == unlinked: // by its own writer, so it must be asked for by name
 			s.restoreAt(uid, p.path, at, p)
 		case changed && (!fits || (exact != nil && exact == before[p])),
-			exact != nil && p.trashMustShow(uid, exact) && !p.has(exact.data):
+			exact != nil && p.trashMustShow(uid, exact) && !p.has(exact.data),
+			exact != nil && exact.fate == swappedOut && p.snapshotShows(uid, exact) && !p.has(exact.data):
 			s.mismatch("%s has %v, but had %v at that time", p.path, p.present(), exact)
 		case done.Directory && p.present() != nil && p.born.Before(at) && !fits && !named:
 			s.mismatch("%s had %v at that time, and is skipped in silence", p.path, exact)
@@ -304,13 +308,5 @@ func (s *study) restoreInUse() {
 			return nil
 		})
 	})
-
-	link := "/link"
-	if p.shared {
-		link = teamCopies + "/link"
-	}
-	s.touch(p, func(m Mount) error { return m.Link(p.path, link) })
-	skips("linked")
-	s.touch(p, func(m Mount) error { return m.Unlink(link) })
-	emptyTrash(s.desk, link)
+	s.whileLinked(p, func() { skips("linked") })
 }

@@ -37,6 +37,7 @@ const (
 	unlinked
 	restoredOver
 	movedAside // it is a version once its backup is removed
+	swappedOut // it stays under another name, and an older file takes its path
 )
 
 // allFates are those that lead into the trash.
@@ -49,7 +50,7 @@ type draft struct {
 	saved    period
 	stamp    time.Time // an mtime that the program has set
 	restored bool      // it repeats an earlier draft
-	touched  []period  // changes of its mode or its links
+	touched  []period  // changes of its attributes or its links
 
 	fate      fate
 	ended     period
@@ -117,7 +118,7 @@ func (p *paper) end(how fate, during period) {
 		return
 	}
 
-	d.inTrash = how != changedInPlace && (how != truncated || len(d.data) > 0)
+	d.inTrash = how != changedInPlace && how != swappedOut && (how != truncated || len(d.data) > 0)
 	since := d.saved.to
 	if how == unlinked {
 		since = p.born

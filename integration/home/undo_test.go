@@ -84,6 +84,12 @@ func (s *study) shuffledSteps() (steps []func()) {
 	for _, style := range styles {
 		add(5, func() { s.save(pick(s.dice, s.papers...), style) })
 	}
+	for _, how := range swaps {
+		add(1, func() { s.swapAndRestore(how) })
+	}
+	for _, change := range []func(*paper){s.flipMode, s.setMtime, s.setXattr, s.linkBriefly} {
+		add(2, func() { s.copyAfterChange(change) })
+	}
 	add(3, s.renameFolder, s.hideOrPublish, s.restoreAsReader)
 	add(6, s.restoreByID, s.restoreFile, s.restoreFolder, s.chmod, s.changeDesk)
 	add(4, s.remove, s.takeSnapshot)
@@ -182,8 +188,9 @@ func (s *study) removePaper(p *paper) {
 	p.end(unlinked, s.program(func(m Mount) error { return m.Unlink(p.path) }))
 }
 
-func (s *study) chmod() {
-	p := s.existing()
+func (s *study) chmod() { s.flipMode(s.existing()) }
+
+func (s *study) flipMode(p *paper) {
 	p.present().mode ^= 0o044
 	if p.shared {
 		p.present().mode |= 0o040
