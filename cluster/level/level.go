@@ -194,6 +194,8 @@ const (
 
 	// TrueResults adds rules with which saves, restores and tasks report only what has really happened, and requests
 	// for many small extents.
+	//   - A save ends a hold only if it is at least as long as the longest held text, and a fifth text displaces the
+	//     shortest after the first: meta.VersionBeforeUnfinishedSave.Held.
 	TrueResults uint32 = 25
 
 	Newest = TrueResults // the highest level that this program understands
