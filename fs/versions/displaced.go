@@ -48,6 +48,16 @@ func (p pathHistory) entriesAround(at meta.Time) (last, next Version) {
 	return last, next
 }
 
+// folderReplacedFileAfter reports whether p is a folder now, while a snapshot or the trash shows that a file may have
+// had the path at a time.
+func (p pathHistory) folderReplacedFileAfter(at meta.Time) bool {
+	former := p.displaced.before
+	if former.Ino == 0 {
+		_, former = p.entriesAround(at)
+	}
+	return p.current.Type == meta.Dir && former.Ino != 0 && former.Type != meta.Dir && former.Btime <= at
+}
+
 // findDisplaced returns the displacement of p, which lies in dir. The snapshots of p must not follow its moves yet.
 func (h *FileHistory) findDisplaced(dir, p pathHistory) (d displacement, _ error) {
 	if h.restoreTime == 0 {

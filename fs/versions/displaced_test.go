@@ -155,6 +155,28 @@ func TestASwappedFolderIsNamedAsMoved(t *testing.T) {
 	s.plans(teacher, RestoreRequest{Path: "/d/only-old", At: then}, "/d:moved")
 }
 
+func TestAFolderInThePlaceOfAFileIsNamed(t *testing.T) {
+	const named = "/f:type"
+	for story, want := range map[string]string{
+		"snapshot, then, swap /f":                             named,
+		"snapshot, then, mv /f /g, new /f/":                   named,
+		"then, rm /f, mv /f.new /f":                           named,
+		"snapshot, swap /f, then":                             "",
+		"snapshot, swap /f, then, new /f/x":                   "",
+		"snapshot, rm /f, mv /f.new /f, then, new /f/x /x":    "",
+		"snapshot, rm /f, drop /, new /f/, then, new /f/x /x": "",
+		"rm /f, then, new /f, rm /f, new /f/":                 "",
+		"then, swap /f":                                       "",
+	} {
+		t.Run(story, func(t *testing.T) {
+			s := newSchool(t)
+			s.tree("/f /f.new/ /f.new/inside")
+
+			s.plans(teacher, RestoreRequest{Path: "/f", At: s.play(story)}, want)
+		})
+	}
+}
+
 func TestAnUnknownPathMayHaveBeenMoved(t *testing.T) {
 	for _, story := range []string{"then, mv /d /d.old, new /d/", "then, mv /d /d.old, new /d/ /d/f"} {
 		s := newSchool(t)

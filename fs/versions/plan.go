@@ -287,6 +287,9 @@ func (pl *restorePlanner) planTopFolder(ctx context.Context, p pathHistory) (err
 	if err := pl.checkInNoUnit(p); err != nil {
 		return pl.skip(p.path, err)
 	}
+	if !pl.OnlyMissing && p.folderReplacedFileAfter(pl.At) {
+		pl.plan.Skips = append(pl.plan.Skips, skipFor(p.path, OtherType))
+	}
 
 	pl.purgedByDir = map[meta.Ino][]meta.PurgedTrashEntryCount{}
 	err = pl.View.EachDroppedNames(func(dir meta.Ino, l meta.PurgedTrashEntryCount) {
