@@ -19,6 +19,7 @@ func printFailedSavesStatus(w io.Writer, saves admin.FailedSaves, p drivePathArg
 		return
 	}
 	printFailedSaves(w, saves, p)
+	fmt.Fprintln(w, "restore first: the old contents can be lost once a file is removed, or replaced as by sed -i")
 	fmt.Fprintln(w, "a restore also undoes later saves; to keep a file as it is now, and delete its earlier versions:")
 	fmt.Fprintln(w, "  dfsctl trash empty FILE --yes")
 }

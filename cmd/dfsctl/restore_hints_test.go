@@ -18,6 +18,19 @@ func TestAFailedSaveWithHardLinksIsCopiedBack(t *testing.T) {
 	}
 }
 
+func TestTheStatusNamesEveryEndOfAHold(t *testing.T) {
+	var out strings.Builder
+	saves := admin.FailedSaves{Count: 1, Files: []admin.FailedSave{{Path: "/f", ID: "1.0"}}}
+
+	printFailedSavesStatus(&out, saves, drivePathArgument{})
+
+	for _, want := range []string{"removed", "replaced", "dfsctl trash empty FILE --yes"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q lacks %q", out.String(), want)
+		}
+	}
+}
+
 func TestASkippedCopyDoesNotSuggestACopy(t *testing.T) {
 	doc := admin.VersionsRestored{Skipped: 1, Skips: []admin.SkippedFile{{Path: "/f", Cause: "no-version"}}}
 	for to, want := range map[admin.Path]string{"": "--to NEW", "/g": "dfsctl versions FILE"} {
