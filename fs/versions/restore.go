@@ -379,18 +379,23 @@ func (r *Restorer) displace(ctx context.Context, s *RestoreStep, opAt func(meta.
 
 	backdatedBirth := r.Now() - meta.Time(2*time.Minute)
 	if s.Aside == "" && s.Over.Btime > backdatedBirth { // the trash keeps young files briefly
-		if err := r.setBirth(ctx, s.Over.Ino, backdatedBirth); err != nil {
+		if err := r.setBirth(ctx, s, backdatedBirth); err != nil {
 			return err
 		}
-		defer r.setBirth(ctx, s.Over.Ino, s.Over.Btime)
+		defer r.setBirth(ctx, s, s.Over.Btime)
 	}
 	_, err := r.apply(ctx, opAt(r.Now()), s.dir.ino, s.Over.Ino)
 	return err
 }
 
-func (r *Restorer) setBirth(ctx context.Context, file meta.Ino, at meta.Time) error {
-	_, err := r.apply(ctx, meta.SetAttr{Ino: file, Mask: meta.SetBtime, Btime: at, Time: r.Now()}, file)
-	return err
+// setBirth sets the birth of the present file. It notes the new ctime, so that a retry finds the file unchanged.
+func (r *Restorer) setBirth(ctx context.Context, s *RestoreStep, at meta.Time) error {
+	op := meta.SetAttr{Ino: s.Over.Ino, Mask: meta.SetBtime, Btime: at, Time: r.Now()}
+	if _, err := r.apply(ctx, op, op.Ino); err != nil {
+		return err
+	}
+	s.Over.Ctime = op.Time
+	return nil
 }
 
 func (r *Restorer) checkUnchanged(s *RestoreStep) error {

@@ -1,6 +1,7 @@
 package versions
 
 import (
+	"strings"
 	"testing"
 
 	"dfs/cluster/level"
@@ -61,5 +62,28 @@ func TestAReplacementThatDoesNotFitChangesNothing(t *testing.T) {
 	s.skipsAll(plan, NoRoom)
 	if s.stat("/q/f").Ino != empty || s.stat("/q").Size != 2 {
 		t.Errorf("the file is %+v, and its folder %+v", s.stat("/q/f"), s.stat("/q"))
+	}
+}
+
+func TestTheRetryOfAYoungFileDoesNotFindItChanged(t *testing.T) {
+	const files = "/q/a /q/b"
+	s := newSchool(t)
+	s.tree("/q/")
+	s.do(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 1024, MaxFiles: meta.NoLimit})
+	s.tree(files)
+	ask := RestoreRequest{Path: "/q", At: s.tick()}
+	for name := range strings.FieldsSeq(files) {
+		s.do(meta.SetAttr{Ino: s.stat(name).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
+	}
+	s.tree("/q/x /q/y")
+	plan := s.plans(teacher, ask, files)
+	for _, step := range plan.Steps {
+		step.Over.Btime = s.tick()
+	}
+
+	s.restore(plan, func(meta.Op) {})
+
+	if len(plan.Skips) != 2 || plan.Skips[0].Cause != NoRoom || plan.Skips[1].Cause != NoRoom {
+		t.Errorf("the skips are %+v", plan.Skips)
 	}
 }
