@@ -5,19 +5,24 @@ package glob
 import (
 	"path"
 	"strings"
+	"unicode/utf8"
 )
 
-// namedClasses has the classes of POSIX that people use in names, for ASCII.
-var namedClasses = strings.NewReplacer(
-	"[:alnum:]", "0-9A-Za-z",
-	"[:alpha:]", "A-Za-z",
-	"[:blank:]", " \t",
-	"[:digit:]", "0-9",
-	"[:lower:]", "a-z",
-	"[:space:]", " \t-\r",
-	"[:upper:]", "A-Z",
-	"[:xdigit:]", "0-9A-Fa-f",
-)
+// namedClasses has the classes of POSIX, for ASCII.
+var namedClasses = map[string]string{
+	"[:alnum:]":  "0-9A-Za-z",
+	"[:alpha:]":  "A-Za-z",
+	"[:blank:]":  " \t",
+	"[:cntrl:]":  "\x01-\x1f\x7f",
+	"[:digit:]":  "0-9",
+	"[:graph:]":  "!-~",
+	"[:lower:]":  "a-z",
+	"[:print:]":  " -~",
+	"[:punct:]":  "!-.:-@[-`{-~",
+	"[:space:]":  " \t-\r",
+	"[:upper:]":  "A-Z",
+	"[:xdigit:]": "0-9A-Fa-f",
+}
 
 // Match is path.Match for the pattern of a shell.
 func Match(pattern, name string) (bool, error) { return path.Match(FromShell(pattern), name) }
@@ -30,41 +35,70 @@ func FromShell(pattern string) string {
 
 	var result strings.Builder
 	for pattern != "" {
-		length := tokenLength(pattern)
-		token := pattern[:length]
-		pattern = pattern[length:]
-
-		if token[0] == '[' && token != "[!]" {
-			if set, negated := strings.CutPrefix(token, "[!"); negated {
-				token = "[^" + set
-			}
-			token = "[" + namedClasses.Replace(token[1:])
+		token, length := translateSet(pattern)
+		if length == 0 {
+			length = charLength(pattern)
+			token = pattern[:length]
 		}
 		result.WriteString(token)
+		pattern = pattern[length:]
 	}
 	return result.String()
 }
 
-// tokenLength returns the length of the first set in brackets, escaped byte or plain byte of a pattern.
-func tokenLength(pattern string) int {
-	if pattern[0] == '\\' {
-		return min(2, len(pattern))
-	}
-	if pattern[0] != '[' {
-		return 1
+// translateSet translates the set in brackets with which a pattern begins. The length is that of the original, or 0 if
+// there is no closed set.
+func translateSet(pattern string) (set string, length int) {
+	rest, isSet := strings.CutPrefix(pattern, "[")
+	if !isSet {
+		return "", 0
 	}
 
-	for i := 1; i < len(pattern); i++ {
-		switch {
-		case pattern[i] == ']':
-			return i + 1
-		case pattern[i] == '\\':
-			i++
-		case strings.HasPrefix(pattern[i:], "[:"):
-			if end := strings.Index(pattern[i+2:], ":]"); end >= 0 {
-				i += end + 3
-			}
+	set = "["
+	if strings.HasPrefix(rest, "!") || strings.HasPrefix(rest, "^") {
+		set = "[^"
+		rest = rest[1:]
+	}
+
+	for isFirst := true; rest != ""; isFirst = false {
+		if rest[0] == ']' && !isFirst {
+			return set + "]", len(pattern) - len(rest) + 1
+		}
+		member, used := translateMember(rest)
+		set += member
+		rest = rest[used:]
+	}
+	return "", 0
+}
+
+// translateMember translates the first class, range or character of the text in a set.
+func translateMember(text string) (member string, length int) {
+	if end := strings.Index(text, ":]"); end >= 0 {
+		if ranges, isClass := namedClasses[text[:end+2]]; isClass {
+			return ranges, end + 2
 		}
 	}
-	return len(pattern)
+
+	length = charLength(text)
+	member = escapeInSet(text[:length])
+	if last, isRange := strings.CutPrefix(text[length:], "-"); isRange && last != "" && last[0] != ']' {
+		last = last[:charLength(last)]
+		return member + "-" + escapeInSet(last), length + 1 + len(last)
+	}
+	return member, length
+}
+
+// escapeInSet escapes the characters that a shell takes literally at the edges of a set.
+func escapeInSet(char string) string {
+	if char == "-" || char == "]" {
+		return `\` + char
+	}
+	return char
+}
+
+// charLength returns the bytes of the first character of a text, with its backslash if it has one.
+func charLength(text string) int {
+	rest := strings.TrimPrefix(text, `\`)
+	_, size := utf8.DecodeRuneInString(rest)
+	return len(text) - len(rest) + size
 }

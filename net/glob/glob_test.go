@@ -20,6 +20,11 @@ func TestMatchAgreesWithAShell(t *testing.T) {
 		{"[![:upper:]_]x", "ax", "_x"},
 		{"[[:space:][:digit:]]", " ", "a"},
 		{"[:digit:]", "d", "1"},
+		{"[!]]z", "az", "]z"},
+		{"a.[!-]", "a.b", "a.-"},
+		{"a.[!a-]", "a.b", "a.-"},
+		{"[!-_]*", "a", "_a"},
+		{"a.[[:punct:]]", "a.]", "a.b"},
 		{"é[!é]", "ée", "éé"},
 	} {
 		for name, want := range map[string]bool{c.matching: true, c.other: false} {
