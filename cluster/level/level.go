@@ -196,6 +196,7 @@ const (
 	// for many small extents.
 	//   - A save ends a hold only if it is at least as long as the longest held text, and a fifth text displaces the
 	//     shortest after the first: meta.VersionBeforeUnfinishedSave.Held.
+	//   - A file that replaces one with held texts inherits them: meta.SaveInherited, and meta.TrashSuccessorLink.Heir.
 	TrueResults uint32 = 25
 
 	Newest = TrueResults // the highest level that this program understands

@@ -205,7 +205,7 @@ func (a *opApplier) passIdentities(
 		if op.Flags == RenameExchange {
 			target.takeIdentity(oldIdentity)
 			target.Aside = SaveByRenameHistory{}
-			if err := a.releaseAfterExchange(target.Ino); err != nil {
+			if err := a.passHoldInExchange(&n.Inode, &target.Inode); err != nil {
 				return err
 			}
 			return a.recordExchangeAsSave(n, target, to, op.Time, op.By)

@@ -245,6 +245,9 @@ func (a *opApplier) unlink(op Unlink) error {
 	if err := a.noteRemoval(dir, n, e, op); err != nil {
 		return err
 	}
+	if err := a.passHoldOfBackup(&n.Inode); err != nil {
+		return err
+	}
 	save, err := a.endMoveAsideSave(n, dir, op.Time)
 	if err != nil {
 		return err

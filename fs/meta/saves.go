@@ -58,11 +58,15 @@ type TrashSuccessorLink struct {
 	Successor Ino    // after a truncation, the truncated file
 	Document  Ino    // of the successor
 	SavedAs   string // the successor's name, if the entry has the name to which an editor had moved the file
+	Heir      Ino    // the last file that has inherited the hold of this text (trash_heir.go), or 0
 }
+
+// Holder returns the file whose fallback may name the entry.
+func (s TrashSuccessorLink) Holder() Ino { return cmp.Or(s.Heir, s.Successor) }
 
 // VersionOf reports whether the entry has earlier contents of a file, whatever its name is now.
 func (s TrashSuccessorLink) VersionOf(file Inode) bool {
-	return s.Successor != 0 && (s.Successor == file.Ino || s.Document == file.Document())
+	return s.Successor != 0 && (s.Successor == file.Ino || s.Holder() == file.Ino || s.Document == file.Document())
 }
 
 // isBrief reports whether less than BriefLife lies between two times.

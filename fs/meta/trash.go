@@ -115,6 +115,7 @@ const (
 	hasSave    = 0x40 // since level.NoSurprises
 	isIndexed  = 0x20 // since level.Everyday
 	hasRemover = 0x10 // since level.WayBack
+	hasHeir    = 0x08 // since level.TrueResults
 )
 
 func (e *TrashEntry) encode() []byte {
@@ -134,6 +135,10 @@ func (e *TrashEntry) encode() []byte {
 		b[0] |= hasRemover
 		b = e.By.append(b)
 	}
+	if e.Heir != 0 {
+		b[0] |= hasHeir
+		b = wire.AppendUint(b, uint64(e.Heir))
+	}
 	if e.inVersionIndex {
 		b[0] |= isIndexed
 	}
@@ -151,11 +156,16 @@ func decodeTrashEntry(key TrashKey, b []byte) (TrashEntry, error) {
 	}
 	if e.Type&hasSave != 0 {
 		e.Type = e.Type &^ hasSave
-		e.TrashSuccessorLink = TrashSuccessorLink{Ino(d.Uint()), Ino(d.Uint()), d.String(NameMax)}
+		e.TrashSuccessorLink = TrashSuccessorLink{Successor: Ino(d.Uint()), Document: Ino(d.Uint()),
+			SavedAs: d.String(NameMax)}
 	}
 	if e.Type&hasRemover != 0 {
 		e.Type = e.Type &^ hasRemover
 		e.By = readRemover(d)
+	}
+	if e.Type&hasHeir != 0 {
+		e.Type = e.Type &^ hasHeir
+		e.Heir = Ino(d.Uint())
 	}
 	e.Type, e.inVersionIndex = e.Type&^isIndexed, e.Type&isIndexed != 0
 	e.Name = string(d.Rest())

@@ -24,6 +24,8 @@ const (
 	SaveFailed                    // its last write was refused
 	// since level.WayBack, and only in ReportFileSaveOutcomes: a write was refused, but the save may go on
 	SaveRefused
+	// since level.TrueResults, and in no report: the file has replaced one with held texts (trash_heir.go)
+	SaveInherited
 )
 
 // VersionBeforeUnfinishedSave is the version that a file had before a save that is not known to be complete.
@@ -134,7 +136,7 @@ func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) erro
 		return nil
 	}
 
-	fallback, err := getFallback(a.tx, n.Ino)
+	fallback, err := a.currentFallback(&n.Inode)
 	if err != nil {
 		return err
 	}
@@ -260,7 +262,7 @@ func (a *opApplier) fallbackForEntry(e TrashEntry) (*VersionBeforeUnfinishedSave
 	if !e.isOverwritten() {
 		return nil, nil
 	}
-	f, err := getFallback(a.tx, e.Successor)
+	f, err := getFallback(a.tx, e.Holder())
 	if err != nil || f == nil || f.Key != e.Key {
 		return nil, err
 	}
@@ -273,7 +275,7 @@ func (a *opApplier) isKeptAsFallback(e TrashEntry, cause TrashDropCause) (stays 
 		return false, 0, nil
 	}
 
-	f, err := getFallback(a.tx, e.Successor)
+	f, err := getFallback(a.tx, e.Holder())
 	switch {
 	case f == nil || (f.Key != e.Key && !slices.Contains(f.Held, e.Key)):
 		return false, 0, err
@@ -287,7 +289,7 @@ func (a *opApplier) isKeptAsFallback(e TrashEntry, cause TrashDropCause) (stays 
 
 // moveFallback lets the fallback of a file follow one of its versions to another Keep.
 func (a *opApplier) moveFallback(e TrashEntry, retention TrashRetention) error {
-	f, err := getFallback(a.tx, e.Successor)
+	f, err := getFallback(a.tx, e.Holder())
 	if err != nil || f == nil {
 		return err
 	}

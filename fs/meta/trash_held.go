@@ -23,6 +23,11 @@ func (a *opApplier) holdVersions(f *VersionBeforeUnfinishedSave) error {
 	if f.EarlierBytes > 0 && len(f.Held) == 0 {
 		keys = []TrashKey{f.Earlier, f.Key} // f.Key may be the fragment of a killed program
 	}
+	return a.addHeldVersions(f, keys)
+}
+
+// addHeldVersions adds texts to those that f holds, and stores f.
+func (a *opApplier) addHeldVersions(f *VersionBeforeUnfinishedSave, keys []TrashKey) error {
 	for _, key := range keys {
 		if slices.Contains(f.Held, key) {
 			continue
@@ -122,8 +127,8 @@ func (a *opApplier) replaceOrDropFallback(f *VersionBeforeUnfinishedSave) error 
 	return a.deleteFallback(f)
 }
 
-// releaseAfterExchange ends the hold of a file whose name another one has taken by an exchange. A restore on a full
-// drive replaces a file in that way.
+// releaseAfterExchange ends the hold of a file whose name another one has taken by an exchange, below
+// level.TrueResults.
 func (a *opApplier) releaseAfterExchange(file Ino) error {
 	if a.isTry {
 		return nil
@@ -197,6 +202,10 @@ func (v *MaintenanceQueryView) failedSave(ino Ino) (IncompletelySavedFile, error
 	}
 	f, err := getFallback(v.r, ino)
 	if err != nil || f == nil {
+		return IncompletelySavedFile{}, err
+	}
+
+	if outgrown, err := isOutgrown(v.r, f, file.Size); err != nil || outgrown {
 		return IncompletelySavedFile{}, err
 	}
 

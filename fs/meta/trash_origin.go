@@ -65,6 +65,9 @@ func (a *opApplier) trashRenameTarget(n, next, dir *loadedInode, name string, op
 	if formatLevel >= level.NoSurprises && n.Type == File && next.Type == File {
 		next.markSuccessorOf(&n.Inode, op.Time)
 		e.TrashSuccessorLink = n.passDocument(&next.Inode)
+		if err := a.passHold(&n.Inode, &next.Inode); err != nil {
+			return err
+		}
 	}
 
 	return a.dropNameToTrash(n, dir, e)

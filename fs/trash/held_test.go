@@ -72,14 +72,8 @@ func TestTheEndsOfAHold(t *testing.T) {
 		"removal":   func(r *kept) { r.remove("/d/doc") },
 		"save":      save(9 * mib),
 		"same size": save(8 * mib),
-		"rename":    func(r *kept) { r.saveByRename("/d/doc") },
 		"own path":  func(r *kept) { r.emptyAs(0, "/d/doc") },
 		"time":      func(r *kept) { r.after(DefaultRetention.Duration(), "") },
-		"exchange": func(r *kept) {
-			r.make(0, 0o644, "/d/new")
-			dir := r.stat("/d").Ino
-			r.do(meta.Rename{OldDir: dir, OldName: "new", NewDir: dir, NewName: "doc", Flags: meta.RenameExchange})
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := withHeldText(t)

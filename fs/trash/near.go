@@ -53,7 +53,7 @@ func (fcve *FarCopyVersionExcluder) findNewRecords(
 		if !e.IsVersion() {
 			return true, nil
 		}
-		f, err := v.FallbackOf(e.Successor)
+		f, err := v.FallbackOf(e.Holder())
 		if err != nil {
 			return false, err
 		}

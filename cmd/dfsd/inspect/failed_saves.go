@@ -28,7 +28,7 @@ func (fas *FileAdminService) describeHeldSaves(
 ) (admin.FailedSaves, error) {
 	files := map[meta.Ino]bool{}
 	for _, item := range heldEntries {
-		files[item.Successor] = true
+		files[item.Holder()] = true
 	}
 	saves, err := v.FailedSaves()
 	saves = slices.DeleteFunc(saves, func(s meta.IncompletelySavedFile) bool { return !files[s.File.Ino] })

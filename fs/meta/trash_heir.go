@@ -1,0 +1,153 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/cluster/level"
+)
+
+// A save by rename and a restore replace a file. Since level.TrueResults the file that takes its place inherits its
+// held texts, and holds them while it is shorter than the longest. No mount reports the end of such a save, and in a
+// delegated directory the bytes may follow the rename. So each reader of the hold compares the sizes (isOutgrown).
+
+// isOutgrown reports whether f has only inherited texts, and its file has become long enough to end their hold.
+func isOutgrown(r stateReader, f *VersionBeforeUnfinishedSave, size int64) (bool, error) {
+	if f.State != SaveInherited {
+		return false, nil
+	}
+	longest, err := longestHeld(r, f)
+	return size >= longest, err
+}
+
+// currentFallback returns the fallback of a file, or nil. It deletes an outgrown one, so that the hold does not return
+// when the file shrinks.
+func (a *opApplier) currentFallback(file *Inode) (*VersionBeforeUnfinishedSave, error) {
+	f, err := getFallback(a.tx, file.Ino)
+	if err != nil || f == nil {
+		return nil, err
+	}
+	outgrown, err := isOutgrown(a.tx, f, file.Size)
+	if err != nil || !outgrown {
+		return f, err
+	}
+	return nil, a.deleteFallback(f)
+}
+
+// holdToPass returns the fallback of a file that is about to lose a name, if it has a hold for an heir. A file with
+// further names keeps its hold.
+func (a *opApplier) holdToPass(file *Inode) (*VersionBeforeUnfinishedSave, error) {
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
+	if err != nil || formatLevel < level.TrueResults || a.isTry || file.Nlink != 1 {
+		return nil, err
+	}
+	f, err := a.currentFallback(file)
+	if err != nil || f == nil || len(f.Held) == 0 {
+		return nil, err
+	}
+	return f, nil
+}
+
+// passHold gives the held texts of a file to the one that replaces it.
+func (a *opApplier) passHold(replaced, heir *Inode) error {
+	f, err := a.holdToPass(replaced)
+	if err != nil || f == nil {
+		return err
+	}
+	return a.inheritHold(f, heir)
+}
+
+// passHoldOfBackup is for a file that is about to be removed. If an editor has moved it aside, the file under its
+// former name is the heir. Until now the backup has kept the hold, because an editor whose write fails removes the new
+// file, and moves the backup back.
+func (a *opApplier) passHoldOfBackup(backup *Inode) error {
+	former := backup.Aside.Former
+	if former.Name == "" {
+		return nil
+	}
+	f, err := a.holdToPass(backup)
+	if err != nil || f == nil {
+		return err
+	}
+
+	dir, err := a.peekInode(former.Dir)
+	if err != nil || dir.Type != Dir {
+		return err
+	}
+	entry, found, err := findDent(a.tx, &dir, former.Name)
+	if err != nil || !found || entry.typ != File {
+		return err
+	}
+	heir, err := a.peekInode(entry.ino)
+	if err != nil {
+		return err
+	}
+	return a.inheritHold(f, &heir)
+}
+
+// passHoldInExchange is passHold for two files that exchange their names. Either may be the new one. A restore on a
+// full drive replaces the second in that way.
+func (a *opApplier) passHoldInExchange(first, second *Inode) error {
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
+	if err != nil {
+		return err
+	}
+	if formatLevel < level.TrueResults {
+		return a.releaseAfterExchange(second.Ino)
+	}
+
+	f, err := a.holdToPass(second)
+	switch {
+	case err != nil:
+		return err
+	case f == nil:
+		return a.passHold(first, second)
+	}
+	return a.inheritHold(f, first)
+}
+
+// inheritHold moves the texts of old to the fallback of heir, before those that heir holds itself.
+func (a *opApplier) inheritHold(old *VersionBeforeUnfinishedSave, heir *Inode) error {
+	inherited := old.Held
+	if err := a.deleteFallback(old); err != nil {
+		return err
+	}
+	f, err := a.currentFallback(heir)
+	if err != nil {
+		return err
+	}
+
+	var texts []TrashKey
+	for _, key := range inherited {
+		text, found, err := getHeldVersion(a.tx, key)
+		if err != nil {
+			return err
+		}
+		if !found {
+			continue
+		}
+
+		text.Heir = heir.Ino
+		if err := a.tx.Set(key.encode(), text.encode()); err != nil {
+			return err
+		}
+		texts = append(texts, key)
+		if f == nil {
+			f = &VersionBeforeUnfinishedSave{File: heir.Ino, Key: key, Bytes: text.size, State: SaveInherited}
+		}
+	}
+	if len(texts) == 0 {
+		return nil
+	}
+
+	// The length of an heir proves nothing while its own save runs, or after that has failed.
+	if f.State == SaveDoubtful && len(f.Held) == 0 {
+		f.State = SaveInherited
+	}
+	texts = slices.Concat(texts, f.Held)
+	f.Held = nil
+	if err := a.addHeldVersions(f, texts); err != nil {
+		return err
+	}
+	_, err = a.currentFallback(heir)
+	return err
+}
