@@ -191,6 +191,43 @@ func TestOldTextsOutliveFiveRunsOfAScript(t *testing.T) {
 	}
 }
 
+func TestAnOldTextOutlivesSavesByRenameAndTheRestoreOfAFragment(t *testing.T) {
+	h := newSmallHome(t)
+	root := person{t: t, programs: programsForAll(t), at: h.p}
+	h.must(h.trySave(byCp, "t1", 405_000))
+	fillUp(t, h.p)
+	h.refuses("t1", 40*mib)
+	root.types("echo one > t1 && echo two > t1", 0, "")
+
+	var versions admin.FileVersions
+	h.p.CtlJSON(&versions, "versions", h.p.Path("t1"))
+	for _, replace := range []string{
+		"dfsctl restore t1 --id " + versions.Versions[0].ID,
+		"sed -i '1i hdr' t1",
+		"sed -i.bak '1i hdr' t1 && sed -i.bak '1i hdr' t1 && rm t1.bak",
+	} {
+		root.types(replace, 0, "")
+
+		if saves := h.p.Status().FailedSaves; saves.Count != 1 || saves.Files[0].Path != "/t1" {
+			t.Fatalf("after %s, the status has %+v", replace, saves)
+		}
+	}
+
+	root.types("dd if=/dev/urandom of=filler bs=64k", 1, "No space left on device")
+
+	stranger := root
+	stranger.id = 41001
+	stranger.types("dfsctl trash empty t1 --yes", 0, "only root and the owner")
+
+	out, _ := h.p.Ctl("versions", h.p.Path("t1"))
+	_, hint, _ := strings.Cut(out, "to get one back: ")
+	root.types(strings.TrimSpace(hint), 0, "")
+	h.has(h.q.Path("t1"), h.texts["t1"])
+	if saves := h.p.Status().FailedSaves; saves.Count > 0 {
+		t.Errorf("after the restore, the status has %+v", saves)
+	}
+}
+
 func TestProgramsShareTheLastRoom(t *testing.T) {
 	h := newSmallHome(t)
 	h.save(h.p.Path("film"), content(0, int(h.free()-12*mib)))

@@ -2,8 +2,10 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"dfs/cluster/admin"
@@ -19,9 +21,27 @@ func printFailedSavesStatus(w io.Writer, saves admin.FailedSaves, p drivePathArg
 		return
 	}
 	printFailedSaves(w, saves, p)
-	fmt.Fprintln(w, "restore first: the old contents can be lost once a file is removed, or replaced as by sed -i")
+	fmt.Fprintln(w, "restore first: the old contents can be lost once a file is removed")
 	fmt.Fprintln(w, "a restore also undoes later saves; to keep a file as it is now, and delete its earlier versions:")
 	fmt.Fprintln(w, "  dfsctl trash empty FILE --yes")
+}
+
+// heldTextID returns the ID of the text that the trash holds for a file, if the status names it and doc lists it.
+func heldTextID(ctx context.Context, client *admin.Client, doc admin.FileVersions) (id string, ok bool) {
+	if doc.Present == nil {
+		return "", false
+	}
+	status, err := client.Status(ctx)
+	if err != nil {
+		return "", false
+	}
+
+	for _, f := range status.FailedSaves.Files {
+		if slices.ContainsFunc(doc.Versions, func(v admin.FileVersion) bool { return v.ID == f.ID }) {
+			return f.ID, true
+		}
+	}
+	return "", false
 }
 
 // printFailedSaves prints the command that restores each file. p has the mount point.

@@ -24,7 +24,7 @@ func TestTheStatusNamesEveryEndOfAHold(t *testing.T) {
 
 	printFailedSavesStatus(&out, saves, drivePathArgument{})
 
-	for _, want := range []string{"removed", "replaced", "dfsctl trash empty FILE --yes"} {
+	for _, want := range []string{"removed", "dfsctl trash empty FILE --yes"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q lacks %q", out.String(), want)
 		}

@@ -416,6 +416,9 @@ and named, and the exit code is 6.`,
 			if emptied.Left > 0 {
 				fmt.Fprintf(w, "left in the trash because of other users' files: %s\n", formatEntryCount(emptied.Left))
 			}
+			if emptied.Entries == 0 && emptied.Held.Count == 0 { // also if nothing is there, so that it reveals nothing
+				fmt.Fprintln(w, "note: only root and the owner of a file or of its folder can delete its entries")
+			}
 			if emptied.FarBytes > 0 {
 				fmt.Fprintf(w, "%s of it stay in the far copy until that has a newer state of the drive; "+
 					"dfsctl wait durable asks for one now\n", cluster.FormatBytes(emptied.FarBytes))

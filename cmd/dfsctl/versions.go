@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -34,8 +35,7 @@ files.`,
 		return x.printResult(c, doc, func(w io.Writer) {
 			printFileVersions(w, p, doc)
 			if doc.Total > 0 {
-				fmt.Fprintf(w, "to get one back: dfsctl restore %s --id %s\n", cli.ShellQuote(p.localPath(doc.Path)),
-					doc.Versions[0].ID)
+				printRestoreHint(c.Context(), w, p, doc)
 			}
 			if doc.Present == nil {
 				p.printDesktopTrashNote(w)
@@ -43,6 +43,16 @@ files.`,
 		})
 	})
 	return c
+}
+
+// printRestoreHint suggests the newest version. After a failed save that may be a fragment, so a held text comes first.
+func printRestoreHint(ctx context.Context, w io.Writer, p drivePathArgument, doc admin.FileVersions) {
+	id := doc.Versions[0].ID
+	if held, ok := heldTextID(ctx, p.client, doc); ok {
+		id = held
+		fmt.Fprintf(w, "note: %s has the contents from before a failed save\n", id)
+	}
+	fmt.Fprintf(w, "to get one back: dfsctl restore %s --id %s\n", cli.ShellQuote(p.localPath(doc.Path)), id)
 }
 
 func printFileVersions(w io.Writer, p drivePathArgument, doc admin.FileVersions) {
