@@ -238,6 +238,7 @@ var (
 	_ worker.ControlPlaneUser       = taskProcess{}
 	_ worker.EvictionReporter       = taskProcess{}
 	_ worker.MemoryUser             = taskProcess{}
+	_ worker.NoteKeeper             = taskProcess{}
 	_ worker.Signaler               = taskProcess{}
 )
 
@@ -282,6 +283,6 @@ func (p taskProcess) Wait() plane.Ending {
 	}
 
 	return plane.Ending{Cause: outcome.Cause.String(), ExitCode: int64(outcome.ExitCode), Result: outcome.Result,
-		Error: outcome.Err,
-		Used:  int64(outcome.CPU), Peak: outcome.MemoryPeak, Repeatable: outcome.Repeatable}
+		Error: outcome.Err, Notes: outcome.Notes,
+		Used: int64(outcome.CPU), Peak: outcome.MemoryPeak, Repeatable: outcome.Repeatable}
 }

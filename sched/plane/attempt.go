@@ -118,6 +118,13 @@ func (o *Finish) fields(f *wire.FieldCodec) {
 }
 func (*Finish) check() error { return nil }
 
+func (o *Finish) level() uint32 {
+	if len(o.Notes) > 0 {
+		return level.TrueResults
+	}
+	return level.First
+}
+
 func (o *Finish) apply(m *stateMutator) (Result, error) {
 	schedule := m.loadSchedule()
 	if err := o.recordEnd(m, schedule); err != nil {
@@ -137,10 +144,11 @@ func (o *Finish) recordEnd(m *stateMutator, schedule *Schedule) error {
 
 	t.Ending = o.Ending
 
-	// All peers can read the state, so it keeps neither the result nor the error of a confidential task.
+	// All peers can read the state, so it keeps no result, error or note of a confidential task.
 	if t.Private != "" {
 		t.Result = nil
 		t.Error = ""
+		t.Notes = nil
 	}
 
 	m.endAttempt(schedule, &t)

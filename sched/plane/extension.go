@@ -5,39 +5,54 @@ import (
 	"dfs/net/wire"
 )
 
-// Spec, Ready, Attempt and Report stand in the middle of ops and answers, so a reader cannot tell by the remaining
-// bytes whether a later level has added fields. Each has a bool, whose byte says so instead. A record in which the
-// added fields are zero keeps its released encoding.
+// Spec, Ending, Ready, Attempt and Report stand in the middle of ops and answers, so a reader cannot tell by the
+// remaining bytes whether a later level has added fields. Each has a bool, whose byte says so instead. A record in
+// which the added fields are zero keeps its released encoding.
 //
-// In this package, such fields have the tag `level:"24"`.
+// In this package, such fields have a tag with their level, such as `level:"24"`.
 
-// The bits of the byte that extensibleBool writes.
+// addedFields is the set of the levels whose added fields a record has. It shares a byte with a bool.
+type addedFields byte
+
+const boolIsTrue = 1
+
 const (
-	boolIsTrue = 1 << iota
-	recordIsExtended
+	wayBackFields addedFields = 2 << iota
+	trueResultsFields
 )
 
-// extensibleBool is a bool that also tells whether the record has the fields of level.WayBack. A writer says so with
-// extended.
-func extensibleBool(f *wire.FieldCodec, v *bool, extended bool) bool {
-	var bits byte
+// when returns a if the record has these fields, and else the empty set.
+func (a addedFields) when(isSet bool) addedFields {
+	if isSet {
+		return a
+	}
+	return 0
+}
+
+// boolWithAddedFields is a bool that also tells which added fields the record has. A writer names them in present.
+// A reader refuses others than the known ones.
+func boolWithAddedFields(f *wire.FieldCodec, v *bool, present, known addedFields) addedFields {
+	bits := byte(present)
 	if *v {
 		bits |= boolIsTrue
-	}
-	if extended {
-		bits |= recordIsExtended
 	}
 
 	wire.Byte(f, &bits)
 	if !f.Reading() {
-		return extended
+		return present
 	}
 
-	if bits > boolIsTrue|recordIsExtended {
+	*v = bits&boolIsTrue != 0
+	present = addedFields(bits &^ boolIsTrue)
+	if present&^known != 0 {
 		f.Fail(fault.New("decode", fault.Invalid, "bad bool"))
 	}
-	*v = bits&boolIsTrue != 0
-	return bits&recordIsExtended != 0
+	return present
+}
+
+// extensibleBool is boolWithAddedFields for a record to which only level.WayBack has added fields.
+func extensibleBool(f *wire.FieldCodec, v *bool, extended bool) bool {
+	return boolWithAddedFields(f, v, wayBackFields.when(extended), wayBackFields) != 0
 }
 
 // NeedsWayBack reports whether s uses a field of level.WayBack. Such a task cannot be submitted below that level.

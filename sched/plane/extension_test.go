@@ -1,18 +1,18 @@
 package plane
 
 import (
+	"fmt"
 	"reflect"
 	"testing"
-
-	"dfs/cluster/level"
 )
 
 // Each added field survives the encoding, also if it is the only one that is set.
 func TestAddedFieldsAreEncoded(t *testing.T) {
-	for _, record := range []encodable{&Spec{}, &Ready{}, &Attempt{}, &Report{}} {
+	for _, record := range []encodable{&Spec{}, &Ending{}, &Ready{}, &Attempt{}, &Report{}} {
 		kind := reflect.TypeOf(record).Elem()
 		for i := range kind.NumField() {
-			if kind.Field(i).Tag.Get("level") == "" {
+			fieldLevel := kind.Field(i).Tag.Get("level")
+			if fieldLevel == "" {
 				continue
 			}
 			written := reflect.New(kind)
@@ -23,8 +23,16 @@ func TestAddedFieldsAreEncoded(t *testing.T) {
 			if err != nil || !reflect.DeepEqual(read, written.Interface()) {
 				t.Errorf("%s.%s is read as %+v, %v", kind.Name(), kind.Field(i).Name, read, err)
 			}
-			if spec, ok := read.(*Spec); ok && (&Submit{Tasks: []Spec{*spec}}).level() != level.WayBack {
-				t.Errorf("Spec.%s does not wait for its level", kind.Field(i).Name)
+
+			var op leveledOp
+			switch read := read.(type) {
+			case *Spec:
+				op = &Submit{Tasks: []Spec{*read}}
+			case *Ending:
+				op = &FinishAll{Ends: []Finish{{}, {Ending: *read}}}
+			}
+			if op != nil && fmt.Sprint(op.level()) != fieldLevel {
+				t.Errorf("%s.%s does not wait for its level", kind.Name(), kind.Field(i).Name)
 			}
 		}
 	}

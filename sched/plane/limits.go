@@ -59,6 +59,8 @@ const (
 	ArgsMax             = 16 << 10
 	ResultMax           = 24 << 10
 	ErrorMax            = 4 << 10
+	NotesMax            = 8 // of an attempt
+	NoteMax             = 1 << 10
 	ProgramMax          = 60 << 10
 	WordsMax            = 1_000 // words of a command line, and variables
 	AfterMax            = 100

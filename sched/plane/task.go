@@ -138,6 +138,10 @@ type Spec struct {
 	Log  string `json:",omitempty" level:"24"` // file on the drive to which each attempt's output is appended
 
 	AfterBatches []uint64 `json:",omitempty" level:"24"` // like After, for all tasks of each Batch
+
+	// The field below needs level.TrueResults.
+
+	Label string `json:",omitempty" level:"25"` // shown to users in place of Name; it has no other effect
 }
 
 func (s *Spec) fields(f *wire.FieldCodec) {
@@ -171,13 +175,17 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &s.Index)
 	wire.Uints(f, &s.Parent)
 	wire.CopiedBytes(f, &s.Same, cacheKeyMax)
-	extended := extensibleBool(f, &s.TrustCache, s.NeedsWayBack())
+	added := wayBackFields.when(s.NeedsWayBack()) | trueResultsFields.when(s.Label != "")
+	added = boolWithAddedFields(f, &s.TrustCache, added, wayBackFields|trueResultsFields)
 	wire.List(f, &s.Like, similarityHashesMax, func(v *uint64) { wire.Uints(f, v) })
 
 	wire.Uints(f, &s.Input)
 	peerBlocksFields(f, &s.Near)
-	if extended {
+	if added&wayBackFields != 0 {
 		s.extensionFields(f)
+	}
+	if added&trueResultsFields != 0 {
+		wire.String(f, &s.Label, NameMax+1)
 	}
 }
 
@@ -200,7 +208,7 @@ func (s *Spec) check() error {
 	}
 
 	if s.Private != "" {
-		if s.Name+s.Runtime+s.Function+s.Dir+s.Mount+s.Out+s.Log != "" ||
+		if s.Name+s.Label+s.Runtime+s.Function+s.Dir+s.Mount+s.Out+s.Log != "" ||
 			len(s.Args)+len(s.Command)+len(s.Env)+len(s.Reads)+len(s.Near)+len(s.Same)+len(s.Like) > 0 {
 			return fault.New("task", fault.Invalid, "a confidential task has its details in the log")
 		}
@@ -245,6 +253,11 @@ func (s *Spec) check() error {
 	if s.Out == "/" {
 		return fault.New("task", fault.Invalid, "the output directory cannot be the root of the drive")
 	}
+	if s.Label != "" {
+		if err := checkName("task", s.Label); err != nil {
+			return err
+		}
+	}
 	return checkName("task", s.Name)
 }
 
@@ -266,6 +279,8 @@ type Ending struct {
 	Ran      int64  // run time in nanoseconds, by the clock of the peer that ran the attempt
 
 	Repeatable bool // the result depends only on program and arguments, and the attempt had no other effect
+
+	Notes []string `json:",omitempty" level:"25"` // of dfs about the attempt, for people; each is one line
 }
 
 func (e *Ending) fields(f *wire.FieldCodec) {
@@ -276,7 +291,9 @@ func (e *Ending) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &e.Used)
 	wire.Ints(f, &e.Peak)
 	wire.Ints(f, &e.Ran)
-	wire.Bools(f, &e.Repeatable)
+	if boolWithAddedFields(f, &e.Repeatable, trueResultsFields.when(len(e.Notes) > 0), trueResultsFields) != 0 {
+		wire.List(f, &e.Notes, NotesMax, func(s *string) { wire.String(f, s, NoteMax) })
+	}
 }
 
 // Exited is the Cause of an attempt that ended by itself.

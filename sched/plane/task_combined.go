@@ -14,8 +14,15 @@ type FinishAll struct{ Ends []Finish }
 func (o *FinishAll) fields(f *wire.FieldCodec) {
 	wire.List(f, &o.Ends, TogetherMax, func(e *Finish) { e.fields(f) })
 }
-func (*FinishAll) level() uint32 { return level.TaskBatches }
-func (*FinishAll) check() error  { return nil }
+func (*FinishAll) check() error { return nil }
+
+func (o *FinishAll) level() uint32 {
+	minLevel := level.TaskBatches
+	for i := range o.Ends {
+		minLevel = max(minLevel, o.Ends[i].level())
+	}
+	return minLevel
+}
 
 func (o *FinishAll) apply(m *stateMutator) (res Result, err error) {
 	schedule := m.loadSchedule()

@@ -49,7 +49,13 @@ func (v View) answerTasks(ask Ask) (reply Reply, err error) {
 	return reply, err
 }
 
-func taskSize(t Task) int { return len(t.Args) + len(t.Result) + len(t.Error) + 200 }
+func taskSize(t Task) int {
+	size := len(t.Args) + len(t.Result) + len(t.Error) + len(t.Label) + 200
+	for _, note := range t.Notes {
+		size += len(note)
+	}
+	return size
+}
 
 // Schedule returns the discipline and the counts of tasks.
 func (v View) Schedule() (Schedule, error) {

@@ -54,6 +54,6 @@ func (p *Process) noteKilledProcesses(exit jail.ExitInfo) {
 	if exit.GroupRemained {
 		advice += ", or give them more time with --grace"
 	}
-	p.job.printNote(fmt.Sprintf("the program left processes behind, which were killed (%s); %s",
+	p.note(fmt.Sprintf("the program left processes behind, which were killed (%s); %s",
 		strings.Join(names, ", "), advice))
 }

@@ -39,7 +39,9 @@ type attemptLog struct {
 // a write fails, the program goes on, but the attempt does not succeed.
 func (r *Runner) runWithLog(p *Process, runProgram runFunc) Outcome {
 	if p.job.Log == nil {
-		return p.run(runProgram)
+		out := p.run(runProgram)
+		out.Notes = p.notesSoFar()
+		return out
 	}
 
 	log := r.startLog(p)
@@ -54,6 +56,11 @@ func (r *Runner) runWithLog(p *Process, runProgram runFunc) Outcome {
 				p.job.Log.Path, log.writer.Wait().Err)}
 		}
 	})
+
+	out.Notes = p.notesSoFar()
+	for _, note := range out.Notes {
+		log.writeLine(notePrefix + note)
+	}
 
 	// People see these two as the end of the output. The error has the traceback of a script.
 	log.writeLine(string(out.Result))

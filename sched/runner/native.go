@@ -80,7 +80,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 	}
 
 	if job.Trusted && r.trustedNote != "" {
-		job.printNote("this task runs " + r.trustedNote)
+		p.note("this task runs " + r.trustedNote)
 	}
 
 	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=" + home, "LANG=C.UTF-8", "TMPDIR=" + home,
@@ -126,7 +126,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 
 	out := sandboxOutcome(p, exit, report)
 	if out.Evicted {
-		job.printNote("the machine is out of memory; --memory reserves some for a task")
+		p.note("the machine is out of memory; --memory reserves some for a task")
 	}
 	if exit.Evicted && out.Cause == Exited && out.Err == "" {
 		out.Err = "one of its processes was killed, because the machine ran out of memory"
@@ -144,7 +144,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 		exit.LeftFiles = attemptDir(spec.Bare).hasFiles()
 	}
 	if exit.LeftFiles && out.Cause == Exited && out.ExitCode == 0 {
-		job.printNote("the task worked in a temporary directory, so the files that it left there are gone; " +
+		p.note("the task worked in a temporary directory, so the files that it left there are gone; " +
 			"to keep them, start it from a directory of the drive")
 	}
 
@@ -155,17 +155,6 @@ func (r *Runner) runNative(p *Process) Outcome {
 	out.MemoryPeak = exit.Peak
 	out.Repeatable = job.Reusable && report != nil && report.Same && out.Cause == Exited
 	return out
-}
-
-// printNote writes to Stderr, because scripts take an Outcome.Err for a failure.
-func (j *Job) printNote(text string) {
-	if !j.Notes || j.Stderr == nil {
-		return
-	}
-	if j.Terminal != nil {
-		text += "\r"
-	}
-	fmt.Fprintln(j.Stderr, "note: "+text)
 }
 
 // sandboxOutcome derives the Outcome from the end of the sandbox and, for python3, from the program's own report.

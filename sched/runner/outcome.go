@@ -38,4 +38,5 @@ type Outcome struct {
 	Repeatable    bool            // the result depends only on program and arguments, and there was no other effect
 	CPU           time.Duration   // of all its processes
 	MemoryPeak    int64           // bytes; for a reused worker, the peak since the worker started
+	Notes         []string        // of dfs about the attempt, for people; each is one line
 }

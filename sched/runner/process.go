@@ -45,6 +45,8 @@ type Process struct {
 	lingerEnd    time.Duration // wall time until which the group of an ended program may run; 0 before its end
 	lingerIsOver bool
 
+	notes []string // see AddNote
+
 	lastOutput []byte // at most lastOutputMax bytes; guarded by mu while the program runs
 }
 

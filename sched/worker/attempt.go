@@ -283,7 +283,8 @@ const refusedCause = "refused" // the value of Ending.Cause for an attempt whose
 // markRefused fills op with the result of an attempt whose program could not start.
 func markRefused(op *plane.Finish, err error) *plane.Finish {
 	op.NoRetry = true
-	op.Ending = plane.Ending{Cause: refusedCause, ExitCode: 126, Error: truncate(fault.Text(err), plane.ErrorMax)}
+	op.Ending = plane.Ending{Cause: refusedCause, ExitCode: 126, Error: truncate(fault.Text(err), plane.ErrorMax),
+		Notes: op.Notes}
 	return op
 }
 
@@ -293,6 +294,7 @@ func truncate(s string, limit int) string { return s[:min(len(s), limit)] }
 // op has an old fencing token, because the state no longer lists this attempt. The attempt's result is then discarded.
 func (w *Worker) reportFinish(ctx context.Context, op *plane.Finish) {
 	op.Error = truncate(op.Error, plane.ErrorMax)
+	op.Notes = limitNotes(op.Notes)
 
 	// The log would refuse such an op every time, so the attempt fails instead.
 	if len(op.Result) > plane.ResultMax {
@@ -307,7 +309,15 @@ func (w *Worker) reportFinish(ctx context.Context, op *plane.Finish) {
 		opCtx, cancel := context.WithTimeout(ctx, opTimeout)
 		_, err := w.opts.Daemon.Propose(opCtx, op)
 		cancel()
-		switch fault.KindOf(err) {
+
+		// The cluster is below level.TrueResults, or the task's record is full. The output and the log have the notes.
+		kind := fault.KindOf(err)
+		if (kind == fault.Unsupported || kind == fault.TooBig) && len(op.Notes) > 0 {
+			op.Notes = nil
+			continue
+		}
+
+		switch kind {
 		case fault.Stale:
 			w.opts.Logger.Warn("late result discarded: the task was reassigned", "task", op.ID)
 			return

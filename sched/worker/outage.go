@@ -195,7 +195,7 @@ func (w *Worker) reviewAttempts(ctx context.Context, session uint64) bool {
 	for _, a := range attempts {
 		isListed := slices.ContainsFunc(reply.Attempts, func(l plane.Attempt) bool { return l.Token == a.Token })
 		if risk := w.reviewAttempt(a, isListed, mountHarmed); risk != "" {
-			fmt.Fprintf(a.outage.output.Writer(Stderr), "dfs: note: while %s was cut off, %s\n", a.Peer, risk)
+			w.note(a, fmt.Sprintf("while %s was cut off, %s", a.Peer, risk))
 		}
 	}
 

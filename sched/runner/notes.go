@@ -1,0 +1,55 @@
+package runner
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// A note tells people something about an attempt that its exit code does not, for example that files are lost. Notes
+// are apart from Outcome.Err, because scripts take that for a failure.
+
+const notePrefix = "note: "
+
+// note is like AddNote, but also writes the note to Stderr if the job asks for that.
+func (p *Process) note(text string) {
+	text = oneLine(text)
+	p.AddNote(text)
+
+	job := &p.job
+	if !job.Notes || job.Stderr == nil {
+		return
+	}
+	if job.Terminal != nil {
+		text += "\r"
+	}
+	fmt.Fprintln(job.Stderr, notePrefix+text)
+}
+
+// AddNote adds a note to the attempt's log and to Outcome.Notes, unless they have it already. It does not wait.
+func (p *Process) AddNote(text string) {
+	text = oneLine(text)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !slices.Contains(p.notes, text) {
+		p.notes = append(p.notes, text)
+	}
+}
+
+func (p *Process) notesSoFar() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.notes)
+}
+
+// oneLine replaces control characters and invalid UTF-8, which the names of a program's files and processes may have.
+func oneLine(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return utf8.RuneError
+		}
+		return r
+	}, text)
+}
