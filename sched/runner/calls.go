@@ -43,6 +43,8 @@ func (p *Process) answerCall(call *protocol.HostCall) protocol.CallAnswer {
 	switch {
 	case call.Name == protocol.Input:
 		result, err = p.readInput()
+	case call.Name == protocol.AwaitRetry && p.awaitRetry != nil:
+		err = p.awaitRetry(p.callsCtx)
 	case protocol.Calls[call.Name] == nil:
 		err = fmt.Errorf("there is no call %q", call.Name)
 	case p.job.Host != nil:

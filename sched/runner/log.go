@@ -2,18 +2,25 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"dfs/net/clock"
 	"dfs/sched/runner/protocol"
 )
 
 const (
 	logWriterMemory = 64 << 20
 	logDrainTime    = 2 * time.Second // for the last output of a killed program
+	logRetryPause   = time.Second / 2
+
+	// logPatience is how long the drive may fail while the attempt is not frozen. A peer that is cut off freezes its
+	// attempts, so such an outage may have any length.
+	logPatience = 5 * time.Minute
 )
 
 // LogFile is a file to which the output of an attempt is appended, without a limit.
@@ -25,53 +32,51 @@ type LogFile struct {
 // attemptLog writes a LogFile. A worker opens and writes the file, confined to the drive and with the rights of the
 // program. So no link leads the output elsewhere, and a mount that hangs cannot stop this process.
 type attemptLog struct {
-	writer *Process
-	input  *io.PipeWriter
-	opened <-chan struct{} // closed when the file is open
+	*logBuffer
+	attempt *Process
 
-	limitNote sync.Once
+	opened     chan struct{} // closed when the file is open
+	openedOnce sync.Once
+	giveUpAt   atomic.Int64 // wall time of the attempt; 0: the writer has not failed since its last read
+	limitNote  sync.Once
+}
 
-	mu      sync.Mutex // held during a write, which waits for the worker
-	midLine bool       // the last byte was no newline
+func newAttemptLog(p *Process) *attemptLog {
+	return &attemptLog{logBuffer: newLogBuffer(), attempt: p, opened: make(chan struct{})}
 }
 
 // runWithLog is like p.run, but also writes the job's Log. The program does not start if the file cannot be opened. If
-// a write fails, the program goes on, but the attempt does not succeed.
+// the log is incomplete, the program goes on, but the attempt does not succeed.
 func (r *Runner) runWithLog(p *Process, runProgram runFunc) Outcome {
-	if p.job.Log == nil {
-		out := p.run(runProgram)
-		out.Notes = p.notesSoFar()
-		return out
+	log := p.log
+	if log == nil {
+		return p.run(runProgram)
 	}
 
-	log := r.startLog(p)
+	writer := r.startLogWriter(p)
+	hasStarted := false
 	out := p.run(func(p *Process) Outcome {
 		select {
 		case <-log.opened:
-			p.log = log
+			hasStarted = true
 			return runProgram(p)
-		case <-log.writer.done:
+		case <-writer.done:
 			return Outcome{Cause: Refused, ExitCode: 126, Err: fmt.Sprintf(
 				"cannot open the log %s: %s; --log needs a file on the drive that the task may write",
-				p.job.Log.Path, log.writer.Wait().Err)}
+				p.job.Log.Path, writer.Wait().Err)}
 		}
 	})
 
-	out.Notes = p.notesSoFar()
-	for _, note := range out.Notes {
-		log.writeLine(notePrefix + note)
-	}
-
 	// People see these two as the end of the output. The error has the traceback of a script.
-	log.writeLine(string(out.Result))
+	log.addLine(string(out.Result))
 	if out.Cause == Killed && out.Err == cancelledText { // also before a reload, after which the task goes on
-		log.writeLine("note: this attempt was stopped")
+		log.addLine(notePrefix + "this attempt was stopped")
 	} else {
-		log.writeLine(out.Err)
+		log.addLine(out.Err)
 	}
 
-	log.input.Close()
-	if end := log.writer.Wait(); p.log != nil && end.Err != "" {
+	log.close()
+	if end := writer.Wait(); hasStarted && end.Err != "" {
 		out.Err += fmt.Sprintf("\nthe log %s is incomplete: %s", p.job.Log.Path, end.Err)
 		out.Err = strings.TrimPrefix(out.Err, "\n")
 		if out.Cause == Exited && out.ExitCode == 0 {
@@ -81,21 +86,20 @@ func (r *Runner) runWithLog(p *Process, runProgram runFunc) Outcome {
 	return out
 }
 
-// startLog starts the worker that writes the log of p. It ends after its input, or soon after p is killed.
-func (r *Runner) startLog(p *Process) *attemptLog {
-	output, input := io.Pipe()
-	stdin := &firstReadSignaler{Reader: output, firstRead: make(chan struct{})}
+// startLogWriter starts the worker that writes the log of p. It ends after its input, or soon after p is killed.
+func (r *Runner) startLogWriter(p *Process) *Process {
 	writer := newProcess(context.WithoutCancel(p.ctx), Job{
-		User: p.job.User, Command: []string{p.job.Log.Path}, Stdin: stdin, Limits: Limits{Memory: logWriterMemory},
+		User: p.job.User, Command: []string{p.job.Log.Path}, Stdin: p.log, Limits: Limits{Memory: logWriterMemory},
 		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{p.job.Log.Drive}, As: p.job.As, Umask: p.job.Umask},
 	})
+	writer.awaitRetry = p.log.awaitRetry
 
 	go func() {
 		out := r.runInWorker(writer, protocol.LogWriter).Outcome
 		if out.Err != "" && writer.ctx.Err() != nil {
 			out.Err = "the drive did not answer in time"
 		}
-		output.Close()
+		p.log.close()
 		writer.finish(out)
 	}()
 	go func() {
@@ -104,43 +108,34 @@ func (r *Runner) startLog(p *Process) *attemptLog {
 		case <-writer.done:
 		case <-time.After(logDrainTime):
 			writer.kill(Killed, "")
-			output.Close()
+			p.log.close()
 		}
 	}()
-	return &attemptLog{writer: writer, input: input, opened: stdin.firstRead}
+	return writer
 }
 
-// firstReadSignaler closes a channel when it is first read.
-type firstReadSignaler struct {
-	io.Reader
-	firstRead chan struct{}
-	once      sync.Once
+// Read is the input of the writer, which asks for it when the file is open and has accepted all earlier bytes.
+func (l *attemptLog) Read(b []byte) (int, error) {
+	l.openedOnce.Do(func() { close(l.opened) })
+	l.giveUpAt.Store(0)
+	return l.logBuffer.Read(b)
 }
 
-func (r *firstReadSignaler) Read(b []byte) (int, error) {
-	r.once.Do(func() { close(r.firstRead) })
-	return r.Reader.Read(b)
-}
+var errNoRetry = errors.New("the attempt waits no longer for the drive")
 
-// write appends b, and waits while the drive is slower than the program. The worker's Outcome reports a failure.
-func (l *attemptLog) write(b []byte) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(b) > 0 {
-		l.input.Write(b)
-		l.midLine = b[len(b)-1] != '\n'
+// awaitRetry answers protocol.AwaitRetry. An attempt that was told to stop does not wait for the drive.
+func (l *attemptLog) awaitRetry(ctx context.Context) error {
+	p := l.attempt
+	p.mu.Lock()
+	now := p.wallTimeLocked()
+	isStopping := p.termination != nil
+	p.mu.Unlock()
+
+	l.giveUpAt.CompareAndSwap(0, int64(now+logPatience))
+	if isStopping || int64(now) > l.giveUpAt.Load() || !clock.Sleep(ctx, logRetryPause) {
+		return errNoRetry
 	}
-}
-
-// writeLine appends text as a line of its own, unless it is empty. The program must have ended.
-func (l *attemptLog) writeLine(text string) {
-	if text == "" {
-		return
-	}
-	if l.midLine {
-		text = "\n" + text
-	}
-	l.write([]byte(strings.TrimSuffix(text, "\n") + "\n"))
+	return nil
 }
 
 // noteLimit tells the readers of the job's other output, once, that it ends here.

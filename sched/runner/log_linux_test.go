@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -62,6 +63,25 @@ func TestLogOfAStoppedProgram(t *testing.T) {
 	p.Stop(time.Minute)
 	if out := p.Wait(); content() != "half\nnote: this attempt was stopped\n" {
 		t.Errorf("%q, %+v", content(), out)
+	}
+}
+
+func TestNotesReachTheLogAndTheOutcome(t *testing.T) {
+	log, content := newLogFile(t, "job.log")
+	stdin, keyboard := io.Pipe()
+	p := begin(t, sandboxed(t), Job{Command: []string{"bash", "-c", "printf half; read; echo; " + sleeper("setsid")},
+		Stdin: stdin, Log: log})
+	await(t, "output in the log", func() bool { return content() == "half" })
+
+	p.AddNote("from\nthe worker")
+	keyboard.Close()
+	notes := p.Wait().Notes
+
+	if len(notes) != 2 || notes[0] != "from\uFFFDthe worker" || !strings.Contains(notes[1], "(sleep)") {
+		t.Fatalf("%q", notes)
+	}
+	if want := "half\nnote: " + notes[0] + "\nnote: " + notes[1] + "\n"; content() != want {
+		t.Errorf("%q, want %q", content(), want)
 	}
 }
 

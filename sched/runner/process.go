@@ -26,7 +26,9 @@ type Process struct {
 	cancelCalls context.CancelFunc
 	done        chan struct{}
 	result      Outcome     // valid once done is closed
-	log         *attemptLog // set before the program starts; nil without Job.Log
+	log         *attemptLog // nil without Job.Log
+
+	awaitRetry func(context.Context) error // answers protocol.AwaitRetry; nil unless this is the writer of a log
 
 	frozenChanged chan struct{} // wakes watchLimits
 
@@ -73,6 +75,9 @@ func newProcess(ctx context.Context, job Job) *Process {
 	p := &Process{job: job, done: make(chan struct{}), frozenChanged: make(chan struct{}, 1), runningSince: time.Now()}
 	p.ctx, p.cancel = context.WithCancel(ctx)
 	p.callsCtx, p.cancelCalls = context.WithCancel(p.ctx)
+	if job.Log != nil {
+		p.log = newAttemptLog(p)
+	}
 	return p
 }
 
@@ -114,6 +119,7 @@ func (p *Process) run(runProgram runFunc) Outcome {
 
 func (p *Process) finish(out Outcome) {
 	p.cancel()
+	out.Notes = p.notesSoFar()
 	p.result = out
 	close(p.done)
 }
@@ -354,6 +360,7 @@ func checkLimits(limits Limits, wallTime, cpu time.Duration, frozen bool) (time.
 // writeOutput passes output of the program on, up to the limit. A log gets all of it.
 func (p *Process) writeOutput(w io.Writer, b []byte) {
 	p.mu.Lock()
+	p.keepStartNoteLocked(b)
 	allowedBytes := p.job.Limits.Output - p.outputBytes
 	if int64(len(b)) < allowedBytes {
 		allowedBytes = int64(len(b))

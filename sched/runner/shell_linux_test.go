@@ -87,6 +87,9 @@ func TestAProgramRunsFromItsOwnPlace(t *testing.T) {
 			if !regexp.MustCompile(c.want).MatchString(got) {
 				t.Errorf("printed %q, want %s: %+v", got, c.want, out)
 			}
+			if strings.Contains(strings.Join(out.Notes, ""), "has changed") != (c.stored != c.submitted) {
+				t.Errorf("printed %q, and has the notes %q", got, out.Notes)
+			}
 		}
 	})
 }
