@@ -513,9 +513,10 @@ func parseTOML(path string, text []byte) (map[string]string, error) {
 		if name != "data" && !slices.ContainsFunc(settings, func(s settingDef) bool { return s.name == name }) {
 			return nil, fault.New("settings", fault.Invalid, "%s: there is no setting %q", path, name)
 		}
-		if array, isArray := v.([]any); isArray && name == "disk" {
-			if lines, ok := listedDisks(array); ok {
-				v = lines
+		if array, isArray := v.([]any); isArray {
+			var err error
+			if v, err = joinList(name, array); err != nil {
+				return nil, fault.Wrap("settings: "+path, err)
 			}
 		}
 

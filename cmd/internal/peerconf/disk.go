@@ -118,18 +118,6 @@ func joinDisks(list []string, base string) (string, error) {
 	return resolveDisks(strings.Join(list, "\n"), base)
 }
 
-// listedDisks returns the array of a settings file as lines. ok is false unless it has only single lines of text.
-func listedDisks(array []any) (lines string, ok bool) {
-	for _, v := range array {
-		text, ok := v.(string)
-		if !ok || strings.Contains(text, "\n") {
-			return "", false
-		}
-		lines += text + "\n"
-	}
-	return lines, true
-}
-
 // DiskList returns the further disks.
 func (c *Config) DiskList() (list []admin.DiskAsk) {
 	for line := range strings.SplitSeq(c.Disks, "\n") {
