@@ -362,55 +362,6 @@ func (o *Move) apply(m *stateMutator) (Result, error) {
 	return Result{ID: t.ID}, nil
 }
 
-// Retry runs a failed or cancelled task again, with the same id. For any other task the error is fault.Conflict.
-type Retry struct{ ID uint64 }
-
-func (o *Retry) fields(f *wire.FieldCodec) { wire.Uints(f, &o.ID) }
-func (*Retry) check() error                { return nil }
-
-func (o *Retry) apply(m *stateMutator) (Result, error) {
-	t, err := m.loadTask(o.ID)
-	if err != nil {
-		return Result{}, err
-	}
-	if t.State != TaskFailed && t.State != TaskCancelled {
-		return Result{}, fault.New("task retry", fault.Conflict, "%d is %s", o.ID, t.State)
-	}
-
-	schedule := m.loadSchedule()
-	if err := m.takeQueueRoom("task retry", schedule, t.Owner, 1); err != nil {
-		return Result{}, err
-	}
-
-	var batch Batch
-	m.load(key(keyBatch, t.Batch), &batch)
-	m.delete(key(keyEnded, t.endSeq, t.ID))
-	schedule.Remembered--
-	schedule.Pending++
-
-	t.State = TaskPending
-	t.Cancelled = false
-	t.Moving = false
-	t.Failures = 0
-	t.Lost = 0
-	t.endSeq = 0
-	t.Submitted = m.opCtx.Time
-	t.After = nil
-	t.AfterBatches = nil
-	if !m.isPinnedToPeer(&t) {
-		t.OnlyPeer = ""
-	}
-
-	// When t ended, an alarm was set to cancel the tasks that wait for t (--after). Remove that alarm. Tasks that it
-	// has already cancelled stay cancelled, and the others now wait for the new attempt.
-	m.disarmAlarm(t.ID)
-	m.admitTask(schedule, &batch, &t)
-	m.saveTask(&t)
-	m.save(key(keyBatch, batch.First), &batch)
-	m.saveSchedule(schedule)
-	return Result{ID: t.ID}, nil
-}
-
 // Keep stores a checkpoint: data from which a later attempt of the task can resume. The error is fault.Stale if Token
 // does not belong to the running attempt.
 type Keep struct {

@@ -94,6 +94,7 @@ var opsByNumber = []func() Op{
 	50: func() Op { return &SetAbilities{} },
 	51: func() Op { return &Excuse{} },
 	52: func() Op { return &ExtendAttempts{} },
+	53: func() Op { return &Requeue{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

@@ -119,10 +119,10 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 		}
 
 		schedule.Pending++
-		if err := m.awaitDependencies(&t); err != nil {
+		if err := m.awaitDependencies("task submit", &t); err != nil {
 			return Result{}, err
 		}
-		if err := m.awaitBatches(&t, remainders); err != nil {
+		if err := m.awaitBatches("task submit", &t, remainders); err != nil {
 			return Result{}, err
 		}
 		if t.Waits != ForDependency {
@@ -209,7 +209,7 @@ func (m *stateMutator) checkClaims(specs []Spec) error {
 
 // awaitDependencies records that t must wait for the unfinished tasks in t.After (dfsctl run --after). The error is
 // fault.Refused if a task in t.After has already failed or was cancelled.
-func (m *stateMutator) awaitDependencies(t *Task) error {
+func (m *stateMutator) awaitDependencies(op string, t *Task) error {
 	slices.Sort(t.After)
 	t.After = slices.Compact(t.After)
 	for _, id := range t.After {
@@ -220,7 +220,7 @@ func (m *stateMutator) awaitDependencies(t *Task) error {
 		case dependency.State == TaskDone:
 			continue
 		case dependency.State.Ended():
-			return fault.New("task submit", fault.Refused, "task %d, which it follows, has %s", id, dependency.State)
+			return fault.New(op, fault.Refused, "task %d, which it follows, has %s", id, dependency.State)
 		}
 		m.putRaw(key(keyDependent, id, t.ID), nil)
 		t.Waits = ForDependency

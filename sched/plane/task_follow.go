@@ -22,10 +22,10 @@ func (r *batchRemainder) fields(f *wire.FieldCodec) { wire.Uints(f, &r.Tasks) }
 
 // awaitBatches records that t must wait for the unfinished batches in t.AfterBatches. remainders caches the results of
 // countRemainder for one op.
-func (m *stateMutator) awaitBatches(t *Task, remainders map[uint64]uint64) (err error) {
+func (m *stateMutator) awaitBatches(op string, t *Task, remainders map[uint64]uint64) (err error) {
 	for _, batch := range t.AfterBatches {
 		if _, counted := remainders[batch]; !counted {
-			remainders[batch], err = m.countRemainder(batch)
+			remainders[batch], err = m.countRemainder(op, batch)
 			if err != nil {
 				return err
 			}
@@ -40,10 +40,10 @@ func (m *stateMutator) awaitBatches(t *Task, remainders map[uint64]uint64) (err 
 
 // countRemainder stores and returns the batchRemainder of a batch. The error is fault.Refused if one of its tasks has
 // failed, was cancelled or is forgotten.
-func (m *stateMutator) countRemainder(first uint64) (uint64, error) {
+func (m *stateMutator) countRemainder(op string, first uint64) (uint64, error) {
 	var batch Batch
 	if !m.load(key(keyBatch, first), &batch) || batch.Stored < batch.Size {
-		return 0, fault.New("task submit", fault.Refused,
+		return 0, fault.New(op, fault.Refused,
 			"tasks of the batch of task %d, which it follows, have left the history", first)
 	}
 
@@ -56,7 +56,7 @@ func (m *stateMutator) countRemainder(first uint64) (uint64, error) {
 		case !t.State.Ended():
 			remainder.Tasks++
 		case t.State != TaskDone:
-			return 0, fault.New("task submit", fault.Refused, "task %d, which it follows, has %s", id, t.State)
+			return 0, fault.New(op, fault.Refused, "task %d, which it follows, has %s", id, t.State)
 		}
 	}
 
