@@ -94,7 +94,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 		Code: runner.Code{Name: task.Name, Program: attempt.Program, Function: task.Function,
 			Args:     task.Args,
 			Restored: attempt.Restored},
-		ProgramEnvironment: sandboxView(attempt, env, options.As),
+		ProgramEnvironment: sandboxView(attempt, env, options),
 		Grace:              options.Grace, Network: task.Network, Host: host,
 		Limits: runner.Limits{Time: time.Duration(task.Timeout), CPU: time.Duration(task.CPU), Memory: task.Memory,
 			Output: task.Output},
@@ -155,14 +155,14 @@ func (s *Launcher) needsTrust(job worker.Job, runtime string) bool {
 
 // sandboxView returns the directories and environment variables that the job's program sees, and the user as whom it
 // runs.
-func sandboxView(job worker.Job, env []string, identity *plane.Identity) runner.ProgramEnvironment {
+func sandboxView(job worker.Job, env []string, options plane.RunOptions) runner.ProgramEnvironment {
 	task := job.Task
 	if task.CPUs > 0 { // of two values of a variable, the later counts
 		env = slices.Concat([]string{fmt.Sprint("OMP_NUM_THREADS=", task.CPUs)}, env,
 			[]string{fmt.Sprint("DFS_CPUS=", task.CPUs)})
 	}
 	view := runner.ProgramEnvironment{Env: append([]string{"DFS_PEER=" + task.Peer}, env...),
-		As:       (*runner.Identity)(identity),
+		As:       (*runner.Identity)(options.As),
 		Hostname: hostname(task.Peer, task.Token), Serial: task.Token}
 
 	// The program sees the drive under the same path as the submitter does. If the submitter has not mounted the drive,
@@ -184,6 +184,8 @@ func sandboxView(job worker.Job, env []string, identity *plane.Identity) runner.
 	switch {
 	case task.Dir != "":
 		view.Dir = bytetext.Text(path.Join(root, task.Dir))
+	case options.TemporaryDir:
+		view.Dir = "/" // the runner replaces it by the temporary directory
 	case len(task.Reads) > 0:
 		view.Dir = bytetext.Text(path.Join(root, task.Reads[0]))
 	case job.Out != "":

@@ -14,7 +14,7 @@ func TestDirectoriesLieInTheDrive(t *testing.T) {
 	} {
 		j := worker.Job{Mount: c.here, Out: "/out"}
 		j.Task.Spec = plane.Spec{Mount: c.submitter, Dir: "/work"}
-		v := sandboxView(j, nil, nil)
+		v := sandboxView(j, nil, plane.RunOptions{})
 		if len(v.Binds) != 1 || v.Binds[0].Host != c.here || v.Binds[0].Inside != c.want ||
 			string(v.Dir) != c.want+"/work" || !slices.Contains(v.Env, "DFS_OUT="+c.want+"/out") {
 			t.Errorf("%+v: %+v", c, v)

@@ -30,6 +30,8 @@ type RunOptions struct {
 
 	OneStream bool // the program's standard error is its standard output, so that their lines stay in order
 
+	TemporaryDir bool // Spec.Reads only leads to the program, so the task does not work there
+
 	WhyStarlark string // why a script runs as Starlark although its submitter has not asked for that
 	Script      string // the file of the program: a path on the drive, or relative to Spec.Dir; "": it is elsewhere
 }
@@ -53,12 +55,14 @@ const (
 	optionWhy    = "DFS_TASK_WHY_STARLARK="
 	optionScript = "DFS_TASK_SCRIPT="
 	optionJoined = "DFS_TASK_ONE_STREAM=1"
+	optionTemp   = "DFS_TASK_TEMPORARY_DIR=1"
 )
 
 func isRunOption(v string) bool {
 	name := v[:strings.IndexByte(v, '=')+1]
 	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch ||
-		name == optionWhy || name == optionPeer || name == optionScript || v == optionNotes || v == optionJoined
+		name == optionWhy || name == optionPeer || name == optionScript || v == optionNotes || v == optionJoined ||
+		v == optionTemp
 }
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
@@ -99,6 +103,9 @@ func (opts RunOptions) Variables(env []string) []string {
 	if opts.OneStream {
 		env = append(env, optionJoined)
 	}
+	if opts.TemporaryDir {
+		env = append(env, optionTemp)
+	}
 
 	return env
 }
@@ -129,6 +136,8 @@ func SplitOptions(variables []string) (opts RunOptions, env []string) {
 			opts.Notes = true
 		} else if v == optionJoined {
 			opts.OneStream = true
+		} else if v == optionTemp {
+			opts.TemporaryDir = true
 		} else {
 			env = append(env, v)
 		}
