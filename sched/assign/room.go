@@ -3,6 +3,7 @@ package assign
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"dfs/sched/plane"
 )
@@ -103,12 +104,15 @@ func (c *CandidatePeer) lacksSize(t *plane.Ready) string {
 	return ""
 }
 
-// FitsWhenEmpty reports whether c could run t if it had no other tasks.
-func (c *CandidatePeer) FitsWhenEmpty(t plane.Ready) bool {
-	empty := CandidatePeer{Report: c.Report}
+// emptied returns c as it would be without tasks.
+func (c *CandidatePeer) emptied() *CandidatePeer {
+	empty := &CandidatePeer{Report: c.Report}
 	empty.Memory = c.ReservableWhenEmpty()
-	return !empty.Refuses(t)
+	return empty
 }
+
+// FitsWhenEmpty reports whether c could run t if it had no other tasks.
+func (c *CandidatePeer) FitsWhenEmpty(t plane.Ready) bool { return !c.emptied().Refuses(t) }
 
 // shortage returns the share of c that its tasks must leave before t fits, in slots or in memory.
 func (c *CandidatePeer) shortage(t *plane.Ready) float64 {
@@ -153,4 +157,28 @@ func (k *roomKeeper) keepRoom(t *plane.Ready) {
 // FitsNoPeer reports whether t has a size, and no peer that answers could run it even without other tasks.
 func FitsNoPeer(t plane.Ready, peers []CandidatePeer) bool {
 	return t.IsLarge() && !slices.ContainsFunc(peers, func(p CandidatePeer) bool { return p.FitsWhenEmpty(t) })
+}
+
+// LastingRefusals says for each peer why it could not run t even without other tasks. It returns nil if a peer could,
+// or if none answers. A peer that is away is judged by its last report, if it has one.
+func LastingRefusals(t plane.Ready, reports []plane.Report) (reasons []string) {
+	anyAnswers := false
+	for _, report := range reports {
+		if report.Capacity == 0 || (t.OnlyPeer != "" && t.OnlyPeer != report.Peer) {
+			continue
+		}
+		anyAnswers = anyAnswers || report.Available
+
+		report.Available = true
+		peer := (&CandidatePeer{Report: report}).emptied()
+		if !peer.Refuses(t) {
+			return nil
+		}
+		reasons = append(reasons, report.Peer+": "+strings.Join(slices.Collect(peer.Refusals(t)), "; "))
+	}
+
+	if !anyAnswers {
+		return nil
+	}
+	return reasons
 }

@@ -58,6 +58,7 @@ type Array struct {
 	First  uint64 `json:"first"`
 	Last   uint64 `json:"last"`
 	AtOnce uint64 `json:"at_once,omitempty"` // limit on the tasks that run at once; 0: none
+	Slurm  bool   `json:"slurm,omitempty"`   // the number is in SLURM_ARRAY_TASK_ID too
 }
 
 // Submitted lists the tasks that were submitted.
@@ -66,16 +67,17 @@ type Submitted struct {
 	IDs    []string `json:"ids"`
 	Again  bool     `json:"again,omitempty"` // they were submitted before, with the same key
 	Notes  []string `json:"notes,omitempty"` // for people: which scripts run as Starlark unasked, and why
+	Unfit  string   `json:"unfit,omitempty"` // for people: tasks fit no member, and why
 
 	firstID uint64
 }
 
-// TaskName names a task by its id, or by the beginning of its id if no other id begins like that.
+// TaskName names a task by its id.
 type TaskName struct {
 	ID      string         `json:"id"`
 	Timeout time.Duration  `json:"timeout_ns,omitempty"`
 	Grace   *time.Duration `json:"grace_ns,omitempty"` // of cancel: between TERM and KILL; default: that of the task
-	Now     bool           `json:"now,omitempty"`      // of cancel: do not wait for the end
+	Now     bool           `json:"now,omitempty"`      // of cancel: do not wait; of retry: follow no others
 }
 
 // TaskMove binds a task to one peer.

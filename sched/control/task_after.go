@@ -20,8 +20,8 @@ type dependencyResolver struct {
 	note      string                // for people: --after may have been meant as --after-batch
 }
 
-func (s *taskSubmitter) newDependencyResolver() *dependencyResolver {
-	return &dependencyResolver{tasks: s.tasks, tasksByID: map[string]plane.Task{}, partsByID: map[string][]uint64{}}
+func newDependencyResolver(tasks *taskHandler) *dependencyResolver {
+	return &dependencyResolver{tasks: tasks, tasksByID: map[string]plane.Task{}, partsByID: map[string][]uint64{}}
 }
 
 // addTo gives the tasks of op the dependencies of req.

@@ -37,14 +37,16 @@ type batchSubmitChunk struct {
 // batch submits tasks in order. If one of them is invalid, none is submitted.
 func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, error) {
 	result := Submitted{Schema: Schema, IDs: []string{}}
-	dependencies := s.newDependencyResolver()
+	dependencies := newDependencyResolver(s.tasks)
 	ops, err := s.buildBatchOps(ctx, batch, dependencies)
 	if err != nil {
 		return result, err
 	}
 	result.Notes = dependencies.withNote(nil)
 
+	var unfit unfitTasks
 	for _, op := range ops {
+		unfit.add(op.Submit, op.confidential, s.runtimes.reports(ctx))
 		result.Notes = withLanguageNotes(result.Notes, op.Submit)
 		propose := s.propose
 		if op.confidential {
@@ -60,6 +62,8 @@ func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, erro
 			return result, err
 		}
 	}
+
+	result.Unfit = unfit.note()
 	return result, nil
 }
 

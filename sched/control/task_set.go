@@ -44,7 +44,7 @@ type Sibling struct {
 	ID     string        `json:"id"`
 	State  string        `json:"state"`
 	Input  bytetext.Text `json:"input"`            // its file, line or index; else its command line or name
-	Awaits string        `json:"awaits,omitempty"` // a task of its --after that is not known to have succeeded
+	Awaits string        `json:"awaits,omitempty"` // a task of its --after that is failed, cancelled or forgotten
 }
 
 // Ended lists the tasks of a TaskSet that have ended.
@@ -135,12 +135,12 @@ func (t *taskHandler) siblings(ctx context.Context, req TaskName) (Siblings, err
 	}
 
 	batchKey := batchKeyOf(task.Owner, t.specOf(task))
-	isDone := map[uint64]bool{}
-	undoneByBatch := map[uint64]uint64{} // a task that has not succeeded, for each plane.Batch that has one
+	canBeAwaited := map[uint64]bool{}
+	failedByBatch := map[uint64]uint64{} // a failed or cancelled task, for each plane.Batch that has one
 	err = t.forEachTask(ctx, 0, func(other plane.Task) {
-		isDone[other.ID] = other.State == plane.TaskDone
-		if !isDone[other.ID] {
-			undoneByBatch[other.Batch] = other.ID
+		canBeAwaited[other.ID] = other.State == plane.TaskDone || !other.State.Ended()
+		if !canBeAwaited[other.ID] {
+			failedByBatch[other.Batch] = other.ID
 		}
 
 		spec := t.specOf(other)
@@ -150,9 +150,10 @@ func (t *taskHandler) siblings(ctx context.Context, req TaskName) (Siblings, err
 		sibling := Sibling{ID: taskID(other.ID), State: other.State.String(), Input: bytetext.Text(inputOf(spec))}
 		awaited := slices.Clone(other.After)
 		for _, first := range other.AfterBatches {
-			awaited = append(awaited, cmp.Or(undoneByBatch[first], first))
+			awaited = append(awaited, cmp.Or(failedByBatch[first], first))
 		}
-		if i := slices.IndexFunc(awaited, func(id uint64) bool { return !isDone[id] }); i >= 0 && other.Attempt == 0 {
+		i := slices.IndexFunc(awaited, func(id uint64) bool { return !canBeAwaited[id] })
+		if i >= 0 && !other.HasStarted() {
 			sibling.Awaits = taskID(awaited[i])
 		}
 		doc.Tasks = append(doc.Tasks, sibling)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"dfs/net/fault"
 	"dfs/sched/assign"
@@ -66,4 +67,47 @@ func roomReasons(task plane.Ready, work plane.Reply) (reasons []string) {
 		}
 	}
 	return reasons
+}
+
+// unfitTasks counts the tasks of a request that no member could run, even an idle one.
+type unfitTasks struct {
+	count   int
+	reasons []string // of the first of them, by peer
+}
+
+// add counts the tasks of op, which has the whole specs also of confidential tasks.
+func (u *unfitTasks) add(op *plane.Submit, confidential bool, reports []plane.Report) {
+	for _, spec := range op.Tasks {
+		task := plane.Task{Owner: op.Owner, Spec: spec, OnlyPeer: spec.ChosenPeer()}
+		if confidential {
+			task.Spec = plane.Spec{CPUs: spec.CPUs, Memory: spec.Memory, Network: spec.Network}
+			task.OnlyPeer = spec.Home
+		}
+		ready := task.Ready()
+		ready.OnDrive = task.OnDrive()
+
+		reasons := assign.LastingRefusals(ready, reports)
+		if len(reasons) == 0 {
+			continue
+		}
+		if u.count == 0 {
+			u.reasons = reasons
+		}
+		u.count++
+	}
+}
+
+const unfitReasonsMax = 5 // in one note
+
+// note returns Submitted.Unfit.
+func (u *unfitTasks) note() string {
+	if u.count == 0 {
+		return ""
+	}
+
+	text := "the task fits no member, even an idle one, and waits until that changes"
+	if u.count > 1 {
+		text = fmt.Sprintf("%d tasks fit no member, even an idle one, and wait until that changes", u.count)
+	}
+	return text + "\n  " + strings.Join(u.reasons[:min(len(u.reasons), unfitReasonsMax)], "\n  ")
 }

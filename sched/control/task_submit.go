@@ -47,12 +47,15 @@ func (s *taskSubmitter) submitWith(ctx context.Context, req TaskAsk, languages *
 		return Submitted{}, err
 	}
 
-	dependencies := s.newDependencyResolver()
+	dependencies := newDependencyResolver(s.tasks)
 	if err := dependencies.addTo(ctx, op, req); err != nil {
 		return Submitted{}, err
 	}
 
 	notes := dependencies.withNote(withLanguageNotes(nil, op))
+	var unfit unfitTasks
+	unfit.add(op, req.Confidential, s.runtimes.reports(ctx))
+
 	propose := s.propose
 	if req.Confidential {
 		propose = s.proposeConfidential
@@ -60,6 +63,7 @@ func (s *taskSubmitter) submitWith(ctx context.Context, req TaskAsk, languages *
 	doc, err := propose(ctx, op)
 	if !doc.Again {
 		doc.Notes = notes
+		doc.Unfit = unfit.note()
 	}
 	return doc, err
 }
@@ -102,6 +106,9 @@ func (s *taskSubmitter) buildSubmitOp(
 		for i := range req.Array.Last - req.Array.First + 1 {
 			spec.Index = req.Array.First + i
 			spec.Env = append(slices.Clip(sharedEnv), fmt.Sprintf("DFS_INDEX=%d", spec.Index))
+			if req.Array.Slurm {
+				spec.Env = append(spec.Env, fmt.Sprintf("SLURM_ARRAY_TASK_ID=%d", spec.Index))
+			}
 			spec.Log = indexPlaceholder.ReplaceAllString(req.Log, fmt.Sprint(spec.Index))
 			op.Tasks = append(op.Tasks, spec)
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"dfs/net/fault"
@@ -48,8 +47,7 @@ func (t *taskHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, link.SidecarVerb+"close-batch", t.closeLocalBatch)
 }
 
-// find returns a task by its id or the beginning of its id. The error is of kind fault.NotExist, or fault.Invalid if
-// several ids begin like that.
+// find returns the task with an id. The error is of kind fault.NotExist, or fault.Invalid if text is no number.
 func (t *taskHandler) find(ctx context.Context, text string) (plane.Task, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
@@ -57,26 +55,10 @@ func (t *taskHandler) find(ctx context.Context, text string) (plane.Task, error)
 	}
 
 	r, err := t.log.askFresh(ctx, plane.Ask{What: plane.AskTask, Number: id})
-	if err == nil || fault.KindOf(err) != fault.NotExist {
-		return firstTask(r.Tasks), err
-	}
-
-	var matches []plane.Task
-	if err := t.forEachTask(ctx, 0, func(task plane.Task) {
-		if strings.HasPrefix(taskID(task.ID), text) {
-			matches = append(matches, task)
-		}
-	}); err != nil {
-		return plane.Task{}, err
-	}
-
-	switch len(matches) {
-	case 1:
-		return matches[0], nil
-	case 0:
+	if fault.KindOf(err) == fault.NotExist {
 		return plane.Task{}, fault.Advise(fault.New("task", fault.NotExist, "%s", text), "dfsctl task list")
 	}
-	return plane.Task{}, fault.New("task", fault.Invalid, "%s begins the ids of %d tasks", text, len(matches))
+	return firstTask(r.Tasks), err
 }
 
 // forEachTask calls fn with all tasks that the caller can see, from the given id on.
@@ -153,7 +135,7 @@ func (t *taskHandler) wait(ctx context.Context, req TaskName) (TaskInfo, error) 
 	if err == nil {
 		task, err = t.awaitEnded(waitCtx, id)
 	}
-	if err != nil && waitCtx.Err() == nil { // req.ID may be a prefix, or this replica may not know the task yet
+	if err != nil && waitCtx.Err() == nil { // this replica may not know the task yet
 		if task, err = t.find(ctx, req.ID); err != nil {
 			return TaskInfo{}, err
 		}
@@ -240,15 +222,6 @@ func (t *taskHandler) cancel(ctx context.Context, req TaskName) (TaskInfo, error
 
 func alreadyEndedError(task plane.Task) error {
 	return adviseTaskInfo(task.ID, fault.New("task cancel", fault.Conflict, "%d had ended: %s", task.ID, task.State))
-}
-
-func (t *taskHandler) retry(ctx context.Context, req TaskName) (Done, error) {
-	task, err := t.find(ctx, req.ID)
-	if err == nil {
-		_, err = t.log.propose(ctx, &plane.Retry{ID: task.ID})
-		err = adviseTaskInfo(task.ID, err)
-	}
-	return Done{Schema: Schema, Name: taskID(task.ID)}, err
 }
 
 func (t *taskHandler) move(ctx context.Context, req TaskMove) (Done, error) {
