@@ -209,7 +209,7 @@ func TestRetryOfABatchKeepsItsCondition(t *testing.T) {
 		copy=$(dfsctl run --detach -- sh -c 'until test -e go; do sleep 0.1; done')
 		id=$(dfsctl run --detach --each --after $copy -- rm ::: original)
 		dfsctl task cancel $copy; dfsctl task wait $id || true
-		dfsctl task retry --batch $id; dfsctl task wait $id || true
+		dfsctl task retry --batch $id && exit 8; dfsctl task wait $id || true
 		test -e original || exit 9
 		touch go; dfsctl task retry $copy; dfsctl task wait $copy
 		dfsctl task retry --batch $id; dfsctl task wait $id; test ! -e original`, 0, "has not succeeded")

@@ -44,8 +44,10 @@ func TestDependenciesAndLogsAsScriptsWriteThem(t *testing.T) {
 
 	photo := s.p.Path("photo.jpg")
 	for want, args := range map[string][]string{
-		"--after-batch has no id":   {"--after-batch", "", "--", "true"},
-		"would append to the input": {"--each", "--log", "{}", "--", "echo", ":::", photo},
+		`--after-batch "" has an empty id`: {"--after-batch", "", "--", "true"},
+		`--after "" has an empty id`:       {"--after", "", "--", "true"},
+		`--after "1," has an empty id`:     {"--after", "1,", "--", "true"},
+		"would append to the input":        {"--each", "--log", "{}", "--", "echo", ":::", photo},
 	} {
 		out, code := s.p.Ctl(append([]string{"run", "--detach"}, args...)...)
 		if code != 125 || !strings.Contains(out, want) {

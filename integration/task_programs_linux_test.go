@@ -20,7 +20,8 @@ func TestLargeModulesRunFromTheDrive(t *testing.T) {
 	ann.types(`cd ann; echo '{"command": ["./m.wasm", "c", "0"]}' | dfsctl task batch --wait -`, 0, "wrote c")
 	ann.types("cd ann/a; dfsctl run ../m.wasm ../f 0; test -e ../f -a -s f", 0, "wrote ../f")
 	ann.types("cd ann; ln -s $PWD/m.wasm link; dfsctl run --each link {} 0 ::: d", 0, "wrote d")
-	ann.types("cd /; dfsctl run $0/ann/m.wasm e 0; test -e $0/ann/e", 0, "wrote e")
+	ann.types("cd /; dfsctl run $0/ann/m.wasm $0/ann/e 0; test -e $0/ann/e", 0, "wrote /")
+	ann.types("cd /; dfsctl run $0/ann/m.wasm beside 0 || test ! -e $0/ann/beside", 0, "No such file")
 	ann.types("cd ann; dfsctl run --memory 8M m.wasm f 0", 137, "more than 8 MiB of memory")
 	ann.types("cd ann; cat m.wasm | dfsctl run /dev/stdin", 125, "put it on the drive")
 

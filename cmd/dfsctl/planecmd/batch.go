@@ -41,12 +41,12 @@ A file is read here; a program is its text, or base64. Other fields, such as "re
 	wait := c.Flags().Bool("wait", false,
 		"in place of the ids, print the outputs and results in the order of FILE; ends and cancels like dfsctl run")
 	c.RunE = func(c *cobra.Command, args []string) error {
-		in, err := openBatchFile(c, args[0])
+		text, err := readBatchFile(c, args[0])
 		if err != nil {
 			return err
 		}
 
-		batch, err := x.readBatch(c, in)
+		batch, err := x.readBatch(c, text)
 		if err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (x *SubcommandFactory) referToModules(c *cobra.Command, batch control.Batch
 		}
 	}
 	for i, t := range batch.Tasks {
-		showModule(&batch.Tasks[i].TaskAsk, batch.Programs[t.File])
+		showLargeProgram(&batch.Tasks[i].TaskAsk, modulePath(batch.Programs[t.File]))
 	}
 	return nil
 }
@@ -107,6 +107,7 @@ func submitBatch(c *cobra.Command, b control.Batch, text func(io.Writer, control
 		return err
 	}
 	printLanguageNotes(c, doc)
+	printNote(c, cli.PrintableText(doc.Unfit))
 	return cli.PrintResult(c, doc, func(w io.Writer) { text(w, doc) })
 }
 
@@ -140,26 +141,22 @@ func (x *SubcommandFactory) setScripts(c *cobra.Command, tasks []control.BatchTa
 	}
 }
 
-// openBatchFile returns the contents of a file, or standard input for "-".
-func openBatchFile(c *cobra.Command, name string) (io.Reader, error) {
+// readBatchFile returns the contents of a file, or standard input for "-".
+func readBatchFile(c *cobra.Command, name string) (text []byte, err error) {
 	if name == "-" {
-		return cli.Input(c), nil
+		text, err = cli.ReadAll(c.Context(), "standard input", c.InOrStdin())
+	} else {
+		text, err = cli.ReadFile(c.Context(), name)
 	}
 
-	text, err := cli.ReadFile(c.Context(), name)
 	if failed, ok := errors.AsType[*os.PathError](err); ok && failed.Op == "open" {
 		return nil, fault.New("task batch", fault.NotExist, "%s", name)
 	}
-	return bytes.NewReader(text), fault.WrapKind("task batch", fault.Other, err)
+	return text, fault.Wrap("task batch", err)
 }
 
 // readBatch reads all tasks. It reads each program file once.
-func (x *SubcommandFactory) readBatch(c *cobra.Command, in io.Reader) (batch control.Batch, err error) {
-	text, err := io.ReadAll(in)
-	if err != nil {
-		return batch, fault.WrapKind("task batch", fault.Other, err)
-	}
-
+func (x *SubcommandFactory) readBatch(c *cobra.Command, text []byte) (batch control.Batch, err error) {
 	batch.Programs = map[string][]byte{}
 	var notes []string
 	err = forEachJSONObject(text, func(object json.RawMessage) error {
@@ -198,7 +195,8 @@ func (x *SubcommandFactory) readBatch(c *cobra.Command, in io.Reader) (batch con
 		}
 
 		req := &t.TaskAsk
-		taskNotes := append(requestWarnings(req, len(t.Args) > 0), x.confidentialNote(t.File, req))
+		taskNotes := append(requestWarnings(req, len(t.Args) > 0), adaptSlurmScript(req),
+			x.confidentialNote(t.File, req))
 		if note := addShebang(req); note != "" {
 			taskNotes = append(taskNotes, "note: "+note)
 		}

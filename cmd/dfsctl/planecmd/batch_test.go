@@ -20,7 +20,7 @@ import (
 func readBatch(t *testing.T, text string) ([]control.BatchTask, error) {
 	t.Helper()
 	x := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) { return nil, nil }}
-	b, err := x.readBatch(&cobra.Command{}, strings.NewReader(text))
+	b, err := x.readBatch(&cobra.Command{}, []byte(text))
 	return b.Tasks, err
 }
 
@@ -104,7 +104,7 @@ func TestBatchFilesOnTheDrive(t *testing.T) {
 	c := &cobra.Command{}
 	c.SetContext(t.Context())
 	c.Flags().String("data", "", "")
-	b, err := x.readBatch(c, strings.NewReader(`{"command": ["a"], "input": "in", "out": "made"}
+	b, err := x.readBatch(c, []byte(`{"command": ["a"], "input": "in", "out": "made"}
 		{"command": ["a"], "inputs": ["/in"], "out": "/made"}`))
 	if err != nil || len(b.Tasks) != 2 || !reflect.DeepEqual(b.Tasks[0], b.Tasks[1]) || b.Tasks[0].Out != "/made" {
 		t.Errorf("%+v, %v", b.Tasks, err)

@@ -44,6 +44,7 @@ type taskPerInputRunner struct {
 	commandArgs   []string        // the program or command, as it was typed
 	req           control.TaskAsk // with placeholders
 	pathTemplates []string        // taskFlags.pathList, if it has placeholders
+	largeProgram  string          // as in taskFlags
 	inputs        []string        // the first input of each task
 	groups        [][]string      // with --max-args: all inputs of each task
 	inputNumbers  []int           // of the inputs
@@ -124,7 +125,7 @@ func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, each ta
 		return err
 	}
 
-	tpir.inputNumbers, err = parseNumbers(each.numbers, len(tpir.inputs))
+	tpir.inputNumbers, err = parseNumbers(tpir.cmd.Context(), each.numbers, len(tpir.inputs))
 	if err != nil {
 		return err
 	}
@@ -145,6 +146,7 @@ func (tpir *taskPerInputRunner) prepare(flags *taskFlags, args []string, each ta
 	if err != nil {
 		return err
 	}
+	tpir.largeProgram = flags.largeProgram
 	if text := tpir.confidentialNote(tpir.commandArgs[0], &tpir.req); text != "" {
 		fmt.Fprintln(tpir.cmd.ErrOrStderr(), text)
 	}
@@ -207,6 +209,7 @@ func (tpir *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error) 
 				return b, err
 			}
 		}
+		showLargeProgram(&t.TaskAsk, tpir.largeProgram)
 		b.Tasks = append(b.Tasks, t)
 	}
 	return b, nil

@@ -43,7 +43,7 @@ func splitInputs(ctx context.Context, args []string, stdin io.Reader) (command, 
 			return nil, nil, usageError("--each needs inputs")
 		}
 		command = args
-		list, err = cli.AwaitRead(ctx, func() ([]byte, error) { return io.ReadAll(stdin) })
+		list, err = cli.ReadAll(ctx, "standard input", stdin)
 	case slices.ContainsFunc(args, isLinkSeparator):
 		return nil, nil, usageError("--each takes one list of inputs, and cannot link lists with :::+ or ::::+")
 	case sepIndex == 0 || slices.ContainsFunc(args[sepIndex+1:], isSeparator) ||
@@ -55,7 +55,7 @@ func splitInputs(ctx context.Context, args []string, stdin io.Reader) (command, 
 		command = args[:sepIndex]
 		list, err = cli.ReadFile(ctx, args[sepIndex+1])
 	}
-	return command, parseList(string(list)), fault.WrapKind("list of inputs", fault.Other, err)
+	return command, parseList(string(list)), fault.Wrap("list of inputs", err)
 }
 
 // parseList returns the lines of a text that are not blank. A list with zero bytes, as from "find -print0", is divided

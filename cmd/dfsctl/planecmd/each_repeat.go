@@ -2,6 +2,7 @@ package planecmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"slices"
@@ -66,16 +67,16 @@ func writeTempFile(prefix, text string) (string, error) {
 }
 
 // parseNumbers reads --numbers for count inputs. The numbers must rise, so no two inputs share one.
-func parseNumbers(text string, count int) (numbers []int, err error) {
+func parseNumbers(ctx context.Context, text string, count int) (numbers []int, err error) {
 	if count == 0 {
 		return nil, nil
 	}
 
 	text = cmp.Or(text, "1-"+strconv.Itoa(count))
 	if file, ok := strings.CutPrefix(text, "@"); ok {
-		content, err := os.ReadFile(file)
+		content, err := cli.ReadFile(ctx, file)
 		if err != nil {
-			return nil, fault.WrapKind("--numbers", fault.Other, err)
+			return nil, fault.Wrap("--numbers", err)
 		}
 		text = string(content)
 	}

@@ -49,12 +49,16 @@ Other exit codes:
 PROGRAM is a script or a WebAssembly module on this machine; run sends it to the peer that runs
 the task. A module or binary of over 60 KiB must be on the drive, and stay unchanged until it starts.
 COMMAND is a program of the system on that peer, or one on the drive. If the current directory is on
-the drive, the task works in the same directory. Without --data, the first of these that lies in a
-mount chooses the peer to ask: the current directory, --input, --out, the program.
+the drive, the task works in the same directory. Otherwise it works at its first --input, in $DFS_OUT,
+or in a temporary directory. Without --data, the first of these that lies in a mount chooses the peer
+to ask: the current directory, --input, --out, the program.
 
 A script without a #! line runs with python3, or with bash if its name ends in .sh or .bash. It runs
 as Starlark with --runtime starlark, or if its name ends in .star. It also does, with a note, if it uses
 a name that only Starlark has, or if no peer that may run it has python3 and a sandbox.
+
+The #SBATCH lines of a script are ignored, with a warning. Such a script gets SLURM_ARRAY_TASK_ID with
+--array, and SLURM_CPUS_PER_TASK with --cpus. The warning names its other variables of Slurm.
 
 If its peer goes away, a task starts again, and the files of the lost attempt stay. So let the program
 overwrite its output, as ffmpeg does with -y, and let it write into a new directory.
@@ -73,7 +77,7 @@ That is much cheaper for short commands. There are no placeholders then, and all
 task fail together; --json lists them as "inputs".
 
 To run a file that has a shell command on each line:
-  dfsctl run --each -- sh -c 'eval "$1"' sh :::: commands.txt
+  dfsctl run --each -- bash -c 'eval "$1"' bash :::: commands.txt
 
 With --json the output of the task goes to standard error. When the task has ended, its
 document, as "dfsctl task info" prints it, goes to standard output; with --array it is one
@@ -139,6 +143,7 @@ and restarted after a second attempt; with --dry-run it has input, number, comma
 		} else if err != nil {
 			return runError(err)
 		}
+		showLargeProgram(&req, flags.largeProgram)
 		if note := x.confidentialNote(args[0], &req); note != "" {
 			fmt.Fprintln(c.ErrOrStderr(), note)
 		}
@@ -158,6 +163,7 @@ and restarted after a second attempt; with --dry-run it has input, number, comma
 		}
 		printLanguageNotes(c, doc)
 		if *detach {
+			printNote(c, cli.PrintableText(doc.Unfit))
 			return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
 		}
 

@@ -9,7 +9,6 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -32,6 +31,8 @@ type taskFlags struct {
 	outDir  string
 	logFile string
 	inputs  []string
+
+	largeProgram string // set by buildRequest, for showLargeProgram
 }
 
 func (f *taskFlags) register(c *cobra.Command) {
@@ -118,22 +119,28 @@ func (f *taskFlags) addDependencyFlags(flags *pflag.FlagSet) {
 	afterBatch := flags.StringArray("after-batch", nil,
 		"id of a task whose whole batch (of --each, --array or task batch) has to succeed first")
 
-	f.parsers = append(f.parsers, func() error {
-		f.req.After = splitTaskIDs(*after...)
-		f.req.AfterBatch = splitTaskIDs(*afterBatch...)
-
-		// A script passes an empty text if the batch was refused. The task must not start in that case.
-		if slices.ContainsFunc(*afterBatch, func(text string) bool { return len(splitTaskIDs(text)) == 0 }) {
-			return cli.Hint(fault.New("run", fault.Invalid, "--after-batch has no id"),
-				"check that the batch was submitted: dfsctl task list")
+	f.parsers = append(f.parsers, func() (err error) {
+		f.req.After, err = splitTaskIDs("--after", *after)
+		if err == nil {
+			f.req.AfterBatch, err = splitTaskIDs("--after-batch", *afterBatch)
 		}
-		return nil
+		return err
 	})
 }
 
-// splitTaskIDs returns the ids in lists with commas, spaces or lines.
-func splitTaskIDs(lists ...string) []string {
-	return strings.Fields(strings.ReplaceAll(strings.Join(lists, ","), ",", " "))
+// splitTaskIDs returns the ids in the values of a flag, which are lists with commas, spaces or lines. It refuses an
+// empty id, which a script passes after a failed submission.
+func splitTaskIDs(flag string, lists []string) (ids []string, err error) {
+	for _, list := range lists {
+		for part := range strings.SplitSeq(list, ",") {
+			if strings.TrimSpace(part) == "" {
+				return nil, cli.Hint(fault.New("run", fault.Invalid, "%s %q has an empty id", flag, list),
+					"check that the earlier tasks were submitted: dfsctl task list")
+			}
+			ids = append(ids, strings.Fields(part)...)
+		}
+	}
+	return ids, nil
 }
 
 // addTextFlag adds a flag whose value must be parsed, such as a duration. If cobra parsed the value, a bad value would
@@ -184,9 +191,8 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 	printNote(c, unsetVariableNote(req.Env))
 	printNote(c, addShebang(&req))
 	req.Command = args
-	if text := logNameWarning(f.logFile, req.Array != nil); text != "" {
-		fmt.Fprintln(c.ErrOrStderr(), text)
-	}
+	printWarning(c, adaptSlurmScript(&req))
+	printWarning(c, logNameWarning(f.logFile, req.Array != nil))
 	for _, text := range requestWarnings(&req, c.Flags().Changed("args")) {
 		fmt.Fprintln(c.ErrOrStderr(), text)
 	}
@@ -206,10 +212,10 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 	x.choosePeerByFile(c, file)
 	if err == nil {
 		req.Program, err = x.referToModule(c, file, req.Program)
-		showModule(&req, req.Program)
+		f.largeProgram = modulePath(req.Program)
 	}
 	if err == nil && isLargeBinary {
-		err = x.locateBinary(c, &req)
+		f.largeProgram, err = x.locateBinary(c, &req)
 		printNote(c, takenFlagNote(c, os.Args[1:], file, &req))
 	}
 	if !isCommand {

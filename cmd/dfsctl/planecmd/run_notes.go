@@ -29,6 +29,13 @@ func printNote(c *cobra.Command, text string) {
 	}
 }
 
+// printWarning prints a line, unless it is empty.
+func printWarning(c *cobra.Command, line string) {
+	if line != "" {
+		io.WriteString(c.ErrOrStderr(), line+"\n")
+	}
+}
+
 // printLanguageNotes prints which of the submitted scripts run as Starlark unasked.
 func printLanguageNotes(c *cobra.Command, doc control.Submitted) {
 	for _, text := range doc.Notes {
@@ -38,7 +45,7 @@ func printLanguageNotes(c *cobra.Command, doc control.Submitted) {
 
 // requestWarnings returns the warnings about the parts of a request that will not work as they were probably meant.
 func requestWarnings(req *control.TaskAsk, hasArgs bool) []string {
-	warnings := []string{ignoredCallWarning(req, hasArgs), slurmWarning(req), tinyMemoryWarning(req)}
+	warnings := []string{ignoredCallWarning(req, hasArgs), tinyMemoryWarning(req)}
 	return slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
 }
 

@@ -21,10 +21,10 @@ import (
 	"dfs/sched/runner/wasmref"
 )
 
-// readProgram reads the program to run. It may be too large for the log if it is a WebAssembly module: see
-// referToModule.
+// readProgram reads the program to run. Of a WebAssembly module that is too large for the log, it returns only the
+// beginning: see referToModule.
 func readProgram(ctx context.Context, path string) ([]byte, error) {
-	b, err := cli.ReadFile(ctx, path)
+	b, err := cli.AwaitRead(ctx, func() ([]byte, error) { return readAtMost(path, plane.ProgramMax+1) })
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil, fault.New("run", fault.NotExist, "%s does not exist", cli.Printable(path))
@@ -50,8 +50,7 @@ func tooLargeError(path string, program []byte) error {
 		command = "-- bash " + name
 	}
 
-	err := fault.New("run", fault.TooBig, "%s has %d bytes, a program may have at most %d", path, len(program),
-		plane.ProgramMax)
+	err := fault.New("run", fault.TooBig, "%s: a program may have at most %d bytes", path, plane.ProgramMax)
 	return cli.Hint(err, "put it on the drive, and run it there, such as: dfsctl run %s", command)
 }
 
@@ -62,13 +61,30 @@ func readHead(name string, size int64) []byte {
 	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
 		return nil
 	}
+	head, _ := readAtMost(name, size) // the task reports a file that cannot be read
+	return head
+}
+
+func readAtMost(name string, size int64) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	defer f.Close()
-	head, _ := io.ReadAll(io.LimitReader(f, size)) // the task reports a file that cannot be read
-	return head
+	return io.ReadAll(io.LimitReader(f, size))
+}
+
+func fileChecksum(name string) (sum [sha256.Size]byte, err error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return sum, err
+	}
+	defer f.Close()
+
+	hash := sha256.New()
+	_, err = io.Copy(hash, f)
+	hash.Sum(sum[:0])
+	return sum, err
 }
 
 // namesModule reports whether the first word of a command line is a module on the drive. No kernel can start that, so
@@ -90,14 +106,29 @@ func (x *SubcommandFactory) referToModule(c *cobra.Command, file string, program
 	}
 
 	path, err := x.pathOnDrive(c, &control.TaskAsk{}, target)
-	return wasmref.Reference{Path: path, Sum: sha256.Sum256(program)}.Encode(), err
+	if err != nil {
+		return nil, err
+	}
+	sum, err := cli.AwaitRead(c.Context(), func() ([sha256.Size]byte, error) { return fileChecksum(target) })
+	return wasmref.Reference{Path: path, Sum: sum}.Encode(), fault.Wrap("run", err)
 }
 
-// showModule makes a referenced module the input of a task that would otherwise not see the drive.
-func showModule(req *control.TaskAsk, program []byte) {
-	if ref, ok := wasmref.Decode(program); ok && req.Dir == "" && req.Out == "" && len(req.Inputs) == 0 {
-		req.Inputs = append(req.Inputs, ref.Path)
+// modulePath returns the path on the drive to which a program refers, or "".
+func modulePath(program []byte) string {
+	if ref, ok := wasmref.Decode(program); ok {
+		return ref.Path
 	}
+	return ""
+}
+
+// showLargeProgram gives the drive to a task that would otherwise not find its program there. file is the path of the
+// program on the drive, or "" if req contains the program. All other paths of req must be set.
+func showLargeProgram(req *control.TaskAsk, file string) {
+	if file == "" || req.Dir != "" || req.Out != "" || len(req.Inputs) > 0 {
+		return
+	}
+	req.Inputs = []string{file}
+	req.Env = slices.Concat(req.Env, plane.RunOptions{TemporaryDir: true}.Variables(nil))
 }
 
 const elfMagic = "\x7fELF"
@@ -113,12 +144,12 @@ func (x *SubcommandFactory) namesLargeBinary(file string) bool {
 	return err == nil && x.isOnDrive(file) && x.isOnDrive(target)
 }
 
-// locateBinary replaces the first word of the command with the path under which the task finds that file. It comes
-// after all that selects the peer.
-func (x *SubcommandFactory) locateBinary(c *cobra.Command, req *control.TaskAsk) error {
+// locateBinary replaces the first word of the command with the path under which the task finds that file. It returns
+// the path on the drive. It comes after all that selects the peer.
+func (x *SubcommandFactory) locateBinary(c *cobra.Command, req *control.TaskAsk) (string, error) {
 	binary, err := x.pathOnDrive(c, req, req.Command[0])
 	if err != nil {
-		return err
+		return "", err
 	}
 
 	name := filepath.ToSlash(req.Command[0])
@@ -128,11 +159,7 @@ func (x *SubcommandFactory) locateBinary(c *cobra.Command, req *control.TaskAsk)
 		name = "./" + name
 	}
 	req.Command = slices.Concat([]string{name}, req.Command[1:])
-
-	if req.Dir == "" { // the task needs a machine that has mounted the drive
-		req.Inputs = append(req.Inputs, binary)
-	}
-	return nil
+	return binary, nil
 }
 
 func hasShellSuffix(name string) bool {

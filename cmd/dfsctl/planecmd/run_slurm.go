@@ -15,36 +15,98 @@ import (
 // flagsBySlurmOption has the flags of "dfsctl run" that match options of sbatch.
 var flagsBySlurmOption = map[string]string{
 	"--cpus-per-task": "--cpus", "-c": "--cpus",
-	"--mem": "--memory", "--mem-per-cpu": "--memory",
+	"--mem":  "--memory",
 	"--time": "--timeout", "-t": "--timeout",
 	"--array": "--array", "-a": "--array",
 	"--output": "--log", "-o": "--log", "--error": "--log", "-e": "--log",
 	"--dependency": "--after or --after-batch", "-d": "--after or --after-batch",
 	"--nodelist": "--peer", "-w": "--peer",
 	"--licenses": "--claim", "-L": "--claim",
-	"--nice": "--priority", "--priority": "--priority",
-	"--export": "--env", "--no-requeue": "--at-most-once",
+	"--priority": "--priority",
+	"--export":   "--env", "--no-requeue": "--at-most-once",
 }
 
-// slurmWarning returns a warning if the script of a task has #SBATCH lines. The script may also be named by a command
-// line, as in "bash job.sh".
-func slurmWarning(req *control.TaskAsk) string {
-	name := req.Name
-	script := req.Program
-	if script == nil && len(req.Command) > 0 {
-		name = req.Command[0]
-		if shell := filepath.Base(name); (shell == "bash" || shell == "sh") && len(req.Command) > 1 {
-			name = req.Command[1]
-		}
-		script = readHead(name, plane.ProgramMax)
-	}
+const (
+	slurmIndexVariable = "SLURM_ARRAY_TASK_ID"
+	slurmCPUsVariable  = "SLURM_CPUS_PER_TASK"
+)
 
-	options := slurmOptions(string(script))
+// adaptSlurmScript gives a script with #SBATCH lines the variables of Slurm that the flags in req determine. It returns
+// a warning about the rest, or "" for any other program.
+func adaptSlurmScript(req *control.TaskAsk) (warning string) {
+	name, script := scriptOf(req)
+	options := slurmOptions(script)
 	if len(options) == 0 {
 		return ""
 	}
 
-	text := "warning: the #SBATCH lines of " + cli.Printable(name) + " are ignored"
+	if req.CPUs > 0 { // it comes first, so that --env overrules it
+		req.Env = slices.Concat([]string{fmt.Sprint(slurmCPUsVariable, "=", req.CPUs)}, req.Env)
+	}
+	if req.Array != nil {
+		req.Array.Slurm = true
+	}
+
+	warning = "warning: the #SBATCH lines of " + cli.Printable(name) + " are ignored; " + slurmFlagAdvice(options)
+	if unset := unsetSlurmVariables(script, req); len(unset) > 0 {
+		warning += "\nwarning: " + cli.Printable(name) + " uses variables that the task does not get: " +
+			strings.Join(unset, ", ")
+	}
+	return warning
+}
+
+// interpreterName matches the commands that take a script whose comments begin with #.
+var interpreterName = regexp.MustCompile(`^((ba|da|k|z|t?c)?sh|python[\d.]*|Rscript|perl|julia)$`)
+
+// scriptOf returns the program of a task, or else the beginning of the file that its command line starts, as in
+// "bash -e job.sh".
+func scriptOf(req *control.TaskAsk) (name, text string) {
+	if req.Program != nil || len(req.Command) == 0 {
+		return req.Name, string(req.Program)
+	}
+
+	candidates := req.Command[:1]
+	if interpreterName.MatchString(filepath.Base(req.Command[0])) {
+		candidates = req.Command[1:]
+	}
+	for _, word := range candidates {
+		if word == "-c" { // the script is in the command line
+			break
+		}
+		if head := readHead(word, plane.ProgramMax); head != nil {
+			return word, string(head)
+		}
+	}
+	return "", ""
+}
+
+var slurmVariable = regexp.MustCompile(`\bSLURM_\w+`)
+
+// unsetSlurmVariables names the variables of Slurm that a script has outside its comment lines, and that req lacks.
+func unsetSlurmVariables(script string, req *control.TaskAsk) (unset []string) {
+	isHandled := map[string]bool{slurmIndexVariable: req.Array != nil}
+	for _, v := range req.Env {
+		name, _, _ := strings.Cut(v, "=")
+		isHandled[name] = true
+	}
+
+	conditions := map[string]string{slurmIndexVariable: " (needs --array)", slurmCPUsVariable: " (needs --cpus)"}
+	for line := range strings.Lines(script) {
+		if strings.HasPrefix(strings.TrimSpace(line), "#") {
+			continue
+		}
+		for _, name := range slurmVariable.FindAllString(line, -1) {
+			if !isHandled[name] {
+				unset = append(unset, name+conditions[name])
+			}
+			isHandled[name] = true
+		}
+	}
+	return unset
+}
+
+// slurmFlagAdvice names the flags that replace options of sbatch.
+func slurmFlagAdvice(options []string) string {
 	var matches []string
 	for _, option := range options {
 		if flag := flagsBySlurmOption[option]; flag == option {
@@ -54,9 +116,9 @@ func slurmWarning(req *control.TaskAsk) string {
 		}
 	}
 	if len(matches) == 0 {
-		return text + "; dfsctl run --help lists the flags of a task"
+		return "dfsctl run --help lists the flags of a task"
 	}
-	return text + "; give dfsctl run " + strings.Join(matches, ", ")
+	return "give dfsctl run " + strings.Join(matches, ", ")
 }
 
 // slurmOptions names the options in a script's #SBATCH lines. Like sbatch, it stops at the first command.

@@ -76,7 +76,7 @@ func TestDirectoryOfABatch(t *testing.T) {
 	c.SetContext(t.Context())
 	c.Flags().String("data", "", "")
 
-	b, err := x.readBatch(c, strings.NewReader(`{"command": ["true"]}`+"\n"+`{"command": ["true"], "cached": true}`))
+	b, err := x.readBatch(c, []byte(`{"command": ["true"]}`+"\n"+`{"command": ["true"], "cached": true}`))
 	if err != nil || len(b.Tasks) != 2 || b.Tasks[0].Dir != "/" || b.Tasks[1].Dir != "" {
 		t.Errorf("%+v, %v", b, err)
 	}
@@ -92,7 +92,7 @@ func TestDirectoryOfABatch(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		b, err := x.readBatch(c, strings.NewReader(`{"command": ["true"]}`))
+		b, err := x.readBatch(c, []byte(`{"command": ["true"]}`))
 		if err != nil || (b.Tasks[0].Dir == "/") != (cluster == its) {
 			t.Errorf("the same cluster %v: %+v, %v", cluster == its, b, err)
 		}
@@ -100,13 +100,13 @@ func TestDirectoryOfABatch(t *testing.T) {
 
 	program := script(t, "x = 1\n")
 	line := fmt.Sprintf("{%q: %q}\n", "file", program)
-	b, err = x.readBatch(c, strings.NewReader(line+line))
+	b, err = x.readBatch(c, []byte(line+line))
 	if err != nil || len(b.Tasks) != 2 || b.Tasks[1].Program != nil || string(b.Programs[program]) != "x = 1\n" {
 		t.Errorf("a program is not sent once: %+v, %v", b, err)
 	}
 
 	if _, err = x.readBatch(c,
-		strings.NewReader(`{"command": ["true"], "patience": "5s"}`)); cli.ExitCode(err) != cli.Usage {
+		[]byte(`{"command": ["true"], "patience": "5s"}`)); cli.ExitCode(err) != cli.Usage {
 		t.Errorf("a field that nobody knows: %v", err)
 	}
 }

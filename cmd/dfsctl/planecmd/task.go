@@ -18,9 +18,8 @@ func (x *SubcommandFactory) taskCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "task",
 		Short: "the tasks of the cluster: programs that wait, run or have ended",
-		Long: `task shows and controls the tasks that "dfsctl run" submitted. An id may be cut to its first
-characters if they fit one task only. The cluster remembers the newest 10,000 tasks that have
-ended. Only the peer that ran a task keeps its output.`,
+		Long: `task shows and controls the tasks that "dfsctl run" submitted. The cluster remembers the newest
+10,000 tasks that have ended. Only the peer that ran a task keeps its output.`,
 	}, taskListCmd(), taskInfoCmd(), taskLogsCmd(), TaskWhyCmd(), withBatchFlag(taskCancelCmd(), x.cancelBatch),
 		withBatchFlag(taskRetryCmd(), retryBatch), taskMoveCmd(), withBatchFlag(taskWaitCmd(), x.waitBatch),
 		taskHistoryCmd(), taskStatsCmd(),
@@ -137,17 +136,6 @@ or --grace, is killed.`,
 		}
 		return callAndPrint(c, "task/cancel", req, func(w io.Writer, t control.TaskInfo) {
 			fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
-		})
-	}
-	return c
-}
-
-func taskRetryCmd() *cobra.Command {
-	c := &cobra.Command{Use: "retry ID", Short: "run a task again that failed or was cancelled",
-		Args: cobra.ExactArgs(1)}
-	c.RunE = func(c *cobra.Command, args []string) error {
-		return callAndPrint(c, "task/retry", control.TaskName{ID: args[0]}, func(w io.Writer, d control.Done) {
-			fmt.Fprintf(w, "%s is pending\n", d.Name)
 		})
 	}
 	return c

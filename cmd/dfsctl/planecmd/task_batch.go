@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -111,30 +110,4 @@ func (x *SubcommandFactory) cancelBatch(c *cobra.Command, batch control.Siblings
 		_, err = x.awaitBatch(c.Context(), c, batch)
 	}
 	return err
-}
-
-func retryBatch(c *cobra.Command, batch control.Siblings) error {
-	client, err := newPlaneClient(c)
-	if err != nil {
-		return err
-	}
-
-	doc := control.Submitted{Schema: control.Schema, IDs: []string{}}
-	for _, t := range batch.Tasks {
-		if t.State != "failed" && t.State != "cancelled" {
-			continue
-		}
-		if t.Awaits != "" { // a retry drops --after
-			printNote(c, fmt.Sprintf("task %s follows task %s, which has not succeeded or is forgotten; "+
-				"to run it anyway: dfsctl task retry %[1]s", t.ID, t.Awaits))
-			continue
-		}
-		if err := client.Ask(c.Context(), "task/retry", control.TaskName{ID: t.ID}, nil); err != nil {
-			return addPlaneHint(err)
-		}
-		doc.IDs = append(doc.IDs, t.ID)
-	}
-	return cli.PrintResult(c, doc, func(w io.Writer) {
-		fmt.Fprintln(w, cli.Count(len(doc.IDs), "task"), "will run again")
-	})
 }

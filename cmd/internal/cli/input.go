@@ -37,9 +37,36 @@ func (r *interruptibleReader) Read(p []byte) (int, error) {
 	return copy(p, data), err
 }
 
-// ReadFile is os.ReadFile for a name that the user gave. That may be a pipe or a terminal, so a signal ends the wait.
+// textMax is the size in bytes of the largest text that a command keeps in memory. A larger one is probably the wrong
+// file, such as a film.
+const textMax = 256 << 20
+
+// ReadFile is ReadAll for a name that the user gave.
 func ReadFile(ctx context.Context, name string) ([]byte, error) {
-	return AwaitRead(ctx, func() ([]byte, error) { return os.ReadFile(name) })
+	f, err := AwaitRead(ctx, func() (*os.File, error) { return os.Open(name) }) // a pipe waits for its writer
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return ReadAll(ctx, name, f)
+}
+
+// ReadAll reads a text, which errors call name. Its source may be a pipe or a terminal, so a signal ends the wait. The
+// error is fault.TooBig if the text exceeds textMax.
+func ReadAll(ctx context.Context, name string, src io.Reader) ([]byte, error) {
+	tooBig := Hint(fault.New("read", fault.TooBig, "%s has more than %d MiB", Printable(name), textMax>>20),
+		"check that it is the right input, or divide it")
+	if f, ok := src.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Size() > textMax {
+			return nil, tooBig
+		}
+	}
+
+	text, err := AwaitRead(ctx, func() ([]byte, error) { return io.ReadAll(io.LimitReader(src, textMax+1)) })
+	if len(text) > textMax {
+		return nil, tooBig
+	}
+	return text, err
 }
 
 // AwaitRead returns the result of read, or an error as soon as ctx ends. A read of a file cannot be interrupted, so
