@@ -51,8 +51,8 @@ func (p *Process) noteKilledProcesses(exit jail.ExitInfo) {
 	}
 
 	advice := "let the program wait for them"
-	if exit.GroupRemained {
-		advice += ", or give them more time with --grace"
+	if exit.GroupRemained && p.job.Grace > 0 { // the task has kept its CPU meanwhile
+		advice += ", or end them at once with --grace 0"
 	}
 	p.note(fmt.Sprintf("the program left processes behind, which were killed (%s); %s",
 		strings.Join(names, ", "), advice))

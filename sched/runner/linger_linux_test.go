@@ -34,8 +34,8 @@ func TestATaskWaitsForItsProcessGroup(t *testing.T) {
 		}{
 			{"tee", `exec > >(` + afterShell + `; tee /dev/null) 2>&1; echo hi`, time.Hour, "hi\n"},
 			{"connector", `perl -MIO::Socket::UNIX -e 'IO::Socket::UNIX->new("none")'; echo hi`, time.Hour, "hi\n"},
-			{"grace", sleeper(""), time.Millisecond, killed + ", or give them more time with --grace\n"},
-			{"no grace", sleeper(""), -1, killed + ", or give them more time with --grace\n"},
+			{"grace", sleeper(""), time.Millisecond, killed + ", or end them at once with --grace 0\n"},
+			{"no grace", sleeper(""), -1, killed + "\n"},
 			{"daemon", sleeper("setsid"), time.Hour, killed + "\n"},
 			{"late daemon", `perl -MPOSIX -e '$0 = "sleep"; select undef, undef, undef, 0.01 while kill 0, $ARGV[0];
 				setsid; sleep 3600' $$ &`, time.Hour, killed + "\n"},
