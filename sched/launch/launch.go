@@ -102,6 +102,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	}
 
 	job.Umask = options.Umask
+	job.CPUs = int(task.CPUs)
 	job.Notes = options.Notes
 	job.Log = logFile(attempt)
 	job.Path = scriptPath(job.ProgramEnvironment, options.Script)

@@ -34,7 +34,7 @@ func (r *Runner) probeTrusted() string {
 // the path Inside.
 func (r *Runner) Bare() bool { return r.noNamespaces }
 
-// attemptDir is the directory of an attempt without namespaces. It replaces the private /tmp and /run.
+// attemptDir is the directory of an attempt without namespaces. It replaces the private home, /tmp and /run.
 type attemptDir string
 
 // newAttemptDir makes the directory, and changes spec to use it.
@@ -49,7 +49,7 @@ func newAttemptDir(spec *jail.Spec) (attemptDir, error) {
 	}
 
 	d := attemptDir(spec.Bare)
-	for _, dir := range []string{d.homeDir(), d.programPath("")} {
+	for _, dir := range []string{spec.Home(), spec.TempDir(), d.programPath("")} {
 		if err == nil {
 			err = os.Mkdir(dir, 0o700)
 		}
@@ -63,7 +63,7 @@ func newAttemptDir(spec *jail.Spec) (attemptDir, error) {
 	}
 
 	if spec.Dir == "/tmp" {
-		spec.Dir = bytetext.Text(d.homeDir())
+		spec.Dir = bytetext.Text(spec.TempDir())
 	}
 	return d, nil
 }
@@ -75,13 +75,7 @@ func writeProgram(name string, program []byte) error {
 	return os.WriteFile(name, program, 0o500)
 }
 
-func (d attemptDir) homeDir() string                { return filepath.Join(string(d), "home") }
 func (d attemptDir) programPath(name string) string { return filepath.Join(string(d), "run", name) }
-
-func (d attemptDir) hasFiles() bool {
-	entries, _ := os.ReadDir(d.homeDir()) // the program may have removed it
-	return len(entries) > 0
-}
 
 // remove also removes read-only directories. After an error, the rest is left to the machine's cleaning of /tmp.
 func (d attemptDir) remove() {

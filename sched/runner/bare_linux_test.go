@@ -18,14 +18,14 @@ func TestNothingSurvivesWithoutNamespaces(t *testing.T) {
 	r.noNamespaces = true
 
 	const program = `#!/bin/sh
-		test "$PWD $TMPDIR $(stat -c %a . ..|xargs)" = "$HOME $HOME 700 700" || echo shared
+		test "$PWD $(stat -c %a . .. ~|xargs)" = "$TMPDIR 700 700 700" || echo shared
 		mkdir -p a/b; chmod 0 a
 		daemon=$(setsid sh -c 'trap "" TERM; sleep 600 >&2 & echo $!')
 		echo /proc/$$ /proc/$daemon $HOME $0
 		read line`
 	for name, end := range map[string]func(*Process, io.Closer){
 		"exit": func(_ *Process, input io.Closer) { input.Close() },
-		"stop": func(p *Process, _ io.Closer) { p.Stop(time.Hour) },
+		"stop": func(p *Process, _ io.Closer) { p.Stop(100 * time.Millisecond) },
 		"kill": func(p *Process, _ io.Closer) { p.Kill() },
 		"frozen": func(p *Process, _ io.Closer) {
 			p.Freeze()

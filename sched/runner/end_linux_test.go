@@ -196,6 +196,49 @@ func TestChildrenHaveTimeToEnd(t *testing.T) {
 	}
 }
 
+// The children clean up only when the shell has gone, and connect meanwhile, for which they need the connector.
+func TestStopReachesEveryProcessGroup(t *testing.T) {
+	const child = `finish() {
+			trap "" TERM
+			while kill -0 $0; do :; done
+			sleep 0.1
+			exec perl -MIO::Socket::UNIX -e 'IO::Socket::UNIX->new("none"); print "bye\n" if $!{ENOENT}'
+		}
+		trap finish TERM; echo hi; while :; do sleep 0.01; done`
+
+	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
+		for _, launcher := range []string{"timeout 1h", "setsid", "set -m;"} {
+			var text buffer
+			p := begin(t, r, Job{Command: []string{"bash", "-c", launcher + ` bash -c "$0" $$ & wait`, child},
+				Trusted: true, Stdout: &text})
+			await(t, "its start", func() bool { return text.String() != "" })
+
+			p.Stop(time.Hour)
+
+			if out := p.Wait(); out.Cause != Killed || out.ExitCode != 128+15 || text.String() != "hi\nbye\n" {
+				t.Errorf("%s: %+v %q", launcher, out, text.String())
+			}
+		}
+	})
+}
+
+func TestStopKillsOtherGroupsAfterTheGrace(t *testing.T) {
+	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
+		var text buffer
+		p := begin(t, r, Job{Command: []string{"sh", "-c", `setsid sh -c 'trap "" TERM; echo; exec sleep 3600' & wait`},
+			Trusted: true, Stdout: &text})
+		await(t, "its start", func() bool { return text.String() != "" })
+
+		p.Stop(time.Hour)
+		await(t, "the shell's end", func() bool { return len(survivors(p.job.ID)) == 1 })
+		p.Stop(time.Millisecond)
+
+		if out, left := p.Wait(), survivors(p.job.ID); out.Cause != Killed || len(left) > 0 {
+			t.Errorf("%+v; %v are left", out, left)
+		}
+	})
+}
+
 // Whole process trees share one processor by being frozen in turns, as the scheduler does it.
 func TestRoundRobin(t *testing.T) {
 	r := sandboxed(t)

@@ -172,6 +172,7 @@ var _ processControl = (*workerProcess)(nil)
 func (w *workerProcess) Freeze() error       { return w.limits.Freeze() }
 func (w *workerProcess) Thaw() error         { return w.limits.Thaw() }
 func (w *workerProcess) Signal(string) error { return errNoSignals }
+func (w *workerProcess) Terminate() error    { return errNoSignals }
 func (w *workerProcess) Kill()               { w.cmd.Process.Kill() }
 func (w *workerProcess) CPU() time.Duration  { return w.totalCPU() - w.cpuAtStart }
 

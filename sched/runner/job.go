@@ -40,6 +40,8 @@ type Job struct {
 	ProgramEnvironment
 
 	Limits   Limits
+	CPUs     int             // size of a native program's affinity; 0: it may use all CPUs
+	HomeFlag string          // the flag that would pass the submitter's home; "": it is not on the drive
 	Grace    time.Duration   // until KILL, after Limits.Time or the program's end; 0: defaultGrace, below 0: none
 	Network  bool            // allow the machine's network, including its loopback services
 	Weaker   bool            // allow this machine to lack a layer of the sandbox

@@ -40,8 +40,9 @@ func explainLimits(out *Outcome, spec *jail.Spec, exit jail.ExitInfo, lastOutput
 			"or divide the work among tasks", exit.Processes)
 	}
 	if exit.ScratchFull || (exit.HadScratch && mentions("no space left on device")) {
-		appendHint("a task's /tmp holds at most %s, half of its memory: --memory gives it more, "+
-			"and --env TMPDIR=DIR puts temporary files into a directory of the drive", formatSize(spec.Scratch))
+		appendHint("a task's /tmp holds at most %s together with its home, half of its memory: "+
+			"--memory gives it more, and --env TMPDIR=DIR puts temporary files into a directory of the drive",
+			formatSize(spec.Scratch))
 	}
 	if mentions("too many open files") {
 		appendHint("a process of a task may have %d open files: ulimit -n %d in the task allows more",

@@ -58,6 +58,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 		Terminal: job.Terminal != nil,
 		Weaker:   job.Weaker,
 		Memory:   job.Limits.Memory, Scratch: job.Limits.Memory / 2, Processes: job.Limits.Processes,
+		CPUs: job.CPUs,
 	}
 	spec.OnLinger = p.beginLinger
 	spec.Binds = slices.Clone(job.Binds)
@@ -67,7 +68,6 @@ func (r *Runner) runNative(p *Process) Outcome {
 
 	spec.Name = safeFileName(job.Name)
 	spec.Program = job.Program
-	home := "/tmp"
 	copyPath := jail.ProgramPath(spec.Name)
 	if job.Trusted && r.noNamespaces && job.As == nil {
 		dir, err := newAttemptDir(&spec)
@@ -75,7 +75,6 @@ func (r *Runner) runNative(p *Process) Outcome {
 			return refusal(fault.Text(err))
 		}
 		defer dir.remove()
-		home = dir.homeDir()
 		copyPath = dir.programPath(spec.Name)
 	}
 
@@ -83,7 +82,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 		p.note("this task runs " + r.trustedNote)
 	}
 
-	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=" + home, "LANG=C.UTF-8", "TMPDIR=" + home,
+	spec.Env = append([]string{"PATH=" + jail.Path, "HOME=" + spec.Home(), "LANG=C.UTF-8", "TMPDIR=" + spec.TempDir(),
 		"DFS_TASK=" + job.ID}, job.Env...)
 	switch {
 	case job.Program == nil:
@@ -140,13 +139,7 @@ func (r *Runner) runNative(p *Process) Outcome {
 	}
 
 	p.noteKilledProcesses(exit)
-	if spec.Bare != "" && string(spec.Dir) == home {
-		exit.LeftFiles = attemptDir(spec.Bare).hasFiles()
-	}
-	if exit.LeftFiles && out.Cause == Exited && out.ExitCode == 0 {
-		p.note("the task worked in a temporary directory, so the files that it left there are gone; " +
-			"to keep them, start it from a directory of the drive")
-	}
+	p.noteLostFiles(exit)
 
 	if protocolOutcome, ok := protocolErrorOutcome(err); ok {
 		out = protocolOutcome

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"dfs/net/bytetext"
+	"dfs/sched/runner/jail"
 )
 
 func TestCommands(t *testing.T) {
@@ -222,7 +223,8 @@ func TestTheMachineIsReadOnly(t *testing.T) {
 	}
 	for line := range strings.Lines(text.String()) {
 		f := strings.Fields(line)
-		if at, flags := f[4], f[5]; at != "/tmp" && at != "/dev/pts" && !strings.HasPrefix(flags, "ro,nosuid") {
+		if at, flags := f[4], f[5]; at != "/tmp" && at != jail.HomeDir && at != "/dev/pts" &&
+			!strings.HasPrefix(flags, "ro,nosuid") {
 			t.Errorf("%s is mounted with %s", at, flags)
 		}
 	}

@@ -57,6 +57,7 @@ type processControl interface {
 	Freeze() error // returns once the processes have stopped
 	Thaw() error
 	Signal(name string) error // errNoSignals: the program cannot receive signals
+	Terminate() error         // sends TERM to all processes; errNoSignals as above
 	Kill()                    // does not wait
 	CPU() time.Duration
 }
@@ -193,7 +194,7 @@ func (p *Process) Signal(s Signal) error {
 	return fault.Wrap("runner signal", err)
 }
 
-// Stop sends TERM to the program, and kills all remaining processes of the attempt after grace. It does not wait. If
+// Stop sends TERM to the program and its descendants, and kills those that remain after grace. It does not wait. If
 // the program ends in time, the Outcome has its exit code, but the Cause is Killed. A second call can only shorten the
 // grace.
 func (p *Process) Stop(grace time.Duration) { p.stop(Killed, cancelledText, grace) }
@@ -209,7 +210,7 @@ func (p *Process) stop(cause ExitCause, reason string, grace time.Duration) {
 		return
 	}
 
-	mustKill := p.procs == nil || grace <= 0 || p.procs.Signal(TERM.String()) != nil
+	mustKill := p.procs == nil || grace <= 0 || p.procs.Terminate() != nil
 	if !mustKill {
 		p.termination = &pendingTermination{cause, reason, time.Now().Add(grace), time.AfterFunc(grace, func() {
 			p.kill(cause, reason)

@@ -1,7 +1,10 @@
 package runner
 
 import (
+	"fmt"
 	"os"
+	"runtime"
+	"strings"
 	"testing"
 	"time"
 )
@@ -28,4 +31,46 @@ func TestMemoryInUse(t *testing.T) {
 	await(t, "the temporary file counts", func() bool { return p.MemoryInUse() >= 40<<20 })
 	p.Kill()
 	p.Wait()
+}
+
+func TestTheKernelKillsProgramsBeforeTheirHelpers(t *testing.T) {
+	own, err := os.ReadFile("/proc/self/oom_score_adj")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
+		// Process 1 takes its own score back after the program has started.
+		const script = `cat /proc/self/oom_score_adj
+			until [ "$(cat /proc/$PPID/oom_score_adj)" = $0 ]; do sleep 0.01; done`
+		got, out := printed(t, r, Job{Command: []string{"sh", "-c", script, strings.TrimSpace(string(own))},
+			Trusted: true})
+		if got != "1000\n" || out.Cause != Exited {
+			t.Errorf("%q %+v", got, out)
+		}
+	})
+}
+
+func TestTheKernelKillsInterpretersFirst(t *testing.T) {
+	r := start(t, Options{Warm: -1})
+	run(t, r, Job{Runtime: Starlark, Code: Code{Program: []byte("x = 1")}})
+
+	r.pool.mu.Lock()
+	defer r.pool.mu.Unlock()
+	score, err := os.ReadFile(fmt.Sprintf("/proc/%d/oom_score_adj", r.pool.idleWorkers[0].cmd.Process.Pid))
+	if string(score) != "1000\n" {
+		t.Errorf("%q %v", score, err)
+	}
+}
+
+func TestAProgramSeesTheCPUsThatItAskedFor(t *testing.T) {
+	all := runtime.NumCPU()
+	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
+		for asked, want := range map[int]int{0: all, 1: 1, all + 1: all} {
+			got, out := printed(t, r, Job{Command: []string{"nproc"}, CPUs: asked, Trusted: true})
+			if got != fmt.Sprintln(want) {
+				t.Errorf("with %d CPUs it sees %q, want %d: %+v", asked, got, want, out)
+			}
+		}
+	})
 }

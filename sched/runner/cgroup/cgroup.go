@@ -82,3 +82,19 @@ func MoveIntoChild(controllers ...string) error {
 	}
 	return fault.WrapKind("control group", fault.Unsupported, err)
 }
+
+// IsDelegated reports whether dir is a group in which MoveIntoChild has made room, and that has no groups of other
+// programs. A controller for its children then affects only dfs. ownDir is the group of this process, and the names of
+// the groups of tasks begin with taskPrefix.
+func IsDelegated(dir, ownDir, taskPrefix string) bool {
+	entries, err := os.ReadDir(dir)
+	if err != nil || ownDir != filepath.Join(dir, ownGroupName) {
+		return false
+	}
+
+	const systemdGroupName = ".control" // for ExecReload and ExecStop
+	return !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		name := e.Name()
+		return e.IsDir() && name != ownGroupName && name != systemdGroupName && !strings.HasPrefix(name, taskPrefix)
+	})
+}

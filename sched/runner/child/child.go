@@ -28,6 +28,9 @@ func Main() int {
 
 		// Confinement lasts for good. The pool gives a used worker only programs with the same binds, user and memory.
 		if err == nil && !confined {
+			if msg.Run.Runtime != protocol.LogWriter {
+				jail.YieldMemory()
+			}
 			err = jail.Confine(msg.Run.Binds, msg.Run.Memory, msg.Run.As, msg.Run.Umask)
 			confined = err == nil
 		}

@@ -29,7 +29,7 @@ func (s *Spec) bareScript(abi int) *syscallScript {
 	script.sigchldFD = script.watchChildren()
 
 	script.describe("list its processes in /proc")
-	script.childListFD = script.call(unix.SYS_OPENAT, cwd, "/proc/thread-self/children", unix.O_CLOEXEC).result()
+	script.childListFD = script.openChildList().result()
 	rules := script.newRuleset(abi)
 	s.allowBare(rules)
 
@@ -37,6 +37,7 @@ func (s *Spec) bareScript(abi int) *syscallScript {
 	fork := script.call(unix.SYS_CLONE, int(unix.SIGCHLD))
 	fork.storeResultIn(script.programPID)
 	script.call(unix.SYS_PRCTL, unix.PR_SET_PDEATHSIG, int(unix.SIGKILL))
+	script.setOOMScore(script.openOOMScore(), taskOOMScore)
 	script.prepareProgram(s)
 
 	script.describe("its working directory", string(s.Dir))

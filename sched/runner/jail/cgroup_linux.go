@@ -42,6 +42,10 @@ func findHierarchy(selfCgroup, mountTable []byte) cgroupHierarchy {
 		case m.Type == "cgroup2":
 			ownDir := cgroup.Path(selfCgroup, "", root, mount)
 			if dir := findControllerDir(ownDir, mount); dir != "" {
+				if cgroup.IsDelegated(dir, ownDir, groupPrefix) {
+					// Java ignores the limit of memory without this controller. Tasks run without it, too.
+					_ = writeSetting(filepath.Join(dir, "cgroup.subtree_control"), "+cpu")
+				}
 				return cgroupHierarchy{unifiedDir: dir, hasControllers: true}
 			}
 			h.unifiedDir = dirIfWritable(ownDir)
@@ -161,6 +165,7 @@ func (h cgroupHierarchy) newGroup(memory int64, processes int) (*controlGroup, e
 		set(g.unifiedDir, "pids.max", int64(processes))
 		writeSetting(filepath.Join(g.unifiedDir, "memory.swap.max"), "0") // missing on machines without swap
 		writeSetting(filepath.Join(g.unifiedDir, "memory.oom.group"), "1")
+		writeSetting(filepath.Join(g.unifiedDir, "cpu.weight"), strconv.Itoa(taskCPUWeight)) // needs the controller
 	} else if g.hasLimits {
 		g.memoryDir = mkdir(h.memoryDir)
 		g.pidsDir = mkdir(h.pidsDir)

@@ -77,6 +77,36 @@ func TestWhereGroupsGo(t *testing.T) {
 	}
 }
 
+func TestOnlyADelegatedGroupGetsTheCPUController(t *testing.T) {
+	for _, c := range []struct{ own, neighbour, want string }{
+		{"dfs", ".control", "+cpu"},
+		{"dfs", groupPrefix + "1.a", "+cpu"},
+		{"dfs", "editor.scope", "memory pids"},
+		{"dfsd.service", groupPrefix + "1.a", "memory pids"},
+	} {
+		top := made(t, map[string]string{"": "memory pids", c.own: "busy", c.neighbour: "busy"})
+
+		findHierarchy([]byte("0::/"+c.own+"\n"), []byte("30 20 0:26 / "+top+" rw - cgroup2 cgroup rw\n"))
+
+		if text, _ := os.ReadFile(top + "/cgroup.subtree_control"); !strings.HasPrefix(string(text), c.want) {
+			t.Errorf("%s beside %s: the parent has %q, want %q", c.own, c.neighbour, text, c.want)
+		}
+	}
+}
+
+func TestMemoryIsMeasuredWithoutControlGroups(t *testing.T) {
+	was := ownHierarchy
+	ownHierarchy = func() cgroupHierarchy { return cgroupHierarchy{} }
+	defer func() { ownHierarchy = was }()
+	s := startShell(t)
+
+	fmt.Fprintln(s.in, "dd if=/dev/zero of=/dev/null bs=40M count=1; exit")
+
+	if exit := s.Wait(); exit.Peak < 40<<20 {
+		t.Errorf("%+v", exit)
+	}
+}
+
 // With groups of version 2 alone, no process of a sandbox is ever outside of its group.
 func TestSandboxesBeginInTheirGroup(t *testing.T) {
 	h, was := ownHierarchy(), ownHierarchy

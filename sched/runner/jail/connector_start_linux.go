@@ -60,12 +60,7 @@ func (c *connectProxyLauncher) addServingSteps(s *syscallScript) {
 
 func (c *connectProxyLauncher) sendListener(s *syscallScript) {
 	fds := unix.UnixRights(listenerFD)
-	iov := s.putBytes(bytesOf[uint64](0, 1))
-	s.setPointer(iov, s.putString(""))
-	message := s.putBytes(bytesOf[uint64](0, 0, 0, 1, 0, uint64(len(fds)), 0)) // struct msghdr
-	s.setPointer(message+16, uintptr(iov))
-	s.setPointer(message+32, uintptr(s.putBytes(fds)))
-	s.call(unix.SYS_SENDMSG, c.parentFD, message, unix.MSG_NOSIGNAL).tolerate() // the program may not have started
+	s.sendMessage(c.parentFD, []byte{0}, s.putBytes(fds), len(fds)).tolerate() // the program may not have started
 }
 
 // addStartSteps adds steps that start the connector with the descriptor fd. No failure of them is reported.

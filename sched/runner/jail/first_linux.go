@@ -35,8 +35,8 @@ type exitReport struct {
 	code     int32
 	fileHead [256]byte // the first bytes of a file that could not be executed; the kernel reads no more of it
 
-	leftFiles, scratchFull bool // see ExitInfo
-	remaining              remainder
+	scratchFull bool // see ExitInfo
+	remaining   remainder
 }
 
 // remainder says which processes the program has left behind.
@@ -46,7 +46,11 @@ const (
 	nothingRemains remainder = iota
 	groupRemains             // its process group is not empty yet, and another report follows when it is
 	daemonsRemain            // only processes of other groups, which the runner names and then kills
+	programRemains           // the program has not ended: see sendScratchDirs
 )
+
+// awaitAllFlag is added to the number of a signal. From then on all processes of the program count as its group.
+const awaitAllFlag = 0x80
 
 // fdPassingMessage is a control message with descriptors.
 type fdPassingMessage struct {
@@ -71,6 +75,7 @@ var pid1 struct {
 	timeout         unix.Timespec
 	waitStatus      uint32
 	signal          byte
+	awaitsAll       bool // see awaitAllFlag
 	signalInfo      unix.SignalfdSiginfo
 	notif           seccompNotif
 	refusalResponse seccompResponse
@@ -165,7 +170,7 @@ func spawn(req *spawnRequest, fds []int32) {
 		if supervise() {
 			reportGroupEnd()
 		}
-		if pid1.childListFD != 0 {
+		if currentRequest.namespaces == 0 {
 			killChildren(uintptr(*cellValue(pid1.childListFD)))
 		}
 		exit(0)
@@ -384,6 +389,8 @@ func supervise() bool {
 			if n, _ := rawSyscall(unix.SYS_READ, runnerFD, uintptr(unsafe.Pointer(&pid1.signal)), 1, 0); n != 1 {
 				return false
 			}
+			pid1.awaitsAll = pid1.awaitsAll || pid1.signal&awaitAllFlag != 0
+			pid1.signal &^= awaitAllFlag
 			if _, errno := rawSyscall(unix.SYS_KILL, group, uintptr(pid1.signal), 0, 0); errno != 0 && !programEnded {
 				// A bare program has not made its group yet.
 				rawSyscall(unix.SYS_KILL, -group, uintptr(pid1.signal), 0, 0)
@@ -414,7 +421,12 @@ func supervise() bool {
 			continue
 		}
 		if _, errno := rawSyscall(unix.SYS_KILL, group, 0, 0, 0); errno != 0 {
-			return true
+			if hasUnreadSignal() { // it may have awaitAllFlag
+				continue
+			}
+			if !pid1.awaitsAll || !hasProgramChildren() {
+				return true
+			}
 		}
 		if pid1.report.remaining != groupRemains {
 			reportEnd(groupRemains)
@@ -426,9 +438,38 @@ const groupPollNanos = 20_000_000
 
 //go:nosplit
 //go:norace
+func hasUnreadSignal() bool {
+	n, _ := rawSyscall(unix.SYS_RECVFROM, runnerFD, uintptr(unsafe.Pointer(&pid1.signal)), 1,
+		unix.MSG_PEEK|unix.MSG_DONTWAIT)
+	return n == 1
+}
+
+// hasProgramChildren reports whether process 1 has a child other than the connector. It adopts all orphans, so without
+// such a child no process of the program is left.
+//
+//go:nosplit
+//go:norace
+func hasProgramChildren() bool {
+	text := &pid1.childPIDText
+	n, errno := rawSyscall(unix.SYS_PREAD64, uintptr(*cellValue(pid1.childListFD)), uintptr(unsafe.Pointer(text)),
+		unsafe.Sizeof(*text), 0)
+
+	children := 0
+	for i := uintptr(0); errno == 0 && i < n && i < uintptr(len(text)); i++ {
+		if text[i] == ' ' {
+			children++
+		}
+	}
+	if *cellValue(pid1.connectorPID) > 0 {
+		children--
+	}
+	return children > 0
+}
+
+//go:nosplit
+//go:norace
 func reportEnd(remaining remainder) {
 	runSteps(pid1.measureStep)
-	pid1.report.leftFiles = *cellValue(pid1.sizeAfter) > *cellValue(pid1.sizeBefore)
 	pid1.report.scratchFull = *cellValue(pid1.freeBlocks) == 0
 	pid1.report.remaining = remaining
 	sendReport()

@@ -39,6 +39,9 @@ func Confine([]Bind, int64, *Identity, *uint32) error {
 	return fault.New("jail", fault.Unsupported, unsupportedText)
 }
 
+// YieldMemory does nothing on this system.
+func YieldMemory() {}
+
 // Peak is unknown on this system.
 func Peak(*os.ProcessState) int64 { return 0 }
 
@@ -51,6 +54,7 @@ type Sandbox struct{}
 func (*Sandbox) Wait() ExitInfo      { return ExitInfo{} }
 func (*Sandbox) Kill()               {}
 func (*Sandbox) Signal(string) error { return fault.Unsupported }
+func (*Sandbox) Terminate() error    { return fault.Unsupported }
 func (*Sandbox) Freeze() error       { return fault.Unsupported }
 func (*Sandbox) Thaw() error         { return fault.Unsupported }
 func (*Sandbox) CPU() time.Duration  { return 0 }

@@ -177,6 +177,9 @@ func (w *Worker) CPU() (time.Duration, error) { return w.job.cpuTime() }
 // Close releases the resources of a worker that has ended.
 func (w *Worker) Close() { windows.CloseHandle(w.job.handle) }
 
+// YieldMemory does nothing: Windows kills no process for lack of memory.
+func YieldMemory() {}
+
 // Peak is unknown on Windows after the process has ended.
 func Peak(*os.ProcessState) int64 { return 0 }
 

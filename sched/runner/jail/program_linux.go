@@ -13,9 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// buildScript returns all steps of process 1: it sets up the isolation and starts the program. bindFDs are its
-// descriptors of Binds and Drive, if it does not open them itself. abi is the version of Landlock.
-func (s *Spec) buildScript(bindFDs []int, groups []groupView, connector connectProxyLauncher, abi int) *syscallScript {
+// buildScript returns all steps of process 1: it sets up the isolation and starts the program. mounts has its
+// descriptors. abi is the version of Landlock.
+func (s *Spec) buildScript(
+	mounts hostMounts, groups []groupView, connector connectProxyLauncher, abi int,
+) *syscallScript {
 	if s.Bare != "" {
 		return s.bareScript(abi)
 	}
@@ -24,6 +26,8 @@ func (s *Spec) buildScript(bindFDs []int, groups []groupView, connector connectP
 	script.programPID = script.newCell(-1)
 	script.connectorPID = script.newCell(-1)
 	script.connectListenerFD = -1
+	oomScore := script.openOOMScore()
+	script.childListFD = script.openChildList().tolerate().result()
 	script.becomeUser(s.user())
 
 	script.describe("prepare process 1")
@@ -46,16 +50,17 @@ func (s *Spec) buildScript(bindFDs []int, groups []groupView, connector connectP
 	script.setNextPID(s.Serial)
 	rules := script.newRuleset(abi)
 	account := s.findAccount()
-	script.buildRoot(s, bindFDs, systemFiles{hosts: hostsFile(s.Hostname), passwd: account.passwd,
-		settings: currentSettings(s.user().UID == 0), groups: groups}, rules)
+	files := systemFiles{hosts: hostsFile(s.Hostname), passwd: account.passwd, groups: groups}
+	script.buildRoot(s, mounts, files, rules)
 	script.describe("its working directory", string(s.Dir))
 	script.call(unix.SYS_CHDIR, string(s.Dir))
-	script.sizeBefore = script.measureScratch(s)
+	script.sendScratchDirs()
 
 	// The child shares the descriptors until it executes the program. So its listener gets the number that is freed
 	// here, and stays with process 1.
 	script.describe("start a process")
 	script.call(unix.SYS_CLOSE, listenerFD)
+	script.setOOMScore(oomScore, taskOOMScore)
 	fork := script.call(unix.SYS_CLONE, unix.CLONE_FILES|unix.CLONE_VFORK|int(unix.SIGCHLD))
 	fork.storeResultIn(script.programPID)
 
@@ -67,13 +72,13 @@ func (s *Spec) buildScript(bindFDs []int, groups []groupView, connector connectP
 	script.filterSyscalls(s.Network)
 	script.execute(s.Argv, account.environment(s.Env))
 	fork.onSuccessJumpHere()
+	script.setOOMScore(oomScore, ownOOMScore())
 	if !s.Network {
 		connector.addServingSteps(script)
 	}
 
 	script.call(stopStep)
 	script.measureStep = uint32(len(script.stepList))
-	script.sizeAfter = script.measureScratch(s)
 	script.freeBlocks = script.measureFreeBlocks()
 	script.call(stopStep)
 	return script
@@ -85,15 +90,9 @@ func (s *syscallScript) watchChildren() syscallResultSlot {
 		unix.SFD_CLOEXEC|unix.SFD_NONBLOCK).result()
 }
 
-// measureScratch returns a cell for the size of the working directory, if that is the private /tmp. In a tmpfs this
-// size grows with each name.
-func (s *syscallScript) measureScratch(spec *Spec) syscallResultSlot {
-	var info unix.Stat_t
-	offset := s.putBytes(bytesOf(info))
-	if spec.Dir == "/tmp" {
-		s.call(unix.SYS_NEWFSTATAT, cwd, ".", offset, 0).tolerate()
-	}
-	return syscallResultSlot(offset) + syscallResultSlot(unsafe.Offsetof(info.Size))
+// openChildList opens the list of the children of process 1.
+func (s *syscallScript) openChildList() syscallStepHandle {
+	return s.call(unix.SYS_OPENAT, cwd, "/proc/thread-self/children", unix.O_CLOEXEC)
 }
 
 // measureFreeBlocks returns a cell for the number of free blocks in /tmp.
@@ -118,6 +117,7 @@ func (s *syscallScript) prepareProgram(spec *Spec) {
 	}
 
 	s.call(unix.SYS_SETPRIORITY, unix.PRIO_PROCESS, 0, taskNice).tolerate() // ours may be lower
+	s.setAffinity(spec.affinity)
 	setRlimit(unix.RLIMIT_CORE, 0, 0)
 	setRlimit(unix.RLIMIT_NOFILE, OpenFiles, OpenFilesMax)
 	for fd := 0; fd < talkInFD || (spec.Talk && fd <= talkOutFD); fd++ {
@@ -200,7 +200,7 @@ func (s *syscallScript) execute(argv, env []string) {
 // toExitInfo explains a report of process 1. stepErrors are those of its script.
 func (r *exitReport) toExitInfo(stepErrors []func(unix.Errno) error) ExitInfo {
 	if r.errno == 0 {
-		return ExitInfo{Code: int(r.code), LeftFiles: r.leftFiles, HadScratch: true, ScratchFull: r.scratchFull,
+		return ExitInfo{Code: int(r.code), HadScratch: true, ScratchFull: r.scratchFull,
 			GroupRemained: r.remaining == groupRemains}
 	}
 	err := stepErrors[r.step](unix.Errno(r.errno))

@@ -30,21 +30,21 @@ var noLinks = unix.OpenHow{Flags: unix.O_PATH | unix.O_CLOEXEC | unix.O_DIRECTOR
 
 // systemFiles are the parts of the system that differ between sandboxes.
 type systemFiles struct {
-	hosts, passwd []byte // nil: the machine's file
-	settings      machineSettings
-	groups        []groupView
+	hosts  []byte // nil: the machine's file
+	passwd []byte
+	groups []groupView
 }
 
-// buildRoot gives process 1 a root of its own: the system read-only, an empty /tmp in memory, the further paths, the
-// binds, and nothing else of the machine. It adds the rules for these files.
-func (s *syscallScript) buildRoot(spec *Spec, bindFDs []int, files systemFiles, rules landlockRuleset) {
+// buildRoot gives process 1 a root of its own: the system read-only, an empty /tmp and home in memory, the further
+// paths, the binds, and nothing else of the machine. It adds the rules for these files.
+func (s *syscallScript) buildRoot(spec *Spec, mounts hostMounts, files systemFiles, rules landlockRuleset) {
 	s.describe("keep mounts private") // mounts that the machine removes are removed here too
 	s.call(unix.SYS_CHDIR, "/")
 	s.call(unix.SYS_MOUNT, "", "/", "", unix.MS_REC|unix.MS_SLAVE)
 
-	binds := s.openBinds(spec, bindFDs)
+	binds := s.openBinds(spec, mounts.bindFDs)
 	extraMounts := s.openExtraMounts(spec)
-	size := spec.Scratch + int64(len(files.hosts)) // a list that blocks advertisements has megabytes
+	size := spec.Scratch + int64(len(files.hosts)+len(files.passwd)) // a list that blocks advertisements has megabytes
 
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
 	s.describe("mount a scratch file system")
@@ -52,19 +52,16 @@ func (s *syscallScript) buildRoot(spec *Spec, bindFDs []int, files systemFiles, 
 		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", size, max(1024, spec.Scratch>>12)))
 	s.call(unix.SYS_CHDIR, "/tmp")
 
-	s.mountSystemFiles(spec.user(), files)
+	s.mountSystemFiles(spec.user(), mounts, files)
 	s.populateDev()
 	s.mountProc(spec.user())
 	s.storeProgram(spec)
 
-	s.describe("make /tmp")
-	s.call(unix.SYS_MKDIRAT, cwd, "tmp", 0o777)
-	s.call(unix.SYS_MOUNT, "tmp", "tmp", "", unix.MS_BIND)
-	s.call(unix.SYS_FCHMODAT, cwd, "tmp", 0o1777)
+	s.makeScratchDir("/tmp", 0o1777, rules)
+	s.makeScratchDir(HomeDir, 0o700, rules)
 
 	s.describe("restrict files")
 	rules.allow(".", readRights)
-	rules.allow("tmp", writeRights)
 	rules.allow("dev", devRights)
 
 	for _, f := range extraMounts {
@@ -82,13 +79,23 @@ func (s *syscallScript) buildRoot(spec *Spec, bindFDs []int, files systemFiles, 
 	s.call(unix.SYS_CHDIR, "/")
 }
 
+// makeScratchDir makes a directory that stays writable when the new root becomes read-only.
+func (s *syscallScript) makeScratchDir(name string, mode int, rules landlockRuleset) {
+	relPath := name[1:]
+	s.describe("make", name)
+	s.call(unix.SYS_MKDIRAT, cwd, relPath, mode)
+	s.call(unix.SYS_MOUNT, relPath, relPath, "", unix.MS_BIND)
+	s.call(unix.SYS_FCHMODAT, cwd, relPath, mode)
+	rules.allow(relPath, writeRights)
+}
+
 func (s *syscallScript) setAttributes(dir any, name string, flags int, a unix.MountAttr) syscallStepHandle {
 	return s.call(unix.SYS_MOUNT_SETATTR, dir, name, flags, s.putBytes(bytesOf(a)), unix.MOUNT_ATTR_SIZE_VER0)
 }
 
 // mountSystemFiles shows the system, the settings and the devices, all read-only. A device on a read-only mount can
 // still be written, but its owner cannot change its mode.
-func (s *syscallScript) mountSystemFiles(user Identity, files systemFiles) {
+func (s *syscallScript) mountSystemFiles(user Identity, mounts hostMounts, files systemFiles) {
 	s.describe("make /etc, /dev and /var")
 	for _, dir := range []string{"etc", "dev", "var", emptyDir} {
 		s.call(unix.SYS_MKDIRAT, cwd, dir, 0o755)
@@ -100,15 +107,11 @@ func (s *syscallScript) mountSystemFiles(user Identity, files systemFiles) {
 	for _, name := range devices {
 		s.mountHostPath("/dev/" + name)
 	}
-	s.mountSettings(files.settings)
+	s.mountSettings(mounts.settings, mounts.settingFDs)
 	s.mountSys(user, files.groups)
 
-	if files.passwd == nil {
-		s.mountHostPath("/etc/passwd")
-	} else {
-		s.describe("add the user's account")
-		s.storeFile("etc/passwd", files.passwd, 0o444)
-	}
+	s.describe("add the user's account")
+	s.storeFile("etc/passwd", files.passwd, 0o444)
 	if files.hosts == nil {
 		s.mountHostPath("/etc/hosts")
 	} else {
@@ -127,6 +130,18 @@ func (s *syscallScript) mountSystemFiles(user Identity, files systemFiles) {
 // cannot reach, is left out; a symbolic link becomes the same link. Only root can change these paths, so they need not
 // be held open like a bind.
 func (s *syscallScript) mountHostPath(name string) {
+	s.mountHostPathBy(name, func() { s.call(unix.SYS_MOUNT, name, name[1:], "", unix.MS_BIND|unix.MS_REC) })
+}
+
+// mountHostTree is like mountHostPath, for a path that the runner has opened as a detached mount.
+func (s *syscallScript) mountHostTree(name string, tree int) {
+	s.mountHostPathBy(name, func() {
+		s.call(unix.SYS_MOVE_MOUNT, tree, "", cwd, name[1:], unix.MOVE_MOUNT_F_EMPTY_PATH)
+	})
+	s.call(unix.SYS_CLOSE, tree)
+}
+
+func (s *syscallScript) mountHostPathBy(name string, mount func()) {
 	var info unix.Stat_t
 	if unix.Lstat(name, &info) != nil {
 		return
@@ -149,7 +164,7 @@ func (s *syscallScript) mountHostPath(name string) {
 	default:
 		s.call(unix.SYS_MKNODAT, cwd, relPath, unix.S_IFREG|0o644)
 	}
-	s.call(unix.SYS_MOUNT, name, relPath, "", unix.MS_BIND|unix.MS_REC)
+	mount()
 }
 
 func (s *syscallScript) makeParents(relPath string) {

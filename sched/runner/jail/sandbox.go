@@ -57,8 +57,9 @@ type Spec struct {
 	Terminal  bool  // standard input is a terminal, which the program controls
 	Talk      bool  // the program has Pipes.Talk as descriptors 3 and 4
 	Memory    int64 // bytes, for all processes together
-	Scratch   int64 // bytes of /tmp, a part of Memory
+	Scratch   int64 // bytes of /tmp and the home together, a part of Memory
 	Processes int   // processes and threads
+	CPUs      int   // size of the program's affinity on Linux; 0: that of this process
 	Weaker    bool  // allow the machine to lack control groups or Landlock
 
 	// Further maps paths that the program may read to their places on the machine, which must have no symbolic links.
@@ -66,7 +67,7 @@ type Spec struct {
 	Further map[string]string
 
 	// Bare is the program's own directory, if it runs without namespaces; only on Linux. It then sees the machine's
-	// paths, so the caller stores Program. As must be nil.
+	// paths, so the caller stores Program, and makes Home and TempDir. As must be nil.
 	Bare string
 
 	// OnLinger is called if the program has ended, but its process group is not empty. The sandbox then lasts until
@@ -74,7 +75,31 @@ type Spec struct {
 	OnLinger func()
 
 	RlimitOnly bool // set by Start: without control groups, each process has the limit of memory for itself
+
+	affinity []int // set by Start
 }
+
+// HomeDir is the private home in a sandbox with namespaces. No usual mount point of a drive lies above it.
+const HomeDir = "/task-home"
+
+// Home returns the program's private home, which begins empty.
+func (s *Spec) Home() string {
+	if s.Bare != "" {
+		return filepath.Join(s.Bare, "home")
+	}
+	return HomeDir
+}
+
+// TempDir returns the program's private directory for temporary files.
+func (s *Spec) TempDir() string {
+	if s.Bare != "" {
+		return filepath.Join(s.Bare, "tmp")
+	}
+	return "/tmp"
+}
+
+// LostFilesMax is the most names in a list of lost files.
+const LostFilesMax = 6
 
 // Pipes are the program's ends. The caller closes them after Start has returned.
 type Pipes struct {
@@ -89,7 +114,9 @@ type ExitInfo struct {
 	OutOfMemory bool   // the kernel killed a process for lack of memory
 	Evicted     bool   // and the sandbox was below its own limit
 	Peak        int64  // bytes of memory
-	LeftFiles   bool   // the program worked in its private /tmp, and left files there
+
+	// Files that were not hidden, by relative paths: in Spec.Home, and in Spec.TempDir if the program worked there.
+	LostInHome, LostInDir []string
 
 	Killed        []string // names of the processes that were killed after the program had ended
 	GroupRemained bool     // its process group was not empty by then

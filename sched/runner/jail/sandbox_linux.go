@@ -42,6 +42,8 @@ type Sandbox struct {
 	socket       *os.File    // to process 1
 	group        *controlGroup
 	noNamespaces bool // see bare_linux.go
+	affinity     []int
+	scratch      scratchDirs
 
 	cpuUsed atomic.Int64 // nanoseconds of CPU time at the last reading
 
@@ -84,6 +86,14 @@ func startOnce(hierarchy cgroupHierarchy, binary string, spec Spec, pipes Pipes)
 		return nil, err
 	}
 	b := &Sandbox{group: group, noNamespaces: spec.Bare != "", done: make(chan struct{})}
+	if spec.CPUs > 0 {
+		b.affinity = pinnedCPUs.take(spec.CPUs, allowedProcessors())
+		spec.affinity = b.affinity
+	}
+	if b.noNamespaces {
+		b.scratch.openBare(&spec)
+	}
+
 	if err := b.start(binary, spec, pipes); err != nil {
 		b.close()
 		return nil, err
@@ -93,12 +103,14 @@ func startOnce(hierarchy cgroupHierarchy, binary string, spec Spec, pipes Pipes)
 
 func (b *Sandbox) close() {
 	b.socket.Close()
+	b.scratch.close()
 	b.group.remove()
+	pinnedCPUs.release(b.affinity)
 }
 
 func (b *Sandbox) start(binary string, spec Spec, pipes Pipes) error {
-	bindFDs, err := spec.openBindTrees()
-	defer closeAll(bindFDs)
+	mounts, err := spec.openMounts(binary)
+	defer mounts.close()
 	if err != nil {
 		return err
 	}
@@ -120,7 +132,7 @@ func (b *Sandbox) start(binary string, spec Spec, pipes Pipes) error {
 	}
 	var stepErrors []func(unix.Errno) error
 	if err == nil {
-		stepErrors, err = b.sendScript(&spec, pipes, bindFDs,
+		stepErrors, err = b.sendScript(&spec, pipes, mounts,
 			(hello.dynamicBinary || forceEarlyConnector) && !b.noNamespaces)
 	}
 
@@ -211,7 +223,7 @@ func (b *Sandbox) spawn(binary string, network bool) (hello spawnResultMessage, 
 
 // sendScript sends process 1 its descriptors and its script, and returns the explanations of the steps.
 func (b *Sandbox) sendScript(
-	spec *Spec, pipes Pipes, bindFDs []int, earlyConnector bool,
+	spec *Spec, pipes Pipes, mounts hostMounts, earlyConnector bool,
 ) ([]func(unix.Errno) error, error) {
 	in := int(pipes.Stdin.Fd())
 	// The copies reserve numbers up to listenerFD.
@@ -225,10 +237,7 @@ func (b *Sandbox) sendScript(
 		fds = append(fds, fd)
 		return len(fds) // runnerFD is not among them
 	}
-	var childBindFDs []int
-	for _, fd := range bindFDs {
-		childBindFDs = append(childBindFDs, pass(fd))
-	}
+	childMounts := mounts.renumbered(pass)
 
 	var connector connectProxyLauncher
 	if earlyConnector && !spec.Network {
@@ -240,7 +249,7 @@ func (b *Sandbox) sendScript(
 		connector = connectProxyLauncher{startEarly: true, parentFD: pass(pair[0]), childFD: pass(pair[1])}
 	}
 
-	script := spec.buildScript(childBindFDs, b.group.views(), connector, landlockABI())
+	script := spec.buildScript(childMounts, b.group.views(), connector, landlockABI())
 	parts := script.encode()
 	control := unix.UnixRights(fds...)
 	for len(parts) > 0 {
@@ -258,6 +267,47 @@ func (b *Sandbox) sendScript(
 		}
 	}
 	return script.stepErrors, nil
+}
+
+// hostMounts are the parts of a new root that the runner finds or opens, because process 1 lacks the rights.
+type hostMounts struct {
+	bindFDs    []int // of Binds and Drive; nil: process 1 opens them
+	settings   machineSettings
+	settingFDs map[string]int // for some of settings.paths, see ownerlessMounter
+}
+
+// openMounts returns mounts that the caller must close, also after an error.
+func (s *Spec) openMounts(binary string) (mounts hostMounts, err error) {
+	if s.Bare != "" {
+		return mounts, nil
+	}
+
+	forRoot := s.user().UID == 0
+	mounts.settings = currentSettings(forRoot)
+	if forRoot && canSetGroups() {
+		mounts.settingFDs = ownerless.openTrees(binary, mounts.settings.paths)
+	}
+	mounts.bindFDs, err = s.openBindTrees()
+	return mounts, err
+}
+
+// renumbered returns m with the descriptors that pass returns.
+func (m hostMounts) renumbered(pass func(fd int) int) hostMounts {
+	passed := hostMounts{settings: m.settings, settingFDs: map[string]int{}}
+	for _, fd := range m.bindFDs {
+		passed.bindFDs = append(passed.bindFDs, pass(fd))
+	}
+	for name, fd := range m.settingFDs {
+		passed.settingFDs[name] = pass(fd)
+	}
+	return passed
+}
+
+func (m hostMounts) close() {
+	closeAll(m.bindFDs)
+	for _, fd := range m.settingFDs {
+		unix.Close(fd)
+	}
 }
 
 // openBindTrees opens the directories of a program that runs as another user. That user may have no right to the
@@ -303,6 +353,11 @@ func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
 	}
 
 	b.exitInfo.Peak = b.group.memoryPeak()
+	if b.exitInfo.Peak == 0 && err == nil { // no control group tells it, so the largest process stands for all
+		b.exitInfo.Peak = Peak(state)
+	}
+
+	b.exitInfo.LostInHome, b.exitInfo.LostInDir = b.scratch.lostFiles(spec)
 	b.exitInfo.OutOfMemory = b.group.hitMemoryLimit()
 	b.exitInfo.Evicted = b.exitInfo.OutOfMemory && !b.group.reachedOwnLimit()
 	b.exitInfo.Processes = spec.Processes
@@ -341,14 +396,16 @@ func (b *Sandbox) Kill() {
 }
 
 // Signal sends a signal, such as TERM, to the program and its process group.
-func (b *Sandbox) Signal(name string) error {
+func (b *Sandbox) Signal(name string) error { return b.sendSignal(byte(unix.SignalNum("SIG" + name))) }
+
+// sendSignal passes the number of a signal to process 1.
+func (b *Sandbox) sendSignal(number byte) error {
 	conn, err := b.socket.SyscallConn()
 	if err != nil {
 		return err
 	}
-	number := []byte{byte(unix.SignalNum("SIG" + name))}
 	controlErr := conn.Control(func(fd uintptr) {
-		err = unix.Send(int(fd), number, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
+		err = unix.Send(int(fd), []byte{number}, unix.MSG_NOSIGNAL|unix.MSG_DONTWAIT)
 	})
 	return cmp.Or(controlErr, err)
 }

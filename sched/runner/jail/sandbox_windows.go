@@ -147,6 +147,9 @@ func (b *Sandbox) Kill() {
 // Signal kills the program: Windows has no signals for a program without a window.
 func (b *Sandbox) Signal(string) error { b.Kill(); return nil }
 
+// Terminate kills the program, as Signal does.
+func (b *Sandbox) Terminate() error { return b.Signal("TERM") }
+
 // Freeze returns when all processes are frozen.
 func (b *Sandbox) Freeze() error {
 	return b.withLiveJob(func(j *jobObject) error { return j.callOnAll(ntSuspendProcess) })

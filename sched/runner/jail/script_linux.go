@@ -41,12 +41,11 @@ type syscallScriptHeader struct {
 	// descriptor that gets the program's connect calls; -1: there is none
 	connectListenerFD int32
 	// first of the steps that start the connector; 0: it cannot be started late
-	connectorStep         uint32
-	abandonStep           uint32            // first of the steps that fail the calls of a connector that has ended
-	measureStep           uint32            // first of the steps that set sizeAfter and freeBlocks
-	sizeBefore, sizeAfter syscallResultSlot // see measureScratch
-	freeBlocks            syscallResultSlot // see measureFreeBlocks
-	childListFD           syscallResultSlot // descriptor that lists the children in a bare sandbox; otherwise 0
+	connectorStep uint32
+	abandonStep   uint32            // first of the steps that fail the calls of a connector that has ended
+	measureStep   uint32            // first of the steps that set freeBlocks
+	freeBlocks    syscallResultSlot // see measureFreeBlocks
+	childListFD   syscallResultSlot // descriptor that lists the children; only a bare sandbox must have one
 }
 
 // syscallDataOffset is an offset in the data of a script. A cell is the offset of an int32 there, such as a descriptor.
@@ -154,6 +153,18 @@ func (s *syscallScript) call(nr uint16, args ...any) syscallStepHandle {
 	s.stepList = append(s.stepList, step)
 	s.stepErrors = append(s.stepErrors, s.nextStepError)
 	return syscallStepHandle{s, i}
+}
+
+// sendMessage adds a call of sendmsg. Its control message is in the data already.
+func (s *syscallScript) sendMessage(
+	socket int, content []byte, control syscallDataOffset, controlSize int,
+) syscallStepHandle {
+	iov := s.putBytes(bytesOf(0, uint64(len(content))))
+	s.setPointer(iov, uintptr(s.putBytes(content)))
+	message := s.putBytes(bytesOf[uint64](0, 0, 0, 1, 0, uint64(controlSize), 0)) // struct msghdr
+	s.setPointer(message+16, uintptr(iov))
+	s.setPointer(message+32, uintptr(control))
+	return s.call(unix.SYS_SENDMSG, socket, message, unix.MSG_NOSIGNAL)
 }
 
 // fail adds a step that always fails.

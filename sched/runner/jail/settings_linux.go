@@ -35,7 +35,7 @@ var settingPatterns = strings.Fields(`
 	/etc/fonts /var/cache/fontconfig`)
 
 // mixedPatterns match files below settingPatterns that their program needs, and in which people also keep credentials.
-// A copy without these covers each file.
+// A copy without the lines that look like these covers each file.
 var mixedPatterns = []string{"/etc/R/Renviron.site", "/etc/php/*/cli/php.ini"}
 
 // gitConfigPath is shown as a copy, see withoutGitCredentials.
@@ -157,9 +157,13 @@ func findPrivatePaths(top string) (paths []privatePath) {
 	return paths
 }
 
-func (s *syscallScript) mountSettings(settings machineSettings) {
+func (s *syscallScript) mountSettings(settings machineSettings, trees map[string]int) {
 	for _, name := range settings.paths {
-		s.mountHostPath(name)
+		if tree, ok := trees[name]; ok {
+			s.mountHostTree(name, tree)
+		} else {
+			s.mountHostPath(name)
+		}
 	}
 	for _, private := range settings.private {
 		s.hide(private)

@@ -65,6 +65,36 @@ func TestPrivateSettingsStayHidden(t *testing.T) {
 	startShell(t).expect(`echo "<$(find `+dir+` ! -type d | sort | xargs cat)>"`, want)
 }
 
+func TestRootCannotReadSettingsThatBecomePrivateLater(t *testing.T) {
+	testenv.Need(t, testenv.OtherUsers)
+	dir := publicDir(t)
+	write := func(name string, mode os.FileMode) {
+		if err := errors.Join(os.WriteFile(dir+name, []byte(name), 0o600), os.Chmod(dir+name, mode)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("/changed", 0o644)
+	write("/covered", 0o600)
+	usePatterns(t, []string{dir}, nil)
+	s := startShell(t)
+	s.expect("cat "+dir+"/*; echo", "/changed\n")
+
+	trees := ownerless.openTrees("/proc/self/exe", []string{dir})
+	hostMounts{settingFDs: trees}.close()
+	if len(trees) == 0 {
+		testenv.Lacks(t, testenv.WholeSandbox, "the file system has no idmapped mounts")
+	}
+
+	write("/changed", 0o600)
+	write("/key", 0o640)
+	write("/open", 0o644)
+
+	s.expect(`echo "<$(cat `+dir+`/* 2>&-)>"`, "</open>")
+	if text, err := os.ReadFile(dir + "/covered"); string(text) != "/covered" {
+		t.Errorf("the cover has reached the machine: %q %v", text, err)
+	}
+}
+
 func TestGitSettingsLoseTheirCredentials(t *testing.T) {
 	const lfs = "[filter \"lfs\"]\r\n\tclean = git-lfs clean -- %f\r\n"
 	const core = "  [Core] autocrlf = input\n"

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strconv"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -11,6 +12,31 @@ import (
 
 // taskNice makes tasks yield the processor to the machine's own users: a task gets a tenth of a contested CPU.
 const taskNice = 10
+
+// taskCPUWeight does the same among control groups, between which nice values do not count. Their default is 100.
+const taskCPUWeight = 10
+
+// taskOOMScore makes the kernel kill tasks before all other programs when memory runs out.
+const taskOOMScore = 1000
+
+const oomScoreFile = "/proc/self/oom_score_adj"
+
+// ownOOMScore is the score that the helpers of a task keep.
+var ownOOMScore = sync.OnceValue(func() int64 { return readNumber(oomScoreFile, "") })
+
+// YieldMemory gives this process the score of a task. After an error it keeps its own.
+func YieldMemory() { _ = writeSetting(oomScoreFile, strconv.Itoa(taskOOMScore)) }
+
+// openOOMScore opens the score of the calling process. A child inherits the score, and cannot set its own in the
+// read-only /proc of a sandbox.
+func (s *syscallScript) openOOMScore() syscallResultSlot {
+	return s.call(unix.SYS_OPENAT, cwd, oomScoreFile, unix.O_WRONLY|unix.O_CLOEXEC).tolerate().result()
+}
+
+func (s *syscallScript) setOOMScore(file syscallResultSlot, score int64) {
+	text := strconv.FormatInt(score, 10)
+	s.call(unix.SYS_WRITE, file, text, len(text)).tolerate()
+}
 
 // yieldSessionsAfter spares short tasks the work of yieldSessions. The kernel also allows a user only ten such changes
 // a second.

@@ -1,0 +1,93 @@
+package runner
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"dfs/sched/runner/jail"
+)
+
+func TestHomeIsEmptyAndApartFromTemporaryFiles(t *testing.T) {
+	const script = `mktemp >/dev/null; ls -A ~; stat -c %a ~; echo kept >~/.f; cat ~/.f; ls -A "$TMPDIR" | wc -l`
+	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
+		for range 2 {
+			got, out := printed(t, r, Job{Command: []string{"sh", "-c", script}, Trusted: true})
+			if got != "700\nkept\n1\n" {
+				t.Errorf("%q %+v", got, out)
+			}
+		}
+	})
+}
+
+func TestTheAccountNamesTheHome(t *testing.T) {
+	r := sandboxed(t)
+	for _, user := range []*Identity{nil, {UID: 54321, GID: 54321}} {
+		for variable, want := range map[string]string{
+			"A=b":          jail.HomeDir,
+			"HOME=/dfs/a":  "/dfs/a",
+			"HOME=/a:b\nc": jail.HomeDir,
+		} {
+			got, out := printed(t, r, Job{Command: []string{"sh", "-c", "getent passwd $(id -u) | cut -d: -f6"},
+				ProgramEnvironment: ProgramEnvironment{As: user, Env: []string{variable}}})
+			if got != want+"\n" {
+				t.Errorf("user %v with %q has the home %q: %+v", user, variable, got, out)
+			}
+		}
+	}
+}
+
+func TestANoteNamesLostFiles(t *testing.T) {
+	inHome := func(files, advice string) []string {
+		return []string{"files in the task's private home are lost (" + files + "); to keep them, " + advice}
+	}
+	inDir := func(files string) []string {
+		return []string{"files in the task's temporary working directory are lost (" + files +
+			"); to keep them, start it from a directory of the drive"}
+	}
+	drive := t.TempDir()
+	if err := os.WriteFile(drive+"/safe", nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+
+	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
+		for _, c := range []struct {
+			script, homeFlag string
+			worksOnDrive     bool
+			want             []string
+		}{
+			{script: "mkdir -p .a empty ~/.m2 ~/empty; touch .a/b .c ~/.m2/d ~/empty/.e; mkfifo pipe"},
+			{script: "mktemp", worksOnDrive: true},
+			{script: "mkdir ~/r; touch ~/r/table", want: inHome("~/r/table", "write them to the drive")},
+			{script: "touch ~/a; exit 1", homeFlag: "--env HOME", worksOnDrive: true,
+				want: inHome("~/a", "pass your home with --env HOME")},
+			{script: "ln -s /usr link", want: inDir("link")},
+			{script: "touch a b c d e f g", want: inDir("a, b, c, d, e, and more")},
+			{script: "touch " + strings.Repeat("x", 200), want: inDir("..." + strings.Repeat("x", 60))},
+		} {
+			job := Job{Command: []string{"sh", "-c", c.script}, HomeFlag: c.homeFlag, Trusted: true}
+			job.Drive = &Bind{Host: drive, Inside: drive}
+			if c.worksOnDrive {
+				job.Binds = []Bind{*job.Drive}
+				job.Drive = nil
+			}
+
+			if out := run(t, r, job); !slices.Equal(out.Notes, c.want) {
+				t.Errorf("%s: %+v, want the notes %q", c.script, out, c.want)
+			}
+		}
+	})
+}
+
+func TestAKilledTaskNamesItsLostFiles(t *testing.T) {
+	var text buffer
+	p := begin(t, sandboxed(t), Job{Command: []string{"sh", "-c", "touch ~/state; echo; sleep 3600"}, Stdout: &text})
+	await(t, "its start", func() bool { return text.String() != "" })
+
+	p.Kill()
+
+	if out := p.Wait(); !strings.Contains(strings.Join(out.Notes, ""), "~/state") {
+		t.Errorf("%+v", out)
+	}
+}
