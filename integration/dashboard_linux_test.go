@@ -185,6 +185,12 @@ func TestDashboardPage(t *testing.T) {
 	}`, nil)
 	b.Wait("the output of a pipe", `/^A\|B$/m.test(document.getElementById('output')?.textContent)`)
 
+	labelled := begin(p, "--name", "<i>nightly</i>", "--grace", "0", "--", "sh", "-c", leavesHelper)
+	b.Wait("a label in the list, as text", says("<i>nightly</i>"))
+	b.Eval("location.hash = '#/jobs/"+labelled+"'", nil)
+	b.Wait("the label and the note of a task", says(labelled+": <i>nightly</i>")+" && "+says("Note: "+helperNote))
+	b.Eval("location.hash = '#/jobs'", nil)
+
 	runningInPage(t, b, p)
 
 	b.Eval("location.hash = '#/shared'", nil)

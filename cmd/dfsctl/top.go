@@ -43,6 +43,7 @@ type topTask struct {
 	Peer     string  `json:"peer"`
 	Running  float64 `json:"execution_seconds"`
 	Expected float64 `json:"expected_seconds"` // 0: unknown
+	Label    string  `json:"label,omitempty"`
 }
 
 func (x *app) topCmd() *cobra.Command {
@@ -98,7 +99,7 @@ func fetchTopReport(c *cobra.Command, client *admin.Client) (doc topReport, err 
 	}
 	for _, t := range tasks.Tasks {
 		if t.State == "running" {
-			doc.Tasks = append(doc.Tasks, topTask{t.ID, t.Name, t.Owner, t.Peer, t.Execution, t.Expected})
+			doc.Tasks = append(doc.Tasks, topTask{t.ID, t.Name, t.Owner, t.Peer, t.Execution, t.Expected, t.Label})
 		}
 	}
 	slices.SortStableFunc(doc.Tasks, func(a, b topTask) int { return cmp.Compare(b.Running, a.Running) })
@@ -164,7 +165,7 @@ func printTop(w io.Writer, doc topReport) {
 		if t.Expected > 0 {
 			expected = wholeSeconds(t.Expected).String()
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%v\t%s\n", t.ID, cli.Printable(t.Name), t.Peer, t.Owner,
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%v\t%s\n", t.ID, cli.Printable(cmp.Or(t.Label, t.Name)), t.Peer, t.Owner,
 			wholeSeconds(t.Running), expected)
 	}
 	if more := len(doc.Tasks) - 20; more > 0 {

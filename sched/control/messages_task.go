@@ -152,6 +152,9 @@ func taskSummary(info TaskInfo) map[string]any {
 	if info.WhyStarlark != "" {
 		answer["why_starlark"] = info.WhyStarlark
 	}
+	if len(info.Notes) > 0 {
+		answer["notes"] = info.Notes
+	}
 
 	switch {
 	case info.State != "failed" && info.State != "cancelled":

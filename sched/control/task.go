@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"encoding/json"
 	"strconv"
 	"time"
@@ -12,7 +13,8 @@ import (
 // TaskAsk is the request that submits a task. If Program is set, Command has its arguments. Otherwise Command is a
 // command line.
 type TaskAsk struct {
-	Name         string           `json:"name,omitempty"` // of the program, for people
+	Name         string           `json:"name,omitempty"`  // of the program, for people
+	Label        string           `json:"label,omitempty"` // shown in place of Name; it has no other effect
 	Program      []byte           `json:"program,omitempty"`
 	Function     string           `json:"function,omitempty"`
 	Args         json.RawMessage  `json:"args,omitempty"` // a JSON array
@@ -122,7 +124,13 @@ type TaskInfo struct {
 	WhyStarlark string `json:"why_starlark,omitempty"` // if the submitter has not asked for Starlark
 
 	Batch string `json:"batch,omitempty"` // only in "task/list": the first listed task of the same batch
+
+	Label string   `json:"label,omitempty"` // as in TaskAsk
+	Notes []string `json:"notes,omitempty"` // of dfs about the last attempt, once it has ended
 }
+
+// ShownName returns the name of the task in lists.
+func (t TaskInfo) ShownName() string { return cmp.Or(t.Label, t.Name) }
 
 // TaskPage limits a list of tasks.
 type TaskPage struct {
@@ -157,7 +165,7 @@ func describeTask(t plane.Task) TaskInfo {
 		Submitted: time.Unix(0, t.Submitted).UTC(),
 		CPU:       time.Duration(t.Used).Seconds(), Expected: time.Duration(t.Expected).Seconds(), Memory: t.Peak,
 		Reasons: []string{}, Runtime: t.PlainRuntime(), WhyStarlark: options.WhyStarlark, Log: t.Log,
-		CPUs: t.CPUs, MemoryLimit: t.Memory,
+		CPUs: t.CPUs, MemoryLimit: t.Memory, Label: t.Label, Notes: t.Notes,
 	}
 
 	if t.ResultFrom != 0 {

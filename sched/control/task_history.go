@@ -17,14 +17,14 @@ type TaskFilter struct {
 	Owner string `json:"owner,omitempty"`
 	Peer  string `json:"peer,omitempty"`
 	Name  string `json:"name,omitempty"`
-	Brief bool   `json:"brief,omitempty"` // without results and errors
+	Brief bool   `json:"brief,omitempty"` // without results, errors and notes
 }
 
 const defaultHistoryLimit = 1_000
 
 func (f *TaskFilter) matches(info *TaskInfo) bool {
 	return (f.State == "" || f.State == info.State) && (f.Owner == "" || f.Owner == info.Owner) &&
-		(f.Peer == "" || f.Peer == info.Peer) && (f.Name == "" || f.Name == info.Name)
+		(f.Peer == "" || f.Peer == info.Peer) && (f.Name == "" || f.Name == info.Name || f.Name == info.Label)
 }
 
 // history returns tasks that have ended, the newest last.
@@ -47,6 +47,7 @@ func (t *taskHandler) history(ctx context.Context, filter TaskFilter) (Tasks, er
 				if filter.Brief {
 					info.Result = nil
 					info.Error = ""
+					info.Notes = nil
 					info.Command = nil
 				}
 				doc.Tasks = append(doc.Tasks, info)

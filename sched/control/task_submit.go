@@ -138,8 +138,8 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 
 	spec := plane.Spec{
 		Name: req.Name, Runtime: s.trustedRuntime(ctx, req.Runtime), Function: req.Function, Args: req.Args,
-		Command: req.Command,
-		Dir:     req.Dir, Mount: req.Mount, Out: req.Out, Log: req.Log, CPUs: req.CPUs,
+		Command: req.Command, Label: req.Label,
+		Dir: req.Dir, Mount: req.Mount, Out: req.Out, Log: req.Log, CPUs: req.CPUs,
 		Env:      options.Variables(req.Env),
 		Priority: req.Priority, Estimate: int64(req.Estimate), Retries: req.Retries, Timeout: int64(req.Timeout),
 		CPU: int64(req.CPU), Memory: req.Memory, Output: req.Output, Network: req.Network, Once: req.Once || req.Fed,
@@ -152,6 +152,10 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 			"a task with standard input can have neither retries nor an array")
 	}
 
+	if printableName(req.Label) != req.Label {
+		return spec, fault.New("task submit", fault.Invalid, "a label is one line of at most %d printable bytes",
+			plane.NameMax)
+	}
 	if spec.Name == "" && len(req.Command) > 0 {
 		spec.Name = req.Command[0]
 	}

@@ -92,6 +92,7 @@ func (t *taskHandler) describe(task plane.Task) TaskInfo {
 	if task.Private != "" && t.secrets != nil && task.Home == t.log.Self() {
 		if secret, err := t.secrets.Secret(task.Private); err == nil {
 			task.Name = secret.Spec.Name
+			task.Label = secret.Spec.Label
 			task.Function = secret.Spec.Function
 			task.Command = secret.Spec.Command
 			task.Runtime = secret.Spec.Runtime

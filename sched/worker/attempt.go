@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -253,7 +254,7 @@ func (w *Worker) markLaunched(a *localAttempt, job *Job) bool {
 
 	t := &job.Task
 	a.launched = true
-	a.name = t.Name
+	a.name = cmp.Or(t.Label, t.Name)
 	if t.Private != "" {
 		a.name = "confidential"
 	}

@@ -35,7 +35,7 @@ input. The objects stand one after the other, usually one on a line, or in a JSO
 
 A file is read here; a program is its text, or base64. Other fields, such as "retries", "memory",
 "env" and "at-most-once", have the names and values of the flags of "dfsctl run". But an "out" or
-"log" that begins with / is a path on the drive.`,
+"log" that begins with / is a path on the drive, and the field for --name is "label".`,
 		Args: cobra.ExactArgs(1),
 	}
 	wait := c.Flags().Bool("wait", false,

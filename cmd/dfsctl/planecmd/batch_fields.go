@@ -38,7 +38,7 @@ const (
 
 var batchFields = map[string]taskFieldParser{
 	"program": {parse: parseSource, expectedForm: "the text of a program, or base64"},
-	"file":    {expectedForm: wantText}, "name": {expectedForm: wantText},
+	"file":    {expectedForm: wantText}, "name": {expectedForm: wantText}, "label": {expectedForm: wantText},
 	"function": {expectedForm: wantText}, "runtime": {expectedForm: wantText}, "dir": {expectedForm: wantText},
 	"mount": {expectedForm: wantText},
 	"out":   {expectedForm: wantText}, "key": {expectedForm: wantText}, "owner": {expectedForm: wantText},

@@ -37,6 +37,8 @@ type batchTaskOutcome struct {
 
 	Restarted bool `json:"restarted,omitempty"` // it has had more than one attempt
 
+	Notes []string `json:"notes,omitempty"` // as in control.TaskInfo
+
 	Group bytetext.BinarySafeStrings `json:"inputs,omitempty"` // with --max-args: all inputs; Input is the first
 }
 
@@ -159,6 +161,7 @@ func (b *batchWatcher) reportEnded(t control.TaskInfo) (err error) {
 	r := b.markEnded(t.ID)
 	r.ExitCode = new(exitCode(t))
 	r.Restarted = hasRestarted(t)
+	r.Notes = t.Notes
 	b.setState(r, t.State)
 	if t.Error != "" && t.State != "cancelled" {
 		fmt.Fprintln(b.cmd.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
@@ -186,7 +189,11 @@ func (b *batchWatcher) formatCounts(states ...string) string {
 // which nothing is known.
 func (b *batchWatcher) summarize(w io.Writer, missing int) error {
 	b.clearProgress()
-	defer printNote(b.cmd, restartNote(b.results))
+	defer func() {
+		for _, note := range append(batchNotes(b.results), restartNote(b.results)) {
+			printNote(b.cmd, note)
+		}
+	}()
 	if cli.WantsJSON(b.cmd) {
 		return cli.PrintResult(b.cmd, map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing},
 			nil)

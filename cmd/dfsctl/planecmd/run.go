@@ -82,7 +82,8 @@ To run a file that has a shell command on each line:
 With --json the output of the task goes to standard error. When the task has ended, its
 document, as "dfsctl task info" prints it, goes to standard output; with --array it is one
 document with a list of them, "tasks". With --each that list has input, id, state and exit_code,
-and restarted after a second attempt; with --dry-run it has input, number, command, out and log.`,
+restarted after a second attempt, and the notes of dfs, if any. With --dry-run it has input, number,
+command, out and log.`,
 		Example: `  dfsctl run --function main --args '[5]' sq.py
   cd ~/dfs/films && mkdir one && dfsctl run -- ffmpeg -y -i in.mkv one/in.mp4
   mkdir all && dfsctl run --each -- ffmpeg -y -i {} all/{/.}.mp4 ::: *.mkv

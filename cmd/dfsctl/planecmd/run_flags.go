@@ -48,6 +48,7 @@ func (f *taskFlags) register(c *cobra.Command) {
 		return nil
 	})
 
+	flags.StringVar(&req.Label, "name", "", "label of the task or batch in lists (default: the name of the program)")
 	flags.StringVar(&req.Runtime, "runtime", "auto",
 		strings.Join(plane.Runtimes, ", ")+"; auto runs scripts with python3")
 	flags.Int64Var(&req.Priority, "priority", 0, "higher runs first")

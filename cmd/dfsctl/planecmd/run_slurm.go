@@ -21,6 +21,7 @@ var flagsBySlurmOption = map[string]string{
 	"--output": "--log", "-o": "--log", "--error": "--log", "-e": "--log",
 	"--dependency": "--after or --after-batch", "-d": "--after or --after-batch",
 	"--nodelist": "--peer", "-w": "--peer",
+	"--job-name": "--name", "-J": "--name",
 	"--licenses": "--claim", "-L": "--claim",
 	"--priority": "--priority",
 	"--export":   "--env", "--no-requeue": "--at-most-once",

@@ -29,8 +29,11 @@ type ganttBar struct {
 	Start int64  `json:"start"` // milliseconds after the first task started
 	End   int64  `json:"end"`
 
-	Running bool `json:"running,omitempty"` // End is now
+	Running bool   `json:"running,omitempty"` // End is now
+	Label   string `json:"label,omitempty"`
 }
+
+func (b ganttBar) shownName() string { return cmp.Or(b.Label, b.Name) }
 
 type ganttChart struct {
 	Schema int         `json:"schema"`
@@ -42,7 +45,7 @@ func assignLanes(tasks []control.TaskInfo) (lanes []ganttLane) {
 	first := startMillis(tasks[0])
 	for _, t := range tasks {
 		bar := ganttBar{t.ID, t.Name, startMillis(t) - first, startMillis(t) - first + max(1, int64(t.Execution*1000)),
-			t.State == "running"}
+			t.State == "running", t.Label}
 		i := slices.IndexFunc(lanes, func(l ganttLane) bool {
 			return l.Peer == t.Peer && l.Tasks[len(l.Tasks)-1].End <= bar.Start
 		})
@@ -146,7 +149,8 @@ func writeLanes(w io.Writer, lanes []ganttLane, chartWidth, width int) {
 		for _, bar := range l.Tasks {
 			mark := taskMarks[n]
 			n++
-			legend = append(legend, fmt.Sprintf("%c %s %s", mark, bar.Task, shorten(cli.Printable(bar.Name), nameMax)))
+			name := shorten(cli.Printable(bar.shownName()), nameMax)
+			legend = append(legend, fmt.Sprintf("%c %s %s", mark, bar.Task, name))
 			from := int(bar.Start * columns / max(end, 1))
 			for i := from; i < min(chartWidth, max(from+1, int(bar.End*columns/max(end, 1)))); i++ {
 				row[i] = mark
@@ -235,7 +239,8 @@ func drawLanes(lanes []ganttLane) *draw.Picture {
 		y := float64(top + height*i)
 		p.Text(left-8, y+18, "end", 12, draw.Ink, l.Peer)
 		for _, bar := range l.Tasks {
-			p.Box(xOf(bar.Start), y, xOf(bar.End)-xOf(bar.Start), height-6, draw.Colour(n), bar.Task+" "+bar.Name)
+			title := bar.Task + " " + bar.shownName()
+			p.Box(xOf(bar.Start), y, xOf(bar.End)-xOf(bar.Start), height-6, draw.Colour(n), title)
 			n++
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/human"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -28,7 +29,7 @@ func (x *SubcommandFactory) taskCmd() *cobra.Command {
 
 var completeTask = newCompleter("task/list", func(d control.Tasks) (ids []string) {
 	for _, t := range d.Tasks {
-		ids = append(ids, t.ID+"\t"+t.Name)
+		ids = append(ids, t.ID+"\t"+t.ShownName())
 	}
 	return ids
 })
@@ -51,6 +52,9 @@ func taskInfoCmd() *cobra.Command {
 		fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 		fmt.Fprintf(w, "name\t%s\nowner\t%s at %s\nattempt\t%d\npeer\t%s\n", cli.Printable(t.Name), t.Owner, t.Home,
 			t.Attempt, orDash(t.Peer))
+		if t.Label != "" {
+			fmt.Fprintf(w, "label\t%s\n", cli.Printable(t.Label))
+		}
 		if t.WhyStarlark != "" {
 			fmt.Fprintf(w, "runtime\t%s: %s\n", t.Runtime, cli.PrintableText(t.WhyStarlark))
 		} else if t.Runtime != "" {
@@ -77,6 +81,9 @@ func taskInfoCmd() *cobra.Command {
 		}
 		fmt.Fprintf(w, "times\twaited %s, ran %s, %s of CPU\n", formatSeconds(t.Waiting), formatSeconds(t.Execution),
 			formatSeconds(t.CPU))
+		if t.Memory > 0 {
+			fmt.Fprintf(w, "peak\t%s of memory\n", cluster.FormatBytes(t.Memory))
+		}
 		if t.Expected > 0 {
 			fmt.Fprintf(w, "expected\t%s\n", formatSeconds(t.Expected))
 		}
@@ -86,6 +93,9 @@ func taskInfoCmd() *cobra.Command {
 		}
 		if t.Error != "" {
 			fmt.Fprintf(w, "error\t%s\n", strings.ReplaceAll(strings.TrimSpace(t.Error), "\n", "\n\t"))
+		}
+		for _, note := range t.Notes {
+			fmt.Fprintf(w, "note\t%s\n", cli.PrintableText(note))
 		}
 		for _, r := range t.Reasons {
 			fmt.Fprintf(w, "reason\t%s\n", r)
@@ -157,6 +167,9 @@ func taskMoveCmd() *cobra.Command {
 
 func taskWaitCmd() *cobra.Command {
 	c := &cobra.Command{Use: "wait ID", Short: "wait until a task has ended; the exit code is the task's",
+		Long: `wait returns when a task has ended, with the task's exit code. It prints the task's error, and
+the notes of dfs about it, for example that files were lost. With --batch, it names the inputs
+that have failed or have a note.`,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: completeTask}
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "", "how long to wait (default: for ever)")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -174,6 +187,9 @@ func taskWaitCmd() *cobra.Command {
 			return err
 		}
 
+		for _, note := range t.Notes {
+			printNote(c, cli.PrintableText(note))
+		}
 		printNote(c, restartNoteForTasks([]control.TaskInfo{t}))
 		if t.State != "cancelled" && t.Error != "" && !cli.WantsJSON(c) {
 			fmt.Fprintln(c.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
@@ -229,7 +245,7 @@ func taskHistoryCmd() *cobra.Command {
 	c.Flags().StringVar(&f.State, "state", "", "only tasks that are done, failed or cancelled")
 	c.Flags().StringVar(&f.Owner, "owner", "", "only tasks of this user")
 	c.Flags().StringVar(&f.Peer, "peer", "", "only tasks that ran on this peer")
-	c.Flags().StringVar(&f.Name, "name", "", "only tasks with this program")
+	c.Flags().StringVar(&f.Name, "name", "", "only tasks with this program, or with this --name of run")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return callAndPrint(c, "task/history", f, func(w io.Writer, d control.Tasks) { writeTasks(w, d.Tasks) })
 	}

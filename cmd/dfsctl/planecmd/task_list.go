@@ -81,7 +81,7 @@ func writeTasks(w io.Writer, tasks []control.TaskInfo) {
 }
 
 func writeTask(w io.Writer, t control.TaskInfo) {
-	name := t.Name
+	name := t.ShownName()
 	if t.Confidential && name == "" {
 		name = "(confidential)"
 	}
@@ -126,8 +126,8 @@ func foldBatch(tasks []control.TaskInfo) control.TaskInfo {
 			peers[t.Peer] = true
 			line.Peer = t.Peer
 		}
-		if t.Name != tasks[0].Name {
-			line.Name = "(several)"
+		if t.ShownName() != tasks[0].ShownName() {
+			line.Label = "(several)"
 		}
 		line.Attempt = max(line.Attempt, t.Attempt)
 		line.Waiting = max(line.Waiting, t.Waiting)

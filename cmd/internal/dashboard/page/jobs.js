@@ -52,7 +52,7 @@ const list = (name, tasks, redraw, rest) =>
           'tr',
           { 'data-key': t.id, class: t.id === chosen && 'here' },
           h('td', null, h('a', { href: '#/jobs/' + t.id }, t.id)),
-          h('td', { class: 'long' }, h('div', { class: 'short' }, said(t).slice(0, 200))),
+          h('td', { class: 'long' }, h('div', { class: 'short' }, t.label || said(t).slice(0, 200))),
           h('td', { class: 'tight' }, state(t)),
           h('td', { class: 'tight' }, dash(t.peer)),
           h('td', null, t.owner),
@@ -90,7 +90,7 @@ function chart(slots) {
     running: t.running,
     label: t.id,
     fill: `hsl(${(Number(t.id) * 47) % 360} 55% 68%)`,
-    title: `${t.id} ${t.name}: ${t.running ? 'running for ' : ''}${seconds((t.end - t.start) / 1000)}`
+    title: `${t.id} ${t.label || t.name}: ${t.running ? 'running for ' : ''}${seconds((t.end - t.start) / 1000)}`
   })
   const list = slots.map(l => ({ name: l.peer, slices: l.tasks.filter(t => t.start >= from).map(slice) }))
   const live = tasks.some(t => t.running)
@@ -110,7 +110,7 @@ function details() {
     h(
       'div',
       { class: 'row apart' },
-      h('h2', null, `Task ${task.id}`),
+      h('h2', null, `Task ${task.id}`, task.label && `: ${task.label}`),
       h('a', { href: '#/jobs', 'aria-label': 'close the details' }, 'close')
     ),
     h('p', null, h('code', null, said(task))),
@@ -123,6 +123,7 @@ function details() {
       task.submitted && `, submitted ${clock(task.submitted)} by ${task.owner}`
     ),
     task.error && task.error !== task.state && h('p', { class: 'bad' }, task.error),
+    task.notes?.map(note => h('p', { class: 'small' }, `Note: ${note}`)),
     task.memory_peak_bytes > 0 &&
       h(
         'p',
