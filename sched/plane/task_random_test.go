@@ -12,8 +12,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// In random histories with dying peers, no task is lost or ends twice, no late attempt publishes a result, and all
-// tasks end.
+// In random histories with dying peers, no task is lost or ends twice, no late attempt publishes a result, no task
+// starts before those that it follows, also after a retry, and all tasks end.
 func TestTaskInvariants(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.ByTier(2, 4, 2_000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { playTasks(t, rand.New(rand.NewPCG(seed, 1))) })
@@ -26,8 +26,13 @@ func playTasks(t *testing.T, r *rand.Rand) {
 	if hasFollowers {
 		w.raiseLevel(level.WayBack)
 	}
+	hasRequeue := hasFollowers && r.IntN(3) > 0
+	if hasRequeue {
+		w.raiseLevel(level.TrueResults)
+	}
 	tokens := map[uint64]uint64{} // token of the running attempt, by task
 	old := map[uint64]uint64{}    // invalid tokens with their tasks
+	follows := map[uint64]Spec{}  // as submitted, by task; a Retry op removes the entry
 	var ids, sessions []uint64
 	any := func(from []uint64) uint64 { return from[r.IntN(len(from))] }
 	for range 3 {
@@ -42,7 +47,7 @@ func playTasks(t *testing.T, r *rand.Rand) {
 	}
 
 	step := func(submits bool) {
-		switch n := r.IntN(12); {
+		switch n := r.IntN(14); {
 		case n < 2 && submits:
 			op := &Submit{Program: []byte("x"), AtOnce: uint64(r.IntN(3)), Tasks: make([]Spec, 1+r.IntN(4))}
 			for i := range op.Tasks {
@@ -63,6 +68,7 @@ func playTasks(t *testing.T, r *rand.Rand) {
 			if res, err := w.do(op); err == nil { // a task that it follows may have failed
 				for i := range op.Tasks {
 					ids = append(ids, res.ID+uint64(i))
+					follows[res.ID+uint64(i)] = op.Tasks[i]
 				}
 			}
 		case n < 6:
@@ -71,10 +77,8 @@ func playTasks(t *testing.T, r *rand.Rand) {
 				return
 			}
 			id := any(ready)
-			follows := w.task(id).AfterBatches
-			isAwaited := func(t Task) bool { return t.State != TaskDone && slices.Contains(follows, t.Batch) }
-			if len(follows) > 0 && w.countTasks(isAwaited) > 0 {
-				t.Fatalf("task %d is ready before its batches", id)
+			if awaited := w.unsuccessful(follows[id]); len(awaited) > 0 {
+				t.Fatalf("task %d is ready before task %d has succeeded", id, awaited[0].ID)
 			}
 			if token := w.take(any(sessions), id); token != 0 {
 				tokens[id] = token
@@ -94,6 +98,13 @@ func playTasks(t *testing.T, r *rand.Rand) {
 			}
 			w.ok(&Close{sessions[i]})
 			sessions[i] = w.session("peer")
+		case n > 11 && submits && len(ids) > 0:
+			id := any(ids[max(0, len(ids)-20):])
+			if hasRequeue && r.IntN(5) > 0 {
+				w.requeue(id, follows[id])
+			} else if _, err := w.do(&Retry{id}); err == nil {
+				delete(follows, id)
+			}
 		default:
 			for _, id := range slices.Sorted(maps.Keys(w.alarms)) {
 				if !slices.Contains(sessions, id) {
@@ -128,5 +139,30 @@ func playTasks(t *testing.T, r *rand.Rand) {
 		if !x.State.Ended() {
 			t.Errorf("it never ends: %+v", x)
 		}
+	}
+}
+
+// unsuccessful returns the tasks that spec follows, and that have not succeeded.
+func (w *world) unsuccessful(spec Spec) []Task {
+	if len(spec.After)+len(spec.AfterBatches) == 0 {
+		return nil
+	}
+	all, _ := w.view().Tasks(0, noLimit)
+	return slices.DeleteFunc(all, func(t Task) bool {
+		isFollowed := slices.Contains(spec.After, t.ID) || slices.Contains(spec.AfterBatches, t.Batch)
+		return t.State == TaskDone || !isFollowed
+	})
+}
+
+// requeue proposes a Requeue op for a task that was submitted with spec, and checks the answer.
+func (w *world) requeue(id uint64, spec Spec) {
+	w.t.Helper()
+	switch state := w.task(id).State; {
+	case state != TaskFailed && state != TaskCancelled:
+		w.fails(fault.Conflict, &Requeue{id})
+	case slices.ContainsFunc(w.unsuccessful(spec), func(t Task) bool { return t.State.Ended() }):
+		w.fails(fault.Refused, &Requeue{id})
+	default:
+		w.ok(&Requeue{id})
 	}
 }
