@@ -11,9 +11,11 @@
 // reports the death.
 //
 // A task may take several slots, and reserve memory. If such a task fits nowhere, one peer keeps room for it (room.go).
+// That choice is the only one that the log records (keeper.go).
 package assign
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"iter"
@@ -34,6 +36,9 @@ type CandidatePeer struct {
 	isTimeSliced bool
 	kept         keptRoom
 	runningPIDs  map[uint64]bool // of the attempts of all peers
+
+	attempts     []startedLoad    // the oldest first; nil without plane.RoomFacts
+	recordedRoom []plane.KeptRoom // of all peers
 }
 
 // tasksPerSlot is the number of tasks that may share one CPU slot if the scheduling discipline has time slices, as
@@ -55,14 +60,26 @@ func Candidates(reply plane.Reply) (peers []CandidatePeer) {
 			report.Capacity = tasksPerSlot * report.Slots
 		}
 		indexOf[report.Peer] = i
-		peers = append(peers, CandidatePeer{Report: report, isTimeSliced: isTimeSliced, runningPIDs: runningPIDs})
+		peers = append(peers, CandidatePeer{Report: report, isTimeSliced: isTimeSliced, runningPIDs: runningPIDs,
+			recordedRoom: reply.Room.Kept})
 	}
 
-	for _, a := range reply.Attempts {
+	for n, a := range reply.Attempts {
 		runningPIDs[a.PID] = true
-		if i, ok := indexOf[a.Peer]; ok {
-			peers[i].AddTask(plane.Ready{Terminal: a.Terminal, CPUs: a.CPUs, Memory: a.Memory, Reserves: true})
+		i, ok := indexOf[a.Peer]
+		if !ok {
+			continue
 		}
+
+		task := plane.Ready{Terminal: a.Terminal, CPUs: a.CPUs, Memory: a.Memory, Reserves: true}
+		peers[i].AddTask(task)
+		if n < len(reply.Room.Starts) {
+			peers[i].attempts = append(peers[i].attempts, startedLoad{loadOf(&task), reply.Room.Starts[n]})
+		}
+	}
+
+	for i := range peers {
+		slices.SortFunc(peers[i].attempts, func(a, b startedLoad) int { return cmp.Compare(a.start, b.start) })
 	}
 	return peers
 }
@@ -162,7 +179,7 @@ func Plan(
 	fits := func(t plane.Ready) bool {
 		return len(UnmetClaims(t, freeResources)) == 0 &&
 			(slices.ContainsFunc(peers, func(p CandidatePeer) bool { return !p.Refuses(t) }) ||
-				keeper.choosePeer(&t) != nil)
+				len(keeper.candidates(&t)) > 0)
 	}
 
 	queues := newFairQueues(tasks, memberTasks)

@@ -32,6 +32,8 @@ type keptRoom struct {
 	task uint64 // 0: none
 	load load
 	all  bool // the task needs memory that tasks without a reservation use, so the peer takes none of these either
+
+	choice *keeperChoice // nil if there is nothing to record
 }
 
 // KeepsRoomFor returns the task for which Plan has kept room on c, or 0.
@@ -113,46 +115,6 @@ func (c *CandidatePeer) emptied() *CandidatePeer {
 
 // FitsWhenEmpty reports whether c could run t if it had no other tasks.
 func (c *CandidatePeer) FitsWhenEmpty(t plane.Ready) bool { return !c.emptied().Refuses(t) }
-
-// shortage returns the share of c that its tasks must leave before t fits, in slots or in memory.
-func (c *CandidatePeer) shortage(t *plane.Ready) float64 {
-	sum := c.load().plus(loadOf(t))
-	share := float64(sum.slots) / float64(max(c.slotsFor(sum), 1))
-	if t.Reserves {
-		share = max(share, float64(sum.memory)/float64(max(c.Reservable(), 1)))
-	}
-	return share - 1
-}
-
-// roomKeeper chooses the peers that keep room in one plan. Kept room stands idle, so only the first task that may run
-// anywhere gets some. A task that is bound to a peer keeps room there, and does not use up that turn.
-type roomKeeper struct {
-	peers         []CandidatePeer
-	keptForAnyone bool
-}
-
-// choosePeer returns the peer that is closest to having room for t, or nil if t may keep none.
-func (k *roomKeeper) choosePeer(t *plane.Ready) (closest *CandidatePeer) {
-	if !t.IsLarge() || (k.keptForAnyone && t.OnlyPeer == "") {
-		return nil
-	}
-	for i := range k.peers {
-		p := &k.peers[i]
-		if p.kept.task == 0 && p.FitsWhenEmpty(*t) && (closest == nil || p.shortage(t) < closest.shortage(t)) {
-			closest = p
-		}
-	}
-	return closest
-}
-
-// keepRoom makes later tasks of the plan leave room for t.
-func (k *roomKeeper) keepRoom(t *plane.Ready) {
-	p := k.choosePeer(t)
-	need := loadOf(t)
-	need.isWide = true // also a single kept slot must not go to a task that was taken in advance
-	p.kept = keptRoom{task: t.ID, load: need, all: need.memory > p.Reservable()}
-	k.keptForAnyone = k.keptForAnyone || t.OnlyPeer == ""
-}
 
 // FitsNoPeer reports whether t has a size, and no peer that answers could run it even without other tasks.
 func FitsNoPeer(t plane.Ready, peers []CandidatePeer) bool {

@@ -3,6 +3,7 @@ package assign
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"dfs/sched/plane"
 )
@@ -41,6 +42,46 @@ func TestKeptRoom(t *testing.T) {
 		keptFor := [2]uint64{peers[0].KeepsRoomFor(), peers[1].KeepsRoomFor()}
 		if !slices.Equal(started, x.started) || keptFor != x.keptFor {
 			t.Errorf("%s: %v start, and room is kept for %v", name, started, keptFor)
+		}
+	}
+}
+
+func TestRoomGoesToTheYoungestAndMovesAtFourTimes(t *testing.T) {
+	const now = 1_000
+	for name, x := range map[string]struct {
+		ages           [2]int64 // of the task on a, and of that on b
+		recorded       string
+		keeper, record string
+	}{
+		"the first choice":      {[2]int64{30, 20}, "", "b", "b"},
+		"almost four times":     {[2]int64{79, 20}, "a", "a", ""},
+		"four times":            {[2]int64{80, 20}, "a", "a", "b"},
+		"the keeper is younger": {[2]int64{80, 20}, "b", "b", ""},
+		"the keeper has gone":   {[2]int64{20, 30}, "c", "a", "a"},
+	} {
+		peers := Candidates(plane.Reply{
+			Reports:  []plane.Report{peer("a", 0, 0).Report, peer("b", 0, 0).Report},
+			Attempts: []plane.Attempt{{Peer: "a"}, {Peer: "b"}},
+			Schedule: plane.Schedule{Discipline: "fcfs"},
+			Room: plane.RoomFacts{
+				Starts: []int64{now - x.ages[0], now - x.ages[1]},
+				Kept:   []plane.KeptRoom{{ID: 1, Peer: x.recorded, Since: now}},
+			},
+		})
+
+		Plan([]plane.Ready{{ID: 1, CPUs: 2}}, peers, nil)
+
+		var keeper, record string
+		for _, p := range peers {
+			if p.KeepsRoomFor() == 1 {
+				keeper += p.Peer
+			}
+			if op := p.RoomOp(time.Unix(0, now)); op != nil {
+				record += op.Peer
+			}
+		}
+		if keeper != x.keeper || record != x.record {
+			t.Errorf("%s: %q keeps the room, and %q is recorded", name, keeper, record)
 		}
 	}
 }

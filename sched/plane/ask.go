@@ -95,6 +95,8 @@ type Reply struct {
 	Schedule   Schedule
 	Accounts   []Account
 	Input      Input
+
+	Room RoomFacts `level:"25"` // of AskWork
 }
 
 // Lock is a file lock, or a wait for one, as part of the wait-for graph.
@@ -133,6 +135,7 @@ func (r *Reply) fields(f *wire.FieldCodec) {
 	r.Schedule.fields(f)
 	wire.List(f, &r.Accounts, AccountsMax, func(a *Account) { a.fields(f) })
 	r.Input.fields(f)
+	r.Room.fields(f)
 }
 
 const replyItemsMax = 100_000

@@ -95,6 +95,7 @@ var opsByNumber = []func() Op{
 	51: func() Op { return &Excuse{} },
 	52: func() Op { return &ExtendAttempts{} },
 	53: func() Op { return &Requeue{} },
+	54: func() Op { return &KeepRoom{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

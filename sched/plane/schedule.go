@@ -140,6 +140,7 @@ func (m *stateMutator) makeReady(schedule *Schedule, t *Task) {
 
 // removeReady removes t from the index of ready tasks, which it may have entered at an earlier level.
 func (m *stateMutator) removeReady(t *Task) {
+	m.releaseKeptRoom(t)
 	list, legacyList := t.readyListNames()
 	m.delete(t.readyKey(legacyList))
 	if list != legacyList && m.hasLevel(level.Everyday) {

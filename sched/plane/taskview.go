@@ -43,6 +43,9 @@ func (v View) answerTasks(ask Ask) (reply Reply, err error) {
 			reply.Tasks, err = v.memberSlotUsage(reply.Work, reply.Attempts)
 		}
 		if err == nil {
+			reply.Room, err = v.roomFacts(reply.Work, reply.Attempts)
+		}
+		if err == nil {
 			reply.Bank, err = v.Bank()
 		}
 	}

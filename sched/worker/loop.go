@@ -194,7 +194,7 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 		return nil
 	}
 
-	assigned, hasRoom := w.tasksToTake(reply, self)
+	assigned, hasRoom := w.tasksToTake(opCtx, reply, self)
 	// The answer above may list only the first ready tasks; reply.More says so. These may all need more memory than
 	// this peer has, while a later task would fit. So if this peer has room but got no task, it asks for the whole
 	// list. That is expensive, so it happens at most once in fullReadInterval.
@@ -206,7 +206,7 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 		if reply, _, err = w.opts.Daemon.Ask(opCtx, plane.AskAllWork(), upToDate); err != nil {
 			return err
 		}
-		assigned, _ = w.tasksToTake(reply, self)
+		assigned, _ = w.tasksToTake(opCtx, reply, self)
 	}
 
 	if assigned, err = w.dropDriveTasks(opCtx, assigned); err != nil {
@@ -249,8 +249,10 @@ func (w *Worker) isIdle() bool {
 // tasksToTake returns the tasks that this peer should take. First, these are the tasks that assign.Plan assigns to this
 // peer. Second, this peer steps in for tasks that were assigned to another peer, which has not taken them in time.
 // (That peer may be dead, or may have computed a different plan.) hasRoom reports whether this peer could accept even
-// more tasks.
-func (w *Worker) tasksToTake(reply plane.Reply, self string) (assigned []assign.Assignment, hasRoom bool) {
+// more tasks. If the plan lets this peer keep room for a large task, tasksToTake also tells the log.
+func (w *Worker) tasksToTake(
+	ctx context.Context, reply plane.Reply, self string,
+) (assigned []assign.Assignment, hasRoom bool) {
 	now := w.clock()
 	reply.Work = w.driveTasks.filterOut(reply.Work)
 	readyByID := map[uint64]plane.Ready{}
@@ -264,6 +266,7 @@ func (w *Worker) tasksToTake(reply plane.Reply, self string) (assigned []assign.
 	if selfIndex < 0 {
 		return nil, false // this peer is not a member yet
 	}
+	w.recordRoom(ctx, peers[selfIndex].RoomOp(time.Now()))
 
 	plannedSince := map[uint64]time.Duration{}
 	nextCheck := time.Duration(0)
@@ -304,4 +307,14 @@ func (w *Worker) tasksToTake(reply plane.Reply, self string) (assigned []assign.
 	w.atCapacity = peers[selfIndex].Running >= peers[selfIndex].Capacity
 	takesAnyTask := peers[selfIndex].Runtimes&plane.OnlyConfidential == 0
 	return assigned, peers[selfIndex].Available && takesAnyTask && !w.atCapacity
+}
+
+// recordRoom proposes op, unless it is nil. It pauses between ops, because two peers that cannot hear each other's
+// gossip would replace each other's records without end.
+func (w *Worker) recordRoom(ctx context.Context, op *plane.KeepRoom) {
+	if op == nil || w.clock() < w.nextRoomOp {
+		return
+	}
+	w.nextRoomOp = w.clock() + reportInterval
+	_, _ = w.opts.Daemon.Propose(ctx, op) // after a failure, a later step proposes it again
 }

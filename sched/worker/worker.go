@@ -183,6 +183,7 @@ type Worker struct {
 	stepTimer      *time.Timer              // calls requestStep; nil if no step is scheduled
 	nextStepAt     time.Duration            // when stepTimer fires
 	lastFullRead   time.Duration            // when step last read the whole list of ready tasks
+	nextRoomOp     time.Duration            // from when recordRoom may propose again
 	plannedSince   map[uint64]time.Duration // by task id: since when this peer has waited for another to take it
 	missingRuntime missingRuntimeTasks
 	driveTasks     tasksNeedingMount

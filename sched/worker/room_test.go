@@ -1,0 +1,38 @@
+package worker
+
+import (
+	"testing"
+	"time"
+
+	"dfs/cluster/level"
+	"dfs/sched/plane"
+)
+
+// The notebook starts last, and has its machine to itself. So the room begins there, and has to move.
+func TestRoomLeavesTheMachineOfANotebook(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		l, pass := newSizedLab(t, 2, level.TrueResults)
+		pinned := func(peer string, d time.Duration) uint64 {
+			spec := sleep(d)
+			spec.Env = plane.RunOptions{Peer: peer}.Variables(nil)
+			return l.submit(spec)
+		}
+		for i := range sizedCPUs {
+			pinned(l.hosts[1].log.Self(), time.Duration(10+i)*time.Second)
+		}
+		pass(5 * time.Second)
+		notebook := pinned(l.hosts[0].log.Self(), time.Hour)
+		pass(time.Second)
+
+		specs := []plane.Spec{sized(time.Second, sizedCPUs, 0)}
+		for i := range 200 {
+			specs = append(specs, sleep(time.Duration(3+i%3)*time.Second+time.Duration(i)*time.Millisecond))
+		}
+		large := l.submit(specs...)
+		pass(time.Minute)
+
+		if x := l.task(large); x.State != plane.TaskDone || x.Peer == l.task(notebook).Peer {
+			t.Errorf("%+v", x)
+		}
+	})
+}
