@@ -110,6 +110,9 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	if job.Limits.CPU >= control.Unlimited {
 		job.Limits.Steps = math.MaxUint64 // without a limit on CPU time, do not limit the interpreter's steps either
 	}
+	if job.Drive != nil || len(job.Binds) > 0 {
+		job.HomeFlag = options.HomeFlag
+	}
 	if options.OneStream {
 		job.Stderr = job.Stdout
 	}

@@ -32,6 +32,8 @@ type RunOptions struct {
 
 	TemporaryDir bool // Spec.Reads only leads to the program, so the task does not work there
 
+	HomeFlag string // the flag that would pass the submitter's home to the task; "": that home is not on the drive
+
 	WhyStarlark string // why a script runs as Starlark although its submitter has not asked for that
 	Script      string // the file of the program: a path on the drive, or relative to Spec.Dir; "": it is elsewhere
 }
@@ -55,6 +57,7 @@ const (
 	optionWhy    = "DFS_TASK_WHY_STARLARK="
 	optionScript = "DFS_TASK_SCRIPT="
 	optionJoined = "DFS_TASK_ONE_STREAM=1"
+	optionHome   = "DFS_TASK_HOME_FLAG="
 	optionTemp   = "DFS_TASK_TEMPORARY_DIR=1"
 )
 
@@ -62,7 +65,7 @@ func isRunOption(v string) bool {
 	name := v[:strings.IndexByte(v, '=')+1]
 	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch ||
 		name == optionWhy || name == optionPeer || name == optionScript || v == optionNotes || v == optionJoined ||
-		v == optionTemp
+		v == optionTemp || name == optionHome
 }
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
@@ -96,6 +99,9 @@ func (opts RunOptions) Variables(env []string) []string {
 	}
 	if opts.Script != "" {
 		env = append(env, optionScript+opts.Script)
+	}
+	if opts.HomeFlag != "" {
+		env = append(env, optionHome+opts.HomeFlag)
 	}
 	if opts.Notes {
 		env = append(env, optionNotes)
@@ -132,6 +138,8 @@ func SplitOptions(variables []string) (opts RunOptions, env []string) {
 			opts.WhyStarlark = text
 		} else if text, ok := strings.CutPrefix(v, optionScript); ok {
 			opts.Script = text
+		} else if text, ok := strings.CutPrefix(v, optionHome); ok {
+			opts.HomeFlag = text
 		} else if v == optionNotes {
 			opts.Notes = true
 		} else if v == optionJoined {
