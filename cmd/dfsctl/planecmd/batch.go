@@ -52,7 +52,7 @@ A file is read here; a program is its text, or base64. Other fields, such as "re
 		}
 
 		x.choosePeerByFile(c, args[0])
-		setBatchEnv(batch.Tasks)
+		x.setBatchEnv(batch.Tasks)
 		x.setScripts(c, batch.Tasks)
 		if err := x.referToModules(c, batch); err != nil {
 			return err
@@ -112,14 +112,14 @@ func submitBatch(c *cobra.Command, b control.Batch, text func(io.Writer, control
 }
 
 // setBatchEnv lets the tasks inherit from the caller, and makes them one batch.
-func setBatchEnv(tasks []control.BatchTask) {
+func (x *SubcommandFactory) setBatchEnv(tasks []control.BatchTask) {
 	size := len(tasks)
 	for _, t := range tasks {
 		if t.Array != nil {
 			size += int(t.Array.Last - t.Array.First)
 		}
 	}
-	batch := newBatchEnv(size)
+	batch := append(newBatchEnv(size), x.homeEnv()...)
 	for i := range tasks {
 		tasks[i].Env = append(inheritEnv(tasks[i].Env), batch...)
 	}

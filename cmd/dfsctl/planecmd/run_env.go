@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 
+	"dfs/cmd/internal/cli"
 	"dfs/sched/plane"
 )
 
@@ -19,6 +21,21 @@ func inheritEnv(env []string) (vars []string) {
 		vars = append(vars, v)
 	}
 	return plane.RunOptions{Umask: umask(), Notes: true}.Variables(vars)
+}
+
+// homeEnv returns the variables that tell a task how the caller's home could be passed, if that is on the drive.
+func (x *SubcommandFactory) homeEnv() []string {
+	home := os.Getenv("HOME")
+	target, err := filepath.EvalSymlinks(home)
+	if err != nil || !filepath.IsAbs(home) || !x.isOnDrive(target) {
+		return nil
+	}
+
+	flag := "--env HOME"
+	if target != filepath.Clean(home) { // a task lacks the links outside the drive
+		flag += "=" + cli.ShellQuote(target)
+	}
+	return plane.RunOptions{HomeFlag: flag}.Variables(nil)
 }
 
 // umask returns the umask of this process, or nil on other systems than Linux. The system call would change it.

@@ -199,7 +199,7 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 	}
 
 	req.Owner = currentUserName()
-	req.Env = inheritEnv(req.Env)
+	req.Env = append(inheritEnv(req.Env), x.homeEnv()...)
 	if req.Array != nil {
 		req.Env = append(req.Env, newBatchEnv(int(req.Array.Last-req.Array.First)+1)...)
 	}

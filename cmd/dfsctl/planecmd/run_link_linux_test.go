@@ -11,6 +11,7 @@ import (
 
 	"dfs/cmd/internal/mounttab"
 	"dfs/sched/control"
+	"dfs/sched/plane"
 )
 
 // linkedDrive makes HOME/mnt with the file a/f, and the link HOME/drive to it.
@@ -36,6 +37,20 @@ func TestTaskBelowALinkToTheDrive(t *testing.T) {
 	err := (&taskFlags{inputs: []string{"f"}, outDir: home + "/drive/new/out"}).setPaths(x, c, &req)
 	if err != nil || req.Mount != home+"/mnt" || req.Dir != "/a" || req.Inputs[0] != "/a/f" || req.Out != "/new/out" {
 		t.Errorf("%v: %+v", err, req)
+	}
+}
+
+func TestATaskLearnsHowToGetAHomeOnTheDrive(t *testing.T) {
+	x, top := linkedDrive(t)
+	for home, want := range map[string]string{
+		top:              "",
+		top + "/mnt/a/":  "--env HOME",
+		top + "/drive/a": "--env HOME=" + top + "/mnt/a",
+	} {
+		t.Setenv("HOME", home)
+		if options, _ := plane.SplitOptions(x.homeEnv()); options.HomeFlag != want {
+			t.Errorf("%s: %q, want %q", home, options.HomeFlag, want)
+		}
 	}
 }
 
