@@ -11,8 +11,8 @@ import (
 	"dfs/sched/control"
 )
 
-// leavesHelper ends with 0, and leaves a process behind unless $1 is "clean".
-const leavesHelper = `echo "$1"; [ "$1" = clean ] || { sleep 999 & }`
+// leavesHelper ends with 0, and leaves a process behind unless $1 is "clean". That process never changes its name.
+const leavesHelper = `echo "$1"; [ "$1" = clean ] || { while :; do :; done & }`
 
 const helperNote = "the program left processes behind"
 
