@@ -1,6 +1,7 @@
 package wasm
 
 import (
+	"embed"
 	"io"
 	"io/fs"
 	"os"
@@ -76,6 +77,9 @@ func (d *driveFS) OpenFile(name string, flag esys.Oflag, _ fs.FileMode) (esys.Fi
 		find = d.findWritable
 	}
 	p, err := find(name)
+	if err != nil && name == "." { // a module opens no file unless it has a root, also if it works outside the binds
+		return (&sysfs.AdaptFS{FS: embed.FS{}}).OpenFile(name, flag, 0)
+	}
 	if err != nil {
 		return nil, d.toErrno(err)
 	}
