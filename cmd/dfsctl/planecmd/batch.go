@@ -107,7 +107,7 @@ func submitBatch(c *cobra.Command, b control.Batch, text func(io.Writer, control
 		return err
 	}
 	printLanguageNotes(c, doc)
-	printNote(c, cli.PrintableText(doc.Unfit))
+	defer printNote(c, cli.PrintableText(doc.Unfit)) // the ids come first
 	return cli.PrintResult(c, doc, func(w io.Writer) { text(w, doc) })
 }
 

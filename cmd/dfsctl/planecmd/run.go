@@ -164,7 +164,7 @@ command, out and log.`,
 		}
 		printLanguageNotes(c, doc)
 		if *detach {
-			printNote(c, cli.PrintableText(doc.Unfit))
+			defer printNote(c, cli.PrintableText(doc.Unfit)) // the ids come first
 			return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
 		}
 
