@@ -29,6 +29,11 @@ func TestRoomLeavesTheMachineOfANotebook(t *testing.T) {
 			specs = append(specs, sleep(time.Duration(3+i%3)*time.Second+time.Duration(i)*time.Millisecond))
 		}
 		large := l.submit(specs...)
+		pass(2 * time.Second)
+		work, _, err := l.hosts[0].log.Ask(t.Context(), plane.Ask{What: plane.AskWork}, true)
+		if kept := work.Room.Kept; err != nil || len(kept) != 1 || kept[0].Peer != l.task(notebook).Peer {
+			t.Fatalf("room is kept at %+v: %v", kept, err)
+		}
 		pass(time.Minute)
 
 		if x := l.task(large); x.State != plane.TaskDone || x.Peer == l.task(notebook).Peer {
