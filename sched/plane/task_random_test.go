@@ -26,7 +26,7 @@ func playTasks(t *testing.T, r *rand.Rand) {
 	if hasFollowers {
 		w.raiseLevel(level.WayBack)
 	}
-	hasRequeue := hasFollowers && r.IntN(3) > 0
+	hasRequeue := hasFollowers && r.IntN(8) > 0
 	if hasRequeue {
 		w.raiseLevel(level.TrueResults)
 	}
@@ -99,12 +99,23 @@ func playTasks(t *testing.T, r *rand.Rand) {
 			w.ok(&Close{sessions[i]})
 			sessions[i] = w.session("peer")
 		case n > 11 && submits && len(ids) > 0:
+			// As a user would, retry a task that has not succeeded, often after those that it follows.
 			id := any(ids[max(0, len(ids)-20):])
-			if hasRequeue && r.IntN(5) > 0 {
-				w.requeue(id, follows[id])
-			} else if _, err := w.do(&Retry{id}); err == nil {
-				delete(follows, id)
+			if r.IntN(2) == 0 {
+				w.ok(&Cancel{id})
 			}
+			if !hasRequeue || r.IntN(5) == 0 {
+				if _, err := w.do(&Retry{id}); err == nil {
+					delete(follows, id)
+				}
+				break
+			}
+			for _, earlier := range w.unsuccessful(follows[id]) {
+				if r.IntN(3) > 0 {
+					w.requeue(earlier.ID, follows[earlier.ID])
+				}
+			}
+			w.requeue(id, follows[id])
 		default:
 			for _, id := range slices.Sorted(maps.Keys(w.alarms)) {
 				if !slices.Contains(sessions, id) {
@@ -164,5 +175,8 @@ func (w *world) requeue(id uint64, spec Spec) {
 		w.fails(fault.Refused, &Requeue{id})
 	default:
 		w.ok(&Requeue{id})
+		if t := w.task(id); (t.Waits == ForDependency) != (len(w.unsuccessful(spec)) > 0) {
+			w.t.Fatalf("after a retry: %+v", t)
+		}
 	}
 }
