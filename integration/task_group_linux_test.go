@@ -81,7 +81,7 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 	ann.types(`cd ann; printf 'def main():\n  checkpoint(1)\n  return spawn("kv.get(\\"a\\")")\n' > p.py
 		id=$(dfsctl run --function main p.py | tr -d '"'); dfsctl task wait $id || dfsctl task info $id`,
 		0, "cannot use kv.get")
-	id := strings.TrimSpace(ann.types("dfsctl run --detach --network -- true", 0, ""))
+	id := strings.Fields(ann.types("dfsctl run --detach --network -- true", 0, "fits no member"))[0]
 	ann.types("dfsctl task why "+id, 0, "task-network true")
 	c.AddWithFlags("--task-network")
 	ann.types("dfsctl task wait --timeout 1m "+id, 0, "done")
