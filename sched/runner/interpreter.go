@@ -30,7 +30,8 @@ func (r *Runner) runInWorker(p *Process, runtime string) workerOutcome {
 		identity += fmt.Sprint(" umask ", *job.Umask)
 	}
 
-	worker, err := r.pool.take(workerReuseKey{job.User, identity, job.Limits.Memory, fmt.Sprint(job.Binds)})
+	key := workerReuseKey{job.User, identity, job.Limits.Memory, fmt.Sprint(job.Binds), runtime == protocol.LogWriter}
+	worker, err := r.pool.take(key)
 	if err != nil {
 		return workerOutcome{Outcome: Outcome{Cause: Refused, ExitCode: 1, Err: fault.Text(err), Runtime: runtime}}
 	}

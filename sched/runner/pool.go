@@ -22,6 +22,7 @@ type workerReuseKey struct {
 	identity string
 	memory   int64
 	binds    string
+	isLog    bool // its process has the name of a log's writer, and cannot change that
 }
 
 // workerPool has workers that wait for programs.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"dfs/net/procname"
 	"dfs/sched/runner/files"
 	"dfs/sched/runner/jail"
 	"dfs/sched/runner/protocol"
@@ -22,6 +23,10 @@ func Main() int {
 		msg, err := conn.Read()
 		if err != nil || msg.Run == nil {
 			return 1
+		}
+
+		if msg.Run.Runtime == protocol.LogWriter && !confined {
+			_ = procname.Set(procname.LogWriter) // without the name, the mount takes it for a task's program
 		}
 
 		tree, err := files.Open(string(msg.Run.Dir), msg.Run.Binds)
