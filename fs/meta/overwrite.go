@@ -27,6 +27,7 @@ type WrittenRanges struct {
 	Ino      Ino
 	Ranges   []ByteRange
 	TruncGen uint64 // the file's new Inode.TruncGen if the op has made it shorter; otherwise 0
+	Emptied  bool   // the op has truncated an empty file, which leaves no trace in the inode
 }
 
 func (a *opApplier) noteReplacedRanges(n *loadedInode, ranges ...ByteRange) {

@@ -29,6 +29,9 @@ func (a *opApplier) setSize(n *loadedInode, op SetAttr) error {
 	n.Mtime = op.Time
 	a.noteReplacedRanges(n, ByteRange{op.Size, SizeMax}) // another mount may have uncommitted bytes there
 	if op.Size == n.Size {
+		if n.Size == 0 { // another mount may have appended to it
+			a.change.Writes = append(a.change.Writes, WrittenRanges{Ino: n.Ino, Emptied: true})
+		}
 		return nil
 	}
 

@@ -93,7 +93,7 @@ func (f *File) NoteOtherWrite(index uint64, w meta.WrittenRanges) {
 	f.otherWriteIndex = index
 	f.truncGen = max(f.truncGen, w.TruncGen)
 	for c := range f.uncommitted() {
-		c.overtaken = c.overtaken || w.TruncGen != 0 || c.overlaps(w.Ranges...)
+		c.overtaken = c.overtaken || w.TruncGen != 0 || w.Emptied || c.overlaps(w.Ranges...)
 	}
 }
 
