@@ -53,8 +53,8 @@ func countAttempts(t *testing.T, lines []string) int {
 	return len(seen)
 }
 
-// An old job goes on after an outage that is twice as long as its session's TTL. If the mount has failed a call, the
-// job starts again, unless it cannot.
+// An old job goes on after an outage that is twice as long as its session's TTL. If the mount has failed a call of a
+// task, the job starts again, unless it cannot.
 func TestLongJobsOutliveACutLink(t *testing.T) {
 	harness.NeedNet(t)
 	if runtime.NumCPU() < 2 {

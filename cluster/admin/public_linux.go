@@ -26,6 +26,22 @@ func UserOf(c net.Conn) (user int, groups []uint32) {
 	return user, groups
 }
 
+// ProcessOf returns the process that has connected the other end of a unix socket, or 0 if it cannot be seen.
+func ProcessOf(c net.Conn) (process uint32) {
+	s, ok := c.(*net.UnixConn)
+	if !ok {
+		return 0
+	}
+	if raw, err := s.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { // after an error the process stays unknown
+			if cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
+				process = uint32(cred.Pid)
+			}
+		})
+	}
+	return process
+}
+
 // supplementaryGroups returns the supplementary groups that the other end had when it connected.
 func supplementaryGroups(fd uintptr) []uint32 {
 	for size := uint32(256); ; {

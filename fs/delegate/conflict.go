@@ -47,6 +47,7 @@ type lateBatchFileRescuer struct {
 	manager *Manager
 	apply   func(meta.Op) (meta.Result, error)
 	commits map[meta.Ino][]meta.Commit
+	refused []refusedOp
 }
 
 // rescueRefused keeps the files of a late batch, whatever other mounts have done to them or their directories. The
@@ -59,7 +60,7 @@ func (m *Manager) rescueRefused(ctx context.Context, refused []refusedOp, wait b
 		m.rescuedFiles = rescuedFileLocations{map[meta.Ino]meta.NameInDir{}, map[meta.Ino]meta.NameInDir{}}
 	}
 	apply := func(op meta.Op) (meta.Result, error) { return m.applyWithRetries(ctx, op) }
-	rescue := lateBatchFileRescuer{m.rescuedFiles, m, apply, map[meta.Ino][]meta.Commit{}}
+	rescue := lateBatchFileRescuer{m.rescuedFiles, m, apply, map[meta.Ino][]meta.Commit{}, refused}
 	refusedNames := map[meta.Ino]meta.NameInDir{} // the last name of each inode that the log has refused
 	for _, refusal := range refused {
 		if err := rescue.rescueOp(refusal); err != nil {
@@ -133,7 +134,7 @@ func (k *lateBatchFileRescuer) create(op meta.Create, reason error) (err error) 
 	op.Delegate = false
 	switch {
 	case errors.Is(reason, fault.Exist):
-		place.Name, _, err = meta.CreateConflictCopy(op, k.apply)
+		place, err = k.createUnderOtherName(op)
 	case k.isRescued(op.Dir):
 		_, err = k.apply(op)
 	case isGoneOrForbidden(reason):
@@ -146,6 +147,64 @@ func (k *lateBatchFileRescuer) create(op meta.Create, reason error) (err error) 
 		k.actualNames[op.Ino] = place
 	}
 	return err
+}
+
+// createUnderOtherName creates an inode whose name is taken. A result of tasks goes into lost+found, because programs
+// would take a copy beside the other file for a further result.
+func (k *lateBatchFileRescuer) createUnderOtherName(op meta.Create) (place meta.NameInDir, err error) {
+	if k.hasOnlyTaskFiles(op) {
+		place, _, err = meta.CreateInLostFound(op, k.manager, k.apply)
+		if !errors.Is(err, fault.Permission) && !errors.Is(err, fault.Quota) {
+			return place, err
+		}
+	}
+
+	place.Dir = op.Dir
+	place.Name, _, err = meta.CreateConflictCopy(op, k.apply)
+	return place, err
+}
+
+// hasOnlyTaskFiles reports whether op creates a file of tasks, or a directory that gets such files and no others.
+func (k *lateBatchFileRescuer) hasOnlyTaskFiles(op meta.Create) bool {
+	isTaskFile := k.manager.opts.IsTaskFile
+	switch {
+	case isTaskFile == nil:
+		return false
+	case op.Type != meta.Dir:
+		return isTaskFile(op.Ino)
+	}
+
+	dirs := map[meta.Ino]bool{op.Ino: true}
+	hasFiles := false
+	for _, later := range k.unloggedOps() {
+		ino, name := nameGivenBy(later)
+		create, isCreate := later.(meta.Create)
+		switch {
+		case !dirs[name.Dir] || dirs[ino]:
+		case isCreate && create.Type == meta.Dir:
+			dirs[ino] = true
+		case isCreate && create.Type != meta.File: // it has no bytes
+		case isTaskFile(ino):
+			hasFiles = true
+		default:
+			return false
+		}
+	}
+	return hasFiles
+}
+
+// unloggedOps returns the refused ops of this batch, and the queued ones.
+func (k *lateBatchFileRescuer) unloggedOps() (ops []meta.Op) {
+	for _, refusal := range k.refused {
+		ops = append(ops, refusal.op)
+	}
+
+	k.manager.lock()
+	defer k.manager.mu.Unlock()
+	for i := range k.manager.queue {
+		ops = append(ops, k.manager.queue[i].op)
+	}
+	return ops
 }
 
 // rename renames an inode that was created after all. If the new directory is gone, it stays in its present one.

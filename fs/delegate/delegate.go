@@ -140,6 +140,8 @@ type Options struct {
 	// InUse reports whether a file is open, or has bytes that are not committed. It must not call the Manager, nor wait
 	// for a caller of it. nil means never.
 	InUse func(meta.Ino) bool
+	// IsTaskFile reports whether only tasks have created and written a file. nil means never.
+	IsTaskFile func(meta.Ino) bool
 	// DelegatedMax limits the number of delegated inodes. Near the limit, the least recently used delegations end.
 	// Inodes that are created beyond the limit are not delegated. Default 131,072.
 	DelegatedMax int

@@ -270,7 +270,8 @@ func newRigAt(t testing.TB, dir string, format uint32) *rig {
 
 // options are those of a file system on m.
 func options(m *delegate.Manager, session uint64, j *journal.Journal) vfs.Options {
-	return vfs.Options{Session: session, Journal: j, Proposer: m, Delegations: m, Labels: m, Pusher: m}
+	return vfs.Options{Session: session, Journal: j, Proposer: m, Delegations: m, Labels: m, Pusher: m,
+		Describe: fstest.Describe}
 }
 
 // newFS returns a file system on the rig's delegations and journal. It does not run yet.
@@ -303,6 +304,7 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 	var flushClosed func()
 	r.m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}},
 		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() },
+			IsTaskFile: func(ino meta.Ino) bool { return r.fs.IsTaskFile(ino) },
 			Overtaken: func(
 				ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func(),
 			) {

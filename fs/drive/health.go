@@ -1,17 +1,19 @@
 package drive
 
-// Failures counts the calls that the mount has failed, and its losses of bytes and locks.
+// NoteSidecar tells the mount whose descendants are the programs of tasks, until end is called.
+func (d *Mount) NoteSidecar(process uint32) (end func()) {
+	if d.FS == nil {
+		return func() {}
+	}
+	return d.FS.Programs().AddSidecar(process)
+}
+
+// Failures counts the mount's losses of bytes and locks, and its failed calls and flushes that may concern a task.
 func (d *Mount) Failures() uint64 {
 	if d.FS == nil {
 		return 0
 	}
-
-	stats := d.RequestStats()
-	n := d.FS.Losses() + stats.FailedLocks
-	for _, count := range stats.Failed {
-		n += count
-	}
-	return n
+	return d.FS.Losses() + d.RequestStats().FailedForTasks
 }
 
 // HasRecovered reports whether the mount answers as usual, and knows which of its locks are left.
@@ -25,7 +27,7 @@ func (d *Mount) UnsettledFiles() (inos []uint64) {
 		return nil
 	}
 
-	for ino := range d.FS.AllUnflushed() {
+	for _, ino := range d.FS.UnsettledForTasks() {
 		inos = append(inos, uint64(ino))
 	}
 	if d.Delegations.Status().Queue > 0 {

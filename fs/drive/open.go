@@ -137,6 +137,7 @@ func (d *Mount) newDelegations() *delegate.Manager {
 			d.FS.Overtaken(ctx, file, cs, wait, done)
 		},
 		FlushClosed: func() { d.FS.FlushClosed() },
+		IsTaskFile:  func(ino meta.Ino) bool { return d.FS.IsTaskFile(ino) },
 	})
 }
 

@@ -19,6 +19,7 @@ type RequestMeter struct {
 	bytesRead     atomic.Uint64
 	bytesWritten  atomic.Uint64
 	failedLocks   atomic.Uint64
+	taskFailures  atomic.Uint64
 	failureCounts [len(FailureErrnos)]atomic.Uint64
 }
 
@@ -38,12 +39,25 @@ func (m *RequestMeter) AddRead(n int) { m.bytesRead.Add(uint64(n)) }
 // AddWritten counts bytes that programs wrote.
 func (m *RequestMeter) AddWritten(n int) { m.bytesWritten.Add(uint64(n)) }
 
-// RecordFailure counts a request that ended with this error, if it is one of FailureErrnos or ENOLCK.
+// RecordFailure is RecordFailureOf for a request of an unknown program.
 func (m *RequestMeter) RecordFailure(errno syscall.Errno) {
-	if i := slices.Index(FailureErrnos[:], errno); i >= 0 {
+	m.RecordFailureOf(errno, func() bool { return true })
+}
+
+// RecordFailureOf counts a request that ended with this error, if it is one of FailureErrnos or ENOLCK. Only then it
+// asks whether a task's program may have made the request.
+func (m *RequestMeter) RecordFailureOf(errno syscall.Errno, mayBeTask func() bool) {
+	switch i := slices.Index(FailureErrnos[:], errno); {
+	case i >= 0:
 		m.failureCounts[i].Add(1)
-	} else if oserr.Is(errno, syscall.ENOLCK) {
+	case oserr.Is(errno, syscall.ENOLCK):
 		m.failedLocks.Add(1)
+	default:
+		return
+	}
+
+	if mayBeTask() {
+		m.taskFailures.Add(1)
 	}
 }
 
@@ -53,6 +67,8 @@ type Stats struct {
 	Read, Wrote uint64             // bytes
 	Failed      [len(FailureErrnos)]uint64
 	FailedLocks uint64
+
+	FailedForTasks uint64 // those of Failed and FailedLocks that a task's program may have made
 }
 
 // RequestKindStats is one kind of request.
@@ -64,6 +80,7 @@ type RequestKindStats struct {
 // Stats returns the counts until now. Kinds that never came are left out, and those of one name are added up.
 func (m *RequestMeter) Stats() Stats {
 	stats := Stats{Read: m.bytesRead.Load(), Wrote: m.bytesWritten.Load(), FailedLocks: m.failedLocks.Load()}
+	stats.FailedForTasks = m.taskFailures.Load()
 	for i := range m.failureCounts {
 		stats.Failed[i] = m.failureCounts[i].Load()
 	}

@@ -1,6 +1,7 @@
 package mount
 
 import (
+	"syscall"
 	"testing"
 	"time"
 )
@@ -14,5 +15,18 @@ func TestKindsOfOneNameAreAddedUp(t *testing.T) {
 	k := m.Stats().Kinds
 	if len(k) != 2 || k[1].Name != "rename" || k[1].Count() != 2 || k[1].Spent != 4*time.Second {
 		t.Errorf("%+v", k)
+	}
+}
+
+func TestOnlyFailuresThatMayBeATasksCountForTasks(t *testing.T) {
+	var m RequestMeter
+
+	m.RecordFailureOf(syscall.EIO, func() bool { return false })
+	m.RecordFailureOf(syscall.EIO, func() bool { return true })
+	m.RecordFailure(syscall.ENOLCK)
+	m.RecordFailureOf(syscall.ENOENT, nil) // an answer must not cost a look at the program
+
+	if stats := m.Stats(); stats.Failed[0] != 2 || stats.FailedLocks != 1 || stats.FailedForTasks != 2 {
+		t.Errorf("%+v", stats)
 	}
 }

@@ -13,7 +13,9 @@ import (
 )
 
 // If another mount has overtaken late bytes (late.go), the file keeps the newer bytes, and the late ones go into a
-// conflict copy. If the other mount has removed the file, the copy goes into its owner's lost+found directory.
+// conflict copy. If the other mount has removed the file, the copy goes into its owner's lost+found directory. So does
+// a copy of bytes that only tasks have written: a later attempt has replaced them, and programs would take a copy
+// beside the file for one of the results.
 
 // LastKnownNameLookup remembers the files in new directories beyond the loss of their delegation. fs/delegate
 // implements it.
@@ -30,6 +32,7 @@ type conflictCopy struct {
 	rescueCopy
 	original    meta.LastKnownFileAttrs
 	attrs       meta.SetAttr
+	byTasks     bool   // only tasks have written the bytes
 	moreFollows bool   // further bytes will follow, so the copy is not announced yet
 	fromReplay  bool   // an earlier daemon may have put the bytes into the file itself
 	rightsSet   bool   // on the original; a further try must not undo a later chmod
@@ -164,6 +167,7 @@ func (f *FS) Overtaken(
 
 	f.failIfOpenForWrite(c.ino)
 	f.divertLateChanges(c, end)
+	c.byTasks = f.IsTaskFile(c.ino) // now that it is known which late changes follow
 	if wait {
 		f.copyNowOrLater(ctx, c)
 	} else {
@@ -280,8 +284,8 @@ func (f *FS) beginCopy(ctx context.Context, c *conflictCopy) error {
 	}
 
 	if len(names) > 0 {
-		err := f.beginCopyBeside(ctx, c, st, dir, names[0])
-		if !errors.Is(err, fault.Permission) && !errors.Is(err, fault.Quota) {
+		err := f.beginCopyOfNamed(ctx, c, st, dir, names[0])
+		if !isPlaceRefused(err) {
 			return err
 		}
 	}
@@ -300,8 +304,13 @@ func (f *FS) beginCopy(ctx context.Context, c *conflictCopy) error {
 	return f.rescueInLostFound(ctx, &c.rescueCopy, original)
 }
 
-// beginCopyBeside is beginCopy for an original st that still has a name in dir.
-func (f *FS) beginCopyBeside(ctx context.Context, c *conflictCopy, st, dir meta.Inode, name meta.NameInDir) error {
+// isPlaceRefused reports whether a copy needs another directory.
+func isPlaceRefused(err error) bool {
+	return errors.Is(err, fault.Permission) || errors.Is(err, fault.Quota)
+}
+
+// beginCopyOfNamed is beginCopy for an original st that still has a name in dir.
+func (f *FS) beginCopyOfNamed(ctx context.Context, c *conflictCopy, st, dir meta.Inode, name meta.NameInDir) error {
 	rights := c.attrs
 	rights.Ino = c.ino
 	rights.Mask = rights.Mask & meta.SetRights
@@ -326,11 +335,18 @@ func (f *FS) beginCopyBeside(ctx context.Context, c *conflictCopy, st, dir meta.
 		}
 	}
 
-	if dir.Shared != 0 && !st.IsSharedLike(&dir) {
-		return fault.New("conflict copy", fault.Permission, "it would be shared, unlike its original")
+	isSharedLikeDir := dir.Shared == 0 || st.IsSharedLike(&dir)
+	rights.ApplyTo(&st)
+	if c.byTasks {
+		original := meta.LastKnownFileAttrs{Name: name.Name, UID: st.UID, GID: st.GID}
+		if err := f.rescueInLostFound(ctx, &c.rescueCopy, original); !isPlaceRefused(err) {
+			return err
+		}
 	}
 
-	rights.ApplyTo(&st)
+	if !isSharedLikeDir {
+		return fault.New("conflict copy", fault.Permission, "it would be shared, unlike its original")
+	}
 	return f.rescueBeside(ctx, &c.rescueCopy, meta.Create{Dir: name.Dir, Name: name.Name, Type: meta.File,
 		Mode: st.Mode & 0o700, UID: st.UID, GID: st.GID, Time: f.now()})
 }

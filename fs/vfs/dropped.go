@@ -8,7 +8,8 @@ import (
 	"dfs/fs/vfs/loss"
 )
 
-// Losses counts the losses of bytes and locks since the start of this daemon.
+// Losses counts the losses of bytes and locks since the start of this daemon, and the failed flushes of files that a
+// task may have had open.
 func (f *FS) Losses() uint64 { return f.losses.Count() + f.files.failedHandles.Load() }
 
 // failLostWrites tells programs that written bytes of ino are lost: its open handles and its next fsync fail. If a node

@@ -123,7 +123,7 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.RecordContent) {
 		PID: e.PID})
 	f.files.handles[Handle(e.ID)] = h
 	h.ledgerRecord = r
-	h.node.addHandle(h.mode)
+	h.node.addHandle(h)
 	f.losses.Open(&h.lossErrors, r, e)
 	h.locks.Overwrites.Store(h.mode.Write)
 }

@@ -8,6 +8,7 @@ import (
 	"dfs/blockstore"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/program"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
@@ -172,6 +173,7 @@ func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.Journale
 	defer n.unlockFlush()
 	event := f.lockNode(n)
 	defer f.unlockNode(n)
+	f.noteAuthors(n, program.Unknown)
 	return n.file.Replay(event, r) && f.writeJournalRecords(n), nil
 }
 

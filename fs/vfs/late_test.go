@@ -28,7 +28,7 @@ func newRivals(t *testing.T) rivals {
 	_, err := r.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)
 	r.B = fstest.NewFS(r.MetaA.Machine(), r.StoreOfB(), r.Blocks, coherencetest.SingleMount{Store: r.MetaB},
-		vfs.Options{Session: vfstest.SessionOfB})
+		vfs.Options{Session: vfstest.SessionOfB, Describe: fstest.Describe})
 	r.ino, r.ha = create(t, r.A, "f")
 	r.save(0, "....")
 	o, err := r.B.Open(bg, r.ino, update)
@@ -127,6 +127,15 @@ func TestLateBytes(t *testing.T) {
 				must(t, err)
 			})
 			r.want(".", "b")
+		},
+		"an append misses the truncation of an empty file": func(t *testing.T, r rivals) {
+			empty := meta.SetAttr{Mask: meta.SetSize, Time: 1}
+			must(t, errorOf(r.A.Setattr(bg, r.ino, empty)))
+			put(t, r.B, r.hb, vfs.AtEnd, "b")
+			r.failFlush()
+			must(t, errorOf(r.A.Setattr(bg, r.ino, empty)))
+			r.save(0, "a")
+			r.want("a", "b")
 		},
 		"a busy writer elsewhere starves nobody": func(t *testing.T, r rivals) {
 			put(t, r.B, r.hb, 0, "b")

@@ -184,7 +184,7 @@ func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) Op
 	}
 	n.createdInode = &st
 	n.mu.Unlock()
-	return f.createHandle(n, m)
+	return f.createHandle(n, m, true)
 }
 
 // openExisting handles a Create whose name exists: it opens the existing file. It adds the inode to refs only after the

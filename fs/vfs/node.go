@@ -12,7 +12,7 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs/locking"
-	"dfs/fs/vfs/loss"
+	"dfs/fs/vfs/program"
 	"dfs/fs/vfs/refill"
 	"dfs/fs/writeback"
 	"dfs/net/clock"
@@ -42,6 +42,8 @@ type node struct {
 	mu               sync.Mutex
 	file             writeback.File // uncommitted writes; lock with FS.lockNode to change them
 	writeAttribution locking.DirtyWriteAttribution
+	authors          program.Kind // of the uncommitted changes
+	mappers          program.Kind // of the handles that could ever map it for writing
 	countedUsage     bufferUsage
 	// signalled when a flush ends, begins to wait, or gets the answer to its op
 	flushProgress    clock.ChangeBroadcaster
@@ -68,13 +70,14 @@ func newNode(ino meta.Ino) *node {
 }
 
 // addHandle counts a new handle. The caller holds n.mu.
-func (n *node) addHandle(m OpenMode) {
+func (n *node) addHandle(h *openHandle) {
 	n.openCount.Add(1)
-	if m.Write {
+	if h.mode.Write {
 		n.countWriters(1)
 	}
-	if m.allowsWritableMap() {
+	if h.mode.allowsWritableMap() {
 		n.mmapHoles.mappableHandles++
+		n.mappers |= h.writerKind()
 	}
 }
 
@@ -130,7 +133,7 @@ func (f *FS) unlockNode(n *node) {
 	}
 
 	if err := n.file.TakeError(); err != nil {
-		f.losses.Record(n.ino, loss.FailOnce, err)
+		f.recordFlushError(n.ino, err)
 	}
 
 	f.writeJournalRecords(n)

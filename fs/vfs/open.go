@@ -65,6 +65,7 @@ type openHandle struct {
 func newFileHandle(n *node, m OpenMode) *openHandle {
 	h := &openHandle{node: n, mode: m}
 	h.locks = locking.OpenFile{Ino: n.ino, Opener: m.PID, Writable: m.Write, Health: &h.lossErrors}
+	h.lossErrors.Opener.Thread = m.PID
 	return h
 }
 
@@ -147,7 +148,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult,
 	bypassCache := !mode.Write && (mode.Changing || (mode.RecentlyChanged && attr.Inode.TruncGen > 0))
 	mode.Uncached = mode.Uncached || bypassCache
 
-	result := f.createHandle(n, mode)
+	result := f.createHandle(n, mode, false)
 	if mode.Write {
 		f.removalTracker.NoteWriteOpen(threadOf(ctx), uint64(result.Handle), ino, attr.Inode.FirstDir(), false)
 	}
@@ -191,14 +192,21 @@ func (f *FS) checkChangeable(ino meta.Ino) error {
 }
 
 // createHandle returns a new handle of n. The caller has pinned n, and must not unpin it: FS.Release does that when the
-// handle ends.
-func (f *FS) createHandle(n *node, mode OpenMode) OpenResult {
-	if mode.Write && mode.PID != 0 { // the thread may end long before the handle
-		mode.PID = cmp.Or(f.removalTracker.ProcessOf(mode.PID), mode.PID)
+// handle ends. isNew says that this open has created the file.
+func (f *FS) createHandle(n *node, mode OpenMode, isNew bool) OpenResult {
+	thread := mode.PID
+	if mode.Write && thread != 0 { // the thread may end long before the handle
+		mode.PID = cmp.Or(f.removalTracker.ProcessOf(thread), thread)
 	}
+
 	h := newFileHandle(n, mode)
+	if mode.Write {
+		h.lossErrors.Opener.Kind = f.programs.Kind(thread)
+		f.noteWriteOpen(n.ino, h.writerKind(), isNew)
+	}
+
 	n.mu.Lock()
-	n.addHandle(mode)
+	n.addHandle(h)
 	n.mu.Unlock()
 	if mode.Trunc && mode.Write {
 		h.joinSave(f.saves.get(n.ino))

@@ -14,6 +14,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/trash/origin"
 	"dfs/fs/vfs/locking"
 	"dfs/net/clock"
 	"dfs/net/cluster"
@@ -108,6 +109,8 @@ type Options struct {
 	Now  func() time.Time     // wall clock of timestamps; default time.Now
 	Boot func() time.Duration // clock of leases; default CLOCK_BOOTTIME
 
+	Describe func(thread uint32) origin.Process // default origin.Describe
+
 	DirtyBytes int64 // limit on the buffers of all files; default 64 MiB
 	FileBytes  int64 // limit on the buffer of one file; default half of DirtyBytes
 	AheadBytes int64 // read-ahead cache; default 64 MiB
@@ -178,5 +181,8 @@ func (opts *Options) setDefaults() {
 	}
 	if opts.Boot == nil {
 		opts.Boot = clock.Boot
+	}
+	if opts.Describe == nil {
+		opts.Describe = origin.Describe
 	}
 }

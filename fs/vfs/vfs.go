@@ -72,6 +72,7 @@ import (
 	"dfs/fs/trash/origin"
 	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
+	"dfs/fs/vfs/program"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -252,6 +253,8 @@ type FS struct {
 	locks            *locking.Manager
 	atimes           pendingAtimes
 	removalTracker   *origin.RemovalTracker
+	programs         *program.Classifier
+	taskFiles        taskFileSet
 	inherited        inheritedState
 	files            openFileTable
 }
@@ -266,9 +269,10 @@ func New(store MetaStore, blocks BlockPool, coh Coherence, opts Options) *FS {
 	opts.setDefaults()
 	f := &FS{
 		store: store, proposer: opts.Proposer, delegations: opts.Delegations, blocks: blocks, coherence: coh,
-		opts:           opts,
-		removalTracker: origin.New(time.Now, origin.Describe),
+		opts:     opts,
+		programs: program.NewClassifier(time.Now, opts.Describe),
 	}
+	f.removalTracker = origin.New(time.Now, f.programs.Describe) // so both share one read of /proc
 
 	f.backgroundCtx, f.cancelBackground = context.WithCancel(context.Background())
 	f.atimes.fs = f

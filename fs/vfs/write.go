@@ -212,6 +212,7 @@ func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byt
 // flushed first. In that case the file is flushed, and fn is called again.
 func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.TimeAndLogPosition) bool) error {
 	author := f.callerOf(ctx, h.mode.PID)
+	kind := f.authorKind(ctx, h, author)
 	for n := h.node; ; {
 		event := f.lockNode(n)
 		if h.lossErrors.Failed() { // the call may have waited for the very flush that failed the handle
@@ -219,6 +220,10 @@ func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.Ti
 			return locking.RevokedError(n.ino)
 		}
 
+		if threadOf(ctx) == 0 { // mapped pages come through the handle of any program
+			kind |= n.mappers
+		}
+		f.noteAuthors(n, kind)
 		f.locks.Stamp(&n.writeAttribution, author, n.file.Idle())
 		done := fn(event)
 		f.unlockNode(n)

@@ -248,8 +248,8 @@ func (w *Worker) killFrozenLocked(a *localAttempt) {
 	a.cancel()
 }
 
-// judgeMount reports whether the outage has made the mount fail a call, or lose bytes or locks. That is known only when
-// the mount serves again, and has flushed the changes from before the outage.
+// judgeMount reports whether the outage has made the mount fail a call or flush that may concern a task, or lose bytes
+// or locks. That is known only when the mount serves again, and has flushed the changes from before the outage.
 func (w *Worker) judgeMount(ctx context.Context) (harmed, known bool) {
 	health, err := w.askMount(ctx, true)
 

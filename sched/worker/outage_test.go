@@ -259,6 +259,36 @@ func playHarm(t *testing.T, harm func(*link.MountHealth), isHarmful bool) {
 	}
 }
 
+// Failures between two outages are forgotten, and those of an earlier outage count only once.
+func TestEachOutageIsJudgedByItsOwnFailures(t *testing.T) {
+	for seed := range testenv.Seeds(t, testenv.ByTier(2, 12, 200)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { virtual(t, func(t *testing.T) { playOutages(t, seed) }) })
+	}
+}
+
+func playOutages(t *testing.T, seed uint64) {
+	r := rand.New(rand.NewPCG(seed, 2))
+	l, hosts := newOutageLab(t, 1, day)
+	h := hosts[0]
+	id := l.submit(sleep(day))
+	attempt := uint64(1)
+
+	for range 6 {
+		h.changeMount(func(m *link.MountHealth) { m.Failures += r.Uint64N(2) })
+		time.Sleep(5 * time.Second)
+
+		h.log.Cut(true)
+		time.Sleep(15 * time.Second)
+		failures := r.Uint64N(2)
+		h.changeMount(func(m *link.MountHealth) { m.Failures += failures })
+		h.cutFor(time.Duration(r.Int64N(int64(time.Minute))))
+		time.Sleep(5 * time.Second)
+
+		attempt += failures
+		l.wantAttempt(id, attempt)
+	}
+}
+
 // The renewal that ends an outage was often sent at its beginning, so its time is over when it is answered.
 func TestOneOutageGivesOneNote(t *testing.T) {
 	virtual(t, func(t *testing.T) {

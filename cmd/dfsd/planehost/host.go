@@ -124,7 +124,7 @@ func (p *SidecarBackend) Run(ctx context.Context, listen func(dir, name string) 
 		return err
 	}
 
-	s := &http.Server{Handler: link.Serve(p)}
+	s := &http.Server{Handler: link.Serve(p), ConnContext: withClientProcess}
 	localrpc.LimitServerTo(s, planeConnsMax)
 	serveErr := make(chan error, 1)
 	go func() { serveErr <- s.Serve(l) }()
@@ -365,6 +365,7 @@ func (p *SidecarBackend) catchUp(ctx context.Context) error {
 
 // Follow implements link.Daemon.
 func (p *SidecarBackend) Follow(ctx context.Context, fn func([]string)) error {
+	defer p.noteSidecar(ctx)()
 	return p.hub.Follow(ctx, fn)
 }
 

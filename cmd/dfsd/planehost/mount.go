@@ -1,9 +1,16 @@
 package planehost
 
-import "dfs/sched/plane/link"
+import (
+	"context"
+	"net"
 
-// Mount is the part of drive.Mount that tells whether an outage has harmed programs.
+	"dfs/cluster/admin"
+	"dfs/sched/plane/link"
+)
+
+// Mount is the part of drive.Mount that tells whether an outage has harmed the programs of tasks.
 type Mount interface {
+	NoteSidecar(process uint32) (end func())
 	Failures() uint64
 	HasRecovered() bool
 	UnsettledFiles() []uint64
@@ -19,4 +26,21 @@ func (p *SidecarBackend) MountHealth(withFiles bool) link.MountHealth {
 	}
 	health.Failures = p.Mount.Failures() // last, so that it counts a flush that has just ended
 	return health
+}
+
+type clientProcessKey struct{}
+
+// withClientProcess adds the process at the other end of a connection to the context of its requests.
+func withClientProcess(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, clientProcessKey{}, admin.ProcessOf(c))
+}
+
+// noteSidecar tells the mount of the process that follows the changes. A sidecar does that as long as it lives, so the
+// mount forgets its number before another process can get it.
+func (p *SidecarBackend) noteSidecar(ctx context.Context) (end func()) {
+	process, _ := ctx.Value(clientProcessKey{}).(uint32)
+	if process == 0 {
+		return func() {}
+	}
+	return p.Mount.NoteSidecar(process)
 }

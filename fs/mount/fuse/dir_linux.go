@@ -32,7 +32,7 @@ func (r *rawFS) ReleaseDir(in *fuse.ReleaseIn) {
 func (r *rawFS) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
-	return r.status(r.fs.Fsyncdir(ctx, vfs.Handle(in.Fh)))
+	return ctx.status(r.fs.Fsyncdir(ctx, vfs.Handle(in.Fh)))
 }
 
 func (r *rawFS) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
@@ -89,7 +89,7 @@ func (r *rawFS) listCached(
 
 	// A reply without entries is the end of the listing.
 	if status.Ok() && listing.nextOffset == in.Offset {
-		return r.status(r.endListing(listing, meta.Ino(in.NodeId)))
+		return ctx.status(r.endListing(listing, meta.Ino(in.NodeId)))
 	}
 	return status
 }
@@ -111,7 +111,7 @@ func (r *rawFS) fillListing(
 	if cursor < afterDotDot {
 		parent, err := r.fs.Parent(ctx, dir)
 		if err != nil {
-			return r.status(err)
+			return ctx.status(err)
 		}
 		if !addDot("..", parent, afterDotDot) {
 			return fuse.OK
@@ -128,7 +128,7 @@ func (r *rawFS) fillListing(
 		want := bytesLeft/entrySize + 1
 		entries, err := r.fs.Readdir(ctx, vfs.Handle(in.Fh), meta.DirCursor(cursor), want, plus, &r.refs)
 		if err != nil {
-			return r.status(err)
+			return ctx.status(err)
 		}
 
 		for i := range entries {

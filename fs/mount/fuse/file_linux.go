@@ -22,7 +22,7 @@ func (r *rawFS) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *f
 	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	entry, opened, err := r.fs.Create(ctx, caller, meta.Ino(in.NodeId), name, in.Mode&07777, mode, &r.refs)
 	if err != nil {
-		return r.nameChangeStatus(err, nameInNode{in.NodeId, name})
+		return r.nameChangeStatus(ctx, err, nameInNode{in.NodeId, name})
 	}
 
 	r.fillEntry(ctx.requestThreadAndTime, &out.EntryOut, &entry)
@@ -40,7 +40,7 @@ func (r *rawFS) Tmpfile(_ <-chan struct{}, in *fuse.CreateIn, out *fuse.CreateOu
 	caller := r.callerWithUmask(&in.InHeader, in.Umask)
 	entry, opened, err := r.fs.Tmpfile(ctx, caller, meta.Ino(in.NodeId), in.Mode&07777, mode, &r.refs)
 	if err != nil {
-		return r.status(err)
+		return ctx.status(err)
 	}
 
 	r.fillEntry(ctx.requestThreadAndTime, &out.EntryOut, &entry)
@@ -63,7 +63,7 @@ func (r *rawFS) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 
 	opened, err := r.fs.Open(ctx, meta.Ino(in.NodeId), mode)
 	if err != nil {
-		return r.status(err)
+		return ctx.status(err)
 	}
 	r.fillOpen(out, opened, mode, in.Flags)
 	return fuse.OK
@@ -103,7 +103,7 @@ func (r *rawFS) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadR
 		borrowedByBuffer.Store(&buf[0], borrowed)
 	}
 	if err != nil {
-		return nil, r.status(err)
+		return nil, ctx.status(err)
 	}
 
 	if n == 0 && in.Flags&syscall.O_DIRECT == 0 && r.mustFailPastEnd(in) {
@@ -149,7 +149,7 @@ func (r *rawFS) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (written ui
 	}
 	n, err := write(ctx, vfs.Handle(in.Fh), off, p, in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0)
 	if err != nil && n == 0 {
-		return 0, r.status(err)
+		return 0, ctx.status(err)
 	}
 
 	r.meter.AddWritten(n)
@@ -174,14 +174,14 @@ func (c *requestCtx) dropRange(off, bytes int64) <-chan struct{} {
 func (r *rawFS) Flush(_ <-chan struct{}, in *fuse.FlushIn) fuse.Status {
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
-	return r.status(r.unlockOnClose(ctx, in, r.fs.Flush(ctx, vfs.Handle(in.Fh))))
+	return ctx.status(r.unlockOnClose(ctx, in, r.fs.Flush(ctx, vfs.Handle(in.Fh))))
 }
 
 func (r *rawFS) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 	r.fs.Refills(ctx.node).AwaitDrops(ctx)
-	return r.status(r.fs.Fsync(ctx, vfs.Handle(in.Fh)))
+	return ctx.status(r.fs.Fsync(ctx, vfs.Handle(in.Fh)))
 }
 
 func (r *rawFS) Release(_ <-chan struct{}, in *fuse.ReleaseIn) { r.release(in.Fh) }

@@ -28,7 +28,7 @@ func (s *Server) InvalOwnEntry(dir meta.Ino, name string) error {
 // lookupStatus returns the status of a LOOKUP that has failed. After any error but EINTR and ENOMEM, the kernel takes a
 // cached name for gone, and detaches the mounts below it. A program that tries again on a mount that is cut off gets
 // EIO from the directory.
-func (r *rawFS) lookupStatus(name string, err error) fuse.Status {
+func (r *rawFS) lookupStatus(ctx *requestCtx, name string, err error) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.CutOff, fault.Timeout, fault.Unreachable, fault.NotLeader:
 		if r.nestedMounts.SearchThrottled().Names[name] {
@@ -36,5 +36,5 @@ func (r *rawFS) lookupStatus(name string, err error) fuse.Status {
 		}
 	}
 
-	return r.countFailure(toStatus(err))
+	return ctx.countFailure(toStatus(err))
 }

@@ -64,7 +64,7 @@ func (r *rawFS) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) f
 	if opened.KeepCache || !opened.UseCache { // the pages may belong to another handle
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
 	}
-	return r.status(err)
+	return ctx.status(err)
 }
 
 // claimListing returns the listing for a new handle, or nil if that handle must not use the cache. It adds the

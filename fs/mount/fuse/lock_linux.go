@@ -53,7 +53,7 @@ func (r *rawFS) GetLk(_ <-chan struct{}, in *fuse.LkIn, out *fuse.LkOut) fuse.St
 	held, locked, err := r.fs.Locks().TestLock(ctx, vfs.Handle(in.Fh), l)
 	switch {
 	case err != nil:
-		return r.status(err)
+		return ctx.status(err)
 	case !locked:
 		out.Lk = in.Lk
 		out.Lk.Typ = syscall.F_UNLCK
@@ -96,7 +96,7 @@ func (r *rawFS) setLock(ctx *requestCtx, in *fuse.LkIn, wait bool, interrupt <-c
 	case !ok:
 		return fuse.EINVAL
 	case in.Lk.Typ == syscall.F_UNLCK:
-		return r.status(r.fs.Locks().Unlock(ctx, vfs.Handle(in.Fh), l))
+		return ctx.status(r.fs.Locks().Unlock(ctx, vfs.Handle(in.Fh), l))
 	}
 
 	err := r.fs.Locks().Lock(ctx, vfs.Handle(in.Fh), l, wait, interrupt)
@@ -104,9 +104,9 @@ func (r *rawFS) setLock(ctx *requestCtx, in *fuse.LkIn, wait bool, interrupt <-c
 		r.pushSizes(ctx)
 	} else if ctx.Err() != nil {
 		// The kernel turns EINTR into ERESTARTSYS (fuse_setlk), which is only for programs that have got a signal.
-		return r.countFailure(fuse.Status(syscall.ENOLCK))
+		return ctx.countFailure(fuse.Status(syscall.ENOLCK))
 	}
-	return r.countFailure(toStatus(err))
+	return ctx.countFailure(toStatus(err))
 }
 
 // unlockOnClose handles close(2) of a descriptor after its bytes were flushed. The POSIX locks of the owner end, even

@@ -21,18 +21,23 @@ var requestNames = [64]string{
 func (s *Server) RequestStats() mount.Stats { return s.raw.meter.Stats() }
 
 // status converts the error of a request to the status of its reply, and counts it.
-func (r *rawFS) status(err error) fuse.Status {
+func (c *requestCtx) status(err error) fuse.Status {
 	st := toStatus(err)
 	if st == fuse.EINTR { // programs would repeat a change that may have happened, and take a close for successful
 		st = fuse.EIO
 	}
-	return r.countFailure(st)
+	return c.countFailure(st)
 }
 
 // countFailure counts st if it is a failure, and returns it.
-func (r *rawFS) countFailure(st fuse.Status) fuse.Status {
+func (c *requestCtx) countFailure(st fuse.Status) fuse.Status {
 	if st != fuse.OK {
-		r.meter.RecordFailure(syscall.Errno(st))
+		c.raw.meter.RecordFailureOf(syscall.Errno(st), c.mayBeTask)
 	}
 	return st
+}
+
+// mayBeTask reports whether a task's program may have made the request.
+func (c *requestCtx) mayBeTask() bool {
+	return c.isMappedWrite || c.raw.fs.Programs().Kind(c.thread).MayBeTask()
 }

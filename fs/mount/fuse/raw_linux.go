@@ -88,7 +88,7 @@ func (r *rawFS) replyNewEntry(
 	ctx *requestCtx, out *fuse.EntryOut, e vfs.Entry, err error, names ...nameInNode,
 ) fuse.Status {
 	if err != nil {
-		return r.nameChangeStatus(err, names...)
+		return r.nameChangeStatus(ctx, err, names...)
 	}
 	r.fillEntry(ctx.requestThreadAndTime, out, &e)
 	return fuse.OK
@@ -103,14 +103,14 @@ type nameInNode struct {
 // nameChangeStatus returns the status of a request that changes names. If the outcome of the change is unknown, the
 // kernel's cached names may be wrong, so nameChangeStatus invalidates them. It does so in the background, because the
 // invalidation needs the directory's lock, which the kernel holds until this request is answered.
-func (r *rawFS) nameChangeStatus(err error, names ...nameInNode) fuse.Status {
+func (r *rawFS) nameChangeStatus(ctx *requestCtx, err error, names ...nameInNode) fuse.Status {
 	switch fault.KindOf(err) {
 	case fault.Canceled, fault.Timeout, fault.CutOff:
 		for _, n := range names {
 			r.invalidations.Go(func() { _ = r.invalidateName(meta.Ino(n.dir), n.name) }) // fails if the mount has ended
 		}
 	}
-	return r.status(err)
+	return ctx.status(err)
 }
 
 // Lookup answers LOOKUP. A name that does not exist is answered with inode 0 and not with an error, so that the kernel
@@ -133,7 +133,7 @@ func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, checke
 	changes := r.nameChangeCount()
 	e, err := r.lookupName(ctx, entry)
 	if err != nil {
-		return r.lookupStatus(name, err)
+		return r.lookupStatus(ctx, name, err)
 	}
 
 	faked := r.fakeInodeIfRacing(&e, h.Pid, ctx.began)
@@ -158,7 +158,7 @@ func (r *rawFS) lookupDot(ctx *requestCtx, dir meta.Ino, name string, out *fuse.
 	err := error(nil)
 	if name == ".." {
 		if ino, err = r.fs.Parent(ctx, dir); err != nil {
-			return r.status(err)
+			return ctx.status(err)
 		}
 	}
 
@@ -192,7 +192,7 @@ func (r *rawFS) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut
 	defer ctx.end()
 	a, err := r.fs.Getattr(getattrBeforeReadCtx{ctx}, meta.Ino(in.NodeId))
 	if err != nil {
-		return r.status(err)
+		return ctx.status(err)
 	}
 	r.fillAttrOut(ctx.requestThreadAndTime, out, &a)
 	return fuse.OK
@@ -204,7 +204,7 @@ func (r *rawFS) Statx(_ <-chan struct{}, in *fuse.StatxIn, out *fuse.StatxOut) f
 	defer ctx.end()
 	a, err := r.fs.Getattr(ctx, meta.Ino(in.NodeId))
 	if err != nil {
-		return r.status(err)
+		return ctx.status(err)
 	}
 	r.fillStatx(out, &a.Inode)
 	out.SetTimeout(r.attrValidity(ctx.requestThreadAndTime, &a.Inode, a.Until))
@@ -218,7 +218,7 @@ func (r *rawFS) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut
 	s := r.toSetAttr(in, time.Now())
 	a, err := r.setattr(ctx, in, s)
 	if err != nil {
-		return r.status(err)
+		return ctx.status(err)
 	}
 
 	if s.Mask&meta.SetSize != 0 {
@@ -270,7 +270,7 @@ func (r *rawFS) Readlink(_ <-chan struct{}, h *fuse.InHeader) ([]byte, fuse.Stat
 	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 	target, err := r.fs.Readlink(ctx, meta.Ino(h.NodeId))
-	return []byte(target), r.status(err)
+	return []byte(target), ctx.status(err)
 }
 
 func (r *rawFS) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
@@ -285,13 +285,13 @@ func (r *rawFS) Unlink(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.St
 	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 	defer r.beginNameChange(meta.NameInDir{Dir: ctx.node, Name: name})()
-	return r.nameChangeStatus(r.fs.Unlink(ctx, meta.Ino(h.NodeId), name), nameInNode{h.NodeId, name})
+	return r.nameChangeStatus(ctx, r.fs.Unlink(ctx, meta.Ino(h.NodeId), name), nameInNode{h.NodeId, name})
 }
 
 func (r *rawFS) Rmdir(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
 	ctx := r.newRequestCtx(h)
 	defer ctx.end()
-	return r.nameChangeStatus(r.fs.Rmdir(ctx, meta.Ino(h.NodeId), name), nameInNode{h.NodeId, name})
+	return r.nameChangeStatus(ctx, r.fs.Rmdir(ctx, meta.Ino(h.NodeId), name), nameInNode{h.NodeId, name})
 }
 
 func (r *rawFS) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName string) fuse.Status {
@@ -314,7 +314,7 @@ func (r *rawFS) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName st
 	if err == nil {
 		r.refs.longNames.Renamed(from, to, in.Flags&meta.RenameExchange != 0)
 	}
-	return r.nameChangeStatus(err, nameInNode{in.NodeId, oldName}, nameInNode{in.Newdir, newName})
+	return r.nameChangeStatus(ctx, err, nameInNode{in.NodeId, oldName}, nameInNode{in.Newdir, newName})
 }
 
 // Access returns ENOSYS, because the kernel checks permissions itself.
@@ -323,7 +323,7 @@ func (r *rawFS) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fus
 func (r *rawFS) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	s, err := r.fs.Statfs(background, meta.Ino(h.NodeId))
 	if err != nil {
-		return r.status(err)
+		return r.newRequestCtx(h).status(err)
 	}
 
 	const block = 4096
@@ -348,5 +348,5 @@ func (r *rawFS) Lseek(_ <-chan struct{}, in *fuse.LseekIn, out *fuse.LseekOut) f
 		return fuse.Status(syscall.ENXIO)
 	}
 	out.Offset = uint64(off)
-	return r.status(err)
+	return ctx.status(err)
 }

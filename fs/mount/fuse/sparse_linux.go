@@ -38,7 +38,7 @@ func (r *rawFS) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	if err == nil && mode != vfs.Allocate {
 		r.fs.PagesDiscarded(ctx.node, off, off+bytes)
 	}
-	return r.status(err)
+	return ctx.status(err)
 }
 
 // dropSplitPages drops the pages that a new hole with these edges covers only partly. The kernel would keep them, and a
@@ -71,5 +71,5 @@ func (r *rawFS) CopyFileRange(_ <-chan struct{}, in *fuse.CopyFileRangeIn) (uint
 	size := int64(min(in.Len, 1<<30)) // the reply has 32 bits
 	n, err := r.fs.CopyRange(ctx, vfs.Handle(in.FhIn), int64(in.OffIn), vfs.Handle(in.FhOut), int64(in.OffOut), size,
 		in.Uid != 0)
-	return uint32(n), r.status(err)
+	return uint32(n), ctx.status(err)
 }

@@ -1,7 +1,6 @@
 package fuse
 
 import (
-	"context"
 	"errors"
 	"strings"
 
@@ -17,13 +16,13 @@ const spellingXattr = "glusterfs.get_real_filename:"
 
 // answerSpelling answers that question. ENODATA tells Samba that the name is absent, and EOPNOTSUPP makes it list the
 // directory instead.
-func (r *rawFS) answerSpelling(ctx context.Context, dir meta.Ino, name string, dest []byte) (uint32, fuse.Status) {
+func (r *rawFS) answerSpelling(ctx *requestCtx, dir meta.Ino, name string, dest []byte) (uint32, fuse.Status) {
 	spelled, err := r.fs.LookupSpelling(ctx, dir, name)
 	switch {
 	case errors.Is(err, fault.NotExist) && mayBeMangled(name):
 		return 0, fuse.ENOTSUP
 	case err != nil:
-		return 0, xattrStatus(err)
+		return 0, ctx.countFailure(xattrStatus(err))
 	}
 	return fillXattrReply(dest, []byte(spelled+"\x00")) // Samba ignores the length, and reads up to the NUL
 }

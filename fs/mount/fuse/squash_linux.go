@@ -103,7 +103,8 @@ func (c *accessChecker) extraGroups() []uint32 {
 // statAccess returns the attributes of an inode, and what decides about the access to it.
 func (c *accessChecker) statAccess(ino uint64) (meta.Inode, acl.FilePerms, fuse.Status) {
 	inode, list, err := c.fs.Access(c.ctx, meta.Ino(ino))
-	return inode, acl.FilePerms{UID: inode.UID, GID: inode.GID, Mode: inode.Mode, List: list}, toStatus(err)
+	perms := acl.FilePerms{UID: inode.UID, GID: inode.GID, Mode: inode.Mode, List: list}
+	return inode, perms, c.ctx.countFailure(toStatus(err))
 }
 
 // checkRights returns EACCES unless the user has these rights. A nil checker may do everything.
@@ -155,7 +156,7 @@ func (c *accessChecker) checkRemove(dir uint64, name string, move bool) fuse.Sta
 	e, err := c.fs.NewestEntry(c.ctx, meta.Ino(dir), name)
 	switch {
 	case err != nil:
-		return toStatus(err)
+		return c.ctx.countFailure(toStatus(err))
 	case e.Ino == 0:
 		return fuse.OK // the request itself fails, or the name is free
 	case sticky && e.UID != c.subject.UID:

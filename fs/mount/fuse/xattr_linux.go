@@ -55,7 +55,7 @@ func (r *rawFS) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest 
 
 	value, err := r.fs.Getxattr(ctx, meta.Ino(h.NodeId), name)
 	if err != nil {
-		return 0, xattrStatus(err)
+		return 0, ctx.countFailure(xattrStatus(err))
 	}
 	return fillXattrReply(dest, r.translateACL(name, value, (*people.Map).Here))
 }
@@ -65,7 +65,7 @@ func (r *rawFS) ListXAttr(_ <-chan struct{}, h *fuse.InHeader, dest []byte) (uin
 	defer ctx.end()
 	names, err := r.fs.Listxattr(ctx, r.callerOf(h), meta.Ino(h.NodeId))
 	if err != nil {
-		return 0, xattrStatus(err)
+		return 0, ctx.countFailure(xattrStatus(err))
 	}
 
 	var list strings.Builder
@@ -84,11 +84,11 @@ func (r *rawFS) SetXAttr(_ <-chan struct{}, in *fuse.SetXAttrIn, name string, va
 	err := r.fs.Setxattr(ctx, r.callerOf(&in.InHeader), meta.Ino(in.NodeId), meta.SetXattr{
 		Name: name, Value: value, Flags: in.Flags, KillSetgid: kill,
 	})
-	return xattrStatus(err)
+	return ctx.countFailure(xattrStatus(err))
 }
 
 func (r *rawFS) RemoveXAttr(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
 	ctx := r.newRequestCtx(h)
 	defer ctx.end()
-	return xattrStatus(r.fs.Removexattr(ctx, meta.Ino(h.NodeId), name))
+	return ctx.countFailure(xattrStatus(r.fs.Removexattr(ctx, meta.Ino(h.NodeId), name)))
 }

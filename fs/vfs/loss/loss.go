@@ -10,6 +10,7 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs/program"
 	"dfs/net/fault"
 )
 
@@ -61,9 +62,17 @@ type Tracker struct {
 
 // HandleErrors has the losses of one open file.
 type HandleErrors struct {
+	Opener Opener // set before Tracker.Open
+
 	flags      atomic.Uint32
 	record     *ledger.Record
 	pendingErr error // guarded by Tracker.mu
+}
+
+// Opener is the program that has opened a handle.
+type Opener struct {
+	Thread uint32       // 0: unknown
+	Kind   program.Kind // 0 unless this daemon has opened the handle for writing
 }
 
 // New returns a Tracker with the losses in l, which may be nil. A ledger ends with its peer, so store must remember the
@@ -117,12 +126,29 @@ func (t *Tracker) Release(h *HandleErrors) {
 	h.record = nil
 }
 
+// Openers returns the openers of the handles of ino.
+func (t *Tracker) Openers(ino meta.Ino) (openers []Opener) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for h, openIno := range t.openHandles {
+		if openIno == ino {
+			openers = append(openers, h.Opener)
+		}
+	}
+	return openers
+}
+
 // Count returns the number of calls of Record.
 func (t *Tracker) Count() uint64 { return t.recorded.Load() }
 
 // Record notes a loss of ino. Only FailOnce and FailDirSync need err.
 func (t *Tracker) Record(ino meta.Ino, effect FailingCallMask, err error) {
 	t.recorded.Add(1)
+	t.RecordUncounted(ino, effect, err)
+}
+
+// RecordUncounted is Record without an effect on Count.
+func (t *Tracker) RecordUncounted(ino meta.Ino, effect FailingCallMask, err error) {
 	if effect&(FailNextSync|Pages) != 0 {
 		t.stalePages.Store(true)
 	}

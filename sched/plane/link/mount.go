@@ -11,7 +11,7 @@ import (
 // MountHealth tells the sidecar whether an outage has harmed the programs that use this peer's mount.
 type MountHealth struct {
 	Daemon    int64    // differs for each start of the daemon
-	Failures  uint64   // failed calls and losses of bytes or locks under that daemon
+	Failures  uint64   // under that daemon: losses of bytes or locks, and failures that may concern a task
 	Serves    bool     // the mount answers as usual, and knows which of its locks are left
 	Unflushed []uint64 // on request: inodes whose changes may still fail; 0 stands for the journal
 }

@@ -1,0 +1,74 @@
+package delegate_test
+
+import (
+	"context"
+	"path"
+	"slices"
+	"testing"
+
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/vfs"
+)
+
+// writeAs creates or opens a file as a process, writes to its beginning, closes it, and queues the commit.
+func (s sleeper) writeAs(t *testing.T, process uint32, file, text string) {
+	t.Helper()
+	ctx := fstest.CallOf(process)
+	mode := vfs.OpenMode{Write: true, PID: process}
+	_, opened, err := s.fs.Create(ctx, fstest.Me, inoOf(t, s, path.Dir(file)), path.Base(file), 0o644, mode, nil)
+	must(t, err)
+	_, err = s.fs.Write(ctx, opened.Handle, 0, []byte(text), false)
+	must(t, err)
+	must(t, s.fs.Flush(ctx, opened.Handle))
+	s.fs.Release(opened.Handle)
+
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	s.fs.FlushAll(ended) // does not wait for the log
+}
+
+// The files are closed, so only queued ops have their names or bytes. After a crash nobody knows who wrote them.
+func TestRefusedFilesOfTasksGoToLostFound(t *testing.T) {
+	eachSleeper(t, "files", func(t *testing.T, s sleeper) {
+		defer s.fs.Programs().AddSidecar(fstest.Sidecar)()
+		for _, name := range []string{"old", "old-mixed"} {
+			s.writeAs(t, fstest.Task, name, "")
+		}
+		must(t, s.m.WaitLogged(t.Context()))
+
+		s.log.freeze()
+		must(t, s.Mkdir("dir"))
+		must(t, s.Mkdir("dir/sub"))
+		must(t, s.Mkdir("dir-mixed"))
+		s.writeAs(t, fstest.Person, "old-mixed", "late")
+		s.writeAs(t, fstest.Person, "dir-mixed/letter", "late")
+		for _, name := range []string{"old", "old-mixed", "new", "new-mixed", "dir/sub/f", "dir-mixed/f"} {
+			s.writeAs(t, fstest.Task, name, "late")
+		}
+		s.writeAs(t, fstest.Person, "new-mixed", "late")
+
+		var top fstest.Tree
+		other := s.sleep(t, func(other fstest.Tree, _ meta.Store) {
+			top = other.(below).Tree
+			for _, name := range []string{"old", "old-mixed", "new", "new-mixed", "dir", "dir-mixed"} {
+				write(t, other, name, "newer")
+			}
+		})
+
+		copies := []string{"own/old-mixed.conflict-1", "own/new-mixed.conflict-1", "own/dir-mixed.conflict-1/f"}
+		if s.crash {
+			copies = append(copies, "own/old.conflict-1", "own/new.conflict-1", "own/dir.conflict-1/sub/f")
+		} else {
+			copies = append(copies, fstest.LostFound+"/old", fstest.LostFound+"/new", fstest.LostFound+"/dir/sub/f")
+		}
+		for _, name := range copies {
+			if got := text(t, top, name); got != "late" {
+				t.Errorf("%s has %q", name, got)
+			}
+		}
+		if names, err := other.List(""); err != nil || slices.Contains(names, "new.conflict-1") != s.crash {
+			t.Errorf("the directory has %q: %v", names, err)
+		}
+	})
+}

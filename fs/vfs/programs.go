@@ -1,0 +1,159 @@
+package vfs
+
+import (
+	"cmp"
+	"context"
+	"sync"
+
+	"dfs/fs/meta"
+	"dfs/fs/vfs/loss"
+	"dfs/fs/vfs/program"
+)
+
+// The mount tells tasks from other programs for two decisions; DESIGN.md has the reasons. A failed flush concerns tasks
+// only if one may have the file open. And a conflict copy goes into lost+found if only tasks have written its bytes.
+
+// Programs returns the classifier of this mount's callers.
+func (f *FS) Programs() *program.Classifier { return f.programs }
+
+// writerKind returns the kind of the program that has opened h for writing. It is unknown after a restart.
+func (h *openHandle) writerKind() program.Kind {
+	return cmp.Or(h.lossErrors.Opener.Kind, program.Unknown)
+}
+
+// noteWriteOpen keeps FS.taskFiles up to date. Truncations and copies change a file without a write.
+func (f *FS) noteWriteOpen(ino meta.Ino, kind program.Kind, isNew bool) {
+	switch {
+	case !kind.OnlyTasks():
+		f.taskFiles.remove(ino)
+	case isNew:
+		f.taskFiles.add(ino)
+	}
+}
+
+// authorKind returns the kinds of the opener of h and of a process that writes through h, as far as they matter.
+func (f *FS) authorKind(ctx context.Context, h *openHandle, process uint32) program.Kind {
+	kind := h.writerKind()
+	if kind.OnlyTasks() && process != h.mode.PID {
+		kind |= f.programs.Kind(threadOf(ctx))
+	}
+	return kind
+}
+
+// noteAuthors is called before programs of these kinds change the buffer of n. The caller holds n.mu.
+func (f *FS) noteAuthors(n *node, kind program.Kind) {
+	if !n.file.Unflushed() {
+		n.authors = 0
+	}
+	if n.authors|kind == n.authors {
+		return
+	}
+
+	n.authors |= kind
+	if kind.OnlyTasks() {
+		f.taskFiles.refresh(n.ino)
+	} else {
+		f.taskFiles.remove(n.ino)
+	}
+}
+
+// hasOnlyTaskBytes reports whether only tasks have written the uncommitted changes of n.
+func (n *node) hasOnlyTaskBytes() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.authors.OnlyTasks()
+}
+
+// IsTaskFile reports whether a task has created a file on this mount, and no other program here has written to it. It
+// knows all such files whose ops are still queued.
+func (f *FS) IsTaskFile(ino meta.Ino) bool { return f.taskFiles.has(ino) }
+
+// recordFlushError passes the error of a flush to the handles of ino. If bytes are lost, that is recorded separately.
+func (f *FS) recordFlushError(ino meta.Ino, err error) {
+	if f.mayTaskHaveOpen(ino) {
+		f.losses.Record(ino, loss.FailOnce, err)
+	} else {
+		f.losses.RecordUncounted(ino, loss.FailOnce, err)
+	}
+}
+
+// mayTaskHaveOpen reports whether a task's program may have a handle of ino.
+func (f *FS) mayTaskHaveOpen(ino meta.Ino) bool {
+	for _, opener := range f.losses.Openers(ino) {
+		if f.openerKind(opener).MayBeTask() {
+			return true
+		}
+	}
+	return false
+}
+
+// openerKind returns the kind of an opener. That of a reader is found only now, which keeps its open cheap.
+func (f *FS) openerKind(opener loss.Opener) program.Kind {
+	if opener.Kind == 0 || opener.Kind == program.Unknown {
+		return f.programs.Kind(opener.Thread)
+	}
+	return opener.Kind
+}
+
+// UnsettledForTasks returns the files whose uncommitted changes may still add to Losses. It leaves out the stuck files
+// that tasks have nothing to do with, because their flushes may fail for days.
+func (f *FS) UnsettledForTasks() (inos []meta.Ino) {
+	for _, n := range f.files.pinAll() {
+		n.mu.Lock()
+		unflushed := n.file.Unflushed()
+		stuckForOthers := n.file.Stuck() && n.authors == program.Other
+		n.mu.Unlock()
+
+		if unflushed && (!stuckForOthers || f.mayTaskHaveOpen(n.ino)) {
+			inos = append(inos, n.ino)
+		}
+		f.files.unpin(n)
+	}
+	return inos
+}
+
+// taskFilesMax is the size of a generation of taskFileSet. The queue of fs/delegate has no more ops.
+const taskFilesMax = 1 << 14
+
+// taskFileSet has the files of FS.IsTaskFile. It outlasts their nodes, because the log may refuse the queued ops of a
+// closed file. It forgets the files that were written longest ago, a generation at a time.
+type taskFileSet struct {
+	mu           sync.Mutex
+	newer, older map[meta.Ino]bool
+}
+
+func (s *taskFileSet) add(ino meta.Ino) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.addLocked(ino)
+}
+
+func (s *taskFileSet) addLocked(ino meta.Ino) {
+	if s.newer == nil || len(s.newer) >= taskFilesMax {
+		s.older = s.newer
+		s.newer = map[meta.Ino]bool{}
+	}
+	s.newer[ino] = true
+}
+
+// refresh keeps a file of the set for longer.
+func (s *taskFileSet) refresh(ino meta.Ino) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.older[ino] {
+		s.addLocked(ino)
+	}
+}
+
+func (s *taskFileSet) remove(ino meta.Ino) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.newer, ino)
+	delete(s.older, ino)
+}
+
+func (s *taskFileSet) has(ino meta.Ino) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.newer[ino] || s.older[ino]
+}
