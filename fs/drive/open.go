@@ -179,6 +179,7 @@ func (d *Mount) newFS() *vfs.FS {
 	opts.Ledger = d.Early.ledger()
 	opts.SetNoWriters = d.Store.setNoWriters
 	opts.CutOff = d.cutOffErr
+	opts.HasLease = d.Driver.Serves
 	opts.Cached = d.Blocks.isCached
 
 	opts.Locks = locking.Options{

@@ -204,8 +204,10 @@ func (f *FS) endIfStuck(ctx context.Context, n *node, err error) error {
 }
 
 // LoseDelegations marks all files as not delegated, and starts their flushes. Call it when this mount has lost its
-// lease, because the leader may then have ended its delegations. All uncommitted changes are late from then on.
+// lease, because the leader may then have ended its delegations. All uncommitted changes are late from then on, and
+// so are further ones until the lease is renewed.
 func (f *FS) LoseDelegations() {
+	f.leaseLosses.Add(1)
 	for _, n := range f.files.pinAll() {
 		f.lockNode(n)
 		wasDelegated := n.file.Delegated()

@@ -32,6 +32,13 @@ func (f *FS) Reset() {
 	f.locks.Reset()
 }
 
+// noteRenewedLease ends the time in which new changes are late at once. It asks for the lease only during that time.
+func (f *FS) noteRenewedLease() {
+	if losses := f.leaseLosses.Load(); losses > 0 && (f.opts.HasLease == nil || f.opts.HasLease()) {
+		f.leaseLosses.CompareAndSwap(losses, 0)
+	}
+}
+
 // noteForeignWrites passes the writes of one log entry to the nodes.
 func (f *FS) noteForeignWrites(changes []meta.Change) {
 	var index uint64

@@ -28,7 +28,8 @@ func newRivals(t *testing.T) rivals {
 	_, err := r.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)
 	r.B = fstest.NewFS(r.MetaA.Machine(), r.StoreOfB(), r.Blocks, coherencetest.SingleMount{Store: r.MetaB},
-		vfs.Options{Session: vfstest.SessionOfB, Describe: fstest.Describe})
+		vfs.Options{Session: vfstest.SessionOfB, Describe: fstest.Describe,
+			HasLease: func() bool { return !r.Leaseless.Load() }})
 	r.ino, r.ha = create(t, r.A, "f")
 	r.save(0, "....")
 	o, err := r.B.Open(bg, r.ino, update)
@@ -136,6 +137,20 @@ func TestLateBytes(t *testing.T) {
 			must(t, errorOf(r.A.Setattr(bg, r.ino, empty)))
 			r.save(0, "a")
 			r.want("a", "b")
+		},
+		"an append without a lease is late at once": func(t *testing.T, r rivals) {
+			r.Leaseless.Store(true)
+			r.B.LoseDelegations()
+			put(t, r.B, r.hb, vfs.AtEnd, "b")
+			must(t, errorOf(r.A.Setattr(bg, r.ino, meta.SetAttr{Mask: meta.SetSize, Size: 1, Time: 1})))
+			r.Leaseless.Store(false)
+			r.want(".", "b")
+		},
+		"an append under the next lease is not late": func(t *testing.T, r rivals) {
+			r.B.LoseDelegations()
+			put(t, r.B, r.hb, vfs.AtEnd, "b")
+			must(t, errorOf(r.A.Setattr(bg, r.ino, meta.SetAttr{Mask: meta.SetSize, Size: 1, Time: 1})))
+			r.want(".b", "")
 		},
 		"a busy writer elsewhere starves nobody": func(t *testing.T, r rivals) {
 			put(t, r.B, r.hb, 0, "b")

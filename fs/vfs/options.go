@@ -90,6 +90,8 @@ type Options struct {
 	Journal *journal.Journal
 	// Ledger records the handles for the next daemon, and has those of the last one. nil: they end with this FS.
 	Ledger *ledger.Ledger
+	// HasLease reports whether this mount has its lease. nil: always.
+	HasLease func() bool
 	// Rescued is called when a copy has the late bytes of a file. partial says that it may lack others. nil: no calls.
 	Rescued func(copy meta.Ino, partial bool)
 	// Dropped is called when accepted bytes of a file are lost. name is one that it once had, or "". nil: no calls.

@@ -253,6 +253,7 @@ type FS struct {
 	locks            *locking.Manager
 	atimes           pendingAtimes
 	removalTracker   *origin.RemovalTracker
+	leaseLosses      atomic.Uint64 // 0 once a write has found the lease renewed
 	programs         *program.Classifier
 	taskFiles        taskFileSet
 	inherited        inheritedState

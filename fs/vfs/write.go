@@ -214,6 +214,7 @@ func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.Ti
 	author := f.callerOf(ctx, h.mode.PID)
 	kind := f.authorKind(ctx, h, author)
 	for n := h.node; ; {
+		f.noteRenewedLease()
 		event := f.lockNode(n)
 		if h.lossErrors.Failed() { // the call may have waited for the very flush that failed the handle
 			f.unlockNode(n)
@@ -226,6 +227,9 @@ func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.Ti
 		f.noteAuthors(n, kind)
 		f.locks.Stamp(&n.writeAttribution, author, n.file.Idle())
 		done := fn(event)
+		if f.leaseLosses.Load() > 0 {
+			n.file.MarkLate()
+		}
 		f.unlockNode(n)
 		if done {
 			return nil
