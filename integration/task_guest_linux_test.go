@@ -1,0 +1,88 @@
+package integration
+
+import (
+	"os"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// The two meanings of "cancel FILE COMMAND": the command runs until FILE exists, and is then told to end. In a shell,
+// every process of its session gets TERM, as from Slurm or systemd.
+const (
+	cancelInShell = runInShell + `
+cancel() {
+	file=$1; shift
+	setsid "$@" >/dev/null 2>&1 &
+	until [ -e "$file" ]; do sleep 0.05; done
+	kill $(ps -o pid= -s $!) 2>&-
+	while ps -o stat= -s $! | grep -qv Z; do sleep 0.05; done
+}`
+	cancelAsTask = runAsTask + `
+cancel() {
+	file=$1; shift
+	id=$("$0" run --detach --grace 5m "$@")
+	until [ -e "$file" ]; do sleep 0.05; done
+	"$0" task cancel "$id" >/dev/null
+	"$0" task wait "$id" >/dev/null 2>&1 || :
+}`
+)
+
+// timeout puts its command into a process group of its own.
+func TestTimeoutWorksAsInAShell(t *testing.T) {
+	harness.Together(t)
+	harness.NeedProgram(t, "ps", "procps")
+	const solver = `solve
+#!/bin/bash
+trap 'trap "" TERM; sleep 0.3; echo state >"checkpoint$1"; exit 3' TERM
+: >"started$1"
+while :; do sleep 0.05; done 2>&-`
+	projects := []project{
+		{"cancelled", `cancel started$N ./job.sh $N; cat checkpoint$N`,
+			[]string{solver, "job.sh\n#!/bin/bash\ntimeout 1h ./solve $1\necho went on >after$1"}},
+		{"expired", `run ./job.sh $N`, []string{solver, `job.sh
+#!/bin/bash
+timeout 1h ./solve $1 &
+# timeout must wait for its command before its timer rings.
+until [ -e started$1 ] && grep -q '^State:.S' /proc/$!/status; do sleep 0.05; done
+kill -ALRM $!
+wait $!
+echo "code $?"; cat checkpoint$1`}},
+	}
+
+	for name, start := range map[string]func(*testing.T) projectSite{"sandbox": startSandboxSite, "bare": startBareSite} {
+		t.Run(name, func(t *testing.T) {
+			tasks := start(t)
+			tasks.run = cancelAsTask
+			for _, p := range projects {
+				want := p.outcome(t, projectSite{parent: t.TempDir(), run: cancelInShell})
+				if got := p.outcome(t, tasks); got != want {
+					t.Errorf("%s, as tasks:\n%s\nin a shell:\n%s", p.name, got, want)
+				}
+			}
+		})
+	}
+}
+
+func TestResultsInTheHomeAreKeptOrNamed(t *testing.T) {
+	harness.Together(t)
+	site := startSandboxSite(t)
+	if err := os.Mkdir(site.parent+"/home", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	const (
+		save = ` -- sh -c 'mkdir ~/results && echo saved >~/results/table' 2>&1`
+		lost = "note: files in the task's private home are lost (~/results/table); to keep them, "
+	)
+
+	for _, c := range []struct{ lines, want string }{
+		{`run` + save, lost + "write them to the drive\n"},
+		{`HOME=$PWD/home; run` + save, lost + "pass your home with --env HOME\n"},
+		{`HOME=$PWD/home; run --env HOME` + save + `; cat ~/results/table`, "saved\n"},
+	} {
+		got := site.output(t, `cd "$1"; `+site.run+"\n"+c.lines, harness.Program("dfsctl"), site.parent)
+		if harness.WithoutWaits(got) != c.want {
+			t.Errorf("%s\nprinted %q, want %q", c.lines, got, c.want)
+		}
+	}
+}
