@@ -20,7 +20,7 @@ func TestPackage(t *testing.T) {
 			run  func(session)
 		}{
 			{"upgrade with restart", upgradeWithRestart}, {"upgrade", upgrade}, {"update", update}, {"reload", reload},
-			{"system service", systemService}, {"user service", userService},
+			{"system service", systemService}, {"user service", userService}, {"guest tasks", tasksAreGuests},
 			{"shutdown", savesAtShutdown}, {"synced folder", syncedFolder},
 			{"crash", crash}, {"fstab", fstab}, {"reboot", reboot}, {"no majority", bootWithoutMajority},
 			{"hard reset", hardReset}, {"updatedb and removal", updatedbAndRemoval},
