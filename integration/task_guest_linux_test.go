@@ -50,7 +50,8 @@ wait $!
 echo "code $?"; cat checkpoint$1`}},
 	}
 
-	for name, start := range map[string]func(*testing.T) projectSite{"sandbox": startSandboxSite, "bare": startBareSite} {
+	sites := map[string]func(*testing.T) projectSite{"sandbox": startSandboxSite, "bare": startBareSite}
+	for name, start := range sites {
 		t.Run(name, func(t *testing.T) {
 			tasks := start(t)
 			tasks.run = cancelAsTask
