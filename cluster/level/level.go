@@ -197,6 +197,9 @@ const (
 	//   - A save ends a hold only if it is at least as long as the longest held text, and a fifth text displaces the
 	//     shortest after the first: meta.VersionBeforeUnfinishedSave.Held.
 	//   - A file that replaces one with held texts inherits them: meta.SaveInherited, and meta.TrashSuccessorLink.Heir.
+	//   - A retried task waits for the tasks that it follows: plane.Requeue.
+	//   - The log names the peer that keeps room for a large task: plane.KeepRoom, and plane.Reply.Room.
+	//   - Tasks have labels, and the end of an attempt has the notes of dfs: plane.Spec.Label and plane.Ending.Notes.
 	TrueResults uint32 = 25
 
 	Newest = TrueResults // the highest level that this program understands
