@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"dfs/net/clock/clocktest"
 )
 
 func TestLinesOfDfsDoNotCutTheLinesOfTheProgram(t *testing.T) {
@@ -39,7 +41,7 @@ func TestBacklogOfALogIsReadInWholeLines(t *testing.T) {
 }
 
 func TestWritesWaitAtTheBoundOfALog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		b := newLogBuffer()
 		piece := bytes.Repeat([]byte("x"), logBufferMax/4)
 		written := make(chan struct{}, 8)
@@ -64,7 +66,7 @@ func TestWritesWaitAtTheBoundOfALog(t *testing.T) {
 }
 
 func TestPatienceOfALogRunsOnlyWhileTheAttemptDoes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
 		p := newProcess(t.Context(), Job{Log: &LogFile{}})
 		retryFor := func(d time.Duration) (err error) {
 			for end := time.Now().Add(d); err == nil && time.Now().Before(end); {
