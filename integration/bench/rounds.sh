@@ -6,21 +6,24 @@
 #             from one and from eight threads; rm -rf
 #   old       nine workloads in folders that another machine has made; each takes CAP seconds, or OLD_FILES files
 #   removal   unlink and rmdir of FILES names in a new folder, with the processor time of a follower
+#   blocks    a write and a cold read on another peer: of BLOCKS_MIB with unit=512, and of LARGE_MIB with unit=64K and
+#             with the default layout; with the processor time of the daemons for each MiB
 #
-#   [ROWS=new ROUNDS=3 FILES=10000 OLD_FILES=400 MIB=1024 CAP=SECONDS TREE=GOROOT/src] rounds.sh BIN DIR [BASE]
+#   [ROWS=new ROUNDS=3 FILES=10000 OLD_FILES=400 MIB=1024 BLOCKS_MIB=32 LARGE_MIB=256 CAP=SECONDS TREE=GOROOT/src] \
+#     rounds.sh BIN DIR [BASE]
 #
-# BIN and BASE have the programs of two versions. Needs root (drop_caches), go and MooseFS; old needs sqlite3, and
-# removal jq. Works in a new directory in DIR and removes that.
+# BIN and BASE have the programs of two versions. Needs root (drop_caches) and go; new and old need MooseFS, old
+# sqlite3, and removal jq. Works in a new directory in DIR and removes that.
 set -euo pipefail
-[ $# -eq 2 ] || [ $# -eq 3 ] || { sed -n 2,13p "$0" >&2; exit 2; }
+[ $# -eq 2 ] || [ $# -eq 3 ] || { sed -n 2,16p "$0" >&2; exit 2; }
 here=$(cd "$(dirname "$0")" && pwd)
 rows=${ROWS:-new}
 for row in ${rows//,/ }; do
   case $row in
-    new) tool=go;;
+    new|blocks) tool=go;;
     old) tool=sqlite3;;
     removal) tool=jq;;
-    *) echo "bench: ROWS can list new, old and removal, but not $row" >&2; exit 2;;
+    *) echo "bench: ROWS can list new, old, removal and blocks, but not $row" >&2; exit 2;;
   esac
   command -v $tool >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
@@ -64,6 +67,16 @@ follower() { # SYSTEM; prints the daemon of a peer that neither leads nor is cal
   echo "bench: no follower was found" >&2
   return 1
 }
+daemon_ticks() {
+  for lock in "$tmp"/run/*/data/serve.lock; do cat "/proc/$(cat "$lock")/stat"; done | awk '{n += $14 + $15} END {print n}'
+}
+transfer() { # NAME MIB FSPROBE-ARGUMENTS...; the processor time includes what the daemons do in the next second
+  local ticks
+  ticks=$(daemon_ticks)
+  "$probe" "${@:3}" | awk -v name="$1" '$3 == "MiB/s" {printf "%s %d KiB/s\n", name, $2 * 1024}'
+  settle
+  echo "$1_cpu $((($(daemon_ticks) - ticks) * 1000000 / $(getconf CLK_TCK) / $2)) us"
+}
 
 # These take the system, and print "name value unit".
 rows_old() { PIDS=$(servers) "$probe" old "$mnt/old" "$other/old" "${OLD_FILES:-400}" "${CAP:-2}"; }
@@ -72,6 +85,20 @@ rows_removal() {
   local pid
   pid=$(follower "$1")
   PIDS=$(servers) FOLLOWER=$pid "$probe" removals "$mnt/removal" "${FILES:-10000}"
+}
+rows_blocks() {
+  [ "$1" != moosefs ] || return 0 # it has no such layouts
+  local unit mib
+  for unit in 4M 64K 512; do
+    mib=${LARGE_MIB:-256}
+    [ $unit != 512 ] || mib=${BLOCKS_MIB:-32}
+    mkdir "$mnt/$unit"
+    "${programs[$1]}/dfsctl" layout set "$mnt/$unit" unit=$unit >/dev/null
+    ls "$other/$unit" # ends the delegation of the new folder
+    transfer "unit${unit}_write" "$mib" seqwrite "$mnt/$unit/file" "$mib"
+    echo 3 > /proc/sys/vm/drop_caches
+    transfer "unit${unit}_read_cold" "$mib" seqread "$other/$unit/file"
+  done
 }
 rows_new() {
   "$probe" seqwrite "$mnt/large" "${MIB:-1024}"
@@ -93,7 +120,7 @@ rows_new() {
 
 (cd "$here" && CGO_ENABLED=0 go build -o "$tmp/" ./fsprobe)
 order="moosefs ${3:+base} dfs"
-[ "$rows" != removal ] || order=${order#moosefs }
+[[ $rows =~ new|old ]] || order=${order#moosefs }
 for round in $(seq "${ROUNDS:-3}"); do
   for system in $order; do
     SECONDS=0
@@ -124,6 +151,6 @@ LC_ALL=C sort -k1,1 -k2,2n "$tmp/figures" | awk '
       printf line, f, unit[f], cell(f, "moosefs"), cell(f, "base"), cell(f, "dfs"), ratio(f, "base", "moosefs"),
         ratio(f, "dfs", "moosefs"), ratio(f, "dfs", "base")
     }
-    print "Ratios are quotients. More op/s are better, and fewer us: the processor time of the servers for each call."
+    print "Ratios are quotients. Higher rates are better, and fewer us: the servers\047 processor time for each call or MiB."
   }'
 ! grep _errors "$tmp/figures"
