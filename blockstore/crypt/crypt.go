@@ -8,11 +8,12 @@ package crypt
 import (
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/hkdf"
+	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"hash"
 	"runtime"
 
 	"golang.org/x/crypto/chacha20poly1305"
@@ -80,13 +81,44 @@ type ExtentCipher struct {
 
 // ExtentCipher returns the cipher of an extent. k is the data key of n.
 func (k Key) ExtentCipher(n KeyNumber, id blockstore.ID) (*ExtentCipher, error) {
-	extentKey, err := hkdf.Expand(sha256.New, k[:], extentKeyLabel+string(id[:]), 32)
-	if err != nil {
-		return nil, fault.WrapKind("extent key", fault.Other, err)
+	return k.Ciphers(n).ExtentCipher(id)
+}
+
+// CipherSource makes the ciphers of many extents under one data key. One goroutine may use it at a time.
+type CipherSource struct {
+	number KeyNumber
+	mac    hash.Hash // HMAC-SHA256 with the data key
+	used   bool      // mac has to be reset
+	buf    [sha256.Size]byte
+}
+
+// Ciphers returns a source of ciphers. k is the data key of n.
+func (k Key) Ciphers(n KeyNumber) *CipherSource {
+	return &CipherSource{number: n, mac: hmac.New(sha256.New, k[:])}
+}
+
+// deriveKey returns the key of an extent, which is valid until the next call. It is the first block of HKDF-Expand
+// (RFC 5869). Package hkdf would set up the HMAC anew for each extent, which costs more than to encrypt a block.
+func (s *CipherSource) deriveKey(id blockstore.ID) []byte {
+	if s.used {
+		s.mac.Reset()
 	}
+	s.used = true
+
+	info := append(append(s.buf[:0], extentKeyLabel...), id[:]...)
+	s.mac.Write(append(info, 1))
+	return s.mac.Sum(s.buf[:0])
+}
+
+// ExtentCipher returns the cipher of an extent.
+func (s *CipherSource) ExtentCipher(id blockstore.ID) (*ExtentCipher, error) {
+	extentKey := s.deriveKey(id)
+	defer clear(extentKey)
+
 	c := &ExtentCipher{}
 	copy(c.assocData[:], id[:])
-	if n&chaCha != 0 {
+	var err error
+	if s.number&chaCha != 0 {
 		c.aead, err = chacha20poly1305.New(extentKey)
 	} else {
 		var block cipher.Block

@@ -2,6 +2,8 @@ package crypt
 
 import (
 	"bytes"
+	"crypto/hkdf"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -200,6 +202,18 @@ func BenchmarkOpen(b *testing.B) {
 	for b.Loop() {
 		if err := cipherOf(b, Key{1}, 2, blockstore.ID{1}).Open(plain, s, sealed); err != nil {
 			b.Fatal(err)
+		}
+	}
+}
+
+func TestCipherSourceDerivesTheKeysOfHKDF(t *testing.T) {
+	key := Key{7}
+	source := key.Ciphers(2)
+	for i := range byte(3) {
+		id := blockstore.ID{i, 15: i}
+		want, err := hkdf.Expand(sha256.New, key[:], extentKeyLabel+string(id[:]), 32)
+		if got := source.deriveKey(id); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("extent %d has the key %x, want %x (%v)", i, got, want, err)
 		}
 	}
 }

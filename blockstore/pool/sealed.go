@@ -48,13 +48,16 @@ func locationOf(extent *blockstore.Extent, peers []cluster.PeerID) placement.Ext
 // extentSealer encrypts extents before they are placed.
 type extentSealer struct {
 	keyNumber crypt.KeyNumber
-	key       crypt.Key
+	ciphers   *crypt.CipherSource // nil if keyNumber is 0
 	releases  []func()
 }
 
 func (p *Pool) newSealer() (*extentSealer, error) {
 	n, k, err := p.opts.Keys.Current()
-	return &extentSealer{keyNumber: n, key: k}, fault.Wrap("pool write", err)
+	if err != nil || n == 0 {
+		return &extentSealer{}, fault.Wrap("pool write", err)
+	}
+	return &extentSealer{keyNumber: n, ciphers: k.Ciphers(n)}, nil
 }
 
 // close releases the memory of the encrypted extents. Call it when every put has returned.
@@ -71,7 +74,7 @@ func (s *extentSealer) sealAndSum(extent *blockstore.Extent) error {
 		extent.Sums = blockstore.Sums(extent.Data)
 		return nil
 	}
-	cipher, err := s.key.ExtentCipher(s.keyNumber, extent.ID)
+	cipher, err := s.ciphers.ExtentCipher(extent.ID)
 	if err != nil {
 		return err
 	}
