@@ -24,10 +24,11 @@ type defragWindow struct {
 	seams  []int64    // see meta.MaintenanceQueryView.AgeBoundaries
 }
 
-// readWindow returns the window at off. That of a removed file has no pieces.
+// readWindow returns the window at off. It has no pieces if the file is removed, or consists of single blocks: those
+// cannot be joined, and are the most costly to list.
 func readWindow(v *meta.MaintenanceQueryView, ino meta.Ino, off int64) (w defragWindow, err error) {
 	w.file, err = v.Stat(ino)
-	if err != nil || isRemoved(&w.file) {
+	if err != nil || isRemoved(&w.file) || w.file.Layout.Unit() == 1 {
 		return w, err
 	}
 	all, err := v.Extents(ino, off, meta.WindowBytes)
