@@ -106,7 +106,7 @@ func (l Payload) assignExtents(extents []extent.Extent, session, since uint64) {
 		part.samePayload = l.parts
 		part.session = session
 		part.restartMark = since
-		part.extents = make([]extent.Extent, 0, 1)
+		part.extents = make([]extent.Extent, 0, max(1, len(extents)/len(l.parts)))
 
 		end := from + part.size
 		for len(extents) > 0 {

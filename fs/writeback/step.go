@@ -417,6 +417,7 @@ func (fl *Flush) handlePlaced(result PayloadPlacementResult) error {
 		if extents == nil {
 			continue
 		}
+		fl.storedExtents = slices.Grow(fl.storedExtents, len(extents))
 		for _, e := range extents {
 			if e.Inline != "" || result.Logged != nil {
 				continue
