@@ -20,11 +20,16 @@ func (b *Extent) Check() error {
 	return Verify(b.Data, b.Sums)
 }
 
-// Check returns fault.Invalid unless s is a possible span of 1..MaxBlocks blocks and p has its length, plain or sealed.
+// IsPossible reports whether s has at least one block, and fits into the longest extent.
+func (s Span) IsPossible() bool {
+	return s.Count > 0 && s.Count <= MaxBlocks && s.First <= MaxBlocks-s.Count
+}
+
+// Check returns fault.Invalid unless s is a possible span and p has its length, plain or sealed.
 // Every Store's Get begins with it, and calls CheckRead once it knows the extent.
 func (s Span) Check(p []byte) error {
 	_, ok := isSealed(len(p), s.Count)
-	if s.Count == 0 || s.Count > MaxBlocks || s.First > MaxBlocks-s.Count || !ok {
+	if !s.IsPossible() || !ok {
 		return fault.New("get", fault.Invalid, "%v into %d bytes", s, len(p))
 	}
 	return nil

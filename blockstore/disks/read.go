@@ -15,6 +15,7 @@ import (
 var (
 	_ blockstore.RawReader         = (*Store)(nil)
 	_ blockstore.BlockLender       = (*Store)(nil)
+	_ blockstore.BatchLender       = (*Store)(nil)
 	_ blockstore.Lister            = (*Store)(nil)
 	_ blockstore.ExtentOwnerLookup = (*Store)(nil)
 )
@@ -34,6 +35,17 @@ func (s *Store) Lend(
 	ctx context.Context, span blockstore.Span, p []byte, use func([]byte, []blockstore.Sum) error,
 ) error {
 	return s.readFromAny(ctx, span.Extent, func(d *segment.Store) error { return d.Lend(ctx, span, p, use) })
+}
+
+// LendBatch implements blockstore.BatchLender. With several disks, it seeks each span by itself.
+func (s *Store) LendBatch(ctx context.Context, spans []blockstore.StoredSpan, use blockstore.BatchFunc) error {
+	layout := s.layout.Load()
+	if layout.singleStore == nil {
+		return blockstore.LendEach(ctx, s, spans, use)
+	}
+
+	layout.usable[0].markUsed()
+	return layout.singleStore.LendBatch(ctx, spans, use)
 }
 
 // OwnerOf implements blockstore.ExtentOwnerLookup.

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"dfs/blockstore"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -218,7 +217,7 @@ func (p *Pool) startPut(peer cluster.PeerID, bytes int64) (done func(error)) {
 }
 
 // startGet counts a get from peer and returns a function to call with the outcome.
-func (p *Pool) startGet(peer cluster.PeerID, s blockstore.Span) (done func(error)) {
+func (p *Pool) startGet(peer cluster.PeerID, bytes int64) (done func(error)) {
 	_, before := p.opts.Fetched(peer)
 	start := p.opts.Now()
 	p.mu.Lock()
@@ -232,6 +231,6 @@ func (p *Pool) startGet(peer cluster.PeerID, s blockstore.Span) (done func(error
 		defer p.mu.Unlock()
 		g.activeGets--
 		p.downloadRate.add(after-before, now.Sub(start), now)
-		g.recordOutcome(&g.getLatency, now.Sub(start), s.Bytes(), err, now)
+		g.recordOutcome(&g.getLatency, now.Sub(start), bytes, err, now)
 	}
 }

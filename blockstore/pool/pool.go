@@ -4,7 +4,8 @@
 //
 // A write makes one pass over the data to compute checksums, and sends one request to each peer, however many extents
 // go there. It copies data only to encrypt it. A read sends one request and stores the answer directly in the caller's
-// buffer. If the answer is late, the read sends a second request, which has a buffer of its own.
+// buffer. If the answer is late, the read sends a second request, which has a buffer of its own. A batch reads
+// many small extents with one request for each peer (batch.go).
 //
 // Over a network, the holders of a large write forward its bytes to each other (chain.go), and probes find the peers
 // with slow links (probe.go).

@@ -107,7 +107,7 @@ func (p *Pool) hedgedGet(
 		dstFree = false
 		running++
 
-		delay := p.hedgeDelay(peer, s)
+		delay := p.hedgeDelay(peer, s.Bytes())
 		if v := p.opts.View(); len(peers) > 0 && v.Far(peers[0]) {
 			delay = max(delay, farHedgeDelay)
 		}
@@ -154,10 +154,10 @@ func (p *Pool) hedgedGet(
 }
 
 // hedgeDelay returns how long peer may take to answer before another one is asked too.
-func (p *Pool) hedgeDelay(peer cluster.PeerID, s blockstore.Span) time.Duration {
+func (p *Pool) hedgeDelay(peer cluster.PeerID, bytes int64) time.Duration {
 	now := p.opts.Now()
 	p.mu.Lock()
-	usual := float64(p.trackerLocked(peer).getLatency.decayed(now)) * sizeFactor(s.Bytes())
+	usual := float64(p.trackerLocked(peer).getLatency.decayed(now)) * sizeFactor(bytes)
 	p.mu.Unlock()
 	return max(hedgeDelayMin, time.Duration(3*usual))
 }
@@ -175,7 +175,7 @@ func (p *Pool) getWith(ctx context.Context, fetch getFunc, peer cluster.PeerID, 
 	if store == nil {
 		return unknownPeer(peer)
 	}
-	done := p.startGet(peer, s)
+	done := p.startGet(peer, s.Bytes())
 	getCtx, cancel := p.withGetTimeout(ctx, peer)
 	defer cancel()
 	err := classifyError(ctx, getCtx, fetch(store, getCtx, s, into))
@@ -183,10 +183,15 @@ func (p *Pool) getWith(ctx context.Context, fetch getFunc, peer cluster.PeerID, 
 	if err == nil {
 		return nil
 	}
+	p.reportIfBad(peer, s, err)
+	return fault.Wrap("pool get from "+peer.Short(), err)
+}
+
+// reportIfBad calls OnBad if the error of a get shows a missing or rotten replica.
+func (p *Pool) reportIfBad(peer cluster.PeerID, s blockstore.Span, err error) {
 	if kind := fault.KindOf(err); kind == fault.NotExist || kind == fault.Corrupt {
 		p.opts.OnBad(peer, s, kind)
 	}
-	return fault.Wrap("pool get from "+peer.Short(), err)
 }
 
 // readError returns the error of a read for which all replicas failed.

@@ -279,7 +279,7 @@ func (p *Pool) readDirect(
 	// The code below waits for it, because the caller owns dst.
 	go func() { getErr <- p.getFrom(getCtx, holder, s, dst) }()
 
-	hedgeTimer := time.NewTimer(shardHedgeFactor * p.hedgeDelay(holder, s))
+	hedgeTimer := time.NewTimer(shardHedgeFactor * p.hedgeDelay(holder, s.Bytes()))
 	defer hedgeTimer.Stop()
 	for stallDetector := p.newStallDetector(holder); ; hedgeTimer.Reset(hedgeDelayMin) {
 		select {
@@ -389,7 +389,7 @@ func (p *Pool) gatherShards(
 		peers = peers[1:]
 		i := slices.Index(loc.Peers, peer)
 		running++
-		hedgeTimer.Reset(shardHedgeFactor * p.hedgeDelay(peer, s))
+		hedgeTimer.Reset(shardHedgeFactor * p.hedgeDelay(peer, s.Bytes()))
 		go func() {
 			result := shardResult{shard: i, data: make([]byte, bytes)}
 			shardSpan := s

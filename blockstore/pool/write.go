@@ -163,19 +163,22 @@ func (p *Pool) write(
 		wantCopies, err = p.placeReplicas(ctx, pending, layout, mode)
 	}
 
+	written := make([]WrittenExtent, len(pending))
 	pieces := make([][]WrittenExtent, len(data))
 	i := 0
+	first := 0 // the first extent of buffer i
 	off := int64(0)
-	for _, d := range pending {
+	for k, d := range pending {
 		// The extents are in the order of the buffers, and none spans two of them.
 		if off == int64(len(data[i])) {
 			i++
+			first = k
 			off = 0
 		}
 
 		s := spanOf(d)
-		pieces[i] = append(pieces[i], WrittenExtent{off, s, locationOf(&d.extent, d.ackedPeers),
-			len(d.ackedPeers) < wantCopies})
+		written[k] = WrittenExtent{off, s, locationOf(&d.extent, d.ackedPeers), len(d.ackedPeers) < wantCopies}
+		pieces[i] = written[first : k+1 : k+1]
 		off += s.Bytes()
 
 		// Delete the replicas that will not be listed in a location. A bypassed put may arrive much later, so it gets a
@@ -202,13 +205,20 @@ func (p *Pool) write(
 func (p *Pool) splitIntoExtents(
 	pending []*extentWriteProgress, data []byte, owner blockstore.ExtentOwner, unit uint32, sealer *extentSealer,
 ) ([]*extentWriteProgress, error) {
-	for first := 0; first < len(data); first += int(unit) * blockstore.Size {
-		end := min(first+int(unit)*blockstore.Size, len(data))
+	unitBytes := int(unit) * blockstore.Size
+	extents := make([]extentWriteProgress, (len(data)+unitBytes-1)/unitBytes)
+	pending = slices.Grow(pending, len(extents))
+
+	for i := range extents {
+		first := i * unitBytes
+		end := min(first+unitBytes, len(data))
 		id, err := p.newID()
 		if err != nil {
 			return nil, err
 		}
-		d := &extentWriteProgress{extent: blockstore.Extent{ID: id, Data: data[first:end:end], Note: owner}}
+
+		d := &extents[i]
+		d.extent = blockstore.Extent{ID: id, Data: data[first:end:end], Note: owner}
 		d.extent.Note.Off += int64(first)
 		if err := sealer.sealAndSum(&d.extent); err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ const briefBlocks = 512
 var (
 	_ peer.ExpressBulkRequest = (*putRequest)(nil)
 	_ peer.ExpressBulkRequest = (*getRequest)(nil)
+	_ peer.ExpressBulkRequest = (*getBatchRequest)(nil)
 	_ peer.ExpressBulkRequest = (*syncRequest)(nil)
 )
 
@@ -21,5 +22,7 @@ func (m *putRequest) Brief() bool {
 }
 
 func (m *getRequest) Brief() bool { return m.span.Count <= briefBlocks }
+
+func (m *getBatchRequest) Brief() bool { return m.blocks <= briefBlocks }
 
 func (*syncRequest) Brief() bool { return true }

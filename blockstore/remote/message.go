@@ -30,6 +30,10 @@ const (
 	kindForward  = wire.KindBlock + 13
 	kindPutParts = wire.KindBlock + 14
 	kindProbe    = wire.KindBlock + 15
+
+	// Since level.TrueResults. These were the last free numbers of the range.
+	kindGetBatch = wire.KindBlock + 6
+	kindBatch    = wire.KindBlock + 7
 )
 
 // storedReply answers putRequest and syncRequest. runID identifies the run of the store that answers.
@@ -95,7 +99,7 @@ func (m *putRequest) Append(b []byte) []byte {
 func (m *putRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	n := r.Count(blockstore.MaxBlocks)
-	m.extents = nil
+	m.extents = slices.Grow([]blockstore.Extent(nil), n)
 	m.blocks = 0
 	m.bytes = 0
 
@@ -169,8 +173,8 @@ func (m *getRequest) Decode(b []byte) error {
 	if err := r.Done(); err != nil {
 		return err
 	}
-	if s := m.span; s.Count == 0 || s.Count > blockstore.MaxBlocks || s.First > blockstore.MaxBlocks-s.Count {
-		return fault.New("decode get", fault.Invalid, "%v", s)
+	if !m.span.IsPossible() {
+		return fault.New("decode get", fault.Invalid, "%v", m.span)
 	}
 	return nil
 }

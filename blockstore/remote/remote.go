@@ -5,6 +5,8 @@
 // does not verify the blocks that it reads where its store allows that (blockstore.RawReader): the reader's check
 // covers the disk, both memories and the network. The store that takes a put verifies its blocks.
 //
+// A batch gets the spans of many extents with one request (batch.go).
+//
 // A ReplicationChain brings one put to several stores, and sends its bytes only once.
 package remote
 

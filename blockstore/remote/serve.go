@@ -56,6 +56,12 @@ func Handler(s blockstore.Store) peer.Handler {
 				return nil, err
 			}
 			return serveGet(ctx, s, m)
+		case kindGetBatch:
+			var m getBatchRequest
+			if err := body.DecodeInto(&m); err != nil {
+				return nil, err
+			}
+			return serveBatch(ctx, s, &m)
 		case kindDelete:
 			var m deleteRequest
 			if err := body.DecodeInto(&m); err != nil {
@@ -85,20 +91,12 @@ func Handler(s blockstore.Store) peer.Handler {
 	}
 }
 
-// serveGet leaves the verification to the reader if the store can. Otherwise it computes the sums of the verified
-// blocks.
+// serveGet leaves the verification to the reader if the store can.
 func serveGet(ctx context.Context, s blockstore.Store, req getRequest) (wire.Message, error) {
-	span := req.span
-	m := &pooledBlocksReply{blocksReply{data: bufpool.Get(int(blockstore.BytesOf(span.Count, req.sealed)))}}
-	if raw, ok := s.(blockstore.RawReader); ok {
-		m.sums = make([]blockstore.Sum, span.Count)
-		return m, raw.GetRaw(ctx, span, m.data, m.sums)
-	}
-	if err := s.Get(ctx, span, m.data); err != nil {
-		return nil, err
-	}
-	m.sums = blockstore.SumsOf(m.data, span.Count, req.sealed)
-	return m, nil
+	span := blockstore.StoredSpan{Span: req.span, Sealed: req.sealed}
+	data := bufpool.Get(span.StoredBytes())
+	sums, err := blockstore.GetWithSums(ctx, s, span, data)
+	return &pooledBlocksReply{blocksReply{sums: sums, data: data}}, err
 }
 
 func serveList(ctx context.Context, s blockstore.Store, m listRequest) (wire.Message, error) {

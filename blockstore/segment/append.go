@@ -61,11 +61,20 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, syncFollow
 		return err
 	}
 
-	var records []pendingRecord
+	ids := make([]blockstore.ID, len(extents))
+	for i := range extents {
+		ids[i] = extents[i].ID
+	}
+	entries, err := s.lookupAll(ids)
+	if err != nil {
+		return err
+	}
+
+	records := make([]pendingRecord, 0, len(extents))
 	var neededBytes int64
 	spaceAccess := useAllowance
-	seen := map[blockstore.ID][]blockstore.Sum{}
-	for _, extent := range extents {
+	seen := make(map[blockstore.ID][]blockstore.Sum, len(extents))
+	for i, extent := range extents {
 		if sums, duplicate := seen[extent.ID]; duplicate {
 			if !slices.Equal(sums, extent.Sums) {
 				return fault.New("segment put", fault.Exist, "extent %v twice with different bytes", extent.ID)
@@ -74,7 +83,7 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, syncFollow
 		}
 		seen[extent.ID] = extent.Sums
 
-		known, err := s.isStored(extent)
+		known, err := s.isStored(extent, entries[i])
 		if err != nil {
 			return err
 		}
@@ -108,12 +117,11 @@ func (s *Store) put(ctx context.Context, extents []blockstore.Extent, syncFollow
 	return s.appendRecords(ctx, "segment put", records)
 }
 
-// isStored reports whether extent is stored already. It returns fault.Exist when other bytes are stored under its ID.
-// It cannot compare blocks that compaction has dropped.
-func (s *Store) isStored(extent blockstore.Extent) (bool, error) {
-	e, err := s.lookup(extent.ID)
-	if err != nil || e == nil {
-		return false, err
+// isStored reports whether extent, whose entry is e or nil, is stored already. It returns fault.Exist when other bytes
+// are stored under its ID. It cannot compare blocks that compaction has dropped.
+func (s *Store) isStored(extent blockstore.Extent, e *indexEntry) (bool, error) {
+	if e == nil {
+		return false, nil
 	}
 	errDiffers := fault.New("segment put", fault.Exist, "extent %v has other bytes", extent.ID)
 	if e.blocks != uint32(len(extent.Sums)) || e.sealed != (extent.Key != 0) {
@@ -218,6 +226,9 @@ func (s *Store) appendRecords(ctx context.Context, op string, records []pendingR
 	return nil
 }
 
+// padding fills a record up to the next one. It is never written to.
+var padding [alignment]byte
+
 // appendChunk writes the first few records with one write and returns their number.
 func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 	seg := s.active
@@ -228,7 +239,7 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 	seq := s.seq
 	s.mu.Unlock()
 
-	var parts [][]byte
+	parts := make([][]byte, 0, min(3*len(records), chunkParts+2))
 	var size int64
 	n := 0
 	for ; n < len(records) && size < chunkBytes && len(parts) < chunkParts; n++ {
@@ -244,7 +255,7 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 			parts = append(parts, r.data)
 		}
 		if rest := r.header.size() - r.header.dataOffset() - r.header.dataLen(); rest > 0 {
-			parts = append(parts, make([]byte, rest))
+			parts = append(parts, padding[:rest])
 		}
 
 		if r.header.kind != kindTombstone {
@@ -280,7 +291,7 @@ func (s *Store) appendChunk(op string, records []pendingRecord) (int, error) {
 		}
 		if r.header.kind == kindTombstone {
 			seg.tombstoneBytes += r.header.size()
-		} else {
+		} else if len(r.sums) > 1 { // a single block is read with its sum, and would displace those of large records
 			s.sums.add(recordAddr{r.header.segment, r.header.offset}, slices.Clone(r.sums))
 		}
 	}

@@ -143,13 +143,7 @@ const (
 // moving from one to the other.
 func (s *Store) lookup(id blockstore.ID) (*indexEntry, error) {
 	s.mu.Lock()
-	e, known := s.pendingUpdates[id]
-	if !known {
-		e, known = s.flushingUpdates[id]
-	}
-	if !known {
-		e, known = s.entryCache.byID[id]
-	}
+	e, known := s.entryInMemoryLocked(id)
 	generation := s.entryCache.generation
 	s.mu.Unlock()
 	if known {
@@ -163,6 +157,18 @@ func (s *Store) lookup(id blockstore.ID) (*indexEntry, error) {
 		s.mu.Unlock()
 	}
 	return e, err
+}
+
+// entryInMemoryLocked returns the entry of id, or nil for a deleted extent, unless only the index can tell.
+func (s *Store) entryInMemoryLocked(id blockstore.ID) (e *indexEntry, known bool) {
+	e, known = s.pendingUpdates[id]
+	if !known {
+		e, known = s.flushingUpdates[id]
+	}
+	if !known {
+		e, known = s.entryCache.byID[id]
+	}
+	return e, known
 }
 
 // readIndexEntry returns the entry of id in the index, or nil.

@@ -72,6 +72,7 @@ func Run(t *testing.T, open func(t *testing.T) blockstore.Store) {
 		{"list", testList},
 		{"usage", testUsage},
 		{"raw", testRaw},
+		{"batch", testBatch},
 		{"note", testNote},
 		{"sealed", testSealed},
 		{"put hard", testPutSynced},

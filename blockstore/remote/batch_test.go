@@ -1,0 +1,79 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/blockstore/mem"
+	"dfs/blockstore/storetest"
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+func TestBatchIsOneRequestAndTellsRotFromLoss(t *testing.T) {
+	store := mem.New()
+	var spans []blockstore.StoredSpan
+	for i := range uint64(300) {
+		extent := storetest.Sealed(i, 1)
+		if err := store.Put(t.Context(), extent); err != nil {
+			t.Fatal(err)
+		}
+		spans = append(spans, storetest.WholeSpan(extent))
+	}
+	store.Rot(spans[7].Extent, 0)
+	store.Lose(spans[8].Extent)
+
+	for _, served := range []blockstore.Store{store, plain{store}} {
+		link := &loop{handler: Handler(served)}
+		storetest.WantBatchLikeGet(t, New(link, cluster.PeerID{2}, Options{}), spans)
+
+		if batches := link.calls - len(spans); batches != 1 {
+			t.Errorf("%d requests besides the single gets, want 1", batches)
+		}
+	}
+}
+
+// FuzzBatch gives any bytes to both sides: a request to the server, and a reply to the reader of a fixed request.
+func FuzzBatch(f *testing.F) {
+	extents := []blockstore.Extent{storetest.Extent(1, 2), storetest.Sealed(2, 1)}
+	store := mem.New()
+	if err := store.Put(f.Context(), extents...); err != nil {
+		f.Fatal(err)
+	}
+	fixed := &getBatchRequest{}
+	for _, extent := range append(extents, storetest.Extent(3, 1)) {
+		fixed.add(storetest.WholeSpan(extent))
+	}
+	reply, err := serveBatch(f.Context(), store, fixed)
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(fixed.Append(nil), uint16(0))
+	f.Add(reply.Append(nil), uint16(fixed.bytes))
+
+	f.Fuzz(func(t *testing.T, fields []byte, payloadBytes uint16) {
+		body := wire.UndecodedMessage{Fields: fields, Payload: bytes.Repeat([]byte{1}, int(payloadBytes))}
+
+		var req, again getBatchRequest
+		if body.DecodeInto(&req) == nil {
+			if err := again.Decode(req.Append(nil)); err != nil || !slices.Equal(req.spans, again.spans) {
+				t.Fatalf("%v decodes as %v, %v", req.spans, again.spans, err)
+			}
+			link := &loop{handler: Handler(store)}
+			if err := link.Call(t.Context(), cluster.PeerID{}, &req, &batchReply{request: &req}); err != nil {
+				t.Fatalf("a valid request has no valid answer: %v", err)
+			}
+		}
+
+		liar := caller(func(_ context.Context, _, reply wire.Message) error { return body.DecodeInto(reply) })
+		check := func(i int, data []byte, sums []blockstore.Sum, _ error) {
+			if span := fixed.spans[i]; len(data) != span.StoredBytes() || len(sums) != int(span.Count) {
+				t.Fatalf("%d bytes and %d sums for %v", len(data), len(sums), span)
+			}
+		}
+		_ = New(liar, cluster.PeerID{}, Options{}).LendBatch(t.Context(), fixed.spans, check)
+	})
+}

@@ -1,0 +1,93 @@
+package segment
+
+import (
+	"math/rand/v2"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/blockstore/disk/disktest"
+	"dfs/blockstore/kv/mem"
+	"dfs/blockstore/storetest"
+	"dfs/net/fault"
+	"dfs/net/testenv"
+)
+
+// smallExtents returns n extents whose IDs fall into three milliseconds.
+func smallExtents(rng *rand.Rand, n int) []blockstore.Extent {
+	extents := make([]blockstore.Extent, n)
+	for i := range extents {
+		extents[i] = storetest.RandomExtent(rng, uint64(i), 1+rng.IntN(2))
+		extents[i].ID[idTimeBytes-1] = byte(3 * i / n)
+		extents[i].ID[idTimeBytes] = byte(rng.Uint32())
+	}
+	return extents
+}
+
+func TestBatchAgreesWithGetsAfterRotAndDeletes(t *testing.T) {
+	for seed := range testenv.Seeds(t, 3) {
+		rng := rand.New(rand.NewPCG(seed, 1))
+		d := disktest.NewMemory()
+		dir := t.TempDir()
+		opts := Options{Disk: d, SegmentBytes: 1 << 18}
+		extents := smallExtents(rng, 1500)
+		s := open(t, dir, opts)
+		ok(t, s.Put(ctx, extents[:1400]...))
+		ok(t, s.Close()) // moves the entries into the index
+
+		s = open(t, dir, opts)
+		ok(t, s.Put(ctx, extents[1400:1450]...))
+		for _, i := range rng.Perm(1450)[:40] {
+			e, err := s.lookup(extents[i].ID)
+			ok(t, err)
+			if i%2 == 0 {
+				flip(t, rng, d, e)
+			} else {
+				ok(t, s.Delete(ctx, all(extents[i])))
+			}
+		}
+
+		// The sparse batches make a scan give up, or are too small for one.
+		for _, step := range []int{200, 40, 3, 1} {
+			var spans []blockstore.StoredSpan
+			for i := 0; i < len(extents); i += step {
+				spans = append(spans, storetest.WholeSpan(extents[i]))
+			}
+			storetest.WantBatchLikeGet(t, s, spans)
+		}
+	}
+}
+
+func TestBatchReadsNeighboursAtOnce(t *testing.T) {
+	reads := 0
+	s := open(t, "", Options{Disk: onRead(disktest.NewMemory(), func(string) { reads++ }), KV: mem.New()})
+	extents := smallExtents(rand.New(rand.NewPCG(1, 1)), 100)
+	ok(t, s.Put(ctx, extents...))
+	var spans []blockstore.StoredSpan
+	for _, extent := range extents {
+		spans = append(spans, storetest.WholeSpan(extent))
+	}
+
+	reads = 0
+	ok(t, s.LendBatch(ctx, spans, func(_ int, _ []byte, _ []blockstore.Sum, err error) { ok(t, err) }))
+
+	if reads != 1 {
+		t.Errorf("%d reads for neighbouring records, want 1", reads)
+	}
+}
+
+func TestPutOfManyFindsATakenIDInTheIndex(t *testing.T) {
+	dir := t.TempDir()
+	extents := smallExtents(rand.New(rand.NewPCG(1, 1)), 90)
+	s := open(t, dir, Options{})
+	ok(t, s.Put(ctx, extents[40]))
+	ok(t, s.Close())
+	s = open(t, dir, Options{})
+
+	other := storetest.Extent(1000, 1)
+	other.ID = extents[40].ID
+	extents[40] = other
+
+	if err := s.Put(ctx, extents...); fault.KindOf(err) != fault.Exist {
+		t.Errorf("%v, want exist", err)
+	}
+}
