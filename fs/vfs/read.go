@@ -92,7 +92,7 @@ func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte,
 			if st, err = v.Stat(n.ino); err != nil {
 				return err
 			}
-			m, err = piecesToRead(v, &st, off, int64(len(p)), aheadBytes)
+			m, err = f.mapForRead(v, &st, off, int64(len(p)), aheadBytes)
 			return err
 		})
 		if err != nil {
@@ -232,7 +232,8 @@ func (f *FS) fillFromMap(
 		}
 	}
 
-	for _, e := range m {
+	batched := f.readSmallPieces(ctx, h.node.ino, m, off, p)
+	for i, e := range m {
 		// Pieces after the range are in the map only for the read-ahead.
 		if e.Off >= end {
 			if aheadFull {
@@ -250,6 +251,10 @@ func (f *FS) fillFromMap(
 			clear(p[filledTo-off : from-off])
 		}
 		filledTo = to
+		if batched != nil && batched[i] {
+			continue
+		}
+
 		dst := p[from-off : to-off]
 		reads = append(reads, func() error { return f.readOrLendExtent(ctx, h.node.ino, e, from, dst, loan) })
 		if to < e.End() {
