@@ -15,6 +15,9 @@ import (
 // choices"). Comparing all would send every writer of the cluster to the same emptiest peer until its next report.
 const Candidates = 3
 
+// usualPeers is the size of the lists that Pick keeps on the stack. With single blocks, it runs for every 512 bytes.
+const usualPeers = 16
+
 // Options configure a policy. The zero value is Balanced.
 type Options struct {
 	Name      PolicyName       // "" or an unknown name is Balanced
@@ -53,9 +56,9 @@ var _ Policy = (*scoringPolicy)(nil)
 func (p *scoringPolicy) Pick(
 	v cluster.View, n int, blocks uint32, avoid []cluster.PeerID,
 ) ([]cluster.PeerID, Explanation, error) {
-	score := p.scorer(&v)
+	baseline := baselineLatency(&v)
 	explanation := make(Explanation, len(v.Peers))
-	var eligible []int // indexes in v.Peers that are eligible and not chosen yet
+	eligible := make([]int, 0, usualPeers) // indexes in v.Peers that are eligible and not chosen yet
 	for i := range v.Peers {
 		peer := &v.Peers[i]
 		explanation[i] = PeerEvaluation{Peer: peer.ID, Filter: whyIneligible(peer, blocks, p.MaxErrors, avoid)}
@@ -63,7 +66,7 @@ func (p *scoringPolicy) Pick(
 			explanation[i].Filter = FilterFar
 		}
 		if explanation[i].Filter == "" {
-			explanation[i].Score = score(peer)
+			explanation[i].Score = p.score(peer, v.Self, baseline)
 			eligible = append(eligible, i)
 		}
 	}
@@ -73,16 +76,16 @@ func (p *scoringPolicy) Pick(
 			len(v.Peers), int64(blocks)*blockstore.Size)
 	}
 
-	holders := p.holders(&v)
+	holders := p.appendHolders(make([]*cluster.Member, 0, usualPeers), &v)
+	class := make([]int, 0, usualPeers)
 	rule := p.spreadRule(v)
 	largeRoomMin := p.largePeerThreshold(&v, eligible, n, blocks)
-	var picked []cluster.PeerID
+	picked := slices.Grow([]cluster.PeerID(nil), max(0, min(n, len(eligible))))
 	for len(picked) < n && len(eligible) > 0 {
 		chosen := p.pickLocal(&v, eligible, holders)
 		if chosen < 0 {
-			chosen = p.pickOfRandomFew(p.preferFast(&v,
-				preferLarge(&v, bestClass(&v, eligible, holders, rule), largeRoomMin)),
-				explanation)
+			class = bestClass(class, &v, eligible, holders, rule)
+			chosen = p.pickOfRandomFew(p.preferFast(&v, preferLarge(&v, class, largeRoomMin)), explanation)
 		}
 		explanation[chosen].Chosen = true
 		picked = append(picked, v.Peers[chosen].ID)
@@ -134,8 +137,8 @@ func (p *scoringPolicy) pickOfRandomFew(class []int, explanation Explanation) in
 	return chosen
 }
 
-// bestClass returns the members of eligible that are in the best class, in a new slice.
-func bestClass(v *cluster.View, eligible []int, used []*cluster.Member, rule spreadRule) []int {
+// bestClass returns the members of eligible that are in the best class, in the memory of buf.
+func bestClass(buf []int, v *cluster.View, eligible []int, used []*cluster.Member, rule spreadRule) []int {
 	class := func(i int) int {
 		peer := &v.Peers[i]
 		c := int(rule.crowding(used, &peer.Member)) << 2
@@ -151,7 +154,7 @@ func bestClass(v *cluster.View, eligible []int, used []*cluster.Member, rule spr
 		return c
 	}
 
-	best := make([]int, 0, len(eligible))
+	best := buf[:0]
 	lowest := class(eligible[0])
 	for _, i := range eligible {
 		c := class(i)
@@ -166,8 +169,8 @@ func bestClass(v *cluster.View, eligible []int, used []*cluster.Member, rule spr
 	return best
 }
 
-// holders returns the members that have a replica already, if it counts.
-func (p *scoringPolicy) holders(v *cluster.View) (list []*cluster.Member) {
+// appendHolders appends the members that have a replica already, if it counts.
+func (p *scoringPolicy) appendHolders(list []*cluster.Member, v *cluster.View) []*cluster.Member {
 	for _, id := range p.Have {
 		if peer := v.Find(id); peer != nil && peer.Counts() && !v.Far(id) {
 			list = append(list, &peer.Member)

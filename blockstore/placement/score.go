@@ -1,7 +1,7 @@
 package placement
 
 import (
-	"slices"
+	"cmp"
 	"time"
 
 	"dfs/net/cluster"
@@ -23,23 +23,21 @@ const (
 	localWeight = 0.095
 )
 
-// scorer returns p's score function for v; lower is better. It computes the baseline latency of v once.
-func (p *scoringPolicy) scorer(v *cluster.View) func(*cluster.Peer) float64 {
-	baseline := baselineLatency(v)
+// score rates a peer for a write of self; lower is better. baseline is the baselineLatency of the view.
+func (p *scoringPolicy) score(peer *cluster.Peer, self cluster.PeerID, baseline time.Duration) float64 {
 	switch p.Name {
 	case LeastStored:
-		return func(peer *cluster.Peer) float64 { return float64(peer.Stored + peer.InFlight) }
+		return float64(peer.Stored + peer.InFlight)
 	case LowestLatency:
-		return func(peer *cluster.Peer) float64 { return expectedWriteTime(peer, baseline).Seconds() }
+		return expectedWriteTime(peer, baseline).Seconds()
 	}
-	return func(peer *cluster.Peer) float64 {
-		slower := max(0, expectedWriteTime(peer, baseline).Seconds()/baseline.Seconds()/similarLatency-1)
-		score := usedShare(peer) + latencyWeight*slower/(slower+1)
-		if len(p.Have) == 0 && peer.ID == v.Self {
-			score -= localWeight
-		}
-		return score
+
+	slower := max(0, expectedWriteTime(peer, baseline).Seconds()/baseline.Seconds()/similarLatency-1)
+	score := usedShare(peer) + latencyWeight*slower/(slower+1)
+	if len(p.Have) == 0 && peer.ID == self {
+		score -= localWeight
 	}
+	return score
 }
 
 // usedShare returns the used share of the peer's capacity, 0 to 1, including bytes in flight.
@@ -58,14 +56,11 @@ func expectedWriteTime(p *cluster.Peer, baseline time.Duration) time.Duration {
 // baselineLatency returns the latency of the fastest measured peer, or a guess. It ignores this peer, whose writes do
 // not cross the network.
 func baselineLatency(v *cluster.View) time.Duration {
-	var known []time.Duration
-	for _, p := range v.Peers {
-		if p.Latency > 0 && p.ID != v.Self {
-			known = append(known, p.Latency)
+	var fastest time.Duration
+	for i := range v.Peers {
+		if p := &v.Peers[i]; p.Latency > 0 && p.ID != v.Self && (fastest == 0 || p.Latency < fastest) {
+			fastest = p.Latency
 		}
 	}
-	if len(known) == 0 {
-		return time.Millisecond
-	}
-	return slices.Min(known)
+	return cmp.Or(fastest, time.Millisecond)
 }
