@@ -19,6 +19,7 @@ const (
 	sampleTTL          = 30 * time.Second // and for this long
 	bypassPenalty      = 30 * time.Second // a bypassed peer is the last choice for this long
 	bypassPollInterval = 250 * time.Millisecond
+	examinedMax        = 32 // choices of peers that findSpares remembers
 )
 
 var errBypassed = fault.New("pool put", fault.Timeout, "given up for a faster peer")
@@ -134,7 +135,16 @@ func (p *Pool) findSpares(
 	}
 
 	checker := placement.RedundancyCheckerFor(v)
+	var examined []*extentWriteProgress
 	for _, d := range batch {
+		// Thousands of small extents have only a few choices of peers, and a slow put asks again and again.
+		if slices.ContainsFunc(examined, d.isPlacedLike) {
+			continue
+		}
+		if len(examined) < examinedMax {
+			examined = append(examined, d)
+		}
+
 		others := slices.DeleteFunc(slices.Concat(d.ackedPeers, d.chosenPeers), func(id cluster.PeerID) bool {
 			return id == peer
 		})
@@ -157,6 +167,13 @@ func (p *Pool) findSpares(
 		}
 	}
 	return spares
+}
+
+// isPlacedLike reports whether two extents have the same size, and the same history with all peers.
+func (d *extentWriteProgress) isPlacedLike(other *extentWriteProgress) bool {
+	return slices.Equal(d.chosenPeers, other.chosenPeers) && slices.Equal(d.ackedPeers, other.ackedPeers) &&
+		slices.Equal(d.failedPeers, other.failedPeers) && slices.Equal(d.bypassedPeers, other.bypassedPeers) &&
+		len(d.extent.Sums) == len(other.extent.Sums)
 }
 
 // demoteBypassed gives the peers that were lately bypassed the rank of relayed ones: policies choose them only if no

@@ -357,6 +357,8 @@ func (p *Pool) pickPeers(
 			continue
 		}
 		d.chosenPeers = picked
+		d.ackedPeers = slices.Grow(d.ackedPeers, len(picked))
+		d.triedPeers = slices.Grow(d.triedPeers, len(picked))
 		anyChosen = true
 		for _, id := range picked {
 			v.Find(id).InFlight += int64(len(d.extent.Data))
