@@ -180,7 +180,16 @@ func (f *File) handleProposed(ev TimeAndLogPosition, fl *Flush, answer ProposeRe
 
 // markCommitted removes committed extents from fl.storedExtents, so that they are not discarded when the flush ends.
 func (fl *Flush) markCommitted(extents []extent.Extent) {
-	committed := map[blockstore.ID]bool{}
+	// The ops of a large flush usually commit its extents in the order in which they were stored.
+	for len(extents) > 0 && len(fl.storedExtents) > 0 && extents[0].Span.Extent == fl.storedExtents[0].Span.Extent {
+		extents = extents[1:]
+		fl.storedExtents = fl.storedExtents[1:]
+	}
+	if len(extents) == 0 {
+		return
+	}
+
+	committed := make(map[blockstore.ID]bool, len(extents))
 	for _, e := range extents {
 		committed[e.Span.Extent] = true
 	}
