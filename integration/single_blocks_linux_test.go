@@ -1,0 +1,68 @@
+package integration
+
+import (
+	"bytes"
+	"os"
+	"slices"
+	"testing"
+
+	"dfs/cluster/level"
+	"dfs/integration/harness"
+)
+
+func TestSingleBlocksAreReadDespiteRotAndLoss(t *testing.T) {
+	harness.Together(t)
+	readDamagedSingleBlocks(t, harness.Start(t, 3, harness.Options{}))
+}
+
+// The older peers do not know the request for many extents.
+func TestSingleBlocksAreReadBesideOlderPeers(t *testing.T) {
+	harness.Together(t)
+	harness.NeedFUSE(t)
+	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.WayBack })
+	c := harness.Start(t, 3, harness.Options{From: harness.Releases[i].Programs(t)})
+	newer := c.Peer(2)
+	newer.Terminate()
+	newer.From = ""
+	newer.Restart()
+	c.WaitHealthy()
+
+	readDamagedSingleBlocks(t, c)
+}
+
+// readDamagedSingleBlocks spoils some replicas of a file's blocks on each peer, and reads the file everywhere. Then it
+// reads another file after the loss of a peer.
+func readDamagedSingleBlocks(t *testing.T, c *harness.Cluster) {
+	writer := c.Peer(2)
+	must(t, os.Mkdir(writer.Path("blocks"), 0o755))
+	mustCtl(t, writer, "layout", "set", writer.Path("blocks"), "unit=512")
+	want := content(1, 600<<10+77)
+	must(t, writeSynced(writer.Path("blocks/rotten"), want))
+	must(t, writeSynced(writer.Path("blocks/sound"), want))
+	wantFile := func(p *harness.Peer, name string) {
+		t.Helper()
+		dropPages(t, p.Path(name))
+		if got, err := os.ReadFile(p.Path(name)); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("%s reads other bytes from %s, or fails: %v", p.Name(), name, err)
+		}
+	}
+
+	where, err := writer.Admin.Where(t.Context(), "/blocks/rotten")
+	must(t, err)
+	for i := 0; i < len(where.Extents); i += 25 {
+		for k := range 3 {
+			path, header, block := recordOf(t, c.Peer(1+(i+k)%3), where.Extents[i].ID)
+			if path != "" {
+				flipAt(t, path, []int64{header, block}[i%2]+9, 1)
+				break
+			}
+		}
+	}
+	for _, p := range c.Peers() {
+		wantFile(p, "blocks/rotten")
+	}
+
+	c.Peer(3).Kill()
+	wantFile(c.Peer(1), "blocks/sound")
+	wantFile(writer, "blocks/sound")
+}
