@@ -6,6 +6,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/disk/disktest"
+	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
 	"dfs/net/fault"
@@ -89,5 +90,57 @@ func TestPutOfManyFindsATakenIDInTheIndex(t *testing.T) {
 
 	if err := s.Put(ctx, extents...); fault.KindOf(err) != fault.Exist {
 		t.Errorf("%v, want exist", err)
+	}
+}
+
+// watchedIndex counts the single lookups in an index, and calls afterScan after each scan.
+type watchedIndex struct {
+	kv.Store
+	gets      int
+	afterScan func()
+}
+
+type watchedReader struct {
+	kv.Reader
+	index *watchedIndex
+}
+
+func (w *watchedIndex) At(version uint64) kv.Reader { return watchedReader{w.Store.At(version), w} }
+
+func (r watchedReader) Get(key []byte) ([]byte, bool, error) {
+	r.index.gets++
+	return r.Reader.Get(key)
+}
+
+func (r watchedReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+	defer r.index.afterScan()
+	return r.Reader.Scan(prefix, from, fn)
+}
+
+func TestWalkOverNeighboursScansTheIndexAndSeesDeletes(t *testing.T) {
+	for _, flushDuringScan := range []bool{false, true} {
+		index := &watchedIndex{Store: mem.New(), afterScan: func() {}}
+		s := open(t, "", Options{Disk: disktest.NewMemory(), KV: index})
+		extents := smallExtents(rand.New(rand.NewPCG(1, 1)), 300)[:100]
+		ok(t, s.Put(ctx, extents...))
+		ok(t, s.checkpoint(ctx))
+		deleted := extents[99]
+		ok(t, s.Delete(ctx, all(deleted)))
+		if flushDuringScan {
+			index.afterScan = func() { ok(t, s.checkpoint(ctx)) }
+		}
+
+		index.gets = 0
+		for _, extent := range extents[:99] {
+			ok(t, get(s, extent))
+		}
+		ok(t, s.checkpoint(ctx))
+
+		if !flushDuringScan && index.gets > scanIDsMin {
+			t.Errorf("%d single lookups", index.gets)
+		}
+		if err := get(s, deleted); fault.KindOf(err) != fault.NotExist {
+			t.Errorf("with a flush during the scan (%t), a deleted extent gives %v", flushDuringScan, err)
+		}
 	}
 }

@@ -132,7 +132,7 @@ var (
 // dropped already.
 const newestVersion = math.MaxUint64
 
-func entryKey(id blockstore.ID) []byte { return append(append([]byte{}, entryPrefix...), id[:]...) }
+func entryKey(id blockstore.ID) []byte { return slices.Concat(entryPrefix, id[:]) }
 
 const (
 	indexMemtable = 4 << 20   // memtable of the index's badger: transactions up to 600 KiB
@@ -145,9 +145,13 @@ func (s *Store) lookup(id blockstore.ID) (*indexEntry, error) {
 	s.mu.Lock()
 	e, known := s.entryInMemoryLocked(id)
 	generation := s.entryCache.generation
+	walking := !known && s.entryCache.countMiss(id)
 	s.mu.Unlock()
 	if known {
 		return e, nil
+	}
+	if walking {
+		s.cacheMillisecond(id, generation)
 	}
 
 	e, err := s.readIndexEntry(id)
@@ -193,15 +197,16 @@ func (s *Store) flushIndex(changes pendingIndexUpdates, to appendLogPosition, vi
 	txn := s.index.Begin(s.index.Newest() + 1)
 	defer func() { txn.Close() }()
 	size := 0
+	var value []byte
 	for _, id := range slices.SortedFunc(maps.Keys(changes),
 		func(a, b blockstore.ID) int { return bytes.Compare(a[:], b[:]) }) {
 		var err error
 		if e := changes[id]; e == nil {
 			err = txn.Delete(entryKey(id))
 		} else {
-			v := e.appendTo(nil)
-			size += len(v)
-			err = txn.Set(entryKey(id), v)
+			value = e.appendTo(value[:0])
+			size += len(value)
+			err = txn.Set(entryKey(id), value)
 		}
 
 		size += 64

@@ -133,6 +133,7 @@ func (s *Store) syncOnce(withIndex bool) error {
 	s.advanceDurableLocked(to)
 	if withIndex && indexErr == nil {
 		s.flushingUpdates = pendingIndexUpdates{}
+		s.entryCache.generation++
 		s.indexedSeq = to.seq
 	}
 	return nil
