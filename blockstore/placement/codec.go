@@ -1,6 +1,8 @@
 package placement
 
 import (
+	"slices"
+
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -51,6 +53,7 @@ const sealedBit = 1 << 7
 
 // Append appends l's stored form to b.
 func (l ExtentLocation) Append(b []byte) []byte {
+	b = slices.Grow(b, 16+len(l.Peers)*len(cluster.PeerID{}))
 	if l.IsSealed() {
 		b = append(b, l.Data|sealedBit, l.Parity)
 	} else {
