@@ -68,7 +68,8 @@ follower() { # SYSTEM; prints the daemon of a peer that neither leads nor is cal
   return 1
 }
 daemon_ticks() {
-  for lock in "$tmp"/run/*/data/serve.lock; do cat "/proc/$(cat "$lock")/stat"; done | awk '{n += $14 + $15} END {print n}'
+  for lock in "$tmp"/run/*/data/serve.lock; do cat "/proc/$(cat "$lock")/stat"; done |
+    awk '{n += $14 + $15} END {print n}'
 }
 transfer() { # NAME MIB FSPROBE-ARGUMENTS...; the processor time includes what the daemons do in the next second
   local ticks
@@ -151,6 +152,6 @@ LC_ALL=C sort -k1,1 -k2,2n "$tmp/figures" | awk '
       printf line, f, unit[f], cell(f, "moosefs"), cell(f, "base"), cell(f, "dfs"), ratio(f, "base", "moosefs"),
         ratio(f, "dfs", "moosefs"), ratio(f, "dfs", "base")
     }
-    print "Ratios are quotients. Higher rates are better, and fewer us: the servers\047 processor time for each call or MiB."
+    print "Ratios are quotients. Higher rates are better, and fewer us: processor time for each call or MiB."
   }'
 ! grep _errors "$tmp/figures"
