@@ -30,9 +30,10 @@ const (
 const sampleIntro = `This folder has the layout ` + sampleLayout + `: each block of 512
 bytes is placed by itself, on the peers that store the least.
 
-That shows the idea, but do not keep large files here. Every peer records where
-each block is, which takes about 180 MiB of metadata for each GiB. Other folders
-place up to 4 MiB at a time.
+Other folders place up to 4 MiB at a time. Compared with them, a file here takes
+about 20 times the processor time to write, and 6 times to read. Every peer
+records where each block is, which takes about 180 MiB of metadata for each GiB.
+The layout unit=64K also spreads a large file over all peers, and costs far less.
 
 `
 
