@@ -7,12 +7,12 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/mem"
 	"dfs/blockstore/placement"
+	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -93,7 +93,7 @@ func (r *batchRig) wantBatches(t *testing.T, want ...int32) {
 
 func TestBatchReadsBadAndMissingBlocksFromOtherHolders(t *testing.T) {
 	for generations := range uint32(2) {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newBatchRig(t, generations, 1, 0, 2)
 			r.wantRead(t)
 			r.wantBatches(t, 1, 0, 0)
@@ -135,7 +135,7 @@ func TestBatchTakesTheFirstOfTwoAnswers(t *testing.T) {
 		{2 * hedgeDelayMin, time.Hour, 2 * hedgeDelayMin},
 		{2 * hedgeDelayMin, hedgeDelayMin, 2 * hedgeDelayMin},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		clocktest.Run(t, func(t *testing.T) {
 			r := newBatchRig(t, 1, 1, 2)
 			r.stores[1].delay = c.first
 			r.stores[2].delay = c.second

@@ -46,7 +46,8 @@ func (s *Store) LendBatch(ctx context.Context, spans []blockstore.StoredSpan, us
 		first := entries[i]
 		for end := i + n; i < end; i++ {
 			if records != nil {
-				if data, sums, ok := s.spanInRecord(spans[i], entries[i], records[entries[i].offset-first.offset:]); ok {
+				record := records[entries[i].offset-first.offset:]
+				if data, sums, ok := s.spanInRecord(spans[i], entries[i], record); ok {
 					use(i, data, sums, nil)
 					continue
 				}
