@@ -30,6 +30,27 @@ func TestSingleBlocksAreReadBesideOlderPeers(t *testing.T) {
 	readDamagedSingleBlocks(t, c)
 }
 
+func TestSingleBlocksAreCached(t *testing.T) {
+	harness.Together(t)
+	c := harness.Start(t, 1, harness.Options{})
+	server := c.Peer(1)
+	laptop := c.AddWithFlags("--no-store", "--cache", "64M")
+	mustCtl(t, server, "layout", "set", server.Path(), "unit=512")
+	want := content(1, 64<<10)
+	must(t, writeSynced(server.Path("f"), want))
+
+	for range 2 {
+		dropPages(t, laptop.Path("f"))
+		if got, err := os.ReadFile(laptop.Path("f")); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("other bytes, or %v", err)
+		}
+	}
+
+	if missed := laptop.Metric("dfs_cache_missed_bytes_total"); int(missed) != len(want) {
+		t.Errorf("%v bytes came from the server, want %d", missed, len(want))
+	}
+}
+
 // readDamagedSingleBlocks spoils some replicas of a file's blocks on each peer, and reads the file everywhere. Then it
 // reads another file after the loss of a peer.
 func readDamagedSingleBlocks(t *testing.T, c *harness.Cluster) {
