@@ -11,12 +11,9 @@ import (
 	"dfs/net/cluster"
 )
 
-// quickStreams is the number of concurrent questions to a peer that only looks into its index.
-const quickStreams = 16
-
 // peerReplicaExaminer is implemented by upkeep.StoreMaintainer.
 type peerReplicaExaminer interface {
-	extentExaminer
+	ExamineManyAt(_ context.Context, _ cluster.PeerID, _ []blockstore.ID, quick bool) ([]*upkeep.ExamineReply, error)
 	DisksOf(context.Context, cluster.PeerID, []blockstore.ID) []byte
 	ReportBad(context.Context, cluster.PeerID, blockstore.ID)
 }
@@ -31,7 +28,7 @@ type replicaQuery struct {
 	goodBlocks blockset.Set
 }
 
-// replicaReader reads replicas on all peers and disks at once. Each disk gets one question at a time, in the order of
+// replicaReader reads replicas on all peers and disks at once. Each disk gets one request at a time, in the order of
 // the files, because a hard disk would seek between two streams.
 type replicaReader struct {
 	stores       peerReplicaExaminer
@@ -70,11 +67,7 @@ func (rr *replicaReader) runPlannedQueries(ctx context.Context) {
 	for p, list := range rr.planned {
 		wg.Go(func() {
 			for _, stream := range rr.splitIntoStreams(ctx, p, list) {
-				wg.Go(func() {
-					for _, q := range stream {
-						rr.runQuery(ctx, q)
-					}
-				})
+				wg.Go(func() { rr.runQueries(ctx, p, stream) })
 			}
 		})
 	}
@@ -86,29 +79,51 @@ func (rr *replicaReader) runPlannedQueries(ctx context.Context) {
 func (rr *replicaReader) splitIntoStreams(
 	ctx context.Context, peer cluster.PeerID, list []*replicaQuery,
 ) map[byte][]*replicaQuery {
-	ids := make([]blockstore.ID, len(list))
-	numbers := make([]byte, len(list))
-	for i, q := range list {
-		ids[i] = q.extent
-		numbers[i] = byte(i % quickStreams)
-	}
-	if !rr.quick && len(list) > 1 {
-		numbers = rr.stores.DisksOf(ctx, peer, ids)
+	if rr.quick || len(list) == 1 {
+		return map[byte][]*replicaQuery{0: list}
 	}
 	streams := map[byte][]*replicaQuery{}
-	for i, n := range numbers {
-		streams[n] = append(streams[n], list[i])
+	for i, disk := range rr.stores.DisksOf(ctx, peer, extentsOf(list)) {
+		streams[disk] = append(streams[disk], list[i])
 	}
 	return streams
 }
 
-func (rr *replicaReader) runQuery(ctx context.Context, q *replicaQuery) {
-	defer rr.checkedBytes.Add(q.bytes)
-	if _, away := rr.silentPeers.Load(q.peer); away {
-		return
+func extentsOf(list []*replicaQuery) []blockstore.ID {
+	ids := make([]blockstore.ID, len(list))
+	for i, q := range list {
+		ids[i] = q.extent
 	}
-	reply, err := rr.stores.ExamineAt(ctx, q.peer, upkeep.ExtentHealthRequest{Extent: q.extent, Quick: rr.quick})
-	if err != nil {
+	return ids
+}
+
+// runQueries asks a peer the questions in their order, many in one request.
+func (rr *replicaReader) runQueries(ctx context.Context, peer cluster.PeerID, list []*replicaQuery) {
+	for ids := extentsOf(list); len(list) > 0 && ctx.Err() == nil; {
+		if _, away := rr.silentPeers.Load(peer); away {
+			break
+		}
+		replies, err := rr.stores.ExamineManyAt(ctx, peer, ids, rr.quick)
+		if err != nil {
+			rr.silentPeers.Store(peer, true)
+			break
+		}
+		for i, reply := range replies {
+			rr.noteAnswer(ctx, list[i], reply)
+		}
+		list = list[len(replies):]
+		ids = ids[len(replies):]
+	}
+
+	for _, unanswered := range list {
+		rr.checkedBytes.Add(unanswered.bytes)
+	}
+}
+
+// noteAnswer takes the reply to q, which is nil if the peer could not examine the extent.
+func (rr *replicaReader) noteAnswer(ctx context.Context, q *replicaQuery, reply *upkeep.ExamineReply) {
+	rr.checkedBytes.Add(q.bytes)
+	if reply == nil {
 		rr.silentPeers.Store(q.peer, true)
 		return
 	}
@@ -132,7 +147,7 @@ func (rr *replicaReader) missingBlocks(
 			return nil, true
 		}
 		q = &replicaQuery{replicaKey: r, wantedBlocks: want}
-		rr.runQuery(ctx, q)
+		rr.runQueries(ctx, peer, []*replicaQuery{q})
 	}
 	return want.Minus(q.goodBlocks), q.answered
 }

@@ -16,23 +16,32 @@ import (
 
 // threeDisks are peers with three disks each, which take a second for an extent. Extent 7 is missing.
 type threeDisks struct {
-	busy              sync.Map
-	crowded, reported atomic.Int64
+	busy                        sync.Map
+	crowded, reported, requests atomic.Int64
 }
 
-func (s *threeDisks) ExamineAt(
-	_ context.Context, p cluster.PeerID, m upkeep.ExtentHealthRequest,
-) (*upkeep.ExamineReply, error) {
-	disk := [2]byte{p[0], m.Extent[0] % 3}
+// ExamineManyAt answers for up to five extents.
+func (s *threeDisks) ExamineManyAt(
+	_ context.Context, p cluster.PeerID, ids []blockstore.ID, _ bool,
+) (replies []*upkeep.ExamineReply, _ error) {
+	s.requests.Add(1)
+	for _, id := range ids[:min(len(ids), 5)] {
+		replies = append(replies, s.examine(p, id))
+	}
+	return replies, nil
+}
+
+func (s *threeDisks) examine(p cluster.PeerID, id blockstore.ID) *upkeep.ExamineReply {
+	disk := [2]byte{p[0], id[0] % 3}
 	if _, busy := s.busy.Swap(disk, true); busy {
 		s.crowded.Add(1)
 	}
 	defer s.busy.Delete(disk)
 	time.Sleep(time.Second)
-	if m.Extent[0] == 7 {
-		return &upkeep.ExamineReply{}, nil
+	if id[0] == 7 {
+		return &upkeep.ExamineReply{}
 	}
-	return &upkeep.ExamineReply{Live: blockset.Of(0, 1)}, nil
+	return &upkeep.ExamineReply{Live: blockset.Of(0, 1)}
 }
 
 func (s *threeDisks) DisksOf(_ context.Context, _ cluster.PeerID, ids []blockstore.ID) (disks []byte) {
@@ -62,6 +71,9 @@ func TestEachDiskReadsOneStream(t *testing.T) {
 		got := [4]int64{int64(time.Since(began).Seconds()), s.crowded.Load(), s.reported.Load(), a.checkedBytes.Load()}
 		if got != [4]int64{10, 0, 2, 60} {
 			t.Errorf("rounds, reads beside others, reports, progress: %v", got)
+		}
+		if n := s.requests.Load(); n != 60/5 {
+			t.Errorf("%d requests", n)
 		}
 	})
 }

@@ -29,16 +29,22 @@ const (
 
 // examineManyRequest is the request, and examineManyReply has the result of ExamineManyAt.
 type (
-	examineManyRequest struct{ extents []blockstore.ID }
-	examineManyReply   struct{ answers []*ExamineReply }
+	examineManyRequest struct {
+		extents []blockstore.ID
+		quick   bool // see ExtentHealthRequest; needs level.TrueResults
+	}
+	examineManyReply struct{ answers []*ExamineReply }
 )
 
 func (*examineManyRequest) Kind() wire.Kind          { return KindExamineMany }
-func (m *examineManyRequest) Append(b []byte) []byte { return appendIDs(b, m.extents) }
+func (m *examineManyRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *examineManyRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *examineManyRequest) Decode(b []byte) (err error) {
-	m.extents, err = decodeIDs(b, batchExtentsMax)
-	return err
+func (m *examineManyRequest) fields(f *wire.FieldCodec) {
+	wire.List(f, &m.extents, batchExtentsMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
+	if f.More(m.quick) {
+		wire.Bools(f, &m.quick)
+	}
 }
 
 func (*examineManyReply) Kind() wire.Kind { return KindExamineMany }
@@ -77,17 +83,18 @@ func (sm *StoreMaintainer) ServeExamineMany(
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	return &examineManyReply{examineUntilLimit(ctx, m.extents, sm.examineLocal)}, ctx.Err()
+	return &examineManyReply{examineUntilLimit(ctx, m, sm.examineLocal)}, ctx.Err()
 }
 
 // examineUntilLimit examines extents until the answer is full or due.
 func examineUntilLimit(
-	ctx context.Context, ids []blockstore.ID, examine func(context.Context, ExtentHealthRequest) (*ExamineReply, error),
+	ctx context.Context, m examineManyRequest,
+	examine func(context.Context, ExtentHealthRequest) (*ExamineReply, error),
 ) (answers []*ExamineReply) {
 	began := time.Now()
 	runs := 0
-	for _, id := range ids {
-		reply, err := examine(ctx, ExtentHealthRequest{Extent: id})
+	for _, id := range m.extents {
+		reply, err := examine(ctx, ExtentHealthRequest{Extent: id, Quick: m.quick})
 		if err == nil {
 			runs += len(reply.Live) + len(reply.Bad)
 		} else {
@@ -104,10 +111,12 @@ func examineUntilLimit(
 // ExamineManyAt is ExamineAt for the first extents of a list, at least one. The caller asks again for the rest. An
 // answer is nil if the member could not examine that extent.
 func (sm *StoreMaintainer) ExamineManyAt(
-	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
+	ctx context.Context, p cluster.PeerID, ids []blockstore.ID, quick bool,
 ) ([]*ExamineReply, error) {
-	if _, member := sm.Roster.Member(p); !member || sm.Store.Machine.Level() < level.Everyday {
-		return sm.examineSingly(ctx, p, ids[:min(len(ids), singleRequestsMax)])
+	formatLevel := sm.Store.Machine.Level()
+	isUnderstood := formatLevel >= level.TrueResults || (formatLevel >= level.Everyday && !quick)
+	if _, member := sm.Roster.Member(p); !member || !isUnderstood {
+		return sm.examineSingly(ctx, p, ids[:min(len(ids), singleRequestsMax)], quick)
 	}
 
 	ids = ids[:min(len(ids), batchExtentsMax)]
@@ -116,7 +125,7 @@ func (sm *StoreMaintainer) ExamineManyAt(
 		awaitsLoggedExtent[i] = sm.Pool.AwaitsLoggedExtent(id, p)
 	}
 
-	answers, err := sm.sendExamineMany(ctx, p, ids)
+	answers, err := sm.sendExamineMany(ctx, p, examineManyRequest{ids, quick})
 	for i, reply := range answers {
 		if awaitsLoggedExtent[i] && reply != nil && len(reply.Live) == 0 {
 			reply.Live = blockset.Of(0, meta.LoggedExtentBlocksMax)
@@ -126,30 +135,30 @@ func (sm *StoreMaintainer) ExamineManyAt(
 }
 
 func (sm *StoreMaintainer) sendExamineMany(
-	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
+	ctx context.Context, p cluster.PeerID, m examineManyRequest,
 ) ([]*ExamineReply, error) {
 	if p == sm.ID.ID() {
-		return examineUntilLimit(ctx, ids, sm.examineLocal), nil
+		return examineUntilLimit(ctx, m, sm.examineLocal), nil
 	}
 	var reply examineManyReply
-	if err := sm.callWhileAlive(ctx, p, &examineManyRequest{ids}, &reply); err != nil {
+	if err := sm.callWhileAlive(ctx, p, &m, &reply); err != nil {
 		return nil, fault.WrapKind("examine", fault.Unreachable, err)
 	}
-	if n := len(reply.answers); n == 0 || n > len(ids) {
-		return nil, fault.New("examine", fault.Invalid, "%d answers for %d extents", n, len(ids))
+	if n := len(reply.answers); n == 0 || n > len(m.extents) {
+		return nil, fault.New("examine", fault.Invalid, "%d answers for %d extents", n, len(m.extents))
 	}
 	return reply.answers, nil
 }
 
 // examineSingly is ExamineManyAt with a request for each extent.
 func (sm *StoreMaintainer) examineSingly(
-	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
+	ctx context.Context, p cluster.PeerID, ids []blockstore.ID, quick bool,
 ) ([]*ExamineReply, error) {
 	answers := make([]*ExamineReply, len(ids))
 	var group errgroup.Group
 	for i, id := range ids {
 		group.Go(func() error {
-			reply, err := sm.ExamineAt(ctx, p, ExtentHealthRequest{Extent: id})
+			reply, err := sm.ExamineAt(ctx, p, ExtentHealthRequest{Extent: id, Quick: quick})
 			if err == nil {
 				answers[i] = reply
 			}

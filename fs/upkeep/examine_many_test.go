@@ -1,6 +1,7 @@
 package upkeep
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"reflect"
@@ -21,7 +22,8 @@ func TestAnErrorSpoilsOnlyItsOwnAnswer(t *testing.T) {
 		}
 		return rotten, nil
 	}
-	sent := examineManyReply{examineUntilLimit(t.Context(), []blockstore.ID{{1}, {2}, {3}}, examine)}
+	ask := examineManyRequest{extents: []blockstore.ID{{1}, {2}, {3}}}
+	sent := examineManyReply{examineUntilLimit(t.Context(), ask, examine)}
 	var got examineManyReply
 	b := sent.Append(nil)
 	if err := got.Decode(b); err != nil || !reflect.DeepEqual(got.answers, []*ExamineReply{rotten, nil, rotten}) {
@@ -38,10 +40,10 @@ func TestManyAnswersComeInTimeAndFitAFrame(t *testing.T) {
 		for b := uint32(0); b < blockstore.MaxBlocks; b += 2 {
 			comb = append(comb, blockset.Run{First: b, End: b + 1})
 		}
-		ask := &examineManyRequest{make([]blockstore.ID, batchExtentsMax)}
+		ask := &examineManyRequest{extents: make([]blockstore.ID, batchExtentsMax)}
 		for delay, live := range map[time.Duration]blockset.Set{0: comb, time.Second: nil} {
 			began := time.Now()
-			answers := examineUntilLimit(t.Context(), ask.extents,
+			answers := examineUntilLimit(t.Context(), *ask,
 				func(context.Context, ExtentHealthRequest) (*ExamineReply, error) {
 					time.Sleep(delay)
 					return &ExamineReply{Live: live}, nil
@@ -52,4 +54,26 @@ func TestManyAnswersComeInTimeAndFitAFrame(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestOnlyAQuickRequestForManyHasANewForm(t *testing.T) {
+	ids := []blockstore.ID{{1}, {2}}
+	if got := (&examineManyRequest{extents: ids}).Append(nil); !bytes.Equal(got, appendIDs(nil, ids)) {
+		t.Errorf("older peers cannot read %x", got)
+	}
+
+	var received examineManyRequest
+	if err := received.Decode((&examineManyRequest{ids, true}).Append(nil)); err != nil {
+		t.Fatal(err)
+	}
+	answers := examineUntilLimit(t.Context(), received,
+		func(_ context.Context, m ExtentHealthRequest) (*ExamineReply, error) {
+			if !m.Quick {
+				t.Errorf("%v is read", m.Extent)
+			}
+			return &ExamineReply{}, nil
+		})
+	if len(answers) != len(ids) {
+		t.Errorf("%d answers", len(answers))
+	}
 }

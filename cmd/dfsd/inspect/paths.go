@@ -447,7 +447,7 @@ func (fas *FileAdminService) examineExtents(
 ) []*upkeep.ExamineReply {
 	results := make([]*upkeep.ExamineReply, len(ids))
 	for done, failures := 0, 0; done < len(ids) && ctx.Err() == nil; {
-		replies, err := fas.Upkeep.ExamineManyAt(ctx, p, ids[done:])
+		replies, err := fas.Upkeep.ExamineManyAt(ctx, p, ids[done:], false)
 		if err == nil {
 			done += copy(results[done:], replies)
 			failures = 0
