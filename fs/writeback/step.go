@@ -275,6 +275,9 @@ func (f *File) nextAction(ev TimeAndLogPosition, fl *Flush) FlushAction {
 		small := len(toPlace[0].parts) == len(fl.parts) && toPlace[0].size <= meta.LoggedExtentBlocksMax*blockstore.Size
 		// If the log refuses a queued commit, its conflict copy needs the bytes from the peers.
 		mayLog := try.withSync && small && (fl.syncRequested || try.base.inode.DelegatedTo == 0)
+		if toPlace = f.payloadsWithinLimit(fl, toPlace); len(toPlace) == 0 {
+			return AwaitFlush{}
+		}
 		return PlacePayloads{toPlace, try.base.inode.Layout, try.withSync, try.base.session, size, fl.closeAcked,
 			mayLog}
 	}
