@@ -15,7 +15,7 @@ import (
 
 func TestBatchesAreBoundedAndFailPieceByPiece(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		const files, each, changed = 10, 100, 130
+		const files, each, changed = 10, 300, 330
 		var pieces []meta.InodeExtentPair
 		for i := range int64(files * each) {
 			e := extent.Extent{Off: i * blockstore.Size, Span: blockstore.Span{Count: 1}}
@@ -23,7 +23,8 @@ func TestBatchesAreBoundedAndFailPieceByPiece(t *testing.T) {
 		}
 		isChanged := func(k meta.InodeExtentPair) bool { return k.Extent.Off == changed*blockstore.Size }
 		var flying, ops atomic.Int64
-		errs := proposeInBatches(pieces, func(part []meta.InodeExtentPair) error {
+		errs := proposeInBatches(pieces, func(first, end int) error {
+			part := pieces[first:end]
 			if n := flying.Add(int64(len(part))); n > inFlightPiecesMax || part[0].Ino != part[len(part)-1].Ino {
 				t.Errorf("%d pieces at once, of the files %d to %d", n, part[0].Ino, part[len(part)-1].Ino)
 			}
@@ -40,7 +41,7 @@ func TestBatchesAreBoundedAndFailPieceByPiece(t *testing.T) {
 				t.Errorf("piece %d: %v", i, err)
 			}
 		}
-		if ops.Load() != 2*files+batchPieces {
+		if ops.Load() != 2*files+inFlightPiecesMax {
 			t.Errorf("%d ops", ops.Load())
 		}
 	})

@@ -273,7 +273,7 @@ func (d *MissingReplicaDetector) withdrawMissing(
 			withdrawn = append(withdrawn, p)
 		}
 	}
-	propose := func(part []meta.InodeExtentPair) error { return withdrawHolder(ctx, d.Propose, d.Self, part...) }
+	propose := func(first, end int) error { return withdrawHolder(ctx, d.Propose, d.Self, withdrawn[first:end]...) }
 	for i, e := range proposeInBatches(withdrawn, propose) {
 		if e != nil {
 			d.queueRecheck(withdrawn[i]) // the map may have changed before the op, and may still name this peer

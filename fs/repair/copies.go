@@ -17,7 +17,7 @@ import (
 
 const (
 	WalkStep     = 4096      // records per view
-	BatchExtents = 1024      // maximum extents that are copied before their peers are synced once
+	BatchExtents = WalkStep  // maximum extents that are copied before their peers are synced once
 	BatchBytes   = 128 << 20 // maximum bytes of those extents
 	parallelMax  = 4         // maximum concurrent pieces of work that may take 4 MiB each
 	copiesMax    = 64        // maximum concurrent copies
@@ -199,13 +199,9 @@ func (rp *Repairer) RestoreBatch(ctx context.Context, plans []CopyPlan) (restore
 	})
 
 	// The new copies must be on disk before a map names them.
-	synced := rp.Sync(ctx, plans, restartMark)
+	rp.failUnsynced(plans, rp.Sync(ctx, plans, restartMark))
 	rp.checkReplacements(ctx, plans)
-	ForEachSized(len(plans), func(int) int64 { return 0 }, func(i int) {
-		if p := &plans[i]; p.Err == nil {
-			p.Err = rp.Commit(ctx, p, synced)
-		}
-	})
+	rp.CommitAll(ctx, PointersTo(plans))
 
 	for i := range plans {
 		switch p := &plans[i]; {

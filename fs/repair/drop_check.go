@@ -20,6 +20,8 @@ import (
 type PeerStores interface {
 	// IntactBlocks makes a peer read an extent from its disk, and returns the good blocks.
 	IntactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error)
+	// IntactBlocksOfMany is IntactBlocks with few requests. It leaves out the extents that the peer could not examine.
+	IntactBlocksOfMany(context.Context, cluster.PeerID, []blockstore.ID) (map[blockstore.ID]blockset.Set, error)
 	// SuspectAt asks a peer to heal its copy.
 	SuspectAt(p cluster.PeerID, id blockstore.ID)
 	// CheckAllDisks returns an error unless all disks of a peer work. Otherwise its missing blocks may come back.
@@ -74,6 +76,11 @@ func (r *DropRequest) extentHeldBy(p cluster.PeerID) extent.Extent {
 	return e
 }
 
+// bytesRead returns how much each holder reads for r, which is the whole extent.
+func (r *DropRequest) bytesRead() int64 {
+	return int64(max(r.Extent.Span.Count, r.Extent.Location.Blocks)) * blockstore.Size
+}
+
 // hasEnoughRemaining reports whether the data can be read from the peers that stay, if their copies are good.
 func (r *DropRequest) hasEnoughRemaining() bool {
 	same := func(p cluster.PeerID) bool { return r.extentHeldBy(p).Span == r.Extent.Span }
@@ -86,9 +93,8 @@ func (r *DropRequest) hasEnoughRemaining() bool {
 func (d *ReplicaDropSafetyCheck) Check(ctx context.Context, list ...*DropRequest) {
 	restartMark := d.Pool.RestartMark()
 	round := dropCheckRound{ReplicaDropSafetyCheck: d}
-	size := func(i int) int64 { // a peer reads the whole extent
-		return int64(max(list[i].Extent.Span.Count, list[i].Extent.Location.Blocks)) * blockstore.Size
-	}
+	round.askAboutSmallExtents(ctx, list)
+	size := func(i int) int64 { return list[i].bytesRead() }
 	ForEachSized(len(list), size, func(i int) { list[i].Err = round.checkRequest(ctx, list[i]) })
 
 	// The verified copies must also be on disk before others are given up.
@@ -124,12 +130,63 @@ func (d *ReplicaDropSafetyCheck) peerName(id cluster.PeerID) string {
 // dropCheckRound is one call of Check.
 type dropCheckRound struct {
 	*ReplicaDropSafetyCheck
-	answers    sync.Map // by peer and extent: many pieces may be in one extent, which is read once
-	peerErrors sync.Map // the errors of peers that are not asked again
+	answersOfMany sync.Map // the result of IntactBlocksOfMany, by peer
+	answers       sync.Map // by peer and extent: many pieces may be in one extent, which is read once
+	peerErrors    sync.Map // the errors of peers that are not asked again
 }
 
-// intactBlocks is PeerStores.IntactBlocks, which it calls once for each peer and extent.
+// smallExtentBytes is the size up to which a request costs more than the read. Larger extents get a request each, so
+// that several disks of a peer work at once.
+const smallExtentBytes = 64 << 10
+
+// askAboutSmallExtents asks each remaining holder about all its small extents at once.
+func (c *dropCheckRound) askAboutSmallExtents(ctx context.Context, list []*DropRequest) {
+	type replica struct {
+		peer cluster.PeerID
+		id   blockstore.ID
+	}
+	listed := map[replica]bool{}
+	idsByPeer := map[cluster.PeerID][]blockstore.ID{}
+	for _, r := range list {
+		if r.bytesRead() > smallExtentBytes || !r.hasEnoughRemaining() {
+			continue
+		}
+		for _, p := range r.Stay {
+			if id := r.extentHeldBy(p).Span.Extent; !listed[replica{p, id}] {
+				listed[replica{p, id}] = true
+				idsByPeer[p] = append(idsByPeer[p], id)
+			}
+		}
+	}
+
+	var asking sync.WaitGroup
+	for p, ids := range idsByPeer {
+		asking.Go(func() {
+			if good, err := c.Holders.IntactBlocksOfMany(ctx, p, ids); err != nil {
+				_ = c.giveUpPeer(p, err) // badBlocks returns it
+			} else {
+				c.answersOfMany.Store(p, good)
+			}
+		})
+	}
+	asking.Wait()
+}
+
+// giveUpPeer notes that a peer is not asked again, and returns the error for its copies.
+func (c *dropCheckRound) giveUpPeer(p cluster.PeerID, cause error) error {
+	err := fault.New("verify", fault.Unreachable, "%s cannot verify its copies: %v", c.peerName(p), fault.Text(cause))
+	c.peerErrors.Store(p, err)
+	return err
+}
+
+// intactBlocks is PeerStores.IntactBlocks, which it calls at most once for each peer and extent.
 func (c *dropCheckRound) intactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+	if many, asked := c.answersOfMany.Load(p); asked {
+		if good, answered := many.(map[blockstore.ID]blockset.Set)[id]; answered {
+			return good, nil
+		}
+	}
+
 	type answer struct {
 		ready chan struct{}
 		good  blockset.Set
@@ -154,9 +211,7 @@ func (c *dropCheckRound) badBlocks(ctx context.Context, p cluster.PeerID, e exte
 	id := e.Span.Extent
 	good, err := c.intactBlocks(ctx, p, id)
 	if err != nil {
-		err = fault.New("verify", fault.Unreachable, "%s cannot verify its copies: %v", c.peerName(p), fault.Text(err))
-		c.peerErrors.Store(p, err)
-		return nil, err
+		return nil, c.giveUpPeer(p, err)
 	}
 	bad := blocksOf(e).Minus(good)
 	if len(bad) > 0 {

@@ -50,6 +50,18 @@ func (h holders) IntactBlocks(ctx context.Context, p cluster.PeerID, id blocksto
 	return good, err
 }
 
+func (h holders) IntactBlocksOfMany(
+	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
+) (map[blockstore.ID]blockset.Set, error) {
+	answers := map[blockstore.ID]blockset.Set{}
+	for _, id := range ids {
+		if good, err := h.IntactBlocks(ctx, p, id); err == nil {
+			answers[id] = good
+		}
+	}
+	return answers, h.CheckAllDisks(ctx, p)
+}
+
 func (holders) SuspectAt(cluster.PeerID, blockstore.ID) {}
 
 func (h holders) CheckAllDisks(_ context.Context, p cluster.PeerID) error {

@@ -1,9 +1,7 @@
 package repair
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 
@@ -197,44 +195,62 @@ func (rp *Repairer) CheckDrops(ctx context.Context, n int, nth func(int) (*CopyP
 	}
 }
 
-// Commit replaces the old record by the new ones if all new replicas are on disk.
-func (rp *Repairer) Commit(ctx context.Context, p *CopyPlan, synced map[cluster.PeerID]bool) error {
-	for _, id := range p.New {
-		if !synced[id] {
-			rp.Discard(p)
-			return fault.New("raise", fault.Unreachable, "%s could not sync its copy", id.Short())
+// failUnsynced gives an Err to the plans with a new copy that may not be on disk, and discards them.
+func (rp *Repairer) failUnsynced(plans []CopyPlan, synced map[cluster.PeerID]bool) {
+	for i := range plans {
+		p := &plans[i]
+		for _, id := range p.New {
+			if p.Err == nil && !synced[id] {
+				p.Err = fault.New("raise", fault.Unreachable, "%s could not sync its copy", id.Short())
+				rp.Discard(p)
+			}
 		}
 	}
+}
 
-	if p.Ino == meta.Striped {
+// commit proposes the change of p in an op of its own.
+func (rp *Repairer) commit(ctx context.Context, p *CopyPlan) error {
+	switch {
+	case p.Ino == meta.Striped:
 		return rp.commitShard(ctx, p)
+	case p.copiedReadableOnly:
+		return rp.Replace(ctx, p, meta.AddDamagedExtentReplica{ReplaceExtents: replacementOf(p)})
 	}
-
-	op := meta.ReplaceExtents{Ino: p.Ino, Old: []extent.Extent{p.Extent}, New: slices.Concat(p.Next, p.lostExtents)}
-	slices.SortFunc(op.New, func(a, b extent.Extent) int { return cmp.Compare(a.Off, b.Off) })
-	if p.copiedReadableOnly {
-		return rp.Replace(ctx, p, meta.AddDamagedExtentReplica{ReplaceExtents: op})
-	}
-	return rp.Replace(ctx, p, op)
+	return rp.Replace(ctx, p, replacementOf(p))
 }
 
 // Replace proposes that p.Next replaces the old extents. If the session in which they were written has ended, they may
 // have been swept, and no map may name them.
-func (rp *Repairer) Replace(ctx context.Context, p *CopyPlan, op meta.Op) (err error) {
+func (rp *Repairer) Replace(ctx context.Context, p *CopyPlan, op meta.Op) error {
 	if err := ctx.Err(); err != nil { // the sweep would spare the extents for as long as this peer's session lasts
 		rp.Discard(p)
 		return err
 	}
 
-	if p.Session == 0 {
-		_, err = rp.opts.Propose(ctx, op)
-	} else {
-		_, err = rp.opts.ProposeUnder(ctx, p.Session, op)
-	}
-	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) {
+	err := rp.proposeWritten(ctx, p.Session, op)
+	if isRefusal(err) {
 		rp.Discard(p)
 	}
 	return err
+}
+
+// proposeWritten proposes an op that names extents which were written in a session, or only old ones if that is 0.
+func (rp *Repairer) proposeWritten(ctx context.Context, session uint64, op meta.Op) (err error) {
+	if session == 0 {
+		_, err = rp.opts.Propose(ctx, op)
+	} else {
+		_, err = rp.opts.ProposeUnder(ctx, session, op)
+	}
+	return err
+}
+
+// PointersTo returns a pointer to each plan.
+func PointersTo(plans []CopyPlan) []*CopyPlan {
+	pointers := make([]*CopyPlan, len(plans))
+	for i := range plans {
+		pointers[i] = &plans[i]
+	}
+	return pointers
 }
 
 // ForEachSized is ForEach for work with known sizes in bytes. Many small copies run at once, because they mostly wait.

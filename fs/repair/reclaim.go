@@ -150,8 +150,8 @@ func (r *ReturnedReplicaRegistrar) reclaim(ctx context.Context, plans []*CopyPla
 	if err := r.Store.CancelDeletes(ctx, ids...); err != nil {
 		return err
 	}
-	for i, err := range proposeInBatches(pieces, func(part []meta.InodeExtentPair) error {
-		return r.proposeAsHolder(ctx, part)
+	for i, err := range proposeInBatches(pieces, func(first, end int) error {
+		return r.proposeAsHolder(ctx, pieces[first:end])
 	}) {
 		plans[i].Err = err
 	}

@@ -104,7 +104,7 @@ func TestReturnedCopiesShareOpsAndReplaceNoneUnread(t *testing.T) {
 	rotten := r.extents(ino)[7].Span.Extent
 	r.stores[0].Rot(rotten, 0)
 	before := r.proposed()
-	if n, _, err := x.Pass(ctx); n != 100 || r.proposed()-before != 2 || r.below() > 0 || err != nil {
+	if n, _, err := x.Pass(ctx); n != 100 || r.proposed()-before != 1 || r.below() > 0 || err != nil {
 		t.Fatalf("%d copies were entered with %d ops: %v", n, r.proposed()-before, err)
 	}
 	release := repair.NewDropRequest(r.extents(ino)[7], r.ids[0])

@@ -326,11 +326,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []
 		return &m.CopyPlan, []*repair.DropRequest{{Extent: m.Extent, Going: going, Stay: stay}}
 	})
 
-	repair.ForEachSized(len(moves), size, func(i int) {
-		if m := moves[i]; m.Err == nil {
-			m.Err = rw.commitMove(ctx, m)
-		}
-	})
+	rw.commitMoves(ctx, moves)
 
 	for _, m := range moves {
 		if m.isShared {
@@ -368,20 +364,28 @@ func (rw *Rewriter) copyToNewPeer(ctx context.Context, m *replicaMove) error {
 	return rw.repairOpts.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
 }
 
-// commitMove names the new peer instead of the old one.
-func (rw *Rewriter) commitMove(ctx context.Context, m *replicaMove) error {
-	e := m.Extent
-	if m.isPacked {
-		return rw.repairer.Replace(ctx, &m.CopyPlan,
-			meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e}, New: m.Next})
+// commitMoves names the new peers instead of the old ones, for the moves that have not failed.
+func (rw *Rewriter) commitMoves(ctx context.Context, moves []*replicaMove) {
+	var shards []*replicaMove
+	var plans []*repair.CopyPlan
+	for _, m := range moves {
+		switch {
+		case m.Err != nil:
+		case m.isPacked:
+			plans = append(plans, &m.CopyPlan)
+		case m.Ino == meta.Striped:
+			shards = append(shards, m)
+		default:
+			next := m.Extent
+			next.Location.Peers = m.newHolders()
+			m.Next = []extent.Extent{next}
+			plans = append(plans, &m.CopyPlan)
+		}
 	}
-	if m.Ino == meta.Striped {
-		_, err := rw.repairOpts.Propose(ctx, meta.MoveShard{Shard: e.Span.Extent, From: m.from, To: m.to})
-		return err
-	}
-	next := e
-	next.Location.Peers = m.newHolders()
-	_, err := rw.repairOpts.Propose(ctx, meta.ReplaceExtents{Ino: m.Ino, Old: []extent.Extent{e},
-		New: []extent.Extent{next}})
-	return err
+
+	repair.ForEachSized(len(shards), func(int) int64 { return 0 }, func(i int) {
+		m := shards[i]
+		_, m.Err = rw.repairOpts.Propose(ctx, meta.MoveShard{Shard: m.Extent.Span.Extent, From: m.from, To: m.to})
+	})
+	rw.repairer.CommitAll(ctx, plans)
 }

@@ -118,12 +118,7 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 			}
 			return p, []*repair.DropRequest{repair.NewDropRequest(p.Extent, stay...)}
 		})
-		repair.ForEachSized(len(batch), func(int) int64 { return 0 }, func(i int) {
-			if p := &batch[i]; p.Err == nil {
-				p.Err = rw.repairer.Replace(ctx, p, meta.ReplaceExtents{Ino: p.Ino, Old: []extent.Extent{p.Extent},
-					New: p.Next})
-			}
-		})
+		rw.repairer.CommitAll(ctx, repair.PointersTo(batch))
 
 		for _, p := range batch {
 			switch {

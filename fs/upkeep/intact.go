@@ -1,6 +1,7 @@
 package upkeep
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -43,6 +44,26 @@ func (sm *StoreMaintainer) IntactBlocks(ctx context.Context, p cluster.PeerID, i
 		return nil, err
 	}
 	return reply.Live.Minus(reply.Bad), nil
+}
+
+// IntactBlocksOfMany implements repair.PeerStores.
+func (sm *StoreMaintainer) IntactBlocksOfMany(
+	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
+) (map[blockstore.ID]blockset.Set, error) {
+	good := make(map[blockstore.ID]blockset.Set, len(ids))
+	for len(ids) > 0 {
+		replies, err := sm.ExamineManyAt(ctx, p, ids, false)
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return nil, err
+		}
+		for i, reply := range replies {
+			if reply != nil {
+				good[ids[i]] = reply.Live.Minus(reply.Bad)
+			}
+		}
+		ids = ids[len(replies):]
+	}
+	return good, nil
 }
 
 // indexedBlocks is repair.ReplicaDropSafetyCheck.Indexed.

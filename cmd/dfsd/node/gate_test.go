@@ -79,6 +79,16 @@ func (m muted) IntactBlocks(ctx context.Context, peer cluster.PeerID, id blockst
 	return m.PeerStores.IntactBlocks(ctx, peer, id)
 }
 
+func (m muted) IntactBlocksOfMany(
+	ctx context.Context, peer cluster.PeerID, ids []blockstore.ID,
+) (map[blockstore.ID]blockset.Set, error) {
+	if m.p.silent.Load() && peer == m.p.keeper.id.ID() {
+		m.p.unanswered.Add(1)
+		return nil, fault.New("examine", fault.Unreachable, "no answer")
+	}
+	return m.PeerStores.IntactBlocksOfMany(ctx, peer, ids)
+}
+
 func (p *parting) extents() (all []extent.Extent) {
 	v := p.keeper.store.FullView(0)
 	defer v.Close()

@@ -1,0 +1,193 @@
+package repair_test
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/blockstore/blockset"
+	"dfs/blockstore/placement"
+	"dfs/fs/meta"
+	"dfs/fs/repair"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// countedHolders counts the requests to the holders.
+type countedHolders struct {
+	holders
+	requests atomic.Int64
+}
+
+func (h *countedHolders) IntactBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) (blockset.Set, error) {
+	h.requests.Add(1)
+	return h.holders.IntactBlocks(ctx, p, id)
+}
+
+func (h *countedHolders) IntactBlocksOfMany(
+	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
+) (map[blockstore.ID]blockset.Set, error) {
+	h.requests.Add(1)
+	return h.holders.IntactBlocksOfMany(ctx, p, ids)
+}
+
+// withSingleBlocks returns a file of n extents, all of them on the first two of three peers.
+func withSingleBlocks(t *testing.T, n int) (*rig, meta.Ino) {
+	r := newRig(t, 2)
+	ino := r.file("f", placement.Layout{Copies: 2, UnitBlocks: 1})
+	r.mustWrite(ino, 0, blocks(n, 1))
+	if got := len(r.extents(ino)); got != n {
+		t.Fatalf("%d extents", got)
+	}
+	r.join()
+	return r, ino
+}
+
+func TestDrainOfSingleBlocksTakesFewOpsAndRequests(t *testing.T) {
+	const n = 768
+	r, ino := withSingleBlocks(t, n)
+	gate := r.gate()
+	asked := &countedHolders{holders: holders{r}}
+	gate.Holders = asked
+	r.electWith(gate)
+	r.declare(r.ids[1], cluster.Draining)
+
+	restored, _ := r.raise()
+	thinned, err := r.EmptyDrained(ctx)
+
+	if restored != n || thinned != n || err != nil {
+		t.Fatalf("%d restored, %d thinned (%v)", restored, thinned, err)
+	}
+	if r.proposed() != 2*n/256 || asked.requests.Load() != 2 {
+		t.Errorf("%d ops, %d requests", r.proposed(), asked.requests.Load())
+	}
+	r.quiet()
+	r.exact(ino)
+	r.same(ino, blocks(n, 1))
+}
+
+func TestOneBadBlockAmongManyKeepsOnlyItsDrainedCopy(t *testing.T) {
+	const n, rotten = 100, 37
+	r, ino := withSingleBlocks(t, n)
+	r.declare(r.ids[1], cluster.Draining)
+	r.raise()
+	r.stores[2].Rot(r.extents(ino)[rotten].Span.Extent, 0)
+
+	if _, err := r.EmptyDrained(ctx); err != nil {
+		t.Fatal(err)
+	}
+
+	for i, e := range r.extents(ino) {
+		if kept := slices.Contains(e.Location.Peers, r.ids[1]); kept != (i == rotten) {
+			t.Errorf("block %d is on the drained peer: %v", i, kept)
+		}
+	}
+}
+
+// discardRecorder notes the extents that the repair discards.
+type discardRecorder struct {
+	repair.BlockDataPlane
+	mu        sync.Mutex
+	discarded []blockstore.ID
+}
+
+func (d *discardRecorder) DeleteLater(s blockstore.Span, _ ...cluster.PeerID) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.discarded = append(d.discarded, s.Extent)
+}
+
+// piecesRig has a file with pieces of one extent that lack a copy. The repair must write them anew, and so has
+// something to discard.
+type piecesRig struct {
+	*rig
+	ino      meta.Ino
+	want     []byte
+	recorder *discardRecorder
+}
+
+const lackingPieces = 10
+
+func newPiecesRig(t *testing.T) *piecesRig {
+	r := &piecesRig{rig: newRig(t, 2), want: blocks(2*lackingPieces, 1)}
+	r.recorder = &discardRecorder{BlockDataPlane: r.pool}
+	r.ino = r.file("f", two)
+	r.mustWrite(r.ino, 0, r.want)
+	r.join()
+	r.remove(r.ids[1])
+	for i := range lackingPieces {
+		r.overwrite(2 * i)
+	}
+	return r
+}
+
+func (r *piecesRig) overwrite(block int) {
+	r.mustWrite(r.ino, int64(block)*blockstore.Size, blocks(1, 2))
+	copy(r.want[block*blockstore.Size:], blocks(1, 2))
+}
+
+// restoreThrough repairs the pieces, and passes their ops to propose.
+func (r *piecesRig) restoreThrough(propose func(meta.ReplaceExtents) error) (restored, left int) {
+	opts := r.Options()
+	opts.Pool = r.recorder
+	opts.ProposeUnder = func(_ context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+		return meta.Result{}, propose(op.(meta.ReplaceExtents))
+	}
+	restored, left, err := repair.New(opts).RestoreCopies(ctx)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return restored, left
+}
+
+func TestRefusedBatchDiscardsOnlyTheChangedPiece(t *testing.T) {
+	const changed = 3
+	r := newPiecesRig(t)
+	var batch meta.ReplaceExtents
+
+	restored, left := r.restoreThrough(func(op meta.ReplaceExtents) error {
+		if len(op.Old) == lackingPieces {
+			batch = op
+			r.overwrite(2*changed + 1)
+		}
+		_, err := r.apply(op)
+		return err
+	})
+
+	if restored != lackingPieces-1 || left != 1 {
+		t.Fatalf("%d restored, %d left", restored, left)
+	}
+	if !slices.Equal(r.recorder.discarded, []blockstore.ID{batch.New[changed].Span.Extent}) {
+		t.Errorf("discarded: %v", r.recorder.discarded)
+	}
+	if n := r.below(); n != 0 {
+		t.Errorf("%d extents lack copies", n)
+	}
+	r.same(r.ino, r.want)
+}
+
+func TestBatchWithUnknownOutcomeDiscardsNothing(t *testing.T) {
+	for _, lostAnswer := range []error{fault.Timeout, fault.Unreachable, fault.Other, context.Canceled} {
+		r := newPiecesRig(t)
+		var ops atomic.Int64
+
+		restored, _ := r.restoreThrough(func(op meta.ReplaceExtents) error {
+			ops.Add(1)
+			if _, err := r.apply(op); err != nil {
+				return err
+			}
+			return lostAnswer
+		})
+
+		if restored != 0 || ops.Load() != 1 || len(r.recorder.discarded) > 0 {
+			t.Errorf("%v: %d restored, %d ops, discarded: %v", lostAnswer, restored, ops.Load(), r.recorder.discarded)
+		}
+		if n := r.below(); n != 0 {
+			t.Errorf("%v: %d extents lack copies", lostAnswer, n)
+		}
+		r.same(r.ino, r.want)
+	}
+}
