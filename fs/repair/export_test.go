@@ -4,3 +4,6 @@ var (
 	NoteArrival     = (*Jobs).recordFarStateArrival
 	RaiseUnlessFull = (*Jobs).restoreUnlessFull
 )
+
+// ReapTimeout is the time limit of a pass over orphans.
+const ReapTimeout = reapTimeout

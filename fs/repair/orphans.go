@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"dfs/fs/meta"
 	"dfs/net/caps"
@@ -62,10 +63,12 @@ func (rp *Repairer) ReapOrphans(
 			return isOpen[ino] || mayBeOpen(ino)
 		})
 		rp.orphans = nil
+		var reaps []meta.Op
 		for batch := range slices.Chunk(deletable, opInodesMax) {
-			if err := rp.proposeUntilDone(ctx, meta.ReapOrphans{Inos: batch}); err != nil {
-				return err
-			}
+			reaps = append(reaps, meta.ReapOrphans{Inos: batch})
+		}
+		if err := rp.proposeForAWhile(ctx, reaps); err != nil {
+			return err
 		}
 	}
 
@@ -95,12 +98,32 @@ func (rp *Repairer) ReapOrphans(
 	}
 
 	pending, err := v.TrimPending(0, opInodesMax)
+	if err != nil {
+		return err
+	}
+	var trims []meta.Op
 	for _, ino := range pending {
-		if err == nil {
-			err = rp.proposeUntilDone(ctx, meta.TrimTruncated{Ino: ino})
+		trims = append(trims, meta.TrimTruncated{Ino: ino})
+	}
+	return rp.proposeForAWhile(ctx, trims)
+}
+
+// proposeForAWhile is proposeUntilDone for each op in turn, but begins no proposal after reapSlice. The next pass finds
+// the rest. So a pass reaches reapTimeout only if the log stands still, and not because there is much to free.
+func (rp *Repairer) proposeForAWhile(ctx context.Context, ops []meta.Op) error {
+	began := time.Now()
+	for _, op := range ops {
+		for range roundsMax {
+			r, err := rp.opts.Propose(ctx, op)
+			if err != nil || time.Since(began) >= reapSlice {
+				return err
+			}
+			if !r.More {
+				break
+			}
 		}
 	}
-	return err
+	return nil
 }
 
 // leaseExpiredMount is an absent mount for which orphans may wait.

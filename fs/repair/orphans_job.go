@@ -10,7 +10,10 @@ import (
 	"dfs/fs/meta"
 )
 
-const reapTimeout = 30 * time.Second // time limit of one pass over orphans
+const (
+	reapTimeout = 30 * time.Second // time limit of one pass over orphans
+	reapSlice   = reapTimeout / 6  // time for which a pass deletes orphans, and again for which it trims files
+)
 
 // orphansJob deletes files without a name.
 func (j *Jobs) orphansJob() job.Job {

@@ -3,9 +3,11 @@ package repair_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"dfs/fs/meta"
 	"dfs/fs/repair"
+	"dfs/net/clock/clocktest"
 )
 
 func (r *rig) orphans() []meta.Ino {
@@ -68,4 +70,23 @@ func TestManyOrphansGoInTwoPasses(t *testing.T) {
 	if n := len(r.orphans()); n > 0 {
 		t.Errorf("%d are left", n)
 	}
+}
+
+func TestLargeOrphanOnASlowLogIsFreedWithinThePassesTimeLimit(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		r, _ := withSingleBlocks(t, 8*meta.DropMax)
+		r.do(meta.Unlink{Dir: meta.Root, Name: "f"})
+		r.before = func(meta.Op) { time.Sleep(repair.ReapTimeout / 7) }
+
+		for pass := 0; len(r.orphans()) > 0; pass++ {
+			began := time.Now()
+			r.bury()
+			if took := time.Since(began); took >= repair.ReapTimeout || pass > 8 {
+				t.Fatalf("pass %d takes %v", pass, took)
+			}
+		}
+
+		r.quiet()
+		r.exact()
+	})
 }
