@@ -27,6 +27,8 @@ const (
 	trackedMax       = 4096        // maximum directories in each map of dirAcquisitionPlanner
 	depthMax         = 16          // ancestors of a directory that are checked for recent recalls
 	acquireRetry     = time.Minute // pause after a failure
+	// perDirMax limits the acquired inodes of one directory, because another mount's ls -l must recall them all.
+	perDirMax = 16384
 )
 
 // dirAcquisitionPlanner decides which directories to acquire. Manager.mu guards it.
@@ -43,6 +45,9 @@ type dirAcquisitionPlanner struct {
 	backoff           map[meta.Ino]recallBackoff
 	dirOf             map[meta.Ino]meta.Ino // directories of the inodes in the op under way
 	lastAcquireFailed bool                  // an AcquireDelegations has failed, but may still have delegated its inodes
+
+	// searchedUntil says where the next search of a large directory continues. Only acquireLoop uses it, without mu.
+	searchedUntil map[meta.Ino]meta.DirCursor
 }
 
 // recentDirChangeCount is the recent changes of one directory.
@@ -317,7 +322,7 @@ func (m *Manager) findCandidates(dir meta.Ino, includeFiles bool, now time.Durat
 	}
 
 	for budget := scanNamesMax; len(dirs) > 0 && budget > 0 && len(candidates) < limit; dirs = dirs[1:] {
-		list, err := v.List(dirs[0], 0, budget)
+		list, err := m.nextEntries(v, dirs[0], budget, limit-len(candidates))
 		if err != nil {
 			continue // it is gone
 		}
@@ -335,6 +340,45 @@ func (m *Manager) findCandidates(dir meta.Ino, includeFiles bool, now time.Durat
 		m.mu.Unlock()
 	}
 	return candidates
+}
+
+// nextEntries returns the entries of dir, if it has fewer than budget. Otherwise it returns the next few that are
+// wanted. Programs remove files in the order of their names or inodes, and not in that of the listing, so each part of
+// a large directory is equally useful.
+func (m *Manager) nextEntries(v *meta.MaintenanceQueryView, dir meta.Ino, budget, wanted int) ([]meta.Dentry, error) {
+	planner := &m.acquirePlanner
+	cursor, continues := planner.searchedUntil[dir]
+	if continues {
+		if m.countDelegatedIn(dir) >= min(perDirMax, m.opts.DelegatedMax/2) {
+			return nil, nil
+		}
+		budget = min(budget, wanted)
+	}
+
+	list, err := v.List(dir, cursor, budget)
+	if err != nil || len(list) < budget {
+		delete(planner.searchedUntil, dir)
+		return list, err
+	}
+
+	list = list[:min(len(list), wanted)]
+	if planner.searchedUntil == nil || len(planner.searchedUntil) >= trackedMax {
+		planner.searchedUntil = map[meta.Ino]meta.DirCursor{}
+	}
+	planner.searchedUntil[dir] = list[len(list)-1].Cursor
+	return list, nil
+}
+
+// countDelegatedIn returns how many inodes of dir are delegated to this mount.
+func (m *Manager) countDelegatedIn(dir meta.Ino) (count int) {
+	m.lock()
+	defer m.mu.Unlock()
+	for _, held := range m.delegations {
+		if held.dir == dir {
+			count++
+		}
+	}
+	return count
 }
 
 // addCandidates adds to candidates those of the inodes that are not delegated, up to limit. dir is their

@@ -17,3 +17,8 @@ func (m *Manager) ForgetLooks() {
 	defer m.mu.Unlock()
 	m.acquirePlanner.backoff = nil
 }
+
+// SetDelegatedMax changes Options.DelegatedMax before Run.
+func (m *Manager) SetDelegatedMax(count int) { m.opts.DelegatedMax = count }
+
+func (m *Manager) CountDelegatedIn(dir meta.Ino) int { return m.countDelegatedIn(dir) }
