@@ -8,6 +8,7 @@
 #   removal   unlink and rmdir of FILES names in a new folder, with the processor time of a follower
 #   blocks    a write and a cold read on another peer: of BLOCKS_MIB with unit=512, and of LARGE_MIB with unit=64K and
 #             with the default layout; with the processor time of the daemons for each MiB
+#   folder    rm -r of 12,000 files in one old folder, and the time of another machine's ls during a removal
 #
 #   [ROWS=new ROUNDS=3 FILES=10000 OLD_FILES=400 MIB=1024 BLOCKS_MIB=32 LARGE_MIB=256 CAP=SECONDS TREE=GOROOT/src] \
 #     rounds.sh BIN DIR [BASE]
@@ -15,15 +16,15 @@
 # BIN and BASE have the programs of two versions. Needs root (drop_caches) and go; new and old need MooseFS, old
 # sqlite3, and removal jq. Works in a new directory in DIR and removes that.
 set -euo pipefail
-[ $# -eq 2 ] || [ $# -eq 3 ] || { sed -n 2,16p "$0" >&2; exit 2; }
+[ $# -eq 2 ] || [ $# -eq 3 ] || { sed -n 2,17p "$0" >&2; exit 2; }
 here=$(cd "$(dirname "$0")" && pwd)
 rows=${ROWS:-new}
 for row in ${rows//,/ }; do
   case $row in
-    new|blocks) tool=go;;
+    new|blocks|folder) tool=go;;
     old) tool=sqlite3;;
     removal) tool=jq;;
-    *) echo "bench: ROWS can list new, old, removal and blocks, but not $row" >&2; exit 2;;
+    *) echo "bench: ROWS can list new, old, removal, blocks and folder, but not $row" >&2; exit 2;;
   esac
   command -v $tool >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
@@ -101,6 +102,7 @@ rows_blocks() {
     transfer "unit${unit}_read_cold" "$mib" seqread "$other/$unit/file"
   done
 }
+rows_folder() { PIDS=$(servers) "$probe" large "$mnt/folder" "$other/folder" "${FILES:-12000}"; }
 rows_new() {
   "$probe" seqwrite "$mnt/large" "${MIB:-1024}"
   settle; echo 3 > /proc/sys/vm/drop_caches
