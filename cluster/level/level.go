@@ -200,6 +200,8 @@ const (
 	//   - A retried task waits for the tasks that it follows: plane.Requeue.
 	//   - The log names the peer that keeps room for a large task: plane.KeepRoom, and plane.Reply.Room.
 	//   - Tasks have labels, and the end of an attempt has the notes of dfs: plane.Spec.Label and plane.Ending.Notes.
+	//   - One request reads spans of many extents: remote.Store.LendBatch.
+	//   - A request about many extents can ask only for the index: upkeep.KindExamineMany.
 	TrueResults uint32 = 25
 
 	Newest = TrueResults // the highest level that this program understands

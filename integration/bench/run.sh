@@ -16,6 +16,7 @@
 #   make bench ONLY=rounds [BASE=b0aa4cbd ROUNDS=3]           medians beside MooseFS, see rounds.sh
 #   make bench ONLY=old [BASE=e4fa94c3 ROUNDS=3 ROWS=removal]  the same for old folders and removals
 #   make bench ONLY=blocks [BASE=COMMIT ROUNDS=3]             unit=512 and 64K beside the default, see rounds.sh
+#   make bench ONLY=folder [BASE=COMMIT ROUNDS=3]             rm -r and ls in a large old folder, see rounds.sh
 #   make bench ONLY=upkeep [BASE=COMMIT ROWS=repair,rename MIB=640]    unit=512 at work, see block_upkeep.sh
 #   make bench RTT=10ms [ONLY=tree]    round trips between machines that are so far apart, see far.sh
 #
@@ -28,7 +29,7 @@ only=${ONLY:-idle,seq,rand,small,busy,meta,tree,tasks,stripes,encryption,user,we
 yesterday=trash,restore,backup,history,du,snapshot
 only=${only/yesterday/$yesterday}
 tools="fio jq git go"
-case $only in home|terabytes|rounds|old|blocks|saves) tools=go;; upkeep) tools="jq mkfs.ext4 go";; esac
+case $only in home|terabytes|rounds|old|blocks|folder|saves) tools=go;; upkeep) tools="jq mkfs.ext4 go";; esac
 for tool in $tools; do
   command -v "$tool" >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
@@ -82,6 +83,7 @@ fi
 [ "$only" != rounds ] || { "$here/rounds.sh" "$top/bin" "$work" "$base"; exit; }
 [ "$only" != old ] || { ROWS=${ROWS:-old,removal} "$here/rounds.sh" "$top/bin" "$work" "$base"; exit; }
 [ "$only" != blocks ] || { ROWS=blocks "$here/rounds.sh" "$top/bin" "$work" "$base"; exit; }
+[ "$only" != folder ] || { ROWS=folder "$here/rounds.sh" "$top/bin" "$work" "$base"; exit; }
 [ "$only" != upkeep ] || { "$here/block_upkeep.sh" "$top/bin" "$work" "$base"; exit; }
 [ "$only" != saves ] || { "$here/saves.sh" "$top/bin" "$work" "$base"; exit; }
 [ "$only" != scale ] || { "$here/scale.sh" "$top/bin" "$work"; exit; }
