@@ -180,6 +180,9 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 		job.Feed = feed
 	}
 
+	if job.seesDrive() {
+		w.awaitMount(ctx)
+	}
 	if err := w.prepareOutDir(&job, a.Token); err != nil {
 		return w.redact(secretName, markRefused(op, fault.Wrap(w.opts.Daemon.Self(), err)))
 	}

@@ -24,6 +24,7 @@ const (
 	extensionMax     = 5 * time.Minute
 	extendRetryDelay = 10 * time.Second // after the daemon has refused extensions
 	mountWaitMax     = 30 * time.Second // after an outage; then the mount counts as harmed
+	mountTrustTime   = time.Second      // after the mount has served; it spares short tasks the question
 )
 
 // ControlPlaneUser is a Process whose program may call the control plane.
@@ -61,8 +62,11 @@ type sessionOutageState struct {
 func newAttemptOutageState(job *Job, now time.Duration) attemptOutageState {
 	t := &job.Task
 	return attemptOutageState{launchedAt: now, hasClaims: len(t.Claims) > 0, output: job.Output,
-		seesDrive: job.Mount != "" && (t.OnDrive() || !t.TrustCache), isLast: t.Once || t.Lost+1 >= plane.LostMax}
+		seesDrive: job.seesDrive(), isLast: t.Once || t.Lost+1 >= plane.LostMax}
 }
+
+// seesDrive reports whether the program may use this peer's mount.
+func (j *Job) seesDrive() bool { return j.Mount != "" && (j.Task.OnDrive() || !j.Task.TrustCache) }
 
 // isHolder reports whether the program has permits, messages or claims. The caller holds the worker's mu.
 func (a *localAttempt) isHolder() bool {
@@ -133,6 +137,30 @@ func (w *Worker) askMount(ctx context.Context, withFiles bool) (link.MountHealth
 	ctx, cancel := context.WithTimeout(ctx, renewInterval)
 	defer cancel()
 	return w.opts.MountHealth(ctx, withFiles)
+}
+
+// awaitMount waits until the mount serves, but not longer than mountWaitMax. After an outage the cluster answers before
+// the mount does, and an attempt that started in between would fail its task.
+func (w *Worker) awaitMount(ctx context.Context) {
+	began := w.clock()
+	if began < time.Duration(w.mountTrustedTill.Load()) {
+		return
+	}
+
+	for w.clock()-began < mountWaitMax {
+		askedAt := w.clock()
+		health, err := w.askMount(ctx, false)
+		if err != nil { // the program finds out
+			return
+		}
+		if health.Serves {
+			w.mountTrustedTill.Store(int64(askedAt + mountTrustTime))
+			return
+		}
+		if !clock.Sleep(ctx, retryDelay) {
+			return
+		}
+	}
 }
 
 // recordExtensionsLocked is called for a successful renewal, while w.renewedAt is still that of the one before.

@@ -259,6 +259,40 @@ func playHarm(t *testing.T, harm func(*link.MountHealth), isHarmful bool) {
 	}
 }
 
+func TestAnAttemptStartsWhenItsMountServes(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		l, hosts := newOutageLab(t, 1, 0)
+		hosts[0].changeMount(func(m *link.MountHealth) { m.Serves = false })
+		blind := sleep(day)
+		blind.TrustCache = true
+
+		id := l.submit(sleep(day), blind)
+		time.Sleep(5 * time.Second)
+
+		l.wantAttempt(id+1, 1)
+		if l.isRunning(id) {
+			t.Error("the program runs before its mount serves")
+		}
+
+		hosts[0].changeMount(func(m *link.MountHealth) { m.Serves = true })
+		time.Sleep(time.Second)
+
+		l.wantAttempt(id, 1)
+	})
+}
+
+func TestAnAttemptDoesNotWaitForItsMountForEver(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		l, hosts := newOutageLab(t, 1, 0)
+		hosts[0].changeMount(func(m *link.MountHealth) { m.Serves = false })
+
+		id := l.submit(sleep(day))
+		time.Sleep(mountWaitMax + 5*time.Second)
+
+		l.wantAttempt(id, 1)
+	})
+}
+
 // Failures between two outages are forgotten, and those of an earlier outage count only once.
 func TestEachOutageIsJudgedByItsOwnFailures(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.ByTier(2, 12, 200)) {

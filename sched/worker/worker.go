@@ -165,6 +165,8 @@ type Worker struct {
 	closersWG      sync.WaitGroup // counts the goroutines that close abandoned sessions
 	secretsMu      sync.RWMutex   // for confidential tasks' files: shared to change one, exclusive to encrypt all
 
+	mountTrustedTill atomic.Int64 // by w.clock; see awaitMount
+
 	mu           sync.Mutex
 	session      uint64
 	renewedAt    time.Duration // when the last successful renewal of the session was sent, by w.clock
