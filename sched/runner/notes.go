@@ -63,10 +63,11 @@ func (p *Process) notesSoFar() []string {
 	return slices.Clone(p.notes)
 }
 
-// oneLine replaces control characters and invalid UTF-8, which the names of a program's files and processes may have.
+// oneLine replaces invalid UTF-8, control characters, and those that break or reverse a line. The names of a program's
+// files and processes may have them.
 func oneLine(text string) string {
 	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
+		if !unicode.IsGraphic(r) {
 			return utf8.RuneError
 		}
 		return r
