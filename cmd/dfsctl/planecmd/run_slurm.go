@@ -32,12 +32,13 @@ const (
 	slurmCPUsVariable  = "SLURM_CPUS_PER_TASK"
 )
 
+var sbatchLine = regexp.MustCompile(`(?m)^\x{feff}?\s*#SBATCH\s`)
+
 // adaptSlurmScript gives a script with #SBATCH lines the variables of Slurm that the flags in req determine. It returns
 // a warning about the rest, or "" for any other program.
 func adaptSlurmScript(req *control.TaskAsk) (warning string) {
 	name, script := scriptOf(req)
-	options := slurmOptions(script)
-	if len(options) == 0 {
+	if !sbatchLine.MatchString(script) {
 		return ""
 	}
 
@@ -48,6 +49,11 @@ func adaptSlurmScript(req *control.TaskAsk) (warning string) {
 		req.Array.Slurm = true
 	}
 
+	options := slurmOptions(script)
+	if len(options) == 0 { // sbatch would ignore the lines too, and they may belong to a script that this one writes
+		return ""
+	}
+
 	warning = "warning: the #SBATCH lines of " + cli.Printable(name) + " are ignored; " + slurmFlagAdvice(options)
 	if unset := unsetSlurmVariables(script, req); len(unset) > 0 {
 		warning += "\nwarning: " + cli.Printable(name) + " uses variables that the task does not get: " +
@@ -56,26 +62,30 @@ func adaptSlurmScript(req *control.TaskAsk) (warning string) {
 	return warning
 }
 
-// interpreterName matches the commands that take a script whose comments begin with #.
-var interpreterName = regexp.MustCompile(`^((ba|da|k|z|t?c)?sh|python[\d.]*|Rscript|perl|julia)$`)
+// launcherName matches the commands that start a later word of their command line: the interpreters of scripts whose
+// comments begin with #, and wrappers.
+var launcherName = regexp.MustCompile(
+	`^((ba|da|k|z|t?c)?sh|python[\d.]*|Rscript|perl|julia|env|timeout|time|nice|nohup|stdbuf)$`)
 
 // scriptOf returns the program of a task, or else the beginning of the file that its command line starts, as in
-// "bash -e job.sh".
+// "timeout 1h bash -e job.sh".
 func scriptOf(req *control.TaskAsk) (name, text string) {
-	if req.Program != nil || len(req.Command) == 0 {
+	if req.Program != nil {
 		return req.Name, string(req.Program)
 	}
 
-	candidates := req.Command[:1]
-	if interpreterName.MatchString(filepath.Base(req.Command[0])) {
-		candidates = req.Command[1:]
-	}
-	for _, word := range candidates {
+	for i, word := range req.Command {
 		if word == "-c" { // the script is in the command line
 			break
 		}
+		if launcherName.MatchString(filepath.Base(word)) {
+			continue
+		}
 		if head := readHead(word, plane.ProgramMax); head != nil {
 			return word, string(head)
+		}
+		if i == 0 { // the other words are mere arguments
+			break
 		}
 	}
 	return "", ""

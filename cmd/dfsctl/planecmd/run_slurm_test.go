@@ -33,7 +33,10 @@ func TestSlurmScriptGetsTheVariablesOfItsFlags(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, line := range []string{"./job", "bash job", "/bin/bash -o pipefail job", "python3 -u job"} {
+	for _, line := range []string{
+		"./job", "bash job", "/bin/bash -o pipefail job", "python3 -u job", "timeout 1h ./job",
+		"env A=1 nice /bin/sh job",
+	} {
 		req := control.TaskAsk{Command: strings.Fields(line), CPUs: 2, Array: &control.Array{},
 			Env: []string{"SLURM_SUBMIT_DIR=."}}
 
@@ -51,6 +54,17 @@ func TestSlurmScriptGetsTheVariablesOfItsFlags(t *testing.T) {
 	}
 	if warning := adaptSlurmScript(&control.TaskAsk{Command: []string{"cat", "job"}}); warning != "" {
 		t.Errorf("for a mere argument: %s", warning)
+	}
+}
+
+// With sbatch --array on the command line, such a script has its number too.
+func TestSlurmScriptWithLateLinesGetsItsVariables(t *testing.T) {
+	req := control.TaskAsk{Program: []byte("set -e\n#SBATCH -a 1-2\n"), CPUs: 2, Array: &control.Array{}}
+
+	adaptSlurmScript(&req)
+
+	if !req.Array.Slurm || !slices.Contains(req.Env, "SLURM_CPUS_PER_TASK=2") {
+		t.Errorf("%+v, %q", req.Array, req.Env)
 	}
 }
 
