@@ -51,6 +51,14 @@ func TestNotesAndLabelsOfTasks(t *testing.T) {
 		}
 	})
 
+	t.Run("an attached array names the tasks with a note", func(t *testing.T) {
+		out := home.run("run", "--array", "1-2", "--grace", "0", "--", "sh", "-c", leavesHelper, "sh", "one")
+
+		if !regexp.MustCompile(`note: task \d+, task \d+: ` + helperNote).MatchString(out) {
+			t.Error(out)
+		}
+	})
+
 	t.Run("those of a confidential task stay on its peer", func(t *testing.T) {
 		id := detach("--confidential", "--name", "payroll", "--grace", "0", "--", "sh", "-c", leavesHelper, "sh", "one")
 

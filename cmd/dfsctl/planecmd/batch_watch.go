@@ -189,11 +189,7 @@ func (b *batchWatcher) formatCounts(states ...string) string {
 // which nothing is known.
 func (b *batchWatcher) summarize(w io.Writer, missing int) error {
 	b.clearProgress()
-	defer func() {
-		for _, note := range append(batchNotes(b.results), restartNote(b.results)) {
-			printNote(b.cmd, note)
-		}
-	}()
+	defer printNotesOfBatch(b.cmd, b.results)
 	if cli.WantsJSON(b.cmd) {
 		return cli.PrintResult(b.cmd, map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing},
 			nil)

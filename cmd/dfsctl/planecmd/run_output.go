@@ -38,7 +38,11 @@ func (x *SubcommandFactory) showTasks(c *cobra.Command, ids []string, req *contr
 		c.SetOut(out)
 		err = cli.PrintResult(c, endedTasksDoc(ended, req == nil), nil)
 	}
-	printNote(c, restartNoteForTasks(ended))
+	if len(ids) > 1 {
+		printNotesOfBatch(c, outcomesOf(ended...))
+	} else { // its notes are in the output
+		printNote(c, restartNote(outcomesOf(ended...)))
+	}
 	if req != nil {
 		x.printTaskNotes(c, req, v)
 	}

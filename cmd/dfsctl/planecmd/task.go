@@ -190,7 +190,7 @@ that have failed or have a note.`,
 		for _, note := range t.Notes {
 			printNote(c, cli.PrintableText(note))
 		}
-		printNote(c, restartNoteForTasks([]control.TaskInfo{t}))
+		printNote(c, restartNote(outcomesOf(t)))
 		if t.State != "cancelled" && t.Error != "" && !cli.WantsJSON(c) {
 			fmt.Fprintln(c.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
 		}

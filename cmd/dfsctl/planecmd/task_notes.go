@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"dfs/cmd/internal/cli"
 	"dfs/sched/control"
 )
@@ -64,11 +66,19 @@ func joinNames(names []string) string {
 	return list
 }
 
-// restartNoteForTasks is restartNote for tasks without inputs.
-func restartNoteForTasks(tasks []control.TaskInfo) string {
+// printNotesOfBatch prints the notes of a summary.
+func printNotesOfBatch(c *cobra.Command, results []batchTaskOutcome) {
+	for _, note := range batchNotes(results) {
+		printNote(c, note)
+	}
+	printNote(c, restartNote(results))
+}
+
+// outcomesOf returns the facts for the notes about tasks without inputs.
+func outcomesOf(tasks ...control.TaskInfo) []batchTaskOutcome {
 	results := make([]batchTaskOutcome, len(tasks))
 	for i, t := range tasks {
-		results[i] = batchTaskOutcome{ID: t.ID, Restarted: hasRestarted(t)}
+		results[i] = batchTaskOutcome{ID: t.ID, Restarted: hasRestarted(t), Notes: t.Notes}
 	}
-	return restartNote(results)
+	return results
 }
