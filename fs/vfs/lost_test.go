@@ -378,6 +378,9 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 				if !lost.CompareAndSwap(false, true) {
 					return nil
 				}
+				// Earlier windows reach the log first. A commit that is still queued would become a conflict copy.
+				time.Sleep(time.Second / 2)
+				synctest.Wait()
 				overtaken(t, d, other, e.Inode.Ino)
 				return nil
 			}
