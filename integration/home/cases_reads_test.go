@@ -223,11 +223,18 @@ func TestFsckFindsDamageInAFileThatChanges(t *testing.T) {
 			})
 		}
 		h.Must(pc.Use(func(d Mount) error { return d.SaveFile("/image", make([]byte, miB)) }))
-		for i := range 30 { // each costs fsck a round trip
+		for i := range 30 { // each costs fsck a read
 			h.Must(overwrite(i, i+1))
 		}
 		time.Sleep(5 * time.Second)
 		h.Must(unless(pc.Rot(extentsOf(pc, "/image")[0].ID)))
+		defer pc.SystemDisk().OnRequest(func(c disk.Syscall) error {
+			if c.Op == disk.OpRead {
+				time.Sleep(hotelTrip)
+			}
+			return nil
+		})()
+
 		written := make(chan error, 1)
 		time.AfterFunc(10*hotelTrip, func() { written <- overwrite(0, 40) }) // also divides the damaged piece
 		found := ask(laptop, func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
