@@ -123,7 +123,7 @@ rows_new() {
 
 (cd "$here" && CGO_ENABLED=0 go build -o "$tmp/" ./fsprobe)
 order="moosefs ${3:+base} dfs"
-[[ $rows =~ new|old ]] || order=${order#moosefs }
+[[ ,$rows, =~ ,(new|old), ]] || order=${order#moosefs }
 for round in $(seq "${ROUNDS:-3}"); do
   for system in $order; do
     SECONDS=0
