@@ -31,7 +31,7 @@ const sampleIntro = `This folder has the layout ` + sampleLayout + `: each block
 bytes is placed by itself, on the peers that store the least.
 
 Other folders place up to 4 MiB at a time. Compared with them, a file here takes
-about 20 times the processor time to write, and 6 times to read. Every peer
+about 17 times the processor time to write, and 5 times to read. Every peer
 records where each block is, which takes about 180 MiB of metadata for each GiB.
 The layout unit=64K also spreads a large file over all peers, and costs far less.
 

@@ -61,7 +61,8 @@ func TestDrainOfSingleBlocksTakesFewOpsAndRequests(t *testing.T) {
 	if restored != n || thinned != n || err != nil {
 		t.Fatalf("%d restored, %d thinned (%v)", restored, thinned, err)
 	}
-	if r.proposed() != 2*n/256 || asked.requests.Load() != 2 {
+	const recordsPerOp = 256
+	if r.proposed() != 2*n/recordsPerOp || asked.requests.Load() != 2 {
 		t.Errorf("%d ops, %d requests", r.proposed(), asked.requests.Load())
 	}
 	r.quiet()
