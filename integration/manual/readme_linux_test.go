@@ -3,6 +3,7 @@ package manual
 import (
 	"net/http"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -50,6 +51,7 @@ func TestReadme(t *testing.T) {
 					exports = c.play(b, exports)
 				}
 			}
+			c.tryDesignTable(exports, who.fuse != "")
 
 			if who.fuse != "" {
 				harness.NeedProgram(t, "inotifywait", "inotify-tools")
@@ -87,6 +89,30 @@ func (c *clone) play(b block, exports string) string {
 		}
 	}
 	return exports
+}
+
+// designRow matches the folders and the command of a row in README's table of the design.
+var designRow = regexp.MustCompile("(?m)^\\|[^|]+\\| `([^|]+)` \\| (?:`(.+)` )?\\|$")
+
+// tryDesignTable checks that the table's folders exist, and that its commands succeed.
+func (c *clone) tryDesignTable(exports string, hasMounts bool) {
+	table := find(c.t, pageNamed(c.t, "README.md"), "(?s)\n## The design\n(.*?)\n## ")
+	rows := designRow.FindAllStringSubmatch(table, -1)
+	if want := strings.Count(table, "\n| ") - 1; len(rows) != want {
+		c.t.Fatalf("%d of %d rows have folders and at most one command", len(rows), want)
+	}
+
+	c.run(exports + "dfsctl wait healthy") // an example has stopped a peer
+	for _, row := range rows {
+		for folder := range strings.SplitSeq(row[1], "`, `") {
+			if _, err := os.Stat(filepath.Join(root(c.t), folder)); err != nil {
+				c.t.Error(err)
+			}
+		}
+		if command := row[2]; command != "" && (hasMounts || !strings.Contains(command, "/mnt")) {
+			c.run(exports + command)
+		}
+	}
 }
 
 // checkSample checks that the announcement names two of three peers for each of the sample's twelve blocks.
