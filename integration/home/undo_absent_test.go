@@ -27,6 +27,9 @@ func TestAnAbsentWriterBlocksNoRestore(t *testing.T) {
 			c.Must(c.a.Use(func(d Mount) error {
 				return d.overwrite(name, func(f File) error { return f.WriteAt([]byte("bad"), 0) })
 			}))
+			// A write in the moment in which the laptop applies that change would count as a conflict with it.
+			time.Sleep(time.Second)
+
 			err := laptop.Use(func(d Mount) error {
 				return d.Edit(name, func(f File) error {
 					c.Must(f.WriteAt([]byte("unflushed"), 0))
