@@ -32,15 +32,25 @@ tally:
 help: ## print the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
+# The licences need Go and the modules, so they are collected here. Their file has the time at which the build began.
+NOTICES = $(BIN)/third-party-notices
 build: ## dfsd, dfsplane and dfsctl into bin/
 	@mkdir -p $(BIN)
+	@rm -f $(NOTICES) $(NOTICES).new
+	@GO="$(GO)" .package/notices >$(NOTICES).new 2>/dev/null || rm $(NOTICES).new # make install then says why
 	$(BUILD) $(NO_DEBUG) -ldflags "-w $(STAMPED)" -o $(BIN)/ ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl
 	@chmod 755 $(BIN)/dfsplane 2>/dev/null || true # the sandboxes of other users start it, whatever the umask
 	@ln -sf dfsd $(BIN)/mount.dfs 2>/dev/null || cp -f $(BIN)/dfsd $(BIN)/mount.dfs # exFAT has no links
+	@[ ! -e $(NOTICES).new ] || mv $(NOTICES).new $(NOTICES)
+
+# Root may have neither Go nor the modules, so make install builds only if it must.
+ifneq ($(filter install,$(MAKECMDGOALS)),)
+install: $(if $(or $(filter build clean,$(MAKECMDGOALS)),$(shell .package/outdated "$(BIN)")),build)
+endif
 
 INSTALL = DESTDIR="$(DESTDIR)" PREFIX="$(PREFIX)" HELPERS="$(HELPERS)" PROGRAMS="$(BIN)" TOOLS="$(BIN)" GO="$(GO)" \
 	.package/install
-install: build ## programs, manual pages, completions and units below DESTDIR= and PREFIX=/usr/local
+install: ## programs, manual pages, completions and units below DESTDIR= and PREFIX=/usr/local
 	$(INSTALL) add
 
 uninstall: ## remove what make install put there; what peers store stays

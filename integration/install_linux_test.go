@@ -53,6 +53,36 @@ func TestBuildsAreIdentical(t *testing.T) {
 	}
 }
 
+// Under sudo, Go and its modules are usually out of reach.
+func TestInstallNeedsGoOnlyIfProgramsAreOutdated(t *testing.T) {
+	harness.Together(t)
+	harness.NeedProgram(t, "make", "make")
+	src, to := source(t, "HEAD", true), t.TempDir()
+	const withoutGo = `make install GO=/absent/go DESTDIR="$0"`
+
+	harness.Shell(t, src, "make build && cp -a bin built && "+withoutGo, to)
+
+	harness.Shell(t, to, "grep -q go-fuse usr/local/share/doc/dfs/third-party-notices")
+	for _, change := range []string{
+		"rm -r bin",
+		"rm bin/dfsplane",
+		"touch -d 2001-01-01 bin/dfsctl",
+		"touch go.mod",
+		"touch cmd/dfsctl/main.go",
+		"touch cmd/dfsd/unit.service",
+		"rm cmd/dfsctl/du.go",
+	} {
+		harness.Shell(t, src, `rm -rf bin && cp -a built bin && find . -exec touch -h -d 2002-01-01 {} + &&
+			make -n install >plan && ! grep /dfsplane plan`)
+
+		out := harness.Shell(t, src, change+"; "+withoutGo+" 2>&1 || echo failed", to)
+
+		if !strings.Contains(out, "/absent/go build") || !strings.HasSuffix(out, "failed\n") {
+			t.Errorf("after %s, make install does not build:\n%s", change, out)
+		}
+	}
+}
+
 // On a clean machine, the package installs, runs a cluster of two peers, and can be removed. The files of `make
 // install` work without their source. The package also takes over a drive of the first release. Three machines with
 // NATs between them have their drive back after restarts in every order.
