@@ -21,26 +21,42 @@ func (x *app) restoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH",
 		Short: "get a removed or changed file or folder back",
-		Long: `restore brings a missing PATH back from the trash, or else from the newest snapshot that has it. For a
-file that exists, it shows the versions and asks. For a folder, it shows the last changes and asks for one of them, or
-for a time. If you choose a removal, only missing files come back. Without a terminal, use --at or --id, or dfsctl trash
-restore for a removal.
+		Long: `restore brings back a file or a folder. If PATH is missing, restore takes it from the trash, or
+else from the newest snapshot that has it. If PATH is a file, restore shows its versions and asks you to choose
+one. If PATH is a folder, restore shows its last changes and asks you for one of them, or for a time. If you
+choose a removal, only the missing files come back.
 
-With --at, a folder gets the files that were changed or removed since then, after a question. Newer files stay. A
-missing folder also gets its git repositories and databases, each from one source and one moment.
+Without a terminal, restore cannot ask. Then use --at or --id, or undo a removal with dfsctl trash restore.
 
-It destroys nothing. A replaced file becomes a version. It stays as NAME.before-restore if the trash is off, if the
-drive is nearly full, or if it had another name at that time. A file keeps its owner and rights, but nobody may read it
-who could not read the version. If no mode ensures that, as in a shared folder, the file is skipped.
+With --at, a folder gets back the files that were changed or removed since that time. restore asks before it does
+this. Files that were created later stay. If the whole folder is missing, its git repositories and databases come
+back too. Each of them is taken from a single source and a single moment.
 
-It skips and names files that are or may be open for writing, that have no version of that time, or whose owner or hard
-links would change. In a folder that exists, it also skips repositories and databases. It undoes no moves, but names
-those that it finds, also into your desktop's trash. It names removed files whose names are taken, and files from an
-earlier snapshot that may have changed before that time. It names files whose attributes were changed later, and those
-that lost their names to other files at an unknown time. In all these cases the exit code is 6.
+restore destroys nothing. A file that it replaces becomes a version. The replaced file stays as
+NAME.before-restore if the trash is off, if the drive is nearly full, or if the file had another name at the
+chosen time.
 
-Times are local: "two hours ago", 14:30, "yesterday 5pm", "28 Dec", 28.12.2026 or "2026-12-28 14:30:05". A day, minute
-or second means its end. A time with a zone, such as "14:00 UTC", is exact.`,
+A restored file keeps its owner and its rights. But nobody may read it who could not read the old version. If no
+mode can ensure that, as in a shared folder, restore skips the file.
+
+restore also skips a file in these cases:
+  The file is open for writing, or may be.
+  The file has no version of the chosen time.
+  The file's owner or hard links would change.
+  The file belongs to a repository or a database in a folder that still exists.
+
+restore does not undo moves. It warns of a file in these cases:
+  It finds that the file was moved, for example into your desktop's trash.
+  The file was removed, and another file has its name now.
+  The file comes from an earlier snapshot, and may have changed before the chosen time.
+  The file's attributes were changed after the chosen time.
+  The file lost its name to another file at an unknown time.
+
+If restore skips a file or warns of one, it names the file and ends with exit code 6.
+
+Times are in your local time zone. You may write "two hours ago", 14:30, "yesterday 5pm", "28 Dec", 28.12.2026 or
+"2026-12-28 14:30:05". If you name a day, a minute or a second, restore uses the end of it. A time with a zone,
+such as "14:00 UTC", means exactly that moment.`,
 		Example: "  dfsctl restore ~/dfs/photos\n  dfsctl restore ~/dfs/thesis --at \"10 minutes ago\"\n" +
 			"  dfsctl restore letter.odt --id 2k1.0 --to old-letter.odt",
 		Args: cobra.ExactArgs(1),

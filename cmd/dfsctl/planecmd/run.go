@@ -33,12 +33,12 @@ func (x *SubcommandFactory) runCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run PROGRAM [-- ARGUMENT...] | run -- COMMAND...",
 		Short: "run a program on the least loaded peer, and show its output",
-		Long: `run submits a task, shows its output while it runs, and ends with its exit code. Ctrl-C cancels
-the task: its program gets SIGTERM and 10 s to end; a second Ctrl-C kills it. The task is also
-cancelled if the terminal is closed, or if nobody reads the output any more. Only with --detach
-does it go on alone.
+		Long: `run submits a task, shows its output while it runs, and ends with its exit code. Ctrl-C
+cancels the task. Its program then gets SIGTERM, and has 10 seconds to end. A second Ctrl-C kills it.
+The task is also cancelled if the terminal is closed, or if nobody reads the output any more. With
+--detach, the task goes on by itself.
 
-Other exit codes:
+These exit codes come from dfs:
     1  the peer lacks Python, or cannot start its sandbox or its interpreter
   124  the task took longer than --timeout
   125  run itself failed
@@ -46,44 +46,58 @@ Other exit codes:
   127  the peer has no such program
   130  somebody cancelled the task, or a task named by --after or --after-batch failed
 
-PROGRAM is a script or a WebAssembly module on this machine; run sends it to the peer that runs
-the task. A module or binary of over 60 KiB must be on the drive, and stay unchanged until it starts.
-COMMAND is a program of the system on that peer, or one on the drive. If the current directory is on
-the drive, the task works in the same directory. Otherwise it works at its first --input, in $DFS_OUT,
-or in a temporary directory. Without --data, the first of these that lies in a mount chooses the peer
-to ask: the current directory, --input, --out, the program.
+PROGRAM is a script or a WebAssembly module on this machine. It is sent to the peer that runs the task.
+A module or a compiled program of over 60 KiB must be on the drive. It must stay unchanged until the
+task starts. COMMAND is a program that is installed on that peer, or a program on the drive.
 
-A script without a #! line runs with python3, or with bash if its name ends in .sh or .bash. It runs
-as Starlark with --runtime starlark, or if its name ends in .star. It also does, with a note, if it uses
-a name that only Starlark has, or if no peer that may run it has python3 and a sandbox.
+If your current directory is on the drive, the task works in the same directory. Otherwise it works at
+its first --input, in $DFS_OUT, or in a temporary directory. Without --data, run looks at the current
+directory, --input, --out and the program, in this order. It asks the peer of the first one that lies in
+a mount.
 
-The #SBATCH lines of a script are ignored, with a warning. Such a script gets SLURM_ARRAY_TASK_ID with
---array, and SLURM_CPUS_PER_TASK with --cpus. The warning names its other variables of Slurm.
+A script without a #! line runs with python3. If its name ends in .sh or .bash, it runs with bash. If
+its name ends in .star, or if you give --runtime starlark, it runs as Starlark. A script also runs as
+Starlark if it uses a name that only Starlark has, or if no peer that may run it has python3 and a
+sandbox. In these two cases, run prints a note.
 
-If its peer goes away, a task starts again, and the files of the lost attempt stay. So let the program
-overwrite its output, as ffmpeg does with -y, and let it write into a new directory.
+run ignores the #SBATCH lines of a script for Slurm, and prints a warning. With --array, such a script
+gets the variable SLURM_ARRAY_TASK_ID. With --cpus, it gets SLURM_CPUS_PER_TASK. The warning names the
+other variables of Slurm that the script uses.
 
---each runs a task for each input: the words after :::, the lines of the file after ::::, or
-the lines of standard input (also from find -print0). In the arguments, --input, --out and --log,
-{} is the input, {.} the input without its extension, {/} its last part, {//} its directory, {/.}
-its last part without the extension, and {#} its number. {1.}, {1/}, {1//} and {1/.} work too.
-Without any, the input is the last argument. ${#} stays text. So do {1}, {%}, {= =} and a lone >
-or |, with a warning. Unlike in GNU parallel, blank lines are no inputs, .profile has no
-extension, and there is only one list. The output of a task appears when it has ended. At the
-end, run prints a command that repeats the failed inputs with their numbers.
+If the peer of a task goes away, the task starts again. The files that the first attempt wrote are still
+there. So let the program overwrite its output, as ffmpeg does with -y. Also let it write into a new
+directory.
 
-With -n, a task gets several inputs as its last arguments, or fewer if the command line is full.
-That is much cheaper for short commands. There are no placeholders then, and all inputs of a
-task fail together; --json lists them as "inputs".
+--each runs one task for each input. The inputs are the words after :::, the lines of the file after
+::::, or the lines of standard input. The output of find -print0 works too. The output of a task appears
+when the task has ended. At the end, run prints a command that repeats the failed inputs with the same
+numbers.
 
-To run a file that has a shell command on each line:
+--each replaces these placeholders in the arguments, and in --input, --out and --log:
+  {}    the input
+  {.}   the input without its extension
+  {/}   the last part of the input's path
+  {//}  the input's directory
+  {/.}  the last part without its extension
+  {#}   the input's number
+
+You may also write {1.}, {1/}, {1//} and {1/.}. If there is no placeholder, the input becomes the last
+argument. ${#} is passed on unchanged. {1}, {%}, {= =} and a lone > or | are also passed on unchanged,
+but cause a warning. Three rules differ from GNU parallel. Blank lines are not inputs. A name such as
+.profile has no extension. There is only one list of inputs.
+
+With -n, each task gets several inputs as its last arguments. It gets fewer if its command line is full.
+This is much cheaper for short commands. You cannot use placeholders with -n. If a task fails, all its
+inputs count as failed. --json lists them as "inputs".
+
+This example runs a file that has a shell command on each line:
   dfsctl run --each -- bash -c 'eval "$1"' bash :::: commands.txt
 
-With --json the output of the task goes to standard error. When the task has ended, its
-document, as "dfsctl task info" prints it, goes to standard output; with --array it is one
-document with a list of them, "tasks". With --each that list has input, id, state and exit_code,
-restarted after a second attempt, and the notes of dfs, if any. With --dry-run it has input, number,
-command, out and log.`,
+With --json, the output of the task goes to standard error. When the task has ended, run prints the
+document of "dfsctl task info" to standard output. With --array, it prints one document, which lists
+those of all tasks under "tasks". With --each, an entry of that list has the fields input, id, state and
+exit_code. It also has the field restarted after a second attempt, and any notes of dfs. With --dry-run,
+an entry has the fields input, number, command, out and log.`,
 		Example: `  dfsctl run --function main --args '[5]' sq.py
   cd ~/dfs/films && mkdir one && dfsctl run -- ffmpeg -y -i in.mkv one/in.mp4
   mkdir all && dfsctl run --each -- ffmpeg -y -i {} all/{/.}.mp4 ::: *.mkv

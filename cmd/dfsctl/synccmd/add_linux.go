@@ -41,23 +41,28 @@ func addCmd(progress ProgressLineFactory) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add LOCAL DRIVE",
 		Short: "keep a folder of this machine equal to a folder in the mounted drive",
-		Long: `add shows its plan, gives each folder the files of the other, and installs a service of your user that
-keeps both equal. It deletes nothing, and creates one of the folders if it is missing. It ends with exit code 6 if some
-files cannot travel yet. Repeat it to replace the whole list of --ignore, or to install the service again.
+		Long: `add keeps the folder LOCAL on this machine equal to the folder DRIVE in the mount. First it shows
+its plan. Then it copies the files of each folder into the other. It creates one of the folders if that is
+missing, and it deletes nothing. It also installs a service for your user, which keeps both folders equal.
 
-A folder that only you can enter arrives private, unless it goes into a shared folder. If the drive already has it,
-add closes it only with --private, or after a question in a terminal.
+If some files cannot be copied yet, add ends with exit code 6. You can run add again to replace the whole list of
+--ignore, or to install the service again.
 
-A file travels when it is closed. If both sides have changed it, the local one becomes NAME.conflict-N.EXT.
-The local folder is not encrypted. Databases of several files, other than SQLite and git, do not belong in it.`,
+If only you can enter the local folder, the new folder on the drive is private too, unless it lies in a shared
+folder. If the folder on the drive exists already, add makes it private only if you give --private, or agree when
+it asks in a terminal.
+
+A file is copied when it is closed. If a file has changed on both sides, the local one is renamed to
+NAME.conflict-N.EXT. The local folder is not encrypted. Do not keep databases that consist of several files in it,
+except those of SQLite and git.`,
 		Example: "  dfsctl sync add ~/Documents ~/dfs/Documents --ignore node_modules",
 		Args:    cobra.ExactArgs(2),
 	}
 
 	var a addSyncedFolderCommand
 	c.Flags().StringArrayVar(&a.ignore, "ignore", nil,
-		"leave a name like '*.o', or a path like photos/raw or 'src/**/tmp', alone on both sides; may be repeated")
-	c.Flags().BoolVar(&a.skipPrompts, "yes", false, "do not ask before ignored files begin to travel")
+		"on both sides, ignore a name like '*.o', or a path like photos/raw or 'src/**/tmp'; may be repeated")
+	c.Flags().BoolVar(&a.skipPrompts, "yes", false, "do not ask before copying files that were ignored until now")
 	c.Flags().BoolVar(&a.private, "private", false,
 		"close the drive's folder to all other users; --private=false leaves it open although the local one is not")
 	c.Flags().BoolVar(&a.dryRun, "dry-run", false, "only show the plan")

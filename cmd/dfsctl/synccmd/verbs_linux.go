@@ -96,14 +96,15 @@ func listCmd(progress ProgressLineFactory) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [DIR]",
 		Short: "your synced folders, with their unsent files and conflicts",
-		Long: `list shows your synced folders, or only DIR, with the cure for each problem.
+		Long: `list shows your synced folders, or only DIR. It says how to solve each problem.
 
-  equal    both sides have the same files
-  copying  changes are being looked for, or are on their way
-  waiting  some files cannot travel now; all others are equal
-  offline  the drive is out of reach; changes travel when it is back
-  paused   removals, or all changes, wait until you decide: see dfsctl sync resume
-  stopped  neither the service nor dfsctl sync run is running`,
+A folder is in one of these states:
+  equal    Both sides have the same files.
+  copying  dfs is looking for changes, or is copying them.
+  waiting  Some files cannot be copied now. All others are equal.
+  offline  The drive cannot be reached. Changes are copied when it is back.
+  paused   Removals, or all changes, wait until you decide with dfsctl sync resume.
+  stopped  Neither the service nor dfsctl sync run is running.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 
@@ -165,8 +166,9 @@ func resumeCmd(progress ProgressLineFactory) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "resume DIR",
 		Short: "let a paused folder go on, with --keep or --delete",
-		Long: `A folder pauses if one side is missing, was replaced or went back in time, or if most of its files would
-be removed or emptied. dfsctl sync list says which. For a folder that is not paused, resume only copies the changes.`,
+		Long: `resume lets a paused folder be synced again. A folder pauses if one of its two sides is missing,
+was replaced, or has returned to an earlier state. It also pauses if most of its files would be removed or
+emptied. dfsctl sync list shows the reason. If the folder is not paused, resume only copies the changes.`,
 		Example: "  dfsctl sync resume ~/Documents --keep",
 		Args:    cobra.ExactArgs(1),
 	}
