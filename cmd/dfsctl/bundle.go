@@ -64,9 +64,9 @@ before you send it. If the daemon does not answer, the archive has the versions 
 		}
 		f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if errors.Is(err, os.ErrExist) {
-			return fault.WrapKind(c.CommandPath(), fault.Exist, err)
+			return fault.WrapKind(cli.SubcommandPath(c), fault.Exist, err)
 		} else if err != nil {
-			return fault.WrapKind(c.CommandPath(), fault.Invalid, err)
+			return fault.WrapKind(cli.SubcommandPath(c), fault.Invalid, err)
 		}
 
 		parts := machineParts(client.Data())
@@ -80,7 +80,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 
 		if err := errors.Join(writeBundle(c.Context(), f, parts), f.Close()); err != nil {
 			_ = os.Remove(name)
-			return fault.WrapKind(c.CommandPath(), fault.Other, err)
+			return fault.WrapKind(cli.SubcommandPath(c), fault.Other, err)
 		}
 
 		doc := struct {

@@ -189,7 +189,7 @@ func listenForPage(c *cobra.Command, address string) (net.Listener, error) {
 		l, err = net.Listen("tcp", "127.0.0.1:0")
 	}
 	if err != nil {
-		return nil, cli.Hint(fault.WrapKind(c.CommandPath(), fault.Invalid, err), "%s --listen HOST:PORT",
+		return nil, cli.Hint(fault.WrapKind(cli.SubcommandPath(c), fault.Invalid, err), "%s --listen HOST:PORT",
 			c.CommandPath())
 	}
 	return l, nil

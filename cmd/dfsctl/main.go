@@ -54,17 +54,25 @@ type app struct {
 	callerName      string // the program that runs the command, if it is not dfsctl itself
 }
 
+// usualCommands is the overview that dfsctl prints without arguments, and at the top of its help.
+const usualCommands = `  dfsctl status                    is the drive healthy, and how full are the peers?
+  dfsctl dashboard                 see everything in a browser
+  dfsctl token create              let another machine join
+  dfsctl peer list                 list the machines
+  dfsctl file list                 list files, also without a mount; put and get copy them
+  dfsctl versions PATH             list the earlier saves of a file
+  dfsctl restore PATH              get a removed file or an earlier save back
+  dfsctl snapshot create PATH      keep a directory as it is now
+  dfsctl sync add LOCAL DRIVE      keep a local copy of a folder, to work without a network
+  dfsctl run -- COMMAND            run a program on the least loaded peer`
+
 func newRootCmd(x *app) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dfsctl",
 		Short: "show and change a dfs cluster",
-		Long: `dfsctl shows and changes a dfs cluster. For example:
+		Long: `dfsctl shows and changes a dfs cluster. Most people need these commands:
 
-  dfsctl status                            is the drive healthy, and how full are the peers?
-  dfsctl token create                      let another machine join
-  dfsctl restore ~/dfs/letter.txt          get a removed file or an earlier save back
-  dfsctl snapshot create ~/dfs/photos      keep a directory as it is now
-  dfsctl dashboard                         see everything in a browser
+` + usualCommands + `
 
 It works with a peer that runs on this machine, and uses the first of these:
 
@@ -78,7 +86,8 @@ If several fit and all belong to one cluster, a command about the whole cluster 
 lists them and does nothing.
 
 Sizes: K, M, G and T are powers of 1024; kB, MB, GB and TB are powers of 1000. Times: s, m (minutes), h, d, w, mo (30
-days) and y (365 days), or words, as in "2 weeks". Each command "remove" may also be typed as "delete".
+days) and y (365 days), or words, as in "2 weeks". You may type "ls" for each command "list", and "delete" for
+each command "remove".
 
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degraded, 7 conflict.`,
 	}
@@ -108,7 +117,7 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 	cli.AddSection(c, "Shared objects", plane.Objects()...)
 	cli.AddSection(c, "Models of operating systems", append(plane.Models(), simcmd.Command(), x.labCmd())...)
 
-	return cli.Group(c)
+	return cli.GroupWithOverview(c, usualCommands)
 }
 
 // printResult prints doc as JSON with --json, and otherwise the output of text.

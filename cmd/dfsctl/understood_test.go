@@ -29,6 +29,46 @@ func TestRemoveIsAlsoDelete(t *testing.T) {
 	}
 }
 
+func TestListIsAlsoLs(t *testing.T) {
+	lists := 0
+	for todo := newRootCmd(&app{}).Commands(); len(todo) > 0; todo = todo[1:] {
+		c := todo[0]
+		todo = append(todo, c.Commands()...)
+		if c.Name() != "list" {
+			continue
+		}
+
+		lists++
+		if found, _, _ := c.Parent().Find([]string{"ls"}); found != c {
+			t.Errorf("%s does not take ls", c.Parent().CommandPath())
+		}
+	}
+	if lists < 20 {
+		t.Errorf("only %d commands are called list", lists)
+	}
+}
+
+func TestNoArgumentsShowTenCommands(t *testing.T) {
+	code, out := several{}.ctl(t, []string{}...)
+
+	lines := regexp.MustCompile(`(?m)^  dfsctl ([a-z]+(?: [a-z]+)?) `).FindAllStringSubmatch(out, -1)
+	if code != cli.Usage || len(lines) != 10 || !strings.Contains(out, "\nnext: dfsctl --help") {
+		t.Errorf("exit code %d: %s", code, out)
+	}
+	for _, line := range lines {
+		if c, _, _ := newRootCmd(&app{}).Find(strings.Fields(line[1])); cli.SubcommandPath(c) != line[1] {
+			t.Errorf("there is no dfsctl %s", line[1])
+		}
+	}
+}
+
+func TestRunAdvisesAShellOnlyForALineWithoutInputs(t *testing.T) {
+	all := several{serve(t)}
+
+	all.want(t, "next: dfsctl run -- sh -c 'ls /tmp | wc -l'\n", "run", "ls /tmp | wc", "--", "-l")
+	all.want(t, "next: give the command without quotes", "run", "--each", "gzip {}", ":::", "a;b")
+}
+
 func TestVotesAndRolesHaveTheirOwnColumns(t *testing.T) {
 	st := admin.Status{Peers: []admin.PeerStatus{{ID: "a", Voter: true}, {ID: "b", Role: "reader", State: "dead"}}}
 	st.Cluster.Leader = "a"

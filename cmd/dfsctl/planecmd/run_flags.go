@@ -230,11 +230,26 @@ func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []
 	return req, err
 }
 
-// hintAsCommand advises to run args as a command line, if args[0] is a bare name and no file: the user may have meant a
-// program such as ls.
+// hintAsCommand advises to run args as a command line, if args[0] is no file and begins with a bare name: the user may
+// have meant a program such as ls, or a line for the shell such as 'echo hi'.
 func hintAsCommand(c *cobra.Command, err error, args []string) error {
-	if !errors.Is(err, fault.NotExist) || filepath.Base(args[0]) != args[0] {
+	program := args[0]
+	if end := strings.IndexAny(program, " \t\n;|&<>"); end > 0 {
+		program = program[:end]
+	}
+	if !errors.Is(err, fault.NotExist) || filepath.Base(program) != program {
 		return err
+	}
+
+	if program != args[0] {
+		if each, _ := c.Flags().GetBool("each"); each { // a shell would run the inputs as code
+			return cli.Hint(err, "give the command without quotes, as in: dfsctl run --each -- gzip {} ::: *.txt")
+		}
+		line := args[0]
+		for _, arg := range args[1:] {
+			line += " " + cli.ShellQuote(arg)
+		}
+		args = []string{"sh", "-c", line}
 	}
 	return cli.Hint(err, "%s", cli.CorrectedCommand(c, c.CommandPath(), append([]string{"--"}, args...)...))
 }

@@ -150,7 +150,7 @@ func fetchStartedTasks(
 		if len(history.Tasks) > 0 {
 			why = "no task has run in this time"
 		}
-		err = cli.Hint(fault.New(c.CommandPath(), fault.NotExist, "%s", why), "dfsctl run")
+		err = cli.Hint(fault.New(cli.SubcommandPath(c), fault.NotExist, "%s", why), "dfsctl run")
 	}
 	return tasks, err
 }

@@ -45,7 +45,7 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 			return err
 		}
 		if c.Flags().Changed("cpus") && (*cpus < 1 || *cpus > cpu.MaxCPUs) {
-			return fault.New(c.CommandPath(), fault.Invalid, "--cpus %d: 1 to %d", *cpus, cpu.MaxCPUs)
+			return fault.New(cli.SubcommandPath(c), fault.Invalid, "--cpus %d: 1 to %d", *cpus, cpu.MaxCPUs)
 		}
 
 		tasks, err := fetchStartedTasks(c, filter)
@@ -64,7 +64,7 @@ many CPUs as the cluster runs tasks at once. A tick is a millisecond; idle times
 		results := compareTasks(processes, opts)
 		doc, err := simcmd.NewSchedulerComparison(results, opts)
 		if err != nil {
-			return fault.WrapKind(c.CommandPath(), fault.Invalid, err)
+			return fault.WrapKind(cli.SubcommandPath(c), fault.Invalid, err)
 		}
 
 		if *svg != "" {

@@ -145,14 +145,13 @@ func newSimulatorCmd(s simulator) *cobra.Command {
 // are.
 func asUsageError(c *cobra.Command, err error) error {
 	if _, ok := errors.AsType[*trace.Error](err); ok || fault.KindOf(err) == fault.Other {
-		op := strings.TrimPrefix(c.CommandPath(), c.Root().Name()+" ") // the message begins with the program's name
-		return cli.Hint(fault.WrapKind(op, fault.Invalid, err), "%s --help", c.CommandPath())
+		return cli.Hint(fault.WrapKind(cli.SubcommandPath(c), fault.Invalid, err), "%s --help", c.CommandPath())
 	}
 	return err
 }
 
 func usageError(c *cobra.Command, format string, args ...any) error {
-	return cli.Hint(fault.New(c.CommandPath(), fault.Invalid, format, args...), "%s --help", c.CommandPath())
+	return cli.Hint(fault.New(cli.SubcommandPath(c), fault.Invalid, format, args...), "%s --help", c.CommandPath())
 }
 
 // loadProblem returns the text of the selected problem. An exercise sets flags too, unless they are on the command
@@ -182,7 +181,8 @@ func loadProblem(c *cobra.Command, kind string) (string, error) {
 			return "", err
 		}
 		if e == nil || e.Kind != kind {
-			return "", cli.Hint(fault.New(c.CommandPath(), fault.NotExist, "exercise %s", name), "dfsctl sim list")
+			err := fault.New(cli.SubcommandPath(c), fault.NotExist, "exercise %s", name)
+			return "", cli.Hint(err, "dfsctl sim list")
 		}
 		return e.Trace, applyExerciseFlags(f, e.Flags)
 	case file == "-":
@@ -195,15 +195,18 @@ func loadProblem(c *cobra.Command, kind string) (string, error) {
 		}
 		return exercises.Generate(kind, seed), nil
 	}
-	return "", usageError(c, "no problem: --trace FILE, --exercise NAME or --seed N")
+
+	err := fault.New(cli.SubcommandPath(c), fault.Invalid,
+		"choose a problem with --exercise NAME, --trace FILE or --seed N")
+	return "", cli.Hint(err, "%s --seed 1", cli.CorrectedCommand(c, c.CommandPath()))
 }
 
 func readTraceFile(c *cobra.Command, name string) (string, error) {
 	file, err := os.Open(name)
 	if errors.Is(err, os.ErrNotExist) {
-		return "", fault.New(c.CommandPath(), fault.NotExist, "%s", name)
+		return "", fault.New(cli.SubcommandPath(c), fault.NotExist, "%s", name)
 	} else if err != nil {
-		return "", fault.WrapKind(c.CommandPath(), fault.Other, err)
+		return "", fault.WrapKind(cli.SubcommandPath(c), fault.Other, err)
 	}
 	defer file.Close()
 	return trace.Text(file)
@@ -336,7 +339,7 @@ func WritePicture(c *cobra.Command, name string, p *draw.Picture) error {
 	if err == nil {
 		err = os.WriteFile(name, b.Bytes(), 0o644)
 	}
-	return fault.WrapKind(c.CommandPath(), fault.Other, err)
+	return fault.WrapKind(cli.SubcommandPath(c), fault.Other, err)
 }
 
 func listCmd() *cobra.Command {

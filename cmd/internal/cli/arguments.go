@@ -18,7 +18,7 @@ func explainArgErrors(c *cobra.Command) {
 				return err
 			}
 			if problem := describeArgProblem(c.Use, args); problem != "" {
-				err = fault.New(subcommandPath(c), fault.Invalid, "%s", problem)
+				err = fault.New(SubcommandPath(c), fault.Invalid, "%s", problem)
 			}
 			next := strings.TrimSuffix(c.UseLine(), " [flags]")
 			if next == c.CommandPath() { // the command takes no arguments
@@ -32,8 +32,8 @@ func explainArgErrors(c *cobra.Command) {
 	}
 }
 
-// subcommandPath returns the path of c without the program's name.
-func subcommandPath(c *cobra.Command) string {
+// SubcommandPath returns the path of c without the program's name, which PrintError adds to each error.
+func SubcommandPath(c *cobra.Command) string {
 	_, path, _ := strings.Cut(c.CommandPath(), " ")
 	return path
 }

@@ -220,8 +220,10 @@ func trackStart(c *cobra.Command, started *bool) {
 	}
 }
 
-// Group makes c a command with subcommands only. Any other argument is a usage error. A subcommand "remove" may also be
-// typed as "delete".
+// aliases has the other word under which each Group accepts a subcommand.
+var aliases = map[string]string{"list": "ls", "remove": "delete"}
+
+// Group makes c a command with subcommands only. Any other argument is a usage error.
 func Group(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -232,10 +234,24 @@ func Group(c *cobra.Command, subs ...*cobra.Command) *cobra.Command {
 	}
 	c.Args = cobra.ArbitraryArgs
 	for _, sub := range subs {
-		if sub.Name() == "remove" {
-			sub.Aliases = append(sub.Aliases, "delete")
+		if alias, ok := aliases[sub.Name()]; ok {
+			sub.Aliases = append(sub.Aliases, alias)
 		}
 	}
 	c.AddCommand(subs...)
+	return c
+}
+
+// GroupWithOverview is Group for a program with too many commands to name them all. Without arguments it shows
+// overview, which has a line for each of the usual commands.
+func GroupWithOverview(c *cobra.Command, overview string) *cobra.Command {
+	rejectWord := Group(c).RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			return rejectWord(c, args)
+		}
+		err := errors.New("a command is missing. Most people need these:\n\n" + overview + "\n")
+		return Hint(AsUsage(err), "%s --help lists all commands", c.CommandPath())
+	}
 	return c
 }

@@ -25,6 +25,9 @@ func unknownCommandError(c *cobra.Command, word string, args ...string) error {
 		if program := programOf(word); program != "" && program != c.Name() {
 			return Hint(err, "%s %s", program, word)
 		}
+		if next := fileCommandHint(c, word, args); next != "" {
+			return Hint(err, "%s", next)
+		}
 		if next := foreignCommandHint(word); next != "" {
 			return Hint(err, "%s", next)
 		}
@@ -85,9 +88,38 @@ var foreignCommands = []struct{ words, next string }{
 	{"check verify", "dfsctl fsck for the files, or dfsd doctor for this machine"},
 	{"sync flush", "dfsctl wait durable PATH"},
 	{"undelete undo revert rollback", "dfsctl restore PATH"},
-	{"put upload", "dfsctl file put LOCAL PATH"},
-	{"download", "dfsctl file get PATH LOCAL"},
-	{"ls cp mv rm mkdir cat copy", "use ls, cp and the like on the mount: it is a directory"},
+	{"cp copy", "dfsctl file put LOCAL PATH, or dfsctl file get PATH LOCAL; on a mount, use cp"},
+	{"mkdir", "dfsctl file put LOCAL PATH makes missing directories; on a mount, use mkdir"},
+	{"mv", "on a mount, use mv; without one, dfsctl file get, put and remove move a file"},
+}
+
+// fileCommands has the first words that mean a command of dfsctl file. Those work with and without a mount.
+var fileCommands = []struct {
+	words    string
+	verb     string
+	operands []string // the user's arguments replace them, from the left
+	maxArgs  int
+}{
+	{"ls", "list", nil, 1},
+	{"cat", "get", []string{"PATH", "-"}, 1},
+	{"get download", "get", []string{"PATH", "."}, 2},
+	{"put upload", "put", []string{"LOCAL", "PATH"}, 2},
+	{"rm", "remove", []string{"PATH"}, 1},
+}
+
+// fileCommandHint returns the command line that does the work of a word of fileCommands, or "".
+func fileCommandHint(c *cobra.Command, word string, args []string) string {
+	for _, f := range fileCommands {
+		if !slices.Contains(strings.Fields(f.words), word) {
+			continue
+		}
+		if len(args) > f.maxArgs { // a further file must not become the target of a copy
+			args = nil
+		}
+		missing := f.operands[min(len(args), len(f.operands)):]
+		return CorrectedCommand(c, "dfsctl file "+f.verb, slices.Concat(args, missing)...)
+	}
+	return ""
 }
 
 // foreignCommandHint returns the next step for a word of foreignCommands, or "".
@@ -102,7 +134,7 @@ func foreignCommandHint(word string) string {
 
 // synonyms has verbs that mean the same. The earlier ones are preferred.
 var synonyms = []string{
-	"list ls", "info show status get state list describe inspect", "create add new make mk take",
+	"info show status get state list describe inspect", "create add new make mk take",
 	"remove delete revoke rm del destroy drop", "set put", "send push put publish", "receive pop recv",
 	"cancel stop terminate pause kill abort", "start run", "logs log output tail", "restore undelete undo rollback",
 	"empty clear purge",
