@@ -3,7 +3,10 @@ package node
 import (
 	"context"
 	"errors"
+	"net"
 	"os"
+	"slices"
+	"strings"
 
 	"dfs/cluster/identity"
 	"dfs/cluster/roster"
@@ -73,6 +76,9 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 		CopyLater: n.cfg.CopyLater, Vote: n.cfg.Vote,
 	}, identity.JoinOptions{Dial: n.cfg.Machine.Network.Dial,
 		Addr: roster.NewOwnAddresses(n.cfg.Advertise, n.cfg.Listen, n.log).Towards})
+	if errors.Is(err, fault.Unreachable) && allOnLoopback(token.Addrs) {
+		return nil, loopbackTokenError(token.Addrs)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -159,4 +165,20 @@ func (c *Config) name() string {
 		return h
 	}
 	return "peer"
+}
+
+// allOnLoopback reports whether only one machine can reach these addresses.
+func allOnLoopback(addrs []string) bool {
+	return !slices.ContainsFunc(addrs, func(address string) bool {
+		host, _, _ := net.SplitHostPort(address) // an invalid address is not on loopback
+		return host != "localhost" && !net.ParseIP(host).IsLoopback()
+	})
+}
+
+// loopbackTokenError explains a join that no firewall has prevented.
+func loopbackTokenError(addrs []string) error {
+	err := fault.New("join", fault.Unreachable,
+		"no member could be asked: %s; a token for loopback works only on the machine that created it",
+		strings.Join(addrs, ", "))
+	return fault.Advise(err, "dfsctl status, on that machine; for a drive of several machines: dfsd setup")
 }
