@@ -125,21 +125,21 @@ func (d *devCluster) announceFileCommands(i int) {
 
 // printSandboxNote says so if peer i of n cannot run commands.
 func (d *devCluster) printSandboxNote(ctx context.Context, i, n int) {
-	runtimes, err := queryRuntimes(ctx, peerconf.Config{Data: d.dataDir(i)}, true)
+	abilities, err := queryAbilities(ctx, peerconf.Config{Data: d.dataDir(i)}, true)
 	if err != nil { // on a busy machine the sidecar may not listen yet
 		cfg, _, _ := peerconf.Resolve(d.dataDir(i), pflag.NewFlagSet("", pflag.ContinueOnError), os.LookupEnv)
-		runtimes, err = queryRuntimes(ctx, cfg, false)
+		abilities, err = queryAbilities(ctx, cfg, false)
 	}
 
-	nativeStatus := nativeRuntime(runtimes)
+	nativeStatus := nativeRuntime(abilities.Runtimes)
 	if err != nil || nativeStatus.Missing == "" {
 		return
 	}
 	fmt.Fprintf(d.out, "note: \"dfsctl run -- COMMAND\" ends with 126 here: %s\n", nativeStatus.Missing)
 
 	flag := "--trust-own-tasks"
-	if runtimes, err = queryRuntimes(ctx, peerconf.Config{Weaker: true}, false); err == nil &&
-		nativeRuntime(runtimes).Missing == "" {
+	if abilities, err = queryAbilities(ctx, peerconf.Config{Weaker: true}, false); err == nil &&
+		nativeRuntime(abilities.Runtimes).Missing == "" {
 		flag = "--weaker-sandbox"
 	} else if runtime.GOOS != "linux" {
 		return
@@ -154,8 +154,8 @@ func (d *devCluster) printSandboxNote(ctx context.Context, i, n int) {
 
 // printTrustNote says which part of the sandbox the user's tasks lack, if any.
 func (d *devCluster) printTrustNote(ctx context.Context) {
-	runtimes, err := queryRuntimes(ctx, peerconf.Config{}, false)
-	if isolation := nativeRuntime(runtimes).Trusted; err == nil && isolation != "" {
+	abilities, err := queryAbilities(ctx, peerconf.Config{}, false)
+	if isolation := nativeRuntime(abilities.Runtimes).Trusted; err == nil && isolation != "" {
 		fmt.Fprintf(d.out, "note: your own tasks run %s\n", isolation)
 	}
 }

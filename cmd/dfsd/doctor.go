@@ -140,7 +140,8 @@ func examineService(ctx context.Context, dataDir string) []doctorCheckResult {
 		return append(results, failedCheck("peer", peerconf.StartCommand(dataDir),
 			"the machine's service does not run"))
 	}
-	return append(results, examineRunningPeer(ctx, dataDir)...)
+	results = append(results, examineRunningPeer(ctx, dataDir)...)
+	return append(results, checkMemberPrograms(ctx, dataDir)...)
 }
 
 // examineRunningPeer runs the checks that ask the daemon.

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"time"
@@ -17,12 +20,16 @@ import (
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/peerconf"
+	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/control"
 )
 
-const runtimeProbeTimeout = 20 * time.Second // a sandbox is tried, on a machine that may be busy
+const (
+	runtimeProbeTimeout = 20 * time.Second // a sandbox is tried, on a machine that may be busy
+	sidecarRetryDelay   = 100 * time.Millisecond
+)
 
 // taskRuntimeAvailability is a runtime of the sidecar; see runner.RuntimeAvailability, whose package has all
 // interpreters.
@@ -33,37 +40,79 @@ type taskRuntimeAvailability struct {
 	Trusted string `json:"trusted"`
 }
 
-// queryRuntimes asks the sidecar which programs it can run. If none runs, one is started for that.
-func queryRuntimes(ctx context.Context, cfg peerconf.Config, running bool) ([]taskRuntimeAvailability, error) {
-	ctx, cancel := context.WithTimeout(ctx, runtimeProbeTimeout)
-	defer cancel()
-	var text []byte
-	var err error
-	if running {
-		text, err = sidecarHealth(ctx, cfg.Data)
-	} else {
-		text, err = trySandbox(ctx, cfg.Weaker)
-	}
+// taskAbilities is the sidecar's report of the programs that it can run.
+type taskAbilities struct {
+	Runtimes          []taskRuntimeAvailability `json:"runtimes"`
+	SandboxIncomplete bool                      `json:"sandbox_incomplete"`
+}
 
-	var doc struct {
-		Runtimes []taskRuntimeAvailability `json:"runtimes"`
+// queryAbilities asks the sidecar which programs it can run. If none runs, one is started for that.
+func queryAbilities(ctx context.Context, cfg peerconf.Config, running bool) (taskAbilities, error) {
+	if running {
+		return askSidecar(ctx, filepath.Join(cfg.Data, control.SocketName))
 	}
-	if err == nil {
-		err = json.Unmarshal(text, &doc)
-	}
-	return doc.Runtimes, err
+	return trySandbox(ctx, cfg.Weaker)
 }
 
 func checkPrograms(ctx context.Context, cfg peerconf.Config, running bool) doctorCheckResult {
-	runtimes, err := queryRuntimes(ctx, cfg, running)
+	abilities, err := queryAbilities(ctx, cfg, running)
 	if err != nil {
 		return failedCheck("programs", "look into the log of dfsd up",
 			"the control plane does not say which it can run: %v", err)
 	}
-	if nativeStatus := nativeRuntime(runtimes); running && nativeStatus.Missing != "" && nativeStatus.Trusted != "" {
-		return evaluateTrusted(runtimes)
+	if native := nativeRuntime(abilities.Runtimes); running && native.Missing != "" && native.Trusted != "" {
+		return evaluateTrusted(abilities.Runtimes)
 	}
-	return evaluateRuntimes(runtimes, runtime.GOOS)
+	return evaluateAbilities(abilities, cfg.TaskGroup != "")
+}
+
+// checkMemberPrograms is checkPrograms for an ordinary user of root's peer. It has no result without a task group.
+func checkMemberPrograms(ctx context.Context, dataDir string) []doctorCheckResult {
+	abilities, err := askSidecar(ctx, control.MemberSocket(dataDir))
+	switch {
+	case errors.Is(err, fault.NotExist), errors.Is(err, fault.Unreachable):
+		return nil
+	case err != nil: // an older sidecar refuses the question
+		return []doctorCheckResult{passedCheck("programs", "unknown; sudo dfsd doctor checks them")}
+	}
+	return []doctorCheckResult{evaluateAbilities(abilities, true)}
+}
+
+// explainMissingTasks is a setup.TaskCheck. It waits for the sidecar, which setup may just have started.
+func explainMissingTasks(ctx context.Context, dataDir string, hasTaskGroup bool) string {
+	ctx, cancel := context.WithTimeout(ctx, runtimeProbeTimeout)
+	defer cancel()
+	socket := filepath.Join(dataDir, control.SocketName)
+	abilities, err := askSidecar(ctx, socket)
+	for err != nil && ctx.Err() == nil {
+		clock.Sleep(ctx, sidecarRetryDelay)
+		abilities, err = askSidecar(ctx, socket)
+	}
+	if err != nil {
+		return "this machine cannot run tasks now, because its control plane does not answer (dfsd doctor)"
+	}
+
+	result := evaluateAbilities(abilities, hasTaskGroup)
+	if result.OK {
+		return ""
+	}
+	return fmt.Sprintf("this machine cannot run all tasks: %s; fix: %s", result.Problem, result.Fix)
+}
+
+// evaluateAbilities also considers the tasks of a task group, which a weaker sandbox does not accept.
+func evaluateAbilities(abilities taskAbilities, hasTaskGroup bool) doctorCheckResult {
+	result := evaluateRuntimes(abilities.Runtimes, runtime.GOOS)
+	if !hasTaskGroup || !abilities.SandboxIncomplete || runtime.GOOS != "linux" {
+		return result
+	}
+
+	const problem = "the task group needs the whole sandbox"
+	if result.OK {
+		return failedCheck("programs", "let a machine with the whole sandbox join, or complete this one's",
+			"%s, but this machine has only a weaker one", problem)
+	}
+	result.Problem += "; " + problem + ", even with weaker-sandbox"
+	return result
 }
 
 // evaluateTrusted describes a peer that runs commands only because of `dfsd dev --trust-own-tasks`.
@@ -112,25 +161,42 @@ func evaluateRuntimes(runtimes []taskRuntimeAvailability, system string) doctorC
 	return passedCheck("programs", "%s", note)
 }
 
-func sidecarHealth(ctx context.Context, dataDir string) ([]byte, error) {
+// askSidecar asks the sidecar that listens on socket.
+func askSidecar(ctx context.Context, socket string) (abilities taskAbilities, err error) {
+	ctx, cancel := context.WithTimeout(ctx, runtimeProbeTimeout)
+	defer cancel()
+	dir, name := filepath.Split(socket)
 	client := localrpc.NewClient(localrpc.Options{Host: "plane", Server: "control plane", AnswerMax: 1 << 20,
-		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, dataDir, control.SocketName) }})
+		Dial: func(ctx context.Context) (net.Conn, error) { return localrpc.Dial(ctx, dir, name) }})
+
 	health, _, err := client.Call(ctx, "health", http.MethodGet, "/health", nil)
-	return health, err
+	if err != nil {
+		return abilities, err
+	}
+	err = json.Unmarshal(health, &abilities)
+	return abilities, err
 }
 
-func trySandbox(ctx context.Context, weakerSandbox bool) ([]byte, error) {
+func trySandbox(ctx context.Context, weakerSandbox bool) (abilities taskAbilities, err error) {
+	ctx, cancel := context.WithTimeout(ctx, runtimeProbeTimeout)
+	defer cancel()
 	self, err := os.Executable()
 	if err != nil {
-		return nil, err
+		return abilities, err
 	}
 	args := []string{"runtimes"}
 	if weakerSandbox {
 		args = append(args, "--weaker-sandbox")
 	}
+
 	cmd := exec.CommandContext(ctx, supervisor.SidecarBeside(self), args...)
 	cmd.WaitDelay = time.Second // a sandbox that hangs may keep the output open
-	return cmd.Output()
+	out, err := cmd.Output()
+	if err != nil {
+		return abilities, err
+	}
+	err = json.Unmarshal(out, &abilities)
+	return abilities, err
 }
 
 // checkRestic is a problem only for a peer that has a schedule of backups.

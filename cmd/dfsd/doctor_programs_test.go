@@ -1,6 +1,9 @@
 package main
 
-import "testing"
+import (
+	"runtime"
+	"testing"
+)
 
 func TestJudgePrograms(t *testing.T) {
 	works := taskRuntimeAvailability{Runtime: "native"}
@@ -21,6 +24,17 @@ func TestJudgePrograms(t *testing.T) {
 		}
 		if f := evaluateRuntimes(c.all, "windows"); !f.OK {
 			t.Errorf("%+v on Windows: %+v", c.all, f)
+		}
+	}
+}
+
+func TestAWeakerSandboxIsAProblemOnlyForATaskGroup(t *testing.T) {
+	weaker := taskAbilities{Runtimes: []taskRuntimeAvailability{{Runtime: "native"}}, SandboxIncomplete: true}
+
+	for _, hasTaskGroup := range []bool{false, true} {
+		isProblem := hasTaskGroup && runtime.GOOS == "linux"
+		if result := evaluateAbilities(weaker, hasTaskGroup); result.OK == isProblem {
+			t.Errorf("with a task group: %v: %+v", hasTaskGroup, result)
 		}
 	}
 }

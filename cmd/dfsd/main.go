@@ -53,7 +53,8 @@ Each setting is taken from the first of these places that has it: the flags, the
 in the data directory, the flags of the last start. Use dfsctl to work with a running peer.`,
 	}
 	c.CompletionOptions.DisableDefaultCmd = true
-	cli.AddSection(c, "This machine's peer", setup.Command(ownUnit().Service, setupDataDir), upCommand(), joinCommand(),
+	setupCommand := setup.Command(ownUnit().Service, setupDataDir, explainMissingTasks)
+	cli.AddSection(c, "This machine's peer", setupCommand, upCommand(), joinCommand(),
 		lockCommand(), leaveCommand(), stopCommand(), reloadCommand(), configCommand(), serviceCommand())
 	cli.AddSection(c, "Help", devCommand(), doctorCommand(), salvageCommand(), cli.VersionCommand())
 	c.AddCommand(supervisor.ReloadCheckCommands()...)

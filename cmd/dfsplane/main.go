@@ -134,9 +134,14 @@ func runtimesCommand(weakerSandbox *bool) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return json.NewEncoder(c.OutOrStdout()).Encode(map[string]any{"schema": 1, "runtimes": r.Abilities()})
+			return json.NewEncoder(c.OutOrStdout()).Encode(abilitiesReport(r.Abilities(), r.WholeSandbox()))
 		},
 	}
+}
+
+// abilitiesReport returns the document from which `dfsd doctor` learns which programs run here.
+func abilitiesReport(runtimes []runner.RuntimeAvailability, wholeSandbox bool) map[string]any {
+	return map[string]any{"schema": 1, "runtimes": runtimes, "sandbox_incomplete": !wholeSandbox}
 }
 
 // sidecarSettings are the flags of the sidecar.
@@ -226,12 +231,16 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	service.Work(taskWorker)
 	service.UseDaemon(admin.NewClient(data))
 
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
+	serveHealth := func(w http.ResponseWriter, _ *http.Request) {
+		report := abilitiesReport(launcher.Abilities(), wholeSandbox)
+		report["health"] = "healthy"
+		report["pid"] = os.Getpid()
 		w.Header().Set("Content-Type", "application/json")
-		json.NewEncoder(w).Encode(map[string]any{"schema": 1, "health": "healthy", "pid": os.Getpid(),
-			"runtimes": launcher.Abilities()})
-	})
+		json.NewEncoder(w).Encode(report)
+	}
+
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /health", serveHealth)
 	service.Register(mux)
 	addReloadRoutes(mux, taskWorker)
 
@@ -256,8 +265,11 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	})
 
 	if settings.taskGroup != "" {
+		memberMux := http.NewServeMux()
+		memberMux.HandleFunc("GET /health", serveHealth) // every user may run `dfsd doctor`
+		memberMux.Handle("/", service.Members(settings.taskGroup))
 		goroutines.Go(func() {
-			if err := serveMembers(ctx, data, service.Members(settings.taskGroup), logger); err != nil {
+			if err := serveMembers(ctx, data, memberMux, logger); err != nil {
 				logger.Warn("the members of the task-group cannot run tasks", "err", err)
 			}
 		})

@@ -18,8 +18,11 @@ import (
 	"dfs/net/fault"
 )
 
+// TaskCheck says why the running peer in dataDir cannot run tasks, or returns "".
+type TaskCheck func(ctx context.Context, dataDir string, hasTaskGroup bool) string
+
 // Command returns `dfsd setup`. findData returns the data directory of the peer that service runs, or would run.
-func Command(service systemd.Service, findData func(*cobra.Command) (string, error)) *cobra.Command {
+func Command(service systemd.Service, findData func(*cobra.Command) (string, error), check TaskCheck) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "setup",
 		Short: "ask a few questions, and set up the drive on this machine",
@@ -60,12 +63,12 @@ runs the plan.`,
 			return err
 		}
 		return run(c.Context(), d, machineStateReader{service, data,
-			c.Flags().Changed("data") || os.Getenv("DFS_DATA") != ""})
+			c.Flags().Changed("data") || os.Getenv("DFS_DATA") != ""}, check)
 	}
 	return c
 }
 
-func run(ctx context.Context, d *dialogue, reader machineStateReader) error {
+func run(ctx context.Context, d *dialogue, reader machineStateReader, checkTasks TaskCheck) error {
 	p := newPlanner(d)
 	changed := false
 	if d.isInteractive() {
@@ -83,6 +86,9 @@ func run(ctx context.Context, d *dialogue, reader machineStateReader) error {
 				"dfsctl status; when the drive works: %s", p.resumeCommand())
 		}
 		if p.isDone() && state.recovery == nil {
+			if state.running && state.settings["plane"] != off {
+				state.taskNote = checkTasks(ctx, state.dataDir, state.settings["task-group"] != "")
+			}
 			d.printSummary(state, changed)
 			return nil
 		}

@@ -60,6 +60,7 @@ type machineState struct {
 	snapshotSchedule  string                          // the schedule of the whole drive; "": none
 	backups           []admin.Backup                  // the schedules of the whole drive, of all peers
 	absentPeers       []admin.Removal                 // previews for the machines that should be on, and are away
+	taskNote          string                          // why tasks do not run here; only for the summary
 	// not nil: the drive lacks its voters, and only the status is known
 	recovery *admin.Recovery
 	// with recovery: another machine has recovered it, and a person must decide

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/firewall"
 	"dfs/cmd/internal/peerconf"
 	"dfs/net/discover"
@@ -30,6 +31,9 @@ func (d *dialogue) printSummary(s machineState, changed bool) {
 	d.printLine("A firewall must let in %s, %s and %s, and 7422/tcp if you serve phones.", tcp, udp, beacons)
 	if command := firewall.OpenPortsCommand(tcp, udp, beacons); command != "" {
 		d.printLine("  %s", command)
+	}
+	if s.taskNote != "" {
+		d.printLine("note: %s", cli.PrintableText(s.taskNote))
 	}
 	d.warnOfGaps(s)
 }
