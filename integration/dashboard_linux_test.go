@@ -123,6 +123,7 @@ func TestDashboardPage(t *testing.T) {
 	link := openPage(t, "dashboard", "--data", p.Data)
 	b.Navigate(link())
 	b.Wait("health", says("is healthy")+" && document.querySelectorAll('main .dot.alive').length === 3")
+	b.Wait("the copies", says("each block of a file is on at least 2 of them"))
 	pictures(b, "home")
 	// The password of other machines is sent by a form. Browsers name its origin only under some referrer policies.
 	b.Eval(fmt.Sprintf(`{
@@ -192,12 +193,14 @@ func TestDashboardPage(t *testing.T) {
 	b.Eval("location.hash = '#/jobs'", nil)
 
 	runningInPage(t, b, p)
+	programsInPage(t, b, p)
 
 	b.Eval("location.hash = '#/shared'", nil)
 	b.Wait("shared objects", says("onerror")+" && "+says("mail"))
 	pictures(b, "shared")
 	b.Eval("location.hash = '#/machines/peer-2'", nil)
 	b.Wait("what is known of a machine", says("only there")+" && "+says("All run dfs "))
+	b.Wait("that a token for loopback serves no other machine", says("No other machine can join"))
 	press(b, "Make the command")
 	b.Wait("the command to join", says("dfsd join dfs1"))
 	pictures(b, "machines")
@@ -221,6 +224,14 @@ func TestDashboardPage(t *testing.T) {
 	b.Wait("events", says("peer-3")+" && "+says("Who came and went"))
 	pictures(b, "events")
 
+	c.Peer(2).Kill()
+	b.Eval("location.hash = '#/'", nil)
+	b.Wait("the advice to start the peers, before that to join again",
+		"/Start the other peers.*dfsd join/.test(document.querySelector('.summary')?.textContent)")
+	b.Wait("that neither snapshots nor backups are known",
+		"document.getElementById('protection').textContent.match(/Not known/g)?.length === 2")
+	pictures(b, "alone")
+
 	owned := false
 	b.Eval("document.title === 'owned' || document.querySelector('main img, main b b') !== null", &owned)
 	if owned {
@@ -236,6 +247,10 @@ func TestLabInTheBrowser(t *testing.T) {
 	b := browser.Open(t)
 	b.SetViewport(1280, 900, false)
 	link := openPage(t, "lab")()
+
+	b.Navigate(link)
+	b.Wait("a solved example", "document.querySelectorAll('.lab .piece').length > 2")
+	pictures(b, "lab")
 
 	for _, c := range []struct{ at, want string }{
 		{"sched?exercise=sched-rr", "mean waiting 5.67"},
@@ -281,6 +296,21 @@ func TestLabInTheBrowser(t *testing.T) {
 	for _, e := range b.Errors() {
 		t.Error(e)
 	}
+}
+
+// programsInPage checks that the list names programs and functions, and says why a task has failed.
+func programsInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
+	harness.Shell(t, p.Mount, `echo 'print(1)' >sq.py; echo 'def main(x): return x * x' >63`)
+
+	begin(p, p.Path("sq.py"), "5")
+	begin(p, "--function", "main", "--args", "[5]", p.Path("63")) // the name that a shell gives to a pipe
+	begin(p, "--timeout", "100ms", "--", "sleep", "600")
+
+	b.Eval("location.hash = '#/jobs'", nil)
+	for _, cell := range []string{"sq.py 5", "main()", "sleep 600", "failed (timed out)", "failed (3)", "cancelled"} {
+		b.Wait(cell, fmt.Sprintf("[...document.querySelectorAll('main td')].some(e => e.textContent === %q)", cell))
+	}
+	pictures(b, "programs")
 }
 
 // lateAnswers holds back the simulators' answers. The lab must not offer the steps of the problem before meanwhile,

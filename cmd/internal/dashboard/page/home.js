@@ -12,7 +12,9 @@ const capital = s => s.charAt(0).toUpperCase() + s.slice(1)
 const sentence = (s, peers) =>
   (peers.some(p => p.name === s.split(/[ ,:]/)[0]) ? s : capital(s)) + (/[.!?]$/.test(s) ? '' : '.')
 
-const copies = n => (n > 1 ? `each file on ${n} of them` : 'one copy of each file')
+// The blocks of a large file are spread over the peers, and every peer has the smallest files.
+const copies = n =>
+  n > 1 ? `By default, each block of a file is on at least ${n} of them` : 'By default, each file has one copy'
 
 export const byName = peers => peers.toSorted((a, b) => a.name.localeCompare(b.name, undefined, { numeric: true }))
 export const stateText = p => (p.state === 'dead' ? 'away' : p.state)
@@ -191,7 +193,7 @@ export default {
   },
   show({ status: s, queue, queueTrouble, trouble, ...seen }, redraw) {
     if (!s) return !trouble && h('p', { class: 'faint' }, 'One moment …')
-    const reason = s.cluster.reason || `${count(s.peers.length, 'peer')}, ${copies(s.cluster.copies)}`
+    const reason = s.cluster.reason || `${count(s.peers.length, 'peer')}. ${copies(s.cluster.copies)}`
     const own = s.self.reason && s.self.reason !== reason ? ': ' + s.self.reason : ''
     const fine = s.cluster.health === 'healthy'
     return [
@@ -208,8 +210,9 @@ export default {
           h('p', { class: 'faint' }, sentence(s.cluster.vote_advice.replace('\n', '; '), s.peers)),
         !s.self.ready && h('p', { class: 'bad' },
           `This peer ${s.self.reads_last_state ? 'can only read' : 'does not serve'} the drive now${own}.`),
-        s.self.advice && h('p', null, sentence('no other machine answers; ' + s.self.advice, s.peers)),
+        s.self.advice && h('p', null, 'No other machine answers. Start the other peers, and check the network.'),
         s.self.meanwhile && h('p', null, sentence(s.self.meanwhile, s.peers)),
+        s.self.advice && h('p', { class: 'faint' }, sentence(s.self.advice, s.peers)),
         s.self.next && h('p', null, 'Next: ', h('code', null, s.self.next))
       ),
       blocks(s, inOrder(s.peers), p => machine(p, s.cluster.leader, disksOf(p))),

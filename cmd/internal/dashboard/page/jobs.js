@@ -37,9 +37,22 @@ export function commandOf(text) {
   return all
 }
 
-const said = t => (t.command ? quoted(t.command) : t.name + (t.function ? ` ${t.function}()` : ''))
+// said describes what a task runs. The command of a task that was given a program file has only the arguments.
+function said({ name, command = [], function: called }) {
+  if (called) return /^\d+$/.test(name) ? `${called}()` : `${called}() in ${name}` // a pipe is named by a number
+  const hasName = command[0] === name || command[0]?.endsWith('/' + name)
+  return quoted(hasName ? command : [name, ...command])
+}
+
+// failure says why a task has failed. An exit code means little if the program did not end by itself.
+const failure = t => (t.cause && t.cause !== 'exited' ? t.cause : t.exit_code)
+
 const lives = t => t.state === 'pending' || t.state === 'running'
-const state = t => [h('i', { class: 'dot ' + t.state }), t.state, t.exit_code ? ` (${t.exit_code})` : '']
+const state = t => [
+  h('i', { class: 'dot ' + t.state }),
+  t.state,
+  t.state === 'failed' && failure(t) ? ` (${failure(t)})` : ''
+]
 
 const list = (name, tasks, redraw, rest) =>
   table(
@@ -113,7 +126,7 @@ function details() {
       h('h2', null, `Task ${task.id}`, task.label && `: ${task.label}`),
       h('a', { href: '#/jobs', 'aria-label': 'close the details' }, 'close')
     ),
-    h('p', null, h('code', null, said(task))),
+    task.name && h('p', null, h('code', null, said(task))),
     h(
       'p',
       null,

@@ -81,6 +81,7 @@ async function solve() {
     if (mine !== work) return
     if (!exercise && (kind === 'classic' || (seed === undefined && trace === undefined))) {
       exercise = problems()[0]?.name ?? ''
+      mine.step = Infinity // the first step of the example would show an empty picture
     }
     mine.problem = problem()
     refresh()

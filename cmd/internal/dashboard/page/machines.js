@@ -64,12 +64,23 @@ async function makeToken(redraw) {
   redraw()
 }
 
-const joining = redraw =>
+const onLoopback = p => /^(127\.|\[::1\]|localhost:)/.test(p.addr)
+
+const joining = (peers, redraw) =>
   h(
     'section',
     { class: 'card', 'data-key': 'join' },
     h('h2', null, 'Join another machine'),
-    h('p', null, 'Install dfs there and run one command. The command works once, within 24 hours.'),
+    peers.every(onLoopback)
+      ? h(
+          'p',
+          { class: 'warn' },
+          'No other machine can join, because these peers listen only on loopback. ',
+          'A token works only on this machine. For a drive of several machines, run ',
+          h('code', null, 'dfsd setup'),
+          ' on each.'
+        )
+      : h('p', null, 'Install dfs there and run one command. The command works once, within 24 hours.'),
     token && [
       line(`dfsd join ${token} --mount ~/dfs`),
       h(
@@ -146,7 +157,7 @@ export default {
         { class: 'cards' },
         byName(s.peers).map(p => machine(p, s.cluster.leader, version(p, versions.at(-1)), disksOf(p, disks)))
       ),
-      joining(redraw),
+      joining(s.peers, redraw),
       same('disk list')
     ]
   }

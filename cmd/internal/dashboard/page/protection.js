@@ -63,12 +63,12 @@ export function caveat(s) {
 export function protection(s, ...more) {
   const top = s.self.mount || 'DIR'
   const command = commandsFor(s)
-  const unknown = !s.self.ready && say('faint', 'Not known while this peer does not serve.')
+  const unknown = () => !s.self.ready && say('faint', 'Not known while this peer does not serve.')
   return h(
     'div',
     { class: 'cards three', id: 'protection' },
-    card('Copies', more, !unknown && copies(s, top, command)),
-    card('Snapshots', unknown || snapshots(s.snapshots ?? {}, top, command)),
-    card('Backup', unknown || backups(s.backups ?? [], top, command))
+    card('Copies', more, s.self.ready && copies(s, top, command)),
+    card('Snapshots', unknown() || snapshots(s.snapshots ?? {}, top, command)),
+    card('Backup', unknown() || backups(s.backups ?? [], top, command))
   )
 }
