@@ -28,7 +28,7 @@ func configCommand() *cobra.Command {
 The flags and variables are those of the running peer. The value of on-event is shown only if you name it, because it
 may contain a secret. "dfsd up --help" explains the settings.`,
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) > 1 || (len(args) == 1 && slices.Contains([]string{"list", "show", "get"}, args[0])) {
+			if len(args) > 1 || (len(args) == 1 && slices.Contains([]string{"list", "ls", "show", "get"}, args[0])) {
 				return cli.Hint(fault.New("config", fault.Invalid, "there is no command %q", args[0]),
 					"dfsd config [NAME], dfsd config set NAME VALUE, or dfsd config unset NAME")
 			}
