@@ -44,7 +44,7 @@ func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, erro
 	}
 	result.Notes = dependencies.withNote(nil)
 
-	var unfit unfitTasks
+	unfit := s.newUnfitTasks(ctx)
 	for _, op := range ops {
 		unfit.add(op.Submit, op.confidential, s.runtimes.reports(ctx))
 		result.Notes = withLanguageNotes(result.Notes, op.Submit)

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 
 	"dfs/net/fault"
 	"dfs/sched/assign"
@@ -73,6 +74,27 @@ func roomReasons(task plane.Ready, work plane.Reply) (reasons []string) {
 type unfitTasks struct {
 	count   int
 	reasons []string // of the first of them, by peer
+
+	// unheard returns the logged abilities of the members whose load is unknown. They may be away, and fit later.
+	unheard func() []plane.Report
+}
+
+func (s *taskSubmitter) newUnfitTasks(ctx context.Context) *unfitTasks {
+	return &unfitTasks{unheard: sync.OnceValue(func() []plane.Report {
+		reports := s.runtimes.reports(ctx)
+		abilities, _, _ := s.log.Ask(ctx, plane.Ask{What: plane.AskAbilities}, false) // only a note depends on it
+		return slices.DeleteFunc(abilities.Reports, func(member plane.Report) bool {
+			isHeard := func(r plane.Report) bool { return r.Peer == member.Peer && r.Slots > 0 }
+			return slices.ContainsFunc(reports, isHeard)
+		})
+	})}
+}
+
+// mayFitUnheard reports whether a member whose load is unknown has all that a task needs, apart from its size.
+func (u *unfitTasks) mayFitUnheard(task plane.Ready) bool {
+	return slices.ContainsFunc(u.unheard(), func(member plane.Report) bool {
+		return (task.OnlyPeer == "" || task.OnlyPeer == member.Peer) && member.Lacks(task) == ""
+	})
 }
 
 // add counts the tasks of op, which has the whole specs also of confidential tasks.
@@ -87,7 +109,7 @@ func (u *unfitTasks) add(op *plane.Submit, confidential bool, reports []plane.Re
 		ready.OnDrive = task.OnDrive()
 
 		reasons := assign.LastingRefusals(ready, reports)
-		if len(reasons) == 0 {
+		if len(reasons) == 0 || u.mayFitUnheard(ready) {
 			continue
 		}
 		if u.count == 0 {

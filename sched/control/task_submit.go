@@ -53,7 +53,7 @@ func (s *taskSubmitter) submitWith(ctx context.Context, req TaskAsk, languages *
 	}
 
 	notes := dependencies.withNote(withLanguageNotes(nil, op))
-	var unfit unfitTasks
+	unfit := s.newUnfitTasks(ctx)
 	unfit.add(op, req.Confidential, s.runtimes.reports(ctx))
 
 	propose := s.propose
