@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -25,7 +26,11 @@ func (s sleeper) writeAs(t *testing.T, process uint32, file, text string) {
 
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
-	s.fs.FlushAll(ended) // does not wait for the log
+	s.fs.FlushAll(ended) // does not wait for the log, nor for a flush in the background
+	synctest.Wait()
+	if s.fs.Unflushed(inoOf(t, s, file)) {
+		t.Fatal("the commit is not queued")
+	}
 }
 
 // The files are closed, so only queued ops have their names or bytes. After a crash nobody knows who wrote them.
