@@ -168,6 +168,9 @@ func TestOldTextsOutliveFiveRunsOfAScript(t *testing.T) {
 	fillUp(t, h.p)
 
 	root.types("python3 headers.py 8000000", 0, "No space left on device")
+	// Sometimes the header's first window fits. The next save would then be longer than the text, and end its hold.
+	root.types("find texts -type f -size +0c -exec truncate -s 0 {} +", 0, "")
+
 	for run := 2; run <= 5; run++ {
 		root.types("python3 headers.py 20", 0, "")
 		h.refuses("download", 8*mib)
