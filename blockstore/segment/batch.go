@@ -123,7 +123,8 @@ func (s *Store) lookupAll(ids []blockstore.ID) ([]*indexEntry, error) {
 	s.mu.Lock()
 	for i, id := range ids {
 		var known bool
-		if entries[i], known = s.entryInMemoryLocked(id); !known {
+		entries[i], known = s.entryInMemoryLocked(id)
+		if !known {
 			unknown = append(unknown, i)
 		}
 	}
@@ -146,7 +147,8 @@ func (s *Store) lookupAll(ids []blockstore.ID) ([]*indexEntry, error) {
 			}
 		}
 		for _, i := range group {
-			if entries[i], err = s.readIndexEntry(ids[i]); err != nil {
+			entries[i], err = s.readIndexEntry(ids[i])
+			if err != nil {
 				return nil, err
 			}
 		}

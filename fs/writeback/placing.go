@@ -19,7 +19,8 @@ func (f *File) payloadsWithinLimit(fl *Flush, payloads []Payload) []Payload {
 	}
 
 	for i, p := range payloads {
-		if room -= p.size; room < 0 {
+		room -= p.size
+		if room < 0 {
 			return payloads[:i]
 		}
 	}
