@@ -95,10 +95,10 @@ func large(streams *atomic.Int64) http.Handler {
 	}
 
 	mux := http.NewServeMux()
-	mux.Handle("/", http.FileServer(http.Dir("../cmd/internal/dashboard/page")))
-	shared, _ := os.ReadDir("../cmd/internal/filepage/page")
+	mux.Handle("/", http.FileServer(http.Dir("../cmd/internal/web/dashboard/page")))
+	shared, _ := os.ReadDir("../cmd/internal/web/filepage/page")
 	for _, file := range shared {
-		mux.Handle("/"+file.Name(), http.FileServer(http.Dir("../cmd/internal/filepage/page")))
+		mux.Handle("/"+file.Name(), http.FileServer(http.Dir("../cmd/internal/web/filepage/page")))
 	}
 	mux.HandleFunc("/about", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"lab":false,"mounted":true}`)

@@ -1,7 +1,7 @@
 // Package backups keeps the records of backups: their schedules and results in the replicated state, and the secrets of
 // this peer's schedules on its own disk. Every peer judges from the records whether a backup is overdue.
 //
-// It starts no program. cmd/internal/backup makes the backups, and reports through the control socket.
+// It starts no program. cmd/internal/copying/backup makes the backups, and reports through the control socket.
 package backups
 
 import (

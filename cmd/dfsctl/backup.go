@@ -14,8 +14,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
-	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/copying/backup"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/copying/backup"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
 	"dfs/net/cluster"

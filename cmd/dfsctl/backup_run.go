@@ -14,10 +14,10 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
-	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/copying/backup"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"

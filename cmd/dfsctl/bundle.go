@@ -25,7 +25,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/synccmd"
-	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/copying/syncer"
 	"dfs/fs/synced"
 )
 

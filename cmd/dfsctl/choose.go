@@ -15,8 +15,8 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 )
 

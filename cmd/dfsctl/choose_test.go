@@ -12,7 +12,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
 )
 
 // several is a machine with fake peers. Each has its index in its cluster's name, so that the status shows who

@@ -11,7 +11,7 @@ import (
 	"testing/iotest"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
 )
 
 type readerFunc func([]byte) (int, error)

@@ -18,8 +18,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/dashboard"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/web/dashboard"
 	"dfs/net/addr"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"

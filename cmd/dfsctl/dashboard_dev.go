@@ -11,9 +11,9 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/dashboard"
-	"dfs/cmd/internal/peerconf"
-	"dfs/cmd/internal/pidlock"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/pidlock"
+	"dfs/cmd/internal/web/dashboard"
 )
 
 // devPeers returns the other peers of the `dfsd dev` that runs the peer in data, or nil if none does. Their commands

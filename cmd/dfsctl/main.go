@@ -22,9 +22,9 @@ import (
 	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 )
 

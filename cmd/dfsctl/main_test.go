@@ -12,8 +12,8 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
 )
 
 // bench is a fake peer with a directory that counts as its mount.

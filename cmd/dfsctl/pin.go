@@ -13,7 +13,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"

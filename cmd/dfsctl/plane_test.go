@@ -14,7 +14,7 @@ import (
 
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
 	"dfs/net/localrpc"
 	"dfs/net/testenv"
 	"dfs/sched/control"

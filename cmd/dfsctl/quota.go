@@ -17,7 +17,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/planecmd"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
 )
 

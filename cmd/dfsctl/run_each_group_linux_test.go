@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
 )
 
 func TestGroupsAgreeWithXargs(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
 	"dfs/net/testenv"
 )
 

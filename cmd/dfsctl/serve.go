@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
 	"dfs/net/fault"
 )
 

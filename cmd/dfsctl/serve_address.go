@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cmd/dfsctl/webdav"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/web/webdav"
 	"dfs/net/addr"
 	"dfs/net/clock"
 )

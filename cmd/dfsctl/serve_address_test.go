@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/webdav"
+	"dfs/cmd/internal/web/webdav"
 )
 
 func TestOnlyCoveredAddressesArePrinted(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/webdav"
-	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/web/webdav"
+	"dfs/cmd/internal/web/webdav/access"
 	"dfs/net/fault"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/systemd"
+	"dfs/cmd/internal/host/systemd"
 )
 
 // expect runs a command, and checks its exit code and a part of its output.

@@ -17,11 +17,11 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/filepage"
-	"dfs/cmd/internal/peerconf"
-	"dfs/cmd/internal/pidlock"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/pidlock"
+	"dfs/cmd/internal/web/filepage"
+	"dfs/cmd/internal/web/webdav/access"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 )

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/web/webdav/access"
 )
 
 func TestCommandsForLoginsAndLinks(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 
 	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/firewall"
-	"dfs/cmd/internal/samba"
+	"dfs/cmd/internal/host/firewall"
+	"dfs/cmd/internal/host/samba"
 	"dfs/net/fault"
 )
 

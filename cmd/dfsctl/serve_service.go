@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/pidlock"
-	"dfs/cmd/internal/systemd"
+	"dfs/cmd/internal/host/pidlock"
+	"dfs/cmd/internal/host/systemd"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 )

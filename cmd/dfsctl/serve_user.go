@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/webdav/access"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/web/webdav/access"
 	"dfs/net/fault"
 )
 

@@ -17,9 +17,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/restore"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/copying/restore"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"

@@ -14,7 +14,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 )

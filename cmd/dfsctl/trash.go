@@ -13,9 +13,9 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"

@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/desktoptrash"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/host/desktoptrash"
 	"dfs/net/fault"
 )
 

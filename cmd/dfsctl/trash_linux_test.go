@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
 )
 
 func TestTrashDoesNotFollowTheLastName(t *testing.T) {

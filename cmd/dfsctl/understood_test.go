@@ -10,7 +10,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/clitest"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )

@@ -14,12 +14,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
-	"dfs/cmd/internal/pidlock"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
+	"dfs/cmd/internal/host/pidlock"
 	"dfs/fs/mount"
 	"dfs/net/fault"
 )

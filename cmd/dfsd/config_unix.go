@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"dfs/cluster/people/nss"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 )
 

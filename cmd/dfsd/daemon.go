@@ -11,10 +11,10 @@ import (
 	"dfs/cluster/people"
 	"dfs/cmd/dfsd/hook"
 	"dfs/cmd/dfsd/node"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/supervisor"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/fs/drive"
 	"dfs/net/fault"
 )

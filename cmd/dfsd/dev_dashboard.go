@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/term"
 
-	"dfs/cmd/dfsd/child"
+	"dfs/cmd/internal/host/child"
 )
 
 // announceDashboard prints a link to the dashboard of peer i, or else the command that gives one.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/fs/mount"
 	"dfs/fs/mount/echo"
 	"dfs/net/clock"

@@ -15,7 +15,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/check"
 	"dfs/net/clock"
 	"dfs/net/drafts"

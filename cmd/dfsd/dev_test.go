@@ -14,10 +14,10 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
-	"dfs/cmd/internal/pidlock"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
+	"dfs/cmd/internal/host/pidlock"
 	"dfs/net/fault"
 )
 

@@ -10,9 +10,9 @@ import (
 	"dfs/blockstore/disks"
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/inspect"
-	"dfs/cmd/dfsd/peerdir"
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/mount"
 	"dfs/fs/mount/mounttest"
 )

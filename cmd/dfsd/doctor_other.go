@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"runtime"
 
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/mount"
 	"dfs/net/fault"
 )

@@ -13,8 +13,8 @@ import (
 	"dfs/blockstore/disks"
 	"dfs/cluster/mountinfo"
 	"dfs/cluster/suspend"
-	"dfs/cmd/internal/peerconf"
-	"dfs/cmd/internal/samba"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/samba"
 	"dfs/net/cluster"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"dfs/cluster/mountinfo"
 	"dfs/cluster/suspend"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/cluster"
 )
 

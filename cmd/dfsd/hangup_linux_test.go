@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cmd/dfsd/peerdir"
-	"dfs/cmd/internal/peerconf"
-	"dfs/cmd/internal/pidlock"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
+	"dfs/cmd/internal/host/pidlock"
 )
 
 // terminal opens a pseudo-terminal, with one end for a person and one for a program.

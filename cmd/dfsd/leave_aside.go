@@ -14,9 +14,9 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
 	"dfs/cmd/dfsd/node"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/fs/salvage"
 	"dfs/net/fault"
 )

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/testenv"
 )
 

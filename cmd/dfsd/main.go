@@ -19,7 +19,7 @@ import (
 	"dfs/cmd/dfsd/setup"
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 )
 
 func main() {

@@ -24,7 +24,7 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/supervisor"
-	"dfs/cmd/internal/systemd"
+	"dfs/cmd/internal/host/systemd"
 	"dfs/fs/drive"
 	"dfs/fs/mount"
 	"dfs/net/fault"

@@ -6,7 +6,7 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 )
 
 // heapGrowth is the daemon's highest GOGC: the heap may grow by this percentage of the live heap between collections.

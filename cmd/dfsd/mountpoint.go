@@ -4,10 +4,10 @@ import (
 	"log/slog"
 	"os"
 
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/fs/mount"
 	"dfs/net/fault"
 )

@@ -13,7 +13,7 @@ import (
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/salvage"
 	"dfs/net/cluster"
 	"dfs/net/fault"

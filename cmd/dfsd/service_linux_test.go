@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/fs/mount"
 	"dfs/fs/mount/mounttest"
 )

@@ -19,11 +19,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/windows/svc/mgr"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )

@@ -7,9 +7,9 @@ import (
 	"log/slog"
 	"time"
 
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )

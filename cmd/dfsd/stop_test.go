@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cmd/dfsd/peerdir"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/fault"
 )
 

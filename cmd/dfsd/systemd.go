@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/peerconf"
-	"dfs/cmd/internal/systemd"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/systemd"
 	"dfs/net/fault"
 )
 

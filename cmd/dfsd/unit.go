@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"dfs/cmd/internal/systemd"
+	"dfs/cmd/internal/host/systemd"
 )
 
 const (

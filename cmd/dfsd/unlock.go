@@ -15,9 +15,9 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/fault"
 )
 

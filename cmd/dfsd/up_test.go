@@ -11,9 +11,9 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/pidlock"
+	"dfs/cmd/internal/host/peerdir"
+	"dfs/cmd/internal/host/pidlock"
 )
 
 // args returns flags for a peer that needs no privileges and no fixed port.

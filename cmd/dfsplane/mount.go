@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
 )
 
 // mountFinder returns a function that tells where the drive of a data directory is mounted, "" nowhere.

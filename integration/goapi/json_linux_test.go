@@ -27,9 +27,30 @@ import (
 
 // renamed has today's names of packages.
 var renamed = map[string]string{
-	"cmd/internal/window":       "cmd/internal/dashboard",
-	"cmd/dfsctl/synccmd/keeper": "cmd/dfsctl/synccmd/syncer",
+	"cmd/dfsctl/desktoptrash":   "cmd/internal/host/desktoptrash",
+	"cmd/dfsctl/restore":        "cmd/internal/copying/restore",
+	"cmd/dfsctl/synccmd/keeper": "cmd/internal/copying/syncer",
+	"cmd/dfsctl/synccmd/syncer": "cmd/internal/copying/syncer",
+	"cmd/dfsctl/webdav":         "cmd/internal/web/webdav",
+	"cmd/dfsctl/webdav/access":  "cmd/internal/web/webdav/access",
 	"cmd/dfsd":                  "cmd/dfsd/supervisor", // it serves up.sock
+	"cmd/dfsd/child":            "cmd/internal/host/child",
+	"cmd/dfsd/peerdir":          "cmd/internal/host/peerdir",
+	"cmd/internal/backup":       "cmd/internal/copying/backup",
+	"cmd/internal/carry":        "cmd/internal/copying/carry",
+	"cmd/internal/certificate":  "cmd/internal/web/certificate",
+	"cmd/internal/dashboard":    "cmd/internal/web/dashboard",
+	"cmd/internal/filepage":     "cmd/internal/web/filepage",
+	"cmd/internal/firewall":     "cmd/internal/host/firewall",
+	"cmd/internal/human":        "cmd/internal/cli/human",
+	"cmd/internal/mounttab":     "cmd/internal/host/mounttab",
+	"cmd/internal/peerconf":     "cmd/internal/host/peerconf",
+	"cmd/internal/pidlock":      "cmd/internal/host/pidlock",
+	"cmd/internal/samba":        "cmd/internal/host/samba",
+	"cmd/internal/systemd":      "cmd/internal/host/systemd",
+	"cmd/internal/table":        "cmd/internal/cli/table",
+	"cmd/internal/thumbnail":    "cmd/internal/web/thumbnail",
+	"cmd/internal/window":       "cmd/internal/web/dashboard",
 }
 
 //go:embed testdata/renamed.txt
@@ -158,9 +179,9 @@ func offerOf(t *testing.T, files fs.FS) offer {
 					route = strings.TrimPrefix(route, "POST /v1/")
 				}
 				o.routes[pkg+" "+wildcard.ReplaceAllString(route, "{")] = true
-			} else if entry, ok := n.(*ast.KeyValueExpr); ok && pkg == "cmd/internal/filepage" {
+			} else if entry, ok := n.(*ast.KeyValueExpr); ok && pkg == "cmd/internal/web/filepage" {
 				if m := pageRoute.FindStringSubmatch(types.ExprString(entry.Key)); m != nil {
-					o.routes["cmd/internal/dashboard "+m[1]+" /"+m[2]+"/{...}"] = true // see filepage.Patterns
+					o.routes["cmd/internal/web/dashboard "+m[1]+" /"+m[2]+"/{...}"] = true // see filepage.Patterns
 				}
 			}
 			return true

@@ -53,8 +53,8 @@ var only = map[string][]string{
 	"github.com/hashicorp":             {"cluster/gossip"},
 	"github.com/klauspost/reedsolomon": {"blockstore/erasure"},
 	"github.com/klauspost/compress":    {"blockstore/kv/badger"}, // badger's own check of tables does not read the disk
-	"github.com/godbus":                {"cluster/suspend", "cmd/dfsctl/synccmd/syncer"},
-	"github.com/rivo/uniseg":           {"cmd/internal/table"},
+	"github.com/godbus":                {"cluster/suspend", "cmd/internal/copying/syncer"},
+	"github.com/rivo/uniseg":           {"cmd/internal/cli/table"},
 	"github.com/spf13":                 {"cmd"},
 	"github.com/BurntSushi/toml":       {"cmd"},
 	"go.starlark.net":                  {"sched/runner"}, // one package runs and confines other people's programs
@@ -62,7 +62,7 @@ var only = map[string][]string{
 	"github.com/landlock-lsm":          {"sched/runner"},
 	"golang.org/x/crypto":              {"blockstore/crypt", "cluster/identity/keylock"},
 	"golang.org/x/exp":                 {"integration/goapi"},
-	"golang.org/x/image":               {"cmd/internal/thumbnail"},
+	"golang.org/x/image":               {"cmd/internal/web/thumbnail"},
 	"golang.org/x/net":                 {"sched/runner", "net/memnet"}, // filters of system calls; a contract test
 	"golang.org/x/term":                {"cmd"},                        // raw mode for dfsctl run -it
 	"golang.org/x/text":                {"cmd"},                        // the two encodings of accents

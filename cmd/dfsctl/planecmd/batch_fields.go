@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/bytetext"
 	"dfs/sched/control"
 )

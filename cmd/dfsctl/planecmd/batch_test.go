@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
 	"dfs/sched/control"
 )
 

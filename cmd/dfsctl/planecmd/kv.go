@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"

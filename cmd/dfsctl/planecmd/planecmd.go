@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
 )
 
 // SubcommandFactory makes the commands. Its fields are what they need to know of the drive.

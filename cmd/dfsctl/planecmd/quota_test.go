@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 )
 
 func TestFractionsAreRefusedWithTheirName(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 
 	"dfs/cluster/level"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )

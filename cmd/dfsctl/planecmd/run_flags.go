@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"

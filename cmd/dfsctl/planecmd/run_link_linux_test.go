@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
 	"dfs/sched/control"
 	"dfs/sched/plane"
 )

@@ -12,7 +12,7 @@ import (
 
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/host/mounttab"
 	"dfs/sched/control"
 )
 

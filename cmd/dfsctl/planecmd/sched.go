@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )

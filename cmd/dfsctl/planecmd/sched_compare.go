@@ -12,7 +12,7 @@ import (
 
 	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
 	"dfs/osmodel/cpu"
 	"dfs/osmodel/cpu/discipline"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"dfs/cmd/internal/table"
+	"dfs/cmd/internal/cli/table"
 	"dfs/osmodel/banker"
 	"dfs/osmodel/draw"
 )

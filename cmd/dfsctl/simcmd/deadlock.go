@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/osmodel/banker"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/trace"

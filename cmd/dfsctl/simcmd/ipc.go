@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/ipc"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/osmodel/alloc"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/trace"

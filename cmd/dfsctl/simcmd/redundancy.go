@@ -13,8 +13,8 @@ import (
 	"dfs/cluster/absence"
 	"dfs/cluster/redundancy"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/cluster"
 	"dfs/osmodel/trace"
 )

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/osmodel/trace"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/osmodel/cpu"
 	"dfs/osmodel/cpu/discipline"
 	"dfs/osmodel/draw"

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 	"dfs/osmodel/draw"
 	"dfs/osmodel/exercises"

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/copying/syncer"
+	"dfs/cmd/internal/host/mounttab"
 	"dfs/fs/synced"
 	"dfs/fs/synced/folder"
 	"dfs/net/cluster"

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cmd/dfsctl/synccmd/syncer"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/copying/syncer"
+	"dfs/cmd/internal/host/mounttab"
 	"dfs/net/fault"
 )
 

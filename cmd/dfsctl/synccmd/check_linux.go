@@ -10,10 +10,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/copying/syncer"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/synced/folder"
 	"dfs/net/fault"
 )

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/copying/syncer"
 	"dfs/fs/synced"
 	"dfs/net/fault"
 )

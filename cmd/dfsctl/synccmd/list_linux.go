@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/copying/syncer"
 	"dfs/fs/synced"
 	"dfs/net/clock"
 	"dfs/net/cluster"

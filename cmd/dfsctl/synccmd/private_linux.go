@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
+	"dfs/cmd/internal/copying/syncer"
+	"dfs/cmd/internal/host/mounttab"
 	"dfs/fs/synced"
 	"dfs/net/fault"
 )

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cmd/dfsctl/synccmd/syncer"
-	"dfs/cmd/internal/systemd"
+	"dfs/cmd/internal/copying/syncer"
+	"dfs/cmd/internal/host/systemd"
 	"dfs/net/fault"
 )
 

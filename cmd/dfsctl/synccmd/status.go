@@ -5,9 +5,9 @@ import (
 	"io"
 	"time"
 
-	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/copying/syncer"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/synced"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cmd/dfsctl/synccmd/syncer"
+	"dfs/cmd/internal/copying/syncer"
 	"dfs/fs/synced"
 )
 

@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsctl/synccmd/syncer"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/systemd"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/copying/syncer"
+	"dfs/cmd/internal/host/systemd"
 	"dfs/fs/synced"
 	"dfs/net/fault"
 )

@@ -15,9 +15,9 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )

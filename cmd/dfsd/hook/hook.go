@@ -24,7 +24,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/clock"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/mountinfo"
-	"dfs/cmd/internal/backup"
+	"dfs/cmd/internal/copying/backup"
 	"dfs/net/cluster"
 	"dfs/net/testenv"
 )

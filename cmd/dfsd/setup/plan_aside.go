@@ -9,7 +9,7 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/identity"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
 )
 

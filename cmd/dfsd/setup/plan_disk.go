@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"dfs/cluster/mountinfo"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 )
 
 // Kinds of machines.

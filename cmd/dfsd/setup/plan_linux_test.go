@@ -7,7 +7,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
-	"dfs/cmd/internal/backup"
+	"dfs/cmd/internal/copying/backup"
 )
 
 // settled is the desktop of a family whose setup is complete, with other values than the usual ones.

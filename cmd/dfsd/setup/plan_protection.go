@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/backup"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/copying/backup"
+	"dfs/cmd/internal/host/peerconf"
 )
 
 func (p *planner) planSnapshots() {

@@ -10,8 +10,8 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
 	"dfs/cluster/mountinfo"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )

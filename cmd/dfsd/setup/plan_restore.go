@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
-	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/copying/backup"
 	"dfs/net/fault"
 )
 

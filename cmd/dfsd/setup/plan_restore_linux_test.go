@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cmd/internal/backup"
+	"dfs/cmd/internal/copying/backup"
 )
 
 func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/backup"
+	"dfs/cmd/internal/copying/backup"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )

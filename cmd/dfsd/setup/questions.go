@@ -15,9 +15,9 @@ import (
 
 	"dfs/cluster/identity"
 	"dfs/cmd/dfsd/hook"
-	"dfs/cmd/internal/backup"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/copying/backup"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )

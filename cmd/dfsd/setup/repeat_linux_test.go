@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/backup"
+	"dfs/cmd/internal/copying/backup"
 	"dfs/net/cluster"
 )
 

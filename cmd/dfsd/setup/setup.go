@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/systemd"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/host/systemd"
 	"dfs/net/fault"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
-	"dfs/cmd/internal/backup"
+	"dfs/cmd/internal/copying/backup"
 )
 
 // Folders at the top of the drive.

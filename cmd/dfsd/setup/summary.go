@@ -7,8 +7,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/firewall"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/firewall"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/discover"
 )
 

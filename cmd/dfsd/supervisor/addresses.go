@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/net/peer"

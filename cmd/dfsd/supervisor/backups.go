@@ -13,9 +13,9 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
-	"dfs/cmd/dfsd/child"
-	"dfs/cmd/internal/backup"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/copying/backup"
+	"dfs/cmd/internal/host/child"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"dfs/blockstore/disk"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/mount/holder"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"syscall"
 
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 )
 
 // isJournal reports whether out is the journal of systemd, which names it in the environment of services.

@@ -5,7 +5,7 @@ package supervisor
 import (
 	"io"
 
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 )
 
 func isJournal(io.Writer, peerconf.EnvLookup) bool { return false }

@@ -9,7 +9,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/upsocket"
-	"dfs/cmd/internal/systemd"
+	"dfs/cmd/internal/host/systemd"
 )
 
 const (

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"strings"
 
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )

@@ -19,11 +19,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/blockstore/disk"
-	"dfs/cmd/dfsd/child"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
-	"dfs/cmd/internal/pidlock"
+	"dfs/cmd/internal/host/child"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/pidlock"
 	"dfs/fs/mount/holder"
 	"dfs/net/fault"
 )

@@ -15,7 +15,7 @@ import (
 
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/drive"
 	"dfs/fs/mount/ledger"
 	"dfs/net/fault"

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/dfsd/upsocket"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 )
 

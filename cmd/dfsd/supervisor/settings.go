@@ -10,7 +10,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"dfs/cmd/dfsd/hook"
 	"dfs/cmd/dfsd/upsocket"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/localrpc"
 )
 

@@ -6,12 +6,12 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/identity/keylock"
-	"dfs/cmd/dfsd/peerdir"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/mounttab"
-	"dfs/cmd/internal/peerconf"
-	"dfs/cmd/internal/pidlock"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
+	"dfs/cmd/internal/host/pidlock"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"dfs/cmd/dfsd/upsocket"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/sched/control"
 )
 

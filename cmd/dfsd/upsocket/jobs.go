@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/sched/control"

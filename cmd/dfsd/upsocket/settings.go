@@ -2,7 +2,7 @@ package upsocket
 
 import (
 	"dfs/cluster/admin"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 )
 

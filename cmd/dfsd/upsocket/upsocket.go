@@ -6,7 +6,7 @@ import (
 	"context"
 	"time"
 
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/clock"
 	"dfs/net/localrpc"
 )

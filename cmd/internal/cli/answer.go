@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cmd/internal/table"
+	"dfs/cmd/internal/cli/table"
 )
 
 // WantsJSON reports whether c was called with --json.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cmd/internal/human"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
 )
 

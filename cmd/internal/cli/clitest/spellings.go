@@ -17,8 +17,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/human"
-	"dfs/cmd/internal/peerconf"
+	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/clock"
 )
 

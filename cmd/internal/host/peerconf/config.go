@@ -1,0 +1,591 @@
+// Package peerconf finds a peer's directories and service, and reads and changes its settings.
+//
+// A setting comes from the first of these places that has it: the flag, the DFS_* variable, dfsd.toml in the data
+// directory, dfsd.toml in the user's configuration directory, the settings of an earlier start in the same data
+// directory (flags.json), the default.
+package peerconf
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+	"unicode/utf8"
+
+	"github.com/BurntSushi/toml"
+	"github.com/spf13/pflag"
+
+	"dfs/blockstore/disk"
+	"dfs/cluster/people"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/cli/human"
+	"dfs/fs/meta"
+	"dfs/fs/mount"
+	"dfs/fs/trash"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/fault/oserr"
+)
+
+// Config is the resolved configuration of one peer. It travels as JSON from `dfsd up` to the daemon it starts.
+type Config struct {
+	Data      string // absolute
+	Mount     string // absolute; "" with NoMount
+	NoMount   bool   // serve the cluster, mount nothing
+	Name      string // for people, unique in the cluster
+	Listen    string // HOST:PORT of transport and gossip
+	Advertise string // HOST or HOST:PORT where others reach this peer; "" all addresses of the machine
+	// HOST or HOST:PORT, with commas between them, of peers that pass on addresses from other networks
+	Trackers    string
+	NoBeacon    bool                // neither send beacons nor listen for them
+	Capacity    int64               // bytes offered; 0: the free space of Data's disk, less a reserve
+	NoStore     bool                // hold no replicas, whatever the capacity
+	CopyLater   int64               // bytes a second at which this peer gets its copies later; 0: at once
+	Vote        cluster.Vote        // whether this peer votes
+	Disks       string              // further disks, one DIR:BYTES a line; see DiskList
+	SSD         string              // "", "off", or directories with commas between them; see SSDSetting
+	Cache       int64               // bytes of other peers' data that are kept here; 0: none
+	Zone        string              // "" is a zone like any other
+	Copies      int                 // of the root's layout; 0 is auto. Only the peer that creates the cluster is asked
+	Trash       meta.TrashRetention // how long removed files are kept; likewise
+	HTTP        string              // HOST:PORT of status page and metrics, or "off"
+	Plane       string              // HOST:PORT of the sidecar, or "off"
+	PlaneOpen   bool                // clients of the sidecar's port need no token
+	Weaker      bool                // commands run also if a layer of their sandbox is missing
+	TaskGroup   string              // name or number of the group whose members may run tasks; "": none
+	TaskNetwork bool                // members' tasks may use this machine's network
+	TaskPaths   string              // further paths that tasks may read, with commas between them
+	TaskLimits  TaskLimits
+	AllowOther  bool              // other users see the mount, with the kernel's permission checks
+	MountUser   string            // on Windows, the account or group that may use the drive; "": the daemon's user
+	MountAs     string            // see mount.ParsePerson; "": off
+	MapUser     string            // see people.Parse; it has only numbers
+	MapGroup    string            // likewise
+	Inotify     string            // off, watched, all
+	WhenCutOff  string            // wait, fail, read
+	CutOffAfter time.Duration     // how long an operation waits for the cluster before WhenCutOff applies
+	RepairAfter time.Duration     // a member that vanished is repaired around after this time
+	StoppedFor  time.Duration     // and one that was stopped or suspended
+	RepairRate  int64             // bytes a second that the leader has copied to repair or rebalance; 0: no limit
+	BalanceIn   time.Duration     // data moves once the peers have been unevenly full for this time
+	UpkeepHours clock.DailyWindow // of the daily scrub and sweep
+	UnlockFile  string            // opens the locked identity; "" none
+	OnEvent     string            // a command or a web address that is told of the cluster's events; "" none
+	LogLevel    slog.Level
+}
+
+// HasTinyCapacity reports whether the capacity is below 1 MiB. Its unit was probably forgotten.
+func (c *Config) HasTinyCapacity() bool { return c.Capacity > 0 && c.Capacity < 1<<20 }
+
+func (c *Config) capacityError(op string) error {
+	return cli.Hint(fault.New(op, fault.Invalid, "a capacity of %d bytes is less than 1 MiB", c.Capacity),
+		"give it a unit, such as 200G, or 0 for what is free")
+}
+
+// settingDef is one line of the table behind flags, variables, files and remembered settings.
+type settingDef struct {
+	name, defaultText, usage string                // as the help shows them
+	isSwitch                 bool                  // its flag takes no value
+	isList                   bool                  // its flag may be repeated
+	syntax                   human.FlagValueSyntax // of its value, unless it is a switch
+	zeroMeaning              string                // the meaning of 0, for answers
+	set                      func(c *Config, text string) error
+}
+
+// settings of `dfsd up` and `dfsd join`, besides --data.
+var settings = []settingDef{
+	{name: "mount", usage: "where to mount the drive (on Windows a letter: X:)",
+		set: func(c *Config, s string) error { c.Mount = s; return nil }},
+	{name: "no-mount", isSwitch: true, usage: "mount nothing, only serve the others",
+		set: boolSetter(func(c *Config) *bool { return &c.NoMount })},
+	{name: "name", usage: "this peer's name (default: the host's)",
+		set: func(c *Config, s string) error { c.Name = s; return checkName(s) }},
+	{name: "listen", defaultText: ":9001", usage: "HOST:PORT of peer transport and gossip",
+		set: addressSetter(false, func(c *Config) *string { return &c.Listen })},
+	{name: "advertise", usage: "HOST or HOST:PORT where others reach this peer (default: all addresses of this " +
+		"machine)",
+		set: func(c *Config, s string) error { c.Advertise = s; return checkAdvertised(s) }},
+	{name: "tracker", usage: "HOST of a peer in another network, through which peers find each other; several with " +
+		"commas",
+		set: setTrackers},
+	{name: "no-beacon", isSwitch: true, usage: "do not announce this peer on the local network, nor listen for others",
+		set: boolSetter(func(c *Config) *bool { return &c.NoBeacon })},
+	{name: "capacity", syntax: human.Size.WithSynonyms("0", "auto"), zeroMeaning: "the free space",
+		usage: "bytes this peer offers, such as 200G (default, or 0: what is free; for none use --no-store)",
+		set:   setCapacity},
+	{name: "disk", usage: "DIR or DIR:SIZE on a further disk that stores data; may be repeated", set: setDisks},
+	{name: "ssd", isList: true, syntax: human.TextOrOff, set: setSSD,
+		usage: "disks that get small files first, like NVMe and SATA SSDs: their directories, with commas; off: none"},
+	{name: "no-store", isSwitch: true, usage: "hold no copies, so that this machine may come and go, like a laptop",
+		set: boolSetter(func(c *Config) *bool { return &c.NoStore })},
+	{name: "cache", defaultText: "0", syntax: human.Size.OrOff("off"), zeroMeaning: "off",
+		usage: "bytes of this disk for recently read and pinned files, such as 20G; 0: none",
+		set:   setCache},
+	{name: "zone", usage: "failure zone of this peer, such as a room or a site",
+		set: func(c *Config, s string) error { c.Zone = s; return nil }},
+	{name: "copy-later", defaultText: "0", syntax: human.Rate.OrOff("off"), zeroMeaning: "off",
+		set:   setCopyLater,
+		usage: "get copies in the background, at these bytes per second, such as 1M; for a peer in another building"},
+	{name: "vote", defaultText: "auto", syntax: human.Keyword.OrOff("no").OrOn("yes"),
+		usage: "auto; yes: also with --no-store; spare: while the only voter is stopped or asleep; no: often off",
+		set:   func(c *Config, s string) (err error) { c.Vote, err = cluster.ParseVote(s); return err }},
+	{name: "copies", defaultText: "0", syntax: human.Keyword.WithSynonyms("0", "auto"),
+		usage: "copies of each file (0: as many as peers, at most 2)", set: setCopies},
+	{name: "trash", defaultText: trash.FormatRetention(trash.DefaultRetention), syntax: human.Retention,
+		usage: "how long a new cluster keeps removed files, or off",
+		set:   func(c *Config, s string) (err error) { c.Trash, err = trash.ParseRetention(s); return err }},
+	{name: "http", defaultText: "127.0.0.1:7420", syntax: human.TextOrOff,
+		usage: "HOST:PORT of status page and metrics, or off",
+		set:   addressSetter(true, func(c *Config) *string { return &c.HTTP })},
+	{name: "plane", defaultText: "127.0.0.1:9000", syntax: human.TextOrOff,
+		usage: "HOST:PORT of the JSON protocol, or off for no control plane",
+		set:   addressSetter(true, func(c *Config) *string { return &c.Plane })},
+	{name: "plane-open", isSwitch: true,
+		usage: "let programs use the JSON protocol without a token; only with a loopback address",
+		set:   boolSetter(func(c *Config) *bool { return &c.PlaneOpen })},
+	{name: "weaker-sandbox", isSwitch: true,
+		usage: "run the programs of tasks even if this machine lacks control groups or Landlock",
+		set:   boolSetter(func(c *Config) *bool { return &c.Weaker })},
+	{name: "task-group", usage: "group whose members may run tasks with their own rights, or off; for root's peer",
+		set: setTaskGroup},
+	{name: "task-network", isSwitch: true, usage: "let tasks of such members use this machine's network",
+		set: boolSetter(func(c *Config) *bool { return &c.TaskNetwork })},
+	{name: "task-cpus", defaultText: "all", syntax: taskCPUsSyntax, set: setTaskCPUs,
+		usage: "CPUs that this machine gives to tasks at most; 0: it takes only its own confidential tasks"},
+	{name: "task-memory", defaultText: "0", syntax: human.Size.OrNoLimit("0").WithSynonyms("0", "all", "auto"),
+		zeroMeaning: "no limit", set: setTaskMemory,
+		usage: "memory that tasks may reserve here together, such as 8G; 0: all that is free"},
+	{name: "task-paths", isList: true, syntax: human.TextOrOff, set: setTaskPaths,
+		usage: "further paths that tasks may read, such as /opt/conda, with commas, or off; not for root's tasks"},
+	{name: "allow-other", isSwitch: true, usage: "let other users use the mount (the default for root)",
+		set: boolSetter(func(c *Config) *bool { return &c.AllowOther })},
+	{name: "mount-user", usage: "on Windows, the account or group that may use the drive beside administrators " +
+		"(default: who starts or installs dfsd)",
+		set: func(c *Config, s string) error { c.MountUser = s; return nil }},
+	{name: "mount-as", syntax: human.TextOrOff, set: setMountAs,
+		usage: "on Windows, NAME or UID:GID,...: the person whose rights the drive has, or off"},
+	mapSetting(people.User), mapSetting(people.Group),
+	{name: "inotify", defaultText: "off", syntax: inotifySyntax, set: setInotify,
+		usage: "tell file managers and media servers of other machines' changes: off, watched or all"},
+	{name: "when-cut-off", defaultText: "fail", syntax: human.Keyword,
+		usage: "what file operations do while the cluster cannot be reached: wait, fail or read", set: setWhenCutOff},
+	{name: "cut-off-after", defaultText: "15s", syntax: human.Duration, zeroMeaning: "15 seconds",
+		usage: "how long file operations wait for the cluster before --when-cut-off applies; 0 means 15s",
+		set:   setCutOffAfter},
+	{name: "repair-after", defaultText: "10m", syntax: human.Duration,
+		usage: "time after which the copies of a vanished peer are made on others; the leader's setting applies",
+		set:   durationSetter(func(c *Config) *time.Duration { return &c.RepairAfter })},
+	{name: "repair-after-stop", defaultText: "24h", syntax: human.Duration,
+		usage: "the same for a peer that was stopped or is suspended",
+		set:   durationSetter(func(c *Config) *time.Duration { return &c.StoppedFor })},
+	{name: "repair-rate", defaultText: "100M", syntax: human.Rate.OrNoLimit("0"), zeroMeaning: "no limit",
+		usage: "bytes per second for repair and for moving data; 0: no limit",
+		set:   setRate},
+	{name: "rebalance-after", defaultText: "10m", syntax: human.Duration,
+		usage: "time for which peers must be unequally full before data is moved; the leader's setting applies",
+		set:   durationSetter(func(c *Config) *time.Duration { return &c.BalanceIn })},
+	{name: "upkeep-hours", defaultText: "2-5", syntax: human.Hours,
+		usage: "local hours in which stored data is verified and swept; a machine that was off makes up for them",
+		set:   func(c *Config, s string) (err error) { c.UpkeepHours, err = clock.ParseHours(s); return err }},
+	{name: "on-event", usage: "command to run, or web address to call, for each event of the cluster, or off",
+		set: func(c *Config, s string) error { c.OnEvent = HookTarget(s); return nil }},
+	{name: "unlock-file", usage: "file that unlocks this peer's private key (dfsd lock)",
+		set: func(c *Config, s string) error { c.UnlockFile = s; return nil }},
+	{name: "log-level", defaultText: "info", syntax: human.Keyword.WithSynonyms("warn", "warning"),
+		usage: "debug, info, warn or error",
+		set: func(c *Config, s string) error {
+			if err := c.LogLevel.UnmarshalText([]byte(s)); err != nil {
+				return fault.New("log-level", fault.Invalid, "%q: debug, info, warn or error", s)
+			}
+			return nil
+		}},
+}
+
+// normalize returns the plain spelling of a value.
+func (s settingDef) normalize(text string) string {
+	if s.isSwitch {
+		return human.Switch.Normalize(text)
+	}
+	return s.syntax.Normalize(text)
+}
+
+func boolSetter(field func(*Config) *bool) func(*Config, string) error {
+	return func(c *Config, s string) (err error) {
+		*field(c), err = human.ParseSwitch(s)
+		return err
+	}
+}
+
+func durationSetter(field func(*Config) *time.Duration) func(*Config, string) error {
+	return func(c *Config, s string) error {
+		d, err := human.ParseDuration(s)
+		if err == nil && d < time.Second {
+			err = fault.New("duration", fault.Invalid, "%q: a second at least", s)
+		}
+		*field(c) = d
+		return err
+	}
+}
+
+func setRate(c *Config, s string) (err error) {
+	c.RepairRate, err = human.ParseRate(s)
+	return err
+}
+
+func setCapacity(c *Config, s string) (err error) {
+	if human.IsNoLimit(s) {
+		return cli.Hint(fault.New("size", fault.Invalid, "%q is no number of bytes", s),
+			"write 0 to offer all free space, or set no-store to offer nothing")
+	}
+	c.Capacity, err = human.ParseSize(s)
+	return err
+}
+
+func checkName(s string) error {
+	bad := func(r rune) bool { return r <= ' ' || r == 0x7f || r == '/' }
+	if s == "" || len(s) > 63 || strings.ContainsFunc(s, bad) {
+		return fault.New("name", fault.Invalid, "%q: 1 to 63 bytes without spaces and slashes", s)
+	}
+	return nil
+}
+
+func setCopies(c *Config, s string) error {
+	n, err := strconv.Atoi(s)
+	if err != nil || n < 0 || n > 16 {
+		return fault.New("copies", fault.Invalid, "%q: 0 (auto) to 16", s)
+	}
+	c.Copies = n
+	return nil
+}
+
+// inotifySyntax also takes the words of a switch.
+var inotifySyntax = human.KeywordBy(func(s string) string {
+	switch on, err := human.ParseSwitch(s); {
+	case err != nil:
+		return human.NormalizeWord(s)
+	case on:
+		return "watched"
+	}
+	return "off"
+})
+
+func setInotify(c *Config, s string) error {
+	if s != "off" && s != "watched" && s != "all" {
+		return fault.New("inotify", fault.Invalid, "%q: off, watched or all", s)
+	}
+	c.Inotify = s
+	return nil
+}
+
+func setWhenCutOff(c *Config, s string) error {
+	if !slices.Contains([]string{"wait", "fail", "read"}, s) {
+		return fault.New("when-cut-off", fault.Invalid, "%q: wait, fail or read", s)
+	}
+	c.WhenCutOff = s
+	return nil
+}
+
+func setCutOffAfter(c *Config, s string) (err error) {
+	c.CutOffAfter, err = human.ParseDuration(s)
+	return err
+}
+
+// AddFlags puts the settings and --data onto a command.
+func AddFlags(flags *pflag.FlagSet) {
+	flags.SetNormalizeFunc(human.FlagName)
+	flags.String(
+		"data", "", "directory of this peer's state (default: that of the service, or the user's; for root "+
+			"/var/lib/dfs, if it is there)")
+	for _, s := range settings {
+		if s.isSwitch {
+			flags.Bool(s.name, false, s.usage)
+			human.Switch.ApplyTo(flags, s.name)
+		} else if s.isList {
+			flags.Var(new(commaListFlagValue), s.name, s.usage)
+			s.syntax.ApplyTo(flags, s.name)
+		} else if s.name == "disk" {
+			flags.StringArray(s.name, nil, s.usage)
+		} else {
+			s.syntax.Flag(flags, s.name, s.defaultText, s.usage)
+		}
+	}
+}
+
+// EnvLookup reads an environment variable; os.LookupEnv outside tests.
+type EnvLookup func(string) (string, bool)
+
+func envName(name string) string {
+	return "DFS_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+}
+
+// ResolveData returns the data directory, absolute: flag, DFS_DATA, the user's dfsd.toml, the default.
+func ResolveData(flags *pflag.FlagSet, env EnvLookup) (string, error) {
+	dir := ""
+	if flag := flags.Lookup("data"); flag != nil && flag.Changed {
+		dir = flag.Value.String()
+	} else if v, ok := env(envName("data")); ok && v != "" {
+		dir = v
+	} else if file, err := readUserFile(); err != nil {
+		return "", err
+	} else if file["data"] != "" {
+		dir = file["data"]
+	} else if dir, err = defaultData(); err != nil {
+		return "", err
+	}
+	if dir == "" {
+		return "", fault.New("data", fault.Invalid, "--data is empty")
+	}
+	dir, err := expandHome(dir)
+	if err != nil {
+		return "", fault.Wrap("data", err)
+	}
+	abs, err := filepath.Abs(dir)
+	return abs, fault.WrapKind("data", fault.Invalid, err)
+}
+
+// Resolve returns the configuration of the peer in data, and the settings to remember for later starts: those given by
+// flag or variable now, and earlier ones that these do not overrule.
+func Resolve(data string, flags *pflag.FlagSet, env EnvLookup) (Config, map[string]string, error) {
+	sources, err := ReadSources(data, flags, env)
+	if err != nil {
+		return Config{Data: data}, nil, err
+	}
+	c, err := sources.Config()
+	return c, sources.toRemember(), err
+}
+
+// Config checks the settings, and returns the configuration.
+func (src *SettingSources) Config() (c Config, err error) {
+	data := src.dataDir
+	c.Data = data
+	for _, s := range settings {
+		v, from := src.value(s)
+		if v.Text == "" {
+			continue
+		}
+		if err := s.set(&c, s.normalize(v.Text)); err != nil {
+			return c, fault.Wrap(from, err)
+		}
+		// A peer that has run with such a capacity must still start. Its files may have had the setting all along.
+		if s.name == "capacity" && c.HasTinyCapacity() && v.Text != src.storedValues[s.name] &&
+			(src.givenValues[s.name] != "" || !IsKnownPeer(data)) {
+			return c, c.capacityError(from)
+		}
+	}
+
+	if err := CheckOpen(c.Plane, c.PlaneOpen); err != nil {
+		return c, err
+	}
+	if err := c.checkCopyLater(); err != nil {
+		return c, err
+	}
+
+	if c.Name == "" {
+		c.Name = defaultName()
+	}
+	if c.UnlockFile != "" {
+		c.UnlockFile, err = expandHome(c.UnlockFile)
+		if err != nil {
+			return c, fault.Wrap("unlock-file", err)
+		}
+		if !filepath.IsAbs(c.UnlockFile) {
+			c.UnlockFile = filepath.Join(data, c.UnlockFile) // from a file
+		}
+	}
+
+	if c.NoMount {
+		c.Mount = ""
+	} else if c.Mount != "" {
+		if !utf8.ValidString(c.Mount) {
+			return c, cli.Hint(fault.New("mount", fault.Invalid, "%q is not UTF-8", c.Mount), "choose another --mount")
+		}
+		if letter, ok := driveLetter(c.Mount); ok {
+			c.Mount = letter
+			return c, nil
+		}
+
+		c.Mount, err = expandHome(c.Mount)
+		if err != nil {
+			return c, fault.Wrap("mount", err)
+		}
+		if !filepath.IsAbs(c.Mount) {
+			c.Mount = filepath.Join(data, c.Mount) // from a file
+		}
+		c.Mount = ResolveMountPoint(c.Mount)
+	}
+	return c, nil
+}
+
+// CheckOpen refuses a sidecar port that is open without tokens to other machines. It may fail with fault.Invalid.
+func CheckOpen(plane string, open bool) error {
+	if !open || plane == "off" {
+		return nil
+	}
+	host, _, err := net.SplitHostPort(plane)
+	if ip := net.ParseIP(host); err == nil && (host == "localhost" || (ip != nil && ip.IsLoopback())) {
+		return nil
+	}
+	return cli.Hint(fault.New("plane-open", fault.Invalid,
+		"without a token only programs of this machine are let in, so the port must be on loopback, not at %s", plane),
+		"--plane 127.0.0.1:9000, or --plane-open=false")
+}
+
+// absFile makes the path of a file absolute.
+func absFile(path string) (string, error) {
+	path, err := expandHome(path)
+	if err == nil {
+		path, err = filepath.Abs(path)
+	}
+	return path, fault.WrapKind("unlock-file", fault.Invalid, err)
+}
+
+// absMount makes a mount point absolute; a drive letter is so by itself.
+func absMount(point string) (string, error) {
+	if letter, ok := driveLetter(point); ok {
+		return letter, nil
+	}
+	point, err := expandHome(point)
+	if err != nil {
+		return "", err
+	}
+	return filepath.Abs(point)
+}
+
+// driveLetter is mount.DriveLetter where there are drive letters.
+func driveLetter(point string) (string, bool) {
+	if runtime.GOOS != "windows" {
+		return "", false
+	}
+	return mount.DriveLetter(point)
+}
+
+func defaultName() string {
+	name, _ := os.Hostname()
+	if name, _, _ = strings.Cut(name, "."); checkName(name) != nil {
+		return "peer"
+	}
+	return name
+}
+
+func readUserFile() (map[string]string, error) {
+	dir, err := ConfigDir()
+	if err != nil {
+		return nil, nil // no home, no file
+	}
+	return readTOML(filepath.Join(dir, "dfsd.toml"))
+}
+
+// readTOML returns the settings in a file; no file, no settings. fault.Invalid for unknown ones.
+func readTOML(path string) (map[string]string, error) {
+	text, err := os.ReadFile(path)
+	if isMissing(err) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, oserr.Wrap("settings", err)
+	}
+	return parseTOML(path, text)
+}
+
+func parseTOML(path string, text []byte) (map[string]string, error) {
+	var raw map[string]any
+	if err := toml.Unmarshal(text, &raw); err != nil {
+		return nil, syntaxError(path, string(text), err)
+	}
+
+	values := map[string]string{}
+	for writtenName, v := range raw {
+		name := human.SettingName(writtenName)
+		if name != writtenName && raw[name] != nil {
+			return nil, fault.New("settings", fault.Invalid, "%s: %s and %s are the same setting", path, name,
+				writtenName)
+		}
+		if name != "data" && !slices.ContainsFunc(settings, func(s settingDef) bool { return s.name == name }) {
+			return nil, fault.New("settings", fault.Invalid, "%s: there is no setting %q", path, name)
+		}
+		if array, isArray := v.([]any); isArray {
+			var err error
+			if v, err = joinList(name, array); err != nil {
+				return nil, fault.Wrap("settings: "+path, err)
+			}
+		}
+
+		switch v := v.(type) {
+		case string:
+			values[name] = v
+		case int64:
+			values[name] = strconv.FormatInt(v, 10)
+		case bool:
+			values[name] = strconv.FormatBool(v)
+		default:
+			return nil, fault.New("settings", fault.Invalid, "%s: %s must be a text, a whole number, true or false",
+				path, name)
+		}
+	}
+	return values, nil
+}
+
+// isMissing reports whether err means that there is no such file, also because the data directory is a file: CheckData
+// reports that.
+func isMissing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || oserr.Is(err, syscall.ENOTDIR)
+}
+
+// flagsFile remembers the settings of `dfsd up`, so that `dfsd up --data DIR` alone starts the peer again.
+const flagsFile = "flags.json"
+
+// RememberedFlags returns the settings of the last start in data.
+func RememberedFlags(data string) (map[string]string, error) {
+	values := map[string]string{}
+	text, err := os.ReadFile(filepath.Join(data, flagsFile))
+	if isMissing(err) {
+		return values, nil
+	}
+	if err != nil {
+		return nil, oserr.Wrap("remembered flags", err)
+	}
+	if err := json.Unmarshal(text, &values); err != nil {
+		return nil, cli.Hint(fault.New("remembered flags", fault.Corrupt, "%s", filepath.Join(data, flagsFile)),
+			"remove that file and name the flags again")
+	}
+	return values, nil
+}
+
+// RememberFlags replaces the settings remembered for data. A power cut leaves the old or the new ones.
+func RememberFlags(data string, values map[string]string) error {
+	path := filepath.Join(data, flagsFile)
+	text := flagsText(values)
+	if old, err := os.ReadFile(path); err == nil && string(old) == text {
+		return nil
+	}
+	return oserr.Wrap("remember flags", disk.Replace(data, flagsFile, []byte(text)))
+}
+
+func flagsText(values map[string]string) string {
+	text, _ := json.MarshalIndent(values, "", "  ") // plain data
+	return string(text) + "\n"
+}
+
+// ForgetFlags removes the settings remembered for data, if there are any.
+func ForgetFlags(data string) error {
+	if err := os.Remove(filepath.Join(data, flagsFile)); !errors.Is(err, fs.ErrNotExist) {
+		return oserr.Wrap("forget flags", err)
+	}
+	return nil
+}
+
+// IsKnownPeer reports whether `dfsd up` or `join` has run in data before.
+func IsKnownPeer(data string) bool {
+	_, err := os.Stat(filepath.Join(data, flagsFile))
+	return err == nil
+}

@@ -1,8 +1,0 @@
-//go:build !windows
-
-package peerconf
-
-import "dfs/cmd/internal/mounttab"
-
-// Drives lists our mounts on this machine.
-func Drives() ([]mounttab.Mount, error) { return mounttab.Mounts() }

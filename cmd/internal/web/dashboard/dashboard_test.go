@@ -1,0 +1,484 @@
+package dashboard
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/http/cookiejar"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"dfs/cmd/internal/web/filepage"
+	"dfs/net/clock/clocktest"
+)
+
+// echo is a command that says what it was asked.
+func echo(_ context.Context, args []string, in io.Reader, out, errs io.Writer) int {
+	text, _ := io.ReadAll(in)
+	if args[0] == "fails" {
+		fmt.Fprintln(errs, "dfsctl: no\nnext: dfsctl status")
+		return 3
+	}
+	_ = json.NewEncoder(out).Encode(map[string]any{"args": args, "in": string(text)})
+	return 0
+}
+
+// page is a served dashboard with the browser of a user who opened its link.
+type page struct {
+	*testing.T
+	s      *Server
+	url    string
+	drive  string
+	client *http.Client
+}
+
+func serve(t *testing.T, opts Options) page {
+	p := page{T: t, drive: t.TempDir()}
+	if opts.Command == nil {
+		opts.Command = echo
+	}
+	if opts.Mount == nil {
+		opts.Mount = func() (string, error) { return p.drive, nil }
+	}
+	p.s = New(opts)
+	served := httptest.NewServer(p.s.handler)
+	t.Cleanup(served.Close)
+	p.url = served.URL
+	jar, _ := cookiejar.New(nil)
+	p.client = &http.Client{Jar: jar}
+	if code, _ := p.ask(http.MethodGet, p.s.NewLoginLink(), ""); code != http.StatusOK {
+		t.Fatalf("the link does not open: %d", code)
+	}
+	return p
+}
+
+func (p page) ask(method, path, body string, head ...string) (int, string) {
+	p.Helper()
+	r, err := http.NewRequest(method, p.url+path, strings.NewReader(body))
+	if err != nil {
+		p.Fatal(err)
+	}
+	for i := 0; i < len(head); i += 2 {
+		r.Header.Set(head[i], head[i+1])
+		if head[i] == "Host" {
+			r.Host = head[i+1]
+		}
+	}
+	res, err := p.client.Do(r)
+	if err != nil {
+		p.Fatal(err)
+	}
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	if err != nil {
+		p.Fatal(err)
+	}
+	return res.StatusCode, string(text)
+}
+
+func TestOnlyWhoOpenedALinkComesIn(t *testing.T) {
+	p := serve(t, Options{})
+	if code, text := p.ask(http.MethodGet, "/", ""); code != http.StatusOK || !strings.Contains(text, "app.js") {
+		t.Errorf("with a session: %d", code)
+	}
+	link := p.s.NewLoginLink()
+	p.ask(http.MethodGet, link, "")
+	stranger := p
+	stranger.client = &http.Client{}
+	for _, path := range []string{"/", "/app.js", "/list/", "/whole/a", "/live?doc=status"} {
+		if code, _ := stranger.ask(http.MethodGet, path, ""); code != http.StatusUnauthorized {
+			t.Errorf("%s without a session: %d", path, code)
+		}
+	}
+	if code, _ := stranger.ask(http.MethodPost, "/run", `{"args":["status"]}`); code != http.StatusUnauthorized {
+		t.Errorf("a command without a session: %d", code)
+	}
+	if code, text := stranger.ask(http.MethodGet, link, ""); code != http.StatusForbidden ||
+		!strings.Contains(text, "was used") {
+		t.Errorf("a link for the second time: %d %s", code, text)
+	}
+}
+
+func TestForeignPagesAreRefused(t *testing.T) {
+	p := serve(t, Options{})
+	for _, c := range []struct {
+		method string
+		head   []string
+		want   int
+	}{
+		{http.MethodPost, nil, http.StatusOK},
+		{http.MethodPost, []string{"Origin", "http://example.com"}, http.StatusForbidden},
+		{http.MethodPost, []string{"Sec-Fetch-Site", "cross-site"}, http.StatusForbidden},
+		{http.MethodPost, []string{"Host", "example.com"}, http.StatusMisdirectedRequest},
+	} {
+		if code, text := p.ask(c.method, "/run", `{"args":["status"]}`, c.head...); code != c.want {
+			t.Errorf("%v: %d %s, want %d", c.head, code, text, c.want)
+		}
+	}
+}
+
+func TestThePageIsSmall(t *testing.T) {
+	total := int64(0)
+	add := func(_ string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		info, err := d.Info()
+		total += info.Size()
+		return err
+	}
+	err := errors.Join(fs.WalkDir(pages, ".", add), fs.WalkDir(filepage.Assets, ".", add))
+	if err != nil || total > 300_000 || total == 0 {
+		t.Errorf("%d bytes, %v", total, err)
+	}
+}
+
+func TestCommands(t *testing.T) {
+	p := serve(t, Options{})
+	code, text := p.ask(http.MethodPost, "/run", `{"args":["kv","set","--","a b","<b>"],"in":"x"}`)
+	if want := `{\"args\":[\"kv\",\"set\",\"--\",\"a b\",\"\\u003cb\\u003e\"],\"in\":\"x\"}`; code != http.StatusOK ||
+		!strings.Contains(text, want) {
+		t.Errorf("%d %s", code, text)
+	}
+	if _, text := p.ask(http.MethodPost, "/run", `{"args":["fails"]}`); !strings.Contains(text, `"code":3`) ||
+		!strings.Contains(text, "next: dfsctl status") {
+		t.Errorf("a command that fails: %s", text)
+	}
+	for _, wrong := range []string{``, `{}`, `{"args":["dashboard"]}`, `{"args":["lab"]}`, `{"what":1}`} {
+		if code, _ := p.ask(http.MethodPost, "/run", wrong); code != http.StatusBadRequest {
+			t.Errorf("%s: %d", wrong, code)
+		}
+	}
+}
+
+func TestTheLabAloneHasNothingElse(t *testing.T) {
+	s := New(Options{Command: echo})
+	served := httptest.NewServer(s.handler)
+	defer served.Close()
+	p := page{T: t, s: s, url: served.URL, client: &http.Client{}}
+	if code, text := p.ask(http.MethodPost, "/lab",
+		`{"kind":"sched","trace":"A 0 3","flags":{"discipline":"rr"}}`); code != 200 ||
+		!strings.Contains(text, `"--trace=-","--discipline=rr"`) {
+		t.Errorf("a problem: %d %s", code, text)
+	}
+	for _, path := range []string{"/run", "/list/", "/file/x", "/live"} {
+		if code, _ := p.ask(http.MethodPost, path, `{"args":["status"]}`); code < 400 {
+			t.Errorf("%s: %d", path, code)
+		}
+	}
+	for _, flags := range []string{`"svg":"/tmp/x"`, `"trace":"/etc/passwd"`, `"quantum":"1 --svg=/tmp/x\n"`} {
+		if code, text := p.ask(http.MethodPost, "/lab",
+			`{"kind":"sched","flags":{`+flags+`}}`); code != http.StatusBadRequest {
+			t.Errorf("%s: %d %s", flags, code, text)
+		}
+	}
+}
+
+func TestOtherMachinesNeedThePassword(t *testing.T) {
+	s := New(Options{Command: echo, Mount: func() (string, error) { return t.TempDir(), nil }, Password: "secret"})
+	ask := func(method, path, body, password string) *httptest.ResponseRecorder {
+		r := httptest.NewRequest(method, "http://192.0.2.1"+path, strings.NewReader(body))
+		r.RemoteAddr = "192.0.2.7:4000"
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		w := httptest.NewRecorder()
+		s.handler.ServeHTTP(w, r)
+		return w
+	}
+	link := s.NewLoginLink()
+	if w := ask(http.MethodGet, link, "", ""); w.Code != 200 || len(w.Result().Cookies()) != 0 {
+		t.Errorf("the link alone: %d %v", w.Code, w.Result().Cookies())
+	}
+	if w := ask(http.MethodPost, link, "password=wrong", ""); w.Code != http.StatusForbidden ||
+		len(w.Result().Cookies()) != 0 {
+		t.Errorf("a wrong password: %d", w.Code)
+	}
+	if w := ask(http.MethodPost, link, "password=secret", ""); w.Code != 200 || len(w.Result().Cookies()) != 1 {
+		t.Errorf("the password: %d", w.Code)
+	}
+	link = s.NewLoginLink()
+	for range wrongPasswordsMax {
+		ask(http.MethodPost, link, "password=wrong", "")
+	}
+	if w := ask(http.MethodPost, link, "password=secret", ""); w.Code != http.StatusForbidden {
+		t.Errorf("after %d wrong passwords the link still works: %d", wrongPasswordsMax, w.Code)
+	}
+}
+
+func TestFiles(t *testing.T) {
+	p := serve(t, Options{})
+	odd := "<b>ü &?#%.html"
+	at := "/file/" + url.PathEscape(odd)
+	if code, text := p.ask(http.MethodPut, at, "hello"); code != http.StatusCreated {
+		t.Fatalf("upload: %d %s", code, text)
+	}
+	if got, err := os.ReadFile(filepath.Join(p.drive, odd)); err != nil || string(got) != "hello" {
+		t.Errorf("%q %v", got, err)
+	}
+
+	if code, _ := p.ask(http.MethodPut, at, "other"); code != http.StatusConflict {
+		t.Errorf("an upload over a file: %d", code)
+	}
+	if code, _ := p.ask(http.MethodPut, at+"?replace", "other"); code != http.StatusCreated {
+		t.Errorf("a replacement: %d", code)
+	}
+
+	if code, text := p.ask(http.MethodGet, at, "", "Range", "bytes=1-2"); code != http.StatusPartialContent ||
+		text != "th" {
+		t.Errorf("a part: %d %q", code, text)
+	}
+
+	res, err := p.client.Get(p.url + at + "?show")
+	if err != nil {
+		t.Fatal(err)
+	}
+	res.Body.Close()
+	if kind := res.Header.Get("Content-Type"); kind != "text/plain; charset=utf-8" ||
+		!strings.HasPrefix(res.Header.Get("Content-Security-Policy"), "sandbox;") {
+		t.Errorf("a page of a user is shown as %s, %v", kind, res.Header)
+	}
+
+	if names, err := os.ReadDir(p.drive); err != nil || len(names) != 1 {
+		t.Errorf("uploads left something behind: %v %v", names, err)
+	}
+
+	if code, _ := p.ask(http.MethodPost, "/folder/new", ""); code != http.StatusCreated {
+		t.Errorf("a folder: %d", code)
+	}
+	for _, path := range []string{"/file/new", "/file/none", "/list/none"} {
+		if code, _ := p.ask(http.MethodGet, path, ""); code != http.StatusNotFound {
+			t.Errorf("%s: %d", path, code)
+		}
+	}
+}
+
+func TestNoFileOutsideOfTheDrive(t *testing.T) {
+	p := serve(t, Options{})
+	out := t.TempDir()
+	if err := os.WriteFile(filepath.Join(out, "secret"), []byte("x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(out, filepath.Join(p.drive, "way")); err != nil {
+		t.Skip("no symlinks here: ", err)
+	}
+	for _, path := range []string{"/file/way/secret", "/list/way", "/file/..%2f" + filepath.Base(out) + "%2fsecret"} {
+		if code, text := p.ask(http.MethodGet, path, ""); code < 400 {
+			t.Errorf("%s: %d %s", path, code, text)
+		}
+	}
+	if code, _ := p.ask(http.MethodPut, "/file/way/new", "x"); code < 400 {
+		t.Errorf("an upload through a link: %d", code)
+	}
+}
+
+// Names of files may be no text at all, and JSON carries only text.
+func TestACommandForAFileWithAnOddName(t *testing.T) {
+	var asked []string
+	p := serve(t, Options{Command: func(_ context.Context, args []string, _ io.Reader, _, _ io.Writer) int {
+		asked = args
+		return 0
+	}})
+	for link, want := range map[string]string{
+		"dir/" + url.PathEscape("a+b & \xff\n"): "dir/a+b & \xff\n",
+		"../../etc/%2e%2e/x":                    "x",
+		"":                                      "",
+	} {
+		code, text := p.ask(http.MethodPost, "/run", `{"args":["where","{}","--json"],"file":"`+link+`"}`)
+		if code != http.StatusOK || !slices.Equal(asked, []string{"where", filepath.Join(p.drive, want), "--json"}) {
+			t.Errorf("%s: %d %s, asked %q", link, code, text, asked)
+		}
+	}
+}
+
+func TestFilesFromSpreadsheetsBecomeText(t *testing.T) {
+	p := serve(t, Options{})
+	code, text := p.ask(http.MethodPost, "/text", "\xff\xfei\x00d\x00\t\x00\xfc\x00\r\x00\n\x00")
+	if code != http.StatusOK || text != "id\tü\n" {
+		t.Errorf("UTF-16: %d %q", code, text)
+	}
+	if code, text := p.ask(http.MethodPost, "/text", "PK\x03\x04..."); code != http.StatusBadRequest ||
+		!strings.Contains(text, "CSV") {
+		t.Errorf("a workbook: %d %q", code, text)
+	}
+}
+
+func TestDocumentsAreSentWhenTheyChange(t *testing.T) {
+	var asked atomic.Int64
+	p := serve(t, Options{Command: func(_ context.Context, _ []string, _ io.Reader, out, _ io.Writer) int {
+		fmt.Fprintf(out, `{"n":%d}`, asked.Add(1)/3) // the same twice, then another
+		return 0
+	}})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url+"/live?doc=status", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	res, err := p.client.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	var got []string
+	for lines := bufio.NewScanner(res.Body); len(got) < 2 && lines.Scan(); {
+		if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok {
+			got = append(got, data)
+		}
+	}
+	if len(got) != 2 || !strings.Contains(got[0], `{\"n\":0}`) || !strings.Contains(got[1], `{\"n\":1}`) {
+		t.Errorf("%q", got)
+	}
+	for _, doc := range []string{"secrets", "secrets:x", "status:x"} {
+		if code, _ := p.ask(http.MethodGet, "/live?doc="+doc, ""); code != http.StatusBadRequest {
+			t.Errorf("the unknown document %s: %d", doc, code)
+		}
+	}
+}
+
+// The document of a directory changes when somebody creates a file in it, and keys can be limited to a prefix.
+func TestDocumentsOfAPart(t *testing.T) {
+	p := serve(t, Options{})
+	if err := os.Mkdir(filepath.Join(p.drive, "a b"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	dir, _ := parseTopic("directory:a%20b")
+	before, _ := p.s.feeds.get(t.Context(), dir)
+	if err := os.Chtimes(filepath.Join(p.drive, "a b"), time.Unix(1, 0), time.Unix(1, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if after := p.s.feeds.fetch(t.Context(), dir); before.Code != 0 || after.Out == before.Out ||
+		after.Out != "1000000000" {
+		t.Errorf("before %v, after %v", before, after)
+	}
+	keys, ok := parseTopic("keys:-a:b")
+	if got, _ := p.s.feeds.get(t.Context(), keys); !ok || !strings.Contains(got.Out, `"--json","--","-a:b"`) {
+		t.Errorf("keys: %v %v", ok, got)
+	}
+}
+
+// The page shows no old document for long: not while the daemon hangs, and not after it has answered slowly once.
+func TestASlowDaemon(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		var takes time.Duration
+		var health string
+		s := New(Options{Command: func(ctx context.Context, _ []string, _ io.Reader, out, _ io.Writer) int {
+			select {
+			case <-time.After(takes):
+				fmt.Fprint(out, health)
+				return 0
+			case <-ctx.Done():
+				return 1
+			}
+		}})
+		closed, cancel := context.WithCancel(t.Context())
+		cancel()
+		takes = time.Second
+		s.feeds.get(closed, feedTopic{name: "status"}) // the next page does not get the error of this one
+		for _, c := range []struct {
+			takes  time.Duration
+			health string
+			want   commandResult
+		}{
+			{0, "healthy", commandResult{Out: "healthy"}},
+			{time.Hour, "healthy", commandResult{Code: 1, Err: "No answer within 10s."}},
+			{8 * time.Second, "unavailable", commandResult{Out: "unavailable"}},
+			{0, "degraded", commandResult{Out: "degraded"}},
+		} {
+			takes = c.takes
+			health = c.health
+			if got, _ := s.feeds.get(t.Context(), feedTopic{name: "status"}); got != c.want {
+				t.Errorf("%v, want %v", got, c.want)
+			}
+			time.Sleep(5 * time.Second)
+		}
+	})
+}
+
+func TestTheOutputOfATask(t *testing.T) {
+	p := serve(t, Options{Command: func(_ context.Context, _ []string, _ io.Reader, out, errs io.Writer) int {
+		for _, b := range []byte("ü😀\xff.") { // pieces may end within a character
+			_, _ = out.Write([]byte{b})
+		}
+		fmt.Fprint(errs, "warning\xc3")
+		return 0
+	}})
+	_, text := p.ask(http.MethodGet, "/follow?what=logs&of=1", "")
+	got := ""
+	for event := range strings.SplitSeq(text, "\n\n") {
+		if data, ok := strings.CutPrefix(event, "event: out\ndata: "); ok {
+			var piece string
+			if err := json.Unmarshal([]byte(data), &piece); err != nil {
+				t.Fatal(err)
+			}
+			got += piece
+		}
+	}
+	if want := "ü😀\uFFFD.warning\uFFFD"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestAnUploadKeepsTheModeOfTheFileThatItReplaces(t *testing.T) {
+	p := serve(t, Options{})
+	name := strings.Repeat("長", 85) // 255 bytes, the longest name
+	full := filepath.Join(p.drive, name)
+	if err := os.WriteFile(full, nil, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	before, _ := os.Stat(full)
+	at := "/file/" + url.PathEscape(name)
+	if code, text := p.ask(http.MethodPut, at+"?replace", "new"); code != http.StatusCreated {
+		t.Fatalf("%d %s", code, text)
+	}
+	if after, err := os.Stat(full); err != nil || after.Mode() != before.Mode() || after.Size() != 3 {
+		t.Errorf("%v %v", after, err)
+	}
+}
+
+func TestAnInterruptedUploadLeavesNoFile(t *testing.T) {
+	p := serve(t, Options{})
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, interrupt := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() { ended <- p.s.Serve(ctx, l) }()
+	p.url = "http://" + l.Addr().String()
+	p.ask(http.MethodGet, p.s.NewLoginLink(), "")
+	body, more := io.Pipe()
+	defer more.Close()
+	r, err := http.NewRequest(http.MethodPut, p.url+"/file/large", body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		if res, err := p.client.Do(r); err == nil {
+			res.Body.Close()
+		}
+	}()
+	for names := []os.DirEntry(nil); len(names) == 0; names, _ = os.ReadDir(p.drive) {
+		if _, err := more.Write(make([]byte, 4096)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	interrupt()
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+	if names, err := os.ReadDir(p.drive); err != nil || len(names) > 0 {
+		t.Errorf("left: %v %v", names, err)
+	}
+}

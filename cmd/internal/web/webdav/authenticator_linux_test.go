@@ -1,0 +1,138 @@
+package webdav
+
+import (
+	"crypto/tls"
+	"encoding/base64"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/cmd/internal/web/certificate"
+)
+
+func basic(password string) string {
+	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("ann:"+password))
+}
+
+func TestGuessingIsSlowed(t *testing.T) {
+	f := newFixture(t)
+	for range 20 {
+		f.ask(401, "GET /", "", "Authorization: ")
+		f.ask(401, "OPTIONS /", "", basic(""))
+		f.ask(401, "PUT /a", "x", basic("guess of an old phone"))
+	}
+	for i := range perAddressLimit.burst - 1 {
+		f.ask(200, "GET /", "") // does not forgive
+		f.ask(401, "GET /", "", basic(fmt.Sprint("guess ", i)))
+	}
+	if w := f.ask(429, "GET /", ""); w.Header().Get("Retry-After") != "60" {
+		t.Error(w.Header())
+	}
+	f.now = f.now.Add(time.Minute)
+	f.ask(200, "GET /", "")
+	f.ask(401, "GET /", "", basic("guess again"))
+	f.ask(429, "GET /", "", basic("guess once more"))
+	if log := f.log.String(); strings.Count(log, "wrong password") != 6 || strings.Contains(log, "guess") {
+		t.Error(log)
+	}
+	f.tree()
+}
+
+func TestPhonesOfRemovedLoginsLockNobodyOut(t *testing.T) {
+	f := newFixture(t)
+	for i := range 20 {
+		f.ask(401, "GET /", "", basic(fmt.Sprint("old password ", i%3)))
+	}
+	f.ask(200, "GET /", "")
+}
+
+func TestManyAddressesGuessNoFaster(t *testing.T) {
+	g := newAuthenticator(password)
+	now := time.Unix(1e9, 0)
+	phone := clientAddress("192.0.2.1:1")
+	g.check(phone, password, false, now)
+	count := func(format string) (tried int) {
+		for i := range 2 * trackedClientsMax {
+			if _, fresh, _ := g.check(clientAddress(fmt.Sprintf(format, i)), fmt.Sprint(i), false, now); fresh {
+				tried++
+			}
+		}
+		return tried
+	}
+	one, many := count("[2001:db8::%x]:1"), count("[2001:db8:1:%x::1]:1")
+	if ok, _, _ := g.check(phone, password, false, now); !ok || one != perAddressLimit.burst ||
+		one+many != unknownClientsLimit.burst {
+		t.Errorf("one network tried %d, and many %d; the known phone gets in: %v", one, many, ok)
+	}
+}
+
+func TestCertificatesLastAndAreRenewed(t *testing.T) {
+	f := newFixture(t)
+	load := func(c *TLSCertificateReloader) *TLSCertificateReloader {
+		c.Now = f.opts.Now
+		c.Log = f.opts.Log
+		_, err := c.Load()
+		f.must(err)
+		return c
+	}
+	own := func(dir string) *TLSCertificateReloader {
+		file := filepath.Join(dir, "private.pem")
+		return load(&TLSCertificateReloader{File: file, KeyFile: file, Hosts: func() []string {
+			return []string{"nas"}
+		}})
+	}
+
+	shown := func(c *TLSCertificateReloader) string {
+		pair, err := c.Config().GetCertificate(&tls.ClientHelloInfo{})
+		f.must(err)
+		return certificate.Fingerprint(pair)
+	}
+	install := func(from, to string) {
+		text, err := os.ReadFile(f.path(from))
+		f.must(err)
+		f.write(to, string(text))
+	}
+
+	c := own(f.dir)
+	first := shown(c)
+	install(PublicFile, "given.crt")
+	install("private.pem", "given.key")
+	given := load(&TLSCertificateReloader{File: f.path("given.crt"), KeyFile: f.path("given.key")})
+
+	f.now = f.now.Add(ownCertLifetime - renewBefore)
+	if shown(own(f.dir)) != first {
+		t.Error("a restart has changed the certificate")
+	}
+
+	f.now = f.now.Add(time.Second)
+	second := shown(c)
+	if second == first || shown(own(f.dir)) != second {
+		t.Error("the certificate was not renewed once")
+	}
+
+	install(PublicFile, "given.crt")
+	shown(given) // the failure is logged once
+	if shown(given) != first || strings.Count(f.log.String(), "stays in use") != 1 {
+		t.Errorf("half a renewal: %s", &f.log)
+	}
+
+	install("private.pem", "given.key")
+	if shown(given) != second {
+		t.Error("the given certificate was not read again")
+	}
+}
+
+func TestAccentsMatchInBothEncodings(t *testing.T) {
+	const composed, decomposed = "caf\u00e9 noir", "cafe\u0301 noir"
+	for _, set := range []string{composed, decomposed} {
+		for given, want := range map[string]bool{composed: true, decomposed: true, "cafe noir": false} {
+			if ok, _, _ := newAuthenticator(set).check(clientAddress("127.0.0.1:1"), given, false,
+				time.Now()); ok != want {
+				t.Errorf("%+q for %+q: %v", given, set, ok)
+			}
+		}
+	}
+}
