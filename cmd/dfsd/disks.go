@@ -9,7 +9,7 @@ import (
 
 	"dfs/blockstore/disks"
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/driveadmin"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/cmd/internal/host/peerdir"
@@ -42,7 +42,7 @@ func checkDisks(ctx context.Context, cfg peerconf.Config, running bool) (finding
 	} else {
 		listed, _ := disks.ListOffline(cfg.Data) // peerdir.CheckNewDisks has reported the error
 		for _, i := range listed {
-			peerDisks = append(peerDisks, inspect.DescribeDisk(i))
+			peerDisks = append(peerDisks, driveadmin.DescribeDisk(i))
 		}
 	}
 

@@ -35,6 +35,7 @@ var renamed = map[string]string{
 	"cmd/dfsctl/webdav/access":  "cmd/internal/web/webdav/access",
 	"cmd/dfsd":                  "cmd/dfsd/supervisor", // it serves up.sock
 	"cmd/dfsd/child":            "cmd/internal/host/child",
+	"cmd/dfsd/inspect":          "cmd/dfsd/driveadmin",
 	"cmd/dfsd/peerdir":          "cmd/internal/host/peerdir",
 	"cmd/internal/backup":       "cmd/internal/copying/backup",
 	"cmd/internal/carry":        "cmd/internal/copying/carry",

@@ -14,7 +14,7 @@ var layers = [][]string{
 	{"blockstore"},
 	{"cluster"},
 	{"fs", "sched", "osmodel"},
-	{"cmd/dfsd/node", "cmd/dfsd/inspect", "cmd/dfsd/planehost", "cmd/dfsd/transfer"},
+	{"cmd/dfsd/node", "cmd/dfsd/driveadmin", "cmd/dfsd/planehost", "cmd/dfsd/transfer"},
 	{"cmd"},
 	{"integration"},
 }

@@ -6,26 +6,26 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
 	"dfs/cluster/member"
-	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/driveadmin"
 	"dfs/cmd/dfsd/transfer"
 )
 
 // adminAPIFacade implements admin.ManagedPeer: each part answers the requests that concern it.
 type adminAPIFacade struct {
-	*inspect.FileAdminService // paths, locks and sessions
-	*inspect.ClusterStatusReporter
+	*driveadmin.FileAdminService // paths, locks and sessions
+	*driveadmin.ClusterStatusReporter
 	*member.Admitter
 	*member.Membership
 	*member.MaintenanceService
-	*inspect.RebalanceAdminService
+	*driveadmin.RebalanceAdminService
 	*backups.PlanAndRunRegistry
 	*member.BeaconService
-	*inspect.AdminAuditLogger
-	*inspect.EncryptionAdminService
-	*inspect.SnapshotAdminService
-	*inspect.CachePinService
-	*inspect.UserAccountExchange
-	*inspect.SentAlertExchange
+	*driveadmin.AdminAuditLogger
+	*driveadmin.EncryptionAdminService
+	*driveadmin.SnapshotAdminService
+	*driveadmin.CachePinService
+	*driveadmin.UserAccountExchange
+	*driveadmin.SentAlertExchange
 	*transfer.FileService
 }
 

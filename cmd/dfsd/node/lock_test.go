@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/driveadmin"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/net/fault"
@@ -39,7 +39,7 @@ func TestLocksOfTwoPeers(t *testing.T) {
 			return admin.Lock{Kind: admin.LockRange, Mode: admin.LockExcl, Offset: 10, Length: 10,
 				Peer:    l.id.ID().String(),
 				PID:     7,
-				Session: inspect.SessionText(l.session.ID.Load())}
+				Session: driveadmin.SessionText(l.session.ID.Load())}
 		}
 		want := admin.LockedFile{Path: "/f", Ino: uint64(ino), Held: []admin.Lock{of(b)},
 			Waiting: []admin.Lock{of(a)}}

@@ -22,7 +22,7 @@
 //	fs/upkeep           this peer's block store: sync, delete, scrub, heal
 //	fs/repair           the leader's jobs for missing copies
 //	fs/rewrite          the leader's jobs that rewrite sound data
-//	cmd/dfsd/inspect    status, metrics, and requests about the drive
+//	cmd/dfsd/driveadmin    status, metrics, and requests about the drive
 //	cmd/dfsd/planehost  the daemon's side of the control plane
 package node
 

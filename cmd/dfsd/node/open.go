@@ -11,7 +11,7 @@ import (
 	"dfs/cluster/roster"
 	"dfs/cluster/stall"
 	"dfs/cluster/state"
-	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/driveadmin"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/drive"
 	"dfs/fs/drive/message"
@@ -129,17 +129,17 @@ func (n *Node) servePeerRequests() {
 	n.net.Serve(member.KindReadmit, member.KindReadmit, n.leader.memberDuties.ServeReadmit)
 	n.net.Serve(recovery.KindLogSummary, recovery.KindLogSummary, n.epochs.ServeLogSummary)
 	n.net.Serve(roster.KindNewcomers, roster.KindNewcomers, n.newcomers.Serve)
-	n.net.Serve(inspect.KindScrub, inspect.KindScrub, roster.Guarded(roles.RequireAdmin, n.ServeScrub))
+	n.net.Serve(driveadmin.KindScrub, driveadmin.KindScrub, roster.Guarded(roles.RequireAdmin, n.ServeScrub))
 	n.net.Serve(upkeep.KindPull, upkeep.KindPull, roster.Guarded(roles.RequireAdmin, n.upkeep.ServePull))
 	n.net.Serve(member.KindSendChanges, member.KindSendChanges,
 		roster.Guarded(roles.RequireAdmin, n.Membership.ServeSendChanges))
 	n.net.Serve(member.KindFailure, member.KindFailure, n.absences.ServeFailure)
-	n.net.Serve(inspect.KindDisks, inspect.KindDisks, n.ServeDisks)
-	n.net.Serve(inspect.KindClock, inspect.KindClock, n.Clocks.ServeClock)
-	n.net.Serve(inspect.KindLogins, inspect.KindLogins, n.ServeLogins)
-	n.net.Serve(inspect.KindReceipts, inspect.KindReceipts, roster.Guarded(roles.RequireAdmin, n.ServeReceipts))
-	n.net.Serve(inspect.KindUsers, inspect.KindUsers, n.ServeUsers)
-	n.net.Serve(inspect.KindWriters, inspect.KindWriters, n.ServeWriters)
+	n.net.Serve(driveadmin.KindDisks, driveadmin.KindDisks, n.ServeDisks)
+	n.net.Serve(driveadmin.KindClock, driveadmin.KindClock, n.Clocks.ServeClock)
+	n.net.Serve(driveadmin.KindLogins, driveadmin.KindLogins, n.ServeLogins)
+	n.net.Serve(driveadmin.KindReceipts, driveadmin.KindReceipts, roster.Guarded(roles.RequireAdmin, n.ServeReceipts))
+	n.net.Serve(driveadmin.KindUsers, driveadmin.KindUsers, n.ServeUsers)
+	n.net.Serve(driveadmin.KindWriters, driveadmin.KindWriters, n.ServeWriters)
 	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Guarded(roles.RequireWriter, n.plane.ServeLocal))
 	n.net.Serve(planehost.KindLocalAsk, planehost.KindLocalAsk, n.plane.ServeLocal)
 	n.net.Serve(planehost.KindRelay, planehost.KindRelay, n.plane.ServeRelay)

@@ -5,7 +5,7 @@ import (
 
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
-	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/driveadmin"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/cmd/dfsd/transfer"
 	"dfs/fs/pin"
@@ -21,14 +21,14 @@ func (n *Node) openAdmin() (err error) {
 		Holdings: n.Membership.Holdings, Levels: n.store.Machine,
 		Copying: func() *float64 { _, left := n.repairs.Progress.Estimate(); return left }}
 
-	n.RebalanceAdminService = &inspect.RebalanceAdminService{Store: n.store, Jobs: n.rewrites}
-	n.EncryptionAdminService = &inspect.EncryptionAdminService{ID: n.id, Store: n.store, Levels: n.levels,
+	n.RebalanceAdminService = &driveadmin.RebalanceAdminService{Store: n.store, Jobs: n.rewrites}
+	n.EncryptionAdminService = &driveadmin.EncryptionAdminService{ID: n.id, Store: n.store, Levels: n.levels,
 		Jobs: n.rewrites, Roster: n.roster,
 		Rate: n.cfg.RepairRate}
-	n.FileAdminService = &inspect.FileAdminService{
+	n.FileAdminService = &driveadmin.FileAdminService{
 		ID: n.id, Store: n.store, Machine: n.store.Machine, Roster: n.roster, Net: n.net, Upkeep: n.upkeep,
 		Session: &n.session, Flushes: n.SnapshotAdminService.Flushes, Logs: n.logWaiter, Rewrites: n.rewrites,
-		IDs: n.cfg.IDs, Register: &inspect.UIDRegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
+		IDs: n.cfg.IDs, Register: &driveadmin.UIDRegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
 		FS: n.mounted.FS, Delegations: n.mounted.Delegations, Recall: n.mounted.Recalls.Recall,
 	}
 
@@ -36,7 +36,7 @@ func (n *Node) openAdmin() (err error) {
 		Touched: &n.store.Touched, View: n.store.NewestFullView, RightsOf: n.FileAdminService.PinRights,
 		Fetch: n.mounted.Blocks.Fetch, SaveState: n.store.Group.SaveCommit, Log: n.log})
 	n.mounted.Blocks.Pins = pins
-	n.CachePinService = &inspect.CachePinService{Files: n.FileAdminService, Mounted: n.mounted, Cache: n.cache,
+	n.CachePinService = &driveadmin.CachePinService{Files: n.FileAdminService, Mounted: n.mounted, Cache: n.cache,
 		Pins: pins}
 
 	n.plane, err = planehost.New(planehost.Deps{ID: n.id, Data: n.data, Log: n.log, State: n.store.Client,
@@ -46,17 +46,17 @@ func (n *Node) openAdmin() (err error) {
 		return err
 	}
 
-	n.UserAccountExchange = &inspect.UserAccountExchange{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs,
+	n.UserAccountExchange = &driveadmin.UserAccountExchange{Store: n.store, Roster: n.roster, Net: n.net, IDs: n.cfg.IDs,
 		Events:    n.events,
 		Register:  n.FileAdminService.Register,
 		Everybody: n.cfg.AllowOther || os.Geteuid() == 0}
-	n.SentAlertExchange = &inspect.SentAlertExchange{Roster: n.roster, Net: n.net, Levels: n.store.Machine,
+	n.SentAlertExchange = &driveadmin.SentAlertExchange{Roster: n.roster, Net: n.net, Levels: n.store.Machine,
 		Data:     n.data.Path,
 		Receipts: n.cfg.Receipts}
 	n.FileService = transfer.New(n.mounted)
 	n.mounted.FindPerson = n.findPerson
 
-	n.ClusterStatusReporter = &inspect.ClusterStatusReporter{
+	n.ClusterStatusReporter = &driveadmin.ClusterStatusReporter{
 		Name: n.cfg.name(), ID: n.id, Data: n.data, Store: n.store, OwnLog: n.logRepairer, Roster: n.roster,
 		Members: n.Membership, Net: n.net, Addresses: addresses, Levels: n.levels, Keys: n.keys, Pool: n.pool,
 		Upkeep: n.upkeep, Mounted: n.mounted, Plane: n.plane, Snapshotter: n.SnapshotAdminService,
@@ -64,7 +64,7 @@ func (n *Node) openAdmin() (err error) {
 		Rewrites: n.rewrites, Balancer: n.RebalanceAdminService, Holdings: n.Membership.Holdings, Absences: n.absences,
 		Repairs: n.repairs, Registry: n.PlanAndRunRegistry, Encrypter: n.EncryptionAdminService, Epochs: n.epochs,
 		Started: &n.started,
-		Clocks:  &inspect.ClockSkewMonitor{Net: n.net, Now: n.cfg.Machine.Now},
+		Clocks:  &driveadmin.ClockSkewMonitor{Net: n.net, Now: n.cfg.Machine.Now},
 		Logins:  n.UserAccountExchange, RefreshHints: cyclicDependencyProxy{n}.refreshPresence,
 	}
 	return nil

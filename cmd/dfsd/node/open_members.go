@@ -10,7 +10,7 @@ import (
 	"dfs/cluster/member"
 	"dfs/cluster/recovery"
 	"dfs/cluster/roster"
-	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/driveadmin"
 	"dfs/fs/drive"
 	"dfs/net/cluster"
 )
@@ -40,7 +40,7 @@ func (n *Node) openMembers(knownMembers []cluster.Member) (err error) {
 		Moving: make(chan struct{}, 1), Net: n.net,
 	}
 
-	n.AdminAuditLogger = inspect.NewAdminAuditLogger(n.store, n.roster, n.cfg.IDs.Users, n.log)
+	n.AdminAuditLogger = driveadmin.NewAdminAuditLogger(n.store, n.roster, n.cfg.IDs.Users, n.log)
 	n.Membership = member.NewMembership(member.Dependencies{
 		ID: n.id, Data: n.data, Log: n.log, State: stateClient, Roster: n.roster, Location: n.ownAddrs, Net: n.net,
 		Holdings: dataDeps, Removed: cyclicDependencyProxy{n}.removedErr,

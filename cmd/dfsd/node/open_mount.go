@@ -4,7 +4,7 @@ import (
 	"dfs/blockstore/cache"
 	"dfs/blockstore/crypt"
 	"dfs/cluster/member"
-	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/driveadmin"
 	"dfs/fs/drive"
 	"dfs/fs/rewrite"
 	"dfs/fs/vfs"
@@ -34,7 +34,7 @@ func (n *Node) openMount() (err error) {
 		FragmentsMax: rewrite.FragmentsMax,
 		Inline:       member.InlinePolicy(n.store.Machine, n.keys, n.state.Disk.Encrypted),
 		SecureNames:  n.logWaiter.SecureNames,
-		CheckLayout:  inspect.LayoutLimit{Roster: n.roster, Users: n.cfg.IDs.Users}.CheckAttribute,
+		CheckLayout:  driveadmin.LayoutLimit{Roster: n.roster, Users: n.cfg.IDs.Users}.CheckAttribute,
 		LayoutSet:    n.AdminAuditLogger.RecordLayoutSet,
 	})
 	return err

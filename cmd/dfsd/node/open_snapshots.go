@@ -2,7 +2,7 @@ package node
 
 import (
 	"dfs/cluster/job"
-	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/driveadmin"
 	"dfs/fs/drive"
 	"dfs/fs/snapshot"
 	"dfs/fs/trash"
@@ -11,7 +11,7 @@ import (
 // openSnapshots creates the parts that take and describe snapshots.
 func (n *Node) openSnapshots() {
 	flusher := &drive.ClusterFlusher{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster, Mounted: n.mounted}
-	n.SnapshotAdminService = &inspect.SnapshotAdminService{Store: n.store, Roster: n.roster, Levels: n.levels,
+	n.SnapshotAdminService = &driveadmin.SnapshotAdminService{Store: n.store, Roster: n.roster, Levels: n.levels,
 		Flushes: flusher,
 		IDs:     n.cfg.IDs, Counter: &snapshot.SizeCounter{View: n.store.NewestFullView, Changes: &n.store.History},
 		Stores: cyclicDependencyProxy{n},

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cmd/dfsd/inspect"
+	"dfs/cmd/dfsd/driveadmin"
 	"dfs/net/fault"
 )
 
@@ -34,7 +34,7 @@ func TestUsersAndSessions(t *testing.T) {
 			}
 		}
 
-		old := inspect.SessionText(b.session.ID.Load())
+		old := driveadmin.SessionText(b.session.ID.Load())
 		if _, err := a.EvictSession(t.Context(), old, false); !errors.Is(err, fault.Refused) {
 			t.Errorf("the session of a peer that is alive: %v", err)
 		}

@@ -1,0 +1,88 @@
+package driveadmin
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+	"dfs/fs/mount/echo"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+var _ echo.CloseChecker = (*FileAdminService)(nil)
+
+// ClosedFiles implements echo.CloseChecker.
+func (fas *FileAdminService) ClosedFiles(
+	ctx context.Context, w echo.FileWriterSessions, inos []meta.Ino,
+) ([]meta.Ino, uint64, error) {
+	if fas.Machine.Level() < level.Programs {
+		return nil, 0, fault.New("writers", fault.Ended, "older peers cannot tell which writers have died")
+	}
+
+	peer, err := fas.sessionPeer(w.Session)
+	peers := []cluster.PeerID{peer}
+	if err == nil && w.Others {
+		if err = fas.Store.Barrier(ctx); err == nil {
+			peers, err = fas.Flushes.PossibleWriters()
+		}
+	}
+	if err != nil || slices.ContainsFunc(peers, fas.isSilent) { // other events would wait for its answer
+		return nil, 0, err
+	}
+
+	openForWrite, silentPeers, err := fas.queryWritersOn(ctx, peers, inos)
+	closed := slices.DeleteFunc(slices.Clone(inos), func(ino meta.Ino) bool { return openForWrite[ino] })
+	if err != nil || len(silentPeers) > 0 || len(closed) == 0 {
+		return nil, 0, err
+	}
+
+	redoCount, err := fas.queryRedoCount(ctx, peer)
+	if err != nil {
+		return nil, 0, err
+	}
+
+	if err := fas.Store.Barrier(ctx); err != nil {
+		return nil, 0, err
+	}
+	// A peer that has just had a power cut reports no writer either.
+	if _, err := fas.sessionPeer(w.Session); err != nil {
+		return nil, 0, err
+	}
+	return closed, redoCount, nil
+}
+
+func (fas *FileAdminService) isSilent(p cluster.PeerID) bool {
+	return p != fas.ID.ID() && fas.Net.IsSilent(p)
+}
+
+// queryRedoCount returns another peer's drive.Mount.Redone.
+func (fas *FileAdminService) queryRedoCount(ctx context.Context, peer cluster.PeerID) (uint64, error) {
+	if peer.IsZero() || peer == fas.ID.ID() {
+		return 0, nil
+	}
+	var reply openForWriteQueryMessage
+	errs := fas.Flushes.ForEachPeer(ctx, []cluster.PeerID{peer}, func(ctx context.Context, p cluster.PeerID) error {
+		return fas.Net.Call(ctx, p, &openForWriteQueryMessage{}, &reply)
+	})
+	return reply.Redone, errs[0]
+}
+
+// sessionPeer returns the peer of a session, or fault.Ended. The session 0 has no peer, and never ends.
+func (fas *FileAdminService) sessionPeer(session uint64) (peer cluster.PeerID, err error) {
+	if session == 0 {
+		return peer, nil
+	}
+	err = fas.Store.ReadFacts(func(v state.View) error {
+		s, err := v.Session(session)
+		peer = s.Peer
+		return err
+	})
+	if errors.Is(err, fault.NotExist) {
+		err = fault.New("writers", fault.Ended, "session %x", session)
+	}
+	return peer, err
+}

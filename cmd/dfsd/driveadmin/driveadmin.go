@@ -1,0 +1,58 @@
+// Package driveadmin answers the requests of the control socket that concern the drive and its data.
+//
+//	ClusterStatusReporter  status, the cost of the next failure, and metrics
+//	FileAdminService  paths, layouts, replicas, fsck, scrubs, locks and sessions
+//	Balancer   plans, starts and stops balancing
+//	EncryptionAdminService  begins the encryption, and reports its progress
+//	SnapshotAdminService  takes, lists, compares and deletes snapshots
+//	Pinner     adds, lists and removes pins
+//	Logins     compares the users and groups of the peers
+//	AdminAuditLogger    records administrative acts
+//
+// It is not below fs, because it speaks the types of cluster/admin. Requests about members go to cluster/member.
+package driveadmin
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"dfs/cluster/identity"
+	"dfs/cluster/people"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/cluster/statelog"
+	"dfs/fs/delegate"
+	"dfs/fs/drive"
+	"dfs/fs/meta"
+	"dfs/fs/rewrite"
+	"dfs/fs/upkeep"
+	"dfs/fs/vfs"
+	"dfs/net/peer"
+)
+
+// FileAdminService answers requests about paths, layouts, replicas, locks and sessions from the control socket.
+type FileAdminService struct {
+	ID       *identity.Identity
+	Store    *drive.MetaStore
+	Machine  *state.Machine
+	Roster   *roster.Roster
+	Net      *peer.Net
+	Upkeep   *upkeep.StoreMaintainer
+	Rewrites *rewrite.Jobs
+	Session  *statelog.Session
+	Flushes  *drive.ClusterFlusher
+	Logs     *drive.LogReplicaWaiter
+	IDs      people.IDs // requests and answers have the numbers of this machine
+	Register *UIDRegisterFile
+
+	FS          *vfs.FS           // nil without a mount
+	Delegations *delegate.Manager // likewise
+	Recall      func(ctx context.Context, session uint64, ino meta.Ino) error
+
+	watchedAt atomic.Pointer[time.Time] // when the latest passive Watch began
+
+	sizeSlotsOnce sync.Once
+	sizeSlots     chan struct{} // has one token for each tree that Sizes adds up
+}

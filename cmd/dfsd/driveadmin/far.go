@@ -1,0 +1,99 @@
+package driveadmin
+
+import (
+	"slices"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+)
+
+// farStatus returns how far a peer is behind, or nil if it is not far.
+func (csr *ClusterStatusReporter) farStatus(p cluster.Peer) *admin.FarStatus {
+	if p.CopyLater == 0 || !slices.Contains(placement.RedundancyCheckerFor(csr.Roster.View()).FarMembers(), p.ID) {
+		return nil
+	}
+	safety := csr.Store.Safety()
+	status := &admin.FarStatus{BytesPerSecond: p.CopyLater, BehindBytes: safety.Late[p.ID].Bytes(),
+		ExcludedBytes: safety.KeptNear.Bytes()}
+	status.Full = status.BehindBytes > 0 && placement.LacksRoom(&p,
+		min(status.BehindBytes, blockstore.MaxBlocks*blockstore.Size))
+	if status.BehindBytes > 0 && p.BehindSince != 0 {
+		status.BehindSince = new(time.Unix(0, p.BehindSince).UTC())
+	}
+	csr.describeFarState(status, p)
+	return status
+}
+
+// describeFarState sets the time of the whole state that a far peer has, or the reason why it has none.
+func (csr *ClusterStatusReporter) describeFarState(status *admin.FarStatus, p cluster.Peer) {
+	v := csr.Store.FullView(0)
+	defer v.Close()
+
+	states, err := v.FarStates()
+	hints := csr.Roster.AllHints()[p.ID] // the log never learns of a bad copy that is the only one
+	switch newestState := states.NewestOn(p.ID); {
+	case err != nil:
+		status.NoState = "the metadata cannot be read here"
+	case newestState != nil && (hints.Bad > 0 || (hints.Surveying && hints.DiskTrouble != "")):
+		status.NoState = "its last one may have gaps, because some of its copies are rotten or missing"
+	case newestState != nil && newestState.IsCompleteOn(p.ID):
+		status.State = new(newestState.TakenAt())
+		status.StateCurrent = states.Current && newestState == states.Newest()
+	case newestState != nil:
+		status.NoState = "its last one may have gaps, after lost copies or a change of a layout"
+	case csr.Store.Machine.Level() < level.Programs:
+		status.NoState = "all peers must be updated first"
+	case status.Full:
+		status.NoState = "it is too full for the first one"
+	case !p.Available():
+		status.NoState = "it is away, and has not got the first one"
+	case hasLostFarData(v, csr.Roster.View()):
+		status.NoState = "lost bytes hold it up; dfsctl fsck names the files"
+	case len(states.List) == 0 && states.Last != 0:
+		status.NoState = "the last one has given way or become a snapshot; the next begins within an hour"
+	default:
+		status.NoState = "the first one is still being copied"
+	}
+}
+
+// hasLostFarData reports whether far peers wait for data that only dead and removed peers have.
+func hasLostFarData(v *meta.MaintenanceQueryView, members cluster.View) bool {
+	var livePeers []cluster.PeerID
+	for _, p := range members.Peers {
+		if p.State != cluster.Dead {
+			livePeers = append(livePeers, p.ID)
+		}
+	}
+	lost, _ := v.LostForFar(livePeers) // it only chooses between reasons
+	return lost
+}
+
+// farTrouble says why a far peer makes the cluster degraded, or returns "".
+func farTrouble(peers []admin.PeerStatus) string {
+	for _, p := range peers {
+		switch f := p.Far; {
+		case f == nil:
+		case f.Full && f.State != nil:
+			return p.Name + " is full and gets no more copies: give it more room, or delete files and run " +
+				"dfsctl peer drop-state " + p.Name
+		case f.Full:
+			return p.Name + " is full and gets no more copies: give it more room, or delete new files"
+		case f.BehindSince != nil && time.Since(*f.BehindSince) > 24*time.Hour:
+			return "data has waited for " + p.Name + " for more than a day"
+		}
+	}
+	return ""
+}
+
+// staysOffFarPeers reports whether there are far peers, and data with the layout layout will not be on them in the end.
+func (fas *FileAdminService) staysOffFarPeers(checker *placement.RedundancyChecker, layout placement.Layout) bool {
+	willBeStriped := layout.IsStriped() && int(layout.Data)+int(layout.Parity) <= checker.MemberCount()
+	stripesStay := fas.Machine.Level() < level.Programs
+	return len(checker.FarMembers()) > 0 &&
+		((willBeStriped && stripesStay) || len(checker.FarMembersFor(layout.Goal())) == 0)
+}

@@ -1,0 +1,114 @@
+package driveadmin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+const opDropState = "peer drop-state"
+
+// DropFarState implements admin.ManagedPeer.
+func (s *SnapshotAdminService) DropFarState(
+	ctx context.Context, req admin.DropStateAsk,
+) (doc admin.StateDropped, err error) {
+	p, err := s.Roster.Find(opDropState, req.Peer)
+	if err != nil {
+		return doc, err
+	}
+
+	var states meta.FarSiteSnapshotStatus
+	var risk string
+	silentPeers, err := s.Flushes.FlushAll(ctx) // gossip needs seconds to notice a dead peer
+	if err == nil {
+		states, risk, err = s.farStatesAndRisk(ctx, silentPeers)
+	}
+	if err != nil {
+		return doc, err
+	}
+
+	doc, ops := planDrop(states, p.ID, s.Roster.View())
+	switch {
+	case states.NewestOn(p.ID) == nil:
+		return doc, fault.Advise(fault.New(opDropState, fault.NotExist, "%s has no earlier state of the drive", p.Name),
+			"dfsctl status")
+	case risk != "" && !req.Force:
+		return doc, fault.Advise(fault.New(opDropState, fault.Refused,
+			"%s, so the state on %s may have the only good version of some files", risk, p.Name),
+			"bring back the peers and disks at home, and run dfsctl fsck; or the same command with --yes --force")
+	case !req.Yes:
+		return doc, fault.Advise(fault.New(opDropState, fault.Refused, "this deletes the drive's state of %s from %s, "+
+			"for good; until the next has arrived, a loss of the home leaves no version of the files that wait",
+			doc.State.Local().Format("2006-01-02 15:04"), strings.Join(doc.Peers, " and ")),
+			"the same command with --yes")
+	}
+
+	for _, op := range ops { // a state may have gone or arrived meanwhile
+		if _, err := s.Store.Apply(ctx, op); ignoreNotExist(err) != nil && !errors.Is(err, fault.Conflict) {
+			return doc, err
+		}
+	}
+	return doc, nil
+}
+
+// planDrop returns the ops that free a peer of its states. One that no peer has yet goes too, because it may hold
+// deleted files. Far peers share their states, so others may lose theirs.
+func planDrop(
+	states meta.FarSiteSnapshotStatus, id cluster.PeerID, members cluster.View,
+) (doc admin.StateDropped, ops []meta.Op) {
+	var remaining meta.FarSiteSnapshotStatus
+	for _, s := range states.List {
+		switch {
+		case slices.Contains(s.Holders, id):
+			doc.State = s.TakenAt()
+			ops = append(ops, meta.AdvanceFarSiteSnapshot{Number: s.Number, Step: meta.FarObsolete})
+		case len(s.OfferingPeers()) == 0:
+			ops = append(ops, meta.AdvanceFarSiteSnapshot{Number: s.Number, Step: meta.FarYields})
+		default:
+			remaining.List = append(remaining.List, s)
+		}
+	}
+	for _, p := range members.Peers {
+		if states.NewestOn(p.ID) != nil && remaining.NewestOn(p.ID) == nil {
+			doc.Peers = append(doc.Peers, p.Name)
+		}
+	}
+	return doc, append(ops, meta.RequestFarSiteSnapshot{})
+}
+
+// farStatesAndRisk returns the far states, and the reason why the near peers may lack data, or "". Only peers count
+// that have answered, and that vouch for all their copies.
+func (s *SnapshotAdminService) farStatesAndRisk(
+	ctx context.Context, silentPeers []string,
+) (states meta.FarSiteSnapshotStatus, _ string, _ error) {
+	hints := s.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
+	var verifiedPeers []cluster.PeerID
+	for _, p := range placement.WithoutFar(s.Roster.View()).Peers {
+		if h := hints[p.ID]; isServing(&p) && !slices.Contains(silentPeers, p.Name) && !h.Surveying &&
+			h.Bad+h.Damaged == 0 {
+			if now, err := s.Stores.StoreCondition(ctx, p.ID); err == nil && !now.Unverified {
+				verifiedPeers = append(verifiedPeers, p.ID)
+			}
+		}
+	}
+
+	v, err := s.Store.NewestFullView()
+	if err != nil {
+		return states, "", err
+	}
+	defer v.Close()
+	if states, err = v.FarStates(); err != nil {
+		return states, "", err
+	}
+	if lacking, err := v.Unreadable(verifiedPeers); err != nil || lacking.Blocks == 0 {
+		return states, "", err
+	}
+	return states, "some data at home is unreadable, or not checked yet", nil
+}

@@ -1,0 +1,249 @@
+package driveadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+	"dfs/fs/rewrite"
+	"dfs/fs/trash"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+const layoutChangesMax = 64 // maximum of files whose layout changes at once
+
+// ConvertLayout implements admin.ManagedPeer.
+func (fas *FileAdminService) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
+	top, err := fas.lookupDir(ctx, path)
+	if err != nil {
+		return admin.Conversion{}, err
+	}
+
+	files := []meta.Ino{} // nil would convert the whole drive
+	var changes errgroup.Group
+	changes.SetLimit(layoutChangesMax)
+	_, err = fas.walkBelow(ctx, top, func(i meta.Inode, linkedOutside bool) {
+		if i.Type == meta.File {
+			files = append(files, i.Ino)
+		}
+		want := i.Layout.As(top.Layout.Redundancy())
+		want.Zones = top.Layout.Zones
+		if linkedOutside { // its other directory may be safer
+			want = i.Layout.MovedTo(top.Layout, true)
+		}
+		if i.Layout != want && (i.Type == meta.File || i.Type == meta.Dir) {
+			changes.Go(func() error { return ignoreNotExist(fas.changeLayout(ctx, i.Ino, want)) })
+		}
+	})
+	if err = errors.Join(err, changes.Wait()); err != nil {
+		return admin.Conversion{}, err
+	}
+
+	if role := fas.Roster.Role(); role != cluster.Admin {
+		// The log would refuse the new stripes and packs, and the other peers would refuse to delete them.
+		return admin.Conversion{}, fault.Advise(fault.New("convert", fault.Permission,
+			"the files have the layout now, but a peer with the role %s cannot convert them", role),
+			"wait until the leader does it, an hour after their last write; or use an admin's machine")
+	}
+	return conversionOf(fas.Rewrites.RequestConversion(path, files))
+}
+
+// Conversion implements admin.ManagedPeer.
+func (fas *FileAdminService) Conversion(_ context.Context, path string) (admin.Conversion, error) {
+	return conversionOf(fas.Rewrites.ConversionStatus(path))
+}
+
+func conversionOf(r rewrite.ConvertStatus, err error) (admin.Conversion, error) {
+	return admin.Conversion{Path: r.Path, Running: r.Running, Files: r.Files, Bytes: r.Bytes, Stripes: r.Stripes,
+		Packed: r.Packed, Left: r.Left, Note: r.Note}, err
+}
+
+// PlanLayout implements admin.ManagedPeer.
+func (fas *FileAdminService) PlanLayout(ctx context.Context, path, text string) (admin.LayoutPlan, error) {
+	top, err := fas.lookupDir(ctx, path)
+	if err != nil {
+		return admin.LayoutPlan{}, err
+	}
+
+	rule, text, err := trash.CutRule(top.Ino, text)
+	layout := top.Layout
+	if err == nil && (rule == nil || text != "") {
+		layout, err = layout.With(text)
+	}
+	if err != nil {
+		return admin.LayoutPlan{}, err
+	}
+
+	checker := placement.RedundancyCheckerFor(fas.Roster.View())
+	plan := layoutCost(layout, checker.MemberCount())
+	if far := len(checker.FarMembers()); !fas.staysOffFarPeers(checker, layout) {
+		plan.Space += float64(far)
+		plan.Failures += far
+	}
+	plan.Path = path
+	plan.Layout = fas.describeLayout(layout)
+
+	var files []meta.Ino
+	unlistedDirs, err := fas.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
+		if i.Type == meta.File {
+			files = append(files, i.Ino)
+		}
+	})
+	if err != nil {
+		return plan, err
+	}
+	if unlistedDirs > 0 {
+		plan.Layout.Note = strings.TrimPrefix(fmt.Sprintf("%s; you may not list %d of the directories, so their "+
+			"contents are left out", plan.Layout.Note, unlistedDirs), "; ")
+	}
+
+	v, err := fas.Store.NewestFullView()
+	if err != nil {
+		return plan, err
+	}
+	defer v.Close()
+	for _, ino := range files {
+		bytes, stored, err := fileUsage(ctx, v, ino)
+		if err = ignoreNotExist(err); err != nil {
+			return plan, err
+		}
+		plan.Files++
+		plan.Bytes += bytes
+		plan.Now += stored
+	}
+
+	plan.Then = int64(plan.Space * float64(plan.Bytes))
+	return plan, nil
+}
+
+// fileUsage returns the number of a file's data bytes without holes, and the disk space of its replicas and its part of
+// stripes.
+func fileUsage(ctx context.Context, v *meta.MaintenanceQueryView, ino meta.Ino) (bytes, stored int64, err error) {
+	for off := int64(0); ; {
+		extents, err := v.ExtentsFrom(ino, off, wherePage)
+		if err != nil || len(extents) == 0 {
+			return bytes, stored, err
+		}
+		for _, e := range extents {
+			if e.Inline != "" { // no layout changes what it takes
+				continue
+			}
+			n := e.Span.Bytes()
+			bytes += n
+			stored += n * int64(len(e.Location.Peers)) / int64(max(1, e.Location.Data))
+		}
+		off = extents[len(extents)-1].End()
+		if ctx.Err() != nil {
+			return 0, 0, fault.WrapKind("layout", fault.Canceled, ctx.Err())
+		}
+	}
+}
+
+// layoutCost returns the cost of layout for each byte in a cluster with this number of peers.
+func layoutCost(layout placement.Layout, members int) admin.LayoutPlan {
+	copies := max(1, min(placement.TargetCopies(layout, members), members))
+	// too few peers for a stripe, so the data stays replicated
+	if !layout.IsStriped() || int(layout.Data)+int(layout.Parity) > members {
+		return admin.LayoutPlan{Space: float64(copies), Failures: copies - 1, Repair: 1}
+	}
+	k := float64(layout.Data)
+	m := float64(layout.Parity)
+	return admin.LayoutPlan{Space: (k + m) / k, Failures: int(layout.Parity), Repair: k}
+}
+
+// lookupDir returns the inode that a path names, which must be a directory.
+func (fas *FileAdminService) lookupDir(ctx context.Context, path string) (top meta.Inode, err error) {
+	err = fas.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+		top = i
+		if i.Type != meta.Dir {
+			return fault.New(path, fault.NotDir, "a layout is a directory's")
+		}
+		return nil
+	})
+	return top, err
+}
+
+// walkBelow calls fn for all files and directories below a directory, once for each inode. linkedOutside says that a
+// file also has a name outside. It leaves out the contents of the directories that the user may not list, and counts
+// these.
+func (fas *FileAdminService) walkBelow(
+	ctx context.Context, top meta.Inode, fn func(i meta.Inode, linkedOutside bool),
+) (int, error) {
+	user := actorOf(ctx, fas.IDs, fas.Roster.Role())
+	unlistedDirs := 0
+	hardLinkedFiles := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
+	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
+		for after, more := meta.DirCursor(0), true; more; {
+			if err := ctx.Err(); err != nil {
+				return unlistedDirs, fault.WrapKind("layout", fault.Canceled, err)
+			}
+
+			v, err := fas.Store.NewestFullView()
+			if err != nil {
+				return unlistedDirs, err
+			}
+			list, err := user.list(v, todo[0], after, 256)
+			v.Close()
+			if errors.Is(err, fault.Permission) {
+				unlistedDirs++
+				break
+			}
+			if err != nil {
+				if err = ignoreNotExist(err); err != nil {
+					return unlistedDirs, err
+				}
+				break
+			}
+
+			more = len(list) == 256
+			for _, d := range list {
+				after = d.Cursor
+				inode, seen := hardLinkedFiles[d.Inode.Ino]
+				if !seen {
+					inode = d.Inode
+				}
+				switch {
+				case inode.Type == meta.Dir:
+					todo = append(todo, inode.Ino)
+				case seen || inode.Nlink > 1:
+					inode.Nlink = max(inode.Nlink, 1) - 1
+					hardLinkedFiles[inode.Ino] = inode
+					continue
+				}
+				fn(inode, false)
+			}
+		}
+	}
+
+	// Files with several names come last: only now is it known whether all their names lie below top.
+	for _, ino := range slices.Sorted(maps.Keys(hardLinkedFiles)) {
+		fn(hardLinkedFiles[ino], hardLinkedFiles[ino].Nlink > 0)
+	}
+	return unlistedDirs, nil
+}
+
+// changeLayout changes the layout of a file or directory, but not its timestamps.
+func (fas *FileAdminService) changeLayout(ctx context.Context, ino meta.Ino, layout placement.Layout) error {
+	set := meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: layout}
+	_, err := fas.setAttr(ctx, set)
+	return err
+}
+
+func (fas *FileAdminService) setAttr(ctx context.Context, set meta.SetAttr) (meta.Result, error) {
+	if fas.Delegations == nil {
+		return fas.Store.Apply(ctx, set)
+	}
+	if err := fas.Delegations.GiveUp(ctx, set.Ino); err != nil { // with commit=close it is never delegated
+		return meta.Result{}, err
+	}
+	return fas.Delegations.Apply(ctx, set)
+}

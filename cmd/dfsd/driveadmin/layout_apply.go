@@ -1,0 +1,34 @@
+package driveadmin
+
+import (
+	"context"
+
+	"dfs/cluster/admin"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// ApplyLayouts implements admin.ManagedPeer.
+func (fas *FileAdminService) ApplyLayouts(ctx context.Context, path string) (admin.Conversion, error) {
+	if role := fas.Roster.Role(); role != cluster.Admin {
+		return admin.Conversion{}, fault.New("convert", fault.Permission, "this peer has the role %s", role)
+	}
+	if fas.FS != nil { // a paused writer has open files, and a conversion sees only their committed bytes
+		_ = fas.FS.LogAll(ctx) // a flush that fails may need the room that the conversion makes
+	}
+	top, err := fas.lookupDir(ctx, path)
+	if err != nil {
+		return admin.Conversion{}, err
+	}
+	files := []meta.Ino{} // nil would convert the whole drive
+	_, err = fas.walkBelow(ctx, top, func(i meta.Inode, _ bool) {
+		if i.Type == meta.File && i.Layout.IsStriped() {
+			files = append(files, i.Ino)
+		}
+	})
+	if err != nil {
+		return admin.Conversion{}, err
+	}
+	return conversionOf(fas.Rewrites.RequestConversion(path, files))
+}

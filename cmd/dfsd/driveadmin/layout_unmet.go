@@ -1,0 +1,165 @@
+package driveadmin
+
+import (
+	"context"
+	"path"
+	"slices"
+	"time"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/cluster/people"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+)
+
+const unmetNamedMax = 5 // paths in a report
+
+// UnmetLayouts implements admin.ManagedPeer.
+func (fas *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Duration) (admin.UnmetLayouts, error) {
+	doc := admin.UnmetLayouts{Bytes: fas.Store.Safety().Unmet.Bytes(),
+		CopiesMax: placement.RedundancyCheckerFor(fas.Roster.View()).CopiesMax()}
+	if doc.Bytes == 0 {
+		return doc, nil
+	}
+
+	searchCtx := ctx
+	if limit > 0 {
+		var cancel context.CancelFunc
+		searchCtx, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
+	}
+
+	search := unmetSearch{user: fas.viewerOf(ctx), users: fas.IDs.Users, trashed: map[meta.Ino]bool{}}
+	var err error
+	var after meta.ExtentScanCursor
+	for done := false; !done && !search.isFull() && err == nil; {
+		err = fas.withPageView(searchCtx, func(v *meta.MaintenanceQueryView) (err error) {
+			var unmet []meta.UnderReplicated
+			if unmet, after, done, err = v.UnmetExtents(after, unmetPage); err != nil {
+				return err
+			}
+			return search.addExtents(searchCtx, v, unmet)
+		})
+	}
+	if err == nil {
+		err = fas.withPageView(searchCtx, func(v *meta.MaintenanceQueryView) error {
+			return search.nameTrashed(searchCtx, v)
+		})
+	}
+
+	doc.Files = search.files
+	if err != nil && searchCtx.Err() != nil && ctx.Err() == nil {
+		doc.Incomplete = true
+		return doc, nil
+	}
+	return doc, err
+}
+
+// unmetSearch finds paths of the data that asks for more replicas than all members can hold. An ordinary user gets
+// only own files.
+type unmetSearch struct {
+	user  requestingUser
+	users *people.Map
+
+	files   []admin.UnmetFile
+	trashed map[meta.Ino]bool // files that wait for nameTrashed, at most unmetPage
+}
+
+func (s *unmetSearch) isFull() bool { return len(s.files) == unmetNamedMax }
+
+func (s *unmetSearch) mayName(file meta.Inode) bool { return s.user.UID == 0 || s.user.UID == file.UID }
+
+func (s *unmetSearch) name(f admin.UnmetFile) {
+	if f.Path != "" && !s.isFull() && !slices.Contains(s.files, f) {
+		s.files = append(s.files, f)
+	}
+}
+
+func (s *unmetSearch) addExtents(
+	ctx context.Context, v *meta.MaintenanceQueryView, unmet []meta.UnderReplicated,
+) (err error) {
+	var catalog *snapshotCatalog
+	for _, e := range slices.CompactFunc(unmet, isSameFile) {
+		if s.isFull() || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if !e.Ino.IsShadow() {
+			if err := s.addFile(v, e.Ino); err != nil {
+				return err
+			}
+			continue
+		}
+
+		if catalog == nil {
+			if catalog, err = newCatalog("layout", v, s.user, s.users); err != nil {
+				return err
+			}
+		}
+		if err := s.addShadow(catalog, e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isSameFile(a, b meta.UnderReplicated) bool { return a.Ino == b.Ino }
+
+func (s *unmetSearch) addFile(v *meta.MaintenanceQueryView, ino meta.Ino) error {
+	file, err := v.Stat(ino)
+	switch {
+	case err != nil || !s.mayName(file):
+	case !file.InTrash():
+		s.name(admin.UnmetFile{Path: admin.Path(s.user.visiblePath(v, ino))})
+	case len(s.trashed) < unmetPage:
+		s.trashed[ino] = true
+	}
+	return err
+}
+
+// addShadow names the file of an extent in the newest snapshot that reads it, and in which the user may see the file.
+func (s *unmetSearch) addShadow(c *snapshotCatalog, e meta.UnderReplicated) error {
+	ino, after, upto, err := c.view.SnapshotsReading(e)
+	if err != nil {
+		return err
+	}
+	for _, entry := range slices.Backward(c.visibleEntries) {
+		if entry.Number <= after || entry.Number > upto {
+			continue
+		}
+		relPath, found, err := c.view.PathIn(entry.Snapshot, ino)
+		if err != nil {
+			return err
+		}
+		if !found {
+			continue
+		}
+
+		file, err := c.lookupBelow(entry.Root(), relPath)
+		if err != nil {
+			return err
+		}
+		if file.Ino != 0 && s.mayName(file) {
+			s.name(admin.UnmetFile{Path: admin.Path(path.Join(string(entry.doc.At), relPath))})
+			return nil
+		}
+	}
+	return nil
+}
+
+// nameTrashed names the files in the trash that the user may see there. It reads the whole trash, so it comes last.
+func (s *unmetSearch) nameTrashed(ctx context.Context, v *meta.MaintenanceQueryView) error {
+	if len(s.trashed) == 0 || s.isFull() {
+		return nil
+	}
+	userTrash, err := trash.Open(ctx, v, s.user.Subject)
+	if err != nil {
+		return err
+	}
+	return userTrash.Each(ctx, "/", func(e trash.PathEntry) error {
+		if s.trashed[e.Ino] {
+			s.name(admin.UnmetFile{Path: admin.Path(e.Path), InTrash: true})
+		}
+		return nil
+	})
+}

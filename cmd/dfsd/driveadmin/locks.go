@@ -1,0 +1,157 @@
+package driveadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/state"
+	"dfs/fs/lock"
+	"dfs/fs/meta"
+	"dfs/net/fault"
+)
+
+const (
+	reservationTries   = 5           // how often a mount is asked for the locks that it granted itself
+	reservationTimeout = time.Second // time limit of its answer
+)
+
+// unresponsiveSessionSet holds sessions that have not answered during one listing. They are not asked again.
+type unresponsiveSessionSet map[uint64]bool
+
+// Locks implements admin.ManagedPeer.
+func (fas *FileAdminService) Locks(ctx context.Context, path string) (doc admin.Locks, err error) {
+	doc.Files = []admin.LockedFile{}
+	if path == "" {
+		return fas.allLocks(ctx, doc)
+	}
+	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
+		if i.Type == meta.Dir {
+			return fault.New(path, fault.IsDir, "say which file in it, or none for all")
+		}
+		f, err := fas.locksOf(ctx, v, i.Ino, unresponsiveSessionSet{})
+		f.Path = path
+		doc.Files = append(doc.Files, f)
+		return err
+	})
+	return doc, err
+}
+
+func (fas *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (admin.Locks, error) {
+	v, err := fas.Store.NewestFullView()
+	if err != nil {
+		return doc, err
+	}
+	defer v.Close()
+
+	inos, err := v.Locked(0, admin.LockedMax+1)
+	if err != nil {
+		return doc, err
+	}
+	doc.More = len(inos) > admin.LockedMax
+	if doc.More {
+		inos = inos[:admin.LockedMax]
+	}
+
+	user := fas.viewerOf(ctx)
+	silentSessions := unresponsiveSessionSet{}
+	for _, ino := range inos {
+		f, err := fas.locksOf(ctx, v, ino, silentSessions)
+		if err != nil {
+			return doc, err
+		}
+		if len(f.Held)+len(f.Waiting) > 0 {
+			f.Path = user.visiblePath(v, ino)
+			doc.Files = append(doc.Files, f)
+		}
+	}
+	return doc, nil
+}
+
+func (fas *FileAdminService) locksOf(
+	ctx context.Context, v *meta.MaintenanceQueryView, ino meta.Ino, silentSessions unresponsiveSessionSet,
+) (file admin.LockedFile, err error) {
+	file = admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{}, Waiting: []admin.Lock{}}
+	table, err := v.Locks(ino)
+	if err == nil && fas.FS != nil {
+		table, err = fas.resolveReservations(ctx, ino, table, silentSessions)
+	}
+	if err != nil {
+		return file, err
+	}
+
+	err = fas.Store.ReadFacts(func(facts state.View) error {
+		for _, l := range table.Held {
+			x, err := describeLock(facts, l)
+			if err != nil {
+				return err
+			}
+			file.Held = append(file.Held, x)
+		}
+		for _, w := range table.Waits {
+			x, err := describeLock(facts, w.Lock)
+			if err != nil {
+				return err
+			}
+			file.Waiting = append(file.Waiting, x)
+		}
+		return nil
+	})
+	return file, err
+}
+
+// resolveReservations returns the locks of an inode that programs have. In table, which is from the log, a mount may
+// have a reservation instead of locks that it granted itself. This mount knows its own, and others bring theirs into
+// the log.
+func (fas *FileAdminService) resolveReservations(
+	ctx context.Context, ino meta.Ino, table lock.Table, silentSessions unresponsiveSessionSet,
+) (lock.Table, error) {
+	for range reservationTries {
+		if !slices.ContainsFunc(table.Held, func(l lock.Lock) bool { return l.Owner.ID == lock.Reservation }) {
+			return table, nil
+		}
+		for _, l := range table.Held { // several mounts may have shared reservations
+			session := l.Owner.Session
+			if l.Owner.ID != lock.Reservation || session == fas.Session.ID.Load() || silentSessions[session] {
+				continue
+			}
+			recallCtx, cancel := context.WithTimeout(ctx, fas.Net.ScaleTimeout(reservationTimeout))
+			silentSessions[session] = fas.recallDelegation(recallCtx, meta.Inode{Ino: ino, DelegatedTo: session}) != nil
+			cancel()
+		}
+		var err error
+		if table, err = fas.FS.Locks().Table(ino); err != nil {
+			return table, err
+		}
+	}
+	return table, nil // that machine does not answer: it is shown with all that it reserved
+}
+
+// SessionText returns a session's number as people see it.
+func SessionText(id uint64) string { return fmt.Sprintf("%x", id) }
+
+func describeLock(facts state.View, l lock.Lock) (admin.Lock, error) {
+	doc := admin.Lock{Kind: admin.LockRange, Mode: admin.LockShared, Offset: l.From, PID: l.PID,
+		Session: SessionText(l.Owner.Session)}
+	if l.Whole {
+		doc.Kind = admin.LockWhole
+	}
+	if l.Write {
+		doc.Mode = admin.LockExcl
+	}
+	if l.End != lock.EndOfAll {
+		doc.Length = l.End - l.From
+	}
+
+	s, err := facts.Session(l.Owner.Session)
+	switch {
+	case err == nil:
+		doc.Peer = s.Peer.String()
+	case errors.Is(err, fault.NotExist):
+		err = nil
+	}
+	return doc, err
+}

@@ -1,0 +1,494 @@
+package driveadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/fs/check"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+	"dfs/fs/upkeep"
+	"dfs/net/clock"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/progress"
+)
+
+// linksMax is the maximal number of symbolic links in one path.
+const linksMax = 40
+
+// recallRetryDelay is the pause before the state is checked again, after another mount was asked to end a delegation.
+const recallRetryDelay = 10 * time.Millisecond
+
+const catchUpTimeout = 2 * time.Second
+
+// resolvePath finds the inode at the end of a path. It stops at an inode that is delegated to a mount, unless the given
+// function returns true for that inode.
+func resolvePath(v meta.View, path string, passThrough func(meta.Inode) bool) (meta.Inode, error) {
+	root, err := v.Stat(meta.Root)
+	if err != nil {
+		return root, err
+	}
+
+	ancestors := []meta.Inode{root}
+	rest := strings.Split(path, "/")
+	for links := 0; len(rest) > 0; {
+		name := rest[0]
+		rest = rest[1:]
+		switch name {
+		case "", ".":
+			continue
+		case "..":
+			if len(ancestors) > 1 {
+				ancestors = ancestors[:len(ancestors)-1]
+			}
+			continue
+		}
+
+		next, err := v.Lookup(ancestors[len(ancestors)-1].Ino, name)
+		if err != nil {
+			return next, pathError(path, name, err)
+		}
+		if next.DelegatedTo != 0 && !passThrough(next) {
+			return next, nil
+		}
+
+		// A symbolic link at the end of the path is returned, not followed.
+		if next.Type != meta.Symlink || len(rest) == 0 {
+			ancestors = append(ancestors, next)
+			continue
+		}
+
+		links++
+		if links > linksMax || strings.HasPrefix(next.Target, "/") {
+			return next, fault.New(path, fault.Loop, "the symlink %s leads out of the drive, or round and round", name)
+		}
+		rest = append(strings.Split(next.Target, "/"), rest...)
+	}
+	return ancestors[len(ancestors)-1], nil
+}
+
+// pathError returns the error for a path in which the element name does not exist.
+func pathError(path, name string, err error) error {
+	if errors.Is(err, fault.NotExist) {
+		if strings.HasSuffix(path, name) {
+			return fault.New("path", fault.NotExist, "%q", path)
+		}
+		return fault.New("path", fault.NotExist, "%q: there is no %q", path, name)
+	}
+	return fault.Wrap(path, err)
+}
+
+// WithInode runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to
+// another mount, that mount must first end the delegation. An ordinary user must have the right to search the path.
+func (fas *FileAdminService) WithInode(
+	ctx context.Context, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
+) error {
+	return fas.withInodeAs(ctx, actorOf(ctx, fas.IDs, fas.Roster.Role()), path, fn)
+}
+
+// withInodeAs is WithInode for a user, who must have the right to search the directories on the way.
+func (fas *FileAdminService) withInodeAs(
+	ctx context.Context, user requestingUser, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
+) error {
+	for caughtUp := false; ; {
+		if fas.Delegations != nil {
+			if err := fas.Delegations.WaitLogged(ctx); err != nil {
+				return err
+			}
+		}
+
+		v, err := fas.Store.NewestFullView()
+		if err != nil {
+			return err
+		}
+
+		inode, err := resolvePath(permissionCheckedView{v, user}, path, fas.isOwnDelegation)
+		if err == nil && (inode.DelegatedTo == 0 || fas.isOwnDelegation(inode)) {
+			err = fn(v, inode)
+			v.Close()
+			return err
+		}
+		v.Close()
+
+		// Another machine may just have created the name, so the lookup is repeated once after catching up.
+		if errors.Is(err, fault.NotExist) && !caughtUp {
+			fas.catchUp(ctx)
+			caughtUp = true
+			continue
+		}
+
+		if err == nil {
+			err = fas.recallDelegation(ctx, inode)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// catchUp waits for changes that have returned on other machines. They wait only until this mount has dropped its
+// caches, and not until the state has them. A peer that is cut off goes on with the state that it has.
+func (fas *FileAdminService) catchUp(ctx context.Context) {
+	if fas.Store.Group.Status().Leader.IsZero() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, fas.Net.ScaleTimeout(catchUpTimeout))
+	defer cancel()
+	_ = fas.Store.Barrier(ctx)
+}
+
+// catchUpUnmounted is catchUp on a peer without a mount, for which no change waits at all.
+func (fas *FileAdminService) catchUpUnmounted(ctx context.Context) {
+	if fas.FS == nil {
+		fas.catchUp(ctx)
+	}
+}
+
+// isOwnDelegation reports whether an inode is delegated to this daemon's own mount. If so, the state has all its
+// flushed changes after a call of WaitLogged.
+func (fas *FileAdminService) isOwnDelegation(i meta.Inode) bool {
+	return fas.FS != nil && i.DelegatedTo == fas.Session.ID.Load()
+}
+
+// recallDelegation makes a mount end its delegation of an inode. After nil, the caller should check the state again.
+func (fas *FileAdminService) recallDelegation(ctx context.Context, i meta.Inode) error {
+	if err := fas.requireQuorum("ask another machine for its changes"); err != nil {
+		return err
+	}
+	recallCtx, cancel := progress.WithIdleTimeout(ctx, fas.Net.ScaleTimeout(catchUpTimeout))
+	defer cancel()
+	_ = fas.Recall(recallCtx, i.DelegatedTo, i.Ino) // the delegations of a dead mount end with its lease
+	if !clock.Sleep(ctx, recallRetryDelay) {
+		return fault.WrapKind("look at inode", fault.Timeout, ctx.Err())
+	}
+	return nil
+}
+
+// requireQuorum returns an error if the log cannot grow. Unlike Store.CutOff, it also does so while the mount rests.
+func (fas *FileAdminService) requireQuorum(op string) error {
+	s := fas.Store.Group.Status()
+	absent := slices.DeleteFunc(slices.Clone(s.Voters), func(p cluster.PeerID) bool { return !fas.isSilent(p) })
+	if !s.Leader.IsZero() || 2*len(absent) < len(s.Voters) {
+		return nil
+	}
+	err := fas.Store.CutOff.Err() // it names the voters, and its kind follows --when-cut-off
+	if err == nil {
+		err = fault.Advise(fault.New(op, fault.CutOff, "too few voters answer"), "dfsctl status shows which are away")
+	}
+	return err
+}
+
+// Stat implements admin.ManagedPeer.
+func (fas *FileAdminService) Stat(ctx context.Context, path string) (stat admin.FileStat, err error) {
+	fas.catchUpUnmounted(ctx)
+	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+		extents, err := v.ExtentCount(inode.Ino)
+		if err != nil {
+			return err
+		}
+		blocks, err := v.Blocks(inode)
+		if err != nil {
+			return err
+		}
+		stat = admin.FileStat{
+			Extents: extents,
+			Path:    path, Ino: uint64(inode.Ino), Type: typeText[inode.Type], Mode: fmt.Sprintf("%04o", inode.Mode),
+			UID: fas.IDs.Users.Here(inode.UID), GID: fas.IDs.Groups.Here(inode.GID), Nlink: inode.Nlink,
+			Size:   inode.Size,
+			Blocks: blocks,
+			Mtime:  time.Unix(0, int64(inode.Mtime)).UTC(), Ctime: time.Unix(0, int64(inode.Ctime)).UTC(),
+			Changed: inode.Changed, Written: inode.DataGen, Layout: fas.describeLayout(inode.Layout),
+		}
+		return nil
+	})
+	return stat, err
+}
+
+var typeText = map[meta.InodeType]string{
+	meta.File: "file", meta.Dir: "directory", meta.Symlink: "symlink", meta.Fifo: "fifo",
+	meta.Socket: "socket", meta.CharDev: "character device", meta.BlockDev: "block device",
+}
+
+// describeLayout describes a requested layout, and what it means with the present number of members that store.
+func (fas *FileAdminService) describeLayout(layout placement.Layout) admin.Layout {
+	return admin.Layout{
+		Note:       fas.unfulfilledNote(layout),
+		Copies:     placement.TargetCopies(layout, len(fas.Roster.Storing())),
+		UnitBlocks: int(layout.Unit()),
+		Policy:     string(layout.PolicyName()),
+		Zones:      int(layout.Zones),
+		Data:       max(int(layout.Data), 1),
+		Parity:     int(layout.Parity),
+		Text:       layout.String(),
+	}
+}
+
+// unfulfilledNote describes the part of a requested layout that the present members cannot provide, or returns "". Root
+// and the peer's owner may set the layout anyway, because more members may join.
+func (fas *FileAdminService) unfulfilledNote(layout placement.Layout) string {
+	checker := placement.RedundancyCheckerFor(fas.Roster.View())
+	nearPeers := checker.MemberCount()
+	farPeers := len(checker.FarMembers())
+	var notes []string
+	if fas.staysOffFarPeers(checker, layout) {
+		notes = append(notes, "this layout keeps the data from peers with --copy-later")
+	}
+	if want := int(layout.Copies); want > nearPeers+farPeers {
+		notes = append(notes, fmt.Sprintf("%s can hold %d of %d copies: what is written stays degraded until more join",
+			peerCount(nearPeers+farPeers), nearPeers+farPeers, want))
+	}
+	if want := int(layout.Data) + int(layout.Parity); layout.IsStriped() && want > nearPeers {
+		notes = append(notes, fmt.Sprintf("%s cannot hold %d shards: what is written stays replicated until more join",
+			peerCount(nearPeers), want))
+	}
+	if want, zones := int(layout.Zones),
+		placement.RedundancyCheckerFor(placement.TreatFarAsNear(fas.Roster.View())).ZoneCount(); want >
+		zones {
+		notes = append(notes, fmt.Sprintf("the peers lie in %d of %d zones: copies share zones until others join",
+			zones, want))
+	}
+	return strings.Join(notes, "; ")
+}
+
+func peerCount(n int) string {
+	if n == 1 {
+		return "1 peer"
+	}
+	return fmt.Sprintf("%d peers", n)
+}
+
+// Layout implements admin.ManagedPeer.
+func (fas *FileAdminService) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
+	fas.catchUpUnmounted(ctx)
+	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
+		l = fas.describeLayout(i.Layout)
+		return addTrashRule(&l, v, i)
+	})
+	return l, err
+}
+
+// SetLayout implements admin.ManagedPeer. New files and directories in it get the whole layout. Existing ones follow
+// its number of copies or shards: see meta.PropagateLayout.
+func (fas *FileAdminService) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
+	fas.catchUp(ctx) // the path may just have got another directory
+
+	var set meta.SetAttr
+	var rule *meta.SetTrashRetention
+	var oldRedundancy placement.Redundancy
+	layoutText := text
+	user := actorOf(ctx, fas.IDs, fas.Roster.Role())
+	err := fas.withInodeAs(ctx, user, path, func(_ *meta.MaintenanceQueryView, inode meta.Inode) (err error) {
+		if err := user.checkOwner("layout set", path, inode.UID); err != nil {
+			return err
+		}
+		if inode.Ino.InSnapshot() {
+			return fault.Advise(fault.New("layout set", fault.ReadOnly, "%q lies in a snapshot", path),
+				"the same command with the path that it has outside of %s", meta.SnapshotsName)
+		}
+		if inode.Type != meta.Dir {
+			return fault.New(path, fault.NotDir,
+				"a layout is a directory's, for the files in it")
+		}
+
+		set = meta.SetAttr{Ino: inode.Ino, Mask: meta.SetLayout, Time: meta.Time(time.Now().UnixNano())}
+		oldRedundancy = inode.Layout.Redundancy()
+		set.Layout = inode.Layout
+		if rule, layoutText, err = trash.CutRule(inode.Ino, text); err == nil && (rule == nil || layoutText != "") {
+			set.Layout, err = inode.Layout.With(layoutText)
+		}
+		if err != nil {
+			return err
+		}
+		return LayoutLimit{Roster: fas.Roster}.check(admin.CallerOf(ctx), inode.Layout, set.Layout)
+	})
+
+	if err == nil && rule != nil {
+		err = fas.setTrashRule(ctx, *rule)
+	}
+	if err == nil && layoutText != "" {
+		_, err = fas.setAttr(ctx, set)
+	}
+	if err != nil {
+		return admin.Layout{}, err
+	}
+
+	layout := fas.describeLayout(set.Layout)
+	v := fas.Store.FullView(0)
+	defer v.Close()
+	if dir, statErr := v.Stat(set.Ino); statErr == nil {
+		err = addTrashRule(&layout, v, dir)
+	}
+	if rule != nil && !strings.Contains(layout.Text, "trash=") {
+		layout.Text += ",trash=" + layout.Trash
+	}
+	if oldRedundancy != set.Layout.Redundancy() && fas.Machine.Level() < level.Relayouts {
+		layout.Note = strings.TrimPrefix(layout.Note+
+			"; some peers run an older dfs: what is there already keeps its layout until "+
+			"dfsctl layout convert", "; ")
+	}
+	return layout, err
+}
+
+// Where returns all pages of WhereFrom. It makes every peer read its replicas of every extent.
+func (fas *FileAdminService) Where(ctx context.Context, path string) (admin.Where, error) {
+	return admin.MergeWherePages(func(from int64) (admin.Where, error) { return fas.WhereFrom(ctx, path, from) })
+}
+
+// Limits of one page of Where.
+const (
+	wherePage       = 16 << 10               // extents
+	whereTries      = 5                      // attempts to ask a peer
+	whereRetryDelay = 200 * time.Millisecond // pause between them, because a broken link is being restored
+	// time limit for the logs of other peers, which have the bytes of tiny files
+	whereLogsTimeout = 5 * time.Second
+)
+
+// peerReplicaQueryBatch has the questions to one peer. The pieces of one extent share a question.
+type peerReplicaQueryBatch struct {
+	extents []blockstore.ID // in the order of the file, which suits the disks
+	pieces  map[blockstore.ID][]replicaSpanQuery
+}
+
+// replicaSpanQuery is a piece of a file on one peer.
+type replicaSpanQuery struct {
+	span   blockstore.Span
+	answer *admin.Replica
+}
+
+func (q *peerReplicaQueryBatch) add(id blockstore.ID, piece replicaSpanQuery) {
+	if q.pieces[id] == nil {
+		q.extents = append(q.extents, id)
+	}
+	q.pieces[id] = append(q.pieces[id], piece)
+}
+
+// WhereFrom implements admin.ManagedPeer.
+func (fas *FileAdminService) WhereFrom(ctx context.Context, path string, from int64) (where admin.Where, err error) {
+	fas.catchUpUnmounted(ctx)
+	err = fas.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+		if inode.Type == meta.Dir {
+			return fault.New(path, fault.IsDir, "say which file in it")
+		}
+		where = admin.Where{Path: path, Ino: uint64(inode.Ino), Size: inode.Size,
+			Layout:  fas.describeLayout(inode.Layout),
+			Extents: []admin.Extent{}}
+		extents, err := v.ExtentsFrom(inode.Ino, from, wherePage+1)
+		if err != nil {
+			return err
+		}
+		if len(extents) > wherePage {
+			where.Next = extents[wherePage].Off
+			extents = extents[:wherePage]
+		}
+
+		queriesByPeer := map[cluster.PeerID]*peerReplicaQueryBatch{}
+		filter := check.NewReplicaFilter(fas.Roster.View())
+		for n, e := range extents {
+			e = filter.WithoutReplaced(e, inode.Layout)
+			extents[n] = e
+			described := admin.Extent{Offset: e.Off, Blocks: int(e.Span.Count), ID: e.Span.Extent.String(),
+				Replicas: make([]admin.Replica, len(e.Location.Peers))}
+			if e.Inline != "" {
+				described.Replicas = fas.inlineReplicas()
+			}
+			if e.Location.IsStriped() {
+				described.Data = int(e.Location.Data)
+			}
+
+			for k, p := range e.Location.Peers {
+				id := e.Span.Extent
+				if e.Location.IsStriped() {
+					id = placement.ShardOf(id, k)
+				}
+				if queriesByPeer[p] == nil {
+					queriesByPeer[p] = &peerReplicaQueryBatch{pieces: map[blockstore.ID][]replicaSpanQuery{}}
+				}
+				queriesByPeer[p].add(id, replicaSpanQuery{e.Span, &described.Replicas[k]})
+			}
+			where.Extents = append(where.Extents, described)
+		}
+
+		var wg sync.WaitGroup
+		for p, query := range queriesByPeer {
+			wg.Go(func() {
+				name := p.String()
+				for n, reply := range fas.examineExtents(ctx, p, query.extents) {
+					for _, piece := range query.pieces[query.extents[n]] {
+						*piece.answer = admin.Replica{Peer: name, State: check.StateOf(reply, piece.span)}
+					}
+				}
+			})
+		}
+		wg.Wait()
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+
+		fas.markSafeExtents(ctx, v, &where, inode.Layout, extents)
+		return nil
+	})
+	return where, err
+}
+
+// examineExtents asks a store to check the blocks themselves, and repeats the request if a live peer was too busy to
+// answer. The result is nil for each extent about which a member has not answered.
+func (fas *FileAdminService) examineExtents(
+	ctx context.Context, p cluster.PeerID, ids []blockstore.ID,
+) []*upkeep.ExamineReply {
+	results := make([]*upkeep.ExamineReply, len(ids))
+	for done, failures := 0, 0; done < len(ids) && ctx.Err() == nil; {
+		replies, err := fas.Upkeep.ExamineManyAt(ctx, p, ids[done:], false)
+		if err == nil {
+			done += copy(results[done:], replies)
+			failures = 0
+			continue
+		}
+		failures++
+		if failures == whereTries || !fas.mayBeAlive(p) {
+			break
+		}
+		clock.Sleep(ctx, whereRetryDelay)
+	}
+	return results
+}
+
+// inlineReplicas returns the replicas of a block that is in its inode: each member has one. Nobody relies on those of
+// optional members.
+func (fas *FileAdminService) inlineReplicas() (replicas []admin.Replica) {
+	for _, p := range fas.Roster.View().Peers {
+		if p.Optional() {
+			continue
+		}
+		r := admin.Replica{Peer: p.ID.String(), State: check.OK}
+		if p.Seen != cluster.Alive && p.Seen != cluster.Suspect {
+			r.State = check.Unreachable
+		}
+		replicas = append(replicas, r)
+	}
+	return replicas
+}
+
+// mayBeAlive reports whether a peer may be alive, as far as this one knows.
+func (fas *FileAdminService) mayBeAlive(id cluster.PeerID) bool {
+	v := fas.Roster.View()
+	p := v.Find(id)
+	return p != nil && (p.Seen == cluster.Alive || p.Seen == cluster.Suspect)
+}
+
+// ignoreNotExist ignores the error for a name that was removed while it was being examined.
+func ignoreNotExist(err error) error {
+	if fault.KindOf(err) == fault.NotExist {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,79 @@
+package driveadmin
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"dfs/blockstore/kv/mem"
+	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
+	"dfs/net/fault"
+)
+
+func TestWalk(t *testing.T) {
+	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	make := func(dir meta.Ino, name string, typ meta.InodeType, target string) meta.Ino {
+		t.Helper()
+		r, err := l.Apply(t.Context(), meta.Create{Dir: dir, Name: name, Type: typ, Mode: 0o755, Target: target})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r.Inode.Ino
+	}
+
+	a := make(meta.Root, "a", meta.Dir, "")
+	b := make(a, "b", meta.Dir, "")
+	f := make(b, "f", meta.File, "")
+	up := make(b, "up", meta.Symlink, "../../a")
+	make(meta.Root, "down", meta.Symlink, "a/./b")
+	make(meta.Root, "out", meta.Symlink, "/etc")
+	make(meta.Root, "above", meta.Symlink, "../../a")
+	make(meta.Root, "ping", meta.Symlink, "pong/x")
+	make(meta.Root, "pong", meta.Symlink, "ping/x")
+
+	v, err := l.At(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.Close()
+
+	for _, c := range []struct {
+		path string
+		want meta.Ino
+		kind fault.Kind
+	}{
+		{path: "", want: meta.Root},
+		{path: "/", want: meta.Root},
+		{path: ".", want: meta.Root},
+		{path: "/a/b/f", want: f},
+		{path: "a//b/./f", want: f},
+		{path: "../../a", want: a},
+		{path: "a/b/..", want: a},
+		{path: "a/b/../../..", want: meta.Root},
+		{path: "a/b/up", want: up}, // a symbolic link in the last element is not followed
+		{path: "a/b/up/", want: a},
+		{path: "a/b/up/b/f", want: f},
+		{path: "down/f", want: f},
+		{path: "down/..", want: a}, // outside of the link's target
+		{path: "above/b", want: b},
+		{path: "down/up/b/up/b/f", want: f},
+		{path: "a/x", kind: fault.NotExist},
+		{path: "a/b/f/x", kind: fault.NotDir},
+		{path: "a/" + strings.Repeat("x", 300), kind: fault.NameTooLong},
+		{path: "out/passwd", kind: fault.Loop},
+		{path: "ping/x", kind: fault.Loop},
+	} {
+		got, err := resolvePath(v, c.path, func(meta.Inode) bool { return true })
+		switch {
+		case c.kind != 0 && !errors.Is(err, c.kind):
+			t.Errorf("%q: %v, want %v", c.path, err, c.kind)
+		case c.kind == 0 && (err != nil || got.Ino != c.want):
+			t.Errorf("%q: inode %d, want %d, %v", c.path, got.Ino, c.want, err)
+		}
+	}
+}

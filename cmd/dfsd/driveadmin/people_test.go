@@ -1,0 +1,53 @@
+package driveadmin
+
+import (
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"dfs/blockstore/crypt"
+	"dfs/cluster/people"
+)
+
+func TestTakenNumbersRingOnce(t *testing.T) {
+	type conflicts = []people.Conflict
+	joined := people.Conflict{Text: "joined", Shared: true, Peer: "a"}
+	reused := people.Conflict{Text: "reused", Shared: true, Peer: "a", Former: "carl"}
+	var a uidConflictAlarm
+	now := time.Unix(1, 0)
+	for i, c := range []struct {
+		after time.Duration
+		conflicts
+		rings bool
+	}{
+		{0, conflicts{{Shared: true, Peer: "b", Former: "carl"}, {Peer: "a", Former: "carl"}}, false},
+		{mappingGrace, conflicts{joined}, false},
+		{mappingGrace, conflicts{joined}, true},
+		{0, conflicts{joined, reused}, true},
+		{mappingGrace, conflicts{joined, reused}, false},
+		{0, nil, false},
+		{0, conflicts{reused}, true},
+	} {
+		now = now.Add(c.after)
+		if text := a.dueEvent(c.conflicts, "a", now); (text != "") != c.rings {
+			t.Errorf("step %d: %q", i, text)
+		}
+	}
+}
+
+func TestDamagedRegisterMovesAside(t *testing.T) {
+	f := UIDRegisterFile{Dir: t.TempDir(), Cipher: crypt.NewLocalCipher(crypt.Key{}),
+		Log: slog.New(slog.DiscardHandler)}
+	path := filepath.Join(f.Dir, peopleFile)
+	if err := os.WriteFile(path, []byte("rotten"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err := f.Change(func(people.UnixIDRegistry) (people.UnixIDRegistry, error) {
+		return make(people.UnixIDRegistry, 1), nil
+	})
+	if kept, _ := os.ReadFile(path + ".damaged"); err != nil || string(kept) != "rotten" {
+		t.Errorf("%q is kept: %v", kept, err)
+	}
+}

@@ -1,0 +1,28 @@
+package driveadmin
+
+import (
+	"context"
+	"path"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/backups"
+	"dfs/fs/meta"
+)
+
+// unfinishedRestores returns the restores of this peer whose marks still exist.
+func (csr *ClusterStatusReporter) unfinishedRestores(ctx context.Context) (restores []admin.UnfinishedRestore) {
+	v := csr.Store.FullView(0)
+	defer v.Close()
+	for _, note := range backups.Restores(csr.Data.Path) {
+		if _, err := resolvePath(v, string(note.Mark), func(meta.Inode) bool { return true }); err != nil {
+			continue
+		}
+		var r admin.UnfinishedRestore
+		if !admin.CallerOf(ctx).IsOrdinary() {
+			r.Path = admin.Path(path.Dir(string(note.Mark)))
+			r.Command = note.Command
+		}
+		restores = append(restores, r)
+	}
+	return restores
+}

@@ -1,0 +1,80 @@
+package driveadmin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+)
+
+const shortenedNamedMax = 100 // files in a status
+
+// shortenedStatus returns the files that have lost their ends. It is zero while the state cannot be read.
+func (csr *ClusterStatusReporter) shortenedStatus(ctx context.Context) admin.Shortened {
+	v := csr.Store.FullView(0)
+	defer v.Close()
+	files, _ := csr.Upkeep.CutFiles(v)
+	return describeShortened(v, actorOf(ctx, csr.Snapshotter.IDs, csr.Roster.Role()), files)
+}
+
+// describeShortened counts all files. To ordinary users it names only their own, where they can reach them.
+func describeShortened(v *meta.MaintenanceQueryView, user requestingUser, files []meta.Inode) (s admin.Shortened) {
+	s.Count = len(files)
+	if s.Count > 0 {
+		s.Files = []admin.Path{}
+	}
+	for _, n := range files {
+		if len(s.Files) == shortenedNamedMax || (user.UID != 0 && user.UID != n.UID) {
+			continue
+		}
+		if filePath := pathOrNumber(v, n.Ino); user.maySeeFileName(v, n, filePath) {
+			s.Files = append(s.Files, admin.Path(filePath))
+		}
+	}
+	return s
+}
+
+func pathOrNumber(v *meta.MaintenanceQueryView, ino meta.Ino) string {
+	filePath, _ := v.Path(ino)
+	return cmp.Or(filePath, fmt.Sprintf("/(inode %d)", ino))
+}
+
+// AcceptShortened implements admin.ManagedPeer.
+func (csr *ClusterStatusReporter) AcceptShortened(
+	ctx context.Context, top string, confirmed bool,
+) (doc admin.Shortened, err error) {
+	const op = "repair accept"
+	if err := csr.Snapshotter.requireLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && confirmed {
+		return doc, err
+	}
+
+	var inos []meta.Ino
+	var seenIndex uint64
+	doc.Files = []admin.Path{}
+	_, err = csr.Snapshotter.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) error {
+		topInode, err := resolvePath(c.view, top, func(meta.Inode) bool { return true })
+		files, listErr := csr.Upkeep.CutFiles(c.view)
+		for _, n := range files {
+			filePath := pathOrNumber(c.view, n.Ino)
+			if _, below := relativePath(path.Clean(top), filePath); below || n.Ino == topInode.Ino {
+				inos = append(inos, n.Ino)
+				doc.Files = append(doc.Files, admin.Path(filePath))
+			}
+		}
+		doc.Count = len(inos)
+		seenIndex = c.view.Index()
+		return cmp.Or(err, listErr)
+	})
+
+	for part := range slices.Chunk(inos, meta.ReportMax) {
+		if err == nil && confirmed {
+			_, err = csr.Store.Apply(ctx, meta.RecordLostFileTails{Inos: part, Accept: seenIndex})
+		}
+	}
+	return doc, err
+}

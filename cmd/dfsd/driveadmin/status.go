@@ -1,0 +1,511 @@
+package driveadmin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"dfs/blockstore"
+	"dfs/blockstore/crypt"
+	"dfs/blockstore/placement"
+	"dfs/blockstore/pool"
+	"dfs/cluster/admin"
+	"dfs/cluster/backups"
+	"dfs/cluster/datadir"
+	"dfs/cluster/identity"
+	"dfs/cluster/member"
+	"dfs/cluster/recovery"
+	"dfs/cluster/roster"
+	"dfs/cluster/voters"
+	"dfs/cmd/dfsd/planehost"
+	"dfs/fs/check"
+	"dfs/fs/coherence"
+	"dfs/fs/drive"
+	"dfs/fs/repair"
+	"dfs/fs/rewrite"
+	"dfs/fs/upkeep"
+	"dfs/net/cluster"
+	"dfs/net/peer"
+)
+
+// ClusterStatusReporter describes this peer and the cluster for people and for monitoring. Only AcceptShortened changes
+// anything.
+type ClusterStatusReporter struct {
+	RefreshHints func(context.Context) // member.StatusGossiper.Refresh
+
+	Name      string // of this peer, until the state names it
+	ID        *identity.Identity
+	Data      *datadir.Dir
+	Store     *drive.MetaStore
+	OwnLog    *recovery.LogRepairer
+	Roster    *roster.Roster
+	Members   *member.Membership
+	Net       *peer.Net
+	Addresses roster.AddressBook
+	Levels    *roster.FormatLevelNegotiator
+	Keys      *crypt.KeyRing
+	Pool      *pool.Pool
+	Upkeep    *upkeep.StoreMaintainer
+	Mounted   *drive.Mount
+	Plane     *planehost.SidecarBackend
+	Rewrites  *rewrite.Jobs
+	Balancer  *RebalanceAdminService
+	Registry  *backups.PlanAndRunRegistry
+	Holdings  member.DataLocator
+	Absences  *member.AbsenceTracker
+	Repairs   *repair.Jobs
+	Encrypter *EncryptionAdminService
+	Epochs    *recovery.EpochManager
+	Started   *atomic.Bool // set when this peer serves
+
+	Snapshotter *SnapshotAdminService
+	Pinner      *CachePinService
+	Logins      *UserAccountExchange
+	Clocks      *ClockSkewMonitor
+
+	activity ioTrafficHistory
+}
+
+// Status implements admin.ManagedPeer.
+func (csr *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error) {
+	csr.RefreshHints(ctx)
+	// It may wait, so it comes before all that must be current.
+	clockProblem := csr.Clocks.describeSkew(ctx, csr.Roster.View())
+	view := csr.Roster.View()
+	logStatus := csr.Store.Group.Status()
+	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
+	hints := forgetEmptySurveys(csr.Store, csr.Roster.AllHints())
+	safety := csr.Store.Safety()
+
+	storingMembers := len(view.Peers)
+	votersTarget, _ := voters.Target(view.Peers)
+	for _, p := range view.Peers {
+		if p.State == cluster.Dead || p.NoStore {
+			storingMembers--
+		}
+	}
+
+	status := admin.Status{
+		Cluster: admin.ClusterStatus{
+			ID:           csr.ID.Cluster.String(),
+			Name:         csr.ID.Name,
+			Epoch:        csr.ID.Epoch.String(),
+			Term:         logStatus.Term,
+			Copies:       csr.Store.RootCopies(storingMembers),
+			Voters:       len(logStatus.Voters),
+			VoteAdvice:   csr.voteAdvice(view),
+			VotersTarget: votersTarget,
+			Index:        logStatus.Applied,
+			FormatLevel:  csr.Store.Machine.Level(),
+			FormatReason: csr.Levels.HeldBack(),
+			Full:         csr.isFull(view),
+			ClockProblem: clockProblem,
+			Note: joinNotes(csr.lowSpaceNote(view), csr.Logins.statusNote(view), describeSharedMachines(view),
+				similarZonesNote(view),
+				csr.desktopsNote(view)),
+		},
+		Self: admin.SelfStatus{
+			ID:     csr.ID.ID().String(),
+			Name:   csr.Name,
+			Data:   csr.Data.Path,
+			Mount:  csr.Mounted.Config.Mount,
+			Listen: csr.Net.Addr(),
+			Plane:  csr.Plane.Worker.Address(),
+
+			Disks:          csr.localDisks(),
+			CatchUpPercent: member.CatchUpPercent(logStatus.CatchUp),
+		},
+		Repair: admin.RepairStatus{
+			ExtentsBelowTarget: safety.Below.Extents,
+			BytesBelowTarget:   safety.Below.Bytes(),
+			CrowdedBytes:       safety.Crowded.Bytes(),
+			UnmetBytes:         safety.Unmet.Bytes(),
+			Running:            csr.Repairs.IsCopying(),
+			Here:               scrubService{csr.Upkeep}.healthOfReplicas(),
+		},
+	}
+
+	status.Cluster.Note = joinNotes(status.Cluster.Note, oldMetadataNote(csr.Data.Path))
+	if number, _, err := csr.Keys.Current(); err == nil {
+		status.Cluster.DataKey = number.Generation()
+	}
+	bad, damaged := csr.Roster.BadReplicas()
+	status.Repair.BadReplicas = int(bad)
+	status.Repair.DamagedReplicas = int(damaged)
+
+	if csr.Mounted.FS != nil {
+		f := csr.Mounted.RequestStats()
+		status.Self.ReadBytes = f.Read
+		status.Self.WrittenBytes = f.Wrote
+		status.PendingBytes = csr.Mounted.FS.DirtyBytes()
+	}
+	if m := csr.Mounted; m.Echoes() {
+		status.Self.Inotify = &admin.InotifyStatus{Mode: m.Config.Inotify, Changes: m.Echoed.Repeated.Load(),
+			Gaps: m.Echoed.Gaps.Load(), LastGap: m.Echoed.LastGap.Load()}
+	}
+	if !logStatus.Leader.IsZero() {
+		status.Cluster.Leader = logStatus.Leader.String()
+		status.Cluster.SlowMount = slowMountPeerName(view, logStatus, hints[logStatus.Leader])
+	}
+
+	dividedView := placement.WithSharedRoomDivided(view)
+	for i, p := range view.Peers {
+		if p.ID == csr.ID.ID() {
+			status.Self.Name = p.Name
+		}
+		peerStatus := csr.peerStatus(p)
+		peerStatus.OverlapBytes = dividedView.Peers[i].Reserve - p.Reserve
+		peerStatus.RepairDone = p.State == cluster.Dead && !p.NoStore && peerStatus.Far == nil &&
+			safety.Below.Extents == 0
+		status.Peers = append(status.Peers, peerStatus)
+	}
+	csr.Absences.Describe(status.Peers)
+
+	status.Repair.DoneBytes, status.Repair.SecondsLeft = csr.Repairs.Progress.Estimate()
+	status.Space = csr.spaceStatus()
+	status.Trash = csr.trashStatus(view)
+	status.Rebalance = csr.Balancer.Progress()
+	status.Backups = csr.Registry.BackupStatus()
+	status.Restores = csr.unfinishedRestores(ctx)
+	status.Encryption = csr.Encrypter.Progress()
+	status.Snapshots = csr.Snapshotter.SnapshotStatus()
+	status.Snapshots.Excluded = csr.Snapshotter.excludedStatus(ctx)
+	status.Shortened = csr.shortenedStatus(ctx)
+	status.FailedSaves = csr.failedSavesStatus(ctx)
+
+	stuck := localStuckFiles(csr.Store, csr.Mounted.FS, actorOf(ctx, csr.Snapshotter.IDs, csr.Roster.Role()), "/")
+	for _, at := range stuck.paths {
+		status.StuckFiles = append(status.StuckFiles, admin.Path(at))
+	}
+	status.FullQuotas = countFullQuotas(csr.Store)
+
+	status.Self.Ready, status.Self.Reason = csr.Ready()
+	var err error
+	status.Cluster.Losses, err = csr.Store.Losses()
+	if err != nil && status.Self.Ready {
+		return status, err
+	}
+	status.Self.Unmounted = csr.Mounted.Unmounted.Load()
+	status.Self.Resting = csr.Mounted.Driver.IsIdle()
+	if !status.Self.Ready {
+		status.Self.Reason = cmp.Or(csr.Epochs.RemovalText(), csr.Epochs.RecoveredWithout(), status.Self.Reason)
+		status.Self.Next = csr.Epochs.Advice()
+		status.Self.Advice = csr.Members.AddressAdvice()
+		status.Self.Meanwhile = csr.outageAccessAdvice(view)
+		status.Self.Removed = csr.Epochs.CannotRejoin()
+		if csr.Mounted.ReadsLastState() && csr.Epochs.HeldBack() == "" {
+			status.Self.ReadsLastState = true
+			status.Self.LastChange = csr.Store.Group.Tail().Written
+		}
+	}
+	if status.Self.Removed { // the return of other machines would not help
+		status.Self.Advice = ""
+		status.Self.Meanwhile = ""
+	}
+
+	status.Cluster.Health, status.Cluster.Reason = overallHealth(view, status, csr.Epochs.OtherEpochProblems())
+	checkpointCopyErr := csr.Upkeep.Checkpoints.CopyProblem()
+	switch names, unreadyPeer := SurveyingPeers(view, hints), csr.Absences.UnreadyHeir(); {
+	case status.Cluster.Health != admin.Healthy:
+	case len(names) > 0:
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = names[0] + " is checking its copies after a start"
+	case csr.Upkeep.Checkpoints.Problem() != nil && storingMembers == 1:
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = "the metadata has no second copy: " +
+			datadir.RootCause(csr.Upkeep.Checkpoints.Problem())
+	case checkpointCopyErr != nil && storingMembers == 1:
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = checkpointCopyErr.Error()
+	case unreadyPeer != "":
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = unreadyPeer + " is starting or stopping"
+	case safety.Moving:
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = "moved files are getting the layouts of their directories"
+	}
+
+	if why := csr.Members.ExplainRefusal(); why != "" {
+		status.Cluster.Reason = why
+	}
+	if status.Cluster.Health == admin.Unavailable {
+		return status, nil
+	}
+
+	degrade := func(problem string) {
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = strings.TrimPrefix(status.Cluster.Reason+"; "+problem, "; ")
+	}
+
+	status.Cluster.Unverified = check.UnverifiedDisk(view, hints)
+	if status.Cluster.Unverified != "" {
+		degrade(status.Cluster.Unverified)
+	}
+	if problem, names := csr.Mounted.HiddenFiles(); problem != "" {
+		degrade(problem)
+		if !admin.CallerOf(ctx).IsOrdinary() {
+			status.HiddenFiles = names
+		}
+	}
+	if problem := cmp.Or(stuck.describe(nil), remoteStuckNote(view)); problem != "" {
+		degrade(problem)
+	}
+	if problem := csr.Mounted.JournalProblem("this machine"); problem != "" {
+		degrade(problem)
+	}
+	if rolledBack := csr.Upkeep.Checkpoints.RollbackDir(); rolledBack != "" {
+		degrade(csr.Data.RollbackAdvice(rolledBack))
+	}
+
+	return status, csr.addForecast(&status, view, hints)
+}
+
+// outageAccessAdvice says how to get at the files if this peer does not serve because most voters are silent.
+func (csr *ClusterStatusReporter) outageAccessAdvice(v cluster.View) string {
+	voterCount := 0
+	silentVoters := 0
+	for _, p := range v.Peers {
+		if p.Voter {
+			voterCount++
+			if p.ID != v.Self && (p.Seen != cluster.Alive || csr.Net.IsSilent(p.ID)) {
+				silentVoters++
+			}
+		}
+	}
+
+	if silentVoters == 0 || voterCount-silentVoters > voterCount/2 || csr.Epochs.HeldBack() != "" ||
+		csr.Members.ExplainRefusal() != "" {
+		return ""
+	}
+
+	var suggestions []string
+	if c := csr.Mounted.Config; c.Mount != "" && drive.WhenCutOff(c.WhenCutOff) != coherence.Read {
+		suggestions = append(suggestions,
+			"to read meanwhile the files that this peer can reach: dfsd config set when-cut-off read")
+	}
+	if self := v.Find(v.Self); (self != nil && self.CopyLater > 0) || (voterCount < 3 && voters.HasSpare(v.Peers)) {
+		suggestions = append(suggestions, "if the other machines are lost for good: dfsctl cluster recover")
+	}
+	return strings.Join(suggestions, "; ")
+}
+
+// addForecast adds to s what cannot be read now, and what the next failure would cost.
+func (csr *ClusterStatusReporter) addForecast(
+	s *admin.Status, v cluster.View, hints map[cluster.PeerID]roster.GossipedPeerStatus,
+) error {
+	risk, err := assessDataRisk(csr.Store, v, hints)
+	if err != nil {
+		return err
+	}
+	s.Repair.UnreadableBytes = risk.unreadableBytes
+	s.Cluster.Unreadable = risk.headline()
+	if risk.unreadableBytes > 0 {
+		s.Cluster.Health = admin.Degraded
+		s.Cluster.Reason = strings.TrimSuffix(s.Cluster.Unreadable+"; "+s.Cluster.Reason, "; ")
+	}
+
+	s.Cluster.NextFailure = risk.describeNextFailure(v)
+	s.Repair.Uncounted = risk.isUpperBound
+	s.Self.IfStopped = csr.describeStopCost(v, risk)
+	isRelaying := slices.ContainsFunc(csr.Net.Relays(), func(r peer.RelayStats) bool { return r.Conns > 0 })
+	if relay := soleRelay(*s, isRelaying); relay != "" {
+		s.Cluster.NextFailure = withRelay(s.Cluster.NextFailure, relay)
+	}
+	return nil
+}
+
+func (csr *ClusterStatusReporter) peerStatus(p cluster.Peer) admin.PeerStatus {
+	link, relay := describeLink(csr.Net, csr.Roster, p.ID)
+	return admin.PeerStatus{
+		Link:          link,
+		Relay:         relay,
+		ID:            p.ID.String(),
+		Name:          p.Name,
+		Addr:          csr.Addresses.Best(p.ID),
+		Zone:          p.Zone,
+		State:         roster.StateOf(p).String(),
+		Voter:         p.Voter,
+		Vote:          p.Vote.String(),
+		Role:          p.Role.String(),
+		Version:       csr.Roster.AllHints()[p.ID].Version,
+		StoredBytes:   csr.storedBytesOn(p),
+		CapacityBytes: p.Capacity,
+		NoStore:       p.NoStore,
+		Far:           csr.farStatus(p),
+		LatencyNS:     int64(csr.Pool.Stats(p.ID).Put),
+		Trouble:       p.Trouble,
+		DiskTrouble:   csr.diskTrouble(p),
+		FormatLevel:   p.Level,
+		PrivateKey:    privateKeyText(p.Secrecy),
+	}
+}
+
+// PeerInfo implements admin.ManagedPeer.
+func (csr *ClusterStatusReporter) PeerInfo(ctx context.Context, peerName string) (info admin.PeerInfo, err error) {
+	csr.RefreshHints(ctx)
+	p, err := csr.Roster.Find("peer info", peerName)
+	if err != nil {
+		return info, err
+	}
+	effect, _, err := csr.Holdings.EffectOfRemoval(p.ID)
+	if err != nil {
+		return info, err
+	}
+
+	logStatus := csr.Store.Group.Status()
+	info = admin.PeerInfo{
+		PeerStatus:  csr.peerStatus(p),
+		Addrs:       csr.Addresses.Of(p.ID),
+		Host:        p.Host,
+		Joined:      p.Joined,
+		Leader:      p.ID == logStatus.Leader,
+		Lease:       slices.Contains(logStatus.Holders, p.ID),
+		RTTNS:       int64(csr.Net.RTT(p.ID)),
+		HeldExtents: effect.Held.Extents,
+		HeldBytes:   int64(effect.Held.Blocks) * blockstore.Size,
+		OnlyExtents: effect.Only.Extents,
+		OnlyBytes:   int64(effect.Only.Blocks) * blockstore.Size,
+	}
+
+	info.Relayed, info.RelayedNow = relayTrafficOf(csr.Net, p.ID)
+	if m, ok := logStatus.Match[p.ID]; ok {
+		info.Log = m.Match
+		info.Behind = max(logStatus.Last, m.Match) - m.Match
+		info.Batched = m.Batched
+	}
+	return info, nil
+}
+
+// Ready reports whether this peer serves reads and writes now, and otherwise the reason.
+func (csr *ClusterStatusReporter) Ready() (bool, string) {
+	if why := csr.Epochs.RemovalText(); why != "" {
+		return false, why
+	}
+
+	v := csr.Roster.View()
+	logStatus := csr.Store.Group.Status()
+	if !csr.Started.Load() {
+		if why := csr.Epochs.HeldBack(); why != "" {
+			return false, why
+		}
+		if why := csr.OwnLog.WaitsFor(logStatus); why != "" {
+			return false, why
+		}
+		if text := member.CatchUpText(logStatus.CatchUp); text != "" {
+			return false, text
+		}
+		if logStatus.Leader.IsZero() &&
+			(len(logStatus.Voters) > 0 || csr.Net.UnreachedFor() > member.FirstCallTimeout) {
+			return false, "starting: " + csr.Members.ExplainNoQuorum(v)
+		}
+		return false, "starting"
+	}
+
+	if csr.Mounted.Config.Mount == "" {
+		if p := v.Find(logStatus.Leader); p == nil || p.Seen == cluster.Dead {
+			return false, csr.Members.ExplainNoQuorum(v)
+		}
+		return true, ""
+	}
+
+	if csr.Mounted.Unmounted.Load() {
+		return false, "the drive is not mounted any more: dfsd stop, then dfsd up"
+	}
+	if p, ok := csr.Mounted.LeaseProblem(); !ok && !p.Busy {
+		return false, p.Why + "; " + p.State
+	}
+	if csr.Mounted.MarkedBriefly() {
+		return false, "the mount is marked read-only for a moment yet"
+	}
+	return true, ""
+}
+
+// overallHealth summarises a status, with the worst reason first. epochProblems describes members of other epochs.
+func overallHealth(v cluster.View, s admin.Status, epochProblems map[cluster.PeerID]string) (health, reason string) {
+	if !s.Self.Ready {
+		return admin.Unavailable, s.Self.Reason
+	}
+	if s.Cluster.Leader == "" {
+		return admin.Unavailable, member.ExplainNoQuorum(v)
+	}
+
+	var problems []string
+	for _, p := range v.Peers {
+		if text := epochProblems[p.ID]; text != "" {
+			problems = append(problems, text)
+			continue
+		}
+		if p.Optional() && p.State != cluster.Lost && (p.Seen != cluster.Alive || p.Trouble == "") {
+			continue
+		}
+		switch st := roster.StateOf(p); st {
+		case cluster.Alive, cluster.Draining:
+			if p.Seen == cluster.Dead {
+				problems = append(problems, p.Name+" is away"+awayClause(s, p.ID))
+			} else if p.Trouble != "" {
+				problems = append(problems, p.Name+": "+p.Trouble)
+			}
+		case cluster.Lost: // it is removed once nothing depends on it
+			problems = append(problems, p.Name+" is leaving")
+		default:
+			problems = append(problems, p.Name+" is "+admin.StateText(st.String())+awayClause(s, p.ID))
+		}
+	}
+
+	for _, p := range s.Peers {
+		if p.DiskTrouble != "" {
+			problems = append(problems, p.Name+": "+p.DiskTrouble)
+		}
+	}
+
+	switch _, standIns := voters.Target(v.Peers); {
+	case len(problems) > 0:
+		return admin.Degraded, strings.Join(problems, ", ")
+	case len(v.Peers) > 0 && check.CountStoring(&v) == 0:
+		return admin.Degraded, "all peers run with --no-store, so no data can be written"
+	case len(standIns) > 0:
+		return admin.Degraded, standIns[0] + ", and has not handed its vote over yet"
+	case s.Cluster.Voters != s.Cluster.VotersTarget:
+		return admin.Degraded, fmt.Sprintf("%d of %d voters", s.Cluster.Voters, s.Cluster.VotersTarget)
+	case s.Repair.CrowdedBytes > 0 && s.Repair.CrowdedBytes == s.Repair.BytesBelowTarget:
+		return admin.Degraded,
+			cluster.FormatBytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone" +
+				fullPeersClause(v)
+	case s.Repair.ExtentsBelowTarget > 0:
+		return admin.Degraded, fmt.Sprintf("%d extents are below their copies%s", s.Repair.ExtentsBelowTarget,
+			fullPeersClause(v)+fewStoringClause(&v)+unmetClause(v, s.Repair))
+	case s.Repair.DamagedReplicas > 0:
+		return admin.Degraded, fmt.Sprintf(
+			"%d replicas are damaged and no peer has what they lack: dfsctl fsck names the files",
+			s.Repair.DamagedReplicas)
+	case s.Repair.BadReplicas > 0:
+		return admin.Degraded, fmt.Sprintf("%d replicas are rotten or missing, and being healed", s.Repair.BadReplicas)
+	}
+	if why := farTrouble(s.Peers); why != "" {
+		return admin.Degraded, why
+	}
+	return admin.Healthy, ""
+}
+
+// awayClause says in parentheses why a peer is away, or returns "".
+func awayClause(s admin.Status, id cluster.PeerID) string {
+	for _, p := range s.Peers {
+		if p.ID == id.String() && p.AwayText() != "" {
+			return " (" + p.AwayText() + ")"
+		}
+	}
+	return ""
+}
+
+func privateKeyText(s cluster.Secrecy) string {
+	switch {
+	case s.Has(cluster.KeyLocked):
+		return admin.KeyLocked
+	case s.Has(cluster.SecrecyReported):
+		return admin.KeyPlain
+	}
+	return ""
+}

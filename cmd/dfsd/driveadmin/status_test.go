@@ -1,0 +1,63 @@
+package driveadmin
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/net/cluster"
+)
+
+func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }
+
+func TestHealth(t *testing.T) {
+	peer := func(name string, fact, seen cluster.State) cluster.Peer {
+		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name, State: fact}, Seen: seen}
+	}
+	well := []cluster.Peer{peer("a", cluster.Alive, cluster.Alive), peer("b", cluster.Draining, cluster.Alive)}
+	status := func(change ...func(*admin.Status)) (s admin.Status) {
+		s.Cluster.Leader = "a"
+		s.Cluster.Voters = 1
+		s.Cluster.VotersTarget = 1
+		s.Self.Ready = true
+		for _, f := range change {
+			f(&s)
+		}
+		return s
+	}
+
+	for _, c := range []struct {
+		name           string
+		peers          []cluster.Peer
+		s              admin.Status
+		health, reason string
+	}{
+		{"well", well, status(), admin.Healthy, ""},
+		{"no leader", well, status(func(s *admin.Status) { s.Cluster.Leader = "" }), admin.Unavailable,
+			"no voter is known"},
+		{"not ready", well, status(func(s *admin.Status) {
+			s.Self.Ready = false
+			s.Self.Reason = "starting"
+		}),
+			admin.Unavailable, "starting"},
+		{"away", []cluster.Peer{well[0], peer("b", cluster.Alive, cluster.Dead),
+			peer("c", cluster.Lost, cluster.Alive)}, status(), admin.Degraded, "b is away, c is leaving"},
+		{"voters", well, status(func(s *admin.Status) { s.Cluster.VotersTarget = 3 }), admin.Degraded, "1 of 3 voters"},
+		{"copies", well, status(func(s *admin.Status) { s.Repair.ExtentsBelowTarget = 4 }), admin.Degraded,
+			"4 extents are below"},
+	} {
+		h, why := overallHealth(cluster.NewView(pid(1), 1, c.peers), c.s, nil)
+		if h != c.health || !strings.Contains(why, c.reason) || (why == "") != (c.reason == "") {
+			t.Errorf("%s: %s, %q", c.name, h, why)
+		}
+	}
+}
+
+func TestADrainedPeerThatIsAwayDegradesTheCluster(t *testing.T) {
+	gone := cluster.Peer{Member: cluster.Member{Name: "c", State: cluster.Draining}, Seen: cluster.Dead}
+	s := admin.Status{Self: admin.SelfStatus{Ready: true}, Cluster: admin.ClusterStatus{Leader: "a"}}
+	if h, why := overallHealth(cluster.View{Peers: []cluster.Peer{gone}}, s, nil); h != admin.Degraded ||
+		why != "c is away" {
+		t.Errorf("%s: %s", h, why)
+	}
+}

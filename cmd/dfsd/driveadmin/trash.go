@@ -1,0 +1,393 @@
+package driveadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"time"
+
+	"dfs/blockstore"
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// withTrash runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
+func (fas *FileAdminService) withTrash(
+	ctx context.Context, fn func(*meta.MaintenanceQueryView, *trash.UserView) error,
+) error {
+	if fas.Machine.Level() < level.Safety {
+		return trash.UnsupportedError()
+	}
+	if err := fas.requireQuorum("trash"); err != nil {
+		return err
+	}
+	if _, err := fas.Flushes.FlushAll(ctx); err != nil {
+		return err
+	}
+	v, err := fas.Store.NewestFullView()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	userTrash, err := trash.Open(ctx, v, fas.callerOf(ctx).Subject)
+	if err != nil {
+		return err
+	}
+	return fn(v, userTrash)
+}
+
+func cleanPath(p admin.Path) string { return path.Clean("/" + string(p)) }
+
+func timeOf(t meta.Time) time.Time { return time.Unix(0, int64(t)).UTC() }
+
+func metaNow() meta.Time { return meta.Time(time.Now().UnixNano()) }
+
+// trashBytes returns the bytes that only the trash keeps of an inode.
+func trashBytes(inode meta.Inode) int64 {
+	if !inode.InTrash() {
+		return 0
+	}
+	return int64(inode.Blocks) * blockstore.Size
+}
+
+// ListTrash implements admin.ManagedPeer.
+func (fas *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) (list admin.TrashList, err error) {
+	list = admin.TrashList{Path: cleanPath(req.Path), Entries: []admin.TrashEntry{}}
+	if req.Limit <= 0 || req.Limit > admin.TrashPage {
+		req.Limit = admin.TrashPage
+	}
+
+	before, err := trash.ParseID(req.Before)
+	if err != nil {
+		return list, err
+	}
+
+	query := trash.ListQuery{Path: list.Path, Shallow: req.Shallow, Before: before, Limit: req.Limit, Brief: req.Brief}
+	if req.By != "" {
+		query.By, err = fas.parseActor(req.By)
+		if err != nil {
+			return list, err
+		}
+	}
+
+	removers := fas.newRemoverDescriber()
+	err = fas.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
+		found, err := userTrash.List(ctx, query)
+		if err != nil {
+			return err
+		}
+		list.Total = found.Total
+		list.Temporary = found.Temporary
+		list.Older = found.Older
+		list.ByOthers = found.ByOthers
+		list.Anonymous = found.Anonymous
+		list.More = found.More
+		if err := fas.describeDirectory(ctx, v, &list); err != nil {
+			return err
+		}
+
+		countedInodes := map[meta.Ino]bool{}
+		bytesLeft := listBytesMax
+		for _, item := range found.Rows {
+			inode, err := v.Stat(item.Ino)
+			bytesLeft -= len(item.Path)
+			if err != nil || (bytesLeft < 0 && len(list.Entries) > 0) {
+				list.More = true
+				return err
+			}
+
+			by, err := userTrash.RemoverOf(ctx, item.PathEntry)
+			if err != nil {
+				return err
+			}
+
+			e := admin.TrashEntry{ID: trash.ID(item.Key), Path: item.Path, Type: typeText[item.Type], Size: inode.Size,
+				UID: fas.IDs.Users.Here(inode.UID), Removed: timeOf(item.Time), Expires: timeOf(item.Expires()),
+				Replaced: item.Replaced(), Older: item.Older, By: removers.describe(by)}
+			list.Entries = append(list.Entries, e)
+
+			// A file with several removed names takes its space only once.
+			if !countedInodes[item.Ino] {
+				countedInodes[item.Ino] = true
+				list.Bytes += trashBytes(inode)
+			}
+		}
+		return nil
+	})
+	return list, err
+}
+
+// listBytesMax limits the paths in one list, so that it fits into an answer.
+const listBytesMax = 4 << 20
+
+// describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
+// error, because it is probably misspelled.
+func (fas *FileAdminService) describeDirectory(
+	ctx context.Context, v *meta.MaintenanceQueryView, list *admin.TrashList,
+) error {
+	dir, err := resolvePath(permissionCheckedView{v, fas.callerOf(ctx)}, list.Path, func(meta.Inode) bool {
+		return true
+	})
+	if err != nil && list.Total+list.Temporary+list.ByOthers+list.Anonymous == 0 {
+		return fault.Advise(err, "dfsctl trash list, which shows all that you may see")
+	}
+	if err != nil || dir.Type != meta.Dir {
+		return nil
+	}
+	retention, _, err := v.TrashRule(dir)
+	shortest, belowErr := v.LeastRetentionBelow(dir)
+	list.Keep = trash.FormatRetention(retention)
+	list.KeepLeast = trash.FormatRetention(shortest)
+	return errors.Join(err, belowErr)
+}
+
+// RestoreTrash implements admin.ManagedPeer.
+func (fas *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAsk) (result admin.Restored, err error) {
+	query := trash.RestoreRequest{Path: cleanPath(req.Path), ID: req.ID, All: req.All}
+	if req.To != "" {
+		query.To = cleanPath(req.To)
+	}
+	if req.Within > 0 {
+		query.Since = metaNow() - meta.Time(req.Within)
+	}
+
+	var plan trash.RestorePlan
+	if err := fas.withTrash(ctx, func(_ *meta.MaintenanceQueryView, userTrash *trash.UserView) (err error) {
+		plan, err = userTrash.PlanRestore(ctx, query)
+		return err
+	}); err != nil {
+		return result, err
+	}
+
+	result = admin.Restored{Path: plan.Path, Earlier: plan.Earlier, Missing: plan.Missing,
+		Examples: []admin.SkippedName{}}
+	for _, left := range plan.Left {
+		if left.Cause == fault.Exist {
+			result.Skip(left.Path, admin.SkippedExists)
+		} else {
+			result.Skip(left.Path, admin.SkippedDenied)
+		}
+	}
+
+	if plan.Narrowing != nil {
+		if err := fas.narrowMode(ctx, *plan.Narrowing); err != nil {
+			return result, fault.Advise(err, "the same command again")
+		}
+		result.Narrowed = true
+	}
+
+	for steps := range slices.Chunk(plan.Steps, meta.RestoreMax) {
+		names, size, err := fas.restoreSteps(ctx, steps)
+		if err != nil {
+			next := "the same command again"
+			if result.Files+result.Directories > 0 {
+				next = fmt.Sprintf("a part is back; for the rest, restore %q", result.Path)
+			}
+			if errors.Is(err, fault.Quota) {
+				err = fault.New("restore", fault.Quota, "%q does not fit into its quota", result.Path)
+				next = "make room, or raise the limit that dfsctl quota list shows; then " + next
+			}
+			return result, fault.Advise(err, "%s", next)
+		}
+
+		if names == len(steps) {
+			countAllRestored(&result, steps, size)
+		} else if err := fas.countRestored(&result, steps); err != nil {
+			return result, err
+		}
+	}
+	return result, nil
+}
+
+// narrowMode changes the mode of an inode in the trash.
+func (fas *FileAdminService) narrowMode(ctx context.Context, op meta.SetAttr) error {
+	if err := fas.undelegate(ctx, op.Ino); err != nil {
+		return err
+	}
+	op.Time = metaNow()
+	_, err := fas.Store.Apply(ctx, op)
+	return err
+}
+
+// restoreSteps carries out steps of a plan. Before that it ends the delegations of their inodes. The results are those
+// of meta.Result.Restored.
+func (fas *FileAdminService) restoreSteps(
+	ctx context.Context, steps []trash.RestoreStep,
+) (names int, size int64, err error) {
+	op := meta.RestoreFromTrash{Time: metaNow()}
+	for _, s := range steps {
+		op.Names = append(op.Names, meta.RestoreTarget{Key: s.Key, To: s.To})
+	}
+	for {
+		r, err := fas.Store.Apply(ctx, op)
+		if !errors.Is(err, fault.Delegated) {
+			n, bytes := r.RestoreCounts()
+			names += n
+			size += bytes
+			if err != nil || !r.More {
+				return names, size, err
+			}
+			continue
+		}
+		for _, s := range steps {
+			if err := fas.undelegate(ctx, s.To.Dir, s.Dir, s.Ino); err != nil {
+				return names, size, err
+			}
+		}
+	}
+}
+
+// undelegate returns when none of the inodes is delegated to any mount.
+func (fas *FileAdminService) undelegate(ctx context.Context, inos ...meta.Ino) error {
+	for len(inos) > 0 {
+		v := fas.Store.FullView(0)
+		inode, err := v.Stat(inos[0])
+		v.Close()
+		switch {
+		case err != nil || inode.DelegatedTo == 0:
+			inos = inos[1:]
+			err = ignoreNotExist(err)
+		case fas.isOwnDelegation(inode):
+			err = fas.FS.AnswerRecall(ctx, inode.Ino)
+		default:
+			err = fas.recallDelegation(ctx, inode)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// countAllRestored adds steps to r that have all succeeded.
+func countAllRestored(r *admin.Restored, steps []trash.RestoreStep, size int64) {
+	r.Bytes += size
+	for _, s := range steps {
+		if s.Type == meta.Dir {
+			r.Directories++
+		} else {
+			r.Files++
+		}
+	}
+}
+
+// countRestored adds the outcome of steps to r. It looks up each name.
+func (fas *FileAdminService) countRestored(r *admin.Restored, steps []trash.RestoreStep) error {
+	v := fas.Store.FullView(0)
+	defer v.Close()
+	for _, s := range steps {
+		inode, err := v.Lookup(s.To.Dir, s.To.Name)
+		switch {
+		case ignoreNotExist(err) != nil:
+			return err
+		case err != nil || inode.Ino != s.Ino:
+			r.Skip(s.Path, admin.SkippedChanged)
+			if st, err := v.Stat(s.Ino); ignoreNotExist(err) == nil && st.IsOrphan() { // dropped since the plan
+				r.Missing++
+			}
+		case inode.Type == meta.Dir:
+			r.Directories++
+		default:
+			r.Files++
+			r.Bytes += inode.Size
+		}
+	}
+	return nil
+}
+
+// EmptyTrash implements admin.ManagedPeer.
+func (fas *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
+	result.Path = cleanPath(req.Path)
+	var entriesToDrop []meta.TrashEntry
+	err = fas.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
+		plan, err := userTrash.PlanEmpty(ctx, result.Path)
+		if err != nil {
+			return err
+		}
+		entriesToDrop = plan.Drop
+		result.Left = plan.Left
+		result.Held, err = fas.describeHeldSaves(ctx, v, plan.Held)
+
+		counted := map[meta.Ino]bool{}
+		inFarState := v.InFarStates()
+		for i := 0; i < len(entriesToDrop) && err == nil; i++ {
+			var inode meta.Inode
+			if inode, err = v.Stat(entriesToDrop[i].Ino); !counted[inode.Ino] {
+				counted[inode.Ino] = true
+				result.Bytes += trashBytes(inode)
+				if inFarState(inode) {
+					result.FarBytes += trashBytes(inode)
+				}
+			}
+		}
+		return err
+	})
+
+	result.Entries = len(entriesToDrop)
+	if err != nil || !req.Yes {
+		return result, err
+	}
+	result.Done = true
+	return result, trash.ProposeFunc(fas.Store.Apply).Drop(ctx, entriesToDrop, meta.Emptied, metaNow())
+}
+
+// addTrashRule adds the rule of a directory to its layout. The text names it only if somebody has chosen it.
+func addTrashRule(l *admin.Layout, v *meta.MaintenanceQueryView, dir meta.Inode) error {
+	if dir.Type != meta.Dir {
+		return nil
+	}
+	retention, from, err := v.TrashRule(dir)
+	l.Trash = trash.FormatRetention(retention)
+	if from > meta.Root || (from == meta.Root && retention != trash.DefaultRetention) {
+		l.Text += ",trash=" + l.Trash
+	}
+	return err
+}
+
+// setTrashRule proposes a rule for a directory.
+func (fas *FileAdminService) setTrashRule(ctx context.Context, set meta.SetTrashRetention) (err error) {
+	if fas.Machine.Level() < level.Safety {
+		return trash.UnsupportedError()
+	}
+	if _, err = fas.Flushes.FlushAll(ctx); err == nil { // earlier removals get the earlier rule
+		_, err = fas.Store.Apply(ctx, set)
+	}
+	return err
+}
+
+// trashStatus describes the trash. It is empty while the state cannot be read.
+func (csr *ClusterStatusReporter) trashStatus(members cluster.View) (status admin.TrashStatus) {
+	v := csr.Store.FullView(0)
+	defer v.Close()
+	root, err := v.Stat(meta.Root)
+	t, terr := v.Trash()
+	retention, _, rerr := v.TrashRule(root)
+	if errors.Join(err, terr, rerr) != nil {
+		return status
+	}
+	status = admin.TrashStatus{Keep: trash.FormatRetention(retention), Entries: t.Entries,
+		Bytes: csr.Store.TrashSize.Bytes(t)}
+	status.LimitBytes = csr.Store.TrashSize.Limit(members, v, root.Layout)
+	if t.OverLimitAt != 0 {
+		status.OverLimit = new(timeOf(t.OverLimitAt))
+	}
+	if t.GaveWayAt != 0 {
+		status.GaveWay = new(timeOf(t.GaveWayAt))
+	}
+	return status
+}
+
+func (csr *ClusterStatusReporter) trashMetrics() []admin.Metric {
+	t := csr.Store.Trash()
+	return []admin.Metric{
+		{Name: "dfs_trash_bytes", Help: "Bytes of removed files in the trash, copies not counted.",
+			Value: float64(csr.Store.TrashSize.Bytes(t))},
+		{Name: "dfs_trash_entries", Help: "Removed names in the trash.", Value: float64(t.Entries)},
+	}
+}

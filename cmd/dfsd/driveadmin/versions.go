@@ -1,0 +1,365 @@
+package driveadmin
+
+import (
+	"cmp"
+	"context"
+	"path"
+	"slices"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
+	"dfs/fs/versions"
+	"dfs/net/fault"
+)
+
+type fileHistoryCallback func(*versions.FileHistory) error
+
+// withHistory runs fn on the past of the drive as the caller sees it.
+func (fas *FileAdminService) withHistory(ctx context.Context, req admin.VersionAsk, fn fileHistoryCallback) error {
+	if fas.Machine.Level() < level.Safety {
+		return trash.UnsupportedError()
+	}
+	v, err := fas.Store.NewestFullView()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+
+	user := fas.callerOf(ctx)
+	catalog, err := newCatalog("versions", v, user, fas.IDs.Users)
+	if err != nil {
+		return err
+	}
+
+	history := &versions.FileHistory{View: v, Who: user.Subject, GID: nobody, Read: fas.FS.ReadStored}
+	history.Within = path.Dir(cleanPath(req.Path))
+	if req.Within != "" && isAtOrBelow(cleanPath(req.Within), history.Within) {
+		history.Within = cleanPath(req.Within)
+	}
+	if groups := toDriveIDs(fas.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && user.In(groups[0]) {
+		history.GID = groups[0]
+	}
+
+	for _, s := range catalog.visibleEntries {
+		for _, top := range slices.Compact([]string{string(s.doc.Dir), s.Path}) {
+			history.Snapshots = append(history.Snapshots, versions.SnapshotAtPath{Snapshot: s.Snapshot, Top: top})
+		}
+	}
+	return fn(history)
+}
+
+// withFlushedHistory is withHistory in a state with all saves that any mount has answered.
+func (fas *FileAdminService) withFlushedHistory(
+	ctx context.Context, req admin.VersionAsk, fn fileHistoryCallback,
+) error {
+	if err := fas.requireQuorum("versions"); err != nil {
+		return err
+	}
+	if _, err := fas.Flushes.FlushAll(ctx); err != nil {
+		return err
+	}
+	return fas.withHistory(ctx, req, fn)
+}
+
+var errNoMount = fault.Advise(fault.New("versions", fault.Unsupported, "the drive is not mounted here"),
+	"the same command on a machine with a mount")
+
+func describeVersion(v versions.Version) admin.FileVersion {
+	doc := admin.FileVersion{ID: v.ID(), Saved: timeOf(v.Saved()), Size: v.Size}
+	if v.Entry != nil {
+		doc.Replaced = timeOf(v.Replaced)
+		doc.Expires = timeOf(v.Entry.Expires())
+	}
+	if v.Snapshot != nil {
+		doc.Snapshot = v.Snapshot.Name
+	}
+	return doc
+}
+
+// Versions implements admin.ManagedPeer.
+func (fas *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
+	doc := admin.FileVersions{Path: admin.Path(cleanPath(req.Path)), Versions: []admin.FileVersion{},
+		OldPeer: fas.Machine.Level() < level.NoSurprises}
+	err := fas.withFlushedHistory(ctx, req, func(h *versions.FileHistory) error {
+		current, earlier, err := h.List(ctx, string(doc.Path))
+		if err != nil {
+			return err
+		}
+		if current.Ino != 0 {
+			doc.Present = new(describeVersion(current))
+		}
+		doc.Total = len(earlier)
+		removers := fas.newRemoverDescriber()
+		for _, v := range earlier[:min(len(earlier), admin.VersionsMax)] {
+			by, err := h.RemoverOf(ctx, v)
+			if err != nil {
+				return err
+			}
+			version := describeVersion(v)
+			version.By = removers.describe(by)
+			doc.Versions = append(doc.Versions, version)
+		}
+		c := snapshotCatalog{view: h.View, user: requestingUser{h.Who}}
+		doc.LeftOut, err = c.exclusions(string(doc.Path))
+		return err
+	})
+	return doc, err
+}
+
+// Sources implements admin.ManagedPeer.
+func (fas *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
+	var sources versions.RestoreSources
+	var lastRemover *meta.Remover
+	err = fas.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+		sources, err = h.Sources(ctx, cleanPath(req.Path))
+		if err == nil {
+			lastRemover, err = h.RemoverOf(ctx, sources.Last())
+		}
+		return err
+	})
+
+	removers := fas.newRemoverDescriber()
+	last := sources.Last()
+	doc = admin.Sources{Type: typeText[cmp.Or(sources.Present.Type, last.Type)], Missing: sources.Present.Ino == 0,
+		Move: describeMove(sources.Move), Journal: sources.Journal}
+	if last.Entry != nil {
+		doc.Trash = new(describeVersion(last))
+		doc.Trash.Replaced = timeOf(cmp.Or(sources.RemovalBegan, last.Replaced))
+		doc.Trash.By = removers.describe(lastRemover)
+	}
+	if v := sources.InSnapshot; v.Ino != 0 {
+		doc.Snapshot = new(describeVersion(v))
+		doc.Taken = timeOf(v.Snapshot.Time)
+		doc.PathThen = admin.Path(sources.PathThen)
+	}
+	for _, c := range sources.Changes {
+		change := admin.FolderChange{Began: timeOf(c.Began), Removal: c.Removal, Count: c.Count,
+			Example: admin.Path(c.Example), Joined: c.Joined, ByMore: c.ByMore}
+		for _, r := range c.By {
+			change.By = append(change.By, removers.describe(&r))
+		}
+		doc.Changes = append(doc.Changes, change)
+	}
+	return doc, err
+}
+
+func describeMove(m *versions.MovedError) *admin.Move {
+	if m == nil {
+		return nil
+	}
+	return &admin.Move{To: admin.Path(m.To), Removed: m.Removed}
+}
+
+// ReadVersion implements admin.ManagedPeer.
+func (fas *FileAdminService) ReadVersion(
+	ctx context.Context, req admin.VersionAsk,
+) (part admin.VersionPart, err error) {
+	if fas.FS == nil {
+		return part, errNoMount
+	}
+	if req.Offset < 0 || req.Length < 0 || req.Length > admin.VersionPartMax {
+		return part, fault.New("versions", fault.Invalid, "%d bytes at %d", req.Length, req.Offset)
+	}
+	if err := fas.Store.Barrier(ctx); err != nil { // the rights may just have changed
+		return part, err
+	}
+
+	var v versions.Version
+	err = fas.withHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+		v, err = h.Find(ctx, cleanPath(req.Path), req.ID)
+		return err
+	})
+	if err != nil {
+		return part, err
+	}
+	part.FileVersion = describeVersion(v)
+	part.Bytes, err = fas.FS.ReadStored(ctx, v.Inode, req.Offset, int64(req.Length))
+	return part, err
+}
+
+// RestoreVersions implements admin.ManagedPeer.
+func (fas *FileAdminService) RestoreVersions(
+	ctx context.Context, req admin.VersionAsk,
+) (empty admin.VersionsRestored, _ error) {
+	plan, err := fas.planRestore(ctx, req)
+	if err != nil {
+		return empty, err
+	}
+	restorer := fas.newRestorer()
+	if admin.IsCallerKnown(ctx) {
+		restorer.By = meta.ActorOf(fas.callerOf(ctx).UID).At(fas.Machine.Level())
+	}
+	if err := restorer.Review(ctx, plan); err != nil {
+		return empty, err
+	}
+
+	doc := admin.VersionsRestored{Path: admin.Path(cleanPath(req.Path)), DryRun: req.DryRun, Plan: plan.Digest(),
+		Began: timeOf(metaNow())}
+	if req.Plan != "" && req.Plan != doc.Plan {
+		return empty, fault.Advise(fault.New("restore", fault.Conflict,
+			"files have changed since the plan was shown, so nothing was restored"), "the same command again")
+	}
+
+	if !req.DryRun && len(plan.Steps) > 0 {
+		// While a program changes a directory, this mount takes its own ops there for those that its kernel knows.
+		defer fas.Flushes.Mounted.Driver.ForgetAll()
+		err = restorer.Run(ctx, plan)
+	}
+
+	describePlan(&doc, plan, fas.newRemoverDescriber())
+	if err != nil {
+		return doc, fault.Advise(err, "dfsctl status, then restore to the same time again; files done so far: %d",
+			len(plan.Steps))
+	}
+	return doc, nil
+}
+
+func (fas *FileAdminService) planRestore(
+	ctx context.Context, req admin.VersionAsk,
+) (plan *versions.RestorePlan, err error) {
+	if fas.FS == nil {
+		return nil, errNoMount
+	}
+	if !req.Newest && (req.ID == "") == req.At.IsZero() {
+		return nil, fault.New("restore", fault.Invalid, "give either a time or an ID")
+	}
+	if req.OnlyMissing && (req.At.IsZero() || req.To != "") {
+		return nil, fault.New("restore", fault.Invalid, "missing files need a time, and get their old paths")
+	}
+
+	query := versions.RestoreRequest{Path: cleanPath(req.Path), ID: req.ID, Newest: req.Newest,
+		OnlyMissing: req.OnlyMissing}
+	query.At = meta.TimeAt(req.At.Unix(), int64(req.At.Nanosecond()))
+	if req.To != "" {
+		query.To = cleanPath(req.To)
+	}
+	err = fas.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
+		plan, err = h.PlanRestore(ctx, query)
+		for i := 0; err == nil && i < len(plan.Steps); i++ {
+			plan.Steps[i].By, err = h.RemoverOf(ctx, plan.Steps[i].From)
+		}
+		return err
+	})
+	return plan, err
+}
+
+func (fas *FileAdminService) newRestorer() *versions.Restorer {
+	return &versions.Restorer{
+		FS: fas.FS, View: fas.Store.NewestFullView, Apply: fas.Store.Apply, Now: metaNow, Undelegate: fas.undelegate,
+		Level: fas.Machine,
+		Space: func(w placement.Layout) placement.DriveSpace {
+			return fas.Store.SpaceWithoutTrash(fas.Flushes.Mounted.Pool.View(), w)
+		},
+		Writers: func(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, map[meta.Ino]string, error) {
+			if err := fas.Store.Barrier(ctx); err != nil {
+				return nil, nil, err
+			}
+			open, silentPeers, err := fas.queryAllWriters(ctx, files)
+			if err != nil {
+				return nil, nil, err
+			}
+			_, unflushed, err := fas.localOpenWrites(files)
+			for _, ino := range unflushed {
+				open[ino] = true
+			}
+			if err := cmp.Or(err, fas.Store.Barrier(ctx)); err != nil || len(silentPeers) == 0 {
+				return open, nil, err
+			}
+			possiblyOpen, err := fas.filesPossiblyOpenOn(silentPeers, files)
+			return open, possiblyOpen, err
+		},
+	}
+}
+
+// filesPossiblyOpenOn returns the files that the named peers, which have not answered, may be writing. An absent peer
+// counts only for the files that it has locked: it will rescue its other bytes as late ones. A slow peer would not.
+func (fas *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.Ino) (map[meta.Ino]string, error) {
+	var sessions []state.Session
+	err := fas.Store.ReadFacts(func(v state.View) (err error) {
+		sessions, err = v.Sessions()
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	v, err := fas.Store.NewestFullView()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+
+	peerByFile := map[meta.Ino]string{}
+	for _, s := range sessions {
+		name := fas.Roster.NameOf(s.Peer)
+		if !slices.Contains(peers, name) {
+			continue
+		}
+		locks, err := v.HeldBy(s.ID)
+		if err != nil {
+			return nil, err
+		}
+		absent := fas.isSilent(s.Peer)
+		for _, ino := range files {
+			if !absent || len(locks[ino]) > 0 {
+				peerByFile[ino] = name
+			}
+		}
+	}
+	return peerByFile, nil
+}
+
+// describePlan counts all files, and names as many as fit into an answer.
+func describePlan(doc *admin.VersionsRestored, plan *versions.RestorePlan, removers removerDescriber) {
+	doc.Directory = plan.Folder
+	doc.Unchanged = plan.Unchanged
+	doc.Newer = plan.Newer
+	files := slices.DeleteFunc(slices.Clone(plan.Steps), func(s *versions.RestoreStep) bool {
+		return s.From.Type == meta.Dir
+	})
+	skips := plan.Shortfalls()
+	doc.Restored = len(files)
+	doc.Directories = len(plan.Steps) - len(files)
+	doc.Skipped = len(skips)
+	doc.Files = []admin.RestoredFile{}
+	doc.Skips = []admin.SkippedFile{}
+
+	bytesLeft := listBytesMax
+	fits := func(i int, path string) bool {
+		if i < admin.VersionsMax {
+			bytesLeft -= len(path)
+		}
+		return i < admin.VersionsMax && bytesLeft > 0
+	}
+
+	for i, s := range skips {
+		if fits(i, s.Path) {
+			doc.Skips = append(doc.Skips, admin.SkippedFile{Path: admin.Path(s.Path), Cause: string(s.Cause),
+				Reason: s.Reason, Move: describeMove(s.Move)})
+		}
+	}
+
+	for i, s := range files {
+		doc.Bytes += s.From.Size
+		if s.Over.Ino != 0 {
+			doc.Replaced++
+		}
+		file := admin.RestoredFile{Path: admin.Path(s.Path), Version: describeVersion(s.From), New: s.Over.Ino == 0,
+			Narrowed: s.Narrowed}
+		if s.Aside != "" {
+			file.Aside = admin.Path(path.Join(path.Dir(s.Path), s.Aside))
+		}
+		if fits(i, s.Path) {
+			file.Version.By = removers.describe(s.By)
+			doc.Files = append(doc.Files, file)
+		}
+	}
+
+	for _, dir := range plan.LeftOut {
+		doc.LeftOut = append(doc.LeftOut, admin.Path(dir))
+	}
+}

@@ -1,0 +1,242 @@
+package driveadmin
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/cluster/statelog"
+	"dfs/fs/acl"
+	"dfs/fs/drive/message"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+const (
+	KindWriters      = wire.KindAdmin + 57 // asks a peer which of some files it writes; needs level.Programs
+	writersMax       = 1 << 15             // more than fit into a question on the control socket
+	singleQueriesMax = 32                  // questions to an older peer
+)
+
+// openForWriteQueryMessage has the files in question. In the answer it has those with a writer.
+type openForWriteQueryMessage struct {
+	Inos   []meta.Ino
+	Redone uint64 // in the answer; see drive.Mount
+}
+
+func (*openForWriteQueryMessage) Kind() wire.Kind          { return KindWriters }
+func (m *openForWriteQueryMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *openForWriteQueryMessage) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
+
+func (m *openForWriteQueryMessage) fields(f *wire.FieldCodec) {
+	wire.List(f, &m.Inos, writersMax, func(ino *meta.Ino) { wire.Uints(f, ino) })
+	wire.Uints(f, &m.Redone)
+}
+
+// ServeWriters answers KindWriters.
+func (fas *FileAdminService) ServeWriters(
+	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
+) (wire.Message,
+	error) {
+	var m openForWriteQueryMessage
+	if err := body.DecodeInto(&m); err != nil {
+		return nil, err
+	}
+	open, unflushed, err := fas.localOpenWrites(m.Inos)
+	return &openForWriteQueryMessage{append(open, unflushed...), fas.Flushes.Mounted.Redone.Load()}, err
+}
+
+func (fas *FileAdminService) localOpenWrites(inos []meta.Ino) (open, unflushed []meta.Ino, err error) {
+	if fas.FS == nil {
+		return nil, nil, nil
+	}
+	if !fas.Flushes.Mounted.Started.Load() { // it may not have the handles of the last daemon yet
+		return nil, nil, fault.New("writers", fault.Busy, "this daemon is starting or stopping")
+	}
+	open, unflushed = fas.FS.BeingWritten(inos)
+	return open, unflushed, nil
+}
+
+// Writers implements admin.ManagedPeer.
+func (fas *FileAdminService) Writers(ctx context.Context, paths []string) (_ []admin.Writing, err error) {
+	ctx, end, err := fas.Store.CutOff.Context(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	defer func() { err = statelog.CutOffCause(ctx, err) }()
+	if err := fas.Store.Barrier(ctx); err != nil { // a name may just have got another file
+		return nil, err
+	}
+
+	user := fas.callerOf(ctx)
+	answers := make([]admin.Writing, len(paths))
+	answerIndexes := map[meta.Ino][]int{}
+	versions := map[meta.Ino]uint64{}
+	for i, path := range paths {
+		answers[i] = lookupAnswer(fas.withInodeAs(ctx, user, path,
+			func(v *meta.MaintenanceQueryView, n meta.Inode) error {
+				err := user.checkAccess(v, n, acl.MayRead, path)
+				if err == nil {
+					answerIndexes[n.Ino] = append(answerIndexes[n.Ino], i)
+					versions[n.Ino] = n.DataGen
+				}
+				return err
+			}))
+	}
+
+	openForWrite, silentPeers, err := fas.queryAllWriters(ctx, slices.Sorted(maps.Keys(answerIndexes)))
+	if err != nil {
+		return nil, err
+	}
+	if err := fas.Store.CatchUp(ctx); err != nil { // with the commits of writers that have just ended
+		return nil, err
+	}
+	if err := fas.dropOutdated(ctx, versions); err != nil {
+		return nil, err
+	}
+
+	lost, err := fas.checker().LostFiles(ctx, slices.Sorted(maps.Keys(versions)))
+	if err != nil {
+		return nil, err
+	}
+
+	for ino, list := range answerIndexes {
+		for _, i := range list {
+			if openForWrite[ino] {
+				answers[i].State = admin.WriterOpen
+			} else if len(silentPeers) > 0 {
+				answers[i] = admin.Writing{State: admin.WriterUnknown, Reason: strings.Join(silentPeers, ", ")}
+			} else {
+				answers[i].Written = versions[ino]
+				answers[i].Lost = lost[ino]
+			}
+		}
+	}
+	return answers, nil
+}
+
+// dropOutdated deletes the DataGen of each file that has newer bytes by now. It looks in the order in which bytes move:
+// at this mount, at its queued ops, and at the state.
+func (fas *FileAdminService) dropOutdated(ctx context.Context, versions map[meta.Ino]uint64) error {
+	if len(versions) == 0 {
+		return nil
+	}
+
+	open, unflushed, err := fas.localOpenWrites(slices.Collect(maps.Keys(versions)))
+	if err == nil && fas.Delegations != nil {
+		err = fas.Delegations.WaitLogged(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	for _, ino := range append(open, unflushed...) {
+		delete(versions, ino)
+	}
+
+	v, err := fas.Store.NewestFullView()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	maps.DeleteFunc(versions, func(ino meta.Ino, version uint64) bool {
+		n, err := v.Stat(ino)
+		return err != nil || n.DataGen != version
+	})
+	return nil
+}
+
+// lookupAnswer returns the answer for a path before any mount is asked.
+func lookupAnswer(err error) admin.Writing {
+	switch kind := fault.KindOf(err); {
+	case err == nil:
+		return admin.Writing{State: admin.WriterNone}
+	case kind == fault.NotExist || kind == fault.NotDir:
+		return admin.Writing{State: admin.WriterAbsent}
+	case kind == fault.Permission:
+		return admin.Writing{State: admin.WriterDenied}
+	}
+	return admin.Writing{State: admin.WriterFailed, Reason: fault.Text(err)}
+}
+
+// queryAllWriters asks the peers that may write, and also names those that do not answer. A Barrier must precede it.
+func (fas *FileAdminService) queryAllWriters(ctx context.Context, inos []meta.Ino) (
+	openForWrite map[meta.Ino]bool, silentPeers []string, err error,
+) {
+	peers, err := fas.Flushes.PossibleWriters()
+	if err != nil || len(inos) == 0 {
+		return nil, nil, err
+	}
+	return fas.queryWritersOn(ctx, peers, inos)
+}
+
+// queryWritersOn is queryAllWriters for this peer and the given ones.
+func (fas *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster.PeerID, inos []meta.Ino) (
+	openForWrite map[meta.Ino]bool, silentPeers []string, err error,
+) {
+	local, _, err := fas.localOpenWrites(inos) // this mount shows its own unflushed bytes
+	if err != nil {
+		return nil, nil, err
+	}
+
+	var mu sync.Mutex
+	openForWrite = map[meta.Ino]bool{}
+	markOpen := func(inos ...meta.Ino) {
+		mu.Lock()
+		defer mu.Unlock()
+		for _, ino := range inos {
+			openForWrite[ino] = true
+		}
+	}
+	markOpen(local...)
+	peers = slices.DeleteFunc(peers, func(p cluster.PeerID) bool { return p == fas.ID.ID() })
+	for i, err := range fas.Flushes.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
+		if fas.Machine.Level() < level.Programs {
+			return fas.queryPerFile(ctx, p, inos, markOpen)
+		}
+		var reply openForWriteQueryMessage
+		err := fas.Net.Call(ctx, p, &openForWriteQueryMessage{Inos: inos}, &reply)
+		if err == nil {
+			markOpen(reply.Inos...)
+		}
+		return err
+	}) {
+		if err != nil {
+			silentPeers = append(silentPeers, fas.Roster.NameOf(peers[i]))
+		}
+	}
+
+	slices.Sort(silentPeers)
+	return openForWrite, silentPeers, nil
+}
+
+// queryPerFile asks an older peer as lsof does. That leaves out the unflushed bytes of closed files, so a flush
+// follows.
+func (fas *FileAdminService) queryPerFile(
+	ctx context.Context, p cluster.PeerID, inos []meta.Ino, markOpen func(...meta.Ino),
+) error {
+	calls, groupCtx := errgroup.WithContext(ctx)
+	calls.SetLimit(singleQueriesMax)
+	for _, ino := range inos {
+		calls.Go(func() error {
+			var reply fileOpenersResponse
+			err := fas.Net.Call(groupCtx, p, &fileOpenersRequest{ino}, &reply)
+			if err == nil && slices.ContainsFunc(reply.Users, func(u admin.User) bool { return u.Mode != "r" }) {
+				markOpen(ino)
+			}
+			return err
+		})
+	}
+	if err := calls.Wait(); err != nil || fas.Machine.Level() < level.Safety {
+		return err
+	}
+	return fas.Net.Call(ctx, p, &message.FlushRequest{}, &message.FlushReply{})
+}

@@ -1,7 +1,0 @@
-package inspect
-
-// ReadyAt implements admin.ManagedPeer.
-func (csr *ClusterStatusReporter) ReadyAt() (mount string, ready bool) {
-	ready, _ = csr.Ready()
-	return csr.Mounted.Config.Mount, ready
-}
