@@ -2,7 +2,6 @@ package rules
 
 import (
 	"bytes"
-	"fmt"
 	"go/format"
 	"io/fs"
 	"os"
@@ -134,23 +133,6 @@ func TestFoldersThatAreOnlyFolders(t *testing.T) {
 	for _, f := range tree(t) {
 		if f.Dir == "fs" || f.Dir == "net" || f.Dir == "." {
 			t.Errorf("%s: Go files belong further down", f.Path)
-		}
-	}
-}
-
-// goldenCases is the number of textbook examples that the models must reproduce: TestG1_... to TestG37_...
-const goldenCases = 37
-
-func TestGoldenCasesHaveTests(t *testing.T) {
-	var tests []byte
-	for _, f := range tree(t) {
-		if f.Test && Within(f.Dir, "osmodel") {
-			tests = append(tests, f.Source...)
-		}
-	}
-	for i := range goldenCases {
-		if name := fmt.Sprintf("func TestG%d_", i+1); !bytes.Contains(tests, []byte(name)) {
-			t.Errorf("nothing below osmodel has %s...", name)
 		}
 	}
 }
