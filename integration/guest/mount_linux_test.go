@@ -32,10 +32,12 @@ func TestMount(t *testing.T) {
 				}
 			})
 		}
+
 		if lines := os.Getenv("COMMAND"); lines != "" {
 			run("command", lines)
 			return
 		}
+
 		for _, s := range kernelTests {
 			run(s.scenario, "./integration.test -test.v -test.short -test.run '^"+s.test+"$/"+s.subtests+"'")
 		}

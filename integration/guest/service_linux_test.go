@@ -16,9 +16,11 @@ func systemService(g session) {
 	g.install()
 	g.run(installService)
 	g.await(unitStatus + " | grep -x 'serving /dfs'")
+
 	g.is("find /etc/systemd/system -maxdepth 1 -name 'dfs*'", "") // the package's units are used
 	g.run("dfsd service status && systemctl start dfs-ready")
 	runTasks(g, "/dfs", "/var/lib/dfs", func(lines string) string { return lines })
+
 	g.run("dfsd service remove")
 	g.is("grep -c fuse.dfs /proc/mounts || systemctl is-active dfs-ready || :", "0\ninactive")
 }
@@ -27,6 +29,7 @@ func userService(g session) {
 	g.install()
 	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
 	g.run(asUser("dfsd service install --mount ~/dfs && dfsd service status && systemctl --user start dfs-ready"))
+
 	// An update reloads the user's peer. Root cannot enter that mount, so the program runs beside the update.
 	const updated = `touch ~/.config/opened
 		until [ -e /srv/updated ] && [ /proc/"$(cat ~/.local/share/dfs/serve.lock)"/exe -ef /usr/bin/dfsd ]; do
@@ -36,10 +39,12 @@ func userService(g session) {
 		until [ -e /home/` + User + `/.config/opened ]; do sleep 0.5; done
 		dpkg -i /given/new.deb; touch /srv/updated; wait $!`)
 	g.await(asUser("systemctl --user is-active dfsd | grep -x active"))
+
 	const settings = "~/.local/share/dfs/dfsd.toml"
 	g.run(asUser(`echo 'cache = "much"' >` + settings))
 	g.run("dpkg -i /given/new.deb 2>&1 | grep 'the peer of " + User + " has not confirmed the update'")
 	g.run(asUser("rm " + settings + " && dfsd reload"))
+
 	runTasks(g, "~/dfs", "~/.local/share/dfs", asUser)
 	g.run(asUser("dfsd service remove"))
 	g.is("grep -c fuse.dfs /proc/mounts || :", "0")
@@ -71,10 +76,12 @@ while os.path.exists(f"/proc/{daemon}"):
 func crash(g session) {
 	g.install()
 	g.run(installService)
+
 	keepsOpenFile(g, writeAndKill)
 	const lines = "cat /dfs/new/* | grep -c '^file'"
 	g.is(lines+" || :", "4000")
 	g.is("grep -c fuse.dfs /proc/mounts", "1")
+
 	g.run("systemctl kill --signal KILL dfsd")
 	g.await(`[ "$(systemctl show --value --property=NRestarts dfsd)" = 1 ]`)
 	g.run("dfsctl wait ready")
@@ -93,16 +100,19 @@ func fstab(g session) {
 func threePeers(g session) {
 	g.install()
 	g.run(installService)
+
 	g.write("/etc/systemd/system/test-peer@.service", `[Service]
 ExecStart=dfsd up --data /srv/%i --name %i --listen 127.0.0.1:%i --no-mount --http off --plane off
 KillMode=mixed
 [Install]
 WantedBy=multi-user.target
 `)
+
 	g.run(`token=$(dfsctl token create | grep -o 'dfs1[^ ]*' | head -n 1)
 		for port in 7002 7003; do mkdir -m 700 /srv/$port && echo $token >/srv/$port/join.token; done`)
 	g.run("systemctl enable --now " + otherPeers)
 	g.await(`[ "$(dfsctl peer list --json | grep -o '"voter": *true' | wc -l)" = 3 ]`)
+
 	g.run("echo 'dfs /dfs dfs _netdev,nofail 0 0' >>/etc/fstab && dfsctl wait healthy")
 	g.run(fill)
 }
@@ -122,15 +132,18 @@ func reboot(g session) {
 func savesAtShutdown(g session) {
 	g.install()
 	g.run(installService + " && mkdir -m 777 /dfs/work")
+
 	g.write("/srv/editor", `trap 'sleep 3; echo saved >"$1"; exit' TERM
 : >"$1"
 while :; do sleep 1; done
 `)
 	const edit = ` -p KillMode=mixed sh /srv/editor $file && until [ -e $file ]; do sleep 0.5; done`
+
 	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
 	g.run(asUser("dfsd service install --mount ~/dfs --listen 127.0.0.1:7002 --http off --plane off"))
 	g.run("file=/dfs/work/service; systemd-run" + edit)
 	g.run(asUser("for file in /dfs/work/user ~/dfs/own; do systemd-run --user" + edit + "; done"))
+
 	g.ShutDown(g.t)
 	g.Boot(g.t)
 	g.run("systemctl start dfs-ready user@1000")
@@ -151,12 +164,15 @@ ExecStart=`+verify+`
 WantedBy=multi-user.target
 `)
 	g.run("systemctl enable test-reader && systemctl disable " + otherPeers)
+
 	g.ShutDown(g.t)
 	g.Boot(g.t)
 	g.await("systemctl is-active multi-user.target")
+
 	if text := g.run(unitStatus); !strings.HasPrefix(text, "not serving: ") || !strings.Contains(text, "7002") {
 		g.t.Errorf("the unit's status does not name the missing peers: %q", text)
 	}
+
 	g.run("systemctl reload dfsd && systemctl try-restart dfsd")
 	g.is("systemctl is-active dfsd dfs-ready test-reader", "active\nactivating\ninactive")
 	g.run("systemctl start " + otherPeers)

@@ -34,11 +34,13 @@ func elsewhere(lines string) string { return "(cd / && exec 3>&-\n" + lines + ")
 func updates(g session, update func()) {
 	g.run(fill)
 	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
+
 	const serve = "dfsctl serve webdav /dfs "
 	const flags = "--install --no-tls --password-file ~/password --listen 127.0.0.1:"
 	const install = "(umask 77 && echo " + password + " >~/password) && " + serve + flags
 	g.run(install + "7422")
 	g.run(asUser(install + "7423"))
+
 	update()
 	g.run("systemctl start dfs-ready")
 	g.run(`for lock in up serve; do [ /proc/"$(cat /var/lib/dfs/$lock.lock)"/exe -ef /usr/bin/dfsd ]; done`)
@@ -46,6 +48,7 @@ func updates(g session, update func()) {
 		g.await(`[ /proc/"$(cat ` + home + `/.config/dfs/webdav/*/lock)"/exe -ef /usr/bin/dfsctl ]`)
 		g.await(download + port + " | tail -c 300k | cmp - /dfs/random")
 	}
+
 	g.run(serve + "--uninstall && " + asUser(serve+"--uninstall"))
 	g.run(verify)
 }
@@ -84,9 +87,11 @@ func reload(g session) {
 	const settings = "/var/lib/dfs/dfsd.toml"
 	g.run("touch " + settings + " && cp " + settings + " /root/settings")
 	defer g.run("cp /root/settings " + settings)
+
 	g.write(settings, `cache = "much"`)
 	g.run(openFile + elsewhere("if systemctl reload dfsd; then exit 1; fi") + stillOpen)
 	g.await("journalctl --unit dfsd | grep 'runs on as before'")
+
 	g.write(settings, `zone = "attic"`)
 	keepsOpenFile(g, "systemctl reload dfsd")
 	g.await("dfsctl peer list --json | grep attic")

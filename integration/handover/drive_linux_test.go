@@ -125,6 +125,7 @@ func (d *drive) runStalled(plays []*play) {
 			p.write()
 		}
 	})
+
 	d.reader.FreezeDaemon()
 	d.change(d.voter) // returns when the reader's lease has ended
 	each(plays, batchMax, func(_ int, p *play) {
@@ -133,6 +134,7 @@ func (d *drive) runStalled(plays []*play) {
 			p.handOver()
 		}
 	})
+
 	d.reader.Thaw()
 	// docs/limits.md lets open files show old data for a moment longer. Locks and paths must wait by themselves.
 	awaitAnswer := sync.OnceFunc(func() { d.change(d.reader) })

@@ -63,6 +63,7 @@ func (j *judge) allows(p *play, tr trouble, want outcome) bool {
 	case p.lookErr != "":
 		return p.lookErr == want.lookErr || (p.lookErr == "ENOEXEC" && p.writing.empties)
 	}
+
 	before, after := p.row, p.row
 	before.writing = untouched
 	before.mount = otherMount
@@ -127,12 +128,14 @@ func (j *judge) onExt4(r row) outcome {
 		p := prepare(j.t, j.programs, r, roots{j.ext4, j.ext4, j.ext4})
 		defer os.RemoveAll(filepath.Join(j.ext4, p.dir))
 		defer p.end()
+
 		p.write()
 		p.handOver()
 		if r.mount == otherMount { // only a writer on the same machine makes exec fail with ETXTBSY
 			p.must(p.writer, `end_case()`)
 		}
 		p.receiveAndLook()
+
 		if p.writeErr != "" || (p.seen == "" && p.lookErr != "ETXTBSY") {
 			j.t.Errorf("%v: ext4 gives %v", r, p.outcome)
 		}
@@ -173,6 +176,7 @@ func (o outcome) String() string {
 		}
 		return n
 	}
+
 	text := fmt.Sprintf("%d bytes (%d old, %d new, %d zeros)",
 		len(o.seen), count('a', 'z'), count('A', 'Z'), count(0, 0))
 	if o.lookErr != "" {

@@ -75,15 +75,18 @@ func prepare(t *testing.T, ps programs, r row, at roots) *play {
 	if r.handover == exit { // the child takes the next steps, and the parent's late answer reports its end
 		p.must(p.writer, `os.fork() and os.wait()`)
 	}
+
 	p.must(p.writer, `os.mkdir(%q); os.chdir(%[1]q); create("file", OLD); create("lock", b""); %s`,
 		filepath.Join(at.writer, p.dir), r.writing.prepare)
 	if r.folder == oldFolder {
 		p.must(p.reader, `[entry.stat() for entry in os.scandir(%q)]`, filepath.Join(at.visitor, p.dir))
 	}
+
 	p.must(p.writer, `f = open_file("file", os.O_RDWR %s)`, r.writing.flags)
 	if r.handover.locks != "" {
 		p.must(p.writer, `lock = open_file(%q, os.O_RDWR); %s`, r.handover.locks, r.handover.acquire)
 	}
+
 	p.must(p.reader, `folder = %q; name = folder + "/file"; %s`, filepath.Join(at.reader, p.dir), r.look.prepare)
 	if r.unseen() {
 		return p
@@ -147,6 +150,7 @@ func (p *play) receiveAndLook() {
 		steps = append(steps, p.openFile())
 	}
 	steps = append(steps, "b2a_base64("+p.look.code+")")
+
 	text, err := p.reader.Run(strings.Join(steps, "\n"))
 	seen, decodeErr := base64.StdEncoding.DecodeString(text)
 	if err := errors.Join(err, decodeErr); err != nil {

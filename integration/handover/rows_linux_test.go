@@ -41,6 +41,7 @@ func cross[V any](rows []row, values []V, set func(*row, V)) (crossed []row) {
 func everyPair(t *testing.T) (chosen []row) {
 	rows := allRows()
 	testenv.Rand(t).Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
+
 	covered := map[pair]bool{}
 	for gain := len(rows[0].pairs()); gain > 0; gain-- {
 		for _, r := range rows {

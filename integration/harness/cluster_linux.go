@@ -100,6 +100,7 @@ func Start(t testing.TB, n int, opts Options) *Cluster {
 		c.net.far = opts.Far
 		c.net.delays = opts.Delay
 	}
+
 	t.Cleanup(c.cleanup)
 	for range n {
 		c.Add()

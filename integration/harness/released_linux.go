@@ -86,6 +86,7 @@ func buildArchive(archive []byte, prepare, to string) error {
 		return err
 	}
 	defer os.RemoveAll(src)
+
 	// With -trimpath, results in the build cache do not depend on the directory.
 	const script = `tar -x && eval "$1" &&
 		GOGC=400 go build -trimpath -ldflags=-w -o "$0/" ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl`

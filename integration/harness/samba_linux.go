@@ -22,6 +22,7 @@ func ConfigureSamba(t testing.TB, dir, user, lines string) string {
 		}
 		global += kind + " = " + place + "\n"
 	}
+
 	if err := os.WriteFile(config, []byte(global+lines), 0o644); err != nil {
 		t.Fatal(err)
 	}

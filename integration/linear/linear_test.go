@@ -29,6 +29,7 @@ func TestHistories(t *testing.T) {
 	seen := func(name string, ino uint64) Op { return Op{Do: Stat, Name: name, Ino: ino, There: ino != 0} }
 	moved := Op{Do: Rename, Name: "a", To: "b", There: true}
 	lost := Op{Do: Create, Name: "a", Return: unknown}
+
 	for _, c := range []struct {
 		name string
 		ops  []Op

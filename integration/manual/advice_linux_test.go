@@ -107,6 +107,7 @@ var verbs = regexp.MustCompile(`%[a-z.0-9]*[a-z]`)
 func TestAdviceNamesCommandsThatExist(t *testing.T) {
 	n := newNames(describe(t))
 	count := 0
+
 	for file, texts := range advice(t) {
 		for _, text := range texts {
 			for _, part := range strings.Split(strings.ReplaceAll(verbs.ReplaceAllString(text, "X"), "`", ";"), ";") {
@@ -127,6 +128,7 @@ func TestAdviceNamesCommandsThatExist(t *testing.T) {
 			}
 		}
 	}
+
 	if count < 50 {
 		t.Errorf("only %d commands found in the advice", count)
 	}

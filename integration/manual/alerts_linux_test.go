@@ -122,6 +122,7 @@ func TestThePhoneGetsAnEventOnce(t *testing.T) {
 	machines := boot(t, host, "server", "desktop")
 	server, desktop := machines[0], machines[1]
 	address, got := phone(t, host)
+
 	setup := "echo " + address + " | dfsd setup --yes --alert-file -"
 	token := tokenText.FindString(server.start(setup).end(0))
 	desktop.run("echo " + token + " >/root/token; " + setup + " --token-file /root/token")

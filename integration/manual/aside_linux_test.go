@@ -31,10 +31,12 @@ func TestLaptopSurvivesTheFire(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
 	machines := boot(t, harness.Hosts(t, 1, nil)[0], "server", "laptop")
 	server, laptop := machines[0], machines[1]
+
 	create := func() string { return string(tokenText.Find(server.output("dfsd setup --yes"))) }
 	const script = " | dfsd setup --yes --token-file - --machine laptop --store no --mount /srv/drive"
 	laptop.run("echo " + create() + script)
 	laptop.stopWithUnsentLetter()
+
 	server.run("dfsd service remove; rm -r /var/lib/dfs")
 	token := create()
 	server.run("echo restored >/dfs/photo")

@@ -34,6 +34,7 @@ func TestBoundedBufferOnTwoMachines(t *testing.T) {
 			t.Errorf("%s: %v: %q, want %q", script.file, err, out, want)
 		}
 	}
+
 	var both sync.WaitGroup
 	both.Go(func() { run(c.Peer(1), producer, "") })
 	both.Go(func() { run(c.Peer(2), consumer, "item 1\nitem 2\nitem 3\nitem 4\nitem 5\n") })

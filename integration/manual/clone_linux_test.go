@@ -47,12 +47,14 @@ func newClone(t *testing.T, who newcomer) *clone {
 	if who.uid != 0 {
 		harness.NeedProgram(t, "fusermount3", "fuse3")
 	}
+
 	home := t.TempDir()
 	harness.Shell(t, home, `mkdir -p dfs/bin dev && cp "$0"/dfs* dfs/bin && cp "$1/Makefile" dfs &&
 		chown -R "$2" . && chmod 755 . ..`, harness.Program(""), root(t), fmt.Sprint(who.uid))
 	if who.contained {
 		harness.NeedProgram(t, "/usr/bin/python3", "python3")
 	}
+
 	holder := exec.Command("unshare", "--mount", "sh", "-ec", `
 		mount -t tmpfs -o mode=755 none dev
 		cp -a /dev/null /dev/zero /dev/full /dev/random /dev/urandom /dev/tty /dev/fd dev
@@ -73,6 +75,7 @@ func newClone(t *testing.T, who newcomer) *clone {
 		input.Close()
 		holder.Wait()
 	})
+
 	c := &clone{who, t, filepath.Join(home, "dfs"), holder.Process.Pid}
 	t.Cleanup(c.killBackground)
 	return c
@@ -164,6 +167,7 @@ func (c *clone) start(line string) (said string, stop func()) {
 	cmd := c.shell(context.Background(), "exec 2>&1 "+line)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	lines := startLines(c.t, cmd)
+
 	stop = sync.OnceFunc(func() {
 		syscall.Kill(-cmd.Process.Pid, syscall.SIGINT)
 		for lines.Scan() {
@@ -172,6 +176,7 @@ func (c *clone) start(line string) (said string, stop func()) {
 		cmd.Wait()
 	})
 	c.t.Cleanup(stop)
+
 	for lines.Scan() {
 		said += lines.Text() + "\n"
 		if strings.HasPrefix(lines.Text(), "Ctrl-C") {

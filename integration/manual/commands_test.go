@@ -60,6 +60,7 @@ func commandsPage(all []program) string {
 		fmt.Fprintf(&b, "| %d | %s |\n", x.Code, x.Meaning)
 	}
 	b.WriteString(quoted(codesTail))
+
 	for _, p := range all {
 		w := writer{&b, everyCommand(p.Root)}
 		w.command(p.Root, 2)
@@ -87,11 +88,13 @@ func (w *writer) command(c command, level int) {
 	if len(c.Commands) == 0 && usage(c) != c.Path {
 		fmt.Fprintf(w, "`%s`\n\n", usage(c))
 	}
+
 	if c.Long == "" {
 		fmt.Fprintf(w, "%s%s.\n", strings.ToUpper(c.Short[:1]), c.Short[1:])
 	} else {
 		w.prose(c.Long)
 	}
+
 	w.flags(c)
 	if len(c.Global) > 0 {
 		w.WriteString("\nEvery command also takes:\n")
@@ -100,12 +103,14 @@ func (w *writer) command(c command, level int) {
 	if c.Example != "" {
 		fmt.Fprintf(w, "\n```sh\n%s\n```\n", strings.TrimPrefix(strings.ReplaceAll(c.Example, "\n  ", "\n"), "  "))
 	}
+
 	if len(c.Commands) > 0 {
 		w.WriteString("\n| command | |\n|---|---|\n")
 		for _, sub := range c.Commands {
 			fmt.Fprintf(w, "| `%s` | %s |\n", cell(usage(sub)), cell(sub.Short))
 		}
 	}
+
 	for _, sub := range c.Commands {
 		if sub.Long+sub.Example != "" || len(sub.Flags)+len(sub.Commands) > 0 {
 			w.command(sub, level+1)
@@ -125,6 +130,7 @@ func (w *writer) flags(c command) {
 			like = x
 		}
 	}
+
 	flags := c.Flags
 	if like.Path != c.Path {
 		fmt.Fprintf(w, "\nIt takes the flags of `%s`", like.Path)

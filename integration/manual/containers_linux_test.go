@@ -78,18 +78,22 @@ func TestContainersPage(t *testing.T) {
 	if len(blocks) != 4 {
 		t.Fatalf("the page has %d blocks, and this test plays 4", len(blocks))
 	}
+
 	play := func(m machine, block int, words ...string) {
 		t.Helper()
 		m.run("cd /src; export BUILDAH_LAYERS=false\n" + // -e ignores a failure before &&
 			strings.NewReplacer(append(words, " && ", "; ")...).Replace(blocks[block].text))
 	}
+
 	play(server, 0)
 	server.run("! dfsd service install --listen 10.8.0.9:9001", "...no address of this machine...", "...")
 	server.run("dfsd service install --listen 10.8.0.1:9001")
 	token := tokenText.FindString(server.start("dfsctl token create").end(0))
+
 	server.run(prepareEngine)
 	box.run(prepareEngine + "; cp /usr/local/bin/dfs* /src/bin")
 	play(box, 3, "TOKEN", token)
+
 	for _, m := range machines {
 		play(m, 1, "IMAGE", "localhost/notes")
 		play(m, 2)

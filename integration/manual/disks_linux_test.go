@@ -15,10 +15,12 @@ func TestDataDirectoryMoves(t *testing.T) {
 	storage := pageNamed(t, "docs/storage.md")
 	steps := strings.Split(find(t, storage, "Move the data directory(?s:.*?)```sh\n([^`]*)\n"), "\n")
 	last := len(steps) - 1
+
 	m.run(`dfsd setup --yes; mkdir /srv/disk; seq 999999 >/dfs/film
 		dfsctl disk add /srv/disk:1G; seq 999999 >/dfs/other`)
 	pasted := "(" + strings.Join(steps, "\n") + "\n) || true; test -d /var/lib/dfs; cmp /dfs/film /dfs/other"
 	m.run(pasted) // without the disk
+
 	m.run("mkdir /mnt/ssd; mount -t tmpfs none /mnt/ssd")
 	for _, step := range steps[:last] {
 		m.run(strings.TrimSuffix(step, " &&"))
@@ -45,16 +47,19 @@ func TestErrorsLeadToTheFilesOfAFurtherDisk(t *testing.T) {
 	machines := boot(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
 	server, desktop := machines[0], machines[1]
 	server.run("dfsd service install --mount /dfs")
+
 	join := func() string {
 		return "dfsd service install --mount /dfs " + string(tokenText.Find(server.output("dfsctl token create")))
 	}
 	desktop.run("mkdir /srv/disk; " + join() + ` --capacity 1M --disk /srv/disk:1G
 		dfsctl layout set /dfs copies=1,policy=local-first; head -c 8M /dev/urandom | tee /srv/film >/dfs/film
 		dfsctl wait durable /dfs; dfsd service remove; rm -r /var/lib/dfs`)
+
 	server.await("dfsctl peer remove desktop --force-lost")
 	server.run("! dfsctl fsck")
 	desktop.run("! "+join()+" --disk /srv/disk", "...", "...any stopped member...")
 	desktop.run(join())
+
 	for _, refused := range []string{"dfsctl disk add /srv/disk", "dfsd salvage /srv/disk --to ~/saved"} {
 		said := desktop.output("! " + refused + " 2>&1")
 		advice := regexp.MustCompile(`(dfsd stop .*); then start`).FindSubmatch(said)

@@ -24,6 +24,7 @@ func phone(t *testing.T, host harness.Host) (address string, got func(text strin
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
+
 	var mu sync.Mutex
 	var messages string
 	t.Cleanup(func() {
@@ -31,12 +32,14 @@ func phone(t *testing.T, host harness.Host) (address string, got func(text strin
 		defer mu.Unlock()
 		t.Log("the phone shows:\n", messages)
 	})
+
 	go http.Serve(l, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		text, _ := io.ReadAll(r.Body)
 		mu.Lock()
 		defer mu.Unlock()
 		messages += string(text) + "\n"
 	}))
+
 	return "http://" + l.Addr().String(), func(text string) int {
 		mu.Lock()
 		defer mu.Unlock()
@@ -75,11 +78,13 @@ func TestGuide(t *testing.T) {
 			t.Error("no alert from ", name)
 		}
 	}
+
 	for _, b := range guide.blocks {
 		for _, s := range b.steps() {
 			server.run("export RESTIC_PASSWORD=PASSWORD; "+s.command, s.want...)
 		}
 	}
+
 	desktop.run("echo eggs | sudo -u bob tee -a /dfs/shared/shopping; sudo -u ann touch /dfs/ann/diary")
 	server.run("sudo -u ann cat /dfs/shared/shopping /dfs/ann/diary", "milk", "eggs")
 	desktop.run("! sudo -u bob ls /dfs/ann", "...Permission denied")
@@ -131,6 +136,7 @@ func TestSetupWithoutRoot(t *testing.T) {
 	m.run("! "+setup, "...no terminal...", "next: ...--yes...")
 	m.run(setup+" --dry-run", "...", "loginctl enable-linger ann", "...",
 		"dfsd service install --mount /home/ann/drive", "...")
+
 	m.start(setup).expect("already?", "maybe\r").expect("already?", "No\r").expect("laptop?", "\r").
 		expect("appear?", "~/dfs\r").expect("appear?", ctrlC).end(130)
 	m.start(setup).expect("already?", strings.Repeat("\r", 20)).expect("Run these commands?", "n\r").end(4)
@@ -161,10 +167,12 @@ func TestSetupOfAnExistingDrive(t *testing.T) {
 	m.run(`useradd ann; useradd bob; dfsd service install --data /srv/peer --mount '/srv/our files'; cd /srv/our*
 		mkdir ann shared; install -m 600 -o ann /etc/hostname shared/private; dfsctl snapshot schedule . weekly=9`)
 	m.run("dfsd setup --yes", "...", "Nothing to change.", "...", "warning: the drive has no regular backup")
+
 	m.run("! dfsd setup --yes --data /srv/other", "...belongs to another peer...", "...")
 	m.run("! unshare --mount sh -c 'mount -t tmpfs none /srv; dfsd setup --yes'", "...",
 		"next: mount the disk of /srv/peer...")
 	m.run("! sudo -u ann dfsd setup --yes", "...", "next: sudo dfsd setup...")
+
 	const setup = "cd /srv/our*; dfsd setup --yes --people 'Ann, Bob' --group home"
 	const rights = " >/dev/null; stat -c '%U:%G %a' ann bob shared/private"
 	m.run(setup+rights, "root:root 755", "bob:bob 700", "ann:root 600")
@@ -188,10 +196,12 @@ func TestSetupJoinsAtTheSecondTry(t *testing.T) {
 	desktop.run("useradd anna; useradd bob; groupadd -g 2000 games2; echo " + token + " >/root/token")
 	const setup = "dfsd setup --yes --token-file /root/token"
 	s := desktop.start(setup)
+
 	desktop.run("until test -e /var/lib/dfs/up.lock; do sleep 0.1; done")
 	s.expect("$ dfsd service install", ctrlC).end(130)
 	desktop.start("dfsd setup").answer("commands? [yes]\nalready? [yes]").expect("print there?", ctrlC).end(130)
 	server.run("dfsd setup --yes")
+
 	desktop.start(setup + " --spare yes --map-accounts yes --same-person yes").end(0)
 	desktop.run("sudo -u anna touch /dfs/ann/diary /dfs/shared/list; dfsd config vote", "...", "vote spare ...")
 	server.run("stat -c %U /dfs/ann/diary; stat -c %G /dfs/shared/list", "ann", "home")

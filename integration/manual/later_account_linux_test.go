@@ -15,6 +15,7 @@ func TestAnAccountIsMadeLater(t *testing.T) {
 	server.run("useradd ann; useradd bob")
 	token := tokenText.FindString(server.start("dfsd setup --yes").end(0))
 	server.run("echo mine | sudo -u bob tee /dfs/bob/diary /dfs/shared/list")
+
 	desktop.run("useradd ann; echo " + token + " | dfsd setup --yes --token-file -; useradd bob")
 	desktop.start("dfsd setup").enterUntil("Done.").end(0)
 	desktop.run("sudo -u bob cat /dfs/bob/diary /dfs/shared/list", "mine", "mine")

@@ -65,17 +65,20 @@ func bootWith(t *testing.T, host harness.Host, packages []string, names ...strin
 	t.Helper()
 	harness.NeedFUSE(t)
 	harness.NeedProgram(t, "make", "make")
+
 	debian := harness.DebianRoot(t, "fuse3", "mount", "systemd", "dbus", "libpam-systemd", "restic", "curl",
 		"libglib2.0-bin")
 	if len(packages) > 0 {
 		debian = layerWith(t, debian, packages) + ":" + debian
 	}
+
 	made := t.TempDir()
 	scripts := filepath.Join(root(t), "integration", "testdata")
 	harness.Shell(t, root(t), `umask 022; chmod 755 "$0"; ln -s "$2"/dfs* "$1"; ln -s dfsd "$1/mount.dfs"
 		make -o build install BIN="$1" DESTDIR="$0"; mkdir "$0/src"
 		cp -r --parents .package $(.package/pages) "$0/src"`,
 		made, t.TempDir(), harness.Program(""))
+
 	cmd := exec.Command("unshare", append([]string{"--mount", "--pid", "--kill-child", "--mount-proc", "bash", "-euc",
 		bootScript, "boot", made + ":" + debian, t.TempDir(), scripts}, names...)...)
 	in, _ := cmd.StdinPipe() // without descriptors, Start fails too
@@ -85,12 +88,14 @@ func bootWith(t *testing.T, host harness.Host, packages []string, names ...strin
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { in.Close(); cmd.Wait() })
+
 	awaitBoot := func() {
 		if _, err := bufio.NewReader(out).ReadString('\n'); err != nil {
 			t.Fatal("the machines have not booted: ", err)
 		}
 	}
 	awaitBoot()
+
 	spaces := fmt.Sprintf("/proc/%d/ns/", cmd.Process.Pid)
 	for _, name := range names {
 		all = append(all, machine{t, []string{"--mount=" + spaces + "mnt", "--pid=" + spaces + "pid_for_children",
@@ -145,12 +150,14 @@ func (m machine) start(line string) *session {
 	}
 	s := &session{t: m.t, cmd: m.command(line, "setsid", "--ctty", "--wait"), pty: os.NewFile(uintptr(fd), "pty")}
 	m.t.Cleanup(func() { s.pty.Close() })
+
 	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
 	s.check(err)
 	s.check(unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0))
 	tty, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	s.check(err)
 	defer tty.Close()
+
 	s.cmd.Stdin = tty
 	s.cmd.Stdout = tty
 	s.cmd.Stderr = tty

@@ -152,6 +152,7 @@ func TestPagesAreComplete(t *testing.T) {
 			t.Errorf("docs/configuration.md does not explain --%s and %s", f.Name, variable)
 		}
 	}
+
 	files, err := filepath.Glob(filepath.Join(root(t), "sched", "control", "messages_*.go"))
 	if err != nil {
 		t.Fatal(err)
@@ -164,6 +165,7 @@ func TestPagesAreComplete(t *testing.T) {
 		}
 		source = append(source, text...)
 	}
+
 	types := regexp.MustCompile(`"([A-Z][A-Z_]+)": `).FindAllSubmatch(source, -1)
 	if len(types) < 20 {
 		t.Fatalf("only %d messages found", len(types))
@@ -235,6 +237,7 @@ func TestExamples(t *testing.T) {
 			t.Run(p.name, func(t *testing.T) { runPage(t, c, p) })
 		}
 	}
+
 	t.Run("the first release's protocol", func(t *testing.T) {
 		text, err := os.ReadFile(filepath.Join("testdata", "protocol-0.1.0.md"))
 		if err != nil {
@@ -289,6 +292,7 @@ func runStep(t *testing.T, c *harness.Cluster, dir, page string, s step) {
 		cmd.Env = append(cmd.Env, goCaches(t)...)
 	}
 	cmd.WaitDelay = time.Second
+
 	out, err := cmd.CombinedOutput()
 	got := strings.ReplaceAll(harness.WithoutWaits(string(out)), peer.Mount, "~/dfs")
 	if err != nil || !printed(s.want, got) {
@@ -365,6 +369,7 @@ func (c *client) play(t *testing.T, page string, b block) {
 			}
 			continue
 		}
+
 		text, ok := strings.CutPrefix(line, "< ")
 		if !ok {
 			t.Fatalf("%s: %q is neither said nor answered", page, line)
@@ -373,6 +378,7 @@ func (c *client) play(t *testing.T, page string, b block) {
 		if err := json.Unmarshal([]byte(text), &want); err != nil {
 			t.Fatalf("%s: %s: %v", page, line, err)
 		}
+
 		got, err := c.receive()
 		if err != nil {
 			t.Fatalf("%s: %s: %v", page, line, err)

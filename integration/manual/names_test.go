@@ -63,6 +63,7 @@ func (n names) wrong(line string) (faults []string) {
 		}
 		return faults
 	}
+
 	if next := call.FindStringIndex(m[2]); next != nil { // a line with several commands
 		faults = n.wrong(m[2][next[0]:])
 		m[2] = m[2][:next[0]]

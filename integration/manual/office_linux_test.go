@@ -98,10 +98,12 @@ func TestOfficeTasks(t *testing.T) {
 	programs := t.TempDir()
 	harness.Shell(t, programs, `cp "$0"/dfsctl . && chmod 755 . ..`, harness.Program(""))
 	c := harness.Start(t, 1, harness.Options{})
+
 	on := func(p *harness.Peer) terminal {
 		return terminal{t: t, home: programs, env: []string{"DFS_DATA=" + p.Data}, places: strings.NewReplacer(
 			"/dfs", p.Mount, "sudo -u ann ", "env -u DFS_DATA setpriv --reuid 3000 --regid 3000 --groups 4000 ~/")}
 	}
+
 	server := on(c.Peer(1))
 	desk := c.AddWithFlags("--no-store", "--task-group", "4000")
 	server.run("install -d -m 700 -o 3000 /dfs/ann; dfsctl peer role " + desk.Name() + " user")

@@ -106,6 +106,7 @@ func matches(want []string, got string) bool {
 		b.WriteString(strings.Join(parts, `.*`) + `\n`)
 	}
 	b.WriteString(`$`)
+
 	var lines strings.Builder // ignore spaces: the width of columns depends on names
 	for line := range strings.Lines(got) {
 		lines.WriteString(strings.Join(strings.Fields(line), " ") + "\n")

@@ -25,6 +25,7 @@ func (x terminal) serve(lines, addr string) {
 	cmd.Stderr = &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+
 	if err := cmd.Start(); err != nil {
 		x.t.Fatal(err)
 	}
@@ -34,6 +35,7 @@ func (x terminal) serve(lines, addr string) {
 			x.t.Logf("%s\n%s", lines, &log)
 		}
 	})
+
 	await(x.t, lines, func() bool {
 		conn, err := net.Dial("tcp", addr)
 		return err == nil && conn.Close() == nil
@@ -60,6 +62,7 @@ func TestRclone(t *testing.T) {
 	}
 	harness.NeedProgram(t, "pgrep", "procps")
 	harness.Together(t)
+
 	howTo := pageNamed(t, "docs/serve.md")
 	peer := harness.Start(t, 1, harness.Options{}).Peer(1)
 	block := func(start string) string { return find(t, howTo, "("+start+"[^`]*)```") }
@@ -67,6 +70,7 @@ func TestRclone(t *testing.T) {
 	x := terminal{t: t, home: t.TempDir(), env: []string{"DFS_DATA=" + peer.Data, "RESTIC_PASSWORD=written down"},
 		places: strings.NewReplacer("~/dfs", peer.Mount, find(t, howTo, `_URL=https://(.*)/`), webdav,
 			find(t, howTo, `--addr (\S+)`), s3)}
+
 	x.serve("exec dfsctl serve webdav ~/dfs --state state --listen "+webdav, webdav)
 	x.run("until test -s state/password -a -s state/certificate.crt; do sleep 0.1; done\n" +
 		"cp state/password state/certificate.crt .")

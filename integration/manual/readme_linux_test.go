@@ -169,10 +169,12 @@ func TestMakeRunWhereMountsAreForbidden(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			harness.Together(t)
 			c := newClone(t, who)
+
 			said, stop := c.start(makeRun + " PEERS=1")
 			if !strings.Contains(said, withoutMounts) {
 				t.Error("it does not say that there are no mounts")
 			}
+
 			for _, command := range regexp.MustCompile(`dfsctl (file|status) .*`).FindAllString(said, -1) {
 				c.run(command)
 			}

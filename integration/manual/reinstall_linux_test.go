@@ -27,6 +27,7 @@ func TestReinstallsAndARetirement(t *testing.T) {
 		desktop.run("echo " + string(tokenText.Find(server.output("dfsctl token create"))) + " >/root/token")
 		return desktop.start("dfsd setup --token-file /root/token").reply(replies).end(0)
 	}
+
 	server.run("useradd ann; useradd bob; mkdir /mnt/usb; mount -t tmpfs none /mnt/usb")
 	desktop.run("useradd ann; useradd bob")
 	server.start("dfsd setup --data /srv/dfs-data --backup /mnt/usb/backup").reply(replies).end(0)

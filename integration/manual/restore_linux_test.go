@@ -36,6 +36,7 @@ func TestAllMachinesAreLost(t *testing.T) {
 			t.Errorf("setup does not show %q", line)
 		}
 	}
+
 	m.run("test ! -e /dfs/ann/diary; "+count, "2")
 
 	// The second try fails for a quota, and the third completes it.
@@ -52,6 +53,7 @@ func TestAllMachinesAreLost(t *testing.T) {
 		"dear", "dear", "carl", "4")
 	m.run("! sudo -u bob cat /dfs/ann/diary", "...Permission denied")
 	m.run("! sudo -u carl cat /dfs/dora/note", "...Permission denied")
+
 	m.run(find(t, page, "`(sudo useradd [^`]*)`"))
 	m.start("dfsd setup").enterUntil("Done.").end(0)
 	m.run("sudo -u dora cat /dfs/shared/list", "dear")

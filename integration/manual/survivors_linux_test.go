@@ -38,6 +38,7 @@ func playLossWith(t *testing.T, order string, enter bool) {
 		f.lastCurrent(survivor)
 		lastDay[survivor] = day
 	}
+
 	moveDisk(f.server, f.spare)
 	f.server.cutPower()
 
@@ -45,6 +46,7 @@ func playLossWith(t *testing.T, order string, enter bool) {
 	if lastDay["laptop"] > 0 { // otherwise it stays in its bag until the end
 		f.laptop.switchOn()
 	}
+
 	var screen string
 	if lastDay["laptop"] > lastDay["desktop"] {
 		if refusal := f.setup(f.desktop, 4, serverIsLost); !strings.Contains(refusal, "dfsd setup on laptop") {
@@ -62,6 +64,7 @@ func playLossWith(t *testing.T, order string, enter bool) {
 			t.Error("setup advises --force-lost, although the desktop has all data")
 		}
 	}
+
 	if before, _, _ := strings.Cut(screen, "lost for good?"); !strings.Contains(before, "backup") {
 		t.Error("setup does not mention the backup before it recovers")
 	}
@@ -70,17 +73,20 @@ func playLossWith(t *testing.T, order string, enter bool) {
 			t.Errorf("setup calls %s lost, which the desktop has", photo(day))
 		}
 	}
+
 	var givenUp []string // the laptop knows their names, but only the server stored them
 	code := 0
 	for day := lastDay["desktop"] + 1; day <= lastDay["laptop"]; day++ {
 		givenUp = append(givenUp, "/dfs"+photo(day))
 		code = 1 // the first backup cannot read them
 	}
+
 	replies := f.newServer(tokenText.FindString(screen))
 	if enter {
 		replies = append(replies, reply{"or a laptop?", ""}, reply{"alerts go?", ""})
 	}
 	screen = f.setup(f.spare, code, replies)
+
 	f.laptop.switchOn()
 	f.checkSurvivingFiles(lastDay)
 	if enter { // later, the family gives the other files up
@@ -162,6 +168,7 @@ func TestServerWasOnlyUnplugged(t *testing.T) {
 	f.work(f.server, 0)
 	f.lastCurrent("laptop")
 	f.server.run("dfsctl wait durable /dfs")
+
 	f.server.outside(`ip link set "to-$1" down`)
 	f.work(f.server, 1)
 	token := tokenText.FindString(f.setup(f.desktop, 0, serverIsLost))
@@ -212,10 +219,12 @@ func newFamily(t *testing.T, spare ...string) *family {
 	if len(spare) > 0 {
 		f.spare = all[3]
 	}
+
 	f.alerts, _ = phone(t, host)
 	for _, m := range all {
 		m.run("useradd ann; useradd bob")
 	}
+
 	f.server.run("mkdir /mnt/usb; mount -t tmpfs none /mnt/usb")
 	first := f.server.start("dfsd setup").reply(slices.Concat(backupReplies,
 		[]reply{{"alerts go?", f.alerts}, {"backup go?", "/mnt/usb/backup"}})).end(0)

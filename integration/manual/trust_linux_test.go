@@ -35,6 +35,7 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 		t.Helper()
 		c.run(trustShell + lines)
 	}
+
 	_, stop := c.start(makeRun + " PEERS=2")
 	step(`ready; ready --data run/2/data
 		printf 'import math\nprint(math.isqrt(49))\n' >root.py

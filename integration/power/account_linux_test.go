@@ -155,6 +155,7 @@ func (a *account) judge() error {
 		if is < 0 {
 			return fmt.Errorf("%s: %s", name, strings.Join(why, "; or "))
 		}
+
 		old := f.lives[is] // not always the last life: its replacement may not have happened
 		f.lives = []*life{nil}
 		if present {
@@ -169,6 +170,7 @@ func (a *account) judge() error {
 			}
 		}
 	}
+
 	for name := range a.found {
 		if a.files[name] == nil {
 			return fmt.Errorf("%s is there, and nobody made it", name)

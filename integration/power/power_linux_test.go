@@ -33,6 +33,7 @@ func TestMain(m *testing.M) {
 		fstest.IsolateMounts()
 		os.Exit(m.Run())
 	}
+
 	round, err := strconv.ParseUint(os.Getenv(workAs), 10, 64)
 	var layout placement.Layout
 	if text := os.Getenv(layoutOf); text != "" && err == nil {
@@ -77,6 +78,7 @@ func powerCuts(t *testing.T, fs string, cuts int, layout string) *account {
 	seed := testenv.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 1))
 	a := newAccount()
+
 	for round := range cuts {
 		p := start(t, d.Dir, uint64(round+1)+seed<<16&0x7fff0000, layout, false)
 		if !p.listen(t, a, nil) {
@@ -89,12 +91,14 @@ func powerCuts(t *testing.T, fs string, cuts int, layout string) *account {
 		p.listen(t, a, nil)
 		d.Replug(t)
 	}
+
 	p := start(t, d.Dir, 1<<31, layout, true)
 	if !p.listen(t, a, nil) {
 		t.Fatalf("at the end:\n%s", &p.stderr)
 	}
 	p.kill()
 	d.Unplug(t)
+
 	t.Logf("%d cuts, %d promises, %d unsynced blocks lost, %d stripes", cuts, a.promises, a.volatile,
 		a.stripes)
 	if a.promises < 20*cuts {
@@ -121,6 +125,7 @@ func start(t *testing.T, dir string, round uint64, layout string, read bool) *pr
 	if read {
 		p.cmd.Env = append(p.cmd.Env, readOnly+"=1")
 	}
+
 	p.cmd.Stderr = &p.stderr
 	out, err := p.cmd.StdoutPipe()
 	if err == nil {
@@ -129,6 +134,7 @@ func start(t *testing.T, dir string, round uint64, layout string, read bool) *pr
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	go func() { // ends with the process's output
 		defer close(p.ended)
 		defer close(p.lines)

@@ -71,9 +71,11 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		})
 	}
 	s.self = s.peers[0].Member
+
 	var b [8]byte
 	rand.Read(b[:])
 	s.session = binary.BigEndian.Uint64(b[:]) | 1
+
 	var err error
 	key := crypt.Key{1}
 	cipher := crypt.NewLocalCipher(key)
@@ -89,6 +91,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	if err != nil {
 		return nil, fmt.Errorf("state: %w", err)
 	}
+
 	port := simnet.NewRealTimeNet(1).NewEndpoint(s.self.ID)
 	began := time.Now()
 	s.group, err = raft.Open(raft.Options{
@@ -100,6 +103,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	if err != nil {
 		return nil, fmt.Errorf("log: %w", err)
 	}
+
 	stores := map[cluster.PeerID]blockstore.Store{}
 	members := []cluster.Peer{}
 	for i, h := range s.peers {
@@ -114,6 +118,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		stores[h.ID] = h.blocks
 		members = append(members, cluster.Peer{Member: h.Member})
 	}
+
 	p := pool.New(pool.Options{
 		Self:  s.self.ID,
 		View:  func() cluster.View { return cluster.NewView(s.self.ID, 1, members) },
@@ -122,6 +127,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 
 		Logged: s,
 	})
+
 	s.repairer = repair.New(repair.Options{
 		Session: s.session, View: s.view, Propose: s.Apply, Members: p.View, Pool: p, Pick: p.Policy, Log: log,
 		ProposeUnder: func(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) { return s.Apply(ctx, op) },
@@ -129,6 +135,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	})
 	s.fs = fstest.NewFS(s.machine, s, data{p}, coherencetest.SingleMount{Store: s},
 		vfs.Options{Session: s.session, Self: s.self.ID, Idle: 50 * time.Millisecond, Carrier: data{p}, Log: log})
+
 	runs := []func(context.Context) error{port.Run, s.group.Run, p.Run, s.fs.Run}
 	for _, h := range s.peers {
 		runs = append(runs, h.blocks.Run)
@@ -188,6 +195,7 @@ func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
 	if err := s.fact(ctx, state.OpenSession{Peer: s.self.ID, Incarnation: uint64(time.Now().UnixNano())}); err != nil {
 		return fmt.Errorf("session: %w", err)
 	}
+
 	v, err := s.view()
 	if err != nil {
 		return err
@@ -196,6 +204,7 @@ func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
 	if _, err := v.Stat(meta.Root); !errors.Is(err, fault.NotExist) {
 		return err
 	}
+
 	token := state.JoinToken{ID: state.JoinTokenID{1}, Uses: uint32(len(s.peers))}
 	facts := []state.ClusterFactOp{state.Genesis{First: s.self}, state.RaiseFormatLevel{Level: level.Newest},
 		state.CreateJoinToken{Token: token}}
@@ -207,6 +216,7 @@ func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
 			return fmt.Errorf("%T: %w", f, err)
 		}
 	}
+
 	// The format comes last: without it the next start does everything again.
 	if _, err := s.Apply(ctx, meta.FormatDrive{Mode: 0o755}); err != nil {
 		return err
@@ -249,6 +259,7 @@ func (s *stack) chores(ctx context.Context, l *lines) {
 		}
 		at := v.Index()
 		v.Close()
+
 		var words []repair.PeerSyncWatermarks
 		for _, h := range s.peers {
 			if h.blocks.Sync(ctx) == nil {
@@ -257,6 +268,7 @@ func (s *stack) chores(ctx context.Context, l *lines) {
 			words = append(words, repair.PeerSyncWatermarks{Peer: h.ID, Acked: at, Synced: h.synced,
 				Dropped: h.dropped})
 		}
+
 		words[0].Session = s.session
 		_ = s.repairer.Settle(ctx, words, nil)
 		_ = s.repairer.ReapOrphans(ctx, words, []uint64{s.session})
@@ -266,6 +278,7 @@ func (s *stack) chores(ctx context.Context, l *lines) {
 				h.dropped = d
 			}
 		}
+
 		if len(s.peers) > 1 {
 			if n := s.convert(ctx); n > 0 {
 				l.say("striped %d", n)

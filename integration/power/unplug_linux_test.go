@@ -30,6 +30,7 @@ func TestNoSyncSucceedsForWhatACutTakes(t *testing.T) {
 		if err := errors.Join(f.WriteAll(0, data), f.Sync(), disk.Dir(d.Dir).Sync()); err != nil {
 			t.Fatal(err)
 		}
+
 		done := make(chan int, 1)
 		go func() {
 			n := 1
@@ -43,6 +44,7 @@ func TestNoSyncSucceedsForWhatACutTakes(t *testing.T) {
 		d.Cut(t)
 		synced := <-done
 		d.Replug(t)
+
 		path := filepath.Join(d.Dir, "f")
 		got, err := os.ReadFile(path)
 		if err = errors.Join(err, os.Remove(path)); err != nil || !bytes.HasPrefix(got, bytes.Repeat(data, synced)) {

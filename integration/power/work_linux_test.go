@@ -206,6 +206,7 @@ func (k *worker) open(ctx context.Context, name string) (vfs.Handle, error) {
 		o, err := k.s.fs.Open(ctx, e.Inode.Ino, vfs.OpenMode{Read: true, Write: true})
 		return o.Handle, err
 	}
+
 	k.l.say("create? %s", name)
 	_, o, err := k.s.fs.Create(ctx, vfs.Caller{}, meta.Root, name, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err == nil {
@@ -221,6 +222,7 @@ func (k *worker) change(ctx context.Context, name string) error {
 		return err
 	}
 	defer k.s.fs.Release(h)
+
 	for range 1 + k.rng.IntN(4) {
 		first, n := uint64(k.rng.IntN(blocksMax-runMax)), uint64(1+k.rng.IntN(runMax))
 		if err := k.write(ctx, h, name, name, first, n); err != nil {
@@ -256,10 +258,12 @@ func (k *worker) replace(ctx context.Context, name string) error {
 	if err != nil || e.Inode.Ino == 0 {
 		return err // only a rename over an existing file is a promise
 	}
+
 	tmp := name + ".new"
 	if err := k.s.fs.Unlink(ctx, meta.Root, tmp); err != nil && !errors.Is(err, fault.NotExist) {
 		return err
 	}
+
 	_, o, err := k.s.fs.Create(ctx, vfs.Caller{}, meta.Root, tmp, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err != nil {
 		return err
@@ -273,6 +277,7 @@ func (k *worker) replace(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+
 	k.l.say("rename? %s %d %d", name, n, k.version)
 	if err := k.s.fs.Rename(ctx, meta.Root, tmp, meta.Root, name, 0); err != nil {
 		return err

@@ -35,6 +35,7 @@ func (h *home) suffer(f fault) {
 			w.tell("wake")
 		}
 	}
+
 	time.Sleep(h.between(0, 0.4))
 	f.happen(h, h.machines[h.rng.IntN(2)], h.between(f.least, f.most))
 	h.awaitProgress()
@@ -183,6 +184,7 @@ func returnLate(h *home, late *machine, lead time.Duration) {
 		}
 		return nil
 	})
+
 	h.powerOff(h.cluster.KillAll, h.machines...)
 	server.Up()
 	h.ctl(server, "wait", "ready", "--timeout", patience.String())

@@ -33,6 +33,7 @@ func (h *home) add(p program, near *machine) {
 	f.log, err = os.OpenFile(f.local+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	h.must(err, os.Mkdir(f.local, 0o755), os.Chown(f.local, nobody, nobody))
 	h.t.Cleanup(func() { f.log.Close() })
+
 	for range p.near {
 		f.addWriter(near, false)
 	}
@@ -45,6 +46,7 @@ func (h *home) add(p program, near *machine) {
 	if p.locks {
 		f.rival = f.newWriter(near.other, false)
 	}
+
 	h.files = append(h.files, f)
 	h.writers = append(h.writers, f.writers...)
 }
@@ -129,6 +131,7 @@ func (f *files) compare(found map[string]bool) error {
 			}
 		}
 	}
+
 	slices.Sort(lost)
 	if len(lost) > 0 {
 		return fmt.Errorf("%d of %d confirmed records are lost, first:\n%s", len(lost), confirmed,

@@ -65,6 +65,7 @@ func newHome(t *testing.T, k kind, seed uint64, from string) *home {
 	h.kind = k
 	h.watched = (seed%2 == 1 || harness.AllWatched()) && from == ""
 	h.startMachines(from)
+
 	for _, p := range programs {
 		near := h.machines[h.rng.IntN(2)]
 		if k.slow() {
@@ -74,14 +75,17 @@ func newHome(t *testing.T, k kind, seed uint64, from string) *home {
 			h.add(p, near)
 		}
 	}
+
 	h.eachProgram((*files).create)
 	if t.Failed() {
 		t.FailNow()
 	}
+
 	server := h.machines[0]
 	h.ctl(server, "wait", "durable", server.Mount, "--timeout", patience.String())
 	h.ctl(server, "snapshot", "schedule", server.Mount, "hourly=24,daily=7,monthly=12")
 	h.watchAnew()
+
 	h.note("the programs start")
 	for _, w := range h.writers {
 		w.start()
@@ -113,6 +117,7 @@ func (h *home) startMachines(from string) {
 	server := &machine{name: "server", disk: harness.NewLoopDisk(h.t, "ext4", 2<<30)}
 	second := &machine{name: h.second, disk: harness.NewLoopDisk(h.t, "ext4", 2<<30), other: server}
 	server.other, h.machines = second, []*machine{server, second}
+
 	var flags []string
 	if h.watched {
 		flags = []string{"--inotify", "watched"}
@@ -121,6 +126,7 @@ func (h *home) startMachines(from string) {
 		DataOf: func(n int) string { return filepath.Join(h.machines[n-1].disk.Dir, "dfs") }})
 	server.Peer = h.cluster.Peer(1)
 	second.Peer = h.cluster.AddWithFlags(h.flags...)
+
 	for _, m := range h.machines {
 		m.folder = m.Mount
 		h.must(os.Link(m.Log, filepath.Join(h.dir, m.name+".log")))

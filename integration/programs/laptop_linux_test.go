@@ -27,6 +27,7 @@ func newSyncedHome(t *testing.T, seed uint64) *syncedHome {
 	h := &syncedHome{home: emptyHome(t, seed, "FAULTS=0 CUTS=%d")}
 	h.account = filepath.Join(h.dir, "ann")
 	h.must(h.tool("install", harness.Program("dfsctl"), h.dir)) // where she may run it
+
 	h.cluster = harness.Start(t, 1, harness.Options{Net: true})
 	h.server = &machine{name: "server", Peer: h.cluster.Peer(1), folder: h.cluster.Peer(1).Path("work")}
 	h.laptop = &machine{name: "laptop", Peer: h.cluster.AddWithFlags("--no-store"), other: h.server,
@@ -34,10 +35,12 @@ func newSyncedHome(t *testing.T, seed uint64) *syncedHome {
 	h.machines = []*machine{h.server, h.laptop}
 	h.cluster.WaitHealthy()
 	h.laptop.Shape(10) // so that copies last long enough to be cut
+
 	for _, m := range h.machines {
 		h.must(os.Link(m.Log, filepath.Join(h.dir, m.name+".log")),
 			h.tool("install", "-d", "-o", strconv.Itoa(nobody), h.account, m.folder))
 	}
+
 	for _, p := range syncedPrograms {
 		if p.selected() {
 			h.add(p, h.laptop)
@@ -47,6 +50,7 @@ func newSyncedHome(t *testing.T, seed uint64) *syncedHome {
 	if t.Failed() {
 		t.FailNow()
 	}
+
 	h.sync("add", h.laptop.folder, h.laptop.Path("work"), "--no-service")
 	h.startService()
 	t.Cleanup(h.killAll)
@@ -115,6 +119,7 @@ func (h *syncedHome) awaitEqual() {
 	for _, m := range h.machines { // a script kills git when it complains
 		_ = h.tool("find", m.folder, "-name", "*.lock", "-delete") // directories may move meanwhile
 	}
+
 	compare := func() error {
 		return h.tool("diff", "-rq", "-x", ".dfs-sync", "-x", ".dfs-sync-????????", h.laptop.folder, h.server.folder)
 	}
@@ -124,6 +129,7 @@ func (h *syncedHome) awaitEqual() {
 		}
 		return compare()
 	})
+
 	h.sync("list", "--wait")
 	h.must(compare())
 	h.note("both sides are equal")

@@ -117,6 +117,7 @@ func TestProgramsLoseNothing(t *testing.T) {
 		t.Fatalf("no home with a %s runs these programs", *with)
 	}
 	from := peerPrograms(t)
+
 	for _, k := range []kind{withDesktop, withLaptop} {
 		perHome := len(k.first) + len(k.further)
 		for left, seed := k.faultCount(), testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {

@@ -41,6 +41,7 @@ func TestSyncedFoldersLoseNothing(t *testing.T) {
 	if *release != "" {
 		t.Skip("synced folders run only with the present version")
 	}
+
 	const perHome = 17
 	for left, seed := *cutCount, testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -67,14 +68,17 @@ func (h *syncedHome) travel() {
 		h.finish(h.work(func(*writer) bool { return h.rng.IntN(3) == 0 }))
 		h.awaitCopying()
 	}
+
 	lasts := h.upTo(4 * time.Second)
 	if h.faults%5 == 0 {
 		lasts += 10*time.Second + h.upTo(20*time.Second) // outlasts --cut-off-after and the sessions
 	}
+
 	h.cluster.Cut(1, 2)
 	over := time.After(lasts)
 	r := h.state()
 	h.note("the link is cut for at least %v: %s, %d of %d files", lasts, r.State, r.Done.Files, r.Total.Files)
+
 	var closing, staying []*writer
 	for _, w := range h.work(func(*writer) bool { return first || h.rng.IntN(2) == 0 }) {
 		if (first && w.machine == h.server) || (!first && h.rng.IntN(3) == 0) {
@@ -84,6 +88,7 @@ func (h *syncedHome) travel() {
 		}
 	}
 	h.finish(closing)
+
 	<-over
 	h.cluster.Heal()
 	h.note("the link is back, and %d programs have their files open", len(staying))
@@ -142,6 +147,7 @@ func (h *syncedHome) checkCopies(f *files) error {
 	if n := len(folders) + len(single); (n > 0) != (len(f.writers) > 1) {
 		return fmt.Errorf("%d writers have %d conflict copies: %q %q", len(f.writers), n, folders, single)
 	}
+
 	found := map[string]bool{}
 	for _, version := range append(append(folders, single...), top) {
 		scratch := &machine{name: "copy of " + version, folder: filepath.Join(f.local, filepath.Base(version))}
@@ -154,6 +160,7 @@ func (h *syncedHome) checkCopies(f *files) error {
 		}
 		maps.Copy(found, records)
 	}
+
 	h.t.Logf("%s has %d conflict copies", f.name, len(folders)+len(single))
 	return f.compare(found)
 }

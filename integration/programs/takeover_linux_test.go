@@ -26,6 +26,7 @@ func (h *home) takeOver(absent *machine, endOutage func(), overlap time.Duration
 			return step(f.rival)
 		})
 	}
+
 	eachRival(func(w *writer) error {
 		w.machine = absent.other
 		w.expectProgress()
@@ -35,12 +36,14 @@ func (h *home) takeOver(absent *machine, endOutage func(), overlap time.Duration
 	if overlap == 0 {
 		eachRival((*writer).finish)
 	}
+
 	h.note("the %s is back, and the rivals go on for %v", absent.name, overlap)
 	endOutage()
 	h.awaitPeers()
 	for _, w := range h.writersOn(absent) {
 		w.tell("hurry")
 	}
+
 	eachRival(func(w *writer) error {
 		w.tell("hurry")
 		time.Sleep(overlap)

@@ -36,6 +36,7 @@ func TestWindowsPeer(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Copies: 2})
 	x := &trio{t: t, reader: c.Peer(1), writer: c.Peer(2), windows: NewPeer(t, "windows"),
 		files: map[string][]byte{}, random: rand.NewChaCha8([32]byte{})}
+
 	// Each step builds on those before it.
 	for _, step := range []struct {
 		name string
@@ -220,6 +221,7 @@ func (x *trio) runsTasks() {
 		task.Peer != x.windows.Name {
 		x.t.Errorf("the script ended with %d on %q", code, task.Peer)
 	}
+
 	if out := x.windows.Must("run", "--function", "main", "--args", "[13]", Path(script)); out != "169\n" {
 		x.t.Errorf("the script printed %q", out)
 	}
@@ -234,6 +236,7 @@ func (x *trio) leads() {
 	x.reader.Kill()
 	x.writer.Restart()
 	x.commit(x.writer, "led by Windows")
+
 	if leader := x.writer.Status().Cluster.Leader; leader != x.windowsID {
 		x.t.Errorf("the leader is %s", leader)
 	}
@@ -251,6 +254,7 @@ func (x *trio) comesBack() {
 	if out := x.windows.Must("kv", "get", "without Windows"); strings.TrimSpace(out) != "set" {
 		x.t.Errorf("the change that it missed reads %q", out)
 	}
+
 	x.write("after the kill")
 	x.writer.Kill()
 	x.commit(x.reader, "after the kill")
@@ -266,12 +270,14 @@ func (x *trio) stopsAndStarts() {
 		x.t.Fatalf("stop ended with %d: %s", code, out)
 	}
 	x.windows.WaitEnd()
+
 	if left, _ := filepath.Glob(filepath.Join(x.windows.Data, "*.sock")); len(left) > 0 {
 		x.t.Errorf("left behind: %v", left)
 	}
 	if out, code := x.windows.Run("dfsctl", "status"); code == 0 || !strings.Contains(out, "no daemon runs") {
 		x.t.Errorf("status of a stopped peer ended with %d: %s", code, out)
 	}
+
 	x.windows.Restart()
 	x.healthy()
 	x.windows.Must("fsck")

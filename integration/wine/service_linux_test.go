@@ -17,6 +17,7 @@ func TestService(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 	w := NewPeer(t, "windows")
 	w.Log = filepath.Join(w.Data, "service.log")
+
 	service := func(code int, want string, args ...string) {
 		t.Helper()
 		cmd := w.Command("dfsd", append([]string{"service"}, args...)...)
@@ -37,6 +38,7 @@ func TestService(t *testing.T) {
 	}
 	service(1, "a token begins with", "install", "mistyped", "--data", Path(w.Data), "--no-mount", "--no-beacon",
 		"--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
+
 	service(3, "not installed", "status")
 	service(0, "runs as a service", "install", c.Peer(1).Token(), "--data", Path(w.Data), "--no-mount",
 		"--name", w.Name, "--listen", porttest.Reserve(t), "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
@@ -46,12 +48,14 @@ func TestService(t *testing.T) {
 		t.Fatalf("the service has not joined: %+v", first.Peers)
 	}
 	service(0, "active", "status")
+
 	finds := func(want, program string, args ...string) { // without --data
 		t.Helper()
 		if out, _ := w.Command(program, args...).CombinedOutput(); !strings.Contains(string(out), want) {
 			t.Errorf("%s.exe %s does not say %q: %s", program, args[0], want, out)
 		}
 	}
+
 	finds(first.Cluster.Name, "dfsctl", "status")
 	finds("these run here: starlark, wasm;", "dfsd", "doctor")
 	finds("stopped the peer", "dfsd", "stop")

@@ -26,6 +26,7 @@ func TestContiguousBuffers(t *testing.T) {
 		})
 	}
 	nest(0)
+
 	for end := time.Now().Add(time.Minute); hugeMapped.Load() > 0; runtime.GC() {
 		if time.Now().After(end) {
 			t.Fatalf("%d unused buffers stay mapped", hugeMapped.Load())

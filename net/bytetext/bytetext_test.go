@@ -14,6 +14,7 @@ func TestAnyBytesSurviveJSON(t *testing.T) {
 	words := BinarySafeStrings{
 		"", "café", "caf\xe9", "\xff\xfe", string(all), "a\\udce9\"b", "\U0001F600\xe9", "\xed\xb3\xa9", "\uFFFD",
 	}
+
 	b, err := json.Marshal(words)
 	if err != nil {
 		t.Fatal(err)
@@ -22,6 +23,7 @@ func TestAnyBytesSurviveJSON(t *testing.T) {
 	if err := json.Unmarshal(b, &back); err != nil || !slices.Equal(back, words) {
 		t.Errorf("%v\n%q\n%q", err, words, back)
 	}
+
 	var plain []string // valid UTF-8 is encoded as usual
 	if err := json.Unmarshal(b, &plain); err != nil || plain[1] != "café" || plain[5] != words[5] {
 		t.Errorf("%v %q", err, plain)

@@ -15,6 +15,7 @@ func TestBootFollowsTheKernel(t *testing.T) {
 		}
 		return time.Duration(ts.Nano())
 	}
+
 	var last time.Duration
 	for range 100_000 {
 		before := kernel()

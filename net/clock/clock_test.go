@@ -34,6 +34,7 @@ func TestSignalWakesAllWaiters(t *testing.T) {
 		t.Fatal("woken too early")
 	default:
 	}
+
 	s.Send()
 	<-a
 	<-b
@@ -60,6 +61,7 @@ func TestTickersTickTogether(t *testing.T) {
 		defer a.Stop()
 		time.Sleep(every / 3)
 		b := NewAlignedTicker(t.Context(), 2*every)
+
 		for range 10 {
 			<-a.C
 			x, y := <-a.C, <-b.C
@@ -67,6 +69,7 @@ func TestTickersTickTogether(t *testing.T) {
 				t.Fatalf("ticks at %v and %v", x, y)
 			}
 		}
+
 		b.Stop()
 		time.Sleep(10 * every)
 		select {
@@ -83,6 +86,7 @@ func TestRestingTickerLeavesOutOddTicks(t *testing.T) {
 		start := time.Now()
 		tick := NewAlignedTicker(t.Context(), every)
 		defer tick.Stop()
+
 		for _, step := range []struct {
 			after time.Duration // since the last tick
 			rest  bool
@@ -103,10 +107,12 @@ func TestStandbySlowsTickers(t *testing.T) {
 		var s StandbyThrottle
 		tick := NewAlignedTicker(WithStandby(t.Context(), &s), 100*time.Millisecond)
 		defer tick.Stop()
+
 		s.Set(true)
 		if first := <-tick.C; (<-tick.C).Sub(first) != StandbyTick {
 			t.Error("the ticker is not slow")
 		}
+
 		time.Sleep(time.Second / 4)
 		now := time.Now()
 		s.Set(false)

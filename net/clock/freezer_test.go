@@ -18,6 +18,7 @@ func TestFreezerHoldsOnlyItsOwnWaits(t *testing.T) {
 			var f SuspendSimulator
 			began := time.Now()
 			own := f.Context(t.Context())
+
 			endsAt := func(ctx context.Context, want time.Duration) {
 				t.Helper()
 				wait(ctx)
@@ -25,6 +26,7 @@ func TestFreezerHoldsOnlyItsOwnWaits(t *testing.T) {
 					t.Errorf("a %s ends at %v, want %v", name, time.Since(began), want)
 				}
 			}
+
 			f.Freeze()
 			time.AfterFunc(time.Hour, f.Thaw)
 			endsAt(t.Context(), time.Second)

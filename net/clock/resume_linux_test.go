@@ -14,6 +14,7 @@ func TestAResumeMovesTheClockOn(t *testing.T) {
 	if countResumes(device) {
 		t.Fatal("a missing device is used")
 	}
+
 	f, err := os.Create(device)
 	if err != nil {
 		t.Fatal(err)
@@ -24,10 +25,12 @@ func TestAResumeMovesTheClockOn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	write(16, "marker 0")
 	if countResumes(device) {
 		t.Fatal("a page of another format is used")
 	}
+
 	write(0, "VCLK")
 	if !countResumes(device) {
 		t.Fatal("the device is not used")
@@ -36,6 +39,7 @@ func TestAResumeMovesTheClockOn(t *testing.T) {
 	if PausedTime() != 0 {
 		t.Errorf("paused for %v without a resume", PausedTime())
 	}
+
 	for i, marker := range []string{"marker 1", "marker 2"} {
 		before := Boot()
 		write(16, marker)

@@ -41,6 +41,7 @@ func TestBeaconRoundTrip(t *testing.T) {
 		want) {
 		t.Errorf("it is looked for at %v", got.addresses(lan.Addr()))
 	}
+
 	for what, c := range map[string]struct {
 		key []byte
 		now time.Time
@@ -49,6 +50,7 @@ func TestBeaconRoundTrip(t *testing.T) {
 			t.Errorf("%s: proven %v, %v", what, proven, err)
 		}
 	}
+
 	for i := range len(p) * 8 {
 		bad := slices.Clone(p)
 		bad[i/8] ^= 1 << (i % 8)
@@ -82,6 +84,7 @@ func TestForgedBeaconsDoNoHarm(t *testing.T) {
 	d := New(Options{Key: key, OnPeer: func(h NearbyPeer) { told = append(told, h.At[0]) }})
 	now := noon
 	d.handlePacket(peer(3).appendTo(nil, key), lan, now)
+
 	for i := range 10_000 {
 		now = now.Add(time.Millisecond)
 		forged := Beacon{Peer: cluster.PeerID{byte(i >> 8), byte(i), 9}, Port: 1, kind: kindBroadcast, Sent: now}
@@ -93,12 +96,14 @@ func TestForgedBeaconsDoNoHarm(t *testing.T) {
 			t.Fatalf("it was answered: %+v", out)
 		}
 	}
+
 	if want := []string{"192.168.1.7:9001"}; !slices.Equal(told, want) {
 		t.Errorf("the peer learned %v, want %v", told, want)
 	}
 	if n := len(d.table.peers); n > strangersMax+1 || !d.table.peers[cluster.PeerID{3}].Proven {
 		t.Errorf("%d peers remembered", n)
 	}
+
 	// A stranger was first with the id of a member.
 	d.handlePacket(peer(4).appendTo(nil, []byte("guessed")), lan, now)
 	d.handlePacket(peer(4).appendTo(nil, key), lan, now)
@@ -111,6 +116,7 @@ func TestForgedBeaconsDoNoHarm(t *testing.T) {
 func TestTracker(t *testing.T) {
 	d := New(Options{Key: key, Beacon: func() Beacon { return peer(1) }})
 	from := func(n byte) netip.AddrPort { return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, n, 1}), 9050) }
+
 	send := func(n byte, now time.Time) (out []string) {
 		b := peer(n)
 		b.kind = kindRegister
@@ -124,6 +130,7 @@ func TestTracker(t *testing.T) {
 		}
 		return out
 	}
+
 	now := noon
 	if got := send(2, now); !slices.Equal(got, []string{"10.0.2.1 learns of 10.0.0.5:9001"}) {
 		t.Errorf("the first: %q", got)

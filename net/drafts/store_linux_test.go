@@ -52,17 +52,20 @@ func TestFailedSourceLeavesTheOldFile(t *testing.T) {
 func TestOnlyBestEffortChangesTheOwner(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	root := withOldFile(t)
+
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := unix.Setfsuid(65534); err != nil {
 		t.Fatal(err)
 	}
 	defer unix.Setfsuid(0)
+
 	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"),
 		AtomicWriteOptions{Replace: true}); err != ErrOwner {
 		t.Errorf("got %v", err)
 	}
 	wantOnly(t, root, "old")
+
 	lax := AtomicWriteOptions{Replace: true, BestEffort: true}
 	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), lax); err != nil {
 		t.Error(err)
@@ -115,10 +118,12 @@ func TestUnreadableFileIsReplaced(t *testing.T) {
 	if err := root.Chmod("f", 0o200); err != nil {
 		t.Fatal(err)
 	}
+
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	_ = unix.Setfsuid(65534) // only root needs it
 	defer unix.Setfsuid(os.Geteuid())
+
 	opts := AtomicWriteOptions{Mode: 0o644, Replace: true, BestEffort: true}
 	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), opts); err != nil {
 		t.Fatal(err)
@@ -140,6 +145,7 @@ func TestDefaultACLLimitsANewFile(t *testing.T) {
 	if err := errors.Join(err, root.Remove("f")); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), AtomicWriteOptions{Mode: 0o666}); err != nil {
 		t.Fatal(err)
 	}

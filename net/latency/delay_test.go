@@ -33,6 +33,7 @@ func TestDelayFollowsFrequentDelaysOnly(t *testing.T) {
 			t.Errorf("%s: %v instead of %v", what, got, delay)
 		}
 	}
+
 	for range minOccurrences - 1 {
 		answers(20, time.Millisecond)
 		answers(1, time.Minute)

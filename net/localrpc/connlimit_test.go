@@ -14,6 +14,7 @@ func TestOldestIdleConnectionIsClosed(t *testing.T) {
 	asking := &conn{}
 	c.updateState(asking, http.StateNew)
 	c.updateState(asking, http.StateActive)
+
 	var all []net.Conn
 	for range connsMax - 1 {
 		all = append(all, &conn{})
@@ -21,6 +22,7 @@ func TestOldestIdleConnectionIsClosed(t *testing.T) {
 			t.Fatal("a connection was closed too early")
 		}
 	}
+
 	c.updateState(all[0], http.StateActive)
 	c.updateState(all[0], http.StateIdle) // now the newest
 	for i := range 5 {
@@ -29,6 +31,7 @@ func TestOldestIdleConnectionIsClosed(t *testing.T) {
 		}
 		c.updateState(all[1+i], http.StateClosed)
 	}
+
 	if n := len(c.idleConns) + len(c.activeConns); n != connsMax || !c.activeConns[asking] {
 		t.Errorf("%d connections", n)
 	}

@@ -28,6 +28,7 @@ func TestPanicInARequestEndsTheProcess(t *testing.T) {
 		}
 		return
 	}
+
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), child+"=1")
 	out, err := cmd.CombinedOutput()

@@ -81,6 +81,7 @@ func TestCutDelaysStreamsAndLosesPackets(t *testing.T) {
 		if _, err := far.Read(got); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("a read across the cut: %v", err)
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		if _, err := a.Dial(ctx, b.Addr(2)); !errors.Is(err, context.DeadlineExceeded) {
@@ -96,6 +97,7 @@ func TestCutDelaysStreamsAndLosesPackets(t *testing.T) {
 		if _, _, err := to.ReadFrom(got); err != nil || string(got) != "next" {
 			t.Errorf("the first packet is %q: %v", got, err)
 		}
+
 		if _, err := a.Dial(t.Context(), b.Addr(2)); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("a dial without a listener: %v", err)
 		}

@@ -111,6 +111,7 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 	all = newGroup(t, 3, closedOff(&all, func(from, to int) bool {
 		return to == 2 || (to == 1 && (mode.Load() == 0 || (mode.Load() == 1 && from == 2)))
 	}))
+
 	var last, got atomic.Int64
 	all[1].Serve(wire.KindAdmin, wire.KindAdmin, func(_ context.Context, _ cluster.PeerID, _ wire.Kind,
 		b wire.UndecodedMessage) (wire.Message, error) {
@@ -123,6 +124,7 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 	})
 	run(t, all...)
 	awaitLink(t, all[1], all[2]) // over which it can be asked to dial
+
 	sent := int64(0)
 	seen := map[ConnKind]bool{}
 	for round := range 30 {
@@ -140,6 +142,7 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 			c.close(errUpgraded)
 		}
 	}
+
 	if !seen[Direct] || (!seen[Inbound] && !seen[Relayed]) {
 		t.Errorf("only these ways were used: %v", seen)
 	}
@@ -157,6 +160,7 @@ func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
 		})
 		run(t, all...)
 		awaitLink(t, all[2], all[1])
+
 		opened.Store(true)
 		c, err := all[2].link(all[1].self).pickSlot(true).get(t.Context())
 		if err != nil {
@@ -179,6 +183,7 @@ func TestAnotherRelayTakesOver(t *testing.T) {
 		awaitLink(t, all[2], all[0])
 		awaitLink(t, all[2], all[1])
 		mustCall(t, all[2], all[3])
+
 		_, by := all[2].ConnKindTo(all[3].self)
 		relay := slices.IndexFunc(all, func(n *Net) bool { return n.self == by })
 		stops[relay]()
@@ -188,6 +193,7 @@ func TestAnotherRelayTakesOver(t *testing.T) {
 		if _, err := all[2].dialPassThrough(t.Context(), all[1-relay].self, all[relay].self, Inbound); err == nil {
 			t.Error("a connection was relayed to the stopped peer")
 		}
+
 		r := all[1-relay].Relays() // at the start it may also have connected the other relay
 		carried := func(r RelayStats) bool {
 			return pairOf(r.A, r.B) == pairOf(all[2].self, all[3].self) && r.Conns > 0
@@ -209,10 +215,12 @@ func TestPacketsUseLinksToClosedPeers(t *testing.T) {
 	for _, n := range all {
 		n.OnPacket(func(from cluster.PeerID, b []byte) { came <- arrival{from, string(b)} })
 	}
+
 	run(t, all...)
 	awaitLink(t, all[0], all[1])
 	awaitLink(t, all[1], all[2])
 	awaitLink(t, all[1], all[0])
+
 	if all[1].SendPacket(all[0].self, []byte("by UDP")) {
 		t.Error("a packet uses the link to a peer that UDP reaches")
 	}
@@ -237,11 +245,13 @@ func TestARelayHasLimits(t *testing.T) {
 		ends = append(ends, far)
 		tr.register(a, b, near)
 	}
+
 	begin(a, c)
 	for range relayPerPairMax + 1 {
 		begin(a, b)
 		a, b = b, a
 	}
+
 	for i, end := range ends {
 		end.SetReadDeadline(time.Now())
 		_, err := end.Read(make([]byte, 1))

@@ -23,6 +23,7 @@ func TestAPeerIsFoundAtOneOfItsAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
+
 	good, other := nets[1].Addr(), nets[2].Addr()
 	nets[0].opts.Addrs = func(id cluster.PeerID) []string {
 		if id != nets[1].self {
@@ -31,6 +32,7 @@ func TestAPeerIsFoundAtOneOfItsAddresses(t *testing.T) {
 		return []string{silent.Addr().String(), other, good}
 	}
 	run(t, nets...)
+
 	start := time.Now()
 	mustCall(t, nets[0], nets[1])
 	if took := time.Since(start); took < addr.Stagger {

@@ -85,6 +85,7 @@ func TestVersionWithoutEpochs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
+
 	frames := wire.NewFrameReader(c, nil)
 	h, err := frames.Header()
 	if err != nil || h.Type != wire.Notice || h.Kind >= wire.KindJoin {
@@ -106,6 +107,7 @@ func TestVersionWithoutEpochs(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ln.Close()
+
 	go func() {
 		for {
 			c, err := ln.Accept()
@@ -116,6 +118,7 @@ func TestVersionWithoutEpochs(t *testing.T) {
 			c.Close()
 		}
 	}()
+
 	nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{ln.Addr().String()} }
 	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
 		t.Error(err)

@@ -48,6 +48,7 @@ func TestGreetings(t *testing.T) {
 						return nil, nil
 					})
 			}
+
 			doormen[refuser].refuses.Store(true)
 			run(t, nets...)
 			err := caller.Call(t.Context(), server.self, kindAsk, nil)

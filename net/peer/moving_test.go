@@ -40,6 +40,7 @@ func TestCallsLastWhileBytesMove(t *testing.T) {
 				return large, nil
 			})
 		run(t, nets...)
+
 		if err := nets[0].Call(t.Context(), nets[1].self, large, nil); err != nil {
 			t.Error(err)
 		}

@@ -70,6 +70,7 @@ func newGroup(t testing.TB, n int, change func(i int, opts *Options)) []*Net {
 		if change != nil {
 			change(i, &opts)
 		}
+
 		var at string
 		if host, ok := opts.Network.(*memnet.Host); ok {
 			at = host.FreeAddr()

@@ -114,6 +114,7 @@ func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
 		if old[0].relay != first {
 			t.Fatal("the control connection has changed its relay")
 		}
+
 		release, answer := make(chan struct{}), make(chan error, 1)
 		r.held <- release
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -190,6 +191,7 @@ func TestReplacedBulkConnectionEndsWithSilence(t *testing.T) {
 				answer := make(chan error, 1)
 				go func() { answer <- r.from.Call(ctx, r.to.self, &blockRequest{}, nil) }()
 				eventually(t, "the request arrives", func() bool { return len(r.held) == 0 })
+
 				r.changeRelay()
 				current := r.settled()
 

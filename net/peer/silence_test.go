@@ -180,12 +180,14 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 	stop := run(t, nets[1])
 	mustCall(t, nets[0], nets[1])
 	addr := nets[1].Addr()
+
 	stop()
 	eventually(t, "calls fail", func() bool { return nets[0].Call(t.Context(), nets[1].self, kindAsk, nil) != nil })
 	eventually(t, "it is silent", func() bool { return nets[0].IsSilent(nets[1].self) })
 	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("%v, want Unreachable", err)
 	}
+
 	again := New(nets[1].opts)
 	if _, err := again.Listen(addr); err != nil {
 		t.Fatal(err)
@@ -210,6 +212,7 @@ func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
 		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
 		run(t, nets...)
 		mustCall(t, nets[0], nets[1])
+
 		close(r.frozen)
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
@@ -230,6 +233,7 @@ func TestHangingDialCountsAsSilence(t *testing.T) {
 		defer deaf.Close()
 		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{deaf.Addr().String()} }
 		run(t, nets...)
+
 		if nets[0].IsSilent(nets[1].self) {
 			t.Error("a peer that was never called counts as silent")
 		}
@@ -251,6 +255,7 @@ func TestLinksAreReported(t *testing.T) {
 	if err := nets[0].Call(t.Context(), stranger, kindAsk, nil); err == nil {
 		t.Fatal("a stranger answered")
 	}
+
 	links := nets[0].Links()
 	if len(links) != 2 || links[0].Peer.Compare(links[1].Peer) >= 0 {
 		t.Fatalf("%+v", links)
@@ -269,6 +274,7 @@ func TestOwnPauseIsExcused(t *testing.T) {
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
 	run(t, nets...)
 	mustCall(t, nets[0], nets[1])
+
 	nets[0].mu.Lock()
 	defer nets[0].mu.Unlock()
 	for c := range nets[0].conns {
@@ -309,6 +315,7 @@ func TestIncomingCallEndsBackoff(t *testing.T) {
 	for _, n := range nets {
 		n.Serve(wire.KindAdmin, wire.KindAdmin, empty)
 	}
+
 	addrs := nets[0].opts.Addrs
 	var hidden atomic.Bool
 	hidden.Store(true)
@@ -319,11 +326,13 @@ func TestIncomingCallEndsBackoff(t *testing.T) {
 		return addrs(id)
 	}
 	run(t, nets...)
+
 	for range 2 {
 		if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
 			t.Fatalf("%v, want Unreachable", err)
 		}
 	}
+
 	hidden.Store(false)
 	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
 		t.Fatalf("while backing off: %v, want Unreachable", err)

@@ -43,6 +43,7 @@ func TestOnlyMembersGetIn(t *testing.T) {
 		}
 		c.Close()
 	}
+
 	c, err := tls.Dial("tcp", nets[1].Addr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{protoControl}})
 	if err == nil {
 		if _, err := io.ReadFull(c, make([]byte, 1)); err == nil {
@@ -50,6 +51,7 @@ func TestOnlyMembersGetIn(t *testing.T) {
 		}
 		c.Close()
 	}
+
 	old, err := tls.Dial("tcp", nets[1].Addr(), &tls.Config{
 		InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, NextProtos: []string{protoControl},
 		Certificates: []tls.Certificate{*nets[0].opts.Identity.Certificate()},
@@ -74,6 +76,7 @@ func TestWrongPeerAtAddressIsRefused(t *testing.T) {
 		n.Serve(wire.KindAdmin, wire.KindAdmin, empty)
 	}
 	run(t, nets...)
+
 	err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil)
 	if !errors.Is(err, fault.Unreachable) || !strings.Contains(err.Error(), nets[2].self.Short()) {
 		t.Errorf("%v, want Unreachable, naming who answered", err)
@@ -189,11 +192,13 @@ func TestSlowSendersTimeOut(t *testing.T) {
 			})
 		})
 	}
+
 	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 1},
 		text(strings.Repeat("x", 1000)), wire.MessageSizeLimit{Fields: 1000})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for name, cut := range map[string]int{"in the header": 1, "in the fields": 100, "between frames": len(frame)} {
 		try(name, func(t *testing.T, from, to *Net) net.Conn {
 			c := dialRaw(t, from.opts.Identity, to, protoControl)
@@ -219,11 +224,13 @@ func TestFrameOverThinLink(t *testing.T) {
 			opts.FrameTime = 200 * time.Millisecond
 		})
 		run(t, nets[1])
+
 		frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 1},
 			text(strings.Repeat("x", 1000)), wire.MessageSizeLimit{Fields: 1000})
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		c := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)
 		for part := range slices.Chunk(frame, len(frame)/10) {
 			time.Sleep(40 * time.Millisecond)
@@ -243,12 +250,14 @@ func TestSlowReadersUseLimitedMemory(t *testing.T) {
 		opts.Ping = 5 * time.Millisecond
 		opts.FrameTime = 200 * time.Millisecond
 	})
+
 	reply := make([]byte, 4<<20)
 	nets[1].Serve(wire.KindBlock, wire.KindBlock,
 		func(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
 			return blob{reply}, nil
 		})
 	run(t, nets[1])
+
 	c := dialRaw(t, nets[0].opts.Identity, nets[1], protoBulk)
 	for i := range 100 {
 		b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindBlock, ID: uint64(i)}, nil,
@@ -286,6 +295,7 @@ func TestStrangersAreLimited(t *testing.T) {
 	nets := newGroup(t, 2, func(_ int, opts *Options) { opts.Handshake = time.Hour })
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
 	run(t, nets...)
+
 	var all []net.Conn
 	for range unidentifiedPerAddr + 3 {
 		c, err := net.Dial("tcp", nets[1].Addr())
@@ -295,6 +305,7 @@ func TestStrangersAreLimited(t *testing.T) {
 		defer c.Close()
 		all = append(all, c)
 	}
+
 	for _, c := range all[:3] {
 		mustClose(t, c)
 	}
@@ -315,12 +326,14 @@ func TestUnidentifiedConnsAreClosedFairly(t *testing.T) {
 		quiet = append(quiet, s)
 		c.add(s)
 	}
+
 	for i := range 10 * unidentifiedMax {
 		c.add(&unidentifiedConn{host: fmt.Sprint("loud ", i%7)})
 		if len(c) > unidentifiedMax || c.count("loud 3") > unidentifiedPerAddr {
 			t.Fatalf("%d strangers, %d of one", len(c), c.count("loud 3"))
 		}
 	}
+
 	for _, s := range quiet {
 		if c.oldest(s.host) != s {
 			t.Errorf("%s was pushed out", s.host)

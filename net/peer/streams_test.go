@@ -28,10 +28,12 @@ func TestPayloadOfNoticeIsCopied(t *testing.T) {
 	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
 	run(t, nets...)
 	mustCall(t, nets[0], nets[1])
+
 	p := []byte("first")
 	m := &load{[][]byte{p, []byte(" second")}}
 	nets[0].Send(nets[1].self, m)
 	copy(p, "xxxxx")
+
 	if s := <-got; s != "first second" {
 		t.Errorf("%q", s)
 	}
@@ -109,6 +111,7 @@ func TestGossipStreamsCarryBytesBothWays(t *testing.T) {
 		defer c.Close()
 		io.Copy(c, c)
 	})
+
 	stop := run(t, nets...)
 	a, err := nets[0].DialGossip(t.Context(), nets[1].self)
 	if err != nil {
@@ -118,6 +121,7 @@ func TestGossipStreamsCarryBytesBothWays(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []net.Conn{a, b} {
 		c.SetDeadline(time.Now().Add(patience))
 		c.Write([]byte("hello"))
@@ -126,6 +130,7 @@ func TestGossipStreamsCarryBytesBothWays(t *testing.T) {
 			t.Errorf("%q, %v", echo, err)
 		}
 	}
+
 	a.Close()
 	stop()
 	if _, err := b.Read(make([]byte, 1)); err == nil {
@@ -145,6 +150,7 @@ func TestJoinConnectionsReachHandlerAndEnd(t *testing.T) {
 		close(ended)
 	})
 	run(t, nets...)
+
 	c, err := tls.Dial("tcp", nets[0].Addr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}})
 	if err != nil {
 		t.Fatal(err)
@@ -167,6 +173,7 @@ func TestBytesDoNotWaitForADial(t *testing.T) {
 	run(t, nets...)
 	mustCall(t, nets[0], nets[1])
 	l := nets[0].link(nets[1].self)
+
 	dialling := func(p *redialingConnSlot, yes bool) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -183,6 +190,7 @@ func TestBytesDoNotWaitForADial(t *testing.T) {
 			t.Errorf("%d bytes: %v", size, err)
 		}
 	}
+
 	for i := range l.bulk {
 		dialling(&l.bulk[i], true)
 	}

@@ -33,6 +33,7 @@ func TestTrafficBetweenPeersIsCounted(t *testing.T) {
 	nets[1].Serve(wire.KindBlock, wire.KindBlock, empty)
 	run(t, nets...)
 	mustCall(t, nets[0], nets[1])
+
 	const size = 100_000
 	if err := nets[0].Call(t.Context(), nets[1].self, blocks(strings.Repeat("x", size)), nil); err != nil {
 		t.Fatal(err)
@@ -50,6 +51,7 @@ func TestTrafficBetweenPeersIsCounted(t *testing.T) {
 	if f := figuresOf(nets[0], nets[1]); f.Reconnects != 1 {
 		t.Errorf("after a cut: %+v", f)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_ = nets[0].Call(ctx, nets[1].self, blocks(""), nil)
@@ -59,6 +61,7 @@ func TestTrafficBetweenPeersIsCounted(t *testing.T) {
 	if f := nets[0].TrafficStats()[0]; f.Unanswered != 1 || f.Blocks.Count() != 0 {
 		t.Errorf("a peer that does not answer: %+v", f)
 	}
+
 	nets[0].counters.forgetDisallowed(func(id cluster.PeerID) bool { return id != cluster.PeerID{1} })
 	if all := nets[0].TrafficStats(); len(all) != 1 || all[0].Blocks.Count() != 1 || all[0].Unanswered != 0 {
 		t.Errorf("after the stranger is no member: %+v", all)

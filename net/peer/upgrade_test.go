@@ -66,6 +66,7 @@ func improveDuringCalls(t *testing.T, req wire.Message, callers int, takes time.
 		})
 		time.Sleep(time.Millisecond)
 	}
+
 	for i, want := range []ConnKind{Relayed, Inbound, Direct} {
 		opened.Store(int32(i))
 		eventually(t, want.String(), func() bool { return from.wayTo(to) == want })

@@ -175,6 +175,7 @@ func TestNetIsDeterministic(t *testing.T) {
 		}
 		return events
 	}
+
 	one, two := history(), history()
 	if fmt.Sprint(one) != fmt.Sprint(two) || len(one) < 1000 {
 		t.Fatal("two runs of one seed differ, or too few events:", len(one), len(two))

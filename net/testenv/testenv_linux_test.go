@@ -14,6 +14,7 @@ func TestSeedsRepeat(t *testing.T) {
 		t.Setenv("DFS_SEED", seed)
 		return Rand(t).Uint64()
 	}
+
 	usual := draw("")
 	if draw("1") != usual || draw("2") == usual {
 		t.Error("the numbers do not follow DFS_SEED")

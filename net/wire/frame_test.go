@@ -130,6 +130,7 @@ func TestBadFrameIsRefused(t *testing.T) {
 		b[at] ^= v
 		return b
 	}
+
 	for name, c := range map[string]struct {
 		b    []byte
 		want error
@@ -197,6 +198,7 @@ func TestErrorsKeepKindOperationAndDetail(t *testing.T) {
 			t.Errorf("%v arrived as %q of kind %v", c.err, got.Err, fault.KindOf(got.Err))
 		}
 	}
+
 	long := string(bytes.Repeat([]byte("é"), 4000))
 	if n := len((&wire.ErrorReply{Err: fault.New(long, fault.Other, "%s", long)}).Append(nil)); n > 4<<10 {
 		t.Errorf("an error took %d bytes", n)

@@ -28,6 +28,7 @@ func TestPayloadsReuseMemory(t *testing.T) {
 			}
 		}
 	}
+
 	theirs := make([]byte, bufpool.Max)
 	b := UndecodedMessage{Payload: theirs}
 	b.Reuse()

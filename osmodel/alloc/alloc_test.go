@@ -73,6 +73,7 @@ func TestFragmentation(t *testing.T) {
 	if s := Measure(f.Blocks()); s.External != 0 || s.Free != 0 || s.Holes != 0 {
 		t.Errorf("full: %+v", s)
 	}
+
 	for _, at := range []int64{0, 20, 30, 60} {
 		if _, err := f.Free(at); err != nil {
 			t.Fatal(err)
@@ -86,6 +87,7 @@ func TestFragmentation(t *testing.T) {
 			t.Errorf("unusable for %d: %v, want %v", size, got, want)
 		}
 	}
+
 	moves := f.Compact()
 	if s := Measure(f.Blocks()); s.Holes != 1 || s.LargestHole != 40 || len(moves) != 6 ||
 		moves[0] != (Move{10, 0, 10}) {
@@ -160,6 +162,7 @@ func TestReplay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	f, err := NewFit(First, []int64{100}, Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -174,6 +177,7 @@ func TestReplay(t *testing.T) {
 	if all, fragmented := r.Failed(); all != 2 || fragmented != 1 {
 		t.Errorf("failed %d, %d", all, fragmented)
 	}
+
 	var b bytes.Buffer
 	if err := r.WriteMap(&b, 60); err != nil {
 		t.Fatal(err)
@@ -206,6 +210,7 @@ func FuzzReadTrace(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		r := NewReplay(a)
 		for _, op := range ops {
 			r.Do(op)

@@ -57,6 +57,7 @@ func (m bytemap) expect(n Name, size, rover int64) run {
 		}
 		rs = append(late, early...)
 	}
+
 	for _, r := range rs {
 		switch {
 		case r.size < size:
@@ -193,6 +194,7 @@ func compare(t *testing.T, seed uint64, n Name, a Allocator, model bytemap) {
 			free += b.Size
 		}
 	}
+
 	s := Measure(a.Blocks())
 	if at != int64(len(model)) || s.Free != free {
 		t.Fatalf("seed %d: %s: the blocks end at %d of %d", seed, n, at, len(model))

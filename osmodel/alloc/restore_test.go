@@ -36,6 +36,7 @@ func TestRestoredAllocatorAnswersTheSame(t *testing.T) {
 				if n == TLSF {
 					whole = apart
 				}
+
 				used := inUse(whole)
 				if len(used) > 0 && rng.IntN(2) == 0 {
 					at := used[rng.IntN(len(used))].Start
@@ -43,6 +44,7 @@ func TestRestoredAllocatorAnswersTheSame(t *testing.T) {
 					apart.Free(at)
 					continue
 				}
+
 				want := 1 + rng.Int64N(size/3+1)
 				g, err := whole.Allocate(want)
 				if n == TLSF {

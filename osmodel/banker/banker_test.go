@@ -26,6 +26,7 @@ func randomBank(t *testing.T, r *rand.Rand) *Bank {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range 1 + r.IntN(6) {
 		claim, held := make([]int64, m), make([]int64, m)
 		for k := range claim {
@@ -162,6 +163,7 @@ func TestWaitingRequestsAreGrantedInOrder(t *testing.T) {
 	if _, err := b.Request("B", []int64{1}); !errors.Is(err, ErrWaiting) {
 		t.Error(err)
 	}
+
 	woken, err := b.Exit("A")
 	if err != nil || len(woken) != 2 || woken[0].ID != "B" || woken[1].ID != "C" || len(b.Waiting()) != 1 {
 		t.Errorf("%v, %v; %v", woken, err, b.Waiting())
@@ -176,6 +178,7 @@ func TestNobodyStarves(t *testing.T) {
 	b := bank(t, []int64{4}, []string{"big", "s0"}, [][]int64{{4}, {1}}, [][]int64{{0}, {1}})
 	request(t, b, "big", "4", Waits)
 	last := "s0"
+
 	for i := 1; i < 100; i++ {
 		id := fmt.Sprintf("s%d", i)
 		if err := b.Register(id, []int64{1}, []int64{0}); err != nil {
@@ -223,6 +226,7 @@ func TestRecovery(t *testing.T) {
 	if got := Recover(digits("000"), hs); got[0] != "P4" {
 		t.Errorf("the youngest: %v", got)
 	}
+
 	for s := *seed; s < *seed+200; s++ {
 		r := rand.New(rand.NewPCG(s, 3))
 		hs := make([]Holder, 1+r.IntN(6))
@@ -230,6 +234,7 @@ func TestRecovery(t *testing.T) {
 			hs[i] = Holder{fmt.Sprint(i), []int64{r.Int64N(3), r.Int64N(3)}, []int64{r.Int64N(4), r.Int64N(4)},
 				r.IntN(3), r.Int64N(9)}
 		}
+
 		free := []int64{r.Int64N(2), r.Int64N(2)}
 		victims := Recover(free, hs)
 		for _, v := range victims {

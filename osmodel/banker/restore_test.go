@@ -22,6 +22,7 @@ func TestRestoredBankAnswersTheSame(t *testing.T) {
 		if apart, err = Restore(whole.Total(), whole.Processes(), whole.Waiting()); err != nil {
 			t.Fatal(err)
 		}
+
 		do := func(b *Bank, what int) string {
 			switch what {
 			case 0:
@@ -35,6 +36,7 @@ func TestRestoredBankAnswersTheSame(t *testing.T) {
 			}
 			return fmt.Sprint(b.Exit(id))
 		}
+
 		what := rng.IntN(6)
 		if a, w := do(apart, what), do(whole, what); a != w {
 			t.Fatalf("%s, the whole one %s", a, w)

@@ -78,6 +78,7 @@ func TestSnapshotsAreSettled(t *testing.T) {
 				text += fmt.Sprintf("P%d holds R%d %d\nP%d wants R%d %d\n", p, k, some, p, k, r.IntN(4))
 			}
 		}
+
 		s := snapshot(t, text)
 		deadlocked, behind, finish := s.Analyse()
 		all := slices.Sorted(slices.Values(slices.Concat(deadlocked, behind, finish)))
@@ -86,6 +87,7 @@ func TestSnapshotsAreSettled(t *testing.T) {
 		for _, h := range s.Holders {
 			want = append(want, h.ID)
 		}
+
 		for _, id := range finish {
 			h := s.Holders[slices.Index(want, id)]
 			if !allAtMost(h.Request, work) {
@@ -93,6 +95,7 @@ func TestSnapshotsAreSettled(t *testing.T) {
 			}
 			addInto(work, h.Allocated)
 		}
+
 		for _, id := range slices.Concat(deadlocked, behind) {
 			if h := s.Holders[slices.Index(want, id)]; allAtMost(h.Request, work) {
 				t.Fatalf("seed %d: %s could finish\n%s", n, id, text)

@@ -200,6 +200,7 @@ func TestG15_CFSSlices_OSTEP(t *testing.T) {
 	if heavy != 3121 || light != 1024 || d.Weight(5) != 335 {
 		t.Fatalf("weights %d %d %d", heavy, light, d.Weight(5))
 	}
+
 	for _, c := range []struct {
 		weight, total int64
 		want          float64
@@ -208,6 +209,7 @@ func TestG15_CFSSlices_OSTEP(t *testing.T) {
 			t.Errorf("weight %d of %d: %v ms, want %v", c.weight, c.total, got, c.want)
 		}
 	}
+
 	r := simulate(t, []Process{{"A", 0, []int64{72}, -5}, {"B", 0, []int64{72}, 0}}, d.Options{Name: d.CFS})
 	wantChart(t, r, "A 0-36, B 36-48, A 48-84, B 84-144")
 	four := simulate(t, at0(1, 24, 24, 24, 24), d.Options{Name: d.CFS})

@@ -304,6 +304,7 @@ func TestSJFIsBestAtEqualArrivals(t *testing.T) {
 		}
 		ps := at0(1, bursts...)
 		best := simulate(t, ps, d.Options{Name: d.SJF}).Mean.Waiting
+
 		permutations(len(ps), func(order []int) {
 			var at, sum int64
 			for _, i := range order {
@@ -323,6 +324,7 @@ func permutations(n int, do func([]int)) {
 	for i := range order {
 		order[i] = i
 	}
+
 	var rec func(int)
 	rec = func(k int) {
 		if k == n {
@@ -346,6 +348,7 @@ func TestRoundRobinBound(t *testing.T) {
 		for i := range ps {
 			ps[i].Bursts = ps[i].Bursts[:1]
 		}
+
 		quantum := 1 + r.Int64N(5)
 		got := simulate(t, ps, d.Options{Name: d.RR, Quantum: quantum})
 		last := map[string]int64{}
@@ -402,6 +405,7 @@ func TestProportionalSharesStayClose(t *testing.T) {
 	if f := fairness(ps, stride, func(p Process) float64 { return float64(p.Priority) }); f > 2 {
 		t.Errorf("stride strays %v ticks", f)
 	}
+
 	nice := []Process{{"A", 0, []int64{5000}, 0}, {"B", 0, []int64{5000}, 5}, {"C", 0, []int64{5000}, -5}}
 	weight := func(p Process) float64 { return float64(d.Weight(p.Priority)) }
 	if f := fairness(nice, simulate(t, nice, d.Options{Name: d.EEVDF, Quantum: 3}), weight); f > 6 {

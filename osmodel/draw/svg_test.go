@@ -14,6 +14,7 @@ func TestPicturesAreWellFormed(t *testing.T) {
 	p.Text(1, 2, "start", 12, Ink, "a\x00b\x1b <tag>")
 	p.Arrow(0, 0, 10, 10, Alarm, 1)
 	p.Circle(5, 5, 20, Good, "P1")
+
 	var b bytes.Buffer
 	if _, err := p.WriteTo(&b); err != nil {
 		t.Fatal(err)

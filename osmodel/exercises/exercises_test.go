@@ -55,6 +55,7 @@ func TestEveryExerciseIsWellFormed(t *testing.T) {
 			t.Errorf("%s does not say what it is", e.Name)
 		}
 	}
+
 	if e, err := Find("sched-rr"); err != nil || e == nil ||
 		strings.Join(e.Flags, " ") != "--discipline rr --quantum 4" {
 		t.Errorf("%+v, %v", e, err)

@@ -27,6 +27,7 @@ func TestG33_PriorityQueue_mq_overview(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	_, _, err = q.TrySend(Message{Body: body("e")})
 	wantError(t, err, ErrAgain)
 	_, _, err = q.TrySend(Message{Body: body("too long!")})
@@ -35,6 +36,7 @@ func TestG33_PriorityQueue_mq_overview(t *testing.T) {
 	wantError(t, err, ErrInvalid)
 	_, _, err = q.TryReceive(7)
 	wantError(t, err, ErrSize)
+
 	var got []string
 	for range 4 {
 		m, _, err := q.TryReceive(8)
@@ -46,6 +48,7 @@ func TestG33_PriorityQueue_mq_overview(t *testing.T) {
 	if strings.Join(got, ",") != "b,c,a,d" {
 		t.Error(got)
 	}
+
 	_, _, err = q.TryReceive(8)
 	wantError(t, err, ErrAgain)
 	standard, err := NewQueue(0, 0)
@@ -64,6 +67,7 @@ func TestG34_TypedQueue_msgrcv(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	var got []string
 	for _, kind := range []int64{-2, -2, -2, 0} {
 		m, blocked, _, err := q.Receive("r", kind, 10, false, true)
@@ -75,6 +79,7 @@ func TestG34_TypedQueue_msgrcv(t *testing.T) {
 	if strings.Join(got, ",") != "x,z,y,w" {
 		t.Error(got)
 	}
+
 	_, _, _, err = q.Receive("r", 0, 10, false, true)
 	wantError(t, err, ErrNoMsg)
 }

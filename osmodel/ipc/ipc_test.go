@@ -18,6 +18,7 @@ func TestBlockedSendersAndReceivers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, blocked, _, err := q.Receive("r", 8); !blocked || err != nil {
 		t.Fatal(blocked, err)
 	}
@@ -28,6 +29,7 @@ func TestBlockedSendersAndReceivers(t *testing.T) {
 		string(wakes[0].Message.Body) != "1" {
 		t.Errorf("a blocked receiver takes it without a notification: %v %v %q %v", blocked, wakes, notify, err)
 	}
+
 	if _, _, notify, err := q.Send("s2", Message{Body: body("2")}); notify != "n" || err != nil {
 		t.Errorf("notify %q, %v", notify, err)
 	}
@@ -37,6 +39,7 @@ func TestBlockedSendersAndReceivers(t *testing.T) {
 	if blocked, _, _, err := q.Send("s4", Message{Body: body("4")}); !blocked || err != nil {
 		t.Error(blocked, err)
 	}
+
 	_, _, _, err = q.Send("s4", Message{})
 	wantError(t, err, ErrWaiting)
 	m, wakes, err := q.TryReceive(8)
@@ -57,6 +60,7 @@ func TestQueueNames(t *testing.T) {
 		_, err := n.Open(bad, true, false, 0, 0)
 		wantError(t, err, ErrInvalid)
 	}
+
 	_, err := n.Open("/q", false, false, 0, 0)
 	wantError(t, err, ErrNoEntry)
 	a, err := n.Open("/q", true, true, 2, 8)
@@ -69,6 +73,7 @@ func TestQueueNames(t *testing.T) {
 	if err != nil || b.Queue != a.Queue {
 		t.Fatal("another queue", err)
 	}
+
 	if _, _, err := a.TrySend(Message{Body: body("m")}); err != nil {
 		t.Fatal(err)
 	}
@@ -79,6 +84,7 @@ func TestQueueNames(t *testing.T) {
 	if m, _, err := b.TryReceive(8); string(m.Body) != "m" || err != nil {
 		t.Errorf("the unlinked queue is gone: %s %v", m.Body, err)
 	}
+
 	for range 2 { // closing again changes nothing
 		if left := a.Close(); left != 1 {
 			t.Errorf("%d opens are left", left)
@@ -94,6 +100,7 @@ func TestTypedQueueWaitsAndWakes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if _, blocked, _, err := q.Receive("r2", 2, 9, false, false); !blocked || err != nil {
 		t.Fatal(blocked, err)
 	}
@@ -107,16 +114,19 @@ func TestTypedQueueWaitsAndWakes(t *testing.T) {
 	wantError(t, err, ErrAgain)
 	_, _, _, err = q.Receive("r1", 1, 2, false, true)
 	wantError(t, err, ErrSize)
+
 	// truncated; this makes room for the message of s2, for which r2 waits
 	m, _, wakes, err := q.Receive("r1", 1, 2, true, true)
 	if string(m.Body) != "ab" || err != nil || !slices.Equal(wokenNames(wakes), []string{"s2", "r2"}) ||
 		string(wakes[1].Message.Body) != "de" {
 		t.Errorf("%s %v %v", m.Body, wakes, err)
 	}
+
 	for _, bad := range []Message{{Type: 0}, {Type: -1}, {Type: 1, Body: body("abcde")}} {
 		_, _, err := q.Send("s", bad, true)
 		wantError(t, err, ErrInvalid)
 	}
+
 	if _, blocked, _, _ := q.Receive("r9", 9, 9, false, false); !blocked {
 		t.Error("not blocked")
 	}
@@ -135,6 +145,7 @@ func TestBroadcast(t *testing.T) {
 	if n := top.Publish(Message{Body: body("1")}); n != 2 {
 		t.Errorf("%d copies", n)
 	}
+
 	wantError(t, top.Subscribe("late"), nil)
 	_, _, err := top.Receive("late")
 	wantError(t, err, ErrAgain)
@@ -147,6 +158,7 @@ func TestBroadcast(t *testing.T) {
 		_, _, err := top.Receive(who)
 		wantError(t, err, ErrAgain)
 	}
+
 	top.Unsubscribe("b")
 	for range 3 {
 		top.Publish(Message{})
@@ -282,6 +294,7 @@ func TestMesaMonitor(t *testing.T) {
 	enter(t, m, "b", true)
 	_, err = m.Enter("b")
 	wantError(t, err, ErrWaiting)
+
 	if wakes, err := m.Wait("a", "full"); err != nil || !slices.Equal(wokenNames(wakes), []string{"b"}) {
 		t.Error(wakes, err)
 	}
@@ -290,12 +303,14 @@ func TestMesaMonitor(t *testing.T) {
 	if blocked || len(wakes) != 0 || err != nil || m.Inside() != "b" {
 		t.Error("the signaller goes on", blocked, wakes, err)
 	}
+
 	if wakes, err := m.Leave("b"); err != nil || !slices.Equal(wokenNames(wakes), []string{"c"}) {
 		t.Error("c was there before a came back", wakes, err)
 	}
 	if wakes, err := m.Leave("c"); err != nil || !slices.Equal(wokenNames(wakes), []string{"a"}) {
 		t.Error(wakes, err)
 	}
+
 	_, err = m.Leave("b")
 	wantError(t, err, ErrNotOwner)
 	_, _, err = m.Signal("b", "full")
@@ -310,6 +325,7 @@ func TestHoareMonitor(t *testing.T) {
 	}
 	enter(t, m, "b", false)
 	enter(t, m, "c", true)
+
 	blocked, wakes, err := m.Signal("b", "full")
 	if !blocked || err != nil || !slices.Equal(wokenNames(wakes), []string{"a"}) || m.Inside() != "a" {
 		t.Error("the signalled one runs at once", blocked, wakes, err)
@@ -317,6 +333,7 @@ func TestHoareMonitor(t *testing.T) {
 	if wakes, err := m.Leave("a"); err != nil || !slices.Equal(wokenNames(wakes), []string{"b"}) {
 		t.Error("the signaller goes before those at the door", wakes, err)
 	}
+
 	wantError(t, m.Broadcast("b", "full"), ErrInvalid)
 	if blocked, _, err := m.Signal("b", "empty"); blocked || err != nil {
 		t.Error("a signal that nobody waits for is lost")
@@ -338,6 +355,7 @@ func TestBroadcastInAMonitor(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	enter(t, m, "c", false)
 	wantError(t, m.Broadcast("c", "go"), nil)
 	var order []string
@@ -375,6 +393,7 @@ func TestReadWriteLockInvariant(t *testing.T) {
 			default:
 				wakes, err = l.Release(who)
 			}
+
 			if err == nil && blocked {
 				waiting[who] = true
 			}
@@ -384,6 +403,7 @@ func TestReadWriteLockInvariant(t *testing.T) {
 				}
 				delete(waiting, w.Who)
 			}
+
 			readers, writer := l.Holders()
 			if (writer != "" && len(readers) > 0) || (writer == "" && len(readers) == 0 && len(waiting) > 0) {
 				t.Fatalf("seed %d: readers %v, writer %q, waiting %v", s, readers, writer, waiting)
@@ -404,12 +424,14 @@ func TestPreferences(t *testing.T) {
 				order = append(order, who)
 			}
 		}
+
 		b, err := l.Read("r1")
 		note("r1", b, err)
 		b, err = l.Write("w")
 		note("w", b, err)
 		b, err = l.Read("r2")
 		note("r2", b, err)
+
 		for _, who := range []string{"r1", "r2", "w", "r2"} {
 			wakes, err := l.Release(who)
 			if err == nil {

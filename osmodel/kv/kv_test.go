@@ -48,6 +48,7 @@ func TestCompareAndSwap(t *testing.T) {
 			Else: []Step{{Do: Get, Key: "a"}}}).Held
 	}
 	absent := Condition{Key: "a", Field: Value, Absent: true}
+
 	for i, c := range []struct {
 		c    Condition
 		want bool
@@ -82,6 +83,7 @@ func TestHistory(t *testing.T) {
 	if err != nil || len(es) != 2 || es[0].Modified != 2 {
 		t.Fatalf("%+v %v", es, err)
 	}
+
 	must(t, s, Txn{Then: []Step{{Do: Delete, Key: "0"}, {Do: Delete, Key: "1"}}})
 	if es, err = s.Since(5, 1); err != nil || len(es) != 2 || !es[0].Deleted {
 		t.Fatalf("a revision is whole: %+v %v", es, err)

@@ -108,6 +108,7 @@ func TestAgainstTheDefinitions(t *testing.T) {
 					evicted)
 			}
 		}
+
 		if a, b := faults(t, rs, frames, Clock), faults(t, rs, frames, SecondChance); a != b {
 			t.Fatalf("seed %d: clock %d, second chance %d", s, a, b)
 		}
@@ -159,6 +160,7 @@ func TestStackProperty(t *testing.T) {
 				t.Fatalf("seed %d: %s %v", s, n, curve)
 			}
 		}
+
 		for frames := 1; frames < 7; frames++ {
 			small, err := Simulate(rs, frames, LRU)
 			if err != nil {
@@ -219,6 +221,7 @@ func TestWorkingSet(t *testing.T) {
 			}
 		}
 	}
+
 	if _, err := WorkingSet(nil, 0); err == nil {
 		t.Error("a window of nothing")
 	}

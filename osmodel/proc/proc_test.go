@@ -78,12 +78,14 @@ func TestAZombieWaitsForItsParent(t *testing.T) {
 	child := fork(t, w, parent, "ls")
 	_, _, err := w.Wait(parent, 0)
 	wantError(t, err, ErrNoChild)
+
 	must(t, w.Exit(child, 7))
 	if s := state(t, w, child); s != Zombie {
 		t.Errorf("%s before the wait", s)
 	}
 	wantError(t, w.Exit(child, 8), ErrEnded)
 	wantError(t, w.Move(child, Ready), ErrEnded)
+
 	id, status, err := w.Wait(parent, 0)
 	if id != child || status != 7 || err != nil {
 		t.Errorf("%d %d %v", id, status, err)
@@ -99,6 +101,7 @@ func TestOrphansAreAdoptedAndReaped(t *testing.T) {
 	w, init := world(t)
 	parent := fork(t, w, init, "sh")
 	alive, zombie := fork(t, w, parent, "alive"), fork(t, w, parent, "zombie")
+
 	must(t, w.Exit(zombie, 1))
 	must(t, w.Exit(parent, 0))
 	if s := state(t, w, parent); s != Terminated {
@@ -107,6 +110,7 @@ func TestOrphansAreAdoptedAndReaped(t *testing.T) {
 	if s := state(t, w, zombie); s != Terminated {
 		t.Errorf("the adopted zombie is %s", s)
 	}
+
 	p, err := w.Find(alive)
 	if err != nil || p.Parent != init || p.State != New {
 		t.Errorf("%+v, %v", p, err)
@@ -123,6 +127,7 @@ func TestTerminateCascades(t *testing.T) {
 	a, b := fork(t, w, top, "a"), fork(t, w, top, "b")
 	c := fork(t, w, a, "c")
 	other := fork(t, w, init, "other")
+
 	ended, err := w.Terminate(top)
 	if err != nil || !slices.Equal(ended, []PID{c, a, b, top}) {
 		t.Errorf("%v, %v", ended, err)
@@ -145,6 +150,7 @@ func TestSignals(t *testing.T) {
 	p := fork(t, w, parent, "p")
 	must(t, w.Move(p, Ready))
 	must(t, w.Move(p, Running))
+
 	must(t, w.Signal(p, Stop))
 	if s := state(t, w, p); s != Ready {
 		t.Errorf("a stopped process is %s", s)
@@ -154,6 +160,7 @@ func TestSignals(t *testing.T) {
 	if s := state(t, w, p); s != Ready {
 		t.Errorf("TERM ended a stopped process: %s", s)
 	}
+
 	must(t, w.Signal(p, Cont))
 	if s := state(t, w, p); s != Zombie {
 		t.Errorf("%s after CONT", s)
@@ -172,6 +179,7 @@ func TestSignals(t *testing.T) {
 	if s, ok := w.Take(p); ok {
 		t.Errorf("a second %q", s)
 	}
+
 	must(t, w.Signal(p, Stop))
 	must(t, w.Signal(p, Kill))
 	if _, status, err := w.Wait(parent, p); status != StatusKill || err != nil {
@@ -190,6 +198,7 @@ func TestGroups(t *testing.T) {
 	if got := w.Group(leader); !slices.Equal(got, []PID{leader, a, b}) {
 		t.Errorf("children are not in their parent's group: %v", got)
 	}
+
 	must(t, w.SetGroup(b, b))
 	hit, err := w.SignalGroup(leader, Kill)
 	if err != nil || !slices.Equal(hit, []PID{leader, a}) {
@@ -212,6 +221,7 @@ func TestRemovedNode(t *testing.T) {
 	must(t, err)
 	back, err := w.Fork(there, "a", "back")
 	must(t, err)
+
 	gone, err := w.RemoveNode("b")
 	if err != nil || !slices.Equal(gone, []PID{bInit, there}) {
 		t.Errorf("%v, %v", gone, err)

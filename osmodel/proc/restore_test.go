@@ -13,6 +13,7 @@ func TestRestoredTableIsEqual(t *testing.T) {
 	r := rand.New(rand.NewPCG(*seed, 7))
 	whole, _ := world(t)
 	parts := whole
+
 	both := func(do func(*Table) any) {
 		t.Helper()
 		again, err := Restore(Options{}, parts.Next(), parts.List())
@@ -23,6 +24,7 @@ func TestRestoredTableIsEqual(t *testing.T) {
 			t.Fatalf("%+v\n%+v", whole.List(), parts.List())
 		}
 	}
+
 	parts, _ = Restore(Options{}, whole.Next(), whole.List())
 	for range 500 {
 		pid := PID(1 + r.IntN(int(whole.Next())))

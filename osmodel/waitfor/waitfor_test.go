@@ -32,10 +32,12 @@ func TestPhantomsAreNotConfirmed(t *testing.T) {
 	if cycle, real := s.Confirm("1"); real {
 		t.Errorf("confirmed %v", cycle)
 	}
+
 	s.Wait("2", "3") // a new wait along the same edge is a different wait
 	if _, real := s.Confirm("1"); real {
 		t.Error("confirmed by a wait that began later")
 	}
+
 	s.Chase("1")
 	s.Run()
 	if _, real := s.Confirm("1"); !real {
@@ -161,6 +163,7 @@ func TestEdgeChasingAgainstTheWholeGraph(t *testing.T) {
 			sites.Wait(e.From, e.To)
 		}
 		report := Analyse(processes, edges)
+
 		for _, id := range processes {
 			before := len(sites.Declared())
 			sites.Chase(id)
@@ -336,6 +339,7 @@ func TestVictimsBreakEveryCycle(t *testing.T) {
 	if got := read(t, mos).Victims(); !slices.Equal(got, []string{"G"}) { // the youngest of D, E, G
 		t.Errorf("%v", got)
 	}
+
 	for s := *seed; s < *seed+1000; s++ {
 		r := rand.New(rand.NewPCG(s, 5))
 		g := NewGraph()
@@ -348,6 +352,7 @@ func TestVictimsBreakEveryCycle(t *testing.T) {
 		for range r.IntN(2 * n) {
 			g.Wants(fmt.Sprint("P", r.IntN(n)), fmt.Sprint("R", r.IntN(n)))
 		}
+
 		victims := g.Victims()
 		edges := slices.DeleteFunc(g.Edges(), func(e Edge) bool {
 			return slices.Contains(victims, e.From) || slices.Contains(victims, e.To)

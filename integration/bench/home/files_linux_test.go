@@ -16,14 +16,17 @@ func TestReadNoticesWrongBytes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	check(s.write(root))
 	check(s.read(root))
+
 	other, err := os.ReadFile(filepath.Join(root, s.names()[0]))
 	check(err)
 	path := filepath.Join(root, s.names()[1])
 	good, err := os.ReadFile(path)
 	check(err)
 	last := len(good) - 1
+
 	for what, content := range map[string][]byte{
 		"another file":   other,
 		"a missing byte": good[:last],

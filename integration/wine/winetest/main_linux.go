@@ -28,6 +28,7 @@ func run(args []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, prefix.Close()) }()
+
 	cmd := prefix.Go(append([]string{"test", "-exec", "wine"}, args...)...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	if err := cmd.Start(); err != nil {

@@ -271,6 +271,7 @@ func (d desk) saves() {
 	d.createDirectory("/Team/Shared")
 	d.must(os.Chmod(d.at("Team/Shared"), 0o775))
 	d.byColleague("Team/Shared/Report.docx", "first", 0o660)
+
 	owner := d.createFile("/Team/Shared/~$Report.docx", "overwrite", genericWrite|remove, deleteOnClose, hidden)
 	owner.write(0, "alice")
 	if d.person {
@@ -278,6 +279,7 @@ func (d desk) saves() {
 	} else {
 		d.has("Team/Shared/~$Report.docx", 0o664)
 	}
+
 	for _, text := range []string{"second", "third"} {
 		draft := d.createFile("/Team/Shared/~WRD0001.tmp", "create", genericRead|genericWrite, 0, normal)
 		draft.write(0, text)
@@ -292,6 +294,7 @@ func (d desk) saves() {
 		d.deleteFile(0, "/Team/Shared/~WRL0002.tmp")
 		d.shows("Team/Shared/Report.docx", text)
 	}
+
 	owner.close()
 	d.lists("Team/Shared", "Report.docx")
 	d.belongs("Team/Shared/Report.docx", colleague, family, 0o660)
@@ -405,6 +408,7 @@ func (d desk) followsHandles() {
 	if got := d.has("Team/Moves/b", 0o644).ModTime(); !got.Equal(lastYear) {
 		d.t.Errorf("the renamed file was written at %v, want %v", got, lastYear)
 	}
+
 	scanner := d.open("/Team/Moves/a", genericRead)
 	h.do("delete")
 	h.close()
@@ -446,6 +450,7 @@ func (d desk) squashes() {
 			return (result == denied) == (name != "admin")
 		})
 	}
+
 	role("user")
 	defer role("admin")
 	d.refuses(denied, "/secret", "open", genericRead)

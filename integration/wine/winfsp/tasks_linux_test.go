@@ -27,6 +27,7 @@ func TestTasksUseTheDrive(t *testing.T) {
 	s.must(os.WriteFile(linux.Path("work/in"), []byte("from Linux"), 0o644))
 	script := filepath.Join(t.TempDir(), "read.py")
 	s.must(os.WriteFile(script, []byte("def main():\n    return files.read('in')\n"), 0o644))
+
 	run := func(args ...string) string {
 		t.Helper()
 		cmd := w.Command("dfsctl", append([]string{"run"}, args...)...)
@@ -37,6 +38,7 @@ func TestTasksUseTheDrive(t *testing.T) {
 		}
 		return string(out)
 	}
+
 	if out := run("--function", "main", wine.Path(script)); !strings.Contains(out, "from Linux") {
 		t.Errorf("the script printed %q", out)
 	}

@@ -119,10 +119,12 @@ func (d desk) withoutMajority() {
 		port, _ := os.ReadFile(d.dir + "/port")
 		return len(port) > 0
 	})
+
 	d.refuses(unreachable, "/Team", "open", readData)
 	for _, p := range d.linux {
 		p.Up()
 	}
+
 	d.until("dfsd up says that the drive is mounted", func() bool { return strings.Contains(log(), "mounted  X:") })
 	d.as(bob).copyFile("/Team/Later.txt", "later", lastYear)
 	d.as(anonymous).refuses(denied, "/Team/Later.txt", "open", genericRead)

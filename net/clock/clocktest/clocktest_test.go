@@ -17,6 +17,7 @@ func TestEndlessWaitIsNamed(t *testing.T) {
 			}
 		})
 	}
+
 	for _, place := range []string{"test", "cleanup"} {
 		child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=1m")
 		child.Env = append(os.Environ(), "DFS_WAIT_IN="+place)

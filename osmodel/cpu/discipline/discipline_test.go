@@ -24,11 +24,13 @@ func TestG14_StridePasses_OSTEP(t *testing.T) {
 		it.Burst = 100
 		q.Push(0, it)
 	}
+
 	for i, e := range q.waiting {
 		if got, want := stride(e), []int64{100, 200, 40}[i]; got != want {
 			t.Errorf("stride of %s: %d, want %d", e.ID, got, want)
 		}
 	}
+
 	var order []string
 	for now := range int64(8) {
 		it, slice, _ := q.Pop(now)
@@ -39,6 +41,7 @@ func TestG14_StridePasses_OSTEP(t *testing.T) {
 	if got := strings.Join(order, ""); got != "ABCCCACC" {
 		t.Error(got)
 	}
+
 	for _, e := range q.waiting {
 		if e.pass != 200 {
 			t.Errorf("%s has pass %d", e.ID, e.pass)
@@ -56,11 +59,13 @@ func TestFeedbackLevels(t *testing.T) {
 		}
 		q.Charge(now+ticks, "A", ticks)
 	}
+
 	run(0, 2)
 	q.Return(2, "A")
 	if q.Level("A") != 0 {
 		t.Error("half of the allotment is left")
 	}
+
 	run(2, 1) // gives up the CPU before its slice ends: its allotment keeps counting
 	q.Leave(3, "A", true)
 	q.Push(10, Item{ID: "A", Burst: 40})
@@ -69,6 +74,7 @@ func TestFeedbackLevels(t *testing.T) {
 	if q.Level("A") != 1 {
 		t.Error("the allotment is used up across the wait")
 	}
+
 	run(11, 2)
 	q.Push(13, Item{ID: "B", Burst: 1})
 	if !q.Preempts(13, "A") {
@@ -93,6 +99,7 @@ func TestQueueKeepsItsItems(t *testing.T) {
 		if q.Len() != 2 || len(q.Waiting()) != 2 {
 			t.Fatalf("%s: %v", n, q.Waiting())
 		}
+
 		a, _, _ := q.Pop(0)
 		b, _, ok := q.Pop(0) // two CPUs
 		if !ok || a.ID == b.ID {
@@ -101,11 +108,13 @@ func TestQueueKeepsItsItems(t *testing.T) {
 		if _, _, ok := q.Pop(0); ok {
 			t.Fatalf("%s: something is left", n)
 		}
+
 		q.Charge(2, a.ID, 2)
 		q.Return(2, a.ID)
 		if w := q.Waiting(); len(w) != 1 || w[0].Burst != 1 {
 			t.Errorf("%s: %v", n, w)
 		}
+
 		if !q.Remove(a.ID) || !q.Remove(b.ID) || q.Remove(b.ID) || q.Len() != 0 {
 			t.Errorf("%s: Remove", n)
 		}
