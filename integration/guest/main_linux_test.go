@@ -7,18 +7,18 @@ import (
 	"dfs/integration/harness"
 )
 
-func wanted() bool { return os.Getenv("DFS_GUEST") != "" }
+func guestTestsEnabled() bool { return os.Getenv("DFS_GUEST") != "" }
 
 func TestMain(m *testing.M) {
-	if !wanted() {
+	if !guestTestsEnabled() {
 		os.Exit(m.Run())
 	}
 	harness.Main(m)
 }
 
-// eachKernel runs test as a subtest for each kernel, one after the other.
-func eachKernel(t *testing.T, test func(*testing.T, Kernel)) {
-	if !wanted() {
+// forEachKernel runs test as a subtest for each kernel, one after the other.
+func forEachKernel(t *testing.T, test func(*testing.T, Kernel)) {
+	if !guestTestsEnabled() {
 		t.Skip("takes an hour: make test-guest runs it")
 	}
 	needTools(t)
@@ -27,15 +27,15 @@ func eachKernel(t *testing.T, test func(*testing.T, Kernel)) {
 	}
 }
 
-// lazily returns a function that returns a running machine. The first call creates it, so that scenarios that are not
-// selected cost nothing. give puts the files for /given into a directory. The machine lasts until t ends.
-func lazily(t *testing.T, k Kernel, give func(t *testing.T, dir string)) func(*testing.T) *Machine {
+// lazyMachine returns a function that returns a running machine. The first call creates it, so that scenarios that are
+// not selected cost nothing. give puts the files for /given into a directory. The machine lasts until t ends.
+func lazyMachine(t *testing.T, k Kernel, give func(t *testing.T, dir string)) func(*testing.T) *Machine {
 	var m *Machine
 	return func(scenario *testing.T) *Machine {
 		if m == nil {
 			given := scenario.TempDir()
 			give(scenario, given)
-			m = New(outliving{scenario, t}, k, given)
+			m = New(parentScopedTest{scenario, t}, k, given)
 		}
 		if !m.IsOn() {
 			m.Boot(scenario)
@@ -44,11 +44,11 @@ func lazily(t *testing.T, k Kernel, give func(t *testing.T, dir string)) func(*t
 	}
 }
 
-// outliving is a test whose directories and cleanups belong to its parent.
-type outliving struct {
+// parentScopedTest is a test whose directories and cleanups belong to its parent.
+type parentScopedTest struct {
 	*testing.T
 	parent *testing.T
 }
 
-func (o outliving) TempDir() string  { return o.parent.TempDir() }
-func (o outliving) Cleanup(f func()) { o.parent.Cleanup(f) }
+func (o parentScopedTest) TempDir() string  { return o.parent.TempDir() }
+func (o parentScopedTest) Cleanup(f func()) { o.parent.Cleanup(f) }

@@ -9,9 +9,9 @@ import (
 	"dfs/integration/harness"
 )
 
-// givePrograms provides the programs and the tests of the package integration. It adds the files that the variable
+// providePrograms provides the programs and the tests of the package integration. It adds the files that the variable
 // GIVE names.
-func givePrograms(t *testing.T, dir string) {
+func providePrograms(t *testing.T, dir string) {
 	harness.Shell(t, ".", `mkdir "$0/programs" && cp "$1" "$2" "$3" "$0/programs"
 		CGO_ENABLED=0 go test -c -trimpath -vet=off -o "$0" dfs/integration && cp -r ../testdata $GIVE "$0"`,
 		dir, harness.Program("dfsd"), harness.Program("dfsplane"), harness.Program("dfsctl"))
@@ -21,8 +21,8 @@ func givePrograms(t *testing.T, dir string) {
 //
 // With the variable COMMAND, the guest runs those lines of shell instead.
 func TestMount(t *testing.T) {
-	eachKernel(t, func(t *testing.T, k Kernel) {
-		machine := lazily(t, k, givePrograms)
+	forEachKernel(t, func(t *testing.T, k Kernel) {
+		machine := lazyMachine(t, k, providePrograms)
 		run := func(name, lines string) {
 			t.Run(name, func(t *testing.T) {
 				r := machine(t).Run(t, 10*time.Minute, "cd /given; PATH=$PATH:$DFS_PROGRAMS\n"+lines)
@@ -41,7 +41,7 @@ func TestMount(t *testing.T) {
 		for _, s := range kernelTests {
 			run(s.scenario, "./integration.test -test.v -test.short -test.run '^"+s.test+"$/"+s.subtests+"'")
 		}
-		run("thumbnails", thumbnailsOfServices())
+		run("thumbnails", thumbnailScript())
 	})
 }
 
@@ -55,21 +55,21 @@ var kernelTests = []kernelTest{
 	{"locks", "TestLocksAcrossMounts", "(counter|size|deadlock|listed|killed)"},
 	{"overlay", "TestDriveUnderAnOverlay", ""},
 	{"inotify", "TestEveryKindOfEventArrives", ""},
-	restarts("TestProgramsOutliveTheirDaemon"),
-	restarts("TestWaitsForLocksOutlastAReload"),
-	restarts("TestKillsAndReloadsUnderLoad"),
-	restarts("TestLocksOutliveTheirDaemon"),
-	restarts("TestACrashThatLosesAWriteEndsTheMount"),
-	restarts("TestACrashThatLosesANameEndsTheMount"),
-	restarts("TestSmallWritesOutliveACrash"),
-	restarts("TestChangesBetweenTwoDaemons"),
-	restarts("TestInheritedMountWithoutItsCluster"),
-	restarts("TestMountsThatAreNotInherited"),
-	restarts("TestInnerMountsOutliveTheirDaemon"),
-	restarts("TestReadersOutliveTheirDaemonWhileCutOff"),
+	restartTest("TestProgramsOutliveTheirDaemon"),
+	restartTest("TestWaitsForLocksOutlastAReload"),
+	restartTest("TestKillsAndReloadsUnderLoad"),
+	restartTest("TestLocksOutliveTheirDaemon"),
+	restartTest("TestACrashThatLosesAWriteEndsTheMount"),
+	restartTest("TestACrashThatLosesANameEndsTheMount"),
+	restartTest("TestSmallWritesOutliveACrash"),
+	restartTest("TestChangesBetweenTwoDaemons"),
+	restartTest("TestInheritedMountWithoutItsCluster"),
+	restartTest("TestMountsThatAreNotInherited"),
+	restartTest("TestInnerMountsOutliveTheirDaemon"),
+	restartTest("TestReadersOutliveTheirDaemonWhileCutOff"),
 }
 
-func restarts(test string) kernelTest {
+func restartTest(test string) kernelTest {
 	return kernelTest{scenario: "restarts " + strings.TrimPrefix(test, "Test"), test: test}
 }
 

@@ -13,44 +13,54 @@ import (
 
 // The package works under systemd. Each scenario begins without peers, and can run alone.
 func TestPackage(t *testing.T) {
-	eachKernel(t, func(t *testing.T, k Kernel) {
-		machine := lazily(t, k, givePackages)
+	forEachKernel(t, func(t *testing.T, k Kernel) {
+		machine := lazyMachine(t, k, providePackages)
 		for _, s := range []struct {
 			name string
-			run  func(session)
+			run  func(guestSession)
 		}{
-			{"upgrade with restart", upgradeWithRestart}, {"upgrade", upgrade}, {"update", update}, {"reload", reload},
-			{"system service", systemService}, {"user service", userService}, {"guest tasks", tasksAreGuests},
-			{"shutdown", savesAtShutdown}, {"synced folder", syncedFolder},
-			{"crash", crash}, {"fstab", fstab}, {"reboot", reboot}, {"no majority", bootWithoutMajority},
-			{"hard reset", hardReset}, {"updatedb and removal", updatedbAndRemoval},
+			{"upgrade with restart", checkUpgradeWithRestart},
+			{"upgrade", checkUpgrade},
+			{"update", checkReinstall},
+			{"reload", checkReload},
+			{"system service", checkSystemService},
+			{"user service", checkUserService},
+			{"guest tasks", checkTaskPriority},
+			{"shutdown", checkSavesAtShutdown},
+			{"synced folder", checkSyncedFolder},
+			{"crash", checkDaemonCrash},
+			{"fstab", checkFstabMount},
+			{"reboot", checkReboot},
+			{"no majority", checkBootWithoutMajority},
+			{"hard reset", checkHardReset},
+			{"updatedb and removal", checkUpdatedbAndRemoval},
 		} {
 			t.Run(s.name, func(t *testing.T) {
-				g := session{t, machine(t)}
+				g := guestSession{t, machine(t)}
 				defer g.showLogsAfterFailure()
-				g.run(forgetPeers)
+				g.run(resetScript)
 				s.run(g)
 			})
 		}
 	})
 }
 
-// built is the package of this tree. The variable DEB may name one that was built before.
-var built = os.Getenv("DEB")
+// builtPackage is the package of this tree. The variable DEB may name one that was built before.
+var builtPackage = os.Getenv("DEB")
 
 const buildPackage = `make package ARCHES=amd64 >&2`
 
-// givePackages provides new.deb, old.deb of the latest release, no-reload.deb of the last release that cannot reload,
-// and the scripts of the installation test.
-func givePackages(t *testing.T, dir string) {
-	if built == "" {
+// providePackages provides new.deb, old.deb of the latest release, no-reload.deb of the last release that cannot
+// reload, and the scripts of the installation test.
+func providePackages(t *testing.T, dir string) {
+	if builtPackage == "" {
 		harness.Shell(t, "../..", buildPackage)
-		built = strings.TrimSpace(harness.Shell(t, "../..", `echo "$PWD"/dist/*.deb`))
+		builtPackage = strings.TrimSpace(harness.Shell(t, "../..", `echo "$PWD"/dist/*.deb`))
 	}
 	all := harness.Releases
 	noReload := slices.IndexFunc(all, func(r *harness.Release) bool { return r.Version == "0.3.0" })
 	harness.Shell(t, ".", `cp "$1" "$0/new.deb" && cp "$2" "$0/old.deb" && cp "$3" "$0/no-reload.deb" &&
-		cp -r ../testdata "$0"`, dir, built, packageOf(t, all[len(all)-1]), packageOf(t, all[noReload]))
+		cp -r ../testdata "$0"`, dir, builtPackage, packageOf(t, all[len(all)-1]), packageOf(t, all[noReload]))
 }
 
 // packageOf returns the path of a release's package, and builds it once.
@@ -65,8 +75,8 @@ func packageOf(t *testing.T, r *harness.Release) string {
 	return filepath.Join(dir, "old.deb")
 }
 
-// forgetPeers undoes all that a scenario does, except for the installation of the package.
-const forgetPeers = `rm -f /etc/systemd/system/*.wants/dfsd.service /etc/systemd/system/*.wants/test-* /root/*
+// resetScript undoes all that a scenario does, except for the installation of the package.
+const resetScript = `rm -f /etc/systemd/system/*.wants/dfsd.service /etc/systemd/system/*.wants/test-* /root/*
 rm -f /etc/systemd/system/*.wants/dfs-webdav-*
 sed -i /^dfs/d /etc/fstab
 loginctl disable-linger ` + User + `
@@ -78,27 +88,27 @@ while grep -q ' /dfs ' /proc/mounts; do umount -l /dfs; done
 rm -rf /etc/systemd/system/test-* /srv/* /second /home/` + User + `/.config /home/` + User + `/.local
 [ ! -d /var/lib/dfs ] || find /var/lib/dfs -mindepth 1 ! -name dfsd.toml -delete`
 
-// session is the use of a machine by one scenario.
-type session struct {
+// guestSession is the use of a machine by one scenario.
+type guestSession struct {
 	t *testing.T
 	*Machine
 }
 
-// commandMax is the time limit of each command, by the guest's clock.
-const commandMax = 2 * time.Minute
+// commandTimeout is the time limit of each command, by the guest's clock.
+const commandTimeout = 2 * time.Minute
 
 // run runs lines of shell that must succeed, and returns their output.
-func (g session) run(lines string) string {
+func (g guestSession) run(lines string) string {
 	g.t.Helper()
-	r := g.Run(g.t, commandMax, lines)
+	r := g.Run(g.t, commandTimeout, lines)
 	if r.Code != 0 {
 		g.t.Fatalf("%s\nexit code %d:\n%s", lines, r.Code, r.Output)
 	}
 	return strings.TrimSpace(r.Output)
 }
 
-// is checks the output of lines that must succeed.
-func (g session) is(lines, want string) {
+// checkOutput checks the output of lines that must succeed.
+func (g guestSession) checkOutput(lines, want string) {
 	g.t.Helper()
 	if got := g.run(lines); got != want {
 		g.t.Errorf("%s\nprints %q, want %q", lines, got, want)
@@ -106,13 +116,13 @@ func (g session) is(lines, want string) {
 }
 
 // await repeats a command until it succeeds.
-func (g session) await(command string) {
+func (g guestSession) await(command string) {
 	g.t.Helper()
 	g.run("until " + command + "; do sleep 0.5; done")
 }
 
 // write creates a file in the guest.
-func (g session) write(path, text string) {
+func (g guestSession) write(path, text string) {
 	g.t.Helper()
 	g.run("printf %s " + quote(text) + " >" + path)
 }
@@ -126,15 +136,15 @@ func asUser(lines string) string {
 }
 
 // install installs the package of this tree, unless that has been done.
-func (g session) install() {
+func (g guestSession) install() {
 	g.t.Helper()
 	g.run(`have=$(dpkg-query -Wf '${db:Status-Status} ${Version}' dfs) || :
 		[ "$have" = "installed $(dpkg-deb -f /given/new.deb Version)" ] || dpkg -i /given/new.deb`)
 }
 
-func (g session) showLogsAfterFailure() {
+func (g guestSession) showLogsAfterFailure() {
 	if g.t.Failed() && g.IsOn() {
-		g.t.Log(g.Run(g.t, commandMax, `systemctl list-jobs; grep dfs /proc/mounts || :
+		g.t.Log(g.Run(g.t, commandTimeout, `systemctl list-jobs; grep dfs /proc/mounts || :
 			journalctl --boot --no-pager --no-hostname --output=short-monotonic --lines=60`).Output)
 	}
 }

@@ -6,26 +6,26 @@ const (
 	installService = "dfsd service install --mount /dfs"
 	unitStatus     = "systemctl show --value --property=StatusText dfsd"
 
-	// fill writes files and their sums, and verify compares them.
-	fill = `cp -r /usr/share/common-licenses /dfs/ && head -c 300k /dev/urandom >/dfs/random
+	// writeTestFiles writes files and their sums, and verify compares them.
+	writeTestFiles = `cp -r /usr/share/common-licenses /dfs/ && head -c 300k /dev/urandom >/dfs/random
 		find /dfs -type f -exec sync {} + -exec sha256sum {} + >/root/sums && sync /root/sums /root`
-	verify = "sha256sum --check --quiet /root/sums"
+	verifyTestFiles = "sha256sum --check --quiet /root/sums"
 )
 
-func systemService(g session) {
+func checkSystemService(g guestSession) {
 	g.install()
 	g.run(installService)
 	g.await(unitStatus + " | grep -x 'serving /dfs'")
 
-	g.is("find /etc/systemd/system -maxdepth 1 -name 'dfs*'", "") // the package's units are used
+	g.checkOutput("find /etc/systemd/system -maxdepth 1 -name 'dfs*'", "") // the package's units are used
 	g.run("dfsd service status && systemctl start dfs-ready")
 	runTasks(g, "/dfs", "/var/lib/dfs", func(lines string) string { return lines })
 
 	g.run("dfsd service remove")
-	g.is("grep -c fuse.dfs /proc/mounts || systemctl is-active dfs-ready || :", "0\ninactive")
+	g.checkOutput("grep -c fuse.dfs /proc/mounts || systemctl is-active dfs-ready || :", "0\ninactive")
 }
 
-func userService(g session) {
+func checkUserService(g guestSession) {
 	g.install()
 	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
 	g.run(asUser("dfsd service install --mount ~/dfs && dfsd service status && systemctl --user start dfs-ready"))
@@ -35,7 +35,7 @@ func userService(g session) {
 		until [ -e /srv/updated ] && [ /proc/"$(cat ~/.local/share/dfs/serve.lock)"/exe -ef /usr/bin/dfsd ]; do
 			sleep 0.5
 		done`
-	g.run(asUser(openFile+elsewhere(updated)+stillOpen) + ` &
+	g.run(asUser(openFile+inSubshell(updated)+stillOpen) + ` &
 		until [ -e /home/` + User + `/.config/opened ]; do sleep 0.5; done
 		dpkg -i /given/new.deb; touch /srv/updated; wait $!`)
 	g.await(asUser("systemctl --user is-active dfsd | grep -x active"))
@@ -47,15 +47,16 @@ func userService(g session) {
 
 	runTasks(g, "~/dfs", "~/.local/share/dfs", asUser)
 	g.run(asUser("dfsd service remove"))
-	g.is("grep -c fuse.dfs /proc/mounts || :", "0")
+	g.checkOutput("grep -c fuse.dfs /proc/mounts || :", "0")
 }
 
 // runTasks checks that tasks run, that they can use the drive, and that the sandbox hides the peer's data from them.
-func runTasks(g session, drive, data string, as func(lines string) string) {
-	g.is(as("cd "+drive+` && mkdir -m 777 work && cd work
+func runTasks(g guestSession, drive, data string, as func(lines string) string) {
+	g.checkOutput(as("cd "+drive+` && mkdir -m 777 work && cd work
 		dfsctl run -- sh -c 'echo made >note' 2>~/waits && cat note`), "made")
-	g.is(as(`echo 'print(6 * 7)' >~/answer.py && dfsctl run ~/answer.py 2>~/waits`), "42")
-	g.is(as(`test -e `+data+`/flags.json && dfsctl run -- sh -c 'test -e "$0" || echo hidden' `+data+` 2>~/waits`),
+	g.checkOutput(as(`echo 'print(6 * 7)' >~/answer.py && dfsctl run ~/answer.py 2>~/waits`), "42")
+	g.checkOutput(
+		as(`test -e `+data+`/flags.json && dfsctl run -- sh -c 'test -e "$0" || echo hidden' `+data+` 2>~/waits`),
 		"hidden")
 }
 
@@ -73,31 +74,31 @@ while os.path.exists(f"/proc/{daemon}"):
 
 // A killed daemon loses no closed file, and open ones go on. The mount ends only if `dfsd up` is killed too. Before
 // Linux 6.5 it may then stay beneath the next one; mount(8) must not take that for the drive.
-func crash(g session) {
+func checkDaemonCrash(g guestSession) {
 	g.install()
 	g.run(installService)
 
-	keepsOpenFile(g, writeAndKill)
+	checkOpenFileSurvives(g, writeAndKill)
 	const lines = "cat /dfs/new/* | grep -c '^file'"
-	g.is(lines+" || :", "4000")
-	g.is("grep -c fuse.dfs /proc/mounts", "1")
+	g.checkOutput(lines+" || :", "4000")
+	g.checkOutput("grep -c fuse.dfs /proc/mounts", "1")
 
 	g.run("systemctl kill --signal KILL dfsd")
 	g.await(`[ "$(systemctl show --value --property=NRestarts dfsd)" = 1 ]`)
 	g.run("dfsctl wait ready")
 	g.run("echo 'dfs /dfs dfs _netdev,nofail 0 0' >>/etc/fstab && umount /dfs && mount /dfs")
-	g.is(lines, "4000")
+	g.checkOutput(lines, "4000")
 }
 
 // The script of the installation test runs two peers by hand, and mounts by /etc/fstab. Here that starts the service.
-func fstab(g session) {
+func checkFstabMount(g guestSession) {
 	g.install()
 	g.run(". /given/testdata/two-peers.sh")
-	g.is("systemctl is-active dfsd", "active")
+	g.checkOutput("systemctl is-active dfsd", "active")
 }
 
-// threePeers starts the machine's service, and two more peers that stand for other machines. All start at boot.
-func threePeers(g session) {
+// startThreePeers starts the machine's service, and two more peers that stand for other machines. All start at boot.
+func startThreePeers(g guestSession) {
 	g.install()
 	g.run(installService)
 
@@ -114,22 +115,22 @@ WantedBy=multi-user.target
 	g.await(`[ "$(dfsctl peer list --json | grep -o '"voter": *true' | wc -l)" = 3 ]`)
 
 	g.run("echo 'dfs /dfs dfs _netdev,nofail 0 0' >>/etc/fstab && dfsctl wait healthy")
-	g.run(fill)
+	g.run(writeTestFiles)
 }
 
 const otherPeers = "test-peer@7002 test-peer@7003"
 
-func reboot(g session) {
-	threePeers(g)
+func checkReboot(g guestSession) {
+	startThreePeers(g)
 	g.ShutDown(g.t)
 	g.Boot(g.t)
-	g.is("systemctl is-system-running --wait || systemctl --failed", "running")
-	g.run("dfsctl wait healthy && " + verify)
+	g.checkOutput("systemctl is-system-running --wait || systemctl --failed", "running")
+	g.run("dfsctl wait healthy && " + verifyTestFiles)
 }
 
 // Programs save three seconds after they are told to end: a service without any order, and a user's programs, on the
 // machine's drive and on the user's own.
-func savesAtShutdown(g session) {
+func checkSavesAtShutdown(g guestSession) {
 	g.install()
 	g.run(installService + " && mkdir -m 777 /dfs/work")
 
@@ -147,19 +148,19 @@ while :; do sleep 1; done
 	g.ShutDown(g.t)
 	g.Boot(g.t)
 	g.run("systemctl start dfs-ready user@1000")
-	g.is(asUser("systemctl --user start dfs-ready && cat /dfs/work/* ~/dfs/own"), "saved\nsaved\nsaved")
+	g.checkOutput(asUser("systemctl --user start dfs-ready && cat /dfs/work/* ~/dfs/own"), "saved\nsaved\nsaved")
 }
 
 // The boot ends, and so do a reload and a restart. A service that needs the drive waits until it works.
-func bootWithoutMajority(g session) {
-	threePeers(g)
+func checkBootWithoutMajority(g guestSession) {
+	startThreePeers(g)
 	g.write("/etc/systemd/system/test-reader.service", `[Unit]
 Requires=dfs-ready.service
 After=dfs-ready.service multi-user.target
 [Service]
 Type=oneshot
 RemainAfterExit=yes
-ExecStart=`+verify+`
+ExecStart=`+verifyTestFiles+`
 [Install]
 WantedBy=multi-user.target
 `)
@@ -174,29 +175,29 @@ WantedBy=multi-user.target
 	}
 
 	g.run("systemctl reload dfsd && systemctl try-restart dfsd")
-	g.is("systemctl is-active dfsd dfs-ready test-reader", "active\nactivating\ninactive")
+	g.checkOutput("systemctl is-active dfsd dfs-ready test-reader", "active\nactivating\ninactive")
 	g.run("systemctl start " + otherPeers)
 	g.await("systemctl is-active test-reader")
 	g.await(unitStatus + " | grep -x 'serving /dfs'")
 }
 
 // All three peers lose power at once. Synced files survive.
-func hardReset(g session) {
-	threePeers(g)
+func checkHardReset(g guestSession) {
+	startThreePeers(g)
 	g.run("sync && head -c 300k /dev/urandom >/dfs/last && sync /dfs/last /dfs")
 	sum := g.run("sha256sum /dfs/last")
 	g.CutPower()
 	g.Boot(g.t)
-	g.run("systemctl start dfs-ready && dfsctl wait healthy && " + verify)
-	g.is("sha256sum /dfs/last", sum)
+	g.run("systemctl start dfs-ready && dfsctl wait healthy && " + verifyTestFiles)
+	g.checkOutput("sha256sum /dfs/last", sum)
 }
 
 // The daily index leaves the drive out. Removal stops the peer, keeps its data, and leaves updatedb as it was.
-func updatedbAndRemoval(g session) {
+func checkUpdatedbAndRemoval(g guestSession) {
 	g.install()
 	g.run(installService + " && touch /dfs/canary /root/canary")
-	g.is("systemctl start plocate-updatedb && plocate canary", "/root/canary")
+	g.checkOutput("systemctl start plocate-updatedb && plocate canary", "/root/canary")
 	g.run("dpkg -r dfs && test -d /var/lib/dfs/blocks")
-	g.is("grep -c fuse.dfs /proc/mounts || :", "0")
-	g.is("systemctl cat plocate-updatedb | grep dfs || dpkg --verify plocate", "")
+	g.checkOutput("grep -c fuse.dfs /proc/mounts || :", "0")
+	g.checkOutput("systemctl cat plocate-updatedb | grep dfs || dpkg --verify plocate", "")
 }

@@ -2,21 +2,21 @@ package guest
 
 // Under both kinds of services, a task has the controller cpu, without which Java ignores its limit of memory. Its
 // weight is low, and that of dfs stays.
-func tasksAreGuests(g session) {
+func checkTaskPriority(g guestSession) {
 	const (
 		ofTask = `cd /sys/fs/cgroup; grep -ow cpu cgroup.controllers; cat cpu.weight /proc/self/oom_score_adj`
 		ofDFS  = `cd /sys/fs/cgroup$(systemctl $manager show --value --property=ControlGroup dfsd)
 			cat cpu.weight dfs/cpu.weight`
 	)
 	check := func(as func(lines string) string) {
-		g.is(as("dfsctl run -- sh -c "+quote(ofTask)+" 2>~/waits"), "cpu\n10\n1000")
-		g.is(as(ofDFS), "100\n100")
+		g.checkOutput(as("dfsctl run -- sh -c "+quote(ofTask)+" 2>~/waits"), "cpu\n10\n1000")
+		g.checkOutput(as(ofDFS), "100\n100")
 	}
 	g.install()
 
 	g.run(installService + " && systemctl start dfs-ready")
 	check(func(lines string) string { return lines })
-	machineOutOfMemory(g)
+	checkOOMKillsTask(g)
 	g.run("dfsd service remove")
 
 	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
@@ -25,9 +25,9 @@ func tasksAreGuests(g session) {
 	g.run(asUser("dfsd service remove"))
 }
 
-// machineOutOfMemory lets a large program grow until the kernel kills a process. That must be a small one of a task.
+// checkOOMKillsTask lets a large program grow until the kernel kills a process. That must be a small one of a task.
 // The limit of the slice stands for the machine's memory, which would take long to fill.
-func machineOutOfMemory(g session) {
+func checkOOMKillsTask(g guestSession) {
 	g.write("/srv/editor.py", `import os
 def kills(): return open("/sys/fs/cgroup/system.slice/memory.events").read().split("oom_kill ")[1].split()[0]
 before, kept = kills(), []
@@ -43,6 +43,6 @@ import time; time.sleep(600)' >/srv/task`)
 		systemctl set-property --runtime system.slice MemoryMax=$((used + 100000000))`)
 	defer g.run("systemctl set-property --runtime system.slice MemoryMax=infinity")
 
-	g.is("python3 /srv/editor.py", "survived")
+	g.checkOutput("python3 /srv/editor.py", "survived")
 	g.run(`dfsctl task wait "$(cat /srv/task)" 2>&1 | grep 'out of memory'`)
 }

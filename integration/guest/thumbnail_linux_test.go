@@ -1,8 +1,8 @@
 package guest
 
-// thumbnailsOfServices returns lines that ask the WebDAV services of root and of the user for the tile of a HEIC. Only
+// thumbnailScript returns lines that ask the WebDAV services of root and of the user for the tile of a HEIC. Only
 // a guest has systemd with control groups of version 2, in which the decoder's sandbox must find a place.
-func thumbnailsOfServices() string {
+func thumbnailScript() string {
 	const serve = "/given/programs/dfsctl serve webdav /srv/drive "
 	try := func(port string) string {
 		return "echo " + password + " >~/password\n" +

@@ -10,29 +10,30 @@ const (
 		exec 3>&- && grep -qx ab open`
 )
 
-// keepsOpenFile runs lines that must replace the daemon, and must disturb neither a program nor the units.
-func keepsOpenFile(g session, lines string) {
+// checkOpenFileSurvives runs lines that must replace the daemon, and must disturb neither a program nor the units.
+func checkOpenFileSurvives(g guestSession, lines string) {
 	g.t.Helper()
 	const daemon = "cat /var/lib/dfs/serve.lock"
 	g.run("systemctl start dfs-ready")
-	units, old := g.run(invocations), g.run(daemon)
-	g.run(openFile + elsewhere(lines) + stillOpen)
-	g.is(invocations, units)
+	units, old := g.run(showInvocationIDs), g.run(daemon)
+	g.run(openFile + inSubshell(lines) + stillOpen)
+	g.checkOutput(showInvocationIDs, units)
 	if g.run(daemon) == old {
 		g.t.Errorf("%s\nleaves the old daemon running", lines)
 	}
 	g.await(unitStatus + " | grep -x 'serving /dfs'")
 }
 
-// invocations changes when a unit restarts.
-const invocations = "systemctl show --value --property=InvocationID dfsd dfs-ready"
+// showInvocationIDs changes when a unit restarts.
+const showInvocationIDs = "systemctl show --value --property=InvocationID dfsd dfs-ready"
 
-// elsewhere runs lines without the directory and the file of openFile.
-func elsewhere(lines string) string { return "(cd / && exec 3>&-\n" + lines + ")\n" }
+// inSubshell runs lines without the directory and the file of openFile.
+func inSubshell(lines string) string { return "(cd / && exec 3>&-\n" + lines + ")\n" }
 
-// updates runs update beside WebDAV services of root and of the user. Afterwards all must run the installed programs.
-func updates(g session, update func()) {
-	g.run(fill)
+// checkUpdateWithWebDAV runs update beside WebDAV services of root and of the user. Afterwards all must run the
+// installed programs.
+func checkUpdateWithWebDAV(g guestSession, update func()) {
+	g.run(writeTestFiles)
 	g.run("loginctl enable-linger " + User + " && systemctl start user@1000")
 
 	const serve = "dfsctl serve webdav /dfs "
@@ -50,7 +51,7 @@ func updates(g session, update func()) {
 	}
 
 	g.run(serve + "--uninstall && " + asUser(serve+"--uninstall"))
-	g.run(verify)
+	g.run(verifyTestFiles)
 }
 
 const (
@@ -60,28 +61,28 @@ const (
 )
 
 // The package is installed over that of a release that cannot reload, so the service restarts.
-func upgradeWithRestart(g session) {
+func checkUpgradeWithRestart(g guestSession) {
 	g.run("dpkg -i /given/no-reload.deb && " + installService)
-	updates(g, func() {
-		g.run(openFile + elsewhere("dpkg -i /given/new.deb") + "env printf b 2>&1 >&3 | grep 'not connected'")
+	checkUpdateWithWebDAV(g, func() {
+		g.run(openFile + inSubshell("dpkg -i /given/new.deb") + "env printf b 2>&1 >&3 | grep 'not connected'")
 	})
 }
 
 // The package is installed over that of the latest release.
-func upgrade(g session) {
+func checkUpgrade(g guestSession) {
 	g.run("dpkg -i /given/old.deb && " + installService)
-	updates(g, func() { keepsOpenFile(g, "dpkg -i /given/new.deb") })
+	checkUpdateWithWebDAV(g, func() { checkOpenFileSurvives(g, "dpkg -i /given/new.deb") })
 }
 
 // The package is installed over itself.
-func update(g session) {
+func checkReinstall(g guestSession) {
 	g.install()
 	g.run(installService)
-	updates(g, func() { keepsOpenFile(g, "dpkg -i /given/new.deb") })
+	checkUpdateWithWebDAV(g, func() { checkOpenFileSurvives(g, "dpkg -i /given/new.deb") })
 }
 
 // systemctl reload applies a new setting. With a wrong one it fails, and the peer runs on.
-func reload(g session) {
+func checkReload(g guestSession) {
 	g.install()
 	g.run(installService)
 	const settings = "/var/lib/dfs/dfsd.toml"
@@ -89,11 +90,11 @@ func reload(g session) {
 	defer g.run("cp /root/settings " + settings)
 
 	g.write(settings, `cache = "much"`)
-	g.run(openFile + elsewhere("if systemctl reload dfsd; then exit 1; fi") + stillOpen)
+	g.run(openFile + inSubshell("if systemctl reload dfsd; then exit 1; fi") + stillOpen)
 	g.await("journalctl --unit dfsd | grep 'runs on as before'")
 
 	g.write(settings, `zone = "attic"`)
-	keepsOpenFile(g, "systemctl reload dfsd")
+	checkOpenFileSurvives(g, "systemctl reload dfsd")
 	g.await("dfsctl peer list --json | grep attic")
 	runTasks(g, "/dfs", "/var/lib/dfs", func(lines string) string { return lines })
 }

@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	calmMax  = 6  // cases that run at once on a calm drive
-	batchMax = 50 // cases that share one full drive
-	stallMax = 3  // cases that share one stall; with more, the daemon drops its caches before it has read the log
+	healthyMax = 6  // cases that run at once on a calm drive
+	batchMax   = 50 // cases that share one full drive
+	stallMax   = 3  // cases that share one stall; with more, the daemon drops its caches before it has read the log
 )
 
-// each calls f for all items, for at most limit of them at once.
-func each[T any](items []T, limit int, f func(i int, item T)) {
+// forEachParallel calls f for all items, for at most limit of them at once.
+func forEachParallel[T any](items []T, limit int, f func(i int, item T)) {
 	var all sync.WaitGroup
 	slots := make(chan struct{}, limit)
 	for i, item := range items {
@@ -34,39 +34,40 @@ func each[T any](items []T, limit int, f func(i int, item T)) {
 	all.Wait()
 }
 
-// drive is a cluster of two peers. Readers use the one without a vote, so that the other goes on while it is stalled.
-type drive struct {
+// testDrive is a cluster of two peers. Readers use the one without a vote, so that the other goes on while it is
+// stalled.
+type testDrive struct {
 	t             *testing.T
-	programs      programs
-	trouble       trouble
+	pythons       pythonPool
+	condition     driveCondition
 	voter, reader *harness.Peer
 }
 
-func newDrive(t *testing.T, ps programs, tr trouble) *drive {
+func newDrive(t *testing.T, ps pythonPool, tr driveCondition) *testDrive {
 	var opts harness.Options
 	if tr.full {
 		opts.Args = []string{"--capacity", "40M"}
 	}
 	c := harness.Start(t, 2, opts)
-	return &drive{t: t, programs: ps, trouble: tr, voter: c.Peer(1), reader: c.Peer(2)}
+	return &testDrive{t: t, pythons: ps, condition: tr, voter: c.Peer(1), reader: c.Peer(2)}
 }
 
-func (d *drive) prepare(r row) *play {
-	at := roots{writer: d.voter.Mount, reader: d.reader.Mount, visitor: d.reader.Mount}
+func (d *testDrive) prepare(r row) *caseRun {
+	at := mountPoints{writer: d.voter.Mount, reader: d.reader.Mount, visitor: d.reader.Mount}
 	if r.mount == sameMount {
 		at.writer = d.reader.Mount
 		at.visitor = d.voter.Mount
 	}
-	return prepare(d.t, d.programs, r, at)
+	return prepareCase(d.t, d.pythons, r, at)
 }
 
 // run plays the rows, and passes each to check.
-func (d *drive) run(rows []row, check func(*play)) {
-	switch d.trouble {
-	case calm:
-		each(rows, calmMax, func(_ int, r row) {
+func (d *testDrive) run(rows []row, check func(*caseRun)) {
+	switch d.condition {
+	case healthy:
+		forEachParallel(rows, healthyMax, func(_ int, r row) {
 			p := d.prepare(r)
-			p.allSteps()
+			p.runAllSteps()
 			p.end()
 			check(p)
 		})
@@ -80,31 +81,31 @@ func (d *drive) run(rows []row, check func(*play)) {
 }
 
 // runTogether prepares all rows before the trouble begins.
-func (d *drive) runTogether(rows []row, check func(*play)) {
-	plays := make([]*play, len(rows))
-	each(rows, calmMax, func(i int, r row) { plays[i] = d.prepare(r) })
-	if d.trouble.full {
+func (d *testDrive) runTogether(rows []row, check func(*caseRun)) {
+	plays := make([]*caseRun, len(rows))
+	forEachParallel(rows, healthyMax, func(i int, r row) { plays[i] = d.prepare(r) })
+	if d.condition.full {
 		d.fill()
 	}
-	if d.trouble.stalled {
+	if d.condition.stalled {
 		d.runStalled(plays)
 	} else {
-		each(plays, batchMax, func(_ int, p *play) { p.allSteps() })
+		forEachParallel(plays, batchMax, func(_ int, p *caseRun) { p.runAllSteps() })
 	}
-	each(plays, batchMax, func(_ int, p *play) { p.end() })
-	each(plays, calmMax, func(_ int, p *play) { check(p) })
+	forEachParallel(plays, batchMax, func(_ int, p *caseRun) { p.end() })
+	forEachParallel(plays, healthyMax, func(_ int, p *caseRun) { check(p) })
 }
 
-func (p *play) allSteps() {
+func (p *caseRun) runAllSteps() {
 	p.write()
 	p.handOver()
 	p.receiveAndLook()
 }
 
 // fill leaves no room on the drive.
-func (d *drive) fill() {
-	y := d.programs.take()
-	defer d.programs.put(y)
+func (d *testDrive) fill() {
+	y := d.pythons.take()
+	defer d.pythons.put(y)
 	for size := 1 << 20; size >= 4<<10; size /= 4 { // few writes, because the last ones wait for reports
 		y.Must(d.t, fmt.Sprintf(`f = open_file(%q, os.O_WRONLY | os.O_CREAT)`, d.voter.Path(fmt.Sprint("film", size))))
 		y.Want(d.t, fmt.Sprintf(`while True: write(f, os.urandom(%d))`, size), "ENOSPC")
@@ -114,10 +115,12 @@ func (d *drive) fill() {
 
 // runStalled plays cases around one stall. A writer on the other mount does all its steps during the stall. A writer on
 // the stalled mount writes before it, and hands over after it.
-func (d *drive) runStalled(plays []*play) {
+func (d *testDrive) runStalled(plays []*caseRun) {
 	var waiting sync.WaitGroup
-	waits := func(p *play) bool { return p.handover.locks != "" && p.mount == otherMount && !p.unseen() }
-	each(plays, batchMax, func(_ int, p *play) {
+	waits := func(p *caseRun) bool {
+		return p.handover.locks != "" && p.mount == otherMount && !p.folderIsUnvisited()
+	}
+	forEachParallel(plays, batchMax, func(_ int, p *caseRun) {
 		if waits(p) {
 			waiting.Go(p.receiveAndLook)
 			d.awaitWaiter(p)
@@ -127,8 +130,8 @@ func (d *drive) runStalled(plays []*play) {
 	})
 
 	d.reader.FreezeDaemon()
-	d.change(d.voter) // returns when the reader's lease has ended
-	each(plays, batchMax, func(_ int, p *play) {
+	d.touchRoot(d.voter) // returns when the reader's lease has ended
+	forEachParallel(plays, batchMax, func(_ int, p *caseRun) {
 		if p.mount == otherMount {
 			p.write()
 			p.handOver()
@@ -137,15 +140,15 @@ func (d *drive) runStalled(plays []*play) {
 
 	d.reader.Thaw()
 	// docs/limits.md lets open files show old data for a moment longer. Locks and paths must wait by themselves.
-	awaitAnswer := sync.OnceFunc(func() { d.change(d.reader) })
-	each(plays, batchMax, func(_ int, p *play) {
+	awaitAnswer := sync.OnceFunc(func() { d.touchRoot(d.reader) })
+	forEachParallel(plays, batchMax, func(_ int, p *caseRun) {
 		switch {
 		case waits(p):
 			return
 		case p.mount == sameMount:
 			p.handOver()
-		case p.descriptor == oldDescriptor && p.look.trusts: // only a lock waits until the old pages are gone
-			p.must(p.reader, `lock = open_file(folder + "/lock", os.O_RDONLY); %s`, flock)
+		case p.descriptor == oldDescriptor && p.look.usesCachedSize: // only a lock waits until the old pages are gone
+			p.mustRun(p.reader, `lock = open_file(folder + "/lock", os.O_RDONLY); %s`, flock)
 		case p.descriptor == oldDescriptor:
 			awaitAnswer()
 		}
@@ -154,8 +157,8 @@ func (d *drive) runStalled(plays []*play) {
 	waiting.Wait()
 }
 
-// change changes the top of the drive through a mount, and reads the result.
-func (d *drive) change(through *harness.Peer) {
+// touchRoot changes the top of the drive through a mount, and reads the result.
+func (d *testDrive) touchRoot(through *harness.Peer) {
 	changeErr := os.Chtimes(through.Mount, time.Now(), time.Now())
 	if _, err := os.Stat(through.Mount); changeErr != nil || err != nil {
 		d.t.Error(errors.Join(changeErr, err))
@@ -163,7 +166,7 @@ func (d *drive) change(through *harness.Peer) {
 }
 
 // awaitWaiter returns when the log has the reader's request for the lock.
-func (d *drive) awaitWaiter(p *play) {
+func (d *testDrive) awaitWaiter(p *caseRun) {
 	ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
 	defer cancel()
 	for range time.Tick(10 * time.Millisecond) {

@@ -22,33 +22,33 @@ func TestMain(m *testing.M) {
 
 func TestEveryPair(t *testing.T) {
 	testenv.NeedAll(t, "it builds the programs, and starts a cluster")
-	newJudge(t).try(t, calm, everyPair(t))
+	newExt4Checker(t).checkRows(t, healthy, pairwiseRows(t))
 }
 
 func TestNamedCases(t *testing.T) {
 	testenv.NeedAll(t, "it fills and stalls drives")
-	j := newJudge(t)
-	for _, c := range named {
-		t.Run(c.name, func(t *testing.T) { j.try(t, c.trouble, slices.Repeat(c.rows, c.times)) })
+	j := newExt4Checker(t)
+	for _, c := range namedCases {
+		t.Run(c.name, func(t *testing.T) { j.checkRows(t, c.trouble, slices.Repeat(c.rows, c.times)) })
 	}
 }
 
 func TestEveryCombination(t *testing.T) {
 	testenv.NeedAll(t, "it has thousands of cases")
-	j := newJudge(t)
+	j := newExt4Checker(t)
 	// Each handover gets its own drive, because an unlock also flushes the files of other cases.
 	for _, h := range handovers {
 		t.Run(h.name, func(t *testing.T) {
-			j.try(t, calm, slices.DeleteFunc(allRows(), func(r row) bool { return r.handover != h }))
+			j.checkRows(t, healthy, slices.DeleteFunc(allRows(), func(r row) bool { return r.handover != h }))
 		})
 	}
 }
 
 func TestEveryPairInTrouble(t *testing.T) {
 	testenv.NeedAll(t, "it fills and stalls drives")
-	j := newJudge(t)
-	for _, tr := range []trouble{full, stalled} {
-		t.Run(tr.name, func(t *testing.T) { j.try(t, tr, everyPair(t)) })
+	j := newExt4Checker(t)
+	for _, tr := range []driveCondition{full, stalled} {
+		t.Run(tr.name, func(t *testing.T) { j.checkRows(t, tr, pairwiseRows(t)) })
 	}
-	t.Run(fullAndStalled.name, func(t *testing.T) { j.try(t, fullAndStalled, everyPair(t)[:batchMax]) })
+	t.Run(fullAndStalled.name, func(t *testing.T) { j.checkRows(t, fullAndStalled, pairwiseRows(t)[:batchMax]) })
 }

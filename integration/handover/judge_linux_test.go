@@ -15,8 +15,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// promised reports whether docs/files.md promises the reader all of the change.
-func (r row) promised() bool {
+// changeIsPromised reports whether docs/files.md promises the reader all of the change.
+func (r row) changeIsPromised() bool {
 	switch {
 	case r.mount == sameMount || r.writing.atOnce:
 		return true
@@ -28,12 +28,12 @@ func (r row) promised() bool {
 
 // keepsOldSize reports whether docs/limits.md, "Several machines, one file", lets the look use the old size.
 func (r row) keepsOldSize() bool {
-	return r.look.trusts && r.mount == otherMount && r.descriptor == oldDescriptor &&
+	return r.look.usesCachedSize && r.mount == otherMount && r.descriptor == oldDescriptor &&
 		(r.handover.locks == "" || r.writing == shorten)
 }
 
 // atOldSize returns the part of the right result that the look gets with the old size.
-func (l *look) atOldSize(right string) string {
+func (l *readMethod) atOldSize(right string) string {
 	size := 20_000
 	switch page := os.Getpagesize(); l {
 	case offset:
@@ -45,7 +45,7 @@ func (l *look) atOldSize(right string) string {
 }
 
 // allows reports whether the manual allows the outcome of p. On ext4 the outcome is want.
-func (j *judge) allows(p *play, tr trouble, want outcome) bool {
+func (j *ext4Checker) allows(p *caseRun, tr driveCondition, want outcome) bool {
 	// A full drive may refuse any change but a save. It accepts the pages of a map, and only some calls report them.
 	refused := tr.full && p.writeErr == "ENOSPC" && p.writing != save
 	unreported := tr.full && p.writing.mapped && p.mount == otherMount && (p.handover == rename || p.handover == exit)
@@ -58,7 +58,7 @@ func (j *judge) allows(p *play, tr trouble, want outcome) bool {
 		return refused && p.writing.mapped && p.handover.locks == "file" && p.mount == sameMount
 	case p.keepsOldSize() && p.lookErr == "" && p.seen == p.look.atOldSize(want.seen):
 		return true
-	case p.promised() && !refused && !unreported:
+	case p.changeIsPromised() && !refused && !unreported:
 		return false
 	case p.lookErr != "":
 		return p.lookErr == want.lookErr || (p.lookErr == "ENOEXEC" && p.writing.empties)
@@ -71,7 +71,7 @@ func (j *judge) allows(p *play, tr trouble, want outcome) bool {
 	return partOfChange(p.seen, j.onExt4(before).seen, j.onExt4(after).seen, p.writing.empties)
 }
 
-var untouched = &writing{name: "nothing"}
+var untouched = &writeMethod{name: "nothing"}
 
 // partOfChange reports whether each byte of seen is that from before or after a change, or is not written yet.
 func partOfChange(seen, before, after string, emptied bool) bool {
@@ -87,19 +87,19 @@ func partOfChange(seen, before, after string, emptied bool) bool {
 	return true
 }
 
-// judge compares drives with ext4.
-type judge struct {
+// ext4Checker compares drives with ext4.
+type ext4Checker struct {
 	t        *testing.T
-	programs programs
+	pythons  pythonPool
 	ext4     string
 	outcomes sync.Map // by row, each a func() outcome
 }
 
-func newJudge(t *testing.T) *judge {
+func newExt4Checker(t *testing.T) *ext4Checker {
 	harness.NeedFUSE(t)
 	t.Setenv("PATH", "/usr/bin:"+os.Getenv("PATH")) // the python3 of a version manager starts slowly
 	harness.NeedProgram(t, "python3", "python3")
-	return &judge{t: t, programs: newPrograms(t), ext4: ext4Dir(t)}
+	return &ext4Checker{t: t, pythons: newPythonPool(t), ext4: ext4Dir(t)}
 }
 
 // ext4Dir returns an empty directory on ext4. That needs root only if the machine has none.
@@ -119,20 +119,20 @@ func ext4Dir(t *testing.T) string {
 }
 
 // onExt4 returns the outcome of a row on ext4, which has one kind of folder and one mount.
-func (j *judge) onExt4(r row) outcome {
+func (j *ext4Checker) onExt4(r row) outcome {
 	r.folder = oldFolder
 	if r.look != execute {
 		r.mount = sameMount
 	}
 	once, _ := j.outcomes.LoadOrStore(r, sync.OnceValue(func() outcome {
-		p := prepare(j.t, j.programs, r, roots{j.ext4, j.ext4, j.ext4})
+		p := prepareCase(j.t, j.pythons, r, mountPoints{j.ext4, j.ext4, j.ext4})
 		defer os.RemoveAll(filepath.Join(j.ext4, p.dir))
 		defer p.end()
 
 		p.write()
 		p.handOver()
 		if r.mount == otherMount { // only a writer on the same machine makes exec fail with ETXTBSY
-			p.must(p.writer, `end_case()`)
+			p.mustRun(p.writer, `end_case()`)
 		}
 		p.receiveAndLook()
 
@@ -144,8 +144,8 @@ func (j *judge) onExt4(r row) outcome {
 	return once.(func() outcome)()
 }
 
-// try plays rows on new drives, and reports each outcome that the manual does not allow.
-func (j *judge) try(t *testing.T, tr trouble, rows []row) {
+// checkRows plays rows on new drives, and reports each outcome that the manual does not allow.
+func (j *ext4Checker) checkRows(t *testing.T, tr driveCondition, rows []row) {
 	size := batchMax
 	if !tr.full {
 		size = len(rows)
@@ -153,7 +153,7 @@ func (j *judge) try(t *testing.T, tr trouble, rows []row) {
 	for batch := range slices.Chunk(rows, size) {
 		t.Run("drive", func(t *testing.T) {
 			var same atomic.Int64
-			newDrive(t, j.programs, tr).run(batch, func(p *play) {
+			newDrive(t, j.pythons, tr).run(batch, func(p *caseRun) {
 				want := j.onExt4(p.row)
 				if p.outcome == want {
 					same.Add(1)

@@ -18,13 +18,13 @@ func (r row) String() string { return strings.Join(r.values(), ", ") }
 // allRows returns all meaningful rows.
 func allRows() []row {
 	rows := []row{{}}
-	rows = cross(rows, writings, func(r *row, v *writing) { r.writing = v })
+	rows = cross(rows, writeMethods, func(r *row, v *writeMethod) { r.writing = v })
 	rows = cross(rows, handovers, func(r *row, v *handover) { r.handover = v })
-	rows = cross(rows, looks, func(r *row, v *look) { r.look = v })
+	rows = cross(rows, readMethods, func(r *row, v *readMethod) { r.look = v })
 	rows = cross(rows, []descriptor{oldDescriptor, newDescriptor}, func(r *row, v descriptor) { r.descriptor = v })
 	rows = cross(rows, []mount{sameMount, otherMount}, func(r *row, v mount) { r.mount = v })
 	rows = cross(rows, []folder{oldFolder, newFolder}, func(r *row, v folder) { r.folder = v })
-	return slices.DeleteFunc(rows, func(r row) bool { return !r.meaningful() })
+	return slices.DeleteFunc(rows, func(r row) bool { return !r.isMeaningful() })
 }
 
 func cross[V any](rows []row, values []V, set func(*row, V)) (crossed []row) {
@@ -37,8 +37,8 @@ func cross[V any](rows []row, values []V, set func(*row, V)) (crossed []row) {
 	return crossed
 }
 
-// everyPair returns few rows that have every meaningful pair of values. The test's seed chooses them.
-func everyPair(t *testing.T) (chosen []row) {
+// pairwiseRows returns few rows that have every meaningful pair of values. The test's seed chooses them.
+func pairwiseRows(t *testing.T) (chosen []row) {
 	rows := allRows()
 	testenv.Rand(t).Shuffle(len(rows), func(i, j int) { rows[i], rows[j] = rows[j], rows[i] })
 

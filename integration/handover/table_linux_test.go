@@ -3,8 +3,8 @@ package handover
 // The code in this table is Python, with the functions of testdata/program.py. It runs in the folder of its case, where
 // "file" has the 20,000 bytes of OLD. The variable f is the program's descriptor of that file.
 
-// writing is a way to change the file.
-type writing struct {
+// writeMethod is a way to change the file.
+type writeMethod struct {
 	name    string
 	prepare string // runs while the drive has room
 	flags   string // of f, besides O_RDWR
@@ -17,24 +17,27 @@ type writing struct {
 }
 
 var (
-	write     = &writing{name: "write", code: `os.lseek(f, 9000, 0); write(f, NEW[9000:30000])`}
-	appending = &writing{name: "append", flags: "| os.O_APPEND", code: `write(f, NEW[20000:30000])`}
-	save      = &writing{name: "save", empties: true,
+	write     = &writeMethod{name: "write", code: `os.lseek(f, 9000, 0); write(f, NEW[9000:30000])`}
+	appending = &writeMethod{name: "append", flags: "| os.O_APPEND", code: `write(f, NEW[20000:30000])`}
+	save      = &writeMethod{name: "save", empties: true,
 		code: `f = open_file("file", os.O_WRONLY | os.O_TRUNC); write(f, NEW[:20000])`}
-	mapOpen = &writing{name: "map before close", mapped: true,
+	mapOpen = &writeMethod{name: "map before close", mapped: true,
 		code: `os.ftruncate(f, 30000); map_file(f); store(NEW[:30000])`}
-	mapClosed = &writing{name: "map after close", mapped: true, closes: true, empties: true,
+	mapClosed = &writeMethod{name: "map after close", mapped: true, closes: true, empties: true,
 		code: `os.ftruncate(f, 0); os.ftruncate(f, 30000); map_file(f); close(f); f = None; store(NEW[:30000])`}
-	direct = &writing{name: "O_DIRECT", flags: "| os.O_DIRECT",
+	direct = &writeMethod{name: "O_DIRECT", flags: "| os.O_DIRECT",
 		code: `os.lseek(f, 8192, 0); write(f, aligned(NEW[8192:32768]))`}
-	copyIn = &writing{name: "copy_file_range", prepare: `create("source", NEW[:30000])`,
+	copyIn = &writeMethod{name: "copy_file_range", prepare: `create("source", NEW[:30000])`,
 		code: `copy(open_file("source", os.O_RDONLY), f)`}
-	clone    = &writing{name: "copy that shares blocks", prepare: `create("source", NEW[:1060000])`, code: copyIn.code}
-	shorten  = &writing{name: "truncation", atOnce: true, code: `os.ftruncate(f, 9000)`}
-	lengthen = &writing{name: "longer truncation", atOnce: true, code: `os.ftruncate(f, 30000)`}
-	punch    = &writing{name: "punched hole", code: `punch(f, 3000, 10000)`}
+	clone = &writeMethod{name: "copy that shares blocks", prepare: `create("source", NEW[:1060000])`,
+		code: copyIn.code}
+	shorten  = &writeMethod{name: "truncation", atOnce: true, code: `os.ftruncate(f, 9000)`}
+	lengthen = &writeMethod{name: "longer truncation", atOnce: true, code: `os.ftruncate(f, 30000)`}
+	punch    = &writeMethod{name: "punched hole", code: `punch(f, 3000, 10000)`}
 
-	writings = []*writing{write, appending, save, mapOpen, mapClosed, direct, copyIn, clone, shorten, lengthen, punch}
+	writeMethods = []*writeMethod{
+		write, appending, save, mapOpen, mapClosed, direct, copyIn, clone, shorten, lengthen, punch,
+	}
 )
 
 // handover is a way to pass the file to the reader.
@@ -64,30 +67,31 @@ var (
 	handovers = []*handover{none, closing, fsync, msync, rename, exit, flockFile, fcntlFile, flockOther}
 )
 
-// look is a way to find out the file's bytes or size. It is the reader's first use of the file after the handover.
-type look struct {
+// readMethod is a way to find out the file's bytes or size. It is the reader's first use of the file after the
+// handover.
+type readMethod struct {
 	name    string
 	prepare string // runs before the handover
 	flags   string // of f, besides O_RDONLY
 	code    string // an expression of bytes
 
-	writes bool // it needs room
-	trusts bool // the kernel uses the size that it has, and does not ask the daemon
+	writes         bool // it needs room
+	usesCachedSize bool // the kernel uses the size that it has, and does not ask the daemon
 }
 
 var (
-	read     = &look{name: "read", code: `by_read(f)`}
-	mapping  = &look{name: "map", trusts: true, code: `by_map(f)`}
-	stat     = &look{name: "stat", code: `by_stat(f)`}
-	seek     = &look{name: "SEEK_DATA", code: `by_seek(f)`}
-	sendfile = &look{name: "sendfile", trusts: true, code: `by_sendfile(f)`}
-	copyOut  = &look{name: "copy_file_range", trusts: true, writes: true, code: `by_copy(f, target)`,
+	read     = &readMethod{name: "read", code: `by_read(f)`}
+	mapping  = &readMethod{name: "map", usesCachedSize: true, code: `by_map(f)`}
+	stat     = &readMethod{name: "stat", code: `by_stat(f)`}
+	seek     = &readMethod{name: "SEEK_DATA", code: `by_seek(f)`}
+	sendfile = &readMethod{name: "sendfile", usesCachedSize: true, code: `by_sendfile(f)`}
+	copyOut  = &readMethod{name: "copy_file_range", usesCachedSize: true, writes: true, code: `by_copy(f, target)`,
 		prepare: `target = open_file(folder + ".copy", os.O_RDWR | os.O_CREAT)`}
-	execute = &look{name: "exec", code: `by_exec(name)`}
-	offset  = &look{name: "offset after append", trusts: true, writes: true, flags: "| os.O_RDWR | os.O_APPEND",
-		code: `by_append(f)`}
+	execute = &readMethod{name: "exec", code: `by_exec(name)`}
+	offset  = &readMethod{name: "offset after append", usesCachedSize: true, writes: true,
+		flags: "| os.O_RDWR | os.O_APPEND", code: `by_append(f)`}
 
-	looks = []*look{read, mapping, stat, seek, sendfile, copyOut, execute, offset}
+	readMethods = []*readMethod{read, mapping, stat, seek, sendfile, copyOut, execute, offset}
 )
 
 type (
@@ -109,49 +113,49 @@ const (
 
 // row is one case.
 type row struct {
-	writing    *writing
+	writing    *writeMethod
 	handover   *handover
-	look       *look
+	look       *readMethod
 	descriptor descriptor
 	mount      mount
 	folder     folder
 }
 
-// trouble is the state of the drive during a case.
-type trouble struct {
+// driveCondition is the state of the drive during a case.
+type driveCondition struct {
 	name    string
 	full    bool // from before the write
 	stalled bool // the reader's daemon, beyond its lease
 }
 
 var (
-	calm           = trouble{name: "calm"}
-	full           = trouble{name: "full", full: true}
-	stalled        = trouble{name: "stalled", stalled: true}
-	fullAndStalled = trouble{name: "full and stalled", full: true, stalled: true}
+	healthy        = driveCondition{name: "calm"}
+	full           = driveCondition{name: "full", full: true}
+	stalled        = driveCondition{name: "stalled", stalled: true}
+	fullAndStalled = driveCondition{name: "full and stalled", full: true, stalled: true}
 )
 
-// meaningful reports whether the values of a row go together.
-func (r row) meaningful() bool {
+// isMeaningful reports whether the values of a row go together.
+func (r row) isMeaningful() bool {
 	switch {
 	case r.handover == msync && !r.writing.mapped:
 	case r.writing.closes && (r.handover == closing || r.handover == fcntlFile): // a close ends fcntl's locks
 	case r.look == execute && r.descriptor == oldDescriptor: // exec always opens the file
-	case r.look == offset && !r.promised(): // two unordered writers
-	case r.descriptor == oldDescriptor && r.unseen():
+	case r.look == offset && !r.changeIsPromised(): // two unordered writers
+	case r.descriptor == oldDescriptor && r.folderIsUnvisited():
 	default:
 		return true
 	}
 	return false
 }
 
-// unseen reports whether the reader must keep out of the folder until the handover, so that it stays new.
-func (r row) unseen() bool { return r.mount == otherMount && r.folder == newFolder }
+// folderIsUnvisited reports whether the reader must keep out of the folder until the handover, so that it stays new.
+func (r row) folderIsUnvisited() bool { return r.mount == otherMount && r.folder == newFolder }
 
-// named lists cases that people meet. Those that are races run several times.
-var named = []struct {
+// namedCases lists cases that people meet. Those that are races run several times.
+var namedCases = []struct {
 	name    string
-	trouble trouble
+	trouble driveCondition
 	times   int
 	rows    []row
 }{
@@ -164,7 +168,7 @@ var named = []struct {
 		{save, flockFile, mapping, oldDescriptor, otherMount, oldFolder},
 		{appending, fcntlFile, stat, oldDescriptor, otherMount, oldFolder},
 	}},
-	{"cp and tar copy a mapped file", calm, 1, []row{
+	{"cp and tar copy a mapped file", healthy, 1, []row{
 		{mapOpen, none, seek, newDescriptor, sameMount, oldFolder},
 		{mapClosed, none, seek, oldDescriptor, sameMount, newFolder},
 		{mapClosed, none, stat, newDescriptor, sameMount, oldFolder},
@@ -172,14 +176,14 @@ var named = []struct {
 	{"cp copies a mapped file off a full drive", full, 1, []row{
 		{mapOpen, msync, seek, newDescriptor, sameMount, oldFolder},
 	}},
-	{"two machines take turns under a lock file", calm, 1, []row{
+	{"two machines take turns under a lock file", healthy, 1, []row{
 		{write, flockOther, read, oldDescriptor, otherMount, oldFolder},
 	}},
-	{"a linker renames its output", calm, 12, []row{
+	{"a linker renames its output", healthy, 12, []row{
 		{mapClosed, rename, execute, newDescriptor, otherMount, oldFolder},
 		{mapOpen, rename, read, newDescriptor, otherMount, oldFolder},
 	}},
-	{"an open file grows on another machine", calm, 1, []row{
+	{"an open file grows on another machine", healthy, 1, []row{
 		{appending, flockFile, sendfile, oldDescriptor, otherMount, oldFolder},
 		{appending, flockFile, copyOut, oldDescriptor, otherMount, oldFolder},
 		{appending, flockFile, offset, oldDescriptor, otherMount, oldFolder},

@@ -15,8 +15,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// bin is the directory with the programs of this run.
-var bin string
+// programsDir is the directory with the programs of this run.
+var programsDir string
 
 // forksMax is how many forks may wait for a frozen mount at once. Each keeps one of Go's processors: see frozenPeers.
 const forksMax = 4
@@ -82,7 +82,7 @@ func buildAndRun(m *testing.M) (int, error) {
 }
 
 func runWith(m *testing.M, programs string) int {
-	bin = programs
+	programsDir = programs
 	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + forksMax)
 	os.Setenv("DFS_NO_BEACON", "true") // tests announce nothing on the machine's own networks
 	os.Setenv("DFS_SSD", "off")        // and place data alike on every machine
@@ -91,7 +91,7 @@ func runWith(m *testing.M, programs string) int {
 }
 
 // Program returns the path of dfsd, dfsctl or dfsplane.
-func Program(name string) string { return filepath.Join(bin, name) }
+func Program(name string) string { return filepath.Join(programsDir, name) }
 
 // NeedFUSE skips the test on machines that cannot mount.
 func NeedFUSE(t testing.TB) {

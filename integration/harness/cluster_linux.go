@@ -216,7 +216,7 @@ func (p *Peer) start(token string, args ...string) {
 
 	begin := cmd.Start
 	if net := p.c.net; net != nil {
-		begin = func() error { return net.spaces[p.n-1].run(cmd.Start) }
+		begin = func() error { return net.namespaces[p.n-1].run(cmd.Start) }
 	}
 	if err := begin(); err != nil {
 		p.c.t.Fatal(err)

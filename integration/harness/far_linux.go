@@ -23,7 +23,7 @@ func (c *Cluster) Distance(delay time.Duration, loss float64) {
 }
 
 // Delay changes the delay of the host's cable, in each direction. The cable must have begun with a delay.
-func (h Host) Delay(d time.Duration) { h.net.lengths[h.n].Store(int64(d)) }
+func (h Host) Delay(d time.Duration) { h.net.cableDelays[h.n].Store(int64(d)) }
 
 // addDelayedCable is like cable, but this process carries the packets, because not every kernel can delay them (netem).
 func (n *Net) addDelayedCable(near netNamespace, nearName string, far netNamespace, farName, addr string) {
@@ -32,10 +32,10 @@ func (n *Net) addDelayedCable(near netNamespace, nearName string, far netNamespa
 	n.t.Cleanup(work.Wait)
 	a, b := n.newTap(near, nearName), n.newTap(far, farName)
 
-	random := rand.New(rand.NewPCG(1, uint64(len(n.spaces))))
+	random := rand.New(rand.NewPCG(1, uint64(len(n.namespaces))))
 	length := new(atomic.Int64)
-	length.Store(int64(n.delays[len(n.spaces)]))
-	n.lengths[len(n.spaces)] = length
+	length.Store(int64(n.delays[len(n.namespaces)]))
+	n.cableDelays[len(n.namespaces)] = length
 	own := func() time.Duration { return time.Duration(length.Load()) }
 	work.Go(func() { forwardPackets(a, b, func() (time.Duration, bool) { return own(), false }) })
 	work.Go(func() {

@@ -34,7 +34,7 @@ func (p *Peer) Host() Host { return Host{p.c.net, p.n} }
 func (h Host) IP() string { return fmt.Sprint("10.9.0.", h.n) }
 
 // Do runs fn on the host. Sockets and processes that fn creates stay there.
-func (h Host) Do(fn func() error) error { return h.net.spaces[h.n-1].run(fn) }
+func (h Host) Do(fn func() error) error { return h.net.namespaces[h.n-1].run(fn) }
 
 // Shape limits the cable to mbit Mbit/s in each direction. Its queues are short, so that pings stay fast and a full
 // link loses packets.

@@ -109,7 +109,7 @@ func (p *Peer) Metric(name string) (value float64) {
 		if p.c.net == nil {
 			return net.Dial(network, addr)
 		}
-		err = p.c.net.spaces[p.n-1].run(func() (err error) {
+		err = p.c.net.namespaces[p.n-1].run(func() (err error) {
 			c, err = net.Dial(network, addr)
 			return err
 		})

@@ -16,22 +16,22 @@ import (
 	"dfs/net/testenv"
 )
 
-// port is the port on which every peer of a Net listens.
-const port = 9001
+// peerPort is the port on which every peer of a Net listens.
+const peerPort = 9001
 
 // Net is a cluster's own ethernet. Each peer has a network namespace and a cable to a switch. The switch is a namespace
 // too, and can drop packets from one peer to another. None of them has a name, so they disappear with the test's
 // process, however it ends.
 type Net struct {
-	t        testing.TB
-	switchNS netNamespace   // the switch, with the ports p1, p2, ... for the peers
-	spaces   []netNamespace // one for each peer
-	uplinks  []netNamespace // for each peer, the one with the cable to the switch: its own, or that of its router
+	t          testing.TB
+	switchNS   netNamespace   // the switch, with the ports p1, p2, ... for the peers
+	namespaces []netNamespace // one for each peer
+	uplinks    []netNamespace // for each peer, the one with the cable to the switch: its own, or that of its router
 
-	far      bool                  // the cables to the switch are long ones
-	delays   map[int]time.Duration // see Options.Delay
-	lengths  map[int]*atomic.Int64 // the present delay of each long cable, see Host.Delay
-	distance atomic.Pointer[linkConditions]
+	far         bool                  // the cables to the switch are long ones
+	delays      map[int]time.Duration // see Options.Delay
+	cableDelays map[int]*atomic.Int64 // the present delay of each long cable, see Host.Delay
+	distance    atomic.Pointer[linkConditions]
 }
 
 // DialBarrier keeps others from dialling a peer that can dial them.
@@ -56,7 +56,7 @@ func NeedNet(t testing.TB) {
 func newNet(t testing.TB) *Net {
 	t.Helper()
 	NeedNet(t)
-	n := &Net{t: t, lengths: map[int]*atomic.Int64{}}
+	n := &Net{t: t, cableDelays: map[int]*atomic.Int64{}}
 	n.switchNS = n.newNamespace()
 	n.run(n.switchNS, "ip", "link", "add", "switch", "type", "bridge")
 	n.run(n.switchNS, "ip", "link", "set", "switch", "up")
@@ -90,8 +90,8 @@ func (n *Net) newNamespace() netNamespace {
 func (n *Net) addHost(behind DialBarrier) string {
 	n.t.Helper()
 	s := n.newNamespace()
-	n.spaces = append(n.spaces, s)
-	i := len(n.spaces)
+	n.namespaces = append(n.namespaces, s)
+	i := len(n.namespaces)
 
 	cable := fmt.Sprintf("p%d", i)
 	outer := s
@@ -124,7 +124,7 @@ func (n *Net) addHost(behind DialBarrier) string {
 		n.run(outer, "ip", "addr", "add", "192.168.7.1/24", "dev", "home")
 		n.run(s, "ip", "route", "add", "default", "via", "192.168.7.1")
 	}
-	return fmt.Sprintf("%s:%d", addr, port)
+	return fmt.Sprintf("%s:%d", addr, peerPort)
 }
 
 // addCable connects two namespaces. The far end gets an address.
@@ -240,7 +240,7 @@ func (c *Cluster) Renumber(network int) {
 func (p *Peer) Move(network int) string {
 	p.c.t.Helper()
 	addr := fmt.Sprintf("10.7.%d.%d", network, p.n)
-	s := p.c.net.spaces[p.n-1]
+	s := p.c.net.namespaces[p.n-1]
 	p.c.net.run(s, "ip", "addr", "flush", "dev", "eth0")
 	p.c.net.run(s, "ip", "addr", "add", addr+"/24", "dev", "eth0")
 	p.c.net.run(s, "ip", "route", "add", "default", "via", fmt.Sprintf("10.7.%d.254", network))

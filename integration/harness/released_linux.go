@@ -71,7 +71,7 @@ func (r *Release) Programs(t testing.TB) string {
 	t.Helper()
 	archive := r.Source(t)
 	r.once.Do(func() {
-		r.programs = filepath.Join(bin, "release-"+r.Version)
+		r.programs = filepath.Join(programsDir, "release-"+r.Version)
 		r.err = buildArchive(archive, r.prepare, r.programs)
 	})
 	if r.err != nil {

@@ -46,7 +46,7 @@ type Python struct {
 	out *json.Decoder
 }
 
-const interpreter = `
+const interpreterScript = `
 import ast, errno, fcntl, json, mmap, os, sqlite3, sys
 for _line in sys.stdin:
     try:
@@ -63,7 +63,7 @@ for _line in sys.stdin:
 // NewPython starts an interpreter, through a wrapper such as unshare if one is given.
 func NewPython(t testing.TB, wrapper ...string) *Python {
 	t.Helper()
-	args := append(wrapper, NeedProgram(t, "python3", "python3"), "-Ic", interpreter)
+	args := append(wrapper, NeedProgram(t, "python3", "python3"), "-Ic", interpreterScript)
 	cmd := exec.Command(args[0], args[1:]...)
 	in, err := cmd.StdinPipe()
 	out, oerr := cmd.StdoutPipe()

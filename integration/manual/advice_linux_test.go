@@ -13,13 +13,13 @@ import (
 	"dfs/integration/rules"
 )
 
-// advisers are the functions whose text, the argument with this index, is a next step for the user.
-var advisers = map[string]int{"Advise": 1, "Hint": 1, "bad": 1, "failedCheck": 1}
+// adviceFuncs are the functions whose text, the argument with this index, is a next step for the user.
+var adviceFuncs = map[string]int{"Advise": 1, "Hint": 1, "bad": 1, "failedCheck": 1}
 
-// advice returns the next steps in the programs' source by place, as far as they are literals or constants.
-func advice(t *testing.T) map[string][]string {
+// collectAdvice returns the next steps in the programs' source by place, as far as they are literals or constants.
+func collectAdvice(t *testing.T) map[string][]string {
 	t.Helper()
-	files, err := rules.ParseTree(root(t))
+	files, err := rules.ParseTree(repoRoot(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func advice(t *testing.T) map[string][]string {
 		ast.Inspect(f.Syntax, func(n ast.Node) bool {
 			if v, ok := n.(*ast.ValueSpec); ok && len(v.Values) == len(v.Names) {
 				for i := range v.Names {
-					constants[f.Dir+" "+v.Names[i].Name] = literals(v.Values[i], nil)
+					constants[f.Dir+" "+v.Names[i].Name] = joinLiterals(v.Values[i], nil)
 				}
 			}
 			return true
@@ -59,10 +59,10 @@ func advice(t *testing.T) map[string][]string {
 					name = fun.Sel.Name
 				}
 
-				if i, ok := advisers[name]; ok && len(n.Args) > i {
-					text := literals(n.Args[i], lookup)
+				if i, ok := adviceFuncs[name]; ok && len(n.Args) > i {
+					text := joinLiterals(n.Args[i], lookup)
 					if text == "%s" && len(n.Args) > i+1 {
-						text = literals(n.Args[i+1], lookup)
+						text = joinLiterals(n.Args[i+1], lookup)
 					}
 					all[f.Path] = append(all[f.Path], text)
 				}
@@ -70,7 +70,7 @@ func advice(t *testing.T) map[string][]string {
 				if n.Name.Name == "defaultNextStep" {
 					ast.Inspect(n.Body, func(n ast.Node) bool {
 						if r, ok := n.(*ast.ReturnStmt); ok && len(r.Results) == 1 {
-							all[f.Path] = append(all[f.Path], literals(r.Results[0], lookup))
+							all[f.Path] = append(all[f.Path], joinLiterals(r.Results[0], lookup))
 						}
 						return true
 					})
@@ -82,8 +82,8 @@ func advice(t *testing.T) map[string][]string {
 	return all
 }
 
-// literals joins the strings in an expression. lookup returns the text of a constant.
-func literals(e ast.Expr, lookup func(string) string) (text string) {
+// joinLiterals joins the strings in an expression. lookup returns the text of a constant.
+func joinLiterals(e ast.Expr, lookup func(string) string) (text string) {
 	ast.Inspect(e, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.BasicLit:
@@ -100,22 +100,23 @@ func literals(e ast.Expr, lookup func(string) string) (text string) {
 	return text
 }
 
-var verbs = regexp.MustCompile(`%[a-z.0-9]*[a-z]`)
+var formatVerbPattern = regexp.MustCompile(`%[a-z.0-9]*[a-z]`)
 
 // Each command in a next step exists, with its flags. What `dfsd doctor` advises are repairs: other commands advise
 // doctor as the last resort, so it must not send the user back to commands that only tell what is wrong.
 func TestAdviceNamesCommandsThatExist(t *testing.T) {
-	n := newNames(describe(t))
+	n := newCLINames(loadManuals(t))
 	count := 0
 
-	for file, texts := range advice(t) {
+	for file, texts := range collectAdvice(t) {
 		for _, text := range texts {
-			for _, part := range strings.Split(strings.ReplaceAll(verbs.ReplaceAllString(text, "X"), "`", ";"), ";") {
+			for _, part := range strings.Split(
+				strings.ReplaceAll(formatVerbPattern.ReplaceAllString(text, "X"), "`", ";"), ";") {
 				part = strings.TrimSpace(part)
 				if strings.Contains(part, "dfsctl ") || strings.Contains(part, "dfsd ") {
 					count++
 				}
-				for _, fault := range n.wrong(part) {
+				for _, fault := range n.findUnknown(part) {
 					t.Errorf("%s advises %q: %s", file, text, fault)
 				}
 			}

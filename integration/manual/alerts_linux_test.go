@@ -20,8 +20,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// takeMail serves one connection as a provider's server does, and sends the subject and the text to got.
-func takeMail(conn net.Conn, got chan<- string) {
+// serveSMTP serves one connection as a provider's server does, and sends the subject and the text to got.
+func serveSMTP(conn net.Conn, got chan<- string) {
 	c := textproto.NewConn(conn)
 	known := false
 	defer c.Close()
@@ -73,7 +73,7 @@ func TestAlertsByMailAndNtfy(t *testing.T) {
 	defer smtp.Close()
 	go func() {
 		for conn, err := smtp.Accept(); err == nil; conn, err = smtp.Accept() {
-			takeMail(conn, got)
+			serveSMTP(conn, got)
 		}
 	}()
 
@@ -93,7 +93,7 @@ func TestAlertsByMailAndNtfy(t *testing.T) {
 		{"mail", "info", "secret", "", ""},
 		{"mail", "error", "wrong", "", "Login denied"},
 	} {
-		lines := local.Replace(find(t, pageNamed(t, "docs/scripts.md"), "(# "+step.script+":[^`]*)"))
+		lines := local.Replace(findOnPage(t, loadPage(t, "docs/scripts.md"), "(# "+step.script+":[^`]*)"))
 		if !strings.Contains(lines, "://127.0.0.1:") {
 			t.Fatalf("the script names another server:\n%s", lines)
 		}
@@ -119,12 +119,12 @@ func TestAlertsByMailAndNtfy(t *testing.T) {
 func TestThePhoneGetsAnEventOnce(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
 	host := harness.Hosts(t, 1, nil)[0]
-	machines := boot(t, host, "server", "desktop")
+	machines := bootMachines(t, host, "server", "desktop")
 	server, desktop := machines[0], machines[1]
-	address, got := phone(t, host)
+	address, got := startAlertReceiver(t, host)
 
 	setup := "echo " + address + " | dfsd setup --yes --alert-file -"
-	token := tokenText.FindString(server.start(setup).end(0))
+	token := tokenPattern.FindString(server.start(setup).waitForExit(0))
 	desktop.run("echo " + token + " >/root/token; " + setup + " --token-file /root/token")
 	desktop.await("test -e /var/lib/dfs/hook.json")
 	desktop.run("systemctl stop dfsd")

@@ -29,10 +29,10 @@ func (m machine) stopWithUnsentLetter() {
 // Only the laptop survives, with a letter that it could not send. The new server has the old one's address.
 func TestLaptopSurvivesTheFire(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
-	machines := boot(t, harness.Hosts(t, 1, nil)[0], "server", "laptop")
+	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "laptop")
 	server, laptop := machines[0], machines[1]
 
-	create := func() string { return string(tokenText.Find(server.output("dfsd setup --yes"))) }
+	create := func() string { return string(tokenPattern.Find(server.output("dfsd setup --yes"))) }
 	const script = " | dfsd setup --yes --token-file - --machine laptop --store no --mount /srv/drive"
 	laptop.run("echo " + create() + script)
 	laptop.stopWithUnsentLetter()
@@ -43,11 +43,11 @@ func TestLaptopSurvivesTheFire(t *testing.T) {
 
 	laptop.run("! echo "+token+script, "...", "next: ...type aside")
 	laptop.run("systemctl start --no-block dfsd; until dfsctl peer list | grep laptop; do sleep 0.1; done")
-	command, dialogue, _ := strings.Cut(find(t, pageNamed(t, "docs/recovery.md"), "old\\$ ([^`]*)"), "\n")
-	laptop.start(command).reply(nil).end(4)
+	command, dialogue, _ := strings.Cut(findOnPage(t, loadPage(t, "docs/recovery.md"), "old\\$ ([^`]*)"), "\n")
+	laptop.start(command).reply(nil).waitForExit(4)
 	laptop.start(command).expect("/letter", "").answer(strings.Replace(dialogue, "TOKEN", token, 1)).
 		expect("Nothing was deleted", "").expect("/letter", "").answer("or a laptop? [sometimes off] laptop").
-		enterUntil("Done.").end(0)
+		acceptDefaultsUntil("Done.").waitForExit(0)
 	laptop.run("cat /srv/drive/photo", "restored")
 	laptop.run("dfsd salvage /var/lib/dfs/old-drives/* --to /srv/saved || test $? = 6")
 	laptop.run("seq 999 | cmp - $(ls /srv/saved/*/letter | tail -1)")

@@ -18,12 +18,12 @@ import (
 func TestBoundedBufferOnTwoMachines(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster")
 	c := harness.Start(t, 2, harness.Options{})
-	page := pageNamed(t, "docs/tasks.md")
+	page := loadPage(t, "docs/tasks.md")
 	at := slices.IndexFunc(page.blocks, func(b block) bool { return b.file == "producer.sh" })
 	producer, consumer, create := page.blocks[at], page.blocks[at+1], page.blocks[at+2]
 	runStep(t, c, t.TempDir(), page.name, create.steps()[0])
 
-	ctx, cancel := context.WithTimeout(t.Context(), stepWithin)
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
 	run := func(p *harness.Peer, script block, want string) {
 		cmd := exec.CommandContext(ctx, "sh", "-ec", strings.ReplaceAll(script.text, "~/dfs", p.Mount))

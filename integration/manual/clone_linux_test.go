@@ -19,27 +19,27 @@ import (
 	"dfs/net/testenv"
 )
 
-// newcomer is a kind of user and machine.
-type newcomer struct {
-	uid  int
-	fuse string   // the mode of /dev/fuse; "": there is none
-	less []string // flags of setpriv that take rights away
+// userProfile is a kind of user and machine.
+type userProfile struct {
+	uid       int
+	fuse      string   // the mode of /dev/fuse; "": there is none
+	dropFlags []string // flags of setpriv that take rights away
 
-	contained bool // see limits
-	oldKernel bool // in the container, some newer calls are missing too
+	inContainer bool // see limits
+	oldKernel   bool // in the container, some newer calls are missing too
 }
 
 const nobody = 65534
 
-// clone is a fresh clone after `make build`, in a mount namespace with its own /dev.
-type clone struct {
-	newcomer
+// repoClone is a fresh clone after `make build`, in a mount namespace with its own /dev.
+type repoClone struct {
+	userProfile
 	t      *testing.T
 	dir    string
 	holder int // the process that keeps the namespace
 }
 
-func newClone(t *testing.T, who newcomer) *clone {
+func newRepoClone(t *testing.T, who userProfile) *repoClone {
 	t.Helper()
 	harness.NeedProgram(t, "make", "make")
 	harness.NeedFUSE(t)
@@ -50,8 +50,8 @@ func newClone(t *testing.T, who newcomer) *clone {
 
 	home := t.TempDir()
 	harness.Shell(t, home, `mkdir -p dfs/bin dev && cp "$0"/dfs* dfs/bin && cp "$1/Makefile" dfs &&
-		chown -R "$2" . && chmod 755 . ..`, harness.Program(""), root(t), fmt.Sprint(who.uid))
-	if who.contained {
+		chown -R "$2" . && chmod 755 . ..`, harness.Program(""), repoRoot(t), fmt.Sprint(who.uid))
+	if who.inContainer {
 		harness.NeedProgram(t, "/usr/bin/python3", "python3")
 	}
 
@@ -76,14 +76,14 @@ func newClone(t *testing.T, who newcomer) *clone {
 		holder.Wait()
 	})
 
-	c := &clone{who, t, filepath.Join(home, "dfs"), holder.Process.Pid}
+	c := &repoClone{who, t, filepath.Join(home, "dfs"), holder.Process.Pid}
 	t.Cleanup(c.killBackground)
 	return c
 }
 
 // killBackground kills the processes that the shells have left in the clone's namespace. Some never end by themselves:
 // `dfsctl run` waits until its stopped peer returns.
-func (c *clone) killBackground() {
+func (c *repoClone) killBackground() {
 	namespace, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", c.holder))
 	if err != nil {
 		c.t.Fatal(err)
@@ -118,23 +118,23 @@ func startLines(t *testing.T, cmd *exec.Cmd) *bufio.Scanner {
 }
 
 // shell returns the newcomer's shell for some lines.
-func (c *clone) shell(ctx context.Context, lines string) *exec.Cmd {
+func (c *repoClone) shell(ctx context.Context, lines string) *exec.Cmd {
 	id := fmt.Sprint(c.uid)
 	cmd := exec.CommandContext(ctx, "nsenter", slices.Concat(
 		[]string{"--mount", "--target", fmt.Sprint(c.holder)},
-		[]string{"setpriv", "--reuid", id, "--regid", id, "--clear-groups"}, c.less, c.limits(),
+		[]string{"setpriv", "--reuid", id, "--regid", id, "--clear-groups"}, c.dropFlags, c.containerFilter(),
 		[]string{"bash", "-ec", `cd "$0"; ` + lines, c.dir})...)
 	cmd.Env = []string{"HOME=" + filepath.Dir(c.dir), "PATH=" + c.dir + "/bin:/usr/bin:/bin", "DFS_NO_BEACON=true"}
 	cmd.WaitDelay = time.Second
 	return cmd
 }
 
-// limits returns a command that runs another under a filter like Docker's: no namespaces, and no mounts.
-func (c *clone) limits() []string {
-	if !c.contained {
+// containerFilter returns a command that runs another under a filter like Docker's: no namespaces, and no mounts.
+func (c *repoClone) containerFilter() []string {
+	if !c.inContainer {
 		return nil
 	}
-	script, err := os.ReadFile(filepath.Join(root(c.t), ".ci", "container-filter"))
+	script, err := os.ReadFile(filepath.Join(repoRoot(c.t), ".ci", "container-filter"))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -147,9 +147,9 @@ func (c *clone) limits() []string {
 }
 
 // run types lines that must succeed, and returns their output.
-func (c *clone) run(lines string) string {
+func (c *repoClone) run(lines string) string {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), 2*stepWithin)
+	ctx, cancel := context.WithTimeout(c.t.Context(), 2*stepTimeout)
 	defer cancel()
 	out, err := c.shell(ctx, lines).CombinedOutput()
 	if err != nil {
@@ -161,8 +161,8 @@ func (c *clone) run(lines string) string {
 // makeRun is `make run` with the programs of the tests.
 const makeRun = "make -o build run"
 
-// start types a line that runs `dfsd dev`, and returns its announcement. stop is Ctrl-C.
-func (c *clone) start(line string) (said string, stop func()) {
+// startDev types a line that runs `dfsd dev`, and returns its announcement. stop is Ctrl-C.
+func (c *repoClone) startDev(line string) (output string, stop func()) {
 	c.t.Helper()
 	cmd := c.shell(context.Background(), "exec 2>&1 "+line)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -178,12 +178,12 @@ func (c *clone) start(line string) (said string, stop func()) {
 	c.t.Cleanup(stop)
 
 	for lines.Scan() {
-		said += lines.Text() + "\n"
+		output += lines.Text() + "\n"
 		if strings.HasPrefix(lines.Text(), "Ctrl-C") {
-			c.t.Log(said)
-			return said, stop
+			c.t.Log(output)
+			return output, stop
 		}
 	}
-	c.t.Fatalf("%s has ended:\n%s", line, said)
+	c.t.Fatalf("%s has ended:\n%s", line, output)
 	return "", nil
 }

@@ -7,11 +7,11 @@ import (
 	"strings"
 )
 
-// programs are the programs in the manual, in its order.
-var programs = []string{"dfsd", "dfsctl", "dfsplane"}
+// programNames are the programs in the manual, in its order.
+var programNames = []string{"dfsd", "dfsctl", "dfsplane"}
 
-// program is the output of the hidden command "manual" of a program.
-type program struct {
+// programManual is the output of the hidden command "manual" of a program.
+type programManual struct {
 	ExitCodes []struct {
 		Code    int
 		Meaning string
@@ -21,11 +21,11 @@ type program struct {
 
 type command struct {
 	Path, Usage, Short, Long, Example string
-	Flags, Global                     []option
+	Flags, Global                     []flagInfo
 	Commands                          []command
 }
 
-type option struct {
+type flagInfo struct {
 	Name, Letter, Value, Default, Usage string
 }
 
@@ -50,40 +50,40 @@ const codesTail = `
 end with the exit code of their command, or with 128 + N if signal N has killed the command.
 `
 
-func quoted(s string) string { return strings.ReplaceAll(s, "'", "`") }
+func withBackquotes(s string) string { return strings.ReplaceAll(s, "'", "`") }
 
 // commandsPage returns the text of docs/commands.md.
-func commandsPage(all []program) string {
+func commandsPage(all []programManual) string {
 	var b strings.Builder
-	b.WriteString(quoted(commandsHead))
+	b.WriteString(withBackquotes(commandsHead))
 	for _, x := range all[0].ExitCodes {
 		fmt.Fprintf(&b, "| %d | %s |\n", x.Code, x.Meaning)
 	}
-	b.WriteString(quoted(codesTail))
+	b.WriteString(withBackquotes(codesTail))
 
 	for _, p := range all {
-		w := writer{&b, everyCommand(p.Root)}
-		w.command(p.Root, 2)
+		w := pageWriter{&b, flattenCommands(p.Root)}
+		w.writeCommand(p.Root, 2)
 	}
 	return b.String()
 }
 
-func everyCommand(c command) []command {
+func flattenCommands(c command) []command {
 	all := []command{c}
 	for _, sub := range c.Commands {
-		all = append(all, everyCommand(sub)...)
+		all = append(all, flattenCommands(sub)...)
 	}
 	return all
 }
 
-// writer writes the sections of one program.
-type writer struct {
+// pageWriter writes the sections of one program.
+type pageWriter struct {
 	*strings.Builder
 	all []command
 }
 
-// command writes c and its subcommands. A command without details gets a line and no section.
-func (w *writer) command(c command, level int) {
+// writeCommand writes c and its subcommands. A command without details gets a line and no section.
+func (w *pageWriter) writeCommand(c command, level int) {
 	fmt.Fprintf(w, "\n%s %s\n\n", strings.Repeat("#", min(level, 4)), c.Path)
 	if len(c.Commands) == 0 && usage(c) != c.Path {
 		fmt.Fprintf(w, "`%s`\n\n", usage(c))
@@ -92,13 +92,13 @@ func (w *writer) command(c command, level int) {
 	if c.Long == "" {
 		fmt.Fprintf(w, "%s%s.\n", strings.ToUpper(c.Short[:1]), c.Short[1:])
 	} else {
-		w.prose(c.Long)
+		w.writeProse(c.Long)
 	}
 
-	w.flags(c)
+	w.writeFlags(c)
 	if len(c.Global) > 0 {
 		w.WriteString("\nEvery command also takes:\n")
-		w.flagTable(c.Global)
+		w.writeFlagTable(c.Global)
 	}
 	if c.Example != "" {
 		fmt.Fprintf(w, "\n```sh\n%s\n```\n", strings.TrimPrefix(strings.ReplaceAll(c.Example, "\n  ", "\n"), "  "))
@@ -107,21 +107,22 @@ func (w *writer) command(c command, level int) {
 	if len(c.Commands) > 0 {
 		w.WriteString("\n| command | |\n|---|---|\n")
 		for _, sub := range c.Commands {
-			fmt.Fprintf(w, "| `%s` | %s |\n", cell(usage(sub)), cell(sub.Short))
+			fmt.Fprintf(w, "| `%s` | %s |\n", escapeCell(usage(sub)), escapeCell(sub.Short))
 		}
 	}
 
 	for _, sub := range c.Commands {
 		if sub.Long+sub.Example != "" || len(sub.Flags)+len(sub.Commands) > 0 {
-			w.command(sub, level+1)
+			w.writeCommand(sub, level+1)
 		}
 	}
 }
 
 func usage(c command) string { return strings.TrimSuffix(c.Usage, " [flags]") }
 
-// flags writes the flags of c. If they include all flags of another command with many flags, it refers to that command.
-func (w *writer) flags(c command) {
+// writeFlags writes the flags of c. If they include all flags of another command with many flags, it refers to that
+// command.
+func (w *pageWriter) writeFlags(c command) {
 	const many = 8
 	like := c
 	for _, x := range w.all {
@@ -134,7 +135,7 @@ func (w *writer) flags(c command) {
 	flags := c.Flags
 	if like.Path != c.Path {
 		fmt.Fprintf(w, "\nIt takes the flags of `%s`", like.Path)
-		flags = slices.DeleteFunc(slices.Clone(flags), func(f option) bool { return slices.Contains(like.Flags, f) })
+		flags = slices.DeleteFunc(slices.Clone(flags), func(f flagInfo) bool { return slices.Contains(like.Flags, f) })
 		if len(flags) == 0 {
 			w.WriteString(".\n")
 		} else {
@@ -142,15 +143,15 @@ func (w *writer) flags(c command) {
 		}
 	}
 	if len(flags) > 0 {
-		w.flagTable(flags)
+		w.writeFlagTable(flags)
 	}
 }
 
-func containsAll(all, some []option) bool {
-	return !slices.ContainsFunc(some, func(f option) bool { return !slices.Contains(all, f) })
+func containsAll(all, some []flagInfo) bool {
+	return !slices.ContainsFunc(some, func(f flagInfo) bool { return !slices.Contains(all, f) })
 }
 
-func (w *writer) flagTable(flags []option) {
+func (w *pageWriter) writeFlagTable(flags []flagInfo) {
 	w.WriteString("\n| flag | default | meaning |\n|---|---|---|\n")
 	for _, f := range flags {
 		name := "--" + f.Name
@@ -161,12 +162,12 @@ func (w *writer) flagTable(flags []option) {
 		if value != "" {
 			value = "`" + value + "`"
 		}
-		fmt.Fprintf(w, "| `%s` | %s | %s |\n", name, value, cell(f.Usage))
+		fmt.Fprintf(w, "| `%s` | %s | %s |\n", name, value, escapeCell(f.Usage))
 	}
 }
 
-// prose writes a help text. Indented lines are examples and stay as they are, and the others become paragraphs.
-func (w *writer) prose(text string) {
+// writeProse writes a help text. Indented lines are examples and stay as they are, and the others become paragraphs.
+func (w *pageWriter) writeProse(text string) {
 	var chunks []string
 	for part := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
 		var words []string
@@ -177,18 +178,18 @@ func (w *writer) prose(text string) {
 				continue
 			}
 			if code != "" { // the text continues after an example
-				chunks = append(chunks, wrap(words), fence(code))
+				chunks = append(chunks, wrap(words), fencedBlock(code))
 				words = nil
 				code = ""
 			}
 			words = append(words, strings.Fields(strings.ReplaceAll(line, "<", `\<`))...)
 		}
-		chunks = append(chunks, wrap(words), fence(code))
+		chunks = append(chunks, wrap(words), fencedBlock(code))
 	}
 	w.WriteString(strings.Join(slices.DeleteFunc(chunks, func(s string) bool { return s == "" }), "\n"))
 }
 
-func fence(code string) string {
+func fencedBlock(code string) string {
 	if code == "" {
 		return ""
 	}
@@ -220,5 +221,5 @@ func wrap(words []string) string {
 	return text
 }
 
-// cell escapes text for a table.
-func cell(s string) string { return strings.NewReplacer("|", `\|`, "<", `\<`).Replace(s) }
+// escapeCell escapes text for a table.
+func escapeCell(s string) string { return strings.NewReplacer("|", `\|`, "<", `\<`).Replace(s) }

@@ -62,8 +62,8 @@ func (m machine) eventually(line string) {
 	m.run("until " + line + "; do [ $SECONDS -lt 120 ] || { journalctl -n 60; exit 1; }; sleep 0.1; done")
 }
 
-// appNoted waits until the app has written exactly these words.
-func (m machine) appNoted(words string) {
+// waitForAppNotes waits until the app has written exactly these words.
+func (m machine) waitForAppNotes(words string) {
 	m.t.Helper()
 	m.eventually(`[ "$(xargs </srv/dfs/drive/notes/$(cat /app.name))" = '` + words + `' ]`)
 }
@@ -72,40 +72,41 @@ func (m machine) appNoted(words string) {
 // after a restart.
 func TestContainersPage(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
-	machines := bootWith(t, harness.Hosts(t, 1, nil)[0], []string{"podman", "runc", "busybox-static"}, "server", "box")
+	machines := bootMachinesWith(t, harness.Hosts(t, 1, nil)[0],
+		[]string{"podman", "runc", "busybox-static"}, "server", "box")
 	server, box := machines[0], machines[1]
-	blocks := pageNamed(t, "docs/containers.md").blocks
+	blocks := loadPage(t, "docs/containers.md").blocks
 	if len(blocks) != 4 {
 		t.Fatalf("the page has %d blocks, and this test plays 4", len(blocks))
 	}
 
-	play := func(m machine, block int, words ...string) {
+	runBlock := func(m machine, block int, words ...string) {
 		t.Helper()
 		m.run("cd /src; export BUILDAH_LAYERS=false\n" + // -e ignores a failure before &&
 			strings.NewReplacer(append(words, " && ", "; ")...).Replace(blocks[block].text))
 	}
 
-	play(server, 0)
+	runBlock(server, 0)
 	server.run("! dfsd service install --listen 10.8.0.9:9001", "...no address of this machine...", "...")
 	server.run("dfsd service install --listen 10.8.0.1:9001")
-	token := tokenText.FindString(server.start("dfsctl token create").end(0))
+	token := tokenPattern.FindString(server.start("dfsctl token create").waitForExit(0))
 
 	server.run(prepareEngine)
 	box.run(prepareEngine + "; cp /usr/local/bin/dfs* /src/bin")
-	play(box, 3, "TOKEN", token)
+	runBlock(box, 3, "TOKEN", token)
 
 	for _, m := range machines {
-		play(m, 1, "IMAGE", "localhost/notes")
-		play(m, 2)
+		runBlock(m, 1, "IMAGE", "localhost/notes")
+		runBlock(m, 2)
 		m.run("podman exec app busybox hostname >/app.name; echo cat >/srv/dfs/drive/photos/1")
-		m.appNoted("started")
+		m.waitForAppNotes("started")
 	}
 	server.run("! podman exec viewer busybox rm -f /photos/1", "...Read-only file system")
 
 	box.rebootOffline()
 	box.eventually("systemctl is-active default.target && test -S /var/lib/dfs/control.sock")
 	box.run("! systemctl is-active container-app; busybox ip addr add 10.8.0.2/24 dev eth0", "inactive")
-	box.appNoted("started saved started")
+	box.waitForAppNotes("started saved started")
 	checkProcessNamespace(box)
 
 	server.run(neverOnline)
@@ -114,7 +115,7 @@ func TestContainersPage(t *testing.T) {
 	server.run("busybox ip addr add 10.8.0.1/24 dev eth0")
 	server.eventually("systemctl is-active systemd-user-sessions")
 	server.run("touch /run/online")
-	server.appNoted("started saved started")
+	server.waitForAppNotes("started saved started")
 	for _, m := range machines {
 		m.run("systemctl start container-viewer; podman exec viewer busybox cat /photos/1", "cat")
 		m.run("! journalctl | grep 'ordering cycle'")
@@ -145,7 +146,7 @@ func checkAppsWithoutUnits(m machine) {
 
 // The lines of the installation page suit a service after which another one starts.
 func checkOrderOfServices(m machine) {
-	_, lines, _ := strings.Cut(pageNamed(m.t, "docs/installation.md").text, "```ini\n")
+	_, lines, _ := strings.Cut(loadPage(m.t, "docs/installation.md").text, "```ini\n")
 	lines, _, _ = strings.Cut(lines, "```")
 	m.run(`cd /etc/systemd/system; rest='[Service]\nExecStart=true\n[Install]\nWantedBy=multi-user.target\n'
 		printf "` + lines + `$rest" >base.service; printf "[Unit]\nAfter=base.service\n$rest" >shop.service

@@ -11,9 +11,9 @@ import (
 
 func TestDataDirectoryMoves(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
-	m := boot(t, harness.Hosts(t, 1, nil)[0], "server")[0]
-	storage := pageNamed(t, "docs/storage.md")
-	steps := strings.Split(find(t, storage, "Move the data directory(?s:.*?)```sh\n([^`]*)\n"), "\n")
+	m := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server")[0]
+	storage := loadPage(t, "docs/storage.md")
+	steps := strings.Split(findOnPage(t, storage, "Move the data directory(?s:.*?)```sh\n([^`]*)\n"), "\n")
 	last := len(steps) - 1
 
 	m.run(`dfsd setup --yes; mkdir /srv/disk; seq 999999 >/dfs/film
@@ -44,12 +44,12 @@ func TestDataDirectoryMoves(t *testing.T) {
 
 func TestErrorsLeadToTheFilesOfAFurtherDisk(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
-	machines := boot(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
+	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
 	server, desktop := machines[0], machines[1]
 	server.run("dfsd service install --mount /dfs")
 
 	join := func() string {
-		return "dfsd service install --mount /dfs " + string(tokenText.Find(server.output("dfsctl token create")))
+		return "dfsd service install --mount /dfs " + string(tokenPattern.Find(server.output("dfsctl token create")))
 	}
 	desktop.run("mkdir /srv/disk; " + join() + ` --capacity 1M --disk /srv/disk:1G
 		dfsctl layout set /dfs copies=1,policy=local-first; head -c 8M /dev/urandom | tee /srv/film >/dfs/film

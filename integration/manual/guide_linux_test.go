@@ -15,10 +15,11 @@ import (
 
 const ctrlC = "\x03"
 
-var tokenText = regexp.MustCompile(`dfs1\S+`)
+var tokenPattern = regexp.MustCompile(`dfs1\S+`)
 
-// phone receives the alerts of a host's machines. It returns its address, and a function that counts a text in them.
-func phone(t *testing.T, host harness.Host) (address string, got func(text string) int) {
+// startAlertReceiver receives the alerts of a host's machines. It returns its address, and a function that counts a
+// text in them.
+func startAlertReceiver(t *testing.T, host harness.Host) (address string, got func(text string) int) {
 	var l net.Listener
 	if err := host.Do(func() (err error) { l, err = net.Listen("tcp", switchAddress+":0"); return err }); err != nil {
 		t.Fatal(err)
@@ -47,8 +48,8 @@ func phone(t *testing.T, host harness.Host) (address string, got func(text strin
 	}
 }
 
-// uninstall returns the recipe of `make uninstall`; the machines have no make.
-func uninstall(variables string) string {
+// uninstallCommand returns the recipe of `make uninstall`; the machines have no make.
+func uninstallCommand(variables string) string {
 	return "cd /src; DESTDIR= HELPERS=/usr/sbin PROGRAMS=bin TOOLS=bin " + variables + " .package/install remove"
 }
 
@@ -57,19 +58,19 @@ func uninstall(variables string) string {
 func TestGuide(t *testing.T) {
 	testenv.NeedAll(t, "follows the guide")
 	host := harness.Hosts(t, 1, nil)[0]
-	guide := pageNamed(t, "docs/guide.md")
-	machines := boot(t, host, "server", "desktop", "laptop", "new")
+	guide := loadPage(t, "docs/guide.md")
+	machines := bootMachines(t, host, "server", "desktop", "laptop", "new")
 	server, desktop, laptop := machines[0], machines[1], machines[2]
-	address, got := phone(t, host)
+	address, got := startAlertReceiver(t, host)
 	server.run("useradd -m ann; useradd -m bob; mkdir /mnt/usb; mount -t tmpfs none /mnt/usb")
 	desktop.run("useradd -m -u 1001 ann; useradd -m -u 1000 bob")
 
 	token := ""
 	for i, name := range []string{"server", "desktop"} {
-		command, dialogue, _ := strings.Cut(find(t, guide, name+"\\$ ([^`]*)"), "\n")
+		command, dialogue, _ := strings.Cut(findOnPage(t, guide, name+"\\$ ([^`]*)"), "\n")
 		dialogue = strings.NewReplacer("https://ntfy.sh", address, "TOKEN", token).Replace(dialogue)
-		screen := machines[i].start(command).answer(dialogue).end(0)
-		token = tokenText.FindString(screen)
+		screen := machines[i].start(command).answer(dialogue).waitForExit(0)
+		token = tokenPattern.FindString(screen)
 		if strings.Count(screen, "TOPIC") != 1 || strings.Count(screen, token) != 1 ||
 			strings.Contains(screen, "PASSWORD") {
 			t.Error("setup has repeated a secret")
@@ -94,23 +95,26 @@ func TestGuide(t *testing.T) {
 	addLaptop(server, laptop, token, address)
 	for _, m := range machines[:3] {
 		s := m.start("dfsd setup").expect("? [", strings.Repeat("\r", 20)).expect("Nothing to change", "")
-		if screen := s.end(0); strings.Contains(screen, "warning") || strings.Contains(screen, "TOPIC") {
+		if screen := s.waitForExit(0); strings.Contains(screen, "warning") || strings.Contains(screen, "TOPIC") {
 			t.Error("the repeated setup has a warning or a secret")
 		}
 	}
 	server.run("dfsd setup --yes --at 11pm >/dev/null; dfsctl backup list", "...", "...23:00 ... last 30 ...", "...")
 
-	checkNight(server, desktop, laptop)
-	moveDisk(server, machines[3])
-	replaceServer(machines[3], loseServer(server, desktop, laptop), address)
-	checkNight(machines[3], desktop, laptop)
+	checkServerWorksAlone(server, desktop, laptop)
+	moveBackupDisk(server, machines[3])
+	replaceServer(machines[3], recoverFromServerLoss(server, desktop, laptop), address)
+	checkServerWorksAlone(machines[3], desktop, laptop)
 
 	desktop.run("dfsctl serve webdav /dfs/ann --listen 127.0.0.1:7422 --install")
 	const services = "; systemctl list-units --no-legend --state=running 'dfs*.service' | wc -l"
-	for _, harmless := range []string{uninstall("PREFIX=/opt"), uninstall("PREFIX=/usr/local DESTDIR=/tmp")} {
+	for _, harmless := range []string{
+		uninstallCommand("PREFIX=/opt"),
+		uninstallCommand("PREFIX=/usr/local DESTDIR=/tmp"),
+	} {
 		desktop.run(harmless+services, "2")
 	}
-	desktop.run(uninstall("PREFIX=/usr/local")+services, "...", "0")
+	desktop.run(uninstallCommand("PREFIX=/usr/local")+services, "...", "0")
 	desktop.run("test -d /var/lib/dfs/blocks; ! ls /etc/systemd/system/*.wants | grep dfs && ! mountpoint /dfs")
 }
 
@@ -130,7 +134,7 @@ func checkDesktopTrash(m machine) {
 // One person without root declines a plan, interrupts a question and a command, and goes on as setup advises.
 func TestSetupWithoutRoot(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
-	m := boot(t, harness.Hosts(t, 1, nil)[0], "laptop")[0]
+	m := bootMachines(t, harness.Hosts(t, 1, nil)[0], "laptop")[0]
 	m.run("useradd -m ann; systemctl start user@1000; sudo -u ann install -D /dev/null ~ann/dfs/README.md")
 	const setup = "sudo -u ann dfsd setup"
 	m.run("! "+setup, "...no terminal...", "next: ...--yes...")
@@ -138,8 +142,8 @@ func TestSetupWithoutRoot(t *testing.T) {
 		"dfsd service install --mount /home/ann/drive", "...")
 
 	m.start(setup).expect("already?", "maybe\r").expect("already?", "No\r").expect("laptop?", "\r").
-		expect("appear?", "~/dfs\r").expect("appear?", ctrlC).end(130)
-	m.start(setup).expect("already?", strings.Repeat("\r", 20)).expect("Run these commands?", "n\r").end(4)
+		expect("appear?", "~/dfs\r").expect("appear?", ctrlC).waitForExit(130)
+	m.start(setup).expect("already?", strings.Repeat("\r", 20)).expect("Run these commands?", "n\r").waitForExit(4)
 	m.run("! test -e ~ann/.local/share/dfs")
 
 	// This alert hangs until the file exists.
@@ -147,7 +151,7 @@ func TestSetupWithoutRoot(t *testing.T) {
 		expect("laptop?", "laptop\r").expect("follow the other machines?", "yes\r").
 		expect("alerts go?", "until test -e /tmp/go; do sleep 0.1; done\r").
 		expect("or forever?", "\r").expect("or forever?", "none\r").expect("or forever?", "5\r").
-		answer("join? [yes] no\nRun these commands?").expect("$ dfsctl events test", ctrlC).end(130)
+		answer("join? [yes] no\nRun these commands?").expect("$ dfsctl events test", ctrlC).waitForExit(130)
 	_, resume, _ := strings.Cut(screen, "with the same answers: ")
 	m.run("touch /tmp/go; echo secret >/tmp/password")
 	m.run("sudo -u ann " + strings.TrimSpace(resume) + " --yes --password-file /tmp/password")
@@ -156,13 +160,14 @@ func TestSetupWithoutRoot(t *testing.T) {
 
 	m.run("sudo -u ann dfsd stop; "+setup+" --yes >/dev/null; sudo -u ann dfsctl snapshot schedule ~ann/drive",
 		"...", "... daily=3")
-	m.run(uninstall("PREFIX=/usr/local") + "; test -d ~ann/.local/share/dfs/blocks; ! grep fuse.dfs /proc/mounts")
+	m.run(uninstallCommand("PREFIX=/usr/local") +
+		"; test -d ~ann/.local/share/dfs/blocks; ! grep fuse.dfs /proc/mounts")
 }
 
 // On a drive that was made by hand, only explicit flags change owners and rights.
 func TestSetupOfAnExistingDrive(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
-	m := boot(t, harness.Hosts(t, 1, nil)[0], "server")[0]
+	m := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server")[0]
 	m.run("mv /usr/local/bin/dfs* /usr/bin") // where the packages have them
 	m.run(`useradd ann; useradd bob; dfsd service install --data /srv/peer --mount '/srv/our files'; cd /srv/our*
 		mkdir ann shared; install -m 600 -o ann /etc/hostname shared/private; dfsctl snapshot schedule . weekly=9`)
@@ -188,21 +193,21 @@ func TestSetupOfAnExistingDrive(t *testing.T) {
 // the number of the family's group is taken there.
 func TestSetupJoinsAtTheSecondTry(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
-	machines := boot(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
+	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
 	server, desktop := machines[0], machines[1]
 	server.run("useradd ann; useradd bob")
-	token := tokenText.FindString(server.start("dfsd setup --yes --group home").end(0))
+	token := tokenPattern.FindString(server.start("dfsd setup --yes --group home").waitForExit(0))
 	server.run("systemctl stop dfsd")
 	desktop.run("useradd anna; useradd bob; groupadd -g 2000 games2; echo " + token + " >/root/token")
 	const setup = "dfsd setup --yes --token-file /root/token"
 	s := desktop.start(setup)
 
 	desktop.run("until test -e /var/lib/dfs/up.lock; do sleep 0.1; done")
-	s.expect("$ dfsd service install", ctrlC).end(130)
-	desktop.start("dfsd setup").answer("commands? [yes]\nalready? [yes]").expect("print there?", ctrlC).end(130)
+	s.expect("$ dfsd service install", ctrlC).waitForExit(130)
+	desktop.start("dfsd setup").answer("commands? [yes]\nalready? [yes]").expect("print there?", ctrlC).waitForExit(130)
 	server.run("dfsd setup --yes")
 
-	desktop.start(setup + " --spare yes --map-accounts yes --same-person yes").end(0)
+	desktop.start(setup + " --spare yes --map-accounts yes --same-person yes").waitForExit(0)
 	desktop.run("sudo -u anna touch /dfs/ann/diary /dfs/shared/list; dfsd config vote", "...", "vote spare ...")
 	server.run("stat -c %U /dfs/ann/diary; stat -c %G /dfs/shared/list", "ann", "home")
 }

@@ -18,15 +18,15 @@ var howTos = []string{"README.md", "docs/guide.md", "docs/serve.md"}
 
 // terminal runs the commands of a how-to, with the test's paths and addresses in place of those on the page.
 type terminal struct {
-	t       *testing.T
-	home    string
-	places  *strings.Replacer
-	prelude string // shell code that precedes each command
-	env     []string
+	t        *testing.T
+	home     string
+	replacer *strings.Replacer
+	prelude  string // shell code that precedes each command
+	env      []string
 }
 
 func (x terminal) command(ctx context.Context, line string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", x.prelude+"\n"+x.places.Replace(line))
+	cmd := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", x.prelude+"\n"+x.replacer.Replace(line))
 	cmd.Dir = x.home
 	cmd.WaitDelay = time.Second
 	// The user's own variables could lead restic and rclone to real repositories.
@@ -38,15 +38,15 @@ func (x terminal) command(ctx context.Context, line string) *exec.Cmd {
 // run requires that a command succeeds, and that it prints want if that is given.
 func (x terminal) run(line string, want ...string) {
 	x.t.Helper()
-	ctx, cancel := context.WithTimeout(x.t.Context(), 3*stepWithin)
+	ctx, cancel := context.WithTimeout(x.t.Context(), 3*stepTimeout)
 	defer cancel()
-	if out, err := x.command(ctx, line).CombinedOutput(); err != nil || !printed(want, string(out)) {
+	if out, err := x.command(ctx, line).CombinedOutput(); err != nil || !matchesOutput(want, string(out)) {
 		x.t.Fatalf("%s: %v\n%s\nwant\n%s", line, err, out, strings.Join(want, "\n"))
 	}
 }
 
-// follow runs the console blocks of a page.
-func (x terminal) follow(p page) {
+// runPage runs the console blocks of a page.
+func (x terminal) runPage(p page) {
 	x.t.Helper()
 	for _, b := range p.blocks {
 		if b.lang == "console" {
@@ -57,8 +57,8 @@ func (x terminal) follow(p page) {
 	}
 }
 
-// find returns the first group of an expression on a page.
-func find(t *testing.T, p page, expression string) string {
+// findOnPage returns the first group of an expression on a page.
+func findOnPage(t *testing.T, p page, expression string) string {
 	t.Helper()
 	m := regexp.MustCompile(expression).FindStringSubmatch(p.text)
 	if m == nil {
@@ -67,9 +67,9 @@ func find(t *testing.T, p page, expression string) string {
 	return m[1]
 }
 
-func await(t *testing.T, what string, done func() bool) {
+func waitFor(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for end := time.Now().Add(2 * stepWithin); !done(); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(2 * stepTimeout); !done(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatal("waited in vain for ", what)
 		}

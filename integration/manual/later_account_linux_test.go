@@ -10,13 +10,13 @@ import (
 // Bob gets his account on the desktop after its setup, and so with another number. Enter is all that he needs.
 func TestAnAccountIsMadeLater(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
-	machines := boot(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
+	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
 	server, desktop := machines[0], machines[1]
 	server.run("useradd ann; useradd bob")
-	token := tokenText.FindString(server.start("dfsd setup --yes").end(0))
+	token := tokenPattern.FindString(server.start("dfsd setup --yes").waitForExit(0))
 	server.run("echo mine | sudo -u bob tee /dfs/bob/diary /dfs/shared/list")
 
 	desktop.run("useradd ann; echo " + token + " | dfsd setup --yes --token-file -; useradd bob")
-	desktop.start("dfsd setup").enterUntil("Done.").end(0)
+	desktop.start("dfsd setup").acceptDefaultsUntil("Done.").waitForExit(0)
 	desktop.run("sudo -u bob cat /dfs/bob/diary /dfs/shared/list", "mine", "mine")
 }

@@ -9,7 +9,7 @@ import (
 
 func TestSomebodyLeavesAndReturns(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
-	m := boot(t, harness.Hosts(t, 1, nil)[0], "server")[0]
+	m := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server")[0]
 	const doctorSays = "(dfsd doctor || true) | grep " // its exit code covers the rest of the machine too
 	const agree = doctorSays + "'names and numbers agree'"
 	m.run("useradd ann; useradd carl; dfsd setup --yes; echo dear | sudo -u carl tee /dfs/carl/diary")

@@ -18,11 +18,11 @@ func (m machine) output(line string) []byte {
 // cutPower ends all processes of the machine at once.
 func (m machine) cutPower() {
 	m.t.Helper()
-	m.outside(`kill -s KILL "$(first "$1")"; rm "/mnt/$1.pid"`)
+	m.runOnSwitch(`kill -s KILL "$(first "$1")"; rm "/mnt/$1.pid"`)
 }
 
-// outside runs a command beside the machine, at its switch. $1 is the machine's name.
-func (m machine) outside(line string) {
+// runOnSwitch runs a command beside the machine, at its switch. $1 is the machine's name.
+func (m machine) runOnSwitch(line string) {
 	m.t.Helper()
 	m.enter = slices.Clone(m.enter)
 	m.enter[slices.Index(m.enter, "-c")+1] = `. "$0/machines.sh"; ` + line
@@ -44,7 +44,7 @@ func (m machine) switchOn() {
 
 // addLaptop joins a laptop on which an earlier attempt has failed, with another data directory.
 func addLaptop(server, laptop machine, usedToken, alerts string) {
-	token := tokenText.Find(server.output("dfsctl token create"))
+	token := tokenPattern.Find(server.output("dfsctl token create"))
 	laptop.run("useradd -m ann; useradd -m bob")
 	laptop.run("! echo " + usedToken + " | dfsd setup --yes --token-file - && test -e /var/lib/dfs/up.lock")
 	laptop.start("dfsd setup --data /srv/peer").answer(`already? [no] yes
@@ -55,12 +55,12 @@ func addLaptop(server, laptop machine, usedToken, alerts string) {
 		as tasks? [no]
 		follow the other machines? [no]
 		alerts go? [none] ` + alerts + `
-		commands? [yes]`).end(0)
+		commands? [yes]`).waitForExit(0)
 	laptop.run("dfsd config no-store", "...", "no-store true ...")
 }
 
-// checkNight requires that the server reads and writes while all other peers are shut down.
-func checkNight(server machine, others ...machine) {
+// checkServerWorksAlone requires that the server reads and writes while all other peers are shut down.
+func checkServerWorksAlone(server machine, others ...machine) {
 	server.run("head -c 1M /dev/urandom >>/dfs/film; dfsctl wait durable /dfs")
 	for _, m := range others {
 		m.run("systemctl stop dfsd")
@@ -72,8 +72,8 @@ func checkNight(server machine, others ...machine) {
 	server.run("dfsctl wait durable /dfs")
 }
 
-// moveDisk gives another machine the contents of the backup's disk.
-func moveDisk(from, to machine) {
+// moveBackupDisk gives another machine the contents of the backup's disk.
+func moveBackupDisk(from, to machine) {
 	cmd := to.command("mkdir /mnt/usb; mount -t tmpfs none /mnt/usb; tar -C /mnt/usb -x")
 	cmd.Stdin = bytes.NewReader(from.output("tar -C /mnt/usb -c backup"))
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -81,24 +81,24 @@ func moveDisk(from, to machine) {
 	}
 }
 
-// loseServer follows the manual after a death at night, and returns the token for the new machine.
-func loseServer(server, desktop, laptop machine) (token string) {
+// recoverFromServerLoss follows the manual after a death at night, and returns the token for the new machine.
+func recoverFromServerLoss(server, desktop, laptop machine) (token string) {
 	t := server.t
-	recovery := pageNamed(server.t, "docs/recovery.md")
+	recovery := loadPage(server.t, "docs/recovery.md")
 	const morning = "systemctl start --no-block dfsd; until dfsctl peer list | grep desktop; do sleep 0.1; done"
 	laptop.run("systemctl stop dfsd")
 	desktop.run("systemctl stop dfsd")
 	server.cutPower()
 	desktop.run(morning)
-	command, dialogue, _ := strings.Cut(find(t, recovery, "desktop\\$ ([^`]*)"), "\n")
+	command, dialogue, _ := strings.Cut(findOnPage(t, recovery, "desktop\\$ ([^`]*)"), "\n")
 	desktop.run("! "+command+" --yes", "...", "...First try to start server...", "...", "next: start server...")
 	screen := desktop.start(command).expect("would be lost", "").answer(dialogue).answer(`alerts go? [keep]
 		a test? [no]
 		backup go? [none]
-		join? [yes]`).expect("phone logins", "").answer("commands? [yes]").expect("removed server", "").end(0)
+		join? [yes]`).expect("phone logins", "").answer("commands? [yes]").expect("removed server", "").waitForExit(0)
 	desktop.run("dfsctl backup list || true", "...", "...overdue...", "...")
 	laptop.run(morning + "; until dfsctl wait ready; do sleep 0.1; done; cmp /dfs/film /dfs/copy")
-	return tokenText.FindString(screen)
+	return tokenPattern.FindString(screen)
 }
 
 // replaceServer sets up a machine with the old name. Its usual data directory is taken, and some answers are wrong.
@@ -120,7 +120,7 @@ func replaceServer(m machine, token, alerts string) {
 		backup go? [/mnt/usb/backup]
 		of day? [03:00]
 		or forever? 30
-		commands? [yes]`).expect("$ dfsctl events test", "").answer("of the repository: PASSWORD").end(0)
+		commands? [yes]`).expect("$ dfsctl events test", "").answer("of the repository: PASSWORD").waitForExit(0)
 	m.run("dfsctl wait healthy; until dfsctl peer info server | grep 'server is.*leader'; do sleep 0.1; done")
 	m.run("dfsctl backup list --json | grep -o '\"state\": *\"[a-z]*\"'", `"state":..."good"`)
 	m.run("test -d /srv/peer/blocks; sudo -u bob cat /dfs/shared/shopping", "milk", "eggs")

@@ -38,8 +38,9 @@ while read -r m; do
 	echo booted
 done`
 
-// sudo stands in for the program, which needs a terminal of the machine. It gives users the variables of a login.
-const sudo = `sudo() {
+// sudoFunction stands in for the program, which needs a terminal of the machine. It gives users the variables of a
+// login.
+const sudoFunction = `sudo() {
 	if [ "$1" != -u ]; then "$@"; return; fi
 	setpriv --reuid "$2" --regid "$2" --init-groups --reset-env env XDG_RUNTIME_DIR=/run/user/$(id -u "$2") "${@:3}"
 }
@@ -54,14 +55,14 @@ type machine struct {
 	rebootOffline func() // the machine comes back without an address
 }
 
-// boot starts machines whose network has no way out of host, and runs `make install` for them.
-func boot(t *testing.T, host harness.Host, names ...string) []machine {
+// bootMachines starts machines whose network has no way out of host, and runs `make install` for them.
+func bootMachines(t *testing.T, host harness.Host, names ...string) []machine {
 	t.Helper()
-	return bootWith(t, host, nil, names...)
+	return bootMachinesWith(t, host, nil, names...)
 }
 
-// bootWith is boot for machines with further packages.
-func bootWith(t *testing.T, host harness.Host, packages []string, names ...string) (all []machine) {
+// bootMachinesWith is boot for machines with further packages.
+func bootMachinesWith(t *testing.T, host harness.Host, packages []string, names ...string) (all []machine) {
 	t.Helper()
 	harness.NeedFUSE(t)
 	harness.NeedProgram(t, "make", "make")
@@ -73,8 +74,8 @@ func bootWith(t *testing.T, host harness.Host, packages []string, names ...strin
 	}
 
 	made := t.TempDir()
-	scripts := filepath.Join(root(t), "integration", "testdata")
-	harness.Shell(t, root(t), `umask 022; chmod 755 "$0"; ln -s "$2"/dfs* "$1"; ln -s dfsd "$1/mount.dfs"
+	scripts := filepath.Join(repoRoot(t), "integration", "testdata")
+	harness.Shell(t, repoRoot(t), `umask 022; chmod 755 "$0"; ln -s "$2"/dfs* "$1"; ln -s dfsd "$1/mount.dfs"
 		make -o build install BIN="$1" DESTDIR="$0"; mkdir "$0/src"
 		cp -r --parents .package $(.package/pages) "$0/src"`,
 		made, t.TempDir(), harness.Program(""))
@@ -117,10 +118,10 @@ func layerWith(t *testing.T, debian string, packages []string) string {
 }
 
 func (m machine) command(line string, wrapper ...string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(m.t.Context(), 5*stepWithin)
+	ctx, cancel := context.WithTimeout(m.t.Context(), 5*stepTimeout)
 	m.t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "nsenter", m.enter...)
-	cmd.Args = append(append(cmd.Args, wrapper...), "bash", "-eo", "pipefail", "-c", sudo+line)
+	cmd.Args = append(append(cmd.Args, wrapper...), "bash", "-eo", "pipefail", "-c", sudoFunction+line)
 	cmd.WaitDelay = time.Second
 	return cmd
 }
@@ -128,13 +129,13 @@ func (m machine) command(line string, wrapper ...string) *exec.Cmd {
 // run requires that a command succeeds, and that it prints want if that is given.
 func (m machine) run(line string, want ...string) {
 	m.t.Helper()
-	if out, err := m.command(line).CombinedOutput(); err != nil || !printed(want, string(out)) {
+	if out, err := m.command(line).CombinedOutput(); err != nil || !matchesOutput(want, string(out)) {
 		m.t.Fatalf("%s: %v\n%s\nwant\n%s", line, err, out, strings.Join(want, "\n"))
 	}
 }
 
-// session is a command with a real terminal.
-type session struct {
+// ptySession is a command with a real terminal.
+type ptySession struct {
 	t      *testing.T
 	cmd    *exec.Cmd
 	pty    *os.File
@@ -142,13 +143,13 @@ type session struct {
 	seen   int // bytes of the screen that expect has passed
 }
 
-func (m machine) start(line string) *session {
+func (m machine) start(line string) *ptySession {
 	m.t.Helper()
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	s := &session{t: m.t, cmd: m.command(line, "setsid", "--ctty", "--wait"), pty: os.NewFile(uintptr(fd), "pty")}
+	s := &ptySession{t: m.t, cmd: m.command(line, "setsid", "--ctty", "--wait"), pty: os.NewFile(uintptr(fd), "pty")}
 	m.t.Cleanup(func() { s.pty.Close() })
 
 	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
@@ -165,23 +166,23 @@ func (m machine) start(line string) *session {
 	return s
 }
 
-func (s *session) check(err error) {
+func (s *ptySession) check(err error) {
 	s.t.Helper()
 	if err != nil {
 		s.t.Fatalf("%v after\n%s", err, s.screen)
 	}
 }
 
-func (s *session) read() error {
+func (s *ptySession) read() error {
 	text := make([]byte, 4096)
-	s.pty.SetReadDeadline(time.Now().Add(2 * stepWithin))
+	s.pty.SetReadDeadline(time.Now().Add(2 * stepTimeout))
 	n, err := s.pty.Read(text)
 	s.screen += strings.ReplaceAll(string(text[:n]), "\r", "")
 	return err
 }
 
 // expect waits for a text, and then types keys.
-func (s *session) expect(text, keys string) *session {
+func (s *ptySession) expect(text, keys string) *ptySession {
 	s.t.Helper()
 	for !strings.Contains(s.screen[s.seen:], text) {
 		if err := s.read(); err != nil {
@@ -197,7 +198,7 @@ func (s *session) expect(text, keys string) *session {
 var questionAndAnswer = regexp.MustCompile(`(?m)^\s*(.*\?(?: \[.*\])?|.*:) ?(.*)$`)
 
 // answer follows a transcript, whose lines have a question and the typed answer.
-func (s *session) answer(transcript string) *session {
+func (s *ptySession) answer(transcript string) *ptySession {
 	s.t.Helper()
 	for _, m := range questionAndAnswer.FindAllStringSubmatch(transcript, -1) {
 		s.expect(m[1], m[2]+"\r")
@@ -205,8 +206,8 @@ func (s *session) answer(transcript string) *session {
 	return s
 }
 
-// end waits for an exit code, and returns the screen.
-func (s *session) end(code int) string {
+// waitForExit waits for an exit code, and returns the screen.
+func (s *ptySession) waitForExit(code int) string {
 	s.t.Helper()
 	for s.read() == nil {
 	}

@@ -29,14 +29,14 @@ var update = flag.Bool("update", false, "write docs/commands.md anew")
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-func describe(t *testing.T) (all []program) {
+func loadManuals(t *testing.T) (all []programManual) {
 	t.Helper()
-	for _, name := range programs {
+	for _, name := range programNames {
 		out, err := exec.Command(harness.Program(name), "manual").Output()
 		if err != nil {
 			t.Fatal(name, err)
 		}
-		var p program
+		var p programManual
 		if err := json.Unmarshal(out, &p); err != nil {
 			t.Fatal(name, err)
 		}
@@ -45,7 +45,7 @@ func describe(t *testing.T) (all []program) {
 	return all
 }
 
-func root(t *testing.T) string {
+func repoRoot(t *testing.T) string {
 	t.Helper()
 	dir, err := rules.Root(".")
 	if err != nil {
@@ -54,10 +54,10 @@ func root(t *testing.T) string {
 	return dir
 }
 
-// pages returns the pages of the manual.
-func pages(t *testing.T) (all []page) {
+// loadPages returns the pages of the manual.
+func loadPages(t *testing.T) (all []page) {
 	t.Helper()
-	top := root(t)
+	top := repoRoot(t)
 	files, err := filepath.Glob(filepath.Join(top, "docs", "*.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -77,8 +77,8 @@ func pages(t *testing.T) (all []page) {
 }
 
 func TestCommandsPageIsCurrent(t *testing.T) {
-	file := filepath.Join(root(t), "docs", "commands.md")
-	want := commandsPage(describe(t))
+	file := filepath.Join(repoRoot(t), "docs", "commands.md")
+	want := commandsPage(loadManuals(t))
 	if *update {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -96,9 +96,9 @@ func TestCommandsPageIsCurrent(t *testing.T) {
 
 // Every command, flag, exit code, variable and make target on a page exists.
 func TestNamesOnPagesExist(t *testing.T) {
-	n := newNames(describe(t))
+	n := newCLINames(loadManuals(t))
 	var source strings.Builder
-	files, err := rules.ParseTree(root(t))
+	files, err := rules.ParseTree(repoRoot(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,16 +108,16 @@ func TestNamesOnPagesExist(t *testing.T) {
 		}
 	}
 
-	makefile, err := os.ReadFile(filepath.Join(root(t), "Makefile"))
+	makefile, err := os.ReadFile(filepath.Join(repoRoot(t), "Makefile"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	variable := regexp.MustCompile(`\bDFS_[A-Z_]*[A-Z]\b`)
 	target := regexp.MustCompile(`^(?:\$ )?make ([a-z]+)`)
-	for _, p := range pages(t) {
+	for _, p := range loadPages(t) {
 		for _, line := range p.code() {
-			for _, fault := range n.wrong(line) {
+			for _, fault := range n.findUnknown(line) {
 				t.Errorf("%s: %s (%q)", p.name, fault, line)
 			}
 			if m := target.FindStringSubmatch(line); m != nil && !strings.Contains(string(makefile), "\n"+m[1]+":") {
@@ -125,7 +125,7 @@ func TestNamesOnPagesExist(t *testing.T) {
 			}
 		}
 
-		for _, m := range exitCode.FindAllStringSubmatch(p.text, -1) {
+		for _, m := range exitCodePattern.FindAllStringSubmatch(p.text, -1) {
 			if !n.codes[m[1]] {
 				t.Errorf("%s: no program has exit code %s", p.name, m[1])
 			}
@@ -142,9 +142,9 @@ func TestNamesOnPagesExist(t *testing.T) {
 
 // Every setting is documented, and every message of the JSON protocol has an example.
 func TestPagesAreComplete(t *testing.T) {
-	all := pages(t)
+	all := loadPages(t)
 	named := func(name string) page { return all[slices.IndexFunc(all, func(p page) bool { return p.name == name })] }
-	commands := describe(t)[0].Root.Commands
+	commands := loadManuals(t)[0].Root.Commands
 	up := commands[slices.IndexFunc(commands, func(c command) bool { return c.Path == "dfsd up" })]
 	for _, f := range up.Flags {
 		variable := "DFS_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
@@ -153,7 +153,7 @@ func TestPagesAreComplete(t *testing.T) {
 		}
 	}
 
-	files, err := filepath.Glob(filepath.Join(root(t), "sched", "control", "messages_*.go"))
+	files, err := filepath.Glob(filepath.Join(repoRoot(t), "sched", "control", "messages_*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +179,7 @@ func TestPagesAreComplete(t *testing.T) {
 
 // Prose is wrapped at column 120. Tables and examples cannot be wrapped.
 func TestLinesAreShort(t *testing.T) {
-	for _, p := range pages(t) {
+	for _, p := range loadPages(t) {
 		for line := range strings.Lines(p.prose) {
 			if line = strings.TrimRight(line, "\n"); utf8.RuneCountInString(line) > lineMax &&
 				!strings.HasPrefix(line, "|") {
@@ -190,8 +190,8 @@ func TestLinesAreShort(t *testing.T) {
 }
 
 func TestLinksWork(t *testing.T) {
-	for _, p := range pages(t) {
-		for _, m := range link.FindAllStringSubmatch(p.prose, -1) {
+	for _, p := range loadPages(t) {
+		for _, m := range linkPattern.FindAllStringSubmatch(p.prose, -1) {
 			if strings.Contains(m[1], "://") {
 				continue
 			}
@@ -200,19 +200,19 @@ func TestLinksWork(t *testing.T) {
 			if file == "" {
 				name = p.name
 			}
-			if _, err := os.Stat(filepath.Join(root(t), name)); err != nil {
+			if _, err := os.Stat(filepath.Join(repoRoot(t), name)); err != nil {
 				t.Errorf("%s: %s: %v", p.name, m[1], err)
 				continue
 			}
-			if anchor != "" && !slices.Contains(anchors(pageNamed(t, name)), anchor) {
+			if anchor != "" && !slices.Contains(headingAnchors(loadPage(t, name)), anchor) {
 				t.Errorf("%s: %s has no heading %s", p.name, name, anchor)
 			}
 		}
 	}
 }
 
-// anchors returns the link targets of a page's headings.
-func anchors(p page) (all []string) {
+// headingAnchors returns the link targets of a page's headings.
+func headingAnchors(p page) (all []string) {
 	drop := regexp.MustCompile(`[^a-z0-9 _-]`)
 	for line := range strings.Lines(p.prose) {
 		if head, ok := strings.CutPrefix(strings.TrimLeft(line, "#"), " "); ok && strings.HasPrefix(line, "#") {
@@ -229,7 +229,7 @@ func TestExamples(t *testing.T) {
 	harness.NeedProgram(t, "python3", "python3")
 	// Convert files after a second instead of a minute.
 	c := harness.Start(t, 3, harness.Options{Env: []string{"DFS_STRIPE_AFTER=2s"}})
-	for _, p := range pages(t) {
+	for _, p := range loadPages(t) {
 		if slices.Contains(howTos, p.name) {
 			continue
 		}
@@ -243,19 +243,19 @@ func TestExamples(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		runPage(t, c, parsePage(earlier, string(text)))
+		runPage(t, c, parsePage(oldProtocolPage, string(text)))
 	})
 }
 
-// earlier is the page of an earlier release: answers may have more fields today.
-const earlier = "protocol-0.1.0.md"
+// oldProtocolPage is the page of an earlier release: answers may have more fields today.
+const oldProtocolPage = "protocol-0.1.0.md"
 
 // runPage runs the examples of a page in order, in one directory.
 func runPage(t *testing.T, c *harness.Cluster, p page) {
 	c.WaitHealthy() // copies of files from the last page may still be missing
 	dir := t.TempDir()
 	peer := c.Peer(1)
-	var gate *client
+	var gate *protocolClient
 	for _, b := range p.blocks {
 		switch {
 		case b.file != "":
@@ -268,22 +268,22 @@ func runPage(t *testing.T, c *harness.Cluster, p page) {
 			}
 		case b.lang == "protocol":
 			if gate == nil {
-				gate = dial(t, peer)
+				gate = dialProtocol(t, peer)
 			}
-			gate.play(t, p.name, b)
+			gate.runBlock(t, p.name, b)
 		}
 	}
 }
 
-const stepWithin = time.Minute
+const stepTimeout = time.Minute
 
 // runStep runs one command. The first peer is mounted at ~/dfs.
 func runStep(t *testing.T, c *harness.Cluster, dir, page string, s step) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), stepWithin)
+	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
 	peer := c.Peer(1)
-	places := []string{"~/dfs", peer.Mount, "~/src/dfs", root(t)}
+	places := []string{"~/dfs", peer.Mount, "~/src/dfs", repoRoot(t)}
 	cmd := exec.CommandContext(ctx, "bash", "-c", strings.NewReplacer(places...).Replace(s.command))
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "HOME="+dir, "DFS_DATA="+peer.Data, "DFS_PLANE="+peer.Status().Self.Plane,
@@ -295,7 +295,7 @@ func runStep(t *testing.T, c *harness.Cluster, dir, page string, s step) {
 
 	out, err := cmd.CombinedOutput()
 	got := strings.ReplaceAll(harness.WithoutWaits(string(out)), peer.Mount, "~/dfs")
-	if err != nil || !printed(s.want, got) {
+	if err != nil || !matchesOutput(s.want, got) {
 		t.Errorf("%s:%d: %s: %v\n%s\nwant\n%s", page, s.line, s.command, err, got, strings.Join(s.want, "\n"))
 	}
 }
@@ -311,8 +311,8 @@ func goCaches(t *testing.T) (env []string) {
 	return []string{"GOCACHE=" + caches[0], "GOMODCACHE=" + caches[1]}
 }
 
-// known returns got without the fields that want does not have.
-func known(want, got any) any {
+// dropExtraFields returns got without the fields that want does not have.
+func dropExtraFields(want, got any) any {
 	wants, ok := want.(map[string]any)
 	has, also := got.(map[string]any)
 	if !ok || !also {
@@ -321,29 +321,29 @@ func known(want, got any) any {
 	some := map[string]any{}
 	for name, value := range wants {
 		if x, there := has[name]; there {
-			some[name] = known(value, x)
+			some[name] = dropExtraFields(value, x)
 		}
 	}
 	return some
 }
 
-// printed reports whether got matches the output on a page: a JSON document, or text.
-func printed(want []string, got string) bool {
+// matchesOutput reports whether got matches the output on a page: a JSON document, or text.
+func matchesOutput(want []string, got string) bool {
 	var shown, said any
 	if json.Unmarshal([]byte(strings.Join(want, "\n")), &shown) == nil && json.Unmarshal([]byte(got), &said) == nil {
-		return numbers(nil).like(shown, said)
+		return numberMap(nil).matchValue(shown, said)
 	}
-	return len(want) == 0 || matches(want, got)
+	return len(want) == 0 || matchesLines(want, got)
 }
 
-// client speaks the JSON protocol.
-type client struct {
-	conn  net.Conn
-	token string
-	ours  numbers
+// protocolClient speaks the JSON protocol.
+type protocolClient struct {
+	conn    net.Conn
+	token   string
+	numbers numberMap
 }
 
-func dial(t *testing.T, peer *harness.Peer) *client {
+func dialProtocol(t *testing.T, peer *harness.Peer) *protocolClient {
 	t.Helper()
 	token, err := os.ReadFile(filepath.Join(peer.Data, "plane.token"))
 	if err != nil {
@@ -354,16 +354,16 @@ func dial(t *testing.T, peer *harness.Peer) *client {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	return &client{conn, strings.TrimSpace(string(token)), numbers{}}
+	return &protocolClient{conn, strings.TrimSpace(string(token)), numberMap{}}
 }
 
-// play sends the messages of a block and checks the answers. "..." in a message stands for the token.
-func (c *client) play(t *testing.T, page string, b block) {
+// runBlock sends the messages of a block and checks the answers. "..." in a message stands for the token.
+func (c *protocolClient) runBlock(t *testing.T, page string, b block) {
 	t.Helper()
 	for line := range strings.Lines(b.text) {
 		line = strings.TrimSpace(line)
 		if message, ok := strings.CutPrefix(line, "> "); ok {
-			message = c.ours.replace(strings.ReplaceAll(message, `"..."`, fmt.Sprintf("%q", c.token)))
+			message = c.numbers.replace(strings.ReplaceAll(message, `"..."`, fmt.Sprintf("%q", c.token)))
 			if err := c.send(message); err != nil {
 				t.Fatalf("%s: %s: %v", page, line, err)
 			}
@@ -383,23 +383,23 @@ func (c *client) play(t *testing.T, page string, b block) {
 		if err != nil {
 			t.Fatalf("%s: %s: %v", page, line, err)
 		}
-		if page == earlier {
-			got = known(want, got)
+		if page == oldProtocolPage {
+			got = dropExtraFields(want, got)
 		}
-		if !c.ours.like(want, got) {
+		if !c.numbers.matchValue(want, got) {
 			said, _ := json.Marshal(got)
 			t.Errorf("%s: %s\ngot %s", page, line, said)
 		}
 	}
 }
 
-func (c *client) send(message string) error {
-	c.conn.SetDeadline(time.Now().Add(stepWithin))
+func (c *protocolClient) send(message string) error {
+	c.conn.SetDeadline(time.Now().Add(stepTimeout))
 	_, err := c.conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(message))), message...))
 	return err
 }
 
-func (c *client) receive() (answer any, err error) {
+func (c *protocolClient) receive() (answer any, err error) {
 	var size [4]byte
 	if _, err := io.ReadFull(c.conn, size[:]); err != nil {
 		return nil, err
@@ -407,20 +407,20 @@ func (c *client) receive() (answer any, err error) {
 	return answer, json.NewDecoder(io.LimitReader(c.conn, int64(binary.BigEndian.Uint32(size[:])))).Decode(&answer)
 }
 
-// numbers maps the numbers on a page, from pageNumber on, to the numbers that the cluster chose.
-type numbers map[string]string
+// numberMap maps the numbers on a page, from firstPlaceholder on, to the numbers that the cluster chose.
+type numberMap map[string]string
 
-const pageNumber = 1001
+const firstPlaceholder = 1001
 
-var longNumber = regexp.MustCompile(`\b\d{4,}\b`)
+var longNumberPattern = regexp.MustCompile(`\b\d{4,}\b`)
 
-func (n numbers) replace(message string) string {
-	return longNumber.ReplaceAllStringFunc(message, func(s string) string { return cmp.Or(n[s], s) })
+func (n numberMap) replace(message string) string {
+	return longNumberPattern.ReplaceAllStringFunc(message, func(s string) string { return cmp.Or(n[s], s) })
 }
 
-// number reports whether got matches want. The first use of a number on a page defines its value.
-func (n numbers) number(want, got float64) bool {
-	if n == nil || want < pageNumber {
+// matchNumber reports whether got matches want. The first use of a number on a page defines its value.
+func (n numberMap) matchNumber(want, got float64) bool {
+	if n == nil || want < firstPlaceholder {
 		return want == got
 	}
 	name, value := fmt.Sprint(int64(want)), fmt.Sprint(int64(got))
@@ -430,9 +430,9 @@ func (n numbers) number(want, got float64) bool {
 	return n[name] == value
 }
 
-// like reports whether got matches want, field by field. "..." stands for any value, and a list with one element
+// matchValue reports whether got matches want, field by field. "..." stands for any value, and a list with one element
 // describes every element.
-func (n numbers) like(want, got any) bool {
+func (n numberMap) matchValue(want, got any) bool {
 	if want == "..." {
 		return true
 	}
@@ -443,7 +443,7 @@ func (n numbers) like(want, got any) bool {
 			return false
 		}
 		for name, value := range want {
-			if x, there := got[name]; !there || !n.like(value, x) {
+			if x, there := got[name]; !there || !n.matchValue(value, x) {
 				return false
 			}
 		}
@@ -451,13 +451,13 @@ func (n numbers) like(want, got any) bool {
 	case []any:
 		got, ok := got.([]any)
 		if len(want) == 1 && len(got) > 1 {
-			return !slices.ContainsFunc(got, func(x any) bool { return !n.like(want[0], x) })
+			return !slices.ContainsFunc(got, func(x any) bool { return !n.matchValue(want[0], x) })
 		}
-		return ok && slices.EqualFunc(want, got, n.like)
+		return ok && slices.EqualFunc(want, got, n.matchValue)
 	}
 	if want, ok := want.(float64); ok {
 		got, ok := got.(float64)
-		return ok && n.number(want, got)
+		return ok && n.matchNumber(want, got)
 	}
 	return reflect.DeepEqual(want, got)
 }

@@ -10,15 +10,15 @@ import (
 
 const officePage = "docs/office.md"
 
-// office has the machines of the page for a lab or an office, by the names in its prompts.
-type office struct {
+// officeFixture has the machines of the page for a lab or an office, by the names in its prompts.
+type officeFixture struct {
 	t        *testing.T
 	machines map[string]machine
 	sections []string // those that were not followed yet
 }
 
-// follow runs the commands of the next section, which must have this title. It copies new tokens to all machines.
-func (o *office) follow(title string) {
+// runSection runs the commands of the next section, which must have this title. It copies new tokens to all machines.
+func (o *officeFixture) runSection(title string) {
 	o.t.Helper()
 	if len(o.sections) == 0 || !strings.HasPrefix(o.sections[0], title+"\n") {
 		o.t.Fatalf("the next section is not %q", title)
@@ -35,7 +35,7 @@ func (o *office) follow(title string) {
 	o.sections = o.sections[1:]
 }
 
-func (o *office) copyToAll(from machine, file string) {
+func (o *officeFixture) copyToAll(from machine, file string) {
 	o.t.Helper()
 	token, err := from.command("cat " + file).Output()
 	if err != nil {
@@ -48,27 +48,27 @@ func (o *office) copyToAll(from machine, file string) {
 
 func TestOfficePage(t *testing.T) {
 	testenv.NeedAll(t, "boots five machines")
-	o := &office{t, map[string]machine{}, strings.Split(pageNamed(t, officePage).text, "\n## ")[1:]}
+	o := &officeFixture{t, map[string]machine{}, strings.Split(loadPage(t, officePage).text, "\n## ")[1:]}
 	names := []string{"server1", "server2", "server3", "desk1", "desk2"}
-	for i, m := range boot(t, harness.Hosts(t, 1, nil)[0], names...) {
+	for i, m := range bootMachines(t, harness.Hosts(t, 1, nil)[0], names...) {
 		m.run("groupadd lab; useradd -G lab ann")
 		o.machines[names[i]] = m
 	}
 	server, desk1, desk2 := o.machines["server1"], o.machines["desk1"], o.machines["desk2"]
 
-	o.follow("The servers")
+	o.runSection("The servers")
 	server.await(`dfsctl snapshot list /dfs --json | grep '"scheduled": *true'`)
-	o.follow("Enrol workstations by script")
+	o.runSection("Enrol workstations by script")
 	desk1.run("! dfsctl token create", "...role...", "...")
 
-	o.follow("Quotas")
+	o.runSection("Quotas")
 	desk1.run("sudo -u ann touch /dfs/ann/notes /dfs/projects/plan")
 	desk1.run("! sudo -u ann touch /dfs/unlimited", "...Permission denied")
 	desk1.run("! ls /dfs/ann", "...Permission denied")
 	desk1.run("sudo -u ann df -h --output=size /dfs/ann", "Size", "100G")
 
 	desk1.run("sudo -u ann sh -c 'seq 1000 >/dfs/projects/draft; sync /dfs/projects/draft; rm /dfs/projects/draft'")
-	o.follow("Who removed it, and who fills the drive")
+	o.runSection("Who removed it, and who fills the drive")
 	server.await("dfsctl trash list /dfs/projects --by ann --all | grep 'ann on desk1.*draft'")
 
 	o.sections = o.sections[2:] // see TestOfficeTasks
@@ -77,12 +77,12 @@ func TestOfficePage(t *testing.T) {
 	server.run("dfsctl token create >/root/token")
 	o.copyToAll(server, "/root/token")
 	desk2.run("dfsd service install - --mount /dfs </root/token")
-	o.follow("Votes and copies on desktops")
+	o.runSection("Votes and copies on desktops")
 	desk2.run("sudo -u ann sh -c 'seq 100000 >/dfs/ann/numbers'; dfsctl where /dfs/ann/numbers | grep desk2")
 	desk2.run("systemctl stop dfsd")
 	desk1.run("seq 100000 | sudo -u ann cmp - /dfs/ann/numbers")
 
-	o.follow("A stolen workstation")
+	o.runSection("A stolen workstation")
 	desk1.run("! sudo -u ann cat /dfs/ann/numbers", "...")
 	desk1.run("systemctl stop dfsd")
 	desk1.run("! timeout 60 dfsd up --data /var/lib/dfs", "...has left...", "...")
@@ -100,20 +100,21 @@ func TestOfficeTasks(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 
 	on := func(p *harness.Peer) terminal {
-		return terminal{t: t, home: programs, env: []string{"DFS_DATA=" + p.Data}, places: strings.NewReplacer(
+		return terminal{t: t, home: programs, env: []string{"DFS_DATA=" + p.Data}, replacer: strings.NewReplacer(
 			"/dfs", p.Mount, "sudo -u ann ", "env -u DFS_DATA setpriv --reuid 3000 --regid 3000 --groups 4000 ~/")}
 	}
 
 	server := on(c.Peer(1))
 	desk := c.AddWithFlags("--no-store", "--task-group", "4000")
 	server.run("install -d -m 700 -o 3000 /dfs/ann; dfsctl peer role " + desk.Name() + " user")
-	await(t, "the control plane", func() bool {
+	waitFor(t, "the control plane", func() bool {
 		return on(desk).command(t.Context(), "cd /dfs; sudo -u ann dfsctl task list").Run() == nil
 	})
 	terminals := map[string]terminal{"server1": server, "desk1": on(desk)}
 	follow := func(title string) {
 		t.Helper()
-		for line := range strings.Lines(find(t, pageNamed(t, officePage), "(?s)## "+title+"\n.*?```text\n(.*?)```")) {
+		for line := range strings.Lines(findOnPage(t, loadPage(t, officePage),
+			"(?s)## "+title+"\n.*?```text\n(.*?)```")) {
 			name, command, _ := strings.Cut(line, "$ ")
 			terminals[name].run(command)
 		}

@@ -46,11 +46,11 @@ func parsePage(name, text string) page {
 	return p
 }
 
-var span = regexp.MustCompile("`([^`]+)`")
+var codeSpanPattern = regexp.MustCompile("`([^`]+)`")
 
 // code returns all lines of code on a page: code spans, and lines of blocks.
 func (p page) code() (lines []string) {
-	for _, m := range span.FindAllStringSubmatch(p.prose, -1) {
+	for _, m := range codeSpanPattern.FindAllStringSubmatch(p.prose, -1) {
 		lines = append(lines, strings.ReplaceAll(m[1], "\n", " "))
 	}
 	for _, b := range p.blocks {
@@ -90,8 +90,9 @@ func (b block) steps() (steps []step) {
 	return steps
 }
 
-// matches reports whether got matches the lines of want. "..." stands for any text in a line, and alone for any lines.
-func matches(want []string, got string) bool {
+// matchesLines reports whether got matches the lines of want. "..." stands for any text in a line, and alone for any
+// lines.
+func matchesLines(want []string, got string) bool {
 	var b strings.Builder
 	b.WriteString(`^`)
 	for _, line := range want {

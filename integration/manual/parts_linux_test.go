@@ -10,11 +10,11 @@ import (
 	"testing"
 )
 
-var link = regexp.MustCompile(`\]\(([^)]+)\)`)
+var linkPattern = regexp.MustCompile(`\]\(([^)]+)\)`)
 
-func pageNamed(t *testing.T, name string) page {
+func loadPage(t *testing.T, name string) page {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root(t), name))
+	text, err := os.ReadFile(filepath.Join(repoRoot(t), name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,15 +23,15 @@ func pageNamed(t *testing.T, name string) page {
 
 // README lists each page in one part.
 func TestPartsOfTheManual(t *testing.T) {
-	_, contents, _ := strings.Cut(pageNamed(t, "README.md").prose, "\n## Documentation\n")
+	_, contents, _ := strings.Cut(loadPage(t, "README.md").prose, "\n## Documentation\n")
 	parts := map[string][]string{} // by the name of a page
 	for _, part := range strings.Split(contents, "\n### ")[1:] {
 		title, _, _ := strings.Cut(part, "\n")
-		for _, m := range link.FindAllStringSubmatch(part, -1) {
+		for _, m := range linkPattern.FindAllStringSubmatch(part, -1) {
 			parts[m[1]] = append(parts[m[1]], title)
 		}
 	}
-	for _, p := range pages(t) {
+	for _, p := range loadPages(t) {
 		if p.name != "README.md" && len(parts[p.name]) != 1 {
 			t.Errorf("README.md lists %s under %q, want one part", p.name, parts[p.name])
 		}
@@ -41,11 +41,11 @@ func TestPartsOfTheManual(t *testing.T) {
 // Messages, comments, scripts and packages name only pages and headings that exist.
 func TestSourcesNameExistingPages(t *testing.T) {
 	headings := map[string][]string{}
-	for _, p := range pages(t) {
-		headings[p.name] = append(anchors(p), "")
+	for _, p := range loadPages(t) {
+		headings[p.name] = append(headingAnchors(p), "")
 	}
 	mention := regexp.MustCompile(`(docs/[a-z0-9-]+\.md)(?:#([a-z0-9_-]+))?`)
-	tree := os.DirFS(root(t))
+	tree := os.DirFS(repoRoot(t))
 	// The top directory is not walked, because `make run` mounts drives there.
 	for _, top := range []string{".ci", ".package", "Makefile", "blockstore", "cluster", "cmd", "fs", "integration",
 		"net", "osmodel", "sched"} {

@@ -36,7 +36,7 @@ func (x terminal) serve(lines, addr string) {
 		}
 	})
 
-	await(x.t, lines, func() bool {
+	waitFor(x.t, lines, func() bool {
 		conn, err := net.Dial("tcp", addr)
 		return err == nil && conn.Close() == nil
 	})
@@ -63,19 +63,19 @@ func TestRclone(t *testing.T) {
 	harness.NeedProgram(t, "pgrep", "procps")
 	harness.Together(t)
 
-	howTo := pageNamed(t, "docs/serve.md")
+	howTo := loadPage(t, "docs/serve.md")
 	peer := harness.Start(t, 1, harness.Options{}).Peer(1)
-	block := func(start string) string { return find(t, howTo, "("+start+"[^`]*)```") }
+	block := func(start string) string { return findOnPage(t, howTo, "("+start+"[^`]*)```") }
 	webdav, s3 := porttest.Reserve(t), porttest.Reserve(t)
 	x := terminal{t: t, home: t.TempDir(), env: []string{"DFS_DATA=" + peer.Data, "RESTIC_PASSWORD=written down"},
-		places: strings.NewReplacer("~/dfs", peer.Mount, find(t, howTo, `_URL=https://(.*)/`), webdav,
-			find(t, howTo, `--addr (\S+)`), s3)}
+		replacer: strings.NewReplacer("~/dfs", peer.Mount, findOnPage(t, howTo, `_URL=https://(.*)/`), webdav,
+			findOnPage(t, howTo, `--addr (\S+)`), s3)}
 
 	x.serve("exec dfsctl serve webdav ~/dfs --state state --listen "+webdav, webdav)
 	x.run("until test -s state/password -a -s state/certificate.crt; do sleep 0.1; done\n" +
 		"cp state/password state/certificate.crt .")
-	x.prelude = x.places.Replace(block("export RCLONE_CONFIG_DRIVE_TYPE"))
-	x.follow(howTo)
+	x.prelude = x.replacer.Replace(block("export RCLONE_CONFIG_DRIVE_TYPE"))
+	x.runPage(howTo)
 	x.run("cmp letter ~/dfs/post/letter")
 
 	t.Run("S3", func(t *testing.T) {

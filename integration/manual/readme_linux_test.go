@@ -13,25 +13,25 @@ import (
 	"dfs/net/testenv"
 )
 
-const withoutMounts = "so the peers start without mounts"
+const noMountsNotice = "so the peers start without mounts"
 
 // README's examples work after `make run`. Only those that name a mount need FUSE.
 func TestReadme(t *testing.T) {
 	testenv.NeedAll(t, "starts six clusters")
-	for name, who := range map[string]newcomer{
+	for name, who := range map[string]userProfile{
 		"root":                     {fuse: "600"},
 		"user":                     {uid: nobody, fuse: "666"},
 		"root without FUSE":        {},
 		"user without FUSE":        {uid: nobody},
-		"root in a container":      {contained: true},
-		"user in an old container": {uid: nobody, contained: true, oldKernel: true},
+		"root in a container":      {inContainer: true},
+		"user in an old container": {uid: nobody, inContainer: true, oldKernel: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Together(t)
-			c := newClone(t, who)
-			said, stop := c.start(makeRun)
-			if strings.Contains(said, "tasks run with little or no sandbox") != who.contained ||
-				strings.Contains(said, "note: your own tasks run") != (who.contained || who.uid != 0) {
+			c := newRepoClone(t, who)
+			output, stop := c.startDev(makeRun)
+			if strings.Contains(output, "tasks run with little or no sandbox") != who.inContainer ||
+				strings.Contains(output, "note: your own tasks run") != (who.inContainer || who.uid != 0) {
 				t.Error("the announcement is for another sandbox")
 			}
 
@@ -39,19 +39,19 @@ func TestReadme(t *testing.T) {
 			if who.fuse == "" {
 				otherForm = "/mnt"
 			}
-			if strings.Contains(said, otherForm) || strings.Contains(said, withoutMounts) != (who.fuse == "") {
+			if strings.Contains(output, otherForm) || strings.Contains(output, noMountsNotice) != (who.fuse == "") {
 				t.Error("the announcement is for another machine")
 			}
 
-			openDashboard(t, said)
-			checkSample(t, said)
+			checkDashboardLink(t, output)
+			checkSamplePlacement(t, output)
 			exports := ""
-			for _, b := range pageNamed(t, "README.md").blocks {
+			for _, b := range loadPage(t, "README.md").blocks {
 				if b.lang == "console" && (who.fuse != "" || !strings.Contains(b.text, "/mnt")) {
-					exports = c.play(b, exports)
+					exports = c.runBlock(b, exports)
 				}
 			}
-			c.tryDesignTable(exports, who.fuse != "")
+			c.checkDesignTable(exports, who.fuse != "")
 
 			if who.fuse != "" {
 				harness.NeedProgram(t, "inotifywait", "inotify-tools")
@@ -70,22 +70,22 @@ var (
 	sandboxNote = regexp.MustCompile(`(?m)^note: this task runs .*\n`)
 )
 
-// play types the commands of a block after the exports of earlier ones, and returns all exports. Any peer may stand
+// runBlock types the commands of a block after the exports of earlier ones, and returns all exports. Any peer may stand
 // where the page names one.
-func (c *clone) play(b block, exports string) string {
+func (c *repoClone) runBlock(b block, exports string) string {
 	for _, s := range b.steps() {
 		got := sandboxNote.ReplaceAllString(c.run(exports+s.command), "")
 		for i, line := range s.want {
 			s.want[i] = peerName.ReplaceAllString(line, "peer-...")
 		}
-		if !printed(s.want, got) {
+		if !matchesOutput(s.want, got) {
 			c.t.Errorf("README.md:%d: %s:\n%s\nwant\n%s", s.line, s.command, got, strings.Join(s.want, "\n"))
 		}
 		switch {
 		case strings.HasPrefix(s.command, "export "):
 			exports += s.command + "\n"
 		case strings.HasPrefix(s.command, "dfsctl where "):
-			checkSpread(c.t, got)
+			checkReplicaSpread(c.t, got)
 		}
 	}
 	return exports
@@ -94,9 +94,9 @@ func (c *clone) play(b block, exports string) string {
 // designRow matches the folders and the command of a row in README's table of the design.
 var designRow = regexp.MustCompile("(?m)^\\|[^|]+\\| `([^|]+)` \\| (?:`(.+)` )?\\|$")
 
-// tryDesignTable checks that the table's folders exist, and that its commands succeed.
-func (c *clone) tryDesignTable(exports string, hasMounts bool) {
-	table := find(c.t, pageNamed(c.t, "README.md"), "(?s)\n## The design\n(.*?)\n## ")
+// checkDesignTable checks that the table's folders exist, and that its commands succeed.
+func (c *repoClone) checkDesignTable(exports string, hasMounts bool) {
+	table := findOnPage(c.t, loadPage(c.t, "README.md"), "(?s)\n## The design\n(.*?)\n## ")
 	rows := designRow.FindAllStringSubmatch(table, -1)
 	if want := strings.Count(table, "\n| ") - 1; len(rows) != want {
 		c.t.Fatalf("%d of %d rows have folders and at most one command", len(rows), want)
@@ -105,7 +105,7 @@ func (c *clone) tryDesignTable(exports string, hasMounts bool) {
 	c.run(exports + "dfsctl wait healthy") // an example has stopped a peer
 	for _, row := range rows {
 		for folder := range strings.SplitSeq(row[1], "`, `") {
-			if _, err := os.Stat(filepath.Join(root(c.t), folder)); err != nil {
+			if _, err := os.Stat(filepath.Join(repoRoot(c.t), folder)); err != nil {
 				c.t.Error(err)
 			}
 		}
@@ -115,10 +115,10 @@ func (c *clone) tryDesignTable(exports string, hasMounts bool) {
 	}
 }
 
-// checkSample checks that the announcement names two of three peers for each of the sample's twelve blocks.
-func checkSample(t *testing.T, said string) {
+// checkSamplePlacement checks that the announcement names two of three peers for each of the sample's twelve blocks.
+func checkSamplePlacement(t *testing.T, output string) {
 	t.Helper()
-	rows := regexp.MustCompile(`(?m)^  peer-\d has ([\d ]+)$`).FindAllStringSubmatch(said, -1)
+	rows := regexp.MustCompile(`(?m)^  peer-\d has ([\d ]+)$`).FindAllStringSubmatch(output, -1)
 	copies := map[string]int{}
 	for _, row := range rows {
 		for number := range strings.FieldsSeq(row[1]) {
@@ -132,8 +132,8 @@ func checkSample(t *testing.T, said string) {
 	}
 }
 
-// checkSpread checks that `where` shows five blocks with two replicas each, on three peers.
-func checkSpread(t *testing.T, where string) {
+// checkReplicaSpread checks that `where` shows five blocks with two replicas each, on three peers.
+func checkReplicaSpread(t *testing.T, where string) {
 	t.Helper()
 	peers := map[string]bool{}
 	rows := regexp.MustCompile(`(?m)  (peer-\d), (peer-\d)$`).FindAllStringSubmatch(where, -1)
@@ -145,10 +145,10 @@ func checkSpread(t *testing.T, where string) {
 	}
 }
 
-// openDashboard checks that the announced link logs a browser in.
-func openDashboard(t *testing.T, said string) {
+// checkDashboardLink checks that the announced link logs a browser in.
+func checkDashboardLink(t *testing.T, output string) {
 	t.Helper()
-	answer, err := http.Get(regexp.MustCompile(`http://127.0.0.1:\d+/login/\w+`).FindString(said))
+	answer, err := http.Get(regexp.MustCompile(`http://127.0.0.1:\d+/login/\w+`).FindString(output))
 	if err != nil {
 		t.Fatal("the link to the dashboard:", err)
 	}
@@ -161,21 +161,21 @@ func openDashboard(t *testing.T, said string) {
 // /dev/fuse exists, as in some containers, but mounts are forbidden. The printed commands work, and `up` still refuses.
 func TestMakeRunWhereMountsAreForbidden(t *testing.T) {
 	testenv.NeedAll(t, "starts three clusters")
-	for name, who := range map[string]newcomer{
+	for name, who := range map[string]userProfile{
 		"device":     {uid: nobody, fuse: "600"},
-		"setuid":     {uid: nobody, fuse: "666", less: []string{"--no-new-privs"}},
-		"capability": {fuse: "666", less: []string{"--bounding-set=-sys_admin", "--inh-caps=-sys_admin"}},
+		"setuid":     {uid: nobody, fuse: "666", dropFlags: []string{"--no-new-privs"}},
+		"capability": {fuse: "666", dropFlags: []string{"--bounding-set=-sys_admin", "--inh-caps=-sys_admin"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			harness.Together(t)
-			c := newClone(t, who)
+			c := newRepoClone(t, who)
 
-			said, stop := c.start(makeRun + " PEERS=1")
-			if !strings.Contains(said, withoutMounts) {
+			output, stop := c.startDev(makeRun + " PEERS=1")
+			if !strings.Contains(output, noMountsNotice) {
 				t.Error("it does not say that there are no mounts")
 			}
 
-			for _, command := range regexp.MustCompile(`dfsctl (file|status) .*`).FindAllString(said, -1) {
+			for _, command := range regexp.MustCompile(`dfsctl (file|status) .*`).FindAllString(output, -1) {
 				c.run(command)
 			}
 			c.run("test -s run/example.log; test ! -e run/1/mnt; test ! -e run/.trial")
@@ -189,35 +189,35 @@ func TestMakeRunWhereMountsAreForbidden(t *testing.T) {
 func TestMakeRunWhereAMountHangs(t *testing.T) {
 	testenv.NeedAll(t, "waits for the limit of the trial mount")
 	harness.Together(t)
-	c := newClone(t, newcomer{uid: nobody, fuse: "666"})
+	c := newRepoClone(t, userProfile{uid: nobody, fuse: "666"})
 	c.run(`printf '#!/bin/sh\nexec sleep 600\n' > bin/fusermount3; chmod +x bin/fusermount3`)
-	said, _ := c.start(makeRun + " PEERS=1")
-	if !strings.Contains(said, withoutMounts+" (") || !strings.Contains(said, "a trial mount did not end") {
+	output, _ := c.startDev(makeRun + " PEERS=1")
+	if !strings.Contains(output, noMountsNotice+" (") || !strings.Contains(output, "a trial mount did not end") {
 		t.Error("it does not say why there are no mounts")
 	}
-	openDashboard(t, said)
+	checkDashboardLink(t, output)
 }
 
 func TestMakeRunStoresTheSampleAfterAnInterruptedStart(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster twice")
 	harness.Together(t)
-	c := newClone(t, newcomer{uid: nobody})
+	c := newRepoClone(t, userProfile{uid: nobody})
 	c.run("dfsd dev --sample >/dev/null & until test -e run/2/log; do sleep 0.02; done; kill $!; wait")
 
-	said, _ := c.start(makeRun)
-	checkSample(t, said)
+	output, _ := c.startDev(makeRun)
+	checkSamplePlacement(t, output)
 }
 
 // The mounts of a start do not depend on those of the last one.
 func TestMakeRunDecidesAnew(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster five times")
 	harness.Together(t)
-	c := newClone(t, newcomer{fuse: "600"})
-	_, stop := c.start("dfsd dev --peers 2 --no-mount")
+	c := newRepoClone(t, userProfile{fuse: "600"})
+	_, stop := c.startDev("dfsd dev --peers 2 --no-mount")
 	stop()
 
 	c.run("mkdir run/1/mnt; echo local > run/1/mnt/stray")
-	_, stop = c.start(makeRun + " PEERS=2")
+	_, stop = c.startDev(makeRun + " PEERS=2")
 	c.run("echo hello > run/1/mnt/letter; grep hello run/2/mnt/letter; grep local run/1/mnt.saved-*/stray")
 	c.run("test ! -e run/1/mnt/blocks") // only a new drive gets the sample
 	stop()
@@ -226,7 +226,7 @@ func TestMakeRunDecidesAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.dir += " renamed"
-	_, stop = c.start(makeRun + " PEERS=2")
+	_, stop = c.startDev(makeRun + " PEERS=2")
 	c.run("grep hello run/1/mnt/letter; test ! -e ../dfs")
 	const stopSecond = "dfsd stop --data run/2/data; while test -e run/2/mnt; do sleep 0.1; done"
 	c.run(stopSecond)
@@ -236,11 +236,11 @@ func TestMakeRunDecidesAnew(t *testing.T) {
 	stop()
 
 	c.run(`dfsd config set --data run/2/data mount "$PWD/chosen"`)
-	_, stop = c.start(makeRun + " PEERS=2")
+	_, stop = c.startDev(makeRun + " PEERS=2")
 	c.run("grep hello chosen/letter")
 	stop()
 
 	c.run("mkdir run/1/mnt; mount --bind /dev/null /dev/fuse")
-	c.start(makeRun + " PEERS=2")
+	c.startDev(makeRun + " PEERS=2")
 	c.run("test ! -e run/1/mnt; dfsctl file get /letter back --data run/1/data; grep hello back")
 }

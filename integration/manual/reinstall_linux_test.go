@@ -20,17 +20,17 @@ func (m machine) reinstall() {
 // answers each question that has a default.
 func TestReinstallsAndARetirement(t *testing.T) {
 	testenv.NeedAll(t, "boots two machines")
-	machines := boot(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
+	machines := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server", "desktop")
 	server, desktop := machines[0], machines[1]
 	replies := append([]reply{{"this machine's numbers?", "yes"}}, backupReplies...)
 	join := func() string {
-		desktop.run("echo " + string(tokenText.Find(server.output("dfsctl token create"))) + " >/root/token")
-		return desktop.start("dfsd setup --token-file /root/token").reply(replies).end(0)
+		desktop.run("echo " + string(tokenPattern.Find(server.output("dfsctl token create"))) + " >/root/token")
+		return desktop.start("dfsd setup --token-file /root/token").reply(replies).waitForExit(0)
 	}
 
 	server.run("useradd ann; useradd bob; mkdir /mnt/usb; mount -t tmpfs none /mnt/usb")
 	desktop.run("useradd ann; useradd bob")
-	server.start("dfsd setup --data /srv/dfs-data --backup /mnt/usb/backup").reply(replies).end(0)
+	server.start("dfsd setup --data /srv/dfs-data --backup /mnt/usb/backup").reply(replies).waitForExit(0)
 	join()
 	desktop.run("dfsd config when-cut-off", "...", "when-cut-off fail ...")
 	server.run("seq 99999 | sudo -u ann tee /dfs/ann/diary >/dev/null /dfs/shared/list; dfsctl wait durable /dfs")
@@ -39,8 +39,8 @@ func TestReinstallsAndARetirement(t *testing.T) {
 	desktop.run("systemctl stop dfsd") // so that only the drive remembers the numbers of the accounts
 	server.reinstall()
 	server.run("! dfsd setup --yes", "...", "next: add --data /srv/dfs-data ...")
-	command, dialogue, _ := strings.Cut(find(t, pageNamed(t, "docs/recovery.md"), "server\\$ ([^`]*)"), "\n")
-	server.start(command).answer(dialogue).reply(replies).end(0)
+	command, dialogue, _ := strings.Cut(findOnPage(t, loadPage(t, "docs/recovery.md"), "server\\$ ([^`]*)"), "\n")
+	server.start(command).answer(dialogue).reply(replies).waitForExit(0)
 	server.run(read + "; dfsctl backup run /dfs --to /mnt/usb/backup")
 
 	desktop.reinstall()
@@ -51,8 +51,8 @@ func TestReinstallsAndARetirement(t *testing.T) {
 
 	desktop.run("dfsd setup --yes --machine always-on")
 	server.run("dfsd leave", "...", "warning: backup ... stops; ...dfsd setup...", "...")
-	desktop.start("dfsd setup").enterUntil("warning: nobody makes the backup").end(0)
-	moveDisk(server, desktop)
-	desktop.start("dfsd setup").reply(replies).end(0)
+	desktop.start("dfsd setup").acceptDefaultsUntil("warning: nobody makes the backup").waitForExit(0)
+	moveBackupDisk(server, desktop)
+	desktop.start("dfsd setup").reply(replies).waitForExit(0)
 	desktop.run("dfsctl backup list") // it fails unless this machine's backup is good, and the only one
 }

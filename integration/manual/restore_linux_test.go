@@ -12,23 +12,23 @@ import (
 // Only the backup's disk is left. On the new machine, Ann and Bob have each other's numbers, and Carl has Dora's.
 func TestAllMachinesAreLost(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
-	m := boot(t, harness.Hosts(t, 1, nil)[0], "server")[0]
+	m := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server")[0]
 	const (
-		script = "RESTIC_PASSWORD=PASSWORD dfsd setup --yes --backup /mnt/usb/backup"
-		fire   = "dfsd service remove; rm -r /var/lib/dfs; userdel ann; userdel bob; groupdel family; "
-		count  = "ls /mnt/usb/backup/snapshots | wc -l" // each run has two
+		script      = "RESTIC_PASSWORD=PASSWORD dfsd setup --yes --backup /mnt/usb/backup"
+		wipeMachine = "dfsd service remove; rm -r /var/lib/dfs; userdel ann; userdel bob; groupdel family; "
+		count       = "ls /mnt/usb/backup/snapshots | wc -l" // each run has two
 	)
 	m.run("useradd ann; useradd bob; useradd dora; mkdir /mnt/usb; mount -t tmpfs none /mnt/usb; dfsd setup --yes")
 	m.run("echo mine | sudo -u dora tee /dfs/dora/note; userdel dora")
 	m.run("echo dear | sudo -u ann tee /dfs/ann/diary /dfs/shared/list; dfsctl quota set /dfs/bob bytes=1G; " + script)
-	m.run(fire + "sed -i /^dfs-1002:/d /etc/passwd /etc/group; useradd bob; useradd ann; useradd carl")
+	m.run(wipeMachine + "sed -i /^dfs-1002:/d /etc/passwd /etc/group; useradd bob; useradd ann; useradd carl")
 	m.run("! "+script, "...--restore is needed...", "...")
 
-	page := pageNamed(t, "docs/recovery.md")
-	command, dialogue, _ := strings.Cut(find(t, page, "new\\$ ([^`]*)"), "\n")
+	page := loadPage(t, "docs/recovery.md")
+	command, dialogue, _ := strings.Cut(findOnPage(t, page, "new\\$ ([^`]*)"), "\n")
 	dialogue, mapping, _ := strings.Cut(dialogue, "  NAME")
-	screen := m.start(command).enterUntil("has earlier backups").answer(dialogue).
-		expect("3 files, 15 B", "").expect("right owners", "\r").expect("right owners", "no\r").end(1)
+	screen := m.start(command).acceptDefaultsUntil("has earlier backups").answer(dialogue).
+		expect("3 files, 15 B", "").expect("right owners", "\r").expect("right owners", "no\r").waitForExit(1)
 	mapping, _, _ = strings.Cut(mapping, "Are these")
 	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
 	for line := range strings.Lines(mapping + "/dfs/ann ann (1001)") {
@@ -41,38 +41,38 @@ func TestAllMachinesAreLost(t *testing.T) {
 
 	// The second try fails for a quota, and the third completes it.
 	_, resume, _ := strings.Cut(screen, "with the same answers: ")
-	try := func() *session {
+	try := func() *ptySession {
 		return m.start("export RESTIC_PASSWORD=PASSWORD; "+strings.TrimSpace(resume)+" --keep 1").
-			enterUntil("$ dfsctl backup restore").expect("right owners", "yes\r")
+			acceptDefaultsUntil("$ dfsctl backup restore").expect("right owners", "yes\r")
 	}
 	m.run(`dfsctl quota set /dfs files=3; while dfsctl quota list --json | grep '"counting":true'; do sleep 0.1; done`)
-	try().expect("the restore is incomplete", "").end(1)
+	try().expect("the restore is incomplete", "").waitForExit(1)
 	m.run("dfsctl quota set /dfs files=1000 >/dev/null; stat -c %a /dfs; "+count, "700", "2")
-	try().enterUntil("Done.").end(0)
+	try().acceptDefaultsUntil("Done.").waitForExit(0)
 	m.run("sudo -u ann cat /dfs/ann/diary; sudo -u bob cat /dfs/shared/list; stat -c %U /dfs/carl; "+count,
 		"dear", "dear", "carl", "4")
 	m.run("! sudo -u bob cat /dfs/ann/diary", "...Permission denied")
 	m.run("! sudo -u carl cat /dfs/dora/note", "...Permission denied")
 
-	m.run(find(t, page, "`(sudo useradd [^`]*)`"))
-	m.start("dfsd setup").enterUntil("Done.").end(0)
+	m.run(findOnPage(t, page, "`(sudo useradd [^`]*)`"))
+	m.start("dfsd setup").acceptDefaultsUntil("Done.").waitForExit(0)
 	m.run("sudo -u dora cat /dfs/shared/list", "dear")
 	m.run("sudo -u dora cat /dfs/dora/note; userdel dora; stat -c %U:%G /dfs/bob", "mine", "bob:bob")
 	m.run("dfsctl quota list | grep -c /bob; dfsctl shared list | grep -c family", "1", "1")
 
-	m.run(fire + script + " --restore no --keep 1")
+	m.run(wipeMachine + script + " --restore no --keep 1")
 	m.run(count, "6")
 
 	// Of these three backups the user chooses the first, and setup goes on in the same run.
 	first := regexp.MustCompile(`restoring (\w+)`).FindStringSubmatch(screen)[1]
 	m.run("dfsd service remove; rm -r /var/lib/dfs; useradd -u 1000 ann; useradd -u 1001 bob")
-	m.start("export RESTIC_PASSWORD=PASSWORD; "+command+" --keep 1").enterUntil("several backups").
-		expect("its id:", first+"\r").expect("right owners", "yes\r").enterUntil("Done.").end(0)
+	m.start("export RESTIC_PASSWORD=PASSWORD; "+command+" --keep 1").acceptDefaultsUntil("several backups").
+		expect("its id:", first+"\r").expect("right owners", "yes\r").acceptDefaultsUntil("Done.").waitForExit(0)
 	m.run("sudo -u ann cat /dfs/ann/diary; stat -c %U /dfs/carl; "+count, "dear", "carl", "8")
 }
 
-// enterUntil takes the default of each question until a text appears.
-func (s *session) enterUntil(text string) *session {
+// acceptDefaultsUntil takes the default of each question until a text appears.
+func (s *ptySession) acceptDefaultsUntil(text string) *ptySession {
 	s.t.Helper()
 	for !strings.Contains(s.screen[s.seen:], text) {
 		if rest := s.screen[s.seen:]; strings.HasSuffix(rest, "] ") {

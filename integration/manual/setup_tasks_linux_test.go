@@ -9,7 +9,7 @@ import (
 
 func TestSetupAndDoctorReportAMissingSandbox(t *testing.T) {
 	testenv.NeedAll(t, "boots a machine")
-	server := boot(t, harness.Hosts(t, 1, nil)[0], "server")[0]
+	server := bootMachines(t, harness.Hosts(t, 1, nil)[0], "server")[0]
 	const (
 		dropIn  = "/etc/systemd/system/dfsd.service.d"
 		doctor  = "! sudo -u ann dfsd doctor >/tmp/said && grep 'PROBLEM *programs' /tmp/said"

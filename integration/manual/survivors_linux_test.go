@@ -14,32 +14,51 @@ import (
 // These tests lose the server of the guide's home. Its family knows only the manual, and takes each default that the
 // manual does not overrule. The expected files follow from the order of events alone; dfs is never asked for them.
 
-func TestServerLostAfterDesktopLaptopBackup(t *testing.T) { playLoss(t, "desktop laptop backup") }
-func TestServerLostAfterDesktopBackupLaptop(t *testing.T) { playLoss(t, "desktop backup laptop") }
-func TestServerLostAfterLaptopDesktopBackup(t *testing.T) { playLoss(t, "laptop desktop backup") }
-func TestServerLostAfterLaptopBackupDesktop(t *testing.T) { playLoss(t, "laptop backup desktop") }
-func TestServerLostAfterBackupDesktopLaptop(t *testing.T) { playLoss(t, "backup desktop laptop") }
-func TestServerLostAfterBackupLaptopDesktop(t *testing.T) { playLoss(t, "backup laptop desktop") }
+func TestServerLostAfterDesktopLaptopBackup(t *testing.T) {
+	checkServerLoss(t, "desktop laptop backup")
+}
+func TestServerLostAfterDesktopBackupLaptop(t *testing.T) {
+	checkServerLoss(t, "desktop backup laptop")
+}
+func TestServerLostAfterLaptopDesktopBackup(t *testing.T) {
+	checkServerLoss(t, "laptop desktop backup")
+}
+func TestServerLostAfterLaptopBackupDesktop(t *testing.T) {
+	checkServerLoss(t, "laptop backup desktop")
+}
+func TestServerLostAfterBackupDesktopLaptop(t *testing.T) {
+	checkServerLoss(t, "backup desktop laptop")
+}
+func TestServerLostAfterBackupLaptopDesktop(t *testing.T) {
+	checkServerLoss(t, "backup laptop desktop")
+}
 
 // In these orders setup asks whether to give files up. Enter keeps them, and so the server stays a member.
-func TestEnterAfterDesktopLaptopBackup(t *testing.T) { playLossWith(t, "desktop laptop backup", true) }
-func TestEnterAfterDesktopBackupLaptop(t *testing.T) { playLossWith(t, "desktop backup laptop", true) }
-func TestEnterAfterBackupDesktopLaptop(t *testing.T) { playLossWith(t, "backup desktop laptop", true) }
+func TestEnterAfterDesktopLaptopBackup(t *testing.T) {
+	checkServerLossWith(t, "desktop laptop backup", true)
+}
+func TestEnterAfterDesktopBackupLaptop(t *testing.T) {
+	checkServerLossWith(t, "desktop backup laptop", true)
+}
+func TestEnterAfterBackupDesktopLaptop(t *testing.T) {
+	checkServerLossWith(t, "backup desktop laptop", true)
+}
 
-// playLoss takes the order in which the survivors were last current, each for one day longer than the one before.
-func playLoss(t *testing.T, order string) { playLossWith(t, order, false) }
+// checkServerLoss takes the order in which the survivors were last current, each for one day longer than the one
+// before.
+func checkServerLoss(t *testing.T, order string) { checkServerLossWith(t, order, false) }
 
-// playLossWith can leave out all answers that the family does not need to get a new machine into the drive.
-func playLossWith(t *testing.T, order string, enter bool) {
-	f := newFamily(t, "new")
+// checkServerLossWith can leave out all answers that the family does not need to get a new machine into the drive.
+func checkServerLossWith(t *testing.T, order string, useDefaults bool) {
+	f := newFamilyFixture(t, "new")
 	lastDay := map[string]int{}
 	for day, survivor := range strings.Fields(order) {
-		f.work(f.server, day)
-		f.lastCurrent(survivor)
+		f.writeDayFiles(f.server, day)
+		f.updateSurvivor(survivor)
 		lastDay[survivor] = day
 	}
 
-	moveDisk(f.server, f.spare)
+	moveBackupDisk(f.server, f.spare)
 	f.server.cutPower()
 
 	f.desktop.switchOn()
@@ -49,17 +68,17 @@ func playLossWith(t *testing.T, order string, enter bool) {
 
 	var screen string
 	if lastDay["laptop"] > lastDay["desktop"] {
-		if refusal := f.setup(f.desktop, 4, serverIsLost); !strings.Contains(refusal, "dfsd setup on laptop") {
+		if refusal := f.runSetup(f.desktop, 4, serverLostReplies); !strings.Contains(refusal, "dfsd setup on laptop") {
 			t.Error("the desktop does not name the newest survivor")
 		}
-		f.setup(f.laptop, 4, nil)
-		replies := serverIsLost
-		if enter {
-			replies = []reply{serversName}
+		f.runSetup(f.laptop, 4, nil)
+		replies := serverLostReplies
+		if useDefaults {
+			replies = []reply{serverNameReply}
 		}
-		screen = f.setup(f.laptop, 0, replies)
+		screen = f.runSetup(f.laptop, 0, replies)
 	} else {
-		screen = f.setup(f.desktop, 0, serverIsLost)
+		screen = f.runSetup(f.desktop, 0, serverLostReplies)
 		if strings.Contains(screen, "--force-lost") {
 			t.Error("setup advises --force-lost, although the desktop has all data")
 		}
@@ -69,29 +88,29 @@ func playLossWith(t *testing.T, order string, enter bool) {
 		t.Error("setup does not mention the backup before it recovers")
 	}
 	for day := range lastDay["desktop"] + 1 {
-		if strings.Contains(screen, photo(day)) {
-			t.Errorf("setup calls %s lost, which the desktop has", photo(day))
+		if strings.Contains(screen, photoPath(day)) {
+			t.Errorf("setup calls %s lost, which the desktop has", photoPath(day))
 		}
 	}
 
 	var givenUp []string // the laptop knows their names, but only the server stored them
 	code := 0
 	for day := lastDay["desktop"] + 1; day <= lastDay["laptop"]; day++ {
-		givenUp = append(givenUp, "/dfs"+photo(day))
+		givenUp = append(givenUp, "/dfs"+photoPath(day))
 		code = 1 // the first backup cannot read them
 	}
 
-	replies := f.newServer(tokenText.FindString(screen))
-	if enter {
+	replies := f.newServerReplies(tokenPattern.FindString(screen))
+	if useDefaults {
 		replies = append(replies, reply{"or a laptop?", ""}, reply{"alerts go?", ""})
 	}
-	screen = f.setup(f.spare, code, replies)
+	screen = f.runSetup(f.spare, code, replies)
 
 	f.laptop.switchOn()
 	f.checkSurvivingFiles(lastDay)
-	if enter { // later, the family gives the other files up
+	if useDefaults { // later, the family gives the other files up
 		f.spare.run("dfsctl peer info server")
-		f.setup(f.spare, 0, serverIsLost)
+		f.runSetup(f.spare, 0, serverLostReplies)
 	}
 	checkOneDrive(f.spare, f.desktop, f.laptop)
 
@@ -100,11 +119,11 @@ func playLossWith(t *testing.T, order string, enter bool) {
 		f.spare.run("dfsctl snapshot create /dfs first-hour; dfsctl snapshot create /dfs second-hour")
 
 		_, resume, _ := strings.Cut(screen, "with the same answers: ")
-		empty := find(t, pageNamed(t, "docs/recovery.md"), "`(sudo dfsctl trash empty FILE[^`]*)`")
-		for _, file := range append(givenUp, "/dfs"+budget) {
+		empty := findOnPage(t, loadPage(t, "docs/recovery.md"), "`(sudo dfsctl trash empty FILE[^`]*)`")
+		for _, file := range append(givenUp, "/dfs"+budgetPath) {
 			f.spare.run("rm " + file + "; " + strings.ReplaceAll(empty, "FILE", file))
 		}
-		f.spare.start(strings.TrimSpace(resume)).reply(backupReplies).end(0)
+		f.spare.start(strings.TrimSpace(resume)).reply(backupReplies).waitForExit(0)
 		f.spare.run(`(($(find /dfs -maxdepth 1 -name 'from-backup-*' | wc -l) <= 1))`)
 		f.removeDamagedSnapshots(f.spare)
 	}
@@ -113,9 +132,9 @@ func playLossWith(t *testing.T, order string, enter bool) {
 }
 
 // removeDamagedSnapshots removes the snapshots in which fsck finds lost files. It names only the newest for each file.
-func (f *family) removeDamagedSnapshots(m machine) {
+func (f *familyFixture) removeDamagedSnapshots(m machine) {
 	f.t.Helper()
-	remove := find(f.t, pageNamed(f.t, "docs/recovery.md"), "`(sudo dfsctl snapshot remove [^`]*)`")
+	remove := findOnPage(f.t, loadPage(f.t, "docs/recovery.md"), "`(sudo dfsctl snapshot remove [^`]*)`")
 	for {
 		report := m.output("dfsctl fsck || (($? == 6))")
 		match := damagedSnapshot.FindSubmatch(report)
@@ -134,28 +153,28 @@ func (f *family) removeDamagedSnapshots(m machine) {
 var damagedSnapshot = regexp.MustCompile(`"/\.snapshots/([^/"]+)/`)
 
 // checkSurvivingFiles requires the newest form of each file that a survivor had whole.
-func (f *family) checkSurvivingFiles(lastDay map[string]int) {
+func (f *familyFixture) checkSurvivingFiles(lastDay map[string]int) {
 	// The laptop stores no copies. But it has the notes, because such small files are part of the metadata.
 	stored := max(lastDay["desktop"], lastDay["backup"])
 	known := max(lastDay["desktop"], lastDay["laptop"])
 	for day := range len(lastDay) {
-		f.checkFile(f.spare, placeOf(day, known), note(day), day)
+		f.checkFile(f.spare, expectedFolder(day, known), notePath(day), day)
 	}
 	for day := range stored + 1 {
-		f.checkFile(f.spare, placeOf(day, lastDay["desktop"]), photo(day), day)
+		f.checkFile(f.spare, expectedFolder(day, lastDay["desktop"]), photoPath(day), day)
 	}
 	if stored == lastDay["desktop"] && stored < known { // the newest save is lost, and the desktop has an earlier one
-		f.checkVersion(f.spare, budget, stored)
+		f.checkVersion(f.spare, budgetPath, stored)
 	} else {
-		f.checkFile(f.spare, placeOf(stored, lastDay["desktop"]), budget, stored)
+		f.checkFile(f.spare, expectedFolder(stored, lastDay["desktop"]), budgetPath, stored)
 	}
-	f.checkFile(f.spare, "/dfs", shopping, known) // the backup has overwritten nothing
-	f.checkFile(f.spare, placeOf(len(lastDay)-1, known), shopping, len(lastDay)-1)
+	f.checkFile(f.spare, "/dfs", shoppingPath, known) // the backup has overwritten nothing
+	f.checkFile(f.spare, expectedFolder(len(lastDay)-1, known), shoppingPath, len(lastDay)-1)
 	f.spare.run(`for dir in $(find /dfs -maxdepth 2 -name ann); do sudo -u bob test ! -x $dir; done`)
 }
 
-// placeOf returns the folder for a file of a day, if the machines had such files until another day.
-func placeOf(day, until int) string {
+// expectedFolder returns the folder for a file of a day, if the machines had such files until another day.
+func expectedFolder(day, until int) string {
 	if day <= until {
 		return "/dfs"
 	}
@@ -164,72 +183,72 @@ func placeOf(day, until int) string {
 
 // The family gives up a server that still runs, and both sides go on writing.
 func TestServerWasOnlyUnplugged(t *testing.T) {
-	f := newFamily(t)
-	f.work(f.server, 0)
-	f.lastCurrent("laptop")
+	f := newFamilyFixture(t)
+	f.writeDayFiles(f.server, 0)
+	f.updateSurvivor("laptop")
 	f.server.run("dfsctl wait durable /dfs")
 
-	f.server.outside(`ip link set "to-$1" down`)
-	f.work(f.server, 1)
-	token := tokenText.FindString(f.setup(f.desktop, 0, serverIsLost))
-	f.work(f.desktop, 2)
+	f.server.runOnSwitch(`ip link set "to-$1" down`)
+	f.writeDayFiles(f.server, 1)
+	token := tokenPattern.FindString(f.runSetup(f.desktop, 0, serverLostReplies))
+	f.writeDayFiles(f.desktop, 2)
 
-	f.server.outside(`ip link set "to-$1" up`)
+	f.server.runOnSwitch(`ip link set "to-$1" up`)
 	f.server.await("(touch /dfs/late 2>&1 || true) | grep Read-only")
 	f.laptop.switchOn()
-	f.setup(f.server, 4, nil)
+	f.runSetup(f.server, 4, nil)
 	f.checkDays(f.server, "/dfs", 0, 1)
 
-	f.setup(f.server, 0, append(f.newServer(token), reply{"the old drive?", "aside"}))
-	f.setup(f.laptop, 0, []reply{{"Rejoin the drive?", "yes"}})
+	f.runSetup(f.server, 0, append(f.newServerReplies(token), reply{"the old drive?", "aside"}))
+	f.runSetup(f.laptop, 0, []reply{{"Rejoin the drive?", "yes"}})
 	checkOneDrive(f.server, f.desktop, f.laptop)
 	f.checkDays(f.server, "/dfs", 0, 2)
 	f.server.run("dfsd salvage /var/lib/dfs/old-drives/* --to /srv/saved; chmod 755 /srv/saved")
 	f.checkDays(f.server, "/srv/saved", 0, 1)
 }
 
-// family is the home of the guide.
-type family struct {
+// familyFixture is the home of the guide.
+type familyFixture struct {
 	t                              *testing.T
 	server, desktop, laptop, spare machine
 
 	alerts string
-	sums   map[save]string
+	sums   map[fileVersion]string
 }
 
-// save is a file as it was written on one day.
-type save struct {
+// fileVersion is a file as it was written on one day.
+type fileVersion struct {
 	path string
 	day  int
 }
 
 // Ann saves over these two files each day, and adds the two others.
-const budget, shopping = "/shared/budget", "/shared/shopping"
+const budgetPath, shoppingPath = "/shared/budget", "/shared/shopping"
 
-func photo(day int) string { return fmt.Sprintf("/ann/album-%d/photo", day) }
-func note(day int) string  { return fmt.Sprintf("/ann/note-%d", day) }
+func photoPath(day int) string { return fmt.Sprintf("/ann/album-%d/photo", day) }
+func notePath(day int) string  { return fmt.Sprintf("/ann/note-%d", day) }
 
-// newFamily sets up the three machines. A spare one only gets the accounts.
-func newFamily(t *testing.T, spare ...string) *family {
+// newFamilyFixture sets up the three machines. A spare one only gets the accounts.
+func newFamilyFixture(t *testing.T, spare ...string) *familyFixture {
 	testenv.NeedAll(t, "boots a home")
 	harness.Together(t)
 	host := harness.Hosts(t, 1, nil)[0]
-	all := boot(t, host, append([]string{"server", "desktop", "laptop"}, spare...)...)
-	f := &family{t: t, server: all[0], desktop: all[1], laptop: all[2], sums: map[save]string{}}
+	all := bootMachines(t, host, append([]string{"server", "desktop", "laptop"}, spare...)...)
+	f := &familyFixture{t: t, server: all[0], desktop: all[1], laptop: all[2], sums: map[fileVersion]string{}}
 	if len(spare) > 0 {
 		f.spare = all[3]
 	}
 
-	f.alerts, _ = phone(t, host)
+	f.alerts, _ = startAlertReceiver(t, host)
 	for _, m := range all {
 		m.run("useradd ann; useradd bob")
 	}
 
 	f.server.run("mkdir /mnt/usb; mount -t tmpfs none /mnt/usb")
 	first := f.server.start("dfsd setup").reply(slices.Concat(backupReplies,
-		[]reply{{"alerts go?", f.alerts}, {"backup go?", "/mnt/usb/backup"}})).end(0)
-	f.setup(f.desktop, 0, f.joining(tokenText.FindString(first), "sometimes off"))
-	f.setup(f.laptop, 0, f.joining(string(tokenText.Find(f.server.output("dfsctl token create"))), "laptop"))
+		[]reply{{"alerts go?", f.alerts}, {"backup go?", "/mnt/usb/backup"}})).waitForExit(0)
+	f.runSetup(f.desktop, 0, f.joinReplies(tokenPattern.FindString(first), "sometimes off"))
+	f.runSetup(f.laptop, 0, f.joinReplies(string(tokenPattern.Find(f.server.output("dfsctl token create"))), "laptop"))
 	return f
 }
 
@@ -237,24 +256,24 @@ func newFamily(t *testing.T, spare ...string) *family {
 type reply struct{ question, answer string }
 
 var (
-	serversName   = reply{"lost for good?", "server"}
-	serverIsLost  = []reply{serversName, {"Give these files up?", "yes"}}
-	backupReplies = []reply{{"or forever?", "30"}, {"of the repository:", "PASSWORD"}, {"once more:", "PASSWORD"}}
+	serverNameReply   = reply{"lost for good?", "server"}
+	serverLostReplies = []reply{serverNameReply, {"Give these files up?", "yes"}}
+	backupReplies     = []reply{{"or forever?", "30"}, {"of the repository:", "PASSWORD"}, {"once more:", "PASSWORD"}}
 
-	openQuestion = regexp.MustCompile(`.*(\?|\? \[.*\]|of the repository:|once more:) $`)
-	jargon       = regexp.MustCompile(`.*\b(epochs?|entry|entries|extents?)\b.*`)
+	openQuestion  = regexp.MustCompile(`.*(\?|\? \[.*\]|of the repository:|once more:) $`)
+	jargonPattern = regexp.MustCompile(`.*\b(epochs?|entry|entries|extents?)\b.*`)
 )
 
-func (f *family) joining(token, kind string) []reply {
+func (f *familyFixture) joinReplies(token, kind string) []reply {
 	return []reply{{"already?", "yes"}, {"print there?", token}, {"or a laptop?", kind}, {"alerts go?", f.alerts}}
 }
 
-func (f *family) newServer(token string) []reply {
-	return append(f.joining(token, "always on"), backupReplies...)
+func (f *familyFixture) newServerReplies(token string) []reply {
+	return append(f.joinReplies(token, "always on"), backupReplies...)
 }
 
 // reply answers until the command ends, and presses Enter for all other questions.
-func (s *session) reply(replies []reply) *session {
+func (s *ptySession) reply(replies []reply) *ptySession {
 	s.t.Helper()
 	const repeatsMax = 8
 	for s.read() == nil {
@@ -276,31 +295,31 @@ func (s *session) reply(replies []reply) *session {
 	return s
 }
 
-// setup runs dfsd setup, requires an exit code and plain words, and returns the screen.
-func (f *family) setup(m machine, code int, replies []reply) string {
+// runSetup runs dfsd setup, requires an exit code and plain words, and returns the screen.
+func (f *familyFixture) runSetup(m machine, code int, replies []reply) string {
 	f.t.Helper()
-	screen := m.start("dfsd setup").reply(replies).end(code)
-	for _, line := range jargon.FindAllString(screen, -1) {
+	screen := m.start("dfsd setup").reply(replies).waitForExit(code)
+	for _, line := range jargonPattern.FindAllString(screen, -1) {
 		f.t.Errorf("a family cannot understand %q", line)
 	}
 	return screen
 }
 
-// work writes Ann's files of a day.
-func (f *family) work(m machine, day int) {
+// writeDayFiles writes Ann's files of a day.
+func (f *familyFixture) writeDayFiles(m machine, day int) {
 	f.t.Helper()
 	for _, file := range []struct {
 		path string
 		size int
-	}{{photo(day), 300_000}, {budget, 100_000}, {note(day), 100}, {shopping, 100}} {
+	}{{photoPath(day), 300_000}, {budgetPath, 100_000}, {notePath(day), 100}, {shoppingPath, 100}} {
 		sum := m.output(fmt.Sprintf(`file=/dfs%s; sudo -u ann mkdir -p $(dirname $file)
 			head -c %d /dev/urandom | sudo -u ann tee $file | sha256sum; sync $file`, file.path, file.size))
-		f.sums[save{file.path, day}] = strings.Fields(string(sum))[0]
+		f.sums[fileVersion{file.path, day}] = strings.Fields(string(sum))[0]
 	}
 }
 
-// lastCurrent brings a survivor up to date for the last time.
-func (f *family) lastCurrent(survivor string) {
+// updateSurvivor brings a survivor up to date for the last time.
+func (f *familyFixture) updateSurvivor(survivor string) {
 	f.t.Helper()
 	const switchOff = "ls -lR /dfs; systemctl stop dfsd"
 	switch survivor {
@@ -314,36 +333,36 @@ func (f *family) lastCurrent(survivor string) {
 }
 
 // checkFile requires that Ann owns a file below dir, and reads in it the bytes of a day.
-func (f *family) checkFile(m machine, dir, path string, day int) {
+func (f *familyFixture) checkFile(m machine, dir, path string, day int) {
 	f.t.Helper()
 	out, _ := m.command("stat -c %U " + dir + path + "; sudo -u ann sha256sum " + dir + path).CombinedOutput()
-	if !strings.HasPrefix(string(out), "ann\n"+f.sums[save{path, day}]) {
+	if !strings.HasPrefix(string(out), "ann\n"+f.sums[fileVersion{path, day}]) {
 		f.t.Errorf("%s of day %d is not in %s: %s", path, day, dir, out)
 	}
 }
 
 // checkVersion requires that the bytes of a day are among the versions of a file.
-func (f *family) checkVersion(m machine, path string, day int) {
+func (f *familyFixture) checkVersion(m machine, path string, day int) {
 	f.t.Helper()
 	out, _ := m.command(`file=/dfs` + path + `; dfsctl versions $file
 		for id in $(dfsctl versions $file --json | grep -oP '"id": *"\K[^"]+'); do
 			dfsctl restore $file --id $id --to $file-$id && sha256sum $file-$id && continue
 			rm -f $file-$id
 		done`).CombinedOutput()
-	if !strings.Contains(string(out), f.sums[save{path, day}]) {
+	if !strings.Contains(string(out), f.sums[fileVersion{path, day}]) {
 		f.t.Errorf("%s has no version of day %d: %s", path, day, out)
 	}
 }
 
 // checkDays requires that dir has the work of these days.
-func (f *family) checkDays(m machine, dir string, days ...int) {
+func (f *familyFixture) checkDays(m machine, dir string, days ...int) {
 	f.t.Helper()
 	for _, day := range days {
-		f.checkFile(m, dir, photo(day), day)
-		f.checkFile(m, dir, note(day), day)
+		f.checkFile(m, dir, photoPath(day), day)
+		f.checkFile(m, dir, notePath(day), day)
 	}
-	f.checkFile(m, dir, budget, slices.Max(days))
-	f.checkFile(m, dir, shopping, slices.Max(days))
+	f.checkFile(m, dir, budgetPath, slices.Max(days))
+	f.checkFile(m, dir, shoppingPath, slices.Max(days))
 }
 
 // checkOneDrive requires that each machine reads the writes of all others, and that the drive has no further member.

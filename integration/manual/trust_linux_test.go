@@ -30,13 +30,13 @@ const trustShell = `set -xo pipefail; export DFS_DATA=$PWD/run/1/data
 func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster three times")
 	harness.Together(t)
-	c := newClone(t, newcomer{uid: nobody, contained: true})
+	c := newRepoClone(t, userProfile{uid: nobody, inContainer: true})
 	step := func(lines string) {
 		t.Helper()
 		c.run(trustShell + lines)
 	}
 
-	_, stop := c.start(makeRun + " PEERS=2")
+	_, stop := c.startDev(makeRun + " PEERS=2")
 	step(`ready; ready --data run/2/data
 		printf 'import math\nprint(math.isqrt(49))\n' >root.py
 		fails 0 dfsctl run root.py; grep -x 7 said; grep 'note: this task runs with little or no sandbox' said
@@ -93,12 +93,12 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 	step(`kill -KILL $(<run/dev.lock); ended; dfsd stop --data run/2/data; flock run/1/data/up.lock true`)
 	stop()
 
-	_, stop = c.start(makeRun + " PEERS=2")
+	_, stop = c.startDev(makeRun + " PEERS=2")
 	step(`ready; dfsctl task retry $(<own); fails 126 dfsctl task wait $(<own); linger --at-most-once`)
 	stop()
 	step("ended")
 
-	if said, _ := c.start("dfsd dev --peers 2"); !strings.Contains(said, "--trust-own-tasks") {
+	if output, _ := c.startDev("dfsd dev --peers 2"); !strings.Contains(output, "--trust-own-tasks") {
 		t.Error("the start does not name the flag")
 	}
 	step(`ready; fails 126 dfsctl run -- true; test $(grep -c weaker-sandbox said) = 0
@@ -110,7 +110,7 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 func TestATaskWithoutNamespacesWritesToTheDrive(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster")
 	harness.Together(t)
-	c := newClone(t, newcomer{fuse: "666"})
+	c := newRepoClone(t, userProfile{fuse: "666"})
 	c.run(`cat >steps <<'END'
 		` + trustShell + `
 		echo 0 >/proc/sys/user/max_user_namespaces

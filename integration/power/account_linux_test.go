@@ -8,70 +8,70 @@ import (
 	"strings"
 )
 
-// file is the possible state of one file. Each life is one possibility.
-type file struct {
-	lives []*life // the last is the state if nothing more is lost; nil: no such file
+// fileModel is the possible state of one file. Each life is one possibility.
+type fileModel struct {
+	candidates []*fileState // the last is the state if nothing more is lost; nil: no such file
 }
 
-// life is the possible content of a file. Blocks in neither map are holes.
-type life struct {
-	safe map[uint64]uint64 // block: version that must be there, unless later has the block
+// fileState is the possible content of a file. Blocks in neither map are holes.
+type fileState struct {
+	synced map[uint64]uint64 // block: version that must be there, unless later has the block
 	// Block: versions written since; the block may have any of them.
-	later map[uint64]map[uint64]struct{}
+	unsynced map[uint64]map[uint64]struct{}
 }
 
-func newLife() *life {
-	return &life{safe: map[uint64]uint64{}, later: map[uint64]map[uint64]struct{}{}}
+func newFileState() *fileState {
+	return &fileState{synced: map[uint64]uint64{}, unsynced: map[uint64]map[uint64]struct{}{}}
 }
 
-func (l *life) write(first, n, version uint64) {
+func (l *fileState) write(first, n, version uint64) {
 	for at := first; at < first+n; at++ {
-		if l.later[at] == nil {
-			l.later[at] = map[uint64]struct{}{}
+		if l.unsynced[at] == nil {
+			l.unsynced[at] = map[uint64]struct{}{}
 		}
-		l.later[at][version] = struct{}{}
+		l.unsynced[at][version] = struct{}{}
 	}
 }
 
 // sync makes the newest version of every block safe.
-func (l *life) sync() {
-	for at, vs := range l.later {
+func (l *fileState) sync() {
+	for at, vs := range l.unsynced {
 		newest := uint64(0)
 		for v := range vs {
 			newest = max(newest, v)
 		}
-		l.safe[at] = newest
+		l.synced[at] = newest
 	}
-	clear(l.later)
+	clear(l.unsynced)
 }
 
-// account records what the storage promised to a process, and which operations were in progress.
-type account struct {
-	files map[string]*file
+// durabilityModel records what the storage promised to a process, and which operations were in progress.
+type durabilityModel struct {
+	files map[string]*fileModel
 	// State of the process that runs.
-	listening *process // the process whose output is read
-	found     map[string]map[uint64]uint64
-	promises  int // number of promised fsyncs, renames and names
-	volatile  int // number of unsynced blocks that were lost
-	stripes   int // number of stripes that were made
+	listening    *storageProcess // the process whose output is read
+	found        map[string]map[uint64]uint64
+	promises     int // number of promised fsyncs, renames and names
+	lostUnsynced int // number of unsynced blocks that were lost
+	stripes      int // number of stripes that were made
 }
 
-func newAccount() *account { return &account{files: map[string]*file{}} }
+func newDurabilityModel() *durabilityModel { return &durabilityModel{files: map[string]*fileModel{}} }
 
-func (a *account) file(name string) *file {
+func (a *durabilityModel) file(name string) *fileModel {
 	if a.files[name] == nil {
-		a.files[name] = &file{lives: []*life{nil}}
+		a.files[name] = &fileModel{candidates: []*fileState{nil}}
 	}
 	return a.files[name]
 }
 
-func (f *file) now() *life { return f.lives[len(f.lives)-1] }
+func (f *fileModel) current() *fileState { return f.candidates[len(f.candidates)-1] }
 
-// begin prepares for the output of a new process.
-func (a *account) begin() { a.found = map[string]map[uint64]uint64{} }
+// startRound prepares for the output of a new process.
+func (a *durabilityModel) startRound() { a.found = map[string]map[uint64]uint64{} }
 
-// hear processes a line of output. It reports whether the process is ready to work.
-func (a *account) hear(line string) (ready bool, err error) {
+// handleLine processes a line of output. It reports whether the process is ready to work.
+func (a *durabilityModel) handleLine(line string) (ready bool, err error) {
 	w := strings.SplitN(line, " ", 5)
 	num := func(i int) uint64 {
 		n, e := strconv.ParseUint(w[i], 10, 64)
@@ -97,37 +97,37 @@ func (a *account) hear(line string) (ready bool, err error) {
 			}
 		}
 	case "ready":
-		return true, a.judge()
+		return true, a.verify()
 	case "create?":
 		f := a.file(w[1])
-		f.lives = append(f.lives, newLife())
+		f.candidates = append(f.candidates, newFileState())
 	case "created":
 		f := a.file(w[1])
-		f.lives = []*life{f.now()}
+		f.candidates = []*fileState{f.current()}
 		a.promises++
 	case "write?":
 		if !strings.HasSuffix(w[1], ".new") {
-			a.file(w[1]).now().write(num(2), num(3), num(4))
+			a.file(w[1]).current().write(num(2), num(3), num(4))
 		}
 	case "synced":
-		a.file(w[1]).now().sync()
+		a.file(w[1]).current().sync()
 		a.promises++
 	case "rename?":
-		l := newLife()
+		l := newFileState()
 		l.write(0, num(2), num(3))
 		l.sync()
 		f := a.file(w[1])
-		f.lives = append(f.lives, l)
+		f.candidates = append(f.candidates, l)
 	case "renamed":
 		f := a.file(w[1])
-		f.lives = []*life{f.now()}
+		f.candidates = []*fileState{f.current()}
 		a.promises++
 	case "remove?":
 		f := a.file(w[1])
-		f.lives = append(f.lives, nil)
+		f.candidates = append(f.candidates, nil)
 	case "removed":
 		f := a.file(w[1])
-		f.lives = []*life{nil}
+		f.candidates = []*fileState{nil}
 		a.promises++
 	case "striped":
 		a.stripes += int(num(1))
@@ -138,15 +138,15 @@ func (a *account) hear(line string) (ready bool, err error) {
 	return false, err
 }
 
-// judge compares the found state with the promises, and then takes the found state as the new truth: a process that has
-// opened its disk has synced everything that it found.
-func (a *account) judge() error {
+// verify compares the found state with the promises, and then takes the found state as the new truth: a process that
+// has opened its disk has synced everything that it found.
+func (a *durabilityModel) verify() error {
 	for _, name := range slices.Sorted(maps.Keys(a.files)) {
 		f := a.files[name]
 		found, present := a.found[name]
 		var why []string
-		is := slices.IndexFunc(f.lives, func(l *life) bool {
-			err := l.fits(found, present)
+		is := slices.IndexFunc(f.candidates, func(l *fileState) bool {
+			err := l.checkAgainst(found, present)
 			if err != nil {
 				why = append(why, err.Error())
 			}
@@ -156,16 +156,16 @@ func (a *account) judge() error {
 			return fmt.Errorf("%s: %s", name, strings.Join(why, "; or "))
 		}
 
-		old := f.lives[is] // not always the last life: its replacement may not have happened
-		f.lives = []*life{nil}
+		old := f.candidates[is] // not always the last life: its replacement may not have happened
+		f.candidates = []*fileState{nil}
 		if present {
-			f.lives = []*life{{safe: found, later: map[uint64]map[uint64]struct{}{}}}
+			f.candidates = []*fileState{{synced: found, unsynced: map[uint64]map[uint64]struct{}{}}}
 		}
 		if old != nil {
 			old.sync()
-			for at, newest := range old.safe {
+			for at, newest := range old.synced {
 				if found[at] != newest {
-					a.volatile++
+					a.lostUnsynced++
 				}
 			}
 		}
@@ -179,8 +179,8 @@ func (a *account) judge() error {
 	return nil
 }
 
-// fits returns an error if the found state cannot be this life.
-func (l *life) fits(found map[uint64]uint64, present bool) error {
+// checkAgainst returns an error if the found state cannot be this life.
+func (l *fileState) checkAgainst(found map[uint64]uint64, present bool) error {
 	if l == nil || !present {
 		if l == nil && !present {
 			return nil
@@ -188,15 +188,16 @@ func (l *life) fits(found map[uint64]uint64, present bool) error {
 		return fmt.Errorf("present is %v", present)
 	}
 	for at := range blocksMax + uint64(runMax) {
-		got, want := found[at], l.safe[at]
-		if _, late := l.later[at][got]; got != want && !late {
-			return fmt.Errorf("block %d is %s, promised %s, %d later", at, text(got), text(want), len(l.later[at]))
+		got, want := found[at], l.synced[at]
+		if _, late := l.unsynced[at][got]; got != want && !late {
+			return fmt.Errorf("block %d is %s, promised %s, %d later",
+				at, describeVersion(got), describeVersion(want), len(l.unsynced[at]))
 		}
 	}
 	return nil
 }
 
-func text(v uint64) string {
+func describeVersion(v uint64) string {
 	if v == 0 {
 		return "a hole"
 	}

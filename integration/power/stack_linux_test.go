@@ -35,22 +35,22 @@ import (
 	"dfs/net/simnet"
 )
 
-// stack is one peer from the file system down to its disk, as cmd/dfsd/node assembles it, without network and mount.
-// Its files are small, so that even a short load fills segments and memtables and causes compactions. With a layout
-// other than the default it has the block stores of further peers on the same disk, which lose power together.
-type stack struct {
+// storageStack is one peer from the file system down to its disk, as cmd/dfsd/node assembles it, without network and
+// mount. Its files are small, so that even a short load fills segments and memtables and causes compactions. With a
+// layout other than the default it has the block stores of further peers on the same disk, which lose power together.
+type storageStack struct {
 	kv       *badger.Store
 	machine  *state.Machine
 	group    *raft.Group
-	peers    []*holder // the first is the peer itself
+	peers    []*peerStore // the first is the peer itself
 	fs       *vfs.FS
 	repairer *repair.Repairer
 	self     cluster.Member
 	session  uint64
 }
 
-// holder is the block store of one peer.
-type holder struct {
+// peerStore is the block store of one peer.
+type peerStore struct {
 	cluster.Member
 	blocks          *segment.Store
 	storer          repair.RaftLogExtentFlusher
@@ -60,13 +60,13 @@ type holder struct {
 
 var clusterID = [16]byte{'p', 'o', 'w', 'e', 'r'}
 
-func openStack(ctx context.Context, dir string, layout placement.Layout, log *slog.Logger) (*stack, error) {
-	s := &stack{}
+func openStack(ctx context.Context, dir string, layout placement.Layout, log *slog.Logger) (*storageStack, error) {
+	s := &storageStack{}
 	for i := range max(1, int(layout.Data)+int(layout.Parity)) {
 		var seed [32]byte
 		seed[0] = byte(i + 1)
 		key := ed25519.NewKeyFromSeed(seed[:]).Public().(ed25519.PublicKey)
-		s.peers = append(s.peers, &holder{
+		s.peers = append(s.peers, &peerStore{
 			Member: cluster.Member{ID: cluster.IDOf(key), Key: key, Host: fmt.Sprint("h", i), Capacity: 1 << 30},
 		})
 	}
@@ -133,8 +133,13 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 		ProposeUnder: func(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) { return s.Apply(ctx, op) },
 		Recall:       func(ctx context.Context, _ uint64, ino meta.Ino) error { return s.fs.AnswerRecall(ctx, ino) },
 	})
-	s.fs = fstest.NewFS(s.machine, s, data{p}, coherencetest.SingleMount{Store: s},
-		vfs.Options{Session: s.session, Self: s.self.ID, Idle: 50 * time.Millisecond, Carrier: data{p}, Log: log})
+	s.fs = fstest.NewFS(s.machine, s, poolAdapter{p}, coherencetest.SingleMount{Store: s}, vfs.Options{
+		Session: s.session,
+		Self:    s.self.ID,
+		Idle:    50 * time.Millisecond,
+		Carrier: poolAdapter{p},
+		Log:     log,
+	})
 
 	runs := []func(context.Context) error{port.Run, s.group.Run, p.Run, s.fs.Run}
 	for _, h := range s.peers {
@@ -147,21 +152,21 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 			}
 		}()
 	}
-	return s, s.begin(ctx, layout)
+	return s, s.initialize(ctx, layout)
 }
 
-func (s *stack) view() (*meta.MaintenanceQueryView, error) {
+func (s *storageStack) view() (*meta.MaintenanceQueryView, error) {
 	r, at := s.machine.At(0)
 	return meta.NewView(r, at), nil
 }
 
 // At and Apply implement meta.Store.
-func (s *stack) At(index uint64) (meta.View, error) {
+func (s *storageStack) At(index uint64) (meta.View, error) {
 	r, at := s.machine.At(index)
 	return meta.NewView(r, at), nil
 }
 
-func (s *stack) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *storageStack) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	_, raw, err := s.group.Propose(ctx, meta.Encode(op))
 	if err != nil {
 		return meta.Result{}, err
@@ -170,19 +175,19 @@ func (s *stack) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 }
 
 // LoggedExtent and AwaitsPeer implement pool.RaftLogExtentSource.
-func (s *stack) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
+func (s *storageStack) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
 	v := meta.NewView(s.machine.At(0))
 	defer v.Close()
 	return v.LoggedExtent(id)
 }
 
-func (s *stack) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
+func (s *storageStack) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	v := meta.NewView(s.machine.At(0))
 	defer v.Close()
 	return v.AwaitsPeer(id, p)
 }
 
-func (s *stack) fact(ctx context.Context, f state.ClusterFactOp) error {
+func (s *storageStack) proposeFact(ctx context.Context, f state.ClusterFactOp) error {
 	_, raw, err := s.group.Propose(ctx, state.Encode(f))
 	if err == nil {
 		_, err = state.DecodeResult(raw)
@@ -190,9 +195,12 @@ func (s *stack) fact(ctx context.Context, f state.ClusterFactOp) error {
 	return err
 }
 
-// begin applies the log to the state, and creates the records of a new peer.
-func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
-	if err := s.fact(ctx, state.OpenSession{Peer: s.self.ID, Incarnation: uint64(time.Now().UnixNano())}); err != nil {
+// initialize applies the log to the state, and creates the records of a new peer.
+func (s *storageStack) initialize(ctx context.Context, layout placement.Layout) error {
+	if err := s.proposeFact(ctx, state.OpenSession{
+		Peer:        s.self.ID,
+		Incarnation: uint64(time.Now().UnixNano()),
+	}); err != nil {
 		return fmt.Errorf("session: %w", err)
 	}
 
@@ -212,7 +220,7 @@ func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
 		facts = append(facts, state.AdmitMember{Token: token.ID, Member: h.Member})
 	}
 	for _, f := range facts {
-		if err := s.fact(ctx, f); err != nil {
+		if err := s.proposeFact(ctx, f); err != nil {
 			return fmt.Errorf("%T: %w", f, err)
 		}
 	}
@@ -226,7 +234,7 @@ func (s *stack) begin(ctx context.Context, layout placement.Layout) error {
 }
 
 // verify finds the replicas that the cut has lost, and shortens the files whose ends are gone.
-func (s *stack) verify(ctx context.Context) error {
+func (s *storageStack) verify(ctx context.Context) error {
 	for _, h := range slices.Repeat(s.peers, 2) { // a later peer may begin a check that waits for an earlier one
 		ends := repair.LostFileTailChecker{Self: h.ID, View: s.view, Store: h.blocks, Propose: s.Apply,
 			Whole: func() bool { return true }}
@@ -247,11 +255,11 @@ func (s *stack) verify(ctx context.Context) error {
 }
 
 // Level implements level.FormatLevelSource.
-func (s *stack) Level() uint32 { return s.machine.Level() }
+func (s *storageStack) Level() uint32 { return s.machine.Level() }
 
-// chores runs the background work of a peer and its leader at a high rate: it marks synced extents as stable and
-// deletes replaced ones. It also makes stripes, if the layout has parity, and says how many.
-func (s *stack) chores(ctx context.Context, l *lines) {
+// runMaintenance runs the background work of a peer and its leader at a high rate: it marks synced extents as stable
+// and deletes replaced ones. It also makes stripes, if the layout has parity, and says how many.
+func (s *storageStack) runMaintenance(ctx context.Context, l *progressLog) {
 	for ctx.Err() == nil {
 		v, err := s.view()
 		if err != nil {
@@ -260,18 +268,18 @@ func (s *stack) chores(ctx context.Context, l *lines) {
 		at := v.Index()
 		v.Close()
 
-		var words []repair.PeerSyncWatermarks
+		var watermarks []repair.PeerSyncWatermarks
 		for _, h := range s.peers {
 			if h.blocks.Sync(ctx) == nil {
 				h.synced = at
 			}
-			words = append(words, repair.PeerSyncWatermarks{Peer: h.ID, Acked: at, Synced: h.synced,
+			watermarks = append(watermarks, repair.PeerSyncWatermarks{Peer: h.ID, Acked: at, Synced: h.synced,
 				Dropped: h.dropped})
 		}
 
-		words[0].Session = s.session
-		_ = s.repairer.Settle(ctx, words, nil)
-		_ = s.repairer.ReapOrphans(ctx, words, []uint64{s.session})
+		watermarks[0].Session = s.session
+		_ = s.repairer.Settle(ctx, watermarks, nil)
+		_ = s.repairer.ReapOrphans(ctx, watermarks, []uint64{s.session})
 		for _, h := range s.peers {
 			deletable, _ := h.storer.StorePending(ctx)
 			if d, err := h.dropper.DeleteFreed(ctx, min(at, deletable)); err == nil {
@@ -280,17 +288,17 @@ func (s *stack) chores(ctx context.Context, l *lines) {
 		}
 
 		if len(s.peers) > 1 {
-			if n := s.convert(ctx); n > 0 {
-				l.say("striped %d", n)
+			if n := s.convertToStripes(ctx); n > 0 {
+				l.printf("striped %d", n)
 			}
 		}
 		s.machine.SetFloor(at)
-		rest(ctx, 25*time.Millisecond)
+		sleepContext(ctx, 25*time.Millisecond)
 	}
 }
 
-// convert makes stripes of all files that have no unsynced bytes, and returns their number.
-func (s *stack) convert(ctx context.Context) int {
+// convertToStripes makes stripes of all files that have no unsynced bytes, and returns their number.
+func (s *storageStack) convertToStripes(ctx context.Context) int {
 	v, err := s.view()
 	if err != nil {
 		return 0
@@ -309,17 +317,17 @@ func (s *stack) convert(ctx context.Context) int {
 	return done.Stripes
 }
 
-func rest(ctx context.Context, d time.Duration) {
+func sleepContext(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-time.After(d):
 	}
 }
 
-// data adapts the pool for the file system.
-type data struct{ *pool.Pool }
+// poolAdapter adapts the pool for the file system.
+type poolAdapter struct{ *pool.Pool }
 
-func (d data) Write(
+func (d poolAdapter) Write(
 	ctx context.Context, p []byte, n blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) ([]extent.Extent,
 	error) {
@@ -335,7 +343,7 @@ func (d data) Write(
 	return out, err
 }
 
-func (d data) WriteAll(
+func (d poolAdapter) WriteAll(
 	ctx context.Context, p [][]byte, n []blockstore.ExtentOwner, w placement.Layout,
 ) ([][]extent.Extent, error) {
 	all, err := d.Pool.WriteAll(ctx, p, n, w)
@@ -348,16 +356,16 @@ func (d data) WriteAll(
 	return out, err
 }
 
-func (d data) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
+func (d poolAdapter) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	return d.Pool.Read(ctx, s, l, p)
 }
 
-func (d data) Sync(ctx context.Context, at []placement.ExtentLocation, _ bool) ([]cluster.PeerID, error) {
+func (d poolAdapter) Sync(ctx context.Context, at []placement.ExtentLocation, _ bool) ([]cluster.PeerID, error) {
 	return d.SyncLocations(ctx, at)
 }
 
 // Seal implements vfs.InlineLogWriter. Every second size is stored at the peers first, so that the cuts meet both ways.
-func (d data) Seal(p []byte, n blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, extent.Extent) {
+func (d poolAdapter) Seal(p []byte, n blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, extent.Extent) {
 	if len(p)/blockstore.Size%2 == 1 {
 		return nil, extent.Extent{}
 	}
@@ -365,16 +373,16 @@ func (d data) Seal(p []byte, n blockstore.ExtentOwner, w placement.Layout) (*blo
 	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
 }
 
-func (data) Secure(context.Context, meta.Ino, placement.Layout) error { return nil }
+func (poolAdapter) Secure(context.Context, meta.Ino, placement.Layout) error { return nil }
 
-// lines reports the steps of the working process. Each line is written before the next step begins.
-type lines struct {
-	mu   sync.Mutex
-	tell func(string)
+// progressLog reports the steps of the working process. Each line is written before the next step begins.
+type progressLog struct {
+	mu        sync.Mutex
+	writeLine func(string)
 }
 
-func (l *lines) say(format string, args ...any) {
+func (l *progressLog) printf(format string, args ...any) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.tell(fmt.Sprintf(format, args...))
+	l.writeLine(fmt.Sprintf(format, args...))
 }

@@ -21,7 +21,7 @@ func TestNoSyncSucceedsForWhatACutTakes(t *testing.T) {
 	d := harness.NewLoopDisk(t, "ext4", 256<<20)
 	rng := rand.New(rand.NewPCG(testenv.Seed(t), 2))
 	const piece, most = 64 << 10, 1000
-	for round := range 2 * cuts() {
+	for round := range 2 * cutCount() {
 		data := bytes.Repeat([]byte{byte(1 + round%255)}, piece)
 		f, err := disk.Dir(d.Dir).Open("f", true)
 		if err != nil {

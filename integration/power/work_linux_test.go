@@ -27,9 +27,9 @@ const (
 	runMax     = 48  // blocks in one write
 )
 
-// block fills p with the content of a block in a version. The content names its file and place, so that no block can
-// pass for another.
-func block(p []byte, file string, version, at uint64) {
+// fillBlock fills p with the content of a block in a version. The content names its file and place, so that no block
+// can pass for another.
+func fillBlock(p []byte, file string, version, at uint64) {
 	clear(p)
 	copy(p, file)
 	binary.LittleEndian.PutUint64(p[32:], version)
@@ -48,7 +48,7 @@ func versionOf(p []byte, file string, at uint64) (uint64, error) {
 	}
 	version := binary.LittleEndian.Uint64(p[32:])
 	want := make([]byte, blockBytes)
-	block(want, file, version, at)
+	fillBlock(want, file, version, at)
 	if !bytes.Equal(p, want) {
 		return 0, fmt.Errorf("bytes that say %q, version %d, block %d", strings.TrimRight(string(p[:32]), "\x00"),
 			version, binary.LittleEndian.Uint64(p[40:]))
@@ -56,11 +56,11 @@ func versionOf(p []byte, file string, at uint64) (uint64, error) {
 	return version, nil
 }
 
-// work is the main function of the process: open the storage, report its content, and work until killed.
-func work(dir string, round uint64, layout placement.Layout, readOnly bool) error {
+// runWorkload is the main function of the process: open the storage, report its content, and work until killed.
+func runWorkload(dir string, round uint64, layout placement.Layout, readOnly bool) error {
 	ctx := context.Background()
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	l := &lines{tell: func(s string) { os.Stdout.WriteString(s + "\n") }}
+	l := &progressLog{writeLine: func(s string) { os.Stdout.WriteString(s + "\n") }}
 	s, err := openStack(ctx, dir, layout, log)
 	if err != nil {
 		return err
@@ -71,13 +71,13 @@ func work(dir string, round uint64, layout placement.Layout, readOnly bool) erro
 	}
 	for w := range workers {
 		for f := range filesEach {
-			if err := s.describe(ctx, l, fileName(w, f)); err != nil {
+			if err := s.reportFile(ctx, l, fileName(w, f)); err != nil {
 				return err
 			}
 		}
 	}
 
-	l.say("ready")
+	l.printf("ready")
 	if readOnly {
 		return nil
 	}
@@ -90,13 +90,13 @@ func work(dir string, round uint64, layout placement.Layout, readOnly bool) erro
 		return err
 	}
 
-	go s.chores(ctx, l)
+	go s.runMaintenance(ctx, l)
 	for w := range workers {
 		go func() {
 			k := worker{s: s, l: l, witness: witness, n: w, rng: rand.New(rand.NewPCG(round, uint64(w))),
 				version: round << 32}
 			err := k.run(ctx)
-			l.say("stopped %q", err.Error()) // the disk has stopped
+			l.printf("stopped %q", err.Error()) // the disk has stopped
 		}()
 	}
 	select {}
@@ -104,14 +104,14 @@ func work(dir string, round uint64, layout placement.Layout, readOnly bool) erro
 
 func fileName(w, f int) string { return fmt.Sprintf("w%d-f%d", w, f) }
 
-// describe reports the content of a file as runs of blocks.
-func (s *stack) describe(ctx context.Context, l *lines, name string) error {
+// reportFile reports the content of a file as runs of blocks.
+func (s *storageStack) reportFile(ctx context.Context, l *progressLog, name string) error {
 	e, err := s.fs.Lookup(ctx, meta.Root, name, nil)
 	if err != nil {
 		return fmt.Errorf("lookup %s: %w", name, err)
 	}
 	if e.Inode.Ino == 0 {
-		l.say("absent %s", name)
+		l.printf("absent %s", name)
 		return nil
 	}
 
@@ -121,7 +121,7 @@ func (s *stack) describe(ctx context.Context, l *lines, name string) error {
 	}
 	defer s.fs.Release(o.Handle)
 	blocks := uint64(e.Inode.Size) / blockBytes
-	l.say("present %s %d", name, blocks)
+	l.printf("present %s %d", name, blocks)
 
 	p := make([]byte, blockBytes)
 	last := ""
@@ -144,7 +144,7 @@ func (s *stack) describe(ctx context.Context, l *lines, name string) error {
 
 		if what != last {
 			if last != "" {
-				l.say("holds %s %d %d %s", name, first, at-first, last)
+				l.printf("holds %s %d %d %s", name, first, at-first, last)
 			}
 			last = what
 			first = at
@@ -155,144 +155,144 @@ func (s *stack) describe(ctx context.Context, l *lines, name string) error {
 
 // worker works on its own files. It reports each operation before it begins, and again after it succeeded.
 type worker struct {
-	s       *stack
-	l       *lines
+	s       *storageStack
+	l       *progressLog
 	witness *os.File // a file beside the storage that can be read until the cut
 	n       int
 	rng     *rand.Rand
 	version uint64
 }
 
-// promised reports a success, unless the power has failed. An fsync during the cut may return success, on ext4 and on
-// XFS, although nothing has reached the disk. A program on a machine without power never learns that, but here the
+// reportSuccess reports a success, unless the power has failed. An fsync during the cut may return success, on ext4 and
+// on XFS, although nothing has reached the disk. A program on a machine without power never learns that, but here the
 // process is still alive. So it reads the witness, which fails after the cut. An fsync of the witness would show the
 // cut too, but it would also write data that others forgot to sync.
-func (k *worker) promised(what, name string) error {
-	if _, err := k.witness.ReadAt(make([]byte, 1), 0); err != nil {
+func (w *worker) reportSuccess(what, name string) error {
+	if _, err := w.witness.ReadAt(make([]byte, 1), 0); err != nil {
 		return fmt.Errorf("%s, but the power had failed: %w", what, err)
 	}
-	k.l.say("%s %s", what, name)
+	w.l.printf("%s %s", what, name)
 	return nil
 }
 
-func (k *worker) run(ctx context.Context) error {
+func (w *worker) run(ctx context.Context) error {
 	for {
-		name := fileName(k.n, k.rng.IntN(filesEach))
+		name := fileName(w.n, w.rng.IntN(filesEach))
 		var err error
-		switch d := k.rng.IntN(12); {
+		switch d := w.rng.IntN(12); {
 		case d < 9:
-			err = k.change(ctx, name)
+			err = w.change(ctx, name)
 		case d < 11:
-			err = k.replace(ctx, name)
+			err = w.replace(ctx, name)
 		default:
-			err = k.remove(ctx, name)
+			err = w.remove(ctx, name)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		if k.rng.IntN(4) == 0 {
-			rest(ctx, time.Duration(k.rng.IntN(20))*time.Millisecond)
+		if w.rng.IntN(4) == 0 {
+			sleepContext(ctx, time.Duration(w.rng.IntN(20))*time.Millisecond)
 		}
 	}
 }
 
 // open opens a file for writing, and creates it if necessary.
-func (k *worker) open(ctx context.Context, name string) (vfs.Handle, error) {
-	e, err := k.s.fs.Lookup(ctx, meta.Root, name, nil)
+func (w *worker) open(ctx context.Context, name string) (vfs.Handle, error) {
+	e, err := w.s.fs.Lookup(ctx, meta.Root, name, nil)
 	if err != nil {
 		return 0, err
 	}
 	if e.Inode.Ino != 0 {
-		o, err := k.s.fs.Open(ctx, e.Inode.Ino, vfs.OpenMode{Read: true, Write: true})
+		o, err := w.s.fs.Open(ctx, e.Inode.Ino, vfs.OpenMode{Read: true, Write: true})
 		return o.Handle, err
 	}
 
-	k.l.say("create? %s", name)
-	_, o, err := k.s.fs.Create(ctx, vfs.Caller{}, meta.Root, name, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
+	w.l.printf("create? %s", name)
+	_, o, err := w.s.fs.Create(ctx, vfs.Caller{}, meta.Root, name, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err == nil {
-		err = k.promised("created", name)
+		err = w.reportSuccess("created", name)
 	}
 	return o.Handle, err
 }
 
 // change writes some runs of blocks, and syncs after some of them.
-func (k *worker) change(ctx context.Context, name string) error {
-	h, err := k.open(ctx, name)
+func (w *worker) change(ctx context.Context, name string) error {
+	h, err := w.open(ctx, name)
 	if err != nil {
 		return err
 	}
-	defer k.s.fs.Release(h)
+	defer w.s.fs.Release(h)
 
-	for range 1 + k.rng.IntN(4) {
-		first, n := uint64(k.rng.IntN(blocksMax-runMax)), uint64(1+k.rng.IntN(runMax))
-		if err := k.write(ctx, h, name, name, first, n); err != nil {
+	for range 1 + w.rng.IntN(4) {
+		first, n := uint64(w.rng.IntN(blocksMax-runMax)), uint64(1+w.rng.IntN(runMax))
+		if err := w.write(ctx, h, name, name, first, n); err != nil {
 			return err
 		}
-		if k.rng.IntN(3) == 0 {
-			if err := k.s.fs.Fsync(ctx, h); err != nil {
+		if w.rng.IntN(3) == 0 {
+			if err := w.s.fs.Fsync(ctx, h); err != nil {
 				return err
 			}
-			if err := k.promised("synced", name); err != nil {
+			if err := w.reportSuccess("synced", name); err != nil {
 				return err
 			}
 		}
 	}
-	return k.s.fs.Flush(ctx, h)
+	return w.s.fs.Flush(ctx, h)
 }
 
 // write writes blocks to a file. Their content names the file known, which the file will replace.
-func (k *worker) write(ctx context.Context, h vfs.Handle, name, known string, first, n uint64) error {
-	k.version++
+func (w *worker) write(ctx context.Context, h vfs.Handle, name, known string, first, n uint64) error {
+	w.version++
 	p := make([]byte, n*blockBytes)
 	for i := range n {
-		block(p[i*blockBytes:(i+1)*blockBytes], known, k.version, first+i)
+		fillBlock(p[i*blockBytes:(i+1)*blockBytes], known, w.version, first+i)
 	}
-	k.l.say("write? %s %d %d %d", name, first, n, k.version)
-	_, err := k.s.fs.Write(ctx, h, int64(first)*blockBytes, p, false)
+	w.l.printf("write? %s %d %d %d", name, first, n, w.version)
+	_, err := w.s.fs.Write(ctx, h, int64(first)*blockBytes, p, false)
 	return err
 }
 
 // replace writes a new file and renames it over the old one, without an fsync.
-func (k *worker) replace(ctx context.Context, name string) error {
-	e, err := k.s.fs.Lookup(ctx, meta.Root, name, nil)
+func (w *worker) replace(ctx context.Context, name string) error {
+	e, err := w.s.fs.Lookup(ctx, meta.Root, name, nil)
 	if err != nil || e.Inode.Ino == 0 {
 		return err // only a rename over an existing file is a promise
 	}
 
 	tmp := name + ".new"
-	if err := k.s.fs.Unlink(ctx, meta.Root, tmp); err != nil && !errors.Is(err, fault.NotExist) {
+	if err := w.s.fs.Unlink(ctx, meta.Root, tmp); err != nil && !errors.Is(err, fault.NotExist) {
 		return err
 	}
 
-	_, o, err := k.s.fs.Create(ctx, vfs.Caller{}, meta.Root, tmp, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
+	_, o, err := w.s.fs.Create(ctx, vfs.Caller{}, meta.Root, tmp, 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err != nil {
 		return err
 	}
-	n := uint64(1 + k.rng.IntN(100))
-	err = k.write(ctx, o.Handle, tmp, name, 0, n)
+	n := uint64(1 + w.rng.IntN(100))
+	err = w.write(ctx, o.Handle, tmp, name, 0, n)
 	if err == nil {
-		err = k.s.fs.Flush(ctx, o.Handle)
+		err = w.s.fs.Flush(ctx, o.Handle)
 	}
-	k.s.fs.Release(o.Handle)
+	w.s.fs.Release(o.Handle)
 	if err != nil {
 		return err
 	}
 
-	k.l.say("rename? %s %d %d", name, n, k.version)
-	if err := k.s.fs.Rename(ctx, meta.Root, tmp, meta.Root, name, 0); err != nil {
+	w.l.printf("rename? %s %d %d", name, n, w.version)
+	if err := w.s.fs.Rename(ctx, meta.Root, tmp, meta.Root, name, 0); err != nil {
 		return err
 	}
-	return k.promised("renamed", name)
+	return w.reportSuccess("renamed", name)
 }
 
-func (k *worker) remove(ctx context.Context, name string) error {
-	e, err := k.s.fs.Lookup(ctx, meta.Root, name, nil)
+func (w *worker) remove(ctx context.Context, name string) error {
+	e, err := w.s.fs.Lookup(ctx, meta.Root, name, nil)
 	if err != nil || e.Inode.Ino == 0 {
 		return err
 	}
-	k.l.say("remove? %s", name)
-	if err := k.s.fs.Unlink(ctx, meta.Root, name); err != nil {
+	w.l.printf("remove? %s", name)
+	if err := w.s.fs.Unlink(ctx, meta.Root, name); err != nil {
 		return err
 	}
-	return k.promised("removed", name)
+	return w.reportSuccess("removed", name)
 }

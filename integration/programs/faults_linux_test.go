@@ -14,45 +14,45 @@ import (
 	"dfs/integration/harness"
 )
 
-// accident returns when its cause is gone; the home may not have recovered yet.
-type accident func(h *home, m *machine, lasts time.Duration)
+// faultFunc returns when its cause is gone; the home may not have recovered yet.
+type faultFunc func(h *homeCluster, m *machine, lasts time.Duration)
 
 // fault is an accident, and the limits of its length.
 type fault struct {
-	happen      accident
-	least, most float64 // seconds
+	inject                 faultFunc
+	minSeconds, maxSeconds float64 // seconds
 }
 
-// suffer lets a fault hit the programs, and waits until they work again. It does not wait for repair, so the next
+// injectFault lets a fault hit the programs, and waits until they work again. It does not wait for repair, so the next
 // fault may find files with one copy.
-func (h *home) suffer(f fault) {
+func (h *homeCluster) injectFault(f fault) {
 	h.faults++
 	busy := h.rng.Uint64()
 	for i, w := range h.writers {
 		if busy>>i&1 == 1 { // the fault meets these within a call, and the others between two
-			w.tell("hurry")
+			w.setPace("hurry")
 		} else {
-			w.tell("wake")
+			w.setPace("wake")
 		}
 	}
 
-	time.Sleep(h.between(0, 0.4))
-	f.happen(h, h.machines[h.rng.IntN(2)], h.between(f.least, f.most))
+	time.Sleep(h.randomDuration(0, 0.4))
+	f.inject(h, h.machines[h.rng.IntN(2)], h.randomDuration(f.minSeconds, f.maxSeconds))
 	h.awaitProgress()
 }
 
-// between draws a time. Its limits are in seconds.
-func (h *home) between(least, most float64) time.Duration {
+// randomDuration draws a time. Its limits are in seconds.
+func (h *homeCluster) randomDuration(least, most float64) time.Duration {
 	return time.Duration(1000*(least+(most-least)*h.rng.Float64())) * time.Millisecond
 }
 
-func kill(h *home, m *machine, _ time.Duration) {
-	h.note("the daemon of the %s is killed", m.name)
+func killDaemon(h *homeCluster, m *machine, _ time.Duration) {
+	h.logEvent("the daemon of the %s is killed", m.name)
 	m.Crash()
 }
 
-func reload(h *home, m *machine, _ time.Duration) {
-	h.note("the %s reloads", m.name)
+func reloadPeer(h *homeCluster, m *machine, _ time.Duration) {
+	h.logEvent("the %s reloads", m.name)
 	h.retry(func() error { // a busy peer may refuse
 		if out, code := m.Dfsd("reload"); code != 0 {
 			return errors.New(out)
@@ -61,28 +61,28 @@ func reload(h *home, m *machine, _ time.Duration) {
 	})
 }
 
-func freeze(h *home, m *machine, lasts time.Duration) {
-	h.note("the daemon of the %s freezes for %v", m.name, lasts)
+func freezeDaemon(h *homeCluster, m *machine, lasts time.Duration) {
+	h.logEvent("the daemon of the %s freezes for %v", m.name, lasts)
 	m.FreezeDaemon()
 	time.Sleep(lasts)
 	m.Thaw()
 }
 
-func cutLink(h *home, _ *machine, lasts time.Duration) {
-	h.note("the link is cut for %v", lasts)
+func cutLink(h *homeCluster, _ *machine, lasts time.Duration) {
+	h.logEvent("the link is cut for %v", lasts)
 	h.cluster.Cut(1, 2)
 	time.Sleep(lasts)
 	h.cluster.Heal()
 }
 
-// sleep gives the peer no warning, so it falls asleep with its locks and unflushed bytes.
-func sleep(h *home, m *machine, lasts time.Duration) {
-	h.note("the %s sleeps for %v", m.name, lasts)
+// suspendMachine gives the peer no warning, so it falls asleep with its locks and unflushed bytes.
+func suspendMachine(h *homeCluster, m *machine, lasts time.Duration) {
+	h.logEvent("the %s sleeps for %v", m.name, lasts)
 	defer h.suspend(m)()
 	time.Sleep(lasts)
 }
 
-func (h *home) suspend(m *machine) (wake func()) {
+func (h *homeCluster) suspend(m *machine) (wake func()) {
 	h.signal(syscall.SIGSTOP, m)
 	m.Freeze()
 	h.cluster.Cut(1, 2)
@@ -94,15 +94,15 @@ func (h *home) suspend(m *machine) (wake func()) {
 }
 
 // fillDrive copies a film to a nearly full drive. Writes could live on the trash for minutes, so fillDisks follows.
-func fillDrive(h *home, m *machine, lasts time.Duration) {
-	h.note("the %s fills the drive", m.name)
-	defer h.takeDisks(340 << 20)()
-	_ = h.writeFilm(m, 10*time.Second) // it runs out of either room or time
+func fillDrive(h *homeCluster, m *machine, lasts time.Duration) {
+	h.logEvent("the %s fills the drive", m.name)
+	defer h.allocateDiskSpace(340 << 20)()
+	_ = h.writeLargeFile(m, 10*time.Second) // it runs out of either room or time
 	fillDisks(h, m, lasts)
 }
 
-// takeDisks allocates all but left bytes of both disks, which is cheaper than writing them.
-func (h *home) takeDisks(left int64) (release func()) {
+// allocateDiskSpace allocates all but left bytes of both disks, which is cheaper than writing them.
+func (h *homeCluster) allocateDiskSpace(left int64) (release func()) {
 	take := func(d *harness.LoopDisk) *os.File {
 		f, err := os.Create(filepath.Join(d.Dir, "ballast"))
 		h.must(err)
@@ -113,29 +113,29 @@ func (h *home) takeDisks(left int64) (release func()) {
 	return func() { h.must(a.Close(), b.Close()) }
 }
 
-func (h *home) writeFilm(m *machine, limit time.Duration) error {
-	return h.tool("timeout", fmt.Sprint(limit.Seconds()),
+func (h *homeCluster) writeLargeFile(m *machine, limit time.Duration) error {
+	return h.runCommand("timeout", fmt.Sprint(limit.Seconds()),
 		"dd", "if=/dev/urandom", "of="+m.Path("film"), "bs=1M", "oflag=append,dsync", "conv=notrunc")
 }
 
 // fillDisks leaves the peers less than their reserve.
-func fillDisks(h *home, m *machine, lasts time.Duration) {
-	h.note("other files fill both disks for %v", lasts)
-	defer h.takeDisks(230 << 20)()
+func fillDisks(h *homeCluster, m *machine, lasts time.Duration) {
+	h.logEvent("other files fill both disks for %v", lasts)
+	defer h.allocateDiskSpace(230 << 20)()
 	h.retry(func() error {
-		err := h.writeFilm(m, patience)
+		err := h.writeLargeFile(m, waitTimeout)
 		if err != nil && strings.Contains(err.Error(), "No space left") {
 			return nil
 		}
 		return errors.Join(errors.New("the drive is not full"), err)
 	})
 	time.Sleep(lasts)
-	h.retry(func() error { return h.tool("rm", "-f", m.Path("film")) })
+	h.retry(func() error { return h.runCommand("rm", "-f", m.Path("film")) })
 }
 
 // moveVote stops the server's peer under its programs. The desktop has the vote until that peer is back.
-func moveVote(h *home, _ *machine, lasts time.Duration) {
-	h.note("the server's peer stops, and the desktop has the vote for %v", lasts)
+func moveVote(h *homeCluster, _ *machine, lasts time.Duration) {
+	h.logEvent("the server's peer stops, and the desktop has the vote for %v", lasts)
 	server, desktop := h.machines[0], h.machines[1]
 	h.retry(func() error { // on a slow machine the stop may not wait for the move
 		if out, code := server.Dfsd("stop"); code != 0 {
@@ -152,13 +152,13 @@ func moveVote(h *home, _ *machine, lasts time.Duration) {
 	})
 }
 
-func cutPower(h *home, m *machine, lasts time.Duration) {
-	h.note("the %s loses power for %v", m.name, lasts)
+func cutPower(h *homeCluster, m *machine, lasts time.Duration) {
+	h.logEvent("the %s loses power for %v", m.name, lasts)
 	stopped := h.powerOff(m.Kill, m)
 	move := h.rng.IntN(2) == 0
 	for _, w := range stopped {
-		if move && !h.slow() && len(w.files.writers) == 1 {
-			h.note("%s moves to the %s", w.files.name, m.other.name)
+		if move && !h.hasSlowLink() && len(w.workload.writers) == 1 {
+			h.logEvent("%s moves to the %s", w.workload.name, m.other.name)
 			w.machine = m.other
 		}
 	}
@@ -166,17 +166,17 @@ func cutPower(h *home, m *machine, lasts time.Duration) {
 	h.boot(stopped, m)
 }
 
-func cutAllPower(h *home, first *machine, lead time.Duration) {
-	h.note("both lose power, and the %s is back %v earlier", first.name, lead)
+func cutAllPower(h *homeCluster, first *machine, lead time.Duration) {
+	h.logEvent("both lose power, and the %s is back %v earlier", first.name, lead)
 	stopped := h.powerOff(h.cluster.KillAll, h.machines...)
 	first.Up()
 	time.Sleep(lead)
 	h.boot(stopped, first.other)
 }
 
-// returnLate lets the server's programs work on files whose other copy nobody can check yet.
-func returnLate(h *home, late *machine, lead time.Duration) {
-	h.note("both lose power, and the server's programs work for %v without the %s", lead, late.name)
+// cutPowerAndReturnLate lets the server's programs work on files whose other copy nobody can check yet.
+func cutPowerAndReturnLate(h *homeCluster, late *machine, lead time.Duration) {
+	h.logEvent("both lose power, and the server's programs work for %v without the %s", lead, late.name)
 	server := late.other
 	h.retry(func() error {
 		if st := server.Status(); st.Cluster.Leader != st.Self.ID {
@@ -187,7 +187,7 @@ func returnLate(h *home, late *machine, lead time.Duration) {
 
 	h.powerOff(h.cluster.KillAll, h.machines...)
 	server.Up()
-	h.ctl(server, "wait", "ready", "--timeout", patience.String())
+	h.ctl(server, "wait", "ready", "--timeout", waitTimeout.String())
 	for _, w := range h.writersOn(server) {
 		w.start()
 	}
@@ -196,7 +196,7 @@ func returnLate(h *home, late *machine, lead time.Duration) {
 }
 
 // powerOff ends all that runs on the machines, and drops the unsynced bytes of their disks. It returns their writers.
-func (h *home) powerOff(killPeers func(), machines ...*machine) (stopped []*writer) {
+func (h *homeCluster) powerOff(killPeers func(), machines ...*machine) (stopped []*writer) {
 	h.cluster.Cut(1, 2) // a machine without power resets no connection
 	defer h.cluster.Heal()
 	killPeers() // before the programs, whose end would flush their files
@@ -208,20 +208,20 @@ func (h *home) powerOff(killPeers func(), machines ...*machine) (stopped []*writ
 		w.losePower()
 	}
 	for _, m := range machines {
-		h.replug(m)
+		h.remountDisk(m)
 	}
 	return stopped
 }
 
-// replug ends the mounts of a machine that is off, and mounts its disk again.
-func (h *home) replug(m *machine) {
+// remountDisk ends the mounts of a machine that is off, and mounts its disk again.
+func (h *homeCluster) remountDisk(m *machine) {
 	for _, point := range harness.Mounts(m.Mount) {
 		h.must(unix.Unmount(point, unix.MNT_DETACH))
 	}
 	m.disk.Replug(h.t)
 }
 
-func (h *home) signal(s syscall.Signal, m *machine) {
+func (h *homeCluster) signal(s syscall.Signal, m *machine) {
 	for _, w := range h.writers {
 		if w.machine == m {
 			w.signal(s)

@@ -16,10 +16,10 @@ import (
 // nobody is the user of all programs.
 const nobody = 65534
 
-// files is a program in one home.
-type files struct {
+// workload is a program in one home.
+type workload struct {
 	program
-	home    *home
+	home    *homeCluster
 	local   string   // working directory of its scripts, outside the drive
 	log     *os.File // of all its processes
 	writers []*writer
@@ -27,8 +27,8 @@ type files struct {
 	failed  bool
 }
 
-func (h *home) add(p program, near *machine) {
-	f := &files{program: p, home: h, local: filepath.Join(h.dir, p.name)}
+func (h *homeCluster) addProgram(p program, near *machine) {
+	f := &workload{program: p, home: h, local: filepath.Join(h.dir, p.name)}
 	var err error
 	f.log, err = os.OpenFile(f.local+".log", os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 	h.must(err, os.Mkdir(f.local, 0o755), os.Chown(f.local, nobody, nobody))
@@ -47,28 +47,28 @@ func (h *home) add(p program, near *machine) {
 		f.rival = f.newWriter(near.other, false)
 	}
 
-	h.files = append(h.files, f)
+	h.workloads = append(h.workloads, f)
 	h.writers = append(h.writers, f.writers...)
 }
 
-// all returns the writers and the rival.
-func (f *files) all() []*writer {
+// allWriters returns the writers and the rival.
+func (f *workload) allWriters() []*writer {
 	if f.rival == nil {
 		return f.writers
 	}
 	return append(slices.Clip(f.writers), f.rival)
 }
 
-func (f *files) on(m *machine) string { return filepath.Join(m.folder, f.name) }
+func (f *workload) dirOn(m *machine) string { return filepath.Join(m.folder, f.name) }
 
 // command returns the program's script, for a verb of driver.py.
-func (f *files) command(ctx context.Context, m *machine, verb string) *exec.Cmd {
-	args := []string{filepath.Join(f.home.dir, "scripts", f.script), verb, f.on(m)}
+func (f *workload) command(ctx context.Context, m *machine, verb string) *exec.Cmd {
+	args := []string{filepath.Join(f.home.dir, "scripts", f.script), verb, f.dirOn(m)}
 	cmd := exec.CommandContext(ctx, python, append(args, f.args...)...)
 	cmd.Dir = f.local
 	cmd.Stderr = f.log
 	cmd.Env = []string{"PATH=/usr/bin:/usr/sbin:" + os.Getenv("PATH"), "HOME=" + f.local, "TMPDIR=" + f.local,
-		"TZ=UTC", fmt.Sprint("WRITERS=", len(f.all()))}
+		"TZ=UTC", fmt.Sprint("WRITERS=", len(f.allWriters()))}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	if f.forks { // its processes and their shared memory end with the script
 		cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWPID | syscall.CLONE_NEWIPC
@@ -76,8 +76,8 @@ func (f *files) command(ctx context.Context, m *machine, verb string) *exec.Cmd 
 	return cmd
 }
 
-func (f *files) run(m *machine, verb string) (string, error) {
-	ctx, cancel := context.WithTimeout(f.home.t.Context(), patience)
+func (f *workload) run(m *machine, verb string) (string, error) {
+	ctx, cancel := context.WithTimeout(f.home.t.Context(), waitTimeout)
 	defer cancel()
 	f.logf("%s on the %s", verb, m.name)
 	out, err := f.command(ctx, m, verb).Output()
@@ -87,9 +87,9 @@ func (f *files) run(m *machine, verb string) (string, error) {
 	return string(out), nil
 }
 
-func (f *files) create() error {
+func (f *workload) create() error {
 	m := f.writers[0].machine
-	if err := f.home.tool("install", "-d", "-m", "700", "-o", strconv.Itoa(nobody), f.on(m)); err != nil {
+	if err := f.home.runCommand("install", "-d", "-m", "700", "-o", strconv.Itoa(nobody), f.dirOn(m)); err != nil {
 		return err
 	}
 	_, err := f.run(m, "create")
@@ -98,15 +98,15 @@ func (f *files) create() error {
 
 // check runs the program's own check, and compares the records that it finds with the confirmed ones. The writers must
 // have ended.
-func (f *files) check() error {
-	found, err := f.records(f.writers[0].machine.other)
+func (f *workload) check() error {
+	found, err := f.readRecords(f.writers[0].machine.other)
 	if err != nil {
 		return err
 	}
 	return f.compare(found)
 }
 
-func (f *files) records(m *machine) (map[string]bool, error) {
+func (f *workload) readRecords(m *machine) (map[string]bool, error) {
 	out, err := f.run(m, "check")
 	found := map[string]bool{}
 	for n := range strings.FieldsSeq(out) {
@@ -118,16 +118,16 @@ func (f *files) records(m *machine) (map[string]bool, error) {
 	return found, err
 }
 
-func (f *files) compare(found map[string]bool) error {
+func (f *workload) compare(found map[string]bool) error {
 	var lost []string
 	confirmed := 0
 	starts := 0
-	for _, w := range f.all() {
+	for _, w := range f.allWriters() {
 		confirmed += len(w.confirmed)
 		starts += w.starts
 		for n, c := range w.confirmed {
 			if !found[strconv.Itoa(n)] {
-				lost = append(lost, fmt.Sprintf("%s record %d of %v", c.at.UTC().Format(timeOfDay), n, w))
+				lost = append(lost, fmt.Sprintf("%s record %d of %v", c.at.UTC().Format(timeFormat), n, w))
 			}
 		}
 	}
@@ -142,19 +142,19 @@ func (f *files) compare(found map[string]bool) error {
 }
 
 // fail reports a failure, and keeps a copy of the program's files beside its log. The other programs go on.
-func (f *files) fail(err error) {
+func (f *workload) fail(err error) {
 	f.failed = true
-	for _, w := range f.all() {
+	for _, w := range f.allWriters() {
 		w.stop()
 	}
 	log, _ := os.ReadFile(f.log.Name())
 	f.home.t.Errorf("%s FAILS after fault %d: %v\nits log ends with:\n%s", f.name, f.home.faults, err,
 		log[max(0, len(log)-1500):])
-	if err := f.home.tool("cp", "-aT", f.on(f.writers[0].machine), f.local+".files"); err != nil {
+	if err := f.home.runCommand("cp", "-aT", f.dirOn(f.writers[0].machine), f.local+".files"); err != nil {
 		f.home.t.Logf("copy of the files of %s: %.500v", f.name, err)
 	}
 }
 
-func (f *files) logf(format string, args ...any) {
-	fmt.Fprintln(f.log, time.Now().UTC().Format(timeOfDay), fmt.Sprintf(format, args...))
+func (f *workload) logf(format string, args ...any) {
+	fmt.Fprintln(f.log, time.Now().UTC().Format(timeFormat), fmt.Sprintf(format, args...))
 }

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	patience  = 4 * time.Minute // for anything that must happen
-	startsMax = 30              // they take a minute, which is longer than the locks of a dead machine last
-	timeOfDay = "15:04:05.000"
+	waitTimeout = 4 * time.Minute // for anything that must happen
+	startsMax   = 30              // they take a minute, which is longer than the locks of a dead machine last
+	timeFormat  = "15:04:05.000"
 )
 
 type machine struct {
@@ -32,27 +32,28 @@ type machine struct {
 	watch  *harness.TreeWatch
 }
 
-// home is a server and a second machine as in the guide, with programs at work.
-type home struct {
-	kind
-	t        *testing.T
-	rng      *rand.Rand
-	dir      string // local: scripts, sockets and logs. It stays after a failure
-	cluster  *harness.Cluster
-	machines []*machine // the server first
-	files    []*files
-	writers  []*writer
-	faults   int // so far
-	history  strings.Builder
+// homeCluster is a server and a second machine as in the guide, with programs at work.
+type homeCluster struct {
+	homeKind
+	t         *testing.T
+	rng       *rand.Rand
+	dir       string // local: scripts, sockets and logs. It stays after a failure
+	cluster   *harness.Cluster
+	machines  []*machine // the server first
+	workloads []*workload
+	writers   []*writer
+	faults    int // so far
+	history   strings.Builder
 
-	watched  bool   // with inotify
-	repeated uint64 // the most changes that one daemon has repeated for it
+	watched        bool   // with inotify
+	inotifyChanges uint64 // the most changes that one daemon has repeated for it
 }
 
-// emptyHome has no machines yet. The variables of make that repeat it are a format for the number of its faults.
-func emptyHome(t *testing.T, seed uint64, variables string) *home {
+// newEmptyHomeCluster has no machines yet. The variables of make that repeat it are a format for the number of its
+// faults.
+func newEmptyHomeCluster(t *testing.T, seed uint64, variables string) *homeCluster {
 	dir, err := os.MkdirTemp("", fmt.Sprintf("dfs-programs-%d-", seed))
-	h := &home{t: t, rng: rand.New(rand.NewPCG(seed, 0)), dir: dir}
+	h := &homeCluster{t: t, rng: rand.New(rand.NewPCG(seed, 0)), dir: dir}
 	h.must(err)
 	t.Cleanup(func() { h.report(seed, variables) })
 	h.must(os.Chmod(dir, 0o755), os.Chmod(filepath.Dir(t.TempDir()), 0o755),
@@ -60,33 +61,33 @@ func emptyHome(t *testing.T, seed uint64, variables string) *home {
 	return h
 }
 
-func newHome(t *testing.T, k kind, seed uint64, from string) *home {
-	h := emptyHome(t, seed, "FAULTS=%d CUTS=0 WITH="+k.second)
-	h.kind = k
+func newHomeCluster(t *testing.T, k homeKind, seed uint64, from string) *homeCluster {
+	h := newEmptyHomeCluster(t, seed, "FAULTS=%d CUTS=0 WITH="+k.second)
+	h.homeKind = k
 	h.watched = (seed%2 == 1 || harness.AllWatched()) && from == ""
 	h.startMachines(from)
 
 	for _, p := range programs {
 		near := h.machines[h.rng.IntN(2)]
-		if k.slow() {
+		if k.hasSlowLink() {
 			near = h.machines[1]
 		}
-		if k.runs(p) {
-			h.add(p, near)
+		if k.canRun(p) {
+			h.addProgram(p, near)
 		}
 	}
 
-	h.eachProgram((*files).create)
+	h.forEachProgram((*workload).create)
 	if t.Failed() {
 		t.FailNow()
 	}
 
 	server := h.machines[0]
-	h.ctl(server, "wait", "durable", server.Mount, "--timeout", patience.String())
+	h.ctl(server, "wait", "durable", server.Mount, "--timeout", waitTimeout.String())
 	h.ctl(server, "snapshot", "schedule", server.Mount, "hourly=24,daily=7,monthly=12")
-	h.watchAnew()
+	h.renewWatches()
 
-	h.note("the programs start")
+	h.logEvent("the programs start")
 	for _, w := range h.writers {
 		w.start()
 	}
@@ -95,10 +96,10 @@ func newHome(t *testing.T, k kind, seed uint64, from string) *home {
 	return h
 }
 
-func (h *home) killAll() {
+func (h *homeCluster) killAll() {
 	h.cluster.KillAll() // a program cannot end while it waits for a daemon
-	for _, f := range h.files {
-		for _, w := range f.all() {
+	for _, f := range h.workloads {
+		for _, w := range f.allWriters() {
 			if w.ended != nil {
 				w.kill()
 			}
@@ -107,13 +108,13 @@ func (h *home) killAll() {
 }
 
 // writersOn returns the writers of the machines, without those of failed programs.
-func (h *home) writersOn(machines ...*machine) []*writer {
+func (h *homeCluster) writersOn(machines ...*machine) []*writer {
 	return slices.DeleteFunc(slices.Clone(h.writers), func(w *writer) bool {
-		return w.files.failed || !slices.Contains(machines, w.machine)
+		return w.workload.failed || !slices.Contains(machines, w.machine)
 	})
 }
 
-func (h *home) startMachines(from string) {
+func (h *homeCluster) startMachines(from string) {
 	server := &machine{name: "server", disk: harness.NewLoopDisk(h.t, "ext4", 2<<30)}
 	second := &machine{name: h.second, disk: harness.NewLoopDisk(h.t, "ext4", 2<<30), other: server}
 	server.other, h.machines = second, []*machine{server, second}
@@ -132,15 +133,15 @@ func (h *home) startMachines(from string) {
 		h.must(os.Link(m.Log, filepath.Join(h.dir, m.name+".log")))
 	}
 	h.cluster.WaitHealthy()
-	if h.slow() {
+	if h.hasSlowLink() {
 		second.Shape(h.mbit)
 	}
 }
 
-// eachProgram runs step at once for all programs that have not failed.
-func (h *home) eachProgram(step func(*files) error) {
+// forEachProgram runs step at once for all programs that have not failed.
+func (h *homeCluster) forEachProgram(step func(*workload) error) {
 	var all sync.WaitGroup
-	for _, f := range h.files {
+	for _, f := range h.workloads {
 		if f.failed {
 			continue
 		}
@@ -154,19 +155,19 @@ func (h *home) eachProgram(step func(*files) error) {
 }
 
 // awaitPeers has more patience than the harness, because after a power cut a peer replays minutes of its log.
-func (h *home) awaitPeers() {
+func (h *homeCluster) awaitPeers() {
 	for _, m := range h.machines {
-		h.ctl(m, "wait", "ready", "--timeout", patience.String())
+		h.ctl(m, "wait", "ready", "--timeout", waitTimeout.String())
 	}
 }
 
 // awaitProgress waits until each busy writer has confirmed a record that it began after this call.
-func (h *home) awaitProgress() {
+func (h *homeCluster) awaitProgress() {
 	h.awaitPeers()
-	h.eachProgram(func(f *files) error {
+	h.forEachProgram(func(f *workload) error {
 		for _, w := range f.writers {
 			w.expectProgress()
-			w.tell("wake")
+			w.setPace("wake")
 		}
 		for _, w := range f.writers {
 			if err := w.awaitProgress(startsMax); err != nil {
@@ -175,13 +176,13 @@ func (h *home) awaitProgress() {
 		}
 		return nil
 	})
-	h.watchAnew()
+	h.renewWatches()
 }
 
-// judge ends the programs in the orderly way, and lets them check their files.
-func (h *home) judge() {
-	h.note("the programs end and check their files")
-	h.eachProgram(func(f *files) error {
+// finishAndCheck ends the programs in the orderly way, and lets them check their files.
+func (h *homeCluster) finishAndCheck() {
+	h.logEvent("the programs end and check their files")
+	h.forEachProgram(func(f *workload) error {
 		for _, w := range f.writers {
 			if err := w.finish(); err != nil {
 				return err
@@ -191,12 +192,12 @@ func (h *home) judge() {
 	})
 }
 
-func (h *home) note(format string, args ...any) {
-	fmt.Fprintf(&h.history, "%s %2d  %s\n", time.Now().UTC().Format(timeOfDay), h.faults, fmt.Sprintf(format, args...))
+func (h *homeCluster) logEvent(format string, args ...any) {
+	fmt.Fprintf(&h.history, "%s %2d  %s\n", time.Now().UTC().Format(timeFormat), h.faults, fmt.Sprintf(format, args...))
 	h.must(os.WriteFile(filepath.Join(h.dir, "faults.log"), []byte(h.history.String()), 0o644))
 }
 
-func (h *home) report(seed uint64, variables string) {
+func (h *homeCluster) report(seed uint64, variables string) {
 	h.t.Logf("the faults:\n%s", &h.history)
 	if h.t.Failed() {
 		h.t.Logf("make programs SEED=%d %s repeats them. The logs are in %s", seed,
@@ -207,26 +208,26 @@ func (h *home) report(seed uint64, variables string) {
 }
 
 // retry repeats a step of a fault that the drive may refuse for a while.
-func (h *home) retry(step func() error) {
-	for end := time.Now().Add(patience); ; time.Sleep(time.Second) {
+func (h *homeCluster) retry(step func() error) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(time.Second) {
 		err := step()
 		if err == nil || time.Now().After(end) {
 			h.must(err)
 			return
 		}
-		h.note("once more: %v", err)
+		h.logEvent("once more: %v", err)
 	}
 }
 
-func (h *home) ctl(m *machine, args ...string) {
+func (h *homeCluster) ctl(m *machine, args ...string) {
 	if out, code := m.Ctl(args...); code != 0 {
 		h.t.Fatalf("dfsctl %q on the %s: %s", args, m.name, out)
 	}
 }
 
-// tool runs a command as root.
-func (h *home) tool(name string, args ...string) error {
-	ctx, cancel := context.WithTimeout(h.t.Context(), patience)
+// runCommand runs a command as root.
+func (h *homeCluster) runCommand(name string, args ...string) error {
+	ctx, cancel := context.WithTimeout(h.t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = []string{"LC_ALL=C"}
@@ -236,7 +237,7 @@ func (h *home) tool(name string, args ...string) error {
 	return nil
 }
 
-func (h *home) must(errs ...error) {
+func (h *homeCluster) must(errs ...error) {
 	h.t.Helper()
 	if err := errors.Join(errs...); err != nil {
 		h.t.Fatal(err)

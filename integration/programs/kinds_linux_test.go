@@ -6,69 +6,94 @@ import (
 	"time"
 )
 
-// kind says which machine a home has beside its server, and which faults it suffers.
-type kind struct {
+// homeKind says which machine a home has beside its server, and which faults it suffers.
+type homeKind struct {
 	second string
 	flags  []string // of its peer
 	mbit   int      // of its link; 0: unlimited
 
-	first   []fault // all of the short form
-	further []fault // the long ones outlast --cut-off-after and the sessions
+	shortFaults []fault // all of the short form
+	longFaults  []fault // the long ones outlast --cut-off-after and the sessions
 }
 
-var withDesktop = kind{
+var withDesktop = homeKind{
 	second: "desktop", flags: []string{"--vote", "spare"},
-	first: []fault{
-		{kill, 0, 0}, {reload, 0, 0}, {freeze, 1, 3}, {cutLink, 1, 3}, {sleep, 4, 6}, {fillDisks, 1, 3},
-		{moveVote, 1, 2}, {cutPower, 0, 2}, {cutAllPower, 0, 1},
+	shortFaults: []fault{
+		{killDaemon, 0, 0},
+		{reloadPeer, 0, 0},
+		{freezeDaemon, 1, 3},
+		{cutLink, 1, 3},
+		{suspendMachine, 4, 6},
+		{fillDisks, 1, 3},
+		{moveVote, 1, 2},
+		{cutPower, 0, 2},
+		{cutAllPower, 0, 1},
 	},
-	further: slices.Concat(inEveryHome, []fault{
-		{kill, 0, 0}, {kill, 0, 0}, {fillDrive, 2, 8}, {moveVote, 0, 5}, {cutAllPower, 0, 0},
+	longFaults: slices.Concat(commonFaults, []fault{
+		{killDaemon, 0, 0}, {killDaemon, 0, 0}, {fillDrive, 2, 8}, {moveVote, 0, 5}, {cutAllPower, 0, 0},
 	}),
 }
 
-var withLaptop = kind{
+var withLaptop = homeKind{
 	second: "laptop", flags: []string{"--no-store"}, mbit: 10,
-	first: []fault{{onSecond(reboot), 0, 1}, {onSecond(sleepAndTakeOver), 0, 0}},
-	further: slices.Concat(inEveryHome, []fault{
-		{onSecond(rebootOffline), 0, 10}, {onSecond(cutLinkAndTakeOver), 0, 0}, {onSecond(cutPower), 0, 2},
-		{sleep, 4, 6}, {fillDisks, 1, 3}, {kill, 0, 0}, {kill, 0, 0},
+	shortFaults: []fault{{onSecondMachine(reboot), 0, 1}, {onSecondMachine(sleepAndTakeOver), 0, 0}},
+	longFaults: slices.Concat(commonFaults, []fault{
+		{onSecondMachine(rebootOffline), 0, 10},
+		{onSecondMachine(cutLinkAndTakeOver), 0, 0},
+		{onSecondMachine(cutPower), 0, 2},
+		{suspendMachine, 4, 6},
+		{fillDisks, 1, 3},
+		{killDaemon, 0, 0},
+		{killDaemon, 0, 0},
 	}),
 }
 
-var inEveryHome = []fault{
-	{kill, 0, 0}, {kill, 0, 0}, {kill, 0, 0}, {reload, 0, 0}, {reload, 0, 0}, {freeze, 1, 20}, {cutLink, 1, 8},
-	{cutLink, 8, 25}, {sleep, 60, 60}, {cutPower, 0, 10}, {cutAllPower, 0, 3}, {onSecond(returnLate), 3, 8},
-	{reboot, 0, 10}, {rebootAll, 0, 0}, {onSecond(sleepAndTakeOver), 1, 5}, {onSecond(cutLinkAndTakeOver), 1, 5},
+var commonFaults = []fault{
+	{killDaemon, 0, 0},
+	{killDaemon, 0, 0},
+	{killDaemon, 0, 0},
+	{reloadPeer, 0, 0},
+	{reloadPeer, 0, 0},
+	{freezeDaemon, 1, 20},
+	{cutLink, 1, 8},
+	{cutLink, 8, 25},
+	{suspendMachine, 60, 60},
+	{cutPower, 0, 10},
+	{cutAllPower, 0, 3},
+	{onSecondMachine(cutPowerAndReturnLate), 3, 8},
+	{reboot, 0, 10},
+	{rebootAll, 0, 0},
+	{onSecondMachine(sleepAndTakeOver), 1, 5},
+	{onSecondMachine(cutLinkAndTakeOver), 1, 5},
 }
 
-// onSecond keeps an accident away from the server.
-func onSecond(a accident) accident {
-	return func(h *home, _ *machine, lasts time.Duration) { a(h, h.machines[1], lasts) }
+// onSecondMachine keeps an accident away from the server.
+func onSecondMachine(a faultFunc) faultFunc {
+	return func(h *homeCluster, _ *machine, lasts time.Duration) { a(h, h.machines[1], lasts) }
 }
 
-// slow reports whether the link is limited. All near writers then stay behind it.
-func (k kind) slow() bool { return k.mbit > 0 }
+// hasSlowLink reports whether the link is limited. All near writers then stay behind it.
+func (k homeKind) hasSlowLink() bool { return k.mbit > 0 }
 
-func (k kind) runs(p program) bool { return p.selected() && !(p.large && k.slow()) }
+func (k homeKind) canRun(p program) bool { return p.isSelected() && !(p.large && k.hasSlowLink()) }
 
 // faultCount returns the number of faults in all homes of this kind. Those with a laptop get a third.
-func (k kind) faultCount() int {
+func (k homeKind) faultCount() int {
 	switch {
-	case *with != "" && *with != k.second, !slices.ContainsFunc(programs, k.runs):
+	case *withFlag != "" && *withFlag != k.second, !slices.ContainsFunc(programs, k.canRun):
 		return 0
 	case *faultCount < 0:
-		return len(k.first)
-	case *with != "" || !slices.ContainsFunc(programs, withLaptop.runs):
+		return len(k.shortFaults)
+	case *withFlag != "" || !slices.ContainsFunc(programs, withLaptop.canRun):
 		return *faultCount
-	case k.slow():
+	case k.hasSlowLink():
 		return *faultCount / 3
 	}
 	return *faultCount - *faultCount/3
 }
 
-func (k kind) drawFaults(rng *rand.Rand) (all []fault) {
-	for _, faults := range [][]fault{k.first, k.further} {
+func (k homeKind) drawFaults(rng *rand.Rand) (all []fault) {
+	for _, faults := range [][]fault{k.shortFaults, k.longFaults} {
 		for _, i := range rng.Perm(len(faults)) {
 			all = append(all, faults[i])
 		}

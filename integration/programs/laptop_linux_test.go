@@ -18,40 +18,40 @@ import (
 
 // syncedHome is a server, and a laptop on which an ordinary user syncs a folder.
 type syncedHome struct {
-	*home
+	*homeCluster
 	server, laptop *machine
-	account        string // her home directory
+	userDir        string // her home directory
 }
 
 func newSyncedHome(t *testing.T, seed uint64) *syncedHome {
-	h := &syncedHome{home: emptyHome(t, seed, "FAULTS=0 CUTS=%d")}
-	h.account = filepath.Join(h.dir, "ann")
-	h.must(h.tool("install", harness.Program("dfsctl"), h.dir)) // where she may run it
+	h := &syncedHome{homeCluster: newEmptyHomeCluster(t, seed, "FAULTS=0 CUTS=%d")}
+	h.userDir = filepath.Join(h.dir, "ann")
+	h.must(h.runCommand("install", harness.Program("dfsctl"), h.dir)) // where she may run it
 
 	h.cluster = harness.Start(t, 1, harness.Options{Net: true})
 	h.server = &machine{name: "server", Peer: h.cluster.Peer(1), folder: h.cluster.Peer(1).Path("work")}
 	h.laptop = &machine{name: "laptop", Peer: h.cluster.AddWithFlags("--no-store"), other: h.server,
-		folder: filepath.Join(h.account, "work")}
+		folder: filepath.Join(h.userDir, "work")}
 	h.machines = []*machine{h.server, h.laptop}
 	h.cluster.WaitHealthy()
 	h.laptop.Shape(10) // so that copies last long enough to be cut
 
 	for _, m := range h.machines {
 		h.must(os.Link(m.Log, filepath.Join(h.dir, m.name+".log")),
-			h.tool("install", "-d", "-o", strconv.Itoa(nobody), h.account, m.folder))
+			h.runCommand("install", "-d", "-o", strconv.Itoa(nobody), h.userDir, m.folder))
 	}
 
 	for _, p := range syncedPrograms {
-		if p.selected() {
-			h.add(p, h.laptop)
+		if p.isSelected() {
+			h.addProgram(p, h.laptop)
 		}
 	}
-	h.eachProgram((*files).create)
+	h.forEachProgram((*workload).create)
 	if t.Failed() {
 		t.FailNow()
 	}
 
-	h.sync("add", h.laptop.folder, h.laptop.Path("work"), "--no-service")
+	h.runSync("add", h.laptop.folder, h.laptop.Path("work"), "--no-service")
 	h.startService()
 	t.Cleanup(h.killAll)
 	h.awaitEqual()
@@ -60,8 +60,8 @@ func newSyncedHome(t *testing.T, seed uint64) *syncedHome {
 
 func (h *syncedHome) syncCommand(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, filepath.Join(h.dir, "dfsctl"), append([]string{"sync"}, args...)...)
-	cmd.Dir = h.account
-	cmd.Env = []string{"HOME=" + h.account}
+	cmd.Dir = h.userDir
+	cmd.Env = []string{"HOME=" + h.userDir}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	return cmd
 }
@@ -76,16 +76,16 @@ func (h *syncedHome) startService() {
 	h.t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test kills it
 }
 
-// sync runs a command of dfsctl sync.
-func (h *syncedHome) sync(args ...string) {
-	ctx, cancel := context.WithTimeout(h.t.Context(), patience)
+// runSync runs a command of dfsctl sync.
+func (h *syncedHome) runSync(args ...string) {
+	ctx, cancel := context.WithTimeout(h.t.Context(), waitTimeout)
 	defer cancel()
 	if out, err := h.syncCommand(ctx, args...).CombinedOutput(); err != nil {
-		h.t.Fatalf("dfsctl sync %q: %v: %s\n%+v", args, err, out, h.state())
+		h.t.Fatalf("dfsctl sync %q: %v: %s\n%+v", args, err, out, h.syncState())
 	}
 }
 
-func (h *syncedHome) state() synced.PairReport {
+func (h *syncedHome) syncState() synced.PairReport {
 	var list struct{ Folders []synced.PairReport }
 	out, err := h.syncCommand(h.t.Context(), "list", "--json").Output() // the exit code depends on the state
 	if json.Unmarshal(out, &list) != nil || len(list.Folders) != 1 {
@@ -110,35 +110,36 @@ func (h *syncedHome) awaitCopying() {
 // awaitRound waits until a new file has travelled. By then the service has judged all earlier changes of the laptop.
 func (h *syncedHome) awaitRound() {
 	name := "note" + strconv.Itoa(h.faults)
-	h.must(h.tool("install", "-o", strconv.Itoa(nobody), os.DevNull, filepath.Join(h.laptop.folder, name)))
-	h.await(name+" arrives", func() error { return h.tool("test", "-e", filepath.Join(h.server.folder, name)) })
+	h.must(h.runCommand("install", "-o", strconv.Itoa(nobody), os.DevNull, filepath.Join(h.laptop.folder, name)))
+	h.await(name+" arrives", func() error { return h.runCommand("test", "-e", filepath.Join(h.server.folder, name)) })
 }
 
 // awaitEqual needs all writers to have ended. Events alone must make the sides equal, before --wait scans everything.
 func (h *syncedHome) awaitEqual() {
 	for _, m := range h.machines { // a script kills git when it complains
-		_ = h.tool("find", m.folder, "-name", "*.lock", "-delete") // directories may move meanwhile
+		_ = h.runCommand("find", m.folder, "-name", "*.lock", "-delete") // directories may move meanwhile
 	}
 
 	compare := func() error {
-		return h.tool("diff", "-rq", "-x", ".dfs-sync", "-x", ".dfs-sync-????????", h.laptop.folder, h.server.folder)
+		return h.runCommand("diff", "-rq", "-x", ".dfs-sync", "-x", ".dfs-sync-????????",
+			h.laptop.folder, h.server.folder)
 	}
 	h.await("both sides are equal", func() error {
-		if state := h.state().State; state != synced.Equal {
+		if state := h.syncState().State; state != synced.Equal {
 			return errors.New(string(state))
 		}
 		return compare()
 	})
 
-	h.sync("list", "--wait")
+	h.runSync("list", "--wait")
 	h.must(compare())
-	h.note("both sides are equal")
+	h.logEvent("both sides are equal")
 }
 
 func (h *syncedHome) await(what string, try func() error) {
-	for end := time.Now().Add(patience); try() != nil; time.Sleep(500 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); try() != nil; time.Sleep(500 * time.Millisecond) {
 		if time.Now().After(end) {
-			h.t.Fatalf("waited in vain until %s: %v\n%+v", what, try(), h.state())
+			h.t.Fatalf("waited in vain until %s: %v\n%+v", what, try(), h.syncState())
 		}
 	}
 }

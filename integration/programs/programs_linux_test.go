@@ -14,10 +14,11 @@ import (
 )
 
 var (
-	faultCount = flag.Int("faults", harness.Size(-1, 100), "number of faults in all homes together; -1: the short form")
-	with       = flag.String("with", "", "run only the homes with a desktop, or with a laptop")
-	only       = flag.String("only", "", "run only the programs that match this regular expression")
-	release    = flag.String("release", "", "run the peers of this release, such as 0.4.0")
+	faultCount = flag.Int("faults", harness.Size(-1, 100),
+		"number of faults in all homes together; -1: the short form")
+	withFlag    = flag.String("with", "", "run only the homes with a desktop, or with a laptop")
+	onlyFlag    = flag.String("only", "", "run only the programs that match this regular expression")
+	releaseFlag = flag.String("release", "", "run the peers of this release, such as 0.4.0")
 )
 
 func TestMain(m *testing.M) {
@@ -64,15 +65,15 @@ var programs = []program{
 	{name: "rsync", script: "use_trees.py", args: []string{"rsync"}, near: 1, forks: true},
 }
 
-func (p program) selected() bool { return regexp.MustCompile(*only).MatchString(p.name) }
+func (p program) isSelected() bool { return regexp.MustCompile(*onlyFlag).MatchString(p.name) }
 
 // needSelected skips a test whose programs -only leaves out.
 func needSelected(t *testing.T, list []program) {
-	if !slices.ContainsFunc(slices.Concat(programs, syncedPrograms), program.selected) {
-		t.Fatalf("no program matches %q", *only)
+	if !slices.ContainsFunc(slices.Concat(programs, syncedPrograms), program.isSelected) {
+		t.Fatalf("no program matches %q", *onlyFlag)
 	}
-	if !slices.ContainsFunc(list, program.selected) {
-		t.Skipf("none of its programs matches %q", *only)
+	if !slices.ContainsFunc(list, program.isSelected) {
+		t.Skipf("none of its programs matches %q", *onlyFlag)
 	}
 }
 
@@ -98,12 +99,12 @@ func needPrograms(t *testing.T) {
 // peerPrograms returns the directory for harness.Options.From.
 func peerPrograms(t *testing.T) string {
 	for _, r := range harness.Releases {
-		if r.Version == *release {
+		if r.Version == *releaseFlag {
 			return r.Programs(t)
 		}
 	}
-	if *release != "" {
-		t.Fatalf("there is no release %s", *release)
+	if *releaseFlag != "" {
+		t.Fatalf("there is no release %s", *releaseFlag)
 	}
 	return ""
 }
@@ -113,21 +114,21 @@ func TestProgramsLoseNothing(t *testing.T) {
 	testenv.NeedAll(t, "runs databases through faults")
 	needSelected(t, programs)
 	needPrograms(t)
-	if *with != "" && *faultCount != 0 && withDesktop.faultCount()+withLaptop.faultCount() == 0 {
-		t.Fatalf("no home with a %s runs these programs", *with)
+	if *withFlag != "" && *faultCount != 0 && withDesktop.faultCount()+withLaptop.faultCount() == 0 {
+		t.Fatalf("no home with a %s runs these programs", *withFlag)
 	}
 	from := peerPrograms(t)
 
-	for _, k := range []kind{withDesktop, withLaptop} {
-		perHome := len(k.first) + len(k.further)
+	for _, k := range []homeKind{withDesktop, withLaptop} {
+		perHome := len(k.shortFaults) + len(k.longFaults)
 		for left, seed := k.faultCount(), testenv.FirstSeed(); left > 0; left, seed = left-perHome, seed+1 {
 			t.Run(fmt.Sprint(k.second, "-seed=", seed), func(t *testing.T) {
 				harness.Together(t)
-				h := newHome(t, k, seed, from)
+				h := newHomeCluster(t, k, seed, from)
 				for _, f := range k.drawFaults(h.rng)[:min(left, perHome)] {
-					h.suffer(f)
+					h.injectFault(f)
 				}
-				h.judge()
+				h.finishAndCheck()
 				h.checkWatched()
 			})
 		}

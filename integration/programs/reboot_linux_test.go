@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-func reboot(h *home, m *machine, lasts time.Duration) {
-	h.note("the %s shuts down for %v", m.name, lasts)
+func reboot(h *homeCluster, m *machine, lasts time.Duration) {
+	h.logEvent("the %s shuts down for %v", m.name, lasts)
 	stopped := h.endPrograms(m)
 	h.shutDown(m)
 	time.Sleep(lasts)
@@ -16,8 +16,8 @@ func reboot(h *home, m *machine, lasts time.Duration) {
 }
 
 // rebootOffline leaves the peer no chance to send the last files of its programs.
-func rebootOffline(h *home, m *machine, lasts time.Duration) {
-	h.note("the %s loses its link, and shuts down for %v", m.name, lasts)
+func rebootOffline(h *homeCluster, m *machine, lasts time.Duration) {
+	h.logEvent("the %s loses its link, and shuts down for %v", m.name, lasts)
 	stopped := h.endPrograms(m)
 	h.cluster.Cut(1, 2)
 	h.shutDown(m)
@@ -26,8 +26,8 @@ func rebootOffline(h *home, m *machine, lasts time.Duration) {
 	h.boot(stopped, m)
 }
 
-func rebootAll(h *home, first *machine, _ time.Duration) {
-	h.note("both shut down, the %s first", first.name)
+func rebootAll(h *homeCluster, first *machine, _ time.Duration) {
+	h.logEvent("both shut down, the %s first", first.name)
 	stopped := h.endPrograms(h.machines...)
 	h.shutDown(first)
 	h.shutDown(first.other)
@@ -35,10 +35,10 @@ func rebootAll(h *home, first *machine, _ time.Duration) {
 }
 
 // endPrograms lets the writers of the machines save and end, and returns them.
-func (h *home) endPrograms(machines ...*machine) []*writer {
+func (h *homeCluster) endPrograms(machines ...*machine) []*writer {
 	stopped := h.writersOn(machines...)
 	for _, last := range []bool{false, true} {
-		h.eachProgram(func(f *files) error {
+		h.forEachProgram(func(f *workload) error {
 			if f.last != last {
 				return nil
 			}
@@ -64,18 +64,18 @@ func (h *home) endPrograms(machines ...*machine) []*writer {
 }
 
 // shutDown stops a peer, and mounts its disk anew. The next daemon takes that for another boot.
-func (h *home) shutDown(m *machine) {
+func (h *homeCluster) shutDown(m *machine) {
 	out, code := m.Dfsd("stop")
-	h.note("dfsd stop on the %s: %q", m.name, out)
+	h.logEvent("dfsd stop on the %s: %q", m.name, out)
 	if code != 0 {
 		h.t.Errorf("dfsd stop on the %s ends with %d: %s", m.name, code, out)
 	}
 	m.AwaitExit()
-	h.replug(m)
+	h.remountDisk(m)
 }
 
 // boot starts the peers of the machines, and then the writers.
-func (h *home) boot(stopped []*writer, machines ...*machine) {
+func (h *homeCluster) boot(stopped []*writer, machines ...*machine) {
 	for _, m := range machines {
 		m.Up()
 	}

@@ -38,7 +38,7 @@ func TestSyncedFoldersLoseNothing(t *testing.T) {
 	for program, pkg := range map[string]string{python: "python3", "git": "git", "vim": "vim"} {
 		harness.NeedProgram(t, program, pkg)
 	}
-	if *release != "" {
+	if *releaseFlag != "" {
 		t.Skip("synced folders run only with the present version")
 	}
 
@@ -48,89 +48,89 @@ func TestSyncedFoldersLoseNothing(t *testing.T) {
 			harness.Together(t)
 			h := newSyncedHome(t, seed)
 			for h.faults < min(left, perHome) && !t.Failed() {
-				h.travel()
+				h.cutLinkOnce()
 				if h.faults%4 == 0 {
 					h.awaitEqual()
 				}
 			}
 			h.awaitEqual()
-			h.eachProgram(h.checkCopies)
+			h.forEachProgram(h.checkCopies)
 		})
 	}
 }
 
-// travel cuts the link once. Programs work before and during the cut, and some keep their files open beyond it. In the
-// first cut, all of them work, and those of the server stay.
-func (h *syncedHome) travel() {
+// cutLinkOnce cuts the link once. Programs work before and during the cut, and some keep their files open beyond it. In
+// the first cut, all of them work, and those of the server stay.
+func (h *syncedHome) cutLinkOnce() {
 	first := h.faults == 0
 	h.faults++
 	if !first {
-		h.finish(h.work(func(*writer) bool { return h.rng.IntN(3) == 0 }))
+		h.finishWriters(h.startWriters(func(*writer) bool { return h.rng.IntN(3) == 0 }))
 		h.awaitCopying()
 	}
 
-	lasts := h.upTo(4 * time.Second)
+	lasts := h.randomUpTo(4 * time.Second)
 	if h.faults%5 == 0 {
-		lasts += 10*time.Second + h.upTo(20*time.Second) // outlasts --cut-off-after and the sessions
+		lasts += 10*time.Second + h.randomUpTo(20*time.Second) // outlasts --cut-off-after and the sessions
 	}
 
 	h.cluster.Cut(1, 2)
 	over := time.After(lasts)
-	r := h.state()
-	h.note("the link is cut for at least %v: %s, %d of %d files", lasts, r.State, r.Done.Files, r.Total.Files)
+	r := h.syncState()
+	h.logEvent("the link is cut for at least %v: %s, %d of %d files", lasts, r.State, r.Done.Files, r.Total.Files)
 
 	var closing, staying []*writer
-	for _, w := range h.work(func(*writer) bool { return first || h.rng.IntN(2) == 0 }) {
+	for _, w := range h.startWriters(func(*writer) bool { return first || h.rng.IntN(2) == 0 }) {
 		if (first && w.machine == h.server) || (!first && h.rng.IntN(3) == 0) {
 			staying = append(staying, w)
 		} else {
 			closing = append(closing, w)
 		}
 	}
-	h.finish(closing)
+	h.finishWriters(closing)
 
 	<-over
 	h.cluster.Heal()
-	h.note("the link is back, and %d programs have their files open", len(staying))
+	h.logEvent("the link is back, and %d programs have their files open", len(staying))
 	h.awaitPeers()
 	h.awaitRound()
-	h.confirm(staying)
-	h.finish(staying)
+	h.awaitRecords(staying)
+	h.finishWriters(staying)
 }
 
-func (h *syncedHome) upTo(most time.Duration) time.Duration {
+func (h *syncedHome) randomUpTo(most time.Duration) time.Duration {
 	return time.Duration(h.rng.Int64N(int64(most))).Round(time.Millisecond)
 }
 
-// work starts some writers, and lets them confirm a record.
-func (h *syncedHome) work(chosen func(*writer) bool) (started []*writer) {
+// startWriters starts some writers, and lets them confirm a record.
+func (h *syncedHome) startWriters(chosen func(*writer) bool) (started []*writer) {
 	for _, w := range h.writers {
 		if chosen(w) {
 			w.start()
 			started = append(started, w)
 		}
 	}
-	h.confirm(started)
+	h.awaitRecords(started)
 	return started
 }
 
-// confirm waits for a new record of each writer. One with a rival may fail instead: if a cut falls between the making
-// of a conflict copy and the arrival of the rival's files, the name is missing.
-func (h *syncedHome) confirm(writers []*writer) {
+// awaitRecords waits for a new record of each writer. One with a rival may fail instead: if a cut falls between the
+// making of a conflict copy and the arrival of the rival's files, the name is missing.
+func (h *syncedHome) awaitRecords(writers []*writer) {
 	for _, w := range writers {
 		w.expectProgress()
-		w.tell("wake")
+		w.setPace("wake")
 	}
 	for _, w := range writers {
-		if err := w.awaitProgress(2); err != nil && (len(w.files.writers) == 1 || h.faults == 1) {
-			w.files.fail(err)
+		if err := w.awaitProgress(2); err != nil && (len(w.workload.writers) == 1 || h.faults == 1) {
+			w.workload.fail(err)
 		} else if err != nil {
-			h.note("%s: %v", w.files.name, err)
+			h.logEvent("%s: %v", w.workload.name, err)
 		}
 	}
 }
 
-func (h *syncedHome) finish(writers []*writer) {
+func (h *syncedHome) finishWriters(writers []*writer) {
 	for _, w := range writers {
 		w.stop()
 	}
@@ -140,7 +140,7 @@ func (h *syncedHome) finish(writers []*writer) {
 }
 
 // checkCopies runs the program's check on its files and on each conflict copy. Every confirmed record must be in one.
-func (h *syncedHome) checkCopies(f *files) error {
+func (h *syncedHome) checkCopies(f *workload) error {
 	top := filepath.Join(h.laptop.folder, f.name)
 	folders, _ := filepath.Glob(top + ".conflict-*")
 	single, _ := filepath.Glob(top + "/*.conflict-*")
@@ -151,10 +151,10 @@ func (h *syncedHome) checkCopies(f *files) error {
 	found := map[string]bool{}
 	for _, version := range append(append(folders, single...), top) {
 		scratch := &machine{name: "copy of " + version, folder: filepath.Join(f.local, filepath.Base(version))}
-		if err := h.unpack(version, top, filepath.Join(scratch.folder, f.name)); err != nil {
+		if err := h.copyVersion(version, top, filepath.Join(scratch.folder, f.name)); err != nil {
 			return err
 		}
-		records, err := f.records(scratch)
+		records, err := f.readRecords(scratch)
 		if err != nil {
 			return err
 		}
@@ -165,17 +165,18 @@ func (h *syncedHome) checkCopies(f *files) error {
 	return f.compare(found)
 }
 
-// unpack copies a version of the folder top to a new directory. A conflict copy of one file takes that file's place.
-func (h *syncedHome) unpack(version, top, to string) error {
+// copyVersion copies a version of the folder top to a new directory. A conflict copy of one file takes that file's
+// place.
+func (h *syncedHome) copyVersion(version, top, to string) error {
 	if err := os.MkdirAll(to, 0o755); err != nil {
 		return err
 	}
 	if filepath.Dir(version) != top {
-		return h.tool("cp", "-aT", version, to)
+		return h.runCommand("cp", "-aT", version, to)
 	}
-	if err := h.tool("cp", "-aT", top, to); err != nil {
+	if err := h.runCommand("cp", "-aT", top, to); err != nil {
 		return err
 	}
 	name, _, _ := strings.Cut(filepath.Base(version), ".conflict-")
-	return h.tool("cp", version, filepath.Join(to, name))
+	return h.runCommand("cp", version, filepath.Join(to, name))
 }

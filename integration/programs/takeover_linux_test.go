@@ -4,22 +4,22 @@ import "time"
 
 // These faults hit the second machine, because only the server can work alone.
 
-func sleepAndTakeOver(h *home, m *machine, overlap time.Duration) {
-	h.note("the %s sleeps until the server has used its databases", m.name)
+func sleepAndTakeOver(h *homeCluster, m *machine, overlap time.Duration) {
+	h.logEvent("the %s sleeps until the server has used its databases", m.name)
 	h.takeOver(m, h.suspend(m), overlap)
 }
 
-func cutLinkAndTakeOver(h *home, m *machine, overlap time.Duration) {
-	h.note("the link is cut until the server has used the databases of the %s", m.name)
+func cutLinkAndTakeOver(h *homeCluster, m *machine, overlap time.Duration) {
+	h.logEvent("the link is cut until the server has used the databases of the %s", m.name)
 	h.cluster.Cut(1, 2)
 	h.takeOver(m, h.cluster.Heal, overlap)
 }
 
 // takeOver starts the programs of an absent machine on the other one, while their first processes still run. It ends
 // the outage when all have confirmed a record. The rivals go on for the time overlap; with 0 they end before that.
-func (h *home) takeOver(absent *machine, endOutage func(), overlap time.Duration) {
+func (h *homeCluster) takeOver(absent *machine, endOutage func(), overlap time.Duration) {
 	eachRival := func(step func(*writer) error) {
-		h.eachProgram(func(f *files) error {
+		h.forEachProgram(func(f *workload) error {
 			if f.rival == nil || f.writers[0].machine != absent {
 				return nil
 			}
@@ -37,15 +37,15 @@ func (h *home) takeOver(absent *machine, endOutage func(), overlap time.Duration
 		eachRival((*writer).finish)
 	}
 
-	h.note("the %s is back, and the rivals go on for %v", absent.name, overlap)
+	h.logEvent("the %s is back, and the rivals go on for %v", absent.name, overlap)
 	endOutage()
 	h.awaitPeers()
 	for _, w := range h.writersOn(absent) {
-		w.tell("hurry")
+		w.setPace("hurry")
 	}
 
 	eachRival(func(w *writer) error {
-		w.tell("hurry")
+		w.setPace("hurry")
 		time.Sleep(overlap)
 		return w.finish()
 	})

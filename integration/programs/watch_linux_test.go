@@ -2,9 +2,9 @@ package programs
 
 import "dfs/integration/harness"
 
-// watchAnew puts both mounts of a watched home under a recursive watch. A fault may have replaced a mount, and each new
-// daemon counts its repeated changes from zero.
-func (h *home) watchAnew() {
+// renewWatches puts both mounts of a watched home under a recursive watch. A fault may have replaced a mount, and each
+// new daemon counts its repeated changes from zero.
+func (h *homeCluster) renewWatches() {
 	if !h.watched {
 		return
 	}
@@ -14,17 +14,17 @@ func (h *home) watchAnew() {
 		if old != nil {
 			old.Close()
 		}
-		h.repeated = max(h.repeated, m.InotifyChanges())
+		h.inotifyChanges = max(h.inotifyChanges, m.InotifyChanges())
 	}
 }
 
 // checkWatched fails if the watches have had no effect.
-func (h *home) checkWatched() {
+func (h *homeCluster) checkWatched() {
 	if !h.watched {
 		return
 	}
-	h.note("one daemon has repeated %d changes for inotify", h.repeated)
-	if h.repeated == 0 {
+	h.logEvent("one daemon has repeated %d changes for inotify", h.inotifyChanges)
+	if h.inotifyChanges == 0 {
 		h.t.Error("no change was repeated for inotify")
 	}
 }

@@ -21,10 +21,10 @@ import (
 
 // writer keeps one process of a program running, as a service manager would, and records its confirmations.
 type writer struct {
-	files   *files
-	id      int // within its program. Its records have the numbers id, id+len(files.all()), ...
-	idle    bool
-	machine *machine // changes only while the writer is stopped
+	workload *workload
+	id       int // within its program. Its records have the numbers id, id+len(files.all()), ...
+	idle     bool
+	machine  *machine // changes only while the writer is stopped
 
 	stop  context.CancelFunc // ends the restarts, and asks the process to end
 	ended chan struct{}
@@ -44,13 +44,15 @@ type confirmation struct {
 	durable bool // otherwise a power cut of the writer's machine may take the record
 }
 
-func (f *files) newWriter(m *machine, idle bool) *writer {
+func (f *workload) newWriter(m *machine, idle bool) *writer {
 	id := len(f.writers)
-	return &writer{files: f, id: id, idle: idle, machine: m, next: id, newest: -1,
+	return &writer{workload: f, id: id, idle: idle, machine: m, next: id, newest: -1,
 		confirmed: map[int]confirmation{}, stop: func() {}}
 }
 
-func (f *files) addWriter(m *machine, idle bool) { f.writers = append(f.writers, f.newWriter(m, idle)) }
+func (f *workload) addWriter(m *machine, idle bool) {
+	f.writers = append(f.writers, f.newWriter(m, idle))
+}
 
 func (w *writer) String() string { return fmt.Sprintf("writer %d on the %s", w.id, w.machine.name) }
 
@@ -63,8 +65,8 @@ func (w *writer) start() {
 		const pauseMin, pauseMax = 100 * time.Millisecond, 2 * time.Second
 		for pause := time.Duration(0); clock.Sleep(ctx, pause); pause = min(pauseMin+3*pause, pauseMax) {
 			before := w.newest
-			w.files.logf("%v starts", w)
-			w.files.logf("%v has ended: %v", w, w.runOnce(ctx))
+			w.workload.logf("%v starts", w)
+			w.workload.logf("%v has ended: %v", w, w.runOnce(ctx))
 			if w.newest > before {
 				pause = 0
 			}
@@ -78,7 +80,7 @@ func (w *writer) runOnce(ctx context.Context) error {
 		return err
 	}
 	for lines := bufio.NewScanner(output); lines.Scan(); {
-		w.hear(lines.Text())
+		w.handleLine(lines.Text())
 	}
 	w.mu.Lock()
 	w.process = nil
@@ -89,7 +91,7 @@ func (w *writer) runOnce(ctx context.Context) error {
 func (w *writer) launch(ctx context.Context) (*exec.Cmd, io.Reader, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	cmd := w.files.command(ctx, w.machine, "work")
+	cmd := w.workload.command(ctx, w.machine, "work")
 	cmd.Env = append(cmd.Env, fmt.Sprint("FIRST=", w.next), fmt.Sprint("IDLE=", w.idle))
 	input, inErr := cmd.StdinPipe()
 	output, outErr := cmd.StdoutPipe()
@@ -103,21 +105,21 @@ func (w *writer) launch(ctx context.Context) (*exec.Cmd, io.Reader, error) {
 	return cmd, output, nil
 }
 
-func (w *writer) hear(line string) {
-	w.files.logf("%v: %s", w, line)
+func (w *writer) handleLine(line string) {
+	w.workload.logf("%v: %s", w, line)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	word, number, _ := strings.Cut(line, " ")
 	switch n, err := strconv.Atoi(number); {
 	case err == nil && word == "begin":
-		w.next = n + len(w.files.all())
+		w.next = n + len(w.workload.allWriters())
 	case err == nil && word == "done":
 		w.newest = n
 	case err == nil && (word == "stored" || word == "durable"):
 		w.confirmed[n] = confirmation{time.Now(), word == "durable"}
 		w.newest = max(w.newest, n)
 	default:
-		w.files.home.t.Errorf("%s prints %q", w.files.script, line)
+		w.workload.home.t.Errorf("%s prints %q", w.workload.script, line)
 	}
 }
 
@@ -134,7 +136,7 @@ func (w *writer) awaitProgress(startsMax int) error {
 		switch made, starts := w.progress(); {
 		case made || w.idle:
 			return nil
-		case starts-before > startsMax || time.Since(began) > patience:
+		case starts-before > startsMax || time.Since(began) > waitTimeout:
 			return fmt.Errorf("%v has confirmed nothing in %v and %d starts", w, time.Since(began).Round(time.Second),
 				starts-before)
 		}
@@ -147,8 +149,8 @@ func (w *writer) progress() (made bool, starts int) {
 	return w.newest >= w.expected, w.starts
 }
 
-// tell sets the pace of a busy writer: see records in driver.py.
-func (w *writer) tell(word string) {
+// setPace sets the pace of a busy writer: see records in driver.py.
+func (w *writer) setPace(word string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.process != nil && !w.idle {
@@ -162,7 +164,7 @@ func (w *writer) finish() error {
 	select {
 	case <-w.ended:
 		return nil
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		return fmt.Errorf("%v does not end", w)
 	}
 }
@@ -171,14 +173,14 @@ func (w *writer) kill() {
 	w.stop()
 	w.signal(syscall.SIGKILL)
 	if err := w.finish(); err != nil {
-		w.files.home.t.Fatalf("%s: %v", w.files.name, err)
+		w.workload.home.t.Fatalf("%s: %v", w.workload.name, err)
 	}
 }
 
 func (w *writer) losePower() {
 	w.kill()
 	maps.DeleteFunc(w.confirmed, func(_ int, c confirmation) bool { return !c.durable })
-	w.files.home.must(os.WriteFile(filepath.Join(w.files.local, "power-cut"), nil, 0o644))
+	w.workload.home.must(os.WriteFile(filepath.Join(w.workload.local, "power-cut"), nil, 0o644))
 }
 
 // signal sends s to the process and its descendants.

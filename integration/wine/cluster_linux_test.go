@@ -21,8 +21,8 @@ import (
 
 func TestMain(m *testing.M) { Main(m) }
 
-// trio is a cluster of two Linux peers and a Windows peer.
-type trio struct {
+// mixedCluster is a cluster of two Linux peers and a Windows peer.
+type mixedCluster struct {
 	t                   *testing.T
 	reader, writer      *harness.Peer // reader is drained: it stores no copy and runs no task, but it votes
 	windows             *Peer
@@ -34,7 +34,7 @@ type trio struct {
 func TestWindowsPeer(t *testing.T) {
 	Program(t, "dfsd") // build before the cluster runs
 	c := harness.Start(t, 2, harness.Options{Copies: 2})
-	x := &trio{t: t, reader: c.Peer(1), writer: c.Peer(2), windows: NewPeer(t, "windows"),
+	x := &mixedCluster{t: t, reader: c.Peer(1), writer: c.Peer(2), windows: NewPeer(t, "windows"),
 		files: map[string][]byte{}, random: rand.NewChaCha8([32]byte{})}
 
 	// Each step builds on those before it.
@@ -42,15 +42,15 @@ func TestWindowsPeer(t *testing.T) {
 		name string
 		run  func()
 	}{
-		{"joins", x.joins},
-		{"serves the dashboard", x.servesDashboard},
-		{"stores copies", x.storesCopies},
-		{"votes", x.votes},
-		{"is the only source of files", x.isOnlySource},
-		{"runs tasks", x.runsTasks},
-		{"leads", x.leads},
-		{"is killed and comes back", x.comesBack},
-		{"stops and starts", x.stopsAndStarts},
+		{"joins", x.checkJoin},
+		{"serves the dashboard", x.checkDashboard},
+		{"stores copies", x.checkStoresCopies},
+		{"votes", x.checkVote},
+		{"is the only source of files", x.checkOnlySource},
+		{"runs tasks", x.checkTasks},
+		{"leads", x.checkLeadership},
+		{"is killed and comes back", x.checkRestartAfterKill},
+		{"stops and starts", x.checkStopAndStart},
 	} {
 		t.Log("the Windows peer", step.name)
 		step.run()
@@ -60,7 +60,7 @@ func TestWindowsPeer(t *testing.T) {
 	}
 }
 
-func (x *trio) check(err error) {
+func (x *mixedCluster) must(err error) {
 	x.t.Helper()
 	if err != nil {
 		x.t.Fatal(err)
@@ -68,7 +68,7 @@ func (x *trio) check(err error) {
 }
 
 // ctl runs the Linux dfsctl against p, and returns its output.
-func (x *trio) ctl(p *harness.Peer, args ...string) string {
+func (x *mixedCluster) ctl(p *harness.Peer, args ...string) string {
 	x.t.Helper()
 	out, code := p.Ctl(args...)
 	if code != 0 {
@@ -77,7 +77,7 @@ func (x *trio) ctl(p *harness.Peer, args ...string) string {
 	return out
 }
 
-func (x *trio) await(what string, holds func() bool) {
+func (x *mixedCluster) await(what string, holds func() bool) {
 	x.t.Helper()
 	for end := time.Now().Add(WaitTimeout); !holds(); <-time.After(100 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -87,7 +87,7 @@ func (x *trio) await(what string, holds func() bool) {
 }
 
 // windowsSeenBy returns the Windows peer in the status of a Linux peer.
-func (x *trio) windowsSeenBy(p *harness.Peer) admin.PeerStatus {
+func (x *mixedCluster) windowsSeenBy(p *harness.Peer) admin.PeerStatus {
 	x.t.Helper()
 	peers := p.Status().Peers
 	i := slices.IndexFunc(peers, func(s admin.PeerStatus) bool { return s.Name == x.windows.Name })
@@ -97,15 +97,15 @@ func (x *trio) windowsSeenBy(p *harness.Peer) admin.PeerStatus {
 	return peers[i]
 }
 
-func (x *trio) healthy() {
+func (x *mixedCluster) waitHealthy() {
 	x.t.Helper()
 	x.windows.Must("wait", "healthy", "--timeout", WaitTimeout.String())
 	x.ctl(x.writer, "wait", "healthy", "--timeout", WaitTimeout.String())
 }
 
-func (x *trio) joins() {
+func (x *mixedCluster) checkJoin() {
 	x.windows.Join(x.reader.Token(), "--no-mount", "--weaker-sandbox")
-	x.healthy()
+	x.waitHealthy()
 	x.writerID = x.writer.Status().Self.ID
 	x.windowsID = x.windows.Status().Self.ID
 	if n := x.writer.Status().Cluster.Voters; n != 3 {
@@ -118,9 +118,9 @@ func (x *trio) joins() {
 	}
 }
 
-func (x *trio) servesDashboard() {
+func (x *mixedCluster) checkDashboard() {
 	resp, err := http.Get("http://" + x.windows.Status().Self.HTTP + "/metrics")
-	x.check(err)
+	x.must(err)
 	defer resp.Body.Close()
 	if text, err := io.ReadAll(resp.Body); err != nil || !bytes.Contains(text, []byte("\ndfs_")) {
 		x.t.Errorf("metrics: %.200q, %v", text, err)
@@ -128,12 +128,12 @@ func (x *trio) servesDashboard() {
 
 	cmd := x.windows.Command("dfsctl", "dashboard", "--data", Path(x.windows.Data), "--listen", "127.0.0.1:0")
 	out, err := cmd.StdoutPipe()
-	x.check(err)
-	x.check(cmd.Start())
+	x.must(err)
+	x.must(cmd.Start())
 	defer cmd.Wait()
 	defer cmd.Process.Kill()
 	link, err := bufio.NewReader(out).ReadString('\n')
-	x.check(err)
+	x.must(err)
 	x.t.Run("page", func(t *testing.T) { // without a browser, only this part is skipped
 		b := browser.Open(t)
 		b.Navigate(strings.TrimSpace(link))
@@ -142,24 +142,24 @@ func (x *trio) servesDashboard() {
 	})
 }
 
-// write writes new files of three sizes, and waits until their copies are synced.
-func (x *trio) write(prefix string) {
+// writeFiles writes new files of three sizes, and waits until their copies are synced.
+func (x *mixedCluster) writeFiles(prefix string) {
 	x.t.Helper()
 	for _, size := range []int{513, 1 << 20, 9<<20 + 1} {
 		name := fmt.Sprint(prefix, size)
 		data := make([]byte, size)
 		x.random.Read(data)
-		x.check(os.WriteFile(x.writer.Path(name), data, 0o644))
+		x.must(os.WriteFile(x.writer.Path(name), data, 0o644))
 		x.files[name] = data
 	}
 	x.ctl(x.writer, "wait", "durable", x.writer.Mount, "--timeout", WaitTimeout.String())
 }
 
 // wantCopies checks that each extent of a file is on the writer and on the Windows peer, and nowhere else.
-func (x *trio) wantCopies(name string) {
+func (x *mixedCluster) wantCopies(name string) {
 	x.t.Helper()
 	where, err := x.reader.Admin.Where(x.t.Context(), "/"+name)
-	x.check(err)
+	x.must(err)
 	if len(where.Extents) == 0 {
 		x.t.Fatalf("%s has no extents", name)
 	}
@@ -174,23 +174,23 @@ func (x *trio) wantCopies(name string) {
 	}
 }
 
-func (x *trio) storesCopies() {
+func (x *mixedCluster) checkStoresCopies() {
 	x.ctl(x.writer, "peer", "drain", x.reader.Name(), "--wait", "--timeout", WaitTimeout.String())
-	x.write("first")
+	x.writeFiles("first")
 	for name := range x.files {
 		x.wantCopies(name)
 	}
 	x.windows.Must("fsck") // each peer reads and verifies its copies
 }
 
-// votes leaves the writer dead. The reader's vote alone is no majority.
-func (x *trio) votes() {
+// checkVote leaves the writer dead. The reader's vote alone is no majority.
+func (x *mixedCluster) checkVote() {
 	x.writer.Kill()
-	x.commit(x.reader, "without the writer")
+	x.commitKey(x.reader, "without the writer")
 }
 
-// commit makes a change through p, and returns when the log has it.
-func (x *trio) commit(p *harness.Peer, key string) {
+// commitKey makes a change through p, and returns when the log has it.
+func (x *mixedCluster) commitKey(p *harness.Peer, key string) {
 	x.t.Helper()
 	x.await("a change through "+p.Name(), func() bool { // an election may come first
 		_, code := p.Ctl("kv", "set", key, "set")
@@ -199,8 +199,8 @@ func (x *trio) commit(p *harness.Peer, key string) {
 	p.WaitReady()
 }
 
-// isOnlySource needs a dead writer. The reader has no copy of the files, and has never had their bytes in a cache.
-func (x *trio) isOnlySource() {
+// checkOnlySource needs a dead writer. The reader has no copy of the files, and has never had their bytes in a cache.
+func (x *mixedCluster) checkOnlySource() {
 	x.t.Helper()
 	for name, want := range x.files {
 		got, err := os.ReadFile(x.reader.Path(name))
@@ -212,10 +212,10 @@ func (x *trio) isOnlySource() {
 	clear(x.files)
 }
 
-// runsTasks submits on Linux. Only the Windows peer takes tasks now.
-func (x *trio) runsTasks() {
+// checkTasks submits on Linux. Only the Windows peer takes tasks now.
+func (x *mixedCluster) checkTasks() {
 	script := filepath.Join(x.t.TempDir(), "square.star") // a Python script would wait for the writer
-	x.check(os.WriteFile(script, []byte("def main(n):\n    return n * n\n"), 0o644))
+	x.must(os.WriteFile(script, []byte("def main(n):\n    return n * n\n"), 0o644))
 	var task struct{ Peer string }
 	if code := x.reader.CtlJSON(&task, "run", "--function", "main", "--args", "[12]", script); code != 0 ||
 		task.Peer != x.windows.Name {
@@ -231,38 +231,38 @@ func (x *trio) runsTasks() {
 	}
 }
 
-// leads needs a writer that has missed changes. It cannot win an election against the Windows peer.
-func (x *trio) leads() {
+// checkLeadership needs a writer that has missed changes. It cannot win an election against the Windows peer.
+func (x *mixedCluster) checkLeadership() {
 	x.reader.Kill()
 	x.writer.Restart()
-	x.commit(x.writer, "led by Windows")
+	x.commitKey(x.writer, "led by Windows")
 
 	if leader := x.writer.Status().Cluster.Leader; leader != x.windowsID {
 		x.t.Errorf("the leader is %s", leader)
 	}
 	x.ctl(x.writer, "kv", "get", "without the writer") // only the Windows peer can have passed it on
 	x.reader.Restart()
-	x.healthy()
+	x.waitHealthy()
 }
 
-func (x *trio) comesBack() {
-	x.write("before the kill")
+func (x *mixedCluster) checkRestartAfterKill() {
+	x.writeFiles("before the kill")
 	x.windows.Kill()
-	x.commit(x.writer, "without Windows")
+	x.commitKey(x.writer, "without Windows")
 	x.windows.Restart()
-	x.healthy()
+	x.waitHealthy()
 	if out := x.windows.Must("kv", "get", "without Windows"); strings.TrimSpace(out) != "set" {
 		x.t.Errorf("the change that it missed reads %q", out)
 	}
 
-	x.write("after the kill")
+	x.writeFiles("after the kill")
 	x.writer.Kill()
-	x.commit(x.reader, "after the kill")
-	x.isOnlySource()
+	x.commitKey(x.reader, "after the kill")
+	x.checkOnlySource()
 	x.writer.Restart()
 }
 
-func (x *trio) stopsAndStarts() {
+func (x *mixedCluster) checkStopAndStart() {
 	if out, code := x.windows.Run("dfsd", "up"); code == 0 || !strings.Contains(out, "already") {
 		x.t.Errorf("a second start ended with %d: %s", code, out)
 	}
@@ -279,6 +279,6 @@ func (x *trio) stopsAndStarts() {
 	}
 
 	x.windows.Restart()
-	x.healthy()
+	x.waitHealthy()
 	x.windows.Must("fsck")
 }

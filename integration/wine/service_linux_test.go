@@ -49,17 +49,17 @@ func TestService(t *testing.T) {
 	}
 	service(0, "active", "status")
 
-	finds := func(want, program string, args ...string) { // without --data
+	wantOutput := func(want, program string, args ...string) { // without --data
 		t.Helper()
 		if out, _ := w.Command(program, args...).CombinedOutput(); !strings.Contains(string(out), want) {
 			t.Errorf("%s.exe %s does not say %q: %s", program, args[0], want, out)
 		}
 	}
 
-	finds(first.Cluster.Name, "dfsctl", "status")
-	finds("these run here: starlark, wasm;", "dfsd", "doctor")
-	finds("stopped the peer", "dfsd", "stop")
-	finds("next: sc.exe start dfsd", "dfsctl", "status")
+	wantOutput(first.Cluster.Name, "dfsctl", "status")
+	wantOutput("these run here: starlark, wasm;", "dfsd", "doctor")
+	wantOutput("stopped the peer", "dfsd", "stop")
+	wantOutput("next: sc.exe start dfsd", "dfsctl", "status")
 	if flags, err := os.ReadFile(filepath.Join(w.Data, "flags.json")); !strings.Contains(string(flags), `"S-1-5-21-`) {
 		t.Errorf("the installing user is not stored as --mount-user: %s, %v", flags, err)
 	}

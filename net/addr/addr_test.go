@@ -12,7 +12,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-func ips(text string) (all []netip.Addr) {
+func parseAddrs(text string) (all []netip.Addr) {
 	for _, s := range strings.Fields(text) {
 		all = append(all, netip.MustParseAddr(s))
 	}
@@ -21,20 +21,20 @@ func ips(text string) (all []netip.Addr) {
 
 func TestBridgesOfContainersComeLast(t *testing.T) {
 	got := Rank([]Interface{
-		{Name: "docker0", Addrs: ips("172.17.0.1"), Bridge: true},
-		{Name: "virbr0", Addrs: ips("192.168.122.1")},
-		{Name: "tailscale0", Addrs: ips("100.64.0.5"), Tunnel: true, Default: true},
-		{Name: "eth1", Addrs: ips("fd00::7 10.9.0.1 fe80::1")},
-		{Name: "vmbr0", Addrs: ips("fe80::2 2001:db8::5 192.168.1.5 192.168.1.5"), Bridge: true, Default: true},
+		{Name: "docker0", Addrs: parseAddrs("172.17.0.1"), Bridge: true},
+		{Name: "virbr0", Addrs: parseAddrs("192.168.122.1")},
+		{Name: "tailscale0", Addrs: parseAddrs("100.64.0.5"), Tunnel: true, Default: true},
+		{Name: "eth1", Addrs: parseAddrs("fd00::7 10.9.0.1 fe80::1")},
+		{Name: "vmbr0", Addrs: parseAddrs("fe80::2 2001:db8::5 192.168.1.5 192.168.1.5"), Bridge: true, Default: true},
 	})
-	want := ips("192.168.1.5 2001:db8::5 10.9.0.1 fd00::7 100.64.0.5 172.17.0.1 192.168.122.1")
+	want := parseAddrs("192.168.1.5 2001:db8::5 10.9.0.1 fd00::7 100.64.0.5 172.17.0.1 192.168.122.1")
 	if !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
 }
 
 func TestAListenerOnAllAddressesHasThemAll(t *testing.T) {
-	own := ips("192.168.1.5 2001:db8::5")
+	own := parseAddrs("192.168.1.5 2001:db8::5")
 	for listen, want := range map[string]string{
 		":9001":          "192.168.1.5:9001 [2001:db8::5]:9001",
 		"[::]:9001":      "192.168.1.5:9001 [2001:db8::5]:9001",

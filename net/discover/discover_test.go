@@ -17,35 +17,46 @@ import (
 )
 
 var (
-	key    = []byte("a key of the cluster")
-	noon   = time.Unix(1_700_000_000, 0)
-	lan    = netip.MustParseAddrPort("192.168.1.7:9050")
-	beacon = Beacon{Cluster: [16]byte{1}, Peer: cluster.PeerID{2}, Name: "amber-otter", PeerName: "host-a", Port: 9001,
-		Addrs: []netip.AddrPort{netip.MustParseAddrPort("10.0.0.5:9001"), netip.MustParseAddrPort("[fd00::5]:9001")},
-		Sent:  noon, kind: kindBroadcast}
+	clusterKey = []byte("a key of the cluster")
+	testTime   = time.Unix(1_700_000_000, 0)
+	lanAddr    = netip.MustParseAddrPort("192.168.1.7:9050")
+	testBeacon = Beacon{
+		Cluster:  [16]byte{1},
+		Peer:     cluster.PeerID{2},
+		Name:     "amber-otter",
+		PeerName: "host-a",
+		Port:     9001,
+		Addrs:    []netip.AddrPort{netip.MustParseAddrPort("10.0.0.5:9001"), netip.MustParseAddrPort("[fd00::5]:9001")},
+		Sent:     testTime,
+		kind:     kindBroadcast,
+	}
 )
 
-func peer(n byte) Beacon {
-	b := beacon
+func beaconOfPeer(n byte) Beacon {
+	b := testBeacon
 	b.Peer = cluster.PeerID{n}
 	return b
 }
 
 func TestBeaconRoundTrip(t *testing.T) {
-	p := beacon.appendTo(nil, key)
-	got, proven, err := decode(p, key, noon)
-	if err != nil || !proven || !reflect.DeepEqual(got, beacon) {
+	p := testBeacon.appendTo(nil, clusterKey)
+	got, proven, err := decode(p, clusterKey, testTime)
+	if err != nil || !proven || !reflect.DeepEqual(got, testBeacon) {
 		t.Errorf("%+v, %v, %v", got, proven, err)
 	}
-	if want := []string{"192.168.1.7:9001", "10.0.0.5:9001", "[fd00::5]:9001"}; !slices.Equal(got.addresses(lan.Addr()),
-		want) {
-		t.Errorf("it is looked for at %v", got.addresses(lan.Addr()))
+	if want := []string{"192.168.1.7:9001", "10.0.0.5:9001", "[fd00::5]:9001"}; !slices.Equal(
+		got.addresses(lanAddr.Addr()), want) {
+		t.Errorf("it is looked for at %v", got.addresses(lanAddr.Addr()))
 	}
 
 	for what, c := range map[string]struct {
 		key []byte
 		now time.Time
-	}{"another cluster": {[]byte("other"), noon}, "no key": {nil, noon}, "repeated later": {key, noon.Add(ageMax)}} {
+	}{
+		"another cluster": {[]byte("other"), testTime},
+		"no key":          {nil, testTime},
+		"repeated later":  {clusterKey, testTime.Add(ageMax)},
+	} {
 		if _, proven, err := decode(p, c.key, c.now); proven || err != nil {
 			t.Errorf("%s: proven %v, %v", what, proven, err)
 		}
@@ -54,23 +65,23 @@ func TestBeaconRoundTrip(t *testing.T) {
 	for i := range len(p) * 8 {
 		bad := slices.Clone(p)
 		bad[i/8] ^= 1 << (i % 8)
-		if _, proven, _ := decode(bad, key, noon); proven {
+		if _, proven, _ := decode(bad, clusterKey, testTime); proven {
 			t.Fatalf("with bit %d changed it is still proven", i)
 		}
 	}
-	if _, _, err := decode(append(p, 0), key, noon); !errors.Is(err, fault.Invalid) {
+	if _, _, err := decode(append(p, 0), clusterKey, testTime); !errors.Is(err, fault.Invalid) {
 		t.Error("one byte more:", err)
 	}
 }
 
 func FuzzDecode(f *testing.F) {
-	f.Add(beacon.appendTo(nil, key))
+	f.Add(testBeacon.appendTo(nil, clusterKey))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		b, _, err := decode(p, key, noon)
+		b, _, err := decode(p, clusterKey, testTime)
 		if err != nil {
 			return
 		}
-		for _, a := range b.addresses(lan.Addr()) {
+		for _, a := range b.addresses(lanAddr.Addr()) {
 			if at, err := netip.ParseAddrPort(a); err != nil || at.Port() == 0 || !isUsable(at.Addr()) {
 				t.Errorf("%q", a)
 			}
@@ -80,10 +91,10 @@ func FuzzDecode(f *testing.F) {
 
 // Strangers can neither move a member nor displace one, and cause little work.
 func TestForgedBeaconsDoNoHarm(t *testing.T) {
-	var told []string
-	d := New(Options{Key: key, OnPeer: func(h NearbyPeer) { told = append(told, h.At[0]) }})
-	now := noon
-	d.handlePacket(peer(3).appendTo(nil, key), lan, now)
+	var reported []string
+	d := New(Options{Key: clusterKey, OnPeer: func(h NearbyPeer) { reported = append(reported, h.At[0]) }})
+	now := testTime
+	d.handlePacket(beaconOfPeer(3).appendTo(nil, clusterKey), lanAddr, now)
 
 	for i := range 10_000 {
 		now = now.Add(time.Millisecond)
@@ -97,16 +108,16 @@ func TestForgedBeaconsDoNoHarm(t *testing.T) {
 		}
 	}
 
-	if want := []string{"192.168.1.7:9001"}; !slices.Equal(told, want) {
-		t.Errorf("the peer learned %v, want %v", told, want)
+	if want := []string{"192.168.1.7:9001"}; !slices.Equal(reported, want) {
+		t.Errorf("the peer learned %v, want %v", reported, want)
 	}
 	if n := len(d.table.peers); n > strangersMax+1 || !d.table.peers[cluster.PeerID{3}].Proven {
 		t.Errorf("%d peers remembered", n)
 	}
 
 	// A stranger was first with the id of a member.
-	d.handlePacket(peer(4).appendTo(nil, []byte("guessed")), lan, now)
-	d.handlePacket(peer(4).appendTo(nil, key), lan, now)
+	d.handlePacket(beaconOfPeer(4).appendTo(nil, []byte("guessed")), lanAddr, now)
+	d.handlePacket(beaconOfPeer(4).appendTo(nil, clusterKey), lanAddr, now)
 	if !d.table.peers[cluster.PeerID{4}].Proven {
 		t.Error("a forged beacon keeps out the real one")
 	}
@@ -114,15 +125,15 @@ func TestForgedBeaconsDoNoHarm(t *testing.T) {
 
 // Members register with a tracker and learn of each other; each new address goes to all.
 func TestTracker(t *testing.T) {
-	d := New(Options{Key: key, Beacon: func() Beacon { return peer(1) }})
+	d := New(Options{Key: clusterKey, Beacon: func() Beacon { return beaconOfPeer(1) }})
 	from := func(n byte) netip.AddrPort { return netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, 0, n, 1}), 9050) }
 
 	send := func(n byte, now time.Time) (out []string) {
-		b := peer(n)
+		b := beaconOfPeer(n)
 		b.kind = kindRegister
 		b.Addrs = nil
 		b.Sent = now
-		for _, p := range d.handlePacket(b.appendTo(nil, key), from(n), now) {
+		for _, p := range d.handlePacket(b.appendTo(nil, clusterKey), from(n), now) {
 			if p.beacon.kind != kindRelayed {
 				t.Errorf("sent on as kind %d", p.beacon.kind)
 			}
@@ -131,7 +142,7 @@ func TestTracker(t *testing.T) {
 		return out
 	}
 
-	now := noon
+	now := testTime
 	if got := send(2, now); !slices.Equal(got, []string{"10.0.2.1 learns of 10.0.0.5:9001"}) {
 		t.Errorf("the first: %q", got)
 	}
@@ -160,7 +171,10 @@ func TestPeersOfOneMachineHearEachOther(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range byte(3) {
 		d := New(Options{
-			Beacon: func() Beacon { return peer(i + 1) }, Key: key, Port: port, Every: 50 * time.Millisecond,
+			Beacon: func() Beacon { return beaconOfPeer(i + 1) },
+			Key:    clusterKey,
+			Port:   port,
+			Every:  50 * time.Millisecond,
 			Networks: func() []LocalSubnet {
 				return []LocalSubnet{{Addr: netip.MustParseAddr("127.0.0.1"),
 					Broadcast: netip.MustParseAddr("127.255.255.255")}}
@@ -196,6 +210,7 @@ func TestPeersOfOneMachineHearEachOther(t *testing.T) {
 	cancel()
 	wg.Wait()
 }
+
 func TestNetworkOf(t *testing.T) {
 	for cidr, want := range map[string]string{
 		"192.168.1.7/24": "192.168.1.7 192.168.1.255",

@@ -17,8 +17,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// withOldFile returns a directory that everybody may change, with the file "f".
-func withOldFile(t *testing.T) *os.Root {
+// newRootWithOldFile returns a directory that everybody may change, with the file "f".
+func newRootWithOldFile(t *testing.T) *os.Root {
 	root, err := os.OpenRoot(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -31,7 +31,7 @@ func withOldFile(t *testing.T) *os.Root {
 	return root
 }
 
-func wantOnly(t *testing.T, root *os.Root, text string) {
+func wantOnlyFile(t *testing.T, root *os.Root, text string) {
 	t.Helper()
 	names, _ := fs.Glob(root.FS(), "*")
 	got, err := root.ReadFile("f")
@@ -41,17 +41,17 @@ func wantOnly(t *testing.T, root *os.Root, text string) {
 }
 
 func TestFailedSourceLeavesTheOldFile(t *testing.T) {
-	root := withOldFile(t)
+	root := newRootWithOldFile(t)
 	src := io.MultiReader(strings.NewReader("half"), iotest.ErrReader(io.ErrUnexpectedEOF))
 	if _, err := Store(t.Context(), root, "f", src, AtomicWriteOptions{Replace: true}); err != io.ErrUnexpectedEOF {
 		t.Errorf("got %v", err)
 	}
-	wantOnly(t, root, "old")
+	wantOnlyFile(t, root, "old")
 }
 
 func TestOnlyBestEffortChangesTheOwner(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	root := withOldFile(t)
+	root := newRootWithOldFile(t)
 
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -64,13 +64,13 @@ func TestOnlyBestEffortChangesTheOwner(t *testing.T) {
 		AtomicWriteOptions{Replace: true}); err != ErrOwner {
 		t.Errorf("got %v", err)
 	}
-	wantOnly(t, root, "old")
+	wantOnlyFile(t, root, "old")
 
 	lax := AtomicWriteOptions{Replace: true, BestEffort: true}
 	if _, err := Store(t.Context(), root, "f", strings.NewReader("new"), lax); err != nil {
 		t.Error(err)
 	}
-	wantOnly(t, root, "new")
+	wantOnlyFile(t, root, "new")
 }
 
 func TestAnInterruptedStoreGivesNoName(t *testing.T) {
@@ -101,7 +101,7 @@ func wantMode(t *testing.T, root *os.Root, want fs.FileMode) {
 
 func TestReplacedLinkPassesOnNoRights(t *testing.T) {
 	for _, target := range []string{t.TempDir(), "target", "missing"} {
-		root := withOldFile(t)
+		root := newRootWithOldFile(t)
 		if err := errors.Join(root.Rename("f", "target"), root.Symlink(target, "f")); err != nil {
 			t.Fatal(err)
 		}
@@ -114,7 +114,7 @@ func TestReplacedLinkPassesOnNoRights(t *testing.T) {
 }
 
 func TestUnreadableFileIsReplaced(t *testing.T) {
-	root := withOldFile(t)
+	root := newRootWithOldFile(t)
 	if err := root.Chmod("f", 0o200); err != nil {
 		t.Fatal(err)
 	}
@@ -132,7 +132,7 @@ func TestUnreadableFileIsReplaced(t *testing.T) {
 }
 
 func TestDefaultACLLimitsANewFile(t *testing.T) {
-	root := withOldFile(t)
+	root := newRootWithOldFile(t)
 	const noID = "\xff\xff\xff\xff"
 	const list = "\x02\x00\x00\x00" + // the version
 		"\x01\x00\x07\x00" + noID + // user::rwx
@@ -154,7 +154,7 @@ func TestDefaultACLLimitsANewFile(t *testing.T) {
 
 // A kernel that does not know O_TMPFILE answers EISDIR. Here a seccomp filter does that, for one thread.
 func TestStoreOnAKernelWithoutUnnamedFiles(t *testing.T) {
-	root := withOldFile(t)
+	root := newRootWithOldFile(t)
 	runtime.LockOSThread() // never unlocked: the thread ends with the test, and its filter with it
 	const load, thirdArgument = unix.BPF_LD | unix.BPF_ABS, 32
 	filter := []unix.SockFilter{
@@ -178,5 +178,5 @@ func TestStoreOnAKernelWithoutUnnamedFiles(t *testing.T) {
 		AtomicWriteOptions{Replace: true}); err != nil {
 		t.Fatal(err)
 	}
-	wantOnly(t, root, "new")
+	wantOnlyFile(t, root, "new")
 }

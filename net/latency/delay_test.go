@@ -21,7 +21,7 @@ func TestStretch(t *testing.T) {
 func TestDelayFollowsFrequentDelaysOnly(t *testing.T) {
 	var d DelayEstimator
 	var now time.Duration
-	answers := func(n int, took time.Duration) {
+	observe := func(n int, took time.Duration) {
 		for range n {
 			now += max(took, 100*time.Millisecond)
 			d.Observe(now, took)
@@ -35,19 +35,19 @@ func TestDelayFollowsFrequentDelaysOnly(t *testing.T) {
 	}
 
 	for range minOccurrences - 1 {
-		answers(20, time.Millisecond)
-		answers(1, time.Minute)
+		observe(20, time.Millisecond)
+		observe(1, time.Minute)
 	}
 	want("after a few freezes", time.Millisecond)
-	answers(10*windowSeconds, time.Millisecond)
-	answers(minOccurrences, time.Second)
+	observe(10*windowSeconds, time.Millisecond)
+	observe(minOccurrences, time.Second)
 	want("slow", time.Second)
-	answers(10*windowSeconds, time.Millisecond)
+	observe(10*windowSeconds, time.Millisecond)
 	want("fast again", time.Millisecond)
-	answers(minOccurrences, time.Minute)
+	observe(minOccurrences, time.Minute)
 	want("very slow", ScaleMax*Usual)
 	now += forgetAfter + 1
 	want("long after the last answer", 0)
-	answers(1, time.Second)
+	observe(1, time.Second)
 	want("back", 0)
 }

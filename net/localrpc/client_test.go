@@ -15,8 +15,9 @@ import (
 	"dfs/net/fault"
 )
 
-// exchange returns a Client of a server that reads each request, passes on its bytes, and answers with raw bytes.
-func exchange(t *testing.T, answer string) (c *Client, requests chan string) {
+// newClientWithRawServer returns a Client of a server that reads each request, passes on its bytes, and answers with
+// raw bytes.
+func newClientWithRawServer(t *testing.T, answer string) (c *Client, requests chan string) {
 	dir := t.TempDir()
 	requests = make(chan string, 1)
 	l, err := Listen(dir, "s")
@@ -51,7 +52,7 @@ func TestBytesOnTheWire(t *testing.T) {
 		t.Errorf("refusal %d %s, want %s", w.Code, w.Body, want)
 	}
 
-	c, requests := exchange(t, "HTTP/1.1 422 No\r\n\r\n"+w.Body.String())
+	c, requests := newClientWithRawServer(t, "HTTP/1.1 422 No\r\n\r\n"+w.Body.String())
 	err := c.WithHeader("Dfs-Through", "dashboard").PostJSON(t.Context(), "stat", map[string]string{"path": "/a"}, nil)
 	if !errors.Is(err, fault.NotExist) || fault.NextStep(err) != "ls" || !strings.Contains(err.Error(), "/a: gone") {
 		t.Errorf("got %v, want %v", err, sent)
@@ -65,7 +66,7 @@ func TestBytesOnTheWire(t *testing.T) {
 
 func TestHalfAnAnswerHasAnUnknownOutcome(t *testing.T) {
 	for _, answer := range []string{"", "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{", "HTTP/1.1 200 OK\r\n\r\n{"} {
-		c, _ := exchange(t, answer)
+		c, _ := newClientWithRawServer(t, answer)
 		if err := c.PostJSON(t.Context(), "stat", nil, new(any)); !errors.Is(err, fault.Unreachable) {
 			t.Errorf("%q: %v", answer, err)
 		}

@@ -20,8 +20,8 @@ import (
 
 const testSocket = "test.sock"
 
-// greeter listens in dir. It sends "hello" to each client, and closes the connection at once.
-func greeter(t *testing.T, dir string) net.Listener {
+// startGreeter listens in dir. It sends "hello" to each client, and closes the connection at once.
+func startGreeter(t *testing.T, dir string) net.Listener {
 	t.Helper()
 	l, err := Listen(dir, testSocket)
 	if err != nil {
@@ -72,7 +72,7 @@ func TestEverySpellingFindsThePipe(t *testing.T) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	greeter(t, dir)
+	startGreeter(t, dir)
 	t.Chdir(parent)
 	for _, spelling := range []string{dir, strings.ToUpper(dir), filepath.ToSlash(dir) + "/", `\\?\` + dir, name} {
 		wantGreeting(t, spelling)
@@ -135,7 +135,7 @@ func TestKilledServerAndItsSuccessor(t *testing.T) {
 	dir := t.TempDir()
 	wantNoConnection(t, dir, fault.NotExist, "no daemon runs")
 	wantNoConnection(t, filepath.Join(dir, "none"), fault.NotExist, "no daemon runs")
-	first := greeter(t, dir)
+	first := startGreeter(t, dir)
 	first.(*socketListener).Listener.Close() // the note stays
 	wantNoConnection(t, dir, fault.Unreachable, "no daemon answers")
 
@@ -145,7 +145,7 @@ func TestKilledServerAndItsSuccessor(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
-	second := greeter(t, dir)
+	second := startGreeter(t, dir)
 	wantGreeting(t, dir)
 	second.Close()
 	wantNoConnection(t, dir, fault.NotExist, "no daemon runs")
@@ -154,7 +154,7 @@ func TestKilledServerAndItsSuccessor(t *testing.T) {
 // A test has only one user. So the note names another one, and this user's pipe is the impostor's.
 func TestPipeOfAnotherUserIsRefused(t *testing.T) {
 	dir := t.TempDir()
-	greeter(t, dir)
+	startGreeter(t, dir)
 	path := filepath.Join(dir, testSocket)
 	note, err := os.ReadFile(path)
 	if err != nil {
@@ -169,7 +169,7 @@ func TestPipeOfAnotherUserIsRefused(t *testing.T) {
 
 func TestCopiedAndDamagedNotesLeadNowhere(t *testing.T) {
 	dir, copied := t.TempDir(), t.TempDir()
-	greeter(t, dir)
+	startGreeter(t, dir)
 	note, err := os.ReadFile(filepath.Join(dir, testSocket))
 	if err != nil {
 		t.Fatal(err)

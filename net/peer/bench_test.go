@@ -9,10 +9,10 @@ import (
 	"dfs/net/wire"
 )
 
-func benchPair(b *testing.B) (from *Net, to cluster.PeerID) {
+func startBenchPair(b *testing.B) (from *Net, to cluster.PeerID) {
 	nets := newGroup(b, 2, nil)
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	nets[1].Serve(wire.KindBlock, wire.KindBlock, empty)
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	nets[1].Serve(wire.KindBlock, wire.KindBlock, emptyHandler)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 2)
 	for _, n := range nets {
@@ -23,8 +23,8 @@ func benchPair(b *testing.B) (from *Net, to cluster.PeerID) {
 }
 
 func BenchmarkCall64(b *testing.B) {
-	from, to := benchPair(b)
-	m := text(make([]byte, 64))
+	from, to := startBenchPair(b)
+	m := textMessage(make([]byte, 64))
 	b.ReportAllocs()
 	for b.Loop() {
 		if err := from.Call(context.Background(), to, m, nil); err != nil {
@@ -34,8 +34,8 @@ func BenchmarkCall64(b *testing.B) {
 }
 
 func BenchmarkCall64By32(b *testing.B) {
-	from, to := benchPair(b)
-	m := text(make([]byte, 64))
+	from, to := startBenchPair(b)
+	m := textMessage(make([]byte, 64))
 	b.ReportAllocs()
 	b.SetParallelism(16)
 	b.RunParallel(func(pb *testing.PB) {
@@ -53,8 +53,8 @@ func BenchmarkPut4MiB(b *testing.B) { benchPut(b, 4<<20) }
 func BenchmarkPut4KiB(b *testing.B) { benchPut(b, 4<<10) }
 
 func benchPut(b *testing.B, size int) {
-	from, to := benchPair(b)
-	m := blob{make([]byte, size)}
+	from, to := startBenchPair(b)
+	m := blobMessage{make([]byte, size)}
 	b.ReportAllocs()
 	b.SetBytes(int64(size))
 	b.SetParallelism(4)
@@ -70,17 +70,17 @@ func benchPut(b *testing.B, size int) {
 
 // BenchmarkWays compares calls to peers that cannot be dialled with direct ones.
 func BenchmarkWays(b *testing.B) {
-	all := newClosedGroup(b, 3)
+	all := newUndialableGroup(b, 3)
 	for _, n := range all {
-		n.Serve(wire.KindAdmin, wire.KindAdmin, empty)
-		n.Serve(wire.KindBlock, wire.KindBlock, empty)
+		n.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+		n.Serve(wire.KindBlock, wire.KindBlock, emptyHandler)
 	}
-	run(b, all...)
+	runNets(b, all...)
 	for _, pair := range [][2]*Net{{all[1], all[0]}, {all[0], all[1]}, {all[1], all[2]}} {
 		from, to := pair[0], pair[1]
 		awaitLink(b, from, to)
-		for _, m := range []wire.Message{text(make([]byte, 64)), blob{make([]byte, 300<<10)}} {
-			b.Run(fmt.Sprintf("%v/%v", from.wayTo(to), m.Kind()), func(b *testing.B) {
+		for _, m := range []wire.Message{textMessage(make([]byte, 64)), blobMessage{make([]byte, 300<<10)}} {
+			b.Run(fmt.Sprintf("%v/%v", from.kindOfLinkTo(to), m.Kind()), func(b *testing.B) {
 				for b.Loop() {
 					if err := from.Call(context.Background(), to.self, m, nil); err != nil {
 						b.Fatal(err)

@@ -15,9 +15,9 @@ import (
 	"dfs/net/wire"
 )
 
-// closedOff returns options for newGroup with which peer i can dial peer k only if open says so. Each peer still finds
-// out by itself that others cannot dial it.
-func closedOff(all *[]*Net, open func(from, to int) bool) func(int, *Options) {
+// restrictDialing returns options for newGroup with which peer i can dial peer k only if open says so. Each peer still
+// finds out by itself that others cannot dial it.
+func restrictDialing(all *[]*Net, open func(from, to int) bool) func(int, *Options) {
 	return func(i int, opts *Options) {
 		addrs := opts.Addrs
 		opts.Ping = 10 * time.Millisecond
@@ -36,10 +36,10 @@ func closedOff(all *[]*Net, open func(from, to int) bool) func(int, *Options) {
 	}
 }
 
-// newClosedGroup returns n Nets of which only the first can be dialled, and only by the others.
-func newClosedGroup(t testing.TB, n int) []*Net {
+// newUndialableGroup returns n Nets of which only the first can be dialled, and only by the others.
+func newUndialableGroup(t testing.TB, n int) []*Net {
 	var all []*Net
-	all = newGroup(t, n, closedOff(&all, func(from, to int) bool { return to == 0 }))
+	all = newGroup(t, n, restrictDialing(&all, func(from, to int) bool { return to == 0 }))
 	return all
 }
 
@@ -48,19 +48,19 @@ func awaitLink(t testing.TB, from, to *Net) {
 	t.Helper()
 	eventually(t, "a link is up", func() bool {
 		from.Send(to.self)
-		return from == to || from.wayTo(to) != 0
+		return from == to || from.kindOfLinkTo(to) != 0
 	})
 }
 
-// wayTo returns how n reaches a peer, 0 without a link.
-func (n *Net) wayTo(to *Net) ConnKind {
+// kindOfLinkTo returns how n reaches a peer, 0 without a link.
+func (n *Net) kindOfLinkTo(to *Net) ConnKind {
 	w, _ := n.ConnKindTo(to.self)
 	return w
 }
 
 // A peer that nobody can dial is called over connections that it dials, and others like it by way of a third member.
 func TestPeersThatNobodyCanDialAreCalled(t *testing.T) {
-	all := newClosedGroup(t, 3)
+	all := newUndialableGroup(t, 3)
 	froms := make(chan cluster.PeerID, 10)
 	for _, n := range all {
 		n.Serve(wire.KindAdmin, wire.KindBlock+100, func(_ context.Context, from cluster.PeerID, _ wire.Kind,
@@ -69,7 +69,7 @@ func TestPeersThatNobodyCanDialAreCalled(t *testing.T) {
 			return nil, nil
 		})
 	}
-	run(t, all...)
+	runNets(t, all...)
 
 	for i, from := range all {
 		for k, to := range all {
@@ -88,7 +88,7 @@ func TestPeersThatNobodyCanDialAreCalled(t *testing.T) {
 			if got := <-froms; got != from.self {
 				t.Errorf("%d called %d, which saw %s", i, k, got.Short())
 			}
-			if got := from.wayTo(to); got != want {
+			if got := from.kindOfLinkTo(to); got != want {
 				t.Errorf("%d reaches %d: %v, want %v", i, k, got, want)
 			}
 		}
@@ -108,7 +108,7 @@ func TestPeersThatNobodyCanDialAreCalled(t *testing.T) {
 func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 	var all []*Net
 	var mode atomic.Int32 // how well the second peer can be dialled: by all, by the third alone, or by nobody
-	all = newGroup(t, 3, closedOff(&all, func(from, to int) bool {
+	all = newGroup(t, 3, restrictDialing(&all, func(from, to int) bool {
 		return to == 2 || (to == 1 && (mode.Load() == 0 || (mode.Load() == 1 && from == 2)))
 	}))
 
@@ -122,7 +122,7 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 		got.Add(1)
 		return nil, nil
 	})
-	run(t, all...)
+	runNets(t, all...)
 	awaitLink(t, all[1], all[2]) // over which it can be asked to dial
 
 	sent := int64(0)
@@ -133,11 +133,11 @@ func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 		eventually(t, "notices arrive", func() bool {
 			for range 20 {
 				sent++
-				all[0].Send(all[1].self, text(strconv.FormatInt(sent, 10)))
+				all[0].Send(all[1].self, textMessage(strconv.FormatInt(sent, 10)))
 			}
 			return got.Load() > before
 		})
-		seen[all[0].wayTo(all[1])] = true
+		seen[all[0].kindOfLinkTo(all[1])] = true
 		if c := all[0].link(all[1].self).control.peek(); c != nil && round%2 == 0 {
 			c.close(errUpgraded)
 		}
@@ -153,12 +153,14 @@ func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var all []*Net
 		var opened atomic.Bool
-		closed := closedOff(&all, func(from, to int) bool { return to == 0 || (from == 2 && to == 1 && opened.Load()) })
+		closed := restrictDialing(&all, func(from, to int) bool {
+			return to == 0 || (from == 2 && to == 1 && opened.Load())
+		})
 		all = newGroupInMemory(t, 3, func(i int, opts *Options) {
 			closed(i, opts)
 			opts.Ping = 100 * time.Millisecond // the link looks for a better way only after many pings
 		})
-		run(t, all...)
+		runNets(t, all...)
 		awaitLink(t, all[2], all[1])
 
 		opened.Store(true)
@@ -166,7 +168,7 @@ func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if control := all[2].wayTo(all[1]); control != Relayed || c.kind != Relayed {
+		if control := all[2].kindOfLinkTo(all[1]); control != Relayed || c.kind != Relayed {
 			t.Errorf("the control connection is %v, the bulk connection %v", control, c.kind)
 		}
 	})
@@ -176,10 +178,10 @@ func TestBulkConnectionsOfARelayedLinkAreRelayed(t *testing.T) {
 func TestAnotherRelayTakesOver(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var all []*Net
-		all = newGroupInMemory(t, 4, closedOff(&all, func(_, to int) bool { return to < 2 }))
-		all[3].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-		stops := []func(){run(t, all[0]), run(t, all[1])}
-		run(t, all[2:]...)
+		all = newGroupInMemory(t, 4, restrictDialing(&all, func(_, to int) bool { return to < 2 }))
+		all[3].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+		stops := []func(){runNets(t, all[0]), runNets(t, all[1])}
+		runNets(t, all[2:]...)
 		awaitLink(t, all[2], all[0])
 		awaitLink(t, all[2], all[1])
 		mustCall(t, all[2], all[3])
@@ -206,7 +208,7 @@ func TestAnotherRelayTakesOver(t *testing.T) {
 
 // Gossip packets for a peer that cannot be dialled use its links, and no others do.
 func TestPacketsUseLinksToClosedPeers(t *testing.T) {
-	all := newClosedGroup(t, 3)
+	all := newUndialableGroup(t, 3)
 	type arrival struct {
 		from cluster.PeerID
 		text string
@@ -216,7 +218,7 @@ func TestPacketsUseLinksToClosedPeers(t *testing.T) {
 		n.OnPacket(func(from cluster.PeerID, b []byte) { came <- arrival{from, string(b)} })
 	}
 
-	run(t, all...)
+	runNets(t, all...)
 	awaitLink(t, all[0], all[1])
 	awaitLink(t, all[1], all[2])
 	awaitLink(t, all[1], all[0])

@@ -9,16 +9,16 @@ import (
 	"dfs/net/peer/peertest"
 )
 
-func members(nets []*peer.Net) (all []peertest.Member) {
+func asMembers(nets []*peer.Net) (all []peertest.Member) {
 	for _, net := range nets {
 		all = append(all, peertest.Member{ID: net.ID(), Transport: net})
 	}
 	return all
 }
 
-// linked is members for peers that can call each other only once some of them have dialled others.
-func linked(t *testing.T, nets []*peer.Net) []peertest.Member {
-	all := members(nets)
+// asLinkedMembers is members for peers that can call each other only once some of them have dialled others.
+func asLinkedMembers(t *testing.T, nets []*peer.Net) []peertest.Member {
+	all := asMembers(nets)
 	for i, from := range nets {
 		all[i].Ready = func() {
 			for _, to := range nets {
@@ -30,22 +30,24 @@ func linked(t *testing.T, nets []*peer.Net) []peertest.Member {
 }
 
 func TestNetIsATransport(t *testing.T) {
-	peertest.Run(t, func(t *testing.T, n int) []peertest.Member { return members(peer.NewGroup(t, n, nil)) })
+	peertest.Run(t, func(t *testing.T, n int) []peertest.Member { return asMembers(peer.NewGroup(t, n, nil)) })
 }
 
 // The contract holds for a peer that dials others and cannot be dialled.
 func TestNetIsATransportToAClosedPeer(t *testing.T) {
-	peertest.Run(t, func(t *testing.T, n int) []peertest.Member { return linked(t, peer.NewClosedGroup(t, n)) })
+	peertest.Run(t, func(t *testing.T, n int) []peertest.Member {
+		return asLinkedMembers(t, peer.NewUndialableGroup(t, n))
+	})
 }
 
 // The contract holds between peers that cannot dial each other.
 func TestNetIsATransportThroughARelay(t *testing.T) {
 	peertest.Run(t, func(t *testing.T, n int) []peertest.Member {
-		all := peer.NewClosedGroup(t, n+1)
+		all := peer.NewUndialableGroup(t, n+1)
 		ctx, cancel := context.WithCancel(context.Background())
 		var running sync.WaitGroup
 		running.Go(func() { all[0].Run(ctx) })
 		t.Cleanup(func() { cancel(); running.Wait() })
-		return linked(t, all[1:])
+		return asLinkedMembers(t, all[1:])
 	})
 }

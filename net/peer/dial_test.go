@@ -16,7 +16,7 @@ import (
 func TestAPeerIsFoundAtOneOfItsAddresses(t *testing.T) {
 	nets := newGroup(t, 3, nil)
 	for _, n := range nets[1:] {
-		n.Serve(wire.KindAdmin, wire.KindAdmin, empty)
+		n.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 	}
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts, and says nothing
 	if err != nil {
@@ -31,7 +31,7 @@ func TestAPeerIsFoundAtOneOfItsAddresses(t *testing.T) {
 		}
 		return []string{silent.Addr().String(), other, good}
 	}
-	run(t, nets...)
+	runNets(t, nets...)
 
 	start := time.Now()
 	mustCall(t, nets[0], nets[1])

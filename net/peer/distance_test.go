@@ -36,9 +36,9 @@ func TestNewConnectionMeasuresTheDistanceAnew(t *testing.T) {
 			opts.Network = network.Add(memnet.Link{Delay: 10 * time.Millisecond})
 		})
 		a, b := nets[0], nets[1]
-		b.Serve(wire.KindAdmin, wire.KindAdmin, empty)
+		b.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 		a.link(b.self).minRTT.Store(int64(600 * time.Microsecond)) // from a connection at home
-		run(t, nets...)
+		runNets(t, nets...)
 		mustCall(t, a, b)
 		if got := a.Distance(b.self); got < 20*time.Millisecond {
 			t.Errorf("%v after a move", got)

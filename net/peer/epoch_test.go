@@ -31,7 +31,7 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 		})
 	}
 
-	run(t, nets...)
+	runNets(t, nets...)
 	mustCall(t, nets[1], nets[2])
 	<-handled
 
@@ -40,7 +40,7 @@ func TestPeersOfTwoEpochsRefuseEachOther(t *testing.T) {
 			if from.opts.Epoch.Same(to.opts.Epoch) {
 				continue
 			}
-			if err := from.Call(t.Context(), to.self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
+			if err := from.Call(t.Context(), to.self, adminRequest, nil); !errors.Is(err, fault.Unreachable) {
 				t.Errorf("%s to %s: %v, want Unreachable", from.opts.Epoch, to.opts.Epoch, err)
 			}
 			if c, err := from.DialGossip(t.Context(), to.self); err == nil {
@@ -76,7 +76,7 @@ func TestVersionWithoutEpochs(t *testing.T) {
 			opts.Epoch = cluster.Epoch{}.Next(7, 3, time.Now())
 		}
 	})
-	run(t, nets[0])
+	runNets(t, nets[0])
 	c, err := tls.Dial("tcp", nets[0].Addr(), &tls.Config{
 		InsecureSkipVerify: true, NextProtos: []string{"dfs/1"},
 		Certificates: []tls.Certificate{*nets[1].opts.Identity.Certificate()},
@@ -120,7 +120,7 @@ func TestVersionWithoutEpochs(t *testing.T) {
 	}()
 
 	nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{ln.Addr().String()} }
-	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
+	if err := nets[0].Call(t.Context(), nets[1].self, adminRequest, nil); !errors.Is(err, fault.Unreachable) {
 		t.Error(err)
 	}
 	if all := nets[0].OtherEpochPeers(); len(all) != 1 || !all[0].Older {

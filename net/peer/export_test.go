@@ -2,7 +2,7 @@ package peer
 
 // For tests outside the package, which may import packages that import this one.
 var (
-	NewGroup       = newGroup
-	NewClosedGroup = newClosedGroup
-	AwaitLink      = awaitLink
+	NewGroup           = newGroup
+	NewUndialableGroup = newUndialableGroup
+	AwaitLink          = awaitLink
 )

@@ -11,15 +11,15 @@ import (
 	"dfs/net/wire"
 )
 
-// doorman is a CompatibilityChecker that refuses everybody on request.
-type doorman struct {
+// fakeChecker is a CompatibilityChecker that refuses everybody on request.
+type fakeChecker struct {
 	refuses atomic.Bool
 	answers atomic.Int32 // received
 }
 
-func (*doorman) Greeting() []byte { return []byte("greeting") }
+func (*fakeChecker) Greeting() []byte { return []byte("greeting") }
 
-func (d *doorman) Greeted(_ cluster.PeerID, g []byte) (answer []byte, err error) {
+func (d *fakeChecker) Greeted(_ cluster.PeerID, g []byte) (answer []byte, err error) {
 	if string(g) == "answer" {
 		d.answers.Add(1)
 	}
@@ -36,11 +36,11 @@ func TestGreetings(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			nets := newGroup(t, 3, func(int, *Options) {})
-			var doormen [2]doorman
+			var checkers [2]fakeChecker
 			var handled atomic.Int32
 			caller, server, older := nets[0], nets[1], nets[2]
-			caller.OnGreeting(&doormen[0])
-			server.OnGreeting(&doormen[1])
+			caller.OnGreeting(&checkers[0])
+			server.OnGreeting(&checkers[1])
 			for _, n := range nets {
 				n.Serve(wire.KindAdmin, wire.KindAdmin,
 					func(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
@@ -49,22 +49,22 @@ func TestGreetings(t *testing.T) {
 					})
 			}
 
-			doormen[refuser].refuses.Store(true)
-			run(t, nets...)
-			err := caller.Call(t.Context(), server.self, kindAsk, nil)
-			if !errors.Is(err, fault.Unreachable) || handled.Load() > 0 || doormen[0].answers.Load() == 0 {
-				t.Fatalf("%v, after %d requests and %d answers", err, handled.Load(), doormen[0].answers.Load())
+			checkers[refuser].refuses.Store(true)
+			runNets(t, nets...)
+			err := caller.Call(t.Context(), server.self, adminRequest, nil)
+			if !errors.Is(err, fault.Unreachable) || handled.Load() > 0 || checkers[0].answers.Load() == 0 {
+				t.Fatalf("%v, after %d requests and %d answers", err, handled.Load(), checkers[0].answers.Load())
 			}
 			mustCall(t, nets[refuser], older)
 			mustCall(t, older, nets[refuser])
 
-			doormen[refuser].refuses.Store(false)
+			checkers[refuser].refuses.Store(false)
 			mustCall(t, caller, server)
 			mustCall(t, server, caller)
-			doormen[refuser].refuses.Store(true)
+			checkers[refuser].refuses.Store(true)
 			caller.Greet(server.self)
 			eventually(t, "the connection in the other direction ends", func() bool {
-				return server.Call(t.Context(), caller.self, kindAsk, nil) != nil
+				return server.Call(t.Context(), caller.self, adminRequest, nil) != nil
 			})
 		})
 	}

@@ -69,11 +69,11 @@ func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
 					a.link(cluster.PeerID{byte(i), byte(i >> 8)})
 				}
 
-				a.Serve(wire.KindAdmin, wire.KindAdmin, empty)
-				b.Serve(wire.KindAdmin, wire.KindAdmin, empty)
-				r := newRelay(t, b)
+				a.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+				b.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+				r := newFreezableProxy(t, b)
 				a.opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
-				run(t, nets...)
+				runNets(t, nets...)
 
 				mustCall(t, a, b)
 				mustCall(t, b, a)
@@ -87,11 +87,11 @@ func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
 				defer cancel()
 				switch event {
 				case "call":
-					go a.Call(ctx, b.self, kindAsk, nil)
+					go a.Call(ctx, b.self, adminRequest, nil)
 				case "bulk call":
-					go a.Call(ctx, b.self, ask(wire.KindBlock), nil)
+					go a.Call(ctx, b.self, emptyRequest(wire.KindBlock), nil)
 				case "notice":
-					a.Send(b.self, kindAsk)
+					a.Send(b.self, adminRequest)
 				case "doubt":
 					doubted.Store(true)
 				}

@@ -16,10 +16,10 @@ import (
 	"dfs/net/wire"
 )
 
-// brake is an Options.Record that slows its peer's reading to 256 KiB/s, until it is released.
-type brake struct{ released atomic.Bool }
+// throttledRecorder is an Options.Record that slows its peer's reading to 256 KiB/s, until it is released.
+type throttledRecorder struct{ released atomic.Bool }
 
-func (b *brake) Write(p []byte) (int, error) {
+func (b *throttledRecorder) Write(p []byte) (int, error) {
 	if !b.released.Load() {
 		<-time.After(time.Duration(len(p)) * time.Second / (256 << 10))
 	}
@@ -29,7 +29,7 @@ func (b *brake) Write(p []byte) (int, error) {
 func TestCallsLastWhileBytesMove(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const limit = 2 * time.Second
-		large := blob{make([]byte, 1<<20)} // takes twice the limit
+		large := blobMessage{make([]byte, 1<<20)} // takes twice the limit
 		var network memnet.Network
 		nets := newGroup(t, 2, func(_ int, opts *Options) {
 			opts.Network = network.Add(memnet.Link{Rate: 2e6})
@@ -39,7 +39,7 @@ func TestCallsLastWhileBytesMove(t *testing.T) {
 			func(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
 				return large, nil
 			})
-		run(t, nets...)
+		runNets(t, nets...)
 
 		if err := nets[0].Call(t.Context(), nets[1].self, large, nil); err != nil {
 			t.Error(err)
@@ -54,9 +54,9 @@ func TestProgressOfAHandlerReachesItsCaller(t *testing.T) {
 			progress.Report(ctx)
 			return nil, nil
 		})
-	run(t, nets...)
+	runNets(t, nets...)
 	var reports atomic.Int32
-	err := nets[0].Call(progress.Observe(t.Context(), func() { reports.Add(1) }), nets[1].self, kindAsk, nil)
+	err := nets[0].Call(progress.Observe(t.Context(), func() { reports.Add(1) }), nets[1].self, adminRequest, nil)
 	if err != nil || reports.Load() != 1 {
 		t.Errorf("%d reports, %v", reports.Load(), err)
 	}
@@ -66,7 +66,7 @@ func TestProgressOfAHandlerReachesItsCaller(t *testing.T) {
 // only the original bytes.
 func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 	const calls = 3 * bulkConns // more than the system buffers
-	b := &brake{}
+	b := &throttledRecorder{}
 	nets := newGroup(t, 2, func(_ int, opts *Options) { opts.Record = b })
 
 	var arrived atomic.Int32
@@ -78,7 +78,7 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 			}
 			return nil, nil
 		})
-	run(t, nets...)
+	runNets(t, nets...)
 
 	var conns []*conn
 	for _, p := range nets[0].link(nets[1].self).bulkSlots() {
@@ -91,7 +91,7 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 	for range calls {
 		go func() {
 			payload := bytes.Repeat([]byte{1}, 4<<20)
-			err := nets[0].Call(ctx, nets[1].self, blob{payload}, nil)
+			err := nets[0].Call(ctx, nets[1].self, blobMessage{payload}, nil)
 			clear(payload)
 			done <- err
 		}()
@@ -107,7 +107,7 @@ func TestCancelledPayloadKeepsItsConnection(t *testing.T) {
 
 	b.released.Store(true)
 	for _, c := range conns {
-		if a := c.roundTrip(t.Context(), blob{[]byte{1}}, time.Now().Add(patience)); a.err != nil {
+		if a := c.roundTrip(t.Context(), blobMessage{[]byte{1}}, time.Now().Add(waitTimeout)); a.err != nil {
 			t.Fatal(a.err)
 		}
 	}

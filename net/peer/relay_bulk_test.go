@@ -16,8 +16,8 @@ import (
 	"dfs/net/wire"
 )
 
-// twoRelays is a link between two peers that nobody can dial, and two members that can relay it.
-type twoRelays struct {
+// relayFixture is a link between two peers that nobody can dial, and two members that can relay it.
+type relayFixture struct {
 	*testing.T
 	all      []*Net // the relays, from, to
 	from, to *Net
@@ -32,9 +32,9 @@ func (*blockRequest) Kind() wire.Kind        { return wire.KindBlock + 1 }
 func (*blockRequest) Append(b []byte) []byte { return b }
 func (*blockRequest) Decode([]byte) error    { return nil }
 
-func newTwoRelays(t *testing.T) *twoRelays {
-	r := &twoRelays{T: t, held: make(chan chan struct{}, 1)}
-	closed := closedOff(&r.all, func(_, to int) bool { return to < 2 && !r.full[to].Load() })
+func newRelayFixture(t *testing.T) *relayFixture {
+	r := &relayFixture{T: t, held: make(chan chan struct{}, 1)}
+	closed := restrictDialing(&r.all, func(_, to int) bool { return to < 2 && !r.full[to].Load() })
 	var network memnet.Network
 	r.all = newGroup(t, 4, func(i int, opts *Options) {
 		closed(i, opts)
@@ -54,7 +54,7 @@ func newTwoRelays(t *testing.T) *twoRelays {
 		}
 		return nil, nil
 	})
-	run(t, r.all...)
+	runNets(t, r.all...)
 	for _, relay := range r.all[:2] {
 		awaitLink(t, r.from, relay)
 		awaitLink(t, r.to, relay)
@@ -64,23 +64,23 @@ func newTwoRelays(t *testing.T) *twoRelays {
 	return r
 }
 
-// pinged returns the relay of the control connection.
-func (r *twoRelays) pinged() cluster.PeerID {
+// controlRelay returns the relay of the control connection.
+func (r *relayFixture) controlRelay() cluster.PeerID {
 	_, by := r.link.control.connKind()
 	return by
 }
 
-// slowDown makes the relay of the control connection seem slower than the other, and returns it.
-func (r *twoRelays) slowDown() cluster.PeerID {
-	by := r.pinged()
+// slowDownControlRelay makes the relay of the control connection seem slower than the other, and returns it.
+func (r *relayFixture) slowDownControlRelay() cluster.PeerID {
+	by := r.controlRelay()
 	r.from.link(by).rtt.Store(int64(1000 * time.Hour))
 	return by
 }
 
 // changeRelay ends the control connection until it has another relay.
-func (r *twoRelays) changeRelay() {
+func (r *relayFixture) changeRelay() {
 	r.Helper()
-	first := r.slowDown()
+	first := r.slowDownControlRelay()
 	eventually(r.T, "the control connection takes the faster relay", func() bool {
 		c, err := r.link.control.get(r.Context())
 		if err == nil && c.relay == first {
@@ -90,14 +90,14 @@ func (r *twoRelays) changeRelay() {
 	})
 }
 
-// settled returns all bulk connections, once they have the relay of the control connection.
-func (r *twoRelays) settled() (all []*conn) {
+// awaitBulkConns returns all bulk connections, once they have the relay of the control connection.
+func (r *relayFixture) awaitBulkConns() (all []*conn) {
 	r.Helper()
 	for _, p := range r.link.bulkSlots() {
 		var c *conn
 		eventually(r.T, "both connections have one relay", func() bool {
 			c, _ = p.get(r.Context())
-			return c != nil && c.relay == r.pinged()
+			return c != nil && c.relay == r.controlRelay()
 		})
 		all = append(all, c)
 	}
@@ -108,9 +108,9 @@ func (r *twoRelays) settled() (all []*conn) {
 // connection finishes its calls.
 func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newTwoRelays(t)
-		first := r.slowDown()
-		old := r.settled()
+		r := newRelayFixture(t)
+		first := r.slowDownControlRelay()
+		old := r.awaitBulkConns()
 		if old[0].relay != first {
 			t.Fatal("the control connection has changed its relay")
 		}
@@ -123,7 +123,7 @@ func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
 		eventually(t, "the request arrives", func() bool { return len(r.held) == 0 })
 
 		r.changeRelay()
-		r.settled()
+		r.awaitBulkConns()
 		time.Sleep(time.Second) // time for the old connection to close too early; no later step depends on it
 		close(release)
 		if err := <-answer; err != nil {
@@ -138,8 +138,8 @@ func TestBulkConnectionsFollowTheirControlConnection(t *testing.T) {
 // If the relay of the control connection takes no new connection, the bulk connection keeps the one that it got.
 func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newTwoRelays(t)
-		pinged := r.pinged()
+		r := newRelayFixture(t)
+		pinged := r.controlRelay()
 		relay := slices.IndexFunc(r.all, func(n *Net) bool { return n.self == pinged })
 		awaitLink(t, r.all[relay], r.from) // now it is also asked to dial back, and that request gets no answer
 		r.full[relay].Store(true)
@@ -160,8 +160,8 @@ func TestBulkConnectionByAnotherRelayIsKept(t *testing.T) {
 
 func TestBulkConnectionStaysIfNoneCanReplaceIt(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newTwoRelays(t)
-		old := r.settled()[0]
+		r := newRelayFixture(t)
+		old := r.awaitBulkConns()[0]
 		r.changeRelay()
 		r.full[0].Store(true)
 		r.full[1].Store(true)
@@ -183,8 +183,8 @@ func TestReplacedBulkConnectionEndsWithSilence(t *testing.T) {
 	for _, who := range []string{"relay", "peer"} {
 		t.Run(who, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
-				r := newTwoRelays(t)
-				ids := map[string]cluster.PeerID{"relay": r.settled()[0].relay, "peer": r.to.self}
+				r := newRelayFixture(t)
+				ids := map[string]cluster.PeerID{"relay": r.awaitBulkConns()[0].relay, "peer": r.to.self}
 				r.held <- make(chan struct{})
 				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 				defer cancel()
@@ -193,7 +193,7 @@ func TestReplacedBulkConnectionEndsWithSilence(t *testing.T) {
 				eventually(t, "the request arrives", func() bool { return len(r.held) == 0 })
 
 				r.changeRelay()
-				current := r.settled()
+				current := r.awaitBulkConns()
 
 				r.from.link(ids[who]).control.closeConn(errSilent)
 				select {

@@ -16,17 +16,17 @@ import (
 	"dfs/net/wire"
 )
 
-// relay forwards bytes until it is frozen. Then it neither reads nor writes, like a stopped process whose kernel
-// still runs.
-type relay struct {
+// freezableProxy forwards bytes until it is frozen. Then it neither reads nor writes, like a stopped process whose
+// kernel still runs.
+type freezableProxy struct {
 	ln     net.Listener
 	frozen chan struct{}
 	wg     sync.WaitGroup
 }
 
-func newRelay(t *testing.T, to *Net) *relay {
+func newFreezableProxy(t *testing.T, to *Net) *freezableProxy {
 	ln := listenBeside(t, to)
-	r := &relay{ln: ln, frozen: make(chan struct{})}
+	r := &freezableProxy{ln: ln, frozen: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	r.wg.Go(func() {
 		for {
@@ -48,7 +48,7 @@ func newRelay(t *testing.T, to *Net) *relay {
 	return r
 }
 
-func (r *relay) copy(ctx context.Context, to, from net.Conn) {
+func (r *freezableProxy) copy(ctx context.Context, to, from net.Conn) {
 	b := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(b)
@@ -87,23 +87,23 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, block)
 		nets[1].Serve(wire.KindBlock, wire.KindBlock, block)
 
-		r := newRelay(t, nets[1])
+		r := newFreezableProxy(t, nets[1])
 		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
-		run(t, nets...)
+		runNets(t, nets...)
 		mustCall(t, nets[0], nets[1])
 		if nets[0].RTT(nets[1].self) <= 0 {
 			t.Error("no round trip was measured")
 		}
 
 		done := make(chan error, 2)
-		for _, m := range []wire.Message{text("block"), ask(wire.KindBlock)} {
+		for _, m := range []wire.Message{textMessage("block"), emptyRequest(wire.KindBlock)} {
 			go func() {
 				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 				defer cancel()
 				done <- nets[0].Call(ctx, nets[1].self, m, nil)
 			}()
 		}
-		eventually(t, "the calls arrive", func() bool { return serving(nets[1]) == 2 })
+		eventually(t, "the calls arrive", func() bool { return activeHandlers(nets[1]) == 2 })
 
 		close(r.frozen)
 		for range 2 {
@@ -111,7 +111,7 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 				t.Errorf("%v, want Unreachable, and nothing else", err)
 			}
 		}
-		if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
+		if err := nets[0].Call(t.Context(), nets[1].self, adminRequest, nil); !errors.Is(err, fault.Unreachable) {
 			t.Errorf("the next call: %v, want Unreachable", err)
 		}
 	})
@@ -143,7 +143,7 @@ func TestBusyPeerIsNotDead(t *testing.T) {
 				return nil, nil
 			})
 
-		run(t, nets...)
+		runNets(t, nets...)
 		mustCall(t, nets[0], nets[1])
 
 		done := make(chan error, 6)
@@ -151,14 +151,14 @@ func TestBusyPeerIsNotDead(t *testing.T) {
 			go func() {
 				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 				defer cancel()
-				done <- nets[0].Call(ctx, nets[1].self, text("block"), nil)
+				done <- nets[0].Call(ctx, nets[1].self, textMessage("block"), nil)
 			}()
 		}
-		eventually(t, "the handlers are busy", func() bool { return serving(nets[1]) == 2 })
+		eventually(t, "the handlers are busy", func() bool { return activeHandlers(nets[1]) == 2 })
 
 		began := nets[0].clock()
 		eventually(t, "the link has outlived the longest silence", func() bool {
-			if n := serving(nets[1]); n != 2 {
+			if n := activeHandlers(nets[1]); n != 2 {
 				t.Fatalf("%d handlers run, at most 2 may", n)
 			}
 			return nets[0].clock()-began > int64(1100*time.Millisecond)
@@ -175,16 +175,18 @@ func TestBusyPeerIsNotDead(t *testing.T) {
 
 func TestRestartedPeerIsReachable(t *testing.T) {
 	nets := newGroup(t, 2, nil)
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	run(t, nets[0])
-	stop := run(t, nets[1])
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, nets[0])
+	stop := runNets(t, nets[1])
 	mustCall(t, nets[0], nets[1])
 	addr := nets[1].Addr()
 
 	stop()
-	eventually(t, "calls fail", func() bool { return nets[0].Call(t.Context(), nets[1].self, kindAsk, nil) != nil })
+	eventually(t, "calls fail", func() bool {
+		return nets[0].Call(t.Context(), nets[1].self, adminRequest, nil) != nil
+	})
 	eventually(t, "it is silent", func() bool { return nets[0].IsSilent(nets[1].self) })
-	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
+	if err := nets[0].Call(t.Context(), nets[1].self, adminRequest, nil); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("%v, want Unreachable", err)
 	}
 
@@ -192,8 +194,8 @@ func TestRestartedPeerIsReachable(t *testing.T) {
 	if _, err := again.Listen(addr); err != nil {
 		t.Fatal(err)
 	}
-	again.Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	run(t, again)
+	again.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, again)
 	eventually(t, "it is not silent, although nobody calls it", func() bool { return !nets[0].IsSilent(again.self) })
 	mustCall(t, nets[0], again)
 }
@@ -207,16 +209,17 @@ func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
 			opts.Silence = 600 * time.Millisecond
 			opts.Handshake = time.Hour
 		})
-		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-		r := newRelay(t, nets[1])
+		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+		r := newFreezableProxy(t, nets[1])
 		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{r.ln.Addr().String()} }
-		run(t, nets...)
+		runNets(t, nets...)
 		mustCall(t, nets[0], nets[1])
 
 		close(r.frozen)
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		if err := nets[0].Call(ctx, nets[1].self, ask(wire.KindBlock), nil); !errors.Is(err, fault.Unreachable) {
+		if err := nets[0].Call(ctx, nets[1].self,
+			emptyRequest(wire.KindBlock), nil); !errors.Is(err, fault.Unreachable) {
 			t.Errorf("%v, want Unreachable", err)
 		}
 	})
@@ -232,14 +235,14 @@ func TestHangingDialCountsAsSilence(t *testing.T) {
 		deaf := listenBeside(t, nets[1])
 		defer deaf.Close()
 		nets[0].opts.Addrs = func(cluster.PeerID) []string { return []string{deaf.Addr().String()} }
-		run(t, nets...)
+		runNets(t, nets...)
 
 		if nets[0].IsSilent(nets[1].self) {
 			t.Error("a peer that was never called counts as silent")
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if err := nets[0].Call(ctx, nets[1].self, kindAsk, nil); !errors.Is(err, fault.Timeout) {
+		if err := nets[0].Call(ctx, nets[1].self, adminRequest, nil); !errors.Is(err, fault.Timeout) {
 			t.Error(err)
 		}
 		eventually(t, "it is silent", func() bool { return nets[0].IsSilent(nets[1].self) })
@@ -248,11 +251,11 @@ func TestHangingDialCountsAsSilence(t *testing.T) {
 
 func TestLinksAreReported(t *testing.T) {
 	nets := newGroup(t, 2, nil)
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	run(t, nets...)
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, nets...)
 	mustCall(t, nets[0], nets[1])
 	stranger := cluster.PeerID{1}
-	if err := nets[0].Call(t.Context(), stranger, kindAsk, nil); err == nil {
+	if err := nets[0].Call(t.Context(), stranger, adminRequest, nil); err == nil {
 		t.Fatal("a stranger answered")
 	}
 
@@ -271,8 +274,8 @@ func TestLinksAreReported(t *testing.T) {
 // A process that was stopped finds all its links silent, and must not close them.
 func TestOwnPauseIsExcused(t *testing.T) {
 	nets := newGroup(t, 2, nil)
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	run(t, nets...)
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, nets...)
 	mustCall(t, nets[0], nets[1])
 
 	nets[0].mu.Lock()
@@ -313,7 +316,7 @@ func TestIncomingCallEndsBackoff(t *testing.T) {
 		opts.BackoffMax = time.Hour
 	})
 	for _, n := range nets {
-		n.Serve(wire.KindAdmin, wire.KindAdmin, empty)
+		n.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 	}
 
 	addrs := nets[0].opts.Addrs
@@ -325,16 +328,16 @@ func TestIncomingCallEndsBackoff(t *testing.T) {
 		}
 		return addrs(id)
 	}
-	run(t, nets...)
+	runNets(t, nets...)
 
 	for range 2 {
-		if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
+		if err := nets[0].Call(t.Context(), nets[1].self, adminRequest, nil); !errors.Is(err, fault.Unreachable) {
 			t.Fatalf("%v, want Unreachable", err)
 		}
 	}
 
 	hidden.Store(false)
-	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
+	if err := nets[0].Call(t.Context(), nets[1].self, adminRequest, nil); !errors.Is(err, fault.Unreachable) {
 		t.Fatalf("while backing off: %v, want Unreachable", err)
 	}
 	mustCall(t, nets[1], nets[0])
@@ -344,9 +347,9 @@ func TestIncomingCallEndsBackoff(t *testing.T) {
 // Unreached is zero only at the peer that was called.
 func TestUnreached(t *testing.T) {
 	nets := newGroup(t, 2, nil)
-	nets[0].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	run(t, nets...)
+	nets[0].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, nets...)
 	mustCall(t, nets[0], nets[1])
 	if nets[0].UnreachedFor() <= 0 || nets[1].UnreachedFor() != 0 {
 		t.Errorf("caller: %v, called peer: %v", nets[0].UnreachedFor(), nets[1].UnreachedFor())

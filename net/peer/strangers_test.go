@@ -23,8 +23,8 @@ import (
 
 func TestOnlyMembersGetIn(t *testing.T) {
 	nets := newGroup(t, 2, nil)
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	run(t, nets...)
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, nets...)
 	mustCall(t, nets[0], nets[1])
 
 	stranger := newIdentity(t, "stranger", nil)
@@ -37,7 +37,7 @@ func TestOnlyMembersGetIn(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		c.SetDeadline(time.Now().Add(patience))
+		c.SetDeadline(time.Now().Add(waitTimeout))
 		if _, err := io.ReadFull(c, make([]byte, 1)); err == nil {
 			t.Errorf("%q: the stranger was answered", proto)
 		}
@@ -73,11 +73,11 @@ func TestWrongPeerAtAddressIsRefused(t *testing.T) {
 		return wrong(id)
 	}
 	for _, n := range nets[1:] {
-		n.Serve(wire.KindAdmin, wire.KindAdmin, empty)
+		n.Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
 	}
-	run(t, nets...)
+	runNets(t, nets...)
 
-	err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil)
+	err := nets[0].Call(t.Context(), nets[1].self, adminRequest, nil)
 	if !errors.Is(err, fault.Unreachable) || !strings.Contains(err.Error(), nets[2].self.Short()) {
 		t.Errorf("%v, want Unreachable, naming who answered", err)
 	}
@@ -101,7 +101,7 @@ func TestRecheckEndsLiveLinks(t *testing.T) {
 
 	streams := make(chan net.Conn, 1)
 	nets[1].OnGossip(func(c net.Conn, _ cluster.PeerID) { streams <- c })
-	run(t, nets...)
+	runNets(t, nets...)
 	mustCall(t, nets[0], nets[1])
 	stream, err := nets[0].DialGossip(t.Context(), nets[1].self)
 	if err != nil {
@@ -112,21 +112,21 @@ func TestRecheckEndsLiveLinks(t *testing.T) {
 
 	done := make(chan error, 1)
 	go func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
-		done <- nets[0].Call(ctx, nets[1].self, text("block"), nil)
+		done <- nets[0].Call(ctx, nets[1].self, textMessage("block"), nil)
 	}()
-	eventually(t, "the call arrives", func() bool { return serving(nets[1]) == 1 })
+	eventually(t, "the call arrives", func() bool { return activeHandlers(nets[1]) == 1 })
 
 	gone.Store(true)
 	nets[1].CloseDisallowed()
 	if err := <-done; !errors.Is(err, fault.Unreachable) {
 		t.Errorf("call in flight: %v, want Unreachable", err)
 	}
-	if err := nets[0].Call(t.Context(), nets[1].self, kindAsk, nil); !errors.Is(err, fault.Unreachable) {
+	if err := nets[0].Call(t.Context(), nets[1].self, adminRequest, nil); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("next call: %v, want Unreachable", err)
 	}
-	mustClose(t, stream)
+	wantClosedByPeer(t, stream)
 
 	gone.Store(false)
 	mustCall(t, nets[0], nets[1])
@@ -134,8 +134,8 @@ func TestRecheckEndsLiveLinks(t *testing.T) {
 
 func TestGarbageEndsOnlyItsConnection(t *testing.T) {
 	nets := newGroup(t, 3, nil)
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	run(t, nets[0], nets[1])
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, nets[0], nets[1])
 	mustCall(t, nets[0], nets[1])
 	id := nets[2].opts.Identity
 
@@ -145,10 +145,10 @@ func TestGarbageEndsOnlyItsConnection(t *testing.T) {
 	}
 	defer plain.Close()
 	plain.Write(bytes.Repeat([]byte("no TLS at all "), 1000))
-	mustClose(t, plain)
+	wantClosedByPeer(t, plain)
 
 	frame := func(h wire.Header) []byte {
-		b, _, err := wire.Encode(nil, h, text("x"), wire.MessageSizeLimit{Fields: 10})
+		b, _, err := wire.Encode(nil, h, textMessage("x"), wire.MessageSizeLimit{Fields: 10})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -167,7 +167,7 @@ func TestGarbageEndsOnlyItsConnection(t *testing.T) {
 	} {
 		c := dialRaw(t, id, nets[1], protoBulk)
 		c.Write(b)
-		mustClose(t, c)
+		wantClosedByPeer(t, c)
 		if t.Failed() {
 			t.Fatal(name)
 		}
@@ -185,16 +185,16 @@ func TestSlowSendersTimeOut(t *testing.T) {
 					opts.Idle = 500 * time.Millisecond
 					opts.Handshake = 300 * time.Millisecond
 				})
-				run(t, nets[1])
+				runNets(t, nets[1])
 				c := send(t, nets[0], nets[1])
 				defer c.Close()
-				mustClose(t, c)
+				wantClosedByPeer(t, c)
 			})
 		})
 	}
 
 	frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 1},
-		text(strings.Repeat("x", 1000)), wire.MessageSizeLimit{Fields: 1000})
+		textMessage(strings.Repeat("x", 1000)), wire.MessageSizeLimit{Fields: 1000})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -223,10 +223,10 @@ func TestFrameOverThinLink(t *testing.T) {
 			opts.Ping = 5 * time.Millisecond
 			opts.FrameTime = 200 * time.Millisecond
 		})
-		run(t, nets[1])
+		runNets(t, nets[1])
 
 		frame, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 1},
-			text(strings.Repeat("x", 1000)), wire.MessageSizeLimit{Fields: 1000})
+			textMessage(strings.Repeat("x", 1000)), wire.MessageSizeLimit{Fields: 1000})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -254,9 +254,9 @@ func TestSlowReadersUseLimitedMemory(t *testing.T) {
 	reply := make([]byte, 4<<20)
 	nets[1].Serve(wire.KindBlock, wire.KindBlock,
 		func(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
-			return blob{reply}, nil
+			return blobMessage{reply}, nil
 		})
-	run(t, nets[1])
+	runNets(t, nets[1])
 
 	c := dialRaw(t, nets[0].opts.Identity, nets[1], protoBulk)
 	for i := range 100 {
@@ -275,26 +275,26 @@ func TestSlowReadersUseLimitedMemory(t *testing.T) {
 
 func TestConnectionsOfOnePeerAreLimited(t *testing.T) {
 	nets := newGroup(t, 2, nil)
-	run(t, nets[1])
+	runNets(t, nets[1])
 	var all []*tls.Conn
 	for range connsPerPeer + 3 {
 		c := dialRaw(t, nets[0].opts.Identity, nets[1], protoBulk)
-		ping(t, c) // after the answer the connection is registered, in this order
+		mustPing(t, c) // after the answer the connection is registered, in this order
 		all = append(all, c)
 	}
 	for _, c := range all[:3] {
-		mustClose(t, c)
+		wantClosedByPeer(t, c)
 	}
 	for _, c := range all[3:] {
-		ping(t, c)
+		mustPing(t, c)
 	}
 }
 
 // Members can connect however many connections are stuck in their handshakes, because the oldest are closed.
 func TestStrangersAreLimited(t *testing.T) {
 	nets := newGroup(t, 2, func(_ int, opts *Options) { opts.Handshake = time.Hour })
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	run(t, nets...)
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, nets...)
 
 	var all []net.Conn
 	for range unidentifiedPerAddr + 3 {
@@ -307,7 +307,7 @@ func TestStrangersAreLimited(t *testing.T) {
 	}
 
 	for _, c := range all[:3] {
-		mustClose(t, c)
+		wantClosedByPeer(t, c)
 	}
 	mustCall(t, nets[0], nets[1])
 	nets[1].mu.Lock()

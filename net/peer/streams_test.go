@@ -25,12 +25,12 @@ func TestPayloadOfNoticeIsCopied(t *testing.T) {
 			got <- string(b.Payload)
 			return nil, nil
 		})
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	run(t, nets...)
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, nets...)
 	mustCall(t, nets[0], nets[1])
 
 	p := []byte("first")
-	m := &load{[][]byte{p, []byte(" second")}}
+	m := &payloadMessage{[][]byte{p, []byte(" second")}}
 	nets[0].Send(nets[1].self, m)
 	copy(p, "xxxxx")
 
@@ -42,13 +42,13 @@ func TestPayloadOfNoticeIsCopied(t *testing.T) {
 	}
 }
 
-type load struct{ parts [][]byte }
+type payloadMessage struct{ parts [][]byte }
 
-func (m *load) Kind() wire.Kind           { return wire.KindRaft }
-func (m *load) Append(b []byte) []byte    { return b }
-func (m *load) Decode([]byte) error       { return nil }
-func (m *load) Payload() [][]byte         { return m.parts }
-func (m *load) SetPayload(p []byte) error { return nil }
+func (m *payloadMessage) Kind() wire.Kind           { return wire.KindRaft }
+func (m *payloadMessage) Append(b []byte) []byte    { return b }
+func (m *payloadMessage) Decode([]byte) error       { return nil }
+func (m *payloadMessage) Payload() [][]byte         { return m.parts }
+func (m *payloadMessage) SetPayload(p []byte) error { return nil }
 
 // The notices of a sender's earlier connection are handled before those of its newer one, or not at all.
 func TestNoticesStayInOrderAcrossConnections(t *testing.T) {
@@ -70,10 +70,10 @@ func TestNoticesStayInOrderAcrossConnections(t *testing.T) {
 			return nil, nil
 		})
 
-	run(t, nets[1])
+	runNets(t, nets[1])
 	notice := func(n uint64) []byte {
 		b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Notice, Kind: wire.KindAdmin},
-			text(binary.BigEndian.AppendUint64(nil, n)), wire.MessageSizeLimit{Fields: 8})
+			textMessage(binary.BigEndian.AppendUint64(nil, n)), wire.MessageSizeLimit{Fields: 8})
 		return b
 	}
 
@@ -82,12 +82,12 @@ func TestNoticesStayInOrderAcrossConnections(t *testing.T) {
 		old.Write(notice(n))
 	}
 	<-begun
-	ping(t, old) // the answer proves that all five have arrived
+	mustPing(t, old) // the answer proves that all five have arrived
 
 	newer := dialRaw(t, nets[0].opts.Identity, nets[1], protoControl)
 	newer.Write(notice(6))
-	ping(t, newer)
-	mustClose(t, old)
+	mustPing(t, newer)
+	wantClosedByPeer(t, old)
 
 	close(first)
 	eventually(t, "the newest notice is handled", func() bool {
@@ -112,7 +112,7 @@ func TestGossipStreamsCarryBytesBothWays(t *testing.T) {
 		io.Copy(c, c)
 	})
 
-	stop := run(t, nets...)
+	stop := runNets(t, nets...)
 	a, err := nets[0].DialGossip(t.Context(), nets[1].self)
 	if err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestGossipStreamsCarryBytesBothWays(t *testing.T) {
 	}
 
 	for _, c := range []net.Conn{a, b} {
-		c.SetDeadline(time.Now().Add(patience))
+		c.SetDeadline(time.Now().Add(waitTimeout))
 		c.Write([]byte("hello"))
 		echo := make([]byte, 5)
 		if _, err := io.ReadFull(c, echo); err != nil || string(echo) != "hello" {
@@ -149,7 +149,7 @@ func TestJoinConnectionsReachHandlerAndEnd(t *testing.T) {
 		<-ctx.Done()
 		close(ended)
 	})
-	run(t, nets...)
+	runNets(t, nets...)
 
 	c, err := tls.Dial("tcp", nets[0].Addr(), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{JoinProtocol}})
 	if err != nil {
@@ -161,20 +161,20 @@ func TestJoinConnectionsReachHandlerAndEnd(t *testing.T) {
 		t.Errorf("%q, %v", b, err)
 	}
 	<-ended
-	mustClose(t, c)
+	wantClosedByPeer(t, c)
 }
 
 // To open a connection takes several round trips. Few bytes do not wait for that, and more bytes do not if another
 // connection is open.
 func TestBytesDoNotWaitForADial(t *testing.T) {
 	nets := newGroup(t, 2, nil)
-	nets[1].Serve(wire.KindRaft, wire.KindRaft, empty)
-	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, empty)
-	run(t, nets...)
+	nets[1].Serve(wire.KindRaft, wire.KindRaft, emptyHandler)
+	nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
+	runNets(t, nets...)
 	mustCall(t, nets[0], nets[1])
 	l := nets[0].link(nets[1].self)
 
-	dialling := func(p *redialingConnSlot, yes bool) {
+	setDialling := func(p *redialingConnSlot, yes bool) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.dialDone = nil
@@ -184,18 +184,18 @@ func TestBytesDoNotWaitForADial(t *testing.T) {
 	}
 	put := func(size int) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
-		if err := nets[0].Call(ctx, nets[1].self, &load{[][]byte{make([]byte, size)}}, nil); err != nil {
+		if err := nets[0].Call(ctx, nets[1].self, &payloadMessage{[][]byte{make([]byte, size)}}, nil); err != nil {
 			t.Errorf("%d bytes: %v", size, err)
 		}
 	}
 
 	for i := range l.bulk {
-		dialling(&l.bulk[i], true)
+		setDialling(&l.bulk[i], true)
 	}
 	put(inlineSendMax)
-	dialling(&l.bulk[0], false)
+	setDialling(&l.bulk[0], false)
 	eventually(t, "the other connection is open", func() bool { return l.bulk[0].peek() != nil })
 	put(1 << 20)
 	put(1 << 20)

@@ -14,30 +14,30 @@ import (
 	"dfs/net/wire"
 )
 
-const patience = 20 * time.Second
+const waitTimeout = 20 * time.Second
 
-// ask is a request of any kind, without fields.
-type ask wire.Kind
+// emptyRequest is a request of any kind, without fields.
+type emptyRequest wire.Kind
 
-func (a ask) Kind() wire.Kind        { return wire.Kind(a) }
-func (a ask) Append(b []byte) []byte { return b }
-func (a ask) Decode([]byte) error    { return nil }
+func (a emptyRequest) Kind() wire.Kind        { return wire.Kind(a) }
+func (a emptyRequest) Append(b []byte) []byte { return b }
+func (a emptyRequest) Decode([]byte) error    { return nil }
 
-const kindAsk = ask(wire.KindAdmin)
+const adminRequest = emptyRequest(wire.KindAdmin)
 
-// text is a request with one string.
-type text string
+// textMessage is a request with one string.
+type textMessage string
 
-func (m text) Kind() wire.Kind        { return wire.KindAdmin }
-func (m text) Append(b []byte) []byte { return append(b, m...) }
-func (m text) Decode([]byte) error    { return nil }
+func (m textMessage) Kind() wire.Kind        { return wire.KindAdmin }
+func (m textMessage) Append(b []byte) []byte { return append(b, m...) }
+func (m textMessage) Decode([]byte) error    { return nil }
 
-// empty is a handler with an empty answer.
-func empty(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
+// emptyHandler is a handler with an empty answer.
+func emptyHandler(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
 	return nil, nil
 }
 
-func run(t testing.TB, nets ...*Net) (stop func()) {
+func runNets(t testing.TB, nets ...*Net) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	for _, n := range nets {
@@ -56,9 +56,9 @@ func mustCall(t *testing.T, from, to *Net) {
 	t.Helper()
 	// The first attempts may meet a back-off.
 	eventually(t, "a call succeeds", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 		defer cancel()
-		return from.Call(ctx, to.self, kindAsk, nil) == nil
+		return from.Call(ctx, to.self, adminRequest, nil) == nil
 	})
 }
 
@@ -67,7 +67,7 @@ func eventually(t testing.TB, event string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); !ok(); <-tick.C {
+	for end := time.Now().Add(waitTimeout); !ok(); <-tick.C {
 		if time.Now().After(end) {
 			t.Fatalf("%s: did not happen", event)
 		}
@@ -85,17 +85,17 @@ func dialRaw(t *testing.T, id Identity, to *Net, proto string) *tls.Conn {
 		InsecureSkipVerify: true, NextProtos: []string{proto}, Certificates: []tls.Certificate{*id.Certificate()},
 	})
 	t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(waitTimeout))
 	if err := c.Handshake(); err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
-// mustClose fails unless the other side ends the connection.
-func mustClose(t *testing.T, c net.Conn) {
+// wantClosedByPeer fails unless the other side ends the connection.
+func wantClosedByPeer(t *testing.T, c net.Conn) {
 	t.Helper()
-	c.SetReadDeadline(time.Now().Add(patience))
+	c.SetReadDeadline(time.Now().Add(waitTimeout))
 	_, err := io.Copy(io.Discard, c)
 	var timeout net.Error
 	if errors.As(err, &timeout) && timeout.Timeout() {
@@ -103,7 +103,7 @@ func mustClose(t *testing.T, c net.Conn) {
 	}
 }
 
-func serving(n *Net) int {
+func activeHandlers(n *Net) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	sum := 0
@@ -115,15 +115,15 @@ func serving(n *Net) int {
 	return sum
 }
 
-type blob [1][]byte
+type blobMessage [1][]byte
 
-func (b blob) Kind() wire.Kind           { return wire.KindBlock }
-func (b blob) Append(to []byte) []byte   { return to }
-func (b blob) Decode([]byte) error       { return nil }
-func (b blob) Payload() [][]byte         { return b[:] }
-func (b blob) SetPayload(p []byte) error { return nil }
+func (b blobMessage) Kind() wire.Kind           { return wire.KindBlock }
+func (b blobMessage) Append(to []byte) []byte   { return to }
+func (b blobMessage) Decode([]byte) error       { return nil }
+func (b blobMessage) Payload() [][]byte         { return b[:] }
+func (b blobMessage) SetPayload(p []byte) error { return nil }
 
-func ping(t *testing.T, c *tls.Conn) {
+func mustPing(t *testing.T, c *tls.Conn) {
 	t.Helper()
 	b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: kindPing, ID: 9}, nil, wire.MessageSizeLimit{})
 	if _, err := c.Write(b); err != nil {

@@ -22,21 +22,21 @@ func TestLinksGetBetter(t *testing.T) {
 		callers int
 		takes   time.Duration
 	}{
-		{"steady calls", kindAsk, 1, 3 * time.Millisecond},
-		{"overlapping calls", kindAsk, 3, 9 * time.Millisecond},
-		{"long calls", kindAsk, 1, 12 * time.Second},
+		{"steady calls", adminRequest, 1, 3 * time.Millisecond},
+		{"overlapping calls", adminRequest, 3, 9 * time.Millisecond},
+		{"long calls", adminRequest, 1, 12 * time.Second},
 		{"long overlapping transfers", &blockRequest{}, 3 * bulkConns, 12 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			clocktest.Run(t, func(t *testing.T) { improveDuringCalls(t, c.req, c.callers, c.takes) })
+			clocktest.Run(t, func(t *testing.T) { checkUpgradeDuringCalls(t, c.req, c.callers, c.takes) })
 		})
 	}
 }
 
-func improveDuringCalls(t *testing.T, req wire.Message, callers int, takes time.Duration) {
+func checkUpgradeDuringCalls(t *testing.T, req wire.Message, callers int, takes time.Duration) {
 	var all []*Net
 	var opened, served, answered atomic.Int32
-	all = newGroupInMemory(t, 3, closedOff(&all, func(from, to int) bool {
+	all = newGroupInMemory(t, 3, restrictDialing(&all, func(from, to int) bool {
 		return to == 0 || (from == 2 && to == 1 && opened.Load() > 0) || opened.Load() > 1
 	}))
 	from, to := all[1], all[2]
@@ -46,7 +46,7 @@ func improveDuringCalls(t *testing.T, req wire.Message, callers int, takes time.
 			time.Sleep(takes)
 			return nil, nil
 		})
-	run(t, all...)
+	runNets(t, all...)
 	awaitLink(t, from, to)
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -69,8 +69,8 @@ func improveDuringCalls(t *testing.T, req wire.Message, callers int, takes time.
 
 	for i, want := range []ConnKind{Relayed, Inbound, Direct} {
 		opened.Store(int32(i))
-		eventually(t, want.String(), func() bool { return from.wayTo(to) == want })
-		eventually(t, "the worse connections end", func() bool { return from.worstWayTo(to) == want })
+		eventually(t, want.String(), func() bool { return from.kindOfLinkTo(to) == want })
+		eventually(t, "the worse connections end", func() bool { return from.worstConnKindTo(to) == want })
 	}
 	stop()
 	if served.Load() != answered.Load() {
@@ -78,8 +78,8 @@ func improveDuringCalls(t *testing.T, req wire.Message, callers int, takes time.
 	}
 }
 
-// worstWayTo returns the worst way among the connections on which n calls a peer.
-func (n *Net) worstWayTo(to *Net) (worst ConnKind) {
+// worstConnKindTo returns the worst way among the connections on which n calls a peer.
+func (n *Net) worstConnKindTo(to *Net) (worst ConnKind) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for c := range n.conns {

@@ -19,27 +19,27 @@ import (
 	"dfs/net/wire"
 )
 
-type number struct{ n uint64 }
+type numberMessage struct{ n uint64 }
 
-func (*number) Kind() wire.Kind          { return wire.KindAdmin }
-func (m *number) Append(b []byte) []byte { return wire.AppendUint(b, m.n) }
-func (m *number) Decode(b []byte) error {
+func (*numberMessage) Kind() wire.Kind          { return wire.KindAdmin }
+func (m *numberMessage) Append(b []byte) []byte { return wire.AppendUint(b, m.n) }
+func (m *numberMessage) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.n = r.Uint()
 	return r.Done()
 }
 
-var a, b, c = cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
+var peerA, peerB, peerC = cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 
-// inLoop runs fn with running ports, in a bubble of virtual time.
-func inLoop(t *testing.T, serve func(p *simnet.Endpoint, id cluster.PeerID),
+// withRunningNet runs fn with running ports, in a bubble of virtual time.
+func withRunningNet(t *testing.T, serve func(p *simnet.Endpoint, id cluster.PeerID),
 	fn func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint)) {
 	clocktest.Run(t, func(t *testing.T) {
 		loop := simnet.NewRealTimeNet(1)
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
 		ports := map[cluster.PeerID]*simnet.Endpoint{}
-		for _, id := range []cluster.PeerID{a, b, c} {
+		for _, id := range []cluster.PeerID{peerA, peerB, peerC} {
 			p := loop.NewEndpoint(id)
 			serve(p, id)
 			ports[id] = p
@@ -57,46 +57,46 @@ func TestCallsAreAnswered(t *testing.T) {
 		p.Serve(wire.KindAdmin, wire.KindAdmin, func(
 			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 		) (wire.Message, error) {
-			var m number
+			var m numberMessage
 			if err := body.DecodeInto(&m); err != nil {
 				return nil, err
 			}
 			if m.n == 13 {
 				return nil, fault.New("double", fault.NoSpace, "13")
 			}
-			return &number{2 * m.n}, nil
+			return &numberMessage{2 * m.n}, nil
 		})
 	}
 
-	inLoop(t, double, func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint) {
+	withRunningNet(t, double, func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint) {
 		ctx := context.Background()
 		l.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 3 * time.Millisecond})
-		var reply number
-		if err := ports[a].Call(ctx, b, &number{21}, &reply); err != nil || reply.n != 42 {
+		var reply numberMessage
+		if err := ports[peerA].Call(ctx, peerB, &numberMessage{21}, &reply); err != nil || reply.n != 42 {
 			t.Fatal(reply, err)
 		}
-		if err := ports[a].Call(ctx, b, &number{13}, &reply); !errors.Is(err, fault.NoSpace) {
+		if err := ports[peerA].Call(ctx, peerB, &numberMessage{13}, &reply); !errors.Is(err, fault.NoSpace) {
 			t.Fatal("an error keeps its kind:", err)
 		}
 
-		l.Cut(b, a)
-		if err := ports[a].Call(ctx, b, &number{1}, &reply); !errors.Is(err, fault.Unreachable) {
+		l.Cut(peerB, peerA)
+		if err := ports[peerA].Call(ctx, peerB, &numberMessage{1}, &reply); !errors.Is(err, fault.Unreachable) {
 			t.Fatal("the answer's way is cut:", err)
 		}
-		if err := ports[a].Call(ctx, c, &number{1}, &reply); err != nil {
+		if err := ports[peerA].Call(ctx, peerC, &numberMessage{1}, &reply); err != nil {
 			t.Fatal("another link is not cut:", err)
 		}
 
 		l.Heal()
-		l.Isolate(b)
-		if err := ports[a].Call(ctx, b, &number{1}, &reply); !errors.Is(err, fault.Unreachable) {
+		l.Isolate(peerB)
+		if err := ports[peerA].Call(ctx, peerB, &numberMessage{1}, &reply); !errors.Is(err, fault.Unreachable) {
 			t.Fatal(err)
 		}
 
 		l.Heal()
 		short, cancel := context.WithTimeout(ctx, time.Microsecond)
 		defer cancel()
-		if err := ports[a].Call(short, b, &number{1}, &reply); !errors.Is(err, fault.Timeout) {
+		if err := ports[peerA].Call(short, peerB, &numberMessage{1}, &reply); !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}
 	})
@@ -105,11 +105,11 @@ func TestCallsAreAnswered(t *testing.T) {
 func TestNoticesKeepTheirOrder(t *testing.T) {
 	got := map[string][]uint64{}
 	var mu sync.Mutex
-	note := func(p *simnet.Endpoint, id cluster.PeerID) {
+	recordNotices := func(p *simnet.Endpoint, id cluster.PeerID) {
 		p.Serve(wire.KindAdmin, wire.KindAdmin, func(
 			_ context.Context, from cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 		) (wire.Message, error) {
-			var m number
+			var m numberMessage
 			if err := body.DecodeInto(&m); err != nil {
 				t.Error(err)
 			}
@@ -121,11 +121,11 @@ func TestNoticesKeepTheirOrder(t *testing.T) {
 		})
 	}
 
-	inLoop(t, note, func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint) {
+	withRunningNet(t, recordNotices, func(l *simnet.RealTimeNet, ports map[cluster.PeerID]*simnet.Endpoint) {
 		l.SetConditions(simnet.LinkConditions{Max: 5 * time.Millisecond, Loss: 0.1})
 		for n := range uint64(500) {
-			ports[a].Send(b, &number{n})
-			ports[c].Send(b, &number{n})
+			ports[peerA].Send(peerB, &numberMessage{n})
+			ports[peerC].Send(peerB, &numberMessage{n})
 		}
 		time.Sleep(time.Second)
 
@@ -153,10 +153,10 @@ func TestNetIsDeterministic(t *testing.T) {
 		rng := rand.New(rand.NewPCG(7, 7))
 		net := simnet.NewVirtualNet(rng)
 		net.SetConditions(simnet.LinkConditions{Min: 1, Max: 100, Loss: 0.05})
-		ids := []cluster.PeerID{a, b, c}
+		ids := []cluster.PeerID{peerA, peerB, peerC}
 		now := time.Duration(0)
 		for n := range uint64(3000) {
-			net.Send(now, ids[rng.IntN(3)], ids[rng.IntN(3)], &number{n})
+			net.Send(now, ids[rng.IntN(3)], ids[rng.IntN(3)], &numberMessage{n})
 			switch rng.IntN(100) {
 			case 0:
 				net.Cut(ids[rng.IntN(3)], ids[rng.IntN(3)])

@@ -15,8 +15,8 @@ import (
 	"dfs/net/wire"
 )
 
-// note is a message with a field of every type; blob has a payload as well.
-type note struct {
+// fieldsMessage is a message with a field of every type; blob has a payload as well.
+type fieldsMessage struct {
 	N uint64
 	I int64
 	B bool
@@ -24,34 +24,34 @@ type note struct {
 	P []byte
 }
 
-func (m *note) Kind() wire.Kind { return wire.KindAdmin }
-func (m *note) Append(b []byte) []byte {
+func (m *fieldsMessage) Kind() wire.Kind { return wire.KindAdmin }
+func (m *fieldsMessage) Append(b []byte) []byte {
 	b = wire.AppendUint(b, m.N)
 	b = wire.AppendInt(b, m.I)
 	b = wire.AppendBool(b, m.B)
 	b = wire.AppendString(b, m.S)
 	return wire.AppendBytes(b, m.P)
 }
-func (m *note) Decode(b []byte) error {
+func (m *fieldsMessage) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = note{N: r.Uint(), I: r.Int(), B: r.Bool(), S: r.String(1000), P: r.Bytes(1000)}
+	*m = fieldsMessage{N: r.Uint(), I: r.Int(), B: r.Bool(), S: r.String(1000), P: r.Bytes(1000)}
 	return r.Done()
 }
 
-type blob struct {
+type blobMessage struct {
 	Name  string
 	Parts [][]byte
 }
 
-func (m *blob) Kind() wire.Kind        { return wire.KindBlock }
-func (m *blob) Append(b []byte) []byte { return wire.AppendString(b, m.Name) }
-func (m *blob) Decode(b []byte) error {
+func (m *blobMessage) Kind() wire.Kind        { return wire.KindBlock }
+func (m *blobMessage) Append(b []byte) []byte { return wire.AppendString(b, m.Name) }
+func (m *blobMessage) Decode(b []byte) error {
 	r := wire.NewReader(b)
 	m.Name = r.String(100)
 	return r.Done()
 }
-func (m *blob) Payload() [][]byte         { return m.Parts }
-func (m *blob) SetPayload(p []byte) error { m.Parts = [][]byte{p}; return nil }
+func (m *blobMessage) Payload() [][]byte         { return m.Parts }
+func (m *blobMessage) SetPayload(p []byte) error { m.Parts = [][]byte{p}; return nil }
 
 func encode(t testing.TB, h wire.Header, m wire.Message) []byte {
 	t.Helper()
@@ -70,14 +70,14 @@ func TestFrameRoundTrip(t *testing.T) {
 	}{
 		{
 			wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 7, Wait: 1500},
-			&note{N: 1 << 60, I: -5, B: true, S: "x", P: []byte{0, 1}},
+			&fieldsMessage{N: 1 << 60, I: -5, B: true, S: "x", P: []byte{0, 1}},
 		},
 		{
 			wire.Header{Type: wire.Reply, Kind: wire.KindBlock, ID: 1 << 63},
-			&blob{Name: "b", Parts: [][]byte{big[:1000], big[1000:]}},
+			&blobMessage{Name: "b", Parts: [][]byte{big[:1000], big[1000:]}},
 		},
 		{wire.Header{Type: wire.Reply, Kind: wire.KindAdmin, ID: 9}, nil},
-		{wire.Header{Type: wire.Notice, Kind: wire.KindAdmin}, &note{}},
+		{wire.Header{Type: wire.Notice, Kind: wire.KindAdmin}, &fieldsMessage{}},
 	}
 
 	var stream []byte
@@ -103,13 +103,13 @@ func TestFrameRoundTrip(t *testing.T) {
 				t.Fatalf("%s %d: %v", name, i, err)
 			}
 			switch want := s.m.(type) {
-			case *note:
-				var got note
+			case *fieldsMessage:
+				var got fieldsMessage
 				if err := body.DecodeInto(&got); err != nil || fmt.Sprint(got) != fmt.Sprint(*want) {
 					t.Errorf("%s %d: %v, %v, want %v", name, i, got, err, *want)
 				}
-			case *blob:
-				var got blob
+			case *blobMessage:
+				var got blobMessage
 				if err := body.DecodeInto(&got); err != nil || got.Name != want.Name ||
 					!bytes.Equal(got.Parts[0], big) {
 					t.Errorf("%s %d: payload differs, %v", name, i, err)
@@ -124,7 +124,7 @@ func TestFrameRoundTrip(t *testing.T) {
 }
 
 func TestBadFrameIsRefused(t *testing.T) {
-	good := encode(t, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 7}, &note{S: "hello"})
+	good := encode(t, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 7}, &fieldsMessage{S: "hello"})
 	change := func(at int, v byte) []byte {
 		b := bytes.Clone(good)
 		b[at] ^= v
@@ -150,7 +150,7 @@ func TestBadFrameIsRefused(t *testing.T) {
 		"cut fields":   {good[:len(good)-1], io.ErrUnexpectedEOF},
 		"only header":  {good[:wire.HeaderBytes], io.ErrUnexpectedEOF},
 	} {
-		if _, err := readAll(c.b); !errors.Is(err, c.want) {
+		if _, err := readAllFrames(c.b); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}
@@ -162,16 +162,16 @@ func TestHugeLengthCostsNoMemory(t *testing.T) {
 	}
 
 	whole := encode(t, wire.Header{Type: wire.Request, Kind: wire.KindBlock, ID: 1},
-		&blob{Parts: [][]byte{make([]byte, 4<<20)}})
+		&blobMessage{Parts: [][]byte{make([]byte, 4<<20)}})
 	cut := whole[:wire.HeaderBytes+10]
-	if got := allocated(func() { readAll(cut) }); got > 256<<10 {
+	if got := allocatedBytes(func() { readAllFrames(cut) }); got > 256<<10 {
 		t.Errorf("a header alone made the reader allocate %d bytes", got)
 	}
 }
 
 func TestSenderRefusesOversizedPayload(t *testing.T) {
 	_, _, err := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindBlock},
-		&blob{Parts: [][]byte{make([]byte, 5<<20)}}, wire.DefaultLimits(wire.KindBlock))
+		&blobMessage{Parts: [][]byte{make([]byte, 5<<20)}}, wire.DefaultLimits(wire.KindBlock))
 	if !errors.Is(err, fault.TooBig) {
 		t.Errorf("5 MiB payload: %v, want TooBig", err)
 	}
@@ -205,7 +205,7 @@ func TestErrorsKeepKindOperationAndDetail(t *testing.T) {
 	}
 }
 
-func readAll(b []byte) (n int, err error) {
+func readAllFrames(b []byte) (n int, err error) {
 	f := wire.NewFrameReader(bytes.NewReader(b), nil)
 	for {
 		h, err := f.Header()
@@ -219,7 +219,7 @@ func readAll(b []byte) (n int, err error) {
 	}
 }
 
-func allocated(f func()) uint64 {
+func allocatedBytes(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
@@ -228,9 +228,9 @@ func allocated(f func()) uint64 {
 }
 
 func FuzzFrame(f *testing.F) {
-	f.Add(encode(f, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 7}, &note{S: "hello"}))
+	f.Add(encode(f, wire.Header{Type: wire.Request, Kind: wire.KindAdmin, ID: 7}, &fieldsMessage{S: "hello"}))
 	f.Add(encode(f, wire.Header{Type: wire.Reply, Kind: wire.KindBlock, ID: 7},
-		&blob{Parts: [][]byte{make([]byte, 1000)}}))
+		&blobMessage{Parts: [][]byte{make([]byte, 1000)}}))
 	b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Failure, Kind: wire.KindRaft},
 		&wire.ErrorReply{Err: fault.NoSpace}, wire.MessageSizeLimit{Fields: 4096})
 	f.Add(b)
@@ -259,7 +259,8 @@ func FuzzFrame(f *testing.F) {
 }
 
 func FuzzReader(f *testing.F) {
-	f.Add((&note{N: 300, I: -1, B: true, S: "abc", P: []byte("d")}).Append(nil), []byte{0, 1, 2, 3, 4, 5, 6, 7, 8})
+	f.Add((&fieldsMessage{N: 300, I: -1, B: true, S: "abc", P: []byte("d")}).Append(nil),
+		[]byte{0, 1, 2, 3, 4, 5, 6, 7, 8})
 	f.Fuzz(func(t *testing.T, b, script []byte) {
 		r := wire.NewReader(b)
 		left := len(b)
@@ -307,9 +308,9 @@ func FuzzReader(f *testing.F) {
 			t.Fatal("Done hides an error")
 		}
 
-		var m note
+		var m fieldsMessage
 		if m.Decode(b) == nil {
-			var again note
+			var again fieldsMessage
 			if err := again.Decode(m.Append(nil)); err != nil || fmt.Sprint(again) != fmt.Sprint(m) {
 				t.Fatalf("%v came back as %v, %v", m, again, err)
 			}

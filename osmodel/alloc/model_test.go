@@ -12,27 +12,27 @@ import (
 
 var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
-// bytemap is the model: an entry for each unit, 0 if it is free, -1 outside all regions, otherwise the number of the
-// block.
-type bytemap []int
+// byteMapModel is the model: an entry for each unit, 0 if it is free, -1 outside all regions, otherwise the number of
+// the block.
+type byteMapModel []int
 
-type run struct{ start, size int64 }
+type freeRun struct{ start, size int64 }
 
-// runs returns the free runs of units.
-func (m bytemap) runs() (rs []run) {
+// freeRuns returns the free runs of units.
+func (m byteMapModel) freeRuns() (rs []freeRun) {
 	for i := int64(0); i < int64(len(m)); i++ {
 		if m[i] != 0 {
 			continue
 		}
 		if i == 0 || m[i-1] != 0 {
-			rs = append(rs, run{i, 0})
+			rs = append(rs, freeRun{i, 0})
 		}
 		rs[len(rs)-1].size++
 	}
 	return rs
 }
 
-func (m bytemap) fill(start, size int64, with int) bool {
+func (m byteMapModel) fill(start, size int64, with int) bool {
 	for i := start; i < start+size; i++ {
 		if with != 0 && m[i] != 0 {
 			return false
@@ -42,12 +42,12 @@ func (m bytemap) fill(start, size int64, with int) bool {
 	return true
 }
 
-// expect returns the run in which a fit must allocate; its start is -1 if there is none.
-func (m bytemap) expect(n Name, size, rover int64) run {
-	best := run{-1, 0}
-	rs := m.runs()
+// expectedRun returns the run in which a fit must allocate; its start is -1 if there is none.
+func (m byteMapModel) expectedRun(n Name, size, rover int64) freeRun {
+	best := freeRun{-1, 0}
+	rs := m.freeRuns()
 	if n == Next {
-		var late, early []run
+		var late, early []freeRun
 		for _, r := range rs {
 			if r.start+r.size > rover {
 				late = append(late, r)
@@ -89,13 +89,13 @@ func TestAgainstAByteMap(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		var model bytemap
+		var model byteMapModel
 		var limit int64
 		for i, g := range regions {
 			if i > 0 {
 				model = append(model, -1)
 			}
-			model = append(model, make(bytemap, g)...)
+			model = append(model, make(byteMapModel, g)...)
 			limit = max(limit, g)
 		}
 		if n == Buddy {
@@ -109,7 +109,7 @@ func TestAgainstAByteMap(t *testing.T) {
 			if r.IntN(5) < 3 || len(order) == 0 {
 				want := r.Int64N(40) - 1
 				g, err := a.Allocate(want)
-				place := model.expect(n, want, rover)
+				place := model.expectedRun(n, want, rover)
 				switch {
 				case want <= 0:
 					if !errors.Is(err, ErrZeroSize) {
@@ -161,7 +161,7 @@ func TestAgainstAByteMap(t *testing.T) {
 					t.Fatalf("seed %d: twice: %v", s, err)
 				}
 			}
-			compare(t, s, n, a, model)
+			checkMatchesModel(t, s, n, a, model)
 		}
 
 		for _, at := range order {
@@ -176,7 +176,7 @@ func TestAgainstAByteMap(t *testing.T) {
 	}
 }
 
-func compare(t *testing.T, seed uint64, n Name, a Allocator, model bytemap) {
+func checkMatchesModel(t *testing.T, seed uint64, n Name, a Allocator, model byteMapModel) {
 	t.Helper()
 	var at, free int64
 	for _, b := range a.Blocks() {
@@ -199,8 +199,8 @@ func compare(t *testing.T, seed uint64, n Name, a Allocator, model bytemap) {
 	if at != int64(len(model)) || s.Free != free {
 		t.Fatalf("seed %d: %s: the blocks end at %d of %d", seed, n, at, len(model))
 	}
-	if n != Buddy && s.Holes != len(model.runs()) {
-		t.Fatalf("seed %d: %s: %d holes, want %d: something was not merged", seed, n, s.Holes, len(model.runs()))
+	if n != Buddy && s.Holes != len(model.freeRuns()) {
+		t.Fatalf("seed %d: %s: %d holes, want %d: something was not merged", seed, n, s.Holes, len(model.freeRuns()))
 	}
 }
 

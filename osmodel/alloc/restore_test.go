@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func inUse(a Allocator) (used []Block) {
+func usedBlocks(a Allocator) (used []Block) {
 	for _, b := range a.Blocks() {
 		if b.Used {
 			used = append(used, b)
@@ -21,36 +21,36 @@ func TestRestoredAllocatorAnswersTheSame(t *testing.T) {
 	rng := rand.New(rand.NewPCG(*seed, 0))
 	for _, n := range Names {
 		for _, size := range []int64{1, 100, 256, 1000} {
-			whole, err := New(n, size)
+			original, err := New(n, size)
 			if err != nil {
 				t.Fatal(err)
 			}
 			for range 500 {
-				apart, err := Restore(n, size, inUse(whole), Rover(whole))
+				restored, err := Restore(n, size, usedBlocks(original), Rover(original))
 				if err != nil {
 					t.Fatal(n, err)
 				}
-				if !reflect.DeepEqual(apart.Blocks(), whole.Blocks()) {
-					t.Fatalf("%s: %v, want %v", n, apart.Blocks(), whole.Blocks())
+				if !reflect.DeepEqual(restored.Blocks(), original.Blocks()) {
+					t.Fatalf("%s: %v, want %v", n, restored.Blocks(), original.Blocks())
 				}
 				if n == TLSF {
-					whole = apart
+					original = restored
 				}
 
-				used := inUse(whole)
+				used := usedBlocks(original)
 				if len(used) > 0 && rng.IntN(2) == 0 {
 					at := used[rng.IntN(len(used))].Start
-					whole.Free(at)
-					apart.Free(at)
+					original.Free(at)
+					restored.Free(at)
 					continue
 				}
 
 				want := 1 + rng.Int64N(size/3+1)
-				g, err := whole.Allocate(want)
+				g, err := original.Allocate(want)
 				if n == TLSF {
 					continue
 				}
-				if h, aerr := apart.Allocate(want); aerr != err || !reflect.DeepEqual(g, h) {
+				if h, aerr := restored.Allocate(want); aerr != err || !reflect.DeepEqual(g, h) {
 					t.Fatalf("%s: %+v %v, the whole one %+v %v", n, h, aerr, g, err)
 				}
 			}

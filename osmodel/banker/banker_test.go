@@ -40,13 +40,14 @@ func randomBank(t *testing.T, r *rand.Rand) *Bank {
 	return b
 }
 
-// bruteForce tries every order of processes.
-func bruteForce(work []int64, left []Process) bool {
+// isSafeByBruteForce tries every order of processes.
+func isSafeByBruteForce(work []int64, left []Process) bool {
 	if len(left) == 0 {
 		return true
 	}
 	for i, p := range left {
-		if allAtMost(p.Need(), work) && bruteForce(plus(work, p.Allocated), slices.Delete(slices.Clone(left), i, i+1)) {
+		if allAtMost(p.Need(), work) &&
+			isSafeByBruteForce(plus(work, p.Allocated), slices.Delete(slices.Clone(left), i, i+1)) {
 			return true
 		}
 	}
@@ -58,7 +59,7 @@ func TestSafetyAgainstBruteForce(t *testing.T) {
 	for s := *seed; s < *seed+3000; s++ {
 		b := randomBank(t, rand.New(rand.NewPCG(s, 1)))
 		order, ok := b.Safe()
-		if want := bruteForce(b.available, b.processes); ok != want {
+		if want := isSafeByBruteForce(b.available, b.processes); ok != want {
 			t.Fatalf("seed %d: safe %v, brute force says %v: %+v", s, ok, want, b)
 		}
 		if ok {
@@ -124,7 +125,7 @@ func TestSafeStaysSafe(t *testing.T) {
 }
 
 func TestErrors(t *testing.T) {
-	b := osc(t)
+	b := newTextbookBank(t)
 	for _, c := range []struct {
 		err, want error
 	}{
@@ -134,13 +135,13 @@ func TestErrors(t *testing.T) {
 		{b.Register("P9", []int64{-1, 0, 0}, digits("000")), ErrShape},
 		{b.Register("P9", digits("100"), digits("200")), ErrHeld},
 		{b.Register("P9", digits("400"), digits("400")), ErrHeld},
-		{second(b.Request("P9", digits("000"))), ErrUnknown},
-		{second(b.Request("P1", digits("200"))), ErrNeed},
-		{second(b.Request("P1", digits("2"))), ErrShape},
-		{second(b.Release("P1", digits("300"))), ErrNotHeld},
-		{second(b.Release("P9", digits("000"))), ErrUnknown},
-		{second(b.Exit("P9")), ErrUnknown},
-		{second(b.Cancel("P1")), ErrUnknown},
+		{errorOf(b.Request("P9", digits("000"))), ErrUnknown},
+		{errorOf(b.Request("P1", digits("200"))), ErrNeed},
+		{errorOf(b.Request("P1", digits("2"))), ErrShape},
+		{errorOf(b.Release("P1", digits("300"))), ErrNotHeld},
+		{errorOf(b.Release("P9", digits("000"))), ErrUnknown},
+		{errorOf(b.Exit("P9")), ErrUnknown},
+		{errorOf(b.Cancel("P1")), ErrUnknown},
 	} {
 		if !errors.Is(c.err, c.want) {
 			t.Errorf("%v, want %v", c.err, c.want)
@@ -153,13 +154,14 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-func second[A any](_ A, err error) error { return err }
+func errorOf[A any](_ A, err error) error { return err }
 
 func TestWaitingRequestsAreGrantedInOrder(t *testing.T) {
-	b := bank(t, []int64{4}, []string{"A", "B", "C", "D"}, [][]int64{{4}, {3}, {1}, {1}}, [][]int64{{4}, {0}, {0}, {0}})
-	request(t, b, "B", "3", Waits)
-	request(t, b, "C", "1", Waits)
-	request(t, b, "D", "1", Waits)
+	b := newTestBank(t, []int64{4}, []string{"A", "B", "C", "D"},
+		[][]int64{{4}, {3}, {1}, {1}}, [][]int64{{4}, {0}, {0}, {0}})
+	checkRequest(t, b, "B", "3", Waits)
+	checkRequest(t, b, "C", "1", Waits)
+	checkRequest(t, b, "D", "1", Waits)
 	if _, err := b.Request("B", []int64{1}); !errors.Is(err, ErrWaiting) {
 		t.Error(err)
 	}
@@ -175,8 +177,8 @@ func TestWaitingRequestsAreGrantedInOrder(t *testing.T) {
 
 // A stream of small requests that come and go does not starve a large one.
 func TestNobodyStarves(t *testing.T) {
-	b := bank(t, []int64{4}, []string{"big", "s0"}, [][]int64{{4}, {1}}, [][]int64{{0}, {1}})
-	request(t, b, "big", "4", Waits)
+	b := newTestBank(t, []int64{4}, []string{"big", "s0"}, [][]int64{{4}, {1}}, [][]int64{{0}, {1}})
+	checkRequest(t, b, "big", "4", Waits)
 	last := "s0"
 
 	for i := 1; i < 100; i++ {
@@ -204,17 +206,17 @@ func TestNobodyStarves(t *testing.T) {
 
 // A process that holds something may always overtake: the first request may wait for exactly that.
 func TestHoldersMayOvertake(t *testing.T) {
-	b := bank(t, []int64{4}, []string{"big", "holder"}, [][]int64{{4}, {2}}, [][]int64{{0}, {1}})
-	request(t, b, "big", "4", Waits)
+	b := newTestBank(t, []int64{4}, []string{"big", "holder"}, [][]int64{{4}, {2}}, [][]int64{{0}, {1}})
+	checkRequest(t, b, "big", "4", Waits)
 	b.waitingRequests[0].Overtaken = MaxOvertakes
-	request(t, b, "holder", "1", Granted)
+	checkRequest(t, b, "holder", "1", Granted)
 	if woken, err := b.Exit("holder"); err != nil || len(woken) != 1 {
 		t.Errorf("%v, %v", woken, err)
 	}
 }
 
 func TestRecovery(t *testing.T) {
-	hs := detection("001")
+	hs := textbookHolders("001")
 	for i := range hs {
 		hs[i].Priority, hs[i].Started = 5, int64(i)
 	}

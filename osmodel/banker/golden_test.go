@@ -16,15 +16,15 @@ func digits(s string) []int64 {
 	return v
 }
 
-func names(prefix string, from, n int) (ids []string) {
+func processIDs(prefix string, from, n int) (ids []string) {
 	for i := range n {
 		ids = append(ids, prefix+string(rune('0'+from+i)))
 	}
 	return ids
 }
 
-// bank makes a bank of processes with claims and allocations.
-func bank(t *testing.T, total []int64, ids []string, claims, held [][]int64) *Bank {
+// newTestBank makes a bank of processes with claims and allocations.
+func newTestBank(t *testing.T, total []int64, ids []string, claims, held [][]int64) *Bank {
 	t.Helper()
 	b, err := New(total)
 	if err != nil {
@@ -38,21 +38,22 @@ func bank(t *testing.T, total []int64, ids []string, claims, held [][]int64) *Ba
 	return b
 }
 
-func each(vs ...string) (all [][]int64) {
+func digitVectors(vs ...string) (all [][]int64) {
 	for _, v := range vs {
 		all = append(all, digits(v))
 	}
 	return all
 }
 
-// osc is the snapshot of Silberschatz, Galvin, Gagne, Operating System Concepts, 10th edition, section 8.6.3.
-func osc(t *testing.T) *Bank {
+// newTextbookBank is the snapshot of Silberschatz, Galvin, Gagne, Operating System Concepts, 10th edition, section
+// 8.6.3.
+func newTextbookBank(t *testing.T) *Bank {
 	t.Helper()
-	return bank(t, []int64{10, 5, 7}, names("P", 0, 5), each("753", "322", "902", "222", "433"),
-		each("010", "200", "302", "211", "002"))
+	return newTestBank(t, []int64{10, 5, 7}, processIDs("P", 0, 5), digitVectors("753", "322", "902", "222", "433"),
+		digitVectors("010", "200", "302", "211", "002"))
 }
 
-func accepts(t *testing.T, b *Bank, orders ...string) {
+func checkSafeOrders(t *testing.T, b *Bank, orders ...string) {
 	t.Helper()
 	for _, o := range orders {
 		if err := b.Verify(strings.Split(o, ",")); err != nil {
@@ -68,7 +69,7 @@ func accepts(t *testing.T, b *Bank, orders ...string) {
 	}
 }
 
-func request(t *testing.T, b *Bank, id, want string, outcome Outcome) {
+func checkRequest(t *testing.T, b *Bank, id, want string, outcome Outcome) {
 	t.Helper()
 	if got, err := b.Request(id, digits(want)); got != outcome || err != nil {
 		t.Errorf("%s requests %s: %v, %v; want %v", id, want, got, err, outcome)
@@ -76,8 +77,8 @@ func request(t *testing.T, b *Bank, id, want string, outcome Outcome) {
 }
 
 func TestG16_Snapshot_OSC_8_6_3(t *testing.T) {
-	b := osc(t)
-	for i, want := range each("743", "122", "600", "011", "431") {
+	b := newTextbookBank(t)
+	for i, want := range digitVectors("743", "122", "600", "011", "431") {
 		if got := b.Processes()[i].Need(); !slices.Equal(got, want) {
 			t.Errorf("need of P%d: %v, want %v", i, got, want)
 		}
@@ -85,27 +86,27 @@ func TestG16_Snapshot_OSC_8_6_3(t *testing.T) {
 	if !slices.Equal(b.Available(), digits("332")) {
 		t.Errorf("available %v", b.Available())
 	}
-	accepts(t, b, "P1,P3,P4,P2,P0", "P1,P3,P4,P0,P2")
+	checkSafeOrders(t, b, "P1,P3,P4,P2,P0", "P1,P3,P4,P0,P2")
 	if b.Verify([]string{"P0", "P1", "P2", "P3", "P4"}) == nil {
 		t.Error("P0 cannot be first")
 	}
 }
 
 func TestG17_Request_OSC_8_6_3(t *testing.T) {
-	b := osc(t)
-	request(t, b, "P1", "102", Granted)
+	b := newTextbookBank(t)
+	checkRequest(t, b, "P1", "102", Granted)
 	if !slices.Equal(b.Available(), digits("230")) {
 		t.Errorf("available %v", b.Available())
 	}
-	accepts(t, b, "P1,P3,P4,P0,P2")
+	checkSafeOrders(t, b, "P1,P3,P4,P0,P2")
 }
 
 func TestG18_WaitingAndUnsafe_OSC_8_6_3(t *testing.T) {
-	b := osc(t)
-	request(t, b, "P1", "102", Granted)
-	request(t, b, "P4", "330", Waits)
+	b := newTextbookBank(t)
+	checkRequest(t, b, "P1", "102", Granted)
+	checkRequest(t, b, "P4", "330", Waits)
 	before := b.Clone()
-	request(t, b, "P0", "020", Denied)
+	checkRequest(t, b, "P0", "020", Denied)
 	if !reflect.DeepEqual(b, before) {
 		t.Errorf("the denied request changed the state: %+v, %+v", b, before)
 	}
@@ -113,10 +114,10 @@ func TestG18_WaitingAndUnsafe_OSC_8_6_3(t *testing.T) {
 
 func TestG19_TwelveUnits_OSC_8_6_1(t *testing.T) {
 	claims, held := [][]int64{{10}, {4}, {9}}, [][]int64{{5}, {2}, {2}}
-	b := bank(t, []int64{12}, names("P", 0, 3), claims, held)
-	accepts(t, b, "P1,P0,P2")
-	request(t, b, "P2", "1", Denied)
-	after := bank(t, []int64{12}, names("P", 0, 3), claims, [][]int64{{5}, {2}, {3}})
+	b := newTestBank(t, []int64{12}, processIDs("P", 0, 3), claims, held)
+	checkSafeOrders(t, b, "P1,P0,P2")
+	checkRequest(t, b, "P2", "1", Denied)
+	after := newTestBank(t, []int64{12}, processIDs("P", 0, 3), claims, [][]int64{{5}, {2}, {3}})
 	if order, safe := after.Safe(); safe {
 		t.Errorf("safe by %v", order)
 	}
@@ -127,33 +128,33 @@ func TestG19_TwelveUnits_OSC_8_6_1(t *testing.T) {
 
 func TestG20_TenUnits_MOS(t *testing.T) { // Tanenbaum, Modern Operating Systems, deadlock chapter
 	claims, held := [][]int64{{9}, {4}, {7}}, [][]int64{{3}, {2}, {2}}
-	b := bank(t, []int64{10}, []string{"A", "B", "C"}, claims, held)
-	accepts(t, b, "B,C,A")
-	request(t, b, "A", "1", Denied)
-	if _, safe := bank(t, []int64{10}, []string{"A", "B", "C"}, claims, [][]int64{{4}, {2}, {2}}).Safe(); safe {
+	b := newTestBank(t, []int64{10}, []string{"A", "B", "C"}, claims, held)
+	checkSafeOrders(t, b, "B,C,A")
+	checkRequest(t, b, "A", "1", Denied)
+	if _, safe := newTestBank(t, []int64{10}, []string{"A", "B", "C"}, claims, [][]int64{{4}, {2}, {2}}).Safe(); safe {
 		t.Error("safe after A got one more")
 	}
 }
 
-// detection is the snapshot of OSC 8.7.2 with the request of P2.
-func detection(p2 string) []Holder {
-	held := each("010", "200", "303", "211", "002")
-	want := each("000", "202", p2, "100", "002")
+// textbookHolders is the snapshot of OSC 8.7.2 with the request of P2.
+func textbookHolders(p2 string) []Holder {
+	held := digitVectors("010", "200", "303", "211", "002")
+	want := digitVectors("000", "202", p2, "100", "002")
 	var hs []Holder
-	for i, id := range names("P", 0, 5) {
+	for i, id := range processIDs("P", 0, 5) {
 		hs = append(hs, Holder{ID: id, Allocated: held[i], Request: want[i]})
 	}
 	return hs
 }
 
 func TestG21_Detection_OSC_8_7_2(t *testing.T) {
-	deadlocked, finished := Detect(digits("000"), detection("000"))
+	deadlocked, finished := Detect(digits("000"), textbookHolders("000"))
 	if len(deadlocked) != 0 || len(finished) != 5 {
 		t.Errorf("deadlocked %v, finished %v", deadlocked, finished)
 	}
 	work := digits("000") // the order of the book
 	for _, i := range []int{0, 2, 3, 1, 4} {
-		h := detection("000")[i]
+		h := textbookHolders("000")[i]
 		if !allAtMost(h.Request, work) {
 			t.Errorf("%s wants %v of %v", h.ID, h.Request, work)
 		}
@@ -162,8 +163,8 @@ func TestG21_Detection_OSC_8_7_2(t *testing.T) {
 }
 
 func TestG22_Deadlock_OSC_8_7_2(t *testing.T) {
-	deadlocked, finished := Detect(digits("000"), detection("001"))
-	if !slices.Equal(deadlocked, names("P", 1, 4)) || !slices.Equal(finished, []string{"P0"}) {
+	deadlocked, finished := Detect(digits("000"), textbookHolders("001"))
+	if !slices.Equal(deadlocked, processIDs("P", 1, 4)) || !slices.Equal(finished, []string{"P0"}) {
 		t.Errorf("deadlocked %v, finished %v", deadlocked, finished)
 	}
 }

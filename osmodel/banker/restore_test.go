@@ -11,15 +11,15 @@ import (
 func TestRestoredBankAnswersTheSame(t *testing.T) {
 	t.Log("seed", *seed)
 	rng := rand.New(rand.NewPCG(*seed, 0))
-	whole, err := New([]int64{6, 4})
+	original, err := New([]int64{6, 4})
 	if err != nil {
 		t.Fatal(err)
 	}
-	apart := whole
+	restored := original
 	for range 3000 {
 		id := fmt.Sprint(rng.IntN(5))
 		v := []int64{rng.Int64N(4), rng.Int64N(3)}
-		if apart, err = Restore(whole.Total(), whole.Processes(), whole.Waiting()); err != nil {
+		if restored, err = Restore(original.Total(), original.Processes(), original.Waiting()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -38,12 +38,12 @@ func TestRestoredBankAnswersTheSame(t *testing.T) {
 		}
 
 		what := rng.IntN(6)
-		if a, w := do(apart, what), do(whole, what); a != w {
+		if a, w := do(restored, what), do(original, what); a != w {
 			t.Fatalf("%s, the whole one %s", a, w)
 		}
-		if !reflect.DeepEqual(apart.Processes(), whole.Processes()) ||
-			!reflect.DeepEqual(apart.Available(), whole.Available()) ||
-			fmt.Sprint(apart.Waiting()) != fmt.Sprint(whole.Waiting()) {
+		if !reflect.DeepEqual(restored.Processes(), original.Processes()) ||
+			!reflect.DeepEqual(restored.Available(), original.Available()) ||
+			fmt.Sprint(restored.Waiting()) != fmt.Sprint(original.Waiting()) {
 			t.Fatal("another state")
 		}
 	}

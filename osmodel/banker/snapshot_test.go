@@ -11,7 +11,7 @@ import (
 	"dfs/osmodel/trace"
 )
 
-const osc872 = `A has 7
+const textbookSnapshot = `A has 7
 B has 2
 C has 6
 P0 holds B
@@ -28,7 +28,7 @@ P4 holds C 2
 P4 wants C 2
 `
 
-func snapshot(t *testing.T, text string) Snapshot {
+func mustReadSnapshot(t *testing.T, text string) Snapshot {
 	t.Helper()
 	s, err := ReadSnapshot(strings.NewReader(text))
 	if err != nil {
@@ -39,15 +39,15 @@ func snapshot(t *testing.T, text string) Snapshot {
 
 // G21 and G22 as a trace.
 func TestSnapshotOfTheBook(t *testing.T) {
-	s := snapshot(t, osc872)
+	s := mustReadSnapshot(t, textbookSnapshot)
 	if !slices.Equal(s.Available, digits("000")) || !slices.Equal(s.Resources, []string{"A", "B", "C"}) {
 		t.Errorf("%+v", s)
 	}
 	if deadlocked, behind, finish := s.Analyse(); deadlocked != nil || behind != nil || len(finish) != 5 {
 		t.Errorf("deadlocked %v, behind %v, finish %v", deadlocked, behind, finish)
 	}
-	deadlocked, behind, finish := snapshot(t, osc872+"P2 wants C\nP9 wants B 2\nP8 wants B").Analyse()
-	if !slices.Equal(deadlocked, names("P", 1, 4)) || !slices.Equal(behind, []string{"P9"}) ||
+	deadlocked, behind, finish := mustReadSnapshot(t, textbookSnapshot+"P2 wants C\nP9 wants B 2\nP8 wants B").Analyse()
+	if !slices.Equal(deadlocked, processIDs("P", 1, 4)) || !slices.Equal(behind, []string{"P9"}) ||
 		!slices.Equal(finish, []string{"P0", "P8"}) {
 		t.Errorf("deadlocked %v, behind %v, finish %v", deadlocked, behind, finish)
 	}
@@ -79,7 +79,7 @@ func TestSnapshotsAreSettled(t *testing.T) {
 			}
 		}
 
-		s := snapshot(t, text)
+		s := mustReadSnapshot(t, text)
 		deadlocked, behind, finish := s.Analyse()
 		all := slices.Sorted(slices.Values(slices.Concat(deadlocked, behind, finish)))
 		var want []string
@@ -108,7 +108,7 @@ func TestSnapshotsAreSettled(t *testing.T) {
 }
 
 func FuzzReadSnapshot(f *testing.F) {
-	f.Add(osc872)
+	f.Add(textbookSnapshot)
 	f.Fuzz(func(t *testing.T, text string) {
 		s, err := ReadSnapshot(strings.NewReader(text))
 		if err != nil || len(s.Holders) > 100 {

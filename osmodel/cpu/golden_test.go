@@ -10,12 +10,12 @@ import (
 	d "dfs/osmodel/cpu/discipline"
 )
 
-// at0 returns processes P<first>, P<first+1> and so on that all arrive at 0.
-func at0(first int, bursts ...int64) []Process {
-	return arriving(first, make([]int64, len(bursts)), bursts...)
+// arrivingAtZero returns processes P<first>, P<first+1> and so on that all arrive at 0.
+func arrivingAtZero(first int, bursts ...int64) []Process {
+	return arrivingAt(first, make([]int64, len(bursts)), bursts...)
 }
 
-func arriving(first int, arrivals []int64, bursts ...int64) []Process {
+func arrivingAt(first int, arrivals []int64, bursts ...int64) []Process {
 	var ps []Process
 	for i, b := range bursts {
 		ps = append(ps, Process{ID: fmt.Sprintf("P%d", first+i), Arrival: arrivals[i], Bursts: []int64{b}})
@@ -50,7 +50,7 @@ func (r Result) chart() string {
 
 func wantWaits(t *testing.T, r Result, mean float64, waits ...int64) {
 	t.Helper()
-	if !reflect.DeepEqual(r.waits(), waits) || !near(r.Mean.Waiting, mean) {
+	if !reflect.DeepEqual(r.waits(), waits) || !almostEqual(r.Mean.Waiting, mean) {
 		t.Errorf("waits %v, mean %v; want %v, %v\n%s", r.waits(), r.Mean.Waiting, waits, mean, r.chart())
 	}
 }
@@ -62,40 +62,40 @@ func wantChart(t *testing.T, r Result, want string) {
 	}
 }
 
-func near(a, b float64) bool { return math.Abs(a-b) < 1e-9*max(1, math.Abs(b)) }
+func almostEqual(a, b float64) bool { return math.Abs(a-b) < 1e-9*max(1, math.Abs(b)) }
 
 // OSC is Silberschatz, Galvin, Gagne, Operating System Concepts, 10th edition; OSTEP is Arpaci-Dusseau and
 // Arpaci-Dusseau, Operating Systems: Three Easy Pieces.
 
 func TestG1_FCFS_OSC_5_3_1(t *testing.T) {
-	r := simulate(t, at0(1, 24, 3, 3), d.Options{Name: d.FCFS})
+	r := simulate(t, arrivingAtZero(1, 24, 3, 3), d.Options{Name: d.FCFS})
 	wantWaits(t, r, 17, 0, 24, 27)
-	if !near(r.Mean.Turnaround, 27) {
+	if !almostEqual(r.Mean.Turnaround, 27) {
 		t.Errorf("turnaround %v", r.Mean.Turnaround)
 	}
 }
 
 func TestG2_FCFSConvoyTurned_OSC_5_3_1(t *testing.T) {
-	ps := at0(1, 24, 3, 3)
+	ps := arrivingAtZero(1, 24, 3, 3)
 	r := simulate(t, []Process{ps[1], ps[2], ps[0]}, d.Options{})
 	wantWaits(t, r, 3, 0, 3, 6) // P2, P3, P1
 }
 
 func TestG3_SJF_OSC_5_3_2(t *testing.T) {
-	r := simulate(t, at0(1, 6, 8, 7, 3), d.Options{Name: d.SJF})
+	r := simulate(t, arrivingAtZero(1, 6, 8, 7, 3), d.Options{Name: d.SJF})
 	wantChart(t, r, "P4 0-3, P1 3-9, P3 9-16, P2 16-24")
 	wantWaits(t, r, 7, 3, 16, 9, 0)
-	if f := simulate(t, at0(1, 6, 8, 7, 3), d.Options{}); !near(f.Mean.Waiting, 10.25) {
+	if f := simulate(t, arrivingAtZero(1, 6, 8, 7, 3), d.Options{}); !almostEqual(f.Mean.Waiting, 10.25) {
 		t.Errorf("FCFS %v", f.Mean.Waiting)
 	}
 }
 
 func TestG4_SRTF_OSC_5_3_2(t *testing.T) {
-	ps := arriving(1, []int64{0, 1, 2, 3}, 8, 4, 9, 5)
+	ps := arrivingAt(1, []int64{0, 1, 2, 3}, 8, 4, 9, 5)
 	r := simulate(t, ps, d.Options{Name: d.SRTF})
 	wantChart(t, r, "P1 0-1, P2 1-5, P4 5-10, P1 10-17, P3 17-26")
 	wantWaits(t, r, 6.5, 9, 0, 15, 2)
-	if s := simulate(t, ps, d.Options{Name: d.SJF}); !near(s.Mean.Waiting, 7.75) {
+	if s := simulate(t, ps, d.Options{Name: d.SJF}); !almostEqual(s.Mean.Waiting, 7.75) {
 		t.Errorf("SJF %v", s.Mean.Waiting)
 	}
 }
@@ -108,24 +108,24 @@ func TestG5_BurstPrediction_OSC_5_3_2(t *testing.T) {
 }
 
 func TestG6_RoundRobin_OSC_5_3_3(t *testing.T) {
-	r := simulate(t, at0(1, 24, 3, 3), d.Options{Name: d.RR, Quantum: 4})
+	r := simulate(t, arrivingAtZero(1, 24, 3, 3), d.Options{Name: d.RR, Quantum: 4})
 	wantWaits(t, r, 17./3, 6, 4, 7)
-	if !near(r.Mean.Turnaround, 47./3) {
+	if !almostEqual(r.Mean.Turnaround, 47./3) {
 		t.Errorf("turnaround %v", r.Mean.Turnaround)
 	}
 }
 
 func TestG7_TurnaroundByQuantum_OSC_5_3_3(t *testing.T) {
 	for i, want := range []float64{11, 11.5, 10.75, 11.5, 12.25, 10.5, 10.5} {
-		r := simulate(t, at0(1, 6, 3, 1, 7), d.Options{Name: d.RR, Quantum: int64(i + 1)})
-		if !near(r.Mean.Turnaround, want) {
+		r := simulate(t, arrivingAtZero(1, 6, 3, 1, 7), d.Options{Name: d.RR, Quantum: int64(i + 1)})
+		if !almostEqual(r.Mean.Turnaround, want) {
 			t.Errorf("q=%d: %v, want %v", i+1, r.Mean.Turnaround, want)
 		}
 	}
 }
 
 func TestG8_Priority_OSC_5_3_4(t *testing.T) {
-	ps := at0(1, 10, 1, 2, 1, 5)
+	ps := arrivingAtZero(1, 10, 1, 2, 1, 5)
 	for i, n := range []int{3, 1, 4, 5, 2} {
 		ps[i].Priority = n
 	}
@@ -139,7 +139,7 @@ func TestG8_Priority_OSC_5_3_4(t *testing.T) {
 }
 
 func TestG9_PriorityWithRoundRobin_OSC_5_3_4(t *testing.T) {
-	ps := at0(1, 4, 5, 8, 7, 3)
+	ps := arrivingAtZero(1, 4, 5, 8, 7, 3)
 	for i, n := range []int{3, 2, 2, 1, 3} {
 		ps[i].Priority = n
 	}
@@ -153,31 +153,31 @@ func TestG10_FIFOTurnaround_OSTEP(t *testing.T) {
 		bursts []int64
 		want   float64
 	}{{[]int64{10, 10, 10}, 20}, {[]int64{100, 10, 10}, 110}} {
-		if r := simulate(t, at0(1, c.bursts...), d.Options{}); !near(r.Mean.Turnaround, c.want) {
+		if r := simulate(t, arrivingAtZero(1, c.bursts...), d.Options{}); !almostEqual(r.Mean.Turnaround, c.want) {
 			t.Errorf("%v: %v, want %v", c.bursts, r.Mean.Turnaround, c.want)
 		}
 	}
 }
 
 func TestG11_SJFAndLateArrivals_OSTEP(t *testing.T) {
-	r := simulate(t, at0(1, 100, 10, 10), d.Options{Name: d.SJF})
-	late := simulate(t, arriving(1, []int64{0, 10, 10}, 100, 10, 10), d.Options{Name: d.SJF})
-	if !near(r.Mean.Turnaround, 50) || !near(late.Mean.Turnaround, 310./3) {
+	r := simulate(t, arrivingAtZero(1, 100, 10, 10), d.Options{Name: d.SJF})
+	late := simulate(t, arrivingAt(1, []int64{0, 10, 10}, 100, 10, 10), d.Options{Name: d.SJF})
+	if !almostEqual(r.Mean.Turnaround, 50) || !almostEqual(late.Mean.Turnaround, 310./3) {
 		t.Errorf("%v, %v", r.Mean.Turnaround, late.Mean.Turnaround)
 	}
 }
 
 func TestG12_STCF_OSTEP(t *testing.T) {
-	r := simulate(t, arriving(1, []int64{0, 10, 10}, 100, 10, 10), d.Options{Name: d.SRTF})
-	if !near(r.Mean.Turnaround, 50) {
+	r := simulate(t, arrivingAt(1, []int64{0, 10, 10}, 100, 10, 10), d.Options{Name: d.SRTF})
+	if !almostEqual(r.Mean.Turnaround, 50) {
 		t.Errorf("%v", r.Mean.Turnaround)
 	}
 }
 
 func TestG13_ResponseTime_OSTEP(t *testing.T) {
-	sjf := simulate(t, at0(1, 5, 5, 5), d.Options{Name: d.SJF})
-	rr := simulate(t, at0(1, 5, 5, 5), d.Options{Name: d.RR, Quantum: 1})
-	if !near(sjf.Mean.Response, 5) || !near(rr.Mean.Response, 1) || !near(rr.Mean.Turnaround, 14) {
+	sjf := simulate(t, arrivingAtZero(1, 5, 5, 5), d.Options{Name: d.SJF})
+	rr := simulate(t, arrivingAtZero(1, 5, 5, 5), d.Options{Name: d.RR, Quantum: 1})
+	if !almostEqual(sjf.Mean.Response, 5) || !almostEqual(rr.Mean.Response, 1) || !almostEqual(rr.Mean.Turnaround, 14) {
 		t.Errorf("%v, %v, %v", sjf.Mean.Response, rr.Mean.Response, rr.Mean.Turnaround)
 	}
 	for i, want := range []int64{13, 14, 15} {
@@ -212,14 +212,14 @@ func TestG15_CFSSlices_OSTEP(t *testing.T) {
 
 	r := simulate(t, []Process{{"A", 0, []int64{72}, -5}, {"B", 0, []int64{72}, 0}}, d.Options{Name: d.CFS})
 	wantChart(t, r, "A 0-36, B 36-48, A 48-84, B 84-144")
-	four := simulate(t, at0(1, 24, 24, 24, 24), d.Options{Name: d.CFS})
+	four := simulate(t, arrivingAtZero(1, 24, 24, 24, 24), d.Options{Name: d.CFS})
 	if !strings.HasPrefix(four.chart(), "P1 0-12, P2 12-24, P3 24-36, P4 36-48, P1 48-60") {
 		t.Errorf("%s", four.chart())
 	}
 }
 
 func TestG37_AmdahlAndLittle_OSC_4_2_and_5_8(t *testing.T) {
-	if a, b := Amdahl(0.75, 2), Amdahl(0.75, 4); !near(a, 1.6) || math.Abs(b-2.29) > 0.005 {
+	if a, b := Amdahl(0.75, 2), Amdahl(0.75, 4); !almostEqual(a, 1.6) || math.Abs(b-2.29) > 0.005 {
 		t.Errorf("Amdahl %v, %v", a, b)
 	}
 	if w := Little(14, 7); w != 2 {

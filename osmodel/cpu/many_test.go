@@ -27,7 +27,7 @@ func TestTwoCPUs(t *testing.T) {
 func TestEveryScheduleOfManyCPUs(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		r := rand.New(rand.NewPCG(s, 3))
-		ps := random(r)
+		ps := randomProcesses(r)
 		opts := Options{Options: randomOptions(r), CPUs: 1 + r.IntN(4)}
 		for i := range ps {
 			ps[i].Bursts = ps[i].Bursts[:1]

@@ -13,9 +13,9 @@ import (
 
 var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
-// byTicks is a slow and simple scheduler: it goes through every tick and states every rule again. It knows fcfs, sjf,
-// srtf, all forms of priority, rr and mlfq, with I/O and free context switches.
-func byTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
+// simulateByTicks is a slow and simple scheduler: it goes through every tick and states every rule again. It knows
+// fcfs, sjf, srtf, all forms of priority, rr and mlfq, with I/O and free context switches.
+func simulateByTicks(ps []Process, opts d.Options) (waits []int64, chart []int) {
 	type state struct {
 		burst             int
 		rest, wake, since int64
@@ -188,7 +188,7 @@ func (r Result) ticks(ps []Process) (chart []int) {
 	return chart
 }
 
-func random(r *rand.Rand) []Process {
+func randomProcesses(r *rand.Rand) []Process {
 	ps := make([]Process, 1+r.IntN(7))
 	for i := range ps {
 		ps[i] = Process{ID: fmt.Sprintf("P%d", i), Arrival: r.Int64N(15), Priority: r.IntN(5)}
@@ -211,9 +211,9 @@ func randomOptions(r *rand.Rand) d.Options {
 func TestAgainstATickByTickScheduler(t *testing.T) {
 	for s := *seed; s < *seed+4000; s++ {
 		r := rand.New(rand.NewPCG(s, 1))
-		ps := random(r)
+		ps := randomProcesses(r)
 		opts := randomOptions(r)
-		waits, chart := byTicks(ps, opts)
+		waits, chart := simulateByTicks(ps, opts)
 		got := simulate(t, ps, opts)
 		if !reflect.DeepEqual(got.waits(), waits) || !reflect.DeepEqual(got.ticks(ps), chart) {
 			t.Fatalf("seed %d: %+v\n%+v\ngot  %v %v\nwant %v %v", s, opts, ps, got.waits(), got.ticks(ps), waits, chart)
@@ -224,7 +224,7 @@ func TestAgainstATickByTickScheduler(t *testing.T) {
 func TestEverySchedule(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		r := rand.New(rand.NewPCG(s, 2))
-		ps := random(r)
+		ps := randomProcesses(r)
 		opts := randomOptions(r)
 		opts.Name = d.Names[r.IntN(len(d.Names))]
 		cost := max(0, r.Int64N(4)-2)
@@ -273,15 +273,15 @@ func TestEverySchedule(t *testing.T) {
 			switching != int64(got.Switches)*cost {
 			fail("the sums")
 		}
-		if cost == 0 && !workConserving(ps, got) {
+		if cost == 0 && !isWorkConserving(ps, got) {
 			fail("the CPU idles while a process is ready")
 		}
 	}
 }
 
-// workConserving reports whether no unfinished process waited while the CPU was idle. It holds for processes without
+// isWorkConserving reports whether no unfinished process waited while the CPU was idle. It holds for processes without
 // I/O.
-func workConserving(ps []Process, r Result) bool {
+func isWorkConserving(ps []Process, r Result) bool {
 	for _, g := range r.Gantt {
 		if g.Kind != Idle {
 			continue
@@ -302,10 +302,10 @@ func TestSJFIsBestAtEqualArrivals(t *testing.T) {
 		for i := range bursts {
 			bursts[i] = 1 + r.Int64N(20)
 		}
-		ps := at0(1, bursts...)
+		ps := arrivingAtZero(1, bursts...)
 		best := simulate(t, ps, d.Options{Name: d.SJF}).Mean.Waiting
 
-		permutations(len(ps), func(order []int) {
+		forEachPermutation(len(ps), func(order []int) {
 			var at, sum int64
 			for _, i := range order {
 				sum += at
@@ -319,7 +319,7 @@ func TestSJFIsBestAtEqualArrivals(t *testing.T) {
 	}
 }
 
-func permutations(n int, do func([]int)) {
+func forEachPermutation(n int, do func([]int)) {
 	order := make([]int, n)
 	for i := range order {
 		order[i] = i
@@ -344,7 +344,7 @@ func permutations(n int, do func([]int)) {
 func TestRoundRobinBound(t *testing.T) {
 	for s := *seed; s < *seed+500; s++ {
 		r := rand.New(rand.NewPCG(s, 4))
-		ps := random(r)
+		ps := randomProcesses(r)
 		for i := range ps {
 			ps[i].Bursts = ps[i].Bursts[:1]
 		}
@@ -380,8 +380,8 @@ func TestSameSeedSameLottery(t *testing.T) {
 	}
 }
 
-// fairness returns the largest distance from the ideal share, in ticks, while all of ps want the CPU.
-func fairness(ps []Process, r Result, share func(p Process) float64) (worst float64) {
+// worstShareError returns the largest distance from the ideal share, in ticks, while all of ps want the CPU.
+func worstShareError(ps []Process, r Result, share func(p Process) float64) (worst float64) {
 	var total float64
 	for _, p := range ps {
 		total += share(p)
@@ -402,16 +402,16 @@ func fairness(ps []Process, r Result, share func(p Process) float64) (worst floa
 func TestProportionalSharesStayClose(t *testing.T) {
 	ps := []Process{{"A", 0, []int64{5000}, 1}, {"B", 0, []int64{5000}, 2}, {"C", 0, []int64{5000}, 5}}
 	stride := simulate(t, ps, d.Options{Name: d.Stride})
-	if f := fairness(ps, stride, func(p Process) float64 { return float64(p.Priority) }); f > 2 {
+	if f := worstShareError(ps, stride, func(p Process) float64 { return float64(p.Priority) }); f > 2 {
 		t.Errorf("stride strays %v ticks", f)
 	}
 
 	nice := []Process{{"A", 0, []int64{5000}, 0}, {"B", 0, []int64{5000}, 5}, {"C", 0, []int64{5000}, -5}}
 	weight := func(p Process) float64 { return float64(d.Weight(p.Priority)) }
-	if f := fairness(nice, simulate(t, nice, d.Options{Name: d.EEVDF, Quantum: 3}), weight); f > 6 {
+	if f := worstShareError(nice, simulate(t, nice, d.Options{Name: d.EEVDF, Quantum: 3}), weight); f > 6 {
 		t.Errorf("eevdf strays %v ticks", f)
 	}
-	if f := fairness(nice, simulate(t, nice, d.Options{Name: d.CFS}), weight); f > 48 {
+	if f := worstShareError(nice, simulate(t, nice, d.Options{Name: d.CFS}), weight); f > 48 {
 		t.Errorf("cfs strays %v ticks", f)
 	}
 }
@@ -429,12 +429,12 @@ func TestAgingPreventsStarvation(t *testing.T) {
 }
 
 func TestContextSwitchesCost(t *testing.T) {
-	r, err := Simulate(at0(1, 4, 3), Options{Options: d.Options{Name: d.RR, Quantum: 2}, SwitchCost: 1})
+	r, err := Simulate(arrivingAtZero(1, 4, 3), Options{Options: d.Options{Name: d.RR, Quantum: 2}, SwitchCost: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	wantChart(t, r, "P1 0-2, * 2-3, P2 3-5, * 5-6, P1 6-8, * 8-9, P2 9-10")
-	if r.Switches != 3 || !near(r.Utilisation, 0.7) || !near(r.Throughput, 0.2) {
+	if r.Switches != 3 || !almostEqual(r.Utilisation, 0.7) || !almostEqual(r.Throughput, 0.2) {
 		t.Errorf("%+v", r)
 	}
 }

@@ -48,7 +48,8 @@ func TestInvalidProcessesAndOptions(t *testing.T) {
 			t.Errorf("%+v with %+v: no error", c.p, c.opts)
 		}
 	}
-	if _, err := Simulate(at0(1, 1<<30, 1<<30), Options{Options: d.Options{Name: d.RR}}); !errors.Is(err, ErrTooLong) {
+	if _, err := Simulate(arrivingAtZero(1, 1<<30, 1<<30),
+		Options{Options: d.Options{Name: d.RR}}); !errors.Is(err, ErrTooLong) {
 		t.Errorf("%v", err)
 	}
 }
@@ -81,7 +82,7 @@ func FuzzReadTrace(f *testing.F) {
 }
 
 func TestGanttAsText(t *testing.T) {
-	r := simulate(t, arriving(1, []int64{0, 1, 30, 31}, 8, 4, 9, 5), d.Options{Name: d.SRTF})
+	r := simulate(t, arrivingAt(1, []int64{0, 1, 30, 31}, 8, 4, 9, 5), d.Options{Name: d.SRTF})
 	var b bytes.Buffer
 	if err := r.WriteGantt(&b, 30); err != nil {
 		t.Fatal(err)

@@ -13,8 +13,8 @@ import (
 	"dfs/osmodel/waitfor"
 )
 
-// read parses a problem of a kind.
-func read(t *testing.T, kind, text string) {
+// checkParses parses a problem of a kind.
+func checkParses(t *testing.T, kind, text string) {
 	t.Helper()
 	var err error
 	r := strings.NewReader(text)
@@ -50,7 +50,7 @@ func TestEveryExerciseIsWellFormed(t *testing.T) {
 		if i := slices.Index(e.Flags, "--object"); i >= 0 {
 			e.Kind += "-" + e.Flags[i+1]
 		}
-		read(t, e.Kind, e.Trace)
+		checkParses(t, e.Kind, e.Trace)
 		if e.Title == "" || e.Source == "" {
 			t.Errorf("%s does not say what it is", e.Name)
 		}
@@ -70,7 +70,7 @@ func TestGeneratedProblems(t *testing.T) {
 		"ipc-sysv"} {
 		for seed := range uint64(200) {
 			text := Generate(kind, seed)
-			read(t, kind, text)
+			checkParses(t, kind, text)
 			if text != Generate(kind, seed) {
 				t.Fatalf("%s: seed %d makes two problems", kind, seed)
 			}

@@ -288,17 +288,17 @@ func TestSemaphoreSets(t *testing.T) {
 
 func TestMesaMonitor(t *testing.T) {
 	m := NewMonitor(Mesa)
-	enter(t, m, "a", false)
+	checkEnter(t, m, "a", false)
 	_, err := m.Enter("a")
 	wantError(t, err, ErrDeadlock)
-	enter(t, m, "b", true)
+	checkEnter(t, m, "b", true)
 	_, err = m.Enter("b")
 	wantError(t, err, ErrWaiting)
 
 	if wakes, err := m.Wait("a", "full"); err != nil || !slices.Equal(wokenNames(wakes), []string{"b"}) {
 		t.Error(wakes, err)
 	}
-	enter(t, m, "c", true)
+	checkEnter(t, m, "c", true)
 	blocked, wakes, err := m.Signal("b", "full")
 	if blocked || len(wakes) != 0 || err != nil || m.Inside() != "b" {
 		t.Error("the signaller goes on", blocked, wakes, err)
@@ -319,12 +319,12 @@ func TestMesaMonitor(t *testing.T) {
 
 func TestHoareMonitor(t *testing.T) {
 	m := NewMonitor(Hoare)
-	enter(t, m, "a", false)
+	checkEnter(t, m, "a", false)
 	if _, err := m.Wait("a", "full"); err != nil {
 		t.Fatal(err)
 	}
-	enter(t, m, "b", false)
-	enter(t, m, "c", true)
+	checkEnter(t, m, "b", false)
+	checkEnter(t, m, "c", true)
 
 	blocked, wakes, err := m.Signal("b", "full")
 	if !blocked || err != nil || !slices.Equal(wokenNames(wakes), []string{"a"}) || m.Inside() != "a" {
@@ -340,7 +340,7 @@ func TestHoareMonitor(t *testing.T) {
 	}
 }
 
-func enter(t *testing.T, m *Monitor, who string, blocked bool) {
+func checkEnter(t *testing.T, m *Monitor, who string, blocked bool) {
 	t.Helper()
 	if got, err := m.Enter(who); got != blocked || err != nil {
 		t.Errorf("%s enters: %v, %v", who, got, err)
@@ -350,13 +350,13 @@ func enter(t *testing.T, m *Monitor, who string, blocked bool) {
 func TestBroadcastInAMonitor(t *testing.T) {
 	m := NewMonitor(Mesa)
 	for _, who := range []string{"a", "b"} {
-		enter(t, m, who, false)
+		checkEnter(t, m, who, false)
 		if _, err := m.Wait(who, "go"); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	enter(t, m, "c", false)
+	checkEnter(t, m, "c", false)
 	wantError(t, m.Broadcast("c", "go"), nil)
 	var order []string
 	for who := "c"; ; {

@@ -13,7 +13,7 @@ import (
 
 var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
-func must(t *testing.T, s *Store, x Txn) Outcome {
+func mustCommit(t *testing.T, s *Store, x Txn) Outcome {
 	t.Helper()
 	o, err := s.Commit(x)
 	if err != nil {
@@ -22,20 +22,20 @@ func must(t *testing.T, s *Store, x Txn) Outcome {
 	return o
 }
 
-func set(k, v string) Txn { return Txn{Then: []Step{{Do: Set, Key: k, Value: []byte(v)}}} }
+func setTxn(k, v string) Txn { return Txn{Then: []Step{{Do: Set, Key: k, Value: []byte(v)}}} }
 
 func TestVersionsAndRevisions(t *testing.T) {
 	s := NewStore(Options{})
-	must(t, s, set("a", "1"))
-	must(t, s, set("b", "1"))
-	must(t, s, set("a", "2"))
+	mustCommit(t, s, setTxn("a", "1"))
+	mustCommit(t, s, setTxn("b", "1"))
+	mustCommit(t, s, setTxn("a", "2"))
 	e, ok := s.Get("a")
 	if !ok || string(e.Value) != "2" || e.Created != 1 || e.Modified != 3 || e.Version != 2 {
 		t.Fatalf("%+v", e)
 	}
-	must(t, s, Txn{Then: []Step{{Do: Delete, Key: "a"}, {Do: Delete, Key: "none"}}})
-	must(t, s, Txn{Then: []Step{{Do: Get, Key: "b"}}}) // this makes no revision
-	must(t, s, set("a", "3"))
+	mustCommit(t, s, Txn{Then: []Step{{Do: Delete, Key: "a"}, {Do: Delete, Key: "none"}}})
+	mustCommit(t, s, Txn{Then: []Step{{Do: Get, Key: "b"}}}) // this makes no revision
+	mustCommit(t, s, setTxn("a", "3"))
 	if e, _ := s.Get("a"); e.Created != 5 || e.Version != 1 {
 		t.Fatalf("created anew: %+v", e)
 	}
@@ -44,7 +44,7 @@ func TestVersionsAndRevisions(t *testing.T) {
 func TestCompareAndSwap(t *testing.T) {
 	s := NewStore(Options{})
 	swap := func(c Condition) bool {
-		return must(t, s, Txn{If: []Condition{c}, Then: []Step{{Do: Set, Key: "a", Value: []byte("x")}},
+		return mustCommit(t, s, Txn{If: []Condition{c}, Then: []Step{{Do: Set, Key: "a", Value: []byte("x")}},
 			Else: []Step{{Do: Get, Key: "a"}}}).Held
 	}
 	absent := Condition{Key: "a", Field: Value, Absent: true}
@@ -74,7 +74,7 @@ func TestCompareAndSwap(t *testing.T) {
 func TestHistory(t *testing.T) {
 	s := NewStore(Options{History: 3})
 	for i := range 4 {
-		must(t, s, set(fmt.Sprint(i), ""))
+		mustCommit(t, s, setTxn(fmt.Sprint(i), ""))
 	}
 	if _, err := s.Since(1, 10); !errors.Is(err, ErrCompacted) {
 		t.Fatal("nothing was compacted", err)
@@ -84,7 +84,7 @@ func TestHistory(t *testing.T) {
 		t.Fatalf("%+v %v", es, err)
 	}
 
-	must(t, s, Txn{Then: []Step{{Do: Delete, Key: "0"}, {Do: Delete, Key: "1"}}})
+	mustCommit(t, s, Txn{Then: []Step{{Do: Delete, Key: "0"}, {Do: Delete, Key: "1"}}})
 	if es, err = s.Since(5, 1); err != nil || len(es) != 2 || !es[0].Deleted {
 		t.Fatalf("a revision is whole: %+v %v", es, err)
 	}
@@ -95,14 +95,14 @@ func TestHistory(t *testing.T) {
 
 func TestLimits(t *testing.T) {
 	s := NewStore(Options{Keys: 2, Bytes: 10})
-	must(t, s, set("a", "12"))
-	must(t, s, set("b", "12"))
+	mustCommit(t, s, setTxn("a", "12"))
+	mustCommit(t, s, setTxn("b", "12"))
 	for _, x := range []struct {
 		t    Txn
 		want error
 	}{
-		{set("c", ""), ErrFull}, {set("a", "12345678"), ErrFull}, {set("", ""), ErrKey},
-		{set(string(make([]byte, KeyMax+1)), ""), ErrKey}, {set("a", string(make([]byte, ValueMax+1))), ErrValue},
+		{setTxn("c", ""), ErrFull}, {setTxn("a", "12345678"), ErrFull}, {setTxn("", ""), ErrKey},
+		{setTxn(string(make([]byte, KeyMax+1)), ""), ErrKey}, {setTxn("a", string(make([]byte, ValueMax+1))), ErrValue},
 	} {
 		if _, err := s.Commit(x.t); err != x.want {
 			t.Errorf("%v, want %v", err, x.want)
@@ -115,9 +115,9 @@ func TestLimits(t *testing.T) {
 
 func TestLeases(t *testing.T) {
 	s := NewStore(Options{})
-	must(t, s, Txn{Then: []Step{{Do: Set, Key: "a", Lease: 7}, {Do: Set, Key: "b", Lease: 7},
+	mustCommit(t, s, Txn{Then: []Step{{Do: Set, Key: "a", Lease: 7}, {Do: Set, Key: "b", Lease: 7},
 		{Do: Set, Key: "c", Lease: 8}}})
-	must(t, s, set("b", "free"))
+	mustCommit(t, s, setTxn("b", "free"))
 	if es := s.Drop(7); len(es) != 1 || es[0].Key != "a" || !es[0].Deleted {
 		t.Fatalf("%+v", es)
 	}
@@ -139,14 +139,17 @@ func TestAgainstAMap(t *testing.T) {
 		old, there := model[k]
 		switch rng.IntN(3) {
 		case 0:
-			must(t, s, set(k, v))
+			mustCommit(t, s, setTxn(k, v))
 			model[k] = v
 		case 1:
-			must(t, s, Txn{Then: []Step{{Do: Delete, Key: k}}})
+			mustCommit(t, s, Txn{Then: []Step{{Do: Delete, Key: k}}})
 			delete(model, k)
 		case 2:
 			want := fmt.Sprint(rng.IntN(4))
-			o := must(t, s, Txn{If: []Condition{{Key: k, Field: Value, Value: []byte(want)}}, Then: set(k, v).Then})
+			o := mustCommit(t, s, Txn{
+				If:   []Condition{{Key: k, Field: Value, Value: []byte(want)}},
+				Then: setTxn(k, v).Then,
+			})
 			if o.Held != (there && old == want) {
 				t.Fatalf("cas of %q", old)
 			}

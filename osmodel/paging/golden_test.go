@@ -14,7 +14,7 @@ func refs(pages ...int64) []Ref {
 	return rs
 }
 
-func faults(t *testing.T, rs []Ref, frames int, n Name) int {
+func countFaults(t *testing.T, rs []Ref, frames int, n Name) int {
 	t.Helper()
 	r, err := Simulate(rs, frames, n)
 	if err != nil {
@@ -29,7 +29,7 @@ func faults(t *testing.T, rs []Ref, frames int, n Name) int {
 func TestG23_ReplacementPolicies_OSC_10_4(t *testing.T) {
 	rs := refs(7, 0, 1, 2, 0, 3, 0, 4, 2, 3, 0, 3, 2, 1, 2, 0, 1, 7, 0, 1)
 	for n, want := range map[Name]int{FIFO: 15, LRU: 12, OPT: 9, Clock: 14} { // the value for Clock is derived
-		if got := faults(t, rs, 3, n); got != want {
+		if got := countFaults(t, rs, 3, n); got != want {
 			t.Errorf("%s: %d faults, want %d", n, got, want)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
-func random(r *rand.Rand, longest int) []Ref {
+func randomRefs(r *rand.Rand, longest int) []Ref {
 	rs := make([]Ref, 1+r.IntN(longest))
 	pages := 1 + r.Int64N(8)
 	for i := range rs {
@@ -23,8 +23,8 @@ func random(r *rand.Rand, longest int) []Ref {
 	return rs
 }
 
-// slow follows the definitions of the policies: at each fault it searches the past or the future.
-func slow(rs []Ref, frames int, n Name) (count int, evicted []int64) {
+// simulateNaively follows the definitions of the policies: at each fault it searches the past or the future.
+func simulateNaively(rs []Ref, frames int, n Name) (count int, evicted []int64) {
 	var mem []int64 // by frame
 	var came []int
 	var uses []int
@@ -89,10 +89,10 @@ func slow(rs []Ref, frames int, n Name) (count int, evicted []int64) {
 func TestAgainstTheDefinitions(t *testing.T) {
 	for s := *seed; s < *seed+2000; s++ {
 		r := rand.New(rand.NewPCG(s, 1))
-		rs := random(r, 60)
+		rs := randomRefs(r, 60)
 		frames := 1 + r.IntN(6)
 		for _, n := range []Name{FIFO, LRU, OPT, LFU} {
-			want, evicted := slow(rs, frames, n)
+			want, evicted := simulateNaively(rs, frames, n)
 			got, err := Simulate(rs, frames, n)
 			if err != nil {
 				t.Fatal(err)
@@ -109,26 +109,26 @@ func TestAgainstTheDefinitions(t *testing.T) {
 			}
 		}
 
-		if a, b := faults(t, rs, frames, Clock), faults(t, rs, frames, SecondChance); a != b {
+		if a, b := countFaults(t, rs, frames, Clock), countFaults(t, rs, frames, SecondChance); a != b {
 			t.Fatalf("seed %d: clock %d, second chance %d", s, a, b)
 		}
 	}
 }
 
-// exhaustive tries every victim, and returns the least number of faults.
-func exhaustive(rs []Ref, mem []int64, frames int) int {
+// fewestFaults tries every victim, and returns the least number of faults.
+func fewestFaults(rs []Ref, mem []int64, frames int) int {
 	for i, r := range rs {
 		if slices.Contains(mem, r.Page) {
 			continue
 		}
 		if len(mem) < frames {
-			return 1 + exhaustive(rs[i+1:], append(slices.Clone(mem), r.Page), frames)
+			return 1 + fewestFaults(rs[i+1:], append(slices.Clone(mem), r.Page), frames)
 		}
 		best := math.MaxInt
 		for f := range mem {
 			next := slices.Clone(mem)
 			next[f] = r.Page
-			best = min(best, 1+exhaustive(rs[i+1:], next, frames))
+			best = min(best, 1+fewestFaults(rs[i+1:], next, frames))
 		}
 		return best
 	}
@@ -138,9 +138,9 @@ func exhaustive(rs []Ref, mem []int64, frames int) int {
 func TestOPTIsOptimal(t *testing.T) {
 	for s := *seed; s < *seed+300; s++ {
 		r := rand.New(rand.NewPCG(s, 2))
-		rs := random(r, 13)
+		rs := randomRefs(r, 13)
 		frames := 1 + r.IntN(3)
-		if got, want := faults(t, rs, frames, OPT), exhaustive(rs, nil, frames); got != want {
+		if got, want := countFaults(t, rs, frames, OPT), fewestFaults(rs, nil, frames); got != want {
 			t.Fatalf("seed %d: %v with %d frames: %d faults, %d are possible", s, rs, frames, got, want)
 		}
 	}
@@ -150,7 +150,7 @@ func TestOPTIsOptimal(t *testing.T) {
 func TestStackProperty(t *testing.T) {
 	for s := *seed; s < *seed+500; s++ {
 		r := rand.New(rand.NewPCG(s, 3))
-		rs := random(r, 80)
+		rs := randomRefs(r, 80)
 		for _, n := range []Name{LRU, OPT} {
 			curve, err := FaultCurve(rs, 8, n)
 			if err != nil {
@@ -201,7 +201,7 @@ func TestDirtyPagesAreWrittenBack(t *testing.T) {
 func TestWorkingSet(t *testing.T) {
 	for s := *seed; s < *seed+300; s++ {
 		r := rand.New(rand.NewPCG(s, 4))
-		rs := random(r, 40)
+		rs := randomRefs(r, 40)
 		window := 1 + r.IntN(6)
 		got, err := WorkingSet(rs, window)
 		if err != nil {

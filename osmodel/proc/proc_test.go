@@ -14,8 +14,8 @@ import (
 
 var seed = flag.Uint64("seed", testseed.First(), "first seed of the random tests")
 
-// world is a table with one node and its init.
-func world(t *testing.T) (*Table, PID) {
+// newTestTable is a table with one node and its init.
+func newTestTable(t *testing.T) (*Table, PID) {
 	t.Helper()
 	w := NewTable(Options{})
 	init, err := w.AddNode("a")
@@ -25,7 +25,7 @@ func world(t *testing.T) (*Table, PID) {
 	return w, init
 }
 
-func fork(t *testing.T, w *Table, parent PID, name string) PID {
+func mustFork(t *testing.T, w *Table, parent PID, name string) PID {
 	t.Helper()
 	id, err := w.Fork(parent, "", name)
 	if err != nil {
@@ -34,7 +34,7 @@ func fork(t *testing.T, w *Table, parent PID, name string) PID {
 	return id
 }
 
-func state(t *testing.T, w *Table, id PID) State {
+func stateOf(t *testing.T, w *Table, id PID) State {
 	t.Helper()
 	p, err := w.Find(id)
 	if err != nil {
@@ -61,8 +61,8 @@ func TestStates(t *testing.T) {
 	all := []State{New, Ready, Running, Waiting, Zombie, Terminated}
 	for _, from := range all[:4] {
 		for _, to := range all {
-			w, init := world(t)
-			id := fork(t, w, init, "p")
+			w, init := newTestTable(t)
+			id := mustFork(t, w, init, "p")
 			w.procs[id].State = from
 			allowed := slices.Contains(allowedMoves[from], to)
 			if err := w.Move(id, to); (err == nil) != allowed {
@@ -73,14 +73,14 @@ func TestStates(t *testing.T) {
 }
 
 func TestAZombieWaitsForItsParent(t *testing.T) {
-	w, init := world(t)
-	parent := fork(t, w, init, "sh")
-	child := fork(t, w, parent, "ls")
+	w, init := newTestTable(t)
+	parent := mustFork(t, w, init, "sh")
+	child := mustFork(t, w, parent, "ls")
 	_, _, err := w.Wait(parent, 0)
 	wantError(t, err, ErrNoChild)
 
 	must(t, w.Exit(child, 7))
-	if s := state(t, w, child); s != Zombie {
+	if s := stateOf(t, w, child); s != Zombie {
 		t.Errorf("%s before the wait", s)
 	}
 	wantError(t, w.Exit(child, 8), ErrEnded)
@@ -90,7 +90,7 @@ func TestAZombieWaitsForItsParent(t *testing.T) {
 	if id != child || status != 7 || err != nil {
 		t.Errorf("%d %d %v", id, status, err)
 	}
-	if s := state(t, w, child); s != Terminated {
+	if s := stateOf(t, w, child); s != Terminated {
 		t.Errorf("%s after the wait", s)
 	}
 	_, _, err = w.Wait(parent, child)
@@ -98,16 +98,16 @@ func TestAZombieWaitsForItsParent(t *testing.T) {
 }
 
 func TestOrphansAreAdoptedAndReaped(t *testing.T) {
-	w, init := world(t)
-	parent := fork(t, w, init, "sh")
-	alive, zombie := fork(t, w, parent, "alive"), fork(t, w, parent, "zombie")
+	w, init := newTestTable(t)
+	parent := mustFork(t, w, init, "sh")
+	alive, zombie := mustFork(t, w, parent, "alive"), mustFork(t, w, parent, "zombie")
 
 	must(t, w.Exit(zombie, 1))
 	must(t, w.Exit(parent, 0))
-	if s := state(t, w, parent); s != Terminated {
+	if s := stateOf(t, w, parent); s != Terminated {
 		t.Errorf("a child of init is %s", s)
 	}
-	if s := state(t, w, zombie); s != Terminated {
+	if s := stateOf(t, w, zombie); s != Terminated {
 		t.Errorf("the adopted zombie is %s", s)
 	}
 
@@ -116,28 +116,28 @@ func TestOrphansAreAdoptedAndReaped(t *testing.T) {
 		t.Errorf("%+v, %v", p, err)
 	}
 	must(t, w.Exit(alive, 0))
-	if s := state(t, w, alive); s != Terminated {
+	if s := stateOf(t, w, alive); s != Terminated {
 		t.Errorf("init did not reap: %s", s)
 	}
 }
 
 func TestTerminateCascades(t *testing.T) {
-	w, init := world(t)
-	top := fork(t, w, init, "top")
-	a, b := fork(t, w, top, "a"), fork(t, w, top, "b")
-	c := fork(t, w, a, "c")
-	other := fork(t, w, init, "other")
+	w, init := newTestTable(t)
+	top := mustFork(t, w, init, "top")
+	a, b := mustFork(t, w, top, "a"), mustFork(t, w, top, "b")
+	c := mustFork(t, w, a, "c")
+	other := mustFork(t, w, init, "other")
 
 	ended, err := w.Terminate(top)
 	if err != nil || !slices.Equal(ended, []PID{c, a, b, top}) {
 		t.Errorf("%v, %v", ended, err)
 	}
 	for _, id := range ended {
-		if s := state(t, w, id); s != Terminated {
+		if s := stateOf(t, w, id); s != Terminated {
 			t.Errorf("%d is %s", id, s)
 		}
 	}
-	if s := state(t, w, other); s != New {
+	if s := stateOf(t, w, other); s != New {
 		t.Errorf("the other one is %s", s)
 	}
 	_, err = w.Terminate(init)
@@ -145,31 +145,31 @@ func TestTerminateCascades(t *testing.T) {
 }
 
 func TestSignals(t *testing.T) {
-	w, init := world(t)
-	parent := fork(t, w, init, "sh")
-	p := fork(t, w, parent, "p")
+	w, init := newTestTable(t)
+	parent := mustFork(t, w, init, "sh")
+	p := mustFork(t, w, parent, "p")
 	must(t, w.Move(p, Ready))
 	must(t, w.Move(p, Running))
 
 	must(t, w.Signal(p, Stop))
-	if s := state(t, w, p); s != Ready {
+	if s := stateOf(t, w, p); s != Ready {
 		t.Errorf("a stopped process is %s", s)
 	}
 	wantError(t, w.Move(p, Running), ErrStopped)
 	must(t, w.Signal(p, Term)) // waits for CONT
-	if s := state(t, w, p); s != Ready {
+	if s := stateOf(t, w, p); s != Ready {
 		t.Errorf("TERM ended a stopped process: %s", s)
 	}
 
 	must(t, w.Signal(p, Cont))
-	if s := state(t, w, p); s != Zombie {
+	if s := stateOf(t, w, p); s != Zombie {
 		t.Errorf("%s after CONT", s)
 	}
 	if _, status, err := w.Wait(parent, p); status != StatusTerm || err != nil {
 		t.Errorf("%d, %v", status, err)
 	}
 
-	p = fork(t, w, parent, "catcher")
+	p = mustFork(t, w, parent, "catcher")
 	must(t, w.Catch(p, true))
 	must(t, w.Signal(p, Term))
 	must(t, w.Signal(p, Term))
@@ -192,9 +192,9 @@ func TestSignals(t *testing.T) {
 }
 
 func TestGroups(t *testing.T) {
-	w, init := world(t)
-	leader := fork(t, w, init, "job")
-	a, b := fork(t, w, leader, "a"), fork(t, w, leader, "b")
+	w, init := newTestTable(t)
+	leader := mustFork(t, w, init, "job")
+	a, b := mustFork(t, w, leader, "a"), mustFork(t, w, leader, "b")
 	if got := w.Group(leader); !slices.Equal(got, []PID{leader, a, b}) {
 		t.Errorf("children are not in their parent's group: %v", got)
 	}
@@ -204,7 +204,7 @@ func TestGroups(t *testing.T) {
 	if err != nil || !slices.Equal(hit, []PID{leader, a}) {
 		t.Errorf("%v, %v", hit, err)
 	}
-	if s := state(t, w, b); s != New {
+	if s := stateOf(t, w, b); s != New {
 		t.Errorf("b left the group and is %s", s)
 	}
 	_, err = w.SignalGroup(leader, Kill)
@@ -213,10 +213,10 @@ func TestGroups(t *testing.T) {
 }
 
 func TestRemovedNode(t *testing.T) {
-	w, init := world(t)
+	w, init := newTestTable(t)
 	bInit, err := w.AddNode("b")
 	must(t, err)
-	here := fork(t, w, init, "here")
+	here := mustFork(t, w, init, "here")
 	there, err := w.Fork(here, "b", "there") // it runs on b, and its parent on a
 	must(t, err)
 	back, err := w.Fork(there, "a", "back")
@@ -241,20 +241,20 @@ func TestTableIsLimited(t *testing.T) {
 	init, err := w.AddNode("a")
 	must(t, err)
 	for range 10 {
-		id := fork(t, w, init, "p")
+		id := mustFork(t, w, init, "p")
 		must(t, w.Exit(id, 0))
 	}
 	if n := len(w.List()); n != 3 { // init and two that are remembered
 		t.Errorf("%d entries", n)
 	}
-	fork(t, w, init, "p")
-	fork(t, w, init, "q")
+	mustFork(t, w, init, "p")
+	mustFork(t, w, init, "q")
 	_, err = w.Fork(init, "", "r")
 	wantError(t, err, ErrFull)
 }
 
-// check returns an error if the table is inconsistent.
-func (t *Table) check() error {
+// checkConsistency returns an error if the table is inconsistent.
+func (t *Table) checkConsistency() error {
 	live := 0
 	for id, p := range t.procs {
 		if p.State != Terminated {
@@ -325,7 +325,7 @@ func TestRandomHistoriesKeepTheTreeConsistent(t *testing.T) {
 				}
 			}
 
-			if err := w.check(); err != nil {
+			if err := w.checkConsistency(); err != nil {
 				t.Fatalf("seed %d: %v", s, err)
 			}
 			if len(w.sortedPIDs()) == 0 {

@@ -11,23 +11,24 @@ import (
 // A table that is restored after every call stays equal to one that is not.
 func TestRestoredTableIsEqual(t *testing.T) {
 	r := rand.New(rand.NewPCG(*seed, 7))
-	whole, _ := world(t)
-	parts := whole
+	original, _ := newTestTable(t)
+	restored := original
 
 	both := func(do func(*Table) any) {
 		t.Helper()
-		again, err := Restore(Options{}, parts.Next(), parts.List())
+		again, err := Restore(Options{}, restored.Next(), restored.List())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if parts = again; !reflect.DeepEqual(do(whole), do(parts)) || !reflect.DeepEqual(whole.List(), parts.List()) {
-			t.Fatalf("%+v\n%+v", whole.List(), parts.List())
+		if restored = again; !reflect.DeepEqual(do(original), do(restored)) ||
+			!reflect.DeepEqual(original.List(), restored.List()) {
+			t.Fatalf("%+v\n%+v", original.List(), restored.List())
 		}
 	}
 
-	parts, _ = Restore(Options{}, whole.Next(), whole.List())
+	restored, _ = Restore(Options{}, original.Next(), original.List())
 	for range 500 {
-		pid := PID(1 + r.IntN(int(whole.Next())))
+		pid := PID(1 + r.IntN(int(original.Next())))
 		signal := []Signal{Stop, Cont, Term, Kill}[r.IntN(4)]
 		verb := r.IntN(6)
 		both(func(w *Table) any {
@@ -49,8 +50,8 @@ func TestRestoredTableIsEqual(t *testing.T) {
 }
 
 func TestRestoreRefusesNonsense(t *testing.T) {
-	w, init := world(t)
-	fork(t, w, init, "a")
+	w, init := newTestTable(t)
+	mustFork(t, w, init, "a")
 	good := w.List()
 	for _, spoil := range []func([]Process) []Process{
 		func(ps []Process) []Process { return append(ps, ps[0]) },

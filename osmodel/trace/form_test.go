@@ -8,7 +8,7 @@ import (
 	"unicode/utf16"
 )
 
-var table = Form{Columns: []Column{
+var processForm = Form{Columns: []Column{
 	{Names: []string{"id", "process"}}, {Names: []string{"arrival", "arrival time"}}, {Names: []string{"burst"}},
 	{Names: []string{"priority"}, Optional: true},
 }}
@@ -52,7 +52,7 @@ func TestTablesAsTheyAreSaved(t *testing.T) {
 		"cells of lines":   "\"P1 0 24 3\"\nP2 1 3 1,\n",
 		"fence":            "```\n" + plain + "```\n",
 	} {
-		lines, err := table.Read(strings.NewReader(text))
+		lines, err := processForm.Read(strings.NewReader(text))
 		var got []string
 		for _, l := range lines {
 			got = append(got, strings.Join(l.Words, " "))
@@ -72,7 +72,7 @@ func TestMistakesInTablesNameTheirLine(t *testing.T) {
 		"id,arrival,burst\n\nP1,0,24,this one\n":  "trace: line 3: 4 words, and the header has 3",
 		"PK\x03\x04\x14\x00":                      "trace: this is a workbook: save the sheet as CSV or text",
 	} {
-		if _, err := table.Read(strings.NewReader(text)); err == nil || err.Error() != want {
+		if _, err := processForm.Read(strings.NewReader(text)); err == nil || err.Error() != want {
 			t.Errorf("%q: %v, want %s", text, err, want)
 		}
 	}
@@ -125,7 +125,7 @@ func FuzzRead(f *testing.F) {
 	f.Add("id,arrival,burst\nP1,0,\"3,10,2\"\n")
 	f.Add("a title\n\n\"Process 1\" 0 24 # c")
 	f.Fuzz(func(t *testing.T, text string) {
-		lines, err := table.Read(strings.NewReader(text))
+		lines, err := processForm.Read(strings.NewReader(text))
 		if err != nil {
 			return
 		}

@@ -52,7 +52,7 @@ func TestNumbersAndNames(t *testing.T) {
 		{"", 0, "trace: line 7: size is missing"},
 	} {
 		_, err := l.Number64(c.word, "size", c.low)
-		if got := text(err); got != c.want {
+		if got := errorText(err); got != c.want {
 			t.Errorf("%s: %q, want %q", c.word, got, c.want)
 		}
 	}
@@ -65,7 +65,7 @@ func TestNumbersAndNames(t *testing.T) {
 	}
 }
 
-func text(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}

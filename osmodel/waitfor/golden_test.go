@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// mos is the graph of Tanenbaum, Modern Operating Systems, deadlock detection with one resource of each type.
-const mos = `
+// textbookGraph is the graph of Tanenbaum, Modern Operating Systems, deadlock detection with one resource of each type.
+const textbookGraph = `
 A holds R
 A wants S
 B wants T
@@ -25,7 +25,7 @@ G holds V
 G wants U
 `
 
-func read(t *testing.T, text string) *Graph {
+func mustReadGraph(t *testing.T, text string) *Graph {
 	t.Helper()
 	g, err := ReadTrace(strings.NewReader(text))
 	if err != nil {
@@ -35,14 +35,14 @@ func read(t *testing.T, text string) *Graph {
 }
 
 func TestG31_Cycle_MOS(t *testing.T) {
-	r := read(t, mos).Analyse()
+	r := mustReadGraph(t, textbookGraph).Analyse()
 	want := Report{[]string{"D", "E", "G"}, []string{"B"}, [][]string{{"D", "E", "G"}}}
 	if !reflect.DeepEqual(r, want) {
 		t.Errorf("%+v, want %+v", r, want)
 	}
 }
 
-func probes(ps []Probe) (text []string) {
+func formatProbes(ps []Probe) (text []string) {
 	for _, p := range ps {
 		text = append(text, fmt.Sprintf("(%s,%s,%s)", p.Initiator, p.From, p.To))
 	}
@@ -55,7 +55,7 @@ func TestG32_EdgeChasing_ChandyMisraHaas1983(t *testing.T) {
 	s.Wait("2", "3")
 	s.Wait("3", "1")
 	s.Chase("1")
-	if got, want := probes(s.Run()), []string{"(1,1,2)", "(1,2,3)", "(1,3,1)"}; !slices.Equal(got, want) {
+	if got, want := formatProbes(s.Run()), []string{"(1,1,2)", "(1,2,3)", "(1,3,1)"}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
 	if !slices.Equal(s.Declared(), []string{"1"}) {
@@ -69,7 +69,7 @@ func TestG32_EdgeChasing_ChandyMisraHaas1983(t *testing.T) {
 	s.Wait("1", "2")
 	s.Wait("2", "3")
 	s.Chase("1")
-	if got, want := probes(s.Run()), []string{"(1,1,2)", "(1,2,3)"}; !slices.Equal(got, want) ||
+	if got, want := formatProbes(s.Run()), []string{"(1,1,2)", "(1,2,3)"}; !slices.Equal(got, want) ||
 		len(s.Declared()) != 0 {
 		t.Errorf("%v, declared by %v", got, s.Declared())
 	}

@@ -311,7 +311,7 @@ func TestPreventedGraphs(t *testing.T) {
 		}
 	}
 
-	g := read(t, "A holds R\nB holds S\nA wants S\nB wants R")
+	g := mustReadGraph(t, "A holds R\nB holds S\nA wants S\nB wants R")
 	if p := g.Prevent(WaitDie); !slices.Equal(p.RolledBack, []string{"B"}) ||
 		!slices.Equal(p.Meetings, []Meeting{{"A", "S", "B", Wait}, {"B", "R", "A", Die}, {"A", "S", "", ""}}) {
 		t.Errorf("wait-die: %+v", p)
@@ -336,7 +336,7 @@ func TestVictimAndDecider(t *testing.T) {
 
 // Without its victims a graph has no cycle, and each victim was still on a cycle when it was chosen.
 func TestVictimsBreakEveryCycle(t *testing.T) {
-	if got := read(t, mos).Victims(); !slices.Equal(got, []string{"G"}) { // the youngest of D, E, G
+	if got := mustReadGraph(t, textbookGraph).Victims(); !slices.Equal(got, []string{"G"}) { // the youngest of D, E, G
 		t.Errorf("%v", got)
 	}
 
@@ -367,7 +367,7 @@ func TestVictimsBreakEveryCycle(t *testing.T) {
 }
 
 func TestWouldDeadlock(t *testing.T) {
-	g := read(t, "A holds R\nB holds S\nA wants S")
+	g := mustReadGraph(t, "A holds R\nB holds S\nA wants S")
 	if !g.WouldDeadlock("B", "R") || g.WouldDeadlock("C", "R") || g.WouldDeadlock("B", "free") ||
 		!g.WouldDeadlock("B", "S") {
 		t.Error("EDEADLK is given where it should not be, or not where it should")
@@ -382,14 +382,14 @@ func TestTraceErrors(t *testing.T) {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}
-	if g := read(t, "A holds R\nA holds R\nA wants S\nA wants S"); len(g.Edges()) != 0 {
+	if g := mustReadGraph(t, "A holds R\nA holds R\nA wants S\nA wants S"); len(g.Edges()) != 0 {
 		t.Error(g.Edges())
 	}
 }
 
 func TestDOT(t *testing.T) {
 	var b bytes.Buffer
-	if err := read(t, "A holds R\nB holds S\nA wants S\nB wants R\nC wants \"R\"").WriteDOT(&b); err != nil {
+	if err := mustReadGraph(t, "A holds R\nB holds S\nA wants S\nB wants R\nC wants \"R\"").WriteDOT(&b); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`"p:A" [label="A", color=red];`, `"r:R" -> "p:A";`, `"p:A" -> "r:S" [style=dashed];`,
@@ -401,7 +401,7 @@ func TestDOT(t *testing.T) {
 }
 
 func FuzzReadTrace(f *testing.F) {
-	f.Add(mos)
+	f.Add(textbookGraph)
 	f.Add("Process,Holds,Wants\nA,R,S T\nB,S,-")
 	f.Fuzz(func(t *testing.T, text string) {
 		g, err := ReadTrace(strings.NewReader(text))
@@ -423,7 +423,7 @@ func FuzzReadTrace(f *testing.F) {
 }
 
 func ExampleGraph_Analyse() {
-	g, err := ReadTrace(strings.NewReader(mos))
+	g, err := ReadTrace(strings.NewReader(textbookGraph))
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -33,7 +33,7 @@ const (
 
 // Rights, options and attributes of CreateFile.
 const (
-	readData, appendData, execute, readAttributes, writeAttributes, remove = 0x1, 0x4, 0x20, 0x80, 0x100, 0x10000
+	readData, appendData, execute, readAttributes, writeAttributes, deleteAccess = 0x1, 0x4, 0x20, 0x80, 0x100, 0x10000
 
 	genericRead, genericWrite, writeSecurity = 0x120089, 0x120116, 0xc0000
 
@@ -53,37 +53,37 @@ const (
 	anonymous     = " S-1-5-7 "
 )
 
-// standIn is the stand-in for WinFsp in a peer's daemon; see testdata/winfsp.c.
-type standIn struct {
+// fakeWinFsp is the stand-in for WinFsp in a peer's daemon; see testdata/winfsp.c.
+type fakeWinFsp struct {
 	t      *testing.T
 	dir    string
 	caller string
 	used   map[int]bool // handles
 }
 
-// newStandIn installs the stand-in for one peer.
-func newStandIn(t *testing.T, p *wine.Peer) standIn {
+// newFakeWinFsp installs the stand-in for one peer.
+func newFakeWinFsp(t *testing.T, p *wine.Peer) fakeWinFsp {
 	t.Helper()
-	s := standIn{t: t, dir: t.TempDir(), caller: alice, used: map[int]bool{}}
+	s := fakeWinFsp{t: t, dir: t.TempDir(), caller: alice, used: map[int]bool{}}
 	s.must(wine.CompileDLL(filepath.Join(s.dir, "winfsp-x64.dll"), `#include "winfsp.c"`, "-Itestdata", "-lws2_32",
 		"-lntdll"))
 	p.Env = append(p.Env, "WINEPATH="+wine.Path(s.dir), "STANDIN="+wine.Path(s.dir))
 	return s
 }
 
-func (s standIn) as(caller string) standIn {
+func (s fakeWinFsp) as(caller string) fakeWinFsp {
 	s.caller = caller
 	return s
 }
 
-func (s standIn) must(err error) {
+func (s fakeWinFsp) must(err error) {
 	s.t.Helper()
 	if err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (s standIn) until(what string, done func() bool) {
+func (s fakeWinFsp) waitFor(what string, done func() bool) {
 	s.t.Helper()
 	for end := time.Now().Add(wine.WaitTimeout); !done(); <-time.After(20 * time.Millisecond) {
 		if time.Now().After(end) {
@@ -92,26 +92,26 @@ func (s standIn) until(what string, done func() bool) {
 	}
 }
 
-// put creates a file that controls the stand-in, and returns a function that removes it.
-func (s standIn) put(name, text string) (undo func()) {
+// writeControlFile creates a file that controls the stand-in, and returns a function that removes it.
+func (s fakeWinFsp) writeControlFile(name, text string) (undo func()) {
 	s.t.Helper()
 	s.must(os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600))
 	return func() { os.Remove(filepath.Join(s.dir, name)) }
 }
 
-// during calls begin, which must not block, and runs meanwhile while the stand-in waits at a stage.
-func (s standIn) during(stage string, begin, meanwhile func()) {
+// duringStage calls begin, which must not block, and runs meanwhile while the stand-in waits at a stage.
+func (s fakeWinFsp) duringStage(stage string, begin, meanwhile func()) {
 	s.t.Helper()
-	defer s.put("hold-"+stage, "")()
+	defer s.writeControlFile("hold-"+stage, "")()
 	begin()
-	s.until("the stand-in reaches the stage "+stage, func() bool {
+	s.waitFor("the stand-in reaches the stage "+stage, func() bool {
 		return os.Remove(filepath.Join(s.dir, "at-"+stage)) == nil
 	})
 	meanwhile()
 }
 
 // send sends a request, and returns a function that waits for its reply.
-func (s standIn) send(verb string, handle int, args ...any) func() (values []string, result int) {
+func (s fakeWinFsp) send(verb string, handle int, args ...any) func() (values []string, result int) {
 	s.t.Helper()
 	port, err := os.ReadFile(filepath.Join(s.dir, "port"))
 	s.must(err)
@@ -139,15 +139,15 @@ func (s standIn) send(verb string, handle int, args ...any) func() (values []str
 
 // handle is an open file or directory.
 type handle struct {
-	standIn
+	fakeWinFsp
 	number int
 	node   string // the name under which the driver knows it
 }
 
-// try is CreateFile; how is "open", "create" or "overwrite".
-func (s standIn) try(file, how string, access, options, attributes int) (handle, int) {
+// tryOpen is CreateFile; how is "open", "create" or "overwrite".
+func (s fakeWinFsp) tryOpen(file, how string, access, options, attributes int) (handle, int) {
 	s.t.Helper()
-	h := handle{standIn: s}
+	h := handle{fakeWinFsp: s}
 	for s.used[h.number] {
 		h.number++
 	}
@@ -159,29 +159,29 @@ func (s standIn) try(file, how string, access, options, attributes int) (handle,
 	return h, result
 }
 
-func (s standIn) createFile(file, how string, access, options, attributes int) handle {
+func (s fakeWinFsp) createFile(file, how string, access, options, attributes int) handle {
 	s.t.Helper()
-	h, result := s.try(file, how, access, options, attributes)
+	h, result := s.tryOpen(file, how, access, options, attributes)
 	if result != 0 {
 		s.t.Fatalf("%s %s: result %d", how, file, result)
 	}
 	return h
 }
 
-func (s standIn) open(file string, access int) handle {
+func (s fakeWinFsp) open(file string, access int) handle {
 	s.t.Helper()
 	return s.createFile(file, "open", access, 0, 0)
 }
 
-func (s standIn) refuses(want int, file, how string, access int) {
+func (s fakeWinFsp) checkOpenFails(want int, file, how string, access int) {
 	s.t.Helper()
-	if _, result := s.try(file, how, access, 0, 0); result != want {
+	if _, result := s.tryOpen(file, how, access, 0, 0); result != want {
 		s.t.Errorf("%s %s with rights %#x by%s: result %d, want %d", how, file, access, s.caller, result, want)
 	}
 }
 
-// want sends a request that must have the given result.
-func (h handle) want(want int, verb string, args ...any) []string {
+// wantResult sends a request that must have the given result.
+func (h handle) wantResult(want int, verb string, args ...any) []string {
 	h.t.Helper()
 	values, result := h.send(verb, h.number, args...)()
 	if result != want {
@@ -190,21 +190,21 @@ func (h handle) want(want int, verb string, args ...any) []string {
 	return values
 }
 
-func (h handle) do(verb string, args ...any) []string {
+func (h handle) mustSend(verb string, args ...any) []string {
 	h.t.Helper()
-	return h.want(0, verb, args...)
+	return h.wantResult(0, verb, args...)
 }
 
 func (h handle) close() {
 	h.t.Helper()
-	h.do("close")
+	h.mustSend("close")
 	delete(h.used, h.number)
 }
 
 func (h handle) write(at int, text string) {
 	h.t.Helper()
 	for piece := range slices.Chunk([]byte(text), 64<<10) {
-		h.do("write", at, hex.EncodeToString(piece))
+		h.mustSend("write", at, hex.EncodeToString(piece))
 		at += len(piece)
 	}
 }
@@ -214,16 +214,16 @@ func (h handle) rename(verb, to string) {
 	h.t.Helper()
 	dir := h.open(path.Dir(to), readAttributes)
 	defer dir.close()
-	h.do(verb, dir.number, path.Base(to))
+	h.mustSend(verb, dir.number, path.Base(to))
 }
 
 // read returns the contents of a file that is opened with these rights.
-func (s standIn) read(file string, access int) (text string) {
+func (s fakeWinFsp) read(file string, access int) (text string) {
 	s.t.Helper()
 	h := s.open(file, access)
 	defer h.close()
 	for {
-		piece, err := hex.DecodeString(h.do("read", len(text))[0])
+		piece, err := hex.DecodeString(h.mustSend("read", len(text))[0])
 		s.must(err)
 		if len(piece) == 0 {
 			return text
@@ -233,48 +233,48 @@ func (s standIn) read(file string, access int) (text string) {
 }
 
 // moveFile is MoveFile, or with the verb "replace" MoveFileEx.
-func (s standIn) moveFile(verb, from, to string) {
+func (s fakeWinFsp) moveFile(verb, from, to string) {
 	s.t.Helper()
-	h := s.open(from, remove|readAttributes)
+	h := s.open(from, deleteAccess|readAttributes)
 	defer h.close()
 	h.rename(verb, to)
 }
 
 // deleteFile is DeleteFile or RemoveDirectory.
-func (s standIn) deleteFile(want int, file string) {
+func (s fakeWinFsp) deleteFile(want int, file string) {
 	s.t.Helper()
-	h := s.open(file, remove|readAttributes)
+	h := s.open(file, deleteAccess|readAttributes)
 	defer h.close()
-	h.want(want, "delete")
+	h.wantResult(want, "delete")
 }
 
 // setAttributes is SetFileAttributes.
-func (s standIn) setAttributes(want int, file string, attributes int) {
+func (s fakeWinFsp) setAttributes(want int, file string, attributes int) {
 	s.t.Helper()
 	h := s.open(file, writeAttributes)
 	defer h.close()
-	h.want(want, "basic", attributes, 0)
+	h.wantResult(want, "basic", attributes, 0)
 }
 
-func (s standIn) createDirectory(dir string) {
+func (s fakeWinFsp) createDirectory(dir string) {
 	s.t.Helper()
 	s.createFile(dir, "create", readData, directory, normal).close()
 }
 
 // copyFile writes a file as CopyFile does: the size, the bytes, and the time of the original.
-func (s standIn) copyFile(to, text string, written time.Time) {
+func (s fakeWinFsp) copyFile(to, text string, written time.Time) {
 	s.t.Helper()
-	h := s.createFile(to, "overwrite", genericRead|genericWrite|remove, 0, archive)
+	h := s.createFile(to, "overwrite", genericRead|genericWrite|deleteAccess, 0, archive)
 	defer h.close()
-	h.do("size", len(text))
+	h.mustSend("size", len(text))
 	h.write(0, text)
-	h.do("basic", -1, written.Unix())
+	h.mustSend("basic", -1, written.Unix())
 }
 
-// hears waits until a watched directory reports a change. Windows programs ignore the case of its name.
-func (h handle) hears(change string) {
+// waitForChange waits until a watched directory reports a change. Windows programs ignore the case of its name.
+func (h handle) waitForChange(change string) {
 	h.t.Helper()
-	h.until(fmt.Sprintf("the watcher of %s hears %q", h.node, change), func() bool {
-		return slices.ContainsFunc(h.do("watch"), func(got string) bool { return strings.EqualFold(got, change) })
+	h.waitFor(fmt.Sprintf("the watcher of %s hears %q", h.node, change), func() bool {
+		return slices.ContainsFunc(h.mustSend("watch"), func(got string) bool { return strings.EqualFold(got, change) })
 	})
 }

@@ -15,7 +15,7 @@ func TestTasksUseTheDrive(t *testing.T) {
 	wine.Program(t, "dfsd") // build before the cluster runs
 	linux := harness.Start(t, 1, harness.Options{Copies: 1}).Peer(1)
 	w := wine.NewPeer(t, "windows")
-	s := newStandIn(t, w)
+	s := newFakeWinFsp(t, w)
 	w.Env = append(w.Env, "DFS_DATA="+wine.Path(w.Data))
 	w.Join(linux.Token(), "--mount", "X:", "--weaker-sandbox")
 	letter := filepath.Join(wine.Machine.Dir, "dosdevices", "x:")

@@ -15,7 +15,7 @@ func TestSharingViolation(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	recognized(t, os.Remove(f.Name()), syscall.EBUSY)
+	checkErrno(t, os.Remove(f.Name()), syscall.EBUSY)
 }
 
 func TestNumbersHaveOneMeaning(t *testing.T) {

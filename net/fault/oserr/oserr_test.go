@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// recognized fails unless err, wrapped or as text, is the named error and not a full disk.
-func recognized(t *testing.T, err error, name syscall.Errno) {
+// checkErrno fails unless err, wrapped or as text, is the named error and not a full disk.
+func checkErrno(t *testing.T, err error, name syscall.Errno) {
 	t.Helper()
 	if !Is(fmt.Errorf("wrapped: %w", err), syscall.ENOSPC, name) || !InText(fmt.Sprint(err), syscall.ENOSPC, name) {
 		t.Errorf("%v is not recognized as %q", err, name)
@@ -27,7 +27,7 @@ func TestPortInUse(t *testing.T) {
 	}
 	defer l.Close()
 	_, err = net.Listen("tcp", l.Addr().String())
-	recognized(t, err, syscall.EADDRINUSE)
+	checkErrno(t, err, syscall.EADDRINUSE)
 }
 
 func TestRefusedConnection(t *testing.T) {
@@ -42,7 +42,7 @@ func TestRefusedConnection(t *testing.T) {
 	}
 	defer c.Close()
 	_, err = net.Dial("tcp", c.LocalAddr().String())
-	recognized(t, err, syscall.ECONNREFUSED)
+	checkErrno(t, err, syscall.ECONNREFUSED)
 }
 
 func TestReaderHasLeft(t *testing.T) {
@@ -53,7 +53,7 @@ func TestReaderHasLeft(t *testing.T) {
 	defer w.Close()
 	r.Close()
 	_, err = w.WriteString("x")
-	recognized(t, err, syscall.EPIPE)
+	checkErrno(t, err, syscall.EPIPE)
 }
 
 func TestFileInPlaceOfADirectory(t *testing.T) {
@@ -62,7 +62,7 @@ func TestFileInPlaceOfADirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := os.Open(filepath.Join(file, "below"))
-	recognized(t, err, syscall.ENOTDIR)
+	checkErrno(t, err, syscall.ENOTDIR)
 }
 
 func TestNoError(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func queue(t *testing.T, opts Options) *Queue {
+func newTestQueue(t *testing.T, opts Options) *Queue {
 	t.Helper()
 	q, err := New(opts)
 	if err != nil {
@@ -18,7 +18,7 @@ func queue(t *testing.T, opts Options) *Queue {
 
 // G14, the passes: after A,B,C,C,C,A,C,C all three are at 200.
 func TestG14_StridePasses_OSTEP(t *testing.T) {
-	q := queue(t, Options{Name: Stride})
+	q := newTestQueue(t, Options{Name: Stride})
 	for i, it := range []Item{{ID: "A", Priority: 100}, {ID: "B", Priority: 50}, {ID: "C", Priority: 250}} {
 		it.Seq = i
 		it.Burst = 100
@@ -50,7 +50,7 @@ func TestG14_StridePasses_OSTEP(t *testing.T) {
 }
 
 func TestFeedbackLevels(t *testing.T) {
-	q := queue(t, Options{Name: MLFQ, Quantum: 2, Levels: 3, Allotment: 4, Boost: 100})
+	q := newTestQueue(t, Options{Name: MLFQ, Quantum: 2, Levels: 3, Allotment: 4, Boost: 100})
 	q.Push(0, Item{ID: "A", Burst: 50})
 	run := func(now, ticks int64) {
 		t.Helper()
@@ -92,7 +92,7 @@ func TestFeedbackLevels(t *testing.T) {
 
 func TestQueueKeepsItsItems(t *testing.T) {
 	for _, n := range Names {
-		q := queue(t, Options{Name: n})
+		q := newTestQueue(t, Options{Name: n})
 		q.Push(0, Item{ID: "A", Burst: 3})
 		q.Push(0, Item{ID: "A", Burst: 3})
 		q.Push(0, Item{ID: "B", Seq: 1, Burst: 3})
