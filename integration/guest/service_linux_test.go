@@ -6,7 +6,7 @@ const (
 	installService = "dfsd service install --mount /dfs"
 	unitStatus     = "systemctl show --value --property=StatusText dfsd"
 
-	// writeTestFiles writes files and their sums, and verify compares them.
+	// writeTestFiles writes files and their sums, and verifyTestFiles compares them.
 	writeTestFiles = `cp -r /usr/share/common-licenses /dfs/ && head -c 300k /dev/urandom >/dfs/random
 		find /dfs -type f -exec sync {} + -exec sha256sum {} + >/root/sums && sync /root/sums /root`
 	verifyTestFiles = "sha256sum --check --quiet /root/sums"

@@ -24,7 +24,7 @@ func checkOpenFileSurvives(g guestSession, lines string) {
 	g.await(unitStatus + " | grep -x 'serving /dfs'")
 }
 
-// showInvocationIDs changes when a unit restarts.
+// showInvocationIDs prints ids that change when a unit restarts.
 const showInvocationIDs = "systemctl show --value --property=InvocationID dfsd dfs-ready"
 
 // inSubshell runs lines without the directory and the file of openFile.

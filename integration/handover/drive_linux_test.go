@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	healthyMax = 6  // cases that run at once on a calm drive
+	healthyMax = 6  // cases that run at once on a healthy drive
 	batchMax   = 50 // cases that share one full drive
 	stallMax   = 3  // cases that share one stall; with more, the daemon drops its caches before it has read the log
 )
@@ -61,7 +61,7 @@ func (d *testDrive) prepare(r row) *caseRun {
 	return prepareCase(d.t, d.pythons, r, at)
 }
 
-// run plays the rows, and passes each to check.
+// run runs the rows, and passes each to check.
 func (d *testDrive) run(rows []row, check func(*caseRun)) {
 	switch d.condition {
 	case healthy:
@@ -80,7 +80,7 @@ func (d *testDrive) run(rows []row, check func(*caseRun)) {
 	}
 }
 
-// runTogether prepares all rows before the trouble begins.
+// runTogether prepares all rows before the drive is filled or stalled.
 func (d *testDrive) runTogether(rows []row, check func(*caseRun)) {
 	plays := make([]*caseRun, len(rows))
 	forEachParallel(rows, healthyMax, func(i int, r row) { plays[i] = d.prepare(r) })
@@ -113,7 +113,7 @@ func (d *testDrive) fill() {
 	}
 }
 
-// runStalled plays cases around one stall. A writer on the other mount does all its steps during the stall. A writer on
+// runStalled runs cases around one stall. A writer on the other mount does all its steps during the stall. A writer on
 // the stalled mount writes before it, and hands over after it.
 func (d *testDrive) runStalled(plays []*caseRun) {
 	var waiting sync.WaitGroup

@@ -26,13 +26,13 @@ func (r row) changeIsPromised() bool {
 	return r.handover != none
 }
 
-// keepsOldSize reports whether docs/limits.md, "Several machines, one file", lets the look use the old size.
+// keepsOldSize reports whether docs/limits.md, "Several machines, one file", lets the read method use the old size.
 func (r row) keepsOldSize() bool {
 	return r.look.usesCachedSize && r.mount == otherMount && r.descriptor == oldDescriptor &&
 		(r.handover.locks == "" || r.writing == shorten)
 }
 
-// atOldSize returns the part of the right result that the look gets with the old size.
+// atOldSize returns the part of the right result that the read method gets with the old size.
 func (l *readMethod) atOldSize(right string) string {
 	size := 20_000
 	switch page := os.Getpagesize(); l {
@@ -144,7 +144,7 @@ func (j *ext4Checker) onExt4(r row) outcome {
 	return once.(func() outcome)()
 }
 
-// checkRows plays rows on new drives, and reports each outcome that the manual does not allow.
+// checkRows runs rows on new drives, and reports each outcome that the manual does not allow.
 func (j *ext4Checker) checkRows(t *testing.T, tr driveCondition, rows []row) {
 	size := batchMax
 	if !tr.full {

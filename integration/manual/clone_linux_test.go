@@ -25,7 +25,7 @@ type userProfile struct {
 	fuse      string   // the mode of /dev/fuse; "": there is none
 	dropFlags []string // flags of setpriv that take rights away
 
-	inContainer bool // see limits
+	inContainer bool // see containerFilter
 	oldKernel   bool // in the container, some newer calls are missing too
 }
 
@@ -117,7 +117,7 @@ func startLines(t *testing.T, cmd *exec.Cmd) *bufio.Scanner {
 	return bufio.NewScanner(out)
 }
 
-// shell returns the newcomer's shell for some lines.
+// shell returns the user's shell for some lines.
 func (c *repoClone) shell(ctx context.Context, lines string) *exec.Cmd {
 	id := fmt.Sprint(c.uid)
 	cmd := exec.CommandContext(ctx, "nsenter", slices.Concat(
@@ -139,7 +139,7 @@ func (c *repoClone) containerFilter() []string {
 		c.t.Fatal(err)
 	}
 
-	command := []string{"/usr/bin/python3", "-c", string(script)} // the newcomer may have no way to the file
+	command := []string{"/usr/bin/python3", "-c", string(script)} // the user may have no way to the file
 	if c.oldKernel {
 		command = append(command, "--old-kernel")
 	}

@@ -81,7 +81,8 @@ func moveBackupDisk(from, to machine) {
 	}
 }
 
-// recoverFromServerLoss follows the manual after a death at night, and returns the token for the new machine.
+// recoverFromServerLoss follows the manual after the server has failed overnight, and returns the token for the new
+// machine.
 func recoverFromServerLoss(server, desktop, laptop machine) (token string) {
 	t := server.t
 	recovery := loadPage(server.t, "docs/recovery.md")

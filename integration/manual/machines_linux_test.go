@@ -61,7 +61,7 @@ func bootMachines(t *testing.T, host harness.Host, names ...string) []machine {
 	return bootMachinesWith(t, host, nil, names...)
 }
 
-// bootMachinesWith is boot for machines with further packages.
+// bootMachinesWith is bootMachines for machines with further packages.
 func bootMachinesWith(t *testing.T, host harness.Host, packages []string, names ...string) (all []machine) {
 	t.Helper()
 	harness.NeedFUSE(t)

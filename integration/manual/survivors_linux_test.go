@@ -44,8 +44,8 @@ func TestEnterAfterBackupDesktopLaptop(t *testing.T) {
 	checkServerLossWith(t, "backup desktop laptop", true)
 }
 
-// checkServerLoss takes the order in which the survivors were last current, each for one day longer than the one
-// before.
+// checkServerLoss tests recovery from the loss of the server. order is that in which the survivors were last current,
+// each for one day longer than the one before.
 func checkServerLoss(t *testing.T, order string) { checkServerLossWith(t, order, false) }
 
 // checkServerLossWith can leave out all answers that the family does not need to get a new machine into the drive.
@@ -207,7 +207,7 @@ func TestServerWasOnlyUnplugged(t *testing.T) {
 	f.checkDays(f.server, "/srv/saved", 0, 1)
 }
 
-// familyFixture is the home of the guide.
+// familyFixture has the machines of the home in the guide.
 type familyFixture struct {
 	t                              *testing.T
 	server, desktop, laptop, spare machine

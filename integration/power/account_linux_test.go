@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// fileModel is the possible state of one file. Each life is one possibility.
+// fileModel is the possible state of one file. Each candidate is one possibility.
 type fileModel struct {
 	candidates []*fileState // the last is the state if nothing more is lost; nil: no such file
 }
 
 // fileState is the possible content of a file. Blocks in neither map are holes.
 type fileState struct {
-	synced map[uint64]uint64 // block: version that must be there, unless later has the block
+	synced map[uint64]uint64 // block: version that must be there, unless unsynced has the block
 	// Block: versions written since; the block may have any of them.
 	unsynced map[uint64]map[uint64]struct{}
 }
@@ -156,7 +156,7 @@ func (a *durabilityModel) verify() error {
 			return fmt.Errorf("%s: %s", name, strings.Join(why, "; or "))
 		}
 
-		old := f.candidates[is] // not always the last life: its replacement may not have happened
+		old := f.candidates[is] // not always the last candidate: its replacement may not have happened
 		f.candidates = []*fileState{nil}
 		if present {
 			f.candidates = []*fileState{{synced: found, unsynced: map[uint64]map[uint64]struct{}{}}}
@@ -179,7 +179,7 @@ func (a *durabilityModel) verify() error {
 	return nil
 }
 
-// checkAgainst returns an error if the found state cannot be this life.
+// checkAgainst returns an error if the found state does not match this candidate.
 func (l *fileState) checkAgainst(found map[uint64]uint64, present bool) error {
 	if l == nil || !present {
 		if l == nil && !present {

@@ -14,10 +14,10 @@ import (
 	"dfs/integration/harness"
 )
 
-// faultFunc returns when its cause is gone; the home may not have recovered yet.
+// faultFunc injects a fault, and returns when its cause is gone; the cluster may not have recovered yet.
 type faultFunc func(h *homeCluster, m *machine, lasts time.Duration)
 
-// fault is an accident, and the limits of its length.
+// fault is a faultFunc, and the limits of its duration.
 type fault struct {
 	inject                 faultFunc
 	minSeconds, maxSeconds float64 // seconds

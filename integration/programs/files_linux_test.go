@@ -16,7 +16,7 @@ import (
 // nobody is the user of all programs.
 const nobody = 65534
 
-// workload is a program in one home.
+// workload is one program in one home, with its files and writers.
 type workload struct {
 	program
 	home    *homeCluster

@@ -49,8 +49,8 @@ type homeCluster struct {
 	inotifyChanges uint64 // the most changes that one daemon has repeated for it
 }
 
-// newEmptyHomeCluster has no machines yet. The variables of make that repeat it are a format for the number of its
-// faults.
+// newEmptyHomeCluster returns a home without machines. variables is a format for the make variables that repeat the
+// run; its argument is the number of faults.
 func newEmptyHomeCluster(t *testing.T, seed uint64, variables string) *homeCluster {
 	dir, err := os.MkdirTemp("", fmt.Sprintf("dfs-programs-%d-", seed))
 	h := &homeCluster{t: t, rng: rand.New(rand.NewPCG(seed, 0)), dir: dir}
@@ -154,7 +154,7 @@ func (h *homeCluster) forEachProgram(step func(*workload) error) {
 	all.Wait()
 }
 
-// awaitPeers has more patience than the harness, because after a power cut a peer replays minutes of its log.
+// awaitPeers waits longer than the harness, because after a power cut a peer replays minutes of its log.
 func (h *homeCluster) awaitPeers() {
 	for _, m := range h.machines {
 		h.ctl(m, "wait", "ready", "--timeout", waitTimeout.String())

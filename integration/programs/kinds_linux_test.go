@@ -67,7 +67,7 @@ var commonFaults = []fault{
 	{onSecondMachine(cutLinkAndTakeOver), 1, 5},
 }
 
-// onSecondMachine keeps an accident away from the server.
+// onSecondMachine makes a fault hit the second machine, never the server.
 func onSecondMachine(a faultFunc) faultFunc {
 	return func(h *homeCluster, _ *machine, lasts time.Duration) { a(h, h.machines[1], lasts) }
 }

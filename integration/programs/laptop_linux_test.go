@@ -107,7 +107,7 @@ func (h *syncedHome) awaitCopying() {
 	}
 }
 
-// awaitRound waits until a new file has travelled. By then the service has judged all earlier changes of the laptop.
+// awaitRound waits until a new file has been synced. By then the service has handled all earlier changes of the laptop.
 func (h *syncedHome) awaitRound() {
 	name := "note" + strconv.Itoa(h.faults)
 	h.must(h.runCommand("install", "-o", strconv.Itoa(nobody), os.DevNull, filepath.Join(h.laptop.folder, name)))

@@ -104,7 +104,7 @@ func TestPeersThatNobodyCanDialAreCalled(t *testing.T) {
 	}
 }
 
-// While the ways between two peers open and close, notices may be lost, but none overtakes another.
+// While the kind of connection between two peers changes, notices may be lost, but none overtakes another.
 func TestNoticesKeepTheirOrderWhenTheWayChanges(t *testing.T) {
 	var all []*Net
 	var mode atomic.Int32 // how well the second peer can be dialled: by all, by the third alone, or by nobody

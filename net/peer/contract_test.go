@@ -16,7 +16,7 @@ func asMembers(nets []*peer.Net) (all []peertest.Member) {
 	return all
 }
 
-// asLinkedMembers is members for peers that can call each other only once some of them have dialled others.
+// asLinkedMembers is asMembers for peers that can call each other only once some of them have dialled others.
 func asLinkedMembers(t *testing.T, nets []*peer.Net) []peertest.Member {
 	all := asMembers(nets)
 	for i, from := range nets {

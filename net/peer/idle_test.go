@@ -52,7 +52,7 @@ func TestRestingLinksShareTheirPings(t *testing.T) {
 	}
 }
 
-// A peer freezes while its link rests. Each of these events finds that out, without the link's own turn.
+// A peer freezes while its link is idle. Each of these events detects that before the link's next ping is due.
 func TestRestingLinkFindsAFrozenPeer(t *testing.T) {
 	for _, event := range []string{"call", "bulk call", "notice", "doubt"} {
 		t.Run(event, func(t *testing.T) {

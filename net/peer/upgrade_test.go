@@ -13,7 +13,7 @@ import (
 	"dfs/net/wire"
 )
 
-// A link gets better when there is a better way, without an error for anybody.
+// A link changes to a better kind of connection as soon as one is possible, and no call fails.
 func TestLinksGetBetter(t *testing.T) {
 	testenv.NeedAll(t, "it takes a second")
 	for _, c := range []struct {
@@ -78,7 +78,7 @@ func checkUpgradeDuringCalls(t *testing.T, req wire.Message, callers int, takes 
 	}
 }
 
-// worstConnKindTo returns the worst way among the connections on which n calls a peer.
+// worstConnKindTo returns the worst kind among the connections on which n calls a peer.
 func (n *Net) worstConnKindTo(to *Net) (worst ConnKind) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

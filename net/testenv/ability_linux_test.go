@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The tools of util-linux are the judge, in each environment in which the tests run.
+// The tools of util-linux are the reference, in each environment in which the tests run.
 func TestAbilitiesAgreeWithTools(t *testing.T) {
 	for ability, command := range map[HostCapability][]string{
 		OtherUsers:     {"setpriv", "--reuid", "65534", "--regid", "65534", "--groups", "65534", "true"},

@@ -15,7 +15,7 @@ import (
 	"dfs/net/wire"
 )
 
-// fieldsMessage is a message with a field of every type; blob has a payload as well.
+// fieldsMessage is a message with a field of every type; blobMessage has a payload as well.
 type fieldsMessage struct {
 	N uint64
 	I int64

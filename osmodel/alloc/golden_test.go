@@ -36,6 +36,7 @@ func TestG29_Fits_OSC(t *testing.T) {
 	}
 }
 
+// Source: OSC, section 10.8.1, and OSTEP.
 func TestG30_Buddy_OSC_10_8_1_and_OSTEP(t *testing.T) {
 	for _, c := range []struct {
 		memory, request, block int64

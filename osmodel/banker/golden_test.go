@@ -45,8 +45,8 @@ func digitVectors(vs ...string) (all [][]int64) {
 	return all
 }
 
-// newTextbookBank is the snapshot of Silberschatz, Galvin, Gagne, Operating System Concepts, 10th edition, section
-// 8.6.3.
+// newTextbookBank returns the snapshot in OSC: Silberschatz, Galvin, Gagne, Operating System Concepts, 10th edition,
+// section 8.6.3.
 func newTextbookBank(t *testing.T) *Bank {
 	t.Helper()
 	return newTestBank(t, []int64{10, 5, 7}, processIDs("P", 0, 5), digitVectors("753", "322", "902", "222", "433"),
@@ -76,6 +76,7 @@ func checkRequest(t *testing.T, b *Bank, id, want string, outcome Outcome) {
 	}
 }
 
+// Source: OSC, section 8.6.3.
 func TestG16_Snapshot_OSC_8_6_3(t *testing.T) {
 	b := newTextbookBank(t)
 	for i, want := range digitVectors("743", "122", "600", "011", "431") {
@@ -92,6 +93,7 @@ func TestG16_Snapshot_OSC_8_6_3(t *testing.T) {
 	}
 }
 
+// Source: OSC, section 8.6.3.
 func TestG17_Request_OSC_8_6_3(t *testing.T) {
 	b := newTextbookBank(t)
 	checkRequest(t, b, "P1", "102", Granted)
@@ -101,6 +103,7 @@ func TestG17_Request_OSC_8_6_3(t *testing.T) {
 	checkSafeOrders(t, b, "P1,P3,P4,P0,P2")
 }
 
+// Source: OSC, section 8.6.3.
 func TestG18_WaitingAndUnsafe_OSC_8_6_3(t *testing.T) {
 	b := newTextbookBank(t)
 	checkRequest(t, b, "P1", "102", Granted)
@@ -112,6 +115,7 @@ func TestG18_WaitingAndUnsafe_OSC_8_6_3(t *testing.T) {
 	}
 }
 
+// Source: OSC, section 8.6.1.
 func TestG19_TwelveUnits_OSC_8_6_1(t *testing.T) {
 	claims, held := [][]int64{{10}, {4}, {9}}, [][]int64{{5}, {2}, {2}}
 	b := newTestBank(t, []int64{12}, processIDs("P", 0, 3), claims, held)
@@ -147,6 +151,7 @@ func textbookHolders(p2 string) []Holder {
 	return hs
 }
 
+// Source: OSC, section 8.7.2.
 func TestG21_Detection_OSC_8_7_2(t *testing.T) {
 	deadlocked, finished := Detect(digits("000"), textbookHolders("000"))
 	if len(deadlocked) != 0 || len(finished) != 5 {
@@ -162,6 +167,7 @@ func TestG21_Detection_OSC_8_7_2(t *testing.T) {
 	}
 }
 
+// Source: OSC, section 8.7.2.
 func TestG22_Deadlock_OSC_8_7_2(t *testing.T) {
 	deadlocked, finished := Detect(digits("000"), textbookHolders("001"))
 	if !slices.Equal(deadlocked, processIDs("P", 1, 4)) || !slices.Equal(finished, []string{"P0"}) {

@@ -37,7 +37,7 @@ func mustReadSnapshot(t *testing.T, text string) Snapshot {
 	return s
 }
 
-// G21 and G22 as a trace.
+// The two examples of OSC, section 8.7.2, as a trace.
 func TestSnapshotOfTheBook(t *testing.T) {
 	s := mustReadSnapshot(t, textbookSnapshot)
 	if !slices.Equal(s.Available, digits("000")) || !slices.Equal(s.Resources, []string{"A", "B", "C"}) {

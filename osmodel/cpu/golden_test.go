@@ -67,6 +67,7 @@ func almostEqual(a, b float64) bool { return math.Abs(a-b) < 1e-9*max(1, math.Ab
 // OSC is Silberschatz, Galvin, Gagne, Operating System Concepts, 10th edition; OSTEP is Arpaci-Dusseau and
 // Arpaci-Dusseau, Operating Systems: Three Easy Pieces.
 
+// Source: OSC, section 5.3.1.
 func TestG1_FCFS_OSC_5_3_1(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 24, 3, 3), d.Options{Name: d.FCFS})
 	wantWaits(t, r, 17, 0, 24, 27)
@@ -75,12 +76,14 @@ func TestG1_FCFS_OSC_5_3_1(t *testing.T) {
 	}
 }
 
+// Source: OSC, section 5.3.1.
 func TestG2_FCFSConvoyTurned_OSC_5_3_1(t *testing.T) {
 	ps := arrivingAtZero(1, 24, 3, 3)
 	r := simulate(t, []Process{ps[1], ps[2], ps[0]}, d.Options{})
 	wantWaits(t, r, 3, 0, 3, 6) // P2, P3, P1
 }
 
+// Source: OSC, section 5.3.2.
 func TestG3_SJF_OSC_5_3_2(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 6, 8, 7, 3), d.Options{Name: d.SJF})
 	wantChart(t, r, "P4 0-3, P1 3-9, P3 9-16, P2 16-24")
@@ -90,6 +93,7 @@ func TestG3_SJF_OSC_5_3_2(t *testing.T) {
 	}
 }
 
+// Source: OSC, section 5.3.2.
 func TestG4_SRTF_OSC_5_3_2(t *testing.T) {
 	ps := arrivingAt(1, []int64{0, 1, 2, 3}, 8, 4, 9, 5)
 	r := simulate(t, ps, d.Options{Name: d.SRTF})
@@ -100,6 +104,7 @@ func TestG4_SRTF_OSC_5_3_2(t *testing.T) {
 	}
 }
 
+// Source: OSC, section 5.3.2.
 func TestG5_BurstPrediction_OSC_5_3_2(t *testing.T) {
 	got := Predictions(0.5, 10, []float64{6, 4, 6, 4, 13, 13, 13})
 	if want := []float64{10, 8, 6, 6, 5, 9, 11, 12}; !reflect.DeepEqual(got, want) {
@@ -107,6 +112,7 @@ func TestG5_BurstPrediction_OSC_5_3_2(t *testing.T) {
 	}
 }
 
+// Source: OSC, section 5.3.3.
 func TestG6_RoundRobin_OSC_5_3_3(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 24, 3, 3), d.Options{Name: d.RR, Quantum: 4})
 	wantWaits(t, r, 17./3, 6, 4, 7)
@@ -115,6 +121,7 @@ func TestG6_RoundRobin_OSC_5_3_3(t *testing.T) {
 	}
 }
 
+// Source: OSC, section 5.3.3.
 func TestG7_TurnaroundByQuantum_OSC_5_3_3(t *testing.T) {
 	for i, want := range []float64{11, 11.5, 10.75, 11.5, 12.25, 10.5, 10.5} {
 		r := simulate(t, arrivingAtZero(1, 6, 3, 1, 7), d.Options{Name: d.RR, Quantum: int64(i + 1)})
@@ -124,6 +131,7 @@ func TestG7_TurnaroundByQuantum_OSC_5_3_3(t *testing.T) {
 	}
 }
 
+// Source: OSC, section 5.3.4.
 func TestG8_Priority_OSC_5_3_4(t *testing.T) {
 	ps := arrivingAtZero(1, 10, 1, 2, 1, 5)
 	for i, n := range []int{3, 1, 4, 5, 2} {
@@ -138,6 +146,7 @@ func TestG8_Priority_OSC_5_3_4(t *testing.T) {
 	wantWaits(t, simulate(t, ps, d.Options{Name: d.Priority}), 8.2, 6, 0, 16, 18, 1)
 }
 
+// Source: OSC, section 5.3.4.
 func TestG9_PriorityWithRoundRobin_OSC_5_3_4(t *testing.T) {
 	ps := arrivingAtZero(1, 4, 5, 8, 7, 3)
 	for i, n := range []int{3, 2, 2, 1, 3} {
@@ -148,6 +157,7 @@ func TestG9_PriorityWithRoundRobin_OSC_5_3_4(t *testing.T) {
 		"P4 0-7, P2 7-9, P3 9-11, P2 11-13, P3 13-15, P2 15-16, P3 16-20, P1 20-22, P5 22-24, P1 24-26, P5 26-27")
 }
 
+// Source: OSTEP.
 func TestG10_FIFOTurnaround_OSTEP(t *testing.T) {
 	for _, c := range []struct {
 		bursts []int64
@@ -159,6 +169,7 @@ func TestG10_FIFOTurnaround_OSTEP(t *testing.T) {
 	}
 }
 
+// Source: OSTEP.
 func TestG11_SJFAndLateArrivals_OSTEP(t *testing.T) {
 	r := simulate(t, arrivingAtZero(1, 100, 10, 10), d.Options{Name: d.SJF})
 	late := simulate(t, arrivingAt(1, []int64{0, 10, 10}, 100, 10, 10), d.Options{Name: d.SJF})
@@ -167,6 +178,7 @@ func TestG11_SJFAndLateArrivals_OSTEP(t *testing.T) {
 	}
 }
 
+// Source: OSTEP.
 func TestG12_STCF_OSTEP(t *testing.T) {
 	r := simulate(t, arrivingAt(1, []int64{0, 10, 10}, 100, 10, 10), d.Options{Name: d.SRTF})
 	if !almostEqual(r.Mean.Turnaround, 50) {
@@ -174,6 +186,7 @@ func TestG12_STCF_OSTEP(t *testing.T) {
 	}
 }
 
+// Source: OSTEP.
 func TestG13_ResponseTime_OSTEP(t *testing.T) {
 	sjf := simulate(t, arrivingAtZero(1, 5, 5, 5), d.Options{Name: d.SJF})
 	rr := simulate(t, arrivingAtZero(1, 5, 5, 5), d.Options{Name: d.RR, Quantum: 1})
@@ -187,6 +200,7 @@ func TestG13_ResponseTime_OSTEP(t *testing.T) {
 	}
 }
 
+// Source: OSTEP.
 func TestG14_Stride_OSTEP(t *testing.T) {
 	ps := []Process{{"A", 0, []int64{20}, 100}, {"B", 0, []int64{20}, 50}, {"C", 0, []int64{20}, 250}}
 	r := simulate(t, ps, d.Options{Name: d.Stride})
@@ -195,6 +209,7 @@ func TestG14_Stride_OSTEP(t *testing.T) {
 	}
 }
 
+// Source: OSTEP.
 func TestG15_CFSSlices_OSTEP(t *testing.T) {
 	heavy, light := d.Weight(-5), d.Weight(0)
 	if heavy != 3121 || light != 1024 || d.Weight(5) != 335 {
@@ -218,6 +233,7 @@ func TestG15_CFSSlices_OSTEP(t *testing.T) {
 	}
 }
 
+// Source: OSC, sections 4.2 and 5.8.
 func TestG37_AmdahlAndLittle_OSC_4_2_and_5_8(t *testing.T) {
 	if a, b := Amdahl(0.75, 2), Amdahl(0.75, 4); !almostEqual(a, 1.6) || math.Abs(b-2.29) > 0.005 {
 		t.Errorf("Amdahl %v, %v", a, b)

@@ -49,6 +49,7 @@ func formatProbes(ps []Probe) (text []string) {
 	return text
 }
 
+// Source: Chandy, Misra and Haas, 1983.
 func TestG32_EdgeChasing_ChandyMisraHaas1983(t *testing.T) {
 	s := NewSites()
 	s.Wait("1", "2")

@@ -266,7 +266,8 @@ func (d driveFixture) checkCopy() {
 	}
 }
 
-// checkOfficeSave plays Word: an owner file, a temporary file, ReplaceFile's copy of the access list, and two renames.
+// checkOfficeSave imitates Word: an owner file, a temporary file, ReplaceFile's copy of the access list, and two
+// renames.
 func (d driveFixture) checkOfficeSave() {
 	d.createDirectory("/Team/Shared")
 	d.must(os.Chmod(d.linuxPath("Team/Shared"), 0o775))
@@ -371,7 +372,7 @@ func (d driveFixture) checkWriteThrough() {
 	d.checkContent("Team/database", "new")
 }
 
-// checkMappedWrite plays the kernel, which writes a program's pages through the handle of a reader that mapped them
+// checkMappedWrite imitates the kernel, which writes a program's pages through the handle of a reader that mapped them
 // first.
 func (d driveFixture) checkMappedWrite() {
 	d.writeOnLinux("Team/mapped", "old")

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// checkRecycleBinRefused plays Explorer, which tries to recycle a file and then deletes it.
+// checkRecycleBinRefused imitates Explorer, which tries to recycle a file and then deletes it.
 func (d driveFixture) checkRecycleBinRefused() {
 	root, err := os.Stat(d.linuxPath(""))
 	d.must(err)

@@ -13,7 +13,7 @@ func (d driveFixture) createSharedFolder(name string) {
 	d.windows.Must("shared", "add", "/"+name, "--group", strconv.Itoa(familyGroup))
 }
 
-// checkMoveIntoSharedFolder plays a program that copies and deletes if a rename would leave the device.
+// checkMoveIntoSharedFolder imitates a program that copies and deletes if a rename would leave the device.
 func (d driveFixture) checkMoveIntoSharedFolder() {
 	d.createSharedFolder("Family")
 	d.createDirectory("/Team/Trips")

@@ -7,7 +7,7 @@ import (
 	"dfs/integration/wine"
 )
 
-// The beginning and the end of a volume. Each of these plays begins and ends with a stopped peer, except for the first.
+// Startup and shutdown of a volume. Each scenario begins and ends with a stopped peer, except for the first.
 
 // captureLog returns a function that returns the Windows peer's output from now on.
 func (d driveFixture) captureLog() func() string {

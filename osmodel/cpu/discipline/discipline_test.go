@@ -16,7 +16,7 @@ func newTestQueue(t *testing.T, opts Options) *Queue {
 	return q
 }
 
-// G14, the passes: after A,B,C,C,C,A,C,C all three are at 200.
+// The example of OSTEP: after A,B,C,C,C,A,C,C all three are at 200.
 func TestG14_StridePasses_OSTEP(t *testing.T) {
 	q := newTestQueue(t, Options{Name: Stride})
 	for i, it := range []Item{{ID: "A", Priority: 100}, {ID: "B", Priority: 50}, {ID: "C", Priority: 250}} {
