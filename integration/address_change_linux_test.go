@@ -15,11 +15,13 @@ func TestAllMachinesMoveWhileAllAreOff(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Net: true, Env: []string{"DFS_NO_BEACON=false"},
 		Args: []string{"--listen", ":9001"}})
+
 	for _, p := range c.Peers() {
 		if code, _ := p.Terminate(); code != 0 {
 			t.Fatalf("exit code %d", code)
 		}
 	}
+
 	c.Route(1, 2)
 	c.Isolate(3) // from the others' broadcasts: packets to it go through the router
 	c.Peer(1).Move(1)

@@ -16,11 +16,13 @@ func TestHookHearsOfItsOwnDeadDisk(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "calls")
 	p := harness.Start(t, 1, harness.Options{Data: disk.Dir,
 		Args: []string{"--on-event", `echo "$DFS_EVENT_PEER, $DFS_EVENT_KIND: $DFS_EVENT_TEXT" >> ` + out}}).Peer(1)
+
 	disk.Cut(t)
 	if writeSynced(p.Path("file"), []byte("x")) == nil {
 		t.Error("a file was synced without a disk")
 	}
 	p.AwaitExit()
+
 	got, err := os.ReadFile(out)
 	if !strings.Contains(string(got), "peer-1, peer failed: peer-1: the disk of its data directory has failed") {
 		t.Errorf("the hook got %q, %v", got, err)
@@ -32,9 +34,11 @@ func TestHookHearsOfADiskThatIsDeadAtTheStart(t *testing.T) {
 	disk := harness.NewLoopDisk(t, "ext4", 1<<30)
 	out := filepath.Join(t.TempDir(), "calls")
 	p := harness.Start(t, 1, harness.Options{Data: disk.Dir, Args: []string{"--plane", "off"}}).Peer(1)
+
 	if text, code := p.Ctl("events", "test"); code != 3 || !strings.Contains(text, "has no hook") {
 		t.Errorf("a test without a hook: exit code %d\n%s", code, text)
 	}
+
 	p.Terminate()
 	disk.Cut(t)
 	env := []string{"XDG_RUNTIME_DIR=" + t.TempDir(), "DFS_NAME=attic",
@@ -44,6 +48,7 @@ func TestHookHearsOfADiskThatIsDeadAtTheStart(t *testing.T) {
 			t.Fatalf("the start has succeeded:\n%s", errs)
 		}
 	}
+
 	got, err := os.ReadFile(out)
 	if strings.Count(string(got), "error, peer failed: attic: the disk of its data directory has failed") != 1 {
 		t.Errorf("the hook got %q, %v", got, err)

@@ -338,19 +338,23 @@ func TestBackupToS3(t *testing.T) {
 	repository := "s3:http://" + address + "/bucket/dfs"
 	env := append(keys, backupPassword)
 	backupTree(t, p.Mount)
+
 	if doc := backUp(t, env, p.Mount, "--to", repository); !doc.Created || doc.FilesRead != 3 {
 		t.Errorf("the first run: %+v", doc)
 	}
 	backupFails(t, append(slices.Clone(env), "AWS_SECRET_ACCESS_KEY=a-wrong-key"), 1, "signature", p.Mount, "--to",
 		repository, "--create")
+
 	if doc := backUp(t, env, p.Mount, "--to", repository, "--every", "3s"); doc.Created || doc.FilesRead != 0 {
 		t.Errorf("the second run: %+v", doc)
 	}
+
 	must(t, os.WriteFile(p.Path("late"), []byte("after the schedule"), 0o644))
 	p.Kill()
 	p.Restart()
 	awaitNewBackup(t, p)
 	noSecrets(t, c, env...)
+
 	want := details(t, p.Mount, false)
 	p.Terminate()
 	harness.WantSameTree(t, "the restored tree", restoreWithoutCluster(t, c, env, repository), want)

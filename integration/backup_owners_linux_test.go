@@ -25,6 +25,7 @@ func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 		}
 		return p
 	}
+
 	repository := t.TempDir() + "/backup"
 	run := func(p *harness.Peer, script string) string {
 		t.Helper()
@@ -37,12 +38,14 @@ func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 	}
 	const describe = `stat -c '%n %a %u %g %h %y' . d d/* s; getfacl -n . d d/file d/pipe d/empty
 		$ctl shared list --json | grep -o '"gid":[0-9]*'`
+
 	old := start("first", "second", "gone")
 	p := start("second", "first", "third", "fourth")
 	before := run(old, `mkdir d s; echo text >d/file; ln d/file d/hard; ln -s file d/soft; mkfifo d/pipe; : >d/empty
 		chown -hR 4001:5002 .; chown 4003:5009 d/empty; chmod 6750 d/file; $ctl shared add s --group 5001 >&2
 		setfacl -m u:4002:r,g:5001:r d/file; setfacl -m u:4004:r d/empty; setfacl -m u:4002:x,d:u:4001:rx . d
 		$ctl backup run . --to $repository >&2; `+describe)
+
 	numbers := map[string]string{"4001": "4002", "4002": "4001", "5001": "5002", "5002": "5001", "4003": "20000",
 		"4004": "20010"}
 	var pairs []string

@@ -27,6 +27,7 @@ func TestBackupIntoANewCluster(t *testing.T) {
 		}
 		return out + errs
 	}
+
 	spread := func(p *harness.Peer) { // as the leader does after some minutes
 		_, err := p.Admin.TreeSettings(t.Context(), "/", true)
 		must(t, err)
@@ -91,17 +92,20 @@ func TestApplyLayoutsConvertsOpenFiles(t *testing.T) {
 	p := b.Peer(1)
 	b.WaitHealthy()
 	b.ctl(1, 0, "", "layout", "set", p.Mount, "ec=2+1")
+
 	f, err := os.Create(p.Path("open"))
 	b.must(err)
 	defer f.Close()
 	n, err := f.Write(content(1, 1<<20))
 	b.must(err)
+
 	c, err := p.Admin.ApplyLayouts(t.Context(), "/")
 	b.must(err)
 	until(t, "the conversion has ended", func() bool {
 		c, err = p.Admin.Conversion(t.Context(), "/")
 		return err == nil && !c.Running
 	})
+
 	if c.Bytes < int64(n) {
 		t.Errorf("%d bytes were written, but: %+v", n, c)
 	}
@@ -116,12 +120,14 @@ func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 	old := harness.Start(t, 1, harness.Options{}).Peer(1)
 	b.WaitHealthy()
 	b.ctl(1, 0, "", "layout", "set", p.Mount, "ec=2+1")
+
 	const files = 6
 	size := int(p.Status().Space.FreeBytes) / 100 * 112 / files
 	for i := range files {
 		b.save(old.Path(fmt.Sprint(i)), content(uint64(i), size))
 	}
 	harness.Shell(t, old.Mount, `mkdir keys; $0 layout set keys copies=3`, harness.Program("dfsctl"))
+
 	repository := filepath.Join(t.TempDir(), "backup")
 	env := []string{backupPassword}
 	backUp(t, env, old.Mount, "--to", repository)
@@ -133,6 +139,7 @@ func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 		c.Env = append(os.Environ(), env...)
 		return c
 	}
+
 	first := restore()
 	first.Stderr = t.Output()
 	b.must(first.Start())
@@ -147,11 +154,13 @@ func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 	})
 	b.must(first.Process.Kill())
 	<-ended
+
 	out, err := restore().CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for i := range files {
 		b.has(b.Peer(2).Path(fmt.Sprint(i)), content(uint64(i), size))
 	}

@@ -28,6 +28,7 @@ func TestRetentionRemovesOnlyOldScheduledRuns(t *testing.T) {
 		must(t, json.Unmarshal([]byte(out), &all))
 		return all
 	}
+
 	backupFails(t, env, 2, "need a schedule", dir, "--to", repository, "--keep", "3")
 	backupFails(t, env, 2, "whole days", dir, "--to", repository, "--every", "1h", "--at", "3am")
 	backupFails(t, env, 2, "or forever", dir, "--to", repository, "--every", "7d", "--keep", "none")

@@ -359,6 +359,7 @@ func TestMoreCopiesThanPeers(t *testing.T) {
 	if err := os.Mkdir(p.Path("dir"), 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	out, code := p.Ctl("layout", "set", p.Path("dir"), "copies=9")
 	if code != 0 || !strings.HasPrefix(out, "copies=9,") ||
 		!strings.Contains(out, "note: 2 peers can hold 2 of 9 copies") {
@@ -368,6 +369,7 @@ func TestMoreCopiesThanPeers(t *testing.T) {
 	if code := p.CtlJSON(&doc, "layout", "get", p.Path("dir")); code != 0 || doc.Copies != 9 || doc.Note == "" {
 		t.Errorf("exit code %d: %+v", code, doc)
 	}
+
 	data := content(9, 100_000)
 	if err := os.WriteFile(p.Path("dir", "file"), data, 0o644); err != nil {
 		t.Fatal(err)
@@ -375,6 +377,7 @@ func TestMoreCopiesThanPeers(t *testing.T) {
 	if got, err := os.ReadFile(c.Peer(2).Path("dir", "file")); err != nil || string(got) != string(data) {
 		t.Errorf("%d of %d bytes, %v", len(got), len(data), err)
 	}
+
 	if out, code := p.Ctl("status"); code != 6 ||
 		!strings.Contains(out, "is degraded: 1 extents are below their copies") {
 		t.Errorf("exit code %d: %s", code, out)
@@ -384,6 +387,7 @@ func TestMoreCopiesThanPeers(t *testing.T) {
 		len(where.Extents[0].Replicas) != 2 {
 		t.Errorf("exit code %d: %+v", code, where)
 	}
+
 	if out, code := p.Ctl("layout", "set", p.Path("dir"), "copies=auto"); code != 0 || strings.Contains(out, "note") {
 		t.Errorf("exit code %d: %s", code, out)
 	}

@@ -47,6 +47,7 @@ func TestCommandsThroughBindMounts(t *testing.T) {
 	p, other := c.Peer(1), c.Peer(2)
 	harness.Shell(t, p.Mount, "mkdir d; echo old >d/f; echo top >f; echo x | tee kept d/gone; rm kept d/gone")
 	bound := bindElsewhere(t, p.Path("d"))
+
 	says := func(want bool, text string, args ...string) {
 		t.Helper()
 		if out := ctlOK(t, p, args...); strings.Contains(out, text) != want {
@@ -57,6 +58,7 @@ func TestCommandsThroughBindMounts(t *testing.T) {
 	ctlOK(t, p, "trash", "empty", bound, "--yes")
 	says(true, "kept", "trash", "list")
 	says(false, "gone", "trash", "list")
+
 	ctlOK(t, p, "layout", "set", bound, "trash=30d")
 	says(true, "30d", "layout", "get", p.Path("d"))
 	says(false, "30d", "layout", "get", p.Mount)
@@ -84,10 +86,12 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	harness.Shell(t, p.Mount, "mkdir d; echo x >gone; rm gone")
 	bound := []string{bindElsewhere(t, p.Path("d")), bindElsewhere(t, p.Mount)}
+
 	p.Crash()
 	p.WaitReady()
 	must(t, writeSynced(bound[0]+"/first", []byte("x")))
 	mustRead(t, bound[1]+"/d/first", []byte("x"))
+
 	p.Kill()
 	p.Restart()
 	mustBeDead(t, "after the death of dfsd up", bound...)
@@ -122,15 +126,18 @@ func TestMountPointAfterTheDeathOfTheDisk(t *testing.T) {
 	p := harness.Start(t, 1, harness.Options{Data: disk.Dir}).Peer(1)
 	hidden := beneath(t, p)
 	must(t, writeSynced(p.Path("kept"), []byte("x")))
+
 	disk.Cut(t)
 	await(t, "ended", func() bool {
 		_ = writeSynced(p.Path("late"), []byte("x"))
 		return !p.IsRunning()
 	})
 	mustBeDead(t, "after the death of the disk", p.Mount)
+
 	p.Up() // as a service manager does
 	p.AwaitExit()
 	mustBeDead(t, "after a start that failed", p.Mount)
+
 	disk.Replug(t)
 	p.Restart()
 	mustRead(t, p.Path("kept"), []byte("x"))
@@ -159,6 +166,7 @@ func nestVolumes(t *testing.T, dir string) (write func() bool) {
 		done
 		while read name; do touch "$1/in/$name" && echo ok || echo failed; done`,
 		dir, t.TempDir(), inner, os.TempDir())
+
 	in, err := cmd.StdinPipe()
 	must(t, err)
 	out, err := cmd.StdoutPipe()
@@ -168,6 +176,7 @@ func nestVolumes(t *testing.T, dir string) (write func() bool) {
 		in.Close()
 		cmd.Wait()
 	})
+
 	answers := bufio.NewScanner(out)
 	n := 0
 	return func() bool {
@@ -192,6 +201,7 @@ func TestVolumeInsideAVolume(t *testing.T) {
 	must(t, os.WriteFile(p.Path("cached"), nil, 0o644))
 	write := nestVolumes(t, p.Path("app"))
 	await(t, "written", write)
+
 	voter.Terminate()
 	voter.Restart()
 	await(t, "removed", func() bool { return os.Remove(voter.Path("cached")) == nil })

@@ -30,6 +30,7 @@ func flipAt(t *testing.T, path string, off int64, bit uint) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	b := make([]byte, 1)
 	if _, err := f.ReadAt(b, off); err != nil {
 		t.Fatal(err)

@@ -105,12 +105,14 @@ func TestExtentsOfSingleBlocks(t *testing.T) {
 	data := content(512, size(16, 256))
 	state := onDisk(t, filepath.Join(p.Data, "state"))
 	blocks := onDisk(t, filepath.Join(p.Data, "blocks"))
+
 	began := time.Now()
 	writeIn(t, filepath.Join(dir, "file"), data, 512)
 	t.Logf("%d MiB written in %v", len(data)>>20, time.Since(began))
 	began = time.Now()
 	mustRead(t, c.Peer(2).Path("lab", "file"), data)
 	t.Logf("and read elsewhere in %v", time.Since(began))
+
 	t.Logf("a block takes %d bytes of the state here, and of the store %d",
 		(onDisk(t, filepath.Join(p.Data, "state"))-state)/int64(len(data)/512),
 		(onDisk(t, filepath.Join(p.Data, "blocks"))-blocks)/int64(len(data)/512)*3/2)
@@ -120,6 +122,7 @@ func TestExtentsOfSingleBlocks(t *testing.T) {
 	if code := p.CtlJSON(&doc, "where", filepath.Join(dir, "file")); code != 0 || len(doc.Extents) != len(data)/512 {
 		t.Fatalf("exit code %d, %d extents of %d", code, len(doc.Extents), len(data)/512)
 	}
+
 	held := map[string]int{}
 	moved := 0
 	for i, e := range doc.Extents {
@@ -137,6 +140,7 @@ func TestExtentsOfSingleBlocks(t *testing.T) {
 			moved++
 		}
 	}
+
 	// The policy chooses the peers with the least data, as reported a second ago. So each peer has about a third, and
 	// neighbouring blocks are on different pairs of peers, except while two peers have less than the third.
 	for peer, n := range held {
@@ -162,6 +166,7 @@ func TestExtentsOfSingleBlocks(t *testing.T) {
 	}
 	copy(data[5*512:], patch)
 	mustRead(t, c.Peer(3).Path("lab", "file"), data)
+
 	var now admin.Where
 	p.CtlJSON(&now, "where", filepath.Join(dir, "file"))
 	for i, e := range now.Extents {
@@ -169,6 +174,7 @@ func TestExtentsOfSingleBlocks(t *testing.T) {
 			t.Fatalf("block %d: %s was %s", i, e.ID, doc.Extents[i].ID)
 		}
 	}
+
 	if err := os.Remove(filepath.Join(dir, "file")); err != nil {
 		t.Fatal(err)
 	}
@@ -296,6 +302,7 @@ func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
 	if out, code := p.Ctl("layout", "set", p.Path("d"), "copies=3"); code != 0 {
 		t.Fatalf("layout: %s", out)
 	}
+
 	data := content(4, size(24, 1024))
 	writeIn(t, p.Path("d/straight"), data, 1<<20)
 	writeIn(t, p.Path("d/file"), data, 1<<20)
@@ -326,10 +333,12 @@ func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
 		t.Fatal(err)
 	}
+
 	var was, is unix.Stat_t
 	if err := unix.Stat(p.Path("d/file"), &was); err != nil {
 		t.Fatal(err)
 	}
+
 	began := time.Now()
 	disk := onDisk(t, filepath.Join(p.Data, "state"))
 	limit := 2 * time.Minute
@@ -352,6 +361,7 @@ func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
 		}
 		mustReadSome(t, q.Path("d/file"), data, rng) // while the leader merges extents
 	}
+
 	t.Logf("%d pieces became %d within %v; the state took %d bytes and takes %d", most, n, time.Since(began), disk,
 		onDisk(t, filepath.Join(p.Data, "state")))
 	for _, peer := range c.Peers() {
@@ -389,6 +399,7 @@ func fullSpeed(t *testing.T, c *harness.Cluster, p *harness.Peer, bytes int) {
 		}
 		return time.Since(began)
 	}
+
 	var straight, file []time.Duration
 	for range 3 {
 		straight = append(straight, read("straight"))

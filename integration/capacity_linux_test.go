@@ -31,6 +31,7 @@ func TestUnequalPeersFillUp(t *testing.T) {
 	large.Terminate()
 	large.Up("--capacity", "300M")
 	c.WaitHealthy()
+
 	var promised int64
 	eventually(t, "the reports of all peers", func() error {
 		if _, promised = df(t, p.Mount); promised < 30*mib || promised > 40*mib {
@@ -38,6 +39,7 @@ func TestUnequalPeersFillUp(t *testing.T) {
 		}
 		return nil
 	})
+
 	if err := os.Mkdir(p.Path("d"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -50,6 +52,7 @@ func TestUnequalPeersFillUp(t *testing.T) {
 	if err = errors.Join(err, f.Close()); err != nil {
 		t.Fatalf("df has offered %d bytes: %v", promised, err)
 	}
+
 	for i := 0; ; i++ {
 		name := p.Path("d", fmt.Sprint(i))
 		if err := put(name, content(uint64(i), 400_000)); errors.Is(err, syscall.ENOSPC) {
@@ -64,6 +67,7 @@ func TestUnequalPeersFillUp(t *testing.T) {
 	if n := p.Status().Repair.ExtentsBelowTarget; n > 0 {
 		t.Errorf("%d extents have too few copies", n)
 	}
+
 	uses := func(least, most int64) {
 		t.Helper()
 		eventually(t, "df", func() error {
@@ -78,6 +82,7 @@ func TestUnequalPeersFillUp(t *testing.T) {
 			return nil
 		})
 	}
+
 	if err := os.RemoveAll(p.Path("d")); err != nil {
 		t.Fatal(err)
 	}
@@ -106,9 +111,11 @@ func TestCapacityFollowsTheDisk(t *testing.T) {
 	c.leaveFree(1, 300*mib)
 	p.Up()
 	p.WaitReady()
+
 	if _, available := df(t, p.Mount); available > 50*mib {
 		t.Fatalf("df offers %d bytes", available)
 	}
+
 	c.leaveFree(1, 900*mib)
 	eventually(t, "more room", func() error {
 		if _, available := df(t, p.Mount); available < 500*mib {

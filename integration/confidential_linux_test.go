@@ -28,6 +28,7 @@ func runMarked(t *testing.T, ctl func(...string) (string, int), marker string, a
 	if err := os.WriteFile(program, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	for function, want := range map[string]string{"main": `"arg-` + marker + marker + `"`, "wrong": "arg-" + marker} {
 		ask := append([]string{"run", "--detach", "--runtime", "starlark", "--function", function, "--args",
 			`["arg-` + marker + `"]`}, args...)
@@ -177,12 +178,14 @@ func inProcess(t *testing.T, cfg node.Config) *node.Node {
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
 	go func() { ended <- n.Run(ctx) }()
+
 	t.Cleanup(func() {
 		cancel()
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
 	})
+
 	eventually(t, "it serves", func() error {
 		if s, err := n.Status(t.Context()); err != nil || !s.Self.Ready {
 			return fmt.Errorf("%s %w", s.Self.Reason, err)

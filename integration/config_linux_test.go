@@ -26,6 +26,7 @@ func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 	y := pythonIn(t, p.Mount)
 	daemon := p.Daemon()
 	y.Must(t, `f = rw("f"); os.write(f, b"a")`)
+
 	configure(t, p, 0, "name peer-2 flag no-beacon")
 	configure(t, p, 0, `{"repair-rate":{"value":"7M","source":"variable","where":"DFS_REPAIR_RATE"}}`,
 		"repair-rate", "--json")
@@ -42,6 +43,7 @@ func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 	configure(t, p, 0, "repair-after = 10 minutes", "set", "repair-after=10m")
 	configure(t, p, 0, "7 MiB (7,340,032 bytes) per second", "set", "repair-rate", "7M")
 	configure(t, p, 0, "in effect already", "unset", "zone")
+
 	if p.Daemon() != daemon {
 		t.Fatal("the peer was reloaded")
 	}
@@ -64,14 +66,17 @@ func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 	p.Terminate()
 	configure(t, p, 0, "when-cut-off = fail; source: default this applies from", "unset", "when-cut-off")
 	p.Restart()
+
 	configure(t, p, 2, "in use; nothing was stored", "set", "cache", "30M", "http", c.Peer(1).Status().Self.Listen)
 	configure(t, p, 2, "another peer is called", "set", "name", "peer-1")
 	configure(t, p, 2, "needs a --zone", "set", "cache", "30M", "copy-later", "1M") // only the daemon refuses this
 	configure(t, p, 0, "copy-later 0 default cut-off-after")
 	mustRead(t, file, []byte("# mine\ncache = \"20M\" # why\non-event = \"true new\"\n"))
+
 	disks := []string{t.TempDir(), t.TempDir()}
 	configure(t, p, 0, "reloaded", "set", "disk", disks[0]+":1G", "disk", disks[1]+":1G")
 	configure(t, p, 0, "a restart is needed", "set", "mount", p.Mount+"-new")
+
 	p.Terminate()
 	p.Mount += "-new"
 	p.Restart()
@@ -91,6 +96,7 @@ func TestConfigChangesCachedOwnersAndACLs(t *testing.T) {
 	harness.Shell(t, p.Mount, "umask 77; echo a >own; echo b >acl; chown 3000 own; setfacl -m u:3000:r acl")
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `f, g = rw("own"), rw("acl")`)
+
 	was.types("cat own acl", 0, "a\nb")
 	configure(t, p, 0, "reloaded", "set", "map-user", "3001=3000", "map-user", "daemon=5000")
 	configure(t, p, 0, "1=5000", "map-user")
@@ -108,14 +114,17 @@ func TestConfigLetsAPeerReadThatIsCutOff(t *testing.T) {
 	c.WaitHealthy()
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
+
 	c.Peer(1).Terminate()
 	until(t, "the peer is cut off", func() bool { _, err := os.ReadFile(p.Path("f")); return err != nil })
 	if out, _ := p.Ctl("status"); !strings.Contains(out, "does not serve now") {
 		t.Error(out)
 	}
+
 	if out, code := p.Dfsd("config", "set", "when-cut-off", "read"); code == 0 || !strings.Contains(out, `"python`) {
 		t.Fatalf("with a lock: exit code %d: %s", code, out)
 	}
+
 	y.Must(t, `os.closerange(f, f+1)`)
 	until(t, "the kernel has released the file, and the setting is accepted", func() bool {
 		out, code := p.Dfsd("config", "set", "when-cut-off", "read")

@@ -59,8 +59,10 @@ func TestContainers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	env, command := buildImage(t, filepath.Join(dir, "root"))
+
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "unshare", slices.Concat(
@@ -70,6 +72,7 @@ func TestContainers(t *testing.T) {
 	var errs strings.Builder
 	cmd.Dir = dir
 	cmd.Stderr = &errs
+
 	out, err := cmd.Output()
 	const want = `at first: srv-rslave srv-rprivate drive-rslave drive-rprivate
 after a crash: srv-rslave srv-rprivate drive-rslave drive-rprivate

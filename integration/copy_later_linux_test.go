@@ -143,6 +143,7 @@ func TestUpdatedFarPeerGetsExistingStripes(t *testing.T) {
 		}
 		c := harness.Start(t, 4, harness.Options{From: r.Programs(t)})
 		home, far := c.Peer(1), c.Peer(4)
+
 		ctl := func(args ...string) {
 			t.Helper()
 			if out, code := home.Ctl(args...); code != 0 {
@@ -154,6 +155,7 @@ func TestUpdatedFarPeerGetsExistingStripes(t *testing.T) {
 			p.From = ""
 			p.Restart()
 		}
+
 		far.Terminate()
 		settings := []byte("zone = 'away'\ncopy-later = '4M'\n")
 		must(t, os.WriteFile(filepath.Join(far.Data, "dfsd.toml"), settings, 0o600))
@@ -161,12 +163,14 @@ func TestUpdatedFarPeerGetsExistingStripes(t *testing.T) {
 		for i := range 3 {
 			update(c.Peer(i + 1))
 		}
+
 		durable := []string{"wait", "durable", home.Path(), "--timeout", "2m"}
 		ctl("layout", "set", home.Path(), "ec=2+1")
 		must(t, os.WriteFile(home.Path("photo"), bytes.Repeat([]byte("raw"), 1<<20), 0o644))
 		ctl("layout", "convert", "--wait", home.Path())
 		must(t, os.WriteFile(home.Path("letter"), bytes.Repeat([]byte("dear"), 1<<12), 0o644))
 		ctl(durable...) // a pass has copied the letter, and has left the stripe out
+
 		update(far)
 		until(t, "the level rises", func() bool { return home.Status().Cluster.FormatLevel == level.Newest })
 		ctl(durable...)

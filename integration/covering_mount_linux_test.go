@@ -20,6 +20,7 @@ func TestStoppingSparesAMountOverTheDrive(t *testing.T) {
 	if err := put(p.Path("mine"), []byte("mine")); err != nil {
 		t.Error(err)
 	}
+
 	if out, code := p.Dfsd("stop"); code == 0 || !strings.Contains(out, "is still mounted") {
 		t.Errorf("stop ended with %d: %s", code, out)
 	}

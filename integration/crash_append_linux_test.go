@@ -17,6 +17,7 @@ func TestInterruptedAppendIsNotRepeated(t *testing.T) {
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `log, idle = rw("log", os.O_APPEND|os.O_SYNC), rw("log", os.O_APPEND)
 os.write(idle, b"a"); os.write(log, b"b")`)
+
 	server.Freeze()
 	wrote := make(chan error, 1)
 	go func() { _, err := y.Run(`os.write(log, b"c")`); wrote <- err }()
@@ -24,6 +25,7 @@ os.write(idle, b"a"); os.write(log, b"b")`)
 	restart := p.CrashAndWait()
 	server.Thaw()
 	restart()
+
 	if <-wrote == nil {
 		t.Fatal("the write has succeeded")
 	}

@@ -37,11 +37,13 @@ func TestACrashThatLosesAWriteEndsTheMount(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: patientCalls})
 	p := c.Peer(1)
+
 	script, rival := pythonIn(t, p.Mount), pythonIn(t, c.Peer(2).Mount)
 	script.Must(t, `
 import subprocess
 mine, shared = rw("mine"), rw("shared"); fcntl.flock(shared, fcntl.LOCK_SH)
 subprocess.run(["flock", "0"], stdin=mine, check=True)`)
+
 	y := loseAWrite(t, p)
 	mustHaveEnded(t, y, `os.fsync(f)`, `os.pread(f, 9, 0)`, `rw("lost")`)
 	mustHaveEnded(t, script, `os.write(mine, b"x")`)
@@ -64,6 +66,7 @@ func TestACrashThatLosesANameEndsTheMount(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: patientCalls})
 	p := c.Peer(2)
+
 	round := 0
 	y, rival := pythonIn(t, p.Mount), pythonIn(t, c.Peer(1).Mount)
 	until(t, "the daemon dies before it has sent the name", func() bool {
@@ -78,6 +81,7 @@ os.link(d + "f", d + "name"); os.kill(%d, signal.SIGSTOP)`, round, p.Daemon()))
 		p.WaitReady()
 		return err == nil
 	})
+
 	mustHaveEnded(t, y, `os.fsync(f)`)
 }
 
@@ -95,10 +99,12 @@ os.mkdir("d"); files = [rw("old"), rw("log", os.O_APPEND), rw("new")]
 for f in files: os.write(f, b"1")
 files.append(rw("d/log", os.O_APPEND)); os.write(files[3], b"1")
 os.kill(%d, signal.SIGSTOP) # while only the journal has that file`, p.Daemon()))
+
 	p.Crash()
 	y.Must(t, `for f in files: os.write(f, b"2")`)
 	p.Crash()
 	y.Must(t, `for f in files: os.write(f, b"3"); os.fsync(f)`)
+
 	rival.Want(t, `" ".join(open(name).read() for name in ("old", "log", "new", "d/log"))`, "123. 0123 123 123")
 
 	// They never replace newer bytes.
@@ -129,6 +135,7 @@ func TestPostgreSQLOutlivesACrash(t *testing.T) {
 	d := newDatabase(t, c)
 	d.do("initdb", "-D", p.Path("db"), "-U", "owner", "-A", "trust", "--no-locale", "--no-sync")
 	d.start(p.Path("db"))
+
 	for i, crash := range crashes {
 		// The process of the COPY extends the table's file, and keeps it open.
 		d.ask(fmt.Sprintf("create table t%d(n int, pad char(300) default '')", i))
@@ -141,11 +148,13 @@ func TestPostgreSQLOutlivesACrash(t *testing.T) {
 		fmt.Fprintf(in, "copy t%d(n) from stdin;\n%s\\.\n", i, strings.Repeat("1\n", 9000))
 		_, err = fmt.Fscanf(out, "COPY 9000\n")
 		must(t, err)
+
 		crash(t, p)
 		t.Log("checkpoint:", d.command("psql", "-c", "checkpoint").Run())
 		in.Close()
 		d.kill()
 		_ = client.Wait()
+
 		d.start(p.Path("db"))
 		if rows := d.ask(fmt.Sprintf("select count(*) from t%d", i)); rows != "9000" {
 			t.Errorf("crash %d has left %s rows", i, rows)
@@ -164,9 +173,11 @@ func TestSQLiteOutlivesACrash(t *testing.T) {
 			y.Must(t, `sql("pragma journal_mode=wal; pragma synchronous=normal; create table if not exists t(x)")`)
 			return y
 		}
+
 		writer, idle := connect(), connect()
 		writer.Must(t, `sql("insert into t values ('synced'); pragma wal_checkpoint(restart)")`)
 		writer.Must(t, `sql("insert into t values (randomblob(30000))")`)
+
 		crash(t, p)
 		writer.Kill()
 		writer = connect()
@@ -174,6 +185,7 @@ func TestSQLiteOutlivesACrash(t *testing.T) {
 		if _, err := writer.Run(insert); err != nil { // the first fsync reports a loss
 			writer.Must(t, insert)
 		}
+
 		writer.Must(t, `db.close()`)
 		idle.Must(t, `db.close()`)
 		reader := connect()

@@ -48,6 +48,7 @@ os.unlink("gone")
 m, listing = mmap.mmap(mapped, 5000), os.open(".", os.O_RDONLY)
 os.listdir(listing)
 os.mkdir("new"); f = rw("new/closed"); os.write(f, b"journalled"); os.close(f)`)
+
 		for round := range 2 {
 			restart(p)
 			y.Must(t, fmt.Sprintf("digit = b'%d'", round+1))
@@ -56,6 +57,7 @@ later = [rw("later%d" % i) for i in range(8)] # they must not get the numbers of
 os.fchmod(a, 0o600); m[0:1] = digit; m.flush()
 for f in a, log, gone, nameless: os.write(f, digit); os.fsync(f)`)
 		}
+
 		y.Want(t, `os.getcwd()`, p.Path("work"))
 		y.Want(t, `len(os.listdir(listing)), sum(os.fstat(f).st_size for f in later)`, "(12, 0)")
 		zeros := strings.Repeat("0", 4999)
@@ -91,10 +93,12 @@ os.mkdir("new") # there the mount grants the locks itself
 whole, ranges, here = rw("whole"), rw("ranges"), rw("new/here")
 for f in whole, here: fcntl.flock(f, fcntl.LOCK_EX)
 fcntl.lockf(ranges, fcntl.LOCK_EX, 10); fcntl.lockf(ranges, fcntl.LOCK_SH, 10, 20)`)
+
 		restart(p)
 		y.Must(t, `os.write(whole, b"x"); os.fsync(whole)`)
 		restart(p)
 		y.Must(t, `os.write(here, b"x"); os.fsync(here)`)
+
 		for try, want := range map[string]string{
 			`fcntl.flock(rw("whole"), fcntl.LOCK_SH|fcntl.LOCK_NB)`:          "EAGAIN",
 			`fcntl.flock(rw("new/here"), fcntl.LOCK_SH|fcntl.LOCK_NB)`:       "EAGAIN",
@@ -104,6 +108,7 @@ fcntl.lockf(ranges, fcntl.LOCK_EX, 10); fcntl.lockf(ranges, fcntl.LOCK_SH, 10, 2
 		} {
 			rival.Want(t, try, want)
 		}
+
 		y.Must(t, `fcntl.flock(whole, fcntl.LOCK_UN); os.close(here); os.close(ranges)`)
 		rival.Must(t, `
 for name in "whole", "new/here": fcntl.flock(rw(name), fcntl.LOCK_EX)
@@ -134,9 +139,11 @@ func TestChangesBetweenTwoDaemons(t *testing.T) {
 def put(name, text): f = rw(name); os.write(f, text); os.utime(f, (1, 1)); os.close(f)
 for name in "mapped", "cached", "removed", "lock", "data": put(name, b"old")`)
 	y.Want(t, `m = mmap.mmap(rw("mapped"), 3); os.stat("removed"); m[:] + open("cached", "rb").read()`, "oldold")
+
 	restart := p.CrashAndWait()
 	rival.Must(t, `put("mapped", b"new"); put("cached", b"new"); os.unlink("removed")`)
 	restart()
+
 	y.Want(t, `os.stat("removed")`, "ENOENT")
 	y.Must(t, `lock, data, reader = rw("lock"), rw("data"), open("data"); fcntl.flock(lock, fcntl.LOCK_EX)`)
 	y.Want(t, `m[:] + open("cached", "rb").read()`, "newnew")
@@ -158,11 +165,13 @@ func TestInheritedMountWithoutItsCluster(t *testing.T) {
 	p := c.AddWithFlags("--cut-off-after", "8s")
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `f, locked = rw("f"), rw("locked"); fcntl.flock(locked, fcntl.LOCK_EX); fcntl.lockf(f, fcntl.LOCK_EX)`)
+
 	server.Kill()
 	p.Crash()
 	y.Want(t, `os.write(f, b"x")`, "EIO")
 	y.Want(t, `os.close(locked)`, "EIO")
 	y.Want(t, `os.close(os.dup(f))`, "EIO")
+
 	server.Restart()
 	eventually(t, "the open file works again", func() error {
 		_, err := y.Run(`os.write(f, b"x"); os.fsync(f)`)
@@ -177,12 +186,14 @@ func TestReadersOutliveTheirDaemonWhileCutOff(t *testing.T) {
 	p := c.Peer(2)
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `f = rw("f"); os.write(f, b"kept"); os.close(f); f = os.open("f", os.O_RDONLY)`)
+
 	c.Peer(1).Terminate()
 	p.Reload()
 	y.Want(t, `os.pread(f, 9, 0)`, "kept")
 	p.Crash()
 	y.Want(t, `os.pread(f, 9, 0)`, "kept")
 	y.Want(t, `rw("new")`, "EROFS")
+
 	c.Peer(1).Restart()
 	eventually(t, "the mount is writable again", func() error {
 		_, err := y.Run(`rw("new")`)

@@ -152,6 +152,7 @@ func (x *patient) damage(p *harness.Peer, rng *rand.Rand, pattern string, h inju
 	if len(paths) == 0 {
 		x.t.Fatalf("no file %s", pattern)
 	}
+
 	path = paths[rng.IntN(len(paths))]
 	whole, err := os.ReadFile(path)
 	x.must(err)
@@ -304,6 +305,7 @@ func everyStateRots(t *testing.T, r *harness.Release) {
 	if r != harness.Releases[0] { // the first release cuts its log only after many more entries
 		x.cutLogs()
 	}
+
 	restart := func(meanwhile func(*harness.Peer)) {
 		for _, p := range x.Peers() {
 			p.Terminate()
@@ -311,6 +313,7 @@ func everyStateRots(t *testing.T, r *harness.Release) {
 		}
 		x.RestartAll()
 	}
+
 	restart(func(p *harness.Peer) { p.From = "" })
 	for _, p := range x.Peers() {
 		until(t, "a checkpoint", func() bool {
@@ -319,12 +322,14 @@ func everyStateRots(t *testing.T, r *harness.Release) {
 		})
 		x.write(p)
 	}
+
 	rng := testenv.PCG(t, 7, 8)
 	restart(func(p *harness.Peer) {
 		for range 5 { // a compressed block with one other bit may expand to the same bytes
 			x.damage(p, rng, fileKinds[0].pattern, injuries[0], 1)
 		}
 	})
+
 	for _, p := range x.Peers() {
 		if p.CountInLog("the state is rebuilt from the checkpoint") != 1 {
 			t.Errorf("%s has not used its checkpoint:\n%s", p.Name(), logOf(t, p))

@@ -22,6 +22,7 @@ func TestTheLabAnswersWithAPicture(t *testing.T) {
 	t.Cleanup(func() { _ = lab.Wait() })
 	link, err := bufio.NewReader(out).ReadString('\n')
 	must(t, err)
+
 	for _, kind := range []string{"sched", "mem", "paging", "banker", "deadlock", "ipc"} {
 		answer, err := http.Post(strings.TrimRight(link, "/\n")+"/lab", "application/json",
 			strings.NewReader(fmt.Sprintf(`{"kind": %q, "seed": 3}`, kind)))

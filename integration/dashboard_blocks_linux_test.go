@@ -32,6 +32,7 @@ func openDevPage(t *testing.T, b *browser.Browser, mounts bool, flags ...string)
 	out := &lines{found: make(chan struct{}), want: "Ctrl-C"}
 	dev.Stdout, dev.Stderr = out, out
 	must(t, dev.Start())
+
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -41,11 +42,13 @@ func openDevPage(t *testing.T, b *browser.Browser, mounts bool, flags ...string)
 		dev.Process.Signal(syscall.SIGINT)
 		<-ended
 	})
+
 	select {
 	case <-out.found:
 	case <-ended:
 		t.Fatal(out.String())
 	}
+
 	b.SetViewport(1280, 900, false)
 	b.Navigate(regexp.MustCompile(`http://\S+/login/\S+`).FindString(out.String()))
 	b.Wait("three peers", "document.querySelectorAll('#blocks .dot.alive').length === 3")
@@ -187,12 +190,14 @@ func (p blocksPage) outlivesAPeer() {
 	press(p.Browser, "Store it again")
 	p.Wait("three copies", cells(".held")+" === 360")
 	pictures(p.Browser, "blocks")
+
 	if out, err := p.command("[data-key=peer-3] .stop").CombinedOutput(); err != nil {
 		p.t.Fatalf("%v: %s", err, out)
 	}
 	p.Wait("amber", cells("[data-key=peer-3] .amber")+" === 120 && "+says("still whole without peer-3."))
 	p.offersStop("")
 	p.downloads(data)
+
 	up := p.command("[data-key=peer-3] .start")
 	pictures(p.Browser, "blocks-amber")
 	must(p.t, up.Start())
@@ -211,14 +216,17 @@ func (p blocksPage) hasFilesWithoutAMount() {
 	p.Wait("the folders", says("drop-"))
 	p.Eval("document.querySelector('td a').click()", nil)
 	p.Wait("an empty folder", says("Nothing is here yet"))
+
 	local, data := p.local(hostile, 3000)
 	p.ChooseFile("#pick", local)
 	p.Wait("the upload", says(hostile))
+
 	other, _ := p.local(hostile, 10)
 	p.Drop("main .card", other)
 	p.Wait("a refusal", "document.getElementById('console').textContent.includes('the name is taken')")
 	p.downloads(data)
 	pictures(p.Browser, "files-unmounted")
+
 	p.Eval("document.querySelector('td a').click()", nil)
 	p.Wait("the chosen file", says("The blocks of "+hostile)+" && "+cells(".held")+" === 2")
 	must(p.t, p.peer.RemoveFile(p.t.Context(), "/caf\xe9 #/"+hostile))

@@ -25,6 +25,7 @@ func changeInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 			t.Fatal(out)
 		}
 	}
+
 	has := func(text string, path ...string) {
 		t.Helper()
 		if got, err := os.ReadFile(p.Path(path...)); err != nil || !strings.HasPrefix(string(got), text) {
@@ -136,6 +137,7 @@ func runningInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	if code != 0 {
 		t.Fatal(out)
 	}
+
 	b.Eval(fmt.Sprintf("location.hash = '#/jobs/%s'", strings.TrimSpace(out)), nil)
 	b.Wait("the end of its output", `(e => e?.textContent.endsWith('500\n') && e.scrollTop > 0 &&
 		e.scrollTop + e.clientHeight >= e.scrollHeight - 4)(document.getElementById('output'))`)

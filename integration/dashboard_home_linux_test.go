@@ -18,6 +18,7 @@ func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
 	harness.Together(t)
 	b := browser.Open(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+
 	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
 	harness.Shell(t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..`, harness.Program("dfsctl"), program)
 	c := exec.Command(program, "dashboard", "--data", p.Data, "--listen", "127.0.0.1:0")
@@ -25,14 +26,17 @@ func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
 	c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	c.Env = []string{"HOME=/nonexistent"}
 	b.Navigate(startPage(t, c)())
+
 	for _, text := range []string{"may see its tasks", "sudo dfsctl token create", "snapshot schedule", "backup run"} {
 		b.Wait(text, says(text))
 	}
+
 	press(b, "Try a sample")
 	b.Wait("no right to the top of the drive", says("cannot make a private folder"))
 	harness.Shell(t, p.Mount, "install -d -m 700 -o nobody nobody")
 	press(b, "Try a sample")
 	b.Wait("a drop into the user's folder", says("/nobody/drop-")+" && "+cells(".held"))
+
 	var backup admin.Backup
 	eventually(t, "a backup", func() (err error) {
 		backup, err = p.Admin.SetBackup(t.Context(), admin.BackupPlan{Path: "/", Repository: "/mnt/usb"})
@@ -44,6 +48,7 @@ func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for _, text := range []string{"healthy, but a backup has failed", "failed 2 times"} {
 		b.Wait(text, says(text))
 	}

@@ -37,12 +37,14 @@ func startPage(t *testing.T, c *exec.Cmd) (link func() string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		_ = c.Process.Signal(syscall.SIGTERM)
 		if err := c.Wait(); err != nil {
 			t.Errorf("dfsctl %s: %v", c.Args[1], err)
 		}
 	})
+
 	links := bufio.NewReader(out)
 	return func() string {
 		link, err := links.ReadString('\n')
@@ -100,6 +102,7 @@ func TestDashboardPage(t *testing.T) {
 	if err := os.WriteFile(p.Path(hostile), []byte("x"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	many := 1000
 	if harness.Soak() {
 		many = 1_000_000
@@ -114,17 +117,20 @@ func TestDashboardPage(t *testing.T) {
 		}
 		f.Close()
 	}
+
 	for _, args := range [][]string{{"kv", "set", hostile, hostile}, {"queue", "create", "mail"}} {
 		if out, code := p.Ctl(args...); code != 0 {
 			t.Fatalf("%v: %s", args, out)
 		}
 	}
+
 	b.SetViewport(1280, 900, false)
 	link := openPage(t, "dashboard", "--data", p.Data)
 	b.Navigate(link())
 	b.Wait("health", says("is healthy")+" && document.querySelectorAll('main .dot.alive').length === 3")
 	b.Wait("the copies", says("each block of a file is on at least 2 of them"))
 	pictures(b, "home")
+
 	// The password of other machines is sent by a form. Browsers name its origin only under some referrer policies.
 	b.Eval(fmt.Sprintf(`{
 		window.before = true
@@ -148,9 +154,11 @@ func TestDashboardPage(t *testing.T) {
 		t.Errorf("uploaded: %q %v", got, err)
 	}
 	b.Wait("its command", `document.getElementById('console').textContent.includes("cp -- 'up & down.txt' /")`)
+
 	b.Eval(uploaded+".click()", nil)
 	b.Wait("who holds it", "document.querySelectorAll('.lanes rect').length >= 2")
 	pictures(b, "file")
+
 	b.Eval("location.hash = '#/files/many'", nil)
 	b.Wait("a large directory", "document.querySelectorAll('main tbody tr').length === 500")
 	b.Eval(`{ // the first request for more fails, and the page must repeat it by itself
@@ -173,6 +181,7 @@ func TestDashboardPage(t *testing.T) {
 		`[/^42$/m, /^\d{9}$/m, /^<b>bold<.b>$/m].every(x => x.test(document.getElementById('output')?.textContent))`)
 	b.Wait("its end", "document.querySelector('#chosen .dot.failed')")
 	pictures(b, "jobs")
+
 	b.Wait("the output of the ended task",
 		`/^\d{9}$/m.test(window.output = document.getElementById('output')?.textContent)`)
 	press(b, "Run again")
@@ -198,6 +207,7 @@ func TestDashboardPage(t *testing.T) {
 	b.Eval("location.hash = '#/shared'", nil)
 	b.Wait("shared objects", says("onerror")+" && "+says("mail"))
 	pictures(b, "shared")
+
 	b.Eval("location.hash = '#/machines/peer-2'", nil)
 	b.Wait("what is known of a machine", says("only there")+" && "+says("All run dfs "))
 	b.Wait("that a token for loopback serves no other machine", says("No other machine can join"))
@@ -209,17 +219,20 @@ func TestDashboardPage(t *testing.T) {
 	b.Wait("the uploaded file", uploaded)
 	b.Eval(uploaded+".click()", nil)
 	b.Wait("its holders", "document.querySelector('.lanes rect')")
+
 	b.Eval("location.hash = '#/'", nil)
 	b.Wait("health again", says("is healthy"))
 	b.Wait("the blocks of the chosen file, without the commands of dfsd dev",
 		cells(".held")+" > 0 && !document.querySelector('.try')")
 	b.Wait("the space for files", "/ free/.test(document.querySelector('#space .number')?.textContent)")
 	b.Wait("graphs", "document.querySelector('.graph .curve')?.getAttribute('d')")
+
 	c.Peer(3).Kill()
 	b.Wait("a death", "document.querySelector('main .dot.dead, main .dot.suspect')")
 	b.Wait("what it means", says("is degraded"))
 	b.Wait("its bytes", "/out of reach/.test(document.getElementById('space').textContent)")
 	pictures(b, "degraded")
+
 	b.Eval("location.hash = '#/events'", nil)
 	b.Wait("events", says("peer-3")+" && "+says("Who came and went"))
 	pictures(b, "events")
@@ -325,20 +338,24 @@ func lateAnswers(t *testing.T, b *browser.Browser) {
 			return { ok: true, json: async () => answer }
 		}
 	}`, nil)
+
 	for i, exercise := range []string{"sched-fcfs", "sched-rr"} {
 		b.Eval("location.hash = '#/lab/sched?exercise="+exercise+"'", nil)
 		b.Wait("the answer to "+exercise, fmt.Sprint("held.length === ", i+1))
 	}
+
 	b.AwaitFrame()
 	stale := false
 	b.Eval(says("step 1 of"), &stale)
 	if stale {
 		t.Error("the lab shows the steps of the problem before")
 	}
+
 	b.Eval("held[1]()", nil)
 	b.Wait("the newer problem", says("step 1 of 11"))
 	b.Eval(`document.querySelector('[aria-label="step forward"]').click()`, nil)
 	b.Wait("the next step", says("step 2 of 11"))
+
 	b.Eval("held[0]()", nil)
 	b.AwaitFrame()
 	b.Wait("the same step after the late answer", says("step 2 of 11"))
@@ -381,10 +398,12 @@ func TestTheLabServesAsABackgroundJob(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	link, err := bufio.NewReader(out).ReadString('\n')
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	client := http.Client{Timeout: time.Minute} // a stopped process still accepts connections
 	answer, err := client.Get(strings.TrimSpace(link))
 	if err != nil {
@@ -392,6 +411,7 @@ func TestTheLabServesAsABackgroundJob(t *testing.T) {
 	} else {
 		answer.Body.Close()
 	}
+
 	if _, err := keys.Write([]byte("\n")); err != nil {
 		t.Error(err)
 	}

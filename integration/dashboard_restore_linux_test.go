@@ -33,6 +33,7 @@ func restoreInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 		b.Wait(command, fmt.Sprintf(`document.querySelector('#console .good') &&
 			document.querySelector('#console code').textContent.includes(%q)`, command))
 	}
+
 	must(t, os.MkdirAll(p.Path("past", odd, "sub"), 0o755))
 	write(strings.Repeat("x", 123), "past", odd, "sub", "inner")
 	write("first", "past", "letter")

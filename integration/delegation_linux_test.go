@@ -147,6 +147,7 @@ func TestDelegatedChangesSurviveAKill(t *testing.T) {
 		name := fmt.Sprintf("d%d", round)
 		w := newWorker(t, uint64(1000+round), p.Path(name))
 		w.work(t, w.r.IntN(200), false)
+
 		dying := make(chan struct{})
 		go func() {
 			defer close(dying)
@@ -155,6 +156,7 @@ func TestDelegatedChangesSurviveAKill(t *testing.T) {
 		undecided := w.work(t, 1_000_000, true)
 		<-dying
 		p.Restart()
+
 		got := harness.ReadTree(t, p.Path(name))
 		// The last step took effect, although nobody was told so.
 		if fmt.Sprint(got) != fmt.Sprint(harness.ReadTree(t, w.here)) {
@@ -165,6 +167,7 @@ func TestDelegatedChangesSurviveAKill(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		harness.WantSameTree(t, fmt.Sprintf("round %d, after %d steps", round, w.made), got,
 			harness.ReadTree(t, w.here))
 		harness.WantSameTree(t, fmt.Sprintf("round %d, another mount", round),
@@ -179,6 +182,7 @@ func TestDelegationsEndWithTheirDaemon(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(2)
+
 	const files = 3000
 	dir := p.Path("many")
 	if err := os.Mkdir(dir, 0o755); err != nil {
@@ -189,8 +193,10 @@ func TestDelegationsEndWithTheirDaemon(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	p.Kill()
 	p.Restart()
+
 	for _, q := range []*harness.Peer{p, c.Peer(1)} {
 		for i := 0; i < files; i += 50 {
 			if err := os.WriteFile(q.Path("many", fmt.Sprint(i)), []byte("text"), 0o644); err != nil {

@@ -63,6 +63,7 @@ func syncAndReadTogether(t *testing.T, peers []*harness.Peer, dir string) {
 			after(2 * time.Millisecond)
 		}
 	}
+
 	var work sync.WaitGroup
 	for k, p := range peers {
 		defer repeatedly(t, func() error { _, err := os.ReadDir(p.Path(dir)); return err })()

@@ -25,6 +25,7 @@ func churn(t *testing.T, writer, watcher *harness.Peer, prefix string, rounds in
 		{func() error { return os.Rename(writer.Path(first), writer.Path(second)) }, second},
 		{func() error { return os.Remove(writer.Path(second)) }, ""},
 	}
+
 	for round := range rounds {
 		for i, step := range steps {
 			began := time.Now()
@@ -55,6 +56,7 @@ func TestTwoMountsChangeOneDirectory(t *testing.T) {
 		if harness.Soak() {
 			rounds = 300
 		}
+
 		var took [2][]time.Duration
 		var both sync.WaitGroup
 		for i := range took {
@@ -64,6 +66,7 @@ func TestTwoMountsChangeOneDirectory(t *testing.T) {
 		if t.Failed() {
 			return
 		}
+
 		report := func(what string, ds []time.Duration) {
 			slices.Sort(ds)
 			if len(ds) > 0 {

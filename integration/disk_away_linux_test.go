@@ -23,6 +23,7 @@ func TestStatusGivesBoundsWhileADiskIsAway(t *testing.T) {
 		eventually(t, "a write", func() error { return writeSynced(a.Path(fmt.Sprint(i)), content(uint64(i), 1<<20)) })
 	}
 	ctlOK(t, a, "wait", "durable", a.Mount)
+
 	says := func(want string, args ...string) {
 		eventually(t, want, func() error {
 			if out, code := a.Ctl(args...); !strings.Contains(out, want) {
@@ -31,6 +32,7 @@ func TestStatusGivesBoundsWhileADiskIsAway(t *testing.T) {
 			return nil
 		})
 	}
+
 	a.Terminate()
 	store := filepath.Join(disk, disks.Folder)
 	must(t, os.Rename(store, store+".away"))
@@ -38,6 +40,7 @@ func TestStatusGivesBoundsWhileADiskIsAway(t *testing.T) {
 	says("up to 21.0 MB depends on peer-2 alone", "status")
 	says("missing with a disk are not counted yet", "status")
 	says("disk that is away", "wait", "durable", a.Mount, "--timeout", "1s")
+
 	b.Terminate()
 	says("up to 21.0 MB cannot be read now", "status")
 	must(t, os.Rename(store+".away", store))

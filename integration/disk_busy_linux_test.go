@@ -19,6 +19,7 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 	dirs := []string{t.TempDir(), card.Dir}
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "5s"},
 		DataOf: func(n int) string { return filepath.Join(dirs[n-1], "data") }})
+
 	defer card.Rate.Store(0)
 	card.Rate.Store(8 << 20)
 	other := make(chan error, 1)
@@ -35,6 +36,7 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 			done <- err
 		}()
 	}
+
 	must(t, <-done)
 	must(t, <-done)
 	must(t, <-other)
@@ -56,11 +58,13 @@ func TestHungFurtherDiskIsAvoidedAndReported(t *testing.T) {
 	nas := c.AddWithFlags("--capacity", "200M", "--disk", further.Dir)
 	until(t, "the disk is in use", func() bool { return len(nas.Status().Self.Disks) == 2 })
 	c.WaitHealthy()
+
 	thaw := further.Freeze(t)
 	for n := range 6 {
 		must(t, ddSynced(c.Peer(2-n%2).Path(fmt.Sprint(n)), content(uint64(n), 1<<20)))
 	}
 	harness.CheckCopies(t, nas, ".", 2)
+
 	for _, p := range c.Peers() {
 		until(t, p.Name()+" names the disk", func() bool {
 			if d := nas.Status().Self.Disks[1]; d.State != admin.DiskOK {
@@ -70,6 +74,7 @@ func TestHungFurtherDiskIsAvoidedAndReported(t *testing.T) {
 			return s.Health == admin.Degraded && strings.Contains(s.Reason, "/disk does not answer")
 		})
 	}
+
 	thaw()
 	c.WaitHealthy()
 	harness.CheckCopies(t, nas, ".", 2)

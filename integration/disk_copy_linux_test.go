@@ -15,6 +15,7 @@ func TestCopyOfADiskWaitsToBeAdded(t *testing.T) {
 	s := newShelf(t, 1)
 	fresh := harness.NewLoopDisk(t, "ext4", 1<<30)
 	s.write(30)
+
 	s.b.Cut(t)
 	s.await(s.b, admin.DiskFailed)
 	s.b.Unplug(t)
@@ -22,6 +23,7 @@ func TestCopyOfADiskWaitsToBeAdded(t *testing.T) {
 	s.b.Dir, fresh.Dir = fresh.Dir, s.b.Dir
 	s.b.Plug(t)
 	fresh.Plug(t)
+
 	harness.Shell(t, s.b.Dir, `cp -a dfs-blocks "$0" && truncate -s 1500000 "$0"/dfs-blocks/*.seg`, fresh.Dir)
 	eventually(t, "status to name the command", func() error {
 		if out, _ := s.nas.Ctl("status"); !strings.Contains(out, "complete: dfsctl disk add "+fresh.Dir) {
@@ -30,6 +32,7 @@ func TestCopyOfADiskWaitsToBeAdded(t *testing.T) {
 		return nil
 	})
 	s.ctl(6, "status")
+
 	harness.Shell(t, s.b.Dir, `for f in dfs-blocks/*.seg; do tail -c +1500001 $f >> "$0"/$f; done`, fresh.Dir)
 	s.ctl(0, "scrub", "pause")
 	s.ctl(0, "disk", "add", fresh.Dir)

@@ -28,6 +28,7 @@ func TestFailedDisks(t *testing.T) {
 		c.Peer(p).Restart()
 	}
 	c.WaitHealthy()
+
 	written := map[string][]byte{}
 	n := 0
 	write := func(peer int, what string) {
@@ -46,15 +47,18 @@ func TestFailedDisks(t *testing.T) {
 			written[name] = data
 		}
 	}
+
 	for p := 1; p <= 3; p++ {
 		write(p, "before")
 	}
+
 	daemon := c.Peer(2).Daemon()
 	cut := time.Now()
 	blocks.Cut(t)
 	for p := 1; p <= 3; p++ {
 		write(p, "with the blocks of peer 2 gone")
 	}
+
 	eventually(t, "everybody to know of peer 2", func() error {
 		for _, p := range c.Peers() {
 			if st := p.Status(); !strings.Contains(st.Cluster.Reason,
@@ -64,6 +68,7 @@ func TestFailedDisks(t *testing.T) {
 		}
 		return nil
 	})
+
 	eventually(t, "what peer 2 has lost to be made elsewhere", func() error {
 		var doc admin.Scrub
 		c.Peer(2).CtlJSON(&doc, "scrub", "status")
@@ -82,6 +87,7 @@ func TestFailedDisks(t *testing.T) {
 	if now := c.Peer(2).Daemon(); now != daemon {
 		t.Errorf("daemon 2 was %d and is %d", daemon, now)
 	}
+
 	check := func(peers ...int) {
 		t.Helper()
 		bad := 0
@@ -102,6 +108,7 @@ func TestFailedDisks(t *testing.T) {
 	for p := 1; p <= 2; p++ {
 		write(p, "with the log of peer 3 gone")
 	}
+
 	if code, _ := c.Peer(3).AwaitExit(); code != 4 {
 		t.Errorf("exit code %d of a peer whose log has failed, want 4", code)
 	}

@@ -103,6 +103,7 @@ func TestFullDrive(t *testing.T) {
 		c.leaveFree(i+1, 256*mib+54*mib+32*mib+40*mib) // for the log, for compaction, for saves, for data
 	}
 	before := c.daemons()
+
 	written := map[string][]byte{}
 	var err error
 	for i := 0; err == nil; i++ {
@@ -115,12 +116,14 @@ func TestFullDrive(t *testing.T) {
 			written[name] = data
 		}
 	}
+
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("a full drive says %v", err)
 	}
 	if len(written) < 5 {
 		t.Fatalf("it was full after %d files", len(written))
 	}
+
 	check := func(peer int) {
 		t.Helper()
 		for name, data := range written {
@@ -129,6 +132,7 @@ func TestFullDrive(t *testing.T) {
 			}
 		}
 	}
+
 	for i := range 30 { // every further attempt gets the same error
 		name := fmt.Sprint("more-", i)
 		err := put(c.Peer(1).Path(name), content(uint64(i), 4*mib))
@@ -143,6 +147,7 @@ func TestFullDrive(t *testing.T) {
 		t.Fatalf("%d files of 4 MiB fit into three times 40 MiB", len(written))
 	}
 	check(2)
+
 	for i := range 30 {
 		name := fmt.Sprint("more-", i)
 		if err := os.Remove(c.Peer(1).Path(name)); err != nil {
@@ -159,6 +164,7 @@ func TestFullDrive(t *testing.T) {
 		}
 		delete(written, name)
 	}
+
 	eventually(t, "to write into what was given back", func() error {
 		err := put(c.Peer(2).Path("again"), content(1000, 8*mib))
 		if err != nil && !errors.Is(err, syscall.ENOSPC) {
@@ -178,15 +184,18 @@ func TestFullDrive(t *testing.T) {
 		}
 		return fmt.Errorf("it is %v", err)
 	})
+
 	if err := os.Remove(c.Peer(3).Path("again")); err != nil {
 		t.Fatalf("delete where the log's reserve shrinks: %v", err)
 	}
 	delete(written, "again")
+
 	for i := range c.disks {
 		c.leaveFree(i+1, 600*mib)
 	}
 	eventually(t, "new names to be taken", func() error { return put(c.Peer(3).Path("small"), nil) })
 	check(3)
+
 	for i, pid := range c.daemons() {
 		if pid != before[i] {
 			t.Errorf("daemon %d was %d and is %d", i+1, before[i], pid)
@@ -205,6 +214,7 @@ func TestDiskFilledByOthers(t *testing.T) {
 	victim := leader(t, c.Cluster)
 	others := []int{1, 2, 3}
 	others = append(others[:victim-1:victim-1], others[victim:]...)
+
 	c.leaveFree(victim, 20*mib)
 	stopped := c.Peer(victim).Daemon()
 	for i := 0; c.Peer(victim).Daemon() == stopped; i++ {
@@ -215,6 +225,7 @@ func TestDiskFilledByOthers(t *testing.T) {
 			t.Fatal("the peer goes on without a disk")
 		}
 	}
+
 	for _, o := range others {
 		if err := put(c.Peer(o).Path(fmt.Sprint("h-", o)), content(uint64(o), 300_000)); err != nil {
 			t.Fatalf("with peer %d stopped: %v", victim, err)
@@ -224,6 +235,7 @@ func TestDiskFilledByOthers(t *testing.T) {
 	if err != nil || !strings.Contains(string(log), "no space") || strings.Contains(string(log), "SIGBUS") {
 		t.Errorf("peer %d does not say why it stopped (%v):\n%s", victim, err, log)
 	}
+
 	c.leaveFree(victim, 600*mib)
 	c.WaitHealthy()
 	for _, o := range others {

@@ -106,10 +106,12 @@ func TestSharedDiskStallsWithoutHarm(t *testing.T) {
 	l := newLoad(t)
 	l.pace = 30 * time.Millisecond
 	end := l.start(c.Peers()...)
+
 	thaw := d.Freeze(t)
 	<-time.After(diskStall + time.Second/2) // the length of the fault
 	thaw()
 	t.Log(end())
+
 	c.WaitHealthy()
 	if now := c.Peer(1).Status().Cluster.Term; now != term {
 		t.Errorf("term %d became term %d", term, now)

@@ -109,6 +109,7 @@ func TestOneOfThreeDisksFails(t *testing.T) {
 	s.write(90)
 	s.awaitStored()
 	s.ctl(0, "disk", "list")
+
 	share := s.disk(s.b).StoredBytes
 	daemon := s.nas.Daemon()
 	sent := `dfs_link_sent_bytes_total`
@@ -116,13 +117,16 @@ func TestOneOfThreeDisksFails(t *testing.T) {
 	s.b.Cut(t)
 	s.await(s.b, admin.DiskFailed)
 	s.awaitStored()
+
 	copied := int64(metricSum(t, s.Peer(2), sent) - before)
 	t.Logf("the disk had %d of %d MiB; %.1f MiB were sent", share>>20, len(s.files), float64(copied)/(1<<20))
 	if share == 0 || copied > share+share/10 || s.nas.Daemon() != daemon {
 		t.Errorf("too much was copied, or the daemon has ended")
 	}
+
 	s.write(10)
 	s.check(s.nas.Mount)
+
 	if out, code := s.Peer(2).Ctl("status"); code != 6 || !strings.Contains(out, s.b.Dir+" has failed") {
 		t.Errorf("the other peer says (%d):\n%s", code, out)
 	}
@@ -164,12 +168,14 @@ func TestDisksOfASinglePeer(t *testing.T) {
 	s.b.Unplug(t)
 	s.c.Replug(t)
 	s.nas.Restart()
+
 	eventually(t, "status to tell of the unreadable data", func() error {
 		if st := s.nas.Status(); st.Repair.UnreadableBytes == 0 {
 			return fmt.Errorf("%+v", st)
 		}
 		return nil
 	})
+
 	s.ctl(6, "status")
 	s.ctl(4, "disk", "remove", s.b.Dir)
 	s.ctl(7, "disk", "add", s.b.Dir)
@@ -177,6 +183,7 @@ func TestDisksOfASinglePeer(t *testing.T) {
 	if left, _ := os.ReadDir(s.b.Dir); len(left) > 0 {
 		t.Errorf("the empty mount point has got %v", left)
 	}
+
 	s.b.Plug(t)
 	s.WaitHealthy()
 	s.check(s.nas.Mount)
@@ -191,6 +198,7 @@ func TestDisksOfASinglePeer(t *testing.T) {
 		open = append(open, f)
 		closers = append(closers, f.Close)
 	}
+
 	const window = 4 << 20 // is flushed as soon as it is full
 	before := s.disk(s.c).StoredBytes
 	for i, f := range open {
@@ -201,6 +209,7 @@ func TestDisksOfASinglePeer(t *testing.T) {
 			break
 		}
 	}
+
 	s.c.Cut(t)
 	var synced []int
 	for i, f := range open {
@@ -212,12 +221,14 @@ func TestDisksOfASinglePeer(t *testing.T) {
 	for _, closeFile := range closers {
 		closeFile() // the daemon is killed later
 	}
+
 	s.await(s.c, admin.DiskFailed)
 	s.c.Replug(t)
 	s.await(s.c, admin.DiskOK)
 	for _, i := range synced {
 		s.files[fmt.Sprint("unsynced", i)] = content(uint64(i), window)
 	}
+
 	s.nas.Kill()
 	s.nas.Restart()
 	s.check(s.nas.Mount)

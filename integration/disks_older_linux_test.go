@@ -18,21 +18,26 @@ func TestDiskReturnsBesideAnOlderLeader(t *testing.T) {
 	s := &shelf{Cluster: c, t: t, nas: c.Peer(2), files: map[string][]byte{}}
 	dir := filepath.Join(t.TempDir(), "disk")
 	must(t, os.Mkdir(dir, 0o700))
+
 	s.nas.Terminate()
 	s.nas.From = ""
 	s.nas.Up("--capacity", "1M", "--disk", dir+":200M", "--repair-after", "1s")
 	s.nas.WaitReady()
 	s.WaitHealthy()
+
 	s.write(40)
 	s.awaitStored()
+
 	must(t, os.Rename(dir, dir+".away"))
 	until(t, "the copies to be given up", func() bool { return s.nas.Status().Repair.ExtentsBelowTarget > 30 })
+
 	s.nas.Terminate()
 	must(t, os.Rename(dir+".away", dir))
 	s.nas.Up("--capacity", "1M", "--disk", dir+":200M")
 	s.nas.WaitReady()
 	s.WaitHealthy()
 	s.awaitStored()
+
 	if got := metricSum(t, s.nas, "dfs_link_received_bytes_total"); got >= 1<<20 {
 		t.Errorf("%v bytes were sent for a disk that has them", got)
 	}

@@ -33,6 +33,7 @@ func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 		must(t, writeSynced(goer.Path(name), data))
 	}
 	ctlOK(t, goer, "wait", "durable", goer.Mount)
+
 	for name, peers := range map[string][]*harness.Peer{"/saved": {keeper}, "/lost": {keeper, goer}} {
 		w, err := goer.Admin.Where(t.Context(), name)
 		must(t, err)
@@ -41,6 +42,7 @@ func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 			flipAt(t, path, blocks+1000, 0)
 		}
 	}
+
 	out, code := goer.Dfsd("leave")
 	goer.Forget()
 	sameFiles(t, keeper.Mount, map[string][]byte{"saved": data})
@@ -174,6 +176,7 @@ func TestFullDriveBecomesStripes(t *testing.T) {
 		Args: []string{"--plane", "off", "--capacity", "80M"}})
 	p := c.Peer(1)
 	must(t, os.Mkdir(p.Path("tree"), 0o755))
+
 	x := coded{t: t, c: c, plain: map[string][]byte{}}
 	for {
 		name := fmt.Sprint("f", len(x.plain))
@@ -186,8 +189,10 @@ func TestFullDriveBecomesStripes(t *testing.T) {
 		must(t, err)
 		x.plain[name] = data
 	}
+
 	ctlOK(t, p, "layout", "set", p.Path("tree"), "ec=2+1")
 	ctlOK(t, p, "layout", "convert", "--wait", p.Path("tree"))
+
 	if in, all := x.striped(1); in != all {
 		t.Errorf("%d of %d extents are in stripes", in, all)
 	}

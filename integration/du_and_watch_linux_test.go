@@ -49,11 +49,13 @@ func TestSizesAndEventsOnAnotherMachine(t *testing.T) {
 	must(t, os.Mkdir(writer.Path("top", "new"), 0o755))
 	must(t, os.WriteFile(writer.Path("top", "new", odd), content(1, 5000), 0o644))
 	must(t, os.Link(writer.Path("top", "new", odd), writer.Path("top", "new", "link")))
+
 	var sizes admin.Sizes
 	if code := p.CtlJSON(&sizes, "du", p.Path("top")); code != 0 || sizes.Bytes != 5000 || sizes.Files != 1 ||
 		len(sizes.Entries) != 1 || sizes.Entries[0].Path != "/top/new" {
 		t.Errorf("du: exit code %d, %+v", code, sizes)
 	}
+
 	must(t, os.Rename(writer.Path("top", "new"), writer.Path("top", "old")))
 	must(t, os.Remove(writer.Path("top", "old", odd)))
 	must(t, os.Remove(writer.Path("top", "old", "link")))
@@ -77,6 +79,7 @@ func TestSizesAndEventsOnAnotherMachine(t *testing.T) {
 	if !slices.Equal(got, want) || !changed {
 		t.Errorf("%q, want %q; the write was seen: %v", got, want, changed)
 	}
+
 	out, code := p.Ctl("watch", p.Path("top", "new"), "--from", fmt.Sprint(root.Changed+1), "--count", "2")
 	if code != 0 || !strings.Contains(out, ` create "/top/new/a\nb\xff"`) {
 		t.Errorf("earlier events: exit code %d, %s", code, out)

@@ -85,12 +85,14 @@ func TestRecoveryAfterRotKeepsTheNewestFiles(t *testing.T) {
 	stop(t, stale)
 	want := files(t, writer, "d", 5, 50_000)
 	must(t, os.WriteFile(writer.Path("later"), nil, 0o644)) // both logs now know that the files are committed
+
 	stop(t, c.Peer(3))
 	stop(t, writer)
 	for _, p := range c.Peers()[1:] {
 		logs, _ := filepath.Glob(filepath.Join(p.Data, "log", "*.log"))
 		flipAt(t, logs[0], 1400, 0)
 	}
+
 	for _, p := range c.Peers() {
 		p.Up()
 	}
@@ -99,10 +101,12 @@ func TestRecoveryAfterRotKeepsTheNewestFiles(t *testing.T) {
 		r, _ = stale.Admin.Recover(t.Context(), false)
 		return len(r.Survivors) == 2 && r.Refused != ""
 	})
+
 	best := c.Peer(int(r.Next[len(r.Next)-1] - '0'))
 	if !strings.Contains(r.Refused, "has newer changes") {
 		t.Fatalf("%+v", r)
 	}
+
 	ctlOK(t, best, "cluster", "recover", "--yes")
 	best.WaitReady()
 	allReadable(t, best, want, "after the recovery")
@@ -115,14 +119,17 @@ func TestADamagedSecretIsNamed(t *testing.T) {
 	file := filepath.Join(p.Data, "identity", "secret")
 	good, err := os.ReadFile(file)
 	must(t, err)
+
 	bad := bytes.Clone(good)
 	i := bytes.IndexFunc(good[:40], func(r rune) bool { return byte(r) != good[0] })
 	bad[0] = good[i] // another letter of its alphabet
 	must(t, os.WriteFile(file, bad, 0o600))
+
 	p.Up()
 	if code, _ := p.AwaitExit(); code == 0 || p.CountInLog(file+" is damaged") == 0 {
 		t.Fatalf("exit code %d", code)
 	}
+
 	must(t, os.WriteFile(file, good, 0o600))
 	p.Restart()
 }
@@ -134,10 +141,12 @@ func TestCopiesReachEveryZone(t *testing.T) {
 	if s := p.Status(); !strings.Contains(s.Cluster.Note, "share one machine") {
 		t.Errorf("note %q", s.Cluster.Note)
 	}
+
 	for dir, layout := range map[string]string{"both": "copies=2,zones=2", "later": "copies=2,zones=1"} {
 		must(t, os.Mkdir(p.Path(dir), 0o755))
 		ctlOK(t, p, "layout", "set", p.Path(dir), layout)
 	}
+
 	stop(t, garage)
 	both, later := files(t, p, "both", 10, 100_000), files(t, p, "later", 4, 100_000)
 	if s := p.Status(); s.Repair.ExtentsBelowTarget != uint64(len(both)) || s.Repair.CrowdedBytes == 0 {
@@ -149,8 +158,10 @@ func TestCopiesReachEveryZone(t *testing.T) {
 	if durable, err := p.Admin.Durable(t.Context(), "/both"); durable || err != nil {
 		t.Errorf("durable without the garage: %v, %v", durable, err)
 	}
+
 	garage.Restart()
 	ctlOK(t, p, "wait", "durable", p.Path("both"))
+
 	ctlOK(t, p, "layout", "set", p.Path("later"), "zones=2")
 	ctlOK(t, p, "layout", "convert", "--wait", p.Path("later"))
 	id := garage.Status().Self.ID
@@ -173,6 +184,7 @@ func TestStatusBeginsWithUnreadableData(t *testing.T) {
 	ctlOK(t, holder, "layout", "set", holder.Path("single"), "copies=1,policy=local-first")
 	must(t, writeSynced(holder.Path("single/film"), content(1, 2_000_000)))
 	must(t, writeSynced(holder.Path("letter"), content(2, 50_000)))
+
 	begins := func(when string, fsck ...string) {
 		t.Helper()
 		until(t, when+": status counts the data", func() bool { return p.Status().Repair.UnreadableBytes > 0 })
@@ -187,8 +199,10 @@ func TestStatusBeginsWithUnreadableData(t *testing.T) {
 			t.Errorf("%s: %+v", when, doc)
 		}
 	}
+
 	stop(t, holder)
 	begins("its peer is off", "fsck", "--quick")
+
 	removeSegments(t, holder)
 	holder.Restart()
 	until(t, "the loss is known", func() bool { return p.Status().Repair.DamagedReplicas == 1 })

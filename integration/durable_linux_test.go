@@ -22,12 +22,14 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 	ctlOK(t, p, "layout", "set", p.Path("single"), "copies=1")
 	must(t, writeSynced(p.Path("old"), content(1, 100_000)))
 	ctlOK(t, p, "wait", "durable", p.Mount)
+
 	stop(t, off)
 	must(t, errors.Join(os.Rename(p.Path("old"), p.Path("renamed")), os.Mkdir(p.Path("dir"), 0o755)))
 	for name, size := range map[string]int{"empty": 0, "tiny": 20, "large": 100_000} {
 		must(t, writeSynced(p.Path(name), content(2, size)))
 		must(t, writeSynced(p.Path("single", name), content(2, size)))
 	}
+
 	check := func(when string) {
 		ctlOK(t, p, "wait", "durable", p.Path("single"))
 		for _, name := range []string{"empty", "tiny", "large", "renamed", "dir"} {
@@ -41,9 +43,11 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 			}
 		}
 	}
+
 	check("at once")
 	until(t, "the grace time is over", func() bool { return p.CountInLog("has been away for long") > 0 })
 	check("after the grace time")
+
 	off.Restart()
 	ctlOK(t, p, "wait", "durable", p.Mount, "--timeout", "3m")
 }

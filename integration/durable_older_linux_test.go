@@ -19,9 +19,11 @@ func TestDurableBesideAnOlderWriter(t *testing.T) {
 	server.From = ""
 	server.Restart()
 	c.WaitHealthy()
+
 	must(t, os.Mkdir(writer.Path("new"), 0o755))
 	must(t, os.WriteFile(writer.Path("new/letter"), []byte("dear"), 0o644))
 	ctlOK(t, server, "wait", "durable", server.Mount)
+
 	writer.Kill()
 	if got, err := os.ReadFile(server.Path("new/letter")); err != nil || string(got) != "dear" {
 		t.Errorf("%q, %v", got, err)

@@ -96,22 +96,26 @@ func TestOlderClusterIsEncrypted(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{From: harness.Releases[0].Programs(t)})
 	first, late := c.Peer(1), c.Peer(3)
 	mark(t, first)
+
 	for _, p := range c.Peers() {
 		p.Terminate()
 		p.From = ""
 	}
 	c.RestartAll()
 	until(t, "the new format level begins", func() bool { return first.Status().Cluster.FormatLevel == level.Newest })
+
 	late.Kill()
 	until(t, "the encryption begins", func() bool {
 		_, err := first.Admin.Encrypt(t.Context(), false)
 		return err == nil
 	})
+
 	for _, p := range others(c, late) {
 		p.Kill()
 	}
 	first.Up()
 	c.Peer(2).Restart()
+
 	until(t, "only the absent peer is left", func() bool {
 		st, err := first.Admin.Status(t.Context())
 		e := st.Encryption
@@ -121,6 +125,7 @@ func TestOlderClusterIsEncrypted(t *testing.T) {
 	for _, p := range others(c, late) {
 		marksAreHidden(t, p, "finished")
 	}
+
 	late.Restart()
 	if out, code := first.Ctl("cluster", "encrypt", "--wait", "--timeout", "2m"); code != 0 {
 		t.Fatalf("exit code %d: %s", code, out)

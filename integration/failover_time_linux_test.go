@@ -104,6 +104,7 @@ func (l *load) start(peers ...*harness.Peer) (end func() *stalls) {
 	ctx, cancel := context.WithCancel(l.t.Context())
 	s := &stalls{worst: map[string]time.Duration{}}
 	var work sync.WaitGroup
+
 	run := func(step func(i int) error) {
 		work.Go(func() {
 			pace := time.NewTicker(max(l.pace, 10*time.Millisecond)) // the test measures waiting times, not throughput
@@ -120,12 +121,14 @@ func (l *load) start(peers ...*harness.Peer) (end func() *stalls) {
 			}
 		})
 	}
+
 	for k, p := range peers {
 		other := peers[(k+1)%len(peers)]
 		run(func(int) error { return l.copyIn(s, p) })
 		run(func(i int) error { return l.readOne(s, p, i) })
 		run(func(i int) error { return rename(s, p, other, fmt.Sprintf("%sdir-%d-%d", l.tag, k, i%5)) })
 	}
+
 	return func() *stalls {
 		cancel()
 		work.Wait()
@@ -138,6 +141,7 @@ func (l *load) copyIn(s *stalls, p *harness.Peer) error {
 	n := l.next
 	l.next++
 	l.mu.Unlock()
+
 	name := l.name(n)
 	data := content(uint64(n), sizeOf(n))
 	var f *os.File
@@ -149,6 +153,7 @@ func (l *load) copyIn(s *stalls, p *harness.Peer) error {
 		return err
 	}
 	defer f.Close()
+
 	for rest := data; len(rest) > 0; {
 		part := rest[:min(len(rest), 256<<10)]
 		rest = rest[len(part):]
@@ -156,6 +161,7 @@ func (l *load) copyIn(s *stalls, p *harness.Peer) error {
 			return err
 		}
 	}
+
 	if n%4 == 0 {
 		if err := s.measure("fsync", f.Sync); err != nil {
 			return err
@@ -164,6 +170,7 @@ func (l *load) copyIn(s *stalls, p *harness.Peer) error {
 	if err := s.measure("close", f.Close); err != nil {
 		return err
 	}
+
 	l.mu.Lock()
 	l.files[name] = n
 	if p.From != "" {
@@ -201,6 +208,7 @@ func (l *load) check(s *stalls, p *harness.Peer, n int) error {
 		return err
 	}
 	defer f.Close()
+
 	want := content(uint64(n), sizeOf(n))
 	got := make([]byte, len(want)+1)
 	have := 0
@@ -215,6 +223,7 @@ func (l *load) check(s *stalls, p *harness.Peer, n int) error {
 		}
 		have += k
 	}
+
 	if !bytes.Equal(got[:have], want) {
 		return fmt.Errorf("%s differs", path)
 	}
@@ -233,6 +242,7 @@ func rename(s *stalls, p, other *harness.Peer, name string) error {
 			return nil
 		})
 	}
+
 	for _, step := range []func() error{
 		func() error { return s.measure("mkdir", func() error { return os.Mkdir(p.Path(name), 0o755) }) },
 		func() error { return look(name, true) },
@@ -358,6 +368,7 @@ func TestStallsAreShortWhenAPeerFails(t *testing.T) {
 			t.FailNow()
 		}
 	}
+
 	leader := func() *harness.Peer { return c.Leader(t, c.Peer(1)) }
 	phase(killed, leader(), leaderStall, (*harness.Peer).Kill, (*harness.Peer).Restart)
 	phase(frozen, leader(), leaderStall, (*harness.Peer).Freeze, (*harness.Peer).Thaw)

@@ -37,20 +37,24 @@ func TestSleeperCannotWreckLevelDB(t *testing.T) {
 	server, laptop := serverAndSleeper(t)
 	sleeper, rival := levelDBIn(t, laptop.Path("db")), levelDBIn(t, server.Path("db"))
 	sleeper.Must(t, `db = connect(); fill(b"a", 5)`)
+
 	laptop.Freeze()
 	rival.Must(t, `f = open(path + "/LOCK", "r+"); fcntl.lockf(f, fcntl.LOCK_EX); f.close()
 db = connect(); fill(b"b", 20); db.close()`)
 	laptop.Thaw()
+
 	for range 20 {
 		if _, err := sleeper.Run(`fill(b"c", 1)`); err == nil {
 			t.Fatal("a put without the lock has succeeded")
 		}
 	}
+
 	awaitEventKind(t, laptop, "locks lost")
 	process := "(process " + sleeper.Must(t, "os.getpid()") + ")"
 	if out, _ := laptop.Ctl("events"); !strings.Contains(out, process) {
 		t.Errorf("no event names %s:\n%s", process, out)
 	}
+
 	laptop.Reload()
 	sleeper.Want(t, `os.unlink(path + "/CURRENT")`, "EIO")
 	sleeper.Want(t, `db.compact_range(); db.close(); db = connect(); count()`, "25")
@@ -171,6 +175,7 @@ func TestProgramsStayUsableWithALostLock(t *testing.T) {
 	server, laptop := serverAndSleeper(t)
 	harness.Shell(t, server.Mount, `umask 0; chmod 777 .; mkdir sub
 for f in doc sheet job sub/smb sub/dav sub/theirs; do printf old > $f; done`)
+
 	smb := lockThroughSamba(t, laptop, "sheet")
 	dav := startWebDAV(t, laptop.Mount, t.TempDir())
 	editor, script := pythonIn(t, laptop.Mount), pythonIn(t, laptop.Mount)
@@ -191,10 +196,12 @@ for name in "doc", "sub/theirs": f = rw(name); os.write(f, b"new"); os.close(f)`
 	editor.Must(t, `save("copy"); save("copy")`)
 	script.Want(t, `run("echo bad > doc", job), run("echo bad > doc")`, "(False, False)")
 	script.Want(t, `run("flock job sh -c 'printf free > child'")`, "True")
+
 	out := smb("put note doc\nput note sub/theirs\nput note fresh\nput note sub/smb\nmkdir sub/new\nls")
 	if strings.Count(out, "NT_STATUS") != 2 {
 		t.Errorf("two commands must fail:\n%s", out)
 	}
+
 	dav.ask(204, "PUT", "sub/dav", []byte("dav"))
 	dav.ask(204, "PUT", "sheet", []byte("dav"))
 	for name, want := range map[string]string{"doc": "new", "sub/theirs": "new", "copy": "mine", "child": "free",

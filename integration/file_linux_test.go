@@ -112,6 +112,7 @@ func TestFileCommands(t *testing.T) {
 	mounted := c.Peer(1)
 	bare := c.AddWithFlags("--no-mount")
 	c.WaitHealthy()
+
 	for name, p := range map[string]*harness.Peer{"mounted": mounted, "bare": bare} {
 		for what, test := range map[string]func(u fileUser, dir, onMount string){
 			"sizes": putsAllSizes, "paths": putsAtPaths, "rights": putKeepsRights, "halves": putLeavesNoHalf,
@@ -121,6 +122,7 @@ func TestFileCommands(t *testing.T) {
 			t.Run(dir, func(t *testing.T) { test(fileUser{p, t}, "/"+dir, mounted.Path(dir)) })
 		}
 	}
+
 	t.Run("PUT_FILE", func(t *testing.T) {
 		for dir, p := range map[string]*harness.Peer{"plane-mounted": mounted, "plane-bare": bare} {
 			u := fileUser{p, t}
@@ -134,6 +136,7 @@ func TestFileCommands(t *testing.T) {
 			})
 		}
 	})
+
 	t.Run("roles", func(t *testing.T) {
 		fileUser{mounted, t}.want(0, "", "peer", "role", bare.Name(), "user")
 		u := fileUser{bare, t}
@@ -239,10 +242,12 @@ func replacingKeepsRights(u fileUser, onMount string, replace func(name string, 
 	if os.Geteuid() == 0 {
 		must(u.t, os.Chown(onMount+"/listed", 1234, 5678))
 	}
+
 	const rights = "ls -A && getfacl -n plain listed"
 	before := harness.Shell(u.t, onMount, rights)
 	replace("plain", []byte("one"))
 	replace("listed", []byte("two"))
+
 	if after := harness.Shell(u.t, onMount, rights); after != before {
 		u.t.Errorf("rights before:\n%s\nafter:\n%s", before, after)
 	}
@@ -257,6 +262,7 @@ func putLeavesNoHalf(u fileUser, dir, _ string) {
 	u.want(0, "", "file", "put", local, dir+"/f")
 	in.Close()
 	u.ends(slow, 7)
+
 	for _, signal := range []os.Signal{os.Interrupt, os.Kill} {
 		cmd, _ := u.halfPut("--force", dir+"/f")
 		must(u.t, cmd.Process.Signal(signal))
@@ -272,6 +278,7 @@ func putsBesideAMount(u fileUser, dir, onMount string) {
 	must(u.t, os.Mkdir(onMount, 0o755))
 	must(u.t, os.WriteFile(onMount+"/fresh", data, 0o600))
 	u.has(dir+"/fresh", data, 0o600)
+
 	slow, in := u.halfPut(dir + "/slow")
 	var puts sync.WaitGroup
 	defer puts.Wait()
@@ -285,6 +292,7 @@ func putsBesideAMount(u fileUser, dir, onMount string) {
 	for i := range 100 {
 		must(u.t, os.WriteFile(filepath.Join(onMount, strconv.Itoa(i)), data, 0o600))
 	}
+
 	puts.Wait()
 	in.Close()
 	u.ends(slow, 0)
@@ -309,6 +317,7 @@ func TestFilesWithoutAnyMount(t *testing.T) {
 	must(t, get.Start())
 	_, err = io.CopyN(io.Discard, out, 1)
 	must(t, err)
+
 	local, data := one.source(5000, 0o644)
 	one.want(0, "", "file", "put", "--force", local, "demo/large")
 	two.has("demo/large", data, 0o644)
@@ -322,11 +331,13 @@ func TestFilesWithoutAnyMount(t *testing.T) {
 	if !slices.ContainsFunc(two.names("demo"), cluster.IsStaged) {
 		t.Fatal("the draft of a running put is missing")
 	}
+
 	c.KillAll()
 	one.ends(put, 1)
 	c.RestartAll()
 	c.WaitHealthy()
 	two.awaitNames("demo", "large", "x")
+
 	two.want(0, "unit=512", "layout", "get", "demo/x")
 	two.want(0, "10 extents", "where", "demo/x")
 	two.want(0, "durable", "wait", "durable", "demo/x")

@@ -144,6 +144,7 @@ func (f filePage) uploads() {
 	must(f.t, os.MkdirAll(local+"/day 1", 0o755))
 	must(f.t, os.WriteFile(local+"/day 1/large", large, 0o644))
 	must(f.t, os.WriteFile(local+"/"+odd, []byte("first"), 0o644))
+
 	f.LimitUploads(20_000)
 	f.ChooseFile("#pick-folder", local)
 	f.Wait("progress", "(p => p?.value > 1000 && p.value < p.max)(document.querySelector('progress'))")
@@ -151,11 +152,13 @@ func (f filePage) uploads() {
 	f.LimitUploads(-1)
 	f.tells("Uploaded 2 files.")
 	f.has("Trip/day 1/large", string(large))
+
 	must(f.t, os.WriteFile(local+"/"+odd, []byte("second"), 0o644))
 	f.Drop("[data-key=list]", local)
 	f.click("dialog", "Skip")
 	f.tells("Left out: 2 files")
 	f.has("Trip/"+odd, "first")
+
 	f.click(".names", "Trip")
 	f.lists("day 1", odd)
 	f.ChooseFile("#pick", local+"/"+odd)
@@ -191,11 +194,13 @@ func (f filePage) changes() {
 	f.fill(".find", "2025")
 	f.lists("2025.txt")
 	f.fill(".find", "")
+
 	f.click(".seek", "More")
 	f.click(".seek", "New folder")
 	f.fill("dialog input", "Letters")
 	f.click("dialog", "Create")
 	f.lists("Letters", "Taxes", ten, two)
+
 	f.click(".names", "choose "+two)
 	pictures(f.Browser, "page-list")
 	for _, c := range [][2]string{{"Taxes", "neither replaced nor merged"}, {ten, "Renamed"}} {
@@ -207,6 +212,7 @@ func (f filePage) changes() {
 	}
 	f.lists("Letters", "Taxes", ten)
 	f.has("Papers/"+ten, "two")
+
 	f.click(".names", "choose Taxes")
 	f.click(".tools", "Delete")
 	f.click("dialog", "Delete")
@@ -217,6 +223,7 @@ func (f filePage) changes() {
 	f.tells("Restored Taxes")
 	f.has("Papers/Taxes/2025.txt", "paid")
 	pictures(f.Browser, "page-trash")
+
 	f.click("#snapshots", "Look inside monday")
 	f.click("dialog", two)
 	if got := f.downloaded(two); string(got) != "two" {
@@ -226,6 +233,7 @@ func (f filePage) changes() {
 	f.click("dialog", "Restore "+two)
 	f.tells("Restored " + two)
 	f.has("Papers/"+two, "two")
+
 	f.click(".names", ten)
 	f.click("#versions", "Restore the version in monday")
 	f.tells("Restored " + ten)
@@ -245,6 +253,7 @@ func (f filePage) historyIsConfined() {
 	out, _ := f.p.Ctl("trash", "list", f.p.Path("home2"), "--json")
 	must(f.t, json.Unmarshal([]byte(out), &trash))
 	query := "?snapshot=tuesday&id=" + url.QueryEscape(trash.Entries[0].ID)
+
 	refused := func(method, route string) {
 		if code, _, text := f.s.send(method, ".dfs-page/"+route, nil); code < 400 {
 			f.t.Errorf("%s %s: %d %s", method, route, code, text)
@@ -263,6 +272,7 @@ func (f filePage) historyIsConfined() {
 	for _, route := range []string{"earlier/" + query, "trash/", "trash/Papers" + query, "trash/mine?as=../mine"} {
 		refused("POST", route)
 	}
+
 	seen := string(f.s.ask(200, "GET", ".dfs-page/trash/", nil)) +
 		string(f.s.ask(200, "GET", ".dfs-page/versions/", nil))
 	if strings.Contains(seen, "secret") || strings.Contains(seen, "theirs") || !strings.Contains(seen, "mine") {
@@ -304,6 +314,7 @@ func (f filePage) photos() {
 			must(f.t, os.Link(f.p.Path("home", name(i%7)), f.p.Path("home", name(i))))
 		}
 	}
+
 	for _, screen := range [][2]int{{1920, 1080}, {390, 800}} {
 		f.SetViewport(screen[0], screen[1], false)
 		f.login("Photos/")
@@ -315,6 +326,7 @@ func (f filePage) photos() {
 			f.t.Error("that is too much, or has no thumbnails")
 		}
 	}
+
 	_, h, small := f.s.send("GET", ".dfs-page/thumb/"+name(0), nil)
 	m, err := jpeg.Decode(bytes.NewReader(small))
 	must(f.t, err)
@@ -322,6 +334,7 @@ func (f filePage) photos() {
 		f.t.Errorf("the sky is not at the top, or a browser may keep the thumbnail: %x, %v", blue, h)
 	}
 	pictures(f.Browser, "page-photos")
+
 	f.click(".tiles", "IMG_8.jpg")
 	f.click(".viewer", "next")
 	f.Wait("the next photo", `document.querySelector('.viewer [alt="IMG_9.jpg"]')`)
@@ -352,6 +365,7 @@ func (f filePage) links() {
 	cake := photo(f.t, 3)
 	f.write("Party/cake.jpg", cake)
 	f.write("Party/guests.txt", "all")
+
 	share := func(within string, upload bool) (link string) {
 		f.click(within, "Share")
 		if upload {
@@ -367,6 +381,7 @@ func (f filePage) links() {
 		f.click("dialog", "Close")
 		return link
 	}
+
 	f.login("Party/")
 	folder, box := share(".seek", false), share(".seek", true)
 	f.click(".tiles", "choose cake.jpg")
@@ -376,6 +391,7 @@ func (f filePage) links() {
 	f.lists("guests.txt", "cake.jpg", "film.webm")
 	f.Wait("no more than reading", screenOfPhotos+" && !/Upload|Share|Trash/.test(document.body.textContent)")
 	pictures(f.Browser, "page-link-folder")
+
 	f.visit(file)
 	f.Wait("the photo", "document.querySelector('main img')?.naturalWidth && "+says("This link works until"))
 	pictures(f.Browser, "page-link-file")
@@ -383,6 +399,7 @@ func (f filePage) links() {
 	if string(f.downloaded("cake.jpg")) != cake {
 		f.t.Error("the download differs")
 	}
+
 	f.visit(box)
 	local := filepath.Join(f.t.TempDir(), "guests.txt")
 	must(f.t, os.WriteFile(local, []byte("me too"), 0o644))

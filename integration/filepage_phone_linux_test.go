@@ -58,10 +58,12 @@ func TestFilePageOnAPhone(t *testing.T) {
 	front := httptest.NewServer(signal)
 	t.Cleanup(front.Close)
 	f.s.url = front.URL + "/"
+
 	f.uploadsOutlastGaps(signal)
 	f.largeUploadsResume(signal)
 	f.keepsBoth(signal)
 	f.tilesAndPositions(signal)
+
 	for _, e := range f.Errors() {
 		if !strings.Contains(e, `"source":"network"`) {
 			t.Error(e)
@@ -102,12 +104,14 @@ func (f filePage) largeUploadsResume(signal *weakSignal) {
 		must(f.t, os.WriteFile(local, film, 0o644))
 		f.login("")
 		f.Eval("addEventListener('beforeunload', e => e.stopImmediatePropagation())", nil)
+
 		signal.cutAfter.Store(15 << 20) // more than sockets hold, so the server has stored some
 		f.ChooseFile("#pick", local)
 		f.tells("Waiting for the connection")
 		if _, err := os.Stat(f.p.Path("home", name)); err == nil {
 			f.t.Errorf("%s: a part has the name", name)
 		}
+
 		if name == "changed" {
 			film[0]++
 			must(f.t, os.WriteFile(local, film, 0o644))
@@ -119,6 +123,7 @@ func (f filePage) largeUploadsResume(signal *weakSignal) {
 			f.login("")
 			f.ChooseFile("#pick", local)
 		}
+
 		signal.down.Store(false)
 		f.tells("Uploaded 1 file.")
 		f.has(name, string(film))
@@ -154,6 +159,7 @@ func (f filePage) tilesAndPositions(signal *weakSignal) {
 			must(f.t, os.Link(f.p.Path("home", "photo"), f.p.Path("home", fmt.Sprintf(name, i))))
 		}
 	}
+
 	signal.broken.Store(0)
 	signal.noThumbs.Store(true)
 	f.login("Camera/")

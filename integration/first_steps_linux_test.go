@@ -22,6 +22,7 @@ func runUntil(t *testing.T, cmd *exec.Cmd, want string) (stop func() string) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	running, ended := context.WithCancelCause(context.Background())
 	go func() { ended(cmd.Wait()) }()
 	stop = func() string {
@@ -30,6 +31,7 @@ func runUntil(t *testing.T, cmd *exec.Cmd, want string) (stop func() string) {
 		return out.String()
 	}
 	t.Cleanup(func() { stop() })
+
 	select {
 	case <-out.found:
 	case <-running.Done():
@@ -52,10 +54,12 @@ func TestInstallationInTheHome(t *testing.T) {
 	harness.NeedProgram(t, "make", "make")
 	programs, home := t.TempDir(), t.TempDir()
 	harness.Shell(t, programs, `ln -s "$0"/dfs* . && ln -s dfsd mount.dfs`, harness.Program(""))
+
 	const makeInHome = `eval "$(go env | grep -E '^GO(MODCACHE|CACHE|ENV)=' | sed 's/^/export /')"
 		HOME=$0 XDG_CONFIG_HOME=${XDG_CONFIG_HOME:-$3/.config} \
 			make -o build "$2" 'PREFIX=~/.local' BIN="$1" HELPERS="$0"`
 	harness.Shell(t, "..", "umask 077; "+makeInHome, home, programs, "install", os.Getenv("HOME"))
+
 	if closed := harness.Shell(t, home, "find .local/bin .local/lib .local/share ! -perm -o+r"); closed != "" {
 		t.Errorf("other users cannot read %s", closed)
 	}
@@ -64,6 +68,7 @@ func TestInstallationInTheHome(t *testing.T) {
 	}
 	harness.Shell(t, home, "cd .local/share/doc/dfs && test -s README.md && test -s docs/guide.md")
 	harness.Shell(t, home, `cd .local/share/doc/dfs/docs && grep -oh '\.\./[a-z/]*DESIGN.md' *.md | xargs ls`)
+
 	firstUp(t, filepath.Join(home, ".local/bin/dfsd"), home)
 	harness.Shell(t, "..", makeInHome, home, programs, "uninstall", os.Getenv("HOME"))
 	const rest = "test -d .local/share/dfs/identity && find .local ! -type d ! -path '*/share/dfs/*'"
@@ -89,6 +94,7 @@ func TestDevSaysThatCommandsDoNotRun(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	home := t.TempDir()
 	harness.Shell(t, home, `cp "$0"/dfs* . && chown -R 65534 . && chmod 755 ..`, harness.Program(""))
+
 	typed := func(line string) *exec.Cmd {
 		cmd := exec.Command("setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups",
 			"sh", "-c", "exec "+line)
@@ -102,17 +108,20 @@ func TestDevSaysThatCommandsDoNotRun(t *testing.T) {
 		eventually(t, "the control plane", func() error { return typed("dfsctl kv set a b --data run/1/data").Run() })
 		return stop
 	}
+
 	stop := start("dfsd dev --peers 1 --dir run --no-mount")
 	refused := typed(run)
 	if out, _ := refused.CombinedOutput(); refused.ProcessState.ExitCode() != 126 ||
 		!strings.Contains(string(out), "set weaker-sandbox true") {
 		t.Errorf("without the flag: %v: %s", refused.ProcessState, out)
 	}
+
 	said := stop()
 	advice := regexp.MustCompile(`dfsd dev .*--weaker-sandbox`).FindString(said)
 	if advice == "" || !strings.Contains(said, "ends with 126") {
 		t.Fatalf("it printed\n%s", said)
 	}
+
 	stop = start(advice)
 	if out, err := typed(run).Output(); err != nil || string(out) != "hello\n" {
 		t.Errorf("with the flag: %q, %v", out, err)

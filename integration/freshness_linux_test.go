@@ -332,6 +332,7 @@ func comeAndGo(s *stalls, own, other, name string, steps *int) error {
 			return nil
 		})
 	}
+
 	for _, step := range []struct {
 		kind         string
 		change       func() error
@@ -366,6 +367,7 @@ func makeAlone(s *stalls, path string, holders *atomic.Int32) error {
 	if err != nil {
 		return err
 	}
+
 	n := holders.Add(1)
 	err = f.Close()
 	holders.Add(-1)
@@ -391,6 +393,7 @@ func TestSizes(t *testing.T) {
 					t.Fatalf("read %d bytes that differ, %v", len(got), err)
 				}
 			}
+
 			// The other mount overwrites the head of the file. The rest stays.
 			f, err := os.OpenFile(r.Path(name), os.O_WRONLY, 0)
 			if err != nil {

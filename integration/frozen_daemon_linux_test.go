@@ -165,6 +165,7 @@ func (m *memory) learn() {
 			}
 		}
 	}
+
 	var err error
 	m.held, err = os.Create(m.frozen.Path(m.dir, "held"))
 	if err != nil {
@@ -173,6 +174,7 @@ func (m *memory) learn() {
 	if _, err := m.held.WriteString("held"); err != nil {
 		m.t.Fatal(err)
 	}
+
 	for i := range memories {
 		m.look.Go(func() { m.keepAsking(m.name(i)) })
 	}
@@ -187,6 +189,7 @@ func (m *memory) keepAsking(name string) {
 			return
 		case <-pace.C:
 		}
+
 		before := m.told(name)
 		info, err := os.Stat(m.frozen.Path(name))
 		if m.told(name) != before {
@@ -212,6 +215,7 @@ func (m *memory) change() {
 	} else {
 		m.t.Logf("a stat of what the frozen mount had to itself took %v", took.Round(time.Millisecond))
 	}
+
 	for i := range memories {
 		name := m.name(i)
 		text := "newer"
@@ -244,6 +248,7 @@ func (m *memory) end() {
 			m.t.Errorf("after waking %s reads %q, %v instead of %q", name, got, err, want)
 		}
 	}
+
 	if err := m.held.Close(); err != nil {
 		m.t.Error(err)
 	}
@@ -254,6 +259,7 @@ func (m *memory) end() {
 	if want := memories - memories/4 + 1; err != nil || len(entries) != want {
 		m.t.Errorf("after waking %d names are listed instead of %d: %v", len(entries), want, err)
 	}
+
 	close(m.stop)
 	m.look.Wait()
 	if err := os.RemoveAll(m.frozen.Path(m.dir)); err != nil {

@@ -86,6 +86,7 @@ func TestSavesSucceedOnAFullDrive(t *testing.T) {
 	harness.NeedProgram(t, "python3", "python3")
 	h := newSmallHome(t)
 	h.must(os.Mkdir(h.p.Path("new"), 0o755))
+
 	each := func(script string) {
 		for _, size := range []int{2000, 300_000, 16 * mib} {
 			for _, dir := range []string{"", "new/"} {
@@ -93,14 +94,17 @@ func TestSavesSucceedOnAFullDrive(t *testing.T) {
 			}
 		}
 	}
+
 	each(byCp)
 	fillUp(t, h.p)
+
 	for _, script := range []string{byCp, byShell, byPython} {
 		each(script)
 	}
 	for range 150 { // more than the allowance
 		h.must(h.trySave(byShell, "new/300000", 300_000))
 	}
+
 	for name, text := range h.texts {
 		h.has(h.q.Path(name), text)
 	}
@@ -235,6 +239,7 @@ func TestProgramsShareTheLastRoom(t *testing.T) {
 	h := newSmallHome(t)
 	h.save(h.p.Path("film"), content(0, int(h.free()-12*mib)))
 	h.ctl(1, 0, "", "wait", "durable", h.p.Mount)
+
 	text := content(1, 3_000_000)
 	var accepted [8]int
 	var writers sync.WaitGroup
@@ -245,10 +250,12 @@ func TestProgramsShareTheLastRoom(t *testing.T) {
 		writers.Go(func() { accepted[i], _ = f.Write(text) })
 	}
 	writers.Wait()
+
 	if code, _ := h.p.Terminate(); code != 0 {
 		t.Errorf("the stop has the exit code %d", code)
 	}
 	h.p.Restart()
+
 	sum := 0
 	for i, n := range accepted {
 		h.has(h.p.Path(fmt.Sprint(i)), text[:n])

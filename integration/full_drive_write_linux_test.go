@@ -35,6 +35,7 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M",
 		"--on-event", `echo "$DFS_EVENT_SEVERITY: $DFS_EVENT_TEXT" >> ` + alerts}}), t}
 	p, q := b.Peer(1), b.Peer(2)
+
 	sh := func(script string) error {
 		out, err := exec.Command("env", "LC_ALL=C", "bash", "-c", `cd "$0" && `+script, p.Mount).CombinedOutput()
 		if err != nil {
@@ -48,10 +49,12 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 			t.Fatalf("%s on a full drive: %v", script, err)
 		}
 	}
+
 	notes, pages := content(1, 5000), content(2, mib)
 	b.save(p.Path("notes"), notes)
 	fillUp(t, p)
 	b.ctl(1, 0, "", "snapshot", "create", p.Mount, "films")
+
 	refused("echo x >> notes")
 	refused("cat < notes | cat > copy")
 	refused("rm film1M && echo x >> notes") // the trash seems to have room now
@@ -67,6 +70,7 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	for _, name := range []string{"kept", "removed", "emptied"} {
 		strand(p, name)
 	}
+
 	b.ctl(1, 6, p.Path("kept")+"\n  "+p.Path("removed")+"\n  "+p.Path("emptied"), "status")
 	for _, route := range []string{"/", "/health"} { // every account can read these
 		page, err := admin.Fetch(t.Context(), "http://"+p.Status().Self.HTTP+route)
@@ -74,12 +78,14 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 			t.Errorf("%s: %s (%v)", route, page, err)
 		}
 	}
+
 	b.ctl(1, 5, `"/kept"`, "wait", "durable", "--timeout", "3s", p.Mount)
 	b.ctl(1, 5, "but keep these files", "wait", "durable", "--timeout", "2s", p.Path("kept"))
 	b.ctl(1, 0, "", "wait", "durable", p.Path("notes"))
 	if out, code := p.Dfsd("reload"); code == 0 || !strings.Contains(out, `"/kept"`) {
 		t.Fatalf("a reload: exit code %d: %s", code, out)
 	}
+
 	status := func(on *harness.Peer, part string) bool { return strings.Contains(on.Status().Cluster.Reason, part) }
 	until(t, "the other peer knows", func() bool { return status(q, p.Name()+" has writes") })
 	b.ctl(2, 5, p.Name()+" has writes", "wait", "durable", "--timeout", "2s", q.Path("kept"))
@@ -93,11 +99,13 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 		t.Error("a stop that loses bytes has the exit code 0")
 	}
 	q.Restart()
+
 	until(t, "an alert names the file", func() bool {
 		text, _ := os.ReadFile(alerts)
 		return strings.Contains(string(text), `"/stopped"`)
 	})
 	b.ctl(2, 0, "file=/stopped", "events")
+
 	q.Terminate()
 	q.Restart()
 	until(t, "the event names the file after another start", func() bool {
@@ -135,6 +143,7 @@ func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
 	b.ctl(1, 0, "", "wait", "healthy")
 	fillUp(t, p)
 	pages := content(1, mib)
+
 	for name, on := range map[string]*harness.Peer{"p": p, "q": q, "both": p} {
 		if err := writeMapped(t, on.Path(name), pages); err != unix.ENOSPC {
 			t.Fatalf("msync of %s: %v", name, err)
@@ -151,6 +160,7 @@ func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
 	if out, code := p.Dfsd("config", "set", "capacity", "100M"); code != 0 {
 		t.Fatalf("a higher capacity: exit code %d: %s", code, out)
 	}
+
 	b.ctl(2, 0, "", "disk", "add", t.TempDir()+":60M")
 	b.ctl(1, 0, "", "wait", "durable", p.Mount)
 	b.has(q.Path("p"), pages)
@@ -169,12 +179,14 @@ func TestAnOpenDatabaseCanBeReadOnAFullDrive(t *testing.T) {
 	y := systemPython(t, p.Mount, sqlite)
 	y.Must(t, "db = connect(); add(1)")
 	fillUp(t, p)
+
 	// The kernel would write the pages of the map back by itself, but only after half a minute.
 	y.Must(t, `import mmap; f = open("db-shm", "r+b"); m = mmap.mmap(f.fileno(), 0)`)
 	until(t, "the map waits for room", func() bool {
 		_, _ = y.Run("m[:] = m[:]; m.flush()")
 		return slices.Contains(p.Status().StuckFiles, "/db-shm")
 	})
+
 	y.Want(t, "rows()", "[1]")
 	y.Want(t, "rows()", "[1]")
 	systemPython(t, p.Mount, sqlite).Want(t, "db = connect(); got = rows(); db.close(); got", "[1]")

@@ -17,6 +17,7 @@ func TestKilledGuardIsReplaced(t *testing.T) {
 	if first == 0 {
 		t.Fatal("the mount has no guard")
 	}
+
 	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -28,6 +29,7 @@ func TestKilledGuardIsReplaced(t *testing.T) {
 		after(5 * time.Millisecond)
 	}
 	t.Logf("another guard was at work after %v", time.Since(killed).Round(time.Millisecond))
+
 	m := newMemory(t, p, c.Peer(1), leaderStall)
 	m.learn()
 	p.FreezeDaemon()
@@ -37,6 +39,7 @@ func TestKilledGuardIsReplaced(t *testing.T) {
 	m.end()
 	p.WaitReady()
 	c.WaitHealthy()
+
 	if n := p.CountInLog("the guard of the mount ended"); n != 1 {
 		t.Errorf("%d guards ended", n)
 	}

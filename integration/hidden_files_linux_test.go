@@ -20,12 +20,14 @@ func TestStrayFilesAreHiddenOnlyAtTheUsualMountPoint(t *testing.T) {
 		out, _ := p.Ctl("events")
 		return strings.Contains(out, "files hidden") && strings.Contains(out, `"stray"`)
 	})
+
 	checkStatus := func() {
 		t.Helper()
 		if out, _ := p.Ctl("status"); !strings.Contains(out, `"stray"`) {
 			t.Errorf("status does not name the file: %s", out)
 		}
 	}
+
 	checkStatus()
 	p.Kill()
 	p.Restart()
@@ -38,6 +40,7 @@ func TestStrayFilesAreHiddenOnlyAtTheUsualMountPoint(t *testing.T) {
 	if out, code := p.Dfsd("up"); code != 7 || !strings.Contains(out, `"letter"`) {
 		t.Errorf("at a new mount point: %d %s", code, out)
 	}
+
 	harness.Shell(t, p.Data, `sed -i "s|$1|$0|" flags.json`, p.Mount, letters)
 
 	harness.Shell(t, filepath.Dir(p.Mount), `mv "$0" saved && grep local saved/stray`, p.Mount)
@@ -54,11 +57,13 @@ func TestStrayFilesAreNotNamedToOrdinaryUsers(t *testing.T) {
 	p.Terminate()
 	must(t, os.WriteFile(p.Path("diary"), []byte("local"), 0o644))
 	must(t, os.Chmod(p.Mount, 0o700))
+
 	p.Restart()
 	until(t, "an event names the file", func() bool {
 		out, _ := p.Ctl("events")
 		return strings.Contains(out, "diary")
 	})
+
 	bob := person{t: t, programs: programs, at: p, id: 3001}
 	bob.types("dfsctl status | grep hides", 0, "hides files")
 	for _, command := range []string{"status", "status --json", "events", "events --json"} {

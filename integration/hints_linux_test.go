@@ -18,6 +18,7 @@ func TestFirstHintsWorkAsPrinted(t *testing.T) {
 			peer := harness.Start(t, 1, harness.Options{Args: flags}).Peer(1)
 			fileUser{peer, t}.plane()
 			dir := t.TempDir()
+
 			shell := func(line string) (string, error) {
 				cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
 				cmd.Dir = dir

@@ -102,6 +102,7 @@ func use(a, b *harness.Peer) *user {
 				return
 			default:
 			}
+
 			name := fmt.Sprintf("used-%d", u.files%50)
 			data := content(uint64(u.files), 1+u.files*997%100_000)
 			began := time.Now()
@@ -191,6 +192,7 @@ func TestHostilePorts(t *testing.T) {
 		"a chunked body that ...": []byte("POST /v1/stat HTTP/1.1\r\nHost: control\r\nTransfer-Encoding: " +
 			"chunked\r\n\r\nffffffffff\r\n{"),
 	}
+
 	var strangers sync.WaitGroup
 	for _, d := range all {
 		for name, first := range slow {
@@ -219,6 +221,7 @@ func TestHostilePorts(t *testing.T) {
 			})
 		}
 	}
+
 	strangers.Go(func() { // packets
 		conn, err := net.Dial("udp", p.Status().Self.Listen)
 		if err != nil {
@@ -253,6 +256,7 @@ func TestHostilePorts(t *testing.T) {
 			idle = append(idle, conn)
 		}
 	}
+
 	during := usageOf(t, p.Daemon())
 	if out, code := p.Ctl("status"); code != 0 {
 		t.Errorf("status among strangers: exit code %d, %s", code, out)
@@ -263,6 +267,7 @@ func TestHostilePorts(t *testing.T) {
 	} else {
 		resp.Body.Close()
 	}
+
 	c.Add() // a machine joins through the peer under siege
 	if during.fds > before.fds+1000 {
 		t.Errorf("%d descriptors, %d before", during.fds, before.fds)
@@ -273,6 +278,7 @@ func TestHostilePorts(t *testing.T) {
 			break
 		}
 	}
+
 	after := usageOf(t, p.Daemon())
 	t.Logf("before %+v, among strangers %+v, after %+v", before, during, after)
 	if after.rss > before.rss+growth || after.peak > before.peak+growth {
@@ -281,6 +287,7 @@ func TestHostilePorts(t *testing.T) {
 	if after.fds > before.fds+64 {
 		t.Errorf("%d descriptors, %d before", after.fds, before.fds)
 	}
+
 	u.end(t)
 	c.WaitHealthy()
 	info, err := os.Stat(filepath.Clean(p.Log))

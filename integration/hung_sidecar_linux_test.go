@@ -21,6 +21,7 @@ func TestTasksOfAHungSidecarAndOfADrainedPeer(t *testing.T) {
 	}
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{})
+
 	// programOf waits for the only process that sleeps for so many seconds, apart from an earlier one.
 	programOf := func(seconds string, earlier int) (pid int, all []int) {
 		t.Helper()
@@ -43,11 +44,13 @@ func TestTasksOfAHungSidecarAndOfADrainedPeer(t *testing.T) {
 		})
 		return pid, all
 	}
+
 	seconds := "600." + strconv.Itoa(os.Getpid())
 	id := begin(c.Peer(1), "--", "sleep", seconds)
 	n := runs(t, c.Peer(1), id)
 	hung, other := c.Peer(n), c.Peer(3-n)
 	first, _ := programOf(seconds, 0)
+
 	sidecar := hung.Sidecar()
 	if err := syscall.Kill(sidecar, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
@@ -72,6 +75,7 @@ func TestTasksOfAHungSidecarAndOfADrainedPeer(t *testing.T) {
 	peer("undrain", spare)
 	peer("drain", drained)
 	programOf(seconds, second) // the other task has moved
+
 	var x task
 	other.CtlJSON(&x, "task", "info", once)
 	if x.State != "running" || syscall.Kill(program, 0) != nil {

@@ -54,6 +54,7 @@ func changeWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harnes
 	must(t, os.WriteFile(reader.Path(dir, "gone"), nil, 0o644))
 	write("old")
 	must(t, os.Symlink("file", writer.Path(dir, "link")))
+
 	const look = `echo $(ls) $(head -c 3 file) $(readlink link) $(stat -c %a .) $(test -e new && echo found)`
 	shell := exec.Command("sh", "-c", "cd "+reader.Path(dir)+"; "+look+"; read go; "+look+"; /bin/pwd")
 	in, err := shell.StdinPipe()
@@ -62,6 +63,7 @@ func changeWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harnes
 	must(t, err)
 	must(t, shell.Start())
 	defer func() { _, _ = in.Close(), shell.Wait() }()
+
 	const before = "file gone link old file 755\n"
 	first := make([]byte, len(before))
 	if _, err := io.ReadFull(out, first); err != nil || string(first) != before {
@@ -191,6 +193,7 @@ func TestMountWithLockDoesNotRest(t *testing.T) {
 	must(t, err)
 	defer f.Close()
 	must(t, syscall.Flock(int(f.Fd()), syscall.LOCK_EX))
+
 	for range 3 { // each rest of the other mount takes as long as one of p would
 		_, err := os.Stat(other.Path("locked"))
 		must(t, err)
@@ -199,6 +202,7 @@ func TestMountWithLockDoesNotRest(t *testing.T) {
 			t.Fatal("it rests with a lock")
 		}
 	}
+
 	must(t, f.Close())
 	awaitRest(t, c, p)
 }
@@ -214,6 +218,7 @@ func TestRestingLearner(t *testing.T) {
 	if st := writer.Status(); st.Cluster.Health != admin.Healthy {
 		t.Errorf("%s: %s", st.Cluster.Health, st.Cluster.Reason)
 	}
+
 	var st admin.FileStat
 	for n := 1; n <= 5; n++ {
 		until(t, "it gets batches again", func() bool { return leaderKnows(t, c, p).Batched })
@@ -223,6 +228,7 @@ func TestRestingLearner(t *testing.T) {
 			t.Fatalf("%+v, %v", st, err)
 		}
 	}
+
 	must(t, os.Remove(writer.Path("file")))
 	until(t, "the file is deleted", func() bool { return writer.Status().Space.UsedBytes == 0 })
 	awaitRest(t, c, p)
@@ -239,12 +245,14 @@ func TestRestingMountNoticesCutOff(t *testing.T) {
 	must(t, os.WriteFile(server.Path("file"), []byte("known"), 0o644))
 	mustRead(t, laptop.Path("file"), []byte("known"))
 	awaitRest(t, c, laptop)
+
 	server.Freeze()
 	until(t, "it is cut off", func() bool { return laptop.CountInLog("cut off from the cluster") > 0 })
 	if st := laptop.Status(); st.Self.Ready || st.Self.Resting {
 		t.Errorf("%+v", st.Self)
 	}
 	mustRead(t, laptop.Path("file"), []byte("known"))
+
 	server.Thaw()
 	awaitRest(t, c, laptop)
 	until(t, "it is writable", func() bool { return os.WriteFile(laptop.Path("file"), nil, 0o644) == nil })

@@ -98,17 +98,20 @@ func TestAnImporterGetsNoFileThatHasLostItsEnd(t *testing.T) {
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
 	c := harness.Start(t, 1, withInotify(harness.Options{Args: patientCalls, From: harness.Releases[i].Programs(t),
 		DataOf: func(n int) string { return data[n-1] }}))
+
 	there := c.Peer(1)
 	here := c.AddWithFlags("--no-store")
 	here.Kill()
 	here.From = ""
 	here.Restart()
 	im := newImporter(t, here, there)
+
 	size := func() int64 {
 		st, err := os.Stat(im.here.Path("f"))
 		must(t, err)
 		return st.Size()
 	}
+
 	for range 5 { // by chance the peer may have synced just before a cut
 		must(t, writeSynced(there.Path("f"), content(1, 64<<10)))
 		hears(t, im.watch, "CLOSE_WRITE f")
@@ -153,6 +156,7 @@ func TestAnOlderDaemonNeverInheritsRepeatedCalls(t *testing.T) {
 	im := newImporter(t, p, c.Peer(1))
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `f = rw("f")`)
+
 	set := func(text string) { must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(text), 0o600)) }
 	downgradeWhileEchoing := func() {
 		installPrograms(t, newer, programs)

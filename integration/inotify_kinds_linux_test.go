@@ -68,6 +68,7 @@ func TestEveryKindOfEventArrives(t *testing.T) {
 	there, here := c.Peer(1), c.Peer(2)
 	w := harness.WatchTree(t, here.Mount)
 	harness.Shell(t, there.Mount, "mkdir busy; cp /bin/pwd busy")
+
 	var complaints bytes.Buffer
 	loop := exec.CommandContext(t.Context(), "sh", "-ec",
 		`until [ -e done ]; do [ "$(./pwd -P)" = "$0" ]; [ "$(readlink /proc/$$/cwd)" = "$0" ]; done`,
@@ -76,6 +77,7 @@ func TestEveryKindOfEventArrives(t *testing.T) {
 	loop.Stderr = &complaints
 	must(t, loop.Start())
 	inside := harness.WatchTree(t, here.Path("busy"))
+
 	for _, step := range [][]string{
 		{"echo a >file", "CREATE file", "MODIFY file", "CLOSE_WRITE file"},
 		{"echo b >>file", "MODIFY file", "CLOSE_WRITE file"},
@@ -91,6 +93,7 @@ func TestEveryKindOfEventArrives(t *testing.T) {
 		harness.Shell(t, there.Mount, "touch busy busy/pwd; "+step[0])
 		hears(t, w, step[1:]...)
 	}
+
 	hears(t, inside, "ATTRIB pwd")
 	must(t, os.WriteFile(there.Path("busy", "done"), nil, 0o644))
 	if err := loop.Wait(); err != nil {
@@ -107,6 +110,7 @@ func TestListingKeptFromEvents(t *testing.T) {
 	random := testenv.Rand(t)
 	watches := []*harness.TreeWatch{harness.WatchTree(t, c.Peer(1).Mount), harness.WatchTree(t, c.Peer(2).Mount)}
 	listings := []map[string]bool{{}, {}}
+
 	for range harness.Size(5, 100) {
 		var both sync.WaitGroup
 		for _, p := range c.Peers() {

@@ -79,11 +79,13 @@ func startAudience(t *testing.T, p *harness.Peer) audience {
 	a := audience{t, harness.Hosts(t, 1, nil)[0], t.TempDir(), p.Mount}
 	must(t, os.Chmod(filepath.Dir(a.home), 0o755)) // also above the mounts
 	harness.Shell(t, p.Mount, "echo text >open; chmod 666 open")
+
 	share, code := p.Ctl("serve", "samba", p.Mount, "--print", "--user", "nobody", "--name", "music")
 	if code != 0 {
 		t.Fatal(share)
 	}
 	harness.ConfigureSamba(t, a.home, "nobody", share)
+
 	a.start("smbd", isolatedSmbd(t)+
 		` --foreground --no-process-group --configfile "$PWD/smb.conf" --log-basename "$PWD"`)
 	a.start("Xvfb", "Xvfb $DISPLAY -screen 0 640x480x24 -nolock -noreset -nolisten tcp -nolisten unix")
@@ -92,6 +94,7 @@ func startAudience(t *testing.T, p *harness.Peer) audience {
 	a.startMiniDLNA()
 	a.await("xdotool getmouselocation", "screen")
 	a.start("pcmanfm", `pcmanfm "$0"`)
+
 	const smbclient = "stdbuf -oL smbclient //127.0.0.1/music --configfile smb.conf --user nobody%secret --command "
 	a.await(smbclient+"ls", "open")
 	a.start("smbclient", smbclient+`'open open; notify \'`)
@@ -122,12 +125,14 @@ func TestProgramsFollowAnotherMachine(t *testing.T) {
 	} {
 		harness.NeedProgram(t, program, pkg)
 	}
+
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
 	local := t.TempDir()
 	there := c.Peer(1)
 	a := startAudience(t, c.Peer(2))
 	harness.Shell(t, local, `ffmpeg -v error -f lavfi -i sine=d=1 -f mp3 song; touch -d yesterday song
 		mkdir -p album/cd; cp song album/1.mp3; cp song album/cd/2.mp3`)
+
 	for _, step := range []struct{ lines, inotifywait, gio, smbclient string }{
 		{`cp "$0/song" a.mp3`, "CLOSE_WRITE,CLOSE a.mp3", "a.mp3: created", "0001 a.mp3"},
 		{`rsync -a "$0/song" b.mp3`, "MOVED_TO b.mp3", " b.mp3", "000[15] b.mp3"},
@@ -163,6 +168,7 @@ func TestMediaServerFollowsBesideListings(t *testing.T) {
 	harness.Shell(t, a.home, "mkdir album; ffmpeg -v error -f lavfi -i sine=d=1 album/song.mp3; chmod 755 album/*")
 	a.startMiniDLNA()
 	a.start("ls", `while :; do ls -l "$0" >/dev/null || :; done`)
+
 	for _, step := range []string{`cp -a "$0/album" new$i`, "mv new$i old$i", `cp -a "$0/album/song.mp3" old$i/2.mp3`} {
 		harness.Shell(t, there.Mount, "for i in $(seq 0 9); do "+step+"; done", a.home)
 		songs := harness.Shell(t, there.Mount, `find * -name '*.mp3' -printf '%p|%s\n' | sort | xargs`)

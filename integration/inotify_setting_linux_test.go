@@ -21,6 +21,7 @@ func TestInotifySetting(t *testing.T) {
 	there, here := c.Peer(1), c.Peer(2)
 	harness.Shell(t, here.Mount, "mkdir watched other")
 	w := harness.WatchTree(t, here.Path("watched"))
+
 	link := func(name string) { must(t, os.Symlink("nowhere", there.Path(name))) } // causes exactly one event
 	hasProcess := func() bool { return exec.Command(pgrep, "-P", fmt.Sprint(here.Daemon()), "dfs-echo").Run() == nil }
 	set := func(value string) {
@@ -28,6 +29,7 @@ func TestInotifySetting(t *testing.T) {
 			t.Fatal(out)
 		}
 	}
+
 	isOff := func(name string) {
 		w.Take()
 		link(name)
@@ -45,6 +47,7 @@ func TestInotifySetting(t *testing.T) {
 	if out, _ := here.Ctl("status"); !strings.Contains(out, "may have missed changes") || !hasProcess() {
 		t.Errorf("after a reload: a process: %v\n%s", hasProcess(), out)
 	}
+
 	other, err := os.Open(here.Path("other")) // keeps it in the kernel
 	must(t, err)
 	defer other.Close()

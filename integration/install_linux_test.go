@@ -31,6 +31,7 @@ func TestBuildsAreIdentical(t *testing.T) {
 	harness.NeedProgram(t, "make", "make")
 	const sums = `find . -type f -exec sha256sum {} + | sort -k 2; find . -type l -printf '%p %l\n' | sort`
 	commit := strings.TrimSpace(harness.Shell(t, ".", "git rev-parse HEAD"))
+
 	var made []string
 	for _, archive := range []bool{false, true} {
 		src := source(t, commit, archive)
@@ -45,6 +46,7 @@ func TestBuildsAreIdentical(t *testing.T) {
 			t.Errorf("make uninstall leaves %s", left)
 		}
 	}
+
 	if made[0] != made[1] {
 		t.Errorf("a clone makes\n%s\nan archive makes\n%s", made[0], made[1])
 	}

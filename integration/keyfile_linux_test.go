@@ -23,9 +23,11 @@ func TestKeyFileOnTheDrive(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	check(os.WriteFile(at("key"), []byte("words"), 0o600))
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--unlock-file", at("key")}})
 	p := c.Peer(1)
+
 	check(os.Mkdir(p.Path("d"), 0o700))
 	check(os.WriteFile(p.Path("d", "key"), []byte("other words"), 0o600))
 	check(os.Symlink(p.Path("d", "key"), at("link")))
@@ -38,6 +40,7 @@ func TestKeyFileOnTheDrive(t *testing.T) {
 		t.Cleanup(func() { unix.Unmount(at("bound"), unix.MNT_DETACH) })
 		paths = append(paths, at("bound/key"))
 	}
+
 	const refusal = "is on the drive"
 	for _, path := range paths {
 		if out, code := p.Dfsd("lock", "--only", "--unlock-file", path); code == 0 || !strings.Contains(out, refusal) {

@@ -40,6 +40,7 @@ func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
 	if out, _ := running.Dfsd("doctor"); !strings.Contains(out, "dfsd join TOKEN") {
 		t.Errorf("doctor does not name it: %s", out)
 	}
+
 	until(t, "the server misses both", func() bool {
 		there := func(p admin.PeerStatus) bool { return !p.NoStore || p.State == "alive" }
 		return len(slices.DeleteFunc(server.Status().Peers, there)) == 2
@@ -54,6 +55,7 @@ func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
 	stopped.JoinAgain(token)
+
 	for i, p := range []*harness.Peer{running, stopped} {
 		p.WaitReady()
 		wantContent(t, p.Path("before"), 1)
@@ -73,11 +75,13 @@ func TestNoStoreWaitsForAllPeersToBeUpdated(t *testing.T) {
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
 		c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
 		server, laptop := c.Peer(1), c.Peer(2)
+
 		update := func(p *harness.Peer, flags ...string) {
 			p.Terminate()
 			p.From = ""
 			p.Up(flags...)
 		}
+
 		const text = "--no-store works only after all peers are updated"
 		joinIsRefused := func(by *harness.Peer) {
 			t.Helper()
@@ -87,6 +91,7 @@ func TestNoStoreWaitsForAllPeersToBeUpdated(t *testing.T) {
 				t.Errorf("a join by %s: exit code %d: %s", by.Name(), code, out)
 			}
 		}
+
 		update(laptop, "--no-store")
 		if r.Level >= level.Safety { // this release has the flag
 			laptop.WaitReady()

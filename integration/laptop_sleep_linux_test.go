@@ -62,6 +62,7 @@ func TestDatabaseOutlastsAClosedLid(t *testing.T) {
 		db.want(t, "pragma journal_mode=wal; create table t(n); insert into t values(1);", "wal")
 	}
 	dbs[0].want(t, "begin; insert into t values(2);", "")
+
 	laptop.Freeze()
 	until(t, "the session has ended", func() bool {
 		doc, err := server.Admin.Sessions(t.Context())
@@ -69,6 +70,7 @@ func TestDatabaseOutlastsAClosedLid(t *testing.T) {
 	})
 	harness.ReadTree(t, server.Path()) // as a backup does
 	laptop.Thaw()
+
 	dbs[0].want(t, "commit; insert into t values(4); select sum(n) from t; pragma integrity_check;", "7 ok")
 	dbs[1].want(t, "insert into t values(4); select sum(n) from t; pragma integrity_check;", "5 ok")
 	for _, name := range []string{"/db", "/new/db"} {
@@ -91,8 +93,10 @@ func TestDatabaseOnTheTrain(t *testing.T) {
 	if out, code := laptop.Ctl("pin", "add", laptop.Path(), "--timeout", "2m"); code != 0 {
 		t.Fatalf("pin add: exit code %d, %s", code, out)
 	}
+
 	early := openDatabase(t, laptop.Path("db"))
 	early.want(t, query, "3")
+
 	server.Kill()
 	early.want(t, query+query, "3 3")
 	if got := early.ask("insert into t values(4);"); !strings.Contains(got, "error") {
@@ -108,6 +112,7 @@ func TestDatabaseOnTheTrain(t *testing.T) {
 	})
 	late := openDatabase(t, laptop.Path("db"))
 	late.want(t, query+"begin;"+query, "3 3")
+
 	server.Restart()
 	until(t, "the server knows the lock", func() bool {
 		doc, err := server.Admin.Locks(t.Context(), "/db")

@@ -20,6 +20,7 @@ func leaveAfterKill(t *testing.T, n int, removed bool) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	keeper, goer := c.Peer(3-n), c.Peer(n)
+
 	first := make(chan error, 1)
 	go func() { first <- goer.Admin.Leave(t.Context()) }()
 	eventually(t, "the request", func() error {
@@ -27,15 +28,18 @@ func leaveAfterKill(t *testing.T, n int, removed bool) {
 		return err
 	})
 	until(t, "the other peer leads", func() bool { st := keeper.Status(); return st.Cluster.Leader == st.Self.ID })
+
 	goer.Kill()
 	goer.Forget()
 	<-first
 	until(t, "the removal", func() bool { return !removed || len(keeper.Status().Peers) == 1 })
+
 	goer.Up()
 	until(t, "it learns of its removal, and begins to end", func() bool {
 		_, err := os.Stat(filepath.Join(goer.Data, "left"))
 		return removed || err == nil || !goer.IsRunning()
 	})
+
 	eventually(t, "leave to say that the peer has left", func() error {
 		out, code := goer.Dfsd("leave")
 		if strings.Contains(out, "closed") {

@@ -19,6 +19,7 @@ func TestCachedListingsAreFresh(t *testing.T) {
 	old := time.Unix(1e9, 0)
 	link := func(m *harness.Peer, name, to string) error { return os.Symlink(to, m.Path("d", name)) }
 	remove := func(m *harness.Peer, name string) error { return os.Remove(m.Path("d", name)) }
+
 	// step makes a change while the watcher has cached the listing. Each link must point to its name and the suffix.
 	step := func(watcher *harness.Peer, change func(), suffix string, want ...string) {
 		t.Helper()
@@ -28,16 +29,19 @@ func TestCachedListingsAreFresh(t *testing.T) {
 			b.must(err, err2)
 			return slices.Sorted(slices.Values(names))
 		}
+
 		b.must(os.Chtimes(watcher.Path("d"), time.Now().Add(time.Minute), old)) // no listing changes this atime
 		held, err := os.Open(watcher.Path("d"))
 		b.must(err)
 		defer held.Close()
 		list(held)
+
 		change()
 		b.must(os.Chtimes(p.Path("d"), time.Time{}, old))
 		if got := list(held); !slices.Equal(got, want) {
 			t.Fatalf("the open directory of %s has %q, want %q", watcher.Name(), got, want)
 		}
+
 		for _, m := range []*harness.Peer{p, q, p, q} {
 			f, err := os.Open(m.Path("d"))
 			b.must(err)

@@ -48,18 +48,21 @@ func testForLocks(t *testing.T, peers []*harness.Peer) {
 		defer f.Close()
 		fds = append(fds, int(f.Fd()))
 	}
+
 	finds := func(i int, want int16) {
 		l := unix.Flock_t{Type: unix.F_WRLCK}
 		if err := unix.FcntlFlock(uintptr(fds[i%len(fds)]), unix.F_GETLK, &l); err != nil || l.Type != want {
 			t.Fatalf("F_GETLK finds type %d (%v), want %d", l.Type, err, want)
 		}
 	}
+
 	for i := range 30 {
 		for _, typ := range []int16{unix.F_WRLCK, unix.F_UNLCK} {
 			must(t, setLock(fds[i%len(fds)], typ))
 			finds(i+1+i%2, typ)
 		}
 	}
+
 	const calls = 300
 	before := peers[0].Status().Cluster.Index
 	for i := range calls {
@@ -80,6 +83,7 @@ func countUnderLocks(t *testing.T, mounts []string, name string, set locker) {
 	if err := os.WriteFile(mounts[0]+"/"+name, []byte("0"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	began := time.Now()
 	var work sync.WaitGroup
 	for _, m := range mounts {
@@ -90,6 +94,7 @@ func countUnderLocks(t *testing.T, mounts []string, name string, set locker) {
 		})
 	}
 	work.Wait()
+
 	t.Logf("%d additions in %v", rounds*len(mounts), time.Since(began))
 	logUncontended(t, mounts[1]+"/"+name, set)
 	for _, m := range mounts {
@@ -225,6 +230,7 @@ func lockEachOther(t *testing.T, mounts ...string) {
 			t.Fatal(err)
 		}
 	}
+
 	var locked sync.WaitGroup
 	locked.Add(len(mounts))
 	outcomes := make(chan error, len(mounts))
@@ -245,6 +251,7 @@ func lockEachOther(t *testing.T, mounts ...string) {
 			outcomes <- err
 		}()
 	}
+
 	told := 0
 	for range mounts {
 		if err := <-outcomes; errors.Is(err, unix.EDEADLK) {
@@ -265,6 +272,7 @@ func shareADatabase(t *testing.T, mounts []string) {
 	if harness.Soak() {
 		rows = 1000
 	}
+
 	ask := func(mount, text string) string {
 		cmd := exec.Command(sqlite, "-bail", mount+"/shared.db")
 		cmd.Stdin = strings.NewReader(".timeout 60000\n" + text)
@@ -274,6 +282,7 @@ func shareADatabase(t *testing.T, mounts []string) {
 		}
 		return string(out)
 	}
+
 	ask(mounts[0], "create table t(who integer, n integer, unique(who, n));")
 	var work sync.WaitGroup
 	for i, m := range mounts {
@@ -288,6 +297,7 @@ func shareADatabase(t *testing.T, mounts []string) {
 		})
 	}
 	work.Wait()
+
 	for _, m := range mounts {
 		want := fmt.Sprintf("ok\n%d\n", rows*len(mounts))
 		if got := ask(m, "pragma integrity_check; select count(*) from t;"); got != want {
@@ -307,10 +317,12 @@ func listOwnLocks(t *testing.T, holder, other *harness.Peer) {
 		t.Fatal(err)
 	}
 	defer unix.Close(fd)
+
 	if err := unix.FcntlFlock(uintptr(fd), unix.F_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: 5,
 		Len: 10}); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, p := range []*harness.Peer{holder, other} {
 		for _, path := range []string{"/own/file", ""} { // the other machine may not know of the file before it looks
 			doc, err := p.Admin.Locks(t.Context(), path)
@@ -323,6 +335,7 @@ func listOwnLocks(t *testing.T, holder, other *harness.Peer) {
 			}
 		}
 	}
+
 	there, err := unix.Open(other.Path("own", "file"), unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -341,11 +354,13 @@ func killTheHolder(t *testing.T, holder, waiter *harness.Peer) {
 	held, fd := lockOn(t, holder, waiter, "precious")
 	defer unix.Close(held)
 	defer unix.Close(fd)
+
 	doc, err := waiter.Admin.Users(t.Context(), "/precious")
 	if err != nil || len(doc.Open) != 2 || len(doc.Silent) > 0 || doc.Open[0].PID != uint32(os.Getpid()) ||
 		doc.Open[1].PID != uint32(os.Getpid()) || doc.Open[0].Peer == doc.Open[1].Peer {
 		t.Errorf("it is open here, on two mounts, and lsof says %+v, %v", doc, err)
 	}
+
 	got := requestLock(t, waiter, "/precious", fd)
 	began := time.Now()
 	holder.Kill()
@@ -366,6 +381,7 @@ func freezeTheHolder(t *testing.T, holder, waiter *harness.Peer) {
 	held, fd := lockOn(t, holder, waiter, "cold")
 	defer unix.Close(held)
 	got := requestLock(t, waiter, "/cold", fd)
+
 	holder.Freeze()
 	began := time.Now()
 	err := <-got
@@ -374,12 +390,14 @@ func freezeTheHolder(t *testing.T, holder, waiter *harness.Peer) {
 	if err != nil || took > 25*time.Second {
 		t.Errorf("the lock of a frozen peer was free after %v: %v", took, err)
 	}
+
 	if _, err := unix.Pwrite(fd, []byte("new"), 0); err != nil {
 		t.Error(err)
 	}
 	if err := unix.Close(fd); err != nil {
 		t.Error(err)
 	}
+
 	holder.Thaw()
 	holder.WaitReady()
 	if _, err := unix.Pwrite(held, []byte("late"), 0); err == nil && unix.Fsync(held) == nil {

@@ -115,6 +115,7 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	once := begin(client, "--at-most-once", "--peer", host.Name(), "--", "sleep", "600")
 	runs(t, client, once)
 	wantAttempts(1)
+
 	c.Isolate(3)
 	eventually(t, "the mount fails", func() error {
 		if _, err := os.ReadDir(host.Path()); err == nil {
@@ -123,6 +124,7 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 		return nil
 	})
 	c.Heal()
+
 	wantAttempts(2)
 	runs(t, client, once)
 	if out, _ := client.Ctl("task", "logs", once); !strings.Contains(out, "was cut off") {

@@ -28,6 +28,7 @@ func TestFiveMillionFiles(t *testing.T) {
 		files, err = strconv.Atoi(text)
 		must(t, err)
 	}
+
 	dirs := files / perDir
 	name := func(i int) string { return fmt.Sprintf("d%d/d%d/file-%d", i/perDir%writers, i/perDir, i) }
 	data := func(i int) []byte {
@@ -36,6 +37,7 @@ func TestFiveMillionFiles(t *testing.T) {
 		}
 		return content(uint64(i), 100)
 	}
+
 	c := harness.Start(t, 1, harness.Options{})
 	step := func(what string, do func()) {
 		began := time.Now()
@@ -45,6 +47,7 @@ func TestFiveMillionFiles(t *testing.T) {
 		}
 		t.Logf("%s: %v", what, time.Since(began).Round(time.Second))
 	}
+
 	check := func(p *harness.Peer) {
 		var got admin.Sizes
 		if code := p.CtlJSON(&got, "du", p.Path()); code != 0 || got.Files != int64(dirs*perDir) {

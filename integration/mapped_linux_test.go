@@ -50,6 +50,7 @@ func TestMappedDatabaseHasOneMachine(t *testing.T) {
 			must(t, os.Mkdir(here, 0o755)) // so the first locks are granted under a reservation
 			a, neighbour := systemPython(t, here, db.program), systemPython(t, here, db.program)
 			a.Must(t, "db = connect(); add(1)")
+
 			b := systemPython(t, there, db.program)
 			if _, err := b.Run("db = connect(); add(2)"); err == nil || !strings.Contains(err.Error(), db.refusal) {
 				t.Fatalf("the second machine got %v; the first one has %s", err, a.Must(t, "add(3); rows()"))
@@ -58,9 +59,11 @@ func TestMappedDatabaseHasOneMachine(t *testing.T) {
 				!strings.Contains(out, "is open on "+c.Peer(1).Name()) {
 				t.Errorf("events:\n%s", out)
 			}
+
 			neighbour.Must(t, "db = connect(); add(3); db.close()")
 			harness.Shell(t, there, `cp -r . "$PWD.copy"`)
 			systemPython(t, there+".copy", db.program).Want(t, "db = connect(); rows()", "[1, 3]")
+
 			a.Must(t, "add(4); db.close()")
 			b.Must(t, "db = connect(); add(5)")
 			b.Kill()
@@ -82,12 +85,14 @@ func TestMappedDatabaseOfASleeper(t *testing.T) {
 		old = append(old, systemPython(t, laptop.Path(db.name),
 			fmt.Sprintf("%s\ndb = connect(); add(1); data = os.open(%q, os.O_RDWR)", db.program, db.data)))
 	}
+
 	// A waiting request ends the session sooner.
 	const lock = `f = open("../bell", "w"); fcntl.flock(f, fcntl.LOCK_EX)`
 	old[0].Must(t, lock)
 	// This program opens as LMDB does, and the session ends between its two requests.
 	torn := systemPython(t, server.Path("lmdb"), `f = open("lock.mdb", "r+")`)
 	torn.Want(t, "fcntl.lockf(f, fcntl.LOCK_EX | fcntl.LOCK_NB, 1)", "EAGAIN")
+
 	laptop.Freeze()
 	systemPython(t, server.Path("sqlite"), lock)
 	torn.Want(t, "fcntl.lockf(f, fcntl.LOCK_SH, 1)", "EAGAIN")
@@ -95,6 +100,7 @@ func TestMappedDatabaseOfASleeper(t *testing.T) {
 		next = append(next, systemPython(t, server.Path(db.name), db.program))
 		next[i].Want(t, "db = connect(); rows()", "[1]")
 	}
+
 	laptop.Thaw()
 	until(t, "the laptop knows of its loss", func() bool { return laptop.CountInLog("lost their file locks") > 0 })
 	for i, db := range mappedDatabases {

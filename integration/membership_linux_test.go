@@ -124,6 +124,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{})
 	first := c.Peer(1)
 	want := map[string][]byte{}
+
 	write := func(p *harness.Peer, name string, seed uint64) {
 		t.Helper()
 		want[name] = content(seed, 200_000)
@@ -131,6 +132,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	check := func(peers ...*harness.Peer) {
 		t.Helper()
 		for _, p := range peers {
@@ -141,6 +143,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 			}
 		}
 	}
+
 	for i := range 20 {
 		write(c.Peer(i%3+1), fmt.Sprintf("f%d", i), uint64(i))
 	}
@@ -156,13 +159,16 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 	if victim.CountInLog("removed under") == 0 {
 		t.Error("it does not say why")
 	}
+
 	mustBeDead(t, "without the data directory", victim.Mount)
 	write(first, "meanwhile", 100)
 	check(first, c.Peer(2))
+
 	os.RemoveAll(victim.Data) // the lock files
 	if out, code := victim.Dfsd("up"); code != 2 || !strings.Contains(out, "next:") {
 		t.Errorf("an empty directory that remembers nothing: %d %s", code, out)
 	}
+
 	os.RemoveAll(victim.Data)
 	victim.Join(first.Token())
 	remove(t, first, "peer-3")
@@ -196,6 +202,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 	two, three := c.Peer(2), c.Peer(3)
 	two.Terminate()
 	three.Terminate()
+
 	swap := func(part string) {
 		t.Helper()
 		a, b := filepath.Join(two.Data, part), filepath.Join(three.Data, part)
@@ -205,6 +212,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 			}
 		}
 	}
+
 	ids := map[*harness.Peer]string{}
 	for _, p := range []*harness.Peer{two, three} {
 		for _, m := range first.Status().Peers {
@@ -214,6 +222,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 			}
 		}
 	}
+
 	for _, part := range []string{"log", "blocks", "identity"} {
 		swap(part)
 		for _, p := range []*harness.Peer{two, three} {
@@ -225,6 +234,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 		}
 		swap(part)
 	}
+
 	two.Restart()
 	three.Restart()
 	c.WaitHealthy()
@@ -245,11 +255,13 @@ func TestCatchUpBySnapshot(t *testing.T) {
 			away = p
 		}
 	}
+
 	round := 0
 	began := time.Now()
 	path := func(p *harness.Peer, kind string) string { return p.Path(fmt.Sprintf("%s-%d", kind, round)) }
 	kinds := []string{"stays", "changes", "goes", "moves", "shrinks", "appears"}
 	now, then := content(1, 300_000), content(2, 300_001)
+
 	before := func() {
 		t.Helper()
 		round++
@@ -264,6 +276,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		os.Stat(path(away, "appears"))
 		os.ReadDir(away.Path())
 	}
+
 	rest := others(c, away)
 	// unlinked waits until nothing is sent to the peer. The kernel of a frozen one would keep entries for later.
 	unlinked := func() {
@@ -273,6 +286,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 			until(t, "the link has ended", func() bool { return !slices.ContainsFunc(p.Status().Peers, linked) })
 		}
 	}
+
 	// cut writes until no log contains the entries that the peer needs. Either of the others may lead when it is back.
 	var names atomic.Int64
 	cut := func() {
@@ -282,6 +296,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		var work sync.WaitGroup
 		defer work.Wait()
 		defer full.Store(true)
+
 		for k := range 8 { // one directory for each
 			work.Go(func() {
 				dir := filepath.Join(path(first, "many"), fmt.Sprint(k))
@@ -298,11 +313,13 @@ func TestCatchUpBySnapshot(t *testing.T) {
 				}
 			})
 		}
+
 		until(t, "the logs are cut", func() bool {
 			return full.Load() ||
 				min(rest[0].Metric("dfs_raft_first_index"), rest[1].Metric("dfs_raft_first_index")) > needed
 		})
 	}
+
 	// meanwhile changes these files and then cuts the logs.
 	meanwhile := func() {
 		t.Helper()
@@ -312,6 +329,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 			_, err = f.Write(now[:4096])
 			must(t, errors.Join(err, f.Sync(), f.Close()))
 		}
+
 		unlinked()
 		must(t, os.WriteFile(path(first, "changes"), then, 0o644))
 		must(t, os.Remove(path(first, "goes")))
@@ -321,6 +339,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		must(t, os.Mkdir(path(first, "many"), 0o755))
 		cut()
 	}
+
 	afterwards := func() {
 		t.Helper()
 		for _, kind := range []string{"stays", "changes", "moved", "shrinks", "appears"} {
@@ -336,6 +355,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 				t.Errorf("round %d, %s: %v", round, kind, err)
 			}
 		}
+
 		for k := range 8 {
 			here, err := os.ReadDir(filepath.Join(path(first, "many"), fmt.Sprint(k)))
 			must(t, err)
@@ -344,6 +364,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 				t.Errorf("round %d: %d names, want %d, %v", round, len(there), len(here), err)
 			}
 		}
+
 		until(t, "every replica of what was synced is there", func() bool {
 			w, err := first.Admin.Where(t.Context(), fmt.Sprintf("/synced-%d", round))
 			return err == nil && len(w.Extents) > 0 && !slices.ContainsFunc(w.Extents, func(e admin.Extent) bool {
@@ -353,6 +374,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		})
 		t.Logf("round %d took until %v", round, time.Since(began).Round(time.Millisecond))
 	}
+
 	const begins = "snapshot begins"
 
 	before()
@@ -370,6 +392,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	before()
 	away.Kill()
 	meanwhile()
+
 	interrupt := func() (begun bool) {
 		t.Helper()
 		seen := away.CountInLog(begins)
@@ -382,6 +405,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		})
 		return begun
 	}
+
 	for i := range 3 {
 		if interrupt() {
 			continue
@@ -406,11 +430,13 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	defer draft.Close()
 	_, err = draft.Write(now)
 	must(t, err)
+
 	away.Freeze()
 	meanwhile()
 	seen = away.CountInLog(begins)
 	away.Thaw()
 	afterwards()
+
 	if got, err := io.ReadAll(orphan); err != nil || !bytes.Equal(got, now) {
 		t.Errorf("a file that was open when others deleted it: %d bytes, %v", len(got), err)
 	}
@@ -420,6 +446,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		!bytes.Equal(got, append(bytes.Clone(now), then...)) {
 		t.Errorf("a file that was being written: %d bytes, %v", len(got), err)
 	}
+
 	must(t, orphan.Close())
 	until(t, "it has caught up by snapshot", func() bool { return away.CountInLog(begins) > seen })
 	c.WaitHealthy()
@@ -447,11 +474,13 @@ func TestReturnWhileANewPeerLeads(t *testing.T) {
 	c.Add()
 	newest := c.Add()
 	until(t, "the newcomers vote", func() bool { return newest.Status().Cluster.Voters == 3 })
+
 	first.Terminate() // another peer becomes the leader
 	first.Restart()
 	if st := first.Status(); st.Cluster.Leader == st.Self.ID {
 		t.Fatal("the first peer leads again")
 	}
+
 	want := content(1, 200_000)
 	must(t, os.WriteFile(newest.Path("meanwhile"), want, 0o644))
 	away.Restart()

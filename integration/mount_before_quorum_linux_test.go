@@ -173,6 +173,7 @@ func waitsEarly(t *testing.T, p *harness.Peer) chan error {
 	t.Helper()
 	patient := make(chan error, 1)
 	go func() { patient <- os.WriteFile(p.Path("patient"), []byte("x"), 0o644) }()
+
 	ls := exec.Command("ls", p.Mount)
 	if err := ls.Start(); err != nil {
 		t.Fatal(err)
@@ -186,6 +187,7 @@ func waitsEarly(t *testing.T, p *harness.Peer) chan error {
 		t.Errorf("a listing did not wait: %v", err)
 	case <-time.After(4 * time.Second): // twice --cut-off-after
 	}
+
 	ls.Process.Signal(syscall.SIGINT)
 	select {
 	case <-ended:
@@ -273,11 +275,13 @@ func TestMountOfANewPeerWithoutOthers(t *testing.T) {
 	if err := os.WriteFile(first.Path("f"), []byte("x"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	p := c.AddWithoutWaiting(first.Token())
 	await(t, "admitted", func() bool {
 		_, err := identity.Load(filepath.Join(p.Data, "identity"), nil)
 		return err == nil
 	})
+
 	first.FreezeDaemon()
 	defer first.Thaw()
 	mounted(t, p)
@@ -289,6 +293,7 @@ func TestMountOfANewPeerWithoutOthers(t *testing.T) {
 	if st := p.Status(); st.Self.Ready {
 		t.Error("it is ready without the others")
 	}
+
 	first.Thaw()
 	p.WaitReady()
 	if got, err := os.ReadFile(p.Path("f")); err != nil || string(got) != "x" {

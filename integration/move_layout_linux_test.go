@@ -18,12 +18,14 @@ func TestMovedFilesGetTheirCopies(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(2)
+
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	ctl := func(args ...string) {
 		t.Helper()
 		if out, code := p.Ctl(args...); code != 0 {
@@ -35,6 +37,7 @@ func TestMovedFilesGetTheirCopies(t *testing.T) {
 		check(os.MkdirAll(filepath.Dir(p.Path(name)), 0o755))
 		check(os.WriteFile(p.Path(name), bytes.Repeat([]byte(name), 5000), 0o644))
 	}
+
 	hasThree := func(name string) {
 		t.Helper()
 		var w admin.Where

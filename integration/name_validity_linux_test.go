@@ -178,10 +178,12 @@ func (f cachedFolder) killWithInnerMount() {
 	must(f.t, err)
 	defer unix.Close(fd)
 	defer unix.Unmount(point, unix.MNT_DETACH)
+
 	f.betweenDaemons(func() {
 		must(f.t, unix.Mount("tmpfs", fmt.Sprint("/proc/self/fd/", fd), "tmpfs", 0, ""))
 		f.changeAll()
 	})
+
 	f.checkAll()
 	var inner unix.Statfs_t
 	if err := unix.Statfs(point, &inner); err != nil || inner.Type != unix.TMPFS_MAGIC {

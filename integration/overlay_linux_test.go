@@ -52,6 +52,7 @@ func useOverlay(t *testing.T, dir string, rootless bool, meanwhile func()) {
 	if rootless {
 		args = []string{"--map-root-user", "--mount", "sh", "-ec", overlayScript, "sh", dir, ",userxattr"}
 	}
+
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)
 	var complaints strings.Builder
 	cmd.Stderr = &complaints
@@ -60,6 +61,7 @@ func useOverlay(t *testing.T, dir string, rootless bool, meanwhile func()) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+
 	lines := bufio.NewReader(out)
 	first, err := lines.ReadString('\n')
 	if err == nil {

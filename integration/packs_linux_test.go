@@ -65,6 +65,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=1s"}})
 	x := &coded{t: t, c: c, plain: map[string][]byte{}}
 	r := testenv.PCG(t, 1, 2)
+
 	for round := range harness.Size(4, 16) {
 		writer := 1 + round%4
 		for range 150 {
@@ -86,6 +87,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 			victim.Restart()
 		}
 	}
+
 	c.WaitHealthy()
 	few := func() bool { return x.extentsOf(1) < len(x.plain)/2 }
 	until(t, "the leader has packed most files", few)
@@ -107,12 +109,14 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 	c.Peer(4).Leave()
 	c.WaitHealthy()
 	until(t, "the files are packed again", few)
+
 	lost := c.Peer(3)
 	lost.Kill()
 	lost.Forget()
 	remove(t, c.Peer(1), lost.Name())
 	c.WaitHealthy()
 	harness.CheckCopies(t, c.Peer(1), "tree", 2)
+
 	for _, p := range []*harness.Peer{c.Peer(1), c.Peer(2)} {
 		p.Kill() // kernels forget their pages
 		p.Restart()

@@ -133,6 +133,7 @@ func TestPushedPagesHideNoChange(t *testing.T) {
 	if harness.Soak() {
 		long = time.Minute
 	}
+
 	c := harness.Start(t, 2, harness.Options{})
 	s := &scribbled{t: t, random: testenv.Rand(t)}
 	s.must(os.WriteFile(c.Peer(1).Path("from"), bytes.Repeat([]byte("from"), scribbledMax/4), 0o644))
@@ -143,6 +144,7 @@ func TestPushedPagesHideNoChange(t *testing.T) {
 	}
 	names := slices.Sorted(maps.Keys(ways))
 	rounds := 0
+
 	for end := time.Now().Add(long); time.Now().Before(end); rounds++ {
 		one, other := c.Peer(1+rounds%2), c.Peer(2-rounds%2)
 		s.scatter(one)

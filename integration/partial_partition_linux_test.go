@@ -170,11 +170,13 @@ func (s *split) across(c cut) {
 			s.t.Errorf("%s: write on mount %d: %v", c.name, from, err)
 			continue
 		}
+
 		s.files[name] = data
 		if got, err := os.ReadFile(s.Peer(to).Path(name)); err != nil || !bytes.Equal(got, data) {
 			s.t.Errorf("%s: mount %d reads %d of %d bytes that were written on mount %d, %v", c.name, to, len(got),
 				len(data), from, err)
 		}
+
 		for _, who := range s.replicas(name, c.bridge) {
 			if (!c.relayed && slices.Contains(who, s.id(to))) || len(who) != 2 {
 				s.t.Errorf("%s: written on mount %d, its copies are with %v", c.name, from, who)
@@ -215,6 +217,7 @@ func (s *split) behind(c cut) {
 		}
 		after(50 * time.Millisecond)
 	}
+
 	if got, err := os.ReadFile(s.Peer(c.bridge).Path(name)); err != nil || !bytes.Equal(got, data) {
 		s.t.Errorf("%s: mount %d reads %d of %d bytes of %s, %v", c.name, c.bridge, len(got), len(data), name, err)
 	}
@@ -239,6 +242,7 @@ func (s *split) outOfReach(i, reader int) {
 	if _, err := os.Stat(s.Peer(reader).Path(name)); err != nil {
 		s.t.Error(err)
 	}
+
 	s.Isolate(i)
 	began := time.Now()
 	got, err := os.ReadFile(s.Peer(reader).Path(name))
@@ -246,6 +250,7 @@ func (s *split) outOfReach(i, reader int) {
 		s.t.Errorf("mount %d reads %d bytes whose only copy is with peer %d: %v after %v", reader,
 			len(got), i, err, took)
 	}
+
 	log, err := os.ReadFile(s.Peer(reader).Log)
 	if err != nil || !strings.Contains(string(log), "msg=\"read failed\"") ||
 		!strings.Contains(string(log), "pool get from "+s.id(i)[:7]) {

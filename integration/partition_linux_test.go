@@ -83,6 +83,7 @@ func (s *split) healed() {
 	s.t.Helper()
 	s.Heal()
 	s.WaitHealthy()
+
 	for i, p := range s.Peers() {
 		s.mustWrite(i+1, fmt.Sprintf("after-%d", i+1), 5*time.Second)
 		for name, want := range s.files {
@@ -91,6 +92,7 @@ func (s *split) healed() {
 			}
 		}
 	}
+
 	first := harness.ReadTree(s.t, s.Peer(1).Mount)
 	for _, p := range s.Peers()[1:] {
 		harness.WantSameTree(s.t, p.Mount, harness.ReadTree(s.t, p.Mount), first)
@@ -226,6 +228,7 @@ func TestMinorityReads(t *testing.T) {
 	harness.Together(t)
 	s := newSplit(t, 3, "--when-cut-off", "read")
 	alone := s.Peer(3)
+
 	if err := os.Mkdir(s.Peer(1).Path("dir"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -238,10 +241,12 @@ func TestMinorityReads(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.mustWrite(3, "dir/gone", 5*time.Second)
+
 	// Only this peer is impatient, and only from here on. The others would become read-only during an election.
 	alone.Terminate()
 	alone.Up("--cut-off-after", "1s")
 	alone.WaitReady()
+
 	writer, err := os.OpenFile(alone.Path("dir/f"), os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -251,6 +256,7 @@ func TestMinorityReads(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer reader.Close()
+
 	s.Isolate(3)
 	readOnly := func() bool {
 		var st unix.Statfs_t
@@ -259,12 +265,14 @@ func TestMinorityReads(t *testing.T) {
 		}
 		return st.Flags&unix.ST_RDONLY != 0
 	}
+
 	refused := func(what string, err error) {
 		t.Helper()
 		if !errors.Is(err, syscall.EROFS) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	// The first create still has the lease, and waits for the log. The second waits for the lease, and goes on at the
 	// very moment at which the peer counts as cut off.
 	began := time.Now()
@@ -276,6 +284,7 @@ func TestMinorityReads(t *testing.T) {
 	if took := time.Since(began); took > 8*time.Second {
 		t.Errorf("create was refused after %v", took)
 	}
+
 	_, err = writer.Write([]byte("x"))
 	refused("write to an open file", err)
 	writer.Close() // the kernel marks the mount read-only only when no file is open for writing
@@ -293,6 +302,7 @@ func TestMinorityReads(t *testing.T) {
 		t.Fatal(err)
 	}
 	delete(s.files, "dir/gone")
+
 	for range 2 {
 		if got, err := os.ReadFile(alone.Path("dir/f")); err != nil || !bytes.Equal(got, old) {
 			t.Errorf("cut off, it reads %d bytes, %v", len(got), err)
@@ -301,6 +311,7 @@ func TestMinorityReads(t *testing.T) {
 			t.Errorf("cut off, it lists %v, %v", list, err)
 		}
 	}
+
 	st := alone.Status()
 	if st.Cluster.Health != admin.Unavailable || st.Self.Ready || !st.Self.ReadsLastState ||
 		!strings.Contains(st.Self.Reason, "the drive is read-only and shows what this peer last knew") {
@@ -361,6 +372,7 @@ func TestTwoPeers(t *testing.T) {
 	if _, err := s.write(2, "orphaned", []byte("x")); !errors.Is(err, syscall.EIO) {
 		t.Errorf("the learner without the voter: %v", err)
 	}
+
 	const words = "peer-1 has the only vote and does not answer: until it is back this peer can change nothing; " +
 		"a third peer would remove this limit; operations fail"
 	out, code := s.Peer(2).Ctl("status")
@@ -368,6 +380,7 @@ func TestTwoPeers(t *testing.T) {
 		!strings.Contains(out, "set when-cut-off read") {
 		t.Errorf("status says with exit code %d:\n%s", code, out)
 	}
+
 	doctor, _ := exec.Command(harness.Program("dfsd"), "doctor", "--data", s.Peer(2).Data).CombinedOutput()
 	if !strings.Contains(string(doctor), words) {
 		t.Errorf("doctor says\n%s", doctor)
@@ -375,8 +388,10 @@ func TestTwoPeers(t *testing.T) {
 	until(t, "the log says why", func() bool {
 		return s.Peer(2).CountInLog("peer-1 has the only vote and does not answer") > 0
 	})
+
 	s.Peer(1).Restart()
 	s.healed()
+
 	s.Peer(2).Kill()
 	s.mustWrite(1, "without the learner", 5*time.Second)
 	s.Peer(2).Restart()

@@ -43,6 +43,7 @@ func TestPinnedFilesOnTheTrain(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store", "--cache", "64 MiB")
+
 	for _, dir := range []string{"top/sub", "top/leaves", "comes"} {
 		must(t, os.MkdirAll(server.Path(dir), 0o755))
 	}
@@ -50,6 +51,7 @@ func TestPinnedFilesOnTheTrain(t *testing.T) {
 		"top/leaves/f": 5000, "comes/f": 70_000, "seen": 600_000, "unseen": 20_000} {
 		must(t, os.WriteFile(server.Path(name), content(uint64(size), size), 0o644))
 	}
+
 	if out, code := server.Ctl("pin", "add", server.Path("top")); code != 4 || !strings.Contains(out, "set cache") {
 		t.Errorf("a pin without a cache: exit code %d, %s", code, out)
 	}
@@ -93,6 +95,7 @@ func TestPinnedFilesOnTheTrain(t *testing.T) {
 	if _, err := os.ReadFile(laptop.Path("unseen")); !errors.Is(err, syscall.EIO) {
 		t.Errorf("a file that is not here: %v", err)
 	}
+
 	until(t, "the log says why", func() bool { return laptop.CountInLog("the bytes are not on this machine") > 0 })
 	awaitPinned(t, laptop, 6)
 	if out, code := laptop.Ctl("pin", "remove", laptop.Path("top")); code != 0 {
@@ -106,6 +109,7 @@ func pinsOfAUser(t *testing.T, p *harness.Peer) {
 	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
 	harness.Shell(t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..; mkdir -p home/closed; echo 1 > home/f
 		echo 2 > home/secret; chmod 700 home/closed home/secret`, harness.Program("dfsctl"), program)
+
 	for _, try := range []struct {
 		args string
 		code int

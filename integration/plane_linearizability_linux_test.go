@@ -26,11 +26,13 @@ func TestPlaneIsLinearizable(t *testing.T) {
 		rounds = 50
 	}
 	seed := testenv.Seed(t)
+
 	var peers []linear.PlanePeer
 	for _, p := range c.Peers() {
 		peers = append(peers, link.Dial(p.Data))
 	}
 	rng := rand.New(rand.NewPCG(seed, 0))
+
 	for range rounds {
 		histories := make([][]porcupine.Operation, len(linear.Workloads))
 		ctx, cancel := context.WithCancel(t.Context())
@@ -39,6 +41,7 @@ func TestPlaneIsLinearizable(t *testing.T) {
 			seed := rng.Uint64()
 			wg.Go(func() { histories[i] = kind.Run(ctx, t, peers, seed) })
 		}
+
 		harm(c, rng)
 		cancel()
 		wg.Wait()

@@ -53,6 +53,7 @@ func newDatabase(t *testing.T, c *harness.Cluster) *database {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d := &database{t: t, bin: filepath.Dir(initdb), dir: t.TempDir()}
 	err = os.Mkdir(c.Peer(1).Path("db"), 0o700)
 	if os.Geteuid() == 0 {
@@ -107,6 +108,7 @@ func (d *database) start(data string) {
 	if err != nil {
 		d.t.Fatal(err)
 	}
+
 	d.server = d.command("postgres", "-D", data, "-k", d.dir, "-c", "cluster_name="+d.name(), "-c", "listen_addresses=",
 		"-c", "shared_buffers=16MB", "-c", "max_connections=10")
 	// Not a file, so exec makes a pipe, and Wait waits for all processes that have it.
@@ -118,6 +120,7 @@ func (d *database) start(data string) {
 		d.kill()
 		log.Close()
 	})
+
 	for end := time.Now().Add(5 * time.Minute); d.command("psql", "-c", "").Run() != nil; after(50 * time.Millisecond) {
 		if time.Now().After(end) {
 			d.t.Fatalf("the server does not answer:\n%s", d.log())
@@ -143,6 +146,7 @@ func (d *database) work(round int) (told func() (rows int)) {
 	for n := range 100_000 {
 		fmt.Fprintf(&script, "insert into told values(%d, %d);\n", round, n)
 	}
+
 	var heard bytes.Buffer
 	one, many := d.command("psql"), d.command("pgbench", "-n", "-c", "4", "-T", "600")
 	one.Stdin = strings.NewReader(script.String())

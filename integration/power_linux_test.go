@@ -108,6 +108,7 @@ func closeAndCut(t *testing.T, c *harness.Cluster, d *harness.LoopDisk, cut int)
 		_, err = f.Write(image[:copy(image, content(99, 64<<10))])
 		err = errors.Join(err, f.Close())
 	}
+
 	written := map[string][]byte{}
 	for k := range 6 {
 		name := fmt.Sprint("f-", cut, "-", k)
@@ -117,6 +118,7 @@ func closeAndCut(t *testing.T, c *harness.Cluster, d *harness.LoopDisk, cut int)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d.Cut(t)
 	c.KillAll()
 	d.Replug(t)
@@ -124,6 +126,7 @@ func closeAndCut(t *testing.T, c *harness.Cluster, d *harness.LoopDisk, cut int)
 		p.From = ""
 	}
 	c.RestartAll()
+
 	if got, err := os.ReadFile(c.Peer(2).Path("image")); err != nil || !bytes.Equal(got, image) {
 		t.Fatalf("the overwritten file has %d bytes, or others: %v", len(got), err)
 	}

@@ -76,11 +76,13 @@ func useGit(t *testing.T, mounts []string) {
 	if out := git(repo(1), "status", "--porcelain"); out != "" {
 		t.Errorf("another mount's work tree is not what was committed: %.300s", out)
 	}
+
 	git(repo(1), "mv", "src", "moved")
 	git(repo(1), "commit", "-qm", "second")
 	git(mounts[2], "clone", "-q", "repo", "clone")
 	git(clone(0), "checkout", "-q", "HEAD~1")
 	git(repo(0), "gc", "-q", "--prune=now")
+
 	for _, dir := range []string{repo(2), clone(1)} {
 		git(dir, "fsck", "--full", "--strict")
 		if n := strings.Count(git(dir, "log", "--all", "--format=%s"), "\n"); n != 2 {
@@ -98,6 +100,7 @@ func copyAbout(t *testing.T, mounts []string) {
 	if err := addOddities(from); err != nil {
 		t.Fatal(err)
 	}
+
 	same := func(dir string) {
 		t.Helper()
 		if diff := do(t, from, rsync, "-aHAX", "--checksum", "--delete", "--dry-run", "--itemize-changes", from+"/",
@@ -105,8 +108,10 @@ func copyAbout(t *testing.T, mounts []string) {
 			t.Errorf("%s differs: %.500s", dir, diff)
 		}
 	}
+
 	do(t, from, rsync, "-aHAXS", from+"/", filepath.Join(mounts[0], "copy"))
 	same(filepath.Join(mounts[1], "copy"))
+
 	do(t, filepath.Join(mounts[1], "copy"), tar, "--xattrs", "--acls", "--sparse", "-cf", "../copy.tar", ".")
 	if err := os.Mkdir(filepath.Join(mounts[2], "unpacked"), 0o755); err != nil {
 		t.Fatal(err)
@@ -152,6 +157,7 @@ func buildAProgram(t *testing.T, mounts []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	do(t, dir(1), "env", append(env, "go", "build", "-o", "hello", ".")...)
 	if out, err := exec.Command(filepath.Join(dir(2), "hello")).CombinedOutput(); err != nil || string(out) != "hello" {
 		t.Errorf("the program prints %q, %v", out, err)

@@ -32,6 +32,7 @@ func prometheus(t *testing.T, peer, alerts string) (address string) {
 	if err := os.WriteFile(filepath.Join(dir, "p.yaml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	address = porttest.Reserve(t)
 	c := exec.Command(program, "--config.file="+filepath.Join(dir, "p.yaml"),
 		"--storage.tsdb.path="+filepath.Join(dir, "data"),

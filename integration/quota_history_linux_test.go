@@ -30,6 +30,7 @@ func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
 	c := newCrowd(t, 2)
 	b := bin{c.Cluster, t}
 	p := c.Peer(1)
+
 	for _, name := range []string{"ann", "carl"} {
 		b.must(os.Mkdir(p.Path(name), 0o755))
 		b.ctl(1, 0, "", "quota", "set", p.Path(name), "bytes=30M")
@@ -45,6 +46,7 @@ func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
 	for peer := 1; peer <= 2; peer++ {
 		c.leaveFree(peer, 256*mib+54*mib+70*mib) // for the log, for compaction, for data
 	}
+
 	snapshots := []string{"s0"}
 	for i := 1; ; i++ {
 		err := writeSynced(p.Path("carl", "file"), content(uint64(i), 12*mib))
@@ -78,6 +80,7 @@ func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
 		i := slices.IndexFunc(status.Peers, func(s admin.PeerStatus) bool { return s.Name == p.Name() })
 		return status.Peers[i].StoredBytes
 	}
+
 	storesOnly := func(what string, want int64) int64 {
 		var got int64
 		eventually(t, what, func() error {
@@ -88,6 +91,7 @@ func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
 		})
 		return got
 	}
+
 	before := storesOnly("files and history are all", ann.Bytes+carl.Bytes+doc.History.Bytes)
 	b.ctl(1, 0, "", append([]string{"snapshot", "remove", p.Mount}, snapshots...)...)
 	b.ctl(1, 0, "", "trash", "empty", p.Path("carl", "file"), "--yes") // the old contents of a failed save need that
@@ -107,6 +111,7 @@ func TestHistoryShowsTheDesktopTrash(t *testing.T) {
 	b := bin{harness.Start(t, 2, harness.Options{}), t}
 	p := b.Peer(1)
 	b.must(os.Chmod(filepath.Dir(t.TempDir()), 0o755), os.Chmod(p.Mount, 0o777))
+
 	trash := func(name string, uid, mibs int) {
 		b.must(os.Mkdir(p.Path(name), 0o700), os.Chown(p.Path(name), uid, uid))
 		b.ctl(1, 0, "", "quota", "set", p.Path(name), "bytes=3M")
@@ -114,6 +119,7 @@ func TestHistoryShowsTheDesktopTrash(t *testing.T) {
 			for i in $(seq $0); do head -c 2M /dev/urandom >$i; gio trash $i; done' $1`,
 			fmt.Sprint(uid), fmt.Sprint(mibs/2))
 	}
+
 	trash("ann", 70001, 2)
 	harness.Shell(t, p.Mount, "mkdir -m 1777 .Trash; ln -s ann .Trash-5; mkdir .Trash/6 .Trash-x; seq 9 >.Trash-x/f")
 	trash("carl", 70002, 6)

@@ -40,6 +40,7 @@ func TestQuotasOnDirectories(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	a, b := c.Peer(1), c.Peer(2)
+
 	fails := func(what string, want, err error) {
 		t.Helper()
 		if !errors.Is(err, want) {
@@ -54,6 +55,7 @@ func TestQuotasOnDirectories(t *testing.T) {
 		}
 		return d.Directories[0]
 	}
+
 	must(t, errors.Join(os.MkdirAll(a.Path("photos/old/deep"), 0o755), os.Mkdir(a.Path("outside"), 0o755),
 		os.WriteFile(a.Path("photos/old/deep/f"), make([]byte, 1<<20), 0o644),
 		os.WriteFile(a.Path("big"), make([]byte, 4<<20), 0o644)))
@@ -74,12 +76,14 @@ func TestQuotasOnDirectories(t *testing.T) {
 	fails("moving a large file in", unix.EDQUOT, os.Rename(b.Path("big"), b.Path("photos/big")))
 	fails("moving a directory in", unix.EXDEV, os.Rename(b.Path("outside"), b.Path("photos/in")))
 	fails("link", unix.EXDEV, os.Link(b.Path("big"), b.Path("photos/big")))
+
 	f, err := os.Create(b.Path("photos/new"))
 	must(t, err)
 	defer f.Close()
 	big, err := os.Open(b.Path("big"))
 	must(t, err)
 	defer big.Close()
+
 	fails("create", unix.EDQUOT, os.WriteFile(b.Path("photos/more"), nil, 0o644))
 	fails("mkdir", unix.EDQUOT, os.Mkdir(b.Path("photos/more"), 0o755))
 	fails("symlink", unix.EDQUOT, os.Symlink("new", b.Path("photos/more")))
@@ -89,6 +93,7 @@ func TestQuotasOnDirectories(t *testing.T) {
 	_, err = f.Write(make([]byte, 4<<20))
 	fails("write", unix.EDQUOT, err)
 	must(t, f.Close())
+
 	if out, _ := b.Ctl("status"); !strings.Contains(out, "the quota of 1 directory is full") {
 		t.Errorf("status: %s", out)
 	}
@@ -102,6 +107,7 @@ func TestQuotasOnDirectories(t *testing.T) {
 	}
 	must(t, errors.Join(os.Remove(b.Path("photos/new")), os.RemoveAll(b.Path("photos/old"))))
 	quota("set", a.Path("photos"), fmt.Sprintf("files=none,bytes=%d", limit))
+
 	var writers sync.WaitGroup
 	var accepted [2]int64
 	var errs [2]error
@@ -113,6 +119,7 @@ func TestQuotasOnDirectories(t *testing.T) {
 		fails("writing on two mounts", unix.EDQUOT, errs[i])
 		p.Ctl("quota", "list") // it waits until the log has the mount's changes
 	}
+
 	all := accepted[0] + accepted[1]
 	t.Logf("%d MiB were accepted under a limit of %d", all>>20, limit>>20)
 	if all < limit || all > limit+2*64<<20 {

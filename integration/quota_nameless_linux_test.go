@@ -17,6 +17,7 @@ func TestFilesWithoutANameCountForTheirQuota(t *testing.T) {
 	harness.Together(t)
 	b := bin{harness.Start(t, 2, harness.Options{}), t}
 	p, other := b.Peer(2), b.Peer(1)
+
 	dir, name := p.Path("q"), p.Path("q", "f")
 	b.must(os.Mkdir(dir, 0o755))
 	b.ctl(2, 0, "", "quota", "set", dir, "bytes=10M")
@@ -26,6 +27,7 @@ func TestFilesWithoutANameCountForTheirQuota(t *testing.T) {
 		t.Cleanup(func() { f.Close() })
 		return f
 	}
+
 	takes := func(f *os.File, offered, want int) {
 		t.Helper()
 		n, err := f.Write(make([]byte, offered*mib))
@@ -40,6 +42,7 @@ func TestFilesWithoutANameCountForTheirQuota(t *testing.T) {
 			return (used+mib-1)/mib == mibs
 		})
 	}
+
 	first, second := open(dir, unix.O_TMPFILE), open(dir, unix.O_TMPFILE)
 	takes(first, 6, 6)
 	takes(second, 30, 4)
@@ -64,6 +67,7 @@ func TestFilesWithoutANameCountForTheirQuota(t *testing.T) {
 			t.Errorf("status %d after %d bytes", status, wrote)
 		}
 	}
+
 	upload(bytes.NewReader(make([]byte, 40*mib)), 0)
 	upload(io.MultiReader(bytes.NewReader(make([]byte, 40*mib))), 10*mib) // of unknown length
 	until(t, "the kernel has released the refused upload", func() bool {

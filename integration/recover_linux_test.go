@@ -22,18 +22,22 @@ func TestRecoverWithoutTheOnlyVoter(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	lost, left := c.Peer(1), c.Peer(2)
 	w := writerOf(t, left)
+
 	lost.Kill()
 	lost.Forget()
 	w.fail()
 	left.Kill() // the next start finds the peer waiting for the lost one
 	left.Up()
+
 	spilt := spill(left)
 	recoverAlone(t, left)
 	spilt()
 	w.whole(left)
+
 	must(t, os.WriteFile(left.Path("after"), []byte("written after the recovery"), 0o644))
 	remove(t, left, lost.Name())
 	c.WaitHealthy()
+
 	left.Kill()
 	left.Restart()
 	w.whole(left)
@@ -212,16 +216,19 @@ func TestTwoOfThreeAreLostAndComeBack(t *testing.T) {
 		Env: []string{"DFS_VOTER_GRACE=5s"}})
 	left := c.Peer(1)
 	lost := []*harness.Peer{c.Peer(2), c.Peer(3)}
+
 	var all []*writer
 	for _, p := range c.Peers() {
 		all = append(all, writerOf(t, p))
 	}
+
 	for _, p := range lost {
 		p.Kill()
 	}
 	for _, w := range all {
 		w.fail()
 	}
+
 	until(t, "status names the way back", func() bool { return left.Status().Self.Next == "dfsctl cluster recover" })
 	recoverAlone(t, left)
 	all[0].whole(left)
@@ -235,6 +242,7 @@ func TestTwoOfThreeAreLostAndComeBack(t *testing.T) {
 		until(t, "it says so where it was started, too", func() bool {
 			return p.CountInLog("does not serve: the cluster was recovered without this peer") > 0
 		})
+
 		var r admin.Rejoin
 		if code := p.CtlJSON(&r, "cluster", "rejoin"); code != 0 || r.Begun || r.To != left.Status().Cluster.Epoch {
 			t.Fatalf("%d %+v", code, r)
@@ -245,6 +253,7 @@ func TestTwoOfThreeAreLostAndComeBack(t *testing.T) {
 		}
 		t.Log(out)
 	}
+
 	c.WaitHealthy()
 	for _, p := range c.Peers() {
 		all[0].whole(p)
@@ -282,21 +291,25 @@ func TestMistakenRecovery(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	first, other := c.Peer(1), c.Peer(2)
 	must(t, os.WriteFile(first.Path("before"), []byte("before"), 0o644))
+
 	first.Freeze()
 	recoverAlone(t, other)
 	must(t, os.WriteFile(other.Path("there"), []byte("there"), 0o644))
 	first.Thaw()
 	until(t, "it serves again", func() bool { return os.WriteFile(first.Path("here"), []byte("here"), 0o644) == nil })
+
 	until(t, "it says that there are two drives", func() bool {
 		return strings.Contains(first.Status().Cluster.Reason, "there are two drives")
 	})
 	until(t, "the other one knows of the first", func() bool {
 		return strings.Contains(other.Status().Cluster.Reason, "dfsctl cluster rejoin")
 	})
+
 	var r admin.Rejoin
 	if code := other.CtlJSON(&r, "cluster", "rejoin", "--yes"); code != 0 || r.To != "0" || r.Entries == 0 {
 		t.Fatalf("%d %+v", code, r)
 	}
+
 	c.WaitHealthy()
 	for _, p := range c.Peers() {
 		names, err := os.ReadDir(p.Mount)

@@ -86,22 +86,26 @@ func TestMachinesThatNobodyCanDial(t *testing.T) {
 	c := newClosedOff(t, 3, map[int]harness.DialBarrier{2: harness.NAT, 3: harness.Firewall})
 	c.everyoneWrites()
 	c.linked()
+
 	for i := range 6 { // peer 1 passes larger puts on as a holder, which is not counted as relayed
 		must(t, os.WriteFile(c.Peer(2+i%2).Path(fmt.Sprint("small-", i)), content(uint64(i), 100_000), 0o644))
 	}
 	if i, err := c.Peer(1).Admin.PeerInfo(t.Context(), "peer-2"); err != nil || i.Relayed < 300_000 {
 		t.Errorf("relayed for peer 2: %+v, %v", i, err)
 	}
+
 	for i, p := range c.Peers() {
 		if cost := p.Status().Cluster.NextFailure; !strings.Contains(cost, "the others") ||
 			!strings.Contains(cost, "peer-1") {
 			t.Errorf("peer %d does not warn that all depend on peer 1: %s", i+1, cost)
 		}
 	}
+
 	c.Peer(1).Kill()
 	c.Peer(1).Restart()
 	c.everyoneWrites()
 	c.linked()
+
 	if !harness.Soak() {
 		return
 	}
@@ -136,6 +140,7 @@ func TestRelaysAreReplaced(t *testing.T) {
 		if relay != 1 && relay != 2 {
 			t.Fatalf("the relay between peers 3 and 4 is %d", relay)
 		}
+
 		c.Peer(relay).Kill()
 		began := time.Now()
 		for {
@@ -150,6 +155,7 @@ func TestRelaysAreReplaced(t *testing.T) {
 			}
 			after(20 * time.Millisecond)
 		}
+
 		t.Logf("another relay after %v", time.Since(began))
 		c.Peer(relay).Restart()
 		c.WaitHealthy()

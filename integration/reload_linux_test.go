@@ -42,6 +42,7 @@ func TestReloadStartsTheInstalledProgramsWithTheNewSettings(t *testing.T) {
 	sidecar := 0
 	until(t, "the sidecar runs", func() bool { sidecar = p.Sidecar(); return sidecar != 0 })
 	set := func(text string) { must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(text), 0o600)) }
+
 	y.Must(t, `f = rw("f"); os.write(f, b"a")`)
 	set(`cache = "much"`)
 	refusedReload(t, p, 2, "much")
@@ -63,11 +64,13 @@ func TestReloadStartsTheInstalledProgramsWithTheNewSettings(t *testing.T) {
 			t.Errorf("process %d runs %s", pid, exe)
 		}
 	}
+
 	set("zone = \"cellar\"\ncopy-later = \"1M\"") // only the daemon knows that there is no near peer
 	refusedReload(t, p, 2, "needs another peer")
 	if zone := p.Status().Peers[0].Zone; zone != "attic" {
 		t.Errorf("the zone is %q", zone)
 	}
+
 	y.Want(t, `os.write(f, b"c"); os.close(f); open("f").read()`, "abc")
 	ctlOK(t, p, "kv", "set", "the sidecar", "runs")
 	y.Kill()
@@ -92,6 +95,7 @@ func TestWaitsForLocksOutlastAReload(t *testing.T) {
 	p, other := c.Peer(1), c.Peer(2)
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
+
 	wait := func(p *harness.Peer) <-chan string {
 		waiter := pythonIn(t, p.Mount)
 		got := make(chan string, 1)
@@ -100,11 +104,13 @@ func TestWaitsForLocksOutlastAReload(t *testing.T) {
 		}()
 		return got
 	}
+
 	here, there := wait(p), wait(other)
 	until(t, "both wait", func() bool {
 		doc, err := p.Admin.Locks(t.Context(), "/f")
 		return err == nil && len(doc.Files) == 1 && len(doc.Files[0].Waiting) == 2
 	})
+
 	p.Reload()
 	y.Must(t, `os.write(f, b"done"); os.close(f)`)
 	want := "done <nil>\n"
@@ -126,6 +132,7 @@ func TestReloadIsRefusedWithBytesThatCannotBeStored(t *testing.T) {
 	p := c.AddWithFlags("--no-store", "--when-cut-off", "wait")
 	y := pythonIn(t, p.Mount)
 	y.Must(t, `f = rw("f"); os.write(f, b"a"); os.fsync(f)`)
+
 	server.Freeze()
 	wrote := make(chan error, 1)
 	go func() { _, err := y.Run(`os.write(f, b"b")`); wrote <- err }()
@@ -134,6 +141,7 @@ func TestReloadIsRefusedWithBytesThatCannotBeStored(t *testing.T) {
 	if out, code := p.Dfsd("reload"); code == 0 || !strings.Contains(out, "runs on") || p.Daemon() != daemon {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
+
 	server.Thaw()
 	must(t, <-wrote)
 	y.Must(t, `os.close(f)`)
@@ -172,6 +180,7 @@ func TestReloadFromAndToReleases(t *testing.T) {
 		programs := installedCopy(t, release.Programs(t))
 		c := harness.Start(t, 2, harness.Options{From: release.Programs(t)})
 		p := c.Peer(2)
+
 		p.Terminate()
 		p.From = programs
 		p.Up(patientCalls...)
@@ -180,6 +189,7 @@ func TestReloadFromAndToReleases(t *testing.T) {
 			reloadWithOpenFiles(t, p, c.Peer(1), release)
 			return
 		}
+
 		installPrograms(t, harness.Program(""), programs)
 		refusedReload(t, p, 4, "the running version cannot reload")
 		p.Terminate()
@@ -216,6 +226,7 @@ func TestALaptopSeesNoErrorWhileItsOnlyServerRestarts(t *testing.T) {
 	y.Must(t, `save = lambda: os.write(h := rw("h"), data) and not os.close(h)`)
 	y.Must(t, `read = lambda: not os.posix_fadvise(g, 0, 0, os.POSIX_FADV_DONTNEED) and os.pread(g, 1<<20, 0) == data`)
 	y.Must(t, `jobs = [pool.submit(rounds, step) for step in (sync, save, read)]`)
+
 	for _, restart := range []func(){server.Reload, server.Reload, server.Crash} {
 		restart()
 		y.Must(t, `h = rw("mark"); os.write(h, data); os.fsync(h); os.close(h)`)

@@ -15,6 +15,7 @@ func TestRemovedServerMovesOn(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{})
 	server, desktop := c.Peer(1), c.Peer(2)
+
 	leave := func(code int, text string, flags ...string) {
 		t.Helper()
 		out, got := server.Dfsd("leave", flags...)
@@ -22,11 +23,13 @@ func TestRemovedServerMovesOn(t *testing.T) {
 			t.Fatalf("leave %v: %d %s; want %d and %q", flags, got, out, code, text)
 		}
 	}
+
 	harness.Shell(t, server.Mount, "seq 9999 >before; sync before")
 	leave(4, "next: omit --put-aside", "--put-aside", "--yes")
 	server.Kill()
 	recoverAlone(t, desktop)
 	remove(t, desktop, server.Name())
+
 	desktop.Terminate()
 	server.Restart()
 	harness.Shell(t, server.Mount, "seq 9999 >apart")
@@ -35,6 +38,7 @@ func TestRemovedServerMovesOn(t *testing.T) {
 		out, _ := server.Ctl("events")
 		return strings.Contains(out, "has removed this peer") && strings.Contains(out, "dfsd setup")
 	})
+
 	if err := os.WriteFile(server.Path("apart"), nil, 0o644); !errors.Is(err, syscall.EROFS) {
 		t.Errorf("a write: %v", err)
 	}
@@ -45,6 +49,7 @@ func TestRemovedServerMovesOn(t *testing.T) {
 			t.Errorf("%v: %d %s", command, code, out)
 		}
 	}
+
 	leave(4, "--put-aside")
 	leave(4, `"/apart"`, "--put-aside")
 	harness.Shell(t, server.Mount, "cmp before apart")

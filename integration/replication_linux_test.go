@@ -36,17 +36,20 @@ func TestPeerDiesDuringACopy(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{})
 	src := sources()[0]
 	want := harness.ReadTree(t, src)
+
 	harness.CopyTree(t, src, c.Peer(1).Path("tree"), func(files int) {
 		if files == 100 {
 			c.Peer(3).Kill()
 		}
 	})
+
 	harness.WantSameTree(t, "mount 1 with a peer away", harness.ReadTree(t, c.Peer(1).Path("tree")), want)
 	harness.WantSameTree(t, "mount 2 with a peer away", harness.ReadTree(t, c.Peer(2).Path("tree")), want)
 	var st admin.Status
 	until(t, "the cluster says that it is degraded", func() bool { // the copy may end before the peer is missed
 		return c.Peer(1).CtlJSON(&st, "status") == 6 && st.Cluster.Health == admin.Degraded
 	})
+
 	c.Peer(3).Restart()
 	c.WaitHealthy()
 	until(t, "the cluster says that it is healthy", func() bool { // a pause of this machine interrupts the lease
@@ -66,6 +69,7 @@ func TestAllDataSurvivesTheDeathOfAllPeers(t *testing.T) {
 	want := harness.ReadTree(t, src)
 	harness.CopyTree(t, src, c.Peer(1).Path("tree"), nil)
 	mark(t, c.Peer(1))
+
 	c.KillAll()
 	for _, p := range c.Peers() {
 		marksAreHidden(t, p, "killed")
@@ -75,6 +79,7 @@ func TestAllDataSurvivesTheDeathOfAllPeers(t *testing.T) {
 			t.Errorf("%s is not in the log, %v", m, err)
 		}
 	}
+
 	c.RestartAll()
 	for i, p := range c.Peers() {
 		harness.WantSameTree(t, "mount "+string(rune('1'+i)), harness.ReadTree(t, p.Path("tree")), want)
@@ -91,6 +96,7 @@ func TestJoiningRaisesCopies(t *testing.T) {
 	want := harness.ReadTree(t, src)
 	harness.CopyTree(t, src, c.Peer(1).Path("tree"), nil)
 	harness.CheckCopies(t, c.Peer(1), "tree", 1)
+
 	for range 2 {
 		p := c.Add()
 		harness.WantSameTree(t, "the mount of a peer that joined", harness.ReadTree(t, p.Path("tree")), want)
@@ -101,6 +107,7 @@ func TestJoiningRaisesCopies(t *testing.T) {
 	if st.Cluster.Voters != 3 || len(st.Peers) != 3 {
 		t.Errorf("%d voters of %d peers", st.Cluster.Voters, len(st.Peers))
 	}
+
 	// Now the cluster survives the loss of any peer.
 	c.Peer(1).Kill()
 	harness.WantSameTree(t, "mount 2 without peer 1", harness.ReadTree(t, c.Peer(2).Path("tree")), want)

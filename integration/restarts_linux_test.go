@@ -94,6 +94,7 @@ func (s *steady) check(t *testing.T, reader *harness.Python) {
 	case containerSteps:
 		query = `"".join(open(d + "/" + name).read() for d, _, names in os.walk(file) for name in names)`
 	}
+
 	found := map[string]bool{}
 	for _, word := range strings.Fields(reader.Must(t, query)) {
 		if found[word] {

@@ -18,6 +18,7 @@ func TestPupilsGetNoRemovedAnswers(t *testing.T) {
 	teacher := person{t: t, programs: programs, at: p, id: 3000}
 	colleague := person{t: t, programs: programs, at: p, id: 3001, groups: []uint32{3000}}
 	pupil := person{t: t, programs: programs, at: p, id: 3002}
+
 	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 755 -o 3000 class
 		install -d -m 700 -o 3000 teacher; install -d -m 700 -o 3001 colleague; install -d -m 700 -o 3002 pupil`)
 	teacher.types(`umask 002; mkdir -p teacher/exam/key; cd teacher/exam; echo questions >sheet
@@ -52,6 +53,7 @@ func TestPupilsGetNoRemovedAnswers(t *testing.T) {
 			t.Errorf("the teacher's download of %s has %q", name, got)
 		}
 	}
+
 	restore := "dfsctl restore class/exam --yes" + then + " --to "
 	pupil.types(restore+"pupil/mine", 6, "permission denied")
 	pupil.types("cat pupil/mine/sheet; grep -r ANSWERS pupil class", 1, "questions")
@@ -67,11 +69,13 @@ func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	ann := person{t: t, programs: programs, at: p, id: 3000}
 	bob := person{t: t, programs: programs, at: p, id: 3001, groups: []uint32{3000}}
+
 	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 755 -o 3000 all ann`)
 	mustCtl(t, p, "shared", "add", p.Path("all"), "--group", "3000")
 	ann.types(`mkdir all/hr ann/hr; setfacl -m u:3001:- all/hr ann/hr; echo SECRET | tee all/hr/pay ann/hr/pay
 		sync all/hr/pay ann/hr/pay`, 0, "")
 	then := " --at " + time.Now().Format(time.RFC3339Nano)
+
 	ann.types("dfsctl restore all/hr/pay --to all/copy"+then, 6, "more people could read it")
 	ann.types("rm -r all/hr ann/hr; mkdir all/hr ann/hr; dfsctl restore all/hr/pay"+then, 6, "in a private folder")
 	ann.types("dfsctl trash restore all/hr/pay --to all/hr/pay", 4, "more people could read")
@@ -94,6 +98,7 @@ func TestOtherPathsGetNoReadersFromTrashOrSnapshots(t *testing.T) {
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	ann := person{t: t, programs: programs, at: p, id: 3000}
 	bob := person{t: t, programs: programs, at: p, id: 3001, groups: []uint32{3000}}
+
 	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 755 -o 3000 all ann`)
 	mustCtl(t, p, "shared", "add", p.Path("all"), "--group", "3000")
 	ann.types(`umask 022; mkdir -p all/hr ann/home/d ann/home/e ann/tree ann/empty; chmod 700 ann/home

@@ -108,9 +108,11 @@ func (u undoing) file() {
 	if len(list) != 4 || list[1].Snapshot != "s" || !list[2].Saved.Before(list[2].Replaced) {
 		u.t.Fatalf("%+v", list)
 	}
+
 	u.must(syscall.Setxattr(u.path("f"), "user.tag", []byte("red"), 0))
 	u.ctl(1, 0, "would restore", "restore", u.path("f"), "--at", third, "--dry-run")
 	u.shows("cat f", "5")
+
 	done := u.restore(0, "f", "--at", third)
 	u.shows("cat f; ls -A", "3 f other")
 	_, err := syscall.Getxattr(u.path("f"), "user.tag", nil)
@@ -118,10 +120,12 @@ func (u undoing) file() {
 	if after := u.versions("f"); len(after) != 4 || after[0].Expires.Sub(after[0].Replaced) != 7*24*time.Hour {
 		u.t.Errorf("%+v", after)
 	}
+
 	u.ctl(1, 0, "nothing to restore", "restore", u.path("f"), "--at", third)
 	u.ctl(1, 0, "to undo", "restore", u.path("f"), "--at", done.Began.Format(time.RFC3339Nano))
 	u.restore(0, "f", "--id", list[3].ID, "--to", u.path("first"))
 	u.shows("cat f first", "5 1")
+
 	u.ctl(1, 7, "new path", "restore", u.path("f"), "--id", list[3].ID, "--to", u.path("other"))
 	u.ctl(1, 3, "no version", "restore", u.path("other"), "--id", list[3].ID)
 	u.ctl(1, 3, "nothing is known", "restore", u.path("f"), "--at", unborn)
@@ -189,6 +193,7 @@ func (u undoing) folder() {
 	u.do("sed -i s/old/new/ sub/*; rm -r gone; save later 1; save later 2")
 	u.ctl(1, 4, "would restore 201 files", "restore", u.path(""), "--at", before)
 	u.shows("cat sub/* | grep -c new", "200")
+
 	u.restore(0, "", "--at", before, "--to", u.path("../copy"))
 	done := u.restore(0, "", "--at", before)
 	if done.Restored != 201 || done.Replaced != 200 || done.Unchanged != 1 || done.Newer != 1 {
@@ -196,6 +201,7 @@ func (u undoing) folder() {
 	}
 	u.shows("diff -r -x later . ../copy; cat sub/* | grep -c old; cat sub/7 later gone/deep/f", "200 old 7 2 old")
 	u.shows("stat -c %a gone gone/deep/f", "750 644")
+
 	undo := admin.VersionAsk{Path: done.Path, At: done.Began, Plan: done.Plan}
 	if _, err := u.Peer(1).Admin.RestoreVersions(u.t.Context(), undo); err == nil {
 		u.t.Error("a plan that nobody has seen was carried out")
@@ -211,6 +217,7 @@ func (u undoing) blocks() {
 	u.save(u.path("f"), data)
 	was, err := p.Admin.Where(u.t.Context(), inDrive)
 	u.must(err)
+
 	u.do("save f small; mkdir single")
 	id := u.versions("f")[0].ID
 	r, _, err := admin.OpenVersion(u.t.Context(), p.Admin, admin.VersionAsk{Path: admin.Path(inDrive), ID: id})
@@ -218,11 +225,13 @@ func (u undoing) blocks() {
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, data) {
 		u.t.Errorf("read %d bytes: %v", len(got), err)
 	}
+
 	u.restore(0, "f", "--id", id)
 	if now, err := p.Admin.Where(u.t.Context(), inDrive); err != nil || now.Extents[0].ID != was.Extents[0].ID {
 		u.t.Errorf("it is no clone: %+v, %v", now, err)
 	}
 	u.ctl(1, 0, "already", "restore", u.path("f"), "--id", id)
+
 	u.ctl(1, 0, "", "layout", "set", u.path("single"), "copies=1")
 	u.restore(0, "f", "--id", id, "--to", u.path("single"))
 	u.ctl(1, 0, "", "trash", "empty", u.path(""), "--yes")
@@ -365,6 +374,7 @@ func (u undoing) rights() {
 	before := u.do(`chmod 777 .; mkdir -m 700 shut; for f in mine roots common opened closed shut/f; do save $f 1; done
 		chown 65534:65534 mine; chmod 666 common; chmod 600 opened`)
 	u.do("sed -i s/1/2/ mine roots common opened closed shut/f; chmod 644 opened; chmod 600 closed; chmod 640 mine")
+
 	for _, try := range []struct {
 		args string
 		code int
@@ -389,6 +399,7 @@ func (u undoing) rights() {
 			u.t.Errorf("%s: exit code %d:\n%s", try.args, code, out)
 		}
 	}
+
 	u.shows("cat mine common copy roots opened closed shut/f; stat -c %u:%a mine common copy",
 		fmt.Sprintf("1 1 1 2 2 2 2 %d:640 0:666 %[1]d:644", nobody))
 	u.restore(0, "shut/f", "--at", before, "--to", u.path("out"))
@@ -417,6 +428,7 @@ func (u undoing) silentPeer() {
 	u.must(err)
 	defer locked.Close()
 	u.must(syscall.Flock(int(locked.Fd()), syscall.LOCK_EX))
+
 	u.Peer(2).Freeze()
 	doc, err := u.Peer(1).Admin.RestoreVersions(u.t.Context(), admin.VersionAsk{Path: admin.Path(u.dir), At: first})
 	u.Peer(2).Thaw()

@@ -41,11 +41,14 @@ func (u undoing) project() {
 		u.ctl(1, 0, says, append([]string{"restore", u.path("p")}, args...)...)
 		u.shows(list+" | diff list - || true", "")
 	}
+
 	u.do("rm -rf p")
 	u.ctl(1, 0, "would restore", "restore", u.path("p"), "--dry-run")
 	comesBack("directories")
+
 	u.do("rm -rf p")
 	comesBack("trash", "--at", before, "--yes")
+
 	takeSnapshot(u.t, u.Peer(1), u.dir, "s")
 	u.do("rm -rf p")
 	u.ctl(1, 0, "", "trash", "empty", u.path(""), "--yes")

@@ -86,6 +86,7 @@ func TestMountWithoutPrivileges(t *testing.T) {
 	harness.NeedFUSE(t)
 	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
 	harness.NeedProgram(t, "fusermount3", "fuse3")
+
 	home, programs := t.TempDir(), t.TempDir()
 	for _, dir := range []string{home, programs, filepath.Dir(home), filepath.Dir(programs)} {
 		if err := os.Chmod(dir, 0o777); err != nil {
@@ -101,6 +102,7 @@ func TestMountWithoutPrivileges(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, "unshare", "--mount", "--propagation", "private", "sh", "-c", asUser, "sh",
@@ -109,6 +111,7 @@ func TestMountWithoutPrivileges(t *testing.T) {
 		log, _ := os.ReadFile(filepath.Join(home, "log"))
 		t.Fatalf("%v\n%s\n%s", err, out, log)
 	}
+
 	if got, want := strings.TrimSpace(string(out)),
 		"owner 65534:65534\nkept\nkept\nsaved\nended 0\n0"; !strings.HasSuffix(got, want) {
 		t.Fatalf("got %q, want it to end in %q", got, want)

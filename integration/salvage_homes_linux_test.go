@@ -30,6 +30,7 @@ func TestSalvageFromFurtherDisks(t *testing.T) {
 	further := []string{t.TempDir(), t.TempDir()}
 	identity := savedCopy(t, filepath.Join(p.Data, "identity"))
 	must(t, writeSynced(p.Path("on the system disk"), content(1, 2<<20)))
+
 	stop(t, p)
 	p.Up("--capacity", "1M") // that is taken, so new blocks go to the further disks
 	p.WaitReady()
@@ -38,12 +39,14 @@ func TestSalvageFromFurtherDisks(t *testing.T) {
 		ctlOK(t, p, "disk", "add", dir+":256M")
 		until(t, "the disk has a checkpoint", func() bool { _, err := os.Stat(copyOn(dir)); return err == nil })
 	}
+
 	stop(t, p)
 	backup := savedCopy(t, p.Data)
 	p.Restart()
 	files(t, p, "secret name", 12, 200_000)
 	must(t, writeSynced(p.Path("tiny"), content(2, 20)))
 	ctlOK(t, p, "wait", "durable", p.Mount)
+
 	before := time.Now()
 	for range 2 { // the first call may only see the end of the pass that began with the peer
 		ctlOK(t, p, "scrub", "start", "--wait", "--timeout", "3m")
@@ -51,6 +54,7 @@ func TestSalvageFromFurtherDisks(t *testing.T) {
 	w := wreckOf(t, c)
 	must(t, writeSynced(p.Path("too late"), content(3, 100_000)))
 	whole := wreckOf(t, c)
+
 	p.Kill()
 	whole.salvage(0)
 	must(t, os.RemoveAll(p.Data))
@@ -77,6 +81,7 @@ func TestSalvageFromFurtherDisks(t *testing.T) {
 		!strings.Contains(out, "dfsd salvage "+further[0]) {
 		t.Errorf("exit code %d: %s", code, out)
 	}
+
 	w.data = further
 	w.refused(3, "saved copy of its identity/")
 	w.refused(1, "needs the identity/ of peer", savedCopy(t, filepath.Join(fresh.Data, "identity")))
@@ -93,15 +98,18 @@ func TestSalvageOfTwoHistories(t *testing.T) {
 		}
 		return details(t, voter.Mount, false)
 	}
+
 	write("both", 2)
 	stop(t, voter)
 	backup := savedCopy(t, voter.Data)
 	voter.Restart()
 	c.WaitHealthy()
+
 	taxes := write("tax", 10)
 	ctlOK(t, voter, "wait", "durable", voter.Mount)
 	stop(t, second)
 	stop(t, voter)
+
 	must(t, os.RemoveAll(voter.Data))
 	must(t, os.Rename(savedCopy(t, backup), voter.Data))
 	voter.Restart()
@@ -147,6 +155,7 @@ func TestSalvageOfTwoHistories(t *testing.T) {
 	ctlOK(t, second, "wait", "durable", second.Mount, "--timeout", "3m")
 	stop(t, second)
 	stop(t, voter)
+
 	aside := w.files(1, "aside/*")[0]
 	w.want = photos
 	if _, r := w.salvage(0); !strings.Contains(strings.Join(r.Notes, " "), "--metadata-from "+aside) {

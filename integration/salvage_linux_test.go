@@ -201,6 +201,7 @@ func everyKindOfFile(t *testing.T, p *harness.Peer) {
 	write("plain.partial", []byte("a name that salvage must not take"))
 	write("tiny", []byte("in the inode"))
 	write("nothing", nil)
+
 	for i, name := range []string{"line\nbreak", "\xff\xfe", "-dash", `back\slash`, strings.Repeat("n", 255), "A"} {
 		write(name, content(uint64(i), 700))
 	}
@@ -210,6 +211,7 @@ func everyKindOfFile(t *testing.T, p *harness.Peer) {
 	write("a/b/cut", content(2, 9000))
 	must(t, os.Truncate(p.Path("a/b/cut"), 1000))
 	must(t, os.Truncate(p.Path("a/b/cut"), 5000))
+
 	f, err := os.Create(p.Path("sparse"))
 	must(t, err)
 	for i := range int64(300) { // more extents, too
@@ -218,6 +220,7 @@ func everyKindOfFile(t *testing.T, p *harness.Peer) {
 	}
 	must(t, f.Truncate(16<<20))
 	must(t, f.Close())
+
 	(&coded{t: t, plain: map[string][]byte{}}).copy(p.Path("a/b/cut"), "")
 	must(t, os.Link(p.Path("a/b/cut"), p.Path("second name")))
 	must(t, unix.Mkfifo(p.Path("fifo"), 0o640))
@@ -242,6 +245,7 @@ func TestSalvageOfKilledPeers(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)
+
 	must(t, os.Mkdir(p.Path("coded"), 0o755))
 	mustCtl(t, p, "layout", "set", p.Path("coded"), "ec=2+1")
 	for i := range 12 {
@@ -252,6 +256,7 @@ func TestSalvageOfKilledPeers(t *testing.T) {
 	must(t, unix.Setxattr(p.Path("tiny"), "user.colour", []byte("red"), 0))
 	must(t, unix.Setxattr(p.Path("a"), "user.colour", []byte("blue"), 0))
 	mustCtl(t, p, "wait", "durable", p.Mount)
+
 	extentOf := func(path string, replicas int) string {
 		where, err := p.Admin.Where(t.Context(), path)
 		if err != nil || len(where.Extents) == 0 || len(where.Extents[0].Replicas) != replicas {
@@ -260,6 +265,7 @@ func TestSalvageOfKilledPeers(t *testing.T) {
 		return where.Extents[0].ID
 	}
 	plain, shard := extentOf("/plain", 2), extentOf("/coded/11", 3)
+
 	harness.ReadTree(t, c.Peer(2).Mount) // ends the delegations
 	w := wreckOf(t, c)
 	w.refused(7, "still runs")
@@ -279,6 +285,7 @@ func TestSalvageOfKilledPeers(t *testing.T) {
 		w.mount("", parent, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, "")
 		w.salvage(0)
 	})
+
 	w.try("one peer is lost, and of another only segments are left", func(w *wreck) {
 		w.data = w.data[1:]
 		w.remove(0, "identity", "log", "state", "checkpoint", "journal", "blocks/index", "blocks/ID", "blocks/ID.copy")
@@ -286,6 +293,7 @@ func TestSalvageOfKilledPeers(t *testing.T) {
 		must(w.T, os.Chmod(w.files(1, "identity/key.pem")[0], 0o644))
 		w.salvage(0)
 	})
+
 	w.try("no state, and each log has another hole", func(w *wreck) {
 		for peer := range w.data {
 			w.remove(peer, "state", "checkpoint")
@@ -303,6 +311,7 @@ func TestSalvageOfKilledPeers(t *testing.T) {
 			w.Error(out)
 		}
 	})
+
 	w.try("bad blocks", func(w *wreck) {
 		// The two blocks are in one encrypted run.
 		if n := w.replicas(plain, func(n int, path string, at int) { w.flip(path, at+600+512*n) }); n != 2 {
@@ -330,6 +339,7 @@ func TestSalvageOfKilledPeers(t *testing.T) {
 			w.Errorf("%s, %v", list, err)
 		}
 	})
+
 	w.try("locked", func(w *wreck) {
 		key := filepath.Join(w.TempDir(), "key")
 		must(w.T, os.WriteFile(key, []byte("open sesame\n"), 0o600))
@@ -340,6 +350,7 @@ func TestSalvageOfKilledPeers(t *testing.T) {
 		must(w.T, os.Rename(key, key+".moved"))
 		w.remove(1, "identity")
 		w.remove(2, "identity")
+
 		w.refused(4, "--unlock")
 		w.stdin = "open barley\n"
 		w.refused(4, "does not open", "--unlock")
@@ -349,6 +360,7 @@ func TestSalvageOfKilledPeers(t *testing.T) {
 		w.remove(0, "identity")
 		w.refused(1, "no usable metadata")
 	})
+
 	t.Run("bad targets", func(t *testing.T) {
 		w := &wreck{T: t, data: w.data}
 		dir := t.TempDir()
@@ -377,6 +389,7 @@ func TestSalvageOfClosedFiles(t *testing.T) {
 		must(t, os.WriteFile(p.Path("new", "temporary"), content(uint64(i), 10+i*50), 0o644))
 		must(t, os.Rename(p.Path("new", "temporary"), p.Path("new", fmt.Sprint(i))))
 	}
+
 	p.Kill()
 	(&wreck{T: t, data: []string{p.Data}}).try("a copy", func(w *wreck) {
 		to := filepath.Join(w.TempDir(), "saved")
@@ -400,23 +413,27 @@ func TestSalvageFromACheckpoint(t *testing.T) {
 	for i, name := 0, p.Path("large"); i < 6; i, name = i+1, name+".copy" { // clones need room only in the target
 		(&coded{t: t, plain: map[string][]byte{}}).copy(name, "")
 	}
+
 	p.Terminate()
 	saved := checkpoint.Path(filepath.Join(p.Data, "checkpoint"))
 	must(t, os.RemoveAll(saved))
 	p.Restart()
 	until(t, "there is a new checkpoint", func() bool { _, err := os.Stat(saved); return err == nil })
+
 	f, err := os.OpenFile(p.Path("grows"), os.O_WRONLY|os.O_APPEND, 0)
 	must(t, err)
 	_, err = f.Write(content(2, 1<<20)) // a small append may still be only in the log, and leave no trace without it
 	must(t, errors.Join(err, f.Close()))
 	w := wreckOf(t, c)
 	p.Terminate()
+
 	w.try("a state that was put aside", func(w *wreck) {
 		_, err := badger.PutAside(filepath.Join(w.data[0], "state"))
 		must(w.T, err)
 		w.remove(0, "log", "checkpoint")
 		w.salvage(6) // nothing tells whether the peer has run since
 	})
+
 	t.Run("the target fills up", func(t *testing.T) {
 		w, want := &wreck{T: t, data: w.data}, w.want
 		dir := t.TempDir()
@@ -432,6 +449,7 @@ func TestSalvageFromACheckpoint(t *testing.T) {
 			}
 		}
 	})
+
 	w.remove(0, "state")
 	log := w.files(0, "log/*.log")[0]
 	w.flip(log, w.entries(log)[1]+30)
@@ -451,17 +469,20 @@ func TestSalvageOfTwoEpochs(t *testing.T) {
 	old, left := c.Peer(1), c.Peer(2)
 	must(t, os.WriteFile(old.Path("both"), content(1, 5000), 0o644))
 	mustCtl(t, old, "wait", "durable", old.Mount)
+
 	left.Terminate()
 	must(t, os.WriteFile(old.Path("old"), content(2, 5000), 0o644))
 	w := wreckOf(t, c)
 	before := w.want
 	old.Terminate()
 	old.Forget()
+
 	left.Up()
 	recoverAlone(t, left)
 	must(t, os.WriteFile(left.Path("new"), content(3, 5000), 0o644))
 	w.want = details(t, left.Mount, false)
 	left.Terminate()
+
 	if _, r := w.salvage(0); !strings.Contains(strings.Join(r.Notes, " "), "--metadata-from "+old.Data) {
 		t.Errorf("%+v", r)
 	}

@@ -56,12 +56,14 @@ func TestSambaIgnoresCase(t *testing.T) {
 			t.Errorf("%v requests for listings", n)
 		}
 	})
+
 	t.Run("in a delegated folder", func(t *testing.T) {
 		for _, on := range []*harness.Peer{p, other} {
 			create(on, on.Name(), "Été Жук Σοφία")
 			expect(t, fmt.Sprintf(`get "%s\éTÉ жУК σΟΦΊΑ" -`, on.Name()), "<Été Жук Σοφία>")
 		}
 	})
+
 	t.Run("changed elsewhere", func(t *testing.T) {
 		create(p, "changed")
 		expect(t, `get changed\LETTER -`, absent)
@@ -70,11 +72,13 @@ func TestSambaIgnoresCase(t *testing.T) {
 		must(t, os.Remove(other.Path("changed", "Letter")))
 		expect(t, `get changed\LETTER -`, absent)
 	})
+
 	t.Run("renamed", func(t *testing.T) {
 		create(other, "renamed", "one", "two")
 		expect(t, `cd renamed; rename one TWO`, "NT_STATUS_OBJECT_NAME_COLLISION")
 		expect(t, `cd renamed; rename one One; ls`, "  One ")
 	})
+
 	t.Run("twins", func(t *testing.T) {
 		create(other, "twins", "twin", "twiN")
 		expect(t, `get twins\twin -`, "<twin>")
@@ -82,17 +86,20 @@ func TestSambaIgnoresCase(t *testing.T) {
 		expect(t, `get twins\TWIN -`, "<twi")
 		expect(t, `del twins\twin; get twins\twin -`, "<twiN>")
 	})
+
 	t.Run("mangled", func(t *testing.T) {
 		create(other, "mangled", "10:15.png")
 		name := regexp.MustCompile(`\S+~\S+`).FindString(expect(t, `ls mangled\*`, "~"))
 		expect(t, fmt.Sprintf(`cd mangled; get %s -; del %[1]s`, name), "<10:15.png>")
 	})
+
 	t.Run("long", func(t *testing.T) {
 		longest, longer := strings.Repeat("a", 227), strings.Repeat("b", 250)
 		create(other, "long", longer)
 		expect(t, fmt.Sprintf(`cd long; put photo %s; get %s -`, longest, strings.ToUpper(longest)), "uploaded")
 		expect(t, fmt.Sprintf(`cd long; get %s -; rename %[1]s short`, longer), "<"+longer+">")
 	})
+
 	t.Run("previous version", func(t *testing.T) {
 		create(other, "past/Sub", "Gone", "Edited")
 		if out, code := p.Ctl("snapshot", "create", p.Path("past"), "2001-02-03T04-05-06Z"); code != 0 {
@@ -105,12 +112,14 @@ func TestSambaIgnoresCase(t *testing.T) {
 		expect(t, `get @GMT-2001.02.03-04.05.06\past\SUB\Gone -`, "<Gone>") // Samba 4.17 never finds GONE
 		expect(t, `get @GMT-2001.02.03-04.05.06\past\Sub\LATER -`, absent)
 	})
+
 	t.Run("not listable", func(t *testing.T) {
 		create(other, "inbox", "Secret")
 		must(t, os.Chmod(other.Path("inbox"), 0o733))
 		expect(t, `put photo inbox\new; get inbox\new -`, "uploaded")
 		expect(t, `get inbox\SECRET -`, "NT_STATUS")
 	})
+
 	t.Run("another file system", func(t *testing.T) {
 		create(p, "inner")
 		if err := unix.Mount("inner", p.Path("inner"), "tmpfs", 0, ""); err != nil {

@@ -99,6 +99,7 @@ func TestSambaShare(t *testing.T) {
 	p, other := c.Peer(1), c.Peer(2)
 	must(t, os.Chmod(filepath.Dir(dir), 0o755)) // also above the mounts
 	const odd = `Ann's $(x) "photos" #1; a=b [é]`
+
 	ctl := func(args ...string) string {
 		t.Helper()
 		out, code := p.Ctl(args...)
@@ -107,6 +108,7 @@ func TestSambaShare(t *testing.T) {
 		}
 		return out
 	}
+
 	must(t, os.Mkdir(p.Path(odd), 0o755))
 	must(t, os.Chown(p.Path(odd), 65534, 65534))
 	must(t, os.Symlink(filepath.Join(dir, "smb.conf"), p.Path(odd, "out")))
@@ -117,6 +119,7 @@ func TestSambaShare(t *testing.T) {
 		printed(p.Path(odd), "--user", "nobody", "--name", "mapped", "--map-names")+
 		printed(p.Mount, "--user", "nobody", "--name", "all", "--read-only")+
 		printed(p.Path(odd), "--user", "root", "--name", "closed"))
+
 	works := func(share, commands string) string {
 		t.Helper()
 		out, err := smb(share, commands)
@@ -137,6 +140,7 @@ func TestSambaShare(t *testing.T) {
 			t.Errorf("%s has %.20q (%v), want %.20q", file, got, err, want)
 		}
 	}
+
 	first := string(content(1, 3<<20))
 	must(t, os.WriteFile(filepath.Join(dir, "first"), []byte(first), 0o644))
 	must(t, os.WriteFile(filepath.Join(dir, "note"), []byte("a stream"), 0o644))
@@ -168,11 +172,13 @@ func TestSambaShare(t *testing.T) {
 		}
 		return versions
 	}
+
 	ctl("snapshot", "create", p.Mount) // counts until a nearer directory has snapshots
 	harness.NeedProgram(t, "restic", "restic")
 	backUp(t, []string{backupPassword}, p.Path(odd), "--to", t.TempDir()) // its snapshot stays as during the run
 	works("photos", "get "+previous(1)[0]+`\sub\letter above`)
 	has(filepath.Join(dir, "above"), first)
+
 	ctl("snapshot", "create", p.Path(odd))
 	must(t, os.WriteFile(other.Path(odd, "sub", "letter"), []byte("second"), 0o644))
 	works("photos", "del gone")
@@ -185,6 +191,7 @@ func TestSambaShare(t *testing.T) {
 	for i, want := range []string{first, "second", "third", "a stream"} {
 		has(filepath.Join(dir, fmt.Sprint(i+1)), want)
 	}
+
 	fails("photos", "put note "+versions[0]+`\sub\letter`, "")
 	fails("photos", "get out leaked", "")
 	fails("closed", "ls", "ACCESS_DENIED")

@@ -88,6 +88,7 @@ func appendTo(t *testing.T, c *harness.Cluster, long time.Duration) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	var length atomic.Int64 // total number of appended bytes, -1 until it is known
 	length.Store(-1)
 	var work sync.WaitGroup
@@ -98,6 +99,7 @@ func appendTo(t *testing.T, c *harness.Cluster, long time.Duration) {
 			}
 		})
 	}
+
 	at := 0
 	syncs := 0
 	for end := time.Now().Add(long); err == nil && at < len(text) && time.Now().Before(end); {
@@ -108,6 +110,7 @@ func appendTo(t *testing.T, c *harness.Cluster, long time.Duration) {
 		}
 		at += n
 	}
+
 	if err = errors.Join(err, f.Sync()); err != nil {
 		t.Error(err)
 	}
@@ -198,10 +201,12 @@ func writeTogether(random *testenv.SharedRand, one, other, reader string, was, i
 		own[k%2] = append(own[k%2], span{at, to})
 		at = to
 	}
+
 	written := make(chan error, 2)
 	for k, path := range []string{one, other} {
 		go func() { written <- writeSpans(random, path, is, own[k]) }()
 	}
+
 	var errs []error
 	var misread error
 	for len(errs) < 2 && misread == nil {

@@ -16,6 +16,7 @@ func TestSharedFolder(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}})
 	desktop := c.Peer(1)
 	laptop := c.AddWithFlags("--map-group", "4001=4000")
+
 	at := func(p *harness.Peer, id uint32, groups ...uint32) person {
 		return person{t: t, programs: programs, at: p, id: id, groups: groups}
 	}
@@ -31,6 +32,7 @@ func TestSharedFolder(t *testing.T) {
 		}
 		bob.types("rm -r shared/"+name, 0, "")
 	}
+
 	root.types("install -d -m 700 -o 3000 ann; install -d -m 775 -g 4001 shared; install -d -m 777 open", 0, "")
 	ann.types(`umask 077; mkdir -p ann/tree/sticky; cd ann/tree; echo 1 | tee plain acl program sticky/f
 		chmod 1700 sticky; chmod 6700 program; setfacl -m u:3002:rw,m::- acl; ln -s plain link; cd ../..
@@ -50,6 +52,7 @@ func TestSharedFolder(t *testing.T) {
 	root.types("dfsctl shared add shared/old --group 4001", 4, "part of the shared folder")
 	ann.types("dfsctl shared list", 0, "shared  4000")
 	root.types("mkdir ann/inner; dfsctl shared add ann/inner --group 4001; rmdir ann/inner", 0, "may not enter")
+
 	bobChanges("old")
 	eve.types("cat shared/acl", 1, "Permission denied")
 	bob.types("cat shared/linked", 1, "Permission denied")
@@ -62,6 +65,7 @@ func TestSharedFolder(t *testing.T) {
 		eve.types("ls shared/new", 2, "Permission denied")
 		bobChanges("new")
 	}
+
 	ann.types("rsync -a ann/tree shared; rsync -a --stats ann/tree shared", 0, "transferred file size: 0 bytes")
 	ann.types("chmod -R go= shared/tree; chgrp -R 3000 shared/tree; setfacl -Rm g::-,d:g::- shared/tree; "+
 		"touch shared/tree/later; stat -c %a ann/tree/plain", 0, "600")
@@ -69,6 +73,7 @@ func TestSharedFolder(t *testing.T) {
 	bob.types("mv open/private shared", 1, "Permission denied")
 	ann.types("ln ann/tree/plain shared", 1, "cross-device")
 	ann.types("ln shared/acl ann", 1, "cross-device")
+
 	root.types("mkdir shared/q; dfsctl quota set shared/q files=99; dfsctl quota set shared files=999; "+
 		"dfsctl quota remove shared", 0, "")
 	ann.types("cp -a ann/tree shared/q", 0, "")
@@ -81,6 +86,7 @@ func TestSharedFolder(t *testing.T) {
 	must(t, json.Unmarshal([]byte(at(desktop, 0).types(
 		"dfsctl serve user add ann . --account 3000:4000 --json --state "+state, 0, "")), &login))
 	s.password = login.Password
+
 	ann.types("cp -a ann/tree ann/album; touch -d @5 ann/album/plain ann/photo shared/photo", 0, "")
 	s.ask(201, "MOVE", "ann/album", nil, "Destination: /shared/album")
 	s.ask(204, "MOVE", "ann/photo", nil, "Destination: /shared/photo")

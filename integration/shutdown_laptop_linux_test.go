@@ -23,6 +23,7 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 	laptop := c.AddWithFlags("--no-store")
 	c.WaitHealthy()
 	laptop.Host().Shape(10)
+
 	for _, cut := range []bool{false, true} {
 		files := testenv.ByTier(10, 10, 200)
 		dir := fmt.Sprint("cut ", cut)
@@ -33,6 +34,7 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 		if cut {
 			c.Isolate(2)
 		}
+
 		out, code := laptop.Dfsd("stop")
 		t.Log(out)
 		if code != 0 {
@@ -46,6 +48,7 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 				t.Fatalf("leave: %s", out)
 			}
 		}
+
 		disk.Replug(t)
 		c.Heal()
 		laptop.Restart()

@@ -130,10 +130,12 @@ func TestStaleMountIsCleared(t *testing.T) {
 	if _, err := os.Stat(p.Path("kept")); err != nil {
 		t.Fatal(err)
 	}
+
 	p.Kill()
 	if left := harness.Mounts(p.Mount); len(left) != 1 {
 		t.Fatalf("a killed daemon leaves %v", left)
 	}
+
 	for killed := time.Now(); ; {
 		asked := time.Since(killed) // before the call, so that a delay of this process cannot make an answer late
 		_, err := os.Stat(p.Path("kept"))
@@ -144,6 +146,7 @@ func TestStaleMountIsCleared(t *testing.T) {
 			t.Fatalf("%v after its daemon was killed the mount still says: %v", asked, err)
 		}
 	}
+
 	p.Restart()
 	if left := harness.Mounts(p.Mount); len(left) != 1 {
 		t.Errorf("mounted %v", left)
@@ -161,6 +164,7 @@ func TestCrashedDaemonComesBack(t *testing.T) {
 	if err := os.WriteFile(p.Path("kept"), []byte("x"), 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	first := p.Daemon()
 	if err := syscall.Kill(first, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
@@ -174,6 +178,7 @@ func TestCrashedDaemonComesBack(t *testing.T) {
 			t.Fatal("no other daemon")
 		}
 	}
+
 	p.WaitReady()
 	if got, err := os.ReadFile(p.Path("kept")); err != nil || string(got) != "x" {
 		t.Errorf("%q, %v", got, err)

@@ -22,6 +22,7 @@ func TestSavesBesideASlowWorkstation(t *testing.T) {
 	writer, bystander := c.AddWithFlags("--no-store"), c.AddWithFlags("--no-store")
 	c.WaitHealthy()
 	defer slow.Pace(false)
+
 	for _, disk := range []string{"healthy", "slow"} {
 		slow.Pace(disk == "slow")
 		slow.Reset(nil)
@@ -38,6 +39,7 @@ func TestSavesBesideASlowWorkstation(t *testing.T) {
 				t.Fatalf("the bystander sees %s as %v: %v", name, st, err)
 			}
 		}
+
 		slices.Sort(times)
 		flushes := slow.Work().Flushes
 		t.Logf("beside a %s disk: median %v, mean %v, longest %v; %d flushes", disk, times[saves/2], sum/saves,

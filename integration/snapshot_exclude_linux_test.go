@@ -31,10 +31,12 @@ func excludedDirectories(t *testing.T, c *harness.Cluster) {
 			t.Fatalf("%s gives %q, want %q", script, got, want)
 		}
 	}
+
 	shell("mkdir docs; echo old | tee docs/f yard/plan > yard/camera/clip; ln yard/camera/clip best", "")
 	snapshotSays(t, q, 0, camera+" is left out", "exclude", camera+"/")
 	snapshotSays(t, q, 0, "still left out, because it lies in "+camera, "include", camera+"/day")
 	snapshotSays(t, q, 2, "schedule DIR off", "exclude", q.Mount)
+
 	name := scheduledSnapshot(t, q, "house")
 	takeSnapshot(t, q, "house", "whole")
 	shell("echo new | tee docs/f yard/plan > yard/camera/clip", "")
@@ -57,9 +59,11 @@ func excludedDirectories(t *testing.T, c *harness.Cluster) {
 	snapshotSays(t, q, 0, "is included in the next", "include", camera)
 	snapshotSays(t, q, 0, camera+" stays as it is", "restore", house, name)
 	shell("cat docs/f yard/plan yard/camera/clip", "old old new")
+
 	shell("mkdir shed; mv yard/camera shed/moved; mkdir yard/camera; echo other > yard/camera/clip", "")
 	snapshotSays(t, q, 0, house+"/shed stays as it is", "restore", house, name)
 	shell("cat shed/moved/clip yard/camera/clip", "new other")
+
 	shell("rm -r docs; mv shed/moved docs", "")
 	for _, path := range []string{house, house + "/docs", house + "/docs/f"} {
 		snapshotSays(t, q, 7, "nothing has changed", "restore", path, name)

@@ -121,6 +121,7 @@ func readOnlySnapshot(t *testing.T, c *harness.Cluster) {
 	must(t, os.WriteFile(p.Path("fixed", "f"), content(1, 5000), 0o644))
 	first := takeSnapshot(t, q, "fixed", "s")
 	in := func(name string) string { return p.Path(string(first.At), name) }
+
 	for what, err := range map[string]error{
 		"write": os.WriteFile(in("f"), nil, 0o644), "create": os.WriteFile(in("new"), nil, 0o644),
 		"remove": unix.Unlink(in("f")), "rmdir": unix.Rmdir(in("dir")), "mkdir": os.Mkdir(in("new"), 0o755),
@@ -133,6 +134,7 @@ func readOnlySnapshot(t *testing.T, c *harness.Cluster) {
 			t.Errorf("%s in a snapshot: %v", what, err)
 		}
 	}
+
 	if out := harness.Shell(t, q.Path("fixed"), "ls -A . .snapshots"); out != ".:\ndir\nf\n\n.snapshots:\ns\n" {
 		t.Errorf("ls:\n%s", out)
 	}
@@ -231,6 +233,7 @@ func snapshotOfPostgres(t *testing.T, c *harness.Cluster) {
 	d.start(c.Peer(1).Path("db"))
 	d.do("pgbench", "-i", "-q", "-s", "1")
 	d.ask("create table told(round int, n int)")
+
 	told := d.work(0)
 	var before []int
 	for round, rows := 0, 0; round < harness.Size(1, 3); round++ {
@@ -243,6 +246,7 @@ func snapshotOfPostgres(t *testing.T, c *harness.Cluster) {
 		takeSnapshot(t, c.Peer(2), "db", fmt.Sprint(round))
 		d.ask("checkpoint")
 	}
+
 	d.kill()
 	told()
 	for round, rows := range before {

@@ -104,11 +104,13 @@ func restoreATree(t *testing.T, c *harness.Cluster) {
 		unix.Setxattr(p.Path("tree", "program"), "user.colour", []byte("red"), 0)))
 	mustCtl(t, p, "layout", "set", p.Path("tree", "a", "b", "empty"), "copies=3")
 	want := detailedTree(t, p.Path("tree"))
+
 	takeSnapshot(t, p, "tree", "s")
 
 	mustCtl(t, p, "layout", "set", p.Path("tree"), "unit=64K")
 	harness.Shell(t, p.Path("tree"), "rm -r a plain; echo changed > second; echo new > new; chmod 755 .")
 	must(t, unix.Setxattr(p.Path("tree"), "system.posix_acl_default", list, 0))
+
 	present := detailedTree(t, p.Path("tree"))
 	mustCtl(t, p, "quota", "set", p.Path("tree", "shut"), "files=9")
 	snapshotSays(t, q, 3, "mkdir", "restore", q.Path("tree", "plain"), "s", "--to", q.Path("missing")+"/")
@@ -139,11 +141,13 @@ func restoreATree(t *testing.T, c *harness.Cluster) {
 	// The snapshot outlives its directory.
 	harness.Shell(t, p.Mount, "chmod 755 tree/shut; rm -r tree")
 	snapshotSays(t, q, 0, "tree (removed)", "list", q.Path("tree"))
+
 	outside := filepath.Join(t.TempDir(), "copy")
 	snapshotSays(t, q, 0, "restored", "restore", q.Path("tree", "plain"), "s", "--to", outside)
 	mustRead(t, outside, content(1, 1_500_000))
 	snapshotSays(t, q, 0, "restored", "restore", q.Path("tree"), "s")
 	harness.WantSameTree(t, "the tree that was removed", detailedTree(t, p.Path("tree")), want)
+
 	again := takeSnapshot(t, p, "tree", "s")
 	snapshotSays(t, q, 0, "latest means the snapshot s ("+again.ID+")", "diff", q.Path("tree"), "latest")
 	snapshotSays(t, q, 0, "("+again.ID+")", "restore", q.Path("tree", "plain"), "2999-01-01", "--to", outside+"2")

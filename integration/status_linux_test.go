@@ -127,6 +127,7 @@ func TestStatusTellsTheTruth(t *testing.T) {
 	x := &trial{t: t, c: c, rng: rng, want: map[string][]byte{}}
 	x.write(c.Peer(1), "copies=3")
 	x.write(c.Peer(2), "copies=2")
+
 	rounds := 1
 	if harness.Soak() {
 		rounds = 30

@@ -134,17 +134,20 @@ func TestErasureCodedTree(t *testing.T) {
 	}
 	out := x.must(1, "layout", "set", c.Peer(1).Path("tree"), "ec=2+1")
 	t.Log(out)
+
 	for i := range 60 {
 		x.put(1+i%4, fmt.Sprintf("small/%d", i), content(uint64(i), 100+i*i*7))
 	}
 	x.put(2, "large", content(99, 9<<20+77))
 	t.Log(x.must(1, "layout", "plan", c.Peer(1).Path("tree"), "ec=2+1"))
+
 	began := time.Now()
 	t.Log(x.must(3, "layout", "convert", "--wait", c.Peer(3).Path("tree")), time.Since(began))
 	if in, all := x.striped(2); in < all {
 		t.Fatalf("%d of %d extents lie in stripes", in, all)
 	}
 	x.same(1, 2, 3, 4)
+
 	plain, _ := x.free(".")
 	if coded, now := x.free("tree"); coded < plain*5/4 || coded > plain*3/2 || now > plain*9/8 {
 		t.Errorf("df shows %d free bytes in stripes of 2+1, offers %d, and shows %d in two copies", coded, now, plain)
@@ -167,6 +170,7 @@ func TestErasureCodedTree(t *testing.T) {
 	began = time.Now()
 	x.same(1, 2, 3)
 	t.Logf("read %d files on three mounts without a peer in %v", len(x.plain), time.Since(began))
+
 	t.Log(x.must(1, "peer", "remove", "peer-4", "--yes"))
 	c.Peer(4).Forget()
 	c.WaitHealthy()
@@ -192,6 +196,7 @@ func TestErasureCodedTree(t *testing.T) {
 			x.copy(path, name)
 		}
 	}
+
 	x.same(1, 2, 3)
 	x.must(2, "layout", "convert", "--wait", c.Peer(2).Path("tree"))
 	x.same(1, 2, 3)
@@ -266,11 +271,13 @@ func TestSixPeersHoldFourAndTwo(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.must(1, "layout", "set", c.Peer(1).Path("tree"), "ec=4+2")
+
 	for i := range 400 {
 		x.put(1, fmt.Sprintf("%d/%d", i%20, i), content(uint64(i), 50+i*i%9000))
 	}
 	x.put(1, "large", content(4711, 48<<20+5))
 	t.Log(x.must(1, "layout", "convert", "--wait", c.Peer(1).Path("tree")))
+
 	logical := 0
 	for _, b := range x.plain {
 		logical += len(b)
@@ -284,6 +291,7 @@ func TestSixPeersHoldFourAndTwo(t *testing.T) {
 	if ratio > 1.6 {
 		t.Errorf("%.2f bytes are stored for each byte", ratio)
 	}
+
 	for _, dead := range [][2]int{{5, 6}, {3, 2}} {
 		c.Peer(dead[0]).Kill()
 		c.Peer(dead[1]).Kill()

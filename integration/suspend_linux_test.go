@@ -31,6 +31,7 @@ func closeTheLid(t *testing.T, policy string) {
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store", "--when-cut-off", policy, "--cut-off-after", "10m")
 	delay := logind.NextLock()
+
 	sleep := func(round int) {
 		logind.Announce(true)
 		until(t, "the laptop prepares", func() bool { return laptop.CountInLog("about to be suspended") == round })
@@ -42,12 +43,14 @@ func closeTheLid(t *testing.T, policy string) {
 		logind.Announce(false)
 		delay = logind.NextLock()
 	}
+
 	open := func(p *harness.Peer, name string) *os.File {
 		f, err := os.OpenFile(p.Path(name), os.O_RDWR|os.O_CREATE, 0o644)
 		must(t, err)
 		t.Cleanup(func() { f.Close() })
 		return f
 	}
+
 	begin := func(call func() error) (expect func(error)) {
 		done := make(chan error, 1)
 		go func() { done <- call() }()
@@ -59,6 +62,7 @@ func closeTheLid(t *testing.T, policy string) {
 			}
 		}
 	}
+
 	text := func() string {
 		got, err := os.ReadFile(server.Path("text"))
 		must(t, err)
@@ -72,6 +76,7 @@ func closeTheLid(t *testing.T, policy string) {
 	must(t, unix.Flock(holder, unix.LOCK_EX))
 	_, err := file.WriteString("one")
 	must(t, err)
+
 	sleep(1)
 	if text() != "one" && laptop.CountInLog("some changes stay on this machine") == 0 {
 		t.Error("the open file was not flushed")
@@ -83,6 +88,7 @@ func closeTheLid(t *testing.T, policy string) {
 	must(t, file.Sync())
 	_, err = file.WriteString(" two")
 	must(t, err)
+
 	server.Freeze()
 	defer server.Thaw()
 	synced := begin(file.Sync)
@@ -92,6 +98,7 @@ func closeTheLid(t *testing.T, policy string) {
 		synced(unix.EIO)
 		begin(lock)(unix.ENOLCK) // a call between the announcement and the freeze
 	}
+
 	wake()
 	if policy != "wait" {
 		locked, synced = begin(lock), begin(file.Sync)

@@ -91,6 +91,7 @@ func TestSyncFromAddToRemove(t *testing.T) {
 	ann.types("dfsctl sync add docs $D/anne/docs", 3, "there is no folder")
 	ann.types("dfsctl sync add docs/b $D/ann", 2, "not a directory")
 	ann.types(add+"--ignore '['", 2, "cannot ignore")
+
 	ann.types(add+"--dry-run --json; test ! -e $D/ann/docs; test ! -e docs/.dfs-sync", 0,
 		`"upload":{"files":3,"bytes":8}`)
 	ann.types(add+"--ignore '*.o'", 0, "2 files, 8 B", "is equal: 2 files", "No service runs")
@@ -103,6 +104,7 @@ func TestSyncFromAddToRemove(t *testing.T) {
 	ann.types("mv docs/sub docs/moved; echo three >docs/moved/a; rm docs/b", 0)
 	harness.Shell(t, server.Path("ann/docs"), `echo far >"$0"`, "caf\xe9")
 	ann.awaits("diff -r -x .dfs-sync -x '.dfs-sync-????????' docs $D/ann/docs")
+
 	ann.types("dfsctl versions docs/b", 3, "lies in a synced folder", "/ann/docs/b\n")
 	ann.types("dfsctl trash list $D/ann; dfsctl trash restore $D/ann/docs/b", 0, "/ann/docs/b\n")
 	ann.awaits("grep two docs/b")
@@ -113,6 +115,7 @@ func TestSyncFromAddToRemove(t *testing.T) {
 	ann.awaits("dfsctl sync list | grep 'is offline'")
 	ann.types("echo train >docs/b; dfsctl sync run --once", 6, "not mounted")
 	harness.Shell(t, server.Path("ann/docs"), "echo home >b")
+
 	ann.at.Restart()
 	ann.awaits("grep home docs/b && grep train $D/ann/docs/b.conflict-1")
 	ann.awaits("cd $D; dfsctl status | grep 'has 1 conflict'")
@@ -169,11 +172,13 @@ func TestSyncWaitsForAnOpenDatabase(t *testing.T) {
 print(db.execute(sys.argv[2]).fetchall()); db.close()' %s '%s'; `, file, statement)
 	}
 	program := harness.NewPython(t)
+
 	ann.types(sql("$D/ann/a.db", "create table t(n)")+"dfsctl sync add docs $D/ann", 0)
 	program.Must(t, fmt.Sprintf("import sqlite3; db = sqlite3.connect(%q, isolation_level=None)",
 		server.Path("ann/a.db")))
 	ann.types(sql("docs/a.db", "insert into t values(1)")+"dfsctl sync run --once", 6, "unsent: a.db", "close it")
 	program.Must(t, `db.execute("insert into t values(2)"); db.close()`)
+
 	ann.awaits("dfsctl sync run --once")
 	for _, dir := range []string{"docs", "$D/ann"} {
 		ann.types(sql(dir+"/a.db", "select n from t")+sql(dir+"/a.conflict-1.db", "select n from t"), 0,
@@ -188,6 +193,7 @@ func TestSyncKeepsTheWritesOfAPeerThatWasAway(t *testing.T) {
 	ann := newTraveller(t, programs, c.Peer(1), "ann", 3000)
 	sleeper := c.AddWithFlags("--no-store")
 	ann.types("mkdir -p docs/sub; echo old | tee docs/a.txt docs/b docs/sub/c; dfsctl sync add docs $D/ann", 0)
+
 	program := harness.NewPython(t)
 	program.Must(t, fmt.Sprintf("files = [open(%q + n, 'a') for n in ('/a.txt', '/b', '/sub/c')]", sleeper.Path("ann")))
 	sleeper.Freeze()
@@ -195,6 +201,7 @@ func TestSyncKeepsTheWritesOfAPeerThatWasAway(t *testing.T) {
 	ann.awaits("dfsctl sync run --once")
 	sleeper.Thaw()
 	sleeper.WaitReady()
+
 	program.Must(t, "[(f.write('late'), f.close()) for f in files]")
 	ann.awaits("dfsctl sync run --once; cat docs/a.conflict-1.txt docs/b.conflict-1 $D/lost+found-3000/c")
 	ann.types("cat docs/* $D/lost+found-3000/c", 0, "old\nlatenew\nold\nlateold\nlate")
@@ -206,11 +213,13 @@ func TestSyncGoesOnBesideStuckFiles(t *testing.T) {
 		harness.SkipOrFail(t, "cannot mount a tmpfs: "+err.Error())
 	}
 	t.Cleanup(func() { must(t, syscall.Unmount(ann.home, syscall.MNT_DETACH)) })
+
 	ann.types(`mkdir -p docs/small $D/ann/small; head -c 20M /dev/urandom >$D/ann/film; cd docs
 		head -c 2M /dev/urandom >small/big; echo x >secret; chmod 0 secret; mkfifo pipe
 		n=$(printf %0255d 1); echo fine >$n; mkdir deep; cd deep
 		for i in $(seq 15); do mkdir $n; cd $n; done; echo x >$n`, 0)
 	ctlOK(t, server, "quota", "set", server.Path("ann/small"), "bytes=1M")
+
 	ann.types("dfsctl sync add docs $D/ann", 6, "unsent: small/big", "larger quota", "unsent: secret", "chmod",
 		"unsent: film", "make room", "unsent: deep/", "shorter names", "skipped: pipe")
 	ann.types(`grep fine $D/ann/0*; rm -r docs/deep $D/ann/film; chmod 600 docs/secret; mv docs/small/big docs
@@ -228,6 +237,7 @@ func TestSyncOfTwoAccounts(t *testing.T) {
 		harness.NeedProgram(t, "curl", "curl")+` -s -d '{"paths":["/open","/closed","/ann/none"]}' --unix-socket `+
 			admin.PublicSocket(server.Data)+" http://control/v1/writers", 0,
 		`[{"state":"none"},{"state":"denied"},{"state":"denied"}]`)
+
 	for _, p := range []traveller{ann, bob} {
 		p.runsSync()
 		p.types("dfsctl sync add family $D/family", 0, "is equal")
@@ -289,6 +299,7 @@ func TestWritersOnAnOlderPeer(t *testing.T) {
 func findsWriters(t *testing.T, here, there *harness.Peer) {
 	long := "/" + strings.Repeat("<", 250) // so many of them need several questions
 	paths := append(slices.Repeat([]string{long}, 100), "/read", "/written", "/mapped", "/own", "/missing")
+
 	becomes := func(want ...string) {
 		t.Helper()
 		eventually(t, "the writers", func() error {
@@ -300,11 +311,13 @@ func findsWriters(t *testing.T, here, there *harness.Peer) {
 			return err
 		})
 	}
+
 	harness.Shell(t, here.Mount, `echo text | tee read written mapped own ".$0"`, long)
 	near, far := harness.NewPython(t), harness.NewPython(t)
 	near.Must(t, fmt.Sprintf("f = open(%q, 'a')", here.Path("own")))
 	far.Must(t, fmt.Sprintf("import mmap, os; os.chdir(%q); r, w = open('read'), open('written', 'a'); "+
 		"f = open('mapped', 'r+'); m = mmap.mmap(f.fileno(), 0); f.close()", there.Mount))
+
 	becomes("none", "open", "open", "open", "absent")
 	there.Freeze()
 	becomes("unknown", "unknown", "unknown", "open", "absent")

@@ -16,12 +16,14 @@ func TestSyncOfALaptopThatWasOffWhileDataWasGivenUp(t *testing.T) {
 		harness.Shell(t, server.Mount, `ctl=$0 disk=$1; `+lines, harness.Program("dfsctl"), disk)
 	}
 	onServer(`$ctl disk add $disk:2G`)
+
 	ann.types("mkdir docs; for i in $(seq 12); do seq $i 99999 >docs/$i; done; cp -r docs good; "+
 		"dfsctl sync add docs $D/ann/docs", 0, "equal: 12 files")
 	ann.at.Terminate()
 	onServer(`mv $disk/dfs-blocks $disk/away; until $ctl disk list | grep missing; do sleep 0.2; done
 		$ctl disk remove --force-lost $disk; rm ann/docs/*`)
 	ann.at.Restart()
+
 	ann.types("dfsctl sync run --once", 6, "is paused", givenUp)
 	ann.types("dfsctl sync resume docs --delete", 4)
 	ann.types("dfsctl sync resume docs --keep", 0, "equal: 12 files")
@@ -39,6 +41,7 @@ func TestSyncNeverCallsALostFileEqual(t *testing.T) {
 	ann := newTraveller(t, programs, c.AddWithFlags("--no-store", "--cache", "100M"), "ann", 3000)
 	b.ctl(2, 0, "", "layout", "set", desktop.Path("ann"), "copies=1,policy=local-first")
 	harness.Shell(t, desktop.Path("ann"), "seq 99999 | tee a >b; chown 3000 a b; sync a b")
+
 	ann.runsSync()
 	ann.types("dfsctl sync add docs $D/ann", 0, "equal: 2 files")
 	desktop.Terminate()
@@ -47,6 +50,7 @@ func TestSyncNeverCallsALostFileEqual(t *testing.T) {
 		return code == 0
 	})
 	desktop.Forget()
+
 	ann.awaits("dfsctl sync list | grep '" + givenUp + "'")
 	ann.types("cmp docs/a $D/ann/a", 0)
 	ann.types("dfsctl sync resume docs --keep", 6, "its contents are lost")

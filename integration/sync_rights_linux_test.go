@@ -73,6 +73,7 @@ func TestSyncMakesAFileWritableAgain(t *testing.T) {
 func TestWritersTellTheVersionOfTheBytes(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{})
+
 	after := func(p *harness.Peer, script string) uint64 {
 		harness.Shell(t, p.Mount, script)
 		answers, err := c.Peer(1).Admin.Writers(t.Context(), []string{"/f"})

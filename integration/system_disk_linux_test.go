@@ -25,13 +25,16 @@ func TestFurtherDiskOutlivesTheSystem(t *testing.T) {
 	folder := filepath.Join(further, disks.Folder)
 	ctlOK(t, p, "disk", "add", further+":256M")
 	until(t, "the disk has a checkpoint", func() bool { _, err := os.Stat(folder + "/state"); return err == nil })
+
 	stop(t, p)
 	older := savedCopy(t, p.Data)
 	p.Restart()
+
 	for i := range uint64(20) { // none fits into the data directory
 		must(t, os.WriteFile(p.Path(fmt.Sprint("photo", i)), content(i, 1_100_000), 0o644))
 	}
 	ctlOK(t, p, "wait", "durable", p.Mount)
+
 	w := wreckOf(t, c)
 	stop(t, p)
 	must(t, os.RemoveAll(p.Data))
@@ -55,6 +58,7 @@ func TestFurtherDiskOutlivesTheSystem(t *testing.T) {
 		})
 		stop(t, p)
 	}
+
 	w.data = []string{p.Data}
 	w.salvage(6, "--metadata-from", kept)
 	must(t, os.RemoveAll(kept))
@@ -87,6 +91,7 @@ func TestForeignFileSystemsAreOnlyFurtherDisks(t *testing.T) {
 		dir := t.TempDir()
 		harness.Shell(t, dir, "mkdir disk && truncate -s 300M image && "+mount)
 		t.Cleanup(func() { harness.Shell(t, dir, "umount -l disk") })
+
 		for _, verb := range []string{"doctor", "up"} {
 			out, err := exec.Command(harness.Program("dfsd"), verb, "--data", dir+"/disk/data", "--no-mount",
 				"--plane", "off", "--http", "off", "--no-beacon", "--listen", "127.0.0.1:0").CombinedOutput()
@@ -94,6 +99,7 @@ func TestForeignFileSystemsAreOnlyFurtherDisks(t *testing.T) {
 				t.Fatalf("%s: %v: %s", verb, err, out)
 			}
 		}
+
 		dev := exec.Command(harness.Program("dfsd"), "dev", "--dir", dir+"/disk/run", "--trust-own-tasks")
 		out, err := dev.CombinedOutput()
 		if text := string(out); err == nil || !strings.Contains(text, lack) || !strings.Contains(text, "RUN=DIR") {

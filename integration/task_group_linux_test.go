@@ -43,6 +43,7 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 		echo $(stat -c %a s077 s002 o077 o002)`, 0, "600 664 700 775")
 	bob.types("dfsctl run -- cat ann/f1", 1, "Permission denied")
 	bob.types(`echo '{"command": ["true"], "inputs": ["/ann/f1"]}' | dfsctl task batch -`, 4, "permission denied")
+
 	outside := t.TempDir()
 	harness.Shell(t, outside, "chmod 777 .")
 	bob.types("ln -s "+outside+` bob/link; dfsctl task wait $(echo '{"command": ["true"], "out": "/bob/link/new/o"}' |
@@ -59,6 +60,7 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 			t.Errorf("%s shares a result", flag)
 		}
 	}
+
 	for _, flag := range []string{"", "--confidential"} {
 		id := strings.TrimSpace(ann.types("dfsctl run --detach "+flag+" -- sleep 600 2>/dev/null", 0, ""))
 		for _, verb := range []string{"info", "logs", "wait", "cancel", "retry", "cancel --batch"} {
@@ -78,13 +80,16 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 	for _, verb := range []string{"kv get a", "sem list", "task stats", "proc terminate 1", "plane resume"} {
 		ann.types("dfsctl "+verb, 4, "their own tasks")
 	}
+
 	ann.types(`cd ann; printf 'def main():\n  checkpoint(1)\n  return spawn("kv.get(\\"a\\")")\n' > p.py
 		id=$(dfsctl run --function main p.py | tr -d '"'); dfsctl task wait $id || dfsctl task info $id`,
 		0, "cannot use kv.get")
+
 	id := strings.Fields(ann.types("dfsctl run --detach --network -- true", 0, "fits no member"))[0]
 	ann.types("dfsctl task why "+id, 0, "task-network true")
 	c.AddWithFlags("--task-network")
 	ann.types("dfsctl task wait --timeout 1m "+id, 0, "done")
+
 	root.types("dfsctl quota set user:3000 tasks=1/1h", 0, "")
 	ann.types(`echo '{"command": ["true"], "owner": "x", "array": "1-2"}' | dfsctl task batch - || true`,
 		0, "user:3000")
@@ -95,17 +100,20 @@ func TestNotesOfRun(t *testing.T) {
 	ann.types("cd ann; echo kept > f; { dfsctl run -- cat; cat; } < f", 0, "dfsctl run -i")
 	ann.types("cd ann; { dfsctl run -- true; cat; } < f", 0, "kept")
 	ann.types("echo kept | { dfsctl run -- true 2>&1 | grep -c 'run -i'; cat; }", 0, "1\nkept")
+
 	outside := "export DFS_DATA=" + ann.at.Data + "; cd /etc; "
 	ann.types(outside+`dfsctl run -- tar czf out.tgz "$0/ann"`, 0, "start it from a directory of the drive")
 	ann.types(outside+"dfsctl run --json -- touch f", 0, `"error":""`)
 	ann.types("A=1; dfsctl run --env A -- true", 0, "export the variable")
 	ann.types("dfsctl run -- cat {} ::: a", 1, "run --each")
 	ann.types(outside+"dfsctl run -- cat passwd", 1, "cannot see passwd")
+
 	ann.types("VIRTUAL_ENV=/home/ann/v dfsctl run -- python3 -V", 0, "cannot see the venv")
 	ann.types("VIRTUAL_ENV=$0/ann/v dfsctl run -- env python3 -c 'import absent'", 1, "--env PATH")
 	ann.types("cd ann; echo pass > x.py; CONDA_PREFIX=/opt/c dfsctl run x.py", 0, "the conda environment /opt/c")
 	ann.types("cd ann; dfsctl run x.py --input f", 0, "dfsctl run x.py -- --input")
 	ann.types("cd ann; dfsctl run --cached -- cat f", 1, "only with --input")
+
 	if blame := ann.types(`cd ann; dfsctl run --input x.py --memory 1G x.py -- --input f
 		dfsctl run -- cat absent /opt/absent || :
 		`+outside+"dfsctl run -- sh -c 'echo $0; false' passwd", 1, "passwd"); strings.Contains(blame, "note") {
@@ -142,12 +150,14 @@ func TestATaskForEachInput(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	ann.types("cd ann; dfsctl run --each --input {} -- cp {} {.}.out ::: *.in", 0, "5 of 5 done")
 	for _, name := range names {
 		if got, err := os.ReadFile(ann.at.Path("ann", name+".out")); string(got) != name {
 			t.Errorf("%q: %q, %v", name, got, err)
 		}
 	}
+
 	out := ann.types(`cd ann; rm a*.out two*.out; find -name '*.in' -print0 |
 		TMPDIR=$PWD dfsctl run --each -j 2 -- cmp {} {.}.out`, 2, "failed: ./a b.in")
 	_, out, _ = strings.Cut(out, "3 of 5 done, 2 failed\n")

@@ -116,10 +116,12 @@ func testProtocol(t *testing.T, c *harness.Cluster) {
 		}
 		return nil
 	})
+
 	token, err := os.ReadFile(filepath.Join(c.Peer(1).Data, "plane.token"))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	_, port, _ := net.SplitHostPort(c.Peer(1).Status().Self.Plane)
 	identity := filepath.Join(c.Peer(3).Data, "identity") // the identity of any member is accepted
 	out, err := exec.Command(python, "testdata/client.py", port, strings.TrimSpace(string(token)),
@@ -148,6 +150,7 @@ func testOutputs(t *testing.T, c *harness.Cluster) {
 			}
 		}
 	}
+
 	if out, code := c.Peer(1).Ctl("run", "--out", c.Peer(1).Path("none"), "--", "sh", "-c",
 		"echo half > $DFS_OUT/file; exit 3"); code != 3 {
 		t.Fatalf("%d %s", code, out)

@@ -74,10 +74,12 @@ func TestOnlyFailuresOfTasksRestartTasks(t *testing.T) {
 	must(t, err)
 	defer letter.Close()
 	holdOpen(t, host.Path("job.log"))
+
 	c.Isolate(3)
 	_, err = letter.WriteString("dear")
 	must(t, err)
 	awaitFailingMount(t, host)
+
 	if letter.Sync() == nil {
 		t.Error("an fsync succeeds without the cluster")
 	}
@@ -112,6 +114,7 @@ func TestCopiesOfALostAttemptGoToLostFound(t *testing.T) {
 	lost := runs(t, first, id)
 	host, client := c.Peer(lost), c.Peer(lost%3+1)
 	awaitLines(t, client.Path("results", "b.csv"), 1)
+
 	letter, err := os.Create(host.Path("letter"))
 	must(t, err)
 	defer letter.Close()
@@ -119,6 +122,7 @@ func TestCopiesOfALostAttemptGoToLostFound(t *testing.T) {
 	c.Isolate(lost)
 	_, err = letter.WriteString("late")
 	must(t, err)
+
 	var x task
 	client.CtlJSON(&x, "task", "wait", id, "--timeout", "60s")
 	if x.State != "done" || x.Attempt != 2 {

@@ -19,6 +19,7 @@ func TestFurtherPathsOfTasks(t *testing.T) {
 	p := ann.at
 	root := ann
 	root.id = 0
+
 	harness.Shell(t, dir, `mkdir -p v1 closed/in big/disk; echo shown | tee v1/f rc other closed/in/f big/f
 chmod -R a+rwX .; chmod 700 closed; ln -s v1 conda; ln -s `+p.Data+" data")
 	run := "D=" + dir + "; dfsctl run --confidential -- " // on this peer
@@ -32,6 +33,7 @@ chmod -R a+rwX .; chmod 700 closed; ln -s v1 conda; ln -s `+p.Data+" data")
 			t.Errorf("%s: exit code %d: %s", path, code, out)
 		}
 	}
+
 	out, code := p.Dfsd("config", "set", "task-paths",
 		strings.ReplaceAll("D/conda,D/rc,D/closed/in,D/none,D/big,/bin/sh", "D", dir))
 	if code != 0 || !strings.Contains(out, "none does not exist") {
@@ -40,6 +42,7 @@ chmod -R a+rwX .; chmod 700 closed; ln -s v1 conda; ln -s `+p.Data+" data")
 	until(t, "the control plane is back", func() bool {
 		return strings.Contains(ann.types(run+"cat $D/rc || true", 0, ""), "shown\n")
 	})
+
 	ann.types(run+"cat $D/conda/f $D/v1/f $D/big/f", 0, "shown\nshown\nshown\n")
 	ann.types(run+"touch $D/conda/new", 1, "Read-only")
 	ann.types(run+"cat $D/other", 1, "No such file")

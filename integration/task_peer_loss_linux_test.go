@@ -19,6 +19,7 @@ func TestTasksOutliveTheirPeers(t *testing.T) {
 	if harness.Soak() {
 		rounds = 10
 	}
+
 	leader := func() *harness.Peer { return c.Leader(t, c.Peer(1)) }
 	follower := func() *harness.Peer { return c.Peers()[(number(leader())+1)%3] }
 	for round := range rounds {

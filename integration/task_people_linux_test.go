@@ -37,9 +37,11 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
 	name := laptop.Name()
+
 	if out, code := server.Ctl("run", "--peer", "nobody", "--", "true"); code != 125 || !strings.Contains(out, name) {
 		t.Errorf("an unknown peer: exit code %d: %s", code, out)
 	}
+
 	id := begin(server, "--peer", strings.ToUpper(name), "--", "sh", "-c", "echo began; sleep 3600")
 	attempt := uint64(0)
 	runsAgain := func() {
@@ -50,6 +52,7 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 			t.Fatalf("attempt %d runs on %s", attempt, info.Peer)
 		}
 	}
+
 	for runsAgain(); attempt < plane.LostMax; runsAgain() {
 		laptop.Kill()
 		laptop.Restart()
@@ -72,6 +75,7 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 	if !delay.Released(time.Minute) {
 		t.Fatal("the laptop delays the suspension")
 	}
+
 	laptop.Freeze()
 	defer laptop.Thaw()
 	until(t, "the task waits for the sleeping laptop", waits)

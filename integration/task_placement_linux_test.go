@@ -20,6 +20,7 @@ func TestTasksAvoidBusyPeers(t *testing.T) {
 		p.Confine(cpus[min(i, 1)])
 	}
 	harness.HogCPU(t, cpus[0])
+
 	program := filepath.Join(scripts(t), "sq.py")
 	wrong := 0
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-time.After(500 * time.Millisecond) {

@@ -49,6 +49,7 @@ func effectsOf(t *testing.T, dir string, command ...string) effects {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	var out, errs bytes.Buffer
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Dir = dir
@@ -59,6 +60,7 @@ func effectsOf(t *testing.T, dir string, command ...string) effects {
 	if err := cmd.Run(); cmd.ProcessState == nil {
 		t.Fatal(err)
 	}
+
 	e := effects{output: out.String(), code: cmd.ProcessState.ExitCode()}
 	e.files = harness.Shell(t, dir, "{ grep -r '' || :; } | sort -s -t: -k1,1")
 	for line := range strings.Lines(harness.WithoutWaits(errs.String())) {
@@ -76,8 +78,10 @@ func TestPythonTasksAgreeWithPython3(t *testing.T) {
 	if err != nil || len(programs) < 100 {
 		t.Fatalf("%d programs: %v", len(programs), err)
 	}
+
 	programs = append(programs, "saved on Windows\n\uFEFFif True:\r\n    print(len('é'))\r",
 		"saved as Latin-1\n# coding: latin-1\nprint('\xe9')")
+
 	p := harness.Start(t, 2, harness.Options{}).Peer(1)
 	for _, program := range programs {
 		name, source, _ := strings.Cut(program, "\n")
@@ -112,12 +116,14 @@ func TestLanguagesOfScripts(t *testing.T) {
 	own := scriptFile(t, "own.py", "json.encode(1)\n"+cafe)
 	const why = "it uses json.encode, which Python lacks"
 	const note = "note: own.py runs as Starlark, not with python3: " + why + "\n"
+
 	wantRun(t, p, "4\n", plain)
 	wantRun(t, p, "4\n", "--confidential", plain)
 	wantRun(t, p, "4\n4\n", "--array", "1-2", plain)
 	wantRun(t, p, "5\n", "--runtime", "starlark", plain)
 	wantRun(t, p, "5\n", scriptFile(t, "plain.star", cafe))
 	wantRun(t, p, note+"5\n5\n", "--array", "1-2", own)
+
 	batch := scriptFile(t, "batch", fmt.Sprintf(`{"file": %q} {"file": %q} {"file": %[1]q}`, own, plain))
 	for _, args := range [][]string{
 		{"task", "batch", batch}, {"run", "--each", own, ":::", "a", "b"}, {"run", "--detach", own},
@@ -126,6 +132,7 @@ func TestLanguagesOfScripts(t *testing.T) {
 			t.Errorf("%q: %s", args, out)
 		}
 	}
+
 	var info control.TaskInfo
 	p.CtlJSON(&info, "run", "--confidential", own)
 	if out, _ := p.Ctl("task", "info", info.ID); !strings.Contains(out, "starlark: "+why) {
@@ -207,12 +214,14 @@ func TestScriptsBesideAnOlderPeer(t *testing.T) {
 	c.WaitHealthy()
 	file := scriptFile(t, "cafe.py", cafe)
 	letters := scriptFile(t, "letters.py", "print([c for c in 'ab'])")
+
 	for _, p := range c.Peers() {
 		for _, here := range []string{"--confidential=false", "--confidential"} {
 			wantRun(t, p, "5\n", here, file)
 			wantRun(t, p, "['a', 'b']\n", here, letters)
 		}
 	}
+
 	wantRun(t, updated, "4\n", "--runtime", "python3", file)
 	old.Terminate()
 	old.From = ""

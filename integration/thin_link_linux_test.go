@@ -66,6 +66,7 @@ func TestLaptopOnAThinLink(t *testing.T) {
 	up, down := content(1, thinBytes()), content(2, thinBytes())
 	must(t, ddSynced(server.Path("down"), down))
 	laptop.Shape(2)
+
 	written := make(chan error, 1)
 	go func() { written <- ddSynced(laptop.Path("up"), up) }()
 	until(t, "the file is in the laptop's buffer", func() bool {
@@ -74,6 +75,7 @@ func TestLaptopOnAThinLink(t *testing.T) {
 	})
 	_, err := os.Stat(server.Path("up"))
 	must(t, errors.Join(err, <-written))
+
 	harness.CheckCopies(t, server, "up", 2)
 	mustHaveBytes(t, server.Path("up"), up)
 	mustHaveBytes(t, laptop.Path("down"), down)
@@ -116,12 +118,14 @@ func TestThirdPeerOnAThinLink(t *testing.T) {
 	if out, code := writer.Ctl("layout", "set", writer.Path("three"), "copies=3"); code != 0 {
 		t.Fatal(out)
 	}
+
 	c.Cut(1, 3)
 	until(t, "the link is relayed", func() bool {
 		return slices.ContainsFunc(writer.Status().Peers, func(p admin.PeerStatus) bool {
 			return p.Name == thin.Name() && p.Link == "relayed" && p.State == "alive"
 		})
 	})
+
 	must(t, ddSynced(writer.Path("three", "file"), content(2, thinBytes())))
 	harness.CheckCopies(t, writer, "three", 3)
 }
@@ -135,6 +139,7 @@ func TestTasksOverAThinLink(t *testing.T) {
 	}
 	c.Peer(2).Shape(2)
 	in := content(1, 256<<10)
+
 	prints := func(args ...string) {
 		cmd := exec.Command(harness.Program("dfsctl"), append([]string{"--data", c.Peer(2).Data}, args...)...)
 		var stderr bytes.Buffer
@@ -144,6 +149,7 @@ func TestTasksOverAThinLink(t *testing.T) {
 			t.Errorf("%v: %d bytes, %v: %s", args, len(out), err, &stderr)
 		}
 	}
+
 	prints("run", "-i", "--", "cat")
 	id := newest(c.Peer(1)).ID
 	var all sync.WaitGroup
@@ -173,6 +179,7 @@ func TestSmallEntriesOverAThinLink(t *testing.T) {
 	must(t, os.Mkdir(server.Path("burst"), 0o755))
 	longLinks(t, server.Path("burst", "first"), 64<<10)
 	laptop.FreezeDaemon() // without its lease, the server does not wait for it
+
 	for i := range 100 {
 		longLinks(t, server.Path("burst", fmt.Sprint(i)), 32<<10)
 		if i == 2 {
@@ -208,6 +215,7 @@ func TestStateOverAThinLink(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Net: true, Env: []string{"DFS_LOG_KEEP=50"}})
 	server, thin := c.Peer(1), c.Peer(2)
+
 	thin.Terminate()
 	needed := 1 + server.Metric("dfs_raft_commit_index")
 	longLinks(t, server.Path("missed"), 1200<<10)
@@ -217,6 +225,7 @@ func TestStateOverAThinLink(t *testing.T) {
 		}
 		return server.Metric("dfs_raft_first_index") > needed
 	})
+
 	thin.Shape(1)
 	thin.Restart()
 	if n := thin.CountInLog("snapshot begins"); n != 1 {

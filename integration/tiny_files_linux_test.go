@@ -22,6 +22,7 @@ func TestRoomOfTinyFiles(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
 	made := 0
+
 	// measure creates n files. It returns the bytes of some directories when all daemons have ended, which writes the
 	// tables of the state.
 	measure := func(n int) map[string]int64 {
@@ -32,6 +33,7 @@ func TestRoomOfTinyFiles(t *testing.T) {
 			path := c.Peer(1).Path(dir, fmt.Sprintf("file-%d", made))
 			must(t, os.WriteFile(path, content(uint64(made), 100), 0o644))
 		}
+
 		sizes := map[string]int64{}
 		for _, p := range c.Peers() {
 			p.Terminate()
@@ -41,6 +43,7 @@ func TestRoomOfTinyFiles(t *testing.T) {
 		c.RestartAll()
 		return sizes
 	}
+
 	const files = 20_000
 	before, after := measure(1000), measure(files)
 	t.Logf("before: %v; after: %v", before, after)
@@ -62,9 +65,11 @@ func compactedState(t *testing.T, p *harness.Peer) int64 {
 	from, err := badger.Open(filepath.Join(p.Data, "state"), opts)
 	must(t, err)
 	defer from.Close()
+
 	dir := t.TempDir()
 	to, err := badger.Open(dir, opts)
 	must(t, err)
+
 	r := from.At(from.Newest())
 	defer r.Close()
 	tx := to.Begin(1)
@@ -73,6 +78,7 @@ func compactedState(t *testing.T, p *harness.Peer) int64 {
 		must(t, tx.Commit())
 		tx.Close()
 	}
+
 	must(t, r.Scan(nil, nil, func(key, value []byte) bool {
 		must(t, tx.Set(bytes.Clone(key), bytes.Clone(value)))
 		keys++

@@ -79,6 +79,7 @@ func (b bin) treeComesBack() {
 		os.Symlink("../large", p.Path("tree", "sub", "s")),
 		unix.Setxattr(p.Path("tree", "sub"), "user.a", []byte("b"), 0), os.Chmod(p.Path("tree", "large"), 0o640))
 	want := harness.ReadTree(b.t, p.Path("tree"))
+
 	held, err := os.Open(p.Path("tree", "sub")) // as by a shell that is in it
 	b.must(err)
 	defer held.Close()
@@ -88,12 +89,14 @@ func (b bin) treeComesBack() {
 			b.t.Fatal(err)
 		}
 	}
+
 	if l := b.list(q.Path("tree")); len(l.Entries) != 7 || l.Entries[0].Path != "/tree" {
 		b.t.Fatalf("%+v", l)
 	}
 	if s := q.Status().Trash; s.Keep != "7d" || s.Entries != 7 || s.Bytes < mib {
 		b.t.Errorf("%+v", s)
 	}
+
 	b.ctl(1, 0, "2 files", "fsck")
 	b.ctl(1, 0, "", "wait", "durable", p.Mount, "--timeout", "2m")
 	b.ctl(1, 0, "4 files and 3 directories", "trash", "restore", p.Path("tree")+"/")
@@ -105,6 +108,7 @@ func (b bin) treeComesBack() {
 	if n, err := unix.Getxattr(q.Path("tree", "sub"), "user.a", nil); n != 1 {
 		b.t.Errorf("the attribute has %d bytes: %v", n, err)
 	}
+
 	b.save(p.Path("tree", "sub", "new"), nil)
 	b.ctl(1, 3, "not in the trash", "trash", "restore", p.Path("tree"))
 }
@@ -116,6 +120,7 @@ func (b bin) replacedFileComesBack() {
 		b.save(q.Path("docs", "new"), content(i, 5000))
 		b.must(os.Rename(q.Path("docs", "new"), q.Path("docs", "letter")))
 	}
+
 	letter := p.Path("docs", "letter")
 	b.ctl(1, 7, "never overwrites", "trash", "restore", letter)
 	b.ctl(1, 0, "", "trash", "restore", letter, "--to", letter+".0", "--id", b.list(letter).Entries[1].ID)
@@ -130,6 +135,7 @@ func (b bin) rulesHold() {
 	b.ctl(1, 0, "kept for 1 year (365 days)", "layout", "set", p.Path("tree"), "trash=1y")
 	b.ctl(1, 0, "kept for 1 month (30 days)", "trash", "keep", p.Path("tree"), "1", "month")
 	b.ctl(2, 0, `"keep":"30d"`, "trash", "keep", b.Peer(2).Path("tree", "sub"), "--json")
+
 	b.ctl(1, 0, "trash=off", "layout", "set", p.Path("tree"), "trash=off")
 	b.must(os.Remove(p.Path("tree", "sub", "new")))
 	b.must(unix.Setxattr(p.Path("tree", "sub"), "user.dfs.layout", []byte("trash=30d"), 0))
@@ -138,6 +144,7 @@ func (b bin) rulesHold() {
 	if l := b.list(p.Path("tree")); len(l.Entries) != 1 || l.Entries[0].Path != "/tree/sub/s" {
 		b.t.Fatalf("%+v", l)
 	}
+
 	b.ctl(1, 4, "--yes", "trash", "empty")
 	b.ctl(1, 0, "deleted 1 entry", "trash", "empty", "--yes")
 	b.ctl(1, 3, "", "trash", "restore", p.Path("tree", "sub", "s"))
@@ -150,6 +157,7 @@ func (b bin) salvageReadsTheTrash() {
 	b.list(p.Mount)
 	b.ctl(1, 0, "", "wait", "durable", p.Mount, "--timeout", "2m")
 	b.KillAll()
+
 	salvage := exec.Command(harness.Program("dfsd"), "salvage", p.Data, b.Peer(2).Data, "--trash", "--to", to)
 	out, _ := salvage.CombinedOutput() // it may doubt whether the log is complete
 	found, _ := filepath.Glob(filepath.Join(to, "dfs-salvage.trash", "docs", "letter@*"))
@@ -165,10 +173,12 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "300M"}}), t}
 	p := b.Peer(1)
 	_, empty := df(t, p.Mount)
+
 	for i := range 5 {
 		b.save(p.Path(fmt.Sprint(i)), content(uint64(i), 4*mib))
 		b.must(os.Remove(p.Path(fmt.Sprint(i))))
 	}
+
 	var offered int64
 	eventually(t, "the trash to count as free", func() error {
 		used, available := df(t, p.Mount)
@@ -177,6 +187,7 @@ func TestTrashGivesWayToWrites(t *testing.T) {
 		}
 		return nil
 	})
+
 	for i := range int(offered/mib-2) / 2 {
 		b.save(p.Path(fmt.Sprint("new-", i)), content(uint64(i), 2*mib))
 	}
@@ -196,6 +207,7 @@ func TestTrashSpeed(t *testing.T) {
 	files := 1000
 	b := bin{harness.Start(t, 3, harness.Options{}), t}
 	p := b.Peer(1)
+
 	for i := range dirs * files {
 		dir := p.Path("tree", fmt.Sprint(i/files))
 		if i%files == 0 {
@@ -204,6 +216,7 @@ func TestTrashSpeed(t *testing.T) {
 		b.must(put(filepath.Join(dir, fmt.Sprint(i)), content(uint64(i), 1000)))
 	}
 	b.ctl(1, 0, "", "wait", "durable", p.Mount, "--timeout", "10m")
+
 	for _, peer := range []int{1, 2} {
 		began := time.Now()
 		b.must(os.RemoveAll(p.Path("tree")))

@@ -109,6 +109,7 @@ func (b bin) servedTreeComesBack(dir string) {
 func restoreAfterWebDAV(b bin) {
 	b.must(os.MkdirAll(b.Peer(1).Path("dav", "d", "s"), 0o755))
 	s := startWebDAV(b.t, b.Peer(1).Path("dav"), b.t.TempDir())
+
 	send := func(method, names string, body []byte) {
 		for name := range strings.FieldsSeq(names) {
 			if status, _, text := s.send(method, name, bytes.NewReader(body)); status/100 != 2 {
@@ -116,6 +117,7 @@ func restoreAfterWebDAV(b bin) {
 			}
 		}
 	}
+
 	send(http.MethodPut, "d/a d/b d/s/c d/s/old", content(1, 5000))
 	for _, names := range []string{"d/s/old d", "d/a d/b d/s/c d/s d", "d/a d/s d/b"} {
 		send(http.MethodDelete, names, nil)
@@ -129,6 +131,7 @@ func restoreAfterSamba(b bin) {
 	dir := b.t.TempDir()
 	b.must(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(b.Peer(1).Path("../../.."), 0o755), os.Mkdir(share, 0o755),
 		os.Chown(share, nobody, nobody), os.WriteFile(filepath.Join(dir, "f"), content(1, 5000), 0o644))
+
 	smb := startSamba(b.t, dir, fmt.Sprintf("[s]\npath = %s\nread only = no\n", share))
 	for _, commands := range []string{
 		`mkdir d; mkdir d\s; put f d\old; del d\old; put f d\a; put f d\b; put f d\s\c; deltree d`,

@@ -42,8 +42,10 @@ func TestTrashOutlastsAnAbsentDisk(t *testing.T) {
 	}
 	p, q := b.Peer(1), b.Peer(2)
 	until(t, "the disks count", func() bool { return p.Status().Space.FreeBytes > 500*mib })
+
 	b.discard(p.Path("a"), 10)
 	b.discard(p.Path("b"), 10)
+
 	disk := filepath.Join(disks, q.Name())
 	b.must(os.Rename(disk, disk+".away"))
 	until(t, "the disk is missed", func() bool {
@@ -67,6 +69,7 @@ func TestTrashOutlastsASmallSecondPeer(t *testing.T) {
 	p := b.Peer(1)
 	b.discard(p.Path("removed"), 15)
 	b.save(p.Path("film"), content(1, 40*mib))
+
 	small := b.AddWithFlags("--capacity", "30M")
 	until(t, "the small peer is full", func() bool { return small.CountInLog("this peer is full") > 0 })
 	if err := writeSynced(p.Path("new"), content(2, 8*mib)); !errors.Is(err, unix.ENOSPC) {
@@ -88,10 +91,12 @@ func TestTrashUsesTheFreeSpace(t *testing.T) {
 	for i := range 10 { // with the thesis, more than the drive holds
 		b.discard(p.Path("guest", fmt.Sprint(i)), 8)
 	}
+
 	b.ctl(1, 0, "20 files", "trash", "restore", p.Path("thesis"))
 	if p.Status().Trash.GaveWay == nil || b.Peer(2).CountInLog("warning: the further") > 0 {
 		t.Errorf("%+v, or join has warned", p.Status().Trash)
 	}
+
 	f, err := os.Create(p.Path("film"))
 	b.must(err)
 	b.must(unix.Fallocate(int(f.Fd()), 0, 0, 40*mib), f.Close())
@@ -139,6 +144,7 @@ func TestTrashOnBtrfs(t *testing.T) {
 	for i := range 10 {
 		b.must(writeSynced(p.Path(fmt.Sprint(i)), part), os.Remove(p.Path(fmt.Sprint(i))))
 	}
+
 	files := 0
 	write := func() error {
 		files++
@@ -148,12 +154,14 @@ func TestTrashOnBtrfs(t *testing.T) {
 	for p.Status().Trash.GaveWay == nil {
 		b.must(write())
 	}
+
 	before := p.Status().Trash.Entries
 	b.must(exec.Command("btrfs", "subvolume", "snapshot", "-r", disk.Dir, filepath.Join(disk.Dir, "before")).Run())
 	err := write()
 	for err == nil {
 		err = write()
 	}
+
 	if left := p.Status().Trash.Entries; !errors.Is(err, unix.ENOSPC) || before < 7 || left < 3 {
 		t.Fatalf("%d of %d entries are left: %v", left, before, err)
 	}
@@ -172,10 +180,12 @@ func TestVersionsLeaveRoomForOtherPrograms(t *testing.T) {
 	for i := range uint64(13) {
 		b.must(os.WriteFile(p.Path("busy"), content(i, 10*mib), 0o644))
 	}
+
 	b.ctl(1, 0, "", "wait", "durable", p.Mount)
 	if s := p.Status().Trash; s.GaveWay != nil {
 		t.Fatalf("versions have gone on a roomy disk: %+v", s)
 	}
+
 	c.leaveFree(1, 300*mib)
 	until(t, "versions go although no write waits", func() bool { return p.Status().Trash.Bytes < 80*mib })
 	b.ctl(1, 0, "", "trash", "restore", p.Path("busy"), "--to", p.Path("newest"))

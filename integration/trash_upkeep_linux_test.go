@@ -21,6 +21,7 @@ func TestCareOfRemovedFiles(t *testing.T) {
 	dirs := []string{"trash", "snapshot"}
 	bytesOf := func(dir, i int) []byte { return content(uint64(dir*files+i), size) }
 	var extents [files][]string
+
 	for k, dir := range dirs {
 		b.must(os.Mkdir(p.Path(dir), 0o755))
 		for i := range files {
@@ -30,6 +31,7 @@ func TestCareOfRemovedFiles(t *testing.T) {
 			extents[i] = append(extents[i], w.Extents[0].ID)
 		}
 	}
+
 	takeSnapshot(t, p, "snapshot", "s")
 	b.ctl(1, 0, "", "layout", "set", p.Path("snapshot"), "trash=off")
 	b.must(os.RemoveAll(p.Path("trash")), os.RemoveAll(p.Path("snapshot")))
@@ -50,6 +52,7 @@ func TestCareOfRemovedFiles(t *testing.T) {
 			}
 		}
 	}
+
 	fsck := func(p *harness.Peer) (doc admin.Fsck) {
 		p.CtlJSON(&doc, "fsck")
 		if doc.Files != 2*files {
@@ -57,10 +60,12 @@ func TestCareOfRemovedFiles(t *testing.T) {
 		}
 		return doc
 	}
+
 	rot(0, 1)
 	if h := total(scrub(t, p)); h.Healed != 2 || fsck(p).Bad != 0 {
 		t.Fatalf("after the scrub: %+v, %+v", h, fsck(p))
 	}
+
 	rot(1, 1)
 	if doc := fsck(p); doc.Bad != 2 || len(doc.Damaged) != 0 {
 		t.Fatalf("%+v", doc)

@@ -137,9 +137,11 @@ func TestVersionsJoinEachOther(t *testing.T) {
 		c.WaitHealthy()
 		return p
 	}
+
 	first := c.Peer(1)
 	second := join(first, "")
 	third := join(second, old)
+
 	for i, p := range c.Peers() {
 		name := fmt.Sprint("by-", i+1)
 		must(t, os.WriteFile(p.Path(name), content(uint64(i), 100_000), 0o644))
@@ -149,6 +151,7 @@ func TestVersionsJoinEachOther(t *testing.T) {
 			}
 		}
 	}
+
 	tiny := func(text string, replicas int) {
 		t.Helper()
 		must(t, os.WriteFile(second.Path("tiny"), []byte(text), 0o644))
@@ -162,6 +165,7 @@ func TestVersionsJoinEachOther(t *testing.T) {
 			t.Errorf("a tiny file is at %+v, %v; want %d replicas", w.Extents, err, replicas)
 		}
 	}
+
 	tiny("on two peers", 2)
 	const both = "peer-1 runs an older dfs, peer-3 runs an older dfs"
 	until(t, "status names both", func() bool { return second.Status().Cluster.FormatReason == both })
@@ -189,6 +193,7 @@ func TestVersionsJoinEachOther(t *testing.T) {
 			t.Errorf("layout %v at the new level: exit code %d, %s", args, code, out)
 		}
 	}
+
 	tiny("in its inode, which every peer has", 3)
 	for i := range 3 {
 		name := fmt.Sprint("by-", i+1)
@@ -196,6 +201,7 @@ func TestVersionsJoinEachOther(t *testing.T) {
 			t.Errorf("%s in a stripe: %d bytes, %v", name, len(got), err)
 		}
 	}
+
 	late := exec.Command(filepath.Join(old, "dfsd"), "join", second.Token(), "--data", t.TempDir(), "--no-mount",
 		"--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")
 	out, err := late.CombinedOutput()
@@ -218,6 +224,7 @@ func TestVersionsJoinEachOther(t *testing.T) {
 	// The first release cannot decrypt what a peer of a new cluster stores. It refuses that, and deletes nothing.
 	alone := harness.Start(t, 1, harness.Options{}).Peer(1)
 	must(t, os.WriteFile(alone.Path("f"), content(1, 100_000), 0o644))
+
 	alone.Terminate()
 	alone.From = old
 	if out, code := alone.Dfsd("up"); code == 0 || !strings.Contains(out, "written by a newer version") {

@@ -65,6 +65,7 @@ func TestRecorderDeletesOnlyWhatItNeeds(t *testing.T) {
 				for c.room() >= 2*clipBytes {
 					c.record()
 				}
+
 				fitted := c.next
 				for round, pause := range []time.Duration{0, 0, time.Second, 0, time.Second, 0} {
 					if round == 3 { // deleted bytes now pass through shadows
@@ -75,6 +76,7 @@ func TestRecorderDeletesOnlyWhatItNeeds(t *testing.T) {
 						t.Fatalf("%d clips have fitted, but only %d are left", fitted, kept)
 					}
 				}
+
 				c.dir = b.Peer(2 - i).Path("camera")
 				for n := c.oldest; n < c.next; n++ {
 					b.has(c.clip(n), content(uint64(n), clipBytes))

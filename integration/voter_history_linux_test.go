@@ -162,6 +162,7 @@ func TestRestoreOfTheVoterIsUndone(t *testing.T) {
 	voter := c.Peer(1)
 	other := c.Peer(2)
 	tax := series{"tax", 10}
+
 	restore := backUpPeers(t, c, voter)
 	tax.write(t, other)
 	restore(func(p *harness.Peer) {
@@ -169,9 +170,11 @@ func TestRestoreOfTheVoterIsUndone(t *testing.T) {
 			p.Terminate()
 		}
 	})
+
 	voter.Up()
 	awaitDifference(t, voter, "recover")
 	awaitDifference(t, other, "recover")
+
 	voter.Terminate()
 	must(t, os.RemoveAll(voter.Data))
 	must(t, os.Rename(voter.Data+".newer", voter.Data))
@@ -235,6 +238,7 @@ func TestRestoredFollowerCatchesUp(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 	follower := c.Peer(2)
 	tax := series{"tax", 10}
+
 	restore := backUpPeers(t, c, follower)
 	tax.write(t, follower)
 	restore(func(p *harness.Peer) {
@@ -242,6 +246,7 @@ func TestRestoredFollowerCatchesUp(t *testing.T) {
 			p.Terminate()
 		}
 	})
+
 	follower.Restart()
 	c.WaitHealthy()
 	tax.aloneIn(t, follower.Mount)

@@ -87,13 +87,16 @@ func TestTwoPeersStopInTurn(t *testing.T) {
 	const advice = "run on peer-2: dfsd config set vote spare"
 	wantInStatus(t, off, advice)
 	until(t, "join gives the advice", func() bool { return on.CountInLog(advice) > 0 })
+
 	if out, _ := off.Dfsd("stop"); !strings.Contains(out, "the drive stops on the other machines") {
 		t.Errorf("stop says %q", out)
 	}
 	off.AwaitExit()
 	off.Restart()
+
 	configure(t, on, 0, "reloaded", "set", "vote", "spare")
 	c.WaitHealthy()
+
 	earlier := func(*harness.Peer) {}
 	for turn := range testenv.ByTier(2, 3, 20) {
 		earlier = writeAround(t, on, fmt.Sprint(turn, "-"), func() {
@@ -120,6 +123,7 @@ func TestTwoServersAndWitnessSurviveAnyKill(t *testing.T) {
 	witness := c.AddWithFlags("--no-store", "--vote", "yes")
 	c.WaitHealthy()
 	wantInStatus(t, witness, "if one peer fails, the drive goes on")
+
 	earlier := func(*harness.Peer) {}
 	for turn := range testenv.ByTier(3, 3, 12) {
 		victim, user := c.Peer(turn%3+1), c.Peer((turn+1+turn/3%2)%3+1)
@@ -141,14 +145,17 @@ func TestVoteWaitsForAllPeersToBeUpdated(t *testing.T) {
 		updated.Terminate()
 		updated.From = ""
 		const why = "--vote works only after all peers are updated"
+
 		updated.Up("--vote", "spare")
 		if updated.WaitEnd() != 4 || updated.CountInLog(why) == 0 {
 			t.Error("a start beside an older peer is not refused")
 		}
+
 		updated.Restart()
 		if advice := updated.Status().Cluster.VoteAdvice; advice != "" {
 			t.Errorf("advice that cannot be followed: %s", advice)
 		}
+
 		for _, by := range c.Peers() {
 			out, code := updated.Dfsd("join", by.Token(), "--data", t.TempDir(), "--vote", "no", "--no-mount",
 				"--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")

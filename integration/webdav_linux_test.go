@@ -43,6 +43,7 @@ func startWebDAV(t *testing.T, dir, state string, flags ...string) *davServer {
 			t.Errorf("the server's log: %s", &log)
 		}
 	})
+
 	var doc struct {
 		URLs        []string
 		Password    string `json:"password_file"`
@@ -52,12 +53,14 @@ func startWebDAV(t *testing.T, dir, state string, flags ...string) *davServer {
 	must(t, json.NewDecoder(out).Decode(&doc))
 	password, err := os.ReadFile(doc.Password)
 	must(t, err)
+
 	trusted := x509.NewCertPool()
 	if doc.Certificate != "" {
 		text, err := os.ReadFile(doc.Certificate)
 		must(t, err)
 		trusted.AppendCertsFromPEM(text)
 	}
+
 	s.url = doc.URLs[0]
 	s.password = strings.TrimSpace(string(password))
 	s.certificate = doc.Certificate
@@ -135,6 +138,7 @@ func TestWebDAVSurvives(t *testing.T) {
 	state := t.TempDir()
 	s := startWebDAV(t, p.Mount, state)
 	old := content(1, 700_000)
+
 	intact := func() {
 		t.Helper()
 		names, err := os.ReadDir(p.Mount)
@@ -142,6 +146,7 @@ func TestWebDAVSurvives(t *testing.T) {
 			t.Fatalf("the file has %d bytes; the directory has %v, %v", len(got), names, err)
 		}
 	}
+
 	s.ask(201, "PUT", "a", []byte("first"))
 	s.ask(204, "PUT", "a", old)
 	if out, _ := p.Ctl("trash", "list", p.Mount); !strings.Contains(out, p.Path("a")+"\n") {
@@ -198,6 +203,7 @@ func TestWebDAVAnswersAreDurable(t *testing.T) {
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 3, harness.Options{Data: filepath.Join(d.Dir, "peers")})
 	s := startWebDAV(t, c.Peer(2).Mount, t.TempDir())
+
 	for cut, last := range []string{"new", "replaced", "copied", "moved"} {
 		dir := last + "/"
 		data := content(uint64(cut), 300_000)
@@ -215,6 +221,7 @@ func TestWebDAVAnswersAreDurable(t *testing.T) {
 		case "moved":
 			s.ask(201, "MOVE", dir+"old", nil, "Destination: /"+dir+"a")
 		}
+
 		d.Cut(t)
 		c.KillAll()
 		d.Replug(t)

@@ -54,6 +54,7 @@ func TestWebDAVLoginsAndLinks(t *testing.T) {
 		chown -hR 65534:65534 . ../bob ../litmus
 		mkdir roots; echo text | tee roots/f >roots/g; mkdir -m 770 shut; echo ROOTS | tee shut/unseen >private.png
 		chmod 660 private.png`)
+
 	var photo bytes.Buffer
 	must(t, png.Encode(&photo, image.NewGray(image.Rect(0, 0, 8, 8))))
 	must(t, os.WriteFile(p.Path("ann/photo.png"), photo.Bytes(), 0))
@@ -61,6 +62,7 @@ func TestWebDAVLoginsAndLinks(t *testing.T) {
 	v, err := p.Admin.FindInSnapshot(t.Context(), "/ann/f", "s")
 	must(t, err)
 	must(t, os.Remove(p.Path("ann/dir/erased")))
+
 	h.davServer = startWebDAV(t, p.Mount, h.state)
 	h.snapshot = v.Snapshot.ID
 
@@ -161,6 +163,7 @@ func (h household) everyMethodByEveryRow(t *testing.T) {
 		"user add reader ann --account nobody --read-only", "link add ann", "link add ann/f", "link add ann --upload"} {
 		rows = append(rows, h.serve(t, line))
 	}
+
 	former := h.serve(t, "user add former ann --account nobody")
 	revoked := h.serve(t, "link add ann --upload")
 	ended := h.serve(t, "link add ann --for 1s")
@@ -169,6 +172,7 @@ func (h household) everyMethodByEveryRow(t *testing.T) {
 	h.serve(t, "user remove former")
 	h.serve(t, "link remove "+revoked.url)
 	until(t, "the link has ended", func() bool { status, _, _ := ended.send("GET", "", nil); return status == 410 })
+
 	for line := range strings.Lines(strings.TrimSpace(davAnswers)) {
 		statuses, request, _ := strings.Cut(strings.TrimSpace(line), "  ")
 		h.try(former, 401, request)
@@ -179,6 +183,7 @@ func (h household) everyMethodByEveryRow(t *testing.T) {
 			h.try(rows[i], want, request, "BOBS", "ROOTS")
 		}
 	}
+
 	harness.Shell(t, h.peer.Path("ann"), `test "$(ls ../bob)" = f
 		test "$(stat -c %u:%g f 'f (2)' dir/new made back/erased moved locked | uniq)" = 65534:65534`)
 }
@@ -245,6 +250,7 @@ func (h household) rightsOfTheAccount(t *testing.T) {
 		h.try(s, 200, "GET @zip/", "ROOTS", "unseen")
 		h.try(s, 200, "GET @search/?find=uns", "unseen")
 	}
+
 	h.trashed(t, "ann/shut", "unseen")
 	restore := "POST @trash/roots/g?id=" + h.trashed(t, "ann/roots", "g")
 	for _, line := range []string{"PUT roots/new", "PUT private.png", "MKCOL roots/new", "DELETE roots/f",
@@ -253,6 +259,7 @@ func (h household) rightsOfTheAccount(t *testing.T) {
 		"POST @links/private.png?U", "POST @links/roots?U&upload", restore} {
 		h.try(ann, 403, line)
 	}
+
 	h.try(ann, 200, "GET @trash/", "unseen")
 	if text := h.try(root, 200, "GET @trash/"); !strings.Contains(text, "unseen") {
 		t.Errorf("root's trash: %s", text)
@@ -272,6 +279,7 @@ func (h household) rightsToVersions(t *testing.T) {
 	id := func(name string) string {
 		return "?id=" + url.QueryEscape(savesOf(t, h.peer, h.peer.Path(name), 1)[0].ID)
 	}
+
 	doc := "@save/doc" + id("ann/doc")
 	for _, line := range []string{"user add looker ann --account root --read-only", "link add ann", "link add ann/doc",
 		"link add ann --upload"} {
@@ -280,6 +288,7 @@ func (h household) rightsToVersions(t *testing.T) {
 			h.try(guest, 403, request, "EARLIER")
 		}
 	}
+
 	ann := h.serve(t, "user add saver ann --account nobody")
 	for _, method := range []string{"GET", "POST"} {
 		h.try(ann, 403, method+" @save/closed"+id("ann/closed")+"&as=mine", "EARLIER")
@@ -290,6 +299,7 @@ func (h household) rightsToVersions(t *testing.T) {
 		h.try(ann, 400, method+" @save/doc")
 		h.try(ann, 400, method+" @save/?id="+h.snapshot)
 	}
+
 	h.try(ann, 400, "POST "+doc+"&as=../bob/mine")
 	h.try(ann, 409, "POST "+doc+"&as=out")
 	if text := h.try(ann, 200, "GET "+doc); text != "EARLIER\n" {
@@ -313,17 +323,20 @@ func (h household) shareButton(t *testing.T) {
 		must(t, json.Unmarshal([]byte(h.try(maker, 200, "POST @links/"+what)), &link))
 		return &davServer{t: t, client: h.client, url: h.url + link.URL[1:]}, link.ID
 	}
+
 	folder, id := share("?U")
 	inbox, _ := share("dir?U&upload")
 	h.try(folder, 200, "GET f")
 	h.try(folder, 403, "GET private.png")
 	h.try(inbox, 201, "PUT sent")
 	mustRead(t, h.peer.Path("ann/dir/sent"), []byte("new"))
+
 	h.try(other, 200, "GET @links/", id)
 	h.try(other, 404, "DELETE @links/?id="+id)
 	if text := h.try(maker, 200, "GET @links/"); !strings.Contains(text, id) {
 		t.Errorf("the maker's links: %s", text)
 	}
+
 	h.try(maker, 200, "DELETE @links/?id="+id)
 	h.try(folder, 404, "GET f")
 	h.serve(t, "user remove maker")

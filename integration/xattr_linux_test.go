@@ -25,6 +25,7 @@ func mayRead(t *testing.T, p *harness.Peer, name string) (may bool) {
 		t.Fatal(err)
 	}
 	defer unix.Close(root)
+
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
