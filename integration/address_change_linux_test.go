@@ -34,20 +34,20 @@ func TestAllMachinesMoveWhileAllAreOff(t *testing.T) {
 	c.Peer(3).Up("--tracker", tracker)
 	c.WaitHealthy()
 	t.Logf("healthy again after %v", time.Since(began))
-	lists(t, c.Peer(1), "peer-2 nearby", func(out string) bool {
+	awaitPeerList(t, c.Peer(1), "peer-2 nearby", func(out string) bool {
 		return strings.Contains(out, "peer-2") && strings.Contains(out, tracker+":9001")
 	}, "--nearby")
 
 	began = time.Now()
 	now := c.Peer(2).Move(2) + ":9001"
-	lists(t, c.Peer(1), "peer 2 at "+now, func(out string) bool {
+	awaitPeerList(t, c.Peer(1), "peer 2 at "+now, func(out string) bool {
 		return strings.Contains(out, now) && !strings.Contains(out, "away")
 	})
 	t.Logf("the others have the new address of a running peer after %v", time.Since(began))
 }
 
-// lists waits until p's list of peers is as it should be.
-func lists(t *testing.T, p *harness.Peer, what string, ok func(out string) bool, args ...string) {
+// awaitPeerList waits until p's list of peers is as it should be.
+func awaitPeerList(t *testing.T, p *harness.Peer, what string, ok func(out string) bool, args ...string) {
 	t.Helper()
 	for limit := time.After(30 * time.Second); ; {
 		out, _ := p.Ctl(append([]string{"peer", "list"}, args...)...)

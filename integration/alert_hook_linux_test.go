@@ -44,7 +44,7 @@ func TestHookHearsOfADiskThatIsDeadAtTheStart(t *testing.T) {
 	env := []string{"XDG_RUNTIME_DIR=" + t.TempDir(), "DFS_NAME=attic",
 		`DFS_ON_EVENT=echo "$DFS_EVENT_SEVERITY, $DFS_EVENT_KIND: $DFS_EVENT_TEXT" >> ` + out}
 	for range 2 { // as a service manager does
-		if _, errs, code := withEnv(t, env, harness.Program("dfsd"), "up", "--data", p.Data); code == 0 {
+		if _, errs, code := runWithEnv(t, env, harness.Program("dfsd"), "up", "--data", p.Data); code == 0 {
 			t.Fatalf("the start has succeeded:\n%s", errs)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 // awaitAwayReason waits until a peer calls another one away, with a reason.
 func awaitAwayReason(t *testing.T, at *harness.Peer, name, reason string) {
 	t.Helper()
-	until(t, name+" is away for the reason "+reason, func() bool {
+	waitUntil(t, name+" is away for the reason "+reason, func() bool {
 		st, _ := at.Admin.Status(t.Context())
 		for _, p := range st.Peers {
 			if p.Name == name && p.State == "dead" && p.AwayReason == reason {
@@ -38,7 +38,7 @@ func TestStatusTellsOfAFailedDataDisk(t *testing.T) {
 	desk.Terminate()
 
 	disk.Cut(t)
-	must(t, writeSynced(p.Path("file"), content(1, 100_000)))
+	must(t, writeSynced(p.Path("file"), seededBytes(1, 100_000)))
 	server.AwaitExit()
 	if server.CountInLog("permission denied") > 0 || server.CountInLog("has failed") == 0 {
 		t.Error("the server's log does not blame its disk")

@@ -25,8 +25,9 @@ import (
 
 const backupPassword = "RESTIC_PASSWORD=correct horse 7"
 
-// withEnv runs a program with only these of restic's variables, and returns its output, its messages and its exit code.
-func withEnv(t *testing.T, env []string, program string, args ...string) (out, errs string, code int) {
+// runWithEnv runs a program with only these of restic's variables, and returns its output, its messages and its exit
+// code.
+func runWithEnv(t *testing.T, env []string, program string, args ...string) (out, errs string, code int) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir()}, env...)
@@ -50,16 +51,16 @@ type backupRun struct {
 func backUp(t *testing.T, env []string, args ...string) (doc backupRun) {
 	t.Helper()
 	args = append([]string{"backup", "run", "--json"}, args...)
-	out, errs, code := withEnv(t, env, harness.Program("dfsctl"), args...)
+	out, errs, code := runWithEnv(t, env, harness.Program("dfsctl"), args...)
 	if err := json.Unmarshal([]byte(out), &doc); code != 0 || err != nil {
 		t.Fatalf("%q: exit code %d, %v\n%s%s", args, code, err, out, errs)
 	}
 	return doc
 }
 
-func backupFails(t *testing.T, env []string, wantCode int, want string, args ...string) {
+func wantBackupFailure(t *testing.T, env []string, wantCode int, want string, args ...string) {
 	t.Helper()
-	_, errs, code := withEnv(t, env, harness.Program("dfsctl"), append([]string{"backup", "run"}, args...)...)
+	_, errs, code := runWithEnv(t, env, harness.Program("dfsctl"), append([]string{"backup", "run"}, args...)...)
 	if code != wantCode || !strings.Contains(errs, want) {
 		t.Fatalf("backup run %q: exit code %d, want %d and %q\n%s", args, code, wantCode, want, errs)
 	}
@@ -68,7 +69,7 @@ func backupFails(t *testing.T, env []string, wantCode int, want string, args ...
 // awaitBackup waits until the only backup in a peer's status fits.
 func awaitBackup(t *testing.T, p *harness.Peer, what string, fits func(admin.BackupStatus) bool) {
 	t.Helper()
-	until(t, p.Name()+" shows that the backup "+what, func() bool {
+	waitUntil(t, p.Name()+" shows that the backup "+what, func() bool {
 		all := p.Status().Backups
 		return len(all) == 1 && fits(all[0])
 	})
@@ -83,14 +84,14 @@ func awaitNewBackup(t *testing.T, p *harness.Peer) {
 
 func awaitEventKind(t *testing.T, p *harness.Peer, kind string) {
 	t.Helper()
-	until(t, p.Name()+" has the event "+kind, func() bool {
+	waitUntil(t, p.Name()+" has the event "+kind, func() bool {
 		doc, err := p.Admin.Events(t.Context(), 0)
 		return err == nil && slices.ContainsFunc(doc.Events, func(e admin.Event) bool { return e.Kind == kind })
 	})
 }
 
-// backupTree fills a new directory.
-func backupTree(t *testing.T, dir string) {
+// writeBackupTree fills a new directory.
+func writeBackupTree(t *testing.T, dir string) {
 	t.Helper()
 	must(t, errors.Join(os.MkdirAll(filepath.Join(dir, "sub", "empty"), 0o750),
 		os.WriteFile(filepath.Join(dir, "large"), bytes.Repeat([]byte("photo "), 200_000), 0o640),
@@ -108,14 +109,15 @@ func restoreWithoutCluster(t *testing.T, c *harness.Cluster, env []string, repos
 		must(t, os.RemoveAll(p.Data))
 	}
 	to := t.TempDir()
-	if out, errs, code := withEnv(t, env, "restic", "-r", repository, "restore", "latest", "--target", to); code != 0 {
+	if out, errs, code := runWithEnv(t, env, "restic", "-r", repository, "restore", "latest",
+		"--target", to); code != 0 {
 		t.Fatalf("restic restore: exit code %d\n%s%s", code, out, errs)
 	}
-	return details(t, to, false)
+	return readTreeDetails(t, to, false)
 }
 
-// noSecrets checks the logs of the peers, and the files in which they keep schedules.
-func noSecrets(t *testing.T, c *harness.Cluster, env ...string) {
+// wantNoSecrets checks the logs of the peers, and the files in which they keep schedules.
+func wantNoSecrets(t *testing.T, c *harness.Cluster, env ...string) {
 	t.Helper()
 	for _, p := range c.Peers() {
 		files, err := filepath.Glob(filepath.Join(p.Data, "backups", "*.*"))
@@ -148,14 +150,14 @@ func TestBackupToADisk(t *testing.T) {
 	disk := t.TempDir()
 	env := []string{backupPassword}
 	repository := filepath.Join(disk, "backup")
-	backupTree(t, other.Path("photos"))
+	writeBackupTree(t, other.Path("photos"))
 
 	must(t, os.Symlink(other.Mount, filepath.Join(disk, "link")))
-	backupFails(t, env, 4, "inside the drive", dir, "--to", filepath.Join(disk, "link", "backup"))
-	backupFails(t, env, 3, "--create", dir, "--to", filepath.Join(disk, "absent", "backup"))
-	backupFails(t, env, 7, "has other files", dir, "--to", disk)
-	backupFails(t, env, 2, "not a directory", filepath.Join(dir, "large"), "--to", repository)
-	backupFails(t, nil, 2, "needs a password", dir, "--to", repository)
+	wantBackupFailure(t, env, 4, "inside the drive", dir, "--to", filepath.Join(disk, "link", "backup"))
+	wantBackupFailure(t, env, 3, "--create", dir, "--to", filepath.Join(disk, "absent", "backup"))
+	wantBackupFailure(t, env, 7, "has other files", dir, "--to", disk)
+	wantBackupFailure(t, env, 2, "not a directory", filepath.Join(dir, "large"), "--to", repository)
+	wantBackupFailure(t, nil, 2, "needs a password", dir, "--to", repository)
 	if all := p.Status().Backups; len(all) != 0 {
 		t.Errorf("refused commands have left %+v", all)
 	}
@@ -166,7 +168,7 @@ func TestBackupToADisk(t *testing.T) {
 	}
 
 	must(t, os.Rename(repository, repository+".away"))
-	backupFails(t, nil, 3, "no repository", dir, "--to", repository)
+	wantBackupFailure(t, nil, 3, "no repository", dir, "--to", repository)
 	if _, err := os.Stat(repository); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a repository was created in place of the absent one: %v", err)
 	}
@@ -194,8 +196,8 @@ func TestBackupToADisk(t *testing.T) {
 	must(t, os.WriteFile(other.Path("photos", "sub", "new\nline"), []byte("TINY"), 0o600))
 	p.Restart()
 	awaitNewBackup(t, other)
-	noSecrets(t, c, env...)
-	want := details(t, dir, false)
+	wantNoSecrets(t, c, env...)
+	want := readTreeDetails(t, dir, false)
 	p.Terminate()
 
 	if out, code := other.Ctl("backup", "remove", other.Path("photos")); code != 0 || other.Status().Backups != nil {
@@ -217,9 +219,9 @@ func TestBackupsThatAreNotGood(t *testing.T) {
 	env := []string{backupPassword}
 	must(t, os.Mkdir(dir, 0o755))
 	backUp(t, env, dir, "--to", repository) // of an empty directory
-	backupTree(t, dir)
+	writeBackupTree(t, dir)
 	backUp(t, env, dir, "--to", repository)
-	backupFails(t, []string{"RESTIC_PASSWORD=other"}, 4, "password does not open", dir, "--to", repository)
+	wantBackupFailure(t, []string{"RESTIC_PASSWORD=other"}, 4, "password does not open", dir, "--to", repository)
 
 	// A run dies with its peer.
 	hanging := t.TempDir()
@@ -228,7 +230,7 @@ func TestBackupsThatAreNotGood(t *testing.T) {
 	run := exec.CommandContext(t.Context(), harness.Program("dfsctl"), "backup", "run", dir, "--to", repository)
 	run.Env = []string{backupPassword, "HOME=" + t.TempDir(), "PATH=" + hanging + ":" + os.Getenv("PATH")}
 	must(t, run.Start())
-	until(t, "restic has begun", func() bool {
+	waitUntil(t, "restic has begun", func() bool {
 		_, err := os.Stat(filepath.Join(hanging, "restic.began"))
 		return err == nil
 	})
@@ -244,8 +246,8 @@ func TestBackupsThatAreNotGood(t *testing.T) {
 	// A user's own directory of that name is not taken for the snapshot.
 	mine := p.Path("mine")
 	fake := backups.ID(p.Status().Self.ID, "/mine", repository)
-	backupTree(t, filepath.Join(mine, ".snapshots", "backup-"+fake))
-	backupFails(t, env, 4, "hide its snapshots", mine, "--to", repository)
+	writeBackupTree(t, filepath.Join(mine, ".snapshots", "backup-"+fake))
+	wantBackupFailure(t, env, 4, "hide its snapshots", mine, "--to", repository)
 	if out, code := p.Ctl("backup", "remove", fake); code != 0 {
 		t.Fatal(out)
 	}
@@ -257,11 +259,11 @@ func TestBackupsThatAreNotGood(t *testing.T) {
 	must(t, unix.Setxattr(third.Path(lonely), "user.dfs.layout", []byte("copies=1,policy=local-first"), 0))
 	must(t, os.WriteFile(third.Path(lonely, "file"), bytes.Repeat([]byte("x"), 1<<20), 0o644))
 	third.Terminate()
-	backupFails(t, env, 1, "incomplete", dir, "--to", repository)
+	wantBackupFailure(t, env, 1, "incomplete", dir, "--to", repository)
 	awaitBackup(t, other, "is incomplete", func(b admin.BackupStatus) bool {
 		return b.Cause == "some files could not be read" && b.LastGood.Before(*b.FailedAt)
 	})
-	out, _, _ := withEnv(t, env, "restic", "-r", repository, "snapshots", "--json", "--tag", "incomplete")
+	out, _, _ := runWithEnv(t, env, "restic", "-r", repository, "snapshots", "--json", "--tag", "incomplete")
 	if strings.Count(out, `"short_id"`) != 1 {
 		t.Errorf("incomplete snapshots: %s", out)
 	}
@@ -322,7 +324,7 @@ func startS3(t *testing.T) (address string, keys []string) {
 		}
 	})
 
-	until(t, "the S3 server listens", func() bool {
+	waitUntil(t, "the S3 server listens", func() bool {
 		conn, err := net.Dial("tcp", address)
 		return err == nil && conn.Close() == nil
 	})
@@ -337,13 +339,13 @@ func TestBackupToS3(t *testing.T) {
 	p := c.Peer(1)
 	repository := "s3:http://" + address + "/bucket/dfs"
 	env := append(keys, backupPassword)
-	backupTree(t, p.Mount)
+	writeBackupTree(t, p.Mount)
 
 	if doc := backUp(t, env, p.Mount, "--to", repository); !doc.Created || doc.FilesRead != 3 {
 		t.Errorf("the first run: %+v", doc)
 	}
-	backupFails(t, append(slices.Clone(env), "AWS_SECRET_ACCESS_KEY=a-wrong-key"), 1, "signature", p.Mount, "--to",
-		repository, "--create")
+	wantBackupFailure(t, append(slices.Clone(env), "AWS_SECRET_ACCESS_KEY=a-wrong-key"), 1, "signature",
+		p.Mount, "--to", repository, "--create")
 
 	if doc := backUp(t, env, p.Mount, "--to", repository, "--every", "3s"); doc.Created || doc.FilesRead != 0 {
 		t.Errorf("the second run: %+v", doc)
@@ -353,9 +355,9 @@ func TestBackupToS3(t *testing.T) {
 	p.Kill()
 	p.Restart()
 	awaitNewBackup(t, p)
-	noSecrets(t, c, env...)
+	wantNoSecrets(t, c, env...)
 
-	want := details(t, p.Mount, false)
+	want := readTreeDetails(t, p.Mount, false)
 	p.Terminate()
 	harness.WantSameTree(t, "the restored tree", restoreWithoutCluster(t, c, env, repository), want)
 }

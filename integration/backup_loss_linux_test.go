@@ -13,20 +13,20 @@ import (
 // backupScript runs a script in a mount, and looks for texts in the output.
 type backupScript func(script string, want ...string)
 
-// backupShell starts a peer.
-func backupShell(t *testing.T) (*harness.Peer, backupScript) {
+// startBackupShell starts a peer.
+func startBackupShell(t *testing.T) (*harness.Peer, backupScript) {
 	harness.NeedProgram(t, "restic", "restic")
 	harness.Together(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
-	return p, backupShellOn(t, p, filepath.Join(t.TempDir(), "backup"))
+	return p, newBackupShell(t, p, filepath.Join(t.TempDir(), "backup"))
 }
 
-func backupShellOn(t *testing.T, p *harness.Peer, repository string) backupScript {
+func newBackupShell(t *testing.T, p *harness.Peer, repository string) backupScript {
 	env := []string{backupPassword, "RESTIC_REPOSITORY=" + repository, "repository=" + repository,
 		"ctl=" + harness.Program("dfsctl")}
 	return func(script string, want ...string) {
 		t.Helper()
-		out, _, code := withEnv(t, env, "sh", "-ec", `exec 2>&1; cd "$0"; `+script, p.Mount)
+		out, _, code := runWithEnv(t, env, "sh", "-ec", `exec 2>&1; cd "$0"; `+script, p.Mount)
 		for _, text := range append(want, "") {
 			if code != 0 || !strings.Contains(out, text) {
 				t.Fatalf("%s: exit code %d, want %q in\n%s", script, code, text, out)
@@ -37,7 +37,7 @@ func backupShellOn(t *testing.T, p *harness.Peer, repository string) backupScrip
 }
 
 func TestRestoreOfAnEmptiedBackup(t *testing.T) {
-	_, run := backupShell(t)
+	_, run := startBackupShell(t)
 	run(`mkdir d; for i in $(seq 20); do echo text >d/$i; done; $ctl backup run d --to $repository
 		rm d/*; $ctl backup run d --to $repository
 		$ctl backup restore new --from $repository >list 2>&1 || echo code $?; cat list; test ! -e new`,
@@ -47,7 +47,7 @@ func TestRestoreOfAnEmptiedBackup(t *testing.T) {
 }
 
 func TestBackupLeavesOutPatterns(t *testing.T) {
-	_, run := backupShell(t)
+	_, run := startBackupShell(t)
 	// The path of the snapshot has a name that matches .*, and one that is a pattern itself.
 	run(`mkdir 'd[1]'; cd d*; mkdir -p films a/films; touch films/x a/films/x a/.cache a/b.iso c.iso
 		$ctl backup run . --to $repository --every 7d --at 3am --keep 9 \
@@ -61,7 +61,7 @@ func TestBackupLeavesOutPatterns(t *testing.T) {
 }
 
 func TestBackupLeavesOutNamesWithBrackets(t *testing.T) {
-	_, run := backupShell(t)
+	_, run := startBackupShell(t)
 	run(`mkdir -p 'Film [2020]' a; touch 'Film [2020]/x' 'Film 2' 'a/b [HD].mkv' c.o
 		$ctl backup run . --to $repository --exclude 'Film [2020]' --exclude 'a/*[HD]*' --exclude '*.[ao]' \
 			--exclude typo
@@ -69,14 +69,14 @@ func TestBackupLeavesOutNamesWithBrackets(t *testing.T) {
 }
 
 func TestBackupReadsANegatedSetAsAShellDoes(t *testing.T) {
-	_, run := backupShell(t)
+	_, run := startBackupShell(t)
 	run(`mkdir logs; touch logs/2026.log logs/app.log
 		$ctl backup run . --to $repository --exclude 'logs/[!0-9]*'
 		echo has $(restic ls -q latest | grep ^/) only`, "has /logs /logs/2026.log only")
 }
 
-// overSFTP begins a script. Its ssh starts OpenSSH's server, unless the file $repository.offline exists.
-func overSFTP(t *testing.T) string {
+// sftpPrelude begins a script. Its ssh starts OpenSSH's server, unless the file $repository.offline exists.
+func sftpPrelude(t *testing.T) string {
 	const server = "/usr/lib/openssh/sftp-server"
 	harness.NeedProgram(t, server, "openssh-sftp-server")
 	return `mkdir -p d $repository $repository.bin; PATH=$repository.bin:$PATH; export to=sftp:localhost:$repository
@@ -86,16 +86,16 @@ func overSFTP(t *testing.T) string {
 
 func TestAFullRepositoryOverSFTP(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
-	_, run := backupShell(t)
-	run(overSFTP(t)+`head -c 30M /dev/urandom >d/film; unshare --mount sh -ec '
+	_, run := startBackupShell(t)
+	run(sftpPrelude(t)+`head -c 30M /dev/urandom >d/film; unshare --mount sh -ec '
 		mount -t tmpfs -o size=24m none $repository; export RESTIC_PACK_SIZE=4
 		$ctl backup run d --to $to || echo failed with $(find $repository/data -type f | wc -l) packs'`,
 		"free again", "failed with 0 packs")
 }
 
 func TestAMissedBackupWaitsForTheNetwork(t *testing.T) {
-	p, run := backupShell(t)
-	run(overSFTP(t) + `touch d/letter; $ctl backup run d --to $to --every 40s; touch $repository.offline
+	p, run := startBackupShell(t)
+	run(sftpPrelude(t) + `touch d/letter; $ctl backup run d --to $to --every 40s; touch $repository.offline
 		timeout 150 sh -c 'until test -s $repository.offline; do sleep 0.2; done'; rm $repository.offline`)
 	awaitNewBackup(t, p)
 	run(`! $ctl events | grep 'backup failed'`)
@@ -103,7 +103,7 @@ func TestAMissedBackupWaitsForTheNetwork(t *testing.T) {
 
 func TestBackupAfterAnOversizedRun(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
-	p, run := backupShell(t)
+	p, run := startBackupShell(t)
 	// The film is far too large, because restic 0.14 can hang if only its last packs are refused.
 	run(`mkdir d $repository; echo text >d/letter; unshare --mount sh -ec '
 		mount -t tmpfs -o size=24m none $repository; export RESTIC_PACK_SIZE=4
@@ -119,7 +119,7 @@ func TestBackupAfterAnOversizedRun(t *testing.T) {
 // The backup has another id at the repository's new path, as it has on a new server.
 func TestASuccessorHasTheSameBackup(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
-	_, run := backupShell(t)
+	_, run := startBackupShell(t)
 	run(`mkdir d $repository; echo old >d/letter; unshare --mount sh -ec '
 		mount -t tmpfs -o size=8m none $repository; export RESTIC_PACK_SIZE=4
 		$ctl backup run d --to $repository/a; mv $repository/a $repository/b; head -c 10M /dev/urandom >d/film
@@ -131,7 +131,7 @@ func TestASuccessorHasTheSameBackup(t *testing.T) {
 
 // Some versions of restic end with 0 if an append-only repository refuses to forget.
 func TestRetentionCountsOnlyRunsThatAreGone(t *testing.T) {
-	p, run := backupShell(t)
+	p, run := startBackupShell(t)
 	const backUp = `$ctl backup run d --to $repository --every 7d --keep 1 --resume-retention;`
 	run(`mkdir d $repository.bin; touch d/file
 		printf '#!/bin/sh\ntest $1 = forget || exec %s "$@"' $(command -v restic) >$repository.bin/restic
@@ -142,7 +142,7 @@ func TestRetentionCountsOnlyRunsThatAreGone(t *testing.T) {
 
 // A folder that only its settings create would belong to root, and its former owner could not even remove it.
 func TestRestoreCreatesNoFolderThatWasLeftOut(t *testing.T) {
-	_, run := backupShell(t)
+	_, run := startBackupShell(t)
 	run(`kept=d/$(printf 'caf\351'); mkdir -p d/films/old $kept; touch d/letter
 		$ctl quota set d/films/old bytes=1G; $ctl quota set $kept bytes=1G
 		$ctl backup run d --to $repository --exclude films
@@ -151,7 +151,7 @@ func TestRestoreCreatesNoFolderThatWasLeftOut(t *testing.T) {
 
 // Its files have their full sizes, so the retention would replace the good runs with zeros.
 func TestAnIncompleteRestoreIsNotBackedUp(t *testing.T) {
-	p, run := backupShell(t)
+	p, run := startBackupShell(t)
 	run(`mkdir d $repository.bin; echo text >d/letter; $ctl backup run d --to $repository; rm d/letter
 		printf '#!/bin/sh\ntest $1 != restore && exec %s "$@"' $(command -v restic) >$repository.bin/restic
 		chmod +x $repository.bin/restic

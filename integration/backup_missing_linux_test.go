@@ -8,19 +8,19 @@ import (
 	"dfs/net/testenv"
 )
 
-// serverAndDesktop returns two peers of which the first has the vote, and a shell on each with one repository.
-func serverAndDesktop(t *testing.T) (server, desktop *harness.Peer, onServer, onDesktop backupScript) {
+// startServerAndDesktop returns two peers of which the first has the vote, and a shell on each with one repository.
+func startServerAndDesktop(t *testing.T) (server, desktop *harness.Peer, onServer, onDesktop backupScript) {
 	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedProgram(t, "restic", "restic")
 	harness.NeedProgram(t, "script", "bsdutils")
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off", "--cut-off-after", "2s"}})
 	repository := filepath.Join(t.TempDir(), "backup")
-	return c.Peer(1), c.Peer(2), backupShellOn(t, c.Peer(1), repository), backupShellOn(t, c.Peer(2), repository)
+	return c.Peer(1), c.Peer(2), newBackupShell(t, c.Peer(1), repository), newBackupShell(t, c.Peer(2), repository)
 }
 
 func TestABackupThatIsNewerThanTheRecoveredDrive(t *testing.T) {
-	server, desktop, onServer, onDesktop := serverAndDesktop(t)
+	server, desktop, onServer, onDesktop := startServerAndDesktop(t)
 	onServer(`mkdir -m 750 ann; chown 1500:1600 ann; echo old | tee ann/same ann/letter ann/song; ln -s same ann/link
 		$ctl backup run . --to $repository; $ctl wait durable .`)
 	desktop.Terminate()
@@ -39,7 +39,7 @@ func TestABackupThatIsNewerThanTheRecoveredDrive(t *testing.T) {
 }
 
 func TestABackupThatTheRecoveredDriveKnows(t *testing.T) {
-	server, desktop, onServer, onDesktop := serverAndDesktop(t)
+	server, desktop, onServer, onDesktop := startServerAndDesktop(t)
 	onServer(`mkdir whole single; $ctl layout set single copies=1,policy=local-first; echo text >whole/removed
 		seq 200000 >single/film; ln single/film single/link; touch single/empty whole/empty
 		$ctl backup run whole --to $repository; $ctl backup run single --to $repository
@@ -57,7 +57,7 @@ func TestABackupThatTheRecoveredDriveKnows(t *testing.T) {
 
 // Old snapshots keep the lost file unreadable. That is no reason to offer files that people remove later.
 func TestABackupOfASharedFolderWithLostFiles(t *testing.T) {
-	server, desktop, onServer, onDesktop := serverAndDesktop(t)
+	server, desktop, onServer, onDesktop := startServerAndDesktop(t)
 	onServer(`mkdir -p family/films; $ctl shared add family --group 1600; chmod o= family; cd family/films
 		$ctl layout set . copies=1,policy=local-first; seq 200000 >film; touch note
 		$ctl snapshot create . old; $ctl wait durable .`)
@@ -72,7 +72,7 @@ func TestABackupOfASharedFolderWithLostFiles(t *testing.T) {
 }
 
 func TestMissingFilesOfAFolderInAPrivateOne(t *testing.T) {
-	_, run := backupShell(t)
+	_, run := startBackupShell(t)
 	run(`mkdir -m 700 ann; mkdir -m 755 ann/d ann/d/inner; touch ann/d/diary; $ctl backup run ann/d --to $repository
 		rm ann/d/diary; restore="$ctl backup restore --from $repository --missing-from"
 		$restore . found || echo above $?; $restore ann/d/inner found || echo below $?
@@ -82,7 +82,7 @@ func TestMissingFilesOfAFolderInAPrivateOne(t *testing.T) {
 
 // The file that is no longer missing must not stay with its zeros.
 func TestAnInterruptedRestoreOfMissingFiles(t *testing.T) {
-	_, run := backupShell(t)
+	_, run := startBackupShell(t)
 	run(`mkdir d $repository.bin; echo text | tee d/a d/b; $ctl backup run d --to $repository; mv d/a d/b .
 		printf '#!/bin/sh\ntest $1 != restore && exec %s "$@"; truncate -s 5 new/a new/b; exit 1' $(command -v restic) \
 			>$repository.bin/restic; chmod +x $repository.bin/restic

@@ -29,8 +29,8 @@ func TestRestoreTranslatesOwnersOnce(t *testing.T) {
 	repository := t.TempDir() + "/backup"
 	run := func(p *harness.Peer, script string) string {
 		t.Helper()
-		out, errs, code := withEnv(t, []string{backupPassword}, "sh", "-ec", `cd "$1"; ctl=$0 repository=$2; `+script,
-			harness.Program("dfsctl"), p.Mount, repository)
+		out, errs, code := runWithEnv(t, []string{backupPassword}, "sh", "-ec",
+			`cd "$1"; ctl=$0 repository=$2; `+script, harness.Program("dfsctl"), p.Mount, repository)
 		if code != 0 {
 			t.Fatalf("%s: exit code %d\n%s%s", script, code, out, errs)
 		}

@@ -19,7 +19,7 @@ func leaveDeadLock(t *testing.T, repository string) {
 	_, err := cmd.StdinPipe()
 	must(t, err)
 	must(t, cmd.Start())
-	until(t, "restic has its lock", func() bool {
+	waitUntil(t, "restic has its lock", func() bool {
 		locks, _ := os.ReadDir(filepath.Join(repository, "locks"))
 		return len(locks) == 1 && !strings.Contains(locks[0].Name(), "tmp")
 	})
@@ -34,15 +34,15 @@ func TestBackupLooksAfterItsRepository(t *testing.T) {
 	dir := p.Path("photos")
 	repository := t.TempDir()
 	must(t, os.Mkdir(dir, 0o755))
-	must(t, os.WriteFile(p.Path("photos", "large"), content(1, 1<<20), 0o644))
+	must(t, os.WriteFile(p.Path("photos", "large"), seededBytes(1, 1<<20), 0o644))
 	must(t, os.WriteFile(p.Path("password"), []byte(strings.TrimPrefix(backupPassword, "RESTIC_PASSWORD=")), 0o600))
-	backupFails(t, nil, 0, "password file is on the drive", dir, "--to", repository, "--every", "24h",
+	wantBackupFailure(t, nil, 0, "password file is on the drive", dir, "--to", repository, "--every", "24h",
 		"--password-file", p.Path("password"))
 
 	if out, code := p.Ctl("snapshot", "create", p.Mount); code != 0 {
 		t.Fatal(out)
 	}
-	until(t, "the backup's snapshot no longer hides the one above", func() bool {
+	waitUntil(t, "the backup's snapshot no longer hides the one above", func() bool {
 		_, err := os.Stat(p.Path("photos", ".snapshots"))
 		return os.IsNotExist(err)
 	})
@@ -55,7 +55,7 @@ func TestBackupLooksAfterItsRepository(t *testing.T) {
 
 	harness.Shell(t, repository, "find data -type f -size +500k -delete")
 	must(t, os.Chtimes(filepath.Join(p.Data, "backups", run.ID+".checked"), time.Time{}, time.Now().AddDate(0, 0, -8)))
-	backupFails(t, nil, 1, "failed its check", dir, "--to", repository)
+	wantBackupFailure(t, nil, 1, "failed its check", dir, "--to", repository)
 	awaitBackup(t, p, "has lost data", func(b admin.BackupStatus) bool {
 		return b.State == admin.BackupFailed && strings.Contains(b.Cause, "check")
 	})

@@ -20,7 +20,7 @@ func TestBackupIntoANewCluster(t *testing.T) {
 	env := []string{backupPassword, "TZ=America/Lima"}
 	run := func(dir, script string) string {
 		t.Helper()
-		out, errs, code := withEnv(t, env, "sh", "-ec", `cd "$1"; ctl=$0 repository=$2; `+script,
+		out, errs, code := runWithEnv(t, env, "sh", "-ec", `cd "$1"; ctl=$0 repository=$2; `+script,
 			harness.Program("dfsctl"), dir, repository)
 		if code != 0 {
 			t.Fatalf("%s: exit code %d\n%s%s", script, code, out, errs)
@@ -40,14 +40,14 @@ func TestBackupIntoANewCluster(t *testing.T) {
 
 	old := harness.Start(t, 1, options).Peer(1)
 	run(old.Mount, `mkdir photos; $ctl layout set photos copies=3,unit=64K,commit=close,trash=1y`)
-	backupTree(t, old.Path("photos"))
+	writeBackupTree(t, old.Path("photos"))
 	spread(old)
 	run(old.Mount, `mkdir photos/plain $(printf 'odd\377'); $ctl layout set photos/plain copies=auto,commit=auto
 		echo text > photos/plain/file; $ctl trash keep odd* off; $ctl trash keep . 30d
 		$ctl quota set photos bytes=1M,files=100; $ctl snapshot schedule photos daily=7
 		$ctl shared add odd* --group $(id -g); $ctl snapshot exclude photos/plain
 		chmod 2750 .; setfacl -m u:$(id -u):rwx,d:o:- .`)
-	files := details(t, old.Mount, false)
+	files := readTreeDetails(t, old.Mount, false)
 	settings := run(old.Mount, describe)
 	backUp(t, env, old.Mount, "--to", repository, "--every", "24h")
 	old.Terminate()
@@ -60,7 +60,7 @@ func TestBackupIntoANewCluster(t *testing.T) {
 	if got := run(p.Mount, describe); got != settings {
 		t.Errorf("the settings were\n%s\nand are\n%s", settings, got)
 	}
-	harness.WantSameTree(t, "the restored tree", details(t, p.Mount, false), files)
+	harness.WantSameTree(t, "the restored tree", readTreeDetails(t, p.Mount, false), files)
 
 	must(t, os.Truncate(p.Path("photos", "plain", "file"), 2))
 	out := run(p.Mount, `$ctl backup restore . --from $repository || echo code $? $(cat photos/plain/file)
@@ -82,26 +82,26 @@ func TestBackupIntoANewCluster(t *testing.T) {
 	run(p.Mount, `$ctl quota set small bytes=1G; cd small
 		echo mine >part/letter; $ctl backup restore part --from $repository 2>&1 | grep 'was changed'
 		mv part/letter .; $ctl backup restore part --from $repository`)
-	harness.WantSameTree(t, "the resumed restore", details(t, p.Path("small", "part"), false), files)
+	harness.WantSameTree(t, "the resumed restore", readTreeDetails(t, p.Path("small", "part"), false), files)
 }
 
 // A restore pauses restic in the middle of its files. The conversion must not miss their buffered bytes.
 func TestApplyLayoutsConvertsOpenFiles(t *testing.T) {
 	harness.Together(t)
-	b := bin{harness.Start(t, 3, harness.Options{}), t}
-	p := b.Peer(1)
-	b.WaitHealthy()
-	b.ctl(1, 0, "", "layout", "set", p.Mount, "ec=2+1")
+	fx := clusterFixture{harness.Start(t, 3, harness.Options{}), t}
+	p := fx.Peer(1)
+	fx.WaitHealthy()
+	fx.ctl(1, 0, "", "layout", "set", p.Mount, "ec=2+1")
 
 	f, err := os.Create(p.Path("open"))
-	b.must(err)
+	fx.must(err)
 	defer f.Close()
-	n, err := f.Write(content(1, 1<<20))
-	b.must(err)
+	n, err := f.Write(seededBytes(1, 1<<20))
+	fx.must(err)
 
 	c, err := p.Admin.ApplyLayouts(t.Context(), "/")
-	b.must(err)
-	until(t, "the conversion has ended", func() bool {
+	fx.must(err)
+	waitUntil(t, "the conversion has ended", func() bool {
 		c, err = p.Admin.Conversion(t.Context(), "/")
 		return err == nil && !c.Running
 	})
@@ -115,16 +115,16 @@ func TestApplyLayoutsConvertsOpenFiles(t *testing.T) {
 func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 	harness.NeedProgram(t, "restic", "restic")
 	harness.Together(t)
-	b := bin{harness.Start(t, 3, harness.Options{Args: []string{"--capacity", "120M"}}), t}
-	p := b.Peer(1)
+	fx := clusterFixture{harness.Start(t, 3, harness.Options{Args: []string{"--capacity", "120M"}}), t}
+	p := fx.Peer(1)
 	old := harness.Start(t, 1, harness.Options{}).Peer(1)
-	b.WaitHealthy()
-	b.ctl(1, 0, "", "layout", "set", p.Mount, "ec=2+1")
+	fx.WaitHealthy()
+	fx.ctl(1, 0, "", "layout", "set", p.Mount, "ec=2+1")
 
 	const files = 6
 	size := int(p.Status().Space.FreeBytes) / 100 * 112 / files
 	for i := range files {
-		b.save(old.Path(fmt.Sprint(i)), content(uint64(i), size))
+		fx.save(old.Path(fmt.Sprint(i)), seededBytes(uint64(i), size))
 	}
 	harness.Shell(t, old.Mount, `mkdir keys; $0 layout set keys copies=3`, harness.Program("dfsctl"))
 
@@ -142,17 +142,17 @@ func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 
 	first := restore()
 	first.Stderr = t.Output()
-	b.must(first.Start())
+	fx.must(first.Start())
 	ended := make(chan error, 1)
 	go func() { ended <- first.Wait() }()
-	until(t, "a part is converted", func() bool {
+	waitUntil(t, "a part is converted", func() bool {
 		if len(ended) > 0 {
 			t.Fatalf("the restore of %d bytes has ended before a conversion: %v", files*size, <-ended)
 		}
 		c, _ := p.Admin.Conversion(t.Context(), "/")
 		return c.Stripes > 0
 	})
-	b.must(first.Process.Kill())
+	fx.must(first.Process.Kill())
 	<-ended
 
 	out, err := restore().CombinedOutput()
@@ -162,7 +162,7 @@ func TestRestoreOfANearlyFullDriveWithParity(t *testing.T) {
 	}
 
 	for i := range files {
-		b.has(b.Peer(2).Path(fmt.Sprint(i)), content(uint64(i), size))
+		fx.wantContent(fx.Peer(2).Path(fmt.Sprint(i)), seededBytes(uint64(i), size))
 	}
-	b.ctl(1, 0, "copies=3", "layout", "get", p.Path("keys"))
+	fx.ctl(1, 0, "copies=3", "layout", "get", p.Path("keys"))
 }

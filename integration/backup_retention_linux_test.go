@@ -19,19 +19,19 @@ func TestRetentionRemovesOnlyOldScheduledRuns(t *testing.T) {
 	dir := p.Path("photos")
 	repository := filepath.Join(t.TempDir(), "backup")
 	env := []string{backupPassword}
-	backupTree(t, dir)
+	writeBackupTree(t, dir)
 	// run returns the snapshots afterwards, the oldest first. Each run has two.
 	run := func(flags ...string) (all []struct{ ID string }) {
 		t.Helper()
 		backUp(t, env, append([]string{dir, "--to", repository}, flags...)...)
-		out, _, _ := withEnv(t, env, "restic", "-r", repository, "snapshots", "--json", "--no-lock")
+		out, _, _ := runWithEnv(t, env, "restic", "-r", repository, "snapshots", "--json", "--no-lock")
 		must(t, json.Unmarshal([]byte(out), &all))
 		return all
 	}
 
-	backupFails(t, env, 2, "need a schedule", dir, "--to", repository, "--keep", "3")
-	backupFails(t, env, 2, "whole days", dir, "--to", repository, "--every", "1h", "--at", "3am")
-	backupFails(t, env, 2, "or forever", dir, "--to", repository, "--every", "7d", "--keep", "none")
+	wantBackupFailure(t, env, 2, "need a schedule", dir, "--to", repository, "--keep", "3")
+	wantBackupFailure(t, env, 2, "whole days", dir, "--to", repository, "--every", "1h", "--at", "3am")
+	wantBackupFailure(t, env, 2, "or forever", dir, "--to", repository, "--every", "7d", "--keep", "none")
 
 	first := run("--every", "7d", "--at", "3 AM", "--keep", "1")
 	must(t, os.Truncate(filepath.Join(dir, "large"), 10))

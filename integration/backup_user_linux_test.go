@@ -13,7 +13,7 @@ func TestRestoreWithoutRoot(t *testing.T) {
 	testenv.Need(t, testenv.Mounts, testenv.OtherUsers)
 	harness.NeedProgram(t, "fusermount3", "fuse3")
 	harness.NeedProgram(t, "setfacl", "acl")
-	_, run := backupShell(t)
+	_, run := startBackupShell(t)
 	run(`umask 027; mkdir -p d/sub d/shut; cd d; echo text | tee ours theirs listed locked shut/file
 		chown -R 4001:5002 .; chgrp 5001 ours; chmod 0 locked shut; chmod 2775 sub; ln -s ours link
 		setfacl -m u:4002:r listed; setfacl -m d:o::- sub; $ctl backup run . --to $repository
@@ -46,7 +46,7 @@ func TestRestoreForPeopleOfADirectoryService(t *testing.T) {
 	if _, err := os.Stat("/var/lib/extrausers"); err != nil {
 		t.Skip("needs libnss-extrausers")
 	}
-	_, run := backupShell(t)
+	_, run := startBackupShell(t)
 	run(`mkdir -p d/a/b/c/deep d/.Trash/70001/doras d/.Trash/70002/emils d/.Trash-70001
 		chown -R 70001 d/.Trash/70001 d/.Trash-70001; chown -R 70002 d/.Trash/70002; chown 70003 d/a/b/c/deep
 		unshare --mount sh -ec 'at=/var/lib/extrausers; mount -t tmpfs none $at

@@ -20,26 +20,26 @@ import (
 	"dfs/net/porttest"
 )
 
-// mistake is a command that must fail, with its exit code, a part of its message, and a part of the next step that it
-// names.
-type mistake struct {
-	name  string
-	first string   // a shell script that runs first, in a mount namespace of its own; "$1" is the case's directory
-	args  []string // the program and its arguments; DIR stands for that directory
-	code  int
-	says  string
-	next  string
+// badInputCase is a command that must fail, with its exit code, a part of its message, and a part of the next step that
+// it names.
+type badInputCase struct {
+	name    string
+	setup   string   // a shell script that runs first, in a mount namespace of its own; "$1" is the case's directory
+	args    []string // the program and its arguments; DIR stands for that directory
+	code    int
+	message string
+	next    string
 }
 
-func (m mistake) run(t *testing.T) {
+func (tc badInputCase) run(t *testing.T) {
 	dir := t.TempDir()
-	args := slices.Clone(m.args)
+	args := slices.Clone(tc.args)
 	for i := range args {
 		args[i] = strings.ReplaceAll(args[i], "DIR", dir)
 	}
 	args[0] = harness.Program(args[0])
-	if m.first != "" {
-		script := "set -e\n" + m.first + "\nshift\nexec \"$@\""
+	if tc.setup != "" {
+		script := "set -e\n" + tc.setup + "\nshift\nexec \"$@\""
 		args = append([]string{"unshare", "--mount", "--propagation", "private", "sh", "-c", script, "sh", dir},
 			args...)
 	}
@@ -59,12 +59,12 @@ func (m mistake) run(t *testing.T) {
 	}
 
 	text := string(out)
-	if code := cmd.ProcessState.ExitCode(); code != m.code {
-		t.Errorf("exit code %d, want %d", code, m.code)
+	if code := cmd.ProcessState.ExitCode(); code != tc.code {
+		t.Errorf("exit code %d, want %d", code, tc.code)
 	}
 	said, next, _ := strings.Cut(text, "\nnext: ")
-	if !strings.Contains(said, m.says) || !strings.Contains(next, m.next) || strings.Count(text, "\nnext: ") != 1 {
-		t.Errorf("want %q and, as the next step, %q", m.says, m.next)
+	if !strings.Contains(said, tc.message) || !strings.Contains(next, tc.next) || strings.Count(text, "\nnext: ") != 1 {
+		t.Errorf("want %q and, as the next step, %q", tc.message, tc.next)
 	}
 
 	if left := harness.Mounts(dir); len(left) > 0 {
@@ -75,20 +75,20 @@ func (m mistake) run(t *testing.T) {
 	}
 }
 
-// up returns the arguments of a complete `dfsd up`, followed by more. Later flags win.
-func up(more ...string) []string {
+// dfsdUpArgs returns the arguments of a complete `dfsd up`, followed by more. Later flags win.
+func dfsdUpArgs(more ...string) []string {
 	return append([]string{"dfsd", "up", "--data", "DIR/data", "--mount", "DIR/mnt", "--listen", "127.0.0.1:0",
 		"--http", "127.0.0.1:0",
 		"--plane", "off"}, more...)
 }
 
-func join(token string, more ...string) []string {
-	args := up(more...)
+func dfsdJoinArgs(token string, more ...string) []string {
+	args := dfsdUpArgs(more...)
 	args[1] = "join"
 	return append(args, token)
 }
 
-func token(t *testing.T, p *harness.Peer, ask admin.TokenAsk) (text, id string) {
+func createToken(t *testing.T, p *harness.Peer, ask admin.TokenAsk) (text, id string) {
 	t.Helper()
 	tok, err := p.Admin.CreateToken(t.Context(), ask)
 	if err != nil {
@@ -104,15 +104,15 @@ func TestBadInput(t *testing.T) {
 	other := harness.Start(t, 1, harness.Options{})
 	a, b := c.Peer(1), c.Peer(2)
 
-	good, _ := token(t, a, admin.TokenAsk{})
-	used, _ := token(t, a, admin.TokenAsk{Uses: 1})
+	good, _ := createToken(t, a, admin.TokenAsk{})
+	used, _ := createToken(t, a, admin.TokenAsk{Uses: 1})
 	c.AddWith(used)
-	expired, _ := token(t, a, admin.TokenAsk{TTL: time.Millisecond})
-	revoked, id := token(t, a, admin.TokenAsk{})
+	expired, _ := createToken(t, a, admin.TokenAsk{TTL: time.Millisecond})
+	revoked, id := createToken(t, a, admin.TokenAsk{})
 	if err := a.Admin.RevokeToken(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
-	foreign, _ := token(t, other.Peer(1), admin.TokenAsk{})
+	foreign, _ := createToken(t, other.Peer(1), admin.TokenAsk{})
 	parsed, err := identity.ParseToken(good)
 	if err != nil {
 		t.Fatal(err)
@@ -123,7 +123,7 @@ func TestBadInput(t *testing.T) {
 	parsed.Addrs = []string{other.Peer(1).Status().Self.Listen}
 	reused := parsed.Text() // the address belongs to a peer of another cluster now
 	parsed.Addrs = []string{porttest.Reserve(t)}
-	nobody := parsed.Text()
+	unreachable := parsed.Text()
 
 	busy := a.Status().Self.Listen
 	host, _, _ := net.SplitHostPort(busy)
@@ -138,82 +138,84 @@ func TestBadInput(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dead.Close()
-	in := func(p *harness.Peer) []string { return []string{"--data", p.Data, "--mount", p.Mount} }
+	pathFlags := func(p *harness.Peer) []string { return []string{"--data", p.Data, "--mount", p.Mount} }
 	layout := func(text string) []string { return []string{"dfsctl", "layout", "set", a.Mount, text} }
 	if err := os.WriteFile(a.Path("file"), []byte("x"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 
 	const noFuse = "--no-mount"
-	for _, m := range []mistake{
+	for _, m := range []badInputCase{
 		// Tokens. The test of the limit, five failed attempts a minute, comes last.
-		{"not a token", "", join("amber"), 2, "a token begins with dfs1", "dfsctl token create"},
-		{"token cut off", "", join(good[:len(good)-3]), 2, "cut off", "dfsctl token create"},
-		{"token with a wrong secret", "", join(forged), 4, "secret", "dfsctl token create"},
-		{"token that was revoked", "", join(revoked), 4, "does not know token", "dfsctl token create"},
-		{"token that has expired", "", join(expired), 4, "expired at", "dfsctl token create"},
-		{"token that is used up", "", join(used), 4, "is used up", "dfsctl token create"},
-		{"token of an unreachable cluster", "", join(nobody), 1,
+		{"not a token", "", dfsdJoinArgs("amber"), 2, "a token begins with dfs1", "dfsctl token create"},
+		{"token cut off", "", dfsdJoinArgs(good[:len(good)-3]), 2, "cut off", "dfsctl token create"},
+		{"token with a wrong secret", "", dfsdJoinArgs(forged), 4, "secret", "dfsctl token create"},
+		{"token that was revoked", "", dfsdJoinArgs(revoked), 4, "does not know token", "dfsctl token create"},
+		{"token that has expired", "", dfsdJoinArgs(expired), 4, "expired at", "dfsctl token create"},
+		{"token that is used up", "", dfsdJoinArgs(used), 4, "is used up", "dfsctl token create"},
+		{"token of an unreachable cluster", "", dfsdJoinArgs(unreachable), 1,
 			"no member could be asked: " + parsed.Addrs[0] + "; a token for loopback", "dfsctl status"},
-		{"token of another cluster on a joined peer", "", join(foreign, in(b)...), 7,
+		{"token of another cluster on a joined peer", "", dfsdJoinArgs(foreign, pathFlags(b)...), 7,
 			"and the token is of " + other.Peer(1).Status().Cluster.Name, "dfsd up --data " + b.Data},
-		{"token cut off on a joined peer", "", join(good[:len(good)-3], in(b)...), 7,
+		{"token cut off on a joined peer", "", dfsdJoinArgs(good[:len(good)-3], pathFlags(b)...), 7,
 			"belongs to a member of cluster " + a.Status().Cluster.Name, "dfsd up --data " + b.Data},
-		{"token with useless addresses on a joined peer", "", join(nobody, in(b)...), 1,
+		{"token with useless addresses on a joined peer", "", dfsdJoinArgs(unreachable, pathFlags(b)...), 1,
 			"no member was found at the token's addresses: " + parsed.Addrs[0], "check that this machine reaches"},
-		{"token with a reused address on a joined peer", "", join(reused, in(b)...), 1,
+		{"token with a reused address on a joined peer", "", dfsdJoinArgs(reused, pathFlags(b)...), 1,
 			"it is no member that this peer knows", "check that this machine reaches"},
 		{"empty token", "", []string{"dfsd", "join", "", "--data", "DIR/data", "--no-mount"}, 2, "the token is empty",
 			"dfsctl token create"},
 
 		// Ports.
-		{"port in use", "", up("--listen", busy), 7, "another program listens", otherPort},
-		{"port in use, at a join", "", join(good, "--listen", busy), 7, "another program listens",
+		{"port in use", "", dfsdUpArgs("--listen", busy), 7, "another program listens", otherPort},
+		{"port in use, at a join", "", dfsdJoinArgs(good, "--listen", busy), 7, "another program listens",
 			otherPort},
-		{"port in use for packets alone", "", join(good, "--listen", packets.LocalAddr().String()), 7,
+		{"port in use for packets alone", "", dfsdJoinArgs(good, "--listen", packets.LocalAddr().String()), 7,
 			"another program listens", otherPort},
-		{"port of the dashboard in use", "", up("--http", dead.Addr().String()), 7, "another program listens",
+		{"port of the dashboard in use", "", dfsdUpArgs("--http", dead.Addr().String()), 7, "another program listens",
 			"--http 127.0.0.1:0"},
-		{"address of another machine", "", up("--listen", "192.0.2.1:7777"), 2, "no address of this machine",
+		{"address of another machine", "", dfsdUpArgs("--listen", "192.0.2.1:7777"), 2, "no address of this machine",
 			"--listen :PORT"},
-		{"invalid address", "", up("--listen", "nonsense"), 2, "write HOST:PORT", "dfsd up --help"},
-		{"invalid port", "", up("--listen", ":70000"), 2, "write HOST:PORT", "dfsd up --help"},
+		{"invalid address", "", dfsdUpArgs("--listen", "nonsense"), 2, "write HOST:PORT", "dfsd up --help"},
+		{"invalid port", "", dfsdUpArgs("--listen", ":70000"), 2, "write HOST:PORT", "dfsd up --help"},
 
 		// Mount points.
 		{"no mount point", "", []string{"dfsd", "up", "--data", "DIR/data"}, 2, "no mount point was given", "--mount"},
-		{"mount point that is a file", "touch $1/file", up("--mount", "DIR/file"), 2, "is not a directory", "--mount"},
-		{"mount point that cannot be made", "touch $1/file", up("--mount", "DIR/file/mnt"), 4, "cannot be made",
+		{"mount point that is a file", "touch $1/file", dfsdUpArgs("--mount", "DIR/file"), 2,
+			"is not a directory", "--mount"},
+		{"mount point that cannot be made", "touch $1/file", dfsdUpArgs("--mount", "DIR/file/mnt"), 4, "cannot be made",
 			"--mount"},
-		{"mount point that is not empty", "mkdir $1/full; touch $1/full/file", up("--mount", "DIR/full"), 7,
+		{"mount point that is not empty", "mkdir $1/full; touch $1/full/file", dfsdUpArgs("--mount", "DIR/full"), 7,
 			"has files in it", "--mount"},
 		{"mount point that is not empty, at a join", "mkdir $1/full; touch $1/full/file",
-			join(good, "--mount", "DIR/full"), 7, "has files in it", "--mount"},
-		{"mount point that is mounted", "mkdir $1/mnt; mount -t tmpfs none $1/mnt", up(), 7,
+			dfsdJoinArgs(good, "--mount", "DIR/full"), 7, "has files in it", "--mount"},
+		{"mount point that is mounted", "mkdir $1/mnt; mount -t tmpfs none $1/mnt", dfsdUpArgs(), 7,
 			"is mounted already (tmpfs", "--mount"},
-		{"mount point of another peer", "", up("--mount", a.Mount), 7, "is the mount of the peer in " + a.Data,
+		{"mount point of another peer", "", dfsdUpArgs("--mount", a.Mount), 7, "is the mount of the peer in " + a.Data,
 			"--mount"},
-		{"no /dev/fuse", "mount -t tmpfs none /dev", up(), 1, "there is no /dev/fuse", noFuse},
-		{"no /dev/fuse, at a join", "mount -t tmpfs none /dev", join(good), 1, "there is no /dev/fuse", noFuse},
-		{"a /dev/fuse that is something else", "mount --bind /dev/null /dev/fuse", up(), 1, "is not the FUSE device",
-			noFuse},
+		{"no /dev/fuse", "mount -t tmpfs none /dev", dfsdUpArgs(), 1, "there is no /dev/fuse", noFuse},
+		{"no /dev/fuse, at a join", "mount -t tmpfs none /dev", dfsdJoinArgs(good), 1, "there is no /dev/fuse", noFuse},
+		{"a /dev/fuse that is something else", "mount --bind /dev/null /dev/fuse", dfsdUpArgs(), 1,
+			"is not the FUSE device", noFuse},
 
 		// Data directories.
-		{"data on a read-only disk", "mkdir $1/ro; mount -t tmpfs -o ro none $1/ro", up("--data", "DIR/ro/data"), 4,
-			"takes no writes", "--data"},
+		{"data on a read-only disk", "mkdir $1/ro; mount -t tmpfs -o ro none $1/ro",
+			dfsdUpArgs("--data", "DIR/ro/data"), 4, "takes no writes", "--data"},
 		{"data of another user",
 			"chmod 777 $1/..; mkdir -m 755 $1/root; shift; exec setpriv --reuid 65534 --clear-groups \"$@\"",
-			up("--data", "DIR/root/data"), 4, "is not writable for this user", "--data"},
-		{"data that is a file", "touch $1/data", up(), 2, "is not a directory", "--data"},
-		{"data in the drive itself", "", up("--data", a.Path("data")), 4, "a drive cannot store itself", "--data"},
-		{"data among other files", "mkdir $1/data; touch $1/data/letter.txt", up(), 7, "letter.txt", "empty"},
-		{"data in use", "", up("--data", a.Data), 7, "runs the peer in " + a.Data + " already",
+			dfsdUpArgs("--data", "DIR/root/data"), 4, "is not writable for this user", "--data"},
+		{"data that is a file", "touch $1/data", dfsdUpArgs(), 2, "is not a directory", "--data"},
+		{"data in the drive itself", "", dfsdUpArgs("--data", a.Path("data")), 4,
+			"a drive cannot store itself", "--data"},
+		{"data among other files", "mkdir $1/data; touch $1/data/letter.txt", dfsdUpArgs(), 7, "letter.txt", "empty"},
+		{"data in use", "", dfsdUpArgs("--data", a.Data), 7, "runs the peer in " + a.Data + " already",
 			"dfsctl status --data " + a.Data},
 
 		// Settings and layouts.
-		{"capacity", "", up("--capacity", "much"), 2, "write 512", "dfsd up --help"},
-		{"copies", "", up("--copies", "17"), 2, "0 (auto) to 16", "dfsd up --help"},
-		{"name", "", up("--name", "a b"), 2, "without spaces", "dfsd up --help"},
-		{"invalid --when-cut-off", "", up("--when-cut-off", "cry"), 2, "wait, fail or read", "dfsd up --help"},
+		{"capacity", "", dfsdUpArgs("--capacity", "much"), 2, "write 512", "dfsd up --help"},
+		{"copies", "", dfsdUpArgs("--copies", "17"), 2, "0 (auto) to 16", "dfsd up --help"},
+		{"name", "", dfsdUpArgs("--name", "a b"), 2, "without spaces", "dfsd up --help"},
+		{"invalid --when-cut-off", "", dfsdUpArgs("--when-cut-off", "cry"), 2, "wait, fail or read", "dfsd up --help"},
 		{"invalid layout", "", layout("nonsense"), 2, "known are copies=", "dfsctl layout set --help"},
 		{"layout with a repeated setting", "", layout("copies=1,copies=2"), 2, "each of them once",
 			"dfsctl layout set --help"},
@@ -257,7 +259,7 @@ func TestBadInput(t *testing.T) {
 			"127.0.0.1:0", "--http", "off", "--plane", "off").Run()
 	}
 	t.Run("too many wrong tokens",
-		mistake{args: join(forged), code: 4, says: "too many failed attempts", next: "wait"}.run)
+		badInputCase{args: dfsdJoinArgs(forged), code: 4, message: "too many failed attempts", next: "wait"}.run)
 }
 
 // `dfsd doctor` finds the problems that `dfsd up` would have, and changes nothing.
@@ -370,7 +372,7 @@ func TestMoreCopiesThanPeers(t *testing.T) {
 		t.Errorf("exit code %d: %+v", code, doc)
 	}
 
-	data := content(9, 100_000)
+	data := seededBytes(9, 100_000)
 	if err := os.WriteFile(p.Path("dir", "file"), data, 0o644); err != nil {
 		t.Fatal(err)
 	}

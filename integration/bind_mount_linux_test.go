@@ -16,8 +16,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// bindElsewhere binds a directory at a new place, and returns that place.
-func bindElsewhere(t *testing.T, dir string) string {
+// bindMount binds a directory at a new place, and returns that place.
+func bindMount(t *testing.T, dir string) string {
 	t.Helper()
 	needMounting(t)
 	at := t.TempDir()
@@ -30,8 +30,8 @@ func needMounting(t *testing.T) {
 	testenv.Need(t, testenv.Mounts)
 }
 
-// mustBeDead checks that there are mounts at dirs that refuse writes.
-func mustBeDead(t *testing.T, when string, dirs ...string) {
+// mustBeDeadMounts checks that there are mounts at dirs that refuse writes.
+func mustBeDeadMounts(t *testing.T, when string, dirs ...string) {
 	t.Helper()
 	for _, dir := range dirs {
 		err := writeSynced(filepath.Join(dir, "astray"), []byte("x"))
@@ -46,22 +46,22 @@ func TestCommandsThroughBindMounts(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 	p, other := c.Peer(1), c.Peer(2)
 	harness.Shell(t, p.Mount, "mkdir d; echo old >d/f; echo top >f; echo x | tee kept d/gone; rm kept d/gone")
-	bound := bindElsewhere(t, p.Path("d"))
+	bound := bindMount(t, p.Path("d"))
 
-	says := func(want bool, text string, args ...string) {
+	wantInOutput := func(want bool, text string, args ...string) {
 		t.Helper()
 		if out := ctlOK(t, p, args...); strings.Contains(out, text) != want {
 			t.Errorf("%v has %q: %v\n%s", args, text, !want, out)
 		}
 	}
-	says(true, p.Path("d", "gone"), "trash", "list", bound)
+	wantInOutput(true, p.Path("d", "gone"), "trash", "list", bound)
 	ctlOK(t, p, "trash", "empty", bound, "--yes")
-	says(true, "kept", "trash", "list")
-	says(false, "gone", "trash", "list")
+	wantInOutput(true, "kept", "trash", "list")
+	wantInOutput(false, "gone", "trash", "list")
 
 	ctlOK(t, p, "layout", "set", bound, "trash=30d")
-	says(true, "30d", "layout", "get", p.Path("d"))
-	says(false, "30d", "layout", "get", p.Mount)
+	wantInOutput(true, "30d", "layout", "get", p.Path("d"))
+	wantInOutput(false, "30d", "layout", "get", p.Mount)
 
 	ctlOK(t, p, "snapshot", "create", p.Mount, "all")
 	must(t, os.WriteFile(bound+"/f", []byte("new\n"), 0o644))
@@ -73,8 +73,8 @@ func TestCommandsThroughBindMounts(t *testing.T) {
 
 	harness.Shell(t, other.Mount, "mv d e; mkdir d") // the table of mounts still says /d
 	ctlOK(t, p, "layout", "set", bound, "trash=20d")
-	says(true, "20d", "layout", "get", p.Path("e"))
-	says(false, "20d", "layout", "get", p.Path("d"))
+	wantInOutput(true, "20d", "layout", "get", p.Path("e"))
+	wantInOutput(false, "20d", "layout", "get", p.Path("d"))
 	harness.Shell(t, other.Mount, "rm -r e; mkdir e")
 	if out, code := p.Ctl("trash", "empty", bound, "--yes"); code == 0 || !strings.Contains(out, "was removed") {
 		t.Errorf("after the removal of the bound directory: %d %s", code, out)
@@ -85,7 +85,7 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 	harness.Together(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	harness.Shell(t, p.Mount, "mkdir d; echo x >gone; rm gone")
-	bound := []string{bindElsewhere(t, p.Path("d")), bindElsewhere(t, p.Mount)}
+	bound := []string{bindMount(t, p.Path("d")), bindMount(t, p.Mount)}
 
 	p.Crash()
 	p.WaitReady()
@@ -94,7 +94,7 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 
 	p.Kill()
 	p.Restart()
-	mustBeDead(t, "after the death of dfsd up", bound...)
+	mustBeDeadMounts(t, "after the death of dfsd up", bound...)
 	if out := ctlOK(t, p, "trash", "list"); !strings.Contains(out, p.Path("gone")) {
 		t.Errorf("a dead bind mount is taken for the drive:\n%s", out)
 	}
@@ -102,12 +102,12 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 		t.Errorf("the doctor finds no dead mount:\n%s", out) // it names the first one, which may be another test's
 	}
 
-	bound = append(bound, bindElsewhere(t, p.Path("d")), bindElsewhere(t, p.Mount))
+	bound = append(bound, bindMount(t, p.Path("d")), bindMount(t, p.Mount))
 	must(t, os.WriteFile(bound[2]+"/last", []byte("x"), 0o644))
 	if out, code := p.Dfsd("stop"); code != 0 || p.WaitEnd() != 0 || len(harness.Mounts(p.Mount)) > 0 {
 		t.Errorf("stop: %d %s; mounted: %v", code, out, harness.Mounts(p.Mount))
 	}
-	mustBeDead(t, "after a stop", bound...)
+	mustBeDeadMounts(t, "after a stop", bound...)
 	p.Restart()
 	mustRead(t, p.Path("d", "last"), []byte("x"))
 
@@ -117,33 +117,33 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 	if left := harness.Mounts(p.Mount); len(left) > 0 {
 		t.Errorf("the former mount point is still mounted: %v", left)
 	}
-	mustBeDead(t, "after a start without a mount", bound...)
+	mustBeDeadMounts(t, "after a start without a mount", bound...)
 }
 
 func TestMountPointAfterTheDeathOfTheDisk(t *testing.T) {
 	harness.Together(t)
 	disk := harness.NewLoopDisk(t, "ext4", 2<<30)
 	p := harness.Start(t, 1, harness.Options{Data: disk.Dir}).Peer(1)
-	hidden := beneath(t, p)
+	hidden := listBeneathMount(t, p)
 	must(t, writeSynced(p.Path("kept"), []byte("x")))
 
 	disk.Cut(t)
-	await(t, "ended", func() bool {
+	expectSoon(t, "ended", func() bool {
 		_ = writeSynced(p.Path("late"), []byte("x"))
 		return !p.IsRunning()
 	})
-	mustBeDead(t, "after the death of the disk", p.Mount)
+	mustBeDeadMounts(t, "after the death of the disk", p.Mount)
 
 	p.Up() // as a service manager does
 	p.AwaitExit()
-	mustBeDead(t, "after a start that failed", p.Mount)
+	mustBeDeadMounts(t, "after a start that failed", p.Mount)
 
 	disk.Replug(t)
 	p.Restart()
 	mustRead(t, p.Path("kept"), []byte("x"))
 
 	p.Kill()
-	await(t, "unmounted by a stop", func() bool {
+	expectSoon(t, "unmounted by a stop", func() bool {
 		p.Dfsd("stop")
 		return len(harness.Mounts(p.Mount)) == 0
 	})
@@ -200,27 +200,27 @@ func TestVolumeInsideAVolume(t *testing.T) {
 	voter, p := c.Peer(1), c.Peer(2)
 	must(t, os.WriteFile(p.Path("cached"), nil, 0o644))
 	write := nestVolumes(t, p.Path("app"))
-	await(t, "written", write)
+	expectSoon(t, "written", write)
 
 	voter.Terminate()
 	voter.Restart()
-	await(t, "removed", func() bool { return os.Remove(voter.Path("cached")) == nil })
+	expectSoon(t, "removed", func() bool { return os.Remove(voter.Path("cached")) == nil })
 	if _, err := os.Stat(p.Path("cached")); err == nil {
 		t.Error("a name from before the inner mount is stale")
 	}
-	await(t, "written after a restart of the other peer", write)
+	expectSoon(t, "written after a restart of the other peer", write)
 
 	// The directory of the second volume may reach the log only after its delegation has ended.
 	must(t, os.Mkdir(p.Path("new"), 0o755))
 	second := nestVolumes(t, p.Path("new", "app"))
-	await(t, "written", second)
+	expectSoon(t, "written", second)
 	p.FreezeDaemon()
-	await(t, "changed meanwhile", func() bool { return os.WriteFile(voter.Path("new", "f"), nil, 0o644) == nil })
+	expectSoon(t, "changed meanwhile", func() bool { return os.WriteFile(voter.Path("new", "f"), nil, 0o644) == nil })
 	p.Thaw()
-	await(t, "written after a freeze", func() bool { return write() && second() })
+	expectSoon(t, "written after a freeze", func() bool { return write() && second() })
 
 	voter.Kill()
-	await(t, "cut off", func() bool { return !write() })
+	expectSoon(t, "cut off", func() bool { return !write() })
 	voter.Restart()
-	await(t, "written after being cut off", func() bool { return write() && second() })
+	expectSoon(t, "written after being cut off", func() bool { return write() && second() })
 }

@@ -22,8 +22,8 @@ import (
 
 const healWithin = 60 * time.Second // generous: a few seconds are enough on a quiet machine
 
-// flipAt inverts one bit of a file that other processes may have open.
-func flipAt(t *testing.T, path string, off int64, bit uint) {
+// flipBit inverts one bit of a file that other processes may have open.
+func flipBit(t *testing.T, path string, off int64, bit uint) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -41,8 +41,8 @@ func flipAt(t *testing.T, path string, off int64, bit uint) {
 	}
 }
 
-// segments returns the segment files of a peer.
-func segments(t *testing.T, p *harness.Peer) []string {
+// segmentPaths returns the segment files of a peer.
+func segmentPaths(t *testing.T, p *harness.Peer) []string {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join(p.Data, "blocks", "*.seg"))
 	if err != nil || len(list) == 0 {
@@ -51,15 +51,15 @@ func segments(t *testing.T, p *harness.Peer) []string {
 	return list
 }
 
-// recordOf returns the segment in which a peer stores an extent, and the offsets of the extent's record and its first
-// block there. The header is described in blockstore/segment.
-func recordOf(t *testing.T, p *harness.Peer, extent string) (path string, at, blocks int64) {
+// findExtentRecord returns the segment in which a peer stores an extent, and the offsets of the extent's record and its
+// first block there. The header is described in blockstore/segment.
+func findExtentRecord(t *testing.T, p *harness.Peer, extent string) (path string, at, blocks int64) {
 	t.Helper()
 	id, err := hex.DecodeString(extent)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range segments(t, p) {
+	for _, s := range segmentPaths(t, p) {
 		b, err := os.ReadFile(s)
 		if err != nil {
 			t.Fatal(err)
@@ -77,8 +77,8 @@ func recordOf(t *testing.T, p *harness.Peer, extent string) (path string, at, bl
 	return "", 0, 0
 }
 
-// files writes n synced files through p and returns their contents.
-func files(t *testing.T, p *harness.Peer, dir string, n, most int) map[string][]byte {
+// writeFiles writes n synced files through p and returns their contents.
+func writeFiles(t *testing.T, p *harness.Peer, dir string, n, most int) map[string][]byte {
 	t.Helper()
 	if err := os.MkdirAll(p.Path(dir), 0o755); err != nil {
 		t.Fatal(err)
@@ -86,7 +86,7 @@ func files(t *testing.T, p *harness.Peer, dir string, n, most int) map[string][]
 	want := map[string][]byte{}
 	for i := range n {
 		name := filepath.Join(dir, fmt.Sprintf("f%03d", i))
-		want[name] = content(uint64(i+1), 300+(i*7919*13)%most)
+		want[name] = seededBytes(uint64(i+1), 300+(i*7919*13)%most)
 		if err := writeSynced(p.Path(name), want[name]); err != nil {
 			t.Fatal(err)
 		}
@@ -103,8 +103,8 @@ func dropPages(t *testing.T, path string) {
 	must(t, unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
 }
 
-// identical reads every file on every mount.
-func identical(t *testing.T, c *harness.Cluster, want map[string][]byte) {
+// mustReadOnAllPeers reads every file on every mount.
+func mustReadOnAllPeers(t *testing.T, c *harness.Cluster, want map[string][]byte) {
 	t.Helper()
 	for i, p := range c.Peers() {
 		for name, data := range want {
@@ -116,8 +116,8 @@ func identical(t *testing.T, c *harness.Cluster, want map[string][]byte) {
 	}
 }
 
-// states counts the replicas of files by their state.
-func states(t *testing.T, p *harness.Peer, want map[string][]byte) map[string]int {
+// countReplicaStates counts the replicas of files by their state.
+func countReplicaStates(t *testing.T, p *harness.Peer, want map[string][]byte) map[string]int {
 	t.Helper()
 	n := map[string]int{}
 	for name := range want {
@@ -134,19 +134,19 @@ func states(t *testing.T, p *harness.Peer, want map[string][]byte) map[string]in
 	return n
 }
 
-// healed waits until every replica of the files is good.
-func healed(t *testing.T, p *harness.Peer, want map[string][]byte) {
+// awaitHealed waits until every replica of the files is good.
+func awaitHealed(t *testing.T, p *harness.Peer, want map[string][]byte) {
 	t.Helper()
 	var n map[string]int
 	for end := time.Now().Add(healWithin); time.Now().Before(end); <-time.After(200 * time.Millisecond) {
-		if n = states(t, p, want); len(n) == 1 && n["ok"] > 0 {
+		if n = countReplicaStates(t, p, want); len(n) == 1 && n["ok"] > 0 {
 			return
 		}
 	}
 	t.Fatalf("not healed: %v", n)
 }
 
-func logOf(t *testing.T, p *harness.Peer) string {
+func readLog(t *testing.T, p *harness.Peer) string {
 	t.Helper()
 	b, err := os.ReadFile(p.Log)
 	if err != nil {
@@ -155,12 +155,12 @@ func logOf(t *testing.T, p *harness.Peer) string {
 	return string(b)
 }
 
-// encrypted fails the test if a peer stores the contents of a file as they are.
-func encrypted(t *testing.T, c *harness.Cluster, want map[string][]byte) {
+// wantEncrypted fails the test if a peer stores the contents of a file as they are.
+func wantEncrypted(t *testing.T, c *harness.Cluster, want map[string][]byte) {
 	t.Helper()
 	for _, p := range c.Peers() {
 		for name, data := range want {
-			if contains(t, p, string(data[:200])) {
+			if peerStoresText(t, p, string(data[:200])) {
 				t.Errorf("%s stores the bytes of %s as they are", p.Name(), name)
 			}
 			break
@@ -175,10 +175,10 @@ func TestFlippedBlocksAreRepaired(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
 	p := c.Peer(1)
-	want := files(t, p, "d", 24, 200_000)
+	want := writeFiles(t, p, "d", 24, 200_000)
 	c.WaitHealthy()
 	ctlOK(t, p, "wait", "durable", p.Path("d")) // small files reach the stores after their fsync
-	encrypted(t, c, want)
+	wantEncrypted(t, c, want)
 
 	flips := 0
 	for name := range want {
@@ -187,14 +187,14 @@ func TestFlippedBlocksAreRepaired(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, q := range c.Peers() {
-			if path, at, blocks := recordOf(t, q, w.Extents[0].ID); path != "" {
+			if path, at, blocks := findExtentRecord(t, q, w.Extents[0].ID); path != "" {
 				switch flips % 3 {
 				case 0:
-					flipAt(t, path, blocks+150, 3)
+					flipBit(t, path, blocks+150, 3)
 				case 1: // the checksums
-					flipAt(t, path, at+128+2, 1)
+					flipBit(t, path, at+128+2, 1)
 				default: // the header
-					flipAt(t, path, at+50, 1)
+					flipBit(t, path, at+50, 1)
 				}
 				flips++
 				break
@@ -205,14 +205,14 @@ func TestFlippedBlocksAreRepaired(t *testing.T) {
 		t.Fatalf("%d flips", flips)
 	}
 
-	identical(t, c, want)
-	healed(t, p, want)
-	identical(t, c, want)
+	mustReadOnAllPeers(t, c, want)
+	awaitHealed(t, p, want)
+	mustReadOnAllPeers(t, c, want)
 
 	found := 0
 	done := 0
 	for _, q := range c.Peers() {
-		log := logOf(t, q)
+		log := readLog(t, q)
 		found += strings.Count(log, "replica: rotten")
 		done += strings.Count(log, "replica: healed")
 	}
@@ -221,8 +221,8 @@ func TestFlippedBlocksAreRepaired(t *testing.T) {
 	}
 }
 
-// scrub verifies all data on every peer, and returns once the scrub and all possible repairs are done.
-func scrub(t *testing.T, p *harness.Peer) admin.Scrub {
+// runScrub verifies all data on every peer, and returns once the scrub and all possible repairs are done.
+func runScrub(t *testing.T, p *harness.Peer) admin.Scrub {
 	t.Helper()
 	var doc admin.Scrub
 	if code := p.CtlJSON(&doc, "scrub", "start", "--wait", "--timeout", "120s"); code != 0 {
@@ -231,8 +231,8 @@ func scrub(t *testing.T, p *harness.Peer) admin.Scrub {
 	return doc
 }
 
-// total adds up what the peers of a scrub report.
-func total(doc admin.Scrub) (h admin.Health) {
+// sumScrubHealth adds up what the peers of a scrub report.
+func sumScrubHealth(doc admin.Scrub) (h admin.Health) {
 	for _, p := range doc.Peers {
 		h.Rotten += p.Rotten
 		h.Missing += p.Missing
@@ -250,7 +250,7 @@ func TestScrubRepairsFlippedBits(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
 	p := c.Peer(2)
-	want := files(t, p, "d", 40, 300_000)
+	want := writeFiles(t, p, "d", 40, 300_000)
 	c.WaitHealthy()
 	ctlOK(t, p, "wait", "durable", p.Path("d"))
 
@@ -259,29 +259,29 @@ func TestScrubRepairsFlippedBits(t *testing.T) {
 		flips = 5000
 	}
 	rng := testenv.PCG(t, 1, 2)
-	for _, s := range segments(t, p) {
+	for _, s := range segmentPaths(t, p) {
 		info, err := os.Stat(s)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for range flips {
-			flipAt(t, s, rng.Int64N(info.Size()), uint(rng.IntN(8)))
+			flipBit(t, s, rng.Int64N(info.Size()), uint(rng.IntN(8)))
 		}
 	}
 
-	bad := states(t, p, want)
+	bad := countReplicaStates(t, p, want)
 	if bad["rotten"] == 0 || len(bad) != 2 {
 		t.Fatalf("%d flips: %v", flips, bad)
 	}
 
-	h := total(scrub(t, p))
-	if n := states(t, p, want); len(n) != 1 || n["ok"] == 0 {
+	h := sumScrubHealth(runScrub(t, p))
+	if n := countReplicaStates(t, p, want); len(n) != 1 || n["ok"] == 0 {
 		t.Fatalf("after the scrub: %v", n)
 	}
 	if int(h.Rotten) < bad["rotten"] || h.Healed != h.Rotten || h.Missing+h.Retired != 0 || h.Waiting+h.Damaged != 0 {
 		t.Fatalf("%v before, then %+v", bad, h)
 	}
-	if n := strings.Count(logOf(t, p), "replica: rotten"); n != int(h.Rotten) {
+	if n := strings.Count(readLog(t, p), "replica: rotten"); n != int(h.Rotten) {
 		t.Errorf("%d lines in the log for %d replicas", n, h.Rotten)
 	}
 
@@ -302,14 +302,14 @@ func TestScrubRepairsFlippedBits(t *testing.T) {
 		t.Errorf("%+v, %s %s", st.Repair, st.Cluster.Health, st.Cluster.Reason)
 	}
 
-	identical(t, c, want)
-	if again := total(scrub(t, p)); again.Rotten != h.Rotten {
+	mustReadOnAllPeers(t, c, want)
+	if again := sumScrubHealth(runScrub(t, p)); again.Rotten != h.Rotten {
 		t.Errorf("a second scrub found more: %+v", again)
 	}
 }
 
-// below returns the files in a folder of a peer's data directory whose names match.
-func below(t *testing.T, p *harness.Peer, folder, pattern string) (list []string) {
+// findDataFiles returns the files in a folder of a peer's data directory whose names match.
+func findDataFiles(t *testing.T, p *harness.Peer, folder, pattern string) (list []string) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join(p.Data, folder), func(path string, d os.DirEntry, err error) error {
 		if err != nil {
@@ -326,9 +326,9 @@ func below(t *testing.T, p *harness.Peer, folder, pattern string) (list []string
 	return list
 }
 
-// rot flips random bits in the used part of a file, at most its first mebibyte. Preallocated space, as in the log,
-// contains zeros and is left alone.
-func rot(t *testing.T, rng *rand.Rand, path string, flips int) {
+// flipRandomBits flips random bits in the used part of a file, at most its first mebibyte. Preallocated space, as in
+// the log, contains zeros and is left alone.
+func flipRandomBits(t *testing.T, rng *rand.Rand, path string, flips int) {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {
@@ -342,14 +342,14 @@ func rot(t *testing.T, rng *rand.Rand, path string, flips int) {
 	written := len(bytes.TrimRight(head, "\x00"))
 	for range flips {
 		if written > 0 {
-			flipAt(t, path, rng.Int64N(int64(written)), uint(rng.IntN(8)))
+			flipBit(t, path, rng.Int64N(int64(written)), uint(rng.IntN(8)))
 		}
 	}
 }
 
-// rotBelowTheCache is rot that only a new read of the file finds: a process that has mapped it keeps its good pages.
+// flipBitsBelowCache is rot that only a new read of the file finds: a process that has mapped it keeps its good pages.
 // Otherwise any lookup could crash the daemon before a scrub, and it would be the next start that finds the damage.
-func rotBelowTheCache(t *testing.T, rng *rand.Rand, path string, flips int) {
+func flipBitsBelowCache(t *testing.T, rng *rand.Rand, path string, flips int) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err == nil {
@@ -358,7 +358,7 @@ func rotBelowTheCache(t *testing.T, rng *rand.Rand, path string, flips int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rot(t, rng, path+".rotten", flips)
+	flipRandomBits(t, rng, path+".rotten", flips)
 	if err := os.Rename(path+".rotten", path); err != nil {
 		t.Fatal(err)
 	}
@@ -369,7 +369,7 @@ func rotBelowTheCache(t *testing.T, rng *rand.Rand, path string, flips int) {
 func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
-	want := files(t, c.Peer(1), "d", 24, 200_000)
+	want := writeFiles(t, c.Peer(1), "d", 24, 200_000)
 	c.WaitHealthy()
 	ctlOK(t, c.Peer(1), "wait", "durable", c.Peer(1).Path("d"))
 	rng := testenv.PCG(t, 3, 4)
@@ -400,29 +400,29 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 			p.Terminate()
 		}
 
-		rotten := below(t, p, x.folder, x.pattern)
+		rotten := findDataFiles(t, p, x.folder, x.pattern)
 		if len(rotten) == 0 {
 			t.Fatalf("%s: no files", x.name)
 		}
 		for _, path := range rotten {
-			rot(t, rng, path, x.flips)
+			flipRandomBits(t, rng, path, x.flips)
 		}
 
 		p.Up()
 		p.WaitReady()
-		identical(t, c, want)
-		scrub(t, p)
-		if n := states(t, p, want); len(n) != 1 || n["ok"] == 0 {
+		mustReadOnAllPeers(t, c, want)
+		runScrub(t, p)
+		if n := countReplicaStates(t, p, want); len(n) != 1 || n["ok"] == 0 {
 			t.Fatalf("%s: %v", x.name, n)
 		}
 		c.WaitHealthy()
 		t.Logf("%s of peer %d: fine at %s", x.name, i%3+1, time.Now().Format(time.TimeOnly))
 	}
 
-	identical(t, c, want)
+	mustReadOnAllPeers(t, c, want)
 	said := 0
 	for _, p := range c.Peers() {
-		said += strings.Count(logOf(t, p), "the log has rotted")
+		said += strings.Count(readLog(t, p), "the log has rotted")
 	}
 	if said != 2 {
 		t.Errorf("a rotten log was reported %d times", said)
@@ -434,7 +434,7 @@ func TestPeerSurvivesRotInAnyFile(t *testing.T) {
 func TestRottenIndexIsRebuilt(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
-	want := files(t, c.Peer(1), "d", 24, 200_000)
+	want := writeFiles(t, c.Peer(1), "d", 24, 200_000)
 	c.WaitHealthy()
 	ctlOK(t, c.Peer(1), "wait", "durable", c.Peer(1).Path("d"))
 
@@ -449,15 +449,15 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 		c.WaitHealthy()
 
 		before := p.Daemon()
-		rotten := below(t, p, x.folder, x.pattern)
+		rotten := findDataFiles(t, p, x.folder, x.pattern)
 		if len(rotten) == 0 {
 			t.Fatalf("%s: no files", x.what)
 		}
 		for _, path := range rotten {
 			if x.pattern == "*.sst" {
-				rotBelowTheCache(t, rng, path, 20)
+				flipBitsBelowCache(t, rng, path, 20)
 			} else {
-				rot(t, rng, path, 20)
+				flipRandomBits(t, rng, path, 20)
 			}
 		}
 
@@ -470,11 +470,11 @@ func TestRottenIndexIsRebuilt(t *testing.T) {
 		})
 
 		p.WaitReady()
-		if said := logOf(t, p); !strings.Contains(said, "the daemon restarts to rebuild it") ||
+		if said := readLog(t, p); !strings.Contains(said, "the daemon restarts to rebuild it") ||
 			!strings.Contains(said, x.what) {
 			t.Errorf("nothing is said of %s:\n%s", x.what, said)
 		}
-		identical(t, c, want)
+		mustReadOnAllPeers(t, c, want)
 		c.WaitHealthy()
 	}
 }

@@ -19,16 +19,16 @@ import (
 	"dfs/integration/harness"
 )
 
-// size returns short MiB in normal runs and long MiB in long ones, in bytes.
-func size(short, long int) int {
+// scaledMiB returns short MiB in normal runs and long MiB in long ones, in bytes.
+func scaledMiB(short, long int) int {
 	if harness.Soak() {
 		return long << 20
 	}
 	return short << 20
 }
 
-// lab creates a directory in which every block is an extent of its own.
-func lab(t *testing.T, p *harness.Peer) string {
+// makeSingleBlockDir creates a directory in which every block is an extent of its own.
+func makeSingleBlockDir(t *testing.T, p *harness.Peer) string {
 	t.Helper()
 	dir := p.Path("lab")
 	if err := os.Mkdir(dir, 0o755); err != nil {
@@ -40,8 +40,8 @@ func lab(t *testing.T, p *harness.Peer) string {
 	return dir
 }
 
-// writeIn writes data with system calls of n bytes each, and syncs it.
-func writeIn(t *testing.T, path string, data []byte, n int) {
+// writeInChunks writes data with system calls of n bytes each, and syncs it.
+func writeInChunks(t *testing.T, path string, data []byte, n int) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -83,8 +83,8 @@ func mustRead(t *testing.T, path string, data []byte) {
 	}
 }
 
-// onDisk returns the disk space of the files below a directory.
-func onDisk(t *testing.T, dir string) (n int64) {
+// diskUsage returns the disk space of the files below a directory.
+func diskUsage(t *testing.T, dir string) (n int64) {
 	t.Helper()
 	filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		var st unix.Stat_t
@@ -101,21 +101,21 @@ func TestExtentsOfSingleBlocks(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)
-	dir := lab(t, p)
-	data := content(512, size(16, 256))
-	state := onDisk(t, filepath.Join(p.Data, "state"))
-	blocks := onDisk(t, filepath.Join(p.Data, "blocks"))
+	dir := makeSingleBlockDir(t, p)
+	data := seededBytes(512, scaledMiB(16, 256))
+	state := diskUsage(t, filepath.Join(p.Data, "state"))
+	blocks := diskUsage(t, filepath.Join(p.Data, "blocks"))
 
 	began := time.Now()
-	writeIn(t, filepath.Join(dir, "file"), data, 512)
+	writeInChunks(t, filepath.Join(dir, "file"), data, 512)
 	t.Logf("%d MiB written in %v", len(data)>>20, time.Since(began))
 	began = time.Now()
 	mustRead(t, c.Peer(2).Path("lab", "file"), data)
 	t.Logf("and read elsewhere in %v", time.Since(began))
 
 	t.Logf("a block takes %d bytes of the state here, and of the store %d",
-		(onDisk(t, filepath.Join(p.Data, "state"))-state)/int64(len(data)/512),
-		(onDisk(t, filepath.Join(p.Data, "blocks"))-blocks)/int64(len(data)/512)*3/2)
+		(diskUsage(t, filepath.Join(p.Data, "state"))-state)/int64(len(data)/512),
+		(diskUsage(t, filepath.Join(p.Data, "blocks"))-blocks)/int64(len(data)/512)*3/2)
 
 	c.WaitHealthy() // a peer that was too busy during the write gets its copies now
 	var doc admin.Where
@@ -196,7 +196,7 @@ func TestHolesTakeNoSpace(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{})
 	p, q := c.Peer(1), c.Peer(2)
-	dir := lab(t, p)
+	dir := makeSingleBlockDir(t, p)
 	path := filepath.Join(dir, "sparse")
 
 	const long = 1 << 40
@@ -266,8 +266,8 @@ func TestHolesTakeNoSpace(t *testing.T) {
 		t.Errorf("data at %v, want %v", data, want)
 	}
 
-	if now := p.Status(); stored(now)-stored(before) > 64<<10 {
-		t.Errorf("%d bytes are stored for it", stored(now)-stored(before))
+	if now := p.Status(); storedBytes(now)-storedBytes(before) > 64<<10 {
+		t.Errorf("%d bytes are stored for it", storedBytes(now)-storedBytes(before))
 	}
 
 	// Each of these changes needs one or two ops.
@@ -280,7 +280,7 @@ func TestHolesTakeNoSpace(t *testing.T) {
 	}
 }
 
-func stored(s admin.Status) (n int64) {
+func storedBytes(s admin.Status) (n int64) {
 	for _, p := range s.Peers {
 		n += p.StoredBytes
 	}
@@ -303,12 +303,12 @@ func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
 		t.Fatalf("layout: %s", out)
 	}
 
-	data := content(4, size(24, 1024))
-	writeIn(t, p.Path("d/straight"), data, 1<<20)
-	writeIn(t, p.Path("d/file"), data, 1<<20)
+	data := seededBytes(4, scaledMiB(24, 1024))
+	writeInChunks(t, p.Path("d/straight"), data, 1<<20)
+	writeInChunks(t, p.Path("d/file"), data, 1<<20)
 	// Extents; a file that was written at once has little more than half of that.
 	enough := 2 * ((len(data)-1)/(4<<20) + 1)
-	if n := pieces(t, p, "/d/straight"); n > enough {
+	if n := countExtents(t, p, "/d/straight"); n > enough {
 		t.Errorf("written in one go it lies in %d pieces", n)
 	}
 
@@ -340,12 +340,12 @@ func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
 	}
 
 	began := time.Now()
-	disk := onDisk(t, filepath.Join(p.Data, "state"))
+	disk := diskUsage(t, filepath.Join(p.Data, "state"))
 	limit := 2 * time.Minute
 	if harness.Soak() {
 		limit = 20 * time.Minute
 	}
-	n := pieces(t, p, "/d/file")
+	n := countExtents(t, p, "/d/file")
 	most := n
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
@@ -355,7 +355,7 @@ func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
 		case <-t.Context().Done():
 			t.Fatal("ended")
 		}
-		n = pieces(t, p, "/d/file")
+		n = countExtents(t, p, "/d/file")
 		if time.Since(began) > limit {
 			t.Fatalf("after %v it lies in %d pieces of %d; %d were enough", limit, n, most, enough)
 		}
@@ -363,7 +363,7 @@ func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
 	}
 
 	t.Logf("%d pieces became %d within %v; the state took %d bytes and takes %d", most, n, time.Since(began), disk,
-		onDisk(t, filepath.Join(p.Data, "state")))
+		diskUsage(t, filepath.Join(p.Data, "state")))
 	for _, peer := range c.Peers() {
 		mustRead(t, peer.Path("d/file"), data)
 	}
@@ -372,19 +372,19 @@ func TestARandomlyWrittenFileIsDefragmented(t *testing.T) {
 		t.Errorf("%+v became %+v, %v", was, is, err)
 	}
 	if harness.Soak() {
-		fullSpeed(t, c, p, len(data))
+		checkReadSpeed(t, c, p, len(data))
 	}
 	c.WaitHealthy()
 }
 
-// fullSpeed compares how long it takes to read the two files with cold caches. It takes the best of three runs each, in
-// turn.
-func fullSpeed(t *testing.T, c *harness.Cluster, p *harness.Peer, bytes int) {
+// checkReadSpeed compares how long it takes to read the two files with cold caches. It takes the best of three runs
+// each, in turn.
+func checkReadSpeed(t *testing.T, c *harness.Cluster, p *harness.Peer, bytes int) {
 	t.Helper()
 	read := func(name string) time.Duration {
 		dropPages(t, p.Path("d", name))
 		for _, q := range c.Peers() {
-			for _, s := range segments(t, q) {
+			for _, s := range segmentPaths(t, q) {
 				dropPages(t, s)
 			}
 		}
@@ -411,8 +411,8 @@ func fullSpeed(t *testing.T, c *harness.Cluster, p *harness.Peer, bytes int) {
 	}
 }
 
-// pieces returns the number of a file's extents in the metadata.
-func pieces(t *testing.T, p *harness.Peer, path string) int {
+// countExtents returns the number of a file's extents in the metadata.
+func countExtents(t *testing.T, p *harness.Peer, path string) int {
 	t.Helper()
 	st, err := p.Admin.Stat(t.Context(), path)
 	if err != nil {

@@ -46,7 +46,7 @@ func TestUnequalPeersFillUp(t *testing.T) {
 	// Synced pieces have a long time limit. A put that is given up takes room on two peers for some seconds.
 	f, err := os.OpenFile(p.Path("d", "promised"), os.O_CREATE|os.O_WRONLY, 0o644)
 	for left := promised; left > 0 && err == nil; left -= 2 * mib {
-		_, err = f.Write(content(1, int(min(left, 2*mib))))
+		_, err = f.Write(seededBytes(1, int(min(left, 2*mib))))
 		err = errors.Join(err, f.Sync())
 	}
 	if err = errors.Join(err, f.Close()); err != nil {
@@ -55,7 +55,7 @@ func TestUnequalPeersFillUp(t *testing.T) {
 
 	for i := 0; ; i++ {
 		name := p.Path("d", fmt.Sprint(i))
-		if err := put(name, content(uint64(i), 400_000)); errors.Is(err, syscall.ENOSPC) {
+		if err := writeFile(name, seededBytes(uint64(i), 400_000)); errors.Is(err, syscall.ENOSPC) {
 			if err := os.Remove(name); err != nil {
 				t.Fatal(err)
 			}
@@ -68,7 +68,7 @@ func TestUnequalPeersFillUp(t *testing.T) {
 		t.Errorf("%d extents have too few copies", n)
 	}
 
-	uses := func(least, most int64) {
+	awaitUsage := func(least, most int64) {
 		t.Helper()
 		eventually(t, "df", func() error {
 			if used, _ := df(t, p.Mount); used < least || used > most {
@@ -86,26 +86,26 @@ func TestUnequalPeersFillUp(t *testing.T) {
 	if err := os.RemoveAll(p.Path("d")); err != nil {
 		t.Fatal(err)
 	}
-	uses(0, 0)
+	awaitUsage(0, 0)
 
 	large.Kill()
 	if err := os.Mkdir(p.Path("first change"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := put(p.Path("new"), content(2, 8*mib)); err != nil {
+	if err := writeFile(p.Path("new"), seededBytes(2, 8*mib)); err != nil {
 		t.Fatal(err)
 	}
-	uses(8*mib, 9*mib)
+	awaitUsage(8*mib, 9*mib)
 	if err := os.Remove(p.Path("new")); err != nil {
 		t.Fatal(err)
 	}
-	uses(0, 0)
+	awaitUsage(0, 0)
 }
 
 // A peer starts on a disk that is mostly taken. When the other data is deleted, the peer uses that space.
 func TestCapacityFollowsTheDisk(t *testing.T) {
 	harness.Together(t)
-	c := newCrowd(t, 1)
+	c := startSmallDiskCluster(t, 1)
 	p := c.Peer(1)
 	p.Terminate()
 	c.leaveFree(1, 300*mib)
@@ -137,14 +137,14 @@ func TestDiskFilledAtOnce(t *testing.T) {
 
 	c := harness.Start(t, 1, harness.Options{Data: disk})
 	p := c.Peer(1)
-	if err := put(p.Path("f"), content(1, mib)); err != nil {
+	if err := writeFile(p.Path("f"), seededBytes(1, mib)); err != nil {
 		t.Fatal(err)
 	}
 
 	for i := range 60 { // the state's next table is larger than the files that an ending daemon deletes
 		name := p.Path(fmt.Sprint(i))
-		if err := errors.Join(put(name, nil),
-			unix.Setxattr(name, "user.a", content(uint64(i), 60_000), 0)); err != nil {
+		if err := errors.Join(writeFile(name, nil),
+			unix.Setxattr(name, "user.a", seededBytes(uint64(i), 60_000), 0)); err != nil {
 			t.Fatal(err)
 		}
 	}

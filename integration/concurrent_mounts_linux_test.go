@@ -11,8 +11,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// onBoth runs work for both peers of c at once.
-func onBoth(t *testing.T, c *harness.Cluster, work func(*harness.Peer) error) {
+// onBothPeers runs work for both peers of c at once.
+func onBothPeers(t *testing.T, c *harness.Cluster, work func(*harness.Peer) error) {
 	var both sync.WaitGroup
 	for _, p := range c.Peers() {
 		both.Go(func() {
@@ -29,7 +29,7 @@ func TestTwoMountsCreateAndTruncate(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{})
 	for i := range 12 {
-		onBoth(t, c, func(p *harness.Peer) error { return put(p.Path(fmt.Sprint(i)), []byte("x")) })
+		onBothPeers(t, c, func(p *harness.Peer) error { return writeFile(p.Path(fmt.Sprint(i)), []byte("x")) })
 	}
 	for _, p := range c.Peers() {
 		if n := p.CountInLog("kernel refused an invalidation"); n > 0 {
@@ -44,8 +44,8 @@ func TestConflictsLeaveWorkingDirectoriesAlone(t *testing.T) {
 	must(t, os.MkdirAll(c.Peer(1).Path("repo", "sub"), 0o755))
 	must(t, os.Mkdir(c.Peer(1).Path("busy"), 0o755))
 
-	y := pythonIn(t, c.Peer(1).Path("repo", "sub"))
-	y.Must(t, `import threading, time
+	py := startPython(t, c.Peer(1).Path("repo", "sub"))
+	py.Must(t, `import threading, time
 here, failed = os.getcwd(), 0
 def walk():
     while True: os.stat(here); time.sleep(.002)
@@ -63,7 +63,7 @@ for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
 	var lapsed time.Time
 	readLog := func() {
 		p := c.Peer(1)
-		must(t, put(p.Path("leased"), nil)) // a lapse is logged when it is over
+		must(t, writeFile(p.Path("leased"), nil)) // a lapse is logged when it is over
 		if n := p.CountInLog("the lease was renewed late") + p.CountInLog("because its lease had ended"); n > lapses {
 			lapses = n
 			lapsed = time.Now()
@@ -73,16 +73,16 @@ for loop in walk, ask: threading.Thread(target=loop, daemon=True).start()`)
 	readLog()
 	for clean, round := 0, 1; clean < 3; round++ {
 		began := time.Now()
-		y.Must(t, "failed = 0")
-		onBoth(t, c, func(p *harness.Peer) (err error) {
+		py.Must(t, "failed = 0")
+		onBothPeers(t, c, func(p *harness.Peer) (err error) {
 			for i := 0; i < 40 && err == nil; i++ {
 				name := p.Path("busy", fmt.Sprint(p.Name(), i))
-				err = errors.Join(put(name, nil), os.Remove(name))
+				err = errors.Join(writeFile(name, nil), os.Remove(name))
 			}
 			return err
 		})
 
-		failed := y.Must(t, "failed")
+		failed := py.Must(t, "failed")
 		readLog()
 		switch {
 		case failed == "0":

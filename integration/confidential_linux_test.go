@@ -18,9 +18,9 @@ import (
 	"dfs/integration/harness"
 )
 
-// runMarked runs a program that uses a marker as text, argument, output, checkpoint, result and error. It returns the
-// ids of its tasks.
-func runMarked(t *testing.T, ctl func(...string) (string, int), marker string, args ...string) (ids []string) {
+// runMarkedTasks runs a program that uses a marker as text, argument, output, checkpoint, result and error. It returns
+// the ids of its tasks.
+func runMarkedTasks(t *testing.T, ctl func(...string) (string, int), marker string, args ...string) (ids []string) {
 	t.Helper()
 	text := fmt.Sprintf("def main(x):\n    print('out-%[1]s')\n    checkpoint('kept-%[1]s')\n    return x + "+
 		"'%[1]s'\n\ndef wrong(x):\n    fail(x)\n", marker)
@@ -47,18 +47,18 @@ func runMarked(t *testing.T, ctl func(...string) (string, int), marker string, a
 }
 
 // Data of a confidential task is in no other peer's log or store. The same search finds the data of other tasks there.
-func testConfidential(t *testing.T, c *harness.Cluster) {
-	runMarked(t, c.Peer(2).Ctl, "known-to-all")
-	secret := runMarked(t, c.Peer(2).Ctl, "known-to-one", "--confidential")
+func checkConfidentialTasks(t *testing.T, c *harness.Cluster) {
+	runMarkedTasks(t, c.Peer(2).Ctl, "known-to-all")
+	secret := runMarkedTasks(t, c.Peer(2).Ctl, "known-to-one", "--confidential")
 	for _, p := range []*harness.Peer{c.Peer(1), c.Peer(3)} {
 		eventually(t, "the others have the log", func() error {
-			if found, err := logHas(t, p, "known-to-all"); err != nil || !found {
+			if found, err := raftLogContains(t, p, "known-to-all"); err != nil || !found {
 				return errors.Join(err, errors.New("they do not have it yet"))
 			}
 			return nil
 		})
 		eventually(t, "their log can be read", func() error {
-			found, err := logHas(t, p, "known-to-one")
+			found, err := raftLogContains(t, p, "known-to-one")
 			if found {
 				t.Errorf("%s has confidential data in its log", p.Name())
 			}
@@ -69,14 +69,14 @@ func testConfidential(t *testing.T, c *harness.Cluster) {
 				t.Errorf("%s is told %q", p.Name(), out)
 			}
 		}
-		if contains(t, p, "known-to-one") {
+		if peerStoresText(t, p, "known-to-one") {
 			t.Errorf("%s stores confidential data", p.Name())
 		}
 	}
 }
 
-// contains reports whether a peer's log, or a file of its data directory, contains a text.
-func contains(t *testing.T, p *harness.Peer, text string) bool {
+// peerStoresText reports whether a peer's log, or a file of its data directory, contains a text.
+func peerStoresText(t *testing.T, p *harness.Peer, text string) bool {
 	t.Helper()
 	found := p.CountInLog(text) > 0
 	filepath.WalkDir(p.Data, func(path string, d fs.DirEntry, err error) error {
@@ -89,19 +89,19 @@ func contains(t *testing.T, p *harness.Peer, text string) bool {
 	return found
 }
 
-// wire records what peers send to each other, before and after encryption.
-type wire struct {
+// wireRecorder records what peers send to each other, before and after encryption.
+type wireRecorder struct {
 	mu   sync.Mutex
 	sent bytes.Buffer
 }
 
-func (w *wire) Write(b []byte) (int, error) {
+func (w *wireRecorder) Write(b []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.sent.Write(b)
 }
 
-func (w *wire) contains(text string) bool {
+func (w *wireRecorder) contains(text string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return bytes.Contains(w.sent.Bytes(), []byte(text))
@@ -111,12 +111,12 @@ func (w *wire) contains(text string) bool {
 // tasks on the wire.
 func TestConfidentialDataIsNotSent(t *testing.T) {
 	harness.Together(t)
-	w := &wire{}
+	w := &wireRecorder{}
 	token := ""
 	var ctls []func(...string) (string, int)
 	for i := range 3 {
 		data := t.TempDir()
-		n := inProcess(t, node.Config{Data: data, Name: fmt.Sprint("peer-", i+1), Listen: "127.0.0.1:0",
+		n := startInProcessPeer(t, node.Config{Data: data, Name: fmt.Sprint("peer-", i+1), Listen: "127.0.0.1:0",
 			Capacity: 1 << 30, Token: token, Record: w})
 		made, err := n.CreateToken(t.Context(), admin.TokenAsk{})
 		if err != nil {
@@ -150,8 +150,8 @@ func TestConfidentialDataIsNotSent(t *testing.T) {
 		})
 	}
 
-	runMarked(t, ctls[1], "known-to-all")
-	for _, id := range runMarked(t, ctls[1], "known-to-one", "--confidential") {
+	runMarkedTasks(t, ctls[1], "known-to-all")
+	for _, id := range runMarkedTasks(t, ctls[1], "known-to-one", "--confidential") {
 		for _, ctl := range ctls {
 			ctl("task", "logs", id)
 			ctl("task", "info", id)
@@ -168,8 +168,8 @@ func TestConfidentialDataIsNotSent(t *testing.T) {
 	}
 }
 
-// inProcess runs a peer without a mount in this process until the test ends. It returns when the peer serves.
-func inProcess(t *testing.T, cfg node.Config) *node.Node {
+// startInProcessPeer runs a peer without a mount in this process until the test ends. It returns when the peer serves.
+func startInProcessPeer(t *testing.T, cfg node.Config) *node.Node {
 	t.Helper()
 	n, err := node.Open(t.Context(), cfg)
 	if err != nil {

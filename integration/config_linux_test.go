@@ -10,8 +10,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// configure runs `dfsd config`, and checks its exit code and a part of its output, in which spaces count as one.
-func configure(t *testing.T, p *harness.Peer, code int, want string, args ...string) {
+// wantConfig runs `dfsd config`, and checks its exit code and a part of its output, in which spaces count as one.
+func wantConfig(t *testing.T, p *harness.Peer, code int, want string, args ...string) {
 	t.Helper()
 	out, got := p.Dfsd("config", args...)
 	if got != code || !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
@@ -21,28 +21,28 @@ func configure(t *testing.T, p *harness.Peer, code int, want string, args ...str
 
 func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Args: patientCalls, Env: []string{"DFS_REPAIR_RATE=7M"}})
+	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs, Env: []string{"DFS_REPAIR_RATE=7M"}})
 	p := c.Peer(2)
-	y := pythonIn(t, p.Mount)
+	py := startPython(t, p.Mount)
 	daemon := p.Daemon()
-	y.Must(t, `f = rw("f"); os.write(f, b"a")`)
+	py.Must(t, `f = rw("f"); os.write(f, b"a")`)
 
-	configure(t, p, 0, "name peer-2 flag no-beacon")
-	configure(t, p, 0, `{"repair-rate":{"value":"7M","source":"variable","where":"DFS_REPAIR_RATE"}}`,
+	wantConfig(t, p, 0, "name peer-2 flag no-beacon")
+	wantConfig(t, p, 0, `{"repair-rate":{"value":"7M","source":"variable","where":"DFS_REPAIR_RATE"}}`,
 		"repair-rate", "--json")
-	configure(t, p, 4, "started with DFS_REPAIR_RATE", "set", "repair-rate", "1M")
-	configure(t, p, 4, "started with --name", "unset", "name")
-	configure(t, p, 4, "started with --mount", "set", "no-mount", "true")
-	configure(t, p, 4, "dfsctl trash keep", "set", "trash", "1d")
-	configure(t, p, 2, "write cache", "set", "cach", "1G")
-	configure(t, p, 2, "less than 1 MiB", "set", "zone", "attic", "capacity", "200")
-	configure(t, p, 2, "value is missing", "set", "zone", "attic", "vote")
-	configure(t, p, 2, `dfsd: vote: "a=b"`, "set", "vote", "a=b")
-	configure(t, p, 2, "dfsd config set NAME VALUE", "cache", "1G")
-	configure(t, p, 2, "dfsd config [NAME]", "list")
-	configure(t, p, 0, "repair-after = 10 minutes", "set", "repair-after=10m")
-	configure(t, p, 0, "7 MiB (7,340,032 bytes) per second", "set", "repair-rate", "7M")
-	configure(t, p, 0, "in effect already", "unset", "zone")
+	wantConfig(t, p, 4, "started with DFS_REPAIR_RATE", "set", "repair-rate", "1M")
+	wantConfig(t, p, 4, "started with --name", "unset", "name")
+	wantConfig(t, p, 4, "started with --mount", "set", "no-mount", "true")
+	wantConfig(t, p, 4, "dfsctl trash keep", "set", "trash", "1d")
+	wantConfig(t, p, 2, "write cache", "set", "cach", "1G")
+	wantConfig(t, p, 2, "less than 1 MiB", "set", "zone", "attic", "capacity", "200")
+	wantConfig(t, p, 2, "value is missing", "set", "zone", "attic", "vote")
+	wantConfig(t, p, 2, `dfsd: vote: "a=b"`, "set", "vote", "a=b")
+	wantConfig(t, p, 2, "dfsd config set NAME VALUE", "cache", "1G")
+	wantConfig(t, p, 2, "dfsd config [NAME]", "list")
+	wantConfig(t, p, 0, "repair-after = 10 minutes", "set", "repair-after=10m")
+	wantConfig(t, p, 0, "7 MiB (7,340,032 bytes) per second", "set", "repair-rate", "7M")
+	wantConfig(t, p, 0, "in effect already", "unset", "zone")
 
 	if p.Daemon() != daemon {
 		t.Fatal("the peer was reloaded")
@@ -51,31 +51,31 @@ func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "linked.toml")
 	must(t, os.WriteFile(file, []byte("# mine\ncache = 'much' # why\non-event = 'true old'\n"), 0o644))
 	must(t, os.Symlink(file, filepath.Join(p.Data, "dfsd.toml")))
-	configure(t, p, 0, "on-event - default; not yet in effect: (hidden)")
-	configure(t, p, 0, "the next start would fail", "cache")
-	configure(t, p, 0, "on-event = (hidden)", "set", "cache", "20M", "when-cut-off", "read", "on-event", "true new")
-	configure(t, p, 0, "true new", "on-event")
+	wantConfig(t, p, 0, "on-event - default; not yet in effect: (hidden)")
+	wantConfig(t, p, 0, "the next start would fail", "cache")
+	wantConfig(t, p, 0, "on-event = (hidden)", "set", "cache", "20M", "when-cut-off", "read", "on-event", "true new")
+	wantConfig(t, p, 0, "true new", "on-event")
 	if info, err := os.Stat(file); err != nil || info.Mode() != 0o600 {
 		t.Errorf("the file with the secret: %v, %v", info, err)
 	}
 	ctlOK(t, p, "events", "test")
-	y.Want(t, `os.write(f, b"b"); os.close(f); open("f").read()`, "ab")
-	y.Kill()
+	py.Want(t, `os.write(f, b"b"); os.close(f); open("f").read()`, "ab")
+	py.Kill()
 	ctlOK(t, p, "pin", "add", p.Path("f"))
 
 	p.Terminate()
-	configure(t, p, 0, "when-cut-off = fail; source: default this applies from", "unset", "when-cut-off")
+	wantConfig(t, p, 0, "when-cut-off = fail; source: default this applies from", "unset", "when-cut-off")
 	p.Restart()
 
-	configure(t, p, 2, "in use; nothing was stored", "set", "cache", "30M", "http", c.Peer(1).Status().Self.Listen)
-	configure(t, p, 2, "another peer is called", "set", "name", "peer-1")
-	configure(t, p, 2, "needs a --zone", "set", "cache", "30M", "copy-later", "1M") // only the daemon refuses this
-	configure(t, p, 0, "copy-later 0 default cut-off-after")
+	wantConfig(t, p, 2, "in use; nothing was stored", "set", "cache", "30M", "http", c.Peer(1).Status().Self.Listen)
+	wantConfig(t, p, 2, "another peer is called", "set", "name", "peer-1")
+	wantConfig(t, p, 2, "needs a --zone", "set", "cache", "30M", "copy-later", "1M") // only the daemon refuses this
+	wantConfig(t, p, 0, "copy-later 0 default cut-off-after")
 	mustRead(t, file, []byte("# mine\ncache = \"20M\" # why\non-event = \"true new\"\n"))
 
 	disks := []string{t.TempDir(), t.TempDir()}
-	configure(t, p, 0, "reloaded", "set", "disk", disks[0]+":1G", "disk", disks[1]+":1G")
-	configure(t, p, 0, "a restart is needed", "set", "mount", p.Mount+"-new")
+	wantConfig(t, p, 0, "reloaded", "set", "disk", disks[0]+":1G", "disk", disks[1]+":1G")
+	wantConfig(t, p, 0, "a restart is needed", "set", "mount", p.Mount+"-new")
 
 	p.Terminate()
 	p.Mount += "-new"
@@ -89,20 +89,20 @@ func TestConfigOfARunningAndAStoppedPeer(t *testing.T) {
 func TestConfigChangesCachedOwnersAndACLs(t *testing.T) {
 	harness.Together(t)
 	harness.NeedProgram(t, "setfacl", "acl")
-	programs := programsForAll(t)
-	p := harness.Start(t, 1, harness.Options{Args: patientCalls}).Peer(1)
-	was := person{t: t, programs: programs, at: p, id: 3000}
-	is := person{t: t, programs: programs, at: p, id: 3001}
+	programs := installForAllUsers(t)
+	p := harness.Start(t, 1, harness.Options{Args: longCutOffArgs}).Peer(1)
+	was := shellUser{t: t, programs: programs, peer: p, id: 3000}
+	is := shellUser{t: t, programs: programs, peer: p, id: 3001}
 	harness.Shell(t, p.Mount, "umask 77; echo a >own; echo b >acl; chown 3000 own; setfacl -m u:3000:r acl")
-	y := pythonIn(t, p.Mount)
-	y.Must(t, `f, g = rw("own"), rw("acl")`)
+	py := startPython(t, p.Mount)
+	py.Must(t, `f, g = rw("own"), rw("acl")`)
 
-	was.types("cat own acl", 0, "a\nb")
-	configure(t, p, 0, "reloaded", "set", "map-user", "3001=3000", "map-user", "daemon=5000")
-	configure(t, p, 0, "1=5000", "map-user")
-	y.Want(t, `os.fstat(f).st_uid`, "3001")
-	was.types("cat own || cat acl", 1, "Permission denied")
-	is.types("cat own acl; getfacl -n acl", 0, "user:3001:r--")
+	was.run("cat own acl", 0, "a\nb")
+	wantConfig(t, p, 0, "reloaded", "set", "map-user", "3001=3000", "map-user", "daemon=5000")
+	wantConfig(t, p, 0, "1=5000", "map-user")
+	py.Want(t, `os.fstat(f).st_uid`, "3001")
+	was.run("cat own || cat acl", 1, "Permission denied")
+	is.run("cat own acl; getfacl -n acl", 0, "user:3001:r--")
 }
 
 // Status gives this advice to a peer that is cut off.
@@ -112,11 +112,11 @@ func TestConfigLetsAPeerReadThatIsCutOff(t *testing.T) {
 	p := c.Peer(2)
 	harness.Shell(t, p.Mount, "printf a >f; sync f")
 	c.WaitHealthy()
-	y := pythonIn(t, p.Mount)
-	y.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
+	py := startPython(t, p.Mount)
+	py.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
 
 	c.Peer(1).Terminate()
-	until(t, "the peer is cut off", func() bool { _, err := os.ReadFile(p.Path("f")); return err != nil })
+	waitUntil(t, "the peer is cut off", func() bool { _, err := os.ReadFile(p.Path("f")); return err != nil })
 	if out, _ := p.Ctl("status"); !strings.Contains(out, "does not serve now") {
 		t.Error(out)
 	}
@@ -125,12 +125,12 @@ func TestConfigLetsAPeerReadThatIsCutOff(t *testing.T) {
 		t.Fatalf("with a lock: exit code %d: %s", code, out)
 	}
 
-	y.Must(t, `os.closerange(f, f+1)`)
-	until(t, "the kernel has released the file, and the setting is accepted", func() bool {
+	py.Must(t, `os.closerange(f, f+1)`)
+	waitUntil(t, "the kernel has released the file, and the setting is accepted", func() bool {
 		out, code := p.Dfsd("config", "set", "when-cut-off", "read")
 		return code == 0 && strings.Contains(out, "is not ready yet")
 	})
-	until(t, "it reads", func() bool { text, _ := os.ReadFile(p.Path("f")); return string(text) == "a" })
+	waitUntil(t, "it reads", func() bool { text, _ := os.ReadFile(p.Path("f")); return string(text) == "a" })
 	if out, _ := p.Ctl("status"); p.Status().Self.Ready || !strings.Contains(out, "outdated files: its state is ") {
 		t.Error(out)
 	}
@@ -139,8 +139,8 @@ func TestConfigLetsAPeerReadThatIsCutOff(t *testing.T) {
 	}
 }
 
-// configAsUser runs as root in its own mount namespace, in the user's home.
-const configAsUser = `
+// configAsUserScript runs as root in its own mount namespace, in the user's home.
+const configAsUserScript = `
 mknod -m 666 fuse c 10 229; mount --bind fuse /dev/fuse
 chown 65534:65534 .
 export DFS_DATA="$PWD/data"
@@ -182,8 +182,9 @@ $user grep b mnt/f
 func TestConfigWithoutRootAndWithALockedKey(t *testing.T) {
 	harness.Together(t)
 	harness.NeedProgram(t, "fusermount3", "fuse3")
-	programs := programsForAll(t)
-	cmd := exec.Command("timeout", "3m", "unshare", "--mount", "--propagation", "private", "sh", "-exc", configAsUser)
+	programs := installForAllUsers(t)
+	cmd := exec.Command("timeout", "3m", "unshare", "--mount", "--propagation", "private",
+		"sh", "-exc", configAsUserScript)
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(os.Environ(), "PATH="+programs+":"+os.Getenv("PATH"))
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -90,12 +90,12 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 
 	far.Terminate()
 	newest, earlier := t.TempDir(), t.TempDir()
-	out, _ := (&wreck{T: t}).run(6, far.Data, "--to", newest)
+	out, _ := (&salvageFixture{T: t}).runSalvage(6, far.Data, "--to", newest)
 	state := regexp.MustCompile(`/\.snapshots/far-\S+`).FindString(out)
 	if _, err := os.Stat(filepath.Join(newest, "photo")); err == nil || state == "" {
 		t.Fatalf("salvage mixes the states, or offers no earlier one:\n%s", out)
 	}
-	out, _ = (&wreck{T: t}).run(6, far.Data, "--to", earlier, "--only", state)
+	out, _ = (&salvageFixture{T: t}).runSalvage(6, far.Data, "--to", earlier, "--only", state)
 	if got, _ := os.ReadFile(filepath.Join(earlier, "photo")); !bytes.Equal(got, photo) ||
 		!strings.Contains(out, "2 files are missing") { // those with copies=1
 		t.Fatalf("the earlier photo has %d bytes:\n%s", len(got), out)
@@ -172,7 +172,7 @@ func TestUpdatedFarPeerGetsExistingStripes(t *testing.T) {
 		ctl(durable...) // a pass has copied the letter, and has left the stripe out
 
 		update(far)
-		until(t, "the level rises", func() bool { return home.Status().Cluster.FormatLevel == level.Newest })
+		waitUntil(t, "the level rises", func() bool { return home.Status().Cluster.FormatLevel == level.Newest })
 		ctl(durable...)
 	})
 }

@@ -17,7 +17,7 @@ func TestStoppingSparesAMountOverTheDrive(t *testing.T) {
 	if err := unix.Mount("tmpfs", p.Mount, "tmpfs", 0, "size=1m"); err != nil {
 		harness.SkipOrFail(t, "cannot mount a tmpfs: "+err.Error())
 	}
-	if err := put(p.Path("mine"), []byte("mine")); err != nil {
+	if err := writeFile(p.Path("mine"), []byte("mine")); err != nil {
 		t.Error(err)
 	}
 

@@ -29,7 +29,7 @@ func openDevPage(t *testing.T, b *browser.Browser, mounts bool, flags ...string)
 	dir := filepath.Join(t.TempDir(), "my run")
 	dev := exec.Command(harness.Program("dfsd"), "dev", "--dir", dir, fmt.Sprint("--no-mount=", !mounts))
 	dev.Args = append(dev.Args, flags...)
-	out := &lines{found: make(chan struct{}), want: "Ctrl-C"}
+	out := &outputWatcher{found: make(chan struct{}), want: "Ctrl-C"}
 	dev.Stdout, dev.Stderr = out, out
 	must(t, dev.Start())
 
@@ -55,7 +55,7 @@ func openDevPage(t *testing.T, b *browser.Browser, mounts bool, flags ...string)
 	return blocksPage{b, t, admin.NewClient(filepath.Join(dir, "1", "data"))}
 }
 
-func (p blocksPage) pick(list, value string) {
+func (p blocksPage) selectOption(list, value string) {
 	p.Eval(fmt.Sprintf(`{
 		const list = document.querySelector('select[name=%s]')
 		list.value = %q
@@ -63,21 +63,21 @@ func (p blocksPage) pick(list, value string) {
 	}`, list, value), nil)
 }
 
-// cells counts the cells of the map that a selector finds.
-func cells(selector string) string {
+// countCellsJS counts the cells of the map that a selector finds.
+func countCellsJS(selector string) string {
 	return fmt.Sprintf(`[...document.querySelectorAll(%q)]
 		.reduce((n, path) => n + (path.getAttribute('d')?.match(/M/g).length ?? 0), 0)`, selector)
 }
 
-// offersStop waits until exactly these peers have a command that stops them.
-func (p blocksPage) offersStop(peers string) {
+// awaitStopCommands waits until exactly these peers have a command that stops them.
+func (p blocksPage) awaitStopCommands(peers string) {
 	p.t.Helper()
 	p.Wait("commands to stop ["+peers+"]", fmt.Sprintf(
 		"[...document.querySelectorAll('.holder:has(.stop)')].map(e => e.dataset.key).join() === %q", peers))
 }
 
-// command returns a command that the page shows.
-func (p blocksPage) command(selector string) *exec.Cmd {
+// shownCommand returns a command that the page shows.
+func (p blocksPage) shownCommand(selector string) *exec.Cmd {
 	line := ""
 	text := fmt.Sprintf("document.querySelector(%q)?.textContent", selector+" code")
 	p.Wait(selector, "window.line = "+text)
@@ -85,8 +85,8 @@ func (p blocksPage) command(selector string) *exec.Cmd {
 	return exec.Command("sh", "-c", "exec "+line)
 }
 
-// downloads checks the bytes behind the first link for a download.
-func (p blocksPage) downloads(want []byte) {
+// wantDownload checks the bytes behind the first link for a download.
+func (p blocksPage) wantDownload(want []byte) {
 	p.t.Helper()
 	var got [sha256.Size]byte
 	p.Eval(`fetch(document.querySelector('main a[download]').href).then(r => r.arrayBuffer())
@@ -107,8 +107,8 @@ func (p blocksPage) privateFile() (path string) {
 	return path
 }
 
-func (p blocksPage) local(name string, size int) (string, []byte) {
-	source, data := fileUser{t: p.t}.source(size, 0o644)
+func (p blocksPage) makeLocalFile(name string, size int) (string, []byte) {
+	source, data := ctlClient{t: p.t}.makeLocalFile(size, 0o644)
 	name = filepath.Join(filepath.Dir(source), name)
 	must(p.t, os.Rename(source, name))
 	return name, data
@@ -122,14 +122,14 @@ func TestHomeShowsTheBlocksOfADroppedFile(t *testing.T) {
 				harness.NeedFUSE(t)
 			}
 			p := openDevPage(t, browser.Open(t), mounts)
-			pictures(p.Browser, "blocks-none")
+			saveScreenshots(p.Browser, "blocks-none")
 			if _, err := p.peer.Stat(t.Context(), "/blocks"); !errors.Is(err, fault.NotExist) {
 				t.Errorf("a plain dev has made the sample's folder: %v", err)
 			}
-			p.limitsSmallUnits()
-			p.outlivesAPeer()
+			p.checkSmallUnitLimit()
+			p.checkStoppedPeer()
 			if !mounts {
-				p.hasFilesWithoutAMount()
+				p.checkFilesWithoutMount()
 			}
 		})
 	}
@@ -145,10 +145,10 @@ func TestHomeShowsTheSampleUntilAnotherFileIsChosen(t *testing.T) {
 			p := openDevPage(t, browser.Open(t), mounts, "--sample")
 			const heading = "document.querySelector('#blocks h2')?.textContent"
 			p.Wait("the sample", heading+" === 'The blocks of sample.txt'")
-			p.Wait("two copies of its blocks", cells("#blocks .holder .held")+" === 24")
-			pictures(p.Browser, "blocks-sample")
+			p.Wait("two copies of its blocks", countCellsJS("#blocks .holder .held")+" === 24")
+			saveScreenshots(p.Browser, "blocks-sample")
 
-			local, _ := p.local("mine", 1000)
+			local, _ := p.makeLocalFile("mine", 1000)
 			p.ChooseFile("#pick-drop", local)
 			p.Wait("the dropped file", heading+" === 'The blocks of mine'")
 			if path := p.privateFile(); !strings.HasPrefix(path, "/drop-") {
@@ -160,75 +160,75 @@ func TestHomeShowsTheSampleUntilAnotherFileIsChosen(t *testing.T) {
 	}
 }
 
-func (p blocksPage) limitsSmallUnits() {
-	local, _ := p.local("large", 4096*512+1)
-	p.pick("unit", "512")
+func (p blocksPage) checkSmallUnitLimit() {
+	local, _ := p.makeLocalFile("large", 4096*512+1)
+	p.selectOption("unit", "512")
 	p.ChooseFile("#pick-drop", local)
-	p.Wait("the next unit", says("in 513 pieces")+` && !document.querySelector('option[value="512"]')`)
-	pictures(p.Browser, "blocks-many")
+	p.Wait("the next unit", showsTextJS("in 513 pieces")+` && !document.querySelector('option[value="512"]')`)
+	saveScreenshots(p.Browser, "blocks-many")
 }
 
-func (p blocksPage) outlivesAPeer() {
-	local, data := p.local("50% & more?#.bin", 120*512)
-	p.pick("copies", "1")
+func (p blocksPage) checkStoppedPeer() {
+	local, data := p.makeLocalFile("50% & more?#.bin", 120*512)
+	p.selectOption("copies", "1")
 	p.Drop(".zone", local)
-	p.Wait("one copy", says("50% & more?#.bin")+" && "+cells(".held")+" === 15")
+	p.Wait("one copy", showsTextJS("50% & more?#.bin")+" && "+countCellsJS(".held")+" === 15")
 	p.Wait("no stop of the only holder", "!document.querySelector('.holder:has(.held):has(.stop)')")
 	first := p.privateFile()
 
-	p.pick("copies", "2")
-	p.pick("unit", "512")
-	p.pick("policy", "local-first")
-	press(p.Browser, "Store it again")
-	p.Wait("two copies", cells(".held")+" === 240 && "+cells("[data-key=peer-1] .held")+" === 120")
+	p.selectOption("copies", "2")
+	p.selectOption("unit", "512")
+	p.selectOption("policy", "local-first")
+	pressButton(p.Browser, "Store it again")
+	p.Wait("two copies", countCellsJS(".held")+" === 240 && "+countCellsJS("[data-key=peer-1] .held")+" === 120")
 	if st, err := p.peer.Stat(p.t.Context(), first); err != nil || st.Extents != 15 || p.privateFile() == first {
 		p.t.Errorf("the second drop has replaced the first: %+v (%v)", st, err)
 	}
-	p.offersStop("peer-2,peer-3")
+	p.awaitStopCommands("peer-2,peer-3")
 
-	p.pick("copies", "3") // so only the majority forbids a second stop
-	press(p.Browser, "Store it again")
-	p.Wait("three copies", cells(".held")+" === 360")
-	pictures(p.Browser, "blocks")
+	p.selectOption("copies", "3") // so only the majority forbids a second stop
+	pressButton(p.Browser, "Store it again")
+	p.Wait("three copies", countCellsJS(".held")+" === 360")
+	saveScreenshots(p.Browser, "blocks")
 
-	if out, err := p.command("[data-key=peer-3] .stop").CombinedOutput(); err != nil {
+	if out, err := p.shownCommand("[data-key=peer-3] .stop").CombinedOutput(); err != nil {
 		p.t.Fatalf("%v: %s", err, out)
 	}
-	p.Wait("amber", cells("[data-key=peer-3] .amber")+" === 120 && "+says("still whole without peer-3."))
-	p.offersStop("")
-	p.downloads(data)
+	p.Wait("amber", countCellsJS("[data-key=peer-3] .amber")+" === 120 && "+showsTextJS("still whole without peer-3."))
+	p.awaitStopCommands("")
+	p.wantDownload(data)
 
-	up := p.command("[data-key=peer-3] .start")
-	pictures(p.Browser, "blocks-amber")
+	up := p.shownCommand("[data-key=peer-3] .start")
+	saveScreenshots(p.Browser, "blocks-amber")
 	must(p.t, up.Start())
 	go up.Wait() // dfsd dev stops it
-	p.offersStop("peer-2,peer-3")
+	p.awaitStopCommands("peer-2,peer-3")
 	p.Eval("window.before = true; location.reload()", nil)
-	p.Wait("the same file after a reload", "!window.before && "+cells(".held")+" === 360")
+	p.Wait("the same file after a reload", "!window.before && "+countCellsJS(".held")+" === 360")
 	for _, e := range p.Errors() {
 		p.t.Error(e)
 	}
 }
 
-func (p blocksPage) hasFilesWithoutAMount() {
+func (p blocksPage) checkFilesWithoutMount() {
 	must(p.t, p.peer.MakePrivateDir(p.t.Context(), "/caf\xe9 #"))
 	p.Eval("location.hash = '#/files/'", nil)
-	p.Wait("the folders", says("drop-"))
+	p.Wait("the folders", showsTextJS("drop-"))
 	p.Eval("document.querySelector('td a').click()", nil)
-	p.Wait("an empty folder", says("Nothing is here yet"))
+	p.Wait("an empty folder", showsTextJS("Nothing is here yet"))
 
-	local, data := p.local(hostile, 3000)
+	local, data := p.makeLocalFile(hostileMarkup, 3000)
 	p.ChooseFile("#pick", local)
-	p.Wait("the upload", says(hostile))
+	p.Wait("the upload", showsTextJS(hostileMarkup))
 
-	other, _ := p.local(hostile, 10)
+	other, _ := p.makeLocalFile(hostileMarkup, 10)
 	p.Drop("main .card", other)
 	p.Wait("a refusal", "document.getElementById('console').textContent.includes('the name is taken')")
-	p.downloads(data)
-	pictures(p.Browser, "files-unmounted")
+	p.wantDownload(data)
+	saveScreenshots(p.Browser, "files-unmounted")
 
 	p.Eval("document.querySelector('td a').click()", nil)
-	p.Wait("the chosen file", says("The blocks of "+hostile)+" && "+cells(".held")+" === 2")
-	must(p.t, p.peer.RemoveFile(p.t.Context(), "/caf\xe9 #/"+hostile))
-	p.Wait("no file after its removal", says("Peers and their blocks"))
+	p.Wait("the chosen file", showsTextJS("The blocks of "+hostileMarkup)+" && "+countCellsJS(".held")+" === 2")
+	must(p.t, p.peer.RemoveFile(p.t.Context(), "/caf\xe9 #/"+hostileMarkup))
+	p.Wait("no file after its removal", showsTextJS("Peers and their blocks"))
 }

@@ -12,8 +12,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// changeInPage renames, moves, finds and deletes files, and sets a layout.
-func changeInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
+// checkPageFileChanges renames, moves, finds and deletes files, and sets a layout.
+func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	t.Helper()
 	must(t, os.MkdirAll(p.Path("album", "trip", "build"), 0o755))
 	for _, name := range []string{"IMG_10.jpg", "IMG_2.jpg", "notes"} { // too long to be part of the metadata
@@ -26,13 +26,13 @@ func changeInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 		}
 	}
 
-	has := func(text string, path ...string) {
+	wantPrefix := func(text string, path ...string) {
 		t.Helper()
 		if got, err := os.ReadFile(p.Path(path...)); err != nil || !strings.HasPrefix(string(got), text) {
 			t.Errorf("%q has %.20q (%v), want %q", path, got, err, text)
 		}
 	}
-	listed := func(names string) {
+	awaitListing := func(names string) {
 		t.Helper()
 		b.Wait(names, fmt.Sprintf(
 			"[...document.querySelectorAll('.names .name a')].map(a => a.text).join(', ') === %q", names))
@@ -47,14 +47,14 @@ func changeInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 		b.Eval(fmt.Sprintf(`document.querySelector('[aria-label="choose %s"]').click()`, name), nil)
 		b.AwaitFrame()
 	}
-	asks := func(text string) {
+	awaitDialog := func(text string) {
 		t.Helper()
 		b.Wait(text, fmt.Sprintf("document.querySelector('dialog')?.textContent.includes(%q)", text))
 	}
 	rename := func(to string) {
 		click(".tools", "Rename")
 		b.Eval(fmt.Sprintf("document.querySelector('dialog input').value = %q", to), nil)
-		pictures(b, "rename")
+		saveScreenshots(b, "rename")
 		click("dialog", "Rename")
 	}
 	search := func(text string) {
@@ -64,10 +64,10 @@ func changeInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 
 	b.Eval("window.confirm = text => !(window.asked = text); location.hash = '#/files/album/way%20out?file'", nil)
 	click(".tools", "List")
-	listed("trip, IMG_2.jpg, IMG_10.jpg, notes, way out")
-	b.Wait("a link without a download", says("A symbolic link to /etc/hostname")+
+	awaitListing("trip, IMG_2.jpg, IMG_10.jpg, notes, way out")
+	b.Wait("a link without a download", showsTextJS("A symbolic link to /etc/hostname")+
 		" && !document.querySelector('#chosen [download]')")
-	pictures(b, "link")
+	saveScreenshots(b, "link")
 	b.Eval("location.hash = '#/files/album'", nil)
 
 	for _, e := range b.Errors() {
@@ -77,51 +77,52 @@ func changeInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	rename("IMG_2.jpg")
 	b.Wait("a refused replacement", `window.asked?.includes('The trash keeps it for 7 days') &&
 		document.querySelector('#console .bad')`)
-	has("IMG_2.jpg", "album", "IMG_2.jpg")
+	wantPrefix("IMG_2.jpg", "album", "IMG_2.jpg")
 	for _, e := range b.Errors() {
 		if !strings.Contains(e, "409 (Conflict)") {
 			t.Error(e)
 		}
 	}
 	rename("a+b & c")
-	listed("trip, a+b & c, IMG_2.jpg, IMG_10.jpg, way out")
+	awaitListing("trip, a+b & c, IMG_2.jpg, IMG_10.jpg, way out")
 
 	mark("a+b & c")
 	mark("IMG_10.jpg")
 	click(".tools", "Move")
 	click("dialog", "trip")
-	asks("build")
-	pictures(b, "move")
+	awaitDialog("build")
+	saveScreenshots(b, "move")
 	click("dialog", "Move here")
-	listed("trip, IMG_2.jpg, way out")
-	has("notes", "album", "trip", "a+b & c")
+	awaitListing("trip, IMG_2.jpg, way out")
+	wantPrefix("notes", "album", "trip", "a+b & c")
 
 	search("*.JPG")
-	listed("IMG_2.jpg, IMG_10.jpg, in trip")
-	pictures(b, "search")
+	awaitListing("IMG_2.jpg, IMG_10.jpg, in trip")
+	saveScreenshots(b, "search")
 	mark("IMG_10.jpg")
 	click(".tools", "Delete")
-	asks("The trash keeps it for 7 days")
-	pictures(b, "delete")
+	awaitDialog("The trash keeps it for 7 days")
+	saveScreenshots(b, "delete")
 	click("dialog", "Delete")
-	listed("IMG_2.jpg")
+	awaitListing("IMG_2.jpg")
 	search("")
-	listed("trip, IMG_2.jpg, way out")
+	awaitListing("trip, IMG_2.jpg, way out")
 	mark("trip")
 	click(".tools", "Delete")
-	asks("The trash does not keep all of this")
-	pictures(b, "delete-for-good")
+	awaitDialog("The trash does not keep all of this")
+	saveScreenshots(b, "delete-for-good")
 	click("dialog", "Delete for good")
-	listed("IMG_2.jpg, way out")
+	awaitListing("IMG_2.jpg, way out")
 	if _, err := os.Lstat(p.Path("album", "trip")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the deleted folder: %v", err)
 	}
 
 	b.Wait("a layout that needs more peers", `document.querySelector('[value="ec=4+2"]')?.disabled`)
 	b.Eval(`document.querySelector('[value="copies=3"]').click()`, nil)
-	b.Wait("its cost", says("on the disks instead of")+" && "+says(", and the data outlasts the loss of 2 peers"))
-	b.Wait("the limit of the voters", says("the drive stops while 2 of its 3 voters are away"))
-	pictures(b, "layout")
+	b.Wait("its cost",
+		showsTextJS("on the disks instead of")+" && "+showsTextJS(", and the data outlasts the loss of 2 peers"))
+	b.Wait("the limit of the voters", showsTextJS("the drive stops while 2 of its 3 voters are away"))
+	saveScreenshots(b, "layout")
 	click("#layout", "Set")
 	b.Wait("the new layout", "document.querySelector('#layout code').textContent.startsWith('copies=3')")
 	must(t, os.WriteFile(p.Path("album", "on every peer"), make([]byte, 1000), 0o644))
@@ -130,8 +131,8 @@ func changeInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	}
 }
 
-// runningInPage looks at a task that has printed much and still runs.
-func runningInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
+// checkPageRunningTask looks at a task that has printed much and still runs.
+func checkPageRunningTask(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	t.Helper()
 	out, code := p.Ctl("run", "--detach", "--", "sh", "-c", "seq 500; exec sleep 600")
 	if code != 0 {
@@ -142,7 +143,7 @@ func runningInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	b.Wait("the end of its output", `(e => e?.textContent.endsWith('500\n') && e.scrollTop > 0 &&
 		e.scrollTop + e.clientHeight >= e.scrollHeight - 4)(document.getElementById('output'))`)
 	b.Wait("its bar in the chart", "document.querySelector('.lanes .running')")
-	pictures(b, "running")
-	press(b, "Cancel")
+	saveScreenshots(b, "running")
+	pressButton(b, "Cancel")
 	b.Wait("its cancellation", "document.querySelector('#console .good')")
 }

@@ -28,14 +28,14 @@ func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
 	b.Navigate(startPage(t, c)())
 
 	for _, text := range []string{"may see its tasks", "sudo dfsctl token create", "snapshot schedule", "backup run"} {
-		b.Wait(text, says(text))
+		b.Wait(text, showsTextJS(text))
 	}
 
-	press(b, "Try a sample")
-	b.Wait("no right to the top of the drive", says("cannot make a private folder"))
+	pressButton(b, "Try a sample")
+	b.Wait("no right to the top of the drive", showsTextJS("cannot make a private folder"))
 	harness.Shell(t, p.Mount, "install -d -m 700 -o nobody nobody")
-	press(b, "Try a sample")
-	b.Wait("a drop into the user's folder", says("/nobody/drop-")+" && "+cells(".held"))
+	pressButton(b, "Try a sample")
+	b.Wait("a drop into the user's folder", showsTextJS("/nobody/drop-")+" && "+countCellsJS(".held"))
 
 	var backup admin.Backup
 	eventually(t, "a backup", func() (err error) {
@@ -50,7 +50,7 @@ func TestHomeTellsAnOrdinaryUserOfFailedBackups(t *testing.T) {
 	}
 
 	for _, text := range []string{"healthy, but a backup has failed", "failed 2 times"} {
-		b.Wait(text, says(text))
+		b.Wait(text, showsTextJS(text))
 	}
-	pictures(b, "home-failed")
+	saveScreenshots(b, "home-failed")
 }

@@ -9,19 +9,19 @@ import (
 	"dfs/integration/browser"
 )
 
-// texts is the text of all elements of the lab that fit a selector, with | between them.
-func texts(selector string) string {
+// labTextsJS is the text of all elements of the lab that fit a selector, with | between them.
+func labTextsJS(selector string) string {
 	return fmt.Sprintf(`[...document.querySelectorAll('.lab %s')].map(e => e.textContent).join('|')`, selector)
 }
 
-// slide moves the lab's slider to a step, counted from 1.
-func slide(b *browser.Browser, step int) {
+// slideToStep moves the lab's slider to a step, counted from 1.
+func slideToStep(b *browser.Browser, step int) {
 	b.Eval(fmt.Sprintf(`{
 		const slider = document.querySelector('input[type=range]')
 		slider.value = %d
 		slider.dispatchEvent(new Event('input', { bubbles: true }))
 	}`, step-1), nil)
-	b.Wait(fmt.Sprint("step ", step), says(fmt.Sprintf("step %d of", step)))
+	b.Wait(fmt.Sprint("step ", step), showsTextJS(fmt.Sprintf("step %d of", step)))
 }
 
 // openProblem shows a problem of the lab, and waits for its first step.
@@ -31,11 +31,11 @@ func openProblem(b *browser.Browser, at string) {
 		location.hash = %q
 	})`, "#/lab/"+at), nil)
 	b.AwaitFrame()
-	b.Wait(at, says("step 1 of"))
+	b.Wait(at, showsTextJS("step 1 of"))
 }
 
-// everyStepIsDrawn checks that the picture of each simulator follows the slider.
-func everyStepIsDrawn(t *testing.T, b *browser.Browser) {
+// checkLabDrawsSteps checks that the picture of each simulator follows the slider.
+func checkLabDrawsSteps(t *testing.T, b *browser.Browser) {
 	for _, c := range []struct {
 		at, selector string
 		step         int
@@ -51,21 +51,21 @@ func everyStepIsDrawn(t *testing.T, b *browser.Browser) {
 	} {
 		openProblem(b, c.at)
 		var first, then string
-		b.Eval(texts(c.selector), &first)
-		slide(b, c.step)
-		b.Eval(texts(c.selector), &then)
+		b.Eval(labTextsJS(c.selector), &first)
+		slideToStep(b, c.step)
+		b.Eval(labTextsJS(c.selector), &then)
 		if first != c.first || then != c.then {
 			t.Errorf("%s: %q and then %q, want %q and %q", c.at, first, then, c.first, c.then)
 		}
 		if os.Getenv("DFS_PICTURES") != "" {
 			name, _, _ := strings.Cut(c.at, "?")
-			pictures(b, "lab-step-"+name)
+			saveScreenshots(b, "lab-step-"+name)
 		}
 	}
 }
 
-// theTableIsEdited changes an exercise. Its settings and the step stay, and so does a table with a mistake.
-func theTableIsEdited(b *browser.Browser) {
+// checkLabTableEditing changes an exercise. Its settings and the step stay, and so does a table with a mistake.
+func checkLabTableEditing(b *browser.Browser) {
 	enter := func(cell, value string) {
 		b.Eval(fmt.Sprintf(`{
 			const cell = document.querySelector('[aria-label=%q]')
@@ -73,13 +73,14 @@ func theTableIsEdited(b *browser.Browser) {
 			cell.dispatchEvent(new Event('change', { bubbles: true }))
 		}`, cell, value), nil)
 	}
-	chart := func(want string) { b.Wait("the chart "+want, fmt.Sprintf("%s === %q", texts(".tick"), want)) }
+	chart := func(want string) { b.Wait("the chart "+want, fmt.Sprintf("%s === %q", labTextsJS(".tick"), want)) }
 	openProblem(b, "sched?exercise=sched-rr")
-	slide(b, 11)
+	slideToStep(b, 11)
 	enter("burst, row 1", "6")
 	chart("0|4|7|10|12")
 	enter("burst, row 2", "many")
-	b.Wait("the mistake", says(`row 2: BURST "many" is not a whole number`)+` && document.querySelector('tr.wrong')`)
+	b.Wait("the mistake",
+		showsTextJS(`row 2: BURST "many" is not a whole number`)+` && document.querySelector('tr.wrong')`)
 	enter("burst, row 2", "1")
 	chart("0|4|5|8|10")
 	b.Eval(`document.querySelector('[aria-label="add a row after row 3"]').click()`, nil)
@@ -90,7 +91,7 @@ func theTableIsEdited(b *browser.Browser) {
 	chart("0|1.5|4.5|7.5")
 
 	openProblem(b, "mem?exercise=mem-holes&-holes=300K,500K")
-	slide(b, 2)
+	slideToStep(b, 2)
 	enter("size, row 1", "212K")
 	chart("0|212K|300K|800K")
 
@@ -100,5 +101,5 @@ func theTableIsEdited(b *browser.Browser) {
 		trace.value = 'total 3\nprocess P0 max 2 allocated 1\nprocess P1 max 9 allocated 1'
 		trace.dispatchEvent(new Event('change', { bubbles: true }))
 	}`, nil)
-	b.Wait("no verdict", texts(".result")+".includes('no verdict')")
+	b.Wait("no verdict", labTextsJS(".result")+".includes('no verdict')")
 }

@@ -58,21 +58,21 @@ func startPage(t *testing.T, c *exec.Cmd) (link func() string) {
 	}
 }
 
-// says is true in a page that shows text. Entries of menus do not count.
-func says(text string) string {
+// showsTextJS is true in a page that shows text. Entries of menus do not count.
+func showsTextJS(text string) string {
 	return fmt.Sprintf(`[...document.querySelectorAll('main :is(h1, h2, p, td, pre, code, span)')]
 		.some(e => e.textContent.includes(%q))`, text)
 }
 
-// press presses the first button with a label.
-func press(b *browser.Browser, label string) {
+// pressButton presses the first button with a label.
+func pressButton(b *browser.Browser, label string) {
 	button := fmt.Sprintf("[...document.querySelectorAll('button')].find(x => x.textContent === %q)", label)
 	b.Wait("the button "+label, button)
 	b.Eval(button+".click()", nil)
 }
 
-// pictures writes what the views look like into DFS_PICTURES, if somebody wants to look at them.
-func pictures(b *browser.Browser, names ...string) {
+// saveScreenshots writes what the views look like into DFS_PICTURES, if somebody wants to look at them.
+func saveScreenshots(b *browser.Browser, names ...string) {
 	dir := os.Getenv("DFS_PICTURES")
 	if dir == "" {
 		return
@@ -90,8 +90,8 @@ func pictures(b *browser.Browser, names ...string) {
 	b.SetViewport(1280, 900, false)
 }
 
-// hostile would run a script if the page took it for markup.
-const hostile = `<img src=x onerror="document.title='owned'">`
+// hostileMarkup would run a script if the page took it for markup.
+const hostileMarkup = `<img src=x onerror="document.title='owned'">`
 
 func TestDashboardPage(t *testing.T) {
 	harness.NeedFUSE(t)
@@ -99,7 +99,7 @@ func TestDashboardPage(t *testing.T) {
 	b := browser.Open(t)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)
-	if err := os.WriteFile(p.Path(hostile), []byte("x"), 0o644); err != nil {
+	if err := os.WriteFile(p.Path(hostileMarkup), []byte("x"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 
@@ -118,7 +118,7 @@ func TestDashboardPage(t *testing.T) {
 		f.Close()
 	}
 
-	for _, args := range [][]string{{"kv", "set", hostile, hostile}, {"queue", "create", "mail"}} {
+	for _, args := range [][]string{{"kv", "set", hostileMarkup, hostileMarkup}, {"queue", "create", "mail"}} {
 		if out, code := p.Ctl(args...); code != 0 {
 			t.Fatalf("%v: %s", args, out)
 		}
@@ -127,9 +127,9 @@ func TestDashboardPage(t *testing.T) {
 	b.SetViewport(1280, 900, false)
 	link := openPage(t, "dashboard", "--data", p.Data)
 	b.Navigate(link())
-	b.Wait("health", says("is healthy")+" && document.querySelectorAll('main .dot.alive').length === 3")
-	b.Wait("the copies", says("each block of a file is on at least 2 of them"))
-	pictures(b, "home")
+	b.Wait("health", showsTextJS("is healthy")+" && document.querySelectorAll('main .dot.alive').length === 3")
+	b.Wait("the copies", showsTextJS("each block of a file is on at least 2 of them"))
+	saveScreenshots(b, "home")
 
 	// The password of other machines is sent by a form. Browsers name its origin only under some referrer policies.
 	b.Eval(fmt.Sprintf(`{
@@ -137,10 +137,10 @@ func TestDashboardPage(t *testing.T) {
 		const form = Object.assign(document.createElement('form'), { method: 'post', action: %q })
 		document.body.appendChild(form).submit()
 	}`, link()), nil)
-	b.Wait("a login by a form", "!window.before && "+says("is healthy"))
+	b.Wait("a login by a form", "!window.before && "+showsTextJS("is healthy"))
 
 	b.Eval("location.hash = '#/files/'", nil)
-	b.Wait("files", says(hostile)+" && "+says("many"))
+	b.Wait("files", showsTextJS(hostileMarkup)+" && "+showsTextJS("many"))
 	b.Eval(`{
 		const files = new DataTransfer()
 		files.items.add(new File(['from the page'], 'up & down.txt'))
@@ -157,7 +157,7 @@ func TestDashboardPage(t *testing.T) {
 
 	b.Eval(uploaded+".click()", nil)
 	b.Wait("who holds it", "document.querySelectorAll('.lanes rect').length >= 2")
-	pictures(b, "file")
+	saveScreenshots(b, "file")
 
 	b.Eval("location.hash = '#/files/many'", nil)
 	b.Wait("a large directory", "document.querySelectorAll('main tbody tr').length === 500")
@@ -165,10 +165,10 @@ func TestDashboardPage(t *testing.T) {
 		const real = fetch
 		fetch = (to, how) => to.includes('&after=') ? Promise.reject(fetch = real) : real(to, how)
 	}`, nil)
-	press(b, "Show more")
+	pressButton(b, "Show more")
 	b.Wait("more of it", "document.querySelectorAll('main tbody tr').length === 1000")
-	restoreInPage(t, b, p)
-	changeInPage(t, b, p)
+	checkPageRestore(t, b, p)
+	checkPageFileChanges(t, b, p)
 
 	b.Eval("location.hash = '#/jobs'", nil)
 	b.Wait("jobs", "document.querySelector('input[name=command]')")
@@ -180,13 +180,14 @@ func TestDashboardPage(t *testing.T) {
 	b.Wait("the output of a task, and its errors",
 		`[/^42$/m, /^\d{9}$/m, /^<b>bold<.b>$/m].every(x => x.test(document.getElementById('output')?.textContent))`)
 	b.Wait("its end", "document.querySelector('#chosen .dot.failed')")
-	pictures(b, "jobs")
+	saveScreenshots(b, "jobs")
 
 	b.Wait("the output of the ended task",
 		`/^\d{9}$/m.test(window.output = document.getElementById('output')?.textContent)`)
-	press(b, "Run again")
+	pressButton(b, "Run again")
 	b.Wait("the output of the second attempt",
-		says("attempt 2")+" && ![undefined, window.output].includes(document.getElementById('output')?.textContent)")
+		showsTextJS("attempt 2")+
+			" && ![undefined, window.output].includes(document.getElementById('output')?.textContent)")
 
 	b.Eval(`{
 		const form = document.querySelector('main form')
@@ -195,25 +196,26 @@ func TestDashboardPage(t *testing.T) {
 	}`, nil)
 	b.Wait("the output of a pipe", `/^A\|B$/m.test(document.getElementById('output')?.textContent)`)
 
-	labelled := begin(p, "--name", "<i>nightly</i>", "--grace", "0", "--", "sh", "-c", leavesHelper)
-	b.Wait("a label in the list, as text", says("<i>nightly</i>"))
+	labelled := submitTask(p, "--name", "<i>nightly</i>", "--grace", "0", "--", "sh", "-c", leaveProcessScript)
+	b.Wait("a label in the list, as text", showsTextJS("<i>nightly</i>"))
 	b.Eval("location.hash = '#/jobs/"+labelled+"'", nil)
-	b.Wait("the label and the note of a task", says(labelled+": <i>nightly</i>")+" && "+says("Note: "+helperNote))
+	b.Wait("the label and the note of a task",
+		showsTextJS(labelled+": <i>nightly</i>")+" && "+showsTextJS("Note: "+leftProcessNote))
 	b.Eval("location.hash = '#/jobs'", nil)
 
-	runningInPage(t, b, p)
-	programsInPage(t, b, p)
+	checkPageRunningTask(t, b, p)
+	checkPageTaskNames(t, b, p)
 
 	b.Eval("location.hash = '#/shared'", nil)
-	b.Wait("shared objects", says("onerror")+" && "+says("mail"))
-	pictures(b, "shared")
+	b.Wait("shared objects", showsTextJS("onerror")+" && "+showsTextJS("mail"))
+	saveScreenshots(b, "shared")
 
 	b.Eval("location.hash = '#/machines/peer-2'", nil)
-	b.Wait("what is known of a machine", says("only there")+" && "+says("All run dfs "))
-	b.Wait("that a token for loopback serves no other machine", says("No other machine can join"))
-	press(b, "Make the command")
-	b.Wait("the command to join", says("dfsd join dfs1"))
-	pictures(b, "machines")
+	b.Wait("what is known of a machine", showsTextJS("only there")+" && "+showsTextJS("All run dfs "))
+	b.Wait("that a token for loopback serves no other machine", showsTextJS("No other machine can join"))
+	pressButton(b, "Make the command")
+	b.Wait("the command to join", showsTextJS("dfsd join dfs1"))
+	saveScreenshots(b, "machines")
 
 	b.Eval("location.hash = '#/files/'", nil)
 	b.Wait("the uploaded file", uploaded)
@@ -221,21 +223,21 @@ func TestDashboardPage(t *testing.T) {
 	b.Wait("its holders", "document.querySelector('.lanes rect')")
 
 	b.Eval("location.hash = '#/'", nil)
-	b.Wait("health again", says("is healthy"))
+	b.Wait("health again", showsTextJS("is healthy"))
 	b.Wait("the blocks of the chosen file, without the commands of dfsd dev",
-		cells(".held")+" > 0 && !document.querySelector('.try')")
+		countCellsJS(".held")+" > 0 && !document.querySelector('.try')")
 	b.Wait("the space for files", "/ free/.test(document.querySelector('#space .number')?.textContent)")
 	b.Wait("graphs", "document.querySelector('.graph .curve')?.getAttribute('d')")
 
 	c.Peer(3).Kill()
 	b.Wait("a death", "document.querySelector('main .dot.dead, main .dot.suspect')")
-	b.Wait("what it means", says("is degraded"))
+	b.Wait("what it means", showsTextJS("is degraded"))
 	b.Wait("its bytes", "/out of reach/.test(document.getElementById('space').textContent)")
-	pictures(b, "degraded")
+	saveScreenshots(b, "degraded")
 
 	b.Eval("location.hash = '#/events'", nil)
-	b.Wait("events", says("peer-3")+" && "+says("Who came and went"))
-	pictures(b, "events")
+	b.Wait("events", showsTextJS("peer-3")+" && "+showsTextJS("Who came and went"))
+	saveScreenshots(b, "events")
 
 	c.Peer(2).Kill()
 	b.Eval("location.hash = '#/'", nil)
@@ -243,7 +245,7 @@ func TestDashboardPage(t *testing.T) {
 		"/Start the other peers.*dfsd join/.test(document.querySelector('.summary')?.textContent)")
 	b.Wait("that neither snapshots nor backups are known",
 		"document.getElementById('protection').textContent.match(/Not known/g)?.length === 2")
-	pictures(b, "alone")
+	saveScreenshots(b, "alone")
 
 	owned := false
 	b.Eval("document.title === 'owned' || document.querySelector('main img, main b b') !== null", &owned)
@@ -263,7 +265,7 @@ func TestLabInTheBrowser(t *testing.T) {
 
 	b.Navigate(link)
 	b.Wait("a solved example", "document.querySelectorAll('.lab .piece').length > 2")
-	pictures(b, "lab")
+	saveScreenshots(b, "lab")
 
 	for _, c := range []struct{ at, want string }{
 		{"sched?exercise=sched-rr", "mean waiting 5.67"},
@@ -277,9 +279,9 @@ func TestLabInTheBrowser(t *testing.T) {
 		{"paging?seed=7&quiz=1", "How many page faults"},
 	} {
 		b.Navigate(link + "#/lab/" + c.at)
-		b.Wait(c.at, says(c.want))
+		b.Wait(c.at, showsTextJS(c.want))
 		name, _, _ := strings.Cut(c.at, "?")
-		pictures(b, "lab-"+name)
+		saveScreenshots(b, "lab-"+name)
 	}
 
 	b.Eval(`{
@@ -287,7 +289,7 @@ func TestLabInTheBrowser(t *testing.T) {
 		form.elements.answer.value = '-1'
 		form.requestSubmit()
 	}`, nil)
-	b.Wait("a wrong answer", says("Wrong: it is"))
+	b.Wait("a wrong answer", showsTextJS("Wrong: it is"))
 
 	b.Navigate(link + "#/lab/sched?trace=A%200%205")
 	b.Wait("a problem of one's own", "document.querySelector('textarea')?.value === 'A 0 5'")
@@ -300,35 +302,35 @@ func TestLabInTheBrowser(t *testing.T) {
 		pick.dispatchEvent(new Event('change', { bubbles: true }))
 	}`, nil)
 	b.Wait("a file that was opened", "document.querySelector('textarea').value === 'id;arrival;burst\\nB;0;7\\n'")
-	b.Wait("its answer", says("turnaround 7.00"))
+	b.Wait("its answer", showsTextJS("turnaround 7.00"))
 
-	everyStepIsDrawn(t, b)
-	theTableIsEdited(b)
-	lateAnswers(t, b)
-	typingGoesOn(t, b)
+	checkLabDrawsSteps(t, b)
+	checkLabTableEditing(b)
+	checkLateLabAnswers(t, b)
+	checkRedrawKeepsTyping(t, b)
 	for _, e := range b.Errors() {
 		t.Error(e)
 	}
 }
 
-// programsInPage checks that the list names programs and functions, and says why a task has failed.
-func programsInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
+// checkPageTaskNames checks that the list names programs and functions, and says why a task has failed.
+func checkPageTaskNames(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	harness.Shell(t, p.Mount, `echo 'print(1)' >sq.py; echo 'def main(x): return x * x' >63`)
 
-	begin(p, p.Path("sq.py"), "5")
-	begin(p, "--function", "main", "--args", "[5]", p.Path("63")) // the name that a shell gives to a pipe
-	begin(p, "--timeout", "100ms", "--", "sleep", "600")
+	submitTask(p, p.Path("sq.py"), "5")
+	submitTask(p, "--function", "main", "--args", "[5]", p.Path("63")) // the name that a shell gives to a pipe
+	submitTask(p, "--timeout", "100ms", "--", "sleep", "600")
 
 	b.Eval("location.hash = '#/jobs'", nil)
 	for _, cell := range []string{"sq.py 5", "main()", "sleep 600", "failed (timed out)", "failed (3)", "cancelled"} {
 		b.Wait(cell, fmt.Sprintf("[...document.querySelectorAll('main td')].some(e => e.textContent === %q)", cell))
 	}
-	pictures(b, "programs")
+	saveScreenshots(b, "programs")
 }
 
-// lateAnswers holds back the simulators' answers. The lab must not offer the steps of the problem before meanwhile,
-// and an answer that comes after a newer one must change nothing.
-func lateAnswers(t *testing.T, b *browser.Browser) {
+// checkLateLabAnswers holds back the simulators' answers. The lab must not offer the steps of the problem before
+// meanwhile, and an answer that comes after a newer one must change nothing.
+func checkLateLabAnswers(t *testing.T, b *browser.Browser) {
 	b.Eval(`{
 		const ask = fetch
 		window.held = []
@@ -346,23 +348,23 @@ func lateAnswers(t *testing.T, b *browser.Browser) {
 
 	b.AwaitFrame()
 	stale := false
-	b.Eval(says("step 1 of"), &stale)
+	b.Eval(showsTextJS("step 1 of"), &stale)
 	if stale {
 		t.Error("the lab shows the steps of the problem before")
 	}
 
 	b.Eval("held[1]()", nil)
-	b.Wait("the newer problem", says("step 1 of 11"))
+	b.Wait("the newer problem", showsTextJS("step 1 of 11"))
 	b.Eval(`document.querySelector('[aria-label="step forward"]').click()`, nil)
-	b.Wait("the next step", says("step 2 of 11"))
+	b.Wait("the next step", showsTextJS("step 2 of 11"))
 
 	b.Eval("held[0]()", nil)
 	b.AwaitFrame()
-	b.Wait("the same step after the late answer", says("step 2 of 11"))
+	b.Wait("the same step after the late answer", showsTextJS("step 2 of 11"))
 }
 
-// typingGoesOn checks that a field keeps its text and the focus when a message above it comes and goes.
-func typingGoesOn(t *testing.T, b *browser.Browser) {
+// checkRedrawKeepsTyping checks that a field keeps its text and the focus when a message above it comes and goes.
+func checkRedrawKeepsTyping(t *testing.T, b *browser.Browser) {
 	kept := false
 	b.Eval(`import('./dom.js').then(({ h, draw }) => {
 		const place = document.body.appendChild(h('div'))

@@ -15,10 +15,10 @@ import (
 	"dfs/integration/browser"
 )
 
-// large answers the page as "dfsctl dashboard" does on a cluster with a hundred peers, a thousand tasks, a hundred
-// thousand keys and a million files in a directory.
+// largeClusterHandler answers the page as "dfsctl dashboard" does on a cluster with a hundred peers, a thousand tasks,
+// a hundred thousand keys and a million files in a directory.
 // Streams counts the pages that listen.
-func large(streams *atomic.Int64) http.Handler {
+func largeClusterHandler(streams *atomic.Int64) http.Handler {
 	type doc = map[string]any
 	list := func(n int, one func(i int) doc) (all []doc) {
 		for i := range n {
@@ -137,7 +137,7 @@ func large(streams *atomic.Int64) http.Handler {
 func TestDashboardOnALargeCluster(t *testing.T) {
 	b := browser.Open(t)
 	var streams atomic.Int64
-	served := httptest.NewServer(large(&streams))
+	served := httptest.NewServer(largeClusterHandler(&streams))
 	defer func() {
 		b.Navigate("about:blank") // the page would connect again
 		served.CloseClientConnections()
@@ -157,7 +157,7 @@ func TestDashboardOnALargeCluster(t *testing.T) {
 	} {
 		b.Navigate(served.URL + "/#/" + c.view)
 		b.Wait(c.view, fmt.Sprintf("document.querySelector('main')?.innerText.includes(%q)", c.says))
-		pictures(b, "large-"+strings.Trim(c.view, "/"))
+		saveScreenshots(b, "large-"+strings.Trim(c.view, "/"))
 		elements := 0
 		b.Eval("document.querySelectorAll('*').length", &elements)
 		if elements > c.most {
@@ -167,22 +167,22 @@ func TestDashboardOnALargeCluster(t *testing.T) {
 
 	b.Wait("an older version", "document.querySelector('[data-key=id-8] .version.warn')")
 	b.Eval("location.hash = '#/?last=day'", nil)
-	b.Wait("a repair that has ended", says("The copies on peer-7 are out of reach")+
+	b.Wait("a repair that has ended", showsTextJS("The copies on peer-7 are out of reach")+
 		" && document.querySelector('[data-key=id-8]').textContent.includes('nothing is left to copy')")
 	b.Wait("a gap that no curve crosses", `document.querySelector('#graphs [aria-current]')?.text === 'Last day' &&
 		document.querySelectorAll('.graph .gap').length === 4 &&
 		[...document.querySelectorAll('.graph .curve')].every(c => c.getAttribute('d').split('M').length === 3)`)
-	pictures(b, "large-day")
+	saveScreenshots(b, "large-day")
 
 	// The status is sent once here. Views that watch nothing else must still have it.
 	b.Eval("location.hash = '#/events'", nil)
-	b.Wait("events", says("Who came and went"))
+	b.Wait("events", showsTextJS("Who came and went"))
 	b.Eval("location.hash = '#/machines'", nil)
-	b.Wait("machines after events", says("Join another machine"))
+	b.Wait("machines after events", showsTextJS("Join another machine"))
 
 	b.Eval("location.hash = '#/jobs'", nil)
 	b.Wait("running tasks first", "document.querySelector('main tbody tr')?.innerText.startsWith('997')")
-	press(b, "Show more")
+	pressButton(b, "Show more")
 	b.Wait("more of the tasks",
 		"document.querySelectorAll('main section')[0].querySelectorAll('tbody tr').length === 221")
 

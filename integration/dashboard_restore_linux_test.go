@@ -10,12 +10,12 @@ import (
 	"dfs/integration/harness"
 )
 
-// restoreInPage checks the sizes of folders, and restores from the trash and from a snapshot.
-func restoreInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
+// checkPageRestore checks the sizes of folders, and restores from the trash and from a snapshot.
+func checkPageRestore(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	t.Helper()
-	const odd = "f\xff %41#" + hostile // a folder
+	const odd = "f\xff %41#" + hostileMarkup // a folder
 	write := func(text string, path ...string) { must(t, os.WriteFile(p.Path(path...), []byte(text), 0o644)) }
-	has := func(want string, path ...string) {
+	wantContent := func(want string, path ...string) {
 		t.Helper()
 		if got, err := os.ReadFile(p.Path(path...)); err != nil || string(got) != want {
 			t.Errorf("%q has %q (%v), want %q", path, got, err, want)
@@ -29,7 +29,7 @@ func restoreInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 		b.Wait(text+" in "+within, row(within, text))
 		b.Eval(row(within, text)+".querySelector('button').click()", nil)
 	}
-	done := func(command string) {
+	awaitCommand := func(command string) {
 		b.Wait(command, fmt.Sprintf(`document.querySelector('#console .good') &&
 			document.querySelector('#console code').textContent.includes(%q)`, command))
 	}
@@ -50,31 +50,31 @@ func restoreInPage(t *testing.T, b *browser.Browser, p *harness.Peer) {
 
 	b.Eval("window.confirm = () => true; location.hash = '#/files/past?earlier'", nil)
 	b.Wait("one row for each removal", "document.querySelectorAll('#trash tbody tr').length === 2")
-	pictures(b, "trash")
+	saveScreenshots(b, "trash")
 	restore("#trash", "%41#<img src=x")
-	done("trash restore")
-	has(strings.Repeat("x", 123), "past", odd, "sub", "inner")
+	awaitCommand("trash restore")
+	wantContent(strings.Repeat("x", 123), "past", odd, "sub", "inner")
 	b.Wait("the size of a folder", row("[data-key=list]", "123 B"))
 	restore("#trash", "letter")
-	done("letter.restored-")
-	has("the second", "past", "letter")
+	awaitCommand("letter.restored-")
+	wantContent("the second", "past", "letter")
 
 	harness.Shell(t, p.Path("past"), "mkdir torn; touch torn/kept torn/lost torn/old; rm torn/old; rm -r torn")
 	mustCtl(t, p, "trash", "empty", p.Path("past", "torn", "lost"), "--yes")
 	restore("#trash", "torn")
 	b.Wait("the counts", `document.querySelector('#console .bad') &&
 		/trash: 1 name.*dropped 1 name/s.test(document.querySelector('#console pre').textContent)`)
-	has("", "past", "torn", "kept")
+	wantContent("", "past", "torn", "kept")
 
 	b.Eval("location.hash = '#/files/past/letter?file'", nil)
 	b.Wait("an earlier version", row("#versions", "monday"))
-	pictures(b, "versions")
+	saveScreenshots(b, "versions")
 	b.Eval("fetch(document.querySelector('#versions a').href).then(r => r.text()).then(t => window.old = t)", nil)
 	b.Wait("its download", "window.old === 'first'")
 	restore("#versions", "monday")
-	done("dfsctl restore")
-	has("first", "past", "letter")
-	b.Wait("the replaced version", newestVersionHas("the second"))
+	awaitCommand("dfsctl restore")
+	wantContent("first", "past", "letter")
+	b.Wait("the replaced version", newestVersionIsJS("the second"))
 	for _, e := range b.Errors() {
 		if !strings.Contains(e, "409 (Conflict)") { // the name that was taken
 			t.Error(e)

@@ -12,56 +12,56 @@ import (
 	"dfs/integration/harness"
 )
 
-// worker changes a directory of the drive step by step, and a local directory in the same way. The local one says how
-// the drive's must look.
-type worker struct {
-	r           *rand.Rand
-	drive, here string
-	names       []string // relative paths of files
-	dirs        []string
-	made        int
-	newest      string // the name that the last step creates, if any
+// treeMutator changes a directory of the drive step by step, and a local directory in the same way. The local one says
+// how the drive's must look.
+type treeMutator struct {
+	r            *rand.Rand
+	drive, local string
+	names        []string // relative paths of files
+	dirs         []string
+	stepCount    int
+	newest       string // the name that the last step creates, if any
 }
 
-func newWorker(t *testing.T, seed uint64, drive string) *worker {
-	w := &worker{r: rand.New(rand.NewPCG(seed, 33)), drive: drive, here: t.TempDir(), dirs: []string{"."}}
+func newTreeMutator(t *testing.T, seed uint64, drive string) *treeMutator {
+	m := &treeMutator{r: rand.New(rand.NewPCG(seed, 33)), drive: drive, local: t.TempDir(), dirs: []string{"."}}
 	if err := os.Mkdir(drive, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for _, dir := range []string{drive, w.here} {
+	for _, dir := range []string{drive, m.local} {
 		if err := os.Chmod(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-	return w
+	return m
 }
 
-// step returns the next change. It can be applied to any directory.
-func (w *worker) step() func(dir string) error {
-	w.made++
-	fresh := filepath.Join(w.dirs[w.r.IntN(len(w.dirs))], fmt.Sprintf("n%d", w.made))
-	data := make([]byte, w.r.IntN(20_000))
+// nextStep returns the next change. It can be applied to any directory.
+func (m *treeMutator) nextStep() func(dir string) error {
+	m.stepCount++
+	fresh := filepath.Join(m.dirs[m.r.IntN(len(m.dirs))], fmt.Sprintf("n%d", m.stepCount))
+	data := make([]byte, m.r.IntN(20_000))
 	for i := range data {
-		data[i] = byte(w.r.Uint32())
+		data[i] = byte(m.r.Uint32())
 	}
-	w.newest = fresh
+	m.newest = fresh
 
-	kind := w.r.IntN(11)
-	if len(w.names) == 0 {
+	kind := m.r.IntN(11)
+	if len(m.names) == 0 {
 		kind = 0
 	}
-	at := w.r.IntN(max(len(w.names), 1))
+	at := m.r.IntN(max(len(m.names), 1))
 	name := ""
-	if len(w.names) > 0 {
-		name = w.names[at]
+	if len(m.names) > 0 {
+		name = m.names[at]
 	}
 
 	switch kind {
 	default:
-		w.names = append(w.names, fresh)
+		m.names = append(m.names, fresh)
 		return func(dir string) error { return os.WriteFile(filepath.Join(dir, fresh), data, 0o644) }
 	case 4:
-		w.dirs = append(w.dirs, fresh)
+		m.dirs = append(m.dirs, fresh)
 		return func(dir string) error { return os.Mkdir(filepath.Join(dir, fresh), 0o755) }
 	case 5:
 		return func(dir string) error {
@@ -73,36 +73,36 @@ func (w *worker) step() func(dir string) error {
 			return errors.Join(err, f.Close())
 		}
 	case 6:
-		w.names[at] = fresh
+		m.names[at] = fresh
 		return func(dir string) error { return os.Rename(filepath.Join(dir, name), filepath.Join(dir, fresh)) }
 	case 7:
-		w.names = append(w.names[:at:at], w.names[at+1:]...)
+		m.names = append(m.names[:at:at], m.names[at+1:]...)
 		return func(dir string) error { return os.Remove(filepath.Join(dir, name)) }
 	case 8:
-		w.names = append(w.names, fresh)
+		m.names = append(m.names, fresh)
 		return func(dir string) error { return os.Link(filepath.Join(dir, name), filepath.Join(dir, fresh)) }
 	case 9:
-		size := int64(w.r.IntN(30_000))
+		size := int64(m.r.IntN(30_000))
 		return func(dir string) error { return os.Truncate(filepath.Join(dir, name), size) }
 	case 10:
-		mode := os.FileMode(0o600 + w.r.IntN(0o200))
+		mode := os.FileMode(0o600 + m.r.IntN(0o200))
 		return func(dir string) error { return os.Chmod(filepath.Join(dir, name), mode) }
 	}
 }
 
-// work makes up to n steps in both directories. If the drive fails, the test fails, unless broken is set: then work
-// returns the failed step, which the local directory does not contain.
-func (w *worker) work(t *testing.T, n int, broken bool) (undecided func(string) error) {
+// applySteps makes up to n steps in both directories. If the drive fails, the test fails, unless broken is set: then
+// work returns the failed step, which the local directory does not contain.
+func (m *treeMutator) applySteps(t *testing.T, n int, broken bool) (undecided func(string) error) {
 	t.Helper()
 	for range n {
-		step := w.step()
-		if err := step(w.drive); err != nil {
+		step := m.nextStep()
+		if err := step(m.drive); err != nil {
 			if !broken {
-				t.Fatalf("step %d: %v", w.made, err)
+				t.Fatalf("step %d: %v", m.stepCount, err)
 			}
 			return step
 		}
-		if err := step(w.here); err != nil {
+		if err := step(m.local); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -120,15 +120,15 @@ func TestDelegatedChangesAreSeenByOtherMounts(t *testing.T) {
 	}
 	for round := range rounds {
 		name := fmt.Sprintf("d%d", round)
-		w := newWorker(t, uint64(round), c.Peer(1+round%3).Path(name))
+		m := newTreeMutator(t, uint64(round), c.Peer(1+round%3).Path(name))
 		// The first leg looks into a directory that its creator owns, the next into one whose delegation was requested.
 		for leg := range 3 {
-			w.work(t, 1+w.r.IntN(60), false)
+			m.applySteps(t, 1+m.r.IntN(60), false)
 			looks := c.Peer(1 + (round+1+leg)%3).Path(name)
 			harness.WantSameTree(t, fmt.Sprintf("round %d, leg %d", round, leg), harness.ReadTree(t, looks),
-				harness.ReadTree(t, w.here))
+				harness.ReadTree(t, m.local))
 			if leg == 1 {
-				w.drive = looks // the next steps are made on the other mount
+				m.drive = looks // the next steps are made on the other mount
 			}
 		}
 	}
@@ -145,31 +145,31 @@ func TestDelegatedChangesSurviveAKill(t *testing.T) {
 	p := c.Peer(2)
 	for round := range rounds {
 		name := fmt.Sprintf("d%d", round)
-		w := newWorker(t, uint64(1000+round), p.Path(name))
-		w.work(t, w.r.IntN(200), false)
+		m := newTreeMutator(t, uint64(1000+round), p.Path(name))
+		m.applySteps(t, m.r.IntN(200), false)
 
 		dying := make(chan struct{})
 		go func() {
 			defer close(dying)
 			p.Kill()
 		}()
-		undecided := w.work(t, 1_000_000, true)
+		undecided := m.applySteps(t, 1_000_000, true)
 		<-dying
 		p.Restart()
 
 		got := harness.ReadTree(t, p.Path(name))
 		// The last step took effect, although nobody was told so.
-		if fmt.Sprint(got) != fmt.Sprint(harness.ReadTree(t, w.here)) {
-			if strings.Contains(got[w.newest], " 0 bytes ") { // only its first half: the file was created
-				undecided = func(dir string) error { return os.WriteFile(filepath.Join(dir, w.newest), nil, 0o644) }
+		if fmt.Sprint(got) != fmt.Sprint(harness.ReadTree(t, m.local)) {
+			if strings.Contains(got[m.newest], " 0 bytes ") { // only its first half: the file was created
+				undecided = func(dir string) error { return os.WriteFile(filepath.Join(dir, m.newest), nil, 0o644) }
 			}
-			if err := undecided(w.here); err != nil {
+			if err := undecided(m.local); err != nil {
 				t.Fatal(err)
 			}
 		}
 
-		harness.WantSameTree(t, fmt.Sprintf("round %d, after %d steps", round, w.made), got,
-			harness.ReadTree(t, w.here))
+		harness.WantSameTree(t, fmt.Sprintf("round %d, after %d steps", round, m.stepCount), got,
+			harness.ReadTree(t, m.local))
 		harness.WantSameTree(t, fmt.Sprintf("round %d, another mount", round),
 			harness.ReadTree(t, c.Peer(1).Path(name)), got)
 	}

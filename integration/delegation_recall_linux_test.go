@@ -13,8 +13,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// repeatedly calls step in the background until it fails, or until end is called.
-func repeatedly(t *testing.T, step func() error) (end func()) {
+// repeatInBackground calls step in the background until it fails, or until end is called.
+func repeatInBackground(t *testing.T, step func() error) (end func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var work sync.WaitGroup
 	work.Go(func() {
@@ -23,7 +23,7 @@ func repeatedly(t *testing.T, step func() error) (end func()) {
 				t.Error(err)
 				return
 			}
-			after(2 * time.Millisecond)
+			sleep(2 * time.Millisecond)
 		}
 	})
 	return func() {
@@ -54,19 +54,19 @@ func syncAndReadTogether(t *testing.T, peers []*harness.Peer, dir string) {
 		t.Error(err)
 		return
 	}
-	want := content(1, 300)
+	want := seededBytes(1, 300)
 	read := func(path string) {
 		for range 5 {
 			if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("%s has %d of %d bytes: %v", path, len(got), len(want), err)
 			}
-			after(2 * time.Millisecond)
+			sleep(2 * time.Millisecond)
 		}
 	}
 
 	var work sync.WaitGroup
 	for k, p := range peers {
-		defer repeatedly(t, func() error { _, err := os.ReadDir(p.Path(dir)); return err })()
+		defer repeatInBackground(t, func() error { _, err := os.ReadDir(p.Path(dir)); return err })()
 		work.Go(func() {
 			for i := range 4 {
 				name := fmt.Sprint(k, "-", i)

@@ -13,15 +13,15 @@ import (
 	"dfs/integration/harness"
 )
 
-// churn creates, renames and removes a file in the root of the writer's mount, again and again, and returns how long
-// each change took. Each change must show at once on the watcher's mount, which has looked at the old state.
-func churn(t *testing.T, writer, watcher *harness.Peer, prefix string, rounds int) (took []time.Duration) {
+// churnNames creates, renames and removes a file in the root of the writer's mount, again and again, and returns how
+// long each change took. Each change must show at once on the watcher's mount, which has looked at the old state.
+func churnNames(t *testing.T, writer, watcher *harness.Peer, prefix string, rounds int) (took []time.Duration) {
 	first, second := prefix+"-first", prefix+"-second"
 	steps := []struct {
 		change func() error
 		exists string
 	}{
-		{func() error { return put(writer.Path(first), nil) }, first},
+		{func() error { return writeFile(writer.Path(first), nil) }, first},
 		{func() error { return os.Rename(writer.Path(first), writer.Path(second)) }, second},
 		{func() error { return os.Remove(writer.Path(second)) }, ""},
 	}
@@ -50,7 +50,7 @@ func churn(t *testing.T, writer, watcher *harness.Peer, prefix string, rounds in
 // much slower a change is than with one mount alone.
 func TestTwoMountsChangeOneDirectory(t *testing.T) {
 	harness.Together(t)
-	kernels(t, func(t *testing.T, opts harness.Options) {
+	forEachKernel(t, func(t *testing.T, opts harness.Options) {
 		c := harness.Start(t, 2, opts)
 		rounds := 30
 		if harness.Soak() {
@@ -60,7 +60,7 @@ func TestTwoMountsChangeOneDirectory(t *testing.T) {
 		var took [2][]time.Duration
 		var both sync.WaitGroup
 		for i := range took {
-			both.Go(func() { took[i] = churn(t, c.Peer(1+i), c.Peer(2-i), fmt.Sprint(i), rounds) })
+			both.Go(func() { took[i] = churnNames(t, c.Peer(1+i), c.Peer(2-i), fmt.Sprint(i), rounds) })
 		}
 		both.Wait()
 		if t.Failed() {
@@ -75,6 +75,6 @@ func TestTwoMountsChangeOneDirectory(t *testing.T) {
 			}
 		}
 		report("two mounts", slices.Concat(took[:]...))
-		report("one mount", churn(t, c.Peer(2), c.Peer(1), "alone", rounds))
+		report("one mount", churnNames(t, c.Peer(2), c.Peer(1), "alone", rounds))
 	})
 }

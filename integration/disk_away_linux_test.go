@@ -20,11 +20,13 @@ func TestStatusGivesBoundsWhileADiskIsAway(t *testing.T) {
 	ctlOK(t, a, "disk", "add", disk+":64M")
 	ctlOK(t, b, "disk", "add", t.TempDir()+":64M")
 	for i := range 20 {
-		eventually(t, "a write", func() error { return writeSynced(a.Path(fmt.Sprint(i)), content(uint64(i), 1<<20)) })
+		eventually(t, "a write", func() error {
+			return writeSynced(a.Path(fmt.Sprint(i)), seededBytes(uint64(i), 1<<20))
+		})
 	}
 	ctlOK(t, a, "wait", "durable", a.Mount)
 
-	says := func(want string, args ...string) {
+	awaitOutput := func(want string, args ...string) {
 		eventually(t, want, func() error {
 			if out, code := a.Ctl(args...); !strings.Contains(out, want) {
 				return fmt.Errorf("exit code %d: %s", code, out)
@@ -37,12 +39,12 @@ func TestStatusGivesBoundsWhileADiskIsAway(t *testing.T) {
 	store := filepath.Join(disk, disks.Folder)
 	must(t, os.Rename(store, store+".away"))
 	a.Restart()
-	says("up to 21.0 MB depends on peer-2 alone", "status")
-	says("missing with a disk are not counted yet", "status")
-	says("disk that is away", "wait", "durable", a.Mount, "--timeout", "1s")
+	awaitOutput("up to 21.0 MB depends on peer-2 alone", "status")
+	awaitOutput("missing with a disk are not counted yet", "status")
+	awaitOutput("disk that is away", "wait", "durable", a.Mount, "--timeout", "1s")
 
 	b.Terminate()
-	says("up to 21.0 MB cannot be read now", "status")
+	awaitOutput("up to 21.0 MB cannot be read now", "status")
 	must(t, os.Rename(store+".away", store))
-	until(t, "exact figures", func() bool { r := a.Status().Repair; return !r.Uncounted && r.UnreadableBytes == 0 })
+	waitUntil(t, "exact figures", func() bool { r := a.Status().Repair; return !r.Uncounted && r.UnreadableBytes == 0 })
 }

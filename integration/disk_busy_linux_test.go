@@ -31,7 +31,7 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 		go func() {
 			var err error
 			for n := 0; err == nil && len(other) == 0; n++ {
-				err = ddSynced(p.Path(fmt.Sprint(p.Name(), "-", n)), content(uint64(n), 600<<10))
+				err = ddSynced(p.Path(fmt.Sprint(p.Name(), "-", n)), seededBytes(uint64(n), 600<<10))
 			}
 			done <- err
 		}()
@@ -44,8 +44,8 @@ func TestBusyDiskIsNoFault(t *testing.T) {
 	harness.CheckCopies(t, c.Peer(1), ".", 2)
 
 	card.Rate.Store(-1)
-	must(t, ddSynced(c.Peer(1).Path("beside a hung disk"), content(1, 64<<10)))
-	until(t, "the disk is reported", func() bool {
+	must(t, ddSynced(c.Peer(1).Path("beside a hung disk"), seededBytes(1, 64<<10)))
+	waitUntil(t, "the disk is reported", func() bool {
 		return strings.Contains(c.Peer(1).Status().Cluster.Reason, "disk does not answer")
 	})
 }
@@ -56,17 +56,17 @@ func TestHungFurtherDiskIsAvoidedAndReported(t *testing.T) {
 	further := harness.NewLoopDisk(t, "ext4", 8<<30)
 	c := harness.Start(t, 1, harness.Options{})
 	nas := c.AddWithFlags("--capacity", "200M", "--disk", further.Dir)
-	until(t, "the disk is in use", func() bool { return len(nas.Status().Self.Disks) == 2 })
+	waitUntil(t, "the disk is in use", func() bool { return len(nas.Status().Self.Disks) == 2 })
 	c.WaitHealthy()
 
 	thaw := further.Freeze(t)
 	for n := range 6 {
-		must(t, ddSynced(c.Peer(2-n%2).Path(fmt.Sprint(n)), content(uint64(n), 1<<20)))
+		must(t, ddSynced(c.Peer(2-n%2).Path(fmt.Sprint(n)), seededBytes(uint64(n), 1<<20)))
 	}
 	harness.CheckCopies(t, nas, ".", 2)
 
 	for _, p := range c.Peers() {
-		until(t, p.Name()+" names the disk", func() bool {
+		waitUntil(t, p.Name()+" names the disk", func() bool {
 			if d := nas.Status().Self.Disks[1]; d.State != admin.DiskOK {
 				t.Fatalf("the disk was given up first: %+v", d)
 			}

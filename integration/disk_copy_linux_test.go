@@ -12,37 +12,37 @@ import (
 
 // A new disk is mounted in the place of a failed one, and gets a slow copy while the peer runs.
 func TestCopyOfADiskWaitsToBeAdded(t *testing.T) {
-	s := newShelf(t, 1)
+	fx := startMultiDiskCluster(t, 1)
 	fresh := harness.NewLoopDisk(t, "ext4", 1<<30)
-	s.write(30)
+	fx.writeFiles(30)
 
-	s.b.Cut(t)
-	s.await(s.b, admin.DiskFailed)
-	s.b.Unplug(t)
+	fx.diskB.Cut(t)
+	fx.awaitDiskState(fx.diskB, admin.DiskFailed)
+	fx.diskB.Unplug(t)
 	fresh.Unplug(t)
-	s.b.Dir, fresh.Dir = fresh.Dir, s.b.Dir
-	s.b.Plug(t)
+	fx.diskB.Dir, fresh.Dir = fresh.Dir, fx.diskB.Dir
+	fx.diskB.Plug(t)
 	fresh.Plug(t)
 
-	harness.Shell(t, s.b.Dir, `cp -a dfs-blocks "$0" && truncate -s 1500000 "$0"/dfs-blocks/*.seg`, fresh.Dir)
+	harness.Shell(t, fx.diskB.Dir, `cp -a dfs-blocks "$0" && truncate -s 1500000 "$0"/dfs-blocks/*.seg`, fresh.Dir)
 	eventually(t, "status to name the command", func() error {
-		if out, _ := s.nas.Ctl("status"); !strings.Contains(out, "complete: dfsctl disk add "+fresh.Dir) {
+		if out, _ := fx.nas.Ctl("status"); !strings.Contains(out, "complete: dfsctl disk add "+fresh.Dir) {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
 	})
-	s.ctl(6, "status")
+	fx.ctl(6, "status")
 
-	harness.Shell(t, s.b.Dir, `for f in dfs-blocks/*.seg; do tail -c +1500001 $f >> "$0"/$f; done`, fresh.Dir)
-	s.ctl(0, "scrub", "pause")
-	s.ctl(0, "disk", "add", fresh.Dir)
-	s.check(s.nas.Mount)
-	if out := s.ctl(5, "wait", "durable", s.nas.Mount, "--timeout", "3s"); !strings.Contains(out, "paused") {
+	harness.Shell(t, fx.diskB.Dir, `for f in dfs-blocks/*.seg; do tail -c +1500001 $f >> "$0"/$f; done`, fresh.Dir)
+	fx.ctl(0, "scrub", "pause")
+	fx.ctl(0, "disk", "add", fresh.Dir)
+	fx.verifyFiles(fx.nas.Mount)
+	if out := fx.ctl(5, "wait", "durable", fx.nas.Mount, "--timeout", "3s"); !strings.Contains(out, "paused") {
 		t.Error("wait durable does not name the pause")
 	}
-	s.ctl(0, "scrub", "start")
-	s.ctl(0, "wait", "durable", s.nas.Mount)
-	s.WaitHealthy()
+	fx.ctl(0, "scrub", "start")
+	fx.ctl(0, "wait", "durable", fx.nas.Mount)
+	fx.WaitHealthy()
 }
 
 func TestFileSystemIsKnownOnAnotherDevice(t *testing.T) {

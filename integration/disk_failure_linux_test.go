@@ -36,8 +36,8 @@ func TestFailedDisks(t *testing.T) {
 		for range 20 {
 			n++
 			name := fmt.Sprint("f-", n)
-			data := content(uint64(n), 1+n*7919%200_000)
-			err := put(c.Peer(peer).Path(name), data)
+			data := seededBytes(uint64(n), 1+n*7919%200_000)
+			err := writeFile(c.Peer(peer).Path(name), data)
 			if n%3 == 0 {
 				err = writeSynced(c.Peer(peer).Path(name), data)
 			}

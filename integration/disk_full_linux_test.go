@@ -18,17 +18,17 @@ import (
 
 const mib = 1 << 20
 
-// crowd is a cluster whose peers have small disks of their own. Other data can fill these disks.
-type crowd struct {
+// smallDiskCluster is a cluster whose peers have small disks of their own. Other data can fill these disks.
+type smallDiskCluster struct {
 	*harness.Cluster
 	t     *testing.T
 	disks []*harness.LoopDisk
 }
 
-func newCrowd(t *testing.T, n int) *crowd {
+func startSmallDiskCluster(t *testing.T, n int) *smallDiskCluster {
 	t.Helper()
 	harness.NeedFUSE(t)
-	c := &crowd{t: t}
+	c := &smallDiskCluster{t: t}
 	for range n {
 		c.disks = append(c.disks, harness.NewLoopDisk(t, "ext4", 1<<30))
 	}
@@ -39,7 +39,7 @@ func newCrowd(t *testing.T, n int) *crowd {
 
 // leaveFree fills a peer's disk with other data until only the given number of bytes is free, or deletes some of that
 // data.
-func (c *crowd) leaveFree(peer int, bytes int64) {
+func (c *smallDiskCluster) leaveFree(peer int, bytes int64) {
 	c.t.Helper()
 	d := c.disks[peer-1]
 	f, err := os.OpenFile(filepath.Join(d.Dir, "others"), os.O_CREATE|os.O_RDWR, 0o600)
@@ -62,8 +62,8 @@ func (c *crowd) leaveFree(peer int, bytes int64) {
 	}
 }
 
-// daemons returns the process ids of all daemons.
-func (c *crowd) daemons() (pids []int) {
+// daemonPIDs returns the process ids of all daemons.
+func (c *smallDiskCluster) daemonPIDs() (pids []int) {
 	for _, p := range c.Peers() {
 		pids = append(pids, p.Daemon())
 	}
@@ -84,7 +84,7 @@ func eventually(t *testing.T, what string, try func() error) {
 	}
 }
 
-func put(path string, data []byte) error {
+func writeFile(path string, data []byte) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return err
@@ -98,11 +98,11 @@ func put(path string, data []byte) error {
 // works.
 func TestFullDrive(t *testing.T) {
 	harness.Together(t)
-	c := newCrowd(t, 3)
+	c := startSmallDiskCluster(t, 3)
 	for i := range c.disks {
 		c.leaveFree(i+1, 256*mib+54*mib+32*mib+40*mib) // for the log, for compaction, for saves, for data
 	}
-	before := c.daemons()
+	before := c.daemonPIDs()
 
 	written := map[string][]byte{}
 	var err error
@@ -111,8 +111,8 @@ func TestFullDrive(t *testing.T) {
 			t.Fatal("400 MiB fit on three disks with 40 MiB each")
 		}
 		name := fmt.Sprintf("f-%d", i)
-		data := content(uint64(i), 4*mib)
-		if err = put(c.Peer(i%3+1).Path(name), data); err == nil {
+		data := seededBytes(uint64(i), 4*mib)
+		if err = writeFile(c.Peer(i%3+1).Path(name), data); err == nil {
 			written[name] = data
 		}
 	}
@@ -135,12 +135,12 @@ func TestFullDrive(t *testing.T) {
 
 	for i := range 30 { // every further attempt gets the same error
 		name := fmt.Sprint("more-", i)
-		err := put(c.Peer(1).Path(name), content(uint64(i), 4*mib))
+		err := writeFile(c.Peer(1).Path(name), seededBytes(uint64(i), 4*mib))
 		if err != nil && !errors.Is(err, syscall.ENOSPC) {
 			t.Fatalf("attempt %d to write more: %v", i, err)
 		}
 		if err == nil { // this one still fitted: free space is not known to the byte
-			written[name] = content(uint64(i), 4*mib)
+			written[name] = seededBytes(uint64(i), 4*mib)
 		}
 	}
 	if len(written) > 25 {
@@ -166,19 +166,19 @@ func TestFullDrive(t *testing.T) {
 	}
 
 	eventually(t, "to write into what was given back", func() error {
-		err := put(c.Peer(2).Path("again"), content(1000, 8*mib))
+		err := writeFile(c.Peer(2).Path("again"), seededBytes(1000, 8*mib))
 		if err != nil && !errors.Is(err, syscall.ENOSPC) {
 			t.Fatal(err)
 		}
 		return err
 	})
-	written["again"] = content(1000, 8*mib)
+	written["again"] = seededBytes(1000, 8*mib)
 
 	eventually(t, "new names to be refused", func() error {
 		for i := range c.disks { // repeated, because deleted data is still being freed
 			c.leaveFree(i+1, 140*mib)
 		}
-		err := put(c.Peer(3).Path(fmt.Sprint("small-", time.Now().UnixNano())), nil)
+		err := writeFile(c.Peer(3).Path(fmt.Sprint("small-", time.Now().UnixNano())), nil)
 		if errors.Is(err, syscall.ENOSPC) {
 			return nil
 		}
@@ -193,10 +193,10 @@ func TestFullDrive(t *testing.T) {
 	for i := range c.disks {
 		c.leaveFree(i+1, 600*mib)
 	}
-	eventually(t, "new names to be taken", func() error { return put(c.Peer(3).Path("small"), nil) })
+	eventually(t, "new names to be taken", func() error { return writeFile(c.Peer(3).Path("small"), nil) })
 	check(3)
 
-	for i, pid := range c.daemons() {
+	for i, pid := range c.daemonPIDs() {
 		if pid != before[i] {
 			t.Errorf("daemon %d was %d and is %d", i+1, before[i], pid)
 		}
@@ -207,18 +207,18 @@ func TestFullDrive(t *testing.T) {
 // is space again, the peer returns by itself.
 func TestDiskFilledByOthers(t *testing.T) {
 	harness.Together(t)
-	c := newCrowd(t, 3)
-	if err := put(c.Peer(1).Path("f"), content(1, mib)); err != nil {
+	c := startSmallDiskCluster(t, 3)
+	if err := writeFile(c.Peer(1).Path("f"), seededBytes(1, mib)); err != nil {
 		t.Fatal(err)
 	}
-	victim := leader(t, c.Cluster)
+	victim := leaderNumber(t, c.Cluster)
 	others := []int{1, 2, 3}
 	others = append(others[:victim-1:victim-1], others[victim:]...)
 
 	c.leaveFree(victim, 20*mib)
 	stopped := c.Peer(victim).Daemon()
 	for i := 0; c.Peer(victim).Daemon() == stopped; i++ {
-		if err := put(c.Peer(others[i%2]).Path(fmt.Sprint("g-", i)), content(uint64(i), 1000)); err != nil {
+		if err := writeFile(c.Peer(others[i%2]).Path(fmt.Sprint("g-", i)), seededBytes(uint64(i), 1000)); err != nil {
 			t.Fatalf("while the disk of peer %d is full: %v", victim, err)
 		}
 		if i == 20_000 {
@@ -227,7 +227,7 @@ func TestDiskFilledByOthers(t *testing.T) {
 	}
 
 	for _, o := range others {
-		if err := put(c.Peer(o).Path(fmt.Sprint("h-", o)), content(uint64(o), 300_000)); err != nil {
+		if err := writeFile(c.Peer(o).Path(fmt.Sprint("h-", o)), seededBytes(uint64(o), 300_000)); err != nil {
 			t.Fatalf("with peer %d stopped: %v", victim, err)
 		}
 	}
@@ -239,15 +239,15 @@ func TestDiskFilledByOthers(t *testing.T) {
 	c.leaveFree(victim, 600*mib)
 	c.WaitHealthy()
 	for _, o := range others {
-		want := content(uint64(o), 300_000)
+		want := seededBytes(uint64(o), 300_000)
 		if got, err := os.ReadFile(c.Peer(victim).Path(fmt.Sprint("h-", o))); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("back again: %d bytes, %v", len(got), err)
 		}
 	}
 }
 
-// leader returns the number of the leader.
-func leader(t *testing.T, c *harness.Cluster) int {
+// leaderNumber returns the number of the leader.
+func leaderNumber(t *testing.T, c *harness.Cluster) int {
 	t.Helper()
 	st := c.Peer(1).Status()
 	for _, p := range st.Peers {

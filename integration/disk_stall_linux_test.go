@@ -13,8 +13,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// diskStall is the promised time within which the others go on without a peer whose disk has stalled.
-const diskStall = 2 * time.Second
+// diskStallLimit is the promised time within which the others go on without a peer whose disk has stalled.
+const diskStallLimit = 2 * time.Second
 
 // The leader's disk stalls, and after the thaw that of a follower. Programs on the other machines go on.
 // This real stall checks the imitation in integration/home.
@@ -32,35 +32,35 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 		if role == "follower" {
 			i = (i + 1) % 3
 		}
-		sick := c.Peers()[i]
-		well := slices.Delete(slices.Clone(c.Peers()), i, i+1)
-		id := sick.Status().Self.ID
+		stalled := c.Peers()[i]
+		healthy := slices.Delete(slices.Clone(c.Peers()), i, i+1)
+		id := stalled.Status().Self.ID
 
-		l := newLoad(t)
-		l.tag = role
-		l.pace = 30 * time.Millisecond
+		load := newWorkload(t)
+		load.tag = role
+		load.pace = 30 * time.Millisecond
 		for range 8 { // some of these files have a replica on the sick peer
-			if err := l.copyIn(&stalls{worst: map[string]time.Duration{}}, well[0]); err != nil {
+			if err := load.copyIn(&latencyRecorder{worst: map[string]time.Duration{}}, healthy[0]); err != nil {
 				t.Fatal(err)
 			}
 		}
-		end := l.start(well...)
+		end := load.start(healthy...)
 		t.Cleanup(func() { end() })
 
 		thaw := disks[i].Freeze(t)
 		began := time.Now()
-		for _, p := range append(well, sick) {
-			await(t, p.Name()+" reports the disk", func() bool {
+		for _, p := range append(healthy, stalled) {
+			expectSoon(t, p.Name()+" reports the disk", func() bool {
 				s := p.Status().Cluster
 				return s.Health != admin.Healthy && strings.Contains(s.Reason, "disk does not answer") &&
 					s.Leader != "" && s.Leader != id
 			})
 		}
-		told := time.Since(began)
+		reportedAfter := time.Since(began)
 
-		during := &stalls{worst: map[string]time.Duration{}}
+		during := &latencyRecorder{worst: map[string]time.Duration{}}
 		for n := range 8 {
-			f, err := os.OpenFile(well[n%2].Path(l.name(n)), os.O_RDWR, 0)
+			f, err := os.OpenFile(healthy[n%2].Path(load.name(n)), os.O_RDWR, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -68,16 +68,16 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 				t.Error(err)
 			}
 			f.Close()
-			if err := l.copyIn(during, well[n%2]); err != nil {
+			if err := load.copyIn(during, healthy[n%2]); err != nil {
 				t.Error(err)
 			}
 		}
 
 		all := end()
-		t.Logf("%s: all peers told of it after %v; %v; afterwards %v", role, told, all, during)
-		for _, s := range []*stalls{all, during} {
+		t.Logf("%s: all peers told of it after %v; %v; afterwards %v", role, reportedAfter, all, during)
+		for _, s := range []*latencyRecorder{all, during} {
 			for kind, took := range s.worst {
-				if took > allowed(diskStall) {
+				if took > withMargin(diskStallLimit) {
 					t.Errorf("%s: %s took %v", role, kind, took)
 				}
 			}
@@ -85,12 +85,12 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 
 		thaw()
 		c.WaitHealthy()
-		for _, n := range l.files {
-			if err := l.check(during, sick, n); err != nil {
+		for _, n := range load.files {
+			if err := load.verifyFile(during, stalled, n); err != nil {
 				t.Error(err)
 			}
 		}
-		if err := l.copyIn(during, sick); err != nil {
+		if err := load.copyIn(during, stalled); err != nil {
 			t.Error(err)
 		}
 	}
@@ -103,12 +103,12 @@ func TestSharedDiskStallsWithoutHarm(t *testing.T) {
 		DataOf: func(n int) string { return filepath.Join(d.Dir, strconv.Itoa(n)) },
 	})
 	term := c.Peer(1).Status().Cluster.Term
-	l := newLoad(t)
-	l.pace = 30 * time.Millisecond
-	end := l.start(c.Peers()...)
+	load := newWorkload(t)
+	load.pace = 30 * time.Millisecond
+	end := load.start(c.Peers()...)
 
 	thaw := d.Freeze(t)
-	<-time.After(diskStall + time.Second/2) // the length of the fault
+	<-time.After(diskStallLimit + time.Second/2) // the length of the fault
 	thaw()
 	t.Log(end())
 

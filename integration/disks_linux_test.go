@@ -14,62 +14,66 @@ import (
 	"dfs/integration/harness"
 )
 
-// shelf is a cluster whose first peer has two further disks on loop devices.
-type shelf struct {
+// multiDiskCluster is a cluster whose first peer has two further disks on loop devices.
+type multiDiskCluster struct {
 	*harness.Cluster
-	t     *testing.T
-	nas   *harness.Peer
-	b, c  *harness.LoopDisk
-	files map[string][]byte
+	t            *testing.T
+	nas          *harness.Peer
+	diskB, diskC *harness.LoopDisk
+	files        map[string][]byte
 }
 
-func newShelf(t *testing.T, peers int) *shelf {
+func startMultiDiskCluster(t *testing.T, peers int) *multiDiskCluster {
 	harness.Together(t)
 	harness.NeedFUSE(t)
-	s := &shelf{t: t, b: harness.NewLoopDisk(t, "ext4", 1<<30), c: harness.NewLoopDisk(t, "ext4", 1<<30),
-		files: map[string][]byte{}}
-	s.Cluster = harness.Start(t, peers, harness.Options{})
-	s.nas = s.Peer(1)
-	s.nas.Terminate()
-	s.nas.Up("--capacity", "800M", "--disk", s.b.Dir+":800M")
-	s.nas.WaitReady()
-	s.ctl(0, "disk", "add", s.c.Dir+"/:800 MiB")
-	s.WaitHealthy()
-	return s
+	fx := &multiDiskCluster{
+		t:     t,
+		diskB: harness.NewLoopDisk(t, "ext4", 1<<30),
+		diskC: harness.NewLoopDisk(t, "ext4", 1<<30),
+		files: map[string][]byte{},
+	}
+	fx.Cluster = harness.Start(t, peers, harness.Options{})
+	fx.nas = fx.Peer(1)
+	fx.nas.Terminate()
+	fx.nas.Up("--capacity", "800M", "--disk", fx.diskB.Dir+":800M")
+	fx.nas.WaitReady()
+	fx.ctl(0, "disk", "add", fx.diskC.Dir+"/:800 MiB")
+	fx.WaitHealthy()
+	return fx
 }
 
-func (s *shelf) ctl(want int, args ...string) string {
-	s.t.Helper()
-	out, code := s.nas.Ctl(args...)
-	s.t.Logf("dfsctl %v:\n%s", args, out)
+func (fx *multiDiskCluster) ctl(want int, args ...string) string {
+	fx.t.Helper()
+	out, code := fx.nas.Ctl(args...)
+	fx.t.Logf("dfsctl %v:\n%s", args, out)
 	if code != want {
-		s.t.Fatalf("exit code %d, want %d", code, want)
+		fx.t.Fatalf("exit code %d, want %d", code, want)
 	}
 	return out
 }
 
-func (s *shelf) write(files int) {
-	s.t.Helper()
+func (fx *multiDiskCluster) writeFiles(files int) {
+	fx.t.Helper()
 	for range files {
-		name := fmt.Sprint("f", len(s.files))
-		data := content(uint64(len(s.files)), 1<<20)
-		must(s.t, ddSynced(s.nas.Path(name), data))
-		s.files[name] = data
+		name := fmt.Sprint("f", len(fx.files))
+		data := seededBytes(uint64(len(fx.files)), 1<<20)
+		must(fx.t, ddSynced(fx.nas.Path(name), data))
+		fx.files[name] = data
 	}
 }
 
-func (s *shelf) check(dir string) {
-	s.t.Helper()
-	for name, data := range s.files {
+func (fx *multiDiskCluster) verifyFiles(dir string) {
+	fx.t.Helper()
+	for name, data := range fx.files {
 		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || !bytes.Equal(got, data) {
-			s.t.Fatalf("%s: %d of %d bytes, %v", name, len(got), len(data), err)
+			fx.t.Fatalf("%s: %d of %d bytes, %v", name, len(got), len(data), err)
 		}
 	}
 }
 
-// disk returns a disk of the first peer, or zero.
-func (s *shelf) disk(d *harness.LoopDisk) admin.Disk {
-	for _, one := range s.nas.Status().Self.Disks {
+// diskStatus returns a disk of the first peer, or zero.
+func (fx *multiDiskCluster) diskStatus(d *harness.LoopDisk) admin.Disk {
+	for _, one := range fx.nas.Status().Self.Disks {
 		if one.Path == d.Dir {
 			return one
 		}
@@ -77,10 +81,10 @@ func (s *shelf) disk(d *harness.LoopDisk) admin.Disk {
 	return admin.Disk{}
 }
 
-func (s *shelf) await(d *harness.LoopDisk, state string) {
-	s.t.Helper()
-	eventually(s.t, "the disk to be "+state, func() error {
-		if now := s.disk(d); now.State != state {
+func (fx *multiDiskCluster) awaitDiskState(d *harness.LoopDisk, state string) {
+	fx.t.Helper()
+	eventually(fx.t, "the disk to be "+state, func() error {
+		if now := fx.diskStatus(d); now.State != state {
 			return fmt.Errorf("%+v", now)
 		}
 		return nil
@@ -88,15 +92,15 @@ func (s *shelf) await(d *harness.LoopDisk, state string) {
 }
 
 // awaitStored waits until the first peer stores one copy of all files, and no copy is missing.
-func (s *shelf) awaitStored() {
-	s.t.Helper()
-	eventually(s.t, "one copy of each file", func() error {
-		st := s.nas.Status()
+func (fx *multiDiskCluster) awaitStored() {
+	fx.t.Helper()
+	eventually(fx.t, "one copy of each file", func() error {
+		st := fx.nas.Status()
 		stored := int64(0)
 		for _, d := range st.Self.Disks {
 			stored += d.StoredBytes
 		}
-		if stored != int64(len(s.files))<<20 || st.Repair.ExtentsBelowTarget > 0 {
+		if stored != int64(len(fx.files))<<20 || st.Repair.ExtentsBelowTarget > 0 {
 			return fmt.Errorf("%d bytes: %+v, %+v", stored, st.Self.Disks, st.Repair)
 		}
 		return nil
@@ -105,94 +109,94 @@ func (s *shelf) awaitStored() {
 
 // One of three disks fails. Only its share is copied. It comes back, and is then removed while the daemon is killed.
 func TestOneOfThreeDisksFails(t *testing.T) {
-	s := newShelf(t, 2)
-	s.write(90)
-	s.awaitStored()
-	s.ctl(0, "disk", "list")
+	fx := startMultiDiskCluster(t, 2)
+	fx.writeFiles(90)
+	fx.awaitStored()
+	fx.ctl(0, "disk", "list")
 
-	share := s.disk(s.b).StoredBytes
-	daemon := s.nas.Daemon()
+	share := fx.diskStatus(fx.diskB).StoredBytes
+	daemon := fx.nas.Daemon()
 	sent := `dfs_link_sent_bytes_total`
-	before := metricSum(t, s.Peer(2), sent)
-	s.b.Cut(t)
-	s.await(s.b, admin.DiskFailed)
-	s.awaitStored()
+	before := metricSum(t, fx.Peer(2), sent)
+	fx.diskB.Cut(t)
+	fx.awaitDiskState(fx.diskB, admin.DiskFailed)
+	fx.awaitStored()
 
-	copied := int64(metricSum(t, s.Peer(2), sent) - before)
-	t.Logf("the disk had %d of %d MiB; %.1f MiB were sent", share>>20, len(s.files), float64(copied)/(1<<20))
-	if share == 0 || copied > share+share/10 || s.nas.Daemon() != daemon {
+	copied := int64(metricSum(t, fx.Peer(2), sent) - before)
+	t.Logf("the disk had %d of %d MiB; %.1f MiB were sent", share>>20, len(fx.files), float64(copied)/(1<<20))
+	if share == 0 || copied > share+share/10 || fx.nas.Daemon() != daemon {
 		t.Errorf("too much was copied, or the daemon has ended")
 	}
 
-	s.write(10)
-	s.check(s.nas.Mount)
+	fx.writeFiles(10)
+	fx.verifyFiles(fx.nas.Mount)
 
-	if out, code := s.Peer(2).Ctl("status"); code != 6 || !strings.Contains(out, s.b.Dir+" has failed") {
+	if out, code := fx.Peer(2).Ctl("status"); code != 6 || !strings.Contains(out, fx.diskB.Dir+" has failed") {
 		t.Errorf("the other peer says (%d):\n%s", code, out)
 	}
-	s.ctl(6, "status")
-	if out, code := s.nas.Dfsd("doctor"); code != 6 || !strings.Contains(out, s.b.Dir+" is out of use") {
+	fx.ctl(6, "status")
+	if out, code := fx.nas.Dfsd("doctor"); code != 6 || !strings.Contains(out, fx.diskB.Dir+" is out of use") {
 		t.Errorf("doctor (%d):\n%s", code, out)
 	}
-	if out := s.ctl(0, "events"); !strings.Contains(out, s.b.Dir+" has failed") {
+	if out := fx.ctl(0, "events"); !strings.Contains(out, fx.diskB.Dir+" has failed") {
 		t.Error("there is no event")
 	}
-	if up := metricSum(t, s.nas, "dfs_disk_up"); up != 2 {
+	if up := metricSum(t, fx.nas, "dfs_disk_up"); up != 2 {
 		t.Errorf("%v disks are up", up)
 	}
 
-	s.b.Replug(t)
-	s.await(s.b, admin.DiskOK)
-	s.WaitHealthy()
-	s.awaitStored()
+	fx.diskB.Replug(t)
+	fx.awaitDiskState(fx.diskB, admin.DiskOK)
+	fx.WaitHealthy()
+	fx.awaitStored()
 
-	s.ctl(0, "disk", "remove", "--no-wait", s.c.Dir)
-	s.nas.Kill()
-	s.nas.Restart()
-	s.await(s.c, "")
-	s.c.Unplug(t)
-	s.WaitHealthy()
-	s.awaitStored()
-	s.ctl(0, "fsck")
-	s.Peer(2).Terminate()
-	s.check(s.nas.Mount)
+	fx.ctl(0, "disk", "remove", "--no-wait", fx.diskC.Dir)
+	fx.nas.Kill()
+	fx.nas.Restart()
+	fx.awaitDiskState(fx.diskC, "")
+	fx.diskC.Unplug(t)
+	fx.WaitHealthy()
+	fx.awaitStored()
+	fx.ctl(0, "fsck")
+	fx.Peer(2).Terminate()
+	fx.verifyFiles(fx.nas.Mount)
 }
 
 // A single peer loses power with all its further disks, and starts before they are mounted again.
 func TestDisksOfASinglePeer(t *testing.T) {
-	s := newShelf(t, 1)
-	s.write(30)
-	s.b.Cut(t)
-	s.c.Cut(t)
-	s.nas.Kill()
-	s.b.Unplug(t)
-	s.c.Replug(t)
-	s.nas.Restart()
+	fx := startMultiDiskCluster(t, 1)
+	fx.writeFiles(30)
+	fx.diskB.Cut(t)
+	fx.diskC.Cut(t)
+	fx.nas.Kill()
+	fx.diskB.Unplug(t)
+	fx.diskC.Replug(t)
+	fx.nas.Restart()
 
 	eventually(t, "status to tell of the unreadable data", func() error {
-		if st := s.nas.Status(); st.Repair.UnreadableBytes == 0 {
+		if st := fx.nas.Status(); st.Repair.UnreadableBytes == 0 {
 			return fmt.Errorf("%+v", st)
 		}
 		return nil
 	})
 
-	s.ctl(6, "status")
-	s.ctl(4, "disk", "remove", s.b.Dir)
-	s.ctl(7, "disk", "add", s.b.Dir)
-	s.write(5)
-	if left, _ := os.ReadDir(s.b.Dir); len(left) > 0 {
+	fx.ctl(6, "status")
+	fx.ctl(4, "disk", "remove", fx.diskB.Dir)
+	fx.ctl(7, "disk", "add", fx.diskB.Dir)
+	fx.writeFiles(5)
+	if left, _ := os.ReadDir(fx.diskB.Dir); len(left) > 0 {
 		t.Errorf("the empty mount point has got %v", left)
 	}
 
-	s.b.Plug(t)
-	s.WaitHealthy()
-	s.check(s.nas.Mount)
+	fx.diskB.Plug(t)
+	fx.WaitHealthy()
+	fx.verifyFiles(fx.nas.Mount)
 
 	// An fsync must not succeed for bytes that a disk has lost.
 	var open []*os.File
 	var closers []func() error
 	for i := range 12 {
-		f, err := os.Create(s.nas.Path(fmt.Sprint("unsynced", i)))
+		f, err := os.Create(fx.nas.Path(fmt.Sprint("unsynced", i)))
 		must(t, err)
 		defer f.Close()
 		open = append(open, f)
@@ -200,17 +204,17 @@ func TestDisksOfASinglePeer(t *testing.T) {
 	}
 
 	const window = 4 << 20 // is flushed as soon as it is full
-	before := s.disk(s.c).StoredBytes
+	before := fx.diskStatus(fx.diskC).StoredBytes
 	for i, f := range open {
-		_, err := f.Write(content(uint64(i), window))
+		_, err := f.Write(seededBytes(uint64(i), window))
 		must(t, err)
-		if s.disk(s.c).StoredBytes > before {
+		if fx.diskStatus(fx.diskC).StoredBytes > before {
 			open = open[:i+1]
 			break
 		}
 	}
 
-	s.c.Cut(t)
+	fx.diskC.Cut(t)
 	var synced []int
 	for i, f := range open {
 		if f.Sync() == nil {
@@ -222,24 +226,24 @@ func TestDisksOfASinglePeer(t *testing.T) {
 		closeFile() // the daemon is killed later
 	}
 
-	s.await(s.c, admin.DiskFailed)
-	s.c.Replug(t)
-	s.await(s.c, admin.DiskOK)
+	fx.awaitDiskState(fx.diskC, admin.DiskFailed)
+	fx.diskC.Replug(t)
+	fx.awaitDiskState(fx.diskC, admin.DiskOK)
 	for _, i := range synced {
-		s.files[fmt.Sprint("unsynced", i)] = content(uint64(i), window)
+		fx.files[fmt.Sprint("unsynced", i)] = seededBytes(uint64(i), window)
 	}
 
-	s.nas.Kill()
-	s.nas.Restart()
-	s.check(s.nas.Mount)
+	fx.nas.Kill()
+	fx.nas.Restart()
+	fx.verifyFiles(fx.nas.Mount)
 
-	s.ctl(0, "disk", "remove", s.disk(s.c).ID[:7])
-	s.c.Unplug(t)
-	s.nas.Terminate()
+	fx.ctl(0, "disk", "remove", fx.diskStatus(fx.diskC).ID[:7])
+	fx.diskC.Unplug(t)
+	fx.nas.Terminate()
 	saved := filepath.Join(t.TempDir(), "saved")
 	t.Log(harness.Shell(t, "/", `"$0" salvage "$1" --to "$2" || test $? = 6`,
-		harness.Program("dfsd"), s.nas.Data, saved))
-	s.check(saved)
+		harness.Program("dfsd"), fx.nas.Data, saved))
+	fx.verifyFiles(saved)
 }
 
 // metricSum adds up all series of a metric.

@@ -15,31 +15,31 @@ func TestDiskReturnsBesideAnOlderLeader(t *testing.T) {
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
 	c := harness.Start(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})
-	s := &shelf{Cluster: c, t: t, nas: c.Peer(2), files: map[string][]byte{}}
+	fx := &multiDiskCluster{Cluster: c, t: t, nas: c.Peer(2), files: map[string][]byte{}}
 	dir := filepath.Join(t.TempDir(), "disk")
 	must(t, os.Mkdir(dir, 0o700))
 
-	s.nas.Terminate()
-	s.nas.From = ""
-	s.nas.Up("--capacity", "1M", "--disk", dir+":200M", "--repair-after", "1s")
-	s.nas.WaitReady()
-	s.WaitHealthy()
+	fx.nas.Terminate()
+	fx.nas.From = ""
+	fx.nas.Up("--capacity", "1M", "--disk", dir+":200M", "--repair-after", "1s")
+	fx.nas.WaitReady()
+	fx.WaitHealthy()
 
-	s.write(40)
-	s.awaitStored()
+	fx.writeFiles(40)
+	fx.awaitStored()
 
 	must(t, os.Rename(dir, dir+".away"))
-	until(t, "the copies to be given up", func() bool { return s.nas.Status().Repair.ExtentsBelowTarget > 30 })
+	waitUntil(t, "the copies to be given up", func() bool { return fx.nas.Status().Repair.ExtentsBelowTarget > 30 })
 
-	s.nas.Terminate()
+	fx.nas.Terminate()
 	must(t, os.Rename(dir+".away", dir))
-	s.nas.Up("--capacity", "1M", "--disk", dir+":200M")
-	s.nas.WaitReady()
-	s.WaitHealthy()
-	s.awaitStored()
+	fx.nas.Up("--capacity", "1M", "--disk", dir+":200M")
+	fx.nas.WaitReady()
+	fx.WaitHealthy()
+	fx.awaitStored()
 
-	if got := metricSum(t, s.nas, "dfs_link_received_bytes_total"); got >= 1<<20 {
+	if got := metricSum(t, fx.nas, "dfs_link_received_bytes_total"); got >= 1<<20 {
 		t.Errorf("%v bytes were sent for a disk that has them", got)
 	}
-	s.ctl(0, "fsck")
+	fx.ctl(0, "fsck")
 }

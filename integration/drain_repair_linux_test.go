@@ -14,7 +14,7 @@ import (
 	"dfs/integration/harness"
 )
 
-func sameFiles(t *testing.T, dir string, want map[string][]byte) {
+func mustHaveFiles(t *testing.T, dir string, want map[string][]byte) {
 	t.Helper()
 	for name, data := range want {
 		if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || !bytes.Equal(got, data) {
@@ -27,25 +27,25 @@ func sameFiles(t *testing.T, dir string, want map[string][]byte) {
 func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
-	goer, keeper := c.Peer(1), c.Peer(2)
-	data := content(1, 1<<20)
+	leaver, keeper := c.Peer(1), c.Peer(2)
+	data := seededBytes(1, 1<<20)
 	for _, name := range []string{"saved", "lost"} {
-		must(t, writeSynced(goer.Path(name), data))
+		must(t, writeSynced(leaver.Path(name), data))
 	}
-	ctlOK(t, goer, "wait", "durable", goer.Mount)
+	ctlOK(t, leaver, "wait", "durable", leaver.Mount)
 
-	for name, peers := range map[string][]*harness.Peer{"/saved": {keeper}, "/lost": {keeper, goer}} {
-		w, err := goer.Admin.Where(t.Context(), name)
+	for name, peers := range map[string][]*harness.Peer{"/saved": {keeper}, "/lost": {keeper, leaver}} {
+		w, err := leaver.Admin.Where(t.Context(), name)
 		must(t, err)
 		for _, p := range peers {
-			path, _, blocks := recordOf(t, p, w.Extents[0].ID)
-			flipAt(t, path, blocks+1000, 0)
+			path, _, blocks := findExtentRecord(t, p, w.Extents[0].ID)
+			flipBit(t, path, blocks+1000, 0)
 		}
 	}
 
-	out, code := goer.Dfsd("leave")
-	goer.Forget()
-	sameFiles(t, keeper.Mount, map[string][]byte{"saved": data})
+	out, code := leaver.Dfsd("leave")
+	leaver.Forget()
+	mustHaveFiles(t, keeper.Mount, map[string][]byte{"saved": data})
 	if code != 0 || !strings.Contains(out, "verifying the remaining") || !strings.Contains(out, "bad in all their") {
 		t.Errorf("leave (%d):\n%s", code, out)
 	}
@@ -57,7 +57,7 @@ func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{Args: []string{"--plane", "off"}})
 	p := c.Peer(1)
 
-	data := content(1, 1<<20)
+	data := seededBytes(1, 1<<20)
 	must(t, os.Mkdir(p.Path("tree"), 0o755))
 	ctlOK(t, p, "layout", "set", p.Path("tree"), "ec=2+1")
 	must(t, writeSynced(p.Path("tree", "lost"), data))
@@ -68,15 +68,15 @@ func TestLeaveWithAStripeBeyondItsParity(t *testing.T) {
 	must(t, err)
 	for _, e := range w.Extents {
 		for i := 1; i <= 3; i++ {
-			if path, _, blocks := recordOf(t, c.Peer(i), e.ID); path != "" {
-				flipAt(t, path, blocks+100_000, 0)
+			if path, _, blocks := findExtentRecord(t, c.Peer(i), e.ID); path != "" {
+				flipBit(t, path, blocks+100_000, 0)
 			}
 		}
 	}
 
-	for _, goer := range []*harness.Peer{c.Peer(3), c.Peer(2)} {
-		out, code := goer.Dfsd("leave")
-		goer.Forget()
+	for _, leaver := range []*harness.Peer{c.Peer(3), c.Peer(2)} {
+		out, code := leaver.Dfsd("leave")
+		leaver.Forget()
 		if code != 0 || !strings.Contains(out, "bad in all their") {
 			t.Fatalf("leave (%d):\n%s", code, out)
 		}
@@ -120,7 +120,7 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 	edited, removed := map[string][]byte{}, map[string][]byte{}
 	for i := range 44 {
 		name := fmt.Sprint("f", i)
-		data := content(uint64(i), 1<<20)
+		data := seededBytes(uint64(i), 1<<20)
 		eventually(t, "a write", func() error { return writeSynced(p.Path(name), data) })
 		if i%2 == 0 {
 			removed[name] = data
@@ -140,7 +140,7 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 	}
 	c.WaitHealthy()
 
-	below := func(what string, ok func(bytes int64) bool) {
+	awaitBelowTarget := func(what string, ok func(bytes int64) bool) {
 		eventually(t, what, func() error {
 			if st := p.Status(); !ok(st.Repair.BytesBelowTarget) {
 				return fmt.Errorf("%+v, %+v", st.Repair, st.Self.Disks)
@@ -151,7 +151,7 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 
 	store := filepath.Join(disk, disks.Folder)
 	must(t, os.Rename(store, store+".away"))
-	below("the disk's copies to be given up", func(n int64) bool { return n > 28<<20 })
+	awaitBelowTarget("the disk's copies to be given up", func(n int64) bool { return n > 28<<20 })
 	eventually(t, "repair to use the other disk", func() error {
 		if p.CountInLog("made missing copies") == 0 {
 			return errors.New("it has not begun")
@@ -160,14 +160,14 @@ func TestDiskReturnsToAWellFilledDrive(t *testing.T) {
 	})
 
 	must(t, os.Rename(store+".away", store))
-	below("all copies", func(n int64) bool { return n == 0 })
-	eventually(t, "a write", func() error { return writeSynced(p.Path("new"), content(99, 8<<20)) })
+	awaitBelowTarget("all copies", func(n int64) bool { return n == 0 })
+	eventually(t, "a write", func() error { return writeSynced(p.Path("new"), seededBytes(99, 8<<20)) })
 
 	c.Peer(2).Terminate()
 	p.Terminate() // empties the kernel's cache
 	p.Restart()
-	sameFiles(t, p.Mount, edited)
-	sameFiles(t, p.Path(".snapshots", "before"), removed)
+	mustHaveFiles(t, p.Mount, edited)
+	mustHaveFiles(t, p.Path(".snapshots", "before"), removed)
 }
 
 func TestFullDriveBecomesStripes(t *testing.T) {
@@ -177,27 +177,27 @@ func TestFullDriveBecomesStripes(t *testing.T) {
 	p := c.Peer(1)
 	must(t, os.Mkdir(p.Path("tree"), 0o755))
 
-	x := coded{t: t, c: c, plain: map[string][]byte{}}
+	tree := modelTree{t: t, c: c, want: map[string][]byte{}}
 	for {
-		name := fmt.Sprint("f", len(x.plain))
-		data := content(uint64(len(x.plain)), 1<<20)
+		name := fmt.Sprint("f", len(tree.want))
+		data := seededBytes(uint64(len(tree.want)), 1<<20)
 		err := writeSynced(p.Path("tree", name), data)
 		if errors.Is(err, syscall.ENOSPC) {
 			must(t, os.Truncate(p.Path("tree", name), 0))
 			break
 		}
 		must(t, err)
-		x.plain[name] = data
+		tree.want[name] = data
 	}
 
 	ctlOK(t, p, "layout", "set", p.Path("tree"), "ec=2+1")
 	ctlOK(t, p, "layout", "convert", "--wait", p.Path("tree"))
 
-	if in, all := x.striped(1); in != all {
+	if in, all := tree.countStriped(1); in != all {
 		t.Errorf("%d of %d extents are in stripes", in, all)
 	}
-	x.same(2)
-	eventually(t, "a write", func() error { return writeSynced(p.Path("new"), content(99, 8<<20)) })
+	tree.verifyOn(2)
+	eventually(t, "a write", func() error { return writeSynced(p.Path("new"), seededBytes(99, 8<<20)) })
 }
 
 // A peer is restored from a backup that has files which were deleted since. Their writer still runs.
@@ -212,7 +212,7 @@ func restoreWithFreedBlocks(t *testing.T, newLeader bool) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 3, Args: []string{"--plane", "off"}})
 	writer, p := c.Peer(2), c.Peer(3)
-	stores := func(want int64) {
+	awaitStored := func(want int64) {
 		eventually(t, "the stored bytes", func() error {
 			if got := p.Status().Self.Disks[0].StoredBytes; got != want {
 				return fmt.Errorf("%d, want %d", got, want)
@@ -221,11 +221,11 @@ func restoreWithFreedBlocks(t *testing.T, newLeader bool) {
 		})
 	}
 
-	data := content(1, 1<<20)
+	data := seededBytes(1, 1<<20)
 	for _, name := range []string{"kept", "cut", "deleted"} {
 		must(t, writeSynced(writer.Path(name), data))
 	}
-	stores(3 << 20)
+	awaitStored(3 << 20)
 
 	p.Terminate()
 	backup := filepath.Join(t.TempDir(), "backup")
@@ -234,7 +234,7 @@ func restoreWithFreedBlocks(t *testing.T, newLeader bool) {
 
 	must(t, errors.Join(os.Truncate(writer.Path("cut"), 1<<19), os.Remove(writer.Path("deleted"))))
 	ctlOK(t, writer, "trash", "empty", writer.Mount, "--yes")
-	stores(3 << 19)
+	awaitStored(3 << 19)
 	for _, name := range []string{"a", "b"} { // the reports of their syncs also confirm the deletes
 		must(t, os.WriteFile(writer.Path(name), data, 0o644))
 		ctlOK(t, writer, "wait", "durable", writer.Mount)
@@ -256,7 +256,7 @@ func restoreWithFreedBlocks(t *testing.T, newLeader bool) {
 	})
 
 	c.WaitHealthy()
-	stores(7 << 19)
+	awaitStored(7 << 19)
 	ctlOK(t, p, "fsck")
-	stores(7 << 19)
+	awaitStored(7 << 19)
 }

@@ -47,7 +47,7 @@ func TestSizesAndEventsOnAnotherMachine(t *testing.T) {
 
 	const odd = "a\nb\xff"
 	must(t, os.Mkdir(writer.Path("top", "new"), 0o755))
-	must(t, os.WriteFile(writer.Path("top", "new", odd), content(1, 5000), 0o644))
+	must(t, os.WriteFile(writer.Path("top", "new", odd), seededBytes(1, 5000), 0o644))
 	must(t, os.Link(writer.Path("top", "new", odd), writer.Path("top", "new", "link")))
 
 	var sizes admin.Sizes

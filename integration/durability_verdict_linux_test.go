@@ -28,8 +28,8 @@ func readUncached(path string) ([]byte, error) {
 	return io.ReadAll(f)
 }
 
-// allReadable fails the test unless p returns every file.
-func allReadable(t *testing.T, p *harness.Peer, want map[string][]byte, when string) {
+// mustReadUncached fails the test unless p returns every file.
+func mustReadUncached(t *testing.T, p *harness.Peer, want map[string][]byte, when string) {
 	t.Helper()
 	for name, data := range want {
 		if got, err := readUncached(p.Path(name)); err != nil || !bytes.Equal(got, data) {
@@ -50,13 +50,13 @@ func ctlOK(t *testing.T, p *harness.Peer, args ...string) string {
 
 func removeSegments(t *testing.T, p *harness.Peer) {
 	t.Helper()
-	for _, s := range segments(t, p) {
+	for _, s := range segmentPaths(t, p) {
 		must(t, os.Remove(s))
 	}
 }
 
-// stop ends a peer, which hands over the leadership first.
-func stop(t *testing.T, p *harness.Peer) {
+// mustStop ends a peer, which hands over the leadership first.
+func mustStop(t *testing.T, p *harness.Peer) {
 	t.Helper()
 	if code, _ := p.Terminate(); code != 0 {
 		t.Fatalf("%s ended with %d", p.Name(), code)
@@ -67,14 +67,14 @@ func TestDurableAfterLostSegments(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{Copies: 2})
 	emptied, stopped, reader := c.Peer(2), c.Peer(1), c.Peer(3)
-	want := files(t, stopped, "d", 24, 200_000)
+	want := writeFiles(t, stopped, "d", 24, 200_000)
 	ctlOK(t, stopped, "wait", "durable", stopped.Path("d"))
-	stop(t, emptied)
+	mustStop(t, emptied)
 	removeSegments(t, emptied)
 	emptied.Restart()
 	ctlOK(t, emptied, "wait", "durable", emptied.Path("d"))
 	stopped.Kill()
-	allReadable(t, reader, want, "after wait durable")
+	mustReadUncached(t, reader, want, "after wait durable")
 }
 
 // Most voters lose their logs, and the only whole log is old. The recovery must begin from the newest state.
@@ -82,22 +82,22 @@ func TestRecoveryAfterRotKeepsTheNewestFiles(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
 	stale, writer := c.Peer(1), c.Peer(2)
-	stop(t, stale)
-	want := files(t, writer, "d", 5, 50_000)
+	mustStop(t, stale)
+	want := writeFiles(t, writer, "d", 5, 50_000)
 	must(t, os.WriteFile(writer.Path("later"), nil, 0o644)) // both logs now know that the files are committed
 
-	stop(t, c.Peer(3))
-	stop(t, writer)
+	mustStop(t, c.Peer(3))
+	mustStop(t, writer)
 	for _, p := range c.Peers()[1:] {
 		logs, _ := filepath.Glob(filepath.Join(p.Data, "log", "*.log"))
-		flipAt(t, logs[0], 1400, 0)
+		flipBit(t, logs[0], 1400, 0)
 	}
 
 	for _, p := range c.Peers() {
 		p.Up()
 	}
 	var r admin.Recovery
-	until(t, "the stale peer names a better one", func() bool {
+	waitUntil(t, "the stale peer names a better one", func() bool {
 		r, _ = stale.Admin.Recover(t.Context(), false)
 		return len(r.Survivors) == 2 && r.Refused != ""
 	})
@@ -109,13 +109,13 @@ func TestRecoveryAfterRotKeepsTheNewestFiles(t *testing.T) {
 
 	ctlOK(t, best, "cluster", "recover", "--yes")
 	best.WaitReady()
-	allReadable(t, best, want, "after the recovery")
+	mustReadUncached(t, best, want, "after the recovery")
 }
 
 func TestADamagedSecretIsNamed(t *testing.T) {
 	harness.Together(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
-	stop(t, p)
+	mustStop(t, p)
 	file := filepath.Join(p.Data, "identity", "secret")
 	good, err := os.ReadFile(file)
 	must(t, err)
@@ -147,8 +147,8 @@ func TestCopiesReachEveryZone(t *testing.T) {
 		ctlOK(t, p, "layout", "set", p.Path(dir), layout)
 	}
 
-	stop(t, garage)
-	both, later := files(t, p, "both", 10, 100_000), files(t, p, "later", 4, 100_000)
+	mustStop(t, garage)
+	both, later := writeFiles(t, p, "both", 10, 100_000), writeFiles(t, p, "later", 4, 100_000)
 	if s := p.Status(); s.Repair.ExtentsBelowTarget != uint64(len(both)) || s.Repair.CrowdedBytes == 0 {
 		t.Errorf("while the garage is off: %+v", s.Repair)
 	}
@@ -182,12 +182,12 @@ func TestStatusBeginsWithUnreadableData(t *testing.T) {
 	p, holder := c.Peer(1), c.Peer(3)
 	must(t, os.Mkdir(holder.Path("single"), 0o755))
 	ctlOK(t, holder, "layout", "set", holder.Path("single"), "copies=1,policy=local-first")
-	must(t, writeSynced(holder.Path("single/film"), content(1, 2_000_000)))
-	must(t, writeSynced(holder.Path("letter"), content(2, 50_000)))
+	must(t, writeSynced(holder.Path("single/film"), seededBytes(1, 2_000_000)))
+	must(t, writeSynced(holder.Path("letter"), seededBytes(2, 50_000)))
 
-	begins := func(when string, fsck ...string) {
+	checkStatus := func(when string, fsck ...string) {
 		t.Helper()
-		until(t, when+": status counts the data", func() bool { return p.Status().Repair.UnreadableBytes > 0 })
+		waitUntil(t, when+": status counts the data", func() bool { return p.Status().Repair.UnreadableBytes > 0 })
 		out, code := p.Ctl("status")
 		line := fmt.Sprintf("2.0 MB cannot be read now (dfsctl %s lists the files)\n", strings.Join(fsck, " "))
 		if code != 6 || !strings.HasPrefix(out, line) || strings.Contains(out, "all data can be read") {
@@ -200,11 +200,11 @@ func TestStatusBeginsWithUnreadableData(t *testing.T) {
 		}
 	}
 
-	stop(t, holder)
-	begins("its peer is off", "fsck", "--quick")
+	mustStop(t, holder)
+	checkStatus("its peer is off", "fsck", "--quick")
 
 	removeSegments(t, holder)
 	holder.Restart()
-	until(t, "the loss is known", func() bool { return p.Status().Repair.DamagedReplicas == 1 })
-	begins("its peer has lost it", "fsck")
+	waitUntil(t, "the loss is known", func() bool { return p.Status().Repair.DamagedReplicas == 1 })
+	checkStatus("its peer has lost it", "fsck")
 }

@@ -20,14 +20,14 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 	p, off := c.Peer(1), c.Peer(2)
 	must(t, os.Mkdir(p.Path("single"), 0o755))
 	ctlOK(t, p, "layout", "set", p.Path("single"), "copies=1")
-	must(t, writeSynced(p.Path("old"), content(1, 100_000)))
+	must(t, writeSynced(p.Path("old"), seededBytes(1, 100_000)))
 	ctlOK(t, p, "wait", "durable", p.Mount)
 
-	stop(t, off)
+	mustStop(t, off)
 	must(t, errors.Join(os.Rename(p.Path("old"), p.Path("renamed")), os.Mkdir(p.Path("dir"), 0o755)))
 	for name, size := range map[string]int{"empty": 0, "tiny": 20, "large": 100_000} {
-		must(t, writeSynced(p.Path(name), content(2, size)))
-		must(t, writeSynced(p.Path("single", name), content(2, size)))
+		must(t, writeSynced(p.Path(name), seededBytes(2, size)))
+		must(t, writeSynced(p.Path("single", name), seededBytes(2, size)))
 	}
 
 	check := func(when string) {
@@ -45,7 +45,7 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 	}
 
 	check("at once")
-	until(t, "the grace time is over", func() bool { return p.CountInLog("has been away for long") > 0 })
+	waitUntil(t, "the grace time is over", func() bool { return p.CountInLog("has been away for long") > 0 })
 	check("after the grace time")
 
 	off.Restart()
@@ -55,7 +55,7 @@ func TestDurableAwaitsTheAbsentPeer(t *testing.T) {
 // The second server rests, and its log is slow. The voter is destroyed as soon as a call has promised safety.
 func TestSyncedNamesSurviveTheOnlyVoter(t *testing.T) {
 	harness.Together(t)
-	tiny := content(1, 20)
+	tiny := seededBytes(1, 20)
 	syncFile := func(t *testing.T, p *harness.Peer) { must(t, writeSynced(p.Path("new"), tiny)) }
 	for name, promise := range map[string]func(*testing.T, *harness.Peer){
 		"fsync":             syncFile,
@@ -80,7 +80,7 @@ func TestSyncedNamesSurviveTheOnlyVoter(t *testing.T) {
 			}
 			must(t, writeSynced(writer.Path("old"), tiny))
 
-			stop(t, second)
+			mustStop(t, second)
 			var slow atomic.Bool
 			second.UpDelaying(time.Second/2, func(path string) bool {
 				return slow.Load() && filepath.Dir(path) == filepath.Join(second.Data, "log") &&
@@ -96,7 +96,7 @@ func TestSyncedNamesSurviveTheOnlyVoter(t *testing.T) {
 
 			second.Up()
 			recoverAlone(t, second)
-			allReadable(t, second, map[string][]byte{"new": tiny}, "after the recovery")
+			mustReadUncached(t, second, map[string][]byte{"new": tiny}, "after the recovery")
 		})
 	}
 }

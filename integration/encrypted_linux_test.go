@@ -19,12 +19,12 @@ import (
 	"dfs/integration/harness"
 )
 
-// marks are texts in users' data of each kind.
-var marks = []string{"mark-in-name", "mark-in-body", "mark-in-attribute", "mark-in-key", "mark-in-value",
+// secretMarkers are texts in users' data of each kind.
+var secretMarkers = []string{"mark-in-name", "mark-in-body", "mark-in-attribute", "mark-in-key", "mark-in-value",
 	"mark-in-message", "mark-in-argument", "mark-in-output", "mark-in-secret"}
 
-// mark stores every mark on a peer.
-func mark(t *testing.T, p *harness.Peer) {
+// storeMarkers stores every mark on a peer.
+func storeMarkers(t *testing.T, p *harness.Peer) {
 	t.Helper()
 	path := p.Path("mark-in-name")
 	must(t, os.WriteFile(path, []byte(strings.Repeat("mark-in-body\n", 1000)), 0o644))
@@ -42,8 +42,8 @@ func mark(t *testing.T, p *harness.Peer) {
 	}
 }
 
-// marksAreThere reports marks that are not in the drive or the control plane.
-func marksAreThere(t *testing.T, p *harness.Peer) {
+// wantMarkersReadable reports marks that are not in the drive or the control plane.
+func wantMarkersReadable(t *testing.T, p *harness.Peer) {
 	t.Helper()
 	b, err := os.ReadFile(p.Path("mark-in-name"))
 	attribute := make([]byte, 100)
@@ -61,8 +61,8 @@ func marksAreThere(t *testing.T, p *harness.Peer) {
 	}
 }
 
-// marksAreHidden reports files that show a mark. Only identity/ may do that, and it has no users' data.
-func marksAreHidden(t *testing.T, p *harness.Peer, when string) {
+// wantMarkersEncrypted reports files that show a mark. Only identity/ may do that, and it has no users' data.
+func wantMarkersEncrypted(t *testing.T, p *harness.Peer, when string) {
 	t.Helper()
 	files := 0
 	must(t, filepath.WalkDir(p.Data, func(path string, d fs.DirEntry, err error) error {
@@ -77,7 +77,7 @@ func marksAreHidden(t *testing.T, p *harness.Peer, when string) {
 			return nil
 		}
 		files++
-		for _, m := range marks {
+		for _, m := range secretMarkers {
 			if at := bytes.Index(b, []byte(m)); at >= 0 {
 				t.Errorf("%s, %s: %s shows %q at %d", p.Name(), when, path, m, at)
 			}
@@ -95,35 +95,37 @@ func TestOlderClusterIsEncrypted(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{From: harness.Releases[0].Programs(t)})
 	first, late := c.Peer(1), c.Peer(3)
-	mark(t, first)
+	storeMarkers(t, first)
 
 	for _, p := range c.Peers() {
 		p.Terminate()
 		p.From = ""
 	}
 	c.RestartAll()
-	until(t, "the new format level begins", func() bool { return first.Status().Cluster.FormatLevel == level.Newest })
+	waitUntil(t, "the new format level begins", func() bool {
+		return first.Status().Cluster.FormatLevel == level.Newest
+	})
 
 	late.Kill()
-	until(t, "the encryption begins", func() bool {
+	waitUntil(t, "the encryption begins", func() bool {
 		_, err := first.Admin.Encrypt(t.Context(), false)
 		return err == nil
 	})
 
-	for _, p := range others(c, late) {
+	for _, p := range otherPeers(c, late) {
 		p.Kill()
 	}
 	first.Up()
 	c.Peer(2).Restart()
 
-	until(t, "only the absent peer is left", func() bool {
+	waitUntil(t, "only the absent peer is left", func() bool {
 		st, err := first.Admin.Status(t.Context())
 		e := st.Encryption
 		want := []string{late.Name()}
 		return err == nil && !e.Running && slices.Equal(e.Remains, want) && slices.Equal(e.Away, want)
 	})
-	for _, p := range others(c, late) {
-		marksAreHidden(t, p, "finished")
+	for _, p := range otherPeers(c, late) {
+		wantMarkersEncrypted(t, p, "finished")
 	}
 
 	late.Restart()
@@ -131,13 +133,13 @@ func TestOlderClusterIsEncrypted(t *testing.T) {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
 	for _, p := range c.Peers() {
-		marksAreHidden(t, p, "all finished")
-		marksAreThere(t, p)
+		wantMarkersEncrypted(t, p, "all finished")
+		wantMarkersReadable(t, p)
 	}
 }
 
-// logHas reports whether the log of a peer has a proposal with a text. The peer may run.
-func logHas(t *testing.T, p *harness.Peer, text string) (bool, error) {
+// raftLogContains reports whether the log of a peer has a proposal with a text. The peer may run.
+func raftLogContains(t *testing.T, p *harness.Peer, text string) (bool, error) {
 	t.Helper()
 	id, err := identity.Load(filepath.Join(p.Data, "identity"), nil)
 	must(t, err)

@@ -14,28 +14,28 @@ import (
 	"dfs/net/testenv"
 )
 
-func serverAndSleeper(t *testing.T) (server, laptop *harness.Peer) {
+func startServerAndLaptop(t *testing.T) (server, laptop *harness.Peer) {
 	harness.Together(t)
-	c := harness.Start(t, 1, harness.Options{Args: patientCalls})
+	c := harness.Start(t, 1, harness.Options{Args: longCutOffArgs})
 	return c.Peer(1), c.AddWithFlags("--no-store")
 }
 
-// levelDBIn returns a program in dir. Its function fill makes synced puts, and count returns the number of keys.
-func levelDBIn(t *testing.T, dir string) *harness.Python {
-	y := harness.NewPython(t, "sh", "-c", `exec /usr/bin/python3 "$@"`)
-	if _, err := y.Run("import plyvel"); err != nil {
+// startLevelDB returns a program in dir. Its function fill makes synced puts, and count returns the number of keys.
+func startLevelDB(t *testing.T, dir string) *harness.Python {
+	py := harness.NewPython(t, "sh", "-c", `exec /usr/bin/python3 "$@"`)
+	if _, err := py.Run("import plyvel"); err != nil {
 		t.Skip("needs the Debian package python3-plyvel")
 	}
-	y.Must(t, fmt.Sprintf(`path = %q
+	py.Must(t, fmt.Sprintf(`path = %q
 connect = lambda: plyvel.DB(path, create_if_missing=True, paranoid_checks=True, write_buffer_size=65536)
 fill = lambda name, n: [db.put(name + bytes([i]), os.urandom(9000), sync=True) for i in range(n)]
 count = lambda: len(list(db.iterator(verify_checksums=True)))`, dir))
-	return y
+	return py
 }
 
 func TestSleeperCannotWreckLevelDB(t *testing.T) {
-	server, laptop := serverAndSleeper(t)
-	sleeper, rival := levelDBIn(t, laptop.Path("db")), levelDBIn(t, server.Path("db"))
+	server, laptop := startServerAndLaptop(t)
+	sleeper, rival := startLevelDB(t, laptop.Path("db")), startLevelDB(t, server.Path("db"))
 	sleeper.Must(t, `db = connect(); fill(b"a", 5)`)
 
 	laptop.Freeze()
@@ -66,7 +66,7 @@ db = connect(); fill(b"b", 20); db.close()`)
 // so the call must not confirm it when the link is back.
 func TestWaitingCallConfirmsNothingWithoutItsLock(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 1, harness.Options{Net: true, Args: patientCalls})
+	c := harness.Start(t, 1, harness.Options{Net: true, Args: longCutOffArgs})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
 
@@ -82,7 +82,7 @@ func TestWaitingCallConfirmsNothingWithoutItsLock(t *testing.T) {
 	harness.Shell(t, server.Mount, "mkdir old old-closed")
 	jobs := map[string]*harness.Python{}
 	for _, x := range cases {
-		jobs[x.dir] = jobIn(t, laptop.Mount)
+		jobs[x.dir] = startLockingJob(t, laptop.Mount)
 		jobs[x.dir].Must(t, "from concurrent.futures import ThreadPoolExecutor")
 	}
 
@@ -155,7 +155,7 @@ func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(c
 
 	ask("posix", "capabilities")
 	fmt.Fprintln(in, "lock", ask("open "+name, "fnum"), "w 0 1")
-	until(t, "smbd has the lock", func() bool {
+	waitUntil(t, "smbd has the lock", func() bool {
 		doc, err := p.Admin.Locks(t.Context(), "/"+name)
 		return err == nil && len(doc.Files) == 1
 	})
@@ -172,23 +172,23 @@ func lockThroughSamba(t *testing.T, p *harness.Peer, name string) (finish func(c
 // Each program has lost a lock in the top folder, and keeps its descriptor.
 func TestProgramsStayUsableWithALostLock(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	server, laptop := serverAndSleeper(t)
+	server, laptop := startServerAndLaptop(t)
 	harness.Shell(t, server.Mount, `umask 0; chmod 777 .; mkdir sub
 for f in doc sheet job sub/smb sub/dav sub/theirs; do printf old > $f; done`)
 
 	smb := lockThroughSamba(t, laptop, "sheet")
 	dav := startWebDAV(t, laptop.Mount, t.TempDir())
-	editor, script := pythonIn(t, laptop.Mount), pythonIn(t, laptop.Mount)
+	editor, script := startPython(t, laptop.Mount), startPython(t, laptop.Mount)
 	editor.Must(t, `import tempfile; doc = rw("doc"); fcntl.lockf(doc, fcntl.LOCK_EX)
 def save(name): f, draft = tempfile.mkstemp(dir="."); os.write(f, b"mine"); os.close(f); os.rename(draft, name)`)
 	script.Must(t, `import subprocess; job = rw("job")
 run = lambda line, *fds: subprocess.call(line, shell=True, pass_fds=fds) == 0`)
 	script.Want(t, `run("flock %d" % job, job)`, "True")
 	_, header, _ := dav.send("GET", "sub/dav", nil)
-	dav.ask(204, "PUT", "sub/dav", []byte("locked"), "If-Match: "+header.Get("ETag"))
+	dav.wantStatus(204, "PUT", "sub/dav", []byte("locked"), "If-Match: "+header.Get("ETag"))
 
 	laptop.Freeze()
-	pythonIn(t, server.Mount).Must(t, `fcntl.lockf(rw("doc"), fcntl.LOCK_EX)
+	startPython(t, server.Mount).Must(t, `fcntl.lockf(rw("doc"), fcntl.LOCK_EX)
 for name in "doc", "sub/theirs": f = rw(name); os.write(f, b"new"); os.close(f)`)
 	laptop.Thaw()
 
@@ -202,8 +202,8 @@ for name in "doc", "sub/theirs": f = rw(name); os.write(f, b"new"); os.close(f)`
 		t.Errorf("two commands must fail:\n%s", out)
 	}
 
-	dav.ask(204, "PUT", "sub/dav", []byte("dav"))
-	dav.ask(204, "PUT", "sheet", []byte("dav"))
+	dav.wantStatus(204, "PUT", "sub/dav", []byte("dav"))
+	dav.wantStatus(204, "PUT", "sheet", []byte("dav"))
 	for name, want := range map[string]string{"doc": "new", "sub/theirs": "new", "copy": "mine", "child": "free",
 		"fresh": "smb", "sub/smb": "smb", "sub/dav": "dav", "sheet": "dav"} {
 		mustRead(t, server.Path(name), []byte(want))

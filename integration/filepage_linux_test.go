@@ -26,19 +26,19 @@ import (
 type filePage struct {
 	*browser.Browser
 	t         *testing.T
-	p         *harness.Peer
-	s         *davServer
+	peer      *harness.Peer
+	server    *davServer
 	downloads string
 }
 
 func (f filePage) write(name, text string) {
-	must(f.t, os.MkdirAll(filepath.Dir(f.p.Path("home", name)), 0o755))
-	must(f.t, os.WriteFile(f.p.Path("home", name), []byte(text), 0o644))
+	must(f.t, os.MkdirAll(filepath.Dir(f.peer.Path("home", name)), 0o755))
+	must(f.t, os.WriteFile(f.peer.Path("home", name), []byte(text), 0o644))
 }
 
-func (f filePage) has(name, want string) {
+func (f filePage) wantContent(name, want string) {
 	f.t.Helper()
-	if got, err := os.ReadFile(f.p.Path("home", name)); err != nil || string(got) != want {
+	if got, err := os.ReadFile(f.peer.Path("home", name)); err != nil || string(got) != want {
 		f.t.Errorf("%s has %.40q (%v), want %.40q", name, got, err, want)
 	}
 }
@@ -57,15 +57,15 @@ func (f filePage) fill(field, text string) {
 		Object.assign(x, { value: %q }).dispatchEvent(new Event(e))))(document.querySelector(%q))`, text, field))
 }
 
-// lists waits for the names in the list and in the grid.
-func (f filePage) lists(names ...string) {
+// awaitListing waits for the names in the list and in the grid.
+func (f filePage) awaitListing(names ...string) {
 	f.t.Helper()
 	f.Wait(fmt.Sprint(names), fmt.Sprintf(`[...document.querySelectorAll('.name a:first-child, .tiles a')]
 		.map(a => a.text).join('/') === %q`, strings.Join(names, "/")))
 }
 
-// tells waits for a notice, and forgets the notices up to it.
-func (f filePage) tells(text string) {
+// awaitNotice waits for a notice, and forgets the notices up to it.
+func (f filePage) awaitNotice(text string) {
 	f.t.Helper()
 	f.Wait(text, fmt.Sprintf("window.told?.includes(%q) && !(window.told = '')", text))
 }
@@ -81,12 +81,12 @@ func (f filePage) visit(address string) {
 }
 
 func (f filePage) login(dir string) {
-	f.visit(strings.Replace(f.s.url, "//", "//any:"+f.s.password+"@", 1) + dir)
+	f.visit(strings.Replace(f.server.url, "//", "//any:"+f.server.password+"@", 1) + dir)
 }
 
-func (f filePage) downloaded(name string) (got []byte) {
+func (f filePage) awaitDownload(name string) (got []byte) {
 	f.t.Helper()
-	until(f.t, "the download of "+name, func() bool {
+	waitUntil(f.t, "the download of "+name, func() bool {
 		got, _ = os.ReadFile(filepath.Join(f.downloads, name))
 		return len(got) > 0
 	})
@@ -98,10 +98,10 @@ func openFilePage(t *testing.T) filePage {
 	harness.NeedFUSE(t)
 	harness.Together(t)
 	f := filePage{Browser: browser.Open(t), t: t, downloads: t.TempDir()}
-	f.p = harness.Start(t, 1, harness.Options{}).Peer(1)
-	must(t, os.Mkdir(f.p.Path("home"), 0o755))
-	mustCtl(t, f.p, "trash", "keep", f.p.Mount, "7d")
-	f.s = startWebDAV(t, f.p.Path("home"), t.TempDir())
+	f.peer = harness.Start(t, 1, harness.Options{}).Peer(1)
+	must(t, os.Mkdir(f.peer.Path("home"), 0o755))
+	mustCtl(t, f.peer, "trash", "keep", f.peer.Mount, "7d")
+	f.server = startWebDAV(t, f.peer.Path("home"), t.TempDir())
 	f.Call("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
 	f.Call("", "Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": f.downloads}, nil)
 	f.SetViewport(390, 800, false)
@@ -110,11 +110,11 @@ func openFilePage(t *testing.T) filePage {
 
 func TestFilePage(t *testing.T) {
 	f := openFilePage(t)
-	f.uploads()
-	f.changes()
-	f.historyIsConfined()
-	f.photos()
-	f.links()
+	f.checkUploads()
+	f.checkChanges()
+	f.checkHistoryIsConfined()
+	f.checkPhotos()
+	f.checkLinks()
 	for _, e := range f.Errors() {
 		if !regexp.MustCompile(`status of 4(12|05)|favicon.ico`).MatchString(e) { // taken names; the icon of a text
 			t.Error(e)
@@ -122,14 +122,14 @@ func TestFilePage(t *testing.T) {
 	}
 }
 
-func (f filePage) uploads() {
+func (f filePage) checkUploads() {
 	const script, odd = `<script>localStorage.owned = 1</script>`, "50% #1+ü?.txt"
-	f.write(hostile+"/page.html", script)
-	f.write(hostile+"/notes.txt", script)
-	f.login(url.PathEscape(hostile) + "/")
+	f.write(hostileMarkup+"/page.html", script)
+	f.write(hostileMarkup+"/notes.txt", script)
+	f.login(url.PathEscape(hostileMarkup) + "/")
 	f.click(".names", "page.html")
 	f.click(".panel", "Download")
-	if got := f.downloaded("page.html"); string(got) != script {
+	if got := f.awaitDownload("page.html"); string(got) != script {
 		f.t.Errorf("downloaded %q", got)
 	}
 	f.Wait("no way to open it", "!document.querySelector('.panel [target], main img')")
@@ -140,7 +140,7 @@ func (f filePage) uploads() {
 	f.login("")
 	f.Wait("no script of a user", "!localStorage.owned")
 	local := filepath.Join(f.t.TempDir(), "Trip")
-	large := content(1, 3<<20)
+	large := seededBytes(1, 3<<20)
 	must(f.t, os.MkdirAll(local+"/day 1", 0o755))
 	must(f.t, os.WriteFile(local+"/day 1/large", large, 0o644))
 	must(f.t, os.WriteFile(local+"/"+odd, []byte("first"), 0o644))
@@ -148,32 +148,32 @@ func (f filePage) uploads() {
 	f.LimitUploads(20_000)
 	f.ChooseFile("#pick-folder", local)
 	f.Wait("progress", "(p => p?.value > 1000 && p.value < p.max)(document.querySelector('progress'))")
-	pictures(f.Browser, "page-upload")
+	saveScreenshots(f.Browser, "page-upload")
 	f.LimitUploads(-1)
-	f.tells("Uploaded 2 files.")
-	f.has("Trip/day 1/large", string(large))
+	f.awaitNotice("Uploaded 2 files.")
+	f.wantContent("Trip/day 1/large", string(large))
 
 	must(f.t, os.WriteFile(local+"/"+odd, []byte("second"), 0o644))
 	f.Drop("[data-key=list]", local)
 	f.click("dialog", "Skip")
-	f.tells("Left out: 2 files")
-	f.has("Trip/"+odd, "first")
+	f.awaitNotice("Left out: 2 files")
+	f.wantContent("Trip/"+odd, "first")
 
 	f.click(".names", "Trip")
-	f.lists("day 1", odd)
+	f.awaitListing("day 1", odd)
 	f.ChooseFile("#pick", local+"/"+odd)
 	f.click("dialog", "Replace")
-	f.tells("Uploaded 1 file.")
-	f.has("Trip/"+odd, "second")
+	f.awaitNotice("Uploaded 1 file.")
+	f.wantContent("Trip/"+odd, "second")
 
 	f.LimitUploads(20_000)
 	f.ChooseFile("#pick", local+"/day 1/large")
 	f.click("#notices", "Stop")
-	f.tells("Uploaded 0 of 1 file.")
+	f.awaitNotice("Uploaded 0 of 1 file.")
 	f.LimitUploads(-1)
 
 	f.click(".seek", "Download all")
-	archive := f.downloaded("Trip.zip")
+	archive := f.awaitDownload("Trip.zip")
 	z, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
 	must(f.t, err)
 	if got, err := fs.ReadFile(z, "Trip/day 1/large"); !bytes.Equal(got, large) || len(z.File) != 3 {
@@ -181,81 +181,82 @@ func (f filePage) uploads() {
 	}
 }
 
-func (f filePage) changes() {
+func (f filePage) checkChanges() {
 	const two, ten = "Scan 2.pdf", "Scan 10.pdf"
 	f.write("Papers/"+two, "two")
 	f.write("Papers/"+ten, "number ten")
 	f.write("Papers/Taxes/2025.txt", "paid")
-	mustCtl(f.t, f.p, "snapshot", "create", f.p.Mount, "monday") // above the served directory
-	f.login("Trip#/files/../%2e%2e/Papers/")                     // the dots must not lead out of the page's routes
-	f.lists("Taxes", two, ten)
+	mustCtl(f.t, f.peer, "snapshot", "create", f.peer.Mount, "monday") // above the served directory
+	// The dots must not lead out of the page's routes.
+	f.login("Trip#/files/../%2e%2e/Papers/")
+	f.awaitListing("Taxes", two, ten)
 	f.fill(".tools select", "largest")
-	f.lists("Taxes", ten, two)
+	f.awaitListing("Taxes", ten, two)
 	f.fill(".find", "2025")
-	f.lists("2025.txt")
+	f.awaitListing("2025.txt")
 	f.fill(".find", "")
 
 	f.click(".seek", "More")
 	f.click(".seek", "New folder")
 	f.fill("dialog input", "Letters")
 	f.click("dialog", "Create")
-	f.lists("Letters", "Taxes", ten, two)
+	f.awaitListing("Letters", "Taxes", ten, two)
 
 	f.click(".names", "choose "+two)
-	pictures(f.Browser, "page-list")
+	saveScreenshots(f.Browser, "page-list")
 	for _, c := range [][2]string{{"Taxes", "neither replaced nor merged"}, {ten, "Renamed"}} {
 		f.click(".tools", "Rename")
 		f.fill("dialog input", c[0])
 		f.click("dialog", "Rename")
-		f.tells(c[1])
+		f.awaitNotice(c[1])
 		f.Eval("document.querySelector('#notices button')?.click()", nil)
 	}
-	f.lists("Letters", "Taxes", ten)
-	f.has("Papers/"+ten, "two")
+	f.awaitListing("Letters", "Taxes", ten)
+	f.wantContent("Papers/"+ten, "two")
 
 	f.click(".names", "choose Taxes")
 	f.click(".tools", "Delete")
 	f.click("dialog", "Delete")
-	f.lists("Letters", ten)
+	f.awaitListing("Letters", ten)
 
 	f.click(".seek", "Trash and snapshots")
 	f.click("#trash", "Restore Taxes")
-	f.tells("Restored Taxes")
-	f.has("Papers/Taxes/2025.txt", "paid")
-	pictures(f.Browser, "page-trash")
+	f.awaitNotice("Restored Taxes")
+	f.wantContent("Papers/Taxes/2025.txt", "paid")
+	saveScreenshots(f.Browser, "page-trash")
 
 	f.click("#snapshots", "Look inside monday")
 	f.click("dialog", two)
-	if got := f.downloaded(two); string(got) != "two" {
+	if got := f.awaitDownload(two); string(got) != "two" {
 		f.t.Errorf("the snapshot has %q", got)
 	}
-	pictures(f.Browser, "page-snapshot")
+	saveScreenshots(f.Browser, "page-snapshot")
 	f.click("dialog", "Restore "+two)
-	f.tells("Restored " + two)
-	f.has("Papers/"+two, "two")
+	f.awaitNotice("Restored " + two)
+	f.wantContent("Papers/"+two, "two")
 
 	f.click(".names", ten)
 	f.click("#versions", "Restore the version in monday")
-	f.tells("Restored " + ten)
-	f.has("Papers/"+ten, "number ten")
-	f.Wait("the replaced version", newestVersionHas("two"))
-	pictures(f.Browser, "page-file")
+	f.awaitNotice("Restored " + ten)
+	f.wantContent("Papers/"+ten, "number ten")
+	f.Wait("the replaced version", newestVersionIsJS("two"))
+	saveScreenshots(f.Browser, "page-file")
 }
 
-// historyIsConfined asks for the past of a directory beside the served one.
-func (f filePage) historyIsConfined() {
-	harness.Shell(f.t, f.p.Mount,
+// checkHistoryIsConfined asks for the past of a directory beside the served one.
+func (f filePage) checkHistoryIsConfined() {
+	harness.Shell(f.t, f.peer.Mount,
 		"mkdir home2; echo x > home2/secret; ln -s ../home2 home/out; ln -s ../home2 home/was")
-	mustCtl(f.t, f.p, "snapshot", "create", f.p.Mount, "tuesday")
-	mustCtl(f.t, f.p, "snapshot", "create", f.p.Path("home2"), "theirs")
-	harness.Shell(f.t, f.p.Mount, "rm home2/secret home/was; echo x > home/mine; rm home/mine")
+	mustCtl(f.t, f.peer, "snapshot", "create", f.peer.Mount, "tuesday")
+	mustCtl(f.t, f.peer, "snapshot", "create", f.peer.Path("home2"), "theirs")
+	harness.Shell(f.t, f.peer.Mount, "rm home2/secret home/was; echo x > home/mine; rm home/mine")
 	var trash struct{ Entries []struct{ ID string } }
-	out, _ := f.p.Ctl("trash", "list", f.p.Path("home2"), "--json")
+	out, _ := f.peer.Ctl("trash", "list", f.peer.Path("home2"), "--json")
 	must(f.t, json.Unmarshal([]byte(out), &trash))
 	query := "?snapshot=tuesday&id=" + url.QueryEscape(trash.Entries[0].ID)
 
 	refused := func(method, route string) {
-		if code, _, text := f.s.send(method, ".dfs-page/"+route, nil); code < 400 {
+		if code, _, text := f.server.send(method, ".dfs-page/"+route, nil); code < 400 {
 			f.t.Errorf("%s %s: %d %s", method, route, code, text)
 		}
 	}
@@ -273,20 +274,20 @@ func (f filePage) historyIsConfined() {
 		refused("POST", route)
 	}
 
-	seen := string(f.s.ask(200, "GET", ".dfs-page/trash/", nil)) +
-		string(f.s.ask(200, "GET", ".dfs-page/versions/", nil))
+	seen := string(f.server.wantStatus(200, "GET", ".dfs-page/trash/", nil)) +
+		string(f.server.wantStatus(200, "GET", ".dfs-page/versions/", nil))
 	if strings.Contains(seen, "secret") || strings.Contains(seen, "theirs") || !strings.Contains(seen, "mine") {
 		f.t.Error(seen)
 	}
-	f.s.ask(405, "POST", "run", []byte(`{"args":["status"]}`))
-	f.s.ask(404, "GET", "live?doc=status", nil)
-	f.s.ask(404, "GET", "follow", nil)
+	f.server.wantStatus(405, "POST", "run", []byte(`{"args":["status"]}`))
+	f.server.wantStatus(404, "GET", "live?doc=status", nil)
+	f.server.wantStatus(404, "GET", "follow", nil)
 }
 
-// photo returns a grainy landscape with a light sky. It lies on its side, as from a phone that is held upright.
-func photo(t *testing.T, n int) string {
+// makePhoto returns a grainy landscape with a light sky. It lies on its side, as from a phone that is held upright.
+func makePhoto(t *testing.T, n int) string {
 	m := image.NewRGBA(image.Rect(0, 0, 1200, 900))
-	grain := content(2, 300*225)
+	grain := seededBytes(2, 300*225)
 	for i := range 1200 * 900 {
 		x, y := i%1200, i/1200
 		c := color.RGBA{uint8(70 + n*13 + x/8), uint8(150 + x/12), 240, 255}
@@ -301,24 +302,24 @@ func photo(t *testing.T, n int) string {
 	return string(slices.Concat([]byte("\xff\xd8\xff\xe1\x00\x22Exif\x00\x00"), exif, b.Bytes()[2:]))
 }
 
-const screenOfPhotos = `(all => all.length > 0 && all.every(i => i.complete && i.naturalWidth))(
+const photosLoadedJS = `(all => all.length > 0 && all.every(i => i.complete && i.naturalWidth))(
 	[...document.querySelectorAll('.tiles img')]
 		.filter(i => i.src || i.getBoundingClientRect().top < innerHeight + 100))`
 
-func (f filePage) photos() {
+func (f filePage) checkPhotos() {
 	name := func(i int) string { return fmt.Sprintf("Photos/IMG_%d.jpg", i) }
 	for i := range 5000 {
 		if i < 7 {
-			f.write(name(i), photo(f.t, i))
+			f.write(name(i), makePhoto(f.t, i))
 		} else {
-			must(f.t, os.Link(f.p.Path("home", name(i%7)), f.p.Path("home", name(i))))
+			must(f.t, os.Link(f.peer.Path("home", name(i%7)), f.peer.Path("home", name(i))))
 		}
 	}
 
 	for _, screen := range [][2]int{{1920, 1080}, {390, 800}} {
 		f.SetViewport(screen[0], screen[1], false)
 		f.login("Photos/")
-		f.Wait("the first screen", screenOfPhotos)
+		f.Wait("the first screen", photosLoadedJS)
 		sent := 0
 		f.Eval("performance.getEntries().reduce((n, e) => n + (e.transferSize ?? 0), 0)", &sent)
 		f.t.Logf("the first screen of %v: %d bytes", screen, sent)
@@ -327,13 +328,13 @@ func (f filePage) photos() {
 		}
 	}
 
-	_, h, small := f.s.send("GET", ".dfs-page/thumb/"+name(0), nil)
+	_, h, small := f.server.send("GET", ".dfs-page/thumb/"+name(0), nil)
 	m, err := jpeg.Decode(bytes.NewReader(small))
 	must(f.t, err)
 	if _, _, blue, _ := m.At(m.Bounds().Dx()-1, 0).RGBA(); blue < 0xc000 || h.Get("Cache-Control") != "no-store" {
 		f.t.Errorf("the sky is not at the top, or a browser may keep the thumbnail: %x, %v", blue, h)
 	}
-	pictures(f.Browser, "page-photos")
+	saveScreenshots(f.Browser, "page-photos")
 
 	f.click(".tiles", "IMG_8.jpg")
 	f.click(".viewer", "next")
@@ -341,7 +342,7 @@ func (f filePage) photos() {
 	f.Swipe(300, 100, 300)
 	f.Wait("one more, upright",
 		`(i => i?.naturalHeight > i?.naturalWidth)(document.querySelector('.viewer [alt="IMG_10.jpg"]'))`)
-	pictures(f.Browser, "page-viewer")
+	saveScreenshots(f.Browser, "page-viewer")
 	f.Eval("history.back()", nil)
 	f.Wait("the grid", "!document.querySelector('.viewer')")
 	f.Wait("more of it", "scrollTo(0, 1e6), document.querySelectorAll('.tiles a').length >= 1000")
@@ -361,8 +362,8 @@ func (f filePage) photos() {
 	f.Wait("the video", "(v => v?.videoWidth === 300 && v.currentTime > 0)(document.querySelector('.viewer video'))")
 }
 
-func (f filePage) links() {
-	cake := photo(f.t, 3)
+func (f filePage) checkLinks() {
+	cake := makePhoto(f.t, 3)
 	f.write("Party/cake.jpg", cake)
 	f.write("Party/guests.txt", "all")
 
@@ -370,13 +371,13 @@ func (f filePage) links() {
 		f.click(within, "Share")
 		if upload {
 			f.Eval("document.querySelectorAll('dialog [type=radio]')[1].click()", nil)
-			pictures(f.Browser, "page-share")
+			saveScreenshots(f.Browser, "page-share")
 		}
 		f.click("dialog", "Make a link")
 		f.Wait("the link", "document.getElementById('address')")
 		f.Eval("document.getElementById('address').value", &link)
 		if upload {
-			pictures(f.Browser, "page-shared")
+			saveScreenshots(f.Browser, "page-shared")
 		}
 		f.click("dialog", "Close")
 		return link
@@ -388,15 +389,15 @@ func (f filePage) links() {
 	file := share(".tools", false)
 
 	f.visit(folder)
-	f.lists("guests.txt", "cake.jpg", "film.webm")
-	f.Wait("no more than reading", screenOfPhotos+" && !/Upload|Share|Trash/.test(document.body.textContent)")
-	pictures(f.Browser, "page-link-folder")
+	f.awaitListing("guests.txt", "cake.jpg", "film.webm")
+	f.Wait("no more than reading", photosLoadedJS+" && !/Upload|Share|Trash/.test(document.body.textContent)")
+	saveScreenshots(f.Browser, "page-link-folder")
 
 	f.visit(file)
-	f.Wait("the photo", "document.querySelector('main img')?.naturalWidth && "+says("This link works until"))
-	pictures(f.Browser, "page-link-file")
+	f.Wait("the photo", "document.querySelector('main img')?.naturalWidth && "+showsTextJS("This link works until"))
+	saveScreenshots(f.Browser, "page-link-file")
 	f.click("main", "Download")
-	if string(f.downloaded("cake.jpg")) != cake {
+	if string(f.awaitDownload("cake.jpg")) != cake {
 		f.t.Error("the download differs")
 	}
 
@@ -404,15 +405,15 @@ func (f filePage) links() {
 	local := filepath.Join(f.t.TempDir(), "guests.txt")
 	must(f.t, os.WriteFile(local, []byte("me too"), 0o644))
 	f.ChooseFile("#pick", local)
-	f.tells("Uploaded 1 file.")
-	pictures(f.Browser, "page-link-upload")
-	f.has("Party/guests.txt", "all")
-	harness.Shell(f.t, f.p.Path("home", "Party"), "grep -q 'me too' guests?*.txt")
+	f.awaitNotice("Uploaded 1 file.")
+	saveScreenshots(f.Browser, "page-link-upload")
+	f.wantContent("Party/guests.txt", "all")
+	harness.Shell(f.t, f.peer.Path("home", "Party"), "grep -q 'me too' guests?*.txt")
 
 	f.login("Party/")
 	f.click(".tiles", "choose cake.jpg")
 	f.click(".tools", "Share")
 	f.click("dialog", "Remove")
 	f.Wait("no link", "!document.querySelector('dialog table')")
-	f.s.ask(404, "GET", strings.TrimPrefix(file, f.s.url), nil)
+	f.server.wantStatus(404, "GET", strings.TrimPrefix(file, f.server.url), nil)
 }

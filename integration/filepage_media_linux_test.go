@@ -9,8 +9,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// slowPreview fetches a preview of which a byte arrives every ten seconds, by a clock of its own.
-const slowPreview = `void import(location.pathname + '.dfs-page/preview.js').then(async ({ prepare }) => {
+// slowPreviewJS fetches a preview of which a byte arrives every ten seconds, by a clock of its own.
+const slowPreviewJS = `void import(location.pathname + '.dfs-page/preview.js').then(async ({ prepare }) => {
 	const timers = new Set()
 	let now = 0, attempts = 0
 	window.clearTimeout = timer => timers.delete(timer)
@@ -36,35 +36,35 @@ func TestAGuestWithAPasswordSeesHEICAndVideos(t *testing.T) {
 	harness.NeedProgram(t, "heif-enc", "libheif-examples")
 	harness.NeedProgram(t, "heif-thumbnailer", "heif-thumbnailer")
 	harness.Together(t)
-	f := filePage{Browser: browser.Open(t), t: t, p: harness.Start(t, 1, harness.Options{}).Peer(1)}
-	harness.Shell(t, f.p.Mount, `chmod 755 ../../..; mkdir home; cd home
+	f := filePage{Browser: browser.Open(t), t: t, peer: harness.Start(t, 1, harness.Options{}).Peer(1)}
+	harness.Shell(t, f.peer.Mount, `chmod 755 ../../..; mkdir home; cd home
 		ffmpeg -v error -f lavfi -i testsrc=1600x400 -frames:v 1 a.png -frames:v 2 -pix_fmt yuv420p IMG_3.MOV
 		heif-enc -p preset=ultrafast -o IMG_1.HEIC a.png; rm a.png; cp IMG_1.HEIC IMG_2.HEIC; chown -R 1:1 .`)
-	h := household{peer: f.p, state: t.TempDir()}
-	h.davServer = startWebDAV(t, f.p.Mount, h.state)
-	f.s = h.serve(t, "user add any home --account 1:1")
+	fx := davFixture{peer: f.peer, state: t.TempDir()}
+	fx.davServer = startWebDAV(t, f.peer.Mount, fx.state)
+	f.server = fx.runServe(t, "user add any home --account 1:1")
 	f.Call("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
 	f.SetViewport(390, 800, false)
 
 	f.login("")
 	f.click(".seek", "Share")
 	f.fill(".password input", "grüne Wiese")
-	pictures(f.Browser, "page-share-password")
+	saveScreenshots(f.Browser, "page-share-password")
 	f.click("dialog", "Make a link")
 	f.Wait("the link", "document.querySelector('dialog table')?.textContent.includes('with a password')")
 	var link string
 	f.Eval("document.getElementById('address').value", &link)
-	f.s.ask(401, "GET", strings.TrimPrefix(link, f.s.url)+".dfs-page/thumb/IMG_1.HEIC", nil)
+	f.server.wantStatus(401, "GET", strings.TrimPrefix(link, f.server.url)+".dfs-page/thumb/IMG_1.HEIC", nil)
 
 	f.visit(link)
 	f.fill("[type=password]", "blaue Wiese")
 	f.click("form", "Open")
 	f.Wait("a refusal", "document.querySelector('form [role=alert]') && document.querySelector('form button')")
-	pictures(f.Browser, "page-link-password")
+	saveScreenshots(f.Browser, "page-link-password")
 	f.fill("[type=password]", "grüne Wiese")
 	f.click("form", "Open")
 	f.Wait("three tiles", "[...document.querySelectorAll('.tiles img')].filter(i => i.naturalWidth).length === 3")
-	pictures(f.Browser, "page-link-media")
+	saveScreenshots(f.Browser, "page-link-media")
 
 	const width = "document.querySelector('.viewer img')?.naturalWidth"
 	f.Eval(`const real = fetch
@@ -76,7 +76,7 @@ func TestAGuestWithAPasswordSeesHEICAndVideos(t *testing.T) {
 	f.Wait("the next one in advance", "performance.getEntries().some(e => e.name.includes('IMG_2.HEIC?size='))")
 	f.Zoom(2)
 	f.Wait("all pixels", width+" === 1600")
-	f.Eval(slowPreview, nil)
+	f.Eval(slowPreviewJS, nil)
 	f.Wait("a slow preview at the first attempt", "window.slowAttempts === 1")
 	for _, e := range f.Errors() {
 		if !strings.Contains(e, "status of 403") {

@@ -12,17 +12,17 @@ import (
 	"dfs/integration/harness"
 )
 
-// newestVersionHas is true in a page whose first Download of a version gives a text.
-func newestVersionHas(text string) string {
+// newestVersionIsJS is true in a page whose first Download of a version gives a text.
+func newestVersionIsJS(text string) string {
 	return fmt.Sprintf(`(a => a && fetch(a.href).then(r => r.text()).then(t => window.newest = t))(
 		document.querySelector('#versions a')), window.newest === %q`, text)
 }
 
-// showsVersions waits until the page has the list of dfsctl versions, and returns a selector for each row.
-func (f filePage) showsVersions(name string, want int) (rows []string) {
+// awaitVersions waits until the page has the list of dfsctl versions, and returns a selector for each row.
+func (f filePage) awaitVersions(name string, want int) (rows []string) {
 	f.t.Helper()
 	var ids []string
-	for _, v := range savesOf(f.t, f.p, f.p.Path("home", name), want) {
+	for _, v := range listVersions(f.t, f.peer, f.peer.Path("home", name), want) {
 		ids = append(ids, v.ID)
 		rows = append(rows, fmt.Sprintf("#versions [data-key=%q]", v.ID))
 	}
@@ -35,69 +35,69 @@ func (f filePage) showsVersions(name string, want int) (rows []string) {
 func TestFilePageVersions(t *testing.T) {
 	f := openFilePage(t)
 	const name = "50% #1 für Bob.txt"
-	third := content(3, admin.VersionPartMax+1000)
+	third := seededBytes(3, admin.VersionPartMax+1000)
 	f.write(name, "first")
-	mustCtl(t, f.p, "snapshot", "create", f.p.Mount, "monday")
-	harness.Shell(t, f.p.Path("home"), `echo ', second' >>"$0"`, name) // only the snapshot has the first
+	mustCtl(t, f.peer, "snapshot", "create", f.peer.Mount, "monday")
+	harness.Shell(t, f.peer.Path("home"), `echo ', second' >>"$0"`, name) // only the snapshot has the first
 	for _, text := range []string{string(third), "fourth", "fifth"} {
 		f.write(name, text)
 	}
-	harness.Shell(t, f.p.Path("home"), `"$0" -c 'import os; os.fsync(os.open("lock", os.O_CREAT | os.O_WRONLY))
+	harness.Shell(t, f.peer.Path("home"), `"$0" -c 'import os; os.fsync(os.open("lock", os.O_CREAT | os.O_WRONLY))
 os.remove("lock")'`, harness.NeedProgram(t, "python3", "python3"))
 
 	f.login("#/files/?earlier")
-	trashHas := func(rows int) {
+	awaitTrashRows := func(rows int) {
 		t.Helper()
 		f.Wait(fmt.Sprint(rows, " rows"), fmt.Sprint("document.querySelectorAll('#trash tbody tr').length === ", rows))
 	}
-	trashHas(1)
-	f.Wait("the counts", says("Hidden: 1 temporary file and 2 older versions."))
-	pictures(f.Browser, "page-trash-brief")
+	awaitTrashRows(1)
+	f.Wait("the counts", showsTextJS("Hidden: 1 temporary file and 2 older versions."))
+	saveScreenshots(f.Browser, "page-trash-brief")
 	f.click("#trash", "Show all")
-	trashHas(4)
+	awaitTrashRows(4)
 	f.click("#trash", "Show less")
 	f.click("#trash", "3 versions")
 
-	rows := f.showsVersions(name, 4)
+	rows := f.awaitVersions(name, 4)
 	f.Wait("buttons within the screen", `[...document.querySelectorAll('#versions :is(a, button)')]
 		.every(x => x.getBoundingClientRect().right <= innerWidth)`)
-	pictures(f.Browser, "page-versions")
+	saveScreenshots(f.Browser, "page-versions")
 	f.click(rows[1], "Download")
-	if got := f.downloaded(name); !bytes.Equal(got, third) {
+	if got := f.awaitDownload(name); !bytes.Equal(got, third) {
 		t.Errorf("the download has %d bytes: %.20q", len(got), got)
 	}
-	id := savesOf(t, f.p, f.p.Path("home", name), 4)[1].ID
+	id := listVersions(t, f.peer, f.peer.Path("home", name), 4)[1].ID
 	route := ".dfs-page/save/" + url.PathEscape(name) + "?id=" + url.QueryEscape(id)
-	if got := f.s.ask(206, "GET", route, nil, "Range: bytes=777-"); !bytes.Equal(got, third[777:]) {
+	if got := f.server.wantStatus(206, "GET", route, nil, "Range: bytes=777-"); !bytes.Equal(got, third[777:]) {
 		t.Errorf("a resumed download has %d bytes: %.20q", len(got), got)
 	}
 
-	writer, err := os.OpenFile(f.p.Path("home", name), os.O_WRONLY, 0)
+	writer, err := os.OpenFile(f.peer.Path("home", name), os.O_WRONLY, 0)
 	must(t, err)
 	defer writer.Close()
 	f.click(rows[1], "Restore")
 	beside := strings.Replace(name, ".txt", ".restored-"+id+".txt", 1)
-	f.tells("Restored " + beside)
-	f.has(beside, string(third))
-	f.has(name, "fifth")
+	f.awaitNotice("Restored " + beside)
+	f.wantContent(beside, string(third))
+	f.wantContent(name, "fifth")
 	must(t, writer.Close())
 
 	f.click(rows[1], "Restore")
-	f.tells("Restored " + name)
-	f.has(name, string(third))
-	f.Wait("the replaced version", newestVersionHas("fifth"))
+	f.awaitNotice("Restored " + name)
+	f.wantContent(name, string(third))
+	f.Wait("the replaced version", newestVersionIsJS("fifth"))
 	f.click("#versions", "Restore")
 	f.Wait("another newest version", "document.querySelector('#versions tbody tr').textContent.includes('MB')")
-	f.has(name, "fifth")
+	f.wantContent(name, "fifth")
 	for _, e := range f.Errors() {
 		if !strings.Contains(e, "status of 409") { // the file that was open
 			t.Error(e)
 		}
 	}
 
-	must(t, os.Remove(f.p.Path("home", name)))
+	must(t, os.Remove(f.peer.Path("home", name)))
 	f.login("?gone#/files/" + url.PathEscape(name) + "?file")
 	f.click("#versions", "Restore the version in monday")
-	f.tells("Restored " + name)
-	f.has(name, "first")
+	f.awaitNotice("Restored " + name)
+	f.wantContent(name, "first")
 }

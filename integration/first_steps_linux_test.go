@@ -17,7 +17,7 @@ import (
 // runUntil starts cmd and returns when it has printed want. stop ends it as Ctrl-C does, and returns all its output.
 func runUntil(t *testing.T, cmd *exec.Cmd, want string) (stop func() string) {
 	t.Helper()
-	out := &lines{found: make(chan struct{}), want: want}
+	out := &outputWatcher{found: make(chan struct{}), want: want}
 	cmd.Stdout, cmd.Stderr = out, out
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -40,8 +40,8 @@ func runUntil(t *testing.T, cmd *exec.Cmd, want string) (stop func() string) {
 	return stop
 }
 
-// firstUp is a user's first `dfsd up`, with the default data directory.
-func firstUp(t *testing.T, dfsd, home string) (output string) {
+// runFirstUp is a user's first `dfsd up`, with the default data directory.
+func runFirstUp(t *testing.T, dfsd, home string) (output string) {
 	t.Helper()
 	up := exec.Command(dfsd, "up", "--data", filepath.Join(home, ".local/share/dfs"), "--no-mount",
 		"--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--plane", "127.0.0.1:0")
@@ -69,7 +69,7 @@ func TestInstallationInTheHome(t *testing.T) {
 	harness.Shell(t, home, "cd .local/share/doc/dfs && test -s README.md && test -s docs/guide.md")
 	harness.Shell(t, home, `cd .local/share/doc/dfs/docs && grep -oh '\.\./[a-z/]*DESIGN.md' *.md | xargs ls`)
 
-	firstUp(t, filepath.Join(home, ".local/bin/dfsd"), home)
+	runFirstUp(t, filepath.Join(home, ".local/bin/dfsd"), home)
 	harness.Shell(t, "..", makeInHome, home, programs, "uninstall", os.Getenv("HOME"))
 	const rest = "test -d .local/share/dfs/identity && find .local ! -type d ! -path '*/share/dfs/*'"
 	if left := harness.Shell(t, home, rest); left != "" {
@@ -82,7 +82,7 @@ func TestJoinCommandStandsOut(t *testing.T) {
 	harness.Together(t)
 	block := regexp.MustCompile(`\n\ncreated cluster .*\nstatus page .*\njoin from another machine .*:\n\n` +
 		`    dfsd join dfs1\w+ --mount ~/dfs\n\n`)
-	if out := firstUp(t, harness.Program("dfsd"), t.TempDir()); !block.MatchString(out) {
+	if out := runFirstUp(t, harness.Program("dfsd"), t.TempDir()); !block.MatchString(out) {
 		t.Errorf("it printed\n%s", out)
 	}
 }

@@ -21,14 +21,14 @@ import (
 	"dfs/integration/harness"
 )
 
-// kernels runs a test twice: as on this kernel, and as on kernels before 6.16.
-func kernels(t *testing.T, run func(t *testing.T, opts harness.Options)) {
+// forEachKernel runs a test twice: as on this kernel, and as on kernels before 6.16.
+func forEachKernel(t *testing.T, run func(t *testing.T, opts harness.Options)) {
 	t.Run("this kernel", func(t *testing.T) { run(t, harness.Options{}) })
-	t.Run("old kernel", func(t *testing.T) { run(t, harness.Options{Env: oldKernel}) })
+	t.Run("old kernel", func(t *testing.T) { run(t, harness.Options{Env: oldKernelEnv}) })
 }
 
-// content returns n bytes that depend on seed.
-func content(seed uint64, n int) []byte {
+// seededBytes returns n bytes that depend on seed.
+func seededBytes(seed uint64, n int) []byte {
 	r := rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8), byte(seed >> 16), byte(seed >> 24)})
 	b := make([]byte, n)
 	r.Read(b)
@@ -38,7 +38,7 @@ func content(seed uint64, n int) []byte {
 // When a close has returned on one mount, a stat, a read and a listing on another mount show the new state.
 func TestFreshness(t *testing.T) {
 	harness.Together(t)
-	kernels(t, func(t *testing.T, opts harness.Options) {
+	forEachKernel(t, func(t *testing.T, opts harness.Options) {
 		c := startPartlyWatched(t, opts)
 		rounds := 1000
 		if harness.Soak() {
@@ -59,7 +59,7 @@ func TestFreshness(t *testing.T) {
 		for i := range rounds {
 			w, r := c.Peer(i%3+1), c.Peer((i+1+i/3%2)%3+1)
 			name := fmt.Sprintf("f%d", i%40)
-			want := content(uint64(i), 1+i*37%9000)
+			want := seededBytes(uint64(i), 1+i*37%9000)
 			if err := os.WriteFile(w.Path(name), want, 0o644); err != nil {
 				t.Fatalf("round %d: %v", i, err)
 			}
@@ -85,7 +85,7 @@ func TestFreshness(t *testing.T) {
 				}
 			case 5: // a hole in pages that the other kernel has cached
 				hole := int64(len(want) / 2)
-				punch(t, w.Path(name), hole)
+				punchHole(t, w.Path(name), hole)
 				clear(want[:hole])
 				if got, err := os.ReadFile(r.Path(name)); err != nil || !bytes.Equal(got, want) {
 					complain(i, "after a hole of %d bytes: %d bytes, or others, %v", hole, len(got), err)
@@ -94,13 +94,14 @@ func TestFreshness(t *testing.T) {
 				if i%50 != 6 {
 					break
 				}
-				if err := os.WriteFile(w.Path("large"), content(uint64(i), 2<<20), 0o644); err != nil {
+				if err := os.WriteFile(w.Path("large"), seededBytes(uint64(i), 2<<20), 0o644); err != nil {
 					t.Fatal(err)
 				}
 				if err := copyOver(w.Path("large"), w.Path(name)); err != nil {
 					t.Fatal(err)
 				}
-				if got, err := os.ReadFile(r.Path(name)); err != nil || !bytes.Equal(got, content(uint64(i), 2<<20)) {
+				if got, err := os.ReadFile(r.Path(name)); err != nil ||
+					!bytes.Equal(got, seededBytes(uint64(i), 2<<20)) {
 					complain(i, "after a copy: %d bytes, or others, %v", len(got), err)
 				}
 				if err := os.Remove(r.Path("large")); err != nil {
@@ -120,12 +121,13 @@ func TestFreshness(t *testing.T) {
 					t.Fatal(err)
 				}
 			case 0, 1, 2, 3, 8, 9: // every other kind of change
-				k := kinds[(i/10*7+i%10)%len(kinds)]
-				before := describe(t, r.Path(name))
+				k := changeKinds[(i/10*7+i%10)%len(changeKinds)]
+				before := describeFile(t, r.Path(name))
 				if err := k.change(w.Path(name), i); err != nil {
 					t.Fatalf("round %d: %s: %v", i, k.name, err)
 				}
-				if got, want := describe(t, r.Path(name)), describe(t, w.Path(name)); got != want || got == before {
+				if got, want := describeFile(t, r.Path(name)), describeFile(t, w.Path(name)); got != want ||
+					got == before {
 					complain(i, "after %s:\n%s\nwant\n%s\nbefore\n%s", k.name, got, want, before)
 				}
 			}
@@ -150,8 +152,8 @@ func TestFreshness(t *testing.T) {
 	})
 }
 
-// kinds are changes that another mount must show.
-var kinds = []struct {
+// changeKinds are changes that another mount must show.
+var changeKinds = []struct {
 	name   string
 	change func(path string, i int) error
 }{
@@ -177,7 +179,7 @@ var kinds = []struct {
 		return errors.Join(os.Link(path, path+"link"), os.Remove(path+"link"))
 	}},
 	{"a new file in its place", func(path string, i int) error {
-		return errors.Join(os.WriteFile(path+"new", content(uint64(i), 77), 0o640), os.Rename(path+"new", path))
+		return errors.Join(os.WriteFile(path+"new", seededBytes(uint64(i), 77), 0o640), os.Rename(path+"new", path))
 	}},
 	{"removexattr", func(path string, i int) error {
 		return errors.Join(unix.Setxattr(path, "user.round", fmt.Append(nil, i), 0),
@@ -185,7 +187,7 @@ var kinds = []struct {
 	}},
 	{"an exchange", func(path string, i int) error {
 		other := path + "other"
-		return errors.Join(os.WriteFile(other, content(uint64(i), 88), 0o604),
+		return errors.Join(os.WriteFile(other, seededBytes(uint64(i), 88), 0o604),
 			unix.Renameat2(unix.AT_FDCWD, other, unix.AT_FDCWD, path, unix.RENAME_EXCHANGE), os.Remove(other))
 	}},
 	{"a mapped write", func(path string, i int) error {
@@ -203,8 +205,8 @@ var kinds = []struct {
 	}},
 }
 
-// describe returns everything that a program can learn about a file.
-func describe(t *testing.T, path string) string {
+// describeFile returns everything that a program can learn about a file.
+func describeFile(t *testing.T, path string) string {
 	t.Helper()
 	var st unix.Stat_t
 	data, err := os.ReadFile(path)
@@ -221,8 +223,8 @@ func describe(t *testing.T, path string) string {
 	return said
 }
 
-// punch makes a hole of n bytes at the start of a file.
-func punch(t *testing.T, path string, n int64) {
+// punchHole makes a hole of n bytes at the start of a file.
+func punchHole(t *testing.T, path string, n int64) {
 	t.Helper()
 	if n == 0 {
 		return
@@ -258,15 +260,15 @@ func copyOver(from, to string) error {
 // answer is stale, no call exceeds the promised time, and only one exclusive create succeeds.
 func TestContention(t *testing.T) {
 	harness.Together(t)
-	kernels(t, contend)
-	t.Run("one processor", func(t *testing.T) { contend(t, harness.Options{Env: []string{"GOMAXPROCS=1"}}) })
+	forEachKernel(t, checkContention)
+	t.Run("one processor", func(t *testing.T) { checkContention(t, harness.Options{Env: []string{"GOMAXPROCS=1"}}) })
 }
 
-// conflictStall is how long a call may wait while another mount changes the same directory. On an old kernel each of
-// the few conflicts costs 0.3 s. The machine is under full load here, so the limit of a silent peer is added.
-const conflictStall = otherStall + time.Second
+// conflictStallLimit is how long a call may wait while another mount changes the same directory. On an old kernel each
+// of the few conflicts costs 0.3 s. The machine is under full load here, so the limit of a silent peer is added.
+const conflictStallLimit = followerStallLimit + time.Second
 
-func contend(t *testing.T, opts harness.Options) {
+func checkContention(t *testing.T, opts harness.Options) {
 	c := startPartlyWatched(t, opts)
 	length := 4 * time.Second
 	if harness.Soak() {
@@ -279,7 +281,7 @@ func contend(t *testing.T, opts harness.Options) {
 		t.Fatal(err)
 	}
 
-	s := &stalls{worst: map[string]time.Duration{}}
+	rec := &latencyRecorder{worst: map[string]time.Duration{}}
 	var holders atomic.Int32
 	var steps [2]int
 	var work sync.WaitGroup
@@ -287,7 +289,7 @@ func contend(t *testing.T, opts harness.Options) {
 		own, other := c.Peer(k+1).Path("busy"), c.Peer(2-k).Path("busy")
 		work.Go(func() { // own names, checked through the other mount
 			for i := 0; ctx.Err() == nil; i++ {
-				if err := comeAndGo(s, own, other, fmt.Sprintf("%d-%d", k, i%8), &steps[k]); err != nil {
+				if err := createRenameRemove(rec, own, other, fmt.Sprintf("%d-%d", k, i%8), &steps[k]); err != nil {
 					t.Error(err)
 					return
 				}
@@ -295,7 +297,7 @@ func contend(t *testing.T, opts harness.Options) {
 		})
 		work.Go(func() { // one name for which both mounts compete
 			for ctx.Err() == nil {
-				if err := makeAlone(s, filepath.Join(own, "lock"), &holders); err != nil {
+				if err := createExclusively(rec, filepath.Join(own, "lock"), &holders); err != nil {
 					t.Error(err)
 					return
 				}
@@ -304,12 +306,12 @@ func contend(t *testing.T, opts harness.Options) {
 	}
 	work.Wait()
 
-	t.Logf("%v steps in %v; %v", steps, length, s)
+	t.Logf("%v steps in %v; %v", steps, length, rec)
 	if few, many := min(steps[0], steps[1]), max(steps[0], steps[1]); few == 0 || many > 10*few {
 		t.Errorf("the mounts made %v steps: that is no fair progress", steps)
 	}
-	for kind, d := range s.worst {
-		if d > allowed(conflictStall) {
+	for kind, d := range rec.worst {
+		if d > withMargin(conflictStallLimit) {
 			t.Errorf("one %s took %v", kind, d)
 		}
 	}
@@ -319,12 +321,12 @@ func contend(t *testing.T, opts harness.Options) {
 	}
 }
 
-// comeAndGo creates, renames and removes a file on one mount. After each step it checks on the other mount which of the
-// two names exists. It increments steps.
-func comeAndGo(s *stalls, own, other, name string, steps *int) error {
+// createRenameRemove creates, renames and removes a file on one mount. After each step it checks on the other mount
+// which of the two names exists. It increments steps.
+func createRenameRemove(rec *latencyRecorder, own, other, name string, steps *int) error {
 	path, to := filepath.Join(own, name), filepath.Join(own, name+"-moved")
 	look := func(path string, there bool) error {
-		return s.measure("look", func() error {
+		return rec.measure("look", func() error {
 			got, err := os.ReadFile(filepath.Join(other, filepath.Base(path)))
 			if (there && string(got) != name) || (!there && !errors.Is(err, fs.ErrNotExist)) {
 				return fmt.Errorf("%s is there: %v; the other mount reads %q, %v", path, there, got, err)
@@ -342,7 +344,7 @@ func comeAndGo(s *stalls, own, other, name string, steps *int) error {
 		{"rename", func() error { return os.Rename(path, to) }, false, true},
 		{"remove", func() error { return os.Remove(to) }, false, false},
 	} {
-		if err := s.measure(step.kind, step.change); err != nil {
+		if err := rec.measure(step.kind, step.change); err != nil {
 			return err
 		}
 		if err := errors.Join(look(path, step.atPath), look(to, step.atTo)); err != nil {
@@ -353,11 +355,11 @@ func comeAndGo(s *stalls, own, other, name string, steps *int) error {
 	return nil
 }
 
-// makeAlone creates a file exclusively and removes it. It does nothing if the file exists. It fails if another mount
-// created the same file at the same time.
-func makeAlone(s *stalls, path string, holders *atomic.Int32) error {
+// createExclusively creates a file exclusively and removes it. It does nothing if the file exists. It fails if another
+// mount created the same file at the same time.
+func createExclusively(rec *latencyRecorder, path string, holders *atomic.Int32) error {
 	var f *os.File
-	err := s.measure("exclusive create", func() (err error) {
+	err := rec.measure("exclusive create", func() (err error) {
 		f, err = os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 		return err
 	})
@@ -374,7 +376,7 @@ func makeAlone(s *stalls, path string, holders *atomic.Int32) error {
 	if n != 1 {
 		err = fmt.Errorf("%d mounts made the same file", n)
 	}
-	return errors.Join(err, s.measure("remove", func() error { return os.Remove(path) }))
+	return errors.Join(err, rec.measure("remove", func() error { return os.Remove(path) }))
 }
 
 func TestSizes(t *testing.T) {
@@ -384,7 +386,7 @@ func TestSizes(t *testing.T) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			w, r := c.Peer(i%3+1), c.Peer((i+1)%3+1)
 			name := fmt.Sprintf("size-%d", n)
-			want := content(uint64(n), n)
+			want := seededBytes(uint64(n), n)
 			if err := os.WriteFile(w.Path(name), want, 0o644); err != nil {
 				t.Fatal(err)
 			}
@@ -399,7 +401,7 @@ func TestSizes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			head := content(uint64(n)+1, min(n, 100)+1)
+			head := seededBytes(uint64(n)+1, min(n, 100)+1)
 			if _, err := f.WriteAt(head, 0); err != nil {
 				t.Fatal(err)
 			}

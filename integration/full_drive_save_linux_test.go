@@ -15,129 +15,136 @@ import (
 	"dfs/integration/harness"
 )
 
-// smallHome has two peers with the defaults, whose disks have room for some 100 MiB of files.
-type smallHome struct {
-	bin
+// smallDrive has two peers with the defaults, whose disks have room for some 100 MiB of files.
+type smallDrive struct {
+	clusterFixture
 	p, q  *harness.Peer
 	local string
 	texts map[string][]byte // of the last complete saves
 	saves uint64
 }
 
-func newSmallHome(t *testing.T) *smallHome {
+func startSmallDrive(t *testing.T) *smallDrive {
 	harness.Together(t)
-	c := newCrowd(t, 2)
-	h := &smallHome{bin: bin{c.Cluster, t}, p: c.Peer(1), q: c.Peer(2), local: t.TempDir(), texts: map[string][]byte{}}
+	c := startSmallDiskCluster(t, 2)
+	d := &smallDrive{
+		clusterFixture: clusterFixture{c.Cluster, t},
+		p:              c.Peer(1),
+		q:              c.Peer(2),
+		local:          t.TempDir(),
+		texts:          map[string][]byte{},
+	}
 	c.leaveFree(1, 450*mib)
 	c.leaveFree(2, 450*mib)
-	until(t, "the peers report their room", func() bool { return h.free() < 150*mib })
-	return h
+	waitUntil(t, "the peers report their room", func() bool { return d.freeBytes() < 150*mib })
+	return d
 }
 
-func (h *smallHome) free() int64 {
+func (d *smallDrive) freeBytes() int64 {
 	var st unix.Statfs_t
-	h.must(unix.Statfs(h.p.Mount, &st))
+	d.must(unix.Statfs(d.p.Mount, &st))
 	return int64(st.Bavail) * int64(st.Frsize)
 }
 
 // These scripts save the file $0 as $1. The shell ignores the result of its close.
 const (
-	byCp     = `cp "$0" "$1"`
-	byShell  = `{ head -c 1000; cat; } < "$0" > "$1"`
-	byPython = `python3 -c 'import sys
+	saveByCp     = `cp "$0" "$1"`
+	saveByShell  = `{ head -c 1000; cat; } < "$0" > "$1"`
+	saveByPython = `python3 -c 'import sys
 with open(sys.argv[2], "w", encoding="latin1") as f: f.write(open(sys.argv[1], "rb").read().decode("latin1"))
 ' "$0" "$1"`
 )
 
 // trySave saves a new text of the given size.
-func (h *smallHome) trySave(script, name string, size int) error {
-	h.saves++
-	text := content(h.saves, size)
-	draft := filepath.Join(h.local, "draft")
-	h.must(os.WriteFile(draft, text, 0o600))
-	out, err := exec.Command("env", "LC_ALL=C", "bash", "-ec", script, draft, h.p.Path(name)).CombinedOutput()
+func (d *smallDrive) trySave(script, name string, size int) error {
+	d.saves++
+	text := seededBytes(d.saves, size)
+	draft := filepath.Join(d.local, "draft")
+	d.must(os.WriteFile(draft, text, 0o600))
+	out, err := exec.Command("env", "LC_ALL=C", "bash", "-ec", script, draft, d.p.Path(name)).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("save %d, of %s: %w: %s", h.saves, name, err, out)
+		return fmt.Errorf("save %d, of %s: %w: %s", d.saves, name, err, out)
 	}
-	h.texts[name] = text
+	d.texts[name] = text
 	return nil
 }
 
-func (h *smallHome) refuses(name string, size int) {
-	h.t.Helper()
-	if err := h.trySave(byCp, name, size); err == nil || !strings.Contains(err.Error(), "No space left on device") {
-		h.t.Fatalf("%d bytes for %s: %v", size, name, err)
+func (d *smallDrive) wantSaveRefused(name string, size int) {
+	d.t.Helper()
+	if err := d.trySave(saveByCp, name, size); err == nil || !strings.Contains(err.Error(), "No space left on device") {
+		d.t.Fatalf("%d bytes for %s: %v", size, name, err)
 	}
 }
 
-// comesBack restores the oldest version of a file on the other machine. It must be the last complete save.
-func (h *smallHome) comesBack(name string) {
-	h.t.Helper()
+// wantRestorable restores the oldest version of a file on the other machine. It must be the last complete save.
+func (d *smallDrive) wantRestorable(name string) {
+	d.t.Helper()
 	var l admin.FileVersions
-	h.q.CtlJSON(&l, "versions", h.q.Path(name))
+	d.q.CtlJSON(&l, "versions", d.q.Path(name))
 	if len(l.Versions) == 0 {
-		h.t.Fatalf("%s has no version", name)
+		d.t.Fatalf("%s has no version", name)
 	}
-	h.ctl(2, 0, "", "restore", h.q.Path(name), "--id", l.Versions[len(l.Versions)-1].ID)
-	h.has(h.p.Path(name), h.texts[name])
+	d.ctl(2, 0, "", "restore", d.q.Path(name), "--id", l.Versions[len(l.Versions)-1].ID)
+	d.wantContent(d.p.Path(name), d.texts[name])
 }
 
 func TestSavesSucceedOnAFullDrive(t *testing.T) {
 	harness.NeedProgram(t, "python3", "python3")
-	h := newSmallHome(t)
-	h.must(os.Mkdir(h.p.Path("new"), 0o755))
+	d := startSmallDrive(t)
+	d.must(os.Mkdir(d.p.Path("new"), 0o755))
 
 	each := func(script string) {
 		for _, size := range []int{2000, 300_000, 16 * mib} {
 			for _, dir := range []string{"", "new/"} {
-				h.must(h.trySave(script, fmt.Sprint(dir, size), size))
+				d.must(d.trySave(script, fmt.Sprint(dir, size), size))
 			}
 		}
 	}
 
-	each(byCp)
-	fillUp(t, h.p)
+	each(saveByCp)
+	fillDrive(t, d.p)
 
-	for _, script := range []string{byCp, byShell, byPython} {
+	for _, script := range []string{saveByCp, saveByShell, saveByPython} {
 		each(script)
 	}
 	for range 150 { // more than the allowance
-		h.must(h.trySave(byShell, "new/300000", 300_000))
+		d.must(d.trySave(saveByShell, "new/300000", 300_000))
 	}
 
-	for name, text := range h.texts {
-		h.has(h.q.Path(name), text)
+	for name, text := range d.texts {
+		d.wantContent(d.q.Path(name), text)
 	}
-	h.must(os.Truncate(h.p.Path(fmt.Sprint(16*mib)), 0), h.trySave(byCp, "after emptying", 8*mib))
-	h.must(os.Remove(h.p.Path("film1M")), h.trySave(byCp, "after removing", 30*mib))
+	d.must(os.Truncate(d.p.Path(fmt.Sprint(16*mib)), 0), d.trySave(saveByCp, "after emptying", 8*mib))
+	d.must(os.Remove(d.p.Path("film1M")), d.trySave(saveByCp, "after removing", 30*mib))
 }
 
 func TestAFailedSaveKeepsTheOldText(t *testing.T) {
 	harness.NeedProgram(t, "python3", "python3")
-	h := newSmallHome(t)
-	h.must(os.Mkdir(h.p.Path("new"), 0o755))
-	h.must(h.trySave(byCp, "new/letter", 2000), h.trySave(byCp, "thesis", 8*mib), h.trySave(byCp, "book", 16*mib))
-	fillUp(t, h.p)
+	d := startSmallDrive(t)
+	d.must(os.Mkdir(d.p.Path("new"), 0o755))
+	d.must(d.trySave(saveByCp, "new/letter", 2000), d.trySave(saveByCp, "thesis", 8*mib),
+		d.trySave(saveByCp, "book", 16*mib))
+	fillDrive(t, d.p)
 
-	writer := systemPython(t, h.p.Mount, "")
+	writer := startSystemPython(t, d.p.Mount, "")
 	writer.Must(t, `f = open("book", "w"); f.write("x" * 100000); f.flush()`)
-	if out, code := h.p.Dfsd("reload"); code != 0 {
+	if out, code := d.p.Dfsd("reload"); code != 0 {
 		t.Fatalf("reload: %s", out)
 	}
-	h.refuses("download", 8*mib) // the old book would make room for it
+	d.wantSaveRefused("download", 8*mib) // the old book would make room for it
 	_, _ = writer.Run("import os; os.kill(os.getpid(), 9)")
-	h.refuses("book", 40*mib)
-	h.comesBack("book")
+	d.wantSaveRefused("book", 40*mib)
+	d.wantRestorable("book")
 
 	for _, name := range []string{"new/letter", "thesis"} {
-		h.refuses(name, 40*mib)
-		h.refuses(name, 40*mib)
-		h.comesBack(name)
+		d.wantSaveRefused(name, 40*mib)
+		d.wantSaveRefused(name, 40*mib)
+		d.wantRestorable(name)
 	}
 }
 
-// addHeaders puts a header before each text, in place. The header of the first run is too long for a full drive.
-const addHeaders = `import glob, sys
+// addHeadersScript puts a header before each text, in place. The header of the first run is too long for a full drive.
+const addHeadersScript = `import glob, sys
 for name in sorted(glob.glob("texts/*")):
     text = open(name, "rb").read()
     try:
@@ -146,119 +153,119 @@ for name in sorted(glob.glob("texts/*")):
 `
 
 // statusCommand returns the first line of the status that has a part.
-func (h *smallHome) statusCommand(part string) string {
-	h.t.Helper()
-	out, _ := h.p.Ctl("status")
+func (d *smallDrive) statusCommand(part string) string {
+	d.t.Helper()
+	out, _ := d.p.Ctl("status")
 	for line := range strings.Lines(out) {
 		if strings.Contains(line, part) {
 			return strings.TrimSpace(line)
 		}
 	}
-	h.t.Fatalf("the status lacks %q:\n%s", part, out)
+	d.t.Fatalf("the status lacks %q:\n%s", part, out)
 	return ""
 }
 
 func TestOldTextsOutliveFiveRunsOfAScript(t *testing.T) {
 	const texts = 22 // more than the status lists
 	harness.NeedProgram(t, "python3", "python3")
-	h := newSmallHome(t)
-	root := person{t: t, programs: programsForAll(t), at: h.p}
+	d := startSmallDrive(t)
+	root := shellUser{t: t, programs: installForAllUsers(t), peer: d.p}
 	name := func(i int) string { return fmt.Sprintf("texts/%02d", i) }
-	h.must(os.Mkdir(h.p.Path("texts"), 0o755))
+	d.must(os.Mkdir(d.p.Path("texts"), 0o755))
 	for i := range texts {
-		h.must(h.trySave(byCp, name(i), 200_000))
+		d.must(d.trySave(saveByCp, name(i), 200_000))
 	}
-	h.save(h.p.Path("headers.py"), []byte(addHeaders))
-	fillUp(t, h.p)
+	d.save(d.p.Path("headers.py"), []byte(addHeadersScript))
+	fillDrive(t, d.p)
 
-	root.types("python3 headers.py 8000000", 0, "No space left on device")
+	root.run("python3 headers.py 8000000", 0, "No space left on device")
 	// Sometimes the header's first window fits. The next save would then be longer than the text, and end its hold.
-	root.types("find texts -type f -size +0c -exec truncate -s 0 {} +", 0, "")
+	root.run("find texts -type f -size +0c -exec truncate -s 0 {} +", 0, "")
 
 	for run := 2; run <= 5; run++ {
-		root.types("python3 headers.py 20", 0, "")
-		h.refuses("download", 8*mib)
+		root.run("python3 headers.py 20", 0, "")
+		d.wantSaveRefused("download", 8*mib)
 	}
-	h.has(h.q.Path(name(0)), []byte(strings.Repeat("#", 4*20)))
-	if held := h.p.Status().FailedSaves.Count; held != texts {
+	d.wantContent(d.q.Path(name(0)), []byte(strings.Repeat("#", 4*20)))
+	if held := d.p.Status().FailedSaves.Count; held != texts {
 		t.Fatalf("%d of %d texts are held", held, texts)
 	}
 
-	root.types(strings.Replace(h.statusCommand("dfsctl trash empty FILE"), "FILE", name(0), 1), 0, "deleted")
-	if held := h.p.Status().FailedSaves.Count; held != texts-1 {
+	root.run(strings.Replace(d.statusCommand("dfsctl trash empty FILE"), "FILE", name(0), 1), 0, "deleted")
+	if held := d.p.Status().FailedSaves.Count; held != texts-1 {
 		t.Fatalf("after the end of one hold, %d of %d texts are held", held, texts)
 	}
 
-	root.types(h.statusCommand(" --at ")+" --yes", 6, name(0)) // that file has no version any more
+	root.run(d.statusCommand(" --at ")+" --yes", 6, name(0)) // that file has no version any more
 	for i := 1; i < texts; i++ {
-		h.has(h.q.Path(name(i)), h.texts[name(i)])
+		d.wantContent(d.q.Path(name(i)), d.texts[name(i)])
 	}
-	if saves := h.p.Status().FailedSaves; saves.Count > 0 {
+	if saves := d.p.Status().FailedSaves; saves.Count > 0 {
 		t.Errorf("after the restore, the status has %+v", saves)
 	}
 }
 
 func TestAnOldTextOutlivesSavesByRenameAndTheRestoreOfAFragment(t *testing.T) {
-	h := newSmallHome(t)
-	root := person{t: t, programs: programsForAll(t), at: h.p}
-	h.must(h.trySave(byCp, "t1", 405_000))
-	fillUp(t, h.p)
-	h.refuses("t1", 40*mib)
-	root.types("echo one > t1 && echo two > t1", 0, "")
+	d := startSmallDrive(t)
+	root := shellUser{t: t, programs: installForAllUsers(t), peer: d.p}
+	d.must(d.trySave(saveByCp, "t1", 405_000))
+	fillDrive(t, d.p)
+	d.wantSaveRefused("t1", 40*mib)
+	root.run("echo one > t1 && echo two > t1", 0, "")
 
 	var versions admin.FileVersions
-	h.p.CtlJSON(&versions, "versions", h.p.Path("t1"))
+	d.p.CtlJSON(&versions, "versions", d.p.Path("t1"))
 	for _, replace := range []string{
 		"dfsctl restore t1 --id " + versions.Versions[0].ID,
 		"sed -i '1i hdr' t1",
 		"sed -i.bak '1i hdr' t1 && sed -i.bak '1i hdr' t1 && rm t1.bak",
 	} {
-		root.types(replace, 0, "")
+		root.run(replace, 0, "")
 
-		if saves := h.p.Status().FailedSaves; saves.Count != 1 || saves.Files[0].Path != "/t1" {
+		if saves := d.p.Status().FailedSaves; saves.Count != 1 || saves.Files[0].Path != "/t1" {
 			t.Fatalf("after %s, the status has %+v", replace, saves)
 		}
 	}
 
-	root.types("dd if=/dev/urandom of=filler bs=64k", 1, "No space left on device")
+	root.run("dd if=/dev/urandom of=filler bs=64k", 1, "No space left on device")
 
 	stranger := root
 	stranger.id = 41001
-	stranger.types("dfsctl trash empty t1 --yes", 0, "only root and the owner")
+	stranger.run("dfsctl trash empty t1 --yes", 0, "only root and the owner")
 
-	out, _ := h.p.Ctl("versions", h.p.Path("t1"))
+	out, _ := d.p.Ctl("versions", d.p.Path("t1"))
 	_, hint, _ := strings.Cut(out, "to get one back: ")
-	root.types(strings.TrimSpace(hint), 0, "")
-	h.has(h.q.Path("t1"), h.texts["t1"])
-	if saves := h.p.Status().FailedSaves; saves.Count > 0 {
+	root.run(strings.TrimSpace(hint), 0, "")
+	d.wantContent(d.q.Path("t1"), d.texts["t1"])
+	if saves := d.p.Status().FailedSaves; saves.Count > 0 {
 		t.Errorf("after the restore, the status has %+v", saves)
 	}
 }
 
 func TestProgramsShareTheLastRoom(t *testing.T) {
-	h := newSmallHome(t)
-	h.save(h.p.Path("film"), content(0, int(h.free()-12*mib)))
-	h.ctl(1, 0, "", "wait", "durable", h.p.Mount)
+	d := startSmallDrive(t)
+	d.save(d.p.Path("film"), seededBytes(0, int(d.freeBytes()-12*mib)))
+	d.ctl(1, 0, "", "wait", "durable", d.p.Mount)
 
-	text := content(1, 3_000_000)
+	text := seededBytes(1, 3_000_000)
 	var accepted [8]int
 	var writers sync.WaitGroup
 	for i := range accepted {
-		f, err := os.Create(h.p.Path(fmt.Sprint(i)))
-		h.must(err)
+		f, err := os.Create(d.p.Path(fmt.Sprint(i)))
+		d.must(err)
 		defer f.Close()
 		writers.Go(func() { accepted[i], _ = f.Write(text) })
 	}
 	writers.Wait()
 
-	if code, _ := h.p.Terminate(); code != 0 {
+	if code, _ := d.p.Terminate(); code != 0 {
 		t.Errorf("the stop has the exit code %d", code)
 	}
-	h.p.Restart()
+	d.p.Restart()
 
 	sum := 0
 	for i, n := range accepted {
-		h.has(h.p.Path(fmt.Sprint(i)), text[:n])
+		d.wantContent(d.p.Path(fmt.Sprint(i)), text[:n])
 		sum += n
 	}
 	if sum < 6*mib || sum == len(accepted)*len(text) {

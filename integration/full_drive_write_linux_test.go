@@ -32,9 +32,9 @@ func writeMapped(t *testing.T, path string, data []byte) error {
 func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	harness.Together(t)
 	alerts := filepath.Join(t.TempDir(), "alerts")
-	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M",
+	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M",
 		"--on-event", `echo "$DFS_EVENT_SEVERITY: $DFS_EVENT_TEXT" >> ` + alerts}}), t}
-	p, q := b.Peer(1), b.Peer(2)
+	p, q := fx.Peer(1), fx.Peer(2)
 
 	sh := func(script string) error {
 		out, err := exec.Command("env", "LC_ALL=C", "bash", "-c", `cd "$0" && `+script, p.Mount).CombinedOutput()
@@ -50,28 +50,28 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 		}
 	}
 
-	notes, pages := content(1, 5000), content(2, mib)
-	b.save(p.Path("notes"), notes)
-	fillUp(t, p)
-	b.ctl(1, 0, "", "snapshot", "create", p.Mount, "films")
+	notes, pages := seededBytes(1, 5000), seededBytes(2, mib)
+	fx.save(p.Path("notes"), notes)
+	fillDrive(t, p)
+	fx.ctl(1, 0, "", "snapshot", "create", p.Mount, "films")
 
 	refused("echo x >> notes")
 	refused("cat < notes | cat > copy")
 	refused("rm film1M && echo x >> notes") // the trash seems to have room now
-	b.must(sh("echo tiny > tiny"))
-	b.has(p.Path("notes"), notes)
+	fx.must(sh("echo tiny > tiny"))
+	fx.wantContent(p.Path("notes"), notes)
 
-	strand := func(on *harness.Peer, name string) {
+	writeStuckFile := func(on *harness.Peer, name string) {
 		t.Helper()
 		if err := writeMapped(t, on.Path(name), pages); err != unix.ENOSPC {
 			t.Fatalf("msync of %s: %v", name, err)
 		}
 	}
 	for _, name := range []string{"kept", "removed", "emptied"} {
-		strand(p, name)
+		writeStuckFile(p, name)
 	}
 
-	b.ctl(1, 6, p.Path("kept")+"\n  "+p.Path("removed")+"\n  "+p.Path("emptied"), "status")
+	fx.ctl(1, 6, p.Path("kept")+"\n  "+p.Path("removed")+"\n  "+p.Path("emptied"), "status")
 	for _, route := range []string{"/", "/health"} { // every account can read these
 		page, err := admin.Fetch(t.Context(), "http://"+p.Status().Self.HTTP+route)
 		if text := string(page); !strings.Contains(text, "writes to 3 files") || strings.Contains(text, "/kept") {
@@ -79,52 +79,52 @@ func TestAFullDriveLosesNoAcceptedBytes(t *testing.T) {
 		}
 	}
 
-	b.ctl(1, 5, `"/kept"`, "wait", "durable", "--timeout", "3s", p.Mount)
-	b.ctl(1, 5, "but keep these files", "wait", "durable", "--timeout", "2s", p.Path("kept"))
-	b.ctl(1, 0, "", "wait", "durable", p.Path("notes"))
+	fx.ctl(1, 5, `"/kept"`, "wait", "durable", "--timeout", "3s", p.Mount)
+	fx.ctl(1, 5, "but keep these files", "wait", "durable", "--timeout", "2s", p.Path("kept"))
+	fx.ctl(1, 0, "", "wait", "durable", p.Path("notes"))
 	if out, code := p.Dfsd("reload"); code == 0 || !strings.Contains(out, `"/kept"`) {
 		t.Fatalf("a reload: exit code %d: %s", code, out)
 	}
 
 	status := func(on *harness.Peer, part string) bool { return strings.Contains(on.Status().Cluster.Reason, part) }
-	until(t, "the other peer knows", func() bool { return status(q, p.Name()+" has writes") })
-	b.ctl(2, 5, p.Name()+" has writes", "wait", "durable", "--timeout", "2s", q.Path("kept"))
-	b.ctl(2, 0, "", "snapshot", "create", q.Mount, "meanwhile")
+	waitUntil(t, "the other peer knows", func() bool { return status(q, p.Name()+" has writes") })
+	fx.ctl(2, 5, p.Name()+" has writes", "wait", "durable", "--timeout", "2s", q.Path("kept"))
+	fx.ctl(2, 0, "", "snapshot", "create", q.Mount, "meanwhile")
 	_, err := os.Stat(q.Path("kept"))
-	b.must(err, sh("rm removed && : > emptied"))
-	until(t, "one file is left", func() bool { return slices.Equal(p.Status().StuckFiles, []admin.Path{"/kept"}) })
+	fx.must(err, sh("rm removed && : > emptied"))
+	waitUntil(t, "one file is left", func() bool { return slices.Equal(p.Status().StuckFiles, []admin.Path{"/kept"}) })
 
-	strand(q, "stopped")
+	writeStuckFile(q, "stopped")
 	if code, _ := q.Terminate(); code == 0 {
 		t.Error("a stop that loses bytes has the exit code 0")
 	}
 	q.Restart()
 
-	until(t, "an alert names the file", func() bool {
+	waitUntil(t, "an alert names the file", func() bool {
 		text, _ := os.ReadFile(alerts)
 		return strings.Contains(string(text), `"/stopped"`)
 	})
-	b.ctl(2, 0, "file=/stopped", "events")
+	fx.ctl(2, 0, "file=/stopped", "events")
 
 	q.Terminate()
 	q.Restart()
-	until(t, "the event names the file after another start", func() bool {
+	waitUntil(t, "the event names the file after another start", func() bool {
 		doc, _ := admin.NewClient(q.Data).Events(t.Context(), 0)
 		return slices.ContainsFunc(doc.Events, func(e admin.Event) bool { return e.With["file"] == "/stopped" })
 	})
 
-	b.must(sh("rm film*"))
+	fx.must(sh("rm film*"))
 	for _, name := range []string{"films", "meanwhile"} {
-		b.ctl(1, 0, "", "snapshot", "remove", p.Mount, name)
+		fx.ctl(1, 0, "", "snapshot", "remove", p.Mount, name)
 	}
 	eventually(t, "the trash gives way", func() error { return sh("echo x >> notes") })
-	b.ctl(1, 0, "", "wait", "durable", p.Mount)
-	b.has(q.Path("kept"), pages)
-	b.has(q.Path("notes"), append(notes, "x\n"...))
+	fx.ctl(1, 0, "", "wait", "durable", p.Mount)
+	fx.wantContent(q.Path("kept"), pages)
+	fx.wantContent(q.Path("notes"), append(notes, "x\n"...))
 }
 
-// fillUp leaves no room on the drive.
-func fillUp(t *testing.T, p *harness.Peer) {
+// fillDrive leaves no room on the drive.
+func fillDrive(t *testing.T, p *harness.Peer) {
 	t.Helper()
 	for _, size := range []string{"1M", "32K", "1K"} {
 		dd := exec.Command("env", "LC_ALL=C", "dd", "if=/dev/urandom", "of="+p.Path("film"+size), "bs="+size)
@@ -136,20 +136,20 @@ func fillUp(t *testing.T, p *harness.Peer) {
 
 func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
 	harness.Together(t)
-	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M"}}), t}
-	p, q := b.Peer(1), b.Peer(2)
+	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M"}}), t}
+	p, q := fx.Peer(1), fx.Peer(2)
 	p.Terminate()
 	p.Restart() // without the flag, which overrides the setting
-	b.ctl(1, 0, "", "wait", "healthy")
-	fillUp(t, p)
-	pages := content(1, mib)
+	fx.ctl(1, 0, "", "wait", "healthy")
+	fillDrive(t, p)
+	pages := seededBytes(1, mib)
 
 	for name, on := range map[string]*harness.Peer{"p": p, "q": q, "both": p} {
 		if err := writeMapped(t, on.Path(name), pages); err != unix.ENOSPC {
 			t.Fatalf("msync of %s: %v", name, err)
 		}
 	}
-	b.save(q.Path("both"), []byte("newer"))
+	fx.save(q.Path("both"), []byte("newer"))
 
 	if out, code := p.Dfsd("config", "set", "capacity", "30M"); code == 0 {
 		t.Fatalf("a lower capacity: %s", out)
@@ -161,11 +161,11 @@ func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
 		t.Fatalf("a higher capacity: exit code %d: %s", code, out)
 	}
 
-	b.ctl(2, 0, "", "disk", "add", t.TempDir()+":60M")
-	b.ctl(1, 0, "", "wait", "durable", p.Mount)
-	b.has(q.Path("p"), pages)
-	b.has(p.Path("q"), pages)
-	b.has(p.Path("both"), []byte("newer"))
+	fx.ctl(2, 0, "", "disk", "add", t.TempDir()+":60M")
+	fx.ctl(1, 0, "", "wait", "durable", p.Mount)
+	fx.wantContent(q.Path("p"), pages)
+	fx.wantContent(p.Path("q"), pages)
+	fx.wantContent(p.Path("both"), []byte("newer"))
 	if out, _ := p.Dfsd("config", "--json"); strings.Contains(out, `"pending"`) {
 		t.Errorf("the setting is not in effect: %s", out)
 	}
@@ -173,29 +173,29 @@ func TestRaisingTheCapacityStoresStuckBytes(t *testing.T) {
 
 func TestAnOpenDatabaseCanBeReadOnAFullDrive(t *testing.T) {
 	harness.Together(t)
-	b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M"}, NoTrash: true}), t}
-	p := b.Peer(1)
+	fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "40M"}, NoTrash: true}), t}
+	p := fx.Peer(1)
 	sqlite := mappedDatabases[0].program
-	y := systemPython(t, p.Mount, sqlite)
-	y.Must(t, "db = connect(); add(1)")
-	fillUp(t, p)
+	py := startSystemPython(t, p.Mount, sqlite)
+	py.Must(t, "db = connect(); add(1)")
+	fillDrive(t, p)
 
 	// The kernel would write the pages of the map back by itself, but only after half a minute.
-	y.Must(t, `import mmap; f = open("db-shm", "r+b"); m = mmap.mmap(f.fileno(), 0)`)
-	until(t, "the map waits for room", func() bool {
-		_, _ = y.Run("m[:] = m[:]; m.flush()")
+	py.Must(t, `import mmap; f = open("db-shm", "r+b"); m = mmap.mmap(f.fileno(), 0)`)
+	waitUntil(t, "the map waits for room", func() bool {
+		_, _ = py.Run("m[:] = m[:]; m.flush()")
 		return slices.Contains(p.Status().StuckFiles, "/db-shm")
 	})
 
-	y.Want(t, "rows()", "[1]")
-	y.Want(t, "rows()", "[1]")
-	systemPython(t, p.Mount, sqlite).Want(t, "db = connect(); got = rows(); db.close(); got", "[1]")
+	py.Want(t, "rows()", "[1]")
+	py.Want(t, "rows()", "[1]")
+	startSystemPython(t, p.Mount, sqlite).Want(t, "db = connect(); got = rows(); db.close(); got", "[1]")
 
-	b.must(os.Remove(p.Path("film1M")))
+	fx.must(os.Remove(p.Path("film1M")))
 	eventually(t, "there is room", func() error {
-		_, err := y.Run("m.flush(); add(2)")
+		_, err := py.Run("m.flush(); add(2)")
 		return err
 	})
-	y.Must(t, "db.close()")
-	systemPython(t, b.Peer(2).Mount, sqlite).Want(t, "db = connect(); rows()", "[1, 2]")
+	py.Must(t, "db.close()")
+	startSystemPython(t, fx.Peer(2).Mount, sqlite).Want(t, "db = connect(); rows()", "[1, 2]")
 }

@@ -26,17 +26,17 @@ func TestKilledGuardIsReplaced(t *testing.T) {
 		if time.Since(killed) > 30*time.Second {
 			t.Fatal("no other guard was started")
 		}
-		after(5 * time.Millisecond)
+		sleep(5 * time.Millisecond)
 	}
 	t.Logf("another guard was at work after %v", time.Since(killed).Round(time.Millisecond))
 
-	m := newMemory(t, p, c.Peer(1), leaderStall)
-	m.learn()
+	probe := newStalenessProbe(t, p, c.Peer(1), leaderStallLimit)
+	probe.cacheAndWatch()
 	p.FreezeDaemon()
-	m.change()
-	after(time.Second)
+	probe.changeFiles()
+	sleep(time.Second)
 	p.Thaw()
-	m.end()
+	probe.verifyAndStop()
 	p.WaitReady()
 	c.WaitHealthy()
 

@@ -16,7 +16,7 @@ func TestStrayFilesAreHiddenOnlyAtTheUsualMountPoint(t *testing.T) {
 	p.Terminate()
 	must(t, os.WriteFile(p.Path("stray"), []byte("local"), 0o644))
 	p.Restart()
-	until(t, "an event names the file", func() bool {
+	waitUntil(t, "an event names the file", func() bool {
 		out, _ := p.Ctl("events")
 		return strings.Contains(out, "files hidden") && strings.Contains(out, `"stray"`)
 	})
@@ -52,21 +52,21 @@ func TestStrayFilesAreHiddenOnlyAtTheUsualMountPoint(t *testing.T) {
 
 func TestStrayFilesAreNotNamedToOrdinaryUsers(t *testing.T) {
 	harness.Together(t)
-	programs := programsForAll(t)
+	programs := installForAllUsers(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	p.Terminate()
 	must(t, os.WriteFile(p.Path("diary"), []byte("local"), 0o644))
 	must(t, os.Chmod(p.Mount, 0o700))
 
 	p.Restart()
-	until(t, "an event names the file", func() bool {
+	waitUntil(t, "an event names the file", func() bool {
 		out, _ := p.Ctl("events")
 		return strings.Contains(out, "diary")
 	})
 
-	bob := person{t: t, programs: programs, at: p, id: 3001}
-	bob.types("dfsctl status | grep hides", 0, "hides files")
+	bob := shellUser{t: t, programs: programs, peer: p, id: 3001}
+	bob.run("dfsctl status | grep hides", 0, "hides files")
 	for _, command := range []string{"status", "status --json", "events", "events --json"} {
-		bob.types("dfsctl "+command+" 2>&1 | grep diary", 1, "")
+		bob.run("dfsctl "+command+" 2>&1 | grep diary", 1, "")
 	}
 }

@@ -16,7 +16,7 @@ func TestFirstHintsWorkAsPrinted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			flags := []string{"--weaker-sandbox", "--no-mount=" + strconv.FormatBool(!hasMount)}
 			peer := harness.Start(t, 1, harness.Options{Args: flags}).Peer(1)
-			fileUser{peer, t}.plane()
+			ctlClient{peer, t}.dialPlane()
 			dir := t.TempDir()
 
 			shell := func(line string) (string, error) {

@@ -23,14 +23,14 @@ import (
 	"dfs/net/testenv"
 )
 
-// door is one way to connect to a peer.
-type door struct {
+// endpoint is one way to connect to a peer.
+type endpoint struct {
 	name string
 	dial func() (net.Conn, error)
 }
 
-// doors returns all ways to open a stream to a peer.
-func doors(p *harness.Peer) []door {
+// peerEndpoints returns all ways to open a stream to a peer.
+func peerEndpoints(p *harness.Peer) []endpoint {
 	self := p.Status().Self
 	tcp := func(addr string) func() (net.Conn, error) {
 		return func() (net.Conn, error) { return net.DialTimeout("tcp", addr, 5*time.Second) }
@@ -38,7 +38,7 @@ func doors(p *harness.Peer) []door {
 	unix := func(name string) func() (net.Conn, error) {
 		return func() (net.Conn, error) { return localrpc.Dial(context.Background(), p.Data, name) }
 	}
-	return []door{
+	return []endpoint{
 		{"transport", tcp(self.Listen)}, {"dashboard", tcp(self.HTTP)},
 		{"control socket", unix(admin.SocketName)}, {"sidecar's socket", unix("plane.sock")},
 	}
@@ -53,10 +53,10 @@ func mustClose(t *testing.T, what string, c net.Conn, limit time.Duration) {
 	}
 }
 
-// process is the memory and the number of descriptors of one process.
-type process struct{ rss, peak, fds int64 }
+// processUsage is the memory and the number of descriptors of one process.
+type processUsage struct{ rss, peak, fds int64 }
 
-func usageOf(t *testing.T, pid int) (p process) {
+func usageOf(t *testing.T, pid int) (p processUsage) {
 	t.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -83,8 +83,8 @@ func usageOf(t *testing.T, pid int) (p process) {
 	return p
 }
 
-// user writes files on one mount and reads them on another until stop is closed. It records the slowest operation.
-type user struct {
+// driveUser writes files on one mount and reads them on another until stop is closed. It records the slowest operation.
+type driveUser struct {
 	stop  chan struct{}
 	ended chan struct{}
 	files int
@@ -92,8 +92,8 @@ type user struct {
 	err   error
 }
 
-func use(a, b *harness.Peer) *user {
-	u := &user{stop: make(chan struct{}), ended: make(chan struct{})}
+func startDriveUser(a, b *harness.Peer) *driveUser {
+	u := &driveUser{stop: make(chan struct{}), ended: make(chan struct{})}
 	go func() {
 		defer close(u.ended)
 		for ; u.err == nil; u.files++ {
@@ -104,7 +104,7 @@ func use(a, b *harness.Peer) *user {
 			}
 
 			name := fmt.Sprintf("used-%d", u.files%50)
-			data := content(uint64(u.files), 1+u.files*997%100_000)
+			data := seededBytes(uint64(u.files), 1+u.files*997%100_000)
 			began := time.Now()
 			u.err = os.WriteFile(a.Path(name), data, 0o644)
 			if u.err != nil {
@@ -121,7 +121,7 @@ func use(a, b *harness.Peer) *user {
 	return u
 }
 
-func (u *user) end(t *testing.T) {
+func (u *driveUser) end(t *testing.T) {
 	t.Helper()
 	close(u.stop)
 	<-u.ended
@@ -134,8 +134,8 @@ func (u *user) end(t *testing.T) {
 	}
 }
 
-// whisper sends first, and then one byte now and then, until the other side closes the connection.
-func whisper(c net.Conn, first []byte) {
+// trickleBytes sends first, and then one byte now and then, until the other side closes the connection.
+func trickleBytes(c net.Conn, first []byte) {
 	if _, err := c.Write(first); err != nil {
 		return
 	}
@@ -159,8 +159,8 @@ func TestHostilePorts(t *testing.T) {
 	)
 	c := harness.Start(t, 3, harness.Options{})
 	p := c.Peer(1)
-	all := doors(p)
-	u := use(p, c.Peer(2))
+	all := peerEndpoints(p)
+	u := startDriveUser(p, c.Peer(2))
 	before := usageOf(t, p.Daemon())
 
 	join, err := tls.Dial("tcp", p.Status().Self.Listen,
@@ -203,7 +203,7 @@ func TestHostilePorts(t *testing.T) {
 					return
 				}
 				defer conn.Close()
-				strangers.Go(func() { whisper(conn, first) })
+				strangers.Go(func() { trickleBytes(conn, first) })
 				mustClose(t, d.name+": "+name, conn, bound)
 			})
 		}
@@ -240,7 +240,7 @@ func TestHostilePorts(t *testing.T) {
 	strangers.Wait()
 
 	// Idle connections fill each port. Legitimate callers still get through.
-	const crowd = 1500
+	const idlePerEndpoint = 1500
 	var idle []net.Conn
 	defer func() {
 		for _, conn := range idle {
@@ -248,7 +248,7 @@ func TestHostilePorts(t *testing.T) {
 		}
 	}()
 	for _, d := range all {
-		for range crowd {
+		for range idlePerEndpoint {
 			conn, err := d.dial()
 			if err != nil {
 				t.Fatalf("%s: %v after %d", d.name, err, len(idle))

@@ -46,8 +46,8 @@ func TestTasksOfAHungSidecarAndOfADrainedPeer(t *testing.T) {
 	}
 
 	seconds := "600." + strconv.Itoa(os.Getpid())
-	id := begin(c.Peer(1), "--", "sleep", seconds)
-	n := runs(t, c.Peer(1), id)
+	id := submitTask(c.Peer(1), "--", "sleep", seconds)
+	n := awaitRunning(t, c.Peer(1), id)
 	hung, other := c.Peer(n), c.Peer(3-n)
 	first, _ := programOf(seconds, 0)
 
@@ -61,7 +61,7 @@ func TestTasksOfAHungSidecarAndOfADrainedPeer(t *testing.T) {
 		t.Fatalf("the task runs twice: processes %v", all)
 	}
 
-	n = runs(t, other, id)
+	n = awaitRunning(t, other, id)
 	drained, spare := c.Peer(n), c.Peer(3-n)
 	peer := func(verb string, p *harness.Peer) {
 		t.Helper()
@@ -70,15 +70,15 @@ func TestTasksOfAHungSidecarAndOfADrainedPeer(t *testing.T) {
 		}
 	}
 	peer("drain", spare) // so that both tasks run on one peer
-	once := begin(spare, "--at-most-once", "--", "sleep", "1"+seconds)
+	once := submitTask(spare, "--at-most-once", "--", "sleep", "1"+seconds)
 	program, _ := programOf("1"+seconds, 0)
 	peer("undrain", spare)
 	peer("drain", drained)
 	programOf(seconds, second) // the other task has moved
 
-	var x task
-	other.CtlJSON(&x, "task", "info", once)
-	if x.State != "running" || syscall.Kill(program, 0) != nil {
-		t.Errorf("after the drain: %+v", x)
+	var info taskInfo
+	other.CtlJSON(&info, "task", "info", once)
+	if info.State != "running" || syscall.Kill(program, 0) != nil {
+		t.Errorf("after the drain: %+v", info)
 	}
 }

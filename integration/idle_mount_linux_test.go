@@ -24,8 +24,8 @@ func startResting(t *testing.T, n int, opts harness.Options) *harness.Cluster {
 	return harness.Start(t, n, opts)
 }
 
-// leaderKnows returns what the leader knows of p.
-func leaderKnows(t *testing.T, c *harness.Cluster, p *harness.Peer) admin.PeerInfo {
+// leaderViewOf returns what the leader knows of p.
+func leaderViewOf(t *testing.T, c *harness.Cluster, p *harness.Peer) admin.PeerInfo {
 	t.Helper()
 	for _, q := range c.Peers() {
 		if st := q.Status(); st.Cluster.Leader == st.Self.ID {
@@ -39,7 +39,7 @@ func leaderKnows(t *testing.T, c *harness.Cluster, p *harness.Peer) admin.PeerIn
 
 func awaitRest(t *testing.T, c *harness.Cluster, p *harness.Peer) {
 	t.Helper()
-	until(t, p.Name()+" rests", func() bool { return p.Status().Self.Resting && !leaderKnows(t, c, p).Lease })
+	waitUntil(t, p.Name()+" rests", func() bool { return p.Status().Self.Resting && !leaderViewOf(t, c, p).Lease })
 }
 
 // changeWhileResting lets the kernel of reader cache all that it can, and changes that while reader rests.
@@ -92,7 +92,7 @@ func changeWhileResting(t *testing.T, c *harness.Cluster, writer, reader *harnes
 // A leader, voters and a learner rest, each with a shell in one of its directories. They show every change afterwards.
 func TestRestingMountsShowNothingStale(t *testing.T) {
 	harness.Together(t)
-	kernels(t, func(t *testing.T, opts harness.Options) {
+	forEachKernel(t, func(t *testing.T, opts harness.Options) {
 		for _, freeze := range []bool{true, false}[:harness.Size(1, 2)] {
 			c := startResting(t, 4, opts)
 			for i, reader := range c.Peers() {
@@ -156,7 +156,7 @@ while input() == "": print((m[:] + os.pread(f, 3, 0)).decode(), end="")`, laptop
 	must(t, program.Start())
 	defer func() { _, _ = in.Close(), program.Wait() }()
 
-	shows := func(want string) {
+	wantOutput := func(want string) {
 		t.Helper()
 		got := make([]byte, len(want))
 		_, err := io.WriteString(in, "\n")
@@ -166,23 +166,23 @@ while input() == "": print((m[:] + os.pread(f, 3, 0)).decode(), end="")`, laptop
 		}
 	}
 
-	shows("oldownold")
+	wantOutput("oldownold")
 	awaitRest(t, c, laptop)
 	if standby {
-		until(t, "it is on standby", func() bool { return leaderKnows(t, c, laptop).Batched })
+		waitUntil(t, "it is on standby", func() bool { return leaderViewOf(t, c, laptop).Batched })
 	}
 	mustRead(t, server.Path("mapped"), []byte("oldown"))
 
 	overwrite("open", "new")
 	overwrite("mapped", "new")
-	until(t, "it takes a task", func() bool { // at the latest when the servers are full
+	waitUntil(t, "it takes a task", func() bool { // at the latest when the servers are full
 		if out, code := server.Ctl("run", "--detach", "--", "sleep", "600"); code != 0 {
 			t.Fatal(out)
 		}
 		tasks, _ := server.Ctl("task", "list")
 		return strings.Contains(tasks, laptop.Name())
 	})
-	shows("newownnew")
+	wantOutput("newownnew")
 }
 
 func TestMountWithLockDoesNotRest(t *testing.T) {
@@ -214,15 +214,15 @@ func TestRestingLearner(t *testing.T) {
 	c := startResting(t, 4, harness.Options{NoTrash: true})
 	c.WaitHealthy()
 	writer, p := c.Peer(1), c.Peer(4)
-	until(t, "it gets batches", func() bool { return leaderKnows(t, c, p).Batched })
+	waitUntil(t, "it gets batches", func() bool { return leaderViewOf(t, c, p).Batched })
 	if st := writer.Status(); st.Cluster.Health != admin.Healthy {
 		t.Errorf("%s: %s", st.Cluster.Health, st.Cluster.Reason)
 	}
 
 	var st admin.FileStat
 	for n := 1; n <= 5; n++ {
-		until(t, "it gets batches again", func() bool { return leaderKnows(t, c, p).Batched })
-		must(t, os.WriteFile(writer.Path("file"), content(1, n<<16), 0o644))
+		waitUntil(t, "it gets batches again", func() bool { return leaderViewOf(t, c, p).Batched })
+		must(t, os.WriteFile(writer.Path("file"), seededBytes(1, n<<16), 0o644))
 		var err error
 		if st, err = p.Admin.Stat(t.Context(), "/file"); err != nil || st.Size != int64(n<<16) {
 			t.Fatalf("%+v, %v", st, err)
@@ -230,7 +230,7 @@ func TestRestingLearner(t *testing.T) {
 	}
 
 	must(t, os.Remove(writer.Path("file")))
-	until(t, "the file is deleted", func() bool { return writer.Status().Space.UsedBytes == 0 })
+	waitUntil(t, "the file is deleted", func() bool { return writer.Status().Space.UsedBytes == 0 })
 	awaitRest(t, c, p)
 	if _, err := os.Stat(p.Path("file")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the removed file: %v", err)
@@ -247,7 +247,7 @@ func TestRestingMountNoticesCutOff(t *testing.T) {
 	awaitRest(t, c, laptop)
 
 	server.Freeze()
-	until(t, "it is cut off", func() bool { return laptop.CountInLog("cut off from the cluster") > 0 })
+	waitUntil(t, "it is cut off", func() bool { return laptop.CountInLog("cut off from the cluster") > 0 })
 	if st := laptop.Status(); st.Self.Ready || st.Self.Resting {
 		t.Errorf("%+v", st.Self)
 	}
@@ -255,5 +255,5 @@ func TestRestingMountNoticesCutOff(t *testing.T) {
 
 	server.Thaw()
 	awaitRest(t, c, laptop)
-	until(t, "it is writable", func() bool { return os.WriteFile(laptop.Path("file"), nil, 0o644) == nil })
+	waitUntil(t, "it is writable", func() bool { return os.WriteFile(laptop.Path("file"), nil, 0o644) == nil })
 }

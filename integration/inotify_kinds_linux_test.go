@@ -40,15 +40,15 @@ func startPartlyWatched(t *testing.T, opts harness.Options) *harness.Cluster {
 	return c
 }
 
-// hears waits for events in this order, and returns them with all others that came.
-func hears(t *testing.T, w *harness.TreeWatch, want ...string) (got []string) {
+// awaitEvents waits for events in this order, and returns them with all others that came.
+func awaitEvents(t *testing.T, w *harness.TreeWatch, want ...string) (got []string) {
 	t.Helper()
 	defer func() {
 		if len(want) > 0 {
 			t.Logf("the events were %q", got)
 		}
 	}()
-	until(t, fmt.Sprintf("inotify reports %q", want), func() bool {
+	waitUntil(t, fmt.Sprintf("inotify reports %q", want), func() bool {
 		for _, e := range w.Take() {
 			got = append(got, e)
 			if len(want) > 0 && e == want[0] {
@@ -91,10 +91,10 @@ func TestEveryKindOfEventArrives(t *testing.T) {
 		{"rmdir folder", "DELETE folder"},
 	} {
 		harness.Shell(t, there.Mount, "touch busy busy/pwd; "+step[0])
-		hears(t, w, step[1:]...)
+		awaitEvents(t, w, step[1:]...)
 	}
 
-	hears(t, inside, "ATTRIB pwd")
+	awaitEvents(t, inside, "ATTRIB pwd")
 	must(t, os.WriteFile(there.Path("busy", "done"), nil, 0o644))
 	if err := loop.Wait(); err != nil {
 		t.Errorf("the shell: %v: %s", err, &complaints)
@@ -120,7 +120,7 @@ func TestListingKeptFromEvents(t *testing.T) {
 		both.Wait()
 		want := slices.Sorted(strings.FieldsSeq(harness.Shell(t, c.Peer(1).Mount, "ls")))
 		for i, listing := range listings {
-			until(t, fmt.Sprintf("the events of peer %d add up to %q", i+1, want), func() bool {
+			waitUntil(t, fmt.Sprintf("the events of peer %d add up to %q", i+1, want), func() bool {
 				for _, e := range watches[i].Take() {
 					switch kind, name, _ := strings.Cut(e, " "); kind {
 					case "CREATE", "MOVED_TO":

@@ -14,105 +14,106 @@ import (
 	"dfs/integration/harness"
 )
 
-// audience is a set of programs that watch one folder. They have a network of their own, so all ports are free.
-type audience struct {
+// watcherPrograms is a set of programs that watch one folder. They have a network of their own, so all ports are free.
+type watcherPrograms struct {
 	t            *testing.T
 	host         harness.Host
 	home, folder string
 }
 
 // shell returns a command that runs in the home, with the folder as $0.
-func (a audience) shell(lines string) *exec.Cmd {
-	cmd := exec.Command("sh", "-ec", lines, a.folder)
-	cmd.Dir, cmd.Env = a.home, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + a.home, "DISPLAY=:99",
-		"DBUS_SESSION_BUS_ADDRESS=disabled:", "TMPDIR=" + a.home}
+func (w watcherPrograms) shell(lines string) *exec.Cmd {
+	cmd := exec.Command("sh", "-ec", lines, w.folder)
+	cmd.Dir, cmd.Env = w.home, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + w.home, "DISPLAY=:99",
+		"DBUS_SESSION_BUS_ADDRESS=disabled:", "TMPDIR=" + w.home}
 	return cmd
 }
 
 // start runs lines until the test ends. Their output goes to the file NAME.out.
-func (a audience) start(name, lines string) {
-	cmd := a.shell("exec >>" + name + ".out 2>&1; " + lines)
+func (w watcherPrograms) start(name, lines string) {
+	cmd := w.shell("exec >>" + name + ".out 2>&1; " + lines)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	must(a.t, a.host.Do(cmd.Start))
-	a.t.Cleanup(func() {
+	must(w.t, w.host.Do(cmd.Start))
+	w.t.Cleanup(func() {
 		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 		cmd.Wait()
-		if out, _ := os.ReadFile(filepath.Join(a.home, name+".out")); a.t.Failed() {
-			a.t.Logf("%s:\n%s", name, out)
+		if out, _ := os.ReadFile(filepath.Join(w.home, name+".out")); w.t.Failed() {
+			w.t.Logf("%s:\n%s", name, out)
 		}
 	})
 }
 
-// await repeats lines until their output matches. Paths in the output become relative to the folder.
-func (a audience) await(lines, pattern string) {
-	a.t.Helper()
+// awaitOutput repeats lines until their output matches. Paths in the output become relative to the folder.
+func (w watcherPrograms) awaitOutput(lines, pattern string) {
+	w.t.Helper()
 	var out []byte
 	defer func() {
-		if a.t.Failed() {
-			a.t.Logf("it printed %q", out)
+		if w.t.Failed() {
+			w.t.Logf("it printed %q", out)
 		}
 	}()
-	until(a.t, fmt.Sprintf("%s prints %q", lines, pattern), func() bool {
-		err := a.host.Do(func() (err error) {
-			out, err = a.shell(lines).CombinedOutput()
+	waitUntil(w.t, fmt.Sprintf("%s prints %q", lines, pattern), func() bool {
+		err := w.host.Do(func() (err error) {
+			out, err = w.shell(lines).CombinedOutput()
 			return err
 		})
-		return err == nil && regexp.MustCompile(pattern).MatchString(strings.ReplaceAll(string(out), a.folder+"/", ""))
+		return err == nil && regexp.MustCompile(pattern).MatchString(strings.ReplaceAll(string(out), w.folder+"/", ""))
 	})
 }
 
 // These print the names in pcmanfm's window, and the songs that MiniDLNA offers.
 const (
-	windowNames = `xdotool mousemove 500 400 click 1 key ctrl+a ctrl+c
+	windowNamesCmd = `xdotool mousemove 500 400 click 1 key ctrl+a ctrl+c
 		xclip -o -selection clipboard -target text/uri-list | tr -d '\r\0' | sed 's,.*/,,' | sort | xargs`
-	dlnaSongs = `sqlite3 -readonly dlna/files.db 'select path, size from details where mime not null' | sort | xargs`
+	dlnaSongsCmd = `sqlite3 -readonly dlna/files.db 'select path, size from details where mime not null' | sort | xargs`
 )
 
-func (a audience) startMiniDLNA() {
-	a.start("minidlna", `printf '%s\n' "media_dir=$0" "db_dir=$PWD/dlna" "log_dir=$PWD" network_interface=lo >dlna.conf
+func (w watcherPrograms) startMiniDLNA() {
+	w.start("minidlna", `printf '%s\n' "media_dir=$0" "db_dir=$PWD/dlna" "log_dir=$PWD" network_interface=lo >dlna.conf
 		echo $$ >dlna.process; exec minidlnad -S -f dlna.conf -P "$PWD/dlna.pid"`)
-	a.await("cat /proc/$(cat dlna.process)/fdinfo/*", "inotify wd")
+	w.awaitOutput("cat /proc/$(cat dlna.process)/fdinfo/*", "inotify wd")
 }
 
-// startAudience returns when all programs watch the root of p's mount.
-func startAudience(t *testing.T, p *harness.Peer) audience {
-	a := audience{t, harness.Hosts(t, 1, nil)[0], t.TempDir(), p.Mount}
-	must(t, os.Chmod(filepath.Dir(a.home), 0o755)) // also above the mounts
+// startWatcherPrograms returns when all programs watch the root of p's mount.
+func startWatcherPrograms(t *testing.T, p *harness.Peer) watcherPrograms {
+	watchers := watcherPrograms{t, harness.Hosts(t, 1, nil)[0], t.TempDir(), p.Mount}
+	must(t, os.Chmod(filepath.Dir(watchers.home), 0o755)) // also above the mounts
 	harness.Shell(t, p.Mount, "echo text >open; chmod 666 open")
 
 	share, code := p.Ctl("serve", "samba", p.Mount, "--print", "--user", "nobody", "--name", "music")
 	if code != 0 {
 		t.Fatal(share)
 	}
-	harness.ConfigureSamba(t, a.home, "nobody", share)
+	harness.ConfigureSamba(t, watchers.home, "nobody", share)
 
-	a.start("smbd", isolatedSmbd(t)+
+	watchers.start("smbd", isolatedSmbd(t)+
 		` --foreground --no-process-group --configfile "$PWD/smb.conf" --log-basename "$PWD"`)
-	a.start("Xvfb", "Xvfb $DISPLAY -screen 0 640x480x24 -nolock -noreset -nolisten tcp -nolisten unix")
-	a.start("inotifywait", `inotifywait -mr -e create,delete,move,attrib,modify,close_write --format '%e %w%f' "$0"`)
-	a.start("gio", `gio monitor --dir "$0"`)
-	a.startMiniDLNA()
-	a.await("xdotool getmouselocation", "screen")
-	a.start("pcmanfm", `pcmanfm "$0"`)
+	watchers.start("Xvfb", "Xvfb $DISPLAY -screen 0 640x480x24 -nolock -noreset -nolisten tcp -nolisten unix")
+	watchers.start("inotifywait",
+		`inotifywait -mr -e create,delete,move,attrib,modify,close_write --format '%e %w%f' "$0"`)
+	watchers.start("gio", `gio monitor --dir "$0"`)
+	watchers.startMiniDLNA()
+	watchers.awaitOutput("xdotool getmouselocation", "screen")
+	watchers.start("pcmanfm", `pcmanfm "$0"`)
 
 	const smbclient = "stdbuf -oL smbclient //127.0.0.1/music --configfile smb.conf --user nobody%secret --command "
-	a.await(smbclient+"ls", "open")
-	a.start("smbclient", smbclient+`'open open; notify \'`)
-	a.await(`touch "$0/open"; cat inotifywait.out gio.out smbclient.out`,
+	watchers.awaitOutput(smbclient+"ls", "open")
+	watchers.start("smbclient", smbclient+`'open open; notify \'`)
+	watchers.awaitOutput(`touch "$0/open"; cat inotifywait.out gio.out smbclient.out`,
 		"(?s)ATTRIB open.*open: attributes changed.*for read/write.*0003 open")
-	a.await(windowNames, "^open\n")
-	return a
+	watchers.awaitOutput(windowNamesCmd, "^open\n")
+	return watchers
 }
 
 // awaitState waits until pcmanfm and MiniDLNA show what is in a folder.
-func (a audience) awaitState(folder string) {
-	a.t.Helper()
+func (w watcherPrograms) awaitState(folder string) {
+	w.t.Helper()
 	exactly := func(lines string) string {
-		words := slices.Sorted(strings.FieldsSeq(harness.Shell(a.t, folder, lines)))
+		words := slices.Sorted(strings.FieldsSeq(harness.Shell(w.t, folder, lines)))
 		return "^" + regexp.QuoteMeta(strings.Join(words, " ")) + "\n$"
 	}
-	a.await(windowNames, exactly("ls"))
-	a.await(dlnaSongs, exactly(`find * -name '*.mp3' -printf '%p|%s\n'`))
+	w.awaitOutput(windowNamesCmd, exactly("ls"))
+	w.awaitOutput(dlnaSongsCmd, exactly(`find * -name '*.mp3' -printf '%p|%s\n'`))
 }
 
 func TestProgramsFollowAnotherMachine(t *testing.T) {
@@ -129,7 +130,7 @@ func TestProgramsFollowAnotherMachine(t *testing.T) {
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
 	local := t.TempDir()
 	there := c.Peer(1)
-	a := startAudience(t, c.Peer(2))
+	watchers := startWatcherPrograms(t, c.Peer(2))
 	harness.Shell(t, local, `ffmpeg -v error -f lavfi -i sine=d=1 -f mp3 song; touch -d yesterday song
 		mkdir -p album/cd; cp song album/1.mp3; cp song album/cd/2.mp3`)
 
@@ -146,12 +147,12 @@ func TestProgramsFollowAnotherMachine(t *testing.T) {
 		{"mv copied/cd moved", "MOVED_TO,ISDIR moved", "moved: moved in", "0001 moved"},
 		{"rm -r synced", "DELETE,ISDIR synced", "synced: deleted", "0002 synced"},
 	} {
-		harness.Shell(t, a.home, "truncate -s 0 inotifywait.out gio.out smbclient.out")
+		harness.Shell(t, watchers.home, "truncate -s 0 inotifywait.out gio.out smbclient.out")
 		harness.Shell(t, there.Mount, step.lines, local, harness.Program("dfsctl"))
-		a.await("cat inotifywait.out", step.inotifywait)
-		a.await("cat gio.out", step.gio)
-		a.await("cat smbclient.out", step.smbclient)
-		a.awaitState(there.Mount)
+		watchers.awaitOutput("cat inotifywait.out", step.inotifywait)
+		watchers.awaitOutput("cat gio.out", step.gio)
+		watchers.awaitOutput("cat smbclient.out", step.smbclient)
+		watchers.awaitState(there.Mount)
 	}
 }
 
@@ -164,15 +165,16 @@ func TestMediaServerFollowsBesideListings(t *testing.T) {
 	}
 	c := harness.Start(t, 2, withInotify(harness.Options{}))
 	there, here := c.Peer(1), c.Peer(2)
-	a := audience{t, harness.Hosts(t, 1, nil)[0], t.TempDir(), here.Mount}
-	harness.Shell(t, a.home, "mkdir album; ffmpeg -v error -f lavfi -i sine=d=1 album/song.mp3; chmod 755 album/*")
-	a.startMiniDLNA()
-	a.start("ls", `while :; do ls -l "$0" >/dev/null || :; done`)
+	watchers := watcherPrograms{t, harness.Hosts(t, 1, nil)[0], t.TempDir(), here.Mount}
+	harness.Shell(t, watchers.home,
+		"mkdir album; ffmpeg -v error -f lavfi -i sine=d=1 album/song.mp3; chmod 755 album/*")
+	watchers.startMiniDLNA()
+	watchers.start("ls", `while :; do ls -l "$0" >/dev/null || :; done`)
 
 	for _, step := range []string{`cp -a "$0/album" new$i`, "mv new$i old$i", `cp -a "$0/album/song.mp3" old$i/2.mp3`} {
-		harness.Shell(t, there.Mount, "for i in $(seq 0 9); do "+step+"; done", a.home)
+		harness.Shell(t, there.Mount, "for i in $(seq 0 9); do "+step+"; done", watchers.home)
 		songs := harness.Shell(t, there.Mount, `find * -name '*.mp3' -printf '%p|%s\n' | sort | xargs`)
-		a.await(dlnaSongs, "^"+regexp.QuoteMeta(strings.TrimSpace(songs))+"\n$")
+		watchers.awaitOutput(dlnaSongsCmd, "^"+regexp.QuoteMeta(strings.TrimSpace(songs))+"\n$")
 	}
 	t.Logf("%+v", here.Status().Self.Inotify)
 }

@@ -30,7 +30,7 @@ func TestInotifySetting(t *testing.T) {
 		}
 	}
 
-	isOff := func(name string) {
+	checkOff := func(name string) {
 		w.Take()
 		link(name)
 		_, err := os.Lstat(here.Path(name))
@@ -40,10 +40,10 @@ func TestInotifySetting(t *testing.T) {
 			t.Fatalf("while off: events %q, status %+v, a process: %v", events, st, hasProcess())
 		}
 	}
-	isOff("watched/default")
+	checkOff("watched/default")
 
 	set("watched")
-	hears(t, w, "ATTRIB .")
+	awaitEvents(t, w, "ATTRIB .")
 	if out, _ := here.Ctl("status"); !strings.Contains(out, "may have missed changes") || !hasProcess() {
 		t.Errorf("after a reload: a process: %v\n%s", hasProcess(), out)
 	}
@@ -55,14 +55,14 @@ func TestInotifySetting(t *testing.T) {
 	before := here.InotifyChanges()
 	link("other/unheard")
 	link("watched/resting")
-	hears(t, w, "CREATE resting")
+	awaitEvents(t, w, "CREATE resting")
 	awaitRest(t, c, here)
 	if n := here.InotifyChanges() - before; n != 1 {
 		t.Errorf("%d changes were repeated, but one was watched", n)
 	}
 
 	set("off")
-	isOff("watched/again")
+	checkOff("watched/again")
 }
 
 // A peer without root serves the watchers of its user. With "all" it also serves one that it cannot see.
@@ -75,7 +75,7 @@ func TestInotifyWithoutRoot(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "unshare", "--mount", "--pid", "--mount-proc", "--kill-child", "bash", script)
-	cmd.Dir = programsForAll(t)
+	cmd.Dir = installForAllUsers(t)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s\n%s", err, out, harness.Shell(t, cmd.Dir, "tail -n 30 home/*.log"))
 	}

@@ -12,8 +12,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// source returns the tree of a commit: a clone, or an archive without git's data.
-func source(t *testing.T, commit string, archive bool) string {
+// checkOutSource returns the tree of a commit: a clone, or an archive without git's data.
+func checkOutSource(t *testing.T, commit string, archive bool) string {
 	t.Helper()
 	src := t.TempDir()
 	get := `git clone -q "$(git rev-parse --show-toplevel)" "$0" && git -C "$0" checkout -q --detach "$1"`
@@ -34,7 +34,7 @@ func TestBuildsAreIdentical(t *testing.T) {
 
 	var made []string
 	for _, archive := range []bool{false, true} {
-		src := source(t, commit, archive)
+		src := checkOutSource(t, commit, archive)
 		to := t.TempDir()
 		harness.Shell(t, src, `make install PREFIX=/usr/local DESTDIR="$0"`, to)
 		made = append(made, harness.Shell(t, to, sums))
@@ -59,7 +59,7 @@ func TestBuildsAreIdentical(t *testing.T) {
 func TestInstallNeedsGoOnlyIfProgramsAreOutdated(t *testing.T) {
 	harness.Together(t)
 	harness.NeedProgram(t, "make", "make")
-	src, to := source(t, "HEAD", true), t.TempDir()
+	src, to := checkOutSource(t, "HEAD", true), t.TempDir()
 	const withoutGo = `make install GO=/absent/go DESTDIR="$0"`
 
 	harness.Shell(t, src, "make build && cp -a bin built && "+withoutGo, to)

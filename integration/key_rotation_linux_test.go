@@ -22,7 +22,7 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	var rotating sync.WaitGroup
 	stop := func() { cancel(); rotating.Wait() }
 	defer stop()
-	for _, p := range others(c, away) {
+	for _, p := range otherPeers(c, away) {
 		rotating.Go(func() {
 			for ctx.Err() == nil {
 				p.Ctl("cluster", "encrypt", "--rotate") // fails while p is dead
@@ -33,10 +33,10 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	files := uint64(0)
 	write := func() {
 		from := first.Status().Cluster.DataKey
-		until(t, "the keys are rotated", func() bool { return first.Status().Cluster.DataKey > from })
+		waitUntil(t, "the keys are rotated", func() bool { return first.Status().Cluster.DataKey > from })
 		f, err := os.Create(first.Path(fmt.Sprint(files)))
 		must(t, err)
-		_, err = f.Write(content(files, 20_000))
+		_, err = f.Write(seededBytes(files, 20_000))
 		must(t, err)
 		must(t, f.Sync())
 		must(t, f.Close())
@@ -46,7 +46,7 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	read := func(p *harness.Peer) {
 		t.Helper()
 		for i := range files {
-			if got, err := os.ReadFile(p.Path(fmt.Sprint(i))); err != nil || !bytes.Equal(got, content(i, 20_000)) {
+			if got, err := os.ReadFile(p.Path(fmt.Sprint(i))); err != nil || !bytes.Equal(got, seededBytes(i, 20_000)) {
 				t.Fatalf("file %d on %s: %d bytes, %v", i, p.Name(), len(got), err)
 			}
 		}
@@ -72,22 +72,22 @@ func TestKeysAreRotatedWhilePeersDie(t *testing.T) {
 	write()
 	stop()
 	c.WaitHealthy()
-	for _, p := range others(c, joined) {
+	for _, p := range otherPeers(c, joined) {
 		read(p)
 	}
 
 	before := first.Status().Cluster.DataKey
-	lost := others(c, joined)
-	until(t, "the survivor has all keys", func() bool { return joined.Status().Cluster.DataKey >= before })
+	lost := otherPeers(c, joined)
+	waitUntil(t, "the survivor has all keys", func() bool { return joined.Status().Cluster.DataKey >= before })
 	for _, p := range lost {
 		p.Kill()
 		p.Forget()
 	}
 	recoverAlone(t, joined)
 	for _, p := range lost {
-		remove(t, joined, p.Name())
+		removeDeadPeer(t, joined, p.Name())
 	}
-	until(t, "the removals rotate the keys", func() bool { return joined.Status().Cluster.DataKey > before })
+	waitUntil(t, "the removals rotate the keys", func() bool { return joined.Status().Cluster.DataKey > before })
 	joined.Kill()
 	joined.Restart()
 	read(joined)

@@ -12,9 +12,9 @@ import (
 	"dfs/integration/harness"
 )
 
-func wantContent(t *testing.T, path string, seed uint64) {
+func wantSeededFile(t *testing.T, path string, seed uint64) {
 	t.Helper()
-	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, content(seed, 100_000)) {
+	if got, err := os.ReadFile(path); err != nil || !bytes.Equal(got, seededBytes(seed, 100_000)) {
 		t.Errorf("%s: %d bytes, %v", path, len(got), err)
 	}
 }
@@ -28,7 +28,7 @@ func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
 	server := c.Peer(1)
 	running := c.AddWithFlags("--no-store")
 	stopped := c.AddWithFlags("--no-store")
-	must(t, os.WriteFile(running.Path("before"), content(1, 100_000), 0o644))
+	must(t, os.WriteFile(running.Path("before"), seededBytes(1, 100_000), 0o644))
 	if out, code := running.Ctl("wait", "durable", running.Path("before"), "--timeout", "2m"); code != 0 {
 		t.Fatalf("exit code %d: %s", code, out)
 	}
@@ -36,16 +36,16 @@ func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
 	stopped.Terminate()
 	c.Renumber(1)
 
-	until(t, "the laptop names the remedy", func() bool { return running.Status().Self.Advice != "" })
+	waitUntil(t, "the laptop names the remedy", func() bool { return running.Status().Self.Advice != "" })
 	if out, _ := running.Dfsd("doctor"); !strings.Contains(out, "dfsd join TOKEN") {
 		t.Errorf("doctor does not name it: %s", out)
 	}
 
-	until(t, "the server misses both", func() bool {
+	waitUntil(t, "the server misses both", func() bool {
 		there := func(p admin.PeerStatus) bool { return !p.NoStore || p.State == "alive" }
 		return len(slices.DeleteFunc(server.Status().Peers, there)) == 2
 	})
-	must(t, os.WriteFile(server.Path("alone"), content(2, 100_000), 0o644))
+	must(t, os.WriteFile(server.Path("alone"), seededBytes(2, 100_000), 0o644))
 	if out, code := server.Ctl("status"); code != 0 || strings.Count(out, " no-store ") != 2 {
 		t.Errorf("without the laptops: exit code %d: %s", code, out)
 	}
@@ -58,8 +58,8 @@ func TestLaptopsAfterTheNetworkWasRenumbered(t *testing.T) {
 
 	for i, p := range []*harness.Peer{running, stopped} {
 		p.WaitReady()
-		wantContent(t, p.Path("before"), 1)
-		wantContent(t, p.Path("alone"), 2)
+		wantSeededFile(t, p.Path("before"), 1)
+		wantSeededFile(t, p.Path("alone"), 2)
 		if st := p.Status(); st.Self.ID != ids[i] || len(st.Peers) != 3 || st.Cluster.Voters != 1 {
 			t.Errorf("%s has another place in the cluster: %+v", p.Name(), st)
 		}

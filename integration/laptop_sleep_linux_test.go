@@ -17,7 +17,7 @@ type sqliteShell struct {
 	out *bufio.Scanner
 }
 
-func openDatabase(t *testing.T, path string) *sqliteShell {
+func startSQLiteShell(t *testing.T, path string) *sqliteShell {
 	t.Helper()
 	cmd := exec.Command(harness.NeedProgram(t, "sqlite3", "sqlite3"), "-batch", "-cmd", ".timeout 120000", path)
 	in, err := cmd.StdinPipe()
@@ -30,22 +30,22 @@ func openDatabase(t *testing.T, path string) *sqliteShell {
 	return &sqliteShell{in, bufio.NewScanner(out)}
 }
 
-// ask returns the rows and the errors of some statements, on one line.
-func (d *sqliteShell) ask(statements string) string {
-	io.WriteString(d.in, statements+"\n.print END\n")
+// query returns the rows and the errors of some statements, on one line.
+func (s *sqliteShell) query(statements string) string {
+	io.WriteString(s.in, statements+"\n.print END\n")
 	var lines []string
-	for d.out.Scan() {
-		if d.out.Text() == "END" {
+	for s.out.Scan() {
+		if s.out.Text() == "END" {
 			return strings.Join(lines, " ")
 		}
-		lines = append(lines, d.out.Text())
+		lines = append(lines, s.out.Text())
 	}
 	return strings.Join(append(lines, "(sqlite3 has died)"), " ")
 }
 
-func (d *sqliteShell) want(t *testing.T, statements, want string) {
+func (s *sqliteShell) want(t *testing.T, statements, want string) {
 	t.Helper()
-	if got := d.ask(statements); got != want {
+	if got := s.query(statements); got != want {
 		t.Fatalf("%s\ngot %q, want %q", statements, got, want)
 	}
 }
@@ -57,14 +57,14 @@ func TestDatabaseOutlastsAClosedLid(t *testing.T) {
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
 	must(t, os.Mkdir(laptop.Path("new"), 0o755)) // there the mount grants the locks itself
-	dbs := []*sqliteShell{openDatabase(t, laptop.Path("db")), openDatabase(t, laptop.Path("new", "db"))}
+	dbs := []*sqliteShell{startSQLiteShell(t, laptop.Path("db")), startSQLiteShell(t, laptop.Path("new", "db"))}
 	for _, db := range dbs {
 		db.want(t, "pragma journal_mode=wal; create table t(n); insert into t values(1);", "wal")
 	}
 	dbs[0].want(t, "begin; insert into t values(2);", "")
 
 	laptop.Freeze()
-	until(t, "the session has ended", func() bool {
+	waitUntil(t, "the session has ended", func() bool {
 		doc, err := server.Admin.Sessions(t.Context())
 		return err == nil && len(doc.Sessions) == 1
 	})
@@ -94,31 +94,31 @@ func TestDatabaseOnTheTrain(t *testing.T) {
 		t.Fatalf("pin add: exit code %d, %s", code, out)
 	}
 
-	early := openDatabase(t, laptop.Path("db"))
+	early := startSQLiteShell(t, laptop.Path("db"))
 	early.want(t, query, "3")
 
 	server.Kill()
 	early.want(t, query+query, "3 3")
-	if got := early.ask("insert into t values(4);"); !strings.Contains(got, "error") {
+	if got := early.query("insert into t values(4);"); !strings.Contains(got, "error") {
 		t.Errorf("an insert: %q", got)
 	}
-	openDatabase(t, "file:"+laptop.Path("wal")+"?immutable=1").want(t, query, "3")
+	startSQLiteShell(t, "file:"+laptop.Path("wal")+"?immutable=1").want(t, query, "3")
 
 	laptop.Kill()
 	laptop.Up("--cut-off-after", "3s")
-	until(t, "the laptop shows its last state", func() bool {
+	waitUntil(t, "the laptop shows its last state", func() bool {
 		_, err := os.ReadFile(laptop.Path("db"))
 		return err == nil
 	})
-	late := openDatabase(t, laptop.Path("db"))
+	late := startSQLiteShell(t, laptop.Path("db"))
 	late.want(t, query+"begin;"+query, "3 3")
 
 	server.Restart()
-	until(t, "the server knows the lock", func() bool {
+	waitUntil(t, "the server knows the lock", func() bool {
 		doc, err := server.Admin.Locks(t.Context(), "/db")
 		return err == nil && len(doc.Files) == 1 && laptop.CountInLog("regained the locks") > 0
 	})
 	late.want(t, "commit;", "")
-	openDatabase(t, server.Path("db")).want(t, "insert into t values(4);", "")
+	startSQLiteShell(t, server.Path("db")).want(t, "insert into t values(4);", "")
 	late.want(t, query, "7")
 }

@@ -19,29 +19,29 @@ func TestLeaveIsRepeatedAfterAKill(t *testing.T) {
 func leaveAfterKill(t *testing.T, n int, removed bool) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
-	keeper, goer := c.Peer(3-n), c.Peer(n)
+	keeper, leaver := c.Peer(3-n), c.Peer(n)
 
 	first := make(chan error, 1)
-	go func() { first <- goer.Admin.Leave(t.Context()) }()
+	go func() { first <- leaver.Admin.Leave(t.Context()) }()
 	eventually(t, "the request", func() error {
-		_, err := os.Stat(filepath.Join(goer.Data, "leaving"))
+		_, err := os.Stat(filepath.Join(leaver.Data, "leaving"))
 		return err
 	})
-	until(t, "the other peer leads", func() bool { st := keeper.Status(); return st.Cluster.Leader == st.Self.ID })
+	waitUntil(t, "the other peer leads", func() bool { st := keeper.Status(); return st.Cluster.Leader == st.Self.ID })
 
-	goer.Kill()
-	goer.Forget()
+	leaver.Kill()
+	leaver.Forget()
 	<-first
-	until(t, "the removal", func() bool { return !removed || len(keeper.Status().Peers) == 1 })
+	waitUntil(t, "the removal", func() bool { return !removed || len(keeper.Status().Peers) == 1 })
 
-	goer.Up()
-	until(t, "it learns of its removal, and begins to end", func() bool {
-		_, err := os.Stat(filepath.Join(goer.Data, "left"))
-		return removed || err == nil || !goer.IsRunning()
+	leaver.Up()
+	waitUntil(t, "it learns of its removal, and begins to end", func() bool {
+		_, err := os.Stat(filepath.Join(leaver.Data, "left"))
+		return removed || err == nil || !leaver.IsRunning()
 	})
 
 	eventually(t, "leave to say that the peer has left", func() error {
-		out, code := goer.Dfsd("leave")
+		out, code := leaver.Dfsd("leave")
 		if strings.Contains(out, "closed") {
 			t.Errorf("leave (%d): %s", code, out)
 		}
@@ -50,8 +50,8 @@ func leaveAfterKill(t *testing.T, n int, removed bool) {
 		}
 		return nil
 	})
-	goer.WaitEnd()
-	if left := harness.Mounts(goer.Mount); len(left) > 0 {
+	leaver.WaitEnd()
+	if left := harness.Mounts(leaver.Mount); len(left) > 0 {
 		t.Errorf("still mounted: %v", left)
 	}
 }

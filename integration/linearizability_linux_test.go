@@ -30,7 +30,7 @@ func TestMountsAreLinearizable(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{Net: true, Env: env})
 	for end := time.Now().Add(soakTime); ; {
 		for mounts := 2; mounts <= 3; mounts++ {
-			oneHistory(t, c, r, mounts)
+			checkOneHistory(t, c, r, mounts)
 		}
 		if t.Failed() || !harness.Soak() || time.Now().After(end) {
 			return
@@ -44,8 +44,8 @@ const soakTime = 5 * time.Minute
 // clientsMax is the number of clients on all mounts together. The search can handle ten clients for each object.
 const clientsMax = 10
 
-// oneHistory runs programs on some of the three mounts, and lets any of the three peers fail.
-func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
+// checkOneHistory runs programs on some of the three mounts, and lets any of the three peers fail.
+func checkOneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 	dir, err := os.MkdirTemp(c.Peer(1).Mount, "shared")
 	if err == nil {
 		err = linear.Prepare(dir)
@@ -71,7 +71,7 @@ func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 	}
 
 	for _, harm := range r.Perm(3) {
-		after(time.Second)
+		sleep(time.Second)
 		victim := r.IntN(3)
 		p := c.Peer(victim + 1)
 		away := time.Duration(500+r.IntN(1500)) * time.Millisecond
@@ -79,7 +79,7 @@ func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 		case 0:
 			t.Logf("peer %d is killed for %v", victim+1, away)
 			p.Kill()
-			after(away)
+			sleep(away)
 			p.Restart()
 		case 1:
 			away *= 2 // in the long form, sometimes long enough to lose its session and locks
@@ -89,7 +89,7 @@ func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 				must(program.Freeze())
 			}
 			p.Freeze()
-			after(away)
+			sleep(away)
 			p.Thaw()
 			if program != nil {
 				must(program.Thaw())
@@ -97,12 +97,12 @@ func oneHistory(t *testing.T, c *harness.Cluster, r *rand.Rand, mounts int) {
 		case 2:
 			t.Logf("peer %d is cut off for %v", victim+1, away)
 			c.Isolate(victim + 1)
-			after(away)
+			sleep(away)
 			c.Heal()
 		}
 	}
 
-	after(time.Second)
+	sleep(time.Second)
 	var histories [][]linear.Op
 	known := 0
 	for _, p := range programs {

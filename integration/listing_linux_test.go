@@ -14,8 +14,8 @@ import (
 // directory that stays open. The directory's mtime is always set back, so that the kernels cannot notice by themselves.
 func TestCachedListingsAreFresh(t *testing.T) {
 	harness.Together(t)
-	b := bin{harness.Start(t, 2, harness.Options{}), t}
-	p, q := b.Peer(1), b.Peer(2)
+	fx := clusterFixture{harness.Start(t, 2, harness.Options{}), t}
+	p, q := fx.Peer(1), fx.Peer(2)
 	old := time.Unix(1e9, 0)
 	link := func(m *harness.Peer, name, to string) error { return os.Symlink(to, m.Path("d", name)) }
 	remove := func(m *harness.Peer, name string) error { return os.Remove(m.Path("d", name)) }
@@ -26,25 +26,25 @@ func TestCachedListingsAreFresh(t *testing.T) {
 		list := func(f *os.File) []string {
 			_, err := f.Seek(0, io.SeekStart)
 			names, err2 := f.Readdirnames(0)
-			b.must(err, err2)
+			fx.must(err, err2)
 			return slices.Sorted(slices.Values(names))
 		}
 
-		b.must(os.Chtimes(watcher.Path("d"), time.Now().Add(time.Minute), old)) // no listing changes this atime
+		fx.must(os.Chtimes(watcher.Path("d"), time.Now().Add(time.Minute), old)) // no listing changes this atime
 		held, err := os.Open(watcher.Path("d"))
-		b.must(err)
+		fx.must(err)
 		defer held.Close()
 		list(held)
 
 		change()
-		b.must(os.Chtimes(p.Path("d"), time.Time{}, old))
+		fx.must(os.Chtimes(p.Path("d"), time.Time{}, old))
 		if got := list(held); !slices.Equal(got, want) {
 			t.Fatalf("the open directory of %s has %q, want %q", watcher.Name(), got, want)
 		}
 
 		for _, m := range []*harness.Peer{p, q, p, q} {
 			f, err := os.Open(m.Path("d"))
-			b.must(err)
+			fx.must(err)
 			got := list(f)
 			f.Close()
 			if !slices.Equal(got, want) {
@@ -58,22 +58,22 @@ func TestCachedListingsAreFresh(t *testing.T) {
 		}
 	}
 
-	b.must(os.Mkdir(p.Path("d"), 0o755), link(p, "a", "a")) // delegated to p, until q looks
-	step(p, func() { b.must(remove(p, "a"), link(p, "b", "b")) }, "", "b")
-	step(q, func() { b.must(remove(p, "b"), link(p, "b", "b2")) }, "2", "b")
-	step(q, func() { b.must(remove(p, "b"), link(p, "c", "c")) }, "", "c")
-	step(p, func() { b.must(remove(q, "c"), link(q, "e", "e")) }, "", "e")
-	step(p, func() { b.ctl(1, 0, "", "trash", "restore", p.Path("d", "c")) }, "", "c", "e")
+	fx.must(os.Mkdir(p.Path("d"), 0o755), link(p, "a", "a")) // delegated to p, until q looks
+	step(p, func() { fx.must(remove(p, "a"), link(p, "b", "b")) }, "", "b")
+	step(q, func() { fx.must(remove(p, "b"), link(p, "b", "b2")) }, "2", "b")
+	step(q, func() { fx.must(remove(p, "b"), link(p, "c", "c")) }, "", "c")
+	step(p, func() { fx.must(remove(q, "c"), link(q, "e", "e")) }, "", "e")
+	step(p, func() { fx.ctl(1, 0, "", "trash", "restore", p.Path("d", "c")) }, "", "c", "e")
 	step(q, func() { // q loses its lease, and gets no notify
 		q.FreezeDaemon()
 		defer q.Thaw()
-		b.must(remove(p, "c"), link(p, "f", "f"), os.Chtimes(p.Path("d"), time.Time{}, old))
+		fx.must(remove(p, "c"), link(p, "f", "f"), os.Chtimes(p.Path("d"), time.Time{}, old))
 	}, "", "e", "f")
 
 	for _, want := range [][]string{{"one"}, {"one", "two"}} {
-		b.ctl(1, 0, "", "snapshot", "create", p.Path("d"), want[len(want)-1])
+		fx.ctl(1, 0, "", "snapshot", "create", p.Path("d"), want[len(want)-1])
 		f, err := os.Open(q.Path("d", ".snapshots"))
-		b.must(err)
+		fx.must(err)
 		got, err := f.Readdirnames(0)
 		f.Close()
 		if !slices.Equal(slices.Sorted(slices.Values(got)), want) {
@@ -85,14 +85,14 @@ func TestCachedListingsAreFresh(t *testing.T) {
 // A directory is open, and the kernel has cached its listing. No new listing shows the old names while the daemon is
 // frozen, or after it was killed.
 func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
-	b := bin{harness.Start(t, 2, harness.Options{}), t}
-	p, q := b.Peer(1), b.Peer(2)
+	fx := clusterFixture{harness.Start(t, 2, harness.Options{}), t}
+	p, q := fx.Peer(1), fx.Peer(2)
 	for _, how := range []string{"frozen", "killed"} {
-		b.must(os.MkdirAll(p.Path(how, "old"), 0o755))
+		fx.must(os.MkdirAll(p.Path(how, "old"), 0o755))
 		_, err := os.ReadDir(q.Path(how)) // ends the delegation
-		b.must(err, os.Chtimes(p.Path(how), time.Now().Add(time.Minute), time.Time{}))
+		fx.must(err, os.Chtimes(p.Path(how), time.Now().Add(time.Minute), time.Time{}))
 		held, err := os.Open(q.Path(how))
-		b.must(err)
+		fx.must(err)
 		defer held.Close()
 
 		list := func() []string {
@@ -103,7 +103,7 @@ func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
 		list()
 		list()
 		before, err := held.Stat()
-		b.must(err)
+		fx.must(err)
 
 		want := []string{"new"}
 		if how == "frozen" {
@@ -112,7 +112,7 @@ func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
 			q.Kill()
 			want = nil
 		}
-		b.must(os.Rename(p.Path(how, "old"), p.Path(how, "new")))
+		fx.must(os.Rename(p.Path(how, "old"), p.Path(how, "new")))
 
 		got := make(chan []string)
 		go func() { got <- list() }()
@@ -123,7 +123,7 @@ func TestOpenDirectoryOfASilentDaemonShowsNoOldNames(t *testing.T) {
 			stale <- err == nil && now.ModTime().Equal(before.ModTime())
 		}()
 		if how == "frozen" {
-			after(time.Second) // the listing waits meanwhile
+			sleep(time.Second) // the listing waits meanwhile
 			q.Thaw()
 		}
 

@@ -10,16 +10,17 @@ import (
 	"dfs/integration/harness"
 )
 
-// lockingJob defines the functions of a Python program that locks files and runs commands without its descriptors.
-const lockingJob = `import subprocess, threading
+// lockingJobScript defines the functions of a Python program that locks files and runs commands without its
+// descriptors.
+const lockingJobScript = `import subprocess, threading
 def lock(name): f = os.open(name, os.O_RDWR|os.O_CREAT); fcntl.flock(f, fcntl.LOCK_EX); return f
 def put(f): os.pwrite(f, b"mine", 0); os.fsync(f)
 run = lambda line: subprocess.call(line, shell=True) == 0`
 
-func jobIn(t *testing.T, dir string, wrapper ...string) *harness.Python {
-	y := harness.NewPython(t, wrapper...)
-	y.Must(t, fmt.Sprintf("os.chdir(%q)\n%s", dir, lockingJob))
-	return y
+func startLockingJob(t *testing.T, dir string, wrapper ...string) *harness.Python {
+	py := harness.NewPython(t, wrapper...)
+	py.Must(t, fmt.Sprintf("os.chdir(%q)\n%s", dir, lockingJobScript))
+	return py
 }
 
 // takeLockDuringSleep lets the server take the lock job/lock, and write job/out under it.
@@ -30,16 +31,17 @@ func takeLockDuringSleep(t *testing.T, server, laptop *harness.Peer) {
 	awaitEventKind(t, laptop, "locks lost")
 }
 
-// loseOneGroup starts programs on the laptop, calls meanwhile, and then takes the lock of one of them.
-func loseOneGroup(t *testing.T, server, laptop *harness.Peer, meanwhile func()) {
+// checkLossOfOneLockGroup starts programs on the laptop, calls meanwhile, and then takes the lock of one of them.
+func checkLossOfOneLockGroup(t *testing.T, server, laptop *harness.Peer, meanwhile func()) {
 	harness.Shell(t, server.Mount, `mkdir job child mail script`)
-	job, neighbour, script := jobIn(t, laptop.Mount), jobIn(t, laptop.Mount), jobIn(t, laptop.Mount)
+	job, neighbour, script := startLockingJob(t, laptop.Mount), startLockingJob(t, laptop.Mount),
+		startLockingJob(t, laptop.Mount)
 	job.Must(t, `f = lock("job/lock")
 child = subprocess.Popen("exec 3> child/log; echo; read x", shell=True, stdin=-1, stdout=-1); child.stdout.readline()`)
 	neighbour.Must(t, `f = lock("child/lock")`)
 	script.Must(t, `f = os.open("script/lock", os.O_RDWR|os.O_CREAT)
 subprocess.check_call(["flock", str(f)], pass_fds=[f])`)
-	db := openDatabase(t, laptop.Path("mail", "db"))
+	db := startSQLiteShell(t, laptop.Path("mail", "db"))
 	db.want(t, "pragma journal_mode=wal; create table t(n); insert into t values(1);", "wal")
 	meanwhile()
 	script.Must(t, `opener = threading.Thread(target=os.open, args=("script/log", os.O_WRONLY|os.O_CREAT))
@@ -60,32 +62,32 @@ opener.start(); opener.join()`)
 }
 
 func TestLostLockHarmsOnlyItsGroup(t *testing.T) {
-	server, laptop := serverAndSleeper(t)
-	loseOneGroup(t, server, laptop, func() {})
+	server, laptop := startServerAndLaptop(t)
+	checkLossOfOneLockGroup(t, server, laptop, func() {})
 }
 
 func TestLocksOfAReleaseFormGroupsAfterAReload(t *testing.T) {
 	harness.Together(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.6.0" })
 	older := harness.Releases[i].Programs(t)
-	programs := installedCopy(t, older)
-	c := harness.Start(t, 1, harness.Options{From: older, Args: patientCalls, Copies: 1})
+	programs := installInTempDir(t, older)
+	c := harness.Start(t, 1, harness.Options{From: older, Args: longCutOffArgs, Copies: 1})
 	server := c.Peer(1)
 	laptop := c.AddFrom(server.Token(), programs)
-	loseOneGroup(t, server, laptop, func() {
+	checkLossOfOneLockGroup(t, server, laptop, func() {
 		installPrograms(t, harness.Program(""), programs)
 		laptop.Reload()
 	})
 }
 
 func TestFenceCoversDescendants(t *testing.T) {
-	server, laptop := serverAndSleeper(t)
+	server, laptop := startServerAndLaptop(t)
 	harness.Shell(t, server.Mount, `mkdir job`)
 	var container []string
 	if os.Geteuid() == 0 {
 		container = []string{"unshare", "--pid", "--kill-child"}
 	}
-	job := jobIn(t, laptop.Path("job"), container...)
+	job := startLockingJob(t, laptop.Path("job"), container...)
 	job.Must(t, `f = lock("lock")`)
 	takeLockDuringSleep(t, server, laptop)
 

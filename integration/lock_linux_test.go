@@ -27,20 +27,20 @@ func TestLocksAcrossMounts(t *testing.T) {
 	for _, p := range c.Peers() {
 		mounts = append(mounts, p.Mount)
 	}
-	t.Run("tested", func(t *testing.T) { testForLocks(t, c.Peers()) })
+	t.Run("tested", func(t *testing.T) { checkGetLock(t, c.Peers()) })
 	t.Run("counter under fcntl", func(t *testing.T) { countUnderLocks(t, mounts, "fcntl", setLock) })
 	t.Run("counter under flock", func(t *testing.T) { countUnderLocks(t, mounts, "flock", setFlock) })
 	t.Run("size", func(t *testing.T) { growUnderLocks(t, mounts) })
-	t.Run("deadlock", func(t *testing.T) { lockEachOther(t, mounts[0], mounts[1]) })
-	t.Run("sqlite", func(t *testing.T) { shareADatabase(t, mounts) })
-	t.Run("listed", func(t *testing.T) { listOwnLocks(t, c.Peer(1), c.Peer(2)) })
-	t.Run("killed", func(t *testing.T) { killTheHolder(t, c.Peer(2), c.Peer(3)) })
-	t.Run("frozen", func(t *testing.T) { freezeTheHolder(t, c.Peer(2), c.Peer(3)) })
+	t.Run("deadlock", func(t *testing.T) { checkDeadlockDetection(t, mounts[0], mounts[1]) })
+	t.Run("sqlite", func(t *testing.T) { checkSharedDatabase(t, mounts) })
+	t.Run("listed", func(t *testing.T) { checkDelegatedLockIsListed(t, c.Peer(1), c.Peer(2)) })
+	t.Run("killed", func(t *testing.T) { checkKilledHolder(t, c.Peer(2), c.Peer(3)) })
+	t.Run("frozen", func(t *testing.T) { checkFrozenHolder(t, c.Peer(2), c.Peer(3)) })
 }
 
-// testForLocks checks that F_GETLK sees each lock and unlock of another mount at once, and adds nothing to the log.
+// checkGetLock checks that F_GETLK sees each lock and unlock of another mount at once, and adds nothing to the log.
 // Samba calls it for each read.
-func testForLocks(t *testing.T, peers []*harness.Peer) {
+func checkGetLock(t *testing.T, peers []*harness.Peer) {
 	var fds []int
 	for _, p := range peers {
 		f, err := os.OpenFile(p.Path("tested"), os.O_RDWR|os.O_CREATE, 0o644)
@@ -49,7 +49,7 @@ func testForLocks(t *testing.T, peers []*harness.Peer) {
 		fds = append(fds, int(f.Fd()))
 	}
 
-	finds := func(i int, want int16) {
+	wantLockType := func(i int, want int16) {
 		l := unix.Flock_t{Type: unix.F_WRLCK}
 		if err := unix.FcntlFlock(uintptr(fds[i%len(fds)]), unix.F_GETLK, &l); err != nil || l.Type != want {
 			t.Fatalf("F_GETLK finds type %d (%v), want %d", l.Type, err, want)
@@ -59,14 +59,14 @@ func testForLocks(t *testing.T, peers []*harness.Peer) {
 	for i := range 30 {
 		for _, typ := range []int16{unix.F_WRLCK, unix.F_UNLCK} {
 			must(t, setLock(fds[i%len(fds)], typ))
-			finds(i+1+i%2, typ)
+			wantLockType(i+1+i%2, typ)
 		}
 	}
 
 	const calls = 300
 	before := peers[0].Status().Cluster.Index
 	for i := range calls {
-		finds(i, unix.F_UNLCK)
+		wantLockType(i, unix.F_UNLCK)
 	}
 	if n := peers[0].Status().Cluster.Index - before; n > calls/3 { // background work adds some
 		t.Errorf("%d calls have added %d entries to the log", calls, n)
@@ -75,7 +75,7 @@ func testForLocks(t *testing.T, peers []*harness.Peer) {
 
 // countUnderLocks runs a program on each mount that increments a shared number under a lock. It checks that no
 // increment is lost.
-func countUnderLocks(t *testing.T, mounts []string, name string, set locker) {
+func countUnderLocks(t *testing.T, mounts []string, name string, set lockFunc) {
 	rounds := 40
 	if harness.Soak() {
 		rounds = 2000
@@ -88,7 +88,7 @@ func countUnderLocks(t *testing.T, mounts []string, name string, set locker) {
 	var work sync.WaitGroup
 	for _, m := range mounts {
 		work.Go(func() {
-			if err := count(m+"/"+name, rounds, set); err != nil {
+			if err := incrementCounter(m+"/"+name, rounds, set); err != nil {
 				t.Errorf("%s: %v", m, err)
 			}
 		})
@@ -156,7 +156,7 @@ func growUnderLocks(t *testing.T, mounts []string) {
 }
 
 // logUncontended logs the time of an uncontended lock and unlock.
-func logUncontended(t *testing.T, path string, set locker) {
+func logUncontended(t *testing.T, path string, set lockFunc) {
 	fd, err := unix.Open(path, unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -172,8 +172,8 @@ func logUncontended(t *testing.T, path string, set locker) {
 	t.Logf("a lock and its unlock take %v", time.Since(began)/times)
 }
 
-// count increments the number in a file several times. It locks the file each time and never closes it.
-func count(path string, times int, set locker) error {
+// incrementCounter increments the number in a file several times. It locks the file each time and never closes it.
+func incrementCounter(path string, times int, set lockFunc) error {
 	fd, err := unix.Open(path, unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -202,8 +202,8 @@ func count(path string, times int, set locker) error {
 	return nil
 }
 
-// locker locks or unlocks a whole file: typ is unix.F_WRLCK or F_UNLCK.
-type locker func(fd int, typ int16) error
+// lockFunc locks or unlocks a whole file: typ is unix.F_WRLCK or F_UNLCK.
+type lockFunc func(fd int, typ int16) error
 
 func setLock(fd int, typ int16) error {
 	return unix.FcntlFlock(uintptr(fd), unix.F_SETLKW, &unix.Flock_t{Type: typ})
@@ -221,9 +221,9 @@ func setFlock(fd int, typ int16) error {
 	}
 }
 
-// lockEachOther creates a deadlock between programs on two mounts. Exactly one of them gets EDEADLK, and then the other
-// gets its lock.
-func lockEachOther(t *testing.T, mounts ...string) {
+// checkDeadlockDetection creates a deadlock between programs on two mounts. Exactly one of them gets EDEADLK, and then
+// the other gets its lock.
+func checkDeadlockDetection(t *testing.T, mounts ...string) {
 	files := []string{"/one", "/other"}
 	for _, name := range files {
 		if err := os.WriteFile(mounts[0]+name, nil, 0o644); err != nil {
@@ -252,21 +252,21 @@ func lockEachOther(t *testing.T, mounts ...string) {
 		}()
 	}
 
-	told := 0
+	deadlocks := 0
 	for range mounts {
 		if err := <-outcomes; errors.Is(err, unix.EDEADLK) {
-			told++
+			deadlocks++
 		} else if err != nil {
 			t.Error(err)
 		}
 	}
-	if told != 1 {
-		t.Errorf("%d of two were told of the deadlock", told)
+	if deadlocks != 1 {
+		t.Errorf("%d of two were told of the deadlock", deadlocks)
 	}
 }
 
-// shareADatabase inserts rows into one SQLite database from all mounts at once, with the rollback journal.
-func shareADatabase(t *testing.T, mounts []string) {
+// checkSharedDatabase inserts rows into one SQLite database from all mounts at once, with the rollback journal.
+func checkSharedDatabase(t *testing.T, mounts []string) {
 	sqlite := harness.NeedProgram(t, "sqlite3", "sqlite3")
 	rows := 10
 	if harness.Soak() {
@@ -306,9 +306,9 @@ func shareADatabase(t *testing.T, mounts []string) {
 	}
 }
 
-// listOwnLocks locks a file in a directory that no other machine has seen. Both machines list the lock as it is, and
-// the other one cannot take it.
-func listOwnLocks(t *testing.T, holder, other *harness.Peer) {
+// checkDelegatedLockIsListed locks a file in a directory that no other machine has seen. Both machines list the lock as
+// it is, and the other one cannot take it.
+func checkDelegatedLockIsListed(t *testing.T, holder, other *harness.Peer) {
 	if err := os.Mkdir(holder.Path("own"), 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -346,12 +346,12 @@ func listOwnLocks(t *testing.T, holder, other *harness.Peer) {
 	}
 }
 
-// killTheHolder kills all processes of the peer that has a lock, and checks that the waiter gets the lock.
-func killTheHolder(t *testing.T, holder, waiter *harness.Peer) {
+// checkKilledHolder kills all processes of the peer that has a lock, and checks that the waiter gets the lock.
+func checkKilledHolder(t *testing.T, holder, waiter *harness.Peer) {
 	if err := os.WriteFile(waiter.Path("precious"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	held, fd := lockOn(t, holder, waiter, "precious")
+	held, fd := lockAndOpen(t, holder, waiter, "precious")
 	defer unix.Close(held)
 	defer unix.Close(fd)
 
@@ -372,13 +372,14 @@ func killTheHolder(t *testing.T, holder, waiter *harness.Peer) {
 	holder.WaitReady()
 }
 
-// freezeTheHolder freezes the machine of the peer that has a lock. The waiter gets the lock within seconds, long before
-// the half minute for which unwanted locks are kept. When the peer is back, its writes under the old lock are refused.
-func freezeTheHolder(t *testing.T, holder, waiter *harness.Peer) {
+// checkFrozenHolder freezes the machine of the peer that has a lock. The waiter gets the lock within seconds, long
+// before the half minute for which unwanted locks are kept. When the peer is back, its writes under the old lock are
+// refused.
+func checkFrozenHolder(t *testing.T, holder, waiter *harness.Peer) {
 	if err := os.WriteFile(waiter.Path("cold"), []byte("old"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	held, fd := lockOn(t, holder, waiter, "cold")
+	held, fd := lockAndOpen(t, holder, waiter, "cold")
 	defer unix.Close(held)
 	got := requestLock(t, waiter, "/cold", fd)
 
@@ -410,8 +411,8 @@ func freezeTheHolder(t *testing.T, holder, waiter *harness.Peer) {
 	}
 }
 
-// lockOn locks a file on one mount and opens it on another. It checks that the other mount cannot lock the file.
-func lockOn(t *testing.T, holder, waiter *harness.Peer, name string) (held, fd int) {
+// lockAndOpen locks a file on one mount and opens it on another. It checks that the other mount cannot lock the file.
+func lockAndOpen(t *testing.T, holder, waiter *harness.Peer, name string) (held, fd int) {
 	t.Helper()
 	held, err := unix.Open(holder.Path(name), unix.O_RDWR|unix.O_CLOEXEC, 0)
 	if err == nil {
@@ -434,14 +435,14 @@ func requestLock(t *testing.T, p *harness.Peer, path string, fd int) <-chan erro
 	t.Helper()
 	got := make(chan error, 1)
 	go func() { got <- setLock(fd, unix.F_WRLCK) }()
-	for waiters(t, p, path) != 1 {
-		after(10 * time.Millisecond)
+	for countWaiters(t, p, path) != 1 {
+		sleep(10 * time.Millisecond)
 	}
 	return got
 }
 
-// waiters returns how many programs wait for a lock on a file, as dfsctl lists them.
-func waiters(t *testing.T, p *harness.Peer, path string) int {
+// countWaiters returns how many programs wait for a lock on a file, as dfsctl lists them.
+func countWaiters(t *testing.T, p *harness.Peer, path string) int {
 	t.Helper()
 	doc, err := p.Admin.Locks(context.Background(), path)
 	if err != nil || len(doc.Files) != 1 || len(doc.Files[0].Held) != 1 || doc.Files[0].Held[0].Mode != admin.LockExcl {

@@ -13,13 +13,13 @@ import (
 // Files of two people are locked on one machine, and listed on others.
 func TestLockListNamesFilesOnlyToThoseWhoMaySeeThem(t *testing.T) {
 	harness.Together(t)
-	programs := programsForAll(t)
+	programs := installForAllUsers(t)
 	c := harness.Start(t, 2, harness.Options{})
 	holder, p := c.Peer(1), c.Peer(2)
 	desk := c.Add()
 	mustCtl(t, p, "peer", "role", desk.Name(), "user")
-	ann := person{t: t, programs: programs, at: p, id: 3000}
-	bob := person{t: t, programs: programs, at: p, id: 3001}
+	ann := shellUser{t: t, programs: programs, peer: p, id: 3000}
+	bob := shellUser{t: t, programs: programs, peer: p, id: 3001}
 	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 700 -o 3000 ann; install -d -m 700 -o 3001 bob
 		touch ann/pay ann/gone bob/plan bob/given; chown 3000 ann/* bob/given; chown 3001 bob/plan`)
 	for _, name := range []string{"ann/pay", "ann/gone", "bob/plan", "bob/given"} {
@@ -41,7 +41,7 @@ func TestLockListNamesFilesOnlyToThoseWhoMaySeeThem(t *testing.T) {
 		t.Errorf("root is nobody on this machine, and gets:\n%s", out)
 	}
 
-	ann.types("dfsctl lock list ann/pay", 0, "/ann/pay")
-	bob.types("dfsctl lock list ann/pay", 4, "your own files")
-	bob.types("dfsctl lock list", 4, "your own files")
+	ann.run("dfsctl lock list ann/pay", 0, "/ann/pay")
+	bob.run("dfsctl lock list ann/pay", 4, "your own files")
+	bob.run("dfsctl lock list", 4, "your own files")
 }

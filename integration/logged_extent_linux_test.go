@@ -31,7 +31,7 @@ func TestLoggedWritesSurvive(t *testing.T) {
 
 		change := func(i int) {
 			off := i * 7919 * 101 % (len(want) - 2*page)
-			data := content(uint64(round*1000+i), 300+i*997%(2*page-300))
+			data := seededBytes(uint64(round*1000+i), 300+i*997%(2*page-300))
 			copy(want[off:], data)
 			_, err := f.WriteAt(data, int64(off))
 			must(t, errors.Join(err, f.Sync()))
@@ -56,12 +56,12 @@ func TestLoggedWritesSurvive(t *testing.T) {
 			d.Replug(t)
 		}
 
-		w := &wreck{T: t}
+		fx := &salvageFixture{T: t}
 		for _, p := range c.Peers() {
-			w.data = append(w.data, p.Data)
+			fx.data = append(fx.data, p.Data)
 		}
 		to := filepath.Join(t.TempDir(), "saved")
-		w.run(0, append(w.data, "--only", "/"+dir, "--to", to)...)
+		fx.runSalvage(0, append(fx.data, "--only", "/"+dir, "--to", to)...)
 		mustRead(t, filepath.Join(to, "db"), want)
 
 		c.RestartAll()
@@ -78,7 +78,7 @@ func TestLoggedWritesSurvive(t *testing.T) {
 		}
 		for _, p := range c.Peers() {
 			if n := p.CountInLog("lacks extents") + p.CountInLog("not synced are gone"); n > 0 {
-				t.Errorf("%s has missed extents:\n%s", p.Name(), logOf(t, p))
+				t.Errorf("%s has missed extents:\n%s", p.Name(), readLog(t, p))
 			}
 		}
 	}

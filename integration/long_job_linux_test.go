@@ -65,17 +65,17 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 		Args: []string{"--cut-off-after", "30s"}})
 	client, host := c.Peer(1), c.Peer(3)
 	file := client.Path("lines")
-	id := begin(client, "--peer", host.Name(), "--input", client.Path(), "--", "sh", "-c", countingJob, "sh", file)
+	id := submitTask(client, "--peer", host.Name(), "--input", client.Path(), "--", "sh", "-c", countingJob, "sh", file)
 
 	// wantAttempts lets the job write for more than two seconds, in which a renewal extends all attempts.
 	wantAttempts := func(want int) {
 		t.Helper()
 		written := awaitLines(t, file, 0)
 		lines := awaitLines(t, file, len(written)+50)
-		var x task
-		client.CtlJSON(&x, "task", "info", id)
-		if got := countAttempts(t, lines); got != want || x.State != "running" {
-			t.Fatalf("the job has had %d attempts, want %d: %+v", got, want, x)
+		var info taskInfo
+		client.CtlJSON(&info, "task", "info", id)
+		if got := countAttempts(t, lines); got != want || info.State != "running" {
+			t.Fatalf("the job has had %d attempts, want %d: %+v", got, want, info)
 		}
 	}
 
@@ -89,8 +89,8 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	if err := os.WriteFile(script, []byte(holdingJob), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	holder := begin(client, "--peer", host.Name(), script)
-	runs(t, client, holder)
+	holder := submitTask(client, "--peer", host.Name(), script)
+	awaitRunning(t, client, holder)
 	wantAttempts(1)
 
 	c.Isolate(3)
@@ -104,16 +104,16 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	})
 	wantAttempts(1)
 
-	runs(t, client, holder)
-	var x task
-	client.CtlJSON(&x, "task", "info", holder)
-	if x.Attempt != 2 {
-		t.Errorf("the holder: %+v", x)
+	awaitRunning(t, client, holder)
+	var info taskInfo
+	client.CtlJSON(&info, "task", "info", holder)
+	if info.Attempt != 2 {
+		t.Errorf("the holder: %+v", info)
 	}
 	client.Ctl("task", "cancel", holder)
 
-	once := begin(client, "--at-most-once", "--peer", host.Name(), "--", "sleep", "600")
-	runs(t, client, once)
+	once := submitTask(client, "--at-most-once", "--peer", host.Name(), "--", "sleep", "600")
+	awaitRunning(t, client, once)
 	wantAttempts(1)
 
 	c.Isolate(3)
@@ -126,7 +126,7 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	c.Heal()
 
 	wantAttempts(2)
-	runs(t, client, once)
+	awaitRunning(t, client, once)
 	if out, _ := client.Ctl("task", "logs", once); !strings.Contains(out, "was cut off") {
 		t.Errorf("the task that cannot start again has the output %q", out)
 	}
@@ -143,7 +143,7 @@ func TestAReloadAndItsJobs(t *testing.T) {
 	const script = `save() { sleep 6; until [ -e "$1/named" ]; do sleep 0.1; done; echo >"$1/saved"; exit 1; }
 [ -e "$1/saved" ] || trap 'save "$1"' TERM
 echo a >>"$1/started"; echo b >>"$1/started"; while [ ! -e "$1/stop" ]; do sleep 0.1; done`
-	id := begin(p, "--grace", "30s", "--input", p.Path(), "--", "sh", "-c", script, "sh", p.Path())
+	id := submitTask(p, "--grace", "30s", "--input", p.Path(), "--", "sh", "-c", script, "sh", p.Path())
 	awaitLines(t, p.Path("started"), 1)
 
 	// The job saves its work only after the reload has named it.
@@ -161,9 +161,9 @@ echo a >>"$1/started"; echo b >>"$1/started"; while [ ! -e "$1/stop" ]; do sleep
 	stop := time.AfterFunc(3*time.Second, func() { os.WriteFile(p.Path("stop"), nil, 0o644) })
 	defer stop.Stop()
 	out, code := p.Dfsd("config", "set", "--wait", "repair-rate", "50M")
-	var x task
-	p.CtlJSON(&x, "task", "info", id)
-	if code != 0 || x.State != "done" || strings.Contains(out, "restarting") || !strings.Contains(out, "reloaded") {
-		t.Fatalf("%+v; config set ends with %d: %s", x, code, out)
+	var info taskInfo
+	p.CtlJSON(&info, "task", "info", id)
+	if code != 0 || info.State != "done" || strings.Contains(out, "restarting") || !strings.Contains(out, "reloaded") {
+		t.Fatalf("%+v; config set ends with %d: %s", info, code, out)
 	}
 }

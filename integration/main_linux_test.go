@@ -31,8 +31,9 @@ var goSources = sync.OnceValue(func() string {
 	return filepath.Join(strings.TrimSpace(string(root)), "src")
 })
 
-// sources returns directories of the Go distribution with about a thousand files. Long runs use the whole source tree.
-func sources() []string {
+// sourceDirs returns directories of the Go distribution with about a thousand files. Long runs use the whole source
+// tree.
+func sourceDirs() []string {
 	root := goSources()
 	if harness.Soak() {
 		return []string{root}
@@ -44,5 +45,5 @@ func sources() []string {
 	return dirs
 }
 
-// oldKernel makes daemons behave as on kernels before 6.16.
-var oldKernel = []string{"DFS_FORCE_OLD_KERNEL=1"}
+// oldKernelEnv makes daemons behave as on kernels before 6.16.
+var oldKernelEnv = []string{"DFS_FORCE_OLD_KERNEL=1"}

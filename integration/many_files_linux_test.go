@@ -33,9 +33,9 @@ func TestFiveMillionFiles(t *testing.T) {
 	name := func(i int) string { return fmt.Sprintf("d%d/d%d/file-%d", i/perDir%writers, i/perDir, i) }
 	data := func(i int) []byte {
 		if i%100 == 0 {
-			return content(uint64(i), 1000) // too large for the metadata
+			return seededBytes(uint64(i), 1000) // too large for the metadata
 		}
-		return content(uint64(i), 100)
+		return seededBytes(uint64(i), 100)
 	}
 
 	c := harness.Start(t, 1, harness.Options{})

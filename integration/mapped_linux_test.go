@@ -29,15 +29,15 @@ def add(n):
 def rows():
     with db.begin() as t: return [int(k) for k, _ in t.cursor()]`
 
-// systemPython runs a program in dir, with the modules of the distribution.
-func systemPython(t *testing.T, dir, program string) *harness.Python {
+// startSystemPython runs a program in dir, with the modules of the distribution.
+func startSystemPython(t *testing.T, dir, program string) *harness.Python {
 	t.Helper()
-	y := harness.NewPython(t, "sh", "-c", `exec /usr/bin/python3 "$@"`)
-	if _, err := y.Run("import lmdb, tdb"); err != nil {
+	py := harness.NewPython(t, "sh", "-c", `exec /usr/bin/python3 "$@"`)
+	if _, err := py.Run("import lmdb, tdb"); err != nil {
 		harness.SkipOrFail(t, "the packages python3-lmdb and python3-tdb are missing")
 	}
-	y.Must(t, fmt.Sprintf("os.chdir(%q)\n%s", dir, program))
-	return y
+	py.Must(t, fmt.Sprintf("os.chdir(%q)\n%s", dir, program))
+	return py
 }
 
 // A database whose users share a memory map is open on one machine at a time.
@@ -48,10 +48,10 @@ func TestMappedDatabaseHasOneMachine(t *testing.T) {
 		t.Run(db.name, func(t *testing.T) {
 			here, there := c.Peer(1).Path(db.name), c.Peer(2).Path(db.name)
 			must(t, os.Mkdir(here, 0o755)) // so the first locks are granted under a reservation
-			a, neighbour := systemPython(t, here, db.program), systemPython(t, here, db.program)
+			a, neighbour := startSystemPython(t, here, db.program), startSystemPython(t, here, db.program)
 			a.Must(t, "db = connect(); add(1)")
 
-			b := systemPython(t, there, db.program)
+			b := startSystemPython(t, there, db.program)
 			if _, err := b.Run("db = connect(); add(2)"); err == nil || !strings.Contains(err.Error(), db.refusal) {
 				t.Fatalf("the second machine got %v; the first one has %s", err, a.Must(t, "add(3); rows()"))
 			}
@@ -62,7 +62,7 @@ func TestMappedDatabaseHasOneMachine(t *testing.T) {
 
 			neighbour.Must(t, "db = connect(); add(3); db.close()")
 			harness.Shell(t, there, `cp -r . "$PWD.copy"`)
-			systemPython(t, there+".copy", db.program).Want(t, "db = connect(); rows()", "[1, 3]")
+			startSystemPython(t, there+".copy", db.program).Want(t, "db = connect(); rows()", "[1, 3]")
 
 			a.Must(t, "add(4); db.close()")
 			b.Must(t, "db = connect(); add(5)")
@@ -82,7 +82,7 @@ func TestMappedDatabaseOfASleeper(t *testing.T) {
 	var old, next []*harness.Python
 	for _, db := range mappedDatabases {
 		must(t, os.Mkdir(laptop.Path(db.name), 0o755))
-		old = append(old, systemPython(t, laptop.Path(db.name),
+		old = append(old, startSystemPython(t, laptop.Path(db.name),
 			fmt.Sprintf("%s\ndb = connect(); add(1); data = os.open(%q, os.O_RDWR)", db.program, db.data)))
 	}
 
@@ -90,19 +90,19 @@ func TestMappedDatabaseOfASleeper(t *testing.T) {
 	const lock = `f = open("../bell", "w"); fcntl.flock(f, fcntl.LOCK_EX)`
 	old[0].Must(t, lock)
 	// This program opens as LMDB does, and the session ends between its two requests.
-	torn := systemPython(t, server.Path("lmdb"), `f = open("lock.mdb", "r+")`)
+	torn := startSystemPython(t, server.Path("lmdb"), `f = open("lock.mdb", "r+")`)
 	torn.Want(t, "fcntl.lockf(f, fcntl.LOCK_EX | fcntl.LOCK_NB, 1)", "EAGAIN")
 
 	laptop.Freeze()
-	systemPython(t, server.Path("sqlite"), lock)
+	startSystemPython(t, server.Path("sqlite"), lock)
 	torn.Want(t, "fcntl.lockf(f, fcntl.LOCK_SH, 1)", "EAGAIN")
 	for i, db := range mappedDatabases {
-		next = append(next, systemPython(t, server.Path(db.name), db.program))
+		next = append(next, startSystemPython(t, server.Path(db.name), db.program))
 		next[i].Want(t, "db = connect(); rows()", "[1]")
 	}
 
 	laptop.Thaw()
-	until(t, "the laptop knows of its loss", func() bool { return laptop.CountInLog("lost their file locks") > 0 })
+	waitUntil(t, "the laptop knows of its loss", func() bool { return laptop.CountInLog("lost their file locks") > 0 })
 	for i, db := range mappedDatabases {
 		next[i].Must(t, "add(2)")
 		for _, write := range []string{"os.pwrite(data, bytes(9999), 0); os.fsync(data)", "add(3)"} {
@@ -112,7 +112,7 @@ func TestMappedDatabaseOfASleeper(t *testing.T) {
 		}
 		old[i].Kill()
 		next[i].Must(t, "add(4); db.close()")
-		systemPython(t, laptop.Path(db.name), db.program).Want(t, "db = connect(); rows()", "[1, 2, 4]")
+		startSystemPython(t, laptop.Path(db.name), db.program).Want(t, "db = connect(); rows()", "[1, 2, 4]")
 	}
 }
 
@@ -120,9 +120,9 @@ func TestMappedDatabaseOfASleeper(t *testing.T) {
 // an unlock has made that one fail.
 func TestMappedDatabaseBesideAFailedDescriptor(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Args: patientCalls})
+	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	voter, p := c.Peer(1), c.Peer(2)
-	start := func() *harness.Python { return systemPython(t, p.Mount, mappedDatabases[0].program) }
+	start := func() *harness.Python { return startSystemPython(t, p.Mount, mappedDatabases[0].program) }
 	writer, idle, failed, newcomer := start(), start(), start(), start()
 	writer.Must(t, "db = connect(); add(1)")
 	idle.Must(t, "db = connect(); rows()")
@@ -131,7 +131,7 @@ import mmap, threading
 f = open("db-shm", "r+b"); m = mmap.mmap(f.fileno(), 0); m.flush()`)
 	harness.ReadTree(t, voter.Mount) // ends the delegations, whose unsent changes could end the mount
 
-	until(t, "a crash interrupts an unlock", func() bool {
+	waitUntil(t, "a crash interrupts an unlock", func() bool {
 		failed.Must(t, "fcntl.lockf(f, fcntl.LOCK_SH, 1, 999)")
 		voter.Freeze()
 		failed.Must(t, `
@@ -146,8 +146,8 @@ u = threading.Thread(target=fcntl.lockf, args=(f, fcntl.LOCK_UN, 1, 999)); u.sta
 
 	writer.Must(t, "add(2)")
 	confirmed := "1, 2"
-	try := func(y *harness.Python, before string, row int) {
-		if _, err := y.Run(fmt.Sprintf("%sadd(%d)", before, row)); err == nil {
+	try := func(py *harness.Python, before string, row int) {
+		if _, err := py.Run(fmt.Sprintf("%sadd(%d)", before, row)); err == nil {
 			confirmed += fmt.Sprint(", ", row)
 		}
 	}
@@ -157,8 +157,8 @@ u = threading.Thread(target=fcntl.lockf, args=(f, fcntl.LOCK_UN, 1, 999)); u.sta
 	try(newcomer, "db = connect(); ", 3)
 	try(writer, "", 4)
 
-	for _, y := range []*harness.Python{writer, idle, failed, newcomer} {
-		y.Kill()
+	for _, py := range []*harness.Python{writer, idle, failed, newcomer} {
+		py.Kill()
 	}
 	start().Want(t, "db = connect(); sorted({"+confirmed+"} - set(rows()))", "[]")
 }
@@ -171,7 +171,10 @@ func TestTDBOnTwoMachines(t *testing.T) {
 def connect(name, flags=0): return tdb.open(name, 0, flags, os.O_RDWR | os.O_CREAT)
 def add(db, n): db[b"%d" % n] = b"x"; return len(list(db.keys()))
 unmapped = connect("unmapped.tdb", tdb.NOMMAP)`
-	users := []*harness.Python{systemPython(t, c.Peer(1).Mount, program), systemPython(t, c.Peer(2).Mount, program)}
+	users := []*harness.Python{
+		startSystemPython(t, c.Peer(1).Mount, program),
+		startSystemPython(t, c.Peer(2).Mount, program),
+	}
 	for n := 1; n <= 4; n++ {
 		y := users[n%2]
 		y.Want(t, fmt.Sprintf(`add(unmapped, %d)`, n), fmt.Sprint(n))

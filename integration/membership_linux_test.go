@@ -26,11 +26,11 @@ import (
 func TestMembershipChangesUnderLoad(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{})
-	l := newLoad(t)
-	l.pace = 30 * time.Millisecond // all data must be copied several times
-	end := l.start(c.Peer(1))
+	load := newWorkload(t)
+	load.pace = 30 * time.Millisecond // all data must be copied several times
+	end := load.start(c.Peer(1))
 
-	voters := func(members int) {
+	wantVoters := func(members int) {
 		t.Helper()
 		c.WaitHealthy()
 		st := c.Peer(2).Status()
@@ -42,27 +42,27 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 
 	for n := 2; n <= 5; n++ {
 		c.Add()
-		voters(n)
+		wantVoters(n)
 	}
 	t.Log(end())
 
 	last, dead := c.Peer(2), c.Peer(3)
-	end = l.start(last)
+	end = load.start(last)
 	c.Peer(1).Leave()
-	voters(4)
+	wantVoters(4)
 
 	dead.Kill()
-	remove(t, last, "peer-3")
+	removeDeadPeer(t, last, "peer-3")
 	dead.Forget()
-	voters(3)
+	wantVoters(3)
 
 	c.Peer(5).Leave()
-	voters(2)
+	wantVoters(2)
 	c.Peer(4).Leave()
-	voters(1)
+	wantVoters(1)
 
 	t.Log(end())
-	l.same([]*harness.Peer{last})
+	load.verifyOnPeers([]*harness.Peer{last})
 	for _, p := range c.Peers() { // no map placed a replica on a peer that did not have it
 		if n := p.CountInLog("replica: missing"); n > 0 {
 			t.Errorf("%s lacked %d replicas that the maps placed on it", p.Name(), n)
@@ -79,10 +79,10 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 	}
 }
 
-// remove waits until p sees the member as dead, and removes it.
-func remove(t *testing.T, p *harness.Peer, name string) {
+// removeDeadPeer waits until p sees the member as dead, and removes it.
+func removeDeadPeer(t *testing.T, p *harness.Peer, name string) {
 	t.Helper()
-	until(t, name+" is seen as dead", func() bool { return stateOf(p, name) == "dead" })
+	waitUntil(t, name+" is seen as dead", func() bool { return stateOf(p, name) == "dead" })
 	if out, code := p.Ctl("peer", "remove", name); code != 0 {
 		t.Fatalf("remove %s: %d %s", name, code, out)
 	}
@@ -101,8 +101,8 @@ func stateOf(p *harness.Peer, name string) string {
 	return ""
 }
 
-// until waits until ok returns true, and fails the test after a generous time.
-func until(t *testing.T, what string, ok func() bool) {
+// waitUntil waits until ok returns true, and fails the test after a generous time.
+func waitUntil(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -127,7 +127,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 
 	write := func(p *harness.Peer, name string, seed uint64) {
 		t.Helper()
-		want[name] = content(seed, 200_000)
+		want[name] = seededBytes(seed, 200_000)
 		if err := os.WriteFile(p.Path(name), want[name], 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -160,7 +160,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 		t.Error("it does not say why")
 	}
 
-	mustBeDead(t, "without the data directory", victim.Mount)
+	mustBeDeadMounts(t, "without the data directory", victim.Mount)
 	write(first, "meanwhile", 100)
 	check(first, c.Peer(2))
 
@@ -171,7 +171,7 @@ func TestDataDirectoryRemovedOrSwapped(t *testing.T) {
 
 	os.RemoveAll(victim.Data)
 	victim.Join(first.Token())
-	remove(t, first, "peer-3")
+	removeDeadPeer(t, first, "peer-3")
 	c.WaitHealthy()
 	check(c.Peers()...)
 	harness.CheckCopies(t, first, ".", 2)
@@ -260,9 +260,9 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	began := time.Now()
 	path := func(p *harness.Peer, kind string) string { return p.Path(fmt.Sprintf("%s-%d", kind, round)) }
 	kinds := []string{"stays", "changes", "goes", "moves", "shrinks", "appears"}
-	now, then := content(1, 300_000), content(2, 300_001)
+	now, then := seededBytes(1, 300_000), seededBytes(2, 300_001)
 
-	before := func() {
+	writeAndCache := func() {
 		t.Helper()
 		round++
 		for _, kind := range kinds[:5] {
@@ -277,19 +277,19 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		os.ReadDir(away.Path())
 	}
 
-	rest := others(c, away)
+	rest := otherPeers(c, away)
 	// unlinked waits until nothing is sent to the peer. The kernel of a frozen one would keep entries for later.
-	unlinked := func() {
+	awaitUnlinked := func() {
 		t.Helper()
 		linked := func(q admin.PeerStatus) bool { return q.Name == away.Name() && q.Link != "" }
 		for _, p := range rest {
-			until(t, "the link has ended", func() bool { return !slices.ContainsFunc(p.Status().Peers, linked) })
+			waitUntil(t, "the link has ended", func() bool { return !slices.ContainsFunc(p.Status().Peers, linked) })
 		}
 	}
 
 	// cut writes until no log contains the entries that the peer needs. Either of the others may lead when it is back.
 	var names atomic.Int64
-	cut := func() {
+	truncateLogs := func() {
 		t.Helper()
 		needed := 1 + max(rest[0].Metric("dfs_raft_commit_index"), rest[1].Metric("dfs_raft_commit_index"))
 		var full atomic.Bool
@@ -314,14 +314,14 @@ func TestCatchUpBySnapshot(t *testing.T) {
 			})
 		}
 
-		until(t, "the logs are cut", func() bool {
+		waitUntil(t, "the logs are cut", func() bool {
 			return full.Load() ||
 				min(rest[0].Metric("dfs_raft_first_index"), rest[1].Metric("dfs_raft_first_index")) > needed
 		})
 	}
 
 	// meanwhile changes these files and then cuts the logs.
-	meanwhile := func() {
+	changeAndTruncateLogs := func() {
 		t.Helper()
 		for range 20 { // some of them for the peer, which the others do not miss yet
 			f, err := os.OpenFile(path(first, "synced"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
@@ -330,17 +330,17 @@ func TestCatchUpBySnapshot(t *testing.T) {
 			must(t, errors.Join(err, f.Sync(), f.Close()))
 		}
 
-		unlinked()
+		awaitUnlinked()
 		must(t, os.WriteFile(path(first, "changes"), then, 0o644))
 		must(t, os.Remove(path(first, "goes")))
 		must(t, os.Rename(path(first, "moves"), path(first, "moved")))
 		must(t, os.Truncate(path(first, "shrinks"), 100))
 		must(t, os.WriteFile(path(first, "appears"), then, 0o644))
 		must(t, os.Mkdir(path(first, "many"), 0o755))
-		cut()
+		truncateLogs()
 	}
 
-	afterwards := func() {
+	verifyChanges := func() {
 		t.Helper()
 		for _, kind := range []string{"stays", "changes", "moved", "shrinks", "appears"} {
 			want := map[string][]byte{"stays": now, "changes": then, "moved": now, "shrinks": now[:100],
@@ -365,7 +365,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 			}
 		}
 
-		until(t, "every replica of what was synced is there", func() bool {
+		waitUntil(t, "every replica of what was synced is there", func() bool {
 			w, err := first.Admin.Where(t.Context(), fmt.Sprintf("/synced-%d", round))
 			return err == nil && len(w.Extents) > 0 && !slices.ContainsFunc(w.Extents, func(e admin.Extent) bool {
 				return len(e.Replicas) < 2 || slices.ContainsFunc(e.Replicas,
@@ -377,28 +377,28 @@ func TestCatchUpBySnapshot(t *testing.T) {
 
 	const begins = "snapshot begins"
 
-	before()
+	writeAndCache()
 	away.Kill()
-	meanwhile()
+	changeAndTruncateLogs()
 	seen := away.CountInLog(begins)
 	away.Restart()
 	if away.CountInLog(begins) == seen {
 		t.Error("it caught up, but not by snapshot")
 	}
-	afterwards()
+	verifyChanges()
 	c.WaitHealthy()
 
 	// The peer is killed several times during the snapshot.
-	before()
+	writeAndCache()
 	away.Kill()
-	meanwhile()
+	changeAndTruncateLogs()
 
 	interrupt := func() (begun bool) {
 		t.Helper()
 		seen := away.CountInLog(begins)
 		away.Up()
 		defer away.Kill()
-		until(t, "the snapshot begins, or the peer serves", func() bool {
+		waitUntil(t, "the snapshot begins, or the peer serves", func() bool {
 			st, err := away.Admin.Status(t.Context())
 			begun = away.CountInLog(begins) > seen
 			return begun || (err == nil && st.Self.Ready)
@@ -410,18 +410,18 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		if interrupt() {
 			continue
 		}
-		cut() // the last snapshot was complete before its kill
+		truncateLogs() // the last snapshot was complete before its kill
 		if i == 0 || !interrupt() {
 			t.Fatal("it caught up, but not by snapshot")
 		}
 	}
 	away.Restart()
-	afterwards()
+	verifyChanges()
 	c.WaitHealthy()
 
 	// The peer is frozen. It keeps its process, its kernel's cache and the files that its programs have open: one that
 	// others delete meanwhile, and one that is being written.
-	before()
+	writeAndCache()
 	orphan, err := os.Open(path(away, "goes"))
 	must(t, err)
 	defer orphan.Close()
@@ -432,10 +432,10 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	must(t, err)
 
 	away.Freeze()
-	meanwhile()
+	changeAndTruncateLogs()
 	seen = away.CountInLog(begins)
 	away.Thaw()
-	afterwards()
+	verifyChanges()
 
 	if got, err := io.ReadAll(orphan); err != nil || !bytes.Equal(got, now) {
 		t.Errorf("a file that was open when others deleted it: %d bytes, %v", len(got), err)
@@ -448,11 +448,11 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	}
 
 	must(t, orphan.Close())
-	until(t, "it has caught up by snapshot", func() bool { return away.CountInLog(begins) > seen })
+	waitUntil(t, "it has caught up by snapshot", func() bool { return away.CountInLog(begins) > seen })
 	c.WaitHealthy()
 
 	// The peer's store has freed everything that was deleted meanwhile: it contains exactly what the maps name.
-	until(t, "its store holds nothing else", func() bool {
+	waitUntil(t, "its store holds nothing else", func() bool {
 		var i admin.PeerInfo
 		if code := first.CtlJSON(&i, "peer", "info", away.Name()); code != 0 {
 			t.Fatalf("exit code %d", code)
@@ -473,7 +473,7 @@ func TestReturnWhileANewPeerLeads(t *testing.T) {
 	away.Terminate()
 	c.Add()
 	newest := c.Add()
-	until(t, "the newcomers vote", func() bool { return newest.Status().Cluster.Voters == 3 })
+	waitUntil(t, "the newcomers vote", func() bool { return newest.Status().Cluster.Voters == 3 })
 
 	first.Terminate() // another peer becomes the leader
 	first.Restart()
@@ -481,7 +481,7 @@ func TestReturnWhileANewPeerLeads(t *testing.T) {
 		t.Fatal("the first peer leads again")
 	}
 
-	want := content(1, 200_000)
+	want := seededBytes(1, 200_000)
 	must(t, os.WriteFile(newest.Path("meanwhile"), want, 0o644))
 	away.Restart()
 	if got, err := os.ReadFile(away.Path("meanwhile")); err != nil || !bytes.Equal(got, want) {

@@ -20,8 +20,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// beneath returns a function that lists the directory below a peer's mount.
-func beneath(t *testing.T, p *harness.Peer) func() []string {
+// listBeneathMount returns a function that lists the directory below a peer's mount.
+func listBeneathMount(t *testing.T, p *harness.Peer) func() []string {
 	t.Helper()
 	view := t.TempDir()
 	// a bind mount without the mounts inside.
@@ -42,14 +42,14 @@ func beneath(t *testing.T, p *harness.Peer) func() []string {
 	}
 }
 
-// mounted waits until something is mounted at the peer's mount point.
-func mounted(t *testing.T, p *harness.Peer) {
+// awaitMounted waits until something is mounted at the peer's mount point.
+func awaitMounted(t *testing.T, p *harness.Peer) {
 	t.Helper()
-	await(t, "mounted", func() bool { return len(harness.Mounts(p.Mount)) > 0 })
+	expectSoon(t, "mounted", func() bool { return len(harness.Mounts(p.Mount)) > 0 })
 }
 
-// mountedAs returns the device number of a peer's mount without asking its daemon.
-func mountedAs(t *testing.T, p *harness.Peer) string {
+// mountDevice returns the device number of a peer's mount without asking its daemon.
+func mountDevice(t *testing.T, p *harness.Peer) string {
 	t.Helper()
 	at, err := mount.TopMountAt(p.Mount)
 	if err != nil || at == nil {
@@ -58,8 +58,8 @@ func mountedAs(t *testing.T, p *harness.Peer) string {
 	return at.Device
 }
 
-// within runs fn, which uses a mount, and reports whether it returned in time.
-func within(d time.Duration, fn func()) bool {
+// returnsWithin runs fn, which uses a mount, and reports whether it returned in time.
+func returnsWithin(d time.Duration, fn func()) bool {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -81,7 +81,7 @@ func TestMountWhileWaitingForPeers(t *testing.T) {
 	p := c.Peer(3)
 	others := []*harness.Peer{c.Peer(1), c.Peer(2)}
 
-	old := content(1, 100_000)
+	old := seededBytes(1, 100_000)
 	if out, code := p.Ctl("layout", "set", p.Mount, "copies=3"); code != 0 {
 		t.Fatal(out)
 	}
@@ -89,7 +89,7 @@ func TestMountWhileWaitingForPeers(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	hidden := beneath(t, p)
+	hidden := listBeneathMount(t, p)
 	stop := func() {
 		t.Helper()
 		for _, q := range c.Peers() {
@@ -105,7 +105,7 @@ func TestMountWhileWaitingForPeers(t *testing.T) {
 	for _, mode := range []string{"fail", "wait", "read"} {
 		stop()
 		p.Up("--when-cut-off", mode)
-		mounted(t, p)
+		awaitMounted(t, p)
 		if st := p.Status(); st.Self.Ready || !strings.HasPrefix(st.Self.Reason, "starting") {
 			t.Errorf("%s: ready %v, %q", mode, st.Self.Ready, st.Self.Reason)
 		}
@@ -113,17 +113,17 @@ func TestMountWhileWaitingForPeers(t *testing.T) {
 		var waiting chan error
 		switch mode {
 		case "fail":
-			failsEarly(t, p)
+			checkFailMode(t, p)
 		case "wait":
-			waiting = waitsEarly(t, p)
+			waiting = checkWaitMode(t, p)
 		case "read":
-			readsEarly(t, p, old)
+			checkReadMode(t, p, old)
 		}
 		if names := hidden(); len(names) > 0 {
 			t.Errorf("%s: beneath the mount there is %q", mode, names)
 		}
 
-		before := mountedAs(t, p)
+		before := mountDevice(t, p)
 		for _, q := range others {
 			q.Up()
 		}
@@ -144,14 +144,14 @@ func TestMountWhileWaitingForPeers(t *testing.T) {
 				t.Errorf("%s: another mount reads %d bytes, %v", mode, len(got), err)
 			}
 		}
-		if now := mountedAs(t, p); now != before {
+		if now := mountDevice(t, p); now != before {
 			t.Errorf("%s: mounted anew: %s was %s", mode, now, before)
 		}
 	}
 }
 
-// failsEarly checks `fail`: the first operation waits, and all later ones fail at once.
-func failsEarly(t *testing.T, p *harness.Peer) {
+// checkFailMode checks `fail`: the first operation waits, and all later ones fail at once.
+func checkFailMode(t *testing.T, p *harness.Peer) {
 	t.Helper()
 	began := time.Now()
 	if err := os.WriteFile(p.Path("lost"), []byte("x"), 0o644); !errors.Is(err, syscall.EIO) {
@@ -168,8 +168,8 @@ func failsEarly(t *testing.T, p *harness.Peer) {
 	}
 }
 
-// waitsEarly checks `wait`. It returns the outcome of a write that continues to wait.
-func waitsEarly(t *testing.T, p *harness.Peer) chan error {
+// checkWaitMode checks `wait`. It returns the outcome of a write that continues to wait.
+func checkWaitMode(t *testing.T, p *harness.Peer) chan error {
 	t.Helper()
 	patient := make(chan error, 1)
 	go func() { patient <- os.WriteFile(p.Path("patient"), []byte("x"), 0o644) }()
@@ -197,8 +197,8 @@ func waitsEarly(t *testing.T, p *harness.Peer) chan error {
 	return patient
 }
 
-// readsEarly checks `read`: the mount shows the last known state and refuses changes.
-func readsEarly(t *testing.T, p *harness.Peer, old []byte) {
+// checkReadMode checks `read`: the mount shows the last known state and refuses changes.
+func checkReadMode(t *testing.T, p *harness.Peer, old []byte) {
 	t.Helper()
 	if got, err := os.ReadFile(p.Path("old")); err != nil || !bytes.Equal(got, old) {
 		t.Errorf("it reads %d bytes, %v", len(got), err)
@@ -215,7 +215,7 @@ func readsEarly(t *testing.T, p *harness.Peer, old []byte) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	await(t, "marked as read-only", func() bool {
+	expectSoon(t, "marked as read-only", func() bool {
 		var st unix.Statfs_t
 		return unix.Statfs(p.Mount, &st) == nil && st.Flags&unix.ST_RDONLY != 0
 	})
@@ -231,19 +231,19 @@ func TestStopWhileWaitingForPeers(t *testing.T) {
 	voter.Terminate()
 
 	p.Up()
-	mounted(t, p)
-	hidden := beneath(t, p)
+	awaitMounted(t, p)
+	hidden := listBeneathMount(t, p)
 	write := func(name string) chan error {
 		ended := make(chan error, 1)
 		go func() { ended <- os.WriteFile(p.Path(name), []byte("x"), 0o644) }()
 		return ended
 	}
 	// By then its supervisor knows the daemon.
-	await(t, "waiting for the voter", func() bool { return p.CountInLog("waiting for the cluster") > 0 })
-	first, before, waiting := p.Daemon(), mountedAs(t, p), write("before")
+	expectSoon(t, "waiting for the voter", func() bool { return p.CountInLog("waiting for the cluster") > 0 })
+	first, before, waiting := p.Daemon(), mountDevice(t, p), write("before")
 	p.Crash()
-	await(t, "taken over", func() bool { return p.CountInLog("took over the mount") > 0 })
-	if now := mountedAs(t, p); now != before {
+	expectSoon(t, "taken over", func() bool { return p.CountInLog("took over the mount") > 0 })
+	if now := mountDevice(t, p); now != before {
 		t.Errorf("the mount is %s, and was %s", now, before)
 	}
 	if now := p.Daemon(); now == first || now == 0 {
@@ -277,15 +277,15 @@ func TestMountOfANewPeerWithoutOthers(t *testing.T) {
 	}
 
 	p := c.AddWithoutWaiting(first.Token())
-	await(t, "admitted", func() bool {
+	expectSoon(t, "admitted", func() bool {
 		_, err := identity.Load(filepath.Join(p.Data, "identity"), nil)
 		return err == nil
 	})
 
 	first.FreezeDaemon()
 	defer first.Thaw()
-	mounted(t, p)
-	hidden := beneath(t, p)
+	awaitMounted(t, p)
+	hidden := listBeneathMount(t, p)
 	if err := os.WriteFile(p.Path("lost"), []byte("x"), 0o644); !errors.Is(err, syscall.EIO) &&
 		!errors.Is(err, syscall.EROFS) {
 		t.Errorf("a write: %v", err)
@@ -310,7 +310,7 @@ func TestCrashedDaemonKeepsItsMount(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{})
 	p := c.Peer(1)
-	hidden := beneath(t, p)
+	hidden := listBeneathMount(t, p)
 
 	stop := make(chan struct{})
 	var writers sync.WaitGroup
@@ -335,7 +335,7 @@ func TestCrashedDaemonKeepsItsMount(t *testing.T) {
 		if err := end(daemon); err != nil {
 			t.Fatal(err)
 		}
-		await(t, "started again", func() bool { now := p.Daemon(); return now != 0 && now != daemon })
+		expectSoon(t, "started again", func() bool { now := p.Daemon(); return now != 0 && now != daemon })
 		os.Rename(parts+".away", parts)
 		p.WaitReady()
 		if n := len(harness.Mounts(p.Mount)); n != 1 {
@@ -344,7 +344,7 @@ func TestCrashedDaemonKeepsItsMount(t *testing.T) {
 	}
 
 	close(stop)
-	if !within(20*time.Second, writers.Wait) {
+	if !returnsWithin(20*time.Second, writers.Wait) {
 		t.Error("the writers hang")
 	}
 	if names := hidden(); len(names) > 0 {

@@ -38,7 +38,7 @@ func TestMovedFilesGetTheirCopies(t *testing.T) {
 		check(os.WriteFile(p.Path(name), bytes.Repeat([]byte(name), 5000), 0o644))
 	}
 
-	hasThree := func(name string) {
+	wantThreeCopies := func(name string) {
 		t.Helper()
 		var w admin.Where
 		p.CtlJSON(&w, "where", p.Path(name))
@@ -54,23 +54,23 @@ func TestMovedFilesGetTheirCopies(t *testing.T) {
 	write("top/one/f")
 	check(os.Rename(p.Path("top/one/f"), p.Path("top/three/f")))
 	ctl("wait", "durable", p.Path("top/three/f"), "--timeout", "2m")
-	hasThree("top/three/f")
+	wantThreeCopies("top/three/f")
 
 	write("top/one/tree/sub/f")
 	ctl("wait", "durable", p.Path("top/one"), "--timeout", "2m")
 	check(os.Rename(p.Path("top/one/tree"), p.Path("top/three/tree")))
 	ctl("wait", "durable", p.Path("top/three/tree/sub/f"), "--timeout", "2m")
-	hasThree("top/three/tree/sub/f")
+	wantThreeCopies("top/three/tree/sub/f")
 
 	write("top/one/linked")
 	ctl("wait", "durable", p.Path("top/one"), "--timeout", "2m")
 	check(os.Link(p.Path("top/one/linked"), p.Path("top/three/linked")))
 	ctl("stat", p.Path("top/three/linked")) // the link is in the log now
 	ctl("wait", "healthy", "--timeout", "2m")
-	hasThree("top/three/linked")
+	wantThreeCopies("top/three/linked")
 
 	ctl("layout", "convert", "--wait", p.Path("top/one"))
-	hasThree("top/three/linked")
+	wantThreeCopies("top/three/linked")
 	ctl("layout", "set", p.Path("top"), "copies=1")
 	ctl("layout", "convert", "--wait", p.Path("top")) // both names are below it
 	var w admin.Where

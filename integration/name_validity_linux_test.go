@@ -15,14 +15,14 @@ import (
 	"dfs/integration/harness"
 )
 
-// oldFiles lets every file get a long name, however young it is.
-var oldFiles = []string{"DFS_FORCE_OLD_FILES=1"}
+// oldFilesEnv lets every file get a long name, however young it is.
+var oldFilesEnv = []string{"DFS_FORCE_OLD_FILES=1"}
 
-// shortNamesEnd is the time after which the kernel looks up a short name again.
-const shortNamesEnd = coherence.NameValidity + coherence.DeliverySlack
+// shortNameValidity is the time after which the kernel looks up a short name again.
+const shortNameValidity = coherence.NameValidity + coherence.DeliverySlack
 
 func needLongNames(t *testing.T) {
-	if !linuxFrom(t, 6, 18) {
+	if !kernelAtLeast(t, 6, 18) {
 		t.Skip("needs Linux 6.18")
 	}
 }
@@ -40,7 +40,7 @@ func newCachedFolder(t *testing.T, reader, writer *harness.Peer, dir string) cac
 	f := cachedFolder{t, reader, writer, dir}
 	must(t, os.Mkdir(reader.Path(dir), 0o755))
 	for i := range cachedFiles {
-		must(t, put(f.path(reader, i), []byte("old")))
+		must(t, writeFile(f.path(reader, i), []byte("old")))
 	}
 	f.statAll(writer) // ends the delegations
 	f.statAll(reader)
@@ -56,18 +56,18 @@ func (f cachedFolder) statAll(p *harness.Peer) {
 	}
 }
 
-// requests returns the reader's requests for a stat of each file after a pause.
-func (f cachedFolder) requests(pause time.Duration) int {
-	after(pause)
+// countRequests returns the reader's requests for a stat of each file after a pause.
+func (f cachedFolder) countRequests(pause time.Duration) int {
+	sleep(pause)
 	const metric = "dfs_mount_request_seconds_count"
 	before := f.reader.Metric(metric)
 	f.statAll(f.reader)
 	return int(f.reader.Metric(metric) - before)
 }
 
-// lengthen returns when the reader has long names of the files, and their listing.
-func (f cachedFolder) lengthen() {
-	until(f.t, "the names are long", func() bool { return f.requests(shortNamesEnd) < cachedFiles/4 })
+// awaitLongNames returns when the reader has long names of the files, and their listing.
+func (f cachedFolder) awaitLongNames() {
+	waitUntil(f.t, "the names are long", func() bool { return f.countRequests(shortNameValidity) < cachedFiles/4 })
 	f.listing(f.reader)
 }
 
@@ -86,7 +86,7 @@ func (f cachedFolder) change(i int) {
 	case 1:
 		must(f.t, os.Rename(path, path+".moved"))
 	case 2:
-		must(f.t, errors.Join(put(path+".new", []byte("newer")), os.Rename(path+".new", path)))
+		must(f.t, errors.Join(writeFile(path+".new", []byte("newer")), os.Rename(path+".new", path)))
 	}
 }
 
@@ -135,7 +135,7 @@ func (f cachedFolder) keepBusy() (stop func()) {
 	}
 }
 
-func (f cachedFolder) conflict() {
+func (f cachedFolder) changeWithConflict() {
 	for i := 0; i < cachedFiles; i += 10 {
 		open, err := os.Open(f.path(f.reader, cachedFiles-1-i))
 		must(f.t, err)
@@ -148,10 +148,10 @@ func (f cachedFolder) conflict() {
 	}
 }
 
-func (f cachedFolder) freeze() {
+func (f cachedFolder) changeWhileFrozen() {
 	f.reader.FreezeDaemon()
 	f.changeAll()
-	time.AfterFunc(shortNamesEnd, f.reader.Thaw)
+	time.AfterFunc(shortNameValidity, f.reader.Thaw)
 }
 
 // betweenDaemons kills the daemon, and calls fn before the next one starts. The guard gets no chance to expire names.
@@ -167,7 +167,7 @@ func (f cachedFolder) betweenDaemons(fn func()) {
 	fn()
 }
 
-func (f cachedFolder) kill() { f.betweenDaemons(f.changeAll) }
+func (f cachedFolder) changeWhileKilled() { f.betweenDaemons(f.changeAll) }
 
 // killWithInnerMount mounts a file system inside the drive between two daemons, so the second may not expire the names.
 func (f cachedFolder) killWithInnerMount() {
@@ -191,8 +191,8 @@ func (f cachedFolder) killWithInnerMount() {
 	}
 }
 
-// changeHere makes the changes through the reader's kernel, which uses each file meanwhile. That is no conflict.
-func (f cachedFolder) changeHere() {
+// changeOnReader makes the changes through the reader's kernel, which uses each file meanwhile. That is no conflict.
+func (f cachedFolder) changeOnReader() {
 	const expiry = "all names expire"
 	before := f.reader.CountInLog(expiry)
 	f.writer = f.reader
@@ -202,30 +202,31 @@ func (f cachedFolder) changeHere() {
 	}
 }
 
-// reload ends with a delegation, whose changes cause notifies only for the long names that the new daemon knows.
-func (f cachedFolder) reload() {
+// changeAfterReload ends with a delegation, whose changes cause notifies only for the long names that the new daemon
+// knows.
+func (f cachedFolder) changeAfterReload() {
 	f.reader.Reload()
 	f.reader.WaitReady()
-	f.delegate()
+	f.changeUnderDelegation()
 }
 
-// delegate lets the writer acquire the folder with its files before it changes them.
-func (f cachedFolder) delegate() {
+// changeUnderDelegation lets the writer acquire the folder with its files before it changes them.
+func (f cachedFolder) changeUnderDelegation() {
 	path := f.writer.Path(f.dir, "busy")
-	for end := time.Now().Add(time.Second); time.Now().Before(end); after(10 * time.Millisecond) {
+	for end := time.Now().Add(time.Second); time.Now().Before(end); sleep(10 * time.Millisecond) {
 		must(f.t, errors.Join(os.Symlink("x", path), os.Remove(path)))
 	}
 	f.changeAll()
 }
 
-// restore lets the reader's own daemon replace the files, which its kernel does not see.
-func (f cachedFolder) restore() {
+// changeByRestore lets the reader's own daemon replace the files, which its kernel does not see.
+func (f cachedFolder) changeByRestore() {
 	then := time.Now()
 	for i := range cachedFiles {
 		path := f.path(f.writer, i)
-		must(f.t, errors.Join(put(path+".new", []byte("newer")), os.Rename(path+".new", path)))
+		must(f.t, errors.Join(writeFile(path+".new", []byte("newer")), os.Rename(path+".new", path)))
 	}
-	f.lengthen()
+	f.awaitLongNames()
 	defer f.keepBusy()()
 	mustCtl(f.t, f.reader, "restore", f.reader.Path(f.dir), "--at", then.Format(time.RFC3339Nano), "--yes")
 	mustRead(f.t, f.path(f.reader, 0), []byte("old"))
@@ -237,23 +238,23 @@ func TestLongNamesStayFresh(t *testing.T) {
 	}
 	needLongNames(t)
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Env: oldFiles, Args: patientCalls})
+	c := harness.Start(t, 2, harness.Options{Env: oldFilesEnv, Args: longCutOffArgs})
 	for _, event := range []struct {
 		name string
 		run  func(cachedFolder)
 	}{
-		{"own changes", cachedFolder.changeHere},
-		{"delegation", cachedFolder.delegate},
-		{"conflict", cachedFolder.conflict},
-		{"restore", cachedFolder.restore},
-		{"freeze", cachedFolder.freeze},
-		{"kill", cachedFolder.kill},
-		{"reload", cachedFolder.reload},
+		{"own changes", cachedFolder.changeOnReader},
+		{"delegation", cachedFolder.changeUnderDelegation},
+		{"conflict", cachedFolder.changeWithConflict},
+		{"restore", cachedFolder.changeByRestore},
+		{"freeze", cachedFolder.changeWhileFrozen},
+		{"kill", cachedFolder.changeWhileKilled},
+		{"reload", cachedFolder.changeAfterReload},
 		{"inner mount", cachedFolder.killWithInnerMount},
 	} {
 		t.Run(event.name, func(t *testing.T) {
 			f := newCachedFolder(t, c.Peer(2), c.Peer(1), event.name)
-			f.lengthen()
+			f.awaitLongNames()
 			event.run(f)
 			f.checkAll()
 			f.reader.WaitReady()
@@ -264,9 +265,9 @@ func TestLongNamesStayFresh(t *testing.T) {
 func TestLongNamesEndBeforeARest(t *testing.T) {
 	needLongNames(t)
 	harness.Together(t)
-	c := startResting(t, 2, harness.Options{Env: oldFiles})
+	c := startResting(t, 2, harness.Options{Env: oldFilesEnv})
 	f := newCachedFolder(t, c.Peer(2), c.Peer(1), "dir")
-	f.lengthen()
+	f.awaitLongNames()
 	awaitRest(t, c, f.reader)
 	f.changeAll()
 	f.checkAll()
@@ -276,11 +277,11 @@ func TestLongNamesEndBeforeARest(t *testing.T) {
 func TestLongNamesSaveRequests(t *testing.T) {
 	needLongNames(t)
 	harness.Together(t)
-	p := harness.Start(t, 1, harness.Options{Env: oldFiles}).Peer(1)
+	p := harness.Start(t, 1, harness.Options{Env: oldFilesEnv}).Peer(1)
 	f := newCachedFolder(t, p, p, "dir")
 	for range 5 { // a late lease ends all long names
-		f.lengthen()
-		if f.requests(coherence.GuardedValidity+time.Second) < cachedFiles/4 {
+		f.awaitLongNames()
+		if f.countRequests(coherence.GuardedValidity+time.Second) < cachedFiles/4 {
 			return
 		}
 	}
@@ -290,15 +291,15 @@ func TestLongNamesSaveRequests(t *testing.T) {
 // On old kernels each stat after 250 ms costs one request, also for old files. Only the directories cost some more.
 func TestNamesStayShortOnOldKernels(t *testing.T) {
 	harness.Together(t)
-	opts := harness.Options{Env: oldFiles}
-	if linuxFrom(t, 6, 16) {
-		opts.Env = append(opts.Env, oldKernel...)
+	opts := harness.Options{Env: oldFilesEnv}
+	if kernelAtLeast(t, 6, 16) {
+		opts.Env = append(opts.Env, oldKernelEnv...)
 	}
 	p := harness.Start(t, 1, opts).Peer(1)
 	f := newCachedFolder(t, p, p, "dir")
-	fewest := f.requests(shortNamesEnd)
+	fewest := f.countRequests(shortNameValidity)
 	for range 9 {
-		fewest = min(fewest, f.requests(shortNamesEnd))
+		fewest = min(fewest, f.countRequests(shortNameValidity))
 	}
 	t.Logf("%d requests for %d files", fewest, cachedFiles)
 	if fewest < cachedFiles || fewest > cachedFiles+cachedFiles/4 {

@@ -39,7 +39,7 @@ show
 umount merged
 `
 
-const overlayShows = "changed:changed changed:more dir/arrived:moved dir/inner:dir/inner emptied/new:new kept:kept\n"
+const overlayListing = "changed:changed changed:more dir/arrived:moved dir/inner:dir/inner emptied/new:new kept:kept\n"
 
 // useOverlay runs overlayScript in dir, in a mount namespace that the daemons do not see. It calls meanwhile while the
 // overlay is mounted.
@@ -69,7 +69,7 @@ func useOverlay(t *testing.T, dir string, rootless bool, meanwhile func()) {
 	}
 	io.WriteString(in, "\n")
 	rest, _ := io.ReadAll(lines)
-	if err := cmd.Wait(); err != nil || first+string(rest) != strings.Repeat(overlayShows, 3) {
+	if err := cmd.Wait(); err != nil || first+string(rest) != strings.Repeat(overlayListing, 3) {
 		t.Fatalf("%v: %s\nthe overlay shows:\n%s%s", err, &complaints, first, rest)
 	}
 }
@@ -88,7 +88,7 @@ func TestDriveUnderAnOverlay(t *testing.T) {
 	harness.Together(t)
 	needOverlay(t)
 	// On newer kernels a late lease breaks an overlay in its first seconds (fs/mount/DESIGN.md).
-	c := harness.Start(t, 2, harness.Options{Env: oldKernel})
+	c := harness.Start(t, 2, harness.Options{Env: oldKernelEnv})
 	for name, rootless := range map[string]bool{"root": false, "rootless": true} {
 		useOverlay(t, c.Peer(1).Path(name), rootless, func() {})
 		for _, hidden := range []string{"moved", "removed"} {
@@ -112,13 +112,13 @@ func TestOverlayOutlivesConflictsAndLeases(t *testing.T) {
 	needOverlay(t)
 	c := harness.Start(t, 3, harness.Options{})
 	useOverlay(t, c.Peer(1).Path("overlay"), true, func() {
-		after(coherence.GuardedValidity + 5*time.Second)
+		sleep(coherence.GuardedValidity + 5*time.Second)
 		var both sync.WaitGroup
-		both.Go(func() { churn(t, c.Peer(1), c.Peer(2), "one", 20) })
-		both.Go(func() { churn(t, c.Peer(2), c.Peer(1), "two", 20) })
+		both.Go(func() { churnNames(t, c.Peer(1), c.Peer(2), "one", 20) })
+		both.Go(func() { churnNames(t, c.Peer(2), c.Peer(1), "two", 20) })
 		both.Wait()
 		c.Peer(1).FreezeDaemon()
-		if err := put(c.Peer(2).Path("after the lease"), nil); err != nil {
+		if err := writeFile(c.Peer(2).Path("after the lease"), nil); err != nil {
 			t.Error(err)
 		}
 		c.Peer(1).Thaw()

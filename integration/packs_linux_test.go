@@ -14,13 +14,13 @@ import (
 	"dfs/net/testenv"
 )
 
-// extentsOf returns how many different extents the files of a tree have.
-func (x *coded) extentsOf(peer int) int {
-	x.t.Helper()
+// countExtents returns how many different extents the files of a tree have.
+func (tree *modelTree) countExtents(peer int) int {
+	tree.t.Helper()
 	ids := map[string]bool{}
-	for name := range x.plain {
-		w, err := x.c.Peer(peer).Admin.Where(x.t.Context(), "/tree/"+name)
-		must(x.t, err)
+	for name := range tree.want {
+		w, err := tree.c.Peer(peer).Admin.Where(tree.t.Context(), "/tree/"+name)
+		must(tree.t, err)
 		for _, e := range w.Extents {
 			ids[e.ID] = true
 		}
@@ -28,33 +28,33 @@ func (x *coded) extentsOf(peer int) int {
 	return len(ids)
 }
 
-// change creates, overwrites, truncates, copies or removes a small file.
-func (x *coded) change(peer int, r *rand.Rand) {
-	x.t.Helper()
+// changeRandomFile creates, overwrites, truncates, copies or removes a small file.
+func (tree *modelTree) changeRandomFile(peer int, r *rand.Rand) {
+	tree.t.Helper()
 	name := fmt.Sprint("f", r.IntN(400))
-	path := x.c.Peer(peer).Path("tree", name)
-	old := x.plain[name]
+	path := tree.c.Peer(peer).Path("tree", name)
+	old := tree.want[name]
 	switch how := r.IntN(6); {
 	case len(old) == 0 || how == 0:
-		x.put(peer, name, content(r.Uint64(), 300+r.IntN(3800)))
+		tree.writeFile(peer, name, seededBytes(r.Uint64(), 300+r.IntN(3800)))
 	case how == 1:
 		at := r.IntN(len(old))
-		b := content(r.Uint64(), 1+r.IntN(600))
+		b := seededBytes(r.Uint64(), 1+r.IntN(600))
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
-		must(x.t, err)
+		must(tree.t, err)
 		_, err = f.WriteAt(b, int64(at))
-		must(x.t, err)
-		must(x.t, f.Close())
-		x.plain[name] = slices.Concat(old[:at], b, old[min(len(old), at+len(b)):])
+		must(tree.t, err)
+		must(tree.t, f.Close())
+		tree.want[name] = slices.Concat(old[:at], b, old[min(len(old), at+len(b)):])
 	case how == 2:
 		size := r.IntN(4096)
-		must(x.t, os.Truncate(path, int64(size)))
-		x.plain[name] = slices.Concat(old, make([]byte, size))[:size]
+		must(tree.t, os.Truncate(path, int64(size)))
+		tree.want[name] = slices.Concat(old, make([]byte, size))[:size]
 	case how == 3:
-		x.copy(path, name)
+		tree.copyFile(path, name)
 	default:
-		must(x.t, os.Remove(path))
-		delete(x.plain, name)
+		must(tree.t, os.Remove(path))
+		delete(tree.want, name)
 	}
 }
 
@@ -63,17 +63,17 @@ func (x *coded) change(peer int, r *rand.Rand) {
 func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=1s"}})
-	x := &coded{t: t, c: c, plain: map[string][]byte{}}
+	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
 	r := testenv.PCG(t, 1, 2)
 
 	for round := range harness.Size(4, 16) {
 		writer := 1 + round%4
 		for range 150 {
-			x.change(writer, r)
+			tree.changeRandomFile(writer, r)
 		}
-		x.same(1 + (round+1)%4) // that ends the delegations, so nothing is left in a journal
-		if round%2 == 0 {       // the kill comes during a conversion; otherwise during the leader's walk
-			x.must(writer, "layout", "convert", c.Peer(writer).Path("tree"))
+		tree.verifyOn(1 + (round+1)%4) // that ends the delegations, so nothing is left in a journal
+		if round%2 == 0 {              // the kill comes during a conversion; otherwise during the leader's walk
+			tree.mustCtl(writer, "layout", "convert", c.Peer(writer).Path("tree"))
 		}
 		if round%8 == harness.Size(2, 6) {
 			c.KillAll()
@@ -89,31 +89,31 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 	}
 
 	c.WaitHealthy()
-	few := func() bool { return x.extentsOf(1) < len(x.plain)/2 }
-	until(t, "the leader has packed most files", few)
-	t.Logf("%d files have %d extents", len(x.plain), x.extentsOf(1))
-	x.same(1, 2, 3, 4)
+	few := func() bool { return tree.countExtents(1) < len(tree.want)/2 }
+	waitUntil(t, "the leader has packed most files", few)
+	t.Logf("%d files have %d extents", len(tree.want), tree.countExtents(1))
+	tree.verifyOn(1, 2, 3, 4)
 
-	for _, s := range segments(t, c.Peer(2)) {
+	for _, s := range segmentPaths(t, c.Peer(2)) {
 		info, err := os.Stat(s)
 		must(t, err)
 		for range 300 {
-			flipAt(t, s, r.Int64N(info.Size()), uint(r.IntN(8)))
+			flipBit(t, s, r.Int64N(info.Size()), uint(r.IntN(8)))
 		}
 	}
-	if h := total(scrub(t, c.Peer(2))); h.Healed == 0 || h.Waiting+h.Damaged != 0 {
+	if h := sumScrubHealth(runScrub(t, c.Peer(2))); h.Healed == 0 || h.Waiting+h.Damaged != 0 {
 		t.Errorf("the scrub: %+v", h)
 	}
 	harness.CheckCopies(t, c.Peer(1), "tree", 2)
 
 	c.Peer(4).Leave()
 	c.WaitHealthy()
-	until(t, "the files are packed again", few)
+	waitUntil(t, "the files are packed again", few)
 
 	lost := c.Peer(3)
 	lost.Kill()
 	lost.Forget()
-	remove(t, c.Peer(1), lost.Name())
+	removeDeadPeer(t, c.Peer(1), lost.Name())
 	c.WaitHealthy()
 	harness.CheckCopies(t, c.Peer(1), "tree", 2)
 
@@ -121,7 +121,7 @@ func TestSmallFilesArePackedWhilePeersDie(t *testing.T) {
 		p.Kill() // kernels forget their pages
 		p.Restart()
 	}
-	x.same(1, 2)
+	tree.verifyOn(1, 2)
 }
 
 // TestRoomOfSmallFiles measures what small files take over three peers, before and after they are packed.
@@ -139,33 +139,33 @@ func TestRoomOfSmallFiles(t *testing.T) {
 			dir := c.Peer(1).Path("d")
 			must(t, os.Mkdir(dir, 0o755))
 			for i := range files {
-				must(t, os.WriteFile(filepath.Join(dir, fmt.Sprint("file-", i)), content(uint64(i), size), 0o644))
+				must(t, os.WriteFile(filepath.Join(dir, fmt.Sprint("file-", i)), seededBytes(uint64(i), size), 0o644))
 			}
 			_, err := os.ReadDir(c.Peer(2).Path("d")) // that ends the delegation
 			must(t, err)
 
-			each := func() (bytes int64) {
+			bytesPerFile := func() (bytes int64) {
 				for _, p := range c.Peers() {
-					for _, s := range segments(t, p) {
-						bytes += taken(t, s)
+					for _, s := range segmentPaths(t, p) {
+						bytes += allocatedBytes(t, s)
 					}
 				}
 				return bytes / files
 			}
 
-			before := each()
+			before := bytesPerFile()
 			var doc admin.Conversion
 			if code := c.Peer(1).CtlJSON(&doc, "layout", "convert", "--wait", dir); code != 0 || doc.Packed < files-3 {
 				t.Fatalf("exit code %d: %+v", code, doc)
 			}
 
 			// A store looks for dead bytes once it has been at rest for a minute or two.
-			for end := time.Now().Add(5 * time.Minute); each() > most; <-time.After(time.Second) {
+			for end := time.Now().Add(5 * time.Minute); bytesPerFile() > most; <-time.After(time.Second) {
 				if time.Now().After(end) {
-					t.Fatalf("a file takes %d bytes, and took %d before", each(), before)
+					t.Fatalf("a file takes %d bytes, and took %d before", bytesPerFile(), before)
 				}
 			}
-			t.Logf("a file of %d bytes takes %d bytes in segments before, and %d after", size, before, each())
+			t.Logf("a file of %d bytes takes %d bytes in segments before, and %d after", size, before, bytesPerFile())
 		})
 	}
 }

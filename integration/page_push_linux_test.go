@@ -33,7 +33,7 @@ func TestPushedPagesAreNeverStale(t *testing.T) {
 		long = time.Minute
 	}
 
-	kernels(t, func(t *testing.T, opts harness.Options) {
+	forEachKernel(t, func(t *testing.T, opts harness.Options) {
 		c := startPartlyWatched(t, opts)
 		name := "pages"
 		if err := os.WriteFile(c.Peer(1).Path(name), make([]byte, pages*page), 0o644); err != nil {
@@ -135,153 +135,154 @@ func TestPushedPagesHideNoChange(t *testing.T) {
 	}
 
 	c := harness.Start(t, 2, harness.Options{})
-	s := &scribbled{t: t, random: testenv.Rand(t)}
-	s.must(os.WriteFile(c.Peer(1).Path("from"), bytes.Repeat([]byte("from"), scribbledMax/4), 0o644))
-	s.anew(c.Peer(1))
+	m := &modelFile{t: t, random: testenv.Rand(t)}
+	m.must(os.WriteFile(c.Peer(1).Path("from"), bytes.Repeat([]byte("from"), modelFileMax/4), 0o644))
+	m.rewrite(c.Peer(1))
 	ways := map[string]func(*harness.Peer){
-		"write": s.write, "a map": s.mapped, "truncate": s.truncate, "an open that cuts": s.anew, "a copy": s.copy,
-		"a hole": s.punch, "rename": s.replace,
+		"write": m.write, "a map": m.writeMapped, "truncate": m.truncate, "an open that cuts": m.rewrite,
+		"a copy": m.copyRange, "a hole": m.punchHole, "rename": m.replace,
 	}
 	names := slices.Sorted(maps.Keys(ways))
 	rounds := 0
 
 	for end := time.Now().Add(long); time.Now().Before(end); rounds++ {
 		one, other := c.Peer(1+rounds%2), c.Peer(2-rounds%2)
-		s.scatter(one)
-		s.scatter(other)
-		way := names[s.random.IntN(len(names))]
+		m.readScattered(one)
+		m.readScattered(other)
+		way := names[m.random.IntN(len(names))]
 		ways[way](one)
-		s.same(one, way+" here")
-		s.same(other, way+" on another mount")
+		m.verify(one, way+" here")
+		m.verify(other, way+" on another mount")
 	}
 	t.Logf("%d changes", rounds)
 }
 
-const scribbledMax = 3 << 20
+const modelFileMax = 3 << 20
 
-// scribbled is a file that changes in many ways, with its expected content.
-type scribbled struct {
+// modelFile is a file that changes in many ways, with its expected content.
+type modelFile struct {
 	t      *testing.T
 	random *testenv.SharedRand
 	want   []byte
 }
 
-func (s *scribbled) must(err error) {
+func (m *modelFile) must(err error) {
 	if err != nil {
-		s.t.Helper()
-		s.t.Fatal(err)
+		m.t.Helper()
+		m.t.Fatal(err)
 	}
 }
 
-func (s *scribbled) open(p *harness.Peer, flags int, do func(*os.File)) {
+func (m *modelFile) withFile(p *harness.Peer, flags int, do func(*os.File)) {
 	f, err := os.OpenFile(p.Path("f"), flags, 0)
-	s.must(err)
+	m.must(err)
 	do(f)
-	s.must(f.Close())
+	m.must(f.Close())
 }
 
-// scatter reads random places of the file, or its beginning in small requests, so that the daemon pushes the rest.
-func (s *scribbled) scatter(p *harness.Peer) {
-	s.open(p, os.O_RDONLY, func(f *os.File) {
-		s.must(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
-		s.must(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM))
-		narrow := s.random.IntN(2) == 0
+// readScattered reads random places of the file, or its beginning in small requests, so that the daemon pushes the
+// rest.
+func (m *modelFile) readScattered(p *harness.Peer) {
+	m.withFile(p, os.O_RDONLY, func(f *os.File) {
+		m.must(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED))
+		m.must(unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM))
+		narrow := m.random.IntN(2) == 0
 		for i := range int64(12) {
 			size := int64(512)
-			off := i%3<<20 + s.random.Int64N(1<<20)
+			off := i%3<<20 + m.random.Int64N(1<<20)
 			if narrow {
 				size = 96 << 10
 				off = i * 96 << 10
 			}
 			if _, err := f.ReadAt(make([]byte, size), off); err != io.EOF {
-				s.must(err)
+				m.must(err)
 			}
 		}
 	})
 }
 
-func (s *scribbled) same(p *harness.Peer, after string) {
+func (m *modelFile) verify(p *harness.Peer, after string) {
 	got, err := os.ReadFile(p.Path("f"))
-	s.must(err)
-	if !bytes.Equal(got, s.want) {
+	m.must(err)
+	if !bytes.Equal(got, m.want) {
 		at := 0
-		for at < min(len(got), len(s.want)) && got[at] == s.want[at] {
+		for at < min(len(got), len(m.want)) && got[at] == m.want[at] {
 			at++
 		}
-		s.t.Fatalf("after %s %d bytes of %d are read, others from %d on", after, len(got), len(s.want), at)
+		m.t.Fatalf("after %s %d bytes of %d are read, others from %d on", after, len(got), len(m.want), at)
 	}
 }
 
 // resize sets the length of the expected content.
-func (s *scribbled) resize(n int) {
-	s.want = append(s.want[:min(n, len(s.want)):min(n, len(s.want))], make([]byte, max(0, n-len(s.want)))...)
+func (m *modelFile) resize(n int) {
+	m.want = append(m.want[:min(n, len(m.want)):min(n, len(m.want))], make([]byte, max(0, n-len(m.want)))...)
 }
 
-// some changes a random range of the expected content, and returns its bytes and offset.
-func (s *scribbled) some() (p []byte, off int64) {
-	s.resize(max(len(s.want), 1<<16))
-	at := s.random.IntN(len(s.want) - 1<<14)
+// changeRange changes a random range of the expected content, and returns its bytes and offset.
+func (m *modelFile) changeRange() (p []byte, off int64) {
+	m.resize(max(len(m.want), 1<<16))
+	at := m.random.IntN(len(m.want) - 1<<14)
 	for i := range 1 << 14 {
-		s.want[at+i] = byte(s.random.Uint32())
+		m.want[at+i] = byte(m.random.Uint32())
 	}
-	return s.want[at : at+1<<14], int64(at)
+	return m.want[at : at+1<<14], int64(at)
 }
 
-func (s *scribbled) write(p *harness.Peer) {
-	s.open(p, os.O_WRONLY, func(f *os.File) {
-		s.must(f.Truncate(int64(max(len(s.want), 1<<16))))
-		_, err := f.WriteAt(s.some())
-		s.must(err)
+func (m *modelFile) write(p *harness.Peer) {
+	m.withFile(p, os.O_WRONLY, func(f *os.File) {
+		m.must(f.Truncate(int64(max(len(m.want), 1<<16))))
+		_, err := f.WriteAt(m.changeRange())
+		m.must(err)
 	})
 }
 
-func (s *scribbled) mapped(p *harness.Peer) {
-	s.open(p, os.O_RDWR, func(f *os.File) {
-		s.must(f.Truncate(int64(max(len(s.want), 1<<16))))
-		b, off := s.some()
-		m, err := unix.Mmap(int(f.Fd()), 0, len(s.want), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
-		s.must(err)
-		copy(m[off:], b)
-		s.must(unix.Munmap(m))
+func (m *modelFile) writeMapped(p *harness.Peer) {
+	m.withFile(p, os.O_RDWR, func(f *os.File) {
+		m.must(f.Truncate(int64(max(len(m.want), 1<<16))))
+		b, off := m.changeRange()
+		pages, err := unix.Mmap(int(f.Fd()), 0, len(m.want), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+		m.must(err)
+		copy(pages[off:], b)
+		m.must(unix.Munmap(pages))
 	})
 }
 
-func (s *scribbled) truncate(p *harness.Peer) {
-	for _, n := range []int{s.random.IntN(scribbledMax), s.random.IntN(scribbledMax/4096) * 4096} {
-		s.must(os.Truncate(p.Path("f"), int64(n)))
-		s.resize(n)
+func (m *modelFile) truncate(p *harness.Peer) {
+	for _, n := range []int{m.random.IntN(modelFileMax), m.random.IntN(modelFileMax/4096) * 4096} {
+		m.must(os.Truncate(p.Path("f"), int64(n)))
+		m.resize(n)
 	}
 }
 
-func (s *scribbled) anew(p *harness.Peer) {
-	s.want = bytes.Repeat([]byte{byte(s.random.Uint32())}, scribbledMax)
-	s.must(os.WriteFile(p.Path("f"), s.want, 0o644))
+func (m *modelFile) rewrite(p *harness.Peer) {
+	m.want = bytes.Repeat([]byte{byte(m.random.Uint32())}, modelFileMax)
+	m.must(os.WriteFile(p.Path("f"), m.want, 0o644))
 }
 
-func (s *scribbled) copy(p *harness.Peer) {
+func (m *modelFile) copyRange(p *harness.Peer) {
 	src, err := os.Open(p.Path("from"))
-	s.must(err)
+	m.must(err)
 	defer src.Close()
-	s.open(p, os.O_WRONLY, func(f *os.File) {
-		at := s.random.IntN(scribbledMax/2/4096) * 4096
+	m.withFile(p, os.O_WRONLY, func(f *os.File) {
+		at := m.random.IntN(modelFileMax/2/4096) * 4096
 		var from, to int64 = 0, int64(at)
-		n, err := unix.CopyFileRange(int(src.Fd()), &from, int(f.Fd()), &to, scribbledMax/2, 0)
-		s.must(err)
-		s.resize(max(len(s.want), at+n))
-		copy(s.want[at:], bytes.Repeat([]byte("from"), n/4))
+		n, err := unix.CopyFileRange(int(src.Fd()), &from, int(f.Fd()), &to, modelFileMax/2, 0)
+		m.must(err)
+		m.resize(max(len(m.want), at+n))
+		copy(m.want[at:], bytes.Repeat([]byte("from"), n/4))
 	})
 }
 
-func (s *scribbled) punch(p *harness.Peer) {
-	s.open(p, os.O_WRONLY, func(f *os.File) {
-		at := s.random.IntN(scribbledMax / 2)
-		s.must(unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(at),
-			scribbledMax/4))
-		clear(s.want[min(at, len(s.want)):min(at+scribbledMax/4, len(s.want))])
+func (m *modelFile) punchHole(p *harness.Peer) {
+	m.withFile(p, os.O_WRONLY, func(f *os.File) {
+		at := m.random.IntN(modelFileMax / 2)
+		m.must(unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(at),
+			modelFileMax/4))
+		clear(m.want[min(at, len(m.want)):min(at+modelFileMax/4, len(m.want))])
 	})
 }
 
-func (s *scribbled) replace(p *harness.Peer) {
-	s.must(os.WriteFile(p.Path("g"), s.want, 0o644))
-	s.must(os.Rename(p.Path("g"), p.Path("f")))
+func (m *modelFile) replace(p *harness.Peer) {
+	m.must(os.WriteFile(p.Path("g"), m.want, 0o644))
+	m.must(os.Rename(p.Path("g"), p.Path("f")))
 }

@@ -15,37 +15,37 @@ import (
 	"dfs/net/cluster"
 )
 
-// cut is a partial partition: two of three peers lose packets between them, and both can talk to the third.
-type cut struct {
+// partialCut is a partial partition: two of three peers lose packets between them, and both can talk to the third.
+type partialCut struct {
 	name         string
 	a, b, bridge int
-	drop         func(c *split, a, b int)
-	led          bool // a is the leader
+	drop         func(c *partitionCluster, a, b int)
+	cutsLeader   bool // a is the leader
 	relayed      bool // when it began, some link still used the relay of the previous cut
 }
 
-// reachStall is how long a read takes if its data cannot be reached: one recall through the third peer, and the timeout
-// of a get.
-const reachStall = 2 * time.Second
+// unreachableStallLimit is how long a read takes if its data cannot be reached: one recall through the third peer, and
+// the timeout of a get.
+const unreachableStallLimit = 2 * time.Second
 
-// relayStall is how long two peers that were cut off from each other are without a link: until each has found its old
-// link dead, and the third peer relays a new one.
-const relayStall = 3 * time.Second
+// relayStallLimit is how long two peers that were cut off from each other are without a link: until each has found its
+// old link dead, and the third peer relays a new one.
+const relayStallLimit = 3 * time.Second
 
-// cuts returns the partial partitions: in both directions and in one, with the leader in each role.
-func (s *split) cuts() []cut {
-	both := func(c *split, a, b int) { c.Cut(a, b) }
-	there := func(c *split, a, b int) { c.CutOneWay(a, b) }
-	back := func(c *split, a, b int) { c.CutOneWay(b, a) }
-	all := []cut{
+// partialCuts returns the partial partitions: in both directions and in one, with the leader in each role.
+func (fx *partitionCluster) partialCuts() []partialCut {
+	both := func(c *partitionCluster, a, b int) { c.Cut(a, b) }
+	there := func(c *partitionCluster, a, b int) { c.CutOneWay(a, b) }
+	back := func(c *partitionCluster, a, b int) { c.CutOneWay(b, a) }
+	all := []partialCut{
 		{name: "two followers", drop: both},
-		{name: "the leader and a follower", drop: both, led: true},
-		{name: "from the leader to a follower", drop: there, led: true},
-		{name: "from a follower to the leader", drop: back, led: true},
+		{name: "the leader and a follower", drop: both, cutsLeader: true},
+		{name: "from the leader to a follower", drop: there, cutsLeader: true},
+		{name: "from a follower to the leader", drop: back, cutsLeader: true},
 	}
 	if harness.Soak() {
-		all = append(all, cut{name: "from a follower to another", drop: there},
-			cut{name: "back from a follower to another", drop: back})
+		all = append(all, partialCut{name: "from a follower to another", drop: there},
+			partialCut{name: "back from a follower to another", drop: back})
 		all = append(all, all...)
 	}
 	return all
@@ -55,48 +55,48 @@ func (s *split) cuts() []cut {
 // mounts write, sync, read, list and rename all the time. They see no error and no stale answer, and wait no longer
 // than when a peer falls silent. If one of the two peers leads, the third takes over.
 func TestPartialPartitions(t *testing.T) {
-	s := newSplit(t, 3)
-	s.alone()
-	for n, c := range s.cuts() {
-		lead := s.leader()
-		rest := s.others(lead)
+	fx := startPartitionCluster(t, 3)
+	fx.makeSingleCopyDir()
+	for n, c := range fx.partialCuts() {
+		lead := fx.leader()
+		rest := fx.others(lead)
 		c.a = rest[0]
 		c.b = rest[1]
 		c.bridge = lead
-		promise := otherStall
-		if c.led {
+		promise := followerStallLimit
+		if c.cutsLeader {
 			c.a = lead
 			c.b = rest[0]
 			c.bridge = rest[1]
-			promise = leaderStall
+			promise = leaderStallLimit
 		}
 		t.Logf("%s: peers %d and %d; %d hears both", c.name, c.a, c.b, c.bridge)
 
 		began := time.Now()
-		l := newLoad(t)
-		l.tag = fmt.Sprintf("%d-", n)
-		l.pace = 50 * time.Millisecond
-		end := l.start(s.Peers()...)
-		after(500 * time.Millisecond)
+		load := newWorkload(t)
+		load.tag = fmt.Sprintf("%d-", n)
+		load.pace = 50 * time.Millisecond
+		end := load.start(fx.Peers()...)
+		sleep(500 * time.Millisecond)
 
-		c.relayed = s.anyRelayed()
-		c.drop(s, c.a, c.b)
-		s.across(c)
-		s.behind(c)
-		after(2 * time.Second)
+		c.relayed = fx.anyRelayed()
+		c.drop(fx, c.a, c.b)
+		fx.checkReadsAcrossCut(c)
+		fx.checkRelayedRead(c)
+		sleep(2 * time.Second)
 
 		worst := end()
-		if who := s.leader(); who != c.bridge {
+		if who := fx.leader(); who != c.bridge {
 			t.Errorf("%s: peer %d leads", c.name, who)
 		}
 		t.Logf("%s: %v", c.name, worst)
 		for kind, d := range worst.worst {
-			if d > allowed(promise) {
+			if d > withMargin(promise) {
 				t.Errorf("%s: some %s took %v, promised within %v", c.name, kind, d, promise)
 			}
 		}
 
-		for i, p := range s.Peers() {
+		for i, p := range fx.Peers() {
 			st := p.Status()
 			if !st.Self.Ready {
 				t.Errorf("%s: mount %d does not serve: %s", c.name, i+1, st.Self.Reason)
@@ -109,34 +109,34 @@ func TestPartialPartitions(t *testing.T) {
 		}
 
 		cutFor := time.Since(began)
-		s.Heal()
-		s.WaitHealthy()
-		l.same(s.Peers())
+		fx.Heal()
+		fx.WaitHealthy()
+		load.verifyOnPeers(fx.Peers())
 
 		looked := 0
-		for name := range l.files {
-			s.copiesOf(name, 2)
+		for name := range load.files {
+			fx.wantCopies(name, 2)
 			if looked == 50 {
 				break
 			}
 			looked++
 		}
 
-		for name := range l.files {
-			if err := os.Remove(s.Peer(c.b).Path(name)); err != nil {
+		for name := range load.files {
+			if err := os.Remove(fx.Peer(c.b).Path(name)); err != nil {
 				t.Errorf("%s: %v", c.name, err)
 			}
 		}
-		s.healed()
+		fx.healAndVerify()
 		t.Logf("cut for %v, all in %v", cutFor, time.Since(began))
 	}
 
-	rest := s.others(s.leader())
-	s.outOfReach(rest[0], rest[1])
+	rest := fx.others(fx.leader())
+	fx.checkUnreachableRead(rest[0], rest[1])
 }
 
-func (s *split) anyRelayed() bool {
-	for _, p := range s.Peers() {
+func (fx *partitionCluster) anyRelayed() bool {
+	for _, p := range fx.Peers() {
 		for _, q := range p.Status().Peers {
 			if strings.HasPrefix(q.Link, "relayed") {
 				return true
@@ -146,17 +146,17 @@ func (s *split) anyRelayed() bool {
 	return false
 }
 
-// across checks that data from one side of the cut can be read on the other, and that the third peer has the second
-// copy. If the cut also hits a relayed link to the third peer, the copy may go to either peer.
-func (s *split) across(c cut) {
-	s.t.Helper()
+// checkReadsAcrossCut checks that data from one side of the cut can be read on the other, and that the third peer has
+// the second copy. If the cut also hits a relayed link to the third peer, the copy may go to either peer.
+func (fx *partitionCluster) checkReadsAcrossCut(c partialCut) {
+	fx.t.Helper()
 	for k, from := range []int{c.a, c.b} {
 		to := []int{c.b, c.a}[k]
-		name := fmt.Sprintf("across-%d-%d", len(s.files), from)
-		data := content(uint64(len(s.files)), 300_000)
-		f, err := os.Create(s.Peer(from).Path(name))
+		name := fmt.Sprintf("across-%d-%d", len(fx.files), from)
+		data := seededBytes(uint64(len(fx.files)), 300_000)
+		f, err := os.Create(fx.Peer(from).Path(name))
 		if err != nil {
-			s.t.Errorf("%s: %v", c.name, err)
+			fx.t.Errorf("%s: %v", c.name, err)
 			continue
 		}
 		_, err = f.Write(data)
@@ -167,106 +167,106 @@ func (s *split) across(c cut) {
 			err = cerr
 		}
 		if err != nil {
-			s.t.Errorf("%s: write on mount %d: %v", c.name, from, err)
+			fx.t.Errorf("%s: write on mount %d: %v", c.name, from, err)
 			continue
 		}
 
-		s.files[name] = data
-		if got, err := os.ReadFile(s.Peer(to).Path(name)); err != nil || !bytes.Equal(got, data) {
-			s.t.Errorf("%s: mount %d reads %d of %d bytes that were written on mount %d, %v", c.name, to, len(got),
+		fx.files[name] = data
+		if got, err := os.ReadFile(fx.Peer(to).Path(name)); err != nil || !bytes.Equal(got, data) {
+			fx.t.Errorf("%s: mount %d reads %d of %d bytes that were written on mount %d, %v", c.name, to, len(got),
 				len(data), from, err)
 		}
 
-		for _, who := range s.replicas(name, c.bridge) {
-			if (!c.relayed && slices.Contains(who, s.id(to))) || len(who) != 2 {
-				s.t.Errorf("%s: written on mount %d, its copies are with %v", c.name, from, who)
+		for _, who := range fx.replicaHolders(name, c.bridge) {
+			if (!c.relayed && slices.Contains(who, fx.peerID(to))) || len(who) != 2 {
+				fx.t.Errorf("%s: written on mount %d, its copies are with %v", c.name, from, who)
 			}
 		}
 	}
 }
 
-// alone creates a directory whose files have a single copy, on the writer's peer.
-func (s *split) alone() {
-	dir := s.Peer(1).Path("alone")
+// makeSingleCopyDir creates a directory whose files have a single copy, on the writer's peer.
+func (fx *partitionCluster) makeSingleCopyDir() {
+	dir := fx.Peer(1).Path("alone")
 	if err := os.Mkdir(dir, 0o755); err != nil {
-		s.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
-	if out, code := s.Peer(1).Ctl("layout", "set", dir, "copies=1,policy=local-first"); code != 0 {
-		s.t.Fatalf("layout: %s", out)
+	if out, code := fx.Peer(1).Ctl("layout", "set", dir, "copies=1,policy=local-first"); code != 0 {
+		fx.t.Fatalf("layout: %s", out)
 	}
 }
 
-// behind reads a file whose only copy is on the other side of the cut. The third peer can read it at once, and relays
-// it to the other one as soon as that has found its link dead.
-func (s *split) behind(c cut) {
-	s.t.Helper()
-	name, data := s.lone(c.a)
+// checkRelayedRead reads a file whose only copy is on the other side of the cut. The third peer can read it at once,
+// and relays it to the other one as soon as that has found its link dead.
+func (fx *partitionCluster) checkRelayedRead(c partialCut) {
+	fx.t.Helper()
+	name, data := fx.writeSingleCopy(c.a)
 	began := time.Now()
 	for {
-		got, err := os.ReadFile(s.Peer(c.b).Path(name))
+		got, err := os.ReadFile(fx.Peer(c.b).Path(name))
 		took := time.Since(began)
 		if err == nil && bytes.Equal(got, data) {
-			s.t.Logf("%s: peer %d reads by way of peer %d after %v", c.name, c.b, c.bridge, took)
+			fx.t.Logf("%s: peer %d reads by way of peer %d after %v", c.name, c.b, c.bridge, took)
 			break
 		}
-		if !errors.Is(err, syscall.EIO) || took > allowed(relayStall) {
-			s.t.Errorf("%s: mount %d reads %d bytes whose only copy is with peer %d: %v after %v",
+		if !errors.Is(err, syscall.EIO) || took > withMargin(relayStallLimit) {
+			fx.t.Errorf("%s: mount %d reads %d bytes whose only copy is with peer %d: %v after %v",
 				c.name, c.b, len(got),
 				c.a, err, took)
 			break
 		}
-		after(50 * time.Millisecond)
+		sleep(50 * time.Millisecond)
 	}
 
-	if got, err := os.ReadFile(s.Peer(c.bridge).Path(name)); err != nil || !bytes.Equal(got, data) {
-		s.t.Errorf("%s: mount %d reads %d of %d bytes of %s, %v", c.name, c.bridge, len(got), len(data), name, err)
+	if got, err := os.ReadFile(fx.Peer(c.bridge).Path(name)); err != nil || !bytes.Equal(got, data) {
+		fx.t.Errorf("%s: mount %d reads %d of %d bytes of %s, %v", c.name, c.bridge, len(got), len(data), name, err)
 	}
 }
 
-// lone writes a file whose only copy is with peer i.
-func (s *split) lone(i int) (name string, data []byte) {
-	s.t.Helper()
-	name = fmt.Sprintf("alone/%d-%d", i, len(s.files))
-	data = content(uint64(len(s.files)), 20_000)
-	if _, err := s.write(i, name, data); err != nil {
-		s.t.Errorf("write on mount %d: %v", i, err)
+// writeSingleCopy writes a file whose only copy is with peer i.
+func (fx *partitionCluster) writeSingleCopy(i int) (name string, data []byte) {
+	fx.t.Helper()
+	name = fmt.Sprintf("alone/%d-%d", i, len(fx.files))
+	data = seededBytes(uint64(len(fx.files)), 20_000)
+	if _, err := fx.write(i, name, data); err != nil {
+		fx.t.Errorf("write on mount %d: %v", i, err)
 	}
 	return name, data
 }
 
-// outOfReach reads a file whose only copy is with a peer that nobody reaches. The read fails soon, and the log names
-// the peer that it needed.
-func (s *split) outOfReach(i, reader int) {
-	s.t.Helper()
-	name, _ := s.lone(i)
-	if _, err := os.Stat(s.Peer(reader).Path(name)); err != nil {
-		s.t.Error(err)
+// checkUnreachableRead reads a file whose only copy is with a peer that nobody reaches. The read fails soon, and the
+// log names the peer that it needed.
+func (fx *partitionCluster) checkUnreachableRead(i, reader int) {
+	fx.t.Helper()
+	name, _ := fx.writeSingleCopy(i)
+	if _, err := os.Stat(fx.Peer(reader).Path(name)); err != nil {
+		fx.t.Error(err)
 	}
 
-	s.Isolate(i)
+	fx.Isolate(i)
 	began := time.Now()
-	got, err := os.ReadFile(s.Peer(reader).Path(name))
-	if took := time.Since(began); !errors.Is(err, syscall.EIO) || took > allowed(reachStall) {
-		s.t.Errorf("mount %d reads %d bytes whose only copy is with peer %d: %v after %v", reader,
+	got, err := os.ReadFile(fx.Peer(reader).Path(name))
+	if took := time.Since(began); !errors.Is(err, syscall.EIO) || took > withMargin(unreachableStallLimit) {
+		fx.t.Errorf("mount %d reads %d bytes whose only copy is with peer %d: %v after %v", reader,
 			len(got), i, err, took)
 	}
 
-	log, err := os.ReadFile(s.Peer(reader).Log)
+	log, err := os.ReadFile(fx.Peer(reader).Log)
 	if err != nil || !strings.Contains(string(log), "msg=\"read failed\"") ||
-		!strings.Contains(string(log), "pool get from "+s.id(i)[:7]) {
-		s.t.Errorf("the log of peer %d does not say that a read needs peer %d (%v)", reader, i, err)
+		!strings.Contains(string(log), "pool get from "+fx.peerID(i)[:7]) {
+		fx.t.Errorf("the log of peer %d does not say that a read needs peer %d (%v)", reader, i, err)
 	}
-	s.Heal()
+	fx.Heal()
 }
 
-func (s *split) id(i int) string { return s.Peer(i).Status().Self.ID }
+func (fx *partitionCluster) peerID(i int) string { return fx.Peer(i).Status().Self.ID }
 
-// replicas returns the peers that have each extent of a file, as peer i reports them.
-func (s *split) replicas(name string, i int) (all [][]string) {
-	s.t.Helper()
-	w, err := s.Peer(i).Admin.Where(s.t.Context(), "/"+name)
+// replicaHolders returns the peers that have each extent of a file, as peer i reports them.
+func (fx *partitionCluster) replicaHolders(name string, i int) (all [][]string) {
+	fx.t.Helper()
+	w, err := fx.Peer(i).Admin.Where(fx.t.Context(), "/"+name)
 	if err != nil {
-		s.t.Errorf("where %s: %v", name, err)
+		fx.t.Errorf("where %s: %v", name, err)
 	}
 	for _, x := range w.Extents {
 		var who []string
@@ -280,12 +280,12 @@ func (s *split) replicas(name string, i int) (all [][]string) {
 	return all
 }
 
-// copiesOf checks the number of good copies of each extent of a file.
-func (s *split) copiesOf(name string, n int) {
-	s.t.Helper()
-	for _, who := range s.replicas(name, 1) {
+// wantCopies checks the number of good copies of each extent of a file.
+func (fx *partitionCluster) wantCopies(name string, n int) {
+	fx.t.Helper()
+	for _, who := range fx.replicaHolders(name, 1) {
 		if len(who) != n {
-			s.t.Errorf("%s has copies with %v", name, who)
+			fx.t.Errorf("%s has copies with %v", name, who)
 		}
 	}
 }

@@ -18,36 +18,36 @@ import (
 	"dfs/integration/harness"
 )
 
-// split is a cluster with a network of its own. It records which writes were acknowledged.
-type split struct {
+// partitionCluster is a cluster with a network of its own. It records which writes were acknowledged.
+type partitionCluster struct {
 	*harness.Cluster
 	t     *testing.T
 	files map[string][]byte
 }
 
-func newSplit(t *testing.T, n int, args ...string) *split {
+func startPartitionCluster(t *testing.T, n int, args ...string) *partitionCluster {
 	c := harness.Start(t, n, harness.Options{Net: true, Args: args})
-	return &split{Cluster: c, t: t, files: map[string][]byte{}}
+	return &partitionCluster{Cluster: c, t: t, files: map[string][]byte{}}
 }
 
 // leader returns the number of the leader.
-func (s *split) leader() int {
-	s.t.Helper()
+func (fx *partitionCluster) leader() int {
+	fx.t.Helper()
 	end := time.Now().Add(20 * time.Second)
 	for time.Now().Before(end) {
-		for i, p := range s.Peers() {
+		for i, p := range fx.Peers() {
 			if st := p.Status(); st.Cluster.Leader == st.Self.ID {
 				return i + 1
 			}
 		}
 	}
-	s.t.Fatal("nobody leads")
+	fx.t.Fatal("nobody leads")
 	return 0
 }
 
 // others returns the numbers of all peers except i.
-func (s *split) others(i int) (out []int) {
-	for k := range s.Peers() {
+func (fx *partitionCluster) others(i int) (out []int) {
+	for k := range fx.Peers() {
 		if k+1 != i {
 			out = append(out, k+1)
 		}
@@ -56,46 +56,47 @@ func (s *split) others(i int) (out []int) {
 }
 
 // write writes a file through peer i and records it if the write succeeded.
-func (s *split) write(i int, name string, data []byte) (took time.Duration, err error) {
+func (fx *partitionCluster) write(i int, name string, data []byte) (took time.Duration, err error) {
 	began := time.Now()
-	err = os.WriteFile(s.Peer(i).Path(name), data, 0o644)
+	err = os.WriteFile(fx.Peer(i).Path(name), data, 0o644)
 	if err == nil {
-		s.files[name] = data
+		fx.files[name] = data
 	} else {
-		delete(s.files, name) // the file may exist or not
+		delete(fx.files, name) // the file may exist or not
 	}
 	return time.Since(began), err
 }
 
 // mustWrite writes a file, which must succeed within a promised time. It allows twice that time, because the machine
 // may be busy.
-func (s *split) mustWrite(i int, name string, within time.Duration) {
-	s.t.Helper()
-	data := content(uint64(len(s.files)+i), 10_000+len(s.files)*77)
-	if took, err := s.write(i, name, data); err != nil || took > 2*within {
-		s.t.Errorf("write on mount %d: %v after %v, promised within %v", i, err, took, within)
+func (fx *partitionCluster) mustWrite(i int, name string, within time.Duration) {
+	fx.t.Helper()
+	data := seededBytes(uint64(len(fx.files)+i), 10_000+len(fx.files)*77)
+	if took, err := fx.write(i, name, data); err != nil || took > 2*within {
+		fx.t.Errorf("write on mount %d: %v after %v, promised within %v", i, err, took, within)
 	}
 }
 
-// healed repairs the network. It then checks that the cluster recovers by itself: healthy, equal on all mounts, and
-// with all acknowledged data.
-func (s *split) healed() {
-	s.t.Helper()
-	s.Heal()
-	s.WaitHealthy()
+// healAndVerify repairs the network. It then checks that the cluster recovers by itself: healthy, equal on all mounts,
+// and with all acknowledged data.
+func (fx *partitionCluster) healAndVerify() {
+	fx.t.Helper()
+	fx.Heal()
+	fx.WaitHealthy()
 
-	for i, p := range s.Peers() {
-		s.mustWrite(i+1, fmt.Sprintf("after-%d", i+1), 5*time.Second)
-		for name, want := range s.files {
+	for i, p := range fx.Peers() {
+		fx.mustWrite(i+1, fmt.Sprintf("after-%d", i+1), 5*time.Second)
+		for name, want := range fx.files {
 			if got, err := os.ReadFile(p.Path(name)); err != nil || !bytes.Equal(got, want) {
-				s.t.Errorf("after healing mount %d reads %d of %d bytes of %s, %v", i+1, len(got), len(want), name, err)
+				fx.t.Errorf("after healing mount %d reads %d of %d bytes of %s, %v",
+					i+1, len(got), len(want), name, err)
 			}
 		}
 	}
 
-	first := harness.ReadTree(s.t, s.Peer(1).Mount)
-	for _, p := range s.Peers()[1:] {
-		harness.WantSameTree(s.t, p.Mount, harness.ReadTree(s.t, p.Mount), first)
+	first := harness.ReadTree(fx.t, fx.Peer(1).Mount)
+	for _, p := range fx.Peers()[1:] {
+		harness.WantSameTree(fx.t, p.Mount, harness.ReadTree(fx.t, p.Mount), first)
 	}
 }
 
@@ -104,12 +105,12 @@ func (s *split) healed() {
 func TestMinorityFails(t *testing.T) {
 	harness.Together(t)
 	const after = 3 * time.Second
-	s := newSplit(t, 3, "--cut-off-after", after.String())
-	follower := func() int { return s.others(s.leader())[0] }
+	fx := startPartitionCluster(t, 3, "--cut-off-after", after.String())
+	follower := func() int { return fx.others(fx.leader())[0] }
 	oneWay := func(from, to []int) {
 		for _, a := range from {
 			for _, b := range to {
-				s.CutOneWay(a, b)
+				fx.CutOneWay(a, b)
 			}
 		}
 	}
@@ -119,12 +120,12 @@ func TestMinorityFails(t *testing.T) {
 		who  func() int
 		cut  func(i int)
 	}{
-		{"a follower", follower, func(i int) { s.Isolate(i) }},
-		{"the leader", s.leader, func(i int) { s.Isolate(i) }},
-		{"the leader is not heard", s.leader, func(i int) { oneWay([]int{i}, s.others(i)) }},
-		{"the leader hears nobody", s.leader, func(i int) { oneWay(s.others(i), []int{i}) }},
-		{"a follower is not heard", follower, func(i int) { oneWay([]int{i}, s.others(i)) }},
-		{"a follower hears nobody", follower, func(i int) { oneWay(s.others(i), []int{i}) }},
+		{"a follower", follower, func(i int) { fx.Isolate(i) }},
+		{"the leader", fx.leader, func(i int) { fx.Isolate(i) }},
+		{"the leader is not heard", fx.leader, func(i int) { oneWay([]int{i}, fx.others(i)) }},
+		{"the leader hears nobody", fx.leader, func(i int) { oneWay(fx.others(i), []int{i}) }},
+		{"a follower is not heard", follower, func(i int) { oneWay([]int{i}, fx.others(i)) }},
+		{"a follower hears nobody", follower, func(i int) { oneWay(fx.others(i), []int{i}) }},
 	} {
 		if n >= 4 && !harness.Soak() {
 			break
@@ -132,54 +133,54 @@ func TestMinorityFails(t *testing.T) {
 
 		i := c.who()
 		t.Logf("%s: peer %d", c.name, i)
-		s.mustWrite(i, fmt.Sprintf("before-%d", n), 5*time.Second)
+		fx.mustWrite(i, fmt.Sprintf("before-%d", n), 5*time.Second)
 		c.cut(i)
 
 		failed := make(chan struct{})
 		go func() {
 			defer close(failed)
 			began := time.Now()
-			err := os.WriteFile(s.Peer(i).Path(fmt.Sprintf("alone-%d", n)), []byte("x"), 0o644)
+			err := os.WriteFile(fx.Peer(i).Path(fmt.Sprintf("alone-%d", n)), []byte("x"), 0o644)
 			if took := time.Since(began); !errors.Is(err, syscall.EIO) || took < after/2 ||
 				took > 2*(after+3*time.Second) {
 				t.Errorf("%s: a write of the minority says %v after %v", c.name, err, took)
 			}
-			if _, err := os.ReadFile(s.Peer(i).Path(fmt.Sprintf("before-%d", n))); !errors.Is(err, syscall.EIO) {
+			if _, err := os.ReadFile(fx.Peer(i).Path(fmt.Sprintf("before-%d", n))); !errors.Is(err, syscall.EIO) {
 				t.Errorf("%s: a read of the minority says %v", c.name, err)
 			}
 		}()
 
-		for _, k := range s.others(i) {
-			s.mustWrite(k, fmt.Sprintf("meanwhile-%d-%d", n, k), 5*time.Second)
+		for _, k := range fx.others(i) {
+			fx.mustWrite(k, fmt.Sprintf("meanwhile-%d-%d", n, k), 5*time.Second)
 		}
 		<-failed
-		if st := s.Peer(i).Status(); st.Cluster.Health != admin.Unavailable ||
+		if st := fx.Peer(i).Status(); st.Cluster.Health != admin.Unavailable ||
 			!strings.Contains(st.Self.Reason, "2 of the 3 voters are needed; operations fail") {
 			t.Errorf("%s: status %q, %q", c.name, st.Cluster.Health, st.Self.Reason)
 		}
-		s.healed()
+		fx.healAndVerify()
 	}
 }
 
 // With `wait`, operations on a minority's mount wait for any length of time, unless the program is interrupted.
 func TestMinorityWaits(t *testing.T) {
 	harness.Together(t)
-	s := newSplit(t, 3, "--when-cut-off", "wait", "--cut-off-after", "1s")
+	fx := startPartitionCluster(t, 3, "--when-cut-off", "wait", "--cut-off-after", "1s")
 	src := filepath.Join(t.TempDir(), "src")
-	data := content(7, 3<<20)
+	data := seededBytes(7, 3<<20)
 	if err := os.WriteFile(src, data, 0o644); err != nil {
 		t.Fatal(err)
 	}
 
 	// Separate directories: in one, the kernel makes the second program wait for the first, uninterruptibly.
 	for _, dir := range []string{"a", "b"} {
-		if err := os.Mkdir(s.Peer(1).Path(dir), 0o755); err != nil {
+		if err := os.Mkdir(fx.Peer(1).Path(dir), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
 
 	cp := func(name string) (*exec.Cmd, chan error) {
-		cmd := exec.Command("cp", src, s.Peer(3).Path(name))
+		cmd := exec.Command("cp", src, fx.Peer(3).Path(name))
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -188,7 +189,7 @@ func TestMinorityWaits(t *testing.T) {
 		return cmd, ended
 	}
 
-	s.Isolate(3)
+	fx.Isolate(3)
 	_, patient := cp("a/patient")
 	killed, interrupted := cp("b/interrupted")
 	settle := time.After(5 * time.Second)
@@ -199,7 +200,7 @@ func TestMinorityWaits(t *testing.T) {
 		t.Fatalf("a copy did not wait: %v", err)
 	case <-settle:
 	}
-	if st := s.Peer(3).Status(); !strings.HasSuffix(st.Self.Reason, "operations wait") {
+	if st := fx.Peer(3).Status(); !strings.HasSuffix(st.Self.Reason, "operations wait") {
 		t.Errorf("status says %q", st.Self.Reason)
 	}
 
@@ -213,34 +214,34 @@ func TestMinorityWaits(t *testing.T) {
 		t.Error("a copy that waits takes no notice of Ctrl-C")
 	}
 
-	s.mustWrite(1, "meanwhile", 5*time.Second)
-	s.Heal()
+	fx.mustWrite(1, "meanwhile", 5*time.Second)
+	fx.Heal()
 	if err := <-patient; err != nil {
 		t.Errorf("the patient copy: %v", err)
 	}
-	s.files["a/patient"] = data
-	s.healed()
+	fx.files["a/patient"] = data
+	fx.healAndVerify()
 }
 
 // With `read`, a minority's mount shows the last state it knew and is marked read-only. When the peer is back, it shows
 // none of the old state.
 func TestMinorityReads(t *testing.T) {
 	harness.Together(t)
-	s := newSplit(t, 3, "--when-cut-off", "read")
-	alone := s.Peer(3)
+	fx := startPartitionCluster(t, 3, "--when-cut-off", "read")
+	alone := fx.Peer(3)
 
-	if err := os.Mkdir(s.Peer(1).Path("dir"), 0o755); err != nil {
+	if err := os.Mkdir(fx.Peer(1).Path("dir"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	old, new := content(1, 300_000), content(2, 200_000)
+	old, new := seededBytes(1, 300_000), seededBytes(2, 200_000)
 	// The writer's peer has one replica.
-	if out, code := s.Peer(1).Ctl("layout", "set", s.Peer(1).Path("dir"), "policy=local-first"); code != 0 {
+	if out, code := fx.Peer(1).Ctl("layout", "set", fx.Peer(1).Path("dir"), "policy=local-first"); code != 0 {
 		t.Fatal(out)
 	}
-	if _, err := s.write(3, "dir/f", old); err != nil {
+	if _, err := fx.write(3, "dir/f", old); err != nil {
 		t.Fatal(err)
 	}
-	s.mustWrite(3, "dir/gone", 5*time.Second)
+	fx.mustWrite(3, "dir/gone", 5*time.Second)
 
 	// Only this peer is impatient, and only from here on. The others would become read-only during an election.
 	alone.Terminate()
@@ -257,7 +258,7 @@ func TestMinorityReads(t *testing.T) {
 	}
 	defer reader.Close()
 
-	s.Isolate(3)
+	fx.Isolate(3)
 	readOnly := func() bool {
 		var st unix.Statfs_t
 		if err := unix.Statfs(alone.Mount, &st); err != nil {
@@ -278,7 +279,7 @@ func TestMinorityReads(t *testing.T) {
 	began := time.Now()
 	first := make(chan error)
 	go func() { first <- os.WriteFile(alone.Path("dir/new"), old, 0o644) }()
-	await(t, "without a lease", func() bool { return !alone.Status().Self.Ready })
+	expectSoon(t, "without a lease", func() bool { return !alone.Status().Self.Ready })
 	refused("create without a lease", os.WriteFile(alone.Path("new"), old, 0o644))
 	refused("create", <-first)
 	if took := time.Since(began); took > 8*time.Second {
@@ -291,17 +292,17 @@ func TestMinorityReads(t *testing.T) {
 	refused("remove", os.Remove(alone.Path("dir/gone")))
 	refused("chmod", os.Chmod(alone.Path("dir/f"), 0o600))
 	refused("rename", os.Rename(alone.Path("dir/f"), alone.Path("dir/g")))
-	await(t, "marked as read-only", readOnly)
+	expectSoon(t, "marked as read-only", readOnly)
 	refused("mkdir", os.Mkdir(alone.Path("dir/d"), 0o755))
 
 	// The others continue. The peer that is cut off sees none of their changes.
-	if _, err := s.write(1, "dir/f", new); err != nil {
+	if _, err := fx.write(1, "dir/f", new); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(s.Peer(2).Path("dir/gone")); err != nil {
+	if err := os.Remove(fx.Peer(2).Path("dir/gone")); err != nil {
 		t.Fatal(err)
 	}
-	delete(s.files, "dir/gone")
+	delete(fx.files, "dir/gone")
 
 	for range 2 {
 		if got, err := os.ReadFile(alone.Path("dir/f")); err != nil || !bytes.Equal(got, old) {
@@ -319,7 +320,7 @@ func TestMinorityReads(t *testing.T) {
 	}
 
 	// Connected again, the peer shows nothing old.
-	s.Heal()
+	fx.Heal()
 	alone.WaitReady()
 	if got, err := os.ReadFile(alone.Path("dir/f")); err != nil || !bytes.Equal(got, new) {
 		t.Errorf("back again, it reads %d bytes, %v", len(got), err)
@@ -334,11 +335,11 @@ func TestMinorityReads(t *testing.T) {
 	if readOnly() {
 		t.Error("back again, it is marked as read-only still")
 	}
-	s.healed()
+	fx.healAndVerify()
 }
 
-// await waits until is returns true, and otherwise reports an error.
-func await(t *testing.T, what string, is func() bool) {
+// expectSoon waits until is returns true, and otherwise reports an error.
+func expectSoon(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -357,43 +358,43 @@ func await(t *testing.T, what string, is func() bool) {
 // why.
 func TestTwoPeers(t *testing.T) {
 	harness.Together(t)
-	s := newSplit(t, 2, "--cut-off-after", "2s")
-	s.Isolate(2)
-	s.mustWrite(1, "alone", 5*time.Second)
-	if st := s.Peer(1).Status(); st.Cluster.Health != admin.Degraded || !st.Self.Ready {
+	fx := startPartitionCluster(t, 2, "--cut-off-after", "2s")
+	fx.Isolate(2)
+	fx.mustWrite(1, "alone", 5*time.Second)
+	if st := fx.Peer(1).Status(); st.Cluster.Health != admin.Degraded || !st.Self.Ready {
 		t.Errorf("the voter alone: %q (%s)", st.Cluster.Health, st.Cluster.Reason)
 	}
-	if _, err := s.write(2, "cut", []byte("x")); !errors.Is(err, syscall.EIO) {
+	if _, err := fx.write(2, "cut", []byte("x")); !errors.Is(err, syscall.EIO) {
 		t.Errorf("the learner alone: %v", err)
 	}
-	s.healed()
+	fx.healAndVerify()
 
-	s.Peer(1).Kill()
-	if _, err := s.write(2, "orphaned", []byte("x")); !errors.Is(err, syscall.EIO) {
+	fx.Peer(1).Kill()
+	if _, err := fx.write(2, "orphaned", []byte("x")); !errors.Is(err, syscall.EIO) {
 		t.Errorf("the learner without the voter: %v", err)
 	}
 
 	const words = "peer-1 has the only vote and does not answer: until it is back this peer can change nothing; " +
 		"a third peer would remove this limit; operations fail"
-	out, code := s.Peer(2).Ctl("status")
+	out, code := fx.Peer(2).Ctl("status")
 	if code != 6 || !strings.Contains(out, " is unavailable: "+words+"\n") ||
 		!strings.Contains(out, "set when-cut-off read") {
 		t.Errorf("status says with exit code %d:\n%s", code, out)
 	}
 
-	doctor, _ := exec.Command(harness.Program("dfsd"), "doctor", "--data", s.Peer(2).Data).CombinedOutput()
+	doctor, _ := exec.Command(harness.Program("dfsd"), "doctor", "--data", fx.Peer(2).Data).CombinedOutput()
 	if !strings.Contains(string(doctor), words) {
 		t.Errorf("doctor says\n%s", doctor)
 	}
-	until(t, "the log says why", func() bool {
-		return s.Peer(2).CountInLog("peer-1 has the only vote and does not answer") > 0
+	waitUntil(t, "the log says why", func() bool {
+		return fx.Peer(2).CountInLog("peer-1 has the only vote and does not answer") > 0
 	})
 
-	s.Peer(1).Restart()
-	s.healed()
+	fx.Peer(1).Restart()
+	fx.healAndVerify()
 
-	s.Peer(2).Kill()
-	s.mustWrite(1, "without the learner", 5*time.Second)
-	s.Peer(2).Restart()
-	s.healed()
+	fx.Peer(2).Kill()
+	fx.mustWrite(1, "without the learner", 5*time.Second)
+	fx.Peer(2).Restart()
+	fx.healAndVerify()
 }

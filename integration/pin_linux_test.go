@@ -49,7 +49,7 @@ func TestPinnedFilesOnTheTrain(t *testing.T) {
 	}
 	for name, size := range map[string]int{"top/large": 5<<20 + 7, "top/sub/a\n\xff": 3000, "top/tiny": 9,
 		"top/leaves/f": 5000, "comes/f": 70_000, "seen": 600_000, "unseen": 20_000} {
-		must(t, os.WriteFile(server.Path(name), content(uint64(size), size), 0o644))
+		must(t, os.WriteFile(server.Path(name), seededBytes(uint64(size), size), 0o644))
 	}
 
 	if out, code := server.Ctl("pin", "add", server.Path("top")); code != 4 || !strings.Contains(out, "set cache") {
@@ -59,7 +59,7 @@ func TestPinnedFilesOnTheTrain(t *testing.T) {
 	if code != 0 || !strings.Contains(out, "complete") || !strings.Contains(out, "set when-cut-off read") {
 		t.Fatalf("pin add: exit code %d, %s", code, out)
 	}
-	t.Run("a user", func(t *testing.T) { pinsOfAUser(t, laptop) })
+	t.Run("a user", func(t *testing.T) { checkUserPins(t, laptop) })
 
 	for _, file := range cacheFiles(t, laptop) {
 		must(t, os.WriteFile(file, bytes.Repeat([]byte{1}, 5000), 0o600))
@@ -77,14 +77,14 @@ func TestPinnedFilesOnTheTrain(t *testing.T) {
 
 	must(t, os.Rename(server.Path("comes"), server.Path("top", "came")))
 	must(t, os.Rename(server.Path("top", "leaves"), server.Path("left")))
-	must(t, os.WriteFile(laptop.Path("top", "own"), content(2, 300_000), 0o644))
-	must(t, os.WriteFile(server.Path("top", "sub", "last"), content(3, 9000), 0o644))
+	must(t, os.WriteFile(laptop.Path("top", "own"), seededBytes(2, 300_000), 0o644))
+	must(t, os.WriteFile(server.Path("top", "sub", "last"), seededBytes(3, 9000), 0o644))
 	want := harness.ReadTree(t, server.Path("top"))
 	awaitPinned(t, laptop, 6)
 
 	c.KillAll()
 	laptop.Up("--when-cut-off", "read", "--cut-off-after", "1s")
-	until(t, "the laptop shows its last state", func() bool {
+	waitUntil(t, "the laptop shows its last state", func() bool {
 		_, err := os.Stat(laptop.Path("top", "sub", "last"))
 		return err == nil
 	})
@@ -96,15 +96,15 @@ func TestPinnedFilesOnTheTrain(t *testing.T) {
 		t.Errorf("a file that is not here: %v", err)
 	}
 
-	until(t, "the log says why", func() bool { return laptop.CountInLog("the bytes are not on this machine") > 0 })
+	waitUntil(t, "the log says why", func() bool { return laptop.CountInLog("the bytes are not on this machine") > 0 })
 	awaitPinned(t, laptop, 6)
 	if out, code := laptop.Ctl("pin", "remove", laptop.Path("top")); code != 0 {
 		t.Errorf("pin remove: exit code %d, %s", code, out)
 	}
 }
 
-// pinsOfAUser checks that a user pins only readable files, and neither sees nor removes root's pin of /top.
-func pinsOfAUser(t *testing.T, p *harness.Peer) {
+// checkUserPins checks that a user pins only readable files, and neither sees nor removes root's pin of /top.
+func checkUserPins(t *testing.T, p *harness.Peer) {
 	testenv.Need(t, testenv.OtherUsers)
 	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's
 	harness.Shell(t, p.Mount, `cp "$0" "$1"; chmod 755 ../../..; mkdir -p home/closed; echo 1 > home/f
@@ -152,7 +152,7 @@ func TestFilesSavedJustBeforeTheTrain(t *testing.T) {
 
 	want := map[string][]byte{}
 	save := func(name string, size, flags int) {
-		want[name] = content(uint64(size), size)
+		want[name] = seededBytes(uint64(size), size)
 		f, err := os.OpenFile(laptop.Path(name), os.O_WRONLY|os.O_CREATE|flags, 0o644)
 		must(t, err)
 		_, err = f.Write(want[name])
@@ -161,7 +161,7 @@ func TestFilesSavedJustBeforeTheTrain(t *testing.T) {
 
 	save("top/old", 5<<20+7, os.O_TRUNC)
 	save("keys/new", 70_000, 0)
-	must(t, os.WriteFile(laptop.Path("other", "bulk"), content(1, 17<<20), 0o644))
+	must(t, os.WriteFile(laptop.Path("other", "bulk"), seededBytes(1, 17<<20), 0o644))
 	must(t, os.Mkdir(laptop.Path("top", "new"), 0o755))
 	save("top/new/a", 3000, 0)
 	save("top/new/b", 4000, 0)
@@ -174,7 +174,7 @@ func TestFilesSavedJustBeforeTheTrain(t *testing.T) {
 	save("top/new/last/c", 6000, 0) // its close does not wait for the server
 
 	server.Kill()
-	until(t, "the laptop is cut off", func() bool { return laptop.CountInLog("cut off from the cluster") > 0 })
+	waitUntil(t, "the laptop is cut off", func() bool { return laptop.CountInLog("cut off from the cluster") > 0 })
 	for name, data := range want {
 		if got, err := os.ReadFile(laptop.Path(name)); err != nil || !bytes.Equal(got, data) {
 			t.Errorf("%s: %d bytes, %v", name, len(got), err)

@@ -42,7 +42,7 @@ func TestPlaneIsLinearizable(t *testing.T) {
 			wg.Go(func() { histories[i] = kind.Run(ctx, t, peers, seed) })
 		}
 
-		harm(c, rng)
+		injectFaults(c, rng)
 		cancel()
 		wg.Wait()
 		for i, kind := range linear.Workloads {
@@ -51,21 +51,21 @@ func TestPlaneIsLinearizable(t *testing.T) {
 	}
 }
 
-// harm freezes, isolates and kills a random peer, and repairs each fault.
-func harm(c *harness.Cluster, rng *rand.Rand) {
-	lasts := func() { <-time.After(time.Duration(1000+rng.IntN(1000)) * time.Millisecond) }
-	any := func() int { return 1 + rng.IntN(3) }
-	lasts()
-	p := c.Peer(any())
+// injectFaults freezes, isolates and kills a random peer, and repairs each fault.
+func injectFaults(c *harness.Cluster, rng *rand.Rand) {
+	holdFault := func() { <-time.After(time.Duration(1000+rng.IntN(1000)) * time.Millisecond) }
+	randomPeer := func() int { return 1 + rng.IntN(3) }
+	holdFault()
+	p := c.Peer(randomPeer())
 	p.Freeze()
-	lasts()
+	holdFault()
 	p.Thaw()
-	lasts()
-	c.Isolate(any())
-	lasts()
+	holdFault()
+	c.Isolate(randomPeer())
+	holdFault()
 	c.Heal()
-	p = c.Peer(any())
+	p = c.Peer(randomPeer())
 	p.Kill()
-	lasts()
+	holdFault()
 	p.Restart()
 }

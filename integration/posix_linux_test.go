@@ -13,13 +13,13 @@ import (
 func TestPosixOnACluster(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
-	made := func(dir string) {
+	mkdir := func(dir string) {
 		if err := os.Mkdir(c.Peer(1).Path(dir), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
 	t.Run("cases", func(t *testing.T) {
-		made("cases")
+		mkdir("cases")
 		fstest.RunDir(t, "mount", c.Peer(2).Path("cases"))
 	})
 	t.Run("random operations on two mounts", func(t *testing.T) {
@@ -27,7 +27,7 @@ func TestPosixOnACluster(t *testing.T) {
 		if harness.Soak() {
 			ops = 1_000_000
 		}
-		made("random")
+		mkdir("random")
 		fstest.RunRandom(t, ops, c.Peer(1).Path("random"), c.Peer(2).Path("random"))
 	})
 }

@@ -29,7 +29,7 @@ func TestFsyncSurvivesAPowerCut(t *testing.T) {
 	for cut := range cuts {
 		for k := range 20 {
 			name := fmt.Sprintf("f-%d-%d", cut, k)
-			data := content(uint64(cut*100+k), 1+k*7919%300_000)
+			data := seededBytes(uint64(cut*100+k), 1+k*7919%300_000)
 			write := writeSynced
 			if k%2 == 1 {
 				write = writeThrough
@@ -63,7 +63,7 @@ func TestFsyncSurvivesAPowerCut(t *testing.T) {
 // All peers lose power just after some files were closed. Each is whole as soon as the peers serve.
 func TestClosedFilesSurviveAPowerCut(t *testing.T) {
 	harness.Together(t)
-	c, d := peersOnOneDisk(t, "")
+	c, d := startPeersOnOneDisk(t, "")
 	if closeAndCut(t, c, d, 0) {
 		t.Error("a file is shorter")
 	}
@@ -74,7 +74,7 @@ func TestUnsyncedFilesOfAReleaseCanBeReadAfterAPowerCut(t *testing.T) {
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Programs })
 	harness.Together(t)
 	for try := range 10 { // by chance the peers may have synced just before a cut
-		c, d := peersOnOneDisk(t, harness.Releases[i].Programs(t))
+		c, d := startPeersOnOneDisk(t, harness.Releases[i].Programs(t))
 		if !closeAndCut(t, c, d, try) {
 			c.KillAll()
 			continue
@@ -91,7 +91,7 @@ func TestUnsyncedFilesOfAReleaseCanBeReadAfterAPowerCut(t *testing.T) {
 	t.Fatal("no power cut has taken a file")
 }
 
-func peersOnOneDisk(t *testing.T, programs string) (*harness.Cluster, *harness.LoopDisk) {
+func startPeersOnOneDisk(t *testing.T, programs string) (*harness.Cluster, *harness.LoopDisk) {
 	harness.NeedFUSE(t)
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	return harness.Start(t, 2, harness.Options{Data: filepath.Join(d.Dir, "peers"), From: programs}), d
@@ -99,21 +99,21 @@ func peersOnOneDisk(t *testing.T, programs string) (*harness.Cluster, *harness.L
 
 // closeAndCut closes files, cuts the power, and starts this version. It reports whether a file is shorter then.
 func closeAndCut(t *testing.T, c *harness.Cluster, d *harness.LoopDisk, cut int) (shortened bool) {
-	image := content(uint64(cut), 1<<20)
+	image := seededBytes(uint64(cut), 1<<20)
 	if err := writeSynced(c.Peer(1).Path("image"), image); err != nil {
 		t.Fatal(err)
 	}
 	f, err := os.OpenFile(c.Peer(1).Path("image"), os.O_WRONLY, 0)
 	if err == nil {
-		_, err = f.Write(image[:copy(image, content(99, 64<<10))])
+		_, err = f.Write(image[:copy(image, seededBytes(99, 64<<10))])
 		err = errors.Join(err, f.Close())
 	}
 
 	written := map[string][]byte{}
 	for k := range 6 {
 		name := fmt.Sprint("f-", cut, "-", k)
-		written[name] = content(uint64(k), 1+k*7919)
-		err = errors.Join(err, put(c.Peer(k%2+1).Path(name), written[name]))
+		written[name] = seededBytes(uint64(k), 1+k*7919)
+		err = errors.Join(err, writeFile(c.Peer(k%2+1).Path(name), written[name]))
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -24,15 +24,15 @@ func TestPrograms(t *testing.T) {
 	for _, p := range c.Peers() {
 		mounts = append(mounts, p.Mount)
 	}
-	t.Run("git", func(t *testing.T) { useGit(t, mounts) })
-	t.Run("rsync and tar", func(t *testing.T) { copyAbout(t, mounts) })
-	t.Run("go build", func(t *testing.T) { buildAProgram(t, mounts) })
-	t.Run("fio", func(t *testing.T) { writeAndVerify(t, mounts) })
-	t.Run("stress-ng", func(t *testing.T) { stress(t, mounts) })
+	t.Run("git", func(t *testing.T) { checkGit(t, mounts) })
+	t.Run("rsync and tar", func(t *testing.T) { checkRsyncAndTar(t, mounts) })
+	t.Run("go build", func(t *testing.T) { checkGoBuild(t, mounts) })
+	t.Run("fio", func(t *testing.T) { checkFio(t, mounts) })
+	t.Run("stress-ng", func(t *testing.T) { checkStressNG(t, mounts) })
 }
 
-// do runs a program in a directory and returns its output.
-func do(t *testing.T, dir, program string, args ...string) string {
+// runProgram runs a program in a directory and returns its output.
+func runProgram(t *testing.T, dir, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.Command(program, args...)
 	cmd.Dir = dir
@@ -58,12 +58,12 @@ func copySources(t *testing.T, dir string) {
 	harness.CopyTree(t, filepath.Join(goSources(), from), filepath.Join(dir, "src"), nil)
 }
 
-// useGit changes, clones, packs and checks one repository from all mounts in turn.
-func useGit(t *testing.T, mounts []string) {
+// checkGit changes, clones, packs and checks one repository from all mounts in turn.
+func checkGit(t *testing.T, mounts []string) {
 	program := harness.NeedProgram(t, "git", "git")
 	git := func(dir string, args ...string) string {
 		t.Helper()
-		return do(t, dir, program, append([]string{"-c", "user.name=a", "-c", "user.email=a@example.org", "-c",
+		return runProgram(t, dir, program, append([]string{"-c", "user.name=a", "-c", "user.email=a@example.org", "-c",
 			"gc.auto=0"}, args...)...)
 	}
 	repo := func(mount int) string { return filepath.Join(mounts[mount], "repo") }
@@ -91,40 +91,40 @@ func useGit(t *testing.T, mounts []string) {
 	}
 }
 
-// copyAbout copies a tree from the local disk to one mount, packs it on the next, and unpacks it on the third. It
-// compares each copy with the original: names, bytes, holes, links, modes, owners, times, attributes and ACLs.
-func copyAbout(t *testing.T, mounts []string) {
+// checkRsyncAndTar copies a tree from the local disk to one mount, packs it on the next, and unpacks it on the third.
+// It compares each copy with the original: names, bytes, holes, links, modes, owners, times, attributes and ACLs.
+func checkRsyncAndTar(t *testing.T, mounts []string) {
 	rsync, tar := harness.NeedProgram(t, "rsync", "rsync"), harness.NeedProgram(t, "tar", "tar")
 	from := filepath.Join(t.TempDir(), "from")
 	copySources(t, from)
-	if err := addOddities(from); err != nil {
+	if err := addSpecialFiles(from); err != nil {
 		t.Fatal(err)
 	}
 
 	same := func(dir string) {
 		t.Helper()
-		if diff := do(t, from, rsync, "-aHAX", "--checksum", "--delete", "--dry-run", "--itemize-changes", from+"/",
-			dir); diff != "" {
+		if diff := runProgram(t, from, rsync, "-aHAX", "--checksum", "--delete", "--dry-run", "--itemize-changes",
+			from+"/", dir); diff != "" {
 			t.Errorf("%s differs: %.500s", dir, diff)
 		}
 	}
 
-	do(t, from, rsync, "-aHAXS", from+"/", filepath.Join(mounts[0], "copy"))
+	runProgram(t, from, rsync, "-aHAXS", from+"/", filepath.Join(mounts[0], "copy"))
 	same(filepath.Join(mounts[1], "copy"))
 
-	do(t, filepath.Join(mounts[1], "copy"), tar, "--xattrs", "--acls", "--sparse", "-cf", "../copy.tar", ".")
+	runProgram(t, filepath.Join(mounts[1], "copy"), tar, "--xattrs", "--acls", "--sparse", "-cf", "../copy.tar", ".")
 	if err := os.Mkdir(filepath.Join(mounts[2], "unpacked"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	do(t, filepath.Join(mounts[2], "unpacked"), tar, "--xattrs", "--acls", "-xpf", "../copy.tar")
+	runProgram(t, filepath.Join(mounts[2], "unpacked"), tar, "--xattrs", "--acls", "-xpf", "../copy.tar")
 	same(filepath.Join(mounts[0], "unpacked"))
 }
 
-// addOddities adds files that source trees lack: one for each property that copies often lose.
-func addOddities(dir string) error {
+// addSpecialFiles adds files that source trees lack: one for each property that copies often lose.
+func addSpecialFiles(dir string) error {
 	at := func(name string) string { return filepath.Join(dir, name) }
 	err := errors.Join(
-		os.WriteFile(at("a"), content(1, 10_000), 0o640),
+		os.WriteFile(at("a"), seededBytes(1, 10_000), 0o640),
 		os.Link(at("a"), at("another name of a")),
 		unix.Setxattr(at("a"), "user.colour", []byte("blue"), 0),
 		unix.Setxattr(at("a"), "system.posix_acl_access", aclFor(4), 0),
@@ -135,14 +135,15 @@ func addOddities(dir string) error {
 		os.Truncate(at("holes"), 8<<20),
 	)
 	if os.Geteuid() == 0 {
-		err = errors.Join(err, os.Lchown(at("dangling"), stranger, stranger), os.Chown(at("holes"), stranger, 0))
+		err = errors.Join(err, os.Lchown(at("dangling"), aclOnlyUser, aclOnlyUser),
+			os.Chown(at("holes"), aclOnlyUser, 0))
 	}
 	return err
 }
 
-// buildAProgram writes a program on one mount, builds it on another and runs it on a third. Long runs also keep the
+// checkGoBuild writes a program on one mount, builds it on another and runs it on a third. Long runs also keep the
 // compiler's cache on the drive.
-func buildAProgram(t *testing.T, mounts []string) {
+func checkGoBuild(t *testing.T, mounts []string) {
 	text := "package main\n\nfunc main() { print(\"hello\") }\n"
 	env := []string{"GOFLAGS=", "GOWORK=off"}
 	if harness.Soak() {
@@ -158,14 +159,14 @@ func buildAProgram(t *testing.T, mounts []string) {
 		t.Fatal(err)
 	}
 
-	do(t, dir(1), "env", append(env, "go", "build", "-o", "hello", ".")...)
+	runProgram(t, dir(1), "env", append(env, "go", "build", "-o", "hello", ".")...)
 	if out, err := exec.Command(filepath.Join(dir(2), "hello")).CombinedOutput(); err != nil || string(out) != "hello" {
 		t.Errorf("the program prints %q, %v", out, err)
 	}
 }
 
-// writeAndVerify runs fio with random writes, verifies them on the same mount, and again on the next.
-func writeAndVerify(t *testing.T, mounts []string) {
+// checkFio runs fio with random writes, verifies them on the same mount, and again on the next.
+func checkFio(t *testing.T, mounts []string) {
 	fio := harness.NeedProgram(t, "fio", "fio")
 	size := "8m"
 	if harness.Soak() {
@@ -177,13 +178,13 @@ func writeAndVerify(t *testing.T, mounts []string) {
 	} {
 		job := append(how, "--rw=randwrite", "--size="+size, "--verify=crc32c", "--verify_fatal=1",
 			"--verify_state_save=0")
-		do(t, mounts[i], fio, job...)
-		do(t, mounts[i+1], fio, append(job, "--verify_only")...)
+		runProgram(t, mounts[i], fio, job...)
+		runProgram(t, mounts[i+1], fio, append(job, "--verify_only")...)
 	}
 }
 
-// stress runs all file system stressors of stress-ng at once, except those that test something else.
-func stress(t *testing.T, mounts []string) {
+// checkStressNG runs all file system stressors of stress-ng at once, except those that test something else.
+func checkStressNG(t *testing.T, mounts []string) {
 	program := harness.NeedProgram(t, "stress-ng", "stress-ng")
 	seconds := "4"
 	if harness.Soak() {
@@ -193,8 +194,8 @@ func stress(t *testing.T, mounts []string) {
 	if err := os.Mkdir(dir, 0o777); err != nil {
 		t.Fatal(err)
 	}
-	do(t, dir, program, "--class", "filesystem", "--all", "1", "--exclude", "bind-mount,binderfs,io,procfs", "--verify",
-		"--timeout", seconds, "--temp-path", dir)
+	runProgram(t, dir, program, "--class", "filesystem", "--all", "1", "--exclude", "bind-mount,binderfs,io,procfs",
+		"--verify", "--timeout", seconds, "--temp-path", dir)
 	if left, err := os.ReadDir(filepath.Join(mounts[1], "stress")); err != nil || len(left) > 0 {
 		t.Errorf("left over: %v, %v", left, err)
 	}

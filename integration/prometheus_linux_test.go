@@ -19,8 +19,8 @@ import (
 	"dfs/net/porttest"
 )
 
-// prometheus starts a real one that reads the metrics of a peer each second, and the alerts that packages bring.
-func prometheus(t *testing.T, peer, alerts string) (address string) {
+// startPrometheus starts a real one that reads the metrics of a peer each second, and the alerts that packages bring.
+func startPrometheus(t *testing.T, peer, alerts string) (address string) {
 	t.Helper()
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
@@ -48,8 +48,8 @@ func prometheus(t *testing.T, peer, alerts string) (address string) {
 	return address
 }
 
-// query asks Prometheus and returns how many series the answer has.
-func query(t *testing.T, address, expression string) (series int, problem string) {
+// queryPrometheus asks Prometheus and returns how many series the answer has.
+func queryPrometheus(t *testing.T, address, expression string) (series int, problem string) {
 	t.Helper()
 	res, err := http.Get("http://" + address + "/api/v1/query?query=" + url.QueryEscape(expression))
 	if err != nil {
@@ -79,15 +79,15 @@ func TestAlertsAndBoard(t *testing.T) {
 
 	c := harness.Start(t, 2, harness.Options{})
 	p := c.Peer(1)
-	writeIn(t, p.Path("a"), []byte("hello"), 5)
+	writeInChunks(t, p.Path("a"), []byte("hello"), 5)
 	if out, code := p.Ctl("queue", "create", "mail"); code != 0 {
 		t.Fatal(out)
 	}
 
 	peer := p.Status().Self.HTTP
-	at := prometheus(t, peer, alerts)
+	at := startPrometheus(t, peer, alerts)
 	for end := time.Now().Add(90 * time.Second); ; time.Sleep(200 * time.Millisecond) {
-		if n, _ := query(t, at, "dfs_ready == 1"); n == 1 {
+		if n, _ := queryPrometheus(t, at, "dfs_ready == 1"); n == 1 {
 			break
 		}
 		if time.Now().After(end) {
@@ -136,7 +136,7 @@ func TestAlertsAndBoard(t *testing.T) {
 		t.Fatalf("only %d expressions", len(expressions))
 	}
 	for _, e := range expressions {
-		if _, problem := query(t, at, e); problem != "" {
+		if _, problem := queryPrometheus(t, at, e); problem != "" {
 			t.Errorf("%s: %s", e, problem)
 		}
 		for _, name := range metricName.FindAllString(e, -1) {
@@ -152,12 +152,12 @@ func TestAlertsAndBoard(t *testing.T) {
 		}
 	}
 	for _, label := range []string{"peer_id", "peer_name"} {
-		if n, problem := query(t, at, "dfs_peer_rtt_seconds * on ("+label+") dfs_peer_alive"); n != 2 {
+		if n, problem := queryPrometheus(t, at, "dfs_peer_rtt_seconds * on ("+label+") dfs_peer_alive"); n != 2 {
 			t.Errorf("%d peers join by %s %s", n, label, problem)
 		}
 	}
 
-	if n, problem := query(t, at, "ALERTS"); n != 0 || problem != "" {
+	if n, problem := queryPrometheus(t, at, "ALERTS"); n != 0 || problem != "" {
 		t.Errorf("%d alerts on a healthy cluster %s", n, problem)
 	}
 }

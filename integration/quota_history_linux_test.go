@@ -15,10 +15,10 @@ import (
 	"dfs/net/testenv"
 )
 
-func (b bin) history(peer int) (doc admin.QuotaHistory) {
-	b.t.Helper()
-	if code := b.Peer(peer).CtlJSON(&doc, "quota", "list", "--history"); code != 0 {
-		b.t.Fatalf("exit code %d", code)
+func (fx clusterFixture) quotaHistory(peer int) (doc admin.QuotaHistory) {
+	fx.t.Helper()
+	if code := fx.Peer(peer).CtlJSON(&doc, "quota", "list", "--history"); code != 0 {
+		fx.t.Fatalf("exit code %d", code)
 	}
 	return doc
 }
@@ -27,21 +27,21 @@ func (b bin) history(peer int) (doc admin.QuotaHistory) {
 func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
 	testenv.NeedAll(t, "it fills two disks")
 	harness.Together(t)
-	c := newCrowd(t, 2)
-	b := bin{c.Cluster, t}
+	c := startSmallDiskCluster(t, 2)
+	fx := clusterFixture{c.Cluster, t}
 	p := c.Peer(1)
 
 	for _, name := range []string{"ann", "carl"} {
-		b.must(os.Mkdir(p.Path(name), 0o755))
-		b.ctl(1, 0, "", "quota", "set", p.Path(name), "bytes=30M")
+		fx.must(os.Mkdir(p.Path(name), 0o755))
+		fx.ctl(1, 0, "", "quota", "set", p.Path(name), "bytes=30M")
 	}
 
 	// Ann's removed file lives on in a copy, so only the file outside of the quotas is history.
-	b.save(p.Path("ann", "original"), content(100, 8*mib))
-	b.save(p.Path("loose"), content(101, 4*mib))
+	fx.save(p.Path("ann", "original"), seededBytes(100, 8*mib))
+	fx.save(p.Path("loose"), seededBytes(101, 4*mib))
 	harness.Shell(t, p.Mount, "cp ann/original ann/copy; sync ann/copy")
-	b.ctl(1, 0, "", "snapshot", "create", p.Mount, "s0")
-	b.must(os.Remove(p.Path("ann", "original")), os.Remove(p.Path("loose")))
+	fx.ctl(1, 0, "", "snapshot", "create", p.Mount, "s0")
+	fx.must(os.Remove(p.Path("ann", "original")), os.Remove(p.Path("loose")))
 
 	for peer := 1; peer <= 2; peer++ {
 		c.leaveFree(peer, 256*mib+54*mib+70*mib) // for the log, for compaction, for data
@@ -49,20 +49,20 @@ func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
 
 	snapshots := []string{"s0"}
 	for i := 1; ; i++ {
-		err := writeSynced(p.Path("carl", "file"), content(uint64(i), 12*mib))
+		err := writeSynced(p.Path("carl", "file"), seededBytes(uint64(i), 12*mib))
 		if errors.Is(err, syscall.ENOSPC) {
 			break
 		}
-		b.must(err)
+		fx.must(err)
 		snapshots = append(snapshots, fmt.Sprint("s", i))
-		b.ctl(1, 0, "", "snapshot", "create", p.Mount, snapshots[i])
+		fx.ctl(1, 0, "", "snapshot", "create", p.Mount, snapshots[i])
 	}
-	until(t, "the alert names the command", func() bool {
+	waitUntil(t, "the alert names the command", func() bool {
 		out, _ := c.Peer(2).Ctl("events")
 		return strings.Contains(out, "dfsctl quota list --history")
 	})
 
-	doc := b.history(2)
+	doc := fx.quotaHistory(2)
 	ann, carl := doc.Directories[0], doc.Directories[1]
 	if *ann.HistoryBytes != 0 || ann.Bytes != 8*mib || carl.Bytes > 12*mib || doc.History.OutsideBytes != 4*mib ||
 		*carl.HistoryBytes < int64(len(snapshots)-2)*12*mib || doc.History.Bytes != *carl.HistoryBytes+4*mib {
@@ -93,12 +93,12 @@ func TestHistoryShowsWhoFillsTheDrive(t *testing.T) {
 	}
 
 	before := storesOnly("files and history are all", ann.Bytes+carl.Bytes+doc.History.Bytes)
-	b.ctl(1, 0, "", append([]string{"snapshot", "remove", p.Mount}, snapshots...)...)
-	b.ctl(1, 0, "", "trash", "empty", p.Path("carl", "file"), "--yes") // the old contents of a failed save need that
-	b.ctl(1, 0, "", "trash", "empty", p.Mount, "--yes")
+	fx.ctl(1, 0, "", append([]string{"snapshot", "remove", p.Mount}, snapshots...)...)
+	fx.ctl(1, 0, "", "trash", "empty", p.Path("carl", "file"), "--yes") // the old contents of a failed save need that
+	fx.ctl(1, 0, "", "trash", "empty", p.Mount, "--yes")
 	after := storesOnly("the room of the history is back", ann.Bytes+carl.Bytes)
 	t.Logf("%d bytes were history, and %d came back", doc.History.Bytes, before-after)
-	if left := b.history(1).History.Bytes; left != 0 {
+	if left := fx.quotaHistory(1).History.Bytes; left != 0 {
 		t.Errorf("%d bytes of history are left", left)
 	}
 }
@@ -108,13 +108,13 @@ func TestHistoryShowsTheDesktopTrash(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	harness.NeedProgram(t, "gio", "libglib2.0-bin")
 	harness.Together(t)
-	b := bin{harness.Start(t, 2, harness.Options{}), t}
-	p := b.Peer(1)
-	b.must(os.Chmod(filepath.Dir(t.TempDir()), 0o755), os.Chmod(p.Mount, 0o777))
+	fx := clusterFixture{harness.Start(t, 2, harness.Options{}), t}
+	p := fx.Peer(1)
+	fx.must(os.Chmod(filepath.Dir(t.TempDir()), 0o755), os.Chmod(p.Mount, 0o777))
 
 	trash := func(name string, uid, mibs int) {
-		b.must(os.Mkdir(p.Path(name), 0o700), os.Chown(p.Path(name), uid, uid))
-		b.ctl(1, 0, "", "quota", "set", p.Path(name), "bytes=3M")
+		fx.must(os.Mkdir(p.Path(name), 0o700), os.Chown(p.Path(name), uid, uid))
+		fx.ctl(1, 0, "", "quota", "set", p.Path(name), "bytes=3M")
 		harness.Shell(t, p.Path(name), `exec setpriv --reuid $0 --regid $0 --clear-groups env -i HOME=/ sh -ec '
 			for i in $(seq $0); do head -c 2M /dev/urandom >$i; gio trash $i; done' $1`,
 			fmt.Sprint(uid), fmt.Sprint(mibs/2))
@@ -124,7 +124,7 @@ func TestHistoryShowsTheDesktopTrash(t *testing.T) {
 	harness.Shell(t, p.Mount, "mkdir -m 1777 .Trash; ln -s ann .Trash-5; mkdir .Trash/6 .Trash-x; seq 9 >.Trash-x/f")
 	trash("carl", 70002, 6)
 
-	doc := b.history(2)
+	doc := fx.quotaHistory(2)
 	var got []string
 	for _, d := range doc.History.DesktopTrash {
 		got = append(got, fmt.Sprint(d.Path, " ", d.UID, " ", d.Bytes/mib))
@@ -133,16 +133,16 @@ func TestHistoryShowsTheDesktopTrash(t *testing.T) {
 		doc.Directories[1].Bytes != 0 || doc.History.Bytes >= mib {
 		t.Fatalf("%q, want %q: %+v", got, want, doc)
 	}
-	b.ctl(1, 0, "/.Trash/70002", "quota", "list", "--history")
+	fx.ctl(1, 0, "/.Trash/70002", "quota", "list", "--history")
 	if out, _ := p.Ctl("--json", "quota", "list"); strings.Contains(out, "history") {
 		t.Errorf("without the flag: %s", out)
 	}
 
 	// Root of an ordinary member is nobody on the drive.
-	b.ctl(1, 0, "", "peer", "role", b.Peer(2).Name(), "user")
-	until(t, "the trash of others is hidden", func() bool {
-		h := b.history(2).History
+	fx.ctl(1, 0, "", "peer", "role", fx.Peer(2).Name(), "user")
+	waitUntil(t, "the trash of others is hidden", func() bool {
+		h := fx.quotaHistory(2).History
 		return len(h.DesktopTrash) == 0 && h.Unlisted == 2
 	})
-	b.ctl(2, 0, "you may not list 2 folders", "quota", "list", "--history")
+	fx.ctl(2, 0, "you may not list 2 folders", "quota", "list", "--history")
 }

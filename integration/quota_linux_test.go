@@ -41,7 +41,7 @@ func TestQuotasOnDirectories(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--plane", "off"}})
 	a, b := c.Peer(1), c.Peer(2)
 
-	fails := func(what string, want, err error) {
+	wantError := func(what string, want, err error) {
 		t.Helper()
 		if !errors.Is(err, want) {
 			t.Fatalf("%s: %v, want %v", what, err, want)
@@ -73,9 +73,9 @@ func TestQuotasOnDirectories(t *testing.T) {
 	if unit := uint64(df.Bsize); df.Blocks*unit != 4<<20 || df.Bavail*unit != 3<<20 || df.Files != 4 || df.Ffree != 1 {
 		t.Errorf("df: %+v", df)
 	}
-	fails("moving a large file in", unix.EDQUOT, os.Rename(b.Path("big"), b.Path("photos/big")))
-	fails("moving a directory in", unix.EXDEV, os.Rename(b.Path("outside"), b.Path("photos/in")))
-	fails("link", unix.EXDEV, os.Link(b.Path("big"), b.Path("photos/big")))
+	wantError("moving a large file in", unix.EDQUOT, os.Rename(b.Path("big"), b.Path("photos/big")))
+	wantError("moving a directory in", unix.EXDEV, os.Rename(b.Path("outside"), b.Path("photos/in")))
+	wantError("link", unix.EXDEV, os.Link(b.Path("big"), b.Path("photos/big")))
 
 	f, err := os.Create(b.Path("photos/new"))
 	must(t, err)
@@ -84,14 +84,14 @@ func TestQuotasOnDirectories(t *testing.T) {
 	must(t, err)
 	defer big.Close()
 
-	fails("create", unix.EDQUOT, os.WriteFile(b.Path("photos/more"), nil, 0o644))
-	fails("mkdir", unix.EDQUOT, os.Mkdir(b.Path("photos/more"), 0o755))
-	fails("symlink", unix.EDQUOT, os.Symlink("new", b.Path("photos/more")))
-	fails("fallocate", unix.EDQUOT, unix.Fallocate(int(f.Fd()), 0, 0, 4<<20))
+	wantError("create", unix.EDQUOT, os.WriteFile(b.Path("photos/more"), nil, 0o644))
+	wantError("mkdir", unix.EDQUOT, os.Mkdir(b.Path("photos/more"), 0o755))
+	wantError("symlink", unix.EDQUOT, os.Symlink("new", b.Path("photos/more")))
+	wantError("fallocate", unix.EDQUOT, unix.Fallocate(int(f.Fd()), 0, 0, 4<<20))
 	_, err = unix.CopyFileRange(int(big.Fd()), nil, int(f.Fd()), nil, 4<<20, 0)
-	fails("copy_file_range", unix.EDQUOT, err)
+	wantError("copy_file_range", unix.EDQUOT, err)
 	_, err = f.Write(make([]byte, 4<<20))
-	fails("write", unix.EDQUOT, err)
+	wantError("write", unix.EDQUOT, err)
 	must(t, f.Close())
 
 	if out, _ := b.Ctl("status"); !strings.Contains(out, "the quota of 1 directory is full") {
@@ -116,7 +116,7 @@ func TestQuotasOnDirectories(t *testing.T) {
 	}
 	writers.Wait()
 	for i, p := range c.Peers() {
-		fails("writing on two mounts", unix.EDQUOT, errs[i])
+		wantError("writing on two mounts", unix.EDQUOT, errs[i])
 		p.Ctl("quota", "list") // it waits until the log has the mount's changes
 	}
 

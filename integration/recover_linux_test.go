@@ -21,34 +21,34 @@ func TestRecoverWithoutTheOnlyVoter(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	lost, left := c.Peer(1), c.Peer(2)
-	w := writerOf(t, left)
+	w := startBackgroundWriter(t, left)
 
 	lost.Kill()
 	lost.Forget()
-	w.fail()
+	w.awaitFailure()
 	left.Kill() // the next start finds the peer waiting for the lost one
 	left.Up()
 
-	spilt := spill(left)
+	stopWrites := writeIgnoringErrors(left)
 	recoverAlone(t, left)
-	spilt()
-	w.whole(left)
+	stopWrites()
+	w.verifyFiles(left)
 
 	must(t, os.WriteFile(left.Path("after"), []byte("written after the recovery"), 0o644))
-	remove(t, left, lost.Name())
+	removeDeadPeer(t, left, lost.Name())
 	c.WaitHealthy()
 
 	left.Kill()
 	left.Restart()
-	w.whole(left)
+	w.verifyFiles(left)
 	left.Terminate()
 	if beneath, err := os.ReadDir(left.Mount); err != nil || len(beneath) > 0 {
 		t.Errorf("programs wrote %d files into the directory beneath the mount, %v", len(beneath), err)
 	}
 }
 
-// spill tries to write files into p's mount until end is called, and ignores all errors.
-func spill(p *harness.Peer) (end func()) {
+// writeIgnoringErrors tries to write files into p's mount until end is called, and ignores all errors.
+func writeIgnoringErrors(p *harness.Peer) (end func()) {
 	over, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -67,19 +67,20 @@ func spill(p *harness.Peer) (end func()) {
 	}
 }
 
-// writer writes and closes small files in a mount until that fails, half of them in a directory that the mount created.
-type writer struct {
+// backgroundWriter writes and closes small files in a mount until that fails, half of them in a directory that the
+// mount created.
+type backgroundWriter struct {
 	t     *testing.T
 	ended chan struct{}
 
-	mu   sync.Mutex
-	seen map[string]uint64 // the closed files and the seeds of their contents
+	mu     sync.Mutex
+	closed map[string]uint64 // the closed files and the seeds of their contents
 }
 
-// writerOf starts a writer on p, and returns once it has closed some files.
-func writerOf(t *testing.T, p *harness.Peer) *writer {
+// startBackgroundWriter starts a writer on p, and returns once it has closed some files.
+func startBackgroundWriter(t *testing.T, p *harness.Peer) *backgroundWriter {
 	t.Helper()
-	w := &writer{t: t, ended: make(chan struct{}), seen: map[string]uint64{}}
+	w := &backgroundWriter{t: t, ended: make(chan struct{}), closed: map[string]uint64{}}
 	own := p.Name() + "-own"
 	must(t, os.Mkdir(p.Path(own), 0o755))
 	go func() {
@@ -89,34 +90,35 @@ func writerOf(t *testing.T, p *harness.Peer) *writer {
 			if i%2 == 0 {
 				name = filepath.Join(own, name)
 			}
-			if os.WriteFile(p.Path(name), content(i, sizeOf(int(i))), 0o644) != nil {
+			if os.WriteFile(p.Path(name), seededBytes(i, workloadFileSize(int(i))), 0o644) != nil {
 				return
 			}
 			w.mu.Lock()
-			w.seen[name] = i
+			w.closed[name] = i
 			w.mu.Unlock()
 		}
 	}()
-	until(t, "files are written", func() bool { w.mu.Lock(); defer w.mu.Unlock(); return len(w.seen) >= 50 })
+	waitUntil(t, "files are written", func() bool { w.mu.Lock(); defer w.mu.Unlock(); return len(w.closed) >= 50 })
 	return w
 }
 
-// fail waits until the writer has failed.
-func (w *writer) fail() {
+// awaitFailure waits until the writer has failed.
+func (w *backgroundWriter) awaitFailure() {
 	w.t.Helper()
 	select {
 	case <-w.ended:
-		w.t.Logf("%d files were closed", len(w.seen))
+		w.t.Logf("%d files were closed", len(w.closed))
 	case <-time.After(time.Minute):
 		w.t.Fatal("writing goes on")
 	}
 }
 
-// whole checks that every closed file is complete on p.
-func (w *writer) whole(p *harness.Peer) {
+// verifyFiles checks that every closed file is complete on p.
+func (w *backgroundWriter) verifyFiles(p *harness.Peer) {
 	w.t.Helper()
-	for name, seed := range w.seen {
-		if got, err := os.ReadFile(p.Path(name)); err != nil || !bytes.Equal(got, content(seed, sizeOf(int(seed)))) {
+	for name, seed := range w.closed {
+		if got, err := os.ReadFile(p.Path(name)); err != nil ||
+			!bytes.Equal(got, seededBytes(seed, workloadFileSize(int(seed)))) {
 			w.t.Fatalf("%s on %s: %d bytes, %v", name, p.Name(), len(got), err)
 		}
 	}
@@ -145,10 +147,10 @@ func TestKillsDuringARecovery(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--cut-off-after", "2s"}})
 	lost, left := c.Peer(1), c.Peer(2)
-	w := writerOf(t, left)
+	w := startBackgroundWriter(t, left)
 	lost.Kill()
 	lost.Forget()
-	w.fail()
+	w.awaitFailure()
 
 	asked := make(chan struct{})
 	go func() {
@@ -157,15 +159,15 @@ func TestKillsDuringARecovery(t *testing.T) {
 			_, code = left.Ctl("cluster", "recover", "--yes", "--timeout", "1s")
 		}
 	}()
-	wish := filepath.Join(left.Data, "recover.json")
-	until(t, "the daemon has noted the wish", func() bool { _, err := os.Stat(wish); return err == nil })
+	requestFile := filepath.Join(left.Data, "recover.json")
+	waitUntil(t, "the daemon has noted the wish", func() bool { _, err := os.Stat(requestFile); return err == nil })
 	left.Kill()
 	<-asked
 
 	rng := testenv.PCG(t, 1, 1)
 	kills := 0
 	for ; kills < 100; kills++ {
-		if _, err := os.Stat(wish); err != nil {
+		if _, err := os.Stat(requestFile); err != nil {
 			break
 		}
 		left.Up()
@@ -182,14 +184,14 @@ func TestKillsDuringARecovery(t *testing.T) {
 	if !strings.HasPrefix(st.Cluster.Epoch, "1-") || kills < 3 {
 		t.Errorf("epoch %s after %d kills", st.Cluster.Epoch, kills)
 	}
-	w.whole(left)
+	w.verifyFiles(left)
 }
 
 // recoverAlone does what an administrator does on the surviving machine: inspect, then recover.
 func recoverAlone(t *testing.T, p *harness.Peer) {
 	t.Helper()
 	var r admin.Recovery
-	until(t, "recovery is not refused any more", func() bool {
+	waitUntil(t, "recovery is not refused any more", func() bool {
 		var err error
 		r, err = p.Admin.Recover(t.Context(), false)
 		return err == nil && r.Refused == ""
@@ -217,29 +219,31 @@ func TestTwoOfThreeAreLostAndComeBack(t *testing.T) {
 	left := c.Peer(1)
 	lost := []*harness.Peer{c.Peer(2), c.Peer(3)}
 
-	var all []*writer
+	var all []*backgroundWriter
 	for _, p := range c.Peers() {
-		all = append(all, writerOf(t, p))
+		all = append(all, startBackgroundWriter(t, p))
 	}
 
 	for _, p := range lost {
 		p.Kill()
 	}
 	for _, w := range all {
-		w.fail()
+		w.awaitFailure()
 	}
 
-	until(t, "status names the way back", func() bool { return left.Status().Self.Next == "dfsctl cluster recover" })
+	waitUntil(t, "status names the way back", func() bool {
+		return left.Status().Self.Next == "dfsctl cluster recover"
+	})
 	recoverAlone(t, left)
-	all[0].whole(left)
+	all[0].verifyFiles(left)
 
 	for _, p := range lost {
 		p.Up()
-		until(t, p.Name()+" says that it is refused", func() bool {
+		waitUntil(t, p.Name()+" says that it is refused", func() bool {
 			st, err := p.Admin.Status(t.Context())
 			return err == nil && !st.Self.Ready && st.Self.Next == "dfsctl cluster rejoin"
 		})
-		until(t, "it says so where it was started, too", func() bool {
+		waitUntil(t, "it says so where it was started, too", func() bool {
 			return p.CountInLog("does not serve: the cluster was recovered without this peer") > 0
 		})
 
@@ -256,7 +260,7 @@ func TestTwoOfThreeAreLostAndComeBack(t *testing.T) {
 
 	c.WaitHealthy()
 	for _, p := range c.Peers() {
-		all[0].whole(p)
+		all[0].verifyFiles(p)
 	}
 	if st := left.Status(); st.Cluster.Voters != 3 {
 		t.Errorf("%d vote", st.Cluster.Voters)
@@ -275,7 +279,7 @@ func TestARemovedServerIsAdvisedToSalvage(t *testing.T) {
 	server.Up()
 	defer server.Forget()
 	defer server.Terminate()
-	until(t, "it advises to salvage", func() bool {
+	waitUntil(t, "it advises to salvage", func() bool {
 		out, _ := server.Ctl("status")
 		return strings.Contains(out, "dfsd salvage") && !strings.Contains(out, "rejoin")
 	})
@@ -296,12 +300,14 @@ func TestMistakenRecovery(t *testing.T) {
 	recoverAlone(t, other)
 	must(t, os.WriteFile(other.Path("there"), []byte("there"), 0o644))
 	first.Thaw()
-	until(t, "it serves again", func() bool { return os.WriteFile(first.Path("here"), []byte("here"), 0o644) == nil })
+	waitUntil(t, "it serves again", func() bool {
+		return os.WriteFile(first.Path("here"), []byte("here"), 0o644) == nil
+	})
 
-	until(t, "it says that there are two drives", func() bool {
+	waitUntil(t, "it says that there are two drives", func() bool {
 		return strings.Contains(first.Status().Cluster.Reason, "there are two drives")
 	})
-	until(t, "the other one knows of the first", func() bool {
+	waitUntil(t, "the other one knows of the first", func() bool {
 		return strings.Contains(other.Status().Cluster.Reason, "dfsctl cluster rejoin")
 	})
 

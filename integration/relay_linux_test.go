@@ -14,27 +14,27 @@ import (
 	"dfs/integration/harness"
 )
 
-// closedOff is a cluster in which only some machines can be dialled.
-type closedOff struct {
+// natCluster is a cluster in which only some machines can be dialled.
+type natCluster struct {
 	*harness.Cluster
 	t       *testing.T
 	behind  map[int]harness.DialBarrier
 	written int
 }
 
-func newClosedOff(t *testing.T, n int, behind map[int]harness.DialBarrier) *closedOff {
+func startNATCluster(t *testing.T, n int, behind map[int]harness.DialBarrier) *natCluster {
 	c := harness.Start(t, n, harness.Options{Net: true, Copies: 3, Behind: behind})
-	return &closedOff{Cluster: c, t: t, behind: behind}
+	return &natCluster{Cluster: c, t: t, behind: behind}
 }
 
-// everyoneWrites writes a file on each mount and reads it on all. So every peer gets blocks from each other one.
-func (c *closedOff) everyoneWrites() {
+// checkAllMounts writes a file on each mount and reads it on all. So every peer gets blocks from each other one.
+func (c *natCluster) checkAllMounts() {
 	c.t.Helper()
 	began := time.Now()
 	for i, p := range c.Peers() {
 		c.written++
 		name := fmt.Sprintf("file-%d", c.written)
-		data := content(uint64(c.written), 300_000)
+		data := seededBytes(uint64(c.written), 300_000)
 		if err := os.WriteFile(p.Path(name), data, 0o644); err != nil {
 			c.t.Fatalf("write on mount %d: %v", i+1, err)
 		}
@@ -47,8 +47,8 @@ func (c *closedOff) everyoneWrites() {
 	c.t.Logf("%d files written and read everywhere in %v", len(c.Peers()), time.Since(began))
 }
 
-// linked waits until every peer reaches all others in the best way there is.
-func (c *closedOff) linked() {
+// awaitLinks waits until every peer reaches all others in the best way there is.
+func (c *natCluster) awaitLinks() {
 	c.t.Helper()
 	for i, p := range c.Peers() {
 		want, got := map[string]string{}, map[string]string{}
@@ -64,7 +64,7 @@ func (c *closedOff) linked() {
 			}
 			want[fmt.Sprintf("peer-%d", k+1)] = way
 		}
-		for end := time.Now().Add(20 * time.Second); ; after(50 * time.Millisecond) {
+		for end := time.Now().Add(20 * time.Second); ; sleep(50 * time.Millisecond) {
 			for _, q := range p.Status().Peers {
 				got[q.Name] = q.Link
 			}
@@ -83,12 +83,12 @@ func (c *closedOff) linked() {
 // dial has crashed. The long form restarts the machines in every order.
 func TestMachinesThatNobodyCanDial(t *testing.T) {
 	harness.Together(t)
-	c := newClosedOff(t, 3, map[int]harness.DialBarrier{2: harness.NAT, 3: harness.Firewall})
-	c.everyoneWrites()
-	c.linked()
+	c := startNATCluster(t, 3, map[int]harness.DialBarrier{2: harness.NAT, 3: harness.Firewall})
+	c.checkAllMounts()
+	c.awaitLinks()
 
 	for i := range 6 { // peer 1 passes larger puts on as a holder, which is not counted as relayed
-		must(t, os.WriteFile(c.Peer(2+i%2).Path(fmt.Sprint("small-", i)), content(uint64(i), 100_000), 0o644))
+		must(t, os.WriteFile(c.Peer(2+i%2).Path(fmt.Sprint("small-", i)), seededBytes(uint64(i), 100_000), 0o644))
 	}
 	if i, err := c.Peer(1).Admin.PeerInfo(t.Context(), "peer-2"); err != nil || i.Relayed < 300_000 {
 		t.Errorf("relayed for peer 2: %+v, %v", i, err)
@@ -103,8 +103,8 @@ func TestMachinesThatNobodyCanDial(t *testing.T) {
 
 	c.Peer(1).Kill()
 	c.Peer(1).Restart()
-	c.everyoneWrites()
-	c.linked()
+	c.checkAllMounts()
+	c.awaitLinks()
 
 	if !harness.Soak() {
 		return
@@ -116,20 +116,20 @@ func TestMachinesThatNobodyCanDial(t *testing.T) {
 			}
 			for _, i := range order {
 				c.Peer(i).Up()
-				after(time.Second)
+				sleep(time.Second)
 			}
 			c.WaitHealthy()
-			c.everyoneWrites()
-			c.linked()
+			c.checkAllMounts()
+			c.awaitLinks()
 		}
 	}
 }
 
 // When the machine that connects two others dies, another one takes its place.
 func TestRelaysAreReplaced(t *testing.T) {
-	c := newClosedOff(t, 5, map[int]harness.DialBarrier{3: harness.NAT, 4: harness.NAT, 5: harness.Firewall})
-	c.everyoneWrites()
-	c.linked()
+	c := startNATCluster(t, 5, map[int]harness.DialBarrier{3: harness.NAT, 4: harness.NAT, 5: harness.Firewall})
+	c.checkAllMounts()
+	c.awaitLinks()
 	for range harness.Size(1, 4) {
 		relay := 0
 		for _, q := range c.Peer(3).Status().Peers {
@@ -150,15 +150,15 @@ func TestRelaysAreReplaced(t *testing.T) {
 			}) {
 				break
 			}
-			if time.Since(began) > allowed(relayStall) {
+			if time.Since(began) > withMargin(relayStallLimit) {
 				t.Fatalf("no other relay after %v: %+v", time.Since(began), q)
 			}
-			after(20 * time.Millisecond)
+			sleep(20 * time.Millisecond)
 		}
 
 		t.Logf("another relay after %v", time.Since(began))
 		c.Peer(relay).Restart()
 		c.WaitHealthy()
-		c.everyoneWrites()
+		c.checkAllMounts()
 	}
 }

@@ -19,13 +19,13 @@ func installPrograms(t *testing.T, from, to string) {
 	harness.Shell(t, to, `for p in dfsd dfsctl dfsplane; do cp "$0/$p" new && mv new $p; done`, from)
 }
 
-func installedCopy(t *testing.T, from string) (dir string) {
+func installInTempDir(t *testing.T, from string) (dir string) {
 	dir = t.TempDir()
 	installPrograms(t, from, dir)
 	return dir
 }
 
-func refusedReload(t *testing.T, p *harness.Peer, code int, cause string) {
+func wantReloadRefused(t *testing.T, p *harness.Peer, code int, cause string) {
 	t.Helper()
 	if out, got := p.Dfsd("reload"); got != code || !strings.Contains(out, cause) ||
 		!strings.Contains(out, "runs on as before") {
@@ -35,29 +35,29 @@ func refusedReload(t *testing.T, p *harness.Peer, code int, cause string) {
 
 func TestReloadStartsTheInstalledProgramsWithTheNewSettings(t *testing.T) {
 	harness.Together(t)
-	programs := installedCopy(t, harness.Program(""))
-	p := harness.Start(t, 1, harness.Options{From: programs, Args: patientCalls}).Peer(1)
-	y := pythonIn(t, p.Mount)
+	programs := installInTempDir(t, harness.Program(""))
+	p := harness.Start(t, 1, harness.Options{From: programs, Args: longCutOffArgs}).Peer(1)
+	py := startPython(t, p.Mount)
 	daemon := p.Daemon()
 	sidecar := 0
-	until(t, "the sidecar runs", func() bool { sidecar = p.Sidecar(); return sidecar != 0 })
+	waitUntil(t, "the sidecar runs", func() bool { sidecar = p.Sidecar(); return sidecar != 0 })
 	set := func(text string) { must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(text), 0o600)) }
 
-	y.Must(t, `f = rw("f"); os.write(f, b"a")`)
+	py.Must(t, `f = rw("f"); os.write(f, b"a")`)
 	set(`cache = "much"`)
-	refusedReload(t, p, 2, "much")
+	wantReloadRefused(t, p, 2, "much")
 	set(`no-mount = true`)
-	refusedReload(t, p, 4, "need a new mount")
+	wantReloadRefused(t, p, 4, "need a new mount")
 	set("")
 	must(t, os.Remove(filepath.Join(programs, "dfsplane")))
-	refusedReload(t, p, 2, "no control plane")
+	wantReloadRefused(t, p, 2, "no control plane")
 	if p.Daemon() != daemon || p.Sidecar() != sidecar {
 		t.Fatal("a refused reload has ended a process")
 	}
 
 	installPrograms(t, harness.Program(""), programs)
 	set(`zone = "attic"`)
-	y.Must(t, `os.write(f, b"b")`)
+	py.Must(t, `os.write(f, b"b")`)
 	p.Reload()
 	for _, pid := range harness.Processes(p.Data) {
 		if exe, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid)); strings.HasSuffix(exe, "(deleted)") {
@@ -66,21 +66,21 @@ func TestReloadStartsTheInstalledProgramsWithTheNewSettings(t *testing.T) {
 	}
 
 	set("zone = \"cellar\"\ncopy-later = \"1M\"") // only the daemon knows that there is no near peer
-	refusedReload(t, p, 2, "needs another peer")
+	wantReloadRefused(t, p, 2, "needs another peer")
 	if zone := p.Status().Peers[0].Zone; zone != "attic" {
 		t.Errorf("the zone is %q", zone)
 	}
 
-	y.Want(t, `os.write(f, b"c"); os.close(f); open("f").read()`, "abc")
+	py.Want(t, `os.write(f, b"c"); os.close(f); open("f").read()`, "abc")
 	ctlOK(t, p, "kv", "set", "the sidecar", "runs")
-	y.Kill()
+	py.Kill()
 	if code, _ := p.Terminate(); code != 0 || len(harness.Mounts(p.Mount)) > 0 {
 		t.Errorf("exit code %d, mounts %v", code, harness.Mounts(p.Mount))
 	}
 }
 
-// linuxFrom reports whether the kernel has at least this version.
-func linuxFrom(t *testing.T, leastMajor, leastMinor int) bool {
+// kernelAtLeast reports whether the kernel has at least this version.
+func kernelAtLeast(t *testing.T, leastMajor, leastMinor int) bool {
 	var u unix.Utsname
 	must(t, unix.Uname(&u))
 	var major, minor int
@@ -91,13 +91,13 @@ func linuxFrom(t *testing.T, leastMajor, leastMinor int) bool {
 
 func TestWaitsForLocksOutlastAReload(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 2, harness.Options{Args: patientCalls})
+	c := harness.Start(t, 2, harness.Options{Args: longCutOffArgs})
 	p, other := c.Peer(1), c.Peer(2)
-	y := pythonIn(t, p.Mount)
-	y.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
+	py := startPython(t, p.Mount)
+	py.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
 
 	wait := func(p *harness.Peer) <-chan string {
-		waiter := pythonIn(t, p.Mount)
+		waiter := startPython(t, p.Mount)
 		got := make(chan string, 1)
 		go func() {
 			got <- fmt.Sprintln(waiter.Run(`f = rw("f"); fcntl.flock(f, fcntl.LOCK_SH); os.read(f, 9)`))
@@ -106,18 +106,18 @@ func TestWaitsForLocksOutlastAReload(t *testing.T) {
 	}
 
 	here, there := wait(p), wait(other)
-	until(t, "both wait", func() bool {
+	waitUntil(t, "both wait", func() bool {
 		doc, err := p.Admin.Locks(t.Context(), "/f")
 		return err == nil && len(doc.Files) == 1 && len(doc.Files[0].Waiting) == 2
 	})
 
 	p.Reload()
-	y.Must(t, `os.write(f, b"done"); os.close(f)`)
+	py.Must(t, `os.write(f, b"done"); os.close(f)`)
 	want := "done <nil>\n"
 	if got := <-there; got != want {
 		t.Errorf("the other machine: %q", got)
 	}
-	if !linuxFrom(t, 6, 9) { // it cannot resend requests
+	if !kernelAtLeast(t, 6, 9) { // it cannot resend requests
 		want = " ECONNABORTED\n"
 	}
 	if got := <-here; got != want {
@@ -130,13 +130,13 @@ func TestReloadIsRefusedWithBytesThatCannotBeStored(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
 	p := c.AddWithFlags("--no-store", "--when-cut-off", "wait")
-	y := pythonIn(t, p.Mount)
-	y.Must(t, `f = rw("f"); os.write(f, b"a"); os.fsync(f)`)
+	py := startPython(t, p.Mount)
+	py.Must(t, `f = rw("f"); os.write(f, b"a"); os.fsync(f)`)
 
 	server.Freeze()
 	wrote := make(chan error, 1)
-	go func() { _, err := y.Run(`os.write(f, b"b")`); wrote <- err }()
-	until(t, "the peer has lost its lease", func() bool { return !p.Status().Self.Ready })
+	go func() { _, err := py.Run(`os.write(f, b"b")`); wrote <- err }()
+	waitUntil(t, "the peer has lost its lease", func() bool { return !p.Status().Self.Ready })
 	daemon := p.Daemon()
 	if out, code := p.Dfsd("reload"); code == 0 || !strings.Contains(out, "runs on") || p.Daemon() != daemon {
 		t.Fatalf("exit code %d: %s", code, out)
@@ -144,30 +144,30 @@ func TestReloadIsRefusedWithBytesThatCannotBeStored(t *testing.T) {
 
 	server.Thaw()
 	must(t, <-wrote)
-	y.Must(t, `os.close(f)`)
+	py.Must(t, `os.close(f)`)
 	mustRead(t, server.Path("f"), []byte("ab"))
 }
 
 // reloadWithOpenFiles updates the peer p of a release, goes back, and updates it again.
 func reloadWithOpenFiles(t *testing.T, p, other *harness.Peer, release *harness.Release) {
-	y, rival := pythonIn(t, p.Mount), pythonIn(t, other.Mount)
-	y.Must(t, `
+	py, rival := startPython(t, p.Mount), startPython(t, other.Mount)
+	py.Must(t, `
 f, log = rw("f"), rw("log", os.O_APPEND)
 fcntl.flock(f, fcntl.LOCK_EX); os.write(f, b"...."); m = mmap.mmap(f, 4)`)
 	for i, programs := range []string{harness.Program(""), release.Programs(t), harness.Program("")} {
 		installPrograms(t, programs, p.From)
-		y.Must(t, fmt.Sprintf(`os.write(log, b"%d"); m[%[1]d] = ord("x"); m.flush()`, i))
+		py.Must(t, fmt.Sprintf(`os.write(log, b"%d"); m[%[1]d] = ord("x"); m.flush()`, i))
 		p.Reload()
 	}
 	rival.Want(t, `fcntl.flock(rw("f"), fcntl.LOCK_SH|fcntl.LOCK_NB)`, "EAGAIN")
-	y.Must(t, `os.write(log, b"3"); os.fsync(log); os.fsync(f)`)
+	py.Must(t, `os.write(log, b"3"); os.fsync(log); os.fsync(f)`)
 	rival.Want(t, `open("f").read() + open("log").read()`, "xxx.0123")
 }
 
 func TestAReloadThatEndsTheMountSaysSo(t *testing.T) {
 	harness.Together(t)
-	p := harness.Start(t, 1, harness.Options{Args: patientCalls}).Peer(1)
-	must(t, os.WriteFile(filepath.Join(p.Data, "journal", "journal.00000009"), content(1, 500), 0o600))
+	p := harness.Start(t, 1, harness.Options{Args: longCutOffArgs}).Peer(1)
+	must(t, os.WriteFile(filepath.Join(p.Data, "journal", "journal.00000009"), seededBytes(1, 500), 0o600))
 	if out, code := p.Dfsd("reload"); code != 1 || !strings.Contains(out, "its mount has ended") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
@@ -177,13 +177,13 @@ func TestAReloadThatEndsTheMountSaysSo(t *testing.T) {
 func TestReloadFromAndToReleases(t *testing.T) {
 	harness.Together(t)
 	harness.EachRelease(t, func(t *testing.T, release *harness.Release) {
-		programs := installedCopy(t, release.Programs(t))
+		programs := installInTempDir(t, release.Programs(t))
 		c := harness.Start(t, 2, harness.Options{From: release.Programs(t)})
 		p := c.Peer(2)
 
 		p.Terminate()
 		p.From = programs
-		p.Up(patientCalls...)
+		p.Up(longCutOffArgs...)
 		p.WaitReady()
 		if release.Level >= level.Homes {
 			reloadWithOpenFiles(t, p, c.Peer(1), release)
@@ -191,53 +191,54 @@ func TestReloadFromAndToReleases(t *testing.T) {
 		}
 
 		installPrograms(t, harness.Program(""), programs)
-		refusedReload(t, p, 4, "the running version cannot reload")
+		wantReloadRefused(t, p, 4, "the running version cannot reload")
 		p.Terminate()
 		p.Restart()
 
-		y := pythonIn(t, p.Mount)
-		y.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
-		refusedReload(t, p, 4, "only when all peers run this version")
-		y.Must(t, `fcntl.flock(f, fcntl.LOCK_UN)`)
-		configure(t, p, 2, "only after all peers are updated", "set", "vote", "spare")
+		py := startPython(t, p.Mount)
+		py.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
+		wantReloadRefused(t, p, 4, "only when all peers run this version")
+		py.Must(t, `fcntl.flock(f, fcntl.LOCK_UN)`)
+		wantConfig(t, p, 2, "only after all peers are updated", "set", "vote", "spare")
 		p.Reload()
-		y.Must(t, `os.write(f, b"x"); os.fsync(f)`)
+		py.Must(t, `os.write(f, b"x"); os.fsync(f)`)
 
 		installPrograms(t, release.Programs(t), programs)
 		p.From = ""
-		refusedReload(t, p, 4, "too old")
+		wantReloadRefused(t, p, 4, "too old")
 		p.Crash()
 		p.WaitReady()
-		y.Want(t, `os.write(f, b"y")`, "ENOTCONN")
+		py.Want(t, `os.write(f, b"y")`, "ENOTCONN")
 		mustRead(t, p.Path("f"), []byte("x"))
 	})
 }
 
 func TestALaptopSeesNoErrorWhileItsOnlyServerRestarts(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 1, harness.Options{Args: patientCalls})
+	c := harness.Start(t, 1, harness.Options{Args: longCutOffArgs})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
-	y := pythonIn(t, laptop.Mount)
-	y.Must(t, `import concurrent.futures, time; pool = concurrent.futures.ThreadPoolExecutor(3); go = True`)
-	y.Must(t, `data = os.urandom(70001); f, g = rw("f"), rw("g"); os.write(g, data); os.close(g)`)
-	y.Must(t, `g = rw("g"); rounds = lambda step: all(step() and not time.sleep(.01) for _ in iter(lambda: go, False))`)
-	y.Must(t, `sync = lambda: os.pwrite(f, data, 1) and not os.fsync(f)`)
-	y.Must(t, `save = lambda: os.write(h := rw("h"), data) and not os.close(h)`)
-	y.Must(t, `read = lambda: not os.posix_fadvise(g, 0, 0, os.POSIX_FADV_DONTNEED) and os.pread(g, 1<<20, 0) == data`)
-	y.Must(t, `jobs = [pool.submit(rounds, step) for step in (sync, save, read)]`)
+	py := startPython(t, laptop.Mount)
+	py.Must(t, `import concurrent.futures, time; pool = concurrent.futures.ThreadPoolExecutor(3); go = True`)
+	py.Must(t, `data = os.urandom(70001); f, g = rw("f"), rw("g"); os.write(g, data); os.close(g)`)
+	py.Must(t,
+		`g = rw("g"); rounds = lambda step: all(step() and not time.sleep(.01) for _ in iter(lambda: go, False))`)
+	py.Must(t, `sync = lambda: os.pwrite(f, data, 1) and not os.fsync(f)`)
+	py.Must(t, `save = lambda: os.write(h := rw("h"), data) and not os.close(h)`)
+	py.Must(t, `read = lambda: not os.posix_fadvise(g, 0, 0, os.POSIX_FADV_DONTNEED) and os.pread(g, 1<<20, 0) == data`)
+	py.Must(t, `jobs = [pool.submit(rounds, step) for step in (sync, save, read)]`)
 
 	for _, restart := range []func(){server.Reload, server.Reload, server.Crash} {
 		restart()
-		y.Must(t, `h = rw("mark"); os.write(h, data); os.fsync(h); os.close(h)`)
+		py.Must(t, `h = rw("mark"); os.write(h, data); os.fsync(h); os.close(h)`)
 	}
-	y.Want(t, `go = False; [job.result() for job in jobs]`, "[True, True, True]")
+	py.Want(t, `go = False; [job.result() for job in jobs]`, "[True, True, True]")
 }
 
 func TestStopUnmountsBeforeAReloadedProgramHandlesSignals(t *testing.T) {
 	harness.Together(t)
-	programs := installedCopy(t, harness.Program(""))
-	p := harness.Start(t, 1, harness.Options{From: programs, Args: patientCalls}).Peer(1)
+	programs := installInTempDir(t, harness.Program(""))
+	p := harness.Start(t, 1, harness.Options{From: programs, Args: longCutOffArgs}).Peer(1)
 	const slowStart = `#!/bin/sh
 [ "$1" = up ] || exec "$0.real" "$@"
 : >"$0.started"; exec sleep 600`

@@ -13,8 +13,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// cutOffSoon makes the calls of a peer that is shut out fail instead of waiting.
-var cutOffSoon = []string{"--plane", "off", "--cut-off-after", "3s"}
+// shortCutOffArgs makes the calls of a peer that is shut out fail instead of waiting.
+var shortCutOffArgs = []string{"--plane", "off", "--cut-off-after", "3s"}
 
 // removeNow removes a peer that has seen the file "shared", and checks that it is out. A frozen peer is thawed after
 // that. It has missed its removal, and so goes on with the connections that it had.
@@ -53,8 +53,8 @@ func shareFileWith(t *testing.T, server, desk *harness.Peer) {
 // holdUnsentBytes fills the drive, and leaves desk with accepted bytes that find no room.
 func holdUnsentBytes(t *testing.T, server, desk *harness.Peer) {
 	t.Helper()
-	fillUp(t, server)
-	if err := writeMapped(t, desk.Path("unsent"), content(1, mib)); !errors.Is(err, syscall.ENOSPC) {
+	fillDrive(t, server)
+	if err := writeMapped(t, desk.Path("unsent"), seededBytes(1, mib)); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("msync on a full drive: %v", err)
 	}
 }
@@ -64,7 +64,7 @@ func TestRemoveNowShutsOutAWorkstation(t *testing.T) {
 	for _, how := range []string{"connected", "relayed", "relayed and frozen"} {
 		t.Run(how, func(t *testing.T) {
 			c := harness.Start(t, 3, harness.Options{Net: true, NoTrash: true,
-				Args: append([]string{"--capacity", "24M"}, cutOffSoon...)})
+				Args: append([]string{"--capacity", "24M"}, shortCutOffArgs...)})
 			server := c.Peer(1)
 			c.AddWithFlags("--no-store")
 			stolen := c.AddWithFlags("--no-store")
@@ -74,7 +74,7 @@ func TestRemoveNowShutsOutAWorkstation(t *testing.T) {
 				for i := 1; i <= 3; i++ {
 					c.Cut(i, 5)
 				}
-				until(t, "it is relayed", func() bool {
+				waitUntil(t, "it is relayed", func() bool {
 					direct := slices.DeleteFunc(stolen.Status().Peers, func(p admin.PeerStatus) bool {
 						return p.Link == "relayed"
 					})
@@ -110,7 +110,7 @@ func TestRemoveNowShutsOutAWorkstation(t *testing.T) {
 func TestRemoveNowShutsOutAVoter(t *testing.T) {
 	for _, who := range []string{"leader", "frozen leader", "frozen follower"} {
 		t.Run(who, func(t *testing.T) {
-			c := harness.Start(t, 3, harness.Options{Args: cutOffSoon})
+			c := harness.Start(t, 3, harness.Options{Args: shortCutOffArgs})
 			c.WaitHealthy()
 			leader := slices.Index(c.Peers(), c.Leader(t, c.Peer(1)))
 			stolen := c.Peers()[leader]
@@ -137,7 +137,7 @@ func TestRemoveNowAmongOlderPeers(t *testing.T) {
 	release := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Version == "0.8.0"
 	})]
-	c := harness.Start(t, 3, harness.Options{From: release.Programs(t), Args: cutOffSoon})
+	c := harness.Start(t, 3, harness.Options{From: release.Programs(t), Args: shortCutOffArgs})
 	updated := c.AddFrom(c.Peer(1).Token(), "")
 	c.WaitHealthy()
 	stolen := c.Leader(t, c.Peer(1))

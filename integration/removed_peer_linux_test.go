@@ -28,13 +28,13 @@ func TestRemovedServerMovesOn(t *testing.T) {
 	leave(4, "next: omit --put-aside", "--put-aside", "--yes")
 	server.Kill()
 	recoverAlone(t, desktop)
-	remove(t, desktop, server.Name())
+	removeDeadPeer(t, desktop, server.Name())
 
 	desktop.Terminate()
 	server.Restart()
 	harness.Shell(t, server.Mount, "seq 9999 >apart")
 	desktop.Restart()
-	until(t, "it learns of its removal", func() bool {
+	waitUntil(t, "it learns of its removal", func() bool {
 		out, _ := server.Ctl("events")
 		return strings.Contains(out, "has removed this peer") && strings.Contains(out, "dfsd setup")
 	})
@@ -85,9 +85,9 @@ func TestOnlyAnAdminsRemovalStopsAServer(t *testing.T) {
 	}
 	server.Freeze()
 	recoverAlone(t, other)
-	remove(t, other, server.Name())
+	removeDeadPeer(t, other, server.Name())
 	server.Thaw()
-	until(t, "it hears of the removal", func() bool {
+	waitUntil(t, "it hears of the removal", func() bool {
 		return strings.Contains(server.Status().Cluster.Reason, "has removed this peer")
 	})
 	server.WaitReady()

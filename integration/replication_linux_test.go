@@ -12,7 +12,7 @@ import (
 func TestTreeIsTheSameOnEveryMount(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
-	for _, src := range sources() {
+	for _, src := range sourceDirs() {
 		name := filepath.Base(src)
 		want := harness.ReadTree(t, src)
 		harness.CopyTree(t, src, c.Peer(1).Path(name), nil)
@@ -34,7 +34,7 @@ func TestTreeIsTheSameOnEveryMount(t *testing.T) {
 func TestPeerDiesDuringACopy(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
-	src := sources()[0]
+	src := sourceDirs()[0]
 	want := harness.ReadTree(t, src)
 
 	harness.CopyTree(t, src, c.Peer(1).Path("tree"), func(files int) {
@@ -46,13 +46,13 @@ func TestPeerDiesDuringACopy(t *testing.T) {
 	harness.WantSameTree(t, "mount 1 with a peer away", harness.ReadTree(t, c.Peer(1).Path("tree")), want)
 	harness.WantSameTree(t, "mount 2 with a peer away", harness.ReadTree(t, c.Peer(2).Path("tree")), want)
 	var st admin.Status
-	until(t, "the cluster says that it is degraded", func() bool { // the copy may end before the peer is missed
+	waitUntil(t, "the cluster says that it is degraded", func() bool { // the copy may end before the peer is missed
 		return c.Peer(1).CtlJSON(&st, "status") == 6 && st.Cluster.Health == admin.Degraded
 	})
 
 	c.Peer(3).Restart()
 	c.WaitHealthy()
-	until(t, "the cluster says that it is healthy", func() bool { // a pause of this machine interrupts the lease
+	waitUntil(t, "the cluster says that it is healthy", func() bool { // a pause of this machine interrupts the lease
 		return c.Peer(1).CtlJSON(&st, "status") == 0 && st.Cluster.Health == admin.Healthy
 	})
 	harness.WantSameTree(t, "mount 3 after its return", harness.ReadTree(t, c.Peer(3).Path("tree")), want)
@@ -65,17 +65,17 @@ func TestPeerDiesDuringACopy(t *testing.T) {
 func TestAllDataSurvivesTheDeathOfAllPeers(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
-	src := sources()[len(sources())-1]
+	src := sourceDirs()[len(sourceDirs())-1]
 	want := harness.ReadTree(t, src)
 	harness.CopyTree(t, src, c.Peer(1).Path("tree"), nil)
-	mark(t, c.Peer(1))
+	storeMarkers(t, c.Peer(1))
 
 	c.KillAll()
 	for _, p := range c.Peers() {
-		marksAreHidden(t, p, "killed")
+		wantMarkersEncrypted(t, p, "killed")
 	}
-	for _, m := range marks[2:7] { // otherwise the search would prove nothing
-		if found, err := logHas(t, c.Peer(1), m); !found {
+	for _, m := range secretMarkers[2:7] { // otherwise the search would prove nothing
+		if found, err := raftLogContains(t, c.Peer(1), m); !found {
 			t.Errorf("%s is not in the log, %v", m, err)
 		}
 	}
@@ -83,8 +83,8 @@ func TestAllDataSurvivesTheDeathOfAllPeers(t *testing.T) {
 	c.RestartAll()
 	for i, p := range c.Peers() {
 		harness.WantSameTree(t, "mount "+string(rune('1'+i)), harness.ReadTree(t, p.Path("tree")), want)
-		marksAreThere(t, p)
-		marksAreHidden(t, p, "started again")
+		wantMarkersReadable(t, p)
+		wantMarkersEncrypted(t, p, "started again")
 	}
 }
 
@@ -92,7 +92,7 @@ func TestAllDataSurvivesTheDeathOfAllPeers(t *testing.T) {
 func TestJoiningRaisesCopies(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 1, harness.Options{})
-	src := sources()[0]
+	src := sourceDirs()[0]
 	want := harness.ReadTree(t, src)
 	harness.CopyTree(t, src, c.Peer(1).Path("tree"), nil)
 	harness.CheckCopies(t, c.Peer(1), "tree", 1)

@@ -46,8 +46,8 @@ def step(word, n):
     os.write(f, word.encode() + b"\n"); os.close(f)`
 )
 
-// steady is a program that works all the time. After an error it is started again.
-type steady struct {
+// steadyProgram is a program that works all the time. After an error it is started again.
+type steadyProgram struct {
 	peer        *harness.Peer
 	file, steps string
 
@@ -57,37 +57,37 @@ type steady struct {
 	errors    map[string]int
 }
 
-func (s *steady) run(ctx context.Context, t *testing.T) {
-	s.errors = map[string]int{}
+func (p *steadyProgram) run(ctx context.Context, t *testing.T) {
+	p.errors = map[string]int{}
 	for n := 0; ctx.Err() == nil; {
 		var wrapper []string
-		if s.steps == containerSteps {
+		if p.steps == containerSteps {
 			wrapper = []string{"unshare", "--mount"}
 		}
-		y := harness.NewPython(t, wrapper...)
-		_, err := y.Run(fmt.Sprintf("os.chdir(%q); file = %q%s", s.peer.Mount, s.file, s.steps))
+		py := harness.NewPython(t, wrapper...)
+		_, err := py.Run(fmt.Sprintf("os.chdir(%q); file = %q%s", p.peer.Mount, p.file, p.steps))
 		for ; err == nil && clock.Sleep(ctx, 30*time.Millisecond); n++ {
-			word := fmt.Sprint(s.peer.Name(), ":", n)
-			if _, err = y.Run(fmt.Sprintf("step(%q, %d)", word, n)); err == nil {
-				s.confirmed = append(s.confirmed, word)
-				s.done.Add(1)
+			word := fmt.Sprint(p.peer.Name(), ":", n)
+			if _, err = py.Run(fmt.Sprintf("step(%q, %d)", word, n)); err == nil {
+				p.confirmed = append(p.confirmed, word)
+				p.done.Add(1)
 			}
 		}
 		if err != nil {
-			s.errors[err.Error()]++
-			if !s.mayFail.Load() {
-				t.Errorf("%s: %s on %s, step %d: %v", time.Now().UTC(), s.file, s.peer.Name(), n, err)
+			p.errors[err.Error()]++
+			if !p.mayFail.Load() {
+				t.Errorf("%s: %s on %s, step %d: %v", time.Now().UTC(), p.file, p.peer.Name(), n, err)
 			}
 		}
-		y.Kill()
+		py.Kill()
 	}
 }
 
-// check compares the words that another machine finds with the confirmed ones.
-func (s *steady) check(t *testing.T, reader *harness.Python) {
-	reader.Must(t, fmt.Sprintf("file = %q", s.file))
+// verifyConfirmed compares the words that another machine finds with the confirmed ones.
+func (p *steadyProgram) verifyConfirmed(t *testing.T, reader *harness.Python) {
+	reader.Must(t, fmt.Sprintf("file = %q", p.file))
 	query := `open(file).read().replace("\0", " ").strip()`
-	switch s.steps {
+	switch p.steps {
 	case databaseSteps:
 		reader.Want(t, `db = sqlite3.connect(file); db.execute("pragma integrity_check").fetchone()[0]`, "ok")
 		query = `" ".join(row[0] for row in db.execute("select * from t"))`
@@ -98,16 +98,16 @@ func (s *steady) check(t *testing.T, reader *harness.Python) {
 	found := map[string]bool{}
 	for _, word := range strings.Fields(reader.Must(t, query)) {
 		if found[word] {
-			t.Errorf("%s has %s twice", s.file, word)
+			t.Errorf("%s has %s twice", p.file, word)
 		}
 		found[word] = true
 	}
-	for _, word := range s.confirmed {
+	for _, word := range p.confirmed {
 		if !found[word] {
-			t.Errorf("%s lacks %s", s.file, word)
+			t.Errorf("%s lacks %s", p.file, word)
 		}
 	}
-	t.Logf("%s on %s: %d steps; errors after kills: %v", s.file, s.peer.Name(), len(s.confirmed), s.errors)
+	t.Logf("%s on %s: %d steps; errors after kills: %v", p.file, p.peer.Name(), len(p.confirmed), p.errors)
 }
 
 // A reload gives no error, and a kill only on its own machine. Every confirmed byte is there once.
@@ -117,15 +117,15 @@ func TestKillsAndReloadsUnderLoad(t *testing.T) {
 		harness.SkipOrFail(t, "needs root, for a bind mount")
 	}
 
-	c := harness.Start(t, 3, harness.Options{Args: patientCalls})
+	c := harness.Start(t, 3, harness.Options{Args: longCutOffArgs})
 	one, two := c.Peer(1), c.Peer(2)
-	pythonIn(t, one.Mount).Must(t, `
+	startPython(t, one.Mount).Must(t, `
 for name, mode in ("shared.db", "delete"), ("wal1.db", "wal"), ("wal2.db", "wal"):
     db = sqlite3.connect(name); db.executescript("pragma journal_mode=%s; create table t(word)" % mode); db.close()
 for name in "log", "mapped": os.close(rw(name))
 os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 
-	programs := []*steady{
+	programs := []*steadyProgram{
 		{peer: one, file: "shared.db", steps: databaseSteps}, {peer: two, file: "shared.db", steps: databaseSteps},
 		{peer: one, file: "wal1.db", steps: databaseSteps}, {peer: two, file: "wal2.db", steps: databaseSteps},
 		{peer: one, file: "log", steps: appendSteps}, {peer: two, file: "log", steps: appendSteps},
@@ -140,14 +140,14 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 		running.Go(func() { s.run(ctx, t) })
 	}
 
-	allWork := func() {
+	awaitProgress := func() {
 		for _, s := range programs {
 			from := s.done.Load()
-			until(t, s.file+" works on "+s.peer.Name(), func() bool { return s.done.Load() >= from+2 })
+			waitUntil(t, s.file+" works on "+s.peer.Name(), func() bool { return s.done.Load() >= from+2 })
 			s.mayFail.Store(false)
 		}
 	}
-	allWork()
+	awaitProgress()
 
 	rng := testenv.PCG(t, 1, 1)
 	kills := 0
@@ -169,15 +169,15 @@ os.truncate("mapped", 8<<20); os.mkdir("volume")`)
 			p.Reload()
 		}
 		p.WaitReady()
-		allWork()
+		awaitProgress()
 	}
 
 	stop()
 	running.Wait()
-	reader := pythonIn(t, c.Peer(3).Mount)
+	reader := startPython(t, c.Peer(3).Mount)
 	replaced := 0
 	for _, s := range programs {
-		s.check(t, reader)
+		s.verifyConfirmed(t, reader)
 	}
 
 	for _, p := range c.Peers() {

@@ -13,9 +13,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// asUser is what a user without privileges does, in a mount namespace where all users may open /dev/fuse, as in
-// distributions. $1 is the user's directory, and $2 the directory of the programs.
-const asUser = `set -e
+// rootlessMountScript is what a user without privileges does, in a mount namespace where all users may open /dev/fuse,
+// as in distributions. $1 is the user's directory, and $2 the directory of the programs.
+const rootlessMountScript = `set -e
 mknod -m 666 "$1/fuse" c 10 229
 mount --bind "$1/fuse" /dev/fuse
 cd "$1"
@@ -105,8 +105,8 @@ func TestMountWithoutPrivileges(t *testing.T) {
 
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, "unshare", "--mount", "--propagation", "private", "sh", "-c", asUser, "sh",
-		home, programs).CombinedOutput()
+	out, err := exec.CommandContext(ctx, "unshare", "--mount", "--propagation", "private", "sh", "-c",
+		rootlessMountScript, "sh", home, programs).CombinedOutput()
 	if err != nil {
 		log, _ := os.ReadFile(filepath.Join(home, "log"))
 		t.Fatalf("%v\n%s\n%s", err, out, log)

@@ -15,22 +15,22 @@ import (
 func TestRunAnywhere(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
-	t.Run("at a terminal", func(t *testing.T) { testTerminal(t, c) })
-	t.Run("on the peer with its input", func(t *testing.T) { testInput(t, c) })
-	t.Run("cached results follow their input file", func(t *testing.T) { testResultsOfFiles(t, c) })
+	t.Run("at a terminal", func(t *testing.T) { checkRemoteTerminal(t, c) })
+	t.Run("on the peer with its input", func(t *testing.T) { checkInputLocality(t, c) })
+	t.Run("cached results follow their input file", func(t *testing.T) { checkCachedResults(t, c) })
 }
 
-// newest returns the task that ended last.
-func newest(p *harness.Peer) task {
-	var ended struct{ Tasks []task }
+// lastEndedTask returns the task that ended last.
+func lastEndedTask(p *harness.Peer) taskInfo {
+	var ended struct{ Tasks []taskInfo }
 	p.CtlJSON(&ended, "task", "history", "--limit", "1")
 	if len(ended.Tasks) == 0 {
-		return task{}
+		return taskInfo{}
 	}
 	return ended.Tasks[0]
 }
 
-func testTerminal(t *testing.T, c *harness.Cluster) {
+func checkRemoteTerminal(t *testing.T, c *harness.Cluster) {
 	python := harness.NeedProgram(t, "python3", "python3")
 	p := c.Peer(1)
 	eventually(t, "a shell runs on another peer", func() error {
@@ -38,7 +38,7 @@ func testTerminal(t *testing.T, c *harness.Cluster) {
 			p.Data).CombinedOutput(); err != nil || string(out) != "ok\n" {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		if newest(p).Peer == p.Name() {
+		if lastEndedTask(p).Peer == p.Name() {
 			return errors.New("it ran here")
 		}
 		return nil
@@ -50,7 +50,7 @@ func testTerminal(t *testing.T, c *harness.Cluster) {
 			strings.TrimSpace(harness.WithoutWaits(string(out))) != "3000000" {
 			t.Fatalf("%v %s", err, out)
 		}
-		if newest(p).Peer == p.Name() {
+		if lastEndedTask(p).Peer == p.Name() {
 			return errors.New("it ran here")
 		}
 		return nil
@@ -58,7 +58,7 @@ func testTerminal(t *testing.T, c *harness.Cluster) {
 }
 
 // Tasks that read a file run on the only peer that has it.
-func testInput(t *testing.T, c *harness.Cluster) {
+func checkInputLocality(t *testing.T, c *harness.Cluster) {
 	owner, by := c.Peer(2), c.Peer(1)
 	if err := os.Mkdir(owner.Path("in"), 0o755); err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func testInput(t *testing.T, c *harness.Cluster) {
 			by.Path("in", "file")); code != 0 || !strings.HasPrefix(out, "5000000 ") {
 			t.Fatalf("%d %s", code, out)
 		}
-		x := newest(by)
+		x := lastEndedTask(by)
 		why, _ := by.Ctl("task", "why", x.ID)
 		if x.Peer != owner.Name() || !strings.Contains(why, "it has 100% of the input") {
 			return errors.New(why)
@@ -84,7 +84,7 @@ func testInput(t *testing.T, c *harness.Cluster) {
 }
 
 // A cached result is used until its input file changes, whichever mount writes the file.
-func testResultsOfFiles(t *testing.T, c *harness.Cluster) {
+func checkCachedResults(t *testing.T, c *harness.Cluster) {
 	for round := range 10 {
 		by, writer := c.Peer(round%3+1), c.Peer((round+1)%3+1)
 		want := fmt.Sprint("round ", round, "\n")
@@ -100,7 +100,7 @@ func testResultsOfFiles(t *testing.T, c *harness.Cluster) {
 			var x struct {
 				Of string `json:"result_of"`
 			}
-			by.CtlJSON(&x, "task", "info", newest(by).ID)
+			by.CtlJSON(&x, "task", "info", lastEndedTask(by).ID)
 			of[i] = x.Of
 		}
 		if of[0] != "" || of[1] == "" {

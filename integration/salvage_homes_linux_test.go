@@ -15,8 +15,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// savedCopy copies a directory, and returns the copy.
-func savedCopy(t *testing.T, dir string) string {
+// copyToTempDir copies a directory, and returns the copy.
+func copyToTempDir(t *testing.T, dir string) string {
 	to := filepath.Join(t.TempDir(), "copy")
 	harness.Shell(t, "/", `cp -a --sparse=always "$0" "$1"`, dir, to)
 	return to
@@ -28,53 +28,53 @@ func TestSalvageFromFurtherDisks(t *testing.T) {
 	c := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--capacity", "64M"}})
 	p := c.Peer(1)
 	further := []string{t.TempDir(), t.TempDir()}
-	identity := savedCopy(t, filepath.Join(p.Data, "identity"))
-	must(t, writeSynced(p.Path("on the system disk"), content(1, 2<<20)))
+	identity := copyToTempDir(t, filepath.Join(p.Data, "identity"))
+	must(t, writeSynced(p.Path("on the system disk"), seededBytes(1, 2<<20)))
 
-	stop(t, p)
+	mustStop(t, p)
 	p.Up("--capacity", "1M") // that is taken, so new blocks go to the further disks
 	p.WaitReady()
 	copyOn := func(dir string) string { return checkpoint.Path(filepath.Join(dir, disks.Folder)) }
 	for _, dir := range further {
 		ctlOK(t, p, "disk", "add", dir+":256M")
-		until(t, "the disk has a checkpoint", func() bool { _, err := os.Stat(copyOn(dir)); return err == nil })
+		waitUntil(t, "the disk has a checkpoint", func() bool { _, err := os.Stat(copyOn(dir)); return err == nil })
 	}
 
-	stop(t, p)
-	backup := savedCopy(t, p.Data)
+	mustStop(t, p)
+	backup := copyToTempDir(t, p.Data)
 	p.Restart()
-	files(t, p, "secret name", 12, 200_000)
-	must(t, writeSynced(p.Path("tiny"), content(2, 20)))
+	writeFiles(t, p, "secret name", 12, 200_000)
+	must(t, writeSynced(p.Path("tiny"), seededBytes(2, 20)))
 	ctlOK(t, p, "wait", "durable", p.Mount)
 
 	before := time.Now()
 	for range 2 { // the first call may only see the end of the pass that began with the peer
 		ctlOK(t, p, "scrub", "start", "--wait", "--timeout", "3m")
 	}
-	w := wreckOf(t, c)
-	must(t, writeSynced(p.Path("too late"), content(3, 100_000)))
-	whole := wreckOf(t, c)
+	fx := newSalvageFixture(t, c)
+	must(t, writeSynced(p.Path("too late"), seededBytes(3, 100_000)))
+	whole := newSalvageFixture(t, c)
 
 	p.Kill()
-	whole.salvage(0)
+	whole.wantSalvaged(0)
 	must(t, os.RemoveAll(p.Data))
 	if raw, err := os.ReadFile(copyOn(further[0])); err != nil || strings.Contains(string(raw), "secret name") {
 		t.Errorf("the checkpoint is not encrypted: %v", err)
 	}
 
-	w.data = []string{backup} // the disks know more than an old copy of the data directory
-	w.salvage(6)
+	fx.data = []string{backup} // the disks know more than an old copy of the data directory
+	fx.wantSalvaged(6)
 
-	w.data = append(slices.Clone(further), identity)
-	delete(w.want, "on the system disk")
-	_, r := w.salvage(6)
+	fx.data = append(slices.Clone(further), identity)
+	delete(fx.want, "on the system disk")
+	_, r := fx.wantSalvaged(6)
 	if doubts := strings.Join(r.Doubts, "\n"); len(r.Missing) != 1 || r.Missing[0].Path != "/on the system disk" ||
 		r.Checkpoint.Before(before) || !strings.Contains(doubts, " ago ") || !strings.Contains(doubts, "at least 1") {
 		t.Errorf("%+v", r)
 	}
-	w.salvage(6, "--metadata-from", further[1])
-	w.flip(copyOn(further[0]), 300)
-	w.salvage(6)
+	fx.wantSalvaged(6, "--metadata-from", further[1])
+	fx.flipBit(copyOn(further[0]), 300)
+	fx.wantSalvaged(6)
 
 	fresh := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off"}}).Peer(1)
 	if out, code := fresh.Ctl("disk", "add", further[0]); code != 7 || strings.Contains(out, "rm -r") ||
@@ -82,9 +82,9 @@ func TestSalvageFromFurtherDisks(t *testing.T) {
 		t.Errorf("exit code %d: %s", code, out)
 	}
 
-	w.data = further
-	w.refused(3, "saved copy of its identity/")
-	w.refused(1, "needs the identity/ of peer", savedCopy(t, filepath.Join(fresh.Data, "identity")))
+	fx.data = further
+	fx.wantRefused(3, "saved copy of its identity/")
+	fx.wantRefused(1, "needs the identity/ of peer", copyToTempDir(t, filepath.Join(fresh.Data, "identity")))
 }
 
 // The voter of two peers is restored from a backup, and goes on alone. Both sides then use the same inode numbers.
@@ -94,76 +94,76 @@ func TestSalvageOfTwoHistories(t *testing.T) {
 	voter, second := c.Peer(1), c.Peer(2)
 	write := func(name string, n int) harness.TreeDigest {
 		for i := range n {
-			must(t, writeSynced(voter.Path(fmt.Sprint(name, i)), content(uint64(100*n+i), 50_000)))
+			must(t, writeSynced(voter.Path(fmt.Sprint(name, i)), seededBytes(uint64(100*n+i), 50_000)))
 		}
-		return details(t, voter.Mount, false)
+		return readTreeDetails(t, voter.Mount, false)
 	}
 
 	write("both", 2)
-	stop(t, voter)
-	backup := savedCopy(t, voter.Data)
+	mustStop(t, voter)
+	backup := copyToTempDir(t, voter.Data)
 	voter.Restart()
 	c.WaitHealthy()
 
 	taxes := write("tax", 10)
 	ctlOK(t, voter, "wait", "durable", voter.Mount)
-	stop(t, second)
-	stop(t, voter)
+	mustStop(t, second)
+	mustStop(t, voter)
 
 	must(t, os.RemoveAll(voter.Data))
-	must(t, os.Rename(savedCopy(t, backup), voter.Data))
+	must(t, os.Rename(copyToTempDir(t, backup), voter.Data))
 	voter.Restart()
 	photos := write("photo", 30)
-	stop(t, voter)
+	mustStop(t, voter)
 
-	bothSides := func(w *wreck) {
-		data := w.data
+	bothSides := func(fx *salvageFixture) {
+		data := fx.data
 		for i, want := range []harness.TreeDigest{photos, taxes} {
 			own, other := data[i], data[1-i]
-			w.want = want
-			w.data = []string{own}
-			w.salvage(0)
-			w.data = []string{other, own}
-			w.salvage(0, "--metadata-from", own)
-			w.data = []string{backup, own, other} // the backup is merely behind both
-			if _, r := w.salvage(6); !slices.Equal(r.OtherHistories, []string{other}) ||
+			fx.want = want
+			fx.data = []string{own}
+			fx.wantSalvaged(0)
+			fx.data = []string{other, own}
+			fx.wantSalvaged(0, "--metadata-from", own)
+			fx.data = []string{backup, own, other} // the backup is merely behind both
+			if _, r := fx.wantSalvaged(6); !slices.Equal(r.OtherHistories, []string{other}) ||
 				!strings.Contains(strings.Join(r.Doubts, " "), "--metadata-from "+other) {
-				w.Errorf("%+v", r)
+				fx.Errorf("%+v", r)
 			}
 		}
 	}
-	w := &wreck{T: t, data: []string{voter.Data, second.Data}}
-	w.try("whole directories", bothSides)
-	w.try("no logs to compare", func(w *wreck) {
-		w.remove(1, "log")
-		bothSides(w)
+	fx := &salvageFixture{T: t, data: []string{voter.Data, second.Data}}
+	fx.runOnCopy("whole directories", bothSides)
+	fx.runOnCopy("no logs to compare", func(fx *salvageFixture) {
+		fx.remove(1, "log")
+		bothSides(fx)
 	})
 
 	// They meet, the voter's side is chosen, and the second peer puts its own aside.
 	voter.Up()
 	second.Up()
-	until(t, "the voter has stopped because of the other history", func() bool {
+	waitUntil(t, "the voter has stopped because of the other history", func() bool {
 		st, err := voter.Admin.Status(t.Context())
 		return err == nil && strings.Contains(st.Self.Reason, "both are kept; run")
 	})
 	recoverAlone(t, voter)
-	until(t, "the second peer can rejoin", func() bool {
+	waitUntil(t, "the second peer can rejoin", func() bool {
 		_, err := second.Admin.Rejoin(t.Context(), "", false)
 		return err == nil
 	})
 	ctlOK(t, second, "cluster", "rejoin", "--yes")
 	ctlOK(t, second, "wait", "durable", second.Mount, "--timeout", "3m")
-	stop(t, second)
-	stop(t, voter)
+	mustStop(t, second)
+	mustStop(t, voter)
 
-	aside := w.files(1, "aside/*")[0]
-	w.want = photos
-	if _, r := w.salvage(0); !strings.Contains(strings.Join(r.Notes, " "), "--metadata-from "+aside) {
+	aside := fx.globFiles(1, "aside/*")[0]
+	fx.want = photos
+	if _, r := fx.wantSalvaged(0); !strings.Contains(strings.Join(r.Notes, " "), "--metadata-from "+aside) {
 		t.Errorf("%+v", r)
 	}
-	w.want = taxes
-	w.data = []string{second.Data}
-	w.salvage(0, "--metadata-from", aside)
+	fx.want = taxes
+	fx.data = []string{second.Data}
+	fx.wantSalvaged(0, "--metadata-from", aside)
 }
 
 // syncfs does not reach a FUSE mount, so each file needs its own fsync.
@@ -173,11 +173,11 @@ func TestSalvageIntoADriveSyncs(t *testing.T) {
 	old, fresh := harness.Start(t, 1, options).Peer(1), harness.Start(t, 1, options).Peer(1)
 	const files = 50 // more than the scratch databases sync
 	for i := range files {
-		must(t, os.WriteFile(old.Path(strconv.Itoa(i)), content(uint64(i), 5000), 0o644))
+		must(t, os.WriteFile(old.Path(strconv.Itoa(i)), seededBytes(uint64(i), 5000), 0o644))
 	}
 	old.Terminate()
-	(&wreck{T: t}).run(0, old.Data, "--to", fresh.Path("saved"))
-	mustRead(t, fresh.Path("saved", "0"), content(0, 5000))
+	(&salvageFixture{T: t}).runSalvage(0, old.Data, "--to", fresh.Path("saved"))
+	mustRead(t, fresh.Path("saved", "0"), seededBytes(0, 5000))
 	if n := fresh.Metric(`dfs_mount_request_seconds_count{request="fsync"}`); n < files {
 		t.Errorf("%v calls of fsync for %d files", n, files)
 	}

@@ -112,15 +112,15 @@ func TestSambaShare(t *testing.T) {
 	must(t, os.Mkdir(p.Path(odd), 0o755))
 	must(t, os.Chown(p.Path(odd), 65534, 65534))
 	must(t, os.Symlink(filepath.Join(dir, "smb.conf"), p.Path(odd, "out")))
-	printed := func(dir string, flags ...string) string {
+	shareConfig := func(dir string, flags ...string) string {
 		return ctl(append([]string{"serve", "samba", dir, "--print"}, flags...)...)
 	}
-	smb := startSamba(t, dir, printed(p.Path(odd), "--user", "nobody", "--name", "photos")+
-		printed(p.Path(odd), "--user", "nobody", "--name", "mapped", "--map-names")+
-		printed(p.Mount, "--user", "nobody", "--name", "all", "--read-only")+
-		printed(p.Path(odd), "--user", "root", "--name", "closed"))
+	smb := startSamba(t, dir, shareConfig(p.Path(odd), "--user", "nobody", "--name", "photos")+
+		shareConfig(p.Path(odd), "--user", "nobody", "--name", "mapped", "--map-names")+
+		shareConfig(p.Mount, "--user", "nobody", "--name", "all", "--read-only")+
+		shareConfig(p.Path(odd), "--user", "root", "--name", "closed"))
 
-	works := func(share, commands string) string {
+	mustSucceed := func(share, commands string) string {
 		t.Helper()
 		out, err := smb(share, commands)
 		if err != nil || strings.Contains(out, "NT_STATUS") {
@@ -128,41 +128,41 @@ func TestSambaShare(t *testing.T) {
 		}
 		return out
 	}
-	fails := func(share, commands, status string) {
+	wantFailure := func(share, commands, status string) {
 		t.Helper()
 		if out, _ := smb(share, commands); !strings.Contains(out, "NT_STATUS_"+status) {
 			t.Errorf("%s on %s: %s", commands, share, out)
 		}
 	}
-	has := func(file, want string) {
+	wantFile := func(file, want string) {
 		t.Helper()
 		if got, err := os.ReadFile(file); string(got) != want {
 			t.Errorf("%s has %.20q (%v), want %.20q", file, got, err, want)
 		}
 	}
 
-	first := string(content(1, 3<<20))
+	first := string(seededBytes(1, 3<<20))
 	must(t, os.WriteFile(filepath.Join(dir, "first"), []byte(first), 0o644))
 	must(t, os.WriteFile(filepath.Join(dir, "note"), []byte("a stream"), 0o644))
-	works("photos", `mkdir sub; put first new; put note new:note; rename new sub\letter; put note gone`)
-	has(other.Path(odd, "sub", "letter"), first)
-	works("photos", `get sub\letter:note stream`)
-	has(filepath.Join(dir, "stream"), "a stream")
+	mustSucceed("photos", `mkdir sub; put first new; put note new:note; rename new sub\letter; put note gone`)
+	wantFile(other.Path(odd, "sub", "letter"), first)
+	mustSucceed("photos", `get sub\letter:note stream`)
+	wantFile(filepath.Join(dir, "stream"), "a stream")
 
 	if info, err := os.Stat(p.Path(odd, "gone")); err != nil || info.Mode() != 0o644 {
 		t.Errorf("a new file: %v, %v", info, err)
 	}
-	works("photos", `mkdir mac; put note mac\._x; del mac\*; rmdir mac`)
-	works("mapped", "put note 10\uf02215") // as a Mac sends a colon
-	has(other.Path(odd, "10:15"), "a stream")
-	works("mapped", "put note a\uf022b; get A\uf022B -")
-	if out := works("mapped", "ls"); !strings.Contains(out, "10\uf02215") {
+	mustSucceed("photos", `mkdir mac; put note mac\._x; del mac\*; rmdir mac`)
+	mustSucceed("mapped", "put note 10\uf02215") // as a Mac sends a colon
+	wantFile(other.Path(odd, "10:15"), "a stream")
+	mustSucceed("mapped", "put note a\uf022b; get A\uf022B -")
+	if out := mustSucceed("mapped", "ls"); !strings.Contains(out, "10\uf02215") {
 		t.Errorf("a name with a colon:\n%s", out)
 	}
 
-	previous := func(want int) (versions []string) {
+	previousVersions := func(want int) (versions []string) {
 		t.Helper()
-		for line := range strings.Lines(works("photos", `allinfo sub\letter`)) {
+		for line := range strings.Lines(mustSucceed("photos", `allinfo sub\letter`)) {
 			if strings.HasPrefix(line, "@GMT-") {
 				versions = append(versions, strings.TrimSpace(line))
 			}
@@ -176,38 +176,38 @@ func TestSambaShare(t *testing.T) {
 	ctl("snapshot", "create", p.Mount) // counts until a nearer directory has snapshots
 	harness.NeedProgram(t, "restic", "restic")
 	backUp(t, []string{backupPassword}, p.Path(odd), "--to", t.TempDir()) // its snapshot stays as during the run
-	works("photos", "get "+previous(1)[0]+`\sub\letter above`)
-	has(filepath.Join(dir, "above"), first)
+	mustSucceed("photos", "get "+previousVersions(1)[0]+`\sub\letter above`)
+	wantFile(filepath.Join(dir, "above"), first)
 
 	ctl("snapshot", "create", p.Path(odd))
 	must(t, os.WriteFile(other.Path(odd, "sub", "letter"), []byte("second"), 0o644))
-	works("photos", "del gone")
+	mustSucceed("photos", "del gone")
 	ctl("snapshot", "create", p.Path(odd), "2001-02-03T04-05-06Z") // a default name could be that of the same second
 	ctl("snapshot", "create", p.Path(odd), "named")
 	must(t, os.WriteFile(other.Path(odd, "sub", "letter"), []byte("third"), 0o644))
-	versions := previous(2)
-	works("photos", fmt.Sprintf(`get %s\sub\letter 1; get %s\sub\letter 2; get sub\letter 3; get %[1]s\gone 4`,
+	versions := previousVersions(2)
+	mustSucceed("photos", fmt.Sprintf(`get %s\sub\letter 1; get %s\sub\letter 2; get sub\letter 3; get %[1]s\gone 4`,
 		versions[0], versions[1]))
 	for i, want := range []string{first, "second", "third", "a stream"} {
-		has(filepath.Join(dir, fmt.Sprint(i+1)), want)
+		wantFile(filepath.Join(dir, fmt.Sprint(i+1)), want)
 	}
 
-	fails("photos", "put note "+versions[0]+`\sub\letter`, "")
-	fails("photos", "get out leaked", "")
-	fails("closed", "ls", "ACCESS_DENIED")
-	fails("all", "put note note", "ACCESS_DENIED")
-	works("all", "ls")
+	wantFailure("photos", "put note "+versions[0]+`\sub\letter`, "")
+	wantFailure("photos", "get out leaked", "")
+	wantFailure("closed", "ls", "ACCESS_DENIED")
+	wantFailure("all", "put note note", "ACCESS_DENIED")
+	mustSucceed("all", "ls")
 
-	works("photos", "mkdir limited")
+	mustSucceed("photos", "mkdir limited")
 	if out := ctl("quota", "set", p.Path(odd, "limited"), "bytes=1G"); !strings.Contains(out, "by copying it") {
 		t.Errorf("quota set does not say how to move folders: %s", out)
 	}
-	fails("photos", `rename sub limited\sub`, "NOT_SAME_DEVICE")
+	wantFailure("photos", `rename sub limited\sub`, "NOT_SAME_DEVICE")
 
 	p.Terminate()
-	fails("all", "ls", "")
-	fails("photos", "ls", "")
+	wantFailure("all", "ls", "")
+	wantFailure("photos", "ls", "")
 	p.Restart()
-	works("photos", `get sub\letter again`)
-	has(filepath.Join(dir, "again"), "third")
+	mustSucceed("photos", `get sub\letter again`)
+	wantFile(filepath.Join(dir, "again"), "third")
 }

@@ -10,8 +10,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// savesOf returns the earlier versions of a file, the newest first, and checks their number.
-func savesOf(t *testing.T, p *harness.Peer, file string, want int) []admin.FileVersion {
+// listVersions returns the earlier versions of a file, the newest first, and checks their number.
+func listVersions(t *testing.T, p *harness.Peer, file string, want int) []admin.FileVersion {
 	t.Helper()
 	var l admin.FileVersions
 	p.CtlJSON(&l, "versions", file)
@@ -23,9 +23,9 @@ func savesOf(t *testing.T, p *harness.Peer, file string, want int) []admin.FileV
 
 // Ann saves five times on her laptop. She gets the third save back on the server, and then undoes that on the laptop.
 func TestProgramsGetTheirThirdSaveBack(t *testing.T) {
-	server, ann := annTravels(t)
+	server, ann := startAnnsLaptop(t)
 	harness.Shell(t, "testdata", `install -m 644 writer.py "$0"`, ann.home)
-	dav := startWebDAV(t, ann.at.Mount, t.TempDir())
+	dav := startWebDAV(t, ann.peer.Mount, t.TempDir())
 	harness.Shell(t, ann.home, `install -m 644 "$0" server.pem`, dav.certificate)
 	each := func(command string) string { return "for i in 1 2 3 4 5; do " + command + "; done" }
 	const vim = "vim -N -u NONE -i NONE -e -c 'set backupskip=' " // by default it treats files in /tmp differently
@@ -59,51 +59,51 @@ func TestProgramsGetTheirThirdSaveBack(t *testing.T) {
 			laptop := ann
 			laptop.t = t
 			desk := laptop
-			desk.at = server
+			desk.peer = server
 			file := server.Path("ann", c.name, c.name)
 			with := fmt.Sprintf("F=$D/ann/%s/%[1]s; ", c.name)
 			shows := with + cmp.Or(c.shows, "cat $F")
 
-			laptop.types(with+"mkdir ${F%/*}; "+c.saves, 0)
-			third := savesOf(t, server, file, 4+c.older)[1]
-			desk.types(with+"dfsctl versions $F", 0, third.ID)
-			desk.types(with+"date -Ins >before; dfsctl restore $F --id "+third.ID, 0)
-			laptop.types(shows, 0, "save3")
-			laptop.types(with+"dfsctl restore $F --at $(cat before)", 0)
-			laptop.types(shows, 0, "save5")
+			laptop.run(with+"mkdir ${F%/*}; "+c.saves, 0)
+			third := listVersions(t, server, file, 4+c.older)[1]
+			desk.run(with+"dfsctl versions $F", 0, third.ID)
+			desk.run(with+"date -Ins >before; dfsctl restore $F --id "+third.ID, 0)
+			laptop.run(shows, 0, "save3")
+			laptop.run(with+"dfsctl restore $F --at $(cat before)", 0)
+			laptop.run(shows, 0, "save5")
 		})
 	}
 }
 
 func TestOneCommandUndoesChangesOf200Files(t *testing.T) {
-	server, ann := annTravels(t)
+	server, ann := startAnnsLaptop(t)
 	desk := ann
-	desk.at = server
-	ann.types(`mkdir -p good/sub bad/sub
+	desk.peer = server
+	ann.run(`mkdir -p good/sub bad/sub
 		for i in $(seq 100); do for f in $i.txt sub/$i.txt; do
 			{ echo good $f; seq ${i}0; } >good/$f; echo bad >bad/$f
 		done; done`, 0)
 	for _, mistake := range []string{"sed -i s/good/bad/ *.txt sub/*.txt", "cp -r ~/bad/. ."} {
 		with := "F=$D/ann/" + strings.Fields(mistake)[0] + "; "
-		ann.types(with+"cp -r good $F; date -Ins >before; cd $F; "+mistake+"; echo work >later", 0)
-		ann.types(with+"test $(grep -rl bad $F | wc -l) = 200", 0)
-		ann.types(with+"dfsctl restore $F --at $(cat before) --yes", 0, "200 files")
-		desk.types(with+"diff -r -x later good $F; cat $F/later", 0, "work")
+		ann.run(with+"cp -r good $F; date -Ins >before; cd $F; "+mistake+"; echo work >later", 0)
+		ann.run(with+"test $(grep -rl bad $F | wc -l) = 200", 0)
+		ann.run(with+"dfsctl restore $F --at $(cat before) --yes", 0, "200 files")
+		desk.run(with+"diff -r -x later good $F; cat $F/later", 0, "work")
 	}
 }
 
 func TestTrashListHidesTemporaryFiles(t *testing.T) {
 	harness.NeedProgram(t, "sqlite3", "sqlite3")
 	harness.NeedProgram(t, "python3", "python3")
-	_, ann := annTravels(t)
+	_, ann := startAnnsLaptop(t)
 	const list = "dfsctl trash list $D/ann "
-	ann.types("cd $D/ann; sqlite3 db 'create table t (x); insert into t values (1)'", 0)
-	ann.types(list, 0, "only temporary files", "hidden: 2 temporary files")
-	ann.types(`cd $D/ann; python3 -I -c 'import os; open("draft", "w").write("work"); os.remove("draft")'
+	ann.run("cd $D/ann; sqlite3 db 'create table t (x); insert into t values (1)'", 0)
+	ann.run(list, 0, "only temporary files", "hidden: 2 temporary files")
+	ann.run(`cd $D/ann; python3 -I -c 'import os; open("draft", "w").write("work"); os.remove("draft")'
 		for i in 1 2 3 4 5; do echo $i >status; done`, 0)
-	ann.types(list+"--limit 2", 0, "/draft\n", "newest of 4", "hidden: 2 temporary files", "hidden: 3 older versions")
-	ann.types(list+"| grep journal", 1)
+	ann.run(list+"--limit 2", 0, "/draft\n", "newest of 4", "hidden: 2 temporary files", "hidden: 3 older versions")
+	ann.run(list+"| grep journal", 1)
 	for _, flag := range []string{"--all", "--json"} {
-		ann.types("test $("+list+flag+" | grep -oE '/(db-journal|draft|status)' | wc -l) = 7", 0)
+		ann.run("test $("+list+flag+" | grep -oE '/(db-journal|draft|status)' | wc -l) = 7", 0)
 	}
 }

@@ -71,7 +71,7 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 				default:
 				}
 				name := p.Path("home", "work", fmt.Sprintf("%d-%d", k, i))
-				if err := os.WriteFile(name, content(uint64(i), 1+i*911%40_000), 0o644); err != nil {
+				if err := os.WriteFile(name, seededBytes(uint64(i), 1+i*911%40_000), 0o644); err != nil {
 					t.Errorf("a program in the mount that slept: %v", err)
 					return
 				}
@@ -79,16 +79,16 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 			}
 		})
 	}
-	after(300 * time.Millisecond)
+	sleep(300 * time.Millisecond)
 	p.Freeze()
-	after(4 * time.Second)
+	sleep(4 * time.Second)
 	must(os.WriteFile(other.Path("shared"), []byte("newer"), 0o644))
 	must(os.Remove(other.Path("doomed")))
 	if got, err := os.ReadFile(other.Path("draft")); err != nil ||
 		!bytes.HasPrefix([]byte("before and what was not flushed"), got) || len(got) < 6 {
 		t.Errorf("the draft reads %q, %v while its writer sleeps", got, err)
 	}
-	after(time.Second) // time in which the others delete files that nobody has open
+	sleep(time.Second) // time in which the others delete files that nobody has open
 	p.Thaw()
 	if got, err := os.ReadFile(p.Path("shared")); err != nil || string(got) != "newer" {
 		t.Errorf("after waking it reads %q, %v", got, err)
@@ -96,7 +96,7 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 	if _, err := os.Stat(p.Path("doomed")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a removed file: %v", err)
 	}
-	after(time.Second)
+	sleep(time.Second)
 	close(stop)
 	work.Wait()
 
@@ -120,7 +120,7 @@ func TestPeerContinuesAfterItsSessionEnded(t *testing.T) {
 			n++
 			name := fmt.Sprintf("%d-%d", k, i)
 			if got, err := os.ReadFile(other.Path("home", "work", name)); err != nil ||
-				!bytes.Equal(got, content(uint64(i), 1+i*911%40_000)) {
+				!bytes.Equal(got, seededBytes(uint64(i), 1+i*911%40_000)) {
 				t.Errorf("%s reads %d bytes, %v", name, len(got), err)
 			}
 		}

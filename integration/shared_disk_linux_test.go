@@ -16,7 +16,7 @@ func TestPeersCountASharedDiskOnce(t *testing.T) {
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 3, harness.Options{DataOf: func(n int) string { return filepath.Join(d.Dir, fmt.Sprint(n)) }})
 	for _, p := range c.Peers() {
-		until(t, "df and status show room for two copies on one disk", func() bool {
+		waitUntil(t, "df and status show room for two copies on one disk", func() bool {
 			var df unix.Statfs_t
 			must(t, unix.Statfs(p.Mount, &df))
 			st := p.Status()

@@ -22,18 +22,18 @@ func TestOneFileOnEveryMount(t *testing.T) {
 	if harness.Soak() {
 		long = time.Minute
 	}
-	kernels(t, func(t *testing.T, opts harness.Options) {
+	forEachKernel(t, func(t *testing.T, opts harness.Options) {
 		c := harness.Start(t, 3, opts)
-		t.Run("written anew", func(t *testing.T) { writeAnew(t, c, long) })
-		t.Run("written by two", func(t *testing.T) { writeByTwo(t, c, long/2) })
-		t.Run("followed", func(t *testing.T) { appendTo(t, c, long/2) })
-		t.Run("kept open", func(t *testing.T) { writeBack(t, c) })
+		t.Run("written anew", func(t *testing.T) { checkRewrites(t, c, long) })
+		t.Run("written by two", func(t *testing.T) { checkTwoWriters(t, c, long/2) })
+		t.Run("followed", func(t *testing.T) { checkAppends(t, c, long/2) })
+		t.Run("kept open", func(t *testing.T) { checkWriteBack(t, c) })
 	})
 }
 
-// writeAnew truncates and rewrites a file on one mount again and again. Readers on other mounts may see its old bytes,
-// its new bytes or a shorter file, but never zeros, which nobody wrote.
-func writeAnew(t *testing.T, c *harness.Cluster, long time.Duration) {
+// checkRewrites truncates and rewrites a file on one mount again and again. Readers on other mounts may see its old
+// bytes, its new bytes or a shorter file, but never zeros, which nobody wrote.
+func checkRewrites(t *testing.T, c *harness.Cluster, long time.Duration) {
 	const size = 3000
 	write := func(n int) error {
 		return os.WriteFile(c.Peer(1).Path("f"), bytes.Repeat([]byte{byte(1 + n%255)}, size-n%100), 0o644)
@@ -78,11 +78,11 @@ func writeAnew(t *testing.T, c *harness.Cluster, long time.Duration) {
 	t.Logf("written %d times, read %d times", writes, reads.Load())
 }
 
-// appendTo appends to a file on one mount. The other mounts follow it through one open descriptor each, like tail -f.
-// They always see a prefix of the appended bytes, it never shrinks, and in the end they see everything.
-func appendTo(t *testing.T, c *harness.Cluster, long time.Duration) {
+// checkAppends appends to a file on one mount. The other mounts follow it through one open descriptor each, like tail
+// -f. They always see a prefix of the appended bytes, it never shrinks, and in the end they see everything.
+func checkAppends(t *testing.T, c *harness.Cluster, long time.Duration) {
 	random := testenv.Rand(t)
-	text := bytes.ReplaceAll(content(1, 64<<20), []byte{0}, []byte{1}) // without zeros, which no reader may see
+	text := bytes.ReplaceAll(seededBytes(1, 64<<20), []byte{0}, []byte{1}) // without zeros, which no reader may see
 	f, err := os.Create(c.Peer(1).Path("log"))
 	if err != nil {
 		t.Fatal(err)
@@ -94,7 +94,7 @@ func appendTo(t *testing.T, c *harness.Cluster, long time.Duration) {
 	var work sync.WaitGroup
 	for n := 2; n <= 3; n++ {
 		work.Go(func() {
-			if err := follow(c.Peer(n).Path("log"), text, &length); err != nil {
+			if err := followFile(c.Peer(n).Path("log"), text, &length); err != nil {
 				t.Errorf("mount %d: %v", n, err)
 			}
 		})
@@ -119,8 +119,8 @@ func appendTo(t *testing.T, c *harness.Cluster, long time.Duration) {
 	t.Logf("%d bytes, synced %d times", at, syncs)
 }
 
-// follow reads a growing file until it has read as many bytes as length says.
-func follow(path string, text []byte, length *atomic.Int64) error {
+// followFile reads a growing file until it has read as many bytes as length says.
+func followFile(path string, text []byte, length *atomic.Int64) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -164,9 +164,9 @@ func follow(path string, text []byte, length *atomic.Int64) error {
 	}
 }
 
-// writeByTwo lets two mounts overwrite one file at the same time, each in its own unaligned ranges. A third mount sees
-// each byte old or new meanwhile, and all new bytes once both have closed the file.
-func writeByTwo(t *testing.T, c *harness.Cluster, long time.Duration) {
+// checkTwoWriters lets two mounts overwrite one file at the same time, each in its own unaligned ranges. A third mount
+// sees each byte old or new meanwhile, and all new bytes once both have closed the file.
+func checkTwoWriters(t *testing.T, c *harness.Cluster, long time.Duration) {
 	random := testenv.Rand(t)
 	var was []byte
 	if err := os.WriteFile(c.Peer(1).Path("two"), was, 0o644); err != nil {
@@ -174,7 +174,7 @@ func writeByTwo(t *testing.T, c *harness.Cluster, long time.Duration) {
 	}
 	rounds := 0
 	for end := time.Now().Add(long); time.Now().Before(end) && !t.Failed(); rounds++ {
-		is := content(uint64(rounds), 1<<20+13)
+		is := seededBytes(uint64(rounds), 1<<20+13)
 		path := func(k int) string { return c.Peer(1 + (rounds+k)%3).Path("two") }
 		if err := writeTogether(random, path(0), path(1), path(2), was, is); err != nil {
 			t.Errorf("round %d: %v", rounds, err)
@@ -214,7 +214,7 @@ func writeTogether(random *testenv.SharedRand, one, other, reader string, was, i
 		case err := <-written:
 			errs = append(errs, err)
 		default:
-			misread = oldOrNew(reader, was, is)
+			misread = checkOldOrNew(reader, was, is)
 		}
 	}
 	for len(errs) < 2 {
@@ -250,8 +250,8 @@ func writeSpans(random *testenv.SharedRand, path string, data []byte, spans []sp
 	return f.Close()
 }
 
-// oldOrNew checks that every byte of a file has its old or its new value. Beyond the old end, zeros are allowed.
-func oldOrNew(path string, was, is []byte) error {
+// checkOldOrNew checks that every byte of a file has its old or its new value. Beyond the old end, zeros are allowed.
+func checkOldOrNew(path string, was, is []byte) error {
 	got, err := os.ReadFile(path)
 	if err != nil {
 		return err

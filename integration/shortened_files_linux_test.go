@@ -20,7 +20,7 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 	d := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 2,
 		harness.Options{Data: filepath.Join(d.Dir, "peers"), From: harness.Releases[old].Programs(t)})
-	b := bin{c, t}
+	fx := clusterFixture{c, t}
 	p := c.Peer(1)
 
 	var lost []string
@@ -30,7 +30,7 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 		}
 		name := func(k int) string { return fmt.Sprint("f-", cut, "-", k) }
 		for k := range 8 {
-			b.must(put(p.Path(name(k)), content(1, 64<<10)))
+			fx.must(writeFile(p.Path(name(k)), seededBytes(1, 64<<10)))
 		}
 
 		d.Cut(t)
@@ -41,7 +41,7 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 
 		for k := range 8 {
 			got, err := os.ReadFile(p.Path(name(k)))
-			b.must(err)
+			fx.must(err)
 			if len(got) == 0 {
 				lost = append(lost, name(k))
 			}
@@ -54,25 +54,25 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 		p.Restart()
 		c.WaitHealthy()
 	}
-	names := func(p *harness.Peer, want []string) {
+	awaitShortened := func(p *harness.Peer, want []string) {
 		t.Helper()
-		until(t, fmt.Sprintf("%s names %q", p.Name(), want), func() bool {
+		waitUntil(t, fmt.Sprintf("%s names %q", p.Name(), want), func() bool {
 			return slices.EqualFunc(p.Status().Shortened.Files, want,
 				func(got admin.Path, name string) bool { return string(got) == "/"+name })
 		})
 	}
 
 	update(p)
-	names(p, lost)
-	b.ctl(1, 0, "  "+p.Path(lost[0])+"\n", "status")
+	awaitShortened(p, lost)
+	fx.ctl(1, 0, "  "+p.Path(lost[0])+"\n", "status")
 
 	update(c.Peer(2))
-	until(t, "the level rises", func() bool { return p.Status().Cluster.FormatLevel >= level.OnlyCopy })
-	b.must(put(p.Path(lost[0]), content(1, 64<<10)), os.Remove(p.Path(lost[1])))
-	b.ctl(1, 0, "accepted 1 shortened file\n", "repair", "accept", p.Path(lost[2]))
-	b.ctl(1, 0, p.Path(lost[3]), "repair", "accept", "--dry-run", p.Mount)
+	waitUntil(t, "the level rises", func() bool { return p.Status().Cluster.FormatLevel >= level.OnlyCopy })
+	fx.must(writeFile(p.Path(lost[0]), seededBytes(1, 64<<10)), os.Remove(p.Path(lost[1])))
+	fx.ctl(1, 0, "accepted 1 shortened file\n", "repair", "accept", p.Path(lost[2]))
+	fx.ctl(1, 0, p.Path(lost[3]), "repair", "accept", "--dry-run", p.Mount)
 
-	names(c.Peer(2), lost[3:])
-	b.ctl(1, 0, p.Path(lost[3]), "repair", "accept", p.Mount)
-	names(c.Peer(2), nil)
+	awaitShortened(c.Peer(2), lost[3:])
+	fx.ctl(1, 0, p.Path(lost[3]), "repair", "accept", p.Mount)
+	awaitShortened(c.Peer(2), nil)
 }

@@ -29,7 +29,7 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 		dir := fmt.Sprint("cut ", cut)
 		must(t, os.Mkdir(laptop.Path(dir), 0o755))
 		for i := range files {
-			must(t, os.WriteFile(laptop.Path(dir, fmt.Sprint(i)), content(uint64(i), 200_000), 0o644))
+			must(t, os.WriteFile(laptop.Path(dir, fmt.Sprint(i)), seededBytes(uint64(i), 200_000), 0o644))
 		}
 		if cut {
 			c.Isolate(2)
@@ -54,11 +54,11 @@ func TestLaptopKeepsFilesThroughShutdown(t *testing.T) {
 		laptop.Restart()
 		c.WaitHealthy()
 		for i := range files {
-			mustRead(t, server.Path(dir, fmt.Sprint(i)), content(uint64(i), 200_000))
+			mustRead(t, server.Path(dir, fmt.Sprint(i)), seededBytes(uint64(i), 200_000))
 		}
 	}
 
-	program := pythonIn(t, laptop.Mount)
+	program := startPython(t, laptop.Mount)
 	program.Must(t, `f = os.open("open", os.O_CREAT | os.O_WRONLY); os.write(f, os.urandom(20 << 20))`)
 	c.Isolate(2)
 	if out, code := laptop.Dfsd("stop"); code == 0 || !strings.Contains(out, "these writes are lost") {

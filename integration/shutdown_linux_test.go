@@ -25,7 +25,7 @@ func TestTermWhileBusy(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
 	busy, other := c.Peer(1), c.Peer(2)
-	drive := device(t, busy.Mount)
+	drive := deviceOf(t, busy.Mount)
 
 	var mu sync.Mutex
 	closed := map[string][]byte{}
@@ -34,8 +34,8 @@ func TestTermWhileBusy(t *testing.T) {
 	writer.Go(func() {
 		for i := 0; ; i++ {
 			name := fmt.Sprintf("f%d", i)
-			data := content(uint64(i), 1+i*997%50_000)
-			if err := writeOn(drive, busy.Path(name), data); err != nil {
+			data := seededBytes(uint64(i), 1+i*997%50_000)
+			if err := writeOnDevice(drive, busy.Path(name), data); err != nil {
 				return // unmounted
 			}
 			mu.Lock()
@@ -76,8 +76,8 @@ func TestTermWhileBusy(t *testing.T) {
 	c.WaitHealthy()
 }
 
-// device returns the number of the file system that contains path.
-func device(t *testing.T, path string) uint64 {
+// deviceOf returns the number of the file system that contains path.
+func deviceOf(t *testing.T, path string) uint64 {
 	t.Helper()
 	var st unix.Stat_t
 	if err := unix.Stat(path, &st); err != nil {
@@ -86,8 +86,8 @@ func device(t *testing.T, path string) uint64 {
 	return st.Dev
 }
 
-// writeOn writes a new file and closes it. It fails if path is no longer on the device.
-func writeOn(dev uint64, path string, data []byte) error {
+// writeOnDevice writes a new file and closes it. It fails if path is no longer on the device.
+func writeOnDevice(dev uint64, path string, data []byte) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return err
@@ -261,7 +261,7 @@ func TestDevLeavesNothing(t *testing.T) {
 
 	dir := filepath.Join(t.TempDir(), "run")
 	dev := exec.Command(harness.Program("dfsd"), "dev", "--peers", "3", "--dir", dir)
-	out := &lines{found: make(chan struct{}), want: "Ctrl-C"}
+	out := &outputWatcher{found: make(chan struct{}), want: "Ctrl-C"}
 	dev.Stdout, dev.Stderr = out, out
 	if err := dev.Start(); err != nil {
 		t.Fatal(err)
@@ -319,8 +319,8 @@ func TestDevLeavesNothing(t *testing.T) {
 	}
 }
 
-// lines collects output. It closes found when the output contains want.
-type lines struct {
+// outputWatcher collects output. It closes found when the output contains want.
+type outputWatcher struct {
 	mu    sync.Mutex
 	text  strings.Builder
 	want  string
@@ -328,19 +328,19 @@ type lines struct {
 	done  bool
 }
 
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.text.Write(p)
-	if !l.done && strings.Contains(l.text.String(), l.want) {
-		l.done = true
-		close(l.found)
+func (w *outputWatcher) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.text.Write(p)
+	if !w.done && strings.Contains(w.text.String(), w.want) {
+		w.done = true
+		close(w.found)
 	}
 	return len(p), nil
 }
 
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
+func (w *outputWatcher) String() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.text.String()
 }

@@ -36,7 +36,7 @@ func TestSingleBlocksAreCached(t *testing.T) {
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store", "--cache", "64M")
 	mustCtl(t, server, "layout", "set", server.Path(), "unit=512")
-	want := content(1, 64<<10)
+	want := seededBytes(1, 64<<10)
 	must(t, writeSynced(server.Path("f"), want))
 
 	for range 2 {
@@ -57,7 +57,7 @@ func readDamagedSingleBlocks(t *testing.T, c *harness.Cluster) {
 	writer := c.Peer(2)
 	must(t, os.Mkdir(writer.Path("blocks"), 0o755))
 	mustCtl(t, writer, "layout", "set", writer.Path("blocks"), "unit=512")
-	want := content(1, 600<<10+77)
+	want := seededBytes(1, 600<<10+77)
 	must(t, writeSynced(writer.Path("blocks/rotten"), want))
 	must(t, writeSynced(writer.Path("blocks/sound"), want))
 	wantFile := func(p *harness.Peer, name string) {
@@ -72,9 +72,9 @@ func readDamagedSingleBlocks(t *testing.T, c *harness.Cluster) {
 	must(t, err)
 	for i := 0; i < len(where.Extents); i += 25 {
 		for k := range 3 {
-			path, header, block := recordOf(t, c.Peer(1+(i+k)%3), where.Extents[i].ID)
+			path, header, block := findExtentRecord(t, c.Peer(1+(i+k)%3), where.Extents[i].ID)
 			if path != "" {
-				flipAt(t, path, []int64{header, block}[i%2]+9, 1)
+				flipBit(t, path, []int64{header, block}[i%2]+9, 1)
 				break
 			}
 		}

@@ -33,7 +33,7 @@ func TestSlowIsNoError(t *testing.T) {
 		slow func(*harness.Cluster)
 	}{
 		{"a twentieth of a core", harness.Options{}, each(func(p *harness.Peer) func() { return p.Throttle(20) })},
-		{pauses, harness.Options{Env: oldKernel},
+		{pauses, harness.Options{Env: oldKernelEnv},
 			each(func(p *harness.Peer) func() { return p.Stutter(20, time.Second) })},
 		{"far and lossy", harness.Options{Net: true, Far: true},
 			func(c *harness.Cluster) { c.Distance(300*time.Millisecond, 0.02) }},
@@ -42,10 +42,10 @@ func TestSlowIsNoError(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			harness.Together(t)
-			tree := mixedTree(t)
+			tree := makeMixedTree(t)
 			test.opts.Copies = 2 // so some reads need another peer
 			c := harness.Start(t, 3, test.opts)
-			writer := others(c, c.Leader(t, c.Peer(1)))[0]
+			writer := otherPeers(c, c.Leader(t, c.Peer(1)))[0]
 
 			// The task outlasts several renewals of its session, and must not be started again.
 			runOnce := func() {
@@ -54,12 +54,12 @@ func TestSlowIsNoError(t *testing.T) {
 				}
 			}
 
-			defer logTroubles(t, c)
+			defer logFaultCounts(t, c)
 			var early sync.WaitGroup
 			defer early.Wait()
 			if test.name == pauses { // the sessions of these two tasks begin before any delay is measured
-				id := begin(writer, "--at-most-once", "--", "sleep", "15")
-				runs(t, writer, id)
+				id := submitTask(writer, "--at-most-once", "--", "sleep", "15")
+				awaitRunning(t, writer, id)
 				early.Go(func() {
 					runOnce()
 					if out, code := writer.Ctl("task", "wait", id); code != 0 {
@@ -78,9 +78,10 @@ func TestSlowIsNoError(t *testing.T) {
 			}
 			t.Logf("copied after %v", time.Since(began).Round(time.Second))
 
-			for _, p := range others(c, writer) {
+			for _, p := range otherPeers(c, writer) {
 				harness.WantSameTree(t, p.Mount, harness.ReadTree(t, p.Path("tree")), harness.ReadTree(t, tree))
-				if err := errors.Join(put(p.Path("note"), content(1, 5000)), os.Remove(p.Path("note"))); err != nil {
+				if err := errors.Join(writeFile(p.Path("note"), seededBytes(1, 5000)),
+					os.Remove(p.Path("note"))); err != nil {
 					t.Error(err)
 				}
 				t.Logf("read and changed on another mount after %v", time.Since(began).Round(time.Second))
@@ -90,14 +91,14 @@ func TestSlowIsNoError(t *testing.T) {
 	}
 }
 
-// mixedTree returns a directory with small files in a few directories, and a large file.
-func mixedTree(t *testing.T) string {
+// makeMixedTree returns a directory with small files in a few directories, and a large file.
+func makeMixedTree(t *testing.T) string {
 	tree := t.TempDir()
-	err := put(filepath.Join(tree, "large"), content(0, harness.Size(1, 5)<<20))
+	err := writeFile(filepath.Join(tree, "large"), seededBytes(0, harness.Size(1, 5)<<20))
 	for i := range harness.Size(5, 59) {
 		dir := filepath.Join(tree, fmt.Sprint("dir", i%6))
 		file := filepath.Join(dir, fmt.Sprint(i))
-		err = errors.Join(err, os.MkdirAll(dir, 0o755), put(file, content(uint64(i), 20*i*i)))
+		err = errors.Join(err, os.MkdirAll(dir, 0o755), writeFile(file, seededBytes(uint64(i), 20*i*i)))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -105,8 +106,8 @@ func mixedTree(t *testing.T) string {
 	return tree
 }
 
-// logTroubles tells how often the peers have lost links, leases and leaders.
-func logTroubles(t *testing.T, c *harness.Cluster) {
+// logFaultCounts tells how often the peers have lost links, leases and leaders.
+func logFaultCounts(t *testing.T, c *harness.Cluster) {
 	var logs []byte
 	for _, p := range c.Peers() {
 		log, err := os.ReadFile(p.Log)

@@ -31,7 +31,7 @@ func TestSavesBesideASlowWorkstation(t *testing.T) {
 		for i := range saves {
 			name := fmt.Sprint(disk, i)
 			began := time.Now()
-			must(t, writeSynced(writer.Path(name+".tmp"), content(uint64(i), 20_000)))
+			must(t, writeSynced(writer.Path(name+".tmp"), seededBytes(uint64(i), 20_000)))
 			must(t, os.Rename(writer.Path(name+".tmp"), writer.Path(name)))
 			times = append(times, time.Since(began))
 			sum += times[i]

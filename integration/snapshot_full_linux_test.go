@@ -15,52 +15,52 @@ import (
 func TestSnapshotsOnFullDisks(t *testing.T) {
 	harness.Together(t)
 	const photos = 30
-	c := newCrowd(t, 2)
-	b := bin{c.Cluster, t}
+	c := startSmallDiskCluster(t, 2)
+	fx := clusterFixture{c.Cluster, t}
 	p := c.Peer(1)
 	photo := func(i int) string { return p.Path(fmt.Sprint("photos/", i)) }
 	leaveFree := func(bytes int64) { c.leaveFree(1, bytes); c.leaveFree(2, bytes) }
-	scheduled := func(dir string) string {
+	awaitSnapshot := func(dir string) string {
 		var list []os.DirEntry
-		b.ctl(1, 0, "", "snapshot", "schedule", p.Path(dir), "monthly=3")
-		until(t, "the schedule takes a snapshot", func() bool {
+		fx.ctl(1, 0, "", "snapshot", "schedule", p.Path(dir), "monthly=3")
+		waitUntil(t, "the schedule takes a snapshot", func() bool {
 			list, _ = os.ReadDir(p.Path(dir + "/.snapshots"))
 			return len(list) > 0
 		})
 		return p.Path(dir + "/.snapshots/" + list[0].Name())
 	}
 
-	alerted := func(text string) {
-		until(t, "an event says: "+text, func() bool {
+	awaitAlert := func(text string) {
+		waitUntil(t, "an event says: "+text, func() bool {
 			out, _ := c.Peer(2).Ctl("events")
 			return strings.Contains(out,
 				text+"; next: delete files, then dfsctl trash empty, then dfsctl snapshot remove")
 		})
 	}
 
-	b.must(os.Mkdir(p.Path("photos"), 0o755), os.Mkdir(p.Path("letters"), 0o755))
+	fx.must(os.Mkdir(p.Path("photos"), 0o755), os.Mkdir(p.Path("letters"), 0o755))
 	for i := range photos {
-		b.save(photo(i), content(uint64(i), 4*mib))
+		fx.save(photo(i), seededBytes(uint64(i), 4*mib))
 	}
-	good := scheduled("photos")
+	good := awaitSnapshot("photos")
 
 	leaveFree(256*mib + 54*mib + 60*mib) // for the log, for compaction, for data
 	var err error
 	for i := 0; i < photos && err == nil; i++ {
-		err = writeSynced(photo(i), content(photos, 4*mib))
+		err = writeSynced(photo(i), seededBytes(photos, 4*mib))
 	}
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("the overwrites end with %v", err)
 	}
-	alerted("once it is full")
+	awaitAlert("once it is full")
 
 	leaveFree(150 * mib)
-	alerted("no room for new names")
-	scheduled("letters")
+	awaitAlert("no room for new names")
+	awaitSnapshot("letters")
 	for i := range photos {
-		b.has(fmt.Sprint(good, "/", i), content(uint64(i), 4*mib))
+		fx.wantContent(fmt.Sprint(good, "/", i), seededBytes(uint64(i), 4*mib))
 	}
 
-	b.ctl(1, 0, "deleted 1 snapshot", "snapshot", "remove", p.Path("photos"), good)
+	fx.ctl(1, 0, "deleted 1 snapshot", "snapshot", "remove", p.Path("photos"), good)
 	eventually(t, "a new name", func() error { return os.Mkdir(p.Path("new"), 0o755) })
 }

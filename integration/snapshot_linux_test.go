@@ -25,15 +25,15 @@ import (
 func TestSnapshots(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
-	t.Run("one moment for all mounts", func(t *testing.T) { snapshotOfAllMounts(t, c) })
-	t.Run("read-only and unlisted", func(t *testing.T) { readOnlySnapshot(t, c) })
-	t.Run("versions and differences", func(t *testing.T) { versionsOfAFile(t, c) })
-	t.Run("restore", func(t *testing.T) { restoreATree(t, c) })
-	t.Run("excluded directories", func(t *testing.T) { excludedDirectories(t, c) })
-	t.Run("another user", func(t *testing.T) { snapshotsOfAnotherUser(t, c) })
-	t.Run("SQLite", func(t *testing.T) { snapshotOfSQLite(t, c) })
-	t.Run("PostgreSQL", func(t *testing.T) { snapshotOfPostgres(t, c) })
-	t.Run("faults and space", func(t *testing.T) { snapshotOutlivesFaults(t, c) })
+	t.Run("one moment for all mounts", func(t *testing.T) { checkSnapshotOfAllMounts(t, c) })
+	t.Run("read-only and unlisted", func(t *testing.T) { checkSnapshotIsReadOnly(t, c) })
+	t.Run("versions and differences", func(t *testing.T) { checkFileVersions(t, c) })
+	t.Run("restore", func(t *testing.T) { checkTreeRestore(t, c) })
+	t.Run("excluded directories", func(t *testing.T) { checkExcludedDirectories(t, c) })
+	t.Run("another user", func(t *testing.T) { checkSnapshotsOfOtherUser(t, c) })
+	t.Run("SQLite", func(t *testing.T) { checkSnapshotOfSQLite(t, c) })
+	t.Run("PostgreSQL", func(t *testing.T) { checkSnapshotOfPostgres(t, c) })
+	t.Run("faults and space", func(t *testing.T) { checkSnapshotSurvivesFaults(t, c) })
 }
 
 func takeSnapshot(t *testing.T, p *harness.Peer, dir string, args ...string) (s admin.SnapshotTaken) {
@@ -44,8 +44,8 @@ func takeSnapshot(t *testing.T, p *harness.Peer, dir string, args ...string) (s 
 	return s
 }
 
-// snapshotSays runs a command of dfsctl snapshot, and checks its exit code and a part of its output.
-func snapshotSays(t *testing.T, p *harness.Peer, code int, text string, args ...string) {
+// wantSnapshotCmd runs a command of dfsctl snapshot, and checks its exit code and a part of its output.
+func wantSnapshotCmd(t *testing.T, p *harness.Peer, code int, text string, args ...string) {
 	t.Helper()
 	if out, got := p.Ctl(append([]string{"snapshot"}, args...)...); got != code || !strings.Contains(out, text) {
 		t.Errorf("snapshot %q: exit code %d, want %d and %q:\n%s", args, got, code, text, out)
@@ -54,7 +54,7 @@ func snapshotSays(t *testing.T, p *harness.Peer, code int, text string, args ...
 
 // One program writes files on all mounts in turn, each in a directory that is delegated to that mount. A snapshot has
 // those that were closed before it, and no file without all earlier ones.
-func snapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
+func checkSnapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 	must(t, os.Mkdir(c.Peer(1).Path("ring"), 0o755))
 	name := func(n int) string { return filepath.Join(fmt.Sprint(n%3), fmt.Sprint(n)) }
 	for i, p := range c.Peers() {
@@ -68,7 +68,8 @@ func snapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 	var closed atomic.Int64
 	writer.Go(func() {
 		for n := 0; ctx.Err() == nil; n++ {
-			if err := os.WriteFile(c.Peer(n%3+1).Path("ring", name(n)), content(uint64(n), 600), 0o644); err != nil {
+			if err := os.WriteFile(c.Peer(n%3+1).Path("ring", name(n)),
+				seededBytes(uint64(n), 600), 0o644); err != nil {
 				t.Error(err)
 				return
 			}
@@ -83,7 +84,7 @@ func snapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 	before := map[string]int{}
 	for round := range rounds {
 		had := closed.Load()
-		until(t, "more files are written", func() bool { return closed.Load() > had+10 || t.Failed() })
+		waitUntil(t, "more files are written", func() bool { return closed.Load() > had+10 || t.Failed() })
 		had = closed.Load()
 		began := time.Now()
 		s, err := c.Peer(round%3+1).Admin.CreateSnapshot(ctx, "/ring", fmt.Sprint(round), false)
@@ -111,14 +112,14 @@ func snapshotOfAllMounts(t *testing.T, c *harness.Cluster) {
 				t.Fatalf("%s has %d files, but not the whole file %d: %v", at, len(files), n, err)
 			}
 		}
-		mustRead(t, c.Peer(3).Path(at, name(had-1)), content(uint64(had-1), 600))
+		mustRead(t, c.Peer(3).Path(at, name(had-1)), seededBytes(uint64(had-1), 600))
 	}
 }
 
-func readOnlySnapshot(t *testing.T, c *harness.Cluster) {
+func checkSnapshotIsReadOnly(t *testing.T, c *harness.Cluster) {
 	p, q := c.Peer(1), c.Peer(2)
 	must(t, os.MkdirAll(p.Path("fixed", "dir"), 0o755))
-	must(t, os.WriteFile(p.Path("fixed", "f"), content(1, 5000), 0o644))
+	must(t, os.WriteFile(p.Path("fixed", "f"), seededBytes(1, 5000), 0o644))
 	first := takeSnapshot(t, q, "fixed", "s")
 	in := func(name string) string { return p.Path(string(first.At), name) }
 
@@ -138,30 +139,31 @@ func readOnlySnapshot(t *testing.T, c *harness.Cluster) {
 	if out := harness.Shell(t, q.Path("fixed"), "ls -A . .snapshots"); out != ".:\ndir\nf\n\n.snapshots:\ns\n" {
 		t.Errorf("ls:\n%s", out)
 	}
-	snapshotSays(t, p, 7, "--replace", "create", p.Path("fixed"), "s")
-	snapshotSays(t, p, 2, "lies in a snapshot", "create", in("dir"))
-	snapshotSays(t, p, 2, "a snapshot is a directory's", "create", p.Path("fixed", "f"))
-	snapshotSays(t, p, 2, "cannot be printed", "create", p.Path("fixed"), "a\nb")
-	snapshotSays(t, p, 3, "no snapshot", "delete", p.Path("fixed"), "s", "other")
-	mustRead(t, in("f"), content(1, 5000))
+	wantSnapshotCmd(t, p, 7, "--replace", "create", p.Path("fixed"), "s")
+	wantSnapshotCmd(t, p, 2, "lies in a snapshot", "create", in("dir"))
+	wantSnapshotCmd(t, p, 2, "a snapshot is a directory's", "create", p.Path("fixed", "f"))
+	wantSnapshotCmd(t, p, 2, "cannot be printed", "create", p.Path("fixed"), "a\nb")
+	wantSnapshotCmd(t, p, 3, "no snapshot", "delete", p.Path("fixed"), "s", "other")
+	mustRead(t, in("f"), seededBytes(1, 5000))
 
-	must(t, os.WriteFile(p.Path("fixed", "f"), content(2, 6000), 0o644))
+	must(t, os.WriteFile(p.Path("fixed", "f"), seededBytes(2, 6000), 0o644))
 	takeSnapshot(t, q, "fixed", "s", "--replace")
-	mustRead(t, in("f"), content(2, 6000))
+	mustRead(t, in("f"), seededBytes(2, 6000))
 
-	snapshotSays(t, p, 0, "has the schedule hourly=2,daily=7", "schedule", p.Path("fixed")+"/", "Daily=7,", "hourly=2")
-	until(t, "the first scheduled snapshot is taken", func() bool {
+	wantSnapshotCmd(t, p, 0, "has the schedule hourly=2,daily=7",
+		"schedule", p.Path("fixed")+"/", "Daily=7,", "hourly=2")
+	waitUntil(t, "the first scheduled snapshot is taken", func() bool {
 		list, err := q.Admin.Snapshots(t.Context(), "/fixed")
 		must(t, err)
 		return slices.ContainsFunc(list.Snapshots, func(s admin.Snapshot) bool { return s.Scheduled })
 	})
-	snapshotSays(t, q, 0, "hourly=2,daily=7", "schedule")
-	snapshotSays(t, p, 0, "its snapshots stay", "schedule", p.Path("fixed"), "off")
-	snapshotSays(t, q, 0, "has no schedule", "schedule", q.Path("fixed"))
+	wantSnapshotCmd(t, q, 0, "hourly=2,daily=7", "schedule")
+	wantSnapshotCmd(t, p, 0, "its snapshots stay", "schedule", p.Path("fixed"), "off")
+	wantSnapshotCmd(t, q, 0, "has no schedule", "schedule", q.Path("fixed"))
 }
 
 // SQLite opens what snapshots restore that were taken while it wrote, with either kind of journal.
-func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
+func checkSnapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 	sqlite := harness.NeedProgram(t, "sqlite3", "sqlite3")
 	p, q := c.Peer(1), c.Peer(2)
 	rounds := 1
@@ -178,7 +180,7 @@ func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 		out, err := cmd.StdoutPipe()
 		must(t, errors.Join(err, cmd.Start()))
 
-		var told atomic.Int64
+		var commits atomic.Int64
 		var work sync.WaitGroup
 		work.Go(func() {
 			fmt.Fprintf(in, `pragma journal_mode=%s; pragma wal_autocheckpoint=20; create table total(n);
@@ -192,7 +194,7 @@ func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 		work.Go(func() {
 			for lines := bufio.NewScanner(out); lines.Scan(); {
 				if lines.Text() == "told" {
-					told.Add(1)
+					commits.Add(1)
 				}
 			}
 		})
@@ -206,9 +208,9 @@ func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 
 		var before []int64
 		for round := range rounds {
-			had := told.Load()
-			until(t, "SQLite commits", func() bool { return told.Load() > had+5 })
-			before = append(before, told.Load())
+			had := commits.Load()
+			waitUntil(t, "SQLite commits", func() bool { return commits.Load() > had+5 })
+			before = append(before, commits.Load())
 			takeSnapshot(t, q, dir, fmt.Sprint(round))
 		}
 		end()
@@ -218,7 +220,7 @@ func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 			mustCtl(t, q, "snapshot", "restore", q.Path(dir), fmt.Sprint(round), "--to", to)
 			check := fmt.Sprintf(`pragma integrity_check;
 				select n = (select count(*) from rows), n >= %d from total`, had)
-			if got := do(t, to, sqlite, "db", check); got != "ok\n1|1\n" {
+			if got := runProgram(t, to, sqlite, "db", check); got != "ok\n1|1\n" {
 				t.Errorf("journal_mode=%s, snapshot %d: %q", mode, round, got)
 			}
 		}
@@ -226,48 +228,48 @@ func snapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 }
 
 // PostgreSQL recovers from what snapshots restore that were taken while clients wrote.
-func snapshotOfPostgres(t *testing.T, c *harness.Cluster) {
-	d := newDatabase(t, c)
-	d.do("initdb", "-D", c.Peer(1).Path("db"), "-U", "owner", "-A", "trust", "--data-checksums", "--no-locale",
+func checkSnapshotOfPostgres(t *testing.T, c *harness.Cluster) {
+	db := newPostgresServer(t, c)
+	db.mustRun("initdb", "-D", c.Peer(1).Path("db"), "-U", "owner", "-A", "trust", "--data-checksums", "--no-locale",
 		"--no-instructions")
-	d.start(c.Peer(1).Path("db"))
-	d.do("pgbench", "-i", "-q", "-s", "1")
-	d.ask("create table told(round int, n int)")
+	db.start(c.Peer(1).Path("db"))
+	db.mustRun("pgbench", "-i", "-q", "-s", "1")
+	db.query("create table told(round int, n int)")
 
-	told := d.work(0)
+	awaitClients := db.startClients(0)
 	var before []int
 	for round, rows := 0, 0; round < harness.Size(1, 3); round++ {
 		had := rows
-		until(t, "PostgreSQL commits", func() bool {
-			_, err := fmt.Sscan(d.ask("select count(*) from told"), &rows)
+		waitUntil(t, "PostgreSQL commits", func() bool {
+			_, err := fmt.Sscan(db.query("select count(*) from told"), &rows)
 			return err == nil && rows > had+50
 		})
 		before = append(before, rows)
 		takeSnapshot(t, c.Peer(2), "db", fmt.Sprint(round))
-		d.ask("checkpoint")
+		db.query("checkpoint")
 	}
 
-	d.kill()
-	told()
+	db.kill()
+	awaitClients()
 	for round, rows := range before {
 		p := c.Peer(round + 1)
 		mustCtl(t, p, "snapshot", "restore", p.Path("db"), fmt.Sprint(round))
-		d.start(p.Path("db"))
-		d.check(0, rows)
-		d.do("pg_amcheck", "--install-missing", "--heapallindexed", "postgres")
-		d.kill()
+		db.start(p.Path("db"))
+		db.checkRound(0, rows)
+		db.mustRun("pg_amcheck", "--install-missing", "--heapallindexed", "postgres")
+		db.kill()
 	}
 }
 
 // Bytes that only a snapshot holds survive the loss of a peer, and in long runs kill -9 of all peers. They are freed
 // when the snapshot is deleted.
-func snapshotOutlivesFaults(t *testing.T, c *harness.Cluster) {
+func checkSnapshotSurvivesFaults(t *testing.T, c *harness.Cluster) {
 	const size = 6 << 20
 	p := c.Leader(t, c.Peer(1))
-	q := others(c, p)[0]
+	q := otherPeers(c, p)[0]
 
 	must(t, os.Mkdir(p.Path("held"), 0o755))
-	must(t, os.WriteFile(p.Path("held", "f"), content(1, size), 0o644))
+	must(t, os.WriteFile(p.Path("held", "f"), seededBytes(1, size), 0o644))
 	s := takeSnapshot(t, p, "held", "s")
 	must(t, os.WriteFile(p.Path("held", "f"), []byte("new"), 0o644))
 	if harness.Soak() {
@@ -276,14 +278,14 @@ func snapshotOutlivesFaults(t *testing.T, c *harness.Cluster) {
 	}
 
 	q.Kill()
-	mustRead(t, p.Path(string(s.At), "f"), content(1, size))
+	mustRead(t, p.Path(string(s.At), "f"), seededBytes(1, size))
 	if without := takeSnapshot(t, p, "held", "without"); !slices.Contains(without.Missed, q.Name()) {
 		t.Errorf("%+v does not say that %s is missing", without, q.Name())
 	}
 
-	snapshotSays(t, p, 0, "would free 6.3 MB", "delete", p.Path("held"), "s", "--dry-run")
-	snapshotSays(t, p, 0, "would free 0 B", "delete", p.Path("held"), "without", "--dry-run")
-	until(t, "status counts the bytes", func() bool {
+	wantSnapshotCmd(t, p, 0, "would free 6.3 MB", "delete", p.Path("held"), "s", "--dry-run")
+	wantSnapshotCmd(t, p, 0, "would free 0 B", "delete", p.Path("held"), "without", "--dry-run")
+	waitUntil(t, "status counts the bytes", func() bool {
 		held := p.Status().Snapshots.HeldBytes
 		return held != nil && *held >= size
 	})
@@ -292,7 +294,7 @@ func snapshotOutlivesFaults(t *testing.T, c *harness.Cluster) {
 	}
 
 	stored := func() (bytes float64) {
-		for _, x := range others(c, q) {
+		for _, x := range otherPeers(c, q) {
 			bytes += x.Metric("dfs_store_live_bytes")
 		}
 		return bytes
@@ -302,18 +304,18 @@ func snapshotOutlivesFaults(t *testing.T, c *harness.Cluster) {
 	}
 
 	before := stored()
-	snapshotSays(t, p, 0, "deleted 2 snapshots", "delete", p.Path("held"), p.Path(string(s.At))+"/", "without")
+	wantSnapshotCmd(t, p, 0, "deleted 2 snapshots", "delete", p.Path("held"), p.Path(string(s.At))+"/", "without")
 	if _, err := os.Stat(p.Path("held", ".snapshots")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("after the last snapshot: %v", err)
 	}
-	until(t, "the other peers free their copies", func() bool { return stored() <= before-size*3/4 })
+	waitUntil(t, "the other peers free their copies", func() bool { return stored() <= before-size*3/4 })
 }
 
-// snapshotsAreRefused checks a peer of a cluster that has members of a release without snapshots.
-func snapshotsAreRefused(t *testing.T, p *harness.Peer) {
+// wantSnapshotsRefused checks a peer of a cluster that has members of a release without snapshots.
+func wantSnapshotsRefused(t *testing.T, p *harness.Peer) {
 	t.Helper()
 	for _, args := range [][]string{{"create"}, {"list"}, {"diff", "a"}, {"restore", "a"}, {"delete", "a"},
 		{"schedule", "daily=7"}, {"exclude"}} {
-		snapshotSays(t, p, 1, "all peers must be updated", slices.Insert(args, 1, p.Mount)...)
+		wantSnapshotCmd(t, p, 1, "all peers must be updated", slices.Insert(args, 1, p.Mount)...)
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"dfs/net/testenv"
 )
 
-func versionsOfAFile(t *testing.T, c *harness.Cluster) {
+func checkFileVersions(t *testing.T, c *harness.Cluster) {
 	p, q := c.Peer(1), c.Peer(3)
 	must(t, os.Mkdir(p.Path("text"), 0o755))
 	harness.Shell(t, p.Path("text"),
@@ -43,15 +43,15 @@ added       new/
 removed     old/
 replaced    saved
 `
-	snapshotSays(t, q, 0, want, "diff", q.Path("text"), "one")
-	snapshotSays(t, q, 0, "no differences", "diff", q.Path("text"), "one", "same")
+	wantSnapshotCmd(t, q, 0, want, "diff", q.Path("text"), "one")
+	wantSnapshotCmd(t, q, 0, "no differences", "diff", q.Path("text"), "one", "same")
 
 	for _, name := range []string{"one", "two"} {
-		snapshotSays(t, q, 0, "f.before-restore", "restore", q.Path("text", "f"), name)
+		wantSnapshotCmd(t, q, 0, "f.before-restore", "restore", q.Path("text", "f"), name)
 	}
-	snapshotSays(t, q, 7, "exists", "restore", q.Path("text", "f"), "one", "--to", q.Path("text", "mode"))
-	snapshotSays(t, q, 3, "is not in the snapshot", "restore", q.Path("text", "new"), "one")
-	snapshotSays(t, q, 0, "restored", "restore", q.Path("text", "old", "deep", "f"), "one")
+	wantSnapshotCmd(t, q, 7, "exists", "restore", q.Path("text", "f"), "one", "--to", q.Path("text", "mode"))
+	wantSnapshotCmd(t, q, 3, "is not in the snapshot", "restore", q.Path("text", "new"), "one")
+	wantSnapshotCmd(t, q, 0, "restored", "restore", q.Path("text", "old", "deep", "f"), "one")
 	out := harness.Shell(t, p.Path("text"), "cat f f.before-restore f.before-restore-2 old/deep/f; stat -c %a old")
 	if out != "two\nthree\n1\n1\n750\n" {
 		t.Errorf("after restoring:\n%s", out)
@@ -88,10 +88,10 @@ func detailedTree(t *testing.T, dir string) harness.TreeDigest {
 	return tree
 }
 
-func restoreATree(t *testing.T, c *harness.Cluster) {
+func checkTreeRestore(t *testing.T, c *harness.Cluster) {
 	p, q := c.Peer(1), c.Peer(2)
 	must(t, os.Mkdir(p.Path("tree"), 0o750))
-	must(t, os.WriteFile(p.Path("tree", "plain"), content(1, 1_500_000), 0o644))
+	must(t, os.WriteFile(p.Path("tree", "plain"), seededBytes(1, 1_500_000), 0o644))
 	harness.Shell(t, p.Path("tree"), `mkdir -p a/b/empty shut; echo x > a/b/f; ln a/b/f second; ln -s nowhere a/link
 		mkfifo fifo; echo y > "$(printf 'odd\377\n')"; echo z > shut/f; echo tiny > program
 		printf middle | dd of=sparse bs=1M seek=2 2>/dev/null; truncate -s 5M sparse
@@ -113,9 +113,9 @@ func restoreATree(t *testing.T, c *harness.Cluster) {
 
 	present := detailedTree(t, p.Path("tree"))
 	mustCtl(t, p, "quota", "set", p.Path("tree", "shut"), "files=9")
-	snapshotSays(t, q, 3, "mkdir", "restore", q.Path("tree", "plain"), "s", "--to", q.Path("missing")+"/")
+	wantSnapshotCmd(t, q, 3, "mkdir", "restore", q.Path("tree", "plain"), "s", "--to", q.Path("missing")+"/")
 	aside := q.Path("tree.before-restore")
-	snapshotSays(t, q, 0, "is now "+aside+"\n", "restore", q.Path("tree"), "s")
+	wantSnapshotCmd(t, q, 0, "is now "+aside+"\n", "restore", q.Path("tree"), "s")
 	if l, err := p.Admin.Quotas(t.Context(), "/tree/shut"); err != nil || len(l.Directories) != 1 {
 		t.Errorf("the quota of an inner directory: %+v, %v", l, err)
 	}
@@ -140,27 +140,27 @@ func restoreATree(t *testing.T, c *harness.Cluster) {
 
 	// The snapshot outlives its directory.
 	harness.Shell(t, p.Mount, "chmod 755 tree/shut; rm -r tree")
-	snapshotSays(t, q, 0, "tree (removed)", "list", q.Path("tree"))
+	wantSnapshotCmd(t, q, 0, "tree (removed)", "list", q.Path("tree"))
 
 	outside := filepath.Join(t.TempDir(), "copy")
-	snapshotSays(t, q, 0, "restored", "restore", q.Path("tree", "plain"), "s", "--to", outside)
-	mustRead(t, outside, content(1, 1_500_000))
-	snapshotSays(t, q, 0, "restored", "restore", q.Path("tree"), "s")
+	wantSnapshotCmd(t, q, 0, "restored", "restore", q.Path("tree", "plain"), "s", "--to", outside)
+	mustRead(t, outside, seededBytes(1, 1_500_000))
+	wantSnapshotCmd(t, q, 0, "restored", "restore", q.Path("tree"), "s")
 	harness.WantSameTree(t, "the tree that was removed", detailedTree(t, p.Path("tree")), want)
 
 	again := takeSnapshot(t, p, "tree", "s")
-	snapshotSays(t, q, 0, "latest means the snapshot s ("+again.ID+")", "diff", q.Path("tree"), "latest")
-	snapshotSays(t, q, 0, "("+again.ID+")", "restore", q.Path("tree", "plain"), "2999-01-01", "--to", outside+"2")
-	snapshotSays(t, q, 3, "no snapshot", "diff", q.Path("tree"), "latest", "2001-01-01")
-	snapshotSays(t, q, 3, "no snapshot", "remove", q.Path("tree"), "latest")
-	snapshotSays(t, q, 7, again.ID, "delete", q.Path("tree"), "s")
-	snapshotSays(t, q, 0, "deleted 1 snapshot", "delete", q.Path("tree"), again.ID)
-	snapshotSays(t, q, 0, "deleted 1 snapshot", "delete", q.Path("tree"), "s")
-	snapshotSays(t, q, 0, "has no snapshots", "list", q.Path("tree"))
+	wantSnapshotCmd(t, q, 0, "latest means the snapshot s ("+again.ID+")", "diff", q.Path("tree"), "latest")
+	wantSnapshotCmd(t, q, 0, "("+again.ID+")", "restore", q.Path("tree", "plain"), "2999-01-01", "--to", outside+"2")
+	wantSnapshotCmd(t, q, 3, "no snapshot", "diff", q.Path("tree"), "latest", "2001-01-01")
+	wantSnapshotCmd(t, q, 3, "no snapshot", "remove", q.Path("tree"), "latest")
+	wantSnapshotCmd(t, q, 7, again.ID, "delete", q.Path("tree"), "s")
+	wantSnapshotCmd(t, q, 0, "deleted 1 snapshot", "delete", q.Path("tree"), again.ID)
+	wantSnapshotCmd(t, q, 0, "deleted 1 snapshot", "delete", q.Path("tree"), "s")
+	wantSnapshotCmd(t, q, 0, "has no snapshots", "list", q.Path("tree"))
 }
 
 // Another user of the machine takes and deletes no snapshot, and sees and restores only what that user may read.
-func snapshotsOfAnotherUser(t *testing.T, c *harness.Cluster) {
+func checkSnapshotsOfOtherUser(t *testing.T, c *harness.Cluster) {
 	testenv.Need(t, testenv.OtherUsers)
 	p := c.Peer(1)
 	program := filepath.Join(filepath.Dir(p.Mount), "dfsctl") // the user cannot reach the harness's

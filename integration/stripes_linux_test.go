@@ -18,32 +18,32 @@ import (
 	"dfs/net/testenv"
 )
 
-// coded is a tree on a drive with erasure coding, and a plain copy of its contents.
-type coded struct {
-	t     *testing.T
-	c     *harness.Cluster
-	plain map[string][]byte
+// modelTree is a tree on a drive with erasure coding, and a plain copy of its contents.
+type modelTree struct {
+	t    *testing.T
+	c    *harness.Cluster
+	want map[string][]byte
 }
 
-// put writes a file through a mount and records its content.
-func (x *coded) put(peer int, name string, b []byte) {
-	x.t.Helper()
-	x.plain[name] = b
-	path := x.c.Peer(peer).Path("tree", name)
+// writeFile writes a file through a mount and records its content.
+func (tree *modelTree) writeFile(peer int, name string, b []byte) {
+	tree.t.Helper()
+	tree.want[name] = b
+	path := tree.c.Peer(peer).Path("tree", name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		x.t.Fatal(err)
+		tree.t.Fatal(err)
 	}
 	if err := os.WriteFile(path, b, 0o644); err != nil {
-		x.t.Fatal(err)
+		tree.t.Fatal(err)
 	}
 }
 
-// copy copies a file within a mount like cp, so that the copy shares blocks.
-func (x *coded) copy(path, name string) {
-	x.t.Helper()
+// copyFile copies a file within a mount like cp, so that the copy shares blocks.
+func (tree *modelTree) copyFile(path, name string) {
+	tree.t.Helper()
 	src, err := os.Open(path)
 	if err != nil {
-		x.t.Fatal(err)
+		tree.t.Fatal(err)
 	}
 	defer src.Close()
 	dst, err := os.Create(path + ".copy")
@@ -52,33 +52,33 @@ func (x *coded) copy(path, name string) {
 		err = errors.Join(err, dst.Close())
 	}
 	if err != nil {
-		x.t.Fatal(err)
+		tree.t.Fatal(err)
 	}
-	x.plain[name+".copy"] = x.plain[name]
+	tree.want[name+".copy"] = tree.want[name]
 }
 
-// same compares all files on some mounts with the plain copy.
-func (x *coded) same(peers ...int) {
-	x.t.Helper()
+// verifyOn compares all files on some mounts with the plain copy.
+func (tree *modelTree) verifyOn(peers ...int) {
+	tree.t.Helper()
 	for _, n := range peers {
-		for name, want := range x.plain {
-			got, err := os.ReadFile(x.c.Peer(n).Path("tree", name))
+		for name, want := range tree.want {
+			got, err := os.ReadFile(tree.c.Peer(n).Path("tree", name))
 			if err != nil || !bytes.Equal(got, want) {
-				x.t.Fatalf("mount %d: %s has %d bytes, want %d: %v", n, name, len(got), len(want), err)
+				tree.t.Fatalf("mount %d: %s has %d bytes, want %d: %v", n, name, len(got), len(want), err)
 			}
 		}
 	}
 }
 
-// striped returns how many extents of the files are in stripes, and how many there are in total. It leaves out the tiny
-// files that every peer has with the metadata.
-func (x *coded) striped(peer int) (in, all int) {
-	x.t.Helper()
-	members := len(x.c.Peer(peer).Status().Peers)
-	for name := range x.plain {
+// countStriped returns how many extents of the files are in stripes, and how many there are in total. It leaves out the
+// tiny files that every peer has with the metadata.
+func (tree *modelTree) countStriped(peer int) (in, all int) {
+	tree.t.Helper()
+	members := len(tree.c.Peer(peer).Status().Peers)
+	for name := range tree.want {
 		var doc admin.Where
-		if code := x.c.Peer(peer).CtlJSON(&doc, "where", x.c.Peer(peer).Path("tree", name)); code != 0 {
-			x.t.Fatalf("where %s: exit code %d", name, code)
+		if code := tree.c.Peer(peer).CtlJSON(&doc, "where", tree.c.Peer(peer).Path("tree", name)); code != 0 {
+			tree.t.Fatalf("where %s: exit code %d", name, code)
 		}
 		for _, e := range doc.Extents {
 			if doc.Size <= extent.InlineMax && len(e.Replicas) == members {
@@ -93,31 +93,31 @@ func (x *coded) striped(peer int) (in, all int) {
 	return in, all
 }
 
-// stored returns how many bytes the peers store for each byte of the files.
-func (x *coded) stored() float64 {
-	x.t.Helper()
+// storageRatio returns how many bytes the peers store for each byte of the files.
+func (tree *modelTree) storageRatio() float64 {
+	tree.t.Helper()
 	var doc admin.LayoutPlan
-	if code := x.c.Peer(1).CtlJSON(&doc, "layout", "plan", x.c.Peer(1).Path("tree"), "copies=2"); code != 0 {
-		x.t.Fatalf("layout plan: exit code %d", code)
+	if code := tree.c.Peer(1).CtlJSON(&doc, "layout", "plan", tree.c.Peer(1).Path("tree"), "copies=2"); code != 0 {
+		tree.t.Fatalf("layout plan: exit code %d", code)
 	}
 	return float64(doc.Now) / float64(doc.Bytes)
 }
 
-// free returns how many bytes of a directory are free once its data is converted, and how many df offers now.
-func (x *coded) free(dir string) (converted, now uint64) {
-	x.t.Helper()
+// freeBytes returns how many bytes of a directory are free once its data is converted, and how many df offers now.
+func (tree *modelTree) freeBytes(dir string) (converted, now uint64) {
+	tree.t.Helper()
 	var st unix.Statfs_t
-	if err := unix.Statfs(x.c.Peer(1).Path(dir), &st); err != nil {
-		x.t.Fatal(err)
+	if err := unix.Statfs(tree.c.Peer(1).Path(dir), &st); err != nil {
+		tree.t.Fatal(err)
 	}
 	return st.Bfree * uint64(st.Bsize), st.Bavail * uint64(st.Bsize)
 }
 
-func (x *coded) must(peer int, args ...string) string {
-	x.t.Helper()
-	out, code := x.c.Peer(peer).Ctl(args...)
+func (tree *modelTree) mustCtl(peer int, args ...string) string {
+	tree.t.Helper()
+	out, code := tree.c.Peer(peer).Ctl(args...)
 	if code != 0 {
-		x.t.Fatalf("dfsctl %v: exit code %d: %s", args, code, out)
+		tree.t.Fatalf("dfsctl %v: exit code %d: %s", args, code, out)
 	}
 	return out
 }
@@ -128,88 +128,88 @@ func (x *coded) must(peer int, args ...string) string {
 func TestErasureCodedTree(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=2s"}})
-	x := &coded{t: t, c: c, plain: map[string][]byte{}}
+	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
 	if err := os.Mkdir(c.Peer(1).Path("tree"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	out := x.must(1, "layout", "set", c.Peer(1).Path("tree"), "ec=2+1")
+	out := tree.mustCtl(1, "layout", "set", c.Peer(1).Path("tree"), "ec=2+1")
 	t.Log(out)
 
 	for i := range 60 {
-		x.put(1+i%4, fmt.Sprintf("small/%d", i), content(uint64(i), 100+i*i*7))
+		tree.writeFile(1+i%4, fmt.Sprintf("small/%d", i), seededBytes(uint64(i), 100+i*i*7))
 	}
-	x.put(2, "large", content(99, 9<<20+77))
-	t.Log(x.must(1, "layout", "plan", c.Peer(1).Path("tree"), "ec=2+1"))
+	tree.writeFile(2, "large", seededBytes(99, 9<<20+77))
+	t.Log(tree.mustCtl(1, "layout", "plan", c.Peer(1).Path("tree"), "ec=2+1"))
 
 	began := time.Now()
-	t.Log(x.must(3, "layout", "convert", "--wait", c.Peer(3).Path("tree")), time.Since(began))
-	if in, all := x.striped(2); in < all {
+	t.Log(tree.mustCtl(3, "layout", "convert", "--wait", c.Peer(3).Path("tree")), time.Since(began))
+	if in, all := tree.countStriped(2); in < all {
 		t.Fatalf("%d of %d extents lie in stripes", in, all)
 	}
-	x.same(1, 2, 3, 4)
+	tree.verifyOn(1, 2, 3, 4)
 
-	plain, _ := x.free(".")
-	if coded, now := x.free("tree"); coded < plain*5/4 || coded > plain*3/2 || now > plain*9/8 {
+	plain, _ := tree.freeBytes(".")
+	if coded, now := tree.freeBytes("tree"); coded < plain*5/4 || coded > plain*3/2 || now > plain*9/8 {
 		t.Errorf("df shows %d free bytes in stripes of 2+1, offers %d, and shows %d in two copies", coded, now, plain)
 	}
 
 	// Back to copies and to stripes again.
-	x.must(1, "layout", "set", c.Peer(1).Path("tree"), "copies=2")
-	t.Log(x.must(1, "layout", "convert", "--wait", c.Peer(1).Path("tree")))
-	if r := x.stored(); r < 1.99 || r > 2.01 {
+	tree.mustCtl(1, "layout", "set", c.Peer(1).Path("tree"), "copies=2")
+	t.Log(tree.mustCtl(1, "layout", "convert", "--wait", c.Peer(1).Path("tree")))
+	if r := tree.storageRatio(); r < 1.99 || r > 2.01 {
 		t.Fatalf("%.2f bytes are stored for each byte in two copies", r)
 	}
-	x.same(1, 2)
-	x.must(1, "layout", "set", c.Peer(1).Path("tree"), "ec=2+1")
-	x.must(1, "layout", "convert", "--wait", c.Peer(1).Path("tree"))
-	if r := x.stored(); r > 1.51 {
+	tree.verifyOn(1, 2)
+	tree.mustCtl(1, "layout", "set", c.Peer(1).Path("tree"), "ec=2+1")
+	tree.mustCtl(1, "layout", "convert", "--wait", c.Peer(1).Path("tree"))
+	if r := tree.storageRatio(); r > 1.51 {
 		t.Fatalf("%.2f bytes are stored for each byte in stripes again", r)
 	}
 
 	c.Peer(4).Kill()
 	began = time.Now()
-	x.same(1, 2, 3)
-	t.Logf("read %d files on three mounts without a peer in %v", len(x.plain), time.Since(began))
+	tree.verifyOn(1, 2, 3)
+	t.Logf("read %d files on three mounts without a peer in %v", len(tree.want), time.Since(began))
 
-	t.Log(x.must(1, "peer", "remove", "peer-4", "--yes"))
+	t.Log(tree.mustCtl(1, "peer", "remove", "peer-4", "--yes"))
 	c.Peer(4).Forget()
 	c.WaitHealthy()
-	x.same(1, 2, 3)
+	tree.verifyOn(1, 2, 3)
 
 	for i := range 60 {
 		name := fmt.Sprintf("small/%d", i)
 		path := c.Peer(1+i%3).Path("tree", name)
 		switch i % 5 {
 		case 0:
-			x.put(1+i%3, name, content(uint64(i+1000), 3000))
+			tree.writeFile(1+i%3, name, seededBytes(uint64(i+1000), 3000))
 		case 1:
-			x.plain[name] = x.plain[name][:len(x.plain[name])/2]
-			if err := os.Truncate(path, int64(len(x.plain[name]))); err != nil {
+			tree.want[name] = tree.want[name][:len(tree.want[name])/2]
+			if err := os.Truncate(path, int64(len(tree.want[name]))); err != nil {
 				t.Fatal(err)
 			}
 		case 2:
-			delete(x.plain, name)
+			delete(tree.want, name)
 			if err := os.Remove(path); err != nil {
 				t.Fatal(err)
 			}
 		case 3:
-			x.copy(path, name)
+			tree.copyFile(path, name)
 		}
 	}
 
-	x.same(1, 2, 3)
-	x.must(2, "layout", "convert", "--wait", c.Peer(2).Path("tree"))
-	x.same(1, 2, 3)
-	x.must(1, "fsck", c.Peer(1).Path("tree"))
+	tree.verifyOn(1, 2, 3)
+	tree.mustCtl(2, "layout", "convert", "--wait", c.Peer(2).Path("tree"))
+	tree.verifyOn(1, 2, 3)
+	tree.mustCtl(1, "fsck", c.Peer(1).Path("tree"))
 
 	// Two peers cannot hold three shards. So the files are converted back to replicas before the third peer leaves.
-	x.must(1, "peer", "remove", "peer-3", "--yes")
+	tree.mustCtl(1, "peer", "remove", "peer-3", "--yes")
 	c.Peer(3).Forget()
-	if in, all := x.striped(1); in > 0 {
+	if in, all := tree.countStriped(1); in > 0 {
 		t.Errorf("%d of %d extents lie in stripes of three on two peers", in, all)
 	}
-	x.same(1, 2)
-	x.must(1, "fsck", c.Peer(1).Path("tree"))
+	tree.verifyOn(1, 2)
+	tree.mustCtl(1, "fsck", c.Peer(1).Path("tree"))
 }
 
 // Files are written while the leader converts every file that has been unchanged for a second. Peers other than the
@@ -218,11 +218,11 @@ func TestErasureCodedTree(t *testing.T) {
 func TestConversionWhilePeersDie(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 4, harness.Options{Env: []string{"DFS_STRIPE_AFTER=1s"}})
-	x := &coded{t: t, c: c, plain: map[string][]byte{}}
+	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
 	if err := os.Mkdir(c.Peer(1).Path("tree"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	x.must(1, "layout", "set", c.Peer(1).Path("tree"), "ec=2+1")
+	tree.mustCtl(1, "layout", "set", c.Peer(1).Path("tree"), "ec=2+1")
 
 	long := 20 * time.Second
 	if harness.Soak() {
@@ -240,23 +240,23 @@ func TestConversionWhilePeersDie(t *testing.T) {
 			if i == 0 {
 				size = 5 << 20
 			}
-			x.put(1, fmt.Sprint("f", r.IntN(200)), content(uint64(n*100+i), size))
+			tree.writeFile(1, fmt.Sprint("f", r.IntN(200)), seededBytes(uint64(n*100+i), size))
 		}
 		c.Peer(victim).Restart()
 	}
 
 	c.WaitHealthy()
-	in, all := x.striped(1)
+	in, all := tree.countStriped(1)
 	t.Logf("%d kills; %d of %d extents lie in stripes", kills, in, all)
 	if in == 0 {
 		t.Error("nothing was converted meanwhile")
 	}
-	x.same(1, 2, 3, 4)
+	tree.verifyOn(1, 2, 3, 4)
 
-	x.must(1, "layout", "convert", "--wait", c.Peer(1).Path("tree"))
+	tree.mustCtl(1, "layout", "convert", "--wait", c.Peer(1).Path("tree"))
 	for n := 2; n <= 4; n++ {
 		c.Peer(n).Kill()
-		x.same(1)
+		tree.verifyOn(1)
 		c.Peer(n).Restart()
 	}
 }
@@ -266,20 +266,20 @@ func TestConversionWhilePeersDie(t *testing.T) {
 func TestSixPeersHoldFourAndTwo(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 6, harness.Options{})
-	x := &coded{t: t, c: c, plain: map[string][]byte{}}
+	tree := &modelTree{t: t, c: c, want: map[string][]byte{}}
 	if err := os.Mkdir(c.Peer(1).Path("tree"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	x.must(1, "layout", "set", c.Peer(1).Path("tree"), "ec=4+2")
+	tree.mustCtl(1, "layout", "set", c.Peer(1).Path("tree"), "ec=4+2")
 
 	for i := range 400 {
-		x.put(1, fmt.Sprintf("%d/%d", i%20, i), content(uint64(i), 50+i*i%9000))
+		tree.writeFile(1, fmt.Sprintf("%d/%d", i%20, i), seededBytes(uint64(i), 50+i*i%9000))
 	}
-	x.put(1, "large", content(4711, 48<<20+5))
-	t.Log(x.must(1, "layout", "convert", "--wait", c.Peer(1).Path("tree")))
+	tree.writeFile(1, "large", seededBytes(4711, 48<<20+5))
+	t.Log(tree.mustCtl(1, "layout", "convert", "--wait", c.Peer(1).Path("tree")))
 
 	logical := 0
-	for _, b := range x.plain {
+	for _, b := range tree.want {
 		logical += len(b)
 	}
 	var plan admin.LayoutPlan
@@ -287,7 +287,7 @@ func TestSixPeersHoldFourAndTwo(t *testing.T) {
 		t.Fatalf("layout plan: exit code %d", code)
 	}
 	ratio := float64(plan.Now) / float64(logical)
-	t.Logf("%d files: %.3f bytes are stored for each byte", len(x.plain), ratio)
+	t.Logf("%d files: %.3f bytes are stored for each byte", len(tree.want), ratio)
 	if ratio > 1.6 {
 		t.Errorf("%.2f bytes are stored for each byte", ratio)
 	}
@@ -296,10 +296,10 @@ func TestSixPeersHoldFourAndTwo(t *testing.T) {
 		c.Peer(dead[0]).Kill()
 		c.Peer(dead[1]).Kill()
 		began := time.Now()
-		x.same(1, 4)
+		tree.verifyOn(1, 4)
 		t.Logf("read on two mounts without peers %v in %v", dead, time.Since(began))
 		c.Peer(dead[0]).Restart()
 		c.Peer(dead[1]).Restart()
 	}
-	x.same(5)
+	tree.verifyOn(5)
 }

@@ -19,11 +19,11 @@ import (
 func TestLidEndsWaitingCalls(t *testing.T) {
 	harness.NeedFUSE(t)
 	for _, policy := range []string{"fail", "read", "wait"} {
-		t.Run(policy, func(t *testing.T) { closeTheLid(t, policy) })
+		t.Run(policy, func(t *testing.T) { checkSuspend(t, policy) })
 	}
 }
 
-func closeTheLid(t *testing.T, policy string) {
+func checkSuspend(t *testing.T, policy string) {
 	logind := suspendtest.Start(t)
 	env := []string{"DBUS_SYSTEM_BUS_ADDRESS=unix:path=" + t.TempDir() + "/none"}
 	c := harness.Start(t, 1, harness.Options{Env: env})
@@ -32,9 +32,9 @@ func closeTheLid(t *testing.T, policy string) {
 	laptop := c.AddWithFlags("--no-store", "--when-cut-off", policy, "--cut-off-after", "10m")
 	delay := logind.NextLock()
 
-	sleep := func(round int) {
+	suspend := func(round int) {
 		logind.Announce(true)
-		until(t, "the laptop prepares", func() bool { return laptop.CountInLog("about to be suspended") == round })
+		waitUntil(t, "the laptop prepares", func() bool { return laptop.CountInLog("about to be suspended") == round })
 		if !delay.Released(time.Minute) {
 			t.Fatal("the laptop delays the suspension")
 		}
@@ -51,12 +51,12 @@ func closeTheLid(t *testing.T, policy string) {
 		return f
 	}
 
-	begin := func(call func() error) (expect func(error)) {
+	startCall := func(call func() error) (expect func(error)) {
 		done := make(chan error, 1)
 		go func() { done <- call() }()
 		return func(want error) {
 			t.Helper()
-			until(t, "the call returns", func() bool { return len(done) > 0 })
+			waitUntil(t, "the call returns", func() bool { return len(done) > 0 })
 			if err := <-done; !errors.Is(err, want) {
 				t.Fatalf("the call returns %v, want %v", err, want)
 			}
@@ -77,31 +77,31 @@ func closeTheLid(t *testing.T, policy string) {
 	_, err := file.WriteString("one")
 	must(t, err)
 
-	sleep(1)
+	suspend(1)
 	if text() != "one" && laptop.CountInLog("some changes stay on this machine") == 0 {
 		t.Error("the open file was not flushed")
 	}
 	wake()
 
 	lock := func() error { return unix.Flock(waiter, unix.LOCK_EX) }
-	locked := begin(lock)
+	locked := startCall(lock)
 	must(t, file.Sync())
 	_, err = file.WriteString(" two")
 	must(t, err)
 
 	server.Freeze()
 	defer server.Thaw()
-	synced := begin(file.Sync)
-	sleep(2)
+	synced := startCall(file.Sync)
+	suspend(2)
 	if policy != "wait" {
 		locked(unix.ENOLCK)
 		synced(unix.EIO)
-		begin(lock)(unix.ENOLCK) // a call between the announcement and the freeze
+		startCall(lock)(unix.ENOLCK) // a call between the announcement and the freeze
 	}
 
 	wake()
 	if policy != "wait" {
-		locked, synced = begin(lock), begin(file.Sync)
+		locked, synced = startCall(lock), startCall(file.Sync)
 	}
 	server.Thaw()
 	synced(nil)

@@ -6,10 +6,10 @@ import (
 	"dfs/integration/harness"
 )
 
-const givenUp = "has given up lost data"
+const dataLossMessage = "has given up lost data"
 
 func TestSyncOfALaptopThatWasOffWhileDataWasGivenUp(t *testing.T) {
-	server, ann := annTravels(t)
+	server, ann := startAnnsLaptop(t)
 	disk := t.TempDir()
 	onServer := func(lines string) {
 		t.Helper()
@@ -17,44 +17,44 @@ func TestSyncOfALaptopThatWasOffWhileDataWasGivenUp(t *testing.T) {
 	}
 	onServer(`$ctl disk add $disk:2G`)
 
-	ann.types("mkdir docs; for i in $(seq 12); do seq $i 99999 >docs/$i; done; cp -r docs good; "+
+	ann.run("mkdir docs; for i in $(seq 12); do seq $i 99999 >docs/$i; done; cp -r docs good; "+
 		"dfsctl sync add docs $D/ann/docs", 0, "equal: 12 files")
-	ann.at.Terminate()
+	ann.peer.Terminate()
 	onServer(`mv $disk/dfs-blocks $disk/away; until $ctl disk list | grep missing; do sleep 0.2; done
 		$ctl disk remove --force-lost $disk; rm ann/docs/*`)
-	ann.at.Restart()
+	ann.peer.Restart()
 
-	ann.types("dfsctl sync run --once", 6, "is paused", givenUp)
-	ann.types("dfsctl sync resume docs --delete", 4)
-	ann.types("dfsctl sync resume docs --keep", 0, "equal: 12 files")
-	ann.types("diff -x '.dfs-*' good docs && diff -x '.dfs-*' good $D/ann/docs", 0)
+	ann.run("dfsctl sync run --once", 6, "is paused", dataLossMessage)
+	ann.run("dfsctl sync resume docs --delete", 4)
+	ann.run("dfsctl sync resume docs --keep", 0, "equal: 12 files")
+	ann.run("diff -x '.dfs-*' good docs && diff -x '.dfs-*' good $D/ann/docs", 0)
 }
 
 // The laptop's cache can still read the lost files.
 func TestSyncNeverCallsALostFileEqual(t *testing.T) {
 	harness.Together(t)
-	programs := programsForAll(t)
+	programs := installForAllUsers(t)
 	c := harness.Start(t, 2, harness.Options{})
-	b := bin{c, t}
+	fx := clusterFixture{c, t}
 	server := c.Peer(1)
 	desktop := c.Peer(2)
-	ann := newTraveller(t, programs, c.AddWithFlags("--no-store", "--cache", "100M"), "ann", 3000)
-	b.ctl(2, 0, "", "layout", "set", desktop.Path("ann"), "copies=1,policy=local-first")
+	ann := newHomeUser(t, programs, c.AddWithFlags("--no-store", "--cache", "100M"), "ann", 3000)
+	fx.ctl(2, 0, "", "layout", "set", desktop.Path("ann"), "copies=1,policy=local-first")
 	harness.Shell(t, desktop.Path("ann"), "seq 99999 | tee a >b; chown 3000 a b; sync a b")
 
-	ann.runsSync()
-	ann.types("dfsctl sync add docs $D/ann", 0, "equal: 2 files")
+	ann.startSync()
+	ann.run("dfsctl sync add docs $D/ann", 0, "equal: 2 files")
 	desktop.Terminate()
-	until(t, "the desktop is removed", func() bool {
+	waitUntil(t, "the desktop is removed", func() bool {
 		_, code := server.Ctl("peer", "remove", desktop.Name(), "--force-lost")
 		return code == 0
 	})
 	desktop.Forget()
 
-	ann.awaits("dfsctl sync list | grep '" + givenUp + "'")
-	ann.types("cmp docs/a $D/ann/a", 0)
-	ann.types("dfsctl sync resume docs --keep", 6, "its contents are lost")
-	ann.types("rm $D/ann/a; cp docs/b $D/ann/b", 0)
-	ann.awaits("dfsctl sync list | grep 'equal: 2 files'")
+	ann.awaitSuccess("dfsctl sync list | grep '" + dataLossMessage + "'")
+	ann.run("cmp docs/a $D/ann/a", 0)
+	ann.run("dfsctl sync resume docs --keep", 6, "its contents are lost")
+	ann.run("rm $D/ann/a; cp docs/b $D/ann/b", 0)
+	ann.awaitSuccess("dfsctl sync list | grep 'equal: 2 files'")
 	harness.Shell(t, server.Path("ann"), "seq 99999 | cmp - a; cmp a b")
 }

@@ -8,11 +8,11 @@ import (
 
 func TestSyncCarriesDocumentsThatLibreOfficeKeepsOpen(t *testing.T) {
 	harness.NeedProgram(t, "lowriter", "libreoffice-writer python3-uno")
-	_, ann := annTravels(t)
+	_, ann := startAnnsLaptop(t)
 	harness.Shell(t, "testdata", `install -m 644 writer.py "$0"`, ann.home)
-	ann.runsSync()
-	ann.types("mkdir docs; dfsctl sync add docs $D/ann/docs", 0)
-	ann.types("/usr/bin/python3 writer.py docs/a.odt $D/ann/docs/a.odt $D/ann/docs/b.docx docs/b.docx >times", 0)
+	ann.startSync()
+	ann.run("mkdir docs; dfsctl sync add docs $D/ann/docs", 0)
+	ann.run("/usr/bin/python3 writer.py docs/a.odt $D/ann/docs/a.odt $D/ann/docs/b.docx docs/b.docx >times", 0)
 	t.Log(harness.Shell(t, ann.home, "cat times"))
-	ann.types("dfsctl sync list --wait; echo [ $(ls docs) $(ls $D/ann/docs) ]", 0, "[ a.odt b.docx a.odt b.docx ]")
+	ann.run("dfsctl sync list --wait; echo [ $(ls docs) $(ls $D/ann/docs) ]", 0, "[ a.odt b.docx a.odt b.docx ]")
 }

@@ -7,8 +7,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// editBig writes random bytes into a file, in place.
-func editBig(file string, off, bytes int) string {
+// overwriteScript writes random bytes into a file, in place.
+func overwriteScript(file string, off, bytes int) string {
 	return fmt.Sprintf("head -c %d /dev/urandom | dd of=%s seek=%d oflag=seek_bytes conv=notrunc status=none; ",
 		bytes, file, off)
 }
@@ -17,33 +17,34 @@ func TestSyncUploadsOnlyChangedParts(t *testing.T) {
 	const mib = 1 << 20
 	harness.NeedNet(t)
 	harness.Together(t)
-	programs := programsForAll(t)
+	programs := installForAllUsers(t)
 	c := harness.Start(t, 1, harness.Options{Net: true})
 	server := c.Peer(1)
-	ann := newTraveller(t, programs, c.AddWithFlags("--no-store"), "ann", 3000)
-	moves := func(lines string, least, most int64) {
+	ann := newHomeUser(t, programs, c.AddWithFlags("--no-store"), "ann", 3000)
+	wantTraffic := func(lines string, least, most int64) {
 		t.Helper()
-		sent, received := ann.at.Host().Traffic()
-		ann.types(lines+"dfsctl sync run --once", 0, "equal: 1 file")
-		sentNow, receivedNow := ann.at.Host().Traffic()
+		sent, received := ann.peer.Host().Traffic()
+		ann.run(lines+"dfsctl sync run --once", 0, "equal: 1 file")
+		sentNow, receivedNow := ann.peer.Host().Traffic()
 		if n := sentNow - sent + receivedNow - received; n < least || n > most {
 			t.Errorf("%s: %d bytes of traffic, want %d to %d", lines, n, least, most)
 		}
 		harness.Shell(t, server.Path("ann"), `cmp big "$0"/docs/big`, ann.home)
 	}
 
-	ann.types("mkdir docs; head -c 8388700 /dev/urandom >docs/big; dfsctl sync add docs $D/ann", 0, "equal: 1 file")
-	moves(editBig("docs/big", 5*mib+77, 4096), 0, mib)
-	moves(editBig("docs/big", 0, 1)+"echo more >>docs/big; ", 0, mib)
-	moves("truncate -s 6000001 docs/big; ", 0, mib)
+	ann.run("mkdir docs; head -c 8388700 /dev/urandom >docs/big; dfsctl sync add docs $D/ann", 0, "equal: 1 file")
+	wantTraffic(overwriteScript("docs/big", 5*mib+77, 4096), 0, mib)
+	wantTraffic(overwriteScript("docs/big", 0, 1)+"echo more >>docs/big; ", 0, mib)
+	wantTraffic("truncate -s 6000001 docs/big; ", 0, mib)
 
-	harness.Shell(t, server.Path("ann"), editBig("big", 3*mib, 10))
-	moves("", 5*mib, 8*mib) // a download
-	moves("truncate -s 8M docs/big; "+editBig("docs/big", mib, 10), 0, 4*mib)
+	harness.Shell(t, server.Path("ann"), overwriteScript("big", 3*mib, 10))
+	wantTraffic("", 5*mib, 8*mib) // a download
+	wantTraffic("truncate -s 8M docs/big; "+overwriteScript("docs/big", mib, 10), 0, 4*mib)
 
 	// Thousands of edits leave at most one piece for each of the 128 chunks.
 	for round := range 3 {
-		moves(fmt.Sprintf(`perl -e 'open F, "+<docs/big"; for (1..1000) { seek F, (int(rand 42) * 3 + %d) * 65536 +
+		wantTraffic(fmt.Sprintf(
+			`perl -e 'open F, "+<docs/big"; for (1..1000) { seek F, (int(rand 42) * 3 + %d) * 65536 +
 			rand 65000, 0; print F rand }'; `, round), 0, 4*mib)
 	}
 	if st, err := server.Admin.Stat(t.Context(), "/ann/big"); err != nil || st.Extents > 128 {
@@ -51,25 +52,25 @@ func TestSyncUploadsOnlyChangedParts(t *testing.T) {
 	}
 
 	// Between layouts, a clone would fetch all bytes and send them back.
-	bin{c, t}.ctl(1, 0, "", "layout", "set", server.Path("ann"), "unit=1M")
-	moves(editBig("docs/big", mib, 10), 8*mib, 10*mib)
-	moves(editBig("docs/big", mib, 10), 0, mib)
+	clusterFixture{c, t}.ctl(1, 0, "", "layout", "set", server.Path("ann"), "unit=1M")
+	wantTraffic(overwriteScript("docs/big", mib, 10), 8*mib, 10*mib)
+	wantTraffic(overwriteScript("docs/big", mib, 10), 0, mib)
 
-	ann.types("dfsctl sync remove docs; test ! -e docs/.dfs-sync/chunks", 0)
+	ann.run("dfsctl sync remove docs; test ! -e docs/.dfs-sync/chunks", 0)
 }
 
 func TestSyncClonesNothingThatAnAbsentPeerHolds(t *testing.T) {
 	harness.Together(t)
-	programs := programsForAll(t)
+	programs := installForAllUsers(t)
 	c := harness.Start(t, 2, harness.Options{})
 	desktop := c.Peer(2)
-	ann := newTraveller(t, programs, c.AddWithFlags("--no-store"), "ann", 3000)
-	bin{c, t}.ctl(2, 0, "", "layout", "set", desktop.Path("ann"), "copies=1,policy=local-first")
+	ann := newHomeUser(t, programs, c.AddWithFlags("--no-store"), "ann", 3000)
+	clusterFixture{c, t}.ctl(2, 0, "", "layout", "set", desktop.Path("ann"), "copies=1,policy=local-first")
 	harness.Shell(t, desktop.Path("ann"), "head -c 3M /dev/urandom >big; chown 3000 big; sync big")
-	ann.types("dfsctl sync add docs $D/ann; ls docs/.dfs-sync/chunks/*", 0, "equal: 1 file")
+	ann.run("dfsctl sync add docs $D/ann; ls docs/.dfs-sync/chunks/*", 0, "equal: 1 file")
 
 	desktop.Terminate()
-	ann.types(editBig("docs/big", 0, 10), 0)
-	ann.awaits("dfsctl sync run --once")
+	ann.run(overwriteScript("docs/big", 0, 10), 0)
+	ann.awaitSuccess("dfsctl sync run --once")
 	harness.Shell(t, c.Peer(1).Path("ann"), `timeout 60 cmp big "$0"/docs/big`, ann.home)
 }

@@ -24,43 +24,43 @@ func TestFurtherDiskOutlivesTheSystem(t *testing.T) {
 	further := t.TempDir()
 	folder := filepath.Join(further, disks.Folder)
 	ctlOK(t, p, "disk", "add", further+":256M")
-	until(t, "the disk has a checkpoint", func() bool { _, err := os.Stat(folder + "/state"); return err == nil })
+	waitUntil(t, "the disk has a checkpoint", func() bool { _, err := os.Stat(folder + "/state"); return err == nil })
 
-	stop(t, p)
-	older := savedCopy(t, p.Data)
+	mustStop(t, p)
+	older := copyToTempDir(t, p.Data)
 	p.Restart()
 
 	for i := range uint64(20) { // none fits into the data directory
-		must(t, os.WriteFile(p.Path(fmt.Sprint("photo", i)), content(i, 1_100_000), 0o644))
+		must(t, os.WriteFile(p.Path(fmt.Sprint("photo", i)), seededBytes(i, 1_100_000), 0o644))
 	}
 	ctlOK(t, p, "wait", "durable", p.Mount)
 
-	w := wreckOf(t, c)
-	stop(t, p)
+	fx := newSalvageFixture(t, c)
+	mustStop(t, p)
 	must(t, os.RemoveAll(p.Data))
-	w.data = []string{further, filepath.Join(older, "identity")}
-	w.salvage(6) // it cannot know that nothing came later
+	fx.data = []string{further, filepath.Join(older, "identity")}
+	fx.wantSalvaged(6) // it cannot know that nothing came later
 
 	must(t, os.Rename(older, p.Data))
 	kept := filepath.Join(folder, "kept-1")
 	for range 2 {
 		p.Restart()
-		until(t, "the status names the way back", func() bool {
+		waitUntil(t, "the status names the way back", func() bool {
 			st, _ := p.Admin.Status(t.Context())
 			return st.Cluster.Health == admin.Degraded &&
 				strings.Contains(st.Cluster.Reason, "dfsd salvage "+p.Data+" --metadata-from "+kept)
 		})
-		until(t, "there is an alarm", func() bool {
+		waitUntil(t, "there is an alarm", func() bool {
 			doc, _ := p.Admin.Events(t.Context(), 0)
 			return slices.ContainsFunc(doc.Events, func(e admin.Event) bool {
 				return e.Kind == "rolled back" && e.Severity == admin.SeverityError
 			})
 		})
-		stop(t, p)
+		mustStop(t, p)
 	}
 
-	w.data = []string{p.Data}
-	w.salvage(6, "--metadata-from", kept)
+	fx.data = []string{p.Data}
+	fx.wantSalvaged(6, "--metadata-from", kept)
 	must(t, os.RemoveAll(kept))
 	p.Restart()
 	c.WaitHealthy()

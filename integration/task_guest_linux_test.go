@@ -56,8 +56,8 @@ echo "code $?"; cat checkpoint$1`}},
 			tasks := start(t)
 			tasks.run = cancelAsTask
 			for _, p := range projects {
-				want := p.outcome(t, projectSite{parent: t.TempDir(), run: cancelInShell})
-				if got := p.outcome(t, tasks); got != want {
+				want := p.runAt(t, projectSite{parent: t.TempDir(), run: cancelInShell})
+				if got := p.runAt(t, tasks); got != want {
 					t.Errorf("%s, as tasks:\n%s\nin a shell:\n%s", p.name, got, want)
 				}
 			}

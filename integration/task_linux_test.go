@@ -17,8 +17,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// scripts writes programs into a directory outside of the drive, and returns it.
-func scripts(t *testing.T) string {
+// writeTestScripts writes programs into a directory outside of the drive, and returns it.
+func writeTestScripts(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range map[string]string{
@@ -40,10 +40,10 @@ func TestTasks(t *testing.T) {
 		name string
 		test func(*testing.T, *harness.Cluster)
 	}{
-		{"results and exit codes", testResults}, {"outputs are visible", testOutputs},
-		{"cancelled tasks have ended", testCancels},
-		{"a batch", testBatch}, {"fair shares", testTurns}, {"confidential data stays", testConfidential},
-		{"protocol", testProtocol},
+		{"results and exit codes", checkTaskResults}, {"outputs are visible", checkTaskOutputs},
+		{"cancelled tasks have ended", checkTaskCancel},
+		{"a batch", checkLargeBatch}, {"fair shares", checkFairShares},
+		{"confidential data stays", checkConfidentialTasks}, {"protocol", checkJSONProtocol},
 	} {
 		if !t.Run(x.name, func(t *testing.T) { x.test(t, c) }) {
 			return
@@ -52,8 +52,8 @@ func TestTasks(t *testing.T) {
 }
 
 // Results and exit codes of scripts and commands. The peer with the least work runs them.
-func testResults(t *testing.T, c *harness.Cluster) {
-	dir := scripts(t)
+func checkTaskResults(t *testing.T, c *harness.Cluster) {
+	dir := writeTestScripts(t)
 	if out, code := c.Peer(1).Ctl("run", "--function", "main", "--args", "[5]",
 		filepath.Join(dir, "sq.py")); out != "25\n" || code != 0 {
 		t.Fatalf("%d %q", code, out)
@@ -75,8 +75,8 @@ func testResults(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// task is the output of `task info --json`.
-type task struct {
+// taskInfo is the output of `task info --json`.
+type taskInfo struct {
 	ID       string `json:"id"`
 	State    string `json:"state"`
 	Peer     string `json:"peer"`
@@ -87,28 +87,28 @@ type task struct {
 	Cause    string `json:"cause"`
 }
 
-// begin submits a command through a peer and returns the task's id.
-func begin(p *harness.Peer, args ...string) string {
+// submitTask submits a command through a peer and returns the task's id.
+func submitTask(p *harness.Peer, args ...string) string {
 	out, _ := p.Ctl(append([]string{"run", "--detach"}, args...)...)
 	return strings.TrimSpace(out)
 }
 
-// runs waits until a task runs, and returns the number of its peer.
-func runs(t *testing.T, p *harness.Peer, id string) int {
+// awaitRunning waits until a task runs, and returns the number of its peer.
+func awaitRunning(t *testing.T, p *harness.Peer, id string) int {
 	t.Helper()
-	var x task
+	var info taskInfo
 	eventually(t, "task "+id+" runs", func() error {
-		p.CtlJSON(&x, "task", "info", id)
-		if x.State != "running" {
-			return errors.New(x.State)
+		p.CtlJSON(&info, "task", "info", id)
+		if info.State != "running" {
+			return errors.New(info.State)
 		}
 		return nil
 	})
-	return int(x.Peer[len(x.Peer)-1] - '0')
+	return int(info.Peer[len(info.Peer)-1] - '0')
 }
 
 // A client in another language uses the JSON protocol.
-func testProtocol(t *testing.T, c *harness.Cluster) {
+func checkJSONProtocol(t *testing.T, c *harness.Cluster) {
 	python := harness.NeedProgram(t, "python3", "python3")
 	eventually(t, "the sidecar listens", func() error {
 		if c.Peer(1).Status().Self.Plane == "" {
@@ -132,7 +132,7 @@ func testProtocol(t *testing.T, c *harness.Cluster) {
 }
 
 // When a task is done, its output exists on every mount. The output of a failed attempt never appears.
-func testOutputs(t *testing.T, c *harness.Cluster) {
+func checkTaskOutputs(t *testing.T, c *harness.Cluster) {
 	rounds := 20
 	if harness.Soak() {
 		rounds = 1_000
@@ -162,7 +162,7 @@ func testOutputs(t *testing.T, c *harness.Cluster) {
 }
 
 // When `task cancel` returns, no process of the task runs any more.
-func testCancels(t *testing.T, c *harness.Cluster) {
+func checkTaskCancel(t *testing.T, c *harness.Cluster) {
 	rounds := 10
 	if harness.Soak() {
 		rounds = 1_000
@@ -170,9 +170,9 @@ func testCancels(t *testing.T, c *harness.Cluster) {
 	for i := range rounds {
 		mark := fmt.Sprint(31_000_000 + i)
 		by := c.Peer(i%3 + 1)
-		id := begin(by, "--timeout", "1h", "--", "sh", "-c", "sleep "+mark+" & sleep "+mark)
+		id := submitTask(by, "--timeout", "1h", "--", "sh", "-c", "sleep "+mark+" & sleep "+mark)
 		if i%2 == 0 {
-			runs(t, by, id)
+			awaitRunning(t, by, id)
 		}
 		if out, code := by.Ctl("task", "cancel", id); code != 0 {
 			t.Fatalf("%d %s", code, out)
@@ -184,10 +184,10 @@ func testCancels(t *testing.T, c *harness.Cluster) {
 }
 
 // One request submits a thousand tasks. Each runs once and has its own result, and all peers take part.
-func testBatch(t *testing.T, c *harness.Cluster) {
+func checkLargeBatch(t *testing.T, c *harness.Cluster) {
 	const tasks = 1_000
 	var lines bytes.Buffer
-	program := filepath.Join(scripts(t), "sq.py")
+	program := filepath.Join(writeTestScripts(t), "sq.py")
 	for i := range tasks {
 		fmt.Fprintf(&lines, `{"file": %q, "runtime": "starlark", "function": "main", "args": [%d]}`+"\n", program, i)
 	}
@@ -203,13 +203,13 @@ func testBatch(t *testing.T, c *harness.Cluster) {
 	}
 
 	results, ran := map[string]any{}, map[string]int{}
-	var ended []task
+	var ended []taskInfo
 	for want := 100; want <= tasks; want += 100 { // a slow machine needs longer, but it makes progress
 		eventually(t, "more tasks have ended", func() error {
-			var list struct{ Tasks []task }
+			var list struct{ Tasks []taskInfo }
 			c.Peer(3).CtlJSON(&list, "task", "history", "--limit", fmt.Sprint(tasks), "--name", "sq.py")
 			// Until the last task has ended, the list holds earlier runs of the program.
-			ended = slices.DeleteFunc(list.Tasks, func(x task) bool { return !slices.Contains(ids, x.ID) })
+			ended = slices.DeleteFunc(list.Tasks, func(x taskInfo) bool { return !slices.Contains(ids, x.ID) })
 			if len(ended) < want {
 				return fmt.Errorf("%d of %d", len(ended), want)
 			}
@@ -236,8 +236,8 @@ func testBatch(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// spin uses the CPU during a period that all tasks share, and returns the CPU time that it got.
-const spin = `import time
+// spinScript uses the CPU during a period that all tasks share, and returns the CPU time that it got.
+const spinScript = `import time
 
 def main(begin, end):
     late = time.time() > begin
@@ -250,7 +250,7 @@ def main(begin, end):
 
 // Round robin gives all tasks of one peer the same CPU time, as their own clocks measure it. Confidential tasks run on
 // the peer that submitted them.
-func testTurns(t *testing.T, c *harness.Cluster) {
+func checkFairShares(t *testing.T, c *harness.Cluster) {
 	p := c.Peer(3)
 	if out, code := p.Ctl("sched", "discipline", "set", "rr", "--quantum", "50ms"); code != 0 {
 		t.Fatal(out)
@@ -258,7 +258,7 @@ func testTurns(t *testing.T, c *harness.Cluster) {
 	defer p.Ctl("sched", "discipline", "set", "priority")
 
 	program := filepath.Join(t.TempDir(), "spin.py")
-	if err := os.WriteFile(program, []byte(spin), 0o644); err != nil {
+	if err := os.WriteFile(program, []byte(spinScript), 0o644); err != nil {
 		t.Fatal(err)
 	}
 
@@ -276,16 +276,16 @@ func testTurns(t *testing.T, c *harness.Cluster) {
 		args := fmt.Sprintf("[%d, %d]", begins.Unix(), begins.Add(lasts).Unix())
 		var ids []string
 		for range 3 * len(harness.CPUs(t)) {
-			ids = append(ids, begin(p, "--confidential", "--runtime", "native", "--function", "main", "--args", args,
-				program))
+			ids = append(ids, submitTask(p, "--confidential", "--runtime", "native", "--function", "main",
+				"--args", args, program))
 		}
 
 		least := math.Inf(1)
 		most := 0.0
 		for _, id := range ids {
-			var x task
-			p.CtlJSON(&x, "task", "wait", id)
-			used, _ := x.Result.(float64)
+			var info taskInfo
+			p.CtlJSON(&info, "task", "wait", id)
+			used, _ := info.Result.(float64)
 			least, most = min(least, used), max(most, used)
 		}
 		t.Logf("%d tasks had from %.2f to %.2f s of CPU time: 1 to %.2f", len(ids), least, most, most/least)

@@ -13,20 +13,21 @@ import (
 // A sweep writes a log for each input, in the order of its lines. The merge starts when all of them are whole.
 func TestMergeOfTheLogsOfABatch(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--weaker-sandbox"}})
-	s := sizedTasks{t, c.Peer(1)}
+	tasks := taskClient{t, c.Peer(1)}
 	const step = `while [ ! -e "$2" ]; do sleep 0.1; done; echo "$1"; echo error >&2; echo end`
 	firstID := regexp.MustCompile(`(?m)^\d+$`).FindString
-	first := firstID(s.run("run", "--each", "--detach", "--output", "4", "--log", s.p.Path("logs", "{#}-{}"),
-		"--", "sh", "-c", step, "sh", "{}", s.p.Path("go"), ":::", "a", "b", "c"))
+	first := firstID(tasks.mustCtl("run", "--each", "--detach", "--output", "4",
+		"--log", tasks.peer.Path("logs", "{#}-{}"),
+		"--", "sh", "-c", step, "sh", "{}", tasks.peer.Path("go"), ":::", "a", "b", "c"))
 
-	merge := firstID(s.run("run", "--detach", "--after-batch", first, "--log", s.p.Path("merged"), "--",
-		"sh", "-c", `cat "$1"/*`, "sh", s.p.Path("logs")))
-	s.await(merge, "pending", "waits for 3 of its tasks")
-	if err := os.WriteFile(s.p.Path("go"), nil, 0o666); err != nil {
+	merge := firstID(tasks.mustCtl("run", "--detach", "--after-batch", first, "--log", tasks.peer.Path("merged"), "--",
+		"sh", "-c", `cat "$1"/*`, "sh", tasks.peer.Path("logs")))
+	tasks.awaitState(merge, "pending", "waits for 3 of its tasks")
+	if err := os.WriteFile(tasks.peer.Path("go"), nil, 0o666); err != nil {
 		t.Fatal(err)
 	}
 
-	s.await(merge, "done", "")
+	tasks.awaitState(merge, "done", "")
 	got, err := os.ReadFile(c.Peer(2).Path("merged"))
 	if want := "a\nerror\nend\nb\nerror\nend\nc\nerror\nend\n"; string(got) != want {
 		t.Errorf("%q, %v; want %q", got, err, want)
@@ -34,22 +35,22 @@ func TestMergeOfTheLogsOfABatch(t *testing.T) {
 }
 
 func TestDependenciesAndLogsAsScriptsWriteThem(t *testing.T) {
-	s := sizedTasks{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
-	done := strings.Fields(s.run("run", "--detach", "--", "true"))[0]
-	s.await(done, "done", "")
-	running := s.sleeper()
+	tasks := taskClient{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
+	done := strings.Fields(tasks.mustCtl("run", "--detach", "--", "true"))[0]
+	tasks.awaitState(done, "done", "")
+	running := tasks.submitSleep()
 	for _, flag := range []string{"--after", "--after-batch"} {
-		s.await(s.sleeper(flag, done+"\n"+running), "pending", "task "+running)
+		tasks.awaitState(tasks.submitSleep(flag, done+"\n"+running), "pending", "task "+running)
 	}
 
-	photo := s.p.Path("photo.jpg")
+	photo := tasks.peer.Path("photo.jpg")
 	for want, args := range map[string][]string{
 		`--after-batch "" has an empty id`: {"--after-batch", "", "--", "true"},
 		`--after "" has an empty id`:       {"--after", "", "--", "true"},
 		`--after "1," has an empty id`:     {"--after", "1,", "--", "true"},
 		"would append to the input":        {"--each", "--log", "{}", "--", "echo", ":::", photo},
 	} {
-		out, code := s.p.Ctl(append([]string{"run", "--detach"}, args...)...)
+		out, code := tasks.peer.Ctl(append([]string{"run", "--detach"}, args...)...)
 		if code != 125 || !strings.Contains(out, want) {
 			t.Error(args, code, out)
 		}
@@ -58,17 +59,17 @@ func TestDependenciesAndLogsAsScriptsWriteThem(t *testing.T) {
 
 // A task whose log is cut fails, although its program succeeds.
 func TestLogInAFullQuota(t *testing.T) {
-	s := sizedTasks{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
-	harness.Shell(t, s.p.Mount, "mkdir logs")
-	s.run("quota", "set", s.p.Path("logs"), "bytes=1M")
-	id := strings.Fields(s.run("run", "--detach", "--cpus", "1", "--memory", "64M", "--log", s.p.Path("logs", "l"),
-		"--", "seq", "1000000"))[0]
+	tasks := taskClient{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
+	harness.Shell(t, tasks.peer.Mount, "mkdir logs")
+	tasks.mustCtl("quota", "set", tasks.peer.Path("logs"), "bytes=1M")
+	id := strings.Fields(tasks.mustCtl("run", "--detach", "--cpus", "1", "--memory", "64M",
+		"--log", tasks.peer.Path("logs", "l"), "--", "seq", "1000000"))[0]
 
-	out, code := s.p.Ctl("task", "wait", id)
+	out, code := tasks.peer.Ctl("task", "wait", id)
 	if code != 1 || !strings.Contains(out, "is incomplete: disk quota exceeded") {
 		t.Error(code, out)
 	}
-	if out := s.run("task", "info", id); !regexp.MustCompile(`cpus +1\nmemory +64 MiB\n`).MatchString(out) {
+	if out := tasks.mustCtl("task", "info", id); !regexp.MustCompile(`cpus +1\nmemory +64 MiB\n`).MatchString(out) {
 		t.Error(out)
 	}
 }
@@ -78,11 +79,12 @@ func TestLogsAndAwaitedBatchesBesideOlderPeers(t *testing.T) {
 		return r.Version == "0.8.0"
 	})]
 	c := harness.Start(t, 1, harness.Options{From: older.Programs(t), Args: []string{"--weaker-sandbox"}})
-	s := sizedTasks{t, c.AddFrom(c.Peer(1).Token(), "")}
+	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
 	for _, flags := range [][]string{
-		{"--log", s.p.Path("log")}, {"--log", s.p.Path("log"), "--confidential"}, {"--after-batch", s.sleeper()},
+		{"--log", tasks.peer.Path("log")}, {"--log", tasks.peer.Path("log"), "--confidential"},
+		{"--after-batch", tasks.submitSleep()},
 	} {
-		out, code := s.p.Ctl(slices.Concat([]string{"run", "--detach"}, flags, []string{"--", "true"})...)
+		out, code := tasks.peer.Ctl(slices.Concat([]string{"run", "--detach"}, flags, []string{"--", "true"})...)
 		if code == 0 || !strings.Contains(out, "level 24") {
 			t.Error(flags, code, out)
 		}

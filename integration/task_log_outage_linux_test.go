@@ -47,9 +47,9 @@ func TestLogsOutliveACutLink(t *testing.T) {
 	client, host := c.Peer(1), c.Peer(3)
 	const lines = 400
 	start := func(name string, peer *harness.Peer, log string) string {
-		id := begin(client, "--peer", peer.Name(), "--log", client.Path(log), "--",
+		id := submitTask(client, "--peer", peer.Name(), "--log", client.Path(log), "--",
 			"sh", "-c", numberingJob, "sh", name, fmt.Sprint(lines))
-		runs(t, client, id)
+		awaitRunning(t, client, id)
 		return id
 	}
 	ids := []string{start("alone", host, "new/own.log"), start("cut", host, "shared.log")}
@@ -61,10 +61,10 @@ func TestLogsOutliveACutLink(t *testing.T) {
 	c.Heal()
 
 	for _, id := range ids {
-		var x task
-		client.CtlJSON(&x, "task", "wait", id, "--timeout", "3m")
-		if x.State != "done" || x.Attempt != 1 {
-			t.Errorf("%+v", x)
+		var info taskInfo
+		client.CtlJSON(&info, "task", "wait", id, "--timeout", "3m")
+		if info.State != "done" || info.Attempt != 1 {
+			t.Errorf("%+v", info)
 		}
 	}
 	wantEachLineOnce(t, client.Path("new/own.log"), lines, "alone")

@@ -11,72 +11,76 @@ import (
 	"dfs/sched/control"
 )
 
-// leavesHelper ends with 0, and leaves a process behind unless $1 is "clean". That process never changes its name.
-const leavesHelper = `echo "$1"; [ "$1" = clean ] || { while :; do :; done & }`
+// leaveProcessScript ends with 0, and leaves a process behind unless $1 is "clean". That process never changes its
+// name.
+const leaveProcessScript = `echo "$1"; [ "$1" = clean ] || { while :; do :; done & }`
 
-const helperNote = "the program left processes behind"
+const leftProcessNote = "the program left processes behind"
 
 func TestNotesAndLabelsOfTasks(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Args: []string{"--weaker-sandbox"}})
-	home := sizedTasks{t, c.Peer(1)}
-	other := sizedTasks{t, c.Peer(2)}
+	home := taskClient{t, c.Peer(1)}
+	other := taskClient{t, c.Peer(2)}
 	detach := func(args ...string) string {
-		return regexp.MustCompile(`(?m)^\d+$`).FindString(home.run(append([]string{"run", "--detach"}, args...)...))
+		return regexp.MustCompile(`(?m)^\d+$`).FindString(home.mustCtl(append([]string{"run", "--detach"}, args...)...))
 	}
 
 	t.Run("a note reaches the log, wait and info", func(t *testing.T) {
-		id := detach("--grace", "0", "--log", home.p.Path("log"), "--", "sh", "-c", leavesHelper, "sh", "one")
+		id := detach("--grace", "0", "--log", home.peer.Path("log"), "--", "sh", "-c", leaveProcessScript, "sh", "one")
 
-		waited := other.run("task", "wait", id)
-		log, _ := os.ReadFile(other.p.Path("log"))
-		info := other.run("task", "info", id)
+		waited := other.mustCtl("task", "wait", id)
+		log, _ := os.ReadFile(other.peer.Path("log"))
+		info := other.mustCtl("task", "info", id)
 
-		if !strings.Contains(waited, "note: "+helperNote) || !strings.Contains(string(log), "one\nnote: "+helperNote) {
+		if !strings.Contains(waited, "note: "+leftProcessNote) ||
+			!strings.Contains(string(log), "one\nnote: "+leftProcessNote) {
 			t.Errorf("wait prints %q, and the log has %q", waited, log)
 		}
-		if !regexp.MustCompile(`(?m)^note +` + helperNote).MatchString(info) {
+		if !regexp.MustCompile(`(?m)^note +` + leftProcessNote).MatchString(info) {
 			t.Error(info)
 		}
 	})
 
 	t.Run("the summary of a batch names the inputs with a note", func(t *testing.T) {
-		id := detach("--each", "--name", "sweep {}", "--grace", "0", "--", "sh", "-c", leavesHelper, "sh", "{}",
+		id := detach("--each", "--name", "sweep {}", "--grace", "0", "--", "sh", "-c", leaveProcessScript, "sh", "{}",
 			":::", "a", "clean", "b")
 
-		summary := other.run("task", "wait", "--batch", id)
-		history := other.run("task", "history", "--name", "sweep {}")
+		summary := other.mustCtl("task", "wait", "--batch", id)
+		history := other.mustCtl("task", "history", "--name", "sweep {}")
 
-		if !strings.Contains(summary, "note: a, b: "+helperNote) || strings.Count(history, "sweep {}") != 3 {
+		if !strings.Contains(summary, "note: a, b: "+leftProcessNote) || strings.Count(history, "sweep {}") != 3 {
 			t.Errorf("%s\n%s", summary, history)
 		}
 	})
 
 	t.Run("an attached array names the tasks with a note", func(t *testing.T) {
-		out := home.run("run", "--array", "1-2", "--grace", "0", "--", "sh", "-c", leavesHelper, "sh", "one")
+		out := home.mustCtl("run", "--array", "1-2", "--grace", "0", "--", "sh", "-c", leaveProcessScript, "sh", "one")
 
-		if !regexp.MustCompile(`note: task \d+, task \d+: ` + helperNote).MatchString(out) {
+		if !regexp.MustCompile(`note: task \d+, task \d+: ` + leftProcessNote).MatchString(out) {
 			t.Error(out)
 		}
 	})
 
 	t.Run("those of a confidential task stay on its peer", func(t *testing.T) {
-		id := detach("--confidential", "--name", "payroll", "--grace", "0", "--", "sh", "-c", leavesHelper, "sh", "one")
+		id := detach("--confidential", "--name", "payroll", "--grace", "0", "--",
+			"sh", "-c", leaveProcessScript, "sh", "one")
 
-		for s, knows := range map[sizedTasks]bool{home: true, other: false} {
-			said := s.run("task", "wait", id) + s.run("task", "info", "--json", id) + s.run("task", "history")
-			if strings.Contains(said, helperNote) != knows || strings.Contains(said, "payroll") != knows {
-				t.Errorf("%s says: %s", s.p.Name(), said)
+		for s, knows := range map[taskClient]bool{home: true, other: false} {
+			said := s.mustCtl("task", "wait", id) + s.mustCtl("task", "info", "--json", id) +
+				s.mustCtl("task", "history")
+			if strings.Contains(said, leftProcessNote) != knows || strings.Contains(said, "payroll") != knows {
+				t.Errorf("%s says: %s", s.peer.Name(), said)
 			}
 		}
 	})
 
 	t.Run("a label changes neither the runtime nor the cached result", func(t *testing.T) {
-		script := home.p.Path("length.py")
+		script := home.peer.Path("length.py")
 		must(t, os.WriteFile(script, []byte("def main(): return len('café')\n"), 0o644))
 
 		var first, second control.TaskInfo
-		home.p.CtlJSON(&first, "run", "--cached", "--name", "x.star", "--function", "main", script)
-		home.p.CtlJSON(&second, "run", "--cached", "--name", "<b>y</b>.sh", "--function", "main", script)
+		home.peer.CtlJSON(&first, "run", "--cached", "--name", "x.star", "--function", "main", script)
+		home.peer.CtlJSON(&second, "run", "--cached", "--name", "<b>y</b>.sh", "--function", "main", script)
 
 		if first.Name != "length.py" || first.Label != "x.star" || string(first.Result) != "4" {
 			t.Errorf("%+v", first)
@@ -84,14 +88,14 @@ func TestNotesAndLabelsOfTasks(t *testing.T) {
 		if second.Label != "<b>y</b>.sh" || second.Of != first.ID {
 			t.Errorf("%+v", second)
 		}
-		if info := home.run("task", "info", first.ID); first.Memory > 0 && !strings.Contains(info, " of memory") {
+		if info := home.mustCtl("task", "info", first.ID); first.Memory > 0 && !strings.Contains(info, " of memory") {
 			t.Error(info)
 		}
 	})
 
 	t.Run("a label is one short line", func(t *testing.T) {
 		for _, label := range []string{"two\nlines", "\x1b[2J", strings.Repeat("x", 129)} {
-			out, code := home.p.Ctl("run", "--confidential", "--name", label, "--", "true")
+			out, code := home.peer.Ctl("run", "--confidential", "--name", label, "--", "true")
 			if code != 125 || !strings.Contains(out, "label") {
 				t.Errorf("%q: exit code %d: %s", label, code, out)
 			}
@@ -105,13 +109,13 @@ func TestNotesAndLabelsBesideOlderPeers(t *testing.T) {
 		return r.Version == "0.9.0"
 	})]
 	c := harness.Start(t, 1, harness.Options{From: older.Programs(t), Args: []string{"--weaker-sandbox"}})
-	s := sizedTasks{t, c.AddFrom(c.Peer(1).Token(), "")}
+	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
 
-	s.run("run", "--peer", s.p.Name(), "--grace", "0", "--log", s.p.Path("log"), "--",
-		"sh", "-c", leavesHelper, "sh", "x")
-	refusal, code := s.p.Ctl("run", "--name", "x", "--", "true")
+	tasks.mustCtl("run", "--peer", tasks.peer.Name(), "--grace", "0", "--log", tasks.peer.Path("log"), "--",
+		"sh", "-c", leaveProcessScript, "sh", "x")
+	refusal, code := tasks.peer.Ctl("run", "--name", "x", "--", "true")
 
-	if log, err := os.ReadFile(s.p.Path("log")); !strings.Contains(string(log), helperNote) {
+	if log, err := os.ReadFile(tasks.peer.Path("log")); !strings.Contains(string(log), leftProcessNote) {
 		t.Errorf("the log has %q, %v", log, err)
 	}
 	if code != 125 || !strings.Contains(refusal, "level 25") {

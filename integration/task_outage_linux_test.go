@@ -55,16 +55,16 @@ func TestOnlyFailuresOfTasksRestartTasks(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{Net: true, Env: []string{"DFS_ADDED_TASK_AGE=24h"}})
 	client, host := c.Peer(1), c.Peer(3)
 	log := client.Path("job.log")
-	id := begin(client, "--peer", host.Name(), "--log", log, "--", "sh", "-c", printingJob)
+	id := submitTask(client, "--peer", host.Name(), "--log", log, "--", "sh", "-c", printingJob)
 
 	// wantAttempt lets the job print for more than two seconds, in which a renewal extends all attempts.
 	wantAttempt := func(want int) (lines []string) {
 		t.Helper()
 		lines = awaitLines(t, log, len(awaitLines(t, log, 0))+200)
-		var x task
-		client.CtlJSON(&x, "task", "info", id)
-		if x.Attempt != want || x.State != "running" {
-			t.Fatalf("the job is not in attempt %d: %+v", want, x)
+		var info taskInfo
+		client.CtlJSON(&info, "task", "info", id)
+		if info.Attempt != want || info.State != "running" {
+			t.Fatalf("the job is not in attempt %d: %+v", want, info)
 		}
 		return lines
 	}
@@ -90,7 +90,7 @@ func TestOnlyFailuresOfTasksRestartTasks(t *testing.T) {
 	}
 
 	lines := client.Path("lines")
-	begin(client, "--peer", host.Name(), "--input", client.Path(), "--", "sh", "-c", countingJob, "sh", lines)
+	submitTask(client, "--peer", host.Name(), "--input", client.Path(), "--", "sh", "-c", countingJob, "sh", lines)
 	awaitLines(t, lines, 50)
 	c.Isolate(3)
 	awaitFailingMount(t, host)
@@ -110,8 +110,8 @@ func TestCopiesOfALostAttemptGoToLostFound(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{Net: true})
 	first := c.Peer(1)
 	must(t, os.Mkdir(first.Path("results"), 0o755))
-	id := begin(first, "--input", first.Path(), "--", "sh", "-c", writingJob, "sh", first.Path("results"))
-	lost := runs(t, first, id)
+	id := submitTask(first, "--input", first.Path(), "--", "sh", "-c", writingJob, "sh", first.Path("results"))
+	lost := awaitRunning(t, first, id)
 	host, client := c.Peer(lost), c.Peer(lost%3+1)
 	awaitLines(t, client.Path("results", "b.csv"), 1)
 
@@ -123,12 +123,12 @@ func TestCopiesOfALostAttemptGoToLostFound(t *testing.T) {
 	_, err = letter.WriteString("late")
 	must(t, err)
 
-	var x task
-	client.CtlJSON(&x, "task", "wait", id, "--timeout", "60s")
-	if x.State != "done" || x.Attempt != 2 {
-		t.Fatalf("%+v", x)
+	var info taskInfo
+	client.CtlJSON(&info, "task", "wait", id, "--timeout", "60s")
+	if info.State != "done" || info.Attempt != 2 {
+		t.Fatalf("%+v", info)
 	}
-	must(t, put(client.Path("letter"), []byte("newer")))
+	must(t, writeFile(client.Path("letter"), []byte("newer")))
 	c.Heal()
 
 	lostFound := fmt.Sprint("lost+found-", os.Getuid())

@@ -15,16 +15,16 @@ func TestFurtherPathsOfTasks(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	_, ann, _ := taskGroup(t)
-	p := ann.at
+	_, ann, _ := startTaskGroup(t)
+	p := ann.peer
 	root := ann
 	root.id = 0
 
 	harness.Shell(t, dir, `mkdir -p v1 closed/in big/disk; echo shown | tee v1/f rc other closed/in/f big/f
 chmod -R a+rwX .; chmod 700 closed; ln -s v1 conda; ln -s `+p.Data+" data")
 	run := "D=" + dir + "; dfsctl run --confidential -- " // on this peer
-	ann.types(run+"cat $D/conda/f", 1, "config set task-paths")
-	root.types("dfsctl run --network -- python3 -c 'import socket; socket.socket(socket.AF_UNIX)'", 1,
+	ann.run(run+"cat $D/conda/f", 1, "config set task-paths")
+	root.run("dfsctl run --network -- python3 -c 'import socket; socket.socket(socket.AF_UNIX)'", 1,
 		"a unix socket because of --network")
 
 	for _, path := range []string{"/", "/etc", "/var/lib/", "/etc/dfs/x", "/proc/1", "/tmp", "opt", dir + "/data",
@@ -39,23 +39,23 @@ chmod -R a+rwX .; chmod 700 closed; ln -s v1 conda; ln -s `+p.Data+" data")
 	if code != 0 || !strings.Contains(out, "none does not exist") {
 		t.Fatal(code, out)
 	}
-	until(t, "the control plane is back", func() bool {
-		return strings.Contains(ann.types(run+"cat $D/rc || true", 0, ""), "shown\n")
+	waitUntil(t, "the control plane is back", func() bool {
+		return strings.Contains(ann.run(run+"cat $D/rc || true", 0, ""), "shown\n")
 	})
 
-	ann.types(run+"cat $D/conda/f $D/v1/f $D/big/f", 0, "shown\nshown\nshown\n")
-	ann.types(run+"touch $D/conda/new", 1, "Read-only")
-	ann.types(run+"cat $D/other", 1, "No such file")
-	ann.types(run+"cat $D/closed/in/f", 1, "No such file")
-	root.types(run+"cat $D/conda/f", 1, "No such file")
+	ann.run(run+"cat $D/conda/f $D/v1/f $D/big/f", 0, "shown\nshown\nshown\n")
+	ann.run(run+"touch $D/conda/new", 1, "Read-only")
+	ann.run(run+"cat $D/other", 1, "No such file")
+	ann.run(run+"cat $D/closed/in/f", 1, "No such file")
+	root.run(run+"cat $D/conda/f", 1, "No such file")
 
 	// Paths that come to overlap dfs's data are left out, and the peer still starts.
 	if out, code := p.Ctl("disk", "add", dir+"/big/disk:100M"); code != 0 {
 		t.Fatal(out)
 	}
 	harness.Shell(t, dir, "ln -sfn /etc conda")
-	ann.types(run+"cat $D/big/f", 1, "No such file")
-	ann.types(run+"cat $D/conda/passwd", 1, "No such file")
-	ann.types(run+"cat $D/rc", 0, "shown")
+	ann.run(run+"cat $D/big/f", 1, "No such file")
+	ann.run(run+"cat $D/conda/passwd", 1, "No such file")
+	ann.run(run+"cat $D/rc", 0, "shown")
 	p.Reload()
 }

@@ -21,7 +21,7 @@ func TestTasksOutliveTheirPeers(t *testing.T) {
 	}
 
 	leader := func() *harness.Peer { return c.Leader(t, c.Peer(1)) }
-	follower := func() *harness.Peer { return c.Peers()[(number(leader())+1)%3] }
+	follower := func() *harness.Peer { return c.Peers()[(peerIndex(leader())+1)%3] }
 	for round := range rounds {
 		for _, x := range []struct {
 			who    string
@@ -33,7 +33,7 @@ func TestTasksOutliveTheirPeers(t *testing.T) {
 			{"the leader", leader, (*harness.Peer).Kill},
 		} {
 			dir := fmt.Sprint(x.who, " ", round)
-			outlive(t, c, dir, x.victim(), x.kill)
+			checkTasksSurviveKill(t, c, dir, x.victim(), x.kill)
 			if t.Failed() {
 				return
 			}
@@ -41,18 +41,21 @@ func TestTasksOutliveTheirPeers(t *testing.T) {
 	}
 }
 
-// number returns the number of a peer, counted from 0.
-func number(p *harness.Peer) int { return int(p.Name()[len(p.Name())-1] - '1') }
+// peerIndex returns the number of a peer, counted from 0.
+func peerIndex(p *harness.Peer) int { return int(p.Name()[len(p.Name())-1] - '1') }
 
-// outlive kills a peer while all peers run tasks that write into dir. It restarts the peer after the tasks have ended.
-func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer, kill func(*harness.Peer)) {
+// checkTasksSurviveKill kills a peer while all peers run tasks that write into dir. It restarts the peer after the
+// tasks have ended.
+func checkTasksSurviveKill(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
+	kill func(*harness.Peer),
+) {
 	t.Helper()
 	const tasks = 6
-	survivor := c.Peers()[(number(victim)+1)%3]
+	survivor := c.Peers()[(peerIndex(victim)+1)%3]
 	gate := survivor.Path(dir + " may end") // no task ends before its peer has died
 	var ids []string
 	for i := range tasks {
-		ids = append(ids, begin(survivor, "--out", survivor.Path(dir, fmt.Sprint(i)), "--", "sh", "-c",
+		ids = append(ids, submitTask(survivor, "--out", survivor.Path(dir, fmt.Sprint(i)), "--", "sh", "-c",
 			`until [ -e "$0" ]; do sleep 0.2; done; echo whole > $DFS_OUT/file`, gate))
 	}
 
@@ -61,10 +64,10 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 		ran = map[string]string{}
 		there := 0
 		for _, id := range ids {
-			var x task
-			survivor.CtlJSON(&x, "task", "info", id)
-			if x.State == "running" {
-				ran[id] = x.Peer
+			var info taskInfo
+			survivor.CtlJSON(&info, "task", "info", id)
+			if info.State == "running" {
+				ran[id] = info.Peer
 			}
 			if ran[id] == victim.Name() {
 				there++
@@ -82,10 +85,10 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 	for _, id := range ids {
 		if ran[id] == victim.Name() {
 			eventually(t, "its task begins again", func() error {
-				var x task
-				survivor.CtlJSON(&x, "task", "info", id)
-				if x.Attempt < 2 {
-					return fmt.Errorf("%+v", x)
+				var info taskInfo
+				survivor.CtlJSON(&info, "task", "info", id)
+				if info.Attempt < 2 {
+					return fmt.Errorf("%+v", info)
 				}
 				return nil
 			})
@@ -95,13 +98,13 @@ func outlive(t *testing.T, c *harness.Cluster, dir string, victim *harness.Peer,
 	t.Logf("%s: what it ran began again after %v", dir, time.Since(died).Round(100*time.Millisecond))
 
 	for _, id := range ids {
-		var x task
-		survivor.CtlJSON(&x, "task", "wait", id, "--timeout", "60s")
-		if x.State != "done" ||
-			(ran[id] == victim.Name() && x.Attempt < 2) {
-			t.Errorf("%s: %+v, which ran on %q", dir, x, ran[id])
+		var info taskInfo
+		survivor.CtlJSON(&info, "task", "wait", id, "--timeout", "60s")
+		if info.State != "done" ||
+			(ran[id] == victim.Name() && info.Attempt < 2) {
+			t.Errorf("%s: %+v, which ran on %q", dir, info, ran[id])
 		}
-		if x.Attempt > 1 && ran[id] != victim.Name() {
+		if info.Attempt > 1 && ran[id] != victim.Name() {
 			t.Logf("%s: task %s of %s began again, too", dir, id, ran[id])
 		}
 	}

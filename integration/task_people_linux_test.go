@@ -15,7 +15,7 @@ import (
 // awaitAttempt waits until an attempt of a task, or a later one, has printed "began". It returns the task.
 func awaitAttempt(t *testing.T, p *harness.Peer, id string, attempt uint64) (info control.TaskInfo) {
 	t.Helper()
-	until(t, fmt.Sprint("attempt ", attempt, " runs"), func() bool {
+	waitUntil(t, fmt.Sprint("attempt ", attempt, " runs"), func() bool {
 		p.CtlJSON(&info, "task", "info", id)
 		if info.State == "failed" {
 			t.Fatalf("before attempt %d: %+v", attempt, info)
@@ -42,7 +42,7 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 		t.Errorf("an unknown peer: exit code %d: %s", code, out)
 	}
 
-	id := begin(server, "--peer", strings.ToUpper(name), "--", "sh", "-c", "echo began; sleep 3600")
+	id := submitTask(server, "--peer", strings.ToUpper(name), "--", "sh", "-c", "echo began; sleep 3600")
 	attempt := uint64(0)
 	runsAgain := func() {
 		t.Helper()
@@ -65,7 +65,7 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 		return strings.Contains(out, name+": it does not answer")
 	}
 	laptop.Terminate()
-	until(t, "the task waits for the stopped laptop", waits)
+	waitUntil(t, "the task waits for the stopped laptop", waits)
 	env[0] = "DBUS_SYSTEM_BUS_ADDRESS=" + logind.Address
 	laptop.Restart()
 	runsAgain()
@@ -78,30 +78,30 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 
 	laptop.Freeze()
 	defer laptop.Thaw()
-	until(t, "the task waits for the sleeping laptop", waits)
+	waitUntil(t, "the task waits for the sleeping laptop", waits)
 	laptop.Thaw()
 	logind.Announce(false)
 	runsAgain()
 }
 
 func TestRootsTasksWriteBesideAWorkstation(t *testing.T) {
-	c, root, _ := taskGroup(t)
-	workstation := root.at
+	c, root, _ := startTaskGroup(t)
+	workstation := root.peer
 	root.id = 0
-	root.at = c.Peer(1)
-	ctlOK(t, root.at, "peer", "role", workstation.Name(), "user")
-	root.types(`mkdir roots; cd roots; dfsctl run --array 1-16 -- sh -c 'sleep 0.3; touch $DFS_INDEX'; ls | wc -l`,
+	root.peer = c.Peer(1)
+	ctlOK(t, root.peer, "peer", "role", workstation.Name(), "user")
+	root.run(`mkdir roots; cd roots; dfsctl run --array 1-16 -- sh -c 'sleep 0.3; touch $DFS_INDEX'; ls | wc -l`,
 		0, "16\n")
-	root.types("cd roots; dfsctl run --peer "+workstation.Name()+" -- touch there", 1, "Permission denied")
+	root.run("cd roots; dfsctl run --peer "+workstation.Name()+" -- touch there", 1, "Permission denied")
 }
 
 // Ann's batch fills all slots, and only its first task can end before Bob's task has run.
 func TestASingleTaskPassesAnotherMembersBatch(t *testing.T) {
-	_, ann, bob := taskGroup(t)
-	ann.types(`cd ann; dfsctl run --detach --array 1-1000 -- \
+	_, ann, bob := startTaskGroup(t)
+	ann.run(`cd ann; dfsctl run --detach --array 1-1000 -- \
 		sh -c 'touch began$DFS_INDEX; until test -e go$DFS_INDEX; do sleep 0.5; done'
 		until test -e began1; do sleep 0.1; done`, 0, "")
-	id := strings.TrimSpace(bob.types("dfsctl run --detach -- true 2>/dev/null", 0, ""))
-	ann.types("touch ann/go1", 0, "")
-	bob.types("dfsctl task wait --timeout 1m "+id, 0, "done")
+	id := strings.TrimSpace(bob.run("dfsctl run --detach -- true 2>/dev/null", 0, ""))
+	ann.run("touch ann/go1", 0, "")
+	bob.run("dfsctl task wait --timeout 1m "+id, 0, "done")
 }

@@ -21,7 +21,7 @@ func TestTasksAvoidBusyPeers(t *testing.T) {
 	}
 	harness.HogCPU(t, cpus[0])
 
-	program := filepath.Join(scripts(t), "sq.py")
+	program := filepath.Join(writeTestScripts(t), "sq.py")
 	wrong := 0
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-time.After(500 * time.Millisecond) {
 		if !firstIsBusier(c) {
@@ -29,10 +29,10 @@ func TestTasksAvoidBusyPeers(t *testing.T) {
 		}
 		ran := map[string]int{}
 		for range 12 {
-			var x task
-			c.Peer(1).CtlJSON(&x, "task", "wait",
-				begin(c.Peer(1), "--cached=false", "--function", "main", "--args", "[5]", program))
-			ran[x.Peer]++
+			var info taskInfo
+			c.Peer(1).CtlJSON(&info, "task", "wait",
+				submitTask(c.Peer(1), "--cached=false", "--function", "main", "--args", "[5]", program))
+			ran[info.Peer]++
 		}
 		t.Log("tasks by peer: ", ran)
 		if ran["peer-1"] == 0 && len(ran) == 2 {

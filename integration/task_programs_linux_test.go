@@ -8,66 +8,66 @@ import (
 )
 
 func TestLargeModulesRunFromTheDrive(t *testing.T) {
-	c, ann, bob := taskGroup(t)
+	c, ann, bob := startTaskGroup(t)
 	build := exec.Command("go", "build", "-buildvcs=false", "-o", c.Peer(1).Path("ann/m.wasm"), "./testdata/module")
 	build.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 
-	ann.types("cd ann; umask 027; dfsctl run m.wasm a/f 1; echo $(stat -c '%a %u' a a/f)", 0, "750 3001 640 3001")
-	ann.types("cd ann; dfsctl run -- ./m.wasm b 0", 0, "wrote b")
-	ann.types(`cd ann; echo '{"command": ["./m.wasm", "c", "0"]}' | dfsctl task batch --wait -`, 0, "wrote c")
-	ann.types("cd ann/a; dfsctl run ../m.wasm ../f 0; test -e ../f -a -s f", 0, "wrote ../f")
-	ann.types("cd ann; ln -s $PWD/m.wasm link; dfsctl run --each link {} 0 ::: d", 0, "wrote d")
-	ann.types("cd /; dfsctl run $0/ann/m.wasm $0/ann/e 0; test -e $0/ann/e", 0, "wrote /")
-	ann.types("cd /; dfsctl run $0/ann/m.wasm beside 0 || test ! -e $0/ann/beside", 0, "No such file")
-	ann.types("cd ann; dfsctl run --memory 8M m.wasm f 0", 137, "more than 8 MiB of memory")
-	ann.types("cd ann; cat m.wasm | dfsctl run /dev/stdin", 125, "put it on the drive")
+	ann.run("cd ann; umask 027; dfsctl run m.wasm a/f 1; echo $(stat -c '%a %u' a a/f)", 0, "750 3001 640 3001")
+	ann.run("cd ann; dfsctl run -- ./m.wasm b 0", 0, "wrote b")
+	ann.run(`cd ann; echo '{"command": ["./m.wasm", "c", "0"]}' | dfsctl task batch --wait -`, 0, "wrote c")
+	ann.run("cd ann/a; dfsctl run ../m.wasm ../f 0; test -e ../f -a -s f", 0, "wrote ../f")
+	ann.run("cd ann; ln -s $PWD/m.wasm link; dfsctl run --each link {} 0 ::: d", 0, "wrote d")
+	ann.run("cd /; dfsctl run $0/ann/m.wasm $0/ann/e 0; test -e $0/ann/e", 0, "wrote /")
+	ann.run("cd /; dfsctl run $0/ann/m.wasm beside 0 || test ! -e $0/ann/beside", 0, "No such file")
+	ann.run("cd ann; dfsctl run --memory 8M m.wasm f 0", 137, "more than 8 MiB of memory")
+	ann.run("cd ann; cat m.wasm | dfsctl run /dev/stdin", 125, "put it on the drive")
 
-	ann.types("mkdir ann/small", 0, "")
+	ann.run("mkdir ann/small", 0, "")
 	root := bob
 	root.id = 0
-	root.types("dfsctl quota set ann/small bytes=1M,files=2", 0, "")
-	ann.types("cd ann; dfsctl run m.wasm small/f 9", 3, "Quota exceeded")
-	ann.types("cd ann; dfsctl run m.wasm small/a/b/f 0", 3, "Quota exceeded")
+	root.run("dfsctl quota set ann/small bytes=1M,files=2", 0, "")
+	ann.run("cd ann; dfsctl run m.wasm small/f 9", 3, "Quota exceeded")
+	ann.run("cd ann; dfsctl run m.wasm small/a/b/f 0", 3, "Quota exceeded")
 
-	ann.types(`cd ann; first=$(dfsctl run --detach -- sh -c 'until test -e go; do sleep 0.1; done')
+	ann.run(`cd ann; first=$(dfsctl run --detach -- sh -c 'until test -e go; do sleep 0.1; done')
 		id=$(dfsctl run --detach --after $first m.wasm g 0); cp m.wasm n.wasm; echo >>n.wasm; mv -f n.wasm m.wasm
 		touch go; dfsctl task wait $id || dfsctl task info $id`, 0, "m.wasm has changed since it was submitted")
 }
 
 func TestLargeBinariesRunFromTheirOwnPlace(t *testing.T) {
-	_, ann, _ := taskGroup(t)
-	ann.types("cd ann; cp /bin/bash shell; dfsctl run shell -- -c 'echo $0; exit 3'", 3, "./shell\n")
-	ann.types("cd ann; dfsctl run --each ./shell -- -c 'echo got $0' ::: a", 0, "got a")
-	ann.types("cd /; dfsctl run .$0/ann/shell -- -c 'readlink /proc/$$/exe; :'", 0, "/ann/shell\n")
-	ann.types("cd ann; dfsctl run --cached shell", 125, "a program may have at most")
-	ann.types("cd ann; dfsctl run /bin/bash", 125, "put it on the drive")
+	_, ann, _ := startTaskGroup(t)
+	ann.run("cd ann; cp /bin/bash shell; dfsctl run shell -- -c 'echo $0; exit 3'", 3, "./shell\n")
+	ann.run("cd ann; dfsctl run --each ./shell -- -c 'echo got $0' ::: a", 0, "got a")
+	ann.run("cd /; dfsctl run .$0/ann/shell -- -c 'readlink /proc/$$/exe; :'", 0, "/ann/shell\n")
+	ann.run("cd ann; dfsctl run --cached shell", 125, "a program may have at most")
+	ann.run("cd ann; dfsctl run /bin/bash", 125, "put it on the drive")
 }
 
 func TestScriptsOfOtherBatchSystems(t *testing.T) {
-	_, ann, _ := taskGroup(t)
-	ann.types(`cd ann; printf '#SBATCH --mem=4G -t 10\necho ${BASH_VERSION:+bash} $1\n' >job.sh
+	_, ann, _ := startTaskGroup(t)
+	ann.run(`cd ann; printf '#SBATCH --mem=4G -t 10\necho ${BASH_VERSION:+bash} $1\n' >job.sh
 		dfsctl run job.sh ran`, 0, "bash ran")
-	ann.types(`cd ann; echo '{"file": "job.sh", "command": ["ran"]}' | dfsctl task batch --wait -`, 0, "bash ran")
-	ann.types("cd ann; dfsctl run -- bash job.sh", 0, "--memory for --mem, --timeout for -t")
-	ann.types("dfsctl run --memory 4000 -- true || :", 0, "only 4000 bytes")
+	ann.run(`cd ann; echo '{"file": "job.sh", "command": ["ran"]}' | dfsctl task batch --wait -`, 0, "bash ran")
+	ann.run("cd ann; dfsctl run -- bash job.sh", 0, "--memory for --mem, --timeout for -t")
+	ann.run("dfsctl run --memory 4000 -- true || :", 0, "only 4000 bytes")
 
-	ann.types(`cd ann; echo 'def main(x): return 6 // x' >f.py
+	ann.run(`cd ann; echo 'def main(x): return 6 // x' >f.py
 		for x in 1 2 0 3; do echo '{"file": "f.py", "function": "main", "args": ['$x']}'; done >batch
 		dfsctl task batch --wait batch 2>/dev/null`, 1, "6\n3\n2\n")
-	ann.types("cd ann; head -1 batch | dfsctl task batch --wait --json -", 0, `"tasks":[`)
+	ann.run("cd ann; head -1 batch | dfsctl task batch --wait --json -", 0, `"tasks":[`)
 }
 
 func TestTheSummaryNamesRestartedInputs(t *testing.T) {
-	_, ann, _ := taskGroup(t)
+	_, ann, _ := startTaskGroup(t)
 	const once = ` -- sh -c 'test -e $0$DFS_INDEX || ! touch $0$DFS_INDEX' `
-	ann.types("cd ann; touch old; dfsctl run --retries 1 --each"+once+"::: old new", 0, "started again: new;")
-	ann.types("cd ann; dfsctl run --retries 1 --each --json"+once+"::: other", 0, `"restarted":true`)
-	ann.types("cd ann; dfsctl run --retries 1 --array 1-2"+once+"part", 0, "started again: task ")
-	ann.types("cd ann; dfsctl task wait $(dfsctl run --retries 1 --detach"+once+"alone)", 0, "started again: task ")
-	if out := ann.types("cd ann; dfsctl run --each"+once+"::: old", 0, "1 of 1"); strings.Contains(out, "again") {
+	ann.run("cd ann; touch old; dfsctl run --retries 1 --each"+once+"::: old new", 0, "started again: new;")
+	ann.run("cd ann; dfsctl run --retries 1 --each --json"+once+"::: other", 0, `"restarted":true`)
+	ann.run("cd ann; dfsctl run --retries 1 --array 1-2"+once+"part", 0, "started again: task ")
+	ann.run("cd ann; dfsctl task wait $(dfsctl run --retries 1 --detach"+once+"alone)", 0, "started again: task ")
+	if out := ann.run("cd ann; dfsctl run --each"+once+"::: old", 0, "1 of 1"); strings.Contains(out, "again") {
 		t.Errorf("a first attempt is named: %s", out)
 	}
 }

@@ -74,9 +74,9 @@ func (s projectSite) output(t *testing.T, lines string, args ...string) string {
 
 var sandboxNote = regexp.MustCompile(`(?m)^note: this task runs with little or no sandbox.*\n`)
 
-// outcome creates the project at a site, and runs its command once alone, and then four times at once. It returns all
+// runAt creates the project at a site, and runs its command once alone, and then four times at once. It returns all
 // outputs, exit codes and files as a text.
-func (p project) outcome(t *testing.T, site projectSite) string {
+func (p project) runAt(t *testing.T, site projectSite) string {
 	dir := filepath.Join(site.parent, p.name)
 	for _, file := range p.files {
 		name, text, _ := strings.Cut(file, "\n")
@@ -113,8 +113,8 @@ func (p project) outcome(t *testing.T, site projectSite) string {
 func compareWithShell(t *testing.T, projects []project, tasks projectSite) {
 	for _, p := range projects {
 		t.Run(p.name, func(t *testing.T) {
-			want := p.outcome(t, projectSite{parent: t.TempDir(), run: runInShell})
-			if got := p.outcome(t, tasks); got != want {
+			want := p.runAt(t, projectSite{parent: t.TempDir(), run: runInShell})
+			if got := p.runAt(t, tasks); got != want {
 				t.Errorf("as tasks:\n%s\nin a shell:\n%s", got, want)
 			}
 		})
@@ -186,20 +186,20 @@ func TestBatchScriptsRunAsInAShell(t *testing.T) {
 
 // Each way to submit a script tells it where it lies. Equal scripts in two folders share no cached result.
 func TestScriptsKnowTheirPlace(t *testing.T) {
-	_, ann, _ := taskGroup(t)
-	ann.types(`cd ann; mkdir a b; touch in; for d in a b; do
+	_, ann, _ := startTaskGroup(t)
+	ann.run(`cd ann; mkdir a b; touch in; for d in a b; do
 		echo "name = 'from $d'" >$d/own.py
 		printf 'import own\nprint(own.name)\ndef parent(): return int(spawn(None, "child", []))\n' >$d/x.py
 		echo 'def child(): pass' >>$d/x.py
 	done`, 0, "")
-	ann.types("cd ann; dfsctl run --each a/x.py ::: 1", 0, "from a")
-	ann.types("cd ann; dfsctl run --confidential a/x.py", 0, "from a")
-	ann.types(`cd ann; dfsctl task logs -f $(echo '{"file": "a/x.py"}' | dfsctl task batch -)`, 0, "from a")
-	ann.types("cd ann; dfsctl task logs -f $(dfsctl run --function parent a/x.py | tail -1)", 0, "from a")
-	ann.types("cd ann; dfsctl run --cached --input in a/x.py", 0, "from a")
-	ann.types("cd ann; dfsctl run --cached --input in b/x.py", 0, "from b")
-	ann.types("cd ann; dfsctl run --cached --input in b/x.py", 0, "only the --input files were checked")
-	ann.types("cd ann/a; dfsctl run --cached x.py", 1, "only with --input")
-	ann.types("dfsctl run --confidential -- sh -c 'echo $DFS_PEER $(uname -n)'", 0,
-		ann.at.Name()+" "+ann.at.Name()+"-task-")
+	ann.run("cd ann; dfsctl run --each a/x.py ::: 1", 0, "from a")
+	ann.run("cd ann; dfsctl run --confidential a/x.py", 0, "from a")
+	ann.run(`cd ann; dfsctl task logs -f $(echo '{"file": "a/x.py"}' | dfsctl task batch -)`, 0, "from a")
+	ann.run("cd ann; dfsctl task logs -f $(dfsctl run --function parent a/x.py | tail -1)", 0, "from a")
+	ann.run("cd ann; dfsctl run --cached --input in a/x.py", 0, "from a")
+	ann.run("cd ann; dfsctl run --cached --input in b/x.py", 0, "from b")
+	ann.run("cd ann; dfsctl run --cached --input in b/x.py", 0, "only the --input files were checked")
+	ann.run("cd ann/a; dfsctl run --cached x.py", 1, "only with --input")
+	ann.run("dfsctl run --confidential -- sh -c 'echo $DFS_PEER $(uname -n)'", 0,
+		ann.peer.Name()+" "+ann.peer.Name()+"-task-")
 }

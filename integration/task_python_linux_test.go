@@ -17,7 +17,7 @@ import (
 )
 
 // The script cafe prints 4 with python3, and 5 as Starlark.
-const cafe = "print(len('café'))\n"
+const cafeScript = "print(len('café'))\n"
 
 // scriptFile writes a program outside of the drive, and returns its path.
 func scriptFile(t *testing.T, name, text string) string {
@@ -37,14 +37,14 @@ func wantRun(t *testing.T, p *harness.Peer, want string, args ...string) {
 	}
 }
 
-// effects is everything that a user sees of a program, except the frames of a traceback.
-type effects struct {
+// programEffects is everything that a user sees of a program, except the frames of a traceback.
+type programEffects struct {
 	output, lastError, files string
 	code                     int
 }
 
-// effectsOf runs a command in a new directory.
-func effectsOf(t *testing.T, dir string, command ...string) effects {
+// runForEffects runs a command in a new directory.
+func runForEffects(t *testing.T, dir string, command ...string) programEffects {
 	t.Helper()
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -61,7 +61,7 @@ func effectsOf(t *testing.T, dir string, command ...string) effects {
 		t.Fatal(err)
 	}
 
-	e := effects{output: out.String(), code: cmd.ProcessState.ExitCode()}
+	e := programEffects{output: out.String(), code: cmd.ProcessState.ExitCode()}
 	e.files = harness.Shell(t, dir, "{ grep -r '' || :; } | sort -s -t: -k1,1")
 	for line := range strings.Lines(harness.WithoutWaits(errs.String())) {
 		// Before Python 3.12, the module traceback makes no suggestions.
@@ -86,8 +86,8 @@ func TestPythonTasksAgreeWithPython3(t *testing.T) {
 	for _, program := range programs {
 		name, source, _ := strings.Cut(program, "\n")
 		file := scriptFile(t, "program.py", source+"\n")
-		want := effectsOf(t, filepath.Join(t.TempDir(), name), python, file)
-		got := effectsOf(t, p.Path(name), harness.Program("dfsctl"), "run", "--data", p.Data, "-i", file)
+		want := runForEffects(t, filepath.Join(t.TempDir(), name), python, file)
+		got := runForEffects(t, p.Path(name), harness.Program("dfsctl"), "run", "--data", p.Data, "-i", file)
 		if got != want {
 			t.Errorf("%s:\nas a task  %+v\nby python3 %+v", name, got, want)
 		}
@@ -112,8 +112,8 @@ print("end")
 func TestLanguagesOfScripts(t *testing.T) {
 	harness.Together(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane-open"}}).Peer(1)
-	plain := scriptFile(t, "plain.py", cafe)
-	own := scriptFile(t, "own.py", "json.encode(1)\n"+cafe)
+	plain := scriptFile(t, "plain.py", cafeScript)
+	own := scriptFile(t, "own.py", "json.encode(1)\n"+cafeScript)
 	const why = "it uses json.encode, which Python lacks"
 	const note = "note: own.py runs as Starlark, not with python3: " + why + "\n"
 
@@ -121,7 +121,7 @@ func TestLanguagesOfScripts(t *testing.T) {
 	wantRun(t, p, "4\n", "--confidential", plain)
 	wantRun(t, p, "4\n4\n", "--array", "1-2", plain)
 	wantRun(t, p, "5\n", "--runtime", "starlark", plain)
-	wantRun(t, p, "5\n", scriptFile(t, "plain.star", cafe))
+	wantRun(t, p, "5\n", scriptFile(t, "plain.star", cafeScript))
 	wantRun(t, p, note+"5\n5\n", "--array", "1-2", own)
 
 	batch := scriptFile(t, "batch", fmt.Sprintf(`{"file": %q} {"file": %q} {"file": %[1]q}`, own, plain))
@@ -139,15 +139,15 @@ func TestLanguagesOfScripts(t *testing.T) {
 		t.Errorf("the record is\n%s", out)
 	}
 
-	until(t, "the JSON protocol listens", func() bool { return p.Status().Self.Plane != "" })
+	waitUntil(t, "the JSON protocol listens", func() bool { return p.Status().Self.Plane != "" })
 	gate, err := client.Dial(t.Context(), p.Status().Self.Plane, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer gate.Close()
 	for want, task := range map[string]client.Task{
-		"4\n": {Program: cafe}, "5\n": {Program: cafe, Runtime: "starlark"},
-		"5\n" + why: {Program: "json.encode(1)\n" + cafe},
+		"4\n": {Program: cafeScript}, "5\n": {Program: cafeScript, Runtime: "starlark"},
+		"5\n" + why: {Program: "json.encode(1)\n" + cafeScript},
 	} {
 		if r, err := gate.Run(t.Context(), task); err != nil || r.Output+r.WhyStarlark != want {
 			t.Errorf("CPU_TASK %+v: %+v %v", task, r, err)
@@ -155,8 +155,8 @@ func TestLanguagesOfScripts(t *testing.T) {
 	}
 }
 
-// withoutPython returns a directory with the programs of dfs, whose sidecar finds no python3.
-func withoutPython(t *testing.T) string {
+// programsWithoutPython returns a directory with the programs of dfs, whose sidecar finds no python3.
+func programsWithoutPython(t *testing.T) string {
 	testenv.Need(t, testenv.Mounts)
 	const hide = `for f in /usr/bin/python3 /usr/local/bin/python3; do [ ! -e $f ] || mount --bind /dev/null $f; done`
 	wrapper := fmt.Sprintf("#!/bin/sh\nexec unshare -m --propagation slave sh -c '%s; exec \"$0\" \"$@\"' %q \"$@\"\n",
@@ -169,9 +169,9 @@ func withoutPython(t *testing.T) string {
 // Starlark stands in only while no member has python3. A member that is away still counts.
 func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 	harness.Together(t)
-	c := harness.Start(t, 1, harness.Options{From: withoutPython(t)})
+	c := harness.Start(t, 1, harness.Options{From: programsWithoutPython(t)})
 	server := c.Peer(1)
-	file := scriptFile(t, "cafe.py", cafe)
+	file := scriptFile(t, "cafe.py", cafeScript)
 	const asStarlark = "note: cafe.py runs as Starlark, not with python3: no peer that may run it has python3 and a " +
 		"sandbox (dfsd doctor says what is missing)\n5\n"
 	wantRun(t, server, asStarlark, file)
@@ -192,7 +192,7 @@ func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 	laptop.Terminate()
 	server.Terminate() // so that it forgets all gossip
 	server.Restart()
-	id := begin(server, file)
+	id := submitTask(server, file)
 	laptop.Restart()
 	if out, _ := server.Ctl("task", "logs", "-f", id); out != "4\n" {
 		t.Errorf("task %s printed %q", id, out)
@@ -200,8 +200,8 @@ func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 
 	laptop.Terminate()
 	laptop.Up("--plane", "off")
-	until(t, "a member without a control plane no longer counts", func() bool {
-		return strings.Contains(begin(server, file), "runs as Starlark")
+	waitUntil(t, "a member without a control plane no longer counts", func() bool {
+		return strings.Contains(submitTask(server, file), "runs as Starlark")
 	})
 }
 
@@ -212,7 +212,7 @@ func TestScriptsBesideAnOlderPeer(t *testing.T) {
 	old := c.Peer(1)
 	updated := c.AddFrom(old.Token(), "")
 	c.WaitHealthy()
-	file := scriptFile(t, "cafe.py", cafe)
+	file := scriptFile(t, "cafe.py", cafeScript)
 	letters := scriptFile(t, "letters.py", "print([c for c in 'ab'])")
 
 	for _, p := range c.Peers() {
@@ -227,7 +227,7 @@ func TestScriptsBesideAnOlderPeer(t *testing.T) {
 	old.From = ""
 	old.Restart()
 	for _, p := range c.Peers() {
-		until(t, "the new level begins", func() bool { return p.Status().Cluster.FormatLevel >= level.NoSurprises })
+		waitUntil(t, "the new level begins", func() bool { return p.Status().Cluster.FormatLevel >= level.NoSurprises })
 		wantRun(t, p, "4\n", file)
 	}
 }

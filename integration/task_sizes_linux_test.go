@@ -9,39 +9,39 @@ import (
 	"dfs/sched/control"
 )
 
-// sizedTasks submits and inspects tasks through one peer.
-type sizedTasks struct {
-	t *testing.T
-	p *harness.Peer
+// taskClient submits and inspects tasks through one peer.
+type taskClient struct {
+	t    *testing.T
+	peer *harness.Peer
 }
 
-func (s sizedTasks) run(args ...string) string {
-	s.t.Helper()
-	out, code := s.p.Ctl(args...)
+func (c taskClient) mustCtl(args ...string) string {
+	c.t.Helper()
+	out, code := c.peer.Ctl(args...)
 	if code != 0 {
-		s.t.Fatalf("%q: exit code %d: %s", args, code, out)
+		c.t.Fatalf("%q: exit code %d: %s", args, code, out)
 	}
 	return out
 }
 
-func (s sizedTasks) sleeper(flags ...string) string {
-	s.t.Helper()
-	return strings.Fields(s.run(append(append([]string{"run", "--detach"}, flags...), "--", "sleep", "999")...))[0]
+func (c taskClient) submitSleep(flags ...string) string {
+	c.t.Helper()
+	return strings.Fields(c.mustCtl(append(append([]string{"run", "--detach"}, flags...), "--", "sleep", "999")...))[0]
 }
 
-func (s sizedTasks) await(id, state, reason string) (info control.TaskInfo) {
-	s.t.Helper()
-	until(s.t, "task "+id+" is "+state+" "+reason, func() bool {
-		s.p.CtlJSON(&info, "task", "info", id)
+func (c taskClient) awaitState(id, state, reason string) (info control.TaskInfo) {
+	c.t.Helper()
+	waitUntil(c.t, "task "+id+" is "+state+" "+reason, func() bool {
+		c.peer.CtlJSON(&info, "task", "info", id)
 		return info.State == state && strings.Contains(strings.Join(info.Reasons, "\n"), reason)
 	})
 	return info
 }
 
-func (s sizedTasks) set(settings ...string) {
-	s.t.Helper()
-	if out, code := s.p.Dfsd("config", append([]string{"set"}, settings...)...); code != 0 {
-		s.t.Fatal(code, out)
+func (c taskClient) setConfig(settings ...string) {
+	c.t.Helper()
+	if out, code := c.peer.Dfsd("config", append([]string{"set"}, settings...)...); code != 0 {
+		c.t.Fatal(code, out)
 	}
 }
 
@@ -49,33 +49,33 @@ func TestSizesOfTasks(t *testing.T) {
 	if len(harness.CPUs(t)) < 2 {
 		t.Skip("a wide task needs two CPUs")
 	}
-	s := sizedTasks{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
-	s.set("task-cpus", "2", "task-memory", "256M")
-	out := s.run("run", "--cpus", "2", "--", "sh", "-c", "echo $DFS_CPUS $OMP_NUM_THREADS $(($(nice) >= 10))")
+	tasks := taskClient{t, harness.Start(t, 1, harness.Options{Args: []string{"--weaker-sandbox"}}).Peer(1)}
+	tasks.setConfig("task-cpus", "2", "task-memory", "256M")
+	out := tasks.mustCtl("run", "--cpus", "2", "--", "sh", "-c", "echo $DFS_CPUS $OMP_NUM_THREADS $(($(nice) >= 10))")
 	if !strings.Contains(out, "2 2 1\n") {
 		t.Error(out)
 	}
 
-	first := s.sleeper("--memory", "200M")
-	s.await(first, "running", "")
-	hopeless := s.sleeper("--cpus", "3")
-	second := s.sleeper("--memory", "200M", "--confidential")
-	small := s.sleeper()
-	s.await(hopeless, "pending", "fits no peer")
-	s.await(second, "pending", "keeps room for it")
-	s.await(small, "pending", "behind the large task "+second)
+	first := tasks.submitSleep("--memory", "200M")
+	tasks.awaitState(first, "running", "")
+	hopeless := tasks.submitSleep("--cpus", "3")
+	second := tasks.submitSleep("--memory", "200M", "--confidential")
+	small := tasks.submitSleep()
+	tasks.awaitState(hopeless, "pending", "fits no peer")
+	tasks.awaitState(second, "pending", "keeps room for it")
+	tasks.awaitState(small, "pending", "behind the large task "+second)
 
-	s.set("task-cpus", "0")
-	s.await(small, "pending", "takes no tasks")
-	if info := s.await(first, "running", ""); info.Attempt != 1 {
+	tasks.setConfig("task-cpus", "0")
+	tasks.awaitState(small, "pending", "takes no tasks")
+	if info := tasks.awaitState(first, "running", ""); info.Attempt != 1 {
 		t.Errorf("the setting has restarted a task: %+v", info)
 	}
-	s.run("task", "cancel", first)
-	s.await(second, "running", "")
-	s.await(small, "pending", "takes no tasks")
+	tasks.mustCtl("task", "cancel", first)
+	tasks.awaitState(second, "running", "")
+	tasks.awaitState(small, "pending", "takes no tasks")
 
-	s.set("task-cpus", "all")
-	s.await(small, "running", "")
+	tasks.setConfig("task-cpus", "all")
+	tasks.awaitState(small, "running", "")
 }
 
 func TestSizesBesideOlderPeers(t *testing.T) {
@@ -83,14 +83,15 @@ func TestSizesBesideOlderPeers(t *testing.T) {
 		return r.Version == "0.8.0"
 	})]
 	c := harness.Start(t, 1, harness.Options{From: older.Programs(t), Args: []string{"--weaker-sandbox"}})
-	s := sizedTasks{t, c.AddFrom(c.Peer(1).Token(), "")}
-	if out, code := s.p.Ctl("run", "--cpus", "1", "--", "true"); code == 0 || !strings.Contains(out, "level 24") {
+	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
+	if out, code := tasks.peer.Ctl("run", "--cpus", "1", "--", "true"); code == 0 ||
+		!strings.Contains(out, "level 24") {
 		t.Error(code, out)
 	}
 
-	s.set("task-cpus", "0")
-	s.run("run", "--confidential", "--memory", "64M", "--", "true")
-	if info := s.await(s.sleeper("--memory", "64M"), "running", ""); info.Peer != c.Peer(1).Name() {
+	tasks.setConfig("task-cpus", "0")
+	tasks.mustCtl("run", "--confidential", "--memory", "64M", "--", "true")
+	if info := tasks.awaitState(tasks.submitSleep("--memory", "64M"), "running", ""); info.Peer != c.Peer(1).Name() {
 		t.Errorf("%+v", info)
 	}
 }

@@ -26,8 +26,8 @@ func TestSlurmArraysRunAsInAShell(t *testing.T) {
 
 	for _, p := range readProjects(t, "slurm.txt", 3) {
 		t.Run(p.name, func(t *testing.T) {
-			want := p.outcome(t, projectSite{parent: t.TempDir(), run: runAsSlurm})
-			if got := slurmWarning.ReplaceAllString(p.outcome(t, tasks), ""); got != want {
+			want := p.runAt(t, projectSite{parent: t.TempDir(), run: runAsSlurm})
+			if got := slurmWarning.ReplaceAllString(p.runAt(t, tasks), ""); got != want {
 				t.Errorf("as tasks:\n%s\nin a shell:\n%s", got, want)
 			}
 		})

@@ -10,8 +10,8 @@ import (
 )
 
 func TestARetriedMergeWaitsForAllParts(t *testing.T) {
-	_, ann, _ := taskGroup(t)
-	ann.types(`cd ann; touch broken
+	_, ann, _ := startTaskGroup(t)
+	ann.run(`cd ann; touch broken
 		dfsctl run --detach --array 1-4 -- sh -c 'until test -e go; do sleep 0.1; done
 			if test $DFS_INDEX = 3; then test ! -e broken || exit 1; until test -e go3; do sleep 0.1; done; fi
 			echo $DFS_INDEX >part$DFS_INDEX' | head -1 >batch
@@ -19,75 +19,76 @@ func TestARetriedMergeWaitsForAllParts(t *testing.T) {
 		dfsctl run --detach --after $(cat merge) -- echo report >report
 		touch go; dfsctl task wait --batch $(cat batch) || dfsctl task wait $(cat report)`, 130, "cancelled")
 
-	ann.types("cd ann; dfsctl task retry $(cat merge) || :", 0, "dfsctl task retry --now ")
-	ann.types("cd ann; dfsctl task retry --batch $(cat merge) || :", 0, "dfsctl task retry --now --batch ")
-	ann.types("cd ann; dfsctl task retry --now $(cat report); dfsctl task wait $(cat report)", 0, "is done")
+	ann.run("cd ann; dfsctl task retry $(cat merge) || :", 0, "dfsctl task retry --now ")
+	ann.run("cd ann; dfsctl task retry --batch $(cat merge) || :", 0, "dfsctl task retry --now --batch ")
+	ann.run("cd ann; dfsctl task retry --now $(cat report); dfsctl task wait $(cat report)", 0, "is done")
 
-	ann.types(`cd ann; rm broken; dfsctl task retry --batch $(cat batch); dfsctl task retry --batch $(cat merge)
+	ann.run(`cd ann; rm broken; dfsctl task retry --batch $(cat batch); dfsctl task retry --batch $(cat merge)
 		dfsctl task why $(cat merge)`, 0, "waits for 1 of its tasks")
-	ann.types("cd ann; touch go3; dfsctl task wait $(cat merge); echo $(cat all)", 0, "1 2 3 4")
+	ann.run("cd ann; touch go3; dfsctl task wait $(cat merge); echo $(cat all)", 0, "1 2 3 4")
 }
 
 func TestARetryBesideOlderPeersStartsNoTaskEarly(t *testing.T) {
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.WayBack })
 	c := harness.Start(t, 1, harness.Options{From: harness.Releases[i].Programs(t), Args: []string{"--weaker-sandbox"}})
-	s := sizedTasks{t, c.AddFrom(c.Peer(1).Token(), "")}
-	part := strings.Fields(s.run("run", "--detach", "--", "sh", "-c", `until test -e "$0"; do sleep 0.1; done`,
-		s.p.Path("go")))[0]
-	merges := []string{s.sleeper("--after", part), s.sleeper("--after-batch", part)}
+	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
+	part := strings.Fields(tasks.mustCtl("run", "--detach", "--", "sh", "-c", `until test -e "$0"; do sleep 0.1; done`,
+		tasks.peer.Path("go")))[0]
+	merges := []string{tasks.submitSleep("--after", part), tasks.submitSleep("--after-batch", part)}
 
 	for _, merge := range merges {
-		s.run("task", "cancel", merge)
-		if out, code := s.p.Ctl("task", "retry", merge); code == 0 || !strings.Contains(out, "retry --now "+merge) {
+		tasks.mustCtl("task", "cancel", merge)
+		if out, code := tasks.peer.Ctl("task", "retry", merge); code == 0 ||
+			!strings.Contains(out, "retry --now "+merge) {
 			t.Error(code, out)
 		}
 	}
 
-	harness.Shell(t, s.p.Mount, "touch go")
-	s.await(part, "done", "")
+	harness.Shell(t, tasks.peer.Mount, "touch go")
+	tasks.awaitState(part, "done", "")
 	for _, merge := range merges {
-		s.run("task", "retry", merge)
-		s.await(merge, "running", "")
+		tasks.mustCtl("task", "retry", merge)
+		tasks.awaitState(merge, "running", "")
 	}
 }
 
 func TestALargeProgramDoesNotWorkBesideItsFile(t *testing.T) {
-	_, ann, _ := taskGroup(t)
-	ann.types("cd ann; mkdir tools data; cp /bin/bash tools/shell; touch data/in", 0, "")
+	_, ann, _ := startTaskGroup(t)
+	ann.run("cd ann; mkdir tools data; cp /bin/bash tools/shell; touch data/in", 0, "")
 	const run = `cd /; a=$0/ann; dfsctl run `
 
-	ann.types(run+`$a/tools/shell -- -c 'touch made; pwd'; test ! -e $a/tools/made`, 0, "/tmp\n")
-	ann.types(run+`--each --log $a/{}.log $a/tools/shell -- -c pwd ::: x`, 0, "/tmp\n")
-	ann.types(run+`--each --input {} $a/tools/shell -- -c pwd ::: $a/data/in`, 0, "/ann/data\n")
-	ann.types(run+`--out $a/out $a/tools/shell -- -c 'touch made'; test -e $a/out/made`, 0, "")
+	ann.run(run+`$a/tools/shell -- -c 'touch made; pwd'; test ! -e $a/tools/made`, 0, "/tmp\n")
+	ann.run(run+`--each --log $a/{}.log $a/tools/shell -- -c pwd ::: x`, 0, "/tmp\n")
+	ann.run(run+`--each --input {} $a/tools/shell -- -c pwd ::: $a/data/in`, 0, "/ann/data\n")
+	ann.run(run+`--out $a/out $a/tools/shell -- -c 'touch made'; test -e $a/out/made`, 0, "")
 }
 
 func TestTheHelpsFileOfCommandsReportsFailures(t *testing.T) {
-	_, ann, _ := taskGroup(t)
+	_, ann, _ := startTaskGroup(t)
 
-	ann.types(`cd ann; echo 'false &>log' >commands.txt
+	ann.run(`cd ann; echo 'false &>log' >commands.txt
 		eval "$(dfsctl run --help | grep ':::: commands.txt')"`, 1, "1 failed")
 }
 
 func TestADetachedTaskThatFitsNoMemberSaysSo(t *testing.T) {
-	_, ann, _ := taskGroup(t)
+	_, ann, _ := startTaskGroup(t)
 
-	ann.types("dfsctl task info $(dfsctl run --detach --cpus 999 -- true 2>ann/note)", 0, "is pending")
-	ann.types("grep 'the task fits no member' ann/note; cat ann/note", 0, "and the task needs 999")
-	ann.types("dfsctl run --detach --confidential --cpus 999 -- true", 0, "and the task needs 999")
-	ann.types("dfsctl run --detach --network --each -- echo ::: a b", 0, "2 tasks fit no member")
-	ann.types(`printf '{"command": ["true"], "memory": "%s"}' 1M 900T | dfsctl task batch -`, 0, "the task fits no")
-	ann.types("dfsctl run --detach --cpus 1 -- true 2>&1 | grep member", 1, "")
+	ann.run("dfsctl task info $(dfsctl run --detach --cpus 999 -- true 2>ann/note)", 0, "is pending")
+	ann.run("grep 'the task fits no member' ann/note; cat ann/note", 0, "and the task needs 999")
+	ann.run("dfsctl run --detach --confidential --cpus 999 -- true", 0, "and the task needs 999")
+	ann.run("dfsctl run --detach --network --each -- echo ::: a b", 0, "2 tasks fit no member")
+	ann.run(`printf '{"command": ["true"], "memory": "%s"}' 1M 900T | dfsctl task batch -`, 0, "the task fits no")
+	ann.run("dfsctl run --detach --cpus 1 -- true 2>&1 | grep member", 1, "")
 }
 
 func TestAHugeFileIsNoProgramAndNoList(t *testing.T) {
-	_, ann, _ := taskGroup(t)
+	_, ann, _ := startTaskGroup(t)
 	const limited = "cd ann; truncate -s 4G film; ulimit -d 1000000; dfsctl "
 
-	ann.types(limited+"run film", 125, "a program may have at most")
-	ann.types(limited+"run --each -- echo :::: film", 125, "film has more than 256 MiB")
-	ann.types(limited+"run --each -- echo <film", 125, "standard input has more than 256 MiB")
-	ann.types(limited+"run --each --numbers @film -- echo ::: a", 125, "film has more than 256 MiB")
-	ann.types(limited+"task batch film || :", 0, "film has more than 256 MiB")
-	ann.types("yes | dfsctl task batch - || :", 0, "standard input has more than 256 MiB")
+	ann.run(limited+"run film", 125, "a program may have at most")
+	ann.run(limited+"run --each -- echo :::: film", 125, "film has more than 256 MiB")
+	ann.run(limited+"run --each -- echo <film", 125, "standard input has more than 256 MiB")
+	ann.run(limited+"run --each --numbers @film -- echo ::: a", 125, "film has more than 256 MiB")
+	ann.run(limited+"task batch film || :", 0, "film has more than 256 MiB")
+	ann.run("yes | dfsctl task batch - || :", 0, "standard input has more than 256 MiB")
 }

@@ -30,8 +30,9 @@ func mustNotLog(t *testing.T, c *harness.Cluster, texts ...string) {
 	}
 }
 
-// thinBytes is the size of a file that crosses a link of 2 Mbit/s. In long runs that takes longer than any time limit.
-func thinBytes() int {
+// thinLinkFileSize is the size of a file that crosses a link of 2 Mbit/s. In long runs that takes longer than any time
+// limit.
+func thinLinkFileSize() int {
 	if harness.Soak() {
 		return 24 << 20
 	}
@@ -63,13 +64,13 @@ func TestLaptopOnAThinLink(t *testing.T) {
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store")
 	c.WaitHealthy()
-	up, down := content(1, thinBytes()), content(2, thinBytes())
+	up, down := seededBytes(1, thinLinkFileSize()), seededBytes(2, thinLinkFileSize())
 	must(t, ddSynced(server.Path("down"), down))
 	laptop.Shape(2)
 
 	written := make(chan error, 1)
 	go func() { written <- ddSynced(laptop.Path("up"), up) }()
-	until(t, "the file is in the laptop's buffer", func() bool {
+	waitUntil(t, "the file is in the laptop's buffer", func() bool {
 		info, err := os.Stat(laptop.Path("up"))
 		return len(written) > 0 || (err == nil && info.Size() >= int64(len(up)/2))
 	})
@@ -88,7 +89,7 @@ func TestStoringPeerOnAThinLink(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{Net: true})
 	server, thin := c.Peer(1), c.Peer(2)
 	thin.Shape(2)
-	data := content(1, thinBytes())
+	data := seededBytes(1, thinLinkFileSize())
 	must(t, ddSynced(thin.Path("both"), data))
 	harness.CheckCopies(t, server, "both", 2)
 
@@ -108,7 +109,7 @@ func TestThirdPeerOnAThinLink(t *testing.T) {
 	c := harness.Start(t, 3, harness.Options{Net: true, Copies: 2})
 	writer, thin := c.Peer(1), c.Peer(3)
 	thin.Shape(2)
-	must(t, ddSynced(writer.Path("two"), content(1, 48<<20)))
+	must(t, ddSynced(writer.Path("two"), seededBytes(1, 48<<20)))
 	if got := thin.Received(); got > 12<<20 { // half of its share
 		t.Errorf("the write has waited for %d bytes on the thin link", got)
 	}
@@ -120,13 +121,13 @@ func TestThirdPeerOnAThinLink(t *testing.T) {
 	}
 
 	c.Cut(1, 3)
-	until(t, "the link is relayed", func() bool {
+	waitUntil(t, "the link is relayed", func() bool {
 		return slices.ContainsFunc(writer.Status().Peers, func(p admin.PeerStatus) bool {
 			return p.Name == thin.Name() && p.Link == "relayed" && p.State == "alive"
 		})
 	})
 
-	must(t, ddSynced(writer.Path("three", "file"), content(2, thinBytes())))
+	must(t, ddSynced(writer.Path("three", "file"), seededBytes(2, thinLinkFileSize())))
 	harness.CheckCopies(t, writer, "three", 3)
 }
 
@@ -138,7 +139,7 @@ func TestTasksOverAThinLink(t *testing.T) {
 		t.Fatal(out)
 	}
 	c.Peer(2).Shape(2)
-	in := content(1, 256<<10)
+	in := seededBytes(1, 256<<10)
 
 	prints := func(args ...string) {
 		cmd := exec.Command(harness.Program("dfsctl"), append([]string{"--data", c.Peer(2).Data}, args...)...)
@@ -151,7 +152,7 @@ func TestTasksOverAThinLink(t *testing.T) {
 	}
 
 	prints("run", "-i", "--", "cat")
-	id := newest(c.Peer(1)).ID
+	id := lastEndedTask(c.Peer(1)).ID
 	var all sync.WaitGroup
 	for range 9 {
 		all.Go(func() { prints("task", "logs", "--follow", id) })
@@ -159,12 +160,12 @@ func TestTasksOverAThinLink(t *testing.T) {
 	all.Wait()
 }
 
-// longLinks makes a directory with so many bytes of metadata.
-func longLinks(t *testing.T, dir string, bytes int) {
+// writeLongSymlinks makes a directory with so many bytes of metadata.
+func writeLongSymlinks(t *testing.T, dir string, bytes int) {
 	t.Helper()
 	must(t, os.Mkdir(dir, 0o755))
 	for n := range bytes / 4000 {
-		must(t, os.Symlink(fmt.Sprintf("%x", content(uint64(n), 2000)), filepath.Join(dir, fmt.Sprint(n))))
+		must(t, os.Symlink(fmt.Sprintf("%x", seededBytes(uint64(n), 2000)), filepath.Join(dir, fmt.Sprint(n))))
 	}
 	harness.Shell(t, "/", `sync "$0"`, dir)
 }
@@ -177,11 +178,11 @@ func TestSmallEntriesOverAThinLink(t *testing.T) {
 	laptop := c.AddWithFlags("--no-store", "--cut-off-after", "8s")
 	laptop.Shape(2)
 	must(t, os.Mkdir(server.Path("burst"), 0o755))
-	longLinks(t, server.Path("burst", "first"), 64<<10)
+	writeLongSymlinks(t, server.Path("burst", "first"), 64<<10)
 	laptop.FreezeDaemon() // without its lease, the server does not wait for it
 
 	for i := range 100 {
-		longLinks(t, server.Path("burst", fmt.Sprint(i)), 32<<10)
+		writeLongSymlinks(t, server.Path("burst", fmt.Sprint(i)), 32<<10)
 		if i == 2 {
 			laptop.Thaw()
 		}
@@ -197,16 +198,16 @@ func TestMetadataOverAThinLink(t *testing.T) {
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--no-store", "--cut-off-after", "8s")
 	laptop.Shape(2)
-	longLinks(t, server.Path("burst"), 3<<20)
+	writeLongSymlinks(t, server.Path("burst"), 3<<20)
 	harness.WantSameTree(t, "after the burst", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
 
 	laptop.Terminate()
-	longLinks(t, server.Path("missed"), 1<<20)
+	writeLongSymlinks(t, server.Path("missed"), 1<<20)
 	laptop.Restart()
 	if got := laptop.Received(); got > 9<<20 {
 		t.Errorf("%d bytes were received for 4 MiB of changes", got)
 	}
-	longLinks(t, laptop.Path("own"), thinBytes()/4)
+	writeLongSymlinks(t, laptop.Path("own"), thinLinkFileSize()/4)
 	harness.WantSameTree(t, "in the end", harness.ReadTree(t, laptop.Mount), harness.ReadTree(t, server.Mount))
 }
 
@@ -218,10 +219,10 @@ func TestStateOverAThinLink(t *testing.T) {
 
 	thin.Terminate()
 	needed := 1 + server.Metric("dfs_raft_commit_index")
-	longLinks(t, server.Path("missed"), 1200<<10)
-	until(t, "the log is cut", func() bool {
+	writeLongSymlinks(t, server.Path("missed"), 1200<<10)
+	waitUntil(t, "the log is cut", func() bool {
 		for n := range uint64(20) {
-			must(t, syscall.Setxattr(server.Mount, "user.filler", content(n, 2000), 0))
+			must(t, syscall.Setxattr(server.Mount, "user.filler", seededBytes(n, 2000), 0))
 		}
 		return server.Metric("dfs_raft_first_index") > needed
 	})
@@ -234,8 +235,8 @@ func TestStateOverAThinLink(t *testing.T) {
 	harness.WantSameTree(t, "the drive", harness.ReadTree(t, thin.Mount), harness.ReadTree(t, server.Mount))
 }
 
-// realTree returns directories with small files and large programs: some 30 MB, and in long runs 1 GB.
-func realTree(t *testing.T) (dirs []string) {
+// realTreeDirs returns directories with small files and large programs: some 30 MB, and in long runs 1 GB.
+func realTreeDirs(t *testing.T) (dirs []string) {
 	root := filepath.Dir(goSources())
 	if !harness.Soak() {
 		return []string{filepath.Join(root, "src", "net"), filepath.Join(root, "bin"), filepath.Join(root, "api")}
@@ -263,7 +264,7 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 			c.WaitHealthy()
 			laptop.Shape(100)
 
-			dirs := realTree(t)
+			dirs := realTreeDirs(t)
 			for i, dir := range dirs {
 				began := time.Now()
 				harness.Shell(t, "/", `cp -a "$0/." "$1"`, dir, laptop.Path(fmt.Sprint(i)))
@@ -292,7 +293,7 @@ func TestTreeFromALaptopSurvivesEitherServer(t *testing.T) {
 				})
 			}
 
-			remove(t, left, lost.Name())
+			removeDeadPeer(t, left, lost.Name())
 			c.WaitHealthy()
 			for i, dir := range dirs {
 				want := harness.ReadTree(t, dir+"/")

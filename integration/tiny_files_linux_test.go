@@ -31,14 +31,14 @@ func TestRoomOfTinyFiles(t *testing.T) {
 		for range n {
 			made++
 			path := c.Peer(1).Path(dir, fmt.Sprintf("file-%d", made))
-			must(t, os.WriteFile(path, content(uint64(made), 100), 0o644))
+			must(t, os.WriteFile(path, seededBytes(uint64(made), 100), 0o644))
 		}
 
 		sizes := map[string]int64{}
 		for _, p := range c.Peers() {
 			p.Terminate()
-			sizes["blocks"] += taken(t, filepath.Join(p.Data, "blocks"))
-			sizes["state"] += compactedState(t, p)
+			sizes["blocks"] += allocatedBytes(t, filepath.Join(p.Data, "blocks"))
+			sizes["state"] += compactedStateSize(t, p)
 		}
 		c.RestartAll()
 		return sizes
@@ -55,9 +55,9 @@ func TestRoomOfTinyFiles(t *testing.T) {
 	}
 }
 
-// compactedState returns the disk space that the state of a stopped peer takes after a compaction. Before that, its
+// compactedStateSize returns the disk space that the state of a stopped peer takes after a compaction. Before that, its
 // tables also hold old values. Their number depends on how the ops were batched, and so on the load of the machine.
-func compactedState(t *testing.T, p *harness.Peer) int64 {
+func compactedStateSize(t *testing.T, p *harness.Peer) int64 {
 	t.Helper()
 	id, err := identity.Load(filepath.Join(p.Data, "identity"), time.Now)
 	must(t, err)
@@ -90,11 +90,11 @@ func compactedState(t *testing.T, p *harness.Peer) int64 {
 	}))
 	commit()
 	must(t, to.Close())
-	return taken(t, dir)
+	return allocatedBytes(t, dir)
 }
 
-// taken returns the disk space of all files below dir.
-func taken(t *testing.T, dir string) (bytes int64) {
+// allocatedBytes returns the disk space of all files below dir.
+func allocatedBytes(t *testing.T, dir string) (bytes int64) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if os.IsNotExist(err) && filepath.Ext(path) == ".seg" {

@@ -37,77 +37,77 @@ func wantRemovers(t *testing.T, at *harness.Peer, path string, want ...string) {
 	}
 }
 
-// sees checks that the output of some lines matches a pattern.
-func (p person) sees(lines, pattern string) {
-	p.t.Helper()
-	if out := p.types(lines, 0, ""); !regexp.MustCompile(pattern).MatchString(out) {
-		p.t.Errorf("user %d: %s: want %q:\n%s", p.id, lines, pattern, out)
+// wantMatch checks that the output of some lines matches a pattern.
+func (u shellUser) wantMatch(lines, pattern string) {
+	u.t.Helper()
+	if out := u.run(lines, 0, ""); !regexp.MustCompile(pattern).MatchString(out) {
+		u.t.Errorf("user %d: %s: want %q:\n%s", u.id, lines, pattern, out)
 	}
 }
 
 // Ann is 3000 on the drive and 3001 on the laptop. Bob is 3002, and works on the server.
 func TestTrashNamesWhoRemoved(t *testing.T) {
 	harness.Together(t)
-	programs := programsForAll(t)
+	programs := installForAllUsers(t)
 	c := harness.Start(t, 1, harness.Options{})
 	server := c.Peer(1)
 	laptop := c.AddWithFlags("--map-user", "3001=3000")
-	ann := person{t: t, programs: programs, at: laptop, id: 3001, groups: []uint32{travellers}}
-	bob := person{t: t, programs: programs, at: server, id: 3002, groups: []uint32{travellers}}
-	reader := person{t: t, programs: programs, at: server, id: 3003}
+	ann := shellUser{t: t, programs: programs, peer: laptop, id: 3001, groups: []uint32{sharedGroup}}
+	bob := shellUser{t: t, programs: programs, peer: server, id: 3002, groups: []uint32{sharedGroup}}
+	reader := shellUser{t: t, programs: programs, peer: server, id: 3003}
 	const byAnn, byBob = "3000@peer-2", "3002@peer-1"
 	harness.Shell(t, server.Mount, `install -d -m 2775 -g 4000 team; cd team; umask 002; mkdir dir
 		for f in removed emptied cut renamed moved root task squashed put posed; do echo old >$f; done; sync *`)
 
 	// Each way into the trash
-	ann.types("cd team; rm removed; rmdir dir; echo new >emptied; truncate -s 0 cut; echo new >x; mv x renamed", 0, "")
+	ann.run("cd team; rm removed; rmdir dir; echo new >emptied; truncate -s 0 cut; echo new >x; mv x renamed", 0, "")
 	for _, name := range []string{"removed", "dir", "emptied", "cut", "renamed"} {
 		wantRemovers(t, server, "team/"+name, byAnn)
 	}
 	harness.Shell(t, server.Mount, "rm team/root")
 	wantRemovers(t, laptop, "team/root", "0@peer-1")
-	ann.types("cd team; mkdir new; cd new; echo 1 >f; sync f; echo 2 >f; sync f; cd ..; rm -r new", 0, "")
+	ann.run("cd team; mkdir new; cd new; echo 1 >f; sync f; echo 2 >f; sync f; cd ..; rm -r new", 0, "")
 	wantRemovers(t, server, "team/new", byAnn, byAnn, byAnn)
 
 	// The daemon may die before it has sent these removals. Its successor then replays them.
-	ann.types("cd team; mkdir crash; cd crash; touch a b; cd ..; env rm -r crash", 0, "")
+	ann.run("cd team; mkdir crash; cd crash; touch a b; cd ..; env rm -r crash", 0, "")
 	laptop.Crash()
 	wantRemovers(t, laptop, "team/crash", byAnn, byAnn, byAnn)
 
 	// Bob removes the backup of Ann's save.
-	ann.types("cd team; mv moved moved1; echo new >moved", 0, "")
-	bob.types("rm team/moved1", 0, "")
-	bob.sees("dfsctl versions team/moved", `3000 on peer-2 +until`)
-	bob.sees("dfsctl trash list team --by 3002", `3002 on peer-1 +\S+/moved1\n`)
+	ann.run("cd team; mv moved moved1; echo new >moved", 0, "")
+	bob.run("rm team/moved1", 0, "")
+	bob.wantMatch("dfsctl versions team/moved", `3000 on peer-2 +until`)
+	bob.wantMatch("dfsctl trash list team --by 3002", `3002 on peer-1 +\S+/moved1\n`)
 
 	// The lists, with the numbers of each machine
-	ann.sees("dfsctl trash list team --by 3001", `3001 on peer-2 +\S+/removed\n`)
-	bob.sees("dfsctl trash list team --by root", `^1 entry.*\n.*\n.* root on peer-1 +\S+/root\n`)
-	bob.sees("dfsctl trash list team/new --by 3002", "^no entry from")
-	bob.types("dfsctl trash list --by no-such-user", 3, "no-such-user")
-	bob.types("dfsctl trash list --by ''", 2, "empty")
-	bob.sees("dfsctl versions team/emptied --json", `"by": *\{\s*"uid": *3000,\s*"drive_uid": *3000,\s*"peer"`)
-	bob.sees("dfsctl restore team || true", `removed +3000 on peer-2, root on peer-1, and others `)
-	bob.sees("dfsctl restore team/removed --dry-run", "removed by: 3000 on peer-2")
+	ann.wantMatch("dfsctl trash list team --by 3001", `3001 on peer-2 +\S+/removed\n`)
+	bob.wantMatch("dfsctl trash list team --by root", `^1 entry.*\n.*\n.* root on peer-1 +\S+/root\n`)
+	bob.wantMatch("dfsctl trash list team/new --by 3002", "^no entry from")
+	bob.run("dfsctl trash list --by no-such-user", 3, "no-such-user")
+	bob.run("dfsctl trash list --by ''", 2, "empty")
+	bob.wantMatch("dfsctl versions team/emptied --json", `"by": *\{\s*"uid": *3000,\s*"drive_uid": *3000,\s*"peer"`)
+	bob.wantMatch("dfsctl restore team || true", `removed +3000 on peer-2, root on peer-1, and others `)
+	bob.wantMatch("dfsctl restore team/removed --dry-run", "removed by: 3000 on peer-2")
 
 	// A reader sees names, but no users, also not through the filter.
-	reader.sees("dfsctl trash list team", ` - +\S+/removed\n`)
-	reader.sees("dfsctl trash list team --by 3000", "^no entry from.*\nhidden: ")
-	reader.types("{ dfsctl trash list team --json; dfsctl restore team; } 2>&1 | grep -c peer-2", 1, "0")
+	reader.wantMatch("dfsctl trash list team", ` - +\S+/removed\n`)
+	reader.wantMatch("dfsctl trash list team --by 3000", "^no entry from.*\nhidden: ")
+	reader.run("{ dfsctl trash list team --json; dfsctl restore team; } 2>&1 | grep -c peer-2", 1, "0")
 
 	// Programs that act for a user
-	bob.types("dfsctl restore team/emptied --id $(dfsctl versions team/emptied | awk '/--id/ {print $NF}')", 0, "")
+	bob.run("dfsctl restore team/emptied --id $(dfsctl versions team/emptied | awk '/--id/ {print $NF}')", 0, "")
 	wantRemovers(t, laptop, "team/emptied", byBob, byAnn)
 
 	state := t.TempDir()
 	harness.Shell(t, server.Mount, "install -d -o 65534 dav; echo old | tee dav/a >dav/b; chown 65534 dav/*")
-	dav := household{davServer: startWebDAV(t, server.Mount, state), peer: server, state: state}
-	login := dav.serve(t, "user add guest dav --account nobody")
-	login.ask(http.StatusNoContent, http.MethodDelete, "a", nil)
-	login.ask(http.StatusNoContent, http.MethodPut, "b", []byte("new"))
+	dav := davFixture{davServer: startWebDAV(t, server.Mount, state), peer: server, state: state}
+	login := dav.runServe(t, "user add guest dav --account nobody")
+	login.wantStatus(http.StatusNoContent, http.MethodDelete, "a", nil)
+	login.wantStatus(http.StatusNoContent, http.MethodPut, "b", []byte("new"))
 	wantRemovers(t, laptop, "dav", "65534@peer-1", "65534@peer-1")
 	for _, route := range []string{"trash/", "saves/b"} {
-		if text := login.ask(http.StatusOK, http.MethodGet, ".dfs-page/"+route, nil); !bytes.Contains(text,
+		if text := login.wantStatus(http.StatusOK, http.MethodGet, ".dfs-page/"+route, nil); !bytes.Contains(text,
 			[]byte(`"drive_uid":65534`)) {
 			t.Errorf("the page gets for %s: %s", route, text)
 		}
@@ -116,47 +116,48 @@ func TestTrashNamesWhoRemoved(t *testing.T) {
 	// The server's password and the JSON protocol name no user. A login with the name of the server's account does.
 	const byGuest = "unknown user on peer-1"
 	harness.Shell(t, server.Mount, "mkdir open; cd open; for f in a b c port; do echo old >$f; done; sync *")
-	rootLogin := dav.serve(t, "user add root open")
-	dav.ask(http.StatusNoContent, http.MethodDelete, "open/a", nil)
-	rootLogin.ask(http.StatusNoContent, http.MethodDelete, "b", nil)
-	dav.serve(t, "user add granny open --account root").ask(http.StatusNoContent, http.MethodPut, "c", []byte("new"))
+	rootLogin := dav.runServe(t, "user add root open")
+	dav.wantStatus(http.StatusNoContent, http.MethodDelete, "open/a", nil)
+	rootLogin.wantStatus(http.StatusNoContent, http.MethodDelete, "b", nil)
+	dav.runServe(t, "user add granny open --account root").
+		wantStatus(http.StatusNoContent, http.MethodPut, "c", []byte("new"))
 	wantRemovers(t, laptop, "open", byGuest, "0@peer-1", byGuest)
 	var versions admin.TrashList
 	server.CtlJSON(&versions, "trash", "list", server.Path("open", "c"))
-	dav.ask(http.StatusOK, http.MethodPost, ".dfs-page/save/open/c?id="+versions.Entries[0].ID, nil)
+	dav.wantStatus(http.StatusOK, http.MethodPost, ".dfs-page/save/open/c?id="+versions.Entries[0].ID, nil)
 	wantRemovers(t, laptop, "open/c", byGuest, byGuest)
-	must(t, fileUser{server, t}.plane().PutFile(t.Context(), "/open/port", []byte("new")))
+	must(t, ctlClient{server, t}.dialPlane().PutFile(t.Context(), "/open/port", []byte("new")))
 	wantRemovers(t, laptop, "open/port", byGuest)
 
 	// An ordinary user cannot pose as a guest.
-	bob.types("printf dfs-guest >/proc/$$/comm; : >team/posed", 0, "")
+	bob.run("printf dfs-guest >/proc/$$/comm; : >team/posed", 0, "")
 	wantRemovers(t, laptop, "team/posed", byBob)
 
 	submitter := bob
 	submitter.caps = []uintptr{unix.CAP_DAC_OVERRIDE} // it reaches the sidecar like a user who runs the peer
-	fileUser{server, t}.plane()
-	submitter.types("dfsctl run --peer peer-1 -- rm team/task", 0, "")
+	ctlClient{server, t}.dialPlane()
+	submitter.run("dfsctl run --peer peer-1 -- rm team/task", 0, "")
 	wantRemovers(t, laptop, "team/task", byBob)
 
-	carl := newTraveller(t, programs, server, "carl", 3004)
-	carl.types("mkdir docs; echo 1 >docs/a; echo 1 >docs/b; dfsctl sync add docs $D/carl/docs", 0)
-	carl.types("rm docs/a; echo 22 >docs/b; dfsctl sync run --once", 0)
+	carl := newHomeUser(t, programs, server, "carl", 3004)
+	carl.run("mkdir docs; echo 1 >docs/a; echo 1 >docs/b; dfsctl sync add docs $D/carl/docs", 0)
+	carl.run("rm docs/a; echo 22 >docs/b; dfsctl sync run --once", 0)
 	wantRemovers(t, laptop, "carl/docs/a", "3004@peer-1")
 	wantRemovers(t, laptop, "carl/docs/b", "3004@peer-1")
 
-	bare := fileUser{c.AddWithFlags("--no-mount"), t}
+	bare := ctlClient{c.AddWithFlags("--no-mount"), t}
 	local := filepath.Join(state, "put")
 	must(t, os.WriteFile(local, []byte("new"), 0o644))
 	bare.want(0, "", "file", "put", "--force", local, "/team/put")
 	bare.want(0, "", "file", "remove", "/team/put")
 	wantRemovers(t, server, "team/put", "0@peer-3", "0@peer-3")
-	must(t, bare.plane().PutFile(t.Context(), "/open/port", []byte("newer")))
+	must(t, bare.dialPlane().PutFile(t.Context(), "/open/port", []byte("newer")))
 	wantRemovers(t, server, "open/port", "unknown user on peer-3", byGuest)
 
 	// A squashed root
 	harness.Shell(t, server.Mount, "chmod o+w team; install -m 600 /dev/null closed")
 	ctlOK(t, server, "peer", "role", laptop.Name(), "user")
-	until(t, "the role applies", func() bool {
+	waitUntil(t, "the role applies", func() bool {
 		_, err := os.ReadFile(laptop.Path("closed"))
 		return err != nil
 	})
@@ -195,7 +196,7 @@ func TestTrashNamesNobodyBesideOldPeers(t *testing.T) {
 	}
 
 	update(old)
-	until(t, "the new format level begins", func() bool { return old.Status().Cluster.FormatLevel == level.Newest })
+	waitUntil(t, "the new format level begins", func() bool { return old.Status().Cluster.FormatLevel == level.Newest })
 	must(t, os.Remove(old.Path("d", "c")))
 	for _, p := range c.Peers() {
 		wantRemovers(t, p, "d", "0@peer-2", "not recorded", "not recorded", "not recorded")

@@ -14,9 +14,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// restoring has shell functions for scripts that remove and restore the directory d. They call each other without a
-// pause.
-const restoring = `ctl=$0
+// restorePrelude has shell functions for scripts that remove and restore the directory d. They call each other without
+// a pause.
+const restorePrelude = `ctl=$0
 export GIT_CONFIG_GLOBAL=/dev/null GIT_AUTHOR_NAME=a GIT_COMMITTER_NAME=a EMAIL=a@example.org
 is() { [ "$1" = "$2" ] || { echo "$1" > got; echo "$2" | diff - got; exit 1; }; }
 says() { # the exit code, a part of the output, and the arguments of dfsctl
@@ -37,7 +37,7 @@ func runRestores(t *testing.T, p *harness.Peer, scripts ...string) {
 	for i := 0; i < len(scripts); i += 2 {
 		t.Run(scripts[i], func(t *testing.T) {
 			must(t, os.Mkdir(p.Path(scripts[i]), 0o755))
-			harness.Shell(t, p.Path(scripts[i]), `eval "$1"; `+scripts[i+1], harness.Program("dfsctl"), restoring)
+			harness.Shell(t, p.Path(scripts[i]), `eval "$1"; `+scripts[i+1], harness.Program("dfsctl"), restorePrelude)
 		})
 	}
 }
@@ -80,8 +80,8 @@ shutil.rmtree('d')"; says 0 '' trash restore d; is "$(count) $(wc -c < d/f)" '3 
 			for i in $(seq 600); do "$ctl" trash list d --all | grep -q d/s/ || break; sleep 0.1; done
 			says 0 '' trash restore d/u; says 6 '"missing":4' trash restore d --json`,
 	)
-	t.Run("webdav", func(t *testing.T) { restoreAfterWebDAV(bin{c, t}) })
-	t.Run("samba", func(t *testing.T) { restoreAfterSamba(bin{c, t}) })
+	t.Run("webdav", func(t *testing.T) { checkRestoreAfterWebDAV(clusterFixture{c, t}) })
+	t.Run("samba", func(t *testing.T) { checkRestoreAfterSamba(clusterFixture{c, t}) })
 	t.Run("crash before the flush", func(t *testing.T) {
 		p := c.Peer(2)
 		harness.Shell(t, p.Mount, "mkdir -p crash/d; seq 9999 > crash/d/f; rm -r crash/d")
@@ -97,51 +97,51 @@ shutil.rmtree('d')"; says 0 '' trash restore d; is "$(count) $(wc -c < d/f)" '3 
 	})
 }
 
-// servedTreeComesBack restores the tree that a server has written and removed, on the other peer.
-func (b bin) servedTreeComesBack(dir string) {
-	b.t.Helper()
-	b.ctl(2, 0, "3 files", "trash", "restore", b.Peer(2).Path(dir, "d"))
+// restoreServedTree restores the tree that a server has written and removed, on the other peer.
+func (fx clusterFixture) restoreServedTree(dir string) {
+	fx.t.Helper()
+	fx.ctl(2, 0, "3 files", "trash", "restore", fx.Peer(2).Path(dir, "d"))
 	for _, name := range []string{"a", "b", "s/c"} {
-		b.has(b.Peer(2).Path(dir, "d", name), content(1, 5000))
+		fx.wantContent(fx.Peer(2).Path(dir, "d", name), seededBytes(1, 5000))
 	}
 }
 
-func restoreAfterWebDAV(b bin) {
-	b.must(os.MkdirAll(b.Peer(1).Path("dav", "d", "s"), 0o755))
-	s := startWebDAV(b.t, b.Peer(1).Path("dav"), b.t.TempDir())
+func checkRestoreAfterWebDAV(fx clusterFixture) {
+	fx.must(os.MkdirAll(fx.Peer(1).Path("dav", "d", "s"), 0o755))
+	s := startWebDAV(fx.t, fx.Peer(1).Path("dav"), fx.t.TempDir())
 
 	send := func(method, names string, body []byte) {
 		for name := range strings.FieldsSeq(names) {
 			if status, _, text := s.send(method, name, bytes.NewReader(body)); status/100 != 2 {
-				b.t.Fatalf("%s %s: %d %s", method, name, status, text)
+				fx.t.Fatalf("%s %s: %d %s", method, name, status, text)
 			}
 		}
 	}
 
-	send(http.MethodPut, "d/a d/b d/s/c d/s/old", content(1, 5000))
+	send(http.MethodPut, "d/a d/b d/s/c d/s/old", seededBytes(1, 5000))
 	for _, names := range []string{"d/s/old d", "d/a d/b d/s/c d/s d", "d/a d/s d/b"} {
 		send(http.MethodDelete, names, nil)
-		b.servedTreeComesBack("dav")
+		fx.restoreServedTree("dav")
 	}
 }
 
-func restoreAfterSamba(b bin) {
-	testenv.Need(b.t, testenv.OtherUsers)
-	share := b.Peer(1).Path("smb")
-	dir := b.t.TempDir()
-	b.must(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(b.Peer(1).Path("../../.."), 0o755), os.Mkdir(share, 0o755),
-		os.Chown(share, nobody, nobody), os.WriteFile(filepath.Join(dir, "f"), content(1, 5000), 0o644))
+func checkRestoreAfterSamba(fx clusterFixture) {
+	testenv.Need(fx.t, testenv.OtherUsers)
+	share := fx.Peer(1).Path("smb")
+	dir := fx.t.TempDir()
+	fx.must(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(fx.Peer(1).Path("../../.."), 0o755), os.Mkdir(share, 0o755),
+		os.Chown(share, nobody, nobody), os.WriteFile(filepath.Join(dir, "f"), seededBytes(1, 5000), 0o644))
 
-	smb := startSamba(b.t, dir, fmt.Sprintf("[s]\npath = %s\nread only = no\n", share))
+	smb := startSamba(fx.t, dir, fmt.Sprintf("[s]\npath = %s\nread only = no\n", share))
 	for _, commands := range []string{
 		`mkdir d; mkdir d\s; put f d\old; del d\old; put f d\a; put f d\b; put f d\s\c; deltree d`,
 		`put f d\a; del d\a; del d\b; del d\s\c; rmdir d\s; rmdir d`,
 		`put f d\b; del d\a; del d\b; del d\s\c`,
 	} {
 		if out, err := smb("s", commands); err != nil || strings.Contains(out, "NT_STATUS") {
-			b.t.Fatalf("%s: %v\n%s", commands, err, out)
+			fx.t.Fatalf("%s: %v\n%s", commands, err, out)
 		}
-		b.servedTreeComesBack("smb")
+		fx.restoreServedTree("smb")
 	}
 }
 

@@ -16,26 +16,26 @@ import (
 func TestCareOfRemovedFiles(t *testing.T) {
 	harness.Together(t)
 	const files, size = 8, 100_000
-	b := bin{harness.Start(t, 3, harness.Options{Copies: 2}), t}
-	p := b.Peer(1)
+	fx := clusterFixture{harness.Start(t, 3, harness.Options{Copies: 2}), t}
+	p := fx.Peer(1)
 	dirs := []string{"trash", "snapshot"}
-	bytesOf := func(dir, i int) []byte { return content(uint64(dir*files+i), size) }
+	bytesOf := func(dir, i int) []byte { return seededBytes(uint64(dir*files+i), size) }
 	var extents [files][]string
 
 	for k, dir := range dirs {
-		b.must(os.Mkdir(p.Path(dir), 0o755))
+		fx.must(os.Mkdir(p.Path(dir), 0o755))
 		for i := range files {
-			b.save(p.Path(dir, fmt.Sprint(i)), bytesOf(k, i))
+			fx.save(p.Path(dir, fmt.Sprint(i)), bytesOf(k, i))
 			w, err := p.Admin.Where(t.Context(), fmt.Sprint("/", dir, "/", i))
-			b.must(err)
+			fx.must(err)
 			extents[i] = append(extents[i], w.Extents[0].ID)
 		}
 	}
 
 	takeSnapshot(t, p, "snapshot", "s")
-	b.ctl(1, 0, "", "layout", "set", p.Path("snapshot"), "trash=off")
-	b.must(os.RemoveAll(p.Path("trash")), os.RemoveAll(p.Path("snapshot")))
-	until(t, "the snapshot alone holds its files", func() bool {
+	fx.ctl(1, 0, "", "layout", "set", p.Path("snapshot"), "trash=off")
+	fx.must(os.RemoveAll(p.Path("trash")), os.RemoveAll(p.Path("snapshot")))
+	waitUntil(t, "the snapshot alone holds its files", func() bool {
 		held := p.Status().Snapshots.HeldBytes
 		return held != nil && *held >= files*size
 	})
@@ -44,9 +44,9 @@ func TestCareOfRemovedFiles(t *testing.T) {
 	rot := func(i, replicas int) {
 		for _, id := range extents[i] {
 			left := replicas
-			for _, q := range b.Peers() {
-				if path, _, blocks := recordOf(t, q, id); path != "" && left > 0 {
-					flipAt(t, path, blocks+150, 3)
+			for _, q := range fx.Peers() {
+				if path, _, blocks := findExtentRecord(t, q, id); path != "" && left > 0 {
+					flipBit(t, path, blocks+150, 3)
 					left--
 				}
 			}
@@ -62,7 +62,7 @@ func TestCareOfRemovedFiles(t *testing.T) {
 	}
 
 	rot(0, 1)
-	if h := total(scrub(t, p)); h.Healed != 2 || fsck(p).Bad != 0 {
+	if h := sumScrubHealth(runScrub(t, p)); h.Healed != 2 || fsck(p).Bad != 0 {
 		t.Fatalf("after the scrub: %+v, %+v", h, fsck(p))
 	}
 
@@ -70,10 +70,10 @@ func TestCareOfRemovedFiles(t *testing.T) {
 	if doc := fsck(p); doc.Bad != 2 || len(doc.Damaged) != 0 {
 		t.Fatalf("%+v", doc)
 	}
-	until(t, "the replicas that fsck has found are healed", func() bool { return fsck(p).Bad == 0 })
+	waitUntil(t, "the replicas that fsck has found are healed", func() bool { return fsck(p).Bad == 0 })
 
-	b.ctl(1, 0, "", "peer", "drain", b.Peer(3).Name(), "--wait")
-	b.Peer(3).Kill()
+	fx.ctl(1, 0, "", "peer", "drain", fx.Peer(3).Name(), "--wait")
+	fx.Peer(3).Kill()
 	if doc := fsck(p); doc.Bad != 0 || len(doc.Damaged) != 0 {
 		t.Fatalf("after the drain: %+v", doc)
 	}
@@ -88,7 +88,7 @@ func TestCareOfRemovedFiles(t *testing.T) {
 	}
 
 	// After the drain, one peer has everything.
-	b.KillAll()
+	fx.KillAll()
 	for k, x := range []struct{ flag, pattern string }{
 		{"--trash", "dfs-salvage.trash/trash/%d@*"}, {"--only=/snapshot/.snapshots/s", "%d"},
 	} {
@@ -101,7 +101,7 @@ func TestCareOfRemovedFiles(t *testing.T) {
 			} else if len(found) != 1 {
 				t.Fatalf("%q for file %d after:\n%s", found, i, out)
 			}
-			b.has(found[0], bytesOf(k, i))
+			fx.wantContent(found[0], bytesOf(k, i))
 		}
 	}
 }

@@ -20,13 +20,13 @@ import (
 // hold it back.
 func TestUpgradeOnePeerAtATime(t *testing.T) {
 	harness.Together(t)
-	harness.EachRelease(t, upgradeOnePeerAtATime)
+	harness.EachRelease(t, checkRollingUpgrade)
 }
 
-func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
+func checkRollingUpgrade(t *testing.T, r *harness.Release) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{From: r.Programs(t)})
-	l := newLoad(t)
+	load := newWorkload(t)
 	// snapshots and quotas came with the trash
 	hasTrash := r.Level >= level.Safety
 	wantKeep := "off"
@@ -34,34 +34,34 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 		wantKeep = "7d"
 	}
 
-	busy := func(what string, during func(), peers ...*harness.Peer) {
+	underLoad := func(what string, during func(), peers ...*harness.Peer) {
 		t.Helper()
-		end := l.start(peers...)
-		endTasks := tasks(t, peers)
+		end := load.start(peers...)
+		endTasks := startTaskLoad(t, peers)
 		during()
-		after(time.Second)
+		sleep(time.Second)
 		t.Logf("%s: %v; %d tasks", what, end(), endTasks())
 	}
 
 	for i, p := range c.Peers() {
-		busy(p.Name()+" is updated", func() {
+		underLoad(p.Name()+" is updated", func() {
 			if code, took := p.Terminate(); code != 0 {
 				t.Errorf("%s ended with exit code %d after %v", p.Name(), code, took)
 			}
 			p.From = ""
 			p.Restart()
-		}, others(c, p)...)
+		}, otherPeers(c, p)...)
 		if t.Failed() {
 			return
 		}
 
-		busy("all work", func() {}, c.Peers()...)
+		underLoad("all work", func() {}, c.Peers()...)
 		if i == 2 {
 			break
 		}
 
 		for _, q := range c.Peers()[:i+1] {
-			until(t, q.Name()+" says who holds the format level back", func() bool {
+			waitUntil(t, q.Name()+" says who holds the format level back", func() bool {
 				return strings.Contains(q.Status().Cluster.FormatReason, "peer-3 runs an older dfs")
 			})
 			if n := q.Status().Cluster.FormatLevel; n != r.Level {
@@ -80,12 +80,14 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 			}
 		}
 		if i == 1 && !hasTrash {
-			snapshotsAreRefused(t, p)
+			wantSnapshotsRefused(t, p)
 		}
 	}
 
 	for _, p := range c.Peers() {
-		until(t, "the new format level begins", func() bool { return p.Status().Cluster.FormatLevel == level.Newest })
+		waitUntil(t, "the new format level begins", func() bool {
+			return p.Status().Cluster.FormatLevel == level.Newest
+		})
 		if why := p.Status().Cluster.FormatReason; why != "" {
 			t.Errorf("%s is held back by %s", p.Name(), why)
 		}
@@ -95,12 +97,13 @@ func upgradeOnePeerAtATime(t *testing.T, r *harness.Release) {
 	}
 
 	c.WaitHealthy()
-	busy("at the new level", func() { takeSnapshot(t, c.Peer(1), "") }, c.Peers()...)
-	l.same(c.Peers())
+	underLoad("at the new level", func() { takeSnapshot(t, c.Peer(1), "") }, c.Peers()...)
+	load.verifyOnPeers(c.Peers())
 }
 
-// tasks submits one task after the other through each peer. The result ends that and returns the number of tasks.
-func tasks(t *testing.T, peers []*harness.Peer) (end func() int) {
+// startTaskLoad submits one task after the other through each peer. The result ends that and returns the number of
+// tasks.
+func startTaskLoad(t *testing.T, peers []*harness.Peer) (end func() int) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var work sync.WaitGroup
 	done := make([]int, len(peers))
@@ -144,9 +147,10 @@ func TestVersionsJoinEachOther(t *testing.T) {
 
 	for i, p := range c.Peers() {
 		name := fmt.Sprint("by-", i+1)
-		must(t, os.WriteFile(p.Path(name), content(uint64(i), 100_000), 0o644))
+		must(t, os.WriteFile(p.Path(name), seededBytes(uint64(i), 100_000), 0o644))
 		for _, q := range c.Peers() {
-			if got, err := os.ReadFile(q.Path(name)); err != nil || string(got) != string(content(uint64(i), 100_000)) {
+			if got, err := os.ReadFile(q.Path(name)); err != nil ||
+				string(got) != string(seededBytes(uint64(i), 100_000)) {
 				t.Errorf("%s on %s: %d bytes, %v", name, q.Name(), len(got), err)
 			}
 		}
@@ -168,7 +172,7 @@ func TestVersionsJoinEachOther(t *testing.T) {
 
 	tiny("on two peers", 2)
 	const both = "peer-1 runs an older dfs, peer-3 runs an older dfs"
-	until(t, "status names both", func() bool { return second.Status().Cluster.FormatReason == both })
+	waitUntil(t, "status names both", func() bool { return second.Status().Cluster.FormatReason == both })
 	if n := second.Status().Cluster.FormatLevel; n != level.First {
 		t.Errorf("format level %d", n)
 	}
@@ -187,7 +191,9 @@ func TestVersionsJoinEachOther(t *testing.T) {
 		p.From = ""
 		p.Restart()
 	}
-	until(t, "the new format level begins", func() bool { return second.Status().Cluster.FormatLevel == level.Newest })
+	waitUntil(t, "the new format level begins", func() bool {
+		return second.Status().Cluster.FormatLevel == level.Newest
+	})
 	for _, args := range [][]string{{"set", second.Path(), "ec=2+1"}, {"convert", "--wait", second.Path()}} {
 		if out, code := second.Ctl(append([]string{"layout"}, args...)...); code != 0 {
 			t.Errorf("layout %v at the new level: exit code %d, %s", args, code, out)
@@ -197,7 +203,8 @@ func TestVersionsJoinEachOther(t *testing.T) {
 	tiny("in its inode, which every peer has", 3)
 	for i := range 3 {
 		name := fmt.Sprint("by-", i+1)
-		if got, err := os.ReadFile(third.Path(name)); err != nil || string(got) != string(content(uint64(i), 100_000)) {
+		if got, err := os.ReadFile(third.Path(name)); err != nil ||
+			string(got) != string(seededBytes(uint64(i), 100_000)) {
 			t.Errorf("%s in a stripe: %d bytes, %v", name, len(got), err)
 		}
 	}
@@ -223,7 +230,7 @@ func TestVersionsJoinEachOther(t *testing.T) {
 
 	// The first release cannot decrypt what a peer of a new cluster stores. It refuses that, and deletes nothing.
 	alone := harness.Start(t, 1, harness.Options{}).Peer(1)
-	must(t, os.WriteFile(alone.Path("f"), content(1, 100_000), 0o644))
+	must(t, os.WriteFile(alone.Path("f"), seededBytes(1, 100_000), 0o644))
 
 	alone.Terminate()
 	alone.From = old
@@ -232,7 +239,7 @@ func TestVersionsJoinEachOther(t *testing.T) {
 	}
 	alone.From = ""
 	alone.Restart()
-	if got, err := os.ReadFile(alone.Path("f")); err != nil || string(got) != string(content(1, 100_000)) {
+	if got, err := os.ReadFile(alone.Path("f")); err != nil || string(got) != string(seededBytes(1, 100_000)) {
 		t.Errorf("after the first release was refused: %d bytes, %v", len(got), err)
 	}
 }

@@ -14,28 +14,28 @@ const clipBytes = 2 * mib
 
 // camera records numbered clips, and deletes the oldest ones for room.
 type camera struct {
-	bin
+	clusterFixture
 	dir          string
 	oldest, next int
 }
 
 func (c *camera) clip(n int) string { return filepath.Join(c.dir, fmt.Sprint(n)) }
 
-func (c *camera) room() int64 {
+func (c *camera) availableBytes() int64 {
 	_, available := df(c.t, c.dir)
 	return available
 }
 
 func (c *camera) record() {
 	c.t.Helper()
-	c.must(os.WriteFile(c.clip(c.next), content(uint64(c.next), clipBytes), 0o644))
+	c.must(os.WriteFile(c.clip(c.next), seededBytes(uint64(c.next), clipBytes), 0o644))
 	c.next++
 }
 
 // recycle deletes until df shows room for three clips, and records them. On ext4, each deletion adds a clip's size.
 func (c *camera) recycle(pause time.Duration) {
 	c.t.Helper()
-	shown := []int64{c.room()}
+	shown := []int64{c.availableBytes()}
 	onExt4 := max(0, 3-int(shown[0]/clipBytes))
 	for shown[len(shown)-1] < 3*clipBytes {
 		if len(shown) > onExt4+1 {
@@ -44,7 +44,7 @@ func (c *camera) recycle(pause time.Duration) {
 		c.must(os.Remove(c.clip(c.oldest)))
 		c.oldest++
 		<-time.After(pause)
-		shown = append(shown, c.room())
+		shown = append(shown, c.availableBytes())
 	}
 	c.t.Logf("df has shown %d", shown)
 	for range 3 {
@@ -57,19 +57,19 @@ func TestRecorderDeletesOnlyWhatItNeeds(t *testing.T) {
 		for i, machine := range []string{"server", "other"} {
 			t.Run("trash="+keep+","+machine, func(t *testing.T) {
 				harness.Together(t)
-				b := bin{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "100M"}}), t}
-				p := b.Peer(i + 1)
-				c := &camera{bin: b, dir: p.Path("camera")}
-				b.must(os.Mkdir(c.dir, 0o755), os.Mkdir(p.Path("photos"), 0o755))
-				b.ctl(i+1, 0, "", "trash", "keep", c.dir, keep)
-				for c.room() >= 2*clipBytes {
+				fx := clusterFixture{harness.Start(t, 2, harness.Options{Args: []string{"--capacity", "100M"}}), t}
+				p := fx.Peer(i + 1)
+				c := &camera{clusterFixture: fx, dir: p.Path("camera")}
+				fx.must(os.Mkdir(c.dir, 0o755), os.Mkdir(p.Path("photos"), 0o755))
+				fx.ctl(i+1, 0, "", "trash", "keep", c.dir, keep)
+				for c.availableBytes() >= 2*clipBytes {
 					c.record()
 				}
 
 				fitted := c.next
 				for round, pause := range []time.Duration{0, 0, time.Second, 0, time.Second, 0} {
 					if round == 3 { // deleted bytes now pass through shadows
-						b.ctl(i+1, 0, "", "snapshot", "create", p.Path("photos"), "elsewhere")
+						fx.ctl(i+1, 0, "", "snapshot", "create", p.Path("photos"), "elsewhere")
 					}
 					c.recycle(pause)
 					if kept := c.next - c.oldest; kept < fitted-1 {
@@ -77,9 +77,9 @@ func TestRecorderDeletesOnlyWhatItNeeds(t *testing.T) {
 					}
 				}
 
-				c.dir = b.Peer(2 - i).Path("camera")
+				c.dir = fx.Peer(2 - i).Path("camera")
 				for n := c.oldest; n < c.next; n++ {
-					b.has(c.clip(n), content(uint64(n), clipBytes))
+					fx.wantContent(c.clip(n), seededBytes(uint64(n), clipBytes))
 				}
 			})
 		}

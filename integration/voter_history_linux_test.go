@@ -35,20 +35,20 @@ func backUpPeers(t *testing.T, c *harness.Cluster, peers ...*harness.Peer) (rest
 	}
 }
 
-func stopPeer(p *harness.Peer) { p.Terminate() }
+func terminatePeer(p *harness.Peer) { p.Terminate() }
 
-// series is a number of files whose names and contents follow from a word.
-type series struct {
+// fileSeries is a number of files whose names and contents follow from a word.
+type fileSeries struct {
 	word  string
 	files int
 }
 
-func (s series) file(i int) (name string, data []byte) {
+func (s fileSeries) file(i int) (name string, data []byte) {
 	name = fmt.Sprint(s.word, i)
 	return name, bytes.Repeat([]byte(name), 10_000)
 }
 
-func (s series) write(t *testing.T, p *harness.Peer) {
+func (s fileSeries) write(t *testing.T, p *harness.Peer) {
 	t.Helper()
 	for i := range s.files {
 		name, data := s.file(i)
@@ -56,8 +56,8 @@ func (s series) write(t *testing.T, p *harness.Peer) {
 	}
 }
 
-// aloneIn checks that dir has these files and no others.
-func (s series) aloneIn(t *testing.T, dir string) {
+// wantOnlyIn checks that dir has these files and no others.
+func (s fileSeries) wantOnlyIn(t *testing.T, dir string) {
 	t.Helper()
 	if all, err := os.ReadDir(dir); err != nil || len(all) != s.files {
 		t.Fatalf("%s has %v, %v; want %v", dir, all, err, s)
@@ -70,10 +70,10 @@ func (s series) aloneIn(t *testing.T, dir string) {
 	}
 }
 
-// awaitDifference waits until a peer has stopped because of a different history, and advises a command.
-func awaitDifference(t *testing.T, p *harness.Peer, command string) {
+// awaitDivergence waits until a peer has stopped because of a different history, and advises a command.
+func awaitDivergence(t *testing.T, p *harness.Peer, command string) {
 	t.Helper()
-	until(t, p.Name()+" reports the different history", func() bool {
+	waitUntil(t, p.Name()+" reports the different history", func() bool {
 		if _, err := os.Stat(filepath.Join(p.Data, "diverged.json")); err != nil {
 			return false
 		}
@@ -83,7 +83,7 @@ func awaitDifference(t *testing.T, p *harness.Peer, command string) {
 	})
 }
 
-func clusterCommand(t *testing.T, p *harness.Peer, verb string) {
+func previewAndConfirm(t *testing.T, p *harness.Peer, verb string) {
 	t.Helper()
 	if out, code := p.Ctl("cluster", verb); code != 0 || !strings.Contains(out, "salvage") {
 		t.Fatalf("preview of %s on %s: %d %s", verb, p.Name(), code, out)
@@ -99,12 +99,12 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 	harness.Together(t)
 	for _, x := range []struct {
 		name   string
-		sides  [2]series // of the voter and of the other
+		sides  [2]fileSeries // of the voter and of the other
 		stop   func(*harness.Peer)
 		chosen int
 	}{
-		{"the voter has more entries", [2]series{{"photo", 30}, {"tax", 10}}, (*harness.Peer).Kill, 1},
-		{"the voter has fewer entries", [2]series{{"photo", 3}, {"tax", 30}}, stopPeer, 0},
+		{"the voter has more entries", [2]fileSeries{{"photo", 30}, {"tax", 10}}, (*harness.Peer).Kill, 1},
+		{"the voter has fewer entries", [2]fileSeries{{"photo", 3}, {"tax", 30}}, terminatePeer, 0},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			harness.Together(t)
@@ -119,7 +119,7 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 
 			other.Up()
 			for _, p := range c.Peers() {
-				awaitDifference(t, p, "recover")
+				awaitDivergence(t, p, "recover")
 				if out, _ := p.Ctl("cluster", "recover"); !strings.Contains(out, "peer-1 was set back") {
 					t.Errorf("%s does not name the restored side: %s", p.Name(), out)
 				}
@@ -136,19 +136,19 @@ func TestRestoredVoterHasADifferentHistory(t *testing.T) {
 				p.Terminate()
 				saved := t.TempDir()
 				harness.Shell(t, saved, fmt.Sprintf("%q salvage %q --to .", harness.Program("dfsd"), p.Data))
-				x.sides[i].aloneIn(t, saved)
+				x.sides[i].wantOnlyIn(t, saved)
 			}
 
 			for _, p := range c.Peers() { // the voter remembers the difference while the other is off
 				p.Up()
-				awaitDifference(t, p, "recover")
+				awaitDivergence(t, p, "recover")
 			}
 
-			clusterCommand(t, c.Peers()[x.chosen], "recover")
-			clusterCommand(t, c.Peers()[1-x.chosen], "rejoin")
+			previewAndConfirm(t, c.Peers()[x.chosen], "recover")
+			previewAndConfirm(t, c.Peers()[1-x.chosen], "rejoin")
 			c.WaitHealthy()
 			for _, p := range c.Peers() {
-				x.sides[x.chosen].aloneIn(t, p.Mount)
+				x.sides[x.chosen].wantOnlyIn(t, p.Mount)
 			}
 		})
 	}
@@ -161,7 +161,7 @@ func TestRestoreOfTheVoterIsUndone(t *testing.T) {
 	c := harness.Start(t, 2, harness.Options{})
 	voter := c.Peer(1)
 	other := c.Peer(2)
-	tax := series{"tax", 10}
+	tax := fileSeries{"tax", 10}
 
 	restore := backUpPeers(t, c, voter)
 	tax.write(t, other)
@@ -172,8 +172,8 @@ func TestRestoreOfTheVoterIsUndone(t *testing.T) {
 	})
 
 	voter.Up()
-	awaitDifference(t, voter, "recover")
-	awaitDifference(t, other, "recover")
+	awaitDivergence(t, voter, "recover")
+	awaitDivergence(t, other, "recover")
 
 	voter.Terminate()
 	must(t, os.RemoveAll(voter.Data))
@@ -181,7 +181,7 @@ func TestRestoreOfTheVoterIsUndone(t *testing.T) {
 	voter.Restart()
 	other.WaitReady()
 	c.WaitHealthy()
-	tax.aloneIn(t, other.Mount)
+	tax.wantOnlyIn(t, other.Mount)
 }
 
 // A minority of three voters, or a peer that is no admin, stops only itself. It rejoins without a recovery.
@@ -201,8 +201,8 @@ func TestDifferentHistoryOfAMinority(t *testing.T) {
 			}
 
 			restore := backUpPeers(t, c, restored...)
-			series{"tax", 10}.write(t, first)
-			restore(stopPeer)
+			fileSeries{"tax", 10}.write(t, first)
+			restore(terminatePeer)
 			for _, p := range restored {
 				p.Up()
 			}
@@ -210,21 +210,21 @@ func TestDifferentHistoryOfAMinority(t *testing.T) {
 			first.WaitReady()
 			daemon := first.Daemon()
 			last.Up()
-			awaitDifference(t, last, "rejoin")
+			awaitDivergence(t, last, "rejoin")
 
-			photos := series{"photo", 5}
+			photos := fileSeries{"photo", 5}
 			photos.write(t, first)
-			until(t, "the others name the way out", func() bool {
+			waitUntil(t, "the others name the way out", func() bool {
 				return strings.Contains(first.Status().Cluster.Reason, "different history; `dfsctl cluster rejoin`")
 			})
-			until(t, "they do not count on its copies", func() bool {
+			waitUntil(t, "they do not count on its copies", func() bool {
 				return slices.ContainsFunc(first.Status().Peers,
 					func(p admin.PeerStatus) bool { return p.State == "dead" })
 			})
 
-			clusterCommand(t, last, "rejoin")
+			previewAndConfirm(t, last, "rejoin")
 			c.WaitHealthy()
-			photos.aloneIn(t, last.Mount)
+			photos.wantOnlyIn(t, last.Mount)
 			if first.Daemon() != daemon {
 				t.Error("the majority has restarted")
 			}
@@ -237,7 +237,7 @@ func TestRestoredFollowerCatchesUp(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 2, harness.Options{})
 	follower := c.Peer(2)
-	tax := series{"tax", 10}
+	tax := fileSeries{"tax", 10}
 
 	restore := backUpPeers(t, c, follower)
 	tax.write(t, follower)
@@ -249,5 +249,5 @@ func TestRestoredFollowerCatchesUp(t *testing.T) {
 
 	follower.Restart()
 	c.WaitHealthy()
-	tax.aloneIn(t, follower.Mount)
+	tax.wantOnlyIn(t, follower.Mount)
 }

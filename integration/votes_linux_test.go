@@ -29,7 +29,7 @@ func writeAround(t *testing.T, p *harness.Peer, prefix string, steps ...func()) 
 			if f, failure = os.Create(p.Path(fmt.Sprint(prefix, count))); failure != nil {
 				return
 			}
-			if _, failure = f.Write(content(uint64(count), 100+count%3*20_000)); failure == nil && count%2 == 0 {
+			if _, failure = f.Write(seededBytes(uint64(count), 100+count%3*20_000)); failure == nil && count%2 == 0 {
 				failure = f.Sync()
 			}
 			if failure = errors.Join(failure, f.Close()); failure != nil {
@@ -66,7 +66,7 @@ func writeAround(t *testing.T, p *harness.Peer, prefix string, steps ...func()) 
 		t.Helper()
 		for i := range count + 1 {
 			got, err := os.ReadFile(on.Path(fmt.Sprint(prefix, i)))
-			if err != nil || !bytes.Equal(got, content(uint64(i), 100+i%3*20_000)) {
+			if err != nil || !bytes.Equal(got, seededBytes(uint64(i), 100+i%3*20_000)) {
 				t.Fatalf("%s%d on %s: %d bytes, %v", prefix, i, on.Name(), len(got), err)
 			}
 		}
@@ -86,7 +86,7 @@ func TestTwoPeersStopInTurn(t *testing.T) {
 	off, on := c.Peer(1), c.Peer(2)
 	const advice = "run on peer-2: dfsd config set vote spare"
 	wantInStatus(t, off, advice)
-	until(t, "join gives the advice", func() bool { return on.CountInLog(advice) > 0 })
+	waitUntil(t, "join gives the advice", func() bool { return on.CountInLog(advice) > 0 })
 
 	if out, _ := off.Dfsd("stop"); !strings.Contains(out, "the drive stops on the other machines") {
 		t.Errorf("stop says %q", out)
@@ -94,7 +94,7 @@ func TestTwoPeersStopInTurn(t *testing.T) {
 	off.AwaitExit()
 	off.Restart()
 
-	configure(t, on, 0, "reloaded", "set", "vote", "spare")
+	wantConfig(t, on, 0, "reloaded", "set", "vote", "spare")
 	c.WaitHealthy()
 
 	earlier := func(*harness.Peer) {}
@@ -112,7 +112,7 @@ func TestTwoPeersStopInTurn(t *testing.T) {
 	earlier(on)
 
 	off.Terminate()
-	until(t, "the last peer says that it must come on first", func() bool {
+	waitUntil(t, "the last peer says that it must come on first", func() bool {
 		return strings.Contains(on.Status().Self.IfStopped, "must come on first")
 	})
 }

@@ -10,11 +10,11 @@ import (
 	"dfs/integration/harness"
 )
 
-func (h household) linksEndWithTheirObjects(t *testing.T) {
+func (fx davFixture) checkLinksEndWithTargets(t *testing.T) {
 	const asNobody = `setpriv --reuid 65534 sh -ec `
 	share := func(dir string) (file, folder *davServer) {
-		harness.Shell(t, h.peer.Mount, `mkdir -pm 777 $0/d; echo old >$0/d/f`, dir)
-		return h.serve(t, "link add "+dir+"/d/f"), h.serve(t, "link add "+dir+"/d")
+		harness.Shell(t, fx.peer.Mount, `mkdir -pm 777 $0/d; echo old >$0/d/f`, dir)
+		return fx.runServe(t, "link add "+dir+"/d/f"), fx.runServe(t, "link add "+dir+"/d")
 	}
 	for i, c := range []struct {
 		script       string
@@ -30,18 +30,18 @@ func (h household) linksEndWithTheirObjects(t *testing.T) {
 	} {
 		dir := fmt.Sprint("shared", i)
 		file, folder := share(dir)
-		harness.Shell(t, h.peer.Path(dir), c.script, harness.Program("dfsctl"))
-		h.try(file, c.file, "GET f", "old\n")
-		h.try(folder, c.folder, "GET f", "old\n")
+		harness.Shell(t, fx.peer.Path(dir), c.script, harness.Program("dfsctl"))
+		fx.request(file, c.file, "GET f", "old\n")
+		fx.request(folder, c.folder, "GET f", "old\n")
 	}
 
 	file, folder := share("before-update")
-	harness.Shell(t, h.state, `sed -i '/"object"/d' access.json`)
-	until(t, "older links are bound", func() bool {
-		text, _ := os.ReadFile(filepath.Join(h.state, "access.json"))
+	harness.Shell(t, fx.state, `sed -i '/"object"/d' access.json`)
+	waitUntil(t, "older links are bound", func() bool {
+		text, _ := os.ReadFile(filepath.Join(fx.state, "access.json"))
 		return bytes.Contains(text, []byte(`"object"`))
 	})
-	h.try(folder, 200, "GET f")
-	harness.Shell(t, h.peer.Path("before-update"), `rm d/f; echo new >d/f`)
-	h.try(file, 410, "GET f")
+	fx.request(folder, 200, "GET f")
+	harness.Shell(t, fx.peer.Path("before-update"), `rm d/f; echo new >d/f`)
+	fx.request(file, 410, "GET f")
 }

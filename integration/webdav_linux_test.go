@@ -97,7 +97,7 @@ func (s *davServer) send(method, name string, body io.Reader, headers ...string)
 	return answer.StatusCode, answer.Header, text
 }
 
-func (s *davServer) ask(want int, method, name string, body []byte, headers ...string) []byte {
+func (s *davServer) wantStatus(want int, method, name string, body []byte, headers ...string) []byte {
 	s.t.Helper()
 	status, _, text := s.send(method, name, bytes.NewReader(body), headers...)
 	if status != want {
@@ -106,17 +106,18 @@ func (s *davServer) ask(want int, method, name string, body []byte, headers ...s
 	return text
 }
 
-// halfUpload returns when the server has written bytes of an upload. finish sends the rest, and returns the status.
-func (s *davServer) halfUpload(name string) (finish func() int) {
+// startPartialUpload returns when the server has written bytes of an upload. finish sends the rest, and returns the
+// status.
+func (s *davServer) startPartialUpload(name string) (finish func() int) {
 	from, to := io.Pipe()
 	status := make(chan int, 1)
 	go func() {
 		code, _, _ := s.send("PUT", name, from)
 		status <- code
 	}()
-	_, err := to.Write(content(9, 1<<20))
+	_, err := to.Write(seededBytes(9, 1<<20))
 	must(s.t, err)
-	until(s.t, "the server has written a part", func() bool {
+	waitUntil(s.t, "the server has written a part", func() bool {
 		open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", s.cmd.Process.Pid))
 		for _, fd := range open {
 			if info, err := os.Stat(fd); err == nil && info.Size() > 0 && info.Sys().(*syscall.Stat_t).Nlink == 0 {
@@ -137,63 +138,63 @@ func TestWebDAVSurvives(t *testing.T) {
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)
 	state := t.TempDir()
 	s := startWebDAV(t, p.Mount, state)
-	old := content(1, 700_000)
+	old := seededBytes(1, 700_000)
 
-	intact := func() {
+	wantIntact := func() {
 		t.Helper()
 		names, err := os.ReadDir(p.Mount)
-		if got := s.ask(200, "GET", "a", nil); !bytes.Equal(got, old) || len(names) != 1 {
+		if got := s.wantStatus(200, "GET", "a", nil); !bytes.Equal(got, old) || len(names) != 1 {
 			t.Fatalf("the file has %d bytes; the directory has %v, %v", len(got), names, err)
 		}
 	}
 
-	s.ask(201, "PUT", "a", []byte("first"))
-	s.ask(204, "PUT", "a", old)
+	s.wantStatus(201, "PUT", "a", []byte("first"))
+	s.wantStatus(204, "PUT", "a", old)
 	if out, _ := p.Ctl("trash", "list", p.Mount); !strings.Contains(out, p.Path("a")+"\n") {
 		t.Errorf("the replaced file is not in the trash: %s", out)
 	}
-	aRefusedMoveKeepsItsTarget(t, s, p)
+	checkRefusedMoveKeepsTarget(t, s, p)
 
-	finish := s.halfUpload("a")
+	finish := s.startPartialUpload("a")
 	first := s
 	s.kill()
 	finish()
 	if s = startWebDAV(t, p.Mount, state); s.password != first.password || s.fingerprint != first.fingerprint {
 		t.Error("the password or the certificate has changed")
 	}
-	intact()
+	wantIntact()
 
-	finish = s.halfUpload("a")
+	finish = s.startPartialUpload("a")
 	p.Kill()
 	if status := finish(); status/100 == 2 {
 		t.Errorf("an upload without a daemon: %d", status)
 	}
 	p.Restart()
-	intact()
+	wantIntact()
 
 	if code, _ := p.Terminate(); code != 0 {
 		t.Errorf("the peer ends with %d", code)
 	}
-	s.ask(503, "PROPFIND", "", nil, "Depth: 1")
-	s.ask(503, "MKCOL", "beneath", nil)
+	s.wantStatus(503, "PROPFIND", "", nil, "Depth: 1")
+	s.wantStatus(503, "MKCOL", "beneath", nil)
 	p.Restart()
-	intact()
+	wantIntact()
 	must(t, s.cmd.Process.Signal(syscall.SIGTERM))
 	must(t, s.cmd.Wait())
 }
 
-func aRefusedMoveKeepsItsTarget(t *testing.T, s *davServer, p *harness.Peer) {
+func checkRefusedMoveKeepsTarget(t *testing.T, s *davServer, p *harness.Peer) {
 	for _, dir := range []string{"d", "d/album", "d/quota", "d/quota/album"} {
-		s.ask(201, "MKCOL", dir, nil)
+		s.wantStatus(201, "MKCOL", dir, nil)
 	}
-	s.ask(201, "PUT", "d/quota/album/kept", nil)
+	s.wantStatus(201, "PUT", "d/quota/album/kept", nil)
 	if out, code := p.Ctl("quota", "set", p.Path("d/quota"), "files=2"); code != 0 {
 		t.Fatal(out)
 	}
-	s.ask(507, "MOVE", "d/album", nil, "Destination: /d/quota/album")
-	s.ask(200, "GET", "d/quota/album/kept", nil)
-	s.ask(204, "DELETE", "d/album", nil)
-	s.ask(204, "DELETE", "d", nil)
+	s.wantStatus(507, "MOVE", "d/album", nil, "Destination: /d/quota/album")
+	s.wantStatus(200, "GET", "d/quota/album/kept", nil)
+	s.wantStatus(204, "DELETE", "d/album", nil)
+	s.wantStatus(204, "DELETE", "d", nil)
 }
 
 // All peers lose power right after an answer.
@@ -206,27 +207,27 @@ func TestWebDAVAnswersAreDurable(t *testing.T) {
 
 	for cut, last := range []string{"new", "replaced", "copied", "moved"} {
 		dir := last + "/"
-		data := content(uint64(cut), 300_000)
-		s.ask(201, "MKCOL", dir, nil) // a new directory is delegated, so its changes do not wait by themselves
-		s.ask(201, "PUT", dir+"old", data)
+		data := seededBytes(uint64(cut), 300_000)
+		s.wantStatus(201, "MKCOL", dir, nil) // a new directory is delegated, so its changes do not wait by themselves
+		s.wantStatus(201, "PUT", dir+"old", data)
 		switch last {
 		case "new":
-			s.ask(201, "PUT", dir+"a", data)
+			s.wantStatus(201, "PUT", dir+"a", data)
 		case "replaced":
-			s.ask(201, "PUT", dir+"a", []byte("earlier"))
-			s.ask(204, "PUT", dir+"a", data)
+			s.wantStatus(201, "PUT", dir+"a", []byte("earlier"))
+			s.wantStatus(204, "PUT", dir+"a", data)
 		case "copied":
-			s.ask(201, "COPY", dir, nil, "Destination: /tree")
-			s.ask(201, "COPY", "tree/old", nil, "Destination: /"+dir+"a")
+			s.wantStatus(201, "COPY", dir, nil, "Destination: /tree")
+			s.wantStatus(201, "COPY", "tree/old", nil, "Destination: /"+dir+"a")
 		case "moved":
-			s.ask(201, "MOVE", dir+"old", nil, "Destination: /"+dir+"a")
+			s.wantStatus(201, "MOVE", dir+"old", nil, "Destination: /"+dir+"a")
 		}
 
 		d.Cut(t)
 		c.KillAll()
 		d.Replug(t)
 		c.RestartAll()
-		if got := s.ask(200, "GET", dir+"a", nil); !bytes.Equal(got, data) {
+		if got := s.wantStatus(200, "GET", dir+"a", nil); !bytes.Equal(got, data) {
 			t.Errorf("the %s file has %d of %d bytes", last, len(got), len(data))
 		}
 	}
@@ -252,13 +253,13 @@ func TestWebDAVClients(t *testing.T) {
 			}
 		}
 	})
-	t.Run("rclone", func(t *testing.T) { webdavWithRclone(t, serve(t, "rclone"), c.Peer(3).Path("rclone")) })
+	t.Run("rclone", func(t *testing.T) { checkRclone(t, serve(t, "rclone"), c.Peer(3).Path("rclone")) })
 
 	t.Run("tags", func(t *testing.T) {
 		s := serve(t, "tags")
 		file := c.Peer(3).Path("tags", "a")
 		tag := "*"
-		s.ask(201, "PUT", "a", nil)
+		s.wantStatus(201, "PUT", "a", nil)
 		for range 2 { // the tag in the answer to an upload is good for the next one
 			status, h, _ := s.send("PUT", "a", strings.NewReader("one"), "If-Match: "+tag, "X-OC-Mtime: 5")
 			tag = h.Get("ETag")
@@ -268,7 +269,7 @@ func TestWebDAVClients(t *testing.T) {
 			mustRead(t, file, []byte("one"))
 		}
 		harness.Shell(t, "/", `printf two >"$0" && touch -d @5 "$0"`, file)
-		s.ask(412, "PUT", "a", nil, "If-Match: "+tag)
+		s.wantStatus(412, "PUT", "a", nil, "If-Match: "+tag)
 	})
 
 	t.Run("quota", func(t *testing.T) {
@@ -276,20 +277,20 @@ func TestWebDAVClients(t *testing.T) {
 		if out, code := p.Ctl("quota", "set", p.Path("quota"), "bytes=1M"); code != 0 {
 			t.Fatal(out)
 		}
-		s.ask(201, "PUT", "a", []byte("old"))
-		s.ask(507, "PUT", "a", content(1, 1200_000))
-		if got := s.ask(200, "GET", "a", nil); string(got) != "old" {
+		s.wantStatus(201, "PUT", "a", []byte("old"))
+		s.wantStatus(507, "PUT", "a", seededBytes(1, 1200_000))
+		if got := s.wantStatus(200, "GET", "a", nil); string(got) != "old" {
 			t.Errorf("%d bytes", len(got))
 		}
 	})
 
 	t.Run("one of two servers wins", func(t *testing.T) {
 		servers := []*davServer{serve(t, "race"), startWebDAV(t, c.Peer(2).Path("race"), t.TempDir())}
-		servers[0].ask(201, "PUT", "a", nil)
-		servers[1].ask(207, "PROPFIND", "", nil, "Depth: 1") // remembers that the file has no properties
-		servers[0].ask(207, "PROPPATCH", "a", []byte(
+		servers[0].wantStatus(201, "PUT", "a", nil)
+		servers[1].wantStatus(207, "PROPFIND", "", nil, "Depth: 1") // remembers that the file has no properties
+		servers[0].wantStatus(207, "PROPPATCH", "a", []byte(
 			`<propertyupdate xmlns="DAV:"><set><prop><colour xmlns="x">red</colour></prop></set></propertyupdate>`))
-		if got := servers[1].ask(207, "PROPFIND", "", nil, "Depth: 1"); !bytes.Contains(got, []byte(">red<")) {
+		if got := servers[1].wantStatus(207, "PROPFIND", "", nil, "Depth: 1"); !bytes.Contains(got, []byte(">red<")) {
 			t.Errorf("stale properties: %s", got)
 		}
 
@@ -311,20 +312,20 @@ func TestWebDAVClients(t *testing.T) {
 				})
 			}
 			all.Wait()
-			if len(won) != 1 || string(servers[1].ask(200, "GET", "a", nil)) != <-won {
+			if len(won) != 1 || string(servers[1].wantStatus(200, "GET", "a", nil)) != <-won {
 				t.Fatalf("round %d has no single winner", round)
 			}
 		}
 	})
 }
 
-// webdavWithRclone copies a tree in and out. mounted is the served directory on another peer.
-func webdavWithRclone(t *testing.T, s *davServer, mounted string) {
+// checkRclone copies a tree in and out. mounted is the served directory on another peer.
+func checkRclone(t *testing.T, s *davServer, mounted string) {
 	harness.NeedProgram(t, "rclone", "rclone")
 	dir := t.TempDir()
 	must(t, os.MkdirAll(filepath.Join(dir, "in", "sub dir", "empty"), 0o755))
 	for i, name := range []string{"empty", "a+b;c&d=e", "100% #1?", "sub dir/Grüße 写真", `<"'>`, "large"} {
-		must(t, os.WriteFile(filepath.Join(dir, "in", name), content(uint64(i), i*i*i*i*20_000), 0o644))
+		must(t, os.WriteFile(filepath.Join(dir, "in", name), seededBytes(uint64(i), i*i*i*i*20_000), 0o644))
 	}
 	harness.Shell(t, dir, `
 		export RCLONE_CONFIG=/dev/null RCLONE_WEBDAV_URL=$0 RCLONE_CA_CERT=$1 RCLONE_WEBDAV_USER=ann RCLONE_RETRIES=1

@@ -13,8 +13,8 @@ import (
 	"dfs/integration/harness"
 )
 
-// writeBacks are the ways in which a change of an open file becomes visible. m is the file's mapping.
-var writeBacks = []struct {
+// writeBackMethods are the ways in which a change of an open file becomes visible. m is the file's mapping.
+var writeBackMethods = []struct {
 	how   string
 	flags int // for opening the file
 	write func(f *os.File, m []byte, text string) error
@@ -47,10 +47,10 @@ func writeHead(f *os.File, _ []byte, text string) error {
 	return err
 }
 
-// writeBack changes files that stay open. Another mount must read what was written back, whether it opens the file
+// checkWriteBack changes files that stay open. Another mount must read what was written back, whether it opens the file
 // afterwards, has it open or has it mapped.
-func writeBack(t *testing.T, c *harness.Cluster) {
-	for i, x := range writeBacks {
+func checkWriteBack(t *testing.T, c *harness.Cluster) {
+	for i, x := range writeBackMethods {
 		t.Run(x.how, func(t *testing.T) {
 			w, r := c.Peer(1+i%3), c.Peer(1+(i+1)%3)
 			name := fmt.Sprint("open-", i)
@@ -58,8 +58,8 @@ func writeBack(t *testing.T, c *harness.Cluster) {
 				t.Fatal(err)
 			}
 
-			f, m := mapped(t, w.Path(name), os.O_RDWR|x.flags)
-			g, seen := mapped(t, r.Path(name), os.O_RDWR)
+			f, m := openAndMap(t, w.Path(name), os.O_RDWR|x.flags)
+			g, seen := openAndMap(t, r.Path(name), os.O_RDWR)
 			for n := range 10 {
 				text := fmt.Sprintf("new, %d ", n)
 				read := func() error {
@@ -104,8 +104,8 @@ func writeBack(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// mapped opens a file and maps its first page as shared memory until the test ends.
-func mapped(t *testing.T, path string, flags int) (*os.File, []byte) {
+// openAndMap opens a file and maps its first page as shared memory until the test ends.
+func openAndMap(t *testing.T, path string, flags int) (*os.File, []byte) {
 	t.Helper()
 	f, err := os.OpenFile(path, flags, 0)
 	if err != nil {

@@ -14,11 +14,11 @@ import (
 	"dfs/net/testenv"
 )
 
-// stranger is a user who has access only through ACLs.
-const stranger = 54321
+// aclOnlyUser is a user who has access only through ACLs.
+const aclOnlyUser = 54321
 
-// mayRead reports whether the stranger may open a file in a peer's mount. All users may search its directory.
-func mayRead(t *testing.T, p *harness.Peer, name string) (may bool) {
+// aclUserMayRead reports whether the stranger may open a file in a peer's mount. All users may search its directory.
+func aclUserMayRead(t *testing.T, p *harness.Peer, name string) (may bool) {
 	t.Helper()
 	root, err := unix.Open(p.Path(), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -30,8 +30,8 @@ func mayRead(t *testing.T, p *harness.Peer, name string) (may bool) {
 	go func() {
 		defer close(done)
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine, and its user id too
-		unix.Setfsgid(stranger)
-		unix.Setfsuid(stranger)
+		unix.Setfsgid(aclOnlyUser)
+		unix.Setfsuid(aclOnlyUser)
 		fd, err := unix.Openat(root, name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if may = err == nil; may {
 			unix.Close(fd)
@@ -43,7 +43,7 @@ func mayRead(t *testing.T, p *harness.Peer, name string) (may bool) {
 
 // aclFor returns an ACL that gives the owner all permissions, and the stranger perm.
 func aclFor(perm uint16) []byte {
-	return acl.ACL{{Tag: acl.UserObj, Perm: 7}, {Tag: acl.User, Perm: perm, ID: stranger}, {Tag: acl.GroupObj},
+	return acl.ACL{{Tag: acl.UserObj, Perm: 7}, {Tag: acl.User, Perm: perm, ID: aclOnlyUser}, {Tag: acl.GroupObj},
 		{Tag: acl.Mask, Perm: 7}, {Tag: acl.Other}}.Append(nil)
 }
 
@@ -96,7 +96,7 @@ func TestXattrsAndACLsAreFresh(t *testing.T) {
 			if err := unix.Setxattr(w.Path(name), access, aclFor(perm), 0); err != nil {
 				t.Fatal(err)
 			}
-			if may := mayRead(t, r, name); may != (perm&4 != 0) {
+			if may := aclUserMayRead(t, r, name); may != (perm&4 != 0) {
 				t.Errorf("round %d: the ACL gives %o, and %s lets read: %v", i, perm, r.Name(), may)
 			}
 			if got := get(r, name, access); got != string(aclFor(perm)) {
@@ -114,7 +114,7 @@ func TestXattrsAndACLsAreFresh(t *testing.T) {
 		if err := unix.Removexattr(r.Path(name), access); err != nil {
 			t.Fatal(err)
 		}
-		if mayRead(t, w, name) {
+		if aclUserMayRead(t, w, name) {
 			t.Errorf("round %d: without an ACL %s lets read", i, w.Name())
 		}
 	}
