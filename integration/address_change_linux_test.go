@@ -46,7 +46,7 @@ func TestAllMachinesMoveWhileAllAreOff(t *testing.T) {
 	t.Logf("the others have the new address of a running peer after %v", time.Since(began))
 }
 
-// awaitPeerList waits until p's list of peers is as it should be.
+// awaitPeerList waits until ok accepts the output of `dfsctl peer list` on p.
 func awaitPeerList(t *testing.T, p *harness.Peer, what string, ok func(out string) bool, args ...string) {
 	t.Helper()
 	for limit := time.After(30 * time.Second); ; {

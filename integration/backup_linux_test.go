@@ -25,8 +25,7 @@ import (
 
 const backupPassword = "RESTIC_PASSWORD=correct horse 7"
 
-// runWithEnv runs a program with only these of restic's variables, and returns its output, its messages and its exit
-// code.
+// runWithEnv runs a program with only PATH, a new HOME and env. It returns stdout, stderr and the exit code.
 func runWithEnv(t *testing.T, env []string, program string, args ...string) (out, errs string, code int) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
@@ -66,7 +65,7 @@ func wantBackupFailure(t *testing.T, env []string, wantCode int, want string, ar
 	}
 }
 
-// awaitBackup waits until the only backup in a peer's status fits.
+// awaitBackup waits until a peer's status has one backup, and fits accepts it.
 func awaitBackup(t *testing.T, p *harness.Peer, what string, fits func(admin.BackupStatus) bool) {
 	t.Helper()
 	waitUntil(t, p.Name()+" shows that the backup "+what, func() bool {

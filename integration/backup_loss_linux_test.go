@@ -13,7 +13,7 @@ import (
 // backupScript runs a script in a mount, and looks for texts in the output.
 type backupScript func(script string, want ...string)
 
-// startBackupShell starts a peer.
+// startBackupShell starts a peer, and returns it with a function that runs scripts in its mount.
 func startBackupShell(t *testing.T) (*harness.Peer, backupScript) {
 	harness.NeedProgram(t, "restic", "restic")
 	harness.Together(t)
@@ -75,7 +75,7 @@ func TestBackupReadsANegatedSetAsAShellDoes(t *testing.T) {
 		echo has $(restic ls -q latest | grep ^/) only`, "has /logs /logs/2026.log only")
 }
 
-// sftpPrelude begins a script. Its ssh starts OpenSSH's server, unless the file $repository.offline exists.
+// sftpPrelude returns script lines that fake ssh. It runs sftp-server, unless the file $repository.offline exists.
 func sftpPrelude(t *testing.T) string {
 	const server = "/usr/lib/openssh/sftp-server"
 	harness.NeedProgram(t, server, "openssh-sftp-server")
@@ -149,7 +149,7 @@ func TestRestoreCreatesNoFolderThatWasLeftOut(t *testing.T) {
 		$ctl backup restore new --from $repository; test ! -e new/films; $ctl quota list`, "/new/caf")
 }
 
-// Its files have their full sizes, so the retention would replace the good runs with zeros.
+// The files of an incomplete restore have their full sizes, so the retention would replace the good runs with zeros.
 func TestAnIncompleteRestoreIsNotBackedUp(t *testing.T) {
 	p, run := startBackupShell(t)
 	run(`mkdir d $repository.bin; echo text >d/letter; $ctl backup run d --to $repository; rm d/letter

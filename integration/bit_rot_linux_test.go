@@ -347,7 +347,7 @@ func flipRandomBits(t *testing.T, rng *rand.Rand, path string, flips int) {
 	}
 }
 
-// flipBitsBelowCache is rot that only a new read of the file finds: a process that has mapped it keeps its good pages.
+// flipBitsBelowCache replaces a file with a damaged copy, so a process that has mapped it keeps its good pages.
 // Otherwise any lookup could crash the daemon before a scrub, and it would be the next start that finds the damage.
 func flipBitsBelowCache(t *testing.T, rng *rand.Rand, path string, flips int) {
 	t.Helper()

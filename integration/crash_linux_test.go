@@ -107,7 +107,7 @@ os.kill(%d, signal.SIGSTOP) # while only the journal has that file`, p.Daemon())
 
 	rival.Want(t, `" ".join(open(name).read() for name in ("old", "log", "new", "d/log"))`, "123. 0123 123 123")
 
-	// They never replace newer bytes.
+	// Replayed writes never replace newer bytes.
 	waitUntil(t, "the daemon dies before its flush", func() bool {
 		py.Must(t, `os.pwrite(files[0], b"mine", 0)`)
 		restart := p.CrashAndWait()
@@ -121,7 +121,7 @@ os.kill(%d, signal.SIGSTOP) # while only the journal has that file`, p.Daemon())
 	mustRead(t, p.Path("old"), []byte("last"))
 }
 
-// crashVariants are the two ways in which a crash may go. The second one always ends the mount.
+// crashVariants kill the daemon. The second one loses a write, and so always ends the mount.
 var crashVariants = []func(*testing.T, *harness.Peer){
 	func(_ *testing.T, p *harness.Peer) { p.Crash(); p.WaitReady() },
 	func(t *testing.T, p *harness.Peer) { crashAndLoseWrite(t, p) },

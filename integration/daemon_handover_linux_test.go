@@ -202,7 +202,7 @@ func TestReadersOutliveTheirDaemonWhileCutOff(t *testing.T) {
 	})
 }
 
-// In doubt the old mount ends, and a new one replaces it.
+// If no daemon can take the mount over safely, the mount ends and a new one replaces it.
 func TestMountsThatAreNotInherited(t *testing.T) {
 	harness.Together(t)
 	t.Run("a damaged journal", func(t *testing.T) {

@@ -44,7 +44,7 @@ var fileKinds = []fileKind{
 
 const segmentFiles = "blocks/*.seg"
 
-// fileFault is damage to a file, or else an error of the calls for it.
+// fileFault either damages a file, or makes its system calls fail with errno.
 type fileFault struct {
 	name   string
 	damage func(f *os.File, at int64) error
@@ -75,7 +75,7 @@ var fileFaults = []fileFault{
 // excludedCases are the cases in which a peer would use addresses or paths outside of the test.
 var excludedCases = map[string]bool{"flags.json bit": true, "flags.json missing": true, "members.json bit": true}
 
-// damageFixture is a cluster with files.
+// damageFixture is a cluster whose data directories get damaged, with the files that it must keep.
 type damageFixture struct {
 	*harness.Cluster
 	t        *testing.T

@@ -63,7 +63,7 @@ func (p blocksPage) selectOption(list, value string) {
 	}`, list, value), nil)
 }
 
-// countCellsJS counts the cells of the map that a selector finds.
+// countCellsJS returns JavaScript that counts the cells of the block map that a selector finds.
 func countCellsJS(selector string) string {
 	return fmt.Sprintf(`[...document.querySelectorAll(%q)]
 		.reduce((n, path) => n + (path.getAttribute('d')?.match(/M/g).length ?? 0), 0)`, selector)

@@ -9,7 +9,7 @@ import (
 	"dfs/integration/browser"
 )
 
-// labTextsJS is the text of all elements of the lab that fit a selector, with | between them.
+// labTextsJS returns JavaScript that joins the texts of the lab's elements that match a selector, with | between them.
 func labTextsJS(selector string) string {
 	return fmt.Sprintf(`[...document.querySelectorAll('.lab %s')].map(e => e.textContent).join('|')`, selector)
 }

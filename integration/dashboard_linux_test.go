@@ -58,7 +58,7 @@ func startPage(t *testing.T, c *exec.Cmd) (link func() string) {
 	}
 }
 
-// showsTextJS is true in a page that shows text. Entries of menus do not count.
+// showsTextJS returns JavaScript that is true if the page shows text. Entries of menus do not count.
 func showsTextJS(text string) string {
 	return fmt.Sprintf(`[...document.querySelectorAll('main :is(h1, h2, p, td, pre, code, span)')]
 		.some(e => e.textContent.includes(%q))`, text)
@@ -71,7 +71,7 @@ func pressButton(b *browser.Browser, label string) {
 	b.Eval(button+".click()", nil)
 }
 
-// saveScreenshots writes what the views look like into DFS_PICTURES, if somebody wants to look at them.
+// saveScreenshots saves the page in both themes and widths into the directory DFS_PICTURES, if that is set.
 func saveScreenshots(b *browser.Browser, names ...string) {
 	dir := os.Getenv("DFS_PICTURES")
 	if dir == "" {

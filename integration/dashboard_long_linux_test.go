@@ -133,7 +133,7 @@ func largeClusterHandler(streams *atomic.Int64) http.Handler {
 	return mux
 }
 
-// What the page costs grows with what it shows, not with the cluster.
+// The number of elements in the page depends on the rows shown, not on the size of the cluster.
 func TestDashboardOnALargeCluster(t *testing.T) {
 	b := browser.Open(t)
 	var streams atomic.Int64

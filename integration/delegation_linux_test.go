@@ -91,7 +91,7 @@ func (m *treeMutator) nextStep() func(dir string) error {
 }
 
 // applySteps makes up to n steps in both directories. If the drive fails, the test fails, unless broken is set: then
-// work returns the failed step, which the local directory does not contain.
+// it returns the failed step, which the local directory does not contain.
 func (m *treeMutator) applySteps(t *testing.T, n int, broken bool) (undecided func(string) error) {
 	t.Helper()
 	for range n {
@@ -134,7 +134,7 @@ func TestDelegatedChangesAreSeenByOtherMounts(t *testing.T) {
 	}
 }
 
-// A daemon is killed at a random moment while its mount works alone. Every change that programs were told of survives.
+// A daemon is killed at a random moment while its mount works alone. Every acknowledged change survives.
 func TestDelegatedChangesSurviveAKill(t *testing.T) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{})
@@ -158,7 +158,7 @@ func TestDelegatedChangesSurviveAKill(t *testing.T) {
 		p.Restart()
 
 		got := harness.ReadTree(t, p.Path(name))
-		// The last step took effect, although nobody was told so.
+		// The last step may have taken effect, although its call failed.
 		if fmt.Sprint(got) != fmt.Sprint(harness.ReadTree(t, m.local)) {
 			if strings.Contains(got[m.newest], " 0 bytes ") { // only its first half: the file was created
 				undecided = func(dir string) error { return os.WriteFile(filepath.Join(dir, m.newest), nil, 0o644) }

@@ -19,7 +19,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// Promised limits when a peer falls silent. allowed adds a margin for a busy machine, above all in short runs.
+// These limits are promised when a peer falls silent. withMargin adds a margin for a busy machine.
 const (
 	leaderStallLimit   = 5 * time.Second
 	followerStallLimit = time.Second

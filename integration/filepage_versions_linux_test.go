@@ -12,7 +12,7 @@ import (
 	"dfs/integration/harness"
 )
 
-// newestVersionIsJS is true in a page whose first Download of a version gives a text.
+// newestVersionIsJS returns JavaScript that is true if the download of the newest version gives text.
 func newestVersionIsJS(text string) string {
 	return fmt.Sprintf(`(a => a && fetch(a.href).then(r => r.text()).then(t => window.newest = t))(
 		document.querySelector('#versions a')), window.newest === %q`, text)

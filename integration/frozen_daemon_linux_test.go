@@ -161,7 +161,7 @@ func (probe *stalenessProbe) getExpected(name string) string {
 }
 
 // cacheAndWatch makes the kernel cache the files, missing ones included. It then starts programs that look at them
-// until end is called. An answer must show every change that was acknowledged before the question.
+// until verifyAndStop is called. A stat must show every change that was acknowledged before it began.
 func (probe *stalenessProbe) cacheAndWatch() {
 	for range 2 {
 		for i := range probeFileCount {

@@ -24,7 +24,7 @@ func startResting(t *testing.T, n int, opts harness.Options) *harness.Cluster {
 	return harness.Start(t, n, opts)
 }
 
-// leaderViewOf returns what the leader knows of p.
+// leaderViewOf returns the leader's information about p.
 func leaderViewOf(t *testing.T, c *harness.Cluster, p *harness.Peer) admin.PeerInfo {
 	t.Helper()
 	for _, q := range c.Peers() {

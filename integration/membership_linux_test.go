@@ -278,7 +278,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 	}
 
 	rest := otherPeers(c, away)
-	// unlinked waits until nothing is sent to the peer. The kernel of a frozen one would keep entries for later.
+	// awaitUnlinked waits until nothing is sent to the peer. The kernel of a frozen one would keep entries for later.
 	awaitUnlinked := func() {
 		t.Helper()
 		linked := func(q admin.PeerStatus) bool { return q.Name == away.Name() && q.Link != "" }
@@ -287,7 +287,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		}
 	}
 
-	// cut writes until no log contains the entries that the peer needs. Either of the others may lead when it is back.
+	// truncateLogs writes until no log has the entries that the peer needs. Either other peer may lead on its return.
 	var names atomic.Int64
 	truncateLogs := func() {
 		t.Helper()
@@ -320,7 +320,7 @@ func TestCatchUpBySnapshot(t *testing.T) {
 		})
 	}
 
-	// meanwhile changes these files and then cuts the logs.
+	// changeAndTruncateLogs changes the cached files, and then truncates the logs.
 	changeAndTruncateLogs := func() {
 		t.Helper()
 		for range 20 { // some of them for the peer, which the others do not miss yet

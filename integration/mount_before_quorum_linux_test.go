@@ -24,7 +24,7 @@ import (
 func listBeneathMount(t *testing.T, p *harness.Peer) func() []string {
 	t.Helper()
 	view := t.TempDir()
-	// a bind mount without the mounts inside.
+	// A bind mount omits the mounts inside it.
 	if err := unix.Mount(filepath.Dir(p.Mount), view, "", unix.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}

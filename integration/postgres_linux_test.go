@@ -41,7 +41,7 @@ func (db *postgresServer) checkRound(round, rows int) {
 		db.query("select count(*) from pgbench_history"))
 }
 
-// balanceQuery asks whether the sums are equal to which each transaction of pgbench adds the same amount.
+// balanceQuery checks that four sums are equal. Each transaction of pgbench adds the same amount to all of them.
 const balanceQuery = `select count(distinct s) = 1 from (
 	select sum(abalance) s from pgbench_accounts union all select sum(tbalance) from pgbench_tellers union all
 	select sum(bbalance) from pgbench_branches union all select coalesce(sum(delta), 0) from pgbench_history) sums`
@@ -138,8 +138,8 @@ func (db *postgresServer) kill() {
 	_ = db.server.Wait()
 }
 
-// startClients starts clients that write until the server is gone. The result told then returns how many rows of a
-// round were acknowledged.
+// startClients starts clients that write until the server is gone. The returned function waits for them, and counts
+// the acknowledged rows of the round.
 func (db *postgresServer) startClients(round int) (acknowledged func() (rows int)) {
 	db.t.Helper()
 	var script strings.Builder

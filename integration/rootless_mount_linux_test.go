@@ -13,7 +13,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// rootlessMountScript is what a user without privileges does, in a mount namespace where all users may open /dev/fuse,
+// rootlessMountScript runs as a user without privileges, in a mount namespace where all users may open /dev/fuse,
 // as in distributions. $1 is the user's directory, and $2 the directory of the programs.
 const rootlessMountScript = `set -e
 mknod -m 666 "$1/fuse" c 10 229

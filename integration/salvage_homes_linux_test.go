@@ -139,7 +139,7 @@ func TestSalvageOfTwoHistories(t *testing.T) {
 		bothSides(fx)
 	})
 
-	// They meet, the voter's side is chosen, and the second peer puts its own aside.
+	// The peers meet, the voter's side is chosen, and the second peer puts its own aside.
 	voter.Up()
 	second.Up()
 	waitUntil(t, "the voter has stopped because of the other history", func() bool {

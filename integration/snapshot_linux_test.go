@@ -162,7 +162,7 @@ func checkSnapshotIsReadOnly(t *testing.T, c *harness.Cluster) {
 	wantSnapshotCmd(t, q, 0, "has no schedule", "schedule", q.Path("fixed"))
 }
 
-// SQLite opens what snapshots restore that were taken while it wrote, with either kind of journal.
+// Snapshots are taken while SQLite writes. Each restored database is consistent, with either kind of journal.
 func checkSnapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 	sqlite := harness.NeedProgram(t, "sqlite3", "sqlite3")
 	p, q := c.Peer(1), c.Peer(2)
@@ -227,7 +227,7 @@ func checkSnapshotOfSQLite(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// PostgreSQL recovers from what snapshots restore that were taken while clients wrote.
+// Snapshots are taken while clients write. PostgreSQL recovers from each restored copy.
 func checkSnapshotOfPostgres(t *testing.T, c *harness.Cluster) {
 	db := newPostgresServer(t, c)
 	db.mustRun("initdb", "-D", c.Peer(1).Path("db"), "-U", "owner", "-A", "trust", "--data-checksums", "--no-locale",

@@ -23,8 +23,7 @@ type faultFixture struct {
 	dirs int
 }
 
-// peerFaults are the faults of a trial. Each strikes one peer, and leaves it running. In this order, they destroy no
-// last copy.
+// Each of peerFaults strikes one peer, and leaves it running. In this order, they destroy no last copy.
 var peerFaults = []struct {
 	name   string
 	strike func(x *faultFixture, victim, other *harness.Peer)

@@ -16,7 +16,7 @@ import (
 	"dfs/integration/harness"
 )
 
-// homeUser is a person with a home directory. Commands run there, and $D is the mount.
+// homeUser is a shellUser with a home directory. Commands run there, and $D is the mount.
 type homeUser struct {
 	shellUser
 	home string
@@ -51,7 +51,7 @@ func (u homeUser) awaitSuccess(command string) {
 		"dfsctl sync list; false", 0)
 }
 
-// startSync starts what the service would.
+// startSync starts `dfsctl sync run`, as the service would.
 func (u homeUser) startSync() (stop func(syscall.Signal)) {
 	var log bytes.Buffer
 	cmd := exec.Command(u.programs+"/dfsctl", "sync", "run")

@@ -16,7 +16,7 @@ import (
 	"dfs/sched/control"
 )
 
-// The script cafe prints 4 with python3, and 5 as Starlark.
+// cafeScript prints 4 with python3, and 5 as Starlark.
 const cafeScript = "print(len('café'))\n"
 
 // scriptFile writes a program outside of the drive, and returns its path.

@@ -18,7 +18,7 @@ import (
 	"dfs/integration/harness"
 )
 
-// clusterFixture is a cluster with a trash.
+// clusterFixture is a cluster with helpers that fail the test on an error.
 type clusterFixture struct {
 	*harness.Cluster
 	t *testing.T

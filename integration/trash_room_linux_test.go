@@ -25,7 +25,7 @@ func (fx clusterFixture) fillTrash(dir string, files int) {
 	fx.must(os.RemoveAll(dir))
 }
 
-// restoreAfterDelay restores the files of discard, after the leader has had time to drop them.
+// restoreAfterDelay restores the files of fillTrash, after the leader has had time to drop them.
 func (fx clusterFixture) restoreAfterDelay(dir string, files int) {
 	fx.t.Helper()
 	<-time.After(6 * time.Second)

@@ -27,7 +27,7 @@ func checkRollingUpgrade(t *testing.T, r *harness.Release) {
 	harness.Together(t)
 	c := harness.Start(t, 3, harness.Options{From: r.Programs(t)})
 	load := newWorkload(t)
-	// snapshots and quotas came with the trash
+	// Snapshots and quotas came in the same release as the trash.
 	hasTrash := r.Level >= level.Safety
 	wantKeep := "off"
 	if hasTrash {

@@ -29,7 +29,7 @@ func installForAllUsers(t *testing.T) string {
 	return dir
 }
 
-// shellUser types commands in a peer's mount.
+// shellUser runs shell commands in a peer's mount, under a user id.
 type shellUser struct {
 	t        *testing.T
 	programs string
@@ -39,7 +39,7 @@ type shellUser struct {
 	caps     []uintptr
 }
 
-// run checks the exit code of some lines, and that their output has a text.
+// run runs shell lines, and checks their exit code and that their output contains want.
 func (u shellUser) run(lines string, code int, want string) string {
 	u.t.Helper()
 	cmd := exec.Command("sh", "-ec", `cd "$0"; `+lines, u.peer.Mount)

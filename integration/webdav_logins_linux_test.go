@@ -25,7 +25,7 @@ type davFixture struct {
 	snapshot string // the id of ann's
 }
 
-// runServe runs a command as nobody would with sudo, and returns a client for the login or link that it has made.
+// runServe runs `dfsctl serve` with SUDO_USER=nobody, and returns a client for the login or link that it has made.
 func (fx davFixture) runServe(t *testing.T, line string) *davServer {
 	t.Helper()
 	c := exec.Command(harness.Program("dfsctl"),

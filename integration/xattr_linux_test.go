@@ -17,7 +17,7 @@ import (
 // aclOnlyUser is a user who has access only through ACLs.
 const aclOnlyUser = 54321
 
-// aclUserMayRead reports whether the stranger may open a file in a peer's mount. All users may search its directory.
+// aclUserMayRead reports whether aclOnlyUser may open a file in a peer's mount. All users may search its directory.
 func aclUserMayRead(t *testing.T, p *harness.Peer, name string) (may bool) {
 	t.Helper()
 	root, err := unix.Open(p.Path(), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -41,7 +41,7 @@ func aclUserMayRead(t *testing.T, p *harness.Peer, name string) (may bool) {
 	return may
 }
 
-// aclFor returns an ACL that gives the owner all permissions, and the stranger perm.
+// aclFor returns an ACL that gives the owner all permissions, and aclOnlyUser perm.
 func aclFor(perm uint16) []byte {
 	return acl.ACL{{Tag: acl.UserObj, Perm: 7}, {Tag: acl.User, Perm: perm, ID: aclOnlyUser}, {Tag: acl.GroupObj},
 		{Tag: acl.Mask, Perm: 7}, {Tag: acl.Other}}.Append(nil)
