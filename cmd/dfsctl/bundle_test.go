@@ -24,10 +24,12 @@ func unpacked(t *testing.T, name string) map[string]string {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	packed, err := gzip.NewReader(f)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	found := map[string]string{}
 	for archive := tar.NewReader(packed); ; {
 		h, err := archive.Next()
@@ -52,6 +54,7 @@ func TestBundle(t *testing.T) {
 	if code, out, errs := b.ctl(t, "bundle", name, "--data", b.data); code != 0 || out != name+"\n" {
 		t.Fatalf("%d %q %q", code, out, errs)
 	}
+
 	found := unpacked(t, name)
 	for name, want := range map[string]string{"dfs/status.json": "amber-otter", "dfs/events.json": `"schema":1`,
 		"dfs/goroutines.txt": "goroutine profile", "dfs/version.txt": "dfsctl"} {
@@ -59,6 +62,7 @@ func TestBundle(t *testing.T) {
 			t.Errorf("%s lacks %s: %.300s", name, want, found[name])
 		}
 	}
+
 	if code, _, _ := b.ctl(t, "bundle", name, "--data", b.data); code != cli.Conflict {
 		t.Errorf("over a file: exit code %d", code)
 	}
@@ -72,6 +76,7 @@ func TestBundleWithoutADaemon(t *testing.T) {
 	if code, _, errs := b.ctl(t, "bundle", name, "--data", data); code == 0 || !strings.Contains(errs, "dfsd join") {
 		t.Errorf("a directory without a peer: %d %q", code, errs)
 	}
+
 	if err := os.Mkdir(filepath.Join(data, "identity"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -97,6 +102,7 @@ func TestTop(t *testing.T) {
 		!strings.Contains(out, "host-a") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
+
 	code, out, _ = b.ctl(t, "top", "--data", b.data, "--json")
 	var doc topReport
 	if err := json.Unmarshal([]byte(out), &doc); err != nil || code != 0 || len(doc.Status.Peers) == 0 {
@@ -111,6 +117,7 @@ func TestBundleNamesNoFiles(t *testing.T) {
 	folder := syncer.FolderStatus{FolderConfig: syncer.FolderConfig{Local: "/diary", Drive: "/diary"},
 		PairReport: synced.PairReport{State: synced.Waiting, Reason: "diary",
 			Stuck: []synced.StuckPath{{Path: "diary"}}}}
+
 	for kept, doc := range map[string]any{
 		"waiting": synccmd.SyncedFoldersStatus{Folders: []syncer.FolderStatus{folder}, Problem: "/diary"},
 		`"count":7`: admin.Status{StuckFiles: paths, Shortened: admin.Shortened{Count: 7, Files: paths},

@@ -15,6 +15,7 @@ func TestBytesReachTheProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	python := script(t, "import os, sys\nos.write(1, os.fsencode(sys.argv[1]))\n")
+
 	for _, more := range [][]string{nil, {"--confidential"}} {
 		s.want(0, " e9 ff 0a\n", append(append([]string{"run", "--env", "A=\xff\n"}, more...), program, "\xe9")...)
 		s.want(0, "\xe9", append(append([]string{"run", "--runtime", "native"}, more...), python, "\xe9")...)

@@ -85,12 +85,14 @@ func TestPathOfATaskChoosesThePeer(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	all.want(t, "several peers run here", "status")
 	all.want(t, "several peers run here", "run", outside)
 	for _, args := range [][]string{{"run", inside}, {"run", "--", inside}, {"run", "--input", inside, outside},
 		{"run", "--out", inside, outside}, {"task", "batch", inside}} {
 		all.want(t, "no control plane runs on "+all[1].data, args...)
 	}
+
 	all.want(t, "no control plane runs on "+all[0].data, "run", "--data", all[0].data, inside)
 	t.Chdir(all[0].mnt)
 	all.want(t, "no control plane runs on "+all[0].data, "run", inside)
@@ -166,6 +168,7 @@ func TestSuggestions(t *testing.T) {
 	} {
 		all.want(t, "\nnext: "+next, strings.Fields(args)...)
 	}
+
 	if code, out := all.ctl(t, "version"); code != 0 || !strings.HasPrefix(out, "dfsctl "+cli.Version+" ") {
 		t.Errorf("version: %d %s", code, out)
 	}

@@ -32,6 +32,7 @@ func TestEncryptionText(t *testing.T) {
 			t.Errorf("after key %d, %+v: %q, want %q", c.before, c.after, out.String(), c.want)
 		}
 	}
+
 	var out strings.Builder
 	printEncryption(&out, admin.Encryption{DataKey: 1, Remains: []string{"a"}}, admin.Encryption{DataKey: 1})
 	if want := "the contents of all files are encrypted (key 1)\n"; out.String() != want {

@@ -20,6 +20,7 @@ func TestRemoveFindsTheParentOfALinksTarget(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		t.Chdir(b.mnt + dir)
 		_, out, errs := b.ctl(t, "file", "remove", "--force", typed)
 		_, meantErr := os.Stat(meant)

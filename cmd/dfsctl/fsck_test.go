@@ -45,6 +45,7 @@ func TestFsckCountsAndListsAllFiles(t *testing.T) {
 	if !strings.Contains(errs, "stays degraded as long as the trash or snapshots hold them") {
 		t.Errorf("no advice: %q", errs)
 	}
+
 	for flag, listed := range map[string]int{"--quick": 10_000, "--all": 12_000} {
 		var doc admin.Fsck
 		code, out, _ := b.ctl(t, "fsck", b.mnt, "--json", flag)

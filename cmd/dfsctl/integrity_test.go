@@ -17,6 +17,7 @@ func TestScrub(t *testing.T) {
 		if code != 0 || b.fake.Scrubbed() != verb || !strings.Contains(out, want) || !strings.Contains(out, "host-a") {
 			t.Errorf("%s: %d %q %q", verb, code, out, errs)
 		}
+
 		code, out, _ = b.ctl(t, "scrub", verb, "--data", b.data, "--json")
 		var doc admin.Scrub
 		if err := json.Unmarshal([]byte(out), &doc); err != nil || code != 0 || doc.Schema != 1 ||
@@ -32,6 +33,7 @@ func TestRepairStatus(t *testing.T) {
 	if code != 0 || !strings.HasPrefix(out, "nothing to repair\n") || errs != "" {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
+
 	b.fake.Change(func(s *admin.Status) {
 		s.Repair.BadReplicas = 3
 		s.Repair.DamagedReplicas = 1
@@ -40,6 +42,7 @@ func TestRepairStatus(t *testing.T) {
 		"rotten or missing replicas: 3, of which 1") {
 		t.Errorf("%q", out)
 	}
+
 	_, out, _ = b.ctl(t, "repair", "status", "--data", b.data, "--json")
 	var doc struct {
 		Schema int
@@ -57,12 +60,14 @@ func TestFsckListsDamagedFiles(t *testing.T) {
 	if code, out, errs := b.ctl(t, "fsck", b.mnt); code != 0 || !strings.Contains(out, "all can be read") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
+
 	b.fake.SetDamaged(admin.DamagedFile{Path: "/a\n.txt", Ino: 2,
 		Ranges: []admin.DamagedRange{{Offset: 512, Bytes: 1024, State: "damaged"}}})
 	code, out, _ := b.ctl(t, "fsck", "--data", b.data)
 	if code != cli.Degraded || !strings.Contains(out, `"/a\n.txt"`) || !strings.Contains(out, "512") {
 		t.Errorf("%d %q", code, out)
 	}
+
 	code, out, _ = b.ctl(t, "fsck", b.mnt+admintest.File, "--quick", "--json")
 	var doc admin.Fsck
 	if err := json.Unmarshal([]byte(out), &doc); err != nil || code != cli.Degraded || doc.Schema != 1 ||

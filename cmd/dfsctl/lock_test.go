@@ -29,12 +29,14 @@ inode 2  waiting  range  shared     all    host-a  43
 			t.Errorf("%v: %d\n%s\n%s", c.args, code, out, errs)
 		}
 	}
+
 	code, out, _ := b.ctl(t, "lock", "list", "--json", "--data", b.data)
 	var doc admin.Locks
 	if err := json.Unmarshal([]byte(out), &doc); code != 0 || err != nil || doc.Schema != 1 || len(doc.Files) != 1 ||
 		doc.Files[0].Held[0].Length != 5 {
 		t.Errorf("%d %q: %+v, %v", code, out, doc, err)
 	}
+
 	if code, _, _ = b.ctl(t, "lock", "list", "/none", "--data", b.data); code != 3 {
 		t.Errorf("exit code %d", code)
 	}

@@ -37,6 +37,7 @@ func serveAs(t *testing.T, peer func(*admintest.Fake) admin.ManagedPeer) bench {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(ctx, peer(b.fake)) }()
@@ -106,6 +107,7 @@ func TestStatus(t *testing.T) {
 		!strings.Contains(out, "the files on a, c, because the key is stored there too (dfsd lock protects it)\n") {
 		t.Errorf("private keys: %s", out)
 	}
+
 	b.fake.Change(func(s *admin.Status) { s.Space = &admin.SpaceStatus{UsedBytes: 2500, FreeBytes: 63_400_000_000} })
 	_, out, _ = b.ctl(t, "status", "--data", b.data)
 	if !strings.Contains(out, "\nspace for files: 63.4 GB free, 2.5 kB used\n") {
@@ -127,6 +129,7 @@ func TestPathSelectsTheCluster(t *testing.T) {
 			t.Errorf("%s: %d %v %s %s", path, code, err, out, errs)
 		}
 	}
+
 	if code, _, errs := b.ctl(t, "where", b.mnt+"/none"); code != cli.NotFound ||
 		!strings.Contains(errs, "/none: does not exist\n") {
 		t.Errorf("missing file: %d %s", code, errs)
@@ -160,10 +163,12 @@ func TestTokens(t *testing.T) {
 	if code != 0 || out != "dfs1secret1\n" {
 		t.Errorf("%d %q", code, out)
 	}
+
 	code, out, _ = b.ctl(t, "token", "list", "--data", b.data, "--json")
 	if code != 0 || !strings.Contains(out, `"id":"t1"`) || strings.Contains(out, "secret") {
 		t.Errorf("%d %q", code, out)
 	}
+
 	if code, _, _ := b.ctl(t, "token", "revoke", "t1", "--data", b.data); code != 0 {
 		t.Error(code)
 	}
@@ -171,6 +176,7 @@ func TestTokens(t *testing.T) {
 		!strings.Contains(errs, "next: dfsctl token list") {
 		t.Errorf("%d %s", code, errs)
 	}
+
 	for _, args := range [][]string{{"--ttl", "0s"}, {"--ttl", "x"}, {"--uses", "-1"}, {"--uses", "x"}} {
 		if code, _, _ := b.ctl(t,
 			append([]string{"token", "create", "--data", b.data}, args...)...); code != cli.Usage {
@@ -191,6 +197,7 @@ func TestWait(t *testing.T) {
 		!strings.Contains(errs, "no daemon") {
 		t.Errorf("%d %s", code, errs)
 	}
+
 	for _, args := range [][]string{{"rich"}, {"durable"}, {"ready", "x"}, {}} {
 		if code, _, _ := b.ctl(t, append([]string{"wait", "--data", b.data}, args...)...); code != cli.Usage {
 			t.Errorf("%v: %d", args, code)
@@ -214,6 +221,7 @@ func TestNoDaemonRuns(t *testing.T) {
 		" --mount ~/dfs; to create one: dfsd up --data "+empty+" --mount ~/dfs\n") {
 		t.Errorf("no peer: %d %s", code, errs)
 	}
+
 	home, err := peerconf.DataDir()
 	if err != nil {
 		t.Fatal(err)
@@ -222,6 +230,7 @@ func TestNoDaemonRuns(t *testing.T) {
 		"next: to join a cluster: dfsd join TOKEN --mount ~/dfs; to create one: dfsd up --mount ~/dfs\n") {
 		t.Errorf("no peer in the default directory: %s", errs)
 	}
+
 	if err := peerconf.RememberFlags(empty, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -237,6 +246,7 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 	if code, out, errs := b.ctl(t, "status"); code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") {
 		t.Errorf("one mount: %d %s %s", code, out, errs)
 	}
+
 	mounts := []mounttab.Mount{{Point: "/other", Data: t.TempDir()}, {Point: b.mnt, Data: b.data}}
 	status := func() (code int, out string) {
 		var both bytes.Buffer
@@ -246,14 +256,17 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 		code = cli.Main(t.Context(), c, &both)
 		return code, both.String()
 	}
+
 	if code, out := status(); code != cli.Usage || !strings.Contains(out, "/other, "+b.mnt) ||
 		!strings.Contains(out, "next: dfsctl status --data "+mounts[0].Data) {
 		t.Errorf("two mounts: %d %s", code, out)
 	}
+
 	t.Chdir(b.mnt)
 	if code, out := status(); code != 0 {
 		t.Errorf("from within one: %d %s", code, out)
 	}
+
 	home, err := peerconf.DataDir()
 	if err != nil || os.MkdirAll(home, 0o700) != nil || peerconf.RememberFlags(home, nil) != nil {
 		t.Fatal(err)

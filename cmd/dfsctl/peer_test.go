@@ -14,6 +14,7 @@ func TestPeerRemove(t *testing.T) {
 		s.Peers = append(s.Peers, admin.PeerStatus{ID: strings.Repeat("b", 32), Name: "host-b", State: "dead"},
 			admin.PeerStatus{ID: strings.Repeat("c", 32), Name: "host-c", State: "alive"})
 	})
+
 	for _, c := range []struct {
 		args []string
 		code int
@@ -40,12 +41,14 @@ func TestPeerInfo(t *testing.T) {
 	if code != 0 || !strings.HasPrefix(out, "host-a is alive, voter\n") || !strings.Contains(out, "3 extents") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
+
 	code, out, _ = b.ctl(t, "peer", "info", "aaa", "--json", "--data", b.data)
 	var i admin.PeerInfo
 	if err := json.Unmarshal([]byte(out), &i); code != 0 || err != nil || i.Schema != 1 || i.Name != "host-a" ||
 		i.HeldExtents != 3 {
 		t.Errorf("%d %q: %+v, %v", code, out, i, err)
 	}
+
 	if code, _, _ = b.ctl(t, "peer", "info", "host-x", "--data", b.data); code != 3 {
 		t.Errorf("exit code %d", code)
 	}

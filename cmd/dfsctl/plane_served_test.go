@@ -21,12 +21,14 @@ func TestSemaphores(t *testing.T) {
 	s.want(0, "created s with 1 permits\n", "sem", "create", "s", "--binary")
 	s.want(0, "s was there\n", "sem", "create", "s", "--binary")
 	s.want(cli.Conflict, "", "sem", "create", "s", "--permits", "3")
+
 	token := strings.TrimSpace(s.want(0, "", "sem", "wait", "s", "--as", "P1"))
 	s.want(cli.Refused, "", "sem", "wait", "s", "--try")
 	s.want(cli.TimedOut, "", "sem", "wait", "s", "--timeout", "100ms")
 	s.want(0, "s has 0 of 1 permits free; 1 hold it, 0 wait\n", "sem", "info", "s")
 	s.want(cli.Conflict, "", "sem", "delete", "s")
 	s.want(cli.Refused, "", "sem", "signal", "s", "--as", "P2")
+
 	s.want(0, "set at", "kv", "set", "k", "under it", "--fence", "s:"+token)
 	s.want(0, "s has 1 of 1 permits free\n", "sem", "signal", "s", "--as", "P1")
 	s.want(cli.Conflict, "", "sem", "signal", "s", "--token", token)
@@ -34,14 +36,17 @@ func TestSemaphores(t *testing.T) {
 		"s:"+token)
 	s.want(0, "under it\n", "kv", "get", "k")
 	s.want(cli.Refused, "", "sem", "signal", "s", "--add")
+
 	s.want(0, "token\n", "sem", "wait", "s", "--", "sh", "-c", "test -n \"$DFS_TOKEN\" && echo token")
 	s.want(0, "s has 1 of 1 permits free; 0 hold it, 0 wait\n", "sem", "info", "s")
 	if code, _, _ := s.ctl("sem", "wait", "s", "--", "sh", "-c", "exit 42"); code != 42 {
 		t.Error(code)
 	}
+
 	// A grant with --hold ends after that time, and the next waiter gets the permit.
 	s.want(0, "", "sem", "wait", "s", "--hold", "1s")
 	s.want(0, "", "sem", "wait", "s", "--timeout", "20s")
+
 	var doc control.Semaphores
 	if err := json.Unmarshal([]byte(s.want(0, "", "sem", "list", "--json")), &doc); err != nil || doc.Schema != 1 ||
 		len(doc.Semaphores[0].Holders) != 1 {
@@ -55,11 +60,13 @@ func TestCommandKilledByASignal(t *testing.T) {
 	s.want(0, "", "sem", "create", "s")
 	s.want(0, "", "queue", "create", "q")
 	s.want(0, "", "queue", "send", "q", "m")
+
 	for _, verb := range [][]string{{"sem", "wait", "s"}, {"queue", "receive", "q"}} {
 		if code, _, errs := s.ctl(append(verb, "--", "sh", "-c", "kill -TERM $$")...); code != 128+15 {
 			t.Errorf("%s: exit code %d: %s", verb, code, errs)
 		}
 	}
+
 	s.want(0, "s has 1 of 1 permits free; 0 hold it, 0 wait\n", "sem", "info", "s")
 	s.want(0, "m\n", "queue", "receive", "q", "--timeout", "20s", "--ack")
 }
@@ -75,6 +82,7 @@ func TestDeadlocksOfCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, names := range [][2]string{{"a", "b"}, {"b", "a"}} {
 		inner := fmt.Sprintf(`: >%s; until [ -e %s ]; do sleep 0.05; done; "$DFSCTL" sem wait %s`, names[0],
 			names[1], names[1])
@@ -89,6 +97,7 @@ func TestDeadlocksOfCommands(t *testing.T) {
 			c.Wait()
 		})
 	}
+
 	until(t, func() bool {
 		code, out, _ := s.ctl("deadlock", "check")
 		return code == cli.Conflict && strings.Count(out, "host-a/") > 2
@@ -101,6 +110,7 @@ func TestDeadlocks(t *testing.T) {
 	for _, name := range []string{"A", "B"} {
 		s.want(0, "", "sem", "create", name)
 	}
+
 	s.want(0, "", "sem", "wait", "A", "--as", "P1")
 	s.want(0, "", "sem", "wait", "B", "--as", "P2")
 	waited := make(chan int)
@@ -109,9 +119,11 @@ func TestDeadlocks(t *testing.T) {
 		waited <- code
 	}()
 	until(t, func() bool { _, out, _ := s.ctl("deadlock", "graph"); return strings.HasPrefix(out, "1 wait\n") })
+
 	s.want(cli.Refused, "dfsctl: semaphore: waiting would be a deadlock: ", "sem", "wait", "A", "--as", "P2",
 		"--refuse-deadlock")
 	s.want(0, "nobody is deadlocked\n", "deadlock", "check")
+
 	go func() {
 		code, _, _ := s.ctl("sem", "wait", "A", "--as", "P2", "--timeout", "30s")
 		waited <- code
@@ -125,6 +137,7 @@ func TestDeadlocks(t *testing.T) {
 		`"p:P1" [label="P1", color=red]`) {
 		t.Error(out)
 	}
+
 	s.want(0, "", "sem", "signal", "B", "--as", "P2")
 	if code := <-waited; code != 0 { // P1 holds both permits
 		t.Error(code)
@@ -141,6 +154,7 @@ func TestDeadlocksOverMessages(t *testing.T) {
 	s.want(0, "", "sem", "create", "A")
 	s.want(0, "", "queue", "create", "answers")
 	s.want(0, "", "sem", "wait", "A", "--as", "P1")
+
 	waited := make(chan int)
 	go func() {
 		code, _, _ := s.ctl("queue", "receive", "answers", "--ack", "--as", "P1", "--from", "P2", "--timeout", "30s")
@@ -148,13 +162,16 @@ func TestDeadlocksOverMessages(t *testing.T) {
 	}()
 	until(t, func() bool { _, out, _ := s.ctl("deadlock", "graph"); return strings.HasPrefix(out, "1 wait\n") })
 	s.want(0, "nobody is deadlocked\n", "deadlock", "check")
+
 	s.want(cli.Refused, "dfsctl: semaphore: waiting would be a deadlock: ", "sem", "wait", "A", "--as", "P2",
 		"--refuse-deadlock")
 	s.want(cli.TimedOut, "", "sem", "wait", "A", "--as", "P2", "--timeout", "100ms")
+
 	s.want(0, "", "queue", "send", "answers", "yes")
 	if code := <-waited; code != 0 {
 		t.Error(code)
 	}
+
 	s.want(cli.TimedOut, "", "queue", "receive", "answers", "--as", "P1", "--lent", "--timeout", "100ms")
 	s.want(0, "0 wait\n", "deadlock", "graph")
 }
@@ -238,15 +255,18 @@ func TestQuotaCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	account := "user:" + me.Username
+
 	s.want(0, "ACCOUNT", "quota", "set", account, "keys=1,bytes=1K,tasks=1/1h")
 	s.want(0, "", "kv", "set", "a", "1")
 	s.want(cli.Refused,
 		"dfsctl: quota "+account+" keys: at most 1, and this would make 2\n"+
 			"next: dfsctl quota set "+account+" keys=NUMBER\n", "kv", "set", "b", "1")
+
 	program := script(t, "x = 1\n")
 	s.want(0, "", "run", program)
 	s.want(runFailed, "dfsctl: quota "+account+" tasks: at most 1 within 1h0m0s, and it has submitted 1", "run",
 		program)
+
 	s.want(0, "ACCOUNT", "quota", "set", "user:*", "tasks=none")
 	var q control.Quota
 	if err := json.Unmarshal([]byte(s.want(0, "", "quota", "get", account, "--json")), &q); err != nil ||
@@ -257,8 +277,10 @@ func TestQuotaCommands(t *testing.T) {
 		!strings.Contains(out, "peer:host-a") {
 		t.Error(out)
 	}
+
 	s.want(0, "", "quota", "set", account, "tasks=none,keys=none")
 	s.want(0, "", "run", program)
+
 	for _, bad := range []string{"tasks=5", "keys=5/1h", "keys", "disks=none"} {
 		s.want(cli.Usage, "", "quota", "set", account, bad)
 	}
@@ -273,10 +295,12 @@ func TestBank(t *testing.T) {
 	s.want(0, "registered P1\n", "bank", "register", "P1", "cpu=3", "memory=1K")
 	s.want(0, "", "bank", "register", "P2", "cpu=3")
 	s.want(cli.Conflict, "", "bank", "register", "P2", "cpu=1")
+
 	s.want(0, "granted cpu=2 to P1\n", "bank", "request", "P1", "cpu=2")
 	s.want(cli.Refused, "dfsctl: bank request: granting it to P2 would be unsafe", "bank", "request", "P2", "cpu=1")
 	s.want(cli.Refused, "", "bank", "request", "P1", "cpu=2") // beyond its claim
 	s.want(cli.TimedOut, "", "bank", "request", "P2", "cpu=2", "--timeout", "100ms")
+
 	got := make(chan int)
 	go func() {
 		code, _, _ := s.ctl("bank", "request", "P2", "cpu=2", "--timeout", "20s")
@@ -287,6 +311,7 @@ func TestBank(t *testing.T) {
 	if code := <-got; code != 0 {
 		t.Error(code)
 	}
+
 	if out := s.want(0, "safe: ", "bank", "safe"); !strings.Contains(out, "P2") {
 		t.Error(out)
 	}
@@ -299,15 +324,18 @@ func TestMemories(t *testing.T) {
 	s.want(0, "created m of 100 units, best\n", "mem", "create", "m", "100", "--fit", "best")
 	s.want(cli.Conflict, "", "mem", "create", "m", "100")
 	s.want(cli.Usage, "", "mem", "create", "n", "100", "--fit", "loose")
+
 	s.want(0, "a is at 0\n", "mem", "allocate", "m", "a", "30")
 	s.want(0, "b is at 30\n", "mem", "allocate", "m", "b", "30")
 	s.want(cli.Conflict, "", "mem", "allocate", "m", "b", "1")
 	s.want(0, "freed 30 units\n", "mem", "free", "m", "a")
 	s.want(cli.NotFound, "", "mem", "free", "m", "a")
+
 	s.want(cli.Refused, "dfsctl: mem allocate: no hole of m takes 50 units", "mem", "allocate", "m", "c", "50")
 	s.want(0, "70 of 100 units are free, in 2 holes, the largest of 40\n", "mem", "stats", "m")
 	s.want(0, "moved 1 blocks\n", "mem", "compact", "m")
 	s.want(0, "c is at 30\n", "mem", "allocate", "m", "c", "50")
+
 	s.want(0, "m: 100 units, best\n", "mem", "show", "m")
 	s.want(cli.Refused, "", "mem", "delete", "m")
 	s.want(0, "deleted m\n", "mem", "delete", "m", "--yes")
@@ -324,6 +352,7 @@ func TestOneSignalLetsOneConsumerPass(t *testing.T) {
 	if err := os.WriteFile(script, []byte(`sem.wait("items", consume=True)`), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, consumer := range [][]string{{"sem", "wait", "items", "--consume"}, {"run", script}} {
 		s.want(0, "items has 1 of 1 permits free\n", "sem", "signal", "items", "--add")
 		s.want(0, "", consumer...)

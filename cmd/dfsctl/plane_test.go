@@ -159,12 +159,14 @@ func TestKV(t *testing.T) {
 	s.want(cli.NotFound, "dfsctl: kv get: a: does not exist\n", "kv", "get", "a")
 	s.want(0, "set at revision 1\n", "kv", "set", "a", "1")
 	s.want(0, "1\n", "kv", "get", "a")
+
 	s.want(cli.Conflict, "", "kv", "cas", "a", "2", "3")
 	s.want(0, "set at revision 2\n", "kv", "cas", "a", "1", "2")
 	s.want(cli.Conflict, "", "kv", "cas", "a", "3", "--absent")
 	s.want(cli.Conflict, "", "kv", "cas", "a", "3", "--revision", "1")
 	s.want(0, "", "kv", "cas", "a", "3", "--revision", "2")
 	s.want(0, "", "kv", "cas", "b", "x", "--absent")
+
 	s.want(0, "the conditions hold; revision 5\n", "kv", "txn", "--if", "a=3", "--if", "b@version=1", "--if",
 		"c@absent", "--then", "set c=a=b", "--then", "delete b", "--then", "get a")
 	s.want(0, "a=b\n", "kv", "get", "c")
@@ -172,10 +174,12 @@ func TestKV(t *testing.T) {
 	if refused != "the conditions do not hold; revision 5\nc  a=b\n" {
 		t.Errorf("a refused transaction prints %q", refused)
 	}
+
 	s.want(cli.Usage, "", "kv", "txn", "--if", "nonsense", "--then", "get a")
 	s.want(cli.Usage, "", "kv", "set", "", "x")
 	s.want(cli.Failed, "", "kv", "set", "big", strings.Repeat("x", 32<<10+1))
 	s.want(cli.NotFound, "", "kv", "delete", "b")
+
 	s.want(0, "a\nc\n", "kv", "list", "--keys")
 	out := s.want(0, "", "kv", "list", "--json", "--limit", "1")
 	var doc control.Entries
@@ -183,12 +187,14 @@ func TestKV(t *testing.T) {
 		doc.Entries[0].Value != "3" {
 		t.Errorf("%v %s", err, out)
 	}
+
 	if code, out, errs := s.ctl("kv", "get", "a", "--stale"); code != 0 || out != "3\n" ||
 		!strings.HasPrefix(errs, "as of ") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 	s.want(0, "1 set a 1\n2 set a 2\n3 set a 3\n", "kv", "watch", "a", "--from", "1", "--count", "3")
 	s.want(cli.TimedOut, "", "kv", "watch", "--timeout", "50ms")
+
 	if code, _, errs := s.ctlWith(t.Context(), "a\x00\xffb", "kv", "set", "bytes", "-"); code != 0 {
 		t.Error(errs)
 	}

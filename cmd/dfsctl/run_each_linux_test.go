@@ -19,6 +19,7 @@ func TestDryRunAgreesWithGNUParallel(t *testing.T) {
 		t.Skip("needs GNU parallel")
 	}
 	s := newSidecar(t)
+
 	output := func(program string, args ...string) string {
 		c := exec.Command(program, args...)
 		c.Dir = t.TempDir()
@@ -30,6 +31,7 @@ func TestDryRunAgreesWithGNUParallel(t *testing.T) {
 		return string(out)
 	}
 	words := func(lines string) string { return output("bash", "-c", `show() { printf '<%s>' "$@"; echo; };`+lines) }
+
 	inputs := []string{":::", "a.jpg", "a.jpg", "d/e f.tar.gz", "/top", "d.e/plain", "../up.", "it's $x *.ü",
 		"{#}{}.x", "two\nlines.txt", "./a.b", "photos/album/", "a/", "a.b//c//", "/", "/top/", "a/../b"}
 	for _, command := range []string{
@@ -69,10 +71,12 @@ func TestNumbersOfADryRun(t *testing.T) {
 	if !strings.Contains(out, `{"input":"c","number":8,"command":["`+program+`","8"]}`) {
 		t.Error(out, errs)
 	}
+
 	for _, bad := range []string{"1-2", "1-4", "1,2,2", "3-1", "-1-1", "1-", "x", "0-9223372036854775807", "@none"} {
 		s.ends(runFailed, slices.Concat(dryRun, []string{"--numbers=" + bad}, rest)...)
 	}
 	s.ends(runFailed, "run", "--dry-run", program)
+
 	if _, out, _ := s.ctl("task", "list"); !strings.Contains(out, "0 tasks") {
 		t.Error(out)
 	}

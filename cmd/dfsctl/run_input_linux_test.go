@@ -38,10 +38,12 @@ func TestRunWithInput(t *testing.T) {
 		strings.TrimSpace(out) != fmt.Sprint(len(long)) {
 		t.Errorf("%d %q %s", code, out, errs)
 	}
+
 	if code, out, _ := s.ctlWith(t.Context(), "secret", "run", "-i", "--confidential", "--", "cat"); code != 0 ||
 		out != "secret" {
 		t.Errorf("%d %q", code, out)
 	}
+
 	s.want(runFailed, "dfsctl: run: standard input is not a terminal", "run", "-it", "--", "cat")
 	s.want(runFailed, "", "run", "-i", "--retries", "1", "--", "cat")
 	s.want(cli.Usage, "", "run", "-i", "--detach", "--", "cat")
@@ -75,6 +77,7 @@ func openTerminal(t *testing.T, columns, rows uint16) (keyboard, sat *os.File) {
 		t.Skip(err)
 	}
 	t.Cleanup(func() { keyboard.Close() })
+
 	fd := int(keyboard.Fd())
 	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
 	if err == nil {
@@ -102,6 +105,7 @@ func TestRunAtATerminal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var shown screen
 	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
 	c.SetIn(sat)
@@ -112,20 +116,24 @@ func TestRunAtATerminal(t *testing.T) {
 			[ "$line" = size ] && stty size; [ "$line" = end ] && exit 7; done`})
 	ended := make(chan int)
 	go func() { ended <- cli.Main(t.Context(), c, io.Discard) }()
+
 	until(t, shown.shows("33 91"))
 	io.WriteString(keyboard, "hello\r")
 	until(t, shown.shows("got hello"))
+
 	if err := unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Col: 50, Row: 20}); err != nil {
 		t.Fatal(err)
 	}
 	io.WriteString(keyboard, "size\r") // the new size goes with the next key
 	until(t, shown.shows("20 50"))
+
 	io.WriteString(keyboard, "\x03")
 	until(t, shown.shows("heard"))
 	io.WriteString(keyboard, "end\r")
 	if code := <-ended; code != 7 {
 		t.Errorf("exit code %d", code)
 	}
+
 	after, err := term.GetState(int(sat.Fd()))
 	if err != nil || *after != *before {
 		t.Errorf("the terminal is left as %+v, it was %+v (%v)", after, before, err)

@@ -24,6 +24,7 @@ func (s sidecar) start(args ...string) *attached {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+
 	a := &attached{Cmd: exec.Command(self, append([]string{"--data", s.data}, args...)...)}
 	a.Env = append(os.Environ(), asDfsctl+"=1")
 	a.Stderr = &a.errs
@@ -97,6 +98,7 @@ func TestTaskEndsWithItsTerminal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	c := exec.Command(self, "--data", s.data, "run", "-it", "--", "sh", "-c", "trap '' HUP; echo begun; sleep 1000")
 	c.Env = append(os.Environ(), asDfsctl+"=1")
 	c.Stdin = sat
@@ -107,10 +109,12 @@ func TestTaskEndsWithItsTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	sat.Close()
+
 	// The first line may arrive before the local terminal is in raw mode. That terminal then adds a carriage return.
 	if line, err := bufio.NewReader(keyboard).ReadString('\n'); err != nil || strings.TrimSpace(line) != "begun" {
 		t.Errorf("%q %v", line, err)
 	}
+
 	keyboard.Close()
 	c.Wait()
 	until(t, func() bool { _, out, _ := s.ctl("task", "list"); return strings.HasPrefix(out, "0 tasks ") })

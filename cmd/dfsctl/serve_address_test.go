@@ -18,6 +18,7 @@ func TestOnlyCoveredAddressesArePrinted(t *testing.T) {
 	if _, err := made.Load(); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, c := range []struct {
 		listen, own string
 		days        int
@@ -42,6 +43,7 @@ func TestOnlyCoveredAddressesArePrinted(t *testing.T) {
 			t.Errorf("%+v: %q, %q", c, got, warnings)
 		}
 	}
+
 	if got := sortNamesFirst([]string{"https://[::1]:1/", "https://a.local:1/"}); got[0] != "https://a.local:1/" {
 		t.Error(got)
 	}

@@ -47,10 +47,12 @@ func TestServeRefusesBadInput(t *testing.T) {
 	short := filepath.Join(home, "short")
 	succeed(t, os.Mkdir(in("dir"), 0o755), os.Symlink("dir", in("link")), os.WriteFile(in("file"), nil, 0o644),
 		os.WriteFile(short, []byte("abc\n"), 0o600), os.Symlink(in("dir"), filepath.Join(home, "into")))
+
 	dav := func(code int, says string, args ...string) string {
 		t.Helper()
 		return b.expect(t, code, says, append([]string{"serve", "webdav", "--listen", "127.0.0.1:0"}, args...)...)
 	}
+
 	dav(cli.NotFound, "lies in no drive", home)
 	dav(cli.NotFound, "does not exist", in("none"))
 	dav(cli.Usage, "not a directory", in("file"))
@@ -76,11 +78,13 @@ func TestSharesStayText(t *testing.T) {
 			}
 		}
 	}
+
 	for _, name := range []string{"Glo bal", "homes", "a]b", ""} {
 		if _, err := (sambaShare{name: name, path: good.path}).render(); err == nil {
 			t.Errorf("a share is called %q", name)
 		}
 	}
+
 	good.path = `/a'; echo $(echo b) "c`
 	good.isMountPoint = true
 	text, err := good.render()
@@ -97,6 +101,7 @@ func TestShareNamesOnlyInstalledModules(t *testing.T) {
 	t.Setenv("PATH", samba+":"+os.Getenv("PATH"))
 	succeed(t, os.Mkdir(filepath.Join(samba, "vfs"), 0o755),
 		os.WriteFile(filepath.Join(samba, "smbd"), []byte("#!/bin/sh\necho '   MODULESDIR: "+samba+"'\n"), 0o755))
+
 	b.expect(t, cli.OK, " shadow_copy2\n", "serve", "samba", b.mnt, "--print")
 	succeed(t, os.WriteFile(filepath.Join(samba, "vfs", "glusterfs_fuse.so"), nil, 0o644))
 	b.expect(t, cli.OK, " shadow_copy2 glusterfs_fuse\n", "serve", "samba", b.mnt, "--print")

@@ -18,11 +18,13 @@ func TestCommandsForLoginsAndLinks(t *testing.T) {
 	t.Chdir(b.mnt)
 	succeed(t, os.MkdirAll("top/inner/.snapshots", 0o755), os.Symlink("inner", "top/link"),
 		os.WriteFile("top/file", nil, 0o644))
+
 	run := func(code int, says, line string) string {
 		t.Helper()
 		return b.expect(t, code, says, strings.Fields("serve "+line)...)
 	}
 	run(cli.NotFound, "no WebDAV server", "link add top")
+
 	for dir, port := range map[string]string{"top": "1", "top/inner": "2"} {
 		s := &webdavServer{dir: &networkSharedDir{path: filepath.Join(b.mnt, dir)}, listenAddr: "nas:0",
 			readOnly: port == "2"}
@@ -30,6 +32,7 @@ func TestCommandsForLoginsAndLinks(t *testing.T) {
 		s.stateDir = filepath.Join(config, "webdav", s.id())
 		succeed(t, err, os.MkdirAll(s.stateDir, 0o700), s.saveSettings(port))
 	}
+
 	own := " --account " + access.CurrentAccount()
 	run(cli.OK, "https://nas:1/", "user add ann top/inner"+own)
 	run(cli.OK, "https://nas:2/", "user add guest top/inner --read-only"+own)
@@ -52,6 +55,7 @@ func TestCommandsForLoginsAndLinks(t *testing.T) {
 	run(cli.Usage, "in the future", "link add top --for 0")
 	run(cli.OK, "until 2999-01-31 23:59", "link add top/file --until 2999-01-31")
 	run(cli.OK, "for months: --for 6mo", "link add top --for 6m")
+
 	succeed(t, os.WriteFile("word", []byte("\uFEFFlong enough\r\n"), 0o600))
 	run(cli.Usage, "8 to 1024", "link add top --password-file top/file")
 	run(cli.Usage, "password-file", "link add top --password-file=")
@@ -59,6 +63,7 @@ func TestCommandsForLoginsAndLinks(t *testing.T) {
 	protected := strings.Fields(run(cli.OK, "need the password", "link add top --password-file word"))[0]
 	run(cli.OK, "folder, with password", "link list")
 	run(cli.OK, "removed the link", "link remove "+protected)
+
 	address := strings.Fields(run(cli.OK, "collects up to 10", "link add top --upload"))[0]
 	if out := run(cli.OK, `"limit_bytes":10737418240`, "link list --json"); strings.Contains(out, "hash") {
 		t.Error(out)

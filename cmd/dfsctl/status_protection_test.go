@@ -19,8 +19,10 @@ func TestStatusNamesMissingProtection(t *testing.T) {
 			}
 		}
 	}
+
 	b.fake.Change(func(s *admin.Status) { s.Cluster.Copies = 1 })
 	expect(true)
+
 	b.fake.Change(func(s *admin.Status) {
 		s.Cluster.Copies = 2
 		s.Snapshots.Schedules = 1

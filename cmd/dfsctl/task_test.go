@@ -64,6 +64,7 @@ func TestRun(t *testing.T) {
 	s.want(runFailed, "dfsctl: run: input nowhere: does not exist\n", "run", "--input", "nowhere", square)
 	s.want(runFailed, "", "run", "--input", square, square) // no drive is mounted
 	s.want(cli.Usage, "", "run")
+
 	nothing := script(t, "x = 1\n")
 	s.want(0, "", "run", "--array", "1-3%2", nothing)
 	s.want(runFailed, "", "run", "--array", "3-1", nothing)
@@ -119,6 +120,7 @@ func TestRunPrintsADocument(t *testing.T) {
 			t.Errorf("%q: %s, want %s: %s", x.args, got, x.want, errs)
 		}
 	}
+
 	code, out, _ := s.ctl("run", "--json", "--array", "1-3", script(t, "print('{')\n"))
 	var all control.Tasks
 	if err := json.Unmarshal([]byte(out), &all); err != nil || code != 0 || all.Schema != 1 || len(all.Tasks) != 3 ||
@@ -143,6 +145,7 @@ def prints(x):
 def looks(x):
     return time.time() * 0 + x
 `)
+
 	hits := func() uint64 {
 		t.Helper()
 		var d control.Results
@@ -151,6 +154,7 @@ def looks(x):
 		}
 		return d.Hits
 	}
+
 	for _, x := range []struct {
 		function string
 		flags    []string
@@ -170,9 +174,11 @@ def looks(x):
 			t.Errorf("%s %v: %d results were used again, want %d", x.function, x.flags, n, x.hits)
 		}
 	}
+
 	id := strings.TrimSpace(s.want(0, "", "run", "--detach", "--function", "alone", "--args", "[3]", program))
 	s.want(0, id+" is done\nhost-a: it had this result as task ", "task", "why", id)
 	s.want(runFailed, "", "run", "--cached", "--array", "1-3", program)
+
 	s.want(0, "every task runs\n", "sched", "cache", "set", "--entries", "0")
 	before := hits()
 	s.want(0, "9\n", "run", "--function", "alone", "--args", "[3]", program)
@@ -185,6 +191,7 @@ func TestTaskCommands(t *testing.T) {
 	s := newSidecar(t)
 	s.want(cli.NotFound, "", "task", "info", "77777")
 	s.want(cli.Usage, "", "task", "info", "x")
+
 	forever := script(t, "def main():\n    for i in range(1000000000):\n        pass\n")
 	id := strings.TrimSpace(s.want(0, "", "run", "--detach", "--function", "main", forever))
 	var info control.TaskInfo
@@ -196,12 +203,14 @@ func TestTaskCommands(t *testing.T) {
 		len(info.Reasons) != 1 {
 		t.Errorf("%+v", info)
 	}
+
 	s.want(0, "1 tasks wait or run\n", "task", "list")
 	s.want(0, id+" is running\nhost-a: ", "task", "why", id)
 	s.want(0, id+" is running\nhost-a: ", "explain", id)
 	s.want(0, "1 init (host-a) RUNNING\n└─ 2 program.py RUNNING\n", "proc", "tree")
 	s.want(cli.TimedOut, "", "task", "wait", id, "--timeout", "10ms")
 	s.want(0, "0 wait, 1 run; priority\n", "sched", "queue")
+
 	waits := strings.TrimSpace(s.want(0, "", "run", "--detach", "--after", id, forever))
 	s.want(0, waits+" is pending\nit follows task "+id+", which is running\n", "task", "why", waits)
 	s.want(0, id+" is cancelled\n", "task", "cancel", id)
@@ -209,8 +218,10 @@ func TestTaskCommands(t *testing.T) {
 		_, out, _ := s.ctl("task", "info", waits)
 		return strings.HasPrefix(out, waits+" is cancelled")
 	})
+
 	s.want(cli.Conflict, "", "task", "cancel", id)
 	s.ends(runCancelled, "task", "wait", id)
+
 	s.want(0, id+" is pending\n", "task", "retry", id)
 	until(t, func() bool { _, out, _ := s.ctl("task", "info", id); return strings.HasPrefix(out, id+" is running") })
 	s.want(0, "done: ", "proc", "terminate", "3")
@@ -223,6 +234,7 @@ func TestTaskCommands(t *testing.T) {
 	if err := os.WriteFile(batch, []byte(strings.Repeat(string(line)+"\n", 20)), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	if out := s.want(0, "", "task", "batch", os.DevNull); out != "" {
 		t.Errorf("a batch without tasks prints %q", out)
 	}
@@ -234,10 +246,12 @@ func TestTaskCommands(t *testing.T) {
 		s.want(0, id+" is done\n", "task", "wait", id)
 	}
 	s.want(0, "7\n", "task", "logs", ids[19])
+
 	s.want(0, "rr\n", "sched", "discipline", "set", "rr", "--quantum", "20ms")
 	s.want(0, "rr\nquantum  20ms\n", "sched", "discipline", "get")
 	s.want(cli.Usage, "", "sched", "discipline", "set", "fair")
 	s.want(0, "least mean waiting: ", "sched", "compare")
+
 	var compared simcmd.SchedulerComparison
 	_, out, errs := s.ctl("sched", "compare", "--json", "--cpus", "3")
 	if err := json.Unmarshal([]byte(out), &compared); err != nil || compared.CPUs != 3 ||
@@ -253,10 +267,12 @@ func TestProcesses(t *testing.T) {
 	parent := strings.TrimSpace(s.want(0, "", "proc", "create", "parent"))
 	child := strings.TrimSpace(s.want(0, "", "proc", "create", "child", "--parent", parent))
 	s.want(cli.TimedOut, "", "proc", "wait", parent, "--timeout", "10ms")
+
 	s.want(0, "done: "+child+"\n", "proc", "signal", child, "STOP")
 	s.want(0, child+" is READY stopped\n", "proc", "info", child)
 	s.want(0, "", "proc", "exit", child, "3")
 	s.want(0, child+" ended with 3\n", "proc", "wait", parent)
+
 	s.want(0, "", "proc", "group", "signal", parent, "KILL")
 	s.want(cli.NotFound, "", "proc", "terminate", "999")
 	s.want(0, "PID ", "proc", "list")
@@ -271,6 +287,7 @@ func TestInterruptCancels(t *testing.T) {
 		until(t, func() bool { _, out, _ := s.ctl("task", "list"); return strings.Contains(out, " running ") })
 		interrupt()
 	}()
+
 	var d control.TaskInfo
 	code, out, errs := s.ctlWith(ctx, "", "run", "--json", "--function", "main", forever)
 	if err := json.Unmarshal([]byte(out), &d); code != runCancelled || err != nil || d.State != "cancelled" {

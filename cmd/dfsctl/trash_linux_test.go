@@ -17,6 +17,7 @@ func TestTrashDoesNotFollowTheLastName(t *testing.T) {
 	if err := os.Symlink("target", filepath.Join(point, "link")); err != nil {
 		t.Fatal(err)
 	}
+
 	for path, want := range map[string]string{
 		"": "/", "/link": "/link", "/link/": "/link", "/link/gone": "/target/gone", "/link/gone/f": "/target/gone/f",
 	} {

@@ -18,6 +18,7 @@ func TestTrashListFoldsRemovedDirectories(t *testing.T) {
 		}
 		entries = append(entries, e)
 	}
+
 	for _, c := range []struct {
 		dir      string
 		unfolded bool

@@ -91,6 +91,7 @@ func TestQuotaIsShownAsTyped(t *testing.T) {
 			t.Errorf("%s: %q, want %q", text, got, want)
 		}
 	}
+
 	var out strings.Builder
 	limit := int64(100 << 30)
 	printDirQuotas(&out, admin.DirQuotas{Directories: []admin.DirQuota{{Bytes: 1 << 30, MaxBytes: &limit}}})
@@ -113,6 +114,7 @@ func TestTrashKeep(t *testing.T) {
 			t.Errorf("%s: %s, %v, %s", c.typed, got, err, &out)
 		}
 	}
+
 	b := serve(t)
 	for _, args := range [][]string{{"30d"}, {b.mnt, ""}, {b.mnt, "none"}, {b.mnt, "no"}, {b.mnt, "1d,copies=1"}} {
 		code, _, errs := b.ctl(t, append([]string{"trash", "keep"}, args...)...)
@@ -132,6 +134,7 @@ func TestSnapshotByTime(t *testing.T) {
 		{ID: "@4", Dir: "/a/part", Time: at(29, 1).UTC(), Name: "latest"},
 	}}
 	all := append([]admin.Snapshot{{Dir: "/", Name: "2026-12-30"}, {Dir: "/ab", Name: "today"}}, listed.Snapshots...)
+
 	for typed, want := range map[string]string{
 		"latest": "@3", "today": "@3", "Yesterday": "@2", "2026-12-28": "@2", "2026-12-27": "@1",
 		"2026-12-28 22:59": "@1", "2026-12-28 23:00:00": "@2", "2026-12-19": "", "yesterday 3pm": "@1",
@@ -156,6 +159,7 @@ func TestNamesAreNeverPrintedRaw(t *testing.T) {
 	if !strings.HasPrefix(text.String(), `"a\x1b[2J\nb": `) {
 		t.Errorf("%q", &text)
 	}
+
 	b := serve(t)
 	b.fake.Change(func(s *admin.Status) {
 		s.Peers[0].Zone = name

@@ -50,6 +50,7 @@ func TestDev(t *testing.T) {
 		strings.Count(out, "status page http://127.0.0.1:") != 3 {
 		t.Errorf("it printed %q", out)
 	}
+
 	second := start(t, programs, "", devArgs...)
 	if code := second.end(t); code != cli.Conflict {
 		t.Errorf("a second dev: exit code %d: %s", code, &second.err)
@@ -66,6 +67,7 @@ func TestDev(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		pids = append(pids, holder(i, peerconf.UpLock), holder(i, peerdir.ServeLock))
 	}
+
 	r.cmd.Process.Signal(syscall.SIGINT)
 	if code := r.end(t); code != 0 {
 		t.Errorf("exit code %d: %s", code, &r.err)
@@ -89,6 +91,7 @@ func TestDev(t *testing.T) {
 		holder(1, peerconf.UpLock) != 0 || holder(3, peerconf.UpLock) == 0 {
 		t.Errorf("with a locked peer it printed %q", out)
 	}
+
 	r.cmd.Process.Signal(syscall.SIGTERM)
 	if code := r.end(t); code != 0 {
 		t.Errorf("exit code %d: %s", code, &r.err)
@@ -127,6 +130,7 @@ func TestDevLeavesAHungStepBehind(t *testing.T) {
 	if err := runStep(t.Context(), "a step", time.Millisecond, hang); !errors.Is(err, fault.Timeout) {
 		t.Errorf("after the limit: %v", err)
 	}
+
 	interrupted, interrupt := context.WithCancel(t.Context())
 	interrupt()
 	if err := runStep(interrupted, "a step", time.Hour, hang); !errors.Is(err, fault.Canceled) {
@@ -139,6 +143,7 @@ func TestLeave(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
+
 	l := start(t, dir, "", "leave", "--data", data)
 	again := "rm -r " + data + ", then dfsd join TOKEN --data " + data + "\n"
 	if code := l.end(t); code != 0 || !strings.Contains(l.stdout(), "has left amber-otter") ||
@@ -148,6 +153,7 @@ func TestLeave(t *testing.T) {
 	if code := r.end(t); code != 0 {
 		t.Errorf("exit code of up %d", code)
 	}
+
 	// A real peer marks its directory.
 	if err := os.WriteFile(filepath.Join(data, "left"), []byte("amber-otter\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -215,12 +221,14 @@ func TestDoctor(t *testing.T) {
 	if code := r.end(t); code != 0 || !strings.HasPrefix(r.stdout(), "no problem found\n") {
 		t.Errorf("exit code %d: %s", code, r.stdout())
 	}
+
 	up := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return up.stdout() != "" })
 	if r := start(t, dir, "", args("doctor", data, "--json")...); r.end(t) != 0 ||
 		!strings.Contains(r.stdout(), `"problems":0`) {
 		t.Errorf("with a peer: %s", r.stdout())
 	}
+
 	st, err := admin.NewClient(data).Status(context.Background())
 	if err != nil {
 		t.Fatal(err)
@@ -229,6 +237,7 @@ func TestDoctor(t *testing.T) {
 	if err := os.Chmod(other, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	r = start(t, dir, "", args("doctor", other, "--http", st.Self.HTTP)...)
 	if code := r.end(t); code != cli.Degraded || !strings.HasPrefix(r.stdout(), "2 problems\n") ||
 		strings.Count(r.stdout(), "fix: ") != 2 {
@@ -251,15 +260,18 @@ func TestDevPrintsCommandsThatWork(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	d := devCluster{executable: filepath.Join(dir, "dfsd"), displayDir: "my run"}
 	t.Setenv("PATH", "/nowhere")
 	if got := d.commandName("dfsctl"); got != filepath.Join(dir, "dfsctl") {
 		t.Errorf("elsewhere: %s", got)
 	}
+
 	t.Chdir(filepath.Dir(dir))
 	if got := d.commandName("dfsctl"); got != "./"+filepath.Base(dir)+"/dfsctl" {
 		t.Errorf("below the current directory: %s", got)
 	}
+
 	t.Setenv("PATH", dir)
 	if got := d.commandName("dfsctl"); got != "dfsctl" {
 		t.Errorf("where the shell finds it: %s", got)

@@ -22,6 +22,7 @@ func TestOnlyDeadMountsWereLeftBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { mount.Detach(m.Point, true) })
+
 	if isLeftBehind(m) {
 		t.Error("a mount counts as left behind while its daemon lives")
 	}

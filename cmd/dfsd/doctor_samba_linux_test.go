@@ -15,6 +15,7 @@ func TestDoctorFindsAShareWithoutItsModule(t *testing.T) {
 	}
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
+
 	write := func(name, text string) {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -24,6 +25,7 @@ func TestDoctorFindsAShareWithoutItsModule(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	expect := func(ok bool, text string) {
 		t.Helper()
 		found := checkSamba()
@@ -31,10 +33,12 @@ func TestDoctorFindsAShareWithoutItsModule(t *testing.T) {
 			t.Errorf("%+v, want %v and %q", found, ok, text)
 		}
 	}
+
 	write("smbd", "#!/bin/sh\necho '   MODULESDIR: "+dir+"'")
 	write("testparm", "#!/bin/sh\nexec "+testparm+` "$@" `+dir+"/smb.conf")
 	write("smb.conf", "[dfs]\npath = /\n; vfs objects = glusterfs_fuse")
 	expect(true, "samba-vfs-modules-extra")
+
 	write("smb.conf", "[dfs]\npath = /\nVFS Object=fruit glusterfs_fuse")
 	expect(false, "samba-vfs-modules-extra")
 	write("vfs/glusterfs_fuse.so", "")

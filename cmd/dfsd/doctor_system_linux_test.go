@@ -16,6 +16,7 @@ func TestDoctorKnowsWhatTimeshiftRollsBack(t *testing.T) {
 		{Point: "/home", Root: "/@home", Type: "btrfs"}, {Point: "/srv/dfs", Root: "/@dfs", Type: "btrfs"}}
 	service := peerconf.Config{Data: "/var/lib/dfs", Mount: "/dfs"}
 	own := peerconf.Config{Data: "/home/ann/.local/share/dfs", Mount: "/home/ann/dfs"}
+
 	for _, x := range []struct {
 		settings string
 		cfg      peerconf.Config

@@ -26,6 +26,7 @@ func terminal(t *testing.T) (person, program *os.File) {
 		t.Skip(err)
 	}
 	t.Cleanup(func() { person.Close() })
+
 	number, err := unix.IoctlGetInt(int(person.Fd()), unix.TIOCGPTN)
 	if err == nil {
 		err = unix.IoctlSetPointerInt(int(person.Fd()), unix.TIOCSPTLCK, 0)
@@ -45,6 +46,7 @@ func TestClosingTheTerminalEndsUp(t *testing.T) {
 	dir := programs(t)
 	data := filepath.Join(t.TempDir(), "data")
 	person, program := terminal(t)
+
 	up := exec.Command(filepath.Join(dir, "dfsd"), args("up", data)...)
 	up.Stdin = program
 	up.Stdout = program
@@ -55,6 +57,7 @@ func TestClosingTheTerminalEndsUp(t *testing.T) {
 	}
 	defer up.Process.Kill()
 	program.Close()
+
 	shown := ""
 	line := make([]byte, 4096)
 	for !strings.Contains(shown, "join from another machine") {
@@ -64,6 +67,7 @@ func TestClosingTheTerminalEndsUp(t *testing.T) {
 		}
 		shown += string(line[:n])
 	}
+
 	person.Close() // the kernel sends SIGHUP to the terminal's session
 	if err := up.Wait(); err != nil {
 		t.Errorf("dfsd up: %v", err)
@@ -83,12 +87,14 @@ func TestNohup(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer up.Process.Kill()
+
 	eventually(t, "it serves", func() bool { return remembersPort(data) })
 	for _, lock := range []string{peerconf.UpLock, peerdir.ServeLock} {
 		if pid := pidlock.Holder(filepath.Join(data, lock)); !ignoresHangups(t, pid) {
 			t.Errorf("the holder of %s, process %d, ends on SIGHUP", lock, pid)
 		}
 	}
+
 	up.Process.Signal(syscall.SIGTERM)
 	if err := up.Wait(); err != nil {
 		t.Errorf("dfsd up: %v", err)
@@ -125,6 +131,7 @@ func TestTheReaderOfTheLogLeaves(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	reader.Close()
 	up.Stdout = writer
 	up.Stderr = writer
@@ -133,6 +140,7 @@ func TestTheReaderOfTheLogLeaves(t *testing.T) {
 	}
 	defer up.Process.Kill()
 	writer.Close()
+
 	eventually(t, "it serves", func() bool { return remembersPort(data) })
 	up.Process.Signal(syscall.SIGTERM)
 	if err := up.Wait(); err != nil {
@@ -151,6 +159,7 @@ type conversation struct {
 func converse(t *testing.T, dir string, args ...string) *conversation {
 	t.Helper()
 	person, program := terminal(t)
+
 	c := &conversation{t: t, cmd: exec.Command(filepath.Join(dir, "dfsd"), args...), person: person}
 	c.cmd.Stdin = program
 	c.cmd.Stdout = program
@@ -198,9 +207,11 @@ func TestPassphraseIsNotShown(t *testing.T) {
 	eventually(t, "it serves", func() bool { return strings.Contains(first.stdout(), "status page") })
 	first.cmd.Process.Signal(syscall.SIGTERM)
 	first.end(t)
+
 	lock := converse(t, dir, "lock", "--data", data)
 	lock.until("present passphrase: ")
 	fmt.Fprintln(lock.person, "first")
+
 	asked := make(chan struct{})
 	go func() {
 		defer close(asked)
@@ -216,6 +227,7 @@ func TestPassphraseIsNotShown(t *testing.T) {
 			fmt.Fprint(lock.person, "Z")
 		}
 	}
+
 	if strings.Contains(lock.shown, "Z") {
 		t.Errorf("the terminal shows %q", lock.shown)
 	}

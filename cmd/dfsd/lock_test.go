@@ -22,6 +22,7 @@ func TestLock(t *testing.T) {
 	dir := programs(t)
 	data := filepath.Join(t.TempDir(), "data")
 	key := filepath.Join(t.TempDir(), "key")
+
 	run := func(stdin string, want int, say string, args ...string) {
 		t.Helper()
 		r := start(t, dir, stdin, args...)
@@ -31,6 +32,7 @@ func TestLock(t *testing.T) {
 			t.Errorf("dfsd %s: exit code %d, want %d and %q: %s", strings.Join(args, " "), code, want, say, said)
 		}
 	}
+
 	busy := cli.Conflict // exit code of a removal while the peer runs
 	serves := func(stdin string, args ...string) {
 		t.Helper()
@@ -42,6 +44,7 @@ func TestLock(t *testing.T) {
 			t.Errorf("exit code %d: %s", code, &r.err)
 		}
 	}
+
 	locked := func(want bool) {
 		t.Helper()
 		for _, name := range []string{"key.pem", "secret"} {
@@ -51,12 +54,14 @@ func TestLock(t *testing.T) {
 			}
 		}
 	}
+
 	write := func(text string) {
 		t.Helper()
 		if err := os.WriteFile(key, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	up := []string{"up", "--data", data}
 	unlock := append(up, "--unlock")
 
@@ -82,6 +87,7 @@ func TestLock(t *testing.T) {
 	run("second\n", cli.OK, "passphrase changed", "lock", "--data", data)
 	serves("", up...)
 	serves("second\n", unlock...)
+
 	write("")
 	run("", cli.Usage, "or type the passphrase: dfsd up", up...)
 	write("other")
@@ -98,6 +104,7 @@ func TestLock(t *testing.T) {
 	serves("", up...)
 	run("second\n", cli.Usage, "is not locked", unlock...)
 	run("", cli.Usage, "will not start by itself", "lock", "--data", data) // before it has read a passphrase
+
 	write("words")
 	run("", cli.OK, "is locked", "lock", "--data", data, "--unlock-file", key)
 	locked(true)
@@ -128,10 +135,12 @@ func TestLockOutlivesMissingSecrets(t *testing.T) {
 	if err := os.WriteFile(cfg.UnlockFile, []byte("words"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	key, err := unlockIdentity(&cobra.Command{}, cfg, false, true)
 	if err = errors.Join(err, os.WriteFile(filepath.Join(data, "parts.json"), []byte("{}"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := unlockIdentity(&cobra.Command{}, cfg, false, true); err != nil {
 		t.Fatal(err)
 	}

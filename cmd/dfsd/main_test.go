@@ -162,10 +162,12 @@ func programs(t *testing.T) string {
 	if runtime.GOOS == "windows" {
 		t.Skip("processes are ended by signals here")
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	dir := t.TempDir()
 	for _, name := range []string{"dfsd", "dfsplane"} {
 		if err := os.Link(self, filepath.Join(dir, name)); err != nil {

@@ -19,6 +19,7 @@ func TestHeapIsBounded(t *testing.T) {
 	if got := debug.SetGCPercent(100); got != 100 {
 		t.Errorf("%d although GOGC is set", got)
 	}
+
 	over, cancel := context.WithCancel(t.Context())
 	cancel() // no collection changes the first values
 	limitHeap(over, func(string) (string, bool) { return "", false })
@@ -53,6 +54,7 @@ func TestBoundsFollowCollections(t *testing.T) {
 	defer cancel()
 	limitHeap(ctx, func(string) (string, bool) { return "", false })
 	const size = 256 << 20
+
 	await := func(above bool) {
 		t.Helper()
 		for end := time.Now().Add(time.Minute); debug.SetMemoryLimit(-1) > size != above; runtime.GC() {
@@ -61,6 +63,7 @@ func TestBoundsFollowCollections(t *testing.T) {
 			}
 		}
 	}
+
 	buffer := make([]byte, size)
 	await(true)
 	runtime.KeepAlive(buffer)

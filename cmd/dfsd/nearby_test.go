@@ -23,11 +23,13 @@ func TestJoinListsClustersNearby(t *testing.T) {
 		return []discover.NearbyPeer{heard(1, 1, "amber-otter", "host-a"), heard(1, 2, "amber-otter", "host-b"),
 			heard(2, 3, "\x1b[2Jevil", "x\ny")}
 	}
+
 	c := rootCommand()
 	var errs bytes.Buffer
 	c.SetErr(&errs)
 	c.SetIn(strings.NewReader(""))
 	c.SetArgs([]string{"join", "--data", t.TempDir()})
+
 	code := cli.Main(t.Context(), c, &errs)
 	out := errs.String()
 	if code != cli.Usage ||

@@ -58,6 +58,7 @@ func TestService(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(tools, "journalctl"), []byte(journal), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
 	units := filepath.Join(tools, "units")
 	if os.Geteuid() != 0 {
@@ -65,6 +66,7 @@ func TestService(t *testing.T) {
 		units = filepath.Join(tools, "systemd", "user")
 	}
 	t.Setenv(testUnits, units)
+
 	run := func(code int, says string, args ...string) {
 		t.Helper()
 		r := start(t, dir, "", append([]string{"service"}, args...)...)
@@ -72,12 +74,14 @@ func TestService(t *testing.T) {
 			t.Errorf("service %v: exit code %d: %s %s", args, got, r.stdout(), &r.err)
 		}
 	}
+
 	flags := args("install", data)
 	run(cli.NotFound, "not installed", "status")
 	run(cli.NotFound, "not installed", "remove")
 	run(cli.Usage, "no mount point", "install", "--data", data)
 	run(cli.Failed, "no such token", append(flags, "wrong")...)
 	run(cli.NotFound, "not installed", "status")
+
 	run(cli.OK, "runs as a service of cluster amber-otter", append(flags, "dfs1good")...)
 	t.Cleanup(func() { stopPeer(data) })
 	if left, err := peerconf.PendingToken(data); left != "" || err != nil {
@@ -85,6 +89,7 @@ func TestService(t *testing.T) {
 	}
 	run(cli.OK, "active; starts with the machine", "status")
 	run(cli.OK, `"starts_at_boot":true`, "status", "--json")
+
 	// Flags that cannot work are forgotten, and the peer goes on with those of before.
 	file := filepath.Join(tools, "systemctl")
 	run(cli.Failed, "is not a directory", "install", "--data", data, "--no-mount=false", "--mount", file)
@@ -92,6 +97,7 @@ func TestService(t *testing.T) {
 	if kept, err := peerconf.RememberedFlags(data); err != nil || kept["mount"] == file {
 		t.Errorf("remembered: %v, %v", kept, err)
 	}
+
 	run(cli.Conflict, "belongs to a member", append(flags, "dfs1other")...)
 	run(cli.OK, "membership stay", "remove")
 	if left, _ := os.ReadDir(units); len(left) > 0 || peerdir.IsRunning(data) {
@@ -119,6 +125,7 @@ func listenAsManager(t *testing.T) (hear func(want ...string)) {
 	}
 	t.Cleanup(func() { l.Close() })
 	t.Setenv("NOTIFY_SOCKET", path)
+
 	return func(want ...string) {
 		t.Helper()
 		l.SetReadDeadline(time.Now().Add(time.Minute))
@@ -137,11 +144,13 @@ func TestReadiness(t *testing.T) {
 	dir := programs(t)
 	data := filepath.Join(t.TempDir(), "data")
 	hear := listenAsManager(t)
+
 	r := start(t, dir, "", args("up", data, "--cut-off-after", "1h")...)
 	hear("READY=1", "STATUS=serving")
 	if st, err := admin.NewClient(data).Status(t.Context()); err != nil || !st.Self.Ready {
 		t.Errorf("ready for the manager, but %+v, %v", st.Self, err)
 	}
+
 	r.cmd.Process.Signal(syscall.SIGTERM)
 	hear("STOPPING=1")
 	if code := r.end(t); code != 0 {
@@ -176,6 +185,7 @@ func TestUnit(t *testing.T) {
 			}
 		}
 	}
+
 	for _, text := range unitFiles("/usr/bin/dfsd", "/home/a/d", true) {
 		if strings.Contains(text, "network") || strings.Contains(text, "@") {
 			t.Errorf("a user's unit:\n%s", text)
@@ -204,6 +214,7 @@ func TestMountOptions(t *testing.T) {
 	if want := []string{"--allow-other=true", "--when-cut-off=wait"}; err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v, %v", got, err)
 	}
+
 	for _, option := range []string{"ro", "noexec", "data=/x", "mount=/x", "no-mount", "name", "unknown"} {
 		if got, err := mountSettings([]string{option}, false); err == nil {
 			t.Errorf("%s: %v", option, got)
@@ -212,6 +223,7 @@ func TestMountOptions(t *testing.T) {
 	if got, err := mountSettings([]string{"unknown"}, true); err != nil || len(got) > 0 {
 		t.Errorf("a sloppy mount: %v, %v", got, err)
 	}
+
 	for value, valid := range map[string]bool{"wait": true, "maybe": false} {
 		c := mountHelperCommand()
 		c.SilenceErrors = true

@@ -14,6 +14,7 @@ func TestDriveOutlastsLoginsAndServers(t *testing.T) {
 		t.Skip("systemd-analyze is missing: apt-get install systemd")
 	}
 	dir := t.TempDir()
+
 	verify := func(order string) string {
 		const service = "[Service]\nExecStart=/bin/true\n"
 		for name, text := range map[string]string{
@@ -28,6 +29,7 @@ func TestDriveOutlastsLoginsAndServers(t *testing.T) {
 		out, _ := exec.Command("systemd-analyze", "verify", "--man=no", dir+"/probe.service").CombinedOutput()
 		return string(out)
 	}
+
 	if out := verify(""); strings.Contains(out, unitName) {
 		t.Fatal(out)
 	}

@@ -28,6 +28,7 @@ func TestStopTellsItsOutcome(t *testing.T) {
 	if err := printStopOutcome(io.Discard, data); err != nil {
 		t.Errorf("a released daemon leaves no report: %v", err)
 	}
+
 	for _, c := range []struct {
 		report         peerdir.UnsentAtShutdownReport
 		says           string

@@ -34,11 +34,13 @@ func TestUpCreatesAndStartsAgain(t *testing.T) {
 			"    dfsd join dfs1secret1 --mount ~/dfs\n\n" {
 		t.Errorf("it printed %q", lines)
 	}
+
 	daemon := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
 	cmdline, err := os.ReadFile(filepath.Join("/proc", itoa(daemon), "cmdline"))
 	if err == nil && !strings.Contains(string(cmdline), data) {
 		t.Errorf("the daemon's command line %q does not name its data", cmdline)
 	}
+
 	r.cmd.Process.Signal(syscall.SIGTERM)
 	if code := r.end(t); code != 0 {
 		t.Errorf("exit code %d", code)
@@ -54,6 +56,7 @@ func TestUpCreatesAndStartsAgain(t *testing.T) {
 	if err != nil || st.Self.Listen != "127.0.0.1:43210" {
 		t.Errorf("the port is not kept: %+v, %v", st.Self, err)
 	}
+
 	r.cmd.Process.Signal(syscall.SIGINT)
 	if code := r.end(t); code != 0 {
 		t.Errorf("exit code %d", code)
@@ -68,6 +71,7 @@ func TestFlagsOfAFailedStartAreForgotten(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	serves := func(args ...string) {
 		t.Helper()
 		r := start(t, dir, "", args...)
@@ -77,6 +81,7 @@ func TestFlagsOfAFailedStartAreForgotten(t *testing.T) {
 			t.Errorf("exit code %d", code)
 		}
 	}
+
 	serves(args("up", data)...)
 	if r := start(t, dir, "", "up", "--data", data, "--mount", file); r.end(t) != cli.Usage ||
 		!strings.Contains(r.err.String(), "is not a directory") {
@@ -93,14 +98,17 @@ func TestAdviceAfterUnmounting(t *testing.T) {
 		s.Self.Ready = false
 		s.Self.Unmounted = true
 	})
+
 	server, err := admin.NewServer(admin.Options{Data: data, HTTP: "off", Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- server.Run(ctx, f) }()
 	defer func() { cancel(); <-ended }()
+
 	want := "dfsd stop --data " + data + ", then dfsd up --data " + data
 	if got := alreadyRunningHint(t.Context(), data); got != want {
 		t.Errorf("dfsd up: %s", got)
@@ -108,6 +116,7 @@ func TestAdviceAfterUnmounting(t *testing.T) {
 	if got := checkPeer(t.Context(), data); got.OK || got.Fix != want {
 		t.Errorf("doctor: %+v", got)
 	}
+
 	f.Change(func(s *admin.Status) {
 		s.Self.Ready = true
 		s.Self.Unmounted = false
@@ -122,16 +131,19 @@ func TestOnePeerADirectory(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
+
 	second := start(t, dir, "", "up", "--data", data)
 	if code := second.end(t); code != cli.Conflict ||
 		!strings.Contains(second.err.String(), "next: dfsctl status --data "+data) {
 		t.Errorf("exit code %d: %s", code, &second.err)
 	}
+
 	joining := start(t, dir, "", args("join", data, "dfs1token")...)
 	if code := joining.end(t); code != cli.Conflict ||
 		!strings.Contains(joining.err.String(), "next: dfsd up --data "+data) {
 		t.Errorf("join of a member: exit code %d: %s", code, &joining.err)
 	}
+
 	for members, drop := range map[string]bool{`{}`: true, `{}, {}`: false} {
 		list := []byte(`{"schema": 1, "members": [` + members + `]}`)
 		if err := os.WriteFile(filepath.Join(data, "members.json"), list, 0o600); err != nil {
@@ -152,12 +164,14 @@ func TestJoin(t *testing.T) {
 	if code := r.end(t); code != cli.Refused || !strings.Contains(r.err.String(), "no such token") {
 		t.Errorf("wrong token: exit code %d: %s", code, &r.err)
 	}
+
 	r = start(t, dir, "dfs1good\n", args("join", data, "-", "--name", "host-b")...)
 	eventually(t, "the last note", func() bool { return strings.Contains(r.stdout(), "note: two peers") })
 	if out := r.stdout(); !strings.HasPrefix(out, "joined amber-otter as host-b\n") ||
 		!strings.Contains(out, "note: two peers have one voter (host-a). A third storing peer removes this limit.\n") {
 		t.Errorf("it printed %q", out)
 	}
+
 	if r := start(t, dir, "\n", args("join", t.TempDir(), "-")...); r.end(t) != cli.Usage {
 		t.Errorf("empty token: %s", &r.err)
 	}
@@ -168,6 +182,7 @@ func TestCrashedDaemonIsStartedAgain(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	r := start(t, dir, "", args("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
+
 	first := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
 	kill(t, first)
 	client := admin.NewClient(data)
@@ -176,6 +191,7 @@ func TestCrashedDaemonIsStartedAgain(t *testing.T) {
 		st, err := client.Status(t.Context())
 		return pid != 0 && pid != first && err == nil && st.Self.Ready
 	})
+
 	// A peer that was asked to stop is not restarted.
 	if err := client.Stop(context.Background()); err != nil {
 		t.Error(err)

@@ -36,6 +36,7 @@ func TestHealth(t *testing.T) {
 			}
 		}
 	}}}
+
 	resp, err := client.Get("http://plane/health")
 	if err != nil {
 		t.Fatal(err)
@@ -46,11 +47,13 @@ func TestHealth(t *testing.T) {
 		!strings.Contains(string(text), `{"runtime":"starlark"}`) {
 		t.Errorf("%s %s", resp.Status, text)
 	}
+
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := run(canceled, sidecarSettings{dataDir: data, listenAddr: "off"}); !errors.Is(err, fault.Busy) {
 		t.Errorf("a second one: %v", err)
 	}
+
 	stop()
 	if err := <-ended; err != nil {
 		t.Error(err)

@@ -15,6 +15,7 @@ func TestDaemonTellsWhereTheDriveIs(t *testing.T) {
 	status := func(context.Context) (admin.Status, error) { return admin.Status{Self: self}, failure }
 	mount := daemonMountFinder(status)
 	root := "X:" + string(filepath.Separator)
+
 	for i, c := range []struct {
 		self admin.SelfStatus
 		err  error
@@ -31,6 +32,7 @@ func TestDaemonTellsWhereTheDriveIs(t *testing.T) {
 			t.Errorf("step %d: the drive is at %q, want %q", i, mount(), c.want)
 		}
 	}
+
 	self = admin.SelfStatus{Ready: true}
 	if got := daemonMountFinder(status)(); got != "" {
 		t.Errorf("a peer without a mount has the drive at %q", got)

@@ -11,6 +11,7 @@ func TestOnlyTheLastRecordMayBeTorn(t *testing.T) {
 	w := worldWith(t, "f", "1")
 	sound := w.a.find(basePath).data
 	whole := sound + string(baselineLogRecord{changes: []baselinePathUpdate{{path: "f"}}}.encode())
+
 	for i := range len(whole) {
 		flipped := []byte(whole)
 		flipped[i] ^= 1
@@ -60,6 +61,7 @@ func FuzzReadBase(f *testing.F) {
 		if err != nil {
 			return
 		}
+
 		nodes := -1
 		b.top.walk(".", func(string, *lastSyncedTreeNode) { nodes++ })
 		if nodes != b.nodeCount || absentNode.children != nil {

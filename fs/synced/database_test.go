@@ -15,10 +15,12 @@ func TestDatabaseWaitsForItsJournal(t *testing.T) {
 			w.drive.write("d/notes"+suffix, sidecarMagic[suffix][0])
 			change(w.a.place)
 			want := w.a.files()
+
 			w.settle()
 			w.require(w.drive.files()["d/notes"] == sqliteMagic+"1", "the database has changed")
 			w.require(w.b.find("d/notes"+suffix) == nil, "the journal has travelled")
 			w.a.isStuck("d/notes", "Do not delete")
+
 			w.drive.remove("d/notes" + suffix)
 			w.require(len(w.converge()) == len(want), "the files should be %q", want)
 		}
@@ -38,6 +40,7 @@ func TestDatabaseThatIsOpenedAtAnyCallKeepsItsJournal(t *testing.T) {
 		opened.writers++
 		w.drive.write("db-wal", sidecarMagic["-wal"][0])
 	}}
+
 	atEveryCall(t, 1, []accident{open}, func(w *world) {
 		w.begin("db", sqliteMagic+"1")
 		w.a.write("db", sqliteMagic+"2")
@@ -94,11 +97,13 @@ func TestDisplacedDatabaseKeepsItsJournalAfterAFault(t *testing.T) {
 				if db.writers == 0 && w.drive.find(name) != db {
 					name = "db.conflict-1"
 				}
+
 				w.require(w.drive.find(name) == db && w.drive.files()[name+"-wal"] == journal, "they are parted")
 				w.drive.writeTo(db, name, sqliteMagic+"3")
 				if successor := w.drive.find("db"); successor != nil && successor != db {
 					w.drive.fill(successor, "spoilt by the journal")
 				}
+
 				w.drive.remove(name + "-wal")
 				w.drive.remove("db-wal")
 				db.writers = 0

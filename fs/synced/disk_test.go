@@ -137,12 +137,14 @@ func (d *disk) cutPower(rng *rand.Rand) {
 	if rng != nil {
 		kept = rng.IntN(len(d.journal) + 1)
 	}
+
 	for _, links := range slices.Backward(d.journal[kept:]) {
 		for _, l := range links {
 			l.set(l.to)
 		}
 	}
 	d.journal = nil
+
 	d.root.walk(".", func(_ string, n *inode) {
 		switch tail, grown := strings.CutPrefix(n.data, n.durable.data); {
 		case n.Kind != File, rng != nil && rng.IntN(3) == 0:
@@ -269,14 +271,17 @@ func (d *disk) Create(p string, as FileInfo, replaces string, content io.Reader)
 	if l.to != nil {
 		return fs.ErrExist
 	}
+
 	if old := d.find(replaces); old != nil {
 		as.Perm = WithExecutable(old.Perm, as)
 	}
 	n := d.newInode(as)
 	d.change(nameChange{l}, n)
+
 	if !as.hasBytes() {
 		return nil
 	}
+
 	data, err := io.ReadAll(content)
 	d.fill(n, string(data))
 	n.Mtime = as.Mtime

@@ -66,6 +66,7 @@ func TestCommitAtAnyCallIsKept(t *testing.T) {
 		w.drive.write(git+branch+".lock", w.drive.find(git+branch).data+" theirs")
 		locked = true
 	}}
+
 	atCalls(t, 1, longStride, []accident{begin}, func(w *world) {
 		w.a.commit(git, "one")
 		w.settle()
@@ -76,9 +77,11 @@ func TestCommitAtAnyCallIsKept(t *testing.T) {
 		if !locked {
 			return
 		}
+
 		w.a.isStuck("r", "lock file")
 		w.drive.remove(git + branch)
 		w.drive.move(git+branch+".lock", git+branch)
+
 		w.converge()
 		commits := w.b.fsck()
 		w.require(strings.Contains(commits, "mine") && strings.Contains(commits, "theirs"), "only %s is left", commits)
@@ -127,10 +130,12 @@ func TestRepositoryThatChangesDuringTheCopyIsNotMixed(t *testing.T) {
 	w := worldWith(t, "r/f", "1")
 	w.a.commit("r/.git", "one")
 	w.settle()
+
 	w.a.write("r/f", "2")
 	w.a.commit("r/.git", "mine")
 	w.before(func(c *call) bool { return c.op == "create" }, func(*call) { w.drive.write("r/.git/HEAD", "other") })
 	w.a.round()
+
 	files := w.converge()
 	w.require(files["r/f"] == "1" && files["r/.git"+branch] == " one" && files["r.conflict-1/f"] == "2", "it is mixed")
 }

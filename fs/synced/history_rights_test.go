@@ -31,13 +31,16 @@ func newRightsHistory(w *world) *rightsHistory {
 		w.drive.write(dir+"/f", w.newBytes())
 		modes[dir], modes[dir+"/f"] = 0o644, 0o644
 	}
+
 	w.drive.shared = []string{"family"}
 	w.drive.find("bob").walk("bob", func(name string, n *inode) {
 		n.Foreign, n.durable.Foreign, h.bobs[name] = true, true, n
 	})
+
 	for _, p := range w.places() {
 		h.set[p] = maps.Clone(modes)
 	}
+
 	w.settle()
 	h.history = newHistory(w)
 	h.lone, h.last = nil, nil
@@ -82,6 +85,7 @@ func TestHistoriesOfTwoUsers(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Seeds(t, testenv.ByTier(20, 1000, 50_000)) {
 		h := newRightsHistory(newWorld(t, seed))
+
 		for range 40 {
 			switch event := h.rng.IntN(6); {
 			case event < 3:
@@ -93,6 +97,7 @@ func TestHistoriesOfTwoUsers(t *testing.T) {
 			}
 			h.check(false)
 		}
+
 		for _, finish := range h.open {
 			finish()
 		}

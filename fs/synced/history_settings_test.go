@@ -81,11 +81,13 @@ func (h *settingsHistory) roundAndDecide(l *laptop, accidents []accident) {
 			pick(h.world, accidents).strike(h.world, c)
 		}
 	}
+
 	h.now = h.now.Add(failureDelayMax)
 	l.round()
 	h.hook = nil
 	diary := "diary-" + l.name
 	h.require(struck || l.pair.Ignores(diary) || h.drive.files()[diary] == h.diaries[l], "%s waits", diary)
+
 	switch answer := h.rng.IntN(8); {
 	case l.pair.Report().Cause != TooManyRemovals:
 	case answer == 0:
@@ -106,6 +108,7 @@ func (h *settingsHistory) check() {
 			}
 		}
 	}
+
 	for name, data := range h.drive.files() {
 		h.require(path.Base(name) != "secret" || slices.Contains(h.unseen, data), "%s has travelled", name)
 	}
@@ -122,14 +125,17 @@ func TestHistoriesWithSettingsAndPauses(t *testing.T) {
 		h.last = nil
 		h.begin(slices.Concat(manyFiles("bulk", bulkFiles), manyFiles("videos", 3))...)
 		accidents := pick(h.world, [][]accident{nil, faults})
+
 		for range 60 {
 			h.step(accidents)
 		}
+
 		h.settle()
 		h.check()
 		for _, finish := range h.open {
 			finish()
 		}
+
 		for _, l := range slices.Repeat(h.laptops(), 2) {
 			l.setIgnore()
 			l.round()

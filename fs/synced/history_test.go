@@ -74,6 +74,7 @@ func (h *history) work(p *place, name string) {
 	if name == "." || strings.Contains(name, StateDir) {
 		name = h.somePath()
 	}
+
 	h.checkLone()
 	switch n, action := p.find(name), h.rng.IntN(14); {
 	case action == 0:
@@ -100,6 +101,7 @@ func (h *history) work(p *place, name string) {
 		p.journal = nil
 		h.open = append(h.open, func() { h.writeAndClose(p, n) })
 	}
+
 	h.maybeChmod(p, name)
 	h.noteLone()
 }
@@ -114,6 +116,7 @@ func (h *history) writeAndClose(p *place, file *inode) {
 			name = at
 		}
 	})
+
 	h.checkLone()
 	file.writers--
 	p.writeTo(file, name, h.nextBytes(file))
@@ -207,9 +210,11 @@ func (h *history) backUpOrRestore() {
 		h.backup = h.drive.root.clone()
 		return
 	}
+
 	h.tell("restore")
 	h.cutDrive()
 	h.drive.restore(h.backup)
+
 	left := map[string]bool{}
 	for _, l := range h.laptops() {
 		l.journal = nil
@@ -227,8 +232,10 @@ func (h *history) end() {
 	for _, l := range h.laptops() {
 		h.roundWith(l, nil)
 	}
+
 	files := h.converge()
 	h.checkLone()
+
 	for name := range files {
 		h.require(!strings.Contains(name, StateDir), "%s is left", name)
 		for _, l := range h.laptops() {

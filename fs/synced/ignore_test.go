@@ -38,10 +38,12 @@ func TestIgnoredFilesStayWhenTheirDirectoryMoves(t *testing.T) {
 			w.a.move(to+"/e", "again")
 			w.a.setIgnore("d/e/private", "*.o")
 			w.settle()
+
 			for name, data := range w.drive.files() {
 				w.require(data != "secret", "%s has travelled", name)
 			}
 			w.require(w.a.pair.Report().StuckCount == 0, "something waits")
+
 			w.a.setIgnore()
 			w.converge()
 		})
@@ -81,6 +83,7 @@ func TestPreviewOfANewList(t *testing.T) {
 	w.a.write("new", "5")
 	w.a.ignore = []string{"d", "*.o", "typo"}
 	w.a.start()
+
 	w.hook = func(c *call) { w.require(!c.changes(), "it calls %s", c.op) }
 	v, err := w.a.pair.PreviewChange(t.Context(), []string{"private", "videos"})
 	got := fmt.Sprint(v.Upload, v.Download, v.Ignored, v.Unignored, err)

@@ -28,6 +28,7 @@ func TestOnlyALateWriteBringsAnOldVersionBack(t *testing.T) {
 	w := worldWith(t, "d/restored", "1", "d/touched", "2", "d/sed", "3", "d/late", "4")
 	w.drive.remove("d")
 	w.settle()
+
 	old := w.a.oldVersions()
 	for was, data := range map[string]string{"1": "1", "3": "5"} {
 		w.a.Unlink(old[was])
@@ -36,6 +37,7 @@ func TestOnlyALateWriteBringsAnOldVersionBack(t *testing.T) {
 	w.a.setAttrs(old["2"], 0o644, 42)
 	clear(w.saved)
 	w.a.write(old["4"], "6")
+
 	w.now = w.now.Add(2 * oldVersionRetention)
 	w.expect("late.conflict-1", "6")
 	w.modes("late.conflict-1", 0o600, 0o600, 0o600)
@@ -59,6 +61,7 @@ func TestOldVersionsFollowTheFreeSpace(t *testing.T) {
 	large := func(i int) string { return fmt.Sprintf("%10000d", i) }
 	w := worldWith(t, "letter", "letter", "busy", large(0))
 	w.a.size = 500_000
+
 	w.drive.remove("letter")
 	for i := 1; i <= 5; i++ {
 		w.require(w.a.pair.Report().Old.TrimmedOn == "", "version %d still had room", i)
@@ -66,6 +69,7 @@ func TestOldVersionsFollowTheFreeSpace(t *testing.T) {
 		w.settle()
 	}
 	w.a.keepsOld("0", "3", "4", "letter")
+
 	w.a.find(w.a.oldVersions()["3"]).writers++
 	w.a.size = 80_000
 	for range 2 {
@@ -73,10 +77,12 @@ func TestOldVersionsFollowTheFreeSpace(t *testing.T) {
 		w.settle()
 		w.a.keepsOld("3", "letter")
 	}
+
 	w.a.size = 500_000
 	w.a.start()
 	w.settle()
 	w.require(w.a.pair.Report().Old.TrimmedOn != "", "the report does not tell")
+
 	w.now = w.now.Add(2 * oldVersionRetention)
 	w.settle()
 	w.a.keepsOld("3")

@@ -59,6 +59,7 @@ func TestUploadsWriteOnlyChangedChunks(t *testing.T) {
 func TestHashesFollowTheirFile(t *testing.T) {
 	w := worldWithLarge(t, "f")
 	data := large
+
 	for i, between := range []func(){
 		func() {},
 		w.a.start,
@@ -105,6 +106,7 @@ func TestDoubtMeansAWholeCopy(t *testing.T) {
 			}
 		}
 	}
+
 	hashes := func(w *world) *inode { return w.a.find(chunksPath(w.drive.find("f").Ino)) }
 
 	for name, doubt := range map[string]func(*world){
@@ -136,6 +138,7 @@ func TestDoubtMeansAWholeCopy(t *testing.T) {
 		w := worldWithLarge(t, "f")
 		w.tell(name)
 		doubt(w)
+
 		data := overwritten(large, 20, "x")
 		sent := w.a.upload("f", data)
 		w.require(sent == len(data) && w.patched == 0, "%s: only %d bytes were sent", name, sent)
@@ -175,6 +178,7 @@ func TestPatchWithAnAccidentAtEveryCall(t *testing.T) {
 		edit("a local cut", laptop, func(_ *world, old string) string { return old[:72] }),
 		edit("a local append", laptop, func(_ *world, old string) string { return old + "more" }),
 	})
+
 	atEveryCall(t, 1, accidents, func(w *world) {
 		w.a.upload("f", large)
 		w.a.write("f", overwritten(overwritten(large, 9, "x"), 70, "x"))
@@ -194,6 +198,7 @@ func TestHistoriesOfLargeFiles(t *testing.T) {
 		h.large = true
 		rival := accident{"a rival", h.rival}
 		accidents := slices.Concat([]accident{rival, rival, {"another round", otherRound}}, faults, cloneAccidents)
+
 		for range 12 {
 			l := pick(h.world, h.laptops())
 			h.checkLone()
@@ -210,6 +215,7 @@ func TestHistoriesOfLargeFiles(t *testing.T) {
 		seeds++
 		patched += h.patched
 	}
+
 	t.Logf("%d clones in %d histories", patched, seeds)
 	if seeds >= 20 && patched < seeds/2 {
 		t.Error("these are too few")

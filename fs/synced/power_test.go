@@ -20,6 +20,7 @@ func (w *world) requireDurable() {
 		}
 		return all
 	}
+
 	before := state()
 	w.a.cutPower(nil)
 	w.drive.cutPower(nil)
@@ -45,11 +46,13 @@ func TestPowerCutBeforeADatabaseJoinsItsCopiedJournal(t *testing.T) {
 	w := worldWith(t, "db", sqliteMagic+"1")
 	journal := sidecarMagic["-wal"][0]
 	w.a.write("db", sqliteMagic+"2")
+
 	w.before(renames("db"), func(*call) {
 		w.drive.write("db-wal", journal)
 		w.hook = func(c *call) { c.by.failure = [2]error{errOff, errOff} }
 	})
 	w.a.round()
+
 	w.before(func(c *call) bool { return c.to == "db.conflict-1" }, func(*call) { w.requireDurable() })
 	w.a.round()
 	w.require(w.drive.files()["db.conflict-1-wal"] == journal, "the journal has no copy")

@@ -39,10 +39,12 @@ func TestFolderThatIsPutBackTakesNoNames(t *testing.T) {
 			backup := w.a.root.clone()
 			w.begin("f", "2")
 			w.begin("f", "3")
+
 			w.a.copyBack(backup, false)
 			if inPlace {
 				w.a.root.Ino = backup.Ino
 			}
+
 			w.drive.era = era
 			w.a.resumes()
 			w.drive.has("f", "3", "f.conflict-1", "1")
@@ -67,6 +69,7 @@ func TestLocalVersionsKeepTheirNamesIfTheDriveWentBack(t *testing.T) {
 			w.drive.setAttrs("mine", 0o644, farFuture)
 			w.settle()
 			backup := w.drive.root.clone()
+
 			w.begin("mine", "5", "bobs", "6", "since", "7", "copied", "8")
 			w.a.setAttrs("since", 0o644, farFuture)
 			goBack(w.drive, backup)
@@ -75,6 +78,7 @@ func TestLocalVersionsKeepTheirNamesIfTheDriveWentBack(t *testing.T) {
 			w.drive.tick += 2 * restoreGap
 			w.drive.write("copied", "10")
 			w.drive.setAttrs("copied", 0o644, 1)
+
 			w.a.resumes()
 			w.drive.has("mine", "5", "mine.conflict-1", "1", "bobs", "2", "bobs.conflict-1", "6",
 				"since", "9", "since.conflict-1", "7", "copied", "10", "copied.conflict-1", "8")
@@ -131,10 +135,12 @@ func TestOldVersionHasNoMoreReadersThanTheLocalOne(t *testing.T) {
 	w.a.chmod("d", 0o700)
 	w.a.chmod("r/f", 0o600)
 	w.begin("f", "6", "d/f", "7", "r/.git/HEAD", "8", "open", "9")
+
 	w.drive.restore(backup)
 	w.a.resumes()
 	w.drive.has("f", "6", "f.conflict-1", "1", "d/f", "7", "d/f.conflict-1", "2", "open", "9", "open.conflict-1", "5",
 		"r/.git/HEAD", "8", "r/f", "4", "r.conflict-1/.git/HEAD", "3", "r.conflict-1/f", "4")
+
 	for name, want := range map[string]uint16{
 		"f": 0o600, "f.conflict-1": 0o600, "d/f.conflict-1": 0o600, "r.conflict-1": 0o600, "open.conflict-1": 0o644,
 	} {

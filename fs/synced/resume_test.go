@@ -10,18 +10,22 @@ func TestOnlyRemovalsWaitInAPause(t *testing.T) {
 	w := worldWith(t, append(manyFiles("modules", 30), "mine", "1", "theirs", "2", "emptied", "3")...)
 	w.a.make("modules/empty", Dir)
 	w.settle()
+
 	w.a.remove("modules")
 	w.drive.write("emptied", "")
 	w.a.pauses(TooManyRemovals)
+
 	w.drive.write("theirs", "4")
 	w.begin(append(manyFiles("new", 40), "mine", "5")...) // now less than half is missing
 	w.a.pauses(TooManyRemovals)
 	w.require(w.drive.find("mine").data == "5" && w.a.find("theirs").data == "4", "edits wait")
+
 	w.a.write("mine", "6")
 	w.a.keep()
 	delete(w.saved, "")
 	files := w.converge()
 	w.require(len(files) == 74 && files["mine"] == "6" && files["emptied"] == "3", "not all is back")
+
 	w.a.remove("mine")
 	w.require(len(w.converge()) == 73, "removals do not travel again")
 }
@@ -38,15 +42,18 @@ func TestPauseEndsWhenTheFilesAreBack(t *testing.T) {
 func TestPauseCoversAllOfASlowRemoval(t *testing.T) {
 	w := worldWith(t, manyFiles("d", 60)...)
 	gone := 0
+
 	w.onSleep = func() {
 		for range 2 {
 			w.drive.remove(fmt.Sprint("d/", gone))
 			gone++
 		}
 	}
+
 	for w.onSleep(); gone < 60; {
 		w.a.round()
 	}
+
 	w.a.pauses(TooManyRemovals)
 	w.a.keep()
 	w.expect(manyFiles("d", 60)...)
@@ -67,11 +74,13 @@ func TestRemovalsOfSeveralRoundsAddUp(t *testing.T) {
 func TestRotatingFilesCauseNoPause(t *testing.T) {
 	w := worldWith(t, manyFiles("d", 20)...)
 	n := 0
+
 	w.onSleep = func() {
 		w.a.write(fmt.Sprint("d/", n+20), w.newBytes())
 		w.a.remove(fmt.Sprint("d/", n))
 		n++
 	}
+
 	for w.onSleep(); n < 60; {
 		w.a.round()
 	}
@@ -81,13 +90,16 @@ func TestRotatingFilesCauseNoPause(t *testing.T) {
 func TestRepositoriesStayWholeInAPause(t *testing.T) {
 	w := worldWith(t, append(manyFiles("gone/.git/objects/ab", 30), "gone/.git/HEAD", "1", "gone/.git/refs/m", "2",
 		"used/.git/HEAD", "3", "used/.git/refs/m", "4", "used/.git/objects/ab/c", "5")...)
+
 	w.a.remove("gone/.git/objects")
 	w.a.remove("gone/.git/refs")
 	w.a.pauses(TooManyRemovals)
+
 	w.a.write("used/.git/packed-refs", "6")
 	w.a.remove("used/.git/refs/m")
 	w.a.round()
 	w.require(w.drive.find("used/.git/refs/m") == nil, "an old reference hides the packed one")
+
 	w.a.keep()
 	files := w.converge()
 	w.require(len(files) == 36 && files["gone/.git/refs/m"] == "2", "the repository is not back")
@@ -97,9 +109,11 @@ func TestRestoredDriveSetsNoFileBack(t *testing.T) {
 	w := worldWith(t, "f", "1")
 	backup := w.drive.root.clone()
 	w.begin("f", "2")
+
 	w.drive.restore(backup)
 	w.drive.find("f").Perm = 0o600
 	w.a.write("f", "3")
+
 	w.a.pauses(WentBack)
 	w.a.keep()
 	w.a.round()
@@ -109,13 +123,16 @@ func TestRestoredDriveSetsNoFileBack(t *testing.T) {
 
 func TestCopiedHomeBecomesAPairOfItsOwn(t *testing.T) {
 	w := worldWith(t, "f", "1")
+
 	w.b.name = w.a.name // and so its id
 	w.b.restore(w.a.root)
 	w.b.root.Ino = 99
 	w.b.start()
+
 	w.b.pauses(RootReplaced)
 	w.b.keep()
 	w.b.start()
+
 	w.a.write("g", "2")
 	w.b.write("h", "3")
 	w.expect("f", "1", "g", "2", "h", "3")

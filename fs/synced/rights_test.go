@@ -26,12 +26,14 @@ func (w *world) modes(name string, want ...uint16) {
 
 func TestRemovedRightsTravelBesideOtherChanges(t *testing.T) {
 	w := worldWith(t, "here", "1", "there", "2", "d/f", "3")
+
 	w.a.chmod("here", 0o600)
 	w.drive.write("here", "4")
 	w.drive.chmod("there", 0o440)
 	w.a.write("there", "5")
 	w.drive.chmod("d", 0o640)
 	w.a.move("d", "e")
+
 	w.expect("here", "4", "there", "5", "e/f", "3")
 	w.modes("here", 0o600, 0o600, 0o600)
 	w.modes("there", 0o440, 0o440, 0o440)
@@ -62,6 +64,7 @@ func TestAddedRightsStayOnTheirSide(t *testing.T) {
 
 func TestOtherUsersFilesKeepTheirRights(t *testing.T) {
 	w := worldWith(t, "closed", "1", "touched", "2", "edited", "3")
+
 	for name := range w.a.files() {
 		w.drive.find(name).Foreign = true
 	}
@@ -69,6 +72,7 @@ func TestOtherUsersFilesKeepTheirRights(t *testing.T) {
 	w.a.setAttrs("touched", 0o755, 42)
 	w.a.chmod("edited", 0o600)
 	w.a.write("edited", "4")
+
 	w.converge()
 	w.require(w.drive.find("closed").Foreign && w.drive.find("touched").Foreign, "a file was replaced")
 	w.modes("closed", 0o600, 0o644, 0o644)
@@ -77,13 +81,16 @@ func TestOtherUsersFilesKeepTheirRights(t *testing.T) {
 
 func TestNewFilesOfAClosedDirectoryArrivePrivate(t *testing.T) {
 	w := worldWith(t)
+
 	w.drive.make("d", Dir)
 	w.a.write("d/secret", "1")
 	w.a.chmod("d", 0o700)
+
 	w.converge()
 	w.modes("d", 0o700, 0o644, 0o644)
 	w.modes("d/secret", 0o644, 0o600, 0o600)
 	w.require(slices.Equal(w.a.pair.Report().ClosedHere, []string{"d"}), "the report does not name it")
+
 	w.drive.chmod("d", 0o600)
 	w.settle()
 	w.require(len(w.a.pair.Report().ClosedHere) == 0, "the report still names it")
@@ -91,12 +98,14 @@ func TestNewFilesOfAClosedDirectoryArrivePrivate(t *testing.T) {
 
 func TestEachVersionOfAConflictKeepsItsRights(t *testing.T) {
 	w := worldWith(t)
+
 	w.a.write("f", "public")
 	w.drive.write("f", "secret")
 	w.drive.chmod("f", 0o600)
 	w.a.write("g", "private")
 	w.a.chmod("g", 0o600)
 	w.drive.write("g", "open")
+
 	w.converge()
 	w.modes("g", 0o600, 0o644, 0o644)
 	w.modes("f", 0o600, 0o600, 0o600)
@@ -106,9 +115,11 @@ func TestEachVersionOfAConflictKeepsItsRights(t *testing.T) {
 func TestNoRightIsRemovedInASharedFolder(t *testing.T) {
 	w := worldWith(t, "family/f", "1", "own", "2")
 	w.drive.shared = []string{"family"}
+
 	for _, name := range []string{"family", "family/f", "own"} {
 		w.a.chmod(name, 0o600)
 	}
+
 	w.converge()
 	w.modes("family", 0o600, 0o644, 0o644)
 	w.modes("family/f", 0o600, 0o644, 0o644)
@@ -143,6 +154,7 @@ func TestNameThatOnlyTheDriveClosesStaysClosed(t *testing.T) {
 			w.settle()
 			w.a.chmod(c.closed, 0o644)
 			w.settle()
+
 			c.act(w)
 			w.converge()
 			w.require(w.drive.find(c.after).private(), "others can read %s", c.after)
@@ -155,11 +167,13 @@ func TestPrivateFolderThatIsMadeAnewIsPrivateAgain(t *testing.T) {
 		w := worldWith(t, "f", "1")
 		w.drive.chmod(".", perm)
 		w.a.round()
+
 		w.drive.restore(w.drive.newInode(FileInfo{Kind: Dir, Perm: 0o755}))
 		w.a.start()
 		w.a.pauses(RootReplaced)
 		w.a.keep()
 		w.a.round()
+
 		w.drive.has("f", "1")
 		w.require(w.drive.root.Perm == perm, "it has the mode %o, not %o", w.drive.root.Perm, perm)
 	}
@@ -169,11 +183,13 @@ func TestOwnersRightToWriteTravelsBothWays(t *testing.T) {
 	for i := range 3 {
 		w := worldWith(t, "f", "1", "edited", "2", "renamed", "3")
 		p := w.places()[i]
+
 		for name := range p.files() {
 			w.a.chmod(name, 0o444)
 		}
 		w.converge()
 		w.modes("f", 0o444, 0o444, 0o444)
+
 		for name := range p.files() {
 			p.chmod(name, 0o666)
 		}
@@ -190,6 +206,7 @@ func TestOwnersRightToWriteTravelsBothWays(t *testing.T) {
 func TestReportNamesPrivateFilesThatAreOpenOnTheDrive(t *testing.T) {
 	w := worldWith(t, "bobs", "1", "closed", "2")
 	w.drive.find("bobs").Foreign = true
+
 	for _, name := range []string{"before", "guarded/f"} {
 		w.a.write(name, name)
 		w.drive.write(name, name)
@@ -198,13 +215,16 @@ func TestReportNamesPrivateFilesThatAreOpenOnTheDrive(t *testing.T) {
 	for name := range w.a.files() {
 		w.a.chmod(name, 0o600)
 	}
+
 	names := func(want ...string) {
 		w.converge()
 		w.require(slices.Equal(w.a.pair.Report().PrivateFiles, want), "the report should name %q", want)
 	}
+
 	names("before", "bobs")
 	w.a.write("bobs", "filled in")
 	names("before", "bobs")
+
 	w.drive.chmod("before", 0o600)
 	w.a.chmod("bobs", 0o640)
 	names()

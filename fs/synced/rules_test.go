@@ -65,6 +65,7 @@ func (l *laptop) pauses(cause PauseCause) {
 
 func TestChangesOnBothSides(t *testing.T) {
 	w := worldWith(t, "same", "1", "both.txt", "2", "d/kept", "3", "d/gone", "4")
+
 	for _, p := range []*place{w.a.place, w.drive} {
 		p.write("same", "equal")
 		p.write("both.txt", "of "+p.name)
@@ -73,8 +74,10 @@ func TestChangesOnBothSides(t *testing.T) {
 	w.drive.write("kind", "6")
 	w.a.write("d/kept", "7")
 	w.drive.remove("d")
+
 	w.expect("same", "equal", "both.txt", "of drive", "both.conflict-1.txt", "of a", "kind", "6",
 		"kind.conflict-1/file", "5", "d/kept", "7")
+
 	w.a.remove("kind.conflict-1")
 	w.settle()
 	w.require(slices.Equal(w.b.pair.Report().Conflicts, []string{"both.conflict-1.txt"}), "one conflict is left")
@@ -146,12 +149,14 @@ func TestAttributesTravel(t *testing.T) {
 func TestCostDoesNotGrowWithTheTree(t *testing.T) {
 	cost := func(files int) (calls int, written int64) {
 		w := worldWith(t, manyFiles("d", files)...)
+
 		w.hook = func(c *call) {
 			w.require(c.op != "list", "it lists %s", c.path)
 			calls++
 		}
 		w.a.round()
 		w.require(calls == 0 && w.a.pair.Due().Sub(w.now) > 20*time.Hour, "an idle pair works")
+
 		size := w.a.find(basePath).Size
 		w.a.write("d/1", "changed")
 		w.a.round()
@@ -159,6 +164,7 @@ func TestCostDoesNotGrowWithTheTree(t *testing.T) {
 		w.require(w.drive.find("d/1").data == "changed", "the change is missing")
 		return calls, w.a.find(basePath).Size - size
 	}
+
 	calls, written := cost(10)
 	if moreCalls, moreWritten := cost(2 * batchFiles); moreCalls != calls || moreWritten > written+32 {
 		t.Errorf("%d calls and %d bytes became %d and %d", calls, written, moreCalls, moreWritten)
@@ -182,16 +188,19 @@ func TestUnknownIsNotAbsent(t *testing.T) {
 	w.a.make("mount", Mount)
 	w.a.remove("d")
 	w.drive.write("d/.f.swp", "5")
+
 	w.hook = func(c *call) {
 		if c.side == local && c.path == "unreadable" {
 			c.err = fs.ErrPermission
 		}
 	}
 	w.a.round()
+
 	w.drive.has("unreadable/f", "1", "mount/f", "2", "ignored/f", "3", "d/.f.swp", "5")
 	w.a.isStuck("unreadable", "chmod")
 	w.a.isStuck("mount", "move its files")
 	w.a.isStuck("d", "ls -A")
+
 	w.drive.remove("d/.f.swp")
 	w.a.round()
 	w.require(w.drive.find("d") == nil && w.a.pair.Report().StuckCount == 1, "the empty folder stays")
@@ -208,6 +217,7 @@ func TestPatterns(t *testing.T) {
 			t.Errorf("%s: ignored is not %v", name, want)
 		}
 	}
+
 	for _, bad := range []string{"", "[", "/", "../x"} {
 		if _, err := parsePatterns([]string{bad}); err == nil {
 			t.Errorf("%q is accepted", bad)
@@ -221,34 +231,41 @@ func TestStuckFileStopsNoOther(t *testing.T) {
 		w := worldWith(t)
 		w.a.write("bad", "1")
 		w.a.write("good", "2")
+
 		w.before(func(c *call) bool { return c.op == "create" }, func(c *call) {
 			c.err = errno
 			c.happens = true
 		})
+
 		w.must(w.a.round())
 		w.drive.has("good", "2")
 		w.a.isStuck("bad", cure)
+
 		w.expect("bad", "1", "good", "2")
 	}
 }
 
 func TestOnlyQuietFilesTravel(t *testing.T) {
 	w := worldWith(t, "open here", "1", "open there", "2", "busy", "3")
+
 	for name := range w.a.files() {
 		w.a.write(name, "new "+name)
 	}
 	w.a.find("open here").writers++
 	w.drive.find("open there").writers++
+
 	began := w.now
 	w.onSleep = func() { w.a.write("busy", "newer") }
 	w.a.round()
 	w.require(w.now.Sub(began) == quietTime, "it waited for %v", w.now.Sub(began))
+
 	w.onSleep = nil
 	w.before(func(c *call) bool { return c.op == "create" }, func(*call) { w.a.write("busy", "again") })
 	w.a.round()
 	w.drive.has("open here", "1", "open there", "2", "busy", "3")
 	w.a.isStuck("open here", "close it")
 	w.a.isStuck("open there", "lsof")
+
 	w.a.find("open here").writers--
 	w.drive.find("open there").writers--
 	w.expect("open here", "new open here", "open there", "new open there", "busy", "again")
@@ -258,6 +275,7 @@ func TestAFirstCopyDraftsEarlyAndNamesOnlyQuietFiles(t *testing.T) {
 	w := worldWith(t)
 	w.a.write("calm", "1")
 	w.a.write("busy", "2")
+
 	began := w.now
 	drafted := false
 	w.before(func(c *call) bool { return c.op == "create" }, func(*call) { drafted = true })
@@ -267,8 +285,10 @@ func TestAFirstCopyDraftsEarlyAndNamesOnlyQuietFiles(t *testing.T) {
 			w.a.write("busy", "newer")
 		}
 	}
+
 	w.a.round()
 	w.drive.has("calm", "1")
+
 	w.onSleep = nil
 	w.expect("calm", "1", "busy", "newer")
 }
@@ -304,10 +324,12 @@ func TestOldVersionsStayForSevenDays(t *testing.T) {
 	long := strings.Repeat("ä", 125) + ".txt"
 	w := worldWith(t, long, "1", "d/removed", "2", "late", "3")
 	late := w.a.find("late")
+
 	w.drive.write(long, "4")
 	w.drive.write("late", "5")
 	w.drive.remove("d")
 	w.settle()
+
 	keeps := func(after time.Duration, want string) {
 		w.now = w.now.Add(after)
 		w.settle()
@@ -315,6 +337,7 @@ func TestOldVersionsStayForSevenDays(t *testing.T) {
 		w.a.find(oldDir).walk(".", func(_ string, n *inode) { got += n.data })
 		w.require(string(slices.Sorted(slices.Values([]byte(got)))) == want, "it keeps %q, not %q", got, want)
 	}
+
 	keeps(oldVersionRetention-time.Hour, "123")
 	w.a.writeTo(late, "", "6")
 	keeps(26*time.Hour, "")
@@ -323,6 +346,7 @@ func TestOldVersionsStayForSevenDays(t *testing.T) {
 
 func TestPowerCutAfterARoundUndoesNothing(t *testing.T) {
 	w := worldWith(t, "changed", "1", "d/removed", "2", "same", "3")
+
 	for _, d := range []*disk{w.a.disk, w.drive.disk} { // this program does not sync
 		d.WriteAt("same", []byte("4"), 0)
 		d.SetAttrs("same", 0o644, 42)
@@ -331,10 +355,12 @@ func TestPowerCutAfterARoundUndoesNothing(t *testing.T) {
 	w.a.Unlink("d/removed")
 	clear(w.saved)
 	w.drive.notify(".")
+
 	w.a.round()
 	w.a.cutPower(nil)
 	w.drive.cutPower(nil)
 	w.a.start()
+
 	w.expect("changed", "5", "d", "/", "same", "4")
 }
 
@@ -347,10 +373,12 @@ func TestPauseBeforeMostFilesGo(t *testing.T) {
 		w.require(len(w.drive.files()) == 20, "files are gone")
 		return w
 	}
+
 	w := paused()
 	w.a.keep()
 	delete(w.saved, "")
 	w.require(len(w.converge()) == 20, "the files are not back")
+
 	w = paused()
 	w.must(w.a.pair.AllowRemovals())
 	w.must(w.a.round())
@@ -373,10 +401,12 @@ func TestPauseIfASideIsNotTheSame(t *testing.T) {
 			w := worldWith(t)
 			backups := [2]*inode{w.a.root.clone(), w.drive.root.clone()}
 			w.begin("f", "1", "d/g", "2")
+
 			c.change(w, backups)
 			w.a.notify(".")
 			w.a.pauses(c.cause)
 			w.require(w.a.pair.AllowRemovals() != nil, "that may count as a removal")
+
 			w.a.keep()
 			w.must(w.a.round())
 			w.a.has("f", "1", "d/g", "2")
@@ -434,12 +464,14 @@ func TestRenameWaitsForASilentPeer(t *testing.T) {
 	w := worldWith(t, "d/f", "1", "g", "2")
 	w.a.move("d", "e")
 	w.a.move("g", "h")
+
 	w.hook = func(c *call) {
 		w.require(c.op != "create", "it copies")
 		if c.op == "writers" && c.side == drive {
 			c.err = ErrMaybeWriter
 		}
 	}
+
 	w.settle()
 	w.expect("e/f", "1", "h", "2")
 }

@@ -16,12 +16,14 @@ func TestOldNameStaysUntilTheNewOneTravels(t *testing.T) {
 				w.a.move(rename[0], rename[1])
 				w.a.write(name, after)
 				use(w, name)
+
 				for range 2 {
 					w.settle()
 					files := w.drive.files()
 					w.require(files["d/db"] == before || files[name] == before, "the drive has no database")
 					w.a.start()
 				}
+
 				w.a.find(name).writers = 0
 				w.a.remove(name + "-wal")
 				files := w.converge()

@@ -18,6 +18,7 @@ func (w *world) settleWithoutTransfers() {
 func TestRenameTouchAndChmodMoveNoBytes(t *testing.T) {
 	w := worldWith(t, "f", "1")
 	name := "f"
+
 	for i, p := range w.places() {
 		w.a.start()
 		p.move(name, p.name)
@@ -28,6 +29,7 @@ func TestRenameTouchAndChmodMoveNoBytes(t *testing.T) {
 		p.chmod(name, []uint16{0o640, 0o600, 0o700}[i])
 		w.settleWithoutTransfers()
 	}
+
 	mtime := w.drive.find(name).Mtime
 	w.drive.write(name, "2")
 	w.drive.setAttrs(name, 0o700, mtime)
@@ -39,9 +41,11 @@ func TestBaseWithoutVersionsGetsThem(t *testing.T) {
 	w.a.pair.base.top.walk(".", func(_ string, n *lastSyncedTreeNode) { n.version = 0 })
 	w.must(w.a.pair.base.rewrite(w.a.disk))
 	w.require(w.a.find(basePath).data[headBytes] == plainFormat, "dfs 0.5.0 could not read it")
+
 	w.drive.write("edited", "3")
 	w.a.start()
 	w.settle()
+
 	w.drive.move("f", "g")
 	w.settleWithoutTransfers()
 	w.expect("g", "1", "edited", "3")

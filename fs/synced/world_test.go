@@ -63,9 +63,11 @@ func newWorld(t testing.TB, seed uint64, ignore ...string) *world {
 	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(2e9, 0), saved: map[string]bool{}}
 	w.everWritten = map[string]bool{}
 	w.tell("seed", seed)
+
 	w.drive = &place{disk: newDisk(2e6), w: w, name: "drive"}
 	w.a = &laptop{place: &place{disk: newDisk(1e6), w: w, name: "a"}, ignore: ignore}
 	w.b = &laptop{place: &place{disk: newDisk(3e6), w: w, name: "b"}, ignore: ignore}
+
 	for _, l := range w.laptops() {
 		l.start()
 		l.watchers, w.drive.watchers = []*laptop{l}, append(w.drive.watchers, l)
@@ -83,6 +85,7 @@ func (w *world) require(ok bool, format string, args ...any) {
 		return
 	}
 	w.t.Helper()
+
 	var story strings.Builder
 	for _, words := range w.story[max(1, len(w.story)-200):] {
 		fmt.Fprintln(&story, words...)
@@ -90,6 +93,7 @@ func (w *world) require(ok bool, format string, args ...any) {
 	for _, p := range w.places() {
 		fmt.Fprintf(&story, "%s: %q\n", p.name, p.files())
 	}
+
 	w.t.Fatalf("%v: %s\n%s%+v\n%+v", w.story[0], fmt.Sprintf(format, args...), &story,
 		w.a.pair.Report(), w.b.pair.Report())
 }
@@ -109,6 +113,7 @@ func (l *laptop) start() {
 			return t, t.do("open", ".", "", func() error { return nil })
 		}
 	}
+
 	w.now = w.now.Add(time.Second)
 	l.failure = [2]error{}
 	var err error
@@ -172,6 +177,7 @@ func (w *world) converge() map[string]string {
 	w.t.Helper()
 	w.hook, w.onSleep = nil, nil
 	w.settle()
+
 	files := w.drive.files()
 	for _, l := range w.laptops() {
 		w.require(l.pair.Report().State == Equal && maps.Equal(l.files(), files), "%s is not equal", l.name)
@@ -180,6 +186,7 @@ func (w *world) converge() map[string]string {
 	for data := range w.saved {
 		w.require(slices.Contains(named, data), "%q is lost", data)
 	}
+
 	w.hook = func(c *call) {
 		w.require(!c.changes() || c.path == c.by.pair.markerName() || strings.HasPrefix(c.path, basePath) ||
 			(c.op == "unlink" && path.Dir(c.path) == chunksDir),
@@ -310,9 +317,11 @@ func (t watched) do(op, name, to string, act func() error) error {
 	if err := t.by.failure[t.side]; err != nil {
 		return err
 	}
+
 	if c.err != nil && !c.happens {
 		return c.err
 	}
+
 	err := act()
 	if c.changes() && op != "write" && !strings.HasPrefix(name, StateDir+"/") {
 		t.w.tell("   ", t.by.name, op, name, to, t.side, err)
@@ -423,6 +432,7 @@ func atCalls(t *testing.T, seed uint64, stride int, accidents []accident, prepar
 			calls := 0
 			prepare(w)
 			w.rng = rand.New(rand.NewPCG(seed, uint64(n)))
+
 			w.hook = func(c *call) {
 				calls++
 				if calls > n {
@@ -430,6 +440,7 @@ func atCalls(t *testing.T, seed uint64, stride int, accidents []accident, prepar
 					a.strike(w, c)
 				}
 			}
+
 			w.a.round()
 			struck = w.hook == nil
 			w.hook = nil

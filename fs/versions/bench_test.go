@@ -41,6 +41,7 @@ func newBench(b *testing.B) *bench {
 	r.store, err = badger.Open(b.TempDir(), badger.Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }})
 	r.must(err)
 	b.Cleanup(func() { r.store.Close() })
+
 	r.Local, err = metatest.NewLocal(r.store, metatest.LocalOptions{Peers: 2, Now: r.clock})
 	r.must(err)
 	_, err = r.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
@@ -85,6 +86,7 @@ func (r *bench) save(file meta.Ino, times int, pause time.Duration) {
 	const blocks = 8
 	e := extent.Extent{Span: blockstore.Span{Count: blocks},
 		Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()}}
+
 	var ops []meta.Op
 	for range times {
 		r.now = r.now.Add(pause)
@@ -121,6 +123,7 @@ func BenchmarkList(b *testing.B) {
 	file := r.create("letter", meta.File)
 	r.save(file, versions+1, time.Hour)
 	r.must(r.store.Flush(b.Context()))
+
 	v := r.view()
 	defer v.Close()
 	for b.Loop() {
@@ -129,6 +132,7 @@ func BenchmarkList(b *testing.B) {
 			b.Fatal(len(earlier), err)
 		}
 	}
+
 	t, err := v.Trash()
 	r.must(err)
 	b.ReportMetric(float64(t.Entries), "entries")
@@ -148,6 +152,7 @@ func BenchmarkStatusFile(b *testing.B) {
 func (r *bench) rewrite(every time.Duration) {
 	file := r.create("status", meta.File)
 	began := r.now
+
 	purger := &trash.Purger{Propose: r.Apply, Now: r.clock, Changes: &trash.LateWriteCandidates{},
 		Size:    &trash.SizeEstimator{},
 		View:    func() (*meta.MaintenanceQueryView, error) { return r.view(), nil },
@@ -158,6 +163,7 @@ func (r *bench) rewrite(every time.Duration) {
 		Running: func() time.Duration { return r.now.Sub(began) },
 	}
 	r.Machine().Subscribe(purger.Changes)
+
 	peaks := map[string]float64{}
 	for minute := range *benchPeriod / time.Minute {
 		r.save(file, int(time.Minute/every), every)
@@ -170,6 +176,7 @@ func (r *bench) rewrite(every time.Duration) {
 		r.must(err)
 		r.reap()
 	}
+
 	for unit, n := range peaks {
 		r.b.ReportMetric(n, unit)
 	}
@@ -184,6 +191,7 @@ func (r *bench) reap() {
 	if len(orphans) == 0 {
 		return
 	}
+
 	for some := range slices.Chunk(orphans, 100) {
 		r.do(meta.ReapOrphans{Inos: some})
 	}
@@ -198,6 +206,7 @@ func (r *bench) costs() map[string]float64 {
 	defer v.Close()
 	t, err := v.Trash()
 	r.must(err)
+
 	live := 0
 	r.must(keys.Scan(nil, nil, func(key, value []byte) bool {
 		live += len(key) + len(value)

@@ -112,8 +112,10 @@ func TestDroppedNamesAreCountedUnlessASnapshotHasThem(t *testing.T) {
 	s.tree("/p/new")
 	ask := RestoreRequest{Path: "/p", At: s.tick()}
 	s.removeTree("/p/ /p/d/ /p/d/old /p/new")
+
 	s.drop("/p/d")
 	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p/new /p/d/old:other-time")
+
 	s.drop("/p/new")
 	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p:dropped /p/d/old:other-time")
 }
@@ -125,9 +127,11 @@ func TestDroppedFilesOfALaterTimeAreNotMissed(t *testing.T) {
 	ask := RestoreRequest{Path: "/p", At: s.tick()}
 	s.tree(scratch)
 	s.removeTree(project + " " + scratch)
+
 	s.drop("/p/tmp")
 	s.drop("/p/.git/tmp")
 	s.plans(teacher, ask, "/p /p/.git /p/.git/HEAD /p/a.db /p/f")
+
 	s.drop("/p/.git/HEAD")
 	s.plans(teacher, ask, "/p /p/a.db /p/f /p/.git:git")
 }
@@ -139,6 +143,7 @@ func TestADroppedLaterSaveIsMissed(t *testing.T) {
 	s.tree("/p/new")
 	s.move("/p/new", "/p/f")
 	s.removeTree("/p/ /p/f")
+
 	s.drop("/p/f")
 	s.plans(teacher, ask, "/p /p:dropped")
 }
@@ -153,11 +158,13 @@ func TestANamedDatabaseGetsItsJournal(t *testing.T) {
 	s.save("/a.db-wal", "last")
 	last := s.tick()
 	s.removeTree(files)
+
 	s.plans(teacher, RestoreRequest{Path: "/a.db", At: last}, "/a.db /a.db-wal")
 	s.plans(teacher, RestoreRequest{Path: "/a.db", At: last, To: "/b.db"}, "/b.db /b.db-wal")
 	s.plans(teacher, RestoreRequest{Path: "/a.db", At: between}, "/a.db /a.db-wal /a.db:other-time")
 	s.plans(teacher, RestoreRequest{Path: "/a.db", Newest: true}, "/a.db@1 /a.db-wal@1")
 	s.plans(teacher, RestoreRequest{Path: "/travel", At: last}, "/travel")
+
 	s.tree("/a.db-wal")
 	if _, err := s.as(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/a.db", At: last}); !errors.Is(err,
 		fault.Refused) {
@@ -172,6 +179,7 @@ func TestADatabaseThatWasWrittenAfterItsJournalWentComesBackAlone(t *testing.T) 
 	s.save("/a.db", "later")
 	last := s.tick()
 	s.removeTree("/a.db")
+
 	s.plans(teacher, RestoreRequest{Path: "/a.db", At: last}, "/a.db")
 }
 
@@ -182,6 +190,7 @@ func TestABackupThatIsRemovedLastDoesNotHideItsFile(t *testing.T) {
 	s.save("/p/f", "later")
 	then := s.tick()
 	s.removeTree("/p/ /p/f~ /p/f")
+
 	s.plans(teacher, RestoreRequest{Path: "/p", At: then}, "/p /p/f")
 }
 
@@ -192,10 +201,12 @@ func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
 	s.tree("/home/ " + all)
 	s.chmod("/home/p/.git/b", 0o600)
 	s.snapshot()
+
 	s.removeTree("/home/p/.git/a")
 	s.plans(teacher, RestoreRequest{Path: "/home/p/.git/a", Newest: true}, "/home/p/.git/a:git")
 	s.tree("/home/p/.git/a")
 	s.removeTree(all)
+
 	s.plans(pupil, RestoreRequest{Path: "/home/p", Newest: true, To: "/out/p"},
 		"/out/p@1 /out/p/f@1 /home/p/.git:denied")
 
@@ -206,6 +217,7 @@ func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
 	s.snapshot()
 	s.remove("/home/f")
 	s.chmod("/home", 0o755)
+
 	if plan := s.plans(0, RestoreRequest{Path: "/home/f", Newest: true}, "/home/f@1"); !plan.Steps[0].Narrowed {
 		t.Error("everybody may read the file")
 	}
@@ -217,9 +229,11 @@ func TestLossesOfAnOlderLevelHaveNoBirth(t *testing.T) {
 	ask := RestoreRequest{Path: "/p", At: s.tick()}
 	s.tree("/p/a /p/b")
 	s.removeTree("/p/ /p/a /p/b")
+
 	s.drop("/p/a")
 	_, err := s.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Everyday}))
 	s.must(err)
 	s.drop("/p/b")
+
 	s.plans(teacher, ask, "/p /p:dropped")
 }

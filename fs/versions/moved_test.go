@@ -21,6 +21,7 @@ func (s *school) plans(uid uint32, ask RestoreRequest, want string) *RestorePlan
 	s.t.Helper()
 	plan, err := s.as(uid).PlanRestore(s.t.Context(), ask)
 	s.must(err)
+
 	var got []string
 	for _, step := range plan.Steps {
 		if step.From.Snapshot != nil {
@@ -29,6 +30,7 @@ func (s *school) plans(uid uint32, ask RestoreRequest, want string) *RestorePlan
 			got = append(got, step.Path)
 		}
 	}
+
 	for _, skip := range plan.Shortfalls() {
 		got = append(got, fmt.Sprint(skip.Path, ":", string(skip.Cause)))
 	}
@@ -47,9 +49,11 @@ func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
 			s.save("/home/exam/f", "answers")
 			s.snapshot()
 			then := s.tick()
+
 			discard("/home/exam/f")
 			s.move("/home/exam", "/out/final")
 			s.chmod("/home", 0o755)
+
 			s.gets(teacher, "/out/final/f", then, true)
 			plan := s.plans(teacher, RestoreRequest{Path: "/out/final", At: then},
 				"/out/final/f@1 /out/final/f:other-time")
@@ -59,6 +63,7 @@ func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
 			if _, err := s.as(pupil).Find(s.t.Context(), "/out/final/f", "@1"); (err == nil) != want {
 				s.t.Errorf("a pupil asks for a version from a home with the mode %o: %v", mode, err)
 			}
+
 			confined := s.as(teacher)
 			confined.Within = "/out"
 			if _, err := confined.Find(s.t.Context(), "/out/final/f", "@1"); !errors.Is(err, fault.NotExist) {
@@ -74,6 +79,7 @@ func TestMovedFoldersAreNamed(t *testing.T) {
 	s.chmod("/home", 0o711)
 	s.snapshot()
 	then := s.tick()
+
 	s.move("/a/sub", "/home/secret")
 	for uid, want := range map[uint32]string{teacher: "/home/secret", pupil: ""} {
 		if plan := s.plans(uid, RestoreRequest{Path: "/a", At: then}, "/a/sub:moved"); plan.Skips[0].Move.To != want {
@@ -81,6 +87,7 @@ func TestMovedFoldersAreNamed(t *testing.T) {
 		}
 	}
 	s.plans(teacher, RestoreRequest{Path: "/a", At: s.tick()}, "")
+
 	s.move("/a", "/b")
 	s.plans(teacher, RestoreRequest{Path: "/a", At: then}, "/a:moved")
 	s.plans(teacher, RestoreRequest{Path: "/a/g", At: then}, "/a:moved")
@@ -97,6 +104,7 @@ func TestAFolderTakesTheNameOfAnother(t *testing.T) {
 		s.tree("/a/ /a/f /b/ /b/g")
 		s.snapshot()
 		then := s.tick()
+
 		if removed {
 			s.removeTree("/a/ /a/f")
 		} else {
@@ -104,6 +112,7 @@ func TestAFolderTakesTheNameOfAnother(t *testing.T) {
 		}
 		s.move("/b", "/a")
 		s.remove("/a/g")
+
 		s.plans(teacher, RestoreRequest{Path: "/a", At: then}, want)
 	}
 }
@@ -115,6 +124,7 @@ func TestSnapshotsFollowARemovedFolder(t *testing.T) {
 	s.move("/a", "/b")
 	s.removeTree("/b/ /b/f")
 	s.drop("/b/f")
+
 	s.plans(teacher, RestoreRequest{Path: "/b/f", ID: "@1"}, "/b/f@1")
 	s.plans(teacher, RestoreRequest{Path: "/b/f", Newest: true}, "/b/f@1")
 }

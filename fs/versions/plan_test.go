@@ -32,6 +32,7 @@ func TestOnlyMissingFilesComeBack(t *testing.T) {
 	s.save("/p/letter", "later")
 	s.save("/p/early", "later")
 	s.edit("/p/log", "first second third")
+
 	s.plans(teacher, RestoreRequest{Path: "/p", At: then, OnlyMissing: true}, "/p/d/f /p/gone /p/taken:taken")
 	s.plans(teacher, RestoreRequest{Path: "/p", At: then},
 		"/p/d/f /p/early /p/gone /p/letter /p/log@1 /p/taken /p/log:other-time")

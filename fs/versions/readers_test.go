@@ -47,6 +47,7 @@ func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 	s.nameUser("/all/hr", pupil, 0)
 	then := s.tick()
 	s.save("/all/hr/pay", "later")
+
 	for _, uid := range []uint32{0, teacher} {
 		s.plans(uid, RestoreRequest{Path: "/all/hr/pay", At: then, To: "/all/copy"}, "/all/hr/pay:readers")
 	}

@@ -34,6 +34,7 @@ func TestAReplacementNeedsOnlyTheDifferenceInItsQuota(t *testing.T) {
 			plan.Steps[0].Aside = c.aside
 			s.tick()
 			s.restore(plan, func(meta.Op) {})
+
 			if names := s.stat("/q").Size; names != 1 {
 				t.Errorf("the folder has %d names", names)
 			}
@@ -72,10 +73,12 @@ func TestTheRetryOfAYoungFileDoesNotFindItChanged(t *testing.T) {
 	s.do(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 1024, MaxFiles: meta.NoLimit})
 	s.tree(files)
 	ask := RestoreRequest{Path: "/q", At: s.tick()}
+
 	for name := range strings.FieldsSeq(files) {
 		s.do(meta.SetAttr{Ino: s.stat(name).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
 	}
 	s.tree("/q/x /q/y")
+
 	plan := s.plans(teacher, ask, files)
 	for _, step := range plan.Steps {
 		step.Over.Btime = s.tick()

@@ -64,11 +64,13 @@ func TestADatabaseAppearsAfterItsJournal(t *testing.T) {
 	s := newSchool(t)
 	plan := s.planDatabase()
 	var journal meta.Inode
+
 	s.restore(plan, func(op meta.Op) {
 		if namesDatabase(op) {
 			journal = s.stat("/a.db-wal")
 		}
 	})
+
 	if journal.Size == 0 || s.stat("/a.db").Size == 0 || len(plan.Skips) > 0 {
 		t.Errorf("the journal had %d bytes, and the skips are %+v", journal.Size, plan.Skips)
 	}
@@ -78,12 +80,14 @@ func TestAUnitNeverReplacesANewFile(t *testing.T) {
 	s := newSchool(t)
 	plan := s.planDatabase()
 	var created meta.Ino
+
 	s.restore(plan, func(op meta.Op) {
 		if namesDatabase(op) {
 			s.save("/a.db", "new")
 			created = s.stat("/a.db").Ino
 		}
 	})
+
 	if s.stat("/a.db").Ino != created {
 		t.Error("the new database is gone")
 	}
@@ -96,6 +100,7 @@ func TestAUnitLeavesNoCopyBesideAReplacedJournal(t *testing.T) {
 	s := newSchool(t)
 	plan := s.planDatabase()
 	var own meta.Ino
+
 	s.restore(plan, func(op meta.Op) {
 		if namesDatabase(op) {
 			s.save("/a.db", "new")
@@ -104,9 +109,11 @@ func TestAUnitLeavesNoCopyBesideAReplacedJournal(t *testing.T) {
 			own = s.stat("/a.db-wal").Ino
 		}
 	})
+
 	if s.stat("/a.db-wal").Ino != own {
 		t.Error("the new journal is gone")
 	}
+
 	v := meta.NewView(s.Machine().At(0))
 	defer v.Close()
 	var start meta.DirCursor

@@ -34,6 +34,7 @@ func newSchoolAt(t *testing.T, format uint32) *school {
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 	s := &school{Local: local, t: t}
 	s.must(err)
+
 	_, err = s.Propose(state.Encode(state.RaiseFormatLevel{Level: format}))
 	s.must(err)
 	s.do(meta.SetTrashRetention{Dir: meta.Root, Keep: trash.DefaultRetention})
@@ -119,17 +120,20 @@ func (s *school) gets(uid uint32, file string, at meta.Time, want bool) {
 	if err != nil || len(all) != 1 {
 		s.t.Fatalf("root has %d versions: %v", len(all), err)
 	}
+
 	check := func(route any, got bool, err error) {
 		s.t.Helper()
 		if got != want || (err != nil && !errors.Is(err, fault.Permission)) {
 			s.t.Errorf("user %d gets %s by %+v: %v, %v", uid, file, route, got, err)
 		}
 	}
+
 	_, own, err := s.as(uid).List(ctx, file)
 	check("List", len(own) > 0, err)
 	id := append(own, all...)[0].ID()
 	_, err = s.as(uid).Find(ctx, file, id)
 	check("Find", err == nil, err)
+
 	for _, ask := range []RestoreRequest{{Path: file, ID: id}, {Path: file, At: at}, {Path: path.Dir(file), At: at}} {
 		ask.To = "/out/copy"
 		plan, err := s.as(uid).PlanRestore(ctx, ask)
@@ -156,9 +160,11 @@ func TestAPublishedFolderKeepsItsPastPrivate(t *testing.T) {
 		s.save("/home/exam/f", "answers")
 		s.snapshot()
 		then := s.tick()
+
 		discard("/home/exam/f")
 		s.do(meta.Rename{OldDir: s.stat("/home").Ino, OldName: "exam", NewDir: meta.Root, NewName: "exam",
 			Time: s.tick()})
+
 		s.gets(teacher, "/exam/f", then, true)
 		s.gets(pupil, "/exam/f", then, false)
 	})
@@ -191,10 +197,12 @@ func TestAPlanTellsNothingAboutClosedContents(t *testing.T) {
 	then := s.tick()
 	s.save("/guessed", "42")
 	s.remove("/pages")
+
 	h := s.as(pupil)
 	h.Read = func(context.Context, meta.Inode, int64, int64) ([]byte, error) { return []byte(sqliteMagic), nil }
 	plan, err := h.PlanRestore(t.Context(), RestoreRequest{Path: "/", At: then})
 	s.must(err)
+
 	if len(plan.Skips) != 2 || plan.Skips[0].Cause != Denied || plan.Skips[1].Cause != Denied {
 		t.Errorf("want two denied files: %+v", plan)
 	}

@@ -34,6 +34,7 @@ func TestTheListOffersTheBeginningOfASlowRun(t *testing.T) {
 				s.must(err)
 				return len(plan.Steps) == files && plan.Unchanged == 1
 			}
+
 			changes := 0
 			for _, c := range found.Changes {
 				changes += 1 + c.Joined

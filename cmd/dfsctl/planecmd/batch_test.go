@@ -36,6 +36,7 @@ func TestBatchInput(t *testing.T) {
 			t.Errorf("%q: %v %+v", text, err, ts)
 		}
 	}
+
 	const module = "\x00asm\x01\x00\x00\x00\xff\xfe\xfd\xfc\xfb"
 	for text, want := range map[string]string{
 		"x = 1\n": "x = 1\n", "pass": "pass", base64.StdEncoding.EncodeToString([]byte("x = 1\n")): "x = 1\n",
@@ -45,6 +46,7 @@ func TestBatchInput(t *testing.T) {
 			t.Errorf("%q is %q, want %q", text, got, want)
 		}
 	}
+
 	for text, want := range map[string]string{
 		one + "\n" + `{"pogram": "x"}`: "line 2: ", one + "\n\n{": "line 3: ",
 		"[" + one: "line 1: ", "5": "line 1: a task is a JSON object",
@@ -70,6 +72,7 @@ func TestBatchFieldsAreFlags(t *testing.T) {
 			t.Errorf("--%s is no field", f.Name)
 		}
 	})
+
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[control.TaskAsk]()) {
 		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); !acceptsField(name, json.RawMessage("null")) {
 			t.Errorf("%s does not fit", name)
@@ -77,6 +80,7 @@ func TestBatchFieldsAreFlags(t *testing.T) {
 			t.Errorf("%s is no field", name)
 		}
 	}
+
 	ts, err := readBatch(t, `{"command": ["a"], "memory": "2G", "output": "1K", "timeout": "5s", "cpu": "1m",
 		"estimate": "2s", "grace": "0s", "retries": "3", "at-most-once": true, "env": "A=1,2", "after": "7,8",
 		"claim": ["cpu=2", "gpu=1"], "array": "1-9%3", "args": "[5]", "cached": false, "priority": -1}
@@ -97,6 +101,7 @@ func TestBatchFilesOnTheDrive(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(drive)
+
 	x := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: drive, Data: data}},
 			nil
@@ -104,6 +109,7 @@ func TestBatchFilesOnTheDrive(t *testing.T) {
 	c := &cobra.Command{}
 	c.SetContext(t.Context())
 	c.Flags().String("data", "", "")
+
 	b, err := x.readBatch(c, []byte(`{"command": ["a"], "input": "in", "out": "made"}
 		{"command": ["a"], "inputs": ["/in"], "out": "/made"}`))
 	if err != nil || len(b.Tasks) != 2 || !reflect.DeepEqual(b.Tasks[0], b.Tasks[1]) || b.Tasks[0].Out != "/made" {
@@ -131,6 +137,7 @@ func TestNoTimeLimitUnlessAskedFor(t *testing.T) {
 			t.Errorf("%v: %v, %v of CPU time, %v", c.args, ask.Timeout, ask.CPU, err)
 		}
 	}
+
 	ts, err := readBatch(t, `{"command": ["true"]}{"command": ["true"], "timeout_ns": 5}`)
 	if err != nil || ts[0].Timeout != control.Unlimited || ts[1].Timeout != 5 {
 		t.Errorf("%+v, %v", ts, err)

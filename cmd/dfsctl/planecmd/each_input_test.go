@@ -16,6 +16,7 @@ func TestListsOfInputs(t *testing.T) {
 			t.Errorf("%q: %q", list, got)
 		}
 	}
+
 	for _, line := range []string{
 		"::: a", "echo ::: a ::: b", "echo ::::", "echo :::: nowhere",
 		"echo ::: a :::+ b", "echo ::: a ::::+ b", "echo :::+ a",
@@ -44,6 +45,7 @@ func TestPlaceholders(t *testing.T) {
 	if err := os.WriteFile("-r.x", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	for input, want := range map[string]string{
 		"d/a b.tar.gz": "d/a b.tar.gz|d/a b.tar.o|a b.tar.gz|d|-o=a b.tar",
 		"d.e/.rc":      "d.e/.rc|d.e/.rc.o|.rc|d.e|-o=.rc",
@@ -57,6 +59,7 @@ func TestPlaceholders(t *testing.T) {
 			t.Errorf("%q: %q, want %q", input, got, want)
 		}
 	}
+
 	for line, refused := range map[string]bool{
 		"sh -c cat<{}": true, "nice /bin/bash -ec {.}": true, "sh -c cat sh {}": false, "gzip -c {}": false,
 		"bash -c -- {}": true, "bash -Ec {}": true, "bash -ceo pipefail {}": true, "sh -c -e cat {}": false,

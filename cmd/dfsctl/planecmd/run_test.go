@@ -45,6 +45,7 @@ func TestConfidentialTaskWithFilesOnTheDrive(t *testing.T) {
 		return []mounttab.Mount{{Point: drive, Data: "data"}},
 			nil
 	}}
+
 	for _, c := range []struct {
 		program string
 		ask     control.TaskAsk

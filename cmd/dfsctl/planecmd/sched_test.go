@@ -60,6 +60,7 @@ func TestDrawingsOfManyTasks(t *testing.T) {
 			Name: "a rather long name of a program", Attempt: 1,
 			Submitted: begun.Add(time.Duration(i) * 100 * time.Millisecond), Execution: float64(1 + i%60)})
 	}
+
 	for _, n := range []int{1, 30, 61, len(many)} {
 		ts := slices.Clone(many[:n])
 		ps := workloadOf(ts)

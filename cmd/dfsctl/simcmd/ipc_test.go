@@ -61,7 +61,9 @@ func TestSimQueuesWaitAndWake(t *testing.T) {
 	if got, want := ipcResults(doc), "done waits done+R:1 done waits waits done+C 2+D 4 EMSGSIZE EINVAL"; got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
+
 	wantJSON(t, "notified", doc["steps"].([]any)[3].(map[string]any)["notified"], `"N"`)
+
 	sysv := "R receive 2\nA send abc 1\nB send de 2\nC try-send f 1\nD receive 1 2\n" +
 		"D receive 1 2 truncate\nE receive 9\nE remove\nE receive\n"
 	doc = simJSON(t, sysv, "ipc", "--object", "sysv", "--bytes", "4")
@@ -83,6 +85,7 @@ func TestSimMonitorSignals(t *testing.T) {
 			t.Errorf("%s: %s\nwant %s", signal, got, want)
 		}
 	}
+
 	doc := simJSON(t, "A enter\nA wait c\nB enter\nC enter\nB signal c\n", "ipc", "--signal", "hoare")
 	wantJSON(t, "state", []any{doc["schema"], doc["inside"], doc["urgent"], doc["entry"], doc["conditions"]},
 		`[1,"A",["B"],["C"],{}]`)

@@ -51,6 +51,7 @@ func TestCellsOfSpreadsheets(t *testing.T) {
 			t.Errorf("%s %q: %s%s\nwant %s", c.kind, c.form, errs, got, want)
 		}
 	}
+
 	_, _, errs := sim(t, "id,burst,note\nA,3,"+cell+"\nB,x,", "sched", "--trace", "-")
 	if !strings.Contains(errs, "line 5:") {
 		t.Errorf("the number of a later line: %s", errs)

@@ -120,6 +120,7 @@ func TestSheetsAreTheirProblems(t *testing.T) {
 		for _, row := range want.Sheet.Rows {
 			text += "\n" + strings.Join(row, ";")
 		}
+
 		got := labOf(t, text, append([]string{e.Kind, "--trace", "-"}, e.Flags...)...)
 		got.Settings = nil
 		want.Settings = nil

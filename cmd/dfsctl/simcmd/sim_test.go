@@ -70,6 +70,7 @@ func TestSimSchedDocument(t *testing.T) {
 	wantJSON(t, "gantt", doc["gantt"], `[{"id":"P1","start":0,"end":1},{"id":"P2","start":1,"end":5},
 		{"id":"P4","start":5,"end":10},
 		{"id":"P1","start":10,"end":17},{"id":"P3","start":17,"end":26}]`)
+
 	_, out, _ := sim(t, "P1 0 24\nP2 0 3\nP3 0 3", "sched", "--discipline", "fcfs", "--trace", "-", "--json")
 	if !strings.Contains(out, `"mean":{"waiting":17,"turnaround":27,"response":17}`) {
 		t.Error("integers do not stay integers:", out)
@@ -82,6 +83,7 @@ func TestSimSchedFlags(t *testing.T) {
 	if got := len(doc["gantt"].([]any)); got != 11 {
 		t.Errorf("G9 has %d slices", got)
 	}
+
 	for _, args := range [][]string{
 		{"--discipline", "fcfs", "--quantum", "2"},
 		{"--discipline", "rr", "--lower-first"},
@@ -99,6 +101,7 @@ func TestSimSchedFlags(t *testing.T) {
 			t.Errorf("%v: exit code %d, %s", args, code, errs)
 		}
 	}
+
 	if code, _, errs := sim(t, g9, "sched", "--discipline", "mlfq", "--levels", "2", "--allotment", "4", "--boost",
 		"20", "--switch-cost", "0", "--trace", "-"); code != 0 {
 		t.Error(code, errs)
@@ -111,6 +114,7 @@ func TestSimSchedFlags(t *testing.T) {
 func TestSimMemDocument(t *testing.T) {
 	trace := "allocate P1 212\nallocate P2 417\nallocate P3 112\nallocate P4 426\nfree P1\nfree P1\nfree X\n"
 	doc := simJSON(t, trace, "mem", "--fit", "first", "--holes", "100,500,200,300,600")
+
 	var holes []any
 	steps := doc["steps"].([]any)
 	for _, s := range steps {
@@ -129,13 +133,16 @@ func TestSimMemDocument(t *testing.T) {
 	wantJSON(t, "unknown", steps[6],
 		`{"op":"free","name":"X","size":null,"hole":null,"address":null,"error":"nothing was allocated under this name",
 		"block":null}`)
+
 	fr := doc["fragmentation"].(map[string]any)
 	if fr["free"] != 1171. || fr["holes"] != 6. || fr["largest_hole"] != 300. {
 		t.Error(fr)
 	}
+
 	doc = simJSON(t, "allocate C 21", "mem", "--fit", "buddy", "--size", "256")
 	wantJSON(t, "buddy", doc["steps"].([]any)[0],
 		`{"op":"allocate","name":"C","size":21,"hole":256,"address":0,"error":null,"block":32}`)
+
 	for _, args := range [][]string{{"--fit", "buddy", "--holes", "1,2"}, {"--holes", "1,2", "--size", "3"},
 		{"--holes", "1,x"}, {"--holes", "0"},
 		{"--size", "0"}, {"--fit", "loose"}, {"--align", "3"}, {"--fit", "tlsf", "--header", "4"}} {
@@ -149,19 +156,23 @@ func TestSimPagingDocument(t *testing.T) {
 	doc := simJSON(t, "7 0 1 2 0 3\n0 4w", "paging", "--policy", "lru", "--frames", "3")
 	wantJSON(t, "faults", doc["faults"], "6")
 	wantJSON(t, "hits", doc["hits"], "2")
+
 	var gone []any
 	for _, s := range doc["steps"].([]any) {
 		gone = append(gone, s.(map[string]any)["evicted"])
 	}
 	wantJSON(t, "evicted", gone, "[null,null,null,7,null,1,null,2]")
+
 	for _, policy := range []string{"fifo", "clock", "opt", "lfu", "second-chance"} {
 		simJSON(t, "1 2 3 1 2 4", "paging", "--policy", policy, "--frames", "2", "--curve", "4")
 	}
 	if code, _, errs := sim(t, "", "paging", "--exercise", "paging-classic", "--policy", "working-set"); code != 0 {
 		t.Error(code, errs)
 	}
+
 	doc = simJSON(t, "1 2 1 3 1", "paging", "--policy", "working-set", "--window", "2")
 	wantJSON(t, "working set", doc["faults"], "3")
+
 	for _, args := range [][]string{{"--policy", "best"}, {"--frames", "0"}, {"--window", "3"},
 		{"--policy", "working-set", "--frames", "3"}, {"--fault-time", "NaN"}} {
 		if code, _, errs := sim(t, "1 2", append([]string{"paging", "--trace", "-"}, args...)...); code != cli.Usage {
@@ -182,6 +193,7 @@ func TestSimBankerDocument(t *testing.T) {
 	doc := simJSON(t,
 		oscBank+"request P1 1 0 2\nrequest P4 3 3 0\nrequest P0 0 2 0\nrequest P0 9 9 9\n"+
 			"release P1 9 9 9\nprocess P9 max 99 0 0 allocated 0 0 0\nrelease P2 3 0 2\n", "banker")
+
 	var outcomes []any
 	steps := doc["steps"].([]any)
 	for _, s := range steps {
@@ -193,6 +205,7 @@ func TestSimBankerDocument(t *testing.T) {
 	wantJSON(t, "denied", steps[2],
 		`{"op":"request","process":"P0","outcome":"denied","safe_sequence":[],"reason":"the state would be unsafe"}`)
 	wantJSON(t, "safe", doc["safe"], "true")
+
 	doc = simJSON(t,
 		"total 12\nprocess P0 max 10 allocated 5\nprocess P1 max 4 allocated 2\n"+
 			"process P2 max 9 allocated 3\n", "banker")
@@ -206,9 +219,11 @@ func TestSimDeadlockDocument(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	doc := simJSON(t, e.Trace, "deadlock")
 	wantJSON(t, "deadlocked", doc["deadlocked"], `["D","E","G"]`)
 	wantJSON(t, "behind", doc["blocked_behind"], `["B"]`)
+
 	doc = simJSON(t, "A wants R", "deadlock")
 	wantJSON(t, "none", []any{doc["deadlocked"], doc["blocked_behind"]}, "[[],[]]")
 	if code, out, _ := sim(t, e.Trace, "deadlock", "--trace", "-", "--dot"); code != 0 ||
@@ -226,6 +241,7 @@ func TestSimReadsSavedProblems(t *testing.T) {
 		}
 		return string(b)
 	}
+
 	for _, c := range []struct{ kind, plain, saved string }{
 		{"sched", "P1 0 24\nP2 1 3\n", inUTF16("Burst;Process;Arrival\r\n24,0;P1;0,0\r\n3,0;P2;1,0\r\n")},
 		{"mem", "allocate A 300\nfree A\n", "Op,Name,Size\rAllocate,A,300\rFree,A,\r"},
@@ -238,6 +254,7 @@ func TestSimReadsSavedProblems(t *testing.T) {
 			t.Errorf("%s: %v\nwant %v", c.kind, got, want)
 		}
 	}
+
 	for text, want := range map[string]string{
 		"ID,ARRIVAL,BURST\nP1,0,1.000\n": `line 2: BURST "1.000" can be read in two ways`,
 		"P1,0,24\nP2,,3\n":               "line 2: ARRIVAL is missing",
@@ -246,6 +263,7 @@ func TestSimReadsSavedProblems(t *testing.T) {
 			t.Errorf("%q: %d %s", text, code, errs)
 		}
 	}
+
 	_, out, _ := sim(t, inUTF16("P1 0 24\r\n"), "sched", "--trace", "-", "--quiz")
 	if !strings.HasPrefix(out, "P1 0 24\n") {
 		t.Errorf("the problem is not readable: %q", out)
@@ -291,6 +309,7 @@ func TestSimEveryExerciseInEveryForm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	problems := [][]string{}
 	for _, e := range all {
 		problems = append(problems, []string{e.Kind, "--exercise", e.Name})
@@ -298,6 +317,7 @@ func TestSimEveryExerciseInEveryForm(t *testing.T) {
 	for _, kind := range []string{"sched", "mem", "paging", "banker", "deadlock", "ipc"} {
 		problems = append(problems, []string{kind, "--seed", "7"})
 	}
+
 	svg := filepath.Join(t.TempDir(), "picture.svg")
 	for _, p := range problems {
 		for _, form := range [][]string{{}, {"--gantt"}, {"--json"}, {"--svg", svg}, {"--quiz"}, {"--step"}} {
@@ -307,6 +327,7 @@ func TestSimEveryExerciseInEveryForm(t *testing.T) {
 				t.Errorf("%v: %d %q %q", args, code, out, errs)
 			}
 		}
+
 		file, err := os.Open(svg)
 		if err != nil {
 			t.Fatal(p, err)
@@ -391,6 +412,7 @@ func TestSimStepsForwardAndBack(t *testing.T) {
 	if err := os.WriteFile(file, []byte("allocate A 10\nallocate B 10\nfree A\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	code, out, errs := sim(t, "\nb\nb\n3\n\n9\nq\n", "mem", "--trace", file, "--size", "64", "--step")
 	var seen []string
 	for line := range strings.Lines(out) {
@@ -398,6 +420,7 @@ func TestSimStepsForwardAndBack(t *testing.T) {
 			seen = append(seen, line[i+9:i+10])
 		}
 	}
+
 	if code != 0 || strings.Join(seen, "") != "1213" || errs != "" {
 		t.Errorf("%d: steps %v %s\n%s", code, seen, errs, out)
 	}
@@ -415,6 +438,7 @@ func TestSimComparesDisciplines(t *testing.T) {
 		!strings.Contains(out, "THROUGHPUT") || !strings.Contains(out, "eevdf") {
 		t.Error(code, out, errs)
 	}
+
 	for answer, right := range map[string]bool{"sjf": true, "SRTF, sjf": true, "fcfs": false, "sjf fcfs": false,
 		"": false} {
 		_, out, _ := sim(t, "", "sched", "--exercise", "sched-sjf", "--compare", "--answer", answer)
@@ -422,6 +446,7 @@ func TestSimComparesDisciplines(t *testing.T) {
 			t.Errorf("%q: %s", answer, out)
 		}
 	}
+
 	if code, _, errs := sim(t, "", "sched", "--exercise", "sched-sjf", "--compare", "--step"); code != cli.Usage {
 		t.Error(code, errs)
 	}
@@ -451,12 +476,14 @@ func TestSimQuizNamesAllSettings(t *testing.T) {
 func TestSimSlabs(t *testing.T) {
 	doc := simJSON(t, "allocate A 7\nallocate B 10\nallocate C 11\nallocate D 1\n", "mem", "--fit", "slab", "--object",
 		"10", "--per-slab", "2", "--size", "45")
+
 	var at []any
 	for _, s := range doc["steps"].([]any) {
 		at = append(at, s.(map[string]any)["address"])
 	}
 	wantJSON(t, "addresses", at, "[0,10,null,20]")
 	wantJSON(t, "slabs", doc["slabs"], `{"full":1,"partial":1,"empty":0}`)
+
 	for _, args := range [][]string{{"--fit", "slab", "--holes", "3"}, {"--fit", "first", "--object", "3"},
 		{"--fit", "slab", "--object", "0"}} {
 		if code, _, errs := sim(t, "allocate A 1", append([]string{"mem", "--trace", "-"},
@@ -469,16 +496,19 @@ func TestSimSlabs(t *testing.T) {
 func TestSimTranslation(t *testing.T) {
 	args := []string{"paging", "--policy", "lru", "--frames", "2", "--page-bytes", "4", "--tlb", "1"}
 	doc := simJSON(t, "0 3w 4 13 1", args...)
+
 	var at []any
 	for _, s := range doc["steps"].([]any) {
 		at = append(at, s.(map[string]any)["physical"])
 	}
 	wantJSON(t, "physical", at, "[0,3,4,1,5]")
 	wantJSON(t, "the rest", []any{doc["faults"], doc["tlb_hits"], doc["write_backs"], doc["page_tables"]}, "[4,1,1,1]")
+
 	_, out, _ := sim(t, "0 3w 4 13 1", append(args, "--trace", "-", "--gantt")...)
 	if !strings.HasPrefix(out, "ADDRESS") || !strings.Contains(out, "TLB: 1 hit of 5") {
 		t.Error(out)
 	}
+
 	for _, bad := range [][]string{{"--tlb", "2"}, {"--levels", "4"}, {"--page-bytes", "3"},
 		{"--page-bytes", "4", "--levels", "1"}, {"--page-bytes", "4", "--levels", "x"}, {"--page-bytes", "4", "--tlb",
 			"-1"}} {
@@ -493,24 +523,29 @@ func TestSimInstancesVictimsAndProbes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	doc := simJSON(t, e.Trace, "deadlock")
 	wantJSON(t, "G22", []any{doc["deadlocked"], doc["blocked_behind"], doc["victims"]},
 		`[["P1","P2","P3","P4"],[],["P4"]]`)
+
 	doc = simJSON(t, "1 holds A\n2 holds B\n3 holds C\n1 wants B\n2 wants C\n3 wants A\n", "deadlock", "--chase", "1")
 	wantJSON(t, "G32", doc["chase"], `{"initiator":"1","declared":true,"probes":[{"initiator":"1","from":"1","to":"2"},
 		{"initiator":"1","from":"2","to":"3"},{"initiator":"1","from":"3","to":"1"}]}`)
 	wantJSON(t, "victim", doc["victims"], `["3"]`)
+
 	doc = simJSON(t, "A holds R\nB holds S\nA wants S\nB wants R\n", "deadlock", "--prevent", "wait-die")
 	wantJSON(t, "wait-die", doc["prevention"], `{"rule":"wait-die","rolled_back":["B"],"meetings":[{"process":"A",
 		"resource":"S","holder":"B","outcome":"wait"},
 		{"process":"B","resource":"R","holder":"A","outcome":"die"},
 		{"process":"A","resource":"S","holder":null,"outcome":"takes"}]}`)
+
 	for trace, args := range map[string][]string{"A wants R": {"--chase", "B"}, "A wants S": {"--prevent", "luck"},
 		"R has 2\nA wants R": {"--dot"}, "A holds R 2": nil, "R has 1": nil} {
 		if code, _, errs := sim(t, trace, append([]string{"deadlock", "--trace", "-"}, args...)...); code != cli.Usage {
 			t.Errorf("%s: %d %s", trace, code, errs)
 		}
 	}
+
 	_, out, _ := sim(t, "", "deadlock", "--seed", "5", "--dot", "--gantt")
 	if !strings.HasPrefix(out, "digraph") || !strings.HasSuffix(out, "}\n") {
 		t.Errorf("not only the graph:\n%s", out)
@@ -532,12 +567,14 @@ func TestSimClassicProblems(t *testing.T) {
 				t.Errorf("%s %v: %d %s%s", p.name, args, code, out, errs)
 			}
 		}
+
 		_, right, _ := sim(t, "", "classic", p.name)
 		_, wrong, _ := sim(t, "", "classic", p.name, "--wrong")
 		if !strings.HasPrefix(right, "all are done") || !strings.HasPrefix(wrong, "deadlock: ") {
 			t.Errorf("%s\n%s\n%s", p.name, right, wrong)
 		}
 	}
+
 	_, out, _ := sim(t, "", "classic", "philosophers", "--actors", "2", "--wrong", "--json")
 	var doc map[string]any
 	if err := json.Unmarshal([]byte(out), &doc); err != nil {
@@ -547,12 +584,14 @@ func TestSimClassicProblems(t *testing.T) {
 	wantJSON(t, "moves", doc["moves"], `[{"who":"P1","what":"takes fork 1","blocked":false},
 		{"who":"P2","what":"takes fork 2","blocked":false},
 		{"who":"P1","what":"wants fork 2","blocked":true},{"who":"P2","what":"wants fork 1","blocked":true}]`)
+
 	for answer, right := range map[string]bool{"P2,P1": true, "P1": false, "done": false} {
 		_, out, _ := sim(t, "", "classic", "philosophers", "--actors", "2", "--wrong", "--answer", answer)
 		if strings.HasPrefix(out, "right") != right {
 			t.Errorf("%s: %s", answer, out)
 		}
 	}
+
 	for _, bad := range [][]string{{}, {"chess"}, {"barber", "--actors", "0"}, {"barber", "--step", "--quiz"},
 		{"barber", "x"}} {
 		if code, _, errs := sim(t, "", append([]string{"classic"}, bad...)...); code != cli.Usage {
@@ -574,6 +613,7 @@ func TestSimForOtherPrograms(t *testing.T) {
 	if len(doc.Processes) != 2 || len(doc.Texts) < 3 || !strings.HasPrefix(doc.Texts[0], "t = 0: A arrives\n") {
 		t.Errorf("%+v", doc)
 	}
+
 	if code, out, errs := sim(t, "1 2 3", "paging", "--trace", "-", "--svg", "-"); code != 0 ||
 		!strings.HasPrefix(out, "<svg ") || !strings.HasSuffix(out, "</svg>\n") {
 		t.Errorf("%d %.100s %s", code, out, errs)

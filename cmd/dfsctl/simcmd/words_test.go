@@ -36,6 +36,7 @@ func TestSizesWithUnits(t *testing.T) {
 			t.Errorf("%q: %s%s\nwant\n%s", trace, errs, got, want)
 		}
 	}
+
 	for _, c := range []struct{ size, holes, says string }{
 		{"212K", "100,500", "in both or in neither"},
 		{"212", "100K,500K", "in both or in neither"},

@@ -40,6 +40,7 @@ func TestALocalFolderLiesApartFromTheFilesOfDfs(t *testing.T) {
 	t.Chdir(home)
 	mounts := []mounttab.Mount{{Point: home + "/dfs", Data: home + "/var/peer"},
 		{Point: home + "/mnt/second", Data: home + "/to-local/peer"}}
+
 	for _, c := range []struct {
 		local, drive string
 		want         error

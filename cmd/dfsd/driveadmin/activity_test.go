@@ -11,6 +11,7 @@ func TestActivity(t *testing.T) {
 	var a ioTrafficHistory
 	var c ioTrafficCounters
 	now := time.Date(2026, 3, 2, 10, 0, 0, 0, time.UTC)
+
 	work := func(d time.Duration, perSecond uint64) {
 		for end := now.Add(d); now.Before(end); {
 			now = now.Add(sampleInterval)
@@ -18,6 +19,7 @@ func TestActivity(t *testing.T) {
 			a.add(now, c, admin.SpaceStatus{UsedBytes: int64(c.written)})
 		}
 	}
+
 	check := func(what string, day bool, want map[float64]int) { // how many steps have each rate
 		t.Helper()
 		doc := a.report(now.Add(-time.Second), day)
@@ -33,6 +35,7 @@ func TestActivity(t *testing.T) {
 			}
 		}
 	}
+
 	check("before the first sample", false, map[float64]int{})
 	work(48*time.Hour, 7)
 	work(30*time.Minute, 100)

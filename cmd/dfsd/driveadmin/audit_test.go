@@ -29,6 +29,7 @@ func TestActsFitIntoNotices(t *testing.T) {
 			}
 		}
 	}
+
 	if got := decodeAct("from a later version"); got.Who != "from a later version" {
 		t.Errorf("%+v", got)
 	}

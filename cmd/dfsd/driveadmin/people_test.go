@@ -44,6 +44,7 @@ func TestDamagedRegisterMovesAside(t *testing.T) {
 	if err := os.WriteFile(path, []byte("rotten"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	err := f.Change(func(people.UnixIDRegistry) (people.UnixIDRegistry, error) {
 		return make(people.UnixIDRegistry, 1), nil
 	})

@@ -148,6 +148,7 @@ func BenchmarkSizes(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer s.Close()
+
 	d := newTree(b, s)
 	const files = 1_000_000
 	next := d.do(meta.ReserveInos{Count: meta.ReserveMax})
@@ -170,6 +171,7 @@ func BenchmarkSizes(b *testing.B) {
 		}
 		s.SetFloor(s.Newest())
 	}
+
 	for b.Loop() {
 		v := meta.NewView(d.Machine().At(0))
 		got, err := sizesOf(b.Context(), v, requestingUser{}, "/", 10)

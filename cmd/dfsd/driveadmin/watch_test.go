@@ -15,16 +15,19 @@ func TestWatchOfALinkInARenamedSnapshot(t *testing.T) {
 	link := func(in meta.Ino, name, to string) {
 		d.do(meta.Create{Dir: in, Name: name, Type: meta.Symlink, Target: to})
 	}
+
 	old := d.dir(meta.Root, "u", 0o755, 0)
 	d.file(old, "x", 1)
 	link(old, "l", "../../x")
 	d.do(meta.TakeSnapshot{Dir: old, Name: "s", Path: "/u"})
 	d.do(meta.Rename{OldDir: meta.Root, OldName: "u", NewDir: meta.Root, NewName: "v"})
+
 	u := d.dir(meta.Root, "u", 0o755, 0)
 	d.dir(d.dir(u, meta.SnapshotsName, 0o755, 0), "s", 0o755, 0)
 	link(u, "x", "../v/.snapshots/s/l")
 	link(u, "y", "../v/x")
 	link(u, "z", "y")
+
 	v := meta.NewView(d.Machine().At(0))
 	defer v.Close()
 	if at, err := watchedPath(v, requestingUser{}, "/u/x"); !errors.Is(err, fault.Invalid) {

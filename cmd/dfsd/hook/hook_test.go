@@ -32,12 +32,14 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 		}
 	}))
 	defer server.Close()
+
 	var all []admin.Event
 	h := func() *AlertNotifier { // as after a restart
 		return &AlertNotifier{target: server.URL, log: slog.New(slog.DiscardHandler),
 			fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: all}, nil }}
 	}
 	data := t.TempDir()
+
 	look := func(want ...string) {
 		t.Helper()
 		x := h()
@@ -46,12 +48,14 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 			t.Errorf("told of %v, want %v, %v", got, want, err)
 		}
 	}
+
 	all = []admin.Event{{Number: 4, Text: "old"}}
 	look()
 	all = append(all, admin.Event{Number: 5, Text: "five"}, admin.Event{Text: "not known to all"},
 		admin.Event{Number: 6, Text: "six"})
 	look("five", "six")
 	look("five", "six")
+
 	all = append(all, admin.Event{Number: 8, Text: "own"}, admin.Event{Number: 7, Text: "another peer's"})
 	look("five", "six", "another peer's", "own")
 }
@@ -70,6 +74,7 @@ func listening(t *testing.T, events *[]admin.Event) (h *AlertNotifier, kinds fun
 		got = append(got, e.Kind)
 	}))
 	t.Cleanup(server.Close)
+
 	h = &AlertNotifier{target: server.URL, dataDir: t.TempDir(), log: slog.New(slog.DiscardHandler),
 		outageGrace: 10 * time.Minute,
 		fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: *events}, nil }}
@@ -85,12 +90,14 @@ func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 	h, kinds := listening(t, &all)
 	h.createdAt = time.Now()
 	h.settleTime = time.Hour
+
 	look := func(more ...admin.Event) {
 		all = append(all, more...)
 		if err := h.deliverNewEvents(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	yesterday := h.createdAt.AddDate(0, 0, -1)
 	look()
 	h.state.Store(nil) // as after a restart
@@ -98,6 +105,7 @@ func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 	look(admin.Event{Number: 2, Kind: "old", Time: yesterday}, admin.Event{Number: 3, Kind: "start", Time: h.createdAt})
 	h.settleTime = 0
 	look(admin.Event{Number: 4, Kind: "slow clock", Time: yesterday})
+
 	if want := []string{"start", "slow clock"}; !slices.Equal(kinds(), want) {
 		t.Errorf("called for %q, want %q", kinds(), want)
 	}

@@ -51,6 +51,7 @@ func TestOneAddressGetsEachEventOnce(t *testing.T) {
 func passOneEvent(t *testing.T, targets []string) {
 	var hooks []*AlertNotifier
 	began := time.Now()
+
 	for ahead, target := range targets {
 		h := New(peerconf.Config{Data: t.TempDir(), OnEvent: target}, slog.New(slog.DiscardHandler))
 		h.retryDelay = 0
@@ -69,6 +70,7 @@ func passOneEvent(t *testing.T, targets []string) {
 		}
 		hooks = append(hooks, h)
 	}
+
 	var looking sync.WaitGroup
 	for _, h := range hooks {
 		looking.Go(func() {

@@ -36,11 +36,13 @@ func TestAlertsWaitForTheInternet(t *testing.T) {
 			got, _ := os.ReadFile(out)
 			return string(got)
 		}
+
 		online := "echo $DFS_EVENT_SEVERITY >> " + out
 		runFor(time.Minute, online)
 		for i, severity := range []string{admin.SeverityError, admin.SeverityInfo, admin.SeverityWarning} {
 			events = append(events, admin.Event{Number: uint64(i + 1), Time: time.Now(), Severity: severity})
 		}
+
 		runFor(time.Second, "exit 1") // it is stopped between two calls
 		runFor(5*time.Minute, "exit 1")
 		for range 2 {
@@ -48,6 +50,7 @@ func TestAlertsWaitForTheInternet(t *testing.T) {
 				t.Fatalf("the hook got %q", got)
 			}
 		}
+
 		events = []admin.Event{{Number: 4, Severity: admin.SeverityError}}
 		got := runFor(26*time.Hour, "echo refused >> "+out+"; exit 1")
 		if calls := strings.Count(got, "refused"); calls != 35 || runFor(time.Minute, online) != got {

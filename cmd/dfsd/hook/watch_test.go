@@ -69,6 +69,7 @@ func TestHookGoesOnWithoutItsFile(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(h.dataDir, hookFile), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	for i, kind := range []string{"old", "a", "b"} {
 		all = append(all, admin.Event{Number: uint64(i + 1), Kind: kind})
 		if h.deliverNewEvents(t.Context()) == nil {
@@ -83,6 +84,7 @@ func TestHookGoesOnWithoutItsFile(t *testing.T) {
 func TestFailedStartsAreReportedOnceAnHour(t *testing.T) {
 	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
 	h, kinds := listening(t, nil)
+
 	expect := func(trouble string, served bool, calls int) {
 		t.Helper()
 		h.notifyEnd(t.Context(), trouble, "it has ended", served)
@@ -90,6 +92,7 @@ func TestFailedStartsAreReportedOnceAnHour(t *testing.T) {
 			t.Errorf("%d calls, want %d", len(kinds()), calls)
 		}
 	}
+
 	working := h.target
 	h.target = "exit 1"
 	expect("", false, 0)
@@ -99,6 +102,7 @@ func TestFailedStartsAreReportedOnceAnHour(t *testing.T) {
 	expect(diskDead, false, 2)
 	expect(diskDead, false, 2)
 	expect("", true, 3)
+
 	if err := os.Chtimes(h.endMarkerPath(""), time.Time{}, time.Now().Add(-2*crashResetAfter)); err != nil {
 		t.Fatal(err)
 	}

@@ -39,16 +39,19 @@ func TestCopiesOfAPeerThatIsAwayAreMadeElsewhere(t *testing.T) {
 		for _, name := range names {
 			c.write(name, content(7))
 		}
+
 		c.stop()
 		a.until("it is declared dead", func() bool { return a.stateOf(c) == cluster.Dead })
 		if a.voters() != 3 {
 			t.Errorf("%d vote", a.voters())
 		}
+
 		for _, x := range []*live{a, b} {
 			for _, name := range names {
 				x.until("it has "+name, func() bool { return x.holds("/"+name, content(7)) })
 			}
 		}
+
 		a.until("nothing is below its copies", func() bool { return a.below() == 0 })
 		if a.healthy() {
 			t.Error("healthy without a member")
@@ -56,6 +59,7 @@ func TestCopiesOfAPeerThatIsAwayAreMadeElsewhere(t *testing.T) {
 
 		c = up(t, c.data, impatient)
 		a.until("it counts again", func() bool { return a.stateOf(c) == cluster.Alive && a.healthy() })
+
 		a.until("surplus copies are gone", func() bool {
 			held := 0
 			for _, x := range []*live{a, b, c} {
@@ -67,6 +71,7 @@ func TestCopiesOfAPeerThatIsAwayAreMadeElsewhere(t *testing.T) {
 			}
 			return held == 2*len(names)
 		})
+
 		s, err := a.Status(t.Context())
 		must(t, err)
 		for _, p := range s.Peers {
@@ -83,14 +88,17 @@ func TestAPeerInMaintenanceIsNotRepairedAround(t *testing.T) {
 		a := up(t, filepath.Join(dir, "a"), impatient)
 		b := up(t, filepath.Join(dir, "b"), a.token(), impatient)
 		a.until("both are there", a.healthy)
+
 		if _, err := a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "nobody", For: time.Hour}); !errors.Is(err,
 			fault.NotExist) {
 			t.Errorf("nobody: %v", err)
 		}
+
 		m, err := a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "b", For: time.Hour})
 		if err != nil || m.Until == nil {
 			t.Fatalf("%+v, %v", m, err)
 		}
+
 		b.stop()
 		due := func() *time.Time {
 			s, err := a.Status(t.Context())
@@ -106,10 +114,12 @@ func TestAPeerInMaintenanceIsNotRepairedAround(t *testing.T) {
 		if left := time.Until(*due()); left < 50*time.Minute {
 			t.Errorf("it is repaired around in %v", left)
 		}
+
 		if _, err := a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "b"}); err != nil {
 			t.Fatal(err)
 		}
 		a.until("it is declared dead", func() bool { return a.stateOf(b) == cluster.Dead })
+
 		m, err = a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "b", For: time.Hour})
 		if err != nil || !m.Late || due().After(time.Now()) {
 			t.Errorf("announced after the grace time: %+v, %v; repaired at %v", m, err, due())
@@ -122,11 +132,13 @@ func TestAPeerThatFallsAsleepIsExpectedBack(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		a := up(t, filepath.Join(t.TempDir(), "a"))
 		a.until("it is there", a.healthy)
+
 		planned := func() bool {
 			known, err := a.absences.Recorded()
 			must(t, err)
 			return known[a.id.ID()].Planned
 		}
+
 		a.absences.Sleep(t.Context())
 		if !planned() {
 			t.Fatal("nothing is known of the suspension")
@@ -135,6 +147,7 @@ func TestAPeerThatFallsAsleepIsExpectedBack(t *testing.T) {
 		if !planned() {
 			t.Fatal("the peer reports itself back before it has slept")
 		}
+
 		a.absences.Wake()
 		a.until("it is back", func() bool { return !planned() })
 	})

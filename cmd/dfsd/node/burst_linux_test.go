@@ -36,13 +36,16 @@ func watchDisk(t *testing.T, dir string) func() string {
 			return string(regexp.MustCompile(names).Find(events[:max(0, n)]))
 		}
 	}
+
 	cached := []string{dir, filepath.Join(dir, "stamp")}
 	old := time.Unix(1, 0)
 	for _, path := range cached {
 		must(t, os.Chtimes(path, old, time.Time{}))
 	}
+
 	read := watch(unix.IN_ACCESS, `\w+\.seg|state|ID`)
 	written := watch(unix.IN_MODIFY|unix.IN_CREATE|unix.IN_DELETE, `[\w.]{2,}`)
+
 	return func() string {
 		for _, path := range cached {
 			var st unix.Stat_t
@@ -68,6 +71,7 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 		hours.Length /= time.Hour / hour
 		_, first := hours.Around(time.Now())
 		time.Sleep(time.Until(first))
+
 		var skipped atomic.Int64
 		now := func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
 		server := func(c *Config) {
@@ -77,6 +81,7 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 			c.UpkeepHours = hours
 			c.SweepEvery = hour
 		}
+
 		a := up(t, filepath.Join(dir, "server"), server)
 		noStore := func(c *Config) { c.NoStore = true }
 		laptop := up(t, filepath.Join(dir, "laptop"), a.token(), noStore)
@@ -84,11 +89,13 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 			_, _, err := laptop.pool.Plan(placement.Layout{}, 64)
 			return err == nil
 		})
+
 		for n := range 20 {
 			laptop.write(fmt.Sprint(n), content(64))
 		}
 		orphans, _ := laptop.place("never committed", placement.Layout{})
 		laptop.stop()
+
 		used := watchDisk(t, filepath.Join(disk, disks.Folder))
 		for day := range 2 {
 			began := first.Add(time.Duration(day) * clock.Day)
@@ -110,6 +117,7 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 				t.Errorf("%+v, %v", s.Cluster, err)
 			}
 		}
+
 		if live, _ := a.upkeep.Blocks.Live(t.Context(), orphans[0].Span.Extent); len(live) > 0 {
 			t.Error("the orphaned extent was not swept")
 		}
@@ -134,12 +142,14 @@ func TestWakingDiskIsNoFault(t *testing.T) {
 		further := disktest.NewDriver(t.TempDir())
 		t.Cleanup(further.Settle)
 		var waking atomic.Int64
+
 		further.Before(func(c disk.Syscall) error {
 			if c.Op == disk.OpSync {
 				time.Sleep(time.Duration(waking.Swap(0)))
 			}
 			return nil
 		})
+
 		a := up(t, filepath.Join(dir, "a"))
 		b := up(t, filepath.Join(dir, "b"), a.token(), func(c *Config) {
 			c.Capacity = 1
@@ -147,18 +157,21 @@ func TestWakingDiskIsNoFault(t *testing.T) {
 			c.SSD.Off = true // the data directory may be on one
 			c.Machine.Disks = further
 		})
+
 		a.write("early", content(4))
 		time.Sleep(150 * time.Second)
 		waking.Store(int64(13 * time.Second))
 		pieces, commit := a.place("late", placement.Layout{})
 		synced := make(chan error, 1)
 		go func() { synced <- a.pool.Sync(t.Context(), pieces[0].Location.Peers) }()
+
 		for range 30 {
 			time.Sleep(time.Second / 2)
 			if s, err := b.Status(t.Context()); err != nil || s.Cluster.Health != admin.Healthy {
 				t.Errorf("%+v, %v", s.Cluster, err)
 			}
 		}
+
 		must(t, <-synced)
 		commit()
 		if pieces[0].Degraded || waking.Load() != 0 {

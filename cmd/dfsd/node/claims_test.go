@@ -19,18 +19,22 @@ func TestExtentLostBeforeItsCommitIsRestored(t *testing.T) {
 			v := a.roster.View()
 			return len(v.Peers) == 2 && v.Peers[0].Available() && v.Peers[1].Available()
 		})
+
 		a.write("before", content(2))
 		b.until("it has synced, and so has looked through what it had at its start",
 			func() bool { return b.upkeep.Synced.Load() > 0 })
+
 		pieces, commit := a.place("f", placement.Layout{Copies: 2})
 		span := pieces[0].Span
 		if len(pieces[0].Location.Peers) != 2 {
 			t.Fatalf("it is on %v", pieces[0].Location.Peers)
 		}
+
 		must(t, b.upkeep.Blocks.Delete(t.Context(), span))
 		_, err := a.store.Propose(t.Context(), state.EndSession{Session: b.session.ID.Load()})
 		must(t, err)
 		commit()
+
 		b.until("it has the file again", func() bool {
 			live, err := b.upkeep.Blocks.Live(t.Context(), span.Extent)
 			return err == nil && live.Len() == span.Count

@@ -19,6 +19,7 @@ func TestACloneIsRefused(t *testing.T) {
 		a := up(t, filepath.Join(dir, "a"))
 		b := up(t, filepath.Join(dir, "b"), a.token())
 		b.stop()
+
 		clone := filepath.Join(dir, "clone")
 		must(t, os.CopyFS(clone, os.DirFS(b.data)))
 		must(t, filepath.WalkDir(clone, func(path string, _ fs.DirEntry, err error) error {
@@ -32,6 +33,7 @@ func TestACloneIsRefused(t *testing.T) {
 			n.cleanUpFailedOpen()
 			t.Fatal("the clone starts")
 		}
+
 		if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), b.cfg.Listen+" has the same identity") ||
 			!strings.Contains(fault.NextStep(err), "rm -r "+clone) {
 			t.Errorf("%v; next: %s", err, fault.NextStep(err))

@@ -49,6 +49,7 @@ func TestADirectoryBelongsTogether(t *testing.T) {
 				}
 			}
 		}
+
 		for _, c := range []struct {
 			what  string
 			spoil func() (mend func())
@@ -83,6 +84,7 @@ func TestADirectoryBelongsTogether(t *testing.T) {
 				n.cleanUpFailedOpen()
 				t.Fatalf("%s: it starts", c.what)
 			}
+
 			if !errors.Is(err, fault.Conflict) {
 				t.Errorf("%s: %v", c.what, err)
 			}
@@ -96,6 +98,7 @@ func TestADirectoryBelongsTogether(t *testing.T) {
 			}
 			mend()
 		}
+
 		// where the others look for it
 		at := func(l *live) func(*Config) { return l.samePort }
 		a = up(t, a.data, at(a))

@@ -29,12 +29,14 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 			c.Capacity = 1 << 28
 		}
 		a := up(t, filepath.Join(dir, "a"), withDisk)
+
 		var names []string
 		used := func() bool { own, _ := a.upkeep.Blocks.Find(disk); return own.Stored > 0 }
 		for !used() || len(names) < 4 {
 			names = append(names, fmt.Sprint("f", len(names)))
 			a.write(names[len(names)-1], content(2))
 		}
+
 		holdsAll := func() bool {
 			for _, name := range names {
 				if !a.holds("/"+name, content(2)) {
@@ -48,6 +50,7 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 			must(t, err)
 			return s
 		}
+
 		a.until("all is on disk", a.durable)
 		store, away := filepath.Join(disk, disks.Folder), filepath.Join(dir, "away")
 		must(t, os.Rename(store, away))
@@ -55,11 +58,13 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 		if _, err := a.RemoveDisk(ctx, admin.DiskAsk{Path: disk}); !errors.Is(err, fault.Refused) {
 			t.Fatalf("giving up the only copies: %v", err)
 		}
+
 		must(t, os.Rename(away, store))
 		a.until("it has them again", func() bool { return holdsAll() && status(a).Cluster.Health == admin.Healthy })
 
 		b := up(t, filepath.Join(dir, "b"), a.token())
 		b.until("it has second copies", func() bool { return status(b).Cluster.Health == admin.Healthy && b.durable() })
+
 		must(t, os.Rename(store, away))
 		b.until("it knows of the disk", func() bool {
 			return strings.Contains(status(b).Cluster.Reason, "a: disk ") && !a.upkeep.Claims.IsWalking()
@@ -67,11 +72,13 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 		if a.durable() && !holdsAll() { // the scrub may have found and healed them
 			t.Error("files with a copy on the missing disk count as durable")
 		}
+
 		all, err := b.Disks(ctx, false)
 		must(t, err)
 		if own := all.Peers[0].Disks; len(own) != 2 || own[1].State != admin.DiskMissing || own[1].RepairAt.IsZero() {
 			t.Errorf("%+v", all)
 		}
+
 		_, err = a.RemoveDisk(ctx, admin.DiskAsk{Path: disk})
 		must(t, err)
 		a.until("it has all copies again",

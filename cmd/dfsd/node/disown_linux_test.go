@@ -40,6 +40,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 		for _, f := range files {
 			must(t, os.Remove(f))
 		}
+
 		note := blockstore.ExtentOwner{Ino: uint64(ino), Off: 4 * blockstore.Size, Session: a.session.ID.Load()}
 		pieces, err := a.pool.Write(t.Context(), content(1), note, placement.Layout{})
 		must(t, err)
@@ -50,6 +51,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 		_, err = a.store.Apply(t.Context(), op)
 		must(t, err)
 		a.until("it says that some is only here", a.upkeep.OnlyHere.Load)
+
 		on := func() (peers [][]cluster.PeerID) { // of each extent
 			must(t, a.WithInode(context.Background(), "/f", func(v *meta.MaintenanceQueryView, i meta.Inode) error {
 				m, err := v.Extents(ino, 0, i.Size)
@@ -63,6 +65,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 		if p := on(); len(p) != 2 || len(p[0]) != 2 || len(p[1]) != 1 {
 			t.Fatalf("with the other away it lies on %v", p)
 		}
+
 		b = up(t, b.data)
 		a.until("it leaves to the other what it had not synced", func() bool {
 			p := on()
@@ -72,6 +75,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 			t.Errorf("what was on disk lies on %v", p[0])
 		}
 		b.until("the other has all", func() bool { return b.holds("/f", content(5)) })
+
 		a.Quit(fault.New("test", fault.Canceled, "over"))
 		if err := a.end(); !errors.Is(err, fault.ReadOnly) {
 			t.Errorf("it ends with %v", err)

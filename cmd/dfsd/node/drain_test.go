@@ -19,6 +19,7 @@ func TestADrainedPeerIsEmptied(t *testing.T) {
 		for _, name := range names {
 			c.write(name, content(7))
 		}
+
 		d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c"})
 		if err != nil || d.State != "draining" || d.HeldExtents == 0 {
 			t.Fatalf("%+v, %v", d, err)
@@ -27,17 +28,20 @@ func TestADrainedPeerIsEmptied(t *testing.T) {
 			d, err := b.DrainPeer(t.Context(), admin.Drain{Peer: "c", Look: true})
 			return err == nil && d.HeldExtents == 0
 		})
+
 		for _, name := range names {
 			c.until("its disk has nothing of "+name, func() bool { return !c.holds("/"+name, content(7)) })
 			for _, x := range []*live{a, b} {
 				x.until("it has "+name, func() bool { return x.holds("/"+name, content(7)) })
 			}
 		}
+
 		a.until("all is well, and three vote", func() bool { return a.healthy() && a.voters() == 3 })
 		c.write("new", content(7))
 		if c.holds("/new", content(7)) {
 			t.Error("a peer that is drained gets new data")
 		}
+
 		if d, err = a.DrainPeer(t.Context(), admin.Drain{Peer: "c", Undo: true}); err != nil || d.State != "alive" {
 			t.Errorf("%+v, %v", d, err)
 		}
@@ -54,12 +58,15 @@ func TestAPeerIsDrainedWhileAnotherIsDead(t *testing.T) {
 		a, _, c := three(t)
 		d := up(t, filepath.Join(t.TempDir(), "d"), a.token())
 		a.until("all is well", func() bool { return a.healthy() && a.sees(d, cluster.Alive)() })
+
 		d.stop()
 		must(t, a.Membership.ProposeState(t.Context(), d.id.ID(), cluster.Dead))
 		c.until("it knows", func() bool { return c.stateOf(d) == cluster.Dead })
+
 		for _, name := range []string{"f", "g", "h"} {
 			c.write(name, content(7))
 		}
+
 		if d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c"}); err != nil || d.HeldExtents == 0 {
 			t.Fatalf("%+v, %v", d, err)
 		}
@@ -88,6 +95,7 @@ func TestAPeerLeavesWhileAnotherIsDead(t *testing.T) {
 		for _, name := range []string{"f", "g", "h", "i", "j", "k"} {
 			c.write(name, content(7))
 		}
+
 		b.stop()
 		a.until("it is seen as dead", a.sees(b, cluster.Dead))
 		began := time.Now()
@@ -97,6 +105,7 @@ func TestAPeerLeavesWhileAnotherIsDead(t *testing.T) {
 		if took := time.Since(began); took > 25*time.Second {
 			t.Errorf("it took %v", took)
 		}
+
 		for _, name := range []string{"/f", "/g", "/h", "/i", "/j", "/k"} {
 			if !a.holds(name, content(7)) {
 				t.Errorf("%s is not on the peer that stays", name)
@@ -112,6 +121,7 @@ func TestNothingIsMissingAfterAPeerHasLeft(t *testing.T) {
 		c.write("f", content(7))
 		must(t, c.Leave(t.Context()))
 		a.until("c is gone", func() bool { return len(a.roster.View().Peers) == 2 })
+
 		w, err := a.Where(t.Context(), "/f")
 		must(t, err)
 		if len(w.Extents[0].Replicas) != 2 {

@@ -31,10 +31,12 @@ func TestEventsReachAllPeersAndSurviveRestarts(t *testing.T) {
 		for _, name := range []string{"f", "g", "h", "i", "j", "k"} {
 			c.write(name, content(7))
 		}
+
 		b.events.Add("disk", "its disk is nearly full")
 		for _, x := range []*live{a, b, c} {
 			x.until("it is told of b's disk", func() bool { return x.told("disk", "nearly full") == 1 })
 		}
+
 		a.until("all is well", a.healthy)
 		earlier := a.told("peer away", "c has been away") // on a busy machine c may have been silent for a second
 		c.stop()
@@ -43,6 +45,7 @@ func TestEventsReachAllPeersAndSurviveRestarts(t *testing.T) {
 			x.until("it is told of the end of the repair",
 				func() bool { return x.told("repair done", "copies again") > 0 })
 		}
+
 		b.stop()
 		b = up(t, b.data, impatient)
 		b.until("it still knows", func() bool {
@@ -61,6 +64,7 @@ func TestAFloodOfEventsIsOneForAll(t *testing.T) {
 		a.events.Add("peer away", "b")
 		a.events.Add("peer away", "c")
 		a.events.Add("last", "")
+
 		a.until("the last one is told", func() bool { return a.told("last", "") == 1 })
 		if n := a.told("replica rotten", ""); n != 1 {
 			t.Errorf("%d are told", n)

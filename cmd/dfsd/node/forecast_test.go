@@ -73,10 +73,12 @@ func TestDurableCoversBytesThatOnlySnapshotsHold(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		a, _, c := three(t)
 		a.until("snapshots are possible", func() bool { return a.store.Machine.Level() >= level.Safety })
+
 		c.writeAlone("alone")
 		_, err := c.store.Apply(t.Context(), meta.TakeSnapshot{Dir: meta.Root, Name: "s", Path: "/"})
 		must(t, err)
 		a.until("all is on disk", a.durable)
+
 		must(t, a.WithInode(t.Context(), "/alone", func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 			_, err := a.store.Apply(t.Context(), meta.SetAttr{Ino: i.Ino, Mask: meta.SetSize})
 			return err
@@ -87,6 +89,7 @@ func TestDurableCoversBytesThatOnlySnapshotsHold(t *testing.T) {
 			shadows, _ := v.AllShadows(0, 1)
 			return len(shadows) > 0 && a.durable()
 		})
+
 		c.stop()
 		a.until("it is seen as dead", a.sees(c, cluster.Dead))
 		for path, want := range map[string]bool{"/alone": true, "/": false} {

@@ -44,9 +44,11 @@ func newParting(t *testing.T) *parting {
 	p.keeper = p.start("keeper", 512<<20)
 	p.goer = p.start("goer", 16<<20, p.keeper.token())
 	p.keeper.until("all is well", p.keeper.healthy)
+
 	for i := range 16 {
 		p.files = append(p.files, p.keeper.write(fmt.Sprint("f", i), content(gateBlocks)))
 	}
+
 	for _, l := range []*live{p.keeper, p.goer} {
 		l.until("all is on disk", l.durable)
 		l.until("no scrub will find a fault", func() bool { return l.upkeep.Scrubber.State().Passes > 0 })
@@ -112,6 +114,7 @@ func (p *parting) rot(l *live) {
 	first, _ := filepath.Glob(filepath.Join(l.data, "blocks", "*.seg"))
 	further, _ := filepath.Glob(filepath.Join(l.cfg.Disks[0].Path, disks.Folder, "*.seg"))
 	flipped := 0
+
 	for _, path := range append(first, further...) {
 		b, err := os.ReadFile(path)
 		must(p.t, err)
@@ -127,6 +130,7 @@ func (p *parting) rot(l *live) {
 		}
 		must(p.t, f.Close())
 	}
+
 	if flipped != len(p.files) {
 		p.t.Fatalf("%d of %d files were found", flipped, len(p.files))
 	}
@@ -173,6 +177,7 @@ func (p *parting) end(blocks uint32, command func() error) {
 		p.recover()
 		p.keeper.until("all is well", func() bool { return p.keeper.healthy() && p.goer.healthy() })
 	}
+
 	ended := make(chan error, 1)
 	go func() { ended <- command() }()
 	if p.silent.Load() {
@@ -181,6 +186,7 @@ func (p *parting) end(blocks uint32, command func() error) {
 			return d.Verification != nil && strings.Contains(d.Verification.Text(), "of 4.2 MB; keeper cannot")
 		})
 	}
+
 	p.await(len(p.files), blocks)
 	must(p.t, <-ended)
 }
@@ -284,6 +290,7 @@ func TestNoCopyIsGivenUpUnverified(t *testing.T) {
 					})
 				})
 			}
+
 			if way == "rebalance" { // it moves other extents instead of a damaged one
 				return
 			}
@@ -308,6 +315,7 @@ func TestLeaveHandsOverTheRemainsOfDamagedExtents(t *testing.T) {
 		p := newParting(t)
 		heir := p.start("heir", 512<<20, p.keeper.token())
 		heir.until("all is well", heir.healthy)
+
 		p.rot(p.keeper)
 		p.rot(p.goer)
 		waysToGiveUp["leave"](p, gateBlocks-blockstore.RunBlocks)
@@ -324,6 +332,7 @@ func TestDeadLeaverWithTheLastGoodCopiesStays(t *testing.T) {
 		p.rot(p.keeper)
 		p.goer.stop()
 		must(t, p.keeper.ProposeState(t.Context(), p.goer.id.ID(), cluster.Lost))
+
 		p.keeper.until("the rot is found", func() bool { return p.keeper.upkeep.Healer.Stats().Waiting > 0 })
 		if _, err := p.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer"}); !errors.Is(err, fault.Refused) {
 			t.Fatalf("without --force-lost: %v", err)
@@ -339,9 +348,11 @@ func TestRemovalOfADeadPeerAwaitsSurveysAndReadsNothing(t *testing.T) {
 		p := newParting(t)
 		p.goer.stop()
 		p.keeper.until("it is seen as dead", p.keeper.sees(p.goer, cluster.Dead))
+
 		p.silent.Store(true)
 		faultsOfTheOtherCopy["missing"](p)
 		p.keeper.upkeep.Claims.RequestSurvey()
+
 		if _, err := p.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer"}); !errors.Is(err, fault.Refused) {
 			t.Errorf("the survey will find that it has the last copies: %v", err)
 		}

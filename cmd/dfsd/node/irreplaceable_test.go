@@ -44,6 +44,7 @@ func TestOnlyPossibleRepairsArePromised(t *testing.T) {
 					a.told("peer away", c.problem) == 0 {
 					t.Errorf("events: %+v", a.events.Since(0))
 				}
+
 				a.until("repair can do no more", func() bool { return a.below() == 0 })
 				peers := a.status().Peers
 				p := peers[slices.IndexFunc(peers, func(p admin.PeerStatus) bool { return p.Name == "b" })]

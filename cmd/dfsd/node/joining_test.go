@@ -35,6 +35,7 @@ func TestJoiningADriveWithALongPast(t *testing.T) {
 		if past.First != 1 {
 			t.Fatalf("the log begins at %d: a snapshot would be needed anyway", past.First)
 		}
+
 		b := up(t, filepath.Join(dir, "b"), a.token())
 		b.until("the file has a copy here", func() bool { return b.holds("/stays", content(2)) })
 		if s := b.store.Group.Status(); s.First <= past.Last || s.Last-past.Last > 500 {
@@ -53,6 +54,7 @@ func TestStatusOfAPeerWithoutState(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer n.cleanUpFailedOpen()
+
 		if s, err := n.Status(t.Context()); err != nil || s.Self.Name != "early" || s.Self.Ready {
 			t.Errorf("%+v, %v", s.Self, err)
 		}
@@ -74,6 +76,7 @@ func TestAStopWhileWaitingIsNoError(t *testing.T) {
 		b := up(t, filepath.Join(dir, "b"), a.token())
 		b.stop()
 		a.stop()
+
 		n, err := Open(t.Context(), config(t, b.data))
 		must(t, err)
 		ctx, stop := context.WithCancel(t.Context())

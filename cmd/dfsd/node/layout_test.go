@@ -33,6 +33,7 @@ func TestConvertTakesEachFileBelowTheDirectoryOnce(t *testing.T) {
 			ino := a.write(fmt.Sprint(i), content(2))
 			must(t, a.change(meta.Link{Ino: ino, Dir: meta.Root, Name: fmt.Sprint("link", i)}))
 		}
+
 		a.until("the files are on disk", func() bool {
 			v := a.store.FullView(0)
 			defer v.Close()
@@ -40,6 +41,7 @@ func TestConvertTakesEachFileBelowTheDirectoryOnce(t *testing.T) {
 			must(t, err)
 			return len(inos) == 0
 		})
+
 		if doc := a.converted("/empty"); doc.Files != 0 || doc.Packed != 0 {
 			t.Errorf("an empty directory: %+v", doc)
 		}

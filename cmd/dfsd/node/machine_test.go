@@ -44,6 +44,7 @@ func config(t testing.TB, data string, change ...func(*Config)) Config {
 	if !testenv.All() {
 		cfg.LogKeep = 100_000 // the log then has small files, which take less time to create and to verify
 	}
+
 	if found, fake := hosts.Load(t); fake {
 		host := found.(*memnet.Host)
 		cfg.Listen = host.FreeAddr()
@@ -59,6 +60,7 @@ func config(t testing.TB, data string, change ...func(*Config)) Config {
 	} else {
 		cfg.Listen = porttest.Reserve(t)
 	}
+
 	for _, f := range change {
 		f(&cfg)
 	}

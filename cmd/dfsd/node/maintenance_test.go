@@ -26,6 +26,7 @@ func TestAPeerInMaintenanceGetsNoNewExtents(t *testing.T) {
 			_, err := c.MaintainPeer(t.Context(), admin.Maintenance{Peer: "c", For: last})
 			must(t, err)
 		}
+
 		maintain(time.Hour)
 		for i := range 10 { // the writer would otherwise keep a copy of each
 			c.write(fmt.Sprint("during", i), content(8))
@@ -34,11 +35,13 @@ func TestAPeerInMaintenanceGetsNoNewExtents(t *testing.T) {
 			t.Errorf("it has got %d bytes", live)
 		}
 		b.until("it has a file", func() bool { return b.holds("/during9", content(8)) })
+
 		stripe := placement.Layout{Data: 2, Parity: 1}
 		_, err := striping.PickPeers(c.pool.Policy(stripe, nil), c.pool.View(), stripe, 1)
 		if !errors.Is(err, fault.Unreachable) {
 			t.Errorf("a stripe that needs it does not wait: %v", err)
 		}
+
 		maintain(0)
 		if picked, _, err := c.pool.Plan(placement.Layout{Policy: placement.LocalFirst}, 8); err != nil ||
 			!slices.Contains(picked, c.id.ID()) {

@@ -25,6 +25,7 @@ func TestBackWhenANewcomerLeads(t *testing.T) {
 			lead := a.store.Group.Status().Leader
 			return !lead.IsZero() && lead != a.id.ID()
 		})
+
 		away = up(t, away.data)
 		away.until("it knows everybody", func() bool { return len(away.roster.IDs()) == 4 })
 	})
@@ -35,10 +36,12 @@ func TestBackByTheBookOfANewcomer(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	onFakeClock(t, func(t *testing.T) {
 		away, a, b := replaced(t)
+
 		a.stop()
 		text, err := os.ReadFile(b.Node.data.PartPath(datadir.PeersFile))
 		must(t, err)
 		must(t, os.WriteFile(away.Node.data.PartPath(datadir.PeersFile), text, 0o600))
+
 		away = up(t, away.data)
 		away.until("it knows everybody", func() bool { return len(away.roster.IDs()) == 4 })
 	})
@@ -50,6 +53,7 @@ func TestEveryMemberKnowsANewToken(t *testing.T) {
 		dir := t.TempDir()
 		leader := up(t, filepath.Join(dir, "leader"))
 		follower := up(t, filepath.Join(dir, "follower"), leader.token())
+
 		for range 30 {
 			made, err := leader.CreateToken(t.Context(), admin.TokenAsk{Uses: 1})
 			must(t, err)
@@ -58,6 +62,7 @@ func TestEveryMemberKnowsANewToken(t *testing.T) {
 			_, _, _, err = follower.Admitter.TokenKey(token.ID)
 			must(t, err)
 		}
+
 		if _, _, _, err := follower.Admitter.TokenKey(identity.TokenID{1}); !errors.Is(err, fault.NotExist) {
 			t.Errorf("an unknown token: %v", err)
 		}

@@ -38,9 +38,11 @@ func up(t testing.TB, data string, change ...func(*Config)) *live {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- n.Run(ctx) }()
+
 	l := &live{Node: n, t: t, data: data}
 	over := false
 	l.stop = func() {
@@ -53,6 +55,7 @@ func up(t testing.TB, data string, change ...func(*Config)) *live {
 			t.Errorf("%s: %v", cfg.Name, err)
 		}
 	}
+
 	l.end = func() error {
 		over = true
 		select {
@@ -64,6 +67,7 @@ func up(t testing.TB, data string, change ...func(*Config)) *live {
 			return <-ended
 		}
 	}
+
 	t.Cleanup(l.stop)
 	l.until("it serves", func() bool { ok, _ := n.Ready(); return ok })
 	return l
@@ -104,11 +108,13 @@ func (l *live) write(name string, p []byte) meta.Ino {
 		l.t.Fatal(err)
 	}
 	ino := r.Inode.Ino
+
 	pieces, err := l.pool.Write(ctx, p, blockstore.ExtentOwner{Ino: uint64(ino), Session: l.session.ID.Load()},
 		placement.Layout{})
 	if err != nil {
 		l.t.Fatal(err)
 	}
+
 	op := meta.Commit{Ino: ino, End: int64(len(p))}
 	for _, x := range pieces {
 		op.Extents = append(op.Extents, extent.Extent{Off: x.Off, Span: x.Span, Location: x.Location})
@@ -172,6 +178,7 @@ func TestOnePeerStartsServesStopsAndStartsAgain(t *testing.T) {
 			s.Self.Name != "a" || !s.Self.Ready {
 			t.Fatalf("%+v, %v", s, err)
 		}
+
 		tok, err := a.CreateToken(t.Context(), admin.TokenAsk{})
 		if err != nil || tok.Text == "" || tok.Uses != 0 {
 			t.Fatalf("%+v, %v", tok, err)
@@ -179,6 +186,7 @@ func TestOnePeerStartsServesStopsAndStartsAgain(t *testing.T) {
 		if all, err := a.Tokens(t.Context()); err != nil || len(all) != 1 || all[0].Text != "" || all[0].ID != tok.ID {
 			t.Fatalf("%+v, %v", all, err)
 		}
+
 		for _, id := range []string{"", "nothing like it"} {
 			if err := a.RevokeToken(t.Context(), id); err == nil {
 				t.Errorf("revoked %q", id)
@@ -187,9 +195,11 @@ func TestOnePeerStartsServesStopsAndStartsAgain(t *testing.T) {
 		if err := a.RevokeToken(t.Context(), tok.ID[:6]); err != nil {
 			t.Error(err)
 		}
+
 		if err := a.Leave(t.Context()); !errors.Is(err, fault.Refused) {
 			t.Errorf("the only peer leaves: %v", err)
 		}
+
 		a.write("f", content(5))
 		a.until("it is on disk", a.durable)
 		a.stop()
@@ -218,6 +228,7 @@ func TestFirstWriteKeepsANewDriveHealthy(t *testing.T) {
 		up(t, filepath.Join(dir, "b"), a.token())
 		a.until("all is well", func() bool { s, _ := a.Status(t.Context()); return s.Cluster.Health == admin.Healthy })
 		a.write("f", content(4))
+
 		s, err := a.Status(t.Context())
 		if err != nil || s.Cluster.Health != admin.Healthy {
 			t.Errorf("%s: %s, %v", s.Cluster.Health, s.Cluster.Reason, err)
@@ -234,12 +245,14 @@ func TestTwoPeers(t *testing.T) {
 	tok, err := a.CreateToken(t.Context(), admin.TokenAsk{})
 	must(t, err)
 	b := up(t, filepath.Join(dir, "b"), func(c *Config) { c.Token = tok.Text })
+
 	if b.id.Cluster != a.id.Cluster {
 		t.Fatal("another cluster")
 	}
 	if all, err := a.Tokens(t.Context()); err != nil || len(all) != 1 || all[0].Uses != 0 {
 		t.Errorf("a token for any number of machines, used once: %+v, %v", all, err)
 	}
+
 	b.until("what was written before has a copy here", func() bool { return b.holds("/early", content(9)) })
 	b.write("late", content(3))
 	for _, x := range []*live{a, b} {
@@ -247,6 +260,7 @@ func TestTwoPeers(t *testing.T) {
 		x.until("it has all", func() bool { return x.holds("/early", content(9)) && x.holds("/late", content(3)) })
 		x.until("all is well", func() bool { s, _ := x.Status(t.Context()); return s.Cluster.Health == admin.Healthy })
 	}
+
 	if a.voters() != 1 {
 		t.Fatalf("%d voters of two members", a.voters())
 	}
@@ -258,17 +272,20 @@ func TestTwoPeers(t *testing.T) {
 	if err := os.Rename(blocks, blocks+".own"); err != nil {
 		t.Fatal(err)
 	}
+
 	other := up(t, filepath.Join(dir, "other"))
 	other.stop()
 	if err := os.Rename(filepath.Join(other.data, "blocks"), blocks); err != nil {
 		t.Fatal(err)
 	}
+
 	if n, err := Open(t.Context(), config(t, b.data)); err == nil {
 		t.Error(n.cleanUpFailedOpen())
 		t.Fatal("opened on the blocks of another cluster")
 	} else if !strings.Contains(err.Error(), "cluster") {
 		t.Errorf("unclear: %v", err)
 	}
+
 	if err := errors.Join(os.RemoveAll(blocks), os.Rename(blocks+".own", blocks)); err != nil {
 		t.Fatal(err)
 	}
@@ -292,11 +309,13 @@ func TestFirstPeerLeaves(t *testing.T) {
 		b := up(t, filepath.Join(dir, "b"), a.token())
 		a.until("the other is seen",
 			func() bool { p := a.roster.View(); q := p.Find(b.id.ID()); return q != nil && q.Available() })
+
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		if err := a.Leave(ctx); err != nil {
 			t.Fatal(err)
 		}
+
 		b.until("it goes on alone", func() bool {
 			s, err := b.Status(t.Context())
 			return err == nil && len(s.Peers) == 1 && s.Cluster.Health == admin.Healthy

@@ -64,6 +64,7 @@ func TestAPeerThatStoresNothing(t *testing.T) {
 		if laptop.holds("/new", content(7)) {
 			t.Error("it got a new copy")
 		}
+
 		laptop.stop()
 		server.until("it is declared dead", func() bool { return server.stateOf(laptop) == cluster.Dead })
 		server.write("alone", content(7))
@@ -71,6 +72,7 @@ func TestAPeerThatStoresNothing(t *testing.T) {
 			strings.Contains(s.NextFailure, " too") {
 			t.Errorf("while it is away: %+v", s)
 		}
+
 		if l, err := server.Layout(t.Context(), "/"); err != nil || l.Copies != 1 {
 			t.Errorf("the layout counts it: %+v, %v", l, err)
 		}
@@ -101,6 +103,7 @@ func TestAServerWithTwoLaptopsReplacesItsDamagedLog(t *testing.T) {
 			up(t, filepath.Join(dir, name), server.token(), noStore).stop()
 		}
 		server.write("f", content(1))
+
 		server.stop()
 		flip(t, server.data, "log/*.log")
 		if !up(t, server.data).holds("/f", content(1)) {

@@ -20,6 +20,7 @@ func TestTheBookKnowsBetterThanTheLogWhereOthersAre(t *testing.T) {
 		b := up(t, filepath.Join(dir, "b"), a.token())
 		b.stop()
 		a.stop()
+
 		moved := up(t, a.data) // neither peer knows the other's present address
 		text, err := os.ReadFile(b.Node.data.PartPath(datadir.PeersFile))
 		must(t, err)
@@ -28,6 +29,7 @@ func TestTheBookKnowsBetterThanTheLogWhereOthersAre(t *testing.T) {
 			t.Fatalf("%s is not in the peers file: %s", a.net.Addr(), text)
 		}
 		must(t, os.WriteFile(b.Node.data.PartPath(datadir.PeersFile), now, 0o600))
+
 		up(t, b.data)
 	})
 }
@@ -38,12 +40,15 @@ func TestARemovedPeerInThePeersFileIsTurnedAway(t *testing.T) {
 		dir := t.TempDir()
 		a := up(t, filepath.Join(dir, "a"))
 		b := up(t, filepath.Join(dir, "b"), a.token())
+
 		b.stop()
 		a.until("it is seen as dead", a.sees(b, cluster.Dead))
 		_, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "b"})
 		must(t, err)
+
 		a.stop()
 		must(t, a.Node.data.SavePeers(b.roster)) // as if no tick had come since the removal
+
 		a = up(t, a.data, a.samePort)
 		b.isTurnedAway()
 		if known := a.Node.data.ReadPeers(); len(known) != 1 {

@@ -41,12 +41,14 @@ func findAtStart(t *testing.T, name, data string, change ...func(*Config)) (p *m
 	cfg.Machine.Kernel = m
 	n, err := Open(t.Context(), cfg)
 	must(t, err)
+
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	m.call = func() {
 		p, err = n.mounted.FindPerson(ctx, name)
 		cancel()
 	}
+
 	must(t, n.Run(ctx))
 	return p, err
 }
@@ -56,6 +58,7 @@ func TestUnclearPersonGetsNoMount(t *testing.T) {
 		a := up(t, filepath.Join(t.TempDir(), "a"))
 		must(t, a.RememberPeople(t.Context(), []admin.Person{{Kind: people.User, Name: "former", Number: 41000},
 			{Kind: people.User, Name: "twice", Number: 41001}, {Kind: people.User, Name: "twice", Number: 41002}}))
+
 		data := t.TempDir()
 		token := a.token()
 		for name, want := range map[string]fault.Kind{
@@ -82,11 +85,13 @@ func TestPersonIsFoundAndRemembered(t *testing.T) {
 			c.AllowOther = true
 			c.IDs = ids
 		})
+
 		data := t.TempDir()
 		first, err := findAtStart(t, account.Username, data, a.token())
 		if err != nil || first.UID != 41000 || first.Groups[0] != 42000 {
 			t.Fatalf("%v, %v", first, err)
 		}
+
 		a.stop()
 		if again, err := findAtStart(t, account.Username, data); fmt.Sprint(again) != fmt.Sprint(first) {
 			t.Errorf("without the admin: %v, %v", again, err)
@@ -117,6 +122,7 @@ func TestPersonHasGroupsThatOnlyGetentKnows(t *testing.T) {
 		}
 		return
 	}
+
 	onFakeClock(t, func(t *testing.T) {
 		a := up(t, filepath.Join(t.TempDir(), "a"))
 		p, err := findAtStart(t, "dora", t.TempDir(), a.token())

@@ -49,6 +49,7 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 		toA := a.plane()
 		toB := b.plane()
 		ctx := t.Context()
+
 		for i := range 20 {
 			from := a
 			at := toB
@@ -63,10 +64,12 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 				t.Fatalf("%+v %v", r, err)
 			}
 		}
+
 		if _, age, err := toB.Ask(ctx, plane.Ask{What: plane.AskEntry, Name: "k"}, false); err != nil || age < 0 ||
 			age > time.Minute {
 			t.Fatal(age, err)
 		}
+
 		if _, err := toA.ProposeAt(ctx, "b", setKey("own", "b's")); err != nil {
 			t.Fatal(err)
 		}
@@ -77,6 +80,7 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 		if _, err := toA.AskAt(ctx, "", plane.Ask{What: plane.AskEntry, Name: "own"}); !errors.Is(err, fault.NotExist) {
 			t.Fatal("a peer's own memory is everybody's: ", err)
 		}
+
 		if toA.Self() != "a" || toB.Self() != "b" {
 			t.Fatal(toA.Self(), toB.Self())
 		}
@@ -92,6 +96,7 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 			}
 		})
 		<-heard
+
 		late := time.After(30 * time.Second)
 		for {
 			_, _, err := toB.Ask(ctx, plane.Ask{What: plane.AskEntry, Name: "bound"}, true)
@@ -124,6 +129,7 @@ func TestInputHint(t *testing.T) {
 		b.writeAlone("one")
 		b.writeAlone("two")
 		a.writeAlone("three")
+
 		near := func(path string) []plane.PeerBlocks {
 			r, _, err := a.plane().Ask(t.Context(), plane.Ask{What: plane.AskInput, Name: path}, true)
 			if err != nil {
@@ -131,6 +137,7 @@ func TestInputHint(t *testing.T) {
 			}
 			return r.Input.Near
 		}
+
 		if got := near("/one"); len(got) != 1 || got[0] != (plane.PeerBlocks{Peer: "b", Blocks: 4}) {
 			t.Errorf("%+v", got)
 		}
@@ -138,6 +145,7 @@ func TestInputHint(t *testing.T) {
 			got[1] != (plane.PeerBlocks{Peer: "a", Blocks: 4}) {
 			t.Errorf("%+v", got)
 		}
+
 		_, _, err := a.plane().Ask(t.Context(), plane.Ask{What: plane.AskInput, Name: "/none"}, true)
 		if !errors.Is(err, fault.NotExist) {
 			t.Error(err)
@@ -150,6 +158,7 @@ func TestDeadlocksThroughFileLocks(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		a := up(t, filepath.Join(t.TempDir(), "a"))
 		ino := a.write("f", content(1))
+
 		locks := func(pid uint32, wait bool) {
 			t.Helper()
 			l := lock.Lock{Owner: lock.Owner{ID: uint64(pid)}, PID: pid, Write: true, End: 10}
@@ -158,9 +167,11 @@ func TestDeadlocksThroughFileLocks(t *testing.T) {
 				t.Fatal(r.More, err)
 			}
 		}
+
 		a.planeOp(&plane.CreateSemaphore{Name: "s", Permits: 1})
 		one := a.planeOp(&plane.Open{TTL: int64(time.Hour), Owner: "a/100"})
 		two := a.planeOp(&plane.Open{TTL: int64(time.Hour), Owner: "a/200"})
+
 		check := func() plane.Deadlock {
 			t.Helper()
 			r, _, err := a.plane().Ask(t.Context(), plane.Ask{What: plane.AskGraph}, true)
@@ -169,12 +180,14 @@ func TestDeadlocksThroughFileLocks(t *testing.T) {
 			}
 			return r.Graph().Check()
 		}
+
 		locks(100, false)
 		a.planeOp(&plane.Wait{Name: "s", Session: two.ID, Ask: 1, Permits: 1})
 		locks(200, true)
 		if d := check(); len(d.Deadlocked) != 0 {
 			t.Fatalf("%+v", d)
 		}
+
 		a.planeOp(&plane.Wait{Name: "s", Session: one.ID, Ask: 1, Permits: 1})
 		d := check()
 		slices.Sort(d.Deadlocked)

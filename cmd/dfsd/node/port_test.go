@@ -16,6 +16,7 @@ func TestThePortIsHeldDuringAJoin(t *testing.T) {
 	a := up(t, filepath.Join(t.TempDir(), "a"))
 	cfg := Config{Listen: porttest.Reserve(t)}
 	a.token()(&cfg)
+
 	token, err := identity.ParseToken(cfg.Token)
 	must(t, err)
 	relay, err := net.Listen("tcp", "127.0.0.1:0")
@@ -44,6 +45,7 @@ func TestThePortIsHeldDuringAJoin(t *testing.T) {
 			io.Copy(in, out)
 		}
 	}()
+
 	up(t, filepath.Join(t.TempDir(), "b"), func(c *Config) { c.Listen, c.Token = cfg.Listen, token.Text() })
 	for len(free) > 0 {
 		t.Errorf("another program could take the port for %s", <-free)

@@ -16,6 +16,7 @@ func TestAPeerPullsACopyFromAnother(t *testing.T) {
 		pieces, err := b.pool.Write(t.Context(), data, note, placement.Layout{Copies: 1, Policy: placement.LocalFirst})
 		must(t, err)
 		x := pieces[0]
+
 		must(t, a.upkeep.AskToPull(t.Context(), c.id.ID(),
 			pool.CopyRequest{Span: x.Span, Note: note, From: x.Location}))
 		must(t, a.pool.Verify(t.Context(), x.Span, x.Location, c.id.ID()))

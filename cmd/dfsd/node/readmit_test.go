@@ -25,11 +25,13 @@ func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
 		for _, part := range parts {
 			must(t, os.CopyFS(filepath.Join(backup, part), os.DirFS(filepath.Join(c.data, part))))
 		}
+
 		c = up(t, c.data)
 		a.write("f", content(3))
 		c.until("it has what is new", func() bool {
 			return c.store.Group.Status().Applied >= a.store.Group.Status().Commit
 		})
+
 		c.stop()
 		for _, part := range parts {
 			must(t, os.RemoveAll(filepath.Join(c.data, part)))
@@ -43,6 +45,7 @@ func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
 		if err := n.Run(ctx); !errors.Is(err, recovery.ErrRestart) {
 			t.Fatalf("it ended with %v", err)
 		}
+
 		c = up(t, c.data)
 		c.until("it has what is new again", func() bool {
 			return c.WithInode(t.Context(), "/f", func(*meta.MaintenanceQueryView, meta.Inode) error {

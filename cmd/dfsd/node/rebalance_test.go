@@ -24,14 +24,17 @@ func TestANewPeerGetsItsShareByItself(t *testing.T) {
 		a := up(t, filepath.Join(dir, "a"), small)
 		b := up(t, filepath.Join(dir, "b"), a.token(), small)
 		a.until("all is well", a.healthy)
+
 		var names []string
 		for i := range 40 {
 			names = append(names, fmt.Sprint("f", i))
 			a.write(names[i], content(256))
 		}
+
 		if r, err := b.Rebalance(t.Context(), admin.RebalanceStop); err != nil || r.State != admin.BalancingStopped {
 			t.Fatalf("%+v, %v", r, err)
 		}
+
 		c := up(t, filepath.Join(dir, "c"), a.token(), small)
 		a.until("all is well", a.healthy)
 		var plan admin.Rebalance
@@ -45,6 +48,7 @@ func TestANewPeerGetsItsShareByItself(t *testing.T) {
 			}
 			return len(r.Peers) == 3 && stored == 2*40*128<<10
 		})
+
 		for _, p := range plan.Peers {
 			if p.ThenPercent < 19 || p.ThenPercent > 23 {
 				t.Errorf("%s would be %v %% full", p.Name, p.ThenPercent)
@@ -53,6 +57,7 @@ func TestANewPeerGetsItsShareByItself(t *testing.T) {
 		if plan.State != admin.BalancingStopped || plan.ApartPercent < 30 || plan.LeftBytes < 3<<20 {
 			t.Errorf("%+v", plan)
 		}
+
 		r, err := c.Rebalance(t.Context(), admin.RebalanceStart)
 		if err != nil || r.State != admin.BalancingRuns {
 			t.Fatalf("%+v, %v", r, err)
@@ -62,6 +67,7 @@ func TestANewPeerGetsItsShareByItself(t *testing.T) {
 			must(t, err)
 			return s.Rebalance.Ended != nil && s.Rebalance.State == admin.BalancingIdle
 		})
+
 		b.until("the copies that were moved are freed", func() bool {
 			r, err = b.Rebalance(t.Context(), admin.RebalanceStatus)
 			return err == nil && r.ApartPercent <= 4
@@ -69,6 +75,7 @@ func TestANewPeerGetsItsShareByItself(t *testing.T) {
 		if r.MovedBytes < 3<<20 {
 			t.Errorf("%+v", r)
 		}
+
 		for _, name := range names {
 			b.until(name+" has two copies", func() bool { // the last ones that were moved may not be freed yet
 				copies := 0
@@ -83,6 +90,7 @@ func TestANewPeerGetsItsShareByItself(t *testing.T) {
 				return copies == 2
 			})
 		}
+
 		if _, err := a.Rebalance(t.Context(), "begin"); !errors.Is(err, fault.Invalid) {
 			t.Errorf("an unknown verb: %v", err)
 		}

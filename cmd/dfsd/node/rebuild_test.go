@@ -51,6 +51,7 @@ func flip(t *testing.T, data, pattern string) {
 	}
 	b, err := os.ReadFile(paths[0])
 	must(t, err)
+
 	at := 100
 	if pattern == tables { // damage to a compressed run of zeros may leave it the same, so take the index
 		at = len(b) - 40
@@ -122,6 +123,7 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 		if !errors.Is(err, fault.Corrupt) || !strings.Contains(fault.NextStep(err), "dfsd salvage") {
 			t.Fatalf("%v, next %q", err, fault.NextStep(err))
 		}
+
 		if !maps.Equal(before, metadataFiles(t, data)) {
 			t.Fatal("the refusal has changed files")
 		}
@@ -140,9 +142,11 @@ func TestEntriesBehindDamageAreApplied(t *testing.T) {
 		old := filepath.Join(t.TempDir(), "state")
 		up(t, data).stop()
 		must(t, os.CopyFS(old, os.DirFS(filepath.Join(data, "state"))))
+
 		a := up(t, data)
 		a.write("f", content(1))
 		a.stop()
+
 		must(t, errors.Join(os.RemoveAll(filepath.Join(data, "state")), os.Rename(old, filepath.Join(data, "state"))))
 		flip(t, data, "log/*.log")
 		if !up(t, data).holds("/f", content(1)) {
@@ -160,10 +164,12 @@ func TestPeerWithoutStateSaysWhatItWaitsFor(t *testing.T) {
 		b := up(t, t.TempDir(), shortLog, a.token())
 		b.cutLog()
 		b.write("f", content(1))
+
 		b.stop()
 		a.stop()
 		flip(t, b.data, tables)
 		flip(t, b.data, "checkpoint/state")
+
 		n, err := Open(t.Context(), config(t, b.data))
 		must(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
@@ -173,10 +179,12 @@ func TestPeerWithoutStateSaysWhatItWaitsFor(t *testing.T) {
 			cancel()
 			must(t, <-ended)
 		}()
+
 		state := filepath.Join(b.data, "state")
 		if _, why := n.Ready(); !strings.Contains(why, "dfsd salvage") || !disk.HasDamaged(state) {
 			t.Fatalf("it says %q, and has put %v aside", why, disk.QuarantineDirs(state))
 		}
+
 		up(t, a.data, a.samePort)
 		b = &live{Node: n, t: t}
 		b.until("the state is replaced", func() bool { return b.has("/f") && !disk.HasDamaged(state) })

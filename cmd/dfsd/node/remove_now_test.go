@@ -103,6 +103,7 @@ func TestRemoveNowSeesALateLastCopy(t *testing.T) {
 			clock.Sleep(t.Context(), time.Second)
 			commit()
 		})
+
 		a.refusesNow(b, "/late")
 		b.until("it accepts changes again", func() bool { return b.ReadOnlyErr() == nil })
 	})
@@ -144,6 +145,7 @@ func TestRemoveNowOfAMemberThatTakesItsMarkBack(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		a, _, c := three(t)
 		ctx, cancel := context.WithCancel(t.Context())
+
 		var resisting sync.WaitGroup
 		defer resisting.Wait()
 		defer cancel()
@@ -151,6 +153,7 @@ func TestRemoveNowOfAMemberThatTakesItsMarkBack(t *testing.T) {
 			for clock.Sleep(ctx, 600*time.Millisecond) && c.ProposeState(ctx, c.id.ID(), cluster.Alive) == nil {
 			}
 		})
+
 		a.removesNow(c, false)
 		a.write("f", content(5))
 	})
@@ -162,6 +165,7 @@ func TestInterruptedRemoveNowRestoresTheState(t *testing.T) {
 		must(t, a.ProposeState(t.Context(), c.id.ID(), cluster.Draining))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
+
 		_, err := a.RemovePeer(ctx, admin.RemoveAsk{Peer: "c", Now: true})
 		if !errors.Is(err, fault.Timeout) || !strings.Contains(fault.NextStep(err), "c is still a member") {
 			t.Errorf("%v, next %q", err, fault.NextStep(err))

@@ -55,24 +55,29 @@ func TestADeadMemberIsRemoved(t *testing.T) {
 		for _, name := range []string{"f", "g", "h", "i"} {
 			c.write(name, content(7))
 		}
+
 		c.stop()
 		b.until("it is seen as dead", b.sees(c, cluster.Dead))
 		r, err := b.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", DryRun: true})
 		if err != nil || r.Removed || r.State != "dead" || r.HeldExtents == 0 || r.LostExtents != 0 {
 			t.Fatalf("%+v, %v", r, err)
 		}
+
 		if r, err = b.RemovePeer(t.Context(), admin.RemoveAsk{Peer: c.id.ID().String()[:9]}); err != nil || !r.Removed {
 			t.Fatalf("%+v, %v", r, err)
 		}
+
 		for _, x := range []*live{a, b} {
 			x.until("the others are one cluster again", func() bool { return x.healthy() && x.voters() == 1 })
 			for _, name := range []string{"/f", "/g", "/h", "/i"} {
 				x.until("it has "+name, func() bool { return x.holds(name, content(7)) })
 			}
 		}
+
 		if _, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c"}); !errors.Is(err, fault.NotExist) {
 			t.Errorf("removed twice: %v", err)
 		}
+
 		for i, x := range []*live{a, b} {
 			x.until("new files have a key that the removed peer does not know", func() bool {
 				s, err := x.Status(t.Context())
@@ -109,6 +114,7 @@ func TestARemovedPeerWithoutAVoteIsTurnedAway(t *testing.T) {
 		dir := t.TempDir()
 		a := up(t, filepath.Join(dir, "a"))
 		b := up(t, filepath.Join(dir, "b"), a.token())
+
 		b.stop()
 		a.until("it is seen as dead", a.sees(b, cluster.Dead))
 		if r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "b"}); err != nil || !r.Removed {
@@ -142,13 +148,16 @@ func (l *live) place(name string, w placement.Layout) (pieces []pool.WrittenExte
 			meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: w.Copies}})
 		return err
 	}())
+
 	note := blockstore.ExtentOwner{Ino: uint64(ino), Session: l.session.ID.Load()}
 	pieces, err = l.pool.Write(l.t.Context(), content(4), note, w)
 	must(l.t, err)
+
 	op := meta.Commit{Ino: ino, End: int64(len(content(4)))}
 	for _, x := range pieces {
 		op.Extents = append(op.Extents, extent.Extent{Off: x.Off, Span: x.Span, Location: x.Location})
 	}
+
 	return pieces, func() {
 		l.t.Helper()
 		_, err := l.store.Apply(l.t.Context(), op)
@@ -165,6 +174,7 @@ func TestRemovalNeedsConsentToDataLoss(t *testing.T) {
 			i, err := a.PeerInfo(t.Context(), "c")
 			return err == nil && i.Name == "c" && i.OnlyExtents > 0 && i.HeldExtents >= i.OnlyExtents
 		})
+
 		c.stop()
 		a.until("it is seen as dead", a.sees(c, cluster.Dead))
 		_, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c"})
@@ -173,6 +183,7 @@ func TestRemovalNeedsConsentToDataLoss(t *testing.T) {
 			!strings.Contains(fault.NextStep(err), "--force-lost") {
 			t.Fatalf("%v, next %q", err, fault.NextStep(err))
 		}
+
 		r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", ForceLost: true})
 		if err != nil || !r.Removed || r.LostExtents == 0 || len(r.Files) != 1 || r.Files[0] != "/precious" {
 			t.Fatalf("%+v, %v", r, err)
@@ -180,6 +191,7 @@ func TestRemovalNeedsConsentToDataLoss(t *testing.T) {
 		for _, x := range []*live{a, b} {
 			x.until("the rest is whole", func() bool { return x.holds("/safe", content(5)) })
 		}
+
 		// Lost data is reported until the file is deleted.
 		if a.healthy() {
 			t.Error("a lost file is healthy")
@@ -194,6 +206,7 @@ func TestALiveMemberIsRemovedOnlyWhenThatIsMeant(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		a, b, c := three(t)
 		c.writeAlone("only")
+
 		for _, x := range []*live{a, b, c} { // the leader sees it too
 			who := c
 			if x == c {
@@ -205,20 +218,24 @@ func TestALiveMemberIsRemovedOnlyWhenThatIsMeant(t *testing.T) {
 				t.Fatalf("%v, next %q", err, fault.NextStep(err))
 			}
 		}
+
 		if _, err := c.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Yes: true}); !errors.Is(err, fault.Refused) {
 			t.Fatalf("itself: %v", err)
 		}
+
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		if r, err := a.RemovePeer(ctx, admin.RemoveAsk{Peer: "c", Yes: true}); err != nil || !r.Removed {
 			t.Fatalf("%+v, %v", r, err)
 		}
+
 		if err := c.end(); !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "removed") {
 			t.Errorf("the removed peer ended with %v", err)
 		}
 		if _, err := Open(t.Context(), config(t, c.data)); !errors.Is(err, fault.Refused) {
 			t.Errorf("its directory opens again: %v", err)
 		}
+
 		a.until("all is well", func() bool {
 			return a.healthy() &&
 				(a.holds("/only", content(4)) || b.holds("/only", content(4)))
@@ -231,6 +248,7 @@ func TestALeaveThatWasCutShortIsFinished(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		a, b, c := three(t)
 		c.write("f", content(5))
+
 		must(t, c.ProposeState(t.Context(), c.id.ID(), cluster.Lost))
 		c.stop()
 		for _, x := range []*live{a, b} {
@@ -247,6 +265,7 @@ func TestTheLeaderLeavesWhileAVoterIsAway(t *testing.T) {
 		if !a.store.Group.Status().Leading {
 			must(t, a.store.Group.Transfer(t.Context(), a.id.ID()))
 		}
+
 		b.stop()
 		a.until("it is seen as dead", a.sees(b, cluster.Dead))
 		must(t, a.ProposeState(t.Context(), a.id.ID(), cluster.Lost))
@@ -262,9 +281,11 @@ func TestLeaveWaitsForPendingWrites(t *testing.T) {
 		a := up(t, filepath.Join(dir, "a"))
 		b := up(t, filepath.Join(dir, "b"), a.token())
 		commit := b.placeAlone("f")
+
 		must(t, a.ProposeState(t.Context(), b.id.ID(), cluster.Lost))
 		must(t, a.leader.memberDuties.RemoveLeavers(t.Context())) // what its chores do anyway, but at once
 		commit()
+
 		b.until("nothing more is written there", func() bool { return errors.Is(b.ReadOnlyErr(), fault.ReadOnly) })
 		a.until("it has the file", func() bool { return a.holds("/f", content(4)) })
 		if err := b.end(); !errors.Is(err, fault.Refused) {
@@ -283,6 +304,7 @@ func TestAMemberThatNeverCameIsRemoved(t *testing.T) {
 		must(t, err)
 		key, err := identity.Key(filepath.Join(t.TempDir(), "ghost"))
 		must(t, err)
+
 		if _, _, err := identity.Join(t.Context(), token, key,
 			identity.JoinRequest{Name: "ghost", Addr: config(t, "").Listen},
 			identity.JoinOptions{Dial: a.cfg.Machine.Network.Dial}); err != nil {
@@ -290,6 +312,7 @@ func TestAMemberThatNeverCameIsRemoved(t *testing.T) {
 		}
 		a.until("it is missed",
 			func() bool { s, _ := a.Status(t.Context()); return s.Cluster.Reason == "ghost is away" })
+
 		r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "ghost"})
 		if err != nil || !r.Removed || r.HeldExtents != 0 {
 			t.Fatalf("%+v, %v", r, err)
@@ -304,9 +327,11 @@ func TestARemovalIsTakenBack(t *testing.T) {
 		a, _, c := three(t)
 		c.writeAlone("f")
 		c.stop() // no other peer has it, so the member cannot leave
+
 		must(t, a.ProposeState(t.Context(), c.id.ID(), cluster.Lost))
 		a.until("it is about to go",
 			func() bool { s, _ := a.Status(t.Context()); return strings.Contains(s.Cluster.Reason, "c is leaving") })
+
 		if _, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Cancel: true}); err != nil {
 			t.Fatal(err)
 		}
@@ -326,9 +351,11 @@ func TestAnAbsentVoterIsReplaced(t *testing.T) {
 		}
 		a, c, d := all[0], all[2], all[3]
 		a.until("three of four vote", func() bool { return a.healthy() && a.voters() == 3 })
+
 		c.stop()
 		votes := func(p *live) bool { v := a.roster.View(); m := v.Find(p.id.ID()); return m != nil && m.Voter }
 		a.until("the fourth votes in its place", func() bool { return votes(d) && !votes(c) && a.voters() == 3 })
+
 		c = up(t, c.data, soon, c.samePort)
 		a.until("it learns when it comes back", func() bool { return a.healthy() && !votes(c) && votes(d) })
 	})
@@ -346,6 +373,7 @@ func TestLeavingPeerIsReadOnly(t *testing.T) {
 			if state == cluster.Lost {
 				want = fault.ReadOnly
 			}
+
 			for _, op := range []meta.Op{meta.Create{}, meta.Unlink{}, meta.Rename{}, meta.SetXattr{}} {
 				if err := c.store.Admit(op); !errors.Is(err, want) {
 					t.Errorf("%v: %T: %v", state, op, err)

@@ -37,9 +37,11 @@ func TestRolesOfPeers(t *testing.T) {
 		if a.voters() != 1 {
 			t.Errorf("%d voters, and one admin", a.voters())
 		}
+
 		mine := meta.Create{Dir: meta.Root, Type: meta.File, Mode: 0o644, UID: 7, GID: 7}
 		roots := meta.Create{Dir: meta.Root, Name: "root's", Type: meta.File}
 		token := state.CreateJoinToken{}
+
 		deletes := func(l *live) error {
 			if l == a {
 				return nil // a peer does not call itself
@@ -47,6 +49,7 @@ func TestRolesOfPeers(t *testing.T) {
 			store := remote.New(l.net, a.id.ID(), remote.Options{})
 			return store.Delete(t.Context(), blockstore.Span{Extent: blockstore.ID{1}, Count: 1})
 		}
+
 		const ok = fault.Kind(0)
 		for _, x := range []struct {
 			who                          *live
@@ -93,23 +96,27 @@ func TestRolesOfPeers(t *testing.T) {
 			s := b.store.Group.Status()
 			return s.Leading && slices.Equal(s.Voters, []cluster.PeerID{b.id.ID()})
 		})
+
 		roots.Name = "later"
 		if err := a.change(roots); !errors.Is(err, fault.Permission) {
 			t.Errorf("root of the former admin made a file: %v", err)
 		}
 		must(t, b.change(roots))
+
 		if _, err := b.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: "reader"}); !errors.Is(err, fault.Refused) {
 			t.Errorf("the last admin became a reader: %v", err)
 		}
 		if err := b.ReadOnlyErr(); err != nil {
 			t.Errorf("its mount after the refusal: %v", err)
 		}
+
 		for _, hold := range []bool{true, false} {
 			b.SendChanges(t.Context(), hold)
 			if (b.ReadOnlyErr() != nil) != hold {
 				t.Errorf("changes are held: %v, want %v", !hold, hold)
 			}
 		}
+
 		b.Record(admin.Act{Who: "alice (7)", What: "peer role user", On: "a", Result: admin.Done})
 		at := meta.Inode{Ino: meta.Root}
 		for _, dir := range []string{"d", "e"} {
@@ -119,6 +126,7 @@ func TestRolesOfPeers(t *testing.T) {
 		}
 		b.RecordLayoutSet(vfs.Caller{}, at.Ino, "copies=1", nil)
 		b.RecordLayoutSet(vfs.Caller{UID: 4242}, at.Ino, "copies=2", nil) // is not recorded
+
 		c.until("it shows who did what", func() bool {
 			doc, err := c.Audit(t.Context())
 			has := func(who, what, on string) bool {

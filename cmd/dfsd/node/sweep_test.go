@@ -18,6 +18,7 @@ func TestAPeerThatNeverRunsAnHourSweeps(t *testing.T) {
 		a := up(t, filepath.Join(t.TempDir(), "a"))
 		a.write("kept", content(3))
 		orphans, _ := a.place("never committed", placement.Layout{})
+
 		for run, want := range []bool{true, true, false} {
 			a.stop()
 			time.Sleep(40 * time.Minute)
@@ -28,6 +29,7 @@ func TestAPeerThatNeverRunsAnHourSweeps(t *testing.T) {
 				t.Fatalf("after run %d the orphaned extent is stored: %v", run, stored)
 			}
 		}
+
 		if !a.holds("/kept", content(3)) {
 			t.Error("a file was swept")
 		}
@@ -44,9 +46,11 @@ func TestOnlyAFullPeerSweepsOutsideItsHours(t *testing.T) {
 					c.SweepEvery = 10 * time.Second
 					c.UpkeepHours = clock.DailyWindow{From: 10 * time.Minute, Length: time.Second}
 				})
+
 				note := blockstore.ExtentOwner{Ino: uint64(a.write("kept", content(3))), Session: 1 << 40}
 				_, err := a.pool.Write(t.Context(), content(12<<10), note, placement.Layout{UnitBlocks: 512})
 				must(t, err)
+
 				time.Sleep(time.Minute)
 				if used := a.upkeep.Blocks.Usage(); (used.Disk < 1<<20) != (name == "full") {
 					t.Errorf("%+v", used)

@@ -21,10 +21,12 @@ func TestVotersSpreadOverZones(t *testing.T) {
 			}
 			all = append(all, up(t, filepath.Join(dir, fmt.Sprint(zone, len(all))), change...))
 		}
+
 		join("house")
 		join("house")
 		join("garage")
 		all[0].until("three vote", func() bool { return all[0].voters() == 3 })
+
 		join("office")
 		for _, l := range all[2:] {
 			l.until("each zone has one voter", func() bool {
@@ -37,6 +39,7 @@ func TestVotersSpreadOverZones(t *testing.T) {
 				return len(st.Voters) == 3 && len(zones) == 3
 			})
 		}
+
 		all[1].stop()
 		all[0].stop()
 		all[3].write("without the house", content(8))

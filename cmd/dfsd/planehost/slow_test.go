@@ -24,12 +24,14 @@ func hostWithSession(
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	open := &plane.Open{TTL: int64(shortestTTL), Owner: "owner", Home: home}
 	for _, body := range [][]byte{state.Encode(state.RaiseFormatLevel{Level: format}), plane.Encode(open)} {
 		if _, err := l.Propose(body); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	p = &SidecarBackend{Deps: Deps{State: &statelog.Client{Machine: l.Machine()}}}
 	p.slowestDelay = func() time.Duration { return delay }
 	if err := p.readAlarms(); err != nil || len(p.alarms) != 1 {

@@ -16,6 +16,7 @@ func TestOtherPeersReachOnlyTheirVerbs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	mux := http.NewServeMux()
 	for _, verb := range []string{"task/submit", "near/close-batch"} {
 		mux.HandleFunc("POST /v1/"+verb, func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("{}")) })
@@ -23,6 +24,7 @@ func TestOtherPeersReachOnlyTheirVerbs(t *testing.T) {
 	sidecar := &http.Server{Handler: mux}
 	defer sidecar.Close()
 	go sidecar.Serve(l)
+
 	p := &SidecarBackend{sidecar: control.NewClient(data)}
 	for verb, want := range map[string]error{"near/close-batch": nil, "task/submit": fault.Refused,
 		"near/../task/submit": fault.Refused, "near/%2e%2e/task/submit": fault.Refused} {

@@ -47,6 +47,7 @@ func TestEnterContinuesAStoppedBackup(t *testing.T) {
 			s.backups[0].State = backup
 		}
 	}
+
 	noRuns := func(string) (bool, error) { return false, nil }
 	const run = "dfsctl backup run /dfs --to /usb --every 24h --at 03:00 --keep 30"
 	for name, c := range map[string]struct {
@@ -69,6 +70,7 @@ func TestEnterContinuesAStoppedBackup(t *testing.T) {
 				return true, nil
 			}}
 			c.change(&s)
+
 			p, screen := play(t, s, map[*question]string{joinQuestion: joins, backupKeepQuestion: "30"})
 			if p.err != nil || fmt.Sprint(p.steps) != "["+c.want+"]" {
 				t.Errorf("%s, --join %q: want %q in\n%s", name, joins, c.want, screen)
@@ -90,6 +92,7 @@ func TestEnterGoesOnWithKeptData(t *testing.T) {
 		s.running = false
 		s.dataDir = "nothing"
 		s.oldDataDirs = strings.Fields(c.kept)
+
 		p, screen := play(t, s, nil, strings.Fields(c.typed)...)
 		got := p.dataDir
 		if p.createsDrive {
@@ -112,6 +115,7 @@ func TestKeptPeers(t *testing.T) {
 			}
 		}
 	}
+
 	mounts := []mountinfo.Mount{{Point: disk, Type: "ext4"}, {Point: disk + "/nfs", Type: "nfs"}}
 	for _, further := range [][]string{nil, {disk}} {
 		if got := findOldDataDirs(mounts, further...); !slices.Equal(got, []string{disk + "/peer"}) {
@@ -139,12 +143,14 @@ func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
+
 	s := settled()
 	s.isMember = false
 	s.running = false
 	s.dataDir = ""
 	s.oldDataDirs = []string{"/media/ann/stick"}
 	s.untrustedDirs = s.oldDataDirs
+
 	for _, typed := range []string{"", s.oldDataDirs[0]} {
 		if p, screen := play(t, s, nil, strings.Fields(typed)...); p.dataDir != typed || p.createsDrive {
 			t.Errorf("after %q:\n%s", typed, screen)

@@ -40,6 +40,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		s.dataDirChoices = []dataDirCandidate{{s.dataDir, 3e9}, {"/srv/disk/dfs-data", 40e9}}
 		s.checkData = func(string, bool) error { return nil }
 	}
+
 	stopped := func(s *machineState) {
 		s.recovery = &admin.Recovery{Unreachable: []string{"server"}, LostBytes: 512, Files: []string{"/new"}}
 	}
@@ -85,6 +86,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 			c.change(&s)
 		}
 		checkEnter(t, name, s)
+
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}}
 		if !s.isMember {
@@ -93,6 +95,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		if c.typed != script {
 			d.tty = typing(t, strings.Split(c.typed, ","))
 		}
+
 		steps, err := newPlanner(d).plan(s)
 		var got []string
 		for _, s := range steps {
@@ -101,6 +104,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		if err != nil {
 			got = append(got, "error")
 		}
+
 		if strings.Join(got, "; ") != c.want || !strings.Contains(out.String(), c.shown) {
 			t.Errorf("%s: %q, %v; want %q and %q in\n%s", name, got, err, c.want, c.shown, &out)
 		}
@@ -133,6 +137,7 @@ func TestOnlyBadNewsAndTestsRing(t *testing.T) {
 		}
 	}))
 	defer ntfy.Close()
+
 	for _, c := range []struct{ path, kind, severity, want string }{
 		{"/topic", "backup done", "info", "low"}, {"/topic", "test", "info", "default"},
 		{"/topic", "peer away", "warning", "default"}, {"/moved", "disk", "error", "high"},

@@ -25,11 +25,13 @@ func TestOnlyTheTypedWordPutsADriveAside(t *testing.T) {
 			s := settled()
 			s.unsentFiles = &admin.UnsentFiles{Paths: []string{"/ann/letter"}, Files: 1}
 			c.change(&s)
+
 			var out strings.Builder
 			d := &dialogue{ctx: t.Context(), out: &out, flagAnswers: c.flags, usedFlags: map[*question]bool{}}
 			if typed != "--yes" {
 				d.tty = typing(t, strings.Split(typed, ","))
 			}
+
 			steps, err := newPlanner(d).plan(s)
 			planned := len(steps) == 1 && steps[0].String() == "dfsd leave --put-aside --yes"
 			if planned != moves || (err == nil) != moves || !strings.Contains(out.String(), "/ann/letter") {

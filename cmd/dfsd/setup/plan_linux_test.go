@@ -111,6 +111,7 @@ func TestPlansNameTheirCosts(t *testing.T) {
 	d := &dialogue{out: &out, flagAnswers: map[*question]string{backupKeepQuestion: "3"},
 		usedFlags: map[*question]bool{}}
 	s.folders["ann"] = folderOwnerAndAccess{true, 1000, 1000, true}
+
 	steps, err := newPlanner(d).plan(s)
 	d.showPlan(steps, true)
 	for _, want := range []string{"/dfs/ann is not private", "deletes its backups except the last 3"} {

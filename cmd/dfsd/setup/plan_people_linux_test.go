@@ -36,11 +36,13 @@ func TestALaterAccount(t *testing.T) {
 			c.change(&s)
 		}
 		checkEnter(t, name, s)
+
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}}
 		if c.typed != script {
 			d.tty = typing(t, strings.Split(c.typed, ","))
 		}
+
 		steps, err := newPlanner(d).plan(s)
 		if err != nil || fmt.Sprint(steps) != c.want || !strings.Contains(out.String(), c.shown) {
 			t.Errorf("%s: %v, %v; want %s and %q in\n%s", name, steps, err, c.want, c.shown, &out)

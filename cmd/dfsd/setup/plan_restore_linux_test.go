@@ -33,6 +33,7 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 		s.backupRestorePreconditions = backupRestorePreconditions{c.content, func(string) (bool, error) {
 			return c.used, c.err
 		}}
+
 		steps, err := newPlanner(&dialogue{out: io.Discard, usedFlags: map[*question]bool{},
 			flagAnswers: map[*question]string{backupQuestion: "/old", restoreQuestion: c.answer,
 				peopleQuestion: "bob"}}).plan(s)
@@ -40,6 +41,7 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 		if err != nil {
 			got = err.Error()
 		}
+
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %s", c, got)
 		}
@@ -54,6 +56,7 @@ func TestScriptsRestoreMissingFilesUnlessTheyDecline(t *testing.T) {
 		s.backupRestorePreconditions = backupRestorePreconditions{backup.SomeFiles, func(string) (bool, error) {
 			return true, nil
 		}}
+
 		steps, err := newPlanner(&dialogue{out: io.Discard, usedFlags: map[*question]bool{},
 			flagAnswers: map[*question]string{backupQuestion: "/old", restoreQuestion: answer}}).plan(s)
 		if err != nil || !strings.HasSuffix(fmt.Sprint(steps), want) {

@@ -28,6 +28,7 @@ func TestOtherAnswersOnAMember(t *testing.T) {
 		s.backupRestorePreconditions = backupRestorePreconditions{backup.NoFiles, func(string) (bool, error) {
 			return true, nil
 		}}
+
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, flagAnswers: c.flags,
 			tty: typing(t, nil)}
@@ -35,6 +36,7 @@ func TestOtherAnswersOnAMember(t *testing.T) {
 		if steps, err := p.plan(s); err != nil || fmt.Sprint(steps) != c.want {
 			t.Errorf("%v, %v; want %s", steps, err, c.want)
 		}
+
 		s.targetState = backup.SomeFiles
 		if steps, err := p.plan(s); err != nil || len(steps) > 0 {
 			t.Errorf("after %s: %v, %v", c.want, steps, err)
@@ -62,6 +64,7 @@ func TestADiskWithAPeerIsPointedOut(t *testing.T) {
 		}
 		return nil
 	}
+
 	p.chooseDisk()
 	if p.err != nil || !strings.Contains(out.String(), "/srv/disk/dfs-data has a peer") {
 		t.Error(p.err, &out)

@@ -20,6 +20,7 @@ func TestCatchUpLines(t *testing.T) {
 		}
 		lines.update(st)
 	}
+
 	want := "catching up, 3 %\ncatching up, 10 %\ncatching up, 31 %\ncatching up, 99 %\n"
 	if out.String() != want {
 		t.Errorf("%q, want %q", out.String(), want)

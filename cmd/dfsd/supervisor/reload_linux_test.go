@@ -37,6 +37,7 @@ func newSupervisor(t *testing.T) *Supervisor {
 	must(t, peerconf.RememberFlags(data, map[string]string{"mount": t.TempDir(), "plane": "off", "capacity": "10G"}))
 	cfg, _, err := peerconf.Resolve(data, c.Flags(), os.LookupEnv)
 	must(t, err)
+
 	store :=
 		func(
 			in *peerconf.SettingSources, ch peerconf.SettingsChange,
@@ -47,6 +48,7 @@ func newSupervisor(t *testing.T) *Supervisor {
 			done.Values = in.Values()
 			return done, edits, nil
 		}
+
 	s, err := New(c, cfg, store, slog.New(slog.DiscardHandler))
 	must(t, err)
 	return s
@@ -59,6 +61,7 @@ func TestTheNewProgramRefusesAPeerThatItCannotContinue(t *testing.T) {
 	defer taken.Close()
 	s := newSupervisor(t)
 	protocol := drive.Protocol()
+
 	for _, c := range []struct {
 		flag             string
 		ledger           int
@@ -80,6 +83,7 @@ func TestTheNewProgramRefusesAPeerThatItCannotContinue(t *testing.T) {
 		check.SetOut(answer)
 		var v reloadVerdict
 		must(t, err, check.Execute(), json.NewDecoder(answer).Decode(&v))
+
 		if (v.Refusal != "") != c.refused || v.Restart != c.restart {
 			t.Errorf("%+v: the verdict is %+v", c, v)
 		}
@@ -98,10 +102,12 @@ func TestARefusedSettingStaysOnlyIfARestartWouldTakeIt(t *testing.T) {
 		s.reloader.invokedPath = t.TempDir() + "/dfsd"
 		before, err := peerconf.RememberedFlags(s.cfg.Data)
 		must(t, err, os.WriteFile(s.reloader.invokedPath, []byte("#!/bin/sh\n"+program), 0o700))
+
 		change := peerconf.SettingsChange{Set: map[string]string{"zone": "attic"}}
 		done, refusal := s.changeSettings(t.Context(), upsocket.SettingsChangeRequest{Change: change})
 		after, err := peerconf.RememberedFlags(s.cfg.Data)
 		must(t, err)
+
 		if maps.Equal(before, after) == stays || (refusal == nil) != stays || (done.Restart != "") != stays {
 			t.Errorf("%s: the settings are %v, the restart is for %q: %v", program, after, done.Restart, refusal)
 		}

@@ -43,9 +43,11 @@ func TestDefaultACLLimitsANewFile(t *testing.T) {
 	list := acl.ACL{{Tag: acl.UserObj, Perm: 7, ID: acl.NoID}, {Tag: acl.GroupObj, Perm: 5, ID: acl.NoID},
 		{Tag: acl.Other, ID: acl.NoID}}
 	set := meta.SetXattr{Name: meta.DefaultACL, Value: list.Append(nil)}
+
 	if err := files.Setxattr(t.Context(), fstest.Me, meta.Root, set); err != nil {
 		t.Fatal(err)
 	}
+
 	if got := put(t, files, 7, 0o666, "text"); got.Mode != 0o640 {
 		t.Errorf("the mode is %o, want 640", got.Mode)
 	}

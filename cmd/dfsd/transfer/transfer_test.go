@@ -103,6 +103,7 @@ func TestAFailedUploadLeavesTheOldFile(t *testing.T) {
 		t.Run(cause, func(t *testing.T) {
 			files, d := newTree(t)
 			put(t, files.FS, 0, 0o644, "old")
+
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			var from io.Reader = strings.NewReader("new")
@@ -114,6 +115,7 @@ func TestAFailedUploadLeavesTheOldFile(t *testing.T) {
 			case "client gone":
 				from = io.MultiReader(from, atEnd(cancel))
 			}
+
 			if uploadOf(files, true).store(ctx, from) == nil {
 				t.Error("the upload has succeeded")
 			}
@@ -148,6 +150,7 @@ func TestAReplacedFileKeepsItsACLAndGainsNone(t *testing.T) {
 	list := acl.ACL{{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, Perm: 4, ID: 9},
 		{Tag: acl.GroupObj, ID: acl.NoID}, {Tag: acl.Mask, Perm: 4, ID: acl.NoID}, {Tag: acl.Other, ID: acl.NoID},
 	}.Append(nil)
+
 	for name, want := range map[string][]byte{meta.AccessACL: list, meta.DefaultACL: nil} {
 		files, _ := newTree(t)
 		ino := put(t, files.FS, fstest.Me.UID, 0o640, "old").Ino
@@ -155,6 +158,7 @@ func TestAReplacedFileKeepsItsACLAndGainsNone(t *testing.T) {
 			ino = meta.Root
 		}
 		must(t, files.Setxattr(t.Context(), fstest.Me, ino, meta.SetXattr{Name: name, Value: list}))
+
 		got, err := files.Getxattr(t.Context(), put(t, files.FS, 0, 0o666, "new").Ino, meta.AccessACL)
 		if !slices.Equal(got, want) {
 			t.Errorf("with %s, the new file has the ACL %x, want %x: %v", name, got, want, err)
@@ -202,6 +206,7 @@ func TestASweepRemovesOnlyAbandonedDraftsOfItsPeer(t *testing.T) {
 		must(t, err, p.Rename("f", name))
 		return name
 	}
+
 	crashed := newKeeper(t, cluster.Admin)
 	abandoned := draft(crashed)
 	must(t, p.Rename(draft(crashed), "published"), p.Link(draft(crashed), "linked"))

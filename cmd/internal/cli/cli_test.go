@@ -65,6 +65,7 @@ func TestUsageErrors(t *testing.T) {
 		}})
 		return r
 	}
+
 	for _, c := range []struct {
 		args []string
 		code int
@@ -119,6 +120,7 @@ func TestArgumentsAreNamed(t *testing.T) {
 		}
 		return errs.String()
 	}
+
 	for _, c := range []struct{ args, problem, next string }{
 		{"layout set", "layout set: PATH is missing", "dfsx layout set PATH LAYOUT"},
 		{"layout set /d", "layout set: LAYOUT is missing", "dfsx layout set PATH LAYOUT"},

@@ -19,16 +19,19 @@ func TestManPage(t *testing.T) {
 		Run:  func(*cobra.Command, []string) {}}
 	verb.Flags().StringP("long-flag", "l", "x", "what `WORD` means")
 	root := Group(&cobra.Command{Use: "dfsx", Short: "an example", Long: "dfsx is one."}, verb)
+
 	var page bytes.Buffer
 	if err := writeManual(&page, root, "man8"); err != nil {
 		t.Fatal(err)
 	}
+
 	show := exec.Command(man, "-man", "-Tascii", "-ww", "-P-cbou")
 	show.Stdin = &page
 	out, err := show.CombinedOutput()
 	if err != nil || strings.Contains(string(out), "warning") {
 		t.Fatalf("groff: %v\n%s", err, out)
 	}
+
 	for _, part := range []string{"DFSX(8)", "dfsx - an example", "dfsx verb ~/a-b 'c'", ".dots stay.",
 		"-l, --long-flag WORD", "conflict", "share/doc/dfs/README.md"} {
 		if !strings.Contains(string(out), part) {

@@ -15,6 +15,7 @@ func TestVersion(t *testing.T) {
 		return &debug.BuildInfo{Settings: []debug.BuildSetting{
 			{Key: "vcs.revision", Value: "6372a63f00"}, {Key: "vcs.time", Value: "2026-12-24T03:03:44Z"}}}, true
 	}
+
 	for _, c := range []struct {
 		commit string
 		build  func() (*debug.BuildInfo, bool)

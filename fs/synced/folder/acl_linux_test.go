@@ -15,6 +15,7 @@ func TestCopyWithoutItsACLLetsNobodyElseIn(t *testing.T) {
 		t.Skip("this file system has no ACLs")
 	}
 	r.sh("setfacl -m u:4242:- a/denied; setfacl -m u:4242:rw a/writer")
+
 	r.syncTo(synced.Equal)
 	r.syncTo(synced.Equal)
 	r.prints("cd b; stat -c %a dir granted denied writer", "700 600 600 644")

@@ -31,10 +31,12 @@ func newRig(t *testing.T, programs ...string) *rig {
 			t.Skip(name, "is not installed")
 		}
 	}
+
 	err := Check(r.dir)
 	if err != nil {
 		t.Skip(err)
 	}
+
 	r.sh("mkdir a b")
 	const tick = 20 * time.Millisecond // of the kernel's timestamps, at most
 	r.pair, err = synced.New(synced.Options{ID: synced.NewID(), Local: Local(r.dir + "/a"), Drive: Local(r.dir + "/b"),
@@ -88,10 +90,12 @@ func TestKindsRightsAndOddNames(t *testing.T) {
 		}
 		r.syncTo(synced.Equal)
 	}
+
 	r.sh(`cd a; mkdir -m 700 d; echo 1 >d/private; chmod 600 d/private; touch -d @42 d/private; ln d/private hard
 		echo 2 >script; ln -s /nowhere link; mkfifo pipe; head -c 3000000 /dev/urandom >large`)
 	r.syncTo(synced.Equal)
 	r.prints("stat -c %a b/d; stat -c '%a %Y %h' b/d/private", "700 600 42 1")
+
 	tagged := unix.Setxattr(r.dir+"/b/script", "user.tag", []byte("red"), 0) == nil
 	r.sh("chmod 660 b/script; echo 3 >>a/script; chmod +x a/script; rm a/pipe; ln -sfn d b/link; touch -d @43 b/large")
 	r.syncTo(synced.Equal)
@@ -104,6 +108,7 @@ func TestKindsRightsAndOddNames(t *testing.T) {
 func TestNoLinkIsFollowed(t *testing.T) {
 	r := newRig(t)
 	r.sh("mkdir a/d; echo 1 >a/d/f; ln -s d a/link; ln -s d/f a/f")
+
 	tree, err := Local(r.dir + "/a")(t.Context())
 	r.must(err)
 	defer tree.Close()
@@ -119,12 +124,15 @@ func TestNoLinkIsFollowed(t *testing.T) {
 func TestOpenFileWaits(t *testing.T) {
 	r := newRig(t)
 	r.sh("echo 1 >a/f")
+
 	f, err := os.OpenFile(r.dir+"/a/f", os.O_RDWR, 0)
 	r.must(err)
 	mapped, err := unix.Mmap(int(f.Fd()), 0, 2, unix.PROT_WRITE, unix.MAP_SHARED)
 	r.must(err)
+
 	r.syncTo(synced.Waiting)
 	r.prints("ls b", "")
+
 	mapped[0] = '2'
 	r.must(errors.Join(unix.Munmap(mapped), f.Close()))
 	r.syncTo(synced.Equal)
@@ -150,10 +158,12 @@ func TestSQLiteAfterACrash(t *testing.T) {
 	r := newRig(t, "sqlite3")
 	r.sh(`sqlite3 a/notes 'pragma journal_mode=wal; create table t(x)'`)
 	r.syncTo(synced.Equal)
+
 	r.sh(`sqlite3 b/notes '.dbconfig no_ckpt_on_close on' 'insert into t values(1)'
 		sqlite3 a/notes 'insert into t values(2)'`)
 	r.syncTo(synced.Waiting)
 	r.prints(`ls a; sqlite3 b/notes 'select x from t'`, "notes 1")
+
 	r.syncTo(synced.Equal)
 	r.prints(`for f in a/notes b/notes.conflict-1; do sqlite3 $f 'select x from t'; done`, "1 2")
 }
@@ -165,9 +175,11 @@ func TestGit(t *testing.T) {
 			r.sh(`mkdir a/r; cd a/r; git init --template= ` + init + `
 				echo 1 >f; echo 1 >f2; git add .; git commit -m one; echo 1 >g; git add -N g`)
 			r.syncTo(synced.Equal)
+
 			r.sh("git -C b/r status; cd a/r; echo 2 >f; git commit -am two; git gc -q")
 			r.syncTo(synced.Equal)
 			r.prints("ls b; cd b/r; git fsck --no-dangling; git status -s; git log --format=%s", "r two one")
+
 			r.sh("echo 3 >b/r/f2; git -C b/r add f2; cd a/r; echo 4 >f; git commit -am three")
 			r.syncTo(synced.Equal)
 			r.prints("cd a/r; git fsck --no-dangling; git status -s; git log --format=%s", "M f2 two one")

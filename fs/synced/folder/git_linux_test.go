@@ -14,6 +14,7 @@ func TestFetchMakesNoConflict(t *testing.T) {
 	r := newRig(t, "git")
 	r.sh(upstream + "git clone --template= up a/r")
 	r.syncTo(synced.Equal)
+
 	for _, fetch := range []string{"", news, news + "git -C a/r fetch; git -C up commit --allow-empty -m more; "} {
 		commit := r.sh("cd a/r; echo 2 >>Cargo.lock; git commit -qam mine; git rev-parse HEAD")
 		r.sh(fetch + "git -C b/r fetch")
@@ -37,12 +38,14 @@ func TestWorkTreeInsideABareRepository(t *testing.T) {
 	r := newRig(t, "git")
 	r.sh(upstream + "git clone --template= --bare up a/r.git; git -C a/r.git worktree add main")
 	r.syncTo(synced.Equal)
+
 	r.sh("echo 2 >a/r.git/main/Cargo.lock; echo 3 >b/r.git/main/other; touch a/r.git/main/.other.swp")
 	log, err := os.Create(r.dir + "/a/r.git/main/log")
 	r.must(err)
 	defer log.Close()
 	r.syncTo(synced.Waiting)
 	r.prints("ls a; cat a/r.git/main/other; cd b/r.git/main; cat Cargo.lock; ls -A", "r.git 3 2 .git Cargo.lock other")
+
 	r.sh("rm -r b/r.git/main a/r.git/main/log")
 	r.syncTo(synced.Equal)
 	r.syncTo(synced.Equal)

@@ -30,11 +30,13 @@ func TestParsePast(t *testing.T) {
 			}
 		}
 	}
+
 	for text, want := range map[string]string{"2 Jan": "2026-01-02", "31 Dec": "2025-12-31", "29 Feb": "2024-02-29"} {
 		if got, err := ParsePast(text, now); err != nil || got.Format(time.DateOnly) != want {
 			t.Errorf("%q is %v (%v), want %s", text, got, err, want)
 		}
 	}
+
 	const refused = "|10|ago|10 ago|6M ago|today|tomorrow|2026-02-30|12/11/2026|-5m|@|30 Feb|12.28.2026|last|UTC|Dec|" +
 		"twenty two hours|yesterday monday|14:00 XYZ|Mon Dec 29 2026|2 Jan letter|last 5m"
 	for text := range strings.SplitSeq(refused, "|") {

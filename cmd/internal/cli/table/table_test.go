@@ -24,6 +24,7 @@ func TestPlainTextIsAlignedAsByTabwriter(t *testing.T) {
 		for i := range text {
 			text[i] = "abcd \t\t\n"[dice.IntN(8)]
 		}
+
 		var want strings.Builder
 		w := tabwriter.NewWriter(&want, 0, 8, gap, ' ', 0)
 		fmt.Fprintf(w, "%s\n", text)

@@ -16,6 +16,7 @@ func TestARestoreDoesNotGuessItsSnapshot(t *testing.T) {
 		all = append(all, resticSnapshot{ID: id, Time: time.Unix(int64(len(all)), 0), Paths: []string{path},
 			Tags: tags})
 	}
+
 	expect := func(id, want string) {
 		t.Helper()
 		r := restoreRun{RestoreJob: RestoreJob{Snapshot: id, Note: func(string) {}}}
@@ -24,6 +25,7 @@ func TestARestoreDoesNotGuessItsSnapshot(t *testing.T) {
 			t.Errorf("%q: got %q, %v; want %q", id, got.ID, err, want)
 		}
 	}
+
 	expect("", "")
 	add("a1", "/dfs/photos/.snapshots/backup-11", "dfs")
 	add("a2", "/dfs/.snapshots/backup-11/photos", "dfs")
@@ -33,6 +35,7 @@ func TestARestoreDoesNotGuessItsSnapshot(t *testing.T) {
 	for id, want := range map[string]string{"": "a2", "a": "", "b": "b", "c": ""} {
 		expect(id, want)
 	}
+
 	add("e", "/dfs/.snapshots/backup-22", "dfs")
 	expect("", "")
 }
@@ -46,6 +49,7 @@ func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 				Tags: []string{"dfs"}}
 		}
 		want := runs[emptied].ID
+
 		screen := ""
 		answers := []string{"", "1", "none", want}
 		r := restoreRun{RestoreJob: RestoreJob{Note: func(text string) { screen += text },
@@ -53,6 +57,7 @@ func TestTheLastRunBeforeALossIsOffered(t *testing.T) {
 				text, answers = answers[0], answers[1:]
 				return text, nil
 			}}}
+
 		got, err := r.chooseRun(t.Context(), runs, func(s *resticSnapshot) {
 			measured++
 			s.Size = (&fileAndByteTotals{Files: 20})

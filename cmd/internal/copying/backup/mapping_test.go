@@ -65,6 +65,7 @@ func TestMapping(t *testing.T) {
 			from, _ := strconv.Atoi(p.Name)
 			owners = append(owners, userOf(from))
 		}
+
 		m := newOwnerMapping(users(c.saved), append([]ownerID{}, owners...),
 			censusOf(users(c.drive), users(c.accounts)),
 			strings.HasPrefix(c.name, "own drive"))

@@ -18,6 +18,7 @@ func TestMissingFilesKeepTheirNamesAndRightsAcrossBatches(t *testing.T) {
 	if _, noACLs := exec.LookPath("setfacl"); err != nil || noACLs != nil {
 		t.Skip("restic or setfacl is missing: install restic and acl")
 	}
+
 	shell := func(script string) {
 		t.Helper()
 		cmd := exec.Command("bash", "-ec", `odd=('*' 'a[1]' 'b\c' '?' $'d\351' $'e,\n"f '); dir=$'caf\351'; `+script)
@@ -27,12 +28,14 @@ func TestMissingFilesKeepTheirNamesAndRightsAcrossBatches(t *testing.T) {
 			t.Fatalf("%s: %v\n%s", script, err, out)
 		}
 	}
+
 	shell(`mkdir -p d/$dir; cd d/$dir; touch "${odd[@]}" a1 x dx; setfacl -dm u:1500:rwx .; chmod 550 .
 		getfacl . "${odd[@]}" >../../rights; (cd ..; restic init; restic backup .); chmod 750 .; rm "${odd[@]}"`)
 	m, err := tool.findMissing(t.Context(), "latest", filepath.Join(top, "d"), unreadableDriveFiles{})
 	if err != nil || m.Files != 6 {
 		t.Fatalf("%+v, %v", m, err)
 	}
+
 	target := filepath.Join(top, "new")
 	batches := 0
 	err = restoreInBatches(target, m.paths, 70, func(flags ...string) error {
@@ -43,6 +46,7 @@ func TestMissingFilesKeepTheirNamesAndRightsAcrossBatches(t *testing.T) {
 	if err != nil || batches < 2 {
 		t.Fatalf("%d batches, %v", batches, err)
 	}
+
 	shell(`cd new/$dir; getfacl . "${odd[@]}" | diff - ../../rights; chmod 750 .; rm "${odd[@]}"; rmdir "$PWD"`)
 }
 
@@ -56,6 +60,7 @@ func TestUnreadableFilesCountAsMissing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range []string{"linked", "lost", "second", "sound"} {
 		info, err := os.Lstat(name)
 		if err != nil {
@@ -68,6 +73,7 @@ func TestUnreadableFilesCountAsMissing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if want := []string{"/linked", "/lost", "/second"}; !slices.Equal(c.paths, want) {
 		t.Errorf("%q are missing, want %q", c.paths, want)
 	}

@@ -21,6 +21,7 @@ func TestHardLinkIsTranslatedOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	list := acl.ACL{{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, Perm: 4, ID: ann},
 		{Tag: acl.GroupObj, ID: acl.NoID}, {Tag: acl.Mask, Perm: 4, ID: acl.NoID}, {Tag: acl.Other, ID: acl.NoID}}
 	hasACL := unix.Setxattr(file, meta.AccessACL, list.Append(nil), 0) == nil
@@ -28,10 +29,12 @@ func TestHardLinkIsTranslatedOnce(t *testing.T) {
 	if !hasACL && !hasOwner {
 		t.Skip("needs root or ACLs")
 	}
+
 	r := restoreRun{mapping: &ownerMapping{newNumbers: map[ownerID]uint32{userOf(ann): bob, userOf(bob): ann}}}
 	if err := r.translateBelow(t.Context(), dir, map[uint64]bool{}); err != nil {
 		t.Fatal(err)
 	}
+
 	got, err := readRights(file)
 	if err != nil || (hasOwner && got.uid != bob) {
 		t.Errorf("the owner is %d, want %d (%v)", got.uid, bob, err)

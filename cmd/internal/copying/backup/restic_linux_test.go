@@ -20,6 +20,7 @@ func TestAScheduleGetsOnlyItsStoredVariables(t *testing.T) {
 	shell := []string{"PATH=/opt", "https_proxy=p", "NO_PROXY=", "SSH_AUTH_SOCK=/s", "TMPDIR=" + t.TempDir() + "/gone"}
 	stored := StorageEnv([]string{"NO_PROXY=old"}, shell)
 	daemon := []string{"PATH=/bin", "HTTP_PROXY=q"}
+
 	for _, own := range [][]string{shell, daemon} {
 		if got := resticEnv(stored, own, true); !slices.Equal(got, []string{"PATH=/opt", "https_proxy=p"}) {
 			t.Errorf("with %q: %q", own, got)
@@ -56,10 +57,12 @@ func TestARunEndsWhenSFTPRefusesItsWrites(t *testing.T) {
 	if _, absent := os.Stat(server); err != nil || absent != nil {
 		t.Skip("restic or sftp-server is missing: install restic and openssh-sftp-server")
 	}
+
 	const script = "#!/bin/sh\ntrap '' XFSZ; ulimit -f 16; exec " + server
 	if err := errors.Join(os.WriteFile(bin+"/ssh", []byte(script), 0o755), tool.create(t.Context())); err != nil {
 		t.Fatal(err)
 	}
+
 	tool.fullRetryMax = time.Millisecond
 	out, err := tool.call(t.Context(), nil, nil, "backup", "--json", server)
 	if causeOf(err) != causeFull || !strings.Contains(err.Error(), out.fullWatchdog.diskFullMessage) {
@@ -76,17 +79,20 @@ func TestARestServerGetsTheLogin(t *testing.T) {
 		http.NotFound(w, r)
 	}))
 	defer server.Close()
+
 	file := filepath.Join(t.TempDir(), "certificate")
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	access := admin.BackupAccess{Password: []byte("x"),
 		Env: []string{"RESTIC_CACERT=" + file, "RESTIC_REST_USERNAME=ann", "RESTIC_REST_PASSWORD=" + password}}
 	tool, err := newRestic(Repository("rest:"+server.URL), access, t.TempDir(), false, func(string) {})
 	if err != nil {
 		t.Skip("restic is missing: install restic")
 	}
+
 	if err := tool.open(t.Context()); causeOf(err) != causeMissing || !admitted.Load() {
 		t.Errorf("admitted: %v; %v", admitted.Load(), err)
 	}

@@ -26,6 +26,7 @@ func TestOnlyEmptyFoldersAreReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer dir.Close()
+
 		content := TargetStateOf(top)
 		err = removeEmptyFolders(dir, emptyDepth)
 		_, gone := os.Lstat(path)
@@ -46,6 +47,7 @@ func TestARemoteRepositoryIsFoundWithoutItsPassword(t *testing.T) {
 	if err := tool.create(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	keys, _ := os.ReadDir(dir + "/old/keys")
 	mux := http.NewServeMux()
 	mux.Handle("/", http.FileServer(http.Dir(dir)))
@@ -54,6 +56,7 @@ func TestARemoteRepositoryIsFoundWithoutItsPassword(t *testing.T) {
 	})
 	server := httptest.NewServer(mux)
 	defer server.Close()
+
 	for name, want := range map[string]bool{"/old": true, "/new": false} {
 		if used, err := Repository("rest:" + server.URL + name).InUse(t.Context()); used != want || err != nil {
 			t.Errorf("%s: %v, %v", name, used, err)

@@ -18,6 +18,7 @@ func TestRetentionForgetsNothingAfterAFailedCheck(t *testing.T) {
 			resticSnapshot{ID: "s" + id, Paths: []string{"/" + settingsFile("ab")}, Tags: []string{settingsTag}})
 		runs = append(runs, retentionRunRecord{Snapshot: id, Settings: "s" + id})
 	}
+
 	const script = `#!/bin/sh
 case "$*" in
 *snapshots*) cat "$0.json" ;;
@@ -30,11 +31,13 @@ esac`
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	note := func(string) {}
 	r := &backupRun{Job: Job{Note: note},
 		restic: &resticRunner{access: admin.BackupAccess{Program: program}, note: note}}
 	r.result.ID = "ab"
 	r.result.Keep = 1
+
 	if err := r.removeOldRuns(t.Context(), runs); causeOf(err) != causeCheck {
 		t.Errorf("the error is %v", err)
 	}

@@ -37,15 +37,18 @@ func TestOnlyRecordedAndPresentRunsCount(t *testing.T) {
 			resticSnapshot{ID: "s" + id + "0", Paths: []string{"/" + settingsFile(backup)},
 				Tags: []string{settingsTag}})
 	}
+
 	for id := range strings.FieldsSeq("old manual twin twin2 kept new") {
 		add(id, "ab")
 	}
 	add("foreign", "cd")
 	add("tagged", "ab", "wedding")
+
 	var runs []retentionRunRecord
 	for id := range strings.FieldsSeq("foreign tagged twin old kept elsewhere new") {
 		runs = append(runs, retentionRunRecord{Snapshot: id, Settings: "s" + id})
 	}
+
 	old, ids := surplusRuns(runs, all, "ab", 2)
 	if !slices.Equal(ids, []string{"old0", "sold0"}) || len(withoutRuns(runs, old)) != len(runs)-1 {
 		t.Errorf("it would remove %q", ids)

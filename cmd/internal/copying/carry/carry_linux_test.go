@@ -13,16 +13,19 @@ func TestOnlyCopiedBytesAreRemoved(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer root.Close()
+
 	shell := func(lines string) {
 		t.Helper()
 		if out, err := exec.Command("sh", "-exc", `cd "$0"; `+lines, root.Name()).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
+
 	shell("mkdir -p a/d; echo 1 >a/d/same; echo 1 >a/edited; ln -s d a/link; chmod 440 a/d/same; touch -d @5 a/d/*")
 	if err := Move(t.Context(), root, "a", "refused", func() error { return os.ErrExist }); err != os.ErrExist {
 		t.Fatal(err)
 	}
+
 	err = Move(t.Context(), root, "a", "staged", func() error {
 		shell("mv staged b; echo 2 >>a/edited; touch a/new")
 		return nil

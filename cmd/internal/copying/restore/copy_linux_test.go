@@ -61,14 +61,17 @@ func TestBothVersionsOfATreeKeepTheirBytesAndRights(t *testing.T) {
 		os.Chtimes(from+"/sub", time.Time{}, time.Unix(1e9, 0)))
 	_ = os.Chown(from+"/f", 7, 8) // only root can
 	then, now := listing(t, from), listing(t, to)
+
 	opts.Progress = func(Result) {
 		stages, _ := filepath.Glob(to + "/" + stagePrefix + "*")
 		if info, err := os.Stat(stages[0]); err != nil || info.Mode().Perm() != 0o700 {
 			t.Errorf("the stage is not private: %v", err)
 		}
 	}
+
 	r, err := Run(t.Context(), from, to, opts)
 	must(t, err)
+
 	wantListing(t, to, then)
 	wantListing(t, r.Aside, now)
 }
@@ -120,8 +123,10 @@ func TestExcludedDirectoriesStayInPlace(t *testing.T) {
 	from, to, opts := twoVersions(t)
 	write(t, to+"/sub/cache/f", "now")
 	opts.Excluded = []admin.Path{"new", "sub/cache"}
+
 	r, err := Run(t.Context(), from, to, opts)
 	must(t, err)
+
 	want(t, to+"/new/h", "now")
 	want(t, to+"/sub/cache/f", "now")
 	want(t, to+"/sub/g", "then")
@@ -146,8 +151,10 @@ func TestWithoutRoomOnlyEqualFilesAreSpared(t *testing.T) {
 		}
 	}
 	must(t, os.Chmod(to+"/opened", 0o666))
+
 	c := &copier{Options: opts, ctx: t.Context(), Result: Result{Sparing: true, Unset: map[string]int{}}}
 	must(t, c.run(from, to))
+
 	wantListing(t, to, listing(t, from))
 	want(t, c.Aside+"/edited", "them")
 	if !isMissing(c.Aside + "/equal") {

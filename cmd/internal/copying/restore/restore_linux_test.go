@@ -42,6 +42,7 @@ func TestLinksAboveTheTargetAreNotFollowed(t *testing.T) {
 			}
 		}
 	}
+
 	_, err := Run(t.Context(), from, mount+"/a/b/f", Options{InPlace: true, Mount: mount})
 	must(t, err)
 	want(t, mount+"/a/b/f", "then")
@@ -56,6 +57,7 @@ func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
 	d, err := openPath(top)
 	must(t, err)
 	defer d.Close()
+
 	c := &copier{}
 	must(t, c.withStagingDir(d, func() error {
 		for _, name := range []string{"/a", "/b", "/c"} {
@@ -64,6 +66,7 @@ func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
 		write(t, top+"/b", "meanwhile")
 		return c.moveStagedEntriesIn(&inPlaceRestoreDir{openDir: d, stagingDir: c.stagingDir})
 	}))
+
 	for _, name := range []string{"/a", "/b", "/c"} {
 		want(t, top+name, "then")
 	}
@@ -77,10 +80,12 @@ func TestALateErrorNamesThePresentVersion(t *testing.T) {
 	from, mount := t.TempDir(), t.TempDir()
 	write(t, from+"/f", "then")
 	write(t, mount+"/d/f", "now")
+
 	loseStage := func(Result) { // its removal, the last step, then fails
 		stages, err := filepath.Glob(mount + "/d/" + stagePrefix + "*")
 		must(t, err, os.Rename(stages[0], mount+"/d/renamed"))
 	}
+
 	r, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount, Progress: loseStage})
 	if err == nil || r.Aside == "" || !strings.Contains(err.Error(), r.Aside) {
 		t.Fatalf("aside %q: %v", r.Aside, err)
@@ -93,6 +98,7 @@ func TestTheStageOfARunningRestoreStays(t *testing.T) {
 	from, mount := t.TempDir(), t.TempDir()
 	write(t, from+"/f", "then")
 	write(t, mount+"/d/f", "now")
+
 	second := func(Result) {
 		r, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount})
 		if err != nil || len(r.Left.Stages) != 1 {
@@ -100,6 +106,7 @@ func TestTheStageOfARunningRestoreStays(t *testing.T) {
 		}
 		want(t, r.Left.Stages[0]+"/f", "then")
 	}
+
 	_, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount, Progress: second})
 	must(t, err)
 	want(t, mount+"/d/f", "then")

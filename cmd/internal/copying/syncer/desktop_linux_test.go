@@ -20,6 +20,7 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer desktop.Close()
+
 	var ready atomic.Bool
 	desktop.ExportMethodTable(map[string]any{"Notify": func(_ string, _ uint32, _, title, text string, _ []string,
 		_ map[string]dbus.Variant, _ int32) (uint32, *dbus.Error) {
@@ -39,6 +40,7 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 		PairReport: synced.PairReport{Conflicts: []string{"old"}}}
 	k.savedStatus.Store(new(r))
 	go k.notifyDesktop(t.Context(), bus, r)
+
 	hears := func(want string) {
 		t.Helper()
 		k.saveReport(r)
@@ -46,10 +48,12 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 			t.Fatalf("%q instead of %q", got, want)
 		}
 	}
+
 	r.State = synced.Paused
 	r.Cause = synced.TooManyRemovals
 	r.Reason = "30 files"
 	hears("/docs is paused: 30 files")
+
 	r.Reason = "31 files"
 	r.Conflicts = []string{"old", "<b>"}
 	hears("/docs has 1 new conflict: Compare &lt;b&gt;")

@@ -69,11 +69,13 @@ func TestWatchesFollowTheirDirectories(t *testing.T) {
 	r.start()
 	r.after("mkdir -p a/in other; mv a b; touch 1", "a", "b", "1")
 	r.after("touch b/in/f", "b/in/f")
+
 	if err := unix.Renameat2(0, r.root+"/b", 0, r.root+"/other", unix.RENAME_EXCHANGE); err != nil {
 		t.Fatal(err)
 	}
 	r.after("touch 2", "2")
 	r.after("touch other/in/g b/h", "other/in/g", "b/h")
+
 	r.after(`mv "$0" "$0.old"; mkdir -p "$0/new"`, ".")
 	r.checkRoot()
 	r.after("touch new/f", "new/f")
@@ -85,6 +87,7 @@ func TestOverflowReportsAndWatchesEverything(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r := newRig(t)
 	r.after("touch 0 1")
 	for i := range limit {
@@ -92,6 +95,7 @@ func TestOverflowReportsAndWatchesEverything(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	r.after("mkdir unheard")
 	r.start()
 	r.after(":", ".")
@@ -112,6 +116,7 @@ func TestDirectoriesWithoutAWatchArePolled(t *testing.T) {
 		}
 		return
 	}
+
 	r := newRig(t)
 	r.start()
 	r.after("echo 2"+limit+"; mkdir -p a/b/c; touch 1", "1")
@@ -120,6 +125,7 @@ func TestDirectoriesWithoutAWatchArePolled(t *testing.T) {
 	if !strings.Contains(r.limitNote(), "max_user_watches") {
 		t.Errorf("note: %q", r.limitNote())
 	}
+
 	r.after("echo 9"+limit, "a/b")
 	r.pollUnwatched()
 	if r.limitNote() != "" {

@@ -19,6 +19,7 @@ func TestSIGBUSOnFullDiskIsExplained(t *testing.T) {
 		page, _ := unix.Mmap(int(f.Fd()), 0, os.Getpagesize(), unix.PROT_WRITE, unix.MAP_SHARED)
 		page[0] = 1
 	}
+
 	t.Setenv("DFS_TEST_SIGBUS", filepath.Join(t.TempDir(), "mapped"))
 	for _, full := range []error{nil, fault.New("disk", fault.NoSpace, "make room")} {
 		out, err := os.Create(filepath.Join(t.TempDir(), "log"))
@@ -28,6 +29,7 @@ func TestSIGBUSOnFullDiskIsExplained(t *testing.T) {
 		defer out.Close()
 		p := Process{Path: os.Args[0], Args: []string{"-test.run=^" + t.Name() + "$"}, Out: out,
 			CheckRoom: func() error { return full }}
+
 		code, err := p.RunOnce(t.Context())
 		b, _ := os.ReadFile(out.Name())
 		text := string(b)

@@ -24,6 +24,7 @@ func TestAStartThatFailsForAMoment(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("there is no /bin/sh")
 	}
+
 	script("rm $0; exit 1\n")
 	p := Process{Name: "test", Path: program, Out: io.Discard, Final: func(code int) bool { return code == 7 }}
 	said := slog.New(slog.NewTextHandler(onWrite(func(line string) {
@@ -31,6 +32,7 @@ func TestAStartThatFailsForAMoment(t *testing.T) {
 			script("exit 7\n")
 		}
 	}), nil))
+
 	if code, err := p.Run(t.Context(), said); code != 7 || err != nil {
 		t.Errorf("%d, %v", code, err)
 	}

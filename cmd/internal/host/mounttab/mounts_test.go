@@ -18,6 +18,7 @@ func TestMountTable(t *testing.T) {
 		ms[1].Data != `/run/2/data\x` {
 		t.Fatalf("%+v", ms)
 	}
+
 	for _, c := range []struct{ path, data, inside string }{
 		{"/home/a/my drive", "/home/a/.local/share/dfs", "/"},
 		{"/home/a/my drive/d/f", "/home/a/.local/share/dfs", "/d/f"},

@@ -16,11 +16,13 @@ func TestExampleSettings(t *testing.T) {
 	// The name has no fixed default that the file could show.
 	text = strings.Replace(text, `name = ""`, `name = "host"`, 1)
 	text = strings.Replace(text, `capacity = ""`, `capacity = "1G"`, 1)
+
 	data := t.TempDir()
 	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
 	t.Setenv("HOME", t.TempDir())
 	AddFlags(f)
 	none := func(string) (string, bool) { return "", false }
+
 	want, _, err := Resolve(data, f, none)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(data, "dfsd.toml"), []byte(text), 0o600)
@@ -28,6 +30,7 @@ func TestExampleSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	got, _, err := Resolve(data, f, none)
 	want.Name = "host"
 	want.Capacity = got.Capacity

@@ -79,6 +79,7 @@ func TestUserAndGroupInOnePair(t *testing.T) {
 		if _, err := ParseChange([]string{name, "1001=ann2:1002"}); err != nil {
 			t.Error(err)
 		}
+
 		write(t, filepath.Join(data, "dfsd.toml"), name+` = "1001=1000:1002"`)
 		c, _, err := Resolve(data, flags(t), env())
 		if err != nil || c.MapUser+c.MapGroup != "1001=1000:1002" ||

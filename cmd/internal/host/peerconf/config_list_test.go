@@ -34,6 +34,7 @@ func TestAListInTheFileMeansTheSameAsCommas(t *testing.T) {
 			t.Errorf("an empty %s: %v", name, err)
 		}
 	}
+
 	for _, text := range []string{`zone = ["a"]`, `data = ["/a"]`, `map-user = [1]`, `ssd = [["/a"]]`} {
 		if _, err := resolve("%s", text); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%s: %v", text, err)

@@ -85,9 +85,11 @@ func TestPrecedence(t *testing.T) {
 		}
 		return c.Zone
 	}
+
 	if z := zone(nil); z != "memory" {
 		t.Errorf("remembered: %q", z)
 	}
+
 	user, err := ConfigDir()
 	if err != nil {
 		t.Fatal(err)
@@ -96,16 +98,19 @@ func TestPrecedence(t *testing.T) {
 	if z := zone(nil); z != "user" {
 		t.Errorf("user's file: %q", z)
 	}
+
 	write(t, filepath.Join(data, "dfsd.toml"), "zone = \"file\"\ncopies = 3\nno-mount = true\n")
 	if z := zone(nil); z != "file" {
 		t.Errorf("file: %q", z)
 	}
+
 	if z := zone(nil, "DFS_ZONE", "variable"); z != "variable" {
 		t.Errorf("variable: %q", z)
 	}
 	if z := zone([]string{"--zone", "flag"}, "DFS_ZONE", "variable"); z != "flag" {
 		t.Errorf("flag: %q", z)
 	}
+
 	c, _, err := Resolve(data, flags(t), env("DFS_WHEN_CUT_OFF", "wait"))
 	if err != nil || c.Copies != 3 || !c.NoMount || c.WhenCutOff != "wait" {
 		t.Errorf("%+v, %v", c, err)
@@ -121,6 +126,7 @@ func TestFlagsAreRememberedAndOverruled(t *testing.T) {
 	if IsKnownPeer(data) {
 		t.Error("known before anything was remembered")
 	}
+
 	if err := RememberFlags(data, keep); err != nil {
 		t.Fatal(err)
 	}
@@ -128,6 +134,7 @@ func TestFlagsAreRememberedAndOverruled(t *testing.T) {
 	if err != nil || c.Mount != "/m" || c.Listen != "127.0.0.1:0" || c.Zone != "z" || !IsKnownPeer(data) {
 		t.Errorf("%+v, %v", c, err)
 	}
+
 	_, keep, err = Resolve(data, flags(t, "--no-mount"), env())
 	if err != nil {
 		t.Fatal(err)
@@ -138,6 +145,7 @@ func TestFlagsAreRememberedAndOverruled(t *testing.T) {
 	if c, _, err := Resolve(data, flags(t), env()); err != nil || c.Mount != "" || !c.NoMount {
 		t.Errorf("after --no-mount: %+v, %v", c, err)
 	}
+
 	if c, _, err := Resolve(data, flags(t, "--mount", "/n"), env()); err != nil || c.Mount != "/n" || c.NoMount {
 		t.Errorf("after --mount: %+v, %v", c, err)
 	}
@@ -170,6 +178,7 @@ func TestBadSettings(t *testing.T) {
 			t.Errorf("%v: %v", args, err)
 		}
 	}
+
 	for _, text := range []string{"zoone = 1", "zone = [1]", "zone ="} {
 		write(t, filepath.Join(data, "dfsd.toml"), text)
 		if _, _, err := Resolve(data, flags(t), env()); !errors.Is(err, fault.Invalid) {
@@ -184,6 +193,7 @@ func TestDataDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if got, err := ResolveData(flags(t), env()); err != nil || got != want {
 		t.Errorf("default %q, %v; want %q", got, err, want)
 	}
@@ -259,12 +269,14 @@ func TestSettingsOfTheMachineOutliveItsData(t *testing.T) {
 	machineData = t.TempDir()
 	machineFile = filepath.Join(t.TempDir(), "dfsd.toml")
 	write(t, machineFile, `name = "of-etc"`)
+
 	if c, _, err := Resolve(machineData, flags(t), env()); err != nil || c.Name != "of-etc" {
 		t.Errorf("without the link: %q, %v", c.Name, err)
 	}
 	if c, _, err := Resolve(t.TempDir(), flags(t), env()); err != nil || c.Name == "of-etc" {
 		t.Errorf("another peer: %q, %v", c.Name, err)
 	}
+
 	write(t, filepath.Join(machineData, "dfsd.toml"), `name = "of-data"`)
 	if c, _, err := Resolve(machineData, flags(t), env()); err != nil || c.Name != "of-data" {
 		t.Errorf("with a file of its own: %q, %v", c.Name, err)
@@ -280,12 +292,15 @@ func TestTinyCapacity(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	check("a flag", true, env(), "--capacity", "200")
 	check("a variable", true, env("DFS_CAPACITY", "1023K"))
 	check("the least", false, env(), "--capacity", "1M")
 	check("the default", false, env(), "--capacity", "0")
+
 	write(t, filepath.Join(data, "dfsd.toml"), "capacity = 200")
 	check("the file of a new peer", true, env())
+
 	if err := RememberFlags(data, map[string]string{"capacity": "300"}); err != nil {
 		t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ func TestCheckFresh(t *testing.T) {
 	if err := CheckFresh(filepath.Join(dir, "none"), ""); err != nil {
 		t.Errorf("none: %v", err)
 	}
+
 	for _, c := range []struct {
 		name  string
 		files []string
@@ -40,6 +41,7 @@ func TestCheckFresh(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		mount := ""
 		if c.mount != "" {
 			mount = filepath.Join(data, filepath.FromSlash(c.mount))
@@ -58,6 +60,7 @@ func TestRealMount(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	in := func(s string) string { return filepath.Join(dir, s) }
 	if err := os.MkdirAll(in("real/mnt"), 0o700); err != nil {
 		t.Fatal(err)
@@ -68,6 +71,7 @@ func TestRealMount(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for from, want := range map[string]string{
 		"real/mnt": "real/mnt", "link/mnt": "real/mnt", "abs/mnt": "real/mnt", "abs/new/er": "real/new/er",
 		"link/to":  "real/mnt",
@@ -77,6 +81,7 @@ func TestRealMount(t *testing.T) {
 			t.Errorf("%s: %s, want %s", from, got, in(want))
 		}
 	}
+
 	if got := ResolveMountPoint("/"); got != "/" {
 		t.Errorf("/: %s", got)
 	}

@@ -28,6 +28,7 @@ func TestDiskSettings(t *testing.T) {
 	home := filepath.Dir(data)
 	t.Chdir(home)
 	b, c := filepath.Join(home, "b,1"), filepath.Join(home, "c")
+
 	check := func(e EnvLookup, args []string, want ...admin.DiskAsk) map[string]string {
 		t.Helper()
 		cfg, keep, err := Resolve(data, flags(t, args...), e)
@@ -36,19 +37,23 @@ func TestDiskSettings(t *testing.T) {
 		}
 		return keep
 	}
+
 	both := []admin.DiskAsk{{Path: b}, {Path: c, Bytes: 100 << 30}}
 	check(env(), nil)
 	check(env("DFS_DISK", "~/c:1G, "+home), nil, admin.DiskAsk{Path: c, Bytes: 1 << 30}, admin.DiskAsk{Path: home})
 	keep := check(env("DFS_DISK", home), []string{"--disk", "b,1/", "--disk=~/c:100 GiB", "--disk", b}, both...)
+
 	if err := RememberFlags(data, keep); err != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(os.TempDir())
 	check(env(), nil, both...)
+
 	write(t, filepath.Join(data, "dfsd.toml"), `disk = ["~/c:100G", "../b,1"]`)
 	check(env(), nil, both[1], both[0])
 	write(t, filepath.Join(data, "dfsd.toml"), `disk = "~/c:100G"`)
 	check(env(), nil, both[1])
+
 	for _, args := range [][]string{{"c:2"}, {"c:2X"}, {":2T"}, {"c\nd"}, {"c\x1b"}, {"c:1G", "--disk", "c:2G"}} {
 		_, _, err := Resolve(data, flags(t, append([]string{"--disk"}, args...)...), env())
 		if !errors.Is(err, fault.Invalid) {

@@ -14,6 +14,7 @@ func TestMountAs(t *testing.T) {
 	if err := setMountAs(&c, "off"); err != nil || !strings.Contains(c.RightsOnWindows(), "everybody's files") {
 		t.Errorf("off: %q, %v", c.RightsOnWindows(), err)
 	}
+
 	for text, valid := range map[string]bool{"ann": true, "7:100": true, "1000": false, "root": false, "a:b": false} {
 		err := setMountAs(&c, text)
 		if valid != (err == nil || (runtime.GOOS != "windows" && strings.Contains(err.Error(), "only for Windows"))) ||
@@ -21,6 +22,7 @@ func TestMountAs(t *testing.T) {
 			t.Errorf("%s on %s: %v", text, runtime.GOOS, err)
 		}
 	}
+
 	c.NoMount = true
 	if c.RightsOnWindows() != "" {
 		t.Errorf("without a mount: %q", c.RightsOnWindows())

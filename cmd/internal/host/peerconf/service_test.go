@@ -17,6 +17,7 @@ func TestStartCommandOfAService(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", "")
 	defer func(was string) { enabledUnit = was }(enabledUnit)
 	enabledUnit = filepath.Join(home, "system.service")
+
 	own := filepath.Join(home, ".config/systemd/user/default.target.wants/dfsd.service")
 	if err := os.MkdirAll(filepath.Dir(own), 0o700); err != nil {
 		t.Fatal(err)
@@ -26,6 +27,7 @@ func TestStartCommandOfAService(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for data, want := range map[string]string{
 		home + "/100%":  "sudo systemctl start dfsd",
 		home + "/own":   "systemctl --user start dfsd",
@@ -35,6 +37,7 @@ func TestStartCommandOfAService(t *testing.T) {
 			t.Errorf("%s: %q, want %q", data, got, want)
 		}
 	}
+
 	t.Setenv("XDG_DATA_HOME", home)
 	defer func(was string) { machineData = was }(machineData)
 	machineData = filepath.Join(home, "none")
@@ -55,6 +58,7 @@ func TestExistingData(t *testing.T) {
 		machineData = data
 	}(enabledUnit, machineData)
 	enabledUnit, machineData = filepath.Join(home, "system.service"), filepath.Join(home, "none")
+
 	check := func(what, named, want string) {
 		t.Helper()
 		got, err := ExistingData(pflag.NewFlagSet("", pflag.ContinueOnError), func(name string) (string, bool) {
@@ -64,6 +68,7 @@ func TestExistingData(t *testing.T) {
 			t.Errorf("%s: %q, %v, want %q", what, got, err, want)
 		}
 	}
+
 	own := filepath.Join(home, "dfs")
 	check("no service", "", own)
 	if err := os.WriteFile(enabledUnit, []byte("RequiresMountsFor=/srv/dfs\n"), 0o600); err != nil {
@@ -71,6 +76,7 @@ func TestExistingData(t *testing.T) {
 	}
 	check("a service", "", "/srv/dfs")
 	check("a named directory", own, own)
+
 	write(t, filepath.Join(own, "identity", "key.pem"), "")
 	write(t, filepath.Join(own, UpLock), "1\n")
 	check("after a failed join", "", "/srv/dfs")
@@ -91,16 +97,19 @@ func TestServiceNamesThePeerAfterAMove(t *testing.T) {
 	enabledUnit = filepath.Join(units, "default.target.wants/dfsd.service")
 	machineData = filepath.Join(home, "none")
 	old, moved := filepath.Join(home, "dfs"), filepath.Join(home, "moved")
+
 	check := func(what, want string) {
 		t.Helper()
 		if got, err := ResolveData(flags(t), env()); got != want || err != nil {
 			t.Errorf("%s: %q, %v, want %q", what, got, err, want)
 		}
 	}
+
 	for _, data := range []string{old, moved} {
 		write(t, filepath.Join(data, flagsFile), "{}")
 		write(t, filepath.Join(data, "identity/key.pem"), "key")
 	}
+
 	write(t, filepath.Join(units, "dfsd.service"), "RequiresMountsFor="+moved)
 	check("a disabled service", old)
 	write(t, enabledUnit, "RequiresMountsFor="+old) // the unit of a package

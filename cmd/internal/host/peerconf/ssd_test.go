@@ -29,6 +29,7 @@ func TestSSDSetting(t *testing.T) {
 			t.Errorf("%q: %+v, %q, %v", c.args, cfg.SSDSetting(), cfg.Warnings(false), err)
 		}
 	}
+
 	for _, text := range []string{"b", "yes", data + ",", data + "\x1b"} {
 		if _, _, err := Resolve(data, flags(t, "--ssd", text), env()); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%q: %v", text, err)

@@ -18,6 +18,7 @@ func TestTaskPathsSpareLinkedDataAndOtherAccounts(t *testing.T) {
 	); err != nil {
 		t.Fatal(err)
 	}
+
 	for path, want := range map[string]bool{
 		"/home": false, "/home/ann/.local": false, "/home/ann/.local/share/dfs/x": false, "/big": false,
 		"/home/ann/.local/lib": true, "/app": true, "/big/conda": true,

@@ -15,6 +15,7 @@ func TestLockHasOneHolder(t *testing.T) {
 	if pid := Holder(path); pid != 0 {
 		t.Errorf("no file, but holder %d", pid)
 	}
+
 	l, err := Take(path)
 	if err != nil {
 		t.Fatal(err)
@@ -25,11 +26,13 @@ func TestLockHasOneHolder(t *testing.T) {
 	if pid := Holder(path); pid != os.Getpid() {
 		t.Errorf("holder %d", pid)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := TakeWithin(ctx, path); !errors.Is(err, fault.Busy) {
 		t.Errorf("waiting second: %v", err)
 	}
+
 	l.Release()
 	if pid := Holder(path); pid != 0 {
 		t.Errorf("released, but holder %d", pid)

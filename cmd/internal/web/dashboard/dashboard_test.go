@@ -53,10 +53,12 @@ func serve(t *testing.T, opts Options) page {
 	if opts.Mount == nil {
 		opts.Mount = func() (string, error) { return p.drive, nil }
 	}
+
 	p.s = New(opts)
 	served := httptest.NewServer(p.s.handler)
 	t.Cleanup(served.Close)
 	p.url = served.URL
+
 	jar, _ := cookiejar.New(nil)
 	p.client = &http.Client{Jar: jar}
 	if code, _ := p.ask(http.MethodGet, p.s.NewLoginLink(), ""); code != http.StatusOK {
@@ -71,12 +73,14 @@ func (p page) ask(method, path, body string, head ...string) (int, string) {
 	if err != nil {
 		p.Fatal(err)
 	}
+
 	for i := 0; i < len(head); i += 2 {
 		r.Header.Set(head[i], head[i+1])
 		if head[i] == "Host" {
 			r.Host = head[i+1]
 		}
 	}
+
 	res, err := p.client.Do(r)
 	if err != nil {
 		p.Fatal(err)
@@ -94,6 +98,7 @@ func TestOnlyWhoOpenedALinkComesIn(t *testing.T) {
 	if code, text := p.ask(http.MethodGet, "/", ""); code != http.StatusOK || !strings.Contains(text, "app.js") {
 		t.Errorf("with a session: %d", code)
 	}
+
 	link := p.s.NewLoginLink()
 	p.ask(http.MethodGet, link, "")
 	stranger := p
@@ -103,6 +108,7 @@ func TestOnlyWhoOpenedALinkComesIn(t *testing.T) {
 			t.Errorf("%s without a session: %d", path, code)
 		}
 	}
+
 	if code, _ := stranger.ask(http.MethodPost, "/run", `{"args":["status"]}`); code != http.StatusUnauthorized {
 		t.Errorf("a command without a session: %d", code)
 	}
@@ -153,10 +159,12 @@ func TestCommands(t *testing.T) {
 		!strings.Contains(text, want) {
 		t.Errorf("%d %s", code, text)
 	}
+
 	if _, text := p.ask(http.MethodPost, "/run", `{"args":["fails"]}`); !strings.Contains(text, `"code":3`) ||
 		!strings.Contains(text, "next: dfsctl status") {
 		t.Errorf("a command that fails: %s", text)
 	}
+
 	for _, wrong := range []string{``, `{}`, `{"args":["dashboard"]}`, `{"args":["lab"]}`, `{"what":1}`} {
 		if code, _ := p.ask(http.MethodPost, "/run", wrong); code != http.StatusBadRequest {
 			t.Errorf("%s: %d", wrong, code)
@@ -169,16 +177,19 @@ func TestTheLabAloneHasNothingElse(t *testing.T) {
 	served := httptest.NewServer(s.handler)
 	defer served.Close()
 	p := page{T: t, s: s, url: served.URL, client: &http.Client{}}
+
 	if code, text := p.ask(http.MethodPost, "/lab",
 		`{"kind":"sched","trace":"A 0 3","flags":{"discipline":"rr"}}`); code != 200 ||
 		!strings.Contains(text, `"--trace=-","--discipline=rr"`) {
 		t.Errorf("a problem: %d %s", code, text)
 	}
+
 	for _, path := range []string{"/run", "/list/", "/file/x", "/live"} {
 		if code, _ := p.ask(http.MethodPost, path, `{"args":["status"]}`); code < 400 {
 			t.Errorf("%s: %d", path, code)
 		}
 	}
+
 	for _, flags := range []string{`"svg":"/tmp/x"`, `"trace":"/etc/passwd"`, `"quantum":"1 --svg=/tmp/x\n"`} {
 		if code, text := p.ask(http.MethodPost, "/lab",
 			`{"kind":"sched","flags":{`+flags+`}}`); code != http.StatusBadRequest {
@@ -189,6 +200,7 @@ func TestTheLabAloneHasNothingElse(t *testing.T) {
 
 func TestOtherMachinesNeedThePassword(t *testing.T) {
 	s := New(Options{Command: echo, Mount: func() (string, error) { return t.TempDir(), nil }, Password: "secret"})
+
 	ask := func(method, path, body, password string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(method, "http://192.0.2.1"+path, strings.NewReader(body))
 		r.RemoteAddr = "192.0.2.7:4000"
@@ -197,6 +209,7 @@ func TestOtherMachinesNeedThePassword(t *testing.T) {
 		s.handler.ServeHTTP(w, r)
 		return w
 	}
+
 	link := s.NewLoginLink()
 	if w := ask(http.MethodGet, link, "", ""); w.Code != 200 || len(w.Result().Cookies()) != 0 {
 		t.Errorf("the link alone: %d %v", w.Code, w.Result().Cookies())
@@ -208,6 +221,7 @@ func TestOtherMachinesNeedThePassword(t *testing.T) {
 	if w := ask(http.MethodPost, link, "password=secret", ""); w.Code != 200 || len(w.Result().Cookies()) != 1 {
 		t.Errorf("the password: %d", w.Code)
 	}
+
 	link = s.NewLoginLink()
 	for range wrongPasswordsMax {
 		ask(http.MethodPost, link, "password=wrong", "")
@@ -273,6 +287,7 @@ func TestNoFileOutsideOfTheDrive(t *testing.T) {
 	if err := os.Symlink(out, filepath.Join(p.drive, "way")); err != nil {
 		t.Skip("no symlinks here: ", err)
 	}
+
 	for _, path := range []string{"/file/way/secret", "/list/way", "/file/..%2f" + filepath.Base(out) + "%2fsecret"} {
 		if code, text := p.ask(http.MethodGet, path, ""); code < 400 {
 			t.Errorf("%s: %d %s", path, code, text)
@@ -322,6 +337,7 @@ func TestDocumentsAreSentWhenTheyChange(t *testing.T) {
 	}})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, p.url+"/live?doc=status", nil)
 	if err != nil {
 		t.Fatal(err)
@@ -331,6 +347,7 @@ func TestDocumentsAreSentWhenTheyChange(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer res.Body.Close()
+
 	var got []string
 	for lines := bufio.NewScanner(res.Body); len(got) < 2 && lines.Scan(); {
 		if data, ok := strings.CutPrefix(lines.Text(), "data: "); ok {
@@ -340,6 +357,7 @@ func TestDocumentsAreSentWhenTheyChange(t *testing.T) {
 	if len(got) != 2 || !strings.Contains(got[0], `{\"n\":0}`) || !strings.Contains(got[1], `{\"n\":1}`) {
 		t.Errorf("%q", got)
 	}
+
 	for _, doc := range []string{"secrets", "secrets:x", "status:x"} {
 		if code, _ := p.ask(http.MethodGet, "/live?doc="+doc, ""); code != http.StatusBadRequest {
 			t.Errorf("the unknown document %s: %d", doc, code)
@@ -362,6 +380,7 @@ func TestDocumentsOfAPart(t *testing.T) {
 		after.Out != "1000000000" {
 		t.Errorf("before %v, after %v", before, after)
 	}
+
 	keys, ok := parseTopic("keys:-a:b")
 	if got, _ := p.s.feeds.get(t.Context(), keys); !ok || !strings.Contains(got.Out, `"--json","--","-a:b"`) {
 		t.Errorf("keys: %v %v", ok, got)
@@ -382,10 +401,12 @@ func TestASlowDaemon(t *testing.T) {
 				return 1
 			}
 		}})
+
 		closed, cancel := context.WithCancel(t.Context())
 		cancel()
 		takes = time.Second
 		s.feeds.get(closed, feedTopic{name: "status"}) // the next page does not get the error of this one
+
 		for _, c := range []struct {
 			takes  time.Duration
 			health string
@@ -414,6 +435,7 @@ func TestTheOutputOfATask(t *testing.T) {
 		fmt.Fprint(errs, "warning\xc3")
 		return 0
 	}})
+
 	_, text := p.ask(http.MethodGet, "/follow?what=logs&of=1", "")
 	got := ""
 	for event := range strings.SplitSeq(text, "\n\n") {
@@ -425,6 +447,7 @@ func TestTheOutputOfATask(t *testing.T) {
 			got += piece
 		}
 	}
+
 	if want := "ü😀\uFFFD.warning\uFFFD"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -438,6 +461,7 @@ func TestAnUploadKeepsTheModeOfTheFileThatItReplaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	before, _ := os.Stat(full)
+
 	at := "/file/" + url.PathEscape(name)
 	if code, text := p.ask(http.MethodPut, at+"?replace", "new"); code != http.StatusCreated {
 		t.Fatalf("%d %s", code, text)
@@ -453,11 +477,13 @@ func TestAnInterruptedUploadLeavesNoFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, interrupt := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- p.s.Serve(ctx, l) }()
 	p.url = "http://" + l.Addr().String()
 	p.ask(http.MethodGet, p.s.NewLoginLink(), "")
+
 	body, more := io.Pipe()
 	defer more.Close()
 	r, err := http.NewRequest(http.MethodPut, p.url+"/file/large", body)
@@ -469,11 +495,13 @@ func TestAnInterruptedUploadLeavesNoFile(t *testing.T) {
 			res.Body.Close()
 		}
 	}()
+
 	for names := []os.DirEntry(nil); len(names) == 0; names, _ = os.ReadDir(p.drive) {
 		if _, err := more.Write(make([]byte, 4096)); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	interrupt()
 	if err := <-ended; err != nil {
 		t.Error(err)

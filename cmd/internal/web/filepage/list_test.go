@@ -108,6 +108,7 @@ func TestALargeDirectoryIsSortedAcrossItsPages(t *testing.T) {
 		want = append(want, fmt.Sprint("IMG_", i))
 	}
 	p.create(want[1:]...)
+
 	var got []string
 	for more := ""; ; {
 		l, paths := p.listed("/list/?" + more)
@@ -120,9 +121,11 @@ func TestALargeDirectoryIsSortedAcrossItsPages(t *testing.T) {
 			break
 		}
 	}
+
 	if !slices.Equal(got, want) {
 		t.Errorf("%d names: %q", len(got), got)
 	}
+
 	p.create("a/")
 	if err := os.Chtimes(p.drive, time.Unix(1, 0), time.Unix(1, 0)); err != nil { // whatever the clock's tick
 		t.Fatal(err)
@@ -136,6 +139,7 @@ func TestSearch(t *testing.T) {
 	p := serve(t)
 	p.create("Tax 2024.pdf", "b/deep/tax [old].PDF", "a/taxes/x", "a/other.pdf")
 	p.link("..", "a/loop")
+
 	for query, want := range map[string][]string{
 		"/?find=tax":        {"Tax 2024.pdf", "a/taxes", "b/deep/tax [old].PDF"},
 		"/b?find=tax":       {"b/deep/tax [old].PDF"},
@@ -148,10 +152,12 @@ func TestSearch(t *testing.T) {
 			t.Errorf("%s: %q, stopped: %v", query, got, l.Stopped)
 		}
 	}
+
 	p.s.searchLimit = 3
 	if l, got := p.listed("/search/?find=tax"); len(got) != 1 || !l.Stopped {
 		t.Errorf("with a limit: %q, stopped: %v", got, l.Stopped)
 	}
+
 	p.s.searchLimit = searchNamesMax
 	for i := range pageSize + 1 {
 		p.create(fmt.Sprint("many/n", i))
@@ -186,6 +192,7 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	ask := func(query string) (l dirListing) {
 		_, text := p.ask(http.MethodGet, "/list/?"+query)
 		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > pageSize {
@@ -193,6 +200,7 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 		}
 		return l
 	}
+
 	for _, most := range []int{sortedMax, pageSize} { // the second is too small for the whole directory
 		p.s.sortLimit = most
 		var names []string
@@ -205,6 +213,7 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 				break
 			}
 		}
+
 		if !slices.IsSorted(names) {
 			t.Error("the names are not sorted")
 		}

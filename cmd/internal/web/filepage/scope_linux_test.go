@@ -46,6 +46,7 @@ func TestEveryRouteKeepsItsScope(t *testing.T) {
 				t.Errorf("%+v: %s: %d %s", s, route, code, text)
 			}
 		}
+
 		for _, route := range []string{"POST /run", "GET /live", "GET /follow", "PUT /file/a", "DELETE /file/a"} {
 			method, address, _ := strings.Cut(route, " ")
 			if code, _ := p.ask(method, address); code != http.StatusNotFound {
@@ -53,6 +54,7 @@ func TestEveryRouteKeepsItsScope(t *testing.T) {
 			}
 		}
 	}
+
 	p.scope = RequestAccessScope{Root: p.scope.Root, Prefix: "/", History: true}
 	if w := p.send("POST", "/trash/a", http.Header{"Sec-Fetch-Site": {"cross-site"}}); w.Code != http.StatusForbidden {
 		t.Errorf("from another site: %d", w.Code)
@@ -70,6 +72,7 @@ func TestHiddenNamesCannotBeReached(t *testing.T) {
 			}
 		}
 	}
+
 	refused(".snapshots", ".snapshots/old/secret", "past", "past/secret", "dir/twice", "out", "out/secret", "absolute",
 		"loop", "a/below", "%00", ".upload-"+strings.Repeat("A", 26))
 	for address, want := range map[string]string{"/list/": "dir empty a",
@@ -78,9 +81,11 @@ func TestHiddenNamesCannotBeReached(t *testing.T) {
 			t.Errorf("%s: %q in %q", address, got, l.Full)
 		}
 	}
+
 	if code, _ := p.ask("GET", "/zip/?only=past/secret"); code != http.StatusNotFound {
 		t.Errorf("a part of a snapshot as an archive: %d", code)
 	}
+
 	p.link("a", "shared")
 	p.scope.File = "shared"
 	refused("", "a", "dir/b", "shared")
@@ -101,6 +106,7 @@ func TestArchives(t *testing.T) {
 		if err != nil {
 			t.Fatal(address, err)
 		}
+
 		var got []string
 		for _, f := range z.File {
 			r, _ := f.Open()
@@ -138,6 +144,7 @@ func TestOrdersByTimeAndSize(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	p.s.sortLimit = 2 // so that the list has two pages, and is kept
 	for sort, want := range map[string]string{"name": "z a bbb cc", "newest": "z cc a bbb", "oldest": "z bbb a cc",
 		"largest": "z bbb cc a"} {

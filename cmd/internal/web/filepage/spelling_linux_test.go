@@ -11,6 +11,7 @@ func TestTheOtherSpelling(t *testing.T) {
 	p := serve(t)
 	p.scope.Dashboard = false
 	p.create("M"+two+"ller/"+one, "both/"+one, "both/"+two, "mixed/"+one+two, "many/"+one+two, "many/"+two+two)
+
 	for asked, want := range map[string]string{
 		"M" + one + "ller/" + two: "M" + two + "ller/" + one,
 		"both/" + one:             "both/" + one,
@@ -24,6 +25,7 @@ func TestTheOtherSpelling(t *testing.T) {
 			t.Errorf("%+q gives %d %+q, want %+q", asked, code, got, want)
 		}
 	}
+
 	for _, text := range []string{"M" + one + "ller", "m" + two + "l", "MULLER", "m?ller"} {
 		for _, route := range []string{"/search/?find=", "/list/?find="} {
 			if _, got := p.listed(route + url.QueryEscape(text)); !slices.Equal(got, []string{"M" + two + "ller"}) {
@@ -31,6 +33,7 @@ func TestTheOtherSpelling(t *testing.T) {
 			}
 		}
 	}
+
 	p.create(two)
 	p.scope.File = one
 	if code, _ := p.ask("GET", "/file/"+escapePath(one)); code != 404 {

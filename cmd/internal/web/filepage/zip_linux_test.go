@@ -57,12 +57,14 @@ func TestAnArchiveWithAHugeFileCanBeStreamed(t *testing.T) {
 	const size = math.MaxUint32 - 1000 // only the headers of its blocks take it over the limit
 	p := serve(t)
 	p.create("a", "huge", "z")
+
 	var said strings.Builder
 	bsdtar.Stderr = &said
 	pipe, err := bsdtar.StdinPipe()
 	if err = cmp.Or(err, os.Truncate(p.drive+"/huge", size), bsdtar.Start()); err != nil {
 		t.Fatal(err)
 	}
+
 	w := &piped{ResponseWriter: httptest.NewRecorder(), pipe: pipe}
 	p.s.Serve(w, httptest.NewRequest("GET", "/zip/?only=a&only=huge&only=z", nil), p.scope)
 	if err := cmp.Or(pipe.Close(), bsdtar.Wait()); err != nil || !strings.Contains(said.String(), "files/z") {

@@ -52,6 +52,7 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 		head -c 300 a.heic >cut.heic
 		head -c 300 hevc.mov >cut.mov
 		printf 'ffconcat version 1.0\nfile hevc.mov\n' >playlist.mp4`)
+
 	m := NewGenerator()
 	for _, name := range []string{"a.heic", "a.avif", "a.webm", "fragments.mp4", "large.mov", "turned.mov"} {
 		t.Run(name, func(t *testing.T) {
@@ -68,6 +69,7 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 			}
 		})
 	}
+
 	var logged strings.Builder
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(&logged)
@@ -120,6 +122,7 @@ func TestAnOutsideDecoderHasOnlyItsInput(t *testing.T) {
 		return runSandboxed(ctx, argv, io.NewSectionReader(strings.NewReader("photo"), 0, 5),
 			[]byteRange{{0, 2}, {4, 1}})
 	}
+
 	for script, want := range map[string]string{
 		"echo x >&0; echo x >/dev/stdin; cat /dev/stdin": "ph\x00\x00o",
 		"test $(id -u) != 0 && echo user":                "user\n",
@@ -131,9 +134,11 @@ func TestAnOutsideDecoderHasOnlyItsInput(t *testing.T) {
 			t.Errorf("%s: %.40q, %v", script, got, err)
 		}
 	}
+
 	if _, err := run(t.Context(), "no-such-decoder"); !errors.Is(err, errCannotRun) {
 		t.Errorf("a missing program: %v", err)
 	}
+
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := run(gone, "sleep", "infinity"); !errors.Is(err, context.Canceled) {

@@ -16,6 +16,7 @@ func TestTheDecoderIsNotRoot(t *testing.T) {
 	in, err := c.StdinPipe()
 	must(t, err)
 	must(t, c.Start())
+
 	_, err = in.Write(append(quarters(t, 1)[0], make([]byte, 2<<20)...)) // more than a pipe holds, so it has read some
 	must(t, err)
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Process.Pid))
@@ -23,6 +24,7 @@ func TestTheDecoderIsNotRoot(t *testing.T) {
 	if regexp.MustCompile(`(?m)^Uid:.*\b0\b|^CapPrm:\s0*[1-9a-f]`).Match(status) {
 		t.Errorf("%s", status)
 	}
+
 	in.Close()
 	must(t, c.Wait())
 }

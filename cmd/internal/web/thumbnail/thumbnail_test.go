@@ -89,6 +89,7 @@ func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
 			if quartersOf(t, small) != want {
 				t.Errorf("%.4q with orientation %d shows %s, want %s", photo, turn, quartersOf(t, small), want)
 			}
+
 			preview, err := ofFile(t, m, name, 16)
 			size := image.Pt(16, 8)
 			if 5 <= turn && turn <= 8 {
@@ -107,6 +108,7 @@ func TestDamagedFilesHaveNoThumbnail(t *testing.T) {
 			t.Errorf("%.10q: %v", bad, err)
 		}
 	}
+
 	unreadable := io.MultiReader(bytes.NewReader(photo[:40]), iotest.ErrReader(os.ErrClosed))
 	if _, err := decode(t.Context(), unreadable, decodeOptions{}); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("a read error must not count as damage: %v", err)
@@ -166,11 +168,13 @@ func FuzzContainers(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		profileOf("jpeg", b)
 		profileOf("png", b)
+
 		file := io.NewSectionReader(bytes.NewReader(b), 0, 1<<40)
 		kind, err := detectFormat(file)
 		must(t, err)
 		spans, err := kind.neededRanges(file)
 		must(t, err)
+
 		var end, sum int64
 		for _, s := range spans {
 			sum += s.length

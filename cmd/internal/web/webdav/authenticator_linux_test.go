@@ -24,6 +24,7 @@ func TestGuessingIsSlowed(t *testing.T) {
 		f.ask(401, "OPTIONS /", "", basic(""))
 		f.ask(401, "PUT /a", "x", basic("guess of an old phone"))
 	}
+
 	for i := range perAddressLimit.burst - 1 {
 		f.ask(200, "GET /", "") // does not forgive
 		f.ask(401, "GET /", "", basic(fmt.Sprint("guess ", i)))
@@ -31,10 +32,12 @@ func TestGuessingIsSlowed(t *testing.T) {
 	if w := f.ask(429, "GET /", ""); w.Header().Get("Retry-After") != "60" {
 		t.Error(w.Header())
 	}
+
 	f.now = f.now.Add(time.Minute)
 	f.ask(200, "GET /", "")
 	f.ask(401, "GET /", "", basic("guess again"))
 	f.ask(429, "GET /", "", basic("guess once more"))
+
 	if log := f.log.String(); strings.Count(log, "wrong password") != 6 || strings.Contains(log, "guess") {
 		t.Error(log)
 	}
@@ -54,6 +57,7 @@ func TestManyAddressesGuessNoFaster(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	phone := clientAddress("192.0.2.1:1")
 	g.check(phone, password, false, now)
+
 	count := func(format string) (tried int) {
 		for i := range 2 * trackedClientsMax {
 			if _, fresh, _ := g.check(clientAddress(fmt.Sprintf(format, i)), fmt.Sprint(i), false, now); fresh {
@@ -62,6 +66,7 @@ func TestManyAddressesGuessNoFaster(t *testing.T) {
 		}
 		return tried
 	}
+
 	one, many := count("[2001:db8::%x]:1"), count("[2001:db8:1:%x::1]:1")
 	if ok, _, _ := g.check(phone, password, false, now); !ok || one != perAddressLimit.burst ||
 		one+many != unknownClientsLimit.burst {

@@ -17,11 +17,13 @@ func TestAnAuthorityVouchesForTheServer(t *testing.T) {
 	if _, err := c.Load(); err != nil {
 		t.Fatal(err)
 	}
+
 	text, err := os.ReadFile(filepath.Join(dir, authorityFile))
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(text) {
 		t.Fatalf("no authority: %v", err)
 	}
+
 	leaf := c.current.Load().Leaf
 	chains, err := leaf.Verify(x509.VerifyOptions{DNSName: "nas", Roots: roots})
 	if err != nil || len(chains[0]) != 2 || leaf.IsCA || leaf.CheckSignature(leaf.SignatureAlgorithm,

@@ -61,10 +61,12 @@ func TestTheTagChangesAlthoughSizeAndTimeStay(t *testing.T) {
 		f.must(err)
 		return versionOf(info)
 	}
+
 	for before := current(); current() == before; { // the clock of a local file system is coarse
 		f.write("a", "two")
 		f.must(os.Chtimes(f.path("a"), time.Time{}, time.Unix(5, 0)))
 	}
+
 	f.ask(412, "PUT /a", "six", "If-Match: "+tag)
 	f.has("a", "two")
 }
@@ -93,10 +95,12 @@ func TestFirstRequestsOnThePortForTLS(t *testing.T) {
 		_, err := own.Load()
 		f.must(err)
 		f.opts.TLS = own.Config()
+
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- f.Serve(ctx, l) }()
 		defer func() { cancel(); <-ended }()
+
 		dial := func() net.Conn {
 			client, server := net.Pipe()
 			l <- server
@@ -113,6 +117,7 @@ func TestFirstRequestsOnThePortForTLS(t *testing.T) {
 				t.Errorf("%s %v, want %d %s", got.Status, got.Header, status, location)
 			}
 		}
+
 		ask(dial(), "", 307, "https://nas:7422/a%20b?c")
 		ask(dial(), "Authorization: Basic YTpi\r\n", 400, "")
 

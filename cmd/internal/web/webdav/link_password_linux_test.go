@@ -78,13 +78,16 @@ func TestGuessingALinksPasswordLocksOnlyThatLink(t *testing.T) {
 	testenv.NeedAll(t, "it hashes many passwords")
 	f := newFixture(t)
 	link, other := f.protectedLink(access.Folder, "."), f.protectedLink(access.Folder, ".")
+
 	for i := range perAddressLimit.burst {
 		f.ask(401, "GET "+link, "", basic(fmt.Sprint("guess", i)))
 	}
+
 	f.ask(429, "GET "+link, "", basic(linkPassword))
 	f.says(f.ask(429, "POST "+link, "password="+url.QueryEscape(linkPassword), asForm), "<form", "again in 60 s")
 	f.ask(200, "GET /", "")
 	f.ask(200, "GET "+other, "", basic(linkPassword))
+
 	f.now = f.now.Add(perAddressLimit.interval)
 	f.ask(207, "PROPFIND "+link, "", basic(linkPassword), "Depth: 1")
 	if log := f.log.String(); strings.Contains(log, "guess") || strings.Contains(log, access.SecretOf(link)) {

@@ -55,6 +55,7 @@ func TestLocksBindAllLogins(t *testing.T) {
 	f.write("home/a", "other")
 	ann := f.login(access.Writer, "ann", "home/ann", "")
 	bob := f.login(access.Writer, "bob", "home", "")
+
 	token := f.ask(200, "LOCK /a", writeLock, ann).Header().Get("Lock-Token")
 	with := "If: (" + token + ")"
 	f.ask(423, "PUT /home/ann/a", "x")
@@ -64,6 +65,7 @@ func TestLocksBindAllLogins(t *testing.T) {
 	f.ask(412, "PUT /ann/a", "x", bob, with)
 	f.ask(409, "UNLOCK /ann/a", "", bob, "Lock-Token: "+token)
 	f.ask(204, "PUT /a", "x", bob)
+
 	f.says(f.ask(207, "PROPFIND /ann/a", "", bob), "<D:lockroot><D:href>/ann/a<", "!opaquelocktoken")
 	f.says(f.ask(207, "PROPFIND "+f.link(access.Folder, "home", 0)+"ann/a", ""), "!a person")
 	f.ask(204, "DELETE /a", "", ann, with)
@@ -81,16 +83,19 @@ func TestAnUploadLinkKeepsToItsLimit(t *testing.T) {
 	f.must(os.Symlink("nowhere", f.path("a (2).txt")))
 	put := "PUT " + f.link(access.Upload, ".", 5*access.FileCostMin)
 	unit := strings.Repeat("x", access.FileCostMin)
+
 	f.ask(201, put+"a.txt", "new", "If-None-Match: *") // counts as one unit
 	f.has("a.txt", "kept")
 	f.has("a (3).txt", "new")
 	for _, name := range []string{"", ".profile", ".snapshots", "d/a", "a%0Ab", "%FF", strings.Repeat("n", 250)} {
 		f.ask(403, put+name, "x")
 	}
+
 	f.ask(413, put+"b", strings.Repeat(unit, 4)+"x")
 	f.send(413, put+"b", during(strings.Repeat(unit, 4)+"x", func() {})) // without a length
 	f.send(400, put+"b", io.MultiReader(strings.NewReader(unit), iotest.ErrReader(io.ErrUnexpectedEOF)))
 	f.send(201, put+"b", during(strings.Repeat(unit, 3), func() { f.ask(413, put+"c", unit+unit) }))
+
 	f.must(os.Remove(f.path("b")))
 	f.Server = New(f.opts)
 	f.ask(413, put+"c", unit+"x")
@@ -109,11 +114,13 @@ func TestRowsFollowNoSymbolicLinks(t *testing.T) {
 	for _, name := range []string{"a/dir/f", "private/dir/f", "file", "sibling"} {
 		f.write(name, name)
 	}
+
 	ann := f.login(access.Writer, "ann", "a/dir", "")
 	folder := f.link(access.Folder, "a/dir", 0)
 	file := f.link(access.File, "file", 0)
 	f.says(f.ask(207, "PROPFIND "+folder, "", noPassword, "Depth: 1"), ">"+folder+"f<")
 	f.says(f.ask(200, "GET "+file, "", noPassword), "file")
+
 	for name, target := range map[string]string{"a": "private", "file": "sibling"} {
 		f.must(os.RemoveAll(f.path(name)))
 		f.must(os.Symlink(target, f.path(name)))
@@ -121,10 +128,12 @@ func TestRowsFollowNoSymbolicLinks(t *testing.T) {
 	f.ask(503, "GET /f", "", ann)
 	f.ask(503, "GET "+folder+"f", "")
 	f.ask(404, "GET "+file, "")
+
 	f.must(os.Remove(f.path("file")))
 	f.write("file/f", "now a folder")
 	f.ask(404, "GET "+file, "")
 	f.ask(404, "GET "+file+"file/f", "")
+
 	if log := f.log.String(); log == "" || strings.Contains(log, access.SecretOf(folder)) {
 		t.Errorf("the log: %s", log)
 	}
@@ -135,10 +144,12 @@ func TestRowsOpenNothingElse(t *testing.T) {
 	f.write(".link/real", "x")
 	ann := f.login(access.Writer, "ann", ".", "")
 	link := f.link(access.Folder, ".", 0)
+
 	f.ask(200, "GET "+link, "", noPassword)
 	if len(f.auth.clients) > 0 {
 		t.Error("a link has made its address known")
 	}
+
 	f.ask(200, "GET /.link/real", "")
 	f.ask(401, "GET /", "", basic(access.SecretOf(link)))
 	f.ask(503, "GET /", "", f.login(access.Writer, "gone", ".", "no-such-account"))
@@ -178,6 +189,7 @@ func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 		f.write(name, "x")
 		f.must(cmp.Or(os.Chown(f.path(name), id, id), os.Chmod(f.path(name), 0o660)))
 	}
+
 	var all sync.WaitGroup
 	for i := range 9 {
 		all.Go(func() {
@@ -193,6 +205,7 @@ func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 		})
 	}
 	all.Wait()
+
 	f.ask(200, "GET /2", "", f.login(access.Reader, "member", ".", "3:3,2"))
 	f.must(os.Chmod(f.path(".."), 0o700))
 	f.ask(503, "GET /1", "", logins[1])
@@ -207,8 +220,10 @@ func TestTheSweepHasTheRightsOfTheAccount(t *testing.T) {
 	staged, _, err := q.newStagedName("a")
 	f.must(err)
 	f.write(staged+"/roots", "kept")
+
 	New(f.opts).sweepStaged()
 	f.has(staged+"/roots", "kept")
+
 	f.must(os.Chown(f.path(staged), 1, 1))
 	New(f.opts).sweepStaged()
 	f.tree()

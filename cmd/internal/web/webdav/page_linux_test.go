@@ -23,6 +23,7 @@ func TestThePageLinksToEveryNameOnce(t *testing.T) {
 		f.must(os.Link(f.path("zoo/a"), f.path(name)))
 		want = append(want, href(name, false))
 	}
+
 	var got []string
 	pages := []string{""}
 	links := regexp.MustCompile(`(?:href|src)="([^"]*)"`)
@@ -35,9 +36,11 @@ func TestThePageLinksToEveryNameOnce(t *testing.T) {
 			}
 		}
 	}
+
 	if !slices.Equal(got, want) {
 		t.Errorf("%d links on the pages %q, first %q", len(got), pages, got[:min(3, len(got))])
 	}
+
 	f.says(f.ask(200, "GET /zoo", "", acceptsHTML, navigates), "webdav.js", "url=?after=", "!/zoo/a")
 	f.says(f.ask(200, "GET /zoo?after=", "", acceptsHTML, navigates), `"/zoo/a"`, "!refresh")
 }
@@ -49,6 +52,7 @@ func TestThePagesOfLinksListOnlySharedNames(t *testing.T) {
 	}
 	f.must(os.Symlink(".snapshots/old", f.path("past")))
 	f.must(os.Symlink("sibling", f.path("alias")))
+
 	folder, file := f.link(access.Folder, ".", 0), f.link(access.File, "a#", 0)
 	f.says(f.ask(200, "GET "+folder, ""), folder+"sibling", ">alias</a><td>4 B", "!snapshots", "!/past")
 	f.says(f.ask(200, "GET "+file+"?after=", "", acceptsHTML), file+"a%23", "!sibling")

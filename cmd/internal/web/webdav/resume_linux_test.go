@@ -33,11 +33,13 @@ func TestAnUploadResumes(t *testing.T) {
 	f.ask(400, piece("/a", 1, 9, -1), "")
 	f.ask(400, "PATCH /a?upload=1&size=1&at=0", "x")
 	f.ask(405, "PATCH /a", "x")
+
 	f.arrived("123", piece("/a", 1, 9, 0))
 	f.arrived("", piece("/b", 1, 9, 0))
 	f.arrived("", piece("/a", 1, 9, 0), f.login(access.Writer, "bob", ".", ""))
 	f.ask(403, piece("/a", 1, 9, 0), "", f.login(access.Reader, "eve", ".", ""))
 	f.tree()
+
 	// A connection that hangs does not hold up the next one.
 	f.send(201, piece("/a", 1, 9, 3), during("45", func() { f.ask(201, piece("/a", 1, 9, 2), "3456789") }))
 	f.has("a", "123456789")
@@ -65,13 +67,16 @@ func TestResumingAtAnUploadLink(t *testing.T) {
 	for range 3 {
 		f.says(f.ask(201, piece(name, 1, 3, 0), "new", "If-None-Match: *"), "!(2)")
 	}
+
 	f.ask(202, piece(name, 2, size, 0), "x")
 	f.ask(413, piece(name, 3, size, 0), "x")
 	f.ask(204, piece(name, 2, size, 0)+"&cancel", "")
 	f.ask(410, piece(name, 2, size, 1), "x")
+
 	f.ask(202, piece(name, 4, size, 0), "x")
 	f.uploads.expire(f.now.Add(pausedRetention + time.Second))
 	f.arrived("", piece(name, 4, size, 0))
+
 	f.ask(201, piece(name, 1, 3, 0), "new")
 	f.ask(403, piece(name+"/b", 5, 1, 0), "x")
 	f.has("a", "private")
@@ -85,6 +90,7 @@ func TestPausedUploadsAreBounded(t *testing.T) {
 	for id := range pausedUploadsMax + 1 {
 		f.ask(202, piece("/a", id, 2, 0), "x")
 	}
+
 	f.arrived("x", piece("/a", 1, 2, 0))
 	f.arrived("", piece("/a", 0, 2, 0))
 	f.arrived("b", piece("/a", 0, 2, 0), bob)

@@ -130,16 +130,19 @@ func (r readerFunc) Read(p []byte) (int, error) { return r(p) }
 func TestAnUnfinishedUploadKeepsTheOldFile(t *testing.T) {
 	f := newFixture(t)
 	f.ask(201, "PUT /a", "old")
+
 	long := strings.Repeat("x", 2*chunkSize+1)
 	f.send(400, "PUT /a", io.MultiReader(during(long, func() { f.has("a", "old"); f.tree("a") }),
 		iotest.ErrReader(io.ErrUnexpectedEOF)))
 	f.send(400, "PUT /b", iotest.ErrReader(io.ErrUnexpectedEOF))
+
 	f.ask(400, "PUT /a", "short", "X-Expected-Entity-Length: 6")
 	f.ask(400, "PUT /a", "x", "Content-Range: bytes 1-1/3")
 	f.ask(415, "PUT /a", "x", "Content-Encoding: gzip")
 	f.ask(409, "PUT /none/a", "x")
 	f.ask(409, "PUT /a/b", "x")
 	f.ask(405, "PUT /", "x")
+
 	f.has("a", "old")
 	f.ask(204, "PUT /a", long)
 	f.has("a", long)
@@ -149,11 +152,13 @@ func TestAnUnfinishedUploadKeepsTheOldFile(t *testing.T) {
 func TestConditionsHoldAtTheEndOfAnUpload(t *testing.T) {
 	f := newFixture(t)
 	first := f.ask(201, "PUT /a", "one", "If-None-Match: *", "X-OC-Mtime: 5").Header().Get("ETag")
+
 	f.ask(412, "PUT /a", "two", "If-None-Match: *")
 	f.ask(412, "PUT /b", "two", "If-Match: *")
 	f.ask(412, "PUT /a", "two", "If-Match: W/"+first)
 	f.ask(412, "PUT /a", "two", "If-Unmodified-Since: Thu, 01 Jan 1970 00:00:04 GMT")
 	f.ask(304, "GET /a", "", "If-None-Match: "+first)
+
 	f.send(412, "PUT /a", during("six", func() { f.ask(204, "PUT /a", "two", "If-Match: "+first, "X-OC-Mtime: 5") }),
 		"If-Match: "+first)
 	for _, method := range []string{"DELETE", "MOVE", "COPY"} {
@@ -183,8 +188,10 @@ func TestAReplacedFileKeepsItsAttributes(t *testing.T) {
 	}
 	f.must(os.Chmod(f.path("a"), 0o640|fs.ModeSetuid))
 	f.must(unix.Setxattr(f.path("a"), "user.colour", []byte("red"), 0))
+
 	var before, after unix.Stat_t
 	f.must(unix.Stat(f.path("a"), &before))
+
 	f.ask(204, "PUT /a", "new", "X-OC-Mtime: 1234567890")
 	f.must(unix.Stat(f.path("a"), &after))
 	if _, err := unix.Getxattr(f.path("a"), "user.colour", nil); err != nil || after.Mode&0o7777 != 0o640 ||
@@ -197,12 +204,14 @@ func TestSweepRemovesOnlyRecordedNames(t *testing.T) {
 	f := newFixture(t)
 	foreign := cluster.UploadPrefix + strings.Repeat("a", 26)
 	f.write(foreign, "of the dashboard")
+
 	root, err := f.opts.Open()
 	f.must(err)
 	defer root.Close()
 	staged, _, err := (&request{Server: f.Server, root: root}).newStagedName("dir/a")
 	f.must(err)
 	f.write(staged+"/part", "of a copy")
+
 	f.sweepStaged()
 	f.has(staged+"/part", "of a copy") // still in use
 	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), "!"+cluster.UploadPrefix)
@@ -223,6 +232,7 @@ func TestNothingLeadsOut(t *testing.T) {
 		f.must(os.Symlink(target, f.path(name)))
 	}
 	f.must(unix.Mkfifo(f.path("pipe"), 0o644))
+
 	for status, targets := range map[int][]string{
 		400: {"/../secret", "/%2e%2e/secret", "/dir/..%2f..%2fsecret", "/a%00"},
 		403: {"/up/secret", "/up/made", "/out", "/absolute", "/loop", "/new", "/pipe", "/dir/back"},
@@ -237,13 +247,16 @@ func TestNothingLeadsOut(t *testing.T) {
 			f.ask(status, "MOVE /dir/a", "", "Destination: "+target)
 		}
 	}
+
 	f.ask(502, "MOVE /dir/a", "", "Destination: https://other.invalid/b")
 	f.says(f.ask(200, "GET /good", ""), "inner")
 	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), "/good<", "/dir/<", "!/up", "!/out", "!/absolute", "!/loop",
 		"!/new", "!/pipe")
+
 	f.ask(201, "COPY /dir", "", "Destination: /copy")
 	f.ask(403, "GET /copy/back", "")
 	f.ask(204, "DELETE /copy", "")
+
 	f.has("../secret", "secret bytes")
 	if beside, _ := os.ReadDir(f.path("..")); len(beside) != 2 {
 		t.Errorf("beside the directory: %v", beside)
@@ -255,6 +268,7 @@ func TestCopyAndMoveDestroyNothingByMistake(t *testing.T) {
 	f.write("a/b/c", "deep")
 	f.write("file", "text")
 	f.must(os.Symlink("a/b", f.path("link")))
+
 	for _, method := range []string{"COPY", "MOVE"} {
 		for _, pair := range [][2]string{{"/a/b", "/a"}, {"/link/c", "/a"}, {"/a", "/a/b"}, {"/a", "/link/d"},
 			{"/file", "/file"}, {"/link/c", "/a/b/c"}, {"/file", "/"}, {"/", "/all"}, {"/link", "/a"}} {
@@ -266,9 +280,11 @@ func TestCopyAndMoveDestroyNothingByMistake(t *testing.T) {
 		f.ask(400, method+" /file", "", "Destination: /a#1")
 		f.ask(400, method+" /file", "")
 	}
+
 	f.ask(403, "DELETE /", "")
 	f.ask(204, "DELETE /link", "")
 	f.tree("a", "a/b", "a/b/c", "file")
+
 	f.ask(201, "COPY /a/", "", "Destination: https://EXAMPLE.com:443/x%20y/")
 	f.ask(201, "COPY /a/", "", "Destination: /empty", "Depth: 0")
 	f.ask(204, "COPY /file", "", "Destination: /x%20y/b/c")
@@ -294,21 +310,25 @@ func TestExplorerAndFinder(t *testing.T) {
 	if h["DAV"][0] != "1, 2" || h["MS-Author-Via"][0] != "DAV" {
 		t.Error(h)
 	}
+
 	f.says(f.ask(207, "PROPFIND /", `<propfind xmlns="DAV:"><prop><quota-available-bytes/><quota/></prop></propfind>`,
 		"Depth: 0"), "</D:quota-available-bytes>", "<D:quota/></D:prop><D:status>HTTP/1.1 404")
 	f.ask(403, "PROPFIND /", "")
 	f.ask(404, "PROPFIND /._a", "", "Depth: 0")
+
 	f.ask(201, "PUT /a", "")
 	token := f.ask(200, "LOCK /a", lockBody("exclusive"), "Timeout: Infinite, Second-4100000000").
 		Header().Get("Lock-Token")
 	f.send(204, "PUT /a", iotest.OneByteReader(strings.NewReader("text")), "If: ("+token+")",
 		"X-Expected-Entity-Length: 4")
 	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), "!Win32")
+
 	const date = "Wed, 20 Feb 2019 10:00:00 GMT"
 	f.says(f.ask(207, "PROPPATCH /a", patchBody("<Z:Win32LastModifiedTime>"+date+"</Z:Win32LastModifiedTime>"+
 		"<Z:Win32FileAttributes>00000020</Z:Win32FileAttributes>"), "If: <https://example.com/a> ("+token+")"),
 		"200 OK", "!40")
 	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), date, ">00000020<", "ann &amp; co", "Second-3600")
+
 	f.ask(204, "UNLOCK /a", "", "Lock-Token: "+strings.Trim(token, "<>"))
 	f.says(f.ask(207, "PROPPATCH /a", patchBody("<D:getetag>x</D:getetag><Z:New>1</Z:New>")), "403", "424")
 	f.ask(201, "COPY /a", "", "Destination: /b")
@@ -323,6 +343,7 @@ func TestNewFilesAreAskedForPropertiesAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var bare propertyNegativeCache
 	changed := time.Unix(0, versionOf(info).ctime)
 	later := changed.Add(time.Hour)
@@ -341,20 +362,24 @@ func TestLocks(t *testing.T) {
 	f.write("dir/other", "")
 	token := "If: (" + f.ask(201, "LOCK /dir/a", lockBody("exclusive"), "Timeout: Second-60").Header().
 		Get("Lock-Token") + ")"
+
 	f.ask(423, "PUT /dir/a", "x")
 	f.ask(423, "DELETE /dir", "")
 	f.ask(423, "MOVE /dir/other", "", "Destination: /dir/a")
 	f.ask(423, "LOCK /", lockBody("shared"))
 	f.ask(412, "PUT /dir/a", "x", "If: (<opaquelocktoken:x>)")
 	f.ask(400, "PUT /dir/a", "x", "If: (")
+
 	f.now = f.now.Add(59 * time.Second)
 	f.ask(200, "LOCK /dir/a", "", token, "Timeout: Second-60")
 	f.now = f.now.Add(59 * time.Second)
 	f.ask(204, "MOVE /dir/other", "", "Destination: /dir/a", token)
 	f.ask(423, "PUT /dir/a", "x")
+
 	f.now = f.now.Add(time.Second)
 	f.ask(412, "LOCK /dir/a", "", token)
 	f.send(423, "PUT /dir/a", during("x", func() { f.ask(200, "LOCK /dir", lockBody("shared")) }))
+
 	shared := f.ask(200, "LOCK /dir", lockBody("shared")).Header().Get("Lock-Token")
 	f.ask(423, "MKCOL /dir/new", "")
 	f.ask(204, "DELETE /dir", "", "If: ("+shared+")")
@@ -373,6 +398,7 @@ func TestUsersFilesNeverRunAsScript(t *testing.T) {
 			t.Errorf("%s: %v", name, h)
 		}
 	}
+
 	f.must(unix.Setxattr(f.path(hostile), propertiesAttr, []byte("</D:prop><img"), 0))
 	for _, target := range []string{"/", href(hostile, true)} {
 		f.says(f.ask(200, "GET "+target, "", acceptsHTML), "!<img", "%0A%FF/", "webdav.js")
@@ -389,9 +415,11 @@ func TestReadOnlyAndMissingDrive(t *testing.T) {
 	for _, method := range []string{"PUT", "MKCOL", "DELETE", "COPY", "MOVE", "PROPPATCH", "LOCK"} {
 		f.ask(403, method+" /a", "", "Destination: /b")
 	}
+
 	f.says(f.ask(200, "GET /", ""), "writes&#34;:false")
 	f.says(f.ask(200, "GET /.dfs-page/list/", ""), `"name":"a"`)
 	f.tree("a")
+
 	f.must(os.Rename(f.dir, f.dir+".away"))
 	f.says(f.ask(503, "PROPFIND /", "", "Depth: 1"), "!"+f.dir)
 }
@@ -413,11 +441,13 @@ func TestAFailedAnswerIsCutOff(t *testing.T) {
 func TestCutConnections(t *testing.T) {
 	f := newFixture(t)
 	f.write("a", "old")
+
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	f.must(err)
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)
 	go func() { ended <- f.Serve(ctx, l) }()
+
 	for _, rest := range []string{"Content-Length: 9\r\n\r\nnew", "Transfer-Encoding: chunked\r\n\r\n3\r\nnew\r\n"} {
 		c, err := net.Dial("tcp", l.Addr().String())
 		f.must(err)
@@ -429,6 +459,7 @@ func TestCutConnections(t *testing.T) {
 			t.Errorf("%q: %s, %v", rest, answer, err)
 		}
 	}
+
 	stop()
 	f.must(<-ended)
 	f.has("a", "old")
@@ -440,11 +471,13 @@ func TestTurns(t *testing.T) {
 	release, _ := all.acquire(t.Context(), "a/b")
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
+
 	for name, waits := range map[string]bool{".": true, "a": true, "a/b": true, "a/b/c": true, "a/bc": false} {
 		if _, err := all.acquire(ended, name); errors.Is(err, context.Canceled) != waits {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	go release()
 	if _, err := all.acquire(t.Context(), "a/b/c"); err != nil {
 		t.Error(err)
