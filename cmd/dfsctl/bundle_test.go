@@ -17,7 +17,7 @@ import (
 	"dfs/fs/synced"
 )
 
-func unpacked(t *testing.T, name string) map[string]string {
+func readArchive(t *testing.T, name string) map[string]string {
 	t.Helper()
 	f, err := os.Open(name)
 	if err != nil {
@@ -49,13 +49,13 @@ func unpacked(t *testing.T, name string) map[string]string {
 
 // A support archive has the status and the events. It never replaces a file.
 func TestBundle(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	name := filepath.Join(t.TempDir(), "help.tar.gz")
-	if code, out, errs := b.ctl(t, "bundle", name, "--data", b.data); code != 0 || out != name+"\n" {
+	if code, out, errs := p.runCtl(t, "bundle", name, "--data", p.data); code != 0 || out != name+"\n" {
 		t.Fatalf("%d %q %q", code, out, errs)
 	}
 
-	found := unpacked(t, name)
+	found := readArchive(t, name)
 	for name, want := range map[string]string{"dfs/status.json": "amber-otter", "dfs/events.json": `"schema":1`,
 		"dfs/goroutines.txt": "goroutine profile", "dfs/version.txt": "dfsctl"} {
 		if !strings.Contains(found[name], want) {
@@ -63,27 +63,28 @@ func TestBundle(t *testing.T) {
 		}
 	}
 
-	if code, _, _ := b.ctl(t, "bundle", name, "--data", b.data); code != cli.Conflict {
+	if code, _, _ := p.runCtl(t, "bundle", name, "--data", p.data); code != cli.Conflict {
 		t.Errorf("over a file: exit code %d", code)
 	}
 }
 
 // Help is needed most when the daemon does not start.
 func TestBundleWithoutADaemon(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	data := t.TempDir()
 	name := filepath.Join(t.TempDir(), "help.tar.gz")
-	if code, _, errs := b.ctl(t, "bundle", name, "--data", data); code == 0 || !strings.Contains(errs, "dfsd join") {
+	if code, _, errs := p.runCtl(t, "bundle", name, "--data", data); code == 0 || !strings.Contains(errs, "dfsd join") {
 		t.Errorf("a directory without a peer: %d %q", code, errs)
 	}
 
 	if err := os.Mkdir(filepath.Join(data, "identity"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if code, _, errs := b.ctl(t, "bundle", name, "--data", data); code != 0 || !strings.Contains(errs, "not answer") {
+	if code, _, errs := p.runCtl(t, "bundle", name, "--data", data); code != 0 ||
+		!strings.Contains(errs, "not answer") {
 		t.Fatalf("%d %q", code, errs)
 	}
-	if found := unpacked(t, name); found["dfs/status.txt"] == "" || found["dfs/version.txt"] == "" {
+	if found := readArchive(t, name); found["dfs/status.txt"] == "" || found["dfs/version.txt"] == "" {
 		t.Errorf("%q", found)
 	}
 }
@@ -96,14 +97,14 @@ func TestMetricsWithoutNames(t *testing.T) {
 }
 
 func TestTop(t *testing.T) {
-	b := serve(t)
-	code, out, errs := b.ctl(t, "top", "--data", b.data)
+	p := startFakePeer(t)
+	code, out, errs := p.runCtl(t, "top", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\ntasks: unknown (") ||
 		!strings.Contains(out, "host-a") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 
-	code, out, _ = b.ctl(t, "top", "--data", b.data, "--json")
+	code, out, _ = p.runCtl(t, "top", "--data", p.data, "--json")
 	var doc topReport
 	if err := json.Unmarshal([]byte(out), &doc); err != nil || code != 0 || len(doc.Status.Peers) == 0 {
 		t.Errorf("%d %v %s", code, err, out)

@@ -15,32 +15,32 @@ import (
 	"dfs/cmd/internal/host/mounttab"
 )
 
-// several is a machine with fake peers. Each has its index in its cluster's name, so that the status shows who
+// fakePeerGroup is a machine with fake peers. Each has its index in its cluster's name, so that the status shows who
 // answered.
-type several []bench
+type fakePeerGroup []fakePeer
 
-// serveSeveral starts a peer for each of clusters. Equal letters are one cluster.
-func serveSeveral(t *testing.T, clusters string) (all several) {
+// startFakePeers starts a peer for each of clusters. Equal letters are one cluster.
+func startFakePeers(t *testing.T, clusters string) (all fakePeerGroup) {
 	t.Helper()
 	for i, letter := range []byte(clusters) {
-		b := serve(t)
-		b.fake.Change(func(s *admin.Status) { s.Cluster.Name = "via-" + string(rune('0'+i)) })
-		dir := filepath.Join(b.data, "identity")
+		p := startFakePeer(t)
+		p.fake.Change(func(s *admin.Status) { s.Cluster.Name = "via-" + string(rune('0'+i)) })
+		dir := filepath.Join(p.data, "identity")
 		member := fmt.Sprintf(`{"schema": 1, "id": %q}`, identity.ClusterID{letter})
 		if err := errors.Join(os.Mkdir(dir, 0o700),
 			os.WriteFile(filepath.Join(dir, "cluster.json"), []byte(member), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		all = append(all, b)
+		all = append(all, p)
 	}
 	return all
 }
 
-func (all several) ctl(t *testing.T, args ...string) (code int, output string) {
+func (all fakePeerGroup) runCtl(t *testing.T, args ...string) (code int, output string) {
 	t.Helper()
 	var mounts []mounttab.Mount
-	for _, b := range all {
-		mounts = append(mounts, mounttab.Mount{Point: b.mnt, Data: b.data})
+	for _, p := range all {
+		mounts = append(mounts, mounttab.Mount{Point: p.mnt, Data: p.data})
 	}
 	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
 	var both bytes.Buffer
@@ -51,34 +51,34 @@ func (all several) ctl(t *testing.T, args ...string) (code int, output string) {
 	return code, both.String()
 }
 
-func (all several) want(t *testing.T, text string, args ...string) {
+func (all fakePeerGroup) expectOutput(t *testing.T, text string, args ...string) {
 	t.Helper()
-	if _, out := all.ctl(t, args...); !strings.Contains(out, text) {
+	if _, out := all.runCtl(t, args...); !strings.Contains(out, text) {
 		t.Errorf("%q: want %q: %s", args, text, out)
 	}
 }
 
 func TestOneOfSeveralPeersIsAsked(t *testing.T) {
-	all := serveSeveral(t, "aaa")
-	all.want(t, "via-0 is healthy", "status")
-	all.want(t, "healthy\n", "wait", "healthy")
+	all := startFakePeers(t, "aaa")
+	all.expectOutput(t, "via-0 is healthy", "status")
+	all.expectOutput(t, "healthy\n", "wait", "healthy")
 	all[0].fake.Change(func(s *admin.Status) { s.Self.Ready = false })
-	all.want(t, "via-1 is healthy", "status")
+	all.expectOutput(t, "via-1 is healthy", "status")
 	all[1].fake.Change(func(s *admin.Status) { s.Peers = []admin.PeerStatus{{ID: s.Self.ID, Role: "reader"}} })
-	all.want(t, "via-2 is healthy", "status")
-	all.want(t, "via-0 is healthy", "status", "--data", all[0].data)
+	all.expectOutput(t, "via-2 is healthy", "status")
+	all.expectOutput(t, "via-0 is healthy", "status", "--data", all[0].data)
 
 	// These commands are about the peer that is asked.
 	for _, args := range []string{"wait ready", "bundle", "cluster recover", "run --confidential -- true"} {
-		all.want(t, "several peers run here", strings.Fields(args)...)
+		all.expectOutput(t, "several peers run here", strings.Fields(args)...)
 	}
-	all.want(t, "next: dfsctl run --data "+all[0].data+" --confidential -- echo 'a b', or",
+	all.expectOutput(t, "next: dfsctl run --data "+all[0].data+" --confidential -- echo 'a b', or",
 		"run", "--confidential", "--", "echo", "a b")
 }
 
 // The fake peers have no control plane, so the error tells which one was asked.
 func TestPathOfATaskChoosesThePeer(t *testing.T) {
-	all := serveSeveral(t, "ab")
+	all := startFakePeers(t, "ab")
 	inside, outside := filepath.Join(all[1].mnt, "x.py"), filepath.Join(t.TempDir(), "x.py")
 	for _, file := range []string{inside, outside} {
 		if err := os.WriteFile(file, []byte(`{"program": "print(1)"}`), 0o644); err != nil {
@@ -86,16 +86,16 @@ func TestPathOfATaskChoosesThePeer(t *testing.T) {
 		}
 	}
 
-	all.want(t, "several peers run here", "status")
-	all.want(t, "several peers run here", "run", outside)
+	all.expectOutput(t, "several peers run here", "status")
+	all.expectOutput(t, "several peers run here", "run", outside)
 	for _, args := range [][]string{{"run", inside}, {"run", "--", inside}, {"run", "--input", inside, outside},
 		{"run", "--out", inside, outside}, {"task", "batch", inside}} {
-		all.want(t, "no control plane runs on "+all[1].data, args...)
+		all.expectOutput(t, "no control plane runs on "+all[1].data, args...)
 	}
 
-	all.want(t, "no control plane runs on "+all[0].data, "run", "--data", all[0].data, inside)
+	all.expectOutput(t, "no control plane runs on "+all[0].data, "run", "--data", all[0].data, inside)
 	t.Chdir(all[0].mnt)
-	all.want(t, "no control plane runs on "+all[0].data, "run", inside)
+	all.expectOutput(t, "no control plane runs on "+all[0].data, "run", inside)
 }
 
 // A link from outside stands for its target only where a shell would enter it, or if that is the whole drive.
@@ -127,7 +127,7 @@ func TestClusterCommandsExist(t *testing.T) {
 }
 
 func TestSuggestions(t *testing.T) {
-	all := several{serve(t)}
+	all := fakePeerGroup{startFakePeer(t)}
 	for args, next := range map[string]string{
 		"df":      "dfsctl status for the space",
 		"logs":    "dfsctl events;",
@@ -166,11 +166,11 @@ func TestSuggestions(t *testing.T) {
 		"list": "dfsctl --help\n", "dd": "dfsctl --help\n", "pop": "dfsctl --help\n",
 		"lesson": "dfsctl --help\n", "rink": "dfsctl --help\n", "tag": "dfsctl --help\n",
 	} {
-		all.want(t, "\nnext: "+next, strings.Fields(args)...)
+		all.expectOutput(t, "\nnext: "+next, strings.Fields(args)...)
 	}
 
-	if code, out := all.ctl(t, "version"); code != 0 || !strings.HasPrefix(out, "dfsctl "+cli.Version+" ") {
+	if code, out := all.runCtl(t, "version"); code != 0 || !strings.HasPrefix(out, "dfsctl "+cli.Version+" ") {
 		t.Errorf("version: %d %s", code, out)
 	}
-	all.want(t, `"version":"`, "--json", "version")
+	all.expectOutput(t, `"version":"`, "--json", "version")
 }

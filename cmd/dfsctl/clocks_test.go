@@ -10,34 +10,34 @@ import (
 	"dfs/cluster/admin/admintest"
 )
 
-// withoutHistory is a peer on which no restore finds anything.
-type withoutHistory struct{ *admintest.Fake }
+// peerWithoutHistory is a peer on which no restore finds anything.
+type peerWithoutHistory struct{ *admintest.Fake }
 
-func (withoutHistory) RestoreVersions(_ context.Context, ask admin.VersionAsk) (admin.VersionsRestored, error) {
+func (peerWithoutHistory) RestoreVersions(_ context.Context, ask admin.VersionAsk) (admin.VersionsRestored, error) {
 	return admin.VersionsRestored{Path: ask.Path, Directory: true, DryRun: ask.DryRun, Unchanged: 1}, nil
 }
 
-func (withoutHistory) Sources(context.Context, admin.VersionAsk) (admin.Sources, error) {
+func (peerWithoutHistory) Sources(context.Context, admin.VersionAsk) (admin.Sources, error) {
 	return admin.Sources{Missing: true}, nil
 }
 
 func TestStatusAndRestoreNameAWrongClock(t *testing.T) {
-	b := serveAs(t, func(f *admintest.Fake) admin.ManagedPeer { return withoutHistory{f} })
+	p := startCustomFakePeer(t, func(f *admintest.Fake) admin.ManagedPeer { return peerWithoutHistory{f} })
 	for _, args := range [][]string{
-		{"status", "--data", b.data},
-		{"restore", b.mnt, "--at", "10 minutes ago"},
-		{"restore", b.mnt, "--at", "10 minutes ago", "--json"},
-		{"restore", filepath.Join(b.mnt, "removed")},
+		{"status", "--data", p.data},
+		{"restore", p.mnt, "--at", "10 minutes ago"},
+		{"restore", p.mnt, "--at", "10 minutes ago", "--json"},
+		{"restore", filepath.Join(p.mnt, "removed")},
 	} {
-		b.fake.Change(func(s *admin.Status) { s.Cluster.ClockProblem = "" })
-		usualCode, out, errs := b.ctl(t, args...)
+		p.fake.Change(func(s *admin.Status) { s.Cluster.ClockProblem = "" })
+		usualCode, out, errs := p.runCtl(t, args...)
 		if strings.Contains(out+errs, "changes get the time") {
 			t.Errorf("%q, with equal clocks: %s%s", args, out, errs)
 		}
 
 		const problem = "the clock of desk is 2h0m0s behind that of server"
-		b.fake.Change(func(s *admin.Status) { s.Cluster.ClockProblem = problem })
-		code, out, errs := b.ctl(t, args...)
+		p.fake.Change(func(s *admin.Status) { s.Cluster.ClockProblem = problem })
+		code, out, errs := p.runCtl(t, args...)
 		shown := errs
 		if args[0] == "status" {
 			shown = out

@@ -18,8 +18,10 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-// ctlFrom runs dfsctl with in as its standard input.
-func (s sidecar) ctlFrom(ctx context.Context, in io.Reader, shown io.Writer, args ...string) (code int) {
+// runCtlWithStreams runs dfsctl with in as its standard input.
+func (s sidecarFixture) runCtlWithStreams(
+	ctx context.Context, in io.Reader, shown io.Writer, args ...string,
+) (code int) {
 	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
 	c.SetIn(in)
 	c.SetOut(shown)
@@ -30,16 +32,16 @@ func (s sidecar) ctlFrom(ctx context.Context, in io.Reader, shown io.Writer, arg
 
 func TestAReadErrorIsNotTheEndOfInput(t *testing.T) {
 	s := newSidecar(t)
-	s.commands()
+	s.skipWithoutSandbox()
 	for _, test := range []struct {
 		err  error
 		code int
 		text string
 	}{{syscall.EIO, runFailed, "cannot read all of standard input"}, {syscall.EBADF, 0, "complete"}} {
-		var shown screen
+		var shown outputBuffer
 		in := io.MultiReader(strings.NewReader("half"), iotest.ErrReader(test.err))
-		code := s.ctlFrom(t.Context(), in, &shown, "run", "-i", "--", "sh", "-c", "cat && echo complete")
-		if code != test.code || !shown.shows(test.text)() || shown.shows("complete")() != (code == 0) {
+		code := s.runCtlWithStreams(t.Context(), in, &shown, "run", "-i", "--", "sh", "-c", "cat && echo complete")
+		if code != test.code || !shown.containsFunc(test.text)() || shown.containsFunc("complete")() != (code == 0) {
 			t.Errorf("%v: exit code %d: %s", test.err, code, &shown.text)
 		}
 	}
@@ -48,22 +50,22 @@ func TestAReadErrorIsNotTheEndOfInput(t *testing.T) {
 // Ctrl-C also ends the program before dfsctl in a pipeline. This task outlives TERM, so it would see a false end.
 func TestCtrlCIsNotTheEndOfInput(t *testing.T) {
 	s := newSidecar(t)
-	s.commands()
+	s.skipWithoutSandbox()
 	ctx, interrupt := context.WithCancel(t.Context())
 	in := readerFunc(func([]byte) (int, error) {
 		<-ctx.Done()
 		return 0, io.EOF
 	})
 
-	var shown screen
+	var shown outputBuffer
 	ended := make(chan int)
 	go func() {
-		ended <- s.ctlFrom(ctx, in, &shown, "run", "-i", "--grace", "1s", "--", "sh", "-c",
+		ended <- s.runCtlWithStreams(ctx, in, &shown, "run", "-i", "--grace", "1s", "--", "sh", "-c",
 			"trap '' TERM; echo begun; cat; echo complete")
 	}()
-	until(t, shown.shows("begun"))
+	waitUntil(t, shown.containsFunc("begun"))
 	interrupt()
-	if code := <-ended; code != exitInterrupted || shown.shows("complete")() {
+	if code := <-ended; code != exitInterrupted || shown.containsFunc("complete")() {
 		t.Errorf("exit code %d: %s", code, &shown.text)
 	}
 }
@@ -78,9 +80,9 @@ func TestCtrlCEndsTheWaitForInput(t *testing.T) {
 			return 0, io.EOF
 		})
 
-		var shown screen
-		code := s.ctlFrom(ctx, silentTerminal, &shown, strings.Fields(command)...)
-		if code == 0 || !shown.shows("interrupted")() {
+		var shown outputBuffer
+		code := s.runCtlWithStreams(ctx, silentTerminal, &shown, strings.Fields(command)...)
+		if code == 0 || !shown.containsFunc("interrupted")() {
 			t.Errorf("%s: exit code %d: %s", command, code, &shown.text)
 		}
 	}
@@ -95,16 +97,16 @@ func TestCtrlCEndsTheWaitForANamedPipe(t *testing.T) {
 		}
 
 		ctx, interrupt := context.WithCancel(t.Context())
-		var shown screen
+		var shown outputBuffer
 		ended := make(chan int)
-		go func() { ended <- s.ctlFrom(ctx, nil, &shown, append(strings.Fields(command), pipe)...) }()
+		go func() { ended <- s.runCtlWithStreams(ctx, nil, &shown, append(strings.Fields(command), pipe)...) }()
 		silentWriter, err := os.OpenFile(pipe, os.O_WRONLY, 0) // returns once dfsctl has opened the pipe
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		interrupt()
-		until(t, shown.shows("interrupted"))
+		waitUntil(t, shown.containsFunc("interrupted"))
 		if code := <-ended; code == 0 {
 			t.Errorf("%s: exit code 0: %s", command, &shown.text)
 		}
@@ -122,13 +124,14 @@ func (w interruptingWriter) Write(p []byte) (int, error) {
 
 func TestInterruptWhileSubmitting(t *testing.T) {
 	s := newSidecar(t)
-	forever := script(t, "def main():\n    for i in range(1000000000):\n        pass\n")
+	forever := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
 
 	// The note about the variable comes between reading the program and submitting it.
 	ctx, interrupt := context.WithCancel(t.Context())
-	code := s.ctlFrom(ctx, nil, interruptingWriter{interrupt}, "run", "--env", "UNSET", "--function", "main", forever)
+	code := s.runCtlWithStreams(ctx, nil, interruptingWriter{interrupt},
+		"run", "--env", "UNSET", "--function", "main", forever)
 	if code != runCancelled {
 		t.Error(code)
 	}
-	s.want(0, "0 tasks wait or run\n", "task", "list")
+	s.expectOutput(0, "0 tasks wait or run\n", "task", "list")
 }

@@ -13,16 +13,16 @@ func TestRemoveFindsTheParentOfALinksTarget(t *testing.T) {
 		t.Skip("Windows resolves .. before links")
 	}
 	for dir, typed := range map[string]string{"/": "link/../x", "/link": "../x"} {
-		b := serve(t)
-		meant, other := b.mnt+"/a/x", b.mnt+"/x"
-		err := errors.Join(os.MkdirAll(b.mnt+"/a/b", 0o700), os.Symlink("a/b", b.mnt+"/link"),
+		p := startFakePeer(t)
+		meant, other := p.mnt+"/a/x", p.mnt+"/x"
+		err := errors.Join(os.MkdirAll(p.mnt+"/a/b", 0o700), os.Symlink("a/b", p.mnt+"/link"),
 			os.WriteFile(meant, nil, 0o600), os.WriteFile(other, nil, 0o600))
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		t.Chdir(b.mnt + dir)
-		_, out, errs := b.ctl(t, "file", "remove", "--force", typed)
+		t.Chdir(p.mnt + dir)
+		_, out, errs := p.runCtl(t, "file", "remove", "--force", typed)
 		_, meantErr := os.Stat(meant)
 		_, otherErr := os.Stat(other)
 		if !errors.Is(meantErr, fs.ErrNotExist) || otherErr != nil {

@@ -13,13 +13,13 @@ import (
 	"dfs/net/fault"
 )
 
-// ruined is a peer with 12,000 damaged files. The last one of each part has a second range in the next part.
-type ruined struct {
+// damagedPeer is a peer with 12,000 damaged files. The last one of each part has a second range in the next part.
+type damagedPeer struct {
 	*admintest.Fake
-	end error
+	finalErr error
 }
 
-func (r ruined) FsckParts(_ context.Context, _ string, _ bool, send func(admin.FsckPart) error) error {
+func (peer damagedPeer) FsckParts(_ context.Context, _ string, _ bool, send func(admin.FsckPart) error) error {
 	var p admin.FsckPart
 	for range 12 {
 		for range 1000 {
@@ -32,12 +32,12 @@ func (r ruined) FsckParts(_ context.Context, _ string, _ bool, send func(admin.F
 		p.Continues = true
 		p.Damaged = p.Damaged[:1]
 	}
-	return r.end
+	return peer.finalErr
 }
 
 func TestFsckCountsAndListsAllFiles(t *testing.T) {
-	b := serveAs(t, func(f *admintest.Fake) admin.ManagedPeer { return ruined{Fake: f} })
-	code, out, errs := b.ctl(t, "fsck", b.mnt)
+	p := startCustomFakePeer(t, func(f *admintest.Fake) admin.ManagedPeer { return damagedPeer{Fake: f} })
+	code, out, errs := p.runCtl(t, "fsck", p.mnt)
 	first, _, _ := strings.Cut(strings.ReplaceAll(out, ",", ""), "\n")
 	if code != cli.Degraded || !strings.Contains(first, "12000 files cannot") || !strings.Contains(errs, "--all") {
 		t.Errorf("%d %q %q", code, first, errs)
@@ -48,7 +48,7 @@ func TestFsckCountsAndListsAllFiles(t *testing.T) {
 
 	for flag, listed := range map[string]int{"--quick": 10_000, "--all": 12_000} {
 		var doc admin.Fsck
-		code, out, _ := b.ctl(t, "fsck", b.mnt, "--json", flag)
+		code, out, _ := p.runCtl(t, "fsck", p.mnt, "--json", flag)
 		if err := json.Unmarshal([]byte(out), &doc); err != nil || code != cli.Degraded || doc.Schema != 1 ||
 			len(doc.Damaged) != listed || doc.DamagedFiles != 12_000 || doc.More != (listed < 12_000) {
 			t.Fatalf("%s: %d, %d of %d files (%v)", flag, code, len(doc.Damaged), doc.DamagedFiles, err)
@@ -60,10 +60,10 @@ func TestFsckCountsAndListsAllFiles(t *testing.T) {
 }
 
 func TestFsckThatBreaksOffHasNoResult(t *testing.T) {
-	b := serveAs(t, func(f *admintest.Fake) admin.ManagedPeer {
-		return ruined{f, fault.New("map", fault.Corrupt, "rotten")}
+	p := startCustomFakePeer(t, func(f *admintest.Fake) admin.ManagedPeer {
+		return damagedPeer{f, fault.New("map", fault.Corrupt, "rotten")}
 	})
-	if code, out, errs := b.ctl(t, "fsck", b.mnt); code == 0 || out != "" || !strings.Contains(errs, "rotten") {
+	if code, out, errs := p.runCtl(t, "fsck", p.mnt); code == 0 || out != "" || !strings.Contains(errs, "rotten") {
 		t.Errorf("%d %.80q %q", code, out, errs)
 	}
 }

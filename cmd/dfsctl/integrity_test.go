@@ -11,14 +11,14 @@ import (
 )
 
 func TestScrub(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	for verb, want := range map[string]string{"start": "running", "status": "idle", "pause": "paused"} {
-		code, out, errs := b.ctl(t, "scrub", verb, "--data", b.data)
-		if code != 0 || b.fake.Scrubbed() != verb || !strings.Contains(out, want) || !strings.Contains(out, "host-a") {
+		code, out, errs := p.runCtl(t, "scrub", verb, "--data", p.data)
+		if code != 0 || p.fake.Scrubbed() != verb || !strings.Contains(out, want) || !strings.Contains(out, "host-a") {
 			t.Errorf("%s: %d %q %q", verb, code, out, errs)
 		}
 
-		code, out, _ = b.ctl(t, "scrub", verb, "--data", b.data, "--json")
+		code, out, _ = p.runCtl(t, "scrub", verb, "--data", p.data, "--json")
 		var doc admin.Scrub
 		if err := json.Unmarshal([]byte(out), &doc); err != nil || code != 0 || doc.Schema != 1 ||
 			doc.Peers[0].State != want || doc.Peers[0].Rotten != 2 {
@@ -28,22 +28,22 @@ func TestScrub(t *testing.T) {
 }
 
 func TestRepairStatus(t *testing.T) {
-	b := serve(t)
-	code, out, errs := b.ctl(t, "repair", "status", "--data", b.data)
+	p := startFakePeer(t)
+	code, out, errs := p.runCtl(t, "repair", "status", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "nothing to repair\n") || errs != "" {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 
-	b.fake.Change(func(s *admin.Status) {
+	p.fake.Change(func(s *admin.Status) {
 		s.Repair.BadReplicas = 3
 		s.Repair.DamagedReplicas = 1
 	})
-	if _, out, _ = b.ctl(t, "repair", "status", "--data", b.data); !strings.HasPrefix(out,
+	if _, out, _ = p.runCtl(t, "repair", "status", "--data", p.data); !strings.HasPrefix(out,
 		"rotten or missing replicas: 3, of which 1") {
 		t.Errorf("%q", out)
 	}
 
-	_, out, _ = b.ctl(t, "repair", "status", "--data", b.data, "--json")
+	_, out, _ = p.runCtl(t, "repair", "status", "--data", p.data, "--json")
 	var doc struct {
 		Schema int
 		Repair admin.RepairStatus
@@ -56,19 +56,19 @@ func TestRepairStatus(t *testing.T) {
 }
 
 func TestFsckListsDamagedFiles(t *testing.T) {
-	b := serve(t)
-	if code, out, errs := b.ctl(t, "fsck", b.mnt); code != 0 || !strings.Contains(out, "all can be read") {
+	p := startFakePeer(t)
+	if code, out, errs := p.runCtl(t, "fsck", p.mnt); code != 0 || !strings.Contains(out, "all can be read") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 
-	b.fake.SetDamaged(admin.DamagedFile{Path: "/a\n.txt", Ino: 2,
+	p.fake.SetDamaged(admin.DamagedFile{Path: "/a\n.txt", Ino: 2,
 		Ranges: []admin.DamagedRange{{Offset: 512, Bytes: 1024, State: "damaged"}}})
-	code, out, _ := b.ctl(t, "fsck", "--data", b.data)
+	code, out, _ := p.runCtl(t, "fsck", "--data", p.data)
 	if code != cli.Degraded || !strings.Contains(out, `"/a\n.txt"`) || !strings.Contains(out, "512") {
 		t.Errorf("%d %q", code, out)
 	}
 
-	code, out, _ = b.ctl(t, "fsck", b.mnt+admintest.File, "--quick", "--json")
+	code, out, _ = p.runCtl(t, "fsck", p.mnt+admintest.File, "--quick", "--json")
 	var doc admin.Fsck
 	if err := json.Unmarshal([]byte(out), &doc); err != nil || code != cli.Degraded || doc.Schema != 1 ||
 		len(doc.Damaged) != 1 || doc.Path != admintest.File {
@@ -77,8 +77,9 @@ func TestFsckListsDamagedFiles(t *testing.T) {
 }
 
 func TestEvents(t *testing.T) {
-	b := serve(t)
-	if code, out, errs := b.ctl(t, "events", "--data", b.data); code != 0 || !strings.Contains(out, "replica rotten") {
+	p := startFakePeer(t)
+	if code, out, errs := p.runCtl(t, "events", "--data", p.data); code != 0 ||
+		!strings.Contains(out, "replica rotten") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 }

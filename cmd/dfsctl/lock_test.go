@@ -9,7 +9,7 @@ import (
 )
 
 func TestLockList(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	const head = "1 locks held, 1 waited for\n"
 	for _, c := range []struct {
 		args []string
@@ -24,20 +24,20 @@ inode 2  waiting  range  shared     all    host-a  43
 /a.txt  waiting  range  shared     all    host-a  43
 `},
 	} {
-		code, out, errs := b.ctl(t, append([]string{"lock", "list", "--data", b.data}, c.args...)...)
+		code, out, errs := p.runCtl(t, append([]string{"lock", "list", "--data", p.data}, c.args...)...)
 		if code != 0 || out != c.want {
 			t.Errorf("%v: %d\n%s\n%s", c.args, code, out, errs)
 		}
 	}
 
-	code, out, _ := b.ctl(t, "lock", "list", "--json", "--data", b.data)
+	code, out, _ := p.runCtl(t, "lock", "list", "--json", "--data", p.data)
 	var doc admin.Locks
 	if err := json.Unmarshal([]byte(out), &doc); code != 0 || err != nil || doc.Schema != 1 || len(doc.Files) != 1 ||
 		doc.Files[0].Held[0].Length != 5 {
 		t.Errorf("%d %q: %+v, %v", code, out, doc, err)
 	}
 
-	if code, _, _ = b.ctl(t, "lock", "list", "/none", "--data", b.data); code != 3 {
+	if code, _, _ = p.runCtl(t, "lock", "list", "/none", "--data", p.data); code != 3 {
 		t.Errorf("exit code %d", code)
 	}
 }

@@ -16,44 +16,44 @@ import (
 	"dfs/cmd/internal/host/peerconf"
 )
 
-// bench is a fake peer with a directory that counts as its mount.
-type bench struct {
+// fakePeer is a fake peer with a directory that counts as its mount.
+type fakePeer struct {
 	fake      *admintest.Fake
 	data, mnt string
 }
 
-func serve(t *testing.T) bench {
-	return serveAs(t, func(f *admintest.Fake) admin.ManagedPeer { return f })
+func startFakePeer(t *testing.T) fakePeer {
+	return startCustomFakePeer(t, func(f *admintest.Fake) admin.ManagedPeer { return f })
 }
 
-// serveAs is serve for a peer that adds methods to the fake.
-func serveAs(t *testing.T, peer func(*admintest.Fake) admin.ManagedPeer) bench {
+// startCustomFakePeer is serve for a peer that adds methods to the fake.
+func startCustomFakePeer(t *testing.T, peer func(*admintest.Fake) admin.ManagedPeer) fakePeer {
 	t.Helper()
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("DFS_DATA", "")
-	b := bench{data: t.TempDir(), mnt: t.TempDir()}
-	b.fake = admintest.New(b.data, b.mnt)
-	s, err := admin.NewServer(admin.Options{Data: b.data})
+	p := fakePeer{data: t.TempDir(), mnt: t.TempDir()}
+	p.fake = admintest.New(p.data, p.mnt)
+	s, err := admin.NewServer(admin.Options{Data: p.data})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx, peer(b.fake)) }()
+	go func() { ended <- s.Run(ctx, peer(p.fake)) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
 	})
-	return b
+	return p
 }
 
-func (b bench) ctl(t *testing.T, args ...string) (code int, stdout, stderr string) {
+func (p fakePeer) runCtl(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) {
-		return []mounttab.Mount{{Point: b.mnt, Data: b.data}},
+		return []mounttab.Mount{{Point: p.mnt, Data: p.data}},
 			nil
 	}})
 	var out, errs bytes.Buffer
@@ -65,64 +65,64 @@ func (b bench) ctl(t *testing.T, args ...string) (code int, stdout, stderr strin
 }
 
 func TestStatus(t *testing.T) {
-	b := serve(t)
-	code, out, errs := b.ctl(t, "status", "--data", b.data)
+	p := startFakePeer(t)
+	code, out, errs := p.runCtl(t, "status", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") || errs != "" {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 
-	code, out, _ = b.ctl(t, "status", "--data", b.data, "--json")
+	code, out, _ = p.runCtl(t, "status", "--data", p.data, "--json")
 	var st admin.Status
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != 0 || st.Schema != 1 {
 		t.Errorf("%d %v %s", code, err, out)
 	}
 
-	b.fake.Change(func(s *admin.Status) {
+	p.fake.Change(func(s *admin.Status) {
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = "host-b is away"
 	})
-	code, out, errs = b.ctl(t, "status", "--data", b.data, "--json")
+	code, out, errs = p.runCtl(t, "status", "--data", p.data, "--json")
 	if err := json.Unmarshal([]byte(out), &st); err != nil || code != cli.Degraded || st.Cluster.Reason == "" ||
 		errs != "" {
 		t.Errorf("degraded: %d %v %s %s", code, err, out, errs)
 	}
 
-	b.fake.Change(func(s *admin.Status) {
+	p.fake.Change(func(s *admin.Status) {
 		s.Cluster.Health = admin.Healthy
 		s.Cluster.Reason = ""
 		s.Cluster.FormatLevel = 1
 		s.Cluster.FormatReason = "host-b runs an older dfs"
 	})
-	if code, out, errs = b.ctl(t, "status", "--data", b.data); code != 0 ||
+	if code, out, errs = p.runCtl(t, "status", "--data", p.data); code != 0 ||
 		!strings.Contains(out, "\nformat level 1: host-b runs an older dfs\n") {
 		t.Errorf("held back: %d %q %q", code, out, errs)
 	}
 
-	b.fake.Change(func(s *admin.Status) {
+	p.fake.Change(func(s *admin.Status) {
 		s.Cluster.DataKey = 1
 		s.Peers = []admin.PeerStatus{{Name: "a", PrivateKey: admin.KeyPlain}, {Name: "b", PrivateKey: admin.KeyLocked},
 			{Name: "old"}, {Name: "c", PrivateKey: admin.KeyPlain}}
 	})
-	if _, out, _ = b.ctl(t, "status", "--data", b.data); !strings.Contains(out, "a key file on b\n") ||
+	if _, out, _ = p.runCtl(t, "status", "--data", p.data); !strings.Contains(out, "a key file on b\n") ||
 		!strings.Contains(out, "the files on a, c, because the key is stored there too (dfsd lock protects it)\n") {
 		t.Errorf("private keys: %s", out)
 	}
 
-	b.fake.Change(func(s *admin.Status) { s.Space = &admin.SpaceStatus{UsedBytes: 2500, FreeBytes: 63_400_000_000} })
-	_, out, _ = b.ctl(t, "status", "--data", b.data)
+	p.fake.Change(func(s *admin.Status) { s.Space = &admin.SpaceStatus{UsedBytes: 2500, FreeBytes: 63_400_000_000} })
+	_, out, _ = p.runCtl(t, "status", "--data", p.data)
 	if !strings.Contains(out, "\nspace for files: 63.4 GB free, 2.5 kB used\n") {
 		t.Errorf("space: %s", out)
 	}
 }
 
 func TestPathSelectsTheCluster(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	link := filepath.Join(t.TempDir(), "link")
-	if err := os.Symlink(b.mnt, link); err != nil {
+	if err := os.Symlink(p.mnt, link); err != nil {
 		t.Skip("no symlinks here: ", err)
 	}
-	for _, path := range []string{b.mnt + "/a.txt", link + "/a.txt", filepath.Join(b.mnt, "x", "..", "a.txt")} {
-		code, out, errs := b.ctl(t, "where", path, "--json")
+	for _, path := range []string{p.mnt + "/a.txt", link + "/a.txt", filepath.Join(p.mnt, "x", "..", "a.txt")} {
+		code, out, errs := p.runCtl(t, "where", path, "--json")
 		var w admin.Where
 		if err := json.Unmarshal([]byte(out), &w); err != nil || code != 0 || w.Path != "/a.txt" ||
 			len(w.Extents) != 1 {
@@ -130,93 +130,95 @@ func TestPathSelectsTheCluster(t *testing.T) {
 		}
 	}
 
-	if code, _, errs := b.ctl(t, "where", b.mnt+"/none"); code != cli.NotFound ||
+	if code, _, errs := p.runCtl(t, "where", p.mnt+"/none"); code != cli.NotFound ||
 		!strings.Contains(errs, "/none: does not exist\n") {
 		t.Errorf("missing file: %d %s", code, errs)
 	}
-	if code, out, _ := b.ctl(t, "stat", "/a.txt", "--data", b.data); code != 0 ||
+	if code, out, _ := p.runCtl(t, "stat", "/a.txt", "--data", p.data); code != 0 ||
 		!strings.HasPrefix(out, "/a.txt: file, 5 bytes") {
 		t.Errorf("path of the drive: %d %s", code, out)
 	}
-	if code, out, _ := b.ctl(t, "where", b.mnt+"/a.txt"); code != 0 || !strings.Contains(out, "host-a") {
+	if code, out, _ := p.runCtl(t, "where", p.mnt+"/a.txt"); code != 0 || !strings.Contains(out, "host-a") {
 		t.Errorf("names of peers: %d %s", code, out)
 	}
 }
 
 func TestLayout(t *testing.T) {
-	b := serve(t)
-	if code, out, _ := b.ctl(t, "layout", "set", b.mnt, "copies=3"); code != 0 || !strings.HasPrefix(out, "copies=3,") {
+	p := startFakePeer(t)
+	if code, out, _ := p.runCtl(t, "layout", "set", p.mnt, "copies=3"); code != 0 ||
+		!strings.HasPrefix(out, "copies=3,") {
 		t.Errorf("%d %s", code, out)
 	}
-	if code, out, _ := b.ctl(t, "layout", "get", b.mnt, "--json"); code != 0 || !strings.Contains(out, `"schema":1`) {
+	if code, out, _ := p.runCtl(t, "layout", "get", p.mnt, "--json"); code != 0 ||
+		!strings.Contains(out, `"schema":1`) {
 		t.Errorf("%d %s", code, out)
 	}
-	if code, _, errs := b.ctl(t, "layout", "set", b.mnt, "wrong"); code != cli.Usage ||
+	if code, _, errs := p.runCtl(t, "layout", "set", p.mnt, "wrong"); code != cli.Usage ||
 		!strings.Contains(errs, "next: ") {
 		t.Errorf("%d %s", code, errs)
 	}
 }
 
 func TestTokens(t *testing.T) {
-	b := serve(t)
-	code, out, _ := b.ctl(t, "token", "create", "--ttl", "2d", "--uses", "3", "--data", b.data)
+	p := startFakePeer(t)
+	code, out, _ := p.runCtl(t, "token", "create", "--ttl", "2d", "--uses", "3", "--data", p.data)
 	if code != 0 || out != "dfs1secret1\n" {
 		t.Errorf("%d %q", code, out)
 	}
 
-	code, out, _ = b.ctl(t, "token", "list", "--data", b.data, "--json")
+	code, out, _ = p.runCtl(t, "token", "list", "--data", p.data, "--json")
 	if code != 0 || !strings.Contains(out, `"id":"t1"`) || strings.Contains(out, "secret") {
 		t.Errorf("%d %q", code, out)
 	}
 
-	if code, _, _ := b.ctl(t, "token", "revoke", "t1", "--data", b.data); code != 0 {
+	if code, _, _ := p.runCtl(t, "token", "revoke", "t1", "--data", p.data); code != 0 {
 		t.Error(code)
 	}
-	if code, _, errs := b.ctl(t, "token", "revoke", "t1", "--data", b.data); code != cli.NotFound ||
+	if code, _, errs := p.runCtl(t, "token", "revoke", "t1", "--data", p.data); code != cli.NotFound ||
 		!strings.Contains(errs, "next: dfsctl token list") {
 		t.Errorf("%d %s", code, errs)
 	}
 
 	for _, args := range [][]string{{"--ttl", "0s"}, {"--ttl", "x"}, {"--uses", "-1"}, {"--uses", "x"}} {
-		if code, _, _ := b.ctl(t,
-			append([]string{"token", "create", "--data", b.data}, args...)...); code != cli.Usage {
+		if code, _, _ := p.runCtl(t,
+			append([]string{"token", "create", "--data", p.data}, args...)...); code != cli.Usage {
 			t.Errorf("%v: %d", args, code)
 		}
 	}
 }
 
 func TestWait(t *testing.T) {
-	b := serve(t)
-	if code, out, _ := b.ctl(t, "wait", "healthy", "--data", b.data); code != 0 || out != "healthy\n" {
+	p := startFakePeer(t)
+	if code, out, _ := p.runCtl(t, "wait", "healthy", "--data", p.data); code != 0 || out != "healthy\n" {
 		t.Errorf("%d %q", code, out)
 	}
-	if code, _, _ := b.ctl(t, "wait", "durable", b.mnt+"/a.txt", "--timeout", "10ms"); code != cli.TimedOut {
+	if code, _, _ := p.runCtl(t, "wait", "durable", p.mnt+"/a.txt", "--timeout", "10ms"); code != cli.TimedOut {
 		t.Error(code)
 	}
-	if code, _, errs := b.ctl(t, "wait", "ready", "--data", t.TempDir(), "--timeout", "1s"); code != cli.TimedOut ||
+	if code, _, errs := p.runCtl(t, "wait", "ready", "--data", t.TempDir(), "--timeout", "1s"); code != cli.TimedOut ||
 		!strings.Contains(errs, "no daemon") {
 		t.Errorf("%d %s", code, errs)
 	}
 
 	for _, args := range [][]string{{"rich"}, {"durable"}, {"ready", "x"}, {}} {
-		if code, _, _ := b.ctl(t, append([]string{"wait", "--data", b.data}, args...)...); code != cli.Usage {
+		if code, _, _ := p.runCtl(t, append([]string{"wait", "--data", p.data}, args...)...); code != cli.Usage {
 			t.Errorf("%v: %d", args, code)
 		}
 	}
 }
 
 func TestPeerList(t *testing.T) {
-	b := serve(t)
-	code, out, _ := b.ctl(t, "peer", "list", "--data", b.data)
+	p := startFakePeer(t)
+	code, out, _ := p.runCtl(t, "peer", "list", "--data", p.data)
 	if code != 0 || !strings.Contains(out, "leader") || !strings.Contains(out, "1.2 MB") {
 		t.Errorf("%d %s", code, out)
 	}
 }
 
 func TestNoDaemonRuns(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	empty := t.TempDir()
-	code, _, errs := b.ctl(t, "status", "--data", empty)
+	code, _, errs := p.runCtl(t, "status", "--data", empty)
 	if code != cli.NotFound || !strings.HasSuffix(errs, "next: to join a cluster: dfsd join TOKEN --data "+empty+
 		" --mount ~/dfs; to create one: dfsd up --data "+empty+" --mount ~/dfs\n") {
 		t.Errorf("no peer: %d %s", code, errs)
@@ -226,7 +228,7 @@ func TestNoDaemonRuns(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, errs = b.ctl(t, "status", "--data", home); !strings.HasSuffix(errs,
+	if _, _, errs = p.runCtl(t, "status", "--data", home); !strings.HasSuffix(errs,
 		"next: to join a cluster: dfsd join TOKEN --mount ~/dfs; to create one: dfsd up --mount ~/dfs\n") {
 		t.Errorf("no peer in the default directory: %s", errs)
 	}
@@ -234,7 +236,7 @@ func TestNoDaemonRuns(t *testing.T) {
 	if err := peerconf.RememberFlags(empty, nil); err != nil {
 		t.Fatal(err)
 	}
-	code, _, errs = b.ctl(t, "status", "--data", empty)
+	code, _, errs = p.runCtl(t, "status", "--data", empty)
 	if code != cli.NotFound || !strings.HasSuffix(errs, "next: dfsd up --data "+empty+"\n") {
 		t.Errorf("a stopped peer: %d %s", code, errs)
 	}
@@ -242,12 +244,12 @@ func TestNoDaemonRuns(t *testing.T) {
 
 // Without --data, and without a peer in the default directory, dfsctl asks the peer that has a mount here.
 func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
-	b := serve(t)
-	if code, out, errs := b.ctl(t, "status"); code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") {
+	p := startFakePeer(t)
+	if code, out, errs := p.runCtl(t, "status"); code != 0 || !strings.HasPrefix(out, "amber-otter is healthy\n") {
 		t.Errorf("one mount: %d %s %s", code, out, errs)
 	}
 
-	mounts := []mounttab.Mount{{Point: "/other", Data: t.TempDir()}, {Point: b.mnt, Data: b.data}}
+	mounts := []mounttab.Mount{{Point: "/other", Data: t.TempDir()}, {Point: p.mnt, Data: p.data}}
 	status := func() (code int, out string) {
 		var both bytes.Buffer
 		c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
@@ -257,12 +259,12 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 		return code, both.String()
 	}
 
-	if code, out := status(); code != cli.Usage || !strings.Contains(out, "/other, "+b.mnt) ||
+	if code, out := status(); code != cli.Usage || !strings.Contains(out, "/other, "+p.mnt) ||
 		!strings.Contains(out, "next: dfsctl status --data "+mounts[0].Data) {
 		t.Errorf("two mounts: %d %s", code, out)
 	}
 
-	t.Chdir(b.mnt)
+	t.Chdir(p.mnt)
 	if code, out := status(); code != 0 {
 		t.Errorf("from within one: %d %s", code, out)
 	}
@@ -272,7 +274,7 @@ func TestTheOnlyMountSelectsTheCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(t.TempDir())
-	if code, out := status(); code != cli.NotFound || !strings.Contains(out, home) || !strings.Contains(out, b.mnt) {
+	if code, out := status(); code != cli.NotFound || !strings.Contains(out, home) || !strings.Contains(out, p.mnt) {
 		t.Errorf("the user's peer does not run: %d %s", code, out)
 	}
 }
@@ -314,11 +316,11 @@ func TestWhichPeerIsAsked(t *testing.T) {
 
 // Users mix up the two programs, and the two forms of run.
 func TestAdviceNamesTheRightCommand(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	for args, next := range map[string]string{"up": "dfsd up", "join": "dfsd join", "doctor": "dfsd doctor",
 		"leave": "dfsd leave", "stop": "dfsd stop", "evnts": "dfsctl events",
 		"run no-such-file-here": "dfsctl run -- no-such-file-here"} {
-		if _, _, errs := b.ctl(t, strings.Fields(args)...); !strings.HasSuffix(errs, "\nnext: "+next+"\n") {
+		if _, _, errs := p.runCtl(t, strings.Fields(args)...); !strings.HasSuffix(errs, "\nnext: "+next+"\n") {
 			t.Errorf("%s: %s", args, errs)
 		}
 	}
@@ -345,9 +347,9 @@ func TestFewThingsInWords(t *testing.T) {
 
 // Unknown commands are usage errors with a next step.
 func TestUnknownCommands(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	for _, args := range [][]string{{"snapshot", "create"}, {"peer", "label", "x"}, {"nonsense"}, {}, {"token"}} {
-		code, _, errs := b.ctl(t, args...)
+		code, _, errs := p.runCtl(t, args...)
 		if code != cli.Usage || !strings.Contains(errs, "next: ") {
 			t.Errorf("%v: %d %s", args, code, errs)
 		}

@@ -9,8 +9,8 @@ import (
 )
 
 func TestPeerRemove(t *testing.T) {
-	b := serve(t)
-	b.fake.Change(func(s *admin.Status) {
+	p := startFakePeer(t)
+	p.fake.Change(func(s *admin.Status) {
 		s.Peers = append(s.Peers, admin.PeerStatus{ID: strings.Repeat("b", 32), Name: "host-b", State: "dead"},
 			admin.PeerStatus{ID: strings.Repeat("c", 32), Name: "host-c", State: "alive"})
 	})
@@ -28,7 +28,7 @@ func TestPeerRemove(t *testing.T) {
 		{[]string{"host-b"}, 0, "removed host-b\n3.1 MB that it held have other replicas"},
 		{[]string{"host-b"}, 3, ""},
 	} {
-		code, out, errs := b.ctl(t, append(append([]string{"peer", "remove"}, c.args...), "--data", b.data)...)
+		code, out, errs := p.runCtl(t, append(append([]string{"peer", "remove"}, c.args...), "--data", p.data)...)
 		if code != c.code || !strings.HasPrefix(out, c.out) || (errs == "") != (code == 0) {
 			t.Errorf("%v: %d %q %q", c.args, code, out, errs)
 		}
@@ -36,20 +36,20 @@ func TestPeerRemove(t *testing.T) {
 }
 
 func TestPeerInfo(t *testing.T) {
-	b := serve(t)
-	code, out, errs := b.ctl(t, "peer", "info", "host-a", "--data", b.data)
+	p := startFakePeer(t)
+	code, out, errs := p.runCtl(t, "peer", "info", "host-a", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "host-a is alive, voter\n") || !strings.Contains(out, "3 extents") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 
-	code, out, _ = b.ctl(t, "peer", "info", "aaa", "--json", "--data", b.data)
+	code, out, _ = p.runCtl(t, "peer", "info", "aaa", "--json", "--data", p.data)
 	var i admin.PeerInfo
 	if err := json.Unmarshal([]byte(out), &i); code != 0 || err != nil || i.Schema != 1 || i.Name != "host-a" ||
 		i.HeldExtents != 3 {
 		t.Errorf("%d %q: %+v, %v", code, out, i, err)
 	}
 
-	if code, _, _ = b.ctl(t, "peer", "info", "host-x", "--data", b.data); code != 3 {
+	if code, _, _ = p.runCtl(t, "peer", "info", "host-x", "--data", p.data); code != 3 {
 		t.Errorf("exit code %d", code)
 	}
 }

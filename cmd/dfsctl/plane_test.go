@@ -24,31 +24,31 @@ import (
 	"dfs/sched/worker"
 )
 
-const asDfsctl = "TEST_AS_DFSCTL" // the variable that makes this test program dfsctl
+const asDfsctlEnv = "TEST_AS_DFSCTL" // the variable that makes this test program dfsctl
 
 func TestMain(m *testing.M) {
 	runner.Main() // the runner starts this test program as its worker
-	if os.Getenv(asDfsctl) != "" {
+	if os.Getenv(asDfsctlEnv) != "" {
 		main()
 	}
 	testenv.DefaultSignals()
 	os.Exit(m.Run())
 }
 
-// sidecar is a peer without a mount and its sidecar. Both run in this process.
-type sidecar struct {
+// sidecarFixture is a peer without a mount and its sidecar. Both run in this process.
+type sidecarFixture struct {
 	t    *testing.T
 	data string
 }
 
-func newSidecar(t *testing.T) sidecar { return newSlowSidecar(t, "") }
+func newSidecar(t *testing.T) sidecarFixture { return newSlowSidecar(t, "") }
 
 // newSlowSidecar returns a sidecar that is late in reading the requests of one verb.
-func newSlowSidecar(t *testing.T, verb string) sidecar {
+func newSlowSidecar(t *testing.T, verb string) sidecarFixture {
 	t.Helper()
 	t.Setenv("HOME", t.TempDir())
 	t.Setenv("DFS_DATA", "")
-	s := sidecar{t, t.TempDir()}
+	s := sidecarFixture{t, t.TempDir()}
 	n, err := node.Open(t.Context(), node.Config{Data: s.data, Listen: "127.0.0.1:0", Capacity: 1 << 30,
 		Name: "host-a"})
 	if err != nil {
@@ -99,34 +99,36 @@ func newSlowSidecar(t *testing.T, verb string) sidecar {
 		cancel()
 		wg.Wait()
 	})
-	s.serves()
+	s.waitUntilServing()
 	return s
 }
 
-// serves waits until the peer answers.
-func (s sidecar) serves() {
+// waitUntilServing waits until the peer answers.
+func (s sidecarFixture) waitUntilServing() {
 	s.t.Helper()
-	late := time.After(30 * time.Second)
+	deadline := time.After(30 * time.Second)
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		if code, _, _ := s.ctl("kv", "list"); code == 0 {
+		if code, _, _ := s.runCtl("kv", "list"); code == 0 {
 			return
 		}
 		select {
 		case <-tick.C:
-		case <-late:
-			_, _, errs := s.ctl("kv", "list")
+		case <-deadline:
+			_, _, errs := s.runCtl("kv", "list")
 			s.t.Fatal("the peer does not serve: ", errs)
 		}
 	}
 }
 
-func (s sidecar) ctl(args ...string) (code int, stdout, stderr string) {
-	return s.ctlWith(s.t.Context(), "", args...)
+func (s sidecarFixture) runCtl(args ...string) (code int, stdout, stderr string) {
+	return s.runCtlWithInput(s.t.Context(), "", args...)
 }
 
-func (s sidecar) ctlWith(ctx context.Context, stdin string, args ...string) (code int, stdout, stderr string) {
+func (s sidecarFixture) runCtlWithInput(
+	ctx context.Context, stdin string, args ...string,
+) (code int, stdout, stderr string) {
 	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
 	var out, errs bytes.Buffer
 	c.SetOut(&out)
@@ -137,68 +139,68 @@ func (s sidecar) ctlWith(ctx context.Context, stdin string, args ...string) (cod
 	return code, out.String(), errs.String()
 }
 
-// want runs a command and compares its exit code and the beginning of its output, or of its errors if it fails.
-func (s sidecar) want(code int, begin string, args ...string) string {
+// expectOutput runs a command and compares its exit code and the beginning of its output, or of its errors if it fails.
+func (s sidecarFixture) expectOutput(code int, prefix string, args ...string) string {
 	s.t.Helper()
-	got, out, errs := s.ctl(args...)
-	said := out
+	got, out, errs := s.runCtl(args...)
+	output := out
 	if code != 0 {
-		said = errs
+		output = errs
 		if code != cli.Usage && !strings.Contains(errs, "\nnext: ") {
 			s.t.Errorf("%q says no next step: %s", args, errs)
 		}
 	}
-	if got != code || !strings.HasPrefix(said, begin) {
-		s.t.Errorf("%q: exit code %d, want %d: %q, want %q (%s)", args, got, code, said, begin, errs)
+	if got != code || !strings.HasPrefix(output, prefix) {
+		s.t.Errorf("%q: exit code %d, want %d: %q, want %q (%s)", args, got, code, output, prefix, errs)
 	}
 	return out
 }
 
 func TestKV(t *testing.T) {
 	s := newSidecar(t)
-	s.want(cli.NotFound, "dfsctl: kv get: a: does not exist\n", "kv", "get", "a")
-	s.want(0, "set at revision 1\n", "kv", "set", "a", "1")
-	s.want(0, "1\n", "kv", "get", "a")
+	s.expectOutput(cli.NotFound, "dfsctl: kv get: a: does not exist\n", "kv", "get", "a")
+	s.expectOutput(0, "set at revision 1\n", "kv", "set", "a", "1")
+	s.expectOutput(0, "1\n", "kv", "get", "a")
 
-	s.want(cli.Conflict, "", "kv", "cas", "a", "2", "3")
-	s.want(0, "set at revision 2\n", "kv", "cas", "a", "1", "2")
-	s.want(cli.Conflict, "", "kv", "cas", "a", "3", "--absent")
-	s.want(cli.Conflict, "", "kv", "cas", "a", "3", "--revision", "1")
-	s.want(0, "", "kv", "cas", "a", "3", "--revision", "2")
-	s.want(0, "", "kv", "cas", "b", "x", "--absent")
+	s.expectOutput(cli.Conflict, "", "kv", "cas", "a", "2", "3")
+	s.expectOutput(0, "set at revision 2\n", "kv", "cas", "a", "1", "2")
+	s.expectOutput(cli.Conflict, "", "kv", "cas", "a", "3", "--absent")
+	s.expectOutput(cli.Conflict, "", "kv", "cas", "a", "3", "--revision", "1")
+	s.expectOutput(0, "", "kv", "cas", "a", "3", "--revision", "2")
+	s.expectOutput(0, "", "kv", "cas", "b", "x", "--absent")
 
-	s.want(0, "the conditions hold; revision 5\n", "kv", "txn", "--if", "a=3", "--if", "b@version=1", "--if",
+	s.expectOutput(0, "the conditions hold; revision 5\n", "kv", "txn", "--if", "a=3", "--if", "b@version=1", "--if",
 		"c@absent", "--then", "set c=a=b", "--then", "delete b", "--then", "get a")
-	s.want(0, "a=b\n", "kv", "get", "c")
-	refused := s.want(cli.Conflict, "", "kv", "txn", "--if", "c@absent", "--then", "get a", "--else", "get c")
+	s.expectOutput(0, "a=b\n", "kv", "get", "c")
+	refused := s.expectOutput(cli.Conflict, "", "kv", "txn", "--if", "c@absent", "--then", "get a", "--else", "get c")
 	if refused != "the conditions do not hold; revision 5\nc  a=b\n" {
 		t.Errorf("a refused transaction prints %q", refused)
 	}
 
-	s.want(cli.Usage, "", "kv", "txn", "--if", "nonsense", "--then", "get a")
-	s.want(cli.Usage, "", "kv", "set", "", "x")
-	s.want(cli.Failed, "", "kv", "set", "big", strings.Repeat("x", 32<<10+1))
-	s.want(cli.NotFound, "", "kv", "delete", "b")
+	s.expectOutput(cli.Usage, "", "kv", "txn", "--if", "nonsense", "--then", "get a")
+	s.expectOutput(cli.Usage, "", "kv", "set", "", "x")
+	s.expectOutput(cli.Failed, "", "kv", "set", "big", strings.Repeat("x", 32<<10+1))
+	s.expectOutput(cli.NotFound, "", "kv", "delete", "b")
 
-	s.want(0, "a\nc\n", "kv", "list", "--keys")
-	out := s.want(0, "", "kv", "list", "--json", "--limit", "1")
+	s.expectOutput(0, "a\nc\n", "kv", "list", "--keys")
+	out := s.expectOutput(0, "", "kv", "list", "--json", "--limit", "1")
 	var doc control.Entries
 	if err := json.Unmarshal([]byte(out), &doc); err != nil || doc.Schema != 1 || len(doc.Entries) != 1 || !doc.More ||
 		doc.Entries[0].Value != "3" {
 		t.Errorf("%v %s", err, out)
 	}
 
-	if code, out, errs := s.ctl("kv", "get", "a", "--stale"); code != 0 || out != "3\n" ||
+	if code, out, errs := s.runCtl("kv", "get", "a", "--stale"); code != 0 || out != "3\n" ||
 		!strings.HasPrefix(errs, "as of ") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
-	s.want(0, "1 set a 1\n2 set a 2\n3 set a 3\n", "kv", "watch", "a", "--from", "1", "--count", "3")
-	s.want(cli.TimedOut, "", "kv", "watch", "--timeout", "50ms")
+	s.expectOutput(0, "1 set a 1\n2 set a 2\n3 set a 3\n", "kv", "watch", "a", "--from", "1", "--count", "3")
+	s.expectOutput(cli.TimedOut, "", "kv", "watch", "--timeout", "50ms")
 
-	if code, _, errs := s.ctlWith(t.Context(), "a\x00\xffb", "kv", "set", "bytes", "-"); code != 0 {
+	if code, _, errs := s.runCtlWithInput(t.Context(), "a\x00\xffb", "kv", "set", "bytes", "-"); code != 0 {
 		t.Error(errs)
 	}
-	if _, out, _ := s.ctl("kv", "get", "bytes"); out != "a\x00\xffb\n" {
+	if _, out, _ := s.runCtl("kv", "get", "bytes"); out != "a\x00\xffb\n" {
 		t.Errorf("%q", out)
 	}
 }
@@ -207,11 +209,11 @@ func TestKVWatchPrintsLaterChanges(t *testing.T) {
 	s := newSidecar(t)
 	got := make(chan string)
 	go func() {
-		_, out, errs := s.ctl("kv", "watch", "w", "--count", "2", "--timeout", "20s", "--from", "1")
+		_, out, errs := s.runCtl("kv", "watch", "w", "--count", "2", "--timeout", "20s", "--from", "1")
 		got <- out + errs
 	}()
-	s.want(0, "", "kv", "set", "other", "x")
-	s.want(0, "", "kv", "set", "w1", "short-lived", "--ttl", "1s")
+	s.expectOutput(0, "", "kv", "set", "other", "x")
+	s.expectOutput(0, "", "kv", "set", "w1", "short-lived", "--ttl", "1s")
 	if out := <-got; out != "2 set w1 short-lived\n3 delete w1\n" {
 		t.Errorf("%q", out)
 	}
@@ -219,32 +221,32 @@ func TestKVWatchPrintsLaterChanges(t *testing.T) {
 
 func TestAPeersOwnMemory(t *testing.T) {
 	s := newSidecar(t)
-	s.want(0, "", "kv", "set", "a", "mine", "--peer", "host-a")
-	s.want(0, "mine\n", "kv", "get", "a", "--peer", "host-a")
-	s.want(cli.NotFound, "", "kv", "get", "a")
-	s.want(cli.NotFound, "", "kv", "get", "a", "--peer", "nobody")
-	s.want(0, "", "kv", "delete", "a", "--peer", "host-a")
+	s.expectOutput(0, "", "kv", "set", "a", "mine", "--peer", "host-a")
+	s.expectOutput(0, "mine\n", "kv", "get", "a", "--peer", "host-a")
+	s.expectOutput(cli.NotFound, "", "kv", "get", "a")
+	s.expectOutput(cli.NotFound, "", "kv", "get", "a", "--peer", "nobody")
+	s.expectOutput(0, "", "kv", "delete", "a", "--peer", "host-a")
 }
 
 func TestNoSidecar(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
-	s := sidecar{t, t.TempDir()}
-	s.want(cli.Failed, "dfsctl: kv/get: no control plane runs on ", "kv", "get", "a")
+	s := sidecarFixture{t, t.TempDir()}
+	s.expectOutput(cli.Failed, "dfsctl: kv/get: no control plane runs on ", "kv", "get", "a")
 	if _, err := os.Stat(s.data); err != nil {
 		t.Error(err)
 	}
 }
 
-// until waits until ok returns true.
-func until(t *testing.T, ok func() bool) {
+// waitUntil waits until ok returns true.
+func waitUntil(t *testing.T, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	late := time.After(30 * time.Second)
+	deadline := time.After(30 * time.Second)
 	for !ok() {
 		select {
 		case <-tick.C:
-		case <-late:
+		case <-deadline:
 			t.Fatal("waited in vain")
 		}
 	}

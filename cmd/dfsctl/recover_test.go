@@ -10,15 +10,15 @@ import (
 )
 
 func TestClusterRecover(t *testing.T) {
-	b := serve(t)
-	code, out, errs := b.ctl(t, "cluster", "recover", "--yes", "--data", b.data)
+	p := startFakePeer(t)
+	code, out, errs := p.runCtl(t, "cluster", "recover", "--yes", "--data", p.data)
 	if code != 4 || !strings.Contains(errs, "the cluster has a leader\nnext: dfsctl status\n") ||
 		strings.Contains(out, "--yes") {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 
-	b.fake.Change(func(s *admin.Status) { s.Cluster.Leader = "" })
-	code, out, errs = b.ctl(t, "cluster", "recover", "--data", b.data)
+	p.fake.Change(func(s *admin.Status) { s.Cluster.Leader = "" })
+	code, out, errs = p.runCtl(t, "cluster", "recover", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "host-a knows the drive up to entry 7\n") ||
 		!strings.Contains(out, "not reached from here: host-b\n") ||
 		!strings.Contains(out, "if the others still run, there will be two drives") ||
@@ -26,14 +26,14 @@ func TestClusterRecover(t *testing.T) {
 		t.Errorf("%d %q %q", code, out, errs)
 	}
 
-	code, out, errs = b.ctl(t, "cluster", "recover", "--yes", "--json", "--data", b.data)
+	code, out, errs = p.runCtl(t, "cluster", "recover", "--yes", "--json", "--data", p.data)
 	var r admin.Recovery
 	if err := json.Unmarshal([]byte(out), &r); code != 0 || err != nil || r.Schema != 1 || !r.Begun ||
 		r.Epoch != "1-abcdefgh" {
 		t.Errorf("%d %q %q: %+v, %v", code, out, errs, r, err)
 	}
 
-	if code, _, errs = b.ctl(t, "cluster", "rejoin", "--yes", "--data", b.data); code != 4 ||
+	if code, _, errs = p.runCtl(t, "cluster", "rejoin", "--yes", "--data", p.data); code != 4 ||
 		!strings.Contains(errs, "next: ") {
 		t.Errorf("%d %q", code, errs)
 	}

@@ -22,14 +22,14 @@ func TestGroupsAgreeWithXargs(t *testing.T) {
 		if err != nil {
 			t.Skip("needs xargs: ", err)
 		}
-		_, got, errs := s.ctlWith(t.Context(), list, append(dryRun, "-n", n, "--", "show", "x")...)
+		_, got, errs := s.runCtlWithInput(t.Context(), list, append(dryRunArgs, "-n", n, "--", "show", "x")...)
 		if got != string(want) {
 			t.Errorf("-n %s: %s%swant\n%s", n, got, errs, want)
 		}
 	}
 
 	for _, bad := range []string{"-n 0 -- echo", "-n 2 -- echo {}", "-n 2 -- echo {#}", "-n 2 --out {.} -- echo"} {
-		code, _, errs := s.ctlWith(t.Context(), list, append(dryRun, strings.Fields(bad)...)...)
+		code, _, errs := s.runCtlWithInput(t.Context(), list, append(dryRunArgs, strings.Fields(bad)...)...)
 		if code != runFailed || !strings.Contains(errs, "-n ") {
 			t.Errorf("%s: exit code %d, %s", bad, code, errs)
 		}
@@ -45,18 +45,19 @@ func TestGroupsShrinkToFit(t *testing.T) {
 			inputs = append(inputs, fmt.Sprintf(format, i))
 		}
 		args := slices.Concat([]string{"-n", "5000", "--", "echo", ":::"}, inputs)
-		_, out, _ := s.ctl(slices.Concat(dryRun, args)...)
+		_, out, _ := s.runCtl(slices.Concat(dryRunArgs, args)...)
 		if !slices.Equal(strings.Fields(strings.ReplaceAll(out, "echo", "")), inputs) || strings.Count(out, "\n") > 10 {
 			t.Errorf("%s: %.200s", format, out)
 		}
-		s.want(0, "", slices.Concat([]string{"run", "--each", "--detach"}, args)...)
+		s.expectOutput(0, "", slices.Concat([]string{"run", "--each", "--detach"}, args)...)
 	}
 }
 
 func TestFailedGroupIsRepeatedWhole(t *testing.T) {
 	s := newSidecar(t)
-	program := script(t, "fail('no')")
-	_, out, errs := s.ctl("run", "--each", "--json", "--runtime", "starlark", "-n", "2", program, ":::", "a", "b", "c")
+	program := writeScript(t, "fail('no')")
+	_, out, errs := s.runCtl("run", "--each", "--json", "--runtime", "starlark", "-n", "2", program,
+		":::", "a", "b", "c")
 	for _, want := range []string{"failed: a and 1 more (", "failed: c (", "--max-args 2", "::: a b c\n",
 		`"inputs":["a","b"]`} {
 		if !strings.Contains(out+errs, want) {
@@ -67,9 +68,9 @@ func TestFailedGroupIsRepeatedWhole(t *testing.T) {
 
 func TestListFoldsABatchOnATerminal(t *testing.T) {
 	s := newSidecar(t)
-	s.want(0, "", "run", "--detach", "--runtime", "starlark", "--array", "1-30%1",
-		script(t, "while True:\n    pass\n"))
-	if out := s.want(0, "30 tasks", "task", "list"); strings.Count(out, "program.py") != 30 {
+	s.expectOutput(0, "", "run", "--detach", "--runtime", "starlark", "--array", "1-30%1",
+		writeScript(t, "while True:\n    pass\n"))
+	if out := s.expectOutput(0, "30 tasks", "task", "list"); strings.Count(out, "program.py") != 30 {
 		t.Errorf("in a pipe: %s", out)
 	}
 

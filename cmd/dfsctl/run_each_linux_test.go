@@ -10,7 +10,7 @@ import (
 	"dfs/net/testenv"
 )
 
-var dryRun = []string{"run", "--each", "--dry-run"}
+var dryRunArgs = []string{"run", "--each", "--dry-run"}
 
 // The two programs quote differently, so a shell divides their lines into words.
 func TestDryRunAgreesWithGNUParallel(t *testing.T) {
@@ -40,7 +40,7 @@ func TestDryRunAgreesWithGNUParallel(t *testing.T) {
 	} {
 		args := append(strings.Fields(command), inputs...)
 		want := words(output("parallel", append([]string{"--dry-run", "--keep-order", "--null"}, args...)...))
-		code, out, errs := s.ctl(slices.Concat(dryRun, []string{"--"}, args)...)
+		code, out, errs := s.runCtl(slices.Concat(dryRunArgs, []string{"--"}, args)...)
 		if got := words(out); code != 0 || errs != "" || got != want {
 			t.Errorf("%s: exit code %d, %s\n%swant\n%s", command, code, errs, got, want)
 		}
@@ -55,7 +55,7 @@ func TestFormsThatStayText(t *testing.T) {
 			"{= s/a{1,2}/b/ =}", "{=", "{%.jpeg}.jpg", "{#IMG_}", "{/a/b}"},
 	} {
 		for _, form := range forms {
-			_, out, errs := s.ctl(append(dryRun, "--", "echo", form, form, ":::", "a")...)
+			_, out, errs := s.runCtl(append(dryRunArgs, "--", "echo", form, form, ":::", "a")...)
 			if out != "echo '"+form+"' '"+form+"' a\n" || strings.Count(errs, "warning:") != warnings {
 				t.Errorf("%s: %s%s", form, out, errs)
 			}
@@ -65,22 +65,22 @@ func TestFormsThatStayText(t *testing.T) {
 
 func TestNumbersOfADryRun(t *testing.T) {
 	s := newSidecar(t)
-	program := script(t, "print(1)")
+	program := writeScript(t, "print(1)")
 	rest := []string{program, "--", "{#}", ":::", "a", "b", "c"}
-	_, out, errs := s.ctl(slices.Concat(dryRun, []string{"--json", "--detach", "--numbers", "0,7-8"}, rest)...)
+	_, out, errs := s.runCtl(slices.Concat(dryRunArgs, []string{"--json", "--detach", "--numbers", "0,7-8"}, rest)...)
 	if !strings.Contains(out, `{"input":"c","number":8,"command":["`+program+`","8"]}`) {
 		t.Error(out, errs)
 	}
 
 	for _, bad := range []string{"1-2", "1-4", "1,2,2", "3-1", "-1-1", "1-", "x", "0-9223372036854775807", "@none"} {
-		s.ends(runFailed, slices.Concat(dryRun, []string{"--numbers=" + bad}, rest)...)
+		s.expectExitCode(runFailed, slices.Concat(dryRunArgs, []string{"--numbers=" + bad}, rest)...)
 	}
-	s.ends(runFailed, "run", "--dry-run", program)
+	s.expectExitCode(runFailed, "run", "--dry-run", program)
 
-	if _, out, _ := s.ctl("task", "list"); !strings.Contains(out, "0 tasks") {
+	if _, out, _ := s.runCtl("task", "list"); !strings.Contains(out, "0 tasks") {
 		t.Error(out)
 	}
-	if _, out, _ := s.ctl("task", "history"); strings.Contains(out, "program.py") {
+	if _, out, _ := s.runCtl("task", "history"); strings.Contains(out, "program.py") {
 		t.Error(out)
 	}
 }

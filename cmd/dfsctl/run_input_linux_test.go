@@ -17,10 +17,10 @@ import (
 	"dfs/net/testenv"
 )
 
-// commands skips the test where this machine has no sandbox for commands.
-func (s sidecar) commands() {
+// skipWithoutSandbox skips the test where this machine has no sandbox for commands.
+func (s sidecarFixture) skipWithoutSandbox() {
 	s.t.Helper()
-	switch code, _, errs := s.ctl("run", "--", "true"); code {
+	switch code, _, errs := s.runCtl("run", "--", "true"); code {
 	case 0:
 	case 126: // refused: the machine lacks something
 		testenv.Lacks(s.t, testenv.Sandbox, errs)
@@ -32,36 +32,36 @@ func (s sidecar) commands() {
 // The program gets all of standard input and then its end.
 func TestRunWithInput(t *testing.T) {
 	s := newSidecar(t)
-	s.commands()
+	s.skipWithoutSandbox()
 	long := strings.Repeat("0123456789abcdef", 100_000)
-	if code, out, errs := s.ctlWith(t.Context(), long, "run", "-i", "--", "sh", "-c", "wc -c; exit 3"); code != 3 ||
-		strings.TrimSpace(out) != fmt.Sprint(len(long)) {
+	if code, out, errs := s.runCtlWithInput(t.Context(), long,
+		"run", "-i", "--", "sh", "-c", "wc -c; exit 3"); code != 3 || strings.TrimSpace(out) != fmt.Sprint(len(long)) {
 		t.Errorf("%d %q %s", code, out, errs)
 	}
 
-	if code, out, _ := s.ctlWith(t.Context(), "secret", "run", "-i", "--confidential", "--", "cat"); code != 0 ||
-		out != "secret" {
+	if code, out, _ := s.runCtlWithInput(t.Context(), "secret",
+		"run", "-i", "--confidential", "--", "cat"); code != 0 || out != "secret" {
 		t.Errorf("%d %q", code, out)
 	}
 
-	s.want(runFailed, "dfsctl: run: standard input is not a terminal", "run", "-it", "--", "cat")
-	s.want(runFailed, "", "run", "-i", "--retries", "1", "--", "cat")
-	s.want(cli.Usage, "", "run", "-i", "--detach", "--", "cat")
+	s.expectOutput(runFailed, "dfsctl: run: standard input is not a terminal", "run", "-it", "--", "cat")
+	s.expectOutput(runFailed, "", "run", "-i", "--retries", "1", "--", "cat")
+	s.expectOutput(cli.Usage, "", "run", "-i", "--detach", "--", "cat")
 }
 
-// screen collects the output of a command.
-type screen struct {
+// outputBuffer collects the output of a command.
+type outputBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (s *screen) Write(b []byte) (int, error) {
+func (s *outputBuffer) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.text.Write(b)
 }
 
-func (s *screen) shows(text string) func() bool {
+func (s *outputBuffer) containsFunc(text string) func() bool {
 	return func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -70,7 +70,7 @@ func (s *screen) shows(text string) func() bool {
 }
 
 // openTerminal makes a terminal of the given size. Bytes written to keyboard are its keys.
-func openTerminal(t *testing.T, columns, rows uint16) (keyboard, sat *os.File) {
+func openTerminal(t *testing.T, columns, rows uint16) (keyboard, terminal *os.File) {
 	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
@@ -87,28 +87,28 @@ func openTerminal(t *testing.T, columns, rows uint16) (keyboard, sat *os.File) {
 		err = unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Col: columns, Row: rows})
 	}
 	if err == nil {
-		sat, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
+		terminal, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { sat.Close() })
-	return keyboard, sat
+	t.Cleanup(func() { terminal.Close() })
+	return keyboard, terminal
 }
 
 // The program has a terminal of the same size and gets Ctrl-C itself. At the end the terminal has its old settings.
 func TestRunAtATerminal(t *testing.T) {
 	s := newSidecar(t)
-	s.commands()
-	keyboard, sat := openTerminal(t, 91, 33)
-	before, err := term.GetState(int(sat.Fd()))
+	s.skipWithoutSandbox()
+	keyboard, terminal := openTerminal(t, 91, 33)
+	before, err := term.GetState(int(terminal.Fd()))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	var shown screen
+	var shown outputBuffer
 	c := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
-	c.SetIn(sat)
+	c.SetIn(terminal)
 	c.SetOut(&shown)
 	c.SetErr(&shown)
 	c.SetArgs([]string{"--data", s.data, "run", "-it", "--", "sh", "-c",
@@ -117,24 +117,24 @@ func TestRunAtATerminal(t *testing.T) {
 	ended := make(chan int)
 	go func() { ended <- cli.Main(t.Context(), c, io.Discard) }()
 
-	until(t, shown.shows("33 91"))
+	waitUntil(t, shown.containsFunc("33 91"))
 	io.WriteString(keyboard, "hello\r")
-	until(t, shown.shows("got hello"))
+	waitUntil(t, shown.containsFunc("got hello"))
 
 	if err := unix.IoctlSetWinsize(int(keyboard.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Col: 50, Row: 20}); err != nil {
 		t.Fatal(err)
 	}
 	io.WriteString(keyboard, "size\r") // the new size goes with the next key
-	until(t, shown.shows("20 50"))
+	waitUntil(t, shown.containsFunc("20 50"))
 
 	io.WriteString(keyboard, "\x03")
-	until(t, shown.shows("heard"))
+	waitUntil(t, shown.containsFunc("heard"))
 	io.WriteString(keyboard, "end\r")
 	if code := <-ended; code != 7 {
 		t.Errorf("exit code %d", code)
 	}
 
-	after, err := term.GetState(int(sat.Fd()))
+	after, err := term.GetState(int(terminal.Fd()))
 	if err != nil || *after != *before {
 		t.Errorf("the terminal is left as %+v, it was %+v (%v)", after, before, err)
 	}

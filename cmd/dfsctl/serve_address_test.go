@@ -13,9 +13,9 @@ import (
 
 func TestOnlyCoveredAddressesArePrinted(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "private.pem")
-	made := &webdav.TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now,
+	reloader := &webdav.TLSCertificateReloader{File: file, KeyFile: file, Now: time.Now,
 		Hosts: func() []string { return []string{"nas.example", "*.example", mdnsName(), "192.0.2.1"} }}
-	if _, err := made.Load(); err != nil {
+	if _, err := reloader.Load(); err != nil {
 		t.Fatal(err)
 	}
 

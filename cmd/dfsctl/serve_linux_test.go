@@ -11,17 +11,17 @@ import (
 	"dfs/cmd/internal/host/systemd"
 )
 
-// expect runs a command, and checks its exit code and a part of its output.
-func (b bench) expect(t *testing.T, code int, says string, args ...string) string {
+// expectOutput runs a command, and checks its exit code and a part of its output.
+func (p fakePeer) expectOutput(t *testing.T, code int, says string, args ...string) string {
 	t.Helper()
-	got, out, errs := b.ctl(t, args...)
+	got, out, errs := p.runCtl(t, args...)
 	if got != code || !strings.Contains(out+errs, says) {
 		t.Errorf("%q: exit code %d, want %d and %q:\n%s%s", args, got, code, says, out, errs)
 	}
 	return out + errs
 }
 
-func succeed(t *testing.T, errs ...error) {
+func requireNoErrors(t *testing.T, errs ...error) {
 	t.Helper()
 	for _, err := range errs {
 		if err != nil {
@@ -40,32 +40,32 @@ func TestListenAddresses(t *testing.T) {
 }
 
 func TestServeRefusesBadInput(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	home := t.TempDir()
 	t.Setenv("XDG_CONFIG_HOME", home)
-	in := func(name string) string { return filepath.Join(b.mnt, name) }
+	in := func(name string) string { return filepath.Join(p.mnt, name) }
 	short := filepath.Join(home, "short")
-	succeed(t, os.Mkdir(in("dir"), 0o755), os.Symlink("dir", in("link")), os.WriteFile(in("file"), nil, 0o644),
+	requireNoErrors(t, os.Mkdir(in("dir"), 0o755), os.Symlink("dir", in("link")), os.WriteFile(in("file"), nil, 0o644),
 		os.WriteFile(short, []byte("abc\n"), 0o600), os.Symlink(in("dir"), filepath.Join(home, "into")))
 
 	dav := func(code int, says string, args ...string) string {
 		t.Helper()
-		return b.expect(t, code, says, append([]string{"serve", "webdav", "--listen", "127.0.0.1:0"}, args...)...)
+		return p.expectOutput(t, code, says, append([]string{"serve", "webdav", "--listen", "127.0.0.1:0"}, args...)...)
 	}
 
 	dav(cli.NotFound, "lies in no drive", home)
 	dav(cli.NotFound, "does not exist", in("none"))
 	dav(cli.Usage, "not a directory", in("file"))
 	dav(cli.Usage, "leads to: "+in("dir"), in("link"))
-	dav(cli.Usage, "--listen is missing", b.mnt, "--listen", "")
-	dav(cli.Usage, "over the network", b.mnt, "--no-tls", "--listen", "0")
-	dav(cli.Usage, "8 to 1024", b.mnt, "--password-file", short)
-	dav(cli.Usage, "check the files of --cert", b.mnt, "--cert", short)
-	dav(cli.Refused, "lies in the drive", b.mnt, "--state", filepath.Join(home, "into", "state"))
-	if out := dav(cli.Usage, "password file", b.mnt, "--password-file", "hunter22"); strings.Contains(out, "hunter22") {
+	dav(cli.Usage, "--listen is missing", p.mnt, "--listen", "")
+	dav(cli.Usage, "over the network", p.mnt, "--no-tls", "--listen", "0")
+	dav(cli.Usage, "8 to 1024", p.mnt, "--password-file", short)
+	dav(cli.Usage, "check the files of --cert", p.mnt, "--cert", short)
+	dav(cli.Refused, "lies in the drive", p.mnt, "--state", filepath.Join(home, "into", "state"))
+	if out := dav(cli.Usage, "password file", p.mnt, "--password-file", "hunter22"); strings.Contains(out, "hunter22") {
 		t.Error(out)
 	}
-	b.expect(t, cli.OK, "path = "+in("dir")+"\n", "serve", "samba", filepath.Join(home, "into")+"/", "--print")
+	p.expectOutput(t, cli.OK, "path = "+in("dir")+"\n", "serve", "samba", filepath.Join(home, "into")+"/", "--print")
 }
 
 func TestSharesStayText(t *testing.T) {
@@ -96,20 +96,20 @@ func TestSharesStayText(t *testing.T) {
 }
 
 func TestShareNamesOnlyInstalledModules(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	samba := t.TempDir()
 	t.Setenv("PATH", samba+":"+os.Getenv("PATH"))
-	succeed(t, os.Mkdir(filepath.Join(samba, "vfs"), 0o755),
+	requireNoErrors(t, os.Mkdir(filepath.Join(samba, "vfs"), 0o755),
 		os.WriteFile(filepath.Join(samba, "smbd"), []byte("#!/bin/sh\necho '   MODULESDIR: "+samba+"'\n"), 0o755))
 
-	b.expect(t, cli.OK, " shadow_copy2\n", "serve", "samba", b.mnt, "--print")
-	succeed(t, os.WriteFile(filepath.Join(samba, "vfs", "glusterfs_fuse.so"), nil, 0o644))
-	b.expect(t, cli.OK, " shadow_copy2 glusterfs_fuse\n", "serve", "samba", b.mnt, "--print")
-	b.expect(t, cli.OK, " shadow_copy2\n", "serve", "samba", b.mnt, "--print", "--map-names")
+	p.expectOutput(t, cli.OK, " shadow_copy2\n", "serve", "samba", p.mnt, "--print")
+	requireNoErrors(t, os.WriteFile(filepath.Join(samba, "vfs", "glusterfs_fuse.so"), nil, 0o644))
+	p.expectOutput(t, cli.OK, " shadow_copy2 glusterfs_fuse\n", "serve", "samba", p.mnt, "--print")
+	p.expectOutput(t, cli.OK, " shadow_copy2\n", "serve", "samba", p.mnt, "--print", "--map-names")
 }
 
 func TestWebDAVService(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	tools := t.TempDir()
 	units := filepath.Join(tools, "systemd", "user")
 	machine := systemd.MachineUnits
@@ -118,14 +118,14 @@ func TestWebDAVService(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", tools)
 	t.Setenv("PATH", tools+":"+os.Getenv("PATH"))
 
-	dir := filepath.Join(b.mnt, "a 100% $x\nUser=b")
-	succeed(t, os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(tools, "systemctl"), []byte(`#!/bin/sh
+	dir := filepath.Join(p.mnt, "a 100% $x\nUser=b")
+	requireNoErrors(t, os.Mkdir(dir, 0o755), os.WriteFile(filepath.Join(tools, "systemctl"), []byte(`#!/bin/sh
 		case "$*" in *restart*) ! grep -q 127.0.0.1:1 "$XDG_CONFIG_HOME"/systemd/user/*;; esac`), 0o755),
 		os.WriteFile(filepath.Join(tools, "journalctl"), []byte("#!/bin/sh\necho 'dfsctl: in use\nnext: x'"), 0o755))
 
 	run := func(code int, says string, flags ...string) (unit, out string) {
 		t.Helper()
-		out = b.expect(t, code, says, append([]string{"serve", "webdav", dir}, flags...)...)
+		out = p.expectOutput(t, code, says, append([]string{"serve", "webdav", dir}, flags...)...)
 		files, _ := filepath.Glob(filepath.Join(units, "*"))
 		for _, file := range files {
 			text, _ := os.ReadFile(file)
@@ -155,7 +155,7 @@ func TestWebDAVService(t *testing.T) {
 		t.Errorf("the earlier service is not back: %s", after)
 	}
 
-	succeed(t, os.Remove(dir))
+	requireNoErrors(t, os.Remove(dir))
 	if unit, _ := run(cli.OK, "no longer served", "--uninstall"); unit != "" {
 		t.Errorf("the service stays: %s", unit)
 	}

@@ -12,25 +12,25 @@ import (
 )
 
 func TestCommandsForLoginsAndLinks(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv("SUDO_USER", "")
-	t.Chdir(b.mnt)
-	succeed(t, os.MkdirAll("top/inner/.snapshots", 0o755), os.Symlink("inner", "top/link"),
+	t.Chdir(p.mnt)
+	requireNoErrors(t, os.MkdirAll("top/inner/.snapshots", 0o755), os.Symlink("inner", "top/link"),
 		os.WriteFile("top/file", nil, 0o644))
 
 	run := func(code int, says, line string) string {
 		t.Helper()
-		return b.expect(t, code, says, strings.Fields("serve "+line)...)
+		return p.expectOutput(t, code, says, strings.Fields("serve "+line)...)
 	}
 	run(cli.NotFound, "no WebDAV server", "link add top")
 
 	for dir, port := range map[string]string{"top": "1", "top/inner": "2"} {
-		s := &webdavServer{dir: &networkSharedDir{path: filepath.Join(b.mnt, dir)}, listenAddr: "nas:0",
+		s := &webdavServer{dir: &networkSharedDir{path: filepath.Join(p.mnt, dir)}, listenAddr: "nas:0",
 			readOnly: port == "2"}
 		config, err := peerconf.ConfigDir()
 		s.stateDir = filepath.Join(config, "webdav", s.id())
-		succeed(t, err, os.MkdirAll(s.stateDir, 0o700), s.saveSettings(port))
+		requireNoErrors(t, err, os.MkdirAll(s.stateDir, 0o700), s.saveSettings(port))
 	}
 
 	own := " --account " + access.CurrentAccount()
@@ -56,7 +56,7 @@ func TestCommandsForLoginsAndLinks(t *testing.T) {
 	run(cli.OK, "until 2999-01-31 23:59", "link add top/file --until 2999-01-31")
 	run(cli.OK, "for months: --for 6mo", "link add top --for 6m")
 
-	succeed(t, os.WriteFile("word", []byte("\uFEFFlong enough\r\n"), 0o600))
+	requireNoErrors(t, os.WriteFile("word", []byte("\uFEFFlong enough\r\n"), 0o600))
 	run(cli.Usage, "8 to 1024", "link add top --password-file top/file")
 	run(cli.Usage, "password-file", "link add top --password-file=")
 	run(cli.Usage, "needs a terminal", "link add top --ask-password")

@@ -8,10 +8,10 @@ import (
 )
 
 func TestStatusNamesMissingProtection(t *testing.T) {
-	b := serve(t)
+	p := startFakePeer(t)
 	expect := func(missing bool) {
 		t.Helper()
-		code, out, _ := b.ctl(t, "status", "--data", b.data)
+		code, out, _ := p.runCtl(t, "status", "--data", p.data)
 		for text, want := range map[string]bool{"for another copy": missing, "dfsctl snapshot schedule": missing,
 			"dfsctl backup run": missing, "warning: a backup by nas has failed": !missing} {
 			if code != 0 || strings.Contains(out, text) != want {
@@ -20,10 +20,10 @@ func TestStatusNamesMissingProtection(t *testing.T) {
 		}
 	}
 
-	b.fake.Change(func(s *admin.Status) { s.Cluster.Copies = 1 })
+	p.fake.Change(func(s *admin.Status) { s.Cluster.Copies = 1 })
 	expect(true)
 
-	b.fake.Change(func(s *admin.Status) {
+	p.fake.Change(func(s *admin.Status) {
 		s.Cluster.Copies = 2
 		s.Snapshots.Schedules = 1
 		s.Backups = []admin.BackupStatus{{Peer: "nas", State: admin.BackupFailed, Failures: 2}}

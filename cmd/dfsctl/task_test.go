@@ -23,18 +23,18 @@ const runFailed, runCancelled = 125, 130
 // withoutMachineNotes removes the notes of `dfsctl run` that depend on the machine: that it cannot run python3, and
 // that the task starts late, unless the run was quick.
 func withoutMachineNotes(errs string, began time.Time) string {
-	errs = noPython.ReplaceAllString(errs, "")
+	errs = noPythonNote.ReplaceAllString(errs, "")
 	if time.Since(began) < 1500*time.Millisecond {
 		return errs
 	}
 	return regexp.MustCompile(`^dfsctl: task \d+ waits:\n(  .*\n)*`).ReplaceAllString(errs, "")
 }
 
-// noPython matches the note that `dfsctl run` prints for scripts where the tests' user cannot have a sandbox.
-var noPython = regexp.MustCompile(`^note: .* runs as Starlark, .* has python3 and a sandbox .*\n`)
+// noPythonNote matches the note that `dfsctl run` prints for scripts where the tests' user cannot have a sandbox.
+var noPythonNote = regexp.MustCompile(`^note: .* runs as Starlark, .* has python3 and a sandbox .*\n`)
 
-// script writes a program and returns its path.
-func script(t *testing.T, text string) string {
+// writeScript writes a program and returns its path.
+func writeScript(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "program.py")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -43,52 +43,53 @@ func script(t *testing.T, text string) string {
 	return path
 }
 
-// ends runs a command that ends with the exit code of a task.
-func (s sidecar) ends(code int, args ...string) {
+// expectExitCode runs a command that ends with the exit code of a task.
+func (s sidecarFixture) expectExitCode(code int, args ...string) {
 	s.t.Helper()
-	if got, out, errs := s.ctl(args...); got != code {
+	if got, out, errs := s.runCtl(args...); got != code {
 		s.t.Errorf("%q: exit code %d, want %d: %s%s", args, got, code, out, errs)
 	}
 }
 
 func TestRun(t *testing.T) {
 	s := newSidecar(t)
-	square := script(t, "def main(x):\n    print('squares')\n    return x * x\n")
-	s.want(0, "squares\n25\n", "run", "--function", "main", "--args", "[5]", square)
-	s.want(0, "squares\n36\n", "run", "--function", "main", "--args", "[6]", "--confidential", square)
-	s.ends(1, "run", "--function", "main", "--args", "[]", square) // an argument is missing
-	s.want(runFailed, "", "run", "--args", "5", square)
-	s.want(runFailed, "", "run", "nowhere.py")
-	s.want(runFailed, "", "run", "--memory", "much", square)
-	s.want(runFailed, "", "run", "--claim", "gpu=1", square)
-	s.want(runFailed, "dfsctl: run: input nowhere: does not exist\n", "run", "--input", "nowhere", square)
-	s.want(runFailed, "", "run", "--input", square, square) // no drive is mounted
-	s.want(cli.Usage, "", "run")
+	square := writeScript(t, "def main(x):\n    print('squares')\n    return x * x\n")
+	s.expectOutput(0, "squares\n25\n", "run", "--function", "main", "--args", "[5]", square)
+	s.expectOutput(0, "squares\n36\n", "run", "--function", "main", "--args", "[6]", "--confidential", square)
+	s.expectExitCode(1, "run", "--function", "main", "--args", "[]", square) // an argument is missing
+	s.expectOutput(runFailed, "", "run", "--args", "5", square)
+	s.expectOutput(runFailed, "", "run", "nowhere.py")
+	s.expectOutput(runFailed, "", "run", "--memory", "much", square)
+	s.expectOutput(runFailed, "", "run", "--claim", "gpu=1", square)
+	s.expectOutput(runFailed, "dfsctl: run: input nowhere: does not exist\n", "run", "--input", "nowhere", square)
+	s.expectOutput(runFailed, "", "run", "--input", square, square) // no drive is mounted
+	s.expectOutput(cli.Usage, "", "run")
 
-	nothing := script(t, "x = 1\n")
-	s.want(0, "", "run", "--array", "1-3%2", nothing)
-	s.want(runFailed, "", "run", "--array", "3-1", nothing)
+	nothing := writeScript(t, "x = 1\n")
+	s.expectOutput(0, "", "run", "--array", "1-3%2", nothing)
+	s.expectOutput(runFailed, "", "run", "--array", "3-1", nothing)
 
-	first := s.want(0, "", "run", "--detach", "--key", "k", nothing)
-	if again := s.want(0, "", "run", "--detach", "--key", "k", nothing); again != first {
+	first := s.expectOutput(0, "", "run", "--detach", "--key", "k", nothing)
+	if again := s.expectOutput(0, "", "run", "--detach", "--key", "k", nothing); again != first {
 		t.Errorf("%q, then %q", first, again)
 	}
 }
 
 func TestRunExplainsArguments(t *testing.T) {
 	s := newSidecar(t)
-	program := script(t, "def main(x=1):\n    return x\n")
+	program := writeScript(t, "def main(x=1):\n    return x\n")
 	long := `["` + strings.Repeat("x", 20_000) + `"]`
 	for want, args := range map[string][]string{
 		"warning: --args is ignored without --function": {"--args", "[5]", program},
-		"warning: --function is ignored":                {"--function", "main", script(t, "#!/bin/sh\n")},
+		"warning: --function is ignored":                {"--function", "main", writeScript(t, "#!/bin/sh\n")},
 		"have 20004 bytes, and may have at most 16384":  {"--function", "main", "--args", long, program},
 	} {
-		if _, _, errs := s.ctl(append([]string{"run"}, args...)...); !strings.Contains(errs, want) {
+		if _, _, errs := s.runCtl(append([]string{"run"}, args...)...); !strings.Contains(errs, want) {
 			t.Errorf("want %q in: %s", want, errs)
 		}
 	}
-	if _, _, errs := s.ctl("run", "--function", "main", "--args", "[5]", program); strings.Contains(errs, "warning") {
+	if _, _, errs := s.runCtl("run", "--function", "main",
+		"--args", "[5]", program); strings.Contains(errs, "warning") {
 		t.Error(errs)
 	}
 }
@@ -96,7 +97,7 @@ func TestRunExplainsArguments(t *testing.T) {
 // With --json there is one document on standard output and nothing else, however the task ends.
 func TestRunPrintsADocument(t *testing.T) {
 	s := newSidecar(t)
-	program := script(t, "def main(x):\n    print('{')\n    return 10 // x\n")
+	program := writeScript(t, "def main(x):\n    print('{')\n    return 10 // x\n")
 	for _, x := range []struct {
 		code int
 		want string
@@ -106,7 +107,7 @@ func TestRunPrintsADocument(t *testing.T) {
 		{1, `failed 1 null`, []string{"--function", "main", "--args", "[0]", program}},
 	} {
 		began := time.Now()
-		code, out, errs := s.ctl(append([]string{"run", "--json"}, x.args...)...)
+		code, out, errs := s.runCtl(append([]string{"run", "--json"}, x.args...)...)
 		errs = withoutMachineNotes(errs, began)
 		var d control.TaskInfo
 		if err := json.Unmarshal([]byte(out), &d); err != nil || d.Schema != 1 || d.ExitCode == nil || code != x.code {
@@ -121,7 +122,7 @@ func TestRunPrintsADocument(t *testing.T) {
 		}
 	}
 
-	code, out, _ := s.ctl("run", "--json", "--array", "1-3", script(t, "print('{')\n"))
+	code, out, _ := s.runCtl("run", "--json", "--array", "1-3", writeScript(t, "print('{')\n"))
 	var all control.Tasks
 	if err := json.Unmarshal([]byte(out), &all); err != nil || code != 0 || all.Schema != 1 || len(all.Tasks) != 3 ||
 		all.Tasks[2].State != "done" {
@@ -134,7 +135,7 @@ func TestRunPrintsADocument(t *testing.T) {
 func TestResultsAreUsedAgain(t *testing.T) {
 	testenv.NeedAll(t, "it runs many tasks")
 	s := newSidecar(t)
-	program := script(t, `
+	program := writeScript(t, `
 def alone(x):
     return x * x
 
@@ -149,7 +150,7 @@ def looks(x):
 	hits := func() uint64 {
 		t.Helper()
 		var d control.Results
-		if err := json.Unmarshal([]byte(s.want(0, "", "sched", "cache", "get", "--json")), &d); err != nil {
+		if err := json.Unmarshal([]byte(s.expectOutput(0, "", "sched", "cache", "get", "--json")), &d); err != nil {
 			t.Fatal(err)
 		}
 		return d.Hits
@@ -167,21 +168,21 @@ def looks(x):
 	} {
 		before := hits()
 		for range 3 {
-			s.want(0, x.out, append(append([]string{"run", "--args", "[3]", "--function", x.function}, x.flags...),
-				program)...)
+			s.expectOutput(0, x.out,
+				append(append([]string{"run", "--args", "[3]", "--function", x.function}, x.flags...), program)...)
 		}
 		if n := hits() - before; n != x.hits {
 			t.Errorf("%s %v: %d results were used again, want %d", x.function, x.flags, n, x.hits)
 		}
 	}
 
-	id := strings.TrimSpace(s.want(0, "", "run", "--detach", "--function", "alone", "--args", "[3]", program))
-	s.want(0, id+" is done\nhost-a: it had this result as task ", "task", "why", id)
-	s.want(runFailed, "", "run", "--cached", "--array", "1-3", program)
+	id := strings.TrimSpace(s.expectOutput(0, "", "run", "--detach", "--function", "alone", "--args", "[3]", program))
+	s.expectOutput(0, id+" is done\nhost-a: it had this result as task ", "task", "why", id)
+	s.expectOutput(runFailed, "", "run", "--cached", "--array", "1-3", program)
 
-	s.want(0, "every task runs\n", "sched", "cache", "set", "--entries", "0")
+	s.expectOutput(0, "every task runs\n", "sched", "cache", "set", "--entries", "0")
 	before := hits()
-	s.want(0, "9\n", "run", "--function", "alone", "--args", "[3]", program)
+	s.expectOutput(0, "9\n", "run", "--function", "alone", "--args", "[3]", program)
 	if hits() != before {
 		t.Error("it did not run")
 	}
@@ -189,14 +190,14 @@ def looks(x):
 
 func TestTaskCommands(t *testing.T) {
 	s := newSidecar(t)
-	s.want(cli.NotFound, "", "task", "info", "77777")
-	s.want(cli.Usage, "", "task", "info", "x")
+	s.expectOutput(cli.NotFound, "", "task", "info", "77777")
+	s.expectOutput(cli.Usage, "", "task", "info", "x")
 
-	forever := script(t, "def main():\n    for i in range(1000000000):\n        pass\n")
-	id := strings.TrimSpace(s.want(0, "", "run", "--detach", "--function", "main", forever))
+	forever := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
+	id := strings.TrimSpace(s.expectOutput(0, "", "run", "--detach", "--function", "main", forever))
 	var info control.TaskInfo
-	until(t, func() bool {
-		_, out, _ := s.ctl("task", "info", id, "--json")
+	waitUntil(t, func() bool {
+		_, out, _ := s.runCtl("task", "info", id, "--json")
 		return json.Unmarshal([]byte(out), &info) == nil && info.State == "running"
 	})
 	if info.Schema != 1 || info.ID != id || info.Peer != "host-a" || info.Attempt != 1 || info.ExitCode != nil ||
@@ -204,96 +205,99 @@ func TestTaskCommands(t *testing.T) {
 		t.Errorf("%+v", info)
 	}
 
-	s.want(0, "1 tasks wait or run\n", "task", "list")
-	s.want(0, id+" is running\nhost-a: ", "task", "why", id)
-	s.want(0, id+" is running\nhost-a: ", "explain", id)
-	s.want(0, "1 init (host-a) RUNNING\n└─ 2 program.py RUNNING\n", "proc", "tree")
-	s.want(cli.TimedOut, "", "task", "wait", id, "--timeout", "10ms")
-	s.want(0, "0 wait, 1 run; priority\n", "sched", "queue")
+	s.expectOutput(0, "1 tasks wait or run\n", "task", "list")
+	s.expectOutput(0, id+" is running\nhost-a: ", "task", "why", id)
+	s.expectOutput(0, id+" is running\nhost-a: ", "explain", id)
+	s.expectOutput(0, "1 init (host-a) RUNNING\n└─ 2 program.py RUNNING\n", "proc", "tree")
+	s.expectOutput(cli.TimedOut, "", "task", "wait", id, "--timeout", "10ms")
+	s.expectOutput(0, "0 wait, 1 run; priority\n", "sched", "queue")
 
-	waits := strings.TrimSpace(s.want(0, "", "run", "--detach", "--after", id, forever))
-	s.want(0, waits+" is pending\nit follows task "+id+", which is running\n", "task", "why", waits)
-	s.want(0, id+" is cancelled\n", "task", "cancel", id)
-	until(t, func() bool {
-		_, out, _ := s.ctl("task", "info", waits)
+	waits := strings.TrimSpace(s.expectOutput(0, "", "run", "--detach", "--after", id, forever))
+	s.expectOutput(0, waits+" is pending\nit follows task "+id+", which is running\n", "task", "why", waits)
+	s.expectOutput(0, id+" is cancelled\n", "task", "cancel", id)
+	waitUntil(t, func() bool {
+		_, out, _ := s.runCtl("task", "info", waits)
 		return strings.HasPrefix(out, waits+" is cancelled")
 	})
 
-	s.want(cli.Conflict, "", "task", "cancel", id)
-	s.ends(runCancelled, "task", "wait", id)
+	s.expectOutput(cli.Conflict, "", "task", "cancel", id)
+	s.expectExitCode(runCancelled, "task", "wait", id)
 
-	s.want(0, id+" is pending\n", "task", "retry", id)
-	until(t, func() bool { _, out, _ := s.ctl("task", "info", id); return strings.HasPrefix(out, id+" is running") })
-	s.want(0, "done: ", "proc", "terminate", "3")
-	s.want(0, "ID ", "task", "history")
-	s.want(cli.Usage, "", "task", "history", "--state", "over")
+	s.expectOutput(0, id+" is pending\n", "task", "retry", id)
+	waitUntil(t, func() bool {
+		_, out, _ := s.runCtl("task", "info", id)
+		return strings.HasPrefix(out, id+" is running")
+	})
+	s.expectOutput(0, "done: ", "proc", "terminate", "3")
+	s.expectOutput(0, "ID ", "task", "history")
+	s.expectOutput(cli.Usage, "", "task", "history", "--state", "over")
 
 	batch := filepath.Join(t.TempDir(), "batch")
-	line, _ := json.Marshal(map[string]any{"file": script(t, "def main(x):\n    print(x)\n    return x\n"),
+	line, _ := json.Marshal(map[string]any{"file": writeScript(t, "def main(x):\n    print(x)\n    return x\n"),
 		"function": "main", "args": []int{7}})
 	if err := os.WriteFile(batch, []byte(strings.Repeat(string(line)+"\n", 20)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 
-	if out := s.want(0, "", "task", "batch", os.DevNull); out != "" {
+	if out := s.expectOutput(0, "", "task", "batch", os.DevNull); out != "" {
 		t.Errorf("a batch without tasks prints %q", out)
 	}
-	ids := strings.Fields(s.want(0, "", "task", "batch", batch))
+	ids := strings.Fields(s.expectOutput(0, "", "task", "batch", batch))
 	if len(ids) != 20 {
 		t.Fatal(ids)
 	}
 	for _, id := range ids {
-		s.want(0, id+" is done\n", "task", "wait", id)
+		s.expectOutput(0, id+" is done\n", "task", "wait", id)
 	}
-	s.want(0, "7\n", "task", "logs", ids[19])
+	s.expectOutput(0, "7\n", "task", "logs", ids[19])
 
-	s.want(0, "rr\n", "sched", "discipline", "set", "rr", "--quantum", "20ms")
-	s.want(0, "rr\nquantum  20ms\n", "sched", "discipline", "get")
-	s.want(cli.Usage, "", "sched", "discipline", "set", "fair")
-	s.want(0, "least mean waiting: ", "sched", "compare")
+	s.expectOutput(0, "rr\n", "sched", "discipline", "set", "rr", "--quantum", "20ms")
+	s.expectOutput(0, "rr\nquantum  20ms\n", "sched", "discipline", "get")
+	s.expectOutput(cli.Usage, "", "sched", "discipline", "set", "fair")
+	s.expectOutput(0, "least mean waiting: ", "sched", "compare")
 
 	var compared simcmd.SchedulerComparison
-	_, out, errs := s.ctl("sched", "compare", "--json", "--cpus", "3")
+	_, out, errs := s.runCtl("sched", "compare", "--json", "--cpus", "3")
 	if err := json.Unmarshal([]byte(out), &compared); err != nil || compared.CPUs != 3 ||
 		len(compared.Disciplines[0].Processes) < 20 {
 		t.Errorf("%v: %s%s", err, out, errs)
 	}
-	s.want(cli.Usage, "", "sched", "compare", "--cpus", "0")
-	s.want(0, "", "sched", "gantt", "--svg", filepath.Join(t.TempDir(), "gantt.svg"))
+	s.expectOutput(cli.Usage, "", "sched", "compare", "--cpus", "0")
+	s.expectOutput(0, "", "sched", "gantt", "--svg", filepath.Join(t.TempDir(), "gantt.svg"))
 }
 
 func TestProcesses(t *testing.T) {
 	s := newSidecar(t)
-	parent := strings.TrimSpace(s.want(0, "", "proc", "create", "parent"))
-	child := strings.TrimSpace(s.want(0, "", "proc", "create", "child", "--parent", parent))
-	s.want(cli.TimedOut, "", "proc", "wait", parent, "--timeout", "10ms")
+	parent := strings.TrimSpace(s.expectOutput(0, "", "proc", "create", "parent"))
+	child := strings.TrimSpace(s.expectOutput(0, "", "proc", "create", "child", "--parent", parent))
+	s.expectOutput(cli.TimedOut, "", "proc", "wait", parent, "--timeout", "10ms")
 
-	s.want(0, "done: "+child+"\n", "proc", "signal", child, "STOP")
-	s.want(0, child+" is READY stopped\n", "proc", "info", child)
-	s.want(0, "", "proc", "exit", child, "3")
-	s.want(0, child+" ended with 3\n", "proc", "wait", parent)
+	s.expectOutput(0, "done: "+child+"\n", "proc", "signal", child, "STOP")
+	s.expectOutput(0, child+" is READY stopped\n", "proc", "info", child)
+	s.expectOutput(0, "", "proc", "exit", child, "3")
+	s.expectOutput(0, child+" ended with 3\n", "proc", "wait", parent)
 
-	s.want(0, "", "proc", "group", "signal", parent, "KILL")
-	s.want(cli.NotFound, "", "proc", "terminate", "999")
-	s.want(0, "PID ", "proc", "list")
+	s.expectOutput(0, "", "proc", "group", "signal", parent, "KILL")
+	s.expectOutput(cli.NotFound, "", "proc", "terminate", "999")
+	s.expectOutput(0, "PID ", "proc", "list")
 }
 
 // Ctrl-C cancels the task.
 func TestInterruptCancels(t *testing.T) {
 	s := newSidecar(t)
-	forever := script(t, "def main():\n    for i in range(1000000000):\n        pass\n")
+	forever := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
 	ctx, interrupt := context.WithCancel(t.Context())
 	go func() {
-		until(t, func() bool { _, out, _ := s.ctl("task", "list"); return strings.Contains(out, " running ") })
+		waitUntil(t, func() bool { _, out, _ := s.runCtl("task", "list"); return strings.Contains(out, " running ") })
 		interrupt()
 	}()
 
 	var d control.TaskInfo
-	code, out, errs := s.ctlWith(ctx, "", "run", "--json", "--function", "main", forever)
+	code, out, errs := s.runCtlWithInput(ctx, "", "run", "--json", "--function", "main", forever)
 	if err := json.Unmarshal([]byte(out), &d); code != runCancelled || err != nil || d.State != "cancelled" {
 		t.Errorf("%d %v %s%s", code, err, out, errs)
 	}
-	s.want(0, "0 tasks wait or run\n", "task", "list")
+	s.expectOutput(0, "0 tasks wait or run\n", "task", "list")
 }
 
 // Ctrl-C while the task is being submitted leaves no task behind.
@@ -301,9 +305,9 @@ func TestInterruptBeforeSubmitting(t *testing.T) {
 	s := newSidecar(t)
 	ctx, interrupt := context.WithCancel(t.Context())
 	interrupt()
-	forever := script(t, "def main():\n    for i in range(1000000000):\n        pass\n")
-	if code, _, errs := s.ctlWith(ctx, "", "run", "--function", "main", forever); code != runCancelled {
+	forever := writeScript(t, "def main():\n    for i in range(1000000000):\n        pass\n")
+	if code, _, errs := s.runCtlWithInput(ctx, "", "run", "--function", "main", forever); code != runCancelled {
 		t.Errorf("%d %s", code, errs)
 	}
-	s.want(0, "0 tasks wait or run\n", "task", "list")
+	s.expectOutput(0, "0 tasks wait or run\n", "task", "list")
 }

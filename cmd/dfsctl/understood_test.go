@@ -49,7 +49,7 @@ func TestListIsAlsoLs(t *testing.T) {
 }
 
 func TestNoArgumentsShowTenCommands(t *testing.T) {
-	code, out := several{}.ctl(t, []string{}...)
+	code, out := fakePeerGroup{}.runCtl(t, []string{}...)
 
 	lines := regexp.MustCompile(`(?m)^  dfsctl ([a-z]+(?: [a-z]+)?) `).FindAllStringSubmatch(out, -1)
 	if code != cli.Usage || len(lines) != 10 || !strings.Contains(out, "\nnext: dfsctl --help") {
@@ -63,10 +63,10 @@ func TestNoArgumentsShowTenCommands(t *testing.T) {
 }
 
 func TestRunAdvisesAShellOnlyForALineWithoutInputs(t *testing.T) {
-	all := several{serve(t)}
+	all := fakePeerGroup{startFakePeer(t)}
 
-	all.want(t, "next: dfsctl run -- sh -c 'ls /tmp | wc -l'\n", "run", "ls /tmp | wc", "--", "-l")
-	all.want(t, "next: give the command without quotes", "run", "--each", "gzip {}", ":::", "a;b")
+	all.expectOutput(t, "next: dfsctl run -- sh -c 'ls /tmp | wc -l'\n", "run", "ls /tmp | wc", "--", "-l")
+	all.expectOutput(t, "next: give the command without quotes", "run", "--each", "gzip {}", ":::", "a;b")
 }
 
 func TestVotesAndRolesHaveTheirOwnColumns(t *testing.T) {
@@ -115,9 +115,9 @@ func TestTrashKeep(t *testing.T) {
 		}
 	}
 
-	b := serve(t)
-	for _, args := range [][]string{{"30d"}, {b.mnt, ""}, {b.mnt, "none"}, {b.mnt, "no"}, {b.mnt, "1d,copies=1"}} {
-		code, _, errs := b.ctl(t, append([]string{"trash", "keep"}, args...)...)
+	p := startFakePeer(t)
+	for _, args := range [][]string{{"30d"}, {p.mnt, ""}, {p.mnt, "none"}, {p.mnt, "no"}, {p.mnt, "1d,copies=1"}} {
+		code, _, errs := p.runCtl(t, append([]string{"trash", "keep"}, args...)...)
 		if code != cli.Usage || !strings.HasPrefix(errs, "dfsctl: trash") {
 			t.Errorf("%q: %d %s", args, code, errs)
 		}
@@ -160,8 +160,8 @@ func TestNamesAreNeverPrintedRaw(t *testing.T) {
 		t.Errorf("%q", &text)
 	}
 
-	b := serve(t)
-	b.fake.Change(func(s *admin.Status) {
+	p := startFakePeer(t)
+	p.fake.Change(func(s *admin.Status) {
 		s.Peers[0].Zone = name
 		s.Cluster.Note = "see \x1b[2J"
 	})
@@ -169,7 +169,7 @@ func TestNamesAreNeverPrintedRaw(t *testing.T) {
 		{"status"}, {"where", "/" + name}, {"stat", "/" + name}, {"peer", "info", name}, {"token", "revoke", name},
 		{"mem", "remove", name}, {"sim", "mem", "--exercise", "\x1b[2J"}, {"status", "--\x1b[2J"},
 	} {
-		_, out, errs := b.ctl(t, append(args, "--data", b.data)...)
+		_, out, errs := p.runCtl(t, append(args, "--data", p.data)...)
 		out += errs
 		if strings.Contains(out, "\x1b") || strings.Contains(errs, "\nb") || !strings.Contains(out, `\x1b`) {
 			t.Errorf("%q: %q", args, out)
@@ -178,8 +178,8 @@ func TestNamesAreNeverPrintedRaw(t *testing.T) {
 }
 
 func TestCountInFlag(t *testing.T) {
-	b := serve(t)
-	_, out, errs := b.ctl(t, "token", "create", "--uses", "1,000", "--json", "--data", b.data)
+	p := startFakePeer(t)
+	_, out, errs := p.runCtl(t, "token", "create", "--uses", "1,000", "--json", "--data", p.data)
 	if !strings.Contains(out, ":1000") {
 		t.Error(out, errs)
 	}

@@ -11,32 +11,33 @@ import (
 	"testing"
 )
 
-// bash prepares a script in which dfsctl is this test program. It gets a process group, like a job at a terminal.
-func (s sidecar) bash(script string) *exec.Cmd {
+// bashCommand prepares a script in which dfsctl is this test program. It gets a process group, like a job at a
+// terminal.
+func (s sidecarFixture) bashCommand(script string) *exec.Cmd {
 	s.t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	c := exec.Command("bash", "-c", `dfsctl() { "$0" "$@"; }; `+script, self)
-	c.Env = append(os.Environ(), asDfsctl+"=1", "DFS_DATA="+s.data)
+	c.Env = append(os.Environ(), asDfsctlEnv+"=1", "DFS_DATA="+s.data)
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	return c
 }
 
 func TestCtrlCStopsAScript(t *testing.T) {
 	s := newSidecar(t)
-	s.want(0, "", "sem", "create", "s")
-	s.want(0, "", "kv", "set", "a", "1")
-	s.want(0, "", "kv", "set", "b", "2")
-	spins := script(t, "def main():\n    print('begun')\n    for i in range(1000000000000):\n        pass\n")
+	s.expectOutput(0, "", "sem", "create", "s")
+	s.expectOutput(0, "", "kv", "set", "a", "1")
+	s.expectOutput(0, "", "kv", "set", "b", "2")
+	busyScript := writeScript(t, "def main():\n    print('begun')\n    for i in range(1000000000000):\n        pass\n")
 
 	for command, wantRest := range map[string]string{
-		"dfsctl run --runtime starlark --function main " + spins:   "",
-		"dfsctl sem wait s -- sh -c 'echo begun; exec sleep 1000'": "",
-		"dfsctl kv watch --from 1":                                 "next line after 0\n",
+		"dfsctl run --runtime starlark --function main " + busyScript: "",
+		"dfsctl sem wait s -- sh -c 'echo begun; exec sleep 1000'":    "",
+		"dfsctl kv watch --from 1":                                    "next line after 0\n",
 	} {
-		c := s.bash(command + `; echo "next line after $?"`)
+		c := s.bashCommand(command + `; echo "next line after $?"`)
 		pipe, err := c.StdoutPipe()
 		if err == nil {
 			err = c.Start()
@@ -55,8 +56,8 @@ func TestCtrlCStopsAScript(t *testing.T) {
 		}
 	}
 
-	s.want(0, "s has 1 of 1 permits free", "sem", "info", "s")
-	s.want(0, "0 tasks ", "task", "list")
+	s.expectOutput(0, "s has 1 of 1 permits free", "sem", "info", "s")
+	s.expectOutput(0, "0 tasks ", "task", "list")
 }
 
 func TestEndlessCommandsExist(t *testing.T) {
@@ -69,7 +70,7 @@ func TestEndlessCommandsExist(t *testing.T) {
 
 func TestOneFileKeepsTheOrderOfLines(t *testing.T) {
 	s := newSidecar(t)
-	s.commands()
+	s.skipWithoutSandbox()
 	const job = ` -- sh -c 'for i in $(seq 200); do echo out $i; echo err $i >&2; done'`
 	const batch = `echo '{"command": ["sh", "-c", "for i in $(seq 200); do echo out $i; echo err $i >&2; done"]}'`
 	var both, outOnly string
@@ -87,7 +88,7 @@ func TestOneFileKeepsTheOrderOfLines(t *testing.T) {
 		"said=$(dfsctl run --detach" + job + " 2>&1); " + lastTask:           outOnly,
 		"said=$(dfsctl run --json" + job + " 2>&1); " + lastTask:             outOnly,
 	} {
-		if out, err := s.bash(script).Output(); err != nil || string(out) != want {
+		if out, err := s.bashCommand(script).Output(); err != nil || string(out) != want {
 			t.Errorf("%s: %v: %.100q", script, err, out)
 		}
 	}

@@ -23,7 +23,7 @@ import (
 
 func itoa(n int) string { return strconv.Itoa(n) }
 
-func kill(t *testing.T, pid int) {
+func killProcess(t *testing.T, pid int) {
 	t.Helper()
 	if pid <= 1 {
 		t.Fatalf("no process to kill: %d", pid)
@@ -38,30 +38,30 @@ func kill(t *testing.T, pid int) {
 }
 
 func TestDev(t *testing.T) {
-	programs := programs(t)
+	programs := installPrograms(t)
 	dir := filepath.Join(t.TempDir(), "run")
 	devArgs := []string{"dev", "--peers", "3", "--dir", dir, "--no-mount"}
 	data := func(i int) string { return filepath.Join(dir, itoa(i), "data") }
 	holder := func(i int, lock string) int { return pidlock.Holder(filepath.Join(data(i), lock)) }
 
-	r := start(t, programs, "", devArgs...)
+	r := startDfsd(t, programs, "", devArgs...)
 	eventually(t, "the last line", func() bool { return strings.Contains(r.stdout(), "Ctrl-C") })
 	if out := r.stdout(); !strings.HasPrefix(out, "cluster amber-otter: ") ||
 		strings.Count(out, "status page http://127.0.0.1:") != 3 {
 		t.Errorf("it printed %q", out)
 	}
 
-	second := start(t, programs, "", devArgs...)
-	if code := second.end(t); code != cli.Conflict {
-		t.Errorf("a second dev: exit code %d: %s", code, &second.err)
+	second := startDfsd(t, programs, "", devArgs...)
+	if code := second.waitForExit(t); code != cli.Conflict {
+		t.Errorf("a second dev: exit code %d: %s", code, &second.stderr)
 	}
 
 	// A killed peer stays away until it is started again. It is stopped together with the others.
-	kill(t, holder(2, peerconf.UpLock))
+	killProcess(t, holder(2, peerconf.UpLock))
 	eventually(t, "the word on peer 2", func() bool { return strings.Contains(r.stdout(), "peer 2 has ended") })
 	eventually(t, "the end of its daemon", func() bool { return holder(2, peerdir.ServeLock) == 0 })
-	apart := start(t, programs, "", "up", "--data", data(2))
-	eventually(t, "its second start", func() bool { return strings.HasPrefix(apart.stdout(), "started peer-2") })
+	restarted := startDfsd(t, programs, "", "up", "--data", data(2))
+	eventually(t, "its second start", func() bool { return strings.HasPrefix(restarted.stdout(), "started peer-2") })
 
 	var pids []int
 	for i := 1; i <= 3; i++ {
@@ -69,23 +69,23 @@ func TestDev(t *testing.T) {
 	}
 
 	r.cmd.Process.Signal(syscall.SIGINT)
-	if code := r.end(t); code != 0 {
-		t.Errorf("exit code %d: %s", code, &r.err)
+	if code := r.waitForExit(t); code != 0 {
+		t.Errorf("exit code %d: %s", code, &r.stderr)
 	}
-	if code := apart.end(t); code != 0 {
+	if code := restarted.waitForExit(t); code != 0 {
 		t.Errorf("the peer that was started apart: exit code %d", code)
 	}
 	for _, pid := range pids {
-		if alive(pid) {
+		if isProcessAlive(pid) {
 			t.Errorf("process %d still runs", pid)
 		}
 	}
 
 	// The others start without a locked peer.
-	if l := start(t, programs, "words\n", "lock", "--data", data(1)); l.end(t) != 0 {
-		t.Fatal(&l.err)
+	if l := startDfsd(t, programs, "words\n", "lock", "--data", data(1)); l.waitForExit(t) != 0 {
+		t.Fatal(&l.stderr)
 	}
-	r = start(t, programs, "", devArgs...)
+	r = startDfsd(t, programs, "", devArgs...)
 	eventually(t, "the same cluster again", func() bool { return strings.Contains(r.stdout(), "Ctrl-C") })
 	if out := r.stdout(); !strings.Contains(out, "peer 1 is locked") || strings.Count(out, "status page http") != 2 ||
 		holder(1, peerconf.UpLock) != 0 || holder(3, peerconf.UpLock) == 0 {
@@ -93,20 +93,20 @@ func TestDev(t *testing.T) {
 	}
 
 	r.cmd.Process.Signal(syscall.SIGTERM)
-	if code := r.end(t); code != 0 {
-		t.Errorf("exit code %d: %s", code, &r.err)
+	if code := r.waitForExit(t); code != 0 {
+		t.Errorf("exit code %d: %s", code, &r.stderr)
 	}
 }
 
 func TestDevReportsWhyAPeerDoesNotStart(t *testing.T) {
-	programs := programs(t)
+	programs := installPrograms(t)
 	dir := t.TempDir()
 	if err := os.Remove(filepath.Join(programs, "dfsplane")); err != nil {
 		t.Fatal(err)
 	}
-	r := start(t, programs, "", "dev", "--dir", dir, "--no-mount")
-	if code := r.end(t); code != cli.Failed || !strings.Contains(r.err.String(), "no control plane") {
-		t.Errorf("exit code %d: %s", code, &r.err)
+	r := startDfsd(t, programs, "", "dev", "--dir", dir, "--no-mount")
+	if code := r.waitForExit(t); code != cli.Failed || !strings.Contains(r.stderr.String(), "no control plane") {
+		t.Errorf("exit code %d: %s", code, &r.stderr)
 	}
 }
 
@@ -115,9 +115,9 @@ func TestDevNamesTheRemedyForAnUnusableDirectory(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r := start(t, programs(t), "", "dev", "--dir", filepath.Join(file, "run"))
-	if code := r.end(t); code == 0 || !strings.Contains(r.err.String(), "make run RUN=DIR") {
-		t.Errorf("exit code %d: %s", code, &r.err)
+	r := startDfsd(t, installPrograms(t), "", "dev", "--dir", filepath.Join(file, "run"))
+	if code := r.waitForExit(t); code == 0 || !strings.Contains(r.stderr.String(), "make run RUN=DIR") {
+		t.Errorf("exit code %d: %s", code, &r.stderr)
 	}
 }
 
@@ -139,18 +139,18 @@ func TestDevLeavesAHungStepBehind(t *testing.T) {
 }
 
 func TestLeave(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := start(t, dir, "", args("up", data)...)
+	r := startDfsd(t, dir, "", peerArgs("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
 
-	l := start(t, dir, "", "leave", "--data", data)
+	l := startDfsd(t, dir, "", "leave", "--data", data)
 	again := "rm -r " + data + ", then dfsd join TOKEN --data " + data + "\n"
-	if code := l.end(t); code != 0 || !strings.Contains(l.stdout(), "has left amber-otter") ||
+	if code := l.waitForExit(t); code != 0 || !strings.Contains(l.stdout(), "has left amber-otter") ||
 		!strings.HasSuffix(l.stdout(), again) {
-		t.Errorf("exit code %d: %s %s", code, l.stdout(), &l.err)
+		t.Errorf("exit code %d: %s %s", code, l.stdout(), &l.stderr)
 	}
-	if code := r.end(t); code != 0 {
+	if code := r.waitForExit(t); code != 0 {
 		t.Errorf("exit code of up %d", code)
 	}
 
@@ -158,10 +158,11 @@ func TestLeave(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(data, "left"), []byte("amber-otter\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	j := start(t, dir, "", args("join", data, "dfs1good")...)
-	if code := j.end(t); code != cli.Conflict || !strings.Contains(j.err.String(), "has left cluster amber-otter") ||
-		!strings.HasSuffix(j.err.String(), "next: "+again) {
-		t.Errorf("join: exit code %d: %s", code, &j.err)
+	j := startDfsd(t, dir, "", peerArgs("join", data, "dfs1good")...)
+	if code := j.waitForExit(t); code != cli.Conflict ||
+		!strings.Contains(j.stderr.String(), "has left cluster amber-otter") ||
+		!strings.HasSuffix(j.stderr.String(), "next: "+again) {
+		t.Errorf("join: exit code %d: %s", code, &j.stderr)
 	}
 }
 
@@ -215,16 +216,16 @@ func TestTheRelayMayNotLeave(t *testing.T) {
 }
 
 func TestDoctor(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := start(t, dir, "", args("doctor", data)...)
-	if code := r.end(t); code != 0 || !strings.HasPrefix(r.stdout(), "no problem found\n") {
+	r := startDfsd(t, dir, "", peerArgs("doctor", data)...)
+	if code := r.waitForExit(t); code != 0 || !strings.HasPrefix(r.stdout(), "no problem found\n") {
 		t.Errorf("exit code %d: %s", code, r.stdout())
 	}
 
-	up := start(t, dir, "", args("up", data)...)
+	up := startDfsd(t, dir, "", peerArgs("up", data)...)
 	eventually(t, "the first line", func() bool { return up.stdout() != "" })
-	if r := start(t, dir, "", args("doctor", data, "--json")...); r.end(t) != 0 ||
+	if r := startDfsd(t, dir, "", peerArgs("doctor", data, "--json")...); r.waitForExit(t) != 0 ||
 		!strings.Contains(r.stdout(), `"problems":0`) {
 		t.Errorf("with a peer: %s", r.stdout())
 	}
@@ -238,16 +239,16 @@ func TestDoctor(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r = start(t, dir, "", args("doctor", other, "--http", st.Self.HTTP)...)
-	if code := r.end(t); code != cli.Degraded || !strings.HasPrefix(r.stdout(), "2 problems\n") ||
+	r = startDfsd(t, dir, "", peerArgs("doctor", other, "--http", st.Self.HTTP)...)
+	if code := r.waitForExit(t); code != cli.Degraded || !strings.HasPrefix(r.stdout(), "2 problems\n") ||
 		strings.Count(r.stdout(), "fix: ") != 2 {
 		t.Errorf("exit code %d: %s", code, r.stdout())
 	}
 }
 
 func TestVersion(t *testing.T) {
-	r := start(t, programs(t), "", "version", "--json")
-	if code := r.end(t); code != 0 || !strings.Contains(r.stdout(), `"os":"`) {
+	r := startDfsd(t, installPrograms(t), "", "version", "--json")
+	if code := r.waitForExit(t); code != 0 || !strings.Contains(r.stdout(), `"os":"`) {
 		t.Errorf("exit code %d: %s", code, r.stdout())
 	}
 }

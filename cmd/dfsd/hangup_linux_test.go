@@ -18,36 +18,36 @@ import (
 	"dfs/cmd/internal/host/pidlock"
 )
 
-// terminal opens a pseudo-terminal, with one end for a person and one for a program.
-func terminal(t *testing.T) (person, program *os.File) {
+// openTerminal opens a pseudo-terminal, with one end for a person and one for a program.
+func openTerminal(t *testing.T) (master, slave *os.File) {
 	t.Helper()
-	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Skip(err)
 	}
-	t.Cleanup(func() { person.Close() })
+	t.Cleanup(func() { master.Close() })
 
-	number, err := unix.IoctlGetInt(int(person.Fd()), unix.TIOCGPTN)
+	number, err := unix.IoctlGetInt(int(master.Fd()), unix.TIOCGPTN)
 	if err == nil {
-		err = unix.IoctlSetPointerInt(int(person.Fd()), unix.TIOCSPTLCK, 0)
+		err = unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	program, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	slave, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return person, program
+	return master, slave
 }
 
 // Closing the terminal ends the peer like SIGTERM. The daemon ends by itself, without being killed.
 func TestClosingTheTerminalEndsUp(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	person, program := terminal(t)
+	person, program := openTerminal(t)
 
-	up := exec.Command(filepath.Join(dir, "dfsd"), args("up", data)...)
+	up := exec.Command(filepath.Join(dir, "dfsd"), peerArgs("up", data)...)
 	up.Stdin = program
 	up.Stdout = program
 	up.Stderr = program
@@ -79,10 +79,10 @@ func TestClosingTheTerminalEndsUp(t *testing.T) {
 
 // With nohup the peer continues after the terminal is closed, because both processes leave SIGHUP ignored.
 func TestNohup(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	up := exec.Command("sh", append([]string{"-c", `trap "" HUP; exec "$0" "$@"`, filepath.Join(dir, "dfsd")},
-		args("up", data)...)...)
+		peerArgs("up", data)...)...)
 	if err := up.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -124,9 +124,9 @@ func remembersPort(data string) bool {
 
 // If nobody reads a peer's output any more, the peer continues, and ends as usual.
 func TestTheReaderOfTheLogLeaves(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	up := exec.Command(filepath.Join(dir, "dfsd"), args("up", data)...)
+	up := exec.Command(filepath.Join(dir, "dfsd"), peerArgs("up", data)...)
 	reader, writer, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -148,19 +148,19 @@ func TestTheReaderOfTheLogLeaves(t *testing.T) {
 	}
 }
 
-// conversation is a program on a terminal.
-type conversation struct {
-	t      *testing.T
-	cmd    *exec.Cmd
-	person *os.File
-	shown  string
+// terminalSession is a program on a terminal.
+type terminalSession struct {
+	t        *testing.T
+	cmd      *exec.Cmd
+	keyboard *os.File
+	shown    string
 }
 
-func converse(t *testing.T, dir string, args ...string) *conversation {
+func startOnTerminal(t *testing.T, dir string, args ...string) *terminalSession {
 	t.Helper()
-	person, program := terminal(t)
+	person, program := openTerminal(t)
 
-	c := &conversation{t: t, cmd: exec.Command(filepath.Join(dir, "dfsd"), args...), person: person}
+	c := &terminalSession{t: t, cmd: exec.Command(filepath.Join(dir, "dfsd"), args...), keyboard: person}
 	c.cmd.Stdin = program
 	c.cmd.Stdout = program
 	c.cmd.Stderr = program
@@ -173,11 +173,11 @@ func converse(t *testing.T, dir string, args ...string) *conversation {
 	return c
 }
 
-// until reads until the terminal shows a text.
-func (c *conversation) until(text string) {
+// readUntil reads until the terminal shows a text.
+func (c *terminalSession) readUntil(text string) {
 	c.t.Helper()
 	for line := make([]byte, 4096); !strings.Contains(c.shown, text); {
-		n, err := c.person.Read(line)
+		n, err := c.keyboard.Read(line)
 		if err != nil {
 			c.t.Fatalf("%v after %q, want %q", err, c.shown, text)
 		}
@@ -187,14 +187,14 @@ func (c *conversation) until(text string) {
 
 // On a terminal, a passphrase is asked for and not shown.
 func TestPassphraseIsNotShown(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	up := converse(t, dir, append(args("up", data), "--unlock")...)
-	up.until("new passphrase: ")
-	fmt.Fprintln(up.person, "horse")
-	up.until("once more: ")
-	fmt.Fprintln(up.person, "cow")
-	up.until("differ")
+	up := startOnTerminal(t, dir, append(peerArgs("up", data), "--unlock")...)
+	up.readUntil("new passphrase: ")
+	fmt.Fprintln(up.keyboard, "horse")
+	up.readUntil("once more: ")
+	fmt.Fprintln(up.keyboard, "cow")
+	up.readUntil("differ")
 	if strings.Contains(up.shown, "horse") || strings.Contains(up.shown, "cow") {
 		t.Errorf("the terminal shows %q", up.shown)
 	}
@@ -203,19 +203,19 @@ func TestPassphraseIsNotShown(t *testing.T) {
 	}
 
 	// The next passphrase may be typed while the present one is still checked.
-	first := start(t, dir, "first\n", append(args("up", data), "--unlock")...)
+	first := startDfsd(t, dir, "first\n", append(peerArgs("up", data), "--unlock")...)
 	eventually(t, "it serves", func() bool { return strings.Contains(first.stdout(), "status page") })
 	first.cmd.Process.Signal(syscall.SIGTERM)
-	first.end(t)
+	first.waitForExit(t)
 
-	lock := converse(t, dir, "lock", "--data", data)
-	lock.until("present passphrase: ")
-	fmt.Fprintln(lock.person, "first")
+	lock := startOnTerminal(t, dir, "lock", "--data", data)
+	lock.readUntil("present passphrase: ")
+	fmt.Fprintln(lock.keyboard, "first")
 
 	asked := make(chan struct{})
 	go func() {
 		defer close(asked)
-		lock.until("new passphrase: ")
+		lock.readUntil("new passphrase: ")
 	}()
 	typing := time.NewTicker(time.Millisecond)
 	defer typing.Stop()
@@ -224,7 +224,7 @@ func TestPassphraseIsNotShown(t *testing.T) {
 		case <-asked:
 			done = true
 		case <-typing.C:
-			fmt.Fprint(lock.person, "Z")
+			fmt.Fprint(lock.keyboard, "Z")
 		}
 	}
 

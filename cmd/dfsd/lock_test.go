@@ -19,33 +19,33 @@ import (
 // A passphrase is set, asked for, changed, joined by a key file and taken away. Each mistake is named with a way out,
 // and changes nothing.
 func TestLock(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	key := filepath.Join(t.TempDir(), "key")
 
 	run := func(stdin string, want int, say string, args ...string) {
 		t.Helper()
-		r := start(t, dir, stdin, args...)
-		code := r.end(t)
-		said := r.stdout() + r.err.String()
+		r := startDfsd(t, dir, stdin, args...)
+		code := r.waitForExit(t)
+		said := r.stdout() + r.stderr.String()
 		if code != want || !strings.Contains(said, say) || (want != 0 && !strings.Contains(said, "next: ")) {
 			t.Errorf("dfsd %s: exit code %d, want %d and %q: %s", strings.Join(args, " "), code, want, say, said)
 		}
 	}
 
 	busy := cli.Conflict // exit code of a removal while the peer runs
-	serves := func(stdin string, args ...string) {
+	startAndStop := func(stdin string, args ...string) {
 		t.Helper()
-		r := start(t, dir, stdin, args...)
+		r := startDfsd(t, dir, stdin, args...)
 		eventually(t, "it serves", func() bool { return strings.Contains(r.stdout(), "status page") })
 		run(stdin+"words\n", busy, "", "lock", "--data", data, "--remove")
 		r.cmd.Process.Signal(syscall.SIGTERM)
-		if code := r.end(t); code != 0 {
-			t.Errorf("exit code %d: %s", code, &r.err)
+		if code := r.waitForExit(t); code != 0 {
+			t.Errorf("exit code %d: %s", code, &r.stderr)
 		}
 	}
 
-	locked := func(want bool) {
+	expectLocked := func(want bool) {
 		t.Helper()
 		for _, name := range []string{"key.pem", "secret"} {
 			text, err := os.ReadFile(filepath.Join(data, "identity", name))
@@ -55,7 +55,7 @@ func TestLock(t *testing.T) {
 		}
 	}
 
-	write := func(text string) {
+	writeKeyFile := func(text string) {
 		t.Helper()
 		if err := os.WriteFile(key, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -66,9 +66,9 @@ func TestLock(t *testing.T) {
 	unlock := append(up, "--unlock")
 
 	run("", cli.NotFound, "no peer is in", "lock", "--data", data)
-	run("", cli.Usage, "no passphrase", append(args("up", data), "--unlock")...)
-	serves("first\n", append(args("up", data), "--unlock")...) // a new peer
-	locked(true)
+	run("", cli.Usage, "no passphrase", append(peerArgs("up", data), "--unlock")...)
+	startAndStop("first\n", append(peerArgs("up", data), "--unlock")...) // a new peer
+	expectLocked(true)
 	run("first\n", cli.Refused, "no passphrase was given", up...)
 	run("", cli.Usage, "no passphrase was given", unlock...)
 	run("wrong\n", cli.Refused, "this passphrase does not open", unlock...)
@@ -78,38 +78,38 @@ func TestLock(t *testing.T) {
 	run("first\nsecond\n", cli.OK, "--unlock", "lock", "--data", data)
 	run("first\n", cli.Refused, "this passphrase does not open", unlock...)
 
-	write("words\r\n")
+	writeKeyFile("words\r\n")
 	run("second\n", cli.OK, "is locked", "lock", "--data", data, "--unlock-file", key)
-	write("words")
+	writeKeyFile("words")
 	run("wrong\nthird\n", cli.Refused, "this passphrase does not open", "lock", "--data", data)
 	run("second\nthird\n", cli.OK, "passphrase changed", "lock", "--data", data) // although the key file opens it, too
 	run("second\n", cli.Refused, "this passphrase does not open", unlock...)
 	run("second\n", cli.OK, "passphrase changed", "lock", "--data", data)
-	serves("", up...)
-	serves("second\n", unlock...)
+	startAndStop("", up...)
+	startAndStop("second\n", unlock...)
 
-	write("")
+	writeKeyFile("")
 	run("", cli.Usage, "or type the passphrase: dfsd up", up...)
-	write("other")
+	writeKeyFile("other")
 	run("", cli.Refused, "the key file "+key+" does not open", up...)
 	if err := os.Remove(key); err != nil {
 		t.Fatal(err)
 	}
 	run("", cli.NotFound, "no such file", up...)
-	locked(true)
+	expectLocked(true)
 
 	run("second\n", cli.OK, "not locked any more", "lock", "--data", data, "--remove")
-	locked(false)
+	expectLocked(false)
 	busy = cli.Usage // there is none
-	serves("", up...)
+	startAndStop("", up...)
 	run("second\n", cli.Usage, "is not locked", unlock...)
 	run("", cli.Usage, "will not start by itself", "lock", "--data", data) // before it has read a passphrase
 
-	write("words")
+	writeKeyFile("words")
 	run("", cli.OK, "is locked", "lock", "--data", data, "--unlock-file", key)
-	locked(true)
+	expectLocked(true)
 	busy = cli.Conflict
-	serves("", up...)
+	startAndStop("", up...)
 
 	// A credential of systemd replaces the key file.
 	credentials := t.TempDir()
@@ -118,7 +118,7 @@ func TestLock(t *testing.T) {
 	}
 	run("", cli.NotFound, "no such file", up...)
 	t.Setenv("CREDENTIALS_DIRECTORY", credentials)
-	serves("", up...)
+	startAndStop("", up...)
 
 	if err := os.Rename(filepath.Join(data, "identity", "lock.json"), key+".json"); err != nil {
 		t.Fatal(err)

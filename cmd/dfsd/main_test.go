@@ -34,29 +34,29 @@ import (
 )
 
 // The test program also acts as the programs under test. Called dfsd it is dfsd with a peer in memory. Called dfsplane
-// it is a sidecar that only says that it runs programs, and that first crashes once if planeCrash names a directory.
+// it is a sidecar that only says that it runs programs, and that first crashes once if planeCrashEnv names a directory.
 func TestMain(m *testing.M) {
 	switch strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") {
 	case "dfsd":
-		newDaemon = newFake
+		newDaemon = newFakeDaemon
 		keyLockCost = keylock.Argon2Cost{Passes: 1, KiB: 8, Threads: 1}
-		systemd.MachineUnits = os.Getenv(testUnits)
+		systemd.MachineUnits = os.Getenv(unitsDirEnv)
 		main()
 	case "dfsplane":
-		if dir := os.Getenv(planeCrash); dir != "" {
+		if dir := os.Getenv(planeCrashEnv); dir != "" {
 			if os.Mkdir(filepath.Join(dir, "first"), 0o700) == nil {
 				panic("a defect")
 			}
 			os.Mkdir(filepath.Join(dir, "second"), 0o700)
 		}
-		fakeSidecar()
+		runFakeSidecar()
 	default:
 		testenv.DefaultSignals()
 		os.Exit(m.Run())
 	}
 }
 
-func fakeSidecar() {
+func runFakeSidecar() {
 	const health = `{"schema":1,"runtimes":[{"runtime":"native"}]}`
 	if os.Args[1] == "runtimes" {
 		fmt.Println(health)
@@ -70,14 +70,14 @@ func fakeSidecar() {
 	io.Copy(io.Discard, os.Stdin)
 }
 
-const testUnits = "TEST_UNITS" // a directory, instead of /etc/systemd/system
+const unitsDirEnv = "TEST_UNITS" // a directory, instead of /etc/systemd/system
 
-const planeCrash = "TEST_PLANE_CRASH"
+const planeCrashEnv = "TEST_PLANE_CRASH"
 
 // fakeDaemon is a peer in memory that keeps an identity on disk.
 type fakeDaemon struct{ *admintest.Fake }
 
-func newFake(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.Logger) (Daemon, error) {
+func newFakeDaemon(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.Logger) (Daemon, error) {
 	dir := identity.Dir{Path: filepath.Join(cfg.Data, "identity"), Lock: cfg.Lock}
 	_, err := dir.Load(nil)
 	if cfg.Mount != "" {
@@ -129,7 +129,7 @@ func newFake(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.Logger)
 	})
 
 	if cfg.Token == "waits" {
-		return &waitingDaemon{fakeDaemon: fakeDaemon{f}, asked: filepath.Join(cfg.Data, askedTwice)}, nil
+		return &waitingDaemon{fakeDaemon: fakeDaemon{f}, markerPath: filepath.Join(cfg.Data, askedTwiceFile)}, nil
 	}
 	return fakeDaemon{f}, nil
 }
@@ -138,15 +138,15 @@ func newFake(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.Logger)
 // second time.
 type waitingDaemon struct {
 	fakeDaemon
-	asked string
-	times atomic.Int32
+	markerPath  string
+	statusCalls atomic.Int32
 }
 
-const askedTwice = "asked-twice"
+const askedTwiceFile = "asked-twice"
 
 func (d *waitingDaemon) Status(ctx context.Context) (admin.Status, error) {
-	if d.times.Add(1) == 2 {
-		if err := os.WriteFile(d.asked, nil, 0o600); err != nil {
+	if d.statusCalls.Add(1) == 2 {
+		if err := os.WriteFile(d.markerPath, nil, 0o600); err != nil {
 			return admin.Status{}, err
 		}
 	}
@@ -156,8 +156,8 @@ func (d *waitingDaemon) Status(ctx context.Context) (admin.Status, error) {
 func (fakeDaemon) UnsentAtStop() drive.UnsentAtStop { return drive.UnsentAtStop{Sealed: true} }
 func (fakeDaemon) Run(ctx context.Context) error    { <-ctx.Done(); return nil }
 
-// programs returns a directory with dfsd and dfsplane.
-func programs(t *testing.T) string {
+// installPrograms returns a directory with dfsd and dfsplane.
+func installPrograms(t *testing.T) string {
 	t.Helper()
 	if runtime.GOOS == "windows" {
 		t.Skip("processes are ended by signals here")
@@ -184,34 +184,34 @@ func programs(t *testing.T) string {
 	return dir
 }
 
-// running is a started dfsd.
-type running struct {
-	cmd   *exec.Cmd
-	mu    sync.Mutex
-	out   bytes.Buffer // standard output
-	err   bytes.Buffer
-	ended chan error
+// dfsdProcess is a started dfsd.
+type dfsdProcess struct {
+	cmd    *exec.Cmd
+	mu     sync.Mutex
+	out    bytes.Buffer // standard output
+	stderr bytes.Buffer
+	ended  chan error
 }
 
 // Write takes standard output.
-func (r *running) Write(p []byte) (int, error) {
+func (r *dfsdProcess) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.out.Write(p)
 }
 
-func (r *running) stdout() string {
+func (r *dfsdProcess) stdout() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.out.String()
 }
 
-func start(t *testing.T, dir, stdin string, args ...string) *running {
+func startDfsd(t *testing.T, dir, stdin string, args ...string) *dfsdProcess {
 	t.Helper()
-	r := &running{cmd: exec.Command(filepath.Join(dir, "dfsd"), args...), ended: make(chan error, 1)}
+	r := &dfsdProcess{cmd: exec.Command(filepath.Join(dir, "dfsd"), args...), ended: make(chan error, 1)}
 	r.cmd.Stdin = strings.NewReader(stdin)
 	r.cmd.Stdout = r
-	r.cmd.Stderr = &r.err
+	r.cmd.Stderr = &r.stderr
 	if err := r.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -225,8 +225,8 @@ func start(t *testing.T, dir, stdin string, args ...string) *running {
 	return r
 }
 
-// end waits until the process has ended and returns its exit code.
-func (r *running) end(t *testing.T) int {
+// waitForExit waits until the process has ended and returns its exit code.
+func (r *dfsdProcess) waitForExit(t *testing.T) int {
 	t.Helper()
 	select {
 	case <-r.ended:
@@ -253,7 +253,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-func alive(pid int) bool {
+func isProcessAlive(pid int) bool {
 	text, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))
 	return err == nil && !bytes.Contains(text, []byte(") Z "))
 }

@@ -13,15 +13,15 @@ import (
 
 // Without a token, join lists the clusters nearby and says how to get one.
 func TestJoinListsClustersNearby(t *testing.T) {
-	heard := func(c, p byte, name, peer string) discover.NearbyPeer {
+	nearbyPeer := func(c, p byte, name, peer string) discover.NearbyPeer {
 		b := discover.Beacon{Cluster: [16]byte{c}, Peer: cluster.PeerID{p}, Name: name, PeerName: peer}
 		return discover.NearbyPeer{Beacon: b, At: []string{"192.168.1.5:9001"}}
 	}
-	was := nearbyPeers
-	defer func() { nearbyPeers = was }()
+	original := nearbyPeers
+	defer func() { nearbyPeers = original }()
 	nearbyPeers = func(context.Context) []discover.NearbyPeer {
-		return []discover.NearbyPeer{heard(1, 1, "amber-otter", "host-a"), heard(1, 2, "amber-otter", "host-b"),
-			heard(2, 3, "\x1b[2Jevil", "x\ny")}
+		return []discover.NearbyPeer{nearbyPeer(1, 1, "amber-otter", "host-a"),
+			nearbyPeer(1, 2, "amber-otter", "host-b"), nearbyPeer(2, 3, "\x1b[2Jevil", "x\ny")}
 	}
 
 	c := rootCommand()

@@ -19,8 +19,8 @@ import (
 	"dfs/fs/mount/mounttest"
 )
 
-// systemctl replaces the real program. It has one unit, runs it as its text says, and records its arguments.
-const systemctl = `#!/bin/sh
+// fakeSystemctlScript replaces the real program. It has one unit, runs it as its text says, and records its arguments.
+const fakeSystemctlScript = `#!/bin/sh
 dir=$(dirname "$0"); unit=$TEST_UNITS/dfsd.service
 [ "$1" != --user ] || shift
 echo "$*" >>"$dir/told"
@@ -48,10 +48,10 @@ esac
 `
 
 func TestService(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	tools := t.TempDir()
 	data := filepath.Join(t.TempDir(), "data")
-	if err := os.WriteFile(filepath.Join(tools, "systemctl"), []byte(systemctl), 0o700); err != nil {
+	if err := os.WriteFile(filepath.Join(tools, "systemctl"), []byte(fakeSystemctlScript), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	const journal = "#!/bin/sh\ncat \"$(dirname \"$0\")/log\"\n"
@@ -65,17 +65,17 @@ func TestService(t *testing.T) {
 		t.Setenv("XDG_CONFIG_HOME", tools)
 		units = filepath.Join(tools, "systemd", "user")
 	}
-	t.Setenv(testUnits, units)
+	t.Setenv(unitsDirEnv, units)
 
 	run := func(code int, says string, args ...string) {
 		t.Helper()
-		r := start(t, dir, "", append([]string{"service"}, args...)...)
-		if got := r.end(t); got != code || !strings.Contains(r.stdout()+r.err.String(), says) {
-			t.Errorf("service %v: exit code %d: %s %s", args, got, r.stdout(), &r.err)
+		r := startDfsd(t, dir, "", append([]string{"service"}, args...)...)
+		if got := r.waitForExit(t); got != code || !strings.Contains(r.stdout()+r.stderr.String(), says) {
+			t.Errorf("service %v: exit code %d: %s %s", args, got, r.stdout(), &r.stderr)
 		}
 	}
 
-	flags := args("install", data)
+	flags := peerArgs("install", data)
 	run(cli.NotFound, "not installed", "status")
 	run(cli.NotFound, "not installed", "remove")
 	run(cli.Usage, "no mount point", "install", "--data", data)
@@ -104,20 +104,20 @@ func TestService(t *testing.T) {
 		t.Errorf("left behind: %v, a process: %v", left, peerdir.IsRunning(data))
 	}
 
-	other := start(t, dir, "", "up", "--data", data)
+	other := startDfsd(t, dir, "", "up", "--data", data)
 	eventually(t, "it serves", func() bool { return strings.Contains(other.stdout(), "started") })
 	run(cli.Conflict, "dfsd stop --data "+data, flags...)
-	if r := start(t, dir, "", "stop", "--data", data); r.end(t) != 0 || other.end(t) != 0 {
-		t.Errorf("dfsd stop: %s %s", r.stdout(), &r.err)
+	if r := startDfsd(t, dir, "", "stop", "--data", data); r.waitForExit(t) != 0 || other.waitForExit(t) != 0 {
+		t.Errorf("dfsd stop: %s %s", r.stdout(), &r.stderr)
 	}
-	if r := start(t, dir, "", "stop", "--data", data); r.end(t) != cli.NotFound {
-		t.Errorf("dfsd stop of no peer: %s %s", r.stdout(), &r.err)
+	if r := startDfsd(t, dir, "", "stop", "--data", data); r.waitForExit(t) != cli.NotFound {
+		t.Errorf("dfsd stop of no peer: %s %s", r.stdout(), &r.stderr)
 	}
 }
 
 // listenAsManager makes the test the service manager of the programs that it starts. It returns a function that reads
 // messages until it has heard each of the wanted ones.
-func listenAsManager(t *testing.T) (hear func(want ...string)) {
+func listenAsManager(t *testing.T) (waitForMessages func(want ...string)) {
 	path := filepath.Join(t.TempDir(), "notify")
 	l, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
@@ -141,36 +141,36 @@ func listenAsManager(t *testing.T) (hear func(want ...string)) {
 
 // The service manager learns when the peer serves and when it begins to end.
 func TestReadiness(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	hear := listenAsManager(t)
+	waitForMessages := listenAsManager(t)
 
-	r := start(t, dir, "", args("up", data, "--cut-off-after", "1h")...)
-	hear("READY=1", "STATUS=serving")
+	r := startDfsd(t, dir, "", peerArgs("up", data, "--cut-off-after", "1h")...)
+	waitForMessages("READY=1", "STATUS=serving")
 	if st, err := admin.NewClient(data).Status(t.Context()); err != nil || !st.Self.Ready {
 		t.Errorf("ready for the manager, but %+v, %v", st.Self, err)
 	}
 
 	r.cmd.Process.Signal(syscall.SIGTERM)
-	hear("STOPPING=1")
-	if code := r.end(t); code != 0 {
+	waitForMessages("STOPPING=1")
+	if code := r.waitForExit(t); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }
 
 // A peer that waits for the others does not hold up the machine's boot, and says that it does not serve.
 func TestStartCompletesWithoutMajority(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	hear := listenAsManager(t)
-	r := start(t, dir, "", args("join", data, "waits", "--cut-off-after", "10ms")...)
-	hear("READY=1", "STATUS=not serving: ")
+	waitForMessages := listenAsManager(t)
+	r := startDfsd(t, dir, "", peerArgs("join", data, "waits", "--cut-off-after", "10ms")...)
+	waitForMessages("READY=1", "STATUS=not serving: ")
 	r.cmd.Process.Signal(syscall.SIGTERM)
-	r.end(t)
+	r.waitForExit(t)
 }
 
 func TestUnit(t *testing.T) {
-	made := unitFiles("/opt/my dfs/dfsd", "/data/100% full", false)
+	units := unitFiles("/opt/my dfs/dfsd", "/data/100% full", false)
 	for name, lines := range map[string][]string{
 		unitName: {`ExecStart="/opt/my dfs/dfsd" up --data "/data/100%% full"`,
 			`ExecReload="/opt/my dfs/dfsd" reload --data "/data/100%% full"`,
@@ -180,8 +180,8 @@ func TestUnit(t *testing.T) {
 			"Requires=" + unitName, "AssertPathExists=/data/100%% full/flags.json"},
 	} {
 		for _, line := range lines {
-			if !strings.Contains(made[name], line+"\n") {
-				t.Errorf("no line %s in\n%s", line, made[name])
+			if !strings.Contains(units[name], line+"\n") {
+				t.Errorf("no line %s in\n%s", line, units[name])
 			}
 		}
 	}

@@ -16,16 +16,16 @@ import (
 	"dfs/cmd/internal/host/pidlock"
 )
 
-// args returns flags for a peer that needs no privileges and no fixed port.
-func args(verb, data string, more ...string) []string {
+// peerArgs returns flags for a peer that needs no privileges and no fixed port.
+func peerArgs(verb, data string, more ...string) []string {
 	return append([]string{verb, "--data", data, "--no-mount", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0",
 		"--plane", "127.0.0.1:0"}, more...)
 }
 
 func TestUpCreatesAndStartsAgain(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := start(t, dir, "", args("up", data, "--name", "host-a")...)
+	r := startDfsd(t, dir, "", peerArgs("up", data, "--name", "host-a")...)
 	eventually(t, "the join line", func() bool { return strings.Contains(r.stdout(), "--mount ~/dfs\n\n") })
 	lines := strings.Split(r.stdout(), "\n")
 	if lines[0] != "created cluster amber-otter (1 peer, copies 1 until a second peer joins)" ||
@@ -42,14 +42,14 @@ func TestUpCreatesAndStartsAgain(t *testing.T) {
 	}
 
 	r.cmd.Process.Signal(syscall.SIGTERM)
-	if code := r.end(t); code != 0 {
+	if code := r.waitForExit(t); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 	if pid := pidlock.Holder(filepath.Join(data, peerdir.ServeLock)); pid != 0 {
 		t.Errorf("the daemon %d still runs", pid)
 	}
 
-	r = start(t, dir, "", "up", "--data", data)
+	r = startDfsd(t, dir, "", "up", "--data", data)
 	eventually(t, "the second start",
 		func() bool { return strings.Contains(r.stdout(), "started host-a of cluster amber-otter") })
 	st, err := admin.NewClient(data).Status(t.Context())
@@ -58,36 +58,36 @@ func TestUpCreatesAndStartsAgain(t *testing.T) {
 	}
 
 	r.cmd.Process.Signal(syscall.SIGINT)
-	if code := r.end(t); code != 0 {
+	if code := r.waitForExit(t); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }
 
 // The flags of a start that failed do not make the next one fail, too.
 func TestFlagsOfAFailedStartAreForgotten(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 
-	serves := func(args ...string) {
+	startAndStop := func(args ...string) {
 		t.Helper()
-		r := start(t, dir, "", args...)
+		r := startDfsd(t, dir, "", args...)
 		eventually(t, "it serves", func() bool { return strings.Contains(r.stdout(), "status page") })
 		r.cmd.Process.Signal(syscall.SIGTERM)
-		if code := r.end(t); code != 0 {
+		if code := r.waitForExit(t); code != 0 {
 			t.Errorf("exit code %d", code)
 		}
 	}
 
-	serves(args("up", data)...)
-	if r := start(t, dir, "", "up", "--data", data, "--mount", file); r.end(t) != cli.Usage ||
-		!strings.Contains(r.err.String(), "is not a directory") {
-		t.Errorf("a file as mount point: %s", &r.err)
+	startAndStop(peerArgs("up", data)...)
+	if r := startDfsd(t, dir, "", "up", "--data", data, "--mount", file); r.waitForExit(t) != cli.Usage ||
+		!strings.Contains(r.stderr.String(), "is not a directory") {
+		t.Errorf("a file as mount point: %s", &r.stderr)
 	}
-	serves("up", "--data", data)
+	startAndStop("up", "--data", data)
 }
 
 // After umount by hand, a second start and doctor say how to mount the drive again.
@@ -127,21 +127,21 @@ func TestAdviceAfterUnmounting(t *testing.T) {
 }
 
 func TestOnePeerADirectory(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := start(t, dir, "", args("up", data)...)
+	r := startDfsd(t, dir, "", peerArgs("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
 
-	second := start(t, dir, "", "up", "--data", data)
-	if code := second.end(t); code != cli.Conflict ||
-		!strings.Contains(second.err.String(), "next: dfsctl status --data "+data) {
-		t.Errorf("exit code %d: %s", code, &second.err)
+	second := startDfsd(t, dir, "", "up", "--data", data)
+	if code := second.waitForExit(t); code != cli.Conflict ||
+		!strings.Contains(second.stderr.String(), "next: dfsctl status --data "+data) {
+		t.Errorf("exit code %d: %s", code, &second.stderr)
 	}
 
-	joining := start(t, dir, "", args("join", data, "dfs1token")...)
-	if code := joining.end(t); code != cli.Conflict ||
-		!strings.Contains(joining.err.String(), "next: dfsd up --data "+data) {
-		t.Errorf("join of a member: exit code %d: %s", code, &joining.err)
+	joining := startDfsd(t, dir, "", peerArgs("join", data, "dfs1token")...)
+	if code := joining.waitForExit(t); code != cli.Conflict ||
+		!strings.Contains(joining.stderr.String(), "next: dfsd up --data "+data) {
+		t.Errorf("join of a member: exit code %d: %s", code, &joining.stderr)
 	}
 
 	for members, drop := range map[string]bool{`{}`: true, `{}, {}`: false} {
@@ -149,42 +149,42 @@ func TestOnePeerADirectory(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(data, "members.json"), list, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		joining := start(t, dir, "", args("join", data, "dfs1token")...)
-		joining.end(t)
-		if got := strings.Contains(joining.err.String(), "rm -r "+data); got != drop {
-			t.Errorf("with the members %s: %s", members, &joining.err)
+		joining := startDfsd(t, dir, "", peerArgs("join", data, "dfs1token")...)
+		joining.waitForExit(t)
+		if got := strings.Contains(joining.stderr.String(), "rm -r "+data); got != drop {
+			t.Errorf("with the members %s: %s", members, &joining.stderr)
 		}
 	}
 }
 
 func TestJoin(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := start(t, dir, "wrong\n", args("join", data, "-")...)
-	if code := r.end(t); code != cli.Refused || !strings.Contains(r.err.String(), "no such token") {
-		t.Errorf("wrong token: exit code %d: %s", code, &r.err)
+	r := startDfsd(t, dir, "wrong\n", peerArgs("join", data, "-")...)
+	if code := r.waitForExit(t); code != cli.Refused || !strings.Contains(r.stderr.String(), "no such token") {
+		t.Errorf("wrong token: exit code %d: %s", code, &r.stderr)
 	}
 
-	r = start(t, dir, "dfs1good\n", args("join", data, "-", "--name", "host-b")...)
+	r = startDfsd(t, dir, "dfs1good\n", peerArgs("join", data, "-", "--name", "host-b")...)
 	eventually(t, "the last note", func() bool { return strings.Contains(r.stdout(), "note: two peers") })
 	if out := r.stdout(); !strings.HasPrefix(out, "joined amber-otter as host-b\n") ||
 		!strings.Contains(out, "note: two peers have one voter (host-a). A third storing peer removes this limit.\n") {
 		t.Errorf("it printed %q", out)
 	}
 
-	if r := start(t, dir, "\n", args("join", t.TempDir(), "-")...); r.end(t) != cli.Usage {
-		t.Errorf("empty token: %s", &r.err)
+	if r := startDfsd(t, dir, "\n", peerArgs("join", t.TempDir(), "-")...); r.waitForExit(t) != cli.Usage {
+		t.Errorf("empty token: %s", &r.stderr)
 	}
 }
 
 func TestCrashedDaemonIsStartedAgain(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := start(t, dir, "", args("up", data)...)
+	r := startDfsd(t, dir, "", peerArgs("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
 
 	first := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
-	kill(t, first)
+	killProcess(t, first)
 	client := admin.NewClient(data)
 	eventually(t, "another daemon", func() bool {
 		pid := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
@@ -196,105 +196,106 @@ func TestCrashedDaemonIsStartedAgain(t *testing.T) {
 	if err := client.Stop(context.Background()); err != nil {
 		t.Error(err)
 	}
-	if code := r.end(t); code != 0 {
+	if code := r.waitForExit(t); code != 0 {
 		t.Errorf("exit code %d", code)
 	}
 }
 
 func TestCrashedSidecarIsStartedAgain(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	crashes := t.TempDir()
-	t.Setenv(planeCrash, crashes)
-	r := start(t, dir, "", args("up", filepath.Join(t.TempDir(), "data"))...)
+	t.Setenv(planeCrashEnv, crashes)
+	r := startDfsd(t, dir, "", peerArgs("up", filepath.Join(t.TempDir(), "data"))...)
 	eventually(t, "another sidecar", func() bool {
 		_, err := os.Stat(filepath.Join(crashes, "second"))
 		return err == nil
 	})
 	r.cmd.Process.Signal(os.Interrupt) // or the sidecar makes its socket while the directory is being removed
-	r.end(t)
+	r.waitForExit(t)
 }
 
 // A killed daemon has printed no reason, so its supervisor does.
 func TestADaemonKilledAtItsStart(t *testing.T) {
-	r := start(t, programs(t), "", args("join", filepath.Join(t.TempDir(), "data"), "killed")...)
-	if code := r.end(t); code != cli.Failed || !strings.Contains(r.err.String(), "killed before it served") ||
-		!strings.Contains(r.err.String(), "next: ") {
-		t.Errorf("exit code %d: %s", code, &r.err)
+	r := startDfsd(t, installPrograms(t), "", peerArgs("join", filepath.Join(t.TempDir(), "data"), "killed")...)
+	if code := r.waitForExit(t); code != cli.Failed ||
+		!strings.Contains(r.stderr.String(), "killed before it served") ||
+		!strings.Contains(r.stderr.String(), "next: ") {
+		t.Errorf("exit code %d: %s", code, &r.stderr)
 	}
 }
 
 // A daemon that is killed while it waits for the others is restarted, although it has never served.
 func TestADaemonKilledWhileItWaits(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
-	r := start(t, programs(t), "", args("join", data, "waits")...)
+	r := startDfsd(t, installPrograms(t), "", peerArgs("join", data, "waits")...)
 	eventually(t, "its supervisor has heard of it", func() bool {
-		_, err := os.Stat(filepath.Join(data, askedTwice))
+		_, err := os.Stat(filepath.Join(data, askedTwiceFile))
 		return err == nil
 	})
-	kill(t, pidlock.Holder(filepath.Join(data, peerdir.ServeLock)))
+	killProcess(t, pidlock.Holder(filepath.Join(data, peerdir.ServeLock)))
 	eventually(t, "another daemon that serves", func() bool { return strings.HasPrefix(r.stdout(), "joined ") })
 	r.cmd.Process.Signal(syscall.SIGTERM)
-	if code := r.end(t); code != 0 {
-		t.Errorf("exit code %d: %s", code, &r.err)
+	if code := r.waitForExit(t); code != 0 {
+		t.Errorf("exit code %d: %s", code, &r.stderr)
 	}
 }
 
 func TestKilledSupervisorLeavesNoProcess(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")
-	r := start(t, dir, "", args("up", data)...)
+	r := startDfsd(t, dir, "", peerArgs("up", data)...)
 	eventually(t, "the first line", func() bool { return r.stdout() != "" })
 	daemon := pidlock.Holder(filepath.Join(data, peerdir.ServeLock))
 	r.cmd.Process.Kill()
-	r.end(t)
-	eventually(t, "the daemon's end", func() bool { return !alive(daemon) })
+	r.waitForExit(t)
+	eventually(t, "the daemon's end", func() bool { return !isProcessAlive(daemon) })
 
 	// It starts again at once, whatever was left.
-	r = start(t, dir, "", "up", "--data", data)
+	r = startDfsd(t, dir, "", "up", "--data", data)
 	eventually(t, "another start", func() bool { return strings.HasPrefix(r.stdout(), "started ") })
 }
 
 func TestErrorsAtTheStart(t *testing.T) {
-	dir := programs(t)
+	dir := installPrograms(t)
 	t.Setenv("HOME", t.TempDir()) // so that ~/dfs is free
-	if r := start(t, dir, "", "up", "--data", t.TempDir()); r.end(t) != cli.Usage ||
-		!strings.Contains(r.err.String(), "next: dfsd up --mount ~/dfs, or --no-mount") {
-		t.Errorf("no mount: %s", &r.err)
+	if r := startDfsd(t, dir, "", "up", "--data", t.TempDir()); r.waitForExit(t) != cli.Usage ||
+		!strings.Contains(r.stderr.String(), "next: dfsd up --mount ~/dfs, or --no-mount") {
+		t.Errorf("no mount: %s", &r.stderr)
 	}
-	if r := start(t, dir, "", "join", "dfs1good", "--data", t.TempDir()); r.end(t) != cli.Usage ||
-		!strings.Contains(r.err.String(), "next: dfsd join TOKEN --mount ~/dfs, or --no-mount") {
-		t.Errorf("join without a mount: %s", &r.err)
+	if r := startDfsd(t, dir, "", "join", "dfs1good", "--data", t.TempDir()); r.waitForExit(t) != cli.Usage ||
+		!strings.Contains(r.stderr.String(), "next: dfsd join TOKEN --mount ~/dfs, or --no-mount") {
+		t.Errorf("join without a mount: %s", &r.stderr)
 	}
-	if r := start(t, dir, "", "up", "dfs1good"); r.end(t) != cli.Usage ||
-		!strings.Contains(r.err.String(), "next: dfsd join TOKEN --mount ~/dfs\n") {
-		t.Errorf("up with a token: %s", &r.err)
+	if r := startDfsd(t, dir, "", "up", "dfs1good"); r.waitForExit(t) != cli.Usage ||
+		!strings.Contains(r.stderr.String(), "next: dfsd join TOKEN --mount ~/dfs\n") {
+		t.Errorf("up with a token: %s", &r.stderr)
 	}
 
-	if r := start(t, dir, "", "status"); r.end(t) != cli.Usage ||
-		!strings.Contains(r.err.String(), "next: dfsctl status\n") {
-		t.Errorf("a command of dfsctl: %s", &r.err)
+	if r := startDfsd(t, dir, "", "status"); r.waitForExit(t) != cli.Usage ||
+		!strings.Contains(r.stderr.String(), "next: dfsctl status\n") {
+		t.Errorf("a command of dfsctl: %s", &r.stderr)
 	}
 	if missing := cli.UnlistedCommands(rootCommand()); len(missing) > 0 {
 		t.Errorf("dfsctl does not know that dfsd has %v", missing)
 	}
 
-	if r := start(t, dir, "", "up", "--nonsense"); r.end(t) != cli.Usage {
-		t.Errorf("unknown flag: %s", &r.err)
+	if r := startDfsd(t, dir, "", "up", "--nonsense"); r.waitForExit(t) != cli.Usage {
+		t.Errorf("unknown flag: %s", &r.stderr)
 	}
-	if r := start(t, dir, "", "service", "repair"); r.end(t) != cli.Usage {
-		t.Errorf("unknown command: %s", &r.err)
+	if r := startDfsd(t, dir, "", "service", "repair"); r.waitForExit(t) != cli.Usage {
+		t.Errorf("unknown command: %s", &r.stderr)
 	}
 
 	if err := os.Remove(filepath.Join(dir, "dfsplane")); err != nil {
 		t.Fatal(err)
 	}
 	data := t.TempDir()
-	if r := start(t, dir, "", args("up", data)...); r.end(t) != cli.NotFound ||
-		!strings.Contains(r.err.String(), "--plane off") {
-		t.Errorf("no sidecar: %s", &r.err)
+	if r := startDfsd(t, dir, "", peerArgs("up", data)...); r.waitForExit(t) != cli.NotFound ||
+		!strings.Contains(r.stderr.String(), "--plane off") {
+		t.Errorf("no sidecar: %s", &r.stderr)
 	}
 
-	r := start(t, dir, "", args("up", data, "--plane", "off")...)
+	r := startDfsd(t, dir, "", peerArgs("up", data, "--plane", "off")...)
 	eventually(t, "a start without the sidecar", func() bool { return r.stdout() != "" })
 
 	// The status page's port is taken.
@@ -302,8 +303,9 @@ func TestErrorsAtTheStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	taken := start(t, dir, "", "up", "--data", t.TempDir(), "--no-mount", "--plane", "off", "--http", st.Self.HTTP)
-	if code := taken.end(t); code != cli.Conflict || !strings.Contains(taken.err.String(), "--http 127.0.0.1:0") {
-		t.Errorf("port taken: %d %s", code, &taken.err)
+	taken := startDfsd(t, dir, "", "up", "--data", t.TempDir(), "--no-mount", "--plane", "off", "--http", st.Self.HTTP)
+	if code := taken.waitForExit(t); code != cli.Conflict ||
+		!strings.Contains(taken.stderr.String(), "--http 127.0.0.1:0") {
+		t.Errorf("port taken: %d %s", code, &taken.stderr)
 	}
 }

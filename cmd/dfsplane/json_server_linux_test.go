@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// askPython runs a line with dfs.py for the peer in data, and returns all that it prints.
-func askPython(t *testing.T, data, plane, line string) string {
+// runPythonClient runs a line with dfs.py for the peer in data, and returns all that it prints.
+func runPythonClient(t *testing.T, data, plane, line string) string {
 	t.Helper()
 	python, err := exec.LookPath("python3")
 	if err != nil {
@@ -47,11 +47,11 @@ func TestPythonClientFindsOnlyARunningPeer(t *testing.T) {
 	}
 
 	// Only a client with the token learns the types.
-	if got := askPython(t, data, "", `dfs.Client().ask("NOTHING")`); !strings.Contains(got, "PUT_FILE") {
+	if got := runPythonClient(t, data, "", `dfs.Client().ask("NOTHING")`); !strings.Contains(got, "PUT_FILE") {
 		t.Errorf("a running peer: %s", got)
 	}
 	const find = "print(dfs.find_address())"
-	if got := askPython(t, data, "127.0.0.1:1", find); got != "127.0.0.1:1\n" {
+	if got := runPythonClient(t, data, "127.0.0.1:1", find); got != "127.0.0.1:1\n" {
 		t.Errorf("with DFS_PLANE: %s", got)
 	}
 
@@ -66,7 +66,7 @@ func TestPythonClientFindsOnlyARunningPeer(t *testing.T) {
 		t.Fatal(err)
 	}
 	for peer, dir := range map[string]string{"killed": data, "missing": t.TempDir()} {
-		if got := askPython(t, dir, "", find); !strings.Contains(got, "no running peer") {
+		if got := runPythonClient(t, dir, "", find); !strings.Contains(got, "no running peer") {
 			t.Errorf("a %s peer: %s", peer, got)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 )
 
 func TestOnlyTheLastRecordMayBeTorn(t *testing.T) {
-	w := worldWith(t, "f", "1")
-	sound := w.a.find(basePath).data
+	sim := newSimWithFiles(t, "f", "1")
+	sound := sim.a.find(basePath).data
 	whole := sound + string(baselineLogRecord{changes: []baselinePathUpdate{{path: "f"}}}.encode())
 
 	for i := range len(whole) {
@@ -17,36 +17,36 @@ func TestOnlyTheLastRecordMayBeTorn(t *testing.T) {
 		flipped[i] ^= 1
 		if i < len(sound) {
 			_, err := readBase(bytes.NewReader(flipped))
-			w.require(errors.Is(err, errDamaged), "byte %d: %v", i, err)
+			sim.require(errors.Is(err, errDamaged), "byte %d: %v", i, err)
 			continue
 		}
 		for _, torn := range []string{whole[:i], string(flipped)} {
 			b, err := readBase(strings.NewReader(torn))
-			w.require(err == nil && b.fileCount == 1, "byte %d: %v", i, err)
+			sim.require(err == nil && b.fileCount == 1, "byte %d: %v", i, err)
 		}
 	}
 }
 
 func TestDamagedBaseUnitesBothSides(t *testing.T) {
-	w := worldWith(t, "f", "1", "g", "2")
-	w.a.remove("f")
-	w.drive.remove("g")
-	w.a.WriteAt(basePath, []byte("rot"), 20)
-	w.a.start()
-	w.expect("f", "1", "g", "2")
+	sim := newSimWithFiles(t, "f", "1", "g", "2")
+	sim.a.remove("f")
+	sim.drive.remove("g")
+	sim.a.WriteAt(basePath, []byte("rot"), 20)
+	sim.a.start()
+	sim.requireConvergesTo("f", "1", "g", "2")
 }
 
 func TestCompactionSurvivesFaults(t *testing.T) {
-	atCalls(t, 1, longStride, faults, func(w *world) {
-		w.begin("d/f", "1", "g", "2")
-		w.a.pair.base.file.changeCount = 1 << 20
-		w.a.write("g", "3")
-	}, func(w *world) {
-		w.a.cutPower(nil)
-		w.a.start()
-		w.a.remove("d")
-		w.a.write("g", "4")
-		w.expect("g", "4")
+	injectAtCalls(t, 1, longStride, injectedFaults, func(sim *simulation) {
+		sim.writeAndSettle("d/f", "1", "g", "2")
+		sim.a.pair.base.file.changeCount = 1 << 20
+		sim.a.write("g", "3")
+	}, func(sim *simulation) {
+		sim.a.cutPower(nil)
+		sim.a.start()
+		sim.a.remove("d")
+		sim.a.write("g", "4")
+		sim.requireConvergesTo("g", "4")
 	})
 }
 

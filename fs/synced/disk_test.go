@@ -11,10 +11,10 @@ import (
 	"syscall"
 )
 
-// disk is a file system in memory that can lose power. Changes of names become durable in their order, as with a
+// memDisk is a file system in memory that can lose power. Changes of names become durable in their order, as with a
 // journal. The bytes of each file become durable on their own. Numbers of inodes are used again.
-type disk struct {
-	root    *inode
+type memDisk struct {
+	root    *memInode
 	era     string
 	tick    int64
 	lastIno uint64
@@ -24,87 +24,89 @@ type disk struct {
 	size    int64
 }
 
-type inode struct {
-	contents
-	durable contents
-	kids    map[string]*inode
-	writers int
-	cloned  bool // it is a draft that began as a clone
+type memInode struct {
+	inodeContents
+	durable  inodeContents
+	children map[string]*memInode
+	writers  int
+	cloned   bool // it is a draft that began as a clone
 }
 
-type contents struct {
+type inodeContents struct {
 	FileInfo
 	data    string
 	version uint64
 }
 
-// link is a name with its inode, or with nil.
-type link struct {
-	dir  *inode
+// dirEntry is a name with its inode, or with nil.
+type dirEntry struct {
+	dir  *memInode
 	name string
-	to   *inode
+	to   *memInode
 }
 
 // nameChange has the links as they were before one atomic change.
-type nameChange []link
+type nameChange []dirEntry
 
-var _ Tree = (*disk)(nil)
+var _ Tree = (*memDisk)(nil)
 
-func newDisk(clock int64) *disk {
-	d := &disk{tick: clock, size: 1 << 40}
+func newMemDisk(clock int64) *memDisk {
+	d := &memDisk{tick: clock, size: 1 << 40}
 	d.root = d.newInode(FileInfo{Kind: Dir, Perm: 0o755})
 	return d
 }
 
-func (d *disk) now() int64 {
+func (d *memDisk) now() int64 {
 	d.tick++
 	return d.tick
 }
 
-func (d *disk) newInode(as FileInfo) *inode {
-	n := &inode{contents: contents{FileInfo: FileInfo{Kind: as.Kind, Perm: as.Perm, Mtime: d.now(), Ctime: d.now()}}}
+func (d *memDisk) newInode(as FileInfo) *memInode {
+	n := &memInode{inodeContents: inodeContents{
+		FileInfo: FileInfo{Kind: as.Kind, Perm: as.Perm, Mtime: d.now(), Ctime: d.now()},
+	}}
 	if len(d.free) > 0 {
 		n.Ino, d.free = d.free[0], d.free[1:]
 	} else {
 		d.lastIno++
 		n.Ino = d.lastIno
 	}
-	n.durable = n.contents
+	n.durable = n.inodeContents
 	if as.Kind == Dir {
-		n.kids = map[string]*inode{}
+		n.children = map[string]*memInode{}
 	}
 	return n
 }
 
-func (d *disk) find(p string) *inode {
+func (d *memDisk) find(p string) *memInode {
 	n := d.root
 	for name := range strings.SplitSeq(p, "/") {
 		if n != nil && name != "." {
-			n = n.kids[name]
+			n = n.children[name]
 		}
 	}
 	return n
 }
 
-func (d *disk) link(p string) (link, error) {
+func (d *memDisk) lookupEntry(p string) (dirEntry, error) {
 	dir := d.find(path.Dir(p))
 	if dir == nil || dir.Kind != Dir {
-		return link{}, fs.ErrNotExist
+		return dirEntry{}, fs.ErrNotExist
 	}
 	if len(path.Base(p)) > 255 {
-		return link{}, syscall.ENAMETOOLONG
+		return dirEntry{}, syscall.ENAMETOOLONG
 	}
-	return link{dir, path.Base(p), dir.kids[path.Base(p)]}, nil
+	return dirEntry{dir, path.Base(p), dir.children[path.Base(p)]}, nil
 }
 
-func (l link) set(n *inode) {
-	delete(l.dir.kids, l.name)
+func (l dirEntry) set(n *memInode) {
+	delete(l.dir.children, l.name)
 	if n != nil {
-		l.dir.kids[l.name] = n
+		l.dir.children[l.name] = n
 	}
 }
 
-func (d *disk) change(links nameChange, to ...*inode) {
+func (d *memDisk) changeEntries(links nameChange, to ...*memInode) {
 	d.journal = append(d.journal, links)
 	for i, l := range links {
 		l.set(to[i])
@@ -114,7 +116,7 @@ func (d *disk) change(links nameChange, to ...*inode) {
 	}
 }
 
-func (d *disk) fill(n *inode, data string) {
+func (d *memDisk) setData(n *memInode, data string) {
 	n.data = data
 	n.Size = int64(len(data))
 	n.Mtime = d.now()
@@ -122,17 +124,17 @@ func (d *disk) fill(n *inode, data string) {
 	n.version = uint64(d.tick)
 }
 
-func (n *inode) walk(p string, visit func(string, *inode)) {
+func (n *memInode) walk(p string, visit func(string, *memInode)) {
 	visit(p, n)
-	if len(n.kids) > 0 {
-		for _, name := range sortedKeys(n.kids) {
-			n.kids[name].walk(join(p, name), visit)
+	if len(n.children) > 0 {
+		for _, name := range sortedKeys(n.children) {
+			n.children[name].walk(join(p, name), visit)
 		}
 	}
 }
 
 // cutPower drops a part of the unsynced state, or all of it without rng.
-func (d *disk) cutPower(rng *rand.Rand) {
+func (d *memDisk) cutPower(rng *rand.Rand) {
 	kept := 0
 	if rng != nil {
 		kept = rng.IntN(len(d.journal) + 1)
@@ -145,48 +147,48 @@ func (d *disk) cutPower(rng *rand.Rand) {
 	}
 	d.journal = nil
 
-	d.root.walk(".", func(_ string, n *inode) {
+	d.root.walk(".", func(_ string, n *memInode) {
 		switch tail, grown := strings.CutPrefix(n.data, n.durable.data); {
 		case n.Kind != File, rng != nil && rng.IntN(3) == 0:
 		case rng != nil && grown && tail != "":
-			d.fill(n, n.durable.data+tail[:rng.IntN(len(tail))])
+			d.setData(n, n.durable.data+tail[:rng.IntN(len(tail))])
 		default:
-			n.contents = n.durable
+			n.inodeContents = n.durable
 		}
-		n.durable = n.contents
+		n.durable = n.inodeContents
 		n.writers = 0
 	})
 }
 
 // clone returns a backup.
-func (n *inode) clone() *inode {
-	c := &inode{contents: n.contents, durable: n.contents, kids: maps.Clone(n.kids)}
-	for name, kid := range c.kids {
-		c.kids[name] = kid.clone()
+func (n *memInode) clone() *memInode {
+	c := &memInode{inodeContents: n.inodeContents, durable: n.inodeContents, children: maps.Clone(n.children)}
+	for name, kid := range c.children {
+		c.children[name] = kid.clone()
 	}
 	return c
 }
 
-func (d *disk) restore(backup *inode) {
+func (d *memDisk) restore(backup *memInode) {
 	d.root = backup.clone()
 	d.journal = nil
 	d.free = nil
 }
 
-func (d *disk) Era() string  { return d.era }
-func (d *disk) Close() error { return nil }
+func (d *memDisk) Era() string  { return d.era }
+func (d *memDisk) Close() error { return nil }
 
-func (d *disk) SharedFolders() ([]string, error) { return d.shared, nil }
+func (d *memDisk) SharedFolders() ([]string, error) { return d.shared, nil }
 
-func (d *disk) Denied(string) (uint16, error) { return 0, nil }
+func (d *memDisk) Denied(string) (uint16, error) { return 0, nil }
 
-func (d *disk) Free() (int64, error) {
+func (d *memDisk) Free() (int64, error) {
 	free := d.size
-	d.root.walk(".", func(_ string, n *inode) { free -= n.Size })
+	d.root.walk(".", func(_ string, n *memInode) { free -= n.Size })
 	return free, nil
 }
 
-func (d *disk) Versions(paths []string) []uint64 {
+func (d *memDisk) Versions(paths []string) []uint64 {
 	versions := make([]uint64, len(paths))
 	for i, p := range paths {
 		if n := d.find(p); n != nil {
@@ -196,34 +198,34 @@ func (d *disk) Versions(paths []string) []uint64 {
 	return versions
 }
 
-func (d *disk) with(p string, use func(*inode) error) error {
+func (d *memDisk) withInode(p string, use func(*memInode) error) error {
 	if n := d.find(p); n != nil {
 		return use(n)
 	}
 	return fs.ErrNotExist
 }
 
-func (d *disk) Stat(p string) (FileInfo, error) {
+func (d *memDisk) Stat(p string) (FileInfo, error) {
 	if n := d.find(p); n != nil {
 		return n.FileInfo, nil
 	}
 	return FileInfo{}, fs.ErrNotExist
 }
 
-func (d *disk) List(p string) (map[string]FileInfo, error) {
+func (d *memDisk) List(p string) (map[string]FileInfo, error) {
 	dir := d.find(p)
 	entries := map[string]FileInfo{}
 	if dir == nil || dir.Kind != Dir {
 		return nil, fs.ErrNotExist
 	}
-	for name, n := range dir.kids {
+	for name, n := range dir.children {
 		entries[name] = n.FileInfo
 	}
 	return entries, nil
 }
 
-func (d *disk) Read(p string, use func(io.Reader) error) error {
-	return d.with(p, func(n *inode) error {
+func (d *memDisk) Read(p string, use func(io.Reader) error) error {
+	return d.withInode(p, func(n *memInode) error {
 		if n.Kind == Dir {
 			return syscall.EISDIR
 		}
@@ -238,8 +240,8 @@ func forEach(paths []string, call func(string) error) (errs []error) {
 	return errs
 }
 
-func (d *disk) writer(p string) error {
-	return d.with(p, func(n *inode) error {
+func (d *memDisk) checkNoWriter(p string) error {
+	return d.withInode(p, func(n *memInode) error {
 		if n.writers > 0 {
 			return ErrWriter
 		}
@@ -247,11 +249,11 @@ func (d *disk) writer(p string) error {
 	})
 }
 
-func (d *disk) sync(p string) error {
-	return d.with(p, func(n *inode) error {
-		n.durable = n.contents
+func (d *memDisk) sync(p string) error {
+	return d.withInode(p, func(n *memInode) error {
+		n.durable = n.inodeContents
 		for i, links := range slices.Backward(d.journal) {
-			if slices.ContainsFunc(links, func(l link) bool { return l.dir == n }) {
+			if slices.ContainsFunc(links, func(l dirEntry) bool { return l.dir == n }) {
 				d.journal = d.journal[i+1:]
 				break
 			}
@@ -260,11 +262,11 @@ func (d *disk) sync(p string) error {
 	})
 }
 
-func (d *disk) Writers(paths []string) []error { return forEach(paths, d.writer) }
-func (d *disk) Sync(paths []string) []error    { return forEach(paths, d.sync) }
+func (d *memDisk) Writers(paths []string) []error { return forEach(paths, d.checkNoWriter) }
+func (d *memDisk) Sync(paths []string) []error    { return forEach(paths, d.sync) }
 
-func (d *disk) Create(p string, as FileInfo, replaces string, content io.Reader) error {
-	l, err := d.link(p)
+func (d *memDisk) Create(p string, as FileInfo, replaces string, content io.Reader) error {
+	l, err := d.lookupEntry(p)
 	if err != nil {
 		return err
 	}
@@ -276,27 +278,27 @@ func (d *disk) Create(p string, as FileInfo, replaces string, content io.Reader)
 		as.Perm = WithExecutable(old.Perm, as)
 	}
 	n := d.newInode(as)
-	d.change(nameChange{l}, n)
+	d.changeEntries(nameChange{l}, n)
 
 	if !as.hasBytes() {
 		return nil
 	}
 
 	data, err := io.ReadAll(content)
-	d.fill(n, string(data))
+	d.setData(n, string(data))
 	n.Mtime = as.Mtime
 	return err
 }
 
-func (d *disk) WriteAt(p string, data []byte, off int64) error {
-	return d.with(p, func(n *inode) error {
-		d.fill(n, overwritten(n.data, int(off), string(data)))
+func (d *memDisk) WriteAt(p string, data []byte, off int64) error {
+	return d.withInode(p, func(n *memInode) error {
+		d.setData(n, overwritten(n.data, int(off), string(data)))
 		return nil
 	})
 }
 
-func (d *disk) SetAttrs(p string, perm uint16, mtime int64) error {
-	return d.with(p, func(n *inode) error {
+func (d *memDisk) SetAttrs(p string, perm uint16, mtime int64) error {
+	return d.withInode(p, func(n *memInode) error {
 		if n.Foreign {
 			return fs.ErrPermission
 		}
@@ -311,9 +313,9 @@ func (d *disk) SetAttrs(p string, perm uint16, mtime int64) error {
 	})
 }
 
-func (d *disk) Rename(from, to string, how RenameMode) error {
-	a, _ := d.link(from)
-	b, err := d.link(to)
+func (d *memDisk) Rename(from, to string, how RenameMode) error {
+	a, _ := d.lookupEntry(from)
+	b, err := d.lookupEntry(to)
 	switch {
 	case err != nil:
 		return err
@@ -324,26 +326,26 @@ func (d *disk) Rename(from, to string, how RenameMode) error {
 	case strings.HasPrefix(to+"/", from+"/"):
 		return fs.ErrInvalid
 	case how == Exchange:
-		d.change(nameChange{a, b}, b.to, a.to)
+		d.changeEntries(nameChange{a, b}, b.to, a.to)
 	default:
-		d.change(nameChange{a, b}, nil, a.to)
+		d.changeEntries(nameChange{a, b}, nil, a.to)
 	}
 	return nil
 }
 
-func (d *disk) Unlink(p string) error { return d.removeName(p, false) }
-func (d *disk) Rmdir(p string) error  { return d.removeName(p, true) }
+func (d *memDisk) Unlink(p string) error { return d.removeName(p, false) }
+func (d *memDisk) Rmdir(p string) error  { return d.removeName(p, true) }
 
-func (d *disk) removeName(p string, dir bool) error {
-	switch l, _ := d.link(p); {
+func (d *memDisk) removeName(p string, dir bool) error {
+	switch l, _ := d.lookupEntry(p); {
 	case l.to == nil:
 		return fs.ErrNotExist
 	case (l.to.Kind == Dir) != dir:
 		return fs.ErrInvalid
-	case len(l.to.kids) > 0:
+	case len(l.to.children) > 0:
 		return fs.ErrExist
 	default:
-		d.change(nameChange{l}, nil)
+		d.changeEntries(nameChange{l}, nil)
 		return nil
 	}
 }

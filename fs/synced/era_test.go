@@ -4,16 +4,16 @@ import "testing"
 
 // The peer of a laptop that was off may catch up in the middle of a round.
 func TestLossThatArrivesDuringARoundPauses(t *testing.T) {
-	w := worldWith(t, "f", "1", "g", "2")
-	w.a.notify(".")
-	w.before(func(c *call) bool { return c.op == "list" }, func(*call) {
-		w.drive.era += lossesMark + "1"
-		w.drive.remove("f")
+	sim := newSimWithFiles(t, "f", "1", "g", "2")
+	sim.a.notify(".")
+	sim.onceBefore(func(c *treeCall) bool { return c.op == "list" }, func(*treeCall) {
+		sim.drive.era += lossesMark + "1"
+		sim.drive.remove("f")
 	})
-	w.a.pauses(WentBack)
-	w.a.keep()
-	w.must(w.a.round())
-	w.drive.has("f", "1", "g", "2")
+	sim.a.requirePause(WentBack)
+	sim.a.chooseKeep()
+	sim.must(sim.a.runRound())
+	sim.drive.requireFiles("f", "1", "g", "2")
 }
 
 func TestEraWithoutLossesIsThatOfEarlierReleases(t *testing.T) {

@@ -8,31 +8,31 @@ import (
 
 // In these repositories a branch lists its commits, and each commit is one object. Package folder tests the real git.
 
-const branch = "/refs/heads/main"
+const mainBranchRef = "/refs/heads/main"
 
-func (p *place) commit(git, id string) {
+func (p *site) commit(git, id string) {
 	if p.find(git) == nil {
 		p.write(git+"/HEAD", "ref")
 	}
 	p.write(git+"/objects/ab/"+id, id)
-	p.write(git+branch, p.files()[git+branch]+" "+id)
+	p.write(git+mainBranchRef, p.files()[git+mainBranchRef]+" "+id)
 }
 
-func (p *place) repack(git string) {
-	p.write(git+"/objects/pack/pack-1.pack", p.files()[git+branch])
+func (p *site) repack(git string) {
+	p.write(git+"/objects/pack/pack-1.pack", p.files()[git+mainBranchRef])
 	p.write(git+"/objects/pack/pack-1.idx", "index")
 	p.remove(git + "/objects/ab")
 }
 
 // fsck returns the commits of all branches.
-func (p *place) fsck() (commits string) {
+func (p *site) fsck() (commits string) {
 	files := p.files()
 	for name, list := range files {
-		git, _, is := strings.Cut(name, branch)
+		git, _, is := strings.Cut(name, mainBranchRef)
 		for id := range strings.FieldsSeq(list) {
 			pack := git + "/objects/pack/pack-1"
 			packed := files[pack+".idx"] != "" && strings.Contains(files[pack+".pack"], id)
-			p.w.require(!is || packed || files[git+"/objects/ab/"+id] == id, "%s lacks %s", p.name, id)
+			p.sim.require(!is || packed || files[git+"/objects/ab/"+id] == id, "%s lacks %s", p.name, id)
 			if is {
 				commits += " " + id
 			}
@@ -43,80 +43,82 @@ func (p *place) fsck() (commits string) {
 
 func TestRepositoryIsSoundAtEveryCall(t *testing.T) {
 	t.Parallel()
-	atCalls(t, 1, longStride, append([]accident{{"another round", otherRound}}, faults[2:4]...), func(w *world) {
-		w.a.commit("bare", "one")
-		w.settle()
-		w.a.commit("bare", "two")
-		w.a.repack("bare")
-		w.a.commit("bare", "three")
-		clear(w.saved)
-	}, func(w *world) {
-		w.drive.fsck()
-		w.b.fsck()
-		want := w.a.files()
-		w.require(maps.Equal(w.converge(), want), "the repository has changed")
-	})
+	injectAtCalls(t, 1, longStride, append([]disruption{{"another round", runOtherLaptop}}, injectedFaults[2:4]...),
+		func(sim *simulation) {
+			sim.a.commit("bare", "one")
+			sim.settle()
+			sim.a.commit("bare", "two")
+			sim.a.repack("bare")
+			sim.a.commit("bare", "three")
+			clear(sim.saved)
+		}, func(sim *simulation) {
+			sim.drive.fsck()
+			sim.b.fsck()
+			want := sim.a.files()
+			sim.require(maps.Equal(sim.converge(), want), "the repository has changed")
+		})
 }
 
 func TestCommitAtAnyCallIsKept(t *testing.T) {
 	const git = "r/.git"
 	locked := false
-	begin := accident{"git locks the branch", func(w *world, _ *call) {
-		w.drive.write(git+"/objects/ab/theirs", "theirs")
-		w.drive.write(git+branch+".lock", w.drive.find(git+branch).data+" theirs")
+	begin := disruption{"git locks the branch", func(sim *simulation, _ *treeCall) {
+		sim.drive.write(git+"/objects/ab/theirs", "theirs")
+		sim.drive.write(git+mainBranchRef+".lock", sim.drive.find(git+mainBranchRef).data+" theirs")
 		locked = true
 	}}
 
-	atCalls(t, 1, longStride, []accident{begin}, func(w *world) {
-		w.a.commit(git, "one")
-		w.settle()
-		w.a.commit(git, "mine")
+	injectAtCalls(t, 1, longStride, []disruption{begin}, func(sim *simulation) {
+		sim.a.commit(git, "one")
+		sim.settle()
+		sim.a.commit(git, "mine")
 		locked = false
-	}, func(w *world) {
-		w.settle()
+	}, func(sim *simulation) {
+		sim.settle()
 		if !locked {
 			return
 		}
 
-		w.a.isStuck("r", "lock file")
-		w.drive.remove(git + branch)
-		w.drive.move(git+branch+".lock", git+branch)
+		sim.a.requireStuck("r", "lock file")
+		sim.drive.remove(git + mainBranchRef)
+		sim.drive.move(git+mainBranchRef+".lock", git+mainBranchRef)
 
-		w.converge()
-		commits := w.b.fsck()
-		w.require(strings.Contains(commits, "mine") && strings.Contains(commits, "theirs"), "only %s is left", commits)
+		sim.converge()
+		commits := sim.b.fsck()
+		sim.require(strings.Contains(commits, "mine") && strings.Contains(commits, "theirs"),
+			"only %s is left", commits)
 	})
 }
 
 func TestChangedRepositoryOutlastsItsRemoval(t *testing.T) {
 	for _, removed := range []string{"d", "d/r/.git"} {
-		w := worldWith(t, "d/r/f", "1")
-		w.a.commit("d/r/.git", "one")
-		w.settle()
-		w.drive.remove(removed)
-		w.a.commit("d/r/.git", "two")
-		want := w.a.files()
-		w.require(maps.Equal(w.converge(), want), "parts are missing")
+		sim := newSimWithFiles(t, "d/r/f", "1")
+		sim.a.commit("d/r/.git", "one")
+		sim.settle()
+		sim.drive.remove(removed)
+		sim.a.commit("d/r/.git", "two")
+		want := sim.a.files()
+		sim.require(maps.Equal(sim.converge(), want), "parts are missing")
 	}
 }
 
 func TestRepositoryAtTheTopPauses(t *testing.T) {
-	w := worldWith(t)
-	w.a.commit(gitDir, "one")
-	w.settle()
-	w.a.commit(gitDir, "mine")
-	w.drive.commit(gitDir, "theirs")
-	w.a.pauses(RepositoryConflict)
-	w.a.remove(gitDir) // the cure
-	w.converge()
-	w.require(w.a.fsck() == " one theirs", "the drive's repository has not arrived")
+	sim := newSimWithFiles(t)
+	sim.a.commit(gitDir, "one")
+	sim.settle()
+	sim.a.commit(gitDir, "mine")
+	sim.drive.commit(gitDir, "theirs")
+	sim.a.requirePause(RepositoryConflict)
+	sim.a.remove(gitDir) // the cure
+	sim.converge()
+	sim.require(sim.a.fsck() == " one theirs", "the drive's repository has not arrived")
 }
 
 func TestRepackingIsNoMassRemoval(t *testing.T) {
-	w := worldWith(t, manyFiles(".git/objects/ab", 2*guardedFilesMin)...)
-	w.begin(".git/objects/pack/pack-1.idx", "index")
-	w.a.remove(".git/objects/ab")
-	w.converge()
+	sim := newSimWithFiles(t, manyFiles(".git/objects/ab", 2*guardedFilesMin)...)
+	sim.writeAndSettle(".git/objects/pack/pack-1.idx", "index")
+	sim.a.remove(".git/objects/ab")
+	sim.converge()
 }
 
 func FuzzHashIndex(f *testing.F) {
@@ -127,28 +129,31 @@ func FuzzHashIndex(f *testing.F) {
 }
 
 func TestRepositoryThatChangesDuringTheCopyIsNotMixed(t *testing.T) {
-	w := worldWith(t, "r/f", "1")
-	w.a.commit("r/.git", "one")
-	w.settle()
+	sim := newSimWithFiles(t, "r/f", "1")
+	sim.a.commit("r/.git", "one")
+	sim.settle()
 
-	w.a.write("r/f", "2")
-	w.a.commit("r/.git", "mine")
-	w.before(func(c *call) bool { return c.op == "create" }, func(*call) { w.drive.write("r/.git/HEAD", "other") })
-	w.a.round()
+	sim.a.write("r/f", "2")
+	sim.a.commit("r/.git", "mine")
+	sim.onceBefore(func(c *treeCall) bool { return c.op == "create" },
+		func(*treeCall) { sim.drive.write("r/.git/HEAD", "other") })
+	sim.a.runRound()
 
-	files := w.converge()
-	w.require(files["r/f"] == "1" && files["r/.git"+branch] == " one" && files["r.conflict-1/f"] == "2", "it is mixed")
+	files := sim.converge()
+	sim.require(files["r/f"] == "1" && files["r/.git"+mainBranchRef] == " one" && files["r.conflict-1/f"] == "2",
+		"it is mixed")
 }
 
 func TestDisplacedBranchComesBackAfterAFault(t *testing.T) {
 	const git = "r/.git"
-	afterRace(t, git+branch, func(w *world) {
-		w.a.commit(git, "one")
-		w.settle()
-		w.a.commit(git, "mine")
-	}, func(w *world, _ *inode) { w.drive.commit(git, "theirs") }, func(w *world, _ *inode) {
-		files := w.converge()
-		w.require(files[git+branch] == " one theirs" && files["r.conflict-1/.git"+branch] == " one mine", "it is mixed")
-		w.b.fsck()
+	injectFaultsAfterRace(t, git+mainBranchRef, func(sim *simulation) {
+		sim.a.commit(git, "one")
+		sim.settle()
+		sim.a.commit(git, "mine")
+	}, func(sim *simulation, _ *memInode) { sim.drive.commit(git, "theirs") }, func(sim *simulation, _ *memInode) {
+		files := sim.converge()
+		sim.require(files[git+mainBranchRef] == " one theirs" &&
+			files["r.conflict-1/.git"+mainBranchRef] == " one mine", "it is mixed")
+		sim.b.fsck()
 	})
 }

@@ -9,53 +9,53 @@ import (
 )
 
 // maybeChmod accompanies the other work of a history.
-func (h *history) maybeChmod(p *place, name string) {
+func (h *randomHistory) maybeChmod(p *site, name string) {
 	if n := p.find(name); n != nil && n.Kind != Symlink && h.rng.IntN(5) == 0 {
-		p.chmod(name, n.Perm&0o711|pick(h.world, []uint16{0, 0o040, 0o044, 0o066}))
+		p.chmod(name, n.Perm&0o711|pick(h.simulation, []uint16{0, 0o040, 0o044, 0o066}))
 	}
 }
 
 // rightsHistory adds files whose modes are known at all times. Bob owns some of them, and works on the drive. People
 // only remove rights to read, and only add rights to write, so the order of their changes does not matter.
 type rightsHistory struct {
-	*history
-	set     map[*place]map[string]uint16 // the modes if nothing travelled
-	removed map[string]uint16            // the bits that must vanish everywhere
-	bobs    map[string]*inode
+	*randomHistory
+	set     map[*site]map[string]uint16 // the modes if nothing travelled
+	removed map[string]uint16           // the bits that must vanish everywhere
+	bobs    map[string]*memInode
 }
 
-func newRightsHistory(w *world) *rightsHistory {
+func newRightsHistory(sim *simulation) *rightsHistory {
 	modes := map[string]uint16{}
-	h := &rightsHistory{set: map[*place]map[string]uint16{}, removed: map[string]uint16{}, bobs: map[string]*inode{}}
+	h := &rightsHistory{set: map[*site]map[string]uint16{}, removed: map[string]uint16{}, bobs: map[string]*memInode{}}
 	for _, dir := range []string{"ann", "bob", "family"} {
-		w.drive.write(dir+"/f", w.newBytes())
+		sim.drive.write(dir+"/f", sim.newBytes())
 		modes[dir], modes[dir+"/f"] = 0o644, 0o644
 	}
 
-	w.drive.shared = []string{"family"}
-	w.drive.find("bob").walk("bob", func(name string, n *inode) {
+	sim.drive.shared = []string{"family"}
+	sim.drive.find("bob").walk("bob", func(name string, n *memInode) {
 		n.Foreign, n.durable.Foreign, h.bobs[name] = true, true, n
 	})
 
-	for _, p := range w.places() {
+	for _, p := range sim.sites() {
 		h.set[p] = maps.Clone(modes)
 	}
 
-	w.settle()
-	h.history = newHistory(w)
-	h.lone, h.last = nil, nil
+	sim.settle()
+	h.randomHistory = newRandomHistory(sim)
+	h.loneWriter, h.loneWriterFiles = nil, nil
 	return h
 }
 
-func (h *rightsHistory) act(p *place) {
-	name := pick(h.world, append(sortedKeys(h.set[p]), "ann/f", "ann/f"))
+func (h *rightsHistory) act(p *site) {
+	name := pick(h.simulation, append(sortedKeys(h.set[p]), "ann/f", "ann/f"))
 	switch n, action := p.find(name), h.rng.IntN(5); {
 	case action == 0:
-		bits := pick(h.world, []uint16{0o020, 0o022})
+		bits := pick(h.simulation, []uint16{0o020, 0o022})
 		h.set[p][name] |= bits
 		p.chmod(name, n.Perm|bits)
 	case action == 1 || n.Kind == Dir:
-		bits := pick(h.world, []uint16{0o004, 0o040, 0o044})
+		bits := pick(h.simulation, []uint16{0o004, 0o040, 0o044})
 		h.set[p][name] &^= bits
 		if strings.HasPrefix(name, "ann") {
 			h.removed[name] |= bits
@@ -64,7 +64,7 @@ func (h *rightsHistory) act(p *place) {
 	case h.bobs[name] == nil || p == h.drive:
 		p.write(name, h.newBytes())
 	default:
-		p.setAttrs(name, n.Perm, p.disk.now())
+		p.setAttrs(name, n.Perm, p.memDisk.now())
 	}
 }
 
@@ -84,21 +84,21 @@ func (h *rightsHistory) check(settled bool) {
 func TestHistoriesOfTwoUsers(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Seeds(t, testenv.ByTier(20, 1000, 50_000)) {
-		h := newRightsHistory(newWorld(t, seed))
+		h := newRightsHistory(newSimulation(t, seed))
 
 		for range 40 {
 			switch event := h.rng.IntN(6); {
 			case event < 3:
-				h.act(h.someplace())
+				h.act(h.randomSite())
 			case event == 3:
-				h.someplace().write(h.somePath(), h.newBytes())
+				h.randomSite().write(h.randomPath(), h.newBytes())
 			default:
-				h.roundWith(pick(h.world, h.laptops()), faults)
+				h.runDisruptedRound(pick(h.simulation, h.laptops()), injectedFaults)
 			}
 			h.check(false)
 		}
 
-		for _, finish := range h.open {
+		for _, finish := range h.pendingCloses {
 			finish()
 		}
 		h.converge()

@@ -19,7 +19,7 @@ import (
 //	diary-L  written only on laptop L, where it must never be set back
 //	…/secret always ignored, in directories that move; they never reach the drive, unless moved out of sight
 type settingsHistory struct {
-	*history
+	*randomHistory
 	diaries map[*laptop]string
 	unseen  []string // bytes of the secrets whose directory was moved to an ignored path
 }
@@ -28,62 +28,62 @@ const bulkFiles = 40
 
 var secretPatterns = []string{"d/secret", "**/e/secret"}
 
-func (h *settingsHistory) step(accidents []accident) {
+func (h *settingsHistory) step(disruptions []disruption) {
 	h.now = h.now.Add(time.Duration(h.rng.IntN(30)) * time.Second)
-	switch l, event := pick(h.world, h.laptops()), h.rng.IntN(24); {
+	switch l, event := pick(h.simulation, h.laptops()), h.rng.IntN(24); {
 	case event < 5:
-		h.work(h.someplace(), h.somePath())
+		h.doRandomAction(h.randomSite(), h.randomPath())
 	case event < 7:
-		h.someplace().move(pick(h.world, []string{"d", "e", "d/e", "x"}), h.somePath())
+		h.randomSite().move(pick(h.simulation, []string{"d", "e", "d/e", "x"}), h.randomPath())
 	case event < 9:
-		l.setIgnore(append(pick(h.world, [][]string{{}, {"videos"}, {"videos/*", "diary-*"}, {"*.txt", "d/x"}}),
+		l.setIgnore(append(pick(h.simulation, [][]string{{}, {"videos"}, {"videos/*", "diary-*"}, {"*.txt", "d/x"}}),
 			secretPatterns...)...)
 	case event < 11 && l.pair.Ignores("videos/0"):
-		h.removeByMistake(l.place, fmt.Sprint("videos/", h.rng.IntN(3)))
+		h.removeByMistake(l.site, fmt.Sprint("videos/", h.rng.IntN(3)))
 	case event == 11:
 		h.removeBulk()
 	case event < 14:
 		h.diaries[l] = h.newBytes()
 		l.write("diary-"+l.name, h.diaries[l])
 	case event < 16 && l.pair.base != nil:
-		dir := pick(h.world, []string{"d", "e", "d/e"})
+		dir := pick(h.simulation, []string{"d", "e", "d/e"})
 		if n := l.find(dir); n != nil && n.Kind == Dir && n.same(l.pair.base.find(dir).info[local]) {
 			l.write(dir+"/secret", "secret"+h.newBytes())
 		}
 	default:
-		h.roundAndDecide(l, accidents)
+		h.roundAndDecide(l, disruptions)
 	}
 	h.check()
 }
 
-func (h *settingsHistory) removeByMistake(p *place, name string) {
+func (h *settingsHistory) removeByMistake(p *site, name string) {
 	saved := maps.Clone(h.saved)
 	p.remove(name)
 	h.saved = saved
 }
 
 func (h *settingsHistory) removeBulk() {
-	for _, p := range h.places() {
+	for _, p := range h.sites() {
 		for i := range bulkFiles {
 			if p.find(fmt.Sprint("bulk/", i)) == nil {
 				return
 			}
 		}
 	}
-	h.removeByMistake(h.someplace(), "bulk")
+	h.removeByMistake(h.randomSite(), "bulk")
 }
 
-func (h *settingsHistory) roundAndDecide(l *laptop, accidents []accident) {
+func (h *settingsHistory) roundAndDecide(l *laptop, disruptions []disruption) {
 	struck := false
-	h.hook = func(c *call) {
-		if accidents != nil && h.rng.IntN(150) == 0 {
+	h.hook = func(c *treeCall) {
+		if disruptions != nil && h.rng.IntN(150) == 0 {
 			struck = true
-			pick(h.world, accidents).strike(h.world, c)
+			pick(h.simulation, disruptions).inject(h.simulation, c)
 		}
 	}
 
 	h.now = h.now.Add(failureDelayMax)
-	l.round()
+	l.runRound()
 	h.hook = nil
 	diary := "diary-" + l.name
 	h.require(struck || l.pair.Ignores(diary) || h.drive.files()[diary] == h.diaries[l], "%s waits", diary)
@@ -91,11 +91,11 @@ func (h *settingsHistory) roundAndDecide(l *laptop, accidents []accident) {
 	switch answer := h.rng.IntN(8); {
 	case l.pair.Report().Cause != TooManyRemovals:
 	case answer == 0:
-		h.tell(l.name, "allows the removals")
+		h.record(l.name, "allows the removals")
 		maps.DeleteFunc(h.saved, func(data string, _ bool) bool { return strings.HasPrefix(data, "bulk") })
 		h.must(l.pair.AllowRemovals())
 	case answer < 4:
-		l.keep()
+		l.chooseKeep()
 	}
 }
 
@@ -120,26 +120,29 @@ func (h *settingsHistory) check() {
 func TestHistoriesWithSettingsAndPauses(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Seeds(t, testenv.ByTier(6, 200, 20_000)) {
-		h := &settingsHistory{history: newHistory(newWorld(t, seed, secretPatterns...)), diaries: map[*laptop]string{}}
-		h.lone = nil
-		h.last = nil
-		h.begin(slices.Concat(manyFiles("bulk", bulkFiles), manyFiles("videos", 3))...)
-		accidents := pick(h.world, [][]accident{nil, faults})
+		h := &settingsHistory{
+			randomHistory: newRandomHistory(newSimulation(t, seed, secretPatterns...)),
+			diaries:       map[*laptop]string{},
+		}
+		h.loneWriter = nil
+		h.loneWriterFiles = nil
+		h.writeAndSettle(slices.Concat(manyFiles("bulk", bulkFiles), manyFiles("videos", 3))...)
+		disruptions := pick(h.simulation, [][]disruption{nil, injectedFaults})
 
 		for range 60 {
-			h.step(accidents)
+			h.step(disruptions)
 		}
 
 		h.settle()
 		h.check()
-		for _, finish := range h.open {
+		for _, finish := range h.pendingCloses {
 			finish()
 		}
 
 		for _, l := range slices.Repeat(h.laptops(), 2) {
 			l.setIgnore()
-			l.round()
-			l.keep()
+			l.runRound()
+			l.chooseKeep()
 		}
 		h.converge()
 	}

@@ -12,81 +12,83 @@ import (
 	"dfs/net/testenv"
 )
 
-// history is a world in which people do random things.
-type history struct {
-	*world
-	lone   *place            // the only place at which people work, or nil
-	last   map[string]string // its files after their last action
-	open   []func()          // each writes to an open file, and closes it
-	backup *inode            // of the drive
-	large  bool              // files have chunks, and get small edits
+// randomHistory is a world in which people do random things.
+type randomHistory struct {
+	*simulation
+	loneWriter      *site             // the only place at which people work, or nil
+	loneWriterFiles map[string]string // its files after their last action
+	pendingCloses   []func()          // each writes to an open file, and closes it
+	backup          *memInode         // of the drive
+	large           bool              // files have chunks, and get small edits
 }
 
-func newHistory(w *world) *history {
-	h := &history{world: w, large: w.rng.IntN(3) == 0}
-	if w.rng.IntN(3) == 0 {
-		h.lone = pick(w, w.places())
+func newRandomHistory(sim *simulation) *randomHistory {
+	h := &randomHistory{simulation: sim, large: sim.rng.IntN(3) == 0}
+	if sim.rng.IntN(3) == 0 {
+		h.loneWriter = pick(sim, sim.sites())
 	}
 	for range 4 {
-		h.someplace().write(h.somePath(), h.nextBytes(nil))
+		h.randomSite().write(h.randomPath(), h.nextBytes(nil))
 	}
-	h.work(h.someplace(), h.somePath())
+	h.doRandomAction(h.randomSite(), h.randomPath())
 	return h
 }
 
-func pick[T any](w *world, from []T) T { return from[w.rng.IntN(len(from))] }
+func pick[T any](sim *simulation, from []T) T { return from[sim.rng.IntN(len(from))] }
 
-func (h *history) someplace() *place { return cmp.Or(h.lone, pick(h.world, h.places())) }
+func (h *randomHistory) randomSite() *site {
+	return cmp.Or(h.loneWriter, pick(h.simulation, h.sites()))
+}
 
-func (h *history) somePath() string {
-	dir := pick(h.world, []string{"", "", "d/", "d/", "e/", "d/e/"})
-	return dir + pick(h.world, []string{"x", "y.txt", "x", "d", "e"})
+func (h *randomHistory) randomPath() string {
+	dir := pick(h.simulation, []string{"", "", "d/", "d/", "e/", "d/e/"})
+	return dir + pick(h.simulation, []string{"x", "y.txt", "x", "d", "e"})
 }
 
 // newBytes are unique, and often as long as others.
-func (w *world) newBytes() string {
-	w.saves++
-	return fmt.Sprintf("%0*d", 3+w.rng.IntN(2), w.saves)
+func (sim *simulation) newBytes() string {
+	sim.saves++
+	return fmt.Sprintf("%0*d", 3+sim.rng.IntN(2), sim.saves)
 }
 
 // nextBytes returns the bytes for a save of a file, which may be nil.
-func (h *history) nextBytes(old *inode) string {
+func (h *randomHistory) nextBytes(old *memInode) string {
 	switch {
 	case !h.large:
 		return h.newBytes()
 	case old == nil || old.Size < tinyChunks.cloneMin:
 		return h.largeBytes()
 	}
-	return h.edited(old.data)
+	return h.editedBytes(old.data)
 }
 
 // usedPath prefers paths that exist.
-func (h *history) usedPath(p *place) string {
-	name := pick(h.world, append(sortedKeys(p.files()), h.somePath()))
+func (h *randomHistory) usedPath(p *site) string {
+	name := pick(h.simulation, append(sortedKeys(p.files()), h.randomPath()))
 	if h.rng.IntN(4) == 0 {
 		return path.Dir(name)
 	}
 	return name
 }
 
-// work does one thing to a path.
-func (h *history) work(p *place, name string) {
+// doRandomAction does one thing to a path.
+func (h *randomHistory) doRandomAction(p *site, name string) {
 	if name == "." || strings.Contains(name, StateDir) {
-		name = h.somePath()
+		name = h.randomPath()
 	}
 
-	h.checkLone()
+	h.checkLoneWriter()
 	switch n, action := p.find(name), h.rng.IntN(14); {
 	case action == 0:
-		p.make(h.somePath(), Dir)
+		p.ensureInode(h.randomPath(), Dir)
 	case action == 1:
-		p.writeTo(p.make(name, Symlink), name, h.newBytes())
+		p.writeTo(p.ensureInode(name, Symlink), name, h.newBytes())
 	case action == 2:
-		p.write(h.somePath(), h.newBytes())
+		p.write(h.randomPath(), h.newBytes())
 	case action <= 4:
 		p.remove(name)
 	case action <= 7:
-		p.move(name, h.somePath())
+		p.move(name, h.randomPath())
 	case n == nil || n.Kind != File || action <= 9:
 		p.write(name, h.nextBytes(n))
 	case action == 10: // as an editor saves
@@ -94,125 +96,126 @@ func (h *history) work(p *place, name string) {
 		p.remove(name)
 		p.move("new", name)
 	case action == 11:
-		p.setAttrs(name, n.Perm^pick(h.world, []uint16{0, 0o111}), p.disk.now())
+		p.setAttrs(name, n.Perm^pick(h.simulation, []uint16{0, 0o111}), p.memDisk.now())
 	default:
-		h.tell("user of", p.name, "opens", name)
+		h.record("user of", p.name, "opens", name)
 		n.writers++
 		p.journal = nil
-		h.open = append(h.open, func() { h.writeAndClose(p, n) })
+		h.pendingCloses = append(h.pendingCloses, func() { h.writeAndClose(p, n) })
 	}
 
 	h.maybeChmod(p, name)
-	h.noteLone()
+	h.recordLoneWriter()
 }
 
-func (h *history) writeAndClose(p *place, file *inode) {
+func (h *randomHistory) writeAndClose(p *site, file *memInode) {
 	if file.writers == 0 { // a person has removed it, or the program has died
 		return
 	}
 	name := ""
-	p.root.walk(".", func(at string, n *inode) {
+	p.root.walk(".", func(at string, n *memInode) {
 		if n == file {
 			name = at
 		}
 	})
 
-	h.checkLone()
+	h.checkLoneWriter()
 	file.writers--
 	p.writeTo(file, name, h.nextBytes(file))
-	h.noteLone()
+	h.recordLoneWriter()
 }
 
-func (h *history) noteLone() {
-	if h.lone != nil {
-		h.last = h.lone.files()
+func (h *randomHistory) recordLoneWriter() {
+	if h.loneWriter != nil {
+		h.loneWriterFiles = h.loneWriter.files()
 	}
 }
 
-func (h *history) checkLone() {
-	h.require(h.last == nil || maps.Equal(h.lone.files(), h.last), "the lone writer had %q", h.last)
+func (h *randomHistory) checkLoneWriter() {
+	h.require(h.loneWriterFiles == nil || maps.Equal(h.loneWriter.files(), h.loneWriterFiles),
+		"the lone writer had %q", h.loneWriterFiles)
 }
 
-// rival works on the path of a call, or nearby.
-func (h *history) rival(_ *world, c *call) {
+// raceWithCall works on the path of a call, or nearby.
+func (h *randomHistory) raceWithCall(_ *simulation, c *treeCall) {
 	name := c.path
 	if of, tags := parseStaged(name); tags != nil {
 		name = of
 	} else if strings.Contains(name, StateDir) && c.to != "" {
 		name = c.to
 	}
-	here := [...]*place{c.by.place, h.drive}[c.side]
-	h.work(cmp.Or(h.lone, pick(h.world, []*place{here, here, h.someplace()})), name)
+	here := [...]*site{c.by.site, h.drive}[c.side]
+	h.doRandomAction(cmp.Or(h.loneWriter, pick(h.simulation, []*site{here, here, h.randomSite()})), name)
 }
 
-// otherRound lets the other laptop run a whole round between two calls.
-func otherRound(w *world, c *call) {
-	hook := w.hook
-	w.hook = nil
-	for _, l := range w.laptops() {
+// runOtherLaptop lets the other laptop run a whole round between two calls.
+func runOtherLaptop(sim *simulation, c *treeCall) {
+	hook := sim.hook
+	sim.hook = nil
+	for _, l := range sim.laptops() {
 		if l != c.by {
-			l.round()
+			l.runRound()
 		}
 	}
-	w.hook = hook
+	sim.hook = hook
 }
 
-func (h *history) play(events int, accidents []accident) {
+func (h *randomHistory) runEvents(events int, disruptions []disruption) {
 	for range events {
 		h.now = h.now.Add(time.Duration(h.rng.IntN(3)) * time.Second)
 		switch event := h.rng.IntN(30); {
 		case event < 14:
-			p := h.someplace()
-			h.work(p, h.usedPath(p))
-		case event < 17 && len(h.open) > 0:
-			h.open[0]()
-			h.open = h.open[1:]
-		case event == 17 && h.lone == nil && accidents != nil:
+			p := h.randomSite()
+			h.doRandomAction(p, h.usedPath(p))
+		case event < 17 && len(h.pendingCloses) > 0:
+			h.pendingCloses[0]()
+			h.pendingCloses = h.pendingCloses[1:]
+		case event == 17 && h.loneWriter == nil && disruptions != nil:
 			h.backUpOrRestore()
-		case event == 18 && accidents != nil:
-			h.tell("all lose power")
-			h.cutDrive()
+		case event == 18 && disruptions != nil:
+			h.record("all lose power")
+			h.cutDrivePower()
 			for _, l := range h.laptops() {
 				l.cutPower(h.rng)
 				l.start()
 			}
 		default:
-			h.roundWith(pick(h.world, h.laptops()), accidents)
+			h.runDisruptedRound(pick(h.simulation, h.laptops()), disruptions)
 		}
 	}
 }
 
-func (h *history) roundWith(l *laptop, accidents []accident) {
-	rarity := pick(h.world, []int{30, 100, 1000})
-	h.hook = func(c *call) {
-		if accidents != nil && (h.rng.IntN(rarity) == 0 || (c.op == "rename" && h.rng.IntN(rarity/10) == 0)) {
-			pick(h.world, accidents).strike(h.world, c)
+func (h *randomHistory) runDisruptedRound(l *laptop, disruptions []disruption) {
+	rarity := pick(h.simulation, []int{30, 100, 1000})
+	h.hook = func(c *treeCall) {
+		if disruptions != nil && (h.rng.IntN(rarity) == 0 || (c.op == "rename" && h.rng.IntN(rarity/10) == 0)) {
+			pick(h.simulation, disruptions).inject(h.simulation, c)
 		}
 	}
-	l.round()
+	l.runRound()
 	h.hook = nil
 	h.answerPause(l)
 }
 
-func (h *history) answerPause(l *laptop) {
+func (h *randomHistory) answerPause(l *laptop) {
 	if cause := l.pair.Report().Cause; cause == TooManyRemovals {
 		h.must(l.pair.AllowRemovals())
 	} else if cause != "" {
 		h.require(cause == WentBack && h.backup != nil, "%s pauses without a reason", l.name)
-		l.keep()
+		l.chooseKeep()
 	}
 }
 
 // backUpOrRestore lets the drive go back in time. Only the bytes that no laptop has may get lost.
-func (h *history) backUpOrRestore() {
+func (h *randomHistory) backUpOrRestore() {
 	if h.backup == nil {
-		h.tell("backup")
+		h.record("backup")
 		h.backup = h.drive.root.clone()
 		return
 	}
 
-	h.tell("restore")
-	h.cutDrive()
+	h.record("restore")
+	h.cutDrivePower()
 	h.drive.restore(h.backup)
 
 	left := map[string]bool{}
@@ -225,16 +228,16 @@ func (h *history) backUpOrRestore() {
 	maps.DeleteFunc(h.saved, func(data string, _ bool) bool { return !left[data] })
 }
 
-func (h *history) end() {
-	for _, finish := range h.open {
+func (h *randomHistory) finishAndVerify() {
+	for _, finish := range h.pendingCloses {
 		finish()
 	}
 	for _, l := range h.laptops() {
-		h.roundWith(l, nil)
+		h.runDisruptedRound(l, nil)
 	}
 
 	files := h.converge()
-	h.checkLone()
+	h.checkLoneWriter()
 
 	for name := range files {
 		h.require(!strings.Contains(name, StateDir), "%s is left", name)
@@ -250,38 +253,39 @@ func (h *history) end() {
 func TestHistories(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Seeds(t, testenv.ByTier(30, 2000, 100_000)) {
-		h := newHistory(newWorld(t, seed))
-		h.play(40, nil)
-		h.end()
+		h := newRandomHistory(newSimulation(t, seed))
+		h.runEvents(40, nil)
+		h.finishAndVerify()
 	}
 }
 
 func TestHistoriesWithAccidents(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Seeds(t, testenv.ByTier(60, 4000, 100_000)) {
-		h := newHistory(newWorld(t, seed))
-		rival := accident{"a rival", h.rival}
-		h.play(40, append([]accident{rival, rival, rival, {"another round", otherRound}}, faults...))
-		h.end()
+		h := newRandomHistory(newSimulation(t, seed))
+		rival := disruption{"a rival", h.raceWithCall}
+		h.runEvents(40, append([]disruption{rival, rival, rival, {"another round", runOtherLaptop}}, injectedFaults...))
+		h.finishAndVerify()
 	}
 }
 
 func TestHistoriesWithAnAccidentAtEveryCall(t *testing.T) {
 	t.Parallel()
-	var h *history
-	accidents := append([]accident{
-		{"a rival", func(w *world, c *call) { h.rival(w, c) }}, {"another round", otherRound}}, faults...)
+	var h *randomHistory
+	disruptions := append([]disruption{
+		{"a rival", func(sim *simulation, c *treeCall) { h.raceWithCall(sim, c) }},
+		{"another round", runOtherLaptop}}, injectedFaults...)
 	for seed := range testenv.Seeds(t, testenv.ByTier(1, 5, 200)) {
-		atCalls(t, seed, longStride, accidents, func(w *world) {
-			h = newHistory(w)
-			w.settle()
+		injectAtCalls(t, seed, longStride, disruptions, func(sim *simulation) {
+			h = newRandomHistory(sim)
+			sim.settle()
 			for range 6 {
-				p := h.someplace()
-				h.work(p, h.usedPath(p))
+				p := h.randomSite()
+				h.doRandomAction(p, h.usedPath(p))
 			}
-		}, func(*world) {
-			h.play(3, nil)
-			h.end()
+		}, func(*simulation) {
+			h.runEvents(3, nil)
+			h.finishAndVerify()
 		})
 	}
 }

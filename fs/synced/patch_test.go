@@ -10,23 +10,23 @@ import (
 	"dfs/net/testenv"
 )
 
-var large = strings.Repeat("0123456789", 9) // two buffers of a patcher
+var largeData = strings.Repeat("0123456789", 9) // two buffers of a patcher
 
 // upload saves a file on a laptop, and returns the bytes that were written on the drive.
 func (l *laptop) upload(name, data string) int {
-	l.w.t.Helper()
+	l.sim.t.Helper()
 	l.write(name, data)
-	l.w.sentBytes = 0
-	l.w.must(l.round())
-	l.w.require(l.w.drive.find(name).data == data, "%s should be %q", name, data)
-	return l.w.sentBytes
+	l.sim.sentBytes = 0
+	l.sim.must(l.runRound())
+	l.sim.require(l.sim.drive.find(name).data == data, "%s should be %q", name, data)
+	return l.sim.sentBytes
 }
 
-func worldWithLarge(t *testing.T, name string) *world {
-	w := newWorld(t, 1)
-	w.a.upload(name, large)
-	w.settle()
-	return w
+func newSimWithLargeFile(t *testing.T, name string) *simulation {
+	sim := newSimulation(t, 1)
+	sim.a.upload(name, largeData)
+	sim.settle()
+	return sim
 }
 
 func TestUploadsWriteOnlyChangedChunks(t *testing.T) {
@@ -34,158 +34,165 @@ func TestUploadsWriteOnlyChangedChunks(t *testing.T) {
 		name, data string
 		sent       int
 	}{
-		{"the first chunk", overwritten(large, 0, "x"), 4},
-		{"two places", overwritten(overwritten(large, 9, "x"), 70, "x"), 8},
-		{"across two buffers", overwritten(large, 63, "xx"), 8},
-		{"the short last chunk", overwritten(large, 89, "x"), 2},
-		{"longer", large + "xxx", 5},
-		{"longer by zeros", large + "\x00\x00", 4},
-		{"shorter by whole chunks", large[:64], 0},
-		{"shorter", large[:41], 1},
-		{"too short", large[:11], 11},
-		{"too little is left to clone", strings.Repeat("x", 80) + large[80:], 90},
-		{"all is shifted", "x" + large, 91},
-		{"larger chunks", large + large, 180},
+		{"the first chunk", overwritten(largeData, 0, "x"), 4},
+		{"two places", overwritten(overwritten(largeData, 9, "x"), 70, "x"), 8},
+		{"across two buffers", overwritten(largeData, 63, "xx"), 8},
+		{"the short last chunk", overwritten(largeData, 89, "x"), 2},
+		{"longer", largeData + "xxx", 5},
+		{"longer by zeros", largeData + "\x00\x00", 4},
+		{"shorter by whole chunks", largeData[:64], 0},
+		{"shorter", largeData[:41], 1},
+		{"too short", largeData[:11], 11},
+		{"too little is left to clone", strings.Repeat("x", 80) + largeData[80:], 90},
+		{"all is shifted", "x" + largeData, 91},
+		{"larger chunks", largeData + largeData, 180},
 	} {
 		for _, laptop := range []int{0, 1} { // one has uploaded the file, the other has downloaded it
-			w := worldWithLarge(t, "f")
-			sent := w.laptops()[laptop].upload("f", x.data)
-			w.require(sent == x.sent, "%s: %d bytes were sent, want %d", x.name, sent, x.sent)
-			w.expect("f", x.data)
+			sim := newSimWithLargeFile(t, "f")
+			sent := sim.laptops()[laptop].upload("f", x.data)
+			sim.require(sent == x.sent, "%s: %d bytes were sent, want %d", x.name, sent, x.sent)
+			sim.requireConvergesTo("f", x.data)
 		}
 	}
 }
 
 func TestHashesFollowTheirFile(t *testing.T) {
-	w := worldWithLarge(t, "f")
-	data := large
+	sim := newSimWithLargeFile(t, "f")
+	data := largeData
 
 	for i, between := range []func(){
 		func() {},
-		w.a.start,
-		func() { w.drive.move("f", "g"); w.settle(); w.a.move("g", "f") },
-		func() { w.drive.setAttrs("f", 0o644, 5) },
-		func() { data = overwritten(data, 80, "b"); w.b.upload("f", data) },
+		sim.a.start,
+		func() { sim.drive.move("f", "g"); sim.settle(); sim.a.move("g", "f") },
+		func() { sim.drive.setAttrs("f", 0o644, 5) },
+		func() { data = overwritten(data, 80, "b"); sim.b.upload("f", data) },
 	} {
-		w.settle()
+		sim.settle()
 		between()
-		w.settle()
+		sim.settle()
 		data = overwritten(data, 4*i, "a")
-		w.require(w.a.upload("f", data) == 4, "step %d has cost the hashes", i)
-		w.require(len(w.a.find(chunksDir).kids) == 1, "step %d has left hashes", i)
+		sim.require(sim.a.upload("f", data) == 4, "step %d has cost the hashes", i)
+		sim.require(len(sim.a.find(chunksDir).children) == 1, "step %d has left hashes", i)
 	}
 
-	w.a.remove("f")
-	w.settle()
-	w.require(len(w.a.find(chunksDir).kids)+len(w.b.find(chunksDir).kids) == 0, "a removed file has hashes")
+	sim.a.remove("f")
+	sim.settle()
+	sim.require(len(sim.a.find(chunksDir).children)+len(sim.b.find(chunksDir).children) == 0,
+		"a removed file has hashes")
 
-	w.a.upload("f", large)
-	w.must(w.a.disk.Create(chunksPath(999), FileInfo{Kind: File}, "", strings.NewReader("")))
-	w.a.start()
-	w.settle()
-	w.require(len(w.a.find(chunksDir).kids) == 1, "a full scan has not removed just the unused hashes")
-	w.must(w.a.pair.Detach(context.Background()))
-	w.require(w.a.find(chunksDir) == nil, "the hashes have outlasted the pair")
+	sim.a.upload("f", largeData)
+	sim.must(sim.a.memDisk.Create(chunksPath(999), FileInfo{Kind: File}, "", strings.NewReader("")))
+	sim.a.start()
+	sim.settle()
+	sim.require(len(sim.a.find(chunksDir).children) == 1, "a full scan has not removed just the unused hashes")
+	sim.must(sim.a.pair.Detach(context.Background()))
+	sim.require(sim.a.find(chunksDir) == nil, "the hashes have outlasted the pair")
 }
 
 func TestDoubtMeansAWholeCopy(t *testing.T) {
-	other := overwritten(large, 40, "other")
+	other := overwritten(largeData, 40, "other")
 	// rewrite changes the drive's bytes and leaves the times, as a write through a map may.
-	rewrite := func(w *world, version uint64) {
-		n := w.drive.find("f")
+	rewrite := func(sim *simulation, version uint64) {
+		n := sim.drive.find("f")
 		n.data = other
 		n.version += version
 	}
-	before := func(op string, act func(*world, *call)) func(*world) {
-		return func(w *world) {
-			w.hook = func(c *call) {
+	before := func(op string, act func(*simulation, *treeCall)) func(*simulation) {
+		return func(sim *simulation) {
+			sim.hook = func(c *treeCall) {
 				if c.op == op {
-					w.hook = nil
-					act(w, c)
+					sim.hook = nil
+					act(sim, c)
 				}
 			}
 		}
 	}
 
-	hashes := func(w *world) *inode { return w.a.find(chunksPath(w.drive.find("f").Ino)) }
+	hashes := func(sim *simulation) *memInode { return sim.a.find(chunksPath(sim.drive.find("f").Ino)) }
 
-	for name, doubt := range map[string]func(*world){
-		"an older daemon":          func(w *world) { w.oldDaemon = true },
-		"no hashes":                func(w *world) { clear(w.a.find(chunksDir).kids) },
-		"cut hashes":               func(w *world) { hashes(w).data = hashes(w).data[:100] },
-		"damaged hashes":           func(w *world) { hashes(w).data = overwritten(hashes(w).data, 70, "??") },
-		"a write before the check": before("source", func(w *world, _ *call) { rewrite(w, 1) }),
-		"a write before the clone": before("clone", func(w *world, _ *call) { rewrite(w, 1) }),
-		"a recovery before the clone": before("clone", func(w *world, _ *call) {
-			rewrite(w, 0)
-			w.drive.era = "recovered"
-		}),
-		"a clone that fails, and happens later": before("clone", func(_ *world, c *call) { c.err = syscall.EIO }),
-		"no version": func(w *world) {
-			w.drive.find("f").version = 0
-			w.drive.setAttrs("f", 0o644, 5)
-			w.settle()
+	for name, doubt := range map[string]func(*simulation){
+		"an older daemon": func(sim *simulation) { sim.oldDaemon = true },
+		"no hashes":       func(sim *simulation) { clear(sim.a.find(chunksDir).children) },
+		"cut hashes":      func(sim *simulation) { hashes(sim).data = hashes(sim).data[:100] },
+		"damaged hashes": func(sim *simulation) {
+			hashes(sim).data = overwritten(hashes(sim).data, 70, "??")
 		},
-		"a restored drive that repeats inode and version": func(w *world) {
-			rewrite(w, 0)
-			w.a.write("f", other)
-			w.a.unite()
-			stale := hashes(w)
-			w.must(w.a.round())
-			w.a.find(chunksDir).kids[chunksPath(w.drive.find("f").Ino)[len(chunksDir)+1:]] = stale
+		"a write before the check": before("source", func(sim *simulation, _ *treeCall) { rewrite(sim, 1) }),
+		"a write before the clone": before("clone", func(sim *simulation, _ *treeCall) { rewrite(sim, 1) }),
+		"a recovery before the clone": before("clone", func(sim *simulation, _ *treeCall) {
+			rewrite(sim, 0)
+			sim.drive.era = "recovered"
+		}),
+		"a clone that fails, and happens later": before("clone", func(_ *simulation, c *treeCall) {
+			c.err = syscall.EIO
+		}),
+		"no version": func(sim *simulation) {
+			sim.drive.find("f").version = 0
+			sim.drive.setAttrs("f", 0o644, 5)
+			sim.settle()
+		},
+		"a restored drive that repeats inode and version": func(sim *simulation) {
+			rewrite(sim, 0)
+			sim.a.write("f", other)
+			sim.a.unite()
+			stale := hashes(sim)
+			sim.must(sim.a.runRound())
+			sim.a.find(chunksDir).children[chunksPath(sim.drive.find("f").Ino)[len(chunksDir)+1:]] = stale
 		},
 	} {
-		w := worldWithLarge(t, "f")
-		w.tell(name)
-		doubt(w)
+		sim := newSimWithLargeFile(t, "f")
+		sim.record(name)
+		doubt(sim)
 
-		data := overwritten(large, 20, "x")
-		sent := w.a.upload("f", data)
-		w.require(sent == len(data) && w.patched == 0, "%s: only %d bytes were sent", name, sent)
-		r := w.a.pair.Report()
-		w.require(r.Done == r.Total, "%s: the progress is %v of %v", name, r.Done, r.Total)
+		data := overwritten(largeData, 20, "x")
+		sent := sim.a.upload("f", data)
+		sim.require(sent == len(data) && sim.patched == 0, "%s: only %d bytes were sent", name, sent)
+		r := sim.a.pair.Report()
+		sim.require(r.Done == r.Total, "%s: the progress is %v of %v", name, r.Done, r.Total)
 	}
 }
 
 func TestGitsIndexAndConflictsAreCopiedWhole(t *testing.T) {
-	w := newWorld(t, 1)
-	w.a.write(".git/HEAD", "h")
-	w.a.upload(".git/index", large)
-	w.a.upload(".git/index", overwritten(large, 20, "x"))
-	w.require(w.patched == 0, "the index was cloned")
+	sim := newSimulation(t, 1)
+	sim.a.write(".git/HEAD", "h")
+	sim.a.upload(".git/index", largeData)
+	sim.a.upload(".git/index", overwritten(largeData, 20, "x"))
+	sim.require(sim.patched == 0, "the index was cloned")
 
-	w = worldWithLarge(t, "f")
-	here, there := overwritten(large, 20, "a"), overwritten(large, 40, "d")
-	w.a.write("f", here)
-	w.drive.write("f", there)
-	w.expect("f", there, "f.conflict-1", here)
-	w.require(w.patched == 0, "a conflict was cloned")
+	sim = newSimWithLargeFile(t, "f")
+	here, there := overwritten(largeData, 20, "a"), overwritten(largeData, 40, "d")
+	sim.a.write("f", here)
+	sim.drive.write("f", there)
+	sim.requireConvergesTo("f", there, "f.conflict-1", here)
+	sim.require(sim.patched == 0, "a conflict was cloned")
 }
 
 func TestPatchWithAnAccidentAtEveryCall(t *testing.T) {
 	t.Parallel()
-	edit := func(name string, at func(*world) *place, change func(*world, string) string) accident {
-		return accident{name, func(w *world, _ *call) {
-			if n := at(w).find("f"); n != nil {
-				at(w).write("f", change(w, n.data))
+	edit := func(name string, at func(*simulation) *site, change func(*simulation, string) string) disruption {
+		return disruption{name, func(sim *simulation, _ *treeCall) {
+			if n := at(sim).find("f"); n != nil {
+				at(sim).write("f", change(sim, n.data))
 			}
 		}}
 	}
-	laptop := func(w *world) *place { return w.a.place }
-	accidents := slices.Concat(faults, cloneAccidents, []accident{
-		edit("a write on the drive", func(w *world) *place { return w.drive }, (*world).edited),
-		edit("a local write", laptop, func(_ *world, old string) string { return "L" + old[1:80] + "L" + old[81:] }),
-		edit("a local cut", laptop, func(_ *world, old string) string { return old[:72] }),
-		edit("a local append", laptop, func(_ *world, old string) string { return old + "more" }),
+	laptop := func(sim *simulation) *site { return sim.a.site }
+	disruptions := slices.Concat(injectedFaults, cloneDisruptions, []disruption{
+		edit("a write on the drive", func(sim *simulation) *site { return sim.drive }, (*simulation).editedBytes),
+		edit("a local write", laptop, func(_ *simulation, old string) string {
+			return "L" + old[1:80] + "L" + old[81:]
+		}),
+		edit("a local cut", laptop, func(_ *simulation, old string) string { return old[:72] }),
+		edit("a local append", laptop, func(_ *simulation, old string) string { return old + "more" }),
 	})
 
-	atEveryCall(t, 1, accidents, func(w *world) {
-		w.a.upload("f", large)
-		w.a.write("f", overwritten(overwritten(large, 9, "x"), 70, "x"))
-	}, func(w *world) {
-		w.settle()
-		w.a.write("f", w.edited(large))
-		w.converge()
+	injectAtEveryCall(t, 1, disruptions, func(sim *simulation) {
+		sim.a.upload("f", largeData)
+		sim.a.write("f", overwritten(overwritten(largeData, 9, "x"), 70, "x"))
+	}, func(sim *simulation) {
+		sim.settle()
+		sim.a.write("f", sim.editedBytes(largeData))
+		sim.converge()
 	})
 }
 
@@ -194,24 +201,25 @@ func TestHistoriesOfLargeFiles(t *testing.T) {
 	t.Parallel()
 	seeds, patched := 0, 0
 	for seed := range testenv.Seeds(t, testenv.ByTier(20, 2000, 100_000)) {
-		h := newHistory(newWorld(t, seed))
+		h := newRandomHistory(newSimulation(t, seed))
 		h.large = true
-		rival := accident{"a rival", h.rival}
-		accidents := slices.Concat([]accident{rival, rival, {"another round", otherRound}}, faults, cloneAccidents)
+		rival := disruption{"a rival", h.raceWithCall}
+		disruptions := slices.Concat([]disruption{rival, rival, {"another round", runOtherLaptop}},
+			injectedFaults, cloneDisruptions)
 
 		for range 12 {
-			l := pick(h.world, h.laptops())
-			h.checkLone()
-			p := pick(h.world, []*place{l.place, l.place, l.place, h.drive})
-			if h.lone != nil {
-				p = h.lone
+			l := pick(h.simulation, h.laptops())
+			h.checkLoneWriter()
+			p := pick(h.simulation, []*site{l.site, l.site, l.site, h.drive})
+			if h.loneWriter != nil {
+				p = h.loneWriter
 			}
 			p.write("big", h.nextBytes(p.find("big")))
-			h.noteLone()
-			h.roundWith(l, accidents)
-			h.play(3, accidents)
+			h.recordLoneWriter()
+			h.runDisruptedRound(l, disruptions)
+			h.runEvents(3, disruptions)
 		}
-		h.end()
+		h.finishAndVerify()
 		seeds++
 		patched += h.patched
 	}

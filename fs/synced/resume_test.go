@@ -7,133 +7,134 @@ import (
 )
 
 func TestOnlyRemovalsWaitInAPause(t *testing.T) {
-	w := worldWith(t, append(manyFiles("modules", 30), "mine", "1", "theirs", "2", "emptied", "3")...)
-	w.a.make("modules/empty", Dir)
-	w.settle()
+	sim := newSimWithFiles(t, append(manyFiles("modules", 30), "mine", "1", "theirs", "2", "emptied", "3")...)
+	sim.a.ensureInode("modules/empty", Dir)
+	sim.settle()
 
-	w.a.remove("modules")
-	w.drive.write("emptied", "")
-	w.a.pauses(TooManyRemovals)
+	sim.a.remove("modules")
+	sim.drive.write("emptied", "")
+	sim.a.requirePause(TooManyRemovals)
 
-	w.drive.write("theirs", "4")
-	w.begin(append(manyFiles("new", 40), "mine", "5")...) // now less than half is missing
-	w.a.pauses(TooManyRemovals)
-	w.require(w.drive.find("mine").data == "5" && w.a.find("theirs").data == "4", "edits wait")
+	sim.drive.write("theirs", "4")
+	sim.writeAndSettle(append(manyFiles("new", 40), "mine", "5")...) // now less than half is missing
+	sim.a.requirePause(TooManyRemovals)
+	sim.require(sim.drive.find("mine").data == "5" && sim.a.find("theirs").data == "4", "edits wait")
 
-	w.a.write("mine", "6")
-	w.a.keep()
-	delete(w.saved, "")
-	files := w.converge()
-	w.require(len(files) == 74 && files["mine"] == "6" && files["emptied"] == "3", "not all is back")
+	sim.a.write("mine", "6")
+	sim.a.chooseKeep()
+	delete(sim.saved, "")
+	files := sim.converge()
+	sim.require(len(files) == 74 && files["mine"] == "6" && files["emptied"] == "3", "not all is back")
 
-	w.a.remove("mine")
-	w.require(len(w.converge()) == 73, "removals do not travel again")
+	sim.a.remove("mine")
+	sim.require(len(sim.converge()) == 73, "removals do not travel again")
 }
 
 func TestPauseEndsWhenTheFilesAreBack(t *testing.T) {
-	w := worldWith(t, manyFiles("d", 30)...)
-	w.a.remove("d")
-	w.a.pauses(TooManyRemovals)
-	w.begin(manyFiles("d", 30)...)
-	w.a.remove("d/1")
-	w.require(len(w.converge()) == 29, "removals do not travel again")
+	sim := newSimWithFiles(t, manyFiles("d", 30)...)
+	sim.a.remove("d")
+	sim.a.requirePause(TooManyRemovals)
+	sim.writeAndSettle(manyFiles("d", 30)...)
+	sim.a.remove("d/1")
+	sim.require(len(sim.converge()) == 29, "removals do not travel again")
 }
 
 func TestPauseCoversAllOfASlowRemoval(t *testing.T) {
-	w := worldWith(t, manyFiles("d", 60)...)
+	sim := newSimWithFiles(t, manyFiles("d", 60)...)
 	gone := 0
 
-	w.onSleep = func() {
+	sim.onSleep = func() {
 		for range 2 {
-			w.drive.remove(fmt.Sprint("d/", gone))
+			sim.drive.remove(fmt.Sprint("d/", gone))
 			gone++
 		}
 	}
 
-	for w.onSleep(); gone < 60; {
-		w.a.round()
+	for sim.onSleep(); gone < 60; {
+		sim.a.runRound()
 	}
 
-	w.a.pauses(TooManyRemovals)
-	w.a.keep()
-	w.expect(manyFiles("d", 60)...)
+	sim.a.requirePause(TooManyRemovals)
+	sim.a.chooseKeep()
+	sim.requireConvergesTo(manyFiles("d", 60)...)
 }
 
 func TestRemovalsOfSeveralRoundsAddUp(t *testing.T) {
 	for gap, left := range map[time.Duration]int{10 * time.Second: 15, time.Hour: 0} {
-		w := worldWith(t, append(manyFiles("d", 29), "f", "1")...)
-		for _, name := range sortedKeys(w.drive.files()) {
-			w.drive.remove(name)
-			w.a.round()
-			w.now = w.now.Add(gap)
+		sim := newSimWithFiles(t, append(manyFiles("d", 29), "f", "1")...)
+		for _, name := range sortedKeys(sim.drive.files()) {
+			sim.drive.remove(name)
+			sim.a.runRound()
+			sim.now = sim.now.Add(gap)
 		}
-		w.require(w.a.pair.Report().Files == left, "%d files should be left", left)
+		sim.require(sim.a.pair.Report().Files == left, "%d files should be left", left)
 	}
 }
 
 func TestRotatingFilesCauseNoPause(t *testing.T) {
-	w := worldWith(t, manyFiles("d", 20)...)
+	sim := newSimWithFiles(t, manyFiles("d", 20)...)
 	n := 0
 
-	w.onSleep = func() {
-		w.a.write(fmt.Sprint("d/", n+20), w.newBytes())
-		w.a.remove(fmt.Sprint("d/", n))
+	sim.onSleep = func() {
+		sim.a.write(fmt.Sprint("d/", n+20), sim.newBytes())
+		sim.a.remove(fmt.Sprint("d/", n))
 		n++
 	}
 
-	for w.onSleep(); n < 60; {
-		w.a.round()
+	for sim.onSleep(); n < 60; {
+		sim.a.runRound()
 	}
-	w.require(w.a.pair.Report().State != Paused && w.drive.find("d/40") == nil, "removals wait")
+	sim.require(sim.a.pair.Report().State != Paused && sim.drive.find("d/40") == nil, "removals wait")
 }
 
 func TestRepositoriesStayWholeInAPause(t *testing.T) {
-	w := worldWith(t, append(manyFiles("gone/.git/objects/ab", 30), "gone/.git/HEAD", "1", "gone/.git/refs/m", "2",
+	sim := newSimWithFiles(t, append(manyFiles("gone/.git/objects/ab", 30),
+		"gone/.git/HEAD", "1", "gone/.git/refs/m", "2",
 		"used/.git/HEAD", "3", "used/.git/refs/m", "4", "used/.git/objects/ab/c", "5")...)
 
-	w.a.remove("gone/.git/objects")
-	w.a.remove("gone/.git/refs")
-	w.a.pauses(TooManyRemovals)
+	sim.a.remove("gone/.git/objects")
+	sim.a.remove("gone/.git/refs")
+	sim.a.requirePause(TooManyRemovals)
 
-	w.a.write("used/.git/packed-refs", "6")
-	w.a.remove("used/.git/refs/m")
-	w.a.round()
-	w.require(w.drive.find("used/.git/refs/m") == nil, "an old reference hides the packed one")
+	sim.a.write("used/.git/packed-refs", "6")
+	sim.a.remove("used/.git/refs/m")
+	sim.a.runRound()
+	sim.require(sim.drive.find("used/.git/refs/m") == nil, "an old reference hides the packed one")
 
-	w.a.keep()
-	files := w.converge()
-	w.require(len(files) == 36 && files["gone/.git/refs/m"] == "2", "the repository is not back")
+	sim.a.chooseKeep()
+	files := sim.converge()
+	sim.require(len(files) == 36 && files["gone/.git/refs/m"] == "2", "the repository is not back")
 }
 
 func TestRestoredDriveSetsNoFileBack(t *testing.T) {
-	w := worldWith(t, "f", "1")
-	backup := w.drive.root.clone()
-	w.begin("f", "2")
+	sim := newSimWithFiles(t, "f", "1")
+	backup := sim.drive.root.clone()
+	sim.writeAndSettle("f", "2")
 
-	w.drive.restore(backup)
-	w.drive.find("f").Perm = 0o600
-	w.a.write("f", "3")
+	sim.drive.restore(backup)
+	sim.drive.find("f").Perm = 0o600
+	sim.a.write("f", "3")
 
-	w.a.pauses(WentBack)
-	w.a.keep()
-	w.a.round()
-	w.a.has("f", "3", "f.conflict-1", "1")
-	w.require(w.drive.find("f").private(), "others can read it now")
+	sim.a.requirePause(WentBack)
+	sim.a.chooseKeep()
+	sim.a.runRound()
+	sim.a.requireFiles("f", "3", "f.conflict-1", "1")
+	sim.require(sim.drive.find("f").private(), "others can read it now")
 }
 
 func TestCopiedHomeBecomesAPairOfItsOwn(t *testing.T) {
-	w := worldWith(t, "f", "1")
+	sim := newSimWithFiles(t, "f", "1")
 
-	w.b.name = w.a.name // and so its id
-	w.b.restore(w.a.root)
-	w.b.root.Ino = 99
-	w.b.start()
+	sim.b.name = sim.a.name // and so its id
+	sim.b.restore(sim.a.root)
+	sim.b.root.Ino = 99
+	sim.b.start()
 
-	w.b.pauses(RootReplaced)
-	w.b.keep()
-	w.b.start()
+	sim.b.requirePause(RootReplaced)
+	sim.b.chooseKeep()
+	sim.b.start()
 
-	w.a.write("g", "2")
-	w.b.write("h", "3")
-	w.expect("f", "1", "g", "2", "h", "3")
+	sim.a.write("g", "2")
+	sim.b.write("h", "3")
+	sim.requireConvergesTo("f", "1", "g", "2", "h", "3")
 }

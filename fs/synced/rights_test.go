@@ -6,189 +6,192 @@ import (
 	"testing"
 )
 
-func (p *place) chmod(name string, perm uint16) {
+func (p *site) chmod(name string, perm uint16) {
 	n := p.find(name)
 	n.Perm = perm
-	n.Ctime = p.disk.now()
+	n.Ctime = p.memDisk.now()
 	p.sync(name)
-	p.did("changes the mode of", name)
+	p.recordUserAction("changes the mode of", name)
 }
 
-// modes compares the modes of a path on laptop a, the drive and laptop b.
-func (w *world) modes(name string, want ...uint16) {
-	w.t.Helper()
+// requireModes compares the modes of a path on laptop a, the drive and laptop b.
+func (sim *simulation) requireModes(name string, want ...uint16) {
+	sim.t.Helper()
 	var got []uint16
-	for _, p := range w.places() {
+	for _, p := range sim.sites() {
 		got = append(got, p.find(name).Perm)
 	}
-	w.require(slices.Equal(got, want), "%s has the modes %o, not %o", name, got, want)
+	sim.require(slices.Equal(got, want), "%s has the modes %o, not %o", name, got, want)
 }
 
 func TestRemovedRightsTravelBesideOtherChanges(t *testing.T) {
-	w := worldWith(t, "here", "1", "there", "2", "d/f", "3")
+	sim := newSimWithFiles(t, "here", "1", "there", "2", "d/f", "3")
 
-	w.a.chmod("here", 0o600)
-	w.drive.write("here", "4")
-	w.drive.chmod("there", 0o440)
-	w.a.write("there", "5")
-	w.drive.chmod("d", 0o640)
-	w.a.move("d", "e")
+	sim.a.chmod("here", 0o600)
+	sim.drive.write("here", "4")
+	sim.drive.chmod("there", 0o440)
+	sim.a.write("there", "5")
+	sim.drive.chmod("d", 0o640)
+	sim.a.move("d", "e")
 
-	w.expect("here", "4", "there", "5", "e/f", "3")
-	w.modes("here", 0o600, 0o600, 0o600)
-	w.modes("there", 0o440, 0o440, 0o440)
-	w.modes("e", 0o640, 0o640, 0o640)
+	sim.requireConvergesTo("here", "4", "there", "5", "e/f", "3")
+	sim.requireModes("here", 0o600, 0o600, 0o600)
+	sim.requireModes("there", 0o440, 0o440, 0o440)
+	sim.requireModes("e", 0o640, 0o640, 0o640)
 }
 
 func TestRenameThatBecomesACopyOpensNothing(t *testing.T) {
-	w := worldWith(t, "f", "1")
-	w.drive.chmod("f", 0o600)
-	w.a.move("f", "g")
-	w.before(renames("f"), func(c *call) { c.err = syscall.EXDEV })
-	w.settle()
-	w.modes("g", 0o644, 0o600, 0o600)
+	sim := newSimWithFiles(t, "f", "1")
+	sim.drive.chmod("f", 0o600)
+	sim.a.move("f", "g")
+	sim.onceBefore(isRenameOf("f"), func(c *treeCall) { c.err = syscall.EXDEV })
+	sim.settle()
+	sim.requireModes("g", 0o644, 0o600, 0o600)
 }
 
 func TestAddedRightsStayOnTheirSide(t *testing.T) {
-	w := worldWith(t, "d/f", "1", "edited", "2", "renamed", "3")
+	sim := newSimWithFiles(t, "d/f", "1", "edited", "2", "renamed", "3")
 	for _, name := range []string{"d", "d/f", "edited", "renamed"} {
-		w.a.chmod(name, 0o666)
+		sim.a.chmod(name, 0o666)
 	}
-	w.a.write("edited", "4")
-	w.a.move("renamed", "g")
-	w.converge()
+	sim.a.write("edited", "4")
+	sim.a.move("renamed", "g")
+	sim.converge()
 	for _, name := range []string{"d", "d/f", "edited", "g"} {
-		w.modes(name, 0o666, 0o644, 0o644)
+		sim.requireModes(name, 0o666, 0o644, 0o644)
 	}
 }
 
 func TestOtherUsersFilesKeepTheirRights(t *testing.T) {
-	w := worldWith(t, "closed", "1", "touched", "2", "edited", "3")
+	sim := newSimWithFiles(t, "closed", "1", "touched", "2", "edited", "3")
 
-	for name := range w.a.files() {
-		w.drive.find(name).Foreign = true
+	for name := range sim.a.files() {
+		sim.drive.find(name).Foreign = true
 	}
-	w.a.chmod("closed", 0o600)
-	w.a.setAttrs("touched", 0o755, 42)
-	w.a.chmod("edited", 0o600)
-	w.a.write("edited", "4")
+	sim.a.chmod("closed", 0o600)
+	sim.a.setAttrs("touched", 0o755, 42)
+	sim.a.chmod("edited", 0o600)
+	sim.a.write("edited", "4")
 
-	w.converge()
-	w.require(w.drive.find("closed").Foreign && w.drive.find("touched").Foreign, "a file was replaced")
-	w.modes("closed", 0o600, 0o644, 0o644)
-	w.modes("edited", 0o600, 0o644, 0o644)
+	sim.converge()
+	sim.require(sim.drive.find("closed").Foreign && sim.drive.find("touched").Foreign, "a file was replaced")
+	sim.requireModes("closed", 0o600, 0o644, 0o644)
+	sim.requireModes("edited", 0o600, 0o644, 0o644)
 }
 
 func TestNewFilesOfAClosedDirectoryArrivePrivate(t *testing.T) {
-	w := worldWith(t)
+	sim := newSimWithFiles(t)
 
-	w.drive.make("d", Dir)
-	w.a.write("d/secret", "1")
-	w.a.chmod("d", 0o700)
+	sim.drive.ensureInode("d", Dir)
+	sim.a.write("d/secret", "1")
+	sim.a.chmod("d", 0o700)
 
-	w.converge()
-	w.modes("d", 0o700, 0o644, 0o644)
-	w.modes("d/secret", 0o644, 0o600, 0o600)
-	w.require(slices.Equal(w.a.pair.Report().ClosedHere, []string{"d"}), "the report does not name it")
+	sim.converge()
+	sim.requireModes("d", 0o700, 0o644, 0o644)
+	sim.requireModes("d/secret", 0o644, 0o600, 0o600)
+	sim.require(slices.Equal(sim.a.pair.Report().ClosedHere, []string{"d"}), "the report does not name it")
 
-	w.drive.chmod("d", 0o600)
-	w.settle()
-	w.require(len(w.a.pair.Report().ClosedHere) == 0, "the report still names it")
+	sim.drive.chmod("d", 0o600)
+	sim.settle()
+	sim.require(len(sim.a.pair.Report().ClosedHere) == 0, "the report still names it")
 }
 
 func TestEachVersionOfAConflictKeepsItsRights(t *testing.T) {
-	w := worldWith(t)
+	sim := newSimWithFiles(t)
 
-	w.a.write("f", "public")
-	w.drive.write("f", "secret")
-	w.drive.chmod("f", 0o600)
-	w.a.write("g", "private")
-	w.a.chmod("g", 0o600)
-	w.drive.write("g", "open")
+	sim.a.write("f", "public")
+	sim.drive.write("f", "secret")
+	sim.drive.chmod("f", 0o600)
+	sim.a.write("g", "private")
+	sim.a.chmod("g", 0o600)
+	sim.drive.write("g", "open")
 
-	w.converge()
-	w.modes("g", 0o600, 0o644, 0o644)
-	w.modes("f", 0o600, 0o600, 0o600)
-	w.modes("f.conflict-1", 0o644, 0o644, 0o644)
+	sim.converge()
+	sim.requireModes("g", 0o600, 0o644, 0o644)
+	sim.requireModes("f", 0o600, 0o600, 0o600)
+	sim.requireModes("f.conflict-1", 0o644, 0o644, 0o644)
 }
 
 func TestNoRightIsRemovedInASharedFolder(t *testing.T) {
-	w := worldWith(t, "family/f", "1", "own", "2")
-	w.drive.shared = []string{"family"}
+	sim := newSimWithFiles(t, "family/f", "1", "own", "2")
+	sim.drive.shared = []string{"family"}
 
 	for _, name := range []string{"family", "family/f", "own"} {
-		w.a.chmod(name, 0o600)
+		sim.a.chmod(name, 0o600)
 	}
 
-	w.converge()
-	w.modes("family", 0o600, 0o644, 0o644)
-	w.modes("family/f", 0o600, 0o644, 0o644)
-	w.modes("own", 0o600, 0o600, 0o600)
+	sim.converge()
+	sim.requireModes("family", 0o600, 0o644, 0o644)
+	sim.requireModes("family/f", 0o600, 0o644, 0o644)
+	sim.requireModes("own", 0o600, 0o600, 0o600)
 }
 
 // Pairs also get such different modes when they begin.
 func TestNameThatOnlyTheDriveClosesStaysClosed(t *testing.T) {
-	keep := func(w *world) {
-		w.drive.remove("d")
-		w.drive.remove("many")
-		w.a.pauses(TooManyRemovals)
-		w.a.keep()
+	keep := func(sim *simulation) {
+		sim.drive.remove("d")
+		sim.drive.remove("many")
+		sim.a.requirePause(TooManyRemovals)
+		sim.a.chooseKeep()
 	}
 	for _, c := range []struct {
 		name, closed, after string
-		act                 func(*world)
+		act                 func(*simulation)
 	}{
 		{"kept file", "d/f", "d/f", keep},
 		{"kept directory", "d", "d", keep},
-		{"edit against a removal", "d", "d", func(w *world) { w.drive.remove("d"); w.a.write("d/f", "4") }},
-		{"rename and edit", "d/f", "g", func(w *world) { w.a.move("d/f", "g"); w.a.write("g", "4") }},
-		{"conflict", "d/f", "d/f.conflict-1", func(w *world) { w.a.write("d/f", "4"); w.drive.write("d/f", "5") }},
-		{"conflict of a repository", "r", "r.conflict-1", func(w *world) {
-			w.a.write("r/.git/HEAD", "4")
-			w.drive.write("r/.git/HEAD", "5")
+		{"edit against a removal", "d", "d", func(sim *simulation) { sim.drive.remove("d"); sim.a.write("d/f", "4") }},
+		{"rename and edit", "d/f", "g", func(sim *simulation) { sim.a.move("d/f", "g"); sim.a.write("g", "4") }},
+		{"conflict", "d/f", "d/f.conflict-1", func(sim *simulation) {
+			sim.a.write("d/f", "4")
+			sim.drive.write("d/f", "5")
+		}},
+		{"conflict of a repository", "r", "r.conflict-1", func(sim *simulation) {
+			sim.a.write("r/.git/HEAD", "4")
+			sim.drive.write("r/.git/HEAD", "5")
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := worldWith(t, append(manyFiles("many", 20), "d/f", "1", "r/.git/HEAD", "2")...)
-			w.drive.chmod(c.closed, 0o600)
-			w.settle()
-			w.a.chmod(c.closed, 0o644)
-			w.settle()
+			sim := newSimWithFiles(t, append(manyFiles("many", 20), "d/f", "1", "r/.git/HEAD", "2")...)
+			sim.drive.chmod(c.closed, 0o600)
+			sim.settle()
+			sim.a.chmod(c.closed, 0o644)
+			sim.settle()
 
-			c.act(w)
-			w.converge()
-			w.require(w.drive.find(c.after).private(), "others can read %s", c.after)
+			c.act(sim)
+			sim.converge()
+			sim.require(sim.drive.find(c.after).private(), "others can read %s", c.after)
 		})
 	}
 }
 
 func TestPrivateFolderThatIsMadeAnewIsPrivateAgain(t *testing.T) {
 	for _, perm := range []uint16{0o700, 0o755} {
-		w := worldWith(t, "f", "1")
-		w.drive.chmod(".", perm)
-		w.a.round()
+		sim := newSimWithFiles(t, "f", "1")
+		sim.drive.chmod(".", perm)
+		sim.a.runRound()
 
-		w.drive.restore(w.drive.newInode(FileInfo{Kind: Dir, Perm: 0o755}))
-		w.a.start()
-		w.a.pauses(RootReplaced)
-		w.a.keep()
-		w.a.round()
+		sim.drive.restore(sim.drive.newInode(FileInfo{Kind: Dir, Perm: 0o755}))
+		sim.a.start()
+		sim.a.requirePause(RootReplaced)
+		sim.a.chooseKeep()
+		sim.a.runRound()
 
-		w.drive.has("f", "1")
-		w.require(w.drive.root.Perm == perm, "it has the mode %o, not %o", w.drive.root.Perm, perm)
+		sim.drive.requireFiles("f", "1")
+		sim.require(sim.drive.root.Perm == perm, "it has the mode %o, not %o", sim.drive.root.Perm, perm)
 	}
 }
 
 func TestOwnersRightToWriteTravelsBothWays(t *testing.T) {
 	for i := range 3 {
-		w := worldWith(t, "f", "1", "edited", "2", "renamed", "3")
-		p := w.places()[i]
+		sim := newSimWithFiles(t, "f", "1", "edited", "2", "renamed", "3")
+		p := sim.sites()[i]
 
 		for name := range p.files() {
-			w.a.chmod(name, 0o444)
+			sim.a.chmod(name, 0o444)
 		}
-		w.converge()
-		w.modes("f", 0o444, 0o444, 0o444)
+		sim.converge()
+		sim.requireModes("f", 0o444, 0o444, 0o444)
 
 		for name := range p.files() {
 			p.chmod(name, 0o666)
@@ -197,35 +200,35 @@ func TestOwnersRightToWriteTravelsBothWays(t *testing.T) {
 		p.move("renamed", "g")
 		want := []uint16{0o644, 0o644, 0o644}
 		want[i] = 0o666
-		for name := range w.converge() {
-			w.modes(name, want...)
+		for name := range sim.converge() {
+			sim.requireModes(name, want...)
 		}
 	}
 }
 
 func TestReportNamesPrivateFilesThatAreOpenOnTheDrive(t *testing.T) {
-	w := worldWith(t, "bobs", "1", "closed", "2")
-	w.drive.find("bobs").Foreign = true
+	sim := newSimWithFiles(t, "bobs", "1", "closed", "2")
+	sim.drive.find("bobs").Foreign = true
 
 	for _, name := range []string{"before", "guarded/f"} {
-		w.a.write(name, name)
-		w.drive.write(name, name)
+		sim.a.write(name, name)
+		sim.drive.write(name, name)
 	}
-	w.drive.chmod("guarded", 0o700)
-	for name := range w.a.files() {
-		w.a.chmod(name, 0o600)
+	sim.drive.chmod("guarded", 0o700)
+	for name := range sim.a.files() {
+		sim.a.chmod(name, 0o600)
 	}
 
 	names := func(want ...string) {
-		w.converge()
-		w.require(slices.Equal(w.a.pair.Report().PrivateFiles, want), "the report should name %q", want)
+		sim.converge()
+		sim.require(slices.Equal(sim.a.pair.Report().PrivateFiles, want), "the report should name %q", want)
 	}
 
 	names("before", "bobs")
-	w.a.write("bobs", "filled in")
+	sim.a.write("bobs", "filled in")
 	names("before", "bobs")
 
-	w.drive.chmod("before", 0o600)
-	w.a.chmod("bobs", 0o640)
+	sim.drive.chmod("before", 0o600)
+	sim.a.chmod("bobs", 0o640)
 	names()
 }

@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// worldWith returns a world in which all sides have the files, given as pairs of paths and bytes.
-func worldWith(t *testing.T, pairs ...string) *world {
-	w := newWorld(t, 1)
-	w.begin(pairs...)
-	return w
+// newSimWithFiles returns a world in which all sides have the files, given as pairs of paths and bytes.
+func newSimWithFiles(t *testing.T, pairs ...string) *simulation {
+	sim := newSimulation(t, 1)
+	sim.writeAndSettle(pairs...)
+	return sim
 }
 
-func (w *world) begin(pairs ...string) {
+func (sim *simulation) writeAndSettle(pairs ...string) {
 	for pair := range slices.Chunk(pairs, 2) {
-		w.a.write(pair[0], pair[1])
+		sim.a.write(pair[0], pair[1])
 	}
-	w.settle()
+	sim.settle()
 }
 
 func manyFiles(dir string, n int) (pairs []string) {
@@ -32,137 +32,141 @@ func manyFiles(dir string, n int) (pairs []string) {
 	return pairs
 }
 
-// before runs act before the first call that passes the test.
-func (w *world) before(test func(*call) bool, act func(*call)) {
-	w.hook = func(c *call) {
+// onceBefore runs act before the first call that passes the test.
+func (sim *simulation) onceBefore(test func(*treeCall) bool, act func(*treeCall)) {
+	sim.hook = func(c *treeCall) {
 		if test(c) {
-			w.hook = nil
+			sim.hook = nil
 			act(c)
 		}
 	}
 }
 
-func renames(name string) func(*call) bool {
-	return func(c *call) bool { return c.op == "rename" && (c.path == name || c.to == name) }
+func isRenameOf(name string) func(*treeCall) bool {
+	return func(c *treeCall) bool { return c.op == "rename" && (c.path == name || c.to == name) }
 }
 
-func (l *laptop) isStuck(name, cure string) {
-	l.w.t.Helper()
-	l.w.require(slices.ContainsFunc(l.pair.Report().Stuck, func(s StuckPath) bool {
+func (l *laptop) requireStuck(name, cure string) {
+	l.sim.t.Helper()
+	l.sim.require(slices.ContainsFunc(l.pair.Report().Stuck, func(s StuckPath) bool {
 		return s.Path == name && strings.Contains(s.Cure, cure)
 	}), "%s should be stuck, with the cure %q", name, cure)
 }
 
-func (l *laptop) pauses(cause PauseCause) {
-	l.w.t.Helper()
+func (l *laptop) requirePause(cause PauseCause) {
+	l.sim.t.Helper()
 	for range 2 {
-		l.round()
-		l.w.require(l.pair.Report().Cause == cause, "%s should pause with %s", l.name, cause)
+		l.runRound()
+		l.sim.require(l.pair.Report().Cause == cause, "%s should pause with %s", l.name, cause)
 		l.start()
 	}
-	l.round()
+	l.runRound()
 }
 
 func TestChangesOnBothSides(t *testing.T) {
-	w := worldWith(t, "same", "1", "both.txt", "2", "d/kept", "3", "d/gone", "4")
+	sim := newSimWithFiles(t, "same", "1", "both.txt", "2", "d/kept", "3", "d/gone", "4")
 
-	for _, p := range []*place{w.a.place, w.drive} {
+	for _, p := range []*site{sim.a.site, sim.drive} {
 		p.write("same", "equal")
 		p.write("both.txt", "of "+p.name)
 	}
-	w.a.write("kind/file", "5")
-	w.drive.write("kind", "6")
-	w.a.write("d/kept", "7")
-	w.drive.remove("d")
+	sim.a.write("kind/file", "5")
+	sim.drive.write("kind", "6")
+	sim.a.write("d/kept", "7")
+	sim.drive.remove("d")
 
-	w.expect("same", "equal", "both.txt", "of drive", "both.conflict-1.txt", "of a", "kind", "6",
+	sim.requireConvergesTo("same", "equal", "both.txt", "of drive", "both.conflict-1.txt", "of a", "kind", "6",
 		"kind.conflict-1/file", "5", "d/kept", "7")
 
-	w.a.remove("kind.conflict-1")
-	w.settle()
-	w.require(slices.Equal(w.b.pair.Report().Conflicts, []string{"both.conflict-1.txt"}), "one conflict is left")
+	sim.a.remove("kind.conflict-1")
+	sim.settle()
+	sim.require(slices.Equal(sim.b.pair.Report().Conflicts, []string{"both.conflict-1.txt"}), "one conflict is left")
 }
 
 func TestPreviewChangesNothing(t *testing.T) {
-	w := worldWith(t, "same", "1", "both", "2")
-	w.a.write("both", "3")
-	w.a.write("up", "44")
-	w.drive.write("down", "555")
-	w.hook = func(c *call) { w.require(!c.changes(), "it calls %s", c.op) }
-	v, err := w.a.pair.Preview(t.Context())
-	w.require(err == nil && fmt.Sprint(v) == "{{1 2} {1 3} 1 [both] [] [] [] []}", "%v, %v", v, err)
+	sim := newSimWithFiles(t, "same", "1", "both", "2")
+	sim.a.write("both", "3")
+	sim.a.write("up", "44")
+	sim.drive.write("down", "555")
+	sim.hook = func(c *treeCall) { sim.require(!c.isMutation(), "it calls %s", c.op) }
+	v, err := sim.a.pair.Preview(t.Context())
+	sim.require(err == nil && fmt.Sprint(v) == "{{1 2} {1 3} 1 [both] [] [] [] []}", "%v, %v", v, err)
 }
 
 func TestDetachLeavesTheFiles(t *testing.T) {
-	w := worldWith(t, "f", "1")
-	w.a.write("g", "2")
-	w.before(renames("g"), func(c *call) { faults[0].strike(w, c) })
-	w.a.round()
-	w.must(w.a.pair.Detach(t.Context()))
-	w.drive.has("f", "1")
-	w.a.has("f", "1", "g", "2")
-	w.require(w.drive.find(w.a.pair.markerName()) == nil && len(w.a.find(StateDir).kids) == 0, "its own files are left")
+	sim := newSimWithFiles(t, "f", "1")
+	sim.a.write("g", "2")
+	sim.onceBefore(isRenameOf("g"), func(c *treeCall) { injectedFaults[0].inject(sim, c) })
+	sim.a.runRound()
+	sim.must(sim.a.pair.Detach(t.Context()))
+	sim.drive.requireFiles("f", "1")
+	sim.a.requireFiles("f", "1", "g", "2")
+	sim.require(sim.drive.find(sim.a.pair.markerName()) == nil && len(sim.a.find(StateDir).children) == 0,
+		"its own files are left")
 }
 
 // A mount that was cut off saves its late bytes in conflict copies, also those of a draft.
 func TestConflictCopyOfADraftIsRemoved(t *testing.T) {
-	w := worldWith(t, "d/f", "1")
-	w.drive.write(w.a.pair.draftPath("d/g")+".conflict-1", "half")
-	w.settle()
-	w.drive.has("d/f", "1")
+	sim := newSimWithFiles(t, "d/f", "1")
+	sim.drive.write(sim.a.pair.draftPath("d/g")+".conflict-1", "half")
+	sim.settle()
+	sim.drive.requireFiles("d/f", "1")
 }
 
 func TestRenamedFolderMovesNoBytes(t *testing.T) {
-	w := worldWith(t, append(manyFiles("d/e", 30), "d/f", "1")...)
-	w.a.make("new", Dir)
-	w.a.move("d", "new/name")
-	w.a.move("new/name/e", "e")
-	w.hook = func(c *call) { w.require(c.op != "read" || c.path == c.by.pair.markerName(), "it reads %s", c.path) }
-	w.settle()
-	w.require(len(w.converge()) == 31, "files are missing")
+	sim := newSimWithFiles(t, append(manyFiles("d/e", 30), "d/f", "1")...)
+	sim.a.ensureInode("new", Dir)
+	sim.a.move("d", "new/name")
+	sim.a.move("new/name/e", "e")
+	sim.hook = func(c *treeCall) {
+		sim.require(c.op != "read" || c.path == c.by.pair.markerName(), "it reads %s", c.path)
+	}
+	sim.settle()
+	sim.require(len(sim.converge()) == 31, "files are missing")
 }
 
 func TestRenameAcrossQuotasCopies(t *testing.T) {
-	w := worldWith(t, "d/f", "1")
-	w.a.move("d", "e")
-	w.hook = func(c *call) {
+	sim := newSimWithFiles(t, "d/f", "1")
+	sim.a.move("d", "e")
+	sim.hook = func(c *treeCall) {
 		if c.op == "rename" && c.path[0] != c.to[0] {
 			c.err = syscall.EXDEV
 		}
 	}
-	w.a.round()
-	w.drive.has("e/f", "1")
+	sim.a.runRound()
+	sim.drive.requireFiles("e/f", "1")
 }
 
 func TestAttributesTravel(t *testing.T) {
-	w := worldWith(t, "script", "1", "secret", "2")
+	sim := newSimWithFiles(t, "script", "1", "secret", "2")
 	want := map[string]uint16{"script": 0o755, "secret": 0o600}
 	for name, perm := range want {
-		w.a.setAttrs(name, perm, 42)
+		sim.a.setAttrs(name, perm, 42)
 	}
-	w.converge()
+	sim.converge()
 	for name, perm := range want {
-		w.require(w.b.find(name).Perm == perm && w.b.find(name).Mtime == 42, "%s is %+v", name, w.b.find(name).FileInfo)
+		sim.require(sim.b.find(name).Perm == perm && sim.b.find(name).Mtime == 42,
+			"%s is %+v", name, sim.b.find(name).FileInfo)
 	}
 }
 
 func TestCostDoesNotGrowWithTheTree(t *testing.T) {
 	cost := func(files int) (calls int, written int64) {
-		w := worldWith(t, manyFiles("d", files)...)
+		sim := newSimWithFiles(t, manyFiles("d", files)...)
 
-		w.hook = func(c *call) {
-			w.require(c.op != "list", "it lists %s", c.path)
+		sim.hook = func(c *treeCall) {
+			sim.require(c.op != "list", "it lists %s", c.path)
 			calls++
 		}
-		w.a.round()
-		w.require(calls == 0 && w.a.pair.Due().Sub(w.now) > 20*time.Hour, "an idle pair works")
+		sim.a.runRound()
+		sim.require(calls == 0 && sim.a.pair.Due().Sub(sim.now) > 20*time.Hour, "an idle pair works")
 
-		size := w.a.find(basePath).Size
-		w.a.write("d/1", "changed")
-		w.a.round()
-		w.a.round() // for its own events
-		w.require(w.drive.find("d/1").data == "changed", "the change is missing")
-		return calls, w.a.find(basePath).Size - size
+		size := sim.a.find(basePath).Size
+		sim.a.write("d/1", "changed")
+		sim.a.runRound()
+		sim.a.runRound() // for its own events
+		sim.require(sim.drive.find("d/1").data == "changed", "the change is missing")
+		return calls, sim.a.find(basePath).Size - size
 	}
 
 	calls, written := cost(10)
@@ -172,38 +176,38 @@ func TestCostDoesNotGrowWithTheTree(t *testing.T) {
 }
 
 func TestDailyScanFindsChangesWithoutEvents(t *testing.T) {
-	w := worldWith(t, "f", "1")
-	w.drive.watchers = nil
-	w.drive.write("f", "2")
-	w.now = w.a.pair.Due()
-	w.a.round()
-	w.a.has("f", "2")
+	sim := newSimWithFiles(t, "f", "1")
+	sim.drive.watchers = nil
+	sim.drive.write("f", "2")
+	sim.now = sim.a.pair.Due()
+	sim.a.runRound()
+	sim.a.requireFiles("f", "2")
 }
 
 func TestUnknownIsNotAbsent(t *testing.T) {
-	w := worldWith(t, "unreadable/f", "1", "mount/f", "2", "ignored/f", "3", "d/f", "4")
-	w.a.ignore = []string{"ignored/"}
-	w.a.start()
-	w.a.remove("ignored")
-	w.a.make("mount", Mount)
-	w.a.remove("d")
-	w.drive.write("d/.f.swp", "5")
+	sim := newSimWithFiles(t, "unreadable/f", "1", "mount/f", "2", "ignored/f", "3", "d/f", "4")
+	sim.a.ignore = []string{"ignored/"}
+	sim.a.start()
+	sim.a.remove("ignored")
+	sim.a.ensureInode("mount", Mount)
+	sim.a.remove("d")
+	sim.drive.write("d/.f.swp", "5")
 
-	w.hook = func(c *call) {
+	sim.hook = func(c *treeCall) {
 		if c.side == local && c.path == "unreadable" {
 			c.err = fs.ErrPermission
 		}
 	}
-	w.a.round()
+	sim.a.runRound()
 
-	w.drive.has("unreadable/f", "1", "mount/f", "2", "ignored/f", "3", "d/.f.swp", "5")
-	w.a.isStuck("unreadable", "chmod")
-	w.a.isStuck("mount", "move its files")
-	w.a.isStuck("d", "ls -A")
+	sim.drive.requireFiles("unreadable/f", "1", "mount/f", "2", "ignored/f", "3", "d/.f.swp", "5")
+	sim.a.requireStuck("unreadable", "chmod")
+	sim.a.requireStuck("mount", "move its files")
+	sim.a.requireStuck("d", "ls -A")
 
-	w.drive.remove("d/.f.swp")
-	w.a.round()
-	w.require(w.drive.find("d") == nil && w.a.pair.Report().StuckCount == 1, "the empty folder stays")
+	sim.drive.remove("d/.f.swp")
+	sim.a.runRound()
+	sim.require(sim.drive.find("d") == nil && sim.a.pair.Report().StuckCount == 1, "the empty folder stays")
 }
 
 func TestPatterns(t *testing.T) {
@@ -228,276 +232,290 @@ func TestPatterns(t *testing.T) {
 func TestStuckFileStopsNoOther(t *testing.T) {
 	for errno, cure := range map[syscall.Errno]string{syscall.ENOSPC: "add a disk", syscall.EDQUOT: "quota",
 		syscall.ENAMETOOLONG: "shorter", syscall.EIO: "tried again"} {
-		w := worldWith(t)
-		w.a.write("bad", "1")
-		w.a.write("good", "2")
+		sim := newSimWithFiles(t)
+		sim.a.write("bad", "1")
+		sim.a.write("good", "2")
 
-		w.before(func(c *call) bool { return c.op == "create" }, func(c *call) {
+		sim.onceBefore(func(c *treeCall) bool { return c.op == "create" }, func(c *treeCall) {
 			c.err = errno
-			c.happens = true
+			c.takesEffect = true
 		})
 
-		w.must(w.a.round())
-		w.drive.has("good", "2")
-		w.a.isStuck("bad", cure)
+		sim.must(sim.a.runRound())
+		sim.drive.requireFiles("good", "2")
+		sim.a.requireStuck("bad", cure)
 
-		w.expect("bad", "1", "good", "2")
+		sim.requireConvergesTo("bad", "1", "good", "2")
 	}
 }
 
 func TestOnlyQuietFilesTravel(t *testing.T) {
-	w := worldWith(t, "open here", "1", "open there", "2", "busy", "3")
+	sim := newSimWithFiles(t, "open here", "1", "open there", "2", "busy", "3")
 
-	for name := range w.a.files() {
-		w.a.write(name, "new "+name)
+	for name := range sim.a.files() {
+		sim.a.write(name, "new "+name)
 	}
-	w.a.find("open here").writers++
-	w.drive.find("open there").writers++
+	sim.a.find("open here").writers++
+	sim.drive.find("open there").writers++
 
-	began := w.now
-	w.onSleep = func() { w.a.write("busy", "newer") }
-	w.a.round()
-	w.require(w.now.Sub(began) == quietTime, "it waited for %v", w.now.Sub(began))
+	began := sim.now
+	sim.onSleep = func() { sim.a.write("busy", "newer") }
+	sim.a.runRound()
+	sim.require(sim.now.Sub(began) == quietTime, "it waited for %v", sim.now.Sub(began))
 
-	w.onSleep = nil
-	w.before(func(c *call) bool { return c.op == "create" }, func(*call) { w.a.write("busy", "again") })
-	w.a.round()
-	w.drive.has("open here", "1", "open there", "2", "busy", "3")
-	w.a.isStuck("open here", "close it")
-	w.a.isStuck("open there", "lsof")
+	sim.onSleep = nil
+	sim.onceBefore(func(c *treeCall) bool { return c.op == "create" }, func(*treeCall) { sim.a.write("busy", "again") })
+	sim.a.runRound()
+	sim.drive.requireFiles("open here", "1", "open there", "2", "busy", "3")
+	sim.a.requireStuck("open here", "close it")
+	sim.a.requireStuck("open there", "lsof")
 
-	w.a.find("open here").writers--
-	w.drive.find("open there").writers--
-	w.expect("open here", "new open here", "open there", "new open there", "busy", "again")
+	sim.a.find("open here").writers--
+	sim.drive.find("open there").writers--
+	sim.requireConvergesTo("open here", "new open here", "open there", "new open there", "busy", "again")
 }
 
 func TestAFirstCopyDraftsEarlyAndNamesOnlyQuietFiles(t *testing.T) {
-	w := worldWith(t)
-	w.a.write("calm", "1")
-	w.a.write("busy", "2")
+	sim := newSimWithFiles(t)
+	sim.a.write("calm", "1")
+	sim.a.write("busy", "2")
 
-	began := w.now
+	began := sim.now
 	drafted := false
-	w.before(func(c *call) bool { return c.op == "create" }, func(*call) { drafted = true })
-	w.onSleep = func() {
-		if w.now.Sub(began) >= quietTime {
-			w.require(drafted, "no draft was written during the wait")
-			w.a.write("busy", "newer")
+	sim.onceBefore(func(c *treeCall) bool { return c.op == "create" }, func(*treeCall) { drafted = true })
+	sim.onSleep = func() {
+		if sim.now.Sub(began) >= quietTime {
+			sim.require(drafted, "no draft was written during the wait")
+			sim.a.write("busy", "newer")
 		}
 	}
 
-	w.a.round()
-	w.drive.has("calm", "1")
+	sim.a.runRound()
+	sim.drive.requireFiles("calm", "1")
 
-	w.onSleep = nil
-	w.expect("calm", "1", "busy", "newer")
+	sim.onSleep = nil
+	sim.requireConvergesTo("calm", "1", "busy", "newer")
 }
 
 func TestRenameIntoANameThatTheOtherSideHasRenamed(t *testing.T) {
-	w := worldWith(t, "d/f", "1", "e", "2")
-	w.drive.move("e", "x")
-	w.a.remove("e")
-	w.a.write("e/g", "3")
-	w.a.move("d", "e/d")
-	w.expect("e/d/f", "1", "e/g", "3", "x", "2")
+	sim := newSimWithFiles(t, "d/f", "1", "e", "2")
+	sim.drive.move("e", "x")
+	sim.a.remove("e")
+	sim.a.write("e/g", "3")
+	sim.a.move("d", "e/d")
+	sim.requireConvergesTo("e/d/f", "1", "e/g", "3", "x", "2")
 }
 
 func TestWriteToDisplacedFileBecomesAConflictCopy(t *testing.T) {
-	for name, moment := range map[string]func(*world, *call) bool{
-		"after the check": func(_ *world, c *call) bool { return renames("f")(c) },
-		"after the first look": func(w *world, c *call) bool {
-			return c.path == basePath && w.drive.find("f").data == "mine"
+	for name, moment := range map[string]func(*simulation, *treeCall) bool{
+		"after the check": func(_ *simulation, c *treeCall) bool { return isRenameOf("f")(c) },
+		"after the first look": func(sim *simulation, c *treeCall) bool {
+			return c.path == basePath && sim.drive.find("f").data == "mine"
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := worldWith(t, "f", "1")
-			file := w.drive.find("f")
-			w.a.write("f", "mine")
-			w.before(func(c *call) bool { return moment(w, c) }, func(*call) { w.drive.writeTo(file, "f", "2") })
-			w.a.round()
-			w.expect("f", "mine", "f.conflict-1", "2")
+			sim := newSimWithFiles(t, "f", "1")
+			file := sim.drive.find("f")
+			sim.a.write("f", "mine")
+			sim.onceBefore(func(c *treeCall) bool { return moment(sim, c) },
+				func(*treeCall) { sim.drive.writeTo(file, "f", "2") })
+			sim.a.runRound()
+			sim.requireConvergesTo("f", "mine", "f.conflict-1", "2")
 		})
 	}
 }
 
 func TestOldVersionsStayForSevenDays(t *testing.T) {
 	long := strings.Repeat("ä", 125) + ".txt"
-	w := worldWith(t, long, "1", "d/removed", "2", "late", "3")
-	late := w.a.find("late")
+	sim := newSimWithFiles(t, long, "1", "d/removed", "2", "late", "3")
+	late := sim.a.find("late")
 
-	w.drive.write(long, "4")
-	w.drive.write("late", "5")
-	w.drive.remove("d")
-	w.settle()
+	sim.drive.write(long, "4")
+	sim.drive.write("late", "5")
+	sim.drive.remove("d")
+	sim.settle()
 
 	keeps := func(after time.Duration, want string) {
-		w.now = w.now.Add(after)
-		w.settle()
+		sim.now = sim.now.Add(after)
+		sim.settle()
 		got := ""
-		w.a.find(oldDir).walk(".", func(_ string, n *inode) { got += n.data })
-		w.require(string(slices.Sorted(slices.Values([]byte(got)))) == want, "it keeps %q, not %q", got, want)
+		sim.a.find(oldDir).walk(".", func(_ string, n *memInode) { got += n.data })
+		sim.require(string(slices.Sorted(slices.Values([]byte(got)))) == want, "it keeps %q, not %q", got, want)
 	}
 
 	keeps(oldVersionRetention-time.Hour, "123")
-	w.a.writeTo(late, "", "6")
+	sim.a.writeTo(late, "", "6")
 	keeps(26*time.Hour, "")
-	w.expect(long, "4", "late", "5", "late.conflict-1", "6")
+	sim.requireConvergesTo(long, "4", "late", "5", "late.conflict-1", "6")
 }
 
 func TestPowerCutAfterARoundUndoesNothing(t *testing.T) {
-	w := worldWith(t, "changed", "1", "d/removed", "2", "same", "3")
+	sim := newSimWithFiles(t, "changed", "1", "d/removed", "2", "same", "3")
 
-	for _, d := range []*disk{w.a.disk, w.drive.disk} { // this program does not sync
+	for _, d := range []*memDisk{sim.a.memDisk, sim.drive.memDisk} { // this program does not sync
 		d.WriteAt("same", []byte("4"), 0)
 		d.SetAttrs("same", 0o644, 42)
 	}
-	w.a.WriteAt("changed", []byte("5"), 0)
-	w.a.Unlink("d/removed")
-	clear(w.saved)
-	w.drive.notify(".")
+	sim.a.WriteAt("changed", []byte("5"), 0)
+	sim.a.Unlink("d/removed")
+	clear(sim.saved)
+	sim.drive.notify(".")
 
-	w.a.round()
-	w.a.cutPower(nil)
-	w.drive.cutPower(nil)
-	w.a.start()
+	sim.a.runRound()
+	sim.a.cutPower(nil)
+	sim.drive.cutPower(nil)
+	sim.a.start()
 
-	w.expect("changed", "5", "d", "/", "same", "4")
+	sim.requireConvergesTo("changed", "5", "d", "/", "same", "4")
 }
 
 func TestPauseBeforeMostFilesGo(t *testing.T) {
-	paused := func() *world {
-		w := worldWith(t, append(manyFiles("d", 10), manyFiles("e", 10)...)...)
-		w.a.remove("d")
-		w.a.write("e/0", "")
-		w.a.pauses(TooManyRemovals)
-		w.require(len(w.drive.files()) == 20, "files are gone")
-		return w
+	paused := func() *simulation {
+		sim := newSimWithFiles(t, append(manyFiles("d", 10), manyFiles("e", 10)...)...)
+		sim.a.remove("d")
+		sim.a.write("e/0", "")
+		sim.a.requirePause(TooManyRemovals)
+		sim.require(len(sim.drive.files()) == 20, "files are gone")
+		return sim
 	}
 
-	w := paused()
-	w.a.keep()
-	delete(w.saved, "")
-	w.require(len(w.converge()) == 20, "the files are not back")
+	sim := paused()
+	sim.a.chooseKeep()
+	delete(sim.saved, "")
+	sim.require(len(sim.converge()) == 20, "the files are not back")
 
-	w = paused()
-	w.must(w.a.pair.AllowRemovals())
-	w.must(w.a.round())
-	w.require(len(w.drive.files()) == 10, "the files stay")
+	sim = paused()
+	sim.must(sim.a.pair.AllowRemovals())
+	sim.must(sim.a.runRound())
+	sim.require(len(sim.drive.files()) == 10, "the files stay")
 }
 
 func TestPauseIfASideIsNotTheSame(t *testing.T) {
 	for name, c := range map[string]struct {
 		cause  PauseCause
-		change func(w *world, backups [2]*inode)
+		change func(sim *simulation, backups [2]*memInode)
 	}{
-		"local disk absent": {RootReplaced, func(w *world, _ [2]*inode) { w.a.disk = newDisk(0) }},
-		"drive emptied":     {RootReplaced, func(w *world, _ [2]*inode) { w.drive.disk = newDisk(0) }},
-		"partial copy":      {RootReplaced, func(w *world, _ [2]*inode) { w.a.root.Ino = 99; w.a.remove("f") }},
-		"other epoch":       {WentBack, func(w *world, _ [2]*inode) { w.drive.era = "2"; w.drive.remove("f") }},
-		"drive restored":    {WentBack, func(w *world, b [2]*inode) { w.drive.restore(b[drive]) }},
-		"laptop restored":   {WentBack, func(w *world, b [2]*inode) { w.a.restore(b[local]) }},
+		"local disk absent": {RootReplaced, func(sim *simulation, _ [2]*memInode) { sim.a.memDisk = newMemDisk(0) }},
+		"drive emptied": {RootReplaced, func(sim *simulation, _ [2]*memInode) {
+			sim.drive.memDisk = newMemDisk(0)
+		}},
+		"partial copy": {RootReplaced, func(sim *simulation, _ [2]*memInode) {
+			sim.a.root.Ino = 99
+			sim.a.remove("f")
+		}},
+		"other epoch": {WentBack, func(sim *simulation, _ [2]*memInode) {
+			sim.drive.era = "2"
+			sim.drive.remove("f")
+		}},
+		"drive restored":  {WentBack, func(sim *simulation, b [2]*memInode) { sim.drive.restore(b[drive]) }},
+		"laptop restored": {WentBack, func(sim *simulation, b [2]*memInode) { sim.a.restore(b[local]) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := worldWith(t)
-			backups := [2]*inode{w.a.root.clone(), w.drive.root.clone()}
-			w.begin("f", "1", "d/g", "2")
+			sim := newSimWithFiles(t)
+			backups := [2]*memInode{sim.a.root.clone(), sim.drive.root.clone()}
+			sim.writeAndSettle("f", "1", "d/g", "2")
 
-			c.change(w, backups)
-			w.a.notify(".")
-			w.a.pauses(c.cause)
-			w.require(w.a.pair.AllowRemovals() != nil, "that may count as a removal")
+			c.change(sim, backups)
+			sim.a.notify(".")
+			sim.a.requirePause(c.cause)
+			sim.require(sim.a.pair.AllowRemovals() != nil, "that may count as a removal")
 
-			w.a.keep()
-			w.must(w.a.round())
-			w.a.has("f", "1", "d/g", "2")
-			w.drive.has("f", "1", "d/g", "2")
+			sim.a.chooseKeep()
+			sim.must(sim.a.runRound())
+			sim.a.requireFiles("f", "1", "d/g", "2")
+			sim.drive.requireFiles("f", "1", "d/g", "2")
 		})
 	}
 }
 
 func TestHintsOutlastAnAbsentDrive(t *testing.T) {
 	for err, state := range map[error]PairState{fs.ErrNotExist: Paused, context.DeadlineExceeded: Offline} {
-		w := worldWith(t, "f", "1")
-		w.a.write("f", "2")
-		w.a.failure[drive] = err
-		w.a.round()
-		w.require(w.a.pair.Report().State == state && w.a.pair.Due().After(w.now), "it should be %s", state)
-		w.expect("f", "2")
+		sim := newSimWithFiles(t, "f", "1")
+		sim.a.write("f", "2")
+		sim.a.failure[drive] = err
+		sim.a.runRound()
+		sim.require(sim.a.pair.Report().State == state && sim.a.pair.Due().After(sim.now), "it should be %s", state)
+		sim.requireConvergesTo("f", "2")
 	}
 }
 
 func TestFileThatIsOpenedDuringItsCopyWaits(t *testing.T) {
-	w := worldWith(t, "f", "1")
-	w.a.write("f", "2")
-	w.before(func(c *call) bool { return c.op == "create" }, func(*call) { w.drive.find("f").writers++ })
-	w.a.round()
-	w.drive.has("f", "1")
+	sim := newSimWithFiles(t, "f", "1")
+	sim.a.write("f", "2")
+	sim.onceBefore(func(c *treeCall) bool { return c.op == "create" },
+		func(*treeCall) { sim.drive.find("f").writers++ })
+	sim.a.runRound()
+	sim.drive.requireFiles("f", "1")
 }
 
 func TestLoneWriterAfterAFaultInNewDirectories(t *testing.T) {
-	atEveryCall(t, 1, faults, func(w *world) { w.a.make("d/e", Dir) }, func(w *world) {
-		w.a.write("d/e", "1")
-		w.expect("d/e", "1")
+	injectAtEveryCall(t, 1, injectedFaults, func(sim *simulation) {
+		sim.a.ensureInode("d/e", Dir)
+	}, func(sim *simulation) {
+		sim.a.write("d/e", "1")
+		sim.requireConvergesTo("d/e", "1")
 	})
 }
 
 func TestPowerCutAfterACrashUndoesNothing(t *testing.T) {
-	atEveryCall(t, 1, faults[:1], func(w *world) { w.a.make("d", Dir) }, func(w *world) {
-		w.a.round()
-		w.drive.cutPower(nil)
-		w.drive.notify(".")
-		w.expect("d", "/")
+	injectAtEveryCall(t, 1, injectedFaults[:1], func(sim *simulation) {
+		sim.a.ensureInode("d", Dir)
+	}, func(sim *simulation) {
+		sim.a.runRound()
+		sim.drive.cutPower(nil)
+		sim.drive.notify(".")
+		sim.requireConvergesTo("d", "/")
 	})
 }
 
 func TestNameOfAConflictIsNeverMissing(t *testing.T) {
-	atEveryCall(t, 1, faults, func(w *world) {
-		w.a.write("db", sqliteMagic+"1")
-		w.drive.write("db", sqliteMagic+"2")
-	}, func(w *world) {
-		w.require(w.a.find("db") != nil, "the name is missing")
-		w.expect("db", sqliteMagic+"2", "db.conflict-1", sqliteMagic+"1")
+	injectAtEveryCall(t, 1, injectedFaults, func(sim *simulation) {
+		sim.a.write("db", sqliteMagic+"1")
+		sim.drive.write("db", sqliteMagic+"2")
+	}, func(sim *simulation) {
+		sim.require(sim.a.find("db") != nil, "the name is missing")
+		sim.requireConvergesTo("db", sqliteMagic+"2", "db.conflict-1", sqliteMagic+"1")
 	})
 }
 
 func TestRenameWaitsForASilentPeer(t *testing.T) {
-	w := worldWith(t, "d/f", "1", "g", "2")
-	w.a.move("d", "e")
-	w.a.move("g", "h")
+	sim := newSimWithFiles(t, "d/f", "1", "g", "2")
+	sim.a.move("d", "e")
+	sim.a.move("g", "h")
 
-	w.hook = func(c *call) {
-		w.require(c.op != "create", "it copies")
+	sim.hook = func(c *treeCall) {
+		sim.require(c.op != "create", "it copies")
 		if c.op == "writers" && c.side == drive {
 			c.err = ErrMaybeWriter
 		}
 	}
 
-	w.settle()
-	w.expect("e/f", "1", "h", "2")
+	sim.settle()
+	sim.requireConvergesTo("e/f", "1", "h", "2")
 }
 
 func TestRenameOfALargeFolderNeedsFewItems(t *testing.T) {
-	w := worldWith(t, manyFiles("d", 30)...)
-	w.b.move("d", "e")
-	w.must(w.b.pair.withTrees(t.Context(), func(r *syncRound) error {
+	sim := newSimWithFiles(t, manyFiles("d", 30)...)
+	sim.b.move("d", "e")
+	sim.must(sim.b.pair.withTrees(t.Context(), func(r *syncRound) error {
 		s := r.newDiffScanner(r.base)
 		s.mayUseOutline = true
 		top := s.scan(nil)
 		p, err := makePlan(top, nil)
 		items := len(slices.Collect(top.subtree()))
-		w.require(items == 5 && len(p.renamesOfDirs()[stageMove]) == 1, "%d items, and the plan %v", items, p)
+		sim.require(items == 5 && len(p.renamesOfDirs()[stageMove]) == 1, "%d items, and the plan %v", items, p)
 		return err
 	}))
 }
 
 func TestDirectoryBecomesPrivateBeforeItsNewFilesTravel(t *testing.T) {
-	atEveryCall(t, 1, faults, func(w *world) {
-		w.begin("d/f", "1")
-		w.a.setAttrs("d", 0o700, 0)
-		w.a.write("d/secret", "2")
-	}, func(w *world) {
-		w.require(w.drive.find("d/secret") == nil || w.drive.find("d").private(), "others can read it")
-		w.expect("d/f", "1", "d/secret", "2")
-		w.require(w.b.find("d").private(), "it is not private")
+	injectAtEveryCall(t, 1, injectedFaults, func(sim *simulation) {
+		sim.writeAndSettle("d/f", "1")
+		sim.a.setAttrs("d", 0o700, 0)
+		sim.a.write("d/secret", "2")
+	}, func(sim *simulation) {
+		sim.require(sim.drive.find("d/secret") == nil || sim.drive.find("d").private(), "others can read it")
+		sim.requireConvergesTo("d/f", "1", "d/secret", "2")
+		sim.require(sim.b.find("d").private(), "it is not private")
 	})
 }

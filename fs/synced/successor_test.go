@@ -6,28 +6,28 @@ func TestOldNameStaysUntilTheNewOneTravels(t *testing.T) {
 	const before, after = sqliteMagic + "1", sqliteMagic + "2"
 	for _, rename := range [][3]string{{"d", "e", "e/db"}, {"d/db", "moved", "moved"}} {
 		for _, others := range [][]string{nil, {"d/other", "text"}} {
-			for _, use := range []func(w *world, name string){
-				func(w *world, name string) { w.a.find(name).writers++ },
-				func(w *world, name string) { w.a.write(name+"-wal", sidecarMagic["-wal"][0]) },
-				func(w *world, name string) { w.onSleep = func() { w.a.write(name, after) } },
+			for _, use := range []func(sim *simulation, name string){
+				func(sim *simulation, name string) { sim.a.find(name).writers++ },
+				func(sim *simulation, name string) { sim.a.write(name+"-wal", sidecarMagic["-wal"][0]) },
+				func(sim *simulation, name string) { sim.onSleep = func() { sim.a.write(name, after) } },
 			} {
-				w := worldWith(t, append(others, "d/db", before)...)
+				sim := newSimWithFiles(t, append(others, "d/db", before)...)
 				name := rename[2]
-				w.a.move(rename[0], rename[1])
-				w.a.write(name, after)
-				use(w, name)
+				sim.a.move(rename[0], rename[1])
+				sim.a.write(name, after)
+				use(sim, name)
 
 				for range 2 {
-					w.settle()
-					files := w.drive.files()
-					w.require(files["d/db"] == before || files[name] == before, "the drive has no database")
-					w.a.start()
+					sim.settle()
+					files := sim.drive.files()
+					sim.require(files["d/db"] == before || files[name] == before, "the drive has no database")
+					sim.a.start()
 				}
 
-				w.a.find(name).writers = 0
-				w.a.remove(name + "-wal")
-				files := w.converge()
-				w.require(files[name] == after && files["d/db"] == "", "the rename is incomplete")
+				sim.a.find(name).writers = 0
+				sim.a.remove(name + "-wal")
+				files := sim.converge()
+				sim.require(files[name] == after && files["d/db"] == "", "the rename is incomplete")
 			}
 		}
 	}

@@ -25,8 +25,8 @@ var (
 	benchPeriod  = flag.Duration("period", 7*24*time.Hour, "fake time of BenchmarkStatusFile")
 )
 
-// bench is the metadata of one peer, encrypted and on disk as in a daemon, with a fake clock.
-type bench struct {
+// benchFixture is the metadata of one peer, encrypted and on disk as in a daemon, with a fake clock.
+type benchFixture struct {
 	*metatest.Local
 	b     *testing.B
 	store *badger.Store
@@ -35,8 +35,8 @@ type bench struct {
 	sent  uint64 // ops in batches
 }
 
-func newBench(b *testing.B) *bench {
-	r := &bench{b: b, now: time.Unix(1e9, 0)}
+func newBenchFixture(b *testing.B) *benchFixture {
+	r := &benchFixture{b: b, now: time.Unix(1e9, 0)}
 	var err error
 	r.store, err = badger.Open(b.TempDir(), badger.Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }})
 	r.must(err)
@@ -46,33 +46,33 @@ func newBench(b *testing.B) *bench {
 	r.must(err)
 	_, err = r.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	r.must(err)
-	r.do(meta.SetTrashRetention{Dir: meta.Root, Keep: trash.DefaultRetention})
+	r.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: trash.DefaultRetention})
 	return r
 }
 
-func (r *bench) must(err error) {
+func (r *benchFixture) must(err error) {
 	if err != nil {
 		r.b.Helper()
 		r.b.Fatal(err)
 	}
 }
 
-func (r *bench) clock() time.Time                 { return r.now }
-func (r *bench) time() meta.Time                  { return meta.Time(r.now.UnixNano()) }
-func (r *bench) view() *meta.MaintenanceQueryView { return meta.NewView(r.Machine().At(0)) }
+func (r *benchFixture) clock() time.Time                 { return r.now }
+func (r *benchFixture) time() meta.Time                  { return meta.Time(r.now.UnixNano()) }
+func (r *benchFixture) view() *meta.MaintenanceQueryView { return meta.NewView(r.Machine().At(0)) }
 
-func (r *bench) do(op meta.Op) meta.Inode {
+func (r *benchFixture) mustApply(op meta.Op) meta.Inode {
 	res, err := r.Apply(r.b.Context(), op)
 	r.must(err)
 	r.Machine().SetFloor(r.Machine().Applied())
 	return res.Inode
 }
 
-func (r *bench) create(name string, typ meta.InodeType) meta.Ino {
-	return r.do(meta.Create{Dir: meta.Root, Name: name, Type: typ, Mode: 0o755, Time: r.time()}).Ino
+func (r *benchFixture) create(name string, typ meta.InodeType) meta.Ino {
+	return r.mustApply(meta.Create{Dir: meta.Root, Name: name, Type: typ, Mode: 0o755, Time: r.time()}).Ino
 }
 
-func (r *bench) batch(ops []meta.Op) {
+func (r *benchFixture) applyBatch(ops []meta.Op) {
 	r.sent += uint64(len(ops))
 	refused, err := r.ApplyBatch(meta.Batch{For: 1, Upto: r.sent, Ops: ops})
 	if err != nil || len(refused) > 0 {
@@ -82,7 +82,7 @@ func (r *bench) batch(ops []meta.Op) {
 }
 
 // save overwrites the bench's only file with 4 KiB, after each of some pauses. All its ops form one batch.
-func (r *bench) save(file meta.Ino, times int, pause time.Duration) {
+func (r *benchFixture) save(file meta.Ino, times int, pause time.Duration) {
 	const blocks = 8
 	e := extent.Extent{Span: blockstore.Span{Count: blocks},
 		Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()}}
@@ -96,30 +96,30 @@ func (r *bench) save(file meta.Ino, times int, pause time.Duration) {
 				Synced: true, Mtime: r.time(), Time: r.time()})
 		r.saves++
 	}
-	r.batch(ops)
+	r.applyBatch(ops)
 }
 
-// discard fills the trash with empty files from many directories.
-func (r *bench) discard(files int) {
+// fillTrash fills the trash with empty files from many directories.
+func (r *benchFixture) fillTrash(files int) {
 	const perDir = 250
 	for d := range files / perDir {
 		dir := r.create(fmt.Sprint("folder-", d), meta.Dir)
-		first := r.do(meta.ReserveInos{Count: perDir}).Ino
+		first := r.mustApply(meta.ReserveInos{Count: perDir}).Ino
 		var ops []meta.Op
 		for i := range meta.Ino(perDir) {
 			name := fmt.Sprintf("photo-%d.jpg", i)
 			ops = append(ops, meta.Create{Dir: dir, Name: name, Ino: first + i, Type: meta.File, Time: r.time()},
 				meta.Unlink{Dir: dir, Name: name, Time: r.time()})
 		}
-		r.batch(ops)
+		r.applyBatch(ops)
 	}
 }
 
 // BenchmarkList lists five versions of a file beside a large trash.
 func BenchmarkList(b *testing.B) {
 	const versions = 5
-	r := newBench(b)
-	r.discard(*benchEntries)
+	r := newBenchFixture(b)
+	r.fillTrash(*benchEntries)
 	file := r.create("letter", meta.File)
 	r.save(file, versions+1, time.Hour)
 	r.must(r.store.Flush(b.Context()))
@@ -143,13 +143,13 @@ func BenchmarkStatusFile(b *testing.B) {
 	for _, every := range []time.Duration{time.Second, time.Minute} {
 		b.Run(every.String(), func(b *testing.B) {
 			for b.Loop() {
-				newBench(b).rewrite(every)
+				newBenchFixture(b).rewritePeriodically(every)
 			}
 		})
 	}
 }
 
-func (r *bench) rewrite(every time.Duration) {
+func (r *benchFixture) rewritePeriodically(every time.Duration) {
 	file := r.create("status", meta.File)
 	began := r.now
 
@@ -183,7 +183,7 @@ func (r *bench) rewrite(every time.Duration) {
 }
 
 // reap does the work of the leader and the peers for expired versions.
-func (r *bench) reap() {
+func (r *benchFixture) reap() {
 	v := r.view()
 	defer v.Close()
 	orphans, err := v.Orphans(0, meta.ListMax)
@@ -193,14 +193,14 @@ func (r *bench) reap() {
 	}
 
 	for some := range slices.Chunk(orphans, 100) {
-		r.do(meta.ReapOrphans{Inos: some})
+		r.mustApply(meta.ReapOrphans{Inos: some})
 	}
 	for _, id := range r.Peers() {
-		r.do(meta.ConfirmFreed{Peer: id, Index: r.Machine().Applied()})
+		r.mustApply(meta.ConfirmFreed{Peer: id, Index: r.Machine().Applied()})
 	}
 }
 
-func (r *bench) costs() map[string]float64 {
+func (r *benchFixture) costs() map[string]float64 {
 	keys, index := r.Machine().At(0)
 	v := meta.NewView(keys, index)
 	defer v.Close()

@@ -12,8 +12,8 @@ import (
 	"dfs/net/fault"
 )
 
-// play runs commands that commas divide, and returns the time of the command "then".
-func (s *school) play(story string) (then meta.Time) {
+// runScript runs commands that commas divide, and returns the time of the command "then".
+func (s *scenario) runScript(story string) (then meta.Time) {
 	for i, command := range strings.Split(story, ",") {
 		words := strings.Fields(command)
 		args := strings.Join(words[1:], " ")
@@ -25,9 +25,9 @@ func (s *school) play(story string) (then meta.Time) {
 		case "snapshot":
 			s.snapshot()
 		case "snapshot-of":
-			s.do(meta.TakeSnapshot{Dir: s.stat(args).Ino, Name: text, Path: args, Time: s.tick()})
+			s.mustApply(meta.TakeSnapshot{Dir: s.stat(args).Ino, Name: text, Path: args, Time: s.tick()})
 		case "new":
-			s.tree(args)
+			s.createTree(args)
 		case "save":
 			s.save(args, text)
 		case "edit":
@@ -47,15 +47,16 @@ func (s *school) play(story string) (then meta.Time) {
 		case "rm":
 			s.removeTree(args)
 		case "drop":
-			s.drop(args)
+			s.dropFromTrash(args)
 		case "chmod":
 			s.chmod(args, 0o700)
 		case "touch":
 			s.setMtime(args, s.tick())
 		case "ln":
-			s.do(meta.Link{Ino: s.stat(args).Ino, Dir: meta.Root, Name: path.Base(args) + ".link", Time: s.tick()})
+			s.mustApply(meta.Link{Ino: s.stat(args).Ino, Dir: meta.Root, Name: path.Base(args) + ".link",
+				Time: s.tick()})
 		case "xattr":
-			s.do(meta.SetXattr{Ino: s.stat(args).Ino, Name: "user.tag", Value: []byte("red"), Time: s.tick()})
+			s.mustApply(meta.SetXattr{Ino: s.stat(args).Ino, Name: "user.tag", Value: []byte("red"), Time: s.tick()})
 		default:
 			s.t.Fatal(command)
 		}
@@ -116,13 +117,13 @@ func TestASnapshotShowsWhichFileHadAName(t *testing.T) {
 		{"mv /d/f /d/g, snapshot, then, mv /d/g /d/f", onlyNamed, false},
 	} {
 		t.Run(c.story, func(t *testing.T) {
-			s := newSchool(t)
-			s.tree("/d/ /d/f /d.new/")
+			s := newScenario(t)
+			s.createTree("/d/ /d/f /d.new/")
 			s.save("/d/f.new", "second")
 			s.save("/d.new/f", "another")
-			then := s.play(c.story)
+			then := s.runScript(c.story)
 
-			plan := s.plans(teacher, RestoreRequest{Path: "/d/f", At: then}, c.want)
+			plan := s.requirePlan(teacher, RestoreRequest{Path: "/d/f", At: then}, c.want)
 
 			if len(plan.Steps) > 0 && plan.Steps[0].movedHere != c.aside {
 				t.Errorf("the present file stays aside: %v", !c.aside)
@@ -138,21 +139,21 @@ func TestCtimesOfTheFoldersAboveDateASwap(t *testing.T) {
 		"snapshot-of /d/sub, then, swap /d":                   "/d/sub/f@1 /d/sub/f:other-time",
 		"snapshot-of /d/sub, swap /d, then, new /d/sub/x /x/": "",
 	} {
-		s := newSchool(t)
-		s.tree("/d/ /d/sub/ /d/sub/f /d.new/ /d.new/sub/")
+		s := newScenario(t)
+		s.createTree("/d/ /d/sub/ /d/sub/f /d.new/ /d.new/sub/")
 		s.save("/d.new/sub/f", "another")
 
-		s.plans(teacher, RestoreRequest{Path: "/d/sub/f", At: s.play(story)}, want)
+		s.requirePlan(teacher, RestoreRequest{Path: "/d/sub/f", At: s.runScript(story)}, want)
 	}
 }
 
 func TestASwappedFolderIsNamedAsMoved(t *testing.T) {
-	s := newSchool(t)
-	s.tree("/d/ /d/f /d/only-old /d.new/ /d.new/only-new")
-	then := s.play("save /d.new/f, snapshot, then, swap /d")
+	s := newScenario(t)
+	s.createTree("/d/ /d/f /d/only-old /d.new/ /d.new/only-new")
+	then := s.runScript("save /d.new/f, snapshot, then, swap /d")
 
-	s.plans(teacher, RestoreRequest{Path: "/d", At: then}, "/d/f@1 /d:moved /d/f:other-time")
-	s.plans(teacher, RestoreRequest{Path: "/d/only-old", At: then}, "/d:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/d", At: then}, "/d/f@1 /d:moved /d/f:other-time")
+	s.requirePlan(teacher, RestoreRequest{Path: "/d/only-old", At: then}, "/d:moved")
 }
 
 func TestAFolderInThePlaceOfAFileIsNamed(t *testing.T) {
@@ -169,21 +170,21 @@ func TestAFolderInThePlaceOfAFileIsNamed(t *testing.T) {
 		"then, swap /f":                                       "",
 	} {
 		t.Run(story, func(t *testing.T) {
-			s := newSchool(t)
-			s.tree("/f /f.new/ /f.new/inside")
+			s := newScenario(t)
+			s.createTree("/f /f.new/ /f.new/inside")
 
-			s.plans(teacher, RestoreRequest{Path: "/f", At: s.play(story)}, want)
+			s.requirePlan(teacher, RestoreRequest{Path: "/f", At: s.runScript(story)}, want)
 		})
 	}
 }
 
 func TestAnUnknownPathMayHaveBeenMoved(t *testing.T) {
 	for _, story := range []string{"then, mv /d /d.old, new /d/", "then, mv /d /d.old, new /d/ /d/f"} {
-		s := newSchool(t)
-		s.tree("/d/ /d/f")
-		then := s.play(story)
+		s := newScenario(t)
+		s.createTree("/d/ /d/f")
+		then := s.runScript(story)
 
-		_, err := s.as(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/d/f", At: then})
+		_, err := s.historyFor(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/d/f", At: then})
 
 		if !errors.Is(err, fault.NotExist) || !strings.Contains(err.Error(), "may have been moved") {
 			t.Errorf("%s: %v", story, err)
@@ -211,10 +212,10 @@ func TestContentsComeBackAfterAChangeOfAttributes(t *testing.T) {
 	} {
 		t.Run(story, func(t *testing.T) {
 			for format, want := range map[uint32]string{level.Newest: want.now, level.WayBack - 1: want.belowWayBack} {
-				s := newSchoolAt(t, format)
-				s.tree("/f")
+				s := newScenarioAtLevel(t, format)
+				s.createTree("/f")
 
-				s.plans(teacher, RestoreRequest{Path: "/f", At: s.play(story), To: "/out/f"}, want)
+				s.requirePlan(teacher, RestoreRequest{Path: "/f", At: s.runScript(story), To: "/out/f"}, want)
 			}
 		})
 	}
@@ -227,16 +228,16 @@ func TestACopyOfATouchedOrDisplacedFileAddsNoReaders(t *testing.T) {
 		"chmod /d, snapshot, then, swap /d",
 		"snapshot, then, swap /d, chmod /d/f",
 	} {
-		s := newSchool(t)
-		s.tree("/d/ /d/f /d.new/")
+		s := newScenario(t)
+		s.createTree("/d/ /d/f /d.new/")
 		s.save("/d.new/f", "another")
-		ask := RestoreRequest{Path: "/d/f", At: s.play(story), To: "/out/f"}
+		ask := RestoreRequest{Path: "/d/f", At: s.runScript(story), To: "/out/f"}
 
-		plan, err := s.as(teacher).PlanRestore(t.Context(), ask)
+		plan, err := s.historyFor(teacher).PlanRestore(t.Context(), ask)
 		s.must(err)
 		s.restore(plan, func(meta.Op) {})
 
-		if s.stat("/out/f").Ino == 0 || s.pupilReads("/out/f") {
+		if s.stat("/out/f").Ino == 0 || s.pupilCanRead("/out/f") {
 			t.Errorf("%s: the copy is missing or open: %+v", story, plan.Skips)
 		}
 	}

@@ -9,23 +9,23 @@ import (
 	"dfs/fs/meta"
 )
 
-// named is the plan that restores /f, and warns that its contents may be of another time.
-const named = "/f /f:other-time"
+// otherTimePlan is the plan that restores /f, and warns that its contents may be of another time.
+const otherTimePlan = "/f /f:other-time"
 
-func (s *school) setMtime(at string, mtime meta.Time) {
-	s.do(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetMtime, Mtime: mtime, Time: s.now})
+func (s *scenario) setMtime(at string, mtime meta.Time) {
+	s.mustApply(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetMtime, Mtime: mtime, Time: s.now})
 }
 
 func TestAStateFromAfterTheTimeIsNamed(t *testing.T) {
 	for story, want := range map[string]string{
-		"then edit backdate save":                 named,
-		"then edit backdate rm":                   named,
-		"then edit backdate replace":              named,
-		"then retag save":                         named,
-		"snapshot then retag rm":                  named,
-		"other then edit backdate rm":             named,
-		"then other edit backdate late rm":        named,
-		"then edit backdate rm snapshot":          named,
+		"then edit backdate save":                 otherTimePlan,
+		"then edit backdate rm":                   otherTimePlan,
+		"then edit backdate replace":              otherTimePlan,
+		"then retag save":                         otherTimePlan,
+		"snapshot then retag rm":                  otherTimePlan,
+		"other then edit backdate rm":             otherTimePlan,
+		"then other edit backdate late rm":        otherTimePlan,
+		"then edit backdate rm snapshot":          otherTimePlan,
 		"then rm":                                 "/f",
 		"then chmod rm":                           "/f",
 		"then replace":                            "/f",
@@ -37,27 +37,27 @@ func TestAStateFromAfterTheTimeIsNamed(t *testing.T) {
 		"backdate just-before rm":                 "/f",
 	} {
 		t.Run(story, func(t *testing.T) {
-			newSchool(t).plansAfter(story, want)
-			newSchoolAt(t, level.WayBack-1).plansAfter(story, want)
+			newScenario(t).requirePlanAfter(story, want)
+			newScenarioAtLevel(t, level.WayBack-1).requirePlanAfter(story, want)
 		})
 	}
 }
 
 func TestTheTimeOfTheLastWriteDecides(t *testing.T) {
 	for story, want := range map[string]struct{ now, belowWayBack string }{
-		"then retag rm":                 {named, "/f"},
-		"then retag replace":            {named, "/f"},
-		"then shorten rm":               {named, "/f"},
-		"backdate then rm":              {"/f", named},
-		"backdate then replace":         {"/f", named},
-		"then chmod save":               {"/f", named},
-		"then rename save":              {"/f", named},
-		"then chmod delayed-flush save": {"/f", named},
+		"then retag rm":                 {otherTimePlan, "/f"},
+		"then retag replace":            {otherTimePlan, "/f"},
+		"then shorten rm":               {otherTimePlan, "/f"},
+		"backdate then rm":              {"/f", otherTimePlan},
+		"backdate then replace":         {"/f", otherTimePlan},
+		"then chmod save":               {"/f", otherTimePlan},
+		"then rename save":              {"/f", otherTimePlan},
+		"then chmod delayed-flush save": {"/f", otherTimePlan},
 		"then touch rm":                 {"/f", "/f:no-version"},
 	} {
 		t.Run(story, func(t *testing.T) {
-			newSchool(t).plansAfter(story, want.now)
-			newSchoolAt(t, level.WayBack-1).plansAfter(story, want.belowWayBack)
+			newScenario(t).requirePlanAfter(story, want.now)
+			newScenarioAtLevel(t, level.WayBack-1).requirePlanAfter(story, want.belowWayBack)
 		})
 	}
 }
@@ -71,14 +71,14 @@ func TestAFileThatTookTheNameLaterIsNoVersion(t *testing.T) {
 		"switch then rm":          "/f",
 		"switch then save":        "/f",
 	} {
-		t.Run(story, func(t *testing.T) { newSchool(t).plansAfter(story, want) })
+		t.Run(story, func(t *testing.T) { newScenario(t).requirePlanAfter(story, want) })
 	}
 }
 
-// plansAfter plays the events of a story on /f, and checks the plan of a restore to the event "then".
-func (s *school) plansAfter(story, want string) {
+// requirePlanAfter plays the events of a story on /f, and checks the plan of a restore to the event "then".
+func (s *scenario) requirePlanAfter(story, want string) {
 	ask := RestoreRequest{Path: "/f"}
-	s.tree("/f /other")
+	s.createTree("/f /other")
 	longAgo := s.now - meta.Time(1000*time.Hour)
 
 	for i, event := range strings.Fields(story) {
@@ -105,23 +105,23 @@ func (s *school) plansAfter(story, want string) {
 			if event == "replace-backdated" {
 				s.setMtime("/new", longAgo)
 			}
-			s.do(meta.Rename{OldDir: meta.Root, OldName: "new", NewDir: meta.Root, NewName: "f",
+			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "new", NewDir: meta.Root, NewName: "f",
 				Time: s.tick()})
 		case "other":
 			s.save("/other", text)
 		case "late":
-			s.do(meta.Unlink{Dir: meta.Root, Name: "other", Time: ask.At - 1})
+			s.mustApply(meta.Unlink{Dir: meta.Root, Name: "other", Time: ask.At - 1})
 		case "touch":
 			s.setMtime("/f", s.tick())
 		case "rename":
-			s.do(meta.Rename{OldDir: meta.Root, OldName: "f", NewDir: meta.Root, NewName: "g", Time: s.tick()})
-			s.do(meta.Rename{OldDir: meta.Root, OldName: "g", NewDir: meta.Root, NewName: "f", Time: s.tick()})
+			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "f", NewDir: meta.Root, NewName: "g", Time: s.tick()})
+			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "g", NewDir: meta.Root, NewName: "f", Time: s.tick()})
 		case "switch":
 			at := s.tick()
-			s.do(meta.Rename{OldDir: meta.Root, OldName: "f", NewDir: meta.Root, NewName: "old", Time: at})
-			s.do(meta.Rename{OldDir: meta.Root, OldName: "other", NewDir: meta.Root, NewName: "f", Time: at + 1})
+			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "f", NewDir: meta.Root, NewName: "old", Time: at})
+			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "other", NewDir: meta.Root, NewName: "f", Time: at + 1})
 		case "shorten":
-			s.do(meta.SetAttr{Ino: s.stat("/f").Ino, Mask: meta.SetSize | meta.SetMtime, Size: 1,
+			s.mustApply(meta.SetAttr{Ino: s.stat("/f").Ino, Mask: meta.SetSize | meta.SetMtime, Size: 1,
 				Mtime: s.stat("/f").Mtime, Time: s.tick()})
 		case "delayed-flush":
 			now := s.now
@@ -136,16 +136,16 @@ func (s *school) plansAfter(story, want string) {
 			s.t.Fatal(event)
 		}
 	}
-	s.plans(teacher, ask, want)
+	s.requirePlan(teacher, ask, want)
 }
 
 func TestABackupThatWasWrittenIsNoVersionWhateverItsMtime(t *testing.T) {
-	s := newStudio(t, level.Newest)
+	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x.bak")
 	mtime := s.stat("/p/x.bak").Mtime
 	s.write("/p/x.bak", "other")
 	s.setMtime("/p/x.bak", mtime)
 	s.unlink("/p/x.bak")
 
-	s.plans(teacher, RestoreRequest{Path: "/p/x", At: s.moments[0]}, "/p/x:no-version")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p/x", At: s.moments[0]}, "/p/x:no-version")
 }

@@ -13,68 +13,68 @@ import (
 	"dfs/fs/trash"
 )
 
-// studio is a school with a faster clock, in which programs save /p/x.
-type studio struct {
-	*school
+// editorScenario is a school with a faster clock, in which programs save /p/x.
+type editorScenario struct {
+	*scenario
 	files   []meta.Ino  // one for each save
 	moments []meta.Time // one after each save
 }
 
-func newStudio(t *testing.T, format uint32) *studio {
-	s := &studio{school: newSchoolAt(t, format)}
-	s.tree("/p/ /p/x")
+func newEditorScenario(t *testing.T, format uint32) *editorScenario {
+	s := &editorScenario{scenario: newScenarioAtLevel(t, format)}
+	s.createTree("/p/ /p/x")
 	s.pause(time.Hour)
 	return s
 }
 
-func (s *studio) instant() meta.Time {
+func (s *editorScenario) tickMillisecond() meta.Time {
 	s.now += meta.Time(time.Millisecond)
 	return s.now
 }
 
 // pause follows a save.
-func (s *studio) pause(d time.Duration) {
+func (s *editorScenario) pause(d time.Duration) {
 	s.files = append(s.files, s.stat("/p/x").Ino)
 	s.moments = append(s.moments, s.now+meta.Time(d/2))
 	s.now += meta.Time(d)
 }
 
-func (s *studio) write(at, text string) {
+func (s *editorScenario) write(at, text string) {
 	file := s.stat(at)
-	now := s.instant()
-	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
+	now := s.tickMillisecond()
+	s.mustApply(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
 		Extents: []extent.Extent{extent.NewInline(1, text)}})
 }
 
-func (s *studio) writeNew(at string) {
-	s.do(meta.Create{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Type: meta.File, Mode: 0o644, UID: teacher,
-		GID: teacher, Time: s.instant()})
+func (s *editorScenario) writeNew(at string) {
+	s.mustApply(meta.Create{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Type: meta.File, Mode: 0o644,
+		UID: teacher, GID: teacher, Time: s.tickMillisecond()})
 	s.write(at, fmt.Sprint("save ", len(s.files)))
 }
 
 // rename ignores a missing file, as does unlink.
-func (s *studio) rename(from, to string) {
+func (s *editorScenario) rename(from, to string) {
 	if s.stat(from).Ino != 0 {
-		s.do(meta.Rename{OldDir: s.stat(path.Dir(from)).Ino, OldName: path.Base(from), UID: teacher,
-			NewDir: s.stat(path.Dir(to)).Ino, NewName: path.Base(to), Time: s.instant()})
+		s.mustApply(meta.Rename{OldDir: s.stat(path.Dir(from)).Ino, OldName: path.Base(from), UID: teacher,
+			NewDir: s.stat(path.Dir(to)).Ino, NewName: path.Base(to), Time: s.tickMillisecond()})
 	}
 }
 
-func (s *studio) unlink(at string) {
+func (s *editorScenario) unlink(at string) {
 	if s.stat(at).Ino != 0 {
-		s.do(meta.Unlink{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Time: s.instant(),
+		s.mustApply(meta.Unlink{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Time: s.tickMillisecond(),
 			Origin: meta.RemovalOrigin{Kind: meta.Deliberate}})
 	}
 }
 
-func (s *studio) saveWithBackup(backup string) {
+func (s *editorScenario) saveWithBackup(backup string) {
 	s.writeNew("/p/new")
 	s.rename("/p/x", backup)
 	s.rename("/p/new", "/p/x")
 }
 
-func (s *studio) versionsOf(uid uint32, at string) (files []meta.Ino) {
-	_, earlier, err := s.as(uid).List(s.t.Context(), at)
+func (s *editorScenario) versionsOf(uid uint32, at string) (files []meta.Ino) {
+	_, earlier, err := s.historyFor(uid).List(s.t.Context(), at)
 	s.must(err)
 	for _, v := range slices.Backward(earlier) {
 		files = append(files, v.Ino)
@@ -83,8 +83,8 @@ func (s *studio) versionsOf(uid uint32, at string) (files []meta.Ino) {
 }
 
 // restoredAt returns the file whose contents /p/x gets by a restore of a path, or 0.
-func (s *studio) restoredAt(top string, at meta.Time) meta.Ino {
-	plan, err := s.as(teacher).PlanRestore(s.t.Context(), RestoreRequest{Path: top, At: at})
+func (s *editorScenario) restoredAt(top string, at meta.Time) meta.Ino {
+	plan, err := s.historyFor(teacher).PlanRestore(s.t.Context(), RestoreRequest{Path: top, At: at})
 	s.must(err)
 	for _, step := range plan.Steps {
 		if step.Path == "/p/x" {
@@ -95,18 +95,18 @@ func (s *studio) restoredAt(top string, at meta.Time) meta.Ino {
 }
 
 func TestBackupsAreVersionsUntilTheirSuccessorsArrive(t *testing.T) {
-	programs := map[string]func(*studio){
-		"Blender": func(s *studio) {
+	programs := map[string]func(*editorScenario){
+		"Blender": func(s *editorScenario) {
 			s.unlink("/p/x1")
 			s.saveWithBackup("/p/x1")
 		},
-		"Blender with two backups": func(s *studio) {
+		"Blender with two backups": func(s *editorScenario) {
 			s.unlink("/p/x2")
 			s.rename("/p/x1", "/p/x2")
 			s.saveWithBackup("/p/x1")
 		},
-		"sed -i.bak": func(s *studio) { s.saveWithBackup("/p/x.bak") },
-		"Emacs": func(s *studio) {
+		"sed -i.bak": func(s *editorScenario) { s.saveWithBackup("/p/x.bak") },
+		"Emacs": func(s *editorScenario) {
 			s.rename("/p/x", "/p/x~")
 			s.writeNew("/p/x")
 		},
@@ -116,7 +116,7 @@ func TestBackupsAreVersionsUntilTheirSuccessorsArrive(t *testing.T) {
 		for _, pause := range []time.Duration{2 * time.Second, 62 * time.Second} {
 			t.Run(fmt.Sprint(name, " ", pause), func(t *testing.T) {
 				const saves = 4
-				s := newStudio(t, level.Newest)
+				s := newEditorScenario(t, level.Newest)
 				for range saves {
 					save(s)
 					s.pause(pause)
@@ -141,12 +141,12 @@ func TestBackupsAreVersionsUntilTheirSuccessorsArrive(t *testing.T) {
 }
 
 func TestABackupStaysARemovedFile(t *testing.T) {
-	s := newStudio(t, level.Newest)
+	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x.bak")
 	s.pause(time.Hour)
 	s.unlink("/p/x.bak")
 
-	sources, err := s.as(teacher).Sources(t.Context(), "/p/x.bak")
+	sources, err := s.historyFor(teacher).Sources(t.Context(), "/p/x.bak")
 	s.must(err)
 	e := sources.InTrash.Entry
 	removed := sources.InTrash.Replaced
@@ -154,9 +154,9 @@ func TestABackupStaysARemovedFile(t *testing.T) {
 		t.Fatalf("the trash has %+v", e)
 	}
 
-	s.plans(teacher, RestoreRequest{Path: "/p", At: s.moments[0]}, "/p/x")
-	s.plans(teacher, RestoreRequest{Path: "/p", At: s.moments[1]}, "/p/x.bak")
-	s.plans(teacher, RestoreRequest{Path: "/p/x", ID: trash.ID(e.Key)}, "/p/x")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.moments[0]}, "/p/x")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.moments[1]}, "/p/x.bak")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p/x", ID: trash.ID(e.Key)}, "/p/x")
 
 	s.chmod("/p", 0o777)
 	s.chmod("/p/x", 0o600)
@@ -166,12 +166,12 @@ func TestABackupStaysARemovedFile(t *testing.T) {
 }
 
 func TestAQuickSaveIsListedAtItsOwnTime(t *testing.T) {
-	s := newStudio(t, level.Newest)
+	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x1")
 	s.pause(30 * time.Second)
 	s.unlink("/p/x1")
 
-	sources, err := s.as(teacher).Sources(t.Context(), "/p")
+	sources, err := s.historyFor(teacher).Sources(t.Context(), "/p")
 	s.must(err)
 	if got := s.restoredAt("/p", sources.Changes[0].Began-1); got != s.files[0] {
 		t.Errorf("undoing %+v gives file %d, want %d", sources.Changes[0], got, s.files[0])
@@ -181,19 +181,19 @@ func TestAQuickSaveIsListedAtItsOwnTime(t *testing.T) {
 func TestOnlyAnUnchangedBackupInTheSameFolderIsAVersion(t *testing.T) {
 	for name, c := range map[string]struct {
 		backup    string
-		meanwhile func(*studio)
+		meanwhile func(*editorScenario)
 		format    uint32
 		offered   bool
 	}{
-		"chmod":               {"/p/x1", func(s *studio) { s.chmod("/p/x1", 0o600) }, level.Newest, true},
-		"written":             {"/p/x1", func(s *studio) { s.write("/p/x1", "other") }, level.Newest, false},
-		"written, with tilde": {"/p/x~", func(s *studio) { s.write("/p/x~", "other") }, level.Newest, false},
-		"other folder":        {"/out/x1", func(*studio) {}, level.Newest, false},
-		"old level":           {"/p/x1", func(*studio) {}, level.WayBack - 1, false},
-		"old level, tilde":    {"/p/x~", func(*studio) {}, level.WayBack - 1, true},
+		"chmod":               {"/p/x1", func(s *editorScenario) { s.chmod("/p/x1", 0o600) }, level.Newest, true},
+		"written":             {"/p/x1", func(s *editorScenario) { s.write("/p/x1", "other") }, level.Newest, false},
+		"written, with tilde": {"/p/x~", func(s *editorScenario) { s.write("/p/x~", "other") }, level.Newest, false},
+		"other folder":        {"/out/x1", func(*editorScenario) {}, level.Newest, false},
+		"old level":           {"/p/x1", func(*editorScenario) {}, level.WayBack - 1, false},
+		"old level, tilde":    {"/p/x~", func(*editorScenario) {}, level.WayBack - 1, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStudio(t, c.format)
+			s := newEditorScenario(t, c.format)
 			s.saveWithBackup(c.backup)
 			s.pause(time.Hour)
 			c.meanwhile(s)
@@ -209,7 +209,7 @@ func TestOnlyAnUnchangedBackupInTheSameFolderIsAVersion(t *testing.T) {
 }
 
 func TestABackupThatIsRemovedLateDoesNotHideALaterSave(t *testing.T) {
-	s := newStudio(t, level.Newest)
+	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x.bak")
 	s.pause(time.Hour)
 	s.snapshot()
@@ -218,19 +218,19 @@ func TestABackupThatIsRemovedLateDoesNotHideALaterSave(t *testing.T) {
 	then := s.tick()
 	s.write("/p/x", "fourth")
 
-	s.plans(teacher, RestoreRequest{Path: "/p/x", At: then}, "/p/x:no-version")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p/x", At: then}, "/p/x:no-version")
 }
 
 func TestAFileWithALivingBackupIsNotTakenForANewerOne(t *testing.T) {
-	s := newStudio(t, level.Newest)
+	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x.bak")
 	s.save("/p/x", "third")
 
-	s.plans(teacher, RestoreRequest{Path: "/p", At: s.moments[0]}, "/p/x:no-version /p/x.bak:no-version")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.moments[0]}, "/p/x:no-version /p/x.bak:no-version")
 }
 
 func TestABackupThatIsMovedBackIsDatedByItsLastSave(t *testing.T) {
-	s := newStudio(t, level.Newest)
+	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x1")
 	s.pause(time.Hour)
 	s.rename("/p/x1", "/p/x")
@@ -249,7 +249,7 @@ func TestABackupThatIsMovedBackIsDatedByItsLastSave(t *testing.T) {
 // The next save fills the name of the draft again, as if the document were its backup.
 func TestQuickSavesThroughOneDraftNameKeepTheirTimes(t *testing.T) {
 	for _, draft := range []string{"/p/x.new", "/p/.x.tmp", "/p/draft"} {
-		s := newStudio(t, level.Newest)
+		s := newEditorScenario(t, level.Newest)
 		s.unlink("/p/x")
 		s.pause(time.Hour)
 		for range 3 {
@@ -263,7 +263,7 @@ func TestQuickSavesThroughOneDraftNameKeepTheirTimes(t *testing.T) {
 				t.Errorf("through %s, after save %d: file %d, want %d", draft, i, got, s.files[1+i])
 			}
 			if draft != "/p/draft" {
-				s.plans(teacher, RestoreRequest{Path: "/p", At: s.moments[1+i]}, "/p/x")
+				s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.moments[1+i]}, "/p/x")
 			}
 		}
 	}
@@ -279,7 +279,7 @@ func TestASnapshotDoesNotStandForATimeAtWhichItsFileWasABackup(t *testing.T) {
 		"slow successor, chmod":  {true, true, true}, // nothing dates the rename
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStudio(t, level.Newest)
+			s := newEditorScenario(t, level.Newest)
 			s.snapshot()
 			s.rename("/p/x", "/p/x.bak")
 			if c.slow {
@@ -292,7 +292,7 @@ func TestASnapshotDoesNotStandForATimeAtWhichItsFileWasABackup(t *testing.T) {
 				s.chmod("/p/x.bak", 0o640)
 			}
 
-			plan, err := s.as(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p/x", At: then})
+			plan, err := s.historyFor(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p/x", At: then})
 			s.must(err)
 			if len(plan.Shortfalls()) != 1 || (len(plan.Steps) > 0) != c.replaces {
 				t.Errorf("%d steps, and the shortfalls %v", len(plan.Steps), plan.Shortfalls())

@@ -14,8 +14,8 @@ import (
 	"dfs/net/fault"
 )
 
-// tree creates some paths. Those of directories end with a slash.
-func (s *school) tree(paths string) {
+// createTree creates some paths. Those of directories end with a slash.
+func (s *scenario) createTree(paths string) {
 	for at := range strings.FieldsSeq(paths) {
 		if dir, is := strings.CutSuffix(at, "/"); is {
 			s.create(dir, meta.Dir, 0o755)
@@ -26,21 +26,21 @@ func (s *school) tree(paths string) {
 }
 
 // removeTree undoes tree in one removal.
-func (s *school) removeTree(paths string) {
+func (s *scenario) removeTree(paths string) {
 	origin := meta.RemovalOrigin{Removal: 1, Kind: meta.Deliberate}
 	for _, at := range slices.Backward(strings.Fields(paths)) {
 		dir := s.stat(path.Dir(path.Clean(at))).Ino
 		name := path.Base(at)
 		if strings.HasSuffix(at, "/") {
-			s.do(meta.Rmdir{Dir: dir, Name: name, Time: s.tick(), Origin: origin})
+			s.mustApply(meta.Rmdir{Dir: dir, Name: name, Time: s.tick(), Origin: origin})
 		} else {
-			s.do(meta.Unlink{Dir: dir, Name: name, Time: s.tick(), Origin: origin})
+			s.mustApply(meta.Unlink{Dir: dir, Name: name, Time: s.tick(), Origin: origin})
 		}
 	}
 }
 
-func (s *school) drop(at string) {
-	h := s.as(0)
+func (s *scenario) dropFromTrash(at string) {
+	h := s.historyFor(0)
 	bin, err := trash.Open(s.t.Context(), h.View, h.Who)
 	s.must(err)
 	op := meta.DropTrash{Time: s.tick()}
@@ -48,7 +48,7 @@ func (s *school) drop(at string) {
 		op.Keys = append(op.Keys, it.Key)
 		return nil
 	}))
-	s.do(op)
+	s.mustApply(op)
 }
 
 func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
@@ -75,9 +75,9 @@ func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
 			"then write-during-the-removal": skipped,
 		} {
 			t.Run(unit.cause+" "+story, func(t *testing.T) {
-				s := newSchool(t)
+				s := newScenario(t)
 				ask := RestoreRequest{Path: "/p"}
-				s.tree(unit.tree)
+				s.createTree(unit.tree)
 
 				for event := range strings.FieldsSeq(story) {
 					switch event {
@@ -90,7 +90,7 @@ func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
 					case "rm":
 						s.removeTree(unit.tree)
 					case "drop":
-						s.drop(unit.part)
+						s.dropFromTrash(unit.part)
 					default:
 						rest := strings.TrimSuffix(unit.tree, " "+unit.part)
 						s.removeTree(unit.part)
@@ -99,59 +99,59 @@ func TestAUnitHasOneSourceAndOneMoment(t *testing.T) {
 					}
 				}
 
-				s.plans(teacher, ask, want)
+				s.requirePlan(teacher, ask, want)
 			})
 		}
 	}
 }
 
 func TestDroppedNamesAreCountedUnlessASnapshotHasThem(t *testing.T) {
-	s := newSchool(t)
-	s.tree("/p/ /p/d/ /p/d/old")
+	s := newScenario(t)
+	s.createTree("/p/ /p/d/ /p/d/old")
 	s.snapshot()
-	s.tree("/p/new")
+	s.createTree("/p/new")
 	ask := RestoreRequest{Path: "/p", At: s.tick()}
 	s.removeTree("/p/ /p/d/ /p/d/old /p/new")
 
-	s.drop("/p/d")
-	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p/new /p/d/old:other-time")
+	s.dropFromTrash("/p/d")
+	s.requirePlan(teacher, ask, "/p /p/d@1 /p/d/old@1 /p/new /p/d/old:other-time")
 
-	s.drop("/p/new")
-	s.plans(teacher, ask, "/p /p/d@1 /p/d/old@1 /p:dropped /p/d/old:other-time")
+	s.dropFromTrash("/p/new")
+	s.requirePlan(teacher, ask, "/p /p/d@1 /p/d/old@1 /p:dropped /p/d/old:other-time")
 }
 
 func TestDroppedFilesOfALaterTimeAreNotMissed(t *testing.T) {
 	const project, scratch = "/p/ /p/.git/ /p/.git/HEAD /p/a.db /p/f", "/p/tmp /p/.git/tmp"
-	s := newSchool(t)
-	s.tree(project)
+	s := newScenario(t)
+	s.createTree(project)
 	ask := RestoreRequest{Path: "/p", At: s.tick()}
-	s.tree(scratch)
+	s.createTree(scratch)
 	s.removeTree(project + " " + scratch)
 
-	s.drop("/p/tmp")
-	s.drop("/p/.git/tmp")
-	s.plans(teacher, ask, "/p /p/.git /p/.git/HEAD /p/a.db /p/f")
+	s.dropFromTrash("/p/tmp")
+	s.dropFromTrash("/p/.git/tmp")
+	s.requirePlan(teacher, ask, "/p /p/.git /p/.git/HEAD /p/a.db /p/f")
 
-	s.drop("/p/.git/HEAD")
-	s.plans(teacher, ask, "/p /p/a.db /p/f /p/.git:git")
+	s.dropFromTrash("/p/.git/HEAD")
+	s.requirePlan(teacher, ask, "/p /p/a.db /p/f /p/.git:git")
 }
 
 func TestADroppedLaterSaveIsMissed(t *testing.T) {
-	s := newSchool(t)
-	s.tree("/p/ /p/f")
+	s := newScenario(t)
+	s.createTree("/p/ /p/f")
 	ask := RestoreRequest{Path: "/p", At: s.tick()}
-	s.tree("/p/new")
+	s.createTree("/p/new")
 	s.move("/p/new", "/p/f")
 	s.removeTree("/p/ /p/f")
 
-	s.drop("/p/f")
-	s.plans(teacher, ask, "/p /p:dropped")
+	s.dropFromTrash("/p/f")
+	s.requirePlan(teacher, ask, "/p /p:dropped")
 }
 
 func TestANamedDatabaseGetsItsJournal(t *testing.T) {
 	const files = "/a.db /a.db-wal /travel /travel-journal"
-	s := newSchool(t)
-	s.tree(files)
+	s := newScenario(t)
+	s.createTree(files)
 	s.snapshot()
 	s.save("/a.db", "later")
 	between := s.tick()
@@ -159,81 +159,81 @@ func TestANamedDatabaseGetsItsJournal(t *testing.T) {
 	last := s.tick()
 	s.removeTree(files)
 
-	s.plans(teacher, RestoreRequest{Path: "/a.db", At: last}, "/a.db /a.db-wal")
-	s.plans(teacher, RestoreRequest{Path: "/a.db", At: last, To: "/b.db"}, "/b.db /b.db-wal")
-	s.plans(teacher, RestoreRequest{Path: "/a.db", At: between}, "/a.db /a.db-wal /a.db:other-time")
-	s.plans(teacher, RestoreRequest{Path: "/a.db", Newest: true}, "/a.db@1 /a.db-wal@1")
-	s.plans(teacher, RestoreRequest{Path: "/travel", At: last}, "/travel")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: last}, "/a.db /a.db-wal")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: last, To: "/b.db"}, "/b.db /b.db-wal")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: between}, "/a.db /a.db-wal /a.db:other-time")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", Newest: true}, "/a.db@1 /a.db-wal@1")
+	s.requirePlan(teacher, RestoreRequest{Path: "/travel", At: last}, "/travel")
 
-	s.tree("/a.db-wal")
-	if _, err := s.as(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/a.db", At: last}); !errors.Is(err,
-		fault.Refused) {
+	s.createTree("/a.db-wal")
+	if _, err := s.historyFor(teacher).PlanRestore(t.Context(),
+		RestoreRequest{Path: "/a.db", At: last}); !errors.Is(err, fault.Refused) {
 		t.Errorf("beside a newer journal: %v", err)
 	}
 }
 
 func TestADatabaseThatWasWrittenAfterItsJournalWentComesBackAlone(t *testing.T) {
-	s := newSchool(t)
-	s.tree("/a.db /a.db-wal")
+	s := newScenario(t)
+	s.createTree("/a.db /a.db-wal")
 	s.removeTree("/a.db-wal")
 	s.save("/a.db", "later")
 	last := s.tick()
 	s.removeTree("/a.db")
 
-	s.plans(teacher, RestoreRequest{Path: "/a.db", At: last}, "/a.db")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: last}, "/a.db")
 }
 
 func TestABackupThatIsRemovedLastDoesNotHideItsFile(t *testing.T) {
-	s := newSchool(t)
-	s.tree("/p/ /p/f")
+	s := newScenario(t)
+	s.createTree("/p/ /p/f")
 	s.move("/p/f", "/p/f~")
 	s.save("/p/f", "later")
 	then := s.tick()
 	s.removeTree("/p/ /p/f~ /p/f")
 
-	s.plans(teacher, RestoreRequest{Path: "/p", At: then}, "/p /p/f")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: then}, "/p /p/f")
 }
 
 func TestASnapshotGivesNoUnitInPartAndAddsNoReaders(t *testing.T) {
 	const all = "/home/p/ /home/p/.git/ /home/p/.git/a /home/p/.git/b /home/p/f"
-	s := newSchool(t)
-	s.do(meta.SetTrashRetention{Dir: meta.Root})
-	s.tree("/home/ " + all)
+	s := newScenario(t)
+	s.mustApply(meta.SetTrashRetention{Dir: meta.Root})
+	s.createTree("/home/ " + all)
 	s.chmod("/home/p/.git/b", 0o600)
 	s.snapshot()
 
 	s.removeTree("/home/p/.git/a")
-	s.plans(teacher, RestoreRequest{Path: "/home/p/.git/a", Newest: true}, "/home/p/.git/a:git")
-	s.tree("/home/p/.git/a")
+	s.requirePlan(teacher, RestoreRequest{Path: "/home/p/.git/a", Newest: true}, "/home/p/.git/a:git")
+	s.createTree("/home/p/.git/a")
 	s.removeTree(all)
 
-	s.plans(pupil, RestoreRequest{Path: "/home/p", Newest: true, To: "/out/p"},
+	s.requirePlan(pupil, RestoreRequest{Path: "/home/p", Newest: true, To: "/out/p"},
 		"/out/p@1 /out/p/f@1 /home/p/.git:denied")
 
-	s = newSchool(t)
-	s.do(meta.SetTrashRetention{Dir: meta.Root})
+	s = newScenario(t)
+	s.mustApply(meta.SetTrashRetention{Dir: meta.Root})
 	s.create("/home", meta.Dir, 0o700)
-	s.tree("/home/f")
+	s.createTree("/home/f")
 	s.snapshot()
 	s.remove("/home/f")
 	s.chmod("/home", 0o755)
 
-	if plan := s.plans(0, RestoreRequest{Path: "/home/f", Newest: true}, "/home/f@1"); !plan.Steps[0].Narrowed {
+	if plan := s.requirePlan(0, RestoreRequest{Path: "/home/f", Newest: true}, "/home/f@1"); !plan.Steps[0].Narrowed {
 		t.Error("everybody may read the file")
 	}
 }
 
 func TestLossesOfAnOlderLevelHaveNoBirth(t *testing.T) {
-	s := newSchoolAt(t, level.Everyday-1)
-	s.tree("/p/")
+	s := newScenarioAtLevel(t, level.Everyday-1)
+	s.createTree("/p/")
 	ask := RestoreRequest{Path: "/p", At: s.tick()}
-	s.tree("/p/a /p/b")
+	s.createTree("/p/a /p/b")
 	s.removeTree("/p/ /p/a /p/b")
 
-	s.drop("/p/a")
+	s.dropFromTrash("/p/a")
 	_, err := s.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Everyday}))
 	s.must(err)
-	s.drop("/p/b")
+	s.dropFromTrash("/p/b")
 
-	s.plans(teacher, ask, "/p /p:dropped")
+	s.requirePlan(teacher, ask, "/p /p:dropped")
 }

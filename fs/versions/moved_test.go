@@ -11,15 +11,16 @@ import (
 	"dfs/net/fault"
 )
 
-func (s *school) move(from, to string) {
-	s.do(meta.Rename{OldDir: s.stat(path.Dir(from)).Ino, OldName: path.Base(from), NewDir: s.stat(path.Dir(to)).Ino,
-		NewName: path.Base(to), Time: s.tick()})
+func (s *scenario) move(from, to string) {
+	s.mustApply(meta.Rename{OldDir: s.stat(path.Dir(from)).Ino, OldName: path.Base(from),
+		NewDir: s.stat(path.Dir(to)).Ino, NewName: path.Base(to), Time: s.tick()})
 }
 
-// plans compares a plan with a text that has PATH for an entry of the trash, PATH@N for a snapshot, and PATH:CAUSE.
-func (s *school) plans(uid uint32, ask RestoreRequest, want string) *RestorePlan {
+// requirePlan compares a plan with a text that has PATH for an entry of the trash, PATH@N for a snapshot, and
+// PATH:CAUSE.
+func (s *scenario) requirePlan(uid uint32, ask RestoreRequest, want string) *RestorePlan {
 	s.t.Helper()
-	plan, err := s.as(uid).PlanRestore(s.t.Context(), ask)
+	plan, err := s.historyFor(uid).PlanRestore(s.t.Context(), ask)
 	s.must(err)
 
 	var got []string
@@ -42,8 +43,8 @@ func (s *school) plans(uid uint32, ask RestoreRequest, want string) *RestorePlan
 
 func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
 	for mode, want := range map[uint32]bool{0o755: true, 0o700: false} {
-		afterSaveAndRemoval(t, func(s *school, discard func(string)) {
-			s.do(meta.SetTrashRetention{Dir: meta.Root})
+		runWithSaveAndRemoval(t, func(s *scenario, discard func(string)) {
+			s.mustApply(meta.SetTrashRetention{Dir: meta.Root})
 			s.create("/home", meta.Dir, mode)
 			s.create("/home/exam", meta.Dir, 0o755)
 			s.save("/home/exam/f", "answers")
@@ -54,17 +55,17 @@ func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
 			s.move("/home/exam", "/out/final")
 			s.chmod("/home", 0o755)
 
-			s.gets(teacher, "/out/final/f", then, true)
-			plan := s.plans(teacher, RestoreRequest{Path: "/out/final", At: then},
+			s.expectVersionAccess(teacher, "/out/final/f", then, true)
+			plan := s.requirePlan(teacher, RestoreRequest{Path: "/out/final", At: then},
 				"/out/final/f@1 /out/final/f:other-time")
 			if plan.Steps[0].Narrowed == want {
 				s.t.Errorf("a version from a home with the mode %o gets %o", mode, plan.Steps[0].attributes.Mode)
 			}
-			if _, err := s.as(pupil).Find(s.t.Context(), "/out/final/f", "@1"); (err == nil) != want {
+			if _, err := s.historyFor(pupil).Find(s.t.Context(), "/out/final/f", "@1"); (err == nil) != want {
 				s.t.Errorf("a pupil asks for a version from a home with the mode %o: %v", mode, err)
 			}
 
-			confined := s.as(teacher)
+			confined := s.historyFor(teacher)
 			confined.Within = "/out"
 			if _, err := confined.Find(s.t.Context(), "/out/final/f", "@1"); !errors.Is(err, fault.NotExist) {
 				s.t.Errorf("a version from outside of the scope: %v", err)
@@ -74,24 +75,25 @@ func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
 }
 
 func TestMovedFoldersAreNamed(t *testing.T) {
-	s := newSchool(t)
-	s.tree("/a/ /a/sub/ /a/sub/f /a/g /home/")
+	s := newScenario(t)
+	s.createTree("/a/ /a/sub/ /a/sub/f /a/g /home/")
 	s.chmod("/home", 0o711)
 	s.snapshot()
 	then := s.tick()
 
 	s.move("/a/sub", "/home/secret")
 	for uid, want := range map[uint32]string{teacher: "/home/secret", pupil: ""} {
-		if plan := s.plans(uid, RestoreRequest{Path: "/a", At: then}, "/a/sub:moved"); plan.Skips[0].Move.To != want {
+		if plan := s.requirePlan(uid, RestoreRequest{Path: "/a", At: then},
+			"/a/sub:moved"); plan.Skips[0].Move.To != want {
 			t.Errorf("user %d: %+v", uid, plan.Skips)
 		}
 	}
-	s.plans(teacher, RestoreRequest{Path: "/a", At: s.tick()}, "")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a", At: s.tick()}, "")
 
 	s.move("/a", "/b")
-	s.plans(teacher, RestoreRequest{Path: "/a", At: then}, "/a:moved")
-	s.plans(teacher, RestoreRequest{Path: "/a/g", At: then}, "/a:moved")
-	s.plans(teacher, RestoreRequest{Path: "/b", At: then}, "/b/sub:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a", At: then}, "/a:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a/g", At: then}, "/a:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/b", At: then}, "/b/sub:moved")
 }
 
 func TestAFolderTakesTheNameOfAnother(t *testing.T) {
@@ -99,9 +101,9 @@ func TestAFolderTakesTheNameOfAnother(t *testing.T) {
 		true:  "/a/f@1 /a/g@1 /a/f:other-time /a/g:other-time",
 		false: "/a/g@1 /a:moved /a/g:other-time",
 	} {
-		s := newSchool(t)
-		s.do(meta.SetTrashRetention{Dir: meta.Root})
-		s.tree("/a/ /a/f /b/ /b/g")
+		s := newScenario(t)
+		s.mustApply(meta.SetTrashRetention{Dir: meta.Root})
+		s.createTree("/a/ /a/f /b/ /b/g")
 		s.snapshot()
 		then := s.tick()
 
@@ -113,18 +115,18 @@ func TestAFolderTakesTheNameOfAnother(t *testing.T) {
 		s.move("/b", "/a")
 		s.remove("/a/g")
 
-		s.plans(teacher, RestoreRequest{Path: "/a", At: then}, want)
+		s.requirePlan(teacher, RestoreRequest{Path: "/a", At: then}, want)
 	}
 }
 
 func TestSnapshotsFollowARemovedFolder(t *testing.T) {
-	s := newSchool(t)
-	s.tree("/a/ /a/f")
+	s := newScenario(t)
+	s.createTree("/a/ /a/f")
 	s.snapshot()
 	s.move("/a", "/b")
 	s.removeTree("/b/ /b/f")
-	s.drop("/b/f")
+	s.dropFromTrash("/b/f")
 
-	s.plans(teacher, RestoreRequest{Path: "/b/f", ID: "@1"}, "/b/f@1")
-	s.plans(teacher, RestoreRequest{Path: "/b/f", Newest: true}, "/b/f@1")
+	s.requirePlan(teacher, RestoreRequest{Path: "/b/f", ID: "@1"}, "/b/f@1")
+	s.requirePlan(teacher, RestoreRequest{Path: "/b/f", Newest: true}, "/b/f@1")
 }

@@ -9,32 +9,32 @@ import (
 )
 
 // edit writes in place, which leaves no version.
-func (s *school) edit(at, text string) {
+func (s *scenario) edit(at, text string) {
 	file := s.stat(at)
 	now := s.tick()
-	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
+	s.mustApply(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: int64(len(text)), Mtime: now, Time: now,
 		Extents: []extent.Extent{extent.NewInline(1, text)}})
 }
 
 func TestOnlyMissingFilesComeBack(t *testing.T) {
 	const removed = "/p/d/ /p/d/f /p/gone /p/same /p/taken"
-	s := newSchool(t)
-	s.tree("/p/ /p/letter /p/log /p/early " + removed)
+	s := newScenario(t)
+	s.createTree("/p/ /p/letter /p/log /p/early " + removed)
 	s.removeTree("/p/early")
-	s.tree("/p/early")
+	s.createTree("/p/early")
 	s.snapshot()
 	s.edit("/p/log", "first second")
 	then := s.tick()
 
 	s.removeTree(removed)
-	s.tree("/p/d/ /p/same")
+	s.createTree("/p/d/ /p/same")
 	s.save("/p/taken", "other")
 	s.save("/p/letter", "later")
 	s.save("/p/early", "later")
 	s.edit("/p/log", "first second third")
 
-	s.plans(teacher, RestoreRequest{Path: "/p", At: then, OnlyMissing: true}, "/p/d/f /p/gone /p/taken:taken")
-	s.plans(teacher, RestoreRequest{Path: "/p", At: then},
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: then, OnlyMissing: true}, "/p/d/f /p/gone /p/taken:taken")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: then},
 		"/p/d/f /p/early /p/gone /p/letter /p/log@1 /p/taken /p/log:other-time")
 }
 
@@ -51,9 +51,9 @@ func TestAStateFromBeforeTheTimeIsNamed(t *testing.T) {
 		"snapshot edit then edit snapshot chmod rm": named,
 	} {
 		t.Run(story, func(t *testing.T) {
-			s := newSchool(t)
+			s := newScenario(t)
 			ask := RestoreRequest{Path: "/f"}
-			s.tree("/f")
+			s.createTree("/f")
 
 			for i, event := range strings.Fields(story) {
 				switch event {
@@ -70,13 +70,13 @@ func TestAStateFromBeforeTheTimeIsNamed(t *testing.T) {
 				case "rm":
 					s.removeTree("/f")
 				case "drop":
-					s.drop("/f")
+					s.dropFromTrash("/f")
 				case "restore":
-					s.restore(s.plans(teacher, ask, named), func(meta.Op) {})
+					s.restore(s.requirePlan(teacher, ask, named), func(meta.Op) {})
 				}
 			}
 
-			s.plans(teacher, ask, want)
+			s.requirePlan(teacher, ask, want)
 		})
 	}
 }

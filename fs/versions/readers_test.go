@@ -7,30 +7,30 @@ import (
 	"dfs/fs/meta"
 )
 
-// newStaffRoom returns a school with the shared folder /all. The pupil is in its group.
-func newStaffRoom(t *testing.T) *school {
-	s := newSchool(t)
+// newSharedFolderScenario returns a school with the shared folder /all. The pupil is in its group.
+func newSharedFolderScenario(t *testing.T) *scenario {
+	s := newScenario(t)
 	s.create("/all", meta.Dir, 0o775)
-	s.do(meta.SetFolderSharingStage{Folder: meta.GroupSharedFolder{Dir: s.stat("/all").Ino, GID: pupil,
+	s.mustApply(meta.SetFolderSharingStage{Folder: meta.GroupSharedFolder{Dir: s.stat("/all").Ino, GID: pupil,
 		Stage: meta.SharingBegins}})
 	return s
 }
 
-// nameUser gives a file an ACL with one further entry.
-func (s *school) nameUser(at string, uid uint32, perm uint16) {
+// setUserACL gives a file an ACL with one further entry.
+func (s *scenario) setUserACL(at string, uid uint32, perm uint16) {
 	n := s.stat(at)
 	list := acl.ACL{{Tag: acl.UserObj}, {Tag: acl.User, ID: uid, Perm: perm}, {Tag: acl.GroupObj, Perm: 7},
 		{Tag: acl.Mask}, {Tag: acl.Other}}
-	s.do(meta.SetXattr{Ino: n.Ino, Name: meta.AccessACL, Value: list.Chmod(n.Mode).Append(nil), Time: s.tick()})
+	s.mustApply(meta.SetXattr{Ino: n.Ino, Name: meta.AccessACL, Value: list.Chmod(n.Mode).Append(nil), Time: s.tick()})
 }
 
-func (s *school) chown(at string, uid uint32) {
-	s.do(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetUID, UID: uid, Time: s.tick()})
+func (s *scenario) chown(at string, uid uint32) {
+	s.mustApply(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetUID, UID: uid, Time: s.tick()})
 }
 
-// pupilReads checks the rights of the pupil on a whole path.
-func (s *school) pupilReads(at string) bool {
-	h := s.as(pupil)
+// pupilCanRead checks the rights of the pupil on a whole path.
+func (s *scenario) pupilCanRead(at string) bool {
+	h := s.historyFor(pupil)
 	p, err := h.historyOf(at)
 	if err != nil || p.current.Ino == 0 {
 		return false
@@ -42,14 +42,14 @@ func (s *school) pupilReads(at string) bool {
 
 func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 	const hr = "/all/hr/ /all/hr/pay"
-	s := newStaffRoom(t)
-	s.tree(hr)
-	s.nameUser("/all/hr", pupil, 0)
+	s := newSharedFolderScenario(t)
+	s.createTree(hr)
+	s.setUserACL("/all/hr", pupil, 0)
 	then := s.tick()
 	s.save("/all/hr/pay", "later")
 
 	for _, uid := range []uint32{0, teacher} {
-		s.plans(uid, RestoreRequest{Path: "/all/hr/pay", At: then, To: "/all/copy"}, "/all/hr/pay:readers")
+		s.requirePlan(uid, RestoreRequest{Path: "/all/hr/pay", At: then, To: "/all/copy"}, "/all/hr/pay:readers")
 	}
 
 	for to, ask := range map[string]RestoreRequest{
@@ -57,29 +57,29 @@ func TestARestoreKeepsAMemberShutOut(t *testing.T) {
 		"/out/copy":    {Path: "/all/hr/pay", At: then, To: "/out/copy"},
 		"/all/hr2/pay": {Path: "/all/hr", At: then, To: "/all/hr2"},
 	} {
-		plan := s.plans(teacher, ask, to)
+		plan := s.requirePlan(teacher, ask, to)
 		s.restore(plan, func(meta.Op) {})
-		if s.stat(to).Ino == 0 || s.pupilReads(to) {
+		if s.stat(to).Ino == 0 || s.pupilCanRead(to) {
 			t.Errorf("%s is missing or open: %+v", to, plan.Skips)
 		}
 	}
 
 	s.removeTree(hr + " /all/hr/copy")
-	s.tree("/all/hr/")
-	s.plans(teacher, RestoreRequest{Path: "/all/hr/pay", At: then}, "/all/hr/pay:readers")
-	s.nameUser("/all/hr", pupil, 0)
-	s.plans(teacher, RestoreRequest{Path: "/all/hr/pay", At: then}, "/all/hr/pay")
+	s.createTree("/all/hr/")
+	s.requirePlan(teacher, RestoreRequest{Path: "/all/hr/pay", At: then}, "/all/hr/pay:readers")
+	s.setUserACL("/all/hr", pupil, 0)
+	s.requirePlan(teacher, RestoreRequest{Path: "/all/hr/pay", At: then}, "/all/hr/pay")
 }
 
 func TestARestoreMayLeaveAFolderThatTheWholeGroupEnters(t *testing.T) {
-	s := newStaffRoom(t)
-	s.tree("/all/team/ /all/team/plan")
+	s := newSharedFolderScenario(t)
+	s.createTree("/all/team/ /all/team/plan")
 	s.chmod("/all/team", 0o770)
-	s.nameUser("/all/team", 77, 7)
+	s.setUserACL("/all/team", 77, 7)
 	then := s.tick()
 	s.save("/all/team/plan", "later")
 
-	plan := s.plans(teacher, RestoreRequest{Path: "/all/team/plan", At: then, To: "/all/copy"}, "/all/copy")
+	plan := s.requirePlan(teacher, RestoreRequest{Path: "/all/team/plan", At: then, To: "/all/copy"}, "/all/copy")
 	s.restore(plan, func(meta.Op) {})
 	if mode := s.stat("/all/copy").Mode; mode != 0o660 || !plan.Steps[0].Narrowed {
 		t.Errorf("the copy has the mode %o", mode)
@@ -87,7 +87,7 @@ func TestARestoreMayLeaveAFolderThatTheWholeGroupEnters(t *testing.T) {
 }
 
 func TestOwnersOfNewNamesAreReadersToo(t *testing.T) {
-	s := newSchool(t)
+	s := newScenario(t)
 	s.create("/hr", meta.Dir, 0o700)
 	s.save("/hr/pay", "first")
 	then := s.tick()
@@ -95,12 +95,12 @@ func TestOwnersOfNewNamesAreReadersToo(t *testing.T) {
 	s.create("/hr", meta.Dir, 0o700)
 	s.chown("/hr", pupil)
 
-	s.restore(s.plans(0, RestoreRequest{Path: "/hr/pay", At: then, To: "/hr/copy"}, "/hr/copy"), func(meta.Op) {})
-	if s.pupilReads("/hr/copy") {
+	s.restore(s.requirePlan(0, RestoreRequest{Path: "/hr/pay", At: then, To: "/hr/copy"}, "/hr/copy"), func(meta.Op) {})
+	if s.pupilCanRead("/hr/copy") {
 		t.Error("the owner of the new folder reads the file")
 	}
 
 	s.save("/hr/pay", "bait")
 	s.chown("/hr/pay", pupil)
-	s.plans(0, RestoreRequest{Path: "/hr/pay", At: then}, "/hr/pay:readers")
+	s.requirePlan(0, RestoreRequest{Path: "/hr/pay", At: then}, "/hr/pay:readers")
 }

@@ -22,15 +22,15 @@ func TestAReplacementNeedsOnlyTheDifferenceInItsQuota(t *testing.T) {
 		{"beside an older peer, with room for both", level.Everyday, "", 2, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := newSchoolAt(t, c.format)
-			s.tree("/q/")
-			s.do(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512 * c.files, MaxFiles: c.files})
-			s.tree("/q/f")
+			s := newScenarioAtLevel(t, c.format)
+			s.createTree("/q/")
+			s.mustApply(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512 * c.files, MaxFiles: c.files})
+			s.createTree("/q/f")
 			ask := RestoreRequest{Path: "/q/f", At: s.tick()}
 			s.save("/q/f", "the later text")
 			undo := RestoreRequest{Path: "/q/f", At: s.tick()}
 
-			plan := s.plans(teacher, ask, "/q/f")
+			plan := s.requirePlan(teacher, ask, "/q/f")
 			plan.Steps[0].Aside = c.aside
 			s.tick()
 			s.restore(plan, func(meta.Op) {})
@@ -39,28 +39,28 @@ func TestAReplacementNeedsOnlyTheDifferenceInItsQuota(t *testing.T) {
 				t.Errorf("the folder has %d names", names)
 			}
 			if !c.fits {
-				s.skipsAll(plan, NoRoom)
+				s.expectAllSkipped(plan, NoRoom)
 				return
 			}
-			s.plans(teacher, ask, "")
-			s.plans(teacher, undo, "/q/f")
+			s.requirePlan(teacher, ask, "")
+			s.requirePlan(teacher, undo, "/q/f")
 		})
 	}
 }
 
 func TestAReplacementThatDoesNotFitChangesNothing(t *testing.T) {
-	s := newSchool(t)
-	s.tree("/q/")
-	s.do(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512, MaxFiles: meta.NoLimit})
-	s.tree("/q/f")
+	s := newScenario(t)
+	s.createTree("/q/")
+	s.mustApply(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512, MaxFiles: meta.NoLimit})
+	s.createTree("/q/f")
 	ask := RestoreRequest{Path: "/q/f", At: s.tick()}
-	s.do(meta.SetAttr{Ino: s.stat("/q/f").Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
-	s.tree("/q/other")
+	s.mustApply(meta.SetAttr{Ino: s.stat("/q/f").Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
+	s.createTree("/q/other")
 	empty := s.stat("/q/f").Ino
 
-	plan := s.plans(teacher, ask, "/q/f")
+	plan := s.requirePlan(teacher, ask, "/q/f")
 	s.restore(plan, func(meta.Op) {})
-	s.skipsAll(plan, NoRoom)
+	s.expectAllSkipped(plan, NoRoom)
 	if s.stat("/q/f").Ino != empty || s.stat("/q").Size != 2 {
 		t.Errorf("the file is %+v, and its folder %+v", s.stat("/q/f"), s.stat("/q"))
 	}
@@ -68,18 +68,18 @@ func TestAReplacementThatDoesNotFitChangesNothing(t *testing.T) {
 
 func TestTheRetryOfAYoungFileDoesNotFindItChanged(t *testing.T) {
 	const files = "/q/a /q/b"
-	s := newSchool(t)
-	s.tree("/q/")
-	s.do(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 1024, MaxFiles: meta.NoLimit})
-	s.tree(files)
+	s := newScenario(t)
+	s.createTree("/q/")
+	s.mustApply(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 1024, MaxFiles: meta.NoLimit})
+	s.createTree(files)
 	ask := RestoreRequest{Path: "/q", At: s.tick()}
 
 	for name := range strings.FieldsSeq(files) {
-		s.do(meta.SetAttr{Ino: s.stat(name).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
+		s.mustApply(meta.SetAttr{Ino: s.stat(name).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
 	}
-	s.tree("/q/x /q/y")
+	s.createTree("/q/x /q/y")
 
-	plan := s.plans(teacher, ask, files)
+	plan := s.requirePlan(teacher, ask, files)
 	for _, step := range plan.Steps {
 		step.Over.Btime = s.tick()
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // restore carries out a plan, and calls before ahead of each op.
-func (s *school) restore(plan *RestorePlan, before func(meta.Op)) {
+func (s *scenario) restore(plan *RestorePlan, before func(meta.Op)) {
 	s.t.Helper()
 	r := Restorer{
 		FS: fstest.NewFS(s.Machine(), s.Local, fstest.NewBlocks(), coherencetest.SingleMount{Store: s.Local},
@@ -33,40 +33,40 @@ func (s *school) restore(plan *RestorePlan, before func(meta.Op)) {
 }
 
 // planDatabase removes a database with its journal, and plans their restore.
-func (s *school) planDatabase() *RestorePlan {
+func (s *scenario) planDatabase() *RestorePlan {
 	const files = "/a.db /a.db-wal"
-	s.tree(files)
+	s.createTree(files)
 	ask := RestoreRequest{Path: "/a.db", At: s.tick()}
 	s.removeTree(files)
-	return s.plans(teacher, ask, files)
+	return s.requirePlan(teacher, ask, files)
 }
 
-func (s *school) skipsAll(plan *RestorePlan, want SkipCause) {
+func (s *scenario) expectAllSkipped(plan *RestorePlan, want SkipCause) {
 	s.t.Helper()
 	if len(plan.Steps) > 0 || len(plan.Skips) != 1 || plan.Skips[0].Cause != want {
 		s.t.Errorf("%d steps are done, and the skips are %+v", len(plan.Steps), plan.Skips)
 	}
 }
 
-func (s *school) lacksJournal() {
+func (s *scenario) expectNoJournal() {
 	s.t.Helper()
 	if s.stat("/a.db-wal").Ino != 0 {
 		s.t.Error("the old journal lies beside the new database")
 	}
 }
 
-func namesDatabase(op meta.Op) bool {
+func isRenameToDatabase(op meta.Op) bool {
 	rename, is := op.(meta.Rename)
 	return is && rename.NewName == "a.db"
 }
 
 func TestADatabaseAppearsAfterItsJournal(t *testing.T) {
-	s := newSchool(t)
+	s := newScenario(t)
 	plan := s.planDatabase()
 	var journal meta.Inode
 
 	s.restore(plan, func(op meta.Op) {
-		if namesDatabase(op) {
+		if isRenameToDatabase(op) {
 			journal = s.stat("/a.db-wal")
 		}
 	})
@@ -77,12 +77,12 @@ func TestADatabaseAppearsAfterItsJournal(t *testing.T) {
 }
 
 func TestAUnitNeverReplacesANewFile(t *testing.T) {
-	s := newSchool(t)
+	s := newScenario(t)
 	plan := s.planDatabase()
 	var created meta.Ino
 
 	s.restore(plan, func(op meta.Op) {
-		if namesDatabase(op) {
+		if isRenameToDatabase(op) {
 			s.save("/a.db", "new")
 			created = s.stat("/a.db").Ino
 		}
@@ -91,18 +91,18 @@ func TestAUnitNeverReplacesANewFile(t *testing.T) {
 	if s.stat("/a.db").Ino != created {
 		t.Error("the new database is gone")
 	}
-	s.lacksJournal()
-	s.skipsAll(plan, Changed)
+	s.expectNoJournal()
+	s.expectAllSkipped(plan, Changed)
 }
 
 // SQLite removes a log that lies beside an empty database, and makes its own.
 func TestAUnitLeavesNoCopyBesideAReplacedJournal(t *testing.T) {
-	s := newSchool(t)
+	s := newScenario(t)
 	plan := s.planDatabase()
 	var own meta.Ino
 
 	s.restore(plan, func(op meta.Op) {
-		if namesDatabase(op) {
+		if isRenameToDatabase(op) {
 			s.save("/a.db", "new")
 			s.removeTree("/a.db-wal")
 			s.save("/a.db-wal", "own")
@@ -124,14 +124,14 @@ func TestAUnitLeavesNoCopyBesideAReplacedJournal(t *testing.T) {
 			t.Errorf("the copy %s stays", e.Name)
 		}
 	}
-	s.skipsAll(plan, Changed)
+	s.expectAllSkipped(plan, Changed)
 }
 
 func TestANewDatabaseGetsNoOldJournal(t *testing.T) {
-	s := newSchool(t)
+	s := newScenario(t)
 	plan := s.planDatabase()
 	s.save("/a.db", "new")
-	s.restore(plan, func(meta.Op) { s.lacksJournal() })
-	s.lacksJournal()
-	s.skipsAll(plan, Changed)
+	s.restore(plan, func(meta.Op) { s.expectNoJournal() })
+	s.expectNoJournal()
+	s.expectAllSkipped(plan, Changed)
 }

@@ -21,47 +21,47 @@ import (
 
 const teacher, pupil = 1, 2
 
-// school is a drive whose files are the teacher's. Everybody may write to /out. Each change takes a minute.
-type school struct {
+// scenario is a drive whose files are the teacher's. Everybody may write to /out. Each change takes a minute.
+type scenario struct {
 	*metatest.Local
 	t   *testing.T
 	now meta.Time
 }
 
-func newSchool(t *testing.T) *school { return newSchoolAt(t, level.Newest) }
+func newScenario(t *testing.T) *scenario { return newScenarioAtLevel(t, level.Newest) }
 
-func newSchoolAt(t *testing.T, format uint32) *school {
+func newScenarioAtLevel(t *testing.T, format uint32) *scenario {
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
-	s := &school{Local: local, t: t}
+	s := &scenario{Local: local, t: t}
 	s.must(err)
 
 	_, err = s.Propose(state.Encode(state.RaiseFormatLevel{Level: format}))
 	s.must(err)
-	s.do(meta.SetTrashRetention{Dir: meta.Root, Keep: trash.DefaultRetention})
-	s.do(meta.SetAttr{Ino: meta.Root, Mask: meta.SetUID, UID: teacher})
+	s.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: trash.DefaultRetention})
+	s.mustApply(meta.SetAttr{Ino: meta.Root, Mask: meta.SetUID, UID: teacher})
 	s.create("/out", meta.Dir, 0o777)
 	return s
 }
 
-func (s *school) must(err error) {
+func (s *scenario) must(err error) {
 	s.t.Helper()
 	if err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-func (s *school) do(op meta.Op) {
+func (s *scenario) mustApply(op meta.Op) {
 	s.t.Helper()
 	_, err := s.Apply(s.t.Context(), op)
 	s.must(err)
 }
 
-func (s *school) tick() meta.Time {
+func (s *scenario) tick() meta.Time {
 	s.now += meta.Time(time.Minute)
 	return s.now
 }
 
-func (s *school) as(uid uint32) *FileHistory {
+func (s *scenario) historyFor(uid uint32) *FileHistory {
 	h := &FileHistory{View: meta.NewView(s.Machine().At(0)), GID: uid, Within: "/",
 		Who: acl.Subject{UID: uid, In: func(gid uint32) bool { return gid == uid }}}
 	s.t.Cleanup(h.View.Close)
@@ -76,47 +76,48 @@ func (s *school) as(uid uint32) *FileHistory {
 	return h
 }
 
-func (s *school) stat(at string) meta.Inode {
-	p, err := s.as(0).historyOf(at)
+func (s *scenario) stat(at string) meta.Inode {
+	p, err := s.historyFor(0).historyOf(at)
 	s.must(err)
 	return p.current.Inode
 }
 
-func (s *school) create(at string, typ meta.InodeType, mode uint32) {
-	s.do(meta.Create{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Type: typ, Mode: mode, UID: teacher,
+func (s *scenario) create(at string, typ meta.InodeType, mode uint32) {
+	s.mustApply(meta.Create{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Type: typ, Mode: mode, UID: teacher,
 		GID: teacher, Time: s.tick()})
 }
 
 // save is the shell's >.
-func (s *school) save(at, text string) {
+func (s *scenario) save(at, text string) {
 	if s.stat(at).Ino == 0 {
 		s.create(at, meta.File, 0o644)
 	}
-	s.do(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
+	s.mustApply(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
 	file := s.stat(at)
 	size := int64(len(text))
-	s.do(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: size, Mtime: s.now, Time: s.now,
+	s.mustApply(meta.Commit{Ino: file.Ino, TruncGen: file.TruncGen, End: size, Mtime: s.now, Time: s.now,
 		Extents: []extent.Extent{extent.NewInline(1, text)}})
 }
 
-func (s *school) chmod(at string, mode uint32) {
-	s.do(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetMode, Mode: mode, Time: s.tick()})
+func (s *scenario) chmod(at string, mode uint32) {
+	s.mustApply(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetMode, Mode: mode, Time: s.tick()})
 }
 
-func (s *school) remove(at string) {
-	s.do(meta.Unlink{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Time: s.tick()})
+func (s *scenario) remove(at string) {
+	s.mustApply(meta.Unlink{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Time: s.tick()})
 }
 
-func (s *school) snapshot() {
+func (s *scenario) snapshot() {
 	now := s.tick()
-	s.do(meta.TakeSnapshot{Dir: meta.Root, Name: fmt.Sprint("s", now), Path: "/", Time: now})
+	s.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: fmt.Sprint("s", now), Path: "/", Time: now})
 }
 
-// gets checks on each route whether a user gets the only earlier version of a file, which is that of a time.
-func (s *school) gets(uid uint32, file string, at meta.Time, want bool) {
+// expectVersionAccess checks on each route whether a user gets the only earlier version of a file, which is that of a
+// time.
+func (s *scenario) expectVersionAccess(uid uint32, file string, at meta.Time, want bool) {
 	s.t.Helper()
 	ctx := s.t.Context()
-	_, all, err := s.as(0).List(ctx, file)
+	_, all, err := s.historyFor(0).List(ctx, file)
 	if err != nil || len(all) != 1 {
 		s.t.Fatalf("root has %d versions: %v", len(all), err)
 	}
@@ -128,33 +129,33 @@ func (s *school) gets(uid uint32, file string, at meta.Time, want bool) {
 		}
 	}
 
-	_, own, err := s.as(uid).List(ctx, file)
+	_, own, err := s.historyFor(uid).List(ctx, file)
 	check("List", len(own) > 0, err)
 	id := append(own, all...)[0].ID()
-	_, err = s.as(uid).Find(ctx, file, id)
+	_, err = s.historyFor(uid).Find(ctx, file, id)
 	check("Find", err == nil, err)
 
 	for _, ask := range []RestoreRequest{{Path: file, ID: id}, {Path: file, At: at}, {Path: path.Dir(file), At: at}} {
 		ask.To = "/out/copy"
-		plan, err := s.as(uid).PlanRestore(ctx, ask)
+		plan, err := s.historyFor(uid).PlanRestore(ctx, ask)
 		check(ask, err == nil && len(plan.Steps) > 0, err)
 	}
 }
 
-// afterSaveAndRemoval plays with both ways in which contents get into the trash.
-func afterSaveAndRemoval(t *testing.T, play func(s *school, discard func(string))) {
+// runWithSaveAndRemoval plays with both ways in which contents get into the trash.
+func runWithSaveAndRemoval(t *testing.T, play func(s *scenario, discard func(string))) {
 	t.Run("save", func(t *testing.T) {
-		s := newSchool(t)
+		s := newScenario(t)
 		play(s, func(at string) { s.save(at, "questions") })
 	})
 	t.Run("removal", func(t *testing.T) {
-		s := newSchool(t)
+		s := newScenario(t)
 		play(s, s.remove)
 	})
 }
 
 func TestAPublishedFolderKeepsItsPastPrivate(t *testing.T) {
-	afterSaveAndRemoval(t, func(s *school, discard func(string)) {
+	runWithSaveAndRemoval(t, func(s *scenario, discard func(string)) {
 		s.create("/home", meta.Dir, 0o700)
 		s.create("/home/exam", meta.Dir, 0o755)
 		s.save("/home/exam/f", "answers")
@@ -162,43 +163,43 @@ func TestAPublishedFolderKeepsItsPastPrivate(t *testing.T) {
 		then := s.tick()
 
 		discard("/home/exam/f")
-		s.do(meta.Rename{OldDir: s.stat("/home").Ino, OldName: "exam", NewDir: meta.Root, NewName: "exam",
+		s.mustApply(meta.Rename{OldDir: s.stat("/home").Ino, OldName: "exam", NewDir: meta.Root, NewName: "exam",
 			Time: s.tick()})
 
-		s.gets(teacher, "/exam/f", then, true)
-		s.gets(pupil, "/exam/f", then, false)
+		s.expectVersionAccess(teacher, "/exam/f", then, true)
+		s.expectVersionAccess(pupil, "/exam/f", then, false)
 	})
 }
 
 func TestAFileInASnapshotNeedsTheRightToRead(t *testing.T) {
 	for mode, want := range map[uint32]bool{0o644: true, 0o640: false} {
 		for _, keep := range []bool{true, false} {
-			afterSaveAndRemoval(t, func(s *school, discard func(string)) {
+			runWithSaveAndRemoval(t, func(s *scenario, discard func(string)) {
 				if !keep {
-					s.do(meta.SetTrashRetention{Dir: meta.Root})
+					s.mustApply(meta.SetTrashRetention{Dir: meta.Root})
 				}
 				s.save("/f", "answers")
 				s.chmod("/f", mode)
 				s.snapshot()
 				then := s.tick()
 				discard("/f")
-				s.gets(teacher, "/f", then, true)
-				s.gets(pupil, "/f", then, want)
+				s.expectVersionAccess(teacher, "/f", then, true)
+				s.expectVersionAccess(pupil, "/f", then, want)
 			})
 		}
 	}
 }
 
 func TestAPlanTellsNothingAboutClosedContents(t *testing.T) {
-	s := newSchool(t)
+	s := newScenario(t)
 	s.save("/guessed", "42")
 	s.create("/pages", meta.File, 0o644)
-	s.do(meta.SetAttr{Ino: s.stat("/pages").Ino, Mask: meta.SetSize, Size: 4096, Time: s.tick()})
+	s.mustApply(meta.SetAttr{Ino: s.stat("/pages").Ino, Mask: meta.SetSize, Size: 4096, Time: s.tick()})
 	then := s.tick()
 	s.save("/guessed", "42")
 	s.remove("/pages")
 
-	h := s.as(pupil)
+	h := s.historyFor(pupil)
 	h.Read = func(context.Context, meta.Inode, int64, int64) ([]byte, error) { return []byte(sqliteMagic), nil }
 	plan, err := h.PlanRestore(t.Context(), RestoreRequest{Path: "/", At: then})
 	s.must(err)

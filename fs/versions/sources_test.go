@@ -12,8 +12,8 @@ import (
 func TestTheListOffersTheBeginningOfASlowRun(t *testing.T) {
 	for _, files := range []int{11, 13, 30} {
 		for _, pause := range []time.Duration{0, time.Hour} {
-			s := newSchool(t)
-			s.tree("/p/ /p/other")
+			s := newScenario(t)
+			s.createTree("/p/ /p/other")
 			for i := range files {
 				s.save(fmt.Sprint("/p/", i), "first")
 			}
@@ -27,10 +27,10 @@ func TestTheListOffersTheBeginningOfASlowRun(t *testing.T) {
 				s.now += meta.Time(pause) * meta.Time(2+i%2) / 2
 			}
 
-			found, err := s.as(teacher).Sources(t.Context(), "/p")
+			found, err := s.historyFor(teacher).Sources(t.Context(), "/p")
 			s.must(err)
 			undoesTheRun := func(c SaveOrRemovalBurst) bool {
-				plan, err := s.as(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p", At: c.Began - 1})
+				plan, err := s.historyFor(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p", At: c.Began - 1})
 				s.must(err)
 				return len(plan.Steps) == files && plan.Unchanged == 1
 			}

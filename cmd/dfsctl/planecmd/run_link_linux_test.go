@@ -14,8 +14,8 @@ import (
 	"dfs/sched/plane"
 )
 
-// linkedDrive makes HOME/mnt with the file a/f, and the link HOME/drive to it.
-func linkedDrive(t *testing.T) (x *SubcommandFactory, home string) {
+// newLinkedDrive makes HOME/mnt with the file a/f, and the link HOME/drive to it.
+func newLinkedDrive(t *testing.T) (x *SubcommandFactory, home string) {
 	home, err := filepath.EvalSymlinks(t.TempDir())
 	if err = errors.Join(err, os.MkdirAll(home+"/mnt/a", 0o755), os.WriteFile(home+"/mnt/a/f", nil, 0o644),
 		os.Symlink("mnt", home+"/drive")); err != nil {
@@ -28,7 +28,7 @@ func linkedDrive(t *testing.T) (x *SubcommandFactory, home string) {
 }
 
 func TestTaskBelowALinkToTheDrive(t *testing.T) {
-	x, home := linkedDrive(t)
+	x, home := newLinkedDrive(t)
 	t.Chdir(home + "/drive/a")
 	c := &cobra.Command{}
 	c.SetContext(t.Context())
@@ -41,7 +41,7 @@ func TestTaskBelowALinkToTheDrive(t *testing.T) {
 }
 
 func TestATaskLearnsHowToGetAHomeOnTheDrive(t *testing.T) {
-	x, top := linkedDrive(t)
+	x, top := newLinkedDrive(t)
 	for home, want := range map[string]string{
 		top:              "",
 		top + "/mnt/a/":  "--env HOME",
@@ -55,7 +55,7 @@ func TestATaskLearnsHowToGetAHomeOnTheDrive(t *testing.T) {
 }
 
 func TestNotesOnPathsFromOutside(t *testing.T) {
-	x, home := linkedDrive(t)
+	x, home := newLinkedDrive(t)
 	t.Chdir(home)
 	for name, hasNote := range map[string]bool{"mnt/a/f": true, home + "/drive/a/f": true, home + "/mnt/a/f": false} {
 		message := "wc: " + name + ": No such file or directory"
@@ -78,7 +78,7 @@ func TestNotesOnPathsFromOutside(t *testing.T) {
 }
 
 func TestParentOfALink(t *testing.T) {
-	x, home := linkedDrive(t)
+	x, home := newLinkedDrive(t)
 	if err := errors.Join(os.Mkdir(home+"/mnt/a/b", 0o755), os.Symlink("a/b", home+"/mnt/link")); err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func TestParentOfALink(t *testing.T) {
 }
 
 func TestNotesOnPathsWithinWords(t *testing.T) {
-	x, home := linkedDrive(t)
+	x, home := newLinkedDrive(t)
 	t.Chdir(home + "/drive")
 	for _, word := range []string{"rm -rf HOME/drive/a; ls", "--to=HOME/drive/a", `echo >"HOME/drive/a"`} {
 		note := x.unreachableArgumentNote([]string{strings.Replace(word, "HOME", home, 1)})

@@ -16,8 +16,8 @@ import (
 	"dfs/sched/control"
 )
 
-// script writes a program and returns its path.
-func script(t *testing.T, text string) string {
+// writeScript writes a program and returns its path.
+func writeScript(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "program.py")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -84,9 +84,9 @@ func TestDirectoryOfABatch(t *testing.T) {
 
 	other := t.TempDir() // another peer of this machine gets the task
 	c.Flags().Set("data", other)
-	its := identity.NewClusterID()
-	for _, cluster := range []identity.ClusterID{identity.NewClusterID(), its} {
-		for dir, id := range map[string]identity.ClusterID{data: its, other: cluster} {
+	driveCluster := identity.NewClusterID()
+	for _, cluster := range []identity.ClusterID{identity.NewClusterID(), driveCluster} {
+		for dir, id := range map[string]identity.ClusterID{data: driveCluster, other: cluster} {
 			os.Mkdir(filepath.Join(dir, "identity"), 0o700)
 			text, _ := json.Marshal(map[string]any{"schema": 1, "id": id, "name": "x"})
 			if err := os.WriteFile(filepath.Join(dir, "identity", "cluster.json"), text, 0o600); err != nil {
@@ -94,12 +94,12 @@ func TestDirectoryOfABatch(t *testing.T) {
 			}
 		}
 		b, err := x.readBatch(c, []byte(`{"command": ["true"]}`))
-		if err != nil || (b.Tasks[0].Dir == "/") != (cluster == its) {
-			t.Errorf("the same cluster %v: %+v, %v", cluster == its, b, err)
+		if err != nil || (b.Tasks[0].Dir == "/") != (cluster == driveCluster) {
+			t.Errorf("the same cluster %v: %+v, %v", cluster == driveCluster, b, err)
 		}
 	}
 
-	program := script(t, "x = 1\n")
+	program := writeScript(t, "x = 1\n")
 	line := fmt.Sprintf("{%q: %q}\n", "file", program)
 	b, err = x.readBatch(c, []byte(line+line))
 	if err != nil || len(b.Tasks) != 2 || b.Tasks[1].Program != nil || string(b.Programs[program]) != "x = 1\n" {

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	fractions  = "Process  Arrival Time  Burst Time\nP1 0.0 8\nP2 0.4 4\nP3 1.0 1\n"
-	partitions = "mem --holes 100K,500K,200K,300K,600K"
-	detection  = `    Allocation  Request  Available
+	fractionalTimesTrace = "Process  Arrival Time  Burst Time\nP1 0.0 8\nP2 0.4 4\nP3 1.0 1\n"
+	partitionsCommand    = "mem --holes 100K,500K,200K,300K,600K"
+	detectionTable       = `    Allocation  Request  Available
     A B C  A B C  A B C
 P0  0 1 0  0 0 0  0 0 0
 P1  2 0 0  2 0 2
@@ -19,35 +19,36 @@ P2  3 0 3  0 0 0
 P3  2 1 1  1 0 0
 P4  0 0 2  0 0 2
 `
-	overclaimed = "Process,Allocation,Max,Available\nP0,1,2,3\nP1,1,9\nrequest P0 1"
+	overclaimedTable = "Process,Allocation,Max,Available\nP0,1,2,3\nP1,1,9\nrequest P0 1"
 )
 
-// printed has problems as books print them, and a part of the answer.
-var printed = []struct {
+// textbookProblems has problems as books print them, and a part of the answer.
+var textbookProblems = []struct {
 	args, want string
 	traces     []string
 }{
-	{"sched", "turnaround 10.53", []string{fractions, "P1 0 8\nP2 .4 4\nP3 1 1.", "P1;0;8\nP2;0,4;4\nP3;1,0;1",
+	{"sched", "turnaround 10.53", []string{fractionalTimesTrace, "P1 0 8\nP2 .4 4\nP3 1 1.",
+		"P1;0;8\nP2;0,4;4\nP3;1,0;1",
 		"  Burst Arrival\nP1 8 0\nP2 4 0.40\nP3 1 1", ",AT,BT\nP1,0,8\nP2,0.4,4\nP3,1,1",
 		"P1 0 8 ms\nP2 0.4ms 4 ms\nP3 1 ms 1 ms", "P1 0 8\nP2 4E-01 4\nP3 1 1"}},
-	{"sched --discipline sjf", "turnaround 9.533", []string{fractions}},
-	{"sched --json", `"waiting":7.6,"turnaround":11.6,"response":7.6,"completion":12}`, []string{fractions}},
-	{"sched --answer 0,7.60,11.0", "right: 0,7.6,11", []string{fractions}},
-	{"sched --discipline srtf --gantt", " 0.4 ", []string{fractions}},
-	{"sched --discipline srtf --svg -", ">0.4<", []string{fractions}},
-	{"sched --json --scenes", `"4":"0.4"`, []string{fractions}},
-	{"sched --discipline rr --quantum 2", "quantum 2: mean waiting 4.2,", []string{fractions}},
+	{"sched --discipline sjf", "turnaround 9.533", []string{fractionalTimesTrace}},
+	{"sched --json", `"waiting":7.6,"turnaround":11.6,"response":7.6,"completion":12}`, []string{fractionalTimesTrace}},
+	{"sched --answer 0,7.60,11.0", "right: 0,7.6,11", []string{fractionalTimesTrace}},
+	{"sched --discipline srtf --gantt", " 0.4 ", []string{fractionalTimesTrace}},
+	{"sched --discipline srtf --svg -", ">0.4<", []string{fractionalTimesTrace}},
+	{"sched --json --scenes", `"4":"0.4"`, []string{fractionalTimesTrace}},
+	{"sched --discipline rr --quantum 2", "quantum 2: mean waiting 4.2,", []string{fractionalTimesTrace}},
 	{"sched --discipline rr --quantum 0.5 --switch-cost 0.01", "in 2.03 ticks", []string{"A 0 1\nB 0 1"}},
 
-	{partitions, "P2 417K  at 1100K, from the hole of 600K", []string{"212K, 417K, 112K, and 426K.", "212K 417K",
+	{partitionsCommand, "P2 417K  at 1100K, from the hole of 600K", []string{"212K, 417K, 112K, and 426K.", "212K 417K",
 		"Processes: 212 K, 417 K and 112 K", "Sizes\n212K\n417K", "P1 212K\nP2 417K", ",Size\nP1,212K\nP2,417K"}},
-	{partitions + " --fit best", "212KB  at 800KB, from the hole of 300KB", []string{"212 KB"}},
-	{partitions + " --fit best --json", `"size":217088,"hole":307200,"address":819203`, []string{"212K"}},
-	{partitions + " --answer 100,1100KB", "right: 100K,1100K", []string{"212K 417K"}},
-	{partitions + " --answer 102401 --json", `"correct":true,"expected":"102401"`, []string{"212K"}},
-	{partitions + " --gantt", " 312K ", []string{"212K"}},
-	{partitions + " --svg -", ">312K<", []string{"212K"}},
-	{partitions + " --json --scenes", `"319489":"312K"`, []string{"212K"}},
+	{partitionsCommand + " --fit best", "212KB  at 800KB, from the hole of 300KB", []string{"212 KB"}},
+	{partitionsCommand + " --fit best --json", `"size":217088,"hole":307200,"address":819203`, []string{"212K"}},
+	{partitionsCommand + " --answer 100,1100KB", "right: 100K,1100K", []string{"212K 417K"}},
+	{partitionsCommand + " --answer 102401 --json", `"correct":true,"expected":"102401"`, []string{"212K"}},
+	{partitionsCommand + " --gantt", " 312K ", []string{"212K"}},
+	{partitionsCommand + " --svg -", ">312K<", []string{"212K"}},
+	{partitionsCommand + " --json --scenes", `"319489":"312K"`, []string{"212K"}},
 
 	{"paging", "9 faults, 3 hits", []string{"A B C D A B E A B C D E", "a,b,c,w,a,b,e,a,b,c,w,e.", "ABCDABEABCDE",
 		"Page replacement\nA B C D A B\nE A B C D E", "123412512345", "1, 2, 3, 4, 1, 2, 5, 1, 2, 3, 4, 5.",
@@ -66,26 +67,26 @@ var printed = []struct {
 		",Allocation,,Max,,Available,\n,A,B,A,B,A,B\nP0,1,1,5,3,3,3\nP1,2,0,3,2,,",
 		"| | Allocation | Max |\n|-|-|-|\n| P0 | 1 1 | 5 3 |\n| P1 | 2 0 | 3 2 |\nAvailable = (3, 3).",
 	}},
-	{"banker", "no verdict: correct the row of P1", []string{overclaimed,
+	{"banker", "no verdict: correct the row of P1", []string{overclaimedTable,
 		"Process,Allocation,Max,Available\nP1,3,2,3", "Process,Allocation,Max,Available\nP1,1,2,3\nP1,1,2",
 		"total 3\nprocess P0 max 2 allocated 2\nprocess P1 max 2 allocated 2"}},
-	{"banker --json", `"safe":null`, []string{overclaimed}},
-	{"banker --json --scenes", `"scenes":[{"text":"no verdict`, []string{overclaimed}},
-	{"banker --svg -", "no verdict", []string{overclaimed}},
+	{"banker --json", `"safe":null`, []string{overclaimedTable}},
+	{"banker --json --scenes", `"scenes":[{"text":"no verdict`, []string{overclaimedTable}},
+	{"banker --svg -", "no verdict", []string{overclaimedTable}},
 	{"banker", "safe (not admitted: B): A", []string{
 		"total 3\nprocess A max 2 allocated 0\nrequest A 1\nprocess B max 4 allocated 0"}},
 
-	{"deadlock --gantt", "of 7 2 6 (A B C)\n\nno deadlock", []string{detection}},
-	{"deadlock", "deadlocked: P1, P2, P3, P4", []string{detection + "request P2 (0, 0, 1)."}},
+	{"deadlock --gantt", "of 7 2 6 (A B C)\n\nno deadlock", []string{detectionTable}},
+	{"deadlock", "deadlocked: P1, P2, P3, P4", []string{detectionTable + "request P2 (0, 0, 1)."}},
 	{"deadlock", "deadlocked: P, Q", []string{"P holds A\nQ holds B\nP wants B\nQ wants A.",
 		"Process,Holds,Requests\nP,1,2\nQ,2,1", "Process,Holds,Requests,Total\nP,1,2,3\nQ,2,1"}},
 	{"ipc --object posix --json", `"hello."`, []string{"S send hello.\nR receive."}},
 }
 
 func TestProblemsAsBooksPrintThem(t *testing.T) {
-	for _, c := range printed {
+	for _, c := range textbookProblems {
 		for _, text := range c.traces {
-			code, out, errs := sim(t, text, append(strings.Fields(c.args), "--trace", "-")...)
+			code, out, errs := runSim(t, text, append(strings.Fields(c.args), "--trace", "-")...)
 			if code != 0 || !strings.Contains(out, c.want) {
 				t.Errorf("%s, %q: %s%.600s\nwant %s", c.args, text, errs, out, c.want)
 			}
@@ -112,11 +113,11 @@ func TestUnclearProblemsGetNoAnswer(t *testing.T) {
 		{"paging", "1 2 3...", "line 1"},
 		{"banker", "Process,Allocation,Max,Available\nP0,?,?\nP1,1,2,3", "line 2"},
 		{"banker", "Process,Allocation,Need,Available\nP0,1,1,3\n,,9", "line 3"},
-		{"banker", detection, "dfsctl sim deadlock"},
-		{"deadlock", detection + "P4 0 0 1 0 0 0", "line 8: process P4 is there already"},
-		{"deadlock", detection + "P5 0 0 1", "line 8"},
+		{"banker", detectionTable, "dfsctl sim deadlock"},
+		{"deadlock", detectionTable + "P4 0 0 1 0 0 0", "line 8: process P4 is there already"},
+		{"deadlock", detectionTable + "P5 0 0 1", "line 8"},
 	} {
-		code, out, errs := sim(t, c.text, c.kind, "--trace", "-")
+		code, out, errs := runSim(t, c.text, c.kind, "--trace", "-")
 		if code != cli.Usage || !strings.Contains(errs, c.want) {
 			t.Errorf("%s, %q: %s%s\nwant %s", c.kind, c.text, errs, out, c.want)
 		}
@@ -125,14 +126,15 @@ func TestUnclearProblemsGetNoAnswer(t *testing.T) {
 
 // Each text is refused as a mistake, or is solved and drawn. A refused row at the start leaves no verdict.
 func FuzzProblems(f *testing.F) {
-	for _, c := range printed {
+	for _, c := range textbookProblems {
 		for _, text := range c.traces {
 			f.Add(text)
 		}
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, kind := range []string{"sched", "mem", "paging", "banker", "deadlock"} {
-			code, out, errs := sim(t, text[:min(len(text), 400)], kind, "--trace", "-", "--json", "--scenes", "--step")
+			code, out, errs := runSim(t, text[:min(len(text), 400)], kind,
+				"--trace", "-", "--json", "--scenes", "--step")
 			if code == cli.Usage {
 				continue
 			}

@@ -92,11 +92,11 @@ func TestHeadersNameTheColumns(t *testing.T) {
 			"time verb argument\n1d die 3\n2d join 2GB", "Time;Action;Peer;Size\ndays;;;GB\n1;die;3;\n2;join;;2",
 		}},
 	} {
-		want := simJSON(t, c.plain, strings.Fields(c.args)...)
+		want := runSimJSON(t, c.plain, strings.Fields(c.args)...)
 		for _, table := range c.tables {
 			t.Run(c.args, func(t *testing.T) {
 				t.Logf("%q", table)
-				if got := simJSON(t, table, strings.Fields(c.args)...); !reflect.DeepEqual(got, want) {
+				if got := runSimJSON(t, table, strings.Fields(c.args)...); !reflect.DeepEqual(got, want) {
 					t.Errorf("%v\nwant %v", got, want)
 				}
 			})
@@ -131,7 +131,7 @@ func TestMissingColumnsAreRefusedByName(t *testing.T) {
 		{"redundancy", "event,peer\ndie,3", "the column time is missing"},
 		{"redundancy", "time,event\n1d,die", "the column peer is missing"},
 	} {
-		code, _, errs := sim(t, c.table, append(strings.Fields(c.args), "--trace", "-")...)
+		code, _, errs := runSim(t, c.table, append(strings.Fields(c.args), "--trace", "-")...)
 		if code != cli.Usage || !strings.Contains(errs, c.want) {
 			t.Errorf("%s, %q: exit code %d, %s; want %s", c.args, c.table, code, errs, c.want)
 		}
@@ -140,8 +140,8 @@ func TestMissingColumnsAreRefusedByName(t *testing.T) {
 
 // Release 0.2.0 took the second column for the arrival, whatever its name.
 func TestAnUnknownNameAtThePlaceOfTheArrival(t *testing.T) {
-	_, want, _ := sim(t, "P1 2 10\nP2 0 1", "sched", "--trace", "-")
-	_, got, errs := sim(t, "Process,Tiba,Burst\nP1,2,10\nP2,0,1", "sched", "--trace", "-")
+	_, want, _ := runSim(t, "P1 2 10\nP2 0 1", "sched", "--trace", "-")
+	_, got, errs := runSim(t, "Process,Tiba,Burst\nP1,2,10\nP2,0,1", "sched", "--trace", "-")
 	if got != want || !strings.Contains(errs, `note: line 1: column "Tiba" is read as arrival`) {
 		t.Errorf("%s%s\nwant %s", errs, got, want)
 	}
@@ -158,8 +158,8 @@ func TestColumnsWithoutAKnownHeaderCountByPlace(t *testing.T) {
 		"PID AT BT\nP1 2 10 0\nP2 0 1 0":        plain,
 		"P1;1 000;1 200\nP2;0;1":                "P1 1000 1200\nP2 0 1",
 	} {
-		_, want, _ := sim(t, same, "sched", "--json", "--trace", "-")
-		code, got, errs := sim(t, table, "sched", "--json", "--trace", "-")
+		_, want, _ := runSim(t, same, "sched", "--json", "--trace", "-")
+		code, got, errs := runSim(t, table, "sched", "--json", "--trace", "-")
 		if code != 0 || got != want || !strings.Contains(errs, "the columns are read as id, arrival, burst") {
 			t.Errorf("%q: exit code %d, %s%s\nwant %s", table, code, errs, got, want)
 		}
@@ -184,7 +184,7 @@ func TestAnswersSayHowUnknownColumnsWereRead(t *testing.T) {
 		{"paging", "Homework\n7,0,1,2", ""},
 		{"paging", "7 0 1\n2 0 3", ""},
 	} {
-		code, _, errs := sim(t, c.table, append(strings.Fields(c.args), "--trace", "-")...)
+		code, _, errs := runSim(t, c.table, append(strings.Fields(c.args), "--trace", "-")...)
 		if code != 0 || !strings.Contains(errs, c.want) || (c.want == "" && errs != "") {
 			t.Errorf("%s, %q: exit code %d, %q; want %q", c.args, c.table, code, errs, c.want)
 		}

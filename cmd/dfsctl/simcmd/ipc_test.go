@@ -32,7 +32,7 @@ func ipcResults(doc map[string]any) string {
 	return strings.Join(all, " ")
 }
 
-func exercise(t *testing.T, name string) (trace string, args []string) {
+func loadIPCExercise(t *testing.T, name string) (trace string, args []string) {
 	t.Helper()
 	e, err := exercises.Find(name)
 	if err != nil || e == nil {
@@ -47,8 +47,8 @@ func TestSimQueuesGolden(t *testing.T) {
 		"ipc-priorities": "done done done done EAGAIN EMSGSIZE b c a d EAGAIN",
 		"ipc-types":      "done done done done x z y w ENOMSG",
 	} {
-		trace, args := exercise(t, name)
-		if got := ipcResults(simJSON(t, trace, args...)); got != want {
+		trace, args := loadIPCExercise(t, name)
+		if got := ipcResults(runSimJSON(t, trace, args...)); got != want {
 			t.Errorf("%s: %s\nwant %s", name, got, want)
 		}
 	}
@@ -57,42 +57,43 @@ func TestSimQueuesGolden(t *testing.T) {
 func TestSimQueuesWaitAndWake(t *testing.T) {
 	posix := "N notify\nR receive\nA send 1\nB send 2 7\nC send 3\nD send 4 9\n" +
 		"C expire\nR receive\nR receive\nR receive 3\nR send x 32768\n"
-	doc := simJSON(t, posix, "ipc", "--object", "posix", "--messages", "1", "--bytes", "4")
+	doc := runSimJSON(t, posix, "ipc", "--object", "posix", "--messages", "1", "--bytes", "4")
 	if got, want := ipcResults(doc), "done waits done+R:1 done waits waits done+C 2+D 4 EMSGSIZE EINVAL"; got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
 
-	wantJSON(t, "notified", doc["steps"].([]any)[3].(map[string]any)["notified"], `"N"`)
+	expectJSON(t, "notified", doc["steps"].([]any)[3].(map[string]any)["notified"], `"N"`)
 
 	sysv := "R receive 2\nA send abc 1\nB send de 2\nC try-send f 1\nD receive 1 2\n" +
 		"D receive 1 2 truncate\nE receive 9\nE remove\nE receive\n"
-	doc = simJSON(t, sysv, "ipc", "--object", "sysv", "--bytes", "4")
+	doc = runSimJSON(t, sysv, "ipc", "--object", "sysv", "--bytes", "4")
 	if got, want := ipcResults(doc), "waits done waits done E2BIG ab+B+R:de waits done+E EIDRM"; got != want {
 		t.Errorf("%s\nwant %s", got, want)
 	}
-	wantJSON(t, "state", []any{doc["messages"], doc["senders"], doc["receivers"]}, "[[],[],[]]")
+	expectJSON(t, "state", []any{doc["messages"], doc["senders"], doc["receivers"]}, "[[],[],[]]")
 }
 
 // After a signal the signaller goes on (Mesa), or the signalled process runs at once and the signaller before all that
 // wait to enter (Hoare).
 func TestSimMonitorSignals(t *testing.T) {
-	trace, _ := exercise(t, "ipc-signal")
+	trace, _ := loadIPCExercise(t, "ipc-signal")
 	for signal, want := range map[string]string{
 		"mesa":  "done waits done waits done done+rival done+consumer done",
 		"hoare": "done waits done waits waits+consumer error error done+producer",
 	} {
-		if got := ipcResults(simJSON(t, trace, "ipc", "--signal", signal)); got != want {
+		if got := ipcResults(runSimJSON(t, trace, "ipc", "--signal", signal)); got != want {
 			t.Errorf("%s: %s\nwant %s", signal, got, want)
 		}
 	}
 
-	doc := simJSON(t, "A enter\nA wait c\nB enter\nC enter\nB signal c\n", "ipc", "--signal", "hoare")
-	wantJSON(t, "state", []any{doc["schema"], doc["inside"], doc["urgent"], doc["entry"], doc["conditions"]},
+	doc := runSimJSON(t, "A enter\nA wait c\nB enter\nC enter\nB signal c\n", "ipc", "--signal", "hoare")
+	expectJSON(t, "state", []any{doc["schema"], doc["inside"], doc["urgent"], doc["entry"], doc["conditions"]},
 		`[1,"A",["B"],["C"],{}]`)
-	doc = simJSON(t, "A enter\nA wait c\nB enter\nC enter\nB signal c\n", "ipc", "--signal", "mesa")
-	wantJSON(t, "state", []any{doc["inside"], doc["urgent"], doc["entry"], doc["conditions"]}, `["B",[],["C","A"],{}]`)
-	doc = simJSON(t, "A enter\nA wait c\n", "ipc")
-	wantJSON(t, "free", []any{doc["inside"], doc["conditions"]}, `[null,{"c":["A"]}]`)
+	doc = runSimJSON(t, "A enter\nA wait c\nB enter\nC enter\nB signal c\n", "ipc", "--signal", "mesa")
+	expectJSON(t, "state", []any{doc["inside"], doc["urgent"], doc["entry"], doc["conditions"]},
+		`["B",[],["C","A"],{}]`)
+	doc = runSimJSON(t, "A enter\nA wait c\n", "ipc")
+	expectJSON(t, "free", []any{doc["inside"], doc["conditions"]}, `[null,{"c":["A"]}]`)
 }
 
 func TestSimIPCMistakes(t *testing.T) {
@@ -109,7 +110,7 @@ func TestSimIPCMistakes(t *testing.T) {
 		"B enter":     {"--object", "door"},
 		"":            {},
 	} {
-		if code, _, errs := sim(t, text, append([]string{"ipc", "--trace", "-"}, args...)...); code != cli.Usage {
+		if code, _, errs := runSim(t, text, append([]string{"ipc", "--trace", "-"}, args...)...); code != cli.Usage {
 			t.Errorf("%q %v: %d %s", text, args, code, errs)
 		}
 	}

@@ -20,9 +20,9 @@ type labDoc struct {
 	Settings map[string]string
 }
 
-func labOf(t *testing.T, input string, args ...string) labDoc {
+func runLab(t *testing.T, input string, args ...string) labDoc {
 	t.Helper()
-	code, out, errs := sim(t, input, append(args, "--json", "--scenes")...)
+	code, out, errs := runSim(t, input, append(args, "--json", "--scenes")...)
 	var doc struct{ Lab labDoc }
 	if err := json.Unmarshal([]byte(out), &doc); code != 0 || err != nil || errs != "" {
 		t.Fatalf("%v: exit code %d, %v, %s", args, code, err, errs)
@@ -30,7 +30,7 @@ func labOf(t *testing.T, input string, args ...string) labDoc {
 	return doc.Lab
 }
 
-func marksText(marks []sceneLabel) string {
+func formatLabels(marks []sceneLabel) string {
 	var words []string
 	for _, m := range marks {
 		words = append(words, strings.TrimSuffix(m.Text+"/"+m.Note, "/"))
@@ -38,15 +38,15 @@ func marksText(marks []sceneLabel) string {
 	return strings.Join(words, " ")
 }
 
-// facts returns what a scene shows, a line for each part.
-func facts(s animationScene) []string {
-	lines := []string{s.Text, "column " + marksText(s.Column)}
+// describeScene returns what a scene shows, a line for each part.
+func describeScene(s animationScene) []string {
+	lines := []string{s.Text, "column " + formatLabels(s.Column)}
 	for _, q := range s.Queues {
-		lines = append(lines, strings.TrimSpace(q.Name+": "+marksText(q.Items)))
+		lines = append(lines, strings.TrimSpace(q.Name+": "+formatLabels(q.Items)))
 	}
 	if s.Grid != nil {
 		for _, row := range s.Grid.Rows {
-			lines = append(lines, strings.TrimSpace(marksText(row)))
+			lines = append(lines, strings.TrimSpace(formatLabels(row)))
 		}
 	}
 	for _, g := range s.Graphs {
@@ -95,7 +95,7 @@ func TestScenesOfTextbookProblems(t *testing.T) {
 		{"ipc-priorities", 9, []string{"messages: a/priority 1 d/priority 0", "received: b/by R c/by R"}},
 	} {
 		kind, _, _ := strings.Cut(c.args, "-")
-		got := facts(labOf(t, "", strings.Fields(kind+" --exercise "+c.args)...).Scenes[c.step-1])
+		got := describeScene(runLab(t, "", strings.Fields(kind+" --exercise "+c.args)...).Scenes[c.step-1])
 		for _, want := range c.want {
 			if !slices.Contains(got, want) {
 				t.Errorf("%s, step %d: no %q in %q", c.args, c.step, want, got)
@@ -111,7 +111,7 @@ func TestSheetsAreTheirProblems(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, e := range all {
-		want := labOf(t, "", e.Kind, "--exercise", e.Name)
+		want := runLab(t, "", e.Kind, "--exercise", e.Name)
 		var head []string
 		for _, c := range want.Sheet.Columns {
 			head = append(head, c.Name)
@@ -121,7 +121,7 @@ func TestSheetsAreTheirProblems(t *testing.T) {
 			text += "\n" + strings.Join(row, ";")
 		}
 
-		got := labOf(t, text, append([]string{e.Kind, "--trace", "-"}, e.Flags...)...)
+		got := runLab(t, text, append([]string{e.Kind, "--trace", "-"}, e.Flags...)...)
 		got.Settings = nil
 		want.Settings = nil
 		if len(want.Scenes) < 2 || want.Cut != "" || !reflect.DeepEqual(got, want) {
@@ -131,7 +131,7 @@ func TestSheetsAreTheirProblems(t *testing.T) {
 }
 
 func TestAQuizHasNoScenes(t *testing.T) {
-	if doc := labOf(t, "", "sched", "--exercise", "sched-rr", "--quiz"); len(doc.Scenes) > 0 || doc.Sheet == nil {
+	if doc := runLab(t, "", "sched", "--exercise", "sched-rr", "--quiz"); len(doc.Scenes) > 0 || doc.Sheet == nil {
 		t.Errorf("%+v", doc)
 	}
 }
@@ -146,7 +146,7 @@ func TestScenesOfLargeProblemsAreBounded(t *testing.T) {
 		"sched":                 many.String(),
 		"paging":                strings.Repeat("1 2 3 4 ", scenesMax),
 	} {
-		doc := labOf(t, problem, append(strings.Fields(args), "--trace", "-")...)
+		doc := runLab(t, problem, append(strings.Fields(args), "--trace", "-")...)
 		if doc.Cut == "" || len(doc.Scenes) > scenesMax ||
 			(len(doc.Chart) > 0 && len(doc.Chart[0].Pieces) > scenesMax) {
 			t.Errorf("%s: %d scenes, %q", args, len(doc.Scenes), doc.Cut)

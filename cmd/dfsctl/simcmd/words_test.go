@@ -17,8 +17,8 @@ func TestUsualWords(t *testing.T) {
 		"classic dining-philosophers":                        "classic philosophers",
 		"redundancy --runs 0 --layout Replicas=3":            "redundancy --runs 0 --layout copies=3",
 	} {
-		code, got, errs := sim(t, "", strings.Fields(typed)...)
-		_, want, _ := sim(t, "", strings.Fields(plain)...)
+		code, got, errs := runSim(t, "", strings.Fields(typed)...)
+		_, want, _ := runSim(t, "", strings.Fields(plain)...)
 		if code != 0 || got != want {
 			t.Errorf("%s: exit code %d: %s%s\nwant\n%s", typed, code, errs, got, want)
 		}
@@ -26,12 +26,12 @@ func TestUsualWords(t *testing.T) {
 }
 
 func TestSizesWithUnits(t *testing.T) {
-	_, want, _ := sim(t, "allocate A 217088\n", "mem", "--trace", "-", "--holes", "102400,524288", "--json")
+	_, want, _ := runSim(t, "allocate A 217088\n", "mem", "--trace", "-", "--holes", "102400,524288", "--json")
 	for _, trace := range []string{
 		"allocate A 212K", "allocate A 212kb\r\n", "allocate A 212 KiB", "allocate,A,212 KB",
 		"Process;Size\nA;212K", "Process,Size\nA,212 KB", "Process Size\nA 212 K", "Size Name\n212K A",
 	} {
-		_, got, errs := sim(t, trace, "mem", "--trace", "-", "--holes", "100K, 0.5 MB", "--json")
+		_, got, errs := runSim(t, trace, "mem", "--trace", "-", "--holes", "100K, 0.5 MB", "--json")
 		if got != want || errs != "" {
 			t.Errorf("%q: %s%s\nwant\n%s", trace, errs, got, want)
 		}
@@ -45,7 +45,7 @@ func TestSizesWithUnits(t *testing.T) {
 		{"212X", "500", "not a whole number"},
 		{"9T", "500", "above"},
 	} {
-		_, _, errs := sim(t, "allocate A "+c.size, "mem", "--trace", "-", "--holes", c.holes)
+		_, _, errs := runSim(t, "allocate A "+c.size, "mem", "--trace", "-", "--holes", c.holes)
 		if !strings.Contains(errs, c.says) {
 			t.Errorf("%s in %s: %q", c.size, c.holes, errs)
 		}

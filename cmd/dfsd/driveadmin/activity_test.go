@@ -12,7 +12,7 @@ func TestActivity(t *testing.T) {
 	var c ioTrafficCounters
 	now := time.Date(2026, 3, 2, 10, 0, 0, 0, time.UTC)
 
-	work := func(d time.Duration, perSecond uint64) {
+	writeFor := func(d time.Duration, perSecond uint64) {
 		for end := now.Add(d); now.Before(end); {
 			now = now.Add(sampleInterval)
 			c.written += perSecond * uint64(sampleInterval/time.Second)
@@ -37,8 +37,8 @@ func TestActivity(t *testing.T) {
 	}
 
 	check("before the first sample", false, map[float64]int{})
-	work(48*time.Hour, 7)
-	work(30*time.Minute, 100)
+	writeFor(48*time.Hour, 7)
+	writeFor(30*time.Minute, 100)
 	check("an hour", false, map[float64]int{7: 60, 100: 60})
 	check("a day", true, map[float64]int{7: 282, 100: 6})
 	if steps := a.report(now, true).Steps; steps[len(steps)-1].UsedBytes != int64(c.written) {
@@ -47,15 +47,15 @@ func TestActivity(t *testing.T) {
 
 	now = now.Add(20 * time.Minute)
 	c.written += 1e9
-	work(10*time.Minute, 3)
+	writeFor(10*time.Minute, 3)
 	check("an hour with a sleep", false, map[float64]int{100: 60, 3: 20})
 	check("a day with a sleep", true, map[float64]int{7: 276, 100: 6, 3: 2})
 
 	c.written = 0
-	work(time.Minute, 0)
+	writeFor(time.Minute, 0)
 	check("a counter that begins anew", false, map[float64]int{100: 58, 3: 20, 0: 2})
 
 	now = now.Add(-72 * time.Hour)
-	work(time.Minute, 9)
+	writeFor(time.Minute, 9)
 	check("a clock that was set back", false, map[float64]int{9: 2})
 }

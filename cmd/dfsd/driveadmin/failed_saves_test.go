@@ -9,8 +9,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// failedIn returns files of a folder that were last changed at one second, and whose saves began at another.
-func failedIn(folder string, count int, changed, saved meta.Time) (files []savedFileAtPath) {
+// failedSavesIn returns files of a folder that were last changed at one second, and whose saves began at another.
+func failedSavesIn(folder string, count int, changed, saved meta.Time) (files []savedFileAtPath) {
 	for i := range count {
 		file := savedFileAtPath{path: fmt.Sprint(folder, "/", i), restorable: true}
 		file.text.Ctime = changed * meta.Time(time.Second)
@@ -25,12 +25,12 @@ func TestFolderToRestore(t *testing.T) {
 		files, others []savedFileAtPath
 		want          string
 	}{
-		"few files":         {failedIn("/a", 9, 1, 5), nil, ""},
-		"one folder":        {failedIn("/a/b", 10, 1, 5), nil, "10 in /a/b before 5"},
-		"top folder":        {failedIn("", 10, 1, 5), nil, "10 in / before 5"},
-		"two subfolders":    {failedIn("/a/b", 6, 1, 7), failedIn("/a/c", 6, 1, 5), "12 in /a before 5"},
-		"a stray file":      {failedIn("/a", 10, 4, 5), failedIn("/ab", 1, 1, 2), "10 in /a before 5"},
-		"a newer held text": {failedIn("/a", 10, 1, 5), failedIn("/a/b", 1, 6, 7), ""},
+		"few files":         {failedSavesIn("/a", 9, 1, 5), nil, ""},
+		"one folder":        {failedSavesIn("/a/b", 10, 1, 5), nil, "10 in /a/b before 5"},
+		"top folder":        {failedSavesIn("", 10, 1, 5), nil, "10 in / before 5"},
+		"two subfolders":    {failedSavesIn("/a/b", 6, 1, 7), failedSavesIn("/a/c", 6, 1, 5), "12 in /a before 5"},
+		"a stray file":      {failedSavesIn("/a", 10, 4, 5), failedSavesIn("/ab", 1, 1, 2), "10 in /a before 5"},
+		"a newer held text": {failedSavesIn("/a", 10, 1, 5), failedSavesIn("/a/b", 1, 6, 7), ""},
 	} {
 		folder := folderToRestore(slices.Concat(c.files, c.others))
 

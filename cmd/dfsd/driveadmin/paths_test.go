@@ -17,7 +17,7 @@ func TestWalk(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	make := func(dir meta.Ino, name string, typ meta.InodeType, target string) meta.Ino {
+	create := func(dir meta.Ino, name string, typ meta.InodeType, target string) meta.Ino {
 		t.Helper()
 		r, err := l.Apply(t.Context(), meta.Create{Dir: dir, Name: name, Type: typ, Mode: 0o755, Target: target})
 		if err != nil {
@@ -26,15 +26,15 @@ func TestWalk(t *testing.T) {
 		return r.Inode.Ino
 	}
 
-	a := make(meta.Root, "a", meta.Dir, "")
-	b := make(a, "b", meta.Dir, "")
-	f := make(b, "f", meta.File, "")
-	up := make(b, "up", meta.Symlink, "../../a")
-	make(meta.Root, "down", meta.Symlink, "a/./b")
-	make(meta.Root, "out", meta.Symlink, "/etc")
-	make(meta.Root, "above", meta.Symlink, "../../a")
-	make(meta.Root, "ping", meta.Symlink, "pong/x")
-	make(meta.Root, "pong", meta.Symlink, "ping/x")
+	a := create(meta.Root, "a", meta.Dir, "")
+	b := create(a, "b", meta.Dir, "")
+	f := create(b, "f", meta.File, "")
+	up := create(b, "up", meta.Symlink, "../../a")
+	create(meta.Root, "down", meta.Symlink, "a/./b")
+	create(meta.Root, "out", meta.Symlink, "/etc")
+	create(meta.Root, "above", meta.Symlink, "../../a")
+	create(meta.Root, "ping", meta.Symlink, "pong/x")
+	create(meta.Root, "pong", meta.Symlink, "ping/x")
 
 	v, err := l.At(0)
 	if err != nil {

@@ -21,13 +21,13 @@ import (
 	"dfs/net/fault"
 )
 
-// tree is a drive that a test fills.
-type tree struct {
+// treeBuilder is a drive that a test fills.
+type treeBuilder struct {
 	*metatest.Local
 	t testing.TB
 }
 
-func newTree(t testing.TB, s kv.Store) tree {
+func newTreeBuilder(t testing.TB, s kv.Store) treeBuilder {
 	l, err := metatest.NewLocal(s, metatest.LocalOptions{})
 	if err == nil {
 		_, err = l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
@@ -35,10 +35,10 @@ func newTree(t testing.TB, s kv.Store) tree {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return tree{l, t}
+	return treeBuilder{l, t}
 }
 
-func (d tree) do(op meta.Op) meta.Ino {
+func (d treeBuilder) mustApply(op meta.Op) meta.Ino {
 	d.t.Helper()
 	r, err := d.Apply(d.t.Context(), op)
 	if err != nil {
@@ -47,43 +47,43 @@ func (d tree) do(op meta.Op) meta.Ino {
 	return r.Inode.Ino
 }
 
-func (d tree) dir(in meta.Ino, name string, mode, gid uint32) meta.Ino {
-	return d.do(meta.Create{Dir: in, Name: name, Type: meta.Dir, Mode: mode, GID: gid})
+func (d treeBuilder) createDir(in meta.Ino, name string, mode, gid uint32) meta.Ino {
+	return d.mustApply(meta.Create{Dir: in, Name: name, Type: meta.Dir, Mode: mode, GID: gid})
 }
 
-// file creates a file with one block.
-func (d tree) file(in meta.Ino, name string, size int64) meta.Ino {
-	ino := d.do(meta.Create{Dir: in, Name: name, Type: meta.File})
-	d.do(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.NewInline(1, "x")}, End: 1})
-	return d.do(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size})
+// createFile creates a file with one block.
+func (d treeBuilder) createFile(in meta.Ino, name string, size int64) meta.Ino {
+	ino := d.mustApply(meta.Create{Dir: in, Name: name, Type: meta.File})
+	d.mustApply(meta.Commit{Ino: ino, Extents: []extent.Extent{extent.NewInline(1, "x")}, End: 1})
+	return d.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size})
 }
 
 func TestSizes(t *testing.T) {
-	d := newTree(t, mem.New())
-	top := d.dir(meta.Root, "top", 0o755, 0)
-	many := d.dir(top, "many", 0o755, 0)
-	group := d.dir(top, "group", 0o750, 50)
-	listed := d.dir(top, "acl", 0o700, 0)
-	blind := d.dir(many, "blind", 0o711, 0)
+	d := newTreeBuilder(t, mem.New())
+	top := d.createDir(meta.Root, "top", 0o755, 0)
+	many := d.createDir(top, "many", 0o755, 0)
+	group := d.createDir(top, "group", 0o750, 50)
+	listed := d.createDir(top, "acl", 0o700, 0)
+	blind := d.createDir(many, "blind", 0o711, 0)
 	for i := range 40 { // the numbers of their inodes alternate
-		d.file(many, fmt.Sprint(i), 10)
-		d.file(blind, fmt.Sprint(i), 1)
+		d.createFile(many, fmt.Sprint(i), 10)
+		d.createFile(blind, fmt.Sprint(i), 1)
 	}
 
-	d.file(d.dir(group, "open", 0o755, 0), "f", 7)
-	d.do(meta.Link{Ino: d.file(listed, "f", 100), Dir: listed, Name: "again"})
-	d.do(meta.SetXattr{Ino: listed, Name: meta.AccessACL, Value: acl.ACL{{Tag: acl.UserObj, Perm: 7},
+	d.createFile(d.createDir(group, "open", 0o755, 0), "f", 7)
+	d.mustApply(meta.Link{Ino: d.createFile(listed, "f", 100), Dir: listed, Name: "again"})
+	d.mustApply(meta.SetXattr{Ino: listed, Name: meta.AccessACL, Value: acl.ACL{{Tag: acl.UserObj, Perm: 7},
 		{Tag: acl.User, Perm: 5, ID: 1001}, {Tag: acl.GroupObj}, {Tag: acl.Mask, Perm: 5},
 		{Tag: acl.Other}}.Append(nil)})
-	d.do(meta.Create{Dir: meta.Root, Name: "link", Type: meta.Symlink, Target: "top/many"})
-	d.do(meta.Create{Dir: meta.Root, Name: "to file", Type: meta.Symlink, Target: "link/3"})
+	d.mustApply(meta.Create{Dir: meta.Root, Name: "link", Type: meta.Symlink, Target: "top/many"})
+	d.mustApply(meta.Create{Dir: meta.Root, Name: "to file", Type: meta.Symlink, Target: "link/3"})
 
-	holes := d.dir(meta.Root, "holes", 0o755, 0)
+	holes := d.createDir(meta.Root, "holes", 0o755, 0)
 	for i := range 130 {
-		d.file(holes, fmt.Sprint(i), meta.SizeMax)
+		d.createFile(holes, fmt.Sprint(i), meta.SizeMax)
 	}
 
-	d.do(meta.TakeSnapshot{Dir: top, Name: "s", Path: "/top"})
+	d.mustApply(meta.TakeSnapshot{Dir: top, Name: "s", Path: "/top"})
 	v := meta.NewView(d.Machine().At(0))
 	defer v.Close()
 	if got, err := sizesOf(t.Context(), v, requestingUser{}, "/top/.snapshots", 1); err != nil || got.Bytes != 547 {
@@ -149,11 +149,11 @@ func BenchmarkSizes(b *testing.B) {
 	}
 	defer s.Close()
 
-	d := newTree(b, s)
+	d := newTreeBuilder(b, s)
 	const files = 1_000_000
-	next := d.do(meta.ReserveInos{Count: meta.ReserveMax})
+	next := d.mustApply(meta.ReserveInos{Count: meta.ReserveMax})
 	for made := 0; made < files; {
-		top := d.dir(meta.Root, fmt.Sprint(made), 0o755, 0)
+		top := d.createDir(meta.Root, fmt.Sprint(made), 0o755, 0)
 		batch := meta.Batch{For: d.Session()}
 		for range 10 {
 			dir := next

@@ -8,13 +8,13 @@ import (
 	"dfs/net/cluster"
 )
 
-func pid(n byte) cluster.PeerID { return cluster.PeerID{n} }
+func peerID(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
 func TestHealth(t *testing.T) {
 	peer := func(name string, fact, seen cluster.State) cluster.Peer {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name, State: fact}, Seen: seen}
 	}
-	well := []cluster.Peer{peer("a", cluster.Alive, cluster.Alive), peer("b", cluster.Draining, cluster.Alive)}
+	healthyPeers := []cluster.Peer{peer("a", cluster.Alive, cluster.Alive), peer("b", cluster.Draining, cluster.Alive)}
 	status := func(change ...func(*admin.Status)) (s admin.Status) {
 		s.Cluster.Leader = "a"
 		s.Cluster.Voters = 1
@@ -32,21 +32,22 @@ func TestHealth(t *testing.T) {
 		s              admin.Status
 		health, reason string
 	}{
-		{"well", well, status(), admin.Healthy, ""},
-		{"no leader", well, status(func(s *admin.Status) { s.Cluster.Leader = "" }), admin.Unavailable,
+		{"well", healthyPeers, status(), admin.Healthy, ""},
+		{"no leader", healthyPeers, status(func(s *admin.Status) { s.Cluster.Leader = "" }), admin.Unavailable,
 			"no voter is known"},
-		{"not ready", well, status(func(s *admin.Status) {
+		{"not ready", healthyPeers, status(func(s *admin.Status) {
 			s.Self.Ready = false
 			s.Self.Reason = "starting"
 		}),
 			admin.Unavailable, "starting"},
-		{"away", []cluster.Peer{well[0], peer("b", cluster.Alive, cluster.Dead),
+		{"away", []cluster.Peer{healthyPeers[0], peer("b", cluster.Alive, cluster.Dead),
 			peer("c", cluster.Lost, cluster.Alive)}, status(), admin.Degraded, "b is away, c is leaving"},
-		{"voters", well, status(func(s *admin.Status) { s.Cluster.VotersTarget = 3 }), admin.Degraded, "1 of 3 voters"},
-		{"copies", well, status(func(s *admin.Status) { s.Repair.ExtentsBelowTarget = 4 }), admin.Degraded,
+		{"voters", healthyPeers, status(func(s *admin.Status) { s.Cluster.VotersTarget = 3 }),
+			admin.Degraded, "1 of 3 voters"},
+		{"copies", healthyPeers, status(func(s *admin.Status) { s.Repair.ExtentsBelowTarget = 4 }), admin.Degraded,
 			"4 extents are below"},
 	} {
-		h, why := overallHealth(cluster.NewView(pid(1), 1, c.peers), c.s, nil)
+		h, why := overallHealth(cluster.NewView(peerID(1), 1, c.peers), c.s, nil)
 		if h != c.health || !strings.Contains(why, c.reason) || (why == "") != (c.reason == "") {
 			t.Errorf("%s: %s, %q", c.name, h, why)
 		}

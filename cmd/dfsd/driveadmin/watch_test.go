@@ -11,19 +11,19 @@ import (
 
 // The path that a snapshot has recorded leads back to the first link here.
 func TestWatchOfALinkInARenamedSnapshot(t *testing.T) {
-	d := newTree(t, mem.New())
+	d := newTreeBuilder(t, mem.New())
 	link := func(in meta.Ino, name, to string) {
-		d.do(meta.Create{Dir: in, Name: name, Type: meta.Symlink, Target: to})
+		d.mustApply(meta.Create{Dir: in, Name: name, Type: meta.Symlink, Target: to})
 	}
 
-	old := d.dir(meta.Root, "u", 0o755, 0)
-	d.file(old, "x", 1)
+	old := d.createDir(meta.Root, "u", 0o755, 0)
+	d.createFile(old, "x", 1)
 	link(old, "l", "../../x")
-	d.do(meta.TakeSnapshot{Dir: old, Name: "s", Path: "/u"})
-	d.do(meta.Rename{OldDir: meta.Root, OldName: "u", NewDir: meta.Root, NewName: "v"})
+	d.mustApply(meta.TakeSnapshot{Dir: old, Name: "s", Path: "/u"})
+	d.mustApply(meta.Rename{OldDir: meta.Root, OldName: "u", NewDir: meta.Root, NewName: "v"})
 
-	u := d.dir(meta.Root, "u", 0o755, 0)
-	d.dir(d.dir(u, meta.SnapshotsName, 0o755, 0), "s", 0o755, 0)
+	u := d.createDir(meta.Root, "u", 0o755, 0)
+	d.createDir(d.createDir(u, meta.SnapshotsName, 0o755, 0), "s", 0o755, 0)
 	link(u, "x", "../v/.snapshots/s/l")
 	link(u, "y", "../v/x")
 	link(u, "z", "y")

@@ -34,15 +34,15 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 	defer server.Close()
 
 	var all []admin.Event
-	h := func() *AlertNotifier { // as after a restart
+	newHook := func() *AlertNotifier { // as after a restart
 		return &AlertNotifier{target: server.URL, log: slog.New(slog.DiscardHandler),
 			fetchEvents: func(context.Context, uint64) (admin.Events, error) { return admin.Events{Events: all}, nil }}
 	}
 	data := t.TempDir()
 
-	look := func(want ...string) {
+	expectDelivered := func(want ...string) {
 		t.Helper()
-		x := h()
+		x := newHook()
 		x.dataDir = data
 		if err := x.deliverNewEvents(t.Context()); err != nil || !slices.Equal(got, want) {
 			t.Errorf("told of %v, want %v, %v", got, want, err)
@@ -50,18 +50,18 @@ func TestHookGetsEachEventOnce(t *testing.T) {
 	}
 
 	all = []admin.Event{{Number: 4, Text: "old"}}
-	look()
+	expectDelivered()
 	all = append(all, admin.Event{Number: 5, Text: "five"}, admin.Event{Text: "not known to all"},
 		admin.Event{Number: 6, Text: "six"})
-	look("five", "six")
-	look("five", "six")
+	expectDelivered("five", "six")
+	expectDelivered("five", "six")
 
 	all = append(all, admin.Event{Number: 8, Text: "own"}, admin.Event{Number: 7, Text: "another peer's"})
-	look("five", "six", "another peer's", "own")
+	expectDelivered("five", "six", "another peer's", "own")
 }
 
-// listening returns a hook that notes the kinds of its events.
-func listening(t *testing.T, events *[]admin.Event) (h *AlertNotifier, kinds func() []string) {
+// newRecordingHook returns a hook that notes the kinds of its events.
+func newRecordingHook(t *testing.T, events *[]admin.Event) (h *AlertNotifier, kinds func() []string) {
 	var mu sync.Mutex
 	var got []string
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -87,11 +87,11 @@ func listening(t *testing.T, events *[]admin.Event) (h *AlertNotifier, kinds fun
 
 func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 	var all []admin.Event
-	h, kinds := listening(t, &all)
+	h, kinds := newRecordingHook(t, &all)
 	h.createdAt = time.Now()
 	h.settleTime = time.Hour
 
-	look := func(more ...admin.Event) {
+	deliver := func(more ...admin.Event) {
 		all = append(all, more...)
 		if err := h.deliverNewEvents(t.Context()); err != nil {
 			t.Fatal(err)
@@ -99,12 +99,13 @@ func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 	}
 
 	yesterday := h.createdAt.AddDate(0, 0, -1)
-	look()
+	deliver()
 	h.state.Store(nil) // as after a restart
-	look(admin.Event{Number: 1, Kind: "old", Time: yesterday})
-	look(admin.Event{Number: 2, Kind: "old", Time: yesterday}, admin.Event{Number: 3, Kind: "start", Time: h.createdAt})
+	deliver(admin.Event{Number: 1, Kind: "old", Time: yesterday})
+	deliver(admin.Event{Number: 2, Kind: "old", Time: yesterday},
+		admin.Event{Number: 3, Kind: "start", Time: h.createdAt})
 	h.settleTime = 0
-	look(admin.Event{Number: 4, Kind: "slow clock", Time: yesterday})
+	deliver(admin.Event{Number: 4, Kind: "slow clock", Time: yesterday})
 
 	if want := []string{"start", "slow clock"}; !slices.Equal(kinds(), want) {
 		t.Errorf("called for %q, want %q", kinds(), want)
@@ -113,7 +114,7 @@ func TestANewHookSkipsThePastThatItsPeerLearnsLate(t *testing.T) {
 
 func TestAClosedLaptopDoesNotCallTheHook(t *testing.T) {
 	var all []admin.Event
-	h, kinds := listening(t, &all)
+	h, kinds := newRecordingHook(t, &all)
 	for i, kind := range []string{"before the hook was set", "peer stopped", "peer silent", "peer back", "cut off",
 		"majority away", "connected", "peer silent", "peer away", "repair done", "peer returned"} {
 		all = append(all, admin.Event{Number: uint64(i + 1), Kind: kind})
@@ -130,7 +131,7 @@ func TestALostMajorityCallsTheHookAfterTheGraceTime(t *testing.T) {
 	began := time.Unix(100, 0)
 	lost := []admin.Event{{Number: 1, Kind: "disk"}, {Kind: majorityAway, Time: began}, {Kind: "cut off"}}
 	over := []admin.Event{{Number: 2, Kind: majorityAway, Time: began.Add(time.Hour)}}
-	h, kinds := listening(t, nil)
+	h, kinds := newRecordingHook(t, nil)
 	for i, step := range []struct {
 		events []admin.Event
 		after  time.Duration

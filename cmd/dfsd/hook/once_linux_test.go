@@ -40,15 +40,15 @@ func TestOneAddressGetsEachEventOnce(t *testing.T) {
 		}
 		t.Setenv("PATH", filepath.Dir(curl)+":"+os.Getenv("PATH"))
 		t.Setenv("REFUSED", c.refused)
-		clocktest.Run(t, func(t *testing.T) { passOneEvent(t, c.targets) })
+		clocktest.Run(t, func(t *testing.T) { deliverEventToHooks(t, c.targets) })
 		if got, _ := os.ReadFile(curl + ".got"); strings.Count(string(got), "arrived") != c.want {
 			t.Errorf("%s: %q, want %d messages", name, got, c.want)
 		}
 	}
 }
 
-// passOneEvent shows an event to the hooks of several peers at the same moment. The first one soon goes off.
-func passOneEvent(t *testing.T, targets []string) {
+// deliverEventToHooks shows an event to the hooks of several peers at the same moment. The first one soon goes off.
+func deliverEventToHooks(t *testing.T, targets []string) {
 	var hooks []*AlertNotifier
 	began := time.Now()
 
@@ -71,13 +71,13 @@ func passOneEvent(t *testing.T, targets []string) {
 		hooks = append(hooks, h)
 	}
 
-	var looking sync.WaitGroup
+	var deliveries sync.WaitGroup
 	for _, h := range hooks {
-		looking.Go(func() {
+		deliveries.Go(func() {
 			if err := h.deliverNewEvents(t.Context()); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	looking.Wait()
+	deliveries.Wait()
 }

@@ -65,7 +65,7 @@ func TestHookHearsOfFailuresWithoutTheLog(t *testing.T) {
 
 func TestHookGoesOnWithoutItsFile(t *testing.T) {
 	var all []admin.Event
-	h, kinds := listening(t, &all)
+	h, kinds := newRecordingHook(t, &all)
 	if err := os.Mkdir(filepath.Join(h.dataDir, hookFile), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func TestHookGoesOnWithoutItsFile(t *testing.T) {
 
 func TestFailedStartsAreReportedOnceAnHour(t *testing.T) {
 	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
-	h, kinds := listening(t, nil)
+	h, kinds := newRecordingHook(t, nil)
 
 	expect := func(trouble string, served bool, calls int) {
 		t.Helper()

@@ -14,57 +14,57 @@ import (
 	"dfs/net/fault"
 )
 
-// impatient makes a peer restore copies after a second of absence.
-func impatient(c *Config) {
+// withShortGrace makes a peer restore copies after a second of absence.
+func withShortGrace(c *Config) {
 	c.Grace = absence.GraceTimes{Vanished: time.Second, Planned: time.Second}
 	c.SurplusAfter = time.Second
 }
 
-func (l *live) below() int64 { return l.store.UnderReplicatedBytes() }
+func (peer *testPeer) underReplicatedBytes() int64 { return peer.store.UnderReplicatedBytes() }
 
 // fact returns a member's state in the log, as this peer knows it.
-func (l *live) stateOf(p *live) cluster.State {
-	m, _ := l.roster.Member(p.id.ID())
+func (peer *testPeer) stateOf(p *testPeer) cluster.State {
+	m, _ := peer.roster.Member(p.id.ID())
 	return m.State
 }
 
 func TestCopiesOfAPeerThatIsAwayAreMadeElsewhere(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"), impatient)
-		b := up(t, filepath.Join(dir, "b"), a.token(), impatient)
-		c := up(t, filepath.Join(dir, "c"), a.token(), impatient)
-		a.until("all is well", a.healthy)
+		a := startPeer(t, filepath.Join(dir, "a"), withShortGrace)
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken(), withShortGrace)
+		c := startPeer(t, filepath.Join(dir, "c"), a.withNewToken(), withShortGrace)
+		a.waitUntil("all is well", a.isHealthy)
 		names := []string{"f", "g", "h", "i", "j", "k"}
 		for _, name := range names {
-			c.write(name, content(7))
+			c.writeFile(name, testBlocks(7))
 		}
 
 		c.stop()
-		a.until("it is declared dead", func() bool { return a.stateOf(c) == cluster.Dead })
-		if a.voters() != 3 {
-			t.Errorf("%d vote", a.voters())
+		a.waitUntil("it is declared dead", func() bool { return a.stateOf(c) == cluster.Dead })
+		if a.voterCount() != 3 {
+			t.Errorf("%d vote", a.voterCount())
 		}
 
-		for _, x := range []*live{a, b} {
+		for _, x := range []*testPeer{a, b} {
 			for _, name := range names {
-				x.until("it has "+name, func() bool { return x.holds("/"+name, content(7)) })
+				x.waitUntil("it has "+name, func() bool { return x.storesFile("/"+name, testBlocks(7)) })
 			}
 		}
 
-		a.until("nothing is below its copies", func() bool { return a.below() == 0 })
-		if a.healthy() {
+		a.waitUntil("nothing is below its copies", func() bool { return a.underReplicatedBytes() == 0 })
+		if a.isHealthy() {
 			t.Error("healthy without a member")
 		}
 
-		c = up(t, c.data, impatient)
-		a.until("it counts again", func() bool { return a.stateOf(c) == cluster.Alive && a.healthy() })
+		c = startPeer(t, c.dataDir, withShortGrace)
+		a.waitUntil("it counts again", func() bool { return a.stateOf(c) == cluster.Alive && a.isHealthy() })
 
-		a.until("surplus copies are gone", func() bool {
+		a.waitUntil("surplus copies are gone", func() bool {
 			held := 0
-			for _, x := range []*live{a, b, c} {
+			for _, x := range []*testPeer{a, b, c} {
 				for _, name := range names {
-					if x.holds("/"+name, content(7)) {
+					if x.storesFile("/"+name, testBlocks(7)) {
 						held++
 					}
 				}
@@ -83,11 +83,11 @@ func TestCopiesOfAPeerThatIsAwayAreMadeElsewhere(t *testing.T) {
 }
 
 func TestAPeerInMaintenanceIsNotRepairedAround(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"), impatient)
-		b := up(t, filepath.Join(dir, "b"), a.token(), impatient)
-		a.until("both are there", a.healthy)
+		a := startPeer(t, filepath.Join(dir, "a"), withShortGrace)
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken(), withShortGrace)
+		a.waitUntil("both are there", a.isHealthy)
 
 		if _, err := a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "nobody", For: time.Hour}); !errors.Is(err,
 			fault.NotExist) {
@@ -110,7 +110,7 @@ func TestAPeerInMaintenanceIsNotRepairedAround(t *testing.T) {
 			}
 			return nil
 		}
-		a.until("it is known to be away", func() bool { return due() != nil })
+		a.waitUntil("it is known to be away", func() bool { return due() != nil })
 		if left := time.Until(*due()); left < 50*time.Minute {
 			t.Errorf("it is repaired around in %v", left)
 		}
@@ -118,7 +118,7 @@ func TestAPeerInMaintenanceIsNotRepairedAround(t *testing.T) {
 		if _, err := a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "b"}); err != nil {
 			t.Fatal(err)
 		}
-		a.until("it is declared dead", func() bool { return a.stateOf(b) == cluster.Dead })
+		a.waitUntil("it is declared dead", func() bool { return a.stateOf(b) == cluster.Dead })
 
 		m, err = a.MaintainPeer(t.Context(), admin.Maintenance{Peer: "b", For: time.Hour})
 		if err != nil || !m.Late || due().After(time.Now()) {
@@ -129,9 +129,9 @@ func TestAPeerInMaintenanceIsNotRepairedAround(t *testing.T) {
 
 // A machine that is about to be suspended says so. It takes that back when it is awake, and not before.
 func TestAPeerThatFallsAsleepIsExpectedBack(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a := up(t, filepath.Join(t.TempDir(), "a"))
-		a.until("it is there", a.healthy)
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
+		a.waitUntil("it is there", a.isHealthy)
 
 		planned := func() bool {
 			known, err := a.absences.Recorded()
@@ -149,6 +149,6 @@ func TestAPeerThatFallsAsleepIsExpectedBack(t *testing.T) {
 		}
 
 		a.absences.Wake()
-		a.until("it is back", func() bool { return !planned() })
+		a.waitUntil("it is back", func() bool { return !planned() })
 	})
 }

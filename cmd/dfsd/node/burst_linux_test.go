@@ -62,7 +62,7 @@ func watchDisk(t *testing.T, dir string) func() string {
 // hour takes a minute, and the server's clock skips the rest of the day.
 func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	onFakeClockFor(t, 20*clock.Day, func(t *testing.T) {
+	runOnFakeClockFor(t, 20*clock.Day, func(t *testing.T) {
 		hour := testenv.ByTier(time.Minute, time.Minute, time.Hour)
 		awake := testenv.ByTier(9, 9, 24)
 		dir := t.TempDir()
@@ -82,18 +82,18 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 			c.SweepEvery = hour
 		}
 
-		a := up(t, filepath.Join(dir, "server"), server)
+		a := startPeer(t, filepath.Join(dir, "server"), server)
 		noStore := func(c *Config) { c.NoStore = true }
-		laptop := up(t, filepath.Join(dir, "laptop"), a.token(), noStore)
-		laptop.until("it knows of the disk", func() bool {
+		laptop := startPeer(t, filepath.Join(dir, "laptop"), a.withNewToken(), noStore)
+		laptop.waitUntil("it knows of the disk", func() bool {
 			_, _, err := laptop.pool.Plan(placement.Layout{}, 64)
 			return err == nil
 		})
 
 		for n := range 20 {
-			laptop.write(fmt.Sprint(n), content(64))
+			laptop.writeFile(fmt.Sprint(n), testBlocks(64))
 		}
-		orphans, _ := laptop.place("never committed", placement.Layout{})
+		orphans, _ := laptop.placeFile("never committed", placement.Layout{})
 		laptop.stop()
 
 		used := watchDisk(t, filepath.Join(disk, disks.Folder))
@@ -106,7 +106,7 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 			}
 			for h := 4; h < awake; h++ {
 				if h%4 == 0 {
-					up(t, laptop.data, noStore, laptop.samePort).stop()
+					startPeer(t, laptop.dataDir, noStore, laptop.withSamePort).stop()
 				}
 				time.Sleep(began.Add(time.Duration(h+1)*hour - time.Second).Sub(now()))
 				if name := used(); name != "" {
@@ -124,11 +124,11 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 
 		a.stop()
 		time.Sleep(14*clock.Day + 8*time.Hour)
-		a = up(t, a.data, server)
-		a.until("it makes up for the scrub", func() bool { return a.upkeep.Scrubber.State().Extents == 20 })
+		a = startPeer(t, a.dataDir, server)
+		a.waitUntil("it makes up for the scrub", func() bool { return a.upkeep.Scrubber.State().Extents == 20 })
 		time.Sleep(4 * hour)
 		a.stop()
-		if up(t, a.data, server).upkeep.Burst.IsOpen() {
+		if startPeer(t, a.dataDir, server).upkeep.Burst.IsOpen() {
 			t.Error("a restart repeats the burst")
 		}
 	})
@@ -137,7 +137,7 @@ func TestUnusedDiskIsLeftAloneForDays(t *testing.T) {
 // The first sync after a rest takes more than ten seconds. The writer keeps that copy, and no fault is reported.
 func TestWakingDiskIsNoFault(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		further := disktest.NewDriver(t.TempDir())
 		t.Cleanup(further.Settle)
@@ -150,18 +150,18 @@ func TestWakingDiskIsNoFault(t *testing.T) {
 			return nil
 		})
 
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token(), func(c *Config) {
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken(), func(c *Config) {
 			c.Capacity = 1
 			c.Disks = []disks.DiskSpec{{Path: further.Root(), Limit: 16 << 20}}
 			c.SSD.Off = true // the data directory may be on one
 			c.Machine.Disks = further
 		})
 
-		a.write("early", content(4))
+		a.writeFile("early", testBlocks(4))
 		time.Sleep(150 * time.Second)
 		waking.Store(int64(13 * time.Second))
-		pieces, commit := a.place("late", placement.Layout{})
+		pieces, commit := a.placeFile("late", placement.Layout{})
 		synced := make(chan error, 1)
 		go func() { synced <- a.pool.Sync(t.Context(), pieces[0].Location.Peers) }()
 
@@ -180,7 +180,7 @@ func TestWakingDiskIsNoFault(t *testing.T) {
 
 		time.Sleep(150 * time.Second)
 		waking.Store(int64(50 * time.Second))
-		a.write("last", content(4))
-		b.until("a longer wait is reported", b.upkeep.Blocks.AnyDiskHangs)
+		a.writeFile("last", testBlocks(4))
+		b.waitUntil("a longer wait is reported", b.upkeep.Blocks.AnyDiskHangs)
 	})
 }

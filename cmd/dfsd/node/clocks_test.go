@@ -11,22 +11,22 @@ import (
 )
 
 func TestStatusNamesAWrongClock(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		var offset atomic.Int64
 		skewed := func(c *Config) {
 			c.Machine.Now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
 		}
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
-		c := up(t, filepath.Join(dir, "c"), a.token(), skewed)
-		a.until("all is well", a.healthy)
-		expect := func(l *live, want string) admin.Status {
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		c := startPeer(t, filepath.Join(dir, "c"), a.withNewToken(), skewed)
+		a.waitUntil("all is well", a.isHealthy)
+		expect := func(peer *testPeer, want string) admin.Status {
 			t.Helper()
 			time.Sleep(5 * time.Second)
-			s, err := l.Status(t.Context())
+			s, err := peer.Status(t.Context())
 			if err != nil || s.Cluster.ClockProblem != want {
-				t.Errorf("%s says %q, want %q: %v", l.cfg.Name, s.Cluster.ClockProblem, want, err)
+				t.Errorf("%s says %q, want %q: %v", peer.cfg.Name, s.Cluster.ClockProblem, want, err)
 			}
 			return s
 		}
@@ -41,11 +41,11 @@ func TestStatusNamesAWrongClock(t *testing.T) {
 
 		// Nobody asks for a status before c is off.
 		offset.Store(int64(-time.Hour))
-		c.write("first", content(1))
+		c.writeFile("first", testBlocks(1))
 		time.Sleep(10 * time.Second)
-		c.write("second", content(1))
+		c.writeFile("second", testBlocks(1))
 		c.stop()
-		b.until("c is away", b.sees(c, cluster.Dead))
+		b.waitUntil("c is away", b.seesInState(c, cluster.Dead))
 		expect(b, "the clock of c is 1h0m0s behind that of b")
 	})
 }

@@ -14,20 +14,20 @@ import (
 // A copy of a data directory does not start while the original runs, and does not disturb it. Once the original has
 // stopped, the copy is accepted.
 func TestACloneIsRefused(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
 		b.stop()
 
 		clone := filepath.Join(dir, "clone")
-		must(t, os.CopyFS(clone, os.DirFS(b.data)))
+		must(t, os.CopyFS(clone, os.DirFS(b.dataDir)))
 		must(t, filepath.WalkDir(clone, func(path string, _ fs.DirEntry, err error) error {
 			return errors.Join(err, os.Chmod(path, 0o700)) // an identity must be private
 		}))
-		b = up(t, b.data, b.samePort)
+		b = startPeer(t, b.dataDir, b.withSamePort)
 
-		cfg := config(t, clone)
+		cfg := newConfig(t, clone)
 		n, err := Open(t.Context(), cfg)
 		if err == nil {
 			n.cleanUpFailedOpen()
@@ -38,7 +38,7 @@ func TestACloneIsRefused(t *testing.T) {
 			!strings.Contains(fault.NextStep(err), "rm -r "+clone) {
 			t.Errorf("%v; next: %s", err, fault.NextStep(err))
 		}
-		b.write("f", content(3))
+		b.writeFile("f", testBlocks(3))
 
 		b.stop()
 		n, err = Open(t.Context(), cfg)

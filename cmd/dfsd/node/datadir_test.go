@@ -15,13 +15,13 @@ import (
 // A data directory with a missing or foreign part is refused. The error names both owners and a next step. Nothing is
 // changed: once the part is back, the peer starts as before.
 func TestADirectoryBelongsTogether(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
-		a.write("f", content(3))
-		b.until("it has a copy", func() bool { return b.holds("/f", content(3)) })
-		stranger := up(t, filepath.Join(dir, "stranger"))
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		a.writeFile("f", testBlocks(3))
+		b.waitUntil("it has a copy", func() bool { return b.storesFile("/f", testBlocks(3)) })
+		stranger := startPeer(t, filepath.Join(dir, "stranger"))
 		b.stop()
 		stranger.stop()
 		ida := a.id.ID().Short()
@@ -32,19 +32,19 @@ func TestADirectoryBelongsTogether(t *testing.T) {
 		away := filepath.Join(dir, "away")
 		remove := func(part string) func() func() {
 			return func() func() {
-				must(t, os.Rename(filepath.Join(b.data, part), away))
+				must(t, os.Rename(filepath.Join(b.dataDir, part), away))
 				return func() {
-					os.RemoveAll(filepath.Join(b.data, part))
-					must(t, os.Rename(away, filepath.Join(b.data, part)))
+					os.RemoveAll(filepath.Join(b.dataDir, part))
+					must(t, os.Rename(away, filepath.Join(b.dataDir, part)))
 				}
 			}
 		}
-		swap := func(part string, with *live) func() func() {
+		swap := func(part string, with *testPeer) func() func() {
 			return func() func() {
 				back := remove(part)()
-				must(t, os.Rename(filepath.Join(with.data, part), filepath.Join(b.data, part)))
+				must(t, os.Rename(filepath.Join(with.dataDir, part), filepath.Join(b.dataDir, part)))
 				return func() {
-					must(t, os.Rename(filepath.Join(b.data, part), filepath.Join(with.data, part)))
+					must(t, os.Rename(filepath.Join(b.dataDir, part), filepath.Join(with.dataDir, part)))
 					back()
 				}
 			}
@@ -79,7 +79,7 @@ func TestADirectoryBelongsTogether(t *testing.T) {
 			}, []string{ida, idb}},
 		} {
 			mend := c.spoil()
-			n, err := Open(t.Context(), config(t, b.data))
+			n, err := Open(t.Context(), newConfig(t, b.dataDir))
 			if err == nil {
 				n.cleanUpFailedOpen()
 				t.Fatalf("%s: it starts", c.what)
@@ -100,10 +100,10 @@ func TestADirectoryBelongsTogether(t *testing.T) {
 		}
 
 		// where the others look for it
-		at := func(l *live) func(*Config) { return l.samePort }
-		a = up(t, a.data, at(a))
-		b = up(t, b.data, at(b))
-		if !b.holds("/f", content(3)) || !a.holds("/f", content(3)) {
+		at := func(peer *testPeer) func(*Config) { return peer.withSamePort }
+		a = startPeer(t, a.dataDir, at(a))
+		b = startPeer(t, b.dataDir, at(b))
+		if !b.storesFile("/f", testBlocks(3)) || !a.storesFile("/f", testBlocks(3)) {
 			t.Error("something was changed by a start that was refused")
 		}
 	})
@@ -118,8 +118,8 @@ func must(t testing.TB, err error) {
 
 // A peer that has lived in a directory does not start from scratch when the directory is empty.
 func TestAPeerIsNotBegunTwice(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		n, err := Open(t.Context(), config(t, t.TempDir(), func(c *Config) { c.Existing = true }))
+	runOnFakeClock(t, func(t *testing.T) {
+		n, err := Open(t.Context(), newConfig(t, t.TempDir(), func(c *Config) { c.Existing = true }))
 		if err == nil {
 			n.cleanUpFailedOpen()
 			t.Fatal("a new cluster")
@@ -132,8 +132,8 @@ func TestAPeerIsNotBegunTwice(t *testing.T) {
 
 // A peer that was killed while it created its cluster has created nothing, and can try again.
 func TestACreationThatWasCutShortIsForgotten(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		cfg := config(t, t.TempDir())
+	runOnFakeClock(t, func(t *testing.T) {
+		cfg := newConfig(t, t.TempDir())
 		n, err := Open(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
@@ -141,22 +141,22 @@ func TestACreationThatWasCutShortIsForgotten(t *testing.T) {
 		if err := n.cleanUpFailedOpen(); err != nil { // before it ran
 			t.Fatal(err)
 		}
-		up(t, cfg.Data).write("f", content(1))
+		startPeer(t, cfg.Data).writeFile("f", testBlocks(1))
 	})
 }
 
 // If a peer ends right after its join, it is a member that has never served. It comes back at an address that no other
 // peer knows, so it must know theirs.
 func TestAJoinThatWasCutShortIsFinished(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a := up(t, filepath.Join(t.TempDir(), "a"))
-		cfg := config(t, t.TempDir(), func(c *Config) { c.Log = a.log })
-		a.token()(&cfg)
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
+		cfg := newConfig(t, t.TempDir(), func(c *Config) { c.Log = a.log })
+		a.withNewToken()(&cfg)
 		n := &Node{cfg: cfg, log: cfg.Log, data: datadir.New(cfg.Data, cfg.Lock, cfg.Existing, cfg.Log)}
 		_, err := n.identify(t.Context())
 		must(t, err)
 		must(t, n.port.Close())
-		up(t, cfg.Data)
+		startPeer(t, cfg.Data)
 	})
 }
 
@@ -168,10 +168,10 @@ func TestARemovedDirectoryEndsThePeer(t *testing.T) {
 		t.Run(part, func(t *testing.T) {
 			t.Parallel() // on the real clock, because such a peer leaves its databases open
 			data := filepath.Join(t.TempDir(), "a")
-			a := up(t, data)
-			a.write("f", content(1))
+			a := startPeer(t, data)
+			a.writeFile("f", testBlocks(1))
 			must(t, os.Rename(filepath.Join(data, part), filepath.Join(t.TempDir(), "away")))
-			if err := a.end(); !errors.Is(err, fault.Conflict) || !strings.Contains(err.Error(), "removed") {
+			if err := a.waitForExit(); !errors.Is(err, fault.Conflict) || !strings.Contains(err.Error(), "removed") {
 				t.Errorf("it ended with %v", err)
 			}
 		})

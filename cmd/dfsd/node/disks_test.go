@@ -19,7 +19,7 @@ import (
 // within reach. Once it is given up, the peer gets its copies again.
 func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		disk := t.TempDir()
 		ctx := t.Context()
@@ -28,48 +28,50 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 			c.Grace.Vanished = time.Hour
 			c.Capacity = 1 << 28
 		}
-		a := up(t, filepath.Join(dir, "a"), withDisk)
+		a := startPeer(t, filepath.Join(dir, "a"), withDisk)
 
 		var names []string
 		used := func() bool { own, _ := a.upkeep.Blocks.Find(disk); return own.Stored > 0 }
 		for !used() || len(names) < 4 {
 			names = append(names, fmt.Sprint("f", len(names)))
-			a.write(names[len(names)-1], content(2))
+			a.writeFile(names[len(names)-1], testBlocks(2))
 		}
 
 		holdsAll := func() bool {
 			for _, name := range names {
-				if !a.holds("/"+name, content(2)) {
+				if !a.storesFile("/"+name, testBlocks(2)) {
 					return false
 				}
 			}
 			return true
 		}
-		status := func(l *live) admin.Status {
-			s, err := l.Status(ctx)
+		status := func(peer *testPeer) admin.Status {
+			s, err := peer.Status(ctx)
 			must(t, err)
 			return s
 		}
 
-		a.until("all is on disk", a.durable)
+		a.waitUntil("all is on disk", a.isDurable)
 		store, away := filepath.Join(disk, disks.Folder), filepath.Join(dir, "away")
 		must(t, os.Rename(store, away))
-		a.until("it misses the only copies", func() bool { return status(a).Repair.UnreadableBytes > 0 })
+		a.waitUntil("it misses the only copies", func() bool { return status(a).Repair.UnreadableBytes > 0 })
 		if _, err := a.RemoveDisk(ctx, admin.DiskAsk{Path: disk}); !errors.Is(err, fault.Refused) {
 			t.Fatalf("giving up the only copies: %v", err)
 		}
 
 		must(t, os.Rename(away, store))
-		a.until("it has them again", func() bool { return holdsAll() && status(a).Cluster.Health == admin.Healthy })
+		a.waitUntil("it has them again", func() bool { return holdsAll() && status(a).Cluster.Health == admin.Healthy })
 
-		b := up(t, filepath.Join(dir, "b"), a.token())
-		b.until("it has second copies", func() bool { return status(b).Cluster.Health == admin.Healthy && b.durable() })
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		b.waitUntil("it has second copies", func() bool {
+			return status(b).Cluster.Health == admin.Healthy && b.isDurable()
+		})
 
 		must(t, os.Rename(store, away))
-		b.until("it knows of the disk", func() bool {
+		b.waitUntil("it knows of the disk", func() bool {
 			return strings.Contains(status(b).Cluster.Reason, "a: disk ") && !a.upkeep.Claims.IsWalking()
 		})
-		if a.durable() && !holdsAll() { // the scrub may have found and healed them
+		if a.isDurable() && !holdsAll() { // the scrub may have found and healed them
 			t.Error("files with a copy on the missing disk count as durable")
 		}
 
@@ -81,7 +83,7 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 
 		_, err = a.RemoveDisk(ctx, admin.DiskAsk{Path: disk})
 		must(t, err)
-		a.until("it has all copies again",
+		a.waitUntil("it has all copies again",
 			func() bool { return holdsAll() && status(b).Cluster.Health == admin.Healthy })
 	})
 }
@@ -89,22 +91,22 @@ func TestMissingDiskIsNamedAndRepaired(t *testing.T) {
 // With nofail in /etc/fstab, a peer may start before its disk is mounted.
 func TestLateDiskRaisesNoAlarm(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir, disk := t.TempDir(), t.TempDir()
 		withDisk := func(c *Config) {
 			c.Disks = []disks.DiskSpec{{Path: disk, Limit: 1 << 29}}
 			c.Capacity = 1 << 10
 		}
-		a := up(t, filepath.Join(dir, "a"), withDisk)
-		a.write("f", content(20))
-		a.until("all is on disk", a.durable)
+		a := startPeer(t, filepath.Join(dir, "a"), withDisk)
+		a.writeFile("f", testBlocks(20))
+		a.waitUntil("all is on disk", a.isDurable)
 
 		store, away := filepath.Join(disk, disks.Folder), filepath.Join(dir, "away")
 		startWithoutDisk := func() {
 			a.stop()
 			must(t, os.Rename(store, away))
-			a = up(t, a.data, withDisk)
-			a.until("the status tells at once", func() bool {
+			a = startPeer(t, a.dataDir, withDisk)
+			a.waitUntil("the status tells at once", func() bool {
 				s, _ := a.Status(t.Context())
 				return s.Repair.UnreadableBytes > 0
 			})
@@ -128,7 +130,7 @@ func TestLateDiskRaisesNoAlarm(t *testing.T) {
 		}
 
 		startWithoutDisk()
-		a.until("it reports the disk and its data", func() bool {
+		a.waitUntil("it reports the disk and its data", func() bool {
 			return strings.Contains(alarms(), disk+" is missing") && strings.Contains(alarms(), "replica damaged")
 		})
 	})

@@ -19,20 +19,21 @@ import (
 // A peer whose disk fails gives up only extents that it has not synced, and only after another peer has them.
 func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
-		a.until("the other is seen", a.sees(b, cluster.Alive))
-		ino := a.write("f", content(4))
-		a.until("both have it", func() bool {
-			return a.holds("/f", content(4)) && b.holds("/f", content(4)) && a.healthy() && a.durable()
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		a.waitUntil("the other is seen", a.seesInState(b, cluster.Alive))
+		ino := a.writeFile("f", testBlocks(4))
+		a.waitUntil("both have it", func() bool {
+			return a.storesFile("/f", testBlocks(4)) && b.storesFile("/f", testBlocks(4)) &&
+				a.isHealthy() && a.isDurable()
 		})
 		b.stop()
-		a.until("the other is seen as dead", a.sees(b, cluster.Dead))
+		a.waitUntil("the other is seen as dead", a.seesInState(b, cluster.Dead))
 
 		// Syncing a file that was removed fails, see disk.File.
-		files, err := filepath.Glob(filepath.Join(a.data, "blocks", "*.seg"))
+		files, err := filepath.Glob(filepath.Join(a.dataDir, "blocks", "*.seg"))
 		must(t, err)
 		if len(files) == 0 {
 			t.Fatal("no segments")
@@ -42,7 +43,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 		}
 
 		note := blockstore.ExtentOwner{Ino: uint64(ino), Off: 4 * blockstore.Size, Session: a.session.ID.Load()}
-		pieces, err := a.pool.Write(t.Context(), content(1), note, placement.Layout{})
+		pieces, err := a.pool.Write(t.Context(), testBlocks(1), note, placement.Layout{})
 		must(t, err)
 		op := meta.Commit{Ino: ino, End: 5 * blockstore.Size}
 		for _, x := range pieces {
@@ -50,9 +51,9 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 		}
 		_, err = a.store.Apply(t.Context(), op)
 		must(t, err)
-		a.until("it says that some is only here", a.upkeep.OnlyHere.Load)
+		a.waitUntil("it says that some is only here", a.upkeep.OnlyHere.Load)
 
-		on := func() (peers [][]cluster.PeerID) { // of each extent
+		holders := func() (peers [][]cluster.PeerID) { // of each extent
 			must(t, a.WithInode(context.Background(), "/f", func(v *meta.MaintenanceQueryView, i meta.Inode) error {
 				m, err := v.Extents(ino, 0, i.Size)
 				for _, e := range m {
@@ -62,22 +63,22 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 			}))
 			return peers
 		}
-		if p := on(); len(p) != 2 || len(p[0]) != 2 || len(p[1]) != 1 {
+		if p := holders(); len(p) != 2 || len(p[0]) != 2 || len(p[1]) != 1 {
 			t.Fatalf("with the other away it lies on %v", p)
 		}
 
-		b = up(t, b.data)
-		a.until("it leaves to the other what it had not synced", func() bool {
-			p := on()
+		b = startPeer(t, b.dataDir)
+		a.waitUntil("it leaves to the other what it had not synced", func() bool {
+			p := holders()
 			return len(p[1]) == 1 && p[1][0] == b.id.ID()
 		})
-		if p := on(); len(p[0]) != 2 {
+		if p := holders(); len(p[0]) != 2 {
 			t.Errorf("what was on disk lies on %v", p[0])
 		}
-		b.until("the other has all", func() bool { return b.holds("/f", content(5)) })
+		b.waitUntil("the other has all", func() bool { return b.storesFile("/f", testBlocks(5)) })
 
 		a.Quit(fault.New("test", fault.Canceled, "over"))
-		if err := a.end(); !errors.Is(err, fault.ReadOnly) {
+		if err := a.waitForExit(); !errors.Is(err, fault.ReadOnly) {
 			t.Errorf("it ends with %v", err)
 		}
 	})

@@ -13,32 +13,32 @@ import (
 )
 
 func TestADrainedPeerIsEmptied(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a, b, c := three(t)
+	runOnFakeClock(t, func(t *testing.T) {
+		a, b, c := startThreePeers(t)
 		names := []string{"f", "g", "h", "i", "j", "k"}
 		for _, name := range names {
-			c.write(name, content(7))
+			c.writeFile(name, testBlocks(7))
 		}
 
 		d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c"})
 		if err != nil || d.State != "draining" || d.HeldExtents == 0 {
 			t.Fatalf("%+v, %v", d, err)
 		}
-		b.until("c is empty", func() bool {
+		b.waitUntil("c is empty", func() bool {
 			d, err := b.DrainPeer(t.Context(), admin.Drain{Peer: "c", Look: true})
 			return err == nil && d.HeldExtents == 0
 		})
 
 		for _, name := range names {
-			c.until("its disk has nothing of "+name, func() bool { return !c.holds("/"+name, content(7)) })
-			for _, x := range []*live{a, b} {
-				x.until("it has "+name, func() bool { return x.holds("/"+name, content(7)) })
+			c.waitUntil("its disk has nothing of "+name, func() bool { return !c.storesFile("/"+name, testBlocks(7)) })
+			for _, x := range []*testPeer{a, b} {
+				x.waitUntil("it has "+name, func() bool { return x.storesFile("/"+name, testBlocks(7)) })
 			}
 		}
 
-		a.until("all is well, and three vote", func() bool { return a.healthy() && a.voters() == 3 })
-		c.write("new", content(7))
-		if c.holds("/new", content(7)) {
+		a.waitUntil("all is well, and three vote", func() bool { return a.isHealthy() && a.voterCount() == 3 })
+		c.writeFile("new", testBlocks(7))
+		if c.storesFile("/new", testBlocks(7)) {
 			t.Error("a peer that is drained gets new data")
 		}
 
@@ -54,23 +54,23 @@ func TestADrainedPeerIsEmptied(t *testing.T) {
 // A dead member does not hold up a drain.
 func TestAPeerIsDrainedWhileAnotherIsDead(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
-		a, _, c := three(t)
-		d := up(t, filepath.Join(t.TempDir(), "d"), a.token())
-		a.until("all is well", func() bool { return a.healthy() && a.sees(d, cluster.Alive)() })
+	runOnFakeClock(t, func(t *testing.T) {
+		a, _, c := startThreePeers(t)
+		d := startPeer(t, filepath.Join(t.TempDir(), "d"), a.withNewToken())
+		a.waitUntil("all is well", func() bool { return a.isHealthy() && a.seesInState(d, cluster.Alive)() })
 
 		d.stop()
 		must(t, a.Membership.ProposeState(t.Context(), d.id.ID(), cluster.Dead))
-		c.until("it knows", func() bool { return c.stateOf(d) == cluster.Dead })
+		c.waitUntil("it knows", func() bool { return c.stateOf(d) == cluster.Dead })
 
 		for _, name := range []string{"f", "g", "h"} {
-			c.write(name, content(7))
+			c.writeFile(name, testBlocks(7))
 		}
 
 		if d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c"}); err != nil || d.HeldExtents == 0 {
 			t.Fatalf("%+v, %v", d, err)
 		}
-		a.until("c is empty", func() bool {
+		a.waitUntil("c is empty", func() bool {
 			d, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "c", Look: true})
 			return err == nil && d.HeldExtents == 0
 		})
@@ -78,8 +78,8 @@ func TestAPeerIsDrainedWhileAnotherIsDead(t *testing.T) {
 }
 
 func TestTheOnlyPeerIsNotDrained(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a := up(t, filepath.Join(t.TempDir(), "a"))
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 		if _, err := a.DrainPeer(t.Context(), admin.Drain{Peer: "a"}); !errors.Is(err, fault.Refused) ||
 			fault.NextStep(err) == "" {
 			t.Errorf("%v", err)
@@ -90,14 +90,14 @@ func TestTheOnlyPeerIsNotDrained(t *testing.T) {
 // A dead peer does not delay one that leaves, although it could take copies if it were present.
 func TestAPeerLeavesWhileAnotherIsDead(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
-		a, b, c := three(t)
+	runOnFakeClock(t, func(t *testing.T) {
+		a, b, c := startThreePeers(t)
 		for _, name := range []string{"f", "g", "h", "i", "j", "k"} {
-			c.write(name, content(7))
+			c.writeFile(name, testBlocks(7))
 		}
 
 		b.stop()
-		a.until("it is seen as dead", a.sees(b, cluster.Dead))
+		a.waitUntil("it is seen as dead", a.seesInState(b, cluster.Dead))
 		began := time.Now()
 		if err := c.Leave(t.Context()); err != nil {
 			t.Fatal(err)
@@ -107,7 +107,7 @@ func TestAPeerLeavesWhileAnotherIsDead(t *testing.T) {
 		}
 
 		for _, name := range []string{"/f", "/g", "/h", "/i", "/j", "/k"} {
-			if !a.holds(name, content(7)) {
+			if !a.storesFile(name, testBlocks(7)) {
 				t.Errorf("%s is not on the peer that stays", name)
 			}
 		}
@@ -116,11 +116,11 @@ func TestAPeerLeavesWhileAnotherIsDead(t *testing.T) {
 
 func TestNothingIsMissingAfterAPeerHasLeft(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
-		a, _, c := three(t)
-		c.write("f", content(7))
+	runOnFakeClock(t, func(t *testing.T) {
+		a, _, c := startThreePeers(t)
+		c.writeFile("f", testBlocks(7))
 		must(t, c.Leave(t.Context()))
-		a.until("c is gone", func() bool { return len(a.roster.View().Peers) == 2 })
+		a.waitUntil("c is gone", func() bool { return len(a.roster.View().Peers) == 2 })
 
 		w, err := a.Where(t.Context(), "/f")
 		must(t, err)

@@ -16,30 +16,30 @@ import (
 )
 
 // writePlain makes a file that is not encrypted, as clusters without a data key have them.
-func (l *live) writePlain(name string, p []byte) {
-	l.t.Helper()
+func (peer *testPeer) writePlain(name string, p []byte) {
+	peer.t.Helper()
 	n := uint32(len(p) / blockstore.Size)
 	b := blockstore.Extent{ID: blockstore.ID{byte(len(name)), 1}, Data: p, Sums: blockstore.SumsOf(p, n, false)}
-	must(l.t, l.upkeep.Blocks.Put(l.t.Context(), b))
-	r, err := l.store.Apply(l.t.Context(), meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
-	must(l.t, err)
+	must(peer.t, peer.upkeep.Blocks.Put(peer.t.Context(), b))
+	r, err := peer.store.Apply(peer.t.Context(), meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644})
+	must(peer.t, err)
 	e := extent.Extent{Span: blockstore.Span{Extent: b.ID, Count: n}, Location: placement.ExtentLocation{Data: 1,
-		Peers: []cluster.PeerID{l.id.ID()}}}
+		Peers: []cluster.PeerID{peer.id.ID()}}}
 	op := meta.Commit{Ino: r.Inode.Ino, End: int64(len(p)), Extents: []extent.Extent{e}}
-	_, err = l.store.Apply(l.t.Context(), op)
-	must(l.t, err)
+	_, err = peer.store.Apply(peer.t.Context(), op)
+	must(peer.t, err)
 }
 
 // A file from before the encryption is encrypted in the background, and its plain bytes disappear from the disk, also
 // if the peer is restarted meanwhile.
 func TestOlderFilesAreEncrypted(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		data := filepath.Join(t.TempDir(), "a")
-		a := up(t, data)
+		a := startPeer(t, data)
 		secret := bytes.Repeat([]byte("plain contents! "), 64*blockstore.Size/16)
 		a.writePlain("old", secret)
-		a.write("new", content(300)) // most of the segment stays alive
-		a.until("it is on disk", a.durable)
+		a.writeFile("new", testBlocks(300)) // most of the segment stays alive
+		a.waitUntil("it is on disk", a.isDurable)
 
 		onDisk := func() (found bool) {
 			files, err := filepath.Glob(filepath.Join(data, "blocks", "*"))
@@ -60,18 +60,18 @@ func TestOlderFilesAreEncrypted(t *testing.T) {
 		}
 
 		a.stop()
-		a = up(t, data)
-		a.until("the run has ended", func() bool { return !a.EncryptionAdminService.Progress().Running })
+		a = startPeer(t, data)
+		a.waitUntil("the run has ended", func() bool { return !a.EncryptionAdminService.Progress().Running })
 		if s := a.EncryptionAdminService.Progress(); s.DoneBytes != int64(len(secret)) || s.LeftBytes != 0 ||
 			s.Ended == nil {
 			t.Errorf("%+v", s)
 		}
-		a.until("its plain bytes are gone", func() bool { return !onDisk() })
-		a.until("the peer knows that", func() bool {
+		a.waitUntil("its plain bytes are gone", func() bool { return !onDisk() })
+		a.waitUntil("the peer knows that", func() bool {
 			_, err := os.Stat(filepath.Join(data, upkeep.PurgedFile))
 			return err == nil && !a.secrecy().Has(cluster.PlainLeft)
 		})
-		if !a.holds("/old", secret) || !a.holds("/new", content(300)) {
+		if !a.storesFile("/old", secret) || !a.storesFile("/new", testBlocks(300)) {
 			t.Error("the files have other bytes")
 		}
 

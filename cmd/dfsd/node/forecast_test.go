@@ -13,15 +13,15 @@ import (
 
 func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
-		a, b, c := three(t)
+	runOnFakeClock(t, func(t *testing.T) {
+		a, b, c := startThreePeers(t)
 		for _, name := range []string{"f", "g", "h", "i"} {
-			c.write(name, content(7))
+			c.writeFile(name, testBlocks(7))
 		}
-		c.writeAlone("alone")
-		a.until("all is on disk", func() bool {
+		c.writeSingleCopy("alone")
+		a.waitUntil("all is on disk", func() bool {
 			_, err := a.Where(t.Context(), "/alone")
-			return err == nil && a.durable() && a.healthy()
+			return err == nil && a.isDurable() && a.isHealthy()
 		})
 
 		if s, err := a.Status(t.Context()); err != nil || s.Cluster.NextFailure == "" ||
@@ -30,7 +30,7 @@ func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
 		}
 
 		c.stop()
-		a.until("it is seen as dead", a.sees(c, cluster.Dead))
+		a.waitUntil("it is seen as dead", a.seesInState(c, cluster.Dead))
 		states := map[string]int{}
 		for _, name := range []string{"/f", "/g", "/h", "/i"} {
 			w, err := a.Where(t.Context(), name)
@@ -57,7 +57,7 @@ func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
 			}
 		}
 
-		for _, x := range []*live{a, b} {
+		for _, x := range []*testPeer{a, b} {
 			s, err := x.Status(t.Context())
 			if err != nil || s.Cluster.Health != admin.Degraded ||
 				!strings.Contains(s.Cluster.NextFailure, "the drive stops") ||
@@ -70,28 +70,28 @@ func TestACopyOnASilentPeerIsUnreachable(t *testing.T) {
 
 func TestDurableCoversBytesThatOnlySnapshotsHold(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
-		a, _, c := three(t)
-		a.until("snapshots are possible", func() bool { return a.store.Machine.Level() >= level.Safety })
+	runOnFakeClock(t, func(t *testing.T) {
+		a, _, c := startThreePeers(t)
+		a.waitUntil("snapshots are possible", func() bool { return a.store.Machine.Level() >= level.Safety })
 
-		c.writeAlone("alone")
+		c.writeSingleCopy("alone")
 		_, err := c.store.Apply(t.Context(), meta.TakeSnapshot{Dir: meta.Root, Name: "s", Path: "/"})
 		must(t, err)
-		a.until("all is on disk", a.durable)
+		a.waitUntil("all is on disk", a.isDurable)
 
 		must(t, a.WithInode(t.Context(), "/alone", func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
 			_, err := a.store.Apply(t.Context(), meta.SetAttr{Ino: i.Ino, Mask: meta.SetSize})
 			return err
 		}))
-		a.until("only the snapshot has the bytes", func() bool {
+		a.waitUntil("only the snapshot has the bytes", func() bool {
 			v := a.store.FullView(0)
 			defer v.Close()
 			shadows, _ := v.AllShadows(0, 1)
-			return len(shadows) > 0 && a.durable()
+			return len(shadows) > 0 && a.isDurable()
 		})
 
 		c.stop()
-		a.until("it is seen as dead", a.sees(c, cluster.Dead))
+		a.waitUntil("it is seen as dead", a.seesInState(c, cluster.Dead))
 		for path, want := range map[string]bool{"/alone": true, "/": false} {
 			if got, err := a.Durable(t.Context(), path); err != nil || got != want {
 				t.Errorf("%s: durable is %v: %v", path, got, err)

@@ -8,12 +8,12 @@ import (
 )
 
 func TestAPeerThatFillsCausesAnEvent(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a := up(t, filepath.Join(t.TempDir(), "a"), func(c *Config) { c.Capacity = 8 << 20 })
-		a.write("f", content(10<<10))
-		a.until("it says that it is full", func() bool { return a.told("disk", "is full") == 1 })
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startPeer(t, filepath.Join(t.TempDir(), "a"), func(c *Config) { c.Capacity = 8 << 20 })
+		a.writeFile("f", testBlocks(10<<10))
+		a.waitUntil("it says that it is full", func() bool { return a.countEvents("disk", "is full") == 1 })
 		_, err := a.store.Apply(t.Context(), meta.Unlink{Dir: meta.Root, Name: "f"})
 		must(t, err)
-		a.until("it says that it has room", func() bool { return a.told("disk", "has room again") == 1 })
+		a.waitUntil("it says that it has room", func() bool { return a.countEvents("disk", "has room again") == 1 })
 	})
 }

@@ -25,28 +25,30 @@ func TestOnlyPossibleRepairsArePromised(t *testing.T) {
 		{"three peers", func(*Config) {}, 2, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			onFakeClock(t, func(t *testing.T) {
+			runOnFakeClock(t, func(t *testing.T) {
 				dir := t.TempDir()
-				a := up(t, filepath.Join(dir, "a"), impatient)
-				b := up(t, filepath.Join(dir, "b"), a.token(), impatient)
+				a := startPeer(t, filepath.Join(dir, "a"), withShortGrace)
+				b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken(), withShortGrace)
 				for i := range c.files {
-					b.write(strconv.Itoa(i), content(7))
+					b.writeFile(strconv.Itoa(i), testBlocks(7))
 				}
 				if c.third != nil {
-					up(t, filepath.Join(dir, "c"), a.token(), impatient, c.third)
+					startPeer(t, filepath.Join(dir, "c"), a.withNewToken(), withShortGrace, c.third)
 				}
-				a.until("all is well", a.healthy)
+				a.waitUntil("all is well", a.isHealthy)
 
 				b.stop()
-				a.until("the grace time is over", func() bool { return a.told("peer away", "b has been away") > 0 })
+				a.waitUntil("the grace time is over", func() bool {
+					return a.countEvents("peer away", "b has been away") > 0
+				})
 				possible := c.problem == ""
-				if promised := a.told("peer away", "made elsewhere") > 0; promised != possible ||
-					a.told("peer away", c.problem) == 0 {
+				if promised := a.countEvents("peer away", "made elsewhere") > 0; promised != possible ||
+					a.countEvents("peer away", c.problem) == 0 {
 					t.Errorf("events: %+v", a.events.Since(0))
 				}
 
-				a.until("repair can do no more", func() bool { return a.below() == 0 })
-				peers := a.status().Peers
+				a.waitUntil("repair can do no more", func() bool { return a.underReplicatedBytes() == 0 })
+				peers := a.mustStatus().Peers
 				p := peers[slices.IndexFunc(peers, func(p admin.PeerStatus) bool { return p.Name == "b" })]
 				if p.RepairDone != possible || !strings.Contains(p.RepairProblem, c.problem) {
 					t.Errorf("status: %+v", p)

@@ -17,10 +17,10 @@ import (
 // of the log.
 func TestJoiningADriveWithALongPast(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		a.write("stays", content(2))
+		a := startPeer(t, filepath.Join(dir, "a"))
+		a.writeFile("stays", testBlocks(2))
 		for i := 0; a.store.Group.Status().Last < 2500; i++ {
 			name := fmt.Sprint(i)
 			if _, err := a.store.Apply(t.Context(),
@@ -36,8 +36,8 @@ func TestJoiningADriveWithALongPast(t *testing.T) {
 			t.Fatalf("the log begins at %d: a snapshot would be needed anyway", past.First)
 		}
 
-		b := up(t, filepath.Join(dir, "b"), a.token())
-		b.until("the file has a copy here", func() bool { return b.holds("/stays", content(2)) })
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		b.waitUntil("the file has a copy here", func() bool { return b.storesFile("/stays", testBlocks(2)) })
 		if s := b.store.Group.Status(); s.First <= past.Last || s.Last-past.Last > 500 {
 			t.Errorf("the newcomer's log has the entries %d to %d, and the drive's past ends at %d", s.First, s.Last,
 				past.Last)
@@ -48,8 +48,8 @@ func TestJoiningADriveWithALongPast(t *testing.T) {
 // A peer that is still catching up reports its own name, although its state does not contain it yet. It does
 // not report members or tokens as missing.
 func TestStatusOfAPeerWithoutState(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		n, err := Open(t.Context(), config(t, t.TempDir(), func(c *Config) { c.Name = "early" }))
+	runOnFakeClock(t, func(t *testing.T) {
+		n, err := Open(t.Context(), newConfig(t, t.TempDir(), func(c *Config) { c.Name = "early" }))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,14 +70,14 @@ func TestStatusOfAPeerWithoutState(t *testing.T) {
 
 // A peer that is stopped while it waits for the others has not failed.
 func TestAStopWhileWaitingIsNoError(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
 		b.stop()
 		a.stop()
 
-		n, err := Open(t.Context(), config(t, b.data))
+		n, err := Open(t.Context(), newConfig(t, b.dataDir))
 		must(t, err)
 		ctx, stop := context.WithCancel(t.Context())
 		stop()

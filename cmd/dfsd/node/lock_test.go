@@ -15,62 +15,62 @@ import (
 // Locks hold in the whole cluster: one peer's lock keeps the other out, both peers list it, and it is free once its
 // peer is gone.
 func TestLocksOfTwoPeers(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
-		ino := a.write("f", make([]byte, 512))
-		ask := func(l *live, id uint64, wait bool) (meta.Result, error) {
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		ino := a.writeFile("f", make([]byte, 512))
+		requestLock := func(peer *testPeer, id uint64, wait bool) (meta.Result, error) {
 			x := lock.Lock{Owner: lock.Owner{ID: 1}, PID: 7, Write: true, From: 10, End: 20}
-			return l.store.ApplyUnreleased(t.Context(), meta.Lock{Ino: ino, Lock: x, Wait: wait, ID: id})
+			return peer.store.ApplyUnreleased(t.Context(), meta.Lock{Ino: ino, Lock: x, Wait: wait, ID: id})
 		}
 
-		if _, err := ask(b, 1, false); err != nil {
+		if _, err := requestLock(b, 1, false); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := ask(a, 1, false); !errors.Is(err, fault.Locked) {
+		if _, err := requestLock(a, 1, false); !errors.Is(err, fault.Locked) {
 			t.Fatal(err)
 		}
-		if r, err := ask(a, 2, true); err != nil || !r.More {
+		if r, err := requestLock(a, 2, true); err != nil || !r.More {
 			t.Fatal(r, err)
 		}
 
-		of := func(l *live) admin.Lock {
+		lockOf := func(peer *testPeer) admin.Lock {
 			return admin.Lock{Kind: admin.LockRange, Mode: admin.LockExcl, Offset: 10, Length: 10,
-				Peer:    l.id.ID().String(),
+				Peer:    peer.id.ID().String(),
 				PID:     7,
-				Session: driveadmin.SessionText(l.session.ID.Load())}
+				Session: driveadmin.SessionText(peer.session.ID.Load())}
 		}
-		want := admin.LockedFile{Path: "/f", Ino: uint64(ino), Held: []admin.Lock{of(b)},
-			Waiting: []admin.Lock{of(a)}}
-		a.lists("/f", want)
-		b.until("it has heard of the wait", func() bool {
+		want := admin.LockedFile{Path: "/f", Ino: uint64(ino), Held: []admin.Lock{lockOf(b)},
+			Waiting: []admin.Lock{lockOf(a)}}
+		a.requireLockListing("/f", want)
+		b.waitUntil("it has heard of the wait", func() bool {
 			doc, err := b.Locks(t.Context(), "")
 			return err == nil && len(doc.Files) == 1 && len(doc.Files[0].Waiting) == 1
 		})
-		b.lists("", want)
+		b.requireLockListing("", want)
 		if _, err := a.Locks(t.Context(), "/"); !errors.Is(err, fault.IsDir) {
 			t.Fatal(err)
 		}
 
 		b.stop()
-		a.until("the lock is its own", func() bool {
+		a.waitUntil("the lock is its own", func() bool {
 			doc, err := a.Locks(t.Context(), "/f")
-			return err == nil && len(doc.Files[0].Held) == 1 && doc.Files[0].Held[0] == of(a)
+			return err == nil && len(doc.Files[0].Held) == 1 && doc.Files[0].Held[0] == lockOf(a)
 		})
 	})
 }
 
-// lists checks what a peer lists of a path.
-func (l *live) lists(path string, want admin.LockedFile) {
-	l.t.Helper()
-	doc, err := l.Locks(l.t.Context(), path)
+// requireLockListing checks what a peer lists of a path.
+func (peer *testPeer) requireLockListing(path string, want admin.LockedFile) {
+	peer.t.Helper()
+	doc, err := peer.Locks(peer.t.Context(), path)
 	if err != nil || len(doc.Files) != 1 {
-		l.t.Fatalf("%+v, %v", doc, err)
+		peer.t.Fatalf("%+v, %v", doc, err)
 	}
 	got := doc.Files[0]
 	if got.Path != want.Path || got.Ino != want.Ino || len(got.Held) != 1 || len(got.Waiting) != 1 ||
 		got.Held[0] != want.Held[0] || got.Waiting[0] != want.Waiting[0] {
-		l.t.Fatalf("%+v, want %+v", got, want)
+		peer.t.Fatalf("%+v, want %+v", got, want)
 	}
 }

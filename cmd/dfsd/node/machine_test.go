@@ -17,40 +17,40 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// hosts has the *memnet.Host of each test that runs on a fake clock.
-var hosts sync.Map
+// hostsByTest has the *memnet.Host of each test that runs on a fake clock.
+var hostsByTest sync.Map
 
-// sockets has the address in memory that replaces the sidecar's socket, by data directory.
-var sockets sync.Map
+// socketsByDataDir has the address in memory that replaces the sidecar's socket, by data directory.
+var socketsByDataDir sync.Map
 
-// onFakeClock runs a test beside others. Its peers share one machine in memory, and their timers take no real time.
-func onFakeClock(t *testing.T, test func(*testing.T)) { onFakeClockFor(t, clocktest.Limit, test) }
+// runOnFakeClock runs a test beside others. Its peers share one machine in memory, and their timers take no real time.
+func runOnFakeClock(t *testing.T, test func(*testing.T)) { runOnFakeClockFor(t, clocktest.Limit, test) }
 
-func onFakeClockFor(t *testing.T, limit time.Duration, test func(*testing.T)) {
+func runOnFakeClockFor(t *testing.T, limit time.Duration, test func(*testing.T)) {
 	t.Parallel()
 	clocktest.RunFor(t, limit, func(t *testing.T) {
-		hosts.Store(t, new(memnet.Network).Add(memnet.Link{Delay: 50 * time.Microsecond}))
+		hostsByTest.Store(t, new(memnet.Network).Add(memnet.Link{Delay: 50 * time.Microsecond}))
 		t.Cleanup(func() {
-			hosts.Delete(t)
+			hostsByTest.Delete(t)
 			time.Sleep(time.Hour) // the last goroutines of gossip end by timers
 		})
 		test(t)
 	})
 }
 
-// config returns the configuration of a peer with a port of its own, on the test's machine.
-func config(t testing.TB, data string, change ...func(*Config)) Config {
+// newConfig returns the configuration of a peer with a port of its own, on the test's machine.
+func newConfig(t testing.TB, data string, change ...func(*Config)) Config {
 	cfg := Config{Data: data, Capacity: 1 << 30}
 	if !testenv.All() {
 		cfg.LogKeep = 100_000 // the log then has small files, which take less time to create and to verify
 	}
 
-	if found, fake := hosts.Load(t); fake {
+	if found, fake := hostsByTest.Load(t); fake {
 		host := found.(*memnet.Host)
 		cfg.Listen = host.FreeAddr()
 		cfg.NoBeacon = true
 		local := host.FreeAddr()
-		sockets.Store(data, local)
+		socketsByDataDir.Store(data, local)
 		cfg.Machine = &HostEnvironment{
 			ID: "test", Network: host, Now: time.Now,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
@@ -67,17 +67,17 @@ func config(t testing.TB, data string, change ...func(*Config)) Config {
 	return cfg
 }
 
-// samePort gives a peer the address that l had.
-func (l *live) samePort(c *Config) { c.Listen = l.cfg.Listen }
+// withSamePort gives a peer the address that l had.
+func (peer *testPeer) withSamePort(c *Config) { c.Listen = peer.cfg.Listen }
 
 // dialPlane returns a link to the peer, as its sidecar has.
-func (l *live) dialPlane() *link.Remote {
-	at, fake := sockets.Load(l.data)
+func (peer *testPeer) dialPlane() *link.Remote {
+	at, fake := socketsByDataDir.Load(peer.dataDir)
 	if !fake {
-		return link.Dial(l.data)
+		return link.Dial(peer.dataDir)
 	}
 	synctest.Wait() // until the peer listens
 	return link.DialWith(func(ctx context.Context) (net.Conn, error) {
-		return l.cfg.Machine.Network.Dial(ctx, at.(string))
+		return peer.cfg.Machine.Network.Dial(ctx, at.(string))
 	})
 }

@@ -15,13 +15,13 @@ import (
 )
 
 func TestAPeerInMaintenanceGetsNoNewExtents(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
-		c := up(t, filepath.Join(dir, "c"), a.token())
-		a.until("all are there", a.healthy)
-		c.until("all are there", c.healthy)
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		c := startPeer(t, filepath.Join(dir, "c"), a.withNewToken())
+		a.waitUntil("all are there", a.isHealthy)
+		c.waitUntil("all are there", c.isHealthy)
 		maintain := func(last time.Duration) {
 			_, err := c.MaintainPeer(t.Context(), admin.Maintenance{Peer: "c", For: last})
 			must(t, err)
@@ -29,12 +29,12 @@ func TestAPeerInMaintenanceGetsNoNewExtents(t *testing.T) {
 
 		maintain(time.Hour)
 		for i := range 10 { // the writer would otherwise keep a copy of each
-			c.write(fmt.Sprint("during", i), content(8))
+			c.writeFile(fmt.Sprint("during", i), testBlocks(8))
 		}
 		if live := c.upkeep.Blocks.Usage().Live; live > 0 {
 			t.Errorf("it has got %d bytes", live)
 		}
-		b.until("it has a file", func() bool { return b.holds("/during9", content(8)) })
+		b.waitUntil("it has a file", func() bool { return b.storesFile("/during9", testBlocks(8)) })
 
 		stripe := placement.Layout{Data: 2, Parity: 1}
 		_, err := striping.PickPeers(c.pool.Policy(stripe, nil), c.pool.View(), stripe, 1)

@@ -14,61 +14,61 @@ import (
 	"dfs/net/fault"
 )
 
-func noStore(c *Config) { c.NoStore = true }
+func withNoStore(c *Config) { c.NoStore = true }
 
-func (l *live) status() admin.Status {
-	l.t.Helper()
-	s, err := l.Status(l.t.Context())
+func (peer *testPeer) mustStatus() admin.Status {
+	peer.t.Helper()
+	s, err := peer.Status(peer.t.Context())
 	if err != nil {
-		l.t.Fatal(err)
+		peer.t.Fatal(err)
 	}
 	return s
 }
 
-func (l *live) votesAlone() bool {
-	st := l.store.Group.Status()
-	return st.Leading && !st.Joint && slices.Equal(st.Voters, []cluster.PeerID{l.id.ID()})
+func (peer *testPeer) isSoleVoter() bool {
+	st := peer.store.Group.Status()
+	return st.Leading && !st.Joint && slices.Equal(st.Voters, []cluster.PeerID{peer.id.ID()})
 }
 
 // The first peer has the only copy and the only vote when it is told to store nothing.
 func TestAPeerThatStoresNothing(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		laptop := up(t, filepath.Join(dir, "laptop"), impatient)
-		laptop.write("old", content(7))
+		laptop := startPeer(t, filepath.Join(dir, "laptop"), withShortGrace)
+		laptop.writeFile("old", testBlocks(7))
 		laptop.stop()
 
-		laptop = up(t, laptop.data, impatient, noStore)
-		if s := laptop.status().Cluster; s.Health != admin.Degraded || !strings.Contains(s.Reason, "--no-store") {
+		laptop = startPeer(t, laptop.dataDir, withShortGrace, withNoStore)
+		if s := laptop.mustStatus().Cluster; s.Health != admin.Degraded || !strings.Contains(s.Reason, "--no-store") {
 			t.Errorf("without a peer that stores: %+v", s)
 		}
-		if _, err := laptop.pool.Write(t.Context(), content(7), blockstore.ExtentOwner{},
+		if _, err := laptop.pool.Write(t.Context(), testBlocks(7), blockstore.ExtentOwner{},
 			placement.Layout{}); !errors.Is(err,
 			fault.NoSpace) {
 			t.Errorf("a write without a peer that stores: %v", err)
 		}
 
-		server := up(t, filepath.Join(dir, "server"), laptop.token(), impatient)
-		laptop.until("it is empty", func() bool { return !laptop.holds("/old", content(7)) })
-		server.until("it has the file and the vote", func() bool {
-			return server.holds("/old", content(7)) && server.votesAlone() && server.healthy()
+		server := startPeer(t, filepath.Join(dir, "server"), laptop.withNewToken(), withShortGrace)
+		laptop.waitUntil("it is empty", func() bool { return !laptop.storesFile("/old", testBlocks(7)) })
+		server.waitUntil("it has the file and the vote", func() bool {
+			return server.storesFile("/old", testBlocks(7)) && server.isSoleVoter() && server.isHealthy()
 		})
 		if _, err := server.DrainPeer(t.Context(), admin.Drain{Peer: "laptop", Undo: true}); !errors.Is(err,
 			fault.Refused) {
 			t.Errorf("undrain: %v", err)
 		}
 
-		laptop.until("it knows the server", laptop.healthy)
-		laptop.write("new", content(7))
-		server.until("it has the new file", func() bool { return server.holds("/new", content(7)) })
-		if laptop.holds("/new", content(7)) {
+		laptop.waitUntil("it knows the server", laptop.isHealthy)
+		laptop.writeFile("new", testBlocks(7))
+		server.waitUntil("it has the new file", func() bool { return server.storesFile("/new", testBlocks(7)) })
+		if laptop.storesFile("/new", testBlocks(7)) {
 			t.Error("it got a new copy")
 		}
 
 		laptop.stop()
-		server.until("it is declared dead", func() bool { return server.stateOf(laptop) == cluster.Dead })
-		server.write("alone", content(7))
-		if s := server.status().Cluster; s.Health != admin.Healthy || s.Copies != 1 || s.VotersTarget != 1 ||
+		server.waitUntil("it is declared dead", func() bool { return server.stateOf(laptop) == cluster.Dead })
+		server.writeFile("alone", testBlocks(7))
+		if s := server.mustStatus().Cluster; s.Health != admin.Healthy || s.Copies != 1 || s.VotersTarget != 1 ||
 			strings.Contains(s.NextFailure, " too") {
 			t.Errorf("while it is away: %+v", s)
 		}
@@ -85,28 +85,28 @@ func TestAPeerThatStoresNothing(t *testing.T) {
 			}
 		}
 
-		laptop = up(t, laptop.data, impatient)
+		laptop = startPeer(t, laptop.dataDir, withShortGrace)
 		for _, name := range []string{"/old", "/new", "/alone"} {
-			laptop.until("it stores "+name+" again", func() bool { return laptop.holds(name, content(7)) })
+			laptop.waitUntil("it stores "+name+" again", func() bool { return laptop.storesFile(name, testBlocks(7)) })
 		}
-		server.until("it wants two copies",
-			func() bool { return server.healthy() && server.status().Cluster.Copies == 2 })
+		server.waitUntil("it wants two copies",
+			func() bool { return server.isHealthy() && server.mustStatus().Cluster.Copies == 2 })
 	})
 }
 
 // Three admins usually have three votes. With two laptops the server has the only one, so nobody could admit it again.
 func TestAServerWithTwoLaptopsReplacesItsDamagedLog(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		server := up(t, filepath.Join(dir, "server"))
+		server := startPeer(t, filepath.Join(dir, "server"))
 		for _, name := range []string{"a", "b"} {
-			up(t, filepath.Join(dir, name), server.token(), noStore).stop()
+			startPeer(t, filepath.Join(dir, name), server.withNewToken(), withNoStore).stop()
 		}
-		server.write("f", content(1))
+		server.writeFile("f", testBlocks(1))
 
 		server.stop()
-		flip(t, server.data, "log/*.log")
-		if !up(t, server.data).holds("/f", content(1)) {
+		flipBit(t, server.dataDir, "log/*.log")
+		if !startPeer(t, server.dataDir).storesFile("/f", testBlocks(1)) {
 			t.Error("the file is lost")
 		}
 	})

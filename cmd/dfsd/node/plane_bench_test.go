@@ -14,20 +14,20 @@ import (
 // Operations a second of the control plane on three peers of one machine, each client on the next peer's socket.
 func BenchmarkPlane(b *testing.B) {
 	dir := b.TempDir()
-	first := up(b, filepath.Join(dir, "a"))
-	all := []*live{first}
+	first := startPeer(b, filepath.Join(dir, "a"))
+	all := []*testPeer{first}
 	for _, name := range []string{"b", "c"} {
-		all = append(all, up(b, filepath.Join(dir, name), first.token()))
+		all = append(all, startPeer(b, filepath.Join(dir, name), first.withNewToken()))
 	}
-	first.until("three vote", func() bool { return first.voters() == 3 })
+	first.waitUntil("three vote", func() bool { return first.voterCount() == 3 })
 
 	var logs []link.Daemon
 	var sessions []uint64
 	for _, l := range all {
-		logs = append(logs, l.plane())
-		sessions = append(sessions, l.planeOp(&plane.Open{TTL: int64(time.Hour)}).ID)
+		logs = append(logs, l.connectPlane())
+		sessions = append(sessions, l.proposePlaneOp(&plane.Open{TTL: int64(time.Hour)}).ID)
 	}
-	first.planeOp(&plane.CreateSemaphore{Name: "s", Permits: 1000})
+	first.proposePlaneOp(&plane.CreateSemaphore{Name: "s", Permits: 1000})
 
 	run := func(name string, clients int, op func(n, i int) error) {
 		b.Run(fmt.Sprintf("%s/clients=%d", name, clients), func(b *testing.B) {
@@ -48,7 +48,7 @@ func BenchmarkPlane(b *testing.B) {
 
 	for _, clients := range []int{2, 64} {
 		run("set", clients, func(n, i int) error {
-			_, err := logs[n%3].Propose(b.Context(), setKey(fmt.Sprint("k", n, i%100), "value"))
+			_, err := logs[n%3].Propose(b.Context(), setKeyOp(fmt.Sprint("k", n, i%100), "value"))
 			return err
 		})
 		run("get", clients, func(n, i int) error {

@@ -15,39 +15,39 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// plane returns the sidecar's connection to the peer, once it works.
-func (l *live) plane() *link.Remote {
-	l.t.Helper()
-	c := l.dialPlane()
-	l.until("its plane answers", func() bool {
-		_, _, err := c.Ask(l.t.Context(), plane.Ask{What: plane.AskEntry, Name: "is it there"}, false)
+// connectPlane returns the sidecar's connection to the peer, once it works.
+func (peer *testPeer) connectPlane() *link.Remote {
+	peer.t.Helper()
+	c := peer.dialPlane()
+	peer.waitUntil("its plane answers", func() bool {
+		_, _, err := c.Ask(peer.t.Context(), plane.Ask{What: plane.AskEntry, Name: "is it there"}, false)
 		return !errors.Is(err, fault.Unreachable)
 	})
 	return c
 }
 
-// planeOp proposes an op as the sidecar does.
-func (l *live) planeOp(op plane.Op) plane.Result {
-	l.t.Helper()
-	r, err := l.plane().Propose(l.t.Context(), op)
+// proposePlaneOp proposes an op as the sidecar does.
+func (peer *testPeer) proposePlaneOp(op plane.Op) plane.Result {
+	peer.t.Helper()
+	r, err := peer.connectPlane().Propose(peer.t.Context(), op)
 	if err != nil {
-		l.t.Fatalf("%T: %v", op, err)
+		peer.t.Fatalf("%T: %v", op, err)
 	}
 	return r
 }
 
-func setKey(k, v string) *plane.Commit {
+func setKeyOp(k, v string) *plane.Commit {
 	return &plane.Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: k, Value: []byte(v)}}}}
 }
 
 // All sidecars see a change at once. Only the peer itself sees its own memory.
 func TestThePlaneOfTwoPeers(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
-		toA := a.plane()
-		toB := b.plane()
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		toA := a.connectPlane()
+		toB := b.connectPlane()
 		ctx := t.Context()
 
 		for i := range 20 {
@@ -58,7 +58,7 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 				at = toA
 			}
 			want := string(rune('a' + i))
-			from.planeOp(setKey("k", want))
+			from.proposePlaneOp(setKeyOp("k", want))
 			if r, _, err := at.Ask(ctx, plane.Ask{What: plane.AskEntry, Name: "k"}, true); err != nil ||
 				string(r.Entries[0].Value) != want {
 				t.Fatalf("%+v %v", r, err)
@@ -70,7 +70,7 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 			t.Fatal(age, err)
 		}
 
-		if _, err := toA.ProposeAt(ctx, "b", setKey("own", "b's")); err != nil {
+		if _, err := toA.ProposeAt(ctx, "b", setKeyOp("own", "b's")); err != nil {
 			t.Fatal(err)
 		}
 		if r, err := toB.AskAt(ctx, "", plane.Ask{What: plane.AskEntry, Name: "own"}); err != nil ||
@@ -86,8 +86,8 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 		}
 
 		// A session that is not renewed ends, and its followers learn of that.
-		s := b.planeOp(&plane.Open{TTL: int64(time.Second)})
-		b.planeOp(&plane.Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "bound", Lease: s.ID}}}})
+		s := b.proposePlaneOp(&plane.Open{TTL: int64(time.Second)})
+		b.proposePlaneOp(&plane.Commit{Txn: kv.Txn{Then: []kv.Step{{Do: kv.Set, Key: "bound", Lease: s.ID}}}})
 		heard := make(chan struct{}, 100)
 		go toB.Follow(ctx, func([]string) {
 			select {
@@ -112,8 +112,8 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 
 		// A restart loses only a peer's own memory.
 		b.stop()
-		b = up(t, b.data)
-		if r, _, err := b.plane().Ask(ctx, plane.Ask{What: plane.AskEntry, Name: "k"}, true); err != nil ||
+		b = startPeer(t, b.dataDir)
+		if r, _, err := b.connectPlane().Ask(ctx, plane.Ask{What: plane.AskEntry, Name: "k"}, true); err != nil ||
 			string(r.Entries[0].Value) != "t" {
 			t.Fatal(err)
 		}
@@ -122,16 +122,16 @@ func TestThePlaneOfTwoPeers(t *testing.T) {
 
 // The hint for a task's input names the peers that have it. For a directory it includes the contents.
 func TestInputHint(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
-		b.writeAlone("one")
-		b.writeAlone("two")
-		a.writeAlone("three")
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		b.writeSingleCopy("one")
+		b.writeSingleCopy("two")
+		a.writeSingleCopy("three")
 
 		near := func(path string) []plane.PeerBlocks {
-			r, _, err := a.plane().Ask(t.Context(), plane.Ask{What: plane.AskInput, Name: path}, true)
+			r, _, err := a.connectPlane().Ask(t.Context(), plane.Ask{What: plane.AskInput, Name: path}, true)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -146,7 +146,7 @@ func TestInputHint(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 
-		_, _, err := a.plane().Ask(t.Context(), plane.Ask{What: plane.AskInput, Name: "/none"}, true)
+		_, _, err := a.connectPlane().Ask(t.Context(), plane.Ask{What: plane.AskInput, Name: "/none"}, true)
 		if !errors.Is(err, fault.NotExist) {
 			t.Error(err)
 		}
@@ -155,11 +155,11 @@ func TestInputHint(t *testing.T) {
 
 // A cycle through a semaphore and a file lock is a deadlock.
 func TestDeadlocksThroughFileLocks(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a := up(t, filepath.Join(t.TempDir(), "a"))
-		ino := a.write("f", content(1))
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
+		ino := a.writeFile("f", testBlocks(1))
 
-		locks := func(pid uint32, wait bool) {
+		takeLock := func(pid uint32, wait bool) {
 			t.Helper()
 			l := lock.Lock{Owner: lock.Owner{ID: uint64(pid)}, PID: pid, Write: true, End: 10}
 			if r, err := a.store.Apply(t.Context(),
@@ -168,27 +168,27 @@ func TestDeadlocksThroughFileLocks(t *testing.T) {
 			}
 		}
 
-		a.planeOp(&plane.CreateSemaphore{Name: "s", Permits: 1})
-		one := a.planeOp(&plane.Open{TTL: int64(time.Hour), Owner: "a/100"})
-		two := a.planeOp(&plane.Open{TTL: int64(time.Hour), Owner: "a/200"})
+		a.proposePlaneOp(&plane.CreateSemaphore{Name: "s", Permits: 1})
+		one := a.proposePlaneOp(&plane.Open{TTL: int64(time.Hour), Owner: "a/100"})
+		two := a.proposePlaneOp(&plane.Open{TTL: int64(time.Hour), Owner: "a/200"})
 
 		check := func() plane.Deadlock {
 			t.Helper()
-			r, _, err := a.plane().Ask(t.Context(), plane.Ask{What: plane.AskGraph}, true)
+			r, _, err := a.connectPlane().Ask(t.Context(), plane.Ask{What: plane.AskGraph}, true)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return r.Graph().Check()
 		}
 
-		locks(100, false)
-		a.planeOp(&plane.Wait{Name: "s", Session: two.ID, Ask: 1, Permits: 1})
-		locks(200, true)
+		takeLock(100, false)
+		a.proposePlaneOp(&plane.Wait{Name: "s", Session: two.ID, Ask: 1, Permits: 1})
+		takeLock(200, true)
 		if d := check(); len(d.Deadlocked) != 0 {
 			t.Fatalf("%+v", d)
 		}
 
-		a.planeOp(&plane.Wait{Name: "s", Session: one.ID, Ask: 1, Permits: 1})
+		a.proposePlaneOp(&plane.Wait{Name: "s", Session: one.ID, Ask: 1, Permits: 1})
 		d := check()
 		slices.Sort(d.Deadlocked)
 		if !slices.Equal(d.Deadlocked, []string{"a/100", "a/200"}) || len(d.Victims) != 1 {

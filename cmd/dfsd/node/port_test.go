@@ -13,9 +13,9 @@ import (
 // A peer holds its port while it joins. Otherwise it could become a member that cannot listen at its address.
 func TestThePortIsHeldDuringAJoin(t *testing.T) {
 	t.Parallel()
-	a := up(t, filepath.Join(t.TempDir(), "a"))
+	a := startPeer(t, filepath.Join(t.TempDir(), "a"))
 	cfg := Config{Listen: porttest.Reserve(t)}
-	a.token()(&cfg)
+	a.withNewToken()(&cfg)
 
 	token, err := identity.ParseToken(cfg.Token)
 	must(t, err)
@@ -46,7 +46,7 @@ func TestThePortIsHeldDuringAJoin(t *testing.T) {
 		}
 	}()
 
-	up(t, filepath.Join(t.TempDir(), "b"), func(c *Config) { c.Listen, c.Token = cfg.Listen, token.Text() })
+	startPeer(t, filepath.Join(t.TempDir(), "b"), func(c *Config) { c.Listen, c.Token = cfg.Listen, token.Text() })
 	for len(free) > 0 {
 		t.Errorf("another program could take the port for %s", <-free)
 	}

@@ -9,9 +9,9 @@ import (
 )
 
 func TestAPeerPullsACopyFromAnother(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a, b, c := three(t)
-		data := content(1024)
+	runOnFakeClock(t, func(t *testing.T) {
+		a, b, c := startThreePeers(t)
+		data := testBlocks(1024)
 		note := blockstore.ExtentOwner{Ino: 7, Off: 512, Session: a.session.ID.Load(), Time: 9}
 		pieces, err := b.pool.Write(t.Context(), data, note, placement.Layout{Copies: 1, Policy: placement.LocalFirst})
 		must(t, err)

@@ -17,28 +17,28 @@ import (
 // that of a peer that lost its log.
 func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
-		a, _, c := three(t)
+	runOnFakeClock(t, func(t *testing.T) {
+		a, _, c := startThreePeers(t)
 		c.stop()
 		backup := t.TempDir()
 		parts := []string{"log", "state"}
 		for _, part := range parts {
-			must(t, os.CopyFS(filepath.Join(backup, part), os.DirFS(filepath.Join(c.data, part))))
+			must(t, os.CopyFS(filepath.Join(backup, part), os.DirFS(filepath.Join(c.dataDir, part))))
 		}
 
-		c = up(t, c.data)
-		a.write("f", content(3))
-		c.until("it has what is new", func() bool {
+		c = startPeer(t, c.dataDir)
+		a.writeFile("f", testBlocks(3))
+		c.waitUntil("it has what is new", func() bool {
 			return c.store.Group.Status().Applied >= a.store.Group.Status().Commit
 		})
 
 		c.stop()
 		for _, part := range parts {
-			must(t, os.RemoveAll(filepath.Join(c.data, part)))
-			must(t, os.Rename(filepath.Join(backup, part), filepath.Join(c.data, part)))
+			must(t, os.RemoveAll(filepath.Join(c.dataDir, part)))
+			must(t, os.Rename(filepath.Join(backup, part), filepath.Join(c.dataDir, part)))
 		}
 
-		n, err := Open(t.Context(), config(t, c.data, c.samePort))
+		n, err := Open(t.Context(), newConfig(t, c.dataDir, c.withSamePort))
 		must(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -46,12 +46,12 @@ func TestPeerThatWasSetBackIsReadmitted(t *testing.T) {
 			t.Fatalf("it ended with %v", err)
 		}
 
-		c = up(t, c.data)
-		c.until("it has what is new again", func() bool {
+		c = startPeer(t, c.dataDir)
+		c.waitUntil("it has what is new again", func() bool {
 			return c.WithInode(t.Context(), "/f", func(*meta.MaintenanceQueryView, meta.Inode) error {
 				return nil
 			}) == nil
 		})
-		a.until("all vote again", func() bool { return a.healthy() && a.voters() == 3 })
+		a.waitUntil("all vote again", func() bool { return a.isHealthy() && a.voterCount() == 3 })
 	})
 }

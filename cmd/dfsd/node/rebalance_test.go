@@ -15,30 +15,30 @@ import (
 // A peer that joins gets its share by itself, unless somebody has stopped that; all stays readable.
 func TestANewPeerGetsItsShareByItself(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		small := func(c *Config) {
+		withSmallStore := func(c *Config) {
 			c.Capacity = 16 << 20
 			c.BalanceAfter = time.Second
 		}
-		a := up(t, filepath.Join(dir, "a"), small)
-		b := up(t, filepath.Join(dir, "b"), a.token(), small)
-		a.until("all is well", a.healthy)
+		a := startPeer(t, filepath.Join(dir, "a"), withSmallStore)
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken(), withSmallStore)
+		a.waitUntil("all is well", a.isHealthy)
 
 		var names []string
 		for i := range 40 {
 			names = append(names, fmt.Sprint("f", i))
-			a.write(names[i], content(256))
+			a.writeFile(names[i], testBlocks(256))
 		}
 
 		if r, err := b.Rebalance(t.Context(), admin.RebalanceStop); err != nil || r.State != admin.BalancingStopped {
 			t.Fatalf("%+v, %v", r, err)
 		}
 
-		c := up(t, filepath.Join(dir, "c"), a.token(), small)
-		a.until("all is well", a.healthy)
+		c := startPeer(t, filepath.Join(dir, "c"), a.withNewToken(), withSmallStore)
+		a.waitUntil("all is well", a.isHealthy)
 		var plan admin.Rebalance
-		c.until("it is to get data", func() bool {
+		c.waitUntil("it is to get data", func() bool {
 			r, err := c.Rebalance(t.Context(), admin.RebalancePlan)
 			must(t, err)
 			plan = r
@@ -62,13 +62,13 @@ func TestANewPeerGetsItsShareByItself(t *testing.T) {
 		if err != nil || r.State != admin.BalancingRuns {
 			t.Fatalf("%+v, %v", r, err)
 		}
-		b.until("it has ended", func() bool {
+		b.waitUntil("it has ended", func() bool {
 			s, err := b.Status(t.Context())
 			must(t, err)
 			return s.Rebalance.Ended != nil && s.Rebalance.State == admin.BalancingIdle
 		})
 
-		b.until("the copies that were moved are freed", func() bool {
+		b.waitUntil("the copies that were moved are freed", func() bool {
 			r, err = b.Rebalance(t.Context(), admin.RebalanceStatus)
 			return err == nil && r.ApartPercent <= 4
 		})
@@ -77,10 +77,10 @@ func TestANewPeerGetsItsShareByItself(t *testing.T) {
 		}
 
 		for _, name := range names {
-			b.until(name+" has two copies", func() bool { // the last ones that were moved may not be freed yet
+			b.waitUntil(name+" has two copies", func() bool { // the last ones that were moved may not be freed yet
 				copies := 0
-				for _, x := range []*live{a, b, c} {
-					if x.holds("/"+name, content(256)) {
+				for _, x := range []*testPeer{a, b, c} {
+					if x.storesFile("/"+name, testBlocks(256)) {
 						copies++
 					}
 				}
@@ -95,8 +95,8 @@ func TestANewPeerGetsItsShareByItself(t *testing.T) {
 			t.Errorf("an unknown verb: %v", err)
 		}
 
-		d := up(t, filepath.Join(dir, "d"), a.token(), small)
-		d.until("it is not empty, and nobody has started anything", func() bool {
+		d := startPeer(t, filepath.Join(dir, "d"), a.withNewToken(), withSmallStore)
+		d.waitUntil("it is not empty, and nobody has started anything", func() bool {
 			r, err := d.Rebalance(t.Context(), admin.RebalanceStatus)
 			return err == nil && r.Ended != nil && r.ApartPercent < 4
 		})

@@ -20,30 +20,31 @@ import (
 	"dfs/net/testenv"
 )
 
-func shortLog(c *Config) { c.LogKeep = 5 }
+func withShortLog(c *Config) { c.LogKeep = 5 }
 
-// cutLog fills the log until it has lost its beginning. The checkpoint must never fall behind that.
-func (l *live) cutLog() {
-	l.t.Helper()
+// fillLogUntilCompacted fills the log until it has lost its beginning. The checkpoint must never fall behind that.
+func (peer *testPeer) fillLogUntilCompacted() {
+	peer.t.Helper()
 	for range 60 {
-		_, err := l.store.Apply(l.t.Context(),
+		_, err := peer.store.Apply(peer.t.Context(),
 			meta.SetXattr{Ino: meta.Root, Name: "user.fill", Value: bytes.Repeat([]byte{1}, 10_000)})
 		if err != nil {
-			l.t.Fatal(err)
+			peer.t.Fatal(err)
 		}
 	}
-	l.until("the log is cut", func() bool { return l.store.Group.Status().First > 1 })
-	if first, at := l.store.Group.Status().First, l.upkeep.Checkpoints.Index(); first > at+1 {
-		l.t.Fatalf("the log begins at %d, and the checkpoint is of %d", first, at)
+	peer.waitUntil("the log is cut", func() bool { return peer.store.Group.Status().First > 1 })
+	if first, at := peer.store.Group.Status().First, peer.upkeep.Checkpoints.Index(); first > at+1 {
+		peer.t.Fatalf("the log begins at %d, and the checkpoint is of %d", first, at)
 	}
 }
 
-func (l *live) has(path string) bool {
-	return l.WithInode(l.t.Context(), path, func(*meta.MaintenanceQueryView, meta.Inode) error { return nil }) == nil
+func (peer *testPeer) pathExists(path string) bool {
+	return peer.WithInode(peer.t.Context(), path,
+		func(*meta.MaintenanceQueryView, meta.Inode) error { return nil }) == nil
 }
 
-// flip inverts a bit of the first file in data that matches.
-func flip(t *testing.T, data, pattern string) {
+// flipBit inverts a bit of the first file in data that matches.
+func flipBit(t *testing.T, data, pattern string) {
 	t.Helper()
 	paths, _ := filepath.Glob(filepath.Join(data, pattern))
 	if len(paths) == 0 {
@@ -53,7 +54,7 @@ func flip(t *testing.T, data, pattern string) {
 	must(t, err)
 
 	at := 100
-	if pattern == tables { // damage to a compressed run of zeros may leave it the same, so take the index
+	if pattern == stateTablesGlob { // damage to a compressed run of zeros may leave it the same, so take the index
 		at = len(b) - 40
 	}
 	b[at] ^= 1
@@ -78,31 +79,31 @@ func metadataFiles(t *testing.T, data string) map[string]string {
 	return all
 }
 
-const tables = "state/0*/*.sst"
+const stateTablesGlob = "state/0*/*.sst"
 
 // A single peer loses nothing by damage to one copy of its metadata. With damage to both it refuses to start, says what
 // to do, and leaves everything in place.
 func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		data := t.TempDir()
-		a := up(t, data, shortLog)
-		a.cutLog()
+		a := startPeer(t, data, withShortLog)
+		a.fillLogUntilCompacted()
 
-		for i, harm := range []func(){
-			func() { flip(t, data, tables) },
+		for i, damage := range []func(){
+			func() { flipBit(t, data, stateTablesGlob) },
 			func() { must(t, os.RemoveAll(filepath.Join(data, "state"))) },
-			func() { flip(t, data, "checkpoint/state") },
-			func() { flip(t, data, "log/*.log") },
-			func() { flip(t, data, tables) },
+			func() { flipBit(t, data, "checkpoint/state") },
+			func() { flipBit(t, data, "log/*.log") },
+			func() { flipBit(t, data, stateTablesGlob) },
 		} {
-			a.write(fmt.Sprint(i), content(i+1))
+			a.writeFile(fmt.Sprint(i), testBlocks(i+1))
 			a.stop()
-			harm()
-			a = up(t, data, shortLog)
+			damage()
+			a = startPeer(t, data, withShortLog)
 
 			for j := range i + 1 {
-				if !a.holds(fmt.Sprint("/", j), content(j+1)) {
+				if !a.storesFile(fmt.Sprint("/", j), testBlocks(j+1)) {
 					t.Fatalf("after harm %d, file %d is lost", i, j)
 				}
 			}
@@ -116,10 +117,10 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 		}
 
 		a.stop()
-		flip(t, data, tables)
-		flip(t, data, "checkpoint/state")
+		flipBit(t, data, stateTablesGlob)
+		flipBit(t, data, "checkpoint/state")
 		before := metadataFiles(t, data)
-		_, err := Open(t.Context(), config(t, data))
+		_, err := Open(t.Context(), newConfig(t, data))
 		if !errors.Is(err, fault.Corrupt) || !strings.Contains(fault.NextStep(err), "dfsd salvage") {
 			t.Fatalf("%v, next %q", err, fault.NextStep(err))
 		}
@@ -128,8 +129,8 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 			t.Fatal("the refusal has changed files")
 		}
 
-		flip(t, data, "checkpoint/state")
-		if !up(t, data).has("/4") {
+		flipBit(t, data, "checkpoint/state")
+		if !startPeer(t, data).pathExists("/4") {
 			t.Fatal("a file is lost")
 		}
 	})
@@ -137,19 +138,19 @@ func TestSinglePeerHasTwoCopiesOfItsMetadata(t *testing.T) {
 
 // After a crash the state is behind the log. Damage to an entry that the state has does not cost the later ones.
 func TestEntriesBehindDamageAreApplied(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		data := t.TempDir()
 		old := filepath.Join(t.TempDir(), "state")
-		up(t, data).stop()
+		startPeer(t, data).stop()
 		must(t, os.CopyFS(old, os.DirFS(filepath.Join(data, "state"))))
 
-		a := up(t, data)
-		a.write("f", content(1))
+		a := startPeer(t, data)
+		a.writeFile("f", testBlocks(1))
 		a.stop()
 
 		must(t, errors.Join(os.RemoveAll(filepath.Join(data, "state")), os.Rename(old, filepath.Join(data, "state"))))
-		flip(t, data, "log/*.log")
-		if !up(t, data).holds("/f", content(1)) {
+		flipBit(t, data, "log/*.log")
+		if !startPeer(t, data).storesFile("/f", testBlocks(1)) {
 			t.Fatal("the file is lost")
 		}
 	})
@@ -159,18 +160,18 @@ func TestEntriesBehindDamageAreApplied(t *testing.T) {
 // has sent a new one.
 func TestPeerWithoutStateSaysWhatItWaitsFor(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
-		a := up(t, t.TempDir(), shortLog)
-		b := up(t, t.TempDir(), shortLog, a.token())
-		b.cutLog()
-		b.write("f", content(1))
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startPeer(t, t.TempDir(), withShortLog)
+		b := startPeer(t, t.TempDir(), withShortLog, a.withNewToken())
+		b.fillLogUntilCompacted()
+		b.writeFile("f", testBlocks(1))
 
 		b.stop()
 		a.stop()
-		flip(t, b.data, tables)
-		flip(t, b.data, "checkpoint/state")
+		flipBit(t, b.dataDir, stateTablesGlob)
+		flipBit(t, b.dataDir, "checkpoint/state")
 
-		n, err := Open(t.Context(), config(t, b.data))
+		n, err := Open(t.Context(), newConfig(t, b.dataDir))
 		must(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan error, 1)
@@ -180,13 +181,13 @@ func TestPeerWithoutStateSaysWhatItWaitsFor(t *testing.T) {
 			must(t, <-ended)
 		}()
 
-		state := filepath.Join(b.data, "state")
+		state := filepath.Join(b.dataDir, "state")
 		if _, why := n.Ready(); !strings.Contains(why, "dfsd salvage") || !disk.HasDamaged(state) {
 			t.Fatalf("it says %q, and has put %v aside", why, disk.QuarantineDirs(state))
 		}
 
-		up(t, a.data, a.samePort)
-		b = &live{Node: n, t: t}
-		b.until("the state is replaced", func() bool { return b.has("/f") && !disk.HasDamaged(state) })
+		startPeer(t, a.dataDir, a.withSamePort)
+		b = &testPeer{Node: n, t: t}
+		b.waitUntil("the state is replaced", func() bool { return b.pathExists("/f") && !disk.HasDamaged(state) })
 	})
 }

@@ -14,30 +14,30 @@ import (
 // A certificate is valid for a year, and a membership for longer. This holds for a running peer, and for one that was
 // off for more than a year.
 func TestCertificatesAreRenewed(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
 
-		must(t, a.id.Renew(a.expired(a)))
-		a.until("it has a new certificate", func() bool { return !a.id.NeedsRenewal() })
-		a.until("the next start has it too", func() bool {
+		must(t, a.id.Renew(a.expiredCertificate(a)))
+		a.waitUntil("it has a new certificate", func() bool { return !a.id.NeedsRenewal() })
+		a.waitUntil("the next start has it too", func() bool {
 			saved, err := identity.Load(a.Node.data.PartPath("identity"), nil)
 			return err == nil && !saved.NeedsRenewal()
 		})
 
 		b.stop()
-		must(t, b.id.Renew(a.expired(b)))
+		must(t, b.id.Renew(a.expiredCertificate(b)))
 		must(t, b.id.Save(b.Node.data.PartPath("identity")))
-		up(t, b.data) // the others let it in
+		startPeer(t, b.dataDir) // the others let it in
 	})
 }
 
-// expired returns a copy of p's certificate that has just expired.
-func (l *live) expired(p *live) (leaf []byte) {
-	l.t.Helper()
-	must(l.t, l.store.ReadFacts(func(v state.View) error {
-		ca, err := member.Authority(l.id, v)
+// expiredCertificate returns a copy of p's certificate that has just expired.
+func (peer *testPeer) expiredCertificate(p *testPeer) (leaf []byte) {
+	peer.t.Helper()
+	must(peer.t, peer.store.ReadFacts(func(v state.View) error {
+		ca, err := member.Authority(peer.id, v)
 		if err != nil {
 			return err
 		}

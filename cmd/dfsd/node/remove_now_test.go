@@ -17,133 +17,134 @@ import (
 )
 
 // loggedState returns the state that the log records for a member.
-func (l *live) loggedState(p *live) cluster.State {
-	l.t.Helper()
-	must(l.t, l.store.Applied.CatchUp(l.t.Context()))
-	m, ok := l.roster.Member(p.id.ID())
+func (peer *testPeer) loggedState(p *testPeer) cluster.State {
+	peer.t.Helper()
+	must(peer.t, peer.store.Applied.CatchUp(peer.t.Context()))
+	m, ok := peer.roster.Member(p.id.ID())
 	if !ok {
-		l.t.Fatalf("%s is no member", p.cfg.Name)
+		peer.t.Fatalf("%s is no member", p.cfg.Name)
 	}
 	return m.State
 }
 
-// refusesNow checks that --now is refused with these words, and that the member keeps its state.
-func (l *live) refusesNow(p *live, words ...string) {
-	l.t.Helper()
-	before := l.loggedState(p)
-	_, err := l.RemovePeer(l.t.Context(), admin.RemoveAsk{Peer: p.cfg.Name, Now: true})
+// requireRemoveNowRefused checks that --now is refused with these words, and that the member keeps its state.
+func (peer *testPeer) requireRemoveNowRefused(p *testPeer, words ...string) {
+	peer.t.Helper()
+	before := peer.loggedState(p)
+	_, err := peer.RemovePeer(peer.t.Context(), admin.RemoveAsk{Peer: p.cfg.Name, Now: true})
 	if !errors.Is(err, fault.Refused) {
-		l.t.Fatalf("got %v, want a refusal", err)
+		peer.t.Fatalf("got %v, want a refusal", err)
 	}
 	for _, word := range append(words, "is still a member") {
 		if text := err.Error() + "\n" + fault.NextStep(err); !strings.Contains(text, word) {
-			l.t.Errorf("%q lacks %q", text, word)
+			peer.t.Errorf("%q lacks %q", text, word)
 		}
 	}
-	if after := l.loggedState(p); after != before {
-		l.t.Errorf("the refusal has changed the state from %v to %v", before, after)
+	if after := peer.loggedState(p); after != before {
+		peer.t.Errorf("the refusal has changed the state from %v to %v", before, after)
 	}
 }
 
-// removesNow checks what holds at the moment when --now returns.
-func (l *live) removesNow(p *live, forceLost bool) admin.Removal {
-	l.t.Helper()
-	r, err := l.RemovePeer(l.t.Context(), admin.RemoveAsk{Peer: p.cfg.Name, Now: true, ForceLost: forceLost})
+// mustRemoveNow checks what holds at the moment when --now returns.
+func (peer *testPeer) mustRemoveNow(p *testPeer, forceLost bool) admin.Removal {
+	peer.t.Helper()
+	r, err := peer.RemovePeer(peer.t.Context(), admin.RemoveAsk{Peer: p.cfg.Name, Now: true, ForceLost: forceLost})
 	if err != nil || !r.Removed {
-		l.t.Fatalf("%+v, %v", r, err)
+		peer.t.Fatalf("%+v, %v", r, err)
 	}
-	if l.roster.IsMember(p.id.ID()) {
-		l.t.Error("its connections are still accepted")
+	if peer.roster.IsMember(p.id.ID()) {
+		peer.t.Error("its connections are still accepted")
 	}
-	if s, err := l.Status(l.t.Context()); err != nil || s.Cluster.DataKey != 2 {
-		l.t.Errorf("new data gets key %d, %v", s.Cluster.DataKey, err)
+	if s, err := peer.Status(peer.t.Context()); err != nil || s.Cluster.DataKey != 2 {
+		peer.t.Errorf("new data gets key %d, %v", s.Cluster.DataKey, err)
 	}
-	_ = p.end() // it has learned of its removal
+	_ = p.waitForExit() // it has learned of its removal
 	return r
 }
 
 func TestRemoveNowKeepsLastCopies(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a, _, c := three(t)
-		c.write("safe", content(5))
-		c.writeAlone("precious")
+	runOnFakeClock(t, func(t *testing.T) {
+		a, _, c := startThreePeers(t)
+		c.writeFile("safe", testBlocks(5))
+		c.writeSingleCopy("precious")
 
 		r, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "c", Now: true, DryRun: true})
 		if err != nil || r.Removed || !slices.Equal(r.Files, []string{"/precious"}) {
 			t.Fatalf("%+v, %v", r, err)
 		}
-		a.refusesNow(c, "/precious", "c --yes", "c --now --force-lost")
-		if a.voters() != 3 {
+		a.requireRemoveNowRefused(c, "/precious", "c --yes", "c --now --force-lost")
+		if a.voterCount() != 3 {
 			t.Error("the refusal has moved a vote")
 		}
 
-		if r = a.removesNow(c, true); !slices.Equal(r.Files, []string{"/precious"}) {
+		if r = a.mustRemoveNow(c, true); !slices.Equal(r.Files, []string{"/precious"}) {
 			t.Errorf("lost files: %q", r.Files)
 		}
-		if _, err := Open(t.Context(), config(t, c.data)); !strings.Contains(fault.NextStep(err), "dfsd salvage") {
+		if _, err := Open(t.Context(),
+			newConfig(t, c.dataDir)); !strings.Contains(fault.NextStep(err), "dfsd salvage") {
 			t.Errorf("its next start does not advise keeping the last copies: %v, next %q", err, fault.NextStep(err))
 		}
-		a.until("the rest is whole", func() bool { return a.holds("/safe", content(5)) })
+		a.waitUntil("the rest is whole", func() bool { return a.storesFile("/safe", testBlocks(5)) })
 	})
 }
 
 // The blocks were placed before the mark, and the log names them after it. No other peer can take them.
 func TestRemoveNowSeesALateLastCopy(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
 		must(t, a.ProposeState(t.Context(), a.id.ID(), cluster.Draining))
-		commit := b.placeAlone("late")
+		commit := b.placeSingleCopy("late")
 
 		var writer sync.WaitGroup
 		defer writer.Wait()
 		writer.Go(func() {
-			b.until("it is marked", b.Declared.Load)
+			b.waitUntil("it is marked", b.Declared.Load)
 			clock.Sleep(t.Context(), time.Second)
 			commit()
 		})
 
-		a.refusesNow(b, "/late")
-		b.until("it accepts changes again", func() bool { return b.ReadOnlyErr() == nil })
+		a.requireRemoveNowRefused(b, "/late")
+		b.waitUntil("it accepts changes again", func() bool { return b.ReadOnlyErr() == nil })
 	})
 }
 
 func TestRemoveNowMovesTheOnlyVote(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
-		a.until("all is well", a.healthy)
-		a.write("old", content(5))
-		b.token()
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		a.waitUntil("all is well", a.isHealthy)
+		a.writeFile("old", testBlocks(5))
+		b.withNewToken()
 
-		if r := b.removesNow(a, false); len(r.Tokens) != 1 {
+		if r := b.mustRemoveNow(a, false); len(r.Tokens) != 1 {
 			t.Errorf("valid tokens: %+v", r.Tokens)
 		}
-		b.write("new", content(5))
-		b.until("it has the old file", func() bool { return b.holds("/old", content(5)) })
+		b.writeFile("new", testBlocks(5))
+		b.waitUntil("it has the old file", func() bool { return b.storesFile("/old", testBlocks(5)) })
 	})
 }
 
 // Without c, one of two voters would be away.
 func TestRemoveNowRefusesAVoteThatCannotMove(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a, b, c := three(t)
-		d := up(t, filepath.Join(t.TempDir(), "d"), a.token())
-		a.until("all is well", a.healthy)
-		for _, away := range []*live{b, d} {
+	runOnFakeClock(t, func(t *testing.T) {
+		a, b, c := startThreePeers(t)
+		d := startPeer(t, filepath.Join(t.TempDir(), "d"), a.withNewToken())
+		a.waitUntil("all is well", a.isHealthy)
+		for _, away := range []*testPeer{b, d} {
 			away.stop()
-			a.until("it is seen as dead", a.sees(away, cluster.Dead))
+			a.waitUntil("it is seen as dead", a.seesInState(away, cluster.Dead))
 		}
-		a.refusesNow(c, "vote")
-		a.write("f", content(5))
+		a.requireRemoveNowRefused(c, "vote")
+		a.writeFile("f", testBlocks(5))
 	})
 }
 
 func TestRemoveNowOfAMemberThatTakesItsMarkBack(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a, _, c := three(t)
+	runOnFakeClock(t, func(t *testing.T) {
+		a, _, c := startThreePeers(t)
 		ctx, cancel := context.WithCancel(t.Context())
 
 		var resisting sync.WaitGroup
@@ -154,14 +155,14 @@ func TestRemoveNowOfAMemberThatTakesItsMarkBack(t *testing.T) {
 			}
 		})
 
-		a.removesNow(c, false)
-		a.write("f", content(5))
+		a.mustRemoveNow(c, false)
+		a.writeFile("f", testBlocks(5))
 	})
 }
 
 func TestInterruptedRemoveNowRestoresTheState(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a, _, c := three(t)
+	runOnFakeClock(t, func(t *testing.T) {
+		a, _, c := startThreePeers(t)
 		must(t, a.ProposeState(t.Context(), c.id.ID(), cluster.Draining))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -17,42 +17,42 @@ import (
 	"dfs/net/fault"
 )
 
-// joins lets one more peer in, with a role.
-func (l *live) joins(role string) func(*Config) {
-	l.t.Helper()
-	tok, err := l.CreateToken(l.t.Context(), admin.TokenAsk{Uses: 1, Role: role})
-	must(l.t, err)
+// withRoleToken lets one more peer in, with a role.
+func (peer *testPeer) withRoleToken(role string) func(*Config) {
+	peer.t.Helper()
+	tok, err := peer.CreateToken(peer.t.Context(), admin.TokenAsk{Uses: 1, Role: role})
+	must(peer.t, err)
 	return func(c *Config) { c.Token = tok.Text }
 }
 
 // The log and the other peers decide, not the daemon that asks. So here nothing asks the daemon first.
 func TestRolesOfPeers(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		must(t, a.change(meta.SetAttr{Ino: meta.Root, Mask: meta.SetMode, Mode: 0o777}))
-		b := up(t, filepath.Join(dir, "b"), a.joins("user"))
-		c := up(t, filepath.Join(dir, "c"), a.joins("reader"))
-		a.until("all is well", a.healthy)
-		if a.voters() != 1 {
-			t.Errorf("%d voters, and one admin", a.voters())
+		a := startPeer(t, filepath.Join(dir, "a"))
+		must(t, a.applyOp(meta.SetAttr{Ino: meta.Root, Mask: meta.SetMode, Mode: 0o777}))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withRoleToken("user"))
+		c := startPeer(t, filepath.Join(dir, "c"), a.withRoleToken("reader"))
+		a.waitUntil("all is well", a.isHealthy)
+		if a.voterCount() != 1 {
+			t.Errorf("%d voters, and one admin", a.voterCount())
 		}
 
 		mine := meta.Create{Dir: meta.Root, Type: meta.File, Mode: 0o644, UID: 7, GID: 7}
 		roots := meta.Create{Dir: meta.Root, Name: "root's", Type: meta.File}
 		token := state.CreateJoinToken{}
 
-		deletes := func(l *live) error {
-			if l == a {
+		deletes := func(peer *testPeer) error {
+			if peer == a {
 				return nil // a peer does not call itself
 			}
-			store := remote.New(l.net, a.id.ID(), remote.Options{})
+			store := remote.New(peer.net, a.id.ID(), remote.Options{})
 			return store.Delete(t.Context(), blockstore.Span{Extent: blockstore.ID{1}, Count: 1})
 		}
 
 		const ok = fault.Kind(0)
 		for _, x := range []struct {
-			who                          *live
+			who                          *testPeer
 			mine, roots, token, deleting fault.Kind
 		}{
 			{a, ok, ok, ok, ok},
@@ -66,7 +66,7 @@ func TestRolesOfPeers(t *testing.T) {
 				err  error
 				want fault.Kind
 			}{
-				"a file of a user": {x.who.change(mine), x.mine}, "a file of root": {x.who.change(roots), x.roots},
+				"a file of a user": {x.who.applyOp(mine), x.mine}, "a file of root": {x.who.applyOp(roots), x.roots},
 				"a token": {created, x.token}, "deleting blocks": {deletes(x.who), x.deleting},
 			} {
 				if (got.want == ok && got.err != nil) || (got.want != ok && !errors.Is(got.err, got.want)) {
@@ -80,7 +80,7 @@ func TestRolesOfPeers(t *testing.T) {
 			if _, err := a.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: role}); err != nil {
 				t.Fatal(role, err)
 			}
-			b.until("it is a "+role, func() bool { return b.roster.Role().String() == role })
+			b.waitUntil("it is a "+role, func() bool { return b.roster.Role().String() == role })
 			if err := b.ReadOnlyErr(); errors.Is(err, fault.ReadOnly) != (role == "reader") {
 				t.Errorf("the mount of a %s: %v", role, err)
 			}
@@ -92,16 +92,16 @@ func TestRolesOfPeers(t *testing.T) {
 				t.Fatal(r, err)
 			}
 		}
-		b.until("it alone votes", func() bool {
+		b.waitUntil("it alone votes", func() bool {
 			s := b.store.Group.Status()
 			return s.Leading && slices.Equal(s.Voters, []cluster.PeerID{b.id.ID()})
 		})
 
 		roots.Name = "later"
-		if err := a.change(roots); !errors.Is(err, fault.Permission) {
+		if err := a.applyOp(roots); !errors.Is(err, fault.Permission) {
 			t.Errorf("root of the former admin made a file: %v", err)
 		}
-		must(t, b.change(roots))
+		must(t, b.applyOp(roots))
 
 		if _, err := b.SetRole(t.Context(), admin.PeerRole{Peer: "b", Role: "reader"}); !errors.Is(err, fault.Refused) {
 			t.Errorf("the last admin became a reader: %v", err)
@@ -127,7 +127,7 @@ func TestRolesOfPeers(t *testing.T) {
 		b.RecordLayoutSet(vfs.Caller{}, at.Ino, "copies=1", nil)
 		b.RecordLayoutSet(vfs.Caller{UID: 4242}, at.Ino, "copies=2", nil) // is not recorded
 
-		c.until("it shows who did what", func() bool {
+		c.waitUntil("it shows who did what", func() bool {
 			doc, err := c.Audit(t.Context())
 			has := func(who, what, on string) bool {
 				return slices.ContainsFunc(doc.Acts, func(a admin.Act) bool {
@@ -143,7 +143,7 @@ func TestRolesOfPeers(t *testing.T) {
 	})
 }
 
-func (l *live) change(op meta.Op) error {
-	_, err := l.store.Apply(l.t.Context(), op)
+func (peer *testPeer) applyOp(op meta.Op) error {
+	_, err := peer.store.Apply(peer.t.Context(), op)
 	return err
 }

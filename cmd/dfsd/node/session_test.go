@@ -13,27 +13,27 @@ import (
 
 // A peer was killed while its clock was an hour ahead. It starts again with the right time.
 func TestStartAfterTheClockWentBack(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a := up(t, t.TempDir())
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startPeer(t, t.TempDir())
 		a.started.Store(false) // from now on its chores do not touch sessions
 		ahead := uint64(time.Now().Add(time.Hour).UnixNano())
 		_, err := a.store.Group.RenewSession(t.Context(), statelog.RandomSession(),
 			state.Encode(state.OpenSession{Peer: a.id.ID(), Incarnation: ahead}))
 		must(t, err)
 		a.stop() // it ends the session that it knows, not the newer one
-		up(t, a.data).write("f", content(1))
+		startPeer(t, a.dataDir).writeFile("f", testBlocks(1))
 	})
 }
 
 // Two machines with one identity cannot both stay: the older daemon ends, and says what to do with the copy.
 func TestAPeerIsToldOfItsClone(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
-		a := up(t, t.TempDir())
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startPeer(t, t.TempDir())
 		later := uint64(time.Now().Add(time.Hour).UnixNano())
 		_, err := a.store.Group.RenewSession(t.Context(), statelog.RandomSession(),
 			state.Encode(state.OpenSession{Peer: a.id.ID(), Incarnation: later}))
 		must(t, err)
-		err = a.end()
+		err = a.waitForExit()
 		if !errors.Is(err, fault.Refused) || !strings.Contains(fault.NextStep(err), "dfsd join TOKEN") {
 			t.Errorf("%v; next: %s", err, fault.NextStep(err))
 		}

@@ -14,15 +14,15 @@ import (
 // The hour between two passes of the sweep goes on while the peer is off, and a restart does not shorten it.
 func TestAPeerThatNeverRunsAnHourSweeps(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
-		a := up(t, filepath.Join(t.TempDir(), "a"))
-		a.write("kept", content(3))
-		orphans, _ := a.place("never committed", placement.Layout{})
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startPeer(t, filepath.Join(t.TempDir(), "a"))
+		a.writeFile("kept", testBlocks(3))
+		orphans, _ := a.placeFile("never committed", placement.Layout{})
 
 		for run, want := range []bool{true, true, false} {
 			a.stop()
 			time.Sleep(40 * time.Minute)
-			a = up(t, a.data)
+			a = startPeer(t, a.dataDir)
 			time.Sleep(70 * time.Second)
 			live, _ := a.upkeep.Blocks.Live(t.Context(), orphans[0].Span.Extent)
 			if stored := len(live) > 0; stored != want {
@@ -30,7 +30,7 @@ func TestAPeerThatNeverRunsAnHourSweeps(t *testing.T) {
 			}
 		}
 
-		if !a.holds("/kept", content(3)) {
+		if !a.storesFile("/kept", testBlocks(3)) {
 			t.Error("a file was swept")
 		}
 	})
@@ -40,15 +40,15 @@ func TestOnlyAFullPeerSweepsOutsideItsHours(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	for name, capacity := range map[string]int64{"full": 8 << 20, "roomy": 1 << 30} {
 		t.Run(name, func(t *testing.T) {
-			onFakeClock(t, func(t *testing.T) {
-				a := up(t, filepath.Join(t.TempDir(), "a"), func(c *Config) {
+			runOnFakeClock(t, func(t *testing.T) {
+				a := startPeer(t, filepath.Join(t.TempDir(), "a"), func(c *Config) {
 					c.Capacity = capacity
 					c.SweepEvery = 10 * time.Second
 					c.UpkeepHours = clock.DailyWindow{From: 10 * time.Minute, Length: time.Second}
 				})
 
-				note := blockstore.ExtentOwner{Ino: uint64(a.write("kept", content(3))), Session: 1 << 40}
-				_, err := a.pool.Write(t.Context(), content(12<<10), note, placement.Layout{UnitBlocks: 512})
+				note := blockstore.ExtentOwner{Ino: uint64(a.writeFile("kept", testBlocks(3))), Session: 1 << 40}
+				_, err := a.pool.Write(t.Context(), testBlocks(12<<10), note, placement.Layout{UnitBlocks: 512})
 				must(t, err)
 
 				time.Sleep(time.Minute)

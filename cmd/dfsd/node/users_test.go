@@ -14,11 +14,11 @@ import (
 // Every peer lists the programs that have a file open (none here, because these peers have no mounts). Each peer has
 // one session.
 func TestUsersAndSessions(t *testing.T) {
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		a := up(t, filepath.Join(dir, "a"))
-		b := up(t, filepath.Join(dir, "b"), a.token())
-		ino := a.write("f", make([]byte, 512))
+		a := startPeer(t, filepath.Join(dir, "a"))
+		b := startPeer(t, filepath.Join(dir, "b"), a.withNewToken())
+		ino := a.writeFile("f", make([]byte, 512))
 		if doc, err := a.Users(t.Context(), "/f"); err != nil || doc.Ino != uint64(ino) ||
 			len(doc.Open)+len(doc.Silent) != 0 {
 			t.Errorf("%+v, %v", doc, err)
@@ -48,12 +48,12 @@ func TestUsersAndSessions(t *testing.T) {
 			s.Peer != b.id.ID().String() {
 			t.Errorf("%+v, %v", s, err)
 		}
-		b.until("it has begun another session", func() bool {
+		b.waitUntil("it has begun another session", func() bool {
 			doc, err := a.Sessions(t.Context())
 			return err == nil && len(doc.Sessions) == 2 &&
 				!slices.ContainsFunc(doc.Sessions, func(s admin.Session) bool { return s.ID == old })
 		})
-		b.write("g", make([]byte, 512))
+		b.writeFile("g", make([]byte, 512))
 
 		b.stop()
 		if doc, err := a.Users(t.Context(), "/f"); err != nil ||

@@ -11,25 +11,25 @@ import (
 // Three peers vote before the fourth has joined. Afterwards the drive survives the loss of the house.
 func TestVotersSpreadOverZones(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
-	onFakeClock(t, func(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
-		var all []*live
+		var all []*testPeer
 		join := func(zone string) {
 			change := []func(*Config){func(c *Config) { c.Zone = zone }}
 			if len(all) > 0 {
-				change = append(change, all[0].token())
+				change = append(change, all[0].withNewToken())
 			}
-			all = append(all, up(t, filepath.Join(dir, fmt.Sprint(zone, len(all))), change...))
+			all = append(all, startPeer(t, filepath.Join(dir, fmt.Sprint(zone, len(all))), change...))
 		}
 
 		join("house")
 		join("house")
 		join("garage")
-		all[0].until("three vote", func() bool { return all[0].voters() == 3 })
+		all[0].waitUntil("three vote", func() bool { return all[0].voterCount() == 3 })
 
 		join("office")
 		for _, l := range all[2:] {
-			l.until("each zone has one voter", func() bool {
+			l.waitUntil("each zone has one voter", func() bool {
 				st := l.store.Group.Status()
 				zones := map[string]bool{}
 				for _, id := range st.Voters {
@@ -42,6 +42,6 @@ func TestVotersSpreadOverZones(t *testing.T) {
 
 		all[1].stop()
 		all[0].stop()
-		all[3].write("without the house", content(8))
+		all[3].writeFile("without the house", testBlocks(8))
 	})
 }

@@ -11,12 +11,12 @@ import (
 
 func TestExtensionsNeedTheirLevelAndAnAwakeMachine(t *testing.T) {
 	op := &plane.ExtendAttempts{}
-	old, _ := hostWithSession(t, level.Everyday, 0, "tasks:host-a")
+	old, _ := newBackendWithSession(t, level.Everyday, 0, "tasks:host-a")
 	if err := old.checkExtend(op); !errors.Is(err, fault.Unsupported) {
 		t.Errorf("below the level: %v", err)
 	}
 
-	p, _ := hostWithSession(t, level.WayBack, 0, "tasks:host-a")
+	p, _ := newBackendWithSession(t, level.WayBack, 0, "tasks:host-a")
 	p.asleep.Store(true)
 	if err := p.checkExtend(op); !errors.Is(err, fault.Unsupported) {
 		t.Errorf("before a sleep: %v", err)

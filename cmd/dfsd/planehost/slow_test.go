@@ -14,10 +14,10 @@ import (
 	"dfs/sched/plane"
 )
 
-const doubling = 4 * latency.Usual // the delay that doubles the times of sessions
+const doublingDelay = 4 * latency.Usual // the delay that doubles the times of sessions
 
-// hostWithSession returns a SidecarBackend whose only session was last renewed at time 0.
-func hostWithSession(
+// newBackendWithSession returns a SidecarBackend whose only session was last renewed at time 0.
+func newBackendWithSession(
 	t *testing.T, format uint32, delay time.Duration, home string,
 ) (p *SidecarBackend, session uint64) {
 	l, err := statetest.New(mem.New(), map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}, 1, 1, time.Now)
@@ -51,12 +51,12 @@ func TestOnlySessionsOfSlowMachinesGrow(t *testing.T) {
 		home   string
 		grows  bool
 	}{
-		{level.Homes, doubling, "a", true},
-		{level.Homes - 1, doubling, "a", false},
+		{level.Homes, doublingDelay, "a", true},
+		{level.Homes - 1, doublingDelay, "a", false},
 		{level.Homes, latency.Usual, "a", false},
-		{level.Homes, doubling, "", false},
+		{level.Homes, doublingDelay, "", false},
 	} {
-		p, id := hostWithSession(t, c.format, c.delay, c.home)
+		p, id := newBackendWithSession(t, c.format, c.delay, c.home)
 		var want plane.Op = &plane.Renew{Sessions: []uint64{id}}
 		if c.grows {
 			want = &plane.Prolong{Session: id, TTL: int64(2 * shortestTTL)}
@@ -75,11 +75,11 @@ func TestLeaderAwaitsRenewalsOfMachines(t *testing.T) {
 	}{
 		{"a", 0, shortestTTL, renewalGrace, 1},
 		{"a", 0, time.Hour, renewalGrace - 1, 0},
-		{"a", doubling, 2*shortestTTL - 1, time.Hour, 0},
-		{"a", doubling, 2 * shortestTTL, time.Hour, 1},
-		{"", doubling, shortestTTL, 0, 1},
+		{"a", doublingDelay, 2*shortestTTL - 1, time.Hour, 0},
+		{"a", doublingDelay, 2 * shortestTTL, time.Hour, 1},
+		{"", doublingDelay, shortestTTL, 0, 1},
 	} {
-		p, _ := hostWithSession(t, level.Homes, c.delay, c.home)
+		p, _ := newBackendWithSession(t, level.Homes, c.delay, c.home)
 		if got := p.expiredAlarms(c.now, c.led); len(got) != c.rings {
 			t.Errorf("%+v: %d alarms ring", c, len(got))
 		}

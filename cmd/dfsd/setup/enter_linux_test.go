@@ -16,19 +16,19 @@ import (
 	"dfs/net/testenv"
 )
 
-// play returns the screen and the first plan of a person who types some lines, and then only Enter.
-func play(t *testing.T, s machineState, flags map[*question]string, typed ...string) (*planner, string) {
+// planWithInput returns the screen and the first plan of a person who types some lines, and then only Enter.
+func planWithInput(t *testing.T, s machineState, flags map[*question]string, typed ...string) (*planner, string) {
 	var out strings.Builder
 	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, flagAnswers: flags, usedFlags: map[*question]bool{},
-		tty: typing(t, typed)})
+		tty: newScriptedTerminal(t, typed)})
 	steps, err := p.plan(s)
 	return p, fmt.Sprint(&out, steps, err)
 }
 
-// checkEnter plays a state with Enter alone. No step may give up files, copies, members or protection.
-func checkEnter(t *testing.T, name string, s machineState) {
+// expectDefaultsHarmless plays a state with Enter alone. No step may give up files, copies, members or protection.
+func expectDefaultsHarmless(t *testing.T, name string, s machineState) {
 	t.Helper()
-	p, screen := play(t, s, nil)
+	p, screen := planWithInput(t, s, nil)
 	for _, harm := range []string{" remove", " recover", " leave", " unset", " off", "no-store", "--keep", "chown"} {
 		if strings.Contains(fmt.Sprint(p.steps), harm) {
 			t.Errorf("%s: Enter leads to %q:\n%s", name, harm, screen)
@@ -64,14 +64,14 @@ func TestEnterContinuesAStoppedBackup(t *testing.T) {
 		"on a laptop":        {func(s *machineState) { left(s); s.settings["no-store"] = yes }, ""},
 	} {
 		for _, joins := range []string{"", yes} {
-			s := settled()
+			s := configuredDesktop()
 			s.backups = []admin.Backup{{BackupStatus: admin.BackupStatus{ID: "7", Peer: "server"}, Repository: "/usb"}}
 			s.backupRestorePreconditions = backupRestorePreconditions{backup.SomeFiles, func(string) (bool, error) {
 				return true, nil
 			}}
 			c.change(&s)
 
-			p, screen := play(t, s, map[*question]string{joinQuestion: joins, backupKeepQuestion: "30"})
+			p, screen := planWithInput(t, s, map[*question]string{joinQuestion: joins, backupKeepQuestion: "30"})
 			if p.err != nil || fmt.Sprint(p.steps) != "["+c.want+"]" {
 				t.Errorf("%s, --join %q: want %q in\n%s", name, joins, c.want, screen)
 			}
@@ -87,13 +87,13 @@ func TestEnterGoesOnWithKeptData(t *testing.T) {
 		{"/srv/a /srv/b", "/srv/c /srv/b/", "/srv/b"},
 		{"/media/ann/disk/a", "", "nothing"},
 	} {
-		s := settled()
+		s := configuredDesktop()
 		s.isMember = false
 		s.running = false
 		s.dataDir = "nothing"
 		s.oldDataDirs = strings.Fields(c.kept)
 
-		p, screen := play(t, s, nil, strings.Fields(c.typed)...)
+		p, screen := planWithInput(t, s, nil, strings.Fields(c.typed)...)
 		got := p.dataDir
 		if p.createsDrive {
 			got = "new"
@@ -144,7 +144,7 @@ func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
 		}
 	}
 
-	s := settled()
+	s := configuredDesktop()
 	s.isMember = false
 	s.running = false
 	s.dataDir = ""
@@ -152,7 +152,7 @@ func TestEnterAdoptsNoDataThatAUserMayHavePlanted(t *testing.T) {
 	s.untrustedDirs = s.oldDataDirs
 
 	for _, typed := range []string{"", s.oldDataDirs[0]} {
-		if p, screen := play(t, s, nil, strings.Fields(typed)...); p.dataDir != typed || p.createsDrive {
+		if p, screen := planWithInput(t, s, nil, strings.Fields(typed)...); p.dataDir != typed || p.createsDrive {
 			t.Errorf("after %q:\n%s", typed, screen)
 		}
 	}
@@ -185,7 +185,7 @@ func TestOnlyANewDesktopIsAskedToStayReadable(t *testing.T) {
 		{flags{joinQuestion: yes, kindQuestion: alwaysOn}, false, false},
 		{flags{readableQuestion: yes}, false, true},
 	} {
-		_, screen := play(t, settled(), c.flags)
+		_, screen := planWithInput(t, configuredDesktop(), c.flags)
 		if strings.Contains(screen, question) != c.asks || strings.Contains(screen, "when-cut-off read") != c.sets {
 			t.Errorf("case %d:\n%s", i, screen)
 		}

@@ -16,8 +16,8 @@ import (
 	"dfs/cmd/dfsd/hook"
 )
 
-// typing returns a terminal that gives these lines, and then Enter.
-func typing(t *testing.T, lines []string) *os.File {
+// newScriptedTerminal returns a terminal that gives these lines, and then Enter.
+func newScriptedTerminal(t *testing.T, lines []string) *os.File {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		"Enter removes nobody": {away, "", "", "server is away"},
 		"the removal is last":  {away, "server", "dfsctl token create --uses 1; dfsctl peer remove server", "phone"},
 	} {
-		s := settled()
+		s := configuredDesktop()
 		s.host = "desktop"
 		s.settings["vote"] = "auto"
 		s.status.Peers[1].Vote = "auto"
@@ -85,7 +85,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 		if c.change != nil {
 			c.change(&s)
 		}
-		checkEnter(t, name, s)
+		expectDefaultsHarmless(t, name, s)
 
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}}
@@ -93,7 +93,7 @@ func TestMachinesAndTheirLoss(t *testing.T) {
 			d.flagAnswers = map[*question]string{tokenQuestion: "SECRET"}
 		}
 		if c.typed != script {
-			d.tty = typing(t, strings.Split(c.typed, ","))
+			d.tty = newScriptedTerminal(t, strings.Split(c.typed, ","))
 		}
 
 		steps, err := newPlanner(d).plan(s)
@@ -154,7 +154,8 @@ func TestOnlyBadNewsAndTestsRing(t *testing.T) {
 func TestALaptopPromisesNoReportOfTheServer(t *testing.T) {
 	for kind, want := range map[string]string{laptop: "does not report a dead server", sometimesOff: "each reports"} {
 		var out strings.Builder
-		p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, tty: typing(t, nil)})
+		p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{},
+			tty: newScriptedTerminal(t, nil)})
 		p.joinsDrive = true
 		p.machineKind = kind
 		p.planAlert()

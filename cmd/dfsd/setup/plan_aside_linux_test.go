@@ -22,14 +22,14 @@ func TestOnlyTheTypedWordPutsADriveAside(t *testing.T) {
 		"not running":    {func(s *machineState) { s.running = false }, map[*question]string{tokenQuestion: token}},
 	} {
 		for typed, moves := range map[string]bool{"--yes": false, "": false, "yes": false, "Aside," + token: true} {
-			s := settled()
+			s := configuredDesktop()
 			s.unsentFiles = &admin.UnsentFiles{Paths: []string{"/ann/letter"}, Files: 1}
 			c.change(&s)
 
 			var out strings.Builder
 			d := &dialogue{ctx: t.Context(), out: &out, flagAnswers: c.flags, usedFlags: map[*question]bool{}}
 			if typed != "--yes" {
-				d.tty = typing(t, strings.Split(typed, ","))
+				d.tty = newScriptedTerminal(t, strings.Split(typed, ","))
 			}
 
 			steps, err := newPlanner(d).plan(s)

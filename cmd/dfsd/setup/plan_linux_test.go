@@ -10,8 +10,8 @@ import (
 	"dfs/cmd/internal/copying/backup"
 )
 
-// settled is the desktop of a family whose setup is complete, with other values than the usual ones.
-func settled() machineState {
+// configuredDesktop is the desktop of a family whose setup is complete, with other values than the usual ones.
+func configuredDesktop() machineState {
 	s := machineState{isRoot: true, mount: "/dfs", isMember: true, running: true, hasPassword: true,
 		snapshotSchedule:  "weekly=9",
 		settings:          map[string]string{"vote": "spare", "on-event": "tell SECRET", "task-group": "3000"},
@@ -81,11 +81,11 @@ func TestPlans(t *testing.T) {
 		},
 			flags{tokenQuestion: "SECRET"}, "dfsd service install - --mount /dfs"},
 	} {
-		s := settled()
+		s := configuredDesktop()
 		if c.change != nil {
 			c.change(&s)
 		}
-		checkEnter(t, name, s)
+		expectDefaultsHarmless(t, name, s)
 
 		p := newPlanner(&dialogue{out: io.Discard, flagAnswers: c.flags, usedFlags: map[*question]bool{}})
 		steps, err := p.plan(s)
@@ -107,7 +107,7 @@ func TestPlans(t *testing.T) {
 
 func TestPlansNameTheirCosts(t *testing.T) {
 	var out strings.Builder
-	s := settled()
+	s := configuredDesktop()
 	d := &dialogue{out: &out, flagAnswers: map[*question]string{backupKeepQuestion: "3"},
 		usedFlags: map[*question]bool{}}
 	s.folders["ann"] = folderOwnerAndAccess{true, 1000, 1000, true}

@@ -9,22 +9,24 @@ import (
 	"dfs/net/fault"
 )
 
-// typist is a person who types some answers, and then only Enter.
-type typist struct {
+// scriptedUser is a person who types some answers, and then only Enter.
+type scriptedUser struct {
 	answers []string
 	screen  strings.Builder
 }
 
-func (t *typist) flagAnswer(*question) string          { return "" }
-func (t *typist) isInteractive() bool                  { return true }
-func (t *typist) printLine(format string, args ...any) { fmt.Fprintf(&t.screen, format+"\n", args...) }
+func (u *scriptedUser) flagAnswer(*question) string { return "" }
+func (u *scriptedUser) isInteractive() bool         { return true }
+func (u *scriptedUser) printLine(format string, args ...any) {
+	fmt.Fprintf(&u.screen, format+"\n", args...)
+}
 
-func (t *typist) answer(p questionWithDefault) (string, bool, error) {
-	if len(t.answers) == 0 {
+func (u *scriptedUser) answer(p questionWithDefault) (string, bool, error) {
+	if len(u.answers) == 0 {
 		return p.defaultAnswer, false, nil
 	}
-	text := t.answers[0]
-	t.answers = t.answers[1:]
+	text := u.answers[0]
+	u.answers = u.answers[1:]
 	return text, true, nil
 }
 
@@ -69,9 +71,9 @@ func TestPlansOfSurvivors(t *testing.T) {
 		"Enter keeps files":  {removal("nas"), "nas", "/photo", "$"},
 		"files are given up": {removal(), yes, "$ dfsctl peer remove server --force-lost", "Start"},
 	} {
-		person := &typist{answers: strings.Fields(c.typed)}
+		person := &scriptedUser{answers: strings.Fields(c.typed)}
 		p := newPlanner(person)
-		p.machineState = settled()
+		p.machineState = configuredDesktop()
 		c.topic(p)
 		for _, s := range p.steps {
 			person.printLine("$ %s", s)

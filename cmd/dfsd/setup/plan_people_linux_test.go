@@ -30,17 +30,17 @@ func TestALaterAccount(t *testing.T) {
 		"a script keeps the numbers":  {renumbered(false), script, "[]", "until the numbers agree"},
 		"he has another one's number": {renumbered(true), ",,no", "[]", "needs an answer"},
 	} {
-		s := settled()
+		s := configuredDesktop()
 		s.folders["bob"] = folderOwnerAndAccess{isDir: true, uid: 1001}
 		if c.change != nil {
 			c.change(&s)
 		}
-		checkEnter(t, name, s)
+		expectDefaultsHarmless(t, name, s)
 
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}}
 		if c.typed != script {
-			d.tty = typing(t, strings.Split(c.typed, ","))
+			d.tty = newScriptedTerminal(t, strings.Split(c.typed, ","))
 		}
 
 		steps, err := newPlanner(d).plan(s)

@@ -28,7 +28,7 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 		{backup.Unfinished, true, nil, "", "a person must confirm"},
 		{backup.Unfinished, true, nil, no, "[]"},
 	} {
-		s := settled()
+		s := configuredDesktop()
 		s.backups = nil
 		s.backupRestorePreconditions = backupRestorePreconditions{c.content, func(string) (bool, error) {
 			return c.used, c.err
@@ -50,7 +50,7 @@ func TestScriptsDoNotBackUpBeforeARestoreIsDeclined(t *testing.T) {
 
 func TestScriptsRestoreMissingFilesUnlessTheyDecline(t *testing.T) {
 	for answer, want := range map[string]string{"": "-missing]", yes: "-missing]", no: "-missing=false]"} {
-		s := settled()
+		s := configuredDesktop()
 		s.status.Cluster.Epoch = "1-abc"
 		s.backups = nil
 		s.backupRestorePreconditions = backupRestorePreconditions{backup.SomeFiles, func(string) (bool, error) {

@@ -23,7 +23,7 @@ func TestOtherAnswersOnAMember(t *testing.T) {
 		{flags{spareQuestion: no, kindQuestion: sometimesOff}, "[dfsd config set vote no]"},
 		{flags{spareQuestion: no, kindQuestion: laptop}, "[dfsd config set vote no]"},
 	} {
-		s := settled()
+		s := configuredDesktop()
 		s.status.Peers[1].Vote = "spare"
 		s.backupRestorePreconditions = backupRestorePreconditions{backup.NoFiles, func(string) (bool, error) {
 			return true, nil
@@ -31,7 +31,7 @@ func TestOtherAnswersOnAMember(t *testing.T) {
 
 		var out strings.Builder
 		d := &dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, flagAnswers: c.flags,
-			tty: typing(t, nil)}
+			tty: newScriptedTerminal(t, nil)}
 		p := newPlanner(d)
 		if steps, err := p.plan(s); err != nil || fmt.Sprint(steps) != c.want {
 			t.Errorf("%v, %v; want %s", steps, err, c.want)
@@ -55,7 +55,8 @@ func TestWhichAbsentMachinesMayBeLost(t *testing.T) {
 // The server's system was installed anew, and its data disk is whole.
 func TestADiskWithAPeerIsPointedOut(t *testing.T) {
 	var out strings.Builder
-	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{}, tty: typing(t, nil)})
+	p := newPlanner(&dialogue{ctx: t.Context(), out: &out, usedFlags: map[*question]bool{},
+		tty: newScriptedTerminal(t, nil)})
 	p.dataDir = "/var/lib/dfs"
 	p.dataDirChoices = []dataDirCandidate{{"/var/lib/dfs", 3e9}, {"/srv/disk/dfs-data", 40e9}}
 	p.checkData = func(data string, _ bool) error {

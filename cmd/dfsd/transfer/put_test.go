@@ -12,8 +12,8 @@ import (
 	"dfs/fs/vfs"
 )
 
-// put stores a text as /f for a user, and returns the file.
-func put(t *testing.T, files *vfs.FS, uid uint32, mode fs.FileMode, text string) meta.Inode {
+// putFile stores a text as /f for a user, and returns the file.
+func putFile(t *testing.T, files *vfs.FS, uid uint32, mode fs.FileMode, text string) meta.Inode {
 	t.Helper()
 	u := upload{requestScopedVFS: requestScopedVFS{FS: files, fsCtx: t.Context()},
 		req:  admin.FileAsk{Mode: mode, Replace: true},
@@ -31,8 +31,8 @@ func put(t *testing.T, files *vfs.FS, uid uint32, mode fs.FileMode, text string)
 func TestAReplacedFileKeepsItsOwnerAndMode(t *testing.T) {
 	for _, mode := range []fs.FileMode{0o600, 0o750} {
 		files := fstest.NewDrive(t, vfs.Options{}).Bare(vfs.Options{})
-		put(t, files, 7, mode, "first")
-		if got := put(t, files, 0, 0o644, "second"); got.Mode != uint32(mode) || got.UID != 7 || got.GID != 7 {
+		putFile(t, files, 7, mode, "first")
+		if got := putFile(t, files, 0, 0o644, "second"); got.Mode != uint32(mode) || got.UID != 7 || got.GID != 7 {
 			t.Errorf("a file of 7:7 with the mode %o now has %d:%d and %o", mode, got.UID, got.GID, got.Mode)
 		}
 	}
@@ -48,7 +48,7 @@ func TestDefaultACLLimitsANewFile(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if got := put(t, files, 7, 0o666, "text"); got.Mode != 0o640 {
+	if got := putFile(t, files, 7, 0o666, "text"); got.Mode != 0o640 {
 		t.Errorf("the mode is %o, want 640", got.Mode)
 	}
 }

@@ -15,10 +15,10 @@ import (
 
 const ann, bob = 7, 8
 
-// bobsView returns a drive as Bob may use it. Its top and its file /f belong to Ann.
-func bobsView(t *testing.T, dirMode, fileMode uint32) (requestScopedVFS, meta.Ino) {
-	files, _ := newTree(t)
-	file := put(t, files.FS, ann, 0o600, "old")
+// newDriveSeenByBob returns a drive as Bob may use it. Its top and its file /f belong to Ann.
+func newDriveSeenByBob(t *testing.T, dirMode, fileMode uint32) (requestScopedVFS, meta.Ino) {
+	files, _ := newRequestVFS(t)
+	file := putFile(t, files.FS, ann, 0o600, "old")
 	for ino, mode := range map[meta.Ino]uint32{meta.Root: dirMode, file.Ino: fileMode} {
 		set := meta.SetAttr{Mask: meta.SetMode | meta.SetUID | meta.SetGID, Mode: mode, UID: ann, GID: ann}
 		_, err := files.Setattr(t.Context(), ino, set)
@@ -26,11 +26,11 @@ func bobsView(t *testing.T, dirMode, fileMode uint32) (requestScopedVFS, meta.In
 	}
 
 	request := admin.WithCaller(t.Context(), admin.CallerCredentials{UID: bob, Groups: []uint32{bob}})
-	files.rightsSubject = newKeeper(t, cluster.Admin).subjectOf(request)
+	files.rightsSubject = newFileService(t, cluster.Admin).subjectOf(request)
 	return files, file.Ino
 }
 
-func read(files requestScopedVFS, path string) error {
+func tryOpenToRead(files requestScopedVFS, path string) error {
 	file, err := files.resolvePath(files.fsCtx, path, nil)
 	if err != nil {
 		return err
@@ -53,23 +53,23 @@ func TestCheckedRequestsHaveTheRightsOfAMount(t *testing.T) {
 		{0o1777, 0o644, true, false, true},
 		{0o777, 0o644, true, true, true},
 	} {
-		files, _ := bobsView(t, x.dirMode, x.fileMode)
+		files, _ := newDriveSeenByBob(t, x.dirMode, x.fileMode)
 		check := func(what string, allowed bool, err error) {
 			if (allowed && err != nil) || (!allowed && !errors.Is(err, fault.Permission)) {
 				t.Errorf("%s with the modes %o and %o: %v", what, x.dirMode, x.fileMode, err)
 			}
 		}
-		u := uploadOf(files, true)
+		u := newUpload(files, true)
 		u.user = vfs.Caller{UID: bob, GID: bob}
 
-		check("read", x.read, read(files, "/f"))
+		check("read", x.read, tryOpenToRead(files, "/f"))
 		_, err := files.resolvePath(t.Context(), "/new", &u.user)
 		check("mkdir", x.makeDir, err)
 		check("replace", x.replace, u.store(t.Context(), strings.NewReader("new")))
 
 		if !x.replace {
 			files.rightsSubject = nil
-			wantText(t, files, "/f", "old")
+			expectFileContent(t, files, "/f", "old")
 		} else if file, err := files.resolvePath(t.Context(), "/f", nil); err != nil || file.UID != bob ||
 			file.GID != bob {
 			t.Errorf("Bob's bytes belong to %d:%d: %v", file.UID, file.GID, err)
@@ -78,7 +78,7 @@ func TestCheckedRequestsHaveTheRightsOfAMount(t *testing.T) {
 }
 
 func TestCheckedRequestsObeyAnACL(t *testing.T) {
-	files, file := bobsView(t, 0o755, 0o644)
+	files, file := newDriveSeenByBob(t, 0o755, 0o644)
 	list := acl.ACL{
 		{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, ID: bob}, {Tag: acl.GroupObj, Perm: 4, ID: acl.NoID},
 		{Tag: acl.Mask, Perm: 4, ID: acl.NoID}, {Tag: acl.Other, Perm: 4, ID: acl.NoID},
@@ -86,7 +86,7 @@ func TestCheckedRequestsObeyAnACL(t *testing.T) {
 	set := meta.SetXattr{Name: meta.AccessACL, Value: list.Append(nil)}
 	must(t, files.Setxattr(t.Context(), vfs.Caller{UID: ann}, file, set))
 
-	if err := read(files, "/f"); !errors.Is(err, fault.Permission) {
+	if err := tryOpenToRead(files, "/f"); !errors.Is(err, fault.Permission) {
 		t.Errorf("the ACL shuts Bob out: %v", err)
 	}
 }

@@ -31,14 +31,14 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-// newTree returns the file system of a request, on an empty drive.
-func newTree(t *testing.T) (requestScopedVFS, *fstest.Drive) {
+// newRequestVFS returns the file system of a request, on an empty drive.
+func newRequestVFS(t *testing.T) (requestScopedVFS, *fstest.Drive) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	return requestScopedVFS{FS: d.Bare(vfs.Options{}), fsCtx: t.Context()}, d
 }
 
-// newKeeper returns the FileService of a serving peer. It has no cluster to visit.
-func newKeeper(t *testing.T, role cluster.Role) *FileService {
+// newFileService returns the FileService of a serving peer. It has no cluster to visit.
+func newFileService(t *testing.T, role cluster.Role) *FileService {
 	self := statetest.Member(0)
 	started := new(atomic.Bool)
 	self.Role = role
@@ -47,14 +47,14 @@ func newKeeper(t *testing.T, role cluster.Role) *FileService {
 		Roster: roster.New(self.ID, []cluster.Member{self}), Log: slog.New(slog.DiscardHandler)}})
 }
 
-// uploadOf returns an upload of /f.
-func uploadOf(files requestScopedVFS, replace bool) *upload {
+// newUpload returns an upload of /f.
+func newUpload(files requestScopedVFS, replace bool) *upload {
 	return &upload{requestScopedVFS: files, req: admin.FileAsk{Mode: 0o644, Replace: replace}, dir: meta.Root,
 		name:      "f",
 		draftName: "upload"}
 }
 
-func wantText(t *testing.T, files requestScopedVFS, path, text string) {
+func expectFileContent(t *testing.T, files requestScopedVFS, path, text string) {
 	t.Helper()
 	file, err := files.resolvePath(t.Context(), path, nil)
 	must(t, err)
@@ -67,21 +67,21 @@ func wantText(t *testing.T, files requestScopedVFS, path, text string) {
 	}
 }
 
-// atEnd is an empty source, which calls itself when it is read.
-type atEnd func()
+// callbackReader is an empty source, which calls itself when it is read.
+type callbackReader func()
 
-func (fn atEnd) Read([]byte) (int, error) {
+func (fn callbackReader) Read([]byte) (int, error) {
 	fn()
 	return 0, io.EOF
 }
 
 func TestOnlyTheOwnerOfAnAdminPeerIsServed(t *testing.T) {
 	must(t,
-		newKeeper(t, cluster.Admin).checkRequestAllowed(admin.WithCaller(t.Context(),
+		newFileService(t, cluster.Admin).checkRequestAllowed(admin.WithCaller(t.Context(),
 			admin.CallerCredentials{UID: fstest.Me.UID})))
 	refused := map[cluster.Role]uint32{cluster.Admin: fstest.Me.UID + 1, cluster.User: 0, cluster.Reader: 0}
 	for role, uid := range refused {
-		k := newKeeper(t, role)
+		k := newFileService(t, role)
 		ctx := admin.WithCaller(t.Context(), admin.CallerCredentials{UID: uid})
 		_, listed := k.ListFiles(ctx, "/")
 		for verb, err := range map[string]error{
@@ -101,8 +101,8 @@ func TestOnlyTheOwnerOfAnAdminPeerIsServed(t *testing.T) {
 func TestAFailedUploadLeavesTheOldFile(t *testing.T) {
 	for _, cause := range []string{"broken source", "full drive", "client gone"} {
 		t.Run(cause, func(t *testing.T) {
-			files, d := newTree(t)
-			put(t, files.FS, 0, 0o644, "old")
+			files, d := newRequestVFS(t)
+			putFile(t, files.FS, 0, 0o644, "old")
 
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
@@ -113,37 +113,37 @@ func TestAFailedUploadLeavesTheOldFile(t *testing.T) {
 			case "full drive":
 				d.Blocks.OnWrite = func([]byte) error { return fault.New("write", fault.NoSpace, "") }
 			case "client gone":
-				from = io.MultiReader(from, atEnd(cancel))
+				from = io.MultiReader(from, callbackReader(cancel))
 			}
 
-			if uploadOf(files, true).store(ctx, from) == nil {
+			if newUpload(files, true).store(ctx, from) == nil {
 				t.Error("the upload has succeeded")
 			}
-			wantText(t, files, "/f", "old")
+			expectFileContent(t, files, "/f", "old")
 		})
 	}
 }
 
 func TestAnUploadIsPrivateUntilItIsDurable(t *testing.T) {
-	files, d := newTree(t)
-	u := uploadOf(files, false)
-	must(t, u.store(t.Context(), io.MultiReader(strings.NewReader("text"), atEnd(func() {
+	files, d := newRequestVFS(t)
+	u := newUpload(files, false)
+	must(t, u.store(t.Context(), io.MultiReader(strings.NewReader("text"), callbackReader(func() {
 		list, err := files.listDir(t.Context(), meta.Root)
 		if err != nil || len(list) != 1 || string(list[0].Name) != u.draftName || list[0].Mode != 0o600 {
 			t.Errorf("during the upload the directory has %v: %v", list, err)
 		}
 	}))))
 	d.Blocks.Cut()
-	wantText(t, requestScopedVFS{FS: d.Bare(vfs.Options{})}, "/f", "text")
+	expectFileContent(t, requestScopedVFS{FS: d.Bare(vfs.Options{})}, "/f", "text")
 }
 
 func TestAFileThatAppearsDuringAnUploadIsNotReplaced(t *testing.T) {
-	files, _ := newTree(t)
-	rival := atEnd(func() { put(t, files.FS, 0, 0o644, "rival") })
-	if err := uploadOf(files, false).store(t.Context(), rival); !errors.Is(err, fault.Exist) {
+	files, _ := newRequestVFS(t)
+	rival := callbackReader(func() { putFile(t, files.FS, 0, 0o644, "rival") })
+	if err := newUpload(files, false).store(t.Context(), rival); !errors.Is(err, fault.Exist) {
 		t.Errorf("the upload ends with %v", err)
 	}
-	wantText(t, files, "/f", "rival")
+	expectFileContent(t, files, "/f", "rival")
 }
 
 func TestAReplacedFileKeepsItsACLAndGainsNone(t *testing.T) {
@@ -152,14 +152,14 @@ func TestAReplacedFileKeepsItsACLAndGainsNone(t *testing.T) {
 	}.Append(nil)
 
 	for name, want := range map[string][]byte{meta.AccessACL: list, meta.DefaultACL: nil} {
-		files, _ := newTree(t)
-		ino := put(t, files.FS, fstest.Me.UID, 0o640, "old").Ino
+		files, _ := newRequestVFS(t)
+		ino := putFile(t, files.FS, fstest.Me.UID, 0o640, "old").Ino
 		if name == meta.DefaultACL {
 			ino = meta.Root
 		}
 		must(t, files.Setxattr(t.Context(), fstest.Me, ino, meta.SetXattr{Name: name, Value: list}))
 
-		got, err := files.Getxattr(t.Context(), put(t, files.FS, 0, 0o666, "new").Ino, meta.AccessACL)
+		got, err := files.Getxattr(t.Context(), putFile(t, files.FS, 0, 0o666, "new").Ino, meta.AccessACL)
 		if !slices.Equal(got, want) {
 			t.Errorf("with %s, the new file has the ACL %x, want %x: %v", name, got, want, err)
 		}
@@ -171,8 +171,8 @@ func TestADownloadNoticesThatItsFileIsGoneOrShorter(t *testing.T) {
 		"removed":   func(p fstest.Tree) error { return p.Remove("f") },
 		"shortened": func(p fstest.Tree) error { return p.Truncate("f", 2) },
 	} {
-		files, _ := newTree(t)
-		file := put(t, files.FS, 0, 0o644, "text")
+		files, _ := newRequestVFS(t)
+		file := putFile(t, files.FS, 0, 0o644, "text")
 		open, err := files.Open(t.Context(), file.Ino, vfs.OpenMode{Read: true})
 		must(t, err, change(fstest.Paths(files.FS)))
 		err = files.readPiece(t.Context(), file.Ino, open.Handle, 0, make([]byte, file.Size))
@@ -184,11 +184,11 @@ func TestADownloadNoticesThatItsFileIsGoneOrShorter(t *testing.T) {
 }
 
 func TestLinksAreFollowedOnlyWithinTheDrive(t *testing.T) {
-	files, _ := newTree(t)
-	put(t, files.FS, 0, 0o644, "text")
+	files, _ := newRequestVFS(t)
+	putFile(t, files.FS, 0, 0o644, "text")
 	p := fstest.Paths(files.FS)
 	must(t, p.Mkdir("d"), p.Symlink("../f", "d/inside"))
-	wantText(t, files, "/d/inside", "text")
+	expectFileContent(t, files, "/d/inside", "text")
 	for name, target := range map[string]string{"absolute": "/f", "above": "../f", "circle": "circle"} {
 		must(t, p.Symlink(target, name))
 		if file, err := files.resolvePath(t.Context(), name, nil); err == nil {
@@ -198,24 +198,24 @@ func TestLinksAreFollowedOnlyWithinTheDrive(t *testing.T) {
 }
 
 func TestASweepRemovesOnlyAbandonedDraftsOfItsPeer(t *testing.T) {
-	files, _ := newTree(t)
+	files, _ := newRequestVFS(t)
 	p := fstest.Paths(files.FS)
 	draft := func(k *FileService) string {
 		name, err := k.newDraft(meta.Root)
-		put(t, files.FS, 0, 0o600, "text")
+		putFile(t, files.FS, 0, 0o600, "text")
 		must(t, err, p.Rename("f", name))
 		return name
 	}
 
-	crashed := newKeeper(t, cluster.Admin)
+	crashed := newFileService(t, cluster.Admin)
 	abandoned := draft(crashed)
 	must(t, p.Rename(draft(crashed), "published"), p.Link(draft(crashed), "linked"))
 	k := New(crashed.drive)
-	running, foreign := draft(k), draft(newKeeper(t, cluster.Admin))
+	running, foreign := draft(k), draft(newFileService(t, cluster.Admin))
 
 	k.sweepDrafts(t.Context(), files.FS)
 	for _, name := range []string{"published", "linked", running, foreign} {
-		wantText(t, files, name, "text")
+		expectFileContent(t, files, name, "text")
 	}
 	if _, err := files.resolvePath(t.Context(), abandoned, nil); !errors.Is(err, fault.NotExist) {
 		t.Errorf("the abandoned draft: %v", err)

@@ -9,7 +9,7 @@ import (
 
 func TestCopyWithoutItsACLLetsNobodyElseIn(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o022)) // copies get the modes of their sources, less the umask
-	r := newRig(t, "setfacl")
+	r := newPairFixture(t, "setfacl")
 	r.sh("cd a; mkdir -m 700 dir; touch granted denied writer; chmod 600 granted")
 	if r.sh("setfacl -m u:4242:rX a/dir a/granted || true") != "" {
 		t.Skip("this file system has no ACLs")
@@ -18,6 +18,6 @@ func TestCopyWithoutItsACLLetsNobodyElseIn(t *testing.T) {
 
 	r.syncTo(synced.Equal)
 	r.syncTo(synced.Equal)
-	r.prints("cd b; stat -c %a dir granted denied writer", "700 600 600 644")
-	r.prints("cd a; stat -c %a dir granted denied writer", "750 640 644 664")
+	r.requireOutput("cd b; stat -c %a dir granted denied writer", "700 600 600 644")
+	r.requireOutput("cd a; stat -c %a dir granted denied writer", "750 640 644 664")
 }

@@ -17,15 +17,15 @@ import (
 	"dfs/net/clock"
 )
 
-// rig syncs the directories a and b on a local disk. The tests with a mount are in package integration.
-type rig struct {
+// pairFixture syncs the directories a and b on a local disk. The tests with a mount are in package integration.
+type pairFixture struct {
 	*testing.T
 	dir  string
 	pair *synced.FolderPair
 }
 
-func newRig(t *testing.T, programs ...string) *rig {
-	r := &rig{T: t, dir: t.TempDir()}
+func newPairFixture(t *testing.T, programs ...string) *pairFixture {
+	r := &pairFixture{T: t, dir: t.TempDir()}
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err != nil {
 			t.Skip(name, "is not installed")
@@ -46,14 +46,14 @@ func newRig(t *testing.T, programs ...string) *rig {
 	return r
 }
 
-func (r *rig) must(err error) {
+func (r *pairFixture) must(err error) {
 	r.Helper()
 	if err != nil {
 		r.Fatal(err)
 	}
 }
 
-func (r *rig) sh(script string) string {
+func (r *pairFixture) sh(script string) string {
 	r.Helper()
 	cmd := exec.Command("sh", "-ec", `git() { command git -c user.name=A -c user.email=a@b -c maintenance.auto=0 "$@"; }
 		umask 022; `+script)
@@ -66,14 +66,14 @@ func (r *rig) sh(script string) string {
 	return strings.Join(strings.Fields(string(out)), " ")
 }
 
-func (r *rig) prints(script, want string) {
+func (r *pairFixture) requireOutput(script, want string) {
 	r.Helper()
 	if got := r.sh(script); got != want {
 		r.Fatalf("%s prints %q, want %q", script, got, want)
 	}
 }
 
-func (r *rig) syncTo(want synced.PairState) {
+func (r *pairFixture) syncTo(want synced.PairState) {
 	r.Helper()
 	r.pair.Hint(".")
 	r.must(r.pair.Round(r.Context()))
@@ -83,7 +83,7 @@ func (r *rig) syncTo(want synced.PairState) {
 }
 
 func TestKindsRightsAndOddNames(t *testing.T) {
-	r := newRig(t)
+	r := newPairFixture(t)
 	for _, data := range []string{"first", "second"} {
 		for _, name := range []string{"new\nline", "\xff", " ", "-wal", "..-wal", strings.Repeat("x", 255)} {
 			r.must(os.WriteFile(filepath.Join(r.dir, "a", name), []byte(data), 0o644))
@@ -94,19 +94,19 @@ func TestKindsRightsAndOddNames(t *testing.T) {
 	r.sh(`cd a; mkdir -m 700 d; echo 1 >d/private; chmod 600 d/private; touch -d @42 d/private; ln d/private hard
 		echo 2 >script; ln -s /nowhere link; mkfifo pipe; head -c 3000000 /dev/urandom >large`)
 	r.syncTo(synced.Equal)
-	r.prints("stat -c %a b/d; stat -c '%a %Y %h' b/d/private", "700 600 42 1")
+	r.requireOutput("stat -c %a b/d; stat -c '%a %Y %h' b/d/private", "700 600 42 1")
 
 	tagged := unix.Setxattr(r.dir+"/b/script", "user.tag", []byte("red"), 0) == nil
 	r.sh("chmod 660 b/script; echo 3 >>a/script; chmod +x a/script; rm a/pipe; ln -sfn d b/link; touch -d @43 b/large")
 	r.syncTo(synced.Equal)
-	r.prints("diff -r --no-dereference -x '.dfs-sync*' a b; stat -c %a b/script; stat -c %Y a/large", "770 43")
+	r.requireOutput("diff -r --no-dereference -x '.dfs-sync*' a b; stat -c %a b/script; stat -c %Y a/large", "770 43")
 	if _, err := unix.Getxattr(r.dir+"/b/script", "user.tag", nil); tagged {
 		r.must(err)
 	}
 }
 
 func TestNoLinkIsFollowed(t *testing.T) {
-	r := newRig(t)
+	r := newPairFixture(t)
 	r.sh("mkdir a/d; echo 1 >a/d/f; ln -s d a/link; ln -s d/f a/f")
 
 	tree, err := Local(r.dir + "/a")(t.Context())
@@ -122,7 +122,7 @@ func TestNoLinkIsFollowed(t *testing.T) {
 }
 
 func TestOpenFileWaits(t *testing.T) {
-	r := newRig(t)
+	r := newPairFixture(t)
 	r.sh("echo 1 >a/f")
 
 	f, err := os.OpenFile(r.dir+"/a/f", os.O_RDWR, 0)
@@ -131,23 +131,23 @@ func TestOpenFileWaits(t *testing.T) {
 	r.must(err)
 
 	r.syncTo(synced.Waiting)
-	r.prints("ls b", "")
+	r.requireOutput("ls b", "")
 
 	mapped[0] = '2'
 	r.must(errors.Join(unix.Munmap(mapped), f.Close()))
 	r.syncTo(synced.Equal)
-	r.prints("cat b/f", "2")
+	r.requireOutput("cat b/f", "2")
 }
 
-type daemonWith struct {
+type fakeDaemon struct {
 	DaemonClient
 	err error
 }
 
-func (d daemonWith) Era(context.Context) (string, error) { return "1", d.err }
+func (d fakeDaemon) Era(context.Context) (string, error) { return "1", d.err }
 
 func TestStoppedPeerIsOffline(t *testing.T) {
-	for _, d := range []daemonWith{{err: fs.ErrNotExist}, {}} {
+	for _, d := range []fakeDaemon{{err: fs.ErrNotExist}, {}} {
 		if _, err := Drive(t.TempDir(), d)(t.Context()); err == nil || errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("with the answer %v, an empty mount point gives %v", d.err, err)
 		}
@@ -155,35 +155,36 @@ func TestStoppedPeerIsOffline(t *testing.T) {
 }
 
 func TestSQLiteAfterACrash(t *testing.T) {
-	r := newRig(t, "sqlite3")
+	r := newPairFixture(t, "sqlite3")
 	r.sh(`sqlite3 a/notes 'pragma journal_mode=wal; create table t(x)'`)
 	r.syncTo(synced.Equal)
 
 	r.sh(`sqlite3 b/notes '.dbconfig no_ckpt_on_close on' 'insert into t values(1)'
 		sqlite3 a/notes 'insert into t values(2)'`)
 	r.syncTo(synced.Waiting)
-	r.prints(`ls a; sqlite3 b/notes 'select x from t'`, "notes 1")
+	r.requireOutput(`ls a; sqlite3 b/notes 'select x from t'`, "notes 1")
 
 	r.syncTo(synced.Equal)
-	r.prints(`for f in a/notes b/notes.conflict-1; do sqlite3 $f 'select x from t'; done`, "1 2")
+	r.requireOutput(`for f in a/notes b/notes.conflict-1; do sqlite3 $f 'select x from t'; done`, "1 2")
 }
 
 func TestGit(t *testing.T) {
 	for _, init := range []string{"", "--object-format=sha256; git config index.version 4"} {
 		t.Run("init "+init, func(t *testing.T) {
-			r := newRig(t, "git")
+			r := newPairFixture(t, "git")
 			r.sh(`mkdir a/r; cd a/r; git init --template= ` + init + `
 				echo 1 >f; echo 1 >f2; git add .; git commit -m one; echo 1 >g; git add -N g`)
 			r.syncTo(synced.Equal)
 
 			r.sh("git -C b/r status; cd a/r; echo 2 >f; git commit -am two; git gc -q")
 			r.syncTo(synced.Equal)
-			r.prints("ls b; cd b/r; git fsck --no-dangling; git status -s; git log --format=%s", "r two one")
+			r.requireOutput("ls b; cd b/r; git fsck --no-dangling; git status -s; git log --format=%s", "r two one")
 
 			r.sh("echo 3 >b/r/f2; git -C b/r add f2; cd a/r; echo 4 >f; git commit -am three")
 			r.syncTo(synced.Equal)
-			r.prints("cd a/r; git fsck --no-dangling; git status -s; git log --format=%s", "M f2 two one")
-			r.prints("cd b/r.conflict-1; git fsck --no-dangling; git status -s; git log --format=%s", "three two one")
+			r.requireOutput("cd a/r; git fsck --no-dangling; git status -s; git log --format=%s", "M f2 two one")
+			r.requireOutput("cd b/r.conflict-1; git fsck --no-dangling; git status -s; git log --format=%s",
+				"three two one")
 		})
 	}
 }

@@ -37,8 +37,8 @@ var spellings = map[string][]string{
 	"no limit":    {"off|none|no|false|Unlimited"},
 }
 
-// refused has texts that could mean two things.
-var refused = map[string][]string{
+// ambiguousSpellings has texts that could mean two things.
+var ambiguousSpellings = map[string][]string{
 	"switch":    {"perhaps"},
 	"size":      {"1,500 GB", "1.5"},
 	"rate":      {"50Mb/s", "50MB/h"},
@@ -58,8 +58,8 @@ var parsers = map[string]func(string) (any, error){
 	"moment":      func(s string) (any, error) { return human.ParsePast(s, time.Unix(1e9, 0)) },
 }
 
-// hasUnit matches the default and the help of a flag that needs a kind.
-var hasUnit = regexp.MustCompile(`(^|such as )\d+([smhdKMGT]|:00)\b|how long|this time|\sbytes\s`)
+// unitPattern matches the default and the help of a flag that needs a kind.
+var unitPattern = regexp.MustCompile(`(^|such as )\d+([smhdKMGT]|:00)\b|how long|this time|\sbytes\s`)
 
 // checkSpellings gives the spellings of a flag's kind to read, which returns their meanings.
 func checkSpellings(t *testing.T, where string, f *pflag.Flag, read func(text string) (any, error)) {
@@ -84,7 +84,7 @@ func checkSpellings(t *testing.T, where string, f *pflag.Flag, read func(text st
 			}
 		}
 
-		for _, text := range refused[kind] {
+		for _, text := range ambiguousSpellings[kind] {
 			if got, err := read(text); err == nil {
 				t.Errorf("%s %s: %q is taken for %v", where, f.Name, text, got)
 			}
@@ -110,7 +110,7 @@ func checkFlag(t *testing.T, c *cobra.Command, f *pflag.Flag) {
 	case f.Name == "help", f.Name == "version", typ == "strings": // cobra's own, and settings that add up
 		return
 	case kind == "" && (typ == "bool" || typ == "duration"),
-		kind == "" && typ == "string" && hasUnit.MatchString(f.DefValue+" "+f.Usage):
+		kind == "" && typ == "string" && unitPattern.MatchString(f.DefValue+" "+f.Usage):
 		t.Errorf("%s --%s has no kind: define it with human.FlagValueSyntax.Flag", c.CommandPath(), f.Name)
 	}
 
@@ -133,34 +133,34 @@ func Settings(t *testing.T) {
 	for _, name := range []string{"HOME", "XDG_CONFIG_HOME", "APPDATA"} {
 		t.Setenv(name, t.TempDir())
 	}
-	for where, give := range sources {
-		newPeer("").flags.VisitAll(func(f *pflag.Flag) {
+	for where, give := range settingSources {
+		newPeerSettings("").flags.VisitAll(func(f *pflag.Flag) {
 			data := t.TempDir()
 			checkSpellings(t, where, f, func(text string) (any, error) {
-				p := newPeer(data)
+				p := newPeerSettings(data)
 				if err := give(p, f.Name, text); err != nil {
 					return nil, err
 				}
-				c, _, err := peerconf.Resolve(data, p.flags, p.lookup)
+				c, _, err := peerconf.Resolve(data, p.flags, p.lookupEnv)
 				return c, err
 			})
 		})
 	}
 }
 
-var sources = map[string]func(p peerSettings, name, text string) error{
+var settingSources = map[string]func(p peerSettings, name, text string) error{
 	"flag": func(p peerSettings, name, text string) error { return p.flags.Set(name, text) },
 	"variable": func(p peerSettings, name, text string) error {
 		p.env["DFS_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_"))] = text
 		return nil
 	},
-	"dfsd.toml": peerSettings.write,
+	"dfsd.toml": peerSettings.writeTOML,
 	"config set": func(p peerSettings, name, text string) error {
 		ch, err := peerconf.ParseChange(slices.Concat([]string{name}, strings.Fields(text), []string{"zone", "attic"}))
 		if err != nil {
 			return err
 		}
-		return p.write(name, ch.Set[name])
+		return p.writeTOML(name, ch.Set[name])
 	},
 }
 
@@ -171,14 +171,14 @@ type peerSettings struct {
 	env   map[string]string
 }
 
-func newPeer(data string) peerSettings {
+func newPeerSettings(data string) peerSettings {
 	p := peerSettings{data, pflag.NewFlagSet("up", pflag.ContinueOnError), map[string]string{}}
 	peerconf.AddFlags(p.flags)
 	return p
 }
 
-func (p peerSettings) lookup(name string) (string, bool) { return p.env[name], p.env[name] != "" }
+func (p peerSettings) lookupEnv(name string) (string, bool) { return p.env[name], p.env[name] != "" }
 
-func (p peerSettings) write(name, text string) error {
+func (p peerSettings) writeTOML(name, text string) error {
 	return os.WriteFile(filepath.Join(p.data, "dfsd.toml"), fmt.Appendf(nil, "%s = %q\n", name, text), 0o600)
 }

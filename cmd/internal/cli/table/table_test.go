@@ -18,11 +18,11 @@ func TestNamesOfEqualWidthAreAligned(t *testing.T) {
 }
 
 func TestPlainTextIsAlignedAsByTabwriter(t *testing.T) {
-	dice := testenv.PCG(t, 1, 2)
+	rng := testenv.PCG(t, 1, 2)
 	for range 1000 {
-		text := make([]byte, dice.IntN(60))
+		text := make([]byte, rng.IntN(60))
 		for i := range text {
-			text[i] = "abcd \t\t\n"[dice.IntN(8)]
+			text[i] = "abcd \t\t\n"[rng.IntN(8)]
 		}
 
 		var want strings.Builder

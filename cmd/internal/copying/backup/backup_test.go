@@ -76,20 +76,20 @@ func TestPasswordFiles(t *testing.T) {
 	}
 }
 
-const noConfig = "Fatal: unable to open config file: Stat: %\n" +
+const noConfigMessage = "Fatal: unable to open config file: Stat: %\n" +
 	"Is there a repository at the following location?\ns3:h/b\n"
 
-// failures are exit codes and messages in the forms of restic 0.14 and 0.18.
-var failures = []struct {
+// resticFailures are exit codes and messages in the forms of restic 0.14 and 0.18.
+var resticFailures = []struct {
 	code          int
 	stderr, cause string
 	shows         string
 }{
-	{1, strings.Replace(noConfig, "%", "The specified key does not exist.", 1), causeMissing, ""},
-	{1, strings.Replace(noConfig, "%", "Access Denied.", 1), causeOpen, "Access Denied"},
-	{1, strings.Replace(noConfig, "%", "The Access Key Id you provided does not exist in our records.", 1),
+	{1, strings.Replace(noConfigMessage, "%", "The specified key does not exist.", 1), causeMissing, ""},
+	{1, strings.Replace(noConfigMessage, "%", "Access Denied.", 1), causeOpen, "Access Denied"},
+	{1, strings.Replace(noConfigMessage, "%", "The Access Key Id you provided does not exist in our records.", 1),
 		causeOpen, ""},
-	{1, strings.Replace(noConfig, "%", "key hush-hush is wrong", 1), causeOpen, "key *** is"},
+	{1, strings.Replace(noConfigMessage, "%", "key hush-hush is wrong", 1), causeOpen, "key *** is"},
 	{10, `{"message_type":"exit_error","code":10,"message":"Fatal: repository does not exist"}`, causeMissing, ""},
 	{1, "Fatal: wrong password or no key found\n", causePassword, ""},
 	{1, "Fatal: unable to save snapshot: write /b/data/1: no space left on device\n", causeFull, ""},
@@ -98,11 +98,11 @@ var failures = []struct {
 	{3, `{"message_type":"error","error":{"message":"input/output error"},"during":"archival","item":"a"}`,
 		causeIncomplete, "a (input/output error)"},
 	{1, "Fatal: write /tmp/restic-temp-pack-12: no space left on device\n", causeTempDiskFull, ""},
-	{1, strings.Replace(noConfig, "%", "The specified blob does not exist.", 1), causeMissing, ""},
+	{1, strings.Replace(noConfigMessage, "%", "The specified blob does not exist.", 1), causeMissing, ""},
 	{99, "new\n", causeOther, "new"},
 }
 
-func readAll(text string) *resticOutput {
+func parseResticOutput(text string) *resticOutput {
 	out := &resticOutput{note: func(string) {}, progress: func(admin.BackupProgress) {},
 		redactor: newSecretRedactor([]string{"AWS_SECRET_ACCESS_KEY=hush-hush"})}
 	for _, l := range []*lineWriter{{onLine: out.readMessage}, {onLine: out.readError}} {
@@ -115,8 +115,8 @@ func readAll(text string) *resticOutput {
 }
 
 func TestFailuresOfRestic(t *testing.T) {
-	for _, x := range failures {
-		out := readAll(x.stderr)
+	for _, x := range resticFailures {
+		out := parseResticOutput(x.stderr)
 		err := (&resticRunner{repository: "s3:h/b"}).explainExit(x.code, out.stderrTail(), out)
 		if causeOf(err) != x.cause || !strings.Contains(err.Error(), x.shows) {
 			t.Errorf("%q: %s: %v", x.stderr, causeOf(err), err)
@@ -125,12 +125,12 @@ func TestFailuresOfRestic(t *testing.T) {
 }
 
 func FuzzText(f *testing.F) {
-	for _, x := range failures {
+	for _, x := range resticFailures {
 		f.Add(x.stderr)
 	}
 	f.Add("s3:https://h/b")
 	f.Fuzz(func(t *testing.T, text string) {
-		out := readAll(text)
+		out := parseResticOutput(text)
 		if shown := out.stderrTail() + out.unreadableText(); shown != admin.Printable(shown) {
 			t.Errorf("%q is shown", shown)
 		}

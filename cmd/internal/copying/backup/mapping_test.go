@@ -10,8 +10,8 @@ import (
 	"dfs/cluster/people"
 )
 
-// users reads a list such as "ann=1000 bob=1001".
-func users(text string) (all namedOwners) {
+// parseUsers reads a list such as "ann=1000 bob=1001".
+func parseUsers(text string) (all namedOwners) {
 	for pair := range strings.FieldsSeq(text) {
 		name, number, _ := strings.Cut(pair, "=")
 		n, _ := strconv.Atoi(number)
@@ -20,7 +20,7 @@ func users(text string) (all namedOwners) {
 	return all
 }
 
-func censusOf(drive, accounts namedOwners) accountIndex {
+func newFakeAccountIndex(drive, accounts namedOwners) accountIndex {
 	c := accountIndex{
 		nameOf:   func(o ownerID) string { return append(accounts.names(o), "")[0] },
 		numberOf: func(k people.Kind, name string) uint32 { return append(accounts.numbers(k, name), 0)[0] },
@@ -61,13 +61,13 @@ func TestMapping(t *testing.T) {
 		{"own drive: passed on", "carl=1002", "dave=1002", "dave=1002", "1002=20000"},
 	} {
 		var owners []ownerID
-		for _, p := range users(c.want) {
+		for _, p := range parseUsers(c.want) {
 			from, _ := strconv.Atoi(p.Name)
 			owners = append(owners, userOf(from))
 		}
 
-		m := newOwnerMapping(users(c.saved), append([]ownerID{}, owners...),
-			censusOf(users(c.drive), users(c.accounts)),
+		m := newOwnerMapping(parseUsers(c.saved), append([]ownerID{}, owners...),
+			newFakeAccountIndex(parseUsers(c.drive), parseUsers(c.accounts)),
 			strings.HasPrefix(c.name, "own drive"))
 		var got []string
 		for _, o := range owners {
@@ -92,8 +92,8 @@ func TestARunKnowsItsDrive(t *testing.T) {
 }
 
 func TestBackupNamesBothUsersOfANumber(t *testing.T) {
-	c := censusOf(users("carl=1002 ann/anna=1000"), users("dave=1002 anna=1000 ldap=70000 www=33"))
-	got, want := c.nameOwners(userOf(70000), userOf(33)), users("ldap=70000 carl=1002 dave=1002 ann=1000")
+	c := newFakeAccountIndex(parseUsers("carl=1002 ann/anna=1000"), parseUsers("dave=1002 anna=1000 ldap=70000 www=33"))
+	got, want := c.nameOwners(userOf(70000), userOf(33)), parseUsers("ldap=70000 carl=1002 dave=1002 ann=1000")
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
@@ -101,13 +101,13 @@ func TestBackupNamesBothUsersOfANumber(t *testing.T) {
 
 // useradd -u N also creates the group N, which must not have the files of another group.
 func TestUnusedNumbersHaveOneNameInBothKinds(t *testing.T) {
-	saved := append(users("dora=1002"), namedOwner{groupOf(1002), "parents"}, namedOwner{groupOf(1003), "dora"})
+	saved := append(parseUsers("dora=1002"), namedOwner{groupOf(1002), "parents"}, namedOwner{groupOf(1003), "dora"})
 	for want, drive := range map[string]namedOwners{
 		"20000 20000 20010": nil,
 		"20010 20010 20020": {{groupOf(20000), "club"}},
 		"20010 20010 20000": {{groupOf(20000), "parents"}, {groupOf(20010), "dora"}},
 	} {
-		m := newOwnerMapping(saved, nil, censusOf(drive, nil), false)
+		m := newOwnerMapping(saved, nil, newFakeAccountIndex(drive, nil), false)
 		if got := fmt.Sprint(m.translate(userOf(1002)), m.translate(groupOf(1003)),
 			m.translate(groupOf(1002))); got != want {
 			t.Errorf("Dora, her group and the parents get %s, want %s", got, want)

@@ -15,20 +15,20 @@ import (
 	"dfs/cluster/admin"
 )
 
-// twoVersions returns an earlier and a present directory, and the options that restore the first over the second.
-func twoVersions(t *testing.T) (from, to string, opts Options) {
+// createTwoVersions returns an earlier and a present directory, and the options that restore the first over the second.
+func createTwoVersions(t *testing.T) (from, to string, opts Options) {
 	opts = Options{InPlace: true, Mount: t.TempDir()}
 	from, to = t.TempDir(), opts.Mount+"/d"
 	for _, name := range []string{"/f", "/sub/g"} {
-		write(t, from+name, "then")
-		write(t, to+name, "now")
+		writeFile(t, from+name, "then")
+		writeFile(t, to+name, "now")
 	}
-	write(t, to+"/new/h", "now")
+	writeFile(t, to+"/new/h", "now")
 	return from, to, opts
 }
 
-// listing describes a tree, with its attributes and contents.
-func listing(t *testing.T, top string) (text string) {
+// describeTree describes a tree, with its attributes and contents.
+func describeTree(t *testing.T, top string) (text string) {
 	t.Helper()
 	must(t, filepath.Walk(top, func(path string, info fs.FileInfo, err error) error {
 		if err != nil {
@@ -47,20 +47,20 @@ func listing(t *testing.T, top string) (text string) {
 	return text
 }
 
-func wantListing(t *testing.T, top, text string) {
+func expectTree(t *testing.T, top, text string) {
 	t.Helper()
-	if got := listing(t, top); got != text {
+	if got := describeTree(t, top); got != text {
 		t.Errorf("%s has\n%swant\n%s", top, got, text)
 	}
 }
 
 func TestBothVersionsOfATreeKeepTheirBytesAndRights(t *testing.T) {
-	from, to, opts := twoVersions(t)
+	from, to, opts := createTwoVersions(t)
 	must(t, os.Chmod(from, 0o750), os.Chmod(to, 0o710), os.Chmod(from+"/f", 0o440), os.Link(from+"/f", from+"/sub/f"),
 		os.Symlink("sub", from+"/link"), syscall.Mkfifo(from+"/pipe", 0o600), os.Truncate(from+"/sub/g", 1<<20),
 		os.Chtimes(from+"/sub", time.Time{}, time.Unix(1e9, 0)))
 	_ = os.Chown(from+"/f", 7, 8) // only root can
-	then, now := listing(t, from), listing(t, to)
+	then, now := describeTree(t, from), describeTree(t, to)
 
 	opts.Progress = func(Result) {
 		stages, _ := filepath.Glob(to + "/" + stagePrefix + "*")
@@ -72,23 +72,23 @@ func TestBothVersionsOfATreeKeepTheirBytesAndRights(t *testing.T) {
 	r, err := Run(t.Context(), from, to, opts)
 	must(t, err)
 
-	wantListing(t, to, then)
-	wantListing(t, r.Aside, now)
+	expectTree(t, to, then)
+	expectTree(t, r.Aside, now)
 }
 
 func TestRepeatedRestoresOverwriteNothing(t *testing.T) {
-	from, to, opts := twoVersions(t)
+	from, to, opts := createTwoVersions(t)
 	for _, name := range []string{"/f", "/" + strings.Repeat("n", nameMax)} {
 		asides := map[string]string{}
 		for _, text := range []string{"first", "second"} {
-			write(t, to+name, text)
+			writeFile(t, to+name, text)
 			r, err := Run(t.Context(), from+"/f", to+name, opts)
 			must(t, err)
-			want(t, to+name, "then")
+			expectFileContent(t, to+name, "then")
 			asides[text] = r.Aside
 		}
 		for text, path := range asides {
-			want(t, path, text)
+			expectFileContent(t, path, text)
 		}
 	}
 }
@@ -109,44 +109,44 @@ func TestAFailedRestoreChangesNothing(t *testing.T) {
 		{t.Context(), "", Options{InPlace: true, Excluded: []admin.Path{"."}}, ErrExcluded},
 		{t.Context(), "", Options{InPlace: true, Excluded: []admin.Path{"sub"}}, ErrExcluded},
 	} {
-		from, to, opts := twoVersions(t)
+		from, to, opts := createTwoVersions(t)
 		c.opts.Mount = opts.Mount
-		before := listing(t, opts.Mount)
+		before := describeTree(t, opts.Mount)
 		if _, err := Run(c.ctx, from+c.below, to+c.below, c.opts); !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v, want %v", c.opts, err, c.want)
 		}
-		wantListing(t, opts.Mount, before)
+		expectTree(t, opts.Mount, before)
 	}
 }
 
 func TestExcludedDirectoriesStayInPlace(t *testing.T) {
-	from, to, opts := twoVersions(t)
-	write(t, to+"/sub/cache/f", "now")
+	from, to, opts := createTwoVersions(t)
+	writeFile(t, to+"/sub/cache/f", "now")
 	opts.Excluded = []admin.Path{"new", "sub/cache"}
 
 	r, err := Run(t.Context(), from, to, opts)
 	must(t, err)
 
-	want(t, to+"/new/h", "now")
-	want(t, to+"/sub/cache/f", "now")
-	want(t, to+"/sub/g", "then")
-	want(t, r.Aside+"/sub/g", "now")
+	expectFileContent(t, to+"/new/h", "now")
+	expectFileContent(t, to+"/sub/cache/f", "now")
+	expectFileContent(t, to+"/sub/g", "then")
+	expectFileContent(t, r.Aside+"/sub/g", "now")
 }
 
 func TestARemadeDirectoryIsAsPrivateAsItWas(t *testing.T) {
-	from, to, opts := twoVersions(t)
+	from, to, opts := createTwoVersions(t)
 	must(t, os.Chmod(from+"/sub", 0o710), os.RemoveAll(to+"/sub"))
 	opts.Depth = 1
 	_, err := Run(t.Context(), from+"/sub/g", to+"/sub/g", opts)
 	must(t, err)
-	wantListing(t, to+"/sub", listing(t, from+"/sub"))
+	expectTree(t, to+"/sub", describeTree(t, from+"/sub"))
 }
 
 func TestWithoutRoomOnlyEqualFilesAreSpared(t *testing.T) {
-	from, to, opts := twoVersions(t)
+	from, to, opts := createTwoVersions(t)
 	for name, now := range map[string]string{"/equal": "then", "/edited": "them", "/opened": "then"} {
 		for path, text := range map[string]string{from + name: "then", to + name: now} {
-			write(t, path, text)
+			writeFile(t, path, text)
 			must(t, os.Chmod(path, 0o600), os.Chtimes(path, time.Time{}, time.Unix(1e9, 0)))
 		}
 	}
@@ -155,8 +155,8 @@ func TestWithoutRoomOnlyEqualFilesAreSpared(t *testing.T) {
 	c := &copier{Options: opts, ctx: t.Context(), Result: Result{Sparing: true, Unset: map[string]int{}}}
 	must(t, c.run(from, to))
 
-	wantListing(t, to, listing(t, from))
-	want(t, c.Aside+"/edited", "them")
+	expectTree(t, to, describeTree(t, from))
+	expectFileContent(t, c.Aside+"/edited", "them")
 	if !isMissing(c.Aside + "/equal") {
 		t.Error("an equal file takes its room twice")
 	}

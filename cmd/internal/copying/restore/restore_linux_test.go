@@ -17,13 +17,13 @@ func must(t *testing.T, errs ...error) {
 	}
 }
 
-// write creates a file and its directories.
-func write(t *testing.T, path, text string) {
+// writeFile creates a file and its directories.
+func writeFile(t *testing.T, path, text string) {
 	t.Helper()
 	must(t, os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644))
 }
 
-func want(t *testing.T, path, text string) {
+func expectFileContent(t *testing.T, path, text string) {
 	t.Helper()
 	if got, err := os.ReadFile(path); err != nil || string(got) != text {
 		t.Errorf("%s has %q, want %q: %v", path, got, text, err)
@@ -32,7 +32,7 @@ func want(t *testing.T, path, text string) {
 
 func TestLinksAboveTheTargetAreNotFollowed(t *testing.T) {
 	from, mount, outside := t.TempDir()+"/f", t.TempDir(), t.TempDir()
-	write(t, from, "then")
+	writeFile(t, from, "then")
 	must(t, os.Symlink(outside, mount+"/link"))
 	for _, inPlace := range []bool{true, false} {
 		for _, to := range []string{"/link/f", "/link/missing/f"} {
@@ -45,11 +45,11 @@ func TestLinksAboveTheTargetAreNotFollowed(t *testing.T) {
 
 	_, err := Run(t.Context(), from, mount+"/a/b/f", Options{InPlace: true, Mount: mount})
 	must(t, err)
-	want(t, mount+"/a/b/f", "then")
+	expectFileContent(t, mount+"/a/b/f", "then")
 
 	_, err = Run(t.Context(), from, mount+"/link/f", Options{Mount: t.TempDir()}) // the link lies outside that drive
 	must(t, err)
-	want(t, outside+"/f", "then")
+	expectFileContent(t, outside+"/f", "then")
 }
 
 func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
@@ -61,16 +61,16 @@ func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
 	c := &copier{}
 	must(t, c.withStagingDir(d, func() error {
 		for _, name := range []string{"/a", "/b", "/c"} {
-			write(t, c.stagingDir.path+name, "then")
+			writeFile(t, c.stagingDir.path+name, "then")
 		}
-		write(t, top+"/b", "meanwhile")
+		writeFile(t, top+"/b", "meanwhile")
 		return c.moveStagedEntriesIn(&inPlaceRestoreDir{openDir: d, stagingDir: c.stagingDir})
 	}))
 
 	for _, name := range []string{"/a", "/b", "/c"} {
-		want(t, top+name, "then")
+		expectFileContent(t, top+name, "then")
 	}
-	want(t, top+"/b"+asideSuffix, "meanwhile")
+	expectFileContent(t, top+"/b"+asideSuffix, "meanwhile")
 	if !slices.Equal(c.Displaced, []string{top + "/b" + asideSuffix}) {
 		t.Errorf("displaced: %q", c.Displaced)
 	}
@@ -78,8 +78,8 @@ func TestANameThatIsCreatedMeanwhileGivesWay(t *testing.T) {
 
 func TestALateErrorNamesThePresentVersion(t *testing.T) {
 	from, mount := t.TempDir(), t.TempDir()
-	write(t, from+"/f", "then")
-	write(t, mount+"/d/f", "now")
+	writeFile(t, from+"/f", "then")
+	writeFile(t, mount+"/d/f", "now")
 
 	loseStage := func(Result) { // its removal, the last step, then fails
 		stages, err := filepath.Glob(mount + "/d/" + stagePrefix + "*")
@@ -90,25 +90,25 @@ func TestALateErrorNamesThePresentVersion(t *testing.T) {
 	if err == nil || r.Aside == "" || !strings.Contains(err.Error(), r.Aside) {
 		t.Fatalf("aside %q: %v", r.Aside, err)
 	}
-	want(t, r.Aside+"/f", "now")
-	want(t, mount+"/d/f", "then")
+	expectFileContent(t, r.Aside+"/f", "now")
+	expectFileContent(t, mount+"/d/f", "then")
 }
 
 func TestTheStageOfARunningRestoreStays(t *testing.T) {
 	from, mount := t.TempDir(), t.TempDir()
-	write(t, from+"/f", "then")
-	write(t, mount+"/d/f", "now")
+	writeFile(t, from+"/f", "then")
+	writeFile(t, mount+"/d/f", "now")
 
 	second := func(Result) {
 		r, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount})
 		if err != nil || len(r.Left.Stages) != 1 {
 			t.Fatalf("leftovers %q: %v", r.Left, err)
 		}
-		want(t, r.Left.Stages[0]+"/f", "then")
+		expectFileContent(t, r.Left.Stages[0]+"/f", "then")
 	}
 
 	_, err := Run(t.Context(), from, mount+"/d", Options{InPlace: true, Mount: mount, Progress: second})
 	must(t, err)
-	want(t, mount+"/d/f", "then")
-	want(t, mount+"/d"+asideSuffix+"/f", "now")
+	expectFileContent(t, mount+"/d/f", "then")
+	expectFileContent(t, mount+"/d"+asideSuffix+"/f", "now")
 }

@@ -14,7 +14,7 @@ import (
 
 func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 	bus := suspendtest.Bus(t)
-	heard := make(chan string, 8)
+	notifications := make(chan string, 8)
 	desktop, err := dbus.Connect(bus)
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +27,7 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 		if !ready.Swap(true) {
 			return 0, &dbus.ErrMsgNoObject
 		}
-		heard <- title + ": " + text
+		notifications <- title + ": " + text
 		return 1, nil
 	}}, notificationsPath, notificationsService)
 	if _, err := desktop.RequestName(notificationsService, 0); err != nil {
@@ -41,10 +41,10 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 	k.savedStatus.Store(new(r))
 	go k.notifyDesktop(t.Context(), bus, r)
 
-	hears := func(want string) {
+	expectNotification := func(want string) {
 		t.Helper()
 		k.saveReport(r)
-		if got := <-heard; !strings.HasPrefix(got, want) {
+		if got := <-notifications; !strings.HasPrefix(got, want) {
 			t.Fatalf("%q instead of %q", got, want)
 		}
 	}
@@ -52,16 +52,16 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 	r.State = synced.Paused
 	r.Cause = synced.TooManyRemovals
 	r.Reason = "30 files"
-	hears("/docs is paused: 30 files")
+	expectNotification("/docs is paused: 30 files")
 
 	r.Reason = "31 files"
 	r.Conflicts = []string{"old", "<b>"}
-	hears("/docs has 1 new conflict: Compare &lt;b&gt;")
+	expectNotification("/docs has 1 new conflict: Compare &lt;b&gt;")
 
 	// all users can reach and read it
 	r.Drive = "/etc"
 	r.PrivateFiles = []string{"missing", "passwd"}
-	hears("Others can read 1 private file of /docs: On the drive, all users can read passwd.")
+	expectNotification("Others can read 1 private file of /docs: On the drive, all users can read passwd.")
 	r.Conflicts = []string{"another"}
-	hears("/docs has 1 new conflict")
+	expectNotification("/docs has 1 new conflict")
 }

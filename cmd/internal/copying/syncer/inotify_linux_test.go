@@ -16,69 +16,69 @@ import (
 	"dfs/net/testenv"
 )
 
-// rig is a watched tree, and its listener.
-type rig struct {
+// watcherFixture is a watched tree, and its listener.
+type watcherFixture struct {
 	*treeWatcher
-	t     *testing.T
-	heard sync.Map
-	news  chan struct{}
+	t        *testing.T
+	reported sync.Map
+	changed  chan struct{}
 }
 
-func (r *rig) rightsChanged(string) {}
+func (f *watcherFixture) rightsChanged(string) {}
 
-func (r *rig) pathChanged(path string) {
-	r.heard.Store(path, true)
-	clock.Wake(r.news)
+func (f *watcherFixture) pathChanged(path string) {
+	f.reported.Store(path, true)
+	clock.Wake(f.changed)
 }
 
-func newRig(t *testing.T) *rig {
-	r := &rig{t: t, news: make(chan struct{}, 1)}
-	r.treeWatcher = newTreeWatcher(t.TempDir(), func(string) bool { return false }, r)
-	r.checkRoot()
-	r.heard.Clear()
-	return r
+func newWatcherFixture(t *testing.T) *watcherFixture {
+	f := &watcherFixture{t: t, changed: make(chan struct{}, 1)}
+	f.treeWatcher = newTreeWatcher(t.TempDir(), func(string) bool { return false }, f)
+	f.checkRoot()
+	f.reported.Clear()
+	return f
 }
 
-func (r *rig) start() {
+func (f *watcherFixture) start() {
 	var running sync.WaitGroup
-	running.Go(func() { r.run(r.t.Context()) })
-	r.t.Cleanup(running.Wait)
+	running.Go(func() { f.run(f.t.Context()) })
+	f.t.Cleanup(running.Wait)
 }
 
-// after runs commands, and waits until some paths are reported.
-func (r *rig) after(lines string, paths ...string) {
-	r.t.Helper()
-	if out, err := exec.Command("sh", "-ec", `cd "$0"; `+lines, r.root).CombinedOutput(); err != nil {
-		r.t.Fatalf("%v: %s", err, out)
+// runAndAwaitPaths runs commands, and waits until some paths are reported.
+func (f *watcherFixture) runAndAwaitPaths(lines string, paths ...string) {
+	f.t.Helper()
+	if out, err := exec.Command("sh", "-ec", `cd "$0"; `+lines, f.root).CombinedOutput(); err != nil {
+		f.t.Fatalf("%v: %s", err, out)
 	}
 	for len(paths) > 0 {
-		if _, is := r.heard.Load(paths[0]); is {
+		if _, is := f.reported.Load(paths[0]); is {
 			paths = paths[1:]
 			continue
 		}
 		select {
-		case <-r.news:
+		case <-f.changed:
 		case <-time.After(time.Minute):
-			r.t.Fatalf("%s: %s is not reported", lines, paths[0])
+			f.t.Fatalf("%s: %s is not reported", lines, paths[0])
 		}
 	}
 }
 
 func TestWatchesFollowTheirDirectories(t *testing.T) {
-	r := newRig(t)
-	r.start()
-	r.after("mkdir -p a/in other; mv a b; touch 1", "a", "b", "1")
-	r.after("touch b/in/f", "b/in/f")
+	f := newWatcherFixture(t)
+	f.start()
+	f.runAndAwaitPaths("mkdir -p a/in other; mv a b; touch 1", "a", "b", "1")
+	f.runAndAwaitPaths("touch b/in/f", "b/in/f")
 
-	if err := unix.Renameat2(0, r.root+"/b", 0, r.root+"/other", unix.RENAME_EXCHANGE); err != nil {
+	if err := unix.Renameat2(0, f.root+"/b", 0, f.root+"/other", unix.RENAME_EXCHANGE); err != nil {
 		t.Fatal(err)
 	}
-	r.after("touch 2", "2")
-	r.after("touch other/in/g b/h", "other/in/g", "b/h")
+	f.runAndAwaitPaths("touch 2", "2")
+	f.runAndAwaitPaths("touch other/in/g b/h", "other/in/g", "b/h")
 
-	r.after(`mv "$0" "$0.old"; mkdir -p "$0/new"`, ".")
-	r.checkRoot()
-	r.after("touch new/f", "new/f")
+	f.runAndAwaitPaths(`mv "$0" "$0.old"; mkdir -p "$0/new"`, ".")
+	f.checkRoot()
+	f.runAndAwaitPaths("touch new/f", "new/f")
 }
 
 func TestOverflowReportsAndWatchesEverything(t *testing.T) {
@@ -88,18 +88,18 @@ func TestOverflowReportsAndWatchesEverything(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r := newRig(t)
-	r.after("touch 0 1")
+	f := newWatcherFixture(t)
+	f.runAndAwaitPaths("touch 0 1")
 	for i := range limit {
-		if err := os.Chmod(r.root+"/"+strconv.Itoa(i%2), 0o600); err != nil {
+		if err := os.Chmod(f.root+"/"+strconv.Itoa(i%2), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	r.after("mkdir unheard")
-	r.start()
-	r.after(":", ".")
-	r.after("touch unheard/f", "unheard/f")
+	f.runAndAwaitPaths("mkdir unheard")
+	f.start()
+	f.runAndAwaitPaths(":", ".")
+	f.runAndAwaitPaths("touch unheard/f", "unheard/f")
 }
 
 // The test runs itself in a user namespace, which has a limit of its own.
@@ -117,19 +117,19 @@ func TestDirectoriesWithoutAWatchArePolled(t *testing.T) {
 		return
 	}
 
-	r := newRig(t)
-	r.start()
-	r.after("echo 2"+limit+"; mkdir -p a/b/c; touch 1", "1")
-	r.heard.Clear()
-	r.pollUnwatched()
-	if !strings.Contains(r.limitNote(), "max_user_watches") {
-		t.Errorf("note: %q", r.limitNote())
+	f := newWatcherFixture(t)
+	f.start()
+	f.runAndAwaitPaths("echo 2"+limit+"; mkdir -p a/b/c; touch 1", "1")
+	f.reported.Clear()
+	f.pollUnwatched()
+	if !strings.Contains(f.limitNote(), "max_user_watches") {
+		t.Errorf("note: %q", f.limitNote())
 	}
 
-	r.after("echo 9"+limit, "a/b")
-	r.pollUnwatched()
-	if r.limitNote() != "" {
-		t.Error(r.limitNote())
+	f.runAndAwaitPaths("echo 9"+limit, "a/b")
+	f.pollUnwatched()
+	if f.limitNote() != "" {
+		t.Error(f.limitNote())
 	}
-	r.after("touch a/b/c/f", "a/b/c/f")
+	f.runAndAwaitPaths("touch a/b/c/f", "a/b/c/f")
 }

@@ -2,7 +2,7 @@ package mounttab
 
 import "testing"
 
-const listing = `22 1 254:1 / / rw,relatime shared:1 - ext4 /dev/vda1 rw
+const sampleMountinfo = `22 1 254:1 / / rw,relatime shared:1 - ext4 /dev/vda1 rw
 51 22 0:45 / /home/a/my\040drive rw,nosuid shared:9 master:2 - fuse.dfs /home/a/.local/share/dfs rw,user_id=0
 52 22 0:46 / /mnt rw - fuse.dfs /run/2/data\134x rw
 53 52 0:47 / /mnt/inner rw - tmpfs tmpfs rw
@@ -13,7 +13,7 @@ garbage
 `
 
 func TestMountTable(t *testing.T) {
-	ms := ParseMounts([]byte(listing))
+	ms := ParseMounts([]byte(sampleMountinfo))
 	if len(ms) != 3 || ms[0].Point != "/home/a/my drive" || ms[0].Data != "/home/a/.local/share/dfs" ||
 		ms[1].Data != `/run/2/data\x` {
 		t.Fatalf("%+v", ms)
@@ -42,7 +42,7 @@ func TestMountedAtTheRoot(t *testing.T) {
 }
 
 func FuzzMounts(f *testing.F) {
-	f.Add([]byte(listing))
+	f.Add([]byte(sampleMountinfo))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		for _, m := range ParseMounts(text) {
 			Containing([]Mount{m}, "/a")

@@ -37,11 +37,11 @@ func TestSettingsAsStoredAndAnswered(t *testing.T) {
 }
 
 func TestOnlyOffEndsAlerts(t *testing.T) {
-	data := place(t)
+	data := newDataDir(t)
 	for typed, want := range map[string]string{"off": "", "Off": "", "false": "false", "none": "none"} {
-		f := flags(t, "--on-event", typed)
-		c, _, err := Resolve(data, f, env())
-		if err != nil || c.OnEvent != want || HookSettings(data, true, f, env()).OnEvent != want ||
+		f := parseFlags(t, "--on-event", typed)
+		c, _, err := Resolve(data, f, fakeEnv())
+		if err != nil || c.OnEvent != want || HookSettings(data, true, f, fakeEnv()).OnEvent != want ||
 			(c.Warnings(false) == nil) != (want == "") {
 			t.Errorf("%s: %q, %q, %v", typed, c.OnEvent, c.Warnings(false), err)
 		}
@@ -50,7 +50,7 @@ func TestOnlyOffEndsAlerts(t *testing.T) {
 
 func TestOnlyUnitsAreJoined(t *testing.T) {
 	t.Chdir(t.TempDir())
-	write(t, "h", "")
+	writeFile(t, "h", "")
 	root := &cobra.Command{}
 	human.Timeout.Flag(root.Flags(), "for", "", "")
 	root.Flags().String("name", "", "")
@@ -70,7 +70,7 @@ func TestUserAndGroupInOnePair(t *testing.T) {
 		t.Skip("accounts have no numbers there")
 	}
 	const both = "looks like user 1000 with group 1002, but means "
-	data := place(t)
+	data := newDataDir(t)
 	for _, name := range []string{"map-user", "map-group"} {
 		_, err := ParseChange([]string{name, "7=8", name, "1001=1000:1002"})
 		if cli.ExitCode(err) != cli.Usage || !strings.Contains(fault.Text(err), both) {
@@ -80,8 +80,8 @@ func TestUserAndGroupInOnePair(t *testing.T) {
 			t.Error(err)
 		}
 
-		write(t, filepath.Join(data, "dfsd.toml"), name+` = "1001=1000:1002"`)
-		c, _, err := Resolve(data, flags(t), env())
+		writeFile(t, filepath.Join(data, "dfsd.toml"), name+` = "1001=1000:1002"`)
+		c, _, err := Resolve(data, parseFlags(t), fakeEnv())
 		if err != nil || c.MapUser+c.MapGroup != "1001=1000:1002" ||
 			!strings.Contains(strings.Join(c.Warnings(false), ""), both) {
 			t.Errorf("a stored %s: %v, %q", name, err, c.Warnings(false))

@@ -12,10 +12,10 @@ import (
 )
 
 func TestAListInTheFileMeansTheSameAsCommas(t *testing.T) {
-	data := place(t)
+	data := newDataDir(t)
 	resolve := func(format string, args ...any) (Config, error) {
-		write(t, filepath.Join(data, "dfsd.toml"), fmt.Sprintf(format, args...))
-		c, _, err := Resolve(data, flags(t), env())
+		writeFile(t, filepath.Join(data, "dfsd.toml"), fmt.Sprintf(format, args...))
+		c, _, err := Resolve(data, parseFlags(t), fakeEnv())
 		return c, err
 	}
 	lists := map[string][2]string{"ssd": {"~/a", "~/b"}, "task-paths": {"~/a", "~/b"}, "tracker": {"a", "b:1"}}

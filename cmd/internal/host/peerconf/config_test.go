@@ -13,8 +13,8 @@ import (
 	"dfs/net/fault"
 )
 
-// place gives the test its own home directory, and returns a data directory in it.
-func place(t *testing.T) string {
+// newDataDir gives the test its own home directory, and returns a data directory in it.
+func newDataDir(t *testing.T) string {
 	t.Helper()
 	home := t.TempDir()
 	t.Setenv("HOME", home)
@@ -27,7 +27,7 @@ func place(t *testing.T) string {
 	return data
 }
 
-func flags(t *testing.T, args ...string) *pflag.FlagSet {
+func parseFlags(t *testing.T, args ...string) *pflag.FlagSet {
 	t.Helper()
 	f := pflag.NewFlagSet("up", pflag.ContinueOnError)
 	AddFlags(f)
@@ -37,7 +37,7 @@ func flags(t *testing.T, args ...string) *pflag.FlagSet {
 	return f
 }
 
-func env(pairs ...string) EnvLookup {
+func fakeEnv(pairs ...string) EnvLookup {
 	return func(name string) (string, bool) {
 		for i := 0; i < len(pairs); i += 2 {
 			if pairs[i] == name {
@@ -48,7 +48,7 @@ func env(pairs ...string) EnvLookup {
 	}
 }
 
-func write(t *testing.T, path, text string) {
+func writeFile(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		t.Fatal(err)
@@ -59,8 +59,8 @@ func write(t *testing.T, path, text string) {
 }
 
 func TestDefaults(t *testing.T) {
-	data := place(t)
-	c, keep, err := Resolve(data, flags(t, "--mount", "/m"), env())
+	data := newDataDir(t)
+	c, keep, err := Resolve(data, parseFlags(t, "--mount", "/m"), fakeEnv())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,13 +73,13 @@ func TestDefaults(t *testing.T) {
 }
 
 func TestPrecedence(t *testing.T) {
-	data := place(t)
+	data := newDataDir(t)
 	if err := RememberFlags(data, map[string]string{"zone": "memory", "copies": "1"}); err != nil {
 		t.Fatal(err)
 	}
 	zone := func(args []string, vars ...string) string {
 		t.Helper()
-		c, _, err := Resolve(data, flags(t, args...), env(vars...))
+		c, _, err := Resolve(data, parseFlags(t, args...), fakeEnv(vars...))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -94,12 +94,12 @@ func TestPrecedence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, filepath.Join(user, "dfsd.toml"), `zone = "user"`)
+	writeFile(t, filepath.Join(user, "dfsd.toml"), `zone = "user"`)
 	if z := zone(nil); z != "user" {
 		t.Errorf("user's file: %q", z)
 	}
 
-	write(t, filepath.Join(data, "dfsd.toml"), "zone = \"file\"\ncopies = 3\nno-mount = true\n")
+	writeFile(t, filepath.Join(data, "dfsd.toml"), "zone = \"file\"\ncopies = 3\nno-mount = true\n")
 	if z := zone(nil); z != "file" {
 		t.Errorf("file: %q", z)
 	}
@@ -111,15 +111,15 @@ func TestPrecedence(t *testing.T) {
 		t.Errorf("flag: %q", z)
 	}
 
-	c, _, err := Resolve(data, flags(t), env("DFS_WHEN_CUT_OFF", "wait"))
+	c, _, err := Resolve(data, parseFlags(t), fakeEnv("DFS_WHEN_CUT_OFF", "wait"))
 	if err != nil || c.Copies != 3 || !c.NoMount || c.WhenCutOff != "wait" {
 		t.Errorf("%+v, %v", c, err)
 	}
 }
 
 func TestFlagsAreRememberedAndOverruled(t *testing.T) {
-	data := place(t)
-	_, keep, err := Resolve(data, flags(t, "--mount", "/m", "--listen", "127.0.0.1:0"), env("DFS_ZONE", "z"))
+	data := newDataDir(t)
+	_, keep, err := Resolve(data, parseFlags(t, "--mount", "/m", "--listen", "127.0.0.1:0"), fakeEnv("DFS_ZONE", "z"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,42 +130,43 @@ func TestFlagsAreRememberedAndOverruled(t *testing.T) {
 	if err := RememberFlags(data, keep); err != nil {
 		t.Fatal(err)
 	}
-	c, _, err := Resolve(data, flags(t), env())
+	c, _, err := Resolve(data, parseFlags(t), fakeEnv())
 	if err != nil || c.Mount != "/m" || c.Listen != "127.0.0.1:0" || c.Zone != "z" || !IsKnownPeer(data) {
 		t.Errorf("%+v, %v", c, err)
 	}
 
-	_, keep, err = Resolve(data, flags(t, "--no-mount"), env())
+	_, keep, err = Resolve(data, parseFlags(t, "--no-mount"), fakeEnv())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := RememberFlags(data, keep); err != nil {
 		t.Fatal(err)
 	}
-	if c, _, err := Resolve(data, flags(t), env()); err != nil || c.Mount != "" || !c.NoMount {
+	if c, _, err := Resolve(data, parseFlags(t), fakeEnv()); err != nil || c.Mount != "" || !c.NoMount {
 		t.Errorf("after --no-mount: %+v, %v", c, err)
 	}
 
-	if c, _, err := Resolve(data, flags(t, "--mount", "/n"), env()); err != nil || c.Mount != "/n" || c.NoMount {
+	if c, _, err := Resolve(data, parseFlags(t, "--mount", "/n"), fakeEnv()); err != nil ||
+		c.Mount != "/n" || c.NoMount {
 		t.Errorf("after --mount: %+v, %v", c, err)
 	}
 }
 
 func TestInotifySpellings(t *testing.T) {
-	data := place(t)
+	data := newDataDir(t)
 	for typed, want := range map[string]string{
 		`"Watched"`: "watched", `" ALL "`: "all", `"on"`: "watched", `"yes"`: "watched", "true": "watched",
 		`"Off"`: "off", `"no"`: "off", "false": "off", "0": "off",
 	} {
-		write(t, filepath.Join(data, "dfsd.toml"), "inotify = "+typed)
-		if c, _, err := Resolve(data, flags(t), env()); err != nil || c.Inotify != want {
+		writeFile(t, filepath.Join(data, "dfsd.toml"), "inotify = "+typed)
+		if c, _, err := Resolve(data, parseFlags(t), fakeEnv()); err != nil || c.Inotify != want {
 			t.Errorf("%s is %q, want %s: %v", typed, c.Inotify, want, err)
 		}
 	}
 }
 
 func TestBadSettings(t *testing.T) {
-	data := place(t)
+	data := newDataDir(t)
 	for _, args := range [][]string{
 		{"--listen", "nowhere"}, {"--listen", "h:99999"}, {"--listen", "off"}, {"--capacity", "much"},
 		{"--copies", "-1"}, {"--inotify", "some"},
@@ -174,33 +175,34 @@ func TestBadSettings(t *testing.T) {
 		{"--tracker", "a,"},
 		{"--plane-open", "--plane", ":9000"},
 	} {
-		if _, _, err := Resolve(data, flags(t, args...), env()); !errors.Is(err, fault.Invalid) {
+		if _, _, err := Resolve(data, parseFlags(t, args...), fakeEnv()); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%v: %v", args, err)
 		}
 	}
 
 	for _, text := range []string{"zoone = 1", "zone = [1]", "zone ="} {
-		write(t, filepath.Join(data, "dfsd.toml"), text)
-		if _, _, err := Resolve(data, flags(t), env()); !errors.Is(err, fault.Invalid) {
+		writeFile(t, filepath.Join(data, "dfsd.toml"), text)
+		if _, _, err := Resolve(data, parseFlags(t), fakeEnv()); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
 }
 
 func TestDataDirectory(t *testing.T) {
-	place(t)
+	newDataDir(t)
 	want, err := DataDir()
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if got, err := ResolveData(flags(t), env()); err != nil || got != want {
+	if got, err := ResolveData(parseFlags(t), fakeEnv()); err != nil || got != want {
 		t.Errorf("default %q, %v; want %q", got, err, want)
 	}
-	if got, err := ResolveData(flags(t), env("DFS_DATA", "/v")); err != nil || got != filepath.FromSlash("/v") {
+	if got, err := ResolveData(parseFlags(t), fakeEnv("DFS_DATA", "/v")); err != nil ||
+		got != filepath.FromSlash("/v") {
 		t.Errorf("variable %q, %v", got, err)
 	}
-	if got, err := ResolveData(flags(t, "--data", "/f"), env("DFS_DATA", "/v")); err != nil ||
+	if got, err := ResolveData(parseFlags(t, "--data", "/f"), fakeEnv("DFS_DATA", "/v")); err != nil ||
 		got != filepath.FromSlash("/f") {
 		t.Errorf("flag %q, %v", got, err)
 	}
@@ -208,7 +210,7 @@ func TestDataDirectory(t *testing.T) {
 
 // A leading ~ is the user's home in every source of a path. A ~ elsewhere is a name.
 func TestHomeInPaths(t *testing.T) {
-	data := place(t)
+	data := newDataDir(t)
 	home := filepath.Dir(data)
 	user, err := ConfigDir()
 	if err != nil {
@@ -217,7 +219,7 @@ func TestHomeInPaths(t *testing.T) {
 
 	mount := func(args []string, vars ...string) string {
 		t.Helper()
-		c, _, err := Resolve(data, flags(t, args...), env(vars...))
+		c, _, err := Resolve(data, parseFlags(t, args...), fakeEnv(vars...))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -238,17 +240,17 @@ func TestHomeInPaths(t *testing.T) {
 		t.Errorf("~ as a name: %s", got)
 	}
 
-	write(t, filepath.Join(data, "dfsd.toml"), `mount = "~/dfs"`)
+	writeFile(t, filepath.Join(data, "dfsd.toml"), `mount = "~/dfs"`)
 	if got := mount(nil); got != dfs {
 		t.Errorf("file: %s", got)
 	}
 
-	write(t, filepath.Join(user, "dfsd.toml"), `data = "~/peer"`)
+	writeFile(t, filepath.Join(user, "dfsd.toml"), `data = "~/peer"`)
 	for _, c := range []struct {
 		args []string
 		env  EnvLookup
-	}{{nil, env()}, {nil, env("DFS_DATA", "~/peer")}, {[]string{"--data=~/peer"}, env()}} {
-		if got, err := ResolveData(flags(t, c.args...), c.env); err != nil || got != data {
+	}{{nil, fakeEnv()}, {nil, fakeEnv("DFS_DATA", "~/peer")}, {[]string{"--data=~/peer"}, fakeEnv()}} {
+		if got, err := ResolveData(parseFlags(t, c.args...), c.env); err != nil || got != data {
 			t.Errorf("data with %v: %s, %v", c.args, got, err)
 		}
 	}
@@ -262,59 +264,59 @@ func TestHomeInPaths(t *testing.T) {
 
 // To join again after dfsd leave, people remove the data directory, and with it the link to the settings in /etc.
 func TestSettingsOfTheMachineOutliveItsData(t *testing.T) {
-	place(t)
+	newDataDir(t)
 	olddata := machineData
 	oldfile := machineFile
 	t.Cleanup(func() { machineData, machineFile = olddata, oldfile })
 	machineData = t.TempDir()
 	machineFile = filepath.Join(t.TempDir(), "dfsd.toml")
-	write(t, machineFile, `name = "of-etc"`)
+	writeFile(t, machineFile, `name = "of-etc"`)
 
-	if c, _, err := Resolve(machineData, flags(t), env()); err != nil || c.Name != "of-etc" {
+	if c, _, err := Resolve(machineData, parseFlags(t), fakeEnv()); err != nil || c.Name != "of-etc" {
 		t.Errorf("without the link: %q, %v", c.Name, err)
 	}
-	if c, _, err := Resolve(t.TempDir(), flags(t), env()); err != nil || c.Name == "of-etc" {
+	if c, _, err := Resolve(t.TempDir(), parseFlags(t), fakeEnv()); err != nil || c.Name == "of-etc" {
 		t.Errorf("another peer: %q, %v", c.Name, err)
 	}
 
-	write(t, filepath.Join(machineData, "dfsd.toml"), `name = "of-data"`)
-	if c, _, err := Resolve(machineData, flags(t), env()); err != nil || c.Name != "of-data" {
+	writeFile(t, filepath.Join(machineData, "dfsd.toml"), `name = "of-data"`)
+	if c, _, err := Resolve(machineData, parseFlags(t), fakeEnv()); err != nil || c.Name != "of-data" {
 		t.Errorf("with a file of its own: %q, %v", c.Name, err)
 	}
 }
 
 // A capacity below 1 MiB is refused, unless the peer has run with it before.
 func TestTinyCapacity(t *testing.T) {
-	data := place(t)
+	data := newDataDir(t)
 	check := func(what string, refused bool, e EnvLookup, args ...string) {
 		t.Helper()
-		if _, _, err := Resolve(data, flags(t, args...), e); errors.Is(err, fault.Invalid) != refused {
+		if _, _, err := Resolve(data, parseFlags(t, args...), e); errors.Is(err, fault.Invalid) != refused {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
 
-	check("a flag", true, env(), "--capacity", "200")
-	check("a variable", true, env("DFS_CAPACITY", "1023K"))
-	check("the least", false, env(), "--capacity", "1M")
-	check("the default", false, env(), "--capacity", "0")
+	check("a flag", true, fakeEnv(), "--capacity", "200")
+	check("a variable", true, fakeEnv("DFS_CAPACITY", "1023K"))
+	check("the least", false, fakeEnv(), "--capacity", "1M")
+	check("the default", false, fakeEnv(), "--capacity", "0")
 
-	write(t, filepath.Join(data, "dfsd.toml"), "capacity = 200")
-	check("the file of a new peer", true, env())
+	writeFile(t, filepath.Join(data, "dfsd.toml"), "capacity = 200")
+	check("the file of a new peer", true, fakeEnv())
 
 	if err := RememberFlags(data, map[string]string{"capacity": "300"}); err != nil {
 		t.Fatal(err)
 	}
-	check("the file of an old peer", false, env())
-	write(t, filepath.Join(data, "dfsd.toml"), "")
-	check("remembered", false, env())
-	check("remembered and given again", false, env(), "--capacity", "300")
-	check("another one", true, env(), "--capacity", "200")
+	check("the file of an old peer", false, fakeEnv())
+	writeFile(t, filepath.Join(data, "dfsd.toml"), "")
+	check("remembered", false, fakeEnv())
+	check("remembered and given again", false, fakeEnv(), "--capacity", "300")
+	check("another one", true, fakeEnv(), "--capacity", "200")
 }
 
 func TestABadValueNamesItsSource(t *testing.T) {
-	data := place(t)
+	data := newDataDir(t)
 	for want, args := range map[string][]string{"DFS_REPAIR_RATE": nil, "--repair-rate": {"--repair-rate=quick"}} {
-		_, _, err := Resolve(data, flags(t, args...), env("DFS_REPAIR_RATE", "fast"))
+		_, _, err := Resolve(data, parseFlags(t, args...), fakeEnv("DFS_REPAIR_RATE", "fast"))
 		if err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}

@@ -24,14 +24,14 @@ func TestDriveLettersOfDisks(t *testing.T) {
 }
 
 func TestDiskSettings(t *testing.T) {
-	data := place(t)
+	data := newDataDir(t)
 	home := filepath.Dir(data)
 	t.Chdir(home)
 	b, c := filepath.Join(home, "b,1"), filepath.Join(home, "c")
 
 	check := func(e EnvLookup, args []string, want ...admin.DiskAsk) map[string]string {
 		t.Helper()
-		cfg, keep, err := Resolve(data, flags(t, args...), e)
+		cfg, keep, err := Resolve(data, parseFlags(t, args...), e)
 		if err != nil || !slices.Equal(cfg.DiskList(), want) {
 			t.Fatalf("%v: %+v, %v", args, cfg.DiskList(), err)
 		}
@@ -39,23 +39,23 @@ func TestDiskSettings(t *testing.T) {
 	}
 
 	both := []admin.DiskAsk{{Path: b}, {Path: c, Bytes: 100 << 30}}
-	check(env(), nil)
-	check(env("DFS_DISK", "~/c:1G, "+home), nil, admin.DiskAsk{Path: c, Bytes: 1 << 30}, admin.DiskAsk{Path: home})
-	keep := check(env("DFS_DISK", home), []string{"--disk", "b,1/", "--disk=~/c:100 GiB", "--disk", b}, both...)
+	check(fakeEnv(), nil)
+	check(fakeEnv("DFS_DISK", "~/c:1G, "+home), nil, admin.DiskAsk{Path: c, Bytes: 1 << 30}, admin.DiskAsk{Path: home})
+	keep := check(fakeEnv("DFS_DISK", home), []string{"--disk", "b,1/", "--disk=~/c:100 GiB", "--disk", b}, both...)
 
 	if err := RememberFlags(data, keep); err != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(os.TempDir())
-	check(env(), nil, both...)
+	check(fakeEnv(), nil, both...)
 
-	write(t, filepath.Join(data, "dfsd.toml"), `disk = ["~/c:100G", "../b,1"]`)
-	check(env(), nil, both[1], both[0])
-	write(t, filepath.Join(data, "dfsd.toml"), `disk = "~/c:100G"`)
-	check(env(), nil, both[1])
+	writeFile(t, filepath.Join(data, "dfsd.toml"), `disk = ["~/c:100G", "../b,1"]`)
+	check(fakeEnv(), nil, both[1], both[0])
+	writeFile(t, filepath.Join(data, "dfsd.toml"), `disk = "~/c:100G"`)
+	check(fakeEnv(), nil, both[1])
 
 	for _, args := range [][]string{{"c:2"}, {"c:2X"}, {":2T"}, {"c\nd"}, {"c\x1b"}, {"c:1G", "--disk", "c:2G"}} {
-		_, _, err := Resolve(data, flags(t, append([]string{"--disk"}, args...)...), env())
+		_, _, err := Resolve(data, parseFlags(t, append([]string{"--disk"}, args...)...), fakeEnv())
 		if !errors.Is(err, fault.Invalid) {
 			t.Errorf("%q: %v", args, err)
 		}

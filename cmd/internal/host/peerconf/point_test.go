@@ -17,11 +17,11 @@ func TestCheckMount(t *testing.T) {
 		t.Skip("a mount point must not exist there")
 	}
 
-	data := ResolveMountPoint(place(t))
+	data := ResolveMountPoint(newDataDir(t))
 	home := filepath.Dir(data)
-	write(t, filepath.Join(data, "identity", "key"), "")
-	write(t, filepath.Join(home, "letters", "a"), "")
-	write(t, filepath.Join(home, "dfs", "written while it was not mounted"), "")
+	writeFile(t, filepath.Join(data, "identity", "key"), "")
+	writeFile(t, filepath.Join(home, "letters", "a"), "")
+	writeFile(t, filepath.Join(home, "dfs", "written while it was not mounted"), "")
 
 	for _, c := range []struct {
 		point  string

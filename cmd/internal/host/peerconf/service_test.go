@@ -77,10 +77,10 @@ func TestExistingData(t *testing.T) {
 	check("a service", "", "/srv/dfs")
 	check("a named directory", own, own)
 
-	write(t, filepath.Join(own, "identity", "key.pem"), "")
-	write(t, filepath.Join(own, UpLock), "1\n")
+	writeFile(t, filepath.Join(own, "identity", "key.pem"), "")
+	writeFile(t, filepath.Join(own, UpLock), "1\n")
 	check("after a failed join", "", "/srv/dfs")
-	write(t, filepath.Join(own, "identity", "cluster.json"), "")
+	writeFile(t, filepath.Join(own, "identity", "cluster.json"), "")
 	check("an own peer", "", own)
 }
 
@@ -100,20 +100,20 @@ func TestServiceNamesThePeerAfterAMove(t *testing.T) {
 
 	check := func(what, want string) {
 		t.Helper()
-		if got, err := ResolveData(flags(t), env()); got != want || err != nil {
+		if got, err := ResolveData(parseFlags(t), fakeEnv()); got != want || err != nil {
 			t.Errorf("%s: %q, %v, want %q", what, got, err, want)
 		}
 	}
 
 	for _, data := range []string{old, moved} {
-		write(t, filepath.Join(data, flagsFile), "{}")
-		write(t, filepath.Join(data, "identity/key.pem"), "key")
+		writeFile(t, filepath.Join(data, flagsFile), "{}")
+		writeFile(t, filepath.Join(data, "identity/key.pem"), "key")
 	}
 
-	write(t, filepath.Join(units, "dfsd.service"), "RequiresMountsFor="+moved)
+	writeFile(t, filepath.Join(units, "dfsd.service"), "RequiresMountsFor="+moved)
 	check("a disabled service", old)
-	write(t, enabledUnit, "RequiresMountsFor="+old) // the unit of a package
+	writeFile(t, enabledUnit, "RequiresMountsFor="+old) // the unit of a package
 	check("beside the old copy", moved)
-	write(t, filepath.Join(old, "identity/key.pem"), "another key")
+	writeFile(t, filepath.Join(old, "identity/key.pem"), "another key")
 	check("beside another peer", old)
 }

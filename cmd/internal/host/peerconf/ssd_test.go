@@ -11,7 +11,7 @@ import (
 )
 
 func TestSSDSetting(t *testing.T) {
-	data := place(t)
+	data := newDataDir(t)
 	further := filepath.Join(filepath.Dir(data), "b")
 	for _, c := range []struct {
 		args     []string
@@ -24,14 +24,14 @@ func TestSSDSetting(t *testing.T) {
 		{[]string{"--ssd", "~/b/, " + data, "--disk", further}, disks.SSDSetting{Dirs: []string{further, data}}, 0},
 		{[]string{"--ssd", further, "--ssd", data}, disks.SSDSetting{Dirs: []string{further, data}}, 1},
 	} {
-		cfg, _, err := Resolve(data, flags(t, c.args...), env())
+		cfg, _, err := Resolve(data, parseFlags(t, c.args...), fakeEnv())
 		if err != nil || !reflect.DeepEqual(cfg.SSDSetting(), c.want) || len(cfg.Warnings(false)) != c.warnings {
 			t.Errorf("%q: %+v, %q, %v", c.args, cfg.SSDSetting(), cfg.Warnings(false), err)
 		}
 	}
 
 	for _, text := range []string{"b", "yes", data + ",", data + "\x1b"} {
-		if _, _, err := Resolve(data, flags(t, "--ssd", text), env()); !errors.Is(err, fault.Invalid) {
+		if _, _, err := Resolve(data, parseFlags(t, "--ssd", text), fakeEnv()); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// create makes files that contain their names, and directories for names that end in a slash.
-func (p page) create(names ...string) {
+// createFiles makes files that contain their names, and directories for names that end in a slash.
+func (p pageFixture) createFiles(names ...string) {
 	p.Helper()
 	for _, name := range names {
 		dir, file := filepath.Split(p.drive + "/" + name)
@@ -25,17 +25,17 @@ func (p page) create(names ...string) {
 	}
 }
 
-func (p page) link(target, name string) {
+func (p pageFixture) createSymlink(target, name string) {
 	if err := os.Symlink(target, filepath.Join(p.drive, name)); err != nil {
 		p.Skip("no symlinks here: ", err)
 	}
 }
 
-// listed returns the paths in a list.
-func (p page) listed(address string) (paths []string) {
+// listPaths returns the paths in a list.
+func (p pageFixture) listPaths(address string) (paths []string) {
 	p.Helper()
 	var l struct{ Entries []struct{ Path string } }
-	code, text := p.ask(http.MethodGet, address, "")
+	code, text := p.request(http.MethodGet, address, "")
 	if err := json.Unmarshal([]byte(text), &l); err != nil {
 		p.Fatalf("%s: %d %s", address, code, text)
 	}
@@ -47,14 +47,14 @@ func (p page) listed(address string) (paths []string) {
 }
 
 func TestMoveAndDelete(t *testing.T) {
-	p := serve(t, Options{})
-	p.create("a", "b", "dir/inner", "empty/")
-	outside := page{T: t, drive: t.TempDir()}
-	outside.create("kept")
-	p.link(outside.drive, "out")
-	p.link(outside.drive, "dir/out")
-	p.link(filepath.Join("..", "a"), "dir/relative")
-	p.link(filepath.Join(p.drive, "a"), "dir/absolute")
+	p := startDashboard(t, Options{})
+	p.createFiles("a", "b", "dir/inner", "empty/")
+	outside := pageFixture{T: t, drive: t.TempDir()}
+	outside.createFiles("kept")
+	p.createSymlink(outside.drive, "out")
+	p.createSymlink(outside.drive, "dir/out")
+	p.createSymlink(filepath.Join("..", "a"), "dir/relative")
+	p.createSymlink(filepath.Join(p.drive, "a"), "dir/absolute")
 
 	const post, del = http.MethodPost, http.MethodDelete
 	for _, c := range []struct {
@@ -83,15 +83,15 @@ func TestMoveAndDelete(t *testing.T) {
 		{del, "/file/dir?all", http.StatusNoContent},
 		{del, "/file/out?all", http.StatusNoContent},
 	} {
-		if code, text := p.ask(c.method, c.address, ""); code != c.want {
+		if code, text := p.request(c.method, c.address, ""); code != c.want {
 			t.Errorf("%s %s: %d %s, want %d", c.method, c.address, code, text, c.want)
 		}
 	}
 
-	if left := p.listed("/search/"); !slices.Equal(left, []string{"empty", "empty/c+"}) {
+	if left := p.listPaths("/search/"); !slices.Equal(left, []string{"empty", "empty/c+"}) {
 		t.Errorf("left: %q", left)
 	}
-	if _, text := p.ask(http.MethodGet, "/file/empty/c+", ""); text != "a" {
+	if _, text := p.request(http.MethodGet, "/file/empty/c+", ""); text != "a" {
 		t.Errorf("the moved file has %q", text)
 	}
 	if names, err := os.ReadDir(outside.drive); err != nil || len(names) != 1 || names[0].Name() != "kept" {

@@ -25,8 +25,8 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-// echo is a command that says what it was asked.
-func echo(_ context.Context, args []string, in io.Reader, out, errs io.Writer) int {
+// echoCommand is a command that says what it was asked.
+func echoCommand(_ context.Context, args []string, in io.Reader, out, errs io.Writer) int {
 	text, _ := io.ReadAll(in)
 	if args[0] == "fails" {
 		fmt.Fprintln(errs, "dfsctl: no\nnext: dfsctl status")
@@ -36,38 +36,38 @@ func echo(_ context.Context, args []string, in io.Reader, out, errs io.Writer) i
 	return 0
 }
 
-// page is a served dashboard with the browser of a user who opened its link.
-type page struct {
+// pageFixture is a served dashboard with the browser of a user who opened its link.
+type pageFixture struct {
 	*testing.T
-	s      *Server
+	server *Server
 	url    string
 	drive  string
 	client *http.Client
 }
 
-func serve(t *testing.T, opts Options) page {
-	p := page{T: t, drive: t.TempDir()}
+func startDashboard(t *testing.T, opts Options) pageFixture {
+	p := pageFixture{T: t, drive: t.TempDir()}
 	if opts.Command == nil {
-		opts.Command = echo
+		opts.Command = echoCommand
 	}
 	if opts.Mount == nil {
 		opts.Mount = func() (string, error) { return p.drive, nil }
 	}
 
-	p.s = New(opts)
-	served := httptest.NewServer(p.s.handler)
+	p.server = New(opts)
+	served := httptest.NewServer(p.server.handler)
 	t.Cleanup(served.Close)
 	p.url = served.URL
 
 	jar, _ := cookiejar.New(nil)
 	p.client = &http.Client{Jar: jar}
-	if code, _ := p.ask(http.MethodGet, p.s.NewLoginLink(), ""); code != http.StatusOK {
+	if code, _ := p.request(http.MethodGet, p.server.NewLoginLink(), ""); code != http.StatusOK {
 		t.Fatalf("the link does not open: %d", code)
 	}
 	return p
 }
 
-func (p page) ask(method, path, body string, head ...string) (int, string) {
+func (p pageFixture) request(method, path, body string, head ...string) (int, string) {
 	p.Helper()
 	r, err := http.NewRequest(method, p.url+path, strings.NewReader(body))
 	if err != nil {
@@ -94,32 +94,32 @@ func (p page) ask(method, path, body string, head ...string) (int, string) {
 }
 
 func TestOnlyWhoOpenedALinkComesIn(t *testing.T) {
-	p := serve(t, Options{})
-	if code, text := p.ask(http.MethodGet, "/", ""); code != http.StatusOK || !strings.Contains(text, "app.js") {
+	p := startDashboard(t, Options{})
+	if code, text := p.request(http.MethodGet, "/", ""); code != http.StatusOK || !strings.Contains(text, "app.js") {
 		t.Errorf("with a session: %d", code)
 	}
 
-	link := p.s.NewLoginLink()
-	p.ask(http.MethodGet, link, "")
+	link := p.server.NewLoginLink()
+	p.request(http.MethodGet, link, "")
 	stranger := p
 	stranger.client = &http.Client{}
 	for _, path := range []string{"/", "/app.js", "/list/", "/whole/a", "/live?doc=status"} {
-		if code, _ := stranger.ask(http.MethodGet, path, ""); code != http.StatusUnauthorized {
+		if code, _ := stranger.request(http.MethodGet, path, ""); code != http.StatusUnauthorized {
 			t.Errorf("%s without a session: %d", path, code)
 		}
 	}
 
-	if code, _ := stranger.ask(http.MethodPost, "/run", `{"args":["status"]}`); code != http.StatusUnauthorized {
+	if code, _ := stranger.request(http.MethodPost, "/run", `{"args":["status"]}`); code != http.StatusUnauthorized {
 		t.Errorf("a command without a session: %d", code)
 	}
-	if code, text := stranger.ask(http.MethodGet, link, ""); code != http.StatusForbidden ||
+	if code, text := stranger.request(http.MethodGet, link, ""); code != http.StatusForbidden ||
 		!strings.Contains(text, "was used") {
 		t.Errorf("a link for the second time: %d %s", code, text)
 	}
 }
 
 func TestForeignPagesAreRefused(t *testing.T) {
-	p := serve(t, Options{})
+	p := startDashboard(t, Options{})
 	for _, c := range []struct {
 		method string
 		head   []string
@@ -130,7 +130,7 @@ func TestForeignPagesAreRefused(t *testing.T) {
 		{http.MethodPost, []string{"Sec-Fetch-Site", "cross-site"}, http.StatusForbidden},
 		{http.MethodPost, []string{"Host", "example.com"}, http.StatusMisdirectedRequest},
 	} {
-		if code, text := p.ask(c.method, "/run", `{"args":["status"]}`, c.head...); code != c.want {
+		if code, text := p.request(c.method, "/run", `{"args":["status"]}`, c.head...); code != c.want {
 			t.Errorf("%v: %d %s, want %d", c.head, code, text, c.want)
 		}
 	}
@@ -153,45 +153,45 @@ func TestThePageIsSmall(t *testing.T) {
 }
 
 func TestCommands(t *testing.T) {
-	p := serve(t, Options{})
-	code, text := p.ask(http.MethodPost, "/run", `{"args":["kv","set","--","a b","<b>"],"in":"x"}`)
+	p := startDashboard(t, Options{})
+	code, text := p.request(http.MethodPost, "/run", `{"args":["kv","set","--","a b","<b>"],"in":"x"}`)
 	if want := `{\"args\":[\"kv\",\"set\",\"--\",\"a b\",\"\\u003cb\\u003e\"],\"in\":\"x\"}`; code != http.StatusOK ||
 		!strings.Contains(text, want) {
 		t.Errorf("%d %s", code, text)
 	}
 
-	if _, text := p.ask(http.MethodPost, "/run", `{"args":["fails"]}`); !strings.Contains(text, `"code":3`) ||
+	if _, text := p.request(http.MethodPost, "/run", `{"args":["fails"]}`); !strings.Contains(text, `"code":3`) ||
 		!strings.Contains(text, "next: dfsctl status") {
 		t.Errorf("a command that fails: %s", text)
 	}
 
 	for _, wrong := range []string{``, `{}`, `{"args":["dashboard"]}`, `{"args":["lab"]}`, `{"what":1}`} {
-		if code, _ := p.ask(http.MethodPost, "/run", wrong); code != http.StatusBadRequest {
+		if code, _ := p.request(http.MethodPost, "/run", wrong); code != http.StatusBadRequest {
 			t.Errorf("%s: %d", wrong, code)
 		}
 	}
 }
 
 func TestTheLabAloneHasNothingElse(t *testing.T) {
-	s := New(Options{Command: echo})
+	s := New(Options{Command: echoCommand})
 	served := httptest.NewServer(s.handler)
 	defer served.Close()
-	p := page{T: t, s: s, url: served.URL, client: &http.Client{}}
+	p := pageFixture{T: t, server: s, url: served.URL, client: &http.Client{}}
 
-	if code, text := p.ask(http.MethodPost, "/lab",
+	if code, text := p.request(http.MethodPost, "/lab",
 		`{"kind":"sched","trace":"A 0 3","flags":{"discipline":"rr"}}`); code != 200 ||
 		!strings.Contains(text, `"--trace=-","--discipline=rr"`) {
 		t.Errorf("a problem: %d %s", code, text)
 	}
 
 	for _, path := range []string{"/run", "/list/", "/file/x", "/live"} {
-		if code, _ := p.ask(http.MethodPost, path, `{"args":["status"]}`); code < 400 {
+		if code, _ := p.request(http.MethodPost, path, `{"args":["status"]}`); code < 400 {
 			t.Errorf("%s: %d", path, code)
 		}
 	}
 
 	for _, flags := range []string{`"svg":"/tmp/x"`, `"trace":"/etc/passwd"`, `"quantum":"1 --svg=/tmp/x\n"`} {
-		if code, text := p.ask(http.MethodPost, "/lab",
+		if code, text := p.request(http.MethodPost, "/lab",
 			`{"kind":"sched","flags":{`+flags+`}}`); code != http.StatusBadRequest {
 			t.Errorf("%s: %d %s", flags, code, text)
 		}
@@ -199,7 +199,8 @@ func TestTheLabAloneHasNothingElse(t *testing.T) {
 }
 
 func TestOtherMachinesNeedThePassword(t *testing.T) {
-	s := New(Options{Command: echo, Mount: func() (string, error) { return t.TempDir(), nil }, Password: "secret"})
+	s := New(Options{Command: echoCommand, Mount: func() (string, error) { return t.TempDir(), nil },
+		Password: "secret"})
 
 	ask := func(method, path, body, password string) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(method, "http://192.0.2.1"+path, strings.NewReader(body))
@@ -232,24 +233,24 @@ func TestOtherMachinesNeedThePassword(t *testing.T) {
 }
 
 func TestFiles(t *testing.T) {
-	p := serve(t, Options{})
+	p := startDashboard(t, Options{})
 	odd := "<b>ü &?#%.html"
 	at := "/file/" + url.PathEscape(odd)
-	if code, text := p.ask(http.MethodPut, at, "hello"); code != http.StatusCreated {
+	if code, text := p.request(http.MethodPut, at, "hello"); code != http.StatusCreated {
 		t.Fatalf("upload: %d %s", code, text)
 	}
 	if got, err := os.ReadFile(filepath.Join(p.drive, odd)); err != nil || string(got) != "hello" {
 		t.Errorf("%q %v", got, err)
 	}
 
-	if code, _ := p.ask(http.MethodPut, at, "other"); code != http.StatusConflict {
+	if code, _ := p.request(http.MethodPut, at, "other"); code != http.StatusConflict {
 		t.Errorf("an upload over a file: %d", code)
 	}
-	if code, _ := p.ask(http.MethodPut, at+"?replace", "other"); code != http.StatusCreated {
+	if code, _ := p.request(http.MethodPut, at+"?replace", "other"); code != http.StatusCreated {
 		t.Errorf("a replacement: %d", code)
 	}
 
-	if code, text := p.ask(http.MethodGet, at, "", "Range", "bytes=1-2"); code != http.StatusPartialContent ||
+	if code, text := p.request(http.MethodGet, at, "", "Range", "bytes=1-2"); code != http.StatusPartialContent ||
 		text != "th" {
 		t.Errorf("a part: %d %q", code, text)
 	}
@@ -268,18 +269,18 @@ func TestFiles(t *testing.T) {
 		t.Errorf("uploads left something behind: %v %v", names, err)
 	}
 
-	if code, _ := p.ask(http.MethodPost, "/folder/new", ""); code != http.StatusCreated {
+	if code, _ := p.request(http.MethodPost, "/folder/new", ""); code != http.StatusCreated {
 		t.Errorf("a folder: %d", code)
 	}
 	for _, path := range []string{"/file/new", "/file/none", "/list/none"} {
-		if code, _ := p.ask(http.MethodGet, path, ""); code != http.StatusNotFound {
+		if code, _ := p.request(http.MethodGet, path, ""); code != http.StatusNotFound {
 			t.Errorf("%s: %d", path, code)
 		}
 	}
 }
 
 func TestNoFileOutsideOfTheDrive(t *testing.T) {
-	p := serve(t, Options{})
+	p := startDashboard(t, Options{})
 	out := t.TempDir()
 	if err := os.WriteFile(filepath.Join(out, "secret"), []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
@@ -289,11 +290,11 @@ func TestNoFileOutsideOfTheDrive(t *testing.T) {
 	}
 
 	for _, path := range []string{"/file/way/secret", "/list/way", "/file/..%2f" + filepath.Base(out) + "%2fsecret"} {
-		if code, text := p.ask(http.MethodGet, path, ""); code < 400 {
+		if code, text := p.request(http.MethodGet, path, ""); code < 400 {
 			t.Errorf("%s: %d %s", path, code, text)
 		}
 	}
-	if code, _ := p.ask(http.MethodPut, "/file/way/new", "x"); code < 400 {
+	if code, _ := p.request(http.MethodPut, "/file/way/new", "x"); code < 400 {
 		t.Errorf("an upload through a link: %d", code)
 	}
 }
@@ -301,7 +302,7 @@ func TestNoFileOutsideOfTheDrive(t *testing.T) {
 // Names of files may be no text at all, and JSON carries only text.
 func TestACommandForAFileWithAnOddName(t *testing.T) {
 	var asked []string
-	p := serve(t, Options{Command: func(_ context.Context, args []string, _ io.Reader, _, _ io.Writer) int {
+	p := startDashboard(t, Options{Command: func(_ context.Context, args []string, _ io.Reader, _, _ io.Writer) int {
 		asked = args
 		return 0
 	}})
@@ -310,7 +311,7 @@ func TestACommandForAFileWithAnOddName(t *testing.T) {
 		"../../etc/%2e%2e/x":                    "x",
 		"":                                      "",
 	} {
-		code, text := p.ask(http.MethodPost, "/run", `{"args":["where","{}","--json"],"file":"`+link+`"}`)
+		code, text := p.request(http.MethodPost, "/run", `{"args":["where","{}","--json"],"file":"`+link+`"}`)
 		if code != http.StatusOK || !slices.Equal(asked, []string{"where", filepath.Join(p.drive, want), "--json"}) {
 			t.Errorf("%s: %d %s, asked %q", link, code, text, asked)
 		}
@@ -318,12 +319,12 @@ func TestACommandForAFileWithAnOddName(t *testing.T) {
 }
 
 func TestFilesFromSpreadsheetsBecomeText(t *testing.T) {
-	p := serve(t, Options{})
-	code, text := p.ask(http.MethodPost, "/text", "\xff\xfei\x00d\x00\t\x00\xfc\x00\r\x00\n\x00")
+	p := startDashboard(t, Options{})
+	code, text := p.request(http.MethodPost, "/text", "\xff\xfei\x00d\x00\t\x00\xfc\x00\r\x00\n\x00")
 	if code != http.StatusOK || text != "id\tü\n" {
 		t.Errorf("UTF-16: %d %q", code, text)
 	}
-	if code, text := p.ask(http.MethodPost, "/text", "PK\x03\x04..."); code != http.StatusBadRequest ||
+	if code, text := p.request(http.MethodPost, "/text", "PK\x03\x04..."); code != http.StatusBadRequest ||
 		!strings.Contains(text, "CSV") {
 		t.Errorf("a workbook: %d %q", code, text)
 	}
@@ -331,7 +332,7 @@ func TestFilesFromSpreadsheetsBecomeText(t *testing.T) {
 
 func TestDocumentsAreSentWhenTheyChange(t *testing.T) {
 	var asked atomic.Int64
-	p := serve(t, Options{Command: func(_ context.Context, _ []string, _ io.Reader, out, _ io.Writer) int {
+	p := startDashboard(t, Options{Command: func(_ context.Context, _ []string, _ io.Reader, out, _ io.Writer) int {
 		fmt.Fprintf(out, `{"n":%d}`, asked.Add(1)/3) // the same twice, then another
 		return 0
 	}})
@@ -359,7 +360,7 @@ func TestDocumentsAreSentWhenTheyChange(t *testing.T) {
 	}
 
 	for _, doc := range []string{"secrets", "secrets:x", "status:x"} {
-		if code, _ := p.ask(http.MethodGet, "/live?doc="+doc, ""); code != http.StatusBadRequest {
+		if code, _ := p.request(http.MethodGet, "/live?doc="+doc, ""); code != http.StatusBadRequest {
 			t.Errorf("the unknown document %s: %d", doc, code)
 		}
 	}
@@ -367,22 +368,22 @@ func TestDocumentsAreSentWhenTheyChange(t *testing.T) {
 
 // The document of a directory changes when somebody creates a file in it, and keys can be limited to a prefix.
 func TestDocumentsOfAPart(t *testing.T) {
-	p := serve(t, Options{})
+	p := startDashboard(t, Options{})
 	if err := os.Mkdir(filepath.Join(p.drive, "a b"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	dir, _ := parseTopic("directory:a%20b")
-	before, _ := p.s.feeds.get(t.Context(), dir)
+	before, _ := p.server.feeds.get(t.Context(), dir)
 	if err := os.Chtimes(filepath.Join(p.drive, "a b"), time.Unix(1, 0), time.Unix(1, 0)); err != nil {
 		t.Fatal(err)
 	}
-	if after := p.s.feeds.fetch(t.Context(), dir); before.Code != 0 || after.Out == before.Out ||
+	if after := p.server.feeds.fetch(t.Context(), dir); before.Code != 0 || after.Out == before.Out ||
 		after.Out != "1000000000" {
 		t.Errorf("before %v, after %v", before, after)
 	}
 
 	keys, ok := parseTopic("keys:-a:b")
-	if got, _ := p.s.feeds.get(t.Context(), keys); !ok || !strings.Contains(got.Out, `"--json","--","-a:b"`) {
+	if got, _ := p.server.feeds.get(t.Context(), keys); !ok || !strings.Contains(got.Out, `"--json","--","-a:b"`) {
 		t.Errorf("keys: %v %v", ok, got)
 	}
 }
@@ -428,7 +429,7 @@ func TestASlowDaemon(t *testing.T) {
 }
 
 func TestTheOutputOfATask(t *testing.T) {
-	p := serve(t, Options{Command: func(_ context.Context, _ []string, _ io.Reader, out, errs io.Writer) int {
+	p := startDashboard(t, Options{Command: func(_ context.Context, _ []string, _ io.Reader, out, errs io.Writer) int {
 		for _, b := range []byte("ü😀\xff.") { // pieces may end within a character
 			_, _ = out.Write([]byte{b})
 		}
@@ -436,7 +437,7 @@ func TestTheOutputOfATask(t *testing.T) {
 		return 0
 	}})
 
-	_, text := p.ask(http.MethodGet, "/follow?what=logs&of=1", "")
+	_, text := p.request(http.MethodGet, "/follow?what=logs&of=1", "")
 	got := ""
 	for event := range strings.SplitSeq(text, "\n\n") {
 		if data, ok := strings.CutPrefix(event, "event: out\ndata: "); ok {
@@ -454,7 +455,7 @@ func TestTheOutputOfATask(t *testing.T) {
 }
 
 func TestAnUploadKeepsTheModeOfTheFileThatItReplaces(t *testing.T) {
-	p := serve(t, Options{})
+	p := startDashboard(t, Options{})
 	name := strings.Repeat("長", 85) // 255 bytes, the longest name
 	full := filepath.Join(p.drive, name)
 	if err := os.WriteFile(full, nil, 0o700); err != nil {
@@ -463,7 +464,7 @@ func TestAnUploadKeepsTheModeOfTheFileThatItReplaces(t *testing.T) {
 	before, _ := os.Stat(full)
 
 	at := "/file/" + url.PathEscape(name)
-	if code, text := p.ask(http.MethodPut, at+"?replace", "new"); code != http.StatusCreated {
+	if code, text := p.request(http.MethodPut, at+"?replace", "new"); code != http.StatusCreated {
 		t.Fatalf("%d %s", code, text)
 	}
 	if after, err := os.Stat(full); err != nil || after.Mode() != before.Mode() || after.Size() != 3 {
@@ -472,7 +473,7 @@ func TestAnUploadKeepsTheModeOfTheFileThatItReplaces(t *testing.T) {
 }
 
 func TestAnInterruptedUploadLeavesNoFile(t *testing.T) {
-	p := serve(t, Options{})
+	p := startDashboard(t, Options{})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -480,9 +481,9 @@ func TestAnInterruptedUploadLeavesNoFile(t *testing.T) {
 
 	ctx, interrupt := context.WithCancel(t.Context())
 	ended := make(chan error)
-	go func() { ended <- p.s.Serve(ctx, l) }()
+	go func() { ended <- p.server.Serve(ctx, l) }()
 	p.url = "http://" + l.Addr().String()
-	p.ask(http.MethodGet, p.s.NewLoginLink(), "")
+	p.request(http.MethodGet, p.server.NewLoginLink(), "")
 
 	body, more := io.Pipe()
 	defer more.Close()

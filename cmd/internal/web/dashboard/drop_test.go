@@ -13,26 +13,26 @@ import (
 	"dfs/cluster/admin"
 )
 
-// countedFiles counts its names. Its downloads break off.
-type countedFiles struct{ names atomic.Int32 }
+// countingFiles counts its names. Its downloads break off.
+type countingFiles struct{ names atomic.Int32 }
 
-func (f *countedFiles) add(n int32) error {
+func (f *countingFiles) add(n int32) error {
 	f.names.Add(n)
 	return nil
 }
 
-func (f *countedFiles) PutFile(context.Context, admin.FileAsk, io.Reader) error { return f.add(1) }
-func (f *countedFiles) MakePrivateDir(context.Context, string) error            { return f.add(1) }
-func (f *countedFiles) RemoveFile(context.Context, string) error                { return f.add(-1) }
+func (f *countingFiles) PutFile(context.Context, admin.FileAsk, io.Reader) error { return f.add(1) }
+func (f *countingFiles) MakePrivateDir(context.Context, string) error            { return f.add(1) }
+func (f *countingFiles) RemoveFile(context.Context, string) error                { return f.add(-1) }
 
-func (f *countedFiles) GetFile(_ context.Context, _ string, use func(admin.FileEntry, io.Reader) error) error {
+func (f *countingFiles) GetFile(_ context.Context, _ string, use func(admin.FileEntry, io.Reader) error) error {
 	return use(admin.FileEntry{Size: 2}, io.MultiReader(strings.NewReader("a"), iotest.ErrReader(io.ErrClosedPipe)))
 }
 
-// serveFiles serves a drive whose new folders get a mode.
-func serveFiles(t *testing.T, mode string) (page, *countedFiles) {
-	files := &countedFiles{}
-	return serve(t, Options{
+// startWithCountingFiles serves a drive whose new folders get a mode.
+func startWithCountingFiles(t *testing.T, mode string) (pageFixture, *countingFiles) {
+	files := &countingFiles{}
+	return startDashboard(t, Options{
 		Files: func(context.Context) (FileTransfer, error) { return files, nil },
 		Command: func(_ context.Context, args []string, _ io.Reader, out, _ io.Writer) int {
 			fmt.Fprintf(out, `{"mode":%q}`, mode)
@@ -55,8 +55,8 @@ func TestARefusedDropLeavesNothing(t *testing.T) {
 		{"..%2Fa" + layout + "balanced", "0700", 1, http.StatusBadRequest, 0},
 		{"a", "0700", 1, http.StatusBadRequest, 0},
 	} {
-		p, files := serveFiles(t, c.mode)
-		code, text := p.ask(http.MethodPost, "/drop/"+c.route, strings.Repeat("x", c.size))
+		p, files := startWithCountingFiles(t, c.mode)
+		code, text := p.request(http.MethodPost, "/drop/"+c.route, strings.Repeat("x", c.size))
 		if code != c.code || files.names.Load() != c.names {
 			t.Errorf("%+v: %d %s, and %d names", c, code, text, files.names.Load())
 		}
@@ -64,7 +64,7 @@ func TestARefusedDropLeavesNothing(t *testing.T) {
 }
 
 func TestABrokenDownloadIsNoFile(t *testing.T) {
-	p, _ := serveFiles(t, "")
+	p, _ := startWithCountingFiles(t, "")
 	res, err := p.client.Get(p.url + "/whole/a")
 	if err == nil {
 		defer res.Body.Close()

@@ -8,12 +8,12 @@ import (
 )
 
 func TestAPipeIsNotOpenedAsAFolder(t *testing.T) {
-	p := serve(t, Options{})
+	p := startDashboard(t, Options{})
 	if err := syscall.Mkfifo(p.drive+"/pipe", 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, address := range []string{"/list/pipe", "/search/pipe?find=a", "/entry/pipe/a"} {
-		if _, text := p.ask(http.MethodGet, address, ""); !strings.Contains(text, "not a directory") {
+		if _, text := p.request(http.MethodGet, address, ""); !strings.Contains(text, "not a directory") {
 			t.Errorf("%s: %s", address, text)
 		}
 	}

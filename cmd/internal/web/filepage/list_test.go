@@ -18,38 +18,38 @@ import (
 	"dfs/net/testenv"
 )
 
-// page is a handler with one scope, at first that of the dashboard.
-type page struct {
+// pageFixture is a handler with one scope, at first that of the dashboard.
+type pageFixture struct {
 	*testing.T
-	s     *Handler
-	scope RequestAccessScope
-	drive string
+	handler *Handler
+	scope   RequestAccessScope
+	drive   string
 }
 
-func serve(t *testing.T) page {
+func newPageFixture(t *testing.T) pageFixture {
 	drive := t.TempDir()
 	root, err := os.OpenRoot(drive)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { root.Close() })
-	return page{t, New(), RequestAccessScope{Root: root, Prefix: "/", History: true, Dashboard: true}, drive}
+	return pageFixture{t, New(), RequestAccessScope{Root: root, Prefix: "/", History: true, Dashboard: true}, drive}
 }
 
-func (p page) send(method, address string, head http.Header) *httptest.ResponseRecorder {
+func (p pageFixture) send(method, address string, head http.Header) *httptest.ResponseRecorder {
 	w, r := httptest.NewRecorder(), httptest.NewRequest(method, p.scope.routeBase()+address[1:], nil)
 	r.Header = head
-	p.s.Serve(w, r, p.scope)
+	p.handler.Serve(w, r, p.scope)
 	return w
 }
 
-func (p page) ask(method, address string) (int, string) {
+func (p pageFixture) request(method, address string) (int, string) {
 	w := p.send(method, address, nil)
 	return w.Code, w.Body.String()
 }
 
-// create makes files that contain their names, and directories for names that end in a slash.
-func (p page) create(names ...string) {
+// createFiles makes files that contain their names, and directories for names that end in a slash.
+func (p pageFixture) createFiles(names ...string) {
 	p.Helper()
 	for _, name := range names {
 		dir, file := filepath.Split(p.drive + "/" + name)
@@ -63,16 +63,16 @@ func (p page) create(names ...string) {
 	}
 }
 
-func (p page) link(target, name string) {
+func (p pageFixture) createSymlink(target, name string) {
 	if err := os.Symlink(target, filepath.Join(p.drive, name)); err != nil {
 		p.Skip("no symlinks here: ", err)
 	}
 }
 
-// listed returns a list, and the paths in it.
-func (p page) listed(address string) (l dirListing, paths []string) {
+// fetchListing returns a list, and the paths in it.
+func (p pageFixture) fetchListing(address string) (l dirListing, paths []string) {
 	p.Helper()
-	code, text := p.ask(http.MethodGet, address)
+	code, text := p.request(http.MethodGet, address)
 	if err := json.Unmarshal([]byte(text), &l); err != nil {
 		p.Fatalf("%s: %d %s", address, code, text)
 	}
@@ -100,18 +100,18 @@ func TestOrderOfNames(t *testing.T) {
 }
 
 func TestALargeDirectoryIsSortedAcrossItsPages(t *testing.T) {
-	p := serve(t)
-	p.s.sortLimit = pageSize + 20
-	p.create("z/")
+	p := newPageFixture(t)
+	p.handler.sortLimit = pageSize + 20
+	p.createFiles("z/")
 	want := []string{"z"}
 	for i := range 2*pageSize + 100 {
 		want = append(want, fmt.Sprint("IMG_", i))
 	}
-	p.create(want[1:]...)
+	p.createFiles(want[1:]...)
 
 	var got []string
 	for more := ""; ; {
-		l, paths := p.listed("/list/?" + more)
+		l, paths := p.fetchListing("/list/?" + more)
 		got = append(got, paths...)
 		more = l.More
 		if l.Total != len(want) {
@@ -126,19 +126,19 @@ func TestALargeDirectoryIsSortedAcrossItsPages(t *testing.T) {
 		t.Errorf("%d names: %q", len(got), got)
 	}
 
-	p.create("a/")
+	p.createFiles("a/")
 	if err := os.Chtimes(p.drive, time.Unix(1, 0), time.Unix(1, 0)); err != nil { // whatever the clock's tick
 		t.Fatal(err)
 	}
-	if _, paths := p.listed("/list/"); paths[0] != "a" {
+	if _, paths := p.fetchListing("/list/"); paths[0] != "a" {
 		t.Errorf("after a change the list begins with %q", paths[0])
 	}
 }
 
 func TestSearch(t *testing.T) {
-	p := serve(t)
-	p.create("Tax 2024.pdf", "b/deep/tax [old].PDF", "a/taxes/x", "a/other.pdf")
-	p.link("..", "a/loop")
+	p := newPageFixture(t)
+	p.createFiles("Tax 2024.pdf", "b/deep/tax [old].PDF", "a/taxes/x", "a/other.pdf")
+	p.createSymlink("..", "a/loop")
 
 	for query, want := range map[string][]string{
 		"/?find=tax":        {"Tax 2024.pdf", "a/taxes", "b/deep/tax [old].PDF"},
@@ -148,21 +148,21 @@ func TestSearch(t *testing.T) {
 		"/?find=%5Bold":     {"b/deep/tax [old].PDF"},
 		"/?find=not-a-name": nil,
 	} {
-		if l, got := p.listed("/search" + query); !slices.Equal(got, want) || l.Stopped {
+		if l, got := p.fetchListing("/search" + query); !slices.Equal(got, want) || l.Stopped {
 			t.Errorf("%s: %q, stopped: %v", query, got, l.Stopped)
 		}
 	}
 
-	p.s.searchLimit = 3
-	if l, got := p.listed("/search/?find=tax"); len(got) != 1 || !l.Stopped {
+	p.handler.searchLimit = 3
+	if l, got := p.fetchListing("/search/?find=tax"); len(got) != 1 || !l.Stopped {
 		t.Errorf("with a limit: %q, stopped: %v", got, l.Stopped)
 	}
 
-	p.s.searchLimit = searchNamesMax
+	p.handler.searchLimit = searchNamesMax
 	for i := range pageSize + 1 {
-		p.create(fmt.Sprint("many/n", i))
+		p.createFiles(fmt.Sprint("many/n", i))
 	}
-	if l, got := p.listed("/search/many?find=n"); len(got) != pageSize || !l.Stopped {
+	if l, got := p.fetchListing("/search/many?find=n"); len(got) != pageSize || !l.Stopped {
 		t.Errorf("%d of too many names, stopped: %v", len(got), l.Stopped)
 	}
 }
@@ -171,13 +171,13 @@ func TestOnlyLinksToFilesOfTheDriveCanBeDownloaded(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the links of this test are those of Unix")
 	}
-	p := serve(t)
-	p.create("file", "dir/")
+	p := newPageFixture(t)
+	p.createFiles("file", "dir/")
 	for target, want := range map[string]bool{"file": true, "dir": false, "none": false, p.drive + "/file": false} {
 		name := "to" + strings.ReplaceAll(target, "/", "-")
-		p.link(target, name)
-		l, _ := p.listed("/entry/" + name)
-		code, _ := p.ask(http.MethodGet, "/file/"+name)
+		p.createSymlink(target, name)
+		l, _ := p.fetchListing("/entry/" + name)
+		code, _ := p.request(http.MethodGet, "/file/"+name)
 		if e := l.Entries[0]; e.File != want || e.Target != target || (code == http.StatusOK) != want {
 			t.Errorf("%s: %+v, and the download ends with %d", target, e, code)
 		}
@@ -185,7 +185,7 @@ func TestOnlyLinksToFilesOfTheDriveCanBeDownloaded(t *testing.T) {
 }
 
 func TestALargeDirectoryComesInPages(t *testing.T) {
-	p := serve(t)
+	p := newPageFixture(t)
 	const n = 2*pageSize + 100
 	for i := range n {
 		if err := os.WriteFile(filepath.Join(p.drive, fmt.Sprintf("f%04d+&\xff", i)), nil, 0o600); err != nil {
@@ -194,7 +194,7 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 	}
 
 	ask := func(query string) (l dirListing) {
-		_, text := p.ask(http.MethodGet, "/list/?"+query)
+		_, text := p.request(http.MethodGet, "/list/?"+query)
 		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > pageSize {
 			t.Fatalf("%s: %d entries, %v", query, len(l.Entries), err)
 		}
@@ -202,7 +202,7 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 	}
 
 	for _, most := range []int{sortedMax, pageSize} { // the second is too small for the whole directory
-		p.s.sortLimit = most
+		p.handler.sortLimit = most
 		var names []string
 		for more := ""; ; {
 			l := ask(more)
@@ -229,7 +229,7 @@ func TestALargeDirectoryComesInPages(t *testing.T) {
 
 func TestADirectoryWithAMillionNames(t *testing.T) {
 	testenv.NeedAll(t, "makes many files")
-	p := serve(t)
+	p := newPageFixture(t)
 	n := testenv.ByTier(20_000, 20_000, 1_000_000)
 	if err := os.WriteFile(filepath.Join(p.drive, "0"), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -252,7 +252,7 @@ func TestADirectoryWithAMillionNames(t *testing.T) {
 	began := time.Now()
 	for more := ""; ; {
 		var l dirListing
-		_, text := p.ask(http.MethodGet, "/list/?"+more)
+		_, text := p.request(http.MethodGet, "/list/?"+more)
 		if err := json.Unmarshal([]byte(text), &l); err != nil || len(l.Entries) > pageSize {
 			t.Fatalf("%s: %d entries, %v", more, len(l.Entries), err)
 		}

@@ -12,15 +12,15 @@ import (
 	"time"
 )
 
-// guest serves a read-only link to a folder with symbolic links, a pipe, snapshots and an unfinished upload.
-func guest(t *testing.T) page {
-	p := serve(t)
+// newGuestFixture serves a read-only link to a folder with symbolic links, a pipe, snapshots and an unfinished upload.
+func newGuestFixture(t *testing.T) pageFixture {
+	p := newPageFixture(t)
 	p.scope = RequestAccessScope{Root: p.scope.Root, Prefix: "/.link/x/", Title: "top", ReadOnly: true}
-	p.create("a", "dir/b", `dir/..\c`, "empty/", ".snapshots/old/secret", ".upload-"+strings.Repeat("A", 26),
+	p.createFiles("a", "dir/b", `dir/..\c`, "empty/", ".snapshots/old/secret", ".upload-"+strings.Repeat("A", 26),
 		"../secret")
 	for name, target := range map[string]string{"dir/to-a": "../a", "past": ".snapshots/old", "out": "..",
 		"dir/twice": "../past/secret", "absolute": p.drive + "/../secret", "loop": "loop"} {
-		p.link(target, name)
+		p.createSymlink(target, name)
 	}
 	if err := syscall.Mkfifo(p.drive+"/pipe", 0o600); err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func guest(t *testing.T) page {
 }
 
 func TestEveryRouteKeepsItsScope(t *testing.T) {
-	p := guest(t)
+	p := newGuestFixture(t)
 	for allowed, s := range map[string]RequestAccessScope{
 		"":                                 {UploadOnly: true, History: true},
 		"entry file thumb":                 {File: "a", History: true},
@@ -41,7 +41,7 @@ func TestEveryRouteKeepsItsScope(t *testing.T) {
 		p.scope = s
 		for route := range routes {
 			method, first, _ := strings.Cut(route, " ")
-			code, text := p.ask(method, "/"+first+"/a")
+			code, text := p.request(method, "/"+first+"/a")
 			if (code != http.StatusForbidden) != (method == "GET" && strings.Contains(allowed, first)) {
 				t.Errorf("%+v: %s: %d %s", s, route, code, text)
 			}
@@ -49,7 +49,7 @@ func TestEveryRouteKeepsItsScope(t *testing.T) {
 
 		for _, route := range []string{"POST /run", "GET /live", "GET /follow", "PUT /file/a", "DELETE /file/a"} {
 			method, address, _ := strings.Cut(route, " ")
-			if code, _ := p.ask(method, address); code != http.StatusNotFound {
+			if code, _ := p.request(method, address); code != http.StatusNotFound {
 				t.Errorf("%s: %d", route, code)
 			}
 		}
@@ -62,11 +62,12 @@ func TestEveryRouteKeepsItsScope(t *testing.T) {
 }
 
 func TestHiddenNamesCannotBeReached(t *testing.T) {
-	p := guest(t)
+	p := newGuestFixture(t)
 	refused := func(names ...string) {
 		for _, name := range names {
 			for _, route := range []string{"/list/", "/entry/", "/search/", "/file/", "/thumb/", "/zip/"} {
-				if code, text := p.ask("GET", route+name); code != http.StatusNotFound && code != http.StatusForbidden {
+				if code, text := p.request("GET", route+name); code != http.StatusNotFound &&
+					code != http.StatusForbidden {
 					t.Errorf("%s%s: %d %q", route, name, code, text)
 				}
 			}
@@ -77,22 +78,22 @@ func TestHiddenNamesCannotBeReached(t *testing.T) {
 		"loop", "a/below", "%00", ".upload-"+strings.Repeat("A", 26))
 	for address, want := range map[string]string{"/list/": "dir empty a",
 		"/search/": `dir empty a dir/..\c dir/b dir/to-a`} {
-		if l, got := p.listed(address); strings.Join(got, " ") != want || l.Full != "" {
+		if l, got := p.fetchListing(address); strings.Join(got, " ") != want || l.Full != "" {
 			t.Errorf("%s: %q in %q", address, got, l.Full)
 		}
 	}
 
-	if code, _ := p.ask("GET", "/zip/?only=past/secret"); code != http.StatusNotFound {
+	if code, _ := p.request("GET", "/zip/?only=past/secret"); code != http.StatusNotFound {
 		t.Errorf("a part of a snapshot as an archive: %d", code)
 	}
 
-	p.link("a", "shared")
+	p.createSymlink("a", "shared")
 	p.scope.File = "shared"
 	refused("", "a", "dir/b", "shared")
 }
 
 func TestArchives(t *testing.T) {
-	p := guest(t)
+	p := newGuestFixture(t)
 	p.scope.ReadOnly = false
 	for address, want := range map[string]string{
 		"/zip/dir": omittedListName + "=dir/twice: a symbolic link or a special file\r\n" +
@@ -101,7 +102,7 @@ func TestArchives(t *testing.T) {
 		"/zip/?only=a&only=empty/x&only=./a&only=empty":  "top/a=a top/empty/=",
 		"/zip/?only=pipe": omittedListName + "=top/pipe: a symbolic link or a special file\r\n",
 	} {
-		_, text := p.ask("GET", address)
+		_, text := p.request("GET", address)
 		z, err := zip.NewReader(strings.NewReader(text), int64(len(text)))
 		if err != nil {
 			t.Fatal(address, err)
@@ -124,11 +125,11 @@ func TestArchives(t *testing.T) {
 }
 
 func TestOnlyHarmlessFilesOpenInPlace(t *testing.T) {
-	p := guest(t)
+	p := newGuestFixture(t)
 	const saved = "application/octet-stream"
 	for name, want := range map[string]string{"a.html": saved, "a.SVG": saved, "a.xhtml": saved, "a.pdf": saved,
 		"a.css": plainText, "a.JPG": "image/jpeg", "a.MOV": "video/quicktime"} {
-		p.create(name)
+		p.createFiles(name)
 		h := p.send("GET", "/file/"+name+"?show", nil).Header()
 		if h.Get("Content-Type") != want || !strings.HasPrefix(h.Get("Content-Security-Policy"), "sandbox;") {
 			t.Errorf("%s: %v", name, h)
@@ -137,20 +138,20 @@ func TestOnlyHarmlessFilesOpenInPlace(t *testing.T) {
 }
 
 func TestOrdersByTimeAndSize(t *testing.T) {
-	p := serve(t)
+	p := newPageFixture(t)
 	for i, name := range []string{"bbb", "z/", "a", "cc"} {
-		p.create(name)
+		p.createFiles(name)
 		if err := os.Chtimes(p.drive+"/"+name, time.Time{}, time.Unix(int64(i-1), 0)); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	p.s.sortLimit = 2 // so that the list has two pages, and is kept
+	p.handler.sortLimit = 2 // so that the list has two pages, and is kept
 	for sort, want := range map[string]string{"name": "z a bbb cc", "newest": "z cc a bbb", "oldest": "z bbb a cc",
 		"largest": "z bbb cc a"} {
-		l, first := p.listed("/list/?sort=" + sort)
-		_, rest := p.listed("/list/?sort=" + sort + "&" + l.More)
-		_, found := p.listed("/search/?sort=" + sort)
+		l, first := p.fetchListing("/list/?sort=" + sort)
+		_, rest := p.fetchListing("/list/?sort=" + sort + "&" + l.More)
+		_, found := p.fetchListing("/search/?sort=" + sort)
 		if got := append(first, rest...); strings.Join(got, " ") != want || !slices.Equal(found, got) {
 			t.Errorf("%s: %q, and a search has %q", sort, got, found)
 		}
@@ -158,9 +159,9 @@ func TestOrdersByTimeAndSize(t *testing.T) {
 }
 
 func TestAReadOnlyArchiveNotesNoHiddenNames(t *testing.T) {
-	p := guest(t)
-	p.link("dir", "listed")
-	_, text := p.ask("GET", "/zip/")
+	p := newGuestFixture(t)
+	p.createSymlink("dir", "listed")
+	_, text := p.request("GET", "/zip/")
 	if strings.Count(text, errSpecial.Error()) != 1 || !strings.Contains(text, "top/listed: ") {
 		t.Errorf("%q", text)
 	}

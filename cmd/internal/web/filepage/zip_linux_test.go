@@ -29,22 +29,22 @@ func TestTheDeflatedSizeIsExact(t *testing.T) {
 	}
 }
 
-// piped is an answer that goes into a pipe. Its last bytes can be read again.
-type piped struct {
+// pipedResponse is an answer that goes into a pipe. Its last bytes can be read again.
+type pipedResponse struct {
 	http.ResponseWriter
 	pipe io.Writer
 	size int64
 	last []byte
 }
 
-func (p *piped) Write(b []byte) (int, error) {
+func (p *pipedResponse) Write(b []byte) (int, error) {
 	tail := func(b []byte) []byte { return b[max(0, len(b)-4096):] }
 	p.size += int64(len(b))
 	p.last = append(tail(p.last), tail(b)...)
 	return p.pipe.Write(b)
 }
 
-func (p *piped) ReadAt(b []byte, at int64) (int, error) {
+func (p *pipedResponse) ReadAt(b []byte, at int64) (int, error) {
 	return bytes.NewReader(p.last).ReadAt(b, at-p.size+int64(len(p.last)))
 }
 
@@ -55,20 +55,20 @@ func TestAnArchiveWithAHugeFileCanBeStreamed(t *testing.T) {
 		t.Skip("needs bsdtar")
 	}
 	const size = math.MaxUint32 - 1000 // only the headers of its blocks take it over the limit
-	p := serve(t)
-	p.create("a", "huge", "z")
+	p := newPageFixture(t)
+	p.createFiles("a", "huge", "z")
 
-	var said strings.Builder
-	bsdtar.Stderr = &said
+	var stderr strings.Builder
+	bsdtar.Stderr = &stderr
 	pipe, err := bsdtar.StdinPipe()
 	if err = cmp.Or(err, os.Truncate(p.drive+"/huge", size), bsdtar.Start()); err != nil {
 		t.Fatal(err)
 	}
 
-	w := &piped{ResponseWriter: httptest.NewRecorder(), pipe: pipe}
-	p.s.Serve(w, httptest.NewRequest("GET", "/zip/?only=a&only=huge&only=z", nil), p.scope)
-	if err := cmp.Or(pipe.Close(), bsdtar.Wait()); err != nil || !strings.Contains(said.String(), "files/z") {
-		t.Errorf("bsdtar: %v: %s", err, &said)
+	w := &pipedResponse{ResponseWriter: httptest.NewRecorder(), pipe: pipe}
+	p.handler.Serve(w, httptest.NewRequest("GET", "/zip/?only=a&only=huge&only=z", nil), p.scope)
+	if err := cmp.Or(pipe.Close(), bsdtar.Wait()); err != nil || !strings.Contains(stderr.String(), "files/z") {
+		t.Errorf("bsdtar: %v: %s", err, &stderr)
 	}
 	if z, err := zip.NewReader(w, w.size); err != nil || z.File[1].UncompressedSize64 != size {
 		t.Errorf("the directory at the end is wrong: %v", err)

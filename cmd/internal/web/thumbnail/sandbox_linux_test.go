@@ -24,15 +24,15 @@ func needSandbox(t *testing.T) {
 	}
 }
 
-// samples runs a script in a new working directory, which has the picture of quarters as q.png.
-func samples(t *testing.T, script string) {
+// createSamples runs a script in a new working directory, which has the picture of quarters as q.png.
+func createSamples(t *testing.T, script string) {
 	for _, program := range []string{"ffmpeg", "heif-enc", "heif-thumbnailer"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip("needs ", program)
 		}
 	}
 	t.Chdir(t.TempDir())
-	must(t, os.WriteFile("q.png", quarters(t, 1)[1], 0o600))
+	must(t, os.WriteFile("q.png", quadrantPhotos(t, 1)[1], 0o600))
 	if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -41,7 +41,7 @@ func samples(t *testing.T, script string) {
 func TestPhotosAndVideosOfPhones(t *testing.T) {
 	testenv.NeedAll(t, "it encodes videos")
 	needSandbox(t)
-	samples(t, `each='-s 256x128 -pix_fmt yuv420p -frames:v'
+	createSamples(t, `each='-s 256x128 -pix_fmt yuv420p -frames:v'
 		ffmpeg -loop 1 -i q.png -s 256x128 -pix_fmt rgb24 -frames:v 1 rgb.png $each 2 a.webm \
 			$each 2 -c:v libx265 hevc.mov $each 2 -movflags frag_keyframe+empty_moov fragments.mp4 \
 			-s 256x128 -pix_fmt rgb24 -frames:v 700 -c:v rawvideo large.mov
@@ -63,9 +63,9 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 				whole = image.Pt(128, 256)
 			}
 			for size, pixels := range map[Size]image.Point{Tile: {tileSide, tileSide}, Preview(1): whole} {
-				small, err := ofFile(t, m, name, size)
+				small, err := thumbnailOfFile(t, m, name, size)
 				must(t, err)
-				shows(t, small, want, pixels)
+				expectPicture(t, small, want, pixels)
 			}
 		})
 	}
@@ -74,7 +74,7 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 	defer log.SetOutput(log.Writer())
 	log.SetOutput(&logged)
 	for _, name := range []string{"cut.heic", "cut.mov", "playlist.mp4"} {
-		if _, err := ofFile(t, m, name, Tile); !errors.Is(err, ErrNone) {
+		if _, err := thumbnailOfFile(t, m, name, Tile); !errors.Is(err, ErrNone) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -88,7 +88,7 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 		want error
 	}{{0, ErrNone}, {retryAfter, nil}} {
 		m.startFailures.Store("heif-thumbnailer", time.Now().Add(-c.ago))
-		if _, err := ofFile(t, m, "a.heic", Tile); err != c.want {
+		if _, err := thumbnailOfFile(t, m, "a.heic", Tile); err != c.want {
 			t.Errorf("%v after the decoder was missing: %v", c.ago, err)
 		}
 	}
@@ -97,13 +97,13 @@ func TestPhotosAndVideosOfPhones(t *testing.T) {
 func TestOutsideDecodersKeepTheColours(t *testing.T) {
 	testenv.NeedAll(t, "it encodes videos")
 	needSandbox(t)
-	samples(t, `ffmpeg -f lavfi -i color=0xd02020:s=1000x102,format=gbrp -frames:v 1 -c:v libx265 \
+	createSamples(t, `ffmpeg -f lavfi -i color=0xd02020:s=1000x102,format=gbrp -frames:v 1 -c:v libx265 \
 			-vf zscale=tin=bt709:pin=bt709:min=gbr:t=arib-std-b67:p=bt2020:m=bt2020nc:npl=203,format=yuv420p10le \
 			-color_trc arib-std-b67 -color_primaries bt2020 -colorspace bt2020nc hlg.mov
 		ffmpeg -f lavfi -i "color=s=1280x64,format=gray,geq='255*mod(X,2)'" -frames:v 1 -pix_fmt rgb24 stripes.png
 		heif-enc -q 90 -o stripes.heic stripes.png`)
 	for name, want := range map[string][3]int{"hlg.mov": {208, 32, 32}, "stripes.heic": {128, 128, 128}} {
-		small, err := ofFile(t, NewGenerator(), name, Preview(1))
+		small, err := thumbnailOfFile(t, NewGenerator(), name, Preview(1))
 		must(t, err)
 		picture, err := jpeg.Decode(bytes.NewReader(small))
 		must(t, err)

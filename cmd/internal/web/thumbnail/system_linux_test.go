@@ -17,7 +17,8 @@ func TestTheDecoderIsNotRoot(t *testing.T) {
 	must(t, err)
 	must(t, c.Start())
 
-	_, err = in.Write(append(quarters(t, 1)[0], make([]byte, 2<<20)...)) // more than a pipe holds, so it has read some
+	// more than a pipe holds, so it has read some
+	_, err = in.Write(append(quadrantPhotos(t, 1)[0], make([]byte, 2<<20)...))
 	must(t, err)
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Process.Pid))
 	must(t, err)
@@ -34,7 +35,8 @@ func TestLimitsOfPixelsAndMemory(t *testing.T) {
 	for n, want := range map[uint32]int{10_900: exitCrashed, 11_000: 0} {
 		size := binary.BigEndian.AppendUint32(nil, n)
 		photo := slices.Concat([]byte("\x89PNG\r\n\x1a\n"),
-			chunk("IHDR", slices.Concat(size, size, []byte{16, 6, 0, 0, 0})), chunk("IDAT", []byte{0x78, 0x9c}))
+			encodePNGChunk("IHDR", slices.Concat(size, size, []byte{16, 6, 0, 0, 0})),
+			encodePNGChunk("IDAT", []byte{0x78, 0x9c}))
 		c, err := decoderCommand(t.Context(), decodeOptions{})
 		must(t, err)
 		c.Stdin = bytes.NewReader(append(photo, make([]byte, 60<<20)...)) // its collector then needs no new memory

@@ -24,13 +24,13 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func chunk(kind string, data []byte) []byte {
+func encodePNGChunk(kind string, data []byte) []byte {
 	b := slices.Concat(binary.BigEndian.AppendUint32(nil, uint32(len(data))), []byte(kind), data)
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b[4:]))
 }
 
-// quarters returns a JPEG and a PNG whose stored quarters a, b, c and d get lighter in the order of reading.
-func quarters(t testing.TB, orientation byte) [][]byte {
+// quadrantPhotos returns a JPEG and a PNG whose stored quarters a, b, c and d get lighter in the order of reading.
+func quadrantPhotos(t testing.TB, orientation byte) [][]byte {
 	m := image.NewGray(image.Rect(0, 0, 64, 32))
 	for i := range m.Pix {
 		m.Pix[i] = byte(32 + i%64/32*64 + i/64/16*128)
@@ -41,11 +41,11 @@ func quarters(t testing.TB, orientation byte) [][]byte {
 	little := []byte{'I', 'I', 42, 0, 8, 0, 0, 0, 1, 0, 0x12, 1, 3, 0, 1, 0, 0, 0, orientation, 0, 0, 0}
 	return [][]byte{
 		slices.Concat([]byte("\xff\xd8\xff\xfe\x00\x03x\xff\xe1\x00\x1e"), exifMark, big, j.Bytes()[2:]),
-		slices.Concat(p.Bytes()[:33], chunk("eXIf", little), p.Bytes()[33:]),
+		slices.Concat(p.Bytes()[:33], encodePNGChunk("eXIf", little), p.Bytes()[33:]),
 	}
 }
 
-func quartersOf(t *testing.T, small []byte) (names string) {
+func quadrantOrder(t *testing.T, small []byte) (names string) {
 	t.Helper()
 	m, err := jpeg.Decode(bytes.NewReader(small))
 	must(t, err)
@@ -56,21 +56,21 @@ func quartersOf(t *testing.T, small []byte) (names string) {
 	return names
 }
 
-func shows(t *testing.T, small []byte, want string, size image.Point) {
+func expectPicture(t *testing.T, small []byte, want string, size image.Point) {
 	t.Helper()
 	c, err := jpeg.DecodeConfig(bytes.NewReader(small))
 	must(t, err)
-	if quartersOf(t, small) != want || image.Pt(c.Width, c.Height) != size {
-		t.Errorf("%s in %dx%d, want %s in %v", quartersOf(t, small), c.Width, c.Height, want, size)
+	if quadrantOrder(t, small) != want || image.Pt(c.Width, c.Height) != size {
+		t.Errorf("%s in %dx%d, want %s in %v", quadrantOrder(t, small), c.Width, c.Height, want, size)
 	}
 }
 
-func of(t *testing.T, m *Generator, name string, photo []byte) ([]byte, error) {
+func tileOfBytes(t *testing.T, m *Generator, name string, photo []byte) ([]byte, error) {
 	must(t, os.WriteFile(name, photo, 0o600))
-	return ofFile(t, m, name, Tile)
+	return thumbnailOfFile(t, m, name, Tile)
 }
 
-func ofFile(t *testing.T, m *Generator, name string, size Size) ([]byte, error) {
+func thumbnailOfFile(t *testing.T, m *Generator, name string, size Size) ([]byte, error) {
 	f, err := os.Open(name)
 	must(t, err)
 	defer f.Close()
@@ -83,28 +83,28 @@ func TestThumbnailsAreUprightAndFollowTheirFile(t *testing.T) {
 	m := NewGenerator()
 	name := filepath.Join(t.TempDir(), "photo")
 	for turn, want := range []string{"abcd", "abcd", "badc", "dcba", "cdab", "acbd", "cadb", "dbca", "bdac", "abcd"} {
-		for _, photo := range quarters(t, byte(turn)) {
-			small, err := of(t, m, name, append(photo, make([]byte, turn)...)) // whatever the clock's tick
+		for _, photo := range quadrantPhotos(t, byte(turn)) {
+			small, err := tileOfBytes(t, m, name, append(photo, make([]byte, turn)...)) // whatever the clock's tick
 			must(t, err)
-			if quartersOf(t, small) != want {
-				t.Errorf("%.4q with orientation %d shows %s, want %s", photo, turn, quartersOf(t, small), want)
+			if quadrantOrder(t, small) != want {
+				t.Errorf("%.4q with orientation %d shows %s, want %s", photo, turn, quadrantOrder(t, small), want)
 			}
 
-			preview, err := ofFile(t, m, name, 16)
+			preview, err := thumbnailOfFile(t, m, name, 16)
 			size := image.Pt(16, 8)
 			if 5 <= turn && turn <= 8 {
 				size = image.Pt(8, 16)
 			}
 			must(t, err)
-			shows(t, preview, want, size)
+			expectPicture(t, preview, want, size)
 		}
 	}
 }
 
 func TestDamagedFilesHaveNoThumbnail(t *testing.T) {
-	photo := quarters(t, 1)[1]
+	photo := quadrantPhotos(t, 1)[1]
 	for _, bad := range [][]byte{nil, []byte("<svg/>"), photo[:len(photo)-30], make([]byte, 1<<20)} {
-		if _, err := of(t, NewGenerator(), filepath.Join(t.TempDir(), "a"), bad); !errors.Is(err, ErrNone) {
+		if _, err := tileOfBytes(t, NewGenerator(), filepath.Join(t.TempDir(), "a"), bad); !errors.Is(err, ErrNone) {
 			t.Errorf("%.10q: %v", bad, err)
 		}
 	}
@@ -126,7 +126,7 @@ func TestOldThumbnailsGiveWay(t *testing.T) {
 }
 
 func TestCutExifIsHarmless(t *testing.T) {
-	photos := quarters(t, 6)
+	photos := quadrantPhotos(t, 6)
 	webp := slices.Concat([]byte("RIFF....WEBPVP8X\x01\x00\x00\x00..EXIF\x16\x00\x00\x00"), exifOf("png", photos[1]))
 	for format, photo := range map[string][]byte{"jpeg": photos[0], "png": photos[1], "webp": webp} {
 		for n := range len(photo) + 1 {
@@ -137,24 +137,24 @@ func TestCutExifIsHarmless(t *testing.T) {
 	}
 }
 
-var someProfile = []byte("\x00\x00\x00\x18............RGB wide")
+var sampleProfile = []byte("\x00\x00\x00\x18............RGB wide")
 
 func photosWithProfile(t testing.TB) [][]byte {
-	photos := quarters(t, 1)
+	photos := quadrantPhotos(t, 1)
 	packed := bytes.NewBufferString("name\x00\x00")
 	w := zlib.NewWriter(packed)
-	_, err := w.Write(someProfile)
+	_, err := w.Write(sampleProfile)
 	must(t, errors.Join(err, w.Close()))
-	return [][]byte{withProfile(photos[0], someProfile),
-		slices.Concat(photos[1][:33], chunk("iCCP", packed.Bytes()), photos[1][33:])}
+	return [][]byte{withProfile(photos[0], sampleProfile),
+		slices.Concat(photos[1][:33], encodePNGChunk("iCCP", packed.Bytes()), photos[1][33:])}
 }
 
 func TestPreviewsKeepTheirColoursAndDoNotGrow(t *testing.T) {
 	for _, photo := range photosWithProfile(t) {
 		preview, err := decode(t.Context(), bytes.NewReader(photo), decodeOptions{size: Preview(1)})
 		must(t, err)
-		shows(t, preview, "abcd", image.Pt(64, 32))
-		if !bytes.Contains(preview, someProfile) {
+		expectPicture(t, preview, "abcd", image.Pt(64, 32))
+		if !bytes.Contains(preview, sampleProfile) {
 			t.Errorf("%.4q has lost its profile", photo)
 		}
 	}

@@ -13,43 +13,43 @@ import (
 	"dfs/cmd/internal/web/certificate"
 )
 
-func basic(password string) string {
+func basicAuthHeader(password string) string {
 	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("ann:"+password))
 }
 
 func TestGuessingIsSlowed(t *testing.T) {
 	f := newFixture(t)
 	for range 20 {
-		f.ask(401, "GET /", "", "Authorization: ")
-		f.ask(401, "OPTIONS /", "", basic(""))
-		f.ask(401, "PUT /a", "x", basic("guess of an old phone"))
+		f.request(401, "GET /", "", "Authorization: ")
+		f.request(401, "OPTIONS /", "", basicAuthHeader(""))
+		f.request(401, "PUT /a", "x", basicAuthHeader("guess of an old phone"))
 	}
 
 	for i := range perAddressLimit.burst - 1 {
-		f.ask(200, "GET /", "") // does not forgive
-		f.ask(401, "GET /", "", basic(fmt.Sprint("guess ", i)))
+		f.request(200, "GET /", "") // does not forgive
+		f.request(401, "GET /", "", basicAuthHeader(fmt.Sprint("guess ", i)))
 	}
-	if w := f.ask(429, "GET /", ""); w.Header().Get("Retry-After") != "60" {
+	if w := f.request(429, "GET /", ""); w.Header().Get("Retry-After") != "60" {
 		t.Error(w.Header())
 	}
 
 	f.now = f.now.Add(time.Minute)
-	f.ask(200, "GET /", "")
-	f.ask(401, "GET /", "", basic("guess again"))
-	f.ask(429, "GET /", "", basic("guess once more"))
+	f.request(200, "GET /", "")
+	f.request(401, "GET /", "", basicAuthHeader("guess again"))
+	f.request(429, "GET /", "", basicAuthHeader("guess once more"))
 
 	if log := f.log.String(); strings.Count(log, "wrong password") != 6 || strings.Contains(log, "guess") {
 		t.Error(log)
 	}
-	f.tree()
+	f.expectTree()
 }
 
 func TestPhonesOfRemovedLoginsLockNobodyOut(t *testing.T) {
 	f := newFixture(t)
 	for i := range 20 {
-		f.ask(401, "GET /", "", basic(fmt.Sprint("old password ", i%3)))
+		f.request(401, "GET /", "", basicAuthHeader(fmt.Sprint("old password ", i%3)))
 	}
-	f.ask(200, "GET /", "")
+	f.request(200, "GET /", "")
 }
 
 func TestManyAddressesGuessNoFaster(t *testing.T) {
@@ -98,7 +98,7 @@ func TestCertificatesLastAndAreRenewed(t *testing.T) {
 	install := func(from, to string) {
 		text, err := os.ReadFile(f.path(from))
 		f.must(err)
-		f.write(to, string(text))
+		f.writeFile(to, string(text))
 	}
 
 	c := own(f.dir)

@@ -21,14 +21,14 @@ import (
 func TestAnswersForAMac(t *testing.T) {
 	const agent = "WebDAVFS/3.0.0 (03008000) Darwin/24.4.0"
 	f := newFixture(t)
-	f.says(f.ask(207, "PROPFIND /", `<propfind xmlns="DAV:"><prop><quota-available-bytes/></prop></propfind>`,
+	f.expectBody(f.request(207, "PROPFIND /", `<propfind xmlns="DAV:"><prop><quota-available-bytes/></prop></propfind>`,
 		"Depth: 0", "User-Agent: "+agent), "!</D:quota-available-bytes>")
-	f.ask(409, "PUT /none/a", "x", "User-Agent: "+agent)
+	f.request(409, "PUT /none/a", "x", "User-Agent: "+agent)
 
 	r, w := httptest.NewRequest("MOVE", "/a", nil), httptest.NewRecorder()
 	r.Header.Set("User-Agent", agent)
 	(&request{Server: f.Server, w: &deadlineWriter{ResponseWriter: w}, r: r}).fail(statusError{409, "use mv"})
-	f.says(w, "use mv")
+	f.expectBody(w, "use mv")
 	if w.Code != 403 {
 		t.Errorf("status %d for a refused move", w.Code)
 	}
@@ -39,7 +39,7 @@ func TestAnswersForAMac(t *testing.T) {
 			t.Errorf("the connection was not cut: %v", got)
 		}
 	}()
-	f.ask(0, "GET /a", "", "User-Agent: "+agent)
+	f.request(0, "GET /a", "", "User-Agent: "+agent)
 }
 
 func TestXMLInUTF16(t *testing.T) {
@@ -48,14 +48,14 @@ func TestXMLInUTF16(t *testing.T) {
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
 		body, err := binary.Append(nil, order, utf16.Encode([]rune("\uFEFF"+text)))
 		f.must(err)
-		f.says(f.ask(207, "PROPFIND /", string(body), "Depth: 0"), "größe")
-		f.ask(400, "PROPFIND /", string(body[:len(body)-1]), "Depth: 0")
+		f.expectBody(f.request(207, "PROPFIND /", string(body), "Depth: 0"), "größe")
+		f.request(400, "PROPFIND /", string(body[:len(body)-1]), "Depth: 0")
 	}
 }
 
 func TestTheTagChangesAlthoughSizeAndTimeStay(t *testing.T) {
 	f := newFixture(t)
-	tag := f.ask(201, "PUT /a", "one", "X-OC-Mtime: 5").Header().Get("ETag")
+	tag := f.request(201, "PUT /a", "one", "X-OC-Mtime: 5").Header().Get("ETag")
 	current := func() inodeCtimeCacheKey {
 		info, err := os.Stat(f.path("a"))
 		f.must(err)
@@ -63,12 +63,12 @@ func TestTheTagChangesAlthoughSizeAndTimeStay(t *testing.T) {
 	}
 
 	for before := current(); current() == before; { // the clock of a local file system is coarse
-		f.write("a", "two")
+		f.writeFile("a", "two")
 		f.must(os.Chtimes(f.path("a"), time.Time{}, time.Unix(5, 0)))
 	}
 
-	f.ask(412, "PUT /a", "six", "If-Match: "+tag)
-	f.has("a", "two")
+	f.request(412, "PUT /a", "six", "If-Match: "+tag)
+	f.expectFile("a", "two")
 }
 
 // pipeListener accepts connections that work on a fake clock.

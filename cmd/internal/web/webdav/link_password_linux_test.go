@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	linkPassword = "grüne Wiese"
-	asForm       = "Content-Type: application/x-www-form-urlencoded"
+	linkPassword    = "grüne Wiese"
+	formContentType = "Content-Type: application/x-www-form-urlencoded"
 )
 
-func (f *fixture) protectedLink(kind access.GrantKind, name string) string {
-	_, secret, err := f.table().AddLink(access.LoginOrShareLink{Kind: kind, Path: admin.Path(f.path(name)),
+func (f *fixture) addProtectedLink(kind access.GrantKind, name string) string {
+	_, secret, err := f.credentials().AddLink(access.LoginOrShareLink{Kind: kind, Path: admin.Path(f.path(name)),
 		Account: access.CurrentAccount(),
 		Until:   f.now.Add(time.Hour), Limit: 1 << 20}, access.LoginOrShareLink{}, linkPassword, f.now)
 	f.must(err)
@@ -29,7 +29,7 @@ func (f *fixture) protectedLink(kind access.GrantKind, name string) string {
 
 func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 	f := newFixture(t)
-	f.write("party/a", "cake")
+	f.writeFile("party/a", "cake")
 	ticket := "Cookie: " + ticketCookie + "=" // later that of the previous link
 	for kind, name := range map[access.GrantKind]string{access.Folder: "party", access.File: "party/a",
 		access.Upload: "party"} {
@@ -37,7 +37,7 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 			continue // passwords are slow
 		}
 
-		link := f.protectedLink(kind, name)
+		link := f.addProtectedLink(kind, name)
 		lines := []string{"OPTIONS " + link, "GET " + link + filepage.Routes + "style.css/../file/a"}
 		for method := range writerMethods {
 			lines = append(lines, method+" "+link+"a")
@@ -46,17 +46,17 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 			lines = append(lines, strings.Replace(pattern, " /", " "+link+filepage.Routes, 1)+"a")
 		}
 
-		f.says(f.ask(403, "GET "+link, "", "Accept: text/html"), "<form", "!party", "!alert")
-		f.ask(200, "GET "+link+filepage.Routes+"style.css", "")
-		f.says(f.ask(403, "POST "+link, "password=", asForm), "<form", "not the password")
+		f.expectBody(f.request(403, "GET "+link, "", "Accept: text/html"), "<form", "!party", "!alert")
+		f.request(200, "GET "+link+filepage.Routes+"style.css", "")
+		f.expectBody(f.request(403, "POST "+link, "password=", formContentType), "<form", "not the password")
 		typed := "password=" + url.QueryEscape("gru\u0308ne Wiese ")
-		f.ask(403, "POST "+link, typed, asForm, "Sec-Fetch-Site: cross-site")
-		w := f.ask(303, "POST "+link+"a?b", typed, asForm)
+		f.request(403, "POST "+link, typed, formContentType, "Sec-Fetch-Site: cross-site")
+		w := f.request(303, "POST "+link+"a?b", typed, formContentType)
 
 		for _, line := range lines {
-			f.ask(401, line, "", noPassword)
-			f.ask(401, line, "", ticket) // and with the server's own password
-			f.ask(403, line, "", "Sec-Fetch-Site: same-origin")
+			f.request(401, line, "", noPassword)
+			f.request(401, line, "", ticket) // and with the server's own password
+			f.request(403, line, "", "Sec-Fetch-Site: same-origin")
 		}
 
 		cookie, err := http.ParseSetCookie(w.Header().Get("Set-Cookie"))
@@ -66,30 +66,31 @@ func TestAPasswordGuardsEveryRouteOfItsLink(t *testing.T) {
 		}
 
 		ticket = "Cookie: " + ticketCookie + "=" + cookie.Value
-		f.ask(200, "GET "+link, "", basic(linkPassword))
+		f.request(200, "GET "+link, "", basicAuthHeader(linkPassword))
 		f.Server = New(f.opts)
-		f.ask(200, "GET "+link, "", ticket)
-		f.ask(401, "GET /", "", ticket, basic(linkPassword))
+		f.request(200, "GET "+link, "", ticket)
+		f.request(401, "GET /", "", ticket, basicAuthHeader(linkPassword))
 	}
-	f.tree("party", "party/a")
+	f.expectTree("party", "party/a")
 }
 
 func TestGuessingALinksPasswordLocksOnlyThatLink(t *testing.T) {
 	testenv.NeedAll(t, "it hashes many passwords")
 	f := newFixture(t)
-	link, other := f.protectedLink(access.Folder, "."), f.protectedLink(access.Folder, ".")
+	link, other := f.addProtectedLink(access.Folder, "."), f.addProtectedLink(access.Folder, ".")
 
 	for i := range perAddressLimit.burst {
-		f.ask(401, "GET "+link, "", basic(fmt.Sprint("guess", i)))
+		f.request(401, "GET "+link, "", basicAuthHeader(fmt.Sprint("guess", i)))
 	}
 
-	f.ask(429, "GET "+link, "", basic(linkPassword))
-	f.says(f.ask(429, "POST "+link, "password="+url.QueryEscape(linkPassword), asForm), "<form", "again in 60 s")
-	f.ask(200, "GET /", "")
-	f.ask(200, "GET "+other, "", basic(linkPassword))
+	f.request(429, "GET "+link, "", basicAuthHeader(linkPassword))
+	f.expectBody(f.request(429, "POST "+link, "password="+url.QueryEscape(linkPassword), formContentType),
+		"<form", "again in 60 s")
+	f.request(200, "GET /", "")
+	f.request(200, "GET "+other, "", basicAuthHeader(linkPassword))
 
 	f.now = f.now.Add(perAddressLimit.interval)
-	f.ask(207, "PROPFIND "+link, "", basic(linkPassword), "Depth: 1")
+	f.request(207, "PROPFIND "+link, "", basicAuthHeader(linkPassword), "Depth: 1")
 	if log := f.log.String(); strings.Contains(log, "guess") || strings.Contains(log, access.SecretOf(link)) {
 		t.Error(log)
 	}
@@ -97,13 +98,13 @@ func TestGuessingALinksPasswordLocksOnlyThatLink(t *testing.T) {
 
 func TestABadPasswordMakesNoOpenLink(t *testing.T) {
 	f := newFixture(t)
-	f.table()
+	f.credentials()
 	const add = "POST /.dfs-page/links/?until=2999-01-01T00:00:00Z"
 	for _, text := range []string{"", "short", "+++++++++", "%zz", strings.Repeat("x", 9000)} {
-		f.ask(400, add, "password="+text, asForm)
+		f.request(400, add, "password="+text, formContentType)
 	}
-	f.ask(400, add, `{"password": "long enough"}`)
-	f.ask(400, add+"&password=long+enough", "")
-	f.ask(200, add, "password=long+enough", asForm)
-	f.says(f.ask(200, "GET /.dfs-page/links/", ""), `"protected":true`, `!"protected":false`)
+	f.request(400, add, `{"password": "long enough"}`)
+	f.request(400, add+"&password=long+enough", "")
+	f.request(200, add, "password=long+enough", formContentType)
+	f.expectBody(f.request(200, "GET /.dfs-page/links/", ""), `"protected":true`, `!"protected":false`)
 }

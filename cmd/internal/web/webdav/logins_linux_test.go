@@ -24,25 +24,25 @@ const (
 		`<owner>a person</owner></lockinfo>`
 )
 
-// table returns the server's table as another process has it.
-func (f *fixture) table() *access.CredentialStore {
+// credentials returns the server's table as another process has it.
+func (f *fixture) credentials() *access.CredentialStore {
 	if f.opts.Table == nil {
 		f.opts.Path, f.opts.Table = f.dir, &access.CredentialStore{Dir: f.TempDir()}
 	}
 	return &access.CredentialStore{Dir: f.opts.Table.Dir}
 }
 
-// login adds a login, and returns its header.
-func (f *fixture) login(kind access.GrantKind, name, dir, account string) string {
-	password, err := f.table().AddLogin(access.LoginOrShareLink{Kind: kind, Name: name, Path: admin.Path(f.path(dir)),
-		Account: cmp.Or(account, access.CurrentAccount())})
+// addLogin adds a login, and returns its header.
+func (f *fixture) addLogin(kind access.GrantKind, name, dir, account string) string {
+	password, err := f.credentials().AddLogin(access.LoginOrShareLink{Kind: kind, Name: name,
+		Path: admin.Path(f.path(dir)), Account: cmp.Or(account, access.CurrentAccount())})
 	f.must(err)
 	return "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte(strings.ToUpper(name)+":"+password))
 }
 
-// link adds a link for an hour, and returns its path.
-func (f *fixture) link(kind access.GrantKind, name string, limit int64) string {
-	_, secret, err := f.table().AddLink(access.LoginOrShareLink{Kind: kind, Path: admin.Path(f.path(name)),
+// addLink adds a link for an hour, and returns its path.
+func (f *fixture) addLink(kind access.GrantKind, name string, limit int64) string {
+	_, secret, err := f.credentials().AddLink(access.LoginOrShareLink{Kind: kind, Path: admin.Path(f.path(name)),
 		Account: access.CurrentAccount(),
 		Until:   f.now.Add(time.Hour), Limit: limit}, access.LoginOrShareLink{}, "", f.now)
 	f.must(err)
@@ -51,88 +51,89 @@ func (f *fixture) link(kind access.GrantKind, name string, limit int64) string {
 
 func TestLocksBindAllLogins(t *testing.T) {
 	f := newFixture(t)
-	f.write("home/ann/a", "old")
-	f.write("home/a", "other")
-	ann := f.login(access.Writer, "ann", "home/ann", "")
-	bob := f.login(access.Writer, "bob", "home", "")
+	f.writeFile("home/ann/a", "old")
+	f.writeFile("home/a", "other")
+	ann := f.addLogin(access.Writer, "ann", "home/ann", "")
+	bob := f.addLogin(access.Writer, "bob", "home", "")
 
-	token := f.ask(200, "LOCK /a", writeLock, ann).Header().Get("Lock-Token")
+	token := f.request(200, "LOCK /a", writeLock, ann).Header().Get("Lock-Token")
 	with := "If: (" + token + ")"
-	f.ask(423, "PUT /home/ann/a", "x")
-	f.ask(423, "LOCK /ann/a", writeLock, bob)
-	f.ask(423, "DELETE /ann", "", bob)
-	f.ask(423, "MOVE /a", "", bob, "Destination: /ann/a")
-	f.ask(412, "PUT /ann/a", "x", bob, with)
-	f.ask(409, "UNLOCK /ann/a", "", bob, "Lock-Token: "+token)
-	f.ask(204, "PUT /a", "x", bob)
+	f.request(423, "PUT /home/ann/a", "x")
+	f.request(423, "LOCK /ann/a", writeLock, bob)
+	f.request(423, "DELETE /ann", "", bob)
+	f.request(423, "MOVE /a", "", bob, "Destination: /ann/a")
+	f.request(412, "PUT /ann/a", "x", bob, with)
+	f.request(409, "UNLOCK /ann/a", "", bob, "Lock-Token: "+token)
+	f.request(204, "PUT /a", "x", bob)
 
-	f.says(f.ask(207, "PROPFIND /ann/a", "", bob), "<D:lockroot><D:href>/ann/a<", "!opaquelocktoken")
-	f.says(f.ask(207, "PROPFIND "+f.link(access.Folder, "home", 0)+"ann/a", ""), "!a person")
-	f.ask(204, "DELETE /a", "", ann, with)
-	f.ask(201, "PUT /ann/a", "x", bob)
+	f.expectBody(f.request(207, "PROPFIND /ann/a", "", bob), "<D:lockroot><D:href>/ann/a<", "!opaquelocktoken")
+	f.expectBody(f.request(207, "PROPFIND "+f.addLink(access.Folder, "home", 0)+"ann/a", ""), "!a person")
+	f.request(204, "DELETE /a", "", ann, with)
+	f.request(201, "PUT /ann/a", "x", bob)
 
-	f.ask(200, "LOCK /", writeLock, bob)
-	f.ask(423, "PUT /b", "x", ann)
-	f.ask(423, "PUT "+f.link(access.Upload, "home/ann", 1<<20)+"b", "x")
-	f.says(f.ask(207, "PROPFIND /a", "", ann), "<D:lockroot><D:href>/<", "!home")
+	f.request(200, "LOCK /", writeLock, bob)
+	f.request(423, "PUT /b", "x", ann)
+	f.request(423, "PUT "+f.addLink(access.Upload, "home/ann", 1<<20)+"b", "x")
+	f.expectBody(f.request(207, "PROPFIND /a", "", ann), "<D:lockroot><D:href>/<", "!home")
 }
 
 func TestAnUploadLinkKeepsToItsLimit(t *testing.T) {
 	f := newFixture(t)
-	f.write("a.txt", "kept")
+	f.writeFile("a.txt", "kept")
 	f.must(os.Symlink("nowhere", f.path("a (2).txt")))
-	put := "PUT " + f.link(access.Upload, ".", 5*access.FileCostMin)
+	put := "PUT " + f.addLink(access.Upload, ".", 5*access.FileCostMin)
 	unit := strings.Repeat("x", access.FileCostMin)
 
-	f.ask(201, put+"a.txt", "new", "If-None-Match: *") // counts as one unit
-	f.has("a.txt", "kept")
-	f.has("a (3).txt", "new")
+	f.request(201, put+"a.txt", "new", "If-None-Match: *") // counts as one unit
+	f.expectFile("a.txt", "kept")
+	f.expectFile("a (3).txt", "new")
 	for _, name := range []string{"", ".profile", ".snapshots", "d/a", "a%0Ab", "%FF", strings.Repeat("n", 250)} {
-		f.ask(403, put+name, "x")
+		f.request(403, put+name, "x")
 	}
 
-	f.ask(413, put+"b", strings.Repeat(unit, 4)+"x")
-	f.send(413, put+"b", during(strings.Repeat(unit, 4)+"x", func() {})) // without a length
-	f.send(400, put+"b", io.MultiReader(strings.NewReader(unit), iotest.ErrReader(io.ErrUnexpectedEOF)))
-	f.send(201, put+"b", during(strings.Repeat(unit, 3), func() { f.ask(413, put+"c", unit+unit) }))
+	f.request(413, put+"b", strings.Repeat(unit, 4)+"x")
+	f.requestWithBody(413, put+"b", bodyThenCall(strings.Repeat(unit, 4)+"x", func() {})) // without a length
+	f.requestWithBody(400, put+"b", io.MultiReader(strings.NewReader(unit), iotest.ErrReader(io.ErrUnexpectedEOF)))
+	f.requestWithBody(201, put+"b",
+		bodyThenCall(strings.Repeat(unit, 3), func() { f.request(413, put+"c", unit+unit) }))
 
 	f.must(os.Remove(f.path("b")))
 	f.Server = New(f.opts)
-	f.ask(413, put+"c", unit+"x")
-	f.ask(201, put+"c", unit)
-	f.ask(413, put+"d", "")
+	f.request(413, put+"c", unit+"x")
+	f.request(201, put+"c", unit)
+	f.request(413, put+"d", "")
 
-	f.send(404, "PUT "+f.link(access.Upload, ".", 1<<20)+"late", during("x", func() {
-		_, err := f.table().Remove(func(access.LoginOrShareLink) bool { return true })
+	f.requestWithBody(404, "PUT "+f.addLink(access.Upload, ".", 1<<20)+"late", bodyThenCall("x", func() {
+		_, err := f.credentials().Remove(func(access.LoginOrShareLink) bool { return true })
 		f.must(err)
 	}))
-	f.tree("a (2).txt", "a (3).txt", "a.txt", "c")
+	f.expectTree("a (2).txt", "a (3).txt", "a.txt", "c")
 }
 
 func TestRowsFollowNoSymbolicLinks(t *testing.T) {
 	f := newFixture(t)
 	for _, name := range []string{"a/dir/f", "private/dir/f", "file", "sibling"} {
-		f.write(name, name)
+		f.writeFile(name, name)
 	}
 
-	ann := f.login(access.Writer, "ann", "a/dir", "")
-	folder := f.link(access.Folder, "a/dir", 0)
-	file := f.link(access.File, "file", 0)
-	f.says(f.ask(207, "PROPFIND "+folder, "", noPassword, "Depth: 1"), ">"+folder+"f<")
-	f.says(f.ask(200, "GET "+file, "", noPassword), "file")
+	ann := f.addLogin(access.Writer, "ann", "a/dir", "")
+	folder := f.addLink(access.Folder, "a/dir", 0)
+	file := f.addLink(access.File, "file", 0)
+	f.expectBody(f.request(207, "PROPFIND "+folder, "", noPassword, "Depth: 1"), ">"+folder+"f<")
+	f.expectBody(f.request(200, "GET "+file, "", noPassword), "file")
 
 	for name, target := range map[string]string{"a": "private", "file": "sibling"} {
 		f.must(os.RemoveAll(f.path(name)))
 		f.must(os.Symlink(target, f.path(name)))
 	}
-	f.ask(503, "GET /f", "", ann)
-	f.ask(503, "GET "+folder+"f", "")
-	f.ask(404, "GET "+file, "")
+	f.request(503, "GET /f", "", ann)
+	f.request(503, "GET "+folder+"f", "")
+	f.request(404, "GET "+file, "")
 
 	f.must(os.Remove(f.path("file")))
-	f.write("file/f", "now a folder")
-	f.ask(404, "GET "+file, "")
-	f.ask(404, "GET "+file+"file/f", "")
+	f.writeFile("file/f", "now a folder")
+	f.request(404, "GET "+file, "")
+	f.request(404, "GET "+file+"file/f", "")
 
 	if log := f.log.String(); log == "" || strings.Contains(log, access.SecretOf(folder)) {
 		t.Errorf("the log: %s", log)
@@ -141,37 +142,37 @@ func TestRowsFollowNoSymbolicLinks(t *testing.T) {
 
 func TestRowsOpenNothingElse(t *testing.T) {
 	f := newFixture(t)
-	f.write(".link/real", "x")
-	ann := f.login(access.Writer, "ann", ".", "")
-	link := f.link(access.Folder, ".", 0)
+	f.writeFile(".link/real", "x")
+	ann := f.addLogin(access.Writer, "ann", ".", "")
+	link := f.addLink(access.Folder, ".", 0)
 
-	f.ask(200, "GET "+link, "", noPassword)
+	f.request(200, "GET "+link, "", noPassword)
 	if len(f.auth.clients) > 0 {
 		t.Error("a link has made its address known")
 	}
 
-	f.ask(200, "GET /.link/real", "")
-	f.ask(401, "GET /", "", basic(access.SecretOf(link)))
-	f.ask(503, "GET /", "", f.login(access.Writer, "gone", ".", "no-such-account"))
-	f.ask(403, "GET /secret", "", f.login(access.Writer, "above", "..", ""))
+	f.request(200, "GET /.link/real", "")
+	f.request(401, "GET /", "", basicAuthHeader(access.SecretOf(link)))
+	f.request(503, "GET /", "", f.addLogin(access.Writer, "gone", ".", "no-such-account"))
+	f.request(403, "GET /secret", "", f.addLogin(access.Writer, "above", "..", ""))
 
 	f.opts.ReadOnly = true
-	f.ask(403, "PUT /a", "x", ann)
-	f.ask(403, "PUT "+f.link(access.Upload, ".", 1<<20)+"a", "x")
-	f.ask(403, "POST /.dfs-page/links/?until=2999-01-01T00:00:00Z", "")
+	f.request(403, "PUT /a", "x", ann)
+	f.request(403, "PUT "+f.addLink(access.Upload, ".", 1<<20)+"a", "x")
+	f.request(403, "POST /.dfs-page/links/?until=2999-01-01T00:00:00Z", "")
 	f.now = f.now.Add(time.Hour)
-	f.ask(410, "GET "+link, "")
+	f.request(410, "GET "+link, "")
 
 	f.must(os.WriteFile(filepath.Join(f.opts.Table.Dir, "access.json"), []byte("{"), 0o600))
-	f.ask(503, "GET /", "", ann)
-	f.ask(200, "GET /", "")
-	if _, err := f.table().AddLogin(access.LoginOrShareLink{}); err == nil {
+	f.request(503, "GET /", "", ann)
+	f.request(200, "GET /", "")
+	if _, err := f.credentials().AddLogin(access.LoginOrShareLink{}); err == nil {
 		t.Error("a damaged table was overwritten")
 	}
 }
 
-// forAccounts returns a fixture in which every account may create files.
-func forAccounts(t *testing.T) *fixture {
+// newMultiUserFixture returns a fixture in which every account may create files.
+func newMultiUserFixture(t *testing.T) *fixture {
 	testenv.Need(t, testenv.OtherUsers)
 	f := newFixture(t)
 	for _, dir := range []string{"../..", "..", "."} {
@@ -181,12 +182,12 @@ func forAccounts(t *testing.T) *fixture {
 }
 
 func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
-	f := forAccounts(t)
-	logins := []string{basic(password), f.login(access.Writer, "a", ".", "1:1"),
-		f.login(access.Writer, "b", ".", "2:2")}
+	f := newMultiUserFixture(t)
+	logins := []string{basicAuthHeader(password), f.addLogin(access.Writer, "a", ".", "1:1"),
+		f.addLogin(access.Writer, "b", ".", "2:2")}
 	for id := range logins {
 		name := fmt.Sprint(id)
-		f.write(name, "x")
+		f.writeFile(name, "x")
 		f.must(cmp.Or(os.Chown(f.path(name), id, id), os.Chmod(f.path(name), 0o660)))
 	}
 
@@ -200,31 +201,31 @@ func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 				if who == 0 || who == file {
 					want = 200
 				}
-				f.ask(want, fmt.Sprint("GET /", file), "", logins[who])
+				f.request(want, fmt.Sprint("GET /", file), "", logins[who])
 			}
 		})
 	}
 	all.Wait()
 
-	f.ask(200, "GET /2", "", f.login(access.Reader, "member", ".", "3:3,2"))
+	f.request(200, "GET /2", "", f.addLogin(access.Reader, "member", ".", "3:3,2"))
 	f.must(os.Chmod(f.path(".."), 0o700))
-	f.ask(503, "GET /1", "", logins[1])
+	f.request(503, "GET /1", "", logins[1])
 }
 
 func TestTheSweepHasTheRightsOfTheAccount(t *testing.T) {
-	f := forAccounts(t)
+	f := newMultiUserFixture(t)
 	q := &request{Server: f.Server,
 		authenticatedClient: authenticatedClient{credential: access.LoginOrShareLink{Kind: access.Writer,
 			Account: "1:1"},
 			rootDir: "."}}
 	staged, _, err := q.newStagedName("a")
 	f.must(err)
-	f.write(staged+"/roots", "kept")
+	f.writeFile(staged+"/roots", "kept")
 
 	New(f.opts).sweepStaged()
-	f.has(staged+"/roots", "kept")
+	f.expectFile(staged+"/roots", "kept")
 
 	f.must(os.Chown(f.path(staged), 1, 1))
 	New(f.opts).sweepStaged()
-	f.tree()
+	f.expectTree()
 }

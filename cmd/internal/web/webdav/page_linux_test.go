@@ -11,11 +11,11 @@ import (
 	"dfs/cmd/internal/web/webdav/access"
 )
 
-const acceptsHTML, navigates = "Accept: text/html", "Sec-Fetch-Dest: document"
+const acceptsHTML, navigationHeader = "Accept: text/html", "Sec-Fetch-Dest: document"
 
 func TestThePageLinksToEveryNameOnce(t *testing.T) {
 	f := newFixture(t)
-	f.write("zoo/a", "text")
+	f.writeFile("zoo/a", "text")
 	f.must(os.Symlink("../secret", f.path("out")))
 	want := []string{"/zoo/"}
 	for i := range 2001 {
@@ -28,7 +28,7 @@ func TestThePageLinksToEveryNameOnce(t *testing.T) {
 	pages := []string{""}
 	links := regexp.MustCompile(`(?:href|src)="([^"]*)"`)
 	for i := 0; i < min(len(pages), 3); i++ {
-		for _, m := range links.FindAllStringSubmatch(f.ask(200, "GET /"+pages[i], "").Body.String(), -1) {
+		for _, m := range links.FindAllStringSubmatch(f.request(200, "GET /"+pages[i], "").Body.String(), -1) {
 			if strings.HasPrefix(m[1], "?") {
 				pages = append(pages, m[1])
 			} else {
@@ -41,41 +41,41 @@ func TestThePageLinksToEveryNameOnce(t *testing.T) {
 		t.Errorf("%d links on the pages %q, first %q", len(got), pages, got[:min(3, len(got))])
 	}
 
-	f.says(f.ask(200, "GET /zoo", "", acceptsHTML, navigates), "webdav.js", "url=?after=", "!/zoo/a")
-	f.says(f.ask(200, "GET /zoo?after=", "", acceptsHTML, navigates), `"/zoo/a"`, "!refresh")
+	f.expectBody(f.request(200, "GET /zoo", "", acceptsHTML, navigationHeader), "webdav.js", "url=?after=", "!/zoo/a")
+	f.expectBody(f.request(200, "GET /zoo?after=", "", acceptsHTML, navigationHeader), `"/zoo/a"`, "!refresh")
 }
 
 func TestThePagesOfLinksListOnlySharedNames(t *testing.T) {
 	f := newFixture(t)
 	for _, name := range []string{"a#", "sibling", ".snapshots/old"} {
-		f.write(name, "text")
+		f.writeFile(name, "text")
 	}
 	f.must(os.Symlink(".snapshots/old", f.path("past")))
 	f.must(os.Symlink("sibling", f.path("alias")))
 
-	folder, file := f.link(access.Folder, ".", 0), f.link(access.File, "a#", 0)
-	f.says(f.ask(200, "GET "+folder, ""), folder+"sibling", ">alias</a><td>4 B", "!snapshots", "!/past")
-	f.says(f.ask(200, "GET "+file+"?after=", "", acceptsHTML), file+"a%23", "!sibling")
-	f.says(f.ask(200, "GET "+f.link(access.Upload, ".", 1<<20)+"?after=", ""), "!sibling")
+	folder, file := f.addLink(access.Folder, ".", 0), f.addLink(access.File, "a#", 0)
+	f.expectBody(f.request(200, "GET "+folder, ""), folder+"sibling", ">alias</a><td>4 B", "!snapshots", "!/past")
+	f.expectBody(f.request(200, "GET "+file+"?after=", "", acceptsHTML), file+"a%23", "!sibling")
+	f.expectBody(f.request(200, "GET "+f.addLink(access.Upload, ".", 1<<20)+"?after=", ""), "!sibling")
 }
 
 func TestAReadOnlyPasswordOpensOnlyTheSnapshotsInItsDirectory(t *testing.T) {
 	f := newFixture(t)
-	f.write(".snapshots/s/a", "old")
+	f.writeFile(".snapshots/s/a", "old")
 	f.opts.ReadOnly = true
-	f.says(f.ask(200, "GET /.snapshots/s/", ""), `"/.snapshots/s/a"`)
-	f.says(f.ask(200, "GET /.dfs-page/file/.snapshots/s/a", ""), "old")
+	f.expectBody(f.request(200, "GET /.snapshots/s/", ""), `"/.snapshots/s/a"`)
+	f.expectBody(f.request(200, "GET /.dfs-page/file/.snapshots/s/a", ""), "old")
 	for _, route := range []string{"trash/", "versions/", "earlier/a?snapshot=s", "saves/a", "save/a?id=1.0"} {
-		f.ask(403, "GET /.dfs-page/"+route, "")
+		f.request(403, "GET /.dfs-page/"+route, "")
 	}
 }
 
 func TestLinksDoNotReachRescuedFiles(t *testing.T) {
 	f := newFixture(t)
-	f.write("lost+found-1000/letter", "text")
-	folder := f.link(access.Folder, ".", 0)
-	f.says(f.ask(200, "GET "+folder, ""), "!found")
-	f.ask(404, "GET "+folder+"lost+found-1000/letter", "")
-	f.ask(404, "GET "+folder+".dfs-page/file/lost+found-1000/letter", "")
-	f.ask(200, "GET /lost+found-1000/letter", "")
+	f.writeFile("lost+found-1000/letter", "text")
+	folder := f.addLink(access.Folder, ".", 0)
+	f.expectBody(f.request(200, "GET "+folder, ""), "!found")
+	f.request(404, "GET "+folder+"lost+found-1000/letter", "")
+	f.request(404, "GET "+folder+".dfs-page/file/lost+found-1000/letter", "")
+	f.request(200, "GET /lost+found-1000/letter", "")
 }

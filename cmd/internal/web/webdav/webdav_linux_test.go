@@ -39,7 +39,7 @@ type fixture struct {
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{T: t, dir: filepath.Join(t.TempDir(), "served"), now: time.Unix(1e9, 0)}
 	f.must(os.Mkdir(f.dir, 0o755))
-	f.write("../secret", "secret bytes")
+	f.writeFile("../secret", "secret bytes")
 	f.Server = New(Options{Open: func() (*os.Root, error) { return os.OpenRoot(f.dir) }, Title: "served",
 		Password: password, Pending: t.TempDir(), Log: slog.New(slog.NewTextHandler(&f.log, nil)),
 		Now: func() time.Time { return f.now }})
@@ -55,21 +55,21 @@ func (f *fixture) must(err error) {
 
 func (f *fixture) path(name string) string { return filepath.Join(f.dir, name) }
 
-func (f *fixture) write(name, text string) {
+func (f *fixture) writeFile(name, text string) {
 	f.Helper()
 	f.must(os.MkdirAll(filepath.Dir(f.path(name)), 0o755))
 	f.must(os.WriteFile(f.path(name), []byte(text), 0o644))
 }
 
-func (f *fixture) has(name, want string) {
+func (f *fixture) expectFile(name, want string) {
 	f.Helper()
 	if got, err := os.ReadFile(f.path(name)); string(got) != want || err != nil {
 		f.Errorf("%s has %q (%v), want %q", name, got, err, want)
 	}
 }
 
-// tree checks all names in the directory, and that no record of a staged name is left.
-func (f *fixture) tree(want ...string) {
+// expectTree checks all names in the directory, and that no record of a staged name is left.
+func (f *fixture) expectTree(want ...string) {
 	f.Helper()
 	var got []string
 	f.must(fs.WalkDir(os.DirFS(f.dir), ".", func(name string, _ fs.DirEntry, err error) error {
@@ -81,8 +81,8 @@ func (f *fixture) tree(want ...string) {
 	}
 }
 
-// send sends "METHOD PATH" with headers "Name: value", and checks the status.
-func (f *fixture) send(want int, line string, body io.Reader, headers ...string) *httptest.ResponseRecorder {
+// requestWithBody sends "METHOD PATH" with headers "Name: value", and checks the status.
+func (f *fixture) requestWithBody(want int, line string, body io.Reader, headers ...string) *httptest.ResponseRecorder {
 	f.Helper()
 	method, target, _ := strings.Cut(line, " ")
 	r, w := httptest.NewRequest(method, target, body), httptest.NewRecorder()
@@ -98,13 +98,13 @@ func (f *fixture) send(want int, line string, body io.Reader, headers ...string)
 	return w
 }
 
-func (f *fixture) ask(want int, line, body string, headers ...string) *httptest.ResponseRecorder {
+func (f *fixture) request(want int, line, body string, headers ...string) *httptest.ResponseRecorder {
 	f.Helper()
-	return f.send(want, line, strings.NewReader(body), headers...)
+	return f.requestWithBody(want, line, strings.NewReader(body), headers...)
 }
 
-// says checks that an answer has the texts, and lacks those that begin with "!".
-func (f *fixture) says(w *httptest.ResponseRecorder, texts ...string) {
+// expectBody checks that an answer has the texts, and lacks those that begin with "!".
+func (f *fixture) expectBody(w *httptest.ResponseRecorder, texts ...string) {
 	f.Helper()
 	for _, text := range texts {
 		if part, not := strings.CutPrefix(text, "!"); strings.Contains(w.Body.String(), part) == not {
@@ -118,8 +118,8 @@ func (f *fixture) says(w *httptest.ResponseRecorder, texts ...string) {
 	}
 }
 
-// during is a body that calls a function in the middle.
-func during(text string, act func()) io.Reader {
+// bodyThenCall is a body that calls a function in the middle.
+func bodyThenCall(text string, act func()) io.Reader {
 	return io.MultiReader(strings.NewReader(text), readerFunc(func([]byte) (int, error) { act(); return 0, io.EOF }))
 }
 
@@ -129,60 +129,64 @@ func (r readerFunc) Read(p []byte) (int, error) { return r(p) }
 
 func TestAnUnfinishedUploadKeepsTheOldFile(t *testing.T) {
 	f := newFixture(t)
-	f.ask(201, "PUT /a", "old")
+	f.request(201, "PUT /a", "old")
 
 	long := strings.Repeat("x", 2*chunkSize+1)
-	f.send(400, "PUT /a", io.MultiReader(during(long, func() { f.has("a", "old"); f.tree("a") }),
-		iotest.ErrReader(io.ErrUnexpectedEOF)))
-	f.send(400, "PUT /b", iotest.ErrReader(io.ErrUnexpectedEOF))
+	f.requestWithBody(400, "PUT /a",
+		io.MultiReader(bodyThenCall(long, func() { f.expectFile("a", "old"); f.expectTree("a") }),
+			iotest.ErrReader(io.ErrUnexpectedEOF)))
+	f.requestWithBody(400, "PUT /b", iotest.ErrReader(io.ErrUnexpectedEOF))
 
-	f.ask(400, "PUT /a", "short", "X-Expected-Entity-Length: 6")
-	f.ask(400, "PUT /a", "x", "Content-Range: bytes 1-1/3")
-	f.ask(415, "PUT /a", "x", "Content-Encoding: gzip")
-	f.ask(409, "PUT /none/a", "x")
-	f.ask(409, "PUT /a/b", "x")
-	f.ask(405, "PUT /", "x")
+	f.request(400, "PUT /a", "short", "X-Expected-Entity-Length: 6")
+	f.request(400, "PUT /a", "x", "Content-Range: bytes 1-1/3")
+	f.request(415, "PUT /a", "x", "Content-Encoding: gzip")
+	f.request(409, "PUT /none/a", "x")
+	f.request(409, "PUT /a/b", "x")
+	f.request(405, "PUT /", "x")
 
-	f.has("a", "old")
-	f.ask(204, "PUT /a", long)
-	f.has("a", long)
-	f.tree("a")
+	f.expectFile("a", "old")
+	f.request(204, "PUT /a", long)
+	f.expectFile("a", long)
+	f.expectTree("a")
 }
 
 func TestConditionsHoldAtTheEndOfAnUpload(t *testing.T) {
 	f := newFixture(t)
-	first := f.ask(201, "PUT /a", "one", "If-None-Match: *", "X-OC-Mtime: 5").Header().Get("ETag")
+	first := f.request(201, "PUT /a", "one", "If-None-Match: *", "X-OC-Mtime: 5").Header().Get("ETag")
 
-	f.ask(412, "PUT /a", "two", "If-None-Match: *")
-	f.ask(412, "PUT /b", "two", "If-Match: *")
-	f.ask(412, "PUT /a", "two", "If-Match: W/"+first)
-	f.ask(412, "PUT /a", "two", "If-Unmodified-Since: Thu, 01 Jan 1970 00:00:04 GMT")
-	f.ask(304, "GET /a", "", "If-None-Match: "+first)
+	f.request(412, "PUT /a", "two", "If-None-Match: *")
+	f.request(412, "PUT /b", "two", "If-Match: *")
+	f.request(412, "PUT /a", "two", "If-Match: W/"+first)
+	f.request(412, "PUT /a", "two", "If-Unmodified-Since: Thu, 01 Jan 1970 00:00:04 GMT")
+	f.request(304, "GET /a", "", "If-None-Match: "+first)
 
-	f.send(412, "PUT /a", during("six", func() { f.ask(204, "PUT /a", "two", "If-Match: "+first, "X-OC-Mtime: 5") }),
+	f.requestWithBody(412, "PUT /a",
+		bodyThenCall("six", func() { f.request(204, "PUT /a", "two", "If-Match: "+first, "X-OC-Mtime: 5") }),
 		"If-Match: "+first)
 	for _, method := range []string{"DELETE", "MOVE", "COPY"} {
-		f.ask(412, method+" /a", "", "If-Match: "+first, "Destination: /b")
+		f.request(412, method+" /a", "", "If-Match: "+first, "Destination: /b")
 	}
-	f.has("a", "two")
-	second := f.ask(200, "HEAD /a", "").Header().Get("ETag")
+	f.expectFile("a", "two")
+	second := f.request(200, "HEAD /a", "").Header().Get("ETag")
 
 	other, err := os.Open(f.path("a")) // as another server, in the midst of its replacement
 	f.must(err)
 	f.must(lockExclusive(other))
-	f.ask(423, "PUT /a", "six", "If-Match: "+second)
+	f.request(423, "PUT /a", "six", "If-Match: "+second)
 	other.Close()
 
-	f.send(412, "PUT /a", during("six", func() { f.write("a", "on the mount") }), `If-Match: "x", `+second)
-	f.send(412, "PUT /b", during("six", func() { f.write("b", "on the mount") }), "If-None-Match: *")
-	f.has("a", "on the mount")
-	f.has("b", "on the mount")
-	f.tree("a", "b")
+	f.requestWithBody(412, "PUT /a", bodyThenCall("six", func() { f.writeFile("a", "on the mount") }),
+		`If-Match: "x", `+second)
+	f.requestWithBody(412, "PUT /b", bodyThenCall("six", func() { f.writeFile("b", "on the mount") }),
+		"If-None-Match: *")
+	f.expectFile("a", "on the mount")
+	f.expectFile("b", "on the mount")
+	f.expectTree("a", "b")
 }
 
 func TestAReplacedFileKeepsItsAttributes(t *testing.T) {
 	f := newFixture(t)
-	f.write("a", "old")
+	f.writeFile("a", "old")
 	if os.Geteuid() == 0 {
 		f.must(os.Chown(f.path("a"), 12, 34))
 	}
@@ -192,7 +196,7 @@ func TestAReplacedFileKeepsItsAttributes(t *testing.T) {
 	var before, after unix.Stat_t
 	f.must(unix.Stat(f.path("a"), &before))
 
-	f.ask(204, "PUT /a", "new", "X-OC-Mtime: 1234567890")
+	f.request(204, "PUT /a", "new", "X-OC-Mtime: 1234567890")
 	f.must(unix.Stat(f.path("a"), &after))
 	if _, err := unix.Getxattr(f.path("a"), "user.colour", nil); err != nil || after.Mode&0o7777 != 0o640 ||
 		after.Uid != before.Uid || after.Gid != before.Gid || after.Mtim.Sec != 1234567890 {
@@ -203,30 +207,30 @@ func TestAReplacedFileKeepsItsAttributes(t *testing.T) {
 func TestSweepRemovesOnlyRecordedNames(t *testing.T) {
 	f := newFixture(t)
 	foreign := cluster.UploadPrefix + strings.Repeat("a", 26)
-	f.write(foreign, "of the dashboard")
+	f.writeFile(foreign, "of the dashboard")
 
 	root, err := f.opts.Open()
 	f.must(err)
 	defer root.Close()
 	staged, _, err := (&request{Server: f.Server, root: root}).newStagedName("dir/a")
 	f.must(err)
-	f.write(staged+"/part", "of a copy")
+	f.writeFile(staged+"/part", "of a copy")
 
 	f.sweepStaged()
-	f.has(staged+"/part", "of a copy") // still in use
-	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), "!"+cluster.UploadPrefix)
-	f.ask(403, "GET /"+foreign, "")
+	f.expectFile(staged+"/part", "of a copy") // still in use
+	f.expectBody(f.request(207, "PROPFIND /", "", "Depth: 1"), "!"+cluster.UploadPrefix)
+	f.request(403, "GET /"+foreign, "")
 
 	away := f.opts
 	away.Open = func() (*os.Root, error) { return nil, syscall.ENOTCONN }
 	New(away).sweepStaged()
 	New(f.opts).sweepStaged()
-	f.tree(foreign, "dir")
+	f.expectTree(foreign, "dir")
 }
 
 func TestNothingLeadsOut(t *testing.T) {
 	f := newFixture(t)
-	f.write("dir/a", "inner")
+	f.writeFile("dir/a", "inner")
 	for name, target := range map[string]string{"up": "..", "out": "../secret", "absolute": f.path("../secret"),
 		"loop": "loop", "new": "../made", "good": "dir/a", "dir/back": "../../secret"} {
 		f.must(os.Symlink(target, f.path(name)))
@@ -239,25 +243,25 @@ func TestNothingLeadsOut(t *testing.T) {
 	} {
 		for _, target := range targets {
 			for _, method := range []string{"GET", "PROPFIND", "PUT", "MKCOL", "DELETE", "COPY", "MOVE"} {
-				f.says(f.ask(status, method+" "+target, "", "Destination: /got"), "!secret bytes", "!"+f.dir)
+				f.expectBody(f.request(status, method+" "+target, "", "Destination: /got"), "!secret bytes", "!"+f.dir)
 			}
-			f.ask(status, "LOCK "+target, lockBody("exclusive"))
-			f.ask(status, "PROPPATCH "+target, patchBody(`<x xmlns="y">z</x>`))
-			f.ask(status, "COPY /dir/a", "", "Destination: "+target)
-			f.ask(status, "MOVE /dir/a", "", "Destination: "+target)
+			f.request(status, "LOCK "+target, lockBody("exclusive"))
+			f.request(status, "PROPPATCH "+target, patchBody(`<x xmlns="y">z</x>`))
+			f.request(status, "COPY /dir/a", "", "Destination: "+target)
+			f.request(status, "MOVE /dir/a", "", "Destination: "+target)
 		}
 	}
 
-	f.ask(502, "MOVE /dir/a", "", "Destination: https://other.invalid/b")
-	f.says(f.ask(200, "GET /good", ""), "inner")
-	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), "/good<", "/dir/<", "!/up", "!/out", "!/absolute", "!/loop",
-		"!/new", "!/pipe")
+	f.request(502, "MOVE /dir/a", "", "Destination: https://other.invalid/b")
+	f.expectBody(f.request(200, "GET /good", ""), "inner")
+	f.expectBody(f.request(207, "PROPFIND /", "", "Depth: 1"),
+		"/good<", "/dir/<", "!/up", "!/out", "!/absolute", "!/loop", "!/new", "!/pipe")
 
-	f.ask(201, "COPY /dir", "", "Destination: /copy")
-	f.ask(403, "GET /copy/back", "")
-	f.ask(204, "DELETE /copy", "")
+	f.request(201, "COPY /dir", "", "Destination: /copy")
+	f.request(403, "GET /copy/back", "")
+	f.request(204, "DELETE /copy", "")
 
-	f.has("../secret", "secret bytes")
+	f.expectFile("../secret", "secret bytes")
 	if beside, _ := os.ReadDir(f.path("..")); len(beside) != 2 {
 		t.Errorf("beside the directory: %v", beside)
 	}
@@ -265,32 +269,32 @@ func TestNothingLeadsOut(t *testing.T) {
 
 func TestCopyAndMoveDestroyNothingByMistake(t *testing.T) {
 	f := newFixture(t)
-	f.write("a/b/c", "deep")
-	f.write("file", "text")
+	f.writeFile("a/b/c", "deep")
+	f.writeFile("file", "text")
 	f.must(os.Symlink("a/b", f.path("link")))
 
 	for _, method := range []string{"COPY", "MOVE"} {
 		for _, pair := range [][2]string{{"/a/b", "/a"}, {"/link/c", "/a"}, {"/a", "/a/b"}, {"/a", "/link/d"},
 			{"/file", "/file"}, {"/link/c", "/a/b/c"}, {"/file", "/"}, {"/", "/all"}, {"/link", "/a"}} {
-			f.ask(403, method+" "+pair[0], "", "Destination: "+pair[1])
+			f.request(403, method+" "+pair[0], "", "Destination: "+pair[1])
 		}
-		f.ask(404, method+" /none", "", "Destination: /file")
-		f.ask(409, method+" /file", "", "Destination: /none/file")
-		f.ask(412, method+" /file", "", "Destination: /a", "Overwrite: F")
-		f.ask(400, method+" /file", "", "Destination: /a#1")
-		f.ask(400, method+" /file", "")
+		f.request(404, method+" /none", "", "Destination: /file")
+		f.request(409, method+" /file", "", "Destination: /none/file")
+		f.request(412, method+" /file", "", "Destination: /a", "Overwrite: F")
+		f.request(400, method+" /file", "", "Destination: /a#1")
+		f.request(400, method+" /file", "")
 	}
 
-	f.ask(403, "DELETE /", "")
-	f.ask(204, "DELETE /link", "")
-	f.tree("a", "a/b", "a/b/c", "file")
+	f.request(403, "DELETE /", "")
+	f.request(204, "DELETE /link", "")
+	f.expectTree("a", "a/b", "a/b/c", "file")
 
-	f.ask(201, "COPY /a/", "", "Destination: https://EXAMPLE.com:443/x%20y/")
-	f.ask(201, "COPY /a/", "", "Destination: /empty", "Depth: 0")
-	f.ask(204, "COPY /file", "", "Destination: /x%20y/b/c")
-	f.ask(204, "MOVE /x%20y", "", "Destination: /a")
-	f.has("a/b/c", "text")
-	f.tree("a", "a/b", "a/b/c", "empty", "file")
+	f.request(201, "COPY /a/", "", "Destination: https://EXAMPLE.com:443/x%20y/")
+	f.request(201, "COPY /a/", "", "Destination: /empty", "Depth: 0")
+	f.request(204, "COPY /file", "", "Destination: /x%20y/b/c")
+	f.request(204, "MOVE /x%20y", "", "Destination: /a")
+	f.expectFile("a/b/c", "text")
+	f.expectTree("a", "a/b", "a/b/c", "empty", "file")
 }
 
 func lockBody(scope string) string {
@@ -306,34 +310,35 @@ func patchBody(properties string) string {
 // The requests with which Explorer and Finder store a file.
 func TestExplorerAndFinder(t *testing.T) {
 	f := newFixture(t)
-	h := map[string][]string(f.ask(200, "OPTIONS /", "").Header()) // the names in their exact case
+	h := map[string][]string(f.request(200, "OPTIONS /", "").Header()) // the names in their exact case
 	if h["DAV"][0] != "1, 2" || h["MS-Author-Via"][0] != "DAV" {
 		t.Error(h)
 	}
 
-	f.says(f.ask(207, "PROPFIND /", `<propfind xmlns="DAV:"><prop><quota-available-bytes/><quota/></prop></propfind>`,
+	f.expectBody(f.request(207, "PROPFIND /",
+		`<propfind xmlns="DAV:"><prop><quota-available-bytes/><quota/></prop></propfind>`,
 		"Depth: 0"), "</D:quota-available-bytes>", "<D:quota/></D:prop><D:status>HTTP/1.1 404")
-	f.ask(403, "PROPFIND /", "")
-	f.ask(404, "PROPFIND /._a", "", "Depth: 0")
+	f.request(403, "PROPFIND /", "")
+	f.request(404, "PROPFIND /._a", "", "Depth: 0")
 
-	f.ask(201, "PUT /a", "")
-	token := f.ask(200, "LOCK /a", lockBody("exclusive"), "Timeout: Infinite, Second-4100000000").
+	f.request(201, "PUT /a", "")
+	token := f.request(200, "LOCK /a", lockBody("exclusive"), "Timeout: Infinite, Second-4100000000").
 		Header().Get("Lock-Token")
-	f.send(204, "PUT /a", iotest.OneByteReader(strings.NewReader("text")), "If: ("+token+")",
+	f.requestWithBody(204, "PUT /a", iotest.OneByteReader(strings.NewReader("text")), "If: ("+token+")",
 		"X-Expected-Entity-Length: 4")
-	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), "!Win32")
+	f.expectBody(f.request(207, "PROPFIND /", "", "Depth: 1"), "!Win32")
 
 	const date = "Wed, 20 Feb 2019 10:00:00 GMT"
-	f.says(f.ask(207, "PROPPATCH /a", patchBody("<Z:Win32LastModifiedTime>"+date+"</Z:Win32LastModifiedTime>"+
+	f.expectBody(f.request(207, "PROPPATCH /a", patchBody("<Z:Win32LastModifiedTime>"+date+"</Z:Win32LastModifiedTime>"+
 		"<Z:Win32FileAttributes>00000020</Z:Win32FileAttributes>"), "If: <https://example.com/a> ("+token+")"),
 		"200 OK", "!40")
-	f.says(f.ask(207, "PROPFIND /", "", "Depth: 1"), date, ">00000020<", "ann &amp; co", "Second-3600")
+	f.expectBody(f.request(207, "PROPFIND /", "", "Depth: 1"), date, ">00000020<", "ann &amp; co", "Second-3600")
 
-	f.ask(204, "UNLOCK /a", "", "Lock-Token: "+strings.Trim(token, "<>"))
-	f.says(f.ask(207, "PROPPATCH /a", patchBody("<D:getetag>x</D:getetag><Z:New>1</Z:New>")), "403", "424")
-	f.ask(201, "COPY /a", "", "Destination: /b")
-	f.says(f.ask(207, "PROPFIND /b", ""), ">00000020<", "!New")
-	if w := f.ask(206, "GET /a", "", "Range: bytes=1-2"); w.Body.String() != "ex" {
+	f.request(204, "UNLOCK /a", "", "Lock-Token: "+strings.Trim(token, "<>"))
+	f.expectBody(f.request(207, "PROPPATCH /a", patchBody("<D:getetag>x</D:getetag><Z:New>1</Z:New>")), "403", "424")
+	f.request(201, "COPY /a", "", "Destination: /b")
+	f.expectBody(f.request(207, "PROPFIND /b", ""), ">00000020<", "!New")
+	if w := f.request(206, "GET /a", "", "Range: bytes=1-2"); w.Body.String() != "ex" {
 		t.Error(w.Body)
 	}
 }
@@ -359,39 +364,39 @@ func TestNewFilesAreAskedForPropertiesAgain(t *testing.T) {
 
 func TestLocks(t *testing.T) {
 	f := newFixture(t)
-	f.write("dir/other", "")
-	token := "If: (" + f.ask(201, "LOCK /dir/a", lockBody("exclusive"), "Timeout: Second-60").Header().
+	f.writeFile("dir/other", "")
+	token := "If: (" + f.request(201, "LOCK /dir/a", lockBody("exclusive"), "Timeout: Second-60").Header().
 		Get("Lock-Token") + ")"
 
-	f.ask(423, "PUT /dir/a", "x")
-	f.ask(423, "DELETE /dir", "")
-	f.ask(423, "MOVE /dir/other", "", "Destination: /dir/a")
-	f.ask(423, "LOCK /", lockBody("shared"))
-	f.ask(412, "PUT /dir/a", "x", "If: (<opaquelocktoken:x>)")
-	f.ask(400, "PUT /dir/a", "x", "If: (")
+	f.request(423, "PUT /dir/a", "x")
+	f.request(423, "DELETE /dir", "")
+	f.request(423, "MOVE /dir/other", "", "Destination: /dir/a")
+	f.request(423, "LOCK /", lockBody("shared"))
+	f.request(412, "PUT /dir/a", "x", "If: (<opaquelocktoken:x>)")
+	f.request(400, "PUT /dir/a", "x", "If: (")
 
 	f.now = f.now.Add(59 * time.Second)
-	f.ask(200, "LOCK /dir/a", "", token, "Timeout: Second-60")
+	f.request(200, "LOCK /dir/a", "", token, "Timeout: Second-60")
 	f.now = f.now.Add(59 * time.Second)
-	f.ask(204, "MOVE /dir/other", "", "Destination: /dir/a", token)
-	f.ask(423, "PUT /dir/a", "x")
+	f.request(204, "MOVE /dir/other", "", "Destination: /dir/a", token)
+	f.request(423, "PUT /dir/a", "x")
 
 	f.now = f.now.Add(time.Second)
-	f.ask(412, "LOCK /dir/a", "", token)
-	f.send(423, "PUT /dir/a", during("x", func() { f.ask(200, "LOCK /dir", lockBody("shared")) }))
+	f.request(412, "LOCK /dir/a", "", token)
+	f.requestWithBody(423, "PUT /dir/a", bodyThenCall("x", func() { f.request(200, "LOCK /dir", lockBody("shared")) }))
 
-	shared := f.ask(200, "LOCK /dir", lockBody("shared")).Header().Get("Lock-Token")
-	f.ask(423, "MKCOL /dir/new", "")
-	f.ask(204, "DELETE /dir", "", "If: ("+shared+")")
-	f.ask(201, "MKCOL /dir", "")
+	shared := f.request(200, "LOCK /dir", lockBody("shared")).Header().Get("Lock-Token")
+	f.request(423, "MKCOL /dir/new", "")
+	f.request(204, "DELETE /dir", "", "If: ("+shared+")")
+	f.request(201, "MKCOL /dir", "")
 }
 
 func TestUsersFilesNeverRunAsScript(t *testing.T) {
 	f := newFixture(t)
 	const hostile = `<img src=x onerror="alert(1)">&'` + "\n\xff"
 	for _, name := range []string{"a.html", "a.svg", "a.js", "a.xml", "a.pdf", "a"} {
-		f.write(hostile+"/"+name, "<script>alert(1)</script>")
-		h := f.ask(200, "GET "+href(hostile+"/"+name, false), "").Header()
+		f.writeFile(hostile+"/"+name, "<script>alert(1)</script>")
+		h := f.request(200, "GET "+href(hostile+"/"+name, false), "").Header()
 		if h.Get("Content-Type") != "application/octet-stream" || h.Get("X-Content-Type-Options") != "nosniff" ||
 			!strings.HasPrefix(h.Get("Content-Disposition"), "attachment") ||
 			!strings.HasPrefix(h.Get("Content-Security-Policy"), "sandbox") {
@@ -401,27 +406,27 @@ func TestUsersFilesNeverRunAsScript(t *testing.T) {
 
 	f.must(unix.Setxattr(f.path(hostile), propertiesAttr, []byte("</D:prop><img"), 0))
 	for _, target := range []string{"/", href(hostile, true)} {
-		f.says(f.ask(200, "GET "+target, "", acceptsHTML), "!<img", "%0A%FF/", "webdav.js")
-		f.says(f.ask(207, "PROPFIND "+target, "", "Depth: 1"), "%0A%FF/", "!<img")
+		f.expectBody(f.request(200, "GET "+target, "", acceptsHTML), "!<img", "%0A%FF/", "webdav.js")
+		f.expectBody(f.request(207, "PROPFIND "+target, "", "Depth: 1"), "%0A%FF/", "!<img")
 	}
-	f.ask(403, "PUT /b", "x", "Sec-Fetch-Site: cross-site")
-	f.ask(405, "POST /b", "x")
+	f.request(403, "PUT /b", "x", "Sec-Fetch-Site: cross-site")
+	f.request(405, "POST /b", "x")
 }
 
 func TestReadOnlyAndMissingDrive(t *testing.T) {
 	f := newFixture(t)
-	f.write("a", "text")
+	f.writeFile("a", "text")
 	f.opts.ReadOnly = true
 	for _, method := range []string{"PUT", "MKCOL", "DELETE", "COPY", "MOVE", "PROPPATCH", "LOCK"} {
-		f.ask(403, method+" /a", "", "Destination: /b")
+		f.request(403, method+" /a", "", "Destination: /b")
 	}
 
-	f.says(f.ask(200, "GET /", ""), "writes&#34;:false")
-	f.says(f.ask(200, "GET /.dfs-page/list/", ""), `"name":"a"`)
-	f.tree("a")
+	f.expectBody(f.request(200, "GET /", ""), "writes&#34;:false")
+	f.expectBody(f.request(200, "GET /.dfs-page/list/", ""), `"name":"a"`)
+	f.expectTree("a")
 
 	f.must(os.Rename(f.dir, f.dir+".away"))
-	f.says(f.ask(503, "PROPFIND /", "", "Depth: 1"), "!"+f.dir)
+	f.expectBody(f.request(503, "PROPFIND /", "", "Depth: 1"), "!"+f.dir)
 }
 
 func TestAFailedAnswerIsCutOff(t *testing.T) {
@@ -440,7 +445,7 @@ func TestAFailedAnswerIsCutOff(t *testing.T) {
 // A client that closes its connection early, with a length or with chunks.
 func TestCutConnections(t *testing.T) {
 	f := newFixture(t)
-	f.write("a", "old")
+	f.writeFile("a", "old")
 
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	f.must(err)
@@ -451,7 +456,7 @@ func TestCutConnections(t *testing.T) {
 	for _, rest := range []string{"Content-Length: 9\r\n\r\nnew", "Transfer-Encoding: chunked\r\n\r\n3\r\nnew\r\n"} {
 		c, err := net.Dial("tcp", l.Addr().String())
 		f.must(err)
-		fmt.Fprintf(c, "PUT /a HTTP/1.1\r\nHost: x\r\n%s\r\n%s", basic(password), rest)
+		fmt.Fprintf(c, "PUT /a HTTP/1.1\r\nHost: x\r\n%s\r\n%s", basicAuthHeader(password), rest)
 		f.must(c.(*net.TCPConn).CloseWrite())
 		answer, err := io.ReadAll(c)
 		c.Close()
@@ -462,8 +467,8 @@ func TestCutConnections(t *testing.T) {
 
 	stop()
 	f.must(<-ended)
-	f.has("a", "old")
-	f.tree("a")
+	f.expectFile("a", "old")
+	f.expectTree("a")
 }
 
 func TestTurns(t *testing.T) {
