@@ -7,7 +7,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-// The answer tells what the command has changed.
+// The output names the change that the command has made.
 func TestEncryptionText(t *testing.T) {
 	rotated := "new data gets another key from now on (key 2); older data keeps its key\n"
 	for _, c := range []struct {

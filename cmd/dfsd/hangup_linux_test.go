@@ -122,7 +122,7 @@ func remembersPort(data string) bool {
 	return err == nil && strings.Contains(string(flags), "127.0.0.1:43210")
 }
 
-// If nobody reads a peer's output any more, the peer continues, and ends as usual.
+// If the reader of a peer's output has closed the pipe, the peer continues, and ends as usual.
 func TestTheReaderOfTheLogLeaves(t *testing.T) {
 	dir := installPrograms(t)
 	data := filepath.Join(t.TempDir(), "data")

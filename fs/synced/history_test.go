@@ -12,10 +12,10 @@ import (
 	"dfs/net/testenv"
 )
 
-// randomHistory is a world in which people do random things.
+// randomHistory is a simulation in which users change files at random.
 type randomHistory struct {
 	*simulation
-	loneWriter      *site             // the only place at which people work, or nil
+	loneWriter      *site             // the only site at which people work, or nil
 	loneWriterFiles map[string]string // its files after their last action
 	pendingCloses   []func()          // each writes to an open file, and closes it
 	backup          *memInode         // of the drive

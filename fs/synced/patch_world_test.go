@@ -12,7 +12,7 @@ import (
 // tinyChunks make a file of a dozen bytes large.
 var tinyChunks = chunkRules{bytesMin: 4, bytesMax: 8, countMax: 24, cloneMin: 12}
 
-// cloneState is what a world knows of clones.
+// cloneState is a simulation's record of clones.
 type cloneState struct {
 	everWritten  map[string]bool // by people
 	oldDaemon    bool            // it does not know the question for the source of a clone
@@ -55,7 +55,7 @@ func (t hookedTree) CreateInParts(p string, as FileInfo, replaces string, fill f
 	return err
 }
 
-// hookedDraft lets an accident strike before each of its calls.
+// hookedDraft lets a disruption happen before each of its calls.
 type hookedDraft struct {
 	tree           hookedTree
 	file           *memInode

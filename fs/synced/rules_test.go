@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// newSimWithFiles returns a world in which all sides have the files, given as pairs of paths and bytes.
+// newSimWithFiles returns a simulation in which all sides have the files, given as pairs of paths and bytes.
 func newSimWithFiles(t *testing.T, pairs ...string) *simulation {
 	sim := newSimulation(t, 1)
 	sim.writeAndSettle(pairs...)

@@ -149,7 +149,7 @@ func (l *laptop) setIgnore(list ...string) {
 	l.start()
 }
 
-// runRound runs a round, and repairs what a fault has broken.
+// runRound runs a round, and then clears the injected failures.
 func (l *laptop) runRound() error {
 	l.sim.record("round of", l.name)
 	err := l.pair.Round(context.Background())
@@ -172,7 +172,7 @@ func (sim *simulation) settle() {
 	}
 }
 
-// converge settles, and checks what must hold in the end. It returns the files.
+// converge settles, and checks that all sites are equal and have lost no bytes. It returns the files.
 func (sim *simulation) converge() map[string]string {
 	sim.t.Helper()
 	sim.hook, sim.onSleep = nil, nil
@@ -298,7 +298,7 @@ func (p *site) setAttrs(name string, perm uint16, mtime int64) {
 	p.recordUserAction("sets attributes of", name)
 }
 
-// hookedTree is a place as a laptop's pair sees it.
+// hookedTree is a site as a laptop's pair sees it.
 type hookedTree struct {
 	*site
 	by   *laptop
@@ -389,7 +389,7 @@ func (t hookedTree) Rename(from, to string, how RenameMode) error {
 	})
 }
 
-// disruption is something that happens right before a call.
+// disruption is a fault or a concurrent change that is injected right before a call.
 type disruption struct {
 	name string
 	act  func(*simulation, *treeCall)
@@ -422,7 +422,7 @@ var injectedFaults = []disruption{
 	}},
 }
 
-// injectAtEveryCall repeats a round of laptop a once for each of its calls and each accident.
+// injectAtEveryCall repeats a round of laptop a once for each of its calls and each disruption.
 func injectAtEveryCall(t *testing.T, seed uint64, disruptions []disruption, prepare, check func(*simulation)) {
 	injectAtCalls(t, seed, 1, disruptions, prepare, check)
 }
@@ -430,7 +430,7 @@ func injectAtEveryCall(t *testing.T, seed uint64, disruptions []disruption, prep
 // longStride is the stride for rounds with many calls.
 var longStride = testenv.ByTier(5, 1, 1)
 
-// injectAtCalls is injectAtEveryCall for one call in stride. The accidents begin at different calls.
+// injectAtCalls is injectAtEveryCall for one call in stride. The disruptions begin at different calls.
 func injectAtCalls(t *testing.T, seed uint64, stride int, disruptions []disruption, prepare, check func(*simulation)) {
 	for i, a := range disruptions {
 		for n, struck := i%stride, true; struck; n += stride {

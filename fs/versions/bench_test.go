@@ -81,7 +81,7 @@ func (r *benchFixture) applyBatch(ops []meta.Op) {
 	r.Machine().SetFloor(r.Machine().Applied())
 }
 
-// save overwrites the bench's only file with 4 KiB, after each of some pauses. All its ops form one batch.
+// save overwrites the fixture's only file with 4 KiB, after each of some pauses. All its ops form one batch.
 func (r *benchFixture) save(file meta.Ino, times int, pause time.Duration) {
 	const blocks = 8
 	e := extent.Extent{Span: blockstore.Span{Count: blocks},

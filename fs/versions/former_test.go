@@ -13,7 +13,7 @@ import (
 	"dfs/fs/trash"
 )
 
-// editorScenario is a school with a faster clock, in which programs save /p/x.
+// editorScenario is a scenario with a faster clock, in which programs save /p/x.
 type editorScenario struct {
 	*scenario
 	files   []meta.Ino  // one for each save

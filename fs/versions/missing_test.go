@@ -25,7 +25,7 @@ func (s *scenario) createTree(paths string) {
 	}
 }
 
-// removeTree undoes tree in one removal.
+// removeTree undoes createTree in one removal.
 func (s *scenario) removeTree(paths string) {
 	origin := meta.RemovalOrigin{Removal: 1, Kind: meta.Deliberate}
 	for _, at := range slices.Backward(strings.Fields(paths)) {

@@ -7,7 +7,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// newSharedFolderScenario returns a school with the shared folder /all. The pupil is in its group.
+// newSharedFolderScenario returns a scenario with the shared folder /all. The pupil is in its group.
 func newSharedFolderScenario(t *testing.T) *scenario {
 	s := newScenario(t)
 	s.create("/all", meta.Dir, 0o775)

@@ -87,7 +87,7 @@ func (s *scenario) create(at string, typ meta.InodeType, mode uint32) {
 		GID: teacher, Time: s.tick()})
 }
 
-// save is the shell's >.
+// save truncates and writes a file, as the shell's > does.
 func (s *scenario) save(at, text string) {
 	if s.stat(at).Ino == 0 {
 		s.create(at, meta.File, 0o644)
@@ -142,7 +142,7 @@ func (s *scenario) expectVersionAccess(uid uint32, file string, at meta.Time, wa
 	}
 }
 
-// runWithSaveAndRemoval plays with both ways in which contents get into the trash.
+// runWithSaveAndRemoval runs a test with both ways in which contents get into the trash.
 func runWithSaveAndRemoval(t *testing.T, play func(s *scenario, discard func(string))) {
 	t.Run("save", func(t *testing.T) {
 		s := newScenario(t)

@@ -22,7 +22,7 @@ func withShortGrace(c *Config) {
 
 func (peer *testPeer) underReplicatedBytes() int64 { return peer.store.UnderReplicatedBytes() }
 
-// fact returns a member's state in the log, as this peer knows it.
+// stateOf returns a member's state in the log, as this peer knows it.
 func (peer *testPeer) stateOf(p *testPeer) cluster.State {
 	m, _ := peer.roster.Member(p.id.ID())
 	return m.State

@@ -39,7 +39,7 @@ func TestStatusNamesAWrongClock(t *testing.T) {
 		offset.Store(int64(59 * time.Second))
 		expect(a, "")
 
-		// Nobody asks for a status before c is off.
+		// No status is requested before c stops.
 		offset.Store(int64(-time.Hour))
 		c.writeFile("first", testBlocks(1))
 		time.Sleep(10 * time.Second)

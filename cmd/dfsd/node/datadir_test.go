@@ -99,7 +99,7 @@ func TestADirectoryBelongsTogether(t *testing.T) {
 			mend()
 		}
 
-		// where the others look for it
+		// Each peer restarts at the address that the other knows.
 		at := func(peer *testPeer) func(*Config) { return peer.withSamePort }
 		a = startPeer(t, a.dataDir, at(a))
 		b = startPeer(t, b.dataDir, at(b))

@@ -38,7 +38,7 @@ func TestEventsReachAllPeersAndSurviveRestarts(t *testing.T) {
 		}
 
 		a.waitUntil("all is well", a.isHealthy)
-		// on a busy machine c may have been silent for a second
+		// On a busy machine c may have been silent for a second.
 		earlier := a.countEvents("peer away", "c has been away")
 		c.stop()
 		for _, x := range []*testPeer{a, b} {

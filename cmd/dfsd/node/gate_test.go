@@ -29,8 +29,8 @@ import (
 
 const blocksPerFile = 512 // of each file
 
-// handoverFixture is two peers with a further disk each, and with copies of the same files. The goer is to give up its
-// copies.
+// handoverFixture is two peers with a further disk each, and with copies of the same files. The leaver, whose peer name
+// is "goer", is to give up its copies.
 type handoverFixture struct {
 	t              *testing.T
 	keeper, leaver *testPeer
@@ -105,7 +105,7 @@ func (f *handoverFixture) extents() (all []extent.Extent) {
 	return all
 }
 
-// givenUpExtents returns the extents of which the goer has no copy any more.
+// givenUpExtents returns the extents of which the leaver has no copy any more.
 func (f *handoverFixture) givenUpExtents() []extent.Extent {
 	return slices.DeleteFunc(f.extents(), func(e extent.Extent) bool {
 		return slices.Contains(e.Holders(), f.leaver.id.ID()) && !f.keeper.lacksMember(f.leaver)()
@@ -160,7 +160,7 @@ func (f *handoverFixture) requireGoodBlocks(peer *testPeer, extents []extent.Ext
 	}
 }
 
-// waitForHandover waits until the goer has given up so many copies, and checks those of the keeper.
+// waitForHandover waits until the leaver has given up so many copies, and checks those of the keeper.
 func (f *handoverFixture) waitForHandover(copies int, blocks uint32) {
 	if f.keeperSilent.Load() {
 		f.keeper.waitUntil("it is asked in vain", func() bool { return f.unanswered.Load() > 0 })
@@ -171,7 +171,7 @@ func (f *handoverFixture) waitForHandover(copies int, blocks uint32) {
 	f.requireGoodBlocks(f.keeper, f.givenUpExtents(), blocks)
 }
 
-// endMembership ends the goer's membership by a command.
+// endMembership ends the leaver's membership by a command.
 func (f *handoverFixture) endMembership(blocks uint32, command func() error) {
 	if !f.keeper.upkeep.Blocks.AllDisksInUse() {
 		if err := command(); !errors.Is(err, fault.Refused) {
@@ -219,7 +219,7 @@ var waysToGiveUpCopies = map[string]func(f *handoverFixture, blocks uint32){
 	"drain": func(f *handoverFixture, blocks uint32) {
 		_, err := f.keeper.DrainPeer(f.t.Context(), admin.Drain{Peer: "goer"})
 		must(f.t, err)
-		f.setCopies(1) // or the goer would keep the second one
+		f.setCopies(1) // or the leaver would keep the second one
 		f.waitForHandover(len(f.files), blocks)
 	},
 	"thin": func(f *handoverFixture, blocks uint32) {

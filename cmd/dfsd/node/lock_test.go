@@ -61,7 +61,7 @@ func TestLocksOfTwoPeers(t *testing.T) {
 	})
 }
 
-// requireLockListing checks what a peer lists of a path.
+// requireLockListing checks the locks that a peer lists for a path.
 func (peer *testPeer) requireLockListing(path string, want admin.LockedFile) {
 	peer.t.Helper()
 	doc, err := peer.Locks(peer.t.Context(), path)

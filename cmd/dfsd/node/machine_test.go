@@ -67,7 +67,7 @@ func newConfig(t testing.TB, data string, change ...func(*Config)) Config {
 	return cfg
 }
 
-// withSamePort gives a peer the address that l had.
+// withSamePort gives a peer the address that this one had.
 func (peer *testPeer) withSamePort(c *Config) { c.Listen = peer.cfg.Listen }
 
 // dialPlane returns a link to the peer, as its sidecar has.

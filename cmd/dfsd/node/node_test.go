@@ -89,7 +89,7 @@ func (peer *testPeer) waitUntil(what string, ok func() bool) {
 	}
 }
 
-// withNewToken lets one more peer in.
+// withNewToken returns an option with which one more peer joins.
 func (peer *testPeer) withNewToken() func(*Config) {
 	peer.t.Helper()
 	tok, err := peer.CreateToken(peer.t.Context(), admin.TokenAsk{Uses: 1})

@@ -45,7 +45,7 @@ func (peer *testPeer) requireRemoveNowRefused(p *testPeer, words ...string) {
 	}
 }
 
-// mustRemoveNow checks what holds at the moment when --now returns.
+// mustRemoveNow removes a member with --now, and checks that it is excluded as soon as the call returns.
 func (peer *testPeer) mustRemoveNow(p *testPeer, forceLost bool) admin.Removal {
 	peer.t.Helper()
 	r, err := peer.RemovePeer(peer.t.Context(), admin.RemoveAsk{Peer: p.cfg.Name, Now: true, ForceLost: forceLost})

@@ -108,7 +108,7 @@ func (peer *testPeer) expectRefusedOnReturn() {
 	}
 }
 
-// A peer without a vote calls nobody by itself. After a refusal it must do so.
+// A peer without a vote opens no connections by itself. After a refusal it must do so.
 func TestARemovedPeerWithoutAVoteIsTurnedAway(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
@@ -283,7 +283,7 @@ func TestLeaveWaitsForPendingWrites(t *testing.T) {
 		commit := b.placeSingleCopy("f")
 
 		must(t, a.ProposeState(t.Context(), b.id.ID(), cluster.Lost))
-		must(t, a.leader.memberDuties.RemoveLeavers(t.Context())) // what its chores do anyway, but at once
+		must(t, a.leader.memberDuties.RemoveLeavers(t.Context())) // do not wait for the leader's next round
 		commit()
 
 		b.waitUntil("nothing more is written there", func() bool { return errors.Is(b.ReadOnlyErr(), fault.ReadOnly) })

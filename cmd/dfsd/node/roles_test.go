@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-// withRoleToken lets one more peer in, with a role.
+// withRoleToken returns an option with which one more peer joins in a role.
 func (peer *testPeer) withRoleToken(role string) func(*Config) {
 	peer.t.Helper()
 	tok, err := peer.CreateToken(peer.t.Context(), admin.TokenAsk{Uses: 1, Role: role})

@@ -58,7 +58,7 @@ func TestDesktopHearsOfPausesAndNewConflicts(t *testing.T) {
 	r.Conflicts = []string{"old", "<b>"}
 	expectNotification("/docs has 1 new conflict: Compare &lt;b&gt;")
 
-	// all users can reach and read it
+	// All users can reach and read /etc/passwd.
 	r.Drive = "/etc"
 	r.PrivateFiles = []string{"missing", "passwd"}
 	expectNotification("Others can read 1 private file of /docs: On the drive, all users can read passwd.")

@@ -25,7 +25,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-// echoCommand is a command that says what it was asked.
+// echoCommand prints its arguments and its input as JSON.
 func echoCommand(_ context.Context, args []string, in io.Reader, out, errs io.Writer) int {
 	text, _ := io.ReadAll(in)
 	if args[0] == "fails" {

@@ -24,7 +24,7 @@ func needSandbox(t *testing.T) {
 	}
 }
 
-// createSamples runs a script in a new working directory, which has the picture of quarters as q.png.
+// createSamples runs a script in a new working directory, which has the picture of quadrantPhotos as q.png.
 func createSamples(t *testing.T, script string) {
 	for _, program := range []string{"ffmpeg", "heif-enc", "heif-thumbnailer"} {
 		if _, err := exec.LookPath(program); err != nil {

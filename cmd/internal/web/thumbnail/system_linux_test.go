@@ -17,7 +17,7 @@ func TestTheDecoderIsNotRoot(t *testing.T) {
 	must(t, err)
 	must(t, c.Start())
 
-	// more than a pipe holds, so it has read some
+	// This is more than a pipe holds, so the decoder has begun to read.
 	_, err = in.Write(append(quadrantPhotos(t, 1)[0], make([]byte, 2<<20)...))
 	must(t, err)
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Process.Pid))

@@ -29,7 +29,7 @@ func encodePNGChunk(kind string, data []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b[4:]))
 }
 
-// quadrantPhotos returns a JPEG and a PNG whose stored quarters a, b, c and d get lighter in the order of reading.
+// quadrantPhotos returns a JPEG and a PNG whose stored quadrants a, b, c and d get lighter in the order of reading.
 func quadrantPhotos(t testing.TB, orientation byte) [][]byte {
 	m := image.NewGray(image.Rect(0, 0, 64, 32))
 	for i := range m.Pix {

@@ -24,7 +24,7 @@ const (
 		`<owner>a person</owner></lockinfo>`
 )
 
-// credentials returns the server's table as another process has it.
+// credentials opens the server's credential store as another process would.
 func (f *fixture) credentials() *access.CredentialStore {
 	if f.opts.Table == nil {
 		f.opts.Path, f.opts.Table = f.dir, &access.CredentialStore{Dir: f.TempDir()}

@@ -118,7 +118,7 @@ func (f *fixture) expectBody(w *httptest.ResponseRecorder, texts ...string) {
 	}
 }
 
-// bodyThenCall is a body that calls a function in the middle.
+// bodyThenCall returns a body that calls act after its text, before it ends.
 func bodyThenCall(text string, act func()) io.Reader {
 	return io.MultiReader(strings.NewReader(text), readerFunc(func([]byte) (int, error) { act(); return 0, io.EOF }))
 }
