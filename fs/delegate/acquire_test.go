@@ -188,12 +188,14 @@ func TestRemovalsSurviveACrash(t *testing.T) {
 			must(t, tree.Remove(fmt.Sprint("old/", i)))
 			time.Sleep(10 * time.Millisecond)
 		}
+
 		r.log.freeze()
 		names, err := tree.List("old")
 		must(t, err)
 		for _, n := range names {
 			must(t, tree.Remove("old/"+n))
 		}
+
 		next := r.successor("")
 		redo(t, next, r.left(dir))
 		if left, err := fstest.Paths(next.fs).List("old"); err != nil || len(left) != 0 {
@@ -275,6 +277,7 @@ func TestAlternatingMountsLeaveADirectory(t *testing.T) {
 		w := newTown(t, 2, 2)
 		w.begin()
 		old(t, w.mounts[0].log, 30)
+
 		began := time.Now()
 		for i := range testenv.ByTier(150, 500, 500) {
 			tree := below{fstest.Paths(w.mounts[i%2].fs), "old"}
@@ -285,6 +288,7 @@ func TestAlternatingMountsLeaveADirectory(t *testing.T) {
 				must(t, tree.Remove(fmt.Sprint("s", k)))
 			}
 		}
+
 		if w.acquires > 6 {
 			t.Errorf("%d acquires in %v", w.acquires, time.Since(began))
 		}

@@ -68,8 +68,10 @@ func TestFailedCallHasNoLaterEffect(t *testing.T) {
 			op := change(makeDoc(t, s))
 			s.files.FlushAll(t.Context())
 			before := snap(t, s, "")
+
 			s.fail(t, op)
 			other := s.sleep(t, func(fstest.Tree, meta.Store) {})
+
 			if after := snap(t, other, ""); !slices.Equal(after, before) {
 				t.Errorf("%q has become %q", before, after)
 			}
@@ -98,6 +100,7 @@ func TestLaterCallsAwaitTheVerdict(t *testing.T) {
 			_, doc := makeDoc(t, tree)
 			r.fs.FlushAll(t.Context())
 			r.fail(t, truncation(doc))
+
 			results := make(chan error, 2)
 			go func() {
 				a, err := r.fs.Getattr(t.Context(), doc)
@@ -110,11 +113,13 @@ func TestLaterCallsAwaitTheVerdict(t *testing.T) {
 				_, err := r.m.Apply(t.Context(), meta.SetAttr{Ino: doc, Mask: meta.SetMode, Mode: 0o600})
 				results <- err
 			}()
+
 			must(t, tree.Remove("draft")) // other files do not wait
 			synctest.Wait()
 			if len(results) > 0 {
 				t.Error("a call has returned before the verdict")
 			}
+
 			if ended {
 				_, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()})
 				must(t, err)
@@ -147,6 +152,7 @@ func TestAcceptedOpIsSeenWhole(t *testing.T) {
 		tree := r.begun(t)
 		dir := inoOf(t, tree, "")
 		mkdir(t, tree, "a")
+
 		var names []string
 		r.log.carried = func() { names, _ = tree.List("") }
 		defer r.m.WriteThrough()()
@@ -178,11 +184,13 @@ func TestLeaseEndsWhileTheJournalIsWritten(t *testing.T) {
 		raise(t, l.Local, level.Newest)
 		_, doc := makeDoc(t, tree)
 		fs.FlushAll(t.Context())
+
 		l.freeze()
 		over.Store(new(func() bool { return j.Live() > 0 }))
 		if err := applyBriefly(t, m, truncation(doc)); err == nil || j.Live() != 2 {
 			t.Errorf("%v, with %d records", err, j.Live())
 		}
+
 		_, err := l.Local.Apply(t.Context(), meta.EndDelegation{Session: l.Session()})
 		must(t, err)
 		l.hold(false)
@@ -222,16 +230,19 @@ func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 				if state == "elsewhere" {
 					locked = mkdir(t, tree, "other") + "/db"
 				}
+
 				write(t, tree, locked, "")
 				db, err := r.fs.Open(ctx, inoOf(t, tree, locked), vfs.OpenMode{Read: true, Write: true})
 				must(t, err)
 				defer r.fs.Release(db.Handle)
+
 				l := lock.Lock{Owner: lock.Owner{ID: 1}, Write: state != "shared", End: 1}
 				must(t, r.fs.Locks().Lock(ctx, db.Handle, l, false, nil))
 				if state == "released" {
 					must(t, r.fs.Locks().Unlock(ctx, db.Handle, l))
 				}
 				r.fs.FlushAll(ctx)
+
 				r.log.freeze()
 				defer r.log.hold(false)
 				must(t, applyBriefly(t, r.m, meta.SetAttr{Ino: doc, Mask: meta.SetSize, Size: 5})) // its present size
@@ -254,12 +265,14 @@ func TestCloseBesideALockReachesTheLog(t *testing.T) {
 			for _, name := range []string{"lock", "counter", "other/lock"} {
 				write(t, tree, name, "41")
 			}
+
 			r.fs.FlushAll(ctx)
 			holder, err := r.fs.Open(ctx, inoOf(t, tree, locked), vfs.OpenMode{Read: true})
 			must(t, err)
 			defer r.fs.Release(holder.Handle)
 			l := lock.Lock{Owner: lock.Owner{ID: 1}, Write: true, End: 1}
 			must(t, r.fs.Locks().Lock(ctx, holder.Handle, l, false, nil))
+
 			counter, err := r.fs.Open(ctx, inoOf(t, tree, "counter"), vfs.OpenMode{Write: true, Trunc: true})
 			must(t, err)
 			defer r.fs.Release(counter.Handle)

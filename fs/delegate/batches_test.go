@@ -25,6 +25,7 @@ func TestSteadyOpsShareBatches(t *testing.T) {
 		m := delegate.New(l, leased{coherencetest.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
 		l.Machine().Subscribe(follow{m})
 		go func() { _ = m.Run(t.Context()) }()
+
 		dir := meta.Root
 		for i := range 1000 {
 			r, err := m.Apply(t.Context(), meta.Create{Dir: dir, Name: fmt.Sprint(i), Type: meta.Dir, Delegate: true})
@@ -34,6 +35,7 @@ func TestSteadyOpsShareBatches(t *testing.T) {
 			dir = r.Inode.Ino
 			time.Sleep(time.Millisecond)
 		}
+
 		began := time.Now()
 		if err := m.WaitLogged(t.Context()); err != nil || time.Since(began) > 2*round {
 			t.Errorf("the wait for the log took %v: %v", time.Since(began), err)

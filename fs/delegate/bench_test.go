@@ -22,6 +22,7 @@ func smallFiles(b *testing.B, limit int64) {
 		b.Fatal(err)
 	}
 	r.limit(limit, limit)
+
 	data := make([]byte, 4096)
 	b.ReportAllocs()
 	b.ResetTimer()
@@ -38,5 +39,6 @@ func smallFiles(b *testing.B, limit int64) {
 		}
 		r.fs.Release(o.Handle)
 	}
+
 	r.fs.FlushAll(bg)
 }

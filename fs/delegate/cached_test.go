@@ -30,6 +30,7 @@ func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
 	d := &invalidationRecorder{leased: leased{coherencetest.SingleMount{Store: l}}}
 	m := delegate.New(l, d, delegate.Options{Session: l.Session()})
 	l.Machine().Subscribe(follow{m})
+
 	create := func(dir meta.Ino, name string, kind meta.InodeType) meta.Inode {
 		t.Helper()
 		r, err := m.Apply(t.Context(), meta.Create{
@@ -40,6 +41,7 @@ func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
 		}
 		return r.Inode
 	}
+
 	dir := create(meta.Root, "dir", meta.Dir).Ino
 	for _, name := range []string{"a", "b", "c"} { // the log gets none of them
 		d.inos = nil
@@ -47,6 +49,7 @@ func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
 		if asked := name != "a"; slices.Contains(d.inos, dir) != asked {
 			t.Errorf("%s: the kernel dropped the attributes of %v", name, d.inos)
 		}
+
 		var st meta.Inode
 		valid, err := m.Read(t.Context(), coherence.Attr(dir), func(v meta.View) (err error) {
 			st, err = v.Stat(dir)

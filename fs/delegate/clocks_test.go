@@ -95,6 +95,7 @@ func TestLateChangesOfAcquiredFiles(t *testing.T) {
 	ino := do(two, meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1}).Inode.Ino
 	acquire := meta.AcquireDelegations{Inos: []meta.Ino{ino}}
 	chmod := meta.SetAttr{Ino: ino, Mask: meta.SetMode, Time: 1}
+
 	late := func(n uint64, refused int) {
 		t.Helper()
 		failures, err := two.ApplyBatch(meta.Batch{For: 77, Upto: n, Ops: []meta.Op{chmod}})
@@ -102,6 +103,7 @@ func TestLateChangesOfAcquiredFiles(t *testing.T) {
 			t.Errorf("%v, %v; want %d refusals", failures, err, refused)
 		}
 	}
+
 	do(one, chmod)
 	do(two, acquire, meta.EndDelegation{Session: 77})
 	late(1, 0)
@@ -118,6 +120,7 @@ func TestCrashAfterTheCommitOfARecord(t *testing.T) {
 		r.begun(t)
 		fs := r.newFS() // without flushes in the background
 		tree := below{fstest.Paths(fs), "own"}
+
 		later := strings.Repeat("later", 200)
 		write(t, tree, "f", "closed")
 		ino := inoOf(t, tree, "f")
@@ -125,6 +128,7 @@ func TestCrashAfterTheCommitOfARecord(t *testing.T) {
 		must(t, err)
 		_, err = fs.Write(ctx, o.Handle, 0, []byte(later), false)
 		must(t, err)
+
 		r.m.MarkEnding(ino) // so the commit is not journaled
 		var left []journal.Leftover
 		r.log.mu.Lock()
@@ -134,8 +138,10 @@ func TestCrashAfterTheCommitOfARecord(t *testing.T) {
 			}
 		}
 		r.log.mu.Unlock()
+
 		must(t, fs.Flush(ctx, o.Handle))
 		redo(t, r.successor(""), left)
+
 		if got := text(t, r.other(), "f"); left == nil || got != later {
 			t.Errorf("level %d: %.20q after the replay of %d journals", format, got, len(left))
 		}

@@ -90,6 +90,7 @@ func TestOvertakenFileGetsAConflictCopy(t *testing.T) {
 					t.Fatal("the commit is not queued")
 				}
 			}
+
 			other := s.sleep(t, func(other fstest.Tree, _ meta.Store) { write(t, other, "f.txt", "newer") })
 			for name, want := range map[string]string{
 				"f.txt": "newer", "f.conflict-1.txt": "taken", "f.conflict-2.txt": older,
@@ -117,6 +118,7 @@ func TestLateChmodOutlastsOtherChanges(t *testing.T) {
 		s.files.FlushAll(t.Context())
 		write(t, s, "delayed", "old")
 		must(t, s.m.WaitLogged(t.Context()))
+
 		s.log.freeze()
 		for name := range modes {
 			var mount fstest.Tree = below{fstest.Paths(s.fs), "own"} // has no closed files, so it queues ops
@@ -126,6 +128,7 @@ func TestLateChmodOutlastsOtherChanges(t *testing.T) {
 			must(t, mount.Chmod(name, 0o640))
 			must(t, mount.Chmod(name, 0o4700))
 		}
+
 		other := s.sleep(t, func(other fstest.Tree, log meta.Store) {
 			overwrite(t, other, "written", "new", 0)
 			must(t, other.Chmod("set", 0o400))
@@ -134,6 +137,7 @@ func TestLateChmodOutlastsOtherChanges(t *testing.T) {
 				must(t, err)
 			}
 		})
+
 		for name, want := range modes {
 			if st, err := other.Stat(name); err != nil || st.Perm != want {
 				t.Errorf("%s has mode %o, want %o (%v)", name, st.Perm, want, err)
@@ -149,11 +153,13 @@ func TestCommitOfARemovedFileIsRescued(t *testing.T) {
 			late := strings.Repeat("late", 4000)
 			write(t, s, "f", "")
 			s.files.FlushAll(t.Context())
+
 			s.log.freeze()
 			overwrite(t, s, "f", late, 0)
 			ended, cancel := context.WithCancel(t.Context())
 			cancel()
 			s.files.FlushAll(ended) // queues the commit
+
 			other := s.sleep(t, func(other fstest.Tree, log meta.Store) {
 				ino := inoOf(t, other, "f")
 				must(t, other.Remove("f"))
@@ -162,6 +168,7 @@ func TestCommitOfARemovedFileIsRescued(t *testing.T) {
 					must(t, err)
 				}
 			})
+
 			if got := text(t, other.(below).Tree, fstest.LostFound+"/f"); got != late {
 				t.Errorf("the copy has %.20q", got)
 			}

@@ -36,10 +36,12 @@ func TestDelegatedOpsTravelInBatches(t *testing.T) {
 	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	r.log.mu.Lock()
 	throughLog := r.log.throughLog
 	batches := r.log.batches
 	r.log.mu.Unlock()
+
 	r.log.freeze()
 	work(t, tree)
 	here := snap(t, tree, "a")
@@ -48,12 +50,14 @@ func TestDelegatedOpsTravelInBatches(t *testing.T) {
 	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	if n := r.log.throughLog - throughLog; n != 0 {
 		t.Errorf("%d ops went to the log without a batch", n)
 	}
 	if n := r.log.batches - batches; n > 20 {
 		t.Errorf("%d ops went in %d batches", r.log.ops, n)
 	}
+
 	if there := snap(t, fstest.Paths(bare(r.log.Local, r.blocks, vfs.Options{})),
 		"own/a"); len(there) != len(here) {
 		t.Errorf("the log has %d of %d files", len(there), len(here))
@@ -76,16 +80,19 @@ func TestCrashOfTheDaemonLosesNothing(t *testing.T) {
 		if err := r.m.BeginJournal(t.Context(), r.log.Session()); err != nil {
 			t.Fatal(err)
 		}
+
 		for round := range 3 {
 			time.Sleep(300 * time.Millisecond) // the closed files of the last round are flushed
 			r.log.hold(round > 0)              // the first round reaches the log, the others do not
 			work(t, below{tree, mkdir(t, tree, fmt.Sprintf("r%d", round))})
 		}
 		want := snap(t, tree, ".")
+
 		// The daemon dies here. Its journal stays, but nothing more of it may reach the log or the disk.
 		left := r.left(dir)
 		next := r.successor("")
 		redo(t, next, left)
+
 		got := snap(t, below{fstest.Paths(next.fs), "own"}, ".")
 		if !slices.Equal(got, want) {
 			t.Errorf("after the crash:\n%s\nbefore:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
@@ -151,8 +158,10 @@ func TestCommitClose(t *testing.T) {
 	if _, err := r.log.Apply(t.Context(), set); err != nil {
 		t.Fatal(err)
 	}
+
 	tree := r.own()
 	write(t, tree, "f", "text")
+
 	if s := r.m.Status(); s.Queue != 0 {
 		t.Errorf("%d ops are queued", s.Queue)
 	}
@@ -175,6 +184,7 @@ func TestOpsWaitForAnOldQueue(t *testing.T) {
 	r := newRig(t, "")
 	tree := r.own()
 	write(t, tree, "first", "")
+
 	r.log.hold(true)
 	defer r.log.hold(false)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -34,6 +34,7 @@ func askHolder(t *testing.T, answer func(giveUp func() error) error, check func(
 				if err != nil {
 					t.Fatal(err)
 				}
+
 				recall := func(ctx context.Context, _ uint64, ino meta.Ino) error {
 					return answer(func() error { return d.FS.AnswerRecall(ctx, ino) })
 				}

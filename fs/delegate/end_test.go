@@ -58,12 +58,14 @@ func look(t *testing.T, r *rig, dir meta.Ino) (recalls int) {
 			synctest.Wait() // the answer's way back; else the count depends on which goroutine gets a processor
 		}
 	}
+
 	stat(dir)
 	v, err := r.log.At(0)
 	must(t, err)
 	defer v.Close()
 	list, err := v.List(dir, 0, 1<<20)
 	must(t, err)
+
 	for _, e := range list {
 		stat(e.Inode.Ino)
 	}
@@ -90,11 +92,13 @@ func TestRecallEndsTheTreeBelow(t *testing.T) {
 			}
 			inodes += 51
 		}
+
 		many := mkdir(t, tree, "many")
 		for i := range 2500 {
 			must(t, tree.Symlink("x", fmt.Sprint(many, "/", i)))
 		}
 		inodes += 2501
+
 		time.Sleep(2 * time.Second)
 		if n, most := look(t, r, inoOf(t, tree, ".")), inodes/100; n > most {
 			t.Errorf("%d recalls for %d inodes, want %d at most", n, inodes, most)
@@ -115,6 +119,7 @@ func TestRepeatedRecallWaitsForTheFirst(t *testing.T) {
 			must(t, tree.Symlink("x", fmt.Sprint(i)))
 		}
 		time.Sleep(2 * time.Second)
+
 		var ends atomic.Int32
 		r.log.before = func(op meta.Op) {
 			if _, ok := op.(meta.EndDelegation); ok {
@@ -122,16 +127,19 @@ func TestRepeatedRecallWaitsForTheFirst(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 		}
+
 		var first sync.WaitGroup
 		defer first.Wait()
 		ino := inoOf(t, tree, ".")
 		first.Go(func() { must(t, r.m.GiveUp(t.Context(), ino)) })
 		synctest.Wait()
+
 		short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		if err := r.m.GiveUp(short, ino); !errors.Is(err, fault.Timeout) {
 			t.Errorf("the second recall returned %v", err)
 		}
+
 		must(t, r.m.GiveUp(t.Context(), ino))
 		if r.m.Delegated(ino) {
 			t.Error("still delegated")

@@ -43,6 +43,7 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 	r.begun(t)
 	files := r.newFS() // without flushes in the background
 	tree := below{fstest.Paths(files), "own"}
+
 	if deed == "name taken" {
 		r.log.freeze()
 		write(t, tree, "f", late)
@@ -52,6 +53,7 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 		r.log.freeze()
 		overwrite(t, tree, "f", late, 0)
 	}
+
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
 	queued := deed != "removed before the flush"
@@ -81,6 +83,7 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 			<-ctx.Done()
 		}
 	}
+
 	r.log.mu.Lock()
 	r.log.carried = step
 	r.log.after = func(meta.Op) { step() }
@@ -93,6 +96,7 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 		}()
 	}
 	<-dead
+
 	next := r.successor(dir)
 	redo(t, next, next.undone)
 
@@ -121,6 +125,7 @@ func TestReplayedConflictOutlastsASecondCrash(t *testing.T) {
 		files := r.newFS() // without flushes in the background
 		write(t, fstest.Paths(files), "own/f", "")
 		files.FlushAll(ctx)
+
 		r.log.freeze()
 		overwrite(t, fstest.Paths(files), "own/f", "older", 0)
 		top, _ := r.rival(t)
@@ -135,6 +140,7 @@ func TestReplayedConflictOutlastsASecondCrash(t *testing.T) {
 		if _, err := top.Stat("own/f.conflict-1"); err == nil {
 			t.Fatal("the copy was made without room")
 		}
+
 		third := second.successor(dir)
 		redo(t, third, third.undone)
 		if f, kept := text(t, top, "own/f"), text(t, top, "own/f.conflict-1"); f != "newer" || kept != "older" {

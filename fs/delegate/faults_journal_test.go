@@ -19,13 +19,16 @@ func TestClosedLogLeavesTheJournal(t *testing.T) {
 	dir := t.TempDir()
 	r := newRig(t, dir)
 	tree := r.begun(t)
+
 	r.log.freeze()
 	if err := tree.Mkdir("acknowledged"); err != nil {
 		t.Fatal(err)
 	}
+
 	r.log.die()
 	r.stop()
 	r.j.Close()
+
 	next := r.successor("")
 	redo(t, next, r.left(dir))
 	if _, err := r.other().Stat("acknowledged"); err != nil {
@@ -42,6 +45,7 @@ func TestEndWaitsForTheJournal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	upto := func() uint64 {
 		v, _ := r.log.Newest()
 		defer v.Close()
@@ -51,6 +55,7 @@ func TestEndWaitsForTheJournal(t *testing.T) {
 		}
 		return n
 	}
+
 	if err := r.m.EndJournal(t.Context()); err != nil || upto() == 0 {
 		t.Fatalf("ended while a record counts: %v", err)
 	}
@@ -82,10 +87,12 @@ func TestFullJournalRecovers(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		write(t, tree, name, strings.Repeat(name, 20<<10))
 	}
+
 	var ts []journal.Ticket
 	for k, err := j.Append(99, make([]byte, 1000)); err == nil; k, err = j.Append(99, make([]byte, 1000)) {
 		ts = append(ts, k)
 	}
+
 	fs.FlushAll(t.Context())
 	if err := m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
@@ -94,6 +101,7 @@ func TestFullJournalRecovers(t *testing.T) {
 	if n := j.Live(); n != 0 {
 		t.Errorf("%d records still count", n)
 	}
+
 	write(t, tree, "d", "text")
 	fs.FlushAll(t.Context())
 	if _, err := j.Append(99, make([]byte, 1000)); err != nil {
@@ -107,11 +115,13 @@ func TestSpoiltJournalDelaysNothing(t *testing.T) {
 	r := newRig(t, dir)
 	tree := r.begun(t)
 	write(t, tree, "f", "one")
+
 	r.j.Disable()
 	write(t, tree, "g", "two")
 	if got := text(t, r.other(), "g"); got != "two" {
 		t.Errorf("a closed file is neither in a journal nor in the log: %q", got)
 	}
+
 	r.fs.FlushAll(t.Context())
 	if got := text(t, r.other(), "f"); got != "one" {
 		t.Errorf("f is %q", got)

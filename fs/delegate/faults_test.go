@@ -176,14 +176,17 @@ func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
 	write(t, tree, "f", "0123456789")
 	r.fs.FlushAll(t.Context())
 	i := inoOf(t, tree, "f")
+
 	r.log.freeze()
 	overwrite(t, tree, "f", "WRITTEN", 3)
+
 	v, _ := r.log.At(0)
 	old, err := v.Extents(i, 0, 512)
 	v.Close()
 	if err != nil || len(old) != 1 {
 		t.Fatal(old, err)
 	}
+
 	data := make([]byte, 512)
 	if err := r.blocks.Read(t.Context(), old[0].Span, old[0].Location, data); err != nil {
 		t.Fatal(err)
@@ -192,6 +195,7 @@ func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	n := old[0]
 	n.Span = w[0].Span
 	if _, err := r.log.Local.Apply(t.Context(), meta.ReplaceExtents{
@@ -199,6 +203,7 @@ func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
 	}); fault.KindOf(err) != fault.Conflict {
 		t.Errorf("replaced: %v", err)
 	}
+
 	r.log.hold(false)
 	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Error(err)
@@ -216,6 +221,7 @@ func TestDelayedFlushComesInOrder(t *testing.T) {
 	write(t, tree, "status", "0")
 	write(t, tree, "other", "closed")
 	i := inoOf(t, tree, "other")
+
 	late := time.After(3 * time.Second)
 	for n := 0; ; n++ {
 		v, _ := r.log.At(0)
@@ -244,6 +250,7 @@ func TestCloseWaitsForBytesInFlight(t *testing.T) {
 		<-gate
 		return nil
 	}
+
 	f, err := tree.Open("f", fstest.Flags{Write: true, Create: true})
 	if err != nil {
 		t.Fatal(err)
@@ -254,6 +261,7 @@ func TestCloseWaitsForBytesInFlight(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	closed := make(chan error, 1)
 	go func() { closed <- f.Close() }()
 	select {
@@ -261,6 +269,7 @@ func TestCloseWaitsForBytesInFlight(t *testing.T) {
 		t.Errorf("close returned %v with nothing stored, writing %v", err, writing.Load())
 	case <-time.After(300 * time.Millisecond):
 	}
+
 	close(gate)
 	if err := <-closed; err != nil {
 		t.Error(err)
@@ -332,6 +341,7 @@ func TestSnapshotEndsDelegations(t *testing.T) {
 	}
 	l := &log{Local: local}
 	m := delegate.New(l, leased{coherencetest.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
+
 	res, err := m.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
 	if err != nil {
 		t.Fatal(err)
@@ -341,12 +351,14 @@ func TestSnapshotEndsDelegations(t *testing.T) {
 	if _, err := m.Apply(t.Context(), meta.Create{Dir: d, Name: "x", Type: meta.Fifo}); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := l.Local.Apply(t.Context(), meta.EndDelegation{Session: l.Session()}); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.Reset(); err != nil {
 		t.Fatal(err)
 	}
+
 	if m.Delegated(d) {
 		t.Error("the mount still counts the inode as delegated; the state does not")
 	}
@@ -361,6 +373,7 @@ func TestOnlyTheLogConfirmsADelegation(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := inoOf(t, tree, ".")
+
 	r.log.freeze()
 	if err := tree.Mkdir("sub"); err != nil {
 		t.Fatal(err)
@@ -370,10 +383,12 @@ func TestOnlyTheLogConfirmsADelegation(t *testing.T) {
 	if _, err := r.log.Local.Apply(t.Context(), set); err != nil {
 		t.Fatal(err)
 	}
+
 	r.log.hold(false)
 	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	sub := inoOf(t, tree, "sub")
 	v, _ := r.log.At(0)
 	defer v.Close()
@@ -388,6 +403,7 @@ func TestManyLargeInodesEndInSeveralOps(t *testing.T) {
 	r := newRig(t, "")
 	tree := r.own()
 	d := inoOf(t, tree, ".")
+
 	for i := range 1000 {
 		if _, err := r.m.Apply(t.Context(), meta.Create{
 			Dir: d, Name: strconv.Itoa(i), Type: meta.Symlink, Target: strings.Repeat("x", 4000),
@@ -398,6 +414,7 @@ func TestManyLargeInodesEndInSeveralOps(t *testing.T) {
 	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	var inos []meta.Ino
 	v, _ := r.log.At(0)
 	es, err := v.List(d, 0, 1000)
@@ -408,6 +425,7 @@ func TestManyLargeInodesEndInSeveralOps(t *testing.T) {
 	for _, e := range es {
 		inos = append(inos, e.Inode.Ino)
 	}
+
 	if err := r.m.EndAll(t.Context(), inos); err != nil || len(inos) != 1000 {
 		t.Fatal(len(inos), err)
 	}
@@ -437,25 +455,30 @@ func TestEachRefusalIsReported(t *testing.T) {
 		told++
 		late = late || m.Status().Queue == 0
 	}}, 0)
+
 	write(t, tree, "a", "")
 	write(t, tree, "b", "")
 	fs.FlushAll(t.Context())
+
 	l.freeze()
 	if err := tree.Rename("a", "x"); err != nil {
 		t.Fatal(err)
 	}
+
 	on, done := make(chan struct{}), make(chan error)
 	go func() { done <- m.WaitLogged(waiting{t.Context(), sync.OnceFunc(func() { close(on) })}) }()
 	<-on
 	if err := tree.Rename("b", "y"); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := l.Local.Apply(t.Context(), meta.EndDelegation{Session: l.Session()}); err != nil {
 		t.Fatal(err)
 	}
 	other := below{fstest.Paths(bare(l.Local, fstest.NewBlocks(), vfs.Options{})), "own"}
 	write(t, other, "x", "")
 	write(t, other, "y", "")
+
 	l.hold(false)
 	if err := <-done; err == nil {
 		t.Error("the first refusal was not reported")
@@ -472,6 +495,7 @@ func TestClosedFileOutlastsAFullDrive(t *testing.T) {
 		r := newRig(t, t.TempDir())
 		tree := r.own()
 		full := r.full()
+
 		write(t, tree, "kept", "closed in time")
 		write(t, tree, "gone", "and removed")
 		synctest.Wait()
@@ -479,10 +503,12 @@ func TestClosedFileOutlastsAFullDrive(t *testing.T) {
 		if err := tree.Remove("gone"); err != nil {
 			t.Fatal(err)
 		}
+
 		time.Sleep(time.Minute)
 		if n := r.fs.DirtyBytes(); n > 200 {
 			t.Errorf("%d bytes wait, including those of a removed file", n)
 		}
+
 		full.Store(false)
 		time.Sleep(time.Minute)
 		if got := text(t, r.other(), "kept"); got != "closed in time" {

@@ -21,17 +21,20 @@ func TestClosedFilesAreStoredTogether(t *testing.T) {
 		tree := r.own()
 		before, _ := r.blocks.Counts()
 		const files = 200
+
 		for i := range files {
 			write(t, tree, fmt.Sprint("f", i), strings.Repeat(fmt.Sprint(i), 10*i))
 			synctest.Wait() // otherwise the size of a batch depends on a race with the flush
 		}
 		time.Sleep(time.Second)
+
 		if r.fs.AnyUnflushed() {
 			t.Error("some files are not flushed")
 		}
 		if puts, _ := r.blocks.Counts(); puts-before > files/20 {
 			t.Errorf("%d puts for %d files", puts-before, files)
 		}
+
 		if err := r.m.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -55,6 +58,7 @@ func TestHasteEndsWithTheWait(t *testing.T) {
 			time.Sleep(300 * time.Microsecond) // so that there is always a closed file that is not stored yet
 			return nil
 		}
+
 		var puts [2]int
 		for round := range puts {
 			if round == 1 {
@@ -69,6 +73,7 @@ func TestHasteEndsWithTheWait(t *testing.T) {
 			after, _ := r.blocks.Counts()
 			puts[round] = int(after - before)
 		}
+
 		if puts[1] > puts[0]+5 {
 			t.Errorf("%d puts after one wait, %d without", puts[1], puts[0])
 		}
@@ -89,11 +94,13 @@ func TestOneOfManyClosedFilesIsNotStored(t *testing.T) {
 			}
 			return nil
 		}
+
 		for i := range 20 {
 			write(t, tree, fmt.Sprint("f", i), "good")
 		}
 		write(t, tree, "bad", "bad")
 		time.Sleep(500 * time.Millisecond)
+
 		for i := range 20 {
 			if ino := inoOf(t, tree, fmt.Sprint("f", i)); r.fs.Unflushed(ino) {
 				t.Errorf("file %d is not flushed", i)
@@ -102,6 +109,7 @@ func TestOneOfManyClosedFilesIsNotStored(t *testing.T) {
 		if !r.fs.Unflushed(inoOf(t, tree, "bad")) {
 			t.Error("a file is flushed whose bytes nobody has")
 		}
+
 		mended.Store(true)
 		time.Sleep(time.Minute)
 		if r.fs.AnyUnflushed() {

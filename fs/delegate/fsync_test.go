@@ -88,6 +88,7 @@ func opsWaitForTheCommit(t *testing.T) {
 	if err := f.Sync(); err != nil {
 		t.Fatal(err)
 	}
+
 	write(t, tree, "before", "")
 	r.blocks.OnWrite = func([]byte) error {
 		time.Sleep(200 * time.Millisecond) // the distance
@@ -96,12 +97,14 @@ func opsWaitForTheCommit(t *testing.T) {
 	if _, err := f.WriteAt([]byte("text"), 0); err != nil {
 		t.Fatal(err)
 	}
+
 	r.log.mu.Lock()
 	before := r.log.batches + r.log.throughLog
 	r.log.mu.Unlock()
 	if err := f.Sync(); err != nil {
 		t.Fatal(err)
 	}
+
 	r.log.mu.Lock()
 	defer r.log.mu.Unlock()
 	if n := r.log.batches + r.log.throughLog - before; n != 1 {

@@ -36,14 +36,17 @@ func TestClosedFileIsKeptAsOneCopy(t *testing.T) {
 	b := &oneCopy{Blocks: r.blocks}
 	fs := fstest.NewFS(r.log.Machine(), r.m, b, r.m, options(r.m, r.log.Session(), r.j))
 	tree := below{fstest.Paths(fs), "own"}
+
 	write(t, tree, "closed", "kept")
 	if b.stored.Load() != 0 {
 		t.Fatal("the flush was not delayed")
 	}
+
 	fs.FlushAll(t.Context())
 	if got := text(t, r.other(), "closed"); got != "kept" {
 		t.Errorf("another mount reads %q", got)
 	}
+
 	f, err := tree.Open("large", fstest.Flags{Write: true, Create: true})
 	if err != nil {
 		t.Fatal(err)

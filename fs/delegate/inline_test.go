@@ -21,12 +21,14 @@ func TestInterruptedCloseOfATinyFileKeepsItsBytes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		r := newRig(t, t.TempDir())
 		r.begun(t)
 		opts := options(r.m, r.log.Session(), r.j)
 		opts.Inline = func() bool { return true }
 		fs := fstest.NewFS(r.log.Machine(), r.m, r.blocks, r.m, opts)
 		go func() { _ = fs.Run(t.Context()) }()
+
 		dir, err := fs.Lookup(t.Context(), meta.Root, "own", nil)
 		check(err)
 		r.log.hold(true)
@@ -35,12 +37,14 @@ func TestInterruptedCloseOfATinyFileKeepsItsBytes(t *testing.T) {
 		time.Sleep(2 * time.Second) // the queue is too old for further ops
 		_, err = fs.Write(t.Context(), f.Handle, 0, []byte("kept"), false)
 		check(err)
+
 		killed, kill := context.WithCancel(t.Context())
 		time.AfterFunc(100*time.Millisecond, kill)
 		began := time.Now()
 		if err := fs.Flush(killed, f.Handle); err == nil || time.Since(began) > time.Second {
 			t.Errorf("the close returned %v after %v", err, time.Since(began))
 		}
+
 		fs.Release(f.Handle)
 		time.Sleep(5 * time.Second)
 		r.log.hold(false)

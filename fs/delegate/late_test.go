@@ -21,6 +21,7 @@ func TestLateBatchReplacesNoChanges(t *testing.T) {
 	write(t, tree, "tmp", "old")
 	write(t, tree, "data", "old bytes")
 	r.fs.FlushAll(t.Context())
+
 	r.log.freeze()
 	if err := tree.Rename("tmp", "x"); err != nil {
 		t.Fatal(err)
@@ -29,12 +30,14 @@ func TestLateBatchReplacesNoChanges(t *testing.T) {
 	if err := tree.Truncate("data", 4); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()}); err != nil {
 		t.Fatal(err)
 	}
 	other := r.other() // another mount has looked up x, which does not exist
 	const theirs = "synced by the other mount"
 	write(t, other, "x", theirs)
+
 	v, _ := r.log.At(0)
 	i := inoOf(t, other, "data")
 	st, err := v.Stat(i)
@@ -42,6 +45,7 @@ func TestLateBatchReplacesNoChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.log.hold(false)
 	if err := r.m.WaitLogged(t.Context()); err == nil {
 		t.Error("no refusal was reported")
@@ -165,6 +169,7 @@ func TestAwaitedRefusalIsReleased(t *testing.T) {
 			must(t, fstest.Paths(r.fs).Remove("old/"+name))
 		}
 		time.Sleep(time.Second)
+
 		r.log.freeze()
 		result := make(chan error)
 		go func() {
@@ -175,12 +180,14 @@ func TestAwaitedRefusalIsReleased(t *testing.T) {
 		if r.m.Status().Queue != 1 {
 			t.Fatal("the create is not queued")
 		}
+
 		_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
 		must(t, err)
 		two, err := r.log.Local.Join(77, 1)
 		must(t, err)
 		_, err = two.Apply(ctx, create)
 		must(t, err)
+
 		before := r.log.throughLog
 		r.log.hold(false)
 		err = <-result
@@ -228,16 +235,19 @@ func TestLateRemovalOfOldFiles(t *testing.T) {
 		var author meta.Store
 		author, err := s.log.Local.Join(66, 1)
 		must(t, err)
+
 		apply := func(op meta.Op) {
 			_, err := author.Apply(ctx, op)
 			must(t, err)
 		}
+
 		dir := old(t, author, 9)
 		var files []meta.Ino
 		for i := range 9 {
 			files = append(files, inoOf(t, top, fmt.Sprint("old/", i)))
 			apply(meta.SetAttr{Ino: files[i], Mask: meta.SetSize, Size: 1})
 		}
+
 		for i := range files {
 			if i == 4 {
 				synctest.Wait() // until the directory is acquired
@@ -245,6 +255,7 @@ func TestLateRemovalOfOldFiles(t *testing.T) {
 			}
 			must(t, top.Remove(fmt.Sprint("old/", i)))
 		}
+
 		other := s.sleep(t, func(_ fstest.Tree, log meta.Store) {
 			author = log
 			apply(meta.SetAttr{Ino: files[5], Mask: meta.SetMode, Mode: 0o600})
@@ -253,6 +264,7 @@ func TestLateRemovalOfOldFiles(t *testing.T) {
 			apply(meta.Unlink{Dir: dir, Name: "7"})
 			apply(truncation(files[8]))
 		})
+
 		if names, err := other.List("../old"); err != nil || strings.Join(names, " ") != "8" {
 			t.Errorf("%q are left, %v", names, err)
 		}

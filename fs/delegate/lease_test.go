@@ -40,15 +40,18 @@ func built(
 	l := &log{Local: local}
 	b := fstest.NewBlocks()
 	b.Peer = local.Peers()[0]
+
 	j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: on("this"), Max: max})
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	opts.Session = l.Session()
 	opts.Journal = j
 	m := delegate.New(l, c(leased{coherencetest.SingleMount{Store: l}}), opts)
 	l.Machine().Subscribe(follow{m})
 	fs := fstest.NewFS(l.Machine(), m, b, m, options(m, l.Session(), j))
+
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{}, 2)
 	go func() { m.Run(ctx); done <- struct{}{} }()
@@ -58,6 +61,7 @@ func built(
 		<-done
 		<-done
 	})
+
 	top := fstest.Paths(fs)
 	if err := top.Mkdir("own"); err != nil {
 		t.Fatal(err)
@@ -87,6 +91,7 @@ func TestCloseWithoutALeaseCommits(t *testing.T) {
 	var lost atomic.Bool
 	wrap := func(c leased) delegate.CoherenceDriver { return losableLease{c, &lost} }
 	l, m, _, _, tree := built(t, wrap, delegate.Options{}, 0)
+
 	f, err := tree.Open("f", fstest.Flags{Write: true, Create: true})
 	if err != nil {
 		t.Fatal(err)
@@ -97,9 +102,11 @@ func TestCloseWithoutALeaseCommits(t *testing.T) {
 	if _, err := f.WriteAt([]byte("text"), 0); err != nil {
 		t.Fatal(err)
 	}
+
 	lost.Store(true)
 	l.freeze()
 	closed := f.Close()
+
 	v, _ := l.At(0)
 	defer v.Close()
 	if d, err := v.Lookup(meta.Root, "own"); err != nil {
@@ -107,6 +114,7 @@ func TestCloseWithoutALeaseCommits(t *testing.T) {
 	} else if st, err := v.Lookup(d.Ino, "f"); err != nil || (closed == nil && st.Size != 4) {
 		t.Errorf("closed without a lease and without a commit: %d bytes, %v", st.Size, err)
 	}
+
 	lost.Store(false)
 	l.hold(false)
 }
@@ -127,11 +135,13 @@ func TestOpsTooLargeForTheLogAreRefusedHere(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	const size = 4<<20 - 512 // no window is full
 	unit(".", 1)
 	write(t, tree, "f", strings.Repeat("a", 8<<20))
 	r.fs.FlushAll(t.Context())
 	unit("f", 0)
+
 	f, err := tree.Open("f", fstest.Flags{Write: true})
 	if err != nil {
 		t.Fatal(err)
@@ -144,6 +154,7 @@ func TestOpsTooLargeForTheLogAreRefusedHere(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	r.fs.FlushAll(t.Context())
 	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
@@ -172,17 +183,20 @@ func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
 		if err := m.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+
 		f, err := tree.Open("log", fstest.Flags{Write: true, Append: true})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer f.Close()
+
 		gone.Store(true)
 		l.hold(true)
 		if err := f.Append([]byte("b")); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Minute) // longer than the wait for a flush
+
 		l.hold(false)
 		gone.Store(false)
 		time.Sleep(2 * time.Minute)
@@ -254,6 +268,7 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 			return true
 		},
 	}, 0)
+
 	write(t, tree, "quiet", "x")
 	write(t, tree, "f", "before")
 	fs.FlushAll(t.Context())
@@ -261,6 +276,7 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 		t.Fatal(err)
 	}
 	i := inoOf(t, tree, "f")
+
 	skew.Store(int64(2 * time.Second)) // the other file is quiet
 	write2 := func() { write(t, tree, "f", "closed") }
 	hook.Store(&write2)
@@ -270,6 +286,7 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 	if hook.Load() != nil {
 		t.Fatal("the delegation of the quiet file did not end, too")
 	}
+
 	plain := below{fstest.Paths(bare(l.Local, fs2blocks(fs), vfs.Options{})), "own"}
 	st, err := plain.Stat("f")
 	if err != nil || st.Size != 6 {
@@ -294,6 +311,7 @@ func closedBesideALock(t *testing.T, first bool) {
 	if !first {
 		overwrite(t, tree, "f", "closed", 0)
 	}
+
 	st, _ := tree.Stat("f")
 	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
 	must(t, err)
@@ -302,6 +320,7 @@ func closedBesideALock(t *testing.T, first bool) {
 	if first {
 		overwrite(t, tree, "f", "closed", 0) // another program, without a lock
 	}
+
 	r.fs.RenewSession(r.log.Session())
 	r.fs.FlushAll(t.Context())
 	if got := text(t, tree, "f"); got != "closed" {
@@ -322,6 +341,7 @@ func TestNoLockWhileClosedBytesFindNoRoom(t *testing.T) {
 	}
 	closed := strings.Repeat("closed", 1000)
 	write(t, tree, "f", closed)
+
 	st, _ := tree.Stat("f")
 	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
 	must(t, err)
@@ -329,6 +349,7 @@ func TestNoLockWhileClosedBytesFindNoRoom(t *testing.T) {
 	if err := r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil); !errors.Is(err, fault.NoSpace) {
 		t.Errorf("the lock gave %v", err)
 	}
+
 	r.fs.Locks().RevokeAll()
 	room.Store(true)
 	must(t, r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil))

@@ -45,6 +45,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 		defer v.Close()
 		return v.Index()
 	}
+
 	l := &log{Local: local}
 	var driver *coherence.Driver
 	waits := 0
@@ -54,6 +55,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 		Acked: func(lease.LogIndexSet) {}, Rejoin: func() {}, Hurry: func() { waits++; release() },
 	})
 	driver.SetLease(2 * time.Hour)
+
 	m := delegate.New(l, driver, delegate.Options{Session: l.Session()})
 	l.Machine().Subscribe(both{follow{m}, driver})
 	fs := fstest.NewFS(l.Machine(), m, fstest.NewBlocks(), m, options(m, l.Session(), nil))
@@ -72,6 +74,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	for i := range 20 {
 		write(t, top, fmt.Sprint("own/", i), "")
 	}
+
 	dir, other := inoOf(t, top, "own"), inoOf(t, top, "other")
 	if err := fs.AnswerRecall(t.Context(), other); err != nil {
 		t.Fatal(err)
@@ -80,6 +83,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	if err != nil || len(names) != 20 {
 		t.Fatal(names, err)
 	}
+
 	early, late := names[2], names[17]
 	if err := top.Remove("own/" + late); err != nil {
 		t.Fatal(err)
@@ -98,11 +102,13 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	if err := fs.Rename(t.Context(), dir, early, dir, late, 0); err != nil {
 		t.Fatal(err)
 	}
+
 	h, err := fs.Opendir(t.Context(), dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer fs.Release(h)
+
 	seen := map[string]int{}
 	list := func(after meta.DirCursor, n int) (last meta.DirCursor) {
 		ls, err := fs.Readdir(t.Context(), h, after, n, false, nil)
@@ -115,16 +121,19 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 		}
 		return last
 	}
+
 	at := list(0, 10)
 	if seen[early] != 0 || seen[late] != 0 {
 		t.Fatalf("%q and %q are not in the order that the test needs: %v", early, late, seen)
 	}
+
 	if err := fs.AnswerRecall(t.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
 	if m.Delegated(dir) || waits != 0 {
 		t.Fatal("the delegation has not ended, or the earlier op is released")
 	}
+
 	list(at, 100)
 	if seen[late] != 1 || len(seen) < 19 {
 		t.Errorf("%q, formerly %q, is listed %d times: %v", late, early, seen[late], seen)

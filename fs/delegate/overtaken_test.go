@@ -37,11 +37,13 @@ func copyDespite(t *testing.T, event string) {
 		}
 		return nil
 	}
+
 	r.begun(t)
 	files := r.newFS() // without flushes in the background
 	tree := below{fstest.Paths(files), "own"}
 	write(t, tree, "f", "")
 	files.FlushAll(ctx)
+
 	r.log.freeze()
 	overwrite(t, tree, "f", older, 0)
 	must(t, tree.Chmod("f", 0o644))
@@ -56,6 +58,7 @@ func copyDespite(t *testing.T, event string) {
 	fs := bare(two, r.blocks, vfs.Options{})
 	other := below{fstest.Paths(fs), "own"}
 	write(t, other, "f", "newer")
+
 	away.Store(true)
 	r.log.hold(false)
 	_ = r.m.WaitLogged(ctx) // it may report the refusal
@@ -75,8 +78,10 @@ func copyDespite(t *testing.T, event string) {
 			t.Errorf("%d records are still live", n)
 		}
 	}
+
 	next := r.successor(dir)
 	redo(t, next, next.undone)
+
 	names, err := other.List("")
 	must(t, err)
 	copies := slices.DeleteFunc(names, func(name string) bool { return text(t, other, name) != older })
@@ -97,11 +102,13 @@ func TestRemovedFileGetsNoConflictCopy(t *testing.T) {
 		write(t, s, "tmp", "ours")
 		must(t, s.Link("tmp", "mail"))
 		must(t, s.Remove("tmp"))
+
 		other := s.sleep(t, func(other fstest.Tree, _ meta.Store) {
 			for _, name := range []string{"lock", "tmp", "mail"} {
 				write(t, other, name, "theirs")
 			}
 		})
+
 		names, err := other.List("")
 		must(t, err)
 		slices.Sort(names)
@@ -123,6 +130,7 @@ func TestAwaitedCreateGetsNoConflictCopy(t *testing.T) {
 			must(t, fstest.Paths(r.fs).Remove("old/"+name))
 		}
 		time.Sleep(time.Second)
+
 		r.log.freeze()
 		create := meta.Create{Dir: d, Name: "f", Type: meta.File, Mode: 0o644}
 		go r.m.Apply(ctx, create)
@@ -130,12 +138,14 @@ func TestAwaitedCreateGetsNoConflictCopy(t *testing.T) {
 		if r.m.Status().Queue != 1 {
 			t.Fatal("the create is not queued")
 		}
+
 		_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
 		must(t, err)
 		two, err := r.log.Local.Join(77, 1)
 		must(t, err)
 		_, err = two.Apply(ctx, create)
 		must(t, err)
+
 		next := r.successor(dir)
 		redo(t, next, next.undone)
 		if names, err := fstest.Paths(next.fs).List("old"); err != nil || len(names) != 1 {

@@ -19,10 +19,12 @@ func TestPhotosShareBatches(t *testing.T) {
 		const sync, perSecond = 50 * time.Millisecond, 25
 		dir := inoOf(t, tree, ".")
 		photo := strings.Repeat("x", 600<<10)
+
 		var batches atomic.Int32
 		r.log.mu.Lock()
 		r.log.carried = func() { batches.Add(1); time.Sleep(sync) }
 		r.log.mu.Unlock()
+
 		for i := range 2 * perSecond {
 			write(t, tree, fmt.Sprint(i), photo)
 			if i >= perSecond {
@@ -36,6 +38,7 @@ func TestPhotosShareBatches(t *testing.T) {
 			}
 			time.Sleep(time.Second / perSecond)
 		}
+
 		time.Sleep(time.Millisecond) // else a batch ends just as a timer flushes files, and the next gets only some
 		began := time.Now()
 		must(t, r.m.WaitLogged(t.Context()))

@@ -81,10 +81,12 @@ func TestQueuedCreatesKeepTheLimit(t *testing.T) {
 		own := r.own()
 		write(t, own, "queued", "before the quota")
 		r.limit(meta.NoLimit, 100)
+
 		_, err := fill(own, "f", 1, 512)
 		overQuota(t, "create", err)
 		overQuota(t, "mkdir", own.Mkdir("d"))
 		overQuota(t, "symlink", own.Symlink("t", "s"))
+
 		if q := r.used(); q.Files != 100 {
 			t.Fatalf("%+v", q)
 		}
@@ -104,6 +106,7 @@ func TestOneMountKeepsTheLimitOnBytes(t *testing.T) {
 			own := r.own()
 			write(t, own, "queued", "")
 			dir := r.limit(mib, meta.NoLimit)
+
 			accepted, err := fill(own, "f", pieces, 4096)
 			overQuota(t, "write", err)
 			if q := r.used(); q.Bytes != mib || accepted != mib {
@@ -112,6 +115,7 @@ func TestOneMountKeepsTheLimitOnBytes(t *testing.T) {
 			if s, err := r.fs.Statfs(t.Context(), dir); err != nil || s.Total != mib || s.Free != 0 || s.Writable != 0 {
 				t.Fatalf("%+v %v", s, err)
 			}
+
 			st, _ := own.Stat("f0")
 			o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Write: true})
 			if err != nil {
@@ -120,9 +124,11 @@ func TestOneMountKeepsTheLimitOnBytes(t *testing.T) {
 			if _, err := r.fs.Write(t.Context(), o.Handle, 100, make([]byte, 1000), false); err != nil {
 				t.Fatal("overwrite: ", err)
 			}
+
 			_, err = r.fs.Write(t.Context(), o.Handle, vfs.AtEnd, []byte("x"), false)
 			overQuota(t, "append", err)
 			overQuota(t, "fallocate", r.fs.Fallocate(t.Context(), o.Handle, vfs.Allocate, 0, 2*mib, false, false))
+
 			r.fs.Release(o.Handle)
 			if err := own.Remove("f0"); err != nil {
 				t.Fatal(err)
@@ -141,6 +147,7 @@ func TestUncountedBytesOfAMountAreBounded(t *testing.T) {
 		write(t, own, "first", "")
 		r.limit(100*mib, meta.NoLimit)
 		r.used()
+
 		r.log.hold(true)
 		var writer sync.WaitGroup
 		var err error
@@ -149,6 +156,7 @@ func TestUncountedBytesOfAMountAreBounded(t *testing.T) {
 		st, _ := own.Stat("f0")
 		r.log.hold(false)
 		writer.Wait()
+
 		if st.Size == 0 || st.Size > 64*mib {
 			t.Errorf("%d bytes were accepted that no other mount can know of", st.Size)
 		}

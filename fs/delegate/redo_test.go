@@ -32,6 +32,7 @@ func TestRedoContinuesAfterAFailedFlush(t *testing.T) {
 		write(t, tree, "f", "closed")
 		write(t, tree, "g", "too")
 		mkdir(t, tree, "later")
+
 		for range 2 { // the second daemon is killed, too
 			next := r.successor(dir)
 			redo(t, next, next.undone)
@@ -46,6 +47,7 @@ func TestRedoContinuesAfterAFailedFlush(t *testing.T) {
 			}
 			r = next
 		}
+
 		full.Store(false)
 		time.Sleep(time.Minute)
 		if f, g := text(t, r.other(), "f"), text(t, r.other(), "g"); f != "closed" || g != "too" {
@@ -79,10 +81,12 @@ func TestRedoSplitsLargeBatches(t *testing.T) {
 		write(t, tree, strconv.Itoa(i), strings.Repeat("old.", 1000*256))
 	}
 	r.fs.FlushAll(t.Context())
+
 	r.log.freeze()
 	for i := range files {
 		scatter(t, tree, strconv.Itoa(i))
 	}
+
 	next := r.successor(dir)
 	redo(t, next, next.undone)
 	for i := range files {
@@ -101,6 +105,7 @@ func TestRedoLeavesOutInvalidOps(t *testing.T) {
 	mkdir(t, tree, "before")
 	mkdir(t, tree, "never")
 	mkdir(t, tree, "after")
+
 	next := r.successor(dir)
 	next.log.mu.Lock()
 	next.log.refuse = func(op meta.Op) bool {
@@ -108,6 +113,7 @@ func TestRedoLeavesOutInvalidOps(t *testing.T) {
 		return ok && c.Name == "never"
 	}
 	next.log.mu.Unlock()
+
 	redo(t, next, next.undone)
 	for name, there := range map[string]bool{"before": true, "never": false, "after": true} {
 		if _, err := r.other().Stat(name); (err == nil) != there {
@@ -132,9 +138,11 @@ func interruptRedo(t *testing.T) {
 	if err := r.m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	mkdir(t, tree, "calm") // the first batch after a wait may still be urgent, and would flush g
 	time.Sleep(100 * time.Millisecond)
 	g := inoOf(t, tree, "g")
+
 	r.log.freeze()
 	const large = 600 << 10 // a file of this size is flushed by its close
 	overwrite(t, tree, "f", strings.Repeat("a", large), 0)
@@ -152,10 +160,12 @@ func interruptRedo(t *testing.T) {
 		}
 	}
 	next.log.mu.Unlock()
+
 	if err := next.redo(ctx, next.undone); err == nil {
 		t.Fatal("Redo did not end")
 	}
 	synctest.Wait() // for the flushes that the dead daemon has left
+
 	next = next.successor(dir)
 	redo(t, next, next.undone)
 	if f, g := text(t, next.other(), "f"), text(t, next.other(), "g"); f != strings.Repeat("b", large) ||
@@ -176,11 +186,13 @@ func TestNothingIsRedoneAfterACleanEnd(t *testing.T) {
 	}
 	write(t, tree, "f", "precious")
 	r.fs.FlushAll(t.Context())
+
 	left := r.left(dir)
 	r.stop()
 	if err := r.m.EndJournal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	next := r.successor("")
 	redo(t, next, left)
 	if got := text(t, r.other(), "f"); got != "precious" {
@@ -198,9 +210,11 @@ func TestJournalOfAnotherBootIsIgnored(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.fs.FlushAll(t.Context())
 	overwrite(t, tree, "f", "NEW-NEW", 0)
 	r.fs.FlushAll(t.Context())
+
 	next := r.successor("")
 	redo(t, next, left)
 	if got := text(t, r.other(), "f"); got != "NEW-NEW" {
@@ -216,6 +230,7 @@ func TestCommitRevokesEarlierRecords(t *testing.T) {
 	write(t, tree, "f", "old-old")
 	overwrite(t, tree, "f", "NEW-NEW", 0)
 	r.fs.FlushAll(t.Context())
+
 	left := r.left(dir)
 	for i := range left {
 		var rest []journal.Record
@@ -226,6 +241,7 @@ func TestCommitRevokesEarlierRecords(t *testing.T) {
 		}
 		left[i].Records = rest
 	}
+
 	next := r.successor("")
 	redo(t, next, left)
 	if got := text(t, r.other(), "f"); got != "NEW-NEW" {
@@ -241,6 +257,7 @@ func TestPartialCommitKeepsJournaledBytes(t *testing.T) {
 	// This file system does not flush in the background.
 	alone := r.newFS()
 	tree := below{fstest.Paths(alone), "own"}
+
 	write(t, tree, "f", "kept")
 	f, err := tree.Open("f", fstest.Flags{Write: true})
 	if err != nil {
@@ -249,6 +266,7 @@ func TestPartialCommitKeepsJournaledBytes(t *testing.T) {
 	if _, err := f.WriteAt(make([]byte, 4<<20), 4<<20); err != nil {
 		t.Fatal(err)
 	}
+
 	left := r.left(dir)
 	next := r.successor("")
 	redo(t, next, left)
@@ -267,6 +285,7 @@ func TestJournaledBytesDoNotReplaceSyncedOnes(t *testing.T) {
 	if err := r.m.WaitLogged(t.Context()); err != nil { // the log has the file; its bytes are only in the journal
 		t.Fatal(err)
 	}
+
 	var left []journal.Leftover
 	r.log.mu.Lock()
 	r.log.after = func(op meta.Op) {
@@ -275,6 +294,7 @@ func TestJournaledBytesDoNotReplaceSyncedOnes(t *testing.T) {
 		}
 	}
 	r.log.mu.Unlock()
+
 	f, err := tree.Open("f", fstest.Flags{Write: true})
 	if err == nil {
 		_, err = f.WriteAt([]byte("SYNCED"), 0)
@@ -285,6 +305,7 @@ func TestJournaledBytesDoNotReplaceSyncedOnes(t *testing.T) {
 	if left == nil {
 		t.Fatal("the commit did not come without a batch")
 	}
+
 	r.stop()
 	next := r.successor("")
 	redo(t, next, left)
@@ -308,6 +329,7 @@ func TestRedoKeepsTheOrder(t *testing.T) {
 	if got := text(t, tree, "f"); got != "ABCDE" {
 		t.Fatal(got)
 	}
+
 	left := r.left(dir)
 	next := r.successor("")
 	redo(t, next, left)
@@ -340,12 +362,14 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 		write(t, tree, name, "old")
 	}
 	r.fs.FlushAll(t.Context())
+
 	r.log.freeze()
 	for _, name := range names {
 		if err := tree.Chmod(name, 0o640); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	left := r.left(dir)                // SIGKILL
 	time.Sleep(200 * time.Millisecond) // less than a lease, after which other mounts can change the files
 	two, err := r.log.Local.Join(77, 1)
@@ -356,6 +380,7 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 	if err := other.Chmod("secret", 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	raise(t, two, level.Homes)
 	redo(t, r.successor(""), left)
 	for name, want := range map[string]uint32{"secret": 0o600, "plain": 0o640} {
@@ -372,6 +397,7 @@ func TestClosedBytesAfterACut(t *testing.T) {
 	tree := r.own()
 	write(t, tree, "first", "")
 	must(t, r.m.BeginJournal(t.Context(), r.log.Session()))
+
 	write(t, tree, "f", "closed")
 	st, _ := tree.Stat("f")
 	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
@@ -380,6 +406,7 @@ func TestClosedBytesAfterACut(t *testing.T) {
 	must(t, err)
 	_, err = r.fs.Fsetattr(t.Context(), o.Handle, meta.SetAttr{Mask: meta.SetSize, Size: 600 << 10})
 	must(t, err)
+
 	left := r.left(dir) // SIGKILL
 	next := r.successor("")
 	redo(t, next, left)
@@ -397,9 +424,11 @@ func TestCrashInATruncation(t *testing.T) {
 	must(t, r.m.BeginJournal(t.Context(), r.log.Session()))
 	r.fs.FlushAll(t.Context())
 	must(t, r.m.WaitLogged(t.Context()))
+
 	overwrite(t, tree, "f", "tail", 10) // the close is delayed
 	st, _ := tree.Stat("f")
 	r.m.MarkEnding(meta.Ino(st.Ino)) // as Recall does: another mount looks at the file
+
 	var left []journal.Leftover
 	r.log.mu.Lock()
 	r.log.after = func(op meta.Op) {
@@ -408,6 +437,7 @@ func TestCrashInATruncation(t *testing.T) {
 		}
 	}
 	r.log.mu.Unlock()
+
 	must(t, tree.Truncate("f", 0))
 	next := r.successor("")
 	redo(t, next, left)

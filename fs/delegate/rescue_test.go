@@ -86,6 +86,7 @@ func TestRescueOutlastsAFailedCommit(t *testing.T) {
 			s.log.freeze()
 			write(t, s, "f", late)
 			s.queueCommits(t)
+
 			s.log.failCommit = func(first meta.Commit) error {
 				if !applied {
 					return fault.NoSpace
@@ -98,6 +99,7 @@ func TestRescueOutlastsAFailedCommit(t *testing.T) {
 				_, err := s.log.Local.Apply(t.Context(), first)
 				return cmp.Or[error](err, &meta.UnknownOutcome{Err: fault.CutOff})
 			}
+
 			other := s.sleep(t, func(other fstest.Tree, _ meta.Store) { write(t, other, "f", "newer") })
 			if !hasText(t, other.(below).Tree, "", late) {
 				t.Error("the late bytes have no name")

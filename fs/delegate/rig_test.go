@@ -75,6 +75,7 @@ func (l *log) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 		l.mu.Unlock()
 		return meta.Result{}, fault.Closed
 	}
+
 	l.throughLog++
 	before := l.before
 	after := l.after
@@ -85,12 +86,14 @@ func (l *log) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 		l.failCommit = nil
 	}
 	l.mu.Unlock()
+
 	if writes && fail != nil {
 		return meta.Result{}, fail(commit)
 	}
 	if full {
 		return meta.Result{}, fault.NoSpace
 	}
+
 	if before != nil {
 		before(op)
 	}
@@ -260,9 +263,11 @@ func newRigAt(t testing.TB, dir string, format uint32) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if format > level.First {
 		raise(t, local, format)
 	}
+
 	b := fstest.NewBlocks()
 	b.Peer = local.Peers()[0]
 	return newRigOn(t, &log{Local: local}, b, dir)
@@ -301,6 +306,7 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 		r.j = j
 		r.undone = left
 	}
+
 	var flushClosed func()
 	r.m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}},
 		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() },
@@ -315,8 +321,10 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 			Rescued:  func(meta.Ino, bool) { r.events.add("rescued") },
 			Now:      l.now})
 	l.Machine().Subscribe(follow{r.m})
+
 	r.fs = r.newFS()
 	flushClosed = r.fs.FlushClosed
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	own, end := context.WithCancel(context.Background())
@@ -394,6 +402,7 @@ func snap(t *testing.T, tree fstest.Tree, dir string) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var out []string
 	for _, n := range names {
 		p := path.Join(dir, n)
@@ -401,6 +410,7 @@ func snap(t *testing.T, tree fstest.Tree, dir string) []string {
 		if err != nil {
 			t.Fatal(p, err)
 		}
+
 		line := fmt.Sprintf("%s dir %v link %v %o links %d size %d", p, st.Dir, st.Link, st.Perm, st.Nlink, st.Size)
 		if !st.Dir && !st.Link {
 			f, err := tree.Open(p, fstest.Flags{Read: true})
@@ -414,6 +424,7 @@ func snap(t *testing.T, tree fstest.Tree, dir string) []string {
 			f.Close()
 			line += " " + string(b)
 		}
+
 		out = append(out, line)
 		if st.Dir {
 			out = append(out, snap(t, tree, p)...)
@@ -432,11 +443,13 @@ func work(t *testing.T, tree fstest.Tree) {
 			t.Fatal(err)
 		}
 	}
+
 	do(tree.Mkdir("a"))
 	do(tree.Mkdir("a/b"))
 	for i := range 40 {
 		write(t, tree, fmt.Sprintf("a/b/f%d", i), strings.Repeat("x", i*37))
 	}
+
 	do(tree.Rename("a/b/f1", "a/g1"))
 	do(tree.Rename("a/b/f2", "a/b/f3"))
 	do(tree.Link("a/b/f4", "a/l4"))

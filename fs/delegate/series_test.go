@@ -39,9 +39,11 @@ func TestCrashInASeriesOfCommits(t *testing.T) {
 			fs := r.newFS() // without flushes in the background
 			own, err := fs.Lookup(ctx, meta.Root, "own", nil)
 			must(t, err)
+
 			r.log.freeze()
 			e, o, err := fs.Create(ctx, vfs.Caller{}, own.Inode.Ino, "f", 0o644, vfs.OpenMode{Write: true}, nil)
 			must(t, err)
+
 			set := func(s meta.SetAttr) {
 				s.Time = meta.Time(time.Now().UnixNano())
 				_, err := fs.Fsetattr(ctx, o.Handle, s)
@@ -51,10 +53,12 @@ func TestCrashInASeriesOfCommits(t *testing.T) {
 				_, err := fs.Write(ctx, o.Handle, off, []byte(s), false)
 				must(t, err)
 			}
+
 			set(c.beforeClose)
 			put(3<<20, "closed")
 			must(t, fs.Flush(ctx, o.Handle))
 			fs.Release(o.Handle)
+
 			o, err = fs.Open(ctx, e.Inode.Ino, vfs.OpenMode{Write: true})
 			must(t, err)
 			set(c.afterOpen)
@@ -69,6 +73,7 @@ func TestCrashInASeriesOfCommits(t *testing.T) {
 			})
 			left[0].Records = left[0].Records[:first+1]
 			redo(t, r.successor(""), left)
+
 			got := text(t, r.other(), "f")
 			if !strings.HasPrefix(got, "new!") || !strings.HasSuffix(got, "closed") {
 				t.Errorf("the file has %d bytes, %.4q first", len(got), got)

@@ -79,6 +79,7 @@ func TestPlacesSurviveACrash(t *testing.T) {
 		r := newRig(t, dir)
 		tree := r.begun(t)
 		text := strings.Repeat("x", 1000)
+
 		r.log.hold(true)
 		for i := range 20 {
 			write(t, tree, fmt.Sprint("file", i), text)
@@ -88,6 +89,7 @@ func TestPlacesSurviveACrash(t *testing.T) {
 			}
 			time.Sleep(20 * time.Millisecond) // so the first files are flushed, and the last ones are not
 		}
+
 		want := snap(t, tree, ".")
 		next := r.successor("")
 		redo(t, next, r.left(dir))

@@ -165,11 +165,13 @@ func playTown(t *testing.T, seed uint64) int {
 	w := newTown(t, seed, 2+int(seed%2))
 	w.begin()
 	d := old(t, w.mounts[0].log, 0)
+
 	programs := make([][]call, len(w.mounts))
 	var running sync.WaitGroup
 	for i, p := range w.mounts {
 		running.Go(func() { programs[i] = p.program(t.Context(), w.source(seed, i), d, 12) })
 	}
+
 	over := make(chan struct{})
 	var looks sync.WaitGroup
 	looks.Go(func() {
@@ -182,6 +184,7 @@ func playTown(t *testing.T, seed uint64) int {
 			w.forgetLooks()
 		}
 	})
+
 	running.Wait()
 	close(over)
 	looks.Wait()

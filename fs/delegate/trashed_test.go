@@ -193,6 +193,7 @@ func TestDelegationOutlastsARefusedRemoval(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r := newTrashRig(t, level.Newest)
 		ino := r.flushedFile("f")
+
 		r.log.mu.Lock()
 		r.log.refuse = func(meta.Op) bool { return true }
 		r.log.mu.Unlock()
@@ -204,6 +205,7 @@ func TestDelegationOutlastsARefusedRemoval(t *testing.T) {
 		if got := text(t, r.tree, "f"); got != longText {
 			t.Errorf("the file has %.40q", got)
 		}
+
 		r.log.mu.Lock()
 		r.log.refuse = nil
 		r.log.mu.Unlock()
@@ -235,6 +237,7 @@ func restoreElsewhere(t *testing.T, l *log, name string) {
 	defer v.Close()
 	retentions, err := v.TrashRetentions()
 	must(t, err)
+
 	var entries []meta.TrashEntry
 	for _, keep := range retentions {
 		some, err := v.TrashAfter(meta.TrashKey{Keep: keep}, 10)
@@ -260,6 +263,7 @@ func TestRemovalIsReplayedAfterItsBytes(t *testing.T) {
 		keepTrash(t, r.log, 3600)
 		tree := r.own()
 		must(t, r.m.BeginJournal(t.Context(), r.log.Session()))
+
 		r.log.hold(true)
 		write(t, tree, "f", longText)
 		ino := inoOf(t, tree, "f")

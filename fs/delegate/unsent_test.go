@@ -17,6 +17,7 @@ func (r *rig) unsent(dir string, boot disk.MountID) delegate.UnsentCounts {
 	if err != nil {
 		r.t.Fatal(err)
 	}
+
 	kv, index := r.log.Newest()
 	v := meta.NewView(kv, index)
 	defer v.Close()
@@ -44,6 +45,7 @@ func TestUnsentRecordsAreCounted(t *testing.T) {
 	if u := r.unsent(dir, "this"); u != (delegate.UnsentCounts{}) {
 		t.Errorf("everything was sent: %+v", u)
 	}
+
 	r.log.freeze()
 	full := r.full()
 	defer func() { // the end need not wait until it gives up
@@ -54,6 +56,7 @@ func TestUnsentRecordsAreCounted(t *testing.T) {
 	write(t, tree, "f", "closed")
 	write(t, tree, "f", "closed again")
 	write(t, tree, "g", "too")
+
 	if u := r.unsent(dir, "this"); u.Files != 2 || u.Ops < 3 || u.Unknown {
 		t.Errorf("a directory and two files were not sent: %+v", u)
 	}

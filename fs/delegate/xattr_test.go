@@ -128,6 +128,7 @@ func TestQueueIsBoundedInBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	r.log.freeze()
 	defer r.log.hold(false)
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
@@ -136,6 +137,7 @@ func TestQueueIsBoundedInBytes(t *testing.T) {
 	for err == nil {
 		err = r.fs.Setxattr(ctx, vfs.Caller{}, own.Inode.Ino, op)
 	}
+
 	if n := r.m.Status().Queue; n == 0 || n > 260 {
 		t.Errorf("%d ops of 64 KiB are queued", n)
 	}

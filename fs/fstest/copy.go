@@ -162,10 +162,12 @@ func testCopyHoles(t *testing.T, fs Tree) {
 	must(t, "truncate", src.Truncate(4<<20))
 	_, err = dst.WriteAt(Bytes(2, 2<<20), 0)
 	must(t, "write", err)
+
 	n, err := copyAll(src, dst, 0, 0, 4<<20)
 	if n != 4<<20 || err != nil {
 		t.Fatalf("%d, %v", n, err)
 	}
+
 	wantBytes(t, "dst", readAll(t, dst), readAll(t, src))
 	must(t, "close", src.Close())
 	must(t, "close", dst.Close())
@@ -176,6 +178,7 @@ func testCopyWithin(t *testing.T, fs Tree) {
 	data := Bytes(1, 2*large)
 	writeFile(t, fs, "f", data)
 	f := openCopyable(t, fs, "f", Update)
+
 	_, err := copyAll(f, f, 512, large+212, 270_000)
 	must(t, "copy", err)
 	data = withCopy(data, data, 512, large+212, 270_000)
@@ -183,6 +186,7 @@ func testCopyWithin(t *testing.T, fs Tree) {
 	must(t, "copy", err)
 	data = withCopy(data, data, 4096, 2*large+4096, 200_000)
 	wantBytes(t, "f", readAll(t, f), data)
+
 	_, err = f.CopyTo(f, 0, 100, 200)
 	wantKind(t, "a range onto itself", err, fault.Invalid)
 	must(t, "close", f.Close())

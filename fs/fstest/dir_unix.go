@@ -31,6 +31,7 @@ func (d osDir) Open(p string, f Flags) (File, error) {
 			flags |= bit
 		}
 	}
+
 	x, err := os.OpenFile(d.fullPath(p), flags, 0o644)
 	if err != nil {
 		return nil, err

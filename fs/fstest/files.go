@@ -137,6 +137,7 @@ func testSparse(t *testing.T, fs Tree) {
 	_, err = f.WriteAt([]byte("tail"), 10<<20)
 	must(t, "write", err)
 	must(t, "close", f.Close())
+
 	want := make([]byte, 10<<20+4)
 	copy(want[10<<20:], "tail")
 	wantBytes(t, "f", readFile(t, fs, "f"), want)

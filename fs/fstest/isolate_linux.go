@@ -28,6 +28,7 @@ func IsolateMounts() {
 		return
 	}
 	runtime.LockOSThread() // the namespace belongs to this thread; the thread that calls exec becomes the process
+
 	err := unshareMounts()
 	if err == nil {
 		err = os.Setenv(apartVar, "1")
@@ -51,6 +52,7 @@ func unshareMounts() error {
 	if err != nil {
 		return err
 	}
+
 	theirs := filepath.Clean(os.TempDir()) + "/"
 	for _, m := range slices.Backward(table) {
 		if strings.HasPrefix(m.Point, theirs) {

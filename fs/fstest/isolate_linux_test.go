@@ -28,11 +28,13 @@ func TestApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Unmount(point, 0)
+
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = append(os.Environ(), lookVar+"="+point)
 	if out, err := cmd.Output(); err != nil || string(out) != "true <nil>\n" {
 		t.Fatalf("without Apart: %q, %v", out, err)
 	}
+
 	cmd = exec.Command("/proc/self/exe")
 	cmd.Env = append(os.Environ(), lookVar+"="+point, apartVar+"=")
 	if out, err := cmd.Output(); err != nil || string(out) != "false <nil>\n" {

@@ -200,6 +200,7 @@ func statx(dir int, rel string, flags int) (statResult, error) {
 	if err != nil {
 		return statResult{}, err
 	}
+
 	at := func(t unix.StatxTimestamp) time.Time { return time.Unix(t.Sec, int64(t.Nsec)) }
 	a := statResult{
 		mode: uint32(st.Mode) & 07777, nlink: uint64(st.Nlink), uid: st.Uid, gid: st.Gid,
@@ -207,6 +208,7 @@ func statx(dir int, rel string, flags int) (statResult, error) {
 		size: int64(st.Size), blocks: st.Blocks, ino: st.Ino, atime: at(st.Atime), mtime: at(st.Mtime),
 		ctime: at(st.Ctime), bt: at(st.Btime),
 	}
+
 	for name, f := range formats {
 		if f != 0 && f == uint32(st.Mode)&unix.S_IFMT && name != "wrong" {
 			a.kind = name

@@ -102,6 +102,7 @@ func testModelTree(t *testing.T, fs Tree) {
 		must(t, "mkdir", fs.Mkdir(d))
 	}
 	pick := func() string { return fmt.Sprintf("%s/%d", dirs[r.IntN(len(dirs))], r.IntN(6)) }
+
 	for i := range *stepsFlag {
 		p, q := pick(), pick()
 		old, exists := files[p]

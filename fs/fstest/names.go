@@ -40,6 +40,7 @@ func testBadNames(t *testing.T, fs Tree) {
 	_, err := fs.Stat(long)
 	wantKind(t, "stat of a long name", err, fault.NameTooLong)
 	must(t, "mkdir of the longest name", fs.Mkdir(long[:255]))
+
 	_, err = fs.Stat("nowhere/f")
 	wantKind(t, "stat below nothing", err, fault.NotExist)
 	_, err = fs.Stat("f/f")
@@ -146,6 +147,7 @@ func testRenameOpen(t *testing.T, fs Tree) {
 	f, err := fs.Open("old", ReadOnly)
 	must(t, "open", err)
 	defer f.Close()
+
 	must(t, "rename", fs.Rename("new", "old"))
 	wantBytes(t, "by name", readFile(t, fs, "old"), []byte("new"))
 	wantBytes(t, "by the open handle", readAll(t, f), []byte("old"))
@@ -205,6 +207,7 @@ func testDirLinks(t *testing.T, fs Tree) {
 			t.Fatalf("%s has %d links, want %d", p, st.Nlink, n)
 		}
 	}
+
 	must(t, "mkdir", fs.Mkdir("d"))
 	must(t, "mkdir", fs.Mkdir("e"))
 	links("d", 2)

@@ -62,6 +62,7 @@ func (t vfsTree) Open(p string, f Flags) (File, error) {
 		e, o, err := t.fs.Create(ctx, Me, dir, name, 0o644, m, nil)
 		return &pathFile{t.fs, o.Handle, e.Inode.Ino, f.Append}, err
 	}
+
 	switch {
 	case err != nil:
 		return nil, err
@@ -70,6 +71,7 @@ func (t vfsTree) Open(p string, f Flags) (File, error) {
 	case st.Type == meta.Dir && f.Write:
 		return nil, fault.New("open", fault.IsDir, "%s", p)
 	}
+
 	o, err := t.fs.Open(ctx, st.Ino, m)
 	return &pathFile{t.fs, o.Handle, st.Ino, f.Append}, err
 }
@@ -186,6 +188,7 @@ func (t vfsTree) List(p string) ([]string, error) {
 		return nil, err
 	}
 	defer t.fs.Release(h)
+
 	var names []string
 	for at := meta.DirCursor(0); ; {
 		ls, err := t.fs.Readdir(ctx, h, at, 100, true, nil)

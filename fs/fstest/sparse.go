@@ -202,16 +202,19 @@ func testPunchBlocks(t *testing.T, fs Tree, grain int64) {
 	must(t, "write", err)
 	must(t, "sync", f.Sync())
 	wantBlocks(t, "written", f, 64*per)
+
 	must(t, "punch", f.Fallocate(PunchKeep, 8*grain, 16*grain))
 	wantBlocks(t, "punched", f, 48*per)
 	must(t, "punch", f.Fallocate(PunchKeep, 23*grain+1, 2*grain-2))
 	wantBlocks(t, "punched without the edges", f, 48*per)
 	must(t, "punch", f.Fallocate(PunchKeep, 9*grain+1, 100))
 	wantBlocks(t, "punched in a hole", f, 48*per)
+
 	_, err = f.WriteAt(Bytes(2, int(2*grain)), 9*grain)
 	must(t, "write", err)
 	must(t, "sync", f.Sync())
 	wantBlocks(t, "written in the hole", f, 50*per)
+
 	must(t, "truncate", f.Truncate(10*grain+1))
 	must(t, "sync", f.Sync())
 	wantBlocks(t, "truncated", f, 10*per)

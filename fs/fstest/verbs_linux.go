@@ -260,6 +260,7 @@ func callSplice(p *scriptRunner, a []string) (any, error) {
 	}
 	defer unix.Close(pipe[0])
 	defer unix.Close(pipe[1])
+
 	off, n := intArg(a, 2), int(intArg(a, 3))
 	got, err := unix.Splice(kernelCalls{p}.fd(a[1]), &off, pipe[1], nil, n, 0)
 	if err != nil {
@@ -333,6 +334,7 @@ func callBusy(p *scriptRunner, a []string) (any, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
+
 	f, err := p.open(a[0], []string{"wronly"}, 0)
 	if err == nil {
 		f.close()

@@ -80,12 +80,14 @@ func TestReadOutlastsAnUnflushedAtime(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer d.FS.Release(o.Handle)
+
 		if _, err := d.FS.Setattr(ctx, e.Inode.Ino, meta.SetAttr{Mask: meta.SetAtime, Atime: 5}); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := d.FS.Read(ctx, o.Handle, 0, make([]byte, 3)); err != nil {
 			t.Fatal(err)
 		}
+
 		for range 50 {
 			time.Sleep(100 * time.Millisecond)
 			if a, err := d.FS.Getattr(ctx, e.Inode.Ino); err != nil || a.Inode.Atime < e.Inode.Btime {
@@ -106,6 +108,7 @@ func TestFlushKeepsCtime(t *testing.T) {
 	if _, err := d.FS.Write(bg, o.Handle, 0, []byte("abc"), false); err != nil {
 		t.Fatal(err)
 	}
+
 	at := e.Inode.Ctime + 1
 	set, err := d.FS.Setattr(bg, e.Inode.Ino, meta.SetAttr{Mask: meta.SetMtime, Mtime: 5, Time: at})
 	if err != nil {
@@ -114,6 +117,7 @@ func TestFlushKeepsCtime(t *testing.T) {
 	if err := d.FS.Flush(bg, o.Handle); err != nil {
 		t.Fatal(err)
 	}
+
 	after, err := d.FS.Lookup(bg, meta.Root, "f", nil)
 	if err != nil || after.Inode.Ctime != set.Inode.Ctime || after.Inode.Mtime != 5 {
 		t.Errorf("ctime %d and mtime %d after the flush, want %d and 5 (%v)", after.Inode.Ctime, after.Inode.Mtime,

@@ -40,18 +40,22 @@ func TestUnheardCommitDoesNotReplaceNewerBytes(t *testing.T) {
 	ino, h := create(t, a, "f")
 	put(t, a, h, 0, strings.Repeat("0", 1024))
 	a.FlushAll(bg)
+
 	put(t, a, h, 0, strings.Repeat("1", 512))
 	s.lose = true
 	isKind(t, a.Flush(bg, h), fault.CutOff)
+
 	if got := content(t, b, ino); got != strings.Repeat("1", 512)+strings.Repeat("0", 512) {
 		t.Fatalf("%.10q", got)
 	}
+
 	put(t, a, h, 512, strings.Repeat("3", 512)) // not committed yet, and in another block
 	o, err := b.Open(bg, ino, update)
 	must(t, err)
 	put(t, b, o.Handle, 0, strings.Repeat("2", 512))
 	must(t, b.Fsync(bg, o.Handle))
 	a.FlushAll(bg) // as Run does by itself
+
 	for _, fs := range []*vfs.FS{a, b} {
 		if got := content(t, fs, ino); got != strings.Repeat("2", 512)+strings.Repeat("3", 512) {
 			t.Errorf("b has read 1 and synced 2, and the file has %.10q and %.10q", got, got[512:])

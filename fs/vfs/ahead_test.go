@@ -79,11 +79,13 @@ func (l *lab) read(t *testing.T, off int64, n int) {
 			m = append(m, e)
 		}
 	}
+
 	got, want := make([]byte, n), make([]byte, n)
 	for i := range want {
 		pos := off + int64(i)
 		want[i] = byteAt(blockstore.ID{byte(pos / labExtent)}, pos%labExtent)
 	}
+
 	var loan ReadLoan
 	defer loan.Return()
 	if err := l.f.fillFromMap(context.Background(), l.h, sequence, m, off, got, &loan); err != nil {
@@ -182,6 +184,7 @@ func testAlternatingStreams(t *testing.T) {
 		size := int64(len(c.starts)) * c.length
 		l := newLab(t, int((size+labExtent-1)/labExtent), 64<<20)
 		l.trip = trip
+
 		began := time.Now()
 		for done := int64(0); done < c.length; done += c.turn {
 			for _, start := range c.starts {
@@ -190,6 +193,7 @@ func testAlternatingStreams(t *testing.T) {
 				}
 			}
 		}
+
 		if trips := int(time.Since(began) / trip); trips > 12*len(c.starts) {
 			t.Errorf("%s: %d round trips for %d reads", name, trips, size/unit)
 		}
@@ -250,6 +254,7 @@ func TestBackwardWalkContinuesNoEarlierPart(t *testing.T) {
 	for at := range int64(16) {
 		l.read(t, 20<<20+at*unit, unit)
 	}
+
 	before := l.total()
 	l.f.readAhead.dropAll()
 	order := []int64{-2, -1, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15, 13, 14}
@@ -283,10 +288,12 @@ func TestReadAheadIsBounded(t *testing.T) {
 			t.Fatalf("%d bytes are kept", l.f.readAhead.bytes)
 		}
 	}
+
 	l.total()
 	if l.f.readAhead.bytes == 0 {
 		t.Error("nothing was read ahead")
 	}
+
 	l.f.files.unpin(l.h.node)
 	if l.f.readAhead.bytes != 0 || len(l.f.readAhead.steps) != 0 {
 		t.Errorf("%d bytes of a closed file are kept", l.f.readAhead.bytes)
@@ -315,10 +322,12 @@ func testHeaderOfAFilm(t *testing.T) {
 					at += int64(n) << 10
 				}
 			}
+
 			readAll()
 			if sent := l.total(); sent > 3<<20-64<<10 {
 				t.Errorf("%s, peer %d: %d bytes were read for a header", name, holder[0], sent)
 			}
+
 			readAll()
 			far := int64(localReadAheadMax)
 			if holder != l.f.opts.Self {

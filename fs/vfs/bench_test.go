@@ -90,10 +90,12 @@ func BenchmarkTinyWrites(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+
 	d.Blocks.OnRead = func(blockstore.Span) error {
 		time.Sleep(50 * time.Microsecond)
 		return nil
 	}
+
 	r := rand.New(rand.NewPCG(1, 2))
 	b.ResetTimer()
 	for range b.N {

@@ -20,6 +20,7 @@ func TestAFileThatIsNeverLeftAloneIsFlushed(t *testing.T) {
 			must(t, d.FS.Flush(bg, h)) // it is not this mount's alone
 			o, err := d.FS.Open(bg, ino, m)
 			must(t, err)
+
 			puts := 0
 			d.Blocks.OnWrite = func([]byte) error { puts++; return nil }
 			for i := range int64(40) {
@@ -35,6 +36,7 @@ func TestAFileThatIsNeverLeftAloneIsFlushed(t *testing.T) {
 					t.Fatalf("%+v: after %d lines %d bytes are not committed", m, i+1, late)
 				}
 			}
+
 			if puts > 5 {
 				t.Errorf("%+v: %d puts in 20 s", m, puts)
 			}

@@ -39,6 +39,7 @@ func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
 		must(t, err)
 		blocks := &deadPeer{Blocks: fstest.NewBlocks()}
 		blocks.Peer = m.Peers()[0]
+
 		var ino meta.Ino
 		catchUp := func(ctx context.Context) error {
 			if !added {
@@ -50,12 +51,14 @@ func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
 			_, err := m.Apply(ctx, meta.ReplaceExtents{Ino: ino, Old: old, New: []extent.Extent{next}})
 			return err
 		}
+
 		fs := fstest.NewFS(m.Machine(), m, blocks, coherencetest.SingleMount{Store: m},
 			vfs.Options{Session: m.Session(), CatchUp: catchUp})
 		ino, h := create(t, fs, "f")
 		_, err = fs.Write(bg, h, 0, make([]byte, 4096), false)
 		must(t, err)
 		must(t, fs.Fsync(bg, h))
+
 		n, err := fs.Read(bg, h, 0, make([]byte, 4096))
 		if (added && (n != 4096 || err != nil)) ||
 			(!added && (!errors.Is(err, fault.Unreachable) || blocks.reads != 1)) {
@@ -87,10 +90,12 @@ func TestAReadFindsAReplicaThatWasJustHealed(t *testing.T) {
 		blocks.Peer = m.Peers()[0]
 		fs := fstest.NewFS(m.Machine(), m, blocks, coherencetest.SingleMount{Store: m},
 			vfs.Options{Session: m.Session(), CatchUp: func(context.Context) error { return nil }})
+
 		_, h := create(t, fs, "f")
 		_, err = fs.Write(bg, h, 0, make([]byte, 4096), false)
 		must(t, err)
 		must(t, fs.Fsync(bg, h))
+
 		blocks.rotten = rotten
 		if _, err := fs.Read(bg, h, 0, make([]byte, 4096)); !errors.Is(err, want) {
 			t.Errorf("after %d rotten answers: %v, want %v", rotten, err, want)

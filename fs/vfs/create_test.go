@@ -61,12 +61,14 @@ func TestCreateOfANameThatComesAndGoes(t *testing.T) {
 	ino, _ := create(t, d.FS, "lock")
 	c := &leased{}
 	gone := false
+
 	c.before = func(o coherence.CachedObject) {
 		if o == coherence.Entry(meta.Root, "lock") && !gone {
 			gone = true
 			must(t, d.FS.Unlink(bg, meta.Root, "lock"))
 		}
 	}
+
 	e, o, err := under(d, c).Create(bg, vfs.Caller{}, meta.Root, "lock", 0o644, update, nil)
 	if err != nil || e.Inode.Ino == ino || o.Handle == 0 || !gone {
 		t.Fatalf("%+v, %v", e, err)

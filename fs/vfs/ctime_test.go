@@ -19,6 +19,7 @@ func TestCtimeRevealsAWriteByAClockThatIsBehind(t *testing.T) {
 	before, err := fs.Setattr(bg, ino, back)
 	must(t, err)
 	back.Time = meta.Time(now.UnixNano())
+
 	for i, text := range []string{"a", "b", "c", "d"} {
 		put(t, fs, h, 0, text)
 		after, err := fs.Setattr(bg, ino, back)

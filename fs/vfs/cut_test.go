@@ -38,15 +38,18 @@ func TestATruncationThatIsNotReleased(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &unreleased{Store: d.Meta}
 	fs := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
+
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "0123456789")
 	must(t, fs.Flush(bg, h))
 	put(t, fs, h, 8, "late")
+
 	s.deaf = true
 	_, err := fs.Fsetattr(bg, h, meta.SetAttr{Mask: meta.SetSize, Size: 4})
 	isKind(t, err, fault.Timeout)
 	s.deaf = false
 	must(t, fs.Flush(bg, h))
+
 	if got := content(t, fs, ino); got != "0123" {
 		t.Fatalf("got %q", got)
 	}
@@ -59,15 +62,18 @@ func TestAFullDrivesLogCanBeEmptied(t *testing.T) {
 	ino, h := create(t, d.FS, "log")
 	put(t, d.FS, h, 0, "old ")
 	must(t, d.FS.Flush(bg, h))
+
 	o, err := d.FS.Open(bg, ino, appending)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "lines ")
+
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 	_, err = d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Time: 1})
 	must(t, err)
 	d.Blocks.OnWrite = nil
 	put(t, d.FS, o.Handle, 0, "new")
 	must(t, d.FS.Flush(bg, o.Handle))
+
 	if got := content(t, d.FS, ino); got != "new" {
 		t.Fatalf("got %q", got)
 	}

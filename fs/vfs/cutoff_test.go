@@ -37,12 +37,14 @@ func TestCutOffRefusesChanges(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
+
 	if got := content(t, d.FS, ino); got != "new" {
 		t.Errorf("read %q", got)
 	}
 	if s, err := d.FS.Statfs(bg, meta.Root); err != nil || s.Free != 0 || s.Writable != 0 {
 		t.Errorf("%d bytes free, %v", s.Free, err)
 	}
+
 	cut = nil
 	must(t, d.FS.Flush(bg, h))
 	if got := content(t, d.FS, ino); got != "new" {
@@ -63,8 +65,10 @@ func TestAMountThatLeavesFlushes(t *testing.T) {
 		ctx, stop := context.WithCancel(bg)
 		ended := make(chan error, 1)
 		go func() { ended <- d.FS.Run(ctx) }()
+
 		ino, h := create(t, d.FS, "f")
 		put(t, d.FS, h, 0, "written before")
+
 		leaves.Store(&fault.Error{Kind: fault.ReadOnly})
 		_, err := d.FS.Write(bg, h, 0, []byte("x"), false)
 		if _, serr := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize}); !errors.Is(err, fault.ReadOnly) ||
@@ -74,15 +78,18 @@ func TestAMountThatLeavesFlushes(t *testing.T) {
 		if !d.FS.AnyUnflushed() {
 			t.Error("nothing is owed")
 		}
+
 		time.Sleep(3 * time.Second) // of the bubble's clock
 		if d.FS.AnyUnflushed() {
 			t.Error("it is still owed")
 		}
+
 		leaves.Store(nil)
 		put(t, d.FS, h, 0, "W")
 		if got := content(t, d.FS, ino); got != "Written before" {
 			t.Errorf("%q", got)
 		}
+
 		stop()
 		must(t, <-ended)
 	})
@@ -118,8 +125,10 @@ func TestAFlushGoesOnWithoutItsCaller(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- d.FS.Run(ctx) }()
 		synctest.Wait()
+
 		ino, h := create(t, d.FS, "f")
 		put(t, d.FS, h, 0, "bytes")
+
 		caller, giveUp := context.WithCancel(bg)
 		goOn := make(chan struct{})
 		d.Blocks.OnWrite = func([]byte) error {
@@ -127,14 +136,17 @@ func TestAFlushGoesOnWithoutItsCaller(t *testing.T) {
 			<-goOn
 			return nil
 		}
+
 		if err := d.FS.Flush(caller, h); !errors.Is(err, fault.Canceled) {
 			t.Errorf("flush: %v", err)
 		}
+
 		close(goOn)
 		must(t, d.FS.Flush(bg, h))
 		if n := d.FS.DirtyBytes(); n != 0 {
 			t.Errorf("%d bytes are still charged", n)
 		}
+
 		stop()
 		must(t, <-ended)
 		if got := content(t, d.FS, ino); got != "bytes" {

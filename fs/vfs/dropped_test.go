@@ -85,15 +85,18 @@ func TestDroppedBytesFailAnFsyncAfterARestart(t *testing.T) {
 				must(t, err)
 				return d.Bare(vfs.Options{Journal: j})
 			}
+
 			fs := start()
 			ino, h := create(t, fs, "f")
 			d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 			put(t, fs, h, 0, "dropped")
 			isKind(t, fs.Flush(bg, h), fault.NoSpace)
 			fs.Release(h)
+
 			ctx, stop := context.WithTimeout(bg, runs)
 			defer stop()
 			must(t, fs.Run(ctx))
+
 			isKind(t, fsyncAnew(t, start(), ino), fault.Ended)
 			must(t, fsyncAnew(t, start(), ino))
 		})

@@ -51,6 +51,7 @@ func TestNothingIsLostWhileTheStateIsFetched(t *testing.T) {
 			fs, s := newFetching(t, vfs.Options{})
 			ino, h := create(t, fs, "f")
 			put(t, fs, h, 0, "bytes")
+
 			s.empty.Store(true)
 			done := begin(func() error { return do(fs, h) })
 			time.Sleep(time.Second)
@@ -60,6 +61,7 @@ func TestNothingIsLostWhileTheStateIsFetched(t *testing.T) {
 				return
 			default:
 			}
+
 			s.empty.Store(false)
 			must(t, <-done)
 			if got := content(t, fs, ino)[:5]; got != "bytes" {
@@ -79,8 +81,10 @@ func TestCutOffWhileTheStateIsFetched(t *testing.T) {
 			}
 			return nil
 		}})
+
 		ino, h := create(t, fs, "f")
 		put(t, fs, h, 0, "bytes")
+
 		s.empty.Store(true)
 		done := begin(func() error { return fs.Flush(bg, h) })
 		time.Sleep(time.Second)
@@ -88,6 +92,7 @@ func TestCutOffWhileTheStateIsFetched(t *testing.T) {
 		if err := <-done; !errors.Is(err, fault.CutOff) {
 			t.Fatalf("close: %v", err)
 		}
+
 		cut.Store(false)
 		s.empty.Store(false)
 		must(t, fs.Flush(bg, h))

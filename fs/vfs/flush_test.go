@@ -26,6 +26,7 @@ func TestErrorsStick(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	o, err := d.FS.Open(bg, ino, update)
 	must(t, err)
+
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 	put(t, d.FS, h, 0, "pinned")
 	if err := d.FS.Flush(bg, h); !errors.Is(err, fault.NoSpace) {
@@ -34,6 +35,7 @@ func TestErrorsStick(t *testing.T) {
 	if got := content(t, d.FS, ino); got != "pinned" {
 		t.Fatalf("after the failure %q", got)
 	}
+
 	d.Blocks.OnWrite = nil
 	must(t, d.FS.Flush(bg, h)) // told already
 	if err := d.FS.Fsync(bg, o.Handle); !errors.Is(err, fault.NoSpace) {
@@ -56,10 +58,12 @@ func TestConflict(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "aaaaaaaa")
 	must(t, d.FS.Flush(bg, h))
+
 	oo, err := other.Open(bg, ino, update)
 	must(t, err)
 	put(t, d.FS, h, 0, "1")
 	put(t, other, oo.Handle, 7, "2")
+
 	first := true
 	d.Blocks.OnWrite = func([]byte) error {
 		if first { // the other one commits between this one's look and its commit
@@ -68,6 +72,7 @@ func TestConflict(t *testing.T) {
 		}
 		return nil
 	}
+
 	must(t, d.FS.Flush(bg, h))
 	if got := content(t, other, ino); got != "1aaaaaa2" {
 		t.Fatalf("got %q", got)
@@ -83,6 +88,7 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 		ino, h := create(t, d.FS, "log")
 		must(t, d.FS.Flush(bg, h))
 		d.FS.FlushAll(bg)
+
 		mode := vfs.OpenMode{Write: true, Append: true}
 		a, err := d.FS.Open(bg, ino, mode)
 		must(t, err)
@@ -90,6 +96,7 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 		must(t, err)
 		put(t, d.FS, a.Handle, 0, one)
 		put(t, other, b.Handle, 0, two)
+
 		first := true
 		d.Blocks.OnWrite = func([]byte) error {
 			if first {
@@ -98,6 +105,7 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 			}
 			return nil
 		}
+
 		must(t, d.FS.Flush(bg, a.Handle))
 		if got := content(t, other, ino); got != two+one {
 			t.Fatalf("%d bytes each: got %q", len(one), got)
@@ -116,15 +124,18 @@ func TestDelegationRecalled(t *testing.T) {
 			return d.FS.AnswerRecall(ctx, ino)
 		},
 	})
+
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "bytes")
 	_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o600, Time: 1})
 	must(t, err)
+
 	a, err := other.Getattr(bg, ino)
 	must(t, err)
 	if a.Inode.Size != 5 || a.Inode.Mode != 0o600 || a.Inode.DelegatedTo != 0 || recalls != 1 {
 		t.Fatalf("%+v after %d recalls", a.Inode, recalls)
 	}
+
 	put(t, d.FS, h, 5, " more")
 	must(t, d.FS.Flush(bg, h))
 	if got := content(t, other, ino); got != "bytes more" || recalls != 1 {
@@ -140,12 +151,14 @@ func TestAFileWithoutRoomIsRecalled(t *testing.T) {
 	put(t, m.A, h, 0, "too much")
 	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 	isKind(t, m.A.Flush(bg, h), fault.NoSpace)
+
 	_, err := m.A.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o640})
 	must(t, err)
 	a, err := m.B.Getattr(bg, ino)
 	if err != nil || a.Inode.Size != 0 || a.Inode.Mode != 0o640 {
 		t.Errorf("the other mount sees %+v, %v", a.Inode, err)
 	}
+
 	must(t, m.B.Unlink(bg, meta.Root, "f"))
 	if e, err := m.A.Lookup(bg, meta.Root, "f", nil); err != nil || e.Inode.Ino != 0 {
 		t.Errorf("it was removed, and is found: %+v, %v", e, err)
@@ -162,11 +175,13 @@ func TestDelegationsGivenUp(t *testing.T) {
 		d.FS.Release(h)
 		inos = append(inos, ino)
 	}
+
 	before, err := d.Meta.At(0)
 	must(t, err)
 	d.FS.FlushAll(bg)
 	after, err := d.Meta.At(0)
 	must(t, err)
+
 	for _, ino := range inos {
 		if st, err := after.Stat(ino); err != nil || st.DelegatedTo != 0 {
 			t.Fatalf("inode %d: %+v, %v", ino, st, err)
@@ -183,6 +198,7 @@ func TestReadLooksAgain(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "first")
 	must(t, d.FS.Flush(bg, h))
+
 	first := true
 	d.Blocks.OnRead = func(s blockstore.Span) error {
 		if first {
@@ -193,12 +209,14 @@ func TestReadLooksAgain(t *testing.T) {
 		}
 		return nil
 	}
+
 	o, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true})
 	must(t, err)
 	p := make([]byte, 5)
 	if _, err := d.FS.Read(bg, o.Handle, 0, p); err != nil || !bytes.Equal(p, []byte("again")) {
 		t.Fatalf("%q, %v", p, err)
 	}
+
 	d.Blocks.OnRead = func(blockstore.Span) error { return fault.Damaged }
 	if _, err := d.FS.Read(bg, o.Handle, 0, p); !errors.Is(err, fault.Damaged) {
 		t.Fatalf("damaged: %v", err)
@@ -215,10 +233,12 @@ func TestBackground(t *testing.T) {
 		wrote <- struct{}{}
 		return nil
 	}
+
 	running(t, d.FS)
 	_, h := create(t, d.FS, "f")
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 4<<20+100), false)
 	must(t, err)
+
 	<-wrote
 	<-wrote
 	if n := writes.Load(); n != 4<<20+512 {
@@ -258,12 +278,14 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 		return d.FS.AnswerRecall(ctx, ino)
 	}}
 	other := d.Bare(opts)
+
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "bytes")
 	e, err := other.Lookup(bg, meta.Root, "f", refs)
 	if err != nil || e.Inode.Size != 5 || tries < 3 || refs[ino] != 1 {
 		t.Fatalf("%+v, %v after %d tries, %v", e.Inode, err, tries, refs)
 	}
+
 	ino, _ = create(t, d.FS, "g")
 	tries = -1 << 30
 	opts.RecallWait = time.Nanosecond
@@ -271,6 +293,7 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 	if a, err := other.Getattr(bg, ino); !errors.Is(err, fault.CutOff) {
 		t.Fatalf("%+v, %v", a, err)
 	}
+
 	ctx, cancel := context.WithCancel(bg)
 	cancel()
 	opts.RecallWait = time.Hour
@@ -338,12 +361,15 @@ func TestAWindowRemovesSetuid(t *testing.T) {
 		must(t, m.A.Flush(bg, h))
 		m.A.Release(h)
 		m.A.FlushAll(bg)
+
 		_, err := m.A.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o4777})
 		must(t, err)
+
 		o, err := m.A.Open(bg, ino, update)
 		must(t, err)
 		_, err = m.A.Write(bg, o.Handle, 0, []byte(strings.Repeat("evil", writeback.WindowBytes/4)), true)
 		must(t, err)
+
 		for !strings.HasPrefix(content(t, m.B, ino), "evil") {
 			time.Sleep(time.Millisecond)
 		}

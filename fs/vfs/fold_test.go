@@ -36,12 +36,14 @@ func TestFlagsOfAnOpenFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	set := meta.SetAttr{Mask: meta.SetFlags | meta.SetBtime, Flags: meta.System, Btime: 77, Time: 1e18}
+
 	check := func(a vfs.Attr, err error) {
 		t.Helper()
 		if err != nil || a.Inode.Flags != meta.System || a.Inode.Btime != 77 {
 			t.Fatalf("%+v, %v", a, err)
 		}
 	}
+
 	check(f.Setattr(ctx, e.Inode.Ino, set))
 	if _, err := f.Write(ctx, o.Handle, 0, []byte("bytes"), false); err != nil {
 		t.Fatal(err)

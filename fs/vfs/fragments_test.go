@@ -23,6 +23,7 @@ func TestFragmentedWindowsAreReported(t *testing.T) {
 	if named[0] != 3 || named[writeback.WindowBytes] != 3 || len(named) != 2 {
 		t.Errorf("%v", named)
 	}
+
 	for i := range int64(3 * countedWindowsMax) {
 		one(i * writeback.WindowBytes)
 	}

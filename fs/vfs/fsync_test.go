@@ -73,11 +73,13 @@ func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "bytes")
 	must(t, fs.Flush(bg, h))
+
 	store.n.Store(0)
 	must(t, fs.Fsync(bg, h))
 	if n := store.n.Load(); n != 0 {
 		t.Errorf("%d reads of the map", n)
 	}
+
 	d.Blocks.Cut()
 	if content(t, fs, ino) != "bytes" {
 		t.Error("the bytes were not synced")
@@ -110,6 +112,7 @@ func TestConcurrentFsyncsShareOne(t *testing.T) {
 		ino, h := create(t, d.FS, "f")
 		goOn := make(chan struct{})
 		d.Blocks.OnWrite = func([]byte) error { <-goOn; return nil }
+
 		var all sync.WaitGroup
 		for i := range int64(8) {
 			put(t, d.FS, h, i*4096, "x")
@@ -120,11 +123,13 @@ func TestConcurrentFsyncsShareOne(t *testing.T) {
 			})
 			synctest.Wait()
 		}
+
 		close(goOn)
 		all.Wait()
 		if n := d.Blocks.SyncedWrites(); n != 2 {
 			t.Errorf("%d syncs, want 2", n)
 		}
+
 		d.Blocks.Cut()
 		for i, c := range content(t, d.FS, ino) {
 			if (c == 'x') != (i%4096 == 0) {

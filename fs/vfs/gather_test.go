@@ -43,6 +43,7 @@ func TestScatteredWritesAreGathered(t *testing.T) {
 		ino, h := create(t, d.FS, "f")
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: unit}})
 		must(t, err)
+
 		want := make([]byte, 2*window)
 		rng := rand.New(rand.NewPCG(1, uint64(unit)))
 		write := func(off, n int) {
@@ -51,8 +52,10 @@ func TestScatteredWritesAreGathered(t *testing.T) {
 			_, err := d.FS.Write(bg, h, int64(off), p, false)
 			must(t, err)
 		}
+
 		write(0, 2*window)
 		must(t, d.FS.Flush(bg, h))
+
 		before, _ := d.Blocks.Counts()
 		for range 60 {
 			write(rng.IntN(2*window/4096)*4096, 4096)
@@ -61,6 +64,7 @@ func TestScatteredWritesAreGathered(t *testing.T) {
 		if after, _ := d.Blocks.Counts(); after-before != 1 {
 			t.Errorf("unit %d: %d puts", unit, after-before)
 		}
+
 		for range 40 { // ragged ones too
 			write(rng.IntN(2*window-9000), 1+rng.IntN(9000))
 		}
@@ -81,12 +85,14 @@ func TestAConflictPlacesTheGatheredAgain(t *testing.T) {
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 1<<20), false)
 	must(t, err)
 	must(t, d.FS.Flush(bg, h))
+
 	oo, err := other.Open(bg, ino, update)
 	must(t, err)
 	put(t, d.FS, h, 0, "1") // ragged
 	_, err = d.FS.Write(bg, h, 8192, bytes.Repeat([]byte{7}, 4096), false)
 	must(t, err)
 	put(t, other, oo.Handle, 7, "2")
+
 	first := true
 	d.Blocks.OnWrite = func([]byte) error {
 		if first {
@@ -95,11 +101,13 @@ func TestAConflictPlacesTheGatheredAgain(t *testing.T) {
 		}
 		return nil
 	}
+
 	must(t, d.FS.Flush(bg, h))
 	got := whole(t, other, ino, 1<<20)
 	if got[0] != '1' || got[7] != '2' || got[8192] != 7 {
 		t.Fatalf("got %q %q %d", got[0], got[7], got[8192])
 	}
+
 	m := mapOf(t, d, ino)
 	a, _ := m.Find(0)
 	b, _ := m.Find(8192)
@@ -134,12 +142,14 @@ func TestManyPiecesAreReplacedAtOnce(t *testing.T) {
 			meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: blocks}})
 		must(t, err)
 	}
+
 	unit(meta.Root, 1)
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, string(make([]byte, 2*window)))
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg) // then the file is not delegated, and attributes apply at once
 	unit(ino, 0)
+
 	want := make([]byte, 2*window)
 	for off := 0; off < len(want); off += window { // no window is full
 		p := bytes.Repeat([]byte{1}, window-blockstore.Size)
@@ -147,6 +157,7 @@ func TestManyPiecesAreReplacedAtOnce(t *testing.T) {
 		put(t, d.FS, h, int64(off), string(p))
 	}
 	must(t, d.FS.Flush(bg, h))
+
 	if k := len(mapOf(t, d, ino)); k != 4 {
 		t.Errorf("%d pieces: two new ones, and a block behind each", k)
 	}
@@ -162,12 +173,14 @@ func TestNeighboursAreCompletedTogether(t *testing.T) {
 	want := bytes.Repeat([]byte("0123456789abcdef"), 64<<10)
 	put(t, d.FS, h, 0, string(want))
 	must(t, d.FS.Flush(bg, h))
+
 	_, before := d.Blocks.Counts()
 	for off := 100; off < len(want); off += 5000 {
 		put(t, d.FS, h, int64(off), "new")
 		copy(want[off:], "new")
 	}
 	must(t, d.FS.Flush(bg, h))
+
 	if _, reads := d.Blocks.Counts(); reads-before != 1 {
 		t.Errorf("%d reads", reads-before)
 	}
@@ -184,6 +197,7 @@ func TestAConflictReadsOneBlockAgain(t *testing.T) {
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 1<<20), false)
 	must(t, err)
 	must(t, d.FS.Flush(bg, h))
+
 	const blocks, apart = 20, 40 << 10 // too far to be read together
 	for i := range int64(blocks) {
 		put(t, d.FS, h, i*apart, "1")
@@ -192,6 +206,7 @@ func TestAConflictReadsOneBlockAgain(t *testing.T) {
 	must(t, err)
 	_, err = other.Write(bg, oo.Handle, 3*apart, bytes.Repeat([]byte("2"), blockstore.Size), false)
 	must(t, err)
+
 	first := true
 	d.Blocks.OnWrite = func([]byte) error {
 		if first {
@@ -200,6 +215,7 @@ func TestAConflictReadsOneBlockAgain(t *testing.T) {
 		}
 		return nil
 	}
+
 	_, before := d.Blocks.Counts()
 	must(t, d.FS.Flush(bg, h))
 	if _, after := d.Blocks.Counts(); after-before != blocks+1 {

@@ -62,12 +62,14 @@ func TestACommitHereWhileSomebodyLooks(t *testing.T) {
 		c := &dawdler{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 		s := here{d.Meta}
 		fs := d.Remount(s, d.Blocks, c, vfs.Options{Proposer: s})
+
 		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 		must(t, err)
 		ino := e.Inode.Ino
 		want := bytes.Repeat([]byte("written "), 100)
 		_, err = fs.Write(bg, o.Handle, 0, want, false)
 		must(t, err)
+
 		c.obj = obj(ino)
 		c.meanwhile = func() { must(t, fs.Flush(bg, o.Handle)) }
 		if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != int64(len(want)) {
@@ -92,16 +94,19 @@ func TestACommitThatIsReleasedWhileSomebodyLooks(t *testing.T) {
 			c := &dawdler{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 			s := newSlow(d.Meta)
 			fs := d.Remount(s, d.Blocks, c, vfs.Options{Proposer: s})
+
 			ino, h := create(t, fs, "f")
 			put(t, fs, h, 0, "written")
 			o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 			must(t, err)
+
 			c.obj, c.meanwhile = obj(ino), func() {
 				must(t, fs.Flush(bg, h))
 				if closed {
 					fs.Release(h)
 				}
 			}
+
 			if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 7 {
 				t.Errorf("%v, closed %v: the file has %d bytes, %v", c.obj, closed, a.Inode.Size, err)
 			}
@@ -149,10 +154,12 @@ func TestAnAppendBehindOneThatIsBeingTakenIn(t *testing.T) {
 	must(t, err)
 	ours, err := fs.Open(bg, ino, appends)
 	must(t, err)
+
 	store.shut()
 	put(t, other, theirs.Handle, vfs.AtEnd, "theirs ")
 	must(t, other.Flush(bg, theirs.Handle))
 	put(t, fs, ours.Handle, vfs.AtEnd, "ours")
+
 	c.at = before
 	if got := read(t, fs, ours.Handle); got != "first " {
 		t.Errorf("%q is read while the other's is being acknowledged", got)
@@ -160,6 +167,7 @@ func TestAnAppendBehindOneThatIsBeingTakenIn(t *testing.T) {
 	if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != int64(len("first ours")) {
 		t.Errorf("%d bytes, %v", a.Inode.Size, err)
 	}
+
 	store.open()
 	c.at = 0
 	if got := read(t, fs, ours.Handle); got != "first theirs ours" {

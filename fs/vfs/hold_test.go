@@ -34,6 +34,7 @@ func TestDirectoriesAreHeld(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	h := &holds{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(d.Meta, d.Blocks, h, vfs.Options{})
+
 	mkdir := func(in meta.Ino, name string) meta.Ino {
 		e, err := fs.Mkdir(bg, vfs.Caller{}, in, name, 0o755, nil)
 		must(t, err)
@@ -41,6 +42,7 @@ func TestDirectoriesAreHeld(t *testing.T) {
 	}
 	a, b := mkdir(meta.Root, "a"), mkdir(meta.Root, "b")
 	moved, replaced := mkdir(a, "x"), mkdir(b, "y")
+
 	check := func(what string, err error, want ...meta.Ino) {
 		t.Helper()
 		must(t, err)
@@ -51,6 +53,7 @@ func TestDirectoriesAreHeld(t *testing.T) {
 		}
 		h.all = nil
 	}
+
 	h.all = nil
 	check("rename", fs.Rename(bg, a, "x", b, "y", 0), a, b, moved, replaced)
 	check("rename in place", fs.Rename(bg, b, "y", b, "z", 0), b, moved)

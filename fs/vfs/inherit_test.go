@@ -37,17 +37,20 @@ func TestAFlushThatFailedOnceBreaksNoInheritedHandle(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	idle, err := d.FS.Open(bg, ino, update)
 	must(t, err)
+
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 	put(t, d.FS, h, 0, "stored later")
 	isKind(t, d.FS.Flush(bg, h), fault.NoSpace)
 	d.Blocks.OnWrite = nil
 	must(t, d.FS.Fsync(bg, h))
+
 	d.Crash(t)
 	d.Crash(t)
 	_, err = d.FS.Read(bg, idle.Handle, 0, make([]byte, 1))
 	must(t, err)
 	isKind(t, d.FS.Fsync(bg, idle.Handle), fault.Ended)
 	must(t, d.FS.Fsync(bg, idle.Handle))
+
 	d.Crash(t)
 	must(t, d.FS.Fsync(bg, idle.Handle))
 }

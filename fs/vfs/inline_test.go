@@ -75,6 +75,7 @@ func TestATinyFileGrowsElsewhere(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "head")
 	must(t, d.FS.Flush(bg, h))
+
 	want := append([]byte("head"), make([]byte, 508)...)
 	want = append(want, bytes.Repeat([]byte("z"), 200<<10)...)
 	put(t, d.FS, h, 512, string(want[512:]))
@@ -82,6 +83,7 @@ func TestATinyFileGrowsElsewhere(t *testing.T) {
 	if m := mapOf(t, d, ino); len(m) != 2 || m[0].Inline != "head" {
 		t.Fatalf("the map is %v", m)
 	}
+
 	for _, at := range []int64{0, 512} {
 		to, c := create(t, d.FS, "copy"+string(rune('0'+at/512)))
 		for done := int64(0); done < int64(len(want)); {

@@ -38,6 +38,7 @@ func listing(t *testing.T, n int) (most int64) {
 		_, err = d.Meta.Apply(bg, meta.Link{Ino: f.Inode.Ino, Dir: meta.Root, Name: fmt.Sprint(i)})
 		must(t, err)
 	}
+
 	before := alive()
 	dir, err := d.FS.Opendir(bg, meta.Root)
 	must(t, err)
@@ -56,6 +57,7 @@ func listing(t *testing.T, n int) (most int64) {
 		}
 		runtime.KeepAlive(list)
 	}
+
 	if seen != n {
 		t.Fatalf("%d names of %d", seen, n)
 	}

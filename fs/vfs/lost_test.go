@@ -38,6 +38,7 @@ func TestWrittenWhileAnAppendFails(t *testing.T) {
 			ino, h := create(t, d.FS, "f")
 			put(t, d.FS, h, 0, "head")
 			must(t, d.FS.Flush(bg, h))
+
 			a, err := d.FS.Open(bg, ino, appending)
 			must(t, err)
 			put(t, d.FS, a.Handle, 0, "tail")
@@ -45,9 +46,11 @@ func TestWrittenWhileAnAppendFails(t *testing.T) {
 				put(t, d.FS, h, 0, "HEAD")
 				return fault.NoSpace
 			}
+
 			if err := d.FS.Flush(bg, a.Handle); !errors.Is(err, fault.NoSpace) {
 				t.Fatalf("close: %v", err)
 			}
+
 			d.Blocks.OnWrite = nil
 			must(t, again(d.FS, ino, a.Handle))
 			if got := content(t, d.FS, ino); got != "HEADtail" {
@@ -79,6 +82,7 @@ func TestAppendWhileTheFileIsRecalled(t *testing.T) {
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, "one ")
+
 	var once sync.Once
 	var wrote <-chan error
 	d.Blocks.OnWrite = func([]byte) error {
@@ -94,12 +98,14 @@ func TestAppendWhileTheFileIsRecalled(t *testing.T) {
 		})
 		return nil
 	}
+
 	b, err := other.Open(bg, e.Inode.Ino, appending)
 	must(t, err)
 	put(t, other, b.Handle, 0, "other ")
 	must(t, other.Flush(bg, b.Handle))
 	must(t, <-wrote)
 	must(t, d.FS.Flush(bg, o.Handle))
+
 	got := content(t, other, e.Inode.Ino)
 	for _, s := range []string{"one ", "two ", "other "} {
 		if !strings.Contains(got, s) {
@@ -129,12 +135,14 @@ func TestRoomTakenByAnother(t *testing.T) {
 	s := &refilled{slow: newSlow(d.Meta)}
 	opts.Proposer = s
 	fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts)
+
 	part := strings.Repeat("x", 7<<10)
 	var hs []vfs.Handle
 	for _, name := range []string{"a", "b", "c", "d"} {
 		_, h := create(t, fs, name)
 		hs = append(hs, h)
 	}
+
 	put(t, fs, hs[0], 0, part)
 	put(t, fs, hs[1], 0, part)
 	s.done = func() { put(t, fs, hs[2], 0, part) }
@@ -151,14 +159,17 @@ func TestRoomBesideAFileThatFails(t *testing.T) {
 		}
 		return nil
 	}
+
 	part := func(name string, size int) error {
 		_, h := create(t, d.FS, name)
 		_, err := d.FS.Write(bg, h, 0, []byte(strings.Repeat(name, size)), false)
 		return err
 	}
+
 	must(t, part("a", 7<<10))
 	must(t, part("b", 6<<10))
 	must(t, part("c", 7<<10))
+
 	bad = "ac"
 	if err := part("d", 7<<10); !errors.Is(err, fault.Damaged) {
 		t.Errorf("where nothing can be flushed: %v", err)
@@ -174,6 +185,7 @@ func TestModeSetAfterAWrite(t *testing.T) {
 	ino, h := create(t, d.FS, "tool")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
+
 	chmod := func() {
 		t.Helper()
 		a, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o4755, Time: 1})
@@ -182,6 +194,7 @@ func TestModeSetAfterAWrite(t *testing.T) {
 			t.Errorf("chmod answers %o", a.Inode.Mode)
 		}
 	}
+
 	chmod()
 	_, err := d.FS.Write(bg, h, 0, []byte("new"), true)
 	must(t, err)
@@ -238,9 +251,11 @@ func TestRefusedSizeChangesNothing(t *testing.T) {
 		_, err := fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: size, Time: 1})
 		return err
 	}
+
 	put(t, fs, h, 0, "committed, and cut")
 	must(t, fs.Flush(bg, h))
 	must(t, resize(9))
+
 	for _, size := range []int64{2, 100} {
 		s.refuse = fault.NoSpace
 		if err := resize(size); !errors.Is(err, fault.NoSpace) {
@@ -252,6 +267,7 @@ func TestRefusedSizeChangesNothing(t *testing.T) {
 		s.refuse = nil
 		must(t, resize(9))
 	}
+
 	put(t, fs, h, 9, " and written")
 	s.refuse = fault.NoSpace
 	if err := resize(2); !errors.Is(err, fault.NoSpace) {
@@ -324,6 +340,7 @@ func TestReadOfAnAppendThatFails(t *testing.T) {
 	must(t, d.FS.Flush(bg, h))
 	a, err := d.FS.Open(bg, ino, appending)
 	must(t, err)
+
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 	put(t, d.FS, a.Handle, 0, "two ")
 	for range 2 {
@@ -331,6 +348,7 @@ func TestReadOfAnAppendThatFails(t *testing.T) {
 			t.Fatalf("got %q", got)
 		}
 	}
+
 	d.Blocks.OnWrite = nil
 	if got := content(t, d.FS, ino); got != "one two " {
 		t.Fatalf("in the end %q", got)
@@ -503,6 +521,7 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 			if !own {
 				d.FS.FlushAll(bg)
 			}
+
 			put(t, d.FS, o.Handle, 0, "one ")
 			s.cut = true
 			for range 2 {
@@ -510,10 +529,12 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+
 			put(t, d.FS, o.Handle, 0, "two ")
 			overtaken(t, d, other, e.Inode.Ino)
 			s.cut = false
 			must(t, d.FS.Fsync(bg, o.Handle))
+
 			want := "other one two "
 			if happens {
 				want = "one other two "
@@ -534,14 +555,17 @@ func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 		running(t, d.FS)
+
 		ino, h := create(t, d.FS, "f")
 		put(t, d.FS, h, 0, "bytes")
 		if err := d.FS.Flush(bg, h); !errors.Is(err, fault.NoSpace) {
 			t.Fatal(err)
 		}
+
 		must(t, d.FS.Unlink(bg, meta.Root, "f"))
 		d.FS.Release(h)
 		time.Sleep(time.Minute)
+
 		if held := d.FS.OpenOrphans(); len(held) != 0 || d.FS.DirtyBytes() != 0 {
 			t.Errorf("held: %v, %d bytes", held, d.FS.DirtyBytes())
 		}
@@ -559,11 +583,13 @@ func TestAnUnheardAppendIsReadOnce(t *testing.T) {
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
 	d.FS.FlushAll(bg) // not delegated
+
 	put(t, d.FS, o.Handle, 0, "once ")
 	s.cut = true
 	if err := d.FS.Flush(bg, o.Handle); !errors.Is(err, fault.CutOff) {
 		t.Fatal(err)
 	}
+
 	a, err := d.FS.Getattr(bg, e.Inode.Ino)
 	must(t, err)
 	if got := content(t, d.FS, e.Inode.Ino); got != "once " || a.Inode.Size != 5 {
@@ -580,12 +606,14 @@ func TestBytesWithoutRoomDoNotReplaceNewerOnes(t *testing.T) {
 	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 	isKind(t, m.A.Flush(bg, h), fault.NoSpace)
 	m.A.Release(h)
+
 	o, err := m.B.Open(bg, ino, update) // recalls it
 	must(t, err)
 	m.Blocks.OnWrite = nil // there is room again
 	put(t, m.B, o.Handle, 0, "B's bytes")
 	must(t, m.B.Fsync(bg, o.Handle))
 	m.A.FlushAll(bg) // as Run does by itself
+
 	if got := content(t, m.B, ino); got != "B's bytes" {
 		t.Errorf("b has synced its bytes, and reads %q", got)
 	}
@@ -598,12 +626,14 @@ func TestAppendAndHeadWhenTheLeaseIsLost(t *testing.T) {
 	other := d.Join(vfs.Options{})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 	must(t, err)
+
 	put(t, d.FS, o.Handle, 0, "one ")
 	must(t, d.FS.Fsync(bg, o.Handle))
 	put(t, d.FS, o.Handle, 0, "two ")
 	w, err := d.FS.Open(bg, e.Inode.Ino, update)
 	must(t, err)
 	put(t, d.FS, w.Handle, 0, "ONE ")
+
 	overtaken(t, d, other, e.Inode.Ino)
 	must(t, d.FS.Flush(bg, o.Handle))
 	if got := content(t, other, e.Inode.Ino); got != "ONE other two " {

@@ -88,11 +88,13 @@ func TestFsyncRewritesLostBytes(t *testing.T) {
 	data := strings.Repeat("0123456789abcdef", 8<<10)
 	put(t, d.FS, h, 0, data)
 	put(t, d.FS, h, 256<<10, data) // apart from the first, and so large that they are two puts
+
 	d.Blocks.OnSync = func([]placement.ExtentLocation) {
 		d.Blocks.OnSync = nil
 		d.Blocks.Cut()
 	}
 	must(t, d.FS.Fsync(bg, h))
+
 	if d.Blocks.OnSync != nil {
 		t.Fatal("no sync was asked for")
 	}
@@ -109,6 +111,7 @@ func TestFsyncAfterARestart(t *testing.T) {
 	must(t, d.FS.Flush(bg, h))
 	d.Blocks.Restart()
 	must(t, d.FS.Fsync(bg, h))
+
 	_, reads := d.Blocks.Counts()
 	put(t, d.FS, h, 0, "more")
 	must(t, d.FS.Flush(bg, h))

@@ -67,6 +67,7 @@ func (s *streamed) read(m vfs.OpenMode, n, stride, end int) (requests int, pushe
 	must(s.t, err)
 	s.t.Cleanup(func() { s.fs.Release(o.Handle) })
 	pushed = map[int64][]byte{}
+
 	for off := 0; off < end; {
 		p := make([]byte, n)
 		for at := range pushed {
@@ -74,6 +75,7 @@ func (s *streamed) read(m vfs.OpenMode, n, stride, end int) (requests int, pushe
 				p = p[:d]
 			}
 		}
+
 		got, err := s.fs.Read(bg, o.Handle, int64(off), p)
 		must(s.t, err)
 		if !bytes.Equal(p[:got], s.data[off:min(off+len(p), len(s.data))]) {

@@ -25,6 +25,7 @@ func TestAnOpenForWritingEndsThePromiseOfNoWriters(t *testing.T) {
 			t.Fatalf("after %s, the promise stands: %v", after, promised)
 		}
 	}
+
 	promise()
 	ino, h := create(t, fs, "f")
 	expect(false, "a create")

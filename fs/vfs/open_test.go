@@ -34,6 +34,7 @@ func TestPagesOutlastAChangeOfAttributes(t *testing.T) {
 	d.FS.FlushAll(bg)
 	c := &changingAttrs{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(d.Meta, d.Blocks, c, vfs.Options{})
+
 	keeps := func(when string, want bool) vfs.Handle {
 		o, err := fs.Open(bg, ino, update)
 		must(t, err)
@@ -42,6 +43,7 @@ func TestPagesOutlastAChangeOfAttributes(t *testing.T) {
 		}
 		return o.Handle
 	}
+
 	keeps("without a lease", false)
 	c.others = time.Hour
 	_, err := fs.Write(bg, keeps("unchanged", true), 0, []byte("new"), false)
@@ -57,6 +59,7 @@ func TestFirstMappableOpenDropsThePagesOfASparseFile(t *testing.T) {
 	d.FS.FlushAll(bg)
 	c := &changingAttrs{SingleMount: coherencetest.SingleMount{Store: d.Meta}, others: time.Hour}
 	fs := d.Remount(d.Meta, d.Blocks, c, vfs.Options{})
+
 	open := func(m vfs.OpenMode, keeps bool) vfs.Handle {
 		t.Helper()
 		o, err := fs.Open(bg, ino, m)
@@ -65,6 +68,7 @@ func TestFirstMappableOpenDropsThePagesOfASparseFile(t *testing.T) {
 		}
 		return o.Handle
 	}
+
 	reader := open(vfs.OpenMode{Read: true}, true)
 	expectDataAt := func(want int64) {
 		t.Helper()
@@ -72,6 +76,7 @@ func TestFirstMappableOpenDropsThePagesOfASparseFile(t *testing.T) {
 			t.Errorf("data begins at %d, %v; want %d", at, err, want)
 		}
 	}
+
 	fs.PagesFilled(ino, 0, 1)
 	first, second := open(update, false), open(update, true)
 	expectDataAt(1 << 20)

@@ -13,6 +13,7 @@ func TestAGrowingFileHasNoHoles(t *testing.T) {
 	ino, h := create(t, d.FS, "download")
 	put(t, d.FS, h, 0, string(make([]byte, 1<<20)))
 	must(t, d.FS.Flush(bg, h))
+
 	looks := 0
 	d.Blocks.OnWrite = func([]byte) error {
 		v, err := d.Meta.At(0)
@@ -26,6 +27,7 @@ func TestAGrowingFileHasNoHoles(t *testing.T) {
 		looks++
 		return nil
 	}
+
 	put(t, d.FS, h, 1<<20, string(make([]byte, 15<<20)))
 	if looks != 4 {
 		t.Errorf("%d flushes of four windows", looks)

@@ -22,6 +22,7 @@ func TestAnAppendThatWasOvertakenLeavesNothingBehind(t *testing.T) {
 	other := d.Join(vfs.Options{})
 	ino, h := create(t, d.FS, "log")
 	must(t, d.FS.AnswerRecall(bg, ino))
+
 	line := strings.Repeat("a", blockstore.Size)
 	first := true
 	d.Blocks.OnWrite = func([]byte) error {
@@ -34,6 +35,7 @@ func TestAnAppendThatWasOvertakenLeavesNothingBehind(t *testing.T) {
 		put(t, other, o.Handle, 0, line)
 		return other.Flush(bg, o.Handle)
 	}
+
 	put(t, d.FS, h, vfs.AtEnd, line)
 	must(t, d.FS.Flush(bg, h))
 	if got := content(t, other, ino); got != line+line || d.Blocks.ExtentCount() != 2 {
@@ -45,6 +47,7 @@ func TestAnAppendThatWasOvertakenLeavesNothingBehind(t *testing.T) {
 func TestAFlushThatFindsNoRoomLeavesNothingBehind(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	_, h := create(t, d.FS, "f")
+
 	full := true
 	var writes atomic.Int64
 	d.Blocks.OnWrite = func([]byte) error {
@@ -53,6 +56,7 @@ func TestAFlushThatFindsNoRoomLeavesNothingBehind(t *testing.T) {
 		}
 		return nil
 	}
+
 	put(t, d.FS, h, 0, "here")
 	put(t, d.FS, h, 64<<20, strings.Repeat("and there", 10000))
 	for range 3 {
@@ -60,6 +64,7 @@ func TestAFlushThatFindsNoRoomLeavesNothingBehind(t *testing.T) {
 			t.Fatalf("%d extents are left, %v", d.Blocks.ExtentCount(), err)
 		}
 	}
+
 	full = false
 	must(t, d.FS.Flush(bg, h))
 	if d.Blocks.ExtentCount() != 2 {

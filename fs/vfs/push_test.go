@@ -98,16 +98,19 @@ func testGiven(t *testing.T, page int) {
 		o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 		defer fs.Release(o.Handle)
+
 		readPagesOf(t, fs, o.Handle, page, 0, 3)
 		synctest.Wait()
 		if len(k.taken()) > 0 {
 			t.Fatal("given after three reads")
 		}
+
 		readPagesOf(t, fs, o.Handle, page, 3, 1)
 		synctest.Wait()
 		if got := k.taken(); len(got) != 1 || !bytes.Equal(got[1<<20], data[1<<20:2<<20]) {
 			t.Fatalf("%d pieces given after four reads, or other bytes", len(got))
 		}
+
 		for i := range 4 { // of the last one only whole pages
 			_, err := fs.Read(bg, o.Handle, int64(len(data)-70_000-i*9000), make([]byte, 512))
 			must(t, err)
@@ -182,10 +185,12 @@ func TestAPushOutlastsItsReader(t *testing.T) {
 		fs, k, ino, _ := scatter(t, 4096)
 		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
+
 		k.hold = make(chan struct{})
 		readPages(t, fs, r.Handle, 0, 4)
 		synctest.Wait()
 		fs.Release(r.Handle)
+
 		opened := begin(func() error {
 			w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
 			fs.Release(w.Handle)
@@ -198,6 +203,7 @@ func TestAPushOutlastsItsReader(t *testing.T) {
 			opened = begin(func() error { return nil })
 		default:
 		}
+
 		close(k.hold)
 		must(t, <-opened)
 	})
@@ -212,8 +218,10 @@ func TestNobodyWaitsForAPushThatIsStillReading(t *testing.T) {
 		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 		defer fs.Release(r.Handle)
+
 		readPages(t, fs, r.Handle, 0, 4)
 		synctest.Wait()
+
 		begun := time.Now()
 		w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
 		must(t, err)
@@ -242,10 +250,12 @@ func TestTruncationWaitsForAPushedSize(t *testing.T) {
 			_, err := fs.Open(bg, ino, vfs.OpenMode{Write: true, Trunc: true})
 			truncated <- err
 		}()
+
 		time.Sleep(time.Second)
 		if a, _ := fs.Getattr(bg, ino); a.Inode.Size == 0 {
 			t.Error("the truncation has overtaken the push")
 		}
+
 		close(k.hold)
 		must(t, <-truncated)
 		if p, ok := k.taken()[int64(len(data))+1]; !ok || len(p) > 0 {

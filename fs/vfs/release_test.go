@@ -128,10 +128,12 @@ func two(t *testing.T, opts vfs.Options) (fs, other *vfs.FS, s *slow, c *pinned)
 func TestOnlyCloseWaitsForTheRelease(t *testing.T) {
 	fs, _, s, _ := two(t, vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10, Idle: time.Millisecond})
 	_, h := create(t, fs, "f")
+
 	s.shut()
 	big := make([]byte, 64<<10)
 	put(t, fs, h, 0, string(big)) // flushes several times
 	put(t, fs, h, 0, "kept")
+
 	closed := begin(func() error { return fs.Flush(bg, h) })
 	<-s.waits
 	put(t, fs, h, 4, string(big))
@@ -139,6 +141,7 @@ func TestOnlyCloseWaitsForTheRelease(t *testing.T) {
 	for fs.DirtyBytes() > 0 {
 		runtime.Gosched()
 	}
+
 	select {
 	case err := <-closed:
 		t.Fatalf("closed before the release: %v", err)
@@ -155,6 +158,7 @@ func TestAppendsWaitForNoRelease(t *testing.T) {
 	ino, h := create(t, fs, "log")
 	put(t, fs, h, 0, "0 ")
 	must(t, fs.Flush(bg, h)) // and the delegation is given up
+
 	log, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Write: true, Append: true})
 	must(t, err)
 	if o, err := fs.Open(bg, ino, update); !log.Direct || o.Direct || err != nil {
@@ -162,11 +166,13 @@ func TestAppendsWaitForNoRelease(t *testing.T) {
 	}
 	o, err := other.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 	must(t, err)
+
 	s.shut()
 	put(t, fs, log.Handle, 0, "1 ")
 	if got := read(t, fs, log.Handle); got != "0 1 " {
 		t.Errorf("read %q", got)
 	}
+
 	put(t, other, o.Handle, 0, "2 ")
 	must(t, other.Flush(bg, o.Handle))
 	put(t, fs, log.Handle, 0, string(make([]byte, 1<<20))) // more than waits in one tail
@@ -174,6 +180,7 @@ func TestAppendsWaitForNoRelease(t *testing.T) {
 	if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 8+1<<20 {
 		t.Errorf("%+v, %v", a.Inode, err)
 	}
+
 	closed := begin(func() error { return fs.Flush(bg, log.Handle) })
 	<-s.waits
 	if got := read(t, fs, log.Handle); len(got) != 100 || got[:6] != "0 1 2 " {
@@ -193,9 +200,11 @@ func TestACommitDoesNotHideLaterOnes(t *testing.T) {
 	fs, other, s, _ := two(t, vfs.Options{})
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "aaaa")
+
 	s.shut()
 	closed := begin(func() error { return fs.Flush(bg, h) })
 	<-s.waits
+
 	o, err := other.Open(bg, ino, update)
 	must(t, err)
 	put(t, other, o.Handle, 0, "b")
@@ -203,11 +212,13 @@ func TestACommitDoesNotHideLaterOnes(t *testing.T) {
 	if got := read(t, fs, h); got != "baaa" {
 		t.Errorf("read %q", got)
 	}
+
 	_, err = other.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize | meta.SetMode, Size: 2, Mode: 0o600, Time: 1})
 	must(t, err)
 	if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 2 || a.Inode.Mode != 0o600 {
 		t.Errorf("%+v, %v", a.Inode, err)
 	}
+
 	s.open()
 	must(t, <-closed)
 }
@@ -219,10 +230,12 @@ func TestAReaderWaitsToKnowWhatIsCommitted(t *testing.T) {
 	ino, h := create(t, fs, "f")
 	o, err := other.Open(bg, ino, update)
 	must(t, err)
+
 	put(t, fs, h, 0, "aaaa")
 	c.reads = make(chan struct{}, 10)
 	var got string
 	var reader <-chan error
+
 	s.applied = func(op meta.Op) {
 		if _, ok := op.(meta.Commit); !ok || reader != nil {
 			return
@@ -232,6 +245,7 @@ func TestAReaderWaitsToKnowWhatIsCommitted(t *testing.T) {
 		reader = begin(func() error { got = read(t, fs, h); return nil })
 		<-c.reads
 	}
+
 	must(t, fs.Flush(bg, h))
 	must(t, <-reader)
 	if got != "baaa" {
@@ -246,21 +260,25 @@ func TestACommitLiesOverOlderViews(t *testing.T) {
 	ino, h := create(t, fs, "f")
 	put(t, fs, h, 0, "aaaa")
 	must(t, fs.Flush(bg, h))
+
 	c.pin(t)
 	o, err := other.Open(bg, ino, update)
 	must(t, err)
 	put(t, other, o.Handle, 0, "bb")
 	must(t, other.Flush(bg, o.Handle))
 	put(t, fs, h, 3, "cc")
+
 	s.shut()
 	closed := begin(func() error { return fs.Flush(bg, h) })
 	<-s.waits
+
 	if got := read(t, fs, h); got != "aaacc" {
 		t.Errorf("the old view with our own bytes: %q", got)
 	}
 	if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 5 {
 		t.Errorf("%+v, %v", a.Inode, err)
 	}
+
 	s.open()
 	must(t, <-closed)
 	c.at = 0
@@ -276,6 +294,7 @@ func TestSeekFindsUnreleasedBytes(t *testing.T) {
 	put(t, fs, h, 0, "aaaa")
 	must(t, fs.Flush(bg, h))
 	c.pin(t)
+
 	put(t, fs, h, 1<<20, "far")
 	s.shut()
 	var at int64
@@ -285,6 +304,7 @@ func TestSeekFindsUnreleasedBytes(t *testing.T) {
 		t.Fatalf("not waited for the release: %d, %v", at, err)
 	case <-s.waits:
 	}
+
 	c.at = 0
 	s.open()
 	if err := <-found; err != nil || at != 1<<20 {
@@ -325,13 +345,16 @@ func TestAWriteDoesNotWaitForTheReleaseOfATruncation(t *testing.T) {
 		s := &slowly{Local: d.Meta, free: make(chan struct{})}
 		fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
 			vfs.Options{Proposer: s, DirtyBytes: 1 << 20, FileBytes: 1 << 20})
+
 		ino, y := create(t, fs, "y")
 		put(t, fs, y, 0, strings.Repeat("y", 1000))
 		must(t, fs.Fsync(bg, y))
 		put(t, fs, y, 0, strings.Repeat("y", 900<<10))
 		_, x := create(t, fs, "x")
+
 		go fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: 10})
 		synctest.Wait()
+
 		done := make(chan struct{})
 		go func() { put(t, fs, x, 0, strings.Repeat("x", 200<<10)); close(done) }()
 		select {

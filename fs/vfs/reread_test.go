@@ -18,9 +18,11 @@ func TestOverwrittenBytesAreNotFetched(t *testing.T) {
 			fetched.Add(s.Bytes())
 			return nil
 		}
+
 		o, err := a.FS.Open(bg, files[0], update)
 		must(t, err)
 		want := []byte(a.texts[files[0]])
+
 		for _, c := range []struct{ off, end, fetched int64 }{
 			{30000, 31000, size}, {40000, size, 79 * 512}, {0, 1100, 77 * 512}, {31000, 40000, 57 * 512},
 			{1100, 30000, 0},

@@ -56,10 +56,12 @@ func TestASaveLastsUntilItIsClosedAndCommitted(t *testing.T) {
 		put(t, d.FS, h, 0, essay)
 		must(t, d.FS.Flush(bg, h)) // a shell closes a duplicate
 		d.saveIs(t, ino, meta.SaveRuns)
+
 		d.takes.Store(0)
 		put(t, d.FS, h, 0, essay)
 		d.FS.Release(h)
 		d.saveIs(t, ino, meta.SaveRuns)
+
 		d.leave(plenty)
 		time.Sleep(time.Minute)
 		d.saveIs(t, ino, meta.SaveClosed)
@@ -186,11 +188,13 @@ func TestARefusedWriteHoldsTheOldTextAtOnce(t *testing.T) {
 func TestASaveBorrowsForTheHeldTextAfterShorterSaves(t *testing.T) {
 	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
 		ino := d.document(t, dir)
+
 		d.leave(0)
 		h := d.empty(t, ino)
 		_, err := d.FS.Write(bg, h, 0, []byte(essay), false)
 		isKind(t, err, fault.NoSpace)
 		d.close(t, h)
+
 		d.allowance.Store(plenty)
 		save := func(text string) {
 			h := d.empty(t, ino)

@@ -20,6 +20,7 @@ func TestAFileThatIsNearlyAllHole(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	put(t, d.FS, h, 0, "head")
 	put(t, d.FS, h, meta.SizeMax-8, "end")
+
 	must(t, d.FS.Flush(bg, h))
 	must(t, d.FS.Fsync(bg, h))
 	for _, c := range []struct {
@@ -34,6 +35,7 @@ func TestAFileThatIsNearlyAllHole(t *testing.T) {
 			t.Errorf("from %d, a hole: %v: %d, %v, want %d", c.off, c.hole, at, err, c.want)
 		}
 	}
+
 	err := d.FS.Fallocate(context.Background(), h, vfs.Allocate, 0, 1<<55, true, false)
 	if !errors.Is(err, fault.NoSpace) {
 		t.Errorf("room for 32 PiB: %v", err)

@@ -79,12 +79,14 @@ func TestNoExtentIsCommittedTwice(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			s := &interrupted{Store: d.Meta, t: t, drive: d, next: c.next}
 			s.fs = d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
+
 			ino, h := create(t, s.fs, "f")
 			for _, op := range []meta.Op{meta.EndDelegation{Session: d.Meta.Session()}, // others may use the file
 				meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: uint32(c.unit)}}} {
 				_, err := d.Meta.Apply(bg, op)
 				must(t, err)
 			}
+
 			want := make([]byte, blocks*c.step*blockstore.Size)
 			for i := range blocks {
 				off := i * c.step * blockstore.Size
@@ -92,6 +94,7 @@ func TestNoExtentIsCommittedTwice(t *testing.T) {
 				copy(want[off:], bytes.Repeat([]byte{byte('a' + i%26)}, blockstore.Size))
 			}
 			want = want[:len(want)-(c.step-1)*blockstore.Size]
+
 			must(t, s.fs.Flush(bg, h))
 			if s.commits < 3 {
 				t.Fatalf("%d commits: there was no series", s.commits)

@@ -152,10 +152,12 @@ func TestAFileThatIsGoneBeforeItsMakerWakes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	a, err := d.FS.Getattr(bg, ino)
 	if err != nil || a.Inode.Type != meta.File || a.Inode.Nlink != 0 || a.Until != 0 {
 		t.Fatalf("%+v, %v", a, err)
 	}
+
 	isKind(t, d.FS.Flush(bg, h), fault.Ended)
 	d.FS.Release(h)
 	if _, err := d.FS.Getattr(bg, ino); !errors.Is(err, fault.Stale) {
@@ -225,12 +227,14 @@ func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 	s := &turning{Store: d.Meta, ended: d.Meta.Session(), next: 4711}
 	b := &signed{BlockPool: d.Blocks, by: map[blockstore.ID]uint64{}}
 	s.fs = d.BareOn(s, b, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: s.ended, Proposer: s})
+
 	ino, h := create(t, s.fs, "f")
 	put(t, s.fs, h, 0, "bytes")
 	must(t, s.fs.Fsync(bg, h))
 	if len(s.asked) != 2 || s.asked[1] != s.next {
 		t.Fatalf("committed in sessions %v", s.asked)
 	}
+
 	v, err := d.Meta.At(0)
 	must(t, err)
 	defer v.Close()
@@ -252,11 +256,13 @@ func TestTruncationWhenTheSessionEnds(t *testing.T) {
 		s.fs = d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
 		running(t, s.fs)
 		synctest.Wait() // Run has begun
+
 		e, o, err := s.fs.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
 		must(t, err)
 		put(t, s.fs, o.Handle, 0, "old 1 ")
 		must(t, s.fs.Fsync(bg, o.Handle))
 		put(t, s.fs, o.Handle, 0, "old 2 ")
+
 		s.ended = d.Meta.Session()
 		_, err = s.fs.Fsetattr(bg, o.Handle, meta.SetAttr{Mask: meta.SetSize})
 		must(t, err)

@@ -111,11 +111,13 @@ func TestSiblingsAreFetchedOnceInEachOrder(t *testing.T) {
 				return strings.Compare(key(a.texts[x]), key(a.texts[y]))
 			})
 		}
+
 		var tree []meta.Ino
 		for range 20 {
 			_, inos := a.folder(10, 1000)
 			tree = append(tree, inos...)
 		}
+
 		for i, inos := range [][]meta.Ino{created, sorted(strings.Clone), sorted(strings.ToLower), tree} {
 			time.Sleep(time.Minute)
 			if trips, fetches := a.read(inos...); trips > 0.15 || fetches != len(inos) {
@@ -130,16 +132,19 @@ func TestSiblingsInASnapshot(t *testing.T) {
 		dir, inos := a.folder(100, 1000)
 		_, err := a.Meta.Apply(bg, meta.TakeSnapshot{Dir: dir, Name: "backup", Path: "/"})
 		must(t, err)
+
 		find := func(dir meta.Ino, name string) meta.Ino {
 			e, err := a.reader.Lookup(bg, dir, name, nil)
 			must(t, err)
 			return e.Inode.Ino
 		}
+
 		dir = find(find(dir, meta.SnapshotsName), "backup")
 		for i, live := range inos {
 			inos[i] = find(dir, a.texts[live][:len("f0000")])
 			a.texts[inos[i]] = a.texts[live]
 		}
+
 		if trips, _ := a.read(inos...); trips > 0.15 {
 			t.Errorf("%.2f round trips for each file", trips)
 		}
@@ -197,16 +202,19 @@ func TestSiblingsAreNeverStale(t *testing.T) {
 		if _, fetches := a.read(inos[:2]...); fetches != len(inos) {
 			t.Fatalf("%d fetches", fetches)
 		}
+
 		o, err := a.FS.Open(bg, inos[2], update)
 		must(t, err)
 		put(t, a.FS, o.Handle, 1000, "new")
 		must(t, a.FS.Flush(bg, o.Handle))
 		a.texts[inos[2]] = a.texts[inos[2]][:1000] + "new" + a.texts[inos[2]][1003:]
+
 		for _, size := range []int64{700, 4000} {
 			_, err = a.FS.Setattr(bg, inos[3], meta.SetAttr{Mask: meta.SetSize, Size: size})
 			must(t, err)
 		}
 		a.texts[inos[3]] = a.texts[inos[3]][:700] + string(make([]byte, 3300))
+
 		a.read(inos[2:]...)
 	})
 }
@@ -238,6 +246,7 @@ func TestOnlyLargeFilesOnFarPeersAreDistant(t *testing.T) {
 				t.Errorf("%+v, %v", o, err)
 			}
 		}
+
 		_, photo := a.folder(1, 1<<20)
 		_, film := a.folder(1, 16<<20)
 		expect(photo[0], false)

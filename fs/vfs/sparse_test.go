@@ -53,6 +53,7 @@ func TestCopyMovesNothing(t *testing.T) {
 	_, err = src.WriteAt(fstest.Bytes(1, size), 0)
 	must(t, err)
 	must(t, src.Sync())
+
 	writes, reads := d.Blocks.Counts()
 	dst, err := tree.Open("dst", fstest.Fresh)
 	must(t, err)
@@ -60,6 +61,7 @@ func TestCopyMovesNothing(t *testing.T) {
 		t.Fatal(n, err)
 	}
 	must(t, dst.Close())
+
 	if w, r := d.Blocks.Counts(); w != writes || r != reads {
 		t.Errorf("%d writes and %d reads", w-writes, r-reads)
 	}
@@ -80,6 +82,7 @@ func TestRangesWaitForTheRelease(t *testing.T) {
 	ino, to := create(t, fs, "to")
 	put(t, fs, to, 0, "x")
 	must(t, fs.Flush(bg, to))
+
 	for name, do := range map[string]func() error{
 		"punch":    func() error { return fs.Fallocate(bg, to, vfs.Punch, 0, 4096, true, false) },
 		"zero":     func() error { return fs.Fallocate(bg, to, vfs.Zero, 0, 8192, false, false) },
@@ -105,6 +108,7 @@ func TestRangesWaitForTheRelease(t *testing.T) {
 			<-s.waits
 		}
 	}
+
 	a, err := other.Getattr(bg, ino)
 	if err != nil || a.Inode.Size != 3*size {
 		t.Fatalf("%+v, %v", a.Inode, err)

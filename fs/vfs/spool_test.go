@@ -128,6 +128,7 @@ func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
 	must(t, err)
 	ino, h := create(t, m.A, "log")
 	must(t, m.A.AnswerRecall(bg, ino))
+
 	start := func(l *ledger.Ledger, dies func() bool) *vfs.FS {
 		store := &mortal{m.MetaB, dies}
 		fs := fstest.NewFS(m.MetaB.Machine(), store, m.Blocks, coherencetest.SingleMount{Store: m.MetaB},
@@ -135,6 +136,7 @@ func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
 		must(t, fs.Resume(bg))
 		return fs
 	}
+
 	first := start(ledger.New(memory, ledger.MountTerms{}), func() bool { return true })
 	o, err := first.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 	must(t, err)
@@ -165,6 +167,7 @@ func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 	ino, h := create(t, m.A, "f")
 	put(t, m.A, h, 0, strings.Repeat("o", size))
 	must(t, m.A.AnswerRecall(bg, ino))
+
 	start := func(l *ledger.Ledger, atCommit func()) *vfs.FS {
 		store := &mortal{m.MetaB, func() bool { atCommit(); return false }}
 		fs := fstest.NewFS(m.MetaB.Machine(), store, m.Blocks, coherencetest.SingleMount{Store: m.MetaB},
@@ -172,6 +175,7 @@ func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 		must(t, fs.Resume(bg))
 		return fs
 	}
+
 	first := start(ledger.New(memory, ledger.MountTerms{}), func() {})
 	o, err := first.Open(bg, ino, vfs.OpenMode{Write: true})
 	must(t, err)

@@ -23,6 +23,7 @@ func TestRescueComparesBytes(t *testing.T) {
 		ino, h := create(t, d.FS, "f")
 		put(t, d.FS, h, 0, has)
 		must(t, d.FS.Flush(bg, h))
+
 		rescue := func(texts ...string) meta.Ino {
 			var changes []writeback.JournaledWriteOrOp
 			for _, text := range texts {
@@ -35,6 +36,7 @@ func TestRescueComparesBytes(t *testing.T) {
 			}
 			return copy
 		}
+
 		other, copy := rescue("any text"), rescue("replaced", want)
 		if (copy != 0) != needsCopy || copy == other || (needsCopy && content(t, d.FS, copy) != want) {
 			t.Errorf("beside %q, the copy is inode %d", has, copy)
@@ -53,9 +55,11 @@ func TestRescueWaitsForAnAbsentDisk(t *testing.T) {
 	stored, err := d.Blocks.Write(bg, []byte(text), blockstore.ExtentOwner{}, placement.Layout{}, true)
 	must(t, err)
 	changes := []writeback.JournaledWriteOrOp{{Op: meta.Commit{Ino: gone, End: blockstore.Size, Extents: stored}}}
+
 	d.Blocks.OnRead = func(blockstore.Span) error { return fault.Damaged }
 	_, _, err = d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	isKind(t, err, fault.Unreachable)
+
 	d.Blocks.OnRead = nil
 	copy, partial, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	must(t, err)

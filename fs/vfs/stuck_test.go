@@ -39,6 +39,7 @@ func runTight(t *testing.T, test func(*testing.T, *tight)) {
 				return placement.DriveSpace{Writable: d.reports.Load()}
 			},
 			Dropped: func(_ meta.Ino, name, _ string) { d.dropped <- name }})
+
 		d.Blocks.Lends = func() bool { return d.allowance.Load() > 0 }
 		d.Blocks.OnWrite = func(p []byte) error {
 			if int64(len(p)) > d.takes.Load() {
@@ -46,6 +47,7 @@ func runTight(t *testing.T, test func(*testing.T, *tight)) {
 			}
 			return nil
 		}
+
 		_, err := d.Meta.Apply(bg, meta.SetTrashRetention{Dir: meta.Root, Keep: meta.TrashRetention(1000)})
 		must(t, err)
 		running(t, d.FS)
@@ -81,6 +83,7 @@ func (d *tight) strand(t *testing.T, dir meta.Ino, name, text string) meta.Ino {
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, name, 0o644, appending, nil)
 	must(t, err)
 	put(t, d.FS, o.Handle, 0, text)
+
 	if err := d.FS.Flush(bg, o.Handle); dir == meta.Root {
 		isKind(t, err, fault.NoSpace)
 	} else {
@@ -115,10 +118,12 @@ func TestAFullDriveRefusesWrites(t *testing.T) {
 			_, err := d.FS.Write(bg, h, off, []byte(essay), false)
 			isKind(t, err, fault.NoSpace)
 		}
+
 		must(t, d.FS.Flush(bg, h))
 		if got := content(t, d.FS, ino); got != "in the inode" {
 			t.Errorf("refused writes have left %d bytes", len(got))
 		}
+
 		d.leave(plenty)
 		put(t, d.FS, h, 0, essay)
 		must(t, d.FS.Flush(bg, h))
@@ -146,11 +151,13 @@ func TestStuckBytesWaitWithoutLimit(t *testing.T) {
 	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
 		ino := d.strand(t, dir, "f", essay)
 		other := d.Join(vfs.Options{})
+
 		o, err := d.FS.Open(bg, ino, appending)
 		must(t, err)
 		_, err = d.FS.Write(bg, o.Handle, 0, []byte("although the peer reports room"), false)
 		isKind(t, err, fault.NoSpace)
 		d.FS.Release(o.Handle)
+
 		_, err = other.Getattr(bg, ino) // recalls it
 		must(t, err)
 		time.Sleep(10 * time.Minute)
@@ -158,6 +165,7 @@ func TestStuckBytesWaitWithoutLimit(t *testing.T) {
 		time.Sleep(90 * time.Second)
 		d.leave(plenty)
 		time.Sleep(10 * time.Second)
+
 		if content(t, other, ino) != essay || d.FS.AnyStuck() || len(d.dropped) > 0 {
 			t.Error("the bytes have not arrived")
 		}
@@ -225,13 +233,16 @@ func TestDroppedBytesAreReportedByName(t *testing.T) {
 		d.strand(t, meta.Root, "removed elsewhere", essay)
 		must(t, d.Join(vfs.Options{}).Unlink(bg, meta.Root, "removed elsewhere"))
 		time.Sleep(time.Second)
+
 		_, h := create(t, d.FS, "mapped")
 		_, err := d.FS.WriteMapped(bg, h, meta.SizeMax, []byte("x"), false)
 		isKind(t, err, fault.TooBig)
+
 		_, h = create(t, d.FS, "locked")
 		must(t, d.FS.Locks().Lock(bg, h, excl(1), false, nil))
 		put(t, d.FS, h, 0, essay)
 		d.FS.Locks().RevokeAll()
+
 		for _, want := range []string{"removed elsewhere", "mapped", "locked"} {
 			if len(d.dropped) == 0 || <-d.dropped != want {
 				t.Fatalf("%q is not reported", want)
@@ -246,11 +257,13 @@ func TestConfirmedStuckBytesOutlastARemovalElsewhere(t *testing.T) {
 		e, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
 		must(t, err)
 		d.strand(t, e.Inode.Ino, "f", essay)
+
 		other := d.Join(vfs.Options{})
 		must(t, fstest.Paths(other).Remove("new/f"))
 		time.Sleep(time.Minute)
 		d.leave(plenty)
 		time.Sleep(10 * time.Second)
+
 		st, err := fstest.Paths(other).Stat("lost+found-0/f")
 		must(t, err)
 		if content(t, other, meta.Ino(st.Ino)) != essay || d.FS.AnyStuck() {
@@ -268,6 +281,7 @@ func TestFilesShareTheRoomThatIsLeft(t *testing.T) {
 			}
 			return nil
 		}
+
 		var accepted atomic.Int32
 		for i := range 8 {
 			_, h := create(t, d.FS, fmt.Sprint(i))
@@ -277,6 +291,7 @@ func TestFilesShareTheRoomThatIsLeft(t *testing.T) {
 				}
 			}()
 		}
+
 		time.Sleep(time.Minute)
 		if got := accepted.Load(); got != 3 {
 			t.Errorf("%d writes were accepted, want 3", got)

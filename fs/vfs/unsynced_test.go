@@ -20,12 +20,14 @@ func TestBytesAfterATruncationByPath(t *testing.T) {
 		must(t, d.FS.Flush(bg, h))
 		d.FS.Release(h) // without this line it passes
 		d.FS.FlushAll(bg)
+
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: size})
 		must(t, err)
 		o, err := d.FS.Open(bg, ino, update)
 		must(t, err)
 		put(t, d.FS, o.Handle, size, "new")
 		must(t, d.FS.Flush(bg, o.Handle))
+
 		d.Blocks.Cut()
 		if _, err := d.FS.Read(bg, o.Handle, 0, make([]byte, 2000)); err != nil {
 			t.Errorf("truncated to %d, after a power cut: %v", size, err)

@@ -69,11 +69,13 @@ func TestValidityIsNotStretchedByAWait(t *testing.T) {
 		}
 	}
 	fs := under(d, c)
+
 	e, err := fs.Lookup(bg, meta.Root, "f", nil)
 	must(t, err)
 	if left := fs.Remaining(e.EntryUntil); left != 500*time.Millisecond {
 		t.Fatalf("the name may be kept for %v", left)
 	}
+
 	c.now = 3 * time.Second
 	if left := fs.Remaining(e.EntryUntil); left != 0 {
 		t.Fatalf("after the lease the name may be kept for %v", left)
@@ -118,6 +120,7 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
 				c.lease += lost
 			}
 		}
+
 		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true}, nil)
 		must(t, err)
 		fs.Release(o.Handle)
@@ -154,17 +157,20 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
 			s := &committing{Local: d.Meta}
 			fs := d.Remount(s, d.Blocks, c, vfs.Options{Boot: func() time.Duration { return c.now }})
 			ino, h := create(t, fs, "f")
+
 			var e vfs.Entry
 			applied := make(chan struct{})
 			s.linking = func() { <-applied }
 			linked := begin(func() (err error) { e, err = fs.Link(bg, ino, meta.Root, "g", nil); return err })
 			synctest.Wait()
 			put(t, fs, h, 0, "bytes") // too late for the flush with which Link begins
+
 			s.during = func() {
 				close(applied)
 				synctest.Wait()
 				c.lease += lost
 			}
+
 			must(t, fs.Flush(bg, h))
 			must(t, <-linked)
 			if kept := fs.Remaining(e.EntryUntil) > 0; kept != (lost == 0) {
@@ -186,12 +192,14 @@ func TestLookupCountsBeforeItReads(t *testing.T) {
 		}
 	}
 	fs := under(d, c)
+
 	_, err := fs.Lookup(bg, meta.Root, "f", refs)
 	must(t, err)
 	_, err = fs.Link(bg, ino, meta.Root, "f", refs)
 	if !errors.Is(err, fault.Exist) || refs[ino] != 1 {
 		t.Fatalf("%v, %v", err, refs)
 	}
+
 	_, _, err = fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Write: true, Excl: true}, refs)
 	if !errors.Is(err, fault.Exist) || refs[ino] != 1 {
 		t.Fatalf("%v, %v", err, refs)
@@ -200,6 +208,7 @@ func TestLookupCountsBeforeItReads(t *testing.T) {
 	if err != nil || refs[ino] != 2 {
 		t.Fatalf("%v, %v", err, refs)
 	}
+
 	e, err := fs.Mkdir(bg, vfs.Caller{}, meta.Root, "d", 0o755, refs)
 	if err != nil || refs[e.Inode.Ino] != 1 {
 		t.Fatalf("%v, %v", err, refs)
@@ -228,6 +237,7 @@ func TestInodeWithAnotherNameIsNotCached(t *testing.T) {
 				must(t, err)
 			}
 		}
+
 		e, _, err := under(d, c).Create(bg, vfs.Caller{}, meta.Root, what, 0o644, vfs.OpenMode{Write: true}, refs)
 		must(t, err)
 		if kept := e.AttrUntil != 0; kept != (other == nil) {
@@ -297,15 +307,18 @@ func TestListingsCarryNoOldAttributes(t *testing.T) {
 	_, _ = create(t, d.FS, "gone")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
+
 	v, err := d.Meta.At(0)
 	must(t, err)
 	c := &leased{until: time.Minute, pin: v.Index()}
 	v.Close()
 	refs := counted{}
 	fs := under(d, c)
+
 	_, err = fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o600, Time: 1}) // came and went
 	must(t, err)
 	must(t, fs.Unlink(bg, meta.Root, "gone"))
+
 	root, err := fs.Opendir(bg, meta.Root)
 	must(t, err)
 	ls, err := fs.Readdir(bg, root, 0, 10, true, refs)
@@ -350,6 +363,7 @@ func TestListingsCarryNothingThatChangesMeanwhile(t *testing.T) {
 	c := &leased{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	p := &passing{leased: c, Store: d.Meta, ino: ino}
 	fs := d.Remount(p, d.Blocks, p, vfs.Options{Boot: func() time.Duration { return c.now }})
+
 	refs := counted{}
 	root, err := fs.Opendir(bg, meta.Root)
 	must(t, err)

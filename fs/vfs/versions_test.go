@@ -24,6 +24,7 @@ func TestATightLoopOfSavesIsNotFlushedEachTime(t *testing.T) {
 			flushes++
 			return nil
 		}
+
 		for _, want := range []int{12, 24} {
 			for range 100 {
 				f, err := tree.Open("new/f", fstest.Fresh)
@@ -56,6 +57,7 @@ func TestRoomThatTheTrashHoldsIsRoomForAVersion(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{Room: fullOfTrash{}, WithoutTrash: space})
 			_, err := d.Meta.Apply(bg, meta.SetTrashRetention{Dir: meta.Root, Keep: 3600})
 			must(t, err)
+
 			for range 2 {
 				f, err := fstest.Paths(d.FS).Open("photo", fstest.Fresh)
 				must(t, err)
@@ -63,6 +65,7 @@ func TestRoomThatTheTrashHoldsIsRoomForAVersion(t *testing.T) {
 				must(t, err)
 				must(t, f.Close())
 			}
+
 			v := meta.NewView(d.Meta.Machine().At(0))
 			defer v.Close()
 			if trash, err := v.Trash(); err != nil || trash.Entries != versions {

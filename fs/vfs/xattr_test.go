@@ -234,6 +234,7 @@ func TestACLsThatMayNotBeKept(t *testing.T) {
 		if err := d.FS.Flush(context.Background(), o.h); err != nil {
 			t.Fatal(err)
 		}
+
 		var inos []meta.Ino
 		fs := d.Remount(d.Meta, d.Blocks,
 			invalidationRecorder{keepAll{coherencetest.SingleMount{Store: d.Meta}, kept}, &inos},
@@ -241,6 +242,7 @@ func TestACLsThatMayNotBeKept(t *testing.T) {
 		for _, name := range []string{"user.a", meta.AccessACL, meta.DefaultACL} {
 			_, _ = fs.Getxattr(context.Background(), o.ino, name)
 		}
+
 		if want := map[bool]int{false: 2, true: 0}[kept]; len(inos) != want {
 			t.Errorf("may be kept %v: invalidated %v", kept, inos)
 		}

@@ -20,6 +20,7 @@ func TestAJournalBecomesEncrypted(t *testing.T) {
 	opts.Cipher.Enable()
 	add(t, j, 2, "a new name")
 	add(t, j, 3, "")
+
 	b, err := os.ReadFile(filepath.Join(dir, "journal.00000000"))
 	if err != nil || !bytes.Contains(b, []byte("an old name")) || bytes.Contains(b, []byte("a new name")) {
 		t.Errorf("on disk: %q, %v", b, err)
@@ -30,6 +31,7 @@ func TestAJournalBecomesEncrypted(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+
 	opts.Cipher = crypt.NewLocalCipher(crypt.Key{1})
 	_, left := mustOpen(t, dir, 8, opts)
 	if len(left) != 1 || len(left[0].Records) != 3 {
@@ -49,6 +51,7 @@ func TestPurge(t *testing.T) {
 	j, _ := mustOpen(t, dir, 7, opts)
 	old := add(t, j, 1, "an old name")
 	opts.Cipher.Enable()
+
 	purge := func(want bool) {
 		t.Helper()
 		left, err := j.Purge()
@@ -57,6 +60,7 @@ func TestPurge(t *testing.T) {
 			t.Errorf("left: %v, want %v; on disk: %q; %v, %v", left, want, b, err, rerr)
 		}
 	}
+
 	purge(true)
 	next := add(t, j, 2, "a new name")
 	j.Done(old)

@@ -29,10 +29,12 @@ func TestDamagedFileIsNeverDeleted(t *testing.T) {
 		if err := errors.Join(err, rerr, j.Close()); err != nil {
 			t.Fatal(err)
 		}
+
 		b = x.change(append(encodeHeader(1, sealedBoot), b[fileHeaderLen:]...))
 		if err := os.WriteFile(j.path(0), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
+
 		if j, _, err = Open(dir, 2, Options{}); err != nil {
 			t.Fatal(err)
 		}
@@ -40,6 +42,7 @@ func TestDamagedFileIsNeverDeleted(t *testing.T) {
 		if err := errors.Join(j.Forget(), j.Close()); err != nil {
 			t.Fatal(err)
 		}
+
 		var kept []byte
 		for _, aside := range disk.QuarantineDirs(dir) {
 			kept, _ = os.ReadFile(filepath.Join(aside, filepath.Base(j.path(0))))

@@ -38,9 +38,11 @@ func TestOpenReturnsRecordsThatCount(t *testing.T) {
 	if len(left) != 0 {
 		t.Fatalf("an empty directory left %v", left)
 	}
+
 	add(t, j, 1, "a")
 	add(t, j, 2, "")
 	add(t, j, 1, "ccc")
+
 	// The process dies here without closing the journal.
 	next, left := mustOpen(t, dir, 8, Options{Boot: on("this")})
 	if len(left) != 1 || left[0].Session != 7 || len(left[0].Records) != 3 {
@@ -51,6 +53,7 @@ func TestOpenReturnsRecordsThatCount(t *testing.T) {
 			t.Errorf("record %d is %v", i, r)
 		}
 	}
+
 	add(t, next, 1, "of the next session")
 	if err := next.Forget(); err != nil {
 		t.Fatal(err)
@@ -72,6 +75,7 @@ func TestClosedJournalSurvivesARestart(t *testing.T) {
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
+
 	j, _ = mustOpen(t, dir, 9, Options{Boot: on("next")})
 	add(t, j, 1, "died with the machine")
 	for _, boot := range []disk.MountID{"third", disk.UnknownMount} {
@@ -89,6 +93,7 @@ func TestFilesWithoutRecordsAreDeleted(t *testing.T) {
 	for range 40 { // five files
 		j.Done(add(t, j, 1, text))
 	}
+
 	if size := j.Size(); size > rotateSize+2<<20 {
 		t.Errorf("%d bytes without records that count", size)
 	}
@@ -109,10 +114,12 @@ func TestFilesAreDeletedInOrder(t *testing.T) {
 	for range 20 {
 		j.Done(add(t, j, 2, text))
 	}
+
 	_, left := mustOpen(t, dir, 8, Options{Boot: on("this")})
 	if len(left) != 1 || len(left[0].Records) != 21 {
 		t.Fatalf("%d records after one that counts", len(left[0].Records))
 	}
+
 	j.Done(stays)
 	if size := j.Size(); size > rotateSize+2<<20 {
 		t.Errorf("%d bytes without records that count", size)
@@ -129,6 +136,7 @@ func TestTornRecordEndsItsFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	whole := len(b) - recordHeaderLen - len("torn")
 	for n := range len(b) {
 		cutOff := bytes.Clone(b[:n])
@@ -181,6 +189,7 @@ func TestUnknownBootIgnoresUnclosedFiles(t *testing.T) {
 	if len(left) != 1 || len(left[0].Records) != 0 {
 		t.Errorf("after a kill: %v", left)
 	}
+
 	add(t, j, 1, "ended")
 	if err := j.Close(); err != nil {
 		t.Fatal(err)

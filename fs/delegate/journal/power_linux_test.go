@@ -38,6 +38,7 @@ func TestSealedJournalKeepsLaterRecords(t *testing.T) {
 		if err := j.Seal(); err != nil {
 			t.Fatal(err)
 		}
+
 		m.CutEverywhere(func() { add(t, j, 1, "later") }, func(dir string, done bool) {
 			if _, left := mustOpen(t, dir, 8, Options{}); done && (len(left) != 1 || len(left[0].Records) != want) {
 				t.Fatalf("%+v, want %d records", left, want)
@@ -65,6 +66,7 @@ func TestSyncedRecordsAreRescuedOnceAndNeverReplayed(t *testing.T) {
 			t.Fatalf("%+v is kept: %v, %v", kept, forgot, err)
 		}
 	})
+
 	m.CutEverywhere(func() { j.RescueOnce(6, 1, func() error { return nil }) }, func(dir string, done bool) {
 		next, _ := mustOpen(t, dir, 8, Options{})
 		again := false

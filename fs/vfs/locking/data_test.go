@@ -42,10 +42,12 @@ func TestBytesOfAFailedUnlockNeverArrive(t *testing.T) {
 			locked = h
 			must(t, m.A.Locks().Lock(bg, h, excl(1), false, nil))
 		}
+
 		put(t, m.A, h, 0, essay)
 		m.Blocks.OnWrite = noRoom
 		isKind(t, m.A.Locks().UnlockOnClose(bg, locked, 1), fault.NoSpace)
 		m.Blocks.OnWrite = nil
+
 		m.A.FlushAll(bg)
 		if content(t, m.B, ino) != "" {
 			t.Errorf("%s has changed after the unlock", name)
@@ -58,12 +60,14 @@ func TestOvertakenBytesGoIntoAConflictCopy(t *testing.T) {
 	m := newFenced(t, false)
 	ino, mine, theirs := m.OpenOnBoth(t, "f")
 	put(t, m.A, mine, 6, "mine")
+
 	m.ended = m.MetaA.Machine().Applied() + 1
 	m.A.Locks().SessionEnded(1)
 	put(t, m.B, theirs, 0, "theirs")
 	must(t, m.B.Flush(bg, theirs))
 	m.A.Locks().Reclaim(bg)
 	m.A.FlushAll(bg)
+
 	if got := content(t, m.B, ino); got != "theirs" {
 		t.Errorf("the file has %q", got)
 	}

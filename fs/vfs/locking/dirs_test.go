@@ -18,6 +18,7 @@ func TestLockedInFollowsLocksAndNames(t *testing.T) {
 			}
 		}
 	}
+
 	want("shared")
 	ino, _ := m.open(m.db, "LOCK")
 	l := bytesLock(1, 5, 6, true)
@@ -29,9 +30,11 @@ func TestLockedInFollowsLocksAndNames(t *testing.T) {
 	want("linked", m.sub, meta.Root)
 	must(t, m.B.Unlink(bg, m.sub, "LOCK"))
 	want("unlinked", meta.Root)
+
 	m.logged = map[meta.Ino][]lock.Lock{ino: {l}}
 	m.reload()
 	want("inherited", meta.Root)
+
 	must(t, m.A.Locks().Unlock(sleeper, m.lock, l))
 	want("unlocked")
 	must(t, m.A.Locks().Lock(sleeper, m.lock, l, false, nil))

@@ -29,8 +29,10 @@ func TestLocksLostWithTheSession(t *testing.T) {
 	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
 	put(t, m.A, a, 0, "mine")
 	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
+
 	*m.MetaB = *next
 	m.B.RenewSession(vfstest.SessionOfB + 1)
+
 	isKind(t, m.B.Flush(bg, b), fault.Ended)
 	_, err = m.B.Write(bg, b, 0, []byte("later"), false)
 	isKind(t, err, fault.Ended)
@@ -62,12 +64,15 @@ func TestLocksAreLostAtOnce(t *testing.T) {
 	ino, _, b := m.OpenOnBoth(t, "f")
 	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
 	put(t, m.B, b, 0, "late")
+
 	next, err := m.MetaA.Join(vfstest.SessionOfB+1, 1)
 	must(t, err)
 	m.B.Locks().RevokeAll()
+
 	_, err = m.B.Read(bg, b, 0, make([]byte, 10))
 	isKind(t, err, fault.Ended)
 	isKind(t, m.B.Flush(bg, b), fault.Ended)
+
 	*m.MetaB = *next
 	m.B.RenewSession(vfstest.SessionOfB + 1)
 	if s := content(t, m.B, ino); s != "" {
@@ -121,10 +126,12 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 		l.End = end
 		return l
 	}
+
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	running(t, m.B)
 	must(t, m.B.Locks().Lock(bg, b, part(shar(1), 10, 20), false, nil))
+
 	m.Refuse.Store(new(func() error { return fault.Timeout }))
 	isKind(t, m.B.Locks().Lock(bg, b, part(excl(1), 0, 30), false, nil), fault.Timeout)
 	m.Refuse.Store(nil)

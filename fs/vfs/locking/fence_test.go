@@ -111,6 +111,7 @@ func newFenced(t *testing.T, exclusive bool) *fenced {
 	m.sub = m.mkdir(m.db, "sub")
 	must(t, m.save(m.A, sleeper, m.db, "data", false))
 	_, m.lock = m.open(m.db, "LOCK")
+
 	must(t, m.A.Locks().Lock(sleeper, m.lock, bytesLock(1, 5, 6, exclusive), false, nil))
 	return m
 }
@@ -169,10 +170,12 @@ func TestFenceRefusesEveryChangeOfItsDirectory(t *testing.T) {
 	m := newFenced(t, true)
 	ino, h := m.open(m.db, "data")
 	must(t, m.save(m.A, sleeper, meta.Root, "outside", false))
+
 	m.A.Locks().RevokeAll()
 	m.reload()
 	f := m.A
 	c := vfs.Caller{}
+
 	for i, err := range []error{
 		m.save(f, sleeper, m.db, "new", false),
 		errorOf(f.Open(sleeper, ino, update)),
@@ -194,9 +197,11 @@ func TestFenceRefusesEveryChangeOfItsDirectory(t *testing.T) {
 			t.Errorf("call %d: %v", i, err)
 		}
 	}
+
 	must(t, m.save(f, sleeper, meta.Root, "outside", false))
 	must(t, m.save(f, bystander, m.db, "other", false))
 	must(t, m.save(f, bg, m.db, "other", false))
+
 	f.Release(m.lock)
 	must(t, f.Unlink(sleeper, m.db, "data"))
 	if l := ledger.Open(m.memory); l.Any(ledger.Fence) || l.Any(ledger.FenceNote) {
@@ -231,10 +236,12 @@ func TestFenceSparesExclusiveFiles(t *testing.T) {
 	must(t, m.save(m.A, sleeper, m.db, "draft", true))
 	must(t, m.save(m.A, bystander, m.db, "theirs", true))
 	m.reload()
+
 	isKind(t, m.A.Rename(sleeper, m.db, "draft", m.db, "theirs", 0), fault.Ended)
 	must(t, m.A.Rename(sleeper, m.db, "draft", m.db, "copy", 0))
 	must(t, m.save(m.A, sleeper, m.db, "copy", false))
 	must(t, m.A.Unlink(sleeper, m.db, "copy"))
+
 	e, _, err := m.A.Tmpfile(sleeper, vfs.Caller{}, m.db, 0o644, update, nil)
 	must(t, err)
 	must(t, errorOf(m.A.Link(sleeper, e.Inode.Ino, m.db, "upload", nil)))
@@ -250,6 +257,7 @@ func TestFenceProtectsOnlyChangesOfOthersFurtherDown(t *testing.T) {
 		rival("theirs")
 		m.A.Locks().RevokeAll()
 		rival("theirs")
+
 		for _, name := range []string{"first", "second"} {
 			isKind(t, m.save(m.A, sleeper, m.sub, "theirs", false), fault.Ended)
 			isKind(t, m.A.Unlink(sleeper, m.sub, "theirs"), fault.Ended)
@@ -257,6 +265,7 @@ func TestFenceProtectsOnlyChangesOfOthersFurtherDown(t *testing.T) {
 			must(t, m.save(m.A, sleeper, m.mkdir(m.sub, name), "new", false))
 			m.reload()
 		}
+
 		rival("old")
 		isKind(t, m.save(m.A, sleeper, m.sub, "old", false), fault.Ended)
 		rival("added")
@@ -275,11 +284,13 @@ func TestFenceStopsBufferedWrites(t *testing.T) {
 	for _, h := range []vfs.Handle{near, deep, removed} {
 		must(t, errorOf(m.A.Write(sleeper, h, vfs.AtEnd, []byte("late"), false)))
 	}
+
 	m.A.Locks().RevokeAll()
 	isKind(t, m.A.Fsync(sleeper, near), fault.Ended)
 	isKind(t, m.A.Fsync(sleeper, removed), fault.Ended)
 	must(t, m.A.Fsync(sleeper, deep))
 	must(t, errorOf(m.A.Write(sleeper, deep, vfs.AtEnd, []byte("more"), false)))
+
 	if got := content(t, m.B, ino); got != "saved" {
 		t.Errorf("the file has %q", got)
 	}

@@ -131,10 +131,12 @@ func TestGroupsReturnInSeveralAttempts(t *testing.T) {
 		for i := range 3 {
 			kept = append(kept, m.lockAs(m.child(), m.mkdir(m.db, fmt.Sprint(i)), "lock"))
 		}
+
 		m.overtake(m.db, "lock")
 		m.spared = answered
 		m.during = func() {}
 		named := slices.Concat(m.A.Locks().Reclaim(bg).Files, m.A.Locks().Reclaim(bg).Files)
+
 		if !slices.Equal(named, []meta.Ino{lost.ino}) || m.during != nil {
 			t.Errorf("after %d answers, the locks of %v are lost", answered, named)
 		}
@@ -151,14 +153,17 @@ func TestFenceCoversChildrenUntilTheyLock(t *testing.T) {
 	early := m.child()
 	buffered := m.openAs(early, m.db, "log")
 	must(t, m.write(buffered))
+
 	m.A.Locks().RevokeAll()
 	isKind(t, m.A.Fsync(early, buffered.h), fault.Ended)
+
 	late := m.child()
 	save := func(who callOf) error { return m.save(m.A, who, m.db, "data", false) }
 	isKind(t, save(late), fault.Ended)
 	if len(m.named) != 1 || m.named[0].ID != sleeper.thread {
 		t.Errorf("the event names %v", m.named)
 	}
+
 	for _, who := range []callOf{late, sleeper} {
 		m.A.Release(m.lockAs(who, m.db, "LOCK").h)
 	}
@@ -168,6 +173,7 @@ func TestFenceCoversChildrenUntilTheyLock(t *testing.T) {
 		isKind(t, save(sleeper), fault.Ended)
 		m.reload()
 	}
+
 	m.reused = late.thread
 	isKind(t, save(late), fault.Ended)
 	m.reused = sleeper.thread

@@ -30,12 +30,14 @@ func TestALockShowsWritesOfTheLastHolder(t *testing.T) {
 	isKind(t, m.B.Locks().Lock(bg, b, shar(1), false, nil), fault.Locked)
 	got := begin(func() error { return m.B.Locks().Lock(bg, b, shar(1), true, nil) })
 	m.AwaitQueue(t, ino, 1)
+
 	put(t, m.A, a, 0, "written under the lock")
 	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
 	must(t, <-got)
 	if s := read(t, m.B, b); s != "written under the lock" {
 		t.Fatalf("%q", s)
 	}
+
 	// The same by an exclusive lock that becomes a shared one.
 	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
 	put(t, m.B, b, 0, "WRITTEN")
@@ -106,10 +108,12 @@ func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
 	for put(t, m.A, other, 0, "x"); m.A.DirtyBytes() > 0; {
 		runtime.Gosched() // until Run runs
 	}
+
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
 	put(t, m.A, a, 0, "last words")
 	must(t, m.A.Locks().Lock(bg, other, excl(1), false, nil)) // it does not protect those bytes
+
 	placing, placed := make(chan struct{}), make(chan struct{})
 	place := sync.OnceFunc(func() { close(placed) })
 	t.Cleanup(place)
@@ -118,16 +122,19 @@ func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
 		<-placed
 		return nil
 	}
+
 	dying, die := context.WithCancel(bg)
 	closed := begin(func() error { return m.A.Locks().UnlockOnClose(dying, a, 1) })
 	<-placing
 	die()
 	isKind(t, <-closed, fault.Canceled)
+
 	must(t, m.A.Locks().UnlockOnClose(dying, other, 1))
 	for !emptyTable(m, t, quiet) {
 		runtime.Gosched() // until the queued unlocks were sent
 	}
 	isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Locked)
+
 	got := begin(func() error { return m.B.Locks().Lock(bg, b, excl(1), true, nil) })
 	m.AwaitQueue(t, ino, 1)
 	place()
@@ -157,6 +164,7 @@ func TestClosesEndLocks(t *testing.T) {
 	ino, a, _ := m.OpenOnBoth(t, "f")
 	other, err := m.A.Open(bg, ino, update)
 	must(t, err)
+
 	part := excl(2)
 	part.From = 10
 	part.End = 20
@@ -165,15 +173,18 @@ func TestClosesEndLocks(t *testing.T) {
 	must(t, m.A.Locks().Lock(bg, a, low, false, nil))
 	must(t, m.A.Locks().Lock(bg, a, part, false, nil))
 	must(t, m.A.Locks().Lock(bg, a, flock(3), false, nil))
+
 	must(t, m.A.Locks().UnlockOnClose(bg, other.Handle, 1))
 	if tab := m.LockTable(t, ino); len(tab.Held) != 2 ||
 		slices.ContainsFunc(tab.Held, func(l lock.Lock) bool { return l.Owner.ID == 1 }) {
 		t.Fatalf("%+v", tab)
 	}
+
 	m.A.Release(other.Handle)
 	if tab := m.LockTable(t, ino); len(tab.Held) != 2 {
 		t.Fatalf("%+v", tab)
 	}
+
 	m.A.Release(a)
 	if tab := m.LockTable(t, ino); !tab.Empty() {
 		t.Fatalf("%+v", tab)
@@ -190,15 +201,18 @@ func TestQuietOpens(t *testing.T) {
 		must(t, err)
 		return o
 	}
+
 	before, others := open(1001), open(4242)
 	must(t, m.A.Locks().Lock(bg, a, flock(9), false, nil))
 	if !before.NoFlush || !open(1).NoFlush {
 		t.Fatal("closes are told though nobody locked a range")
 	}
+
 	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
 	if open(1).NoFlush {
 		t.Fatal("quiet after a range was locked")
 	}
+
 	m.A.Release(others.Handle)
 	if tab := m.LockTable(t, ino); len(tab.Held) != 2 {
 		t.Fatalf("another process's close ended a lock: %+v", tab)
@@ -233,18 +247,21 @@ func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 		next, err := m.B.Open(bg, ino, update)
 		must(t, err)
 		must(t, m.B.Locks().Lock(bg, b, flock(1), false, nil))
+
 		end := make(chan struct{})
 		m.Hold = func(op meta.Op) {
 			if _, ok := op.(meta.Unlock); ok {
 				<-end
 			}
 		}
+
 		released := begin(func() error { m.B.Release(b); return nil })
 		synctest.Wait()
 		got := begin(func() error { return m.B.Locks().Lock(bg, next.Handle, flock(1), false, nil) })
 		synctest.Wait()
 		close(end)
 		must(t, errors.Join(<-released, <-got))
+
 		if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("%+v", tab)
 		}
@@ -258,10 +275,12 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 		m := vfstest.NewMountPair(t)
 		ino, _, b := m.OpenOnBoth(t, "f")
 		must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+
 		m.Refuse.Store(new(func() error { return fault.Timeout }))
 		must(t, m.B.Locks().Unlock(bg, b, excl(1)))
 		isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
 		m.Refuse.Store(nil)
+
 		must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
 		running(t, m.B)
 		time.Sleep(time.Minute) // all that is owed is paid by now
@@ -291,11 +310,13 @@ func TestWhoHoldsALock(t *testing.T) {
 	l.From = 100
 	l.End = 200
 	must(t, m.A.Locks().Lock(bg, a, l, false, nil))
+
 	ask := func(fs *vfs.FS, h vfs.Handle, q lock.Lock) (lock.Lock, bool) {
 		held, locked, err := fs.Locks().TestLock(bg, h, q)
 		must(t, err)
 		return held, locked
 	}
+
 	if held, locked := ask(m.B, b, excl(4)); !locked || held.From != 100 || held.End != 200 ||
 		held.Write || held.PID != 0 {
 		t.Fatalf("%+v, %v", held, locked)
@@ -315,6 +336,7 @@ func TestTheQueueIsFair(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	must(t, m.A.Locks().Lock(bg, a, excl(100), false, nil))
+
 	var order []uint64
 	var all []<-chan error
 	for i := range uint64(10) {
@@ -327,6 +349,7 @@ func TestTheQueueIsFair(t *testing.T) {
 		all = append(all, begin(func() error { return fs.Locks().Lock(bg, h, excl(i), true, nil) }))
 		m.AwaitQueue(t, ino, int(i)+1)
 	}
+
 	must(t, m.A.Locks().Unlock(bg, a, excl(100)))
 	for i := range uint64(10) {
 		must(t, <-all[i])
@@ -340,6 +363,7 @@ func TestTheQueueIsFair(t *testing.T) {
 		}
 		must(t, fs.Locks().Unlock(bg, h, excl(i)))
 	}
+
 	if !slices.IsSorted(order) {
 		t.Fatalf("order %v", order)
 	}

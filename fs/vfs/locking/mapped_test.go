@@ -40,11 +40,13 @@ func TestNoBytesOutliveTheirLock(t *testing.T) {
 				locked = first
 				must(t, m.A.Locks().Lock(bg, locked, excl(1), false, nil))
 			}
+
 			put(t, m.A, first, 0, strings.Repeat("1", 4096))
 			m.Blocks.OnWrite = func([]byte) error { return refusal }
 			if err := m.A.Locks().UnlockOnClose(bg, locked, 1); !errors.Is(err, refusal) {
 				t.Errorf("%s: the unlock gave %v, want %v", name, err, refusal)
 			}
+
 			m.Blocks.OnWrite = nil
 			put(t, m.B, next, 0, strings.Repeat("2", 4096))
 			must(t, m.B.Fsync(bg, next))
@@ -109,6 +111,7 @@ func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
 		m, _, _ := withMappedDatabase(t)
 		_, shared := create(t, m.A, "keys-lock")
 		_, data := create(t, m.A, "keys")
+
 		first := excl(1)
 		then := shar(1)
 		first.End = 1
@@ -117,6 +120,7 @@ func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
 		_, err := m.A.Fsetattr(bg, shared, meta.SetAttr{Mask: meta.SetSize, Size: size})
 		must(t, err)
 		must(t, m.A.Locks().Lock(bg, shared, then, false, nil))
+
 		m.A.Locks().RevokeAll()
 		if _, err := m.A.Write(bg, data, 0, []byte("late"), false); !errors.Is(err, want) {
 			t.Errorf("beside a lock file of %d bytes, a write gave %v", size, err)

@@ -34,11 +34,13 @@ func TestLossesAndExclusiveLocksOutliveTheirMount(t *testing.T) {
 	if !vfs.HasLostWrites(ledger.Open(d.Memory)) {
 		t.Error("the loss is not noticed")
 	}
+
 	d.MountAnew(t)
 	d.MountAnew(t)
 	if got := d.LoggedLocks(t)[ino]; !slices.Equal(got, want) {
 		t.Errorf("locks %v, want %v", got, want)
 	}
+
 	again, err := d.FS.Open(bg, ino, update)
 	must(t, err)
 	isKind(t, d.FS.Fsync(bg, again.Handle), fault.Ended)

@@ -17,14 +17,17 @@ func TestLocksOfCallsThatACrashHasEndedAreGivenUp(t *testing.T) {
 	ino, h := create(t, d.FS, "f")
 	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 10, 20, true), false, nil))
 	want := d.LoggedLocks(t)[ino]
+
 	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: bytesLock(1, 0, 30, true)})
 	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 2, Lock: bytesLock(2, 40, 50, false)})
+
 	if d.Crash(t) {
 		t.Fatal("the locks are lost")
 	}
 	for running(t, d.FS); !slices.Equal(d.LoggedLocks(t)[ino], want); {
 		runtime.Gosched()
 	}
+
 	put(t, d.FS, h, 0, "x")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.Release(h)
@@ -57,18 +60,22 @@ func TestConflictingLocksUnderAnInheritedReservation(t *testing.T) {
 	second, err := d.FS.Open(bg, ino, update)
 	must(t, err)
 	must(t, d.FS.Locks().Lock(bg, first, bytesLock(1, 0, 20, true), false, nil))
+
 	d.ApplyInFlight(t, meta.Unlock{Ino: ino, Owner: 1, End: 20})
 	must(t, d.FS.Locks().Lock(bg, second.Handle, bytesLock(2, 0, 20, false), false, nil))
 	d.ApplyInFlight(t, meta.Unlock{Ino: ino, Owner: 2, End: 20})
 	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: bytesLock(lock.Reservation, 0, lock.EndOfAll, true)})
+
 	if d.Crash(t) {
 		t.Fatal("the locks are lost")
 	}
+
 	must(t, d.FS.PrepareHandover(bg))
 	held := d.LoggedLocks(t)[ino]
 	if len(held) != 1 {
 		t.Fatalf("the log has %v", held)
 	}
+
 	for owner, h := range map[uint64]vfs.Handle{1: first, 2: second.Handle} {
 		if _, err := d.FS.Write(bg, h, 0, []byte("x"), false); owner == held[0].Owner.ID {
 			must(t, err)

@@ -221,6 +221,7 @@ func TestUnlockUnderAnEarnedReservationFlushes(t *testing.T) {
 		earn(t, m.B, b, flock(1))
 		must(t, m.B.Locks().Lock(bg, b, flock(1), false, nil))
 		put(t, m.B, b, 0, "new")
+
 		put(t, m.B, otherOnB, 0, "new")
 		must(t, m.B.Locks().Unlock(bg, b, flock(1)))
 		if !isReserved(t, m, ino) || m.B.Unflushed(ino) || m.B.Unflushed(other) {
@@ -277,9 +278,11 @@ func TestLateCloseDoesNotEndAnEarnedReservation(t *testing.T) {
 		ino, _, b := m.OpenOnBoth(t, "f")
 		earn(t, m.B, b, flock(1))
 		must(t, m.B.Locks().Lock(bg, b, flock(1), true, nil))
+
 		m.B.Locks().SetCloseDrain(func(context.Context, meta.Ino) { m.B.Release(b) })
 		next, err := m.B.Open(bg, ino, update)
 		must(t, err)
+
 		before := m.Ops.Load()
 		must(t, m.B.Locks().Lock(bg, next.Handle, flock(2), true, nil))
 		if ops := m.Ops.Load() - before; ops > 0 {

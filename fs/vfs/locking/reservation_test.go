@@ -81,6 +81,7 @@ func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
 		must(t, m.B.Locks().Unlock(bg, h, excl(1)))
 		must(t, m.B.Locks().Unlock(bg, h, flock(7)))
 	}
+
 	must(t, m.B.Locks().Lock(bg, h, part(1, 0, 10), false, nil))
 	some := part(2, 20, 30)
 	some.Write = false
@@ -88,6 +89,7 @@ func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
 	if n := m.Ops.Load(); n != 2 {
 		t.Errorf("%d ops for two kinds of locks", n)
 	}
+
 	here, err := m.B.Locks().Table(ino)
 	must(t, err)
 	o, err := m.A.Open(bg, ino, update)
@@ -95,6 +97,7 @@ func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
 	if tab := m.LockTable(t, ino); len(tab.Held) != 2 || !slices.Equal(tab.Held, here.Held) {
 		t.Fatalf("in the log are %+v, and there were %+v", tab.Held, here.Held)
 	}
+
 	isKind(t, m.A.Locks().Lock(bg, o.Handle, part(1, 9, 12), false, nil), fault.Locked)
 	must(t, m.A.Locks().Lock(bg, o.Handle, part(1, 10, 20), false, nil))
 	must(t, m.B.Locks().Unlock(bg, h, excl(1)))
@@ -121,11 +124,13 @@ func TestLocksGrantedHereOutlastTheDelegation(t *testing.T) {
 		m, l := loneMates(t)
 		ino, h := create(t, m.B, "f")
 		must(t, m.B.Locks().Lock(bg, h, part(1, 0, 10), false, nil))
+
 		l.MarkEnding(ino)
 		must(t, l.GiveUp(bg, ino)) // as the leader does when the lease is over
 		o, err := m.A.Open(bg, ino, update)
 		must(t, err)
 		isKind(t, m.A.Locks().Lock(bg, o.Handle, excl(1), false, nil), fault.Locked)
+
 		running(t, m.B)
 		time.Sleep(2 * time.Second)
 		must(t, m.A.Locks().Lock(bg, o.Handle, part(1, 10, 20), false, nil))
@@ -156,10 +161,12 @@ func TestReservationsEnd(t *testing.T) {
 		running(t, m.B)
 		ino, h := create(t, m.B, "f")
 		must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
+
 		time.Sleep(time.Minute)
 		if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("a lock is held: %+v", tab)
 		}
+
 		must(t, m.B.Locks().Unlock(bg, h, excl(1)))
 		time.Sleep(2 * time.Second)
 		if tab := m.LockTable(t, ino); !tab.Empty() {
@@ -179,10 +186,12 @@ func TestLocksHereAreThoseOfTheLog(t *testing.T) {
 		shared, y := create(t, m.B, "shared")
 		l.MarkEnding(shared)
 		look := r.IntN(60)
+
 		for n := range 60 {
 			if n == look {
 				content(t, m.A, alone)
 			}
+
 			q := part(1+r.Uint64N(4), r.Uint64N(20), 0)
 			q.End = q.From + 1 + r.Uint64N(20)
 			q.Write = r.IntN(2) == 0
@@ -191,6 +200,7 @@ func TestLocksHereAreThoseOfTheLog(t *testing.T) {
 				q.From = 0
 				q.End = lock.EndOfAll
 			}
+
 			do := func(h vfs.Handle) error { return m.B.Locks().Unlock(bg, h, q) }
 			if r.IntN(3) > 0 {
 				do = func(h vfs.Handle) error { return m.B.Locks().Lock(bg, h, q, false, nil) }

@@ -118,6 +118,7 @@ func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
 		ino, a, b := m.OpenOnBoth(t, "f")
 		m.Hold = func(meta.Op) { runtime.Gosched() }
 		var inside atomic.Int32
+
 		work := func(fs *vfs.FS, h vfs.Handle, owner uint64, wait bool) {
 			for range 4 {
 				own := fs.Locks().Lock(bg, h, part(owner, owner, owner+1), false, nil)
@@ -133,6 +134,7 @@ func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
 				}
 			}
 		}
+
 		for round := range testenv.ByTier(40, 300, 3000) {
 			var all sync.WaitGroup
 			for owner := range uint64(3) {

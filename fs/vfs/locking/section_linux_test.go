@@ -32,10 +32,12 @@ func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 			locked, lockFile, _ := m.OpenOnBoth(t, "lock")
 			earlier, e, _ := m.OpenOnBoth(t, "earlier")
 			counter, c, _ := m.OpenOnBoth(t, "counter")
+
 			put(t, m.A, e, 0, "unprotected")
 			must(t, m.A.Locks().Lock(bg, lockFile, shar(1), false, nil))
 			must(t, m.A.Locks().Lock(bg, lockFile, excl(1), false, nil))
 			put(t, m.A, c, 0, "1")
+
 			must(t, end(m.A, locked, lockFile))
 			if got := content(t, m.B, counter); got != "1" {
 				t.Errorf("%s, reserved: %v: the next holder reads %q", name, reserved, got)
@@ -64,6 +66,7 @@ func TestOtherFilesFailureDropsNothingAndKeepsNoLock(t *testing.T) {
 		return fault.NoSpace
 	}
 	text := strings.Repeat("x", 5000)
+
 	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
 	put(t, m.A, d, 0, text)
 	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
@@ -71,6 +74,7 @@ func TestOtherFilesFailureDropsNothingAndKeepsNoLock(t *testing.T) {
 	if tries != 1 {
 		t.Errorf("%d tries", tries)
 	}
+
 	m.Blocks.OnWrite = nil
 	m.A.FlushAll(bg)
 	if content(t, m.B, data) != text {
@@ -83,6 +87,7 @@ func TestUnlockLeavesUnrelatedLargeCopiesAlone(t *testing.T) {
 	first := m.child()
 	second := m.child()
 	hidden := callOf{bg, 0}
+
 	for _, tc := range []struct {
 		name           string
 		holder, writer callOf
@@ -111,12 +116,14 @@ func TestRepeatedRecallsShareOneFlush(t *testing.T) {
 	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		locked, h, _ := m.OpenOnBoth(t, "lock")
 		_, log, _ := m.OpenOnBoth(t, "log")
+
 		m.Blocks.OnWrite = func([]byte) error {
 			time.Sleep(250 * time.Millisecond)
 			return nil
 		}
 		must(t, cmp.Or(m.A.Locks().Lock(bg, h, shar(1), false, nil), m.A.Locks().Lock(bg, h, excl(1), false, nil),
 			m.A.Locks().Lock(bg, h, shar(1), false, nil)))
+
 		for try := range 3 {
 			put(t, m.A, log, 0, strings.Repeat("x", 5000))
 			ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
@@ -138,14 +145,17 @@ func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 			Session: m.MetaA.Session(), Proposer: m, CutOff: func() error { return cutOff },
 			Locks: locking.Options{History: m, MayReserve: func() bool { return true }},
 		})
+
 		_, h, _ := m.OpenOnBoth(t, "lock")
 		_, log, _ := m.OpenOnBoth(t, "log")
 		must(t, cmp.Or(m.A.Locks().Lock(bg, h, shar(1), false, nil), m.A.Locks().Lock(bg, h, excl(1), false, nil)))
 		put(t, m.A, log, 0, "record")
 		must(t, m.A.Locks().Lock(bg, h, shar(1), false, nil))
+
 		cutOff = fault.ReadOnly
 		must(t, m.A.Locks().Lock(bg, h, shar(2), false, nil))
 		cutOff = nil
+
 		began := time.Now()
 		must(t, m.A.Locks().Reclaim(bg).Why)
 		must(t, m.A.Fsync(bg, log))
@@ -222,11 +232,13 @@ func TestUnlockAndRenamePublishLargeBuffers(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	_, lockFile, lockFileOnB := m.OpenOnBoth(t, "lock")
 	_, otherFile, otherFileOnB := m.OpenOnBoth(t, "tmp")
+
 	published := func(onB vfs.Handle) bool {
 		end := make([]byte, 10)
 		n, err := m.B.Read(bg, onB, int64(len(film)), end)
 		return err == nil && string(end[:n]) == "end"
 	}
+
 	for _, h := range []vfs.Handle{lockFile, otherFile} {
 		put(t, m.A, h, 0, film)
 	}

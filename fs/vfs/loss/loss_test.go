@@ -40,6 +40,7 @@ func TestEffectsOutliveTheirDaemon(t *testing.T) {
 			b, h := start(memory)
 			b.Record(ino, effect, fault.Quota)
 			b.Record(ino+1, FailOnce|FailForGood|FailNextSync, fault.Quota)
+
 			for i, call := range calls {
 				if crashes {
 					b, h = start(memory)
