@@ -11,9 +11,9 @@ import (
 )
 
 // removeInOrder removes the first files of the directory "old", and returns how many removals waited for the log.
-func removeInOrder(t *testing.T, p *resident, count int) (waited int) {
+func removeInOrder(t *testing.T, p *simulatedMount, count int) (waited int) {
 	t.Helper()
-	tree := below{fstest.Paths(p.fs), "old"}
+	tree := subtree{fstest.Paths(p.fs), "old"}
 	for i := range count {
 		began := time.Now()
 		must(t, tree.Remove(fmt.Sprint(i)))
@@ -27,10 +27,10 @@ func removeInOrder(t *testing.T, p *resident, count int) (waited int) {
 func TestRemovalsInALargeOldDirectoryRarelyWait(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const files, removed = 6 * meta.ListMax, 600
-		w := newTown(t, 1, 2)
-		w.begin()
-		remover, other := w.mounts[0], w.mounts[1]
-		old(t, remover.log, files)
+		sim := newSimulatedCluster(t, 1, 2)
+		sim.start()
+		remover, other := sim.mounts[0], sim.mounts[1]
+		makeExistingDir(t, remover.log, files)
 
 		waited := removeInOrder(t, remover, removed)
 
@@ -46,19 +46,19 @@ func TestRemovalsInALargeOldDirectoryRarelyWait(t *testing.T) {
 func TestOnlyAPartOfAHugeDirectoryIsAcquired(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const files, share = 6 * meta.ListMax, 2 * meta.ListMax
-		w := newTown(t, 1, 2)
-		remover := w.mounts[0]
-		remover.m.SetDelegatedMax(2 * share)
-		w.begin()
-		dir := old(t, remover.log, files)
+		sim := newSimulatedCluster(t, 1, 2)
+		remover := sim.mounts[0]
+		remover.manager.SetDelegatedMax(2 * share)
+		sim.start()
+		dir := makeExistingDir(t, remover.log, files)
 
 		removeInOrder(t, remover, 100)
 
-		if count := remover.m.CountDelegatedIn(dir); count < share/2 || count > share+meta.ListMax {
+		if count := remover.manager.CountDelegatedIn(dir); count < share/2 || count > share+meta.ListMax {
 			t.Errorf("%d files are delegated, want about %d", count, share)
 		}
-		if w.acquires > 10 {
-			t.Errorf("%d acquires, so delegations have ended and begun again", w.acquires)
+		if sim.acquires > 10 {
+			t.Errorf("%d acquires, so delegations have ended and begun again", sim.acquires)
 		}
 	})
 }

@@ -16,19 +16,19 @@ import (
 	"dfs/net/testenv"
 )
 
-// begin runs the mounts and the leader until the end of the test.
-func (w *town) begin() {
+// start runs the mounts and the leader until the end of the test.
+func (c *simulatedCluster) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup
-	all.Go(func() { w.lead(ctx) })
-	for _, p := range w.mounts {
+	all.Go(func() { c.runLeader(ctx) })
+	for _, p := range c.mounts {
 		all.Go(func() { _ = p.driver.Run(ctx) })
-		all.Go(func() { _ = p.m.Run(ctx) })
+		all.Go(func() { _ = p.manager.Run(ctx) })
 		all.Go(func() { _ = p.fs.Run(ctx) })
 	}
-	w.t.Cleanup(func() {
-		for _, p := range w.mounts {
-			p.isolate(false)
+	c.t.Cleanup(func() {
+		for _, p := range c.mounts {
+			p.setIsolated(false)
 		}
 		cancel()
 		all.Wait()
@@ -36,15 +36,15 @@ func (w *town) begin() {
 	time.Sleep(time.Second)
 }
 
-// isolate cuts a mount off from the others.
-func (p *resident) isolate(cut bool) {
-	p.town.mu.Lock()
-	defer p.town.mu.Unlock()
+// setIsolated cuts a mount off from the others.
+func (p *simulatedMount) setIsolated(cut bool) {
+	p.cluster.mu.Lock()
+	defer p.cluster.mu.Unlock()
 	p.cut = cut
 }
 
-// old makes a directory with n empty files that is delegated to nobody.
-func old(t *testing.T, l interface {
+// makeExistingDir makes a directory with n empty files that is delegated to nobody.
+func makeExistingDir(t *testing.T, l interface {
 	Apply(context.Context, meta.Op) (meta.Result, error)
 }, n int) meta.Ino {
 	t.Helper()
@@ -61,21 +61,21 @@ func old(t *testing.T, l interface {
 // are in the log when they return.
 func TestOldDirectoriesAreAcquired(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		w := newTown(t, 1, 2)
-		w.begin()
-		a, b := w.mounts[0], w.mounts[1]
-		d := old(t, a.log, 30)
-		tree := below{fstest.Paths(a.fs), "old"}
+		sim := newSimulatedCluster(t, 1, 2)
+		sim.start()
+		a, b := sim.mounts[0], sim.mounts[1]
+		d := makeExistingDir(t, a.log, 30)
+		tree := subtree{fstest.Paths(a.fs), "old"}
 
 		for i := range 4 {
 			must(t, tree.Remove(fmt.Sprint(i)))
 		}
 		time.Sleep(time.Second)
-		if !a.m.Delegated(d) {
+		if !a.manager.Delegated(d) {
 			t.Fatal("the directory is not delegated after some changes")
 		}
 
-		a.isolate(true) // its lease is valid for some seconds
+		a.setIsolated(true) // its lease is valid for some seconds
 		began := time.Now()
 		for i := range 20 {
 			must(t, tree.Remove(fmt.Sprint(10+i)))
@@ -90,11 +90,11 @@ func TestOldDirectoriesAreAcquired(t *testing.T) {
 			t.Errorf("mkdir returned before it was in the log: %v", err)
 		}
 
-		a.isolate(false)
+		a.setIsolated(false)
 		if n, err := fstest.Paths(b.fs).List("old"); err != nil || len(n) != 7 {
 			t.Errorf("another mount sees %d entries, %v", len(n), err)
 		}
-		if a.m.Delegated(d) {
+		if a.manager.Delegated(d) {
 			t.Error("the directory is still delegated after another mount has looked")
 		}
 
@@ -102,7 +102,7 @@ func TestOldDirectoriesAreAcquired(t *testing.T) {
 			must(t, tree.Symlink("x", fmt.Sprint("s", i)))
 		}
 		time.Sleep(time.Second)
-		if a.m.Delegated(d) {
+		if a.manager.Delegated(d) {
 			t.Error("the directory was acquired back at once")
 		}
 
@@ -111,7 +111,7 @@ func TestOldDirectoriesAreAcquired(t *testing.T) {
 			must(t, tree.Remove(fmt.Sprint("s", i)))
 		}
 		time.Sleep(time.Second)
-		if !a.m.Delegated(d) {
+		if !a.manager.Delegated(d) {
 			t.Error("the directory was not acquired again after a minute")
 		}
 	})
@@ -121,18 +121,18 @@ func TestOldDirectoriesAreAcquired(t *testing.T) {
 // mount sees the removal at once, keeps its bytes, and can write.
 func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		w := newTown(t, 2, 2)
-		w.begin()
-		a, b := w.mounts[0], w.mounts[1]
-		d := old(t, a.log, 28)
+		sim := newSimulatedCluster(t, 2, 2)
+		sim.start()
+		a, b := sim.mounts[0], sim.mounts[1]
+		d := makeExistingDir(t, a.log, 28)
 		ours, theirs := fstest.Paths(a.fs), fstest.Paths(b.fs)
 
-		write(t, theirs, "old/open", "bytes")
+		writeFile(t, theirs, "old/open", "bytes")
 		must(t, theirs.Link("old/open", "second"))
 		f, err := theirs.Open("old/open", fstest.Flags{Read: true, Write: true})
 		must(t, err)
 		ino := inoOf(t, theirs, "second")
-		write(t, theirs, "old/written", "bytes")
+		writeFile(t, theirs, "old/written", "bytes")
 		g, err := theirs.Open("old/written", fstest.Flags{Write: true})
 		must(t, err)
 
@@ -144,7 +144,7 @@ func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 				removed++
 			}
 			time.Sleep(time.Second)
-			if !a.m.Delegated(d) || !a.m.Delegated(ino) {
+			if !a.manager.Delegated(d) || !a.manager.Delegated(ino) {
 				t.Fatal("the directory or its file is not delegated")
 			}
 		}
@@ -153,7 +153,7 @@ func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 		_, err = g.WriteAt([]byte("B"), 0)
 		must(t, err)
 		must(t, g.Close())
-		if got := text(t, ours, "old/written"); got != "Bytes" {
+		if got := readText(t, ours, "old/written"); got != "Bytes" {
 			t.Errorf("bytes written through an open file: %q", got)
 		}
 
@@ -170,7 +170,7 @@ func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 		_, err = f.WriteAt([]byte("B"), 0)
 		must(t, err)
 		must(t, f.Close())
-		if got := text(t, ours, "second"); got != "Bytes" {
+		if got := readText(t, ours, "second"); got != "Bytes" {
 			t.Errorf("the second name has %q", got)
 		}
 	})
@@ -180,11 +180,11 @@ func TestAcquiredFilesThatOthersHaveOpen(t *testing.T) {
 func TestRemovalsSurviveACrash(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
-		r := newRig(t, dir)
-		must(t, r.m.BeginJournal(t.Context(), r.log.Session()))
-		d := old(t, r.log.Local, 25)
+		r := newMount(t, dir)
+		must(t, r.manager.BeginJournal(t.Context(), r.log.Session()))
+		d := makeExistingDir(t, r.log.Local, 25)
 		tree := fstest.Paths(r.fs)
-		for i := 0; !r.m.Delegated(d); i++ {
+		for i := 0; !r.manager.Delegated(d); i++ {
 			must(t, tree.Remove(fmt.Sprint("old/", i)))
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -196,8 +196,8 @@ func TestRemovalsSurviveACrash(t *testing.T) {
 			must(t, tree.Remove("old/"+n))
 		}
 
-		next := r.successor("")
-		redo(t, next, r.left(dir))
+		next := r.startSuccessor("")
+		replayJournal(t, next, r.readLeftovers(dir))
 		if left, err := fstest.Paths(next.fs).List("old"); err != nil || len(left) != 0 {
 			t.Errorf("%d of %d files are back, %v", len(left), len(names), err)
 		}
@@ -207,18 +207,18 @@ func TestRemovalsSurviveACrash(t *testing.T) {
 // Mounts are cut off again and again, and lose their leases, while they acquire a directory from each other. In the end
 // all of them agree with the log, and nothing waits.
 func TestAcquiredDirectoriesAndLostLeases(t *testing.T) {
-	for seed := range testenv.Seeds(t, seeds()) {
-		clocktest.Run(t, func(t *testing.T) { playStorm(t, seed) })
+	for seed := range testenv.Seeds(t, seedCount()) {
+		clocktest.Run(t, func(t *testing.T) { runLeaseLossStorm(t, seed) })
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
 	}
 }
 
-func playStorm(t *testing.T, seed uint64) {
-	w := newTown(t, seed, 3)
-	w.begin()
-	d := old(t, w.mounts[0].log, 0)
+func runLeaseLossStorm(t *testing.T, seed uint64) {
+	sim := newSimulatedCluster(t, seed, 3)
+	sim.start()
+	d := makeExistingDir(t, sim.mounts[0].log, 0)
 
 	over := make(chan struct{})
 	var storm, running sync.WaitGroup
@@ -229,35 +229,35 @@ func playStorm(t *testing.T, seed uint64) {
 				return
 			case <-time.After(time.Second):
 			}
-			p := w.mounts[int(w.number(3))]
-			p.isolate(true)
-			w.nap(8 * time.Second)
-			p.isolate(false)
-			w.forgetLooks()
+			p := sim.mounts[int(sim.randomInt(3))]
+			p.setIsolated(true)
+			sim.sleepUpTo(8 * time.Second)
+			p.setIsolated(false)
+			sim.clearBackoffs()
 		}
 	})
 
-	for i, p := range w.mounts {
-		running.Go(func() { p.program(t.Context(), w.source(seed, i), d, 10) })
+	for i, p := range sim.mounts {
+		running.Go(func() { p.runProgram(t.Context(), sim.programRandom(seed, i), d, 10) })
 	}
 	running.Wait()
 	close(over)
 	storm.Wait()
 	time.Sleep(10 * time.Second)
 
-	v, err := w.local.At(0)
+	v, err := sim.local.At(0)
 	must(t, err)
 	defer v.Close()
 	list, err := v.List(d, 0, 10)
 	must(t, err)
 
-	for i, p := range w.mounts {
-		if q := p.m.Status().Queue; q != 0 {
+	for i, p := range sim.mounts {
+		if q := p.manager.Status().Queue; q != 0 {
 			t.Errorf("mount %d: %d ops wait", i, q)
 		}
-		for _, name := range names {
-			c := call{Do: statName, Name: name}
-			must(t, p.do(t.Context(), d, &c))
+		for _, name := range candidateNames {
+			c := historyCall{Do: statName, Name: name}
+			must(t, p.runCall(t.Context(), d, &c))
 			want := uint64(0)
 			for _, e := range list {
 				if e.Name == name {
@@ -274,13 +274,13 @@ func playStorm(t *testing.T, seed uint64) {
 // Two mounts change names in one directory in turns. They soon stop acquiring it from each other.
 func TestAlternatingMountsLeaveADirectory(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		w := newTown(t, 2, 2)
-		w.begin()
-		old(t, w.mounts[0].log, 30)
+		sim := newSimulatedCluster(t, 2, 2)
+		sim.start()
+		makeExistingDir(t, sim.mounts[0].log, 30)
 
 		began := time.Now()
 		for i := range testenv.ByTier(150, 500, 500) {
-			tree := below{fstest.Paths(w.mounts[i%2].fs), "old"}
+			tree := subtree{fstest.Paths(sim.mounts[i%2].fs), "old"}
 			for k := range 3 {
 				must(t, tree.Symlink("x", fmt.Sprint("s", k)))
 			}
@@ -289,8 +289,8 @@ func TestAlternatingMountsLeaveADirectory(t *testing.T) {
 			}
 		}
 
-		if w.acquires > 6 {
-			t.Errorf("%d acquires in %v", w.acquires, time.Since(began))
+		if sim.acquires > 6 {
+			t.Errorf("%d acquires in %v", sim.acquires, time.Since(began))
 		}
 	})
 }

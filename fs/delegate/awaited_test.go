@@ -21,24 +21,24 @@ import (
 
 // changesOfDoc are ops in a directory with the files doc and draft, and the directory sub.
 var changesOfDoc = map[string]func(dir, doc meta.Ino) meta.Op{
-	"truncate": func(_, doc meta.Ino) meta.Op { return truncation(doc) },
+	"truncate": func(_, doc meta.Ino) meta.Op { return truncateOp(doc) },
 	"unlink":   func(dir, _ meta.Ino) meta.Op { return meta.Unlink{Dir: dir, Name: "doc"} },
 	"rmdir":    func(dir, _ meta.Ino) meta.Op { return meta.Rmdir{Dir: dir, Name: "sub"} },
 	"create":   func(dir, _ meta.Ino) meta.Op { return meta.Create{Dir: dir, Name: "doc.lock", Type: meta.File} },
 	"link":     func(dir, doc meta.Ino) meta.Op { return meta.Link{Ino: doc, Dir: dir, Name: "doc~"} },
-	"rename":   func(dir, _ meta.Ino) meta.Op { return renaming(dir, "doc", "doc~") },
-	"replace":  func(dir, _ meta.Ino) meta.Op { return renaming(dir, "draft", "doc") },
+	"rename":   func(dir, _ meta.Ino) meta.Op { return renameOp(dir, "doc", "doc~") },
+	"replace":  func(dir, _ meta.Ino) meta.Op { return renameOp(dir, "draft", "doc") },
 }
 
-func truncation(ino meta.Ino) meta.Op { return meta.SetAttr{Ino: ino, Mask: meta.SetSize} }
+func truncateOp(ino meta.Ino) meta.Op { return meta.SetAttr{Ino: ino, Mask: meta.SetSize} }
 
-func renaming(dir meta.Ino, from, to string) meta.Rename {
+func renameOp(dir meta.Ino, from, to string) meta.Rename {
 	return meta.Rename{OldDir: dir, OldName: from, NewDir: dir, NewName: to}
 }
 
 func makeDoc(t *testing.T, tree fstest.Tree) (dir, doc meta.Ino) {
-	write(t, tree, "doc", "whole")
-	write(t, tree, "draft", "draft")
+	writeFile(t, tree, "doc", "whole")
+	writeFile(t, tree, "draft", "draft")
 	mkdir(t, tree, "sub")
 	return inoOf(t, tree, ""), inoOf(t, tree, "doc")
 }
@@ -51,28 +51,28 @@ func applyBriefly(t *testing.T, m *delegate.Manager, op meta.Op) error {
 	return err
 }
 
-// fail freezes the log, and leaves op in the queue after its caller has got an error.
-func (r *rig) fail(t *testing.T, op meta.Op) {
+// queueFailedOp freezes the log, and leaves op in the queue after its caller has got an error.
+func (r *mountFixture) queueFailedOp(t *testing.T, op meta.Op) {
 	t.Helper()
 	r.log.freeze()
-	defer r.m.WriteThrough()()
-	before := r.m.Status().Queue
-	if err := applyBriefly(t, r.m, op); !errors.Is(err, fault.Timeout) || r.m.Status().Queue != before+1 {
-		t.Fatalf("%v, with %+v", err, r.m.Status())
+	defer r.manager.WriteThrough()()
+	before := r.manager.Status().Queue
+	if err := applyBriefly(t, r.manager, op); !errors.Is(err, fault.Timeout) || r.manager.Status().Queue != before+1 {
+		t.Fatalf("%v, with %+v", err, r.manager.Status())
 	}
 }
 
 func TestFailedCallHasNoLaterEffect(t *testing.T) {
 	for name, change := range changesOfDoc {
-		eachSleeper(t, name, func(t *testing.T, s sleeper) {
+		forEachLateMount(t, name, func(t *testing.T, s lateMount) {
 			op := change(makeDoc(t, s))
 			s.files.FlushAll(t.Context())
-			before := snap(t, s, "")
+			before := describeTree(t, s, "")
 
-			s.fail(t, op)
-			other := s.sleep(t, func(fstest.Tree, meta.Store) {})
+			s.queueFailedOp(t, op)
+			other := s.deliverLate(t, func(fstest.Tree, meta.Store) {})
 
-			if after := snap(t, other, ""); !slices.Equal(after, before) {
+			if after := describeTree(t, other, ""); !slices.Equal(after, before) {
 				t.Errorf("%q has become %q", before, after)
 			}
 			s.events.expect(t)
@@ -82,11 +82,11 @@ func TestFailedCallHasNoLaterEffect(t *testing.T) {
 
 // A flush drops the bytes of a file that this mount has removed.
 func TestFailedRemovalKeepsClosedBytes(t *testing.T) {
-	eachSleeper(t, "unlink", func(t *testing.T, s sleeper) {
+	forEachLateMount(t, "unlink", func(t *testing.T, s lateMount) {
 		s.log.freeze()
-		write(t, s, "doc", "closed")
-		s.fail(t, meta.Unlink{Dir: inoOf(t, s, ""), Name: "doc"})
-		if got := text(t, s.sleep(t, func(fstest.Tree, meta.Store) {}), "doc"); got != "closed" {
+		writeFile(t, s, "doc", "closed")
+		s.queueFailedOp(t, meta.Unlink{Dir: inoOf(t, s, ""), Name: "doc"})
+		if got := readText(t, s.deliverLate(t, func(fstest.Tree, meta.Store) {}), "doc"); got != "closed" {
 			t.Errorf("doc has %q", got)
 		}
 	})
@@ -95,11 +95,11 @@ func TestFailedRemovalKeepsClosedBytes(t *testing.T) {
 func TestLaterCallsAwaitTheVerdict(t *testing.T) {
 	for ended, size := range map[bool]int64{false: 0, true: 5} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newRig(t, "")
-			tree := r.begun(t)
+			r := newMount(t, "")
+			tree := r.startJournaledTree(t)
 			_, doc := makeDoc(t, tree)
 			r.fs.FlushAll(t.Context())
-			r.fail(t, truncation(doc))
+			r.queueFailedOp(t, truncateOp(doc))
 
 			results := make(chan error, 2)
 			go func() {
@@ -110,7 +110,7 @@ func TestLaterCallsAwaitTheVerdict(t *testing.T) {
 				results <- err
 			}()
 			go func() {
-				_, err := r.m.Apply(t.Context(), meta.SetAttr{Ino: doc, Mask: meta.SetMode, Mode: 0o600})
+				_, err := r.manager.Apply(t.Context(), meta.SetAttr{Ino: doc, Mask: meta.SetMode, Mode: 0o600})
 				results <- err
 			}()
 
@@ -124,7 +124,7 @@ func TestLaterCallsAwaitTheVerdict(t *testing.T) {
 				_, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()})
 				must(t, err)
 			}
-			r.log.hold(false)
+			r.log.setPaused(false)
 			must(t, errors.Join(<-results, <-results))
 		})
 	}
@@ -132,42 +132,42 @@ func TestLaterCallsAwaitTheVerdict(t *testing.T) {
 
 func TestReadOnlyMountShowsNoFailedCall(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, "")
-		tree := r.begun(t)
+		r := newMount(t, "")
+		tree := r.startJournaledTree(t)
 		_, doc := makeDoc(t, tree)
 		r.fs.FlushAll(t.Context())
-		r.fail(t, truncation(doc))
+		r.queueFailedOp(t, truncateOp(doc))
 		r.log.readOnly.Store(true)
-		if got := text(t, tree, "doc"); got != "whole" {
+		if got := readText(t, tree, "doc"); got != "whole" {
 			t.Errorf("doc has %q", got)
 		}
-		r.log.hold(false)
+		r.log.setPaused(false)
 	})
 }
 
 // The overlay still has the creation of a file when the state gets its awaited rename.
 func TestAcceptedOpIsSeenWhole(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, "")
-		tree := r.begun(t)
+		r := newMount(t, "")
+		tree := r.startJournaledTree(t)
 		dir := inoOf(t, tree, "")
 		mkdir(t, tree, "a")
 
 		var names []string
-		r.log.carried = func() { names, _ = tree.List("") }
-		defer r.m.WriteThrough()()
-		_, err := r.m.Apply(t.Context(), renaming(dir, "a", "b"))
+		r.log.afterBatch = func() { names, _ = tree.List("") }
+		defer r.manager.WriteThrough()()
+		_, err := r.manager.Apply(t.Context(), renameOp(dir, "a", "b"))
 		slices.Sort(names)
 		if err != nil || !slices.Equal(names, []string{"b", "first"}) {
 			t.Errorf("%q, %v", names, err)
 		}
-		r.log.carried = nil
+		r.log.afterBatch = nil
 	})
 }
 
 // endingLease ends as soon as a condition holds.
 type endingLease struct {
-	leased
+	alwaysLeased
 	over *atomic.Pointer[func() bool]
 }
 
@@ -179,23 +179,23 @@ func (l endingLease) LeaseUntil() (time.Duration, bool) {
 func TestLeaseEndsWhileTheJournalIsWritten(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var over atomic.Pointer[func() bool]
-		coherence := func(l leased) delegate.CoherenceDriver { return endingLease{l, &over} }
-		l, m, fs, j, tree := built(t, coherence, delegate.Options{}, 0)
-		raise(t, l.Local, level.Newest)
+		coherence := func(l alwaysLeased) delegate.CoherenceDriver { return endingLease{l, &over} }
+		l, m, fs, j, tree := startCustomMount(t, coherence, delegate.Options{}, 0)
+		raiseFormatLevel(t, l.Local, level.Newest)
 		_, doc := makeDoc(t, tree)
 		fs.FlushAll(t.Context())
 
 		l.freeze()
 		over.Store(new(func() bool { return j.Live() > 0 }))
-		if err := applyBriefly(t, m, truncation(doc)); err == nil || j.Live() != 2 {
+		if err := applyBriefly(t, m, truncateOp(doc)); err == nil || j.Live() != 2 {
 			t.Errorf("%v, with %d records", err, j.Live())
 		}
 
 		_, err := l.Local.Apply(t.Context(), meta.EndDelegation{Session: l.Session()})
 		must(t, err)
-		l.hold(false)
+		l.setPaused(false)
 		must(t, m.WaitLogged(t.Context()))
-		if got := text(t, tree, "doc"); got != "whole" || j.Live() != 0 {
+		if got := readText(t, tree, "doc"); got != "whole" || j.Live() != 0 {
 			t.Errorf("doc has %q, and the journal %d records", got, j.Live())
 		}
 	})
@@ -204,16 +204,16 @@ func TestLeaseEndsWhileTheJournalIsWritten(t *testing.T) {
 // Older peers could not read the conditions of an op.
 func TestOpsHaveNoConditionsBelowTheirLevel(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRigAt(t, "", level.NoSurprises-1)
+		r := newMountAtLevel(t, "", level.NoSurprises-1)
 		r.log.refuse = func(op meta.Op) bool {
 			_, tried := op.(meta.ConditionalOp)
 			return tried
 		}
-		tree := r.begun(t)
+		tree := r.startJournaledTree(t)
 		makeDoc(t, tree)
 		must(t, tree.Remove("draft"))
-		must(t, r.m.WaitLogged(t.Context()))
-		defer r.m.WriteThrough()()
+		must(t, r.manager.WaitLogged(t.Context()))
+		defer r.manager.WriteThrough()()
 		must(t, tree.Remove("doc"))
 	})
 }
@@ -223,15 +223,15 @@ func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 		for _, state := range []string{"exclusive", "shared", "released", "elsewhere"} {
 			clocktest.Run(t, func(t *testing.T) {
 				ctx := t.Context()
-				r := newRig(t, "")
-				tree := r.begun(t)
+				r := newMount(t, "")
+				tree := r.startJournaledTree(t)
 				dir, doc := makeDoc(t, tree)
 				locked := "db"
 				if state == "elsewhere" {
 					locked = mkdir(t, tree, "other") + "/db"
 				}
 
-				write(t, tree, locked, "")
+				writeFile(t, tree, locked, "")
 				db, err := r.fs.Open(ctx, inoOf(t, tree, locked), vfs.OpenMode{Read: true, Write: true})
 				must(t, err)
 				defer r.fs.Release(db.Handle)
@@ -244,9 +244,10 @@ func TestNothingIsAnsweredEarlyBesideALock(t *testing.T) {
 				r.fs.FlushAll(ctx)
 
 				r.log.freeze()
-				defer r.log.hold(false)
-				must(t, applyBriefly(t, r.m, meta.SetAttr{Ino: doc, Mask: meta.SetSize, Size: 5})) // its present size
-				if err := applyBriefly(t, r.m, change(dir, doc)); (err != nil) != (state == "exclusive") {
+				defer r.log.setPaused(false)
+				// The first op sets the present size.
+				must(t, applyBriefly(t, r.manager, meta.SetAttr{Ino: doc, Mask: meta.SetSize, Size: 5}))
+				if err := applyBriefly(t, r.manager, change(dir, doc)); (err != nil) != (state == "exclusive") {
 					t.Errorf("%s, with a lock that is %s: %v", name, state, err)
 				}
 			})
@@ -259,11 +260,11 @@ func TestCloseBesideALockReachesTheLog(t *testing.T) {
 	for locked, waits := range map[string]bool{"lock": true, "counter": true, "other/lock": false} {
 		clocktest.Run(t, func(t *testing.T) {
 			ctx := t.Context()
-			r := newRig(t, t.TempDir())
-			tree := r.begun(t)
+			r := newMount(t, t.TempDir())
+			tree := r.startJournaledTree(t)
 			mkdir(t, tree, "other")
 			for _, name := range []string{"lock", "counter", "other/lock"} {
-				write(t, tree, name, "41")
+				writeFile(t, tree, name, "41")
 			}
 
 			r.fs.FlushAll(ctx)
@@ -286,7 +287,7 @@ func TestCloseBesideALockReachesTheLog(t *testing.T) {
 			if early := len(closed) > 0; early == waits {
 				t.Errorf("with a lock on %s, the close was answered early: %v", locked, early)
 			}
-			r.log.hold(false)
+			r.log.setPaused(false)
 			must(t, <-closed)
 		})
 	}

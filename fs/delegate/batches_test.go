@@ -21,9 +21,9 @@ func TestSteadyOpsShareBatches(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := &log{Local: local, carried: func() { time.Sleep(round) }}
-		m := delegate.New(l, leased{coherencetest.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
-		l.Machine().Subscribe(follow{m})
+		l := &fakeLog{Local: local, afterBatch: func() { time.Sleep(round) }}
+		m := delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
+		l.Machine().Subscribe(changeForwarder{m})
 		go func() { _ = m.Run(t.Context()) }()
 
 		dir := meta.Root

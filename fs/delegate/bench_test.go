@@ -10,18 +10,18 @@ import (
 
 // BenchmarkSmallFiles creates, writes and closes files of 4 KiB in a delegated directory.
 func BenchmarkSmallFiles(b *testing.B) {
-	b.Run("plain", func(b *testing.B) { smallFiles(b, meta.NoLimit) })
-	b.Run("quota", func(b *testing.B) { smallFiles(b, 1<<40) })
+	b.Run("plain", func(b *testing.B) { benchmarkSmallFiles(b, meta.NoLimit) })
+	b.Run("quota", func(b *testing.B) { benchmarkSmallFiles(b, 1<<40) })
 }
 
-func smallFiles(b *testing.B, limit int64) {
-	r := newRig(b, b.TempDir())
+func benchmarkSmallFiles(b *testing.B, limit int64) {
+	r := newMount(b, b.TempDir())
 	bg := b.Context()
 	dir, err := r.fs.Mkdir(bg, vfs.Caller{}, meta.Root, "own", 0o755, nil)
 	if err != nil {
 		b.Fatal(err)
 	}
-	r.limit(limit, limit)
+	r.setQuota(limit, limit)
 
 	data := make([]byte, 4096)
 	b.ReportAllocs()

@@ -14,7 +14,7 @@ import (
 
 // invalidationRecorder notes which attributes the kernel must drop.
 type invalidationRecorder struct {
-	leased
+	alwaysLeased
 	inos []meta.Ino
 }
 
@@ -26,10 +26,10 @@ func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &log{Local: local}
-	d := &invalidationRecorder{leased: leased{coherencetest.SingleMount{Store: l}}}
+	l := &fakeLog{Local: local}
+	d := &invalidationRecorder{alwaysLeased: alwaysLeased{coherencetest.SingleMount{Store: l}}}
 	m := delegate.New(l, d, delegate.Options{Session: l.Session()})
-	l.Machine().Subscribe(follow{m})
+	l.Machine().Subscribe(changeForwarder{m})
 
 	create := func(dir meta.Ino, name string, kind meta.InodeType) meta.Inode {
 		t.Helper()

@@ -17,27 +17,27 @@ import (
 func TestLateChangesIgnoreClocks(t *testing.T) {
 	for _, skew := range []time.Duration{-5 * time.Second, 5 * time.Second} {
 		for _, crash := range []bool{true, false} {
-			t.Run(fmt.Sprint(skew, ", crash ", crash), func(t *testing.T) { lateChmods(t, skew, crash) })
+			t.Run(fmt.Sprint(skew, ", crash ", crash), func(t *testing.T) { checkLateChmods(t, skew, crash) })
 		}
 	}
 }
 
-func lateChmods(t *testing.T, skew time.Duration, crash bool) {
+func checkLateChmods(t *testing.T, skew time.Duration, crash bool) {
 	dir := t.TempDir()
 	ctx := t.Context()
-	r := newRig(t, dir)
-	tree := r.begun(t)
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
 	names := []string{"secret", "written", "renamed", "plain"}
 	must(t, tree.Mkdir("dir"))
 	for _, name := range names {
-		write(t, tree, name, "old")
+		writeFile(t, tree, name, "old")
 	}
 	r.fs.FlushAll(ctx)
 
 	r.log.freeze()
 	written := inoOf(t, tree, "written")
 	now := meta.Time(time.Now().UnixNano())
-	_, err := r.m.Apply(ctx, meta.Commit{Ino: written, End: 9, Time: now,
+	_, err := r.manager.Apply(ctx, meta.Commit{Ino: written, End: 9, Time: now,
 		Attrs: meta.SetAttr{Ino: written, Mask: meta.SetMode, Mode: 0o664, Time: now}})
 	must(t, err)
 	for _, name := range append(names, "dir") {
@@ -48,7 +48,7 @@ func lateChmods(t *testing.T, skew time.Duration, crash bool) {
 	must(t, err)
 	two, err := r.log.Local.Join(77, 1)
 	must(t, err)
-	other := below{fstest.Paths(bare(two, r.blocks,
+	other := subtree{fstest.Paths(newPlainFS(two, r.blocks,
 		vfs.Options{Now: func() time.Time { return time.Now().Add(skew) }})), "own"}
 	for name, mode := range map[string]uint32{"secret": 0o600, "written": 0o600, "dir": 0o700} {
 		_, err := two.Apply(ctx, meta.SetAttr{Ino: inoOf(t, other, name), Mask: meta.SetMode, Mode: mode,
@@ -58,13 +58,13 @@ func lateChmods(t *testing.T, skew time.Duration, crash bool) {
 	must(t, other.Rename("renamed", "moved"))
 
 	if crash {
-		next := r.successor(dir)
-		redo(t, next, next.undone)
+		next := r.startSuccessor(dir)
+		replayJournal(t, next, next.leftovers)
 	} else {
-		r.log.hold(false)
+		r.log.setPaused(false)
 		r.fs.LoseDelegations()
 		r.fs.FlushAll(ctx)
-		_ = r.m.WaitLogged(ctx) // it may report the refusals
+		_ = r.manager.WaitLogged(ctx) // it may report the refusals
 	}
 
 	for name, want := range map[string]uint32{
@@ -74,14 +74,14 @@ func lateChmods(t *testing.T, skew time.Duration, crash bool) {
 			t.Errorf("%s has mode %o, want %o (%v)", name, st.Perm, want, err)
 		}
 	}
-	if got := text(t, other, "written"); len(got) != 9 {
+	if got := readText(t, other, "written"); len(got) != 9 {
 		t.Errorf("the late write is lost: %q", got)
 	}
 }
 
 // Changes from before a mount has acquired a file do not count against it, but those of a later holder do.
 func TestLateChangesOfAcquiredFiles(t *testing.T) {
-	r := newRig(t, "")
+	r := newMount(t, "")
 	one := r.log.Local
 	two, err := one.Join(77, 1)
 	must(t, err)
@@ -116,33 +116,33 @@ func TestCrashAfterTheCommitOfARecord(t *testing.T) {
 	for _, format := range []uint32{level.Safety, level.Homes} {
 		dir := t.TempDir()
 		ctx := t.Context()
-		r := newRigAt(t, dir, format)
-		r.begun(t)
+		r := newMountAtLevel(t, dir, format)
+		r.startJournaledTree(t)
 		fs := r.newFS() // without flushes in the background
-		tree := below{fstest.Paths(fs), "own"}
+		tree := subtree{fstest.Paths(fs), "own"}
 
 		later := strings.Repeat("later", 200)
-		write(t, tree, "f", "closed")
+		writeFile(t, tree, "f", "closed")
 		ino := inoOf(t, tree, "f")
 		o, err := fs.Open(ctx, ino, vfs.OpenMode{Write: true})
 		must(t, err)
 		_, err = fs.Write(ctx, o.Handle, 0, []byte(later), false)
 		must(t, err)
 
-		r.m.MarkEnding(ino) // so the commit is not journaled
+		r.manager.MarkEnding(ino) // so the commit is not journaled
 		var left []journal.Leftover
 		r.log.mu.Lock()
-		r.log.after = func(op meta.Op) {
+		r.log.afterOp = func(op meta.Op) {
 			if c, is := op.(meta.Commit); is && c.Ino == ino {
-				left = r.left(dir)
+				left = r.readLeftovers(dir)
 			}
 		}
 		r.log.mu.Unlock()
 
 		must(t, fs.Flush(ctx, o.Handle))
-		redo(t, r.successor(""), left)
+		replayJournal(t, r.startSuccessor(""), left)
 
-		if got := text(t, r.other(), "f"); left == nil || got != later {
+		if got := readText(t, r.otherMount(), "f"); left == nil || got != later {
 			t.Errorf("level %d: %.20q after the replay of %d journals", format, got, len(left))
 		}
 	}

@@ -14,47 +14,47 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-// sleeper is a mount that loses its delegations while the log lacks some of its changes.
-type sleeper struct {
-	*rig
+// lateMount is a mount that loses its delegations while the log lacks some of its changes.
+type lateMount struct {
+	*mountFixture
 	fstest.Tree
 	files *vfs.FS // without flushes in the background
 	dir   string
 	crash bool // its daemon dies, and the next one replays the journal
 }
 
-func eachSleeper(t *testing.T, name string, test func(*testing.T, sleeper)) {
+func forEachLateMount(t *testing.T, name string, test func(*testing.T, lateMount)) {
 	for _, crash := range []bool{false, true} {
 		t.Run(fmt.Sprint(name, ", crash ", crash), func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				dir := t.TempDir()
-				r := newRig(t, dir)
+				r := newMount(t, dir)
 				synctest.Wait() // until its goroutines run
-				r.begun(t)
+				r.startJournaledTree(t)
 				fs := r.newFS()
-				test(t, sleeper{r, below{fstest.Paths(fs), "own"}, fs, dir, crash})
+				test(t, lateMount{r, subtree{fstest.Paths(fs), "own"}, fs, dir, crash})
 			})
 		})
 	}
 }
 
-// sleep ends the delegations, lets another mount work, and then sends the changes. It returns the other mount.
-func (s sleeper) sleep(t *testing.T, meanwhile func(other fstest.Tree, log meta.Store)) fstest.Tree {
+// deliverLate ends the delegations, lets another mount work, and then sends the changes. It returns the other mount.
+func (s lateMount) deliverLate(t *testing.T, meanwhile func(other fstest.Tree, log meta.Store)) fstest.Tree {
 	ctx := t.Context()
 	_, err := s.log.Local.Apply(ctx, meta.EndDelegation{Session: s.log.Session()})
 	must(t, err)
 	two, err := s.log.Local.Join(77, 1)
 	must(t, err)
-	fs := bare(two, s.blocks, vfs.Options{})
-	other := below{fstest.Paths(fs), "own"}
+	fs := newPlainFS(two, s.blocks, vfs.Options{})
+	other := subtree{fstest.Paths(fs), "own"}
 	meanwhile(other, two)
 	if s.crash {
-		next := s.successor(s.dir)
-		redo(t, next, next.undone)
+		next := s.startSuccessor(s.dir)
+		replayJournal(t, next, next.leftovers)
 		return other
 	}
-	s.log.hold(false)
-	_ = s.m.WaitLogged(ctx) // it may report the refusals
+	s.log.setPaused(false)
+	_ = s.manager.WaitLogged(ctx) // it may report the refusals
 	s.files.LoseDelegations()
 	s.files.FlushAll(ctx)
 	// A copy that begins while the overlay still has the refused batch fails, and is repeated after a second.
@@ -66,20 +66,20 @@ func (s sleeper) sleep(t *testing.T, meanwhile func(other fstest.Tree, log meta.
 // Two machines write one file. Both versions stay, however far the earlier one had come.
 func TestOvertakenFileGetsAConflictCopy(t *testing.T) {
 	for _, unsent := range []string{"bytes", "commit", "name and bytes", "name and commit"} {
-		eachSleeper(t, unsent, func(t *testing.T, s sleeper) {
+		forEachLateMount(t, unsent, func(t *testing.T, s lateMount) {
 			older := strings.Repeat("older", 400)
 			named := !strings.HasPrefix(unsent, "name")
-			write(t, s, "f.conflict-1.txt", "taken")
+			writeFile(t, s, "f.conflict-1.txt", "taken")
 			if named {
-				write(t, s, "f.txt", "")
+				writeFile(t, s, "f.txt", "")
 			}
 			s.files.FlushAll(t.Context())
 
 			s.log.freeze()
 			if named {
-				overwrite(t, s, "f.txt", older, 0)
+				overwriteFile(t, s, "f.txt", older, 0)
 			} else {
-				write(t, s, "f.txt", older)
+				writeFile(t, s, "f.txt", older)
 			}
 			must(t, s.Chmod("f.txt", 0o600))
 			if strings.HasSuffix(unsent, "commit") {
@@ -91,11 +91,11 @@ func TestOvertakenFileGetsAConflictCopy(t *testing.T) {
 				}
 			}
 
-			other := s.sleep(t, func(other fstest.Tree, _ meta.Store) { write(t, other, "f.txt", "newer") })
+			other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) { writeFile(t, other, "f.txt", "newer") })
 			for name, want := range map[string]string{
 				"f.txt": "newer", "f.conflict-1.txt": "taken", "f.conflict-2.txt": older,
 			} {
-				if got := text(t, other, name); got != want {
+				if got := readText(t, other, name); got != want {
 					t.Errorf("%s has %.20q, want %.20q", name, got, want)
 				}
 			}
@@ -110,18 +110,18 @@ func TestOvertakenFileGetsAConflictCopy(t *testing.T) {
 
 // A late chmod yields only to other rights. Bytes of others never become setuid.
 func TestLateChmodOutlastsOtherChanges(t *testing.T) {
-	eachSleeper(t, "chmod", func(t *testing.T, s sleeper) {
+	forEachLateMount(t, "chmod", func(t *testing.T, s lateMount) {
 		modes := map[string]uint32{"written": 0o700, "touched": 0o4700, "delayed": 0o4700, "set": 0o400}
 		for _, name := range []string{"written", "touched", "set"} {
-			write(t, s, name, "old")
+			writeFile(t, s, name, "old")
 		}
 		s.files.FlushAll(t.Context())
-		write(t, s, "delayed", "old")
-		must(t, s.m.WaitLogged(t.Context()))
+		writeFile(t, s, "delayed", "old")
+		must(t, s.manager.WaitLogged(t.Context()))
 
 		s.log.freeze()
 		for name := range modes {
-			var mount fstest.Tree = below{fstest.Paths(s.fs), "own"} // has no closed files, so it queues ops
+			var mount fstest.Tree = subtree{fstest.Paths(s.fs), "own"} // has no closed files, so it queues ops
 			if name == "delayed" {
 				mount = s
 			}
@@ -129,8 +129,8 @@ func TestLateChmodOutlastsOtherChanges(t *testing.T) {
 			must(t, mount.Chmod(name, 0o4700))
 		}
 
-		other := s.sleep(t, func(other fstest.Tree, log meta.Store) {
-			overwrite(t, other, "written", "new", 0)
+		other := s.deliverLate(t, func(other fstest.Tree, log meta.Store) {
+			overwriteFile(t, other, "written", "new", 0)
 			must(t, other.Chmod("set", 0o400))
 			for name := range modes {
 				_, err := log.Apply(t.Context(), meta.SetAttr{Ino: inoOf(t, other, name), Mask: meta.SetMtime, Time: 1})
@@ -149,18 +149,18 @@ func TestLateChmodOutlastsOtherChanges(t *testing.T) {
 // The late commit has stored extents, and its file is gone or has no name.
 func TestCommitOfARemovedFileIsRescued(t *testing.T) {
 	for _, reaped := range []bool{false, true} {
-		eachSleeper(t, fmt.Sprint("reaped ", reaped), func(t *testing.T, s sleeper) {
+		forEachLateMount(t, fmt.Sprint("reaped ", reaped), func(t *testing.T, s lateMount) {
 			late := strings.Repeat("late", 4000)
-			write(t, s, "f", "")
+			writeFile(t, s, "f", "")
 			s.files.FlushAll(t.Context())
 
 			s.log.freeze()
-			overwrite(t, s, "f", late, 0)
+			overwriteFile(t, s, "f", late, 0)
 			ended, cancel := context.WithCancel(t.Context())
 			cancel()
 			s.files.FlushAll(ended) // queues the commit
 
-			other := s.sleep(t, func(other fstest.Tree, log meta.Store) {
+			other := s.deliverLate(t, func(other fstest.Tree, log meta.Store) {
 				ino := inoOf(t, other, "f")
 				must(t, other.Remove("f"))
 				if reaped {
@@ -169,7 +169,7 @@ func TestCommitOfARemovedFileIsRescued(t *testing.T) {
 				}
 			})
 
-			if got := text(t, other.(below).Tree, fstest.LostFound+"/f"); got != late {
+			if got := readText(t, other.(subtree).Tree, fstest.LostFound+"/f"); got != late {
 				t.Errorf("the copy has %.20q", got)
 			}
 		})

@@ -13,8 +13,8 @@ import (
 	"dfs/net/fault"
 )
 
-// askHolder makes requests about a directory of another mount, which answers recalls with the given function.
-func askHolder(t *testing.T, answer func(giveUp func() error) error, check func(*testing.T, error)) {
+// runRequestsToHolder makes requests about a directory of another mount, which answers recalls with the given function.
+func runRequestsToHolder(t *testing.T, answer func(giveUp func() error) error, check func(*testing.T, error)) {
 	for name, request := range map[string]func(context.Context, *vfs.FS, meta.Ino) error{
 		"attributes": func(ctx context.Context, fs *vfs.FS, dir meta.Ino) error {
 			_, err := fs.Opendir(ctx, dir)
@@ -45,7 +45,7 @@ func askHolder(t *testing.T, answer func(giveUp func() error) error, check func(
 }
 
 func TestListingEndsIfTheHolderDeniesItsDelegation(t *testing.T) {
-	askHolder(t, func(func() error) error { return nil }, func(t *testing.T, err error) {
+	runRequestsToHolder(t, func(func() error) error { return nil }, func(t *testing.T, err error) {
 		if err == nil || !strings.Contains(err.Error(), "differs") {
 			t.Errorf("%v, want an error about different metadata", err)
 		}
@@ -54,7 +54,7 @@ func TestListingEndsIfTheHolderDeniesItsDelegation(t *testing.T) {
 
 func TestListingAwaitsASlowHolder(t *testing.T) {
 	tries := 0
-	askHolder(t, func(giveUp func() error) error {
+	runRequestsToHolder(t, func(giveUp func() error) error {
 		tries++
 		if tries%2000 != 0 {
 			return fault.Timeout

@@ -20,25 +20,25 @@ import (
 // A delegation does not end because nobody uses it.
 func TestIdleDelegationsStay(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, "")
+		r := newMount(t, "")
 		defer r.stop()
-		tree := r.own()
-		write(t, tree, "f", "text")
+		tree := r.newDelegatedTree()
+		writeFile(t, tree, "f", "text")
 		time.Sleep(time.Hour)
 		r.log.mu.Lock()
-		before := r.log.throughLog
+		before := r.log.directOps
 		r.log.mu.Unlock()
 		must(t, tree.Rename("f", "g"))
 		must(t, tree.Remove("g"))
-		if n := r.log.throughLog - before; n != 0 {
+		if n := r.log.directOps - before; n != 0 {
 			t.Errorf("%d ops went to the log without a batch", n)
 		}
 	})
 }
 
-// look does what another mount does to list a tree with attributes: it recalls what is delegated when it meets it. It
+// recallTree lists a tree with attributes as another mount does: it recalls each delegated inode that it meets. It
 // returns the number of recalls.
-func look(t *testing.T, r *rig, dir meta.Ino) (recalls int) {
+func recallTree(t *testing.T, r *mountFixture, dir meta.Ino) (recalls int) {
 	t.Helper()
 	stat := func(ino meta.Ino) meta.Inode {
 		for try := 0; ; try++ {
@@ -71,7 +71,7 @@ func look(t *testing.T, r *rig, dir meta.Ino) (recalls int) {
 	}
 	for _, e := range list {
 		if e.Inode.Type == meta.Dir {
-			recalls += look(t, r, e.Inode.Ino)
+			recalls += recallTree(t, r, e.Inode.Ino)
 		}
 	}
 	return recalls
@@ -81,14 +81,14 @@ func look(t *testing.T, r *rig, dir meta.Ino) (recalls int) {
 func TestRecallEndsTheTreeBelow(t *testing.T) {
 	testenv.NeedAll(t, "it creates thousands of files")
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, "")
+		r := newMount(t, "")
 		defer r.stop()
-		tree := r.own()
+		tree := r.newDelegatedTree()
 		inodes := 0
 		for d := range 30 {
 			dir := mkdir(t, tree, fmt.Sprint("d", d))
 			for i := range 50 {
-				write(t, tree, fmt.Sprint(dir, "/", i), "")
+				writeFile(t, tree, fmt.Sprint(dir, "/", i), "")
 			}
 			inodes += 51
 		}
@@ -100,10 +100,10 @@ func TestRecallEndsTheTreeBelow(t *testing.T) {
 		inodes += 2501
 
 		time.Sleep(2 * time.Second)
-		if n, most := look(t, r, inoOf(t, tree, ".")), inodes/100; n > most {
+		if n, most := recallTree(t, r, inoOf(t, tree, ".")), inodes/100; n > most {
 			t.Errorf("%d recalls for %d inodes, want %d at most", n, inodes, most)
 		}
-		if s := r.m.Status(); s.Held != 0 {
+		if s := r.manager.Status(); s.Held != 0 {
 			t.Errorf("%d inodes are still delegated", s.Held)
 		}
 	})
@@ -112,16 +112,16 @@ func TestRecallEndsTheTreeBelow(t *testing.T) {
 // The end of a delegation takes so long that the other mount asks again. That adds no work.
 func TestRepeatedRecallWaitsForTheFirst(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, "")
+		r := newMount(t, "")
 		defer r.stop()
-		tree := r.own()
+		tree := r.newDelegatedTree()
 		for i := range 10 {
 			must(t, tree.Symlink("x", fmt.Sprint(i)))
 		}
 		time.Sleep(2 * time.Second)
 
 		var ends atomic.Int32
-		r.log.before = func(op meta.Op) {
+		r.log.beforeOp = func(op meta.Op) {
 			if _, ok := op.(meta.EndDelegation); ok {
 				ends.Add(1)
 				time.Sleep(time.Second)
@@ -131,17 +131,17 @@ func TestRepeatedRecallWaitsForTheFirst(t *testing.T) {
 		var first sync.WaitGroup
 		defer first.Wait()
 		ino := inoOf(t, tree, ".")
-		first.Go(func() { must(t, r.m.GiveUp(t.Context(), ino)) })
+		first.Go(func() { must(t, r.manager.GiveUp(t.Context(), ino)) })
 		synctest.Wait()
 
 		short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		if err := r.m.GiveUp(short, ino); !errors.Is(err, fault.Timeout) {
+		if err := r.manager.GiveUp(short, ino); !errors.Is(err, fault.Timeout) {
 			t.Errorf("the second recall returned %v", err)
 		}
 
-		must(t, r.m.GiveUp(t.Context(), ino))
-		if r.m.Delegated(ino) {
+		must(t, r.manager.GiveUp(t.Context(), ino))
+		if r.manager.Delegated(ino) {
 			t.Error("still delegated")
 		}
 		if n := ends.Load(); n != 1 {
@@ -153,17 +153,17 @@ func TestRepeatedRecallWaitsForTheFirst(t *testing.T) {
 // Another mount looks at a directory while a program here works in one below. The program does not slow down.
 func TestRecallLeavesBusyDirectories(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, "")
+		r := newMount(t, "")
 		defer r.stop()
-		tree := r.own()
+		tree := r.newDelegatedTree()
 		quiet, busy := mkdir(t, tree, "quiet"), mkdir(t, tree, "busy")
 		time.Sleep(2 * time.Second)
-		write(t, tree, "busy/f", "")
+		writeFile(t, tree, "busy/f", "")
 		must(t, r.fs.AnswerRecall(t.Context(), inoOf(t, tree, ".")))
-		if r.m.Delegated(inoOf(t, tree, quiet)) {
+		if r.manager.Delegated(inoOf(t, tree, quiet)) {
 			t.Error("the quiet directory is still delegated")
 		}
-		if !r.m.Delegated(inoOf(t, tree, busy)) || !r.m.Delegated(inoOf(t, tree, "busy/f")) {
+		if !r.manager.Delegated(inoOf(t, tree, busy)) || !r.manager.Delegated(inoOf(t, tree, "busy/f")) {
 			t.Error("the directory in use is not delegated any more")
 		}
 	})
@@ -172,7 +172,7 @@ func TestRecallLeavesBusyDirectories(t *testing.T) {
 // Before there are too many delegations, those end that were not touched for longest.
 func TestDelegationsMakeRoom(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		_, m, _, _, tree := built(t, plainly, delegate.Options{DelegatedMax: 64}, 0)
+		_, m, _, _, tree := startCustomMount(t, plainCoherence, delegate.Options{DelegatedMax: 64}, 0)
 		for i := range 200 {
 			must(t, tree.Symlink("x", fmt.Sprint(i)))
 			time.Sleep(50 * time.Millisecond)

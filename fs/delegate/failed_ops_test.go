@@ -13,63 +13,69 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-// rival ends the delegations of r, and returns another mount.
-func (r *rig) rival(t *testing.T) (fstest.Tree, meta.Store) {
+// joinRival ends the delegations of r, and returns another mount.
+func (r *mountFixture) joinRival(t *testing.T) (fstest.Tree, meta.Store) {
 	_, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()})
 	must(t, err)
 	two, err := r.log.Local.Join(77, 1)
 	must(t, err)
-	return fstest.Paths(bare(two, r.blocks, vfs.Options{})), two
+	return fstest.Paths(newPlainFS(two, r.blocks, vfs.Options{})), two
 }
 
 // The daemon dies after each of the entries that it proposes, from a late batch to the end of the rescue.
 func TestCrashAfterARefusalKeepsTheBytes(t *testing.T) {
-	deeds := map[string]int{"written": 2, "removed": 2, "reaped": 2, "name taken": 4, "removed before the flush": 3}
-	for deed, entries := range deeds {
+	rivalActions := map[string]int{
+		"written":                  2,
+		"removed":                  2,
+		"reaped":                   2,
+		"name taken":               4,
+		"removed before the flush": 3,
+	}
+	for action, entries := range rivalActions {
 		for n := 1; n <= entries; n++ {
-			t.Run(fmt.Sprint(deed, ", entry ", n), func(t *testing.T) {
-				clocktest.Run(t, func(t *testing.T) { crashInRescue(t, deed, n) })
+			t.Run(fmt.Sprint(action, ", entry ", n), func(t *testing.T) {
+				clocktest.Run(t, func(t *testing.T) { crashInRescue(t, action, n) })
 			})
 		}
 	}
 }
 
-func crashInRescue(t *testing.T, deed string, entries int) {
+func crashInRescue(t *testing.T, rivalAction string, entries int) {
 	ctx := t.Context()
 	dir := t.TempDir()
 	late := strings.Repeat("late", 4000)
-	r := newRig(t, dir)
+	r := newMount(t, dir)
 	synctest.Wait()
-	r.begun(t)
+	r.startJournaledTree(t)
 	files := r.newFS() // without flushes in the background
-	tree := below{fstest.Paths(files), "own"}
+	tree := subtree{fstest.Paths(files), "own"}
 
-	if deed == "name taken" {
+	if rivalAction == "name taken" {
 		r.log.freeze()
-		write(t, tree, "f", late)
+		writeFile(t, tree, "f", late)
 	} else {
-		write(t, tree, "f", "")
+		writeFile(t, tree, "f", "")
 		files.FlushAll(ctx)
 		r.log.freeze()
-		overwrite(t, tree, "f", late, 0)
+		overwriteFile(t, tree, "f", late, 0)
 	}
 
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
-	queued := deed != "removed before the flush"
+	queued := rivalAction != "removed before the flush"
 	if queued {
 		files.FlushAll(ended)
 	}
 	r.fs.Run(ended) // this daemon makes no copies
 
-	top, two := r.rival(t)
-	written := deed == "written" || deed == "name taken"
+	top, two := r.joinRival(t)
+	written := rivalAction == "written" || rivalAction == "name taken"
 	if written {
-		write(t, top, "own/f", "newer")
+		writeFile(t, top, "own/f", "newer")
 	} else {
 		ino := inoOf(t, top, "own/f")
 		must(t, top.Remove("own/f"))
-		if deed == "reaped" {
+		if rivalAction == "reaped" {
 			_, err := two.Apply(ctx, meta.ReapOrphans{Inos: []meta.Ino{ino}})
 			must(t, err)
 		}
@@ -85,9 +91,9 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 	}
 
 	r.log.mu.Lock()
-	r.log.carried = step
-	r.log.after = func(meta.Op) { step() }
-	r.log.closed = false
+	r.log.afterBatch = step
+	r.log.afterOp = func(meta.Op) { step() }
+	r.log.paused = false
 	r.log.mu.Unlock()
 	if !queued {
 		go func() {
@@ -97,16 +103,16 @@ func crashInRescue(t *testing.T, deed string, entries int) {
 	}
 	<-dead
 
-	next := r.successor(dir)
-	redo(t, next, next.undone)
+	next := r.startSuccessor(dir)
+	replayJournal(t, next, next.leftovers)
 
-	if written && text(t, top, "own/f") != "newer" {
+	if written && readText(t, top, "own/f") != "newer" {
 		t.Error("the newer bytes are gone")
 	}
 	for _, dir := range []string{"own", fstest.LostFound} {
 		names, _ := top.List(dir) // it may not exist
 		for _, name := range names {
-			if text(t, top, dir+"/"+name) == late {
+			if readText(t, top, dir+"/"+name) == late {
 				return
 			}
 		}
@@ -119,31 +125,31 @@ func TestReplayedConflictOutlastsASecondCrash(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		ctx := t.Context()
 		dir := t.TempDir()
-		r := newRig(t, dir)
+		r := newMount(t, dir)
 		synctest.Wait()
-		r.begun(t)
+		r.startJournaledTree(t)
 		files := r.newFS() // without flushes in the background
-		write(t, fstest.Paths(files), "own/f", "")
+		writeFile(t, fstest.Paths(files), "own/f", "")
 		files.FlushAll(ctx)
 
 		r.log.freeze()
-		overwrite(t, fstest.Paths(files), "own/f", "older", 0)
-		top, _ := r.rival(t)
-		write(t, top, "own/f", "newer")
+		overwriteFile(t, fstest.Paths(files), "own/f", "older", 0)
+		top, _ := r.joinRival(t)
+		writeFile(t, top, "own/f", "newer")
 
-		second := r.successor(dir)
+		second := r.startSuccessor(dir)
 		synctest.Wait()
 		second.log.full = true
-		must(t, second.m.BeginJournal(ctx, second.log.Session()))
-		redo(t, second, second.undone)
-		must(t, second.j.Forget())
+		must(t, second.manager.BeginJournal(ctx, second.log.Session()))
+		replayJournal(t, second, second.leftovers)
+		must(t, second.journal.Forget())
 		if _, err := top.Stat("own/f.conflict-1"); err == nil {
 			t.Fatal("the copy was made without room")
 		}
 
-		third := second.successor(dir)
-		redo(t, third, third.undone)
-		if f, kept := text(t, top, "own/f"), text(t, top, "own/f.conflict-1"); f != "newer" || kept != "older" {
+		third := second.startSuccessor(dir)
+		replayJournal(t, third, third.leftovers)
+		if f, kept := readText(t, top, "own/f"), readText(t, top, "own/f.conflict-1"); f != "newer" || kept != "older" {
 			t.Errorf("the file has %q, and its copy %q", f, kept)
 		}
 	})
@@ -151,7 +157,7 @@ func TestReplayedConflictOutlastsASecondCrash(t *testing.T) {
 
 // The answer to a batch may be lost with its session. Until the batch is settled, a repetition gets the same one.
 func TestRepeatedBatchReportsItsRefusals(t *testing.T) {
-	l := newRig(t, "").log.Local
+	l := newMount(t, "").log.Local
 	gone := meta.Unlink{Dir: meta.Root, Name: "gone"}
 	for i, step := range []struct{ upto, ops, failures int }{{1, 1, 1}, {1, 1, 1}, {2, 2, 2}, {2, 0, 0}, {2, 2, 0}} {
 		b := meta.Batch{For: l.Session(), Upto: uint64(step.upto), Ops: []meta.Op{gone, gone}[:step.ops]}

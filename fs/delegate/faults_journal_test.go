@@ -17,8 +17,8 @@ import (
 // If the log accepts no more ops, because its disk failed or the process ends, nothing is lost: the journal has them.
 func TestClosedLogLeavesTheJournal(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
 
 	r.log.freeze()
 	if err := tree.Mkdir("acknowledged"); err != nil {
@@ -27,11 +27,11 @@ func TestClosedLogLeavesTheJournal(t *testing.T) {
 
 	r.log.die()
 	r.stop()
-	r.j.Close()
+	r.journal.Close()
 
-	next := r.successor("")
-	redo(t, next, r.left(dir))
-	if _, err := r.other().Stat("acknowledged"); err != nil {
+	next := r.startSuccessor("")
+	replayJournal(t, next, r.readLeftovers(dir))
+	if _, err := r.otherMount().Stat("acknowledged"); err != nil {
 		t.Error(err)
 	}
 }
@@ -39,9 +39,9 @@ func TestClosedLogLeavesTheJournal(t *testing.T) {
 // While a journal record counts, EndJournal leaves the session's journal in the state.
 func TestEndWaitsForTheJournal(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	r.begun(t)
-	k, err := r.j.Append(writeback.KindRevoke, []byte{1, 1})
+	r := newMount(t, dir)
+	r.startJournaledTree(t)
+	k, err := r.journal.Append(writeback.KindRevoke, []byte{1, 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,11 +56,11 @@ func TestEndWaitsForTheJournal(t *testing.T) {
 		return n
 	}
 
-	if err := r.m.EndJournal(t.Context()); err != nil || upto() == 0 {
+	if err := r.manager.EndJournal(t.Context()); err != nil || upto() == 0 {
 		t.Fatalf("ended while a record counts: %v", err)
 	}
-	r.j.Done(k)
-	if err := r.m.EndJournal(t.Context()); err != nil || upto() != 0 {
+	r.journal.Done(k)
+	if err := r.manager.EndJournal(t.Context()); err != nil || upto() != 0 {
 		t.Fatalf("not ended: %v", err)
 	}
 }
@@ -68,9 +68,9 @@ func TestEndWaitsForTheJournal(t *testing.T) {
 // A daemon ends in time even if the log accepts nothing. Its ops stay in the journal.
 func TestRunEndsWithoutTheLog(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, t.TempDir())
-		tree := r.begun(t)
-		r.log.hold(true)
+		r := newMount(t, t.TempDir())
+		tree := r.startJournaledTree(t)
+		r.log.setPaused(true)
 		mkdir(t, tree, "late")
 		time.Sleep(time.Second) // the batch is in flight
 		then := time.Now()
@@ -83,9 +83,9 @@ func TestRunEndsWithoutTheLog(t *testing.T) {
 
 // A full journal works again when its records no longer count.
 func TestFullJournalRecovers(t *testing.T) {
-	_, m, fs, j, tree := built(t, plainly, delegate.Options{}, 64<<10)
+	_, m, fs, j, tree := startCustomMount(t, plainCoherence, delegate.Options{}, 64<<10)
 	for _, name := range []string{"a", "b", "c"} {
-		write(t, tree, name, strings.Repeat(name, 20<<10))
+		writeFile(t, tree, name, strings.Repeat(name, 20<<10))
 	}
 
 	var ts []journal.Ticket
@@ -102,7 +102,7 @@ func TestFullJournalRecovers(t *testing.T) {
 		t.Errorf("%d records still count", n)
 	}
 
-	write(t, tree, "d", "text")
+	writeFile(t, tree, "d", "text")
 	fs.FlushAll(t.Context())
 	if _, err := j.Append(99, make([]byte, 1000)); err != nil {
 		t.Error(err)
@@ -112,18 +112,18 @@ func TestFullJournalRecovers(t *testing.T) {
 // A journal whose disk fails is given up as a whole, and nobody waits for it.
 func TestSpoiltJournalDelaysNothing(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
-	write(t, tree, "f", "one")
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
+	writeFile(t, tree, "f", "one")
 
-	r.j.Disable()
-	write(t, tree, "g", "two")
-	if got := text(t, r.other(), "g"); got != "two" {
+	r.journal.Disable()
+	writeFile(t, tree, "g", "two")
+	if got := readText(t, r.otherMount(), "g"); got != "two" {
 		t.Errorf("a closed file is neither in a journal nor in the log: %q", got)
 	}
 
 	r.fs.FlushAll(t.Context())
-	if got := text(t, r.other(), "f"); got != "one" {
+	if got := readText(t, r.otherMount(), "f"); got != "one" {
 		t.Errorf("f is %q", got)
 	}
 	if es, err := os.ReadDir(dir); err != nil || len(es) > 0 {

@@ -33,7 +33,7 @@ func inoOf(t *testing.T, tree fstest.Tree, p string) meta.Ino {
 	return meta.Ino(st.Ino)
 }
 
-func text(t *testing.T, tree fstest.Tree, p string) string {
+func readText(t *testing.T, tree fstest.Tree, p string) string {
 	t.Helper()
 	st, err := tree.Stat(p)
 	if err != nil {
@@ -51,8 +51,8 @@ func text(t *testing.T, tree fstest.Tree, p string) string {
 	return string(b)
 }
 
-// overwrite writes text at an offset of an existing file and closes it.
-func overwrite(t *testing.T, tree fstest.Tree, p, text string, off int64) {
+// overwriteFile writes text at an offset of an existing file and closes it.
+func overwriteFile(t *testing.T, tree fstest.Tree, p, text string, off int64) {
 	t.Helper()
 	f, err := tree.Open(p, fstest.Flags{Write: true})
 	if err != nil {
@@ -66,29 +66,29 @@ func overwrite(t *testing.T, tree fstest.Tree, p, text string, off int64) {
 	}
 }
 
-// other returns the directory as another mount sees it, from the log.
-func (r *rig) other() fstest.Tree {
-	if r.heir != nil { // the session of r has ended
-		return r.heir.other()
+// otherMount returns the directory as another mount sees it, from the log.
+func (r *mountFixture) otherMount() fstest.Tree {
+	if r.next != nil { // the session of r has ended
+		return r.next.otherMount()
 	}
-	return below{fstest.Paths(bare(r.log.Local, r.blocks, vfs.Options{})), "own"}
+	return subtree{fstest.Paths(newPlainFS(r.log.Local, r.blocks, vfs.Options{})), "own"}
 }
 
-func (r *rig) begun(t *testing.T) fstest.Tree {
+func (r *mountFixture) startJournaledTree(t *testing.T) fstest.Tree {
 	t.Helper()
-	tree := r.own()
-	write(t, tree, "first", "")
-	if err := r.m.BeginJournal(t.Context(), r.log.Session()); err != nil {
+	tree := r.newDelegatedTree()
+	writeFile(t, tree, "first", "")
+	if err := r.manager.BeginJournal(t.Context(), r.log.Session()); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.m.WaitLogged(t.Context()); err != nil {
+	if err := r.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return tree
 }
 
-// renew gives the mount another session, as after a long absence of its peer.
-func (r *rig) renew(session uint64) {
+// renewSession gives the mount another session, as after a long absence of its peer.
+func (r *mountFixture) renewSession(session uint64) {
 	r.t.Helper()
 	next, err := r.log.Local.Join(session, 0)
 	if err != nil {
@@ -98,8 +98,8 @@ func (r *rig) renew(session uint64) {
 	r.log.Local = next
 	r.log.mu.Unlock()
 	r.fs.RenewSession(session)
-	r.m.SetSession(session)
-	if err := r.m.BeginJournal(r.t.Context(), session); err != nil {
+	r.manager.SetSession(session)
+	if err := r.manager.BeginJournal(r.t.Context(), session); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -107,34 +107,34 @@ func (r *rig) renew(session uint64) {
 // A daemon may have several sessions, one after the other, if its peer was suspended. Its writes in one session must
 // not cause a refusal of its ops in the next.
 func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
-	begin := func(t *testing.T, dir string) (*rig, fstest.Tree) {
-		r := newRig(t, dir)
-		r.begun(t)
-		r.renew(2)
-		tree := below{fstest.Paths(r.fs), "own/second"}
+	begin := func(t *testing.T, dir string) (*mountFixture, fstest.Tree) {
+		r := newMount(t, dir)
+		r.startJournaledTree(t)
+		r.renewSession(2)
+		tree := subtree{fstest.Paths(r.fs), "own/second"}
 		mkdir(t, fstest.Paths(r.fs), "own/second")
-		write(t, tree, "f", "0123456789")
-		write(t, tree, "g", "0123456789")
+		writeFile(t, tree, "f", "0123456789")
+		writeFile(t, tree, "g", "0123456789")
 		r.fs.FlushAll(t.Context())
-		if err := r.m.WaitLogged(t.Context()); err != nil {
+		if err := r.manager.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
-		r.log.hold(true)
-		overwrite(t, tree, "f", "ABCDE", 0)
-		r.fs.FlushAll(expired(t)) // the commit is queued
+		r.log.setPaused(true)
+		overwriteFile(t, tree, "f", "ABCDE", 0)
+		r.fs.FlushAll(shortContext(t)) // the commit is queued
 		return r, tree
 	}
 
 	clocktest.Run(t, func(t *testing.T) { // the machine is suspended again
 		r, tree := begin(t, "")
 		defer r.stop()
-		r.log.hold(false)
-		r.renew(3)
-		if err := r.m.WaitLogged(t.Context()); err != nil {
+		r.log.setPaused(false)
+		r.renewSession(3)
+		if err := r.manager.WaitLogged(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if got := text(t, tree, "f"); got != "ABCDE56789" {
+		if got := readText(t, tree, "f"); got != "ABCDE56789" {
 			t.Errorf("f is %q", got)
 		}
 	})
@@ -143,8 +143,8 @@ func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
 		dir := t.TempDir()
 		r, tree := begin(t, dir)
 		defer r.stop()
-		overwrite(t, tree, "g", "FGHIJ", 5) // closed, and not flushed
-		left := r.left(dir)
+		overwriteFile(t, tree, "g", "FGHIJ", 5) // closed, and not flushed
+		left := r.readLeftovers(dir)
 		r.log.mu.Lock()
 		r.log.dead = true
 		r.log.mu.Unlock()
@@ -153,17 +153,17 @@ func TestSessionsOfOneDaemonAreOneMount(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		next := newRigOn(t, &log{Local: third}, r.blocks, "")
+		next := newMountOn(t, &fakeLog{Local: third}, r.blocks, "")
 		defer next.stop()
-		redo(t, next, left)
-		tree = below{fstest.Paths(next.fs), "own/second"}
-		if f, g := text(t, tree, "f"), text(t, tree, "g"); f != "ABCDE56789" || g != "01234FGHIJ" {
+		replayJournal(t, next, left)
+		tree = subtree{fstest.Paths(next.fs), "own/second"}
+		if f, g := readText(t, tree, "f"), readText(t, tree, "g"); f != "ABCDE56789" || g != "01234FGHIJ" {
 			t.Errorf("f is %q, g is %q", f, g)
 		}
 	})
 }
 
-func expired(t *testing.T) context.Context {
+func shortContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	t.Cleanup(cancel)
 	return ctx
@@ -171,14 +171,14 @@ func expired(t *testing.T) context.Context {
 
 // The pieces of a delegated file are not defragmented, because an answered commit may rely on them.
 func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
-	r := newRig(t, "")
-	tree := r.own()
-	write(t, tree, "f", "0123456789")
+	r := newMount(t, "")
+	tree := r.newDelegatedTree()
+	writeFile(t, tree, "f", "0123456789")
 	r.fs.FlushAll(t.Context())
 	i := inoOf(t, tree, "f")
 
 	r.log.freeze()
-	overwrite(t, tree, "f", "WRITTEN", 3)
+	overwriteFile(t, tree, "f", "WRITTEN", 3)
 
 	v, _ := r.log.At(0)
 	old, err := v.Extents(i, 0, 512)
@@ -204,22 +204,22 @@ func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
 		t.Errorf("replaced: %v", err)
 	}
 
-	r.log.hold(false)
-	if err := r.m.WaitLogged(t.Context()); err != nil {
+	r.log.setPaused(false)
+	if err := r.manager.WaitLogged(t.Context()); err != nil {
 		t.Error(err)
 	}
 	r.fs.FlushAll(t.Context())
-	if got := text(t, tree, "f"); got != "012WRITTEN" {
+	if got := readText(t, tree, "f"); got != "012WRITTEN" {
 		t.Errorf("f is %q", got)
 	}
 }
 
 // Closed files are flushed in the order of their closes, however often another file is written meanwhile.
 func TestDelayedFlushComesInOrder(t *testing.T) {
-	r := newRig(t, t.TempDir())
-	tree := r.begun(t)
-	write(t, tree, "status", "0")
-	write(t, tree, "other", "closed")
+	r := newMount(t, t.TempDir())
+	tree := r.startJournaledTree(t)
+	writeFile(t, tree, "status", "0")
+	writeFile(t, tree, "other", "closed")
 	i := inoOf(t, tree, "other")
 
 	late := time.After(3 * time.Second)
@@ -235,14 +235,14 @@ func TestDelayedFlushComesInOrder(t *testing.T) {
 			t.Fatalf("after %d writes of another file the log has %d bytes of the closed one, %v", n, st.Size, err)
 		case <-time.After(20 * time.Millisecond):
 		}
-		write(t, tree, "status", "1")
+		writeFile(t, tree, "status", "1")
 	}
 }
 
 // A close waits for bytes in flight to the stores, because no journal has them.
 func TestCloseWaitsForBytesInFlight(t *testing.T) {
-	r := newRig(t, t.TempDir())
-	tree := r.begun(t)
+	r := newMount(t, t.TempDir())
+	tree := r.startJournaledTree(t)
 	gate := make(chan struct{})
 	var writing atomic.Bool
 	r.blocks.OnWrite = func([]byte) error {
@@ -281,14 +281,14 @@ func TestInodeTouchedBeforeItsEnd(t *testing.T) {
 	var armed atomic.Bool
 	var m *delegate.Manager
 	fired := make(chan struct{})
-	l := &log{}
+	l := &fakeLog{}
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.Local = local
 
-	m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}}, delegate.Options{
+	m = delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}}, delegate.Options{
 		Session: l.Session(), DelegatedMax: 8,
 		InUse: func(i meta.Ino) bool {
 			if armed.Swap(false) {
@@ -303,7 +303,7 @@ func TestInodeTouchedBeforeItsEnd(t *testing.T) {
 			return false
 		},
 	})
-	l.Machine().Subscribe(follow{m})
+	l.Machine().Subscribe(changeForwarder{m})
 
 	res, err := m.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
 	if err != nil {
@@ -339,8 +339,8 @@ func TestSnapshotEndsDelegations(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &log{Local: local}
-	m := delegate.New(l, leased{coherencetest.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
+	l := &fakeLog{Local: local}
+	m := delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
 
 	res, err := m.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
 	if err != nil {
@@ -366,10 +366,10 @@ func TestSnapshotEndsDelegations(t *testing.T) {
 
 // A directory's layout changes to commit=close while ops are queued. An inode created there is then not delegated.
 func TestOnlyTheLogConfirmsADelegation(t *testing.T) {
-	r := newRig(t, "")
-	tree := r.own()
-	write(t, tree, "first", "")
-	if err := r.m.WaitLogged(t.Context()); err != nil {
+	r := newMount(t, "")
+	tree := r.newDelegatedTree()
+	writeFile(t, tree, "first", "")
+	if err := r.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	d := inoOf(t, tree, ".")
@@ -384,8 +384,8 @@ func TestOnlyTheLogConfirmsADelegation(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r.log.hold(false)
-	if err := r.m.WaitLogged(t.Context()); err != nil {
+	r.log.setPaused(false)
+	if err := r.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -393,25 +393,25 @@ func TestOnlyTheLogConfirmsADelegation(t *testing.T) {
 	v, _ := r.log.At(0)
 	defer v.Close()
 	st, err := v.Stat(sub)
-	if err != nil || r.m.Delegated(sub) != (st.DelegatedTo != 0) {
-		t.Errorf("delegated here: %v; in the state: %x, %v", r.m.Delegated(sub), st.DelegatedTo, err)
+	if err != nil || r.manager.Delegated(sub) != (st.DelegatedTo != 0) {
+		t.Errorf("delegated here: %v; in the state: %x, %v", r.manager.Delegated(sub), st.DelegatedTo, err)
 	}
 }
 
 // Inodes with long link targets exceed the size of one op long before there are 1024 of them.
 func TestManyLargeInodesEndInSeveralOps(t *testing.T) {
-	r := newRig(t, "")
-	tree := r.own()
+	r := newMount(t, "")
+	tree := r.newDelegatedTree()
 	d := inoOf(t, tree, ".")
 
 	for i := range 1000 {
-		if _, err := r.m.Apply(t.Context(), meta.Create{
+		if _, err := r.manager.Apply(t.Context(), meta.Create{
 			Dir: d, Name: strconv.Itoa(i), Type: meta.Symlink, Target: strings.Repeat("x", 4000),
 		}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := r.m.WaitLogged(t.Context()); err != nil {
+	if err := r.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -426,22 +426,22 @@ func TestManyLargeInodesEndInSeveralOps(t *testing.T) {
 		inos = append(inos, e.Inode.Ino)
 	}
 
-	if err := r.m.EndAll(t.Context(), inos); err != nil || len(inos) != 1000 {
+	if err := r.manager.EndAll(t.Context(), inos); err != nil || len(inos) != 1000 {
 		t.Fatal(len(inos), err)
 	}
-	if r.m.Delegated(inos[0]) || r.m.Delegated(inos[999]) {
+	if r.manager.Delegated(inos[0]) || r.manager.Delegated(inos[999]) {
 		t.Error("still delegated")
 	}
 }
 
-// waiting is a context that reports when a caller waits for its end.
-type waiting struct {
+// observedContext is a context that reports when a caller waits for its end.
+type observedContext struct {
 	context.Context
-	waits func()
+	onWait func()
 }
 
-func (w waiting) Done() <-chan struct{} {
-	w.waits()
+func (w observedContext) Done() <-chan struct{} {
+	w.onWait()
 	return w.Context.Done()
 }
 
@@ -449,15 +449,15 @@ func (w waiting) Done() <-chan struct{} {
 // that.
 func TestEachRefusalIsReported(t *testing.T) {
 	var m *delegate.Manager
-	told := 0
+	reports := 0
 	late := false
-	l, m, fs, _, tree := built(t, plainly, delegate.Options{Refused: func(meta.Ino, error) {
-		told++
+	l, m, fs, _, tree := startCustomMount(t, plainCoherence, delegate.Options{Refused: func(meta.Ino, error) {
+		reports++
 		late = late || m.Status().Queue == 0
 	}}, 0)
 
-	write(t, tree, "a", "")
-	write(t, tree, "b", "")
+	writeFile(t, tree, "a", "")
+	writeFile(t, tree, "b", "")
 	fs.FlushAll(t.Context())
 
 	l.freeze()
@@ -465,9 +465,9 @@ func TestEachRefusalIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	on, done := make(chan struct{}), make(chan error)
-	go func() { done <- m.WaitLogged(waiting{t.Context(), sync.OnceFunc(func() { close(on) })}) }()
-	<-on
+	isWaiting, done := make(chan struct{}), make(chan error)
+	go func() { done <- m.WaitLogged(observedContext{t.Context(), sync.OnceFunc(func() { close(isWaiting) })}) }()
+	<-isWaiting
 	if err := tree.Rename("b", "y"); err != nil {
 		t.Fatal(err)
 	}
@@ -475,29 +475,29 @@ func TestEachRefusalIsReported(t *testing.T) {
 	if _, err := l.Local.Apply(t.Context(), meta.EndDelegation{Session: l.Session()}); err != nil {
 		t.Fatal(err)
 	}
-	other := below{fstest.Paths(bare(l.Local, fstest.NewBlocks(), vfs.Options{})), "own"}
-	write(t, other, "x", "")
-	write(t, other, "y", "")
+	other := subtree{fstest.Paths(newPlainFS(l.Local, fstest.NewBlocks(), vfs.Options{})), "own"}
+	writeFile(t, other, "x", "")
+	writeFile(t, other, "y", "")
 
-	l.hold(false)
+	l.setPaused(false)
 	if err := <-done; err == nil {
 		t.Error("the first refusal was not reported")
 	}
 	_ = m.WaitLogged(t.Context()) // the second op may have come in a batch of its own
-	if told == 0 || late {
-		t.Errorf("%d reports, late: %v", told, late)
+	if reports == 0 || late {
+		t.Errorf("%d reports, late: %v", reports, late)
 	}
 }
 
 // A successfully closed file is not dropped when the drive is full for long afterwards.
 func TestClosedFileOutlastsAFullDrive(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, t.TempDir())
-		tree := r.own()
-		full := r.full()
+		r := newMount(t, t.TempDir())
+		tree := r.newDelegatedTree()
+		full := r.fillDrive()
 
-		write(t, tree, "kept", "closed in time")
-		write(t, tree, "gone", "and removed")
+		writeFile(t, tree, "kept", "closed in time")
+		writeFile(t, tree, "gone", "and removed")
 		synctest.Wait()
 		time.Sleep(10 * time.Minute)
 		if err := tree.Remove("gone"); err != nil {
@@ -511,7 +511,7 @@ func TestClosedFileOutlastsAFullDrive(t *testing.T) {
 
 		full.Store(false)
 		time.Sleep(time.Minute)
-		if got := text(t, r.other(), "kept"); got != "closed in time" {
+		if got := readText(t, r.otherMount(), "kept"); got != "closed in time" {
 			t.Errorf("the log has %q", got)
 		}
 		r.stop()

@@ -17,13 +17,13 @@ import (
 func TestClosedFilesAreStoredTogether(t *testing.T) {
 	dir := t.TempDir()
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, dir)
-		tree := r.own()
+		r := newMount(t, dir)
+		tree := r.newDelegatedTree()
 		before, _ := r.blocks.Counts()
 		const files = 200
 
 		for i := range files {
-			write(t, tree, fmt.Sprint("f", i), strings.Repeat(fmt.Sprint(i), 10*i))
+			writeFile(t, tree, fmt.Sprint("f", i), strings.Repeat(fmt.Sprint(i), 10*i))
 			synctest.Wait() // otherwise the size of a batch depends on a race with the flush
 		}
 		time.Sleep(time.Second)
@@ -35,12 +35,12 @@ func TestClosedFilesAreStoredTogether(t *testing.T) {
 			t.Errorf("%d puts for %d files", puts-before, files)
 		}
 
-		if err := r.m.WaitLogged(t.Context()); err != nil {
+		if err := r.manager.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		other := r.other()
+		other := r.otherMount()
 		for i := range files {
-			if got := text(t, other, fmt.Sprint("f", i)); got != strings.Repeat(fmt.Sprint(i), 10*i) {
+			if got := readText(t, other, fmt.Sprint("f", i)); got != strings.Repeat(fmt.Sprint(i), 10*i) {
 				t.Errorf("file %d has %d bytes: %.20q", i, len(got), got)
 			}
 		}
@@ -52,8 +52,8 @@ func TestClosedFilesAreStoredTogether(t *testing.T) {
 func TestHasteEndsWithTheWait(t *testing.T) {
 	dir := t.TempDir()
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, dir)
-		tree := r.own()
+		r := newMount(t, dir)
+		tree := r.newDelegatedTree()
 		r.blocks.OnWrite = func([]byte) error {
 			time.Sleep(300 * time.Microsecond) // so that there is always a closed file that is not stored yet
 			return nil
@@ -62,11 +62,11 @@ func TestHasteEndsWithTheWait(t *testing.T) {
 		var puts [2]int
 		for round := range puts {
 			if round == 1 {
-				time.AfterFunc(5*time.Millisecond, func() { _ = r.m.WaitLogged(t.Context()) })
+				time.AfterFunc(5*time.Millisecond, func() { _ = r.manager.WaitLogged(t.Context()) })
 			}
 			before, _ := r.blocks.Counts()
 			for i := range 400 {
-				write(t, tree, fmt.Sprint("f", round, i), strings.Repeat("x", 2000))
+				writeFile(t, tree, fmt.Sprint("f", round, i), strings.Repeat("x", 2000))
 				time.Sleep(time.Millisecond)
 			}
 			time.Sleep(time.Second)
@@ -85,8 +85,8 @@ func TestHasteEndsWithTheWait(t *testing.T) {
 func TestOneOfManyClosedFilesIsNotStored(t *testing.T) {
 	dir := t.TempDir()
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, dir)
-		tree := r.own()
+		r := newMount(t, dir)
+		tree := r.newDelegatedTree()
 		var mended atomic.Bool
 		r.blocks.OnWrite = func(data []byte) error {
 			if !mended.Load() && bytes.HasPrefix(data, []byte("bad")) {
@@ -96,9 +96,9 @@ func TestOneOfManyClosedFilesIsNotStored(t *testing.T) {
 		}
 
 		for i := range 20 {
-			write(t, tree, fmt.Sprint("f", i), "good")
+			writeFile(t, tree, fmt.Sprint("f", i), "good")
 		}
-		write(t, tree, "bad", "bad")
+		writeFile(t, tree, "bad", "bad")
 		time.Sleep(500 * time.Millisecond)
 
 		for i := range 20 {

@@ -11,24 +11,24 @@ import (
 
 // If no op is queued, fsync sends the file's commit to the log without a batch. Otherwise the commit follows all
 // earlier ops.
-func TestFsyncKeepsTheOrder(t *testing.T) { clocktest.Run(t, fsyncKeepsTheOrder) }
+func TestFsyncKeepsTheOrder(t *testing.T) { clocktest.Run(t, checkFsyncOrder) }
 
-func fsyncKeepsTheOrder(t *testing.T) {
-	r := newRig(t, t.TempDir())
+func checkFsyncOrder(t *testing.T) {
+	r := newMount(t, t.TempDir())
 	defer r.stop()
-	tree := r.own()
-	write(t, tree, "f", "first")
+	tree := r.newDelegatedTree()
+	writeFile(t, tree, "f", "first")
 	f, err := tree.Open("f", fstest.Flags{Read: true, Write: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
 
-	there := fstest.Paths(bare(r.log.Local, r.blocks, vfs.Options{}))
+	there := fstest.Paths(newPlainFS(r.log.Local, r.blocks, vfs.Options{}))
 	sync := func(text string) (throughLog, batches int) {
 		t.Helper()
 		r.log.mu.Lock()
-		throughLog = r.log.throughLog
+		throughLog = r.log.directOps
 		batches = r.log.batches
 		r.log.mu.Unlock()
 
@@ -51,7 +51,7 @@ func fsyncKeepsTheOrder(t *testing.T) {
 
 		r.log.mu.Lock()
 		defer r.log.mu.Unlock()
-		return r.log.throughLog - throughLog, r.log.batches - batches
+		return r.log.directOps - throughLog, r.log.batches - batches
 	}
 
 	if err := f.Sync(); err != nil { // everything until now
@@ -63,7 +63,7 @@ func fsyncKeepsTheOrder(t *testing.T) {
 		}
 	}
 
-	write(t, tree, "before", "")
+	writeFile(t, tree, "before", "")
 	if throughLog, _ := sync("four..."); throughLog != 0 {
 		t.Errorf("a commit overtook an earlier op")
 	}
@@ -74,12 +74,12 @@ func fsyncKeepsTheOrder(t *testing.T) {
 
 // Ops that wait for others also wait for the commit of an fsync that stores its bytes on distant peers. So all are in
 // the log after one round trip.
-func TestOpsWaitForTheCommitOfAnFsync(t *testing.T) { clocktest.Run(t, opsWaitForTheCommit) }
+func TestOpsWaitForTheCommitOfAnFsync(t *testing.T) { clocktest.Run(t, checkOpsWaitForCommit) }
 
-func opsWaitForTheCommit(t *testing.T) {
-	r := newRig(t, t.TempDir())
+func checkOpsWaitForCommit(t *testing.T) {
+	r := newMount(t, t.TempDir())
 	defer r.stop()
-	tree := r.own()
+	tree := r.newDelegatedTree()
 	f, err := tree.Open("f", fstest.Flags{Create: true, Read: true, Write: true})
 	if err != nil {
 		t.Fatal(err)
@@ -89,7 +89,7 @@ func opsWaitForTheCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	write(t, tree, "before", "")
+	writeFile(t, tree, "before", "")
 	r.blocks.OnWrite = func([]byte) error {
 		time.Sleep(200 * time.Millisecond) // the distance
 		return nil
@@ -99,7 +99,7 @@ func opsWaitForTheCommit(t *testing.T) {
 	}
 
 	r.log.mu.Lock()
-	before := r.log.batches + r.log.throughLog
+	before := r.log.batches + r.log.directOps
 	r.log.mu.Unlock()
 	if err := f.Sync(); err != nil {
 		t.Fatal(err)
@@ -107,7 +107,7 @@ func opsWaitForTheCommit(t *testing.T) {
 
 	r.log.mu.Lock()
 	defer r.log.mu.Unlock()
-	if n := r.log.batches + r.log.throughLog - before; n != 1 {
+	if n := r.log.batches + r.log.directOps - before; n != 1 {
 		t.Errorf("%d entries", n)
 	}
 }

@@ -13,13 +13,13 @@ import (
 	"dfs/net/fault"
 )
 
-// oneCopy is a drive that has room for only one copy.
-type oneCopy struct {
+// singleCopyBlocks is a drive that has room for only one copy.
+type singleCopyBlocks struct {
 	*fstest.Blocks
 	stored atomic.Int32
 }
 
-func (b *oneCopy) Write(
+func (b *singleCopyBlocks) Write(
 	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) ([]extent.Extent, error) {
 	if w.Copies != 1 {
@@ -31,19 +31,19 @@ func (b *oneCopy) Write(
 
 // The drive fills up after a close has returned. These bytes are kept as one copy, and others are refused.
 func TestClosedFileIsKeptAsOneCopy(t *testing.T) {
-	r := newRig(t, t.TempDir())
-	r.begun(t)
-	b := &oneCopy{Blocks: r.blocks}
-	fs := fstest.NewFS(r.log.Machine(), r.m, b, r.m, options(r.m, r.log.Session(), r.j))
-	tree := below{fstest.Paths(fs), "own"}
+	r := newMount(t, t.TempDir())
+	r.startJournaledTree(t)
+	b := &singleCopyBlocks{Blocks: r.blocks}
+	fs := fstest.NewFS(r.log.Machine(), r.manager, b, r.manager, fsOptions(r.manager, r.log.Session(), r.journal))
+	tree := subtree{fstest.Paths(fs), "own"}
 
-	write(t, tree, "closed", "kept")
+	writeFile(t, tree, "closed", "kept")
 	if b.stored.Load() != 0 {
 		t.Fatal("the flush was not delayed")
 	}
 
 	fs.FlushAll(t.Context())
-	if got := text(t, r.other(), "closed"); got != "kept" {
+	if got := readText(t, r.otherMount(), "closed"); got != "kept" {
 		t.Errorf("another mount reads %q", got)
 	}
 
@@ -60,16 +60,16 @@ func TestClosedFileIsKeptAsOneCopy(t *testing.T) {
 // Neither the drive nor the new journal takes the bytes of a replay.
 func TestReplayWithoutRoomKeepsItsRecords(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
+	r := newMount(t, dir)
 	r.blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	write(t, r.begun(t), "f", "the only copy")
-	next := r.successor(dir)
-	next.j.Disable()
-	redo(t, next, next.undone)
-	must(t, next.j.Forget())
-	left, err := next.j.ReadUnsealed(r.log.Session())
+	writeFile(t, r.startJournaledTree(t), "f", "the only copy")
+	next := r.startSuccessor(dir)
+	next.journal.Disable()
+	replayJournal(t, next, next.leftovers)
+	must(t, next.journal.Forget())
+	left, err := next.journal.ReadUnsealed(r.log.Session())
 	must(t, err)
-	if files, err := next.m.UnsentFilesIn(left, next.fs); err != nil || len(files) != 1 {
+	if files, err := next.manager.UnsentFilesIn(left, next.fs); err != nil || len(files) != 1 {
 		t.Errorf("%d files wait for a rescue: %v", len(files), err)
 	}
 }

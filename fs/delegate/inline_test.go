@@ -22,16 +22,16 @@ func TestInterruptedCloseOfATinyFileKeepsItsBytes(t *testing.T) {
 			}
 		}
 
-		r := newRig(t, t.TempDir())
-		r.begun(t)
-		opts := options(r.m, r.log.Session(), r.j)
+		r := newMount(t, t.TempDir())
+		r.startJournaledTree(t)
+		opts := fsOptions(r.manager, r.log.Session(), r.journal)
 		opts.Inline = func() bool { return true }
-		fs := fstest.NewFS(r.log.Machine(), r.m, r.blocks, r.m, opts)
+		fs := fstest.NewFS(r.log.Machine(), r.manager, r.blocks, r.manager, opts)
 		go func() { _ = fs.Run(t.Context()) }()
 
 		dir, err := fs.Lookup(t.Context(), meta.Root, "own", nil)
 		check(err)
-		r.log.hold(true)
+		r.log.setPaused(true)
 		_, f, err := fs.Create(t.Context(), vfs.Caller{}, dir.Inode.Ino, "tiny", 0o644, vfs.OpenMode{Write: true}, nil)
 		check(err)
 		time.Sleep(2 * time.Second) // the queue is too old for further ops
@@ -47,9 +47,9 @@ func TestInterruptedCloseOfATinyFileKeepsItsBytes(t *testing.T) {
 
 		fs.Release(f.Handle)
 		time.Sleep(5 * time.Second)
-		r.log.hold(false)
+		r.log.setPaused(false)
 		time.Sleep(time.Minute)
-		if got := text(t, r.other(), "tiny"); got != "kept" {
+		if got := readText(t, r.otherMount(), "tiny"); got != "kept" {
 			t.Errorf("another mount reads %q", got)
 		}
 	})

@@ -16,17 +16,17 @@ import (
 
 // A batch that arrives after its delegations have ended changes nothing that others have changed since.
 func TestLateBatchReplacesNoChanges(t *testing.T) {
-	r := newRig(t, "")
-	tree := r.own()
-	write(t, tree, "tmp", "old")
-	write(t, tree, "data", "old bytes")
+	r := newMount(t, "")
+	tree := r.newDelegatedTree()
+	writeFile(t, tree, "tmp", "old")
+	writeFile(t, tree, "data", "old bytes")
 	r.fs.FlushAll(t.Context())
 
 	r.log.freeze()
 	if err := tree.Rename("tmp", "x"); err != nil {
 		t.Fatal(err)
 	}
-	overwrite(t, tree, "data", "late", 0)
+	overwriteFile(t, tree, "data", "late", 0)
 	if err := tree.Truncate("data", 4); err != nil {
 		t.Fatal(err)
 	}
@@ -34,9 +34,9 @@ func TestLateBatchReplacesNoChanges(t *testing.T) {
 	if _, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()}); err != nil {
 		t.Fatal(err)
 	}
-	other := r.other() // another mount has looked up x, which does not exist
+	other := r.otherMount() // another mount has looked up x, which does not exist
 	const theirs = "synced by the other mount"
-	write(t, other, "x", theirs)
+	writeFile(t, other, "x", theirs)
 
 	v, _ := r.log.At(0)
 	i := inoOf(t, other, "data")
@@ -46,24 +46,24 @@ func TestLateBatchReplacesNoChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r.log.hold(false)
-	if err := r.m.WaitLogged(t.Context()); err == nil {
+	r.log.setPaused(false)
+	if err := r.manager.WaitLogged(t.Context()); err == nil {
 		t.Error("no refusal was reported")
 	}
-	if got := text(t, other, "x"); got != theirs {
+	if got := readText(t, other, "x"); got != theirs {
 		t.Errorf("x is %q", got)
 	}
-	if got := text(t, other, "data"); got != "late" { // no other mount has written there
+	if got := readText(t, other, "data"); got != "late" { // no other mount has written there
 		t.Errorf("data is %q, written in session %x", got, st.Writer)
 	}
 }
 
 // It also neither removes nor resets anything that others have changed in place.
 func TestLateBatchUndoesNoChanges(t *testing.T) {
-	r := newRig(t, "")
-	tree := r.own()
+	r := newMount(t, "")
+	tree := r.newDelegatedTree()
 	for _, name := range []string{"removed", "new", "replaced", "secret", "plain"} {
-		write(t, tree, name, "old")
+		writeFile(t, tree, name, "old")
 	}
 	r.fs.FlushAll(t.Context())
 
@@ -84,20 +84,20 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	other := below{fstest.Paths(bare(two, r.blocks, vfs.Options{})), "own"}
-	overwrite(t, other, "removed", "new", 0)
-	overwrite(t, other, "replaced", "new", 0)
+	other := subtree{fstest.Paths(newPlainFS(two, r.blocks, vfs.Options{})), "own"}
+	overwriteFile(t, other, "removed", "new", 0)
+	overwriteFile(t, other, "replaced", "new", 0)
 	if err := other.Chmod("secret", 0o600); err != nil {
 		t.Fatal(err)
 	}
 
-	r.log.hold(false)
-	if err := r.m.WaitLogged(t.Context()); err == nil {
+	r.log.setPaused(false)
+	if err := r.manager.WaitLogged(t.Context()); err == nil {
 		t.Error("no refusal was reported")
 	}
 
 	for _, name := range []string{"removed", "replaced"} {
-		if got := text(t, other, name); got != "new" {
+		if got := readText(t, other, name); got != "new" {
 			t.Errorf("%s was written by another mount and is %q", name, got)
 		}
 	}
@@ -110,19 +110,19 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 
 // A caller that still waits for the log has been promised nothing. Its change happens after those of the other mount.
 func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
-	r := newRig(t, "")
-	tree := r.own()
+	r := newMount(t, "")
+	tree := r.newDelegatedTree()
 	for _, dir := range []string{"a", "b", "c"} { // in one directory, the calls would wait for each other
 		mkdir(t, tree, dir)
 	}
 	for _, name := range []string{"a/source", "b/swapped", "c/written"} {
-		write(t, tree, name, name)
+		writeFile(t, tree, name, name)
 	}
 	r.fs.FlushAll(t.Context())
-	must(t, r.m.WaitLogged(t.Context()))
+	must(t, r.manager.WaitLogged(t.Context()))
 
 	r.log.freeze()
-	defer r.m.WriteThrough()()
+	defer r.manager.WriteThrough()()
 	changes := []func() error{
 		func() error { return tree.Rename("a/source", "a/target") },
 		func() error { return tree.Remove("b/swapped") },
@@ -132,7 +132,7 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 	results := make(chan error)
 	for i, change := range changes {
 		go func() { results <- change() }()
-		for r.m.Status().Queue <= i {
+		for r.manager.Status().Queue <= i {
 			time.Sleep(time.Millisecond)
 		}
 	}
@@ -141,20 +141,20 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 	must(t, err)
 	two, err := r.log.Local.Join(77, 1)
 	must(t, err)
-	other := below{fstest.Paths(bare(two, r.blocks, vfs.Options{})), "own"}
+	other := subtree{fstest.Paths(newPlainFS(two, r.blocks, vfs.Options{})), "own"}
 
-	write(t, other, "a/target", "theirs")
+	writeFile(t, other, "a/target", "theirs")
 	must(t, other.Remove("b/swapped"))
-	write(t, other, "b/swapped", "theirs")
-	overwrite(t, other, "c/written", "theirs", 0)
+	writeFile(t, other, "b/swapped", "theirs")
+	overwriteFile(t, other, "c/written", "theirs", 0)
 
-	r.log.hold(false)
+	r.log.setPaused(false)
 	for range changes {
 		if err := <-results; err != nil {
 			t.Error(err)
 		}
 	}
-	if all := snap(t, tree, ""); len(all) != 4 || text(t, other, "a/target") != "a/source" {
+	if all := describeTree(t, tree, ""); len(all) != 4 || readText(t, other, "a/target") != "a/source" {
 		t.Errorf("%q", all)
 	}
 }
@@ -163,8 +163,8 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 func TestAwaitedRefusalIsReleased(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		ctx := t.Context()
-		r := newRig(t, "")
-		create := meta.Create{Dir: old(t, r.log, 4), Name: "f", Type: meta.File, Mode: 0o644}
+		r := newMount(t, "")
+		create := meta.Create{Dir: makeExistingDir(t, r.log, 4), Name: "f", Type: meta.File, Mode: 0o644}
 		for _, name := range []string{"0", "1", "2", "3"} {
 			must(t, fstest.Paths(r.fs).Remove("old/"+name))
 		}
@@ -173,11 +173,11 @@ func TestAwaitedRefusalIsReleased(t *testing.T) {
 		r.log.freeze()
 		result := make(chan error)
 		go func() {
-			_, err := r.m.Apply(ctx, create)
+			_, err := r.manager.Apply(ctx, create)
 			result <- err
 		}()
 		synctest.Wait()
-		if r.m.Status().Queue != 1 {
+		if r.manager.Status().Queue != 1 {
 			t.Fatal("the create is not queued")
 		}
 
@@ -188,12 +188,12 @@ func TestAwaitedRefusalIsReleased(t *testing.T) {
 		_, err = two.Apply(ctx, create)
 		must(t, err)
 
-		before := r.log.throughLog
-		r.log.hold(false)
+		before := r.log.directOps
+		r.log.setPaused(false)
 		err = <-result
 		synctest.Wait()
-		if fault.KindOf(err) != fault.Exist || r.log.throughLog == before {
-			t.Errorf("%v, after %d ops outside a batch", err, r.log.throughLog-before)
+		if fault.KindOf(err) != fault.Exist || r.log.directOps == before {
+			t.Errorf("%v, after %d ops outside a batch", err, r.log.directOps-before)
 		}
 	})
 }
@@ -208,18 +208,21 @@ func TestLateChangesSpareWrittenFiles(t *testing.T) {
 		"rename":   {changesOfDoc["rename"], []string{"/own/doc", "/own/doc~"}},
 		"replace":  {changesOfDoc["replace"], []string{"/own/doc", "/own/draft", "rescued"}},
 		"exchange": {func(dir, _ meta.Ino) meta.Op {
-			op := renaming(dir, "draft", "doc")
+			op := renameOp(dir, "draft", "doc")
 			op.Flags = meta.RenameExchange
 			return op
 		}, []string{"/own/doc", "/own/draft", "rescued"}},
 	} {
-		eachSleeper(t, name, func(t *testing.T, s sleeper) {
+		forEachLateMount(t, name, func(t *testing.T, s lateMount) {
 			op := c.change(makeDoc(t, s))
 			s.files.FlushAll(t.Context())
 			s.log.freeze()
-			must(t, applyBriefly(t, s.m, op))
-			other := s.sleep(t, func(other fstest.Tree, _ meta.Store) { overwrite(t, other, "doc", "newer", 0) })
-			if doc, draft := text(t, other, "doc"), text(t, other, "draft"); doc != "newer" || draft != "draft" {
+			must(t, applyBriefly(t, s.manager, op))
+			other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
+				overwriteFile(t, other, "doc", "newer", 0)
+			})
+			if doc, draft := readText(t, other, "doc"), readText(t, other, "draft"); doc != "newer" ||
+				draft != "draft" {
 				t.Errorf("doc has %q, and draft %q", doc, draft)
 			}
 			s.events.expect(t, c.events...)
@@ -229,7 +232,7 @@ func TestLateChangesSpareWrittenFiles(t *testing.T) {
 
 // Another mount wrote the files long ago. Only a write after the removal keeps a file.
 func TestLateRemovalOfOldFiles(t *testing.T) {
-	eachSleeper(t, "unlink", func(t *testing.T, s sleeper) {
+	forEachLateMount(t, "unlink", func(t *testing.T, s lateMount) {
 		ctx := t.Context()
 		top := fstest.Paths(s.fs)
 		var author meta.Store
@@ -241,7 +244,7 @@ func TestLateRemovalOfOldFiles(t *testing.T) {
 			must(t, err)
 		}
 
-		dir := old(t, author, 9)
+		dir := makeExistingDir(t, author, 9)
 		var files []meta.Ino
 		for i := range 9 {
 			files = append(files, inoOf(t, top, fmt.Sprint("old/", i)))
@@ -256,13 +259,13 @@ func TestLateRemovalOfOldFiles(t *testing.T) {
 			must(t, top.Remove(fmt.Sprint("old/", i)))
 		}
 
-		other := s.sleep(t, func(_ fstest.Tree, log meta.Store) {
+		other := s.deliverLate(t, func(_ fstest.Tree, log meta.Store) {
 			author = log
 			apply(meta.SetAttr{Ino: files[5], Mask: meta.SetMode, Mode: 0o600})
 			apply(meta.AcquireDelegations{Inos: files[6:7]})
 			apply(meta.EndDelegation{Session: 77})
 			apply(meta.Unlink{Dir: dir, Name: "7"})
-			apply(truncation(files[8]))
+			apply(truncateOp(files[8]))
 		})
 
 		if names, err := other.List("../old"); err != nil || strings.Join(names, " ") != "8" {

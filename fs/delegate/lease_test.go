@@ -25,32 +25,34 @@ import (
 	"dfs/net/testenv"
 )
 
-// on makes a journal believe that its directory lies on boot b.
-func on(b disk.MountID) func(string) disk.MountID { return func(string) disk.MountID { return b } }
+// fixedBoot makes a journal believe that its directory lies on boot b.
+func fixedBoot(b disk.MountID) func(string) disk.MountID {
+	return func(string) disk.MountID { return b }
+}
 
-// built returns the parts of a rig with another coherence and other options.
-func built(
-	t *testing.T, c func(leased) delegate.CoherenceDriver, opts delegate.Options, max int64,
-) (*log, *delegate.Manager, *vfs.FS, *journal.Journal, fstest.Tree) {
+// startCustomMount returns the parts of a rig with another coherence and other options.
+func startCustomMount(
+	t *testing.T, c func(alwaysLeased) delegate.CoherenceDriver, opts delegate.Options, max int64,
+) (*fakeLog, *delegate.Manager, *vfs.FS, *journal.Journal, fstest.Tree) {
 	t.Helper()
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &log{Local: local}
+	l := &fakeLog{Local: local}
 	b := fstest.NewBlocks()
 	b.Peer = local.Peers()[0]
 
-	j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: on("this"), Max: max})
+	j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: fixedBoot("this"), Max: max})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	opts.Session = l.Session()
 	opts.Journal = j
-	m := delegate.New(l, c(leased{coherencetest.SingleMount{Store: l}}), opts)
-	l.Machine().Subscribe(follow{m})
-	fs := fstest.NewFS(l.Machine(), m, b, m, options(m, l.Session(), j))
+	m := delegate.New(l, c(alwaysLeased{coherencetest.SingleMount{Store: l}}), opts)
+	l.Machine().Subscribe(changeForwarder{m})
+	fs := fstest.NewFS(l.Machine(), m, b, m, fsOptions(m, l.Session(), j))
 
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{}, 2)
@@ -66,14 +68,14 @@ func built(
 	if err := top.Mkdir("own"); err != nil {
 		t.Fatal(err)
 	}
-	return l, m, fs, j, below{top, "own"}
+	return l, m, fs, j, subtree{top, "own"}
 }
 
-func plainly(l leased) delegate.CoherenceDriver { return l }
+func plainCoherence(l alwaysLeased) delegate.CoherenceDriver { return l }
 
 // losableLease is a coherence whose lease can be lost.
 type losableLease struct {
-	leased
+	alwaysLeased
 	lost *atomic.Bool
 }
 
@@ -89,8 +91,8 @@ func (f losableLease) LeaseUntil() (time.Duration, bool) { return time.Hour, !f.
 // Without a lease, other mounts may already have the delegated inodes. So a close is not delayed.
 func TestCloseWithoutALeaseCommits(t *testing.T) {
 	var lost atomic.Bool
-	wrap := func(c leased) delegate.CoherenceDriver { return losableLease{c, &lost} }
-	l, m, _, _, tree := built(t, wrap, delegate.Options{}, 0)
+	wrap := func(c alwaysLeased) delegate.CoherenceDriver { return losableLease{c, &lost} }
+	l, m, _, _, tree := startCustomMount(t, wrap, delegate.Options{}, 0)
 
 	f, err := tree.Open("f", fstest.Flags{Write: true, Create: true})
 	if err != nil {
@@ -116,15 +118,15 @@ func TestCloseWithoutALeaseCommits(t *testing.T) {
 	}
 
 	lost.Store(false)
-	l.hold(false)
+	l.setPaused(false)
 }
 
 // An op that replaces more than the log accepts in one op is refused here, too. Later, the log would refuse it when
 // nobody has the bytes any more.
 func TestOpsTooLargeForTheLogAreRefusedHere(t *testing.T) {
 	testenv.NeedAll(t, "it writes 16,000 extents")
-	r := newRig(t, t.TempDir())
-	tree := r.own()
+	r := newMount(t, t.TempDir())
+	tree := r.newDelegatedTree()
 	unit := func(path string, blocks uint32) {
 		st, err := tree.Stat(path)
 		if err == nil {
@@ -138,7 +140,7 @@ func TestOpsTooLargeForTheLogAreRefusedHere(t *testing.T) {
 
 	const size = 4<<20 - 512 // no window is full
 	unit(".", 1)
-	write(t, tree, "f", strings.Repeat("a", 8<<20))
+	writeFile(t, tree, "f", strings.Repeat("a", 8<<20))
 	r.fs.FlushAll(t.Context())
 	unit("f", 0)
 
@@ -156,29 +158,30 @@ func TestOpsTooLargeForTheLogAreRefusedHere(t *testing.T) {
 	}
 
 	r.fs.FlushAll(t.Context())
-	if err := r.m.WaitLogged(t.Context()); err != nil {
+	if err := r.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got := text(t, r.other(), "f"); strings.Count(got, "c") != 2*size {
+	if got := readText(t, r.otherMount(), "f"); strings.Count(got, "c") != 2*size {
 		t.Errorf("%d of %d new bytes are in the log", strings.Count(got, "c"), 2*size)
 	}
 }
 
-// between is a coherence whose lease ends after each time that it was there.
-type between struct {
-	leased
+// intermittentLease is a coherence whose lease ends after each time that it was there.
+type intermittentLease struct {
+	alwaysLeased
 	gone *atomic.Bool
 }
 
-func (b between) LeaseUntil() (time.Duration, bool) { return time.Hour, !b.gone.Load() }
+func (b intermittentLease) LeaseUntil() (time.Duration, bool) { return time.Hour, !b.gone.Load() }
 
 // Bytes appended while the lease is lost appear once, however long their outcome is unknown.
 func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var gone atomic.Bool
-		l, m, fs, _, tree := built(t, func(c leased) delegate.CoherenceDriver { return between{c, &gone} },
+		l, m, fs, _, tree := startCustomMount(t,
+			func(c alwaysLeased) delegate.CoherenceDriver { return intermittentLease{c, &gone} },
 			delegate.Options{}, 0)
-		write(t, tree, "log", "a")
+		writeFile(t, tree, "log", "a")
 		fs.FlushAll(t.Context())
 		if err := m.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
@@ -191,17 +194,17 @@ func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
 		defer f.Close()
 
 		gone.Store(true)
-		l.hold(true)
+		l.setPaused(true)
 		if err := f.Append([]byte("b")); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(2 * time.Minute) // longer than the wait for a flush
 
-		l.hold(false)
+		l.setPaused(false)
 		gone.Store(false)
 		time.Sleep(2 * time.Minute)
 		fs.FlushAll(t.Context())
-		if got := text(t, tree, "log"); got != "ab" {
+		if got := readText(t, tree, "log"); got != "ab" {
 			t.Errorf("%q", got)
 		}
 	})
@@ -213,11 +216,12 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 		var gone atomic.Bool
 		var fs *vfs.FS
 		refused := func(ino meta.Ino, err error) { fs.NoteRefused(ino, err) }
-		l, m, own, _, tree := built(t, func(c leased) delegate.CoherenceDriver { return between{c, &gone} },
+		l, m, own, _, tree := startCustomMount(t,
+			func(c alwaysLeased) delegate.CoherenceDriver { return intermittentLease{c, &gone} },
 			delegate.Options{Refused: refused}, 0)
 		fs = own
 
-		write(t, tree, "log", "a")
+		writeFile(t, tree, "log", "a")
 		fs.FlushAll(t.Context())
 		if err := m.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
@@ -230,7 +234,7 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 		}
 
 		gone.Store(true)
-		l.hold(true)
+		l.setPaused(true)
 		if err := f.Append([]byte("b")); err != nil {
 			t.Fatal(err)
 		}
@@ -244,12 +248,12 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		l.hold(false)
+		l.setPaused(false)
 		time.Sleep(3 * time.Second)
 		if err := f.Close(); err != nil {
 			t.Error(err)
 		}
-		if got := text(t, tree, "log"); got != "a\x00b" {
+		if got := readText(t, tree, "log"); got != "a\x00b" {
 			t.Errorf("%q", got)
 		}
 	})
@@ -259,7 +263,7 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 func TestCloseWhileTheDelegationEnds(t *testing.T) {
 	var hook atomic.Pointer[func()]
 	var skew atomic.Int64
-	l, m, fs, _, tree := built(t, plainly, delegate.Options{
+	l, m, fs, _, tree := startCustomMount(t, plainCoherence, delegate.Options{
 		Now: func() time.Time { return time.Now().Add(time.Duration(skew.Load())) },
 		InUse: func(meta.Ino) bool {
 			if h := hook.Swap(nil); h != nil {
@@ -269,8 +273,8 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 		},
 	}, 0)
 
-	write(t, tree, "quiet", "x")
-	write(t, tree, "f", "before")
+	writeFile(t, tree, "quiet", "x")
+	writeFile(t, tree, "f", "before")
 	fs.FlushAll(t.Context())
 	if err := m.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
@@ -278,8 +282,8 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 	i := inoOf(t, tree, "f")
 
 	skew.Store(int64(2 * time.Second)) // the other file is quiet
-	write2 := func() { write(t, tree, "f", "closed") }
-	hook.Store(&write2)
+	rewrite := func() { writeFile(t, tree, "f", "closed") }
+	hook.Store(&rewrite)
 	if err := fs.AnswerRecall(t.Context(), i); err != nil {
 		t.Fatal(err)
 	}
@@ -287,29 +291,29 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 		t.Fatal("the delegation of the quiet file did not end, too")
 	}
 
-	plain := below{fstest.Paths(bare(l.Local, fs2blocks(fs), vfs.Options{})), "own"}
+	plain := subtree{fstest.Paths(newPlainFS(l.Local, emptyBlocks(fs), vfs.Options{})), "own"}
 	st, err := plain.Stat("f")
 	if err != nil || st.Size != 6 {
 		t.Errorf("another mount sees %d bytes of a closed file, %v", st.Size, err)
 	}
 }
 
-func fs2blocks(*vfs.FS) vfs.BlockPool { return fstest.NewBlocks() } // the test only looks at sizes
+func emptyBlocks(*vfs.FS) vfs.BlockPool { return fstest.NewBlocks() } // the test only looks at sizes
 
 // What a program has closed stays, although another one of this mount loses its lock on the file.
 func TestClosedBytesAndLostLocks(t *testing.T) {
 	for name, first := range map[string]bool{"locked before": true, "locked after it": false} {
-		t.Run(name, func(t *testing.T) { closedBesideALock(t, first) })
+		t.Run(name, func(t *testing.T) { checkCloseBesideLostLock(t, first) })
 	}
 }
 
-func closedBesideALock(t *testing.T, first bool) {
-	r := newRig(t, t.TempDir())
-	tree := r.own()
-	write(t, tree, "f", "old")
+func checkCloseBesideLostLock(t *testing.T, lockFirst bool) {
+	r := newMount(t, t.TempDir())
+	tree := r.newDelegatedTree()
+	writeFile(t, tree, "f", "old")
 	r.fs.FlushAll(t.Context())
-	if !first {
-		overwrite(t, tree, "f", "closed", 0)
+	if !lockFirst {
+		overwriteFile(t, tree, "f", "closed", 0)
 	}
 
 	st, _ := tree.Stat("f")
@@ -317,21 +321,21 @@ func closedBesideALock(t *testing.T, first bool) {
 	must(t, err)
 	l := lock.Lock{Owner: lock.Owner{ID: 1}, Whole: true, Write: true, End: lock.EndOfAll}
 	must(t, r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil))
-	if first {
-		overwrite(t, tree, "f", "closed", 0) // another program, without a lock
+	if lockFirst {
+		overwriteFile(t, tree, "f", "closed", 0) // another program, without a lock
 	}
 
 	r.fs.RenewSession(r.log.Session())
 	r.fs.FlushAll(t.Context())
-	if got := text(t, tree, "f"); got != "closed" {
+	if got := readText(t, tree, "f"); got != "closed" {
 		t.Errorf("close succeeded, and the file has %q", got)
 	}
 }
 
 // The end of that lock could drop them.
 func TestNoLockWhileClosedBytesFindNoRoom(t *testing.T) {
-	r := newRig(t, t.TempDir())
-	tree := r.own()
+	r := newMount(t, t.TempDir())
+	tree := r.newDelegatedTree()
 	var room atomic.Bool
 	r.blocks.OnWrite = func([]byte) error {
 		if room.Load() {
@@ -340,7 +344,7 @@ func TestNoLockWhileClosedBytesFindNoRoom(t *testing.T) {
 		return fault.NoSpace
 	}
 	closed := strings.Repeat("closed", 1000)
-	write(t, tree, "f", closed)
+	writeFile(t, tree, "f", closed)
 
 	st, _ := tree.Stat("f")
 	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
@@ -353,7 +357,7 @@ func TestNoLockWhileClosedBytesFindNoRoom(t *testing.T) {
 	r.fs.Locks().RevokeAll()
 	room.Store(true)
 	must(t, r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil))
-	if got := text(t, tree, "f"); got != closed {
+	if got := readText(t, tree, "f"); got != closed {
 		t.Errorf("close succeeded, and the file has %d bytes", len(got))
 	}
 }

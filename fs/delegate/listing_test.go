@@ -16,21 +16,21 @@ import (
 	"dfs/fs/meta/metatest"
 )
 
-// both passes on the changes of the log to the delegations of a mount and to its driver.
-type both struct {
-	follow
-	d *coherence.Driver
+// driverForwarder passes on the changes of the log to the delegations of a mount and to its driver.
+type driverForwarder struct {
+	changeForwarder
+	driver *coherence.Driver
 }
 
-func (b both) Applied(e state.AppliedEntry) {
-	b.follow.Applied(e)
+func (b driverForwarder) Applied(e state.AppliedEntry) {
+	b.changeForwarder.Applied(e)
 	cs := []meta.Change{{Index: e.Index}}
 	for _, c := range e.Changes {
 		if ch, ok := c.What.(*meta.Change); ok {
 			cs = append(cs, *ch)
 		}
 	}
-	b.d.Applied(cs...)
+	b.driver.Applied(cs...)
 }
 
 // The delegation of a directory ends in the middle of a listing, while an earlier rename is not released. The beginning
@@ -46,7 +46,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 		return v.Index()
 	}
 
-	l := &log{Local: local}
+	l := &fakeLog{Local: local}
 	var driver *coherence.Driver
 	waits := 0
 	release := func() { driver.Released(lease.NewLogIndexSet(newest(), nil)) }
@@ -57,8 +57,8 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	driver.SetLease(2 * time.Hour)
 
 	m := delegate.New(l, driver, delegate.Options{Session: l.Session()})
-	l.Machine().Subscribe(both{follow{m}, driver})
-	fs := fstest.NewFS(l.Machine(), m, fstest.NewBlocks(), m, options(m, l.Session(), nil))
+	l.Machine().Subscribe(driverForwarder{changeForwarder{m}, driver})
+	fs := fstest.NewFS(l.Machine(), m, fstest.NewBlocks(), m, fsOptions(m, l.Session(), nil))
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(ctx) }()
@@ -70,9 +70,9 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write(t, top, "other/x", "")
+	writeFile(t, top, "other/x", "")
 	for i := range 20 {
-		write(t, top, fmt.Sprint("own/", i), "")
+		writeFile(t, top, fmt.Sprint("own/", i), "")
 	}
 
 	dir, other := inoOf(t, top, "own"), inoOf(t, top, "other")

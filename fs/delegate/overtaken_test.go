@@ -20,15 +20,15 @@ import (
 // The peer with the bytes of a refused commit is away. They reach exactly one copy, whatever happens meanwhile.
 func TestConflictCopyOutlastsItsObstacle(t *testing.T) {
 	for _, event := range []string{"stop", "long wait, then crash"} {
-		t.Run(event, func(t *testing.T) { clocktest.Run(t, func(t *testing.T) { copyDespite(t, event) }) })
+		t.Run(event, func(t *testing.T) { clocktest.Run(t, func(t *testing.T) { checkConflictCopyAfter(t, event) }) })
 	}
 }
 
-func copyDespite(t *testing.T, event string) {
+func checkConflictCopyAfter(t *testing.T, event string) {
 	ctx := t.Context()
 	dir := t.TempDir()
 	older := strings.Repeat("older", 4000)
-	r := newRig(t, dir)
+	r := newMount(t, dir)
 	synctest.Wait()
 	var away atomic.Bool
 	r.blocks.OnRead = func(blockstore.Span) error {
@@ -38,14 +38,14 @@ func copyDespite(t *testing.T, event string) {
 		return nil
 	}
 
-	r.begun(t)
+	r.startJournaledTree(t)
 	files := r.newFS() // without flushes in the background
-	tree := below{fstest.Paths(files), "own"}
-	write(t, tree, "f", "")
+	tree := subtree{fstest.Paths(files), "own"}
+	writeFile(t, tree, "f", "")
 	files.FlushAll(ctx)
 
 	r.log.freeze()
-	overwrite(t, tree, "f", older, 0)
+	overwriteFile(t, tree, "f", older, 0)
 	must(t, tree.Chmod("f", 0o644))
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
@@ -55,37 +55,37 @@ func copyDespite(t *testing.T, event string) {
 	must(t, err)
 	two, err := r.log.Local.Join(77, 1)
 	must(t, err)
-	fs := bare(two, r.blocks, vfs.Options{})
-	other := below{fstest.Paths(fs), "own"}
-	write(t, other, "f", "newer")
+	fs := newPlainFS(two, r.blocks, vfs.Options{})
+	other := subtree{fstest.Paths(fs), "own"}
+	writeFile(t, other, "f", "newer")
 
 	away.Store(true)
-	r.log.hold(false)
-	_ = r.m.WaitLogged(ctx) // it may report the refusal
+	r.log.setPaused(false)
+	_ = r.manager.WaitLogged(ctx) // it may report the refusal
 	synctest.Wait()
 	must(t, tree.Chmod("f", 0o600))
 
 	if event == "stop" {
 		r.stop()
-		must(t, r.m.EndJournal(ctx))
-		must(t, r.j.Close())
+		must(t, r.manager.EndJournal(ctx))
+		must(t, r.journal.Close())
 		away.Store(false)
 	} else {
 		time.Sleep(11 * time.Minute)
 		away.Store(false)
 		time.Sleep(time.Minute)
-		if n := r.j.Live(); n != 0 {
+		if n := r.journal.Live(); n != 0 {
 			t.Errorf("%d records are still live", n)
 		}
 	}
 
-	next := r.successor(dir)
-	redo(t, next, next.undone)
+	next := r.startSuccessor(dir)
+	replayJournal(t, next, next.leftovers)
 
 	names, err := other.List("")
 	must(t, err)
-	copies := slices.DeleteFunc(names, func(name string) bool { return text(t, other, name) != older })
-	if got := text(t, other, "f"); len(copies) != 1 || got != "newer" {
+	copies := slices.DeleteFunc(names, func(name string) bool { return readText(t, other, name) != older })
+	if got := readText(t, other, "f"); len(copies) != 1 || got != "newer" {
 		t.Errorf("the late bytes are in %q, and f has %.20q", copies, got)
 	}
 	if st, err := other.Stat("f"); err != nil || st.Perm != 0o600 {
@@ -95,17 +95,17 @@ func copyDespite(t *testing.T, event string) {
 
 // Two machines use one name for a lock file. A file that was meant to stay under another name keeps its copy.
 func TestRemovedFileGetsNoConflictCopy(t *testing.T) {
-	eachSleeper(t, "lock", func(t *testing.T, s sleeper) {
+	forEachLateMount(t, "lock", func(t *testing.T, s lateMount) {
 		s.log.freeze()
-		write(t, s, "lock", "")
+		writeFile(t, s, "lock", "")
 		must(t, s.Remove("lock"))
-		write(t, s, "tmp", "ours")
+		writeFile(t, s, "tmp", "ours")
 		must(t, s.Link("tmp", "mail"))
 		must(t, s.Remove("tmp"))
 
-		other := s.sleep(t, func(other fstest.Tree, _ meta.Store) {
+		other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
 			for _, name := range []string{"lock", "tmp", "mail"} {
-				write(t, other, name, "theirs")
+				writeFile(t, other, name, "theirs")
 			}
 		})
 
@@ -123,9 +123,9 @@ func TestAwaitedCreateGetsNoConflictCopy(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		ctx := t.Context()
 		dir := t.TempDir()
-		r := newRig(t, dir)
-		r.begun(t)
-		d := old(t, r.log, 4)
+		r := newMount(t, dir)
+		r.startJournaledTree(t)
+		d := makeExistingDir(t, r.log, 4)
 		for _, name := range []string{"0", "1", "2", "3"} {
 			must(t, fstest.Paths(r.fs).Remove("old/"+name))
 		}
@@ -133,9 +133,9 @@ func TestAwaitedCreateGetsNoConflictCopy(t *testing.T) {
 
 		r.log.freeze()
 		create := meta.Create{Dir: d, Name: "f", Type: meta.File, Mode: 0o644}
-		go r.m.Apply(ctx, create)
+		go r.manager.Apply(ctx, create)
 		synctest.Wait()
-		if r.m.Status().Queue != 1 {
+		if r.manager.Status().Queue != 1 {
 			t.Fatal("the create is not queued")
 		}
 
@@ -146,8 +146,8 @@ func TestAwaitedCreateGetsNoConflictCopy(t *testing.T) {
 		_, err = two.Apply(ctx, create)
 		must(t, err)
 
-		next := r.successor(dir)
-		redo(t, next, next.undone)
+		next := r.startSuccessor(dir)
+		replayJournal(t, next, next.leftovers)
 		if names, err := fstest.Paths(next.fs).List("old"); err != nil || len(names) != 1 {
 			t.Errorf("the directory has %q (%v)", names, err)
 		}

@@ -13,20 +13,20 @@ import (
 // On a slow log, photos share few batches. Each is still in the log within a second, and at once if a caller waits.
 func TestPhotosShareBatches(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, t.TempDir())
+		r := newMount(t, t.TempDir())
 		defer r.stop()
-		tree := r.begun(t)
+		tree := r.startJournaledTree(t)
 		const sync, perSecond = 50 * time.Millisecond, 25
 		dir := inoOf(t, tree, ".")
 		photo := strings.Repeat("x", 600<<10)
 
 		var batches atomic.Int32
 		r.log.mu.Lock()
-		r.log.carried = func() { batches.Add(1); time.Sleep(sync) }
+		r.log.afterBatch = func() { batches.Add(1); time.Sleep(sync) }
 		r.log.mu.Unlock()
 
 		for i := range 2 * perSecond {
-			write(t, tree, fmt.Sprint(i), photo)
+			writeFile(t, tree, fmt.Sprint(i), photo)
 			if i >= perSecond {
 				v, err := r.log.Local.At(0)
 				must(t, err)
@@ -41,7 +41,7 @@ func TestPhotosShareBatches(t *testing.T) {
 
 		time.Sleep(time.Millisecond) // else a batch ends just as a timer flushes files, and the next gets only some
 		began := time.Now()
-		must(t, r.m.WaitLogged(t.Context()))
+		must(t, r.manager.WaitLogged(t.Context()))
 		if took := time.Since(began); took >= 3*sync || batches.Load() > 7 {
 			t.Errorf("%d batches, and a caller waited for %v", batches.Load(), took)
 		}

@@ -18,8 +18,8 @@ import (
 
 const mib = 1 << 20
 
-// limit gives the directory "own" a quota, as the log does when another peer asks for it.
-func (r *rig) limit(bytes, files int64) meta.Ino {
+// setQuota gives the directory "own" a quota, as the log does when another peer asks for it.
+func (r *mountFixture) setQuota(bytes, files int64) meta.Ino {
 	r.t.Helper()
 	st, err := fstest.Paths(r.fs).Stat("own")
 	if err == nil {
@@ -35,8 +35,8 @@ func (r *rig) limit(bytes, files int64) meta.Ino {
 	return meta.Ino(st.Ino)
 }
 
-// used returns the only quota, with everything that this mount has written.
-func (r *rig) used() meta.Quota {
+// quotaUsage returns the only quota, with everything that this mount has written.
+func (r *mountFixture) quotaUsage() meta.Quota {
 	r.t.Helper()
 	r.fs.FlushAll(r.t.Context())
 	v := meta.NewView(r.log.Newest())
@@ -48,8 +48,8 @@ func (r *rig) used() meta.Quota {
 	return list[0]
 }
 
-// fill writes files of some pieces each, until a write fails. It returns the bytes that were accepted.
-func fill(tree fstest.Tree, prefix string, pieces, size int) (accepted int64, err error) {
+// writeUntilError writes files of some pieces each, until a write fails. It returns the bytes that were accepted.
+func writeUntilError(tree fstest.Tree, prefix string, pieces, size int) (accepted int64, err error) {
 	piece := make([]byte, size)
 	for i := 0; accepted < 1<<30; i++ {
 		f, err := tree.Open(fmt.Sprint(prefix, i), fstest.Fresh)
@@ -68,7 +68,7 @@ func fill(tree fstest.Tree, prefix string, pieces, size int) (accepted int64, er
 	return accepted, nil
 }
 
-func overQuota(t *testing.T, what string, err error) {
+func requireQuotaError(t *testing.T, what string, err error) {
 	t.Helper()
 	if !errors.Is(err, fault.Quota) {
 		t.Fatalf("%s: %v, want %v", what, err, fault.Quota)
@@ -77,21 +77,21 @@ func overQuota(t *testing.T, what string, err error) {
 
 func TestQueuedCreatesKeepTheLimit(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, t.TempDir())
-		own := r.own()
-		write(t, own, "queued", "before the quota")
-		r.limit(meta.NoLimit, 100)
+		r := newMount(t, t.TempDir())
+		own := r.newDelegatedTree()
+		writeFile(t, own, "queued", "before the quota")
+		r.setQuota(meta.NoLimit, 100)
 
-		_, err := fill(own, "f", 1, 512)
-		overQuota(t, "create", err)
-		overQuota(t, "mkdir", own.Mkdir("d"))
-		overQuota(t, "symlink", own.Symlink("t", "s"))
+		_, err := writeUntilError(own, "f", 1, 512)
+		requireQuotaError(t, "create", err)
+		requireQuotaError(t, "mkdir", own.Mkdir("d"))
+		requireQuotaError(t, "symlink", own.Symlink("t", "s"))
 
-		if q := r.used(); q.Files != 100 {
+		if q := r.quotaUsage(); q.Files != 100 {
 			t.Fatalf("%+v", q)
 		}
-		if r.log.throughLog > 20 {
-			t.Errorf("%d ops have waited for the log", r.log.throughLog)
+		if r.log.directOps > 20 {
+			t.Errorf("%d ops have waited for the log", r.log.directOps)
 		}
 		if err := errors.Join(own.Remove("f0"), own.Mkdir("d")); err != nil {
 			t.Fatal("a queued removal makes no room: ", err)
@@ -102,14 +102,14 @@ func TestQueuedCreatesKeepTheLimit(t *testing.T) {
 func TestOneMountKeepsTheLimitOnBytes(t *testing.T) {
 	for _, pieces := range []int{1, 1000} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newRig(t, t.TempDir())
-			own := r.own()
-			write(t, own, "queued", "")
-			dir := r.limit(mib, meta.NoLimit)
+			r := newMount(t, t.TempDir())
+			own := r.newDelegatedTree()
+			writeFile(t, own, "queued", "")
+			dir := r.setQuota(mib, meta.NoLimit)
 
-			accepted, err := fill(own, "f", pieces, 4096)
-			overQuota(t, "write", err)
-			if q := r.used(); q.Bytes != mib || accepted != mib {
+			accepted, err := writeUntilError(own, "f", pieces, 4096)
+			requireQuotaError(t, "write", err)
+			if q := r.quotaUsage(); q.Bytes != mib || accepted != mib {
 				t.Fatalf("%+v after %d bytes", q, accepted)
 			}
 			if s, err := r.fs.Statfs(t.Context(), dir); err != nil || s.Total != mib || s.Free != 0 || s.Writable != 0 {
@@ -126,14 +126,15 @@ func TestOneMountKeepsTheLimitOnBytes(t *testing.T) {
 			}
 
 			_, err = r.fs.Write(t.Context(), o.Handle, vfs.AtEnd, []byte("x"), false)
-			overQuota(t, "append", err)
-			overQuota(t, "fallocate", r.fs.Fallocate(t.Context(), o.Handle, vfs.Allocate, 0, 2*mib, false, false))
+			requireQuotaError(t, "append", err)
+			requireQuotaError(t, "fallocate",
+				r.fs.Fallocate(t.Context(), o.Handle, vfs.Allocate, 0, 2*mib, false, false))
 
 			r.fs.Release(o.Handle)
 			if err := own.Remove("f0"); err != nil {
 				t.Fatal(err)
 			}
-			write(t, own, "after", "a queued removal makes room")
+			writeFile(t, own, "after", "a queued removal makes room")
 		})
 	}
 }
@@ -142,35 +143,35 @@ func TestOneMountKeepsTheLimitOnBytes(t *testing.T) {
 // room. So it must stop after 64 MiB, however much room it sees. Without the limit it would go on for a second.
 func TestUncountedBytesOfAMountAreBounded(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, "")
-		own := r.own()
-		write(t, own, "first", "")
-		r.limit(100*mib, meta.NoLimit)
-		r.used()
+		r := newMount(t, "")
+		own := r.newDelegatedTree()
+		writeFile(t, own, "first", "")
+		r.setQuota(100*mib, meta.NoLimit)
+		r.quotaUsage()
 
-		r.log.hold(true)
+		r.log.setPaused(true)
 		var writer sync.WaitGroup
 		var err error
-		writer.Go(func() { _, err = fill(own, "f", 1000, mib) })
+		writer.Go(func() { _, err = writeUntilError(own, "f", 1000, mib) })
 		synctest.Wait()
 		st, _ := own.Stat("f0")
-		r.log.hold(false)
+		r.log.setPaused(false)
 		writer.Wait()
 
 		if st.Size == 0 || st.Size > 64*mib {
 			t.Errorf("%d bytes were accepted that no other mount can know of", st.Size)
 		}
-		overQuota(t, "write", err)
-		if q := r.used(); q.Bytes != 100*mib {
+		requireQuotaError(t, "write", err)
+		if q := r.quotaUsage(); q.Bytes != 100*mib {
 			t.Fatalf("%+v", q)
 		}
 	})
 }
 
 func TestMovingAnUnflushedFileInChecksTheQuota(t *testing.T) {
-	r := newRig(t, "")
-	r.own()
-	r.limit(4096, meta.NoLimit)
+	r := newMount(t, "")
+	r.newDelegatedTree()
+	r.setQuota(4096, meta.NoLimit)
 	top := fstest.Paths(r.fs)
 	f, err := top.Open("outside", fstest.Fresh)
 	if err != nil {
@@ -180,5 +181,5 @@ func TestMovingAnUnflushedFileInChecksTheQuota(t *testing.T) {
 	if _, err := f.WriteAt(make([]byte, 8192), 0); err != nil {
 		t.Fatal(err)
 	}
-	overQuota(t, "rename", top.Rename("outside", "own/inside"))
+	requireQuotaError(t, "rename", top.Rename("outside", "own/inside"))
 }

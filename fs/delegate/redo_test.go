@@ -25,24 +25,24 @@ import (
 func TestRedoContinuesAfterAFailedFlush(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
-		r := newRig(t, dir)
-		tree := r.begun(t)
-		r.log.hold(true)
-		full := r.full()
-		write(t, tree, "f", "closed")
-		write(t, tree, "g", "too")
+		r := newMount(t, dir)
+		tree := r.startJournaledTree(t)
+		r.log.setPaused(true)
+		full := r.fillDrive()
+		writeFile(t, tree, "f", "closed")
+		writeFile(t, tree, "g", "too")
 		mkdir(t, tree, "later")
 
 		for range 2 { // the second daemon is killed, too
-			next := r.successor(dir)
-			redo(t, next, next.undone)
-			if err := next.j.Forget(); err != nil {
+			next := r.startSuccessor(dir)
+			replayJournal(t, next, next.leftovers)
+			if err := next.journal.Forget(); err != nil {
 				t.Fatal(err)
 			}
-			if err := next.m.BeginJournal(t.Context(), next.log.Session()); err != nil {
+			if err := next.manager.BeginJournal(t.Context(), next.log.Session()); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := next.other().Stat("later"); err != nil {
+			if _, err := next.otherMount().Stat("later"); err != nil {
 				t.Fatal("a later change is missing:", err)
 			}
 			r = next
@@ -50,17 +50,17 @@ func TestRedoContinuesAfterAFailedFlush(t *testing.T) {
 
 		full.Store(false)
 		time.Sleep(time.Minute)
-		if f, g := text(t, r.other(), "f"), text(t, r.other(), "g"); f != "closed" || g != "too" {
+		if f, g := readText(t, r.otherMount(), "f"), readText(t, r.otherMount(), "g"); f != "closed" || g != "too" {
 			t.Errorf("f is %q, g is %q", f, g)
 		}
-		if n := r.j.Live(); n != 0 {
+		if n := r.journal.Live(); n != 0 {
 			t.Errorf("%d records still count", n)
 		}
 	})
 }
 
-// scatter writes a thousand pieces to a file.
-func scatter(t *testing.T, tree fstest.Tree, name string) {
+// writeScattered writes a thousand pieces to a file.
+func writeScattered(t *testing.T, tree fstest.Tree, name string) {
 	t.Helper()
 	f, err := tree.Open(name, fstest.Flags{Write: true})
 	for i := 0; err == nil && i < 1000; i++ {
@@ -74,23 +74,24 @@ func scatter(t *testing.T, tree fstest.Tree, name string) {
 // Changes that exceed one log entry go in several.
 func TestRedoSplitsLargeBatches(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
 	const files = 7
 	for i := range files {
-		write(t, tree, strconv.Itoa(i), strings.Repeat("old.", 1000*256))
+		writeFile(t, tree, strconv.Itoa(i), strings.Repeat("old.", 1000*256))
 	}
 	r.fs.FlushAll(t.Context())
 
 	r.log.freeze()
 	for i := range files {
-		scatter(t, tree, strconv.Itoa(i))
+		writeScattered(t, tree, strconv.Itoa(i))
 	}
 
-	next := r.successor(dir)
-	redo(t, next, next.undone)
+	next := r.startSuccessor(dir)
+	replayJournal(t, next, next.leftovers)
 	for i := range files {
-		if got := text(t, r.other(), strconv.Itoa(i)); !strings.HasSuffix(got, "new!"+strings.Repeat("old.", 128)) {
+		if got := readText(t, r.otherMount(), strconv.Itoa(i)); !strings.HasSuffix(got,
+			"new!"+strings.Repeat("old.", 128)) {
 			t.Errorf("file %d ends with %q", i, got[max(0, len(got)-520):])
 		}
 	}
@@ -99,14 +100,14 @@ func TestRedoSplitsLargeBatches(t *testing.T) {
 // An op that the log can never accept is left out. Later ops are not.
 func TestRedoLeavesOutInvalidOps(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
 	r.log.freeze()
 	mkdir(t, tree, "before")
 	mkdir(t, tree, "never")
 	mkdir(t, tree, "after")
 
-	next := r.successor(dir)
+	next := r.startSuccessor(dir)
 	next.log.mu.Lock()
 	next.log.refuse = func(op meta.Op) bool {
 		c, ok := op.(meta.Create)
@@ -114,9 +115,9 @@ func TestRedoLeavesOutInvalidOps(t *testing.T) {
 	}
 	next.log.mu.Unlock()
 
-	redo(t, next, next.undone)
+	replayJournal(t, next, next.leftovers)
 	for name, there := range map[string]bool{"before": true, "never": false, "after": true} {
-		if _, err := r.other().Stat(name); (err == nil) != there {
+		if _, err := r.otherMount().Stat(name); (err == nil) != there {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -129,13 +130,13 @@ func TestRedoContinuesAfterAnInterruptedOne(t *testing.T) { clocktest.Run(t, int
 // interruptRedo needs a fake clock, so that no timer flushes g before the first daemon ends.
 func interruptRedo(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
 	for _, name := range []string{"f", "g"} {
-		write(t, tree, name, "0123456789")
+		writeFile(t, tree, name, "0123456789")
 	}
 	r.fs.FlushAll(t.Context())
-	if err := r.m.WaitLogged(t.Context()); err != nil {
+	if err := r.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -145,15 +146,15 @@ func interruptRedo(t *testing.T) {
 
 	r.log.freeze()
 	const large = 600 << 10 // a file of this size is flushed by its close
-	overwrite(t, tree, "f", strings.Repeat("a", large), 0)
-	overwrite(t, tree, "g", "CD", 0)
-	overwrite(t, tree, "g", "EF", 5)
-	overwrite(t, tree, "f", strings.Repeat("b", large), 0)
+	overwriteFile(t, tree, "f", strings.Repeat("a", large), 0)
+	overwriteFile(t, tree, "g", "CD", 0)
+	overwriteFile(t, tree, "g", "EF", 5)
+	overwriteFile(t, tree, "f", strings.Repeat("b", large), 0)
 
-	next := r.successor(dir)
+	next := r.startSuccessor(dir)
 	ctx, cancel := context.WithCancel(t.Context())
 	next.log.mu.Lock()
-	next.log.after = func(op meta.Op) {
+	next.log.afterOp = func(op meta.Op) {
 		if c, ok := op.(meta.Commit); ok && c.Ino == g {
 			next.log.die()
 			cancel()
@@ -161,15 +162,15 @@ func interruptRedo(t *testing.T) {
 	}
 	next.log.mu.Unlock()
 
-	if err := next.redo(ctx, next.undone); err == nil {
+	if err := next.replay(ctx, next.leftovers); err == nil {
 		t.Fatal("Redo did not end")
 	}
 	synctest.Wait() // for the flushes that the dead daemon has left
 
-	next = next.successor(dir)
-	redo(t, next, next.undone)
-	if f, g := text(t, next.other(), "f"), text(t, next.other(), "g"); f != strings.Repeat("b", large) ||
-		g != "CD234EF789" {
+	next = next.startSuccessor(dir)
+	replayJournal(t, next, next.leftovers)
+	if f, g := readText(t, next.otherMount(), "f"),
+		readText(t, next.otherMount(), "g"); f != strings.Repeat("b", large) || g != "CD234EF789" {
 		t.Errorf("f begins with %.4q, g is %q", f, g)
 	}
 }
@@ -177,25 +178,25 @@ func interruptRedo(t *testing.T) {
 // The journal of a session that ended cleanly is not redone, whatever it contains.
 func TestNothingIsRedoneAfterACleanEnd(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
-	write(t, tree, "f", "one")
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
+	writeFile(t, tree, "f", "one")
 	r.fs.FlushAll(t.Context())
 	if err := tree.Truncate("f", 0); err != nil {
 		t.Fatal(err)
 	}
-	write(t, tree, "f", "precious")
+	writeFile(t, tree, "f", "precious")
 	r.fs.FlushAll(t.Context())
 
-	left := r.left(dir)
+	left := r.readLeftovers(dir)
 	r.stop()
-	if err := r.m.EndJournal(t.Context()); err != nil {
+	if err := r.manager.EndJournal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
-	next := r.successor("")
-	redo(t, next, left)
-	if got := text(t, r.other(), "f"); got != "precious" {
+	next := r.startSuccessor("")
+	replayJournal(t, next, left)
+	if got := readText(t, r.otherMount(), "f"); got != "precious" {
 		t.Errorf("f is %q", got)
 	}
 }
@@ -203,21 +204,21 @@ func TestNothingIsRedoneAfterACleanEnd(t *testing.T) {
 // Journal records from an earlier run of the machine may have gaps. They must not replace newer, synced bytes.
 func TestJournalOfAnotherBootIsIgnored(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
-	write(t, tree, "f", "old-old")
-	_, left, err := journal.Open(dir, 99, journal.Options{Boot: on("another")})
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
+	writeFile(t, tree, "f", "old-old")
+	_, left, err := journal.Open(dir, 99, journal.Options{Boot: fixedBoot("another")})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	r.fs.FlushAll(t.Context())
-	overwrite(t, tree, "f", "NEW-NEW", 0)
+	overwriteFile(t, tree, "f", "NEW-NEW", 0)
 	r.fs.FlushAll(t.Context())
 
-	next := r.successor("")
-	redo(t, next, left)
-	if got := text(t, r.other(), "f"); got != "NEW-NEW" {
+	next := r.startSuccessor("")
+	replayJournal(t, next, left)
+	if got := readText(t, r.otherMount(), "f"); got != "NEW-NEW" {
 		t.Errorf("f is %q", got)
 	}
 }
@@ -225,13 +226,13 @@ func TestJournalOfAnotherBootIsIgnored(t *testing.T) {
 // A daemon is killed between a commit and the record that revokes the bytes it covers. The commit itself revokes them.
 func TestCommitRevokesEarlierRecords(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
-	write(t, tree, "f", "old-old")
-	overwrite(t, tree, "f", "NEW-NEW", 0)
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
+	writeFile(t, tree, "f", "old-old")
+	overwriteFile(t, tree, "f", "NEW-NEW", 0)
 	r.fs.FlushAll(t.Context())
 
-	left := r.left(dir)
+	left := r.readLeftovers(dir)
 	for i := range left {
 		var rest []journal.Record
 		for _, rec := range left[i].Records {
@@ -242,9 +243,9 @@ func TestCommitRevokesEarlierRecords(t *testing.T) {
 		left[i].Records = rest
 	}
 
-	next := r.successor("")
-	redo(t, next, left)
-	if got := text(t, r.other(), "f"); got != "NEW-NEW" {
+	next := r.startSuccessor("")
+	replayJournal(t, next, left)
+	if got := readText(t, r.otherMount(), "f"); got != "NEW-NEW" {
 		t.Errorf("f is %q", got)
 	}
 }
@@ -252,13 +253,13 @@ func TestCommitRevokesEarlierRecords(t *testing.T) {
 // A later commit of other parts of a file does not revoke journaled bytes of a closed file.
 func TestPartialCommitKeepsJournaledBytes(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	r.begun(t)
+	r := newMount(t, dir)
+	r.startJournaledTree(t)
 	// This file system does not flush in the background.
-	alone := r.newFS()
-	tree := below{fstest.Paths(alone), "own"}
+	files := r.newFS()
+	tree := subtree{fstest.Paths(files), "own"}
 
-	write(t, tree, "f", "kept")
+	writeFile(t, tree, "f", "kept")
 	f, err := tree.Open("f", fstest.Flags{Write: true})
 	if err != nil {
 		t.Fatal(err)
@@ -267,10 +268,11 @@ func TestPartialCommitKeepsJournaledBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	left := r.left(dir)
-	next := r.successor("")
-	redo(t, next, left)
-	if got := text(t, below{fstest.Paths(next.fs), "own"}, "f"); !strings.HasPrefix(got, "kept") || len(got) != 8<<20 {
+	left := r.readLeftovers(dir)
+	next := r.startSuccessor("")
+	replayJournal(t, next, left)
+	if got := readText(t, subtree{fstest.Paths(next.fs), "own"}, "f"); !strings.HasPrefix(got, "kept") ||
+		len(got) != 8<<20 {
 		t.Errorf("after the crash %d bytes, %.4q first", len(got), got)
 	}
 }
@@ -279,18 +281,18 @@ func TestPartialCommitKeepsJournaledBytes(t *testing.T) {
 // them.
 func TestJournaledBytesDoNotReplaceSyncedOnes(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
-	write(t, tree, "f", "closed")
-	if err := r.m.WaitLogged(t.Context()); err != nil { // the log has the file; its bytes are only in the journal
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
+	writeFile(t, tree, "f", "closed")
+	if err := r.manager.WaitLogged(t.Context()); err != nil { // the log has the file; its bytes are only in the journal
 		t.Fatal(err)
 	}
 
 	var left []journal.Leftover
 	r.log.mu.Lock()
-	r.log.after = func(op meta.Op) {
+	r.log.afterOp = func(op meta.Op) {
 		if _, ok := op.(meta.Commit); ok && left == nil {
-			left = r.left(dir) // the daemon dies here
+			left = r.readLeftovers(dir) // the daemon dies here
 		}
 	}
 	r.log.mu.Unlock()
@@ -307,9 +309,9 @@ func TestJournaledBytesDoNotReplaceSyncedOnes(t *testing.T) {
 	}
 
 	r.stop()
-	next := r.successor("")
-	redo(t, next, left)
-	if got := text(t, below{fstest.Paths(next.fs), "own"}, "f"); got != "SYNCED" {
+	next := r.startSuccessor("")
+	replayJournal(t, next, left)
+	if got := readText(t, subtree{fstest.Paths(next.fs), "own"}, "f"); got != "SYNCED" {
 		t.Errorf("after the crash %q", got)
 	}
 }
@@ -317,29 +319,29 @@ func TestJournaledBytesDoNotReplaceSyncedOnes(t *testing.T) {
 // Journaled bytes are committed before later changes.
 func TestRedoKeepsTheOrder(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
 	r.log.freeze()
-	write(t, tree, "f", "0123456789")
-	r.fs.FlushAll(expired(t)) // the commit is queued
-	overwrite(t, tree, "f", "ABCDEFGHIJ", 0)
+	writeFile(t, tree, "f", "0123456789")
+	r.fs.FlushAll(shortContext(t)) // the commit is queued
+	overwriteFile(t, tree, "f", "ABCDEFGHIJ", 0)
 	if err := tree.Truncate("f", 5); err != nil {
 		t.Fatal(err)
 	}
-	if got := text(t, tree, "f"); got != "ABCDE" {
+	if got := readText(t, tree, "f"); got != "ABCDE" {
 		t.Fatal(got)
 	}
 
-	left := r.left(dir)
-	next := r.successor("")
-	redo(t, next, left)
-	if got := text(t, below{fstest.Paths(next.fs), "own"}, "f"); got != "ABCDE" {
+	left := r.readLeftovers(dir)
+	next := r.startSuccessor("")
+	replayJournal(t, next, left)
+	if got := readText(t, subtree{fstest.Paths(next.fs), "own"}, "f"); got != "ABCDE" {
 		t.Errorf("after the crash %q", got)
 	}
 }
 
-// full fills the drive while the returned value is true.
-func (r *rig) full() *atomic.Bool {
+// fillDrive fills the drive while the returned value is true.
+func (r *mountFixture) fillDrive() *atomic.Bool {
 	var full atomic.Bool
 	full.Store(true)
 	r.blocks.OnWrite = func([]byte) error {
@@ -355,11 +357,11 @@ func (r *rig) full() *atomic.Bool {
 // Here the journal is from before level.Homes.
 func TestRedoResetsNoAttributes(t *testing.T) {
 	dir := t.TempDir()
-	r := newRigAt(t, dir, level.Safety)
-	tree := r.begun(t)
+	r := newMountAtLevel(t, dir, level.Safety)
+	tree := r.startJournaledTree(t)
 	names := []string{"secret", "plain"}
 	for _, name := range names {
-		write(t, tree, name, "old")
+		writeFile(t, tree, name, "old")
 	}
 	r.fs.FlushAll(t.Context())
 
@@ -370,19 +372,19 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 		}
 	}
 
-	left := r.left(dir)                // SIGKILL
+	left := r.readLeftovers(dir)       // SIGKILL
 	time.Sleep(200 * time.Millisecond) // less than a lease, after which other mounts can change the files
 	two, err := r.log.Local.Join(77, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := below{fstest.Paths(bare(two, r.blocks, vfs.Options{})), "own"}
+	other := subtree{fstest.Paths(newPlainFS(two, r.blocks, vfs.Options{})), "own"}
 	if err := other.Chmod("secret", 0o600); err != nil {
 		t.Fatal(err)
 	}
 
-	raise(t, two, level.Homes)
-	redo(t, r.successor(""), left)
+	raiseFormatLevel(t, two, level.Homes)
+	replayJournal(t, r.startSuccessor(""), left)
 	for name, want := range map[string]uint32{"secret": 0o600, "plain": 0o640} {
 		if st, err := other.Stat(name); err != nil || st.Perm != want {
 			t.Errorf("%s has mode %o, want %o (%v)", name, st.Perm, want, err)
@@ -393,12 +395,12 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 // A closed file stays in the journal when it owes too much for a new record.
 func TestClosedBytesAfterACut(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.own()
-	write(t, tree, "first", "")
-	must(t, r.m.BeginJournal(t.Context(), r.log.Session()))
+	r := newMount(t, dir)
+	tree := r.newDelegatedTree()
+	writeFile(t, tree, "first", "")
+	must(t, r.manager.BeginJournal(t.Context(), r.log.Session()))
 
-	write(t, tree, "f", "closed")
+	writeFile(t, tree, "f", "closed")
 	st, _ := tree.Stat("f")
 	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
 	must(t, err)
@@ -407,10 +409,10 @@ func TestClosedBytesAfterACut(t *testing.T) {
 	_, err = r.fs.Fsetattr(t.Context(), o.Handle, meta.SetAttr{Mask: meta.SetSize, Size: 600 << 10})
 	must(t, err)
 
-	left := r.left(dir) // SIGKILL
-	next := r.successor("")
-	redo(t, next, left)
-	if got := text(t, below{fstest.Paths(next.fs), "own"}, "f"); !strings.HasPrefix(got, "closed") {
+	left := r.readLeftovers(dir) // SIGKILL
+	next := r.startSuccessor("")
+	replayJournal(t, next, left)
+	if got := readText(t, subtree{fstest.Paths(next.fs), "own"}, "f"); !strings.HasPrefix(got, "closed") {
 		t.Errorf("after the crash the closed file has %d bytes", len(got))
 	}
 }
@@ -418,30 +420,30 @@ func TestClosedBytesAfterACut(t *testing.T) {
 // After a crash a file is as before its truncation, or as after it.
 func TestCrashInATruncation(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.own()
-	write(t, tree, "f", "0123456789")
-	must(t, r.m.BeginJournal(t.Context(), r.log.Session()))
+	r := newMount(t, dir)
+	tree := r.newDelegatedTree()
+	writeFile(t, tree, "f", "0123456789")
+	must(t, r.manager.BeginJournal(t.Context(), r.log.Session()))
 	r.fs.FlushAll(t.Context())
-	must(t, r.m.WaitLogged(t.Context()))
+	must(t, r.manager.WaitLogged(t.Context()))
 
-	overwrite(t, tree, "f", "tail", 10) // the close is delayed
+	overwriteFile(t, tree, "f", "tail", 10) // the close is delayed
 	st, _ := tree.Stat("f")
-	r.m.MarkEnding(meta.Ino(st.Ino)) // as Recall does: another mount looks at the file
+	r.manager.MarkEnding(meta.Ino(st.Ino)) // as Recall does: another mount looks at the file
 
 	var left []journal.Leftover
 	r.log.mu.Lock()
-	r.log.after = func(op meta.Op) {
+	r.log.afterOp = func(op meta.Op) {
 		if s, is := op.(meta.SetAttr); is && s.Mask&meta.SetSize != 0 && left == nil {
-			left = r.left(dir) // SIGKILL while the truncation waits for its release
+			left = r.readLeftovers(dir) // SIGKILL while the truncation waits for its release
 		}
 	}
 	r.log.mu.Unlock()
 
 	must(t, tree.Truncate("f", 0))
-	next := r.successor("")
-	redo(t, next, left)
-	if got := text(t, below{fstest.Paths(next.fs), "own"}, "f"); got != "" && got != "0123456789tail" {
+	next := r.startSuccessor("")
+	replayJournal(t, next, left)
+	if got := readText(t, subtree{fstest.Paths(next.fs), "own"}, "f"); got != "" && got != "0123456789tail" {
 		t.Errorf("after the crash %q: neither from before the truncation nor from after it", got)
 	}
 }

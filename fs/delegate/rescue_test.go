@@ -18,12 +18,12 @@ import (
 func hasText(t *testing.T, tree fstest.Tree, name, want string) bool {
 	names, err := tree.List(name)
 	if err != nil {
-		return text(t, tree, name) == want
+		return readText(t, tree, name) == want
 	}
 	return slices.ContainsFunc(names, func(n string) bool { return hasText(t, tree, path.Join(name, n), want) })
 }
 
-func (s sleeper) queueCommits(t *testing.T) {
+func (s lateMount) queueCommits(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	s.files.FlushAll(ended) // does not wait for the log
@@ -33,23 +33,23 @@ func (s sleeper) queueCommits(t *testing.T) {
 func TestMovedFileOutlastsTheLossOfItsPlace(t *testing.T) {
 	late := strings.Repeat("late", 4000)
 	for _, move := range []string{"rename", "link"} {
-		for _, deed := range []string{"take new/f", "take tmp/f", "remove new", "remove tmp"} {
+		for _, action := range []string{"take new/f", "take tmp/f", "remove new", "remove tmp"} {
 			for _, unsent := range []string{"bytes", "commit", "move"} {
-				if unsent == "move" && strings.Contains(deed, "tmp") {
+				if unsent == "move" && strings.Contains(action, "tmp") {
 					continue // the other mount would see the file
 				}
-				eachSleeper(t, fmt.Sprint(move, ", ", deed, ", ", unsent), func(t *testing.T, s sleeper) {
+				forEachLateMount(t, fmt.Sprint(move, ", ", action, ", ", unsent), func(t *testing.T, s lateMount) {
 					must(t, s.Mkdir("tmp"))
 					must(t, s.Mkdir("new"))
 					if unsent == "move" {
-						write(t, s, "tmp/f", late)
+						writeFile(t, s, "tmp/f", late)
 						s.files.FlushAll(t.Context())
 					}
-					must(t, s.m.WaitLogged(t.Context()))
+					must(t, s.manager.WaitLogged(t.Context()))
 
 					s.log.freeze()
 					if unsent != "move" {
-						write(t, s, "tmp/f", late)
+						writeFile(t, s, "tmp/f", late)
 					}
 					if unsent == "commit" {
 						s.queueCommits(t)
@@ -62,14 +62,14 @@ func TestMovedFileOutlastsTheLossOfItsPlace(t *testing.T) {
 						must(t, s.Remove("tmp/f"))
 					}
 
-					other := s.sleep(t, func(other fstest.Tree, _ meta.Store) {
-						if verb, name, _ := strings.Cut(deed, " "); verb == "take" {
-							write(t, other, name, "newer")
+					other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
+						if verb, name, _ := strings.Cut(action, " "); verb == "take" {
+							writeFile(t, other, name, "newer")
 						} else {
 							must(t, other.Rmdir(name))
 						}
 					})
-					if !hasText(t, other.(below).Tree, "", late) {
+					if !hasText(t, other.(subtree).Tree, "", late) {
 						t.Error("the late bytes have no name")
 					}
 				})
@@ -81,17 +81,17 @@ func TestMovedFileOutlastsTheLossOfItsPlace(t *testing.T) {
 // The log takes the creation of a conflict copy. Then it has no room for the commit, or its answer is lost.
 func TestRescueOutlastsAFailedCommit(t *testing.T) {
 	for _, applied := range []bool{false, true} {
-		eachSleeper(t, fmt.Sprint("applied ", applied), func(t *testing.T, s sleeper) {
+		forEachLateMount(t, fmt.Sprint("applied ", applied), func(t *testing.T, s lateMount) {
 			late := strings.Repeat("late", 4000)
 			s.log.freeze()
-			write(t, s, "f", late)
+			writeFile(t, s, "f", late)
 			s.queueCommits(t)
 
 			s.log.failCommit = func(first meta.Commit) error {
 				if !applied {
 					return fault.NoSpace
 				}
-				s.log.before = func(op meta.Op) {
+				s.log.beforeOp = func(op meta.Op) {
 					if c, is := op.(meta.Commit); is && c.Ino == first.Ino {
 						t.Error("the same extents are committed twice")
 					}
@@ -100,8 +100,8 @@ func TestRescueOutlastsAFailedCommit(t *testing.T) {
 				return cmp.Or[error](err, &meta.UnknownOutcome{Err: fault.CutOff})
 			}
 
-			other := s.sleep(t, func(other fstest.Tree, _ meta.Store) { write(t, other, "f", "newer") })
-			if !hasText(t, other.(below).Tree, "", late) {
+			other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) { writeFile(t, other, "f", "newer") })
+			if !hasText(t, other.(subtree).Tree, "", late) {
 				t.Error("the late bytes have no name")
 			}
 		})

@@ -26,59 +26,59 @@ import (
 	"dfs/net/fault"
 )
 
-// log is the metadata of one machine behind a log that the test can stop.
-type log struct {
+// fakeLog is the metadata of one machine behind a log that the test can stop.
+type fakeLog struct {
 	*metatest.Local
-	mu         sync.Mutex
-	closed     bool // batches wait
-	dead       bool // the daemon has died
-	full       bool // ops without a batch fail
-	batches    int
-	ops        int
-	throughLog int           // ops that came without a batch
-	before     func(meta.Op) // for ops without a batch, like after
-	after      func(meta.Op)
-	refuse     func(meta.Op) bool // refuses a batch with such an op
-	most       int                // refuses a batch with more ops; 0: none
-	carried    func()             // called after each batch
-	frozenAt   time.Time          // see freeze
-	readOnly   atomic.Bool        // the mount is cut off, and waits for nothing
-	died       chan struct{}      // made by the first Wait, and closed by die
+	mu          sync.Mutex
+	paused      bool // batches wait
+	dead        bool // the daemon has died
+	full        bool // ops without a batch fail
+	batches     int
+	ops         int
+	directOps   int           // ops that came without a batch
+	beforeOp    func(meta.Op) // for ops without a batch, like after
+	afterOp     func(meta.Op)
+	refuse      func(meta.Op) bool // refuses a batch with such an op
+	maxBatchOps int                // refuses a batch with more ops; 0: none
+	afterBatch  func()             // called after each batch
+	frozenAt    time.Time          // see freeze
+	readOnly    atomic.Bool        // the mount is cut off, and waits for nothing
+	died        chan struct{}      // made by the first Wait, and closed by die
 
 	failCommit func(meta.Commit) error // replaces the next commit without a batch
 }
 
-func (l *log) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (l *fakeLog) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return l.Apply(ctx, op)
 }
-func (l *log) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+func (l *fakeLog) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
 	return l.Apply(ctx, op)
 }
-func (l *log) Released(context.Context, uint64) error { return nil }
-func (l *log) Admit(meta.Op) error                    { return nil }
-func (l *log) Newest() (kv.Reader, uint64)            { return l.Machine().At(0) }
+func (l *fakeLog) Released(context.Context, uint64) error { return nil }
+func (l *fakeLog) Admit(meta.Op) error                    { return nil }
+func (l *fakeLog) Newest() (kv.Reader, uint64)            { return l.Machine().At(0) }
 
 // die makes all further ops fail, and ends the waits for earlier ones.
-func (l *log) die() {
+func (l *fakeLog) die() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.closed, l.dead = true, true
+	l.paused, l.dead = true, true
 	if l.died != nil {
 		close(l.died)
 		l.died = nil
 	}
 }
 
-func (l *log) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (l *fakeLog) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	l.mu.Lock()
 	if l.dead {
 		l.mu.Unlock()
 		return meta.Result{}, fault.Closed
 	}
 
-	l.throughLog++
-	before := l.before
-	after := l.after
+	l.directOps++
+	before := l.beforeOp
+	after := l.afterOp
 	full := l.full
 	fail := l.failCommit
 	commit, writes := op.(meta.Commit)
@@ -104,17 +104,18 @@ func (l *log) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return r, err
 }
 
-func (l *log) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.BatchFailure, error) {
+func (l *fakeLog) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.BatchFailure, error) {
 	for {
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 		l.mu.Lock()
-		if !l.closed {
+		if !l.paused {
 			l.batches++
 			l.ops += len(b.Ops)
-			refused := (l.refuse != nil && slices.ContainsFunc(b.Ops, l.refuse)) || (l.most > 0 && len(b.Ops) > l.most)
-			carried := l.carried
+			refused := (l.refuse != nil && slices.ContainsFunc(b.Ops, l.refuse)) ||
+				(l.maxBatchOps > 0 && len(b.Ops) > l.maxBatchOps)
+			carried := l.afterBatch
 			l.mu.Unlock()
 			if refused {
 				return nil, fault.TooBig
@@ -138,7 +139,7 @@ func (l *log) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.BatchFailure
 	}
 }
 
-func (l *log) Wait(ctx context.Context, done <-chan struct{}) error {
+func (l *fakeLog) Wait(ctx context.Context, done <-chan struct{}) error {
 	l.mu.Lock()
 	if l.died == nil {
 		l.died = make(chan struct{})
@@ -164,100 +165,100 @@ func (l *log) Wait(ctx context.Context, done <-chan struct{}) error {
 
 // freeze is hold(true) for tests in real time. It also stops the Manager's clock until hold(false): ops wait behind a
 // queue that is a second old, and on a busy machine they would wait for ever.
-func (l *log) freeze() {
+func (l *fakeLog) freeze() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.closed = true
+	l.paused = true
 	l.frozenAt = time.Now()
 }
 
-func (l *log) now() time.Time {
+func (l *fakeLog) now() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed && !l.frozenAt.IsZero() {
+	if l.paused && !l.frozenAt.IsZero() {
 		return l.frozenAt
 	}
 	return time.Now()
 }
 
-func (l *log) hold(closed bool) {
+func (l *fakeLog) setPaused(closed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.closed = closed
+	l.paused = closed
 }
 
-// leased is the coherence of a mount that always has a lease.
-type leased struct{ coherencetest.SingleMount }
+// alwaysLeased is the coherence of a mount that always has a lease.
+type alwaysLeased struct{ coherencetest.SingleMount }
 
-func (leased) ReadDelegated(_ context.Context, _ coherence.CachedObject, fn func() error) (time.Duration, error) {
+func (alwaysLeased) ReadDelegated(_ context.Context, _ coherence.CachedObject, fn func() error) (time.Duration, error) {
 	return time.Second, fn()
 }
-func (leased) Ready(context.Context) error       { return nil }
-func (leased) AwaitFresh(context.Context) error  { return nil }
-func (leased) Wake(context.Context)              {}
-func (leased) LeaseUntil() (time.Duration, bool) { return time.Hour, true }
-func (leased) InvalidateAttrs(meta.Ino)          {}
-func (leased) ForgetAll()                        {}
-func (leased) LeaseNumber() uint64               { return 0 }
+func (alwaysLeased) Ready(context.Context) error       { return nil }
+func (alwaysLeased) AwaitFresh(context.Context) error  { return nil }
+func (alwaysLeased) Wake(context.Context)              {}
+func (alwaysLeased) LeaseUntil() (time.Duration, bool) { return time.Hour, true }
+func (alwaysLeased) InvalidateAttrs(meta.Ino)          {}
+func (alwaysLeased) ForgetAll()                        {}
+func (alwaysLeased) LeaseNumber() uint64               { return 0 }
 
-// follow passes on the changes of the log to a mount.
-type follow struct{ m *delegate.Manager }
+// changeForwarder passes on the changes of the log to a mount.
+type changeForwarder struct{ m *delegate.Manager }
 
-func (f follow) Applied(e state.AppliedEntry) {
+func (f changeForwarder) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		if ch, ok := c.What.(*meta.Change); ok {
 			f.m.Applied(*ch)
 		}
 	}
 }
-func (follow) Reset(uint64) {}
+func (changeForwarder) Reset(uint64) {}
 
-// rig is a file system with delegations on the metadata of one machine.
-type rig struct {
-	t      testing.TB
-	log    *log
-	blocks *fstest.Blocks
-	m      *delegate.Manager
-	fs     *vfs.FS
-	j      *journal.Journal
-	undone []journal.Leftover // records that were in the journal's directory before
-	stop   func()
-	events *events // also of its successors
-	heir   *rig    // see successor
+// mountFixture is a file system with delegations on the metadata of one machine.
+type mountFixture struct {
+	t         testing.TB
+	log       *fakeLog
+	blocks    *fstest.Blocks
+	manager   *delegate.Manager
+	fs        *vfs.FS
+	journal   *journal.Journal
+	leftovers []journal.Leftover // records that were in the journal's directory before
+	stop      func()
+	events    *eventRecorder // also of its successors
+	next      *mountFixture  // see successor
 }
 
-// events has the paths of undone changes, and the word "rescued" for each rescued inode.
-type events struct {
-	mu  sync.Mutex
-	all []string
+// eventRecorder has the paths of undone changes, and the word "rescued" for each rescued inode.
+type eventRecorder struct {
+	mu     sync.Mutex
+	events []string
 }
 
-func (e *events) add(some ...string) {
+func (e *eventRecorder) add(some ...string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.all = append(e.all, some...)
+	e.events = append(e.events, some...)
 }
 
-func (e *events) expect(t *testing.T, want ...string) {
+func (e *eventRecorder) expect(t *testing.T, want ...string) {
 	t.Helper()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	slices.Sort(e.all)
-	if !slices.Equal(e.all, want) {
-		t.Errorf("the events have %q, want %q", e.all, want)
+	slices.Sort(e.events)
+	if !slices.Equal(e.events, want) {
+		t.Errorf("the events have %q, want %q", e.events, want)
 	}
 }
 
-func raise(t testing.TB, l *metatest.Local, format uint32) {
+func raiseFormatLevel(t testing.TB, l *metatest.Local, format uint32) {
 	t.Helper()
 	if _, err := l.Propose(state.Encode(state.RaiseFormatLevel{Level: format})); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func newRig(t testing.TB, dir string) *rig { return newRigAt(t, dir, level.Newest) }
+func newMount(t testing.TB, dir string) *mountFixture { return newMountAtLevel(t, dir, level.Newest) }
 
-func newRigAt(t testing.TB, dir string, format uint32) *rig {
+func newMountAtLevel(t testing.TB, dir string, format uint32) *mountFixture {
 	t.Helper()
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 	if err != nil {
@@ -265,28 +266,29 @@ func newRigAt(t testing.TB, dir string, format uint32) *rig {
 	}
 
 	if format > level.First {
-		raise(t, local, format)
+		raiseFormatLevel(t, local, format)
 	}
 
 	b := fstest.NewBlocks()
 	b.Peer = local.Peers()[0]
-	return newRigOn(t, &log{Local: local}, b, dir)
+	return newMountOn(t, &fakeLog{Local: local}, b, dir)
 }
 
-// options are those of a file system on m.
-func options(m *delegate.Manager, session uint64, j *journal.Journal) vfs.Options {
+// fsOptions are those of a file system on m.
+func fsOptions(m *delegate.Manager, session uint64, j *journal.Journal) vfs.Options {
 	return vfs.Options{Session: session, Journal: j, Proposer: m, Delegations: m, Labels: m, Pusher: m,
 		Describe: fstest.Describe}
 }
 
 // newFS returns a file system on the rig's delegations and journal. It does not run yet.
-func (r *rig) newFS() *vfs.FS {
-	return fstest.NewFS(r.log.Machine(), r.m, r.blocks, r.m, options(r.m, r.log.Session(), r.j))
+func (r *mountFixture) newFS() *vfs.FS {
+	return fstest.NewFS(r.log.Machine(), r.manager, r.blocks, r.manager,
+		fsOptions(r.manager, r.log.Session(), r.journal))
 }
 
-// bare returns a file system without delegated directories, in the session of l. It shows only what the log has: its
-// recalls end a delegation without a flush, as the leader does for a silent mount.
-func bare(l *metatest.Local, b vfs.BlockPool, opts vfs.Options) *vfs.FS {
+// newPlainFS returns a file system without delegated directories, in the session of l. It shows only the log's state:
+// its recalls end a delegation without a flush, as the leader does for a silent mount.
+func newPlainFS(l *metatest.Local, b vfs.BlockPool, opts vfs.Options) *vfs.FS {
 	opts.Session = l.Session()
 	opts.Recall = func(ctx context.Context, session uint64, ino meta.Ino) error {
 		_, err := l.Apply(ctx, meta.EndDelegation{Session: session, Inos: []meta.Ino{ino}})
@@ -295,22 +297,26 @@ func bare(l *metatest.Local, b vfs.BlockPool, opts vfs.Options) *vfs.FS {
 	return fstest.NewFS(l.Machine(), l, b, coherencetest.SingleMount{Store: l}, opts)
 }
 
-func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
+func newMountOn(t testing.TB, l *fakeLog, b *fstest.Blocks, dir string) *mountFixture {
 	t.Helper()
-	r := &rig{t: t, log: l, blocks: b, events: &events{}}
+	r := &mountFixture{t: t, log: l, blocks: b, events: &eventRecorder{}}
 	if dir != "" {
-		j, left, err := journal.Open(dir, l.Session(), journal.Options{Boot: on("this")})
+		j, left, err := journal.Open(dir, l.Session(), journal.Options{Boot: fixedBoot("this")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.j = j
-		r.undone = left
+		r.journal = j
+		r.leftovers = left
 	}
 
 	var flushClosed func()
-	r.m = delegate.New(l, leased{coherencetest.SingleMount{Store: l}},
-		delegate.Options{Session: l.Session(), Peer: l.Peers()[0], Journal: r.j, FlushClosed: func() { flushClosed() },
-			IsTaskFile: func(ino meta.Ino) bool { return r.fs.IsTaskFile(ino) },
+	r.manager = delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}},
+		delegate.Options{
+			Session:     l.Session(),
+			Peer:        l.Peers()[0],
+			Journal:     r.journal,
+			FlushClosed: func() { flushClosed() },
+			IsTaskFile:  func(ino meta.Ino) bool { return r.fs.IsTaskFile(ino) },
 			Overtaken: func(
 				ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func(),
 			) {
@@ -319,69 +325,70 @@ func newRigOn(t testing.TB, l *log, b *fstest.Blocks, dir string) *rig {
 			LockedIn: func(dir meta.Ino) bool { return r.fs.Locks().LockedIn(dir) },
 			Undone:   func(paths []string) { r.events.add(paths...) },
 			Rescued:  func(meta.Ino, bool) { r.events.add("rescued") },
-			Now:      l.now})
-	l.Machine().Subscribe(follow{r.m})
+			Now:      l.now,
+		})
+	l.Machine().Subscribe(changeForwarder{r.manager})
 
 	r.fs = r.newFS()
 	flushClosed = r.fs.FlushClosed
 
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	own, end := context.WithCancel(context.Background())
-	wg.Go(func() { r.m.Run(own) })
+	managerCtx, stopManager := context.WithCancel(context.Background())
+	wg.Go(func() { r.manager.Run(managerCtx) })
 	var files sync.WaitGroup
 	files.Go(func() { r.fs.Run(ctx) })
 	r.stop = sync.OnceFunc(func() {
 		cancel()
 		files.Wait()
-		end()
+		stopManager()
 		wg.Wait()
 	})
 	t.Cleanup(r.stop)
 	return r
 }
 
-// below is a tree inside a directory of another tree.
-type below struct {
+// subtree is a tree inside a directory of another tree.
+type subtree struct {
 	fstest.Tree
 	dir string
 }
 
-func (b below) Open(p string, f fstest.Flags) (fstest.File, error) {
+func (b subtree) Open(p string, f fstest.Flags) (fstest.File, error) {
 	return b.Tree.Open(path.Join(b.dir, p), f)
 }
-func (b below) Mkdir(p string) error              { return b.Tree.Mkdir(path.Join(b.dir, p)) }
-func (b below) Symlink(target, p string) error    { return b.Tree.Symlink(target, path.Join(b.dir, p)) }
-func (b below) Readlink(p string) (string, error) { return b.Tree.Readlink(path.Join(b.dir, p)) }
-func (b below) Link(old, p string) error {
+func (b subtree) Mkdir(p string) error              { return b.Tree.Mkdir(path.Join(b.dir, p)) }
+func (b subtree) Symlink(target, p string) error    { return b.Tree.Symlink(target, path.Join(b.dir, p)) }
+func (b subtree) Readlink(p string) (string, error) { return b.Tree.Readlink(path.Join(b.dir, p)) }
+func (b subtree) Link(old, p string) error {
 	return b.Tree.Link(path.Join(b.dir, old), path.Join(b.dir, p))
 }
-func (b below) Remove(p string) error { return b.Tree.Remove(path.Join(b.dir, p)) }
-func (b below) Rmdir(p string) error  { return b.Tree.Rmdir(path.Join(b.dir, p)) }
-func (b below) Rename(old, p string) error {
+func (b subtree) Remove(p string) error { return b.Tree.Remove(path.Join(b.dir, p)) }
+func (b subtree) Rmdir(p string) error  { return b.Tree.Rmdir(path.Join(b.dir, p)) }
+func (b subtree) Rename(old, p string) error {
 	return b.Tree.Rename(path.Join(b.dir, old), path.Join(b.dir, p))
 }
-func (b below) Truncate(p string, size int64) error {
+func (b subtree) Truncate(p string, size int64) error {
 	return b.Tree.Truncate(path.Join(b.dir, p), size)
 }
-func (b below) Chmod(p string, perm uint32) error { return b.Tree.Chmod(path.Join(b.dir, p), perm) }
-func (b below) Chtimes(p string, mtime int64) error {
+func (b subtree) Chmod(p string, perm uint32) error { return b.Tree.Chmod(path.Join(b.dir, p), perm) }
+func (b subtree) Chtimes(p string, mtime int64) error {
 	return b.Tree.Chtimes(path.Join(b.dir, p), mtime)
 }
-func (b below) Stat(p string) (fstest.Stat, error) { return b.Tree.Stat(path.Join(b.dir, p)) }
-func (b below) List(p string) ([]string, error)    { return b.Tree.List(path.Join(b.dir, p)) }
+func (b subtree) Stat(p string) (fstest.Stat, error) { return b.Tree.Stat(path.Join(b.dir, p)) }
+func (b subtree) List(p string) ([]string, error)    { return b.Tree.List(path.Join(b.dir, p)) }
 
-// own returns a tree inside a delegated directory.
-func (r *rig) own() fstest.Tree {
+// newDelegatedTree returns a tree inside a delegated directory.
+func (r *mountFixture) newDelegatedTree() fstest.Tree {
 	r.t.Helper()
 	top := fstest.Paths(r.fs)
 	if err := top.Mkdir("own"); err != nil {
 		r.t.Fatal(err)
 	}
-	return below{top, "own"}
+	return subtree{top, "own"}
 }
 
-func write(t *testing.T, tree fstest.Tree, p, text string) {
+func writeFile(t *testing.T, tree fstest.Tree, p, text string) {
 	t.Helper()
 	f, err := tree.Open(p, fstest.Flags{Write: true, Create: true, Trunc: true})
 	if err == nil {
@@ -395,8 +402,8 @@ func write(t *testing.T, tree fstest.Tree, p, text string) {
 	}
 }
 
-// snap describes a tree: every path with its type, links, size and bytes.
-func snap(t *testing.T, tree fstest.Tree, dir string) []string {
+// describeTree describes a tree: every path with its type, links, size and bytes.
+func describeTree(t *testing.T, tree fstest.Tree, dir string) []string {
 	t.Helper()
 	names, err := tree.List(dir)
 	if err != nil {
@@ -427,15 +434,15 @@ func snap(t *testing.T, tree fstest.Tree, dir string) []string {
 
 		out = append(out, line)
 		if st.Dir {
-			out = append(out, snap(t, tree, p)...)
+			out = append(out, describeTree(t, tree, p)...)
 		}
 	}
 	slices.Sort(out)
 	return out
 }
 
-// work makes many kinds of changes.
-func work(t *testing.T, tree fstest.Tree) {
+// applyMixedChanges makes many kinds of changes.
+func applyMixedChanges(t *testing.T, tree fstest.Tree) {
 	t.Helper()
 	do := func(err error) {
 		t.Helper()
@@ -447,7 +454,7 @@ func work(t *testing.T, tree fstest.Tree) {
 	do(tree.Mkdir("a"))
 	do(tree.Mkdir("a/b"))
 	for i := range 40 {
-		write(t, tree, fmt.Sprintf("a/b/f%d", i), strings.Repeat("x", i*37))
+		writeFile(t, tree, fmt.Sprintf("a/b/f%d", i), strings.Repeat("x", i*37))
 	}
 
 	do(tree.Rename("a/b/f1", "a/g1"))
@@ -457,7 +464,7 @@ func work(t *testing.T, tree fstest.Tree) {
 	do(tree.Remove("a/b/f5"))
 	do(tree.Truncate("a/b/f30", 100))
 	do(tree.Chmod("a/b/f31", 0o600))
-	write(t, tree, "a/b/f32", "again")
+	writeFile(t, tree, "a/b/f32", "again")
 	do(tree.Symlink("b/f32", "a/s"))
 	do(tree.Mkdir("a/gone"))
 	do(tree.Rmdir("a/gone"))
@@ -472,30 +479,30 @@ func mkdir(t *testing.T, tree fstest.Tree, p string) string {
 	return p
 }
 
-// successor returns the next daemon of r's peer. Nothing that r does reaches the log any more.
-func (r *rig) successor(dir string) *rig {
+// startSuccessor returns the next daemon of r's peer. Nothing that r does reaches the log any more.
+func (r *mountFixture) startSuccessor(dir string) *mountFixture {
 	r.t.Helper()
 	r.log.die()
 	next, err := r.log.Local.Join(r.log.Session()+1, 0)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	heir := newRigOn(r.t, &log{Local: next, failCommit: r.log.failCommit}, r.blocks, dir)
+	heir := newMountOn(r.t, &fakeLog{Local: next, failCommit: r.log.failCommit}, r.blocks, dir)
 	heir.events = r.events
-	r.heir = heir
+	r.next = heir
 	return heir
 }
 
-// redo sends the journal of an earlier daemon, as the next daemon does at its start.
-func redo(t *testing.T, next *rig, left []journal.Leftover) {
+// replayJournal sends the journal of an earlier daemon, as the next daemon does at its start.
+func replayJournal(t *testing.T, next *mountFixture, left []journal.Leftover) {
 	t.Helper()
-	if err := next.redo(t.Context(), left); err != nil {
+	if err := next.replay(t.Context(), left); err != nil {
 		t.Fatal(err)
 	}
 	next.fs.FlushAll(t.Context())
 }
 
-func (r *rig) redo(ctx context.Context, left []journal.Leftover) error {
+func (r *mountFixture) replay(ctx context.Context, left []journal.Leftover) error {
 	kv, index := r.log.Newest()
 	v := meta.NewView(kv, index)
 	skip, err := vfs.RevokedRecords(left, v)
@@ -503,13 +510,13 @@ func (r *rig) redo(ctx context.Context, left []journal.Leftover) error {
 	if err != nil {
 		return err
 	}
-	return r.m.Redo(ctx, left, r.fs, skip)
+	return r.manager.Redo(ctx, left, r.fs, skip)
 }
 
-// left reads the journal as the next daemon will.
-func (r *rig) left(dir string) []journal.Leftover {
+// readLeftovers reads the journal as the next daemon will.
+func (r *mountFixture) readLeftovers(dir string) []journal.Leftover {
 	r.t.Helper()
-	_, left, err := journal.Open(dir, 99, journal.Options{Boot: on("this")})
+	_, left, err := journal.Open(dir, 99, journal.Options{Boot: fixedBoot("this")})
 	if err != nil {
 		r.t.Fatal(err)
 	}

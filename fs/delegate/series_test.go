@@ -34,8 +34,8 @@ func TestCrashInASeriesOfCommits(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			ctx := t.Context()
-			r := newRigAt(t, dir, c.format)
-			r.begun(t)
+			r := newMountAtLevel(t, dir, c.format)
+			r.startJournaledTree(t)
 			fs := r.newFS() // without flushes in the background
 			own, err := fs.Lookup(ctx, meta.Root, "own", nil)
 			must(t, err)
@@ -67,18 +67,18 @@ func TestCrashInASeriesOfCommits(t *testing.T) {
 			}
 			must(t, fs.Flush(ctx, o.Handle))
 
-			left := r.left(dir)
+			left := r.readLeftovers(dir)
 			first := slices.IndexFunc(left[0].Records, func(rec journal.Record) bool {
 				return rec.Kind == delegate.KindOp && len(rec.Body) > 1000
 			})
 			left[0].Records = left[0].Records[:first+1]
-			redo(t, r.successor(""), left)
+			replayJournal(t, r.startSuccessor(""), left)
 
-			got := text(t, r.other(), "f")
+			got := readText(t, r.otherMount(), "f")
 			if !strings.HasPrefix(got, "new!") || !strings.HasSuffix(got, "closed") {
 				t.Errorf("the file has %d bytes, %.4q first", len(got), got)
 			}
-			if st, err := r.other().Stat("f"); err != nil || uint32(st.Perm) != c.mode {
+			if st, err := r.otherMount().Stat("f"); err != nil || uint32(st.Perm) != c.mode {
 				t.Errorf("mode %o, want %o: %v", st.Perm, c.mode, err)
 			}
 		})

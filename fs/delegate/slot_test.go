@@ -17,16 +17,16 @@ import (
 // has the bytes of the file.
 func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newRig(t, t.TempDir())
+		r := newMount(t, t.TempDir())
 		defer r.stop()
-		tree := r.begun(t)
+		tree := r.startJournaledTree(t)
 		const files, size = 100, 1000
 		dir := inoOf(t, tree, ".")
 
 		seen := 0
 		r.log.mu.Lock()
-		r.log.most = 7
-		r.log.carried = func() {
+		r.log.maxBatchOps = 7
+		r.log.afterBatch = func() {
 			v, err := r.log.Local.At(0)
 			must(t, err)
 			defer v.Close()
@@ -50,7 +50,7 @@ func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
 
 		for i := range files {
 			name := fmt.Sprint("file", i)
-			write(t, tree, name, strings.Repeat("x", size))
+			writeFile(t, tree, name, strings.Repeat("x", size))
 			if i%3 == 0 {
 				must(t, tree.Rename(name, fmt.Sprint("renamed", i)))
 			}
@@ -58,14 +58,14 @@ func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
 			time.Sleep(7 * time.Millisecond)
 			if i == files/2 {
 				began := time.Now()
-				must(t, r.m.WaitLogged(t.Context()))
+				must(t, r.manager.WaitLogged(t.Context()))
 				if took := time.Since(began); took > 50*time.Millisecond {
 					t.Errorf("a caller waited %v for the flush of closed files", took)
 				}
 			}
 		}
 
-		must(t, r.m.WaitLogged(t.Context()))
+		must(t, r.manager.WaitLogged(t.Context()))
 		if seen < files {
 			t.Errorf("only %d names were seen", seen)
 		}
@@ -76,13 +76,13 @@ func TestNamesDoNotOutliveEarlierBytes(t *testing.T) {
 func TestPlacesSurviveACrash(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
-		r := newRig(t, dir)
-		tree := r.begun(t)
+		r := newMount(t, dir)
+		tree := r.startJournaledTree(t)
 		text := strings.Repeat("x", 1000)
 
-		r.log.hold(true)
+		r.log.setPaused(true)
 		for i := range 20 {
-			write(t, tree, fmt.Sprint("file", i), text)
+			writeFile(t, tree, fmt.Sprint("file", i), text)
 			mkdir(t, tree, fmt.Sprint("later", i))
 			if i%2 == 0 {
 				must(t, tree.Rename(fmt.Sprint("file", i), fmt.Sprint("later", i, "/file")))
@@ -90,10 +90,10 @@ func TestPlacesSurviveACrash(t *testing.T) {
 			time.Sleep(20 * time.Millisecond) // so the first files are flushed, and the last ones are not
 		}
 
-		want := snap(t, tree, ".")
-		next := r.successor("")
-		redo(t, next, r.left(dir))
-		if got := snap(t, next.other(), "."); !slices.Equal(got, want) {
+		want := describeTree(t, tree, ".")
+		next := r.startSuccessor("")
+		replayJournal(t, next, r.readLeftovers(dir))
+		if got := describeTree(t, next.otherMount(), "."); !slices.Equal(got, want) {
 			t.Errorf("after the crash:\n%s\nbefore:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 	})
@@ -102,21 +102,21 @@ func TestPlacesSurviveACrash(t *testing.T) {
 // Another mount looks into a new directory while files there wait for their flush. It waits for a moment only, and sees
 // every closed file whole.
 func TestRecallsBesidePlaces(t *testing.T) {
-	for seed := range testenv.Seeds(t, seeds()) {
+	for seed := range testenv.Seeds(t, seedCount()) {
 		clocktest.Run(t, func(t *testing.T) {
-			w := newTown(t, seed, 2)
-			w.begin()
-			old(t, w.mounts[0].log, 0) // mounts answer after the first release
-			ours, theirs := fstest.Paths(w.mounts[0].fs), fstest.Paths(w.mounts[1].fs)
+			sim := newSimulatedCluster(t, seed, 2)
+			sim.start()
+			makeExistingDir(t, sim.mounts[0].log, 0) // mounts answer after the first release
+			ours, theirs := fstest.Paths(sim.mounts[0].fs), fstest.Paths(sim.mounts[1].fs)
 
 			for round := range 10 {
 				dir := fmt.Sprint("new", round)
 				must(t, ours.Mkdir(dir))
-				files := 1 + int(w.number(40))
+				files := 1 + int(sim.randomInt(40))
 				for i := range files {
 					name := fmt.Sprint(dir, "/", i)
-					write(t, ours, name, strings.Repeat("x", 1000))
-					switch w.number(6) {
+					writeFile(t, ours, name, strings.Repeat("x", 1000))
+					switch sim.randomInt(6) {
 					case 0:
 						must(t, ours.Rename(name, name+"renamed"))
 					case 1:
@@ -125,9 +125,9 @@ func TestRecallsBesidePlaces(t *testing.T) {
 						must(t, ours.Chmod(name, 0o600))
 					case 3:
 						must(t, ours.Truncate(name, 10))
-						overwrite(t, ours, name, strings.Repeat("y", 1000), 0)
+						overwriteFile(t, ours, name, strings.Repeat("y", 1000), 0)
 					}
-					w.nap(10 * time.Millisecond)
+					sim.sleepUpTo(10 * time.Millisecond)
 				}
 
 				began := time.Now()

@@ -10,16 +10,16 @@ import (
 
 // A search without regard to case sees the changes that have not reached the log.
 func TestSpellingOfQueuedNames(t *testing.T) {
-	r := newRig(t, t.TempDir())
-	tree := r.own()
-	write(t, tree, "Before", "")
+	r := newMount(t, t.TempDir())
+	tree := r.newDelegatedTree()
+	writeFile(t, tree, "Before", "")
 	own, err := r.fs.NewestEntry(t.Context(), meta.Root, "own")
-	if err := errors.Join(err, r.m.WaitLogged(t.Context())); err != nil {
+	if err := errors.Join(err, r.manager.WaitLogged(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	r.log.freeze()
-	defer r.log.hold(false)
-	write(t, tree, "Été", "")
+	defer r.log.setPaused(false)
+	writeFile(t, tree, "Été", "")
 	if err := tree.Rename("Before", "After"); err != nil {
 		t.Fatal(err)
 	}

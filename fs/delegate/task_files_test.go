@@ -13,7 +13,7 @@ import (
 )
 
 // writeAs creates or opens a file as a process, writes to its beginning, closes it, and queues the commit.
-func (s sleeper) writeAs(t *testing.T, process uint32, file, text string) {
+func (s lateMount) writeAs(t *testing.T, process uint32, file, text string) {
 	t.Helper()
 	ctx := fstest.CallOf(process)
 	mode := vfs.OpenMode{Write: true, PID: process}
@@ -35,12 +35,12 @@ func (s sleeper) writeAs(t *testing.T, process uint32, file, text string) {
 
 // The files are closed, so only queued ops have their names or bytes. After a crash nobody knows who wrote them.
 func TestRefusedFilesOfTasksGoToLostFound(t *testing.T) {
-	eachSleeper(t, "files", func(t *testing.T, s sleeper) {
+	forEachLateMount(t, "files", func(t *testing.T, s lateMount) {
 		defer s.fs.Programs().AddSidecar(fstest.Sidecar)()
 		for _, name := range []string{"old", "old-mixed"} {
 			s.writeAs(t, fstest.Task, name, "")
 		}
-		must(t, s.m.WaitLogged(t.Context()))
+		must(t, s.manager.WaitLogged(t.Context()))
 
 		s.log.freeze()
 		must(t, s.Mkdir("dir"))
@@ -54,10 +54,10 @@ func TestRefusedFilesOfTasksGoToLostFound(t *testing.T) {
 		s.writeAs(t, fstest.Person, "new-mixed", "late")
 
 		var top fstest.Tree
-		other := s.sleep(t, func(other fstest.Tree, _ meta.Store) {
-			top = other.(below).Tree
+		other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
+			top = other.(subtree).Tree
 			for _, name := range []string{"old", "old-mixed", "new", "new-mixed", "dir", "dir-mixed"} {
-				write(t, other, name, "newer")
+				writeFile(t, other, name, "newer")
 			}
 		})
 
@@ -68,7 +68,7 @@ func TestRefusedFilesOfTasksGoToLostFound(t *testing.T) {
 			copies = append(copies, fstest.LostFound+"/old", fstest.LostFound+"/new", fstest.LostFound+"/dir/sub/f")
 		}
 		for _, name := range copies {
-			if got := text(t, top, name); got != "late" {
+			if got := readText(t, top, name); got != "late" {
 				t.Errorf("%s has %q", name, got)
 			}
 		}

@@ -15,32 +15,32 @@ import (
 	"dfs/net/testenv"
 )
 
-// call is an operation of a program with its answer.
-type call struct {
-	Do           verb
+// historyCall is an operation of a program with its answer.
+type historyCall struct {
+	Do           callKind
 	Name, To     string
 	Call, Return int64
 	There        bool   // the name existed; for a create: it did not
 	Ino          uint64 // of a stat or create
 }
 
-type verb string
+type callKind string
 
 const (
-	statName   verb = "stat"
-	createName verb = "create"
-	unlinkName verb = "unlink"
-	renameName verb = "rename"
+	statName   callKind = "stat"
+	createName callKind = "create"
+	unlinkName callKind = "unlink"
+	renameName callKind = "rename"
 )
 
-var names = []string{"a", "b", "c"}
+var candidateNames = []string{"a", "b", "c"}
 
-// drive is the inodes under the names.
-type drive [3]uint64
+// directoryModel is the inodes under the names.
+type directoryModel [3]uint64
 
 // step returns the state after c, and whether c can have its answer in s.
-func (s drive) step(c call) (drive, bool) {
-	i := slices.Index(names, c.Name)
+func (s directoryModel) step(c historyCall) (directoryModel, bool) {
+	i := slices.Index(candidateNames, c.Name)
 	there := s[i] != 0
 	switch c.Do {
 	case statName:
@@ -52,7 +52,7 @@ func (s drive) step(c call) (drive, bool) {
 		return s, there != c.There
 	case renameName:
 		if there {
-			s[slices.Index(names, c.To)] = s[i]
+			s[slices.Index(candidateNames, c.To)] = s[i]
 			s[i] = 0
 		}
 	case unlinkName:
@@ -61,13 +61,13 @@ func (s drive) step(c call) (drive, bool) {
 	return s, there == c.There
 }
 
-// explain looks for an order of all calls in which each one takes effect between its begin and its end, and every
-// answer is right. If there is none, it returns where the longest order ends.
-func explain(programs [][]call) (stuck string) {
+// findLinearization looks for an order of all calls in which each one takes effect between its begin and its end, and
+// every answer is right. If there is none, it returns where the longest order ends.
+func findLinearization(programs [][]historyCall) (stuck string) {
 	longest := 0
 	type at struct {
 		done  [4]int
-		state drive
+		state directoryModel
 	}
 
 	seen := map[at]bool{}
@@ -113,13 +113,13 @@ func explain(programs [][]call) (stuck string) {
 	return stuck
 }
 
-// program makes operations in bursts, so that its mount acquires the directory.
-func (p *resident) program(ctx context.Context, r *rand.Rand, dir meta.Ino, bursts int) (ops []call) {
+// runProgram makes operations in bursts, so that its mount acquires the directory.
+func (p *simulatedMount) runProgram(ctx context.Context, r *rand.Rand, dir meta.Ino, bursts int) (ops []historyCall) {
 	p.Add(dir)
 	for range bursts {
 		time.Sleep(time.Duration(r.Int64N(int64(3 * time.Second))))
 		for range 4 + r.IntN(16) {
-			o := call{Name: names[r.IntN(3)], Call: int64(p.town.now())}
+			o := historyCall{Name: candidateNames[r.IntN(3)], Call: int64(p.cluster.now())}
 			switch r.IntN(10) {
 			case 0, 1, 2:
 				o.Do = statName
@@ -130,15 +130,15 @@ func (p *resident) program(ctx context.Context, r *rand.Rand, dir meta.Ino, burs
 			case 9:
 				o.Do = renameName
 				for o.To = o.Name; o.To == o.Name; {
-					o.To = names[r.IntN(3)]
+					o.To = candidateNames[r.IntN(3)]
 				}
 			}
-			if err := p.do(ctx, dir, &o); err == nil {
-				o.Return = int64(p.town.now())
+			if err := p.runCall(ctx, dir, &o); err == nil {
+				o.Return = int64(p.cluster.now())
 			} else if o.Do == statName {
 				continue
 			} else if ctx.Err() == nil {
-				p.town.t.Errorf("%s %s: %v", o.Do, o.Name, err)
+				p.cluster.t.Errorf("%s %s: %v", o.Do, o.Name, err)
 			}
 			ops = append(ops, o)
 			time.Sleep(time.Duration(r.Int64N(int64(20 * time.Millisecond))))
@@ -147,29 +147,29 @@ func (p *resident) program(ctx context.Context, r *rand.Rand, dir meta.Ino, burs
 	return ops
 }
 
-// seeds returns the number of histories.
-func seeds() int { return testenv.ByTier(2, 8, 500) }
+// seedCount returns the number of histories.
+func seedCount() int { return testenv.ByTier(2, 8, 500) }
 
 // Mounts take one directory from each other while programs work in it. No answer contradicts another.
 func TestAcquiredDirectoriesAreLinearizable(t *testing.T) {
 	acquires := 0
-	for seed := range testenv.Seeds(t, seeds()) {
-		clocktest.Run(t, func(t *testing.T) { acquires += playTown(t, seed) })
+	for seed := range testenv.Seeds(t, seedCount()) {
+		clocktest.Run(t, func(t *testing.T) { acquires += checkLinearizable(t, seed) })
 	}
-	if acquires < 2*seeds() {
+	if acquires < 2*seedCount() {
 		t.Errorf("only %d acquisitions", acquires)
 	}
 }
 
-func playTown(t *testing.T, seed uint64) int {
-	w := newTown(t, seed, 2+int(seed%2))
-	w.begin()
-	d := old(t, w.mounts[0].log, 0)
+func checkLinearizable(t *testing.T, seed uint64) int {
+	sim := newSimulatedCluster(t, seed, 2+int(seed%2))
+	sim.start()
+	d := makeExistingDir(t, sim.mounts[0].log, 0)
 
-	programs := make([][]call, len(w.mounts))
+	programs := make([][]historyCall, len(sim.mounts))
 	var running sync.WaitGroup
-	for i, p := range w.mounts {
-		running.Go(func() { programs[i] = p.program(t.Context(), w.source(seed, i), d, 12) })
+	for i, p := range sim.mounts {
+		running.Go(func() { programs[i] = p.runProgram(t.Context(), sim.programRandom(seed, i), d, 12) })
 	}
 
 	over := make(chan struct{})
@@ -181,15 +181,15 @@ func playTown(t *testing.T, seed uint64) int {
 				return
 			case <-time.After(500 * time.Millisecond):
 			}
-			w.forgetLooks()
+			sim.clearBackoffs()
 		}
 	})
 
 	running.Wait()
 	close(over)
 	looks.Wait()
-	if stuck := explain(programs); stuck != "" {
+	if stuck := findLinearization(programs); stuck != "" {
 		t.Errorf("seed %d: no order explains all answers: %s", seed, stuck)
 	}
-	return w.acquires
+	return sim.acquires
 }

@@ -11,19 +11,19 @@ import (
 	"dfs/net/fault"
 )
 
-// kernel is a kernel that caches names. For a request it locks the directory until it has the reply.
-type kernel struct {
-	town *town
-	fs   *vfs.FS
+// fakeKernel is a kernel that caches names. For a request it locks the directory until it has the reply.
+type fakeKernel struct {
+	cluster *simulatedCluster
+	fs      *vfs.FS
 
 	mu    sync.Mutex
 	epoch int
 	known map[meta.Ino]int
-	names map[place]dentry
+	names map[dentryKey]dentry
 	locks map[meta.Ino]chan struct{}
 }
 
-type place struct {
+type dentryKey struct {
 	dir  meta.Ino
 	name string
 }
@@ -34,14 +34,14 @@ type dentry struct {
 	epoch int
 }
 
-func newKernel(w *town, fs *vfs.FS) *kernel {
-	return &kernel{
-		town: w, fs: fs,
-		known: map[meta.Ino]int{}, names: map[place]dentry{}, locks: map[meta.Ino]chan struct{}{},
+func newFakeKernel(cluster *simulatedCluster, fs *vfs.FS) *fakeKernel {
+	return &fakeKernel{
+		cluster: cluster, fs: fs,
+		known: map[meta.Ino]int{}, names: map[dentryKey]dentry{}, locks: map[meta.Ino]chan struct{}{},
 	}
 }
 
-func (k *kernel) lock(dir meta.Ino) (unlock func()) {
+func (k *fakeKernel) lock(dir meta.Ino) (unlock func()) {
 	k.mu.Lock()
 	c := k.locks[dir]
 	if c == nil {
@@ -53,79 +53,79 @@ func (k *kernel) lock(dir meta.Ino) (unlock func()) {
 	return func() { <-c }
 }
 
-func (k *kernel) Add(ino meta.Ino)  { k.count(ino, 1) }
-func (k *kernel) Drop(ino meta.Ino) { k.count(ino, -1) }
-func (k *kernel) count(ino meta.Ino, n int) {
+func (k *fakeKernel) Add(ino meta.Ino)  { k.addLookups(ino, 1) }
+func (k *fakeKernel) Drop(ino meta.Ino) { k.addLookups(ino, -1) }
+func (k *fakeKernel) addLookups(ino meta.Ino, n int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.known[ino] += n
 }
 
-func (k *kernel) Has(ino meta.Ino) bool {
+func (k *fakeKernel) Has(ino meta.Ino) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.known[ino] > 0 || ino == meta.Root
 }
 
-func (k *kernel) InvalAttrNow(meta.Ino) bool              { return true }
-func (k *kernel) InvalInode(meta.Ino, int64, int64) error { return nil }
-func (k *kernel) NoteRenamed(meta.Ino)                    {}
-func (k *kernel) KnownInodes() []meta.Ino                 { return nil }
+func (k *fakeKernel) InvalAttrNow(meta.Ino) bool              { return true }
+func (k *fakeKernel) InvalInode(meta.Ino, int64, int64) error { return nil }
+func (k *fakeKernel) NoteRenamed(meta.Ino)                    {}
+func (k *fakeKernel) KnownInodes() []meta.Ino                 { return nil }
 
-func (k *kernel) InvalEntry(dir meta.Ino, name string) error {
-	k.town.nap(50 * time.Millisecond)
+func (k *fakeKernel) InvalEntry(dir meta.Ino, name string) error {
+	k.cluster.sleepUpTo(50 * time.Millisecond)
 	defer k.lock(dir)()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	delete(k.names, place{dir, name})
+	delete(k.names, dentryKey{dir, name})
 	return nil
 }
 
-func (k *kernel) ExpireNames() error {
+func (k *fakeKernel) ExpireNames() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.epoch++
 	return nil
 }
 
-func (k *kernel) cached(p place) (dentry, bool) {
+func (k *fakeKernel) cached(p dentryKey) (dentry, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	d, there := k.names[p]
-	return d, there && d.epoch == k.epoch && k.town.now() < d.until
+	return d, there && d.epoch == k.epoch && k.cluster.now() < d.until
 }
 
-// land stores a reply after its way to the kernel. A validity begins only then.
-func (k *kernel) land(p place, e vfs.Entry, epoch int) dentry {
+// cacheReply stores a reply after its way to the kernel. A validity begins only then.
+func (k *fakeKernel) cacheReply(p dentryKey, e vfs.Entry, epoch int) dentry {
 	left := k.fs.Remaining(e.EntryUntil)
-	k.town.nap(2 * time.Millisecond)
-	d := dentry{e.Inode.Ino, k.town.now() + left, epoch}
+	k.cluster.sleepUpTo(2 * time.Millisecond)
+	d := dentry{e.Inode.Ino, k.cluster.now() + left, epoch}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.names[p] = d
 	return d
 }
 
-func (k *kernel) era() int {
+func (k *fakeKernel) currentEpoch() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.epoch
 }
 
-// look looks a name up. The caller has locked the directory.
-func (k *kernel) look(ctx context.Context, p place) (meta.Ino, error) {
+// lookup looks a name up. The caller has locked the directory.
+func (k *fakeKernel) lookup(ctx context.Context, p dentryKey) (meta.Ino, error) {
 	if d, ok := k.cached(p); ok {
 		return d.ino, nil
 	}
-	epoch := k.era()
+	epoch := k.currentEpoch()
 	e, err := k.fs.Lookup(ctx, p.dir, p.name, k)
 	if err != nil {
 		return 0, err
 	}
-	return k.land(p, e, epoch).ino, nil
+	return k.cacheReply(p, e, epoch).ino, nil
 }
 
-func (k *kernel) forget(names ...place) {
+func (k *fakeKernel) forget(names ...dentryKey) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, p := range names {
@@ -133,9 +133,9 @@ func (k *kernel) forget(names ...place) {
 	}
 }
 
-// do carries out an operation of a program on a directory. An error means that the outcome is unknown.
-func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
-	p := place{dir, o.Name}
+// runCall carries out an operation of a program on a directory. An error means that the outcome is unknown.
+func (k *fakeKernel) runCall(ctx context.Context, dir meta.Ino, o *historyCall) error {
+	p := dentryKey{dir, o.Name}
 	if o.Do == statName {
 		if d, ok := k.cached(p); ok { // without a lock
 			o.There = d.ino != 0
@@ -145,7 +145,7 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 	}
 
 	defer k.lock(dir)()
-	ino, err := k.look(ctx, p)
+	ino, err := k.lookup(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 			return nil
 		}
 
-		epoch := k.era()
+		epoch := k.currentEpoch()
 		e, opened, err := k.fs.Create(ctx, vfs.Caller{}, dir, o.Name, 0o644, vfs.OpenMode{Write: true, Excl: true}, k)
 		if errors.Is(err, fault.Exist) {
 			o.There = false
@@ -172,7 +172,7 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 		}
 
 		o.Ino = uint64(e.Inode.Ino)
-		k.land(p, e, epoch)
+		k.cacheReply(p, e, epoch)
 		_, _ = k.fs.Write(ctx, opened.Handle, 0, make([]byte, 1000), false)
 		_ = k.fs.Flush(ctx, opened.Handle)
 		k.fs.Release(opened.Handle)
@@ -185,8 +185,8 @@ func (k *kernel) do(ctx context.Context, dir meta.Ino, o *call) error {
 		}
 		k.forget(p)
 	case o.Do == renameName:
-		to := place{dir, o.To}
-		if _, err := k.look(ctx, to); err != nil {
+		to := dentryKey{dir, o.To}
+		if _, err := k.lookup(ctx, to); err != nil {
 			return err
 		}
 

@@ -20,14 +20,14 @@ import (
 	"dfs/net/fault"
 )
 
-// town is several mounts of one drive, with the leader's leases and releases, in virtual time. All replicas are one, so
-// that entries are applied everywhere at once. But each mount acknowledges them at its own pace.
-type town struct {
-	t      *testing.T
-	r      *rand.Rand
-	begun  time.Time
-	mounts []*resident
-	local  *metatest.Local
+// simulatedCluster is several mounts of one drive, with the leader's leases and releases, in virtual time. All replicas
+// are one, so that entries are applied everywhere at once. But each mount acknowledges them at its own pace.
+type simulatedCluster struct {
+	t         *testing.T
+	random    *rand.Rand
+	startTime time.Time
+	mounts    []*simulatedMount
+	local     *metatest.Local
 
 	mu       sync.Mutex
 	released uint64
@@ -35,84 +35,84 @@ type town struct {
 	acquires int
 }
 
-// resident is one mount: kernel, file system, delegations and coherence.
-type resident struct {
-	*kernel
-	town   *town
-	log    *townLog
-	driver *coherence.Driver
-	m      *delegate.Manager
+// simulatedMount is one mount: kernel, file system, delegations and coherence.
+type simulatedMount struct {
+	*fakeKernel
+	cluster *simulatedCluster
+	log     *simulatedLog
+	driver  *coherence.Driver
+	manager *delegate.Manager
 
 	// Guarded by town.mu.
-	holds bool // the leader waits for it
-	end   time.Duration
-	cut   bool // it hears nobody, and nobody hears it
+	inWaitSet bool // the leader waits for it
+	leaseEnd  time.Duration
+	cut       bool // it hears nobody, and nobody hears it
 }
 
-func (w *town) now() time.Duration { return time.Since(w.begun) + time.Hour }
+func (c *simulatedCluster) now() time.Duration { return time.Since(c.startTime) + time.Hour }
 
-// nap sleeps for up to d.
-func (w *town) nap(d time.Duration) {
-	time.Sleep(time.Duration(w.number(int64(d))))
+// sleepUpTo sleeps for up to d.
+func (c *simulatedCluster) sleepUpTo(d time.Duration) {
+	time.Sleep(time.Duration(c.randomInt(int64(d))))
 }
 
-func (w *town) number(n int64) int64 {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.r.Int64N(n)
+func (c *simulatedCluster) randomInt(n int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.random.Int64N(n)
 }
 
-// source returns the random numbers of a mount's program.
-func (w *town) source(seed uint64, mount int) *rand.Rand {
+// programRandom returns the random numbers of a mount's program.
+func (c *simulatedCluster) programRandom(seed uint64, mount int) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, uint64(mount+7)))
 }
 
-// forgetLooks lets all mounts take again what others have just recalled.
-func (w *town) forgetLooks() {
-	for _, p := range w.mounts {
-		p.m.ForgetLooks()
+// clearBackoffs lets all mounts take again what others have just recalled.
+func (c *simulatedCluster) clearBackoffs() {
+	for _, p := range c.mounts {
+		p.manager.ForgetLooks()
 	}
 }
 
-func (w *town) index() uint64 {
-	v, _ := w.local.At(0)
+func (c *simulatedCluster) index() uint64 {
+	v, _ := c.local.At(0)
 	defer v.Close()
 	return v.Index()
 }
 
 // release releases what all holders have acknowledged.
-func (w *town) release() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	least := w.index()
-	for _, p := range w.mounts {
-		if p.holds {
+func (c *simulatedCluster) release() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	least := c.index()
+	for _, p := range c.mounts {
+		if p.inWaitSet {
 			least = min(least, p.driver.Acked().Prefix)
 		}
 	}
-	if least > w.released {
-		w.released = least
-		close(w.changed)
-		w.changed = make(chan struct{})
+	if least > c.released {
+		c.released = least
+		close(c.changed)
+		c.changed = make(chan struct{})
 	}
 }
 
-// townLog is the log as one mount sees it.
-type townLog struct {
-	*log
-	p *resident
+// simulatedLog is the log as one mount sees it.
+type simulatedLog struct {
+	*fakeLog
+	mount *simulatedMount
 }
 
-func (l *townLog) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (l *simulatedLog) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	r, err := l.ApplyEarly(ctx, op)
 	if _, take := op.(meta.AcquireDelegations); take && err == nil {
-		l.p.town.mu.Lock()
-		l.p.town.acquires++
-		l.p.town.mu.Unlock()
+		l.mount.cluster.mu.Lock()
+		l.mount.cluster.acquires++
+		l.mount.cluster.mu.Unlock()
 	}
 	index := r.Index
 	if err != nil { // a refusal shows earlier changes
-		index = l.p.town.index()
+		index = l.mount.cluster.index()
 	}
 	if late := l.Released(ctx, index); err == nil {
 		err = late
@@ -120,26 +120,26 @@ func (l *townLog) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return r, err
 }
 
-func (l *townLog) ApplyEarly(ctx context.Context, op meta.Op) (meta.Result, error) {
-	if err := l.reach(ctx); err != nil {
+func (l *simulatedLog) ApplyEarly(ctx context.Context, op meta.Op) (meta.Result, error) {
+	if err := l.reachLeader(ctx); err != nil {
 		return meta.Result{}, err
 	}
 	return l.Local.Apply(ctx, op)
 }
 
-func (l *townLog) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+func (l *simulatedLog) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
 	return l.ApplyEarly(ctx, op)
 }
 
-func (l *townLog) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.BatchFailure, error) {
-	if err := l.reach(ctx); err != nil {
+func (l *simulatedLog) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.BatchFailure, error) {
+	if err := l.reachLeader(ctx); err != nil {
 		return nil, err
 	}
 	return l.Local.ApplyBatch(b)
 }
 
-func (l *townLog) Released(ctx context.Context, index uint64) error {
-	for w := l.p.town; ; {
+func (l *simulatedLog) Released(ctx context.Context, index uint64) error {
+	for w := l.mount.cluster; ; {
 		w.mu.Lock()
 		done := w.released >= index
 		changed := w.changed
@@ -155,19 +155,19 @@ func (l *townLog) Released(ctx context.Context, index uint64) error {
 	}
 }
 
-// reach returns when a request has reached the leader.
-func (l *townLog) reach(ctx context.Context) error {
-	for w := l.p.town; ; {
-		w.nap(5 * time.Millisecond)
+// reachLeader returns when a request has reached the leader.
+func (l *simulatedLog) reachLeader(ctx context.Context) error {
+	for w := l.mount.cluster; ; {
+		w.sleepUpTo(5 * time.Millisecond)
 		w.mu.Lock()
-		slow := w.r.IntN(10) == 0
-		cut := l.p.cut
+		slow := w.random.IntN(10) == 0
+		cut := l.mount.cut
 		w.mu.Unlock()
 		if ctx.Err() != nil {
 			return fault.WrapKind("propose", fault.Timeout, ctx.Err())
 		}
 		if slow {
-			w.nap(200 * time.Millisecond)
+			w.sleepUpTo(200 * time.Millisecond)
 		}
 		if !cut {
 			return nil
@@ -175,85 +175,91 @@ func (l *townLog) reach(ctx context.Context) error {
 	}
 }
 
-// tell passes the entries of the log to a mount.
-type tell struct{ p *resident }
+// entryForwarder passes the entries of the log to a mount.
+type entryForwarder struct{ mount *simulatedMount }
 
-func (f tell) Applied(e state.AppliedEntry) {
-	both{follow{f.p.m}, f.p.driver}.Applied(e)
+func (f entryForwarder) Applied(e state.AppliedEntry) {
+	driverForwarder{changeForwarder{f.mount.manager}, f.mount.driver}.Applied(e)
 }
-func (tell) Reset(uint64) {}
+func (entryForwarder) Reset(uint64) {}
 
-func newTown(t *testing.T, seed uint64, mounts int) *town {
+func newSimulatedCluster(t *testing.T, seed uint64, mounts int) *simulatedCluster {
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: mounts})
 	must(t, err)
 	if seed%4 != 0 {
-		raise(t, local, level.Newest)
+		raiseFormatLevel(t, local, level.Newest)
 	}
 	if seed%2 != 0 { // then removals end delegations
-		keepTrash(t, &log{Local: local}, 3600)
+		setTrashRetention(t, &fakeLog{Local: local}, 3600)
 	}
 
-	w := &town{t: t, r: rand.New(rand.NewPCG(seed, 1)), begun: time.Now(), local: local, changed: make(chan struct{})}
+	sim := &simulatedCluster{
+		t:         t,
+		random:    rand.New(rand.NewPCG(seed, 1)),
+		startTime: time.Now(),
+		local:     local,
+		changed:   make(chan struct{}),
+	}
 	blocks := fstest.NewBlocks()
 	for i := range mounts {
 		l, err := local.Join(uint64(100+i), i)
 		must(t, err)
-		p := &resident{town: w, holds: true}
-		p.log = &townLog{&log{Local: l}, p}
-		p.driver = coherence.NewDriver(w.index(), coherence.Options{
-			Session: l.Session(), Views: l.At, Now: w.now, WhenCutOff: coherence.Wait,
+		p := &simulatedMount{cluster: sim, inWaitSet: true}
+		p.log = &simulatedLog{&fakeLog{Local: l}, p}
+		p.driver = coherence.NewDriver(sim.index(), coherence.Options{
+			Session: l.Session(), Views: l.At, Now: sim.now, WhenCutOff: coherence.Wait,
 			Acked:  func(lease.LogIndexSet) {},
 			Rejoin: func() {},
 		})
 
-		j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: on("this")})
+		j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: fixedBoot("this")})
 		must(t, err)
-		p.m = delegate.New(p.log, p.driver, delegate.Options{
-			Session: l.Session(), Peer: l.Peers()[i], Recall: w.recall, Journal: j,
+		p.manager = delegate.New(p.log, p.driver, delegate.Options{
+			Session: l.Session(), Peer: l.Peers()[i], Recall: sim.recall, Journal: j,
 			InUse:       func(ino meta.Ino) bool { return p.fs.InUse(ino) },
 			FlushClosed: func() { p.fs.FlushClosed() },
 		})
 
-		opts := options(p.m, l.Session(), j)
+		opts := fsOptions(p.manager, l.Session(), j)
 		if skew := time.Duration(l.Session()%3) * 5 * time.Second; seed%4 != 0 {
 			opts.Now = func() time.Time { return time.Now().Add(skew) }
 		}
-		opts.Boot = w.now
-		opts.Recall = w.recall
-		fs := fstest.NewFS(l.Machine(), p.m, blocks, p.m, opts)
+		opts.Boot = sim.now
+		opts.Recall = sim.recall
+		fs := fstest.NewFS(l.Machine(), p.manager, blocks, p.manager, opts)
 
-		p.kernel = newKernel(w, fs)
+		p.fakeKernel = newFakeKernel(sim, fs)
 		switch seed % 4 {
 		case 0: // an old kernel
-			p.driver.Attach(p.kernel, false, nil)
+			p.driver.Attach(p.fakeKernel, false, nil)
 		case 1:
-			p.driver.Attach(p.kernel, true, nil)
+			p.driver.Attach(p.fakeKernel, true, nil)
 		default:
-			p.driver.Attach(p.kernel, true, watchful{})
+			p.driver.Attach(p.fakeKernel, true, idleGuard{})
 		}
-		w.mounts = append(w.mounts, p)
+		sim.mounts = append(sim.mounts, p)
 	}
 
-	for _, p := range w.mounts {
-		local.Machine().Subscribe(tell{p})
+	for _, p := range sim.mounts {
+		local.Machine().Subscribe(entryForwarder{p})
 	}
-	return w
+	return sim
 }
 
-// watchful is a guard that has nothing to do, because no process here stops while its kernel goes on. It lets kernels
+// idleGuard is a guard that has nothing to do, because no process here stops while its kernel goes on. It lets kernels
 // cache names for ten seconds.
-type watchful struct{}
+type idleGuard struct{}
 
-func (watchful) Watch(time.Duration) {}
-func (watchful) Working() bool       { return true }
+func (idleGuard) Watch(time.Duration) {}
+func (idleGuard) Working() bool       { return true }
 
 // recall asks the mount of a session for an inode.
-func (w *town) recall(ctx context.Context, session uint64, ino meta.Ino) error {
-	w.nap(3 * time.Millisecond)
-	p := w.mounts[session-100]
-	w.mu.Lock()
+func (c *simulatedCluster) recall(ctx context.Context, session uint64, ino meta.Ino) error {
+	c.sleepUpTo(3 * time.Millisecond)
+	p := c.mounts[session-100]
+	c.mu.Lock()
 	cut := p.cut
-	w.mu.Unlock()
+	c.mu.Unlock()
 	if cut {
 		<-ctx.Done()
 		return ctx.Err()
@@ -261,21 +267,21 @@ func (w *town) recall(ctx context.Context, session uint64, ino meta.Ino) error {
 	return p.fs.AnswerRecall(ctx, ino)
 }
 
-// lead renews leases, releases changes, and ends the delegations of mounts without a lease.
-func (w *town) lead(ctx context.Context) {
+// runLeader renews leases, releases changes, and ends the delegations of mounts without a lease.
+func (c *simulatedCluster) runLeader(ctx context.Context) {
 	for ctx.Err() == nil {
 		time.Sleep(2 * time.Millisecond)
-		now := w.now()
-		for i, p := range w.mounts {
-			w.mu.Lock()
+		now := c.now()
+		for i, p := range c.mounts {
+			c.mu.Lock()
 			cut := p.cut
-			holds := p.holds
-			over := p.end != 0 && now > p.end+lease.ClockSlack
+			holds := p.inWaitSet
+			over := p.leaseEnd != 0 && now > p.leaseEnd+lease.ClockSlack
 			if over {
-				p.holds = false
-				p.end = 0
+				p.inWaitSet = false
+				p.leaseEnd = 0
 			}
-			w.mu.Unlock()
+			c.mu.Unlock()
 
 			if over {
 				if _, err := p.log.Local.Apply(ctx, meta.EndDelegation{Session: uint64(100 + i)}); err != nil {
@@ -287,27 +293,27 @@ func (w *town) lead(ctx context.Context) {
 			}
 
 			if !holds { // it enters the wait set, and gets a lease when it has caught up
-				w.mu.Lock()
-				p.holds = true
-				w.mu.Unlock()
+				c.mu.Lock()
+				p.inWaitSet = true
+				c.mu.Unlock()
 				continue
 			}
-			if p.driver.Acked().Prefix < w.index() && p.end == 0 {
+			if p.driver.Acked().Prefix < c.index() && p.leaseEnd == 0 {
 				continue
 			}
 
-			w.mu.Lock()
-			p.end = now + lease.Length
-			w.mu.Unlock()
+			c.mu.Lock()
+			p.leaseEnd = now + lease.Length
+			c.mu.Unlock()
 			p.driver.SetLease(now + lease.Length)
 		}
 
-		w.release()
-		for _, p := range w.mounts {
-			w.mu.Lock()
+		c.release()
+		for _, p := range c.mounts {
+			c.mu.Lock()
 			cut := p.cut
-			upto := w.released
-			w.mu.Unlock()
+			upto := c.released
+			c.mu.Unlock()
 			if !cut {
 				p.driver.Released(lease.NewLogIndexSet(upto, nil))
 			}

@@ -20,32 +20,32 @@ import (
 // longText is too long to travel in a commit.
 var longText = strings.Repeat("0123456789", 100)
 
-// trashRig is a mount with a new directory, on a drive with a trash.
-type trashRig struct {
-	t    *testing.T
-	log  *log
-	m    *delegate.Manager
-	fs   *vfs.FS
-	tree fstest.Tree
+// trashFixture is a mount with a new directory, on a drive with a trash.
+type trashFixture struct {
+	t       *testing.T
+	log     *fakeLog
+	manager *delegate.Manager
+	fs      *vfs.FS
+	tree    fstest.Tree
 }
 
-func newTrashRig(t *testing.T, format uint32) *trashRig {
-	r := &trashRig{t: t}
+func newTrashFixture(t *testing.T, format uint32) *trashFixture {
+	r := &trashFixture{t: t}
 	inUse := func(ino meta.Ino) bool { return r.fs.InUse(ino) }
-	r.log, r.m, r.fs, _, r.tree = built(t, plainly, delegate.Options{InUse: inUse}, 0)
-	raise(t, r.log.Local, format)
-	keepTrash(t, r.log, 3600)
+	r.log, r.manager, r.fs, _, r.tree = startCustomMount(t, plainCoherence, delegate.Options{InUse: inUse}, 0)
+	raiseFormatLevel(t, r.log.Local, format)
+	setTrashRetention(t, r.log, 3600)
 	return r
 }
 
-func keepTrash(t *testing.T, l *log, seconds meta.TrashRetention) {
+func setTrashRetention(t *testing.T, l *fakeLog, seconds meta.TrashRetention) {
 	t.Helper()
 	_, err := l.Local.Apply(t.Context(), meta.SetTrashRetention{Dir: meta.Root, Keep: seconds})
 	must(t, err)
 }
 
 // loggedInode returns an inode as other mounts find it.
-func loggedInode(t *testing.T, l *log, ino meta.Ino) meta.Inode {
+func loggedInode(t *testing.T, l *fakeLog, ino meta.Ino) meta.Inode {
 	t.Helper()
 	v, err := l.At(0)
 	must(t, err)
@@ -55,18 +55,19 @@ func loggedInode(t *testing.T, l *log, ino meta.Ino) meta.Inode {
 	return st
 }
 
-// flushedFile writes a file, and lets its delayed flush end.
-func (r *trashRig) flushedFile(name string) meta.Ino {
-	write(r.t, r.tree, name, longText)
+// writeFlushedFile writes a file, and lets its delayed flush end.
+func (r *trashFixture) writeFlushedFile(name string) meta.Ino {
+	writeFile(r.t, r.tree, name, longText)
 	time.Sleep(2 * time.Second)
 	return inoOf(r.t, r.tree, name)
 }
 
-// removalEnds removes a name, and reports whether its inode is undelegated as soon as the log has the removal.
-func (r *trashRig) removalEnds(name string) bool {
+// removalEndsDelegation removes a name, and reports whether its inode is undelegated as soon as the log has the
+// removal.
+func (r *trashFixture) removalEndsDelegation(name string) bool {
 	ino := inoOf(r.t, r.tree, name)
 	must(r.t, r.tree.Remove(name))
-	must(r.t, r.m.WaitLogged(r.t.Context()))
+	must(r.t, r.manager.WaitLogged(r.t.Context()))
 	return loggedInode(r.t, r.log, ino).DelegatedTo == 0
 }
 
@@ -75,17 +76,17 @@ func TestRemovalsEndTheirDelegations(t *testing.T) {
 	const count = 100
 	for format, wantEnds := range map[uint32]int32{level.WayBack: 0, level.Everyday: 2 * count} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newTrashRig(t, format)
+			r := newTrashFixture(t, format)
 			for i := range count {
-				write(t, r.tree, mkdir(t, r.tree, fmt.Sprint(i))+"/f", "text")
+				writeFile(t, r.tree, mkdir(t, r.tree, fmt.Sprint(i))+"/f", "text")
 			}
 			time.Sleep(5 * time.Second)
 
 			var ends atomic.Int32
 			r.log.mu.Lock()
 			r.log.ops = 0
-			r.log.throughLog = 0
-			r.log.before = func(op meta.Op) {
+			r.log.directOps = 0
+			r.log.beforeOp = func(op meta.Op) {
 				if end, is := op.(meta.EndDelegation); is {
 					ends.Add(int32(len(end.Inos)))
 				}
@@ -100,11 +101,11 @@ func TestRemovalsEndTheirDelegations(t *testing.T) {
 
 			r.log.mu.Lock()
 			defer r.log.mu.Unlock()
-			if r.log.ops != 2*count || ends.Load() != wantEnds || (wantEnds == 0 && r.log.throughLog != 0) {
+			if r.log.ops != 2*count || ends.Load() != wantEnds || (wantEnds == 0 && r.log.directOps != 0) {
 				t.Errorf("level %d: %d ops in batches, and %d others that end %d delegations", format, r.log.ops,
-					r.log.throughLog, ends.Load())
+					r.log.directOps, ends.Load())
 			}
-			if held := r.m.Status().Held; held != 1 {
+			if held := r.manager.Status().Held; held != 1 {
 				t.Errorf("level %d: %d inodes are delegated, want only the directory", format, held)
 			}
 		})
@@ -114,24 +115,24 @@ func TestRemovalsEndTheirDelegations(t *testing.T) {
 // Another machine restores a file without a recall once its delegation has ended. So that waits for all its bytes.
 func TestRemovalKeepsTheDelegationOfAFileInUse(t *testing.T) {
 	for name, test := range map[string]struct {
-		prepare func(r *trashRig)
+		prepare func(r *trashFixture)
 		ends    bool
 	}{
-		"closed and flushed": {func(*trashRig) {}, true},
-		"with another name":  {func(r *trashRig) { must(r.t, r.tree.Link("f", "g")) }, false},
-		"without a trash":    {func(r *trashRig) { keepTrash(r.t, r.log, 0) }, false},
-		"in the journal":     {func(r *trashRig) { write(r.t, r.tree, "f", longText) }, false},
-		"open": {func(r *trashRig) {
+		"closed and flushed": {func(*trashFixture) {}, true},
+		"with another name":  {func(r *trashFixture) { must(r.t, r.tree.Link("f", "g")) }, false},
+		"without a trash":    {func(r *trashFixture) { setTrashRetention(r.t, r.log, 0) }, false},
+		"in the journal":     {func(r *trashFixture) { writeFile(r.t, r.tree, "f", longText) }, false},
+		"open": {func(r *trashFixture) {
 			_, err := r.tree.Open("f", fstest.Flags{Read: true})
 			must(r.t, err)
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
-				r := newTrashRig(t, level.Newest)
-				r.flushedFile("f")
+				r := newTrashFixture(t, level.Newest)
+				r.writeFlushedFile("f")
 				test.prepare(r)
-				if got := r.removalEnds("f"); got != test.ends {
+				if got := r.removalEndsDelegation("f"); got != test.ends {
 					t.Errorf("the removal has ended the delegation: %t", got)
 				}
 			})
@@ -142,8 +143,8 @@ func TestRemovalKeepsTheDelegationOfAFileInUse(t *testing.T) {
 // A program finds a file just before its removal, and opens it just after. Its close then waits for the log.
 func TestFileOpenedDuringItsRemovalIsNotDelegated(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newTrashRig(t, level.Newest)
-		ino := r.flushedFile("f")
+		r := newTrashFixture(t, level.Newest)
+		ino := r.writeFlushedFile("f")
 		must(t, r.tree.Remove("f"))
 		opened, err := r.fs.Open(t.Context(), ino, vfs.OpenMode{Write: true})
 		must(t, err)
@@ -161,10 +162,10 @@ func TestFileOpenedDuringItsRemovalIsNotDelegated(t *testing.T) {
 // Programs write to files while another removes them. A removed file is never left undelegated without its bytes.
 func TestRemovalRacesWithAWriter(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newTrashRig(t, level.Newest)
+		r := newTrashFixture(t, level.Newest)
 		for i := range 200 {
 			name := fmt.Sprint(i)
-			ino := r.flushedFile(name)
+			ino := r.writeFlushedFile(name)
 			var programs sync.WaitGroup
 			programs.Go(func() {
 				if err := r.tree.Remove(name); err != nil {
@@ -180,7 +181,7 @@ func TestRemovalRacesWithAWriter(t *testing.T) {
 			r.fs.Release(opened.Handle)
 			programs.Wait()
 
-			must(t, r.m.WaitLogged(t.Context()))
+			must(t, r.manager.WaitLogged(t.Context()))
 			if st := loggedInode(t, r.log, ino); st.DelegatedTo == 0 && st.Size != 6000 {
 				t.Fatalf("the log has %+v", st)
 			}
@@ -191,18 +192,18 @@ func TestRemovalRacesWithAWriter(t *testing.T) {
 // The log refuses a removal that was to end a delegation. The file stays usable, and the mount can still rest.
 func TestDelegationOutlastsARefusedRemoval(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newTrashRig(t, level.Newest)
-		ino := r.flushedFile("f")
+		r := newTrashFixture(t, level.Newest)
+		ino := r.writeFlushedFile("f")
 
 		r.log.mu.Lock()
 		r.log.refuse = func(meta.Op) bool { return true }
 		r.log.mu.Unlock()
 		must(t, r.tree.Remove("f"))
-		if err := r.m.WaitLogged(t.Context()); err == nil {
+		if err := r.manager.WaitLogged(t.Context()); err == nil {
 			t.Fatal("the log has not refused the removal")
 		}
 
-		if got := text(t, r.tree, "f"); got != longText {
+		if got := readText(t, r.tree, "f"); got != longText {
 			t.Errorf("the file has %.40q", got)
 		}
 
@@ -210,8 +211,8 @@ func TestDelegationOutlastsARefusedRemoval(t *testing.T) {
 		r.log.refuse = nil
 		r.log.mu.Unlock()
 		time.Sleep(5 * time.Second)
-		if !r.m.GiveUpAll(t.Context()) || loggedInode(t, r.log, ino).DelegatedTo != 0 {
-			t.Errorf("the mount cannot rest: %+v", r.m.Status())
+		if !r.manager.GiveUpAll(t.Context()) || loggedInode(t, r.log, ino).DelegatedTo != 0 {
+			t.Errorf("the mount cannot rest: %+v", r.manager.Status())
 		}
 	})
 }
@@ -219,19 +220,19 @@ func TestDelegationOutlastsARefusedRemoval(t *testing.T) {
 // A recall of a removed file waits for the queued removal. Then another machine can restore the file.
 func TestRecallOfARemovedFile(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newTrashRig(t, level.Newest)
-		ino := r.flushedFile("f")
+		r := newTrashFixture(t, level.Newest)
+		ino := r.writeFlushedFile("f")
 		must(t, r.tree.Remove("f"))
 		must(t, r.fs.AnswerRecall(t.Context(), ino))
 		restoreElsewhere(t, r.log, "back")
-		if got := text(t, fstest.Paths(r.fs), "back"); got != longText {
+		if got := readText(t, fstest.Paths(r.fs), "back"); got != longText {
 			t.Errorf("the restored file has %.40q", got)
 		}
 	})
 }
 
 // restoreElsewhere lets another session restore the only entry of the trash into the root.
-func restoreElsewhere(t *testing.T, l *log, name string) {
+func restoreElsewhere(t *testing.T, l *fakeLog, name string) {
 	t.Helper()
 	v := meta.NewView(l.Newest())
 	defer v.Close()
@@ -259,25 +260,25 @@ func restoreElsewhere(t *testing.T, l *log, name string) {
 func TestRemovalIsReplayedAfterItsBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
-		r := newRig(t, dir)
-		keepTrash(t, r.log, 3600)
-		tree := r.own()
-		must(t, r.m.BeginJournal(t.Context(), r.log.Session()))
+		r := newMount(t, dir)
+		setTrashRetention(t, r.log, 3600)
+		tree := r.newDelegatedTree()
+		must(t, r.manager.BeginJournal(t.Context(), r.log.Session()))
 
-		r.log.hold(true)
-		write(t, tree, "f", longText)
+		r.log.setPaused(true)
+		writeFile(t, tree, "f", longText)
 		ino := inoOf(t, tree, "f")
 		time.Sleep(500 * time.Millisecond)
 		must(t, tree.Remove("f"))
-		if r.m.Delegated(ino) {
+		if r.manager.Delegated(ino) {
 			t.Fatal("the removal does not end the delegation")
 		}
 
-		left := r.left(dir)
-		next := r.successor("")
-		redo(t, next, left)
+		left := r.readLeftovers(dir)
+		next := r.startSuccessor("")
+		replayJournal(t, next, left)
 		restoreElsewhere(t, next.log, "back")
-		if got := text(t, fstest.Paths(next.fs), "back"); got != longText {
+		if got := readText(t, fstest.Paths(next.fs), "back"); got != longText {
 			t.Errorf("the restored file has %.40q", got)
 		}
 		r.events.expect(t)

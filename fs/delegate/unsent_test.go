@@ -10,10 +10,10 @@ import (
 	"dfs/fs/vfs"
 )
 
-// unsent counts what the journal in dir has and the log lacks.
-func (r *rig) unsent(dir string, boot disk.MountID) delegate.UnsentCounts {
+// countUnsent counts what the journal in dir has and the log lacks.
+func (r *mountFixture) countUnsent(dir string, boot disk.MountID) delegate.UnsentCounts {
 	r.t.Helper()
-	_, left, err := journal.Open(dir, 99, journal.Options{Boot: on(boot)})
+	_, left, err := journal.Open(dir, 99, journal.Options{Boot: fixedBoot(boot)})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -35,32 +35,32 @@ func (r *rig) unsent(dir string, boot disk.MountID) delegate.UnsentCounts {
 // Changes and closed files count as unsent until the log has them.
 func TestUnsentRecordsAreCounted(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
-	tree := r.begun(t)
+	r := newMount(t, dir)
+	tree := r.startJournaledTree(t)
 	mkdir(t, tree, "before")
 	r.fs.FlushAll(t.Context())
-	if err := r.m.WaitLogged(t.Context()); err != nil {
+	if err := r.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if u := r.unsent(dir, "this"); u != (delegate.UnsentCounts{}) {
+	if u := r.countUnsent(dir, "this"); u != (delegate.UnsentCounts{}) {
 		t.Errorf("everything was sent: %+v", u)
 	}
 
 	r.log.freeze()
-	full := r.full()
+	full := r.fillDrive()
 	defer func() { // the end need not wait until it gives up
 		full.Store(false)
-		r.log.hold(false)
+		r.log.setPaused(false)
 	}()
 	mkdir(t, tree, "later")
-	write(t, tree, "f", "closed")
-	write(t, tree, "f", "closed again")
-	write(t, tree, "g", "too")
+	writeFile(t, tree, "f", "closed")
+	writeFile(t, tree, "f", "closed again")
+	writeFile(t, tree, "g", "too")
 
-	if u := r.unsent(dir, "this"); u.Files != 2 || u.Ops < 3 || u.Unknown {
+	if u := r.countUnsent(dir, "this"); u.Files != 2 || u.Ops < 3 || u.Unknown {
 		t.Errorf("a directory and two files were not sent: %+v", u)
 	}
-	if u := r.unsent(dir, "another"); !u.Unknown {
+	if u := r.countUnsent(dir, "another"); !u.Unknown {
 		t.Errorf("a journal from before a restart of the machine may have had more: %+v", u)
 	}
 }

@@ -14,16 +14,16 @@ import (
 func TestDelayedFlushKeepsNewerWrites(t *testing.T) {
 	for _, when := range []string{"never", "before the flush", "before the commit"} {
 		t.Run(when, func(t *testing.T) {
-			r := newRig(t, t.TempDir())
+			r := newMount(t, t.TempDir())
 			ctx := t.Context()
-			r.begun(t)
+			r.startJournaledTree(t)
 			fs := r.newFS() // without flushes in the background
-			tree := below{fstest.Paths(fs), "own"}
+			tree := subtree{fstest.Paths(fs), "own"}
 
 			want := strings.Repeat("older", 400)
-			write(t, tree, "f", want)
+			writeFile(t, tree, "f", want)
 			ino := inoOf(t, tree, "f")
-			must(t, r.m.GiveUp(ctx, ino))
+			must(t, r.manager.GiveUp(ctx, ino))
 			if !fs.Unflushed(ino) {
 				t.Fatal("the flush was not delayed")
 			}
@@ -32,12 +32,12 @@ func TestDelayedFlushKeepsNewerWrites(t *testing.T) {
 			must(t, err)
 			two, err := r.log.Local.Join(77, 1)
 			must(t, err)
-			other := below{fstest.Paths(bare(two, r.blocks, vfs.Options{})), "own"}
-			overwrite := sync.OnceFunc(func() { write(t, other, "f", "newer") })
+			other := subtree{fstest.Paths(newPlainFS(two, r.blocks, vfs.Options{})), "own"}
+			overwrite := sync.OnceFunc(func() { writeFile(t, other, "f", "newer") })
 			if when != "never" {
 				want = "newer"
 				r.log.mu.Lock()
-				r.log.before = func(op meta.Op) {
+				r.log.beforeOp = func(op meta.Op) {
 					if _, is := op.(meta.Commit); is {
 						overwrite()
 					}
@@ -50,7 +50,7 @@ func TestDelayedFlushKeepsNewerWrites(t *testing.T) {
 
 			fs.LoseDelegations()
 			fs.FlushAll(ctx)
-			if got := text(t, other, "f"); got != want || fs.Unflushed(ino) {
+			if got := readText(t, other, "f"); got != want || fs.Unflushed(ino) {
 				t.Errorf("the file has %.20q, want %.20q; unflushed: %v", got, want, fs.Unflushed(ino))
 			}
 		})

@@ -12,8 +12,8 @@ import (
 	"dfs/fs/vfs"
 )
 
-// defaults is a default ACL.
-var defaults = acl.ACL{{Tag: acl.UserObj, Perm: 7, ID: acl.NoID}, {Tag: acl.User, Perm: 7, ID: 7},
+// defaultACL is a default ACL.
+var defaultACL = acl.ACL{{Tag: acl.UserObj, Perm: 7, ID: acl.NoID}, {Tag: acl.User, Perm: 7, ID: 7},
 	{Tag: acl.GroupObj, Perm: 5, ID: acl.NoID},
 	{Tag: acl.Mask, Perm: 7, ID: acl.NoID}, {Tag: acl.Other, Perm: 0, ID: acl.NoID}}
 
@@ -38,7 +38,7 @@ func xattrsOf(t *testing.T, fs *vfs.FS, ino meta.Ino) (all []string) {
 // of them.
 func TestXattrsAreSetHere(t *testing.T) {
 	dir := t.TempDir()
-	r := newRig(t, dir)
+	r := newMount(t, dir)
 	ctx := t.Context()
 	must := func(err error) {
 		t.Helper()
@@ -51,11 +51,11 @@ func TestXattrsAreSetHere(t *testing.T) {
 	must(err)
 	_, err = r.fs.Mkdir(ctx, vfs.Caller{}, own.Inode.Ino, "first", 0o755, nil) // reserves inode numbers
 	must(err)
-	must(r.m.BeginJournal(ctx, r.log.Session()))
-	must(r.m.WaitLogged(ctx))
+	must(r.manager.BeginJournal(ctx, r.log.Session()))
+	must(r.manager.WaitLogged(ctx))
 
 	r.log.mu.Lock()
-	throughLog := r.log.throughLog
+	throughLog := r.log.directOps
 	r.log.mu.Unlock()
 	r.log.freeze()
 
@@ -63,7 +63,7 @@ func TestXattrsAreSetHere(t *testing.T) {
 		t.Helper()
 		must(r.fs.Setxattr(ctx, vfs.Caller{}, ino, meta.SetXattr{Name: name, Value: value}))
 	}
-	set(own.Inode.Ino, meta.DefaultACL, defaults.Append(nil))
+	set(own.Inode.Ino, meta.DefaultACL, defaultACL.Append(nil))
 	f, o, err := r.fs.Create(ctx, vfs.Caller{Umask: 0o77}, own.Inode.Ino, "f", 0o664, vfs.OpenMode{Write: true}, nil)
 	must(err)
 	if f.Inode.Mode != 0o660 {
@@ -81,28 +81,28 @@ func TestXattrsAreSetHere(t *testing.T) {
 	}
 
 	r.log.mu.Lock()
-	if r.log.throughLog != throughLog {
-		t.Errorf("%d ops went to the log without a batch", r.log.throughLog-throughLog)
+	if r.log.directOps != throughLog {
+		t.Errorf("%d ops went to the log without a batch", r.log.directOps-throughLog)
 	}
 	r.log.dead = true // with all ops that were not sent
 	r.log.mu.Unlock()
 
-	left := r.left(dir)
-	next := r.successor("")
-	redo(t, next, left)
+	left := r.readLeftovers(dir)
+	next := r.startSuccessor("")
+	replayJournal(t, next, left)
 	if got := xattrsOf(t, next.fs, f.Inode.Ino); !slices.Equal(got, want) {
 		t.Errorf("after the crash %q, before %q", got, want)
 	}
 	if a, err := next.fs.Getattr(ctx, f.Inode.Ino); err != nil || a.Inode.Mode != 0o660 {
 		t.Errorf("after the crash: mode %o, %v", a.Inode.Mode, err)
 	}
-	r.log.hold(false) // the log ignores later batches of the dead daemon, because of their numbers
+	r.log.setPaused(false) // the log ignores later batches of the dead daemon, because of their numbers
 }
 
 // A caller may reuse the buffer of a value after the call, though the op is still queued. A FUSE server uses its
 // buffers for the next request.
 func TestCallerMayReuseTheValue(t *testing.T) {
-	r := newRig(t, "")
+	r := newMount(t, "")
 	ctx := t.Context()
 	own, err := r.fs.Mkdir(ctx, vfs.Caller{}, meta.Root, "own", 0o755, nil)
 	if err != nil {
@@ -113,7 +113,7 @@ func TestCallerMayReuseTheValue(t *testing.T) {
 		t.Fatal(err)
 	}
 	copy(value, "next")
-	if err := r.m.WaitLogged(ctx); err != nil {
+	if err := r.manager.WaitLogged(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := r.fs.Getxattr(ctx, own.Inode.Ino, "user.a"); err != nil || string(got) != "blue" {
@@ -123,14 +123,14 @@ func TestCallerMayReuseTheValue(t *testing.T) {
 
 // The queue is bounded in bytes, too.
 func TestQueueIsBoundedInBytes(t *testing.T) {
-	r := newRig(t, "")
+	r := newMount(t, "")
 	own, err := r.fs.Mkdir(t.Context(), vfs.Caller{}, meta.Root, "own", 0o755, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	r.log.freeze()
-	defer r.log.hold(false)
+	defer r.log.setPaused(false)
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	op := meta.SetXattr{Name: "user.a", Value: make([]byte, meta.XattrValueMax)}
@@ -138,7 +138,7 @@ func TestQueueIsBoundedInBytes(t *testing.T) {
 		err = r.fs.Setxattr(ctx, vfs.Caller{}, own.Inode.Ino, op)
 	}
 
-	if n := r.m.Status().Queue; n == 0 || n > 260 {
+	if n := r.manager.Status().Queue; n == 0 || n > 260 {
 		t.Errorf("%d ops of 64 KiB are queued", n)
 	}
 }

@@ -69,7 +69,7 @@ func serveCases(root string, in io.Reader, out io.Writer) error {
 			return err
 		}
 		var v caseResult
-		if err := playIn(filepath.Join(root, fmt.Sprint("case", i)), all[i]); err != nil {
+		if err := runScriptIn(filepath.Join(root, fmt.Sprint("case", i)), all[i]); err != nil {
 			v.Failed = err.Error()
 		}
 		if err := results.Encode(v); err != nil {
@@ -78,8 +78,8 @@ func serveCases(root string, in io.Reader, out io.Writer) error {
 	}
 }
 
-// playIn runs s in a new directory, which every user may search and its owner may write to.
-func playIn(dir string, s Script) error {
+// runScriptIn runs s in a new directory, which every user may search and its owner may write to.
+func runScriptIn(dir string, s Script) error {
 	unix.Umask(0)
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
@@ -97,7 +97,7 @@ func playIn(dir string, s Script) error {
 		}
 		_ = os.Chdir("/") // the server of this file system may want to unmount it
 	}()
-	return p.play(s)
+	return p.runScript(s)
 }
 
 // RunDir runs the conformance cases in root. place names its file system. The caller's TestMain must call RunIfChild.
@@ -105,8 +105,8 @@ func playIn(dir string, s Script) error {
 // root it skips cases that need another user.
 func RunDir(t *testing.T, place, root string, except ...func(name string) (why string)) {
 	c := &childProcess{root: root}
-	defer c.end()
-	for i, s := range scripts(t) {
+	defer c.stop()
+	for i, s := range mustLoadScripts(t) {
 		excepts := func(why func(string) string) bool { return why(s.Name) != "" }
 		if !s.appliesTo(place) || slices.ContainsFunc(except, excepts) {
 			continue
@@ -115,7 +115,7 @@ func RunDir(t *testing.T, place, root string, except ...func(name string) (why s
 			if s.needsRoot() {
 				testenv.Need(t, testenv.OtherUsers)
 			}
-			if err := c.play(t, i); err != nil {
+			if err := c.runCase(t, i); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -138,8 +138,8 @@ type childProcess struct {
 	lines chan string
 }
 
-// play runs case i in the child.
-func (c *childProcess) play(t *testing.T, i int) error {
+// runCase runs case i in the child.
+func (c *childProcess) runCase(t *testing.T, i int) error {
 	if c.cmd == nil {
 		if err := c.start(); err != nil {
 			return err
@@ -147,7 +147,7 @@ func (c *childProcess) play(t *testing.T, i int) error {
 	}
 
 	if _, err := fmt.Fprintln(c.stdin, i); err != nil {
-		c.end()
+		c.stop()
 		return err
 	}
 
@@ -157,7 +157,7 @@ func (c *childProcess) play(t *testing.T, i int) error {
 	case line, open := <-c.lines:
 		var v caseResult
 		if !open {
-			c.end()
+			c.stop()
 			return fmt.Errorf("the child process died")
 		}
 		if err := json.Unmarshal([]byte(line), &v); err != nil {
@@ -169,7 +169,7 @@ func (c *childProcess) play(t *testing.T, i int) error {
 		return nil
 	case <-wait.C:
 		c.cmd.Process.Kill()
-		c.end()
+		c.stop()
 		return fmt.Errorf("not done after %v", caseTimeout())
 	}
 }
@@ -204,8 +204,8 @@ func (c *childProcess) start() error {
 	return nil
 }
 
-// end ends the child. play starts another one if necessary.
-func (c *childProcess) end() {
+// stop ends the child. play starts another one if necessary.
+func (c *childProcess) stop() {
 	if c.cmd == nil {
 		return
 	}

@@ -65,20 +65,19 @@ func withCopy(dst, src []byte, off, at, n int64) []byte {
 	return dst
 }
 
-const large = 300_000 // too large to be copied byte by byte
+const largeSize = 300_000 // too large to be copied byte by byte
 
 func testCopyRanges(t *testing.T, fs Tree) {
-	data := Bytes(1, large)
+	data := Bytes(1, largeSize)
 	writeFile(t, fs, "src", data)
 	src := openCopyable(t, fs, "src", ReadOnly)
 	defer src.Close()
 
-	for _, before := range []int{0, 1000, large + 5000} {
+	for _, before := range []int{0, 1000, largeSize + 5000} {
 		for _, c := range [][3]int64{
-			{0, 0, large}, {0, 0, large + 1000}, {0, 0, 1}, {0, 512, 200_000}, {512, 0, 200_000}, {100, 100, 250_000},
-			{100, 612, 250_001},
-			{1, 0, 200_000}, {4096, 8192, 131072}, {4096, 1 << 20, 262144}, {large - 100, 50, 1000}, {large, 0, 10},
-			{large + 10, 0, 10},
+			{0, 0, largeSize}, {0, 0, largeSize + 1000}, {0, 0, 1}, {0, 512, 200_000}, {512, 0, 200_000},
+			{100, 100, 250_000}, {100, 612, 250_001}, {1, 0, 200_000}, {4096, 8192, 131072}, {4096, 1 << 20, 262144},
+			{largeSize - 100, 50, 1000}, {largeSize, 0, 10}, {largeSize + 10, 0, 10},
 			{512, 1024, 131072 + 512}, {511, 511, 131072 + 514},
 		} {
 			what := fmt.Sprintf("%d bytes from %d to %d of %d", c[2], c[0], c[1], before)
@@ -88,7 +87,7 @@ func testCopyRanges(t *testing.T, fs Tree) {
 
 			n, err := copyAll(src, dst, c[0], c[1], c[2])
 			must(t, what, err)
-			if want := max(0, min(c[2], large-c[0])); n != want {
+			if want := max(0, min(c[2], largeSize-c[0])); n != want {
 				t.Fatalf("%s: %d were copied, want %d", what, n, want)
 			}
 
@@ -102,34 +101,34 @@ func testCopyRanges(t *testing.T, fs Tree) {
 }
 
 func testCopyDirty(t *testing.T, fs Tree) {
-	data := Bytes(1, large)
+	data := Bytes(1, largeSize)
 	src, dst := openCopyable(t, fs, "src", Fresh), openCopyable(t, fs, "dst", Fresh)
 	_, err := src.WriteAt(data, 0)
 	must(t, "write", err)
-	_, err = dst.WriteAt(Bytes(2, 2*large), 0)
+	_, err = dst.WriteAt(Bytes(2, 2*largeSize), 0)
 	must(t, "write", err)
 
-	n, err := copyAll(src, dst, 0, 1024, large)
-	if n != large || err != nil {
+	n, err := copyAll(src, dst, 0, 1024, largeSize)
+	if n != largeSize || err != nil {
 		t.Fatalf("%d, %v", n, err)
 	}
-	want := withCopy(Bytes(2, 2*large), data, 0, 1024, large)
+	want := withCopy(Bytes(2, 2*largeSize), data, 0, 1024, largeSize)
 	wantBytes(t, "at once", readAll(t, dst), want)
 
-	_, err = src.WriteAt(Bytes(3, large), 0)
+	_, err = src.WriteAt(Bytes(3, largeSize), 0)
 	must(t, "write", err)
 	must(t, "close", src.Close())
 	must(t, "close", dst.Close())
 	wantBytes(t, "the copy", readFile(t, fs, "dst"), want)
-	wantBytes(t, "the source", readFile(t, fs, "src"), Bytes(3, large))
+	wantBytes(t, "the source", readFile(t, fs, "src"), Bytes(3, largeSize))
 }
 
 func testCopyDiverges(t *testing.T, fs Tree) {
-	data := Bytes(1, large)
+	data := Bytes(1, largeSize)
 	writeFile(t, fs, "a", data)
 	for _, name := range []string{"b", "c"} {
 		src, dst := openCopyable(t, fs, "a", ReadOnly), openCopyable(t, fs, name, Fresh)
-		_, err := copyAll(src, dst, 0, 0, large)
+		_, err := copyAll(src, dst, 0, 0, largeSize)
 		must(t, "copy", err)
 		must(t, "close", dst.Close())
 		must(t, "close", src.Close())
@@ -142,7 +141,7 @@ func testCopyDiverges(t *testing.T, fs Tree) {
 	wantBytes(t, "b", readAll(t, b), data)
 	must(t, "punch", b.Fallocate(PunchKeep, 4096, 65536))
 	must(t, "truncate", b.Truncate(200_000))
-	must(t, "truncate", b.Truncate(large))
+	must(t, "truncate", b.Truncate(largeSize))
 	must(t, "close", a.Close())
 	must(t, "close", b.Close())
 
@@ -151,7 +150,7 @@ func testCopyDiverges(t *testing.T, fs Tree) {
 	wantBytes(t, "a", readFile(t, fs, "a"), want)
 	must(t, "remove", fs.Remove("a"))
 	wantBytes(t, "c", readFile(t, fs, "c"), data)
-	want = zeroed(zeroed(data, 4096, 65536), 200_000, large)
+	want = zeroed(zeroed(data, 4096, 65536), 200_000, largeSize)
 	wantBytes(t, "b", readFile(t, fs, "b"), want)
 }
 
@@ -175,16 +174,16 @@ func testCopyHoles(t *testing.T, fs Tree) {
 }
 
 func testCopyWithin(t *testing.T, fs Tree) {
-	data := Bytes(1, 2*large)
+	data := Bytes(1, 2*largeSize)
 	writeFile(t, fs, "f", data)
 	f := openCopyable(t, fs, "f", Update)
 
-	_, err := copyAll(f, f, 512, large+212, 270_000)
+	_, err := copyAll(f, f, 512, largeSize+212, 270_000)
 	must(t, "copy", err)
-	data = withCopy(data, data, 512, large+212, 270_000)
-	_, err = copyAll(f, f, 4096, 2*large+4096, 200_000)
+	data = withCopy(data, data, 512, largeSize+212, 270_000)
+	_, err = copyAll(f, f, 4096, 2*largeSize+4096, 200_000)
 	must(t, "copy", err)
-	data = withCopy(data, data, 4096, 2*large+4096, 200_000)
+	data = withCopy(data, data, 4096, 2*largeSize+4096, 200_000)
 	wantBytes(t, "f", readAll(t, f), data)
 
 	_, err = f.CopyTo(f, 0, 100, 200)

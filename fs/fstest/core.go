@@ -16,7 +16,7 @@ import (
 // RunCore runs the conformance cases on fs, in this process. It omits cases with calls that only a kernel has, and
 // those with an exception for place "core".
 func RunCore(t *testing.T, fs *vfs.FS) {
-	for i, s := range scripts(t) {
+	for i, s := range mustLoadScripts(t) {
 		dir := fmt.Sprint("case", i)
 		p := &scriptRunner{systemCalls: vfsCalls{vfsTree{fs}, dir}}
 		if !s.appliesTo("core") || p.unsupportedVerb(s) != "" ||
@@ -25,7 +25,7 @@ func RunCore(t *testing.T, fs *vfs.FS) {
 		}
 		t.Run(s.Name, func(t *testing.T) {
 			must(t, "mkdir", vfsTree{fs}.Mkdir(dir))
-			if err := p.play(s); err != nil {
+			if err := p.runScript(s); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -186,7 +186,7 @@ func attrsOf(st meta.Inode) statResult {
 		kind: typeNames[st.Type], mode: st.Mode, nlink: uint64(st.Nlink), uid: st.UID, gid: st.GID,
 		rdev: uint64(st.Rdev), size: st.Size,
 		blocks: st.Blocks, ino: uint64(st.Ino), atime: at(st.Atime), mtime: at(st.Mtime),
-		ctime: at(st.Ctime), bt: at(st.Btime),
+		ctime: at(st.Ctime), btime: at(st.Btime),
 	}
 }
 

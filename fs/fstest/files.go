@@ -13,7 +13,7 @@ import (
 )
 
 var fileCases = []Case{
-	{"a file of each size reads back as written", testSizes},
+	{"a file of each size reads back as written", testFileSizes},
 	{"overwriting the head of a file leaves the rest", testOverwriteHead},
 	{"overwriting the middle of a file leaves the rest", testOverwriteMiddle},
 	{"small writes at odd offsets add up", testSmallWrites},
@@ -82,10 +82,10 @@ func wantBytes(t *testing.T, what string, got, want []byte) {
 	t.Fatalf("%s: %d bytes, want %d; they differ from byte %d on", what, len(got), len(want), at)
 }
 
-var sizes = []int{0, 1, 511, 512, 513, 4095, 4096, 4097, 4<<20 - 1, 4 << 20, 4<<20 + 1}
+var boundarySizes = []int{0, 1, 511, 512, 513, 4095, 4096, 4097, 4<<20 - 1, 4 << 20, 4<<20 + 1}
 
-func testSizes(t *testing.T, fs Tree) {
-	for _, n := range sizes {
+func testFileSizes(t *testing.T, fs Tree) {
+	for _, n := range boundarySizes {
 		name := fmt.Sprintf("f%d", n)
 		data := Bytes(uint64(n), n)
 		writeFile(t, fs, name, data)
@@ -98,10 +98,10 @@ func testSizes(t *testing.T, fs Tree) {
 	}
 }
 
-func testOverwriteHead(t *testing.T, fs Tree)   { overwrite(t, fs, 0) }
-func testOverwriteMiddle(t *testing.T, fs Tree) { overwrite(t, fs, 1000) }
+func testOverwriteHead(t *testing.T, fs Tree)   { checkOverwrite(t, fs, 0) }
+func testOverwriteMiddle(t *testing.T, fs Tree) { checkOverwrite(t, fs, 1000) }
 
-func overwrite(t *testing.T, fs Tree, at int) {
+func checkOverwrite(t *testing.T, fs Tree, at int) {
 	for _, n := range []int{1, 511, 512, 513, 5000} {
 		data := Bytes(1, 20000)
 		writeFile(t, fs, "f", data)

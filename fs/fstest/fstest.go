@@ -87,8 +87,8 @@ func Run(t *testing.T, open func(t *testing.T) Tree) {
 	}
 }
 
-// kinds maps errors of the operating system to kinds.
-var kinds = map[syscall.Errno]fault.Kind{
+// errnoKinds maps errors of the operating system to kinds.
+var errnoKinds = map[syscall.Errno]fault.Kind{
 	syscall.ENOENT: fault.NotExist, syscall.EEXIST: fault.Exist, syscall.ENOTDIR: fault.NotDir,
 	syscall.EISDIR: fault.IsDir, syscall.ENOTEMPTY: fault.NotEmpty, syscall.ENAMETOOLONG: fault.NameTooLong,
 	syscall.EINVAL: fault.Invalid, syscall.EPERM: fault.Permission, syscall.EACCES: fault.Permission,
@@ -98,7 +98,7 @@ var kinds = map[syscall.Errno]fault.Kind{
 // KindOf returns the kind of an error from any Tree.
 func KindOf(err error) fault.Kind {
 	if no, ok := errors.AsType[syscall.Errno](err); ok {
-		return kinds[no]
+		return errnoKinds[no]
 	}
 	return fault.KindOf(err)
 }

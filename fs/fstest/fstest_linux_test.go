@@ -13,8 +13,8 @@ import (
 func TestMain(m *testing.M) {
 	RunIfChild()
 	IsolateMounts()
-	if point := os.Getenv(lookVar); point != "" {
-		look(point)
+	if point := os.Getenv(probeVar); point != "" {
+		printMountVisibility(point)
 		os.Exit(0)
 	}
 	os.Exit(m.Run())
@@ -24,16 +24,16 @@ func TestMain(m *testing.M) {
 func TestCore(t *testing.T) { RunCore(t, NewDrive(t, vfs.Options{}).FS) }
 
 // TestExt4 checks the conformance cases themselves.
-func TestExt4(t *testing.T) { RunDir(t, "ext4", ext4(t)) }
+func TestExt4(t *testing.T) { RunDir(t, "ext4", requireExt4Dir(t)) }
 
 // TestRandomExt4 checks the random operations themselves.
 func TestRandomExt4(t *testing.T) {
-	root := ext4(t)
+	root := requireExt4Dir(t)
 	RunRandom(t, testenv.ByTier(1000, 5000, 5000), root, root)
 }
 
-// ext4 returns a directory on ext4.
-func ext4(t *testing.T) string {
+// requireExt4Dir returns a directory on ext4.
+func requireExt4Dir(t *testing.T) string {
 	root := t.TempDir()
 	var st unix.Statfs_t
 	if err := unix.Statfs(root, &st); err != nil || st.Type != unix.EXT4_SUPER_MAGIC {

@@ -15,7 +15,7 @@ import (
 	"dfs/net/testenv"
 )
 
-const apartVar = "FSTEST_APART"
+const isolatedVar = "FSTEST_APART"
 
 // IsolateMounts starts this program again in its own mount namespace, if it has the permission. TestMain of a package
 // that mounts file systems must call it first.
@@ -24,14 +24,14 @@ const apartVar = "FSTEST_APART"
 // its last copy. So without IsolateMounts the tests of one package would find their drives and disks busy because of
 // another package.
 func IsolateMounts() {
-	if os.Getenv(apartVar) != "" || !testenv.Has(testenv.Mounts) {
+	if os.Getenv(isolatedVar) != "" || !testenv.Has(testenv.Mounts) {
 		return
 	}
 	runtime.LockOSThread() // the namespace belongs to this thread; the thread that calls exec becomes the process
 
 	err := unshareMounts()
 	if err == nil {
-		err = os.Setenv(apartVar, "1")
+		err = os.Setenv(isolatedVar, "1")
 	}
 	if err == nil {
 		err = syscall.Exec("/proc/self/exe", os.Args, os.Environ())

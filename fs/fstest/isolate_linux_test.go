@@ -12,10 +12,10 @@ import (
 	"dfs/net/testenv"
 )
 
-const lookVar = "FSTEST_LOOK"
+const probeVar = "FSTEST_LOOK"
 
-// look prints whether this process sees a mount at point.
-func look(point string) {
+// printMountVisibility prints whether this process sees a mount at point.
+func printMountVisibility(point string) {
 	at, err := mount.TopMountAt(point)
 	fmt.Println(at != nil, err)
 }
@@ -30,13 +30,13 @@ func TestApart(t *testing.T) {
 	defer unix.Unmount(point, 0)
 
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = append(os.Environ(), lookVar+"="+point)
+	cmd.Env = append(os.Environ(), probeVar+"="+point)
 	if out, err := cmd.Output(); err != nil || string(out) != "true <nil>\n" {
 		t.Fatalf("without Apart: %q, %v", out, err)
 	}
 
 	cmd = exec.Command("/proc/self/exe")
-	cmd.Env = append(os.Environ(), lookVar+"="+point, apartVar+"=")
+	cmd.Env = append(os.Environ(), probeVar+"="+point, isolatedVar+"=")
 	if out, err := cmd.Output(); err != nil || string(out) != "false <nil>\n" {
 		t.Errorf("with Apart: %q, %v", out, err)
 	}

@@ -96,8 +96,8 @@ func (k kernelCalls) mkdir(path string, mode uint32) error {
 	return unix.Mkdirat(dir, rel, mode)
 }
 
-// formats maps names to the type bits of st_mode.
-var formats = map[string]uint32{
+// typeBits maps names to the type bits of st_mode.
+var typeBits = map[string]uint32{
 	"file": unix.S_IFREG, "dir": unix.S_IFDIR, "link": unix.S_IFLNK, "fifo": unix.S_IFIFO,
 	"socket": unix.S_IFSOCK, "char": unix.S_IFCHR, "block": unix.S_IFBLK,
 	"none": 0, "wrong": unix.S_IFMT,
@@ -105,7 +105,7 @@ var formats = map[string]uint32{
 
 func (k kernelCalls) mknod(path, kind string, mode, dev uint32) error {
 	dir, rel := k.splitPath(path)
-	return unix.Mknodat(dir, rel, formats[kind]|mode, int(dev))
+	return unix.Mknodat(dir, rel, typeBits[kind]|mode, int(dev))
 }
 
 func (k kernelCalls) link(old, path string) error {
@@ -206,10 +206,10 @@ func statx(dir int, rel string, flags int) (statResult, error) {
 		mode: uint32(st.Mode) & 07777, nlink: uint64(st.Nlink), uid: st.Uid, gid: st.Gid,
 		rdev: unix.Mkdev(st.Rdev_major, st.Rdev_minor),
 		size: int64(st.Size), blocks: st.Blocks, ino: st.Ino, atime: at(st.Atime), mtime: at(st.Mtime),
-		ctime: at(st.Ctime), bt: at(st.Btime),
+		ctime: at(st.Ctime), btime: at(st.Btime),
 	}
 
-	for name, f := range formats {
+	for name, f := range typeBits {
 		if f != 0 && f == uint32(st.Mode)&unix.S_IFMT && name != "wrong" {
 			a.kind = name
 		}

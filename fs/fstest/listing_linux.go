@@ -32,7 +32,7 @@ func callListing(p *scriptRunner, a []string) (any, error) {
 		for _, e := range list {
 			seen[e.name]++
 		}
-		if err := churn(p, dir, n, step); err != nil {
+		if err := changeOtherNames(p, dir, n, step); err != nil {
 			return nil, err
 		}
 	}
@@ -46,8 +46,8 @@ func callListing(p *scriptRunner, a []string) (any, error) {
 	return "whole", nil
 }
 
-// churn removes files with odd numbers, creates others, and renames some.
-func churn(p *scriptRunner, dir string, n, step int) error {
+// changeOtherNames removes files with odd numbers, creates others, and renames some.
+func changeOtherNames(p *scriptRunner, dir string, n, step int) error {
 	for i := range 3 {
 		at := func(what string) string { return fmt.Sprintf("%s/%s%d.%d", dir, what, step, i) }
 		if err := p.unlink(fmt.Sprintf("%s/%d", dir, (step*6+2*i+1)%n)); err != nil && err != unix.ENOENT {

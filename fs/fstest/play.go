@@ -48,15 +48,15 @@ type openFile interface {
 
 // statResult is the result of a stat.
 type statResult struct {
-	kind                    string // file dir link fifo socket char block
-	mode                    uint32
-	nlink                   uint64
-	uid, gid                uint32
-	rdev                    uint64
-	size                    int64
-	blocks                  uint64
-	ino                     uint64
-	atime, mtime, ctime, bt time.Time
+	kind                       string // file dir link fifo socket char block
+	mode                       uint32
+	nlink                      uint64
+	uid, gid                   uint32
+	rdev                       uint64
+	size                       int64
+	blocks                     uint64
+	ino                        uint64
+	atime, mtime, ctime, btime time.Time
 }
 
 // timeArg is a time to set.
@@ -71,7 +71,7 @@ func (r statResult) fields() map[string]string {
 		"gid": fmt.Sprint(r.gid), "rdev": fmt.Sprint(r.rdev), "size": fmt.Sprint(r.size),
 		"blocks": fmt.Sprint(r.blocks),
 		"ino":    fmt.Sprint(r.ino), "atime": stampText(r.atime), "mtime": stampText(r.mtime),
-		"ctime": stampText(r.ctime), "btime": stampText(r.bt),
+		"ctime": stampText(r.ctime), "btime": stampText(r.btime),
 	}
 }
 
@@ -216,8 +216,8 @@ func writeResult(n, total int, err error) (any, error) {
 	return nil, err
 }
 
-func (sr *scriptRunner) file(name string) (openFile, error) {
-	f := sr.files[name]
+func (r *scriptRunner) file(name string) (openFile, error) {
+	f := r.files[name]
 	if f == nil {
 		return nil, errUsage("%s is not open", name)
 	}
@@ -260,8 +260,8 @@ func callPart(p *scriptRunner, a []string) (any, error) {
 	return p.readRange(a[0], int(intArg(a, 1)), intArg(a, 2))
 }
 
-func (sr *scriptRunner) readRange(path string, n int, off int64) ([]byte, error) {
-	f, err := sr.open(path, []string{"rdonly"}, 0)
+func (r *scriptRunner) readRange(path string, n int, off int64) ([]byte, error) {
+	f, err := r.open(path, []string{"rdonly"}, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -303,7 +303,7 @@ func callNoted(p *scriptRunner, a []string) (any, error) {
 		return nil, err
 	}
 	now, then := parseNumber(st.fields()[a[2]]), parseNumber(p.notes[a[0]])
-	return map[int]string{-1: "less", 0: "equal", 1: "greater"}[compare(now, then)], nil
+	return map[int]string{-1: "less", 0: "equal", 1: "greater"}[compareNumbers(now, then)], nil
 }
 
 // parseNumber parses a value for a comparison: seconds and nanoseconds.
@@ -314,22 +314,22 @@ func parseNumber(v string) [2]int64 {
 	return [2]int64{a, b}
 }
 
-func compare(a, b [2]int64) int { return slices.Compare(a[:], b[:]) }
+func compareNumbers(a, b [2]int64) int { return slices.Compare(a[:], b[:]) }
 
 // unsupportedVerb returns the first call of s that this player does not support, or "".
-func (sr *scriptRunner) unsupportedVerb(s Script) string {
+func (r *scriptRunner) unsupportedVerb(s Script) string {
 	for _, st := range s.steps {
-		if _, ok := sr.verb(st.verb); !ok {
+		if _, ok := r.verb(st.verb); !ok {
 			return st.verb
 		}
 	}
 	return ""
 }
 
-func (sr *scriptRunner) verb(name string) (scriptVerb, bool) {
+func (r *scriptRunner) verb(name string) (scriptVerb, bool) {
 	v, ok := verbs[name]
 	if !ok {
-		v, ok = sr.extraVerbs[name]
+		v, ok = r.extraVerbs[name]
 	}
 	return v, ok
 }
@@ -345,25 +345,25 @@ func (s Script) needsRoot() bool {
 	})
 }
 
-// play runs s and returns the first failed step. Then it closes all files.
-func (sr *scriptRunner) play(s Script) (err error) {
-	sr.files = map[string]openFile{}
-	sr.notes = map[string]string{}
-	sr.maps = map[string][]byte{}
+// runScript runs s and returns the first failed step. Then it closes all files.
+func (r *scriptRunner) runScript(s Script) (err error) {
+	r.files = map[string]openFile{}
+	r.notes = map[string]string{}
+	r.maps = map[string][]byte{}
 	defer func() {
-		for _, f := range sr.files {
+		for _, f := range r.files {
 			f.close()
 		}
 	}()
 	for i, st := range s.steps {
-		if err := sr.step(st); err != nil {
+		if err := r.step(st); err != nil {
 			return fmt.Errorf("step %d, %s: %w", i+1, shorten(st.text), err)
 		}
 	}
 	return nil
 }
 
-func (sr *scriptRunner) step(st scriptStep) (err error) {
+func (r *scriptRunner) step(st scriptStep) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			e, ok := r.(error)
@@ -374,36 +374,36 @@ func (sr *scriptRunner) step(st scriptStep) (err error) {
 		}
 	}()
 
-	v, ok := sr.verb(st.verb)
+	v, ok := r.verb(st.verb)
 	if !ok || len(st.args) < v.args {
 		return errUsage("unknown call, or too few arguments")
 	}
-	before, err := sr.statMarked(st.marks, func(m timestampMark) string { return m.before })
+	before, err := r.statMarked(st.marks, func(m timestampMark) string { return m.before })
 	if err != nil {
 		return err
 	}
 	if st.as != nil {
-		back, err := sr.switchUser(st.as)
+		back, err := r.switchUser(st.as)
 		if err != nil {
 			return err
 		}
 		defer back()
 	}
 
-	got, err := v.call(sr, st.args)
+	got, err := v.call(r, st.args)
 	if err := checkResult(got, err, st.wants); err != nil {
 		return err
 	}
-	return sr.checkMarks(st.marks, before)
+	return r.checkMarks(st.marks, before)
 }
 
 // statMarked returns the attributes of the marked files, and waits until later changes get later timestamps.
-func (sr *scriptRunner) statMarked(
+func (r *scriptRunner) statMarked(
 	marks []timestampMark, name func(timestampMark) string,
 ) (list []statResult, err error) {
 	var last time.Time
 	for _, m := range marks {
-		a, err := sr.stat(name(m), false)
+		a, err := r.stat(name(m), false)
 		if err != nil {
 			return nil, fmt.Errorf("stat of %s for its timestamps: %w", name(m), err)
 		}
@@ -415,14 +415,14 @@ func (sr *scriptRunner) statMarked(
 		}
 	}
 	if len(marks) > 0 {
-		sr.tick(last)
+		r.tick(last)
 	}
 	return list, nil
 }
 
-func (sr *scriptRunner) checkMarks(marks []timestampMark, before []statResult) error {
+func (r *scriptRunner) checkMarks(marks []timestampMark, before []statResult) error {
 	for i, m := range marks {
-		a, err := sr.stat(m.after, false)
+		a, err := r.stat(m.after, false)
 		if err != nil {
 			return fmt.Errorf("stat of %s for its timestamps: %w", m.after, err)
 		}
@@ -435,14 +435,14 @@ func (sr *scriptRunner) checkMarks(marks []timestampMark, before []statResult) e
 				moved += t.name
 			}
 		}
-		if sorted(moved) != sorted(m.moved) {
+		if sortLetters(moved) != sortLetters(m.moved) {
 			return fmt.Errorf("%s: timestamps %q changed, want %q", m.after, moved, m.moved)
 		}
 	}
 	return nil
 }
 
-func sorted(s string) string {
+func sortLetters(s string) string {
 	b := []byte(s)
 	slices.Sort(b)
 	return string(b)
@@ -499,9 +499,9 @@ func checkFields(got map[string]string, wants []string) error {
 		good := false
 		switch want[0] {
 		case '<':
-			good = compare(parseNumber(have), parseNumber(want[1:])) < 0
+			good = compareNumbers(parseNumber(have), parseNumber(want[1:])) < 0
 		case '>':
-			good = compare(parseNumber(have), parseNumber(want[1:])) > 0
+			good = compareNumbers(parseNumber(have), parseNumber(want[1:])) > 0
 		case '!':
 			good = have != want[1:]
 		default:

@@ -54,7 +54,7 @@ func RunRandom(t *testing.T, ops int, dirs ...string) {
 		for _, dir := range dirs {
 			h.Dirs = append(h.Dirs, filepath.Join(dir, sub))
 		}
-		go func() { ended <- h.play() }()
+		go func() { ended <- h.runInChild() }()
 	}
 
 	var errs []error
@@ -71,8 +71,8 @@ func RunRandom(t *testing.T, ops int, dirs ...string) {
 // waits for the drive, which handles many of them at once in little more time than one.
 const historyOps = 100_000
 
-// play runs the history in a child process.
-func (r RandomHistory) play() error {
+// runInChild runs the history in a child process.
+func (r RandomHistory) runInChild() error {
 	arg, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -104,17 +104,17 @@ const (
 // randomRun is a file system and its expected content.
 type randomRun struct {
 	RandomHistory
-	r     *rand.Rand
-	at    int // index of the current directory
-	files map[string]*modelFile
+	r          *rand.Rand
+	currentDir int // index of the current directory
+	files      map[string]*modelFile
 }
 
 // modelFile is a file: its expected content and its open handles.
 type modelFile struct {
-	data    []byte
-	open    []*os.File // by directory; nil if it is not open there
-	readers []*os.File // read-only handles by directory, which stay open after a turn
-	past    []string   // the last operations on it
+	data      []byte
+	open      []*os.File // by directory; nil if it is not open there
+	readers   []*os.File // read-only handles by directory, which stay open after a turn
+	recentOps []string   // the last operations on it
 }
 
 func (r *randomRun) run() error {
@@ -145,13 +145,13 @@ func (r *randomRun) switchDir() error {
 		return err
 	}
 
-	r.at = r.r.IntN(len(r.Dirs))
-	entries, err := os.ReadDir(r.Dirs[r.at])
+	r.currentDir = r.r.IntN(len(r.Dirs))
+	entries, err := os.ReadDir(r.Dirs[r.currentDir])
 	if err != nil {
 		return err
 	}
 	if len(entries) != len(r.files) {
-		return fmt.Errorf("%d files in directory %d, want %d", len(entries), r.at, len(r.files))
+		return fmt.Errorf("%d files in directory %d, want %d", len(entries), r.currentDir, len(r.files))
 	}
 
 	for name, m := range r.files {
@@ -160,10 +160,11 @@ func (r *randomRun) switchDir() error {
 		}
 		fi, err := os.Stat(r.path(name))
 		if err != nil {
-			return m.fail("stat", err)
+			return m.errorWithHistory("stat", err)
 		}
 		if fi.Size() != int64(len(m.data)) {
-			return m.fail("stat", fmt.Errorf("size %d in directory %d, want %d", fi.Size(), r.at, len(m.data)))
+			return m.errorWithHistory("stat",
+				fmt.Errorf("size %d in directory %d, want %d", fi.Size(), r.currentDir, len(m.data)))
 		}
 		if err := r.read(m, name, 0, len(m.data)+1); err != nil {
 			return err
@@ -180,8 +181,8 @@ func (r *randomRun) closeWriters() error {
 		errs = append(errs, nil)
 		failed := &errs[len(errs)-1]
 		closes.Go(func() {
-			if err := m.close(r.at); err != nil {
-				*failed = m.fail("close", err)
+			if err := m.close(r.currentDir); err != nil {
+				*failed = m.errorWithHistory("close", err)
 			}
 		})
 	}
@@ -189,10 +190,10 @@ func (r *randomRun) closeWriters() error {
 	return errors.Join(errs...)
 }
 
-func (r *randomRun) path(name string) string { return filepath.Join(r.Dirs[r.at], name) }
+func (r *randomRun) path(name string) string { return filepath.Join(r.Dirs[r.currentDir], name) }
 
-func (m *modelFile) fail(what string, err error) error {
-	return fmt.Errorf("%s: %w\n%s", what, err, fmt.Sprintf("%q", m.past))
+func (m *modelFile) errorWithHistory(what string, err error) error {
+	return fmt.Errorf("%s: %w\n%s", what, err, fmt.Sprintf("%q", m.recentOps))
 }
 
 func (m *modelFile) close(dir int) error {
@@ -206,12 +207,12 @@ func (m *modelFile) close(dir int) error {
 
 // handle returns the file, opened in the current directory.
 func (r *randomRun) handle(m *modelFile, name string) (*os.File, error) {
-	if f := m.open[r.at]; f != nil {
+	if f := m.open[r.currentDir]; f != nil {
 		return f, nil
 	}
 	f, err := os.OpenFile(r.path(name), os.O_RDWR, 0)
 	if err == nil {
-		m.open[r.at] = f
+		m.open[r.currentDir] = f
 	}
 	return f, err
 }
@@ -222,10 +223,10 @@ func (r *randomRun) reader(m *modelFile, name string) (f *os.File, err error) {
 	if r.r.IntN(2) == 0 {
 		return r.handle(m, name)
 	}
-	if m.readers[r.at] == nil {
-		m.readers[r.at], err = os.Open(r.path(name))
+	if m.readers[r.currentDir] == nil {
+		m.readers[r.currentDir], err = os.Open(r.path(name))
 	}
-	return m.readers[r.at], err
+	return m.readers[r.currentDir], err
 }
 
 func (r *randomRun) offset(max int) int {
@@ -256,15 +257,15 @@ func (r *randomRun) step(n int) error {
 	}
 	f, err := r.handle(m, name)
 	if err != nil {
-		return m.fail("open", err)
+		return m.errorWithHistory("open", err)
 	}
 
 	off, size := r.offset(0), r.length()
 	note := func(what string, args ...any) {
-		if len(m.past) > 30 {
-			m.past = m.past[10:]
+		if len(m.recentOps) > 30 {
+			m.recentOps = m.recentOps[10:]
 		}
-		m.past = append(m.past, fmt.Sprintf("%d@%d ", n, r.at)+fmt.Sprintf(what, args...))
+		m.recentOps = append(m.recentOps, fmt.Sprintf("%d@%d ", n, r.currentDir)+fmt.Sprintf(what, args...))
 	}
 
 	switch k := r.r.IntN(100); {
@@ -300,7 +301,7 @@ func (r *randomRun) step(n int) error {
 		err = f.Sync()
 	case k < 92:
 		note("reopen")
-		err = m.close(r.at)
+		err = m.close(r.currentDir)
 	case k < 93:
 		return r.rename(m, name, note)
 	case k < 94:
@@ -316,7 +317,7 @@ func (r *randomRun) step(n int) error {
 	}
 
 	if err != nil {
-		return m.fail("the last of these operations", err)
+		return m.errorWithHistory("the last of these operations", err)
 	}
 	return nil
 }
@@ -327,7 +328,7 @@ func (r *randomRun) create(name string) error {
 		return err
 	}
 	m := &modelFile{open: make([]*os.File, len(r.Dirs)), readers: make([]*os.File, len(r.Dirs))}
-	m.open[r.at] = f
+	m.open[r.currentDir] = f
 	r.files[name] = m
 	return nil
 }
@@ -365,13 +366,13 @@ func (m *modelFile) truncate(size int) {
 func (r *randomRun) read(m *modelFile, name string, off, size int) error {
 	f, err := r.reader(m, name)
 	if err != nil {
-		return m.fail("open", err)
+		return m.errorWithHistory("open", err)
 	}
 
 	want := m.data[min(off, len(m.data)):min(off+size, len(m.data))]
 	got := make([]byte, size)
 	if k, err := f.ReadAt(got, int64(off)); err != nil && err != io.EOF {
-		return m.fail("read", err)
+		return m.errorWithHistory("read", err)
 	} else {
 		got = got[:k]
 	}
@@ -379,7 +380,7 @@ func (r *randomRun) read(m *modelFile, name string, off, size int) error {
 	if len(want) > 0 && r.r.IntN(4) == 0 {
 		if err := withMapping(f, off, len(want), unix.PROT_READ, false,
 			func(p []byte) { got = bytes.Clone(p) }); err != nil {
-			return m.fail("map", err)
+			return m.errorWithHistory("map", err)
 		}
 	}
 
@@ -388,8 +389,8 @@ func (r *randomRun) read(m *modelFile, name string, off, size int) error {
 		for at < min(len(got), len(want)) && got[at] == want[at] {
 			at++
 		}
-		return m.fail("read", fmt.Errorf("%d bytes of %d at %d in directory %d, want %d; they differ at %d",
-			len(got), size, off, r.at, len(want), off+at))
+		return m.errorWithHistory("read", fmt.Errorf("%d bytes of %d at %d in directory %d, want %d; they differ at %d",
+			len(got), size, off, r.currentDir, len(want), off+at))
 	}
 	return nil
 }
@@ -439,13 +440,13 @@ func (r *randomRun) copy(m *modelFile, f *os.File, note func(string, ...any)) er
 	}
 	g, err := r.handle(t, to)
 	if err != nil {
-		return t.fail("open", err)
+		return t.errorWithHistory("open", err)
 	}
 
 	from, off := int64(r.r.IntN(len(m.data))), int64(r.offset(0))
 	size := min(r.length(), len(m.data)-int(from))
 	note("copy %d at %d to %s at %d", size, from, to, off)
-	t.past = append(t.past, m.past[len(m.past)-1])
+	t.recentOps = append(t.recentOps, m.recentOps[len(m.recentOps)-1])
 	p := slices.Clone(m.data[from:][:size])
 	if grow := int(off) + size - len(t.data); grow > 0 {
 		t.data = append(t.data, make([]byte, grow)...)
@@ -455,7 +456,7 @@ func (r *randomRun) copy(m *modelFile, f *os.File, note func(string, ...any)) er
 	for size > 0 {
 		n, err := unix.CopyFileRange(int(f.Fd()), &from, int(g.Fd()), &off, size, 0)
 		if err != nil || n == 0 {
-			return t.fail("copy", errors.Join(err, fmt.Errorf("%d bytes are left", size)))
+			return t.errorWithHistory("copy", errors.Join(err, fmt.Errorf("%d bytes are left", size)))
 		}
 		size -= n
 	}
@@ -467,7 +468,7 @@ func (r *randomRun) rename(m *modelFile, name string, note func(string, ...any))
 	to := fmt.Sprint("f", r.r.IntN(randomFiles))
 	note("rename %s to %s", name, to)
 	if err := os.Rename(r.path(name), r.path(to)); err != nil {
-		return m.fail("rename", err)
+		return m.errorWithHistory("rename", err)
 	}
 	if to == name {
 		return nil
@@ -475,7 +476,7 @@ func (r *randomRun) rename(m *modelFile, name string, note func(string, ...any))
 	delete(r.files, name)
 	if old := r.files[to]; old != nil {
 		if err := old.closeAll(); err != nil {
-			return old.fail("close", err)
+			return old.errorWithHistory("close", err)
 		}
 	}
 	r.files[to] = m

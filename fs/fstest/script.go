@@ -75,7 +75,7 @@ func Scripts() ([]Script, error) {
 		if err != nil {
 			return nil, err
 		}
-		list, err := parse(strings.TrimSuffix(path.Base(name), ".txt"), string(text))
+		list, err := parseCases(strings.TrimSuffix(path.Base(name), ".txt"), string(text))
 		if err != nil {
 			return nil, err
 		}
@@ -84,8 +84,8 @@ func Scripts() ([]Script, error) {
 	return all, nil
 }
 
-// scripts is Scripts for tests.
-func scripts(t *testing.T) []Script {
+// mustLoadScripts is Scripts for tests.
+func mustLoadScripts(t *testing.T) []Script {
 	t.Helper()
 	all, err := Scripts()
 	if err != nil {
@@ -94,8 +94,8 @@ func scripts(t *testing.T) []Script {
 	return all
 }
 
-// parse reads one file of cases. An exception before the first case applies to all of them.
-func parse(group, text string) (list []Script, err error) {
+// parseCases reads one file of cases. An exception before the first case applies to all of them.
+func parseCases(group, text string) (list []Script, err error) {
 	general := map[string]string{}
 	seen := map[string]bool{}
 
@@ -139,7 +139,7 @@ func parse(group, text string) (list []Script, err error) {
 }
 
 func parseSteps(line string) (steps []scriptStep, err error) {
-	words, err := split(line)
+	words, err := splitWords(line)
 	if err != nil {
 		return nil, err
 	}
@@ -203,20 +203,20 @@ func parseStep(words []string) (s scriptStep, err error) {
 }
 
 var (
-	word   = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\S+`)
-	repeat = regexp.MustCompile(`\{([^{}]+)\*(\d+)\}`)
+	wordPattern   = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\S+`)
+	repeatPattern = regexp.MustCompile(`\{([^{}]+)\*(\d+)\}`)
 )
 
-// split splits a line into words.
-func split(line string) (words []string, err error) {
-	for _, w := range word.FindAllString(line, -1) {
+// splitWords splits a line into words.
+func splitWords(line string) (words []string, err error) {
+	for _, w := range wordPattern.FindAllString(line, -1) {
 		if w[0] == '"' {
 			if w, err = strconv.Unquote(w); err != nil {
 				return nil, err
 			}
 		}
-		w = repeat.ReplaceAllStringFunc(w, func(r string) string {
-			m := repeat.FindStringSubmatch(r)
+		w = repeatPattern.ReplaceAllStringFunc(w, func(r string) string {
+			m := repeatPattern.FindStringSubmatch(r)
 			n, _ := strconv.Atoi(m[2])
 			return strings.Repeat(m[1], n)
 		})

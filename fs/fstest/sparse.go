@@ -49,10 +49,10 @@ func sparseCases(grain int64, allocates bool) []Case {
 		{"allocating grows the file, or keeps its size", testAllocate},
 		{"a hole never changes the size", testPunchBeyond},
 		{"holes give back their blocks", exact(testPunchBlocks)},
-		{"blocks are counted once, flushed or not", exact(testBlocks)},
+		{"blocks are counted once, flushed or not", exact(testBlockCounts)},
 		{"seeking finds data and holes, even unflushed or truncated ones", exact(testSeek)},
 		{"a file of a tebibyte with a block in it", exact(testTebibyte)},
-		{"changing a range updates the timestamps", testDates},
+		{"changing a range updates the timestamps", testFallocateUpdatesMtime},
 		{"invalid ranges are refused", testBadRanges},
 		{"random holes, writes and truncations match a byte array", testModelSparse},
 	}
@@ -223,7 +223,7 @@ func testPunchBlocks(t *testing.T, fs Tree, grain int64) {
 	must(t, "close", f.Close())
 }
 
-func testBlocks(t *testing.T, fs Tree, grain int64) {
+func testBlockCounts(t *testing.T, fs Tree, grain int64) {
 	per := grain / 512
 	f := openSparse(t, fs, "f", Fresh)
 	put := func(off, n int64) {
@@ -328,7 +328,7 @@ func testTebibyte(t *testing.T, fs Tree, grain int64) {
 	must(t, "close", f.Close())
 }
 
-func testDates(t *testing.T, fs Tree) {
+func testFallocateUpdatesMtime(t *testing.T, fs Tree) {
 	writeFile(t, fs, "f", Bytes(1, 10000))
 	for _, what := range []AllocMode{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
 		for _, c := range [][2]int64{{0, 4096}, {0, 4096}, {100, 50}, {9000, 5000}} {

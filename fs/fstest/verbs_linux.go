@@ -193,8 +193,8 @@ func callGet(fd int, a []string) (any, error) {
 	return p[:max(n, 0)], err
 }
 
-// vectors returns buffers of the given sizes.
-func vectors(sizes []string) (list [][]byte) {
+// makeBuffers returns buffers of the given sizes.
+func makeBuffers(sizes []string) (list [][]byte) {
 	for i := range sizes {
 		list = append(list, make([]byte, intArg(sizes, i)))
 	}
@@ -203,7 +203,7 @@ func vectors(sizes []string) (list [][]byte) {
 
 // callReadv is readv NAME SIZE SIZE ...
 func callReadv(fd int, a []string) (any, error) {
-	v := vectors(a[1:])
+	v := makeBuffers(a[1:])
 	n, err := unix.Readv(fd, v)
 	return slices.Concat(v...)[:max(n, 0)], err
 }
@@ -224,7 +224,7 @@ var rwfBits = map[string]int{
 
 // callPreadv2 is preadv2 NAME OFF FLAGS SIZE ...; OFF -1 is the file's own offset.
 func callPreadv2(fd int, a []string) (any, error) {
-	v := vectors(a[3:])
+	v := makeBuffers(a[3:])
 	n, err := unix.Preadv2(fd, v, intArg(a, 1), sumFlags(rwfBits, strings.Split(a[2], ",")))
 	return slices.Concat(v...)[:max(n, 0)], err
 }

@@ -13,13 +13,13 @@ import (
 	"dfs/net/fault"
 )
 
-// losing applies one commit but loses its answer.
-type losing struct {
+// answerLosingStore applies one commit but loses its answer.
+type answerLosingStore struct {
 	*metatest.Local
 	lose bool
 }
 
-func (s *losing) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *answerLosingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	r, err := s.Local.Apply(ctx, op)
 	if _, ok := op.(meta.Commit); ok && err == nil && s.lose {
 		s.lose = false
@@ -34,30 +34,30 @@ func (s *losing) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 // If a commit was applied but its answer lost, the flush does not replace bytes that another mount has written since.
 func TestUnheardCommitDoesNotReplaceNewerBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	s := &losing{Local: d.Meta}
+	s := &answerLosingStore{Local: d.Meta}
 	a := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	b := d.Join(vfs.Options{})
-	ino, h := create(t, a, "f")
-	put(t, a, h, 0, strings.Repeat("0", 1024))
+	ino, h := createFile(t, a, "f")
+	writeString(t, a, h, 0, strings.Repeat("0", 1024))
 	a.FlushAll(bg)
 
-	put(t, a, h, 0, strings.Repeat("1", 512))
+	writeString(t, a, h, 0, strings.Repeat("1", 512))
 	s.lose = true
-	isKind(t, a.Flush(bg, h), fault.CutOff)
+	requireKind(t, a.Flush(bg, h), fault.CutOff)
 
-	if got := content(t, b, ino); got != strings.Repeat("1", 512)+strings.Repeat("0", 512) {
+	if got := readContent(t, b, ino); got != strings.Repeat("1", 512)+strings.Repeat("0", 512) {
 		t.Fatalf("%.10q", got)
 	}
 
-	put(t, a, h, 512, strings.Repeat("3", 512)) // not committed yet, and in another block
-	o, err := b.Open(bg, ino, update)
+	writeString(t, a, h, 512, strings.Repeat("3", 512)) // not committed yet, and in another block
+	o, err := b.Open(bg, ino, readWrite)
 	must(t, err)
-	put(t, b, o.Handle, 0, strings.Repeat("2", 512))
+	writeString(t, b, o.Handle, 0, strings.Repeat("2", 512))
 	must(t, b.Fsync(bg, o.Handle))
 	a.FlushAll(bg) // as Run does by itself
 
 	for _, fs := range []*vfs.FS{a, b} {
-		if got := content(t, fs, ino); got != strings.Repeat("2", 512)+strings.Repeat("3", 512) {
+		if got := readContent(t, fs, ino); got != strings.Repeat("2", 512)+strings.Repeat("3", 512) {
 			t.Errorf("b has read 1 and synced 2, and the file has %.10q and %.10q", got, got[512:])
 		}
 	}

@@ -16,19 +16,19 @@ import (
 	"dfs/net/testenv"
 )
 
-// peers serves bytes that tell their position, and counts them.
-type peers struct {
+// patternPeers serves bytes that tell their position, and counts them.
+type patternPeers struct {
 	BlockPool
-	mu   sync.Mutex
-	sent int64
-	trip time.Duration // of each read
+	mu        sync.Mutex
+	sent      int64
+	roundTrip time.Duration // of each read
 }
 
-func (p *peers) Read(_ context.Context, s blockstore.Span, _ placement.ExtentLocation, b []byte) error {
+func (p *patternPeers) Read(_ context.Context, s blockstore.Span, _ placement.ExtentLocation, b []byte) error {
 	p.mu.Lock()
 	p.sent += int64(len(b))
 	p.mu.Unlock()
-	time.Sleep(p.trip)
+	time.Sleep(p.roundTrip)
 	for i := range b {
 		b[i] = byteAt(s.Extent, int64(s.First)*blockstore.Size+int64(i))
 	}
@@ -37,44 +37,44 @@ func (p *peers) Read(_ context.Context, s blockstore.Span, _ placement.ExtentLoc
 
 func byteAt(id blockstore.ID, pos int64) byte { return byte(pos/blockstore.Size) ^ byte(pos) ^ id[0] }
 
-// lab is a file on other peers whose bytes tell their position.
-type lab struct {
-	peers
-	f *FS
-	h *openHandle
-	m extent.Map
+// readAheadFixture is a file on other peers whose bytes tell their position.
+type readAheadFixture struct {
+	patternPeers
+	fs      *FS
+	handle  *openHandle
+	extents extent.Map
 }
 
-const labExtent = 4 << 20
+const fixtureExtentSize = 4 << 20
 
-func newLab(t *testing.T, extents int, aheadBytes int64) *lab {
-	l := &lab{}
-	l.f = &FS{blocks: &l.peers}
-	l.f.opts.Self[0] = 9
-	l.f.readAhead = newReadAheadCache(&l.peers, aheadBytes, &l.f.tasks)
-	l.f.siblings.cache = newReadAheadCache(&l.peers, siblingCacheBytes, &l.f.tasks)
-	l.f.files = newOpenFileTable(l.f)
-	l.f.pusher.fs = l.f
-	l.h = &openHandle{node: l.f.files.pin(7)}
+func newReadAheadFixture(t *testing.T, extents int, aheadBytes int64) *readAheadFixture {
+	l := &readAheadFixture{}
+	l.fs = &FS{blocks: &l.patternPeers}
+	l.fs.opts.Self[0] = 9
+	l.fs.readAhead = newReadAheadCache(&l.patternPeers, aheadBytes, &l.fs.tasks)
+	l.fs.siblings.cache = newReadAheadCache(&l.patternPeers, siblingCacheBytes, &l.fs.tasks)
+	l.fs.files = newOpenFileTable(l.fs)
+	l.fs.pusher.fs = l.fs
+	l.handle = &openHandle{node: l.fs.files.pin(7)}
 	for i := range extents {
-		l.m = append(l.m, extent.Extent{Off: int64(i) * labExtent,
-			Span:     blockstore.Span{Extent: blockstore.ID{byte(i)}, Count: labExtent / blockstore.Size},
+		l.extents = append(l.extents, extent.Extent{Off: int64(i) * fixtureExtentSize,
+			Span:     blockstore.Span{Extent: blockstore.ID{byte(i)}, Count: fixtureExtentSize / blockstore.Size},
 			Location: placement.ExtentLocation{Peers: []cluster.PeerID{{1}}}})
 	}
-	l.f.tasks.begin()
-	t.Cleanup(l.f.tasks.end)
+	l.fs.tasks.begin()
+	t.Cleanup(l.fs.tasks.end)
 	return l
 }
 
-func (l *lab) size() int64 { return int64(len(l.m)) * labExtent }
+func (f *readAheadFixture) size() int64 { return int64(len(f.extents)) * fixtureExtentSize }
 
 // read reads like readMapped does with a map.
-func (l *lab) read(t *testing.T, off int64, n int) {
+func (f *readAheadFixture) read(t *testing.T, off int64, n int) {
 	t.Helper()
-	sequence, far := l.h.sequences.noteRead(off, n)
-	end := min(off+int64(n)+far, l.size())
+	sequence, far := f.handle.sequences.noteRead(off, n)
+	end := min(off+int64(n)+far, f.size())
 	var m extent.Map
-	for _, e := range l.m {
+	for _, e := range f.extents {
 		if e.Off < end && e.End() > off {
 			m = append(m, e)
 		}
@@ -83,12 +83,12 @@ func (l *lab) read(t *testing.T, off int64, n int) {
 	got, want := make([]byte, n), make([]byte, n)
 	for i := range want {
 		pos := off + int64(i)
-		want[i] = byteAt(blockstore.ID{byte(pos / labExtent)}, pos%labExtent)
+		want[i] = byteAt(blockstore.ID{byte(pos / fixtureExtentSize)}, pos%fixtureExtentSize)
 	}
 
 	var loan ReadLoan
 	defer loan.Return()
-	if err := l.f.fillFromMap(context.Background(), l.h, sequence, m, off, got, &loan); err != nil {
+	if err := f.fs.fillFromMap(context.Background(), f.handle, sequence, m, off, got, &loan); err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(bytes.Join(loan.Parts(off, got), nil), want) {
@@ -96,10 +96,10 @@ func (l *lab) read(t *testing.T, off int64, n int) {
 	}
 }
 
-func (l *lab) total() int64 {
-	l.f.tasks.end() // what is on its way is counted, too
-	l.f.tasks.begin()
-	return l.sent
+func (f *readAheadFixture) awaitSentBytes() int64 {
+	f.fs.tasks.end() // what is on its way is counted, too
+	f.fs.tasks.begin()
+	return f.sent
 }
 
 // A file that is read from start to end is sent once, in whatever order the kernel's read-ahead arrives. Nothing of it
@@ -108,17 +108,17 @@ func TestReadAheadTravelsOnce(t *testing.T) {
 	for name, order := range map[string][]int{"in order": {0, 1, 2, 3}, "as a kernel sends it": {1, 0, 3, 2}} {
 		t.Run(name, func(t *testing.T) {
 			const unit = 128 << 10
-			l := newLab(t, 8, 64<<20)
+			l := newReadAheadFixture(t, 8, 64<<20)
 			for at := int64(0); at < l.size(); at += 4 * unit {
 				for _, k := range order {
 					l.read(t, at+int64(k)*unit, unit)
 				}
 			}
-			if sent := l.total(); sent != l.size() {
+			if sent := l.awaitSentBytes(); sent != l.size() {
 				t.Errorf("%d bytes travelled for %d", sent, l.size())
 			}
-			if l.f.readAhead.bytes != 0 || len(l.f.readAhead.steps) != 0 || l.f.readAhead.lru.Len() != 0 {
-				t.Errorf("%d bytes are kept", l.f.readAhead.bytes)
+			if l.fs.readAhead.bytes != 0 || len(l.fs.readAhead.steps) != 0 || l.fs.readAhead.lru.Len() != 0 {
+				t.Errorf("%d bytes are kept", l.fs.readAhead.bytes)
 			}
 		})
 	}
@@ -128,12 +128,12 @@ func TestReadAheadTravelsOnce(t *testing.T) {
 // again (TestScatteredReadsFetchHotSteps).
 func TestRandomReadsReadNothingAhead(t *testing.T) {
 	const reads, unit = 60, 4 << 10
-	l := newLab(t, 2, 64<<20)
+	l := newReadAheadFixture(t, 2, 64<<20)
 	r := rand.New(rand.NewPCG(1, 2))
 	for range reads {
 		l.read(t, r.Int64N(l.size()/unit)*unit, unit)
 	}
-	if sent := l.total(); sent != reads*unit {
+	if sent := l.awaitSentBytes(); sent != reads*unit {
 		t.Errorf("%d bytes travelled for %d", sent, reads*unit)
 	}
 }
@@ -147,7 +147,7 @@ func TestOnlyForwardReadingIsReadAhead(t *testing.T) {
 		"backwards with a buffer":  {31 << 20, -2 * unit, 1 << 20},
 		"backwards in large parts": {28 << 20, -4 << 20, 4 << 20},
 	} {
-		l := newLab(t, 8, 64<<20)
+		l := newReadAheadFixture(t, 8, 64<<20)
 		asked := int64(0)
 		for i := range int64(6) {
 			for at := int64(0); at < c.part; at += unit {
@@ -155,7 +155,7 @@ func TestOnlyForwardReadingIsReadAhead(t *testing.T) {
 				asked += unit
 			}
 		}
-		if sent := l.total(); sent > asked+seekReadAheadBytes {
+		if sent := l.awaitSentBytes(); sent > asked+seekReadAheadBytes {
 			t.Errorf("%s: %d bytes travelled for %d", name, sent, asked)
 		}
 	}
@@ -182,8 +182,8 @@ func testAlternatingStreams(t *testing.T) {
 		"four streams":          {[]int64{4, 12, 0, 8}, 4 << 20, 2 * unit},
 	} {
 		size := int64(len(c.starts)) * c.length
-		l := newLab(t, int((size+labExtent-1)/labExtent), 64<<20)
-		l.trip = trip
+		l := newReadAheadFixture(t, int((size+fixtureExtentSize-1)/fixtureExtentSize), 64<<20)
+		l.roundTrip = trip
 
 		began := time.Now()
 		for done := int64(0); done < c.length; done += c.turn {
@@ -197,7 +197,7 @@ func testAlternatingStreams(t *testing.T) {
 		if trips := int(time.Since(began) / trip); trips > 12*len(c.starts) {
 			t.Errorf("%s: %d round trips for %d reads", name, trips, size/unit)
 		}
-		if sent := l.total(); sent > l.size()+1<<20 {
+		if sent := l.awaitSentBytes(); sent > l.size()+1<<20 {
 			t.Errorf("%s: %d bytes travelled for %d", name, sent, size)
 		}
 	}
@@ -209,8 +209,8 @@ func TestInterleavedTracksAreReadAhead(t *testing.T) { clocktest.Run(t, testInte
 func testInterleavedTracks(t *testing.T) {
 	const unit, lead, trip = 128 << 10, 2 << 20, 40 * time.Millisecond
 	for _, turn := range []int64{unit, 4 * unit} {
-		l := newLab(t, 2, 64<<20)
-		l.trip = trip
+		l := newReadAheadFixture(t, 2, 64<<20)
+		l.roundTrip = trip
 		began := time.Now()
 		for off := int64(0); off+lead < l.size(); off += 2 * turn {
 			for _, from := range []int64{off + lead + turn, off} {
@@ -229,20 +229,20 @@ func testInterleavedTracks(t *testing.T) {
 func TestInterleavedTracksShareTheirSteps(t *testing.T) {
 	const turn, lead = 128 << 10, 2 << 20
 	var sequences readSequences
-	l := newLab(t, 4, 64<<20)
+	l := newReadAheadFixture(t, 4, 64<<20)
 	for off := int64(0); off+lead < l.size(); off += 2 * turn {
 		for _, at := range []int64{off + lead + turn, off} {
 			sequence, _ := sequences.noteRead(at, turn)
-			for _, e := range l.m {
-				if !sequence.requestAhead(l.f.readAhead, 7, e, false, nil) {
+			for _, e := range l.extents {
+				if !sequence.requestAhead(l.fs.readAhead, 7, e, false, nil) {
 					break
 				}
 			}
-			l.total()
-			l.f.readAhead.dropAll()
+			l.awaitSentBytes()
+			l.fs.readAhead.dropAll()
 		}
 	}
-	if sent := l.total(); sent > l.size()+lead {
+	if sent := l.awaitSentBytes(); sent > l.size()+lead {
 		t.Errorf("%d bytes travelled for %d", sent, l.size())
 	}
 }
@@ -250,18 +250,18 @@ func TestInterleavedTracksShareTheirSteps(t *testing.T) {
 // The kernel's requests overtake each other. One that meets the end of an earlier part is no return to that part.
 func TestBackwardWalkContinuesNoEarlierPart(t *testing.T) {
 	const unit = 128 << 10
-	l := newLab(t, 8, 64<<20)
+	l := newReadAheadFixture(t, 8, 64<<20)
 	for at := range int64(16) {
 		l.read(t, 20<<20+at*unit, unit)
 	}
 
-	before := l.total()
-	l.f.readAhead.dropAll()
+	before := l.awaitSentBytes()
+	l.fs.readAhead.dropAll()
 	order := []int64{-2, -1, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15, 13, 14}
 	for _, at := range order {
 		l.read(t, 20<<20+at*unit, unit)
 	}
-	if sent := l.total() - before; sent > int64(len(order))*unit {
+	if sent := l.awaitSentBytes() - before; sent > int64(len(order))*unit {
 		t.Errorf("%d bytes travelled for %d reads", sent, len(order))
 	}
 }
@@ -269,34 +269,34 @@ func TestBackwardWalkContinuesNoEarlierPart(t *testing.T) {
 // Players look for tags at the end of a file before they play it.
 func TestALookAtTheEndKeepsTheReadAhead(t *testing.T) {
 	const unit, played = 128 << 10, 2 << 20
-	l := newLab(t, 2, 64<<20)
+	l := newReadAheadFixture(t, 2, 64<<20)
 	l.read(t, l.size()-4096, 4096)
 	for at := int64(0); at < played; at += unit {
 		l.read(t, at, unit)
 	}
-	if sent := l.total(); sent < played+readAheadMin {
+	if sent := l.awaitSentBytes(); sent < played+readAheadMin {
 		t.Errorf("only %d bytes were read", sent)
 	}
 }
 
 // The cache drops a file's bytes after its last close, and older bytes when it is full.
 func TestReadAheadIsBounded(t *testing.T) {
-	l := newLab(t, 8, 3<<20)
+	l := newReadAheadFixture(t, 8, 3<<20)
 	for at := int64(0); at < 6<<20; at += 64 << 10 {
 		l.read(t, at, 64<<10)
-		if l.f.readAhead.bytes > 3<<20 {
-			t.Fatalf("%d bytes are kept", l.f.readAhead.bytes)
+		if l.fs.readAhead.bytes > 3<<20 {
+			t.Fatalf("%d bytes are kept", l.fs.readAhead.bytes)
 		}
 	}
 
-	l.total()
-	if l.f.readAhead.bytes == 0 {
+	l.awaitSentBytes()
+	if l.fs.readAhead.bytes == 0 {
 		t.Error("nothing was read ahead")
 	}
 
-	l.f.files.unpin(l.h.node)
-	if l.f.readAhead.bytes != 0 || len(l.f.readAhead.steps) != 0 {
-		t.Errorf("%d bytes of a closed file are kept", l.f.readAhead.bytes)
+	l.fs.files.unpin(l.handle.node)
+	if l.fs.readAhead.bytes != 0 || len(l.fs.readAhead.steps) != 0 {
+		t.Errorf("%d bytes of a closed file are kept", l.fs.readAhead.bytes)
 	}
 }
 
@@ -311,9 +311,9 @@ func testHeaderOfAFilm(t *testing.T) {
 		"user":                  {128, 128, 128, 128, 128, 128, 128, 128, 128, 128},
 	} {
 		for _, holder := range []cluster.PeerID{{1}, {9}} {
-			l := newLab(t, 8, 64<<20)
-			for i := range l.m {
-				l.m[i].Location.Peers[0] = holder
+			l := newReadAheadFixture(t, 8, 64<<20)
+			for i := range l.extents {
+				l.extents[i].Location.Peers[0] = holder
 			}
 			at := int64(0)
 			readAll := func() {
@@ -324,16 +324,16 @@ func testHeaderOfAFilm(t *testing.T) {
 			}
 
 			readAll()
-			if sent := l.total(); sent > 3<<20-64<<10 {
+			if sent := l.awaitSentBytes(); sent > 3<<20-64<<10 {
 				t.Errorf("%s, peer %d: %d bytes were read for a header", name, holder[0], sent)
 			}
 
 			readAll()
 			far := int64(localReadAheadMax)
-			if holder != l.f.opts.Self {
+			if holder != l.fs.opts.Self {
 				far = 3 * at / 2
 			}
-			if sent := l.total(); sent < at+far {
+			if sent := l.awaitSentBytes(); sent < at+far {
 				t.Errorf("%s, peer %d: only %d bytes were read for a reader at %d", name, holder[0], sent, at)
 			}
 		}

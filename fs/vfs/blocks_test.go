@@ -13,25 +13,25 @@ import (
 	"dfs/net/testenv"
 )
 
-// blocked models a file as the set of its blocks that are not holes.
-type blocked struct {
+// blockModel models a file as the set of its blocks that are not holes.
+type blockModel struct {
 	size   int64
 	blocks map[int64]bool
 }
 
-func (b *blocked) write(off, n int64) {
+func (b *blockModel) write(off, n int64) {
 	for at := off / 512; at*512 < off+n; at++ {
 		b.blocks[at] = true
 	}
 	b.size = max(b.size, off+n)
 }
 
-func (b *blocked) truncate(size int64) {
+func (b *blockModel) truncate(size int64) {
 	maps.DeleteFunc(b.blocks, func(at int64, _ bool) bool { return at*512 >= size })
 	b.size = size
 }
 
-func (b *blocked) punch(off, n int64) {
+func (b *blockModel) punch(off, n int64) {
 	maps.DeleteFunc(b.blocks, func(at int64, _ bool) bool { return at*512 >= off && at*512+512 <= off+n })
 }
 
@@ -41,13 +41,13 @@ func TestBlocksAreCountedOnce(t *testing.T) {
 		"write", "write"}
 	for seed := range testenv.Seeds(t, testenv.ByTier(40, 200, 200)) {
 		r := rand.New(rand.NewPCG(seed, 3))
-		fs, other, _, _ := two(t, vfs.Options{})
-		ino, h := create(t, fs, "f")
+		fs, other, _, _ := newGatedMounts(t, vfs.Options{})
+		ino, h := createFile(t, fs, "f")
 		if seed%2 == 0 { // it is not delegated
 			must(t, fs.AnswerRecall(bg, ino))
 		}
 
-		_, src := create(t, fs, "src") // 150 blocks, a hole of 100, 150 blocks
+		_, src := createFile(t, fs, "src") // 150 blocks, a hole of 100, 150 blocks
 		for _, at := range []int64{0, 250 * 512} {
 			_, err := fs.Write(bg, src, at, make([]byte, 150*512), false)
 			must(t, err)
@@ -55,7 +55,7 @@ func TestBlocksAreCountedOnce(t *testing.T) {
 
 		o, err := fs.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 		must(t, err)
-		want := blocked{blocks: map[int64]bool{}}
+		want := blockModel{blocks: map[int64]bool{}}
 		var did []string
 
 		for range 40 {
@@ -120,7 +120,7 @@ func TestBlocksAreCountedOnce(t *testing.T) {
 // The number of blocks is exact for any distance between the writes.
 func TestBlocksOfScatteredWrites(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
+	ino, h := createFile(t, d.FS, "f")
 	const windows = 1500
 	for _, state := range []string{"new", "written again", "beside what is there"} {
 		at := int64(0)
@@ -130,7 +130,7 @@ func TestBlocksOfScatteredWrites(t *testing.T) {
 			want = 2 * windows
 		}
 		for w := range int64(windows) {
-			put(t, d.FS, h, w*4<<20+at, "x")
+			writeString(t, d.FS, h, w*4<<20+at, "x")
 		}
 		if a, err := d.FS.Getattr(bg, ino); err != nil || a.Inode.Blocks != want {
 			t.Errorf("%s: %d blocks, want %d, %v", state, a.Inode.Blocks, want, err)

@@ -15,8 +15,8 @@ func TestAFileThatIsNeverLeftAloneIsFlushed(t *testing.T) {
 	for _, m := range []vfs.OpenMode{{Write: true}, {Write: true, Append: true}} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			running(t, d.FS)
-			ino, h := create(t, d.FS, "log")
+			runInBackground(t, d.FS)
+			ino, h := createFile(t, d.FS, "log")
 			must(t, d.FS.Flush(bg, h)) // it is not this mount's alone
 			o, err := d.FS.Open(bg, ino, m)
 			must(t, err)
@@ -24,7 +24,7 @@ func TestAFileThatIsNeverLeftAloneIsFlushed(t *testing.T) {
 			puts := 0
 			d.Blocks.OnWrite = func([]byte) error { puts++; return nil }
 			for i := range int64(40) {
-				put(t, d.FS, o.Handle, 100*i, string(make([]byte, 100)))
+				writeString(t, d.FS, o.Handle, 100*i, string(make([]byte, 100)))
 				time.Sleep(500 * time.Millisecond)
 				synctest.Wait()
 				v, err := d.Meta.At(0)

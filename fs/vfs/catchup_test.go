@@ -45,7 +45,7 @@ func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
 			if !added {
 				return nil
 			}
-			old := mapOf(t, &fstest.Drive{Meta: m}, ino)
+			old := extentMapOf(t, &fstest.Drive{Meta: m}, ino)
 			next := old[0]
 			next.Location.Peers = []cluster.PeerID{m.Peers()[0], m.Peers()[1]}
 			_, err := m.Apply(ctx, meta.ReplaceExtents{Ino: ino, Old: old, New: []extent.Extent{next}})
@@ -54,7 +54,7 @@ func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
 
 		fs := fstest.NewFS(m.Machine(), m, blocks, coherencetest.SingleMount{Store: m},
 			vfs.Options{Session: m.Session(), CatchUp: catchUp})
-		ino, h := create(t, fs, "f")
+		ino, h := createFile(t, fs, "f")
 		_, err = fs.Write(bg, h, 0, make([]byte, 4096), false)
 		must(t, err)
 		must(t, fs.Fsync(bg, h))
@@ -67,15 +67,15 @@ func TestAReadFindsAReplicaThatWasJustAdded(t *testing.T) {
 	}
 }
 
-// healing answers so many reads with a rotten replica, while the other holder is away.
-type healing struct {
+// healingBlocks answers so many reads with a rotten replica, while the other holder is away.
+type healingBlocks struct {
 	*fstest.Blocks
-	rotten int
+	corruptReads int
 }
 
-func (h *healing) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
-	h.rotten--
-	if h.rotten >= 0 {
+func (h *healingBlocks) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
+	h.corruptReads--
+	if h.corruptReads >= 0 {
 		return fault.WrapKind("read", fault.Unreachable, fault.Corrupt)
 	}
 	return h.Blocks.Read(ctx, s, l, p)
@@ -86,17 +86,17 @@ func TestAReadFindsAReplicaThatWasJustHealed(t *testing.T) {
 	for rotten, want := range map[int]error{1: nil, 2: fault.Unreachable} {
 		m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 		must(t, err)
-		blocks := &healing{Blocks: fstest.NewBlocks()}
+		blocks := &healingBlocks{Blocks: fstest.NewBlocks()}
 		blocks.Peer = m.Peers()[0]
 		fs := fstest.NewFS(m.Machine(), m, blocks, coherencetest.SingleMount{Store: m},
 			vfs.Options{Session: m.Session(), CatchUp: func(context.Context) error { return nil }})
 
-		_, h := create(t, fs, "f")
+		_, h := createFile(t, fs, "f")
 		_, err = fs.Write(bg, h, 0, make([]byte, 4096), false)
 		must(t, err)
 		must(t, fs.Fsync(bg, h))
 
-		blocks.rotten = rotten
+		blocks.corruptReads = rotten
 		if _, err := fs.Read(bg, h, 0, make([]byte, 4096)); !errors.Is(err, want) {
 			t.Errorf("after %d rotten answers: %v, want %v", rotten, err, want)
 		}

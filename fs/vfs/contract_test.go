@@ -18,7 +18,7 @@ func TestContract(t *testing.T) {
 func TestContractRunning(t *testing.T) {
 	fstest.Run(t, func(t *testing.T) fstest.Tree {
 		d := fstest.NewDrive(t, vfs.Options{Inline: func() bool { return true }})
-		running(t, d.FS)
+		runInBackground(t, d.FS)
 		return fstest.Paths(d.FS)
 	})
 }
@@ -34,8 +34,8 @@ func TestContractSmallBuffers(t *testing.T) {
 // TestContractUnreleased runs the contract on a store that can answer before a release.
 func TestContractUnreleased(t *testing.T) {
 	fstest.Run(t, func(t *testing.T) fstest.Tree {
-		fs, _, _, _ := two(t, vfs.Options{DirtyBytes: 64 << 10, FileBytes: 32 << 10})
-		running(t, fs)
+		fs, _, _, _ := newGatedMounts(t, vfs.Options{DirtyBytes: 64 << 10, FileBytes: 32 << 10})
+		runInBackground(t, fs)
 		return fstest.Paths(fs)
 	})
 }

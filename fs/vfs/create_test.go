@@ -15,21 +15,21 @@ import (
 func TestCreateWhereAnotherWasQuicker(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	alice, bob := vfs.Caller{UID: 1001, GID: 100}, vfs.Caller{UID: 1002, GID: 100}
-	refs := counted{}
+	refs := refCounts{}
 	for name, c := range map[string]struct {
 		by   vfs.Caller
 		perm uint32
 		mode vfs.OpenMode
 		want error
 	}{
-		"hers":                  {alice, 0o600, update, nil},
+		"hers":                  {alice, 0o600, readWrite, nil},
 		"hers to read":          {alice, 0o400, vfs.OpenMode{Read: true}, nil},
-		"hers, read-only":       {alice, 0o400, update, fault.Stale},
+		"hers, read-only":       {alice, 0o400, readWrite, fault.Stale},
 		"hers, not to be cut":   {alice, 0o400, vfs.OpenMode{Read: true, Trunc: true}, fault.Stale},
-		"his":                   {bob, 0o600, update, fault.Stale},
-		"his, but for everyone": {bob, 0o666, update, fault.Stale}, // which the kernel will find
+		"his":                   {bob, 0o600, readWrite, fault.Stale},
+		"his, but for everyone": {bob, 0o666, readWrite, fault.Stale}, // which the kernel will find
 	} {
-		e, o, err := d.FS.Create(bg, c.by, meta.Root, name, c.perm, update, nil)
+		e, o, err := d.FS.Create(bg, c.by, meta.Root, name, c.perm, readWrite, nil)
 		must(t, err)
 		d.FS.Release(o.Handle)
 
@@ -49,7 +49,7 @@ func TestCreateWhereAnotherWasQuicker(t *testing.T) {
 	_, err = d.FS.Mkdir(bg, alice, meta.Root, "dir", 0o700, nil)
 	must(t, err)
 	for name, want := range map[string]error{"fifo": fault.Stale, "link": fault.Stale, "dir": fault.IsDir} {
-		if _, _, err := d.FS.Create(bg, alice, meta.Root, name, 0o644, update, refs); !errors.Is(err, want) {
+		if _, _, err := d.FS.Create(bg, alice, meta.Root, name, 0o644, readWrite, refs); !errors.Is(err, want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -58,18 +58,18 @@ func TestCreateWhereAnotherWasQuicker(t *testing.T) {
 // Create succeeds if the name existed for a moment and is gone.
 func TestCreateOfANameThatComesAndGoes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, _ := create(t, d.FS, "lock")
-	c := &leased{}
+	ino, _ := createFile(t, d.FS, "lock")
+	c := &leaseCoherence{}
 	gone := false
 
-	c.before = func(o coherence.CachedObject) {
+	c.beforeRead = func(o coherence.CachedObject) {
 		if o == coherence.Entry(meta.Root, "lock") && !gone {
 			gone = true
 			must(t, d.FS.Unlink(bg, meta.Root, "lock"))
 		}
 	}
 
-	e, o, err := under(d, c).Create(bg, vfs.Caller{}, meta.Root, "lock", 0o644, update, nil)
+	e, o, err := remountWithLease(d, c).Create(bg, vfs.Caller{}, meta.Root, "lock", 0o644, readWrite, nil)
 	if err != nil || e.Inode.Ino == ino || o.Handle == 0 || !gone {
 		t.Fatalf("%+v, %v", e, err)
 	}

@@ -14,14 +14,14 @@ func TestCtimeRevealsAWriteByAClockThatIsBehind(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	now := time.Now()
 	fs := d.Bare(vfs.Options{Now: func() time.Time { return now }})
-	ino, h := create(t, fs, "f")
+	ino, h := createFile(t, fs, "f")
 	back := meta.SetAttr{Mask: meta.SetMtime, Mtime: 5, Time: meta.Time(now.Add(time.Second).UnixNano())}
 	before, err := fs.Setattr(bg, ino, back)
 	must(t, err)
 	back.Time = meta.Time(now.UnixNano())
 
 	for i, text := range []string{"a", "b", "c", "d"} {
-		put(t, fs, h, 0, text)
+		writeString(t, fs, h, 0, text)
 		after, err := fs.Setattr(bg, ino, back)
 		must(t, err)
 		if after.Inode.Ctime <= before.Inode.Ctime || after.Inode.Mtime != back.Mtime {

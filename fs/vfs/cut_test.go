@@ -11,21 +11,21 @@ import (
 	"dfs/net/fault"
 )
 
-// unreleased is a store that reports no releases while it is deaf.
-type unreleased struct {
+// noReleaseStore is a store that reports no releases while it is deaf.
+type noReleaseStore struct {
 	meta.Store
 	deaf bool
 }
 
-func (s *unreleased) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *noReleaseStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return s.Apply(ctx, op)
 }
 
-func (s *unreleased) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+func (s *noReleaseStore) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
 	return s.Apply(ctx, op)
 }
 
-func (s *unreleased) Released(context.Context, uint64) error {
+func (s *noReleaseStore) Released(context.Context, uint64) error {
 	if s.deaf {
 		return fault.New("wait for a release", fault.Timeout, "deaf")
 	}
@@ -36,21 +36,21 @@ func (s *unreleased) Released(context.Context, uint64) error {
 // release is unknown.
 func TestATruncationThatIsNotReleased(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	s := &unreleased{Store: d.Meta}
+	s := &noReleaseStore{Store: d.Meta}
 	fs := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
 
-	ino, h := create(t, fs, "f")
-	put(t, fs, h, 0, "0123456789")
+	ino, h := createFile(t, fs, "f")
+	writeString(t, fs, h, 0, "0123456789")
 	must(t, fs.Flush(bg, h))
-	put(t, fs, h, 8, "late")
+	writeString(t, fs, h, 8, "late")
 
 	s.deaf = true
 	_, err := fs.Fsetattr(bg, h, meta.SetAttr{Mask: meta.SetSize, Size: 4})
-	isKind(t, err, fault.Timeout)
+	requireKind(t, err, fault.Timeout)
 	s.deaf = false
 	must(t, fs.Flush(bg, h))
 
-	if got := content(t, fs, ino); got != "0123" {
+	if got := readContent(t, fs, ino); got != "0123" {
 		t.Fatalf("got %q", got)
 	}
 }
@@ -59,22 +59,22 @@ func TestATruncationThatIsNotReleased(t *testing.T) {
 // which there was no room, but not later ones.
 func TestAFullDrivesLogCanBeEmptied(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "log")
-	put(t, d.FS, h, 0, "old ")
+	ino, h := createFile(t, d.FS, "log")
+	writeString(t, d.FS, h, 0, "old ")
 	must(t, d.FS.Flush(bg, h))
 
-	o, err := d.FS.Open(bg, ino, appending)
+	o, err := d.FS.Open(bg, ino, appendMode)
 	must(t, err)
-	put(t, d.FS, o.Handle, 0, "lines ")
+	writeString(t, d.FS, o.Handle, 0, "lines ")
 
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 	_, err = d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Time: 1})
 	must(t, err)
 	d.Blocks.OnWrite = nil
-	put(t, d.FS, o.Handle, 0, "new")
+	writeString(t, d.FS, o.Handle, 0, "new")
 	must(t, d.FS.Flush(bg, o.Handle))
 
-	if got := content(t, d.FS, ino); got != "new" {
+	if got := readContent(t, d.FS, ino); got != "new" {
 		t.Fatalf("got %q", got)
 	}
 	if n := d.FS.DirtyBytes(); n != 0 {

@@ -20,15 +20,15 @@ import (
 func TestCutOffRefusesChanges(t *testing.T) {
 	var cut error
 	d := fstest.NewDrive(t, vfs.Options{CutOff: func() error { return cut }})
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "old")
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, "old")
 	must(t, d.FS.Flush(bg, h))
-	put(t, d.FS, h, 0, "new")
+	writeString(t, d.FS, h, 0, "new")
 
 	cut = fault.ReadOnly
 	changes := map[string]error{}
 	_, changes["write"] = d.FS.Write(bg, h, 0, []byte("x"), false)
-	_, changes["open to write"] = d.FS.Open(bg, ino, update)
+	_, changes["open to write"] = d.FS.Open(bg, ino, readWrite)
 	_, changes["truncate"] = d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize})
 	_, changes["chmod"] = d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o600})
 	changes["rename"] = d.FS.Rename(bg, meta.Root, "f", meta.Root, "g", 0)
@@ -38,7 +38,7 @@ func TestCutOffRefusesChanges(t *testing.T) {
 		}
 	}
 
-	if got := content(t, d.FS, ino); got != "new" {
+	if got := readContent(t, d.FS, ino); got != "new" {
 		t.Errorf("read %q", got)
 	}
 	if s, err := d.FS.Statfs(bg, meta.Root); err != nil || s.Free != 0 || s.Writable != 0 {
@@ -47,7 +47,7 @@ func TestCutOffRefusesChanges(t *testing.T) {
 
 	cut = nil
 	must(t, d.FS.Flush(bg, h))
-	if got := content(t, d.FS, ino); got != "new" {
+	if got := readContent(t, d.FS, ino); got != "new" {
 		t.Errorf("in the end %q", got)
 	}
 }
@@ -66,8 +66,8 @@ func TestAMountThatLeavesFlushes(t *testing.T) {
 		ended := make(chan error, 1)
 		go func() { ended <- d.FS.Run(ctx) }()
 
-		ino, h := create(t, d.FS, "f")
-		put(t, d.FS, h, 0, "written before")
+		ino, h := createFile(t, d.FS, "f")
+		writeString(t, d.FS, h, 0, "written before")
 
 		leaves.Store(&fault.Error{Kind: fault.ReadOnly})
 		_, err := d.FS.Write(bg, h, 0, []byte("x"), false)
@@ -85,8 +85,8 @@ func TestAMountThatLeavesFlushes(t *testing.T) {
 		}
 
 		leaves.Store(nil)
-		put(t, d.FS, h, 0, "W")
-		if got := content(t, d.FS, ino); got != "Written before" {
+		writeString(t, d.FS, h, 0, "W")
+		if got := readContent(t, d.FS, ino); got != "Written before" {
 			t.Errorf("%q", got)
 		}
 
@@ -99,8 +99,8 @@ func TestAMountThatLeavesFlushes(t *testing.T) {
 func TestCutOffShowsFilesOfOthers(t *testing.T) {
 	var cut error
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "kept here")
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, "kept here")
 	asked := 0
 	other := d.Bare(vfs.Options{
 		Session: d.Meta.Session() + 1,
@@ -126,8 +126,8 @@ func TestAFlushGoesOnWithoutItsCaller(t *testing.T) {
 		go func() { ended <- d.FS.Run(ctx) }()
 		synctest.Wait()
 
-		ino, h := create(t, d.FS, "f")
-		put(t, d.FS, h, 0, "bytes")
+		ino, h := createFile(t, d.FS, "f")
+		writeString(t, d.FS, h, 0, "bytes")
 
 		caller, giveUp := context.WithCancel(bg)
 		goOn := make(chan struct{})
@@ -149,7 +149,7 @@ func TestAFlushGoesOnWithoutItsCaller(t *testing.T) {
 
 		stop()
 		must(t, <-ended)
-		if got := content(t, d.FS, ino); got != "bytes" {
+		if got := readContent(t, d.FS, ino); got != "bytes" {
 			t.Errorf("%q", got)
 		}
 	})

@@ -14,9 +14,9 @@ import (
 	"dfs/net/fault"
 )
 
-// fsyncAnew syncs a file through a new handle.
-func fsyncAnew(t *testing.T, fs *vfs.FS, ino meta.Ino) error {
-	o, err := fs.Open(bg, ino, update)
+// fsyncWithNewHandle syncs a file through a new handle.
+func fsyncWithNewHandle(t *testing.T, fs *vfs.FS, ino meta.Ino) error {
+	o, err := fs.Open(bg, ino, readWrite)
 	must(t, err)
 	defer fs.Release(o.Handle)
 	return fs.Fsync(bg, o.Handle)
@@ -25,7 +25,7 @@ func fsyncAnew(t *testing.T, fs *vfs.FS, ino meta.Ino) error {
 func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 	for name, drop := range map[string]func(*vfstest.MountPair, meta.Ino, vfs.Handle){
 		"lost locks": func(m *vfstest.MountPair, _ meta.Ino, h vfs.Handle) {
-			must(t, m.A.Locks().Lock(bg, h, excl(1), false, nil))
+			must(t, m.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
 			m.A.Locks().RevokeAll()
 		},
 		"a conflict copy": func(m *vfstest.MountPair, ino meta.Ino, _ vfs.Handle) {
@@ -33,43 +33,43 @@ func TestDroppedBytesBreakHandlesAndFailTheNextFsync(t *testing.T) {
 		},
 		"refused pages": func(m *vfstest.MountPair, _ meta.Ino, h vfs.Handle) {
 			_, err := m.A.WriteMapped(bg, h, meta.SizeMax, []byte("x"), false)
-			isKind(t, err, fault.TooBig)
+			requireKind(t, err, fault.TooBig)
 		},
 		"pages through a failed handle": func(m *vfstest.MountPair, ino meta.Ino, h vfs.Handle) {
 			must(t, m.A.Fsync(bg, h))
-			o, err := m.A.Open(bg, ino, update)
+			o, err := m.A.Open(bg, ino, readWrite)
 			must(t, err)
-			must(t, m.A.Locks().Lock(bg, o.Handle, excl(1), false, nil))
+			must(t, m.A.Locks().Lock(bg, o.Handle, exclusiveLock(1), false, nil))
 			m.A.Locks().RevokeAll()
 			_, err = m.A.WriteMapped(bg, o.Handle, 0, []byte("x"), false)
-			isKind(t, err, fault.Ended)
+			requireKind(t, err, fault.Ended)
 		},
 		"a recall on a full drive": func(m *vfstest.MountPair, ino meta.Ino, h vfs.Handle) {
 			m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-			o, err := m.B.Open(bg, ino, update)
+			o, err := m.B.Open(bg, ino, readWrite)
 			must(t, err)
 			m.Blocks.OnWrite = nil
-			put(t, m.B, o.Handle, 0, "newer")
+			writeString(t, m.B, o.Handle, 0, "newer")
 			must(t, m.B.Flush(bg, o.Handle))
-			isKind(t, m.A.Flush(bg, h), fault.Conflict)
+			requireKind(t, m.A.Flush(bg, h), fault.Conflict)
 		},
 	} {
 		t.Log(name)
 		m := vfstest.NewMountPair(t)
-		ino, h := create(t, m.A, "f")
-		idle, err := m.A.Open(bg, ino, update)
+		ino, h := createFile(t, m.A, "f")
+		idle, err := m.A.Open(bg, ino, readWrite)
 		must(t, err)
-		put(t, m.A, h, 0, "dropped")
+		writeString(t, m.A, h, 0, "dropped")
 
 		drop(m, ino, h)
-		isKind(t, fsyncAnew(t, m.A, ino), fault.Ended)
-		must(t, fsyncAnew(t, m.A, ino))
+		requireKind(t, fsyncWithNewHandle(t, m.A, ino), fault.Ended)
+		must(t, fsyncWithNewHandle(t, m.A, ino))
 
 		for _, h := range []vfs.Handle{h, idle.Handle, h, idle.Handle} {
 			_, err := m.A.Write(bg, h, 0, []byte("x"), false)
-			isKind(t, err, fault.Ended)
-			isKind(t, m.A.Fsync(bg, h), fault.Ended)
-			isKind(t, m.A.Flush(bg, h), fault.Ended)
+			requireKind(t, err, fault.Ended)
+			requireKind(t, m.A.Fsync(bg, h), fault.Ended)
+			requireKind(t, m.A.Flush(bg, h), fault.Ended)
 		}
 	}
 }
@@ -87,18 +87,18 @@ func TestDroppedBytesFailAnFsyncAfterARestart(t *testing.T) {
 			}
 
 			fs := start()
-			ino, h := create(t, fs, "f")
+			ino, h := createFile(t, fs, "f")
 			d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-			put(t, fs, h, 0, "dropped")
-			isKind(t, fs.Flush(bg, h), fault.NoSpace)
+			writeString(t, fs, h, 0, "dropped")
+			requireKind(t, fs.Flush(bg, h), fault.NoSpace)
 			fs.Release(h)
 
 			ctx, stop := context.WithTimeout(bg, runs)
 			defer stop()
 			must(t, fs.Run(ctx))
 
-			isKind(t, fsyncAnew(t, start(), ino), fault.Ended)
-			must(t, fsyncAnew(t, start(), ino))
+			requireKind(t, fsyncWithNewHandle(t, start(), ino), fault.Ended)
+			must(t, fsyncWithNewHandle(t, start(), ino))
 		})
 	}
 }

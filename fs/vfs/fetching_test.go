@@ -17,22 +17,22 @@ import (
 	"dfs/net/fault"
 )
 
-// fetching is a store whose newest state is empty while a snapshot is installed.
-type fetching struct {
+// fetchingStore is a store whose newest state is empty while a snapshot is installed.
+type fetchingStore struct {
 	*metatest.Local
 	empty atomic.Bool
 }
 
-func (s *fetching) At(index uint64) (meta.View, error) {
+func (s *fetchingStore) At(index uint64) (meta.View, error) {
 	if s.empty.Load() {
 		return meta.NewView(mem.New().At(0), 0), nil
 	}
 	return s.Local.At(index)
 }
 
-func newFetching(t *testing.T, opts vfs.Options) (*vfs.FS, *fetching) {
+func newFetchingFS(t *testing.T, opts vfs.Options) (*vfs.FS, *fetchingStore) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	s := &fetching{Local: d.Meta}
+	s := &fetchingStore{Local: d.Meta}
 	opts.Session = d.Meta.Session()
 	return d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts), s
 }
@@ -48,12 +48,12 @@ func TestNothingIsLostWhileTheStateIsFetched(t *testing.T) {
 		},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			fs, s := newFetching(t, vfs.Options{})
-			ino, h := create(t, fs, "f")
-			put(t, fs, h, 0, "bytes")
+			fs, s := newFetchingFS(t, vfs.Options{})
+			ino, h := createFile(t, fs, "f")
+			writeString(t, fs, h, 0, "bytes")
 
 			s.empty.Store(true)
-			done := begin(func() error { return do(fs, h) })
+			done := startAsync(func() error { return do(fs, h) })
 			time.Sleep(time.Second)
 			select {
 			case err := <-done:
@@ -64,7 +64,7 @@ func TestNothingIsLostWhileTheStateIsFetched(t *testing.T) {
 
 			s.empty.Store(false)
 			must(t, <-done)
-			if got := content(t, fs, ino)[:5]; got != "bytes" {
+			if got := readContent(t, fs, ino)[:5]; got != "bytes" {
 				t.Errorf("%s: got %q", what, got)
 			}
 		})
@@ -75,18 +75,18 @@ func TestNothingIsLostWhileTheStateIsFetched(t *testing.T) {
 func TestCutOffWhileTheStateIsFetched(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var cut atomic.Bool
-		fs, s := newFetching(t, vfs.Options{CutOff: func() error {
+		fs, s := newFetchingFS(t, vfs.Options{CutOff: func() error {
 			if cut.Load() {
 				return fault.CutOff
 			}
 			return nil
 		}})
 
-		ino, h := create(t, fs, "f")
-		put(t, fs, h, 0, "bytes")
+		ino, h := createFile(t, fs, "f")
+		writeString(t, fs, h, 0, "bytes")
 
 		s.empty.Store(true)
-		done := begin(func() error { return fs.Flush(bg, h) })
+		done := startAsync(func() error { return fs.Flush(bg, h) })
 		time.Sleep(time.Second)
 		cut.Store(true)
 		if err := <-done; !errors.Is(err, fault.CutOff) {
@@ -96,7 +96,7 @@ func TestCutOffWhileTheStateIsFetched(t *testing.T) {
 		cut.Store(false)
 		s.empty.Store(false)
 		must(t, fs.Flush(bg, h))
-		if got := content(t, fs, ino); got != "bytes" {
+		if got := readContent(t, fs, ino); got != "bytes" {
 			t.Fatalf("got %q", got)
 		}
 	})
@@ -104,8 +104,8 @@ func TestCutOffWhileTheStateIsFetched(t *testing.T) {
 
 // While the state is being fetched, every open file counts as held, because it may have no name.
 func TestHeldWhileTheStateIsFetched(t *testing.T) {
-	fs, s := newFetching(t, vfs.Options{})
-	ino, _ := create(t, fs, "f")
+	fs, s := newFetchingFS(t, vfs.Options{})
+	ino, _ := createFile(t, fs, "f")
 	must(t, fs.Unlink(bg, meta.Root, "f"))
 	s.empty.Store(true)
 	if held := fs.OpenOrphans(); !slices.Equal(held, []meta.Ino{ino}) {

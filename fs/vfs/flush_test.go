@@ -23,16 +23,16 @@ import (
 // A failed flush is reported once for each open, and the bytes stay in the buffer until a later flush succeeds.
 func TestErrorsStick(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
-	o, err := d.FS.Open(bg, ino, update)
+	ino, h := createFile(t, d.FS, "f")
+	o, err := d.FS.Open(bg, ino, readWrite)
 	must(t, err)
 
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	put(t, d.FS, h, 0, "pinned")
+	writeString(t, d.FS, h, 0, "pinned")
 	if err := d.FS.Flush(bg, h); !errors.Is(err, fault.NoSpace) {
 		t.Fatalf("close: %v", err)
 	}
-	if got := content(t, d.FS, ino); got != "pinned" {
+	if got := readContent(t, d.FS, ino); got != "pinned" {
 		t.Fatalf("after the failure %q", got)
 	}
 
@@ -42,7 +42,7 @@ func TestErrorsStick(t *testing.T) {
 		t.Fatalf("the other handle: %v", err)
 	}
 	must(t, d.FS.Fsync(bg, o.Handle))
-	if got := content(t, d.FS, ino); got != "pinned" {
+	if got := readContent(t, d.FS, ino); got != "pinned" {
 		t.Fatalf("in the end %q", got)
 	}
 	if n := d.FS.DirtyBytes(); n != 0 {
@@ -55,14 +55,14 @@ func TestErrorsStick(t *testing.T) {
 func TestConflict(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "aaaaaaaa")
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, "aaaaaaaa")
 	must(t, d.FS.Flush(bg, h))
 
-	oo, err := other.Open(bg, ino, update)
+	oo, err := other.Open(bg, ino, readWrite)
 	must(t, err)
-	put(t, d.FS, h, 0, "1")
-	put(t, other, oo.Handle, 7, "2")
+	writeString(t, d.FS, h, 0, "1")
+	writeString(t, other, oo.Handle, 7, "2")
 
 	first := true
 	d.Blocks.OnWrite = func([]byte) error {
@@ -74,7 +74,7 @@ func TestConflict(t *testing.T) {
 	}
 
 	must(t, d.FS.Flush(bg, h))
-	if got := content(t, other, ino); got != "1aaaaaa2" {
+	if got := readContent(t, other, ino); got != "1aaaaaa2" {
 		t.Fatalf("got %q", got)
 	}
 }
@@ -85,7 +85,7 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 		one, two := strings.Repeat("one ", n), strings.Repeat("two ", n)
 		d := fstest.NewDrive(t, vfs.Options{})
 		other := d.Bare(vfs.Options{})
-		ino, h := create(t, d.FS, "log")
+		ino, h := createFile(t, d.FS, "log")
 		must(t, d.FS.Flush(bg, h))
 		d.FS.FlushAll(bg)
 
@@ -94,8 +94,8 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 		must(t, err)
 		b, err := other.Open(bg, ino, mode)
 		must(t, err)
-		put(t, d.FS, a.Handle, 0, one)
-		put(t, other, b.Handle, 0, two)
+		writeString(t, d.FS, a.Handle, 0, one)
+		writeString(t, other, b.Handle, 0, two)
 
 		first := true
 		d.Blocks.OnWrite = func([]byte) error {
@@ -107,7 +107,7 @@ func TestAppendsOfTwoMounts(t *testing.T) {
 		}
 
 		must(t, d.FS.Flush(bg, a.Handle))
-		if got := content(t, other, ino); got != two+one {
+		if got := readContent(t, other, ino); got != two+one {
 			t.Fatalf("%d bytes each: got %q", len(one), got)
 		}
 	}
@@ -125,8 +125,8 @@ func TestDelegationRecalled(t *testing.T) {
 		},
 	})
 
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "bytes")
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, "bytes")
 	_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o600, Time: 1})
 	must(t, err)
 
@@ -136,9 +136,9 @@ func TestDelegationRecalled(t *testing.T) {
 		t.Fatalf("%+v after %d recalls", a.Inode, recalls)
 	}
 
-	put(t, d.FS, h, 5, " more")
+	writeString(t, d.FS, h, 5, " more")
 	must(t, d.FS.Flush(bg, h))
-	if got := content(t, other, ino); got != "bytes more" || recalls != 1 {
+	if got := readContent(t, other, ino); got != "bytes more" || recalls != 1 {
 		t.Fatalf("%q after %d recalls", got, recalls)
 	}
 }
@@ -147,10 +147,10 @@ func TestDelegationRecalled(t *testing.T) {
 // open. They see what was committed, with the mode that was set.
 func TestAFileWithoutRoomIsRecalled(t *testing.T) {
 	m := vfstest.NewMountPair(t)
-	ino, h := create(t, m.A, "f")
-	put(t, m.A, h, 0, "too much")
+	ino, h := createFile(t, m.A, "f")
+	writeString(t, m.A, h, 0, "too much")
 	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	isKind(t, m.A.Flush(bg, h), fault.NoSpace)
+	requireKind(t, m.A.Flush(bg, h), fault.NoSpace)
 
 	_, err := m.A.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o640})
 	must(t, err)
@@ -170,7 +170,7 @@ func TestDelegationsGivenUp(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	var inos []meta.Ino
 	for _, name := range []string{"a", "b", "c"} {
-		ino, h := create(t, d.FS, name)
+		ino, h := createFile(t, d.FS, name)
 		must(t, d.FS.Flush(bg, h))
 		d.FS.Release(h)
 		inos = append(inos, ino)
@@ -195,15 +195,15 @@ func TestDelegationsGivenUp(t *testing.T) {
 // If extents are gone, others have replaced them, and the reader reads the map again.
 func TestReadLooksAgain(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "first")
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, "first")
 	must(t, d.FS.Flush(bg, h))
 
 	first := true
 	d.Blocks.OnRead = func(s blockstore.Span) error {
 		if first {
 			first = false
-			put(t, d.FS, h, 0, "again")
+			writeString(t, d.FS, h, 0, "again")
 			must(t, d.FS.Flush(bg, h))
 			return fault.NotExist
 		}
@@ -234,8 +234,8 @@ func TestBackground(t *testing.T) {
 		return nil
 	}
 
-	running(t, d.FS)
-	_, h := create(t, d.FS, "f")
+	runInBackground(t, d.FS)
+	_, h := createFile(t, d.FS, "f")
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 4<<20+100), false)
 	must(t, err)
 
@@ -249,7 +249,7 @@ func TestBackground(t *testing.T) {
 // Open files without a name are held.
 func TestHeld(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
+	ino, h := createFile(t, d.FS, "f")
 	must(t, d.FS.Unlink(bg, meta.Root, "f"))
 	if held := d.FS.OpenOrphans(); len(held) != 1 || held[0] != ino {
 		t.Fatalf("held: %v", held)
@@ -265,7 +265,7 @@ func TestHeld(t *testing.T) {
 // meanwhile, because the holder waits until this mount has acknowledged its commit.
 func TestAHolderThatDoesNotAnswer(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	refs := counted{}
+	refs := refCounts{}
 	tries := 0
 	opts := vfs.Options{Session: 99, Recall: func(ctx context.Context, _ uint64, ino meta.Ino) error {
 		if refs[ino] != 0 {
@@ -279,14 +279,14 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 	}}
 	other := d.Bare(opts)
 
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "bytes")
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, "bytes")
 	e, err := other.Lookup(bg, meta.Root, "f", refs)
 	if err != nil || e.Inode.Size != 5 || tries < 3 || refs[ino] != 1 {
 		t.Fatalf("%+v, %v after %d tries, %v", e.Inode, err, tries, refs)
 	}
 
-	ino, _ = create(t, d.FS, "g")
+	ino, _ = createFile(t, d.FS, "g")
 	tries = -1 << 30
 	opts.RecallWait = time.Nanosecond
 	other = d.Bare(opts)
@@ -307,10 +307,10 @@ func TestAHolderThatDoesNotAnswer(t *testing.T) {
 func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := vfstest.NewMountPair(t)
-		ino, h := create(t, m.B, "f")
-		put(t, m.B, h, 0, strings.Repeat("0", 1024))
+		ino, h := createFile(t, m.B, "f")
+		writeString(t, m.B, h, 0, strings.Repeat("0", 1024))
 		m.B.FlushAll(bg)
-		put(t, m.B, h, 0, "b") // a part of a block
+		writeString(t, m.B, h, 0, "b") // a part of a block
 
 		proposed, goOn, slow := make(chan struct{}), make(chan struct{}), make(chan struct{})
 		first := true
@@ -326,9 +326,9 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 		go func() { flushed <- m.B.Flush(bg, h) }()
 		<-proposed
 
-		o, err := m.A.Open(bg, ino, update)
+		o, err := m.A.Open(bg, ino, readWrite)
 		must(t, err)
-		put(t, m.A, o.Handle, 1, "a")
+		writeString(t, m.A, o.Handle, 1, "a")
 		must(t, m.A.Flush(bg, o.Handle)) // comes first: b's op will be refused
 		m.Blocks.OnWrite = func([]byte) error { <-slow; return nil }
 		look := func() { _, err := m.B.Read(bg, h, 0, make([]byte, 1024)); read <- err }
@@ -355,9 +355,9 @@ func TestARefusedOpLetsReadersGoOn(t *testing.T) {
 func TestAWindowRemovesSetuid(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := vfstest.NewMountPair(t)
-		running(t, m.A)
-		ino, h := create(t, m.A, "su")
-		put(t, m.A, h, 0, "root's program")
+		runInBackground(t, m.A)
+		ino, h := createFile(t, m.A, "su")
+		writeString(t, m.A, h, 0, "root's program")
 		must(t, m.A.Flush(bg, h))
 		m.A.Release(h)
 		m.A.FlushAll(bg)
@@ -365,12 +365,12 @@ func TestAWindowRemovesSetuid(t *testing.T) {
 		_, err := m.A.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o4777})
 		must(t, err)
 
-		o, err := m.A.Open(bg, ino, update)
+		o, err := m.A.Open(bg, ino, readWrite)
 		must(t, err)
 		_, err = m.A.Write(bg, o.Handle, 0, []byte(strings.Repeat("evil", writeback.WindowBytes/4)), true)
 		must(t, err)
 
-		for !strings.HasPrefix(content(t, m.B, ino), "evil") {
+		for !strings.HasPrefix(readContent(t, m.B, ino), "evil") {
 			time.Sleep(time.Millisecond)
 		}
 		if a, err := m.B.Getattr(bg, ino); err != nil || a.Inode.Mode&0o4000 != 0 {

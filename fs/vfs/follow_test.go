@@ -15,11 +15,11 @@ import (
 // one op makes bytes, size and time visible.
 func TestAFollowedLogHasNoZeros(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	store := newSlow(d.Meta)
+	store := newGatedStore(d.Meta)
 	writer := d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	text := make([]byte, 9<<20)
 	rand.NewChaCha8([32]byte{1}).Read(text)
-	ino, h := create(t, writer, "log")
+	ino, h := createFile(t, writer, "log")
 
 	seen := int64(0)
 	look := func(when string) {
@@ -46,7 +46,7 @@ func TestAFollowedLogHasNoZeros(t *testing.T) {
 		}
 		seen = a.Inode.Size
 	}
-	store.applied = func(op meta.Op) { look("an op is applied") }
+	store.onApplied = func(op meta.Op) { look("an op is applied") }
 	at := int64(0)
 	for _, n := range []int64{1, 511, 513, 4096, 100_000, 4 << 20, 1, 4 << 20} {
 		_, err := writer.Write(bg, h, at, text[at:at+n], false)

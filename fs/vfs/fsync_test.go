@@ -20,8 +20,8 @@ import (
 	"dfs/net/fault"
 )
 
-// mapReads counts the reads of maps in a store.
-type mapReads struct {
+// mapReadCounter counts the reads of maps in a store.
+type mapReadCounter struct {
 	meta.Store
 	n *atomic.Int64
 }
@@ -31,7 +31,7 @@ type countingView struct {
 	n *atomic.Int64
 }
 
-func (s mapReads) At(index uint64) (meta.View, error) {
+func (s mapReadCounter) At(index uint64) (meta.View, error) {
 	v, err := s.Store.At(index)
 	return countingView{v, s.n}, err
 }
@@ -67,11 +67,11 @@ func (b *downPeers) Sync(
 // An fsync reads the file's map only for unsynced bytes of older mounts. Their holders must sync.
 func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	store := mapReads{d.Meta, new(atomic.Int64)}
+	store := mapReadCounter{d.Meta, new(atomic.Int64)}
 	blocks := &downPeers{Blocks: d.Blocks}
 	fs := d.BareOn(store, blocks, coherencetest.SingleMount{Store: store}, vfs.Options{})
-	ino, h := create(t, fs, "f")
-	put(t, fs, h, 0, "bytes")
+	ino, h := createFile(t, fs, "f")
+	writeString(t, fs, h, 0, "bytes")
 	must(t, fs.Flush(bg, h))
 
 	store.n.Store(0)
@@ -81,7 +81,7 @@ func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 	}
 
 	d.Blocks.Cut()
-	if content(t, fs, ino) != "bytes" {
+	if readContent(t, fs, ino) != "bytes" {
 		t.Error("the bytes were not synced")
 	}
 
@@ -100,7 +100,7 @@ func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 
 	d.Blocks.Peer, blocks.down = d.Meta.Peers()[0], []cluster.PeerID{d.Blocks.Peer}
 	ino, _ = createUnsynced(t, d, "older", "only on the peer that is down")
-	if err := fsyncAnew(t, fs, ino); !errors.Is(err, fault.Unreachable) {
+	if err := fsyncWithNewHandle(t, fs, ino); !errors.Is(err, fault.Unreachable) {
 		t.Errorf("fsync without the only peer of an extent: %v", err)
 	}
 }
@@ -109,13 +109,13 @@ func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 func TestConcurrentFsyncsShareOne(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
-		ino, h := create(t, d.FS, "f")
+		ino, h := createFile(t, d.FS, "f")
 		goOn := make(chan struct{})
 		d.Blocks.OnWrite = func([]byte) error { <-goOn; return nil }
 
 		var all sync.WaitGroup
 		for i := range int64(8) {
-			put(t, d.FS, h, i*4096, "x")
+			writeString(t, d.FS, h, i*4096, "x")
 			all.Go(func() {
 				if err := d.FS.Fsync(bg, h); err != nil {
 					t.Error(err)
@@ -131,7 +131,7 @@ func TestConcurrentFsyncsShareOne(t *testing.T) {
 		}
 
 		d.Blocks.Cut()
-		for i, c := range content(t, d.FS, ino) {
+		for i, c := range readContent(t, d.FS, ino) {
 			if (c == 'x') != (i%4096 == 0) {
 				t.Fatalf("%q at %d", c, i)
 			}

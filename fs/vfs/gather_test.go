@@ -13,9 +13,9 @@ import (
 	"dfs/fs/vfs"
 )
 
-const window = blockstore.MaxBlocks * blockstore.Size
+const windowBytes = blockstore.MaxBlocks * blockstore.Size
 
-func mapOf(t *testing.T, d *fstest.Drive, ino meta.Ino) extent.Map {
+func extentMapOf(t *testing.T, d *fstest.Drive, ino meta.Ino) extent.Map {
 	t.Helper()
 	v, err := d.Meta.At(0)
 	must(t, err)
@@ -25,7 +25,7 @@ func mapOf(t *testing.T, d *fstest.Drive, ino meta.Ino) extent.Map {
 	return m
 }
 
-func whole(t *testing.T, fs *vfs.FS, ino meta.Ino, size int) []byte {
+func readBytes(t *testing.T, fs *vfs.FS, ino meta.Ino, size int) []byte {
 	t.Helper()
 	o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 	must(t, err)
@@ -40,11 +40,11 @@ func whole(t *testing.T, fs *vfs.FS, ino meta.Ino, size int) []byte {
 func TestScatteredWritesAreGathered(t *testing.T) {
 	for _, unit := range []uint32{0, 64, 100} {
 		d := fstest.NewDrive(t, vfs.Options{DirtyBytes: 1 << 30})
-		ino, h := create(t, d.FS, "f")
+		ino, h := createFile(t, d.FS, "f")
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: unit}})
 		must(t, err)
 
-		want := make([]byte, 2*window)
+		want := make([]byte, 2*windowBytes)
 		rng := rand.New(rand.NewPCG(1, uint64(unit)))
 		write := func(off, n int) {
 			p := bytes.Repeat([]byte{byte(1 + rng.IntN(255))}, n)
@@ -53,12 +53,12 @@ func TestScatteredWritesAreGathered(t *testing.T) {
 			must(t, err)
 		}
 
-		write(0, 2*window)
+		write(0, 2*windowBytes)
 		must(t, d.FS.Flush(bg, h))
 
 		before, _ := d.Blocks.Counts()
 		for range 60 {
-			write(rng.IntN(2*window/4096)*4096, 4096)
+			write(rng.IntN(2*windowBytes/4096)*4096, 4096)
 		}
 		must(t, d.FS.Flush(bg, h))
 		if after, _ := d.Blocks.Counts(); after-before != 1 {
@@ -66,13 +66,13 @@ func TestScatteredWritesAreGathered(t *testing.T) {
 		}
 
 		for range 40 { // ragged ones too
-			write(rng.IntN(2*window-9000), 1+rng.IntN(9000))
+			write(rng.IntN(2*windowBytes-9000), 1+rng.IntN(9000))
 		}
 		must(t, d.FS.Flush(bg, h))
-		if !bytes.Equal(whole(t, d.FS, ino, len(want)), want) {
+		if !bytes.Equal(readBytes(t, d.FS, ino, len(want)), want) {
 			t.Errorf("unit %d: other bytes than were written", unit)
 		}
-		must(t, mapOf(t, d, ino).Check())
+		must(t, extentMapOf(t, d, ino).Check())
 	}
 }
 
@@ -81,17 +81,17 @@ func TestScatteredWritesAreGathered(t *testing.T) {
 func TestAConflictPlacesTheGatheredAgain(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
-	ino, h := create(t, d.FS, "f")
+	ino, h := createFile(t, d.FS, "f")
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 1<<20), false)
 	must(t, err)
 	must(t, d.FS.Flush(bg, h))
 
-	oo, err := other.Open(bg, ino, update)
+	oo, err := other.Open(bg, ino, readWrite)
 	must(t, err)
-	put(t, d.FS, h, 0, "1") // ragged
+	writeString(t, d.FS, h, 0, "1") // ragged
 	_, err = d.FS.Write(bg, h, 8192, bytes.Repeat([]byte{7}, 4096), false)
 	must(t, err)
-	put(t, other, oo.Handle, 7, "2")
+	writeString(t, other, oo.Handle, 7, "2")
 
 	first := true
 	d.Blocks.OnWrite = func([]byte) error {
@@ -103,12 +103,12 @@ func TestAConflictPlacesTheGatheredAgain(t *testing.T) {
 	}
 
 	must(t, d.FS.Flush(bg, h))
-	got := whole(t, other, ino, 1<<20)
+	got := readBytes(t, other, ino, 1<<20)
 	if got[0] != '1' || got[7] != '2' || got[8192] != 7 {
 		t.Fatalf("got %q %q %d", got[0], got[7], got[8192])
 	}
 
-	m := mapOf(t, d, ino)
+	m := extentMapOf(t, d, ino)
 	a, _ := m.Find(0)
 	b, _ := m.Find(8192)
 	if a.Span.Extent != b.Span.Extent {
@@ -119,14 +119,14 @@ func TestAConflictPlacesTheGatheredAgain(t *testing.T) {
 // If the bytes of an fsync fit into one put, the same request syncs them, and no further sync follows.
 func TestAnFsyncIsOneRequest(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	_, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "a")
+	_, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, "a")
 	must(t, d.FS.Fsync(bg, h))
 	syncs := 0
 	d.Blocks.OnSync = func([]placement.ExtentLocation) { syncs++ }
 	hard := d.Blocks.SyncedWrites()
 	for i := range 5 {
-		put(t, d.FS, h, int64(i)*4096, "b")
+		writeString(t, d.FS, h, int64(i)*4096, "b")
 		must(t, d.FS.Fsync(bg, h))
 	}
 	if n := d.Blocks.SyncedWrites() - hard; n != 5 || syncs != 5 {
@@ -144,24 +144,24 @@ func TestManyPiecesAreReplacedAtOnce(t *testing.T) {
 	}
 
 	unit(meta.Root, 1)
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, string(make([]byte, 2*window)))
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, string(make([]byte, 2*windowBytes)))
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg) // then the file is not delegated, and attributes apply at once
 	unit(ino, 0)
 
-	want := make([]byte, 2*window)
-	for off := 0; off < len(want); off += window { // no window is full
-		p := bytes.Repeat([]byte{1}, window-blockstore.Size)
+	want := make([]byte, 2*windowBytes)
+	for off := 0; off < len(want); off += windowBytes { // no window is full
+		p := bytes.Repeat([]byte{1}, windowBytes-blockstore.Size)
 		copy(want[off:], p)
-		put(t, d.FS, h, int64(off), string(p))
+		writeString(t, d.FS, h, int64(off), string(p))
 	}
 	must(t, d.FS.Flush(bg, h))
 
-	if k := len(mapOf(t, d, ino)); k != 4 {
+	if k := len(extentMapOf(t, d, ino)); k != 4 {
 		t.Errorf("%d pieces: two new ones, and a block behind each", k)
 	}
-	if got := whole(t, d.FS, ino, len(want)); !bytes.Equal(got, want) {
+	if got := readBytes(t, d.FS, ino, len(want)); !bytes.Equal(got, want) {
 		t.Fatal("it does not read back as written")
 	}
 }
@@ -169,14 +169,14 @@ func TestManyPiecesAreReplacedAtOnce(t *testing.T) {
 // Partly written blocks that are close together in one extent are completed with one request.
 func TestNeighboursAreCompletedTogether(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
+	ino, h := createFile(t, d.FS, "f")
 	want := bytes.Repeat([]byte("0123456789abcdef"), 64<<10)
-	put(t, d.FS, h, 0, string(want))
+	writeString(t, d.FS, h, 0, string(want))
 	must(t, d.FS.Flush(bg, h))
 
 	_, before := d.Blocks.Counts()
 	for off := 100; off < len(want); off += 5000 {
-		put(t, d.FS, h, int64(off), "new")
+		writeString(t, d.FS, h, int64(off), "new")
 		copy(want[off:], "new")
 	}
 	must(t, d.FS.Flush(bg, h))
@@ -184,7 +184,7 @@ func TestNeighboursAreCompletedTogether(t *testing.T) {
 	if _, reads := d.Blocks.Counts(); reads-before != 1 {
 		t.Errorf("%d reads", reads-before)
 	}
-	if !bytes.Equal(whole(t, d.FS, ino, len(want)), want) {
+	if !bytes.Equal(readBytes(t, d.FS, ino, len(want)), want) {
 		t.Error("other bytes than were written")
 	}
 }
@@ -193,16 +193,16 @@ func TestNeighboursAreCompletedTogether(t *testing.T) {
 func TestAConflictReadsOneBlockAgain(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
-	ino, h := create(t, d.FS, "f")
+	ino, h := createFile(t, d.FS, "f")
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 1<<20), false)
 	must(t, err)
 	must(t, d.FS.Flush(bg, h))
 
 	const blocks, apart = 20, 40 << 10 // too far to be read together
 	for i := range int64(blocks) {
-		put(t, d.FS, h, i*apart, "1")
+		writeString(t, d.FS, h, i*apart, "1")
 	}
-	oo, err := other.Open(bg, ino, update)
+	oo, err := other.Open(bg, ino, readWrite)
 	must(t, err)
 	_, err = other.Write(bg, oo.Handle, 3*apart, bytes.Repeat([]byte("2"), blockstore.Size), false)
 	must(t, err)
@@ -221,7 +221,7 @@ func TestAConflictReadsOneBlockAgain(t *testing.T) {
 	if _, after := d.Blocks.Counts(); after-before != blocks+1 {
 		t.Errorf("%d reads, want %d", after-before, blocks+1)
 	}
-	if got := whole(t, other, ino, 1<<20); string(got[3*apart:3*apart+3]) != "122" || got[4*apart] != '1' {
+	if got := readBytes(t, other, ino, 1<<20); string(got[3*apart:3*apart+3]) != "122" || got[4*apart] != '1' {
 		t.Errorf("got %q %q", got[3*apart:3*apart+3], got[4*apart])
 	}
 }
@@ -233,12 +233,12 @@ func TestFragmentedWindowsOfAFlushAreReported(t *testing.T) {
 		FragmentsMax: 10,
 		Fragmented:   func(_ meta.Ino, off int64) { windows = append(windows, off) },
 	})
-	_, h := create(t, d.FS, "f")
+	_, h := createFile(t, d.FS, "f")
 	for i := range int64(15) {
-		put(t, d.FS, h, window+i*4096, "1")
+		writeString(t, d.FS, h, windowBytes+i*4096, "1")
 	}
 	must(t, d.FS.Flush(bg, h))
-	if len(windows) != 1 || windows[0] != window {
+	if len(windows) != 1 || windows[0] != windowBytes {
 		t.Errorf("reported: %v", windows)
 	}
 }

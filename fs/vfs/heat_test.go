@@ -41,7 +41,7 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 			return nil
 		}
 
-		ino, h := create(t, d.FS, "f")
+		ino, h := createFile(t, d.FS, "f")
 		_, err := d.FS.Write(bg, h, 0, data, false)
 		must(t, err)
 		must(t, d.FS.Flush(bg, h))
@@ -51,7 +51,7 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 			opts.Self = d.Blocks.Peer
 		}
 		fs := d.Join(opts)
-		running(t, fs)
+		runInBackground(t, fs)
 		open, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 

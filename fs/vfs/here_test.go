@@ -14,39 +14,39 @@ import (
 	"dfs/fs/vfs"
 )
 
-// here is a store that applies ops locally, like a mount with delegations: its results have no index.
-type here struct{ *metatest.Local }
+// indexlessStore is a store that applies ops locally, like a mount with delegations: its results have no index.
+type indexlessStore struct{ *metatest.Local }
 
-func (h here) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
-	r, err := h.Local.Apply(ctx, op)
+func (s indexlessStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	r, err := s.Local.Apply(ctx, op)
 	r.Index = 0
 	return r, err
 }
 
-func (h here) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
-	return h.Apply(ctx, op)
+func (s indexlessStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+	return s.Apply(ctx, op)
 }
 
-func (h here) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
-	return h.Apply(ctx, op)
+func (s indexlessStore) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+	return s.Apply(ctx, op)
 }
 
-func (h here) Released(context.Context, uint64) error { return nil }
+func (s indexlessStore) Released(context.Context, uint64) error { return nil }
 
-// dawdler is a Coherence that calls meanwhile once, after a reader has read obj from its view.
-type dawdler struct {
+// hookedCoherence is a Coherence that calls meanwhile once, after a reader has read obj from its view.
+type hookedCoherence struct {
 	coherencetest.SingleMount
 	obj       coherence.CachedObject
-	meanwhile func()
+	afterRead func()
 }
 
-func (s *dawdler) Read(
+func (s *hookedCoherence) Read(
 	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
 	_, err := s.SingleMount.Read(ctx, obj, func(v meta.View) error {
 		err := fn(v)
-		if do := s.meanwhile; do != nil && obj == s.obj {
-			s.meanwhile = nil
+		if do := s.afterRead; do != nil && obj == s.obj {
+			s.afterRead = nil
 			do()
 		}
 		return err
@@ -59,8 +59,8 @@ func (s *dawdler) Read(
 func TestACommitHereWhileSomebodyLooks(t *testing.T) {
 	for _, obj := range []func(meta.Ino) coherence.CachedObject{coherence.Attr, coherence.Bytes} {
 		d := fstest.NewDrive(t, vfs.Options{})
-		c := &dawdler{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-		s := here{d.Meta}
+		c := &hookedCoherence{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+		s := indexlessStore{d.Meta}
 		fs := d.Remount(s, d.Blocks, c, vfs.Options{Proposer: s})
 
 		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
@@ -71,7 +71,7 @@ func TestACommitHereWhileSomebodyLooks(t *testing.T) {
 		must(t, err)
 
 		c.obj = obj(ino)
-		c.meanwhile = func() { must(t, fs.Flush(bg, o.Handle)) }
+		c.afterRead = func() { must(t, fs.Flush(bg, o.Handle)) }
 		if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != int64(len(want)) {
 			t.Errorf("%v: the file has %d bytes, %v", c.obj, a.Inode.Size, err)
 		}
@@ -79,7 +79,7 @@ func TestACommitHereWhileSomebodyLooks(t *testing.T) {
 		if n, err := fs.Read(bg, o.Handle, 0, got); err != nil || !bytes.Equal(got[:n], want) {
 			t.Errorf("%v: %d bytes are read, %v", c.obj, n, err)
 		}
-		if c.meanwhile != nil {
+		if c.afterRead != nil {
 			t.Errorf("%v was not looked at", c.obj)
 		}
 		fs.Release(o.Handle)
@@ -91,16 +91,16 @@ func TestACommitThatIsReleasedWhileSomebodyLooks(t *testing.T) {
 	for _, obj := range []func(meta.Ino) coherence.CachedObject{coherence.Attr, coherence.Bytes} {
 		for _, closed := range []bool{false, true} {
 			d := fstest.NewDrive(t, vfs.Options{})
-			c := &dawdler{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-			s := newSlow(d.Meta)
+			c := &hookedCoherence{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+			s := newGatedStore(d.Meta)
 			fs := d.Remount(s, d.Blocks, c, vfs.Options{Proposer: s})
 
-			ino, h := create(t, fs, "f")
-			put(t, fs, h, 0, "written")
+			ino, h := createFile(t, fs, "f")
+			writeString(t, fs, h, 0, "written")
 			o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 			must(t, err)
 
-			c.obj, c.meanwhile = obj(ino), func() {
+			c.obj, c.afterRead = obj(ino), func() {
 				must(t, fs.Flush(bg, h))
 				if closed {
 					fs.Release(h)
@@ -110,20 +110,22 @@ func TestACommitThatIsReleasedWhileSomebodyLooks(t *testing.T) {
 			if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 7 {
 				t.Errorf("%v, closed %v: the file has %d bytes, %v", c.obj, closed, a.Inode.Size, err)
 			}
-			if got := read(t, fs, o.Handle); got != "written" {
+			if got := readHandle(t, fs, o.Handle); got != "written" {
 				t.Errorf("%v, closed %v: %q is read", c.obj, closed, got)
 			}
 		}
 	}
 }
 
-// past is a Coherence that shows the state after a fixed index, as while a later change is being acknowledged.
-type past struct {
+// pinnedCoherence shows the state after a fixed index, as while a later change is being acknowledged.
+type pinnedCoherence struct {
 	coherencetest.SingleMount
 	at uint64 // 0: the newest
 }
 
-func (p *past) Read(_ context.Context, _ coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
+func (p *pinnedCoherence) Read(
+	_ context.Context, _ coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	v, err := p.Store.At(p.at)
 	if err != nil {
 		return 0, err
@@ -137,11 +139,11 @@ func (p *past) Read(_ context.Context, _ coherence.CachedObject, fn func(meta.Vi
 func TestAnAppendBehindOneThatIsBeingTakenIn(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
-	store := newSlow(d.Meta)
-	c := &past{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	store := newGatedStore(d.Meta)
+	c := &pinnedCoherence{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(store, d.Blocks, c, vfs.Options{Proposer: store})
-	ino, h := create(t, other, "log")
-	put(t, other, h, 0, "first ")
+	ino, h := createFile(t, other, "log")
+	writeString(t, other, h, 0, "first ")
 	must(t, other.Flush(bg, h))
 	other.Release(h)
 
@@ -155,22 +157,22 @@ func TestAnAppendBehindOneThatIsBeingTakenIn(t *testing.T) {
 	ours, err := fs.Open(bg, ino, appends)
 	must(t, err)
 
-	store.shut()
-	put(t, other, theirs.Handle, vfs.AtEnd, "theirs ")
+	store.holdReleases()
+	writeString(t, other, theirs.Handle, vfs.AtEnd, "theirs ")
 	must(t, other.Flush(bg, theirs.Handle))
-	put(t, fs, ours.Handle, vfs.AtEnd, "ours")
+	writeString(t, fs, ours.Handle, vfs.AtEnd, "ours")
 
 	c.at = before
-	if got := read(t, fs, ours.Handle); got != "first " {
+	if got := readHandle(t, fs, ours.Handle); got != "first " {
 		t.Errorf("%q is read while the other's is being acknowledged", got)
 	}
 	if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != int64(len("first ours")) {
 		t.Errorf("%d bytes, %v", a.Inode.Size, err)
 	}
 
-	store.open()
+	store.allowReleases()
 	c.at = 0
-	if got := read(t, fs, ours.Handle); got != "first theirs ours" {
+	if got := readHandle(t, fs, ours.Handle); got != "first theirs ours" {
 		t.Errorf("%q is read afterwards", got)
 	}
 }

@@ -13,13 +13,13 @@ import (
 	"dfs/net/fault"
 )
 
-// holds is a Coherence that records which directories are held exclusively.
-type holds struct {
+// holdRecorder is a Coherence that records which directories are held exclusively.
+type holdRecorder struct {
 	coherencetest.SingleMount
 	held, all []meta.Ino
 }
 
-func (h *holds) Hold(exclusive bool, dirs ...meta.Ino) func() {
+func (h *holdRecorder) Hold(exclusive bool, dirs ...meta.Ino) func() {
 	if !exclusive {
 		return func() {}
 	}
@@ -32,7 +32,7 @@ func (h *holds) Hold(exclusive bool, dirs ...meta.Ino) func() {
 // changed.
 func TestDirectoriesAreHeld(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	h := &holds{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	h := &holdRecorder{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(d.Meta, d.Blocks, h, vfs.Options{})
 
 	mkdir := func(in meta.Ino, name string) meta.Ino {
@@ -62,13 +62,13 @@ func TestDirectoriesAreHeld(t *testing.T) {
 	check("rmdir", fs.Rmdir(bg, b, "z"), b, moved)
 }
 
-// lagging is a store whose newest view is older than the state that ops find.
-type lagging struct {
+// laggingStore is a store whose newest view is older than the state that ops find.
+type laggingStore struct {
 	*metatest.Local
 	at uint64
 }
 
-func (l *lagging) At(index uint64) (meta.View, error) {
+func (l *laggingStore) At(index uint64) (meta.View, error) {
 	if index == 0 {
 		index = l.at
 	}
@@ -82,8 +82,8 @@ func TestTheLogDecidesAboutNames(t *testing.T) {
 	must(t, err)
 	before := v.Index()
 	v.Close()
-	ino, _ := create(t, d.FS, "f")
-	fs := d.Remount(&lagging{d.Meta, before}, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
+	ino, _ := createFile(t, d.FS, "f")
+	fs := d.Remount(&laggingStore{d.Meta, before}, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	must(t, fs.Rename(bg, meta.Root, "f", meta.Root, "g", 0))
 	_, err = fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: 700, Time: 1})
 	must(t, err)

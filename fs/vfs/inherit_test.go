@@ -16,31 +16,31 @@ func TestUnsyncedBytesOfTheLastDaemonAreChecked(t *testing.T) {
 	_, h := createUnsynced(t, d.Drive, "f", "bytes")
 	d.Blocks.Cut()
 	d.Crash(t)
-	isKind(t, d.FS.Fsync(bg, h), fault.Damaged)
+	requireKind(t, d.FS.Fsync(bg, h), fault.Damaged)
 }
 
 func TestAnErrorThatWasNotReportedBeforeACrash(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
-	ino, told := create(t, d.FS, "f")
-	untold, err := d.FS.Open(bg, ino, update)
+	ino, reported := createFile(t, d.FS, "f")
+	unreported, err := d.FS.Open(bg, ino, readWrite)
 	must(t, err)
 	d.FS.NoteRefused(ino, fault.Quota)
-	isKind(t, d.FS.Flush(bg, told), fault.Quota)
+	requireKind(t, d.FS.Flush(bg, reported), fault.Quota)
 	d.Crash(t)
-	must(t, d.FS.Flush(bg, told))
-	isKind(t, d.FS.Flush(bg, untold.Handle), fault.Ended)
+	must(t, d.FS.Flush(bg, reported))
+	requireKind(t, d.FS.Flush(bg, unreported.Handle), fault.Ended)
 }
 
 // LMDB never syncs its mapped lock file, so its handle may carry an error for weeks.
 func TestAFlushThatFailedOnceBreaksNoInheritedHandle(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
-	ino, h := create(t, d.FS, "f")
-	idle, err := d.FS.Open(bg, ino, update)
+	ino, h := createFile(t, d.FS, "f")
+	idle, err := d.FS.Open(bg, ino, readWrite)
 	must(t, err)
 
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	put(t, d.FS, h, 0, "stored later")
-	isKind(t, d.FS.Flush(bg, h), fault.NoSpace)
+	writeString(t, d.FS, h, 0, "stored later")
+	requireKind(t, d.FS.Flush(bg, h), fault.NoSpace)
 	d.Blocks.OnWrite = nil
 	must(t, d.FS.Fsync(bg, h))
 
@@ -48,7 +48,7 @@ func TestAFlushThatFailedOnceBreaksNoInheritedHandle(t *testing.T) {
 	d.Crash(t)
 	_, err = d.FS.Read(bg, idle.Handle, 0, make([]byte, 1))
 	must(t, err)
-	isKind(t, d.FS.Fsync(bg, idle.Handle), fault.Ended)
+	requireKind(t, d.FS.Fsync(bg, idle.Handle), fault.Ended)
 	must(t, d.FS.Fsync(bg, idle.Handle))
 
 	d.Crash(t)
@@ -57,13 +57,13 @@ func TestAFlushThatFailedOnceBreaksNoInheritedHandle(t *testing.T) {
 
 func TestClosedFilesLeaveTheLedger(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
-	ino, h := create(t, d.FS, "f")
+	ino, h := createFile(t, d.FS, "f")
 	for i := range uint64(200) { // more than the ledger has room for
-		must(t, d.FS.Locks().Lock(bg, h, bytesLock(i+1, 0, 9, true), false, nil))
-		put(t, d.FS, h, 0, "x")
-		must(t, d.FS.Locks().Unlock(bg, h, bytesLock(i+1, 3, 4, true)))
+		must(t, d.FS.Locks().Lock(bg, h, rangeLock(i+1, 0, 9, true), false, nil))
+		writeString(t, d.FS, h, 0, "x")
+		must(t, d.FS.Locks().Unlock(bg, h, rangeLock(i+1, 3, 4, true)))
 		d.FS.Release(h)
-		o, err := d.FS.Open(bg, ino, update)
+		o, err := d.FS.Open(bg, ino, readWrite)
 		must(t, err)
 		h = o.Handle
 	}

@@ -11,26 +11,26 @@ import (
 	"dfs/fs/vfs"
 )
 
-func always() bool { return true }
+func alwaysTrue() bool { return true }
 
 // A file of up to 256 bytes takes no request to a peer, whoever writes, syncs or reads it, and whatever it was before.
 func TestTinyFilesLiveInTheirInodes(t *testing.T) {
-	d := fstest.NewDrive(t, vfs.Options{Inline: always})
-	ino, h := create(t, d.FS, "f")
+	d := fstest.NewDrive(t, vfs.Options{Inline: alwaysTrue})
+	ino, h := createFile(t, d.FS, "f")
 
 	expect := func(what, want string, puts int) {
 		t.Helper()
 		before, reads := d.Blocks.Counts()
 		must(t, d.FS.Flush(bg, h))
 		must(t, d.FS.Fsync(bg, h))
-		if got := whole(t, d.FS, ino, 2000); string(got) != want {
+		if got := readBytes(t, d.FS, ino, 2000); string(got) != want {
 			t.Errorf("%s: the file is %q, want %q", what, got, want)
 		}
 		after, now := d.Blocks.Counts()
 		if after-before != puts || (puts == 0 && now != reads) {
 			t.Errorf("%s: %d puts and %d reads, want %d puts", what, after-before, now-reads, puts)
 		}
-		if m := mapOf(t, d, ino); len(m) != 1 || m[0].Inline != "" != (puts == 0) {
+		if m := extentMapOf(t, d, ino); len(m) != 1 || m[0].Inline != "" != (puts == 0) {
 			t.Errorf("%s: the map is %v", what, m)
 		}
 	}
@@ -41,11 +41,11 @@ func TestTinyFilesLiveInTheirInodes(t *testing.T) {
 		must(t, err)
 	}
 
-	put(t, d.FS, h, 0, "hello")
+	writeString(t, d.FS, h, 0, "hello")
 	expect("a tiny file", "hello", 0)
-	put(t, d.FS, h, 1, "EL")
+	writeString(t, d.FS, h, 1, "EL")
 	expect("written in the middle", "hELlo", 0)
-	put(t, d.FS, h, 8, "!")
+	writeString(t, d.FS, h, 8, "!")
 	expect("with a gap", "hELlo\x00\x00\x00!", 0)
 
 	size(3)
@@ -54,13 +54,13 @@ func TestTinyFilesLiveInTheirInodes(t *testing.T) {
 	expect("extended by a hole", "hEL"+strings.Repeat("\x00", 997), 0)
 
 	size(5)
-	put(t, d.FS, h, 5, strings.Repeat("x", 251))
+	writeString(t, d.FS, h, 5, strings.Repeat("x", 251))
 	expect("256 bytes", "hEL\x00\x00"+strings.Repeat("x", 251), 0)
-	put(t, d.FS, h, 256, "y")
+	writeString(t, d.FS, h, 256, "y")
 	expect("257 bytes", "hEL\x00\x00"+strings.Repeat("x", 251)+"y", 1)
 
 	size(0)
-	put(t, d.FS, h, 0, "new")
+	writeString(t, d.FS, h, 0, "new")
 	expect("written again", "new", 0)
 	st, err := d.FS.Getattr(bg, ino)
 	must(t, err)
@@ -71,28 +71,28 @@ func TestTinyFilesLiveInTheirInodes(t *testing.T) {
 
 // The first block of a larger file may stay in its inode. It is copied with the file.
 func TestATinyFileGrowsElsewhere(t *testing.T) {
-	d := fstest.NewDrive(t, vfs.Options{Inline: always})
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "head")
+	d := fstest.NewDrive(t, vfs.Options{Inline: alwaysTrue})
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, "head")
 	must(t, d.FS.Flush(bg, h))
 
 	want := append([]byte("head"), make([]byte, 508)...)
 	want = append(want, bytes.Repeat([]byte("z"), 200<<10)...)
-	put(t, d.FS, h, 512, string(want[512:]))
+	writeString(t, d.FS, h, 512, string(want[512:]))
 	must(t, d.FS.Flush(bg, h))
-	if m := mapOf(t, d, ino); len(m) != 2 || m[0].Inline != "head" {
+	if m := extentMapOf(t, d, ino); len(m) != 2 || m[0].Inline != "head" {
 		t.Fatalf("the map is %v", m)
 	}
 
 	for _, at := range []int64{0, 512} {
-		to, c := create(t, d.FS, "copy"+string(rune('0'+at/512)))
+		to, c := createFile(t, d.FS, "copy"+string(rune('0'+at/512)))
 		for done := int64(0); done < int64(len(want)); {
 			n, err := d.FS.CopyRange(bg, h, done, c, at+done, int64(len(want))-done, false)
 			must(t, err)
 			done += n
 		}
 		must(t, d.FS.Flush(bg, c))
-		if got := whole(t, d.FS, to, len(want)+int(at)); !bytes.Equal(got[at:], want) {
+		if got := readBytes(t, d.FS, to, len(want)+int(at)); !bytes.Equal(got[at:], want) {
 			t.Errorf("the copy at %d has other bytes", at)
 		}
 	}
@@ -108,13 +108,13 @@ func TestTinyFilesOnPeers(t *testing.T) {
 		layout placement.Layout
 	}{{"unit", false, placement.Layout{UnitBlocks: 1}}, {"older", true, placement.Layout{}}} {
 		older = c.older
-		ino, h := create(t, d.FS, c.name)
+		ino, h := createFile(t, d.FS, c.name)
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetLayout, Layout: c.layout})
 		must(t, err)
 		must(t, d.FS.Flush(bg, h))
-		put(t, d.FS, h, 0, "a")
+		writeString(t, d.FS, h, 0, "a")
 		must(t, d.FS.Flush(bg, h))
-		if m := mapOf(t, d, ino); len(m) != 1 || len(m[0].Location.Peers) == 0 {
+		if m := extentMapOf(t, d, ino); len(m) != 1 || len(m[0].Location.Peers) == 0 {
 			t.Errorf("%s: the map is %v", c.name, m)
 		}
 	}

@@ -18,9 +18,9 @@ func TestListingsTakeConstantMemory(t *testing.T) {
 	}
 
 	names := testenv.ByTier(6000, 20_000, 20_000)
-	short := listing(t, 1000)
+	short := measureListingHeap(t, 1000)
 	limit := short + 256<<10 // a listing that stayed in memory would take a megabyte or more
-	long := listing(t, names)
+	long := measureListingHeap(t, names)
 
 	t.Logf("%d and %d bytes", short, long)
 	if long > limit {
@@ -28,8 +28,8 @@ func TestListingsTakeConstantMemory(t *testing.T) {
 	}
 }
 
-// listing returns the most heap bytes in use while a directory of n names is listed.
-func listing(t *testing.T, n int) (most int64) {
+// measureListingHeap returns the most heap bytes in use while a directory of n names is listed.
+func measureListingHeap(t *testing.T, n int) (most int64) {
 	const page = 500
 	d := fstest.NewDrive(t, vfs.Options{})
 	f, err := d.Meta.Apply(bg, meta.Create{Dir: meta.Root, Name: "0", Type: meta.File})
@@ -39,7 +39,7 @@ func listing(t *testing.T, n int) (most int64) {
 		must(t, err)
 	}
 
-	before := alive()
+	before := heapInUse()
 	dir, err := d.FS.Opendir(bg, meta.Root)
 	must(t, err)
 	seen := 0
@@ -53,7 +53,7 @@ func listing(t *testing.T, n int) (most int64) {
 		seen += len(list)
 		at = list[len(list)-1].Cursor
 		if pages%(n/page/2) == 0 { // in the middle and at the end
-			most = max(most, alive())
+			most = max(most, heapInUse())
 		}
 		runtime.KeepAlive(list)
 	}
@@ -65,8 +65,8 @@ func listing(t *testing.T, n int) (most int64) {
 	return most - before
 }
 
-// alive returns the heap bytes in use.
-func alive() int64 {
+// heapInUse returns the heap bytes in use.
+func heapInUse() int64 {
 	runtime.GC()
 	runtime.GC() // pools have forgotten now, too
 	var m runtime.MemStats

@@ -22,7 +22,7 @@ import (
 	"dfs/net/fault"
 )
 
-var appending = vfs.OpenMode{Read: true, Write: true, Append: true}
+var appendMode = vfs.OpenMode{Read: true, Write: true, Append: true}
 
 // Bytes that are written while an append fails are not lost when both are repeated, whoever repeats them.
 func TestWrittenWhileAnAppendFails(t *testing.T) {
@@ -35,15 +35,15 @@ func TestWrittenWhileAnAppendFails(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			ino, h := create(t, d.FS, "f")
-			put(t, d.FS, h, 0, "head")
+			ino, h := createFile(t, d.FS, "f")
+			writeString(t, d.FS, h, 0, "head")
 			must(t, d.FS.Flush(bg, h))
 
-			a, err := d.FS.Open(bg, ino, appending)
+			a, err := d.FS.Open(bg, ino, appendMode)
 			must(t, err)
-			put(t, d.FS, a.Handle, 0, "tail")
+			writeString(t, d.FS, a.Handle, 0, "tail")
 			d.Blocks.OnWrite = func([]byte) error {
-				put(t, d.FS, h, 0, "HEAD")
+				writeString(t, d.FS, h, 0, "HEAD")
 				return fault.NoSpace
 			}
 
@@ -53,7 +53,7 @@ func TestWrittenWhileAnAppendFails(t *testing.T) {
 
 			d.Blocks.OnWrite = nil
 			must(t, again(d.FS, ino, a.Handle))
-			if got := content(t, d.FS, ino); got != "HEADtail" {
+			if got := readContent(t, d.FS, ino); got != "HEADtail" {
 				t.Fatalf("got %q", got)
 			}
 			must(t, d.FS.Fsync(bg, a.Handle))
@@ -64,14 +64,14 @@ func TestWrittenWhileAnAppendFails(t *testing.T) {
 	}
 }
 
-// watched is a context that reports when somebody begins to wait for its end.
-type watched struct {
+// observedContext is a context that reports when somebody begins to wait for its end.
+type observedContext struct {
 	context.Context
-	waits func()
+	onWait func()
 }
 
-func (w watched) Done() <-chan struct{} {
-	w.waits()
+func (w observedContext) Done() <-chan struct{} {
+	w.onWait()
 	return w.Context.Done()
 }
 
@@ -79,19 +79,19 @@ func (w watched) Done() <-chan struct{} {
 func TestAppendWhileTheFileIsRecalled(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
+	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
-	put(t, d.FS, o.Handle, 0, "one ")
+	writeString(t, d.FS, o.Handle, 0, "one ")
 
 	var once sync.Once
 	var wrote <-chan error
 	d.Blocks.OnWrite = func([]byte) error {
 		once.Do(func() {
 			on := make(chan struct{})
-			ctx := watched{bg, sync.OnceFunc(func() { close(on) })}
-			wrote = begin(func() error {
+			ctx := observedContext{bg, sync.OnceFunc(func() { close(on) })}
+			wrote = startAsync(func() error {
 				_, err := d.FS.Write(ctx, o.Handle, 0, []byte("two "), false)
-				ctx.waits()
+				ctx.onWait()
 				return err
 			})
 			<-on
@@ -99,14 +99,14 @@ func TestAppendWhileTheFileIsRecalled(t *testing.T) {
 		return nil
 	}
 
-	b, err := other.Open(bg, e.Inode.Ino, appending)
+	b, err := other.Open(bg, e.Inode.Ino, appendMode)
 	must(t, err)
-	put(t, other, b.Handle, 0, "other ")
+	writeString(t, other, b.Handle, 0, "other ")
 	must(t, other.Flush(bg, b.Handle))
 	must(t, <-wrote)
 	must(t, d.FS.Flush(bg, o.Handle))
 
-	got := content(t, other, e.Inode.Ino)
+	got := readContent(t, other, e.Inode.Ino)
 	for _, s := range []string{"one ", "two ", "other "} {
 		if !strings.Contains(got, s) {
 			t.Fatalf("got %q", got)
@@ -114,39 +114,39 @@ func TestAppendWhileTheFileIsRecalled(t *testing.T) {
 	}
 }
 
-// refilled is a store that calls a function after each flush.
-type refilled struct {
-	*slow
-	done func()
+// releaseHookStore is a store that calls a function after each flush.
+type releaseHookStore struct {
+	*gatedStore
+	onRelease func()
 }
 
-func (r *refilled) Released(ctx context.Context, index uint64) error {
-	if done := r.done; done != nil {
-		r.done = nil
+func (s *releaseHookStore) Released(ctx context.Context, index uint64) error {
+	if done := s.onRelease; done != nil {
+		s.onRelease = nil
 		done()
 	}
-	return r.slow.Released(ctx, index)
+	return s.gatedStore.Released(ctx, index)
 }
 
 // A writer does not get NoSpace because another writer has taken the room that it made.
 func TestRoomTakenByAnother(t *testing.T) {
 	opts := vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10}
 	d := fstest.NewDrive(t, opts)
-	s := &refilled{slow: newSlow(d.Meta)}
+	s := &releaseHookStore{gatedStore: newGatedStore(d.Meta)}
 	opts.Proposer = s
 	fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts)
 
 	part := strings.Repeat("x", 7<<10)
 	var hs []vfs.Handle
 	for _, name := range []string{"a", "b", "c", "d"} {
-		_, h := create(t, fs, name)
+		_, h := createFile(t, fs, name)
 		hs = append(hs, h)
 	}
 
-	put(t, fs, hs[0], 0, part)
-	put(t, fs, hs[1], 0, part)
-	s.done = func() { put(t, fs, hs[2], 0, part) }
-	put(t, fs, hs[3], 0, part)
+	writeString(t, fs, hs[0], 0, part)
+	writeString(t, fs, hs[1], 0, part)
+	s.onRelease = func() { writeString(t, fs, hs[2], 0, part) }
+	writeString(t, fs, hs[3], 0, part)
 }
 
 // A writer that makes room skips files whose flushes fail. It gets an error only if no file can be flushed.
@@ -161,7 +161,7 @@ func TestRoomBesideAFileThatFails(t *testing.T) {
 	}
 
 	part := func(name string, size int) error {
-		_, h := create(t, d.FS, name)
+		_, h := createFile(t, d.FS, name)
 		_, err := d.FS.Write(bg, h, 0, []byte(strings.Repeat(name, size)), false)
 		return err
 	}
@@ -182,7 +182,7 @@ func TestRoomBesideAFileThatFails(t *testing.T) {
 // The commit of a write removes bits of the mode, but does not undo a later chmod.
 func TestModeSetAfterAWrite(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "tool")
+	ino, h := createFile(t, d.FS, "tool")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
 
@@ -209,7 +209,7 @@ func TestModeSetAfterAWrite(t *testing.T) {
 func TestModeSetByAnotherAfterAWrite(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
-	ino, h := create(t, d.FS, "tool")
+	ino, h := createFile(t, d.FS, "tool")
 	must(t, d.FS.Flush(bg, h))
 	for _, set := range []struct{ mode, want uint32 }{{0o6755, 0o755}, {0o600, 0o600}} {
 		_, err := other.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o6755, Time: 1})
@@ -228,13 +228,13 @@ func TestModeSetByAnotherAfterAWrite(t *testing.T) {
 	}
 }
 
-// picky is a store that refuses changes of size while refuse is set.
-type picky struct {
+// resizeRefusingStore is a store that refuses changes of size while refuse is set.
+type resizeRefusingStore struct {
 	*metatest.Local
 	refuse error
 }
 
-func (p *picky) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (p *resizeRefusingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	if s, ok := op.(meta.SetAttr); ok && s.Mask&meta.SetSize != 0 && p.refuse != nil {
 		return meta.Result{}, p.refuse
 	}
@@ -244,15 +244,15 @@ func (p *picky) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 // A refused change of size changes neither the size nor unflushed bytes.
 func TestRefusedSizeChangesNothing(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	s := &picky{Local: d.Meta}
+	s := &resizeRefusingStore{Local: d.Meta}
 	fs := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
-	ino, h := create(t, fs, "f")
+	ino, h := createFile(t, fs, "f")
 	resize := func(size int64) error {
 		_, err := fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: size, Time: 1})
 		return err
 	}
 
-	put(t, fs, h, 0, "committed, and cut")
+	writeString(t, fs, h, 0, "committed, and cut")
 	must(t, fs.Flush(bg, h))
 	must(t, resize(9))
 
@@ -268,13 +268,13 @@ func TestRefusedSizeChangesNothing(t *testing.T) {
 		must(t, resize(9))
 	}
 
-	put(t, fs, h, 9, " and written")
+	writeString(t, fs, h, 9, " and written")
 	s.refuse = fault.NoSpace
 	if err := resize(2); !errors.Is(err, fault.NoSpace) {
 		t.Fatal(err)
 	}
 	must(t, fs.Fsync(bg, h))
-	if got := content(t, fs, ino); got != "committed and written" {
+	if got := readContent(t, fs, ino); got != "committed and written" {
 		t.Errorf("after a refused truncation the file has %q", got)
 	}
 }
@@ -283,8 +283,8 @@ func TestRefusedSizeChangesNothing(t *testing.T) {
 func TestAWaitForFlushesIsOne(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
-		ino, h := create(t, d.FS, "f")
-		put(t, d.FS, h, 0, "committed")
+		ino, h := createFile(t, d.FS, "f")
+		writeString(t, d.FS, h, 0, "committed")
 		must(t, d.FS.Flush(bg, h))
 
 		slow := make(chan struct{})
@@ -297,8 +297,8 @@ func TestAWaitForFlushesIsOne(t *testing.T) {
 		}
 
 		part := func(c string) <-chan error {
-			put(t, d.FS, h, 0, strings.Repeat(c, 512))
-			done := begin(func() error { return d.FS.Flush(bg, h) })
+			writeString(t, d.FS, h, 0, strings.Repeat(c, 512))
+			done := startAsync(func() error { return d.FS.Flush(bg, h) })
 			synctest.Wait()
 			return done
 		}
@@ -309,13 +309,13 @@ func TestAWaitForFlushesIsOne(t *testing.T) {
 		}
 
 		looks := 0
-		ctx := watched{bg, func() {
+		ctx := observedContext{bg, func() {
 			looks++
 			if looks == 100 {
 				close(slow)
 			}
 		}}
-		done := begin(func() error {
+		done := startAsync(func() error {
 			_, err := d.FS.Setattr(ctx, ino, meta.SetAttr{Mask: meta.SetSize, Size: 1, Time: 1})
 			return err
 		})
@@ -335,36 +335,36 @@ func TestAWaitForFlushesIsOne(t *testing.T) {
 // Appended bytes can be read from memory if the drive has no room for them.
 func TestReadOfAnAppendThatFails(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "log")
-	put(t, d.FS, h, 0, "one ")
+	ino, h := createFile(t, d.FS, "log")
+	writeString(t, d.FS, h, 0, "one ")
 	must(t, d.FS.Flush(bg, h))
-	a, err := d.FS.Open(bg, ino, appending)
+	a, err := d.FS.Open(bg, ino, appendMode)
 	must(t, err)
 
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	put(t, d.FS, a.Handle, 0, "two ")
+	writeString(t, d.FS, a.Handle, 0, "two ")
 	for range 2 {
-		if got := content(t, d.FS, ino); got != "one two " {
+		if got := readContent(t, d.FS, ino); got != "one two " {
 			t.Fatalf("got %q", got)
 		}
 	}
 
 	d.Blocks.OnWrite = nil
-	if got := content(t, d.FS, ino); got != "one two " {
+	if got := readContent(t, d.FS, ino); got != "one two " {
 		t.Fatalf("in the end %q", got)
 	}
 }
 
-// overtaken makes the drive's mount lose its lease and the delegation of a file, to which another mount appends before
-// the first one notices.
-func overtaken(t *testing.T, d *fstest.Drive, other *vfs.FS, ino meta.Ino) {
+// loseLeaseToAppender makes the drive's mount lose its lease and the delegation of a file. Another mount appends to the
+// file before the first one notices.
+func loseLeaseToAppender(t *testing.T, d *fstest.Drive, other *vfs.FS, ino meta.Ino) {
 	t.Helper()
 	// As the leader does.
 	_, err := d.Meta.Apply(bg, meta.EndDelegation{Session: d.Meta.Session(), Inos: []meta.Ino{ino}})
 	must(t, err)
-	o, err := other.Open(bg, ino, appending)
+	o, err := other.Open(bg, ino, appendMode)
 	must(t, err)
-	put(t, other, o.Handle, 0, "other ")
+	writeString(t, other, o.Handle, 0, "other ")
 	must(t, other.Flush(bg, o.Handle))
 	d.FS.LoseDelegations()
 }
@@ -381,14 +381,14 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 	} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			running(t, d.FS)
+			runInBackground(t, d.FS)
 			synctest.Wait() // Run has begun: from now on work is done in the background
 			_, err := d.FS.Setattr(bg, meta.Root,
 				meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1, UnitBlocks: of.unit}})
 			must(t, err)
 
 			other := d.Join(vfs.Options{})
-			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
+			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 			must(t, err)
 
 			var lost atomic.Bool
@@ -399,12 +399,12 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 				// Earlier windows reach the log first. A commit that is still queued would become a conflict copy.
 				time.Sleep(time.Second / 2)
 				synctest.Wait()
-				overtaken(t, d, other, e.Inode.Ino)
+				loseLeaseToAppender(t, d, other, e.Inode.Ino)
 				return nil
 			}
 
 			mine := strings.Repeat("one ", of.size/4)
-			put(t, d.FS, o.Handle, 0, mine)
+			writeString(t, d.FS, o.Handle, 0, mine)
 			must(t, d.FS.Flush(bg, o.Handle))
 
 			all := make([]byte, len(mine)+100)
@@ -426,25 +426,25 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 	for name, during := range map[string]bool{"during the flush": true, "after it": false} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			running(t, d.FS)
+			runInBackground(t, d.FS)
 			synctest.Wait()
 			other := d.Join(vfs.Options{})
-			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
+			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 			must(t, err)
 
 			lose := func() {
 				d.Blocks.OnWrite = nil
-				overtaken(t, d, other, e.Inode.Ino)
+				loseLeaseToAppender(t, d, other, e.Inode.Ino)
 			}
 			d.Blocks.OnWrite = func([]byte) error {
-				put(t, d.FS, o.Handle, 0, "two ")
+				writeString(t, d.FS, o.Handle, 0, "two ")
 				if during {
 					lose()
 				}
 				return fault.NoSpace
 			}
 
-			put(t, d.FS, o.Handle, 0, "one ")
+			writeString(t, d.FS, o.Handle, 0, "one ")
 			if err := d.FS.Fsync(bg, o.Handle); !errors.Is(err, fault.NoSpace) {
 				t.Fatal(err)
 			}
@@ -455,10 +455,10 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 
 			// The flush that the lost lease started may have failed behind the first one, after the fsync had returned.
 			// The old handle would report that, too.
-			o, err = d.FS.Open(bg, e.Inode.Ino, appending)
+			o, err = d.FS.Open(bg, e.Inode.Ino, appendMode)
 			must(t, err)
 			must(t, d.FS.Fsync(bg, o.Handle))
-			if got := content(t, other, e.Inode.Ino); got != "other one two " {
+			if got := readContent(t, other, e.Inode.Ino); got != "other one two " {
 				t.Errorf("%s: got %q", name, got)
 			}
 			if n := d.FS.DirtyBytes(); n != 0 {
@@ -473,12 +473,12 @@ func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 func TestAppendWhenTheLeaseIsLost(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
+	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
-	put(t, d.FS, o.Handle, 0, "one ")
-	overtaken(t, d, other, e.Inode.Ino)
+	writeString(t, d.FS, o.Handle, 0, "one ")
+	loseLeaseToAppender(t, d, other, e.Inode.Ino)
 	must(t, d.FS.Flush(bg, o.Handle))
-	if got := content(t, other, e.Inode.Ino); got != "other one " {
+	if got := readContent(t, other, e.Inode.Ino); got != "other one " {
 		t.Fatalf("got %q", got)
 	}
 }
@@ -486,24 +486,24 @@ func TestAppendWhenTheLeaseIsLost(t *testing.T) {
 // cutOffStore is a store whose mount is cut off during an append, so its outcome is unknown.
 type cutOffStore struct {
 	*metatest.Local
-	cut, happens bool
+	cut, applies bool
 }
 
-func (u *cutOffStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *cutOffStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	c, ok := op.(meta.Commit)
-	if !u.cut || !ok || !c.Appends() {
-		return u.Local.Apply(ctx, op)
+	if !s.cut || !ok || !c.Appends() {
+		return s.Local.Apply(ctx, op)
 	}
-	if u.happens {
-		if _, err := u.Local.Apply(ctx, op); err != nil {
+	if s.applies {
+		if _, err := s.Local.Apply(ctx, op); err != nil {
 			return meta.Result{}, err
 		}
 	}
 	return meta.Result{}, &meta.UnknownOutcome{Err: fault.CutOff, Outcome: func(context.Context) (bool, uint64, error) {
-		if u.cut {
+		if s.cut {
 			return false, 0, fault.CutOff
 		}
-		return u.happens, 0, nil
+		return s.applies, 0, nil
 	}}
 }
 
@@ -513,16 +513,16 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 	for _, happens := range []bool{true, false} {
 		for _, own := range []bool{true, false} {
 			d := fstest.NewDrive(t, vfs.Options{})
-			s := &cutOffStore{Local: d.Meta, happens: happens}
+			s := &cutOffStore{Local: d.Meta, applies: happens}
 			d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 			other := d.Join(vfs.Options{})
-			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
+			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 			must(t, err)
 			if !own {
 				d.FS.FlushAll(bg)
 			}
 
-			put(t, d.FS, o.Handle, 0, "one ")
+			writeString(t, d.FS, o.Handle, 0, "one ")
 			s.cut = true
 			for range 2 {
 				if err := d.FS.Flush(bg, o.Handle); !errors.Is(err, fault.CutOff) {
@@ -530,8 +530,8 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 				}
 			}
 
-			put(t, d.FS, o.Handle, 0, "two ")
-			overtaken(t, d, other, e.Inode.Ino)
+			writeString(t, d.FS, o.Handle, 0, "two ")
+			loseLeaseToAppender(t, d, other, e.Inode.Ino)
 			s.cut = false
 			must(t, d.FS.Fsync(bg, o.Handle))
 
@@ -539,7 +539,7 @@ func TestAppendWithUnknownOutcome(t *testing.T) {
 			if happens {
 				want = "one other two "
 			}
-			if got := content(t, other, e.Inode.Ino); got != want {
+			if got := readContent(t, other, e.Inode.Ino); got != want {
 				t.Errorf("happens: %v, own: %v: got %q", happens, own, got)
 			}
 			if n := d.FS.DirtyBytes(); n != 0 {
@@ -554,10 +554,10 @@ func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-		running(t, d.FS)
+		runInBackground(t, d.FS)
 
-		ino, h := create(t, d.FS, "f")
-		put(t, d.FS, h, 0, "bytes")
+		ino, h := createFile(t, d.FS, "f")
+		writeString(t, d.FS, h, 0, "bytes")
 		if err := d.FS.Flush(bg, h); !errors.Is(err, fault.NoSpace) {
 			t.Fatal(err)
 		}
@@ -578,13 +578,13 @@ func TestARemovedFileIsLetGoOnAFullDrive(t *testing.T) {
 // An append that was applied but whose answer was lost is read once, not twice.
 func TestAnUnheardAppendIsReadOnce(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	s := &cutOffStore{Local: d.Meta, happens: true}
+	s := &cutOffStore{Local: d.Meta, applies: true}
 	d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
+	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
 	d.FS.FlushAll(bg) // not delegated
 
-	put(t, d.FS, o.Handle, 0, "once ")
+	writeString(t, d.FS, o.Handle, 0, "once ")
 	s.cut = true
 	if err := d.FS.Flush(bg, o.Handle); !errors.Is(err, fault.CutOff) {
 		t.Fatal(err)
@@ -592,7 +592,7 @@ func TestAnUnheardAppendIsReadOnce(t *testing.T) {
 
 	a, err := d.FS.Getattr(bg, e.Inode.Ino)
 	must(t, err)
-	if got := content(t, d.FS, e.Inode.Ino); got != "once " || a.Inode.Size != 5 {
+	if got := readContent(t, d.FS, e.Inode.Ino); got != "once " || a.Inode.Size != 5 {
 		t.Errorf("stat: %d bytes; read: %q", a.Inode.Size, got)
 	}
 }
@@ -601,20 +601,20 @@ func TestAnUnheardAppendIsReadOnce(t *testing.T) {
 // error.
 func TestBytesWithoutRoomDoNotReplaceNewerOnes(t *testing.T) {
 	m := vfstest.NewMountPair(t)
-	ino, h := create(t, m.A, "f")
-	put(t, m.A, h, 0, "too much")
+	ino, h := createFile(t, m.A, "f")
+	writeString(t, m.A, h, 0, "too much")
 	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	isKind(t, m.A.Flush(bg, h), fault.NoSpace)
+	requireKind(t, m.A.Flush(bg, h), fault.NoSpace)
 	m.A.Release(h)
 
-	o, err := m.B.Open(bg, ino, update) // recalls it
+	o, err := m.B.Open(bg, ino, readWrite) // recalls it
 	must(t, err)
 	m.Blocks.OnWrite = nil // there is room again
-	put(t, m.B, o.Handle, 0, "B's bytes")
+	writeString(t, m.B, o.Handle, 0, "B's bytes")
 	must(t, m.B.Fsync(bg, o.Handle))
 	m.A.FlushAll(bg) // as Run does by itself
 
-	if got := content(t, m.B, ino); got != "B's bytes" {
+	if got := readContent(t, m.B, ino); got != "B's bytes" {
 		t.Errorf("b has synced its bytes, and reads %q", got)
 	}
 }
@@ -624,19 +624,19 @@ func TestBytesWithoutRoomDoNotReplaceNewerOnes(t *testing.T) {
 func TestAppendAndHeadWhenTheLeaseIsLost(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
+	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
 
-	put(t, d.FS, o.Handle, 0, "one ")
+	writeString(t, d.FS, o.Handle, 0, "one ")
 	must(t, d.FS.Fsync(bg, o.Handle))
-	put(t, d.FS, o.Handle, 0, "two ")
-	w, err := d.FS.Open(bg, e.Inode.Ino, update)
+	writeString(t, d.FS, o.Handle, 0, "two ")
+	w, err := d.FS.Open(bg, e.Inode.Ino, readWrite)
 	must(t, err)
-	put(t, d.FS, w.Handle, 0, "ONE ")
+	writeString(t, d.FS, w.Handle, 0, "ONE ")
 
-	overtaken(t, d, other, e.Inode.Ino)
+	loseLeaseToAppender(t, d, other, e.Inode.Ino)
 	must(t, d.FS.Flush(bg, o.Handle))
-	if got := content(t, other, e.Inode.Ino); got != "ONE other two " {
+	if got := readContent(t, other, e.Inode.Ino); got != "ONE other two " {
 		t.Errorf("got %q", got)
 	}
 }

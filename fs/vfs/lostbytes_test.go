@@ -18,7 +18,7 @@ import (
 // createUnsynced makes a file as a mount of 0.5.0 does, which commits its bytes before any holder has synced them.
 func createUnsynced(t *testing.T, d *fstest.Drive, name, text string) (meta.Ino, vfs.Handle) {
 	t.Helper()
-	ino, h := create(t, d.FS, name)
+	ino, h := createFile(t, d.FS, name)
 	must(t, d.FS.AnswerRecall(bg, ino))
 	data := make([]byte, extent.Ceil(int64(len(text))))
 	copy(data, text)
@@ -33,11 +33,11 @@ func TestClosedBytesSurviveAPowerCut(t *testing.T) {
 	for _, size := range []int{1000, writeback.WindowBytes, 2*writeback.WindowBytes + 1} {
 		d := fstest.NewDrive(t, vfs.Options{})
 		text := strings.Repeat("x", size)
-		ino, h := create(t, d.FS, "f")
-		put(t, d.FS, h, 0, text)
+		ino, h := createFile(t, d.FS, "f")
+		writeString(t, d.FS, h, 0, text)
 		must(t, d.FS.Flush(bg, h))
 		d.Blocks.Cut()
-		if st, _ := logged(t, d, ino); st.Size != int64(size) {
+		if st, _ := loggedInode(t, d, ino); st.Size != int64(size) {
 			t.Errorf("the log has %d of %d bytes", st.Size, size)
 		}
 		_, err := d.FS.Read(bg, h, 0, make([]byte, size))
@@ -45,8 +45,8 @@ func TestClosedBytesSurviveAPowerCut(t *testing.T) {
 	}
 }
 
-// logged returns a file as the log has it.
-func logged(t *testing.T, d *fstest.Drive, ino meta.Ino) (meta.Inode, meta.FileTailDurability) {
+// loggedInode returns a file as the log has it.
+func loggedInode(t *testing.T, d *fstest.Drive, ino meta.Ino) (meta.Inode, meta.FileTailDurability) {
 	t.Helper()
 	v, err := d.Meta.At(0)
 	must(t, err)
@@ -63,10 +63,10 @@ func TestFsyncFindsLostBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createUnsynced(t, d, "f", "bytes")
 	d.Blocks.Cut()
-	isKind(t, d.FS.Fsync(bg, h), fault.Damaged)
-	put(t, d.FS, h, 0, "again")
+	requireKind(t, d.FS.Fsync(bg, h), fault.Damaged)
+	writeString(t, d.FS, h, 0, "again")
 	must(t, d.FS.Fsync(bg, h))
-	if got := content(t, d.FS, ino); got != "again" {
+	if got := readContent(t, d.FS, ino); got != "again" {
 		t.Fatalf("%q", got)
 	}
 }
@@ -76,7 +76,7 @@ func TestFsyncMakesAnUnsyncedEndFirm(t *testing.T) {
 	ino, h := createUnsynced(t, d, "f", "bytes")
 	must(t, d.FS.Fsync(bg, h))
 	d.Blocks.Cut()
-	if _, end := logged(t, d, ino); end != meta.EndFirm || content(t, d.FS, ino) != "bytes" {
+	if _, end := loggedInode(t, d, ino); end != meta.EndFirm || readContent(t, d.FS, ino) != "bytes" {
 		t.Errorf("the end has the state %d", end)
 	}
 }
@@ -84,10 +84,10 @@ func TestFsyncMakesAnUnsyncedEndFirm(t *testing.T) {
 // If a peer has lost bytes that an fsync still has in memory, they are written again.
 func TestFsyncRewritesLostBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
+	ino, h := createFile(t, d.FS, "f")
 	data := strings.Repeat("0123456789abcdef", 8<<10)
-	put(t, d.FS, h, 0, data)
-	put(t, d.FS, h, 256<<10, data) // apart from the first, and so large that they are two puts
+	writeString(t, d.FS, h, 0, data)
+	writeString(t, d.FS, h, 256<<10, data) // apart from the first, and so large that they are two puts
 
 	d.Blocks.OnSync = func([]placement.ExtentLocation) {
 		d.Blocks.OnSync = nil
@@ -98,7 +98,7 @@ func TestFsyncRewritesLostBytes(t *testing.T) {
 	if d.Blocks.OnSync != nil {
 		t.Fatal("no sync was asked for")
 	}
-	if got, hole := content(t, d.FS, ino), strings.Repeat("\x00", 128<<10); got != data+hole+data {
+	if got, hole := readContent(t, d.FS, ino), strings.Repeat("\x00", 128<<10); got != data+hole+data {
 		t.Fatalf("%d bytes, and not those written", len(got))
 	}
 }
@@ -106,14 +106,14 @@ func TestFsyncRewritesLostBytes(t *testing.T) {
 // A peer that was killed and restarted has all its extents, so an fsync reports no error.
 func TestFsyncAfterARestart(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	_, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "bytes")
+	_, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, "bytes")
 	must(t, d.FS.Flush(bg, h))
 	d.Blocks.Restart()
 	must(t, d.FS.Fsync(bg, h))
 
 	_, reads := d.Blocks.Counts()
-	put(t, d.FS, h, 0, "more")
+	writeString(t, d.FS, h, 0, "more")
 	must(t, d.FS.Flush(bg, h))
 	must(t, d.FS.Fsync(bg, h))
 	if _, now := d.Blocks.Counts(); now != reads+1 { // to complete the block
@@ -127,13 +127,13 @@ func TestOverwritingHeals(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createUnsynced(t, d, "f", strings.Repeat("old", 300))
 	d.Blocks.Cut()
-	put(t, d.FS, h, 0, strings.Repeat("n", 899))
+	writeString(t, d.FS, h, 0, strings.Repeat("n", 899))
 	if err := d.FS.Flush(bg, h); !errors.Is(err, fault.Damaged) {
 		t.Fatalf("one byte is missing: %v", err)
 	}
-	put(t, d.FS, h, 899, "!")
+	writeString(t, d.FS, h, 899, "!")
 	must(t, d.FS.Flush(bg, h))
-	if got := content(t, d.FS, ino); got != strings.Repeat("n", 899)+"!" {
+	if got := readContent(t, d.FS, ino); got != strings.Repeat("n", 899)+"!" {
 		t.Fatalf("%q", got)
 	}
 }
@@ -146,9 +146,9 @@ func TestRenameOfAFileWithLostBytes(t *testing.T) {
 			d.Blocks.Cut()
 		},
 		fault.Ended: func(d *fstest.Drive) {
-			_, h := create(t, d.FS, "new")
-			must(t, d.FS.Locks().Lock(bg, h, excl(1), false, nil))
-			put(t, d.FS, h, 0, "new")
+			_, h := createFile(t, d.FS, "new")
+			must(t, d.FS.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
+			writeString(t, d.FS, h, 0, "new")
 			d.FS.Locks().RevokeAll()
 		},
 	} {
@@ -158,10 +158,10 @@ func TestRenameOfAFileWithLostBytes(t *testing.T) {
 			{OldName: "old", NewName: "new", Flags: meta.RenameExchange},
 		} {
 			d := fstest.NewDrive(t, vfs.Options{})
-			_, h := create(t, d.FS, "old")
+			_, h := createFile(t, d.FS, "old")
 			must(t, d.FS.Fsync(bg, h))
 			lose(d)
-			isKind(t, d.FS.Rename(bg, meta.Root, r.OldName, meta.Root, r.NewName, r.Flags), kind)
+			requireKind(t, d.FS.Rename(bg, meta.Root, r.OldName, meta.Root, r.NewName, r.Flags), kind)
 		}
 	}
 }

@@ -15,54 +15,55 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-// streamed is a file on this peer's own disk, and a mount whose kernel accepts pushed pages.
-type streamed struct {
+// streamFixture is a file on this peer's own disk, and a mount whose kernel accepts pushed pages.
+type streamFixture struct {
 	t      *testing.T
 	fs     *vfs.FS
 	writer *vfs.FS // another mount
-	k      *lateTaker
+	kernel *delayedPushKernel
 	ino    meta.Ino
 	data   []byte
 }
 
-// lateTaker can delay pushes before they have looked at the file.
-type lateTaker struct {
-	taker
-	begin chan struct{} // not nil: a push waits for it
+// delayedPushKernel can delay pushes before they have looked at the file.
+type delayedPushKernel struct {
+	pushRecorder
+	startGate chan struct{} // not nil: a push waits for it
 }
 
-func (k *lateTaker) Push(ino meta.Ino, read func() (int64, []byte, error)) error {
-	if k.begin != nil {
-		<-k.begin
+func (k *delayedPushKernel) Push(ino meta.Ino, read func() (int64, []byte, error)) error {
+	if k.startGate != nil {
+		<-k.startGate
 	}
-	return k.taker.Push(ino, read)
+	return k.pushRecorder.Push(ino, read)
 }
 
-func stream(t *testing.T, name string, test func(*streamed)) {
+func runWithStream(t *testing.T, name string, test func(*streamFixture)) {
 	t.Run(name, func(t *testing.T) {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			s := &streamed{t: t, writer: d.FS, data: make([]byte, 15<<19+1000)}
+			s := &streamFixture{t: t, writer: d.FS, data: make([]byte, 15<<19+1000)}
 			rand.NewChaCha8([32]byte{3}).Read(s.data)
 			var h vfs.Handle
-			s.ino, h = create(t, d.FS, "f")
+			s.ino, h = createFile(t, d.FS, "f")
 			_, err := d.FS.Write(bg, h, 0, s.data, false)
 			must(t, err)
 			must(t, d.FS.Flush(bg, h))
-			s.k = &lateTaker{taker: taker{
-				SingleMount: coherencetest.SingleMount{Store: d.Meta}, got: map[int64][]byte{},
+			s.kernel = &delayedPushKernel{pushRecorder: pushRecorder{
+				SingleMount: coherencetest.SingleMount{Store: d.Meta}, pages: map[int64][]byte{},
 			}}
-			s.fs = d.Remount(d.Meta, d.Blocks, s.k, vfs.Options{Self: d.Blocks.Peer, Pusher: s.k, PageBytes: 4096})
-			running(t, s.fs)
+			s.fs = d.Remount(d.Meta, d.Blocks, s.kernel,
+				vfs.Options{Self: d.Blocks.Peer, Pusher: s.kernel, PageBytes: 4096})
+			runInBackground(t, s.fs)
 			synctest.Wait()
 			test(s)
 		})
 	})
 }
 
-// read reads like a kernel: n bytes at every stride, unless their last page was pushed. It returns the number of
-// requests and the pushed pages.
-func (s *streamed) read(m vfs.OpenMode, n, stride, end int) (requests int, pushed map[int64][]byte) {
+// readLikeKernel reads n bytes at every stride, unless their last page was pushed. It returns the number of requests
+// and the pushed pages.
+func (s *streamFixture) readLikeKernel(m vfs.OpenMode, n, stride, end int) (requests int, pushed map[int64][]byte) {
 	o, err := s.fs.Open(bg, s.ino, m)
 	must(s.t, err)
 	s.t.Cleanup(func() { s.fs.Release(o.Handle) })
@@ -83,15 +84,15 @@ func (s *streamed) read(m vfs.OpenMode, n, stride, end int) (requests int, pushe
 		}
 		requests++
 		synctest.Wait()
-		maps.Copy(pushed, s.k.taken())
+		maps.Copy(pushed, s.kernel.takePages())
 		off += len(p) + stride - n
 		off += len(pushed[int64(off)])
 	}
 	return requests, pushed
 }
 
-// check compares pushed pages with the file.
-func (s *streamed) check(pushed map[int64][]byte) {
+// checkPushedPages compares pushed pages with the file.
+func (s *streamFixture) checkPushedPages(pushed map[int64][]byte) {
 	for off, p := range pushed {
 		if len(p) == 0 || off%4096 != 0 || len(p)%4096 != 0 || !bytes.HasPrefix(s.data[off:], p) {
 			s.t.Errorf("%d bytes that were pushed at %d are not whole pages of the file", len(p), off)
@@ -102,9 +103,9 @@ func (s *streamed) check(pushed map[int64][]byte) {
 func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 	const narrow = 128 << 10
 	reading := vfs.OpenMode{Read: true}
-	stream(t, "narrow", func(s *streamed) {
-		requests, pushed := s.read(reading, narrow, narrow, len(s.data))
-		s.check(pushed)
+	runWithStream(t, "narrow", func(s *streamFixture) {
+		requests, pushed := s.readLikeKernel(reading, narrow, narrow, len(s.data))
+		s.checkPushedPages(pushed)
 		// The first MiB, the first page of each further one, the partial page at the end, and the read that shows that
 		// the reader wants more than a header.
 		if want := 8 + 7 + 1 + 1; requests != want {
@@ -121,39 +122,39 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 		"uncached": {vfs.OpenMode{Read: true, Uncached: true}, narrow, narrow},
 		"writable": {vfs.OpenMode{Read: true, Write: true}, narrow, narrow},
 	} {
-		stream(t, name, func(s *streamed) {
-			if _, pushed := s.read(c.m, c.n, c.stride, len(s.data)); len(pushed) > 0 {
+		runWithStream(t, name, func(s *streamFixture) {
+			if _, pushed := s.readLikeKernel(c.m, c.n, c.stride, len(s.data)); len(pushed) > 0 {
 				s.t.Errorf("pushed at %v", slices.Sorted(maps.Keys(pushed)))
 			}
 		})
 	}
 
 	// The steps were read before these changes, and their pushes begin after them.
-	for name, change := range map[string]func(s *streamed, h vfs.Handle) error{
-		"overwritten": func(s *streamed, h vfs.Handle) error {
+	for name, change := range map[string]func(s *streamFixture, h vfs.Handle) error{
+		"overwritten": func(s *streamFixture, h vfs.Handle) error {
 			clear(s.data[1<<20 : 5<<19])
 			_, err := s.writer.Write(bg, h, 1<<20, s.data[1<<20:5<<19], false)
 			return err
 		},
-		"truncated": func(s *streamed, h vfs.Handle) error {
+		"truncated": func(s *streamFixture, h vfs.Handle) error {
 			s.data = s.data[:3<<20-100]
 			_, err := s.writer.Fsetattr(bg, h, meta.SetAttr{Mask: meta.SetSize, Size: int64(len(s.data))})
 			return err
 		},
 	} {
-		stream(t, name, func(s *streamed) {
-			s.k.begin = make(chan struct{})
-			s.read(reading, narrow, narrow, 3<<19)
+		runWithStream(t, name, func(s *streamFixture) {
+			s.kernel.startGate = make(chan struct{})
+			s.readLikeKernel(reading, narrow, narrow, 3<<19)
 
 			o, err := s.writer.Open(bg, s.ino, vfs.OpenMode{Write: true})
 			must(s.t, err)
 			must(s.t, change(s, o.Handle))
 			must(s.t, s.writer.Flush(bg, o.Handle))
 
-			close(s.k.begin)
+			close(s.kernel.startGate)
 			synctest.Wait()
-			pushed := s.k.taken()
-			s.check(pushed)
+			pushed := s.kernel.takePages()
+			s.checkPushedPages(pushed)
 			if len(pushed) == 0 {
 				s.t.Errorf("the unchanged step was not pushed: %v", slices.Sorted(maps.Keys(pushed)))
 			}

@@ -27,7 +27,7 @@ func TestAnOpenForWritingEndsThePromiseOfNoWriters(t *testing.T) {
 	}
 
 	promise()
-	ino, h := create(t, fs, "f")
+	ino, h := createFile(t, fs, "f")
 	expect(false, "a create")
 	promise()
 	expect(false, "a promise beside a writer")
@@ -40,10 +40,10 @@ func TestAnOpenForWritingEndsThePromiseOfNoWriters(t *testing.T) {
 	expect(true, "an open for reading")
 
 	refusal = fault.Timeout
-	_, err = fs.Open(bg, ino, update)
-	isKind(t, err, fault.Timeout)
+	_, err = fs.Open(bg, ino, readWrite)
+	requireKind(t, err, fault.Timeout)
 	refusal = nil
-	_, err = fs.Open(bg, ino, update)
+	_, err = fs.Open(bg, ino, readWrite)
 	must(t, err)
 	expect(false, "an open for writing")
 }

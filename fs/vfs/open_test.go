@@ -29,14 +29,14 @@ func (c *changingAttrs) Read(
 
 func TestPagesOutlastAChangeOfAttributes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
+	ino, h := createFile(t, d.FS, "f")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
 	c := &changingAttrs{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(d.Meta, d.Blocks, c, vfs.Options{})
 
 	keeps := func(when string, want bool) vfs.Handle {
-		o, err := fs.Open(bg, ino, update)
+		o, err := fs.Open(bg, ino, readWrite)
 		must(t, err)
 		if o.KeepCache != want {
 			t.Errorf("%s: KeepCache is %v", when, o.KeepCache)
@@ -54,8 +54,8 @@ func TestPagesOutlastAChangeOfAttributes(t *testing.T) {
 // A map could change a cached page of a hole without any request.
 func TestFirstMappableOpenDropsThePagesOfASparseFile(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 1<<20, "end")
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 1<<20, "end")
 	d.FS.FlushAll(bg)
 	c := &changingAttrs{SingleMount: coherencetest.SingleMount{Store: d.Meta}, others: time.Hour}
 	fs := d.Remount(d.Meta, d.Blocks, c, vfs.Options{})
@@ -78,7 +78,7 @@ func TestFirstMappableOpenDropsThePagesOfASparseFile(t *testing.T) {
 	}
 
 	fs.PagesFilled(ino, 0, 1)
-	first, second := open(update, false), open(update, true)
+	first, second := open(readWrite, false), open(readWrite, true)
 	expectDataAt(1 << 20)
 	fs.PagesFilled(ino, 0, 1)
 	fs.Release(first)

@@ -10,8 +10,8 @@ import (
 // The windows of a growing file are committed from the front. So other mounts can read everything up to its size.
 func TestAGrowingFileHasNoHoles(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "download")
-	put(t, d.FS, h, 0, string(make([]byte, 1<<20)))
+	ino, h := createFile(t, d.FS, "download")
+	writeString(t, d.FS, h, 0, string(make([]byte, 1<<20)))
 	must(t, d.FS.Flush(bg, h))
 
 	looks := 0
@@ -21,14 +21,14 @@ func TestAGrowingFileHasNoHoles(t *testing.T) {
 		defer v.Close()
 		st, err := v.Stat(ino)
 		must(t, err)
-		if there := mapOf(t, d, ino).Bytes(); there != st.Size {
+		if there := extentMapOf(t, d, ino).Bytes(); there != st.Size {
 			t.Errorf("%d of %d bytes are there", there, st.Size)
 		}
 		looks++
 		return nil
 	}
 
-	put(t, d.FS, h, 1<<20, string(make([]byte, 15<<20)))
+	writeString(t, d.FS, h, 1<<20, string(make([]byte, 15<<20)))
 	if looks != 4 {
 		t.Errorf("%d flushes of four windows", looks)
 	}

@@ -20,7 +20,7 @@ import (
 func TestAnAppendThatWasOvertakenLeavesNothingBehind(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
-	ino, h := create(t, d.FS, "log")
+	ino, h := createFile(t, d.FS, "log")
 	must(t, d.FS.AnswerRecall(bg, ino))
 
 	line := strings.Repeat("a", blockstore.Size)
@@ -30,15 +30,15 @@ func TestAnAppendThatWasOvertakenLeavesNothingBehind(t *testing.T) {
 			return nil
 		}
 		first = false
-		o, err := other.Open(bg, ino, appending)
+		o, err := other.Open(bg, ino, appendMode)
 		must(t, err)
-		put(t, other, o.Handle, 0, line)
+		writeString(t, other, o.Handle, 0, line)
 		return other.Flush(bg, o.Handle)
 	}
 
-	put(t, d.FS, h, vfs.AtEnd, line)
+	writeString(t, d.FS, h, vfs.AtEnd, line)
 	must(t, d.FS.Flush(bg, h))
-	if got := content(t, other, ino); got != line+line || d.Blocks.ExtentCount() != 2 {
+	if got := readContent(t, other, ino); got != line+line || d.Blocks.ExtentCount() != 2 {
 		t.Errorf("%d bytes in %d extents", len(got), d.Blocks.ExtentCount())
 	}
 }
@@ -46,7 +46,7 @@ func TestAnAppendThatWasOvertakenLeavesNothingBehind(t *testing.T) {
 // If a drive has room for a part of a flush only, the repeated tries do not fill it.
 func TestAFlushThatFindsNoRoomLeavesNothingBehind(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	_, h := create(t, d.FS, "f")
+	_, h := createFile(t, d.FS, "f")
 
 	full := true
 	var writes atomic.Int64
@@ -57,8 +57,8 @@ func TestAFlushThatFindsNoRoomLeavesNothingBehind(t *testing.T) {
 		return nil
 	}
 
-	put(t, d.FS, h, 0, "here")
-	put(t, d.FS, h, 64<<20, strings.Repeat("and there", 10000))
+	writeString(t, d.FS, h, 0, "here")
+	writeString(t, d.FS, h, 64<<20, strings.Repeat("and there", 10000))
 	for range 3 {
 		if err := d.FS.Flush(bg, h); !errors.Is(err, fault.NoSpace) || d.Blocks.ExtentCount() != 0 {
 			t.Fatalf("%d extents are left, %v", d.Blocks.ExtentCount(), err)
@@ -72,17 +72,17 @@ func TestAFlushThatFindsNoRoomLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-// acquired is the Delegations of a mount that holds an existing directory.
-type acquired struct{ delegated }
+// acquiredDirDelegations is the Delegations of a mount that holds an existing directory.
+type acquiredDirDelegations struct{ noDelegations }
 
-func (acquired) InNewDir(meta.Ino) bool { return false }
-func (acquired) InOldDir(meta.Ino) bool { return true }
+func (acquiredDirDelegations) InNewDir(meta.Ino) bool { return false }
+func (acquiredDirDelegations) InOldDir(meta.Ino) bool { return true }
 
 // A closed file stays delegated in such a directory. That does not protect it once it is removed.
 func TestADelegationDoesNotHoldARemovedFile(t *testing.T) {
-	d := fstest.NewDrive(t, vfs.Options{Delegations: acquired{}})
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, strings.Repeat("a", blockstore.Size))
+	d := fstest.NewDrive(t, vfs.Options{Delegations: acquiredDirDelegations{}})
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, strings.Repeat("a", blockstore.Size))
 	must(t, d.FS.Flush(bg, h))
 	must(t, d.FS.Unlink(bg, meta.Root, "f"))
 	if held := d.FS.OpenOrphans(); len(held) != 1 || held[0] != ino {
@@ -97,11 +97,11 @@ func TestADelegationDoesNotHoldARemovedFile(t *testing.T) {
 // The mount looks at each tracked file several times a second, and a recall of their directory skips them.
 func TestClosedFilesInAnAcquiredDirectoryAreForgotten(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		d := fstest.NewDrive(t, vfs.Options{Delegations: acquired{}})
+		d := fstest.NewDrive(t, vfs.Options{Delegations: acquiredDirDelegations{}})
 		go d.FS.Run(t.Context())
-		open, _ := create(t, d.FS, "open")
-		_, h := create(t, d.FS, "closed")
-		put(t, d.FS, h, 0, "bytes")
+		open, _ := createFile(t, d.FS, "open")
+		_, h := createFile(t, d.FS, "closed")
+		writeString(t, d.FS, h, 0, "bytes")
 		must(t, d.FS.Flush(bg, h))
 		d.FS.Release(h)
 		time.Sleep(time.Minute)

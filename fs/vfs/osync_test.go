@@ -44,8 +44,8 @@ func TestChangesWithOSyncLeaveNothingToAPowerCut(t *testing.T) {
 			},
 		})
 
-		ino, h := create(t, d.FS, "f")
-		put(t, d.FS, h, 0, strings.Repeat("x", size))
+		ino, h := createFile(t, d.FS, "f")
+		writeString(t, d.FS, h, 0, strings.Repeat("x", size))
 		must(t, d.FS.Fsync(bg, h))
 		o, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true, Write: true, Sync: true})
 		must(t, err)

@@ -13,13 +13,13 @@ import (
 	"dfs/net/fault"
 )
 
-// forgetful is a store that never tells the outcome of the first append.
-type forgetful struct {
+// outcomeLosingStore is a store that never tells the outcome of the first append.
+type outcomeLosingStore struct {
 	*metatest.Local
 	appends int
 }
 
-func (s *forgetful) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *outcomeLosingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	if c, ok := op.(meta.Commit); ok && c.Appends() {
 		s.appends++
 		if s.appends == 1 {
@@ -33,17 +33,17 @@ func (s *forgetful) Apply(ctx context.Context, op meta.Op) (meta.Result, error) 
 // If the outcome of an append stays unknown forever, the program gets one error, and no bytes are lost.
 func TestAppendWhoseOutcomeStaysUnknown(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	s := &forgetful{Local: d.Meta}
+	s := &outcomeLosingStore{Local: d.Meta}
 	d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
+	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
-	put(t, d.FS, o.Handle, 0, "one ")
+	writeString(t, d.FS, o.Handle, 0, "one ")
 	for _, want := range []error{fault.CutOff, fault.Ended, nil} {
 		if err := d.FS.Fsync(bg, o.Handle); !errors.Is(err, want) {
 			t.Fatalf("%v, want %v", err, want)
 		}
 	}
-	if got := content(t, d.FS, e.Inode.Ino); got != "one " {
+	if got := readContent(t, d.FS, e.Inode.Ino); got != "one " {
 		t.Errorf("got %q", got)
 	}
 }

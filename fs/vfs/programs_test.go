@@ -10,25 +10,25 @@ import (
 	"dfs/net/fault"
 )
 
-// newRivalsWithTasks returns rivals whose late mount has a sidecar, and does not have the file open.
-func newRivalsWithTasks(t *testing.T) rivals {
-	r := newRivals(t)
-	r.B.Release(r.hb)
+// newFixtureWithSidecar returns rivals whose late mount has a sidecar, and does not have the file open.
+func newFixtureWithSidecar(t *testing.T) lateWriteFixture {
+	r := newLateWriteFixture(t)
+	r.B.Release(r.handleB)
 	t.Cleanup(r.B.Programs().AddSidecar(fstest.Sidecar))
 	return r
 }
 
-func (r rivals) openAs(process uint32, mode vfs.OpenMode) vfs.Handle {
-	r.t.Helper()
+func (f lateWriteFixture) openAs(process uint32, mode vfs.OpenMode) vfs.Handle {
+	f.t.Helper()
 	mode.PID = process
-	opened, err := r.B.Open(fstest.CallOf(process), r.ino, mode)
-	must(r.t, err)
+	opened, err := f.B.Open(fstest.CallOf(process), f.ino, mode)
+	must(f.t, err)
 	return opened.Handle
 }
 
-func (r rivals) writeAs(process uint32, h vfs.Handle, off int64, text string) {
-	r.t.Helper()
-	must(r.t, errorOf(r.B.Write(fstest.CallOf(process), h, off, []byte(text), false)))
+func (f lateWriteFixture) writeAs(process uint32, h vfs.Handle, off int64, text string) {
+	f.t.Helper()
+	must(f.t, errorOf(f.B.Write(fstest.CallOf(process), h, off, []byte(text), false)))
 }
 
 var writeOnly = vfs.OpenMode{Write: true}
@@ -46,30 +46,30 @@ func TestFailedFlushCountsOnlyIfATaskMayHaveTheFileOpen(t *testing.T) {
 		"an unknown program reads": {fstest.Person, fstest.Ended, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRivalsWithTasks(t)
+			r := newFixtureWithSidecar(t)
 			r.openAs(c.reader, vfs.OpenMode{Read: true})
 			other := r.openAs(c.writer, writeOnly)
-			r.hb = r.openAs(c.writer, writeOnly)
-			r.writeAs(c.writer, r.hb, 0, "bb")
+			r.handleB = r.openAs(c.writer, writeOnly)
+			r.writeAs(c.writer, r.handleB, 0, "bb")
 
-			r.failFlush()
+			r.failFlushOnB()
 
 			if got := r.B.Losses(); (got > 0) != c.counts {
 				t.Errorf("%d losses", got)
 			}
-			isKind(t, r.B.Flush(bg, other), fault.Unreachable)
+			requireKind(t, r.B.Flush(bg, other), fault.Unreachable)
 		})
 	}
 }
 
 func TestLostBytesOfAPersonCount(t *testing.T) {
-	r := newRivalsWithTasks(t)
-	r.hb = r.openAs(fstest.Person, writeOnly)
-	r.writeAs(fstest.Person, r.hb, 0, "bb")
-	r.failFlush()
+	r := newFixtureWithSidecar(t)
+	r.handleB = r.openAs(fstest.Person, writeOnly)
+	r.writeAs(fstest.Person, r.handleB, 0, "bb")
+	r.failFlushOnB()
 
-	r.save(0, "a")
-	r.want("a...", "bb")
+	r.saveOnA(0, "a")
+	r.closeAndExpect("a...", "bb")
 
 	if r.B.Losses() == 0 {
 		t.Error("no loss is counted")
@@ -88,13 +88,13 @@ func TestTasksDoNotWaitForStuckFilesOfPeople(t *testing.T) {
 		"a stuck log":           {fstest.LogWriter, fstest.Person, fault.NoSpace, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRivalsWithTasks(t)
+			r := newFixtureWithSidecar(t)
 			r.openAs(c.reader, vfs.OpenMode{Read: true})
 			h := r.openAs(c.writer, writeOnly)
 			r.writeAs(c.writer, h, 0, "bb")
 
 			r.Blocks.OnWrite = func([]byte) error { return c.err }
-			isKind(t, r.B.Flush(bg, h), c.err)
+			requireKind(t, r.B.Flush(bg, h), c.err)
 
 			if got := r.B.UnsettledForTasks(); slices.Contains(got, r.ino) != c.waits {
 				t.Errorf("the unsettled files are %v", got)
@@ -105,8 +105,8 @@ func TestTasksDoNotWaitForStuckFilesOfPeople(t *testing.T) {
 
 func TestCopyGoesToLostFoundIfOnlyTasksWroteIt(t *testing.T) {
 	const beside, lostFound = "f.conflict-1", "lost+found-0/f"
-	writtenBy := func(processes ...uint32) func(rivals) {
-		return func(r rivals) {
+	writtenBy := func(processes ...uint32) func(lateWriteFixture) {
+		return func(r lateWriteFixture) {
 			for _, p := range processes {
 				r.writeAs(p, r.openAs(p, writeOnly), 0, "bb")
 			}
@@ -114,7 +114,7 @@ func TestCopyGoesToLostFoundIfOnlyTasksWroteIt(t *testing.T) {
 	}
 
 	for name, c := range map[string]struct {
-		write func(rivals)
+		write func(lateWriteFixture)
 		place string
 	}{
 		"a task":                {writtenBy(fstest.Task), lostFound},
@@ -123,33 +123,33 @@ func TestCopyGoesToLostFoundIfOnlyTasksWroteIt(t *testing.T) {
 		"a person, then a task": {writtenBy(fstest.Person, fstest.Task), beside},
 		"a task, then a person": {writtenBy(fstest.Task, fstest.Person), beside},
 		"an unknown program":    {writtenBy(fstest.Task, fstest.Ended), beside},
-		"a person through a task's handle": {func(r rivals) {
+		"a person through a task's handle": {func(r lateWriteFixture) {
 			r.writeAs(fstest.Person, r.openAs(fstest.Task, writeOnly), 0, "bb")
 		}, beside},
-		"a task after a person's commit": {func(r rivals) {
+		"a task after a person's commit": {func(r lateWriteFixture) {
 			writtenBy(fstest.Person)(r)
 			r.B.FlushAll(bg)
 			writtenBy(fstest.Task)(r)
 		}, lostFound},
-		"a task's mapped pages": {func(r rivals) {
-			must(r.t, errorOf(r.B.WriteMapped(bg, r.openAs(fstest.Task, update), 0, []byte("bb"), false)))
+		"a task's mapped pages": {func(r lateWriteFixture) {
+			must(r.t, errorOf(r.B.WriteMapped(bg, r.openAs(fstest.Task, readWrite), 0, []byte("bb"), false)))
 		}, lostFound},
-		"pages that a person may have mapped": {func(r rivals) {
-			r.openAs(fstest.Person, update)
-			must(r.t, errorOf(r.B.WriteMapped(bg, r.openAs(fstest.Task, update), 0, []byte("bb"), false)))
+		"pages that a person may have mapped": {func(r lateWriteFixture) {
+			r.openAs(fstest.Person, readWrite)
+			must(r.t, errorOf(r.B.WriteMapped(bg, r.openAs(fstest.Task, readWrite), 0, []byte("bb"), false)))
 		}, beside},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRivalsWithTasks(t)
+			r := newFixtureWithSidecar(t)
 			c.write(r)
 
 			r.B.LoseDelegations()
-			r.save(0, "a")
+			r.saveOnA(0, "a")
 			r.B.FlushAll(bg)
 
 			for _, place := range []string{beside, lostFound} {
 				st, err := fstest.Paths(r.A).Stat(place)
-				if (err == nil) != (place == c.place) || (err == nil && content(t, r.A, meta.Ino(st.Ino)) != "bb") {
+				if (err == nil) != (place == c.place) || (err == nil && readContent(t, r.A, meta.Ino(st.Ino)) != "bb") {
 					t.Errorf("%s: %+v, %v", place, st, err)
 				}
 			}
@@ -158,12 +158,12 @@ func TestCopyGoesToLostFoundIfOnlyTasksWroteIt(t *testing.T) {
 }
 
 func TestLateBytesOfATaskStillGoIntoTheirFile(t *testing.T) {
-	r := newRivalsWithTasks(t)
-	r.hb = r.openAs(fstest.Task, writeOnly)
-	r.writeAs(fstest.Task, r.hb, 2, "bb")
-	r.failFlush()
+	r := newFixtureWithSidecar(t)
+	r.handleB = r.openAs(fstest.Task, writeOnly)
+	r.writeAs(fstest.Task, r.handleB, 2, "bb")
+	r.failFlushOnB()
 
-	r.save(0, "a")
+	r.saveOnA(0, "a")
 
-	r.want("a.bb", "")
+	r.closeAndExpect("a.bb", "")
 }

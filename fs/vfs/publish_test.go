@@ -20,13 +20,13 @@ func TestNewNameTriesToPublishItsFile(t *testing.T) {
 			m := vfstest.NewMountPair(t)
 			ino, h, _ := m.OpenOnBoth(t, "tmp")
 			m.Blocks.OnWrite = func([]byte) error { return failure }
-			put(t, m.A, h, 0, text)
+			writeString(t, m.A, h, 0, text)
 			must(t, name(m.A, ino))
 			if failure != nil {
 				m.Blocks.OnWrite = nil
 				m.A.FlushAll(bg)
 			}
-			if got := content(t, m.B, ino); got != text {
+			if got := readContent(t, m.B, ino); got != text {
 				t.Errorf("%s, flush: %v: the other mount reads %d bytes", call, failure, len(got))
 			}
 		}

@@ -19,56 +19,56 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-// taker is a mount whose kernel accepts pushed pages.
-type taker struct {
+// pushRecorder is a mount whose kernel accepts pushed pages.
+type pushRecorder struct {
 	coherencetest.SingleMount
-	mu   sync.Mutex
-	got  map[int64][]byte // by offset
-	hold chan struct{}    // not nil: a push waits for it before it lands
+	mu       sync.Mutex
+	pages    map[int64][]byte // by offset
+	landGate chan struct{}    // not nil: a push waits for it before it lands
 }
 
-func (k *taker) Push(_ meta.Ino, read func() (int64, []byte, error)) error {
+func (k *pushRecorder) Push(_ meta.Ino, read func() (int64, []byte, error)) error {
 	off, p, err := read()
 	if err != nil {
 		return err
 	}
-	if k.hold != nil {
-		<-k.hold
+	if k.landGate != nil {
+		<-k.landGate
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.got[off] = bytes.Clone(p)
+	k.pages[off] = bytes.Clone(p)
 	return nil
 }
 
-func (k *taker) taken() map[int64][]byte {
+func (k *pushRecorder) takePages() map[int64][]byte {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	got := k.got
-	k.got = map[int64][]byte{}
+	got := k.pages
+	k.pages = map[int64][]byte{}
 	return got
 }
 
-// scatter returns the file system of a taker on a drive of scattered. Its kernel has pages of the given size.
-func scatter(t *testing.T, page int) (*vfs.FS, *taker, meta.Ino, []byte) {
-	d, k, ino, data := scattered(t)
+// newPushFS returns the file system of a taker on a drive of scattered. Its kernel has pages of the given size.
+func newPushFS(t *testing.T, page int) (*vfs.FS, *pushRecorder, meta.Ino, []byte) {
+	d, k, ino, data := newPushDrive(t)
 	fs := d.Remount(d.Meta, d.Blocks, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k, PageBytes: page})
-	running(t, fs)
+	runInBackground(t, fs)
 	synctest.Wait()
 	return fs, k, ino, data
 }
 
-// scattered returns a drive with a file of 3.5 MiB and a little more than a page, and a taker on it.
-func scattered(t *testing.T) (*fstest.Drive, *taker, meta.Ino, []byte) {
+// newPushDrive returns a drive with a file of 3.5 MiB and a little more than a page, and a taker on it.
+func newPushDrive(t *testing.T) (*fstest.Drive, *pushRecorder, meta.Ino, []byte) {
 	data := make([]byte, 7<<19+70_000)
 	src := rand.NewChaCha8([32]byte{2})
 	src.Read(data)
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
+	ino, h := createFile(t, d.FS, "f")
 	_, err := d.FS.Write(bg, h, 0, data, false)
 	must(t, err)
 	must(t, d.FS.Flush(bg, h))
-	return d, &taker{SingleMount: coherencetest.SingleMount{Store: d.Meta}, got: map[int64][]byte{}}, ino, data
+	return d, &pushRecorder{SingleMount: coherencetest.SingleMount{Store: d.Meta}, pages: map[int64][]byte{}}, ino, data
 }
 
 // readPages reads n scattered pages of the second megabyte.
@@ -88,26 +88,26 @@ func readPagesOf(t *testing.T, fs *vfs.FS, h vfs.Handle, page, first, n int) {
 
 func TestPiecesThatAreReadHereAndThereAreGivenToTheKernel(t *testing.T) {
 	for _, page := range []int{4 << 10, 16 << 10, 64 << 10} {
-		t.Run(fmt.Sprintf("pages of %d bytes", page), func(t *testing.T) { testGiven(t, page) })
+		t.Run(fmt.Sprintf("pages of %d bytes", page), func(t *testing.T) { checkScatteredReadsPush(t, page) })
 	}
 }
 
-func testGiven(t *testing.T, page int) {
+func checkScatteredReadsPush(t *testing.T, page int) {
 	clocktest.Run(t, func(t *testing.T) {
-		fs, k, ino, data := scatter(t, page)
+		fs, k, ino, data := newPushFS(t, page)
 		o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 		defer fs.Release(o.Handle)
 
 		readPagesOf(t, fs, o.Handle, page, 0, 3)
 		synctest.Wait()
-		if len(k.taken()) > 0 {
+		if len(k.takePages()) > 0 {
 			t.Fatal("given after three reads")
 		}
 
 		readPagesOf(t, fs, o.Handle, page, 3, 1)
 		synctest.Wait()
-		if got := k.taken(); len(got) != 1 || !bytes.Equal(got[1<<20], data[1<<20:2<<20]) {
+		if got := k.takePages(); len(got) != 1 || !bytes.Equal(got[1<<20], data[1<<20:2<<20]) {
 			t.Fatalf("%d pieces given after four reads, or other bytes", len(got))
 		}
 
@@ -116,7 +116,7 @@ func testGiven(t *testing.T, page int) {
 			must(t, err)
 		}
 		synctest.Wait()
-		if got := k.taken(); len(got) != 1 || !bytes.Equal(got[3<<20], data[3<<20:len(data)&^(page-1)]) {
+		if got := k.takePages(); len(got) != 1 || !bytes.Equal(got[3<<20], data[3<<20:len(data)&^(page-1)]) {
 			t.Fatalf("%d pieces given at the end, or other bytes", len(got))
 		}
 	})
@@ -125,7 +125,7 @@ func testGiven(t *testing.T, page int) {
 // Pages of files that programs here may write are not pushed, because they could replace newly written bytes.
 func TestNoPushOfFilesThatMayBeWritten(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fs, k, ino, _ := scatter(t, 4096)
+		fs, k, ino, _ := newPushFS(t, 4096)
 		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 		defer fs.Release(r.Handle)
@@ -133,12 +133,12 @@ func TestNoPushOfFilesThatMayBeWritten(t *testing.T) {
 		must(t, err)
 		readPages(t, fs, r.Handle, 0, 20)
 		synctest.Wait()
-		if len(k.taken()) > 0 {
+		if len(k.takePages()) > 0 {
 			t.Fatal("given while the file is open for writing")
 		}
 		fs.Release(w.Handle)
 
-		k.hold = make(chan struct{})
+		k.landGate = make(chan struct{})
 		readPages(t, fs, r.Handle, 0, 4)
 		synctest.Wait()
 		for name, change := range map[string]func() error{
@@ -161,19 +161,19 @@ func TestNoPushOfFilesThatMayBeWritten(t *testing.T) {
 			}
 			defer func() { must(t, <-done) }()
 		}
-		close(k.hold)
+		close(k.landGate)
 	})
 }
 
 func TestReadsThatTheKernelDoesNotKeepAreNoReasonToGiveItAny(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fs, k, ino, _ := scatter(t, 4096)
+		fs, k, ino, _ := newPushFS(t, 4096)
 		o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Uncached: true})
 		must(t, err)
 		defer fs.Release(o.Handle)
 		readPages(t, fs, o.Handle, 0, 20)
 		synctest.Wait()
-		if len(k.taken()) > 0 {
+		if len(k.takePages()) > 0 {
 			t.Fatal("given")
 		}
 	})
@@ -182,16 +182,16 @@ func TestReadsThatTheKernelDoesNotKeepAreNoReasonToGiveItAny(t *testing.T) {
 // A push continues after the reader that caused it has closed the file.
 func TestAPushOutlastsItsReader(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fs, k, ino, _ := scatter(t, 4096)
+		fs, k, ino, _ := newPushFS(t, 4096)
 		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 
-		k.hold = make(chan struct{})
+		k.landGate = make(chan struct{})
 		readPages(t, fs, r.Handle, 0, 4)
 		synctest.Wait()
 		fs.Release(r.Handle)
 
-		opened := begin(func() error {
+		opened := startAsync(func() error {
 			w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
 			fs.Release(w.Handle)
 			return err
@@ -200,11 +200,11 @@ func TestAPushOutlastsItsReader(t *testing.T) {
 		select {
 		case err := <-opened:
 			t.Errorf("open to write: %v while a piece is on its way", err)
-			opened = begin(func() error { return nil })
+			opened = startAsync(func() error { return nil })
 		default:
 		}
 
-		close(k.hold)
+		close(k.landGate)
 		must(t, <-opened)
 	})
 }
@@ -212,9 +212,9 @@ func TestAPushOutlastsItsReader(t *testing.T) {
 // A request that must wait for pushes stops those that are still reading, perhaps from a peer that does not answer.
 func TestNobodyWaitsForAPushThatIsStillReading(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		d, k, ino, _ := scattered(t)
-		fs := d.Remount(d.Meta, hanging{d.Blocks}, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k})
-		running(t, fs)
+		d, k, ino, _ := newPushDrive(t)
+		fs := d.Remount(d.Meta, hangingBlocks{d.Blocks}, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k})
+		runInBackground(t, fs)
 		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 		defer fs.Release(r.Handle)
@@ -226,7 +226,7 @@ func TestNobodyWaitsForAPushThatIsStillReading(t *testing.T) {
 		w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
 		must(t, err)
 		defer fs.Release(w.Handle)
-		if waited := time.Since(begun); waited > 0 || len(k.taken()) > 0 {
+		if waited := time.Since(begun); waited > 0 || len(k.takePages()) > 0 {
 			t.Fatalf("open to write has waited for %v", waited)
 		}
 	})
@@ -235,14 +235,14 @@ func TestNobodyWaitsForAPushThatIsStillReading(t *testing.T) {
 // A size that arrived after a truncation would undo it in the kernel.
 func TestTruncationWaitsForAPushedSize(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fs, k, ino, data := scatter(t, 4096)
+		fs, k, ino, data := newPushFS(t, 4096)
 		w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
 		must(t, err)
 		defer fs.Release(w.Handle)
 		_, err = fs.Write(bg, w.Handle, vfs.AtEnd, []byte("x"), false)
 		must(t, err)
 
-		k.hold = make(chan struct{})
+		k.landGate = make(chan struct{})
 		go fs.PushSize(bg, ino)
 		synctest.Wait()
 		truncated := make(chan error, 1)
@@ -256,18 +256,18 @@ func TestTruncationWaitsForAPushedSize(t *testing.T) {
 			t.Error("the truncation has overtaken the push")
 		}
 
-		close(k.hold)
+		close(k.landGate)
 		must(t, <-truncated)
-		if p, ok := k.taken()[int64(len(data))+1]; !ok || len(p) > 0 {
+		if p, ok := k.takePages()[int64(len(data))+1]; !ok || len(p) > 0 {
 			t.Error("the kernel has not got the size with the unflushed byte")
 		}
 	})
 }
 
-// hanging is a data plane that does not answer large reads.
-type hanging struct{ *fstest.Blocks }
+// hangingBlocks is a data plane that does not answer large reads.
+type hangingBlocks struct{ *fstest.Blocks }
 
-func (b hanging) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
+func (b hangingBlocks) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
 	if len(p) > 64<<10 {
 		<-ctx.Done()
 		return ctx.Err()

@@ -13,7 +13,7 @@ import (
 
 // batchPeers is peers with batches, which leave out the extent with the ID 9.
 type batchPeers struct {
-	peers
+	patternPeers
 	enabled          bool
 	batches, singles atomic.Int32
 }
@@ -22,13 +22,13 @@ func (p *batchPeers) ReadsBatches() bool { return p.enabled }
 
 func (p *batchPeers) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, b []byte) error {
 	p.singles.Add(1)
-	return p.peers.Read(ctx, s, l, b)
+	return p.patternPeers.Read(ctx, s, l, b)
 }
 
 func (p *batchPeers) ReadPieces(ctx context.Context, pieces []extent.Extent, bufs [][]byte) (filled []bool) {
 	p.batches.Add(1)
 	for i, e := range pieces {
-		filled = append(filled, e.Span.Extent[0] != 9 && p.peers.Read(ctx, e.Span, e.Location, bufs[i]) == nil)
+		filled = append(filled, e.Span.Extent[0] != 9 && p.patternPeers.Read(ctx, e.Span, e.Location, bufs[i]) == nil)
 	}
 	return filled
 }
@@ -59,12 +59,12 @@ func TestSmallPiecesAreReadInOneBatch(t *testing.T) {
 		{true, 1, 3}, // the two partial blocks, and the one that the batch has left out
 		{false, 0, pieces - 1},
 	} {
-		l := newLab(t, 0, 1<<20)
+		l := newReadAheadFixture(t, 0, 1<<20)
 		blocks := &batchPeers{enabled: c.enabled}
-		l.f.blocks = blocks
+		l.fs.blocks = blocks
 		got := bytes.Repeat([]byte{0xff}, len(want))
 
-		err := l.f.fillFromMap(t.Context(), l.h, &readSequence{}, m, 7, got, nil)
+		err := l.fs.fillFromMap(t.Context(), l.handle, &readSequence{}, m, 7, got, nil)
 
 		if err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%+v: wrong bytes, or %v", c, err)

@@ -12,23 +12,24 @@ import (
 	"dfs/net/fault"
 )
 
-// delegated reports that nothing is delegated.
-type delegated struct{}
+// noDelegations reports that nothing is delegated.
+type noDelegations struct{}
 
-func (delegated) Delegated(meta.Ino) bool                { return false }
-func (delegated) InNewDir(meta.Ino) bool                 { return false }
-func (delegated) InOldDir(meta.Ino) bool                 { return false }
-func (delegated) BeginFsync() func()                     { return func() {} }
-func (delegated) ReserveSlot(meta.Ino) uint64            { return 0 }
-func (delegated) FreeSlot(meta.Ino, uint64)              {}
-func (delegated) MarkEnding(meta.Ino)                    {}
-func (delegated) WaitLogged(context.Context) error       { return nil }
-func (delegated) GiveUp(context.Context, meta.Ino) error { return nil }
+func (noDelegations) Delegated(meta.Ino) bool                { return false }
+func (noDelegations) InNewDir(meta.Ino) bool                 { return false }
+func (noDelegations) InOldDir(meta.Ino) bool                 { return false }
+func (noDelegations) BeginFsync() func()                     { return func() {} }
+func (noDelegations) ReserveSlot(meta.Ino) uint64            { return 0 }
+func (noDelegations) FreeSlot(meta.Ino, uint64)              {}
+func (noDelegations) MarkEnding(meta.Ino)                    {}
+func (noDelegations) WaitLogged(context.Context) error       { return nil }
+func (noDelegations) GiveUp(context.Context, meta.Ino) error { return nil }
 
 // If the log has refused a change in a directory, the next fsync of the directory reports it, once.
 func TestFsyncOfADirectoryReportsRefusedChanges(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	fs := d.Remount(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Delegations: delegated{}})
+	fs := d.Remount(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+		vfs.Options{Delegations: noDelegations{}})
 	h, err := fs.Opendir(bg, meta.Root)
 	must(t, err)
 	must(t, fs.Fsyncdir(bg, h))

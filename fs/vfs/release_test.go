@@ -19,43 +19,43 @@ import (
 	"dfs/net/fault"
 )
 
-// slow is a store that releases nothing while it is shut.
-type slow struct {
+// gatedStore is a store that releases nothing while it is shut.
+type gatedStore struct {
 	*metatest.Local
-	applied func(meta.Op) // called when an op is applied, before anybody knows; may be nil
-	waits   chan struct{} // told of everybody who waits for a release
+	onApplied func(meta.Op) // called when an op is applied, before anybody knows; may be nil
+	waits     chan struct{} // told of everybody who waits for a release
 
 	mu   sync.Mutex
 	gate chan struct{} // closed: open
 }
 
-func newSlow(l *metatest.Local) *slow {
-	s := &slow{Local: l, waits: make(chan struct{}, 100), gate: make(chan struct{})}
+func newGatedStore(l *metatest.Local) *gatedStore {
+	s := &gatedStore{Local: l, waits: make(chan struct{}, 100), gate: make(chan struct{})}
 	close(s.gate)
 	return s
 }
 
-func (s *slow) shut() {
+func (s *gatedStore) holdReleases() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.gate = make(chan struct{})
 }
 
-func (s *slow) open() { close(s.gate) }
+func (s *gatedStore) allowReleases() { close(s.gate) }
 
-func (s *slow) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *gatedStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
 	res, err := s.Local.Apply(ctx, op)
-	if s.applied != nil {
-		s.applied(op)
+	if s.onApplied != nil {
+		s.onApplied(op)
 	}
 	return res, err
 }
 
-func (s *slow) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+func (s *gatedStore) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
 	return s.ApplyUnreleased(ctx, op)
 }
 
-func (s *slow) Released(ctx context.Context, _ uint64) error {
+func (s *gatedStore) Released(ctx context.Context, _ uint64) error {
 	s.mu.Lock()
 	gate := s.gate
 	s.mu.Unlock()
@@ -75,7 +75,7 @@ func (s *slow) Released(ctx context.Context, _ uint64) error {
 	}
 }
 
-func (s *slow) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *gatedStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	res, err := s.ApplyUnreleased(ctx, op)
 	if err == nil {
 		err = s.Released(ctx, res.Index)
@@ -83,15 +83,15 @@ func (s *slow) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return res, err
 }
 
-// pinned is a Coherence that answers bytes and attributes from an old view while at is not 0.
-type pinned struct {
+// oldViewCoherence is a Coherence that answers bytes and attributes from an old view while at is not 0.
+type oldViewCoherence struct {
 	coherencetest.SingleMount
 	at    uint64
 	reads chan struct{} // told when bytes are about to be read; may be nil
 }
 
 // pin fixes its view to the present state.
-func (p *pinned) pin(t *testing.T) {
+func (p *oldViewCoherence) pin(t *testing.T) {
 	t.Helper()
 	v, err := p.Store.At(0)
 	must(t, err)
@@ -99,7 +99,9 @@ func (p *pinned) pin(t *testing.T) {
 	v.Close()
 }
 
-func (p *pinned) Read(_ context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
+func (p *oldViewCoherence) Read(
+	_ context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	v, err := p.Store.At(p.at)
 	if err != nil {
 		return 0, err
@@ -112,11 +114,11 @@ func (p *pinned) Read(_ context.Context, o coherence.CachedObject, fn func(meta.
 	return 0, err
 }
 
-// two returns a file system on a slow store, and another mount's on the same drive.
-func two(t *testing.T, opts vfs.Options) (fs, other *vfs.FS, s *slow, c *pinned) {
+// newGatedMounts returns a file system on a slow store, and another mount's on the same drive.
+func newGatedMounts(t *testing.T, opts vfs.Options) (fs, other *vfs.FS, s *gatedStore, c *oldViewCoherence) {
 	d := fstest.NewDrive(t, opts)
-	s = newSlow(d.Meta)
-	c = &pinned{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	s = newGatedStore(d.Meta)
+	c = &oldViewCoherence{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	other = d.Bare(vfs.Options{})
 	opts.CloneMin = 64 << 10
 	opts.Proposer = s
@@ -126,18 +128,18 @@ func two(t *testing.T, opts vfs.Options) (fs, other *vfs.FS, s *slow, c *pinned)
 // The kernel locks pages during a WRITE, and another mount's release may need the same pages. So neither a WRITE nor
 // its flushes wait for a release, even while a close does.
 func TestOnlyCloseWaitsForTheRelease(t *testing.T) {
-	fs, _, s, _ := two(t, vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10, Idle: time.Millisecond})
-	_, h := create(t, fs, "f")
+	fs, _, s, _ := newGatedMounts(t, vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10, Idle: time.Millisecond})
+	_, h := createFile(t, fs, "f")
 
-	s.shut()
+	s.holdReleases()
 	big := make([]byte, 64<<10)
-	put(t, fs, h, 0, string(big)) // flushes several times
-	put(t, fs, h, 0, "kept")
+	writeString(t, fs, h, 0, string(big)) // flushes several times
+	writeString(t, fs, h, 0, "kept")
 
-	closed := begin(func() error { return fs.Flush(bg, h) })
+	closed := startAsync(func() error { return fs.Flush(bg, h) })
 	<-s.waits
-	put(t, fs, h, 4, string(big))
-	running(t, fs) // flushes idle files in the background
+	writeString(t, fs, h, 4, string(big))
+	runInBackground(t, fs) // flushes idle files in the background
 	for fs.DirtyBytes() > 0 {
 		runtime.Gosched()
 	}
@@ -147,43 +149,43 @@ func TestOnlyCloseWaitsForTheRelease(t *testing.T) {
 		t.Fatalf("closed before the release: %v", err)
 	default:
 	}
-	s.open()
+	s.allowReleases()
 	must(t, <-closed)
 }
 
 // Appends bypass the kernel's cache, because other mounts move the end of the file. They wait for no release either,
 // and can be read where they were committed.
 func TestAppendsWaitForNoRelease(t *testing.T) {
-	fs, other, s, _ := two(t, vfs.Options{})
-	ino, h := create(t, fs, "log")
-	put(t, fs, h, 0, "0 ")
+	fs, other, s, _ := newGatedMounts(t, vfs.Options{})
+	ino, h := createFile(t, fs, "log")
+	writeString(t, fs, h, 0, "0 ")
 	must(t, fs.Flush(bg, h)) // and the delegation is given up
 
 	log, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Write: true, Append: true})
 	must(t, err)
-	if o, err := fs.Open(bg, ino, update); !log.Direct || o.Direct || err != nil {
+	if o, err := fs.Open(bg, ino, readWrite); !log.Direct || o.Direct || err != nil {
 		t.Fatalf("append %+v, plain %+v, %v", log, o, err)
 	}
 	o, err := other.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 	must(t, err)
 
-	s.shut()
-	put(t, fs, log.Handle, 0, "1 ")
-	if got := read(t, fs, log.Handle); got != "0 1 " {
+	s.holdReleases()
+	writeString(t, fs, log.Handle, 0, "1 ")
+	if got := readHandle(t, fs, log.Handle); got != "0 1 " {
 		t.Errorf("read %q", got)
 	}
 
-	put(t, other, o.Handle, 0, "2 ")
+	writeString(t, other, o.Handle, 0, "2 ")
 	must(t, other.Flush(bg, o.Handle))
-	put(t, fs, log.Handle, 0, string(make([]byte, 1<<20))) // more than waits in one tail
-	put(t, fs, log.Handle, 0, "3 ")
+	writeString(t, fs, log.Handle, 0, string(make([]byte, 1<<20))) // more than waits in one tail
+	writeString(t, fs, log.Handle, 0, "3 ")
 	if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 8+1<<20 {
 		t.Errorf("%+v, %v", a.Inode, err)
 	}
 
-	closed := begin(func() error { return fs.Flush(bg, log.Handle) })
+	closed := startAsync(func() error { return fs.Flush(bg, log.Handle) })
 	<-s.waits
-	if got := read(t, fs, log.Handle); len(got) != 100 || got[:6] != "0 1 2 " {
+	if got := readHandle(t, fs, log.Handle); len(got) != 100 || got[:6] != "0 1 2 " {
 		t.Errorf("read %q", got)
 	}
 	select {
@@ -191,25 +193,25 @@ func TestAppendsWaitForNoRelease(t *testing.T) {
 		t.Errorf("closed before the release: %v", err)
 	default:
 	}
-	s.open()
+	s.allowReleases()
 	must(t, <-closed)
 }
 
 // The overlay of an applied commit does not hide later commits, even before its release.
 func TestACommitDoesNotHideLaterOnes(t *testing.T) {
-	fs, other, s, _ := two(t, vfs.Options{})
-	ino, h := create(t, fs, "f")
-	put(t, fs, h, 0, "aaaa")
+	fs, other, s, _ := newGatedMounts(t, vfs.Options{})
+	ino, h := createFile(t, fs, "f")
+	writeString(t, fs, h, 0, "aaaa")
 
-	s.shut()
-	closed := begin(func() error { return fs.Flush(bg, h) })
+	s.holdReleases()
+	closed := startAsync(func() error { return fs.Flush(bg, h) })
 	<-s.waits
 
-	o, err := other.Open(bg, ino, update)
+	o, err := other.Open(bg, ino, readWrite)
 	must(t, err)
-	put(t, other, o.Handle, 0, "b")
+	writeString(t, other, o.Handle, 0, "b")
 	must(t, other.Flush(bg, o.Handle))
-	if got := read(t, fs, h); got != "baaa" {
+	if got := readHandle(t, fs, h); got != "baaa" {
 		t.Errorf("read %q", got)
 	}
 
@@ -219,30 +221,30 @@ func TestACommitDoesNotHideLaterOnes(t *testing.T) {
 		t.Errorf("%+v, %v", a.Inode, err)
 	}
 
-	s.open()
+	s.allowReleases()
 	must(t, <-closed)
 }
 
 // Between the application of an op and its answer it is unknown which of two commits was first. So a reader waits for
 // the answer.
 func TestAReaderWaitsToKnowWhatIsCommitted(t *testing.T) {
-	fs, other, s, c := two(t, vfs.Options{})
-	ino, h := create(t, fs, "f")
-	o, err := other.Open(bg, ino, update)
+	fs, other, s, c := newGatedMounts(t, vfs.Options{})
+	ino, h := createFile(t, fs, "f")
+	o, err := other.Open(bg, ino, readWrite)
 	must(t, err)
 
-	put(t, fs, h, 0, "aaaa")
+	writeString(t, fs, h, 0, "aaaa")
 	c.reads = make(chan struct{}, 10)
 	var got string
 	var reader <-chan error
 
-	s.applied = func(op meta.Op) {
+	s.onApplied = func(op meta.Op) {
 		if _, ok := op.(meta.Commit); !ok || reader != nil {
 			return
 		}
-		put(t, other, o.Handle, 0, "b")
+		writeString(t, other, o.Handle, 0, "b")
 		must(t, other.Flush(bg, o.Handle))
-		reader = begin(func() error { got = read(t, fs, h); return nil })
+		reader = startAsync(func() error { got = readHandle(t, fs, h); return nil })
 		<-c.reads
 	}
 
@@ -256,49 +258,49 @@ func TestAReaderWaitsToKnowWhatIsCommitted(t *testing.T) {
 // While another mount's earlier commit is being acknowledged, readers get an older view, and still see this mount's
 // commit.
 func TestACommitLiesOverOlderViews(t *testing.T) {
-	fs, other, s, c := two(t, vfs.Options{})
-	ino, h := create(t, fs, "f")
-	put(t, fs, h, 0, "aaaa")
+	fs, other, s, c := newGatedMounts(t, vfs.Options{})
+	ino, h := createFile(t, fs, "f")
+	writeString(t, fs, h, 0, "aaaa")
 	must(t, fs.Flush(bg, h))
 
 	c.pin(t)
-	o, err := other.Open(bg, ino, update)
+	o, err := other.Open(bg, ino, readWrite)
 	must(t, err)
-	put(t, other, o.Handle, 0, "bb")
+	writeString(t, other, o.Handle, 0, "bb")
 	must(t, other.Flush(bg, o.Handle))
-	put(t, fs, h, 3, "cc")
+	writeString(t, fs, h, 3, "cc")
 
-	s.shut()
-	closed := begin(func() error { return fs.Flush(bg, h) })
+	s.holdReleases()
+	closed := startAsync(func() error { return fs.Flush(bg, h) })
 	<-s.waits
 
-	if got := read(t, fs, h); got != "aaacc" {
+	if got := readHandle(t, fs, h); got != "aaacc" {
 		t.Errorf("the old view with our own bytes: %q", got)
 	}
 	if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 5 {
 		t.Errorf("%+v, %v", a.Inode, err)
 	}
 
-	s.open()
+	s.allowReleases()
 	must(t, <-closed)
 	c.at = 0
-	if got := read(t, fs, h); got != "bbacc" {
+	if got := readHandle(t, fs, h); got != "bbacc" {
 		t.Errorf("at last %q", got)
 	}
 }
 
 // SEEK_DATA finds bytes that this mount has just written, even if their commit is not released.
 func TestSeekFindsUnreleasedBytes(t *testing.T) {
-	fs, _, s, c := two(t, vfs.Options{})
-	_, h := create(t, fs, "f")
-	put(t, fs, h, 0, "aaaa")
+	fs, _, s, c := newGatedMounts(t, vfs.Options{})
+	_, h := createFile(t, fs, "f")
+	writeString(t, fs, h, 0, "aaaa")
 	must(t, fs.Flush(bg, h))
 	c.pin(t)
 
-	put(t, fs, h, 1<<20, "far")
-	s.shut()
+	writeString(t, fs, h, 1<<20, "far")
+	s.holdReleases()
 	var at int64
-	found := begin(func() (err error) { at, err = fs.Seek(bg, h, 512, false); return err })
+	found := startAsync(func() (err error) { at, err = fs.Seek(bg, h, 512, false); return err })
 	select {
 	case err := <-found:
 		t.Fatalf("not waited for the release: %d, %v", at, err)
@@ -306,34 +308,34 @@ func TestSeekFindsUnreleasedBytes(t *testing.T) {
 	}
 
 	c.at = 0
-	s.open()
+	s.allowReleases()
 	if err := <-found; err != nil || at != 1<<20 {
 		t.Fatalf("data at %d, %v", at, err)
 	}
 }
 
-// slowly is a store whose truncations are released late.
-type slowly struct {
+// lateTruncationStore is a store whose truncations are released late.
+type lateTruncationStore struct {
 	*metatest.Local
-	cut  uint64
-	free chan struct{}
+	truncationIndex uint64
+	releaseGate     chan struct{}
 }
 
-func (s *slowly) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *lateTruncationStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return s.ApplyUnder(ctx, 0, op)
 }
 
-func (s *slowly) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+func (s *lateTruncationStore) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
 	r, err := s.Local.Apply(ctx, op)
 	if a, ok := op.(meta.SetAttr); ok && a.Mask&meta.SetSize != 0 {
-		s.cut = r.Index
+		s.truncationIndex = r.Index
 	}
 	return r, err
 }
 
-func (s *slowly) Released(_ context.Context, index uint64) error {
-	if s.cut != 0 && index == s.cut {
-		<-s.free
+func (s *lateTruncationStore) Released(_ context.Context, index uint64) error {
+	if s.truncationIndex != 0 && index == s.truncationIndex {
+		<-s.releaseGate
 	}
 	return nil
 }
@@ -342,27 +344,27 @@ func (s *slowly) Released(_ context.Context, index uint64) error {
 func TestAWriteDoesNotWaitForTheReleaseOfATruncation(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
-		s := &slowly{Local: d.Meta, free: make(chan struct{})}
+		s := &lateTruncationStore{Local: d.Meta, releaseGate: make(chan struct{})}
 		fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
 			vfs.Options{Proposer: s, DirtyBytes: 1 << 20, FileBytes: 1 << 20})
 
-		ino, y := create(t, fs, "y")
-		put(t, fs, y, 0, strings.Repeat("y", 1000))
+		ino, y := createFile(t, fs, "y")
+		writeString(t, fs, y, 0, strings.Repeat("y", 1000))
 		must(t, fs.Fsync(bg, y))
-		put(t, fs, y, 0, strings.Repeat("y", 900<<10))
-		_, x := create(t, fs, "x")
+		writeString(t, fs, y, 0, strings.Repeat("y", 900<<10))
+		_, x := createFile(t, fs, "x")
 
 		go fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: 10})
 		synctest.Wait()
 
 		done := make(chan struct{})
-		go func() { put(t, fs, x, 0, strings.Repeat("x", 200<<10)); close(done) }()
+		go func() { writeString(t, fs, x, 0, strings.Repeat("x", 200<<10)); close(done) }()
 		select {
 		case <-done:
 		case <-time.After(time.Second):
 			t.Error("a write to x waits until the truncation of y is released")
 		}
-		close(s.free)
+		close(s.releaseGate)
 		<-done
 	})
 }

@@ -20,13 +20,13 @@ func TestWrittenToAPeerThatIsRemoved(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			ino, h := create(t, d.FS, "f")
+			ino, h := createFile(t, d.FS, "f")
 			if name == "append" {
-				a, err := d.FS.Open(bg, ino, appending)
+				a, err := d.FS.Open(bg, ino, appendMode)
 				must(t, err)
 				h = a.Handle
 			}
-			put(t, d.FS, h, 0, "precious")
+			writeString(t, d.FS, h, 0, "precious")
 
 			member := d.Blocks.Peer
 			d.Blocks.Peer = cluster.PeerID{9}
@@ -48,7 +48,7 @@ func TestWrittenToAPeerThatIsRemoved(t *testing.T) {
 			if len(m) != 1 || !slices.Equal(m[0].Location.Peers, []cluster.PeerID{member}) || writes != 2 {
 				t.Errorf("after %d writes it lies in %v", writes, m)
 			}
-			if got := content(t, d.FS, ino); got != "precious" {
+			if got := readContent(t, d.FS, ino); got != "precious" {
 				t.Errorf("got %q", got)
 			}
 		})

@@ -11,15 +11,15 @@ import (
 
 func TestOverwrittenBytesAreNotFetched(t *testing.T) {
 	const size = 64 << 10
-	withArchive(t, vfs.Options{}, func(t *testing.T, a *archive) {
-		_, files := a.folder(1, size)
+	runWithSiblings(t, vfs.Options{}, func(t *testing.T, a *siblingFixture) {
+		_, files := a.createFolder(1, size)
 		var fetched atomic.Int64
 		a.Blocks.OnRead = func(s blockstore.Span) error {
 			fetched.Add(s.Bytes())
 			return nil
 		}
 
-		o, err := a.FS.Open(bg, files[0], update)
+		o, err := a.FS.Open(bg, files[0], readWrite)
 		must(t, err)
 		want := []byte(a.texts[files[0]])
 
@@ -28,7 +28,7 @@ func TestOverwrittenBytesAreNotFetched(t *testing.T) {
 			{1100, 30000, 0},
 		} {
 			text := strings.Repeat("!", int(c.end-c.off))
-			put(t, a.FS, o.Handle, c.off, text)
+			writeString(t, a.FS, o.Handle, c.off, text)
 			copy(want[c.off:], text)
 			fetched.Store(0)
 			got := make([]byte, 2*size)

@@ -8,22 +8,22 @@ import (
 )
 
 var (
-	bg     = context.Background()
-	update = vfs.OpenMode{Read: true, Write: true}
+	bg        = context.Background()
+	readWrite = vfs.OpenMode{Read: true, Write: true}
 )
 
 // Shorthands.
 var (
-	must      = vfstest.Must
-	create    = vfstest.Create
-	put       = vfstest.WriteString
-	content   = vfstest.Content
-	read      = vfstest.Read
-	running   = vfstest.RunInBackground
-	begin     = vfstest.Begin
-	isKind    = vfstest.WantKind
-	excl      = vfstest.Exclusive
-	bytesLock = vfstest.RangeLock
+	must            = vfstest.Must
+	createFile      = vfstest.Create
+	writeString     = vfstest.WriteString
+	readContent     = vfstest.Content
+	readHandle      = vfstest.Read
+	runInBackground = vfstest.RunInBackground
+	startAsync      = vfstest.Begin
+	requireKind     = vfstest.WantKind
+	exclusiveLock   = vfstest.Exclusive
+	rangeLock       = vfstest.RangeLock
 )
 
 func errorOf[T any](_ T, err error) error { return err }

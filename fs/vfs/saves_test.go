@@ -10,30 +10,31 @@ import (
 	"dfs/net/fault"
 )
 
-// document makes a file with the essay.
-func (d *tight) document(t *testing.T, dir meta.Ino) meta.Ino {
+// createDocument makes a file with the essay.
+func (d *tightDrive) createDocument(t *testing.T, dir meta.Ino) meta.Ino {
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.OpenMode{Write: true}, nil)
 	must(t, err)
-	put(t, d.FS, o.Handle, 0, essay)
-	d.close(t, o.Handle)
+	writeString(t, d.FS, o.Handle, 0, sampleText)
+	d.closeFile(t, o.Handle)
 	time.Sleep(time.Second)
 	return e.Inode.Ino
 }
 
-func (d *tight) empty(t *testing.T, ino meta.Ino) vfs.Handle {
+func (d *tightDrive) openTruncated(t *testing.T, ino meta.Ino) vfs.Handle {
 	o, err := d.FS.Open(bg, ino, vfs.OpenMode{Write: true, Trunc: true})
 	must(t, err)
 	return o.Handle
 }
 
-func (d *tight) close(t *testing.T, h vfs.Handle) {
+func (d *tightDrive) closeFile(t *testing.T, h vfs.Handle) {
 	t.Helper()
 	must(t, d.FS.Flush(bg, h))
 	d.FS.Release(h)
 }
 
-// saveIs checks the state of a file's save after its report. Unless it is complete, the essay must be its fallback.
-func (d *tight) saveIs(t *testing.T, ino meta.Ino, want meta.FileSaveProgress) {
+// requireSaveState checks the state of a file's save after its report. Unless the save is complete, sampleText must be
+// its fallback.
+func (d *tightDrive) requireSaveState(t *testing.T, ino meta.Ino, want meta.FileSaveProgress) {
 	t.Helper()
 	time.Sleep(6 * time.Second)
 	v, err := d.Meta.At(0)
@@ -44,43 +45,43 @@ func (d *tight) saveIs(t *testing.T, ino meta.Ino, want meta.FileSaveProgress) {
 	if f == nil && want == meta.SaveClosed {
 		return
 	}
-	if f == nil || f.State != want || f.Bytes != int64(len(essay)) {
+	if f == nil || f.State != want || f.Bytes != int64(len(sampleText)) {
 		t.Fatalf("the fallback is %+v, want the essay in the state %d", f, want)
 	}
 }
 
 func TestASaveLastsUntilItIsClosedAndCommitted(t *testing.T) {
-	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		ino := d.document(t, dir)
-		h := d.empty(t, ino)
-		put(t, d.FS, h, 0, essay)
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
+		ino := d.createDocument(t, dir)
+		h := d.openTruncated(t, ino)
+		writeString(t, d.FS, h, 0, sampleText)
 		must(t, d.FS.Flush(bg, h)) // a shell closes a duplicate
-		d.saveIs(t, ino, meta.SaveRuns)
+		d.requireSaveState(t, ino, meta.SaveRuns)
 
-		d.takes.Store(0)
-		put(t, d.FS, h, 0, essay)
+		d.maxExtentBytes.Store(0)
+		writeString(t, d.FS, h, 0, sampleText)
 		d.FS.Release(h)
-		d.saveIs(t, ino, meta.SaveRuns)
+		d.requireSaveState(t, ino, meta.SaveRuns)
 
-		d.leave(plenty)
+		d.setRoom(ampleRoom)
 		time.Sleep(time.Minute)
-		d.saveIs(t, ino, meta.SaveClosed)
+		d.requireSaveState(t, ino, meta.SaveClosed)
 	})
 }
 
 func TestRepeatedFailedSavesKeepTheFirstText(t *testing.T) {
-	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		ino := d.document(t, dir)
-		d.leave(0)
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
+		ino := d.createDocument(t, dir)
+		d.setRoom(0)
 		for i, start := range []string{"", "", "a", "b", "c", "d"} {
-			h := d.empty(t, ino)
-			d.saveIs(t, ino, meta.SaveRuns)
-			put(t, d.FS, h, 0, start)
-			_, err := d.FS.Write(bg, h, 1, []byte(essay), false)
-			isKind(t, err, fault.NoSpace)
-			d.close(t, h)
+			h := d.openTruncated(t, ino)
+			d.requireSaveState(t, ino, meta.SaveRuns)
+			writeString(t, d.FS, h, 0, start)
+			_, err := d.FS.Write(bg, h, 1, []byte(sampleText), false)
+			requireKind(t, err, fault.NoSpace)
+			d.closeFile(t, h)
 			if i%2 == 0 { // otherwise the next try begins before the log knows of the failure
-				d.saveIs(t, ino, meta.SaveFailed)
+				d.requireSaveState(t, ino, meta.SaveFailed)
 			}
 		}
 	})
@@ -88,68 +89,68 @@ func TestRepeatedFailedSavesKeepTheFirstText(t *testing.T) {
 
 func TestASaveKeepsAClosedTextThatWaitsForRoom(t *testing.T) {
 	for _, recalled := range []bool{false, true} {
-		runTight(t, func(t *testing.T, d *tight) {
+		runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
 			dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
 			must(t, err)
-			ino := d.strand(t, dir.Inode.Ino, "doc", essay)
-			d.leave(0)
+			ino := d.writeStuckFile(t, dir.Inode.Ino, "doc", sampleText)
+			d.setRoom(0)
 			if recalled {
 				_, err = d.Join(vfs.Options{}).Getattr(bg, ino)
 				must(t, err)
 			}
 			_, err = d.FS.Open(bg, ino, vfs.OpenMode{Write: true, Trunc: true})
-			isKind(t, err, fault.NoSpace)
+			requireKind(t, err, fault.NoSpace)
 
-			d.allowance.Store(plenty)
-			h := d.empty(t, ino)
-			_, err = d.FS.Write(bg, h, 0, []byte(essay+essay), false)
-			isKind(t, err, fault.NoSpace)
-			d.close(t, h)
-			d.saveIs(t, ino, meta.SaveFailed)
+			d.allowance.Store(ampleRoom)
+			h := d.openTruncated(t, ino)
+			_, err = d.FS.Write(bg, h, 0, []byte(sampleText+sampleText), false)
+			requireKind(t, err, fault.NoSpace)
+			d.closeFile(t, h)
+			d.requireSaveState(t, ino, meta.SaveFailed)
 		})
 	}
 }
 
 func TestTheSaveAfterAKilledOneBorrowsForTheWholeText(t *testing.T) {
-	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		ino := d.document(t, dir)
-		d.leave(0)
-		d.allowance.Store(plenty)
-		h := d.empty(t, ino)
-		put(t, d.FS, h, 0, essay[:100])
-		d.close(t, h)
-		d.saveIs(t, ino, meta.SaveDoubtful)
-		put(t, d.FS, d.empty(t, ino), 0, essay)
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
+		ino := d.createDocument(t, dir)
+		d.setRoom(0)
+		d.allowance.Store(ampleRoom)
+		h := d.openTruncated(t, ino)
+		writeString(t, d.FS, h, 0, sampleText[:100])
+		d.closeFile(t, h)
+		d.requireSaveState(t, ino, meta.SaveDoubtful)
+		writeString(t, d.FS, d.openTruncated(t, ino), 0, sampleText)
 	})
 }
 
 func TestEmptyingALogDoesNotWaitForItsWriter(t *testing.T) {
-	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		ino := d.document(t, dir)
-		put(t, d.FS, d.empty(t, ino), 0, essay)
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
+		ino := d.createDocument(t, dir)
+		writeString(t, d.FS, d.openTruncated(t, ino), 0, sampleText)
 		time.Sleep(time.Minute)
-		d.close(t, d.empty(t, ino))
-		d.saveIs(t, ino, meta.SaveDoubtful)
+		d.closeFile(t, d.openTruncated(t, ino))
+		d.requireSaveState(t, ino, meta.SaveDoubtful)
 	})
 }
 
 func TestASaveBorrowsUpToItsOldSize(t *testing.T) {
-	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		ino := d.document(t, dir)
-		d.leave(0)
-		d.allowance.Store(plenty)
-		h := d.empty(t, ino)
-		must(t, d.FS.Fallocate(bg, h, vfs.Allocate, 0, int64(len(essay)), true, false))
-		put(t, d.FS, h, 0, essay+"and a sentence")
-		_, err := d.FS.Write(bg, h, vfs.AtEnd, []byte(essay), false)
-		isKind(t, err, fault.NoSpace)
-		d.close(t, h)
-		put(t, d.FS, d.empty(t, ino), 0, essay)
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
+		ino := d.createDocument(t, dir)
+		d.setRoom(0)
+		d.allowance.Store(ampleRoom)
+		h := d.openTruncated(t, ino)
+		must(t, d.FS.Fallocate(bg, h, vfs.Allocate, 0, int64(len(sampleText)), true, false))
+		writeString(t, d.FS, h, 0, sampleText+"and a sentence")
+		_, err := d.FS.Write(bg, h, vfs.AtEnd, []byte(sampleText), false)
+		requireKind(t, err, fault.NoSpace)
+		d.closeFile(t, h)
+		writeString(t, d.FS, d.openTruncated(t, ino), 0, sampleText)
 	})
 }
 
-// holds checks whether the trash holds the old text of one file, or of none.
-func (d *tight) holds(t *testing.T, want bool) {
+// requireOldTextHeld checks whether the trash holds the old text of one file, or of none.
+func (d *tightDrive) requireOldTextHeld(t *testing.T, want bool) {
 	t.Helper()
 	v := meta.NewView(d.Meta.Machine().At(0))
 	defer v.Close()
@@ -161,128 +162,128 @@ func (d *tight) holds(t *testing.T, want bool) {
 }
 
 func TestARefusedWriteHoldsTheOldTextAtOnce(t *testing.T) {
-	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		ino := d.document(t, dir)
-		d.leave(0)
-		d.allowance.Store(plenty)
-		h := d.empty(t, ino)
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
+		ino := d.createDocument(t, dir)
+		d.setRoom(0)
+		d.allowance.Store(ampleRoom)
+		h := d.openTruncated(t, ino)
 		d.allowance.Store(0)
-		_, err := d.FS.Write(bg, h, 0, []byte(essay), false)
-		isKind(t, err, fault.NoSpace)
-		d.holds(t, true)
+		_, err := d.FS.Write(bg, h, 0, []byte(sampleText), false)
+		requireKind(t, err, fault.NoSpace)
+		d.requireOldTextHeld(t, true)
 
-		put(t, d.FS, h, 0, "a tail that fits")
-		d.close(t, h)
-		d.saveIs(t, ino, meta.SaveDoubtful)
-		d.holds(t, true)
+		writeString(t, d.FS, h, 0, "a tail that fits")
+		d.closeFile(t, h)
+		d.requireSaveState(t, ino, meta.SaveDoubtful)
+		d.requireOldTextHeld(t, true)
 
-		d.leave(plenty)
-		h = d.empty(t, ino)
-		put(t, d.FS, h, 0, essay)
-		d.close(t, h)
-		d.saveIs(t, ino, meta.SaveClosed)
-		d.holds(t, false)
+		d.setRoom(ampleRoom)
+		h = d.openTruncated(t, ino)
+		writeString(t, d.FS, h, 0, sampleText)
+		d.closeFile(t, h)
+		d.requireSaveState(t, ino, meta.SaveClosed)
+		d.requireOldTextHeld(t, false)
 	})
 }
 
 func TestASaveBorrowsForTheHeldTextAfterShorterSaves(t *testing.T) {
-	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		ino := d.document(t, dir)
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
+		ino := d.createDocument(t, dir)
 
-		d.leave(0)
-		h := d.empty(t, ino)
-		_, err := d.FS.Write(bg, h, 0, []byte(essay), false)
-		isKind(t, err, fault.NoSpace)
-		d.close(t, h)
+		d.setRoom(0)
+		h := d.openTruncated(t, ino)
+		_, err := d.FS.Write(bg, h, 0, []byte(sampleText), false)
+		requireKind(t, err, fault.NoSpace)
+		d.closeFile(t, h)
 
-		d.allowance.Store(plenty)
+		d.allowance.Store(ampleRoom)
 		save := func(text string) {
-			h := d.empty(t, ino)
-			put(t, d.FS, h, 0, text)
-			d.close(t, h)
+			h := d.openTruncated(t, ino)
+			writeString(t, d.FS, h, 0, text)
+			d.closeFile(t, h)
 			time.Sleep(6 * time.Second)
 		}
 
 		for run := range 4 {
 			save(strings.Repeat("header\n", run+1))
-			d.holds(t, true)
+			d.requireOldTextHeld(t, true)
 		}
 
-		save(essay)
-		d.holds(t, false)
+		save(sampleText)
+		d.requireOldTextHeld(t, false)
 	})
 }
 
 // Within the drive, cp shares the blocks of its source.
 func TestARefusedCloneHoldsTheOldText(t *testing.T) {
-	runTight(t, func(t *testing.T, d *tight) {
+	runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
 		const size = 2 << 20
 		dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "limited", 0o755, nil)
 		must(t, err)
 		must(t, errorOf(d.Join(vfs.Options{}).Getattr(bg, dir.Inode.Ino))) // ends the delegation
 		quota := meta.SetQuota{Dir: dir.Inode.Ino, MaxBytes: size / 8, MaxFiles: meta.NoLimit}
 		must(t, errorOf(d.Meta.Apply(bg, quota)))
-		ino := d.document(t, dir.Inode.Ino)
+		ino := d.createDocument(t, dir.Inode.Ino)
 
 		_, big, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "big", 0o644, vfs.OpenMode{Read: true, Write: true},
 			nil)
 		must(t, err)
-		put(t, d.FS, big.Handle, 0, strings.Repeat("x", size))
-		defer d.close(t, big.Handle)
+		writeString(t, d.FS, big.Handle, 0, strings.Repeat("x", size))
+		defer d.closeFile(t, big.Handle)
 
-		h := d.empty(t, ino)
+		h := d.openTruncated(t, ino)
 		_, err = d.FS.CopyRange(bg, big.Handle, 0, h, 0, size, false)
-		isKind(t, err, fault.Quota)
-		d.close(t, h)
-		d.saveIs(t, ino, meta.SaveFailed)
-		d.holds(t, true)
+		requireKind(t, err, fault.Quota)
+		d.closeFile(t, h)
+		d.requireSaveState(t, ino, meta.SaveFailed)
+		d.requireOldTextHeld(t, true)
 	})
 }
 
 func TestCleaningUpAfterARefusalIsNoGoodSave(t *testing.T) {
 	for _, retries := range []bool{false, true} {
-		runTight(t, func(t *testing.T, d *tight) {
-			ino := d.document(t, meta.Root)
-			d.leave(0)
-			h := d.empty(t, ino)
-			_, err := d.FS.Write(bg, h, 0, []byte(essay), false)
-			isKind(t, err, fault.NoSpace)
+		runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
+			ino := d.createDocument(t, meta.Root)
+			d.setRoom(0)
+			h := d.openTruncated(t, ino)
+			_, err := d.FS.Write(bg, h, 0, []byte(sampleText), false)
+			requireKind(t, err, fault.NoSpace)
 
-			d.emptyThrough(t, ino, h)
+			d.truncateThroughHandle(t, ino, h)
 			if retries {
-				d.leave(plenty)
-				put(t, d.FS, h, 0, essay)
+				d.setRoom(ampleRoom)
+				writeString(t, d.FS, h, 0, sampleText)
 			}
-			d.close(t, h)
+			d.closeFile(t, h)
 			time.Sleep(6 * time.Second)
-			d.holds(t, !retries)
+			d.requireOldTextHeld(t, !retries)
 		})
 	}
 }
 
-func (d *tight) emptyThrough(t *testing.T, ino meta.Ino, h vfs.Handle) {
+func (d *tightDrive) truncateThroughHandle(t *testing.T, ino meta.Ino, h vfs.Handle) {
 	t.Helper()
 	_, err := d.FS.Fsetattr(bg, h, meta.SetAttr{Ino: ino, Mask: meta.SetSize})
 	must(t, err)
 }
 
 func TestASecondSaveThroughOneHandleBorrows(t *testing.T) {
-	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
 		e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.OpenMode{Write: true}, nil)
 		must(t, err)
-		put(t, d.FS, o.Handle, 0, essay)
+		writeString(t, d.FS, o.Handle, 0, sampleText)
 		must(t, d.FS.Flush(bg, o.Handle))
 		time.Sleep(time.Second)
 
-		d.leave(0)
-		d.takes.Store(0)
-		d.allowance.Store(plenty)
+		d.setRoom(0)
+		d.maxExtentBytes.Store(0)
+		d.allowance.Store(ampleRoom)
 		for range 2 {
-			d.emptyThrough(t, e.Inode.Ino, o.Handle)
-			put(t, d.FS, o.Handle, 0, essay)
+			d.truncateThroughHandle(t, e.Inode.Ino, o.Handle)
+			writeString(t, d.FS, o.Handle, 0, sampleText)
 			must(t, d.FS.Flush(bg, o.Handle))
 		}
-		d.close(t, o.Handle)
+		d.closeFile(t, o.Handle)
 
 		time.Sleep(6 * time.Second)
 		v := meta.NewView(d.Meta.Machine().At(0))

@@ -9,21 +9,21 @@ import (
 )
 
 func TestAStuckSaveKeepsItsFallbackBesideAnotherWriter(t *testing.T) {
-	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		ino := d.document(t, dir)
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
+		ino := d.createDocument(t, dir)
 		other, err := d.FS.Open(bg, ino, vfs.OpenMode{Write: true})
 		must(t, err)
 		defer d.FS.Release(other.Handle)
 
-		h := d.empty(t, ino)
-		d.takes.Store(0)
-		put(t, d.FS, h, 0, essay)
+		h := d.openTruncated(t, ino)
+		d.maxExtentBytes.Store(0)
+		writeString(t, d.FS, h, 0, sampleText)
 		_ = d.FS.Flush(bg, h) // it may succeed in a new directory
 		d.FS.Release(h)
-		d.saveIs(t, ino, meta.SaveRuns)
+		d.requireSaveState(t, ino, meta.SaveRuns)
 
-		d.leave(plenty)
+		d.setRoom(ampleRoom)
 		time.Sleep(time.Minute)
-		d.saveIs(t, ino, meta.SaveClosed)
+		d.requireSaveState(t, ino, meta.SaveClosed)
 	})
 }

@@ -17,9 +17,9 @@ func TestAFileThatIsNearlyAllHole(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{Space: func(placement.Layout) placement.DriveSpace {
 		return placement.DriveSpace{Total: 1 << 40, Free: 1 << 40, Writable: 1 << 30}
 	}})
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "head")
-	put(t, d.FS, h, meta.SizeMax-8, "end")
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, "head")
+	writeString(t, d.FS, h, meta.SizeMax-8, "end")
 
 	must(t, d.FS.Flush(bg, h))
 	must(t, d.FS.Fsync(bg, h))
@@ -48,12 +48,12 @@ func TestAFileThatIsNearlyAllHole(t *testing.T) {
 func TestSeekFindsStuckBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	_, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 5000, "stuck")
+	_, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 5000, "stuck")
 	for hole, want := range map[bool]int64{false: 5000, true: 5005} {
 		if at, err := d.FS.Seek(bg, h, 5000, hole); err != nil || at != want {
 			t.Errorf("a hole: %v: %d, %v, want %d", hole, at, err, want)
 		}
 	}
-	isKind(t, errorOf(d.FS.Seek(bg, h, 5005, false)), fault.NotExist)
+	requireKind(t, errorOf(d.FS.Seek(bg, h, 5005, false)), fault.NotExist)
 }

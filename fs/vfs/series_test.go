@@ -16,9 +16,9 @@ import (
 	"dfs/net/fault"
 )
 
-// interrupted is a store that refuses the second commit of a series. Before that it does what other mounts may do while
-// this one is cut off: it rewrites the file, and deletes the extents that the file no longer uses.
-type interrupted struct {
+// interruptingStore refuses the second commit of a series. Before that it acts as other mounts may while this one is
+// cut off: it rewrites the file, and deletes the extents that the file no longer uses.
+type interruptingStore struct {
 	meta.Store
 	t       *testing.T
 	drive   *fstest.Drive
@@ -27,12 +27,12 @@ type interrupted struct {
 	commits int
 }
 
-func (s *interrupted) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *interruptingStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return s.Apply(ctx, op)
 }
-func (s *interrupted) Released(context.Context, uint64) error { return nil }
+func (s *interruptingStore) Released(context.Context, uint64) error { return nil }
 
-func (s *interrupted) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
+func (s *interruptingStore) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (meta.Result, error) {
 	c, ok := op.(meta.Commit)
 	s.commits++
 	if !ok || s.commits != 2 {
@@ -46,9 +46,9 @@ func (s *interrupted) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (met
 }
 
 // rewrite replaces every extent of a file by a new one.
-func (s *interrupted) rewrite(ino meta.Ino) {
+func (s *interruptingStore) rewrite(ino meta.Ino) {
 	var gone []blockstore.ID
-	for _, old := range mapOf(s.t, s.drive, ino) {
+	for _, old := range extentMapOf(s.t, s.drive, ino) {
 		data := make([]byte, old.Span.Bytes())
 		must(s.t, s.drive.Blocks.Read(bg, old.Span, old.Location, data))
 		list, err := s.drive.Blocks.Write(bg, data, blockstore.ExtentOwner{}, placement.Layout{}, true)
@@ -77,10 +77,10 @@ func TestNoExtentIsCommittedTwice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			s := &interrupted{Store: d.Meta, t: t, drive: d, next: c.next}
+			s := &interruptingStore{Store: d.Meta, t: t, drive: d, next: c.next}
 			s.fs = d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
 
-			ino, h := create(t, s.fs, "f")
+			ino, h := createFile(t, s.fs, "f")
 			for _, op := range []meta.Op{meta.EndDelegation{Session: d.Meta.Session()}, // others may use the file
 				meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: uint32(c.unit)}}} {
 				_, err := d.Meta.Apply(bg, op)
@@ -90,7 +90,7 @@ func TestNoExtentIsCommittedTwice(t *testing.T) {
 			want := make([]byte, blocks*c.step*blockstore.Size)
 			for i := range blocks {
 				off := i * c.step * blockstore.Size
-				put(t, s.fs, h, int64(off), strings.Repeat(string(rune('a'+i%26)), blockstore.Size))
+				writeString(t, s.fs, h, int64(off), strings.Repeat(string(rune('a'+i%26)), blockstore.Size))
 				copy(want[off:], bytes.Repeat([]byte{byte('a' + i%26)}, blockstore.Size))
 			}
 			want = want[:len(want)-(c.step-1)*blockstore.Size]
@@ -99,7 +99,7 @@ func TestNoExtentIsCommittedTwice(t *testing.T) {
 			if s.commits < 3 {
 				t.Fatalf("%d commits: there was no series", s.commits)
 			}
-			if got := whole(t, s.fs, ino, len(want)); !bytes.Equal(got, want) {
+			if got := readBytes(t, s.fs, ino, len(want)); !bytes.Equal(got, want) {
 				t.Fatal("other bytes than were written")
 			}
 		})

@@ -32,7 +32,7 @@ func TestLoseDelegations(t *testing.T) {
 	defer cancel()
 
 	other := d.Join(vfs.Options{})
-	ino, _ := create(t, d.FS, "f")
+	ino, _ := createFile(t, d.FS, "f")
 	chmod := func(mode uint32) {
 		t.Helper()
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: mode})
@@ -70,23 +70,23 @@ func TestLoseDelegations(t *testing.T) {
 	}
 }
 
-// turning is a store whose session ends when the first op arrives.
-type turning struct {
+// sessionEndingStore is a store whose session ends when the first op arrives.
+type sessionEndingStore struct {
 	meta.Store
-	fs    *vfs.FS
-	ended uint64
-	next  uint64
-	asked []uint64
+	fs           *vfs.FS
+	ended        uint64
+	next         uint64
+	sessionsSeen []uint64
 }
 
-func (s *turning) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *sessionEndingStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return s.Apply(ctx, op)
 }
 
-func (s *turning) Released(context.Context, uint64) error { return nil }
+func (s *sessionEndingStore) Released(context.Context, uint64) error { return nil }
 
-func (s *turning) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
-	s.asked = append(s.asked, session)
+func (s *sessionEndingStore) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
+	s.sessionsSeen = append(s.sessionsSeen, session)
 	if session == s.ended {
 		s.fs.RenewSession(s.next)
 		return meta.Result{}, fault.New("change", fault.Conflict, "ended")
@@ -113,27 +113,27 @@ func TestNothingIsChangedUnderLostLocks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			s := &turning{Store: d.Meta, next: 4711}
+			s := &sessionEndingStore{Store: d.Meta, next: 4711}
 			s.fs = d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
 				Proposer: s, CloneMin: blockstore.Size,
 			})
 
-			ino, h := create(t, s.fs, "f")
-			_, other := create(t, s.fs, "other")
+			ino, h := createFile(t, s.fs, "f")
+			_, other := createFile(t, s.fs, "other")
 			for h, text := range map[vfs.Handle]string{h: "a", other: "b"} {
-				put(t, s.fs, h, 0, strings.Repeat(text, size))
+				writeString(t, s.fs, h, 0, strings.Repeat(text, size))
 				must(t, s.fs.Fsync(bg, h))
 			}
 
 			must(t, s.fs.AnswerRecall(bg, ino)) // its delegation would have ended with the lease
-			must(t, s.fs.Locks().Lock(bg, h, excl(1), false, nil))
+			must(t, s.fs.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
 			s.ended = d.Meta.Session()
-			isKind(t, change(s.fs, h, other), fault.Ended)
-			if got := content(t, s.fs, ino); got != strings.Repeat("a", size) {
+			requireKind(t, change(s.fs, h, other), fault.Ended)
+			if got := readContent(t, s.fs, ino); got != strings.Repeat("a", size) {
 				t.Fatalf("%d bytes: %.20q", len(got), got)
 			}
 
-			o, err := s.fs.Open(bg, ino, update) // anew
+			o, err := s.fs.Open(bg, ino, readWrite) // anew
 			must(t, err)
 			s.ended, s.next = s.next, s.next+1 // a session without locks
 			must(t, change(s.fs, o.Handle, other))
@@ -145,8 +145,8 @@ func TestNothingIsChangedUnderLostLocks(t *testing.T) {
 // its file, because the kernel asks for the attributes before open(2) returns.
 func TestAFileThatIsGoneBeforeItsMakerWakes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
-	put(t, d.FS, h, 0, "lost")
+	ino, h := createFile(t, d.FS, "f")
+	writeString(t, d.FS, h, 0, "lost")
 	for _, op := range []meta.Op{meta.Unlink{Dir: meta.Root, Name: "f"}, meta.ReapOrphans{Inos: []meta.Ino{ino}}} {
 		if _, err := d.Meta.Apply(bg, op); err != nil {
 			t.Fatal(err)
@@ -158,31 +158,31 @@ func TestAFileThatIsGoneBeforeItsMakerWakes(t *testing.T) {
 		t.Fatalf("%+v, %v", a, err)
 	}
 
-	isKind(t, d.FS.Flush(bg, h), fault.Ended)
+	requireKind(t, d.FS.Flush(bg, h), fault.Ended)
 	d.FS.Release(h)
 	if _, err := d.FS.Getattr(bg, ino); !errors.Is(err, fault.Stale) {
 		t.Fatalf("closed: %v", err)
 	}
 }
 
-// returning is the mount of a peer that was away: until it has its lease back, its state may name old extents.
-type returning struct {
+// returningMount is the mount of a peer that was away: until it has its lease back, its state may name old extents.
+type returningMount struct {
 	vfs.BlockPool
 	coherencetest.SingleMount
-	back bool
+	hasLease bool
 }
 
-func (r *returning) Read(
+func (r *returningMount) Read(
 	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	r.back = true
+	r.hasLease = true
 	return r.SingleMount.Read(ctx, obj, fn)
 }
 
-type oldBlocks struct{ *returning }
+type staleBlocks struct{ *returningMount }
 
-func (b oldBlocks) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
-	if !b.back {
+func (b staleBlocks) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error {
+	if !b.hasLease {
 		return fault.New("read", fault.NotExist, "freed")
 	}
 	return b.BlockPool.Read(ctx, s, l, p)
@@ -192,31 +192,31 @@ func (b oldBlocks) Read(ctx context.Context, s blockstore.Span, l placement.Exte
 // blocks from the new extents.
 func TestAFlushWaitsForTheLeaseWhenItsStateIsOld(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	r := &returning{BlockPool: d.Blocks, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	fs := d.Remount(d.Meta, oldBlocks{r}, r, vfs.Options{})
-	ino, h := create(t, fs, "f")
-	put(t, fs, h, 0, "old bytes")
+	r := &returningMount{BlockPool: d.Blocks, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	fs := d.Remount(d.Meta, staleBlocks{r}, r, vfs.Options{})
+	ino, h := createFile(t, fs, "f")
+	writeString(t, fs, h, 0, "old bytes")
 	must(t, fs.Fsync(bg, h))
-	put(t, fs, h, 0, "new")
-	r.back = false
+	writeString(t, fs, h, 0, "new")
+	r.hasLease = false
 	must(t, fs.Fsync(bg, h))
-	if got := content(t, fs, ino); got != "new bytes" {
+	if got := readContent(t, fs, ino); got != "new bytes" {
 		t.Fatalf("%q", got)
 	}
 }
 
-// signed records the session that wrote each extent.
-type signed struct {
+// sessionRecorder records the session that wrote each extent.
+type sessionRecorder struct {
 	vfs.BlockPool
-	by map[blockstore.ID]uint64
+	sessionOf map[blockstore.ID]uint64
 }
 
-func (b *signed) Write(
+func (b *sessionRecorder) Write(
 	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) ([]extent.Extent, error) {
 	es, err := b.BlockPool.Write(ctx, data, note, w, hard)
 	for _, e := range es {
-		b.by[e.Span.Extent] = note.Session
+		b.sessionOf[e.Span.Extent] = note.Session
 	}
 	return es, err
 }
@@ -224,15 +224,15 @@ func (b *signed) Write(
 // The extents of an ended session are deleted by a sweep. So a flush writes them again before it commits.
 func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	s := &turning{Store: d.Meta, ended: d.Meta.Session(), next: 4711}
-	b := &signed{BlockPool: d.Blocks, by: map[blockstore.ID]uint64{}}
+	s := &sessionEndingStore{Store: d.Meta, ended: d.Meta.Session(), next: 4711}
+	b := &sessionRecorder{BlockPool: d.Blocks, sessionOf: map[blockstore.ID]uint64{}}
 	s.fs = d.BareOn(s, b, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: s.ended, Proposer: s})
 
-	ino, h := create(t, s.fs, "f")
-	put(t, s.fs, h, 0, "bytes")
+	ino, h := createFile(t, s.fs, "f")
+	writeString(t, s.fs, h, 0, "bytes")
 	must(t, s.fs.Fsync(bg, h))
-	if len(s.asked) != 2 || s.asked[1] != s.next {
-		t.Fatalf("committed in sessions %v", s.asked)
+	if len(s.sessionsSeen) != 2 || s.sessionsSeen[1] != s.next {
+		t.Fatalf("committed in sessions %v", s.sessionsSeen)
 	}
 
 	v, err := d.Meta.At(0)
@@ -240,10 +240,10 @@ func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 	defer v.Close()
 	m, err := v.Extents(ino, 0, 5)
 	must(t, err)
-	if len(m) != 1 || b.by[m[0].Span.Extent] != s.next {
-		t.Fatalf("%v of session %d is committed", m, b.by[m[0].Span.Extent])
+	if len(m) != 1 || b.sessionOf[m[0].Span.Extent] != s.next {
+		t.Fatalf("%v of session %d is committed", m, b.sessionOf[m[0].Span.Extent])
 	}
-	if got := content(t, s.fs, ino); got != "bytes" {
+	if got := readContent(t, s.fs, ino); got != "bytes" {
 		t.Fatalf("%q", got)
 	}
 }
@@ -252,21 +252,21 @@ func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 func TestTruncationWhenTheSessionEnds(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
-		s := &turning{Store: d.Meta, next: 4711}
+		s := &sessionEndingStore{Store: d.Meta, next: 4711}
 		s.fs = d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
-		running(t, s.fs)
+		runInBackground(t, s.fs)
 		synctest.Wait() // Run has begun
 
-		e, o, err := s.fs.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appending, nil)
+		e, o, err := s.fs.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 		must(t, err)
-		put(t, s.fs, o.Handle, 0, "old 1 ")
+		writeString(t, s.fs, o.Handle, 0, "old 1 ")
 		must(t, s.fs.Fsync(bg, o.Handle))
-		put(t, s.fs, o.Handle, 0, "old 2 ")
+		writeString(t, s.fs, o.Handle, 0, "old 2 ")
 
 		s.ended = d.Meta.Session()
 		_, err = s.fs.Fsetattr(bg, o.Handle, meta.SetAttr{Mask: meta.SetSize})
 		must(t, err)
-		if got := content(t, s.fs, e.Inode.Ino); got != "" {
+		if got := readContent(t, s.fs, e.Inode.Ino); got != "" {
 			t.Errorf("truncated to 0, it has %q", got)
 		}
 	})

@@ -19,22 +19,22 @@ func TestStreamSharesCommits(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		var commits atomic.Int64
-		s := newSlow(d.Meta)
-		s.applied = func(op meta.Op) {
+		s := newGatedStore(d.Meta)
+		s.onApplied = func(op meta.Op) {
 			if _, ok := op.(meta.Commit); ok {
 				commits.Add(1)
 			}
 		}
-		running(t, d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: s}, vfs.Options{Proposer: s}))
+		runInBackground(t, d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: s}, vfs.Options{Proposer: s}))
 
-		ino, h := create(t, d.FS, "film")
+		ino, h := createFile(t, d.FS, "film")
 		must(t, d.FS.AnswerRecall(bg, ino)) // otherwise commits would also wait in the queue of ops
 		var want strings.Builder
 		write := func(mib int) {
 			for range mib {
 				synctest.Wait()
 				text := strings.Repeat(string(rune('0'+want.Len()>>20)), 1<<20)
-				put(t, d.FS, h, int64(want.Len()), text)
+				writeString(t, d.FS, h, int64(want.Len()), text)
 				want.WriteString(text)
 			}
 			synctest.Wait()
@@ -54,7 +54,7 @@ func TestStreamSharesCommits(t *testing.T) {
 		first := committed()
 		began := time.Now()
 		write(36)
-		if string(whole(t, d.FS, ino, want.Len())) != want.String() {
+		if string(readBytes(t, d.FS, ino, want.Len())) != want.String() {
 			t.Error("the writer reads other bytes")
 		}
 
@@ -78,7 +78,7 @@ func TestStreamSharesCommits(t *testing.T) {
 		time.Sleep(time.Second)
 		synctest.Wait()
 		committed()
-		if string(whole(t, d.FS, ino, want.Len())) != want.String() {
+		if string(readBytes(t, d.FS, ino, want.Len())) != want.String() {
 			t.Error("other bytes are committed")
 		}
 	})

@@ -12,7 +12,7 @@ import (
 // Otherwise statfs gives EOVERFLOW in 32-bit programs without large-file support.
 func TestNumberOfInodesFitsInto32Bits(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	create(t, d.FS, "f")
+	createFile(t, d.FS, "f")
 	s, err := d.FS.Statfs(bg, meta.Root)
 	must(t, err)
 	if s.FreeInodes == 0 || s.Inodes+s.FreeInodes > math.MaxInt32 {

@@ -20,8 +20,8 @@ func TestHoles(t *testing.T) {
 	}
 	t.Run("unreleased", func(t *testing.T) {
 		fstest.RunSparse(t, 512, false, func(t *testing.T) fstest.Tree {
-			fs, _, _, _ := two(t, vfs.Options{DirtyBytes: 64 << 10, FileBytes: 32 << 10})
-			running(t, fs)
+			fs, _, _, _ := newGatedMounts(t, vfs.Options{DirtyBytes: 64 << 10, FileBytes: 32 << 10})
+			runInBackground(t, fs)
 			return fstest.Paths(fs)
 		})
 	})
@@ -36,8 +36,8 @@ func TestCopies(t *testing.T) {
 	})
 	t.Run("unreleased", func(t *testing.T) {
 		fstest.RunCopies(t, func(t *testing.T) fstest.Tree {
-			fs, _, _, _ := two(t, vfs.Options{DirtyBytes: 1 << 20, FileBytes: 512 << 10})
-			running(t, fs)
+			fs, _, _, _ := newGatedMounts(t, vfs.Options{DirtyBytes: 1 << 20, FileBytes: 512 << 10})
+			runInBackground(t, fs)
 			return fstest.Paths(fs)
 		})
 	})
@@ -74,13 +74,13 @@ func TestCopyMovesNothing(t *testing.T) {
 
 // Fallocate and copies of whole blocks return after the release, when every mount sees them.
 func TestRangesWaitForTheRelease(t *testing.T) {
-	fs, other, s, _ := two(t, vfs.Options{})
+	fs, other, s, _ := newGatedMounts(t, vfs.Options{})
 	const size = 256 << 10
-	_, from := create(t, fs, "from")
-	put(t, fs, from, 0, string(fstest.Bytes(1, size)))
+	_, from := createFile(t, fs, "from")
+	writeString(t, fs, from, 0, string(fstest.Bytes(1, size)))
 	must(t, fs.Flush(bg, from)) // and the delegation is given up
-	ino, to := create(t, fs, "to")
-	put(t, fs, to, 0, "x")
+	ino, to := createFile(t, fs, "to")
+	writeString(t, fs, to, 0, "x")
 	must(t, fs.Flush(bg, to))
 
 	for name, do := range map[string]func() error{
@@ -92,17 +92,17 @@ func TestRangesWaitForTheRelease(t *testing.T) {
 			return err
 		},
 	} {
-		put(t, fs, to, 0, "x")
+		writeString(t, fs, to, 0, "x")
 		must(t, fs.Flush(bg, to))
-		s.shut()
-		done := begin(do)
+		s.holdReleases()
+		done := startAsync(do)
 		<-s.waits
 		select {
 		case err := <-done:
 			t.Fatalf("%s returned before the release: %v", name, err)
 		default:
 		}
-		s.open()
+		s.allowReleases()
 		must(t, <-done)
 		for len(s.waits) > 0 {
 			<-s.waits

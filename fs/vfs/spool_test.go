@@ -21,19 +21,19 @@ import (
 	"dfs/net/testenv"
 )
 
-// mortal is a store whose caller can die just before or after a commit.
-type mortal struct {
+// crashingStore is a store whose caller can die just before or after a commit.
+type crashingStore struct {
 	meta.Store
 	dies func() bool
 }
 
-func (m *mortal) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *crashingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	_, commit := op.(meta.Commit)
-	if commit && m.dies() {
+	if commit && s.dies() {
 		runtime.Goexit()
 	}
-	r, err := m.Store.Apply(ctx, op)
-	if commit && m.dies() {
+	r, err := s.Store.Apply(ctx, op)
+	if commit && s.dies() {
 		runtime.Goexit()
 	}
 	return r, err
@@ -49,7 +49,7 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		memory := make([]byte, 2<<20)
 		never := func() bool { return false }
-		store := &mortal{d.Meta, never}
+		store := &crashingStore{d.Meta, never}
 		l := ledger.New(memory, ledger.MountTerms{})
 		start := func() {
 			d.FS = d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Ledger: l})
@@ -57,7 +57,7 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 		}
 
 		start()
-		ino, h := create(t, d.FS, "f")
+		ino, h := createFile(t, d.FS, "f")
 		var want []byte
 		resize := func(size int) { want = append(want, make([]byte, size)...)[:size] }
 
@@ -66,11 +66,11 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 			text := strings.Repeat(string(rune('A'+step)), 1+rng.IntN(1<<rng.IntN(18)))
 			switch rng.IntN(8) {
 			case 0, 1, 2:
-				put(t, d.FS, h, int64(off), text)
+				writeString(t, d.FS, h, int64(off), text)
 				resize(max(len(want), off+len(text)))
 				copy(want[off:], text)
 			case 3, 4:
-				put(t, d.FS, h, vfs.AtEnd, text)
+				writeString(t, d.FS, h, vfs.AtEnd, text)
 				want = append(want, text...)
 			case 5:
 				_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: int64(off), Time: 1})
@@ -94,7 +94,7 @@ func TestWritesAreRepeatedOnce(t *testing.T) {
 					l.Invalidate()
 				} else {
 					start()
-					if !l.Valid() || !bytes.Equal(whole(t, d.FS, ino, len(want)+1), want) {
+					if !l.Valid() || !bytes.Equal(readBytes(t, d.FS, ino, len(want)+1), want) {
 						t.Fatalf("step %d: the file differs after a crash", step)
 					}
 				}
@@ -126,11 +126,11 @@ func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
 	theirs := strings.Repeat("t", size)
 	_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: format}))
 	must(t, err)
-	ino, h := create(t, m.A, "log")
+	ino, h := createFile(t, m.A, "log")
 	must(t, m.A.AnswerRecall(bg, ino))
 
 	start := func(l *ledger.Ledger, dies func() bool) *vfs.FS {
-		store := &mortal{m.MetaB, dies}
+		store := &crashingStore{m.MetaB, dies}
 		fs := fstest.NewFS(m.MetaB.Machine(), store, m.Blocks, coherencetest.SingleMount{Store: m.MetaB},
 			vfs.Options{Session: vfstest.SessionOfB, Ledger: l})
 		must(t, fs.Resume(bg))
@@ -140,18 +140,18 @@ func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
 	first := start(ledger.New(memory, ledger.MountTerms{}), func() bool { return true })
 	o, err := first.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 	must(t, err)
-	put(t, first, o.Handle, vfs.AtEnd, strings.Repeat("m", size))
+	writeString(t, first, o.Handle, vfs.AtEnd, strings.Repeat("m", size))
 	var dying sync.WaitGroup
 	dying.Go(func() { _ = first.Fsync(bg, o.Handle) })
 	dying.Wait()
 
 	l := ledger.Open(slices.Clone(memory))
 	start(l, sync.OnceValue(func() bool {
-		put(t, m.A, h, vfs.AtEnd, theirs)
+		writeString(t, m.A, h, vfs.AtEnd, theirs)
 		must(t, m.A.Fsync(bg, h))
 		return false
 	}))
-	if got := string(whole(t, m.A, ino, 2*size)); got != theirs || l.Valid() {
+	if got := string(readBytes(t, m.A, ino, 2*size)); got != theirs || l.Valid() {
 		t.Errorf("level %d, %d bytes: the file begins with %.5q; the mount goes on: %v", format, size, got, l.Valid())
 	}
 }
@@ -164,12 +164,12 @@ func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 	theirs := strings.Repeat("t", size)
 	_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
 	must(t, err)
-	ino, h := create(t, m.A, "f")
-	put(t, m.A, h, 0, strings.Repeat("o", size))
+	ino, h := createFile(t, m.A, "f")
+	writeString(t, m.A, h, 0, strings.Repeat("o", size))
 	must(t, m.A.AnswerRecall(bg, ino))
 
 	start := func(l *ledger.Ledger, atCommit func()) *vfs.FS {
-		store := &mortal{m.MetaB, func() bool { atCommit(); return false }}
+		store := &crashingStore{m.MetaB, func() bool { atCommit(); return false }}
 		fs := fstest.NewFS(m.MetaB.Machine(), store, m.Blocks, coherencetest.SingleMount{Store: m.MetaB},
 			vfs.Options{Session: vfstest.SessionOfB, Ledger: l})
 		must(t, fs.Resume(bg))
@@ -179,14 +179,14 @@ func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 	first := start(ledger.New(memory, ledger.MountTerms{}), func() {})
 	o, err := first.Open(bg, ino, vfs.OpenMode{Write: true})
 	must(t, err)
-	put(t, first, o.Handle, 0, strings.Repeat("m", size))
+	writeString(t, first, o.Handle, 0, strings.Repeat("m", size))
 
 	l := ledger.Open(slices.Clone(memory))
 	start(l, sync.OnceFunc(func() {
-		put(t, m.A, h, 0, theirs)
+		writeString(t, m.A, h, 0, theirs)
 		must(t, m.A.Fsync(bg, h))
 	}))
-	if got := string(whole(t, m.A, ino, size)); got != theirs || l.Valid() {
+	if got := string(readBytes(t, m.A, ino, size)); got != theirs || l.Valid() {
 		t.Errorf("the file begins with %.5q; the mount goes on: %v", got, l.Valid())
 	}
 }

@@ -20,8 +20,8 @@ func TestRescueComparesBytes(t *testing.T) {
 		want: false, want + " and more": false, "new": true, "old text": true, "new texT": true, "a longer text": true,
 	} {
 		d := fstest.NewDrive(t, vfs.Options{})
-		ino, h := create(t, d.FS, "f")
-		put(t, d.FS, h, 0, has)
+		ino, h := createFile(t, d.FS, "f")
+		writeString(t, d.FS, h, 0, has)
 		must(t, d.FS.Flush(bg, h))
 
 		rescue := func(texts ...string) meta.Ino {
@@ -38,10 +38,10 @@ func TestRescueComparesBytes(t *testing.T) {
 		}
 
 		other, copy := rescue("any text"), rescue("replaced", want)
-		if (copy != 0) != needsCopy || copy == other || (needsCopy && content(t, d.FS, copy) != want) {
+		if (copy != 0) != needsCopy || copy == other || (needsCopy && readContent(t, d.FS, copy) != want) {
 			t.Errorf("beside %q, the copy is inode %d", has, copy)
 		}
-		if rescue("replaced", want) != copy || content(t, d.FS, ino) != has {
+		if rescue("replaced", want) != copy || readContent(t, d.FS, ino) != has {
 			t.Errorf("beside %q, there is a second copy, or the file has changed", has)
 		}
 	}
@@ -51,19 +51,19 @@ func TestRescueComparesBytes(t *testing.T) {
 func TestRescueWaitsForAnAbsentDisk(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{DiskAway: func(placement.ExtentLocation) bool { return true }})
 	const gone = 999
-	text := essay[:blockstore.Size]
+	text := sampleText[:blockstore.Size]
 	stored, err := d.Blocks.Write(bg, []byte(text), blockstore.ExtentOwner{}, placement.Layout{}, true)
 	must(t, err)
 	changes := []writeback.JournaledWriteOrOp{{Op: meta.Commit{Ino: gone, End: blockstore.Size, Extents: stored}}}
 
 	d.Blocks.OnRead = func(blockstore.Span) error { return fault.Damaged }
 	_, _, err = d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
-	isKind(t, err, fault.Unreachable)
+	requireKind(t, err, fault.Unreachable)
 
 	d.Blocks.OnRead = nil
 	copy, partial, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	must(t, err)
-	if partial || content(t, d.FS, copy) != text {
+	if partial || readContent(t, d.FS, copy) != text {
 		t.Error("the copy lacks the bytes")
 	}
 }
@@ -80,10 +80,10 @@ func TestRescueOutlastsItsDraft(t *testing.T) {
 		{Op: meta.Commit{Ino: gone, End: 4, Extents: []extent.Extent{extent.NewInline(1, "text")}}},
 	}
 	_, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
-	isKind(t, err, fault.Busy)
+	requireKind(t, err, fault.Busy)
 	copy, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	must(t, err)
-	if got := content(t, d.FS, copy); got != "text" {
+	if got := readContent(t, d.FS, copy); got != "text" {
 		t.Errorf("the copy has %q", got)
 	}
 }

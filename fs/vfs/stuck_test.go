@@ -19,30 +19,30 @@ import (
 	"dfs/net/fault"
 )
 
-// tight is a running drive with a trash, whose peer takes extents up to some size.
-type tight struct {
+// tightDrive is a running drive with a trash, whose peer takes extents up to some size.
+type tightDrive struct {
 	*fstest.Drive
-	takes, reports atomic.Int64
-	allowance      atomic.Int64
-	dropped        chan string
+	maxExtentBytes, reportedRoom atomic.Int64
+	allowance                    atomic.Int64
+	dropped                      chan string
 }
 
-const plenty = 1 << 40
+const ampleRoom = 1 << 40
 
-func runTight(t *testing.T, test func(*testing.T, *tight)) {
+func runOnTightDrive(t *testing.T, test func(*testing.T, *tightDrive)) {
 	clocktest.Run(t, func(t *testing.T) {
-		d := &tight{dropped: make(chan string, 10)}
-		d.takes.Store(plenty)
-		d.reports.Store(plenty)
+		d := &tightDrive{dropped: make(chan string, 10)}
+		d.maxExtentBytes.Store(ampleRoom)
+		d.reportedRoom.Store(ampleRoom)
 		d.Drive = fstest.NewDrive(t, vfs.Options{Room: d, DirtyBytes: 1 << 20, Inline: func() bool { return true },
 			Space: func(placement.Layout) placement.DriveSpace {
-				return placement.DriveSpace{Writable: d.reports.Load()}
+				return placement.DriveSpace{Writable: d.reportedRoom.Load()}
 			},
 			Dropped: func(_ meta.Ino, name, _ string) { d.dropped <- name }})
 
 		d.Blocks.Lends = func() bool { return d.allowance.Load() > 0 }
 		d.Blocks.OnWrite = func(p []byte) error {
-			if int64(len(p)) > d.takes.Load() {
+			if int64(len(p)) > d.maxExtentBytes.Load() {
 				return fault.NoSpace
 			}
 			return nil
@@ -50,42 +50,42 @@ func runTight(t *testing.T, test func(*testing.T, *tight)) {
 
 		_, err := d.Meta.Apply(bg, meta.SetTrashRetention{Dir: meta.Root, Keep: meta.TrashRetention(1000)})
 		must(t, err)
-		running(t, d.FS)
+		runInBackground(t, d.FS)
 		synctest.Wait()
 		test(t, d)
 	})
 }
 
-func (d *tight) IsScarce(ctx context.Context, _ placement.Layout, bytes int64) bool {
-	return bytes > d.reports.Load()+min(blockstore.OverdraftOf(ctx), d.allowance.Load())
+func (d *tightDrive) IsScarce(ctx context.Context, _ placement.Layout, bytes int64) bool {
+	return bytes > d.reportedRoom.Load()+min(blockstore.OverdraftOf(ctx), d.allowance.Load())
 }
 
-func (d *tight) AwaitReports(context.Context, placement.Layout, int64) {}
+func (d *tightDrive) AwaitReports(context.Context, placement.Layout, int64) {}
 
-func (d *tight) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error {
+func (d *tightDrive) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error {
 	if d.IsScarce(ctx, w, bytes) {
 		return fault.NoSpace
 	}
 	return nil
 }
 
-// leave sets the room, and lets the mount learn of it.
-func (d *tight) leave(room int64) {
-	d.takes.Store(room)
-	d.reports.Store(room)
+// setRoom sets the room, and lets the mount learn of it.
+func (d *tightDrive) setRoom(room int64) {
+	d.maxExtentBytes.Store(room)
+	d.reportedRoom.Store(room)
 	time.Sleep(time.Second)
 }
 
-// strand writes a file for which the drive turns out to have no room.
-func (d *tight) strand(t *testing.T, dir meta.Ino, name, text string) meta.Ino {
+// writeStuckFile writes a file for which the drive turns out to have no room.
+func (d *tightDrive) writeStuckFile(t *testing.T, dir meta.Ino, name, text string) meta.Ino {
 	t.Helper()
-	d.takes.Store(0)
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, name, 0o644, appending, nil)
+	d.maxExtentBytes.Store(0)
+	e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, name, 0o644, appendMode, nil)
 	must(t, err)
-	put(t, d.FS, o.Handle, 0, text)
+	writeString(t, d.FS, o.Handle, 0, text)
 
 	if err := d.FS.Flush(bg, o.Handle); dir == meta.Root {
-		isKind(t, err, fault.NoSpace)
+		requireKind(t, err, fault.NoSpace)
 	} else {
 		must(t, err)
 	}
@@ -97,129 +97,129 @@ func (d *tight) strand(t *testing.T, dir meta.Ino, name, text string) meta.Ino {
 	return e.Inode.Ino
 }
 
-// inOldAndNewDir runs a test in the root, where a close fails, and in a new directory, where it succeeds.
-func inOldAndNewDir(t *testing.T, test func(*testing.T, *tight, meta.Ino)) {
-	runTight(t, func(t *testing.T, d *tight) { test(t, d, meta.Root) })
-	runTight(t, func(t *testing.T, d *tight) {
+// runInOldAndNewDir runs a test in the root, where a close fails, and in a new directory, where it succeeds.
+func runInOldAndNewDir(t *testing.T, test func(*testing.T, *tightDrive, meta.Ino)) {
+	runOnTightDrive(t, func(t *testing.T, d *tightDrive) { test(t, d, meta.Root) })
+	runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
 		e, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
 		must(t, err)
 		test(t, d, e.Inode.Ino)
 	})
 }
 
-var essay = strings.Repeat("essay", 1000)
+var sampleText = strings.Repeat("essay", 1000)
 
 func TestAFullDriveRefusesWrites(t *testing.T) {
-	runTight(t, func(t *testing.T, d *tight) {
-		d.leave(0)
-		ino, h := create(t, d.FS, "f")
-		put(t, d.FS, h, 0, "in the inode")
+	runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
+		d.setRoom(0)
+		ino, h := createFile(t, d.FS, "f")
+		writeString(t, d.FS, h, 0, "in the inode")
 		for _, off := range []int64{0, vfs.AtEnd} {
-			_, err := d.FS.Write(bg, h, off, []byte(essay), false)
-			isKind(t, err, fault.NoSpace)
+			_, err := d.FS.Write(bg, h, off, []byte(sampleText), false)
+			requireKind(t, err, fault.NoSpace)
 		}
 
 		must(t, d.FS.Flush(bg, h))
-		if got := content(t, d.FS, ino); got != "in the inode" {
+		if got := readContent(t, d.FS, ino); got != "in the inode" {
 			t.Errorf("refused writes have left %d bytes", len(got))
 		}
 
-		d.leave(plenty)
-		put(t, d.FS, h, 0, essay)
+		d.setRoom(ampleRoom)
+		writeString(t, d.FS, h, 0, sampleText)
 		must(t, d.FS.Flush(bg, h))
 	})
 }
 
 func TestMappedPagesWaitForRoom(t *testing.T) {
-	runTight(t, func(t *testing.T, d *tight) {
-		d.leave(0)
-		ino, h := create(t, d.FS, "f")
+	runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
+		d.setRoom(0)
+		ino, h := createFile(t, d.FS, "f")
 		const times = 150 // more than the buffer of one file
 		for i := range times {
-			_, err := d.FS.WriteMapped(bg, h, int64(i*len(essay)), []byte(essay), false)
+			_, err := d.FS.WriteMapped(bg, h, int64(i*len(sampleText)), []byte(sampleText), false)
 			must(t, err)
 		}
-		isKind(t, d.FS.Fsync(bg, h), fault.NoSpace)
-		d.leave(plenty)
-		if content(t, d.Join(vfs.Options{}), ino) != strings.Repeat(essay, times) {
+		requireKind(t, d.FS.Fsync(bg, h), fault.NoSpace)
+		d.setRoom(ampleRoom)
+		if readContent(t, d.Join(vfs.Options{}), ino) != strings.Repeat(sampleText, times) {
 			t.Error("pages are missing")
 		}
 	})
 }
 
 func TestStuckBytesWaitWithoutLimit(t *testing.T) {
-	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		ino := d.strand(t, dir, "f", essay)
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
+		ino := d.writeStuckFile(t, dir, "f", sampleText)
 		other := d.Join(vfs.Options{})
 
-		o, err := d.FS.Open(bg, ino, appending)
+		o, err := d.FS.Open(bg, ino, appendMode)
 		must(t, err)
 		_, err = d.FS.Write(bg, o.Handle, 0, []byte("although the peer reports room"), false)
-		isKind(t, err, fault.NoSpace)
+		requireKind(t, err, fault.NoSpace)
 		d.FS.Release(o.Handle)
 
 		_, err = other.Getattr(bg, ino) // recalls it
 		must(t, err)
 		time.Sleep(10 * time.Minute)
-		d.leave(0)
+		d.setRoom(0)
 		time.Sleep(90 * time.Second)
-		d.leave(plenty)
+		d.setRoom(ampleRoom)
 		time.Sleep(10 * time.Second)
 
-		if content(t, other, ino) != essay || d.FS.AnyStuck() || len(d.dropped) > 0 {
+		if readContent(t, other, ino) != sampleText || d.FS.AnyStuck() || len(d.dropped) > 0 {
 			t.Error("the bytes have not arrived")
 		}
 	})
 }
 
 func TestALaterLockDropsNoStuckBytes(t *testing.T) {
-	inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
-		ino := d.strand(t, dir, "f", essay)
-		o, err := d.FS.Open(bg, ino, appending)
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
+		ino := d.writeStuckFile(t, dir, "f", sampleText)
+		o, err := d.FS.Open(bg, ino, appendMode)
 		must(t, err)
-		isKind(t, d.FS.Locks().Lock(bg, o.Handle, excl(1), false, nil), fault.NoSpace)
+		requireKind(t, d.FS.Locks().Lock(bg, o.Handle, exclusiveLock(1), false, nil), fault.NoSpace)
 		must(t, d.FS.Locks().UnlockOnClose(bg, o.Handle, 1))
-		d.leave(plenty)
-		must(t, d.FS.Locks().Lock(bg, o.Handle, excl(1), false, nil))
-		if content(t, d.Join(vfs.Options{}), ino) != essay || len(d.dropped) > 0 {
+		d.setRoom(ampleRoom)
+		must(t, d.FS.Locks().Lock(bg, o.Handle, exclusiveLock(1), false, nil))
+		if readContent(t, d.Join(vfs.Options{}), ino) != sampleText || len(d.dropped) > 0 {
 			t.Error("the bytes have not arrived")
 		}
 	})
 }
 
 func TestStuckBytesBlockNoWriteThatHasRoom(t *testing.T) {
-	runTight(t, func(t *testing.T, d *tight) {
+	runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
 		for i := range 4 {
-			d.strand(t, meta.Root, fmt.Sprint(i), strings.Repeat(essay, 80))
+			d.writeStuckFile(t, meta.Root, fmt.Sprint(i), strings.Repeat(sampleText, 80))
 		}
-		d.leave(100_000)
-		_, h := create(t, d.FS, "small")
-		put(t, d.FS, h, 0, essay)
+		d.setRoom(100_000)
+		_, h := createFile(t, d.FS, "small")
+		writeString(t, d.FS, h, 0, sampleText)
 		must(t, d.FS.Flush(bg, h))
 	})
 }
 
 func TestRemovingOrEmptyingFreesStuckBytes(t *testing.T) {
-	truncate := func(d *tight, dir, ino meta.Ino) error {
+	truncate := func(d *tightDrive, dir, ino meta.Ino) error {
 		if dir != meta.Root { // the close has succeeded, so the text must become a version
-			d.allowance.Store(plenty)
+			d.allowance.Store(ampleRoom)
 		}
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize})
 		return err
 	}
-	for name, free := range map[string]func(d *tight, dir, ino meta.Ino) error{
-		"rm":       func(d *tight, dir, _ meta.Ino) error { return d.FS.Unlink(bg, dir, "f") },
-		"mv":       func(d *tight, dir, _ meta.Ino) error { return d.FS.Rename(bg, dir, "empty", dir, "f", 0) },
+	for name, free := range map[string]func(d *tightDrive, dir, ino meta.Ino) error{
+		"rm":       func(d *tightDrive, dir, _ meta.Ino) error { return d.FS.Unlink(bg, dir, "f") },
+		"mv":       func(d *tightDrive, dir, _ meta.Ino) error { return d.FS.Rename(bg, dir, "empty", dir, "f", 0) },
 		"truncate": truncate,
-		"truncate after a lost lease": func(d *tight, dir, ino meta.Ino) error {
+		"truncate after a lost lease": func(d *tightDrive, dir, ino meta.Ino) error {
 			d.FS.LoseDelegations()
 			return truncate(d, dir, ino)
 		},
 	} {
-		inOldAndNewDir(t, func(t *testing.T, d *tight, dir meta.Ino) {
+		runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
 			_, err := d.FS.Mknod(bg, vfs.Caller{}, dir, "empty", meta.File, 0o644, 0, nil)
 			must(t, err)
-			must(t, free(d, dir, d.strand(t, dir, "f", essay)))
+			must(t, free(d, dir, d.writeStuckFile(t, dir, "f", sampleText)))
 			time.Sleep(time.Second)
 			if d.FS.DirtyBytes() > 0 || d.FS.AnyStuck() || len(d.dropped) > 0 {
 				t.Errorf("%s in %d: %d bytes are left, with %d events", name, dir, d.FS.DirtyBytes(), len(d.dropped))
@@ -229,18 +229,18 @@ func TestRemovingOrEmptyingFreesStuckBytes(t *testing.T) {
 }
 
 func TestDroppedBytesAreReportedByName(t *testing.T) {
-	runTight(t, func(t *testing.T, d *tight) {
-		d.strand(t, meta.Root, "removed elsewhere", essay)
+	runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
+		d.writeStuckFile(t, meta.Root, "removed elsewhere", sampleText)
 		must(t, d.Join(vfs.Options{}).Unlink(bg, meta.Root, "removed elsewhere"))
 		time.Sleep(time.Second)
 
-		_, h := create(t, d.FS, "mapped")
+		_, h := createFile(t, d.FS, "mapped")
 		_, err := d.FS.WriteMapped(bg, h, meta.SizeMax, []byte("x"), false)
-		isKind(t, err, fault.TooBig)
+		requireKind(t, err, fault.TooBig)
 
-		_, h = create(t, d.FS, "locked")
-		must(t, d.FS.Locks().Lock(bg, h, excl(1), false, nil))
-		put(t, d.FS, h, 0, essay)
+		_, h = createFile(t, d.FS, "locked")
+		must(t, d.FS.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
+		writeString(t, d.FS, h, 0, sampleText)
 		d.FS.Locks().RevokeAll()
 
 		for _, want := range []string{"removed elsewhere", "mapped", "locked"} {
@@ -253,30 +253,30 @@ func TestDroppedBytesAreReportedByName(t *testing.T) {
 
 // The remover saw an empty file, although its close had succeeded.
 func TestConfirmedStuckBytesOutlastARemovalElsewhere(t *testing.T) {
-	runTight(t, func(t *testing.T, d *tight) {
+	runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
 		e, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
 		must(t, err)
-		d.strand(t, e.Inode.Ino, "f", essay)
+		d.writeStuckFile(t, e.Inode.Ino, "f", sampleText)
 
 		other := d.Join(vfs.Options{})
 		must(t, fstest.Paths(other).Remove("new/f"))
 		time.Sleep(time.Minute)
-		d.leave(plenty)
+		d.setRoom(ampleRoom)
 		time.Sleep(10 * time.Second)
 
 		st, err := fstest.Paths(other).Stat("lost+found-0/f")
 		must(t, err)
-		if content(t, other, meta.Ino(st.Ino)) != essay || d.FS.AnyStuck() {
+		if readContent(t, other, meta.Ino(st.Ino)) != sampleText || d.FS.AnyStuck() {
 			t.Error("the copy lacks the bytes")
 		}
 	})
 }
 
 func TestFilesShareTheRoomThatIsLeft(t *testing.T) {
-	runTight(t, func(t *testing.T, d *tight) {
-		d.leave(100_000)
+	runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
+		d.setRoom(100_000)
 		d.Blocks.OnWrite = func(p []byte) error {
-			if d.reports.Add(-int64(len(p))) < 0 {
+			if d.reportedRoom.Add(-int64(len(p))) < 0 {
 				t.Errorf("%d accepted bytes find no room", len(p))
 			}
 			return nil
@@ -284,7 +284,7 @@ func TestFilesShareTheRoomThatIsLeft(t *testing.T) {
 
 		var accepted atomic.Int32
 		for i := range 8 {
-			_, h := create(t, d.FS, fmt.Sprint(i))
+			_, h := createFile(t, d.FS, fmt.Sprint(i))
 			go func() {
 				if _, err := d.FS.Write(bg, h, 0, make([]byte, 25_000), false); err == nil {
 					accepted.Add(1)

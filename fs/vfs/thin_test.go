@@ -16,14 +16,14 @@ import (
 	"dfs/net/fault"
 )
 
-// thin is a data plane behind a slow link that its requests share.
-type thin struct {
+// slowLinkBlocks is a data plane behind a slow link that its requests share.
+type slowLinkBlocks struct {
 	*fstest.Blocks
 	turn chan struct{}
 	rate int64 // bytes a second
 }
 
-func (s *thin) Write(
+func (s *slowLinkBlocks) Write(
 	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, hard bool,
 ) ([]extent.Extent, error) {
 	const part = 64 << 10
@@ -42,12 +42,12 @@ func (s *thin) Write(
 func TestLargeFileOverThinLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
-		s := &thin{Blocks: d.Blocks, turn: make(chan struct{}, 1), rate: 100 << 10}
+		s := &slowLinkBlocks{Blocks: d.Blocks, turn: make(chan struct{}, 1), rate: 100 << 10}
 		fs := d.Remount(d.Meta, s, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
-		running(t, fs)
-		_, h := create(t, fs, "f")
+		runInBackground(t, fs)
+		_, h := createFile(t, fs, "f")
 		for n := range int64(64) {
-			put(t, fs, h, n<<20, strings.Repeat("x", 1<<20))
+			writeString(t, fs, h, n<<20, strings.Repeat("x", 1<<20))
 		}
 		must(t, fs.Fsync(bg, h))
 		if writes, _ := d.Blocks.Counts(); writes > 24 {

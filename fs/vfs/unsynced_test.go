@@ -14,8 +14,8 @@ import (
 func TestBytesAfterATruncationByPath(t *testing.T) {
 	for _, size := range []int64{0, 3, 512, 700} {
 		d := fstest.NewDrive(t, vfs.Options{})
-		ino, h := create(t, d.FS, "f")
-		put(t, d.FS, h, 0, strings.Repeat("synced", 200))
+		ino, h := createFile(t, d.FS, "f")
+		writeString(t, d.FS, h, 0, strings.Repeat("synced", 200))
 		must(t, d.FS.Fsync(bg, h))
 		must(t, d.FS.Flush(bg, h))
 		d.FS.Release(h) // without this line it passes
@@ -23,9 +23,9 @@ func TestBytesAfterATruncationByPath(t *testing.T) {
 
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: size})
 		must(t, err)
-		o, err := d.FS.Open(bg, ino, update)
+		o, err := d.FS.Open(bg, ino, readWrite)
 		must(t, err)
-		put(t, d.FS, o.Handle, size, "new")
+		writeString(t, d.FS, o.Handle, size, "new")
 		must(t, d.FS.Flush(bg, o.Handle))
 
 		d.Blocks.Cut()

@@ -18,25 +18,27 @@ import (
 	"dfs/net/fault"
 )
 
-// leased is a Coherence that allows the kernel to cache everything until the lease ends. It calls before at the start
-// of each read.
-type leased struct {
+// leaseCoherence allows the kernel to cache everything until the lease ends. It calls beforeRead at the start of each
+// read.
+type leaseCoherence struct {
 	coherencetest.SingleMount
 	now, until time.Duration
-	before     func(coherence.CachedObject)
-	pin        uint64 // index that listings are read at; 0 the newest
+	beforeRead func(coherence.CachedObject)
+	listIndex  uint64 // index that listings are read at; 0 the newest
 	lease      uint64
 }
 
-func (l *leased) LeaseNumber() uint64 { return l.lease }
+func (l *leaseCoherence) LeaseNumber() uint64 { return l.lease }
 
-func (l *leased) Read(_ context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
-	if l.before != nil {
-		l.before(o)
+func (l *leaseCoherence) Read(
+	_ context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
+	if l.beforeRead != nil {
+		l.beforeRead(o)
 	}
 	var at uint64
 	if o == coherence.List(meta.Root) {
-		at = l.pin
+		at = l.listIndex
 	}
 	v, err := l.Store.At(at)
 	if err != nil {
@@ -46,14 +48,14 @@ func (l *leased) Read(_ context.Context, o coherence.CachedObject, fn func(meta.
 	return l.until - l.now, fn(v)
 }
 
-// counted has the kernel's references to inodes.
-type counted map[meta.Ino]int
+// refCounts has the kernel's references to inodes.
+type refCounts map[meta.Ino]int
 
-func (c counted) Add(ino meta.Ino)  { c[ino]++ }
-func (c counted) Drop(ino meta.Ino) { c[ino]-- }
+func (c refCounts) Add(ino meta.Ino)  { c[ino]++ }
+func (c refCounts) Drop(ino meta.Ino) { c[ino]-- }
 
-// under returns a file system like d's that uses c.
-func under(d *fstest.Drive, c *leased) *vfs.FS {
+// remountWithLease returns a file system like d's that uses c.
+func remountWithLease(d *fstest.Drive, c *leaseCoherence) *vfs.FS {
 	c.SingleMount = coherencetest.SingleMount{Store: d.Meta}
 	return d.Remount(d.Meta, d.Blocks, c, vfs.Options{Boot: func() time.Duration { return c.now }})
 }
@@ -61,14 +63,14 @@ func under(d *fstest.Drive, c *leased) *vfs.FS {
 // The validity of a name ends with the lease under which it was read, however long reading the attributes took.
 func TestValidityIsNotStretchedByAWait(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, _ := create(t, d.FS, "f")
-	c := &leased{until: 2 * time.Second}
-	c.before = func(o coherence.CachedObject) {
+	ino, _ := createFile(t, d.FS, "f")
+	c := &leaseCoherence{until: 2 * time.Second}
+	c.beforeRead = func(o coherence.CachedObject) {
 		if o == coherence.Attr(ino) {
 			c.now = 1500 * time.Millisecond // a wait for a release
 		}
 	}
-	fs := under(d, c)
+	fs := remountWithLease(d, c)
 
 	e, err := fs.Lookup(bg, meta.Root, "f", nil)
 	must(t, err)
@@ -85,11 +87,11 @@ func TestValidityIsNotStretchedByAWait(t *testing.T) {
 // A name that was read under one lease may not be cached under the next one.
 func TestNoNameOutlastsItsLease(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, _ := create(t, d.FS, "f")
-	c := &leased{until: time.Minute}
-	fs := under(d, c)
+	ino, _ := createFile(t, d.FS, "f")
+	c := &leaseCoherence{until: time.Minute}
+	fs := remountWithLease(d, c)
 	for _, lost := range []uint64{0, 1} {
-		c.before = func(o coherence.CachedObject) {
+		c.beforeRead = func(o coherence.CachedObject) {
 			if o == coherence.Attr(ino) {
 				c.lease += lost
 			}
@@ -106,12 +108,12 @@ func TestNoNameOutlastsItsLease(t *testing.T) {
 // The same holds if Create opens an existing file.
 func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, _ := create(t, d.FS, "f")
-	c := &leased{until: time.Minute}
-	fs := under(d, c)
+	ino, _ := createFile(t, d.FS, "f")
+	c := &leaseCoherence{until: time.Minute}
+	fs := remountWithLease(d, c)
 	for _, lost := range []uint64{0, 1} {
 		looks := 0
-		c.before = func(o coherence.CachedObject) {
+		c.beforeRead = func(o coherence.CachedObject) {
 			if o != coherence.Attr(ino) {
 				return
 			}
@@ -130,20 +132,20 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
 	}
 }
 
-// committing is a store that calls during when a commit is applied, before its answer.
-type committing struct {
+// commitHookStore is a store that calls during when a commit is applied, before its answer.
+type commitHookStore struct {
 	*metatest.Local
-	during  func()
-	linking func() // called before a link is applied
+	onCommit   func()
+	beforeLink func() // called before a link is applied
 }
 
-func (s *committing) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s *commitHookStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	if _, ok := op.(meta.Link); ok {
-		s.linking()
+		s.beforeLink()
 	}
 	res, err := s.Local.Apply(ctx, op)
 	if _, ok := op.(meta.Commit); ok {
-		s.during()
+		s.onCommit()
 	}
 	return res, err
 }
@@ -153,19 +155,19 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
 	for _, lost := range []uint64{0, 1} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			c := &leased{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-			s := &committing{Local: d.Meta}
+			c := &leaseCoherence{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+			s := &commitHookStore{Local: d.Meta}
 			fs := d.Remount(s, d.Blocks, c, vfs.Options{Boot: func() time.Duration { return c.now }})
-			ino, h := create(t, fs, "f")
+			ino, h := createFile(t, fs, "f")
 
 			var e vfs.Entry
 			applied := make(chan struct{})
-			s.linking = func() { <-applied }
-			linked := begin(func() (err error) { e, err = fs.Link(bg, ino, meta.Root, "g", nil); return err })
+			s.beforeLink = func() { <-applied }
+			linked := startAsync(func() (err error) { e, err = fs.Link(bg, ino, meta.Root, "g", nil); return err })
 			synctest.Wait()
-			put(t, fs, h, 0, "bytes") // too late for the flush with which Link begins
+			writeString(t, fs, h, 0, "bytes") // too late for the flush with which Link begins
 
-			s.during = func() {
+			s.onCommit = func() {
 				close(applied)
 				synctest.Wait()
 				c.lease += lost
@@ -183,15 +185,15 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
 // An inode is counted before its attributes are read, and no longer counted if the look-up fails.
 func TestLookupCountsBeforeItReads(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, _ := create(t, d.FS, "f")
-	refs := counted{}
-	c := &leased{}
-	c.before = func(o coherence.CachedObject) {
+	ino, _ := createFile(t, d.FS, "f")
+	refs := refCounts{}
+	c := &leaseCoherence{}
+	c.beforeRead = func(o coherence.CachedObject) {
 		if o == coherence.Attr(ino) && refs[ino] == 0 {
 			t.Errorf("no reference while attributes are read")
 		}
 	}
-	fs := under(d, c)
+	fs := remountWithLease(d, c)
 
 	_, err := fs.Lookup(bg, meta.Root, "f", refs)
 	must(t, err)
@@ -226,9 +228,9 @@ func TestInodeWithAnotherNameIsNotCached(t *testing.T) {
 			return meta.Rename{OldDir: meta.Root, OldName: "renamed", NewDir: meta.Root, NewName: "r", Time: 1}
 		},
 	} {
-		c := &leased{until: time.Minute}
-		refs := counted{}
-		c.before = func(o coherence.CachedObject) {
+		c := &leaseCoherence{until: time.Minute}
+		refs := refCounts{}
+		c.beforeRead = func(o coherence.CachedObject) {
 			if o != coherence.Entry(meta.Root, what) || other == nil {
 				return
 			}
@@ -238,7 +240,8 @@ func TestInodeWithAnotherNameIsNotCached(t *testing.T) {
 			}
 		}
 
-		e, _, err := under(d, c).Create(bg, vfs.Caller{}, meta.Root, what, 0o644, vfs.OpenMode{Write: true}, refs)
+		e, _, err := remountWithLease(d, c).Create(bg, vfs.Caller{}, meta.Root, what, 0o644,
+			vfs.OpenMode{Write: true}, refs)
 		must(t, err)
 		if kept := e.AttrUntil != 0; kept != (other == nil) {
 			t.Errorf("%s: its attributes may be kept until %v", what, e.AttrUntil)
@@ -278,9 +281,9 @@ func TestInodeWithAFormerNameIsNotCached(t *testing.T) {
 		"renamed directory": {directory, awayAndBack},
 	} {
 		d := fstest.NewDrive(t, vfs.Options{})
-		c := &leased{until: time.Minute}
-		refs := counted{}
-		c.before = func(o coherence.CachedObject) {
+		c := &leaseCoherence{until: time.Minute}
+		refs := refCounts{}
+		c.beforeRead = func(o coherence.CachedObject) {
 			if o != coherence.Entry(meta.Root, "new") {
 				return
 			}
@@ -292,7 +295,7 @@ func TestInodeWithAFormerNameIsNotCached(t *testing.T) {
 			}
 		}
 
-		e, err := race.create(under(d, c), refs)
+		e, err := race.create(remountWithLease(d, c), refs)
 		must(t, err)
 		if e.EntryUntil == 0 || e.AttrUntil != 0 {
 			t.Errorf("%s: its name may be kept until %v, its attributes until %v", what, e.EntryUntil, e.AttrUntil)
@@ -303,17 +306,17 @@ func TestInodeWithAFormerNameIsNotCached(t *testing.T) {
 // A listing has attributes from the newest state or none, even if its names come from an older state.
 func TestListingsCarryNoOldAttributes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
-	_, _ = create(t, d.FS, "gone")
+	ino, h := createFile(t, d.FS, "f")
+	_, _ = createFile(t, d.FS, "gone")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
 
 	v, err := d.Meta.At(0)
 	must(t, err)
-	c := &leased{until: time.Minute, pin: v.Index()}
+	c := &leaseCoherence{until: time.Minute, listIndex: v.Index()}
 	v.Close()
-	refs := counted{}
-	fs := under(d, c)
+	refs := refCounts{}
+	fs := remountWithLease(d, c)
 
 	_, err = fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o600, Time: 1}) // came and went
 	must(t, err)
@@ -334,37 +337,41 @@ func TestListingsCarryNoOldAttributes(t *testing.T) {
 	}
 }
 
-// passing is a Coherence and a store. One change of an inode's attributes is acknowledged before it is applied, and is
-// released as soon as somebody has read the state.
-type passing struct {
-	*leased
+// transientChange is a Coherence and a store. One change of an inode's attributes is acknowledged before it is applied,
+// and is released at the first read of the state.
+type transientChange struct {
+	*leaseCoherence
 	meta.Store
-	ino  meta.Ino
-	over bool
+	ino      meta.Ino
+	released bool
 }
 
-func (p *passing) At(index uint64) (meta.View, error) {
-	p.over = true
+func (p *transientChange) At(index uint64) (meta.View, error) {
+	p.released = true
 	return p.Store.At(index)
 }
 
-func (p *passing) IsClean(o coherence.CachedObject) bool { return p.over || o != coherence.Attr(p.ino) }
+func (p *transientChange) IsClean(o coherence.CachedObject) bool {
+	return p.released || o != coherence.Attr(p.ino)
+}
 
-func (p *passing) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
-	return p.leased.Read(ctx, o, fn)
+func (p *transientChange) Read(
+	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
+	return p.leaseCoherence.Read(ctx, o, fn)
 }
 
 // If attributes change while a listing is read, it does not contain them, because they may be the old ones.
 func TestListingsCarryNothingThatChangesMeanwhile(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
+	ino, h := createFile(t, d.FS, "f")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
-	c := &leased{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	p := &passing{leased: c, Store: d.Meta, ino: ino}
+	c := &leaseCoherence{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	p := &transientChange{leaseCoherence: c, Store: d.Meta, ino: ino}
 	fs := d.Remount(p, d.Blocks, p, vfs.Options{Boot: func() time.Duration { return c.now }})
 
-	refs := counted{}
+	refs := refCounts{}
 	root, err := fs.Opendir(bg, meta.Root)
 	must(t, err)
 	ls, err := fs.Readdir(bg, root, 0, 10, true, refs)
@@ -374,19 +381,21 @@ func TestListingsCarryNothingThatChangesMeanwhile(t *testing.T) {
 	}
 }
 
-// pending is a Coherence that acknowledges a change of one inode only when the kernel has got the reply in flight. So
-// while that inode is counted, the reply may not wait.
-type pending struct {
-	*leased
+// pendingChange is a Coherence that acknowledges a change of one inode only when the kernel has got the reply in
+// flight. So while that inode is counted, the reply may not wait.
+type pendingChange struct {
+	*leaseCoherence
 	t    *testing.T
-	refs counted
+	refs refCounts
 	ino  meta.Ino
 	hits int
 }
 
-func (p *pending) IsClean(coherence.CachedObject) bool { return true } // as it was a moment ago
+func (p *pendingChange) IsClean(coherence.CachedObject) bool { return true } // as it was a moment ago
 
-func (p *pending) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
+func (p *pendingChange) Read(
+	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	if o == coherence.Attr(p.ino) && p.hits < 2 {
 		p.hits++
 		if ctx.Err() != nil {
@@ -396,17 +405,17 @@ func (p *pending) Read(ctx context.Context, o coherence.CachedObject, fn func(me
 			p.t.Error("it waits while it is counted")
 		}
 	}
-	return p.leased.Read(ctx, o, fn)
+	return p.leaseCoherence.Read(ctx, o, fn)
 }
 
 // A reply about an inode waits for a change of it only while the inode is not counted.
 func TestReplyDoesNotWaitForItself(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, h := create(t, d.FS, "f")
+	ino, h := createFile(t, d.FS, "f")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
-	c := &leased{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	p := &pending{leased: c, t: t, refs: counted{}, ino: ino}
+	c := &leaseCoherence{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	p := &pendingChange{leaseCoherence: c, t: t, refs: refCounts{}, ino: ino}
 	fs := d.Remount(d.Meta, d.Blocks, p, vfs.Options{Boot: func() time.Duration { return c.now }})
 	e, err := fs.Lookup(bg, meta.Root, "f", p.refs)
 	if err != nil || e.Inode.Ino != ino || p.refs[ino] != 1 || p.hits != 2 {
@@ -414,16 +423,16 @@ func TestReplyDoesNotWaitForItself(t *testing.T) {
 	}
 }
 
-// restless is a Coherence whose attributes change all the time. They are answered after a wait, and may never be
+// volatileAttrs is a Coherence whose attributes change all the time. They are answered after a wait, and may never be
 // cached.
-type restless struct {
+type volatileAttrs struct {
 	coherencetest.SingleMount
 	waits int
 }
 
-func (r *restless) IsClean(o coherence.CachedObject) bool { return !o.IsAttr() }
+func (r *volatileAttrs) IsClean(o coherence.CachedObject) bool { return !o.IsAttr() }
 
-func (r *restless) Read(
+func (r *volatileAttrs) Read(
 	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
 	r.waits++
@@ -438,9 +447,10 @@ func (r *restless) Read(
 
 func TestALookupOfWhatChangesAllTheTimeEnds(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	ino, _ := create(t, d.FS, "f")
-	refs := counted{}
-	fs := d.Remount(d.Meta, d.Blocks, &restless{SingleMount: coherencetest.SingleMount{Store: d.Meta}}, vfs.Options{})
+	ino, _ := createFile(t, d.FS, "f")
+	refs := refCounts{}
+	fs := d.Remount(d.Meta, d.Blocks, &volatileAttrs{SingleMount: coherencetest.SingleMount{Store: d.Meta}},
+		vfs.Options{})
 	e, err := fs.Lookup(bg, meta.Root, "f", refs)
 	must(t, err)
 	if e.Inode.Ino != ino || e.AttrUntil != 0 || refs[ino] != 1 {

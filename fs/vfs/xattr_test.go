@@ -16,22 +16,22 @@ import (
 	"dfs/net/fault"
 )
 
-var rich = acl.ACL{{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, Perm: 7, ID: 7},
+var extendedACL = acl.ACL{{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, Perm: 7, ID: 7},
 	{Tag: acl.GroupObj, Perm: 4, ID: acl.NoID},
 	{Tag: acl.Mask, Perm: 5, ID: acl.NoID}, {Tag: acl.Other, Perm: 0, ID: acl.NoID}}
 
-var plain = acl.ACL{{Tag: acl.UserObj, Perm: 7, ID: acl.NoID}, {Tag: acl.GroupObj, Perm: 5, ID: acl.NoID},
+var minimalACL = acl.ACL{{Tag: acl.UserObj, Perm: 7, ID: acl.NoID}, {Tag: acl.GroupObj, Perm: 5, ID: acl.NoID},
 	{Tag: acl.Other, Perm: 1, ID: acl.NoID}}
 
-// opened is a new file that is open, and so delegated to this mount.
-type opened struct {
+// xattrFile is a new file that is open, and so delegated to this mount.
+type xattrFile struct {
 	t   *testing.T
 	fs  *vfs.FS
 	ino meta.Ino
 	h   vfs.Handle
 }
 
-func open(t *testing.T, fs *vfs.FS) opened {
+func createXattrFile(t *testing.T, fs *vfs.FS) xattrFile {
 	t.Helper()
 	e, o, err := fs.Create(context.Background(), vfs.Caller{Umask: 0o22}, meta.Root, "f", 0o666,
 		vfs.OpenMode{Write: true}, nil)
@@ -41,39 +41,39 @@ func open(t *testing.T, fs *vfs.FS) opened {
 	if e.Inode.Mode != 0o644 {
 		t.Errorf("made with mode %o", e.Inode.Mode)
 	}
-	return opened{t, fs, e.Inode.Ino, o.Handle}
+	return xattrFile{t, fs, e.Inode.Ino, o.Handle}
 }
 
-func (o opened) set(name string, value []byte) {
-	o.t.Helper()
-	if err := o.fs.Setxattr(context.Background(), vfs.Caller{}, o.ino,
+func (f xattrFile) setXattr(name string, value []byte) {
+	f.t.Helper()
+	if err := f.fs.Setxattr(context.Background(), vfs.Caller{}, f.ino,
 		meta.SetXattr{Name: name, Value: value}); err != nil {
-		o.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 }
 
-func (o opened) setattr(s meta.SetAttr) {
-	o.t.Helper()
-	if _, err := o.fs.Setattr(context.Background(), o.ino, s); err != nil {
-		o.t.Fatal(err)
+func (f xattrFile) setattr(s meta.SetAttr) {
+	f.t.Helper()
+	if _, err := f.fs.Setattr(context.Background(), f.ino, s); err != nil {
+		f.t.Fatal(err)
 	}
 }
 
-// want checks the mode and the attributes on this mount, and after the close on another one.
-func (o opened) want(what string, mode uint32, want map[string]string) {
-	o.t.Helper()
+// expectAttrs checks the mode and the attributes on this mount, and after the close on another one.
+func (f xattrFile) expectAttrs(what string, mode uint32, want map[string]string) {
+	f.t.Helper()
 	ctx := context.Background()
-	a, err := o.fs.Getattr(ctx, o.ino)
+	a, err := f.fs.Getattr(ctx, f.ino)
 	if err != nil || a.Inode.Mode != mode {
-		o.t.Errorf("%s: mode %o (%v), want %o", what, a.Inode.Mode, err, mode)
+		f.t.Errorf("%s: mode %o (%v), want %o", what, a.Inode.Mode, err, mode)
 	}
-	names, err := o.fs.Listxattr(ctx, vfs.Caller{}, o.ino)
+	names, err := f.fs.Listxattr(ctx, vfs.Caller{}, f.ino)
 	if err != nil || len(names) != len(want) {
-		o.t.Errorf("%s: names %q (%v)", what, names, err)
+		f.t.Errorf("%s: names %q (%v)", what, names, err)
 	}
 	for name, value := range want {
-		if got, err := o.fs.Getxattr(ctx, o.ino, name); err != nil || string(got) != value {
-			o.t.Errorf("%s: %s is %q (%v), want %q", what, name, got, err, value)
+		if got, err := f.fs.Getxattr(ctx, f.ino, name); err != nil || string(got) != value {
+			f.t.Errorf("%s: %s is %q (%v), want %q", what, name, got, err, value)
 		}
 	}
 }
@@ -81,62 +81,62 @@ func (o opened) want(what string, mode uint32, want map[string]string) {
 // Modes, owners and attributes of a delegated file take effect in the order in which they were set, whether they wait
 // for its close or not.
 func TestXattrsOfANewFile(t *testing.T) {
-	text := string(rich.Append(nil))
+	text := string(extendedACL.Append(nil))
 	for name, c := range map[string]struct {
-		do   func(o opened)
+		do   func(o xattrFile)
 		mode uint32
 		want map[string]string
 	}{
-		"a plain ACL": {func(o opened) { o.set(meta.AccessACL, plain.Append(nil)) }, 0o751, nil},
-		"chmod, then an ACL": {func(o opened) {
+		"a plain ACL": {func(o xattrFile) { o.setXattr(meta.AccessACL, minimalACL.Append(nil)) }, 0o751, nil},
+		"chmod, then an ACL": {func(o xattrFile) {
 			o.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o777})
-			o.set(meta.AccessACL, rich.Append(nil))
+			o.setXattr(meta.AccessACL, extendedACL.Append(nil))
 		}, 0o650, map[string]string{meta.AccessACL: text}},
-		"an ACL, then chmod": {func(o opened) {
-			o.set(meta.AccessACL, rich.Append(nil))
+		"an ACL, then chmod": {func(o xattrFile) {
+			o.setXattr(meta.AccessACL, extendedACL.Append(nil))
 			o.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o777})
-		}, 0o777, map[string]string{meta.AccessACL: string(rich.Chmod(0o777).Append(nil))}},
-		"an ACL, then a plain one": {func(o opened) {
-			o.set(meta.AccessACL, rich.Append(nil))
-			o.set(meta.AccessACL, plain.Append(nil))
+		}, 0o777, map[string]string{meta.AccessACL: string(extendedACL.Chmod(0o777).Append(nil))}},
+		"an ACL, then a plain one": {func(o xattrFile) {
+			o.setXattr(meta.AccessACL, extendedACL.Append(nil))
+			o.setXattr(meta.AccessACL, minimalACL.Append(nil))
 		}, 0o751, nil},
-		"chown, then a capability": {func(o opened) {
+		"chown, then a capability": {func(o xattrFile) {
 			o.setattr(meta.SetAttr{Mask: meta.SetUID, UID: 5})
-			o.set(meta.Capability, []byte("c"))
+			o.setXattr(meta.Capability, []byte("c"))
 		}, 0o644, map[string]string{meta.Capability: "c"}},
-		"setuid, then chown": {func(o opened) {
+		"setuid, then chown": {func(o xattrFile) {
 			o.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o6755})
 			o.setattr(meta.SetAttr{Mask: meta.SetUID, UID: 5})
 		}, 0o755, nil},
-		"chown, then setuid": {func(o opened) {
+		"chown, then setuid": {func(o xattrFile) {
 			o.setattr(meta.SetAttr{Mask: meta.SetUID, UID: 5})
 			o.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o6755})
 		}, 0o6755, nil},
-		"bytes around it": {func(o opened) {
-			write(o, "hello")
-			o.set("user.a", []byte("1"))
-			write(o, "world")
+		"bytes around it": {func(o xattrFile) {
+			writeText(o, "hello")
+			o.setXattr("user.a", []byte("1"))
+			writeText(o, "world")
 		}, 0o644, map[string]string{"user.a": "1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			o := open(t, d.FS)
+			o := createXattrFile(t, d.FS)
 			c.do(o)
-			o.want("open", c.mode, c.want)
+			o.expectAttrs("open", c.mode, c.want)
 
 			if err := o.fs.Flush(context.Background(), o.h); err != nil {
 				t.Fatal(err)
 			}
 			o.fs.Release(o.h)
-			o.want("closed", c.mode, c.want)
+			o.expectAttrs("closed", c.mode, c.want)
 
 			o.fs = d.Join(vfs.Options{})
-			o.want("elsewhere", c.mode, c.want)
+			o.expectAttrs("elsewhere", c.mode, c.want)
 		})
 	}
 }
 
-func write(o opened, text string) {
+func writeText(o xattrFile, text string) {
 	if _, err := o.fs.Write(context.Background(), o.h, 0, []byte(text), false); err != nil {
 		o.t.Fatal(err)
 	}
@@ -145,7 +145,7 @@ func write(o opened, text string) {
 // Programs get the right errors for impossible names and removed inodes.
 func TestXattrErrors(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	o := open(t, d.FS)
+	o := createXattrFile(t, d.FS)
 	ctx := context.Background()
 	get := func(ino meta.Ino, name string) error {
 		_, err := d.FS.Getxattr(ctx, ino, name)
@@ -180,7 +180,7 @@ func TestXattrErrors(t *testing.T) {
 		"an ACL that is none": {d.FS.Setxattr(ctx, vfs.Caller{}, o.ino, meta.SetXattr{Name: meta.AccessACL}),
 			fault.Invalid},
 		"a file's default ACL": {d.FS.Setxattr(ctx, vfs.Caller{}, o.ino, meta.SetXattr{Name: meta.DefaultACL,
-			Value: plain.Append(nil)}), fault.Permission},
+			Value: minimalACL.Append(nil)}), fault.Permission},
 		"that again, taken away": {d.FS.Removexattr(ctx, o.ino, meta.DefaultACL), 0},
 	} {
 		if got := fault.KindOf(c.err); got != c.want || (c.err == nil) != (c.want == 0) {
@@ -192,9 +192,9 @@ func TestXattrErrors(t *testing.T) {
 // Only root sees trusted attributes.
 func TestTrustedNames(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	o := open(t, d.FS)
-	o.set("trusted.a", nil)
-	o.set("user.b", nil)
+	o := createXattrFile(t, d.FS)
+	o.setXattr("trusted.a", nil)
+	o.setXattr("user.b", nil)
 	for uid, want := range map[uint32][]string{0: {"trusted.a", "user.b"}, 5: {"user.b"}} {
 		if got, err := d.FS.Listxattr(context.Background(), vfs.Caller{UID: uid}, o.ino); err != nil ||
 			!slices.Equal(got, want) {
@@ -203,15 +203,17 @@ func TestTrustedNames(t *testing.T) {
 	}
 }
 
-// keepAll is a Coherence that allows the kernel to cache everything for a minute, or nothing.
-type keepAll struct {
+// cachingCoherence is a Coherence that allows the kernel to cache everything for a minute, or nothing.
+type cachingCoherence struct {
 	coherencetest.SingleMount
-	kept bool
+	cacheable bool
 }
 
-func (k keepAll) Read(ctx context.Context, o coherence.CachedObject, fn func(meta.View) error) (time.Duration, error) {
+func (k cachingCoherence) Read(
+	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
+) (time.Duration, error) {
 	_, err := k.SingleMount.Read(ctx, o, fn)
-	if !k.kept {
+	if !k.cacheable {
 		return 0, err
 	}
 	return time.Minute, err
@@ -219,7 +221,7 @@ func (k keepAll) Read(ctx context.Context, o coherence.CachedObject, fn func(met
 
 // invalidationRecorder is a Coherence that records what the kernel is told to drop.
 type invalidationRecorder struct {
-	keepAll
+	cachingCoherence
 	inos *[]meta.Ino
 }
 
@@ -229,15 +231,15 @@ func (d invalidationRecorder) InvalidateAttrs(ino meta.Ino) { *d.inos = append(*
 func TestACLsThatMayNotBeKept(t *testing.T) {
 	for _, kept := range []bool{false, true} {
 		d := fstest.NewDrive(t, vfs.Options{})
-		o := open(t, d.FS)
-		o.set(meta.AccessACL, rich.Append(nil))
+		o := createXattrFile(t, d.FS)
+		o.setXattr(meta.AccessACL, extendedACL.Append(nil))
 		if err := d.FS.Flush(context.Background(), o.h); err != nil {
 			t.Fatal(err)
 		}
 
 		var inos []meta.Ino
 		fs := d.Remount(d.Meta, d.Blocks,
-			invalidationRecorder{keepAll{coherencetest.SingleMount{Store: d.Meta}, kept}, &inos},
+			invalidationRecorder{cachingCoherence{coherencetest.SingleMount{Store: d.Meta}, kept}, &inos},
 			vfs.Options{})
 		for _, name := range []string{"user.a", meta.AccessACL, meta.DefaultACL} {
 			_, _ = fs.Getxattr(context.Background(), o.ino, name)
@@ -251,16 +253,16 @@ func TestACLsThatMayNotBeKept(t *testing.T) {
 
 // Changes of a layout are reported, also refused ones.
 func TestLayoutSetIsReported(t *testing.T) {
-	var told []string
+	var reports []string
 	d := fstest.NewDrive(t, vfs.Options{LayoutSet: func(c vfs.Caller, ino meta.Ino, text string, err error) {
-		told = append(told, fmt.Sprint(c.UID, ino, text, err == nil))
+		reports = append(reports, fmt.Sprint(c.UID, ino, text, err == nil))
 	}})
 	for _, uid := range []uint32{0, 5} {
 		d.FS.Setxattr(t.Context(), vfs.Caller{UID: uid}, meta.Root,
 			meta.SetXattr{Name: vfs.LayoutXattr, Value: []byte("copies=1\n")})
 	}
 	want := []string{fmt.Sprint(0, meta.Root, "copies=1", true), fmt.Sprint(5, meta.Root, "copies=1", false)}
-	if !slices.Equal(told, want) {
-		t.Errorf("%q, want %q", told, want)
+	if !slices.Equal(reports, want) {
+		t.Errorf("%q, want %q", reports, want)
 	}
 }

@@ -14,12 +14,12 @@ import (
 // A journal begins to encrypt while it is written. It then shows no new names, and only its own key opens it.
 func TestAJournalBecomesEncrypted(t *testing.T) {
 	dir := t.TempDir()
-	opts := Options{Boot: on("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
+	opts := Options{Boot: fixedBoot("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
 	j, _ := mustOpen(t, dir, 7, opts)
-	add(t, j, 1, "an old name")
+	mustAppend(t, j, 1, "an old name")
 	opts.Cipher.Enable()
-	add(t, j, 2, "a new name")
-	add(t, j, 3, "")
+	mustAppend(t, j, 2, "a new name")
+	mustAppend(t, j, 3, "")
 
 	b, err := os.ReadFile(filepath.Join(dir, "journal.00000000"))
 	if err != nil || !bytes.Contains(b, []byte("an old name")) || bytes.Contains(b, []byte("a new name")) {
@@ -27,7 +27,7 @@ func TestAJournalBecomesEncrypted(t *testing.T) {
 	}
 	for name, other := range map[string]*crypt.LocalCipher{"another key": crypt.NewLocalCipher(crypt.Key{2}),
 		"no key": nil} {
-		if _, _, err := Open(dir, 8, Options{Boot: on("this"), Cipher: other}); !errors.Is(err, fault.Refused) {
+		if _, _, err := Open(dir, 8, Options{Boot: fixedBoot("this"), Cipher: other}); !errors.Is(err, fault.Refused) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -47,9 +47,9 @@ func TestAJournalBecomesEncrypted(t *testing.T) {
 // Plain records leave the disk once they do not count any more, also if nothing else is written.
 func TestPurge(t *testing.T) {
 	dir := t.TempDir()
-	opts := Options{Boot: on("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
+	opts := Options{Boot: fixedBoot("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
 	j, _ := mustOpen(t, dir, 7, opts)
-	old := add(t, j, 1, "an old name")
+	old := mustAppend(t, j, 1, "an old name")
 	opts.Cipher.Enable()
 
 	purge := func(want bool) {
@@ -62,12 +62,12 @@ func TestPurge(t *testing.T) {
 	}
 
 	purge(true)
-	next := add(t, j, 2, "a new name")
+	next := mustAppend(t, j, 2, "a new name")
 	j.Done(old)
 	purge(true)
 	j.Done(next)
 	purge(false)
-	add(t, j, 3, "the last name")
+	mustAppend(t, j, 3, "the last name")
 	purge(false)
 	if _, left := mustOpen(t, dir, 8, opts); len(left) != 1 || len(left[0].Records) != 1 ||
 		left[0].Records[0].Kind != 3 {
@@ -77,9 +77,9 @@ func TestPurge(t *testing.T) {
 
 func TestPurgeWaitsForRescue(t *testing.T) {
 	dir := t.TempDir()
-	j, _ := mustOpen(t, dir, 7, Options{Boot: on("last")})
-	add(t, j, 1, "an old name")
-	j, _ = mustOpen(t, dir, 8, Options{Boot: on("this")})
+	j, _ := mustOpen(t, dir, 7, Options{Boot: fixedBoot("last")})
+	mustAppend(t, j, 1, "an old name")
+	j, _ = mustOpen(t, dir, 8, Options{Boot: fixedBoot("this")})
 	forgot := j.Forget()
 	if left, err := j.Purge(); !left || errors.Join(forgot, err) != nil {
 		t.Errorf("before the rescue, left: %v; %v, %v", left, forgot, err)

@@ -11,8 +11,10 @@ import (
 	"dfs/net/fault"
 )
 
-// on makes a journal believe that its directory lies on boot b.
-func on(b disk.MountID) func(string) disk.MountID { return func(string) disk.MountID { return b } }
+// fixedBoot makes a journal believe that its directory lies on boot b.
+func fixedBoot(b disk.MountID) func(string) disk.MountID {
+	return func(string) disk.MountID { return b }
+}
 
 func mustOpen(t *testing.T, dir string, session uint64, opts Options) (*Journal, []Leftover) {
 	t.Helper()
@@ -23,7 +25,7 @@ func mustOpen(t *testing.T, dir string, session uint64, opts Options) (*Journal,
 	return j, left
 }
 
-func add(t *testing.T, j *Journal, kind byte, text string) Ticket {
+func mustAppend(t *testing.T, j *Journal, kind byte, text string) Ticket {
 	t.Helper()
 	k, err := j.Append(kind, []byte(text))
 	if err != nil {
@@ -34,17 +36,17 @@ func add(t *testing.T, j *Journal, kind byte, text string) Ticket {
 
 func TestOpenReturnsRecordsThatCount(t *testing.T) {
 	dir := t.TempDir()
-	j, left := mustOpen(t, dir, 7, Options{Boot: on("this")})
+	j, left := mustOpen(t, dir, 7, Options{Boot: fixedBoot("this")})
 	if len(left) != 0 {
 		t.Fatalf("an empty directory left %v", left)
 	}
 
-	add(t, j, 1, "a")
-	add(t, j, 2, "")
-	add(t, j, 1, "ccc")
+	mustAppend(t, j, 1, "a")
+	mustAppend(t, j, 2, "")
+	mustAppend(t, j, 1, "ccc")
 
 	// The process dies here without closing the journal.
-	next, left := mustOpen(t, dir, 8, Options{Boot: on("this")})
+	next, left := mustOpen(t, dir, 8, Options{Boot: fixedBoot("this")})
 	if len(left) != 1 || left[0].Session != 7 || len(left[0].Records) != 3 {
 		t.Fatalf("left %v", left)
 	}
@@ -54,11 +56,11 @@ func TestOpenReturnsRecordsThatCount(t *testing.T) {
 		}
 	}
 
-	add(t, next, 1, "of the next session")
+	mustAppend(t, next, 1, "of the next session")
 	if err := next.Forget(); err != nil {
 		t.Fatal(err)
 	}
-	_, left = mustOpen(t, dir, 9, Options{Boot: on("this")})
+	_, left = mustOpen(t, dir, 9, Options{Boot: fixedBoot("this")})
 	if len(left) != 1 || left[0].Session != 8 || len(left[0].Records) != 1 {
 		t.Fatalf("after Forget: %v", left)
 	}
@@ -68,18 +70,18 @@ func TestOpenReturnsRecordsThatCount(t *testing.T) {
 // unclosed one does not, because parts of it may be missing.
 func TestClosedJournalSurvivesARestart(t *testing.T) {
 	dir := t.TempDir()
-	j, _ := mustOpen(t, dir, 7, Options{Boot: on("this")})
-	add(t, j, 1, "killed")
-	j, _ = mustOpen(t, dir, 8, Options{Boot: on("this")})
-	add(t, j, 1, "ended")
+	j, _ := mustOpen(t, dir, 7, Options{Boot: fixedBoot("this")})
+	mustAppend(t, j, 1, "killed")
+	j, _ = mustOpen(t, dir, 8, Options{Boot: fixedBoot("this")})
+	mustAppend(t, j, 1, "ended")
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
 
-	j, _ = mustOpen(t, dir, 9, Options{Boot: on("next")})
-	add(t, j, 1, "died with the machine")
+	j, _ = mustOpen(t, dir, 9, Options{Boot: fixedBoot("next")})
+	mustAppend(t, j, 1, "died with the machine")
 	for _, boot := range []disk.MountID{"third", disk.UnknownMount} {
-		_, left := mustOpen(t, dir, 10, Options{Boot: on(boot)})
+		_, left := mustOpen(t, dir, 10, Options{Boot: fixedBoot(boot)})
 		if len(left) != 3 || len(left[0].Records) != 1 || len(left[1].Records) != 1 || len(left[2].Records) != 0 {
 			t.Errorf("boot %q: left %v", boot, left)
 		}
@@ -88,10 +90,10 @@ func TestClosedJournalSurvivesARestart(t *testing.T) {
 
 func TestFilesWithoutRecordsAreDeleted(t *testing.T) {
 	dir := t.TempDir()
-	j, _ := mustOpen(t, dir, 7, Options{Boot: on("this")})
+	j, _ := mustOpen(t, dir, 7, Options{Boot: fixedBoot("this")})
 	text := string(make([]byte, 1<<20))
 	for range 40 { // five files
-		j.Done(add(t, j, 1, text))
+		j.Done(mustAppend(t, j, 1, text))
 	}
 
 	if size := j.Size(); size > rotateSize+2<<20 {
@@ -108,14 +110,14 @@ func TestFilesWithoutRecordsAreDeleted(t *testing.T) {
 // A record may revoke one of an older file, so older files are deleted first.
 func TestFilesAreDeletedInOrder(t *testing.T) {
 	dir := t.TempDir()
-	j, _ := mustOpen(t, dir, 7, Options{Boot: on("this")})
-	stays := add(t, j, 1, "counts")
+	j, _ := mustOpen(t, dir, 7, Options{Boot: fixedBoot("this")})
+	stays := mustAppend(t, j, 1, "counts")
 	text := string(make([]byte, 1<<20))
 	for range 20 {
-		j.Done(add(t, j, 2, text))
+		j.Done(mustAppend(t, j, 2, text))
 	}
 
-	_, left := mustOpen(t, dir, 8, Options{Boot: on("this")})
+	_, left := mustOpen(t, dir, 8, Options{Boot: fixedBoot("this")})
 	if len(left) != 1 || len(left[0].Records) != 21 {
 		t.Fatalf("%d records after one that counts", len(left[0].Records))
 	}
@@ -128,9 +130,9 @@ func TestFilesAreDeletedInOrder(t *testing.T) {
 
 func TestTornRecordEndsItsFile(t *testing.T) {
 	dir := t.TempDir()
-	j, _ := mustOpen(t, dir, 7, Options{Boot: on("this")})
-	add(t, j, 1, "whole")
-	add(t, j, 1, "torn")
+	j, _ := mustOpen(t, dir, 7, Options{Boot: fixedBoot("this")})
+	mustAppend(t, j, 1, "whole")
+	mustAppend(t, j, 1, "torn")
 	path := filepath.Join(dir, "journal.00000000")
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -155,8 +157,8 @@ func TestTornRecordEndsItsFile(t *testing.T) {
 }
 
 func TestJournalIsBounded(t *testing.T) {
-	j, _ := mustOpen(t, t.TempDir(), 7, Options{Max: 1000, Boot: on("this")})
-	k := add(t, j, 1, string(make([]byte, 900)))
+	j, _ := mustOpen(t, t.TempDir(), 7, Options{Max: 1000, Boot: fixedBoot("this")})
+	k := mustAppend(t, j, 1, string(make([]byte, 900)))
 	if _, err := j.Append(1, make([]byte, 200)); !errors.Is(err, fault.NoSpace) {
 		t.Fatalf("beyond the bound: %v", err)
 	}
@@ -165,7 +167,7 @@ func TestJournalIsBounded(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	dir := f.TempDir()
-	j, _, err := Open(dir, 7, Options{Boot: on("this")})
+	j, _, err := Open(dir, 7, Options{Boot: fixedBoot("this")})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -183,18 +185,18 @@ func FuzzParse(f *testing.F) {
 // On systems that cannot tell one boot from another, every unclean stop counts as a crash. Only closed files are valid.
 func TestUnknownBootIgnoresUnclosedFiles(t *testing.T) {
 	dir := t.TempDir()
-	j, _ := mustOpen(t, dir, 7, Options{Boot: on(disk.UnknownMount)})
-	add(t, j, 1, "killed")
-	j, left := mustOpen(t, dir, 8, Options{Boot: on(disk.UnknownMount)})
+	j, _ := mustOpen(t, dir, 7, Options{Boot: fixedBoot(disk.UnknownMount)})
+	mustAppend(t, j, 1, "killed")
+	j, left := mustOpen(t, dir, 8, Options{Boot: fixedBoot(disk.UnknownMount)})
 	if len(left) != 1 || len(left[0].Records) != 0 {
 		t.Errorf("after a kill: %v", left)
 	}
 
-	add(t, j, 1, "ended")
+	mustAppend(t, j, 1, "ended")
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, left = mustOpen(t, dir, 9, Options{Boot: on(disk.UnknownMount)}); len(left) != 2 ||
+	if _, left = mustOpen(t, dir, 9, Options{Boot: fixedBoot(disk.UnknownMount)}); len(left) != 2 ||
 		len(left[1].Records) != 1 {
 		t.Errorf("after a clean stop: %v", left)
 	}

@@ -12,8 +12,8 @@ import (
 func TestPowerCutDuringCloseLeavesAllRecordsOrNone(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	j, _ := mustOpen(t, m.Root(), 7, Options{})
-	add(t, j, 1, "first")
-	add(t, j, 1, strings.Repeat("second", 2000))
+	mustAppend(t, j, 1, "first")
+	mustAppend(t, j, 1, strings.Repeat("second", 2000))
 	m.CutEverywhere(func() { j.Close() }, func(dir string, done bool) {
 		var records int
 		if _, left := mustOpen(t, dir, 8, Options{}); len(left) > 0 {
@@ -32,14 +32,14 @@ func TestSealedJournalKeepsLaterRecords(t *testing.T) {
 		j, _ := mustOpen(t, m.Root(), 7, Options{})
 		want := 1
 		if early {
-			add(t, j, 1, "first")
+			mustAppend(t, j, 1, "first")
 			want++
 		}
 		if err := j.Seal(); err != nil {
 			t.Fatal(err)
 		}
 
-		m.CutEverywhere(func() { add(t, j, 1, "later") }, func(dir string, done bool) {
+		m.CutEverywhere(func() { mustAppend(t, j, 1, "later") }, func(dir string, done bool) {
 			if _, left := mustOpen(t, dir, 8, Options{}); done && (len(left) != 1 || len(left[0].Records) != want) {
 				t.Fatalf("%+v, want %d records", left, want)
 			}
@@ -55,7 +55,7 @@ func TestSealedJournalKeepsLaterRecords(t *testing.T) {
 func TestSyncedRecordsAreRescuedOnceAndNeverReplayed(t *testing.T) {
 	m := disktest.Attach(t, t.TempDir())
 	j, _ := mustOpen(t, m.Root(), 7, Options{})
-	add(t, j, 1, "closed")
+	mustAppend(t, j, 1, "closed")
 	m.CutEverywhere(func() { j.Sync() }, func(dir string, done bool) {
 		next, left := mustOpen(t, dir, 8, Options{})
 		if len(left) > 0 && len(left[0].Records) > 0 {

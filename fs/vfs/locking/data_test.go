@@ -12,23 +12,23 @@ import (
 	"dfs/net/fault"
 )
 
-// essay is too long for an inode.
-var essay = strings.Repeat("essay", 1000)
+// sampleText is too long for an inode.
+var sampleText = strings.Repeat("essay", 1000)
 
-func noRoom([]byte) error { return fault.NoSpace }
+func failWithNoSpace([]byte) error { return fault.NoSpace }
 
 func TestRecallPublishesAllSectionsOfAReservation(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		counter, _, c := m.OpenOnBoth(t, "counter")
 		locked, _, h := m.OpenOnBoth(t, "lock")
-		must(t, m.B.Locks().Lock(bg, h, shar(1), false, nil))
+		must(t, m.B.Locks().Lock(bg, h, sharedLock(1), false, nil))
 		for _, text := range []string{"1", ""} {
-			must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
-			put(t, m.B, c, 0, text)
-			must(t, m.B.Locks().Lock(bg, h, shar(1), false, nil))
+			must(t, m.B.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
+			writeString(t, m.B, c, 0, text)
+			must(t, m.B.Locks().Lock(bg, h, sharedLock(1), false, nil))
 		}
 		must(t, m.B.AnswerRecall(bg, locked))
-		if got := content(t, m.A, counter); got != "1" {
+		if got := readContent(t, m.A, counter); got != "1" {
 			t.Errorf("the next holder reads %q", got)
 		}
 	})
@@ -36,20 +36,20 @@ func TestRecallPublishesAllSectionsOfAReservation(t *testing.T) {
 
 func TestBytesOfAFailedUnlockNeverArrive(t *testing.T) {
 	for _, name := range []string{"locked", "db-wal"} {
-		m, _, locked := withMappedDatabase(t)
+		m, _, locked := newMappedDatabase(t)
 		ino, h, _ := m.OpenOnBoth(t, name)
 		if name == "locked" {
 			locked = h
-			must(t, m.A.Locks().Lock(bg, h, excl(1), false, nil))
+			must(t, m.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
 		}
 
-		put(t, m.A, h, 0, essay)
-		m.Blocks.OnWrite = noRoom
-		isKind(t, m.A.Locks().UnlockOnClose(bg, locked, 1), fault.NoSpace)
+		writeString(t, m.A, h, 0, sampleText)
+		m.Blocks.OnWrite = failWithNoSpace
+		requireKind(t, m.A.Locks().UnlockOnClose(bg, locked, 1), fault.NoSpace)
 		m.Blocks.OnWrite = nil
 
 		m.A.FlushAll(bg)
-		if content(t, m.B, ino) != "" {
+		if readContent(t, m.B, ino) != "" {
 			t.Errorf("%s has changed after the unlock", name)
 		}
 	}
@@ -57,23 +57,23 @@ func TestBytesOfAFailedUnlockNeverArrive(t *testing.T) {
 
 // The two writes do not overlap, so only the lost lock tells that they conflict.
 func TestOvertakenBytesGoIntoAConflictCopy(t *testing.T) {
-	m := newFenced(t, false)
+	m := newFenceFixture(t, false)
 	ino, mine, theirs := m.OpenOnBoth(t, "f")
-	put(t, m.A, mine, 6, "mine")
+	writeString(t, m.A, mine, 6, "mine")
 
-	m.ended = m.MetaA.Machine().Applied() + 1
+	m.sessionEndIndex = m.MetaA.Machine().Applied() + 1
 	m.A.Locks().SessionEnded(1)
-	put(t, m.B, theirs, 0, "theirs")
+	writeString(t, m.B, theirs, 0, "theirs")
 	must(t, m.B.Flush(bg, theirs))
 	m.A.Locks().Reclaim(bg)
 	m.A.FlushAll(bg)
 
-	if got := content(t, m.B, ino); got != "theirs" {
+	if got := readContent(t, m.B, ino); got != "theirs" {
 		t.Errorf("the file has %q", got)
 	}
 	e, err := m.B.Lookup(bg, meta.Root, "f.conflict-1", nil)
 	must(t, err)
-	if e.Inode.Ino == 0 || !strings.HasSuffix(content(t, m.B, e.Inode.Ino), "mine") {
+	if e.Inode.Ino == 0 || !strings.HasSuffix(readContent(t, m.B, e.Inode.Ino), "mine") {
 		t.Error("no conflict copy has the bytes")
 	}
 }
@@ -87,16 +87,16 @@ func TestClosedBytesSurviveALaterLock(t *testing.T) {
 		lockAndEnd func(*testing.T)
 	}{
 		{"their file loses a lock", func(t *testing.T) {
-			must(t, d.FS.Locks().Lock(bg, log, excl(1), false, nil))
+			must(t, d.FS.Locks().Lock(bg, log, exclusiveLock(1), false, nil))
 			d.FS.Locks().RevokeAll()
 		}},
 		{"their writer is fenced", func(t *testing.T) {
 			_, h := createInNewDir(t, d, "LOCK")
-			must(t, d.FS.Locks().Lock(sleeper, h, bytesLock(1, 5, 6, true), false, nil))
+			must(t, d.FS.Locks().Lock(lockHolder, h, rangeLock(1, 5, 6, true), false, nil))
 			d.FS.Locks().RevokeAll()
 		}},
 		{"their database loses its lock", func(t *testing.T) {
-			must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
+			must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
 			d.FS.Locks().RevokeAll()
 		}},
 	} {
@@ -106,7 +106,7 @@ func TestClosedBytesSurviveALaterLock(t *testing.T) {
 			var ino meta.Ino
 			_, shared = createInNewDir(t, d, "db-shm")
 			ino, log = createInNewDir(t, d, "db-wal")
-			put(t, d.FS, log, 0, essay)
+			writeString(t, d.FS, log, 0, sampleText)
 			must(t, d.FS.Flush(bg, log))
 			if !d.FS.Unflushed(ino) {
 				t.Fatal("the flush was not delayed")
@@ -114,8 +114,8 @@ func TestClosedBytesSurviveALaterLock(t *testing.T) {
 
 			tc.lockAndEnd(t)
 			d.FS.FlushAll(bg)
-			if got := content(t, d.FS, ino); got != essay {
-				t.Errorf("%s: the file has %d bytes, want %d", tc.name, len(got), len(essay))
+			if got := readContent(t, d.FS, ino); got != sampleText {
+				t.Errorf("%s: the file has %d bytes, want %d", tc.name, len(got), len(sampleText))
 			}
 		})
 	}
@@ -126,8 +126,8 @@ func TestClosedBytesOfANewDataFileSurvive(t *testing.T) {
 	ends := map[string]func(*testing.T, *fstest.Drive, vfs.Handle){
 		"lost lock": func(_ *testing.T, d *fstest.Drive, _ vfs.Handle) { d.FS.Locks().RevokeAll() },
 		"failed unlock": func(t *testing.T, d *fstest.Drive, shared vfs.Handle) {
-			d.Blocks.OnWrite = noRoom
-			isKind(t, d.FS.Locks().UnlockOnClose(bg, shared, 1), fault.NoSpace)
+			d.Blocks.OnWrite = failWithNoSpace
+			requireKind(t, d.FS.Locks().UnlockOnClose(bg, shared, 1), fault.NoSpace)
 			d.Blocks.OnWrite = nil
 		},
 	}
@@ -149,17 +149,17 @@ func TestClosedBytesOfANewDataFileSurvive(t *testing.T) {
 				dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
 				must(t, err)
 				_, shared := createInNewDir(t, d, "db-shm")
-				must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
+				must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
 
 				ino, log := createInNewDir(t, d, "db-wal")
-				put(t, d.FS, log, 0, essay)
+				writeString(t, d.FS, log, 0, sampleText)
 				must(t, d.FS.Flush(bg, log))
 				if !d.FS.Unflushed(ino) {
 					t.Fatal("the flush was not delayed")
 				}
 
 				if tc.unclosed != "" {
-					put(t, d.FS, log, int64(len(essay)), tc.unclosed)
+					writeString(t, d.FS, log, int64(len(sampleText)), tc.unclosed)
 				}
 				if tc.then.Mask != 0 {
 					must(t, errorOf(d.FS.Fsetattr(bg, log, tc.then)))
@@ -173,11 +173,11 @@ func TestClosedBytesOfANewDataFileSurvive(t *testing.T) {
 				d.FS.FlushAll(bg)
 				keeper, err := d.FS.Lookup(bg, dir.Inode.Ino, tc.keeper, nil)
 				must(t, err)
-				want := essay + tc.unclosed
-				if keeper.Inode.Ino == 0 || strings.TrimRight(content(t, d.FS, keeper.Inode.Ino), "\x00") != want {
+				want := sampleText + tc.unclosed
+				if keeper.Inode.Ino == 0 || strings.TrimRight(readContent(t, d.FS, keeper.Inode.Ino), "\x00") != want {
 					t.Errorf("%s lacks the bytes", tc.keeper)
 				}
-				if tc.unclosed != "" && strings.Contains(content(t, d.FS, ino), tc.unclosed) {
+				if tc.unclosed != "" && strings.Contains(readContent(t, d.FS, ino), tc.unclosed) {
 					t.Error("the database has changed after the end of its lock")
 				}
 			}
@@ -193,15 +193,15 @@ func TestFormerDataFileOutlivesTheLock(t *testing.T) {
 		must(t, err)
 		_, shared := createInNewDir(t, d, "db-shm")
 		former, h := createInNewDir(t, d, "db-wal")
-		must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
+		must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
 		must(t, d.FS.Rename(bg, dir.Inode.Ino, "db-wal", meta.Root, "kept", 0))
 		createInNewDir(t, d, "db-wal")
-		must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
-		put(t, d.FS, h, 0, essay)
+		must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
+		writeString(t, d.FS, h, 0, sampleText)
 		d.FS.Locks().RevokeAll()
 		must(t, d.FS.Fsync(bg, h))
-		if got := content(t, d.FS, former); got != essay {
-			t.Errorf("the file has %d bytes, want %d", len(got), len(essay))
+		if got := readContent(t, d.FS, former); got != sampleText {
+			t.Errorf("the file has %d bytes, want %d", len(got), len(sampleText))
 		}
 	})
 }
@@ -212,15 +212,15 @@ func TestRevokedDatabaseLosesOnlyUnclosedBytes(t *testing.T) {
 		must(t, errorOf(d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)))
 		_, shared := createInNewDir(t, d, "db-shm")
 		ino, log := createInNewDir(t, d, "db-wal")
-		must(t, d.FS.Locks().Lock(bg, shared, presence(shar(1)), false, nil))
-		put(t, d.FS, log, 0, essay)
+		must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
+		writeString(t, d.FS, log, 0, sampleText)
 		must(t, d.FS.Flush(bg, log))
-		put(t, d.FS, log, 0, "unclosed")
+		writeString(t, d.FS, log, 0, "unclosed")
 		d.FS.Locks().RevokeAll()
-		isKind(t, d.FS.Fsync(bg, log), fault.Ended)
+		requireKind(t, d.FS.Fsync(bg, log), fault.Ended)
 		d.FS.FlushAll(bg)
-		if got := content(t, d.FS, ino); got != essay {
-			t.Errorf("the log begins with %.10q, and has %d of its %d closed bytes", got, len(got), len(essay))
+		if got := readContent(t, d.FS, ino); got != sampleText {
+			t.Errorf("the log begins with %.10q, and has %d of its %d closed bytes", got, len(got), len(sampleText))
 		}
 	})
 }
@@ -229,8 +229,8 @@ func TestRevokedDatabaseLosesOnlyUnclosedBytes(t *testing.T) {
 func createInNewDir(t *testing.T, d *fstest.Drive, name string) (meta.Ino, vfs.Handle) {
 	dir, err := d.FS.Lookup(bg, meta.Root, "new", nil)
 	must(t, err)
-	mode := vfs.OpenMode{Read: true, Write: true, PID: sleeper.thread}
-	e, o, err := d.FS.Create(sleeper, vfs.Caller{}, dir.Inode.Ino, name, 0o644, mode, nil)
+	mode := vfs.OpenMode{Read: true, Write: true, PID: lockHolder.thread}
+	e, o, err := d.FS.Create(lockHolder, vfs.Caller{}, dir.Inode.Ino, name, 0o644, mode, nil)
 	must(t, err)
 	return e.Inode.Ino, o.Handle
 }

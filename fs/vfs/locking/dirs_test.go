@@ -9,7 +9,7 @@ import (
 )
 
 func TestLockedInFollowsLocksAndNames(t *testing.T) {
-	m := newFenced(t, false)
+	m := newFenceFixture(t, false)
 	want := func(when string, dirs ...meta.Ino) {
 		t.Helper()
 		for _, dir := range []meta.Ino{meta.Root, m.db, m.sub} {
@@ -21,8 +21,8 @@ func TestLockedInFollowsLocksAndNames(t *testing.T) {
 
 	want("shared")
 	ino, _ := m.open(m.db, "LOCK")
-	l := bytesLock(1, 5, 6, true)
-	must(t, m.A.Locks().Lock(sleeper, m.lock, l, false, nil))
+	l := rangeLock(1, 5, 6, true)
+	must(t, m.A.Locks().Lock(lockHolder, m.lock, l, false, nil))
 	want("exclusive", m.db)
 	must(t, m.B.Rename(bg, m.db, "LOCK", m.sub, "LOCK", 0))
 	want("moved", m.sub)
@@ -31,13 +31,13 @@ func TestLockedInFollowsLocksAndNames(t *testing.T) {
 	must(t, m.B.Unlink(bg, m.sub, "LOCK"))
 	want("unlinked", meta.Root)
 
-	m.logged = map[meta.Ino][]lock.Lock{ino: {l}}
+	m.loggedLocks = map[meta.Ino][]lock.Lock{ino: {l}}
 	m.reload()
 	want("inherited", meta.Root)
 
-	must(t, m.A.Locks().Unlock(sleeper, m.lock, l))
+	must(t, m.A.Locks().Unlock(lockHolder, m.lock, l))
 	want("unlocked")
-	must(t, m.A.Locks().Lock(sleeper, m.lock, l, false, nil))
+	must(t, m.A.Locks().Lock(lockHolder, m.lock, l, false, nil))
 	m.A.Locks().RevokeAll()
 	want("lost")
 }

@@ -17,41 +17,41 @@ func TestLocksLostWithTheSession(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	two, a2, b2 := m.OpenOnBoth(t, "g")
-	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
-	put(t, m.B, b, 0, "late")
-	must(t, m.A.Locks().Lock(bg, a2, excl(1), false, nil))
-	waiting := begin(func() error { return m.B.Locks().Lock(bg, b2, excl(1), true, nil) })
+	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
+	writeString(t, m.B, b, 0, "late")
+	must(t, m.A.Locks().Lock(bg, a2, exclusiveLock(1), false, nil))
+	waiting := startAsync(func() error { return m.B.Locks().Lock(bg, b2, exclusiveLock(1), true, nil) })
 	m.AwaitQueue(t, two, 1)
 
 	next, err := m.MetaA.Join(vfstest.SessionOfB+1, 1) // ends the one before
 	must(t, err)
 	m.AwaitQueue(t, two, 0)
-	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
-	put(t, m.A, a, 0, "mine")
-	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
+	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
+	writeString(t, m.A, a, 0, "mine")
+	must(t, m.A.Locks().Unlock(bg, a, exclusiveLock(1)))
 
 	*m.MetaB = *next
 	m.B.RenewSession(vfstest.SessionOfB + 1)
 
-	isKind(t, m.B.Flush(bg, b), fault.Ended)
+	requireKind(t, m.B.Flush(bg, b), fault.Ended)
 	_, err = m.B.Write(bg, b, 0, []byte("later"), false)
-	isKind(t, err, fault.Ended)
+	requireKind(t, err, fault.Ended)
 	_, err = m.B.Read(bg, b, 0, make([]byte, 10))
-	isKind(t, err, fault.Ended)
+	requireKind(t, err, fault.Ended)
 	_, err = m.B.Fsetattr(bg, b, meta.SetAttr{Mask: meta.SetSize})
-	isKind(t, err, fault.Ended)
-	isKind(t, m.B.Fallocate(bg, b, vfs.Punch, 0, 4, true, false), fault.Ended)
+	requireKind(t, err, fault.Ended)
+	requireKind(t, m.B.Fallocate(bg, b, vfs.Punch, 0, 4, true, false), fault.Ended)
 	_, err = m.B.CopyRange(bg, b2, 0, b, 0, 4, false)
-	isKind(t, err, fault.Ended)
-	isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Ended)
-	if s := content(t, m.B, ino); s != "mine" {
+	requireKind(t, err, fault.Ended)
+	requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Ended)
+	if s := readContent(t, m.B, ino); s != "mine" {
 		t.Fatalf("%q", s)
 	}
 	m.B.Release(b)
 
-	running(t, m.B) // it withdraws a request that was repeated too early, while the locks were being given up
+	runInBackground(t, m.B) // it withdraws a request that was repeated too early, while the locks were being given up
 	m.AwaitQueue(t, two, 1)
-	must(t, m.A.Locks().Unlock(bg, a2, excl(1)))
+	must(t, m.A.Locks().Unlock(bg, a2, exclusiveLock(1)))
 	must(t, <-waiting)
 	if held := m.LockTable(t, two).Held; len(held) != 1 || held[0].Owner.Session != vfstest.SessionOfB+1 {
 		t.Fatalf("%+v", held)
@@ -62,20 +62,20 @@ func TestLocksLostWithTheSession(t *testing.T) {
 func TestLocksAreLostAtOnce(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
-	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
-	put(t, m.B, b, 0, "late")
+	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
+	writeString(t, m.B, b, 0, "late")
 
 	next, err := m.MetaA.Join(vfstest.SessionOfB+1, 1)
 	must(t, err)
 	m.B.Locks().RevokeAll()
 
 	_, err = m.B.Read(bg, b, 0, make([]byte, 10))
-	isKind(t, err, fault.Ended)
-	isKind(t, m.B.Flush(bg, b), fault.Ended)
+	requireKind(t, err, fault.Ended)
+	requireKind(t, m.B.Flush(bg, b), fault.Ended)
 
 	*m.MetaB = *next
 	m.B.RenewSession(vfstest.SessionOfB + 1)
-	if s := content(t, m.B, ino); s != "" {
+	if s := readContent(t, m.B, ino); s != "" {
 		t.Errorf("%q was written under a lock that was lost", s)
 	}
 }
@@ -92,12 +92,12 @@ func TestALockThatIsLostBeforeItsAnswer(t *testing.T) {
 		m.B.RenewSession(vfstest.SessionOfB + 1)
 		return nil
 	}))
-	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
 	if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].Owner.Session != vfstest.SessionOfB+1 {
 		t.Fatalf("%+v", held)
 	}
-	must(t, m.B.Locks().Unlock(bg, b, excl(1)))
-	if !emptyTable(m, t, ino) {
+	must(t, m.B.Locks().Unlock(bg, b, exclusiveLock(1)))
+	if !hasNoLocks(m, t, ino) {
 		t.Error("it cannot be given up")
 	}
 }
@@ -107,13 +107,13 @@ func TestUnknownOutcomes(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
 	m.Refuse.Store(new(func() error { return fault.Timeout }))
-	isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
+	requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
 	if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 		t.Fatalf("%+v", tab)
 	}
 	m.Refuse.Store(nil)
-	running(t, m.B)
-	for !emptyTable(m, t, ino) {
+	runInBackground(t, m.B)
+	for !hasNoLocks(m, t, ino) {
 		runtime.Gosched()
 	}
 }
@@ -129,28 +129,28 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
-	running(t, m.B)
-	must(t, m.B.Locks().Lock(bg, b, part(shar(1), 10, 20), false, nil))
+	runInBackground(t, m.B)
+	must(t, m.B.Locks().Lock(bg, b, part(sharedLock(1), 10, 20), false, nil))
 
 	m.Refuse.Store(new(func() error { return fault.Timeout }))
-	isKind(t, m.B.Locks().Lock(bg, b, part(excl(1), 0, 30), false, nil), fault.Timeout)
+	requireKind(t, m.B.Locks().Lock(bg, b, part(exclusiveLock(1), 0, 30), false, nil), fault.Timeout)
 	m.Refuse.Store(nil)
 	for tab := m.LockTable(t, ino); len(tab.Held) != 1 || tab.Held[0].From != 10 ||
 		tab.Held[0].End != 20; tab = m.LockTable(t, ino) {
 		runtime.Gosched()
 	}
-	isKind(t, m.A.Locks().Lock(bg, a, part(excl(2), 15, 16), false, nil), fault.Locked)
+	requireKind(t, m.A.Locks().Lock(bg, a, part(exclusiveLock(2), 15, 16), false, nil), fault.Locked)
 	if _, err := m.B.Read(bg, b, 0, make([]byte, 1)); err != nil {
 		t.Errorf("a handle whose locks are as they were: %v", err)
 	}
 
-	must(t, m.B.Locks().Lock(bg, b, part(excl(1), 10, 20), false, nil))
+	must(t, m.B.Locks().Lock(bg, b, part(exclusiveLock(1), 10, 20), false, nil))
 	m.Refuse.Store(new(func() error { return fault.Timeout }))
-	isKind(t, m.B.Locks().Lock(bg, b, part(shar(1), 10, 20), false, nil), fault.Timeout)
+	requireKind(t, m.B.Locks().Lock(bg, b, part(sharedLock(1), 10, 20), false, nil), fault.Timeout)
 	m.Refuse.Store(nil)
 	_, err := m.B.Read(bg, b, 0, make([]byte, 1))
-	isKind(t, err, fault.Ended)
-	for !emptyTable(m, t, ino) {
+	requireKind(t, err, fault.Ended)
+	for !hasNoLocks(m, t, ino) {
 		runtime.Gosched()
 	}
 }
@@ -159,19 +159,19 @@ func TestUnknownOutcomesOfASecondLock(t *testing.T) {
 func TestUnlockSucceedsOrFailsItsHandle(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, _, b := m.OpenOnBoth(t, "f")
-	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
 	m.Refuse.Store(new(func() error { return fault.Timeout }))
-	must(t, m.B.Locks().Unlock(bg, b, excl(1)))
+	must(t, m.B.Locks().Unlock(bg, b, exclusiveLock(1)))
 	m.Refuse.Store(nil)
 
-	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
-	put(t, m.B, b, 0, "unflushed")
+	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
+	writeString(t, m.B, b, 0, "unflushed")
 	m.Refuse.Store(new(func() error { return fault.Timeout }))
-	isKind(t, m.B.Locks().Unlock(bg, b, excl(1)), fault.Timeout)
+	requireKind(t, m.B.Locks().Unlock(bg, b, exclusiveLock(1)), fault.Timeout)
 	m.Refuse.Store(nil)
 	_, err := m.B.Read(bg, b, 0, make([]byte, 1))
-	isKind(t, err, fault.Ended)
-	if !emptyTable(m, t, ino) {
+	requireKind(t, err, fault.Ended)
+	if !hasNoLocks(m, t, ino) {
 		t.Error("the lock has stayed")
 	}
 }
@@ -180,11 +180,11 @@ func TestUnlockSucceedsOrFailsItsHandle(t *testing.T) {
 func TestWaitersLookAfterASnapshot(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
-	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
-	got := begin(func() error { return m.B.Locks().Lock(bg, b, excl(1), true, nil) })
+	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
+	got := startAsync(func() error { return m.B.Locks().Lock(bg, b, exclusiveLock(1), true, nil) })
 	m.AwaitQueue(t, ino, 1)
 	m.Deaf.Store(true)
-	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
+	must(t, m.A.Locks().Unlock(bg, a, exclusiveLock(1)))
 	m.B.Reset()
 	must(t, <-got)
 }
@@ -194,10 +194,10 @@ func TestNoLockWithoutALease(t *testing.T) {
 		m := vfstest.NewMountPair(t)
 		m.Tying.Store(reserved)
 		_, _, b := m.OpenOnBoth(t, "f")
-		must(t, m.B.Locks().Lock(bg, b, shar(2), false, nil))
+		must(t, m.B.Locks().Lock(bg, b, sharedLock(2), false, nil))
 		m.Leaseless.Store(true)
-		isKind(t, m.B.Locks().Lock(bg, b, excl(2), false, nil), fault.CutOff)
+		requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(2), false, nil), fault.CutOff)
 		m.Leaseless.Store(false)
-		must(t, m.B.Locks().Lock(bg, b, excl(2), false, nil))
+		must(t, m.B.Locks().Lock(bg, b, exclusiveLock(2), false, nil))
 	}
 }

@@ -26,24 +26,24 @@ import (
 func TestALockShowsWritesOfTheLastHolder(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
-	must(t, m.A.Locks().Lock(bg, a, excl(1), true, nil))
-	isKind(t, m.B.Locks().Lock(bg, b, shar(1), false, nil), fault.Locked)
-	got := begin(func() error { return m.B.Locks().Lock(bg, b, shar(1), true, nil) })
+	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), true, nil))
+	requireKind(t, m.B.Locks().Lock(bg, b, sharedLock(1), false, nil), fault.Locked)
+	got := startAsync(func() error { return m.B.Locks().Lock(bg, b, sharedLock(1), true, nil) })
 	m.AwaitQueue(t, ino, 1)
 
-	put(t, m.A, a, 0, "written under the lock")
-	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
+	writeString(t, m.A, a, 0, "written under the lock")
+	must(t, m.A.Locks().Unlock(bg, a, exclusiveLock(1)))
 	must(t, <-got)
-	if s := read(t, m.B, b); s != "written under the lock" {
+	if s := readHandle(t, m.B, b); s != "written under the lock" {
 		t.Fatalf("%q", s)
 	}
 
 	// The same by an exclusive lock that becomes a shared one.
-	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
-	put(t, m.B, b, 0, "WRITTEN")
-	must(t, m.B.Locks().Lock(bg, b, shar(1), false, nil))
-	must(t, m.A.Locks().Lock(bg, a, shar(5), false, nil))
-	if s := read(t, m.A, a); s != "WRITTEN under the lock" {
+	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
+	writeString(t, m.B, b, 0, "WRITTEN")
+	must(t, m.B.Locks().Lock(bg, b, sharedLock(1), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, sharedLock(5), false, nil))
+	if s := readHandle(t, m.A, a); s != "WRITTEN under the lock" {
 		t.Fatalf("%q", s)
 	}
 }
@@ -51,17 +51,17 @@ func TestALockShowsWritesOfTheLastHolder(t *testing.T) {
 // An unlock does not flush a delegated file, because other mounts recall it before they look.
 func TestUnlockOfADelegatedFileCostsOneOp(t *testing.T) {
 	m := vfstest.NewMountPair(t)
-	ino, h := create(t, m.B, "f")
-	must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
-	put(t, m.B, h, 0, "bytes")
-	must(t, m.B.Locks().Unlock(bg, h, excl(1)))
+	ino, h := createFile(t, m.B, "f")
+	must(t, m.B.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
+	writeString(t, m.B, h, 0, "bytes")
+	must(t, m.B.Locks().Unlock(bg, h, exclusiveLock(1)))
 	if m.B.DirtyBytes() == 0 {
 		t.Fatal("flushed")
 	}
 	if n := m.Ops.Load(); n != 2 {
 		t.Fatalf("%d ops", n)
 	}
-	if s := content(t, m.A, ino); s != "bytes" {
+	if s := readContent(t, m.A, ino); s != "bytes" {
 		t.Fatalf("%q", s)
 	}
 }
@@ -70,28 +70,28 @@ func TestUnlockOfADelegatedFileCostsOneOp(t *testing.T) {
 func TestInterruptedWaits(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
-	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
 	stop := make(chan struct{})
-	got := begin(func() error { return m.B.Locks().Lock(bg, b, excl(1), true, stop) })
+	got := startAsync(func() error { return m.B.Locks().Lock(bg, b, exclusiveLock(1), true, stop) })
 	m.AwaitQueue(t, ino, 1)
 	close(stop)
-	isKind(t, <-got, fault.Canceled)
+	requireKind(t, <-got, fault.Canceled)
 	if tab := m.LockTable(t, ino); len(tab.Waits) != 0 {
 		t.Fatalf("%+v", tab)
 	}
-	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
-	must(t, m.B.Locks().Lock(bg, b, excl(1), true, stop)) // it is free: there is nothing to interrupt
+	must(t, m.A.Locks().Unlock(bg, a, exclusiveLock(1)))
+	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), true, stop)) // it is free: there is nothing to interrupt
 }
 
 // If a lock was granted before the interrupt, the waiter has it.
 func TestGrantedBeforeTheInterrupt(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
-	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
 	stop := make(chan struct{})
-	got := begin(func() error { return m.B.Locks().Lock(bg, b, excl(1), true, stop) })
+	got := startAsync(func() error { return m.B.Locks().Lock(bg, b, exclusiveLock(1), true, stop) })
 	m.AwaitQueue(t, ino, 1)
-	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
+	must(t, m.A.Locks().Unlock(bg, a, exclusiveLock(1)))
 	close(stop)
 	must(t, <-got)
 	waiter := lock.Owner{Session: vfstest.SessionOfB, ID: 1}
@@ -103,16 +103,16 @@ func TestGrantedBeforeTheInterrupt(t *testing.T) {
 // If a program is killed while its close flushes, its lock lasts until the flush has ended.
 func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
 	m := vfstest.NewMountPair(t)
-	running(t, m.A)
-	quiet, other := create(t, m.A, "other")
-	for put(t, m.A, other, 0, "x"); m.A.DirtyBytes() > 0; {
+	runInBackground(t, m.A)
+	quiet, other := createFile(t, m.A, "other")
+	for writeString(t, m.A, other, 0, "x"); m.A.DirtyBytes() > 0; {
 		runtime.Gosched() // until Run runs
 	}
 
 	ino, a, b := m.OpenOnBoth(t, "f")
-	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
-	put(t, m.A, a, 0, "last words")
-	must(t, m.A.Locks().Lock(bg, other, excl(1), false, nil)) // it does not protect those bytes
+	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
+	writeString(t, m.A, a, 0, "last words")
+	must(t, m.A.Locks().Lock(bg, other, exclusiveLock(1), false, nil)) // it does not protect those bytes
 
 	placing, placed := make(chan struct{}), make(chan struct{})
 	place := sync.OnceFunc(func() { close(placed) })
@@ -124,22 +124,22 @@ func TestLocksOutlastTheirProgramsFlush(t *testing.T) {
 	}
 
 	dying, die := context.WithCancel(bg)
-	closed := begin(func() error { return m.A.Locks().UnlockOnClose(dying, a, 1) })
+	closed := startAsync(func() error { return m.A.Locks().UnlockOnClose(dying, a, 1) })
 	<-placing
 	die()
-	isKind(t, <-closed, fault.Canceled)
+	requireKind(t, <-closed, fault.Canceled)
 
 	must(t, m.A.Locks().UnlockOnClose(dying, other, 1))
-	for !emptyTable(m, t, quiet) {
+	for !hasNoLocks(m, t, quiet) {
 		runtime.Gosched() // until the queued unlocks were sent
 	}
-	isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Locked)
+	requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Locked)
 
-	got := begin(func() error { return m.B.Locks().Lock(bg, b, excl(1), true, nil) })
+	got := startAsync(func() error { return m.B.Locks().Lock(bg, b, exclusiveLock(1), true, nil) })
 	m.AwaitQueue(t, ino, 1)
 	place()
 	must(t, <-got)
-	if s := read(t, m.B, b); s != "last words" {
+	if s := readHandle(t, m.B, b); s != "last words" {
 		t.Fatalf("%q", s)
 	}
 }
@@ -148,12 +148,12 @@ func TestDeadlockAcrossMounts(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	_, a1, b1 := m.OpenOnBoth(t, "f")
 	two, a2, b2 := m.OpenOnBoth(t, "g")
-	must(t, m.A.Locks().Lock(bg, a1, excl(1), false, nil))
-	must(t, m.B.Locks().Lock(bg, b2, excl(1), false, nil))
-	got := begin(func() error { return m.A.Locks().Lock(bg, a2, excl(1), true, nil) })
+	must(t, m.A.Locks().Lock(bg, a1, exclusiveLock(1), false, nil))
+	must(t, m.B.Locks().Lock(bg, b2, exclusiveLock(1), false, nil))
+	got := startAsync(func() error { return m.A.Locks().Lock(bg, a2, exclusiveLock(1), true, nil) })
 	m.AwaitQueue(t, two, 1)
-	isKind(t, m.B.Locks().Lock(bg, b1, excl(1), true, nil), fault.Deadlock)
-	must(t, m.B.Locks().Unlock(bg, b2, excl(1)))
+	requireKind(t, m.B.Locks().Lock(bg, b1, exclusiveLock(1), true, nil), fault.Deadlock)
+	must(t, m.B.Locks().Unlock(bg, b2, exclusiveLock(1)))
 	must(t, <-got)
 }
 
@@ -162,17 +162,17 @@ func TestDeadlockAcrossMounts(t *testing.T) {
 func TestClosesEndLocks(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, _ := m.OpenOnBoth(t, "f")
-	other, err := m.A.Open(bg, ino, update)
+	other, err := m.A.Open(bg, ino, readWrite)
 	must(t, err)
 
-	part := excl(2)
+	part := exclusiveLock(2)
 	part.From = 10
 	part.End = 20
-	low := excl(1)
+	low := exclusiveLock(1)
 	low.End = 10
 	must(t, m.A.Locks().Lock(bg, a, low, false, nil))
 	must(t, m.A.Locks().Lock(bg, a, part, false, nil))
-	must(t, m.A.Locks().Lock(bg, a, flock(3), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, exclusiveFlock(3), false, nil))
 
 	must(t, m.A.Locks().UnlockOnClose(bg, other.Handle, 1))
 	if tab := m.LockTable(t, ino); len(tab.Held) != 2 ||
@@ -203,12 +203,12 @@ func TestQuietOpens(t *testing.T) {
 	}
 
 	before, others := open(1001), open(4242)
-	must(t, m.A.Locks().Lock(bg, a, flock(9), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, exclusiveFlock(9), false, nil))
 	if !before.NoFlush || !open(1).NoFlush {
 		t.Fatal("closes are told though nobody locked a range")
 	}
 
-	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
 	if open(1).NoFlush {
 		t.Fatal("quiet after a range was locked")
 	}
@@ -230,12 +230,12 @@ func TestOpensThatEndLate(t *testing.T) {
 	ino, a, b := m.OpenOnBoth(t, "f")
 	old, err := m.A.Open(bg, ino, vfs.OpenMode{Read: true, PID: 1001})
 	must(t, err)
-	must(t, m.A.Locks().Lock(bg, old.Handle, shar(1), false, nil)) // and closed, which is not told
-	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
+	must(t, m.A.Locks().Lock(bg, old.Handle, sharedLock(1), false, nil)) // and closed, which is not told
+	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
 	m.A.Release(old.Handle)
-	isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Locked)
+	requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Locked)
 	m.A.Release(a)
-	must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
 }
 
 // No program waits for the end of an open, and the kernel may soon reuse the owner's number. Locks that the new owner
@@ -244,9 +244,9 @@ func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := vfstest.NewMountPair(t)
 		ino, _, b := m.OpenOnBoth(t, "f")
-		next, err := m.B.Open(bg, ino, update)
+		next, err := m.B.Open(bg, ino, readWrite)
 		must(t, err)
-		must(t, m.B.Locks().Lock(bg, b, flock(1), false, nil))
+		must(t, m.B.Locks().Lock(bg, b, exclusiveFlock(1), false, nil))
 
 		end := make(chan struct{})
 		m.Hold = func(op meta.Op) {
@@ -255,9 +255,9 @@ func TestLocksTakenWhileAnOpenEnds(t *testing.T) {
 			}
 		}
 
-		released := begin(func() error { m.B.Release(b); return nil })
+		released := startAsync(func() error { m.B.Release(b); return nil })
 		synctest.Wait()
-		got := begin(func() error { return m.B.Locks().Lock(bg, next.Handle, flock(1), false, nil) })
+		got := startAsync(func() error { return m.B.Locks().Lock(bg, next.Handle, exclusiveFlock(1), false, nil) })
 		synctest.Wait()
 		close(end)
 		must(t, errors.Join(<-released, <-got))
@@ -274,15 +274,15 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := vfstest.NewMountPair(t)
 		ino, _, b := m.OpenOnBoth(t, "f")
-		must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
+		must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
 
 		m.Refuse.Store(new(func() error { return fault.Timeout }))
-		must(t, m.B.Locks().Unlock(bg, b, excl(1)))
-		isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
+		must(t, m.B.Locks().Unlock(bg, b, exclusiveLock(1)))
+		requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
 		m.Refuse.Store(nil)
 
-		must(t, m.B.Locks().Lock(bg, b, excl(1), false, nil))
-		running(t, m.B)
+		must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
+		runInBackground(t, m.B)
 		time.Sleep(time.Minute) // all that is owed is paid by now
 		if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("%+v", tab)
@@ -295,18 +295,18 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 func TestAConversionThatFails(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	_, a, b := m.OpenOnBoth(t, "f")
-	shared := flock(1)
+	shared := exclusiveFlock(1)
 	shared.Write = false
 	must(t, m.A.Locks().Lock(bg, a, shared, false, nil))
 	must(t, m.B.Locks().Lock(bg, b, shared, false, nil))
-	isKind(t, m.A.Locks().Lock(bg, a, flock(1), false, nil), fault.Locked)
-	must(t, m.B.Locks().Lock(bg, b, flock(1), false, nil))
+	requireKind(t, m.A.Locks().Lock(bg, a, exclusiveFlock(1), false, nil), fault.Locked)
+	must(t, m.B.Locks().Lock(bg, b, exclusiveFlock(1), false, nil))
 }
 
 func TestWhoHoldsALock(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	_, a, b := m.OpenOnBoth(t, "f")
-	l := shar(4)
+	l := sharedLock(4)
 	l.From = 100
 	l.End = 200
 	must(t, m.A.Locks().Lock(bg, a, l, false, nil))
@@ -317,14 +317,14 @@ func TestWhoHoldsALock(t *testing.T) {
 		return held, locked
 	}
 
-	if held, locked := ask(m.B, b, excl(4)); !locked || held.From != 100 || held.End != 200 ||
+	if held, locked := ask(m.B, b, exclusiveLock(4)); !locked || held.From != 100 || held.End != 200 ||
 		held.Write || held.PID != 0 {
 		t.Fatalf("%+v, %v", held, locked)
 	}
-	if held, locked := ask(m.A, a, excl(5)); !locked || held.PID != 1004 {
+	if held, locked := ask(m.A, a, exclusiveLock(5)); !locked || held.PID != 1004 {
 		t.Fatalf("%+v, %v", held, locked)
 	}
-	for _, q := range []lock.Lock{shar(5), excl(4), flock(5)} {
+	for _, q := range []lock.Lock{sharedLock(5), exclusiveLock(4), exclusiveFlock(5)} {
 		if held, locked := ask(m.A, a, q); locked {
 			t.Fatalf("%+v is in the way of %+v", held, q)
 		}
@@ -335,7 +335,7 @@ func TestWhoHoldsALock(t *testing.T) {
 func TestTheQueueIsFair(t *testing.T) {
 	m := vfstest.NewMountPair(t)
 	ino, a, b := m.OpenOnBoth(t, "f")
-	must(t, m.A.Locks().Lock(bg, a, excl(100), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(100), false, nil))
 
 	var order []uint64
 	var all []<-chan error
@@ -346,11 +346,11 @@ func TestTheQueueIsFair(t *testing.T) {
 			fs = m.B
 			h = b
 		}
-		all = append(all, begin(func() error { return fs.Locks().Lock(bg, h, excl(i), true, nil) }))
+		all = append(all, startAsync(func() error { return fs.Locks().Lock(bg, h, exclusiveLock(i), true, nil) }))
 		m.AwaitQueue(t, ino, int(i)+1)
 	}
 
-	must(t, m.A.Locks().Unlock(bg, a, excl(100)))
+	must(t, m.A.Locks().Unlock(bg, a, exclusiveLock(100)))
 	for i := range uint64(10) {
 		must(t, <-all[i])
 		held := m.LockTable(t, ino).Held
@@ -361,7 +361,7 @@ func TestTheQueueIsFair(t *testing.T) {
 			fs = m.B
 			h = b
 		}
-		must(t, fs.Locks().Unlock(bg, h, excl(i)))
+		must(t, fs.Locks().Unlock(bg, h, exclusiveLock(i)))
 	}
 
 	if !slices.IsSorted(order) {
@@ -373,8 +373,8 @@ func TestTheQueueIsFair(t *testing.T) {
 // time. When all files are closed, neither the metadata nor the mounts have any locks left.
 func TestRandomLocks(t *testing.T) {
 	m := vfstest.NewMountPair(t)
-	running(t, m.A)
-	running(t, m.B)
+	runInBackground(t, m.A)
+	runInBackground(t, m.B)
 	ino, a, b := m.OpenOnBoth(t, "f")
 	m.A.Release(a)
 	m.B.Release(b)
@@ -384,7 +384,7 @@ func TestRandomLocks(t *testing.T) {
 	seed := testenv.Seed(t)
 	program := func(fs *vfs.FS, id uint64) error {
 		r := rand.New(rand.NewPCG(seed, id))
-		o, err := fs.Open(bg, ino, update)
+		o, err := fs.Open(bg, ino, readWrite)
 		if err != nil {
 			return err
 		}
@@ -445,7 +445,7 @@ func TestRandomLocks(t *testing.T) {
 		if id%2 == 0 {
 			fs = m.B
 		}
-		all = append(all, begin(func() error { return program(fs, id+1) }))
+		all = append(all, startAsync(func() error { return program(fs, id+1) }))
 	}
 	for _, end := range all {
 		if err := <-end; err != nil {

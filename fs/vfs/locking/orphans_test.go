@@ -13,24 +13,24 @@ import (
 // All processes outside the daemon's namespace have the number 0.
 func TestUnknownProcessGetsNoOrphanedLock(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
-	ino, h := create(t, d.FS, "f")
-	held, wanted := bytesLock(1, 0, 1, true), bytesLock(2, 0, 1, true)
+	ino, h := createFile(t, d.FS, "f")
+	held, wanted := rangeLock(1, 0, 1, true), rangeLock(2, 0, 1, true)
 	held.PID = 0
 	wanted.PID = 0
 	must(t, d.FS.Locks().Lock(bg, h, held, false, nil))
 	d.MountAnew(t)
-	again, err := d.FS.Open(bg, ino, update)
+	again, err := d.FS.Open(bg, ino, readWrite)
 	must(t, err)
-	isKind(t, d.FS.Locks().Lock(bg, again.Handle, wanted, false, nil), fault.Locked)
+	requireKind(t, d.FS.Locks().Lock(bg, again.Handle, wanted, false, nil), fault.Locked)
 }
 
 func TestLossesAndExclusiveLocksOutliveTheirMount(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
-	ino, h := create(t, d.FS, "f")
-	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 0, 1, true), false, nil))
+	ino, h := createFile(t, d.FS, "f")
+	must(t, d.FS.Locks().Lock(bg, h, rangeLock(1, 0, 1, true), false, nil))
 	want := d.LoggedLocks(t)[ino]
-	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 5, 6, false), false, nil))
-	put(t, d.FS, h, 0, "lost")
+	must(t, d.FS.Locks().Lock(bg, h, rangeLock(1, 5, 6, false), false, nil))
+	writeString(t, d.FS, h, 0, "lost")
 	if !vfs.HasLostWrites(ledger.Open(d.Memory)) {
 		t.Error("the loss is not noticed")
 	}
@@ -41,13 +41,13 @@ func TestLossesAndExclusiveLocksOutliveTheirMount(t *testing.T) {
 		t.Errorf("locks %v, want %v", got, want)
 	}
 
-	again, err := d.FS.Open(bg, ino, update)
+	again, err := d.FS.Open(bg, ino, readWrite)
 	must(t, err)
-	isKind(t, d.FS.Fsync(bg, again.Handle), fault.Ended)
+	requireKind(t, d.FS.Fsync(bg, again.Handle), fault.Ended)
 	must(t, d.FS.Fsync(bg, again.Handle))
 
-	stranger := bytesLock(2, 0, 1, true)
+	stranger := rangeLock(2, 0, 1, true)
 	stranger.PID++
-	isKind(t, d.FS.Locks().Lock(bg, again.Handle, stranger, false, nil), fault.Locked)
-	must(t, d.FS.Locks().Lock(bg, again.Handle, bytesLock(3, 0, 1, true), false, nil))
+	requireKind(t, d.FS.Locks().Lock(bg, again.Handle, stranger, false, nil), fault.Locked)
+	must(t, d.FS.Locks().Lock(bg, again.Handle, rangeLock(3, 0, 1, true), false, nil))
 }

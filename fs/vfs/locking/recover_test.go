@@ -14,21 +14,21 @@ import (
 
 func TestLocksOfCallsThatACrashHasEndedAreGivenUp(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
-	ino, h := create(t, d.FS, "f")
-	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 10, 20, true), false, nil))
+	ino, h := createFile(t, d.FS, "f")
+	must(t, d.FS.Locks().Lock(bg, h, rangeLock(1, 10, 20, true), false, nil))
 	want := d.LoggedLocks(t)[ino]
 
-	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: bytesLock(1, 0, 30, true)})
-	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 2, Lock: bytesLock(2, 40, 50, false)})
+	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: rangeLock(1, 0, 30, true)})
+	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 2, Lock: rangeLock(2, 40, 50, false)})
 
 	if d.Crash(t) {
 		t.Fatal("the locks are lost")
 	}
-	for running(t, d.FS); !slices.Equal(d.LoggedLocks(t)[ino], want); {
+	for runInBackground(t, d.FS); !slices.Equal(d.LoggedLocks(t)[ino], want); {
 		runtime.Gosched()
 	}
 
-	put(t, d.FS, h, 0, "x")
+	writeString(t, d.FS, h, 0, "x")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.Release(h)
 	if len(d.LoggedLocks(t)) > 0 {
@@ -38,13 +38,13 @@ func TestLocksOfCallsThatACrashHasEndedAreGivenUp(t *testing.T) {
 
 func TestLocksThatTheLogLacksAfterACrash(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
-	ino, h := create(t, d.FS, "f")
-	_, other := create(t, d.FS, "other")
-	must(t, d.FS.Locks().Lock(bg, h, bytesLock(1, 0, 20, true), false, nil))
-	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: bytesLock(1, 0, 20, false)})
+	ino, h := createFile(t, d.FS, "f")
+	_, other := createFile(t, d.FS, "other")
+	must(t, d.FS.Locks().Lock(bg, h, rangeLock(1, 0, 20, true), false, nil))
+	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: rangeLock(1, 0, 20, false)})
 	d.Crash(t)
 	_, err := d.FS.Write(bg, h, 0, []byte("x"), false)
-	isKind(t, err, fault.Ended)
+	requireKind(t, err, fault.Ended)
 	must(t, d.FS.Fsync(bg, other))
 
 	d.ApplyInFlight(t, meta.Unlock{Ino: ino, Owner: 1, From: 19, End: 20})
@@ -56,15 +56,15 @@ func TestLocksThatTheLogLacksAfterACrash(t *testing.T) {
 // Under a reservation, one owner has made its lock shared and another has got it. The ledger lacks the first call.
 func TestConflictingLocksUnderAnInheritedReservation(t *testing.T) {
 	d := vfstest.NewCrashableDrive(t)
-	ino, first := create(t, d.FS, "f")
-	second, err := d.FS.Open(bg, ino, update)
+	ino, first := createFile(t, d.FS, "f")
+	second, err := d.FS.Open(bg, ino, readWrite)
 	must(t, err)
-	must(t, d.FS.Locks().Lock(bg, first, bytesLock(1, 0, 20, true), false, nil))
+	must(t, d.FS.Locks().Lock(bg, first, rangeLock(1, 0, 20, true), false, nil))
 
 	d.ApplyInFlight(t, meta.Unlock{Ino: ino, Owner: 1, End: 20})
-	must(t, d.FS.Locks().Lock(bg, second.Handle, bytesLock(2, 0, 20, false), false, nil))
+	must(t, d.FS.Locks().Lock(bg, second.Handle, rangeLock(2, 0, 20, false), false, nil))
 	d.ApplyInFlight(t, meta.Unlock{Ino: ino, Owner: 2, End: 20})
-	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: bytesLock(lock.Reservation, 0, lock.EndOfAll, true)})
+	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: rangeLock(lock.Reservation, 0, lock.EndOfAll, true)})
 
 	if d.Crash(t) {
 		t.Fatal("the locks are lost")
@@ -80,7 +80,7 @@ func TestConflictingLocksUnderAnInheritedReservation(t *testing.T) {
 		if _, err := d.FS.Write(bg, h, 0, []byte("x"), false); owner == held[0].Owner.ID {
 			must(t, err)
 		} else {
-			isKind(t, err, fault.Ended)
+			requireKind(t, err, fault.Ended)
 		}
 	}
 }

@@ -29,9 +29,9 @@ import (
 	"dfs/net/testenv"
 )
 
-// withEarning is withTies at a level at which locks earn reservations.
-func withEarning(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
-	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
+// runWithEarning is runWithTies at a level at which locks earn reservations.
+func runWithEarning(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
+	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.WayBack}))
 		must(t, err)
 		m.Earning.Store(true)
@@ -39,8 +39,8 @@ func withEarning(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
 	})
 }
 
-// earn takes and frees l often enough for a reservation.
-func earn(t *testing.T, fs *vfs.FS, h vfs.Handle, l lock.Lock) {
+// earnReservation takes and frees l often enough for a reservation.
+func earnReservation(t *testing.T, fs *vfs.FS, h vfs.Handle, l lock.Lock) {
 	t.Helper()
 	for range 6 {
 		must(t, cmp.Or(fs.Locks().Lock(bg, h, l, false, nil), fs.Locks().Unlock(bg, h, l)))
@@ -49,7 +49,7 @@ func earn(t *testing.T, fs *vfs.FS, h vfs.Handle, l lock.Lock) {
 
 func TestEarnedReservationsAgainstOneTable(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 3))
-	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 		idleReservations := 0
 		for file := range testenv.ByTier(30, 200, 5000) {
 			ino, a, b := m.OpenOnBoth(t, fmt.Sprint("f", file))
@@ -65,7 +65,7 @@ func TestEarnedReservationsAgainstOneTable(t *testing.T) {
 				}
 
 				fs, h := []*vfs.FS{m.A, m.B}[side], []vfs.Handle{a, b}[side]
-				l := part(1+r.Uint64N(2), r.Uint64N(10), 0)
+				l := exclusiveRange(1+r.Uint64N(2), r.Uint64N(10), 0)
 				l.End = l.From + 1 + r.Uint64N(6)
 				l.Write = r.IntN(6) < writes
 				l.Owner.Session = uint64(side)
@@ -114,7 +114,7 @@ func TestEarnedReservationsAgainstOneTable(t *testing.T) {
 
 // Reservations are earned, made exclusive and recalled while other requests are on their way.
 func TestEarnedReservationsAmongConcurrentRequests(t *testing.T) {
-	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 		m.Hold = func(meta.Op) { runtime.Gosched() }
 		const writer = 100
 		var inside atomic.Int32
@@ -142,7 +142,7 @@ func TestEarnedReservationsAmongConcurrentRequests(t *testing.T) {
 
 		for round := range testenv.ByTier(40, 300, 3000) {
 			ino, a, b := m.OpenOnBoth(t, fmt.Sprint("f", round))
-			lockOf := []func(uint64) lock.Lock{excl, flock}[round%2]
+			lockOf := []func(uint64) lock.Lock{exclusiveLock, exclusiveFlock}[round%2]
 			var all sync.WaitGroup
 			for owner := range uint64(1 + round%3) {
 				all.Go(func() { work(m.B, b, lockOf(1+owner), round%11, round%5 < 2) })
@@ -153,7 +153,7 @@ func TestEarnedReservationsAmongConcurrentRequests(t *testing.T) {
 			work(m.A, a, lockOf(9), round%7, round%4 < 2)
 			all.Wait()
 			time.Sleep(1500 * time.Millisecond)
-			if !emptyTable(m, t, ino) {
+			if !hasNoLocks(m, t, ino) {
 				t.Fatalf("round %d has left %+v", round, m.LockTable(t, ino))
 			}
 		}
@@ -184,7 +184,7 @@ func TestFreeLockAmongManySharedReservations(t *testing.T) {
 			return fs
 		}
 		writer := mount(first)
-		ino, h := create(t, writer, "f")
+		ino, h := createFile(t, writer, "f")
 		must(t, writer.Flush(bg, h))
 
 		// These mounts do not run Tick, so their reservations last, like those of readers that go on.
@@ -192,38 +192,38 @@ func TestFreeLockAmongManySharedReservations(t *testing.T) {
 			store, err := first.Join(uint64(100+peer), peer)
 			must(t, err)
 			reader := mount(store)
-			opened, err := reader.Open(bg, ino, update)
+			opened, err := reader.Open(bg, ino, readWrite)
 			must(t, err)
-			earn(t, reader, opened.Handle, shar(1))
+			earnReservation(t, reader, opened.Handle, sharedLock(1))
 		}
 		if table, err := writer.Locks().Table(ino); err != nil || table.Len() != readers {
 			t.Fatalf("not all readers have a reservation: %+v, %v", table, err)
 		}
 
-		must(t, writer.Locks().Lock(bg, h, excl(2), false, nil))
+		must(t, writer.Locks().Lock(bg, h, exclusiveLock(2), false, nil))
 	})
 }
 
 func TestNothingIsEarnedBelowItsLevel(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, b := m.OpenOnBoth(t, "f")
-		earn(t, m.B, b, flock(1))
-		if !emptyTable(m, t, ino) || m.Ops.Load() != 12 {
+		earnReservation(t, m.B, b, exclusiveFlock(1))
+		if !hasNoLocks(m, t, ino) || m.Ops.Load() != 12 {
 			t.Fatalf("%d ops: %+v", m.Ops.Load(), m.LockTable(t, ino))
 		}
 	})
 }
 
 func TestUnlockUnderAnEarnedReservationFlushes(t *testing.T) {
-	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, b := m.OpenOnBoth(t, "f")
 		other, _, otherOnB := m.OpenOnBoth(t, "other")
-		earn(t, m.B, b, flock(1))
-		must(t, m.B.Locks().Lock(bg, b, flock(1), false, nil))
-		put(t, m.B, b, 0, "new")
+		earnReservation(t, m.B, b, exclusiveFlock(1))
+		must(t, m.B.Locks().Lock(bg, b, exclusiveFlock(1), false, nil))
+		writeString(t, m.B, b, 0, "new")
 
-		put(t, m.B, otherOnB, 0, "new")
-		must(t, m.B.Locks().Unlock(bg, b, flock(1)))
+		writeString(t, m.B, otherOnB, 0, "new")
+		must(t, m.B.Locks().Unlock(bg, b, exclusiveFlock(1)))
 		if !isReserved(t, m, ino) || m.B.Unflushed(ino) || m.B.Unflushed(other) {
 			t.Fatalf("%+v; unflushed: %v", m.LockTable(t, ino), m.B.AllUnflushed())
 		}
@@ -231,38 +231,40 @@ func TestUnlockUnderAnEarnedReservationFlushes(t *testing.T) {
 }
 
 func TestEarnedReservationGrantsNothingWithoutALease(t *testing.T) {
-	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 		_, _, b := m.OpenOnBoth(t, "f")
-		earn(t, m.B, b, flock(1))
+		earnReservation(t, m.B, b, exclusiveFlock(1))
 		m.Leaseless.Store(true)
-		isKind(t, m.B.Locks().Lock(bg, b, flock(1), false, nil), fault.CutOff)
+		requireKind(t, m.B.Locks().Lock(bg, b, exclusiveFlock(1), false, nil), fault.CutOff)
 	})
 }
 
 func TestDeadlockThroughAnEarnedReservation(t *testing.T) {
-	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
-		_, af, bf := m.OpenOnBoth(t, "f")
-		_, ag, bg2 := m.OpenOnBoth(t, "g")
-		earn(t, m.B, bf, excl(1))
-		earn(t, m.A, ag, excl(2))
-		must(t, cmp.Or(m.B.Locks().Lock(bg, bf, excl(1), false, nil), m.A.Locks().Lock(bg, ag, excl(2), false, nil)))
-		got := begin(func() error { return m.B.Locks().Lock(bg, bg2, excl(1), true, nil) })
+	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+		_, fOnA, fOnB := m.OpenOnBoth(t, "f")
+		_, gOnA, gOnB := m.OpenOnBoth(t, "g")
+		earnReservation(t, m.B, fOnB, exclusiveLock(1))
+		earnReservation(t, m.A, gOnA, exclusiveLock(2))
+		must(t, cmp.Or(m.B.Locks().Lock(bg, fOnB, exclusiveLock(1), false, nil),
+			m.A.Locks().Lock(bg, gOnA, exclusiveLock(2), false, nil)))
+		got := startAsync(func() error { return m.B.Locks().Lock(bg, gOnB, exclusiveLock(1), true, nil) })
 		synctest.Wait()
-		isKind(t, m.A.Locks().Lock(bg, af, excl(2), true, nil), fault.Deadlock)
-		must(t, cmp.Or(m.A.Locks().Unlock(bg, ag, excl(2)), <-got, m.B.Locks().Unlock(bg, bf, excl(1))))
+		requireKind(t, m.A.Locks().Lock(bg, fOnA, exclusiveLock(2), true, nil), fault.Deadlock)
+		must(t, cmp.Or(m.A.Locks().Unlock(bg, gOnA, exclusiveLock(2)), <-got,
+			m.B.Locks().Unlock(bg, fOnB, exclusiveLock(1))))
 	})
 }
 
 // The owner keeps exactly the lock that it had, whether the op made the reservation or made it exclusive.
 func TestUnknownOutcomeOfAnEarnedReservation(t *testing.T) {
 	for _, streak := range []int{4, 6} {
-		withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+		runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 			ino, _, b := m.OpenOnBoth(t, "f")
 			for range streak {
-				must(t, m.B.Locks().Lock(bg, b, shar(1), false, nil))
+				must(t, m.B.Locks().Lock(bg, b, sharedLock(1), false, nil))
 			}
 			m.Refuse.Store(new(func() error { return fault.Timeout }))
-			isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
+			requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
 			m.Refuse.Store(nil)
 			time.Sleep(time.Second)
 			if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].Write || isReserved(t, m, ino) {
@@ -274,17 +276,17 @@ func TestUnknownOutcomeOfAnEarnedReservation(t *testing.T) {
 
 // The kernel reports a last close late, so the next flock of a loop may come first.
 func TestLateCloseDoesNotEndAnEarnedReservation(t *testing.T) {
-	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, b := m.OpenOnBoth(t, "f")
-		earn(t, m.B, b, flock(1))
-		must(t, m.B.Locks().Lock(bg, b, flock(1), true, nil))
+		earnReservation(t, m.B, b, exclusiveFlock(1))
+		must(t, m.B.Locks().Lock(bg, b, exclusiveFlock(1), true, nil))
 
 		m.B.Locks().SetCloseDrain(func(context.Context, meta.Ino) { m.B.Release(b) })
-		next, err := m.B.Open(bg, ino, update)
+		next, err := m.B.Open(bg, ino, readWrite)
 		must(t, err)
 
 		before := m.Ops.Load()
-		must(t, m.B.Locks().Lock(bg, next.Handle, flock(2), true, nil))
+		must(t, m.B.Locks().Lock(bg, next.Handle, exclusiveFlock(2), true, nil))
 		if ops := m.Ops.Load() - before; ops > 0 {
 			t.Fatalf("%d ops", ops)
 		}
@@ -292,11 +294,11 @@ func TestLateCloseDoesNotEndAnEarnedReservation(t *testing.T) {
 }
 
 func TestFileThatBecomesAMapLosesItsEarnedReservation(t *testing.T) {
-	withEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, b := m.OpenOnBoth(t, "f")
-		earn(t, m.B, b, shar(1))
+		earnReservation(t, m.B, b, sharedLock(1))
 		must(t, m.B.Rename(bg, meta.Root, "f", meta.Root, "f-shm", 0))
-		must(t, m.B.Locks().Lock(bg, b, bytesLock(1, 128, 129, false), false, nil))
+		must(t, m.B.Locks().Lock(bg, b, rangeLock(1, 128, 129, false), false, nil))
 		if isReserved(t, m, ino) {
 			t.Fatalf("%+v", m.LockTable(t, ino))
 		}
@@ -305,12 +307,12 @@ func TestFileThatBecomesAMapLosesItsEarnedReservation(t *testing.T) {
 
 // A reload puts the locks into the log. After a crash, the next daemon does so.
 func TestLocksUnderAnEarnedReservationOutliveTheirDaemon(t *testing.T) {
-	for _, l := range []lock.Lock{flock(1), excl(1), shar(1)} {
+	for _, l := range []lock.Lock{exclusiveFlock(1), exclusiveLock(1), sharedLock(1)} {
 		for _, reload := range []bool{false, true} {
 			d := vfstest.NewCrashableDrive(t)
-			ino, h := create(t, d.FS, "f")
+			ino, h := createFile(t, d.FS, "f")
 			must(t, d.FS.Flush(bg, h))
-			earn(t, d.FS, h, l)
+			earnReservation(t, d.FS, h, l)
 			must(t, d.FS.Locks().Lock(bg, h, l, false, nil))
 			if held := d.LoggedLocks(t)[ino]; len(held) != 1 || held[0].Owner.ID != lock.Reservation {
 				t.Fatalf("not reserved: %+v", held)
@@ -322,7 +324,7 @@ func TestLocksUnderAnEarnedReservationOutliveTheirDaemon(t *testing.T) {
 			if d.Crash(t) {
 				t.Fatalf("%+v is lost", l)
 			}
-			isKind(t, d.FS.Locks().Lock(bg, h, lock.Lock{Owner: lock.Owner{ID: 2}, Whole: l.Whole, Write: true,
+			requireKind(t, d.FS.Locks().Lock(bg, h, lock.Lock{Owner: lock.Owner{ID: 2}, Whole: l.Whole, Write: true,
 				End: lock.EndOfAll}, false, nil), fault.Locked)
 			if held := d.LoggedLocks(t)[ino]; len(held) != 1 || held[0].Owner.ID != 1 || held[0].Write != l.Write {
 				t.Fatalf("the log has %+v instead of %+v", held, l)

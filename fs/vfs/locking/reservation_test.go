@@ -17,50 +17,50 @@ import (
 	"dfs/net/testenv"
 )
 
-// lone are the delegations of a mount that has every file until it is recalled.
-type lone struct {
+// fakeDelegations are the delegations of a mount that has every file until it is recalled.
+type fakeDelegations struct {
 	m     *vfstest.MountPair
 	mu    sync.Mutex
 	ended map[meta.Ino]bool
 }
 
-func (l *lone) Delegated(ino meta.Ino) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return !l.ended[ino]
+func (d *fakeDelegations) Delegated(ino meta.Ino) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !d.ended[ino]
 }
 
-func (l *lone) InNewDir(ino meta.Ino) bool       { return l.Delegated(ino) }
-func (l *lone) InOldDir(meta.Ino) bool           { return false }
-func (l *lone) ReserveSlot(meta.Ino) uint64      { return 0 }
-func (l *lone) FreeSlot(meta.Ino, uint64)        {}
-func (l *lone) WaitLogged(context.Context) error { return nil }
-func (l *lone) BeginFsync() func()               { return func() {} }
+func (d *fakeDelegations) InNewDir(ino meta.Ino) bool       { return d.Delegated(ino) }
+func (d *fakeDelegations) InOldDir(meta.Ino) bool           { return false }
+func (d *fakeDelegations) ReserveSlot(meta.Ino) uint64      { return 0 }
+func (d *fakeDelegations) FreeSlot(meta.Ino, uint64)        {}
+func (d *fakeDelegations) WaitLogged(context.Context) error { return nil }
+func (d *fakeDelegations) BeginFsync() func()               { return func() {} }
 
-func (l *lone) MarkEnding(ino meta.Ino) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ended[ino] = true
+func (d *fakeDelegations) MarkEnding(ino meta.Ino) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.ended[ino] = true
 }
 
-func (l *lone) GiveUp(ctx context.Context, ino meta.Ino) error {
-	_, err := l.m.MetaB.Apply(ctx, meta.EndDelegation{Session: vfstest.SessionOfB, Inos: []meta.Ino{ino}})
+func (d *fakeDelegations) GiveUp(ctx context.Context, ino meta.Ino) error {
+	_, err := d.m.MetaB.Apply(ctx, meta.EndDelegation{Session: vfstest.SessionOfB, Inos: []meta.Ino{ino}})
 	return err
 }
 
-// loneMates are two mounts, of which b has every file that it creates to itself until a looks.
-func loneMates(t *testing.T) (*vfstest.MountPair, *lone) {
+// newDelegatingPair are two mounts, of which b has every file that it creates to itself until a looks.
+func newDelegatingPair(t *testing.T) (*vfstest.MountPair, *fakeDelegations) {
 	t.Helper()
-	var l *lone
+	var l *fakeDelegations
 	m := vfstest.NewMountPairWith(t, func(m *vfstest.MountPair) vfs.Delegations {
-		l = &lone{m: m, ended: map[meta.Ino]bool{}}
+		l = &fakeDelegations{m: m, ended: map[meta.Ino]bool{}}
 		return l
 	})
 	return m, l
 }
 
-func part(owner, from, end uint64) lock.Lock {
-	l := excl(owner)
+func exclusiveRange(owner, from, end uint64) lock.Lock {
+	l := exclusiveLock(owner)
 	l.From = from
 	l.End = end
 	return l
@@ -69,21 +69,21 @@ func part(owner, from, end uint64) lock.Lock {
 // Only the first lock on a file that is this mount's alone costs an op. They are listed all the same, and in the log
 // before another mount sees the file.
 func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
-	m, _ := loneMates(t)
-	ino, h := create(t, m.B, "f")
+	m, _ := newDelegatingPair(t)
+	ino, h := createFile(t, m.B, "f")
 	for range 10 {
-		must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
-		must(t, m.B.Locks().Lock(bg, h, flock(7), true, nil))
-		isKind(t, m.B.Locks().Lock(bg, h, part(2, 5, 6), false, nil), fault.Locked)
-		if held, locked, err := m.B.Locks().TestLock(bg, h, shar(2)); err != nil || !locked || held.PID != 1001 {
+		must(t, m.B.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
+		must(t, m.B.Locks().Lock(bg, h, exclusiveFlock(7), true, nil))
+		requireKind(t, m.B.Locks().Lock(bg, h, exclusiveRange(2, 5, 6), false, nil), fault.Locked)
+		if held, locked, err := m.B.Locks().TestLock(bg, h, sharedLock(2)); err != nil || !locked || held.PID != 1001 {
 			t.Fatalf("%+v, %v, %v", held, locked, err)
 		}
-		must(t, m.B.Locks().Unlock(bg, h, excl(1)))
-		must(t, m.B.Locks().Unlock(bg, h, flock(7)))
+		must(t, m.B.Locks().Unlock(bg, h, exclusiveLock(1)))
+		must(t, m.B.Locks().Unlock(bg, h, exclusiveFlock(7)))
 	}
 
-	must(t, m.B.Locks().Lock(bg, h, part(1, 0, 10), false, nil))
-	some := part(2, 20, 30)
+	must(t, m.B.Locks().Lock(bg, h, exclusiveRange(1, 0, 10), false, nil))
+	some := exclusiveRange(2, 20, 30)
 	some.Write = false
 	must(t, m.B.Locks().Lock(bg, h, some, false, nil))
 	if n := m.Ops.Load(); n != 2 {
@@ -92,62 +92,62 @@ func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
 
 	here, err := m.B.Locks().Table(ino)
 	must(t, err)
-	o, err := m.A.Open(bg, ino, update)
+	o, err := m.A.Open(bg, ino, readWrite)
 	must(t, err)
 	if tab := m.LockTable(t, ino); len(tab.Held) != 2 || !slices.Equal(tab.Held, here.Held) {
 		t.Fatalf("in the log are %+v, and there were %+v", tab.Held, here.Held)
 	}
 
-	isKind(t, m.A.Locks().Lock(bg, o.Handle, part(1, 9, 12), false, nil), fault.Locked)
-	must(t, m.A.Locks().Lock(bg, o.Handle, part(1, 10, 20), false, nil))
-	must(t, m.B.Locks().Unlock(bg, h, excl(1)))
-	must(t, m.A.Locks().Lock(bg, o.Handle, part(1, 0, 12), false, nil))
+	requireKind(t, m.A.Locks().Lock(bg, o.Handle, exclusiveRange(1, 9, 12), false, nil), fault.Locked)
+	must(t, m.A.Locks().Lock(bg, o.Handle, exclusiveRange(1, 10, 20), false, nil))
+	must(t, m.B.Locks().Unlock(bg, h, exclusiveLock(1)))
+	must(t, m.A.Locks().Lock(bg, o.Handle, exclusiveRange(1, 0, 12), false, nil))
 }
 
 // Programs on one machine that have to wait for each other find their deadlocks, too.
 func TestWaitsForLocksGrantedHere(t *testing.T) {
-	m, _ := loneMates(t)
-	_, f := create(t, m.B, "f")
-	two, g := create(t, m.B, "g")
-	must(t, m.B.Locks().Lock(bg, f, excl(1), false, nil))
-	must(t, m.B.Locks().Lock(bg, g, excl(2), false, nil))
-	got := begin(func() error { return m.B.Locks().Lock(bg, g, excl(1), true, nil) })
+	m, _ := newDelegatingPair(t)
+	_, f := createFile(t, m.B, "f")
+	two, g := createFile(t, m.B, "g")
+	must(t, m.B.Locks().Lock(bg, f, exclusiveLock(1), false, nil))
+	must(t, m.B.Locks().Lock(bg, g, exclusiveLock(2), false, nil))
+	got := startAsync(func() error { return m.B.Locks().Lock(bg, g, exclusiveLock(1), true, nil) })
 	m.AwaitQueue(t, two, 1)
-	isKind(t, m.B.Locks().Lock(bg, f, excl(2), true, nil), fault.Deadlock)
-	must(t, m.B.Locks().Unlock(bg, g, excl(2)))
+	requireKind(t, m.B.Locks().Lock(bg, f, exclusiveLock(2), true, nil), fault.Deadlock)
+	must(t, m.B.Locks().Unlock(bg, g, exclusiveLock(2)))
 	must(t, <-got)
 }
 
 // A mount that was cut off has lost its delegations, and not its locks.
 func TestLocksGrantedHereOutlastTheDelegation(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m, l := loneMates(t)
-		ino, h := create(t, m.B, "f")
-		must(t, m.B.Locks().Lock(bg, h, part(1, 0, 10), false, nil))
+		m, l := newDelegatingPair(t)
+		ino, h := createFile(t, m.B, "f")
+		must(t, m.B.Locks().Lock(bg, h, exclusiveRange(1, 0, 10), false, nil))
 
 		l.MarkEnding(ino)
 		must(t, l.GiveUp(bg, ino)) // as the leader does when the lease is over
-		o, err := m.A.Open(bg, ino, update)
+		o, err := m.A.Open(bg, ino, readWrite)
 		must(t, err)
-		isKind(t, m.A.Locks().Lock(bg, o.Handle, excl(1), false, nil), fault.Locked)
+		requireKind(t, m.A.Locks().Lock(bg, o.Handle, exclusiveLock(1), false, nil), fault.Locked)
 
-		running(t, m.B)
+		runInBackground(t, m.B)
 		time.Sleep(2 * time.Second)
-		must(t, m.A.Locks().Lock(bg, o.Handle, part(1, 10, 20), false, nil))
-		isKind(t, m.A.Locks().Lock(bg, o.Handle, part(1, 9, 10), false, nil), fault.Locked)
-		must(t, m.B.Locks().Unlock(bg, h, excl(1)))
-		must(t, m.A.Locks().Lock(bg, o.Handle, excl(1), false, nil))
+		must(t, m.A.Locks().Lock(bg, o.Handle, exclusiveRange(1, 10, 20), false, nil))
+		requireKind(t, m.A.Locks().Lock(bg, o.Handle, exclusiveRange(1, 9, 10), false, nil), fault.Locked)
+		must(t, m.B.Locks().Unlock(bg, h, exclusiveLock(1)))
+		must(t, m.A.Locks().Lock(bg, o.Handle, exclusiveLock(1), false, nil))
 	})
 }
 
 // When the session has ended, others have the locks, and the handles fail.
 func TestLocksGrantedHereEndWithTheSession(t *testing.T) {
-	m, _ := loneMates(t)
-	ino, h := create(t, m.B, "f")
-	must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
+	m, _ := newDelegatingPair(t)
+	ino, h := createFile(t, m.B, "f")
+	must(t, m.B.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
 	m.B.Locks().RevokeAll()
 	_, err := m.B.Write(bg, h, 0, []byte("late"), false)
-	isKind(t, err, fault.Ended)
+	requireKind(t, err, fault.Ended)
 	if tab, err := m.B.Locks().Table(ino); err != nil ||
 		slices.ContainsFunc(tab.Held, func(l lock.Lock) bool { return l.Owner.ID == 1 }) {
 		t.Fatalf("%+v, %v", tab, err)
@@ -157,17 +157,17 @@ func TestLocksGrantedHereEndWithTheSession(t *testing.T) {
 // Nothing stays in the log for a file that nobody locks any more.
 func TestReservationsEnd(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m, _ := loneMates(t)
-		running(t, m.B)
-		ino, h := create(t, m.B, "f")
-		must(t, m.B.Locks().Lock(bg, h, excl(1), false, nil))
+		m, _ := newDelegatingPair(t)
+		runInBackground(t, m.B)
+		ino, h := createFile(t, m.B, "f")
+		must(t, m.B.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
 
 		time.Sleep(time.Minute)
 		if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("a lock is held: %+v", tab)
 		}
 
-		must(t, m.B.Locks().Unlock(bg, h, excl(1)))
+		must(t, m.B.Locks().Unlock(bg, h, exclusiveLock(1)))
 		time.Sleep(2 * time.Second)
 		if tab := m.LockTable(t, ino); !tab.Empty() {
 			t.Fatalf("%+v", tab)
@@ -181,18 +181,18 @@ func TestLocksHereAreThoseOfTheLog(t *testing.T) {
 	seed := testenv.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 1))
 	for range 50 {
-		m, l := loneMates(t)
-		alone, x := create(t, m.B, "alone")
-		shared, y := create(t, m.B, "shared")
+		m, l := newDelegatingPair(t)
+		delegated, x := createFile(t, m.B, "alone")
+		shared, y := createFile(t, m.B, "shared")
 		l.MarkEnding(shared)
 		look := r.IntN(60)
 
 		for n := range 60 {
 			if n == look {
-				content(t, m.A, alone)
+				readContent(t, m.A, delegated)
 			}
 
-			q := part(1+r.Uint64N(4), r.Uint64N(20), 0)
+			q := exclusiveRange(1+r.Uint64N(4), r.Uint64N(20), 0)
 			q.End = q.From + 1 + r.Uint64N(20)
 			q.Write = r.IntN(2) == 0
 			q.Whole = r.IntN(4) == 0
@@ -209,7 +209,7 @@ func TestLocksHereAreThoseOfTheLog(t *testing.T) {
 				(here == nil) != (there == nil) {
 				t.Fatalf("step %d, %+v: %v here, %v in the log", n, q, here, there)
 			}
-			a, err := m.B.Locks().Table(alone)
+			a, err := m.B.Locks().Table(delegated)
 			must(t, err)
 			if b := m.LockTable(t, shared); !slices.Equal(a.Held, b.Held) {
 				t.Fatalf("step %d, %+v: %+v here, %+v in the log", n, q, a.Held, b.Held)

@@ -23,15 +23,15 @@ import (
 	"dfs/net/testenv"
 )
 
-// withTies runs a test on a fake clock, with two mounts that may tie reservations.
-func withTies(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
+// runWithTies runs a test on a fake clock, with two mounts that may tie reservations.
+func runWithTies(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
 	clocktest.Run(t, func(t *testing.T) {
 		m := vfstest.NewMountPair(t)
 		_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
 		must(t, err)
 		m.Tying.Store(true)
-		running(t, m.A)
-		running(t, m.B)
+		runInBackground(t, m.A)
+		runInBackground(t, m.B)
 		synctest.Wait() // until Run has begun, callers do the background work themselves
 		test(t, m)
 	})
@@ -43,12 +43,12 @@ func isReserved(t *testing.T, m *vfstest.MountPair, ino meta.Ino) bool {
 	})
 }
 
-// tied returns a file that b has reserved. Its owner 1 has locked the bytes 0 and 1.
-func tied(t *testing.T, m *vfstest.MountPair, name string) (ino meta.Ino, a, b vfs.Handle) {
+// openReservedFile returns a file that b has reserved. Its owner 1 has locked the bytes 0 and 1.
+func openReservedFile(t *testing.T, m *vfstest.MountPair, name string) (ino meta.Ino, a, b vfs.Handle) {
 	t.Helper()
 	ino, a, b = m.OpenOnBoth(t, name)
-	must(t, m.B.Locks().Lock(bg, b, part(1, 0, 1), false, nil))
-	must(t, m.B.Locks().Lock(bg, b, part(1, 1, 2), false, nil))
+	must(t, m.B.Locks().Lock(bg, b, exclusiveRange(1, 0, 1), false, nil))
+	must(t, m.B.Locks().Lock(bg, b, exclusiveRange(1, 1, 2), false, nil))
 	if !isReserved(t, m, ino) {
 		t.Fatalf("not reserved: %+v", m.LockTable(t, ino))
 	}
@@ -58,7 +58,7 @@ func tied(t *testing.T, m *vfstest.MountPair, name string) (ino meta.Ino, a, b v
 // Two mounts answer as one table does, and the log is empty whenever that table is.
 func TestTiedReservationsAgainstOneTable(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 2))
-	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, a, b := m.OpenOnBoth(t, "f")
 		var model lock.Table
 		side := 0
@@ -72,7 +72,7 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 			m.Tying.Store(r.IntN(30) > 0)
 
 			fs, h := []*vfs.FS{m.A, m.B}[side], []vfs.Handle{a, b}[side]
-			l := part(1+r.Uint64N(2), r.Uint64N(20), 0)
+			l := exclusiveRange(1+r.Uint64N(2), r.Uint64N(20), 0)
 			l.End = l.From + 1 + r.Uint64N(6)
 			l.Write = r.IntN(3) > 0
 			l.Owner.Session = uint64(side)
@@ -98,7 +98,7 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 				}
 			}
 
-			if model.Empty() != emptyTable(m, t, ino) {
+			if model.Empty() != hasNoLocks(m, t, ino) {
 				t.Fatalf("step %d: the log has %+v, and the model %+v", step, m.LockTable(t, ino), model)
 			}
 			if isReserved(t, m, ino) {
@@ -114,22 +114,22 @@ func TestTiedReservationsAgainstOneTable(t *testing.T) {
 
 // Reservations begin and end while other requests are on their way to the log.
 func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, a, b := m.OpenOnBoth(t, "f")
 		m.Hold = func(meta.Op) { runtime.Gosched() }
 		var inside atomic.Int32
 
 		work := func(fs *vfs.FS, h vfs.Handle, owner uint64, wait bool) {
 			for range 4 {
-				own := fs.Locks().Lock(bg, h, part(owner, owner, owner+1), false, nil)
-				if fs.Locks().Lock(bg, h, part(owner, 0, 1), wait, nil) == nil {
+				own := fs.Locks().Lock(bg, h, exclusiveRange(owner, owner, owner+1), false, nil)
+				if fs.Locks().Lock(bg, h, exclusiveRange(owner, 0, 1), wait, nil) == nil {
 					if inside.Add(1) > 1 {
 						t.Error("two programs have the lock")
 					}
 					runtime.Gosched()
 					inside.Add(-1)
 				}
-				if err := cmp.Or(own, fs.Locks().Unlock(bg, h, excl(owner))); err != nil {
+				if err := cmp.Or(own, fs.Locks().Unlock(bg, h, exclusiveLock(owner))); err != nil {
 					t.Error(err)
 				}
 			}
@@ -145,7 +145,7 @@ func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
 			}
 			work(m.A, a, 9, round%2 == 0)
 			all.Wait()
-			if !emptyTable(m, t, ino) {
+			if !hasNoLocks(m, t, ino) {
 				t.Fatalf("round %d has left %+v", round, m.LockTable(t, ino))
 			}
 			time.Sleep(11 * time.Second)
@@ -154,8 +154,8 @@ func TestTiedReservationsAmongConcurrentRequests(t *testing.T) {
 }
 
 func TestUnusedTiedReservationEnds(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
-		ino, _, _ := tied(t, m, "f")
+	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
+		ino, _, _ := openReservedFile(t, m, "f")
 		time.Sleep(2 * time.Second)
 		if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].End != 2 {
 			t.Fatalf("%+v", held)
@@ -164,10 +164,12 @@ func TestUnusedTiedReservationEnds(t *testing.T) {
 }
 
 func TestFileThatOthersLockIsNotReserved(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, a, b := m.OpenOnBoth(t, "f")
-		must(t, cmp.Or(m.A.Locks().Lock(bg, a, excl(1), false, nil), m.A.Locks().Unlock(bg, a, excl(1))))
-		must(t, cmp.Or(m.B.Locks().Lock(bg, b, shar(1), false, nil), m.B.Locks().Lock(bg, b, excl(1), false, nil)))
+		must(t, cmp.Or(m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil),
+			m.A.Locks().Unlock(bg, a, exclusiveLock(1))))
+		must(t, cmp.Or(m.B.Locks().Lock(bg, b, sharedLock(1), false, nil),
+			m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil)))
 		if isReserved(t, m, ino) || m.Ops.Load() != 2 {
 			t.Fatalf("%d ops: %+v", m.Ops.Load(), m.LockTable(t, ino))
 		}
@@ -175,24 +177,25 @@ func TestFileThatOthersLockIsNotReserved(t *testing.T) {
 }
 
 func TestDeadlockThroughATiedReservation(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
-		_, af, bf := tied(t, m, "f")
-		_, ag, bg2 := m.OpenOnBoth(t, "g")
-		must(t, m.A.Locks().Lock(bg, ag, excl(2), false, nil))
-		got := begin(func() error { return m.B.Locks().Lock(bg, bg2, excl(1), true, nil) })
+	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
+		_, fOnA, fOnB := openReservedFile(t, m, "f")
+		_, gOnA, gOnB := m.OpenOnBoth(t, "g")
+		must(t, m.A.Locks().Lock(bg, gOnA, exclusiveLock(2), false, nil))
+		got := startAsync(func() error { return m.B.Locks().Lock(bg, gOnB, exclusiveLock(1), true, nil) })
 		synctest.Wait()
-		isKind(t, m.A.Locks().Lock(bg, af, excl(2), true, nil), fault.Deadlock)
-		must(t, cmp.Or(m.A.Locks().Unlock(bg, ag, excl(2)), <-got, m.B.Locks().Unlock(bg, bf, excl(1))))
+		requireKind(t, m.A.Locks().Lock(bg, fOnA, exclusiveLock(2), true, nil), fault.Deadlock)
+		must(t, cmp.Or(m.A.Locks().Unlock(bg, gOnA, exclusiveLock(2)), <-got,
+			m.B.Locks().Unlock(bg, fOnB, exclusiveLock(1))))
 	})
 }
 
 // The owner keeps exactly the locks that it had.
 func TestUnknownOutcomeOfATiedReservation(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, b := m.OpenOnBoth(t, "f")
-		must(t, m.B.Locks().Lock(bg, b, part(1, 0, 1), false, nil))
+		must(t, m.B.Locks().Lock(bg, b, exclusiveRange(1, 0, 1), false, nil))
 		m.Refuse.Store(new(func() error { return fault.Timeout }))
-		isKind(t, m.B.Locks().Lock(bg, b, excl(1), false, nil), fault.Timeout)
+		requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
 		m.Refuse.Store(nil)
 		time.Sleep(time.Second)
 		if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].End != 1 {

@@ -11,35 +11,35 @@ import (
 )
 
 var (
-	bg     = context.Background()
-	update = vfs.OpenMode{Read: true, Write: true}
+	bg        = context.Background()
+	readWrite = vfs.OpenMode{Read: true, Write: true}
 )
 
 // Shorthands.
 var (
-	must      = vfstest.Must
-	create    = vfstest.Create
-	put       = vfstest.WriteString
-	content   = vfstest.Content
-	read      = vfstest.Read
-	running   = vfstest.RunInBackground
-	begin     = vfstest.Begin
-	isKind    = vfstest.WantKind
-	excl      = vfstest.Exclusive
-	shar      = vfstest.Shared
-	bytesLock = vfstest.RangeLock
+	must            = vfstest.Must
+	createFile      = vfstest.Create
+	writeString     = vfstest.WriteString
+	readContent     = vfstest.Content
+	readHandle      = vfstest.Read
+	runInBackground = vfstest.RunInBackground
+	startAsync      = vfstest.Begin
+	requireKind     = vfstest.WantKind
+	exclusiveLock   = vfstest.Exclusive
+	sharedLock      = vfstest.Shared
+	rangeLock       = vfstest.RangeLock
 )
 
 func errorOf[T any](_ T, err error) error { return err }
 
-// flock returns an exclusive flock.
-func flock(owner uint64) lock.Lock {
-	l := excl(owner)
+// exclusiveFlock returns an exclusive flock.
+func exclusiveFlock(owner uint64) lock.Lock {
+	l := exclusiveLock(owner)
 	l.Whole = true
 	return l
 }
 
-func emptyTable(m *vfstest.MountPair, t *testing.T, ino meta.Ino) bool {
+func hasNoLocks(m *vfstest.MountPair, t *testing.T, ino meta.Ino) bool {
 	tab := m.LockTable(t, ino)
 	return tab.Empty()
 }

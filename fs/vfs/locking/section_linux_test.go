@@ -21,7 +21,9 @@ import (
 
 func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 	for name, end := range map[string]func(*vfs.FS, meta.Ino, vfs.Handle) error{
-		"unlock":    func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Locks().Unlock(bg, h, excl(1)) },
+		"unlock": func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error {
+			return f.Locks().Unlock(bg, h, exclusiveLock(1))
+		},
 		"close":     func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Locks().UnlockOnClose(bg, h, 1) },
 		"release":   func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { f.Release(h); return nil },
 		"downgrade": downgradeAndRecall,
@@ -33,13 +35,13 @@ func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 			earlier, e, _ := m.OpenOnBoth(t, "earlier")
 			counter, c, _ := m.OpenOnBoth(t, "counter")
 
-			put(t, m.A, e, 0, "unprotected")
-			must(t, m.A.Locks().Lock(bg, lockFile, shar(1), false, nil))
-			must(t, m.A.Locks().Lock(bg, lockFile, excl(1), false, nil))
-			put(t, m.A, c, 0, "1")
+			writeString(t, m.A, e, 0, "unprotected")
+			must(t, m.A.Locks().Lock(bg, lockFile, sharedLock(1), false, nil))
+			must(t, m.A.Locks().Lock(bg, lockFile, exclusiveLock(1), false, nil))
+			writeString(t, m.A, c, 0, "1")
 
 			must(t, end(m.A, locked, lockFile))
-			if got := content(t, m.B, counter); got != "1" {
+			if got := readContent(t, m.B, counter); got != "1" {
 				t.Errorf("%s, reserved: %v: the next holder reads %q", name, reserved, got)
 			}
 			if !m.A.Unflushed(earlier) {
@@ -50,7 +52,7 @@ func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 }
 
 func downgradeAndRecall(f *vfs.FS, ino meta.Ino, h vfs.Handle) error {
-	if err := f.Locks().Lock(bg, h, shar(1), false, nil); err != nil {
+	if err := f.Locks().Lock(bg, h, sharedLock(1), false, nil); err != nil {
 		return err
 	}
 	return f.AnswerRecall(bg, ino)
@@ -67,37 +69,37 @@ func TestOtherFilesFailureDropsNothingAndKeepsNoLock(t *testing.T) {
 	}
 	text := strings.Repeat("x", 5000)
 
-	must(t, m.A.Locks().Lock(bg, a, excl(1), false, nil))
-	put(t, m.A, d, 0, text)
-	must(t, m.A.Locks().Unlock(bg, a, excl(1)))
-	must(t, m.B.Locks().Lock(bg, b, excl(2), false, nil))
+	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
+	writeString(t, m.A, d, 0, text)
+	must(t, m.A.Locks().Unlock(bg, a, exclusiveLock(1)))
+	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(2), false, nil))
 	if tries != 1 {
 		t.Errorf("%d tries", tries)
 	}
 
 	m.Blocks.OnWrite = nil
 	m.A.FlushAll(bg)
-	if content(t, m.B, data) != text {
+	if readContent(t, m.B, data) != text {
 		t.Error("the bytes are lost")
 	}
 }
 
 func TestUnlockLeavesUnrelatedLargeCopiesAlone(t *testing.T) {
-	m := newFenced(t, false)
-	first := m.child()
-	second := m.child()
-	hidden := callOf{bg, 0}
+	m := newFenceFixture(t, false)
+	first := m.startChild()
+	second := m.startChild()
+	hidden := callerContext{bg, 0}
 
 	for _, tc := range []struct {
 		name           string
-		holder, writer callOf
+		holder, writer callerContext
 		bytes          int
 		flushed        bool
 	}{
 		{"a large copy", first, second, 1 << 20, false},
 		{"a small write", first, second, 1 << 10, true},
 		{"the holder writes", first, first, 1 << 20, true},
-		{"its child writes", sleeper, second, 1 << 20, true},
+		{"its child writes", lockHolder, second, 1 << 20, true},
 		{"a hidden writer", first, hidden, 1 << 20, true},
 		{"a hidden holder", hidden, second, 1 << 20, true},
 	} {
@@ -113,7 +115,7 @@ func TestUnlockLeavesUnrelatedLargeCopiesAlone(t *testing.T) {
 
 // Each flush takes longer than a recall waits, and the file gets new bytes all the time.
 func TestRepeatedRecallsShareOneFlush(t *testing.T) {
-	withTies(t, func(t *testing.T, m *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		locked, h, _ := m.OpenOnBoth(t, "lock")
 		_, log, _ := m.OpenOnBoth(t, "log")
 
@@ -121,11 +123,12 @@ func TestRepeatedRecallsShareOneFlush(t *testing.T) {
 			time.Sleep(250 * time.Millisecond)
 			return nil
 		}
-		must(t, cmp.Or(m.A.Locks().Lock(bg, h, shar(1), false, nil), m.A.Locks().Lock(bg, h, excl(1), false, nil),
-			m.A.Locks().Lock(bg, h, shar(1), false, nil)))
+		must(t, cmp.Or(m.A.Locks().Lock(bg, h, sharedLock(1), false, nil),
+			m.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil),
+			m.A.Locks().Lock(bg, h, sharedLock(1), false, nil)))
 
 		for try := range 3 {
-			put(t, m.A, log, 0, strings.Repeat("x", 5000))
+			writeString(t, m.A, log, 0, strings.Repeat("x", 5000))
 			ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
 			err := m.A.AnswerRecall(ctx, locked)
 			cancel()
@@ -139,7 +142,7 @@ func TestRepeatedRecallsShareOneFlush(t *testing.T) {
 // A database is queried while its mount is cut off and its log has unflushed bytes. The session survives.
 func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newFenced(t, false)
+		m := newFenceFixture(t, false)
 		var cutOff error
 		m.A = fstest.NewFS(m.MetaA.Machine(), m.MetaA, m.Blocks, coherencetest.SingleMount{Store: m.MetaA}, vfs.Options{
 			Session: m.MetaA.Session(), Proposer: m, CutOff: func() error { return cutOff },
@@ -148,12 +151,13 @@ func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 
 		_, h, _ := m.OpenOnBoth(t, "lock")
 		_, log, _ := m.OpenOnBoth(t, "log")
-		must(t, cmp.Or(m.A.Locks().Lock(bg, h, shar(1), false, nil), m.A.Locks().Lock(bg, h, excl(1), false, nil)))
-		put(t, m.A, log, 0, "record")
-		must(t, m.A.Locks().Lock(bg, h, shar(1), false, nil))
+		must(t, cmp.Or(m.A.Locks().Lock(bg, h, sharedLock(1), false, nil),
+			m.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil)))
+		writeString(t, m.A, log, 0, "record")
+		must(t, m.A.Locks().Lock(bg, h, sharedLock(1), false, nil))
 
 		cutOff = fault.ReadOnly
-		must(t, m.A.Locks().Lock(bg, h, shar(2), false, nil))
+		must(t, m.A.Locks().Lock(bg, h, sharedLock(2), false, nil))
 		cutOff = nil
 
 		began := time.Now()
@@ -165,8 +169,8 @@ func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 	})
 }
 
-// film is larger than bulkBytes, and smaller than a window.
-var film = strings.Repeat("f", 3<<20)
+// largeText is larger than bulkBytes, and smaller than a window.
+var largeText = strings.Repeat("f", 3<<20)
 
 func TestUnlockFlushesTheHoldersWritesAtAnySize(t *testing.T) {
 	for _, tc := range []struct {
@@ -196,29 +200,29 @@ func TestUnlockFlushesTheHoldersWritesAtAnySize(t *testing.T) {
 			m.Tying.Store(reserved)
 			locked, lockFile, _ := m.OpenOnBoth(t, "lock")
 			data, dataFile, _ := m.OpenOnBoth(t, "data")
-			must(t, m.A.Locks().Lock(bg, lockFile, bytesLock(3, 3, 4, false), false, nil)) // keeps a reservation
+			must(t, m.A.Locks().Lock(bg, lockFile, rangeLock(3, 3, 4, false), false, nil)) // keeps a reservation
 
 			for _, step := range tc.steps {
 				switch step {
 				case 'w':
-					put(t, m.A, dataFile, 0, film)
+					writeString(t, m.A, dataFile, 0, largeText)
 				case 's':
-					put(t, m.A, dataFile, 0, film[:1<<20])
+					writeString(t, m.A, dataFile, 0, largeText[:1<<20])
 				case 'b':
-					put(t, m.A, dataFile, 0, "record")
+					writeString(t, m.A, dataFile, 0, "record")
 				case 'f':
 					must(t, m.A.Fsync(bg, dataFile))
 				case 'r':
 					must(t, m.A.AnswerRecall(bg, locked))
 				case '1', '2':
 					owner := uint64(step - '0')
-					must(t, m.A.Locks().Lock(bg, lockFile, part(owner, owner, owner+1), false, nil))
+					must(t, m.A.Locks().Lock(bg, lockFile, exclusiveRange(owner, owner, owner+1), false, nil))
 					if isReserved(t, m, locked) != reserved {
 						t.Fatalf("%s, reserved: %v: %+v", tc.steps, reserved, m.LockTable(t, locked))
 					}
 				default:
 					owner := uint64(step - ' ')
-					must(t, m.A.Locks().Unlock(bg, lockFile, part(owner, owner, owner+1)))
+					must(t, m.A.Locks().Unlock(bg, lockFile, exclusiveRange(owner, owner, owner+1)))
 				}
 			}
 			if flushed := !m.A.Unflushed(data); flushed != tc.flushed {
@@ -235,19 +239,19 @@ func TestUnlockAndRenamePublishLargeBuffers(t *testing.T) {
 
 	published := func(onB vfs.Handle) bool {
 		end := make([]byte, 10)
-		n, err := m.B.Read(bg, onB, int64(len(film)), end)
+		n, err := m.B.Read(bg, onB, int64(len(largeText)), end)
 		return err == nil && string(end[:n]) == "end"
 	}
 
 	for _, h := range []vfs.Handle{lockFile, otherFile} {
-		put(t, m.A, h, 0, film)
+		writeString(t, m.A, h, 0, largeText)
 	}
-	must(t, m.A.Locks().Lock(bg, lockFile, excl(1), false, nil))
+	must(t, m.A.Locks().Lock(bg, lockFile, exclusiveLock(1), false, nil))
 	for _, h := range []vfs.Handle{lockFile, otherFile} {
-		put(t, m.A, h, int64(len(film)), "end")
+		writeString(t, m.A, h, int64(len(largeText)), "end")
 	}
 
-	must(t, m.A.Locks().Unlock(bg, lockFile, excl(1)))
+	must(t, m.A.Locks().Unlock(bg, lockFile, exclusiveLock(1)))
 	if !published(lockFileOnB) {
 		t.Error("the locked file is not published")
 	}

@@ -10,15 +10,15 @@ import (
 
 const ino = 7
 
-// start returns the book of a new daemon, and its handle of the file.
-func start(memory []byte) (*Tracker, *HandleErrors) {
+// startTracker returns the book of a new daemon, and its handle of the file.
+func startTracker(memory []byte) (*Tracker, *HandleErrors) {
 	l := ledger.Open(memory)
 	h := &HandleErrors{}
-	b := New(l, nil, func(meta.Ino, bool) {})
+	tracker := New(l, nil, func(meta.Ino, bool) {})
 	for r, e := range l.All(ledger.Handle) {
-		b.Open(h, r, e)
+		tracker.Open(h, r, e)
 	}
-	return b, h
+	return tracker, h
 }
 
 func ledgerWith(entries ...ledger.RecordContent) []byte {
@@ -37,15 +37,15 @@ func TestEffectsOutliveTheirDaemon(t *testing.T) {
 	} {
 		for _, crashes := range []bool{false, true} {
 			memory := ledgerWith(ledger.RecordContent{Kind: ledger.Handle, Ino: ino})
-			b, h := start(memory)
-			b.Record(ino, effect, fault.Quota)
-			b.Record(ino+1, FailOnce|FailForGood|FailNextSync, fault.Quota)
+			tracker, h := startTracker(memory)
+			tracker.Record(ino, effect, fault.Quota)
+			tracker.Record(ino+1, FailOnce|FailForGood|FailNextSync, fault.Quota)
 
 			for i, call := range calls {
 				if crashes {
-					b, h = start(memory)
+					tracker, h = startTracker(memory)
 				}
-				if err := b.Report(call, ino, h, nil); (err != nil) != want[i] {
+				if err := tracker.Report(call, ino, h, nil); (err != nil) != want[i] {
 					t.Errorf("effect %d, crashes %v: call %d returns %v", effect, crashes, i, err)
 				}
 			}
@@ -58,7 +58,7 @@ func TestCountedErrorsOfAReleaseAreReportedOnce(t *testing.T) {
 		memory := ledgerWith(ledger.RecordContent{Kind: ledger.Handle, Ino: ino, Count: reported},
 			ledger.RecordContent{Kind: ledger.File, Ino: ino, Count: 2})
 		for _, want := range []bool{fails, false} {
-			if b, h := start(memory); (b.Report(Close, ino, h, nil) != nil) != want {
+			if tracker, h := startTracker(memory); (tracker.Report(Close, ino, h, nil) != nil) != want {
 				t.Errorf("with %d of 2 errors reported, the close should fail: %v", reported, want)
 			}
 		}

@@ -10,15 +10,15 @@ import (
 
 const sidecar = 10
 
-// machine has processes by the numbers of their threads.
-type machine struct {
+// fakeProcessTable has processes by the numbers of their threads.
+type fakeProcessTable struct {
 	threads map[uint32]origin.Process
 	now     time.Time
 	reads   int
 }
 
-func newMachine() (*machine, *Classifier) {
-	m := &machine{threads: map[uint32]origin.Process{
+func newFakeProcessTable() (*fakeProcessTable, *Classifier) {
+	m := &fakeProcessTable{threads: map[uint32]origin.Process{
 		2:       {ID: 2, Name: "kthreadd"},
 		3:       {ID: 3, Parent: 2, Name: "kworker/u4:0"},
 		sidecar: {ID: sidecar, Parent: 1, Name: "dfsplane"},
@@ -43,7 +43,7 @@ func newMachine() (*machine, *Classifier) {
 }
 
 func TestKindFollowsTheAncestors(t *testing.T) {
-	_, c := newMachine()
+	_, c := newFakeProcessTable()
 	defer c.AddSidecar(sidecar)()
 
 	for _, x := range []struct {
@@ -71,7 +71,7 @@ func TestKindFollowsTheAncestors(t *testing.T) {
 }
 
 func TestKindIsUnknownWithoutASidecar(t *testing.T) {
-	_, c := newMachine()
+	_, c := newFakeProcessTable()
 	before := c.Kind(21)
 
 	removeFirst := c.AddSidecar(sidecar)
@@ -86,7 +86,7 @@ func TestKindIsUnknownWithoutASidecar(t *testing.T) {
 }
 
 func TestKindReadsEachProcessOnceUntilItsNumberMayBeReused(t *testing.T) {
-	m, c := newMachine()
+	m, c := newFakeProcessTable()
 	defer c.AddSidecar(sidecar)()
 
 	c.Describe(41)

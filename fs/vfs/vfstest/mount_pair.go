@@ -129,7 +129,7 @@ func (m *MountPair) OpenOnBoth(t *testing.T, name string) (ino meta.Ino, a, b vf
 	t.Helper()
 	ino, a = Create(t, m.A, name)
 	Must(t, m.A.Flush(bg, a))
-	o, err := m.B.Open(bg, ino, update)
+	o, err := m.B.Open(bg, ino, readWrite)
 	Must(t, err)
 	return ino, a, o.Handle
 }

@@ -14,8 +14,8 @@ import (
 )
 
 var (
-	bg     = context.Background()
-	update = vfs.OpenMode{Read: true, Write: true}
+	bg        = context.Background()
+	readWrite = vfs.OpenMode{Read: true, Write: true}
 )
 
 // Must ends the test if err is not nil.
@@ -37,7 +37,7 @@ func WantKind(t *testing.T, err error, k fault.Kind) {
 // Create creates and opens a file in the root.
 func Create(t *testing.T, fs *vfs.FS, name string) (meta.Ino, vfs.Handle) {
 	t.Helper()
-	e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, name, 0o644, update, nil)
+	e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, name, 0o644, readWrite, nil)
 	Must(t, err)
 	return e.Inode.Ino, o.Handle
 }
