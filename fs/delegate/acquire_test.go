@@ -43,7 +43,7 @@ func (p *simulatedMount) setIsolated(cut bool) {
 	p.cut = cut
 }
 
-// makeExistingDir makes a directory with n empty files that is delegated to nobody.
+// makeExistingDir makes a directory with n empty files that is not delegated.
 func makeExistingDir(t *testing.T, l interface {
 	Apply(context.Context, meta.Op) (meta.Result, error)
 }, n int) meta.Ino {

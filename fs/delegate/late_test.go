@@ -58,7 +58,7 @@ func TestLateBatchReplacesNoChanges(t *testing.T) {
 	}
 }
 
-// It also neither removes nor resets anything that others have changed in place.
+// A late batch neither removes nor resets anything that others have changed in place.
 func TestLateBatchUndoesNoChanges(t *testing.T) {
 	r := newMount(t, "")
 	tree := r.newDelegatedTree()

@@ -30,7 +30,7 @@ func fixedBoot(b disk.MountID) func(string) disk.MountID {
 	return func(string) disk.MountID { return b }
 }
 
-// startCustomMount returns the parts of a rig with another coherence and other options.
+// startCustomMount returns the parts of a mountFixture with another coherence and other options.
 func startCustomMount(
 	t *testing.T, c func(alwaysLeased) delegate.CoherenceDriver, opts delegate.Options, max int64,
 ) (*fakeLog, *delegate.Manager, *vfs.FS, *journal.Journal, fstest.Tree) {
@@ -166,7 +166,7 @@ func TestOpsTooLargeForTheLogAreRefusedHere(t *testing.T) {
 	}
 }
 
-// intermittentLease is a coherence whose lease ends after each time that it was there.
+// intermittentLease is a coherence that has no lease while gone is set.
 type intermittentLease struct {
 	alwaysLeased
 	gone *atomic.Bool
@@ -300,7 +300,7 @@ func TestCloseWhileTheDelegationEnds(t *testing.T) {
 
 func emptyBlocks(*vfs.FS) vfs.BlockPool { return fstest.NewBlocks() } // the test only looks at sizes
 
-// What a program has closed stays, although another one of this mount loses its lock on the file.
+// Closed bytes stay, although another program of this mount loses its lock on the file.
 func TestClosedBytesAndLostLocks(t *testing.T) {
 	for name, first := range map[string]bool{"locked before": true, "locked after it": false} {
 		t.Run(name, func(t *testing.T) { checkCloseBesideLostLock(t, first) })
@@ -332,7 +332,7 @@ func checkCloseBesideLostLock(t *testing.T, lockFirst bool) {
 	}
 }
 
-// The end of that lock could drop them.
+// The end of such a lock could drop the closed bytes.
 func TestNoLockWhileClosedBytesFindNoRoom(t *testing.T) {
 	r := newMount(t, t.TempDir())
 	tree := r.newDelegatedTree()

@@ -392,7 +392,7 @@ func TestRedoResetsNoAttributes(t *testing.T) {
 	}
 }
 
-// A closed file stays in the journal when it owes too much for a new record.
+// A closed file stays in the journal when it has too many dirty bytes for a new record.
 func TestClosedBytesAfterACut(t *testing.T) {
 	dir := t.TempDir()
 	r := newMount(t, dir)

@@ -36,7 +36,7 @@ type fakeLog struct {
 	batches     int
 	ops         int
 	directOps   int           // ops that came without a batch
-	beforeOp    func(meta.Op) // for ops without a batch, like after
+	beforeOp    func(meta.Op) // for ops without a batch, like afterOp
 	afterOp     func(meta.Op)
 	refuse      func(meta.Op) bool // refuses a batch with such an op
 	maxBatchOps int                // refuses a batch with more ops; 0: none
@@ -163,8 +163,8 @@ func (l *fakeLog) Wait(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// freeze is hold(true) for tests in real time. It also stops the Manager's clock until hold(false): ops wait behind a
-// queue that is a second old, and on a busy machine they would wait for ever.
+// freeze is setPaused(true) for tests in real time. It also stops the Manager's clock until setPaused(false): ops wait
+// behind a queue that is a second old, and on a busy machine they would wait for ever.
 func (l *fakeLog) freeze() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -224,7 +224,7 @@ type mountFixture struct {
 	leftovers []journal.Leftover // records that were in the journal's directory before
 	stop      func()
 	events    *eventRecorder // also of its successors
-	next      *mountFixture  // see successor
+	next      *mountFixture  // see startSuccessor
 }
 
 // eventRecorder has the paths of undone changes, and the word "rescued" for each rescued inode.
@@ -274,13 +274,13 @@ func newMountAtLevel(t testing.TB, dir string, format uint32) *mountFixture {
 	return newMountOn(t, &fakeLog{Local: local}, b, dir)
 }
 
-// fsOptions are those of a file system on m.
+// fsOptions returns the options of a file system on m.
 func fsOptions(m *delegate.Manager, session uint64, j *journal.Journal) vfs.Options {
 	return vfs.Options{Session: session, Journal: j, Proposer: m, Delegations: m, Labels: m, Pusher: m,
 		Describe: fstest.Describe}
 }
 
-// newFS returns a file system on the rig's delegations and journal. It does not run yet.
+// newFS returns a file system on the fixture's delegations and journal. It does not run yet.
 func (r *mountFixture) newFS() *vfs.FS {
 	return fstest.NewFS(r.log.Machine(), r.manager, r.blocks, r.manager,
 		fsOptions(r.manager, r.log.Session(), r.journal))

@@ -35,7 +35,7 @@ const (
 
 var candidateNames = []string{"a", "b", "c"}
 
-// directoryModel is the inodes under the names.
+// directoryModel has the inode of each of the candidateNames.
 type directoryModel [3]uint64
 
 // step returns the state after c, and whether c can have its answer in s.

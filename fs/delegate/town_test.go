@@ -43,10 +43,10 @@ type simulatedMount struct {
 	driver  *coherence.Driver
 	manager *delegate.Manager
 
-	// Guarded by town.mu.
+	// Guarded by cluster.mu.
 	inWaitSet bool // the leader waits for it
 	leaseEnd  time.Duration
-	cut       bool // it hears nobody, and nobody hears it
+	cut       bool // it is cut off from all other peers
 }
 
 func (c *simulatedCluster) now() time.Duration { return time.Since(c.startTime) + time.Hour }
@@ -67,7 +67,7 @@ func (c *simulatedCluster) programRandom(seed uint64, mount int) *rand.Rand {
 	return rand.New(rand.NewPCG(seed, uint64(mount+7)))
 }
 
-// clearBackoffs lets all mounts take again what others have just recalled.
+// clearBackoffs lets all mounts acquire again the directories that others have just recalled.
 func (c *simulatedCluster) clearBackoffs() {
 	for _, p := range c.mounts {
 		p.manager.ForgetLooks()
@@ -80,7 +80,7 @@ func (c *simulatedCluster) index() uint64 {
 	return v.Index()
 }
 
-// release releases what all holders have acknowledged.
+// release releases the entries that all lease holders have acknowledged.
 func (c *simulatedCluster) release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"dfs/fs/vfs"
 )
 
-// countUnsent counts what the journal in dir has and the log lacks.
+// countUnsent counts the changes that the journal in dir has and the log lacks.
 func (r *mountFixture) countUnsent(dir string, boot disk.MountID) delegate.UnsentCounts {
 	r.t.Helper()
 	_, left, err := journal.Open(dir, 99, journal.Options{Boot: fixedBoot(boot)})

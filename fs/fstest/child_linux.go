@@ -204,7 +204,7 @@ func (c *childProcess) start() error {
 	return nil
 }
 
-// stop ends the child. play starts another one if necessary.
+// stop ends the child. runCase starts another one if necessary.
 func (c *childProcess) stop() {
 	if c.cmd == nil {
 		return

@@ -316,7 +316,7 @@ func parseNumber(v string) [2]int64 {
 
 func compareNumbers(a, b [2]int64) int { return slices.Compare(a[:], b[:]) }
 
-// unsupportedVerb returns the first call of s that this player does not support, or "".
+// unsupportedVerb returns the first call of s that this runner does not support, or "".
 func (r *scriptRunner) unsupportedVerb(s Script) string {
 	for _, st := range s.steps {
 		if _, ok := r.verb(st.verb); !ok {

@@ -97,7 +97,7 @@ func (f *readAheadFixture) read(t *testing.T, off int64, n int) {
 }
 
 func (f *readAheadFixture) awaitSentBytes() int64 {
-	f.fs.tasks.end() // what is on its way is counted, too
+	f.fs.tasks.end() // reads in flight are counted, too
 	f.fs.tasks.begin()
 	return f.sent
 }

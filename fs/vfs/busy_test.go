@@ -17,7 +17,7 @@ func TestAFileThatIsNeverLeftAloneIsFlushed(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			runInBackground(t, d.FS)
 			ino, h := createFile(t, d.FS, "log")
-			must(t, d.FS.Flush(bg, h)) // it is not this mount's alone
+			must(t, d.FS.Flush(bg, h)) // ends the delegation
 			o, err := d.FS.Open(bg, ino, m)
 			must(t, err)
 

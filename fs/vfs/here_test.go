@@ -33,7 +33,7 @@ func (s indexlessStore) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (m
 
 func (s indexlessStore) Released(context.Context, uint64) error { return nil }
 
-// hookedCoherence is a Coherence that calls meanwhile once, after a reader has read obj from its view.
+// hookedCoherence is a Coherence that calls afterRead once, after a reader has read obj from its view.
 type hookedCoherence struct {
 	coherencetest.SingleMount
 	obj       coherence.CachedObject

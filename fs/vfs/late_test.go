@@ -15,7 +15,7 @@ import (
 	"dfs/net/fault"
 )
 
-// lateWriteFixture are mates that have the file "f" open. b is the one that comes late.
+// lateWriteFixture is two mounts that have the file "f" open. The writes of B come late.
 type lateWriteFixture struct {
 	*vfstest.MountPair
 	t                *testing.T
@@ -38,7 +38,7 @@ func newLateWriteFixture(t *testing.T) lateWriteFixture {
 	return r
 }
 
-// saveOnA writes through a.
+// saveOnA writes and flushes through mount A.
 func (f lateWriteFixture) saveOnA(off int64, text string) {
 	writeString(f.t, f.A, f.handleA, off, text)
 	must(f.t, f.A.Flush(bg, f.handleA))
@@ -50,7 +50,7 @@ func (f lateWriteFixture) failFlushOnB() {
 	f.Blocks.OnWrite = nil
 }
 
-// closeAndExpect closes the file on b, and checks the beginnings of the file and of its only copy.
+// closeAndExpect closes the file on B, and checks the beginnings of the file and of its only copy.
 func (f lateWriteFixture) closeAndExpect(file, copied string) {
 	f.t.Helper()
 	if err := f.B.Flush(bg, f.handleB); (err != nil) != (copied != "") {

@@ -205,7 +205,7 @@ func TestModeSetAfterAWrite(t *testing.T) {
 	}
 }
 
-// It does not undo a chmod on another mount either.
+// The commit of a write does not undo a chmod on another mount.
 func TestModeSetByAnotherAfterAWrite(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
@@ -421,7 +421,7 @@ func TestAppendUnderWayWhenTheLeaseIsLost(t *testing.T) {
 	}
 }
 
-// The same holds for appends whose flush fails, before or after the lease is lost.
+// An append whose flush fails, before or after the lease is lost, replaces no bytes that other mounts append.
 func TestFailedAppendWhenTheLeaseIsLost(t *testing.T) {
 	for name, during := range map[string]bool{"during the flush": true, "after it": false} {
 		clocktest.Run(t, func(t *testing.T) {

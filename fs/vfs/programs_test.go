@@ -10,7 +10,7 @@ import (
 	"dfs/net/fault"
 )
 
-// newFixtureWithSidecar returns rivals whose late mount has a sidecar, and does not have the file open.
+// newFixtureWithSidecar returns a fixture whose late mount has a sidecar, and does not have the file open.
 func newFixtureWithSidecar(t *testing.T) lateWriteFixture {
 	r := newLateWriteFixture(t)
 	r.B.Release(r.handleB)

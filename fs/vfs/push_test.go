@@ -49,7 +49,7 @@ func (k *pushRecorder) takePages() map[int64][]byte {
 	return got
 }
 
-// newPushFS returns the file system of a taker on a drive of scattered. Its kernel has pages of the given size.
+// newPushFS returns a file system with a pushRecorder on a drive of newPushDrive. Its pages have the given size.
 func newPushFS(t *testing.T, page int) (*vfs.FS, *pushRecorder, meta.Ino, []byte) {
 	d, k, ino, data := newPushDrive(t)
 	fs := d.Remount(d.Meta, d.Blocks, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k, PageBytes: page})
@@ -58,7 +58,7 @@ func newPushFS(t *testing.T, page int) (*vfs.FS, *pushRecorder, meta.Ino, []byte
 	return fs, k, ino, data
 }
 
-// newPushDrive returns a drive with a file of 3.5 MiB and a little more than a page, and a taker on it.
+// newPushDrive returns a drive with a file of 3.5 MiB and a little more than a page, and a pushRecorder on it.
 func newPushDrive(t *testing.T) (*fstest.Drive, *pushRecorder, meta.Ino, []byte) {
 	data := make([]byte, 7<<19+70_000)
 	src := rand.NewChaCha8([32]byte{2})

@@ -11,7 +11,7 @@ import (
 	"dfs/fs/extent"
 )
 
-// batchPeers is peers with batches, which leave out the extent with the ID 9.
+// batchPeers is patternPeers with batches, which leave out the extent with the ID 9.
 type batchPeers struct {
 	patternPeers
 	enabled          bool

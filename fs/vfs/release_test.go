@@ -19,11 +19,11 @@ import (
 	"dfs/net/fault"
 )
 
-// gatedStore is a store that releases nothing while it is shut.
+// gatedStore releases no op between holdReleases and allowReleases.
 type gatedStore struct {
 	*metatest.Local
 	onApplied func(meta.Op) // called when an op is applied, before anybody knows; may be nil
-	waits     chan struct{} // told of everybody who waits for a release
+	waits     chan struct{} // gets a value for each caller that waits for a release
 
 	mu   sync.Mutex
 	gate chan struct{} // closed: open
@@ -114,7 +114,7 @@ func (p *oldViewCoherence) Read(
 	return 0, err
 }
 
-// newGatedMounts returns a file system on a slow store, and another mount's on the same drive.
+// newGatedMounts returns a file system on a gatedStore, and another mount's on the same drive.
 func newGatedMounts(t *testing.T, opts vfs.Options) (fs, other *vfs.FS, s *gatedStore, c *oldViewCoherence) {
 	d := fstest.NewDrive(t, opts)
 	s = newGatedStore(d.Meta)

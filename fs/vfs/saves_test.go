@@ -10,7 +10,7 @@ import (
 	"dfs/net/fault"
 )
 
-// createDocument makes a file with the essay.
+// createDocument makes a file with sampleText.
 func (d *tightDrive) createDocument(t *testing.T, dir meta.Ino) meta.Ino {
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.OpenMode{Write: true}, nil)
 	must(t, err)

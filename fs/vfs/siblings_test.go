@@ -22,7 +22,7 @@ import (
 
 const fetchRoundTrip = 40 * time.Millisecond
 
-// siblingFixture is a drive with small files, and a second mount that needs an fetchRoundTrip for each fetch.
+// siblingFixture is a drive with small files, and a second mount that needs a fetchRoundTrip for each fetch.
 type siblingFixture struct {
 	*fstest.Drive
 	t              *testing.T

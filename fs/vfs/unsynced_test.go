@@ -18,7 +18,7 @@ func TestBytesAfterATruncationByPath(t *testing.T) {
 		writeString(t, d.FS, h, 0, strings.Repeat("synced", 200))
 		must(t, d.FS.Fsync(bg, h))
 		must(t, d.FS.Flush(bg, h))
-		d.FS.Release(h) // without this line it passes
+		d.FS.Release(h) // the truncation must find no open handle
 		d.FS.FlushAll(bg)
 
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: size})

@@ -105,7 +105,7 @@ func TestNoNameOutlastsItsLease(t *testing.T) {
 	}
 }
 
-// The same holds if Create opens an existing file.
+// A name is not cached across leases if Create opens an existing file.
 func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "f")
@@ -132,7 +132,7 @@ func TestNoNameOutlastsItsLeaseWhereAFileIsOpened(t *testing.T) {
 	}
 }
 
-// commitHookStore is a store that calls during when a commit is applied, before its answer.
+// commitHookStore is a store that calls onCommit when a commit is applied, before its answer.
 type commitHookStore struct {
 	*metatest.Local
 	onCommit   func()
@@ -150,7 +150,7 @@ func (s *commitHookStore) Apply(ctx context.Context, op meta.Op) (meta.Result, e
 	return res, err
 }
 
-// The same holds for a new link, whose reply waits until the file's attributes are known.
+// The name of a new link is not cached across leases. Its reply waits until the file's attributes are known.
 func TestNoNameOutlastsItsLeaseWhereAFileIsLinked(t *testing.T) {
 	for _, lost := range []uint64{0, 1} {
 		clocktest.Run(t, func(t *testing.T) {

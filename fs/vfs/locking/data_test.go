@@ -225,7 +225,7 @@ func TestRevokedDatabaseLosesOnlyUnclosedBytes(t *testing.T) {
 	})
 }
 
-// createInNewDir lets the sleeper create a file in the directory "new".
+// createInNewDir lets lockHolder create a file in the directory "new".
 func createInNewDir(t *testing.T, d *fstest.Drive, name string) (meta.Ino, vfs.Handle) {
 	dir, err := d.FS.Lookup(bg, meta.Root, "new", nil)
 	must(t, err)

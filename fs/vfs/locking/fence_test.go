@@ -32,7 +32,7 @@ func (c callerContext) Thread() uint32 { return c.thread }
 
 var lockHolder, bystander = callerContext{bg, uint32(os.Getpid())}, callerContext{bg, 1 << 30}
 
-// fenceFixture are mates. On a, the sleeper has locked db/LOCK.
+// fenceFixture is two mounts. On A, lockHolder has locked db/LOCK.
 type fenceFixture struct {
 	*vfstest.MountPair
 	t                 *testing.T
@@ -40,12 +40,12 @@ type fenceFixture struct {
 	db, sub           meta.Ino
 	lock              vfs.Handle
 	reusedPID         uint32                   // another process has got this number
-	opsBeforeHook     int                      // ops before during
+	opsBeforeHook     int                      // ops that pass before onNextOp is called
 	onNextOp          func()                   // ends the session of the next op
 	loggedLocks       map[meta.Ino][]lock.Lock // at the next reload
-	sessionEndIndex   uint64                   // the index at which the session of a has ended
+	sessionEndIndex   uint64                   // the index at which the session of A has ended
 	reportedProcesses []origin.Process
-	queued            meta.Inode // the newest view of a shows this, as if it had a queued commit
+	queued            meta.Inode // the newest view of A shows this, as if it had a queued commit
 }
 
 // queueStore lays one inode over the newest state.

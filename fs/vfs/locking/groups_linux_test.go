@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-// startChild starts a child of the sleeper.
+// startChild starts a child process of lockHolder.
 func (m *fenceFixture) startChild() callerContext {
 	cmd := exec.CommandContext(m.t.Context(), "sleep", "600")
 	must(m.t, cmd.Start())
@@ -19,7 +19,7 @@ func (m *fenceFixture) startChild() callerContext {
 	return callerContext{bg, uint32(cmd.Process.Pid)}
 }
 
-// openFile is open for writing on a.
+// openFile is open for writing on mount A.
 type openFile struct {
 	ino meta.Ino
 	h   vfs.Handle
@@ -50,14 +50,14 @@ func (m *fenceFixture) write(f openFile) error {
 	return errorOf(m.A.Write(bg, f.h, 0, []byte("mine"), false))
 }
 
-// overtakeFromB ends the session of a, and lets b write to a file.
+// overtakeFromB ends the session of A, and lets B write to a file.
 func (m *fenceFixture) overtakeFromB(dir meta.Ino, name string) {
 	m.sessionEndIndex = m.MetaA.Machine().Applied() + 1
 	m.A.Locks().SessionEnded(1)
 	must(m.t, m.saveFile(m.B, bg, dir, name, false))
 }
 
-// One process has locked a file in db, which b overwrites. Another has locked one in sub.
+// One process has locked a file in db, which B overwrites. Another has locked one in sub.
 func TestLocksReturnInGroups(t *testing.T) {
 	var m *fenceFixture
 	var loser, other callerContext

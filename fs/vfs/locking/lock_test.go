@@ -283,7 +283,7 @@ func TestLocksTakenWhileAnUnlockIsOwed(t *testing.T) {
 
 		must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
 		runInBackground(t, m.B)
-		time.Sleep(time.Minute) // all that is owed is paid by now
+		time.Sleep(time.Minute) // all pending unlocks have been repeated by now
 		if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 			t.Fatalf("%+v", tab)
 		}

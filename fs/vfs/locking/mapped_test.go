@@ -20,7 +20,7 @@ func presenceLock(l lock.Lock) lock.Lock {
 	return l
 }
 
-// newMappedDatabase returns mates of which a has the presence lock on db-shm.
+// newMappedDatabase returns two mounts, of which A has the presence lock on db-shm.
 func newMappedDatabase(t *testing.T) (*vfstest.MountPair, meta.Ino, vfs.Handle) {
 	m := vfstest.NewMountPair(t)
 	_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
@@ -129,7 +129,7 @@ func TestDataFailsWithAMapThatWasNeverFlushed(t *testing.T) {
 	}
 }
 
-// Somebody takes the map of a sleeper for a stale lock file.
+// Another mount mistakes the mapped file of a suspended machine for a stale lock file, and removes it.
 func TestDataFailsWithAMapThatHasLostItsName(t *testing.T) {
 	m, _, shared := newMappedDatabase(t)
 	_, log, _ := m.OpenOnBoth(t, "db-wal")

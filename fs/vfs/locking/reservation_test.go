@@ -48,7 +48,7 @@ func (d *fakeDelegations) GiveUp(ctx context.Context, ino meta.Ino) error {
 	return err
 }
 
-// newDelegatingPair are two mounts, of which b has every file that it creates to itself until a looks.
+// newDelegatingPair returns two mounts. Each file that B creates is delegated to it until A looks at the file.
 func newDelegatingPair(t *testing.T) (*vfstest.MountPair, *fakeDelegations) {
 	t.Helper()
 	var l *fakeDelegations
@@ -66,7 +66,7 @@ func exclusiveRange(owner, from, end uint64) lock.Lock {
 	return l
 }
 
-// Only the first lock on a file that is this mount's alone costs an op. They are listed all the same, and in the log
+// Only the first lock on a delegated file costs an op. The other locks are listed all the same, and are in the log
 // before another mount sees the file.
 func TestLocksOnWhatIsAloneAreGrantedHere(t *testing.T) {
 	m, _ := newDelegatingPair(t)

@@ -43,7 +43,7 @@ func isReserved(t *testing.T, m *vfstest.MountPair, ino meta.Ino) bool {
 	})
 }
 
-// openReservedFile returns a file that b has reserved. Its owner 1 has locked the bytes 0 and 1.
+// openReservedFile returns a file that B has reserved. Its owner 1 has locked the bytes 0 and 1.
 func openReservedFile(t *testing.T, m *vfstest.MountPair, name string) (ino meta.Ino, a, b vfs.Handle) {
 	t.Helper()
 	ino, a, b = m.OpenOnBoth(t, name)

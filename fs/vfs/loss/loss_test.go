@@ -10,7 +10,7 @@ import (
 
 const ino = 7
 
-// startTracker returns the book of a new daemon, and its handle of the file.
+// startTracker returns the Tracker of a new daemon, and its handle of the file.
 func startTracker(memory []byte) (*Tracker, *HandleErrors) {
 	l := ledger.Open(memory)
 	h := &HandleErrors{}
