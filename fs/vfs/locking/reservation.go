@@ -44,10 +44,10 @@ func keysOf(ino meta.Ino) [2]localGrantKey { return [2]localGrantKey{{ino, false
 type reservationKind uint8
 
 const (
-	unreserved       reservationKind = iota
-	delegated                        // the file is in a new directory, or the last daemon has left the reservation
-	openReservedFile                 // to locks that are held
-	earned                           // by a streak of locks
+	unreserved reservationKind = iota
+	delegated                  // the file is in a new directory, or the last daemon has left the reservation
+	tied                       // to locks that are held
+	earned                     // by a streak of locks
 )
 
 // localGrantReservation is the reservation of a file whose locks of one kind are granted here.
@@ -111,7 +111,7 @@ func (lgt *localGrantTable) markUsedByOthersLocked(k localGrantKey) {
 		clear(lgt.contendedAt)
 	}
 	lgt.contendedAt[k] = lgt.mount.Now()
-	if reserved := lgt.byKey[k]; reserved != nil && reserved.kind == openReservedFile {
+	if reserved := lgt.byKey[k]; reserved != nil && reserved.kind == tied {
 		reserved.handoverPending = true
 	}
 }
@@ -270,7 +270,7 @@ func (lgt *localGrantTable) mergeInto(t *lock.Table, ino meta.Ino, session uint6
 
 // isUsable reports whether this mount may now answer from a reservation of k.
 func (lgt *localGrantTable) isUsable(k localGrantKey, kind reservationKind) bool {
-	if kind == openReservedFile || kind == earned {
+	if kind == tied || kind == earned {
 		return lgt.manager.opts.MayReserve() && lgt.manager.unconfirmed.Load() == nil
 	}
 	return lgt.mount.InNewDir(k.ino)
@@ -368,7 +368,7 @@ func (lgt *localGrantTable) reserve(
 ) *localGrantReservation {
 	kind := delegated
 	if lgt.mayReserveTied(req) {
-		kind = openReservedFile
+		kind = tied
 	} else if !lgt.isUsable(k, delegated) {
 		return nil
 	}
@@ -379,7 +379,7 @@ func (lgt *localGrantTable) reserve(
 	}
 
 	ok := lgt.awaitSent(ctx, k) &&
-		((kind == openReservedFile && lgt.reserveTied(ctx, k, reservation, req, wait)) ||
+		((kind == tied && lgt.reserveTied(ctx, k, reservation, req, wait)) ||
 			(kind == delegated && lgt.reserveUnlocked(ctx, k, req)))
 	lgt.endChange(k, reservation, ok, lgt.mount.Now())
 	if !ok {

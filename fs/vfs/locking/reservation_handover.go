@@ -126,7 +126,7 @@ func (lgt *localGrantTable) isObsolete(k localGrantKey) bool {
 
 	unused := lgt.mount.Now().Sub(reservation.lastUsed) >= reservationIdleTTL
 	switch reservation.kind {
-	case openReservedFile:
+	case tied:
 		return reservation.handoverPending || reservation.tiedLocksEnded() ||
 			(unused && !reservation.presenceLock.Valid())
 	case earned:

@@ -84,14 +84,14 @@ func (lgt *localGrantTable) reserveTied(
 
 // tiedLocksEnded reports whether the locks to which x is tied have ended.
 func (x *localGrantReservation) tiedLocksEnded() bool {
-	return x.kind == openReservedFile && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
+	return x.kind == tied && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
 		return !x.presenceLock.Valid() || (l.Owner.ID == x.presenceLock.Owner.ID && l.End == x.presenceLock.End)
 	})
 }
 
 // handOverContended replaces a tied or earned reservation, if there is one, and prevents another for a while.
 func (lgt *localGrantTable) handOverContended(ctx context.Context, k localGrantKey) error {
-	if kind := lgt.kindOf(k); kind != openReservedFile && kind != earned {
+	if kind := lgt.kindOf(k); kind != tied && kind != earned {
 		return nil
 	}
 	lgt.markContended(k)
