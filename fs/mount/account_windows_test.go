@@ -20,6 +20,7 @@ func TestAccount(t *testing.T) {
 			t.Errorf("%q: %q, %v; want %q", name, got, err, want)
 		}
 	}
+
 	for _, name := range []string{"no such person", "WD", "S-1-5-18)(A;;FA;;;WD"} {
 		if got, err := Account(name); !errors.Is(err, fault.NotExist) || fault.NextStep(err) == "" {
 			t.Errorf("%q: %q, %v", name, got, err)

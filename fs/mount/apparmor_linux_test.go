@@ -23,9 +23,11 @@ func TestWhereAppArmorLetsUsersMount(t *testing.T) {
 			t.Errorf("%s: %v", point, got)
 		}
 	}
+
 	if !profileAllows("profile fusermount3 { capability sys_admin, }", "/dfs", "/home/ann", 1000) {
 		t.Error("a profile without rules for mounts bars them")
 	}
+
 	const own = "mount fstype=@{fuse_types} options=(nosuid,nodev) options in (ro,rw) -> /dfs/, umount /dfs/,\n"
 	if !profileAllows(profile+own, "/dfs", "/home/ann", 1000) {
 		t.Error("the rule that the advice adds has no effect")

@@ -20,6 +20,7 @@ func TestExpireNamesSendsFromALockedPage(t *testing.T) {
 	if at%uintptr(os.Getpagesize()) != 0 {
 		t.Errorf("the message begins inside a page: %#x", at)
 	}
+
 	maps, err := os.ReadFile("/proc/self/smaps")
 	if err != nil {
 		t.Fatal(err)

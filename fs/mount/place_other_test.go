@@ -28,6 +28,7 @@ func TestCheck(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for point, kind := range map[string]fault.Kind{
 		file: fault.NotDir, full: fault.NotEmpty, filepath.Join(dir, "none"): fault.NotExist, "relative": fault.Invalid,
 	} {
@@ -59,6 +60,7 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	next := fault.NextStep(CheckPoint(point))
 	command, _, _ := strings.Cut(next, ", start again")
 	if out, err := exec.Command("sh", "-c", command).CombinedOutput(); err != nil {
@@ -67,6 +69,7 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(point+".saved", "a")); err != nil {
 		t.Error(err)
 	}
+
 	if err := errors.Join(MakePoint(point), CheckPoint(point)); err != nil {
 		t.Error(err)
 	}
@@ -85,6 +88,7 @@ func TestEmptyDirectoriesLeaveAMountPointFree(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(deep, 0o755), os.Mkdir(point+"/idle", 0o755), CheckPoint(point)); err != nil {
 		t.Fatal(err)
 	}
+
 	for kind, create := range map[string]func(string) error{
 		"file": func(path string) error { return os.WriteFile(path, nil, 0o644) },
 		"link": func(path string) error { return os.Symlink(point+"/idle", path) },

@@ -23,6 +23,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%s: %v, want %v", point, err, kind)
 		}
 	}
+
 	deep := filepath.Join(dir, "a", "b", "drive")
 	if err := MakePoint(deep); err != nil {
 		t.Fatal(err)

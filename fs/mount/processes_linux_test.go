@@ -17,6 +17,7 @@ func TestProcessesKnowHeirsAndStarts(t *testing.T) {
 	}
 	info, _ := f.Stat()
 	ino := info.Sys().(*syscall.Stat_t).Ino
+
 	before := clock.Boot()
 	child := exec.Command("sleep", "600")
 	child.Stdin = f
@@ -26,11 +27,13 @@ func TestProcessesKnowHeirsAndStarts(t *testing.T) {
 	defer child.Wait()
 	defer child.Process.Kill()
 	f.Close()
+
 	p := ProcessInspector{Point: "/proc"}
 	heir := uint32(child.Process.Pid)
 	if at := p.StartTime(heir); at < before-10*time.Millisecond || at > clock.Boot() {
 		t.Errorf("it began at %v, not just after %v", at, before)
 	}
+
 	if text, _ := os.ReadFile("/proc/self/fdinfo/0"); infoField(text, "ino") == "" {
 		t.Skip("needs Linux 5.14")
 	}

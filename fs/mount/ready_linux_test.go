@@ -23,6 +23,7 @@ func TestReadyAsUser(t *testing.T) {
 	if _, err := exec.LookPath("fusermount3"); err != nil {
 		t.Skip("needs fusermount3")
 	}
+
 	result := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with this goroutine, and its user with it
@@ -36,6 +37,7 @@ func TestReadyAsUser(t *testing.T) {
 		}
 		result <- CheckReady()
 	}()
+
 	err := <-result
 	if st.Mode&0o006 == 0o006 {
 		if err != nil {

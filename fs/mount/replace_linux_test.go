@@ -30,6 +30,7 @@ func TestNewMountCoversADeadOne(t *testing.T) {
 			t.Errorf("still mounted: %+v, %v", at, err)
 		}
 	})
+
 	var devices []string
 	for range 2 {
 		fd, err := attachAsRoot(point, opts)
@@ -46,6 +47,7 @@ func TestNewMountCoversADeadOne(t *testing.T) {
 			t.Fatalf("%v, %v", dead, err)
 		}
 	}
+
 	if devices[0] == devices[1] {
 		t.Errorf("the table shows only the upper mount: %v", devices)
 	}

@@ -41,6 +41,7 @@ func TestAnAgedImageIsReadLikeANewOne(t *testing.T) {
 		c.age("monday", 200)
 		c.age("tuesday", 20)
 		c.until("the image is defragmented", c.rewrittenOnce)
+
 		reader := c.join(Hardware{Link: server.Link})
 		c.awaitHealth()
 		requests := func(path string) int64 {
@@ -48,6 +49,7 @@ func TestAnAgedImageIsReadLikeANewOne(t *testing.T) {
 			reader.mustHave(path, c.saved[path])
 			return traffic(reader, "sent") - before
 		}
+
 		if fresh, aged := requests("/new"), requests("/image"); aged > fresh+4*kiB {
 			c.Failf("%d bytes of requests instead of %d", aged, fresh)
 		}
@@ -64,10 +66,12 @@ func TestDefragmentationPushesNothingOut(t *testing.T) {
 		c.age("monday", 40)
 		c.Must(a.Use(func(d Mount) error { return d.SaveFile("/film", make([]byte, 29*miB)) }))
 		c.Must(a.Use(func(d Mount) error { return d.Unlink("/film") }))
+
 		time.Sleep(2 * time.Minute)
 		if s, err := a.Status(); err != nil || s.Trash.Entries != 1 || c.rewrittenOnce() {
 			c.Failf("rewritten: %v; the trash is %+v, %v", c.rewrittenOnce(), s.Trash, err)
 		}
+
 		emptyTrash(a, "/")
 		c.until("the image is defragmented", c.rewrittenOnce)
 		c.checkSaved(a)
@@ -80,14 +84,17 @@ func TestDefragmentationKeepsTheFarState(t *testing.T) {
 		far := c.join(farAway)
 		c.save(c.a, "/image", miB)
 		c.age("monday", 40)
+
 		c.awaitHealth()
 		if c.rewrittenOnce() {
 			c.Failf("the image was defragmented too early for this test")
 		}
+
 		c.until("the image is defragmented", c.rewrittenOnce)
 		earlier := bytes.Clone(c.saved["/image"])
 		c.scatter("/image", 5)
 		c.until("the far peer has all bytes", func() bool { return peerStatus(c.a, far).Far.BehindBytes == 0 })
+
 		state := c.burnLosing(false)
 		c.saved[state+"/image"] = earlier
 		far.Move(0)

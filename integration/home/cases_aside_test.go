@@ -17,6 +17,7 @@ func TestFileSetAsideReturnsFromTrash(t *testing.T) {
 		f := s.fullestFolder()
 		p := s.guest()
 		m := s.anyone()
+
 		s.Must(p.session(m, f, true, func(e editor) error {
 			original := e.files.names()[0]
 			restore := func(id string) error {
@@ -27,13 +28,16 @@ func TestFileSetAsideReturnsFromTrash(t *testing.T) {
 			}
 			return cmp.Or(restore("first"), restore("second"))
 		}))
+
 		f.trash = nil
 		aside := f.files.names()[0] // "before-restore" sorts first
 		s.Must(p.session(m, f, true, func(e editor) error { return e.remove(aside) }))
+
 		s.checkTrashLasts()
 		if versions := s.trashAt(f.at("letter")); len(versions) != 1 || !versions[0].Replaced {
 			s.Failf("the letter has the versions %+v, want the removed file", versions)
 		}
+
 		s.Must(p.restoreFromTrash(m, f))
 		if _, back := f.files[aside]; !back {
 			s.Failf("nobody has tried to restore %s", aside)

@@ -44,11 +44,13 @@ func (c *farCase) recycle(months int) error {
 		if err := c.film(month); err != nil {
 			return err
 		}
+
 		time.Sleep(5 * time.Second)
 		c.a.Stop()
 		time.Sleep(31 * 24 * time.Hour)
 		c.a.Start()
 		c.Await("it is back", c.a.Ready)
+
 		c.until("the month has a snapshot", func() bool { return len(c.snapshots().Snapshots) > month })
 		c.saved[string(c.snapshots().Snapshots[month].At)+"/diary"] = c.saved["/diary"]
 		delete(c.saved, "/diary")
@@ -63,11 +65,13 @@ func TestExcludedCameraRecordsForAYear(t *testing.T) {
 		ask(c.a, func(ctx context.Context, n *node.Node) (any, error) {
 			return n.ExcludeFromSchedules(ctx, "/camera", false)
 		})
+
 		c.Must(c.a.Use(func(d Mount) (err error) {
 			c.saved[string(c.snapshots().Snapshots[0].At)+"/camera/0"], err = d.ReadFile("/camera/0")
 			return err
 		}))
 		c.Must(c.recycle(12))
+
 		c.checkSaved(c.a)
 		c.until("snapshots hold only the first film and the diaries", func() bool {
 			s, err := c.a.Status()
@@ -85,6 +89,7 @@ func TestCameraThatFillsTheDriveGetsAdvice(t *testing.T) {
 		if len(off.Above) != 1 || off.Above[0].Dir != "/" {
 			c.Failf("off names the schedules %+v", off.Above)
 		}
+
 		if err := c.recycle(12); !errors.Is(err, fault.NoSpace) {
 			c.Failf("the year ends with %v", err)
 		}

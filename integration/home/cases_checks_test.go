@@ -166,11 +166,13 @@ func TestDurableCountsNoCopyOnAnAbsentDisk(t *testing.T) {
 		c.Must(giveLayout(c.a, "/", "unit=512"))
 		c.Must(c.a.Use(func(d Mount) error { return d.SaveFile("/f", c.dice.bytes(40*kiB)) }))
 		c.Await("the drive is durable", func() error { return unless(scanAndWalk(c.a)) })
+
 		plugIn := b.UnplugDisk()
 		time.Sleep(noticedWithin)
 		if scanAndWalk(c.a) || scanAndWalk(b) {
 			c.Failf("the drive is durable without the disk")
 		}
+
 		plugIn()
 		c.Await("the drive is durable again", func() error { return unless(scanAndWalk(c.a)) })
 	})
@@ -184,6 +186,7 @@ func TestDurableScanKnowsStripesAndAbsentPeers(t *testing.T) {
 		c.Await("the stripes are durable", func() error {
 			return unless(len(extentsOf(c.a, "/film")[0].Replicas) == 3 && scanAndWalk(c.a))
 		})
+
 		for i, m := range c.members[1:] {
 			m.Crash()
 			time.Sleep(noticedWithin)

@@ -37,6 +37,7 @@ func runDiskCase(t *testing.T, nasLeads bool, play func(diskCase)) {
 	Run(t, func(h *Home) {
 		h.Configure = func(c *node.Config) { c.Grace.Vanished = diskGrace }
 		c := diskCase{farCase: &farCase{story: &story{Home: h, dice: dice}, saved: map[string][]byte{}}}
+
 		if nasLeads {
 			c.a = c.join(nas)
 			c.nas, c.other = c.a, c.join(server)
@@ -45,6 +46,7 @@ func runDiskCase(t *testing.T, nasLeads bool, play func(diskCase)) {
 			c.other, c.nas = c.a, c.join(nas)
 		}
 		c.awaitHealth()
+
 		c.save(c.a, "/film", diskBytes)
 		for i := range 20 {
 			c.save(c.a, fmt.Sprint("/photo", i), 200*kiB)
@@ -54,6 +56,7 @@ func runDiskCase(t *testing.T, nasLeads bool, play func(diskCase)) {
 		ask(c.a, func(ctx context.Context, n *node.Node) (any, error) { return n.CreateSnapshot(ctx, "/", "s", false) })
 		c.saved["/.snapshots/s/film"] = append([]byte(nil), c.saved["/film"]...)
 		c.scatter("/film", 3)
+
 		c.awaitHealth()
 		play(c)
 	})
@@ -78,6 +81,7 @@ func (c diskCase) wantNothingSent(back func()) {
 	if n := sent() - before; n > diskBytes/100 {
 		c.Failf("%d bytes were sent for a disk that has them", n)
 	}
+
 	time.Sleep(20 * time.Second) // the disk carries out the deletes that it has missed
 	if found := c.fsck(); found.Bad > 0 || len(found.Damaged) > 0 || !durable(c.a, "/") {
 		c.Failf("the drive is not durable: %+v", found)
@@ -113,6 +117,7 @@ func TestReturnedDiskKeepsItsShards(t *testing.T) {
 	testenv.NeedAll(t, "it converts a file to stripes")
 	runDiskCase(t, true, func(c diskCase) {
 		c.join(server)
+
 		c.Must(c.a.Use(func(d Mount) error { return d.Mkdir("/wide") }))
 		c.save(c.a, "/wide/film", diskBytes)
 		c.until("the film is in stripes", func() bool {
@@ -120,6 +125,7 @@ func TestReturnedDiskKeepsItsShards(t *testing.T) {
 			return len(extentsOf(c.a, "/wide/film")[0].Replicas) != 2
 		})
 		c.awaitHealth()
+
 		plugIn := c.nas.UnplugDisk()
 		time.Sleep(4 * diskGrace)
 		if durable(c.a, "/wide") {
@@ -134,11 +140,13 @@ func TestReturnedDiskServesBeforeItIsVerified(t *testing.T) {
 	runDiskCase(t, true, func(c diskCase) {
 		plugIn := c.unplug()
 		c.other.Stop()
+
 		c.scrubNAS("pause")
 		reads := c.readsDuring(func() {
 			plugIn()
 			time.Sleep(30 * time.Second)
 		})
+
 		if reads > 10 {
 			c.Failf("the disk was read %d times", reads)
 		}
@@ -208,12 +216,14 @@ func TestReturnedDiskIsNotVerifiedInItsAbsence(t *testing.T) {
 		c.scrubNAS("pause")
 		plugIn()
 		time.Sleep(30 * time.Second)
+
 		plugIn = c.nas.UnplugDisk()
 		time.Sleep(diskGrace / 4)
 		c.scrubNAS("start")
 		time.Sleep(diskGrace / 2)
 		c.scrubNAS("pause")
 		plugIn()
+
 		c.wantOtherKept()
 		c.removeOtherAfterScrub()
 	})
@@ -225,10 +235,12 @@ func TestReturnedDiskWithRotStaysUnverifiedAfterARestart(t *testing.T) {
 		for _, e := range extentsOf(c.a, "/.snapshots/s/film") {
 			c.nas.Rot(e.ID)
 		}
+
 		plugIn := c.unplug()
 		c.other.Stop()
 		plugIn()
 		c.wantOtherKept()
+
 		c.nas.Stop()
 		c.nas.Start()
 		c.Await("the peer serves", c.nas.Ready)
@@ -242,6 +254,7 @@ func TestNobodyVouchesForAnUnreadDisk(t *testing.T) {
 		c.scrubNAS("pause")
 		c.save(c.a, "/rotten", 2*miB)
 		c.Must(unless(c.nas.Rot(extentsOf(c.a, "/rotten")[0].ID)))
+
 		wantNamed := func() {
 			time.Sleep(30 * time.Second)
 			s, err := c.other.Status()
@@ -251,15 +264,18 @@ func TestNobodyVouchesForAnUnreadDisk(t *testing.T) {
 				t.Errorf("status: %+v, %v", s.Cluster, err)
 			}
 		}
+
 		c.unplug()()
 		wantNamed()
 		c.nas.Stop()
 		c.nas.Start()
 		wantNamed()
+
 		c.until("the file is durable without the scrub", func() bool { return durable(c.a, "/rotten") })
 		if found := c.fsck(); found.Bad > 0 {
 			c.Failf("a rotten copy counted as durable: %+v", found)
 		}
+
 		c.scrubNAS("start")
 		c.awaitHealth()
 	})
@@ -271,6 +287,7 @@ func TestWaitDurableReadsAnUnverifiedDiskOnce(t *testing.T) {
 		c.scrubNAS("pause")
 		c.unplug()()
 		time.Sleep(30 * time.Second)
+
 		waitForFilm := func() { c.Must(unless(durable(c.other, "/film") && durable(c.nas, "/film"))) }
 		waitForAll := func() {
 			err := c.other.Ctl(func(ctx context.Context, n *node.Node) error {
@@ -281,17 +298,20 @@ func TestWaitDurableReadsAnUnverifiedDiskOnce(t *testing.T) {
 				c.Failf("wait durable on the whole drive: %v", err)
 			}
 		}
+
 		all := c.readsDuring(waitForAll)
 		first := c.readsDuring(waitForFilm)
 		second := c.readsDuring(waitForFilm)
 		if all > 0 || first == 0 || second > 0 {
 			c.Failf("%d reads for the drive; %d and then %d for a file", all, first, second)
 		}
+
 		c.unplug()()
 		time.Sleep(30 * time.Second)
 		if c.readsDuring(waitForFilm) == 0 {
 			c.Failf("a read from before the disk's absence counts")
 		}
+
 		c.scrubNAS("start")
 		c.until("the drive is durable", func() bool { return durable(c.other, "/") })
 	})
@@ -303,12 +323,14 @@ func TestWaitDurableKnowsOfADiskThatHasJustReturned(t *testing.T) {
 	runDiskCase(t, false, func(c diskCase) {
 		c.scrubNAS("pause")
 		c.unplug()()
+
 		unverified := func(_ context.Context, n *node.Node) (bool, error) {
 			return n.FileAdminService.Upkeep.Unverified(), nil
 		}
 		for end := time.Now().Add(time.Minute); !ask(c.nas, unverified) && time.Now().Before(end); {
 			time.Sleep(time.Millisecond)
 		}
+
 		for _, m := range []*Machine{c.nas, c.other} {
 			err := m.Ctl(func(ctx context.Context, n *node.Node) error {
 				_, err := n.Durable(ctx, "/")
@@ -333,15 +355,18 @@ func TestDiskThatIsAddedAgainIsScrubbed(t *testing.T) {
 			return len(extentsOf(c.a, "/wide/film")[0].Replicas) != 2
 		})
 		c.awaitHealth()
+
 		plugIn := c.nas.UnplugDisk()
 		time.Sleep(4 * diskGrace)
 		at := admin.DiskAsk{Path: c.nas.furtherDiskDir(), Bytes: 1 << 30, ForceLost: true}
 		ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.RemoveDisk(ctx, at) })
+
 		rotten := false
 		for _, e := range extentsOf(c.a, "/wide/film") {
 			rotten = c.nas.Rot(e.ID[:16]) || rotten // the shards of a stripe begin alike
 		}
 		c.Must(unless(rotten))
+
 		plugIn()
 		ask(c.nas, func(ctx context.Context, n *node.Node) (any, error) { return n.AddDisk(ctx, at) })
 		c.awaitHealth()

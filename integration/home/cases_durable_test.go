@@ -32,6 +32,7 @@ func TestDurableRecallsAllDelegationsAtOnce(t *testing.T) {
 			}
 			return nil
 		}
+
 		c.Must(c.members[1].Use(func(d Mount) error {
 			c.Must(d.Mkdir("/scans"))
 			return hold(d, 40)
@@ -158,6 +159,7 @@ func TestDurableSeesAFlushDuringItsWalk(t *testing.T) {
 		var question sync.WaitGroup
 		var claimed bool
 		var asked error
+
 		c.Must(c.a.Use(func(d Mount) error {
 			return cmp.Or(d.Mkdir("/new"), d.Create("/new/f", func(f File) error {
 				time.Sleep(time.Second) // the name reaches both logs
@@ -173,6 +175,7 @@ func TestDurableSeesAFlushDuringItsWalk(t *testing.T) {
 				return nil
 			}))
 		}))
+
 		question.Wait()
 		if claimed || asked != nil {
 			c.Failf("durable: %v (%v)", claimed, asked)

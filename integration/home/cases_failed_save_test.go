@@ -35,6 +35,7 @@ func TestFailedSavesKeepTheirOldTexts(t *testing.T) {
 		for i := range docs {
 			h.Must(laptop.Use(func(d Mount) error { return d.SaveFile(fmt.Sprint("/doc", i), text(i)) }))
 		}
+
 		fillUp(laptop)
 		h.Must(laptop.Use(func(d Mount) error { return d.Unlink("/note") })) // too small for a compaction
 
@@ -48,6 +49,7 @@ func TestFailedSavesKeepTheirOldTexts(t *testing.T) {
 				h.Failf("a hopeless save gave %v after %v", err, took)
 			}
 		}
+
 		time.Sleep(2 * time.Minute)
 		events := ask(laptop, func(ctx context.Context, n *node.Node) (admin.Events, error) { return n.Events(ctx, 0) })
 		if !slices.ContainsFunc(events.Events, func(e admin.Event) bool { return e.Kind == "save failed" }) {
@@ -67,6 +69,7 @@ func TestFailedSavesKeepTheirOldTexts(t *testing.T) {
 		if err != nil || len(s.FailedSaves.Files) != docs {
 			h.Failf("the status has %+v (%v)", s.FailedSaves, err)
 		}
+
 		for _, f := range s.FailedSaves.Files {
 			done := ask(laptop, func(ctx context.Context, n *node.Node) (admin.VersionsRestored, error) {
 				return n.RestoreVersions(ctx, admin.VersionAsk{Path: f.Path, ID: f.ID})
@@ -75,6 +78,7 @@ func TestFailedSavesKeepTheirOldTexts(t *testing.T) {
 				h.Failf("the restore over an empty file gave %+v", done)
 			}
 		}
+
 		for i := range docs {
 			expectBytes(a, fmt.Sprint("/doc", i), text(i))
 		}

@@ -85,6 +85,7 @@ func TestHomeIsLostWhileFarCopyIsBehind(t *testing.T) {
 		c.save(c.a, "/draft", 100*kiB)
 		c.awaitHealth()
 		earlier := maps.Clone(c.saved)
+
 		for i := range 8 {
 			c.save(c.a, fmt.Sprint("/photo", i), miB)
 		}
@@ -93,9 +94,11 @@ func TestHomeIsLostWhileFarCopyIsBehind(t *testing.T) {
 		c.rewrite("/tiny")
 		c.discard("/draft")
 		time.Sleep(40 * time.Second)
+
 		if s := peerStatus(c.a, far).Far; s.State == nil || s.StateCurrent || s.BehindBytes == 0 {
 			c.Failf("the status is %+v", s)
 		}
+
 		top := c.loseHome(earlier)
 		for _, path := range []string{"/thesis", "/draft", top + "/photo0"} { // the states are not mixed
 			c.checkUnreadable(path)
@@ -111,11 +114,13 @@ func TestFarStateAdvancesUnderSteadyWrites(t *testing.T) {
 		c.save(c.a, "/database", 200*kiB)
 		c.awaitHealth()
 		first := *peerStatus(c.a, far).Far.State
+
 		c.anHourLater()
 		time.Sleep(10 * time.Second)
 		if !peerStatus(c.a, far).Far.State.Equal(first) {
 			c.Failf("a state was taken without a change")
 		}
+
 		c.rewrite("/database")
 		second := maps.Clone(c.saved)
 		c.saved["/database"] = slices.Clone(second["/database"])
@@ -125,6 +130,7 @@ func TestFarStateAdvancesUnderSteadyWrites(t *testing.T) {
 			c.save(c.a, fmt.Sprint("/recording", i), miB)
 			time.Sleep(time.Second)
 		}
+
 		c.loseHome(second)
 	})
 }
@@ -141,6 +147,7 @@ func TestOldBytesOfFarStateLeaveHome(t *testing.T) {
 		})
 		c.save(c.a, "/scratch/file", 2*miB)
 		c.awaitHealth()
+
 		c.discard("/film")
 		c.discard("/scratch/file")
 		c.until("the room is free", func() bool { return c.storedAtHome() == 0 })
@@ -148,6 +155,7 @@ func TestOldBytesOfFarStateLeaveHome(t *testing.T) {
 		if f := c.fsck(); len(f.Damaged) > 0 {
 			c.Failf("fsck finds %+v", f)
 		}
+
 		excluded := c.loseHome(earlier) + "/scratch/file"
 		c.checkUnreadable(excluded)
 		if c.a.Use(func(d Mount) error { return d.CopyFile(excluded, "/scratch/copy") }) == nil {
@@ -170,6 +178,7 @@ func TestStripesHaveFarCopy(t *testing.T) {
 			c.convertToStripes("/")
 			c.until(path+" is in a stripe", func() bool { return len(extentsOf(c.a, path)) == 2 })
 		}
+
 		stripe("/before")
 		stripe("/removed")
 		far := c.join(farAway)
@@ -177,14 +186,17 @@ func TestStripesHaveFarCopy(t *testing.T) {
 		if s := peerStatus(c.a, far).Far; s.BehindBytes+s.ExcludedBytes > 0 || s.State == nil {
 			c.Failf("the conversion has taken bytes from the far peer: %+v", s)
 		}
+
 		if !far.Rot(extentsOf(c.a, "/before")[0].ID) || c.fsck().Bad == 0 {
 			c.Failf("fsck finds no rot in the far copy")
 		}
 		c.until("the far copy is healed", func() bool { return c.fsck().Bad == 0 })
+
 		earlier := maps.Clone(c.saved)
 		c.discard("/removed")
 		newest := c.saved
 		c.until("the room is free", func() bool { return c.storedAtHome() < 4*miB })
+
 		c.loseHome(earlier)
 		maps.Copy(c.saved, newest)
 		c.checkSaved(far)
@@ -203,15 +215,18 @@ func TestUnfinishedFarStateYieldsBeforeTrash(t *testing.T) {
 		c.a.Capacity = 64 * miB
 		c.a.Start()
 		c.awaitHealth()
+
 		c.save(c.a, "/film", 32*miB)
 		slow := farAway
 		slow.CopyLater = 64 * kiB
 		far := c.join(slow)
 		time.Sleep(5 * time.Second) // the state is taken
+
 		c.discard("/film")
 		c.save(c.a, "/letters", 12*miB)
 		c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/letters") }))
 		c.save(c.a, "/other film", 24*miB)
+
 		s, err := c.a.Status()
 		c.Must(err)
 		if why := peerStatus(c.a, far).Far.NoState; s.Trash.Entries != 1 || !strings.Contains(why, "given way") {
@@ -238,6 +253,7 @@ func TestFullFarPeerGoesOnWithoutItsState(t *testing.T) {
 		far := c.join(small)
 		c.save(c.a, "/old film", 12*miB)
 		c.awaitHealth()
+
 		c.save(c.a, "/new film", 12*miB)
 		far.Stop()
 		c.a.Stop()
@@ -247,6 +263,7 @@ func TestFullFarPeerGoesOnWithoutItsState(t *testing.T) {
 		c.until("the status names the command", func() bool {
 			return strings.Contains(fmt.Sprint(c.a.Healthy()), "dfsctl peer drop-state "+far.Name)
 		})
+
 		c.discard("/old film")
 		c.dropState(admin.DropStateAsk{Peer: c.a.Name, Yes: true}, fault.NotExist)
 		c.dropState(admin.DropStateAsk{Peer: far.Name}, fault.Refused)
@@ -255,6 +272,7 @@ func TestFullFarPeerGoesOnWithoutItsState(t *testing.T) {
 		if s := peerStatus(c.a, far).Far; !s.Full || s.State == nil {
 			c.Failf("the far peer is not stuck: %+v", s)
 		}
+
 		c.dropState(admin.DropStateAsk{Peer: far.Name, Yes: true}, nil)
 		c.until("the next state has arrived", func() bool { return peerStatus(c.a, far).Far.StateCurrent })
 		c.loseHome(c.saved)
@@ -267,11 +285,13 @@ func TestFarStateStaysWhileHomeLacksData(t *testing.T) {
 		far := c.join(farAway)
 		c.save(c.a, "/thesis", 200*kiB)
 		c.awaitHealth()
+
 		c.rewrite("/thesis")
 		if !c.a.Rot(extentsOf(c.a, "/thesis")[0].ID) || len(c.fsck().Damaged) == 0 {
 			c.Failf("fsck finds no damage")
 		}
 		c.until("the status warns", func() bool { return c.a.Healthy() != nil })
+
 		c.dropState(admin.DropStateAsk{Peer: far.Name, Yes: true}, fault.Refused)
 		c.dropState(admin.DropStateAsk{Peer: far.Name, Yes: true, Force: true}, nil)
 		if s := peerStatus(c.a, far).Far; s.State != nil {

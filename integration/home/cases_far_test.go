@@ -251,9 +251,11 @@ func TestFarPeerFallsBehind(t *testing.T) {
 		c.save(c.a, "/tiny", 100)
 		c.save(c.a, "/film", 12*miB)
 		c.until("the wait is recorded", func() bool { return peerStatus(c.members[1], far).Far.BehindSince != nil })
+
 		if durable(c.a, "/tiny") {
 			c.Failf("a file that the far peer does not know is called durable")
 		}
+
 		c.members[1].Stop()
 		c.a.Stop()
 		time.Sleep(25 * time.Hour)
@@ -266,10 +268,12 @@ func TestFarPeerFallsBehind(t *testing.T) {
 		c.save(c.a, "/too late", 100*kiB)
 		delete(c.saved, "/too late")
 		time.Sleep(time.Second)
+
 		c.a.Crash()
 		c.members[1].Crash()
 		c.members = []*Machine{far}
 		c.recoverFrom(c.members)
+
 		c.save(far, "/afterwards", 100*kiB)
 		c.checkSaved(far)
 		if s, _ := far.Status(); s.Repair.UnreadableBytes != 100*kiB {
@@ -334,14 +338,17 @@ func TestDrainWaitsForFarCopy(t *testing.T) {
 		far := c.join(farAway)
 		far.Stop()
 		c.save(c.a, "/letter", 100*kiB)
+
 		b := c.members[1]
 		b.Stop()
 		b.Capacity = 0
 		b.Start()
 		time.Sleep(time.Minute)
+
 		if c.holders("/letter") != 2 {
 			c.Failf("only one copy is left")
 		}
+
 		far.Start()
 		c.awaitHealth()
 		c.until("the drained copy is gone", func() bool { return c.holders("/letter") == 2 })
@@ -358,11 +365,13 @@ func TestNewFarPeerHoldsNoOtherUp(t *testing.T) {
 			c.save(c.a, fmt.Sprint("/photo", i), 400*kiB)
 		}
 		c.awaitHealth()
+
 		slow := farAway
 		slow.Zone = "office"
 		slow.CopyLater = 64 * kiB
 		second := c.join(slow)
 		c.save(c.a, "/letter", 100*kiB)
+
 		c.until("the first has the letter", func() bool { return peerStatus(c.a, first).Far.BehindBytes == 0 })
 		if peerStatus(c.a, second).Far.BehindBytes < miB {
 			c.Failf("the letter has waited for the photos of the second peer")
@@ -378,6 +387,7 @@ func TestFarCopyLetsNoServerLeave(t *testing.T) {
 		c.join(Hardware{Capacity: miB, Link: server.Link})
 		c.join(farAway)
 		c.until("the far peer has the film", func() bool { return c.holders("/film") == 3 })
+
 		b := c.members[1]
 		left := ask(b, func(ctx context.Context, n *node.Node) (bool, error) {
 			ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
@@ -399,17 +409,20 @@ func TestFullFarPeerStopsNoRepair(t *testing.T) {
 		c.awaitHealth()
 		c.scatter("/edited", 1)
 		c.awaitHealth()
+
 		far.Stop()
 		far.Capacity = miB
 		far.Start()
 		dead := c.members[1]
 		third := c.join(server)
 		c.until("the new server votes", func() bool { return peerStatus(c.a, third).Voter })
+
 		dead.Crash()
 		c.members = c.allBut(dead)
 		c.removePeer(admin.RemoveAsk{Peer: dead.Name})
 		c.until("the new server has the file", func() bool { return peerStatus(c.a, third).StoredBytes >= 2*miB })
 		c.checkSaved(third)
+
 		c.until("the status claims no whole state", func() bool {
 			return strings.Contains(peerStatus(c.a, far).Far.NoState, "gaps")
 		})

@@ -21,12 +21,14 @@ func TestRottenFarStateIsNotCalledWhole(t *testing.T) {
 		far := c.join(farAway)
 		c.save(c.a, "/thesis", 200*kiB)
 		c.awaitHealth()
+
 		old := extentsOf(c.a, "/thesis")[0].ID
 		c.discard("/thesis")
 		c.until("the old bytes have left the home", func() bool { return c.storedAtHome() == 0 })
 		c.Must(unless(far.Rot(old)))
 		ask(far, func(ctx context.Context, n *node.Node) (admin.Scrub, error) { return n.Scrub(ctx, admin.ScrubStart) })
 		c.until("the rot is known", func() bool { s, _ := c.a.Status(); return s.Repair.DamagedReplicas > 0 })
+
 		if s := peerStatus(c.a, far).Far; s.State != nil {
 			c.Failf("the status claims a whole state: %+v", s)
 		}
@@ -42,10 +44,12 @@ func TestDamagedFarStateIsReplacedEarly(t *testing.T) {
 		far := c.join(farAway)
 		c.save(c.a, "/thesis", 200*kiB)
 		c.awaitHealth()
+
 		id := extentsOf(c.a, "/thesis")[0].ID
 		c.Must(unless(c.a.Rot(id) && far.Rot(id) && len(c.fsck().Damaged) == 1))
 		c.until("the rot is known", func() bool { s, _ := c.a.Status(); return s.Repair.DamagedReplicas == 2 })
 		c.discard("/thesis")
+
 		c.until("the next state is whole", func() bool { return peerStatus(c.a, far).Far.StateCurrent })
 		c.Await("the drive is healthy", c.a.Healthy)
 	})
@@ -58,14 +62,17 @@ func TestDeletedFileDoesNotKeepDeadFarDisk(t *testing.T) {
 		withDisk.Capacity = 3 * miB / 2 // the film must not land on the first disk
 		withDisk.Disk = 2 << 30
 		far := c.join(withDisk)
+
 		c.save(c.a, "/thesis", 200*kiB)
 		c.save(c.a, "/film", 2*miB)
 		c.awaitHealth()
+
 		c.discard("/film")
 		c.until("the old bytes have left the home", func() bool { return c.storedAtHome() < miB })
 		far.UnplugDisk()
 		c.until("the disk is missed", func() bool { return peerStatus(c.a, far).DiskTrouble != "" })
 		far.RemoveDisk()
+
 		c.until("the next state is whole", func() bool { return peerStatus(c.a, far).Far.StateCurrent })
 		c.Await("the drive is healthy", c.a.Healthy)
 		c.loseHome(c.saved)
@@ -96,11 +103,13 @@ func TestDeletionHelpsOneOfTwoFarPeers(t *testing.T) {
 		c.join(small)
 		large := c.join(office)
 		c.awaitHealth()
+
 		c.save(c.a, "/film", 2*miB)
 		c.save(c.a, "/note", 100)
 		c.until("the large peer has the state", func() bool {
 			return !durable(c.a, "/note") && peerStatus(c.a, large).Far.StateCurrent
 		})
+
 		c.discard("/film")
 		c.until("both have the next state", func() bool { return durable(c.a, "/") })
 	})
@@ -129,15 +138,18 @@ func TestFarStateIsOfferedAsSoonAsItIsNamed(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
 		far := c.join(farAway)
 		c.awaitHealth()
+
 		c.save(c.a, "/note", 100)
 		durable(c.a, "/note") // asks for a state
 		for began := time.Now(); !peerStatus(c.a, far).Far.StateCurrent; time.Sleep(farAway.Link.Delay / 4) {
 			c.Must(unless(time.Since(began) < time.Minute))
 		}
+
 		far.Move(1)
 		far.Crash()
 		far.Start()
 		named := peerStatus(c.a, far).Far.State.Format("/.snapshots/far-2006-01-02T15-04-05Z")
+
 		c.burn()
 		c.Await(named+" is offered", func() error {
 			return far.Use(func(d Mount) error { _, err := d.ReadFile(named + "/note"); return err })

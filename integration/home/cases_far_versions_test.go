@@ -36,24 +36,29 @@ func TestVersionsStayAtHome(t *testing.T) {
 		far := c.join(farAway)
 		c.saveOver("/paper", 1)
 		c.awaitHealth()
+
 		c.saveOver("/paper", 2)
 		c.saved["/.snapshots/s/paper"] = c.saved["/paper"]
 		c.Must(c.a.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.CreateSnapshot(ctx, "/", "s", false)
 			return err
 		}))
+
 		c.saveOver("/paper", 8)
 		c.saved["/restored"] = c.saved["/paper"]
 		c.saveOver("/paper", 1)
 		c.awaitHealth()
+
 		if got, s := traffic(far, "received"), peerStatus(c.a, far).Far; got > 5*paperSize || s.BehindBytes > 0 {
 			c.Failf("the far peer has received %d bytes for three texts, and lacks %d", got, s.BehindBytes)
 		}
+
 		c.Must(c.a.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.RestoreTrash(ctx, admin.TrashAsk{Path: "/paper", To: "/restored"})
 			return err
 		}))
 		c.awaitHealth()
+
 		c.burn()
 		far.Move(0)
 		c.checkSaved(far)

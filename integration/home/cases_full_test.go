@@ -63,9 +63,11 @@ func TestAcceptedBytesWaitForRoom(t *testing.T) {
 		a := h.Add(Hardware{Capacity: 30 * miB, Link: server.Link}, nil)
 		laptop := h.Add(Hardware{Link: server.Link}, a)
 		pages := bytes.Repeat([]byte("ab"), miB)
+
 		fillUp(laptop)
 		strandPages(laptop, "/notes", pages)
 		time.Sleep(5 * time.Minute)
+
 		for m, want := range map[*Machine]string{laptop: "writes to a file", a: laptop.Name + " has writes"} {
 			s, err := m.Status()
 			if err != nil || s.Cluster.Health != admin.Degraded || !strings.Contains(s.Cluster.Reason, want) {
@@ -75,6 +77,7 @@ func TestAcceptedBytesWaitForRoom(t *testing.T) {
 		if s, _ := laptop.Status(); !slices.Equal(s.StuckFiles, []admin.Path{"/notes"}) {
 			h.Failf("the status names %q", s.StuckFiles)
 		}
+
 		h.Must(a.Use(func(d Mount) error { return d.Unlink("/film") }))
 		h.Await("the trash has given way", laptop.Healthy)
 		h.Must(a.Use(func(d Mount) error {
@@ -83,6 +86,7 @@ func TestAcceptedBytesWaitForRoom(t *testing.T) {
 			}
 			return nil
 		}))
+
 		laptop.Stop()
 		laptop.Start()
 		h.Await("it is back", laptop.Ready)
@@ -99,6 +103,7 @@ func TestBytesThatEndWithTheirPeerAreNamed(t *testing.T) {
 		m.Luck = 0
 		cutPower := func() { h.CutPower(m) }
 		var want []string
+
 		for i, end := range []func(){m.Stop, m.Crash, cutPower} {
 			path := fmt.Sprint("/notes", i)
 			strandPages(m, path, make([]byte, 2*miB))
@@ -138,6 +143,7 @@ func TestLostWritesOfARemovedFileKeepItsPath(t *testing.T) {
 		laptop := h.Add(Hardware{Link: server.Link}, a)
 		fillUp(a)
 		strandPages(laptop, "/notes", make([]byte, 2*miB))
+
 		laptop.Stop()
 		h.Must(a.Use(func(d Mount) error { return d.Unlink("/notes") }))
 		laptop.Start()

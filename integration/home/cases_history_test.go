@@ -84,17 +84,20 @@ func TestOverwritesDestroyNoScheduledSnapshot(t *testing.T) {
 		if err := c.spoilAroundSnapshot(); !errors.Is(err, fault.NoSpace) {
 			c.Failf("the overwrites end with %v, and leave %+v", err, c.snapshots().Snapshots)
 		}
+
 		originals := map[string][]byte{}
 		for path, data := range c.saved {
 			originals[string(good.At)+path] = data
 		}
 		c.saved = originals
 		c.checkSaved(c.a)
+
 		s, err := c.a.Status()
 		if n := c.alerts("drive nearly full", "dfsctl snapshot remove"); n != 1 ||
 			!strings.Contains(s.Cluster.Note, "dfsctl snapshot remove") {
 			c.Failf("%d alerts, and the note %q (%v)", n, s.Cluster.Note, err)
 		}
+
 		c.removeSnapshot(good)
 		c.Await("there is room again", func() error { return c.spoil(albumPhotos-1, albumPhotos) })
 	})
@@ -126,6 +129,7 @@ func TestAdviceForAFullDriveMakesRoom(t *testing.T) {
 			c.Must(err)
 			return s.Cluster.Full
 		}
+
 		c.Must(unless(!isFull()))
 		c.Must(c.spoil(0, 3))
 		c.resize(c.a, 26*miB)
@@ -134,10 +138,12 @@ func TestAdviceForAFullDriveMakesRoom(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		c.Must(unless(isFull()))
+
 		dry := c.dryRun(only.Name)
 		if *dry.FreedBytes != 13*miB || dry.TrashBytes != 10*miB {
 			c.Failf("the dry run promises %d bytes, %d of them in the trash", *dry.FreedBytes, dry.TrashBytes)
 		}
+
 		c.removeSnapshot(only)
 		c.until("the drive has room", func() bool { return !isFull() })
 		c.Await("a write works", func() error { return c.spoil(3, 4) })
@@ -164,6 +170,7 @@ func TestScheduleRotatesOnFullDisks(t *testing.T) {
 		time.Sleep(time.Until(time.Now().Truncate(time.Hour).Add(time.Hour - 30*time.Second)))
 		c.a.Start()
 		c.awaitHealth()
+
 		defer c.a.disks.Fill(c.a.SystemDisk().dir, 120*miB)()
 		c.until("the next snapshot has replaced the first", func() bool {
 			return c.snapshots().Snapshots[0].ID != first.ID
@@ -179,6 +186,7 @@ func TestDrainWithoutRoomAlertsAndKeepsSnapshots(t *testing.T) {
 	runAlbumCase(t, 2, "hourly=24", func(c *farCase, good admin.Snapshot) {
 		c.Must(c.spoil(0, 8))
 		c.anHourLater()
+
 		small := server
 		small.Capacity = 30 * miB
 		c.join(small)
@@ -186,6 +194,7 @@ func TestDrainWithoutRoomAlertsAndKeepsSnapshots(t *testing.T) {
 		if c.alerts("no room")+c.alerts("drive nearly full") > 0 {
 			c.Failf("an alert has come too early")
 		}
+
 		old := c.members[1]
 		ask(c.a, func(ctx context.Context, n *node.Node) (admin.Drain, error) {
 			return n.DrainPeer(ctx, admin.Drain{Peer: old.Name})
@@ -194,6 +203,7 @@ func TestDrainWithoutRoomAlertsAndKeepsSnapshots(t *testing.T) {
 		if n := c.alerts("no room", "drain", "dfsctl snapshot remove"); n != 1 {
 			c.Failf("%d alerts", n)
 		}
+
 		time.Sleep(20 * time.Second)
 		c.removeSnapshot(good)
 		c.until("the drain ends", func() bool { return peerStatus(c.a, old).StoredBytes == 0 })

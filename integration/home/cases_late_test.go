@@ -174,6 +174,7 @@ func TestSleeperWithoutWritersHoldsNothingBack(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		c.Must(c.a.Use(func(d Mount) error { return d.SaveFile("/f", nil) }))
+
 		sleep := func(announced bool, length time.Duration, want string) func(File) error {
 			return func(File) error {
 				defer laptop.Sleep(announced, time.Second)()
@@ -187,6 +188,7 @@ func TestSleeperWithoutWritersHoldsNothingBack(t *testing.T) {
 				})
 			}
 		}
+
 		c.Must(laptop.Use(func(d Mount) error {
 			return cmp.Or(
 				d.Edit("/f", sleep(true, time.Second, admin.WriterUnknown)),

@@ -37,6 +37,7 @@ func TestClosedFilesCrossSlowLinkInAboutASecond(t *testing.T) {
 		runFarCase(t, 1, func(c *farCase) {
 			laptop := c.join(slowLaptop)
 			c.awaitHealth()
+
 			c.Must(laptop.Use(func(d Mount) error {
 				c.Must(d.Mkdir("/new"))
 				for i := range 5_000_000 / size {
@@ -44,6 +45,7 @@ func TestClosedFilesCrossSlowLinkInAboutASecond(t *testing.T) {
 				}
 				return nil
 			}))
+
 			time.Sleep(1500 * time.Millisecond)
 			c.CutPower(laptop)
 			c.checkSaved(c.a)
@@ -57,6 +59,7 @@ func TestStopSealsJournalWithoutNetwork(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(slowLaptop)
 		c.awaitHealth()
+
 		var files *vfs.FS
 		c.Must(laptop.Use(func(d Mount) error {
 			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/first", nil)))
@@ -70,6 +73,7 @@ func TestStopSealsJournalWithoutNetwork(t *testing.T) {
 			_, err = files.Write(d.ctx, open.Handle, 0, make([]byte, kiB), false)
 			return err
 		}))
+
 		laptop.stop()
 		time.Sleep(3 * time.Second)
 		if r := laptop.newest.Load().node.UnsentAtStop(); !r.Sealed || r.Bytes < 200_000 || r.Lost != 1 {
@@ -78,11 +82,13 @@ func TestStopSealsJournalWithoutNetwork(t *testing.T) {
 		if err := files.Writable(); !errors.Is(err, fault.ReadOnly) {
 			c.Failf("a change during the stop: %v", err)
 		}
+
 		c.CutPower(laptop)
 		time.Sleep(drive.SessionExpiry + time.Minute)
 		laptop.Move(0)
 		laptop.Start()
 		c.awaitHealth()
+
 		c.checkSaved(c.a)
 	})
 }
@@ -99,10 +105,12 @@ func (c *farCase) runFlat(laptop *Machine) {
 			c.saved[lostFound+name] = data
 			return func(f File) error { return f.WriteAt(data, 0) }
 		}
+
 		c.Must(d.Mkdir("/new"))
 		c.closeFile(d, "/new/sent", 3*kiB)
 		c.Must(cmp.Or(d.SaveFile("/new/known", nil), d.SyncDir("/new")))
 		c.saved["/new/known"] = nil
+
 		c.Must(d.Create("/new/large", func(f File) error { // its bytes are stored, and its commit is queued
 			c.Must(write("/large", 600*kiB)(f))
 			ctx, cancel := context.WithCancel(d.ctx)
@@ -114,10 +122,12 @@ func (c *farCase) runFlat(laptop *Machine) {
 			laptop.Move(1)
 			return nil
 		}))
+
 		return cmp.Or(d.Edit("/new/known", write("/known", 100*kiB)), d.Create("/new/tiny", write("/tiny", 9)),
 			d.Create("/new/scrap", func(f File) error { return f.WriteAt([]byte("scrap"), 0) }), d.Unlink("/new/scrap"),
 			d.Create("/new/draft", write("/letter", 3*kiB)), d.Rename("/new/draft", "/new/letter", 0))
 	}))
+
 	laptop.Sleep(true, 0)
 	c.CutPower(laptop)
 	time.Sleep(drive.SessionExpiry + time.Minute)
@@ -147,6 +157,7 @@ func TestPowerCutDuringARescueOfUnsealedBytes(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(Hardware{Link: server.Link})
 		c.runFlat(laptop)
+
 		marks := map[string]bool{}
 		disarm := laptop.CutPowerAt(func(call disk.Syscall) bool {
 			if strings.Contains(call.Path, ".rescued.") {
@@ -154,11 +165,13 @@ func TestPowerCutDuringARescueOfUnsealedBytes(t *testing.T) {
 			}
 			return len(marks) == 2
 		}, time.Minute)
+
 		laptop.Start()
 		c.Await("the first copy is removed", func() error {
 			return c.a.Use(func(d Mount) error { return d.Unlink(lostFound + "/known") })
 		})
 		delete(c.saved, lostFound+"/known")
+
 		time.Sleep(2 * time.Minute)
 		c.checkRescued(laptop, "large", "letter", "tiny")
 		text := lateFiles(laptop)[lostFound+"/letter"]
@@ -189,13 +202,16 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 		laptop := c.join(Hardware{Link: server.Link})
 		c.runFlat(laptop)
 		c.fillWithFilms()
+
 		laptop.Start()
 		c.Await("the laptop serves", laptop.Ready)
 		time.Sleep(time.Minute)
+
 		err := laptop.Ctl(func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) })
 		if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "only on this machine") {
 			c.Failf("leave: %v", err)
 		}
+
 		err = a.Ctl(func(ctx context.Context, n *node.Node) error {
 			failed, err := n.FileAdminService.Flushes.FlushJournals(ctx)
 			return cmp.Or(err, n.FileAdminService.Flushes.CheckAbsent(failed))
@@ -203,6 +219,7 @@ func TestUnsealedBytesWaitForRoom(t *testing.T) {
 		if !errors.Is(err, fault.Busy) || !strings.Contains(err.Error(), "before a power cut") {
 			c.Failf("wait durable on the server: %v", err)
 		}
+
 		laptop.Stop()
 		c.Must(a.Use(func(d Mount) error { return removeBelow(d, "/films") }))
 		emptyTrash(a, "/")
@@ -218,10 +235,12 @@ func TestPowerCutBeforeSealedBytesAreSent(t *testing.T) {
 		laptop := c.join(Hardware{Link: server.Link})
 		letter := c.stopWithLetter(laptop)
 		c.fillWithFilms()
+
 		laptop.Move(0)
 		laptop.Start()
 		c.Await("the laptop serves", laptop.Ready)
 		c.CutPower(laptop)
+
 		c.Must(c.a.Use(func(d Mount) error { return removeBelow(d, "/films") }))
 		emptyTrash(c.a, "/")
 		laptop.Start()
@@ -238,6 +257,7 @@ func TestStopSendsManyOpenFiles(t *testing.T) {
 		for i := range 80 {
 			c.save(c.a, fmt.Sprint("/", i), 0)
 		}
+
 		c.Must(laptop.Use(func(d Mount) error {
 			files := d.enterKernel().fs
 			open := map[string]vfs.Handle{}
@@ -253,6 +273,7 @@ func TestStopSendsManyOpenFiles(t *testing.T) {
 			}
 			return nil
 		}))
+
 		laptop.stop()
 		time.Sleep(3 * time.Second)
 		c.CutPower(laptop)

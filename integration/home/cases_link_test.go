@@ -37,6 +37,7 @@ func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
 		laptop := h.Add(Hardware{Link: server.Link}, a)
 		h.Await("the drive is healthy", laptop.Healthy)
 		film := newDice(1).bytes(24 * miB)
+
 		once := func(direction string, program func(Mount) error) {
 			before := linkBytes(laptop, direction)
 			h.Must(laptop.Use(program))
@@ -45,6 +46,7 @@ func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
 				t.Errorf("the laptop has %s %.2f bytes for each byte", direction, each)
 			}
 		}
+
 		once("sent", func(d Mount) error {
 			for i := range 8 {
 				h.Must(d.SaveFile(fmt.Sprint("/photo", i), film[:len(film)/8]))
@@ -57,6 +59,7 @@ func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
 				h.Failf("after the close: %+v", e)
 			}
 		}
+
 		once("received", func(d Mount) error {
 			got, err := d.ReadFile("/film")
 			if err == nil && !bytes.Equal(got, film) {
@@ -74,10 +77,12 @@ func TestForwardingHolderCrashes(t *testing.T) {
 		servers := []*Machine{a, h.Add(server, a), h.Add(server, a)}
 		laptop := h.Add(Hardware{Link: memnet.Link{Rate: 10 * mbit}}, a)
 		h.Await("the drive is healthy", laptop.Healthy)
+
 		saved := make(chan error, 1)
 		go func() {
 			saved <- laptop.Use(func(d Mount) error { return d.SaveFile("/photo", newDice(1).bytes(4*miB)) })
 		}()
+
 		var first *Machine
 		for first == nil || linkBytes(first, "sent") < miB {
 			time.Sleep(100 * time.Millisecond)
@@ -88,6 +93,7 @@ func TestForwardingHolderCrashes(t *testing.T) {
 				return cmp.Compare(linkBytes(a, "sent"), linkBytes(b, "sent"))
 			})
 		}
+
 		first.Crash()
 		h.Must(<-saved)
 		for _, e := range extentsOf(laptop, "/photo") {
@@ -110,6 +116,7 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 			its, err := slow.Status()
 			h.Must(err)
 			laptop := h.Add(Hardware{Link: fast.Link}, a)
+
 			for _, writer := range []*Machine{a, laptop} {
 				h.Await("the drive is healthy", writer.Healthy)
 				path := "/" + writer.Name
@@ -120,6 +127,7 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 					}
 				}
 			}
+
 			if got := linkBytes(slow, "received"); got > 6*miB {
 				t.Errorf("%d Mbit: the slow peer has got %.0f bytes, which is more than probes", rate/mbit, got)
 			}
@@ -139,15 +147,18 @@ func TestLeaveToASlowPeerThatHasRestarted(t *testing.T) {
 		save := func(path string, size int) {
 			s.Must(leader.Use(func(d Mount) error { return d.SaveFile(path, s.dice.bytes(size)) }))
 		}
+
 		s.awaitHealth()
 		save("/photo", miB)
 		leaver := h.Add(server, leader)
 		s.members = append(s.members, leaver)
 		s.awaitHealth()
+
 		slow.Stop()
 		save("/film", 8*miB)
 		slow.Start()
 		s.awaitHealth()
+
 		s.letLeave(leaver)
 		s.awaitHealth()
 	})
@@ -167,6 +178,7 @@ func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
 					h.Add(thin, a)
 				}
 				h.Await("the drive is healthy", a.Healthy)
+
 				save := func(path string, size int, after time.Duration) {
 					err := a.Use(func(d Mount) error {
 						return d.Create(path, func(f File) error {
@@ -178,6 +190,7 @@ func TestSyncHasItsCopiesDuringFirstBurst(t *testing.T) {
 						t.Errorf("%d bytes at %v: %v, %+v", size, after, err, extents)
 					}
 				}
+
 				var both sync.WaitGroup
 				both.Go(func() { save("/photo", size, phase) })
 				save("/letter", 40_000, phase+600*time.Millisecond)
@@ -196,6 +209,7 @@ func TestWaitingProgramsOutlastALongCut(t *testing.T) {
 		laptop.Stop()
 		laptop.Start()
 		h.Await("the drive is healthy", laptop.Healthy)
+
 		save := func(d Mount) error { return d.SaveFile("/film", newDice(1).bytes(4*miB)) }
 		read := func(d Mount) error { _, err := d.ReadFile("/film"); return err }
 		for i, program := range []func(Mount) error{save, read} {
@@ -219,6 +233,7 @@ func TestProgramsOutlastAShortCut(t *testing.T) {
 		saved := 0
 		save := func(d Mount) error { saved++; return d.SaveFile(fmt.Sprint("/photo", saved), photo) }
 		read := func(d Mount) error { _, err := d.ReadFile("/photo1"); return err }
+
 		for _, cut := range []time.Duration{2 * time.Second, 7 * time.Second, 11 * time.Second} {
 			for i, program := range []func(Mount) error{save, read} {
 				time.AfterFunc(300*time.Millisecond, func() { laptop.host.Move(memnet.Unplugged) })

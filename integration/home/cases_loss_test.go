@@ -28,6 +28,7 @@ func largeLoss(t *testing.T, play func(s *story, nas, desktop *Machine)) {
 		w.Disk = vast
 		s := storyOf(h, newDice(1), w, server)
 		nas := s.members[0]
+
 		s.Must(nas.Use(func(d Mount) error { return cmp.Or(d.Mkdir("/films"), d.Mkdir("/single")) }))
 		s.giveLayout("/films", "unit=512")
 		s.giveLayout("/single", "copies=1")
@@ -53,11 +54,13 @@ func (s *story) loseDisk(nas, desktop *Machine) (extents int, plugIn func()) {
 	desktop.Stop()
 	plugIn = nas.UnplugDisk()
 	time.Sleep(10 * time.Second)
+
 	status, err := nas.Status()
 	s.Must(err)
 	if stored := status.Self.Disks[0].StoredBytes; stored > 0 {
 		s.Failf("%d bytes are on the first disk", stored)
 	}
+
 	s.Must(nas.Use(func(d Mount) error {
 		st, err := d.Stat("/films/film")
 		extents = int(st.Size / 512)
@@ -70,9 +73,11 @@ func TestWritesBecomeDurableAfterLargeLoss(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	largeLoss(t, func(s *story, nas, desktop *Machine) {
 		extents, plugIn := s.loseDisk(nas, desktop)
+
 		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/single/new", s.dice.bytes(100*kiB)) }))
 		s.Await("the new file is durable", func() error { return unless(durable(nas, "/single/new")) })
 		s.awaitLoss(nas, extents)
+
 		plugIn()
 		s.awaitLoss(nas, 0)
 		desktop.Start()
@@ -89,9 +94,11 @@ func TestRotHealsAfterLargeLoss(t *testing.T) {
 		ask(nas, func(ctx context.Context, n *node.Node) (admin.Disk, error) {
 			return n.RemoveDisk(ctx, admin.DiskAsk{Path: nas.furtherDiskDir(), ForceLost: true})
 		})
+
 		s.Add(server, nas)
 		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/photo", s.dice.bytes(100*kiB)) }))
 		s.Await("the photo is durable", func() error { return unless(durable(nas, "/photo")) })
+
 		s.Must(unless(nas.Rot(extentsOf(nas, "/photo")[0].ID)))
 		s.fsck()
 		s.Await("the photo is healed", func() error {

@@ -50,6 +50,7 @@ func TestQuickSavesInANewFolderAreKept(t *testing.T) {
 			for save := range 5 {
 				saveOver(laptop, dir+"/f", contents(save))
 			}
+
 			laptop.Crash()
 			laptop.Start()
 			h.Await("it is back", laptop.Ready)
@@ -66,15 +67,18 @@ func TestTightLoopKeepsItsFirstAndLastSaves(t *testing.T) {
 		laptop := h.Add(Hardware{Link: server.Link}, h.Add(server, nil))
 		h.Must(laptop.Use(func(d Mount) error { return d.Mkdir("/d") }))
 		h.Must(laptop.Use(func(d Mount) error { return d.Create("/d/f", func(File) error { return nil }) }))
+
 		for size := 1; size <= saves; size++ {
 			saveOver(laptop, "/d/f", bytes.Repeat([]byte("x"), size))
 			time.Sleep(10 * time.Millisecond)
 		}
+
 		time.Sleep(200 * time.Millisecond)
 		saveOver(laptop, "/d/f", nil)
 		list := ask(laptop, func(ctx context.Context, n *node.Node) (admin.FileVersions, error) {
 			return n.Versions(ctx, admin.VersionAsk{Path: "/d/f"})
 		})
+
 		var sizes []int64
 		for _, v := range slices.Backward(list.Versions) {
 			sizes = append(sizes, v.Size)
@@ -94,11 +98,13 @@ func TestVersionsUseOnlyFreeSpace(t *testing.T) {
 		h.Must(m.Use(func(d Mount) error { return d.SaveFile("/photo", photo) }))
 		h.Must(m.Use(func(d Mount) error { return d.SaveFile("/busy", nil) }))
 		h.Must(m.Use(func(d Mount) error { return d.Unlink("/photo") }))
+
 		for range 30 {
 			saveOver(m, "/busy", make([]byte, 2*miB))
 			time.Sleep(time.Second)
 		}
 		expectInTrash(m, "/photo", "/back", photo)
+
 		fillUp(m)
 		saveOver(m, "/film", nil)
 		time.Sleep(time.Minute) // the store compacts

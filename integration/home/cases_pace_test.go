@@ -20,11 +20,13 @@ func TestRoundTripsOfSavesSoonAfterAMove(t *testing.T) {
 		defer c.voter.SystemDisk().Slow(time.Millisecond)()
 		defer c.second.SystemDisk().Slow(2 * time.Millisecond)()
 		c.laptop.host.SetDelay(0)
+
 		for i := range documents {
 			c.Must(c.second.Use(func(d Mount) error { return d.SaveFile(fmt.Sprint("/", i), make([]byte, 8000)) }))
 		}
 		time.Sleep(time.Second)
 		c.laptop.host.SetDelay(laptopTrip / 2)
+
 		var took time.Duration
 		for i := range documents {
 			time.Sleep(time.Second)
@@ -35,6 +37,7 @@ func TestRoundTripsOfSavesSoonAfterAMove(t *testing.T) {
 			}))
 			took += time.Since(began)
 		}
+
 		trips := float64(took) / float64(documents*laptopTrip)
 		t.Logf("%.2f round trips", trips)
 		if trips > 3 {
@@ -59,12 +62,14 @@ func TestTrickleOfFsyncsSharesItsUpkeep(t *testing.T) {
 	runOneVote(t, func(c *oneVote) {
 		c.Must(c.voter.Use(saveNote))
 		c.trickle(4)
+
 		var syncs atomic.Int64
 		defer c.voter.BeforeCalls(func(call disk.Syscall) {
 			if isSync(call) {
 				syncs.Add(1)
 			}
 		})()
+
 		c.trickle(times)
 		t.Logf("%d syncs for %d fsyncs", syncs.Load(), times)
 		if syncs.Load() > 3*times {
@@ -114,6 +119,7 @@ func TestGatheredFsyncsOutliveAPowerCutAndTheVoter(t *testing.T) {
 	duringPause(t, func(c *oneVote) {
 		c.saved.save(c.voter, 10*kiB, 20*kiB)
 		time.Sleep(2 * time.Second)
+
 		c.CutPower(c.members...)
 		c.second.Start()
 		c.members = []*Machine{c.second}

@@ -19,6 +19,7 @@ func TestAccessTimeKeepsPages(t *testing.T) {
 			c.save(reader, path, 5*kiB)
 			time.Sleep(time.Second)
 			c.checkSaved(reader)
+
 			dropped := 0
 			for range 1000 {
 				time.Sleep(time.Millisecond / 2)
@@ -33,6 +34,7 @@ func TestAccessTimeKeepsPages(t *testing.T) {
 					})
 				}))
 			}
+
 			if dropped > 0 {
 				t.Errorf("%d opens have dropped the pages of %s", dropped, path)
 			}

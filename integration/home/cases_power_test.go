@@ -129,6 +129,7 @@ func (m Mount) appendUnsynced(path string, n int) error {
 	defer m.d.attrs.drop(st.Ino)
 	peer := m.d.node.FileAdminService
 	m.d.fs.FlushAll(m.ctx)
+
 	note := blockstore.ExtentOwner{Ino: uint64(st.Ino), Off: st.Size, Session: peer.Session.ID.Load()}
 	data := make([]byte, extent.Ceil(int64(n)))
 	copy(data, newBytes(n))
@@ -137,6 +138,7 @@ func (m Mount) appendUnsynced(path string, n int) error {
 	if err != nil {
 		return err
 	}
+
 	stored[0].Off = st.Size
 	_, err = peer.Delegations.Apply(m.ctx, meta.Commit{Ino: st.Ino, TruncGen: st.TruncGen, Extents: stored,
 		End: st.Size + int64(n), Grows: true, Time: st.Mtime + 1, Mtime: st.Mtime + 1})
@@ -163,6 +165,7 @@ func TestLostEndWaitsForAnAbsentHolder(t *testing.T) {
 					appendAndLosePower(a, a)
 					b.Crash()
 				}
+
 				a.Configure = func(c *node.Config) { c.Grace = absence.GraceTimes{Vanished: time.Minute} }
 				powerReturns(h, a)
 				time.Sleep(3 * time.Minute)
@@ -170,6 +173,7 @@ func TestLostEndWaitsForAnAbsentHolder(t *testing.T) {
 				if a.Use(func(d Mount) error { return d.Edit("/file", File.Sync) }) == nil {
 					h.Failf("an fsync succeeds for bytes that may be lost")
 				}
+
 				powerReturns(h, b)
 				b.mustHave("/file", slices.Concat(oldBytes(64*kiB), newBytes(kept)))
 			})
@@ -185,6 +189,7 @@ func TestMissingSyncedBytesStayAnError(t *testing.T) {
 		h.Must(a.Use(func(d Mount) error {
 			return cmp.Or(d.SaveFile("/file", nil), d.appendUnsynced("/file", 64*kiB), d.Edit("/file", File.Sync))
 		}))
+
 		h.CutPower(a, b)
 		for _, m := range []*Machine{a, b} {
 			segments, _ := filepath.Glob(filepath.Join(m.dir, "data", "blocks", "*.seg"))
@@ -192,6 +197,7 @@ func TestMissingSyncedBytesStayAnError(t *testing.T) {
 				h.Must(os.Truncate(s, 32*kiB))
 			}
 		}
+
 		powerReturns(h, a, b)
 		h.Await("the status names the damage", func() error {
 			s, err := a.Status()
@@ -212,6 +218,7 @@ func TestWriterThatOutlivesAPowerCutGetsErrors(t *testing.T) {
 		laptop := h.Add(Hardware{}, a)
 		appendAndLosePower(laptop, a, b)
 		powerReturns(h, a, b)
+
 		h.Await("the laptop is back", laptop.Ready)
 		b.mustFailToRead("/file")
 		laptop.mustFailToRead("/file")
@@ -219,6 +226,7 @@ func TestWriterThatOutlivesAPowerCutGetsErrors(t *testing.T) {
 		if a.Use(func(d Mount) error { return d.Rename("/file", "/old", 0) }) == nil {
 			h.Failf("a file with a lost end replaces a whole one")
 		}
+
 		laptop.Stop()
 		powerReturns(h, laptop)
 		laptop.mustHave("/file", oldBytes(64*kiB))
@@ -286,9 +294,11 @@ func TestLineBehindALostEnd(t *testing.T) {
 		h.Must(a.Use(func(d Mount) error { return cmp.Or(d.SaveFile("/log", nil), d.appendUnsynced("/log", 1000)) }))
 		h.CutPower(a, b)
 		powerReturns(h, a)
+
 		if a.Use(func(d Mount) error { return d.Edit("/log", writes(1000, 9)) }) == nil {
 			h.Failf("the program has got no error")
 		}
+
 		powerReturns(h, b)
 		h.Await("the line is rescued", func() error {
 			if got, err := b.contentOf("/log.conflict-1"); err != nil || !bytes.HasSuffix(got, newBytes(9)) {

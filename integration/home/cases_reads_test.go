@@ -48,6 +48,7 @@ func packedLetters(m *Machine, count int) (names []string) {
 		}
 		return err
 	}))
+
 	time.Sleep(5 * time.Second)
 	m.home.Await("the letters are packed", func() error {
 		ask(m, func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
@@ -66,6 +67,7 @@ func TestSmallFilesInARowShareRoundTrips(t *testing.T) {
 	Run(t, func(h *Home) {
 		pc, laptop := homeAndHotel(h, 50*mbit)
 		created := packedLetters(pc, 1000)
+
 		h.Must(laptop.Use(func(d Mount) error {
 			listed, err := d.List("/letters")
 			for i, names := range [][]string{created, listed, slices.Sorted(slices.Values(listed))} {
@@ -95,6 +97,7 @@ func TestReadAheadFitsTheLink(t *testing.T) {
 			h.Must(pc.Use(func(d Mount) error { return d.SaveFile("/film", make([]byte, 64*miB)) }))
 			part := make([]byte, 128<<10)
 			onLink := func(n int) time.Duration { return time.Duration(n) * 8 * time.Second / time.Duration(rate) }
+
 			play := func(f File, off, size int, mayWait time.Duration) {
 				began := time.Now()
 				for at := off; at < off+size; at += len(part) {
@@ -107,6 +110,7 @@ func TestReadAheadFitsTheLink(t *testing.T) {
 					t.Fail()
 				}
 			}
+
 			h.Must(laptop.Use(func(d Mount) error {
 				return d.Open("/film", func(f File) error {
 					play(f, 63*miB, len(part), time.Second) // opens the connections
@@ -130,6 +134,7 @@ func TestChecksReadEachExtentOnce(t *testing.T) {
 	Run(t, func(h *Home) {
 		m := h.Add(server, nil)
 		s := &story{Home: h, members: []*Machine{m}}
+
 		var read atomic.Int64
 		defer m.SystemDisk().OnRequest(func(c disk.Syscall) error {
 			if c.Op == disk.OpRead {
@@ -137,6 +142,7 @@ func TestChecksReadEachExtentOnce(t *testing.T) {
 			}
 			return nil
 		})()
+
 		once := func(what string, size int, check func()) {
 			read.Store(0)
 			check()
@@ -146,8 +152,10 @@ func TestChecksReadEachExtentOnce(t *testing.T) {
 				t.Fail()
 			}
 		}
+
 		letters := packedLetters(m, 100)
 		once("fsck of a pack", len(letters)*letterBytes, func() { s.fsck() })
+
 		h.Must(m.Use(func(d Mount) error {
 			h.Must(d.SaveFile("/image", make([]byte, 4*miB)))
 			return d.Edit("/image", func(f File) error {
@@ -176,6 +184,7 @@ func TestChecksReadEachExtentOnce(t *testing.T) {
 func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
 	Run(t, func(h *Home) {
 		pc := h.Add(server, nil)
+
 		expect := func(path string, chaCha bool) {
 			h.Must(pc.Use(func(d Mount) error { return d.SaveFile(path, letter(path)) }))
 			h.Must(pc.Ctl(func(ctx context.Context, n *node.Node) error {
@@ -188,6 +197,7 @@ func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
 				})
 			}))
 		}
+
 		board := h.Build(server, pc)
 		start := func(noAES bool) {
 			board.Configure = func(c *node.Config) { c.Machine.NoAES = noAES }
@@ -195,11 +205,13 @@ func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
 			h.Await("the drive is healthy", board.Healthy)
 			time.Sleep(time.Second)
 		}
+
 		start(true)
 		board.Stop()
 		pc.Stop()
 		pc.Start()
 		h.Await("the PC serves", pc.Ready)
+
 		expect("/for the board", true)
 		start(false)
 		expect("/for its successor", !crypt.HasAES())
@@ -212,6 +224,7 @@ func TestFsckFindsDamageInAFileThatChanges(t *testing.T) {
 		pc := h.Add(server, nil)
 		laptop := h.Add(Hardware{Link: memnet.Link{Rate: 50 * mbit, Delay: hotelTrip}}, pc)
 		h.Await("the laptop serves", laptop.Ready)
+
 		overwrite := func(from, to int) error {
 			return pc.Use(func(d Mount) error {
 				return d.Edit("/image", func(f File) (err error) {
@@ -222,6 +235,7 @@ func TestFsckFindsDamageInAFileThatChanges(t *testing.T) {
 				})
 			})
 		}
+
 		h.Must(pc.Use(func(d Mount) error { return d.SaveFile("/image", make([]byte, miB)) }))
 		for i := range 30 { // each costs fsck a read
 			h.Must(overwrite(i, i+1))

@@ -63,10 +63,12 @@ func TestRemovedServerBecomesReadOnly(t *testing.T) {
 		old := c.a
 		desktop := c.members[1]
 		c.save(old, "/before", 10*kiB)
+
 		c.goOnWithout(desktop, old)
 		c.save(old, "/apart", 10*kiB)
 		desktop.Move(0)
 		c.awaitReason(old, "has removed this peer")
+
 		check := func() {
 			c.Must(old.Use(func(d Mount) error {
 				for _, err := range []error{d.Mkdir("/new"), d.SaveFile("/new", nil), d.SaveFile("/apart", nil)} {
@@ -82,6 +84,7 @@ func TestRemovedServerBecomesReadOnly(t *testing.T) {
 			c.checkSaved(old)
 			c.checkUnsentFiles(old, "/apart")
 		}
+
 		check()
 
 		desktop.Move(1)
@@ -106,8 +109,10 @@ func TestRemovedVotersServeWhileTheyAreTogether(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		c.save(c.a, "/a", kiB)
 		c.save(second, "/b", kiB)
+
 		second.Move(2)
 		c.awaitReason(c.a, "takes no more changes")
+
 		second.Move(0)
 		c.Await("it serves again", c.a.Ready)
 		c.save(c.a, "/c", kiB)
@@ -119,6 +124,7 @@ func TestUnsentFilesAreNamedWithoutTheOthers(t *testing.T) {
 	runFarCase(t, 1, func(c *farCase) {
 		laptop := c.join(slowLaptop)
 		c.awaitHealth()
+
 		c.Must(laptop.Use(func(d Mount) error {
 			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/sent", []byte("sent"))))
 			c.checkUnsentFiles(laptop)
@@ -128,8 +134,10 @@ func TestUnsentFilesAreNamedWithoutTheOthers(t *testing.T) {
 			c.closeFile(d, "/new/note", 10)
 			return nil
 		}))
+
 		time.Sleep(20 * time.Second)
 		c.checkUnsentFiles(laptop, "/new/deep/letter", "/new/note")
+
 		laptop.Stop()
 		laptop.Start()
 		time.Sleep(20 * time.Second)

@@ -111,6 +111,7 @@ func TestLocksOfOneMachineCostNoEntry(t *testing.T) {
 			{"shared flocks of two machines", flockStep(false, false), []*Machine{c.one, c.two}},
 		} {
 			path := c.oldFile("")
+
 			rounds := func(times int) {
 				for range times {
 					for _, m := range tc.machines {
@@ -118,6 +119,7 @@ func TestLocksOfOneMachineCostNoEntry(t *testing.T) {
 					}
 				}
 			}
+
 			rounds(5)
 			if entries, took := c.measure(func() { rounds(100) }); entries > 0 || took > 0 {
 				c.Failf("%s: %d entries, and %v", tc.name, entries, took)
@@ -149,6 +151,7 @@ func TestReservedLockIsFreeAtOnce(t *testing.T) {
 			time.Sleep(c.dice.upTo(time.Second))
 			c.repeat(10, c.one, earners[i%len(steps)], path)
 			c.wantLocks("reserved", 1)
+
 			_, first := c.measure(func() { c.repeat(1, c.two, steps[i%len(steps)], path) })
 			_, usual := c.measure(func() { c.repeat(1, c.one, steps[i%len(steps)], path) })
 			if first > usual+8*lockTrip {
@@ -244,6 +247,7 @@ func TestReservationOfAReaderThatIsCutOff(t *testing.T) {
 		for _, meanwhile := range []lockStep{nil, lockForCommit} {
 			path := c.oldFile("")
 			c.repeat(10, laptop, queryDatabase, path)
+
 			err := laptop.Use(func(d Mount) error {
 				return d.Open(path, func(f File) error {
 					c.Must(beginQuery(f))
@@ -259,6 +263,7 @@ func TestReservationOfAReaderThatIsCutOff(t *testing.T) {
 					return errorOf(f.ReadAll())
 				})
 			})
+
 			if (meanwhile == nil && err != nil) || (meanwhile != nil && !errors.Is(err, fault.Ended)) {
 				c.Failf("the reader ends with %v", err)
 			}

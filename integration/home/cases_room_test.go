@@ -21,6 +21,7 @@ func TestTrashGivesWayToADiskRemoval(t *testing.T) {
 			name := fmt.Sprint("/", i)
 			h.Must(m.Use(func(d Mount) error { return cmp.Or(d.SaveFile(name, make([]byte, 1<<20)), d.Unlink(name)) }))
 		}
+
 		began := time.Now()
 		m.RemoveDisk()
 		s := ask(m, func(ctx context.Context, n *node.Node) (admin.Status, error) { return n.Status(ctx) })
@@ -50,12 +51,14 @@ func TestNoWriteCountsOnTrashThatGivesNoRoom(t *testing.T) {
 					}))
 					time.Sleep(time.Second)
 				}
+
 				if c.snapshot {
 					h.Must(m.Ctl(func(ctx context.Context, n *node.Node) error {
 						_, err := n.CreateSnapshot(ctx, "/", "all", false)
 						return err
 					}))
 				}
+
 				time.Sleep(15 * time.Second) // no bytes count as in flight any more
 				for i := range files {
 					h.Must(m.Use(func(d Mount) error { return d.Unlink(fmt.Sprint("/removed", i)) }))

@@ -29,6 +29,7 @@ func leaveAfterRotAndRemoval(h *Home, servers, holders, rotten int) {
 		s.members = append(s.members, h.Add(server, s.members[0]))
 	}
 	s.awaitHealth()
+
 	film := s.dice.bytes(miB)
 	s.Must(s.fastest().Use(func(d Mount) error { return d.SaveFile("/film", film) }))
 	if holders == 3 {
@@ -41,6 +42,7 @@ func leaveAfterRotAndRemoval(h *Home, servers, holders, rotten int) {
 		return nil
 	})
 	s.awaitHealth()
+
 	extent := extentsOf(s.fastest(), "/film")[0]
 	byID := map[string]*Machine{}
 	for _, m := range s.members {
@@ -52,10 +54,12 @@ func leaveAfterRotAndRemoval(h *Home, servers, holders, rotten int) {
 	if !holder(rotten).Rot(extent.ID[:len(extent.ID)-2]) { // the last byte is the number of a shard
 		s.Failf("%s lacks the extent", holder(rotten))
 	}
+
 	holder(0).Crash()
 	s.members = s.allBut(holder(0))
 	s.removePeer(admin.RemoveAsk{Peer: holder(0).Name, ForceLost: true})
 	s.letLeave(holder(holders - 1))
+
 	// The heir has no rotten block, but a gap. It must be able to leave as well.
 	extent = extentsOf(s.fastest(), "/film")[0]
 	s.members = append(s.members, h.Add(server, s.members[0]))
@@ -68,6 +72,7 @@ func (s *story) checkLosesOneBlock(path string, data []byte) {
 	if found := s.fsck().Damaged; len(found) != 1 {
 		s.Failf("fsck names %+v", found)
 	}
+
 	lost := 0
 	s.Must(s.fastest().Use(func(d Mount) error {
 		return d.Open(path, func(f File) error {
@@ -81,6 +86,7 @@ func (s *story) checkLosesOneBlock(path string, data []byte) {
 			return nil
 		})
 	}))
+
 	if lost < 1 || lost > 2 {
 		s.Failf("%d parts of the file are lost, want one in each data shard at most", lost)
 	}

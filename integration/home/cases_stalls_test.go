@@ -99,6 +99,7 @@ func TestFurtherDiskHangs(t *testing.T) {
 		saved := new(savedFiles)
 		state := func() string { return mustStatus(a).Self.Disks[1].State }
 		saved.save(a, 100*kiB, 100*kiB, 100*kiB)
+
 		answer := a.FurtherDisk().Hang()
 		defer answer()
 		h.Await("the disk is out of use", func() error {
@@ -108,16 +109,19 @@ func TestFurtherDiskHangs(t *testing.T) {
 			}
 			return nil
 		})
+
 		saved.save(a, 100*kiB, 100*kiB)
 		if a.Healthy() == nil {
 			h.Failf("the status hides the disk")
 		}
 		h.Must(readBack(b, saved.soFar()))
+
 		answer()
 		awaitAllHealthy(h)
 		if state() != admin.DiskOK {
 			h.Failf("the disk is %s", state())
 		}
+
 		found := ask(a, func(ctx context.Context, n *node.Node) (admin.Fsck, error) { return n.Fsck(ctx, "/", false) })
 		if found.Bad > 0 || len(found.Damaged) > 0 {
 			h.Failf("fsck finds %+v", found)

@@ -116,8 +116,10 @@ func TestStandbyBesideOneServer(t *testing.T) {
 		logged := func(m *Machine) uint64 {
 			return m.daemon.Load().node.ClusterStatusReporter.Store.Group.Status().Last
 		}
+
 		c.put("/file", "old")
 		time.Sleep(time.Minute)
+
 		for i := range 4 { // at several moments between two reports
 			c.put(fmt.Sprint("/new", i), "text")
 			last := logged(c.a)
@@ -158,9 +160,11 @@ func TestIdleLaptopIsCheap(t *testing.T) {
 				text += "a line\n"
 			}
 			stop()
+
 			if syncs.Load() > 4 { // on ext4, each costs three flushes
 				c.Failf("%d syncs in a minute", syncs.Load())
 			}
+
 			began := time.Now()
 			c.wantText(f, text)
 			if time.Since(began) > 100*time.Millisecond {
@@ -183,13 +187,16 @@ func TestStandbyLooksLikeNoFailure(t *testing.T) {
 			c.Must(c.laptop.Healthy())
 			c.allSeen(time.Second)
 		}
+
 		c.awaitStandby()
 		c.laptop.Crash()
 		c.laptop.Start()
 		c.awaitHealth()
+
 		c.join(Hardware{Link: server.Link})
 		c.awaitStandby()
 		c.allSeen(30 * time.Second)
+
 		c.members[3].Stop()
 		c.members[3].Start()
 		time.Sleep(3 * time.Second)
@@ -207,6 +214,7 @@ func TestDeathsAreNoticedDespiteStandby(t *testing.T) {
 				return seen(others[0], m) == cluster.Dead && seen(others[1], m) == cluster.Dead
 			})
 		}
+
 		for _, m := range []*Machine{c.a, c.b} {
 			c.awaitStandby()
 			unplug(m)
@@ -302,6 +310,7 @@ func TestFirstCallOnOpenFileIsFresh(t *testing.T) {
 					return d.Edit("/file", func(f File) error { return f.WriteAt(data, len("old")) })
 				}))
 			}
+
 			writeElsewhere([]byte(" and new"))
 			c.Must(f.m.enterKernel().fs.Fallocate(f.m.ctx, f.handle, vfs.Punch, 4, 3, true, false))
 			c.wantText(f, "old \x00\x00\x00 new")
@@ -326,9 +335,11 @@ func TestOpenFileOutlastsShortAbsenceOnStandby(t *testing.T) {
 			time.Sleep(12 * time.Second) // its last report grows old
 			c.laptop.Move(1)
 			back := time.After(28 * time.Second)
+
 			c.Must(c.a.Use(func(d Mount) error { return d.Unlink("/file") }))
 			emptyTrash(c.a, "/")
 			<-back
+
 			c.laptop.Move(0)
 			c.awaitHealth()
 			c.wantText(f, "old")

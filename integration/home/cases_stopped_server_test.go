@@ -21,6 +21,7 @@ func (c *farCase) joinWithPins() *Machine {
 	link := server.Link
 	link.Rate = 1e6
 	laptop := c.join(Hardware{Link: link})
+
 	laptop.Stop()
 	laptop.Configure = func(cfg *node.Config) {
 		cfg.WhenCutOff = "read"
@@ -29,6 +30,7 @@ func (c *farCase) joinWithPins() *Machine {
 	}
 	laptop.Start()
 	c.awaitHealth()
+
 	c.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {
 		return errorOf(n.Pin(ctx, admin.PinAsk{Do: admin.PinAdd, Path: "/"}))
 	}))
@@ -55,15 +57,18 @@ func TestStoppedServerLeavesNoReservation(t *testing.T) {
 			dir := "/" + idle.String()
 			time.Sleep(idle)
 			c.useDatabase(dir)
+
 			c.a.Stop()
 			time.Sleep(20 * time.Second)
 			c.Must(laptop.Use(func(d Mount) error { return d.Open(dir+"/db", File.LockShared) }))
 			c.checkSaved(laptop)
+
 			time.Sleep(20 * time.Second)
 			err := laptop.Ctl(func(ctx context.Context, n *node.Node) error { return errorOf(n.Sizes(ctx, dir, 1)) })
 			if fault.KindOf(err) != fault.ReadOnly { // it decides the exit code
 				t.Errorf("du on a read-only laptop: %v", err)
 			}
+
 			c.a.Start()
 			c.awaitHealth()
 		}

@@ -34,6 +34,7 @@ func playBereaved(t *testing.T, play func(*bereaved)) {
 		b.desktop = h.Add(Hardware{Capacity: server.Capacity, Link: server.Link, Vote: cluster.VoteNo}, b.server)
 		b.laptop = h.Add(Hardware{Link: server.Link, Vote: cluster.VoteNo}, b.server)
 		b.story = &story{Home: h, members: slices.Clone(h.machines)}
+
 		b.awaitHealth()
 		b.saved.save(b.desktop, 100*kiB)
 		b.Must(b.desktop.Use(func(d Mount) error {
@@ -121,9 +122,11 @@ func TestSurvivorsActTogether(t *testing.T) {
 		b.saved.save(b.laptop, 100)
 		b.CutPower(b.server)
 		b.desktop.Start()
+
 		b.awaitRecovery(b.desktop, false, func(r admin.Recovery) bool { return r.Newest == b.laptop.Name })
 		b.recoverOn(b.laptop)
 		b.awaitFiles()
+
 		b.Await("the server is removed", func() error { return b.removeServer() })
 		if r := b.rejoin(b.desktop, "", true); !r.Already || r.Begun {
 			b.Failf("a further rejoin: %+v", r)
@@ -190,12 +193,14 @@ func (b *bereaved) newerChanges() {
 	b.CutPower(b.server)
 	b.desktop.Move(1)
 	b.laptop.Start()
+
 	b.recoverOn(b.laptop)
 	b.desktop.Move(0)
 	b.mustWait(b.desktop, "changes that the recovered drive lacks")
 	b.awaitRecovery(b.desktop, true, func(r admin.Recovery) bool {
 		return strings.Contains(r.Refused, "recovered already")
 	})
+
 	b.rejoin(b.desktop, "", true)
 	b.awaitFiles()
 }
@@ -205,16 +210,19 @@ func (b *bereaved) anotherHistory() {
 	b.laptop.Stop()
 	earlier := b.server.Backup()
 	b.saved.save(b.desktop, 100)
+
 	b.desktop.Stop()
 	b.server.Stop()
 	b.server.Restore(earlier)
 	b.server.Start()
 	b.laptop.Start()
 	b.Await("it serves", b.laptop.Ready)
+
 	b.saved.save(b.laptop, slices.Repeat([]int{100}, 20)...)
 	b.CutPower(b.server)
 	b.recoverOn(b.laptop)
 	b.desktop.Start()
+
 	b.mustWait(b.desktop, "changes that the recovered drive lacks")
 	if r := b.rejoin(b.desktop, "", false); r.Entries > 0 {
 		b.Failf("its log is longer: %+v", r)
@@ -248,6 +256,7 @@ func (b *bereaved) sealedJournal() {
 		b.desktop.Move(1)
 		return d.Create("/new/second", func(f File) error { return f.WriteAt([]byte("unsent"), 0) })
 	}))
+
 	b.recoverAtNight()
 	b.desktop.Move(0)
 	b.desktop.Start()
@@ -259,6 +268,7 @@ func (b *bereaved) noAdmin() {
 	b.desktop.Stop()
 	b.desktop.Start()
 	b.awaitHealth()
+
 	ask(b.server, func(ctx context.Context, n *node.Node) (admin.PeerRole, error) {
 		return n.SetRole(ctx, admin.PeerRole{Peer: b.laptop.Name, Role: "user"})
 	})
@@ -267,11 +277,13 @@ func (b *bereaved) noAdmin() {
 
 func (b *bereaved) neverAnAdmin() {
 	b.laptop.Stop()
+
 	guest := b.Build(Hardware{Link: server.Link}, b.server)
 	guest.token = ask(b.server, func(ctx context.Context, n *node.Node) (string, error) {
 		t, err := n.CreateToken(ctx, admin.TokenAsk{Uses: 1, Role: "user"})
 		return t.Text, err
 	})
+
 	guest.Start()
 	b.Await("it serves", guest.Ready)
 	time.Sleep(time.Minute)
@@ -283,6 +295,7 @@ func (b *bereaved) recoverAsUser(m *Machine) {
 	b.CutPower(b.desktop)
 	b.saved.save(b.server, 100)
 	time.Sleep(10 * time.Second)
+
 	b.CutPower(b.server)
 	b.recoverOn(m)
 	b.desktop.Start()
@@ -316,6 +329,7 @@ func (b *bereaved) undoneByHand() {
 	b.recoverAtNight()
 	b.desktop.Start()
 	b.awaitFiles()
+
 	b.desktop.Stop()
 	disks := b.desktop.Backup()
 	data := filepath.Join(disks.dir, "data")
@@ -327,6 +341,7 @@ func (b *bereaved) undoneByHand() {
 		}
 	}
 	b.Must(os.Remove(filepath.Join(data, "identity", "epoch.json")))
+
 	b.desktop.Restore(disks)
 	b.desktop.RemoveAside()
 	b.desktop.Start()
@@ -338,15 +353,18 @@ func (b *bereaved) undoneByARejoin() {
 	b.server.Move(1)
 	b.recoverOn(b.laptop)
 	b.awaitFiles()
+
 	b.server.Move(0)
 	b.mustWait(b.server, "it was given up")
 	if r := b.rejoin(b.desktop, "0", true); !slices.Equal(r.Followers, []string{b.laptop.Name}) {
 		b.Failf("it waits for %q", r.Followers)
 	}
+
 	b.mustDoubt(b.desktop, "undone")
 	if s, err := b.desktop.Status(); err != nil || !strings.Contains(s.Self.Reason, "--epoch 0") {
 		b.Failf("its status says %q, %v", s.Self.Reason, err)
 	}
+
 	b.rejoin(b.laptop, "", true)
 	b.Await("the old drive works", func() error { return readBack(b.desktop, b.saved.soFar()) })
 }

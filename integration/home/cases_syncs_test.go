@@ -80,6 +80,7 @@ func moments(h *Home, saved *savedFiles, lucks func() []float64, story func()) (
 			all = append(all, at)
 		}
 	}
+
 	for _, m := range h.machines {
 		defer m.BeforeCalls(func(c disk.Syscall) {
 			if isSync(c) {
@@ -87,6 +88,7 @@ func moments(h *Home, saved *savedFiles, lucks func() []float64, story func()) (
 			}
 		})()
 	}
+
 	story()
 	note("at the end", everyMoment)
 	return
@@ -112,6 +114,7 @@ func cutDuringStory(h *Home, saved *savedFiles, lucks func() []float64, story fu
 	for _, m := range h.machines {
 		tokens[m] = m.token
 	}
+
 	for i, at := range moments(h, saved, lucks, story) {
 		h.Logf("======== moment %d: the power fails %s", i, at.name)
 		for _, m := range slices.Backward(h.machines) {
@@ -121,6 +124,7 @@ func cutDuringStory(h *Home, saved *savedFiles, lucks func() []float64, story fu
 			m.prepareRestart(at.disks[i])
 			m.token = tokens[m]
 		}
+
 		for _, m := range h.machines {
 			m.Start()
 			h.Await(m.Name+" serves", m.Ready)
@@ -212,9 +216,11 @@ func TestPowerCutAfterALeave(t *testing.T) {
 			_, err := n.SetLayout(ctx, "/", "copies=1")
 			return err
 		}))
+
 		saved.save(a, eachWay...)
 		b := h.Add(server, a)
 		h.Must(a.Ctl(func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) }))
+
 		h.CutPower(a, b)
 		b.Start()
 		h.Await("it serves", b.Ready)
@@ -275,19 +281,23 @@ func TestPowerCutAfterARecovery(t *testing.T) {
 		b := h.Add(server, a)
 		saved.save(a, eachWay...)
 		awaitAllHealthy(h)
+
 		a.Stop()
 		s := &story{Home: h, members: []*Machine{b}}
 		s.recoverFrom(s.members)
 		saved.save(b, eachWay...)
+
 		h.CutPower(b)
 		a.Start()
 		b.Start()
+
 		h.Await("it rejoins", func() error {
 			return a.Ctl(func(ctx context.Context, n *node.Node) error {
 				_, err := n.Rejoin(ctx, "", true)
 				return err
 			})
 		})
+
 		slices.Reverse(h.machines) // the voter starts first
 		cutDuringStory(h, saved, someMoments(t), func() {
 			time.Sleep(2 * time.Second)

@@ -24,9 +24,11 @@ func TestFileOutlivesCrash(t *testing.T) {
 		b := h.Add(server, a)
 		letter := bytes.Repeat([]byte("dear all "), 50_000)
 		h.Must(a.Use(func(d Mount) error { return d.SaveFile("/letter", letter) }))
+
 		a.Crash()
 		a.Start()
 		h.Await("the drive is healthy", b.Healthy)
+
 		h.Must(b.Use(func(d Mount) error {
 			got, err := d.ReadFile("/letter")
 			if err == nil && !bytes.Equal(got, letter) {
@@ -54,6 +56,7 @@ func stopJustAfterLossOfVoter(t *testing.T, whenCutOff string) {
 		other.Configure = func(c *node.Config) { c.WhenCutOff = whenCutOff }
 		other.Start()
 		h.Await("it serves again", other.Ready)
+
 		h.Must(other.Use(func(d Mount) error { return d.SaveFile("/letter", nil) }))
 		h.Must(voter.Use(func(d Mount) error { return d.Chmod("/letter", 0o600) })) // ends the delegation
 		written := make(chan error)
@@ -65,6 +68,7 @@ func stopJustAfterLossOfVoter(t *testing.T, whenCutOff string) {
 			})
 		})
 		h.Must(<-written)
+
 		began := time.Now()
 		other.Stop()
 		if time.Since(began) > stopTimeout/2 {
@@ -85,6 +89,7 @@ func TestStopJustAfterStopOfVoter(t *testing.T) {
 				other := h.Add(server, voter)
 				h.Must(voter.Use(func(d Mount) error { return d.SaveFile("/letter", []byte("dear all")) }))
 				h.Must(other.Use(last))
+
 				voter.Move(1)
 				voter.Stop()
 				began := time.Now()

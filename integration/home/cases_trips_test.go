@@ -78,6 +78,7 @@ func TestRoundTripsWithOneVote(t *testing.T) {
 		c.Must(c.voter.Use(saveNote))
 		defer c.voter.SystemDisk().Slow(time.Millisecond)()
 		defer c.second.SystemDisk().Slow(2 * time.Millisecond)()
+
 		for _, servers := range []string{"awake", "resting"} {
 			if servers == "resting" {
 				c.restServers()
@@ -100,17 +101,20 @@ func TestSmallFsyncOfTheOnlyVoterSyncsOnce(t *testing.T) {
 	const times = 50
 	runOneVote(t, func(c *oneVote) {
 		c.Must(c.voter.Use(saveNote))
+
 		var syncs atomic.Int64
 		defer c.voter.BeforeCalls(func(call disk.Syscall) {
 			if isSync(call) {
 				syncs.Add(1)
 			}
 		})()
+
 		for range times {
 			c.Must(c.voter.Use(func(d Mount) error {
 				return d.Edit("/note", func(f File) error { return writeAndSync(f, 4120) })
 			}))
 		}
+
 		t.Logf("%d syncs for %d fsyncs", syncs.Load(), times)
 		if syncs.Load() > times*3/2 {
 			t.Fail()
@@ -131,12 +135,14 @@ func TestSmallFsyncOutlivesEitherServer(t *testing.T) {
 				writer, survivor := roles(c)
 				c.Must(c.voter.Use(saveNote))
 				c.restServers()
+
 				end := survivor.SystemDisk().Slow(300 * time.Millisecond)
 				c.Must(writer.Use(func(d Mount) error {
 					return d.Edit("/note", func(f File) error { return writeAndSync(f, 10*kiB) })
 				}))
 				disks := survivor.AfterPowerCut(0)
 				end()
+
 				c.CutPower(c.members...)
 				survivor.prepareRestart(disks)
 				survivor.Start()
@@ -144,6 +150,7 @@ func TestSmallFsyncOutlivesEitherServer(t *testing.T) {
 				if survivor != c.voter {
 					c.recoverFrom(c.members)
 				}
+
 				c.Await("it serves", survivor.Ready)
 				c.Must(readBack(survivor, []savedFile{{"/note", newDice(1).bytes(10 * kiB)}}))
 			})
@@ -172,6 +179,7 @@ func TestSmallFsyncsWhileTheVoteMoves(t *testing.T) {
 		})
 		c.saved.save(c.laptop, slices.Repeat([]int{10 * kiB}, 20)...)
 		stop.Wait()
+
 		c.CutPower(c.laptop, c.second)
 		c.second.Start()
 		c.Await("the heir serves", c.second.Ready)
@@ -191,9 +199,11 @@ func TestLoggedCopyCountsOnlyOnceItHasArrived(t *testing.T) {
 				c.Must(c.voter.Use(saveNote))
 				end := trouble(c.second)
 				defer end()
+
 				c.Must(c.voter.Use(func(d Mount) error {
 					return d.Edit("/note", func(f File) error { return writeAndSync(f, 10*kiB) })
 				}))
+
 				if e := extentsOf(c.voter, "/note")[0]; e.Safe || durable(c.voter, "/note") {
 					c.Failf("one copy passes for two: %+v", e)
 				}
@@ -203,6 +213,7 @@ func TestLoggedCopyCountsOnlyOnceItHasArrived(t *testing.T) {
 					}
 					return nil
 				})
+
 				end()
 				c.awaitHealth()
 			})

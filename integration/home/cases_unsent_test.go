@@ -55,13 +55,16 @@ func TestRefusedCommitThatCarriesItsBytes(t *testing.T) {
 			c.Must(d.Mkdir("/new/sub")) // the commit must queue behind it
 			return unless(d.Edit("/new/letter", func(f File) error { return writeAndSync(f, 3*kiB) }) != nil)
 		}))
+
 		c.laptop.Stop()
 		c.Must(c.voter.Use(func(d Mount) error {
 			return d.Edit("/new/letter", func(f File) error { return f.WriteAt([]byte("newer"), 0) })
 		}))
+
 		c.laptop.Move(0)
 		c.laptop.Start()
 		c.awaitHealth()
+
 		c.Must(c.voter.Use(func(d Mount) error {
 			got, err := d.ReadFile("/new/letter.conflict-1")
 			return cmp.Or(err, unless(bytes.Equal(got, newDice(1).bytes(3*kiB))))
@@ -77,20 +80,24 @@ func TestConflictCopyWithoutRoomKeepsPeerFromLeaving(t *testing.T) {
 		c.Must(c.a.Use(func(d Mount) error {
 			return d.Edit("/new/letter", func(f File) error { return f.WriteAt([]byte("newer"), 0) })
 		}))
+
 		c.fillWithFilms()
 		laptop.Move(0)
 		laptop.Start()
 		c.Await("the laptop serves", laptop.Ready)
+
 		leave := func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) }
 		err := laptop.Ctl(leave)
 		s, _ := laptop.Status()
 		if !errors.Is(err, fault.Refused) || !strings.Contains(s.Cluster.Reason, "only on this machine") {
 			c.Failf("leave: %v; status: %s %s", err, s.Cluster.Health, s.Cluster.Reason)
 		}
+
 		c.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {
 			ok, err := n.Durable(ctx, "/new")
 			return unless(!ok && errors.Is(err, fault.Busy) && strings.Contains(err.Error(), "have room"))
 		}))
+
 		c.Must(c.a.Use(func(d Mount) error { return removeBelow(d, "/films") }))
 		emptyTrash(c.a, "/")
 		c.awaitHealth()

@@ -64,9 +64,11 @@ func TestVoteMovesBeforeSleep(t *testing.T) {
 			h.Failf("it took %v, so a step has waited for the leader's next round", took)
 		}
 		h.Must(spare.Use(saveNote))
+
 		spare.Stop()
 		wake()
 		s.checkWaitsFor(holder, spare, 2*time.Minute)
+
 		spare.Start()
 		s.awaitHealth()
 		if !s.votesAlone(holder) {
@@ -83,16 +85,19 @@ func TestVoteStaysWhereTheServerFindsIt(t *testing.T) {
 		holder.Stop()
 		stranger := h.Add(server, spare)
 		s.members = append(s.members, stranger)
+
 		spare.Crash() // it forgets how far the server's log goes
 		spare.Start()
 		time.Sleep(noticedWithin)
 		if st, _ := stranger.Status(); !s.votesAlone(spare) || !strings.Contains(st.Cluster.VoteAdvice, holder.Name) {
 			h.Failf("the spare votes: %v; advice: %q", s.votesAlone(spare), st.Cluster.VoteAdvice)
 		}
+
 		spare.Stop()
 		stranger.Stop()
 		holder.Start()
 		s.checkWaitsFor(holder, spare, noticedWithin)
+
 		spare.Start()
 		h.Await("the machine that the server has named is enough", holder.Ready)
 		stranger.Start()
@@ -117,10 +122,12 @@ func TestBothStopAtOnce(t *testing.T) {
 			time.Sleep(pause)
 			spare.Stop()
 			both.Wait()
+
 			spare.Move(1)
 			holder.Start()
 			spare.Start()
 			time.Sleep(15 * time.Second)
+
 			if (holder.Ready() == nil) == (spare.Ready() == nil) {
 				h.Failf("after a pause of %v: %v, and %v", pause, holder.Ready(), spare.Ready())
 			}
@@ -138,18 +145,21 @@ func TestRottenLogBesideSpare(t *testing.T) {
 		spare.Stop()
 		h.Must(holder.Use(saveNote))
 		holder.Stop()
+
 		logs, err := filepath.Glob(filepath.Join(holder.dir, "data", "log", "*.log"))
 		h.Must(err)
 		data, err := os.ReadFile(logs[0])
 		h.Must(err)
 		copy(data[len(strings.TrimRight(string(data), "\x00"))/2:], strings.Repeat("rot", 200))
 		h.Must(os.WriteFile(logs[0], data, 0o600))
+
 		holder.Start()
 		spare.Start()
 		time.Sleep(noticedWithin)
 		if holder.Ready() == nil {
 			h.Failf("it has taken the vote")
 		}
+
 		s.recoverFrom([]*Machine{spare, holder})
 		h.Must(spare.Use(func(d Mount) error { _, err := d.ReadFile("/note"); return err }))
 	})
@@ -162,6 +172,7 @@ func TestWitnessPassesLeadershipOn(t *testing.T) {
 		b := h.Add(server, a)
 		witness := h.Add(Hardware{Link: server.Link, Vote: cluster.VoteYes}, a)
 		h.Await("all vote", witness.Healthy)
+
 		b.Crash()
 		h.Must(a.Use(saveNote))
 		a.Crash()

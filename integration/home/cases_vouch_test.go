@@ -47,6 +47,7 @@ func TestCallsAroundAPowerCutFailOrKeepTheirBytes(t *testing.T) {
 					if who == "other" {
 						caller = h.Add(Hardware{}, a)
 					}
+
 					for name, call := range vouchers {
 						h.Logf("%s", name)
 						dir := "/" + name
@@ -54,11 +55,13 @@ func TestCallsAroundAPowerCutFailOrKeepTheirBytes(t *testing.T) {
 							return cmp.Or(d.Mkdir(dir), d.SaveFile(dir+"/doc", oldBytes(kiB)))
 						}))
 						h.Must(writer.Use(func(d Mount) error { return d.Create(dir+"/new", writes(0, size)) }))
+
 						var path string
 						var err error
 						aroundPowerCut(moment, []*Machine{a, b}, func() {
 							err = caller.Use(func(d Mount) (err error) { path, err = call(d, dir); return err })
 						})
+
 						if err == nil || moment != "during" {
 							h.Must(err)
 							a.mustHave(path, newBytes(size))
@@ -78,11 +81,13 @@ func aroundPowerCut(moment string, servers []*Machine, call func()) {
 	if moment == "before" {
 		call()
 	}
+
 	h.CutPower(servers...)
 	var during sync.WaitGroup
 	if moment == "during" {
 		during.Go(call)
 	}
+
 	time.Sleep(10 * time.Second)
 	powerReturns(h, servers...)
 	during.Wait()

@@ -141,6 +141,7 @@ func (s *story) checkSnapshotsLast() {
 			}
 		}
 	}
+
 	var present []string
 	for _, snapshot := range s.snapshots().Snapshots {
 		if snapshot.Scheduled {
@@ -235,6 +236,7 @@ func (s *story) checkAllIsFreed() {
 			return n.DeleteSnapshots(ctx, string(snapshot.Dir), []string{snapshot.Name}, false)
 		})
 	}
+
 	s.Must(m.Use(func(d Mount) error { return cmp.Or(removeBelow(d, "/"), d.SyncDir("/")) }))
 	emptyTrash(m, "/")
 	if len(s.those((*Machine).Far)) > 0 {
@@ -243,6 +245,7 @@ func (s *story) checkAllIsFreed() {
 	if s.freesAllWithin(15 * time.Second) {
 		return
 	}
+
 	s.Logf("left for the sweep: %v", s.disksInUse())
 	for _, m := range s.members { // an idle hour would cost more than the whole story
 		m.Configure = func(c *node.Config) { c.SweepEvery = 5 * time.Second }

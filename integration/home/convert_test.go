@@ -21,10 +21,12 @@ func TestConversionFillsTheLink(t *testing.T) {
 		h.Add(server, a)
 		c := h.Add(server, a)
 		h.Await("the drive is healthy", a.Healthy)
+
 		film := make([]byte, 48<<20)
 		rand.NewChaCha8([32]byte{}).Read(film)
 		h.Must(a.Use(func(d Mount) error { return d.SaveFile("/film", film) }))
 		time.Sleep(10 * time.Second)
+
 		began := time.Now()
 		h.Must(a.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.SetLayout(ctx, "/", "ec=2+1")
@@ -40,6 +42,7 @@ func TestConversionFillsTheLink(t *testing.T) {
 			}
 			return err
 		}))
+
 		c.Stop()
 		h.Must(a.Use(func(d Mount) error {
 			got, err := d.ReadFile("/film")

@@ -200,6 +200,7 @@ func (a aftermath) judgeDatabase() error {
 		}
 		return []string{"old"}
 	}
+
 	allowed := rowsAfter(a.succeeded)
 	if a.seen != nil {
 		rows := a.seen[dbName]

@@ -96,6 +96,7 @@ func cutsOf(s save, folder string) (all []cut) {
 			}
 		}
 	}
+
 	wanted := regexp.MustCompile(*onlyCuts)
 	return slices.DeleteFunc(all, func(c cut) bool {
 		switch {
@@ -130,12 +131,14 @@ func playCuts(t *testing.T, cuts []cut) {
 		b := h.Add(Hardware{Link: server.Link}, a)
 		s := &story{Home: h, members: []*Machine{a, b}}
 		s.awaitHealth()
+
 		var failures []error // a home that has failed does not go on
 		defer func() {
 			for _, err := range failures {
 				h.t.Error(err)
 			}
 		}()
+
 		for _, c := range cuts {
 			p := cutPlay{s: s, server: a, laptop: b, aftermath: aftermath{cut: c, dir: s.newName("/cut")}}
 			h.Logf("======== %v in %s", c, p.dir)
@@ -166,6 +169,7 @@ const (
 func (p *cutPlay) play() {
 	p.began = time.Now()
 	p.prepare()
+
 	gone := make(chan struct{})
 	var program sync.WaitGroup
 	program.Go(func() {
@@ -174,6 +178,7 @@ func (p *cutPlay) play() {
 			close(gone)
 		}))
 	})
+
 	<-gone
 	earliest := time.After(shortestCut)
 	p.s.Must(runSaver(p.server, p.dir, p.useServer))
@@ -185,6 +190,7 @@ func (p *cutPlay) play() {
 		p.laptop.Stop()
 		p.laptop.Start()
 	}
+
 	p.returned.Store(true)
 	p.laptop.Move(0)
 	program.Wait()
@@ -200,6 +206,7 @@ func (p *cutPlay) prepare() {
 		}
 		return err
 	}
+
 	if p.folder == newFolder {
 		p.s.Must(p.laptop.Use(func(d Mount) error { return d.Mkdir(p.dir) }))
 	} else {
@@ -210,6 +217,7 @@ func (p *cutPlay) prepare() {
 	if p.folder == newFolder || p.folder == editedFolder {
 		p.s.Must(runSaver(p.laptop, p.dir, fill))
 	}
+
 	p.s.Await("the folder is "+p.folder, func() error {
 		return runSaver(p.laptop, p.dir, func(s saver) error {
 			if p.folder == acquiredFolder || p.folder == editedFolder {
@@ -299,10 +307,12 @@ func (p *cutPlay) inspect() {
 	if here, there := p.read(p.laptop), p.read(p.server); here.String() != there.String() {
 		p.s.Failf("-cuts %v: the laptop shows %v, and the server %v", p.cut, here, there)
 	}
+
 	p.s.Must(runSaver(p.server, p.dir, func(s saver) (err error) {
 		p.end, err = p.look(s)
 		return err
 	}))
+
 	p.found = texts{}
 	p.s.Must(runSaver(p.server, lostFound, func(s saver) error {
 		if _, err := s.drive.Stat(lostFound); errors.Is(err, fs.ErrNotExist) {
@@ -310,6 +320,7 @@ func (p *cutPlay) inspect() {
 		}
 		return cmp.Or(s.readTree("", p.found), removeBelow(s.drive, lostFound))
 	}))
+
 	doc := ask(p.laptop, func(ctx context.Context, n *node.Node) (admin.Events, error) { return n.Events(ctx, 0) })
 	for _, e := range doc.Events {
 		if e.Time.After(p.began) {

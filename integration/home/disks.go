@@ -62,6 +62,7 @@ func (m *Machine) Rot(extent string) (found bool) {
 	id, err := hex.DecodeString(extent)
 	m.home.Must(err)
 	synctest.Wait()
+
 	m.home.Must(filepath.WalkDir(m.dir, func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(path) != ".seg" {
 			return err

@@ -44,11 +44,13 @@ func databaseChangesHands(s *story) {
 	other := pick(s.dice, s.allBut(m)...)
 	path := dir + "/db-shm"
 	s.Must(other.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(path, nil)) }))
+
 	err := useDatabase(m, path, func(f File) error {
 		s.Must(transact(f))
 		if err := useDatabase(other, path, transact); !errors.Is(err, fault.Locked) {
 			s.Failf("%s opens the database of %s: %v", other, m, err)
 		}
+
 		s.weather.trouble()
 		_, end := pick(s.dice, sleep, partition)(s, []*Machine{m})
 		time.Sleep(s.absence())
@@ -60,6 +62,7 @@ func databaseChangesHands(s *story) {
 		}
 		return err
 	})
+
 	s.Logf("%s has closed the database: %v", m, err)
 	s.awaitHealth()
 	s.Await(other.Name+" uses the database", func() error { return useDatabase(other, path, transact) })
@@ -73,6 +76,7 @@ func TestDatabaseLocksNeedNoRoundTrip(t *testing.T) {
 		const path = "/db-shm"
 		laptop := c.join(Hardware{Link: server.Link})
 		c.save(c.a, path, 10)
+
 		c.Must(useDatabase(laptop, path, func(f File) error {
 			check := func(when string) {
 				began := time.Now()
@@ -81,9 +85,11 @@ func TestDatabaseLocksNeedNoRoundTrip(t *testing.T) {
 					c.Failf("%s: the locks of a transaction take %v", when, time.Since(began))
 				}
 			}
+
 			check("at first")
 			time.Sleep(15 * time.Second)
 			check("after a pause")
+
 			wake := laptop.Sleep(false, 0)
 			time.Sleep(time.Second)
 			doc := ask(c.a, func(ctx context.Context, n *node.Node) (admin.Locks, error) { return n.Locks(ctx, path) })
@@ -91,6 +97,7 @@ func TestDatabaseLocksNeedNoRoundTrip(t *testing.T) {
 				c.Failf("the sleeper is not listed: %+v", doc)
 			}
 			c.wantLocks("listed", 1)
+
 			time.Sleep(40 * time.Second)
 			wake()
 			time.Sleep(15 * time.Second)
@@ -98,6 +105,7 @@ func TestDatabaseLocksNeedNoRoundTrip(t *testing.T) {
 			check("after a sleep")
 			return nil
 		}))
+
 		defer laptop.Sleep(false, 0)()
 		c.Must(useDatabase(c.a, path, transact))
 	})

@@ -68,16 +68,19 @@ func allCopiesRot(s *story) {
 	data := s.dice.bytes(100 * kiB)
 	path := dir + "/file"
 	s.Must(s.anyone().Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(path, data)) }))
+
 	s.awaitHealth()
 	extent := extentsOf(s.fastest(), path)[0].ID
 	for _, m := range s.those((*Machine).Stores) {
 		m.Rot(extent)
 	}
+
 	for _, m := range s.members {
 		if seen, err := read(m, dir); err == nil && !bytes.Equal(seen["file"].data, data) {
 			s.Failf("%s reads rotten bytes without an error", m)
 		}
 	}
+
 	if found := s.fsck().Damaged; len(found) != 1 || found[0].Path != path {
 		s.Failf("fsck does not name %s, but %+v", path, found)
 	}
@@ -95,6 +98,7 @@ func fill(s *story) {
 		s.saveUntilFull(dir, data)
 		time.Sleep(5 * time.Second)
 	})
+
 	s.discard(dir)
 	s.awaitRoom()
 	for _, f := range s.folders() {
@@ -137,6 +141,7 @@ func download(s *story) {
 	emptySystem := m.disks.Fill(m.SystemDisk().dir, 120*miB) // with less than 96 MiB, the daemon stops
 	emptyFurther := m.disks.Fill(m.FurtherDisk().dir, pick[int64](s.dice, 0, miB, 100*miB))
 	time.Sleep(pick(s.dice, 10*time.Second, noticedWithin))
+
 	s.Logf("the download is deleted")
 	emptySystem()
 	emptyFurther()

@@ -301,10 +301,12 @@ func (f *lockedFile) playRound(accident mishap) {
 		_, end = accident(f.story, []*Machine{first})
 		away = pick(f.dice, f.dice.upTo(2*time.Second), 8*time.Second, 8*time.Second, noticedWithin)
 	}
+
 	for range 1 + f.dice.IntN(2) {
 		start(ctx, pick(f.dice, f.allBut(first)...))
 		time.Sleep(f.dice.upTo(time.Second))
 	}
+
 	f.mu.Lock()
 	f.backAt = time.Now().Add(away)
 	f.mu.Unlock()

@@ -72,12 +72,14 @@ func olderCopy(s *story) {
 	others := s.allBut(m)
 	ordinaryDay(s)
 	s.settle()
+
 	alone := s.votesAlone(m)
 	if alone {
 		for _, other := range others {
 			other.Stop()
 		}
 	}
+
 	m.Stop()
 	s.Logf("%s is restored from its backup", m)
 	m.Restore(backup)
@@ -85,6 +87,7 @@ func olderCopy(s *story) {
 	if !alone {
 		return
 	}
+
 	s.Await(m.Name+" serves alone", m.Ready)
 	for range pick(s.dice, 1, 100) { // its history becomes the shorter or the longer one
 		s.Must(m.Use(func(d Mount) error { return d.SaveFile(s.newName("/other"), s.dice.bytes(kiB)) }))
@@ -92,6 +95,7 @@ func olderCopy(s *story) {
 	for _, other := range others {
 		other.Start()
 	}
+
 	time.Sleep(noticedWithin)
 	if text := fmt.Sprint(m.Healthy()); !strings.Contains(text, "different histor") {
 		s.Failf("the status of %s does not name the different histories: %s", m, text)

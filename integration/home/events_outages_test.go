@@ -139,11 +139,13 @@ func chmodBeforeReplay(s *story) {
 	f := s.people[0].newFolder()
 	data := s.dice.bytes(kiB)
 	path := f.at("secret")
+
 	s.Must(m.Use(func(d Mount) error { return cmp.Or(d.Mkdir(f.path), d.SaveFile(path, data), d.Chmod(path, 0o640)) }))
 	m.Crash()
 	s.Await(other.Name+" has changed the mode", func() error {
 		return other.Use(func(d Mount) error { return d.Chmod(path, 0o600) })
 	})
+
 	f.files = files{"secret": {id: path, data: data, mode: 0o600, born: time.Now()}}
 	m.Start()
 }

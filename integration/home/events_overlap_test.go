@@ -33,6 +33,7 @@ func accidentsPileUp(s *story) {
 	steps := []func(*pile){(*pile).strike, (*pile).strike, (*pile).strike, (*pile).relieve, (*pile).relieve}
 	s.dice.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
 	steps = slices.Insert(steps, s.dice.IntN(3), pick(s.dice, undertakings...))
+
 	s.busy(func() {
 		s.weather.trouble()
 		defer p.commands.Wait()
@@ -44,6 +45,7 @@ func accidentsPileUp(s *story) {
 			p.relieve()
 		}
 	})
+
 	s.settle()
 	create := func(e editor) error { return e.createWith(e.dice.bytes(50 * kiB)) }
 	for _, m := range s.members { // each machine must have noticed that the trouble is over

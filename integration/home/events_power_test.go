@@ -37,20 +37,24 @@ func blackout(s *story) {
 	maker := s.anyone()
 	path := dir + "/file"
 	s.Must(maker.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SyncDir(dir)) }))
+
 	create := func(e editor) error { return e.createWith(e.dice.bytes(50 * kiB)) }
 	for range 3 {
 		s.Must(s.guest().session(m, s.fullestFolder(), true, pick(s.dice, create, editor.change)))
 	}
+
 	s.Must(m.Use(func(d Mount) error { return d.Create(path, func(f File) error { return f.WriteAt(data, 0) }) }))
 	safe := maker != m
 	if !safe && s.dice.oneIn(2) {
 		time.Sleep(5 * time.Second) // "about a second", on a thin link that may be busy
 		safe = true
 	}
+
 	s.cutAllPower()
 	for _, m := range s.members {
 		s.Await(m.Name+" serves", m.Ready)
 	}
+
 	s.Await(path+" can be read", func() error {
 		seen, err := read(s.fastest(), dir)
 		if err == nil && !bytes.HasPrefix(data, seen["file"].data) {

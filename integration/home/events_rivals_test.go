@@ -26,6 +26,7 @@ func twoWriters(s *story) {
 	dir := s.newName("/shared")
 	both := []*Machine{first, pick(s.dice, s.allBut(first)...)}
 	s.Must(first.Use(func(d Mount) error { return d.Mkdir(dir) }))
+
 	s.weather.trouble()
 	ctx, done := context.WithCancel(context.Background())
 	defer done()
@@ -47,6 +48,7 @@ func twoWriters(s *story) {
 			}
 		})
 	}
+
 	time.Sleep(s.dice.upTo(3 * time.Second))
 	_, end := pick(s.dice, crash, stop, sleep, partition)(s, both)
 	time.Sleep(s.absence())
@@ -54,6 +56,7 @@ func twoWriters(s *story) {
 	time.Sleep(3 * time.Second)
 	done()
 	writers.Wait()
+
 	s.awaitNamesFor(slices.Concat(closed[:]...)...)
 	s.discard(dir)
 }
@@ -85,6 +88,7 @@ func lateLetter(s *story) {
 	work := dir + "/work"
 	data := s.dice.bytes(pick(s.dice, 100, 3*kiB, 100*kiB))
 	s.Must(m.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.Mkdir(work), d.SyncDir(work)) }))
+
 	s.weather.trouble()
 	err := m.Use(func(d Mount) error {
 		return d.Create(work+"/letter", func(f File) error {
@@ -94,6 +98,7 @@ func lateLetter(s *story) {
 		})
 	})
 	s.Logf("%s has closed %s/letter with %v: %v", m, work, file{data: data}, err)
+
 	back := m.Start
 	if s.dice.oneIn(2) {
 		m.Crash()
@@ -102,11 +107,13 @@ func lateLetter(s *story) {
 		m.Move(0)
 		back = m.Sleep(false, 0)
 	}
+
 	deed := pick(s.dice, slices.Sorted(maps.Keys(rivalries))...)
 	s.Logf("%s %s", rival, deed)
 	s.Await(rival.Name+" "+deed, func() error {
 		return except(rival.Use(func(d Mount) error { return rivalries[deed](d, work) }), fs.ErrNotExist)
 	})
+
 	time.Sleep(s.absence())
 	back()
 	if err == nil {
@@ -132,6 +139,7 @@ func (s *story) awaitNamesFor(contents ...[]byte) {
 			return err
 		})
 	}
+
 	s.awaitHealth()
 	s.Await("all closed files have names", func() error {
 		err := s.fastest().Use(func(d Mount) error { return search(d, "/") })

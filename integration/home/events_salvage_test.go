@@ -22,6 +22,7 @@ import (
 func salvageDrill(s *story) {
 	ordinaryDay(s)
 	s.settle()
+
 	opts := salvage.Options{To: filepath.Join(s.dir, s.newName("salvaged")), Parts: node.StateParts()}
 	for _, m := range s.members { // the voter often goes first, and the others wait for it
 		m.Stop()
@@ -33,6 +34,7 @@ func salvageDrill(s *story) {
 			opts.MetadataFrom = pick(s.dice, opts.MetadataFrom, m.furtherDiskDir(), m.furtherDiskDir())
 		}
 	}
+
 	s.Logf("salvage, with the metadata of %s", cmp.Or(opts.MetadataFrom, "all"))
 	report, err := salvage.Run(context.Background(), opts)
 	s.Must(err)
@@ -43,12 +45,14 @@ func salvageDrill(s *story) {
 		}
 		s.Must(os.Rename(filepath.Join(opts.To, file.Partial), opts.To+file.Path))
 	}
+
 	for _, f := range s.folders() {
 		seen, err := readLocal(opts.To + f.path)
 		if err = cmp.Or(err, seen.isOneOf(f.files)); err != nil {
 			s.Failf("salvage does not give %s: %v; %+v", f.path, err, report)
 		}
 	}
+
 	s.Must(os.RemoveAll(opts.To))
 	s.startAll()
 }

@@ -95,6 +95,7 @@ func (h *Home) watchClock(test string) (stop func()) {
 				grew = time.Now()
 			}
 		}
+
 		h.print(os.Stderr)
 		os.RemoveAll(h.dir)
 		debug.SetTraceback("all")

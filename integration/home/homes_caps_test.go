@@ -28,10 +28,12 @@ func TestHomesCrossEachCap(t *testing.T) {
 					cfg.BalanceAfter = 20 * time.Second
 					cfg.SweepEvery = time.Minute
 				}
+
 				w := plainServer
 				w.Capacity = 8 * miB
 				w.Disk = roomy
 				s := storyOf(h, dice, w, w)
+
 				s.play(opening[0])
 				for _, e := range crowding {
 					s.play(e)
@@ -41,6 +43,7 @@ func TestHomesCrossEachCap(t *testing.T) {
 				}
 				s.checkAllIsFreed()
 			})
+
 			for name, reached := range caps.Reached() {
 				if !reached {
 					t.Errorf("no event reaches the cap %q", name)
@@ -113,6 +116,7 @@ func (s *story) saveOnFurtherDisk(data []byte) (dir string) {
 		s.Must(err)
 		return status.Self.Disks[1].StoredBytes
 	}
+
 	for range 20 {
 		before := stored()
 		dir, _ = s.saveMany("unit=512", 1, data)
@@ -129,14 +133,17 @@ func fullDiskReturns(s *story) {
 	data := s.dice.bytes(40 * kiB)
 	kept := s.saveOnFurtherDisk(data)
 	removed := s.saveOnFurtherDisk(data)
+
 	s.weather.trouble()
 	s.members[1].Stop()
 	plugIn := s.members[0].UnplugDisk()
 	time.Sleep(15 * time.Second)
+
 	s.members[1].Start()
 	s.Await("the second server is back", s.members[1].Ready)
 	s.discard(removed)
 	time.Sleep(11 * time.Minute) // beyond the grace time
+
 	plugIn()
 	s.awaitHealth()
 	s.checkMany(kept, 1, data)
@@ -147,6 +154,7 @@ func manyFilesExpire(s *story) {
 	dir, _ := s.saveMany("copies=2", 12, s.dice.bytes(40*kiB))
 	s.Must(s.anyone().Use(func(d Mount) error { return removeBelow(d, dir) }))
 	s.fsck()
+
 	s.weather.trouble()
 	for _, m := range s.members {
 		m.Stop()
@@ -155,6 +163,7 @@ func manyFilesExpire(s *story) {
 	for _, m := range s.members {
 		m.Start()
 	}
+
 	s.awaitHealth()
 	time.Sleep(11 * time.Minute) // the ten minutes of short-lived files count only while the drive runs
 	left := ask(s.fastest(), func(ctx context.Context, n *node.Node) (admin.TrashList, error) {
@@ -172,11 +181,13 @@ func manyClonesMove(s *story) {
 	for _, path := range paths {
 		s.Must(s.members[0].Use(func(d Mount) error { return d.CopyFile(path, s.newName(dir+"/z")) }))
 	}
+
 	s.members = append(s.members, s.Add(plainServer, s.members[0]))
 	s.Await("the new server has its share", func() error {
 		status, err := s.members[2].Status()
 		return unless(err == nil && status.Self.Disks[0].StoredBytes > 5*miB)
 	})
+
 	time.Sleep(2 * time.Minute) // a request passes over clones whose names are still following a move
 	s.convertToStripes(dir)
 	for _, path := range paths {
@@ -191,6 +202,7 @@ func manyClonesMove(s *story) {
 // manyFilesRot loses more files than any table holds. Their holder must still be able to leave.
 func manyFilesRot(s *story) {
 	dir, paths := s.saveMany("copies=3", 6, s.dice.bytes(40*kiB))
+
 	for _, path := range paths {
 		id := extentsOf(s.members[0], path)[0].ID
 		for _, m := range s.members {
@@ -198,6 +210,7 @@ func manyFilesRot(s *story) {
 		}
 		s.Must(unless(s.members[1].Use(func(d Mount) error { _, err := d.ReadFile(path); return err }) != nil))
 	}
+
 	if found := s.fsck().Damaged; len(found) != len(paths) {
 		s.Failf("fsck names %+v", found)
 	}

@@ -33,6 +33,7 @@ func TestHomesWithFarPeer(t *testing.T) {
 				for range 4 {
 					s.play(s.drawEvent(wanted))
 				}
+
 				if fire.fits(s) && i%3 == 1 {
 					fireWhileBehind(s)
 					return
@@ -58,6 +59,7 @@ var farPeerJoins = event{"a far peer joins", always, func(s *story) {
 var fire = event{"a fire", allIsFar, func(s *story) {
 	s.busy(func() { time.Sleep(3 * time.Second) })
 	s.awaitHealth()
+
 	offered := s.burnLosing(false)
 	for _, f := range s.folders() {
 		newest, err := read(s.fastest(), f.path)
@@ -66,6 +68,7 @@ var fire = event{"a fire", allIsFar, func(s *story) {
 			s.Failf("%s was durable, but differs in %s: %v", f.path, offered, cmp.Or(err, earlier.explainedBy(newest)))
 		}
 	}
+
 	if s.striped { // such a layout asks for two copies at least, so one machine stays degraded
 		s.members[0].Move(0)
 		s.members = append(s.members, s.Add(server, s.members[0]))
@@ -80,17 +83,20 @@ func fireWhileBehind(s *story) {
 	guest := s.guest()
 	s.Must(m.Use(func(d Mount) error { return d.SaveFile("/diary", s.dice.bytes(kiB)) }))
 	s.awaitHealth() // takes a far state, so the next one is due in an hour
+
 	durable := map[*folder]files{}
 	for _, f := range s.folders() {
 		seen, err := read(m, f.path)
 		s.Must(err)
 		durable[f] = seen
 	}
+
 	s.Must(m.Use(func(d Mount) error { return d.SaveFile("/photos", s.dice.bytes(4*miB)) }))
 	for range 12 {
 		s.Must(guest.session(m, pick(s.dice, s.folders()...), false, editor.change))
 	}
 	time.Sleep(s.dice.upTo(pick(s.dice, 3*time.Second, 40*time.Second)))
+
 	offered := s.burnLosing(true)
 	for f, want := range durable {
 		if seen, err := read(s.fastest(), offered+f.path); err != nil || !maps.EqualFunc(seen, want, sameContent) {
@@ -111,18 +117,21 @@ func (s *story) burnLosing(behind bool) (offered string) {
 	far := s.those((*Machine).Far)[0]
 	lost := s.allBut(far)
 	before := s.snapshots().Snapshots // an earlier recovery may have offered a state too
+
 	far.Move(1)
 	for _, m := range lost {
 		m.Crash()
 	}
 	s.members = []*Machine{far}
 	s.recoverFrom(s.members)
+
 	far.Stop()
 	far.CopyLater = 0
 	far.Start()
 	for _, m := range lost {
 		s.removePeer(admin.RemoveAsk{Peer: m.Name, ForceLost: behind})
 	}
+
 	s.Await("the far state is offered", func() error {
 		for _, snapshot := range s.snapshots().Snapshots {
 			old := slices.ContainsFunc(before, func(b admin.Snapshot) bool { return b.ID == snapshot.ID })

@@ -29,6 +29,7 @@ func TestHomesWithSyncedFolders(t *testing.T) {
 	if err := realfolder.Check(scratchDir(t)); err != nil {
 		t.Skip(err)
 	}
+
 	wanted := regexp.MustCompile(*only)
 	for i := range testenv.ByTier(1, 4, 40) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
@@ -39,9 +40,11 @@ func TestHomesWithSyncedFolders(t *testing.T) {
 					s.members = append(s.members, s.Add(dice.hardware(false), s.members[0]))
 					s.awaitHealth()
 				}
+
 				s.Must(s.anyone().Use(func(d Mount) error { return cmp.Or(d.Mkdir(syncedDir), d.SyncDir("/")) }))
 				s.addLaptop("ann", s.members[len(s.members)-1])
 				s.addLaptop("ben", s.members[len(s.members)-2])
+
 				s.play(opening[0])
 				s.checkOpenFileStays()
 				s.checkLargeFileIsPatched()
@@ -49,6 +52,7 @@ func TestHomesWithSyncedFolders(t *testing.T) {
 					s.play(s.drawEvent(wanted))
 					s.play(powerFailsDuringSync)
 				}
+
 				if voterDies.fits(s) {
 					s.play(voterDies)
 				} else {
@@ -118,6 +122,7 @@ func (s *story) workAtDesks(ctx context.Context, programs *sync.WaitGroup) {
 		programs.Go(func() { l.keepSyncing(ctx, syncs) })
 		programs.Go(func() { l.keepEditing(ctx, edits) })
 	}
+
 	m := s.anyone()
 	d := s.dice.fork()
 	programs.Go(func() {
@@ -157,6 +162,7 @@ var powerFailsDuringSync = event{"the power fails during a sync", always, func(s
 	var programs sync.WaitGroup
 	defer programs.Wait()
 	defer stop()
+
 	s.workAtDesks(ctx, &programs)
 	time.Sleep(s.dice.upTo(3 * time.Second))
 	s.weather.trouble()
@@ -178,11 +184,13 @@ var driveGoesBack = event{"the drive goes back in time", always, func(s *story) 
 	for _, m := range s.members {
 		backups = append(backups, m.Backup())
 	}
+
 	for _, l := range s.desks.laptops {
 		l.edit(s.dice)
 		l.save(l.name+".txt", l.name+".txt", s.newLine(s.dice))
 	}
 	s.checkFoldersSync()
+
 	s.weather.trouble()
 	for i, m := range s.members {
 		m.Stop()

@@ -39,6 +39,7 @@ func TestHomes(t *testing.T) {
 				for range min(8, 20/size) {
 					s.play(s.drawEvent(wanted))
 				}
+
 				if ending.fits(s) && dice.oneIn(3) {
 					s.play(ending)
 				}
@@ -55,6 +56,7 @@ func TestEachEvent(t *testing.T) {
 	withDisk.Capacity = roomy
 	withDisk.Disk = roomy
 	spare.Vote = cluster.VoteSpare
+
 	for _, e := range events {
 		if _, done := everPlayed.Load(e.name); done {
 			continue
@@ -64,12 +66,14 @@ func TestEachEvent(t *testing.T) {
 			Run(t, func(h *Home) {
 				s := storyOf(h, dice, withDisk)
 				s.play(opening[0])
+
 				for _, w := range []Hardware{spare, plainServer} {
 					if !e.fits(s) {
 						s.members = append(s.members, s.Add(w, s.members[0]))
 						s.settle()
 					}
 				}
+
 				if !e.fits(s) {
 					s.Failf("the event fits none of the homes")
 				}

@@ -102,11 +102,13 @@ func voteMoves(s *story) {
 	holder, spare := s.partners()
 	s.weather.trouble()
 	on := s.switchOff(holder, s.dice.oneIn(2))
+
 	if s.dice.oneIn(2) {
 		spare.Crash()
 		spare.Start()
 		s.Await(spare.Name+" serves", spare.Ready)
 	}
+
 	time.Sleep(s.absence())
 	create := func(e editor) error { return e.createWith(e.dice.bytes(50 * kiB)) }
 	s.Must(s.guest().session(spare, s.album, true, create))
@@ -118,6 +120,7 @@ func voteIsDropped(s *story) {
 	holder, spare := s.partners()
 	s.busy(func() {
 		s.weather.trouble()
+
 		var on func()
 		var going sync.WaitGroup
 		defer going.Wait()
@@ -128,6 +131,7 @@ func voteIsDropped(s *story) {
 			on()
 			s.Await(holder.Name+" serves", holder.Ready)
 		}
+
 		time.Sleep(s.dice.upTo(700 * time.Millisecond))
 		end := spare.Start
 		switch s.dice.IntN(3) {
@@ -139,6 +143,7 @@ func voteIsDropped(s *story) {
 			spare.Move(1)
 			end = func() { spare.Move(0) }
 		}
+
 		going.Wait()
 		time.Sleep(s.dice.upTo(6 * time.Second))
 		end()

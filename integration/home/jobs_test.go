@@ -60,6 +60,7 @@ func TestEachJobWorks(t *testing.T) {
 						cfg.Trash = 0
 					}
 				}
+
 				s := storyOf(h, dice, slices.Repeat([]Hardware{plainServer}, max(1, c.servers))...)
 				s.album = s.guest().newFolder()
 				s.addToAlbum(12, 512*kiB)
@@ -77,6 +78,7 @@ func TestReplayWorks(t *testing.T) {
 		w.Capacity = vast
 		s := storyOf(h, dice, w, w)
 		s.album = s.guest().newFolder()
+
 		s.play(event{"a crash after a close", always, crashAfterClose})
 		var history strings.Builder
 		s.print(&history)

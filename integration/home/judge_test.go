@@ -21,6 +21,7 @@ func (f *folder) mayEndAs(seen files) error {
 	case f.crossed:
 		return errors.Join(seen.explainedBy(states...), seen.keepsFilesOf(states))
 	}
+
 	rest := maps.Clone(seen)
 	for _, name := range slices.Backward(f.revivable) {
 		if rest.isOneOf(states[f.confirmed:]...) == nil {
@@ -184,6 +185,7 @@ func TestModel(t *testing.T) {
 				accepted = append(accepted, doubt)
 			}
 		}
+
 		if got := strings.Join(accepted, " "); got != c.acceptedIf {
 			t.Errorf("%s: accepted if changes are %q, want %q", c.name, got, c.acceptedIf)
 		}

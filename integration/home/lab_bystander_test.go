@@ -111,6 +111,7 @@ func TestPowerCutOfABystander(t *testing.T) {
 			if err != nil || c.keeps != (left.Last >= applied) {
 				l.Failf("after %s the log ends at %d, and %d was applied: %v", c.before, left.Last, applied, err)
 			}
+
 			m.Start()
 			l.Await("it serves again", m.Ready)
 			if got, want := l.longListing(m, "/"), l.longListing(l.members[0], "/"); got != want {
@@ -127,10 +128,12 @@ func TestRecoveryFromABystanderWarns(t *testing.T) {
 		if r := ask(l.members[0], preview); r.Warning() != "" {
 			l.Failf("a server warns: %s", r.Warning())
 		}
+
 		m := l.workstations[2]
 		l.saveBeside(m)
 		l.CutPower(l.members...)
 		m.Start()
+
 		l.Await("the preview warns", func() error {
 			return m.Ctl(func(ctx context.Context, n *node.Node) error {
 				if r, err := preview(ctx, n); err != nil || r.Refused != "" || r.Warning() == "" {
@@ -139,6 +142,7 @@ func TestRecoveryFromABystanderWarns(t *testing.T) {
 				return nil
 			})
 		})
+
 		l.members = []*Machine{m}
 		l.recoverFrom(l.members)
 	})
@@ -155,6 +159,7 @@ func TestStatusNamesASlowMount(t *testing.T) {
 				}
 			}
 		}
+
 		defer l.workstations[2].SystemDisk().Slow(slowSync)()
 		expect("")
 

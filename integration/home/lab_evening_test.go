@@ -42,6 +42,7 @@ func (w *workday) save(m *Machine) {
 	path := fmt.Sprint("/document-", w.begun)
 	w.begun++
 	w.mu.Unlock()
+
 	w.Logf("    %s saves %s", m, path)
 	err := m.Use(func(d Mount) error {
 		if err := d.SaveFile(path+"~", documentAt(path)); err != nil {
@@ -52,6 +53,7 @@ func (w *workday) save(m *Machine) {
 	if err != nil {
 		w.Failf("%s saves %s: %v", m, path, err)
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.saved = append(w.saved, path)
@@ -170,6 +172,7 @@ func TestLeaderGivesItsVoteToAServer(t *testing.T) {
 	Run(t, func(h *Home) {
 		desktop := h.Add(server, nil)
 		servers := []*Machine{h.Add(server, desktop), h.Add(server, desktop)}
+
 		for _, m := range servers {
 			h.Await("the drive is healthy", m.Healthy)
 			m.Stop()
@@ -180,6 +183,7 @@ func TestLeaderGivesItsVoteToAServer(t *testing.T) {
 		if s, err := desktop.Status(); err != nil || s.Cluster.Leader != s.Self.ID {
 			h.Failf("the desktop does not lead: %v", err)
 		}
+
 		(&workday{Home: h}).work([]*Machine{desktop}, func() {
 			servers = append(servers, h.Add(labServer, desktop))
 			h.Await("only the servers vote", func() error {
@@ -199,6 +203,7 @@ func TestFaultyServerTakesNoVoteDuringAReboot(t *testing.T) {
 		faulty := h.Add(labServer, first)
 		desktop := h.Add(server, first)
 		h.Await("the drive is healthy", first.Healthy)
+
 		faulty.Stop()
 		time.Sleep(voters.Grace + time.Minute)
 		w.Must(allVote(first, []*Machine{first, rebooting, desktop}))
@@ -221,6 +226,7 @@ func TestEveningOfDesktopsThatJoinedFirst(t *testing.T) {
 		for range 6 {
 			desks = append(desks, h.Add(server, desks[0]))
 		}
+
 		w.awaitAdvice(desks[0], "vote yes", "vote no")
 		var servers []*Machine
 		w.work(desks, func() {
@@ -229,6 +235,7 @@ func TestEveningOfDesktopsThatJoinedFirst(t *testing.T) {
 			}
 			h.Await("the servers vote", func() error { return allVote(desks[0], servers) })
 		})
+
 		w.awaitAdvice(servers[0], "zone desks")
 		for _, m := range desks {
 			m.Stop()

@@ -39,6 +39,7 @@ func runLab(t *testing.T, workstations int, play func(*lab)) {
 		}
 		l := &lab{story: &story{Home: h, members: slices.Clone(h.machines)}}
 		l.Await("the servers vote", l.serversVote)
+
 		for range workstations {
 			l.workstations = append(l.workstations, h.Add(labWorkstation, first))
 		}

@@ -87,6 +87,7 @@ func (h *Home) Build(w Hardware, sponsor *Machine) *Machine {
 	h.Must(os.MkdirAll(m.furtherDiskDir(), 0o700))
 	m.disks = disktest.NewDriver(m.dir)
 	m.chance = rand.New(rand.NewPCG(testenv.FirstSeed(), uint64(len(h.machines))))
+
 	if sponsor != nil {
 		h.Must(sponsor.Ctl(func(ctx context.Context, n *node.Node) error {
 			token, err := n.CreateToken(ctx, admin.TokenAsk{})
@@ -94,6 +95,7 @@ func (h *Home) Build(w Hardware, sponsor *Machine) *Machine {
 			return err
 		}))
 	}
+
 	m.Configure = h.Configure
 	h.machines = append(h.machines, m)
 	return m
@@ -230,6 +232,7 @@ func (m *Machine) prepareRestart(files DiskImage) {
 // network returns after the time offline.
 func (m *Machine) Sleep(announced bool, offline time.Duration) (wake func()) {
 	m.home.Logf("%s falls asleep, announced: %v", m, announced)
+
 	s := m.sleeper.Load().(suspend.SleepWakeListener)
 	if announced {
 		s.Sleep(context.Background())
@@ -237,6 +240,7 @@ func (m *Machine) Sleep(announced bool, offline time.Duration) (wake func()) {
 	m.programs.Freeze()
 	m.loops.Freeze()
 	m.host.Move(memnet.Unplugged)
+
 	return func() {
 		m.home.Logf("%s wakes, and has its network in %v", m, offline)
 		m.programs.Thaw()

@@ -18,6 +18,7 @@ func TestClosedFileIsWholeAfterPause(t *testing.T) {
 		writer := h.Add(server, reader)
 		h.Await("the drive is healthy", reader.Healthy)
 		letter := bytes.Repeat([]byte("dear all "), 100)
+
 		closeAndVanish := func(dir string) {
 			h.Must(writer.Use(func(d Mount) error {
 				h.Must(d.Mkdir(dir))
@@ -28,6 +29,7 @@ func TestClosedFileIsWholeAfterPause(t *testing.T) {
 			}))
 			writer.Move(1)
 		}
+
 		read := func(dir string) (got []byte) {
 			h.Must(reader.Use(func(d Mount) (err error) {
 				got, err = d.ReadFile(dir + "/letter")
@@ -35,6 +37,7 @@ func TestClosedFileIsWholeAfterPause(t *testing.T) {
 			}))
 			return got
 		}
+
 		closeAndVanish("/pause")
 		time.AfterFunc(2*lease.Length, func() { writer.host.Move(0) })
 		if got := read("/pause"); !bytes.Equal(got, letter) {
@@ -57,6 +60,7 @@ func TestBothVersionsStayAfterAbsence(t *testing.T) {
 		stays := h.Add(server, nil)
 		goes := h.Add(server, stays)
 		h.Await("the drive is healthy", stays.Healthy)
+
 		older := bytes.Repeat([]byte("older "), 200)
 		newer := []byte("newer")
 		h.Must(goes.Use(func(d Mount) error {
@@ -67,11 +71,13 @@ func TestBothVersionsStayAfterAbsence(t *testing.T) {
 			}))
 			return d.Create("/d/unknown", func(f File) error { return f.WriteAt(older, 0) })
 		}))
+
 		goes.Move(1)
 		h.Must(stays.Use(func(d Mount) error {
 			h.Must(d.Edit("/d/known", func(f File) error { return f.WriteAt(newer, 0) }))
 			return d.SaveFile("/d/unknown", newer)
 		}))
+
 		time.Sleep(time.Minute)
 		goes.Move(0)
 		for _, m := range []*Machine{stays, goes} {

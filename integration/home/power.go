@@ -29,6 +29,7 @@ func (h *Home) CutPower(machines ...*Machine) {
 		h.Logf("%s loses power, with a luck of %v", m, m.Luck)
 		m.isolate()
 	}
+
 	for _, m := range machines {
 		left = append(left, m.AfterPowerCut(m.Luck))
 	}
@@ -49,6 +50,7 @@ func (m *Machine) BeforeCalls(fn func(disk.Syscall)) (stop func()) {
 		}
 		return nil
 	})
+
 	return func() {
 		mu.Lock()
 		defer mu.Unlock()

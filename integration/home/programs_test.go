@@ -43,6 +43,7 @@ func (p *person) work(ctx context.Context) {
 		if p.hasLeft(m) {
 			continue
 		}
+
 		err := run(p, m, f)
 		if err == nil && !p.dice.oneIn(3) { // otherwise the folder may stay delegated
 			m = pick(p.dice, p.machines...)
@@ -102,6 +103,7 @@ func (p *person) session(m *Machine, f *folder, sync bool, change func(editor) e
 	}
 	p.announce(m)
 	inherits := len(f.earlier) > 0 // changes that another machine may not have sent yet
+
 	err := m.Use(func(d Mount) (err error) {
 		e := editor{p, f, d, m}
 		if f.files == nil {
@@ -115,6 +117,7 @@ func (p *person) session(m *Machine, f *folder, sync bool, change func(editor) e
 		}
 		return err
 	})
+
 	f.crossed = f.crossed || (inherits && !p.certain(f))
 	switch {
 	case err != nil, f.crossed:
@@ -153,6 +156,7 @@ func (p *person) restoreFromTrash(m *Machine, f *folder) error {
 	if len(f.trash) == 0 || len(f.earlier) > 0 {
 		return nil
 	}
+
 	t := f.trash[0]
 	p.Logf("    %s: trash restore %s", m, f.at(t.name))
 	f.trash = f.trash[1:]
@@ -162,6 +166,7 @@ func (p *person) restoreFromTrash(m *Machine, f *folder) error {
 		_, err := n.RestoreTrash(ctx, admin.TrashAsk{Path: admin.Path(f.at(t.name))})
 		return err
 	})
+
 	f.unsure = err != nil
 	return err
 }
@@ -183,6 +188,7 @@ func (p *person) count(m *Machine, _ *folder) error {
 func (p *person) countAfter(m *Machine, pause func()) error {
 	p.Logf("    %s: count under a lock", m)
 	var seen []byte
+
 	err := m.Use(func(d Mount) error {
 		return d.Edit(counterPath, func(f File) (err error) {
 			if err = f.Lock(); err != nil {
@@ -195,6 +201,7 @@ func (p *person) countAfter(m *Machine, pause func()) error {
 			return cmp.Or(f.WriteAt([]byte{1}, len(seen)), f.Sync())
 		})
 	})
+
 	if err == nil {
 		p.Logf("    %s: has counted to %d", m, len(seen)+1)
 		p.counter.synced.Add(1)

@@ -37,15 +37,18 @@ func (e editor) restore(name string) error {
 	if len(snapshots) == 0 {
 		return e.copy(name)
 	}
+
 	snapshot := pick(e.dice, snapshots...)
 	stage := e.at(e.newName(cluster.RestorePrefix))
 	name = pick(e.dice, e.folder.snapshots[snapshot].names()...)
 	e.log("snapshot restore %s %s", e.at(name), snapshot)
+
 	old := e.folder.snapshots[snapshot][name]
 	old.id = stage
 	old.born = time.Now()
 	e.forgetRemoved(name)
 	e.newFor = append(e.newFor, e.on)
+
 	err := e.drive.Mkdir(stage)
 	if err == nil {
 		err = copyWithMode(e.drive, e.at(".snapshots/"+snapshot+"/"+name), stage+"/"+name)
@@ -66,12 +69,14 @@ func (e editor) moveIn(made, name string, f file) error {
 		e.next()[name] = f
 		return e.drive.Rename(made, e.at(name), meta.RenameNoReplace)
 	}
+
 	aside := e.newName("before-restore")
 	e.movedTo.Store(e.at(aside), true)
 	e.next()[aside] = f
 	if err := e.drive.Rename(made, e.at(aside), meta.RenameNoReplace); err != nil {
 		return err
 	}
+
 	e.next()
 	e.files[name] = f
 	e.files[aside] = present
@@ -91,6 +96,7 @@ func refill(d Mount, dir, snapshot, stage, aside string) error {
 			return d.Rename(p, to+"/"+path.Base(p), meta.RenameNoReplace)
 		})
 	}
+
 	copies := map[meta.Ino]string{}
 	copyOne := func(p string, st meta.Inode) error {
 		to := stage + "/" + path.Base(p)
@@ -100,6 +106,7 @@ func refill(d Mount, dir, snapshot, stage, aside string) error {
 		copies[st.Ino] = to
 		return copyWithMode(d, p, to)
 	}
+
 	inside := dir + "/before-restore-dir"
 	return cmp.Or(d.Mkdir(stage), eachFile(d, dir+"/.snapshots/"+snapshot, copyOne), d.Mkdir(inside),
 		moveAll(dir, inside), moveAll(stage, dir), d.Rmdir(stage), d.Rename(inside, aside, meta.RenameNoReplace))
@@ -111,12 +118,15 @@ func folderIsRestored(s *story) {
 	f := s.fullestFolder()
 	p := s.guest()
 	name := s.newName("s")
+
 	s.Must(p.takeNamedSnapshot(s.anyone(), f, name))
 	s.Must(p.session(s.anyone(), f, true, func(e editor) error {
 		return cmp.Or(e.overwrite(pick(e.dice, e.files.names()...)), e.change(), e.change())
 	}))
+
 	outage(crash)(s)
 	s.settle()
+
 	spoilt := &folder{path: s.newName(f.path + ".before-restore-"), files: f.files}
 	s.Must(p.session(s.anyone(), f, true, func(e editor) error {
 		e.log("snapshot restore %s %s", f.path, name)
@@ -129,6 +139,7 @@ func folderIsRestored(s *story) {
 		}
 		return refill(e.drive, f.path, name, f.at(s.newName(cluster.RestorePrefix)), spoilt.path)
 	}))
+
 	s.Must(s.checkNotStale(s.anyone(), spoilt))
 	s.discard(spoilt.path)
 	delete(f.snapshots, name)

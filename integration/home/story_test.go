@@ -54,6 +54,7 @@ func storyOf(h *Home, d dice, machines ...Hardware) *story {
 	for _, w := range machines[1:] {
 		s.members = append(s.members, h.Add(w, s.members[0]))
 	}
+
 	s.people = []*person{{story: s}, {story: s}}
 	s.awaitHealth()
 	s.Must(s.members[0].Use(func(d Mount) error { return d.SaveFile(counterPath, nil) }))
@@ -94,6 +95,7 @@ func (s *story) hearOfDroppedBytes() {
 		if marks, _ := filepath.Glob(filepath.Join(m.dir, "data", "journal", "dropped.*")); len(marks) == 0 {
 			continue
 		}
+
 		paths := []string{counterPath}
 		for _, f := range s.folders() {
 			seen, _ := read(m, f.path) // the checkers judge its errors
@@ -138,6 +140,7 @@ func (s *story) busy(meanwhile func()) {
 			runtime.Goexit()
 		}
 	}()
+
 	for _, p := range s.people {
 		p.dice = s.dice.fork()
 		p.machines = s.members

@@ -115,6 +115,7 @@ func (l *laptop) edit(d dice) {
 		dir = "both"
 		model = documents{}
 	}
+
 	name, other := d.document(dir), d.document(dir)
 	old, err := os.ReadFile(l.at(name))
 	l.Must(except(err, fs.ErrNotExist))
@@ -137,6 +138,7 @@ func (l *laptop) edit(d dice) {
 		}
 		l.save(name, pick(d, name, name+".new"), model[name])
 	}
+
 	for line := range strings.Lines(string(old)) {
 		l.desks.wanted.Store(line, false)
 	}

@@ -167,6 +167,7 @@ func (s *story) recoverFrom(survivors []*Machine) {
 		}
 		return refusals
 	})
+
 	s.Logf("%s recovers the drive", first)
 	for _, m := range s.allBut(first) {
 		s.Await(m.Name+" rejoins", func() error {
@@ -176,6 +177,7 @@ func (s *story) recoverFrom(survivors []*Machine) {
 			})
 		})
 	}
+
 	for _, m := range s.members {
 		s.Await(m.Name+" serves", m.Ready)
 		m.RemoveAside()

@@ -25,6 +25,7 @@ func costOfSaves(t *testing.T, keep string, size int, newFolder bool) (cost save
 			_, err := n.SetLayout(ctx, "/", "trash="+keep)
 			return err
 		}))
+
 		dice := newDice(1)
 		creator := c.voter
 		if newFolder {
@@ -32,12 +33,14 @@ func costOfSaves(t *testing.T, keep string, size int, newFolder bool) (cost save
 		}
 		c.Must(creator.Use(func(d Mount) error { return d.Mkdir("/d") }))
 		c.Must(creator.Use(func(d Mount) error { return d.SaveFile("/d/note", dice.bytes(size)) }))
+
 		var flushes atomic.Int64
 		defer c.voter.BeforeCalls(func(call disk.Syscall) {
 			if isSync(call) {
 				flushes.Add(1)
 			}
 		})()
+
 		var took time.Duration
 		for range times {
 			began := time.Now()
@@ -47,6 +50,7 @@ func costOfSaves(t *testing.T, keep string, size int, newFolder bool) (cost save
 			took += time.Since(began)
 			time.Sleep(time.Second / 2)
 		}
+
 		cost = saveCost{float64(took) / float64(times*laptopTrip), float64(flushes.Load()) / times}
 		list := ask(c.laptop, func(ctx context.Context, n *node.Node) (admin.FileVersions, error) {
 			return n.Versions(ctx, admin.VersionAsk{Path: "/d/note"})

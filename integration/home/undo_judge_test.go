@@ -59,6 +59,7 @@ func (s *study) versions(uid uint32, p *paper) (shown []shownVersion) {
 		list, err = n.Versions(ctx, admin.VersionAsk{Path: admin.Path(p.path), Within: "/"})
 		return err
 	})))
+
 	for _, v := range list.Versions {
 		data, err := s.readVersion(uid, p, v.ID)
 		if errors.Is(err, fault.NotExist) && !v.Expires.IsZero() && v.Expires.Before(time.Now()) {
@@ -122,6 +123,7 @@ func (s *study) checkVersions(uid uint32, p *paper) []shownVersion {
 	with := func(data []byte) []shownVersion {
 		return slices.DeleteFunc(slices.Clone(shown), func(v shownVersion) bool { return !bytes.Equal(v.data, data) })
 	}
+
 	for _, v := range shown {
 		saves := slices.DeleteFunc(p.with(v.data), func(d *draft) bool { return d.restored })
 		dates := func(d *draft) bool { return d.datedBy(v.Saved) }
@@ -134,6 +136,7 @@ func (s *study) checkVersions(uid uint32, p *paper) []shownVersion {
 			s.mismatch("%s: %s has a wrong date: %+v", p.path, sketch(v.data), v.FileVersion)
 		}
 	}
+
 	for _, d := range p.drafts {
 		if !p.mustShow(uid, d) || p.has(d.data) {
 			continue
@@ -159,10 +162,12 @@ func (s *study) restore(uid uint32, ask admin.VersionAsk) (done admin.VersionsRe
 		done, err = n.RestoreVersions(ctx, ask)
 		return err
 	})
+
 	during := period{began, time.Now()}
 	s.Logf("%s: user %d restores %q or %s: %d restored, %d unchanged, %d newer, skipped %v (%v)", ask.Path, uid, ask.ID,
 		ask.At.UTC().Format("15:04:05.000"), done.Restored, done.Unchanged, done.Newer, done.Skips, err)
 	s.Must(unlessDenied(err))
+
 	for _, p := range s.papers {
 		for _, f := range done.Files {
 			if string(f.Path) == p.path && !ask.DryRun {
@@ -183,6 +188,7 @@ func (s *study) noteRestored(uid uint32, p *paper, f admin.RestoredFile, during 
 	if !p.mayShowBytes(uid, data) {
 		s.mismatch("%s: user %d must not get that", p.path, uid)
 	}
+
 	stranger := annID + bobID - p.owner
 	addsReader := p.allows(stranger, st.Mode) && !(p.allowsNow(stranger) && p.mayPublish(stranger, data))
 	if addsReader || st.Mode&0o600 != 0o600 {
@@ -225,11 +231,13 @@ func (s *study) restoreByID() {
 	if len(shown) == 0 {
 		return
 	}
+
 	v := pick(s.dice, shown...)
 	ask := admin.VersionAsk{Path: admin.Path(p.path), ID: v.ID}
 	if done := s.restore(annID+bobID-p.owner, ask); done.Restored > 0 && !done.Files[0].New {
 		s.mismatch("%s: a user who may not write it has changed it", p.path)
 	}
+
 	s.restore(p.owner, ask)
 	if !p.has(v.data) && (v.Expires.IsZero() || v.Expires.After(time.Now())) {
 		s.mismatch("%s has %v, want %s", p.path, p.present(), sketch(v.data))
@@ -262,6 +270,7 @@ func (s *study) restoreAt(uid uint32, path string, at time.Time, papers ...*pape
 	for _, p := range papers {
 		before[p] = p.present()
 	}
+
 	done := s.restore(uid, admin.VersionAsk{Path: admin.Path(path), At: at})
 	for _, p := range papers {
 		exact, alike := p.at(at)
@@ -270,6 +279,7 @@ func (s *study) restoreAt(uid uint32, path string, at time.Time, papers ...*pape
 		if d := p.lastSnapshotted(at); d != nil && !time.Now().Before(d.promised) && p.has(d.data) {
 			fits = true // nothing may tell any more that it had ended
 		}
+
 		i := slices.IndexFunc(done.Skips, func(f admin.SkippedFile) bool { return string(f.Path) == p.path })
 		named := i >= 0
 		temporary := named && done.Directory && done.Skips[i].Cause == "temporary"
@@ -297,11 +307,13 @@ func (s *study) restoreInUse() {
 	if len(shown) == 0 {
 		return
 	}
+
 	skips := func(why string) {
 		if done := s.restore(p.owner, admin.VersionAsk{Path: admin.Path(p.path), ID: shown[0].ID}); done.Restored > 0 {
 			s.mismatch("%s is restored although it is %s", p.path, why)
 		}
 	}
+
 	s.program(func(m Mount) error {
 		return m.Edit(p.path, func(File) error {
 			skips("open")

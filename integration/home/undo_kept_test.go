@@ -47,6 +47,7 @@ func (s *study) saveBytes(p *paper, how style, size int) {
 func (s *study) autosave() {
 	p := s.existing()
 	how := s.versioningStyle()
+
 	s.saveNote(p, how)
 	for left := 8 + s.dice.IntN(6); left > 0; left-- {
 		time.Sleep(10 * time.Second)
@@ -55,6 +56,7 @@ func (s *study) autosave() {
 			d.promised = d.ended.from.Add(fullTime)
 		}
 	}
+
 	s.idle(2*settled + 5*time.Second)
 	s.checkPapers()
 }
@@ -71,13 +73,16 @@ func (s *study) saveAmidTrash() {
 		name := s.newName("/recordings/r")
 		s.program(func(m Mount) error { return cmp.Or(m.SaveFile(name, make([]byte, size)), m.Unlink(name)) })
 	}
+
 	p := s.existing()
 	s.saveNote(p, s.versioningStyle())
 	s.Logf("deleted recordings fill the drive")
 	s.program(func(m Mount) error { return m.Mkdir("/recordings") })
+
 	for range roomy/size + 2 {
 		record()
 	}
+
 	// One batch may take half of so small a drive. So only the last saves before it are sure to be young enough.
 	for before := gaveWay(); gaveWay().Equal(before); record() {
 		for _, p := range s.papers {
@@ -86,6 +91,7 @@ func (s *study) saveAmidTrash() {
 		s.saveNote(p, styles[0])
 		s.saveNote(p, s.versioningStyle())
 	}
+
 	s.checkPapers()
 	emptyTrash(s.desk, "/recordings")
 	s.idle(10 * time.Second)

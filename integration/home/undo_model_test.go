@@ -123,6 +123,7 @@ func (p *paper) end(how fate, during period) {
 	if how == unlinked {
 		since = p.born
 	}
+
 	switch {
 	case !d.inTrash:
 	case (how == unlinked || how == renamedOver) && during.from.Sub(p.created) < instant:
@@ -246,6 +247,7 @@ func (p *paper) at(t time.Time) (exact *draft, alike []*draft) {
 	if i < 0 {
 		return nil, nil
 	}
+
 	first := i
 	last := i
 	for first > 0 && p.drafts[first-1].fate == changedInPlace {

@@ -44,6 +44,7 @@ func TestEverySaveCanBeUndone(t *testing.T) {
 						s.checkPapers()
 					}
 				}
+
 				s.checkPapers()
 				s.checkAllIsFreed()
 				if len(s.mismatches) > 0 {
@@ -63,6 +64,7 @@ func newStudy(h *Home, d dice, capacity int64) *study {
 		{path: "/study/list", owner: bobID},
 		{path: "/study/ann/diary", owner: annID, private: true},
 	}}
+
 	s.changeDesk()
 	s.program(func(m Mount) error {
 		return cmp.Or(m.Mkdir("/study"), m.Chmod("/study", 0o777),
@@ -71,6 +73,7 @@ func newStudy(h *Home, d dice, capacity int64) *study {
 	s.addNotice()
 	s.addPayroll()
 	s.pause()
+
 	for _, style := range styles[:3] { // while the directory is new
 		s.save(s.papers[0], style)
 		s.pause()
@@ -81,6 +84,7 @@ func newStudy(h *Home, d dice, capacity int64) *study {
 // shuffledSteps has every kind of step, so that none depends on being drawn.
 func (s *study) shuffledSteps() (steps []func()) {
 	add := func(times int, some ...func()) { steps = append(steps, slices.Repeat(some, times)...) }
+
 	for _, style := range styles {
 		add(5, func() { s.save(pick(s.dice, s.papers...), style) })
 	}
@@ -90,6 +94,7 @@ func (s *study) shuffledSteps() (steps []func()) {
 	for _, change := range []func(*paper){s.flipMode, s.setMtime, s.setXattr, s.linkBriefly} {
 		add(2, func() { s.copyAfterChange(change) })
 	}
+
 	add(3, s.renameFolder, s.hideOrPublish, s.restoreAsReader)
 	add(6, s.restoreByID, s.restoreFile, s.restoreFolder, s.chmod, s.changeDesk)
 	add(4, s.remove, s.takeSnapshot)
@@ -99,11 +104,13 @@ func (s *study) shuffledSteps() (steps []func()) {
 	add(1, func() { s.retag(s.removePaper) }, func() { s.retag(func(p *paper) { s.save(p, sedInPlace) }) })
 	add(1, func() { s.sculpt(2 * time.Second) }, func() { s.sculpt(settled + 2*time.Second) })
 	add(1, s.copyPayroll, s.copyPayrollFolder, s.renewPayrollFolder, s.restoreClosedMemo)
+
 	if s.members[0].Capacity == roomy {
 		add(1, s.churn, s.fillDrive, s.saveAmidTrash, s.overwriteTwice, s.failToSave)
 	} else {
 		add(1, func() { s.idle(briefly + settled) })
 	}
+
 	s.dice.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
 	return steps
 }
@@ -154,12 +161,14 @@ func (s *study) save(p *paper, how style) {
 	if p.present() == nil {
 		how = firstSave
 	}
+
 	other := p
 	for _, q := range s.papers {
 		if q != p && q.present() != nil && (other == p || len(q.present().data) >= miB) {
 			other = q
 		}
 	}
+
 	next.saved = s.program(func(m Mount) error { return how.save(saving{m.As(p.owner), p, next, other}) })
 	s.Logf("%s: %s saves %v", p.path, how.name, next)
 	p.save(next, how.fate)
@@ -215,6 +224,7 @@ func (s *study) takeSnapshot() {
 		_, err := n.CreateSnapshot(ctx, "/study", name, false)
 		return err
 	}))
+
 	s.taken = append(s.taken, name)
 	for _, p := range s.papers {
 		if d := p.present(); d != nil {
@@ -227,6 +237,7 @@ func (s *study) dropSnapshot() {
 	if len(s.taken) == 0 {
 		return
 	}
+
 	i := s.dice.IntN(len(s.taken))
 	name := s.taken[i]
 	s.taken = slices.Delete(s.taken, i, i+1)
@@ -234,6 +245,7 @@ func (s *study) dropSnapshot() {
 	ask(s.desk, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 		return n.DeleteSnapshots(ctx, "/study", []string{name}, false)
 	})
+
 	for _, p := range s.papers {
 		for _, d := range p.drafts {
 			delete(d.snapshots, name)

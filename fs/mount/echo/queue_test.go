@@ -16,6 +16,7 @@ func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 	q.startAccepting(false)
 	chmod := writeOf(7, 3, 2)
 	chmod.Data = nil
+
 	var handled latestInodeChange
 	for i, c := range []*meta.Change{writeOf(7, 1, 1), writeOf(7, 2, 1), chmod, writeOf(7, 4, 2), writeOf(7, 5, 2)} {
 		q.Add(c)
@@ -32,6 +33,7 @@ func TestQueueJoinsTheChangesOfAnInode(t *testing.T) {
 			t.Errorf("after change %d: %+v", i, handled)
 		}
 	}
+
 	q.finish(q.byInode[7], handled)
 	if events, _ := q.pendingEvents(); len(events)+len(q.byInode) > 0 {
 		t.Error("a finished event is left")
@@ -47,10 +49,12 @@ func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
 			t.Errorf("waits: %v, seen: %v", waits, seen)
 		}
 	}
+
 	q.startAccepting(false)
 	q.NoteLookup(entry)
 	q.Add(&meta.Change{Events: []meta.FileChangeEvent{{Kind: meta.EventRemove, Ino: 7, From: entry}}})
 	expect(true, false)
+
 	q.NoteLookup(entry)
 	q.Add(&meta.Change{Events: []meta.FileChangeEvent{{Kind: meta.EventCreate, Ino: 8, To: entry}}})
 	for _, e := range q.events {
@@ -71,16 +75,19 @@ func TestQueueReportsEachLossOnce(t *testing.T) {
 			t.Errorf("%d events, lost: %v", len(events), lost)
 		}
 	}
+
 	q.Add(writeOf(1, 1, 1))
 	q.NoteLoss()
 	expect(0, false)
 	q.startAccepting(true)
 	expect(0, true)
+
 	for ino := range meta.Ino(queueMax) {
 		q.Add(writeOf(ino, 1, 1))
 	}
 	q.Add(writeOf(1, 2, 1))
 	expect(queueMax, false)
+
 	q.Add(writeOf(queueMax, 3, 1))
 	expect(queueMax, true)
 	expect(queueMax, false)

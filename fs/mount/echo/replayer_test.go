@@ -48,8 +48,10 @@ func replaying(t *testing.T, test func(*rig)) {
 			t.Fatal(err)
 		}
 		r := &rig{Tree: fstest.Paths(d.FS), t: t, drive: d, marks: map[meta.Ino]bool{meta.Root: true}}
+
 		r.replayer = Replayer{Queue: NewQueue(), Mount: r, State: r, Writers: r, Counts: &ReplayCounts{},
 			Log: slog.New(slog.DiscardHandler)}
+
 		go r.replayer.Run(t.Context())
 		defer r.lock()()
 		r.wait(time.Second)
@@ -97,6 +99,7 @@ func (r *rig) Repeat(_ context.Context, s Step) error {
 	unlock()
 	time.Sleep(cost)
 	defer r.lock()()
+
 	calls := map[CallKind]string{Create: "create", Remove: "remove", Move: "move", Touch: "touch", Close: "close"}
 	if s.To.Name == "passing" {
 		return Outdated
@@ -167,6 +170,7 @@ func TestSearchesKeepToTheirShare(t *testing.T) {
 	replaying(t, func(r *rig) {
 		r.marks = nil
 		r.searchCost = 20 * time.Millisecond
+
 		began := time.Now()
 		for i := range 500 {
 			if err := r.Mkdir(fmt.Sprint(i)); err != nil {
@@ -174,6 +178,7 @@ func TestSearchesKeepToTheirShare(t *testing.T) {
 			}
 			r.wait(100 * time.Millisecond)
 		}
+
 		used := time.Duration(r.searches-1) * r.searchCost
 		share := time.Since(began) / searchTimeDivisor
 		if used < share || used > share+searchBurst {
@@ -186,6 +191,7 @@ func TestAFloodInBurstsIsFollowedFromBehind(t *testing.T) {
 	replaying(t, func(r *rig) {
 		const events = 3 * floodEvents
 		r.stepCost = time.Millisecond
+
 		for i := 1; i <= events; i++ {
 			if err := r.Mkdir(fmt.Sprint(i)); err != nil {
 				t.Fatal(err)
@@ -194,6 +200,7 @@ func TestAFloodInBurstsIsFollowedFromBehind(t *testing.T) {
 				r.wait(floodWindow / 2)
 			}
 		}
+
 		during := len(r.steps)
 		r.wait(floodWindow + events*r.stepCost)
 		if during == 0 || during > 2*chunkSize || len(r.steps) != events {
@@ -250,6 +257,7 @@ func TestFilesThatAPowerCutHasLeftAreNotClosed(t *testing.T) {
 		r.expect("create f, touch f", err)
 		r.expect("close f", r.append("f"))
 	})
+
 	for dataGen, want := range map[uint64]bool{5: false, 6: true} {
 		if CanReplayClose(&meta.Inode{Type: meta.File, Size: 1, DataGen: dataGen,
 			Loss: meta.FileStampAfterTailLoss{DataGen: 5}}) !=
@@ -307,6 +315,7 @@ func TestEventsWaitForABusyDirectory(t *testing.T) {
 		r.refusals = nil
 		r.expect("create a", err)
 		r.hasGaps(0)
+
 		for wait, want := range map[time.Duration]string{0: "move a b", busyTimeout: ""} {
 			r.refusals = busy
 			r.expect("touch ., touch b", r.Rename("a", "b"))

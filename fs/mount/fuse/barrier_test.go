@@ -49,6 +49,7 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		d := fstest.NewDrive(t, vfs.Options{})
 		writeFile(t, d.FS, "a", "")
 		writeFile(t, d.FS, "b", "")
@@ -65,6 +66,7 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 		proceed := sync.OnceFunc(func() { close(driver.proceed) })
 		defer proceed()
 		fs := d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{})
+
 		s, err := Mount(ctx, t.TempDir(), fs, Options{NoExpiry: old})
 		must(err)
 		driver.Attach(s, s.CanExpire(), nil)
@@ -80,12 +82,14 @@ func TestNamesOfALateListingAreNotUsed(t *testing.T) {
 		defer unix.Close(dir)
 		programs.Go(func() { _, _ = unix.Getdents(dir, make([]byte, 4096)) })
 		until(t, "the listing", func() bool { return (&listed{s: s}).requests("readdirplus") > 0 })
+
 		driver.SetLease(0)
 		<-rejoined
 		must(d.FS.Unlink(ctx, meta.Root, names[1].Name))
 		driver.SetLease(clock.Boot() + time.Hour)
 		proceed()
 		programs.Wait()
+
 		if fd, err := unix.Openat(dir, names[1].Name, unix.O_PATH|unix.O_CLOEXEC, 0); err != unix.ENOENT {
 			unix.Close(fd)
 			t.Errorf("without expiry %v: the open of a removed name returned %v", old, err)
@@ -135,6 +139,7 @@ func askBehindPage(t *testing.T, opts Options, ask func(dir int, name string)) {
 			t.Fatal(err)
 		}
 	}
+
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino := writeFile(t, d.FS, "a", "x")
 	_, err := d.FS.Link(ctx, ino, meta.Root, "b", nil)
@@ -149,12 +154,14 @@ func askBehindPage(t *testing.T, opts Options, ask func(dir int, name string)) {
 		Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
 		Acked: func(lease.LogIndexSet) {}, Rejoin: func() { clock.Wake(rejoined) }, Now: clock.Boot,
 	}), ino, make(chan struct{}, 1), make(chan struct{})}
+
 	s, err := Mount(ctx, t.TempDir(), d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{}), opts)
 	must(err)
 	driver.Attach(s, s.CanExpire(), nil)
 	driver.SetLease(clock.Boot() + time.Hour)
 	running.Go(func() { _ = s.Run(ctx) })
 	running.Go(func() { _ = driver.Run(ctx) })
+
 	dir, err := unix.Open(s.Point(), unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	must(err)
 	defer unix.Close(dir)
@@ -174,11 +181,13 @@ func askBehindPage(t *testing.T, opts Options, ask func(dir int, name string)) {
 		ask(dir, names[1].Name)
 		answered.Store(true)
 	})
+
 	until(t, "the reply", func() bool {
 		var st unix.Statx_t
 		must(unix.Statx(file, "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_MTIME, &st))
 		return st.Mtime.Sec == 0 || answered.Load()
 	})
+
 	driver.SetLease(0)
 	<-rejoined
 	must(d.FS.Unlink(ctx, meta.Root, names[1].Name))
@@ -186,6 +195,7 @@ func askBehindPage(t *testing.T, opts Options, ask func(dir int, name string)) {
 	must(unix.Fstat(dir, new(unix.Stat_t))) // waits at the gate
 	proceed()
 	programs.Wait()
+
 	if fd, err := unix.Openat(dir, names[1].Name, unix.O_PATH|unix.O_CLOEXEC, 0); err != unix.ENOENT {
 		unix.Close(fd)
 		t.Errorf("the open of a removed name returned %v", err)

@@ -41,6 +41,7 @@ func TestDyingIsReadFromStatus(t *testing.T) {
 			t.Errorf("%q: killed %v, ending %v", c.text, killed, ending)
 		}
 	}
+
 	if isDying(uint32(os.Getpid())) || isDying(0) || isDying(1<<31) {
 		t.Error("a thread that lives or does not exist is taken for a dying one")
 	}
@@ -53,16 +54,19 @@ func TestCallEnds(t *testing.T) {
 	if c.Err() != nil || len(r.waitingRequests.all()) != 0 {
 		t.Error("a call is recorded although no caller waits")
 	}
+
 	derived, cancel := context.WithTimeout(c, time.Hour)
 	defer cancel()
 	if len(r.waitingRequests.all()) != 1 {
 		t.Error("a call with a waiting caller is not recorded")
 	}
+
 	c.stop()
 	<-derived.Done()
 	if c.Err() != context.Canceled {
 		t.Error(c.Err())
 	}
+
 	c.end()
 	if len(r.waitingRequests.all()) != 0 {
 		t.Error("an answered call is still recorded")
@@ -133,6 +137,7 @@ func TestExitWaitsForWrittenFiles(t *testing.T) {
 			return nil
 		}
 	})
+
 	start := func(name, last string) chan error {
 		cmd := exec.Command("sh", "-c", `exec >"$1"; echo hello; `+last, "sh", filepath.Join(s.Point(), name))
 		if err := cmd.Start(); err != nil {
@@ -143,9 +148,11 @@ func TestExitWaitsForWrittenFiles(t *testing.T) {
 		<-asked
 		return ended
 	}
+
 	if err := <-start("killed", "kill -9 $$"); err == nil {
 		t.Error("the killed program reported success")
 	}
+
 	ended := start("done", "")
 	select {
 	case err := <-ended:
@@ -166,6 +173,7 @@ func waitsOn(t *testing.T, s *Server, pid int) bool {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 		return strings.Contains(string(text), "State:\tD"), err != nil || strings.Contains(string(text), "State:\tZ")
 	}
+
 	for yes, gone := alone(); !yes; yes, gone = alone() {
 		if gone {
 			return false

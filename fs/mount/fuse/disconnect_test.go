@@ -29,12 +29,14 @@ func TestDisconnectedMountStaysInPlace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan error, 1)
 		go func() { ended <- s.Run(ctx) }()
 		if _, err := os.Stat(point); err != nil {
 			t.Error(err)
 		}
+
 		if err := s.Disconnect(); err != nil {
 			t.Error(err)
 		}
@@ -42,6 +44,7 @@ func TestDisconnectedMountStaysInPlace(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
+
 		err = os.WriteFile(filepath.Join(point, "beneath"), nil, 0o644)
 		at, _ := mount.TopMountAt(point)
 		if at == nil || (!errors.Is(err, unix.ENOTCONN) && !errors.Is(err, unix.ECONNABORTED)) {
@@ -61,6 +64,7 @@ func TestConnectionThatOutlivesItsEndRefusesWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	if os.Geteuid() == 0 { // nor can root, once the mount is detached
 		err = unix.Unmount(s.Point(), unix.MNT_DETACH)
 	} else {
@@ -69,6 +73,7 @@ func TestConnectionThatOutlivesItsEndRefusesWrites(t *testing.T) {
 	if err = errors.Join(err, s.Disconnect()); err != nil || s.hasEnded() {
 		t.Fatalf("ended: %v, %v", s.hasEnded(), err)
 	}
+
 	if _, err := f.WriteString("x"); err == nil {
 		t.Error("a write after the end of the mount succeeded")
 	}

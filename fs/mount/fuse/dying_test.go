@@ -52,11 +52,13 @@ func dyingDaemon(point string) error {
 	store := deaf{m, make(chan struct{})}
 	fs := fstest.NewFS(m.Machine(), store, fstest.NewBlocks(), coherencetest.SingleMount{Store: m},
 		vfs.Options{Session: m.Session()})
+
 	s, err := Mount(context.Background(), point, fs,
 		Options{Guard: []string{"/proc/self/exe", guardArg}, NoExpiry: os.Getenv(oldVar) == "true"})
 	if err != nil {
 		return err
 	}
+
 	go func() {
 		<-store.asked
 		_ = s.InvalEntry(meta.Root, "name")

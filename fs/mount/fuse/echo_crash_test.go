@@ -62,6 +62,7 @@ func TestEchoChangesNothingWhenItsDaemonEnds(t *testing.T) {
 		life.live(newEchoRig(t))
 		return
 	}
+
 	mounttest.NeedFUSE(t)
 	var calls sync.WaitGroup // they mostly wait
 	for i, c := range echoCalls {
@@ -77,6 +78,7 @@ func endAtEachRequest(t *testing.T, call int) {
 	life := echoLife{Point: t.TempDir(), Call: call}
 	defer mount.Detach(life.Point, true)
 	defer h.Drop()
+
 	for _, round := range []echoLife{{End: killedBefore, At: 1}, {End: killedAfter}, {End: killedAfter, On: true},
 		{End: reloaded}} {
 		var said string
@@ -90,6 +92,7 @@ func endAtEachRequest(t *testing.T, call int) {
 			t.Errorf("no daemon has inherited the change:\n%s", said)
 		}
 	}
+
 	life.End = ""
 	life.run(t, h)
 }
@@ -100,6 +103,7 @@ func (l *echoLife) run(t *testing.T, h *holder.Holder) string {
 	test, _, _ := strings.Cut(t.Name(), "/")
 	cmd := exec.Command(os.Args[0], "-test.run=^"+test+"$", "-test.timeout=2m")
 	cmd.Env = append(os.Environ(), lifeVar+"="+string(plan), "TMPDIR="+t.TempDir())
+
 	defer h.Connect(cmd)()
 	out, err := cmd.CombinedOutput()
 	if err != nil && cmd.ProcessState.String() != "signal: killed" {
@@ -117,6 +121,7 @@ func (l echoLife) live(r *echoRig) {
 	step := r.step(c.call, c.from, c.to)
 	redo := r.undo()
 	check := r.unchanged()
+
 	r.mount(l.Point, Options{Holder: holder.Dial()})
 	if r.Ledger().Inherited() != (l.Orphan != 0) {
 		r.t.Fatal("the mount has ended")
@@ -124,16 +129,19 @@ func (l echoLife) live(r *echoRig) {
 	d := r.drive
 	d.FS = d.Bare(vfs.Options{Ledger: r.Ledger()})
 	r.SetFS(d.FS)
+
 	r.setHook(func(x *requestBuffer) []byte {
 		if h := requestAs[fuse.InHeader](x); h.Pid == l.Orphan && h.Pid != 0 {
 			fmt.Printf(orphansLine, h.Opcode)
 		}
 		return r.intercept(x)
 	})
+
 	if l.On {
 		r.openQueue()
 	}
 	defer r.serve()()
+
 	if l.On && r.Repeat(r.t.Context(), step) == nil {
 		r.t.Fatal("an outdated step has succeeded")
 	}
@@ -143,6 +151,7 @@ func (l echoLife) live(r *echoRig) {
 		until(r.t, "a ledger without threads", func() bool { return !r.Ledger().Any(ledger.Echo) })
 		return
 	}
+
 	redo()
 	r.must(r.repeat(echo.Touch, "", "."))
 	fmt.Printf(threadLine, r.thread.Load())
@@ -218,6 +227,7 @@ func TestEchoChangesNothingWhenItsMountEnds(t *testing.T) {
 	r.mount(t.TempDir(), Options{})
 	stop := sync.OnceFunc(r.serve())
 	defer stop()
+
 	ctx, cancel := context.WithCancel(t.Context())
 	delayed, proceed := context.WithCancel(t.Context())
 	defer proceed()
@@ -228,14 +238,17 @@ func TestEchoChangesNothingWhenItsMountEnds(t *testing.T) {
 		}
 		return r.intercept(x)
 	})
+
 	r.refused(r.Repeat(ctx, r.step(echo.Remove, "d/old", "")), os.ErrClosed)
 	r.undo()
 	defer r.unchanged()()
+
 	r.must(r.Unmount())
 	until(t, "the daemon to notice the end of dfs-echo", func() bool {
 		stacks := make([]byte, 4<<20)
 		return !strings.Contains(string(stacks[:runtime.Stack(stacks, true)]), "(*HelperRunner).launch")
 	})
+
 	proceed()
 	stop()
 }

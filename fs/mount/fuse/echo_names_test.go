@@ -54,6 +54,7 @@ func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
 	r.queue("d/dir")
 	expect := r.watch(r.path("d"), r.path("d/dir"))
 	place := r.hide(r.open("d/dir", unix.O_PATH))
+
 	shell := exec.CommandContext(t.Context(), "sh", "-c", `cd "$0"; echo; exec sleep 600`, r.path("d/dir"))
 	entered, err := shell.StdoutPipe()
 	r.must(err, shell.Start())
@@ -61,6 +62,7 @@ func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
 	r.refused(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
 	r.must(err, shell.Process.Kill())
 	_ = shell.Wait()
+
 	r.must(r.repeatOnceVacant(echo.Create, "", "d/dir"), r.repeatOnceVacant(echo.Move, "d/olddir", "d/dir"))
 	expect("CREATE dir/, FROM olddir/, TO dir/")
 	r.keepsName(place())
@@ -81,11 +83,13 @@ func TestEchoWaitsForProgramsThatNeedNoLookUp(t *testing.T) {
 	r.queue("d/dir")
 	r.must(os.Mkdir(r.path("d/dir/sub"), 0o755), os.Mkdir(r.path("dir"), 0o755))
 	r.open("dir", unix.O_PATH) // a namesake does not count
+
 	for _, name := range []string{"d/dir", "d/dir/sub"} {
 		f := r.open(name, unix.O_PATH)
 		r.refused(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
 		r.must(f.Close())
 	}
+
 	shell := exec.CommandContext(t.Context(), "sh", "-c", `cd "$0"; echo; exec sleep 600`, r.path("d/dir/sub"))
 	entered, err := shell.StdoutPipe()
 	r.must(err, shell.Start())
@@ -105,9 +109,11 @@ func TestEchoTakesNoPathFromAProgramThatEnters(t *testing.T) {
 		`while cd -P "$0"; do [ "$PWD" = "$0" ] || echo "in $PWD"; cd /; done`, r.path("d/dir"))
 	shell.Stdout, shell.Stderr = &wrong, &wrong
 	r.must(shell.Start())
+
 	for range testenv.ByTier(10, 20, 500) {
 		r.must(r.repeatOnceVacant(echo.Create, "", "d/dir"))
 	}
+
 	r.must(shell.Process.Kill())
 	_ = shell.Wait()
 	if wrong.Len() > 0 {
@@ -120,6 +126,7 @@ func TestEchoClosesExecutableFilesThatAreNoPrograms(t *testing.T) {
 	r := echoing(t, Options{})
 	zip := "PK\x03\x04" + string(make([]byte, 26))
 	r.must(r.remote.Chmod("d/file", 0o755))
+
 	for head, want := range map[string]error{
 		"ID3\x04": nil, "%PDF-1.7": nil, "\x00\x00\x00\x20ftypM4A ": nil, zip + "mimetype": nil,
 		"\x7fELF": echo.InUse, "MZ": echo.InUse, "cat ftypes": echo.InUse, zip + "META-INF/": echo.InUse,
@@ -152,15 +159,18 @@ func TestEchoThatWaitsBlocksNoReload(t *testing.T) {
 	cut := new(atomic.Bool)
 	d := r.drive
 	d.FS = d.BareOn(d.Meta, d.Blocks, cutOff{coherencetest.SingleMount{Store: d.Meta}, cut}, vfs.Options{})
+
 	r.mount(t.TempDir(), Options{})
 	defer r.serve()()
 	defer cut.Store(false)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
+
 	r.must(r.repeat(echo.Touch, "", "."))
 	cut.Store(true)
 	go r.Repeat(ctx, r.step(echo.Create, "", "d/dir"))
 	until(t, "the step to wait", func() bool { return len(r.raw.waitingRequests.all()) > 0 })
+
 	quiet := os.ErrProcessDone // ends the hand-over when no request is left
 	r.refused(r.HandOver(ctx, func(context.Context) error { return quiet }), quiet)
 }

@@ -68,6 +68,7 @@ func (r *echoRig) mount(point string, opts Options) {
 	s, err := Mount(r.t.Context(), point, r.drive.FS, opts)
 	r.must(err)
 	r.Server = s
+
 	s.loop.intercept = func(x *requestBuffer) []byte {
 		if thread := requestAs[fuse.InHeader](x).Pid; s.echoRunner.ActiveStepOf(thread) != nil {
 			r.thread.Store(thread)
@@ -143,6 +144,7 @@ func (r *echoRig) step(call echo.CallKind, from, to string) echo.Step {
 		dir := path.Dir(name)
 		return echo.StepLocation{NameInDir: meta.NameInDir{Dir: r.inode(dir).Ino, Name: path.Base(name)}, Path: dir}
 	}
+
 	s := echo.Step{Call: call, Dir: strings.HasSuffix(from+to, "dir")}
 	if from != "" {
 		s.From = place(from)
@@ -169,18 +171,21 @@ func (r *echoRig) during(s echo.Step, opcode uint32, fn func()) error {
 	holding, release := context.WithCancel(r.t.Context())
 	defer release()
 	hold := sync.OnceFunc(func() { close(held); <-holding.Done() })
+
 	r.setHook(func(x *requestBuffer) []byte {
 		if h := requestAs[fuse.InHeader](x); h.Opcode == opcode && h.Pid == r.thread.Load() {
 			defer hold()
 		}
 		return r.intercept(x)
 	})
+
 	go func() { result <- r.Repeat(r.t.Context(), s) }()
 	select {
 	case err := <-result:
 		r.t.Fatalf("the step has ended without request %d: %v", opcode, err)
 	case <-held:
 	}
+
 	fn()
 	release()
 	return <-result
@@ -218,6 +223,7 @@ func (r *echoRig) watch(paths ...string) (expect func(events string)) {
 		_, err := unix.InotifyAddWatch(fd, p, unix.IN_ALL_EVENTS)
 		r.must(err)
 	}
+
 	return func(want string) {
 		r.t.Helper()
 		var events []string

@@ -42,6 +42,7 @@ func TestEchoCausesEventsAndNoChange(t *testing.T) {
 	if got, _ := r.Watches(); !maps.Equal(got, map[meta.Ino]bool{r.inode("d").Ino: true, r.inode("e").Ino: true}) {
 		t.Errorf("the watches are %v", got)
 	}
+
 	expect := r.watch(r.point)
 	for _, name := range []string{phantomName, "a\n\xff b", strings.Repeat("n", 255)} {
 		writeFile(t, r.other, name, "x")
@@ -69,6 +70,7 @@ func TestEchoCannotMakeOtherChanges(t *testing.T) {
 	defer runtime.UnlockOSThread()
 	self := uint32(unix.Gettid())
 	failure := func(_ int, err error) error { return err }
+
 	try := func() {
 		defer r.unchanged()()
 		defer r.hook.Store(nil)
@@ -78,6 +80,7 @@ func TestEchoCannotMakeOtherChanges(t *testing.T) {
 			}
 			return r.intercept(x)
 		})
+
 		for i, err := range []error{
 			unix.Chmod(own, 0o600), unix.Truncate(own, 1), unix.Utimes(own, nil), unix.Fallocate(fd, 0, 0, 99),
 			unix.Setxattr(own, "user.b", nil, 0), unix.Removexattr(own, "user.a"),
@@ -91,6 +94,7 @@ func TestEchoCannotMakeOtherChanges(t *testing.T) {
 			}
 		}
 	}
+
 	try()
 	for _, c := range echoCalls {
 		r.must(r.during(r.step(c.call, c.from, c.to), opStatfs, try))
@@ -112,9 +116,11 @@ func TestEchoReachesNoOtherFileSystem(t *testing.T) {
 				r := echoing(t, Options{})
 				r.must(os.Mkdir(outside+"/d", 0o755), os.WriteFile(outside+"/d/old", nil, 0o644),
 					os.WriteFile(outside+"/d/file", nil, 0o644))
+
 				steps := []echo.Step{r.step(echo.Create, "", "d/dir"), r.step(echo.Move, "d/file", "d/dir"),
 					r.step(echo.Remove, "d/old", ""), r.step(echo.Close, "", "d/file")}
 				expect := r.watch(outside + "/d")
+
 				divert(r, outside)
 				for _, s := range steps {
 					if r.Repeat(t.Context(), s) == nil {
@@ -142,6 +148,7 @@ func TestEchoRemovesAndRenamesOnlyGhosts(t *testing.T) {
 	dir, expect := r.open("d/dir", os.O_RDONLY), r.watch(r.path("d"), r.path("d/dir"))
 	r.must(r.remote.Rename("d/dir", "d/newdir"))
 	r.queue("d/newdir")
+
 	r.refused(r.repeat(echo.Remove, "d/dir", ""), unix.EAGAIN)
 	r.refused(r.repeat(echo.Move, "d/dir", "d/newdir"), unix.EAGAIN)
 	r.must(r.InvalEntry(r.inode("d").Ino, "dir"), r.repeat(echo.Remove, "d/dir", ""))
@@ -162,9 +169,11 @@ func TestEchoReportsOnlyTrueEvents(t *testing.T) {
 			redo()
 		}
 	}
+
 	create, move := r.step(echo.Create, "", "d/dir"), r.step(echo.Move, "d/olddir", "d/dir")
 	r.must(r.remote.Rmdir("d/dir"), r.remote.Mkdir("d/dir"))
 	successor := r.open("d/dir", os.O_RDONLY)
+
 	r.refused(r.Repeat(t.Context(), create), echo.Outdated)
 	r.refused(r.Repeat(t.Context(), move), echo.Outdated)
 	r.keepsName(successor)
@@ -214,6 +223,7 @@ func TestEchoDropsNoNameInUse(t *testing.T) {
 			case "mount":
 				r.cover(r.path(name), os.DevNull)
 			}
+
 			f := r.open(name, os.O_RDONLY)
 			r.refused(r.repeat(echo.Create, "", name), want)
 			r.refused(r.repeat(echo.Move, "e/old", name), want)
@@ -249,6 +259,7 @@ func TestEchoNeverBlocksTheStartOfAProgram(t *testing.T) {
 	r := echoing(t, Options{})
 	writeFile(t, r.other, "d/file", "#!/bin/sh\n")
 	r.must(r.remote.Chmod("d/file", 0o755), unix.Access(r.path("d/file"), unix.X_OK))
+
 	r.setHook(func(x *requestBuffer) []byte {
 		if h := requestAs[fuse.InHeader](x); h.Pid == r.thread.Load() && h.Opcode != opLookup { // that locks the name
 			if out, err := exec.Command("env", r.path("d/file")).CombinedOutput(); err != nil {
@@ -265,12 +276,14 @@ func TestEchoLeavesCachedPagesAlone(t *testing.T) {
 	f := r.open("d/file", os.O_RDONLY)
 	got := make([]byte, 5)
 	_, err := f.ReadAt(got, 0)
+
 	r.setHook(func(x *requestBuffer) []byte {
 		if requestAs[fuse.InHeader](x).Opcode == opRead {
 			t.Error("the kernel has dropped the page")
 		}
 		return r.intercept(x)
 	})
+
 	r.must(err, r.repeat(echo.Close, "", "d/file"))
 	if _, err := f.ReadAt(got, 0); string(got) != "whole" || err != nil {
 		t.Errorf("read %q: %v", got, err)
@@ -324,6 +337,7 @@ func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
 		})
 		return rounds
 	}
+
 	loop("whole", func() (any, error) { return os.ReadFile(r.path("d/file")) })
 	loop("[d dir/ - file]", func() (any, error) { return os.ReadDir(r.path("d")) })
 	for _, name := range []string{"d/old", "e/olddir"} {
@@ -347,25 +361,30 @@ func TestEchoShowsNoGhostToOtherPrograms(t *testing.T) {
 func TestEchoProcessLastsAndIsReplaced(t *testing.T) {
 	r := echoing(t, Options{})
 	first := r.thread.Load()
+
 	long := echo.Step{Call: echo.Touch, To: echo.StepLocation{Path: strings.Repeat("n", 1<<20)}}
 	for range 8 { // enough garbage for several collections
 		r.refused(r.Repeat(t.Context(), long), unix.ENAMETOOLONG)
 	}
+
 	r.repeatEachCall()
 	if r.thread.Load() != first {
 		t.Error("dfs-echo has changed its thread")
 	}
+
 	fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", first))
 	for _, fd := range fds {
 		if file, _ := os.Readlink(fd); file == "/dev/fuse" || strings.HasPrefix(file, r.point) {
 			t.Errorf("dfs-echo keeps %s open", file)
 		}
 	}
+
 	defer r.unchanged()()
 	err := r.during(r.step(echo.Close, "", "d/file"), opOpen, func() { r.must(unix.Kill(int(first), unix.SIGKILL)) })
 	if !errors.Is(err, io.EOF) {
 		t.Errorf("the step of a killed process: %v", err)
 	}
+
 	r.must(r.repeat(echo.Remove, "d/old", ""))
 	until(t, "the old thread to be forgotten", func() bool { return !r.echoRunner.Threads.Has(first) })
 }

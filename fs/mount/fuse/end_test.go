@@ -156,6 +156,7 @@ func TestNotifiesAfterTheEnd(t *testing.T) {
 			t.Errorf("%v is no error on a live mount", st)
 		}
 	}
+
 	if err := s.Unmount(); err != nil {
 		t.Fatal(err)
 	}
@@ -164,6 +165,7 @@ func TestNotifiesAfterTheEnd(t *testing.T) {
 			t.Fatal("the connection does not end")
 		}
 	}
+
 	for _, st := range refusals {
 		if err := s.wrapNotifyErr("x", st); err != nil {
 			t.Errorf("after the end: %v", err)

@@ -61,6 +61,7 @@ func TestNoZerosBeyondTheNewEnd(t *testing.T) {
 			case got := <-got:
 				t.Fatalf("read %s without a request", got)
 			}
+
 			go func() { told <- s.InvalInode(ino, off, 0) }()
 			for len(told) == 0 && waiting() < 2 { // the read, and the notify that waits for its page
 			}

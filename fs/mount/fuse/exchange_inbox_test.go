@@ -21,6 +21,7 @@ func TestReleaseOutlivesItsReader(t *testing.T) {
 	}
 	defer device.Close()
 	defer kernel.Close()
+
 	memory := make([]byte, ledger.SizeFor(8))
 	l := ledger.New(memory, ledger.MountTerms{})
 	for i, op := range []uint32{opRelease, opRead} {
@@ -32,12 +33,14 @@ func TestReleaseOutlivesItsReader(t *testing.T) {
 			t.Fatalf("read %x", x.request)
 		}
 	}
+
 	l = ledger.Open(memory)
 	recordUnfinishedInboxes(l)
 	var closed []uint64
 	for _, e := range l.All(ledger.Closed) {
 		closed = append(closed, e.ID)
 	}
+
 	if len(closed) != 1 || closed[0] != 7 {
 		t.Errorf("closed: %v", closed)
 	}
@@ -95,6 +98,7 @@ func TestInterruptedUnlockFailsItsHandle(t *testing.T) {
 	}
 	defer device.Close()
 	defer kernel.Close()
+
 	memory := make([]byte, ledger.SizeFor(100))
 	l := ledger.New(memory, ledger.MountTerms{})
 	l.BeginReading()
@@ -110,6 +114,7 @@ func TestInterruptedUnlockFailsItsHandle(t *testing.T) {
 			x.dropRequest()
 		}
 	}
+
 	l = ledger.Open(memory)
 	recordUnfinishedInboxes(l)
 	var failing []uint64
@@ -118,6 +123,7 @@ func TestInterruptedUnlockFailsItsHandle(t *testing.T) {
 			failing = append(failing, e.ID)
 		}
 	}
+
 	if len(failing) != 1 || failing[0] != interrupted || !l.Valid() {
 		t.Errorf("the handles %v fail; the mount goes on: %v", failing, l.Valid())
 	}

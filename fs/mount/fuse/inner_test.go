@@ -45,13 +45,16 @@ func TestInnerMountOutlivesALateNotifyAndAFailedLookup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan error)
 	go func() { ended <- s.Run(t.Context()) }()
 	t.Cleanup(func() { <-ended })
+
 	testenv.Need(t, testenv.Mounts)
 	if s.protocolMinor < 38 {
 		t.Skip("needs Linux 6.2")
 	}
+
 	in := s.Point() + "/in"
 	if err := errors.Join(os.Mkdir(in, 0o755), unix.Mount("tmpfs", in, "tmpfs", 0, "")); err != nil {
 		t.Fatal(err)
@@ -60,6 +63,7 @@ func TestInnerMountOutlivesALateNotifyAndAFailedLookup(t *testing.T) {
 	if err := errors.Join(os.Mkdir(in+"/mark", 0o755), s.InvalOwnEntry(meta.Root, "in")); err != nil {
 		t.Fatal(err)
 	}
+
 	coh.cut.Store(true)
 	if _, err := os.Stat(in + "/mark"); err != nil || coh.cut.Load() {
 		t.Errorf("the inner mount: %v; looked up again: %v", err, !coh.cut.Load())

@@ -40,6 +40,7 @@ func TestErrno(t *testing.T) {
 		fault.Loop: syscall.EINVAL, fault.Refused: syscall.EPERM,
 		fault.Locked: syscall.EAGAIN, fault.Deadlock: syscall.EDEADLK, fault.TooManyLocks: syscall.ENOLCK,
 	}
+
 	for k := fault.Other; k <= fault.TooManyLocks; k++ {
 		no, known := want[k]
 		if !known {
@@ -101,6 +102,7 @@ func TestInvalidateInode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	look := func() (int64, string) {
 		fi, err := os.Stat(path)
 		p := make([]byte, 10)
@@ -110,18 +112,21 @@ func TestInvalidateInode(t *testing.T) {
 		}
 		return fi.Size(), string(p[:n])
 	}
+
 	look()
 	look() // reading pages has made the kernel distrust the access time
 	writeFile(t, other, "f", "newer")
 	if size, data := look(); size != 3 || data != "old" {
 		t.Fatalf("the kernel cached nothing: %d, %q", size, data)
 	}
+
 	if err := s.InvalInode(ino, 0, 0); err != nil {
 		t.Fatal(err)
 	}
 	if size, data := look(); size != 5 || data != "newer" {
 		t.Fatalf("after the notify: %d, %q", size, data)
 	}
+
 	if err := s.InvalInode(123456, 0, 0); err != nil {
 		t.Fatalf("unknown inode: %v", err)
 	}
@@ -132,6 +137,7 @@ func TestOpenKeepsPages(t *testing.T) {
 	s, other := cached(t, Options{})
 	ino := writeFile(t, other, "f", "old")
 	path := filepath.Join(s.Point(), "f")
+
 	look := func() string {
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -139,12 +145,14 @@ func TestOpenKeepsPages(t *testing.T) {
 		}
 		return string(b)
 	}
+
 	look()
 	look() // reading pages has made the kernel distrust the access time
 	writeFile(t, other, "f", "new")
 	if got := look(); got != "old" {
 		t.Fatalf("the kernel cached nothing: %q", got)
 	}
+
 	if err := s.InvalInode(ino, 0, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -184,13 +192,16 @@ func TestInvalidateReplyInFlight(t *testing.T) {
 		st.keeps = keeps{coherencetest.SingleMount{Store: d.Meta}}
 		d.FS = d.BareOn(d.Meta, d.Blocks, st, vfs.Options{})
 	})
+
 	other := d.Bare(vfs.Options{})
 	ino := writeFile(t, other, "f", "old")
 	path := filepath.Join(s.Point(), "f")
+
 	st.obj <- coherence.Attr(ino)
 	looked, told := make(chan error, 1), make(chan error, 1)
 	go func() { _, err := os.Stat(path); looked <- err }()
 	<-st.read
+
 	writeFile(t, other, "f", "newer")
 	go func() { told <- s.InvalInode(ino, -1, 0) }()
 	select {
@@ -198,6 +209,7 @@ func TestInvalidateReplyInFlight(t *testing.T) {
 		t.Error("the notify returned before the reply was sent")
 	case <-time.After(20 * time.Millisecond):
 	}
+
 	close(st.pass)
 	if err := errors.Join(<-looked, <-told); err != nil {
 		t.Fatal(err)
@@ -267,6 +279,7 @@ func TestOldKernel(t *testing.T) {
 func TestReferencesForgotten(t *testing.T) {
 	s, _ := mounted(t, Options{})
 	before := s.InodeCount()
+
 	for i := range 50 {
 		path := filepath.Join(s.Point(), "f"+string(rune('A'+i)))
 		if err := os.WriteFile(path, nil, 0o644); err != nil {
@@ -276,6 +289,7 @@ func TestReferencesForgotten(t *testing.T) {
 	if n := s.InodeCount(); n < before+50 {
 		t.Fatalf("%d inodes after creating 50", n)
 	}
+
 	names, err := os.ReadDir(s.Point())
 	if err != nil {
 		t.Fatal(err)
@@ -295,6 +309,7 @@ func TestListedInodesAreForgotten(t *testing.T) {
 	for i := range 300 {
 		writeFile(t, other, fmt.Sprintf("%03d%s", i, strings.Repeat("x", i%60)), "")
 	}
+
 	var names []os.DirEntry
 	for range 3 {
 		var err error
@@ -310,6 +325,7 @@ func TestListedInodesAreForgotten(t *testing.T) {
 	if n := s.InodeCount(); n > before+300 {
 		t.Errorf("%d inodes after listing 300, %d before", n, before)
 	}
+
 	for _, e := range names {
 		if err := os.Remove(filepath.Join(s.Point(), e.Name())); err != nil {
 			t.Fatal(err)
@@ -442,13 +458,16 @@ func TestRenameThatAnotherMountHasDone(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+
 		if _, err := os.Stat(at("job")); err != nil {
 			t.Fatal(err)
 		}
+
 		if err := fstest.Paths(other).Rename("job", "taken"); err != nil {
 			t.Fatal(err)
 		}
 		s.NoteRenamed(ino)
+
 		if err := unix.Rename(at("job"), at("taken")); err != unix.ENOENT { // os.Rename looks at the target first
 			t.Errorf("replace=%v: renamed a second time: %v", over, err)
 		}
@@ -467,6 +486,7 @@ func TestRenameAfterRenamesByOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, other, "file", "x")
+
 	for _, kind := range []string{"file", "dir"} {
 		ino := inoOf(t, at(kind))
 		if err := tree.Rename(kind, kind+"1"); err != nil {
@@ -477,11 +497,13 @@ func TestRenameAfterRenamesByOthers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		for _, names := range [][2]string{{"1", "2"}, {"2", "3"}, {"3", ""}} {
 			if err := unix.Rename(at(kind+names[0]), at(kind+names[1])); err != nil {
 				t.Fatalf("%s: %v", kind, err)
 			}
 		}
+
 		if got := inoOf(t, at(kind)); got != ino {
 			t.Errorf("%s: inode %d, not %d", kind, got, ino)
 		}
@@ -500,12 +522,14 @@ func TestReadAfterAppendsByOthers(t *testing.T) {
 	if !s.raw.canMapDirect {
 		t.Skip("needs Linux 6.6, to map files that are read with direct I/O")
 	}
+
 	ino := writeFile(t, other, "log", "x")
 	f, err := fstest.Paths(other).Open("log", fstest.Flags{Write: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	size := testenv.ByTier[int64](600, 3000, 3000)
 	var told atomic.Int64 // bytes of which every kernel got a notify
 	var writing sync.WaitGroup
@@ -524,6 +548,7 @@ func TestReadAfterAppendsByOthers(t *testing.T) {
 		}
 	})
 	defer writing.Wait()
+
 	for have := int64(0); have < size && !t.Failed(); {
 		have = told.Load()
 		if b, err := os.ReadFile(filepath.Join(s.Point(), "log")); err != nil || int64(len(b)) < have {
@@ -541,15 +566,18 @@ func TestRenameBelowRenamedDirectories(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFile(t, other, "d/f", "x")
+
 	f, err := os.Open(at("d/f"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	if err := tree.Rename("d", "e"); err != nil {
 		t.Fatal(err)
 	}
 	s.NoteRenamed(0)
+
 	if err := unix.Rename(at("e/f"), at("e/g")); err != nil {
 		t.Error(err)
 	}
@@ -565,11 +593,13 @@ func TestRenameBetweenLinksDoesNothing(t *testing.T) {
 	if err := errors.Join(tree.Link("a", "b"), tree.Rename("b", "c")); err != nil {
 		t.Fatal(err)
 	}
+
 	inoOf(t, at("a"))
 	s.NoteRenamed(ino)
 	if err := unix.Rename(at("a"), at("c")); err != nil {
 		t.Fatal(err)
 	}
+
 	for _, name := range []string{"a", "c"} {
 		if got := inoOf(t, at(name)); got != ino {
 			t.Errorf("%s is inode %d, not %d", name, got, ino)
@@ -598,6 +628,7 @@ func TestLookupOfAFullyRenamedPath(t *testing.T) {
 	writeFile(t, other, "a/b/f", "x")
 	at := func(path string) string { return filepath.Join(s.Point(), path) }
 	a, b, f := inoOf(t, at("a")), inoOf(t, at("a/b")), inoOf(t, at("a/b/f"))
+
 	for _, move := range [][2]string{{"a/b/f", "a/b/g"}, {"a/b", "a/c"}, {"a", "d"}} {
 		if err := tree.Rename(move[0], move[1]); err != nil {
 			t.Fatal(err)
@@ -606,6 +637,7 @@ func TestLookupOfAFullyRenamedPath(t *testing.T) {
 	s.NoteRenamed(a)
 	s.NoteRenamed(b)
 	s.NoteRenamed(f)
+
 	if got := inoOf(t, at("d/c/g")); got != f {
 		t.Errorf("inode %d, not %d", got, f)
 	}

@@ -130,6 +130,7 @@ func TestOpenKeepsOnlyTheCurrentListing(t *testing.T) {
 		l.expect(f, fromCache, "a")
 		l.close(f)
 	}
+
 	l.change("b", "a")
 	l.notify()
 	f := l.open()
@@ -171,6 +172,7 @@ func TestListingContinuesAfterARemovedEntry(t *testing.T) {
 	for i := range 127 {
 		l.change(fmt.Sprint(i), "")
 	}
+
 	const dirent = 24 // the size of each entry in the buffer
 	buf := make([]byte, 8192)
 	f := l.open()
@@ -180,16 +182,19 @@ func TestListingContinuesAfterARemovedEntry(t *testing.T) {
 	if _, err := f.Readdirnames(0); err != nil {
 		t.Fatal(err)
 	}
+
 	third := buf[2*dirent:]
 	next := int64(binary.NativeEndian.Uint64(third[8:]))
 	l.change("", unix.ByteSliceToString(third[19:]))
 	l.notify()
 	l.close(f)
+
 	f = l.open()
 	if all, err := f.Readdirnames(0); len(all) != 126 {
 		t.Fatal(len(all), err)
 	}
 	l.close(f)
+
 	f = l.open()
 	if _, err := unix.Seek(int(f.Fd()), next, io.SeekStart); err != nil {
 		t.Fatal(err)

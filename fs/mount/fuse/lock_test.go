@@ -35,6 +35,7 @@ func start(t *testing.T, dir string) *program {
 	p := &program{t: t, cmd: exec.Command(os.Args[0])}
 	p.cmd.Env = append(os.Environ(), "LOCK_PROGRAM="+dir)
 	p.cmd.Stderr = os.Stderr
+
 	var err error
 	p.in, err = p.cmd.StdinPipe()
 	if err != nil {
@@ -47,6 +48,7 @@ func start(t *testing.T, dir string) *program {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p.out = bufio.NewReader(out)
 	t.Cleanup(p.end)
 	return p
@@ -91,6 +93,7 @@ func lockProgram(dir string) {
 		fmt.Println(err)
 		os.Exit(1)
 	}
+
 	fds := map[string]int{}
 	in := bufio.NewScanner(os.Stdin)
 	for in.Scan() {

@@ -59,6 +59,7 @@ func mountLong(t *testing.T, opts Options) *longMount {
 	d := fstest.NewDrive(t, vfs.Options{})
 	m := &longMount{t: t, other: d.FS, stalled: make(chan struct{}), proceed: make(chan struct{})}
 	m.a = m.age(writeFile(t, d.FS, "a", "x"))
+
 	var fs *vfs.FS
 	m.Driver = coherence.NewDriver(longStart, coherence.Options{
 		Session: 1, Views: func(uint64) (meta.View, error) { return d.Meta.At(0) },
@@ -68,6 +69,7 @@ func mountLong(t *testing.T, opts Options) *longMount {
 	})
 	m.Released(lease.NewLogIndexSet(longStart, nil))
 	fs = d.BareOn(d.Meta, d.Blocks, m, vfs.Options{})
+
 	opts.Guard = []string{"/proc/self/exe", guardArg}
 	opts.wrapConn = func(l kernelConn) kernelConn { return countedLink{l, &m.expiries} }
 	s, err := Mount(t.Context(), t.TempDir(), fs, opts)
@@ -75,6 +77,7 @@ func mountLong(t *testing.T, opts Options) *longMount {
 	m.s = s
 	m.Attach(s, s.CanExpire(), s.Guard())
 	m.SetLease(clock.Boot() + time.Hour)
+
 	var running sync.WaitGroup
 	running.Go(func() { _ = s.Run(t.Context()) })
 	running.Go(func() { _ = m.Run(t.Context()) })
@@ -229,6 +232,7 @@ func TestListingsAndLongNames(t *testing.T) {
 	if m.marked() || m.requests("readdirplus", m.list) == 0 {
 		t.Error("a listing alone is cached for long")
 	}
+
 	m.lengthen()
 	longAfterListing := func() bool {
 		m.list()
@@ -240,6 +244,7 @@ func TestListingsAndLongNames(t *testing.T) {
 	if !isCached(func() bool { return m.requests("readdirplus", m.list) == 0 }) {
 		t.Error("a listing of long names is not kept")
 	}
+
 	writeFile(t, m.other, "young", "x")
 	for range 2 {
 		if m.requests("readdirplus", m.list) == 0 {
@@ -312,12 +317,14 @@ func TestWaitForALockDoesNotKeepTheMark(t *testing.T) {
 	needsAbort(t)
 	m := mountLong(t, Options{})
 	m.lengthen()
+
 	holder, waiter := m.open("a", 0), m.open("a", 0)
 	defer unix.Close(waiter)
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
 	defer unix.Close(holder)
 	defer m.s.Unmount() // ends the wait, because this mount hears of no unlock
+
 	m.must(unix.Flock(holder, unix.LOCK_EX))
 	waiting.Go(func() { _ = unix.Flock(waiter, unix.LOCK_EX) })
 	until(t, "the end of the mark", func() bool { return !m.marked() })

@@ -24,6 +24,7 @@ func TestNameOfThePhantomFileIsOrdinary(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, squash := range []bool{false, true} {
 		squashed.Store(squash)
 		for what, create := range map[string]func() error{

@@ -19,6 +19,7 @@ func TestDirtyPageIsNoHole(t *testing.T) {
 		return err
 	}
 	grow := func(f *os.File) error { return write(f, size-1, 1) }
+
 	for _, tc := range []struct {
 		name    string
 		prepare func(*os.File) error
@@ -43,6 +44,7 @@ func TestDirtyPageIsNoHole(t *testing.T) {
 			if err := tc.prepare(f); err != nil {
 				t.Fatal(err)
 			}
+
 			fd := int(f.Fd())
 			page, err := unix.Mmap(fd, 0, os.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 			if err != nil {

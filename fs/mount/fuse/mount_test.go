@@ -47,6 +47,7 @@ func TestMain(m *testing.M) {
 		f.Close()
 		os.Exit(0)
 	}
+
 	fstest.IsolateMounts()
 	testenv.DefaultSignals()
 	os.Exit(m.Run())
@@ -72,11 +73,13 @@ func touch(t *testing.T, point string, fs *vfs.FS) {
 		t.Fatal(err)
 	}
 	fs.Release(o.Handle)
+
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "TOUCH_MOUNT="+filepath.Join(point, ".touch"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("touch %s: %v: %s", point, err, out)
 	}
+
 	if err := fs.Unlink(ctx, meta.Root, ".touch"); err != nil {
 		t.Fatal(err)
 	}
@@ -105,12 +108,14 @@ func mountedWith(t *testing.T, opts Options, change func(*fstest.Drive)) (*Serve
 	if err := os.Mkdir(point, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	d := fstest.NewDrive(t, vfs.Options{})
 	change(d)
 	s, err := Mount(context.Background(), point, d.FS, opts)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 2)
 	go func() { ended <- d.FS.Run(ctx) }()
@@ -126,6 +131,7 @@ func mountedWith(t *testing.T, opts Options, change func(*fstest.Drive)) (*Serve
 			t.Errorf("still mounted: %+v", at)
 		}
 	})
+
 	touch(t, point, d.FS)
 	return s, d
 }

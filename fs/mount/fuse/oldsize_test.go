@@ -17,6 +17,7 @@ func TestStoredSizeChangesNoCachedByte(t *testing.T) {
 	if err := os.WriteFile(path, []byte("old"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+
 	eval := mapFile(t, path)
 	eval(`(f := os.open(sys.argv[1], os.O_RDONLY)), (pipe := os.pipe()), m.write(b"new")`)
 	for _, c := range []struct {

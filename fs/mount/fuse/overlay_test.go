@@ -21,6 +21,7 @@ func TestWhiteoutMarksTheMountWhileItsDirectoryIsKnown(t *testing.T) {
 	if err := errors.Join(os.Mkdir(work, 0o755), os.WriteFile(b, nil, 0o644), os.Rename(b, a)); err != nil {
 		t.Fatal(err)
 	}
+
 	if s.IsOverlayUpper() {
 		t.Fatal("overlaid after a plain rename")
 	}
@@ -28,6 +29,7 @@ func TestWhiteoutMarksTheMountWhileItsDirectoryIsKnown(t *testing.T) {
 		!s.IsOverlayUpper() {
 		t.Fatalf("overlaid: %v, %v", s.IsOverlayUpper(), err)
 	}
+
 	if err := os.RemoveAll(work); err != nil {
 		t.Fatal(err)
 	}

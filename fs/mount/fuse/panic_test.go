@@ -37,12 +37,14 @@ func TestPanicInARequestEndsTheDaemon(t *testing.T) {
 		fmt.Println("mounted")
 		end(s.Run(context.Background()))
 	}
+
 	mounttest.NeedFUSE(t)
 	point := t.TempDir()
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), panicVar+"="+point, "TMPDIR="+t.TempDir())
 	var log bytes.Buffer
 	cmd.Stderr = &log
+
 	out, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -51,6 +53,7 @@ func TestPanicInARequestEndsTheDaemon(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer mount.Detach(point, true)
+
 	bufio.NewReader(out).ReadString('\n')
 	if err := unix.Statfs(point, &unix.Statfs_t{}); err != unix.ECONNABORTED && err != unix.ENOTCONN {
 		t.Errorf("the daemon has answered statfs: %v", err)
@@ -60,6 +63,7 @@ func TestPanicInARequestEndsTheDaemon(t *testing.T) {
 	if cmd.ProcessState.ExitCode() != 2 {
 		t.Errorf("the daemon ended with %v", cmd.ProcessState)
 	}
+
 	for _, want := range []string{"level=ERROR", `panic="a bug"`, "fuse.buggyStatfs"} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("the log lacks %s:\n%s", want, &log)

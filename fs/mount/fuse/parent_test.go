@@ -57,6 +57,7 @@ func (m *parentModel) step(thread uint32, change bool, pause func()) {
 		}
 		return
 	}
+
 	for m.locked {
 		pause()
 	}
@@ -64,6 +65,7 @@ func (m *parentModel) step(thread uint32, change bool, pause func()) {
 	if !m.mode {
 		m.getattr(thread, pause)
 	}
+
 	pause()
 	m.state++
 	pause()
@@ -75,6 +77,7 @@ func (m *parentModel) step(thread uint32, change bool, pause func()) {
 	} else {
 		m.skips++
 	}
+
 	pause()
 	m.times = false
 	m.answered = m.state
@@ -95,6 +98,7 @@ func (m *parentModel) play(seed uint64, threads int) {
 		defer stop()
 		next = append(next, resume)
 	}
+
 	for len(next) > 0 {
 		i := rng.IntN(len(next))
 		for range 1 + rng.IntN(8) {

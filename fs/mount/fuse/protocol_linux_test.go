@@ -26,6 +26,7 @@ func TestOnlyTheProtocolMustStayForAMount(t *testing.T) {
 		n, _ := server.HandleRequest([][]byte{bytesOf(&in)}, [][]byte{reply})
 		return s.termsSum(bytesOf(&in), reply[:n])
 	}
+
 	usual := sum(func(*fuse.MountOptions) {})
 	if sum(func(opts *fuse.MountOptions) {
 		opts.MaxBackground = 128

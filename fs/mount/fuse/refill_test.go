@@ -31,6 +31,7 @@ for line in sys.stdin:
 		t.Skipf("needs python3: %v", err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() })
+
 	lines := bufio.NewScanner(out)
 	return func(expression string) string {
 		fmt.Fprintln(in, expression)

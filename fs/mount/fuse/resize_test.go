@@ -30,6 +30,7 @@ func TestSizeSettles(t *testing.T) {
 			t.Errorf("%s: during the notify, another one is skipped or a reply is cached", name)
 		}
 		z.notifyEnded(zero)
+
 		for i, r := range requests {
 			now := zero.Add(r.at)
 			last := i == len(requests)-1

@@ -45,10 +45,12 @@ func (u user) as(umask int, fn func() string) (answer string) {
 			return
 		}
 		unix.Umask(umask)
+
 		groups := make([]uint32, len(u.groups)+1)
 		for i, g := range u.groups {
 			groups[i] = uint32(g)
 		}
+
 		for _, call := range [][4]uintptr{
 			{unix.SYS_SETGROUPS, uintptr(len(u.groups)), uintptr(unsafe.Pointer(&groups[0]))},
 			{unix.SYS_SETRESGID, uintptr(u.gid), uintptr(u.gid), uintptr(u.gid)},
@@ -102,6 +104,7 @@ func (s script) playWith(t *testing.T, dir string, before func(who string)) {
 		if len(words) == 0 {
 			continue
 		}
+
 		if words[1] == "umask" {
 			umask = octal(words[2])
 			continue
@@ -110,6 +113,7 @@ func (s script) playWith(t *testing.T, dir string, before func(who string)) {
 		if !known || len(words) < 3 {
 			t.Fatalf("invalid step: %q", line)
 		}
+
 		before(words[0])
 		if got := u.as(umask, func() string { return do(dir, words[1], words[2], words[3:]) }); got != want {
 			t.Errorf("%s: %s", line, got)
@@ -319,6 +323,7 @@ func (s script) both(t *testing.T) {
 		reachable(t, srv.Point())
 		s.play(t, srv.Point())
 	})
+
 	// The same holds for users on a machine whose root has no rights. Here root keeps them, to prepare the files.
 	t.Run("squash", func(t *testing.T) {
 		var on atomic.Bool
@@ -326,6 +331,7 @@ func (s script) both(t *testing.T) {
 		reachable(t, srv.Point())
 		s.playWith(t, srv.Point(), func(who string) { on.Store(who != "root") })
 	})
+
 	t.Run("judge", func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), "judge")
 		if err := os.Mkdir(dir, 0o755); err != nil {

@@ -183,6 +183,7 @@ var refusals = []refusal{
 func TestRefusals(t *testing.T) {
 	s, _ := mounted(t, Options{})
 	refuse(t, s.Point(), func(r refusal) unix.Errno { return r.want })
+
 	judge := t.TempDir()
 	var st unix.Statfs_t
 	if err := unix.Statfs(judge, &st); err != nil || st.Type != unix.EXT4_SUPER_MAGIC {
@@ -226,10 +227,12 @@ func TestRangeCallsRemoveSetuid(t *testing.T) {
 		if err := unix.Chmod(path, 0o6777); err != nil {
 			t.Fatal(err)
 		}
+
 		fd, err := unix.Open(path, unix.O_RDWR, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		asNobody(t, func() error {
 			if mode != copies {
 				return unix.Fallocate(fd, mode, 0, 2)
@@ -238,6 +241,7 @@ func TestRangeCallsRemoveSetuid(t *testing.T) {
 			_, err := unix.CopyFileRange(fd, &off, fd, &at, 2, 0)
 			return err
 		})
+
 		var st unix.Stat_t
 		if err := unix.Fstat(fd, &st); err != nil || st.Mode&0o7777 != 0o777 {
 			t.Errorf("mode %#x of inode %d: %#o, %v", mode, ino, st.Mode&0o7777, err)

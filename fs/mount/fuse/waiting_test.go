@@ -31,11 +31,13 @@ func lockers(t *testing.T, s *Server, n int) (holder int, ended chan error) {
 		t.Cleanup(func() { unix.Close(fd) })
 		return fd
 	}
+
 	holder = open()
 	ended = make(chan error, n)
 	if err := unix.Flock(holder, unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
+
 	for range n {
 		fd := open()
 		go func() {
@@ -79,6 +81,7 @@ func TestWaitingRequestsHoldUpNoOthers(t *testing.T) {
 	const n = 100
 	s, _ := mountedWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(hears{d}) })
 	holder, ended := lockers(t, s, n)
+
 	if err := os.WriteFile(filepath.Join(s.Point(), "other"), make([]byte, 3<<20), 0o644); err != nil {
 		t.Error(err)
 	}
@@ -105,6 +108,7 @@ func TestWaitingRequestInSerialMode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer unix.Close(waiter)
+
 	locked, unlocked := make(chan error, 1), make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
@@ -118,6 +122,7 @@ func TestWaitingRequestInSerialMode(t *testing.T) {
 		}
 		locked <- err
 	}()
+
 	awaitLockers(t, 1)
 	go func() { unlocked <- unix.Flock(holder, unix.LOCK_UN) }()
 	defer s.Unmount() // frees both calls if the test fails
@@ -139,12 +144,15 @@ func TestMountEndsWhileALockIsAwaited(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Unmount()
+
 	served := make(chan error, 1)
 	go func() { served <- s.Run(context.Background()) }()
 	_, ended := lockers(t, s, 3)
+
 	if err := s.Unmount(); err != nil {
 		t.Fatal(err)
 	}
+
 	until(t, "the end of Run", func() bool { return len(served) > 0 })
 	if err := <-served; err != nil {
 		t.Error(err)

@@ -167,6 +167,7 @@ func TestInvalidateACL(t *testing.T) {
 	s, other := cached(t, Options{AllowOther: true})
 	reachable(t, s.Point())
 	ino := writeFile(t, other, "f", "x")
+
 	set := func(text string) {
 		t.Helper()
 		op := meta.SetXattr{Name: meta.AccessACL, Value: readACL(text).Append(nil)}
@@ -174,13 +175,16 @@ func TestInvalidateACL(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	set("u::rw-,u:1002:rw-,g::---,m::rw-,o::---")
 	script(`
 		bob may f rw
 		carol may f r -> EACCES
 	`).play(t, s.Point())
+
 	set("u::rw-,u:1003:rw-,g::---,m::rw-,o::---") // the same mode: only the ACL differs
 	script("bob may f rw").play(t, s.Point())     // the kernel caches it
+
 	if err := s.InvalInode(ino, -1, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -275,6 +279,7 @@ func TestCopyKeepsAttributes(t *testing.T) {
 	if err := os.Mkdir(from, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	script(`
 		root create from/f 640
 		root write from/f
@@ -286,6 +291,7 @@ func TestCopyKeepsAttributes(t *testing.T) {
 		root default from/d u::rwx,u:1002:rwx,g::r-x,m::rwx,o::---
 		root set from/d user.c 2
 	`).play(t, s.Point())
+
 	for _, how := range [][]string{{"cp", "-a"}, {"rsync", "-aHAX"}} {
 		t.Run(how[0], func(t *testing.T) {
 			if _, err := exec.LookPath(how[0]); err != nil {
@@ -296,6 +302,7 @@ func TestCopyKeepsAttributes(t *testing.T) {
 			if out, err := exec.Command(how[0], args...).CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
+
 			script(strings.ReplaceAll(`
 				root acl to/f     -> u::rw-,u:1002:rw-,g::---,m::rw-,o::---
 				root stat to/f    -> 660 0 0

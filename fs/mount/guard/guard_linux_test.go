@@ -58,6 +58,7 @@ func fakeDevice(t *testing.T) (guards int, read func(within time.Duration) bool)
 		if n == 0 {
 			return false
 		}
+
 		var msg [64]byte
 		n, err = unix.Read(pair[1], msg[:])
 		if n == 0 && err == nil {
@@ -90,6 +91,7 @@ func start(t *testing.T, m GuardedMount, args ...string) (g *Guard, stop func())
 	if err := g.StartProcess(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
@@ -111,6 +113,7 @@ func TestGuardExpiresNamesBeforeTheLeaseEnds(t *testing.T) {
 	if expired(2 * coherence.GuardMargin) {
 		t.Fatal("names were expired without a lease")
 	}
+
 	end := now(t) + 3*coherence.GuardMargin
 	g.Watch(end)
 	if !expired(time.Minute) {
@@ -122,6 +125,7 @@ func TestGuardExpiresNamesBeforeTheLeaseEnds(t *testing.T) {
 	if !expired(time.Minute) {
 		t.Fatal("names were expired only once")
 	}
+
 	g.Watch(now(t) + time.Hour)
 	for expired(4 * coherence.DeliverySlack) { // replies in flight
 	}
@@ -133,10 +137,12 @@ func TestGuardEndsWithTheDaemon(t *testing.T) {
 	if !g.Working() {
 		t.Fatal("the guard does not work")
 	}
+
 	stop() // closes the daemon's end of the socket, like the end of a process
 	if g.Working() {
 		t.Fatal("the guard still works")
 	}
+
 	unix.Close(fd)
 	if !expired(time.Minute) {
 		t.Fatal("the daemon ended, and its names were not expired")
@@ -177,6 +183,7 @@ func TestGuardSurvivesGarbageCollections(t *testing.T) {
 	if g.pid.Load() != first {
 		t.Fatal("the guard ended by itself")
 	}
+
 	g.Watch(now(t))
 	if !expired(time.Minute) {
 		t.Error("names were not expired")
@@ -191,6 +198,7 @@ func TestKilledGuardIsReplaced(t *testing.T) {
 	first := g.pid.Load()
 	end := now(t) + 2*time.Second
 	g.Watch(end)
+
 	if err := unix.Kill(int(first), unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -199,6 +207,7 @@ func TestKilledGuardIsReplaced(t *testing.T) {
 			t.Fatal("no other guard was started")
 		}
 	}
+
 	if !expired(time.Minute) {
 		t.Error("the new guard does not expire names")
 	}

@@ -64,6 +64,7 @@ func TestNamesOfADyingDaemonExpireBeforeTheAbort(t *testing.T) {
 			t.Fatal("watch does not end")
 		}
 	}
+
 	daemon, guard := life(t)
 	defer unix.Close(daemon)
 	var k strict
@@ -101,6 +102,7 @@ func TestGuardEndsWithTheConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	lease.Store(int64(now))
+
 	if err := watchLease(&lease, guardedDaemon{os.Getpid(), GuardedMount{Names: true}}, guard, &k); err != nil {
 		t.Error(err)
 	}
@@ -113,6 +115,7 @@ func TestALeaseAfterAPauseWakesTheGuard(t *testing.T) {
 	g.lifeSocket.Store(os.NewFile(uintptr(daemon), "life"))
 	defer g.lifeSocket.Load().Close()
 	now := clock.Boot()
+
 	for i, c := range []struct {
 		lease time.Duration
 		wakes bool
@@ -133,12 +136,14 @@ func TestGuardExpiresTheListingsOfOpenDirectories(t *testing.T) {
 	defer unix.Close(pair[0])
 	kernel := os.NewFile(uintptr(pair[1]), "kernel")
 	defer kernel.Close()
+
 	g, stop := start(t, GuardedMount{Device: pair[0], Names: true})
 	const open = mount.ListedDirsMax - 1
 	closed := g.CachedDirs().Add(open + mount.ListedDirsMax)
 	g.CachedDirs().Add(open)
 	closed.Store(0)
 	stop()
+
 	if err := kernel.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
@@ -148,6 +153,7 @@ func TestGuardExpiresTheListingsOfOpenDirectories(t *testing.T) {
 			t.Fatalf("the guard wrote %v, %v", msg[:n], err)
 		}
 	}
+
 	ino := binary.NativeEndian.Uint64(msg[16:])
 	off := int64(binary.NativeEndian.Uint64(msg[24:]))
 	if ino != open || off >= 0 {

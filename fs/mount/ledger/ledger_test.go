@@ -14,6 +14,7 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 	memory := make([]byte, SizeFor(room))
 	l := New(memory, MountTerms{Sum: [32]byte{7}})
 	want := map[*Record]RecordContent{}
+
 	for range 100 {
 		for r, e := range l.All(Lock) {
 			e.Count = rng.Uint64()
@@ -29,17 +30,20 @@ func TestRecordsOutliveTheirDaemon(t *testing.T) {
 			e.Flags = (e.Flags | on) &^ off
 			want[r] = e
 		}
+
 		first := l.FirstNumber()
 		if l = Open(memory); !maps.Equal(maps.Collect(l.All(Lock)), want) || l.FirstNumber() <= first ||
 			l.Terms().Sum[0] != 7 {
 			t.Fatalf("%v, want %v", maps.Collect(l.All(Lock)), want)
 		}
+
 		for len(want) < room {
 			e := RecordContent{Lock, RecordFlags(rng.Uint32()), rng.Uint32(), rng.Uint64(), rng.Uint64(), rng.Uint64(),
 				rng.Uint64()}
 			want[l.Add(e)] = e
 		}
 	}
+
 	if l.Add(RecordContent{Kind: Inode}) != nil || Open(memory).Valid() {
 		t.Error("a ledger that lacks a record is taken over")
 	}

@@ -61,6 +61,7 @@ func TestProtectedFilesAreReadOnly(t *testing.T) {
 		st.Mode != 0o444 {
 		t.Errorf("hidden: %+v", st)
 	}
+
 	f.ok("clear", f.setFlags("/f", 0))
 	if st := f.attrs("/f"); f.shownFlags(st) != 0 || st.Mode != 0o644 {
 		t.Errorf("cleared: %+v", st)
@@ -89,6 +90,7 @@ func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
 	f.want("opendir", err, fault.Permission)
 	f.want("delete", f.checkDeletable("/public"), fault.Permission)
 	f.want("delete in a sticky directory", f.checkDeletable("/tmp/root's"), fault.Permission)
+
 	f.read("/public")
 	f.write("/home/f", "x")
 	f.ok("delete", f.checkDeletable("/home/f"))
@@ -105,6 +107,7 @@ func TestDirectoriesAreInCapitals(t *testing.T) {
 		other.ok("mkdir", other.mkdir(vfs.Caller{}, dir, 0o755))
 	}
 	other.write("/Über/Sub/File", "")
+
 	for _, c := range []struct {
 		path string
 		open bool
@@ -117,6 +120,7 @@ func TestDirectoriesAreInCapitals(t *testing.T) {
 			t.Errorf("%+v: %q, %v", c, got, err)
 		}
 	}
+
 	_, err := f.normalizePath("/über/none", true)
 	f.want("a missing name", err, fault.NotExist)
 	if got := strings.Map(upper, "aß😀"); got != "Aß😀" {
@@ -131,6 +135,7 @@ func TestLongPathsAreNotCutOff(t *testing.T) {
 		path += "/" + strings.Repeat("文", 85)
 		f.ok("mkdir", f.mkdir(vfs.Caller{}, path, 0))
 	}
+
 	_, err := f.normalizePath(path, true)
 	f.want("the spelling", err, fault.NameTooLong)
 	f.ok("symlink", f.symlink(vfs.Caller{}, "."+path, "/link"))

@@ -47,6 +47,7 @@ func touch(t *testing.T, point string, fs *vfs.FS) {
 		t.Fatal(err)
 	}
 	fs.Release(o.Handle)
+
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "TOUCH_MOUNT="+filepath.Join(point, ".touch"))
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -65,11 +66,13 @@ func mounted(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 	if err := os.Mkdir(point, 0o755); err != nil {
 		t.Fatal(err)
 	}
+
 	d := fstest.NewDrive(t, vfs.Options{})
 	s, err := Mount(context.Background(), point, d.FS, opts)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 2)
 	go func() { ended <- d.FS.Run(ctx) }()
@@ -85,6 +88,7 @@ func mounted(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 			t.Errorf("still mounted: %+v", at)
 		}
 	})
+
 	touch(t, point, d.FS)
 	return s, d
 }
@@ -141,6 +145,7 @@ func TestLibfuseWindows(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	ok(os.Mkdir(at("Dir"), 0o755))
 	ok(os.WriteFile(at("DIR/File\uf03aname"), []byte("text"), 0o644))
 	got, err := os.ReadFile(at("dir/FILE:NAME"))
@@ -148,11 +153,13 @@ func TestLibfuseWindows(t *testing.T) {
 	if string(got) != "text" {
 		t.Fatalf("read %q", got)
 	}
+
 	ls, err := os.ReadDir(at("dIR"))
 	ok(err)
 	if len(ls) != 1 || ls[0].Name() != "File\uf03aname" {
 		t.Fatalf("listed %v", ls)
 	}
+
 	ok(os.Rename(at("dir/file:name"), at("DIR/Other")))
 	ok(os.Remove(at("dir/OTHER")))
 	ok(os.Remove(at("DIR")))
@@ -196,15 +203,18 @@ func TestLibfuseDeleteOnClose(t *testing.T) {
 	if no != 0 {
 		t.Fatal(no)
 	}
+
 	if no := h.Access("/file", unix.R_OK); no != -fuse.ENOSYS { // Access is not used to check permissions
 		t.Errorf("access for reading: %d", no)
 	}
+
 	for _, kind := range []fault.Kind{fault.ReadOnly, fault.CutOff} {
 		cut = kind
 		if no := h.Access("/file", fuse.DELETE_OK); no != errc(kind) || no == 0 {
 			t.Errorf("%v: access for deletion: %d", kind, no)
 		}
 	}
+
 	cut = nil
 	if no := h.Access("/file", fuse.DELETE_OK); no != 0 {
 		t.Errorf("access for deletion: %d", no)
@@ -227,10 +237,12 @@ func TestLibfuseFigures(t *testing.T) {
 	if text, err := os.ReadFile(f); err != nil || string(text) != "hello" {
 		t.Fatalf("%q, %v", text, err)
 	}
+
 	got := s.RequestStats()
 	if got.Wrote != 5 || got.Read != 5 || got.Failed != [len(got.Failed)]uint64{} {
 		t.Errorf("%+v", got)
 	}
+
 	kinds := map[string]uint64{}
 	for _, k := range got.Kinds {
 		kinds[k.Name] = k.Count()
@@ -248,6 +260,7 @@ func TestLibfuseXattrs(t *testing.T) {
 	if err := os.WriteFile(f, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, value := range map[string]string{"user.one": "1", "user.two": ""} {
 		if err := unix.Setxattr(f, name, []byte(value), unix.XATTR_CREATE); err != nil {
 			t.Fatal(err)
@@ -256,6 +269,7 @@ func TestLibfuseXattrs(t *testing.T) {
 			t.Errorf("create %s again: %v", name, err)
 		}
 	}
+
 	b := make([]byte, 100)
 	if n, err := unix.Getxattr(f, "user.one", b); err != nil || string(b[:n]) != "1" {
 		t.Errorf("user.one is %q, %v", b[:n], err)
@@ -267,6 +281,7 @@ func TestLibfuseXattrs(t *testing.T) {
 	if _, err := unix.Listxattr(f, b[:3]); err != unix.ERANGE {
 		t.Errorf("a list in a small buffer: %v", err)
 	}
+
 	if err := unix.Removexattr(f, "user.one"); err != nil {
 		t.Error(err)
 	}

@@ -18,18 +18,21 @@ func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 	f.write("/a", "open")
 	fh, _, err := f.open("/a", vfs.OpenMode{Read: true})
 	f.ok("open", err)
+
 	f.ok("rename", f.rename(vfs.Caller{}, "/a", "/b", meta.RenameNoReplace))
 	other.write("/a", "new")
 	f.ok("hide", f.setFlags("/a", meta.Hidden))
 	if other.attrs("/a").Flags != 0 || other.attrs("/b").Flags != meta.Hidden {
 		t.Error("the wrong file was hidden")
 	}
+
 	f.ok("rename again", f.rename(vfs.Caller{}, "/a", "/c", meta.RenameNoReplace))
 	f.ok("rename to the same name", f.rename(vfs.Caller{}, "/a", "/c", meta.RenameNoReplace))
 	f.ok("unlink", f.unlink("/a"))
 	if got := f.names("/"); !slices.Equal(got, []string{"a"}) {
 		t.Fatalf("listed %q", got)
 	}
+
 	other.write("/c", "new, too")
 	f.want("unlink of a replaced file", f.unlink("/a"), fault.Stale)
 	f.want("rename of a replaced file", f.rename(vfs.Caller{}, "/a", "/d", 0), fault.Stale)
@@ -38,6 +41,7 @@ func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 	f.ok("open", err)
 	f.ok("unlink of the file that has the name", f.unlink("/a"))
 	f.want("two files were opened under the path", f.setFlags("/a", 0), fault.Stale)
+
 	f.release(fh)
 	f.release(second)
 	if len(f.openByPath)+len(f.paths.openPaths) != 0 {
@@ -57,6 +61,7 @@ func TestPathsOfWatchedDirectoriesAreKept(t *testing.T) {
 	if got, _ := f.paths.path(other.attrs("/Dir/File").Ino); got != "/Dir/File" {
 		t.Errorf("a listed file is at %q", got)
 	}
+
 	for i := range 2 * pathCacheMax {
 		f.paths.add(meta.Ino(1<<40+i), fmt.Sprint(i))
 	}
@@ -86,6 +91,7 @@ func TestFlagsFromTheDriversRequest(t *testing.T) {
 	if at, size := unsafe.Offsetof(r.nameOffset), unsafe.Sizeof(r); at != 80 || size != 88 {
 		t.Errorf("the name at %d and the buffer at %d differ from WinFsp's fsctl.h", at, size)
 	}
+
 	for r, want := range map[driverRequest]vfs.OpenMode{
 		{kind: openRequest, access: appendData}:                                    {Write: true, Append: true},
 		{kind: openRequest, access: appendData | readData}:                         {Read: true, Write: true},
@@ -96,6 +102,7 @@ func TestFlagsFromTheDriversRequest(t *testing.T) {
 			t.Errorf("%+v: %+v", r, got)
 		}
 	}
+
 	rename := driverRequest{kind: setInfoRequest}
 	anonymous := ^uint32(0)
 	if !rename.keepsTarget(anonymous) || rename.keepsTarget(18) || (driverRequest{}).keepsTarget(anonymous) {
@@ -147,6 +154,7 @@ func TestPathOfARequest(t *testing.T) {
 	copy(sent.behind[2:], name)
 	sent.nameOffset = 4
 	sent.nameBytes = uint16(2 * len(name))
+
 	for kind, want := range map[uint32]string{cleanupRequest: "/Büro/a.txt", setInfoRequest: "/Büro/a.txt",
 		openRequest: ""} {
 		sent.kind = kind

@@ -50,6 +50,7 @@ func inThread(dir string, asAnn bool, do func()) error {
 		if err := unix.Chdir(dir); err != nil || !asAnn {
 			return err
 		}
+
 		groups := annsMount.Groups
 		_, _, no := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
 		for _, call := range []uintptr{unix.SYS_SETRESGID, unix.SYS_SETRESUID} {
@@ -62,6 +63,7 @@ func inThread(dir string, asAnn bool, do func()) error {
 		}
 		return nil
 	}
+
 	ended := make(chan error)
 	go func() {
 		runtime.LockOSThread()
@@ -89,6 +91,7 @@ func tryEverything(dir string, note func(call string, answer any)) {
 		}
 		return unix.Close(fd)
 	}
+
 	var st unix.Stat_t
 	note("stat", unix.Stat(dir+"/file", &st))
 	note("stat a missing name", unix.Stat(dir+"/none", &st))

@@ -70,6 +70,7 @@ func TestPersonOpensForAttributesOnly(t *testing.T) {
 		_, _, err := f.open("/f", vfs.OpenMode{Read: true})
 		f.want("open for the contents", err, fault.Permission)
 	}
+
 	f.driverReads = driverRequest{kind: openRequest}.readsContents
 	fh, _, err := f.open("/f", vfs.OpenMode{Read: true})
 	f.ok("open", err)
@@ -92,6 +93,7 @@ func TestPersonInCallsThatLinuxLacks(t *testing.T) {
 	f.plant("/public", meta.File, owned(bob, bob, 0o644))
 	f.plant("/protected", meta.File, owned(bob, bob, 0o444))
 	f.person = annsMount
+
 	f.ok("flags of a writable file", f.setFlags("/shared", meta.Archive))
 	f.want("flags of another file", f.setFlags("/public", meta.Hidden), fault.Permission)
 	f.want("clear read-only", f.setFlags("/protected", 0), fault.Refused)
@@ -122,6 +124,7 @@ func TestPersonClearsAttributesToDelete(t *testing.T) {
 			f.plant("/d/f", meta.File, owned(bob, family, c.mode))
 			f.ok("Bob's attributes", f.linux().setFlags("/d/f", c.flags))
 			f.person = annsMount
+
 			before := f.shownFlags(f.attrs("/d/f"))
 			for _, want := range []meta.WindowsFlags{0, before, 0} {
 				f.ok("set attributes", f.setFlags("/d/f", want))
@@ -129,6 +132,7 @@ func TestPersonClearsAttributesToDelete(t *testing.T) {
 					t.Errorf("shown with %v, want %v; on the drive: %+v", f.shownFlags(st), want, st)
 				}
 			}
+
 			f.want("add an attribute", f.setFlags("/d/f", before|meta.System), fault.Permission)
 			_, _, err := f.open("/d/f", vfs.OpenMode{Write: true})
 			f.want("write", err, fault.Permission)
@@ -155,6 +159,7 @@ func TestPersonLearnsNothingOfClosedDirectories(t *testing.T) {
 			t.Errorf("%s: notified: %v", dir, told)
 		}
 	}
+
 	fh, err := f.opendir("/listed")
 	f.ok("opendir", err)
 	defer f.release(fh)
@@ -174,6 +179,7 @@ func TestPersonHearsNoNamesBelowClosedDirectories(t *testing.T) {
 	plans := f.attrs("/plans").Ino
 	f.linux().move("/plans", "/bob/plans")
 	f.plant("/bob/plans/secret", meta.File, owned(bob, bob, 0o644))
+
 	tell := func(path string, _ eventKind) { t.Errorf("notified of %s", path) }
 	newChangeNotifier(f.pathFS, tell).handle(f.ctx, changeEvent{plans, "secret"})
 }

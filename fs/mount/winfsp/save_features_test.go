@@ -75,6 +75,7 @@ func TestSaveKeepsIdentity(t *testing.T) {
 		doc, root := f.attrs("/doc"), f.attrs("/")
 		return string(doc.Identity(root))
 	}
+
 	before := identity()
 	f.ok("rename", f.rename(vfs.Caller{UID: ^uint32(0)}, "/doc", "/doc~", meta.RenameNoReplace))
 	f.write("/doc", "new")
@@ -93,6 +94,7 @@ func TestSaveInSharedFolderWithSnapshot(t *testing.T) {
 		meta.SetFolderSharingStage{Folder: meta.GroupSharedFolder{Dir: f.attrs("/all").Ino, GID: family,
 			Stage: meta.SharingBegins}})
 	f.ok("share", err)
+
 	f.plant("/all/doc", meta.File, owned(bob, bob, 0o600))
 	f.plant("/denied", meta.File, naming(owned(bob, bob, 0o664), acl.User, ann, 0))
 	f.fs = d.Remount(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{}) // commits all
@@ -104,12 +106,14 @@ func TestSaveInSharedFolderWithSnapshot(t *testing.T) {
 	f.want("move in", f.rename(vfs.Caller{}, "/tmp", "/all/doc", 0), fault.Cross)
 	f.want("move into the snapshot", f.rename(vfs.Caller{}, "/tmp", "/.snapshots/s/all/doc", 0), fault.ReadOnly)
 	f.wantRights("/tmp", owned(ann, ann, 0o644))
+
 	f.write("/all/tmp", "new")
 	f.move("/all/tmp", "/all/doc")
 	f.wantRights("/all/doc", owned(bob, family, 0o660))
 	if got := f.read("/.snapshots/s/all/doc"); got != "old" {
 		t.Errorf("the snapshot has %q", got)
 	}
+
 	_, _, err = f.open("/.snapshots/s/denied", vfs.OpenMode{Read: true})
 	f.want("open against the ACL", err, fault.Permission)
 }

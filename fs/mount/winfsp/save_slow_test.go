@@ -34,6 +34,7 @@ func TestInterruptedSaveSparesAnotherSpelling(t *testing.T) {
 				f.plant("/Doc", meta.File, owned(bob, bob, 0o666))
 				f.write("/tmp", "new")
 				f.move("/doc", "/doc~")
+
 				meanwhile(f)
 				_, err := f.walkExisting("/DOC")
 				f.move("/tmp", "/doc")

@@ -74,6 +74,7 @@ func TestSaveKeepsRights(t *testing.T) {
 				if c.defaults != nil {
 					f.setList("/", meta.DefaultACL, c.defaults)
 				}
+
 				f.person = c.person
 				f.squash = func() bool { return c.noAdmin }
 				for range 2 {

@@ -14,6 +14,7 @@ func TestEveryRequestEndsTheProcessIfItPanics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var source []byte
 	for _, name := range names {
 		text, err := os.ReadFile(name)
@@ -22,6 +23,7 @@ func TestEveryRequestEndsTheProcessIfItPanics(t *testing.T) {
 		}
 		source = append(source, text...)
 	}
+
 	methods := regexp.MustCompile(`(?m)^func \(\w+ \*(?:cgofuseHost|meteredHost)\) ([A-Z]\w*)\(`).FindAllSubmatch(
 		source, -1)
 	if len(methods) == 0 {

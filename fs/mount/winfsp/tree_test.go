@@ -96,6 +96,7 @@ func TestWindowsIgnoresCase(t *testing.T) {
 	if got := f.read("/documents/readme.TXT"); got != "one" {
 		t.Fatalf("read %q", got)
 	}
+
 	f.want("mkdir again", f.mkdir(vfs.Caller{}, "/dOCUMENTS", 0), fault.Exist)
 	_, _, err := f.create(vfs.Caller{}, "/Documents/README.txt", 0, vfs.OpenMode{Write: true, Excl: true})
 	f.want("create again", err, fault.Exist)
@@ -103,10 +104,12 @@ func TestWindowsIgnoresCase(t *testing.T) {
 	if got := f.names("/documents"); !slices.Equal(got, []string{"ReadMe.txt"}) {
 		t.Fatalf("listed %q", got)
 	}
+
 	f.ok("truncate", f.truncate("/DOCUMENTS/readme.txt", noHandle, 2, false))
 	if got := f.read("/Documents/ReadMe.txt"); got != "tw" {
 		t.Fatalf("read %q", got)
 	}
+
 	f.ok("unlink", f.unlink("/documents/readme.txt"))
 	f.ok("rmdir", f.rmdir("/DOCUMENTS"))
 	f.want("stat", f.unlink("/Documents"), fault.NotExist)
@@ -118,6 +121,7 @@ func TestSeveralSpellingsOfAName(t *testing.T) {
 	for _, name := range []string{"File", "file"} {
 		other.write("/"+name, name)
 	}
+
 	for _, name := range []string{"File", "file"} {
 		if got := f.read("/" + name); got != name {
 			t.Fatalf("%s holds %q", name, got)
@@ -126,6 +130,7 @@ func TestSeveralSpellingsOfAName(t *testing.T) {
 	if got := f.names("/"); !slices.Equal(got, []string{"File", "file"}) {
 		t.Fatalf("listed %q", got)
 	}
+
 	f.ok("unlink", f.unlink("/File"))
 	f.want("unlink again", f.unlink("/FILE"), fault.NotExist)
 	if got := (forest{newPathFS(f.ctx, f.fs, true), t}).read("/FILE"); got != "file" {
@@ -141,6 +146,7 @@ func TestRenameOnWindows(t *testing.T) {
 	f.write("/name", "1")
 	f.ok("another case", f.rename(vfs.Caller{}, "/NAME", "/Name", 0))
 	f.real("/name", "/Name")
+
 	f.write("/Other", "2")
 	f.ok("over another case", f.rename(vfs.Caller{}, "/name", "/OTHER", 0))
 	if got := f.names("/"); !slices.Equal(got, []string{"Other"}) {
@@ -149,10 +155,12 @@ func TestRenameOnWindows(t *testing.T) {
 	if got := f.read("/other"); got != "1" {
 		t.Fatalf("read %q", got)
 	}
+
 	f.want("exchange with a missing name", f.rename(vfs.Caller{}, "/other", "/OTHER2", meta.RenameExchange),
 		fault.NotExist)
 	f.want("onto the root", f.rename(vfs.Caller{}, "/other", "/", 0), fault.Busy)
 	f.want("to an invalid name", f.rename(vfs.Caller{}, "/other", "/\uf041", 0), fault.Invalid)
+
 	f.ok("mkdir", f.mkdir(vfs.Caller{}, "/dir", 0))
 	f.ok("into", f.rename(vfs.Caller{}, "/other", "/DIR/new:name", 0))
 	f.real("/dir/NEW:NAME", "/dir/new\uf03aname")
@@ -165,6 +173,7 @@ func TestNamesOnWindows(t *testing.T) {
 	for _, name := range names {
 		other.write("/"+name, name)
 	}
+
 	shown := f.names("/")
 	if len(shown) != len(names) {
 		t.Fatalf("listed %q", shown)
@@ -176,6 +185,7 @@ func TestNamesOnWindows(t *testing.T) {
 		}
 		f.real("/"+s, "/"+s)
 	}
+
 	f.write("/made\uf03f", "x") // like programs of WSL and Cygwin
 	if got := other.read("/made?"); got != "x" {
 		t.Fatalf("read %q", got)
@@ -195,6 +205,7 @@ func TestSymlinks(t *testing.T) {
 	if got, err := f.readlink("/LINK"); got != "../dir/a\uf03ab" || err != nil {
 		t.Fatalf("%q, %v", got, err)
 	}
+
 	_, err := f.readlink("/dir")
 	f.want("readlink of a directory", err, fault.Invalid)
 	// After any other error WinFsp would not look for links on the path.
@@ -224,11 +235,13 @@ func TestAttributesOfOpenFiles(t *testing.T) {
 	f.ok("create", err)
 	f.ok("flags", f.setAttr("/F", noHandle, meta.SetAttr{Mask: meta.SetFlags | meta.SetBtime,
 		Flags: meta.Hidden, Btime: 5}))
+
 	f.ok("unlink", f.unlink("/f"))
 	st, err := f.stat("/f", fh) // the file has no path any more
 	if err != nil || st.Flags != meta.Hidden || st.Btime != 5 || st.Nlink != 0 {
 		t.Fatalf("%+v, %v", st, err)
 	}
+
 	f.ok("truncate", f.truncate("/f", fh, 100, true))
 	f.release(fh)
 	f.want("truncate a directory", f.truncate("/", noHandle, 1, false), fault.IsDir)
@@ -260,6 +273,7 @@ func TestLinksAndSpecialFiles(t *testing.T) {
 	if got := f.read("/two"); got != "text" {
 		t.Fatalf("read %q", got)
 	}
+
 	f.ok("mknod", f.mknod(vfs.Caller{}, "/Pipe", meta.Fifo, 0, 0))
 	if st, err := f.stat("/pipe", noHandle); err != nil || st.Type != meta.Fifo {
 		t.Fatalf("%+v, %v", st, err)
@@ -275,6 +289,7 @@ func TestListing(t *testing.T) {
 	fh, err := f.opendir("/d")
 	f.ok("opendir", err)
 	defer f.release(fh)
+
 	seen := map[string]int{}
 	at := int64(0)
 	more := true
@@ -291,6 +306,7 @@ func TestListing(t *testing.T) {
 			return true
 		}))
 	}
+
 	if len(seen) != 1002 {
 		t.Fatalf("%d names", len(seen))
 	}
@@ -299,6 +315,7 @@ func TestListing(t *testing.T) {
 			t.Fatalf("%s was listed %d times", name, n)
 		}
 	}
+
 	_, err = f.opendir("/d/1")
 	f.want("opendir of a link", err, fault.NotDir)
 }
@@ -311,22 +328,26 @@ func TestNotifications(t *testing.T) {
 	}
 	tells := make(chan told, 10)
 	tell := newChangeNotifier(f.pathFS, func(path string, what eventKind) { tells <- told{path, what} })
+
 	ctx, cancel := context.WithCancel(f.ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		tell.run(ctx)
 	}()
+
 	f.ok("mkdir", f.mkdir(vfs.Caller{}, "/Dir", 0))
 	f.ok("mkdir", f.mkdir(vfs.Caller{}, "/Dir/sub", 0))
 	f.write("/Dir/a:b", "")
 	dir, err := f.stat("/dir", noHandle)
 	f.ok("stat", err)
+
 	for _, e := range []changeEvent{
 		{dir.Ino, "a:b"}, {dir.Ino, "sub"}, {dir.Ino, "gone"}, {dir.Ino, ""}, {12345, "unknown"}, {meta.Root, "Dir"},
 	} {
 		tell.enqueue(e)
 	}
+
 	for _, want := range []told{
 		{"/Dir/a\uf03ab", eventFileCreated}, {"/Dir/sub", eventDirCreated}, {"/Dir/gone", eventFileRemoved},
 		{"/Dir/gone", eventDirRemoved},
@@ -336,6 +357,7 @@ func TestNotifications(t *testing.T) {
 			t.Fatalf("%v, want %v", got, want)
 		}
 	}
+
 	cancel()
 	<-ended
 	for range 2 * eventsMax { // the queue is full, and enqueue does not block

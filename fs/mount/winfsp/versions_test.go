@@ -19,12 +19,14 @@ func TestOnlyTheFirstTruncationOfAHandleKeepsAVersion(t *testing.T) {
 	fh, _, err := f.open("/f", vfs.OpenMode{Write: true})
 	f.ok("open", err)
 	defer f.release(fh)
+
 	for range 3 {
 		f.ok("truncate", f.truncate("/f", fh, 0, false))
 		_, err = f.fs.Write(f.ctx, vfs.Handle(fh), 0, []byte("next"), false)
 		f.ok("write", err)
 		f.ok("sync", f.fs.Fsync(f.ctx, vfs.Handle(fh)))
 	}
+
 	v := meta.NewView(d.Meta.Machine().At(0))
 	defer v.Close()
 	if trash, err := v.Trash(); trash.Entries != 1 {
@@ -60,6 +62,7 @@ func TestTheTrashNamesOnlyAPerson(t *testing.T) {
 			f.ok("list the trash", err)
 			entries = append(entries, list...)
 		}
+
 		if len(entries) != 5 {
 			t.Errorf("the entries are %+v", entries)
 		}
